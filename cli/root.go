@@ -36,8 +36,7 @@ import (
 	"github.com/muster/muster/internal/text"
 )
 
-// Root returns the muster command. The more argument adds commands that are defined elsewhere, such
-// as the daemon.
+// Root returns the muster command. Callers can pass additional subcommands, such as daemon.
 func Root(env *command.Env, more ...*cobra.Command) *cobra.Command {
 	images := image.New(env)
 	images.AddCommand(delegate.ImageCommands(env)...)

@@ -13,8 +13,8 @@ import (
 	nodepb "github.com/muster/muster/proto/node/v1"
 )
 
-// sandboxDir holds the network namespaces of standalone containers. The data plane owns netnsDir, and deletes the
-// namespaces in netnsDir that belong to no task.
+// sandboxDir holds the network namespaces of standalone containers. It is separate from netnsDir, where the data
+// plane deletes every namespace that has no task.
 func sandboxDir(cfg Config) string { return filepath.Join(cfg.RunDir, "sandboxes") }
 
 func parseBridgePools(given []string) (pools []bridge.Pool, err error) {

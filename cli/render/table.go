@@ -18,7 +18,7 @@ type Table []Column
 
 // Column is a field of a list.
 type Column struct {
-	// Field is its name in templates and JSON, Header its title.
+	// Field is the column's name in templates and JSON. Header is the column's title.
 	Field, Header string
 	// Hidden fields are for templates and JSON only.
 	Hidden bool
@@ -106,7 +106,7 @@ func (t Table) Write(w io.Writer, format string, rows []Row) error {
 	return cmp.Or(tw.Flush(), buffered.Flush())
 }
 
-// Check reports a --format that Write would reject, before any call is made.
+// Check validates --format, so that a command can fail before it sends an API request.
 func (t Table) Check(format string) error {
 	if format == "json" {
 		return nil
@@ -159,7 +159,7 @@ func (t Table) header() Row {
 	return row
 }
 
-// check finds fields in a template that the list does not have.
+// check returns an error if a template uses a field that is not one of the columns.
 func (t Table) check(format string, root parse.Node) error {
 	if format != "table" && format != "raw" {
 		if err := checkWord(format, `table, "table TEMPLATE", json, raw`); err != nil {

@@ -30,7 +30,7 @@ func newRollbackCommand(env *command.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "rollback [OPTIONS] SERVICE",
 		Short: "Roll back a service to an earlier spec",
-		Long:  "Roll back a service and wait for the rollout to finish. The target is the last fully rolled out spec whose tasks differ from the current spec's, or a spec from \"service history\" selected with --to.\n\n" + command.RolloutStatusHelp,
+		Long:  "Roll back a service and wait for the rollout to finish. By default, the target is the most recent spec that was fully rolled out and has a different task definition. Use --to to select a revision from \"service history\".\n\n" + command.RolloutStatusHelp,
 		Args:  command.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			opts.service = args[0]

@@ -47,7 +47,7 @@ func writePreview(w io.Writer, p *recoverypb.Preview) error {
 			unconfirmed = append(unconfirmed, nameOf(r))
 		}
 	}
-	writeList(w, `Too few nodes confirm the removal of these nodes, so they stay as workers until "muster node rm --force" or "muster node promote"`, unconfirmed)
+	writeList(w, `The removal of these nodes could not be confirmed. They remain workers until you run "muster node rm --force" or "muster node promote"`, unconfirmed)
 	if p.GetRaisesFormat() {
 		fmt.Fprintln(w, `The state format is upgraded, as with "muster swarm upgrade --finalize".`)
 	}

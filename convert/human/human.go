@@ -16,7 +16,7 @@ import (
 	"github.com/muster/muster/proto/image"
 )
 
-// ID is an id as lists show it, shortened unless noTrunc.
+// ID returns the short form of an ID, or the full ID if noTrunc is set.
 func ID(s string, noTrunc bool) string {
 	if noTrunc {
 		return s

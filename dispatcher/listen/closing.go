@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// lingerTime and lingerBytes limit the cost of a peer whose certificate was rejected.
+// lingerTime and lingerBytes limit how long and how much the server reads after it rejects a peer's certificate.
 const (
 	lingerTime  = 250 * time.Millisecond
 	lingerBytes = 64 << 10

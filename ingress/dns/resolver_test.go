@@ -89,8 +89,8 @@ func TestTaskRunsOwnDNSServer(t *testing.T) {
 	}
 }
 
-// TestDeletedNamespaceIsReleased checks that the resolver releases a deleted namespace, even without a
-// daemon, and picks up its replacement.
+// TestDeletedNamespaceIsReleased checks that the resolver releases a deleted namespace, even without a daemon. With a
+// daemon, the resolver must also serve the recreated namespace.
 func TestDeletedNamespaceIsReleased(t *testing.T) {
 	for name, daemon := range map[string]bool{"told": true, "without a daemon": false} {
 		t.Run(name, func(t *testing.T) {

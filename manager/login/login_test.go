@@ -255,7 +255,8 @@ func TestSettingsApplyToExistingLogins(t *testing.T) {
 		"claim":                                 {func(s *clusterpb.ClusterSpec) { s.Oidc.GroupsClaim = "roles" }, ended},
 		"provider removed":                      {func(s *clusterpb.ClusterSpec) { s.Oidc = nil }, ended},
 	} {
-		// The settings change either after the login, or between the login's decision and its commit.
+		// The settings change either after the login, or after the server has validated the login but before it
+		// commits the credential.
 		for _, racing := range []bool{false, true} {
 			t.Run(fmt.Sprint(name, "/racing=", racing), func(t *testing.T) {
 				run(t, func(l *leader) {

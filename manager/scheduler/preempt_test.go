@@ -89,7 +89,7 @@ func orchestrate(w *controltest.World) {
 	w.Settle(fill.Controller(w.ID), restart.Controller(), Controller())
 }
 
-// converge runs the controllers and perfect workers until they are idle.
+// converge runs the controllers until they are idle, and simulates workers that never fail.
 func converge(w *controltest.World) {
 	for range 5 {
 		orchestrate(w)

@@ -181,7 +181,7 @@ func describeUnready(n *clusterpb.Node) string {
 func describeUnmet(list []constraint.Constraint, n *clusterpb.Node) string {
 	list = slices.DeleteFunc(slices.Clone(list), func(c constraint.Constraint) bool { return c.Match(n) })
 	return joinTexts(list, func(c constraint.Constraint) string {
-		return fmt.Sprintf("%s does not hold: it is %q", c, constraint.Attribute(n, c.Key))
+		return fmt.Sprintf("%s is not met: the node has %q", c, constraint.Attribute(n, c.Key))
 	})
 }
 

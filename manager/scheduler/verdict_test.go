@@ -50,7 +50,7 @@ func TestExplain(t *testing.T) {
 		"all reasons are listed": {
 			nodes: "a,zone=x", tasks: "1@a", ports: []*clusterpb.Port{hostPort80},
 			spec: place(&clusterpb.Placement{Constraints: []string{"node.labels.zone==y", "node.id==a", "node.labels.rack==1"}, MaxPerNode: 1}),
-			want: []string{`a 1 0: node.labels.zone==y does not hold: it is "x"; node.labels.rack==1 does not hold: it is ""; port 80/tcp is in use; 1 task of the service, no more are allowed`},
+			want: []string{`a 1 0: node.labels.zone==y is not met: the node has "x"; node.labels.rack==1 is not met: the node has ""; port 80/tcp is in use; 1 task of the service, no more are allowed`},
 		},
 		"two reasons of each kind": {
 			nodes: "a,cpu=1000000000,mem=10,taint=old:no-schedule,taint=gpu:no-execute", tasks: "1@a", ports: []*clusterpb.Port{hostPort80, {Mode: clusterpb.Port_MODE_HOST, Target: 81, Published: 81}},

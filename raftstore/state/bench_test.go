@@ -46,7 +46,7 @@ func populate(t testing.TB, tasks int) *state.State {
 	return s
 }
 
-// BenchmarkDigest hashes a state of 100,000 tasks, as a busy manager does once a minute.
+// BenchmarkDigest hashes a state of 100,000 tasks, as a busy manager does periodically.
 func BenchmarkDigest(b *testing.B) {
 	s := populate(b, 100_000)
 	for b.Loop() {

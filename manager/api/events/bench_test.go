@@ -24,9 +24,9 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// BenchmarkFollowers sends 10,000 task changes per second to an on-disk raft member for ten
-// seconds, which is three times the journal's capacity. Twenty clients follow over TCP, and each
-// must get every event once and in order.
+// BenchmarkFollowers sends 10,000 task changes per second to an on-disk raft member for ten seconds. The 100,000
+// events are three times the journal's capacity. Twenty clients follow over TCP, and each must get every event once
+// and in order.
 func BenchmarkFollowers(b *testing.B) {
 	const (
 		followers, perSecond, batch = 20, 10_000, 100

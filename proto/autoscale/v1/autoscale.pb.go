@@ -244,7 +244,7 @@ type Status struct {
 	state        protoimpl.MessageState `protogen:"open.v1"`
 	MeasuredAt   *timestamppb.Timestamp `protobuf:"bytes,1,opt,name=measured_at,json=measuredAt,proto3" json:"measured_at,omitempty"`
 	Measurements []*Measurement         `protobuf:"bytes,2,rep,name=measurements,proto3" json:"measurements,omitempty"`
-	// message describes the decision that follows from the measurements, and its reason.
+	// message describes the autoscaler's decision and the reason for the decision.
 	Message       string `protobuf:"bytes,3,opt,name=message,proto3" json:"message,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -36,8 +36,8 @@ type AutoscaleServiceClient interface {
 	SetAutoscale(ctx context.Context, in *SetAutoscaleRequest, opts ...grpc.CallOption) (*SetAutoscaleResponse, error)
 	// GetAutoscale returns a service and the autoscaler's latest measurements.
 	GetAutoscale(ctx context.Context, in *GetAutoscaleRequest, opts ...grpc.CallOption) (*GetAutoscaleResponse, error)
-	// WakeServices reports that the calling node has pending connections to services. Services that were scaled
-	// to zero get one replica. Other services are unchanged.
+	// WakeServices reports that connections are waiting on the calling node for the given services. Each of these
+	// services gets one replica if it was scaled to zero, and is otherwise unchanged.
 	WakeServices(ctx context.Context, in *WakeServicesRequest, opts ...grpc.CallOption) (*WakeServicesResponse, error)
 }
 
@@ -90,8 +90,8 @@ type AutoscaleServiceServer interface {
 	SetAutoscale(context.Context, *SetAutoscaleRequest) (*SetAutoscaleResponse, error)
 	// GetAutoscale returns a service and the autoscaler's latest measurements.
 	GetAutoscale(context.Context, *GetAutoscaleRequest) (*GetAutoscaleResponse, error)
-	// WakeServices reports that the calling node has pending connections to services. Services that were scaled
-	// to zero get one replica. Other services are unchanged.
+	// WakeServices reports that connections are waiting on the calling node for the given services. Each of these
+	// services gets one replica if it was scaled to zero, and is otherwise unchanged.
 	WakeServices(context.Context, *WakeServicesRequest) (*WakeServicesResponse, error)
 	mustEmbedUnimplementedAutoscaleServiceServer()
 }

@@ -122,7 +122,7 @@ type IssueNodeCertificateRequest struct {
 	MaxFormat uint32 `protobuf:"varint,100,opt,name=max_format,json=maxFormat,proto3" json:"max_format,omitempty"`
 	// token is the secret part of the join token. It is empty for a renewal.
 	Token string `protobuf:"bytes,2,opt,name=token,proto3" json:"token,omitempty"`
-	// former accompanies the token when a node with an expired certificate rejoins under its existing ID.
+	// former is sent with the token when a node with an expired certificate rejoins under its existing ID.
 	Former        *FormerIdentity `protobuf:"bytes,3,opt,name=former,proto3" json:"former,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -249,7 +249,8 @@ type IssueNodeCertificateResponse struct {
 	NodeId         string      `protobuf:"bytes,3,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
 	ClusterId      string      `protobuf:"bytes,4,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
 	Role           v1.NodeRole `protobuf:"varint,5,opt,name=role,proto3,enum=cluster.v1.NodeRole" json:"role,omitempty"`
-	// subnets are the subnets of all task networks. A host that has its own route to one of them must not join.
+	// subnets are the subnets of all task networks. A host must not join if it already has its own route to one of
+	// these subnets.
 	Subnets []string `protobuf:"bytes,6,rep,name=subnets,proto3" json:"subnets,omitempty"`
 	// now is the current time on the issuer.
 	Now *timestamppb.Timestamp `protobuf:"bytes,7,opt,name=now,proto3" json:"now,omitempty"`

@@ -131,8 +131,8 @@ var (
 	//
 	// optional bool audited = 51040;
 	E_Audited = &file_call_v1_audit_proto_extTypes[0]
-	// probe marks a read that clients make in addition to the user's request, and whose denial they ignore.
-	// See Rule.Probe.
+	// probe marks a speculative read, which a client makes in addition to the user's request. The client ignores a
+	// denial of such a read. See Rule.Probe.
 	//
 	// optional bool probe = 51041;
 	E_Probe = &file_call_v1_audit_proto_extTypes[1]

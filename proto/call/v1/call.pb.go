@@ -87,7 +87,7 @@ const (
 	Answer_ANSWER_LEADER Answer = 1
 	// NODE: the node that receives the call.
 	Answer_ANSWER_NODE Answer = 2
-	// TARGET: the node that the call names, or by default the node that receives it. Any manager relays the
+	// TARGET: the node that the call names, or by default the node that receives the call. Any manager relays the
 	// call to the named node.
 	Answer_ANSWER_TARGET Answer = 3
 )
@@ -147,8 +147,8 @@ const (
 	Caller_CALLER_MANAGER Caller = 3
 	// LOCAL: the caller connected to a node's Unix socket, which only root can open.
 	Caller_CALLER_LOCAL Caller = 4
-	// READER: a worker that the managers have granted read access. This kind appears only in rules; the
-	// principal's kind is WORKER.
+	// READER: a worker that the managers have granted read access. This value appears only in a method's list of
+	// callers. The node still authenticates as WORKER.
 	Caller_CALLER_READER Caller = 5
 	// PERSON: a user, authenticated by a credential. Methods do not list this kind; they declare
 	// a permission instead.
@@ -265,14 +265,14 @@ var (
 	E_Answer = &file_call_v1_call_proto_extTypes[1]
 	// repeated call.v1.Caller callers = 51003;
 	E_Callers = &file_call_v1_call_proto_extTypes[2]
-	// permission is the permission that a user (CALLER_PERSON) needs to call the method: a verb and a kind of
-	// object from the table in proto/access. Users cannot call a method that declares no permission.
+	// permission is the permission that a user (CALLER_PERSON) needs to call the method. It consists of a verb and an
+	// object type, both listed in proto/access. Users cannot call a method that declares no permission.
 	//
 	// optional string permission = 51020;
 	E_Permission = &file_call_v1_call_proto_extTypes[3]
-	// stale marks a read that the leader normally serves. If the caller requests a stale read, any manager may
-	// serve it from its own copy of the state. Never set it on a method that returns secrets: the copy may not
-	// yet reflect that the caller has lost its permissions.
+	// stale marks a read that the leader normally serves. If the caller requests a stale read, any manager may serve
+	// the call from its own copy of the state. Never set this option on a method that returns secrets: the copy may
+	// not yet reflect that the caller has lost its permissions.
 	//
 	// optional bool stale = 51030;
 	E_Stale = &file_call_v1_call_proto_extTypes[4]
@@ -280,9 +280,9 @@ var (
 
 // Extension fields to descriptorpb.FieldOptions.
 var (
-	// required marks a request field as mandatory: a request without it is rejected. A message field must be
-	// set, but may be empty. A string, enum or number must not be empty or 0. A list may be empty, but its
-	// elements may not.
+	// required marks a request field as mandatory: a request without it is rejected. A message field must be set, but
+	// may be empty. A string, enum or number must not be empty or 0. A list may be empty, but must not contain an
+	// empty element.
 	//
 	// optional bool required = 51004;
 	E_Required = &file_call_v1_call_proto_extTypes[5]

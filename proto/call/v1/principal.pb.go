@@ -23,8 +23,8 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// Principal is the identity of a caller. The server that first receives the call determines it. A forwarded
-// call carries the complete principal.
+// Principal is the identity of a caller. The identity is determined by the first server that receives the call. A
+// forwarded call carries the complete principal.
 type Principal struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Kind  Caller                 `protobuf:"varint,1,opt,name=kind,proto3,enum=call.v1.Caller" json:"kind,omitempty"`

@@ -225,7 +225,7 @@ type ExternalMetric struct {
 	Server string `protobuf:"bytes,1,opt,name=server,proto3" json:"server,omitempty"`
 	// query is a PromQL expression. The series in its result are summed.
 	Query string `protobuf:"bytes,2,opt,name=query,proto3" json:"query,omitempty"`
-	// target is the amount of the result that one replica handles.
+	// target is the share of the query's result that one replica should handle.
 	Target        float64 `protobuf:"fixed64,3,opt,name=target,proto3" json:"target,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -23,8 +23,9 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// Balancer is a DNS name, a virtual IP and published ports for the tasks that a selector selects. Unlike a
-// service's own VIP, it spans services and translates ports. It implements a Kubernetes Service.
+// Balancer is a DNS name, a virtual IP and published ports for a set of tasks, which are chosen by a selector.
+// Unlike a service's own VIP, a balancer can span several services and translate ports. A balancer implements a
+// Kubernetes Service.
 type Balancer struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Id    string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -237,18 +238,18 @@ func (x *BalancerSpec) GetRoutes() []*Route {
 	return nil
 }
 
-// BalancerPort is a port of a balancer's VIP and its translation.
+// BalancerPort is a port of a balancer's VIP and the task port that it maps to.
 type BalancerPort struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// name is used in SRV records. It may be empty.
 	Name     string        `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	Protocol Port_Protocol `protobuf:"varint,2,opt,name=protocol,proto3,enum=cluster.v1.Port_Protocol" json:"protocol,omitempty"`
 	Port     uint32        `protobuf:"varint,3,opt,name=port,proto3" json:"port,omitempty"`
-	// target is the port of the tasks. If it is 0, each task's named port target_name is used, and tasks without
-	// that port get no traffic.
+	// target is the port of the tasks. If it is 0, traffic goes to the port that target_name identifies in each task,
+	// and tasks without that port get no traffic.
 	Target     uint32 `protobuf:"varint,4,opt,name=target,proto3" json:"target,omitempty"`
 	TargetName string `protobuf:"bytes,5,opt,name=target_name,json=targetName,proto3" json:"target_name,omitempty"`
-	// published are the ports on every node that lead to this port. 0 in a spec requests allocation from 30000 to
+	// published are the ports on every node that route to this port. 0 in a spec requests allocation from 30000 to
 	// 32767.
 	Published     []*PublishedPort `protobuf:"bytes,6,rep,name=published,proto3" json:"published,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -333,8 +334,8 @@ type PublishedPort struct {
 	Port  uint32                 `protobuf:"varint,1,opt,name=port,proto3" json:"port,omitempty"`
 	// allow is as in Port.
 	Allow []string `protobuf:"bytes,2,rep,name=allow,proto3" json:"allow,omitempty"`
-	// optional omits the port from Balancer.ports if it is in use, instead of rejecting the balancer. Each write of
-	// the balancer tries the port again.
+	// optional determines how a port conflict is handled. If it is true, the balancer is accepted and the port is
+	// omitted from Balancer.ports. Each write of the balancer tries the port again.
 	Optional      bool `protobuf:"varint,3,opt,name=optional,proto3" json:"optional,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

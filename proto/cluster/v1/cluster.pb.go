@@ -50,8 +50,9 @@ type Cluster struct {
 	Backups *BackupSchedule `protobuf:"bytes,70,opt,name=backups,proto3" json:"backups,omitempty"`
 	// recovery is unset if the cluster has never been recovered.
 	Recovery *Recovery `protobuf:"bytes,71,opt,name=recovery,proto3" json:"recovery,omitempty"`
-	// spent_id_tokens is the newest Identity.issued_at among users that were removed while their ID token could
-	// still be replayed. Only ID tokens issued later are accepted. Set by the state machine.
+	// spent_id_tokens prevents the replay of a removed user's ID token. If a user is removed while the token is still
+	// fresh, this time advances to the user's Identity.issued_at. Only ID tokens issued after this time are accepted.
+	// Set by the state machine.
 	SpentIdTokens *timestamppb.Timestamp `protobuf:"bytes,40,opt,name=spent_id_tokens,json=spentIdTokens,proto3" json:"spent_id_tokens,omitempty"`
 	// last_node_index is the highest node index allocated so far.
 	LastNodeIndex uint32 `protobuf:"varint,8,opt,name=last_node_index,json=lastNodeIndex,proto3" json:"last_node_index,omitempty"`
@@ -221,7 +222,7 @@ type RootRotation struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// root_ca is the new root certificate, in PEM format.
 	RootCa []byte `protobuf:"bytes,1,opt,name=root_ca,json=rootCa,proto3" json:"root_ca,omitempty"`
-	// cross_signed is the new root signed by the current root, in PEM format. It is empty if both have the same
+	// cross_signed is the new root signed by the current root, in PEM format. It is empty if both roots have the same
 	// subject and key.
 	CrossSigned   []byte `protobuf:"bytes,2,opt,name=cross_signed,json=crossSigned,proto3" json:"cross_signed,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -721,8 +722,8 @@ type ClusterSecrets struct {
 	// gossip_keys_at is the time of the last change of gossip_keys, by the leader's clock. Set by
 	// the state machine.
 	GossipKeysAt *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=gossip_keys_at,json=gossipKeysAt,proto3" json:"gossip_keys_at,omitempty"`
-	// gossip_rotations_due is the number of rotations still needed until no removed node has a valid key. Set
-	// by the state machine.
+	// gossip_rotations_due is the number of rotations still needed to invalidate all keys that removed nodes have.
+	// Set by the state machine.
 	GossipRotationsDue uint32 `protobuf:"varint,7,opt,name=gossip_rotations_due,json=gossipRotationsDue,proto3" json:"gossip_rotations_due,omitempty"`
 	// route_keys is unset until a route needs a certificate.
 	RouteKeys     *RouteKeys `protobuf:"bytes,90,opt,name=route_keys,json=routeKeys,proto3" json:"route_keys,omitempty"`
@@ -836,7 +837,7 @@ type RouteKeys struct {
 	// ca and ca_key are the root certificate for tls=internal and its private key.
 	Ca    []byte `protobuf:"bytes,1,opt,name=ca,proto3" json:"ca,omitempty"`
 	CaKey []byte `protobuf:"bytes,2,opt,name=ca_key,json=caKey,proto3" json:"ca_key,omitempty"`
-	// account_key is the private key of the ACME account, in every directory.
+	// account_key is the private key of the ACME account. The same key is used with every ACME directory.
 	AccountKey    []byte `protobuf:"bytes,3,opt,name=account_key,json=accountKey,proto3" json:"account_key,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -22,8 +22,9 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// DockerForm records how an Engine API request differed from the spec that it was converted to, so that the
-// request reads back as it was sent. It has no effect on the object. Only convert/docker/decode interprets it.
+// DockerForm records the differences between an Engine API request and the resulting spec, so that clients can read
+// the request back as it was sent. DockerForm has no effect on the object. Only convert/docker/decode interprets
+// it.
 type DockerForm struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// fields maps the path of a field in Docker's types to the JSON value that the client sent. A value is

@@ -22,8 +22,9 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// Document is a Kubernetes object, stored as submitted. The managers do not parse it. The Kubernetes API writes
-// it together with the services, secrets, configs, volumes and balancers that it translates to.
+// Document is a Kubernetes object, stored as submitted. The managers do not parse it. The Kubernetes API translates
+// the document to services, secrets, configs, volumes and balancers, and writes these objects together with the
+// document.
 type Document struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// id is STACK/RESOURCE/NAME. Set by the state machine.

@@ -31,7 +31,7 @@ const (
 	FileKind_FILE_KIND_UNSPECIFIED FileKind = 0
 	// SECRET: only the tasks that use the secret can read it.
 	FileKind_FILE_KIND_SECRET FileKind = 1
-	// CONFIG: any caller that may read services can read it.
+	// CONFIG: the config is readable by any caller that may read services.
 	FileKind_FILE_KIND_CONFIG FileKind = 2
 )
 
@@ -178,8 +178,8 @@ type FileSpec struct {
 	// driver is the name of the plugin that provides a secret's content. The plugin is queried for each task.
 	// driver is empty if the cluster stores the content.
 	Driver string `protobuf:"bytes,5,opt,name=driver,proto3" json:"driver,omitempty"`
-	// tree marks a config whose content is an archive of a directory or of one file. Containers see it
-	// unpacked. Package proto/configtree defines the format.
+	// tree marks a config whose content is an archive of a directory or of one file. Containers see the unpacked
+	// content. Package proto/configtree defines the format.
 	Tree          bool `protobuf:"varint,6,opt,name=tree,proto3" json:"tree,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

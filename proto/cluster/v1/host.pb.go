@@ -23,19 +23,21 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// Host is a host name with its routes and its certificate. The state machine creates it with the first route, and
-// deletes it when it has neither. It contains private keys, so the API never returns it.
+// Host is a host name with its routes and its certificate. The state machine creates the Host with the first route,
+// and deletes the Host when neither routes nor a certificate remain. A Host contains private keys, so the API never
+// returns it.
 type Host struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// id is the name, as in Route.host.
 	Id string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	// version is the log index of the host's creation, or of the last change of certificate or order.
+	// version is the log index of the host's creation, or of the last change to the certificate field or the order
+	// field.
 	Version uint64 `protobuf:"varint,2,opt,name=version,proto3" json:"version,omitempty"`
 	// routes are copied from the specs of their owners, and are ordered by precedence. Set by the state machine.
 	Routes []*HostRoute `protobuf:"bytes,3,rep,name=routes,proto3" json:"routes,omitempty"`
 	// certificate is the last certificate that was issued for tls=auto or tls=internal.
 	Certificate *Certificate `protobuf:"bytes,4,opt,name=certificate,proto3" json:"certificate,omitempty"`
-	// order is set from the first attempt to order a certificate until one succeeds.
+	// order is set at the first attempt to order a certificate, and is cleared when an attempt succeeds.
 	Order         *CertificateOrder `protobuf:"bytes,5,opt,name=order,proto3" json:"order,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -194,7 +194,7 @@ const (
 	JobRun_STATE_QUEUED      JobRun_State = 1
 	JobRun_STATE_RUNNING     JobRun_State = 2
 	JobRun_STATE_COMPLETED   JobRun_State = 3
-	// FAILED: a slot failed and will not be retried, and all other slots have finished. Or the run timed out.
+	// FAILED: either the run timed out, or a slot failed permanently and all other slots have finished.
 	JobRun_STATE_FAILED JobRun_State = 4
 	// REPLACED: another run started before this run finished.
 	JobRun_STATE_REPLACED JobRun_State = 5
@@ -347,8 +347,8 @@ func (x *JobPolicy) GetRunTimeout() *durationpb.Duration {
 	return nil
 }
 
-// JobStatus is the replicated record of a job's runs and of the progress of its schedule. A new leader
-// resumes from it.
+// JobStatus is the replicated record of a job's runs and of the progress of its schedule. A new leader resumes from
+// this record.
 type JobStatus struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// version is the log index of the last change of the status or of the service's

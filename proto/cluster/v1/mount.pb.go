@@ -565,7 +565,7 @@ type PodMount struct {
 	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	// subpath is the path within the directory to mount. It is created as a directory if it does not exist.
 	Subpath string `protobuf:"bytes,2,opt,name=subpath,proto3" json:"subpath,omitempty"`
-	// memory backs the directory with a tmpfs of size_bytes, or of half the node's memory if that is 0.
+	// memory backs the directory with a tmpfs of size_bytes. If size_bytes is 0, the size is half the node's memory.
 	Memory        bool  `protobuf:"varint,3,opt,name=memory,proto3" json:"memory,omitempty"`
 	SizeBytes     int64 `protobuf:"varint,4,opt,name=size_bytes,json=sizeBytes,proto3" json:"size_bytes,omitempty"`
 	unknownFields protoimpl.UnknownFields

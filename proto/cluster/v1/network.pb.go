@@ -38,11 +38,12 @@ type Network struct {
 	// last_virtual is the most recently allocated virtual IP (VIP). Allocation continues downward from it. A
 	// change of this field updates neither version nor updated_at.
 	LastVirtual string `protobuf:"bytes,7,opt,name=last_virtual,json=lastVirtual,proto3" json:"last_virtual,omitempty"`
-	// encrypted is true if the network's traffic between nodes is encrypted. That is the case if the spec
-	// requests it, or if the ingress network is encrypted, which encrypts all other networks too.
+	// encrypted is true if the network's traffic between nodes is encrypted. That is the case if the spec requests
+	// encryption or the ingress network is encrypted. Encrypting the ingress network encrypts all other networks too.
 	Encrypted bool `protobuf:"varint,9,opt,name=encrypted,proto3" json:"encrypted,omitempty"`
-	// removed marks an ingress network that a user has removed. No ports can be published. Existing and new
-	// tasks still use it for outbound traffic until a new ingress network replaces it under the same ID.
+	// removed marks an ingress network that a user has removed. While this flag is set, no ports can be published.
+	// Existing and new tasks still use the removed network for outbound traffic, until a new ingress network is
+	// created with the same ID.
 	Removed bool `protobuf:"varint,10,opt,name=removed,proto3" json:"removed,omitempty"`
 	// former are the subnets that the network had before it was recreated. They are retained while tasks have
 	// addresses in them.
@@ -229,8 +230,8 @@ type NetworkSpec struct {
 	// name is unique among networks. Service specs refer to the network by this name.
 	Name   string            `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	Labels map[string]string `protobuf:"bytes,2,rep,name=labels,proto3" json:"labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	// subnets are the requested subnets, at most one per address family. The cluster allocates a subnet for
-	// each enabled family that has none.
+	// subnets are the requested subnets, at most one per address family. If an enabled family has no requested
+	// subnet, the cluster allocates a subnet for it.
 	Subnets []*SubnetSpec `protobuf:"bytes,3,rep,name=subnets,proto3" json:"subnets,omitempty"`
 	// ipv4 specifies whether tasks get IPv4 addresses. The default is true.
 	Ipv4 *bool `protobuf:"varint,4,opt,name=ipv4,proto3,oneof" json:"ipv4,omitempty"`

@@ -192,8 +192,8 @@ func (NodeStatus_State) EnumDescriptor() ([]byte, []int) {
 type Node struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Id    string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	// version is the log index of the last change of spec, role or raft_addr by PutNode. Status
-	// observations do not change it.
+	// version is the log index at which PutNode last changed spec, role or raft_addr. Status observations do not
+	// change it.
 	Version   uint64                 `protobuf:"varint,2,opt,name=version,proto3" json:"version,omitempty"`
 	CreatedAt *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=created_at,json=createdAt,proto3" json:"created_at,omitempty"`
 	UpdatedAt *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=updated_at,json=updatedAt,proto3" json:"updated_at,omitempty"`
@@ -433,8 +433,8 @@ type NodeSpec struct {
 	state        protoimpl.MessageState `protogen:"open.v1"`
 	Labels       map[string]string      `protobuf:"bytes,1,rep,name=labels,proto3" json:"labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	Availability NodeSpec_Availability  `protobuf:"varint,2,opt,name=availability,proto3,enum=cluster.v1.NodeSpec_Availability" json:"availability,omitempty"`
-	// taints are KEY[=VALUE]:EFFECT entries with unique keys. Tasks that do not tolerate a taint are not
-	// scheduled on the node (no-schedule), or are also evicted from it (no-execute).
+	// taints are KEY[=VALUE]:EFFECT entries with unique keys. A taint affects the tasks that do not tolerate it. With
+	// no-schedule, such tasks are not scheduled on the node. With no-execute, they are also evicted.
 	Taints []string `protobuf:"bytes,3,rep,name=taints,proto3" json:"taints,omitempty"`
 	// role is the desired role. The leader reconciles Node.role with it. Unspecified keeps the current role.
 	Role NodeRole `protobuf:"varint,4,opt,name=role,proto3,enum=cluster.v1.NodeRole" json:"role,omitempty"`
@@ -562,7 +562,7 @@ type NodeDescription struct {
 	RunsManager bool `protobuf:"varint,80,opt,name=runs_manager,json=runsManager,proto3" json:"runs_manager,omitempty"`
 	// kube_addr is the listen address of the Kubernetes API, IP:PORT. It is empty if the API is disabled.
 	KubeAddr string `protobuf:"bytes,95,opt,name=kube_addr,json=kubeAddr,proto3" json:"kube_addr,omitempty"`
-	// routes_blocks is true if the daemon routes the address blocks of its peers. Older versions ignore them.
+	// routes_blocks is true if the daemon routes the address blocks of its peers. Older versions ignore the blocks.
 	RoutesBlocks  bool `protobuf:"varint,96,opt,name=routes_blocks,json=routesBlocks,proto3" json:"routes_blocks,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -857,8 +857,9 @@ type NodeImage struct {
 	// loaded is true if the image was imported with "image load". A loaded image takes precedence
 	// over the registry's.
 	Loaded bool `protobuf:"varint,4,opt,name=loaded,proto3" json:"loaded,omitempty"`
-	// tagged_at is when a user bound name to digest on the node by a load or a pull, in Unix nanoseconds. It is
-	// 0 for a copy fetched for a task. If nodes disagree about a name, the latest binding wins.
+	// tagged_at is when a user loaded or pulled the image on the node and thereby bound this name to this digest, in
+	// Unix nanoseconds. It is 0 for a copy fetched for a task. If nodes disagree about a name, the latest binding
+	// wins.
 	TaggedAt int64 `protobuf:"varint,5,opt,name=tagged_at,json=taggedAt,proto3" json:"tagged_at,omitempty"`
 	// volumes are the paths that the image declares as volumes, in order.
 	Volumes []string `protobuf:"bytes,6,rep,name=volumes,proto3" json:"volumes,omitempty"`
@@ -1088,6 +1089,7 @@ var (
 		(*Resources)(nil),             // 14: cluster.v1.Resources
 	}
 )
+
 var file_cluster_v1_node_proto_depIdxs = []int32{
 	11, // 0: cluster.v1.Node.created_at:type_name -> google.protobuf.Timestamp
 	11, // 1: cluster.v1.Node.updated_at:type_name -> google.protobuf.Timestamp

@@ -40,12 +40,13 @@ type OIDC struct {
 	UsernameClaim string `protobuf:"bytes,5,opt,name=username_claim,json=usernameClaim,proto3" json:"username_claim,omitempty"`
 	// groups_claim is the claim that lists the user's groups. The default is "groups".
 	GroupsClaim string `protobuf:"bytes,6,opt,name=groups_claim,json=groupsClaim,proto3" json:"groups_claim,omitempty"`
-	// groups assign grants to the members of the provider's groups. A user in none of them cannot log in.
+	// groups assign grants to the members of the provider's groups. A user must be in at least one of these groups to
+	// log in.
 	Groups []*GroupGrant `protobuf:"bytes,7,rep,name=groups,proto3" json:"groups,omitempty"`
 	// token_ttl is the lifetime of a login, from 1 min to 720 h. The default is 8 h.
 	TokenTtl *durationpb.Duration `protobuf:"bytes,8,opt,name=token_ttl,json=tokenTtl,proto3" json:"token_ttl,omitempty"`
-	// client_secret is for providers, such as Google, that issue one to public clients too. Every client receives
-	// it before it logs in.
+	// client_secret is for providers, such as Google, that issue a secret even to public clients. Every client
+	// receives the secret before logging in.
 	ClientSecret  string `protobuf:"bytes,9,opt,name=client_secret,json=clientSecret,proto3" json:"client_secret,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

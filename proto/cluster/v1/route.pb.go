@@ -142,7 +142,7 @@ type Route struct {
 	Host string `protobuf:"bytes,1,opt,name=host,proto3" json:"host,omitempty"`
 	// path is a prefix that matches whole path segments. The default is "/". The longest match wins.
 	Path string `protobuf:"bytes,2,opt,name=path,proto3" json:"path,omitempty"`
-	// exact restricts the route to path itself.
+	// exact restricts the route to requests whose path equals the path field.
 	Exact bool `protobuf:"varint,3,opt,name=exact,proto3" json:"exact,omitempty"`
 	// port is the port of the tasks. In a balancer, it is the balancer's port.
 	Port uint32    `protobuf:"varint,4,opt,name=port,proto3" json:"port,omitempty"`
@@ -156,7 +156,7 @@ type Route struct {
 	// allow lists the client prefixes that may use the route, in canonical CIDR form. Empty allows all clients.
 	Allow    []string       `protobuf:"bytes,9,rep,name=allow,proto3" json:"allow,omitempty"`
 	Protocol Route_Protocol `protobuf:"varint,10,opt,name=protocol,proto3,enum=cluster.v1.Route_Protocol" json:"protocol,omitempty"`
-	// strip_path removes path from the request's path.
+	// strip_path removes the route's path prefix from the request's path.
 	StripPath     bool `protobuf:"varint,11,opt,name=strip_path,json=stripPath,proto3" json:"strip_path,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

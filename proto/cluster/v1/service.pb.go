@@ -83,7 +83,8 @@ func (NamespaceMode) EnumDescriptor() ([]byte, []int) {
 type SpecRecord_Outcome int32
 
 const (
-	// UNSPECIFIED: no rollout created the spec's tasks, or that rollout is still the service's current one.
+	// UNSPECIFIED: either the spec's tasks were created without a rollout, or their rollout is still the service's
+	// current rollout.
 	SpecRecord_OUTCOME_UNSPECIFIED        SpecRecord_Outcome = 0
 	SpecRecord_OUTCOME_COMPLETED          SpecRecord_Outcome = 1
 	SpecRecord_OUTCOME_ROLLBACK_COMPLETED SpecRecord_Outcome = 2
@@ -193,8 +194,8 @@ func (ServiceSpec_EndpointMode) EnumDescriptor() ([]byte, []int) {
 	return file_cluster_v1_service_proto_rawDescGZIP(), []int{3, 0}
 }
 
-// SlotOrder makes slots stable identities: they are numbered without gaps, each has at most one running task,
-// and rollouts and scale-downs start at the highest slot.
+// SlotOrder gives each slot a stable identity. The slots are numbered without gaps, and each has at most one
+// running task. Rollouts and scale-downs start at the highest slot.
 type ServiceSpec_SlotOrder int32
 
 const (
@@ -566,7 +567,8 @@ const (
 	UpdateConfig_FAILURE_ACTION_PAUSE       UpdateConfig_FailureAction = 1
 	UpdateConfig_FAILURE_ACTION_CONTINUE    UpdateConfig_FailureAction = 2
 	UpdateConfig_FAILURE_ACTION_ROLLBACK    UpdateConfig_FailureAction = 3
-	// WAIT: a slot whose new task fails keeps restarting it, and counts as in progress until a task stays up.
+	// WAIT: if a slot's new task fails, the task is restarted. The slot counts as in progress until a task stays
+	// up.
 	UpdateConfig_FAILURE_ACTION_WAIT UpdateConfig_FailureAction = 4
 )
 
@@ -804,15 +806,15 @@ type Service struct {
 	// written in spec.
 	Images []*ResolvedImage `protobuf:"bytes,10,rep,name=images,proto3" json:"images,omitempty"`
 	// restarts is the sequence number of the last restart, or 0 if there was none. A restart replaces all tasks
-	// although nothing else changed. A rollback also reverts restarts, so that tasks that have not been
-	// replaced yet keep running. A reverted number is never reused.
+	// although nothing else changed. A rollback also reverts this number, so tasks keep running if the restart has
+	// not replaced them yet. A reverted number is never reused.
 	Restarts uint64 `protobuf:"varint,11,opt,name=restarts,proto3" json:"restarts,omitempty"`
 	// virtual are the service's virtual IPs (VIPs) in its networks. A connection to a VIP is routed to one of
 	// the service's tasks in that network. Set by the state machine.
 	//
-	// In each network, the service name resolves to the first entry for that network, unless the name resolves
-	// to task addresses (DNSRR). Previous VIPs follow that entry. A VIP in a network that was removed from the
-	// spec is retained while tasks are attached to that network.
+	// In each network, the service name resolves to the first entry for that network, except in DNSRR mode. Any later
+	// entries for the network are previous VIPs. If a network is removed from the spec, its VIP is retained while
+	// tasks are still attached to the network.
 	Virtual []*Attachment `protobuf:"bytes,12,rep,name=virtual,proto3" json:"virtual,omitempty"`
 	// files are the revisions of the spec's secrets and configs that new tasks get. Set by the state machine.
 	Files []*ResolvedFile `protobuf:"bytes,13,rep,name=files,proto3" json:"files,omitempty"`
@@ -826,7 +828,8 @@ type Service struct {
 	// repeated_spec is true if the last update changed nothing and therefore added nothing to history. Docker
 	// clients then see the current spec as the previous spec.
 	RepeatedSpec bool `protobuf:"varint,40,opt,name=repeated_spec,json=repeatedSpec,proto3" json:"repeated_spec,omitempty"`
-	// docker_form comes from the last write through the Engine API, or from the target of a later rollback.
+	// docker_form comes from the last write through the Engine API. A later rollback restores the form that was
+	// stored with the rollback's target.
 	DockerForm    *DockerForm `protobuf:"bytes,41,opt,name=docker_form,json=dockerForm,proto3" json:"docker_form,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1000,7 +1003,7 @@ type ResolvedImage struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// image is the reference as written in the spec.
 	Image string `protobuf:"bytes,1,opt,name=image,proto3" json:"image,omitempty"`
-	// pinned is image with the digest of its content.
+	// pinned is the image reference plus the digest of its content.
 	Pinned string `protobuf:"bytes,2,opt,name=pinned,proto3" json:"pinned,omitempty"`
 	// platforms are the platforms that the image supports. Empty means any.
 	Platforms []*Platform `protobuf:"bytes,3,rep,name=platforms,proto3" json:"platforms,omitempty"`
@@ -1081,7 +1084,7 @@ type SpecRecord struct {
 	// images are the resolved images of spec.
 	Images   []*ResolvedImage `protobuf:"bytes,6,rep,name=images,proto3" json:"images,omitempty"`
 	Restarts uint64           `protobuf:"varint,7,opt,name=restarts,proto3" json:"restarts,omitempty"`
-	// rolled is true if this spec started a rollout. The first spec does not, nor does a spec that changes only
+	// rolled is true if this spec started a rollout. It is false for the first spec, and for a spec that changes only
 	// the scale or the labels.
 	Rolled bool `protobuf:"varint,8,opt,name=rolled,proto3" json:"rolled,omitempty"`
 	// ports are the published ports, if any were allocated automatically. The list is empty if they equal the
@@ -1218,9 +1221,9 @@ type ServiceSpec struct {
 	Update   *UpdateConfig      `protobuf:"bytes,5,opt,name=update,proto3" json:"update,omitempty"`
 	Rollback *UpdateConfig      `protobuf:"bytes,6,opt,name=rollback,proto3" json:"rollback,omitempty"`
 	Ports    []*Port            `protobuf:"bytes,7,rep,name=ports,proto3" json:"ports,omitempty"`
-	// priority ranks services that compete for capacity, from -1000 to 1000. Tasks with a higher
-	// priority are scheduled first, and preempt tasks with a lower priority if no node has
-	// capacity. Changing it replaces no tasks.
+	// priority ranks services that compete for capacity, from -1000 to 1000. Tasks with a higher priority are
+	// scheduled first, and preempt tasks with a lower priority if no node has capacity. Changing the priority does
+	// not replace tasks.
 	Priority int32 `protobuf:"varint,60,opt,name=priority,proto3" json:"priority,omitempty"`
 	// preemption_budget limits disruption: a serving task is preempted only while fewer than this many replicas
 	// are unavailable. 0 forbids preemption. Unset means no limit.
@@ -1231,18 +1234,19 @@ type ServiceSpec struct {
 	AllowFrom []*Caller `protobuf:"bytes,9,rep,name=allow_from,json=allowFrom,proto3" json:"allow_from,omitempty"`
 	// job applies only to the two job modes. If it is unset, the defaults apply.
 	Job *JobPolicy `protobuf:"bytes,24,opt,name=job,proto3" json:"job,omitempty"`
-	// depends_on are the services that this service's tasks wait for before they are scheduled. Changing them
-	// replaces no tasks.
+	// depends_on are the services that this service's tasks wait for before they are scheduled. Changing the
+	// dependencies does not replace tasks.
 	DependsOn []*Dependency `protobuf:"bytes,25,rep,name=depends_on,json=dependsOn,proto3" json:"depends_on,omitempty"`
-	// routes publish the service through the HTTP proxy. Changing them replaces no tasks.
+	// routes publish the service through the HTTP proxy. Changing the routes does not replace tasks.
 	Routes []*Route `protobuf:"bytes,70,rep,name=routes,proto3" json:"routes,omitempty"`
-	// task_labels are added to the labels of all tasks for selectors. Changing them replaces no tasks.
+	// task_labels are added to the labels of all tasks, so that selectors can match them. Changing these labels does
+	// not replace tasks.
 	TaskLabels map[string]string `protobuf:"bytes,71,rep,name=task_labels,json=taskLabels,proto3" json:"task_labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	// isolated applies the network policy even if allow_from is empty, so that no client may connect. The
+	// isolated applies the network policy even if allow_from is empty. An empty list then blocks all clients. The
 	// service's own tasks are not allowed implicitly, and the policy also applies to the clients of published ports.
 	Isolated bool `protobuf:"varint,72,opt,name=isolated,proto3" json:"isolated,omitempty"`
-	// blocked is the reason why new tasks must not be scheduled, such as a missing ConfigMap. Changing it replaces
-	// no tasks.
+	// blocked is the reason why new tasks must not be scheduled, such as a missing ConfigMap. Changing this field
+	// does not replace tasks.
 	Blocked       string                `protobuf:"bytes,73,opt,name=blocked,proto3" json:"blocked,omitempty"`
 	SlotOrder     ServiceSpec_SlotOrder `protobuf:"varint,74,opt,name=slot_order,json=slotOrder,proto3,enum=cluster.v1.ServiceSpec_SlotOrder" json:"slot_order,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -1526,13 +1530,13 @@ func (x *Dependency) GetCondition() Dependency_Condition {
 // Caller is an entry in a service's allow list (network policy).
 type Caller struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// from is a name or a prefix in canonical CIDR form. A name refers to one of the service's networks if one
-	// matches, and otherwise to a service, which need not exist yet.
+	// from is a name or a prefix in canonical CIDR form. If a name matches one of this service's networks, it refers
+	// to that network. Otherwise it refers to a client service, which need not exist yet.
 	From string `protobuf:"bytes,1,opt,name=from,proto3" json:"from,omitempty"`
 	// port and protocol restrict the entry to one port of the tasks. If both are unset, all ports are allowed.
 	Port     uint32        `protobuf:"varint,2,opt,name=port,proto3" json:"port,omitempty"`
 	Protocol Port_Protocol `protobuf:"varint,3,opt,name=protocol,proto3,enum=cluster.v1.Port_Protocol" json:"protocol,omitempty"`
-	// tasks selects the clients by label instead of by from.
+	// tasks selects the clients by label. It is an alternative to the "from" field.
 	Tasks *TaskSelector `protobuf:"bytes,4,opt,name=tasks,proto3" json:"tasks,omitempty"`
 	// end_port extends port to a range.
 	EndPort       uint32 `protobuf:"varint,5,opt,name=end_port,json=endPort,proto3" json:"end_port,omitempty"`
@@ -1784,9 +1788,9 @@ func (*GlobalJobMode) Descriptor() ([]byte, []int) {
 // network namespace, hostname, /etc/hosts and resolv.conf.
 type TaskSpec struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// containers are the pod's containers, at most 16. The first is the main container; the task finishes when
-	// it exits. The others are init containers and sidecars. They start in order before the main container, and
-	// stop in reverse order after it.
+	// containers are the pod's containers, at most 16. The first is the main container; the task finishes when that
+	// container exits. The others are init containers and sidecars. They start in order before the main container,
+	// and stop in reverse order after it.
 	Containers []*ContainerSpec `protobuf:"bytes,1,rep,name=containers,proto3" json:"containers,omitempty"`
 	// limits and reservations apply to the main container.
 	Limits       *Resources     `protobuf:"bytes,2,opt,name=limits,proto3" json:"limits,omitempty"`
@@ -1818,8 +1822,8 @@ type TaskSpec struct {
 	Labels map[string]string `protobuf:"bytes,70,rep,name=labels,proto3" json:"labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	// named_ports are the ports to which a balancer can refer by name.
 	NamedPorts []*NamedPort `protobuf:"bytes,71,rep,name=named_ports,json=namedPorts,proto3" json:"named_ports,omitempty"`
-	// subdomain is the name of a headless balancer of the same stack. If it selects the task, HOSTNAME.SUBDOMAIN
-	// resolves to the task under the balancer's domain.
+	// subdomain is the name of a headless balancer of the same stack. If that balancer selects the task,
+	// HOSTNAME.SUBDOMAIN resolves to the task under the balancer's domain.
 	Subdomain string `protobuf:"bytes,72,opt,name=subdomain,proto3" json:"subdomain,omitempty"`
 	// fs_group is a supplementary group of all containers. It gets ownership of, and write access to, the task's
 	// writable volumes and pod mounts.
@@ -2071,10 +2075,10 @@ type LogDriver struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// name is local, json-file, journald, syslog, fluentd, otlp or none. The default is local.
 	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	// options are Docker's --log-opt options, except those in credentials.
+	// options are Docker's --log-opt options, except the options in the credentials field.
 	Options map[string]string `protobuf:"bytes,2,rep,name=options,proto3" json:"options,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	// credentials are the options that the API never returns: otlp-headers. An update without credentials keeps
-	// the existing ones, unless it specifies a different receiver.
+	// credentials are the options that the API never returns: otlp-headers. An update without credentials keeps the
+	// existing ones, unless the update specifies a different log receiver.
 	Credentials   map[string]string `protobuf:"bytes,3,rep,name=credentials,proto3" json:"credentials,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2137,12 +2141,12 @@ type ContainerSpec struct {
 	Role  ContainerSpec_Role     `protobuf:"varint,60,opt,name=role,proto3,enum=cluster.v1.ContainerSpec_Role" json:"role,omitempty"`
 	// name is unique within the pod. The main container has no name and is displayed as "main".
 	Name string `protobuf:"bytes,61,opt,name=name,proto3" json:"name,omitempty"`
-	// limits and reservations apply to an init container or sidecar. The main container's are in TaskSpec.
+	// limits and reservations apply to an init container or sidecar. The main container's resources are in TaskSpec.
 	Limits       *Resources `protobuf:"bytes,62,opt,name=limits,proto3" json:"limits,omitempty"`
 	Reservations *Resources `protobuf:"bytes,63,opt,name=reservations,proto3" json:"reservations,omitempty"`
 	// image is NAME[:TAG][@DIGEST].
 	Image string `protobuf:"bytes,1,opt,name=image,proto3" json:"image,omitempty"`
-	// command replaces the image's entrypoint; args replace its command.
+	// command replaces the image's entrypoint; args replace the image's command.
 	Command []string `protobuf:"bytes,2,rep,name=command,proto3" json:"command,omitempty"`
 	Args    []string `protobuf:"bytes,3,rep,name=args,proto3" json:"args,omitempty"`
 	// env entries are KEY=VALUE. VALUE may contain templates (proto/template).
@@ -2191,8 +2195,9 @@ type ContainerSpec struct {
 	// seccomp is a seccomp profile in Docker's JSON format, or "unconfined". Empty selects
 	// Docker's default profile.
 	Seccomp string `protobuf:"bytes,33,opt,name=seccomp,proto3" json:"seccomp,omitempty"`
-	// apparmor is the name of a profile loaded on the node, or "unconfined". "docker-default" selects the
-	// node's default profile, if it has one. So does an empty name, unless the container is privileged.
+	// apparmor is the name of a profile loaded on the node, or "unconfined". "docker-default" selects the node's
+	// default profile, if the node has one. An empty name also selects the default profile, unless the container is
+	// privileged.
 	Apparmor string `protobuf:"bytes,34,opt,name=apparmor,proto3" json:"apparmor,omitempty"`
 	// open_paths disables the masked and read-only paths in /proc and /sys.
 	OpenPaths bool      `protobuf:"varint,35,opt,name=open_paths,json=openPaths,proto3" json:"open_paths,omitempty"`
@@ -2601,7 +2606,7 @@ func (x *Hook) GetSleep() *durationpb.Duration {
 type Device struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// path is the host path of a device or of a directory of devices. It can also be a CDI device name,
-	// VENDOR/CLASS=NAME, which takes neither target nor permissions.
+	// VENDOR/CLASS=NAME. For a CDI device, target and permissions must be empty.
 	Path string `protobuf:"bytes,1,opt,name=path,proto3" json:"path,omitempty"`
 	// target is the path in the container. It defaults to path.
 	Target string `protobuf:"bytes,2,opt,name=target,proto3" json:"target,omitempty"`
@@ -2802,7 +2807,8 @@ type HealthCheck struct {
 	Retries       uint32               `protobuf:"varint,8,opt,name=retries,proto3" json:"retries,omitempty"`
 	// initial_delay is the time between the container's start and the first check.
 	InitialDelay *durationpb.Duration `protobuf:"bytes,20,opt,name=initial_delay,json=initialDelay,proto3" json:"initial_delay,omitempty"`
-	// assume_healthy makes a liveness check count as passed until it has failed retries times.
+	// assume_healthy makes a liveness check count as passed until its number of failures reaches the "retries"
+	// setting.
 	AssumeHealthy bool `protobuf:"varint,21,opt,name=assume_healthy,json=assumeHealthy,proto3" json:"assume_healthy,omitempty"`
 	// successes is the number of consecutive passes after which a readiness check counts as passed. 0 means 1.
 	Successes uint32 `protobuf:"varint,22,opt,name=successes,proto3" json:"successes,omitempty"`
@@ -2944,7 +2950,7 @@ func (x *HealthCheck) GetGrpc() string {
 	return ""
 }
 
-// Resources are resource quantities. Zero means unlimited in limits, and none in reservations.
+// Resources are resource quantities. A limit of 0 means unlimited. A reservation of 0 reserves nothing.
 type Resources struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// nano_cpus is in billionths of a core.
@@ -3235,9 +3241,9 @@ func (x *GenericResource) GetNames() []string {
 type RestartPolicy struct {
 	state     protoimpl.MessageState  `protogen:"open.v1"`
 	Condition RestartPolicy_Condition `protobuf:"varint,1,opt,name=condition,proto3,enum=cluster.v1.RestartPolicy_Condition" json:"condition,omitempty"`
-	// delay is the delay before the first of consecutive restarts. The default is 5 s. It doubles with each
-	// restart, up to max_delay. The delay is reset once a task has run for at least 10 s and for longer than
-	// the delay before its start.
+	// delay is the delay before the first of consecutive restarts. The default is 5 s. It doubles with each restart,
+	// up to max_delay. The delay is reset once a task has run for at least 10 s and has also run for longer than its
+	// own restart delay.
 	Delay *durationpb.Duration `protobuf:"bytes,2,opt,name=delay,proto3" json:"delay,omitempty"`
 	// max_delay is the maximum backoff delay. The default is 5 min.
 	MaxDelay *durationpb.Duration `protobuf:"bytes,3,opt,name=max_delay,json=maxDelay,proto3" json:"max_delay,omitempty"`
@@ -3328,8 +3334,8 @@ type Placement struct {
 	// affinities are soft placement preferences, CONDITION[,weight=N]. A condition is a constraint,
 	// service==NAME or service!=NAME.
 	Affinities []string `protobuf:"bytes,5,rep,name=affinities,proto3" json:"affinities,omitempty"`
-	// node_selectors are alternatives: a node must match at least one, if there are any. Keys are the keys of
-	// constraints, such as node.hostname or node.labels.zone.
+	// node_selectors are combined with OR: if the list is not empty, a node must match at least one selector. Keys
+	// are the keys of constraints, such as node.hostname or node.labels.zone.
 	NodeSelectors  []*Selector         `protobuf:"bytes,10,rep,name=node_selectors,json=nodeSelectors,proto3" json:"node_selectors,omitempty"`
 	PreferredNodes []*WeightedSelector `protobuf:"bytes,11,rep,name=preferred_nodes,json=preferredNodes,proto3" json:"preferred_nodes,omitempty"`
 	TaskAffinities []*TaskAffinity     `protobuf:"bytes,12,rep,name=task_affinities,json=taskAffinities,proto3" json:"task_affinities,omitempty"`
@@ -3812,7 +3818,7 @@ func (x *UpdateConfig) GetPromote() UpdateConfig_Promote {
 	return UpdateConfig_PROMOTE_UNSPECIFIED
 }
 
-// UpdateStatus is the replicated progress of a rollout. A new leader resumes from it.
+// UpdateStatus is the replicated progress of a rollout. A new leader resumes from this status.
 type UpdateStatus struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
 	State       UpdateStatus_State     `protobuf:"varint,1,opt,name=state,proto3,enum=cluster.v1.UpdateStatus_State" json:"state,omitempty"`
@@ -3827,9 +3833,9 @@ type UpdateStatus struct {
 	Promoted bool `protobuf:"varint,7,opt,name=promoted,proto3" json:"promoted,omitempty"`
 	// paused_from is the state that a resume restores.
 	PausedFrom UpdateStatus_State `protobuf:"varint,8,opt,name=paused_from,json=pausedFrom,proto3,enum=cluster.v1.UpdateStatus_State" json:"paused_from,omitempty"`
-	// version is the log index of the last change. Set by the state machine. A status based on an older version
-	// is rejected with a conflict, so that a rollout that was paused concurrently does not continue. 0
-	// overwrites unconditionally.
+	// version is the log index of the last change. Set by the state machine. A status based on an older version is
+	// rejected with a conflict, so that the updater cannot overwrite a concurrent pause. 0 overwrites
+	// unconditionally.
 	Version uint64 `protobuf:"varint,9,opt,name=version,proto3" json:"version,omitempty"`
 	// resumed_at is when a user last resumed the rollout. Slots that started earlier are treated
 	// as started at that time.
@@ -3962,8 +3968,8 @@ type RebalanceStatus struct {
 	EndedAt *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=ended_at,json=endedAt,proto3" json:"ended_at,omitempty"`
 	// err is the reason why the rebalance stopped early.
 	Err string `protobuf:"bytes,6,opt,name=err,proto3" json:"err,omitempty"`
-	// restart is the ID of a task whose restart a user requested. If it is set, the only move is the
-	// replacement of that task, on any node.
+	// restart is set if a user requested the restart of a single task, and is that task's ID. The rebalance then
+	// replaces only that task, and the replacement may run on any node.
 	Restart       string `protobuf:"bytes,7,opt,name=restart,proto3" json:"restart,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -4060,8 +4066,9 @@ type SlotUpdate struct {
 	// done_at is when the slot's monitor period elapsed or its failure was counted.
 	DoneAt *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=done_at,json=doneAt,proto3" json:"done_at,omitempty"`
 	Failed bool                   `protobuf:"varint,5,opt,name=failed,proto3" json:"failed,omitempty"`
-	// task_id is the task whose failure was counted, and err is the reason. If very many slots fail, err is
-	// omitted for the later ones. With FAILURE_ACTION_WAIT, err alone marks a slot that has passed its deadline.
+	// task_id is the task whose failure was counted, and err is the reason. If very many slots fail, err is omitted
+	// for the later slots. With FAILURE_ACTION_WAIT, an err without a task_id means that the slot has passed its
+	// deadline.
 	TaskId        string `protobuf:"bytes,6,opt,name=task_id,json=taskId,proto3" json:"task_id,omitempty"`
 	Err           string `protobuf:"bytes,7,opt,name=err,proto3" json:"err,omitempty"`
 	unknownFields protoimpl.UnknownFields

@@ -187,7 +187,7 @@ func (TaskStatus_Failure) EnumDescriptor() ([]byte, []int) {
 	return file_cluster_v1_task_proto_rawDescGZIP(), []int{1, 0}
 }
 
-// Reason identifies some values of err more precisely than failure does.
+// Reason identifies some values of err more precisely than the failure field does.
 type TaskStatus_Reason int32
 
 const (
@@ -399,7 +399,7 @@ type Task struct {
 	DesiredAt    *timestamppb.Timestamp `protobuf:"bytes,14,opt,name=desired_at,json=desiredAt,proto3" json:"desired_at,omitempty"`
 	// start_after implements the restart delay: a replacement stays in READY until this time.
 	StartAfter *timestamppb.Timestamp `protobuf:"bytes,15,opt,name=start_after,json=startAfter,proto3" json:"start_after,omitempty"`
-	// predecessor is the task that this task replaces. If hold is set, this task starts only after the
+	// predecessor is the task that is replaced by this task. If hold is set, this task starts only after the
 	// predecessor has stopped or its node is down.
 	Predecessor string `protobuf:"bytes,16,opt,name=predecessor,proto3" json:"predecessor,omitempty"`
 	Hold        bool   `protobuf:"varint,17,opt,name=hold,proto3" json:"hold,omitempty"`
@@ -407,25 +407,27 @@ type Task struct {
 	MoveTo string `protobuf:"bytes,60,opt,name=move_to,json=moveTo,proto3" json:"move_to,omitempty"`
 	// preempted_by is the ID of the task that preempted this task.
 	PreemptedBy string `protobuf:"bytes,61,opt,name=preempted_by,json=preemptedBy,proto3" json:"preempted_by,omitempty"`
-	// attempt counts the consecutive restarts of this slot with this spec_version in which no task stayed up.
-	// The count determines the backoff delay.
+	// attempt counts the consecutive restarts of this slot with this spec_version, since a task last stayed up. The
+	// count determines the backoff delay.
 	Attempt uint32 `protobuf:"varint,18,opt,name=attempt,proto3" json:"attempt,omitempty"`
 	// restarted is the number of restarts with this spec_version that count toward the policy's max_attempts,
-	// including this task's. It is carried from task to task, so that counting needs no task history.
+	// including the restart that created this task. The number is carried from task to task, so that counting needs
+	// no task history.
 	Restarted uint32 `protobuf:"varint,25,opt,name=restarted,proto3" json:"restarted,omitempty"`
 	// status is the last observed status.
 	Status *TaskStatus `protobuf:"bytes,19,opt,name=status,proto3" json:"status,omitempty"`
 	// canary marks a task that runs alongside the slots that it may later replace.
 	Canary bool `protobuf:"varint,20,opt,name=canary,proto3" json:"canary,omitempty"`
-	// running_at is when the task was first observed RUNNING, by the leader's clock. It is unset if the task
-	// never ran. The state machine sets it once. The task's uptime, which drives backoff and update monitoring,
-	// is measured from it.
+	// running_at is when the task was first observed RUNNING, by the leader's clock. It is unset if the task never
+	// ran. The state machine sets it once. The task's uptime is measured from this time, and is used for backoff and
+	// update monitoring.
 	RunningAt *timestamppb.Timestamp `protobuf:"bytes,21,opt,name=running_at,json=runningAt,proto3" json:"running_at,omitempty"`
 	// desired_reason explains the desired state: why the task is being stopped, or why a replacement is waiting
 	// in READY. It comes from SetDesired.reason or is set at creation.
 	DesiredReason string `protobuf:"bytes,22,opt,name=desired_reason,json=desiredReason,proto3" json:"desired_reason,omitempty"`
 	// blocked is true if the task was created while ServiceSpec.blocked was set. Its spec, secrets and configs may be
-	// incomplete, so it is scheduled only if they are still the service's once the block is cleared.
+	// incomplete. Once the block is cleared, the task is therefore scheduled only if its spec, secrets and configs
+	// still match the service's.
 	Blocked       bool `protobuf:"varint,70,opt,name=blocked,proto3" json:"blocked,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -271,7 +271,7 @@ type Volume struct {
 	CreatedAt *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=created_at,json=createdAt,proto3" json:"created_at,omitempty"`
 	UpdatedAt *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=updated_at,json=updatedAt,proto3" json:"updated_at,omitempty"`
 	Spec      *VolumeSpec            `protobuf:"bytes,5,opt,name=spec,proto3" json:"spec,omitempty"`
-	// removed instructs nodes to delete their copies. The record is deleted with the last copy.
+	// removed instructs nodes to delete their copies. The record is deleted when the last copy is gone.
 	Removed bool          `protobuf:"varint,6,opt,name=removed,proto3" json:"removed,omitempty"`
 	Policy  *VolumePolicy `protobuf:"bytes,7,opt,name=policy,proto3" json:"policy,omitempty"`
 	// secret_ids are the IDs of the secrets that the policy refers to, under the same keys.
@@ -281,8 +281,8 @@ type Volume struct {
 	// copies are the copies that are missing or superseded, oldest entry first.
 	Copies     []*VolumeCopy `protobuf:"bytes,10,rep,name=copies,proto3" json:"copies,omitempty"`
 	DockerForm *DockerForm   `protobuf:"bytes,41,opt,name=docker_form,json=dockerForm,proto3" json:"docker_form,omitempty"`
-	// successor replaces this record when the last copy of the removed volume is gone. Only its spec and policy
-	// are set. It belongs to a Kubernetes claim that was deleted and created again.
+	// successor replaces this record when the last copy of the removed volume is gone. Only the successor's spec and
+	// policy are set. A volume gets a successor when its Kubernetes claim is deleted and created again.
 	Successor     *Volume `protobuf:"bytes,42,opt,name=successor,proto3" json:"successor,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -409,8 +409,8 @@ type VolumeCopy struct {
 	// node_id and hostname identify the node that last reported the copy.
 	NodeId   string `protobuf:"bytes,1,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
 	Hostname string `protobuf:"bytes,2,opt,name=hostname,proto3" json:"hostname,omitempty"`
-	// created_at and used_at are as in NodeVolume. They identify the copy when its disk
-	// returns under another node ID.
+	// created_at and used_at are as in NodeVolume. They identify the copy when its host rejoins the cluster under
+	// another node ID.
 	CreatedAt *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=created_at,json=createdAt,proto3" json:"created_at,omitempty"`
 	UsedAt    *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=used_at,json=usedAt,proto3" json:"used_at,omitempty"`
 	// missing is true if the copy's node was removed or no longer reports it.
@@ -919,8 +919,8 @@ type VolumeSpec struct {
 	// is removed with it.
 	Name   string            `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	Labels map[string]string `protobuf:"bytes,2,rep,name=labels,proto3" json:"labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	// options are type, device and o, as in mount(8). Without them, the volume is a directory on the node's
-	// disk, and the size option limits its size.
+	// options are type, device and o, as in mount(8). Without them, the volume is a directory on the node's disk, and
+	// the size option limits the directory's size.
 	Options       map[string]string `protobuf:"bytes,3,rep,name=options,proto3" json:"options,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -32,9 +32,9 @@ const (
 // Container is one container of a task.
 type Container struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// task is the task with its spec and status narrowed to this container, and with the container's ID
-	// (pod.Narrow). Templates are expanded. The hostname is filled in, as are the values inherited from the
-	// image: command, args, env, dir, user, labels and stop_signal. Credentials are omitted.
+	// task is the container's task, reduced to this one container (pod.Narrow). The spec, status and ID are the
+	// container's. Templates are expanded. The hostname is filled in, as are the values inherited from the image:
+	// command, args, env, dir, user, labels and stop_signal. Credentials are omitted.
 	Task *v1.Task `protobuf:"bytes,1,opt,name=task,proto3" json:"task,omitempty"`
 	// image_digest is empty if the image was never resolved and is not on the node.
 	ImageDigest string `protobuf:"bytes,2,opt,name=image_digest,json=imageDigest,proto3" json:"image_digest,omitempty"`
@@ -44,7 +44,8 @@ type Container struct {
 	Networks []*v1.Network `protobuf:"bytes,4,rep,name=networks,proto3" json:"networks,omitempty"`
 	// size is set if it was requested.
 	Size *Size `protobuf:"bytes,5,opt,name=size,proto3" json:"size,omitempty"`
-	// standalone is set if the container belongs to its node. task then presents it as a task without a service.
+	// standalone is set if the container belongs to the node instead of the cluster. The task field then presents the
+	// container as a task without a service.
 	Standalone *v11.Container `protobuf:"bytes,6,opt,name=standalone,proto3" json:"standalone,omitempty"`
 	// image_defaults is the "config" object of the image's OCI configuration, in JSON. Only GetContainer sets it, for a
 	// standalone container.

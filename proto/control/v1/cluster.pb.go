@@ -205,10 +205,10 @@ type RotateRootCARequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// version is the object version that spec is based on. 0 matches any version.
 	Version uint64 `protobuf:"varint,1,opt,name=version,proto3" json:"version,omitempty"`
-	// spec replaces the cluster's settings in the same write. If it is unset, they are unchanged. The external
-	// CAs of the current root are retained until the rotation is complete.
+	// spec replaces the cluster's settings in the same write. If spec is unset, the settings are unchanged. The
+	// external CAs of the current root are retained until the rotation is complete.
 	Spec *v1.ClusterSpec `protobuf:"bytes,2,opt,name=spec,proto3" json:"spec,omitempty"`
-	// ca_cert is the new root certificate, in PEM format. If it is empty, one is generated.
+	// ca_cert is the new root certificate, in PEM format. If it is empty, a root certificate is generated.
 	CaCert []byte `protobuf:"bytes,3,opt,name=ca_cert,json=caCert,proto3" json:"ca_cert,omitempty"`
 	// ca_key is the private key of ca_cert, in PEM format. It is empty if an external CA signs with that key.
 	CaKey         []byte `protobuf:"bytes,4,opt,name=ca_key,json=caKey,proto3" json:"ca_key,omitempty"`

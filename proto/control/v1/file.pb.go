@@ -195,8 +195,8 @@ func (x *FileView) GetUsers() []*FileUser {
 	return nil
 }
 
-// FileUser is a service that uses a revision of a secret or config: either the revision that its new tasks
-// get, or a revision that existing tasks still use.
+// FileUser is a service that uses a revision of a secret or config. The service either gives that revision to new
+// tasks, or has existing tasks that still use it.
 type FileUser struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	ServiceId string                 `protobuf:"bytes,1,opt,name=service_id,json=serviceId,proto3" json:"service_id,omitempty"`

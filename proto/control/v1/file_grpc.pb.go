@@ -36,8 +36,8 @@ type FileServiceClient interface {
 	ListFiles(ctx context.Context, in *ListFilesRequest, opts ...grpc.CallOption) (*ListFilesResponse, error)
 	GetFile(ctx context.Context, in *GetFileRequest, opts ...grpc.CallOption) (*GetFileResponse, error)
 	CreateFile(ctx context.Context, in *CreateFileRequest, opts ...grpc.CallOption) (*CreateFileResponse, error)
-	// UpdateFile stores new content for a secret or config as a new revision. The services that use it are
-	// updated to that revision.
+	// UpdateFile stores new content for a secret or config as a new revision. The services that use the secret or
+	// config are updated to that revision.
 	UpdateFile(ctx context.Context, in *UpdateFileRequest, opts ...grpc.CallOption) (*UpdateFileResponse, error)
 	// RemoveFile removes a secret or config. If it is in use, the call fails and the error lists its users.
 	RemoveFile(ctx context.Context, in *RemoveFileRequest, opts ...grpc.CallOption) (*RemoveFileResponse, error)
@@ -110,8 +110,8 @@ type FileServiceServer interface {
 	ListFiles(context.Context, *ListFilesRequest) (*ListFilesResponse, error)
 	GetFile(context.Context, *GetFileRequest) (*GetFileResponse, error)
 	CreateFile(context.Context, *CreateFileRequest) (*CreateFileResponse, error)
-	// UpdateFile stores new content for a secret or config as a new revision. The services that use it are
-	// updated to that revision.
+	// UpdateFile stores new content for a secret or config as a new revision. The services that use the secret or
+	// config are updated to that revision.
 	UpdateFile(context.Context, *UpdateFileRequest) (*UpdateFileResponse, error)
 	// RemoveFile removes a secret or config. If it is in use, the call fails and the error lists its users.
 	RemoveFile(context.Context, *RemoveFileRequest) (*RemoveFileResponse, error)

@@ -28,7 +28,8 @@ const (
 type LoadImageRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Data  []byte                 `protobuf:"bytes,1,opt,name=data,proto3" json:"data,omitempty"`
-	// platforms selects the images to load, in the first message. Empty selects those that the node can run.
+	// platforms is set in the first message and selects the images to load. Empty selects the images that the node
+	// can run.
 	Platforms     []string `protobuf:"bytes,2,rep,name=platforms,proto3" json:"platforms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -127,7 +128,7 @@ type PullImageRequest struct {
 	Image string                 `protobuf:"bytes,1,opt,name=image,proto3" json:"image,omitempty"`
 	// registry_auth is a base64-encoded JSON credential, as in Docker's X-Registry-Auth header.
 	RegistryAuth string `protobuf:"bytes,2,opt,name=registry_auth,json=registryAuth,proto3" json:"registry_auth,omitempty"`
-	// platform is OS[/ARCH[/VARIANT]]. Empty selects the node's.
+	// platform is OS[/ARCH[/VARIANT]]. Empty selects the node's platform.
 	Platform      string `protobuf:"bytes,3,opt,name=platform,proto3" json:"platform,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -512,7 +513,8 @@ type LocalImage struct {
 	Labels map[string]string `protobuf:"bytes,7,rep,name=labels,proto3" json:"labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	// target is the manifest or index that digest refers to. Only its first three fields are set.
 	Target *ImageManifest `protobuf:"bytes,8,opt,name=target,proto3" json:"target,omitempty"`
-	// manifests are the manifests below target, or target itself. GetImage always sets them.
+	// manifests are the manifests that the target index lists. If the target is itself a manifest, it is the only
+	// entry. GetImage always sets this field.
 	Manifests []*ImageManifest `protobuf:"bytes,9,rep,name=manifests,proto3" json:"manifests,omitempty"`
 	// tagged_at is when a user last bound the name on this node.
 	TaggedAt      *timestamppb.Timestamp `protobuf:"bytes,10,opt,name=tagged_at,json=taggedAt,proto3" json:"tagged_at,omitempty"`
@@ -782,7 +784,7 @@ type RemoveImageResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// untagged are the full names that were removed from the node.
 	Untagged []string `protobuf:"bytes,1,rep,name=untagged,proto3" json:"untagged,omitempty"`
-	// deleted are the digests of the content that was deleted with its last name.
+	// deleted are the digests of the content that was deleted because its last name was removed.
 	Deleted       []string `protobuf:"bytes,2,rep,name=deleted,proto3" json:"deleted,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -836,7 +838,7 @@ type GetImageRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// image is a reference, a digest or a digest prefix.
 	Image string `protobuf:"bytes,1,opt,name=image,proto3" json:"image,omitempty"`
-	// platform is OS[/ARCH[/VARIANT]]. Empty prefers the node's.
+	// platform is OS[/ARCH[/VARIANT]]. Empty prefers the node's platform.
 	Platform      string `protobuf:"bytes,2,opt,name=platform,proto3" json:"platform,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -953,7 +955,7 @@ type TagImageRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// image is as in GetImageRequest.
 	Image string `protobuf:"bytes,1,opt,name=image,proto3" json:"image,omitempty"`
-	// name is NAME[:TAG]. If it refers to another image, it is moved to this one.
+	// name is NAME[:TAG]. If another image has this name, the name moves to the selected image.
 	Name          string `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1044,7 +1046,7 @@ type SaveImagesRequest struct {
 	// images has 1 to 1,000 entries, each as in GetImageRequest. A name without a tag selects all
 	// tags of the repository.
 	Images []string `protobuf:"bytes,1,rep,name=images,proto3" json:"images,omitempty"`
-	// platforms selects the platforms to save. Empty selects all that the node stores.
+	// platforms selects the platforms to save. Empty selects all platforms that the node stores.
 	Platforms     []string `protobuf:"bytes,2,rep,name=platforms,proto3" json:"platforms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1212,8 +1214,8 @@ func (x *PushImageRequest) GetPlatform() string {
 
 type PushImageResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// On completion, progress.images has the digest and size of the manifest or index that the registry stores
-	// under each name.
+	// On completion, progress.images has an entry for each pushed name. The entry contains the digest and size of the
+	// manifest or index in the registry.
 	Progress      *ImageProgress `protobuf:"bytes,1,opt,name=progress,proto3" json:"progress,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1404,13 +1406,13 @@ type ImportOptions struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// name is NAME[:TAG]. Without it, the image is untagged.
 	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	// url is an HTTP or HTTPS address from which the node downloads the archive, instead of reading data.
+	// url is an HTTP or HTTPS address from which the node downloads the archive, instead of reading the data field.
 	Url string `protobuf:"bytes,2,opt,name=url,proto3" json:"url,omitempty"`
 	// changes are Dockerfile instructions that set the image's configuration.
 	Changes []string `protobuf:"bytes,3,rep,name=changes,proto3" json:"changes,omitempty"`
 	// message is the comment in the image's history.
 	Message string `protobuf:"bytes,4,opt,name=message,proto3" json:"message,omitempty"`
-	// platform is OS[/ARCH[/VARIANT]]. Empty selects the node's.
+	// platform is OS[/ARCH[/VARIANT]]. Empty selects the node's platform.
 	Platform      string `protobuf:"bytes,5,opt,name=platform,proto3" json:"platform,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -57,7 +57,8 @@ type ImageServiceClient interface {
 	SaveImages(ctx context.Context, in *SaveImagesRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[SaveImagesResponse], error)
 	// PushImage pushes an image to the registry in its name.
 	PushImage(ctx context.Context, in *PushImageRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[PushImageResponse], error)
-	// FindBlobs reports which blobs an archive for LoadImage may omit: those of the images that the caller may read.
+	// FindBlobs reports which blobs the caller may omit from an archive for LoadImage. A blob qualifies if it belongs
+	// to a stored image that the caller may read.
 	FindBlobs(ctx context.Context, in *FindBlobsRequest, opts ...grpc.CallOption) (*FindBlobsResponse, error)
 	// ImportImage creates an image from a tar archive of a root file system.
 	ImportImage(ctx context.Context, opts ...grpc.CallOption) (grpc.ClientStreamingClient[ImportImageRequest, ImportImageResponse], error)
@@ -271,7 +272,8 @@ type ImageServiceServer interface {
 	SaveImages(*SaveImagesRequest, grpc.ServerStreamingServer[SaveImagesResponse]) error
 	// PushImage pushes an image to the registry in its name.
 	PushImage(*PushImageRequest, grpc.ServerStreamingServer[PushImageResponse]) error
-	// FindBlobs reports which blobs an archive for LoadImage may omit: those of the images that the caller may read.
+	// FindBlobs reports which blobs the caller may omit from an archive for LoadImage. A blob qualifies if it belongs
+	// to a stored image that the caller may read.
 	FindBlobs(context.Context, *FindBlobsRequest) (*FindBlobsResponse, error)
 	// ImportImage creates an image from a tar archive of a root file system.
 	ImportImage(grpc.ClientStreamingServer[ImportImageRequest, ImportImageResponse]) error

@@ -90,8 +90,8 @@ type SubscribeLogsResponse struct {
 	Messages []*v1.LogMessage       `protobuf:"bytes,1,rep,name=messages,proto3" json:"messages,omitempty"`
 	// warning reports tasks whose node could not be reached.
 	Warning string `protobuf:"bytes,2,opt,name=warning,proto3" json:"warning,omitempty"`
-	// printing, if set, lists the tasks that may still produce output. A client that resumes the stream on
-	// another manager uses it to determine which tasks may have missing lines.
+	// printing, if set, lists the tasks that may still produce output. If a client resumes the stream on another
+	// manager, this list shows which tasks may have missing lines.
 	Printing      *Printing `protobuf:"bytes,3,opt,name=printing,proto3" json:"printing,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

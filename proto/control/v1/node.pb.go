@@ -503,7 +503,7 @@ func (x *RemoveNodeRequest) GetForce() bool {
 type RemoveNodeResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Id    string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	// warnings list the volumes that remain on the removed node, and their services.
+	// warnings list the volumes that remain on the removed node, and the services that use these volumes.
 	Warnings      []string `protobuf:"bytes,2,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

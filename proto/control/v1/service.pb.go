@@ -291,8 +291,8 @@ type ListServicesResponse struct {
 	Services []*ServiceView `protobuf:"bytes,1,rep,name=services,proto3" json:"services,omitempty"`
 	// next_page_token is the token for the next page. It is empty on the last page.
 	NextPageToken string `protobuf:"bytes,2,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
-	// state_etag identifies the state of the cluster that the page was read from. While
-	// it stays the same, no object of any kind has changed.
+	// state_etag identifies the state of the cluster that the page was read from. While the tag stays the same, no
+	// object of any kind has changed.
 	StateEtag     string `protobuf:"bytes,3,opt,name=state_etag,json=stateEtag,proto3" json:"state_etag,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -580,7 +580,7 @@ type ExplainServiceResponse struct {
 	// nodes lists the nodes that run tasks of the service first, then the eligible nodes in scheduling order,
 	// then all others.
 	Nodes []*NodeVerdict `protobuf:"bytes,2,rep,name=nodes,proto3" json:"nodes,omitempty"`
-	// left_out is the number of nodes omitted from nodes.
+	// left_out is the number of nodes omitted from the nodes field.
 	LeftOut       uint32 `protobuf:"varint,3,opt,name=left_out,json=leftOut,proto3" json:"left_out,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -961,8 +961,8 @@ type CreateServiceRequest struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Spec    *v1.ServiceSpec        `protobuf:"bytes,1,opt,name=spec,proto3" json:"spec,omitempty"`
 	Resolve ResolveImages          `protobuf:"varint,2,opt,name=resolve,proto3,enum=control.v1.ResolveImages" json:"resolve,omitempty"`
-	// keep_image_volumes adds a named volume mount to the spec for each volume that an image
-	// declares and no mount covers.
+	// keep_image_volumes adds a named volume mount to the spec for each volume that an image declares, unless a mount
+	// already covers the volume's path.
 	KeepImageVolumes bool `protobuf:"varint,3,opt,name=keep_image_volumes,json=keepImageVolumes,proto3" json:"keep_image_volumes,omitempty"`
 	// platforms, if not empty, override the supported platforms of the main image. They are for callers that
 	// have queried the registry themselves. The maximum is 256 entries.
@@ -1110,8 +1110,8 @@ type UpdateServiceRequest struct {
 	Plan bool `protobuf:"varint,5,opt,name=plan,proto3" json:"plan,omitempty"`
 	// force replaces all tasks even if nothing changes.
 	Force bool `protobuf:"varint,6,opt,name=force,proto3" json:"force,omitempty"`
-	// keep_image_volumes adds a named volume mount to the spec for each volume that an image
-	// declares and no mount covers.
+	// keep_image_volumes adds a named volume mount to the spec for each volume that an image declares, unless a mount
+	// already covers the volume's path.
 	KeepImageVolumes bool `protobuf:"varint,7,opt,name=keep_image_volumes,json=keepImageVolumes,proto3" json:"keep_image_volumes,omitempty"`
 	// platforms and allow_unresolved are as in CreateServiceRequest.
 	Platforms       []*v1.Platform                 `protobuf:"bytes,8,rep,name=platforms,proto3" json:"platforms,omitempty"`
@@ -1461,8 +1461,8 @@ func (x *ScaleServiceResponse) GetService() *v1.Service {
 type RollbackServiceRequest struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Service string                 `protobuf:"bytes,1,opt,name=service,proto3" json:"service,omitempty"`
-	// to is a spec number in the service's history. 0 selects the last completely rolled out spec whose tasks
-	// differ from the current ones.
+	// to is a spec number in the service's history. 0 selects the newest spec that was rolled out completely and
+	// whose tasks differ from the current tasks.
 	To            uint64 `protobuf:"varint,2,opt,name=to,proto3" json:"to,omitempty"`
 	Version       uint64 `protobuf:"varint,3,opt,name=version,proto3" json:"version,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -1523,8 +1523,8 @@ func (x *RollbackServiceRequest) GetVersion() uint64 {
 type RollbackServiceResponse struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Service *v1.Service            `protobuf:"bytes,1,opt,name=service,proto3" json:"service,omitempty"`
-	// to is the history number of the restored spec. It is 0 in the response to a retry of a request whose
-	// first response was lost.
+	// to is the history number of the restored spec. It is 0 if the request is a retry and an earlier attempt was
+	// already applied.
 	To            uint64 `protobuf:"varint,2,opt,name=to,proto3" json:"to,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -24,8 +24,8 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// OnDrift specifies how to handle drift: manual changes since the last revision that the
-// declaration would revert.
+// OnDrift specifies how to handle drift. Drift is a manual change that was made after the last revision and would
+// be reverted by the declaration.
 type OnDrift int32
 
 const (
@@ -95,8 +95,8 @@ type ApplyRequest struct {
 	PruneFiles bool          `protobuf:"varint,5,opt,name=prune_files,json=pruneFiles,proto3" json:"prune_files,omitempty"`
 	Resolve    ResolveImages `protobuf:"varint,6,opt,name=resolve,proto3,enum=control.v1.ResolveImages" json:"resolve,omitempty"`
 	OnDrift    OnDrift       `protobuf:"varint,7,opt,name=on_drift,json=onDrift,proto3,enum=control.v1.OnDrift" json:"on_drift,omitempty"`
-	// based_on are the versions that objects must still have, such as the versions in an approved plan. A
-	// mismatch returns a conflict.
+	// based_on lists the expected versions of objects, such as the versions in an approved plan. A mismatch returns a
+	// conflict.
 	BasedOn []*ObjectVersion `protobuf:"bytes,8,rep,name=based_on,json=basedOn,proto3" json:"based_on,omitempty"`
 	// external_volumes are the names of the volumes that the stack does not own. If the stack previously owned
 	// one of them, that volume loses the stack's label.
@@ -299,9 +299,9 @@ func (x *ApplyResponse) GetPlan() *StackPlan {
 // StackPlan describes the actual or planned effect of a write to a stack.
 type StackPlan struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// objects are ordered by kind, then name. They include services outside the stack that get new content of
-	// one of its secrets or configs. In the response to a retry of a request whose first response was lost,
-	// only object, action and spec_version are set.
+	// objects are ordered by kind, then name. A service outside the stack is included if it gets new content from one
+	// of the stack's secrets or configs. If the request is a retry and an earlier attempt was already applied, only
+	// object, action and spec_version are set.
 	Objects  []*PlannedObject `protobuf:"bytes,1,rep,name=objects,proto3" json:"objects,omitempty"`
 	Warnings []string         `protobuf:"bytes,2,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	// revision is the stack's revision number after the write.
@@ -379,12 +379,13 @@ type PlannedObject struct {
 	Version uint64 `protobuf:"varint,3,opt,name=version,proto3" json:"version,omitempty"`
 	// fields are the fields that a CHANGE modifies.
 	Fields []*FieldChange `protobuf:"bytes,4,rep,name=fields,proto3" json:"fields,omitempty"`
-	// drift are the manually changed fields. In each, from is the current value and to is the declared value.
+	// drift are the manually changed fields. In each entry, "from" is the current value and "to" is the declared
+	// value.
 	Drift []*FieldChange `protobuf:"bytes,5,rep,name=drift,proto3" json:"drift,omitempty"`
 	// slots describe the effect of a service's CHANGE on its tasks. They are set only in a plan.
 	Slots []*PlannedSlot `protobuf:"bytes,6,rep,name=slots,proto3" json:"slots,omitempty"`
-	// spec_version identifies the service rollout that the write started. It is 0 if the write
-	// started none, and in a plan.
+	// spec_version identifies the service rollout that the write started. It is 0 in a plan, or if the write started
+	// no rollout.
 	SpecVersion   uint64 `protobuf:"varint,7,opt,name=spec_version,json=specVersion,proto3" json:"spec_version,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

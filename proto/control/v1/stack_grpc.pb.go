@@ -35,7 +35,7 @@ const (
 // StackService manages stacks: sets of objects with one owner. Each write is one log entry. Responses never
 // contain a secret's content or a credential.
 type StackServiceClient interface {
-	// Apply atomically updates the stack to match the declaration. If it already matches, nothing is written.
+	// Apply atomically updates the stack to match the declaration. If the stack already matches, nothing is written.
 	Apply(ctx context.Context, in *ApplyRequest, opts ...grpc.CallOption) (*ApplyResponse, error)
 	// ListStacks includes stacks created by Docker's tools, which have no revisions.
 	ListStacks(ctx context.Context, in *ListStacksRequest, opts ...grpc.CallOption) (*ListStacksResponse, error)
@@ -126,7 +126,7 @@ func (c *stackServiceClient) RemoveStack(ctx context.Context, in *RemoveStackReq
 // StackService manages stacks: sets of objects with one owner. Each write is one log entry. Responses never
 // contain a secret's content or a credential.
 type StackServiceServer interface {
-	// Apply atomically updates the stack to match the declaration. If it already matches, nothing is written.
+	// Apply atomically updates the stack to match the declaration. If the stack already matches, nothing is written.
 	Apply(context.Context, *ApplyRequest) (*ApplyResponse, error)
 	// ListStacks includes stacks created by Docker's tools, which have no revisions.
 	ListStacks(context.Context, *ListStacksRequest) (*ListStacksResponse, error)

@@ -37,8 +37,7 @@ type ListTasksRequest struct {
 	PageToken string `protobuf:"bytes,4,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
 	// desired selects the tasks whose desired state is one of these.
 	Desired []v1.TaskState `protobuf:"varint,5,rep,packed,name=desired,proto3,enum=cluster.v1.TaskState" json:"desired,omitempty"`
-	// service_labels (KEY or KEY=VALUE) select the tasks whose service exists and has
-	// all of them.
+	// service_labels (KEY or KEY=VALUE) select the tasks whose service exists and has all of these labels.
 	ServiceLabels []string `protobuf:"bytes,6,rep,name=service_labels,json=serviceLabels,proto3" json:"service_labels,omitempty"`
 	// up_to_date selects the tasks that a rollout of their service would not replace.
 	UpToDate      bool `protobuf:"varint,7,opt,name=up_to_date,json=upToDate,proto3" json:"up_to_date,omitempty"`

@@ -149,7 +149,7 @@ type VolumeView struct {
 	MoveTarget string `protobuf:"bytes,5,opt,name=move_target,json=moveTarget,proto3" json:"move_target,omitempty"`
 	// transfer is the progress last reported by the target of volume.move.
 	Transfer *v1.VolumeTransfer `protobuf:"bytes,6,opt,name=transfer,proto3" json:"transfer,omitempty"`
-	// move_stalled is true if volume.move can no longer be aborted, and the node that it waits for is down or
+	// move_stalled is true if volume.move can no longer be aborted, and the node that the move waits for is down or
 	// reports an error.
 	MoveStalled bool `protobuf:"varint,7,opt,name=move_stalled,json=moveStalled,proto3" json:"move_stalled,omitempty"`
 	// tasks counts the tasks that use the volume on nodes that are not down.
@@ -899,13 +899,13 @@ func (*CancelVolumeMoveResponse) Descriptor() ([]byte, []int) {
 	return file_control_v1_volume_proto_rawDescGZIP(), []int{15}
 }
 
-// ChooseVolumeCopyRequest must set one of the fields node and empty.
+// ChooseVolumeCopyRequest must set either the "node" field or the "empty" field.
 type ChooseVolumeCopyRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	// node is the hostname or ID of the node with the copy to use.
 	Node string `protobuf:"bytes,2,opt,name=node,proto3" json:"node,omitempty"`
-	// empty supersedes every copy, so that the next task creates a new one.
+	// empty supersedes every copy, so that the next task creates a new, empty volume.
 	Empty         bool `protobuf:"varint,3,opt,name=empty,proto3" json:"empty,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

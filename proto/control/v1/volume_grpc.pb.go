@@ -40,7 +40,7 @@ const (
 type VolumeServiceClient interface {
 	ListVolumes(ctx context.Context, in *ListVolumesRequest, opts ...grpc.CallOption) (*ListVolumesResponse, error)
 	GetVolume(ctx context.Context, in *GetVolumeRequest, opts ...grpc.CallOption) (*GetVolumeResponse, error)
-	// CreateVolume defines a volume. A node creates it when a task needs it.
+	// CreateVolume defines a volume. A node creates the volume when a task needs it.
 	CreateVolume(ctx context.Context, in *CreateVolumeRequest, opts ...grpc.CallOption) (*CreateVolumeResponse, error)
 	// RemoveVolume removes a volume. If it is in use, the call fails and the error lists its users.
 	RemoveVolume(ctx context.Context, in *RemoveVolumeRequest, opts ...grpc.CallOption) (*RemoveVolumeResponse, error)
@@ -50,8 +50,8 @@ type VolumeServiceClient interface {
 	MoveVolumes(ctx context.Context, in *MoveVolumesRequest, opts ...grpc.CallOption) (*MoveVolumesResponse, error)
 	// CancelVolumeMove cancels a move that has not switched to its target yet.
 	CancelVolumeMove(ctx context.Context, in *CancelVolumeMoveRequest, opts ...grpc.CallOption) (*CancelVolumeMoveResponse, error)
-	// ChooseVolumeCopy selects the copy of a volume that tasks use, or lets them start with
-	// an empty volume. It deletes no data.
+	// ChooseVolumeCopy selects the copy of a volume that tasks use, or lets the tasks start with an empty volume. It
+	// deletes no data.
 	ChooseVolumeCopy(ctx context.Context, in *ChooseVolumeCopyRequest, opts ...grpc.CallOption) (*ChooseVolumeCopyResponse, error)
 	// BackupVolume streams the content of a volume as a tar archive.
 	BackupVolume(ctx context.Context, in *BackupVolumeRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[BackupVolumeResponse], error)
@@ -187,7 +187,7 @@ type VolumeService_RestoreVolumeClient = grpc.ClientStreamingClient[RestoreVolum
 type VolumeServiceServer interface {
 	ListVolumes(context.Context, *ListVolumesRequest) (*ListVolumesResponse, error)
 	GetVolume(context.Context, *GetVolumeRequest) (*GetVolumeResponse, error)
-	// CreateVolume defines a volume. A node creates it when a task needs it.
+	// CreateVolume defines a volume. A node creates the volume when a task needs it.
 	CreateVolume(context.Context, *CreateVolumeRequest) (*CreateVolumeResponse, error)
 	// RemoveVolume removes a volume. If it is in use, the call fails and the error lists its users.
 	RemoveVolume(context.Context, *RemoveVolumeRequest) (*RemoveVolumeResponse, error)
@@ -197,8 +197,8 @@ type VolumeServiceServer interface {
 	MoveVolumes(context.Context, *MoveVolumesRequest) (*MoveVolumesResponse, error)
 	// CancelVolumeMove cancels a move that has not switched to its target yet.
 	CancelVolumeMove(context.Context, *CancelVolumeMoveRequest) (*CancelVolumeMoveResponse, error)
-	// ChooseVolumeCopy selects the copy of a volume that tasks use, or lets them start with
-	// an empty volume. It deletes no data.
+	// ChooseVolumeCopy selects the copy of a volume that tasks use, or lets the tasks start with an empty volume. It
+	// deletes no data.
 	ChooseVolumeCopy(context.Context, *ChooseVolumeCopyRequest) (*ChooseVolumeCopyResponse, error)
 	// BackupVolume streams the content of a volume as a tar archive.
 	BackupVolume(*BackupVolumeRequest, grpc.ServerStreamingServer[BackupVolumeResponse]) error

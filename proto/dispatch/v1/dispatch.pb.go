@@ -190,12 +190,12 @@ func (x *FindImageUsersRequest) GetDigest() string {
 
 type FindImageUsersResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// services names the services that refer to the image in their spec, their history or a task that is not in
-	// a terminal state. It has only the first five names, in sorted order.
+	// services names the services that refer to the image in their spec, their history or a non-terminal task. It has
+	// only the first five names, in sorted order.
 	Services []string `protobuf:"bytes,1,rep,name=services,proto3" json:"services,omitempty"`
 	// more counts the additional services that refer to the image.
 	More uint32 `protobuf:"varint,2,opt,name=more,proto3" json:"more,omitempty"`
-	// elsewhere is true if the node's copy is a replica of an image that a user supplied to another node.
+	// elsewhere is true if a user supplied the image to another node, and this node has only a replica.
 	Elsewhere     bool `protobuf:"varint,3,opt,name=elsewhere,proto3" json:"elsewhere,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -675,8 +675,8 @@ func (x *Register) GetMeshDigest() []byte {
 type Registered struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	SessionId string                 `protobuf:"bytes,1,opt,name=session_id,json=sessionId,proto3" json:"session_id,omitempty"`
-	// heartbeat_period is the interval between heartbeats. The node is marked down after three
-	// periods without one.
+	// heartbeat_period is the interval between heartbeats. The node is marked down after three periods without a
+	// heartbeat.
 	HeartbeatPeriod *durationpb.Duration `protobuf:"bytes,2,opt,name=heartbeat_period,json=heartbeatPeriod,proto3" json:"heartbeat_period,omitempty"`
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
@@ -1139,8 +1139,8 @@ type Assignments struct {
 	// update to the assignments at index base.
 	Full bool   `protobuf:"varint,2,opt,name=full,proto3" json:"full,omitempty"`
 	Base uint64 `protobuf:"varint,3,opt,name=base,proto3" json:"base,omitempty"`
-	// tasks are the tasks to run, keep ready or stop on this node. Tasks missing from a full set no longer
-	// exist, and the node removes them without a status report.
+	// tasks are the tasks to run, keep ready or stop on this node. If a task is missing from a full set, the task no
+	// longer exists, and the node removes it without a status report.
 	Tasks     []*TaskAssignment `protobuf:"bytes,4,rep,name=tasks,proto3" json:"tasks,omitempty"`
 	GoneTasks []string          `protobuf:"bytes,5,rep,name=gone_tasks,json=goneTasks,proto3" json:"gone_tasks,omitempty"`
 	// peers are the other nodes that take part in the overlay.
@@ -1168,8 +1168,8 @@ type Assignments struct {
 	GoneHosts []string    `protobuf:"bytes,21,rep,name=gone_hosts,json=goneHosts,proto3" json:"gone_hosts,omitempty"`
 	// mesh_digest identifies the mesh (peers, ports, services and hosts) that results from this message.
 	MeshDigest []byte `protobuf:"bytes,22,opt,name=mesh_digest,json=meshDigest,proto3" json:"mesh_digest,omitempty"`
-	// mesh_base is set only in a full set, to Register.mesh_digest. The message then replaces only the tasks, and is an
-	// incremental update to that mesh.
+	// mesh_base may be set only in a full set, and then equals Register.mesh_digest. Such a message replaces all
+	// tasks, but contains only the changes to the mesh with that digest.
 	MeshBase      []byte `protobuf:"bytes,23,opt,name=mesh_base,json=meshBase,proto3" json:"mesh_base,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1545,8 +1545,8 @@ func (x *ImageOrders) GetKeep() []string {
 type TaskAssignment struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Task  *v1.Task               `protobuf:"bytes,1,opt,name=task,proto3" json:"task,omitempty"`
-	// sources are the alternatives to the registry for fetching the task's images, one for each image that
-	// other nodes store. They are sent only while the task still needs its image.
+	// sources list the nodes from which the task's images can be fetched instead of the registry. There is one entry
+	// for each image that other nodes store. They are sent only while the task still needs its image.
 	Sources       []*ImageSource `protobuf:"bytes,2,rep,name=sources,proto3" json:"sources,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1615,8 +1615,9 @@ type Peer struct {
 	// found are the verified addresses: the subset of data_addr and addresses at which managers
 	// reached the peer.
 	Found []string `protobuf:"bytes,10,rep,name=found,proto3" json:"found,omitempty"`
-	// blocks are the peer's own prefixes of the ingress network: an IPv4 /24 and an IPv6 /120. No other node has a task
-	// in them. attachments may omit their addresses, except those that serve a published port or a route.
+	// blocks are the peer's own prefixes of the ingress network: an IPv4 /24 and an IPv6 /120. Only this peer's tasks
+	// have addresses in these blocks. The attachments field may omit such an address, unless the address serves a
+	// published port or a route.
 	Blocks        []string `protobuf:"bytes,11,rep,name=blocks,proto3" json:"blocks,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1842,7 +1843,7 @@ type MeshEndpoint struct {
 	Addresses []string `protobuf:"bytes,2,rep,name=addresses,proto3" json:"addresses,omitempty"`
 	Target    uint32   `protobuf:"varint,3,opt,name=target,proto3" json:"target,omitempty"`
 	NodeId    string   `protobuf:"bytes,4,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
-	// ignore_readiness keeps the endpoint on its own node while its task is not ready.
+	// ignore_readiness makes the task's own node keep routing to the endpoint even while the task is not ready.
 	IgnoreReadiness bool `protobuf:"varint,5,opt,name=ignore_readiness,json=ignoreReadiness,proto3" json:"ignore_readiness,omitempty"`
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
@@ -1913,8 +1914,8 @@ func (x *MeshEndpoint) GetIgnoreReadiness() bool {
 	return false
 }
 
-// MeshService is a service in one of its networks, with the tasks that accept connections in that network.
-// An endpoint of a standalone container is sent as a service with the endpoint's ID and no virtual IPs.
+// MeshService is a service in one of its networks, with the tasks that accept connections in that network. A
+// standalone container's endpoint is also sent as a MeshService, which has the endpoint's ID and no virtual IPs.
 type MeshService struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	ServiceId string                 `protobuf:"bytes,1,opt,name=service_id,json=serviceId,proto3" json:"service_id,omitempty"`
@@ -1922,8 +1923,8 @@ type MeshService struct {
 	Name      string                 `protobuf:"bytes,3,opt,name=name,proto3" json:"name,omitempty"`
 	// aliases are the service's additional DNS names in this network.
 	Aliases []string `protobuf:"bytes,4,rep,name=aliases,proto3" json:"aliases,omitempty"`
-	// virtual are the service's virtual IPs in this network, IPv4 first. If there are none, its name resolves
-	// to the addresses of its endpoints.
+	// virtual are the service's virtual IPs in this network, IPv4 first. If there are none, the service's name
+	// resolves to the addresses of its endpoints.
 	Virtual []string `protobuf:"bytes,5,rep,name=virtual,proto3" json:"virtual,omitempty"`
 	// endpoints are ordered by task_id.
 	Endpoints []*ServiceEndpoint `protobuf:"bytes,6,rep,name=endpoints,proto3" json:"endpoints,omitempty"`
@@ -1948,7 +1949,7 @@ type MeshService struct {
 	// isolated extends the network policy to the tasks' published ports. Each task may still connect to itself.
 	Isolated bool `protobuf:"varint,15,opt,name=isolated,proto3" json:"isolated,omitempty"`
 	// balancer is set if the entry is a balancer. service_id is then the balancer's ID and name is its full DNS name.
-	// unready lists all other selected tasks that have not ended, without addresses.
+	// The unready field then lists the selected non-terminal tasks that are not endpoints, and omits their addresses.
 	Balancer      *MeshBalancer `protobuf:"bytes,16,opt,name=balancer,proto3" json:"balancer,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2159,13 +2160,13 @@ func (x *MeshBalancer) GetExternalName() string {
 	return ""
 }
 
-// MeshBalancerPort is a port of a balancer. ServiceEndpoint.targets contains its translation.
+// MeshBalancerPort is a port of a balancer. ServiceEndpoint.targets contains the task port that this port maps to.
 type MeshBalancerPort struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Name     string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	Protocol v1.Port_Protocol       `protobuf:"varint,2,opt,name=protocol,proto3,enum=cluster.v1.Port_Protocol" json:"protocol,omitempty"`
 	Port     uint32                 `protobuf:"varint,3,opt,name=port,proto3" json:"port,omitempty"`
-	// published is true if a published port leads to this port.
+	// published is true if a published port routes to this port.
 	Published     bool `protobuf:"varint,4,opt,name=published,proto3" json:"published,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2562,8 +2563,8 @@ type Settings struct {
 	Managers   []string `protobuf:"bytes,4,rep,name=managers,proto3" json:"managers,omitempty"`
 	GossipKeys [][]byte `protobuf:"bytes,5,rep,name=gossip_keys,json=gossipKeys,proto3" json:"gossip_keys,omitempty"`
 	ClusterId  string   `protobuf:"bytes,6,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
-	// roots_digest is the SHA-256 of the root certificates that nodes should trust. tls_sans are the additional
-	// names of managers. A node whose certificate does not match renews it.
+	// roots_digest is the SHA-256 of the root certificates that nodes should trust. tls_sans are the additional names
+	// of managers. A node renews its certificate if the certificate does not match these settings.
 	RootsDigest     []byte               `protobuf:"bytes,25,opt,name=roots_digest,json=rootsDigest,proto3" json:"roots_digest,omitempty"`
 	TlsSans         []string             `protobuf:"bytes,26,rep,name=tls_sans,json=tlsSans,proto3" json:"tls_sans,omitempty"`
 	HeartbeatPeriod *durationpb.Duration `protobuf:"bytes,7,opt,name=heartbeat_period,json=heartbeatPeriod,proto3" json:"heartbeat_period,omitempty"`

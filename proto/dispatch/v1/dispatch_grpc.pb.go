@@ -139,8 +139,8 @@ const (
 type InventoryServiceClient interface {
 	// FindImageUsers reports why an image on the calling node must be retained.
 	FindImageUsers(ctx context.Context, in *FindImageUsersRequest, opts ...grpc.CallOption) (*FindImageUsersResponse, error)
-	// FetchFile returns the content of a revision of a secret or config. The calling node must have a task that
-	// uses the revision and is not in a terminal state.
+	// FetchFile returns the content of a revision of a secret or config. A non-terminal task on the calling node must
+	// use the revision.
 	FetchFile(ctx context.Context, in *FetchFileRequest, opts ...grpc.CallOption) (*FetchFileResponse, error)
 }
 
@@ -181,8 +181,8 @@ func (c *inventoryServiceClient) FetchFile(ctx context.Context, in *FetchFileReq
 type InventoryServiceServer interface {
 	// FindImageUsers reports why an image on the calling node must be retained.
 	FindImageUsers(context.Context, *FindImageUsersRequest) (*FindImageUsersResponse, error)
-	// FetchFile returns the content of a revision of a secret or config. The calling node must have a task that
-	// uses the revision and is not in a terminal state.
+	// FetchFile returns the content of a revision of a secret or config. A non-terminal task on the calling node must
+	// use the revision.
 	FetchFile(context.Context, *FetchFileRequest) (*FetchFileResponse, error)
 	mustEmbedUnimplementedInventoryServiceServer()
 }

@@ -31,7 +31,8 @@ const (
 //
 // EndpointService connects the standalone containers of the calling node to networks of the cluster.
 type EndpointServiceClient interface {
-	// FindNetwork returns a network that the node's containers may join. Any other network is PermissionDenied.
+	// FindNetwork returns a network that the node's containers may join. For any other network, it returns
+	// PermissionDenied.
 	FindNetwork(ctx context.Context, in *FindNetworkRequest, opts ...grpc.CallOption) (*FindNetworkResponse, error)
 	// PutEndpoint creates an endpoint, or changes its names.
 	PutEndpoint(ctx context.Context, in *PutEndpointRequest, opts ...grpc.CallOption) (*PutEndpointResponse, error)
@@ -83,7 +84,8 @@ func (c *endpointServiceClient) DeleteEndpoint(ctx context.Context, in *DeleteEn
 //
 // EndpointService connects the standalone containers of the calling node to networks of the cluster.
 type EndpointServiceServer interface {
-	// FindNetwork returns a network that the node's containers may join. Any other network is PermissionDenied.
+	// FindNetwork returns a network that the node's containers may join. For any other network, it returns
+	// PermissionDenied.
 	FindNetwork(context.Context, *FindNetworkRequest) (*FindNetworkResponse, error)
 	// PutEndpoint creates an endpoint, or changes its names.
 	PutEndpoint(context.Context, *PutEndpointRequest) (*PutEndpointResponse, error)

@@ -45,7 +45,7 @@ type Event struct {
 	By string `protobuf:"bytes,7,opt,name=by,proto3" json:"by,omitempty"`
 	// reason is the cause of the event, if it is known.
 	Reason string `protobuf:"bytes,8,opt,name=reason,proto3" json:"reason,omitempty"`
-	// The service, node and image that the object belongs to or runs, if any.
+	// The following fields identify the object's service, node and image, where applicable.
 	ServiceId   string `protobuf:"bytes,9,opt,name=service_id,json=serviceId,proto3" json:"service_id,omitempty"`
 	ServiceName string `protobuf:"bytes,10,opt,name=service_name,json=serviceName,proto3" json:"service_name,omitempty"`
 	NodeId      string `protobuf:"bytes,11,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
@@ -320,7 +320,7 @@ type Note struct {
 	Action     string            `protobuf:"bytes,3,opt,name=action,proto3" json:"action,omitempty"`
 	Reason     string            `protobuf:"bytes,4,opt,name=reason,proto3" json:"reason,omitempty"`
 	Attributes map[string]string `protobuf:"bytes,5,rep,name=attributes,proto3" json:"attributes,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	// origin is the actor, if it is not the proposer.
+	// origin is the actor, if the actor differs from the proposer of the raft command.
 	Origin        *Origin `protobuf:"bytes,6,opt,name=origin,proto3" json:"origin,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -452,8 +452,8 @@ func (x *Gap) GetTime() *timestamppb.Timestamp {
 	return nil
 }
 
-// WatchEventsRequest selects events. If none of after, since, until, tail and no_follow is set, the stream
-// starts with the next new event.
+// WatchEventsRequest selects events. If the fields "after", "since", "until", "tail" and "no_follow" are all unset,
+// the stream starts with the next new event.
 type WatchEventsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// after excludes the events up to this position.
@@ -546,7 +546,8 @@ func (x *WatchEventsRequest) GetNoFollow() bool {
 
 type WatchEventsResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// gap is set if requested events that precede these events are no longer retained.
+	// gap is set if some requested events are no longer retained. The missing events precede the events in this
+	// response.
 	Gap    *Gap     `protobuf:"bytes,1,opt,name=gap,proto3" json:"gap,omitempty"`
 	Events []*Event `protobuf:"bytes,2,rep,name=events,proto3" json:"events,omitempty"`
 	// cursor is the stream's current position, including events that did not match.

@@ -32,11 +32,11 @@ const (
 //
 // EventService streams the cluster's events and accepts events that only a node can observe.
 type EventServiceClient interface {
-	// WatchEvents streams events in the order in which they occurred. The first response is sent immediately,
-	// even if it has no events. The stream fails with Unavailable when its manager loses leadership; retry with
-	// after set to the last cursor. A worker receives only the events of its own tasks and images.
+	// WatchEvents streams events in the order in which they occurred. The first response is sent immediately, even if
+	// it has no events. The stream fails with Unavailable when its manager loses leadership; retry with the "after"
+	// field set to the last cursor. A worker receives only the events of its own tasks and images.
 	WatchEvents(ctx context.Context, in *WatchEventsRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[WatchEventsResponse], error)
-	// ReportEvents records actions on the tasks of the calling node. Notes about other objects are counted as
+	// ReportEvents records actions on the tasks of the calling node. Events about other objects are counted as
 	// dropped. ResourceExhausted means that the node is rate limited and should retry later.
 	ReportEvents(ctx context.Context, in *ReportEventsRequest, opts ...grpc.CallOption) (*ReportEventsResponse, error)
 }
@@ -84,11 +84,11 @@ func (c *eventServiceClient) ReportEvents(ctx context.Context, in *ReportEventsR
 //
 // EventService streams the cluster's events and accepts events that only a node can observe.
 type EventServiceServer interface {
-	// WatchEvents streams events in the order in which they occurred. The first response is sent immediately,
-	// even if it has no events. The stream fails with Unavailable when its manager loses leadership; retry with
-	// after set to the last cursor. A worker receives only the events of its own tasks and images.
+	// WatchEvents streams events in the order in which they occurred. The first response is sent immediately, even if
+	// it has no events. The stream fails with Unavailable when its manager loses leadership; retry with the "after"
+	// field set to the last cursor. A worker receives only the events of its own tasks and images.
 	WatchEvents(*WatchEventsRequest, grpc.ServerStreamingServer[WatchEventsResponse]) error
-	// ReportEvents records actions on the tasks of the calling node. Notes about other objects are counted as
+	// ReportEvents records actions on the tasks of the calling node. Events about other objects are counted as
 	// dropped. ResourceExhausted means that the node is rate limited and should retry later.
 	ReportEvents(context.Context, *ReportEventsRequest) (*ReportEventsResponse, error)
 	mustEmbedUnimplementedEventServiceServer()

@@ -642,12 +642,13 @@ func (x *Exec) GetId() string {
 	return ""
 }
 
-// Attach connects to the container's main process. For a standalone container without a process, it connects to the
-// next one. A slow caller slows a standalone container down, whereas a task drops output.
+// Attach connects to the container's main process. If a standalone container is not running, Attach connects to the
+// process of the container's next start. If the caller reads slowly, a standalone container blocks on its output,
+// whereas a task's output is dropped.
 type Attach struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// stdin_once closes the standard input of a task's process when this client has closed its own. The process must not
-	// have a terminal. A standalone container has this setting in its spec instead.
+	// stdin_once closes the standard input of a task's process when this client has closed its sending side. The
+	// process must not have a terminal. A standalone container has this setting in its spec instead.
 	StdinOnce     bool `protobuf:"varint,1,opt,name=stdin_once,json=stdinOnce,proto3" json:"stdin_once,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -904,7 +905,8 @@ type OpenSessionResponse struct {
 	//	*OpenSessionResponse_Notice
 	//	*OpenSessionResponse_Exit
 	Kind isOpenSessionResponse_Kind `protobuf_oneof:"kind"`
-	// pid accompanies session_id. It is the PID on the node of a command that the session started, or 0.
+	// pid accompanies session_id. If the session started a command, pid is the command's PID on the host. Otherwise
+	// it is 0.
 	Pid           uint32 `protobuf:"varint,6,opt,name=pid,proto3" json:"pid,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1613,9 +1615,9 @@ type WriteArchiveRequest struct {
 	// keep_owners preserves the file owners in the archive. Otherwise files are owned by root.
 	KeepOwners bool   `protobuf:"varint,3,opt,name=keep_owners,json=keepOwners,proto3" json:"keep_owners,omitempty"`
 	Data       []byte `protobuf:"bytes,4,opt,name=data,proto3" json:"data,omitempty"`
-	// confine is set for an untrusted archive. It names one entry in the directory path. The archive may write
-	// only to that entry or below it; "." allows any entry. If confine is set, setuid and setgid bits are
-	// dropped.
+	// confine is set for an untrusted archive. It names one entry in the directory given by the path field. The
+	// archive may write only to that entry or below it; "." allows any entry. If confine is set, setuid and setgid
+	// bits are dropped.
 	Confine       string `protobuf:"bytes,5,opt,name=confine,proto3" json:"confine,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -195,9 +195,9 @@ const (
 // (call.To). Calls return FailedPrecondition if the container is not running, except that a standalone container
 // supports attach and file copies in any state.
 type InsideServiceClient interface {
-	// OpenSession connects the caller to a process. Closing the sending side closes the standard input of a
-	// command without a terminal. If the call is canceled or the connection is lost, a command receives SIGHUP
-	// and is then killed, while an attached container keeps running.
+	// OpenSession connects the caller to a process. Closing the sending side closes the standard input of a command
+	// without a terminal. If the call is canceled or the connection is lost, a command receives SIGHUP and is then
+	// killed. An attached container keeps running in that case.
 	OpenSession(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[OpenSessionRequest, OpenSessionResponse], error)
 	// ResizeSession and SignalSession are separate calls, so that they are not blocked behind input that the
 	// process does not read.
@@ -367,9 +367,9 @@ func (c *insideServiceClient) PauseTask(ctx context.Context, in *PauseTaskReques
 // (call.To). Calls return FailedPrecondition if the container is not running, except that a standalone container
 // supports attach and file copies in any state.
 type InsideServiceServer interface {
-	// OpenSession connects the caller to a process. Closing the sending side closes the standard input of a
-	// command without a terminal. If the call is canceled or the connection is lost, a command receives SIGHUP
-	// and is then killed, while an attached container keeps running.
+	// OpenSession connects the caller to a process. Closing the sending side closes the standard input of a command
+	// without a terminal. If the call is canceled or the connection is lost, a command receives SIGHUP and is then
+	// killed. An attached container keeps running in that case.
 	OpenSession(grpc.BidiStreamingServer[OpenSessionRequest, OpenSessionResponse]) error
 	// ResizeSession and SignalSession are separate calls, so that they are not blocked behind input that the
 	// process does not read.

@@ -26,12 +26,13 @@ const (
 
 type WriteDocumentsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// stack is the Kubernetes namespace. It is empty for objects without a namespace, which translate to nothing.
+	// stack is the Kubernetes namespace. It is empty for objects without a namespace. Such documents translate to no
+	// muster objects.
 	Stack string `protobuf:"bytes,1,opt,name=stack,proto3" json:"stack,omitempty"`
 	// index is the log index of the state that the request was computed from. The request fails with a conflict
 	// if a document of the stack was written or deleted after that index.
 	Index uint64 `protobuf:"varint,2,opt,name=index,proto3" json:"index,omitempty"`
-	// put creates or replaces documents. Their stack is set to the request's.
+	// put creates or replaces documents. Their stack is set to the request's stack.
 	Put []*v1.Document `protobuf:"bytes,3,rep,name=put,proto3" json:"put,omitempty"`
 	// delete removes documents. Only resource and name are read.
 	Delete []*v1.Document `protobuf:"bytes,4,rep,name=delete,proto3" json:"delete,omitempty"`
@@ -45,7 +46,7 @@ type WriteDocumentsRequest struct {
 	Remove []*v1.ObjectRef `protobuf:"bytes,7,rep,name=remove,proto3" json:"remove,omitempty"`
 	// no_roll names the secrets and configs whose new content reaches only new tasks.
 	NoRoll []string `protobuf:"bytes,8,rep,name=no_roll,json=noRoll,proto3" json:"no_roll,omitempty"`
-	// paused names the services of objects that are paused to zero tasks. The other services of objects are resumed.
+	// paused names the services to pause to zero tasks. All other services in the objects field are resumed.
 	Paused []string `protobuf:"bytes,9,rep,name=paused,proto3" json:"paused,omitempty"`
 	// dry_run returns the same response or error as the write, and changes nothing.
 	DryRun        bool `protobuf:"varint,10,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
@@ -222,7 +223,7 @@ type AuthorizeRequest struct {
 	// resource and name identify the objects in the audit log. name is empty for a list.
 	Resource string `protobuf:"bytes,2,opt,name=resource,proto3" json:"resource,omitempty"`
 	Name     string `protobuf:"bytes,3,opt,name=name,proto3" json:"name,omitempty"`
-	// shared marks a read that every role allows regardless of its scope, such as a list of nodes or namespaces.
+	// shared marks a read that is allowed for every role and scope, such as a list of nodes or namespaces.
 	Shared        bool `protobuf:"varint,4,opt,name=shared,proto3" json:"shared,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -290,8 +291,8 @@ type AuthorizeResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// index is the leader's log index. A copy of the state at this index contains every acknowledged write.
 	Index uint64 `protobuf:"varint,1,opt,name=index,proto3" json:"index,omitempty"`
-	// all_stacks is true if the caller may read every stack. Otherwise the response to a shared read lists the
-	// stacks with documents that the caller may read.
+	// all_stacks is true if the caller may read every stack. Otherwise the response to a shared read lists each stack
+	// that has documents and is readable by the caller.
 	AllStacks     bool     `protobuf:"varint,2,opt,name=all_stacks,json=allStacks,proto3" json:"all_stacks,omitempty"`
 	Stacks        []string `protobuf:"bytes,3,rep,name=stacks,proto3" json:"stacks,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -394,14 +395,14 @@ type FollowDocumentsResponse struct {
 	Documents []*v1.Document `protobuf:"bytes,2,rep,name=documents,proto3" json:"documents,omitempty"`
 	// services are the services that documents translate to, without their history and registry credentials.
 	Services []*v1.Service `protobuf:"bytes,3,rep,name=services,proto3" json:"services,omitempty"`
-	// tasks are the tasks of those services, including removed services. Of spec, only labels and named_ports
-	// are set, and the name, role and image of each container.
+	// tasks are the tasks of those services, including the tasks of removed services. A task's spec contains only
+	// labels, named_ports, and each container's name, role and image.
 	Tasks     []*v1.Task     `protobuf:"bytes,4,rep,name=tasks,proto3" json:"tasks,omitempty"`
 	Balancers []*v1.Balancer `protobuf:"bytes,5,rep,name=balancers,proto3" json:"balancers,omitempty"`
 	// nodes omit their images.
 	Nodes   []*v1.Node   `protobuf:"bytes,6,rep,name=nodes,proto3" json:"nodes,omitempty"`
 	Volumes []*v1.Volume `protobuf:"bytes,7,rep,name=volumes,proto3" json:"volumes,omitempty"`
-	// The gone fields are the IDs of removed objects.
+	// The gone_* fields are the IDs of removed objects.
 	GoneDocuments []string `protobuf:"bytes,8,rep,name=gone_documents,json=goneDocuments,proto3" json:"gone_documents,omitempty"`
 	GoneServices  []string `protobuf:"bytes,9,rep,name=gone_services,json=goneServices,proto3" json:"gone_services,omitempty"`
 	GoneTasks     []string `protobuf:"bytes,10,rep,name=gone_tasks,json=goneTasks,proto3" json:"gone_tasks,omitempty"`

@@ -31,9 +31,10 @@ const (
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
 // KubeService is the storage of the Kubernetes API. Only a daemon's own Kubernetes API calls it, as root or on
-// behalf of a user. A user cannot call it directly, because documents must match their translation.
+// behalf of a user. A user cannot call it directly, because each document must stay consistent with the objects
+// that it translates to.
 type KubeServiceClient interface {
-	// WriteDocuments changes documents and the objects that they translate to in one log entry.
+	// WriteDocuments writes one log entry that changes both the documents and their translated objects.
 	WriteDocuments(ctx context.Context, in *WriteDocumentsRequest, opts ...grpc.CallOption) (*WriteDocumentsResponse, error)
 	// AuthorizeRead succeeds if the caller may read the stack's documents, other than Secrets.
 	// buf:lint:ignore RPC_REQUEST_STANDARD_NAME
@@ -108,9 +109,10 @@ type KubeService_FollowDocumentsClient = grpc.ServerStreamingClient[FollowDocume
 // for forward compatibility.
 //
 // KubeService is the storage of the Kubernetes API. Only a daemon's own Kubernetes API calls it, as root or on
-// behalf of a user. A user cannot call it directly, because documents must match their translation.
+// behalf of a user. A user cannot call it directly, because each document must stay consistent with the objects
+// that it translates to.
 type KubeServiceServer interface {
-	// WriteDocuments changes documents and the objects that they translate to in one log entry.
+	// WriteDocuments writes one log entry that changes both the documents and their translated objects.
 	WriteDocuments(context.Context, *WriteDocumentsRequest) (*WriteDocumentsResponse, error)
 	// AuthorizeRead succeeds if the caller may read the stack's documents, other than Secrets.
 	// buf:lint:ignore RPC_REQUEST_STANDARD_NAME

@@ -187,8 +187,7 @@ type LogMessage struct {
 	Data      []byte                 `protobuf:"bytes,6,opt,name=data,proto3" json:"data,omitempty"`
 	// container is the init container or sidecar that wrote the line. It is empty for the main container.
 	Container string `protobuf:"bytes,7,opt,name=container,proto3" json:"container,omitempty"`
-	// attrs are the tag, labels and environment variables that the options of the
-	// log driver select.
+	// attrs are the tag, labels and environment variables selected by the log driver's options.
 	Attrs         map[string]string `protobuf:"bytes,8,rep,name=attrs,proto3" json:"attrs,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -37,7 +37,8 @@ type MemberServiceClient interface {
 	AddManager(ctx context.Context, in *AddManagerRequest, opts ...grpc.CallOption) (*AddManagerResponse, error)
 	// Introduce sets the initial availability of the calling node.
 	Introduce(ctx context.Context, in *IntroduceRequest, opts ...grpc.CallOption) (*IntroduceResponse, error)
-	// Drain requests that the calling node's tasks move to other nodes. It is rejected whenever Leave would be.
+	// Drain requests that the calling node's tasks move to other nodes. It is rejected under the same conditions as
+	// Leave.
 	Drain(ctx context.Context, in *DrainRequest, opts ...grpc.CallOption) (*DrainResponse, error)
 	// Leave removes the calling node: it deletes the node's record and raft membership and
 	// revokes its certificate.
@@ -103,7 +104,8 @@ type MemberServiceServer interface {
 	AddManager(context.Context, *AddManagerRequest) (*AddManagerResponse, error)
 	// Introduce sets the initial availability of the calling node.
 	Introduce(context.Context, *IntroduceRequest) (*IntroduceResponse, error)
-	// Drain requests that the calling node's tasks move to other nodes. It is rejected whenever Leave would be.
+	// Drain requests that the calling node's tasks move to other nodes. It is rejected under the same conditions as
+	// Leave.
 	Drain(context.Context, *DrainRequest) (*DrainResponse, error)
 	// Leave removes the calling node: it deletes the node's record and raft membership and
 	// revokes its certificate.

@@ -256,8 +256,8 @@ type InitClusterRequest struct {
 	DataPathPort  uint32                   `protobuf:"varint,4,opt,name=data_path_port,json=dataPathPort,proto3" json:"data_path_port,omitempty"`
 	Availability  v1.NodeSpec_Availability `protobuf:"varint,5,opt,name=availability,proto3,enum=cluster.v1.NodeSpec_Availability" json:"availability,omitempty"`
 	Spec          *v1.ClusterSpec          `protobuf:"bytes,6,opt,name=spec,proto3" json:"spec,omitempty"`
-	// default_addr_pools are the CIDRs from which the cluster's subnets are allocated, in order. For the
-	// default of an address family without a pool, see spec.AddrPools.
+	// default_addr_pools are the CIDRs from which the cluster's subnets are allocated, in order. If an address family
+	// has no pool, the default from spec.AddrPools applies.
 	DefaultAddrPools []string `protobuf:"bytes,7,rep,name=default_addr_pools,json=defaultAddrPools,proto3" json:"default_addr_pools,omitempty"`
 	// force_new_cluster keeps the state on disk and drops the other managers.
 	ForceNewCluster bool `protobuf:"varint,8,opt,name=force_new_cluster,json=forceNewCluster,proto3" json:"force_new_cluster,omitempty"`
@@ -891,7 +891,7 @@ func (*PreviewLeaveRequest) Descriptor() ([]byte, []int) {
 
 type PreviewLeaveResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// warnings list the volumes on this node, and their services.
+	// warnings list the volumes on this node, and the services that use these volumes.
 	Warnings      []string `protobuf:"bytes,1,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1382,7 +1382,8 @@ type DiagnoseResponse struct {
 	// findings lists broken routes, their possible causes, and the node's conditions (troubles
 	// and warnings), one line each.
 	Findings []string `protobuf:"bytes,4,rep,name=findings,proto3" json:"findings,omitempty"`
-	// commands are shell command lines that fix the findings when root runs them on the node. Not every finding has any.
+	// commands are shell command lines that fix the findings when root runs them on the node. Some findings have no
+	// command.
 	Commands      []string `protobuf:"bytes,5,rep,name=commands,proto3" json:"commands,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

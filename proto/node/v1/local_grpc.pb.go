@@ -64,7 +64,7 @@ type LocalServiceClient interface {
 	CreateDashboardLink(ctx context.Context, in *CreateDashboardLinkRequest, opts ...grpc.CallOption) (*CreateDashboardLinkResponse, error)
 	// DescribeMachine describes the host, even if it is not in a cluster.
 	DescribeMachine(ctx context.Context, in *DescribeMachineRequest, opts ...grpc.CallOption) (*DescribeMachineResponse, error)
-	// ResolveImage resolves an image to its digest. A manager resolves it as it would for a new service. Other
+	// ResolveImage resolves an image to its digest. A manager uses the same procedure as for a new service. Other
 	// nodes query the registry.
 	ResolveImage(ctx context.Context, in *ResolveImageRequest, opts ...grpc.CallOption) (*ResolveImageResponse, error)
 	// CheckLogin verifies credentials with their registry and stores nothing. Unauthenticated means that the
@@ -230,7 +230,7 @@ type LocalServiceServer interface {
 	CreateDashboardLink(context.Context, *CreateDashboardLinkRequest) (*CreateDashboardLinkResponse, error)
 	// DescribeMachine describes the host, even if it is not in a cluster.
 	DescribeMachine(context.Context, *DescribeMachineRequest) (*DescribeMachineResponse, error)
-	// ResolveImage resolves an image to its digest. A manager resolves it as it would for a new service. Other
+	// ResolveImage resolves an image to its digest. A manager uses the same procedure as for a new service. Other
 	// nodes query the registry.
 	ResolveImage(context.Context, *ResolveImageRequest) (*ResolveImageResponse, error)
 	// CheckLogin verifies credentials with their registry and stores nothing. Unauthenticated means that the

@@ -32,11 +32,11 @@ const (
 //
 // TraceService lets the leader trace a task's connection by querying the nodes at both ends.
 type TraceServiceClient interface {
-	// LookUpName resolves a DNS name as a task on the node would.
+	// LookUpName resolves a DNS name from the point of view of a task on the node.
 	LookUpName(ctx context.Context, in *LookUpNameRequest, opts ...grpc.CallOption) (*LookUpNameResponse, error)
 	// TryConnection opens a connection from within a task on the node, and closes it immediately.
 	TryConnection(ctx context.Context, in *TryConnectionRequest, opts ...grpc.CallOption) (*TryConnectionResponse, error)
-	// FindListeners returns the addresses on which a task on the node listens on a port.
+	// FindListeners returns the addresses at which one of the node's tasks listens on the given port.
 	FindListeners(ctx context.Context, in *FindListenersRequest, opts ...grpc.CallOption) (*FindListenersResponse, error)
 	// CheckWays checks the routes to other nodes by probing them through the tunnel. It also checks for causes
 	// of packet drops on this node.
@@ -97,11 +97,11 @@ func (c *traceServiceClient) CheckWays(ctx context.Context, in *CheckWaysRequest
 //
 // TraceService lets the leader trace a task's connection by querying the nodes at both ends.
 type TraceServiceServer interface {
-	// LookUpName resolves a DNS name as a task on the node would.
+	// LookUpName resolves a DNS name from the point of view of a task on the node.
 	LookUpName(context.Context, *LookUpNameRequest) (*LookUpNameResponse, error)
 	// TryConnection opens a connection from within a task on the node, and closes it immediately.
 	TryConnection(context.Context, *TryConnectionRequest) (*TryConnectionResponse, error)
-	// FindListeners returns the addresses on which a task on the node listens on a port.
+	// FindListeners returns the addresses at which one of the node's tasks listens on the given port.
 	FindListeners(context.Context, *FindListenersRequest) (*FindListenersResponse, error)
 	// CheckWays checks the routes to other nodes by probing them through the tunnel. It also checks for causes
 	// of packet drops on this node.

@@ -30,7 +30,7 @@ const (
 	FetchVolumeRequest_PASS_UNSPECIFIED FetchVolumeRequest_Pass = 0
 	// BASE: the files that have not changed since the move began.
 	FetchVolumeRequest_PASS_BASE FetchVolumeRequest_Pass = 1
-	// DELTA: all files, with references in place of the files sent by BASE.
+	// DELTA: all files. If the BASE pass has already sent a file, only a reference to it is sent.
 	FetchVolumeRequest_PASS_DELTA FetchVolumeRequest_Pass = 2
 	// FULL: all files.
 	FetchVolumeRequest_PASS_FULL FetchVolumeRequest_Pass = 3

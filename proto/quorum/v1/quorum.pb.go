@@ -347,11 +347,12 @@ type Manager struct {
 	Version  string                 `protobuf:"bytes,4,opt,name=version,proto3" json:"version,omitempty"`
 	Leader   bool                   `protobuf:"varint,5,opt,name=leader,proto3" json:"leader,omitempty"`
 	Voter    bool                   `protobuf:"varint,6,opt,name=voter,proto3" json:"voter,omitempty"`
-	// reachable is true if the node responded. Otherwise the fields below are unset.
+	// reachable is true if the node responded. If the node did not respond, the fields below are unset.
 	Reachable bool `protobuf:"varint,7,opt,name=reachable,proto3" json:"reachable,omitempty"`
-	// replica is unset if the node is not running as a manager, or if its version does not report it.
+	// replica is unset if the node is not running as a manager, or if its version does not report the replica's
+	// status.
 	Replica *Replica `protobuf:"bytes,8,opt,name=replica,proto3" json:"replica,omitempty"`
-	// lag is the number of log entries that the leader has applied and this manager has not.
+	// lag is the number of log entries by which this manager's applied index is behind the leader's.
 	Lag                  uint64                 `protobuf:"varint,9,opt,name=lag,proto3" json:"lag,omitempty"`
 	CertificateExpiresAt *timestamppb.Timestamp `protobuf:"bytes,10,opt,name=certificate_expires_at,json=certificateExpiresAt,proto3" json:"certificate_expires_at,omitempty"`
 	// clock_skew is the amount by which the node's clock is provably ahead of the median. It is negative if the

@@ -121,9 +121,9 @@ func (x *Command) GetCall() *v11.Attribution {
 
 // Change is a single typed mutation.
 //
-// A change to a spec carries the version that it is based on, and is rejected with a conflict
-// if the version has changed. Other changes record facts. A change is skipped if newer facts have superseded
-// it, so batches need no retry.
+// A change to a spec carries the version that it is based on, and is rejected with a conflict if the version has
+// changed. Other changes record observed facts. Such a change is skipped if newer facts have superseded it. The
+// rest of the batch is still applied, so the batch needs no retry.
 type Change struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Types that are valid to be assigned to Kind:
@@ -1420,9 +1420,8 @@ func (x *FinishRootRotation) GetManagerSecret() string {
 	return ""
 }
 
-// CreateNetwork creates a network. It is rejected if the ID, the name or a part of the subnets
-// belongs to another network. A new ingress network replaces the removed one, and tasks keep
-// their existing addresses in it.
+// CreateNetwork creates a network. It is rejected if the ID, the name or a part of the subnets belongs to another
+// network. A new ingress network replaces the removed one, and tasks keep their existing ingress addresses.
 type CreateNetwork struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Id    string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -1492,9 +1491,8 @@ func (x *CreateNetwork) GetDockerForm() *v12.DockerForm {
 	return nil
 }
 
-// DeleteNetwork removes a network. It is rejected while a service refers to the network or a
-// task that is not in a terminal state is attached to it. For the ingress network, it is
-// rejected only while ports are published.
+// DeleteNetwork removes a network. It is rejected while a service refers to the network or a non-terminal task is
+// attached to the network. For the ingress network, the change is rejected only while ports are published.
 type DeleteNetwork struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -1619,8 +1617,8 @@ func (x *PutFile) GetNoRoll() bool {
 	return false
 }
 
-// DeleteFile removes a secret or config with all of its revisions. It is rejected while a service refers to
-// it, a task that is not in a terminal state uses it, or a rollout may roll back to it.
+// DeleteFile removes a secret or config with all of its revisions. The change is rejected while the object is
+// needed by a service, by a non-terminal task, or for the rollback of a rollout.
 type DeleteFile struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -2239,8 +2237,8 @@ func (x *StartVolumeMove) GetMove() *v12.VolumeMove {
 	return nil
 }
 
-// AdvanceVolumeMove advances a move to a later phase. It fails with a conflict unless the
-// current phase equals from.
+// AdvanceVolumeMove advances a move to a later phase. It fails with a conflict unless the current phase equals the
+// "from" field.
 type AdvanceVolumeMove struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -2364,7 +2362,7 @@ func (x *ChooseVolumeCopy) GetNodeId() string {
 }
 
 // RemoveVolume instructs nodes to remove a volume. It is rejected while a service refers to the volume or a
-// task that is not in a terminal state uses it.
+// non-terminal task uses the volume.
 type RemoveVolume struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
@@ -2716,8 +2714,8 @@ func (x *NodeVolumes) GetVolumes() []*v12.NodeVolume {
 	return nil
 }
 
-// DeleteNode removes a node, revokes its certificate and orphans its tasks that are not in a terminal state.
-// The revocation is retained until expires_at.
+// DeleteNode removes a node, revokes its certificate and orphans its non-terminal tasks. The revocation is retained
+// until expires_at.
 type DeleteNode struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -2778,7 +2776,7 @@ type PutService struct {
 	Version uint64                 `protobuf:"varint,2,opt,name=version,proto3" json:"version,omitempty"`
 	Spec    *v12.ServiceSpec       `protobuf:"bytes,3,opt,name=spec,proto3" json:"spec,omitempty"`
 	// ports are the proposer's choices for the published ports that spec leaves unspecified. The state machine
-	// allocates any that remain.
+	// allocates any ports that are still unspecified.
 	Ports []*v12.Port `protobuf:"bytes,4,rep,name=ports,proto3" json:"ports,omitempty"`
 	// rollback marks the rollout that this change starts, if any, as a rollback. message is then the rollout's
 	// status message.
@@ -2788,10 +2786,10 @@ type PutService struct {
 	Images []*v12.ResolvedImage `protobuf:"bytes,7,rep,name=images,proto3" json:"images,omitempty"`
 	// restarts is the service's restart number. A different value replaces all tasks.
 	Restarts uint64 `protobuf:"varint,8,opt,name=restarts,proto3" json:"restarts,omitempty"`
-	// files are revisions of the spec's secrets and configs. For any that are not listed, the service keeps its
-	// existing revision, or gets the current revision if it has none.
+	// files are revisions of the spec's secrets and configs. If a secret or config is not listed, the service keeps
+	// the revision that it already uses. A newly referenced secret or config gets its current revision.
 	Files []*v12.ResolvedFile `protobuf:"bytes,9,rep,name=files,proto3" json:"files,omitempty"`
-	// docker_form, if set, replaces the service's.
+	// docker_form, if set, replaces Service.docker_form.
 	DockerForm    *v12.DockerForm `protobuf:"bytes,41,opt,name=docker_form,json=dockerForm,proto3" json:"docker_form,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3153,8 +3151,8 @@ type SetUpdateStatus struct {
 	ServiceId   string                 `protobuf:"bytes,1,opt,name=service_id,json=serviceId,proto3" json:"service_id,omitempty"`
 	SpecVersion uint64                 `protobuf:"varint,2,opt,name=spec_version,json=specVersion,proto3" json:"spec_version,omitempty"`
 	// status contains the progress of only the slots that have changed since status.version. Other slots are
-	// unchanged, except those in dropped. If status has no version, or if spec is set, status contains the
-	// complete progress.
+	// unchanged, except the slots in the dropped field. If status has no version, or if spec is set, status contains
+	// the complete progress.
 	Status *v12.UpdateStatus `protobuf:"bytes,3,opt,name=status,proto3" json:"status,omitempty"`
 	// spec, if set, replaces the service's spec. This starts an automatic rollback.
 	Spec *v12.ServiceSpec `protobuf:"bytes,4,opt,name=spec,proto3" json:"spec,omitempty"`
@@ -3310,18 +3308,18 @@ func (x *SetRebalanceStatus) GetStatus() *v12.RebalanceStatus {
 	return nil
 }
 
-// ChangeStack atomically changes a stack and its objects at the given version. Version 0 creates the stack.
-// Ports, aliases and dependencies are validated against the resulting state, so services may swap them. A
-// service gets a new spec and new secrets and configs in one rollout.
+// ChangeStack atomically changes a stack and its objects at the given version. Version 0 creates the stack. Ports,
+// aliases and dependencies are validated against the resulting state, so services may exchange ports or aliases in
+// a single change. A service gets a new spec and new secrets and configs in one rollout.
 type ChangeStack struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Name    string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	Version uint64                 `protobuf:"varint,2,opt,name=version,proto3" json:"version,omitempty"`
 	// revisions are appended to the history.
 	Revisions []*v12.StackRevision `protobuf:"bytes,3,rep,name=revisions,proto3" json:"revisions,omitempty"`
-	// retired replaces the stack's list of retired objects. The services in it are removed immediately.
+	// retired replaces the stack's list of retired objects. The services in the list are removed immediately.
 	Retired []*v12.ObjectRef `protobuf:"bytes,4,rep,name=retired,proto3" json:"retired,omitempty"`
-	// remove deletes the history. The stack itself is deleted with the last retired object.
+	// remove deletes the history. The stack itself is deleted when the last retired object is gone.
 	Remove     bool             `protobuf:"varint,5,opt,name=remove,proto3" json:"remove,omitempty"`
 	Networks   []*CreateNetwork `protobuf:"bytes,6,rep,name=networks,proto3" json:"networks,omitempty"`
 	Files      []*PutFile       `protobuf:"bytes,7,rep,name=files,proto3" json:"files,omitempty"`
@@ -3333,14 +3331,14 @@ type ChangeStack struct {
 	// documents are created or replaced, and deleted_documents are the IDs of the documents to delete.
 	Documents        []*v12.Document `protobuf:"bytes,20,rep,name=documents,proto3" json:"documents,omitempty"`
 	DeletedDocuments []string        `protobuf:"bytes,21,rep,name=deleted_documents,json=deletedDocuments,proto3" json:"deleted_documents,omitempty"`
-	// balancers are created or replaced. The balancers in retired are removed immediately.
+	// balancers are created or replaced. The balancers in the retired list are removed immediately.
 	Balancers []*PutBalancer `protobuf:"bytes,22,rep,name=balancers,proto3" json:"balancers,omitempty"`
-	// documents_index is set in every change of the Kubernetes API. The change fails with a conflict if the stack's
-	// documents were changed after this log index. If name is empty, only documents are changed.
+	// documents_index is set in every change that the Kubernetes API proposes. The change fails with a conflict if
+	// the stack's documents were changed after this log index. If name is empty, only documents are changed.
 	DocumentsIndex *uint64 `protobuf:"varint,23,opt,name=documents_index,json=documentsIndex,proto3,oneof" json:"documents_index,omitempty"`
 	// paused pauses services to zero tasks (true) or resumes them (false), keyed by service ID.
 	Paused map[string]bool `protobuf:"bytes,24,rep,name=paused,proto3" json:"paused,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
-	// successors set Volume.successor, keyed by volume name. A value without a spec clears it.
+	// successors set Volume.successor, keyed by volume name. A value without a spec clears the successor.
 	Successors    map[string]*CreateVolume `protobuf:"bytes,25,rep,name=successors,proto3" json:"successors,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3495,8 +3493,8 @@ func (x *ChangeStack) GetSuccessors() map[string]*CreateVolume {
 	return nil
 }
 
-// PutBalancer creates or replaces a balancer. The state machine allocates its VIP and unspecified published
-// ports, and keeps those that it already has. It is rejected if a published port belongs to another object.
+// PutBalancer creates or replaces a balancer. An existing balancer keeps its VIP and published ports, and the state
+// machine allocates any that are missing. The change is rejected if a published port belongs to another object.
 type PutBalancer struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -3549,8 +3547,8 @@ func (x *PutBalancer) GetSpec() *v12.BalancerSpec {
 	return nil
 }
 
-// SweepStack removes a stack's retired objects that are no longer in use, and the stack if nothing is left of
-// it. It is skipped if there is nothing to remove.
+// SweepStack removes a stack's retired objects that are no longer in use. If nothing remains in the stack, the
+// stack is removed too. The change is skipped if there is nothing to remove.
 type SweepStack struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
@@ -3640,9 +3638,9 @@ func (x *CreateTask) GetTask() *v12.Task {
 	return nil
 }
 
-// AssignTask assigns an unassigned task to a node. It is skipped if the task is already assigned, no longer
-// exists or is no longer desired, or if the node no longer exists. It fails with a conflict if a network no
-// longer exists, or if another task that is not in a terminal state has one of the addresses.
+// AssignTask assigns an unassigned task to a node. It is skipped if the task is already assigned, no longer exists
+// or is no longer desired, or if the node no longer exists. It fails with a conflict if a network no longer exists,
+// or if another non-terminal task has one of the addresses.
 type AssignTask struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
 	Id          string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -3942,8 +3940,8 @@ func (x *DeleteEndpoint) GetId() string {
 	return ""
 }
 
-// SetDesired advances the desired state. It is skipped if the desired state is already at or
-// beyond that state.
+// SetDesired advances the desired state. It is skipped if the desired state is already at or beyond the requested
+// state.
 type SetDesired struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Id      string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -4014,7 +4012,8 @@ func (x *SetDesired) GetPreemptedBy() string {
 	return ""
 }
 
-// ObserveTask records the observed status of a task. It is skipped if it is behind the recorded status.
+// ObserveTask records the observed status of a task. The change is skipped if the new status is behind the recorded
+// status.
 type ObserveTask struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`

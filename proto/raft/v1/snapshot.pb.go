@@ -419,7 +419,7 @@ type AppliedRequest struct {
 	Error     string `protobuf:"bytes,5,opt,name=error,proto3" json:"error,omitempty"`
 	// object_id is the first service or node that the request created or changed.
 	ObjectId string `protobuf:"bytes,6,opt,name=object_id,json=objectId,proto3" json:"object_id,omitempty"`
-	// of is Command.request_of.
+	// of is a copy of Command.request_of.
 	Of            string `protobuf:"bytes,7,opt,name=of,proto3" json:"of,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

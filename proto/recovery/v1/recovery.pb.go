@@ -385,8 +385,8 @@ type Preview struct {
 	Nodes []*NodeReport `protobuf:"bytes,3,rep,name=nodes,proto3" json:"nodes,omitempty"`
 	// complete is true if every acknowledged write is guaranteed to be preserved.
 	Complete bool `protobuf:"varint,4,opt,name=complete,proto3" json:"complete,omitempty"`
-	// lost are the newest events, at most 20, that exist on the manager with the longest log and
-	// are not preserved.
+	// lost lists up to 20 of the newest events that the recovery discards. The events come from the manager with the
+	// longest log.
 	Lost []*v11.Event `protobuf:"bytes,5,rep,name=lost,proto3" json:"lost,omitempty"`
 	// unknown_tasks counts, by service name, the tasks that run on nodes but are missing from the state. These
 	// tasks are removed.
@@ -397,7 +397,7 @@ type Preview struct {
 	RaisesFormat bool `protobuf:"varint,8,opt,name=raises_format,json=raisesFormat,proto3" json:"raises_format,omitempty"`
 	// refusal is the reason why the recovery is rejected without force. It is empty if force is not required.
 	Refusal string `protobuf:"bytes,9,opt,name=refusal,proto3" json:"refusal,omitempty"`
-	// volume_warnings list the volumes on unreachable or removed nodes, and their services.
+	// volume_warnings list the volumes on unreachable or removed nodes, and the services that use these volumes.
 	VolumeWarnings []string `protobuf:"bytes,10,rep,name=volume_warnings,json=volumeWarnings,proto3" json:"volume_warnings,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
@@ -515,8 +515,8 @@ type NodeReport struct {
 	Added bool `protobuf:"varint,4,opt,name=added,proto3" json:"added,omitempty"`
 	// removal is the reason why the node is removed. It is empty if the node is kept.
 	Removal string `protobuf:"bytes,5,opt,name=removal,proto3" json:"removal,omitempty"`
-	// doubt names the nodes that report this node as removed, if they are too few to be trusted. The node is
-	// kept, but as a worker.
+	// doubt is set if some nodes report this node as removed, but too few to be trusted. It names the reporting
+	// nodes. This node is then kept, but as a worker.
 	Doubt         string `protobuf:"bytes,6,opt,name=doubt,proto3" json:"doubt,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -651,7 +651,7 @@ type ProbeResponse struct {
 	HasLeader bool `protobuf:"varint,4,opt,name=has_leader,json=hasLeader,proto3" json:"has_leader,omitempty"`
 	// removed_nodes are the IDs of the nodes that this node has recorded as removed.
 	RemovedNodes []string `protobuf:"bytes,5,rep,name=removed_nodes,json=removedNodes,proto3" json:"removed_nodes,omitempty"`
-	// newer_nodes are the nodes known to this node whose index is above last_node_index.
+	// newer_nodes are the nodes with an index above last_node_index, as far as they are known to this node.
 	NewerNodes []*v1.FormerNode `protobuf:"bytes,6,rep,name=newer_nodes,json=newerNodes,proto3" json:"newer_nodes,omitempty"`
 	// tasks maps the IDs of the node's running tasks to their service names.
 	Tasks         map[string]string `protobuf:"bytes,7,rep,name=tasks,proto3" json:"tasks,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`

@@ -187,9 +187,9 @@ type SurvivorServiceClient interface {
 	// ListLoggedEvents returns the newest events in a manager's log, whether committed or not. It returns
 	// FailedPrecondition on a worker.
 	ListLoggedEvents(ctx context.Context, in *ListLoggedEventsRequest, opts ...grpc.CallOption) (*ListLoggedEventsResponse, error)
-	// Announce makes the node follow the managers of an epoch and reject those of earlier epochs. It returns
-	// FailedPrecondition if the node has recorded a later epoch. A former manager returns Unavailable until it
-	// has discarded its log.
+	// Announce makes the node follow the managers of an epoch and reject the managers of earlier epochs. It returns
+	// FailedPrecondition if the node has recorded a later epoch. A former manager returns Unavailable until it has
+	// discarded its log.
 	Announce(ctx context.Context, in *AnnounceRequest, opts ...grpc.CallOption) (*AnnounceResponse, error)
 }
 
@@ -243,9 +243,9 @@ type SurvivorServiceServer interface {
 	// ListLoggedEvents returns the newest events in a manager's log, whether committed or not. It returns
 	// FailedPrecondition on a worker.
 	ListLoggedEvents(context.Context, *ListLoggedEventsRequest) (*ListLoggedEventsResponse, error)
-	// Announce makes the node follow the managers of an epoch and reject those of earlier epochs. It returns
-	// FailedPrecondition if the node has recorded a later epoch. A former manager returns Unavailable until it
-	// has discarded its log.
+	// Announce makes the node follow the managers of an epoch and reject the managers of earlier epochs. It returns
+	// FailedPrecondition if the node has recorded a later epoch. A former manager returns Unavailable until it has
+	// discarded its log.
 	Announce(context.Context, *AnnounceRequest) (*AnnounceResponse, error)
 	mustEmbedUnimplementedSurvivorServiceServer()
 }

@@ -137,8 +137,8 @@ const (
 //
 // LockService reports which unlock key a manager's disk requires.
 type LockServiceClient interface {
-	// AwaitLock returns once this manager's disk is locked as specified by the cluster's secrets at the given
-	// version or later.
+	// AwaitLock returns once this manager's disk has adopted the autolock setting and unlock key from the given
+	// version of the cluster's secrets, or from a later version.
 	AwaitLock(ctx context.Context, in *AwaitLockRequest, opts ...grpc.CallOption) (*AwaitLockResponse, error)
 }
 
@@ -166,8 +166,8 @@ func (c *lockServiceClient) AwaitLock(ctx context.Context, in *AwaitLockRequest,
 //
 // LockService reports which unlock key a manager's disk requires.
 type LockServiceServer interface {
-	// AwaitLock returns once this manager's disk is locked as specified by the cluster's secrets at the given
-	// version or later.
+	// AwaitLock returns once this manager's disk has adopted the autolock setting and unlock key from the given
+	// version of the cluster's secrets, or from a later version.
 	AwaitLock(context.Context, *AwaitLockRequest) (*AwaitLockResponse, error)
 	mustEmbedUnimplementedLockServiceServer()
 }

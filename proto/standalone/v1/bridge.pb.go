@@ -29,7 +29,7 @@ type Bridge struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Id        string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	CreatedAt *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=created_at,json=createdAt,proto3" json:"created_at,omitempty"`
-	// spec reads back as it was written.
+	// spec is returned exactly as the client wrote it.
 	Spec *BridgeSpec `protobuf:"bytes,3,opt,name=spec,proto3" json:"spec,omitempty"`
 	// subnets are the spec's subnets and the allocated ones, each with its gateway.
 	Subnets []*Subnet `protobuf:"bytes,4,rep,name=subnets,proto3" json:"subnets,omitempty"`
@@ -109,12 +109,12 @@ type BridgeSpec struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Name   string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	Labels map[string]string      `protobuf:"bytes,2,rep,name=labels,proto3" json:"labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	// subnets are allocated for each enabled family that has none.
+	// subnets are the requested subnets. If an enabled address family has no subnet, the node allocates one.
 	Subnets []*Subnet `protobuf:"bytes,3,rep,name=subnets,proto3" json:"subnets,omitempty"`
 	// ipv4 defaults to true.
 	Ipv4 *bool `protobuf:"varint,4,opt,name=ipv4,proto3,oneof" json:"ipv4,omitempty"`
 	Ipv6 bool  `protobuf:"varint,5,opt,name=ipv6,proto3" json:"ipv6,omitempty"`
-	// internal denies traffic to and from anything but the network and the host.
+	// internal allows traffic only within the network, and between the network and the host.
 	Internal bool `protobuf:"varint,6,opt,name=internal,proto3" json:"internal,omitempty"`
 	// options are the options of Docker's bridge driver.
 	Options map[string]string `protobuf:"bytes,7,rep,name=options,proto3" json:"options,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`

@@ -34,13 +34,14 @@ const (
 // BridgeService manages the node's bridge networks. The network named "bridge" always exists. A bridge is referenced
 // by its name, its ID or an ID prefix.
 type BridgeServiceClient interface {
-	// CreateBridge creates a network. A name in use is AlreadyExists.
+	// CreateBridge creates a network. It returns AlreadyExists if the name is in use.
 	CreateBridge(ctx context.Context, in *CreateBridgeRequest, opts ...grpc.CallOption) (*CreateBridgeResponse, error)
 	// ListBridges lists the networks, ordered by name.
 	ListBridges(ctx context.Context, in *ListBridgesRequest, opts ...grpc.CallOption) (*ListBridgesResponse, error)
 	// GetBridge describes one network.
 	GetBridge(ctx context.Context, in *GetBridgeRequest, opts ...grpc.CallOption) (*GetBridgeResponse, error)
-	// RemoveBridge removes a network. A network with a running container is FailedPrecondition.
+	// RemoveBridge removes a network. It returns FailedPrecondition if a running container is connected to the
+	// network.
 	RemoveBridge(ctx context.Context, in *RemoveBridgeRequest, opts ...grpc.CallOption) (*RemoveBridgeResponse, error)
 	// LeaseNamespace creates a network namespace on the default bridge, with DNS at 127.0.0.11, and keeps it until the
 	// call ends. The builder runs RUN instructions in such namespaces.
@@ -121,13 +122,14 @@ type BridgeService_LeaseNamespaceClient = grpc.ServerStreamingClient[LeaseNamesp
 // BridgeService manages the node's bridge networks. The network named "bridge" always exists. A bridge is referenced
 // by its name, its ID or an ID prefix.
 type BridgeServiceServer interface {
-	// CreateBridge creates a network. A name in use is AlreadyExists.
+	// CreateBridge creates a network. It returns AlreadyExists if the name is in use.
 	CreateBridge(context.Context, *CreateBridgeRequest) (*CreateBridgeResponse, error)
 	// ListBridges lists the networks, ordered by name.
 	ListBridges(context.Context, *ListBridgesRequest) (*ListBridgesResponse, error)
 	// GetBridge describes one network.
 	GetBridge(context.Context, *GetBridgeRequest) (*GetBridgeResponse, error)
-	// RemoveBridge removes a network. A network with a running container is FailedPrecondition.
+	// RemoveBridge removes a network. It returns FailedPrecondition if a running container is connected to the
+	// network.
 	RemoveBridge(context.Context, *RemoveBridgeRequest) (*RemoveBridgeResponse, error)
 	// LeaseNamespace creates a network namespace on the default bridge, with DNS at 127.0.0.11, and keeps it until the
 	// call ends. The builder runs RUN instructions in such namespaces.

@@ -327,11 +327,12 @@ type PruneBuildCacheRequest struct {
 	All bool `protobuf:"varint,1,opt,name=all,proto3" json:"all,omitempty"`
 	// filters are conditions in BuildKit's syntax, such as "type==regular". A record must match all of them.
 	Filters []string `protobuf:"bytes,2,rep,name=filters,proto3" json:"filters,omitempty"`
-	// unused_for keeps the records that were used more recently.
+	// unused_for keeps the records that were used within this duration.
 	UnusedFor *durationpb.Duration `protobuf:"bytes,3,opt,name=unused_for,json=unusedFor,proto3" json:"unused_for,omitempty"`
 	// reserved_bytes is the amount of cache that is always kept.
 	ReservedBytes int64 `protobuf:"varint,4,opt,name=reserved_bytes,json=reservedBytes,proto3" json:"reserved_bytes,omitempty"`
-	// max_used_bytes and min_free_bytes stop the pruning once the cache is that small and the disk has that much space.
+	// max_used_bytes and min_free_bytes stop the pruning once the cache is no larger than max_used_bytes and the disk
+	// has at least min_free_bytes free.
 	MaxUsedBytes  int64 `protobuf:"varint,5,opt,name=max_used_bytes,json=maxUsedBytes,proto3" json:"max_used_bytes,omitempty"`
 	MinFreeBytes  int64 `protobuf:"varint,6,opt,name=min_free_bytes,json=minFreeBytes,proto3" json:"min_free_bytes,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -468,7 +469,8 @@ type CheckBuildImageRequest struct {
 	Builder string `protobuf:"bytes,1,opt,name=builder,proto3" json:"builder,omitempty"`
 	// name is empty for an untagged image.
 	Name string `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
-	// base checks the use as a base image, and not as the name of a built image.
+	// base is true if the build uses the image as a base image. It is false if the build assigns the name to its
+	// result.
 	Base          bool `protobuf:"varint,3,opt,name=base,proto3" json:"base,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -563,7 +565,7 @@ func (*CheckBuildImageResponse) Descriptor() ([]byte, []int) {
 
 type AddBuiltImageRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// names are NAME[:TAG]. Without any, the image is dangling.
+	// names are NAME[:TAG]. If the list is empty, the image is dangling.
 	Names []string `protobuf:"bytes,1,rep,name=names,proto3" json:"names,omitempty"`
 	// digest, media_type and size_bytes describe the image's manifest or index.
 	Digest    string `protobuf:"bytes,2,opt,name=digest,proto3" json:"digest,omitempty"`

@@ -34,16 +34,18 @@ const (
 // BuildService builds images on the node. A builder is a separate process that runs only while it is in use. Root and
 // admins share one builder. Every other user has a restricted builder of their own.
 type BuildServiceClient interface {
-	// ConnectBuilder carries one HTTP connection to the builder, which serves the Engine API's build operations. The
-	// first request has only the operation. The first response is empty, and reports that the builder is running.
+	// ConnectBuilder carries one HTTP connection to the builder. The builder serves the Engine API's build
+	// operations. The first request has only the operation. The first response is empty, and reports that the builder
+	// is running.
 	ConnectBuilder(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[ConnectBuilderRequest, ConnectBuilderResponse], error)
 	// ListBuildCache lists the cache of all builders. It does not start a builder.
 	ListBuildCache(ctx context.Context, in *ListBuildCacheRequest, opts ...grpc.CallOption) (*ListBuildCacheResponse, error)
-	// PruneBuildCache removes the records that no running build uses from the cache of all builders.
+	// PruneBuildCache removes records from the cache of all builders. It keeps the records that a running build uses.
 	PruneBuildCache(ctx context.Context, in *PruneBuildCacheRequest, opts ...grpc.CallOption) (*PruneBuildCacheResponse, error)
-	// CheckBuildImage returns PermissionDenied unless a restricted builder's user may use an image name.
+	// CheckBuildImage checks whether the user of a restricted builder may use an image name. If not, it returns
+	// PermissionDenied.
 	CheckBuildImage(ctx context.Context, in *CheckBuildImageRequest, opts ...grpc.CallOption) (*CheckBuildImageResponse, error)
-	// AddBuiltImage names an image whose content the builder has written to containerd.
+	// AddBuiltImage assigns names to an image after the builder has written the image's content to containerd.
 	AddBuiltImage(ctx context.Context, in *AddBuiltImageRequest, opts ...grpc.CallOption) (*AddBuiltImageResponse, error)
 }
 
@@ -115,16 +117,18 @@ func (c *buildServiceClient) AddBuiltImage(ctx context.Context, in *AddBuiltImag
 // BuildService builds images on the node. A builder is a separate process that runs only while it is in use. Root and
 // admins share one builder. Every other user has a restricted builder of their own.
 type BuildServiceServer interface {
-	// ConnectBuilder carries one HTTP connection to the builder, which serves the Engine API's build operations. The
-	// first request has only the operation. The first response is empty, and reports that the builder is running.
+	// ConnectBuilder carries one HTTP connection to the builder. The builder serves the Engine API's build
+	// operations. The first request has only the operation. The first response is empty, and reports that the builder
+	// is running.
 	ConnectBuilder(grpc.BidiStreamingServer[ConnectBuilderRequest, ConnectBuilderResponse]) error
 	// ListBuildCache lists the cache of all builders. It does not start a builder.
 	ListBuildCache(context.Context, *ListBuildCacheRequest) (*ListBuildCacheResponse, error)
-	// PruneBuildCache removes the records that no running build uses from the cache of all builders.
+	// PruneBuildCache removes records from the cache of all builders. It keeps the records that a running build uses.
 	PruneBuildCache(context.Context, *PruneBuildCacheRequest) (*PruneBuildCacheResponse, error)
-	// CheckBuildImage returns PermissionDenied unless a restricted builder's user may use an image name.
+	// CheckBuildImage checks whether the user of a restricted builder may use an image name. If not, it returns
+	// PermissionDenied.
 	CheckBuildImage(context.Context, *CheckBuildImageRequest) (*CheckBuildImageResponse, error)
-	// AddBuiltImage names an image whose content the builder has written to containerd.
+	// AddBuiltImage assigns names to an image after the builder has written the image's content to containerd.
 	AddBuiltImage(context.Context, *AddBuiltImageRequest) (*AddBuiltImageResponse, error)
 	mustEmbedUnimplementedBuildServiceServer()
 }

@@ -93,7 +93,7 @@ func (State) EnumDescriptor() ([]byte, []int) {
 type Spec_NetworkMode int32
 
 const (
-	// UNSPECIFIED: a network namespace of its own, connected to endpoints.
+	// UNSPECIFIED: the container has its own network namespace, connected to the networks in the endpoints field.
 	Spec_NETWORK_MODE_UNSPECIFIED Spec_NetworkMode = 0
 	Spec_NETWORK_MODE_HOST        Spec_NetworkMode = 1
 	Spec_NETWORK_MODE_NONE        Spec_NetworkMode = 2
@@ -204,12 +204,12 @@ type Container struct {
 	// name is unique on the node.
 	Name      string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
 	CreatedAt *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=created_at,json=createdAt,proto3" json:"created_at,omitempty"`
-	// spec reads back as it was written, and changes only with an update or a network connection.
+	// spec is returned exactly as the client wrote it. It changes only with an update or a network connection.
 	Spec *Spec `protobuf:"bytes,4,opt,name=spec,proto3" json:"spec,omitempty"`
 	// image_digest is the image that the spec's reference resolved to at creation.
 	ImageDigest string `protobuf:"bytes,5,opt,name=image_digest,json=imageDigest,proto3" json:"image_digest,omitempty"`
-	// mounts are the resolved mounts: those of the spec, of volumes_from and of the image's VOLUME instructions.
-	// Every volume has a name.
+	// mounts are the resolved mounts. They come from the spec, from volumes_from and from the image's VOLUME
+	// instructions. Every volume has a name.
 	Mounts []*v1.Mount `protobuf:"bytes,6,rep,name=mounts,proto3" json:"mounts,omitempty"`
 	State  State       `protobuf:"varint,7,opt,name=state,proto3,enum=standalone.v1.State" json:"state,omitempty"`
 	// status describes the current or the last process.
@@ -351,10 +351,10 @@ func (x *Container) GetNetwork() *Sandbox {
 // Spec defines a container.
 type Spec struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// task has the settings that containers share with tasks. It has exactly one container. Its restart, placement and
-	// networks are unset.
+	// task has the settings that standalone containers have in common with tasks. It has exactly one container. Its
+	// restart, placement and networks fields are unset.
 	Task *v1.TaskSpec `protobuf:"bytes,1,opt,name=task,proto3" json:"task,omitempty"`
-	// platform selects the image's platform, such as linux/arm64. Empty means the node's.
+	// platform selects the image's platform, such as linux/arm64. Empty means the node's platform.
 	Platform string         `protobuf:"bytes,2,opt,name=platform,proto3" json:"platform,omitempty"`
 	Restart  *RestartPolicy `protobuf:"bytes,3,opt,name=restart,proto3" json:"restart,omitempty"`
 	// auto_remove removes the container and its anonymous volumes when it exits.
@@ -362,7 +362,8 @@ type Spec struct {
 	// stdin_once closes standard input when the first attached client has closed it.
 	StdinOnce   bool             `protobuf:"varint,5,opt,name=stdin_once,json=stdinOnce,proto3" json:"stdin_once,omitempty"`
 	NetworkMode Spec_NetworkMode `protobuf:"varint,6,opt,name=network_mode,json=networkMode,proto3,enum=standalone.v1.Spec_NetworkMode" json:"network_mode,omitempty"`
-	// network_container, pid_container and ipc_container name running containers whose namespaces this one joins.
+	// network_container, pid_container and ipc_container name running containers whose namespaces this container
+	// joins.
 	NetworkContainer string `protobuf:"bytes,7,opt,name=network_container,json=networkContainer,proto3" json:"network_container,omitempty"`
 	PidContainer     string `protobuf:"bytes,8,opt,name=pid_container,json=pidContainer,proto3" json:"pid_container,omitempty"`
 	IpcContainer     string `protobuf:"bytes,9,opt,name=ipc_container,json=ipcContainer,proto3" json:"ipc_container,omitempty"`
@@ -371,12 +372,13 @@ type Spec struct {
 	Ports     []*PortBinding  `protobuf:"bytes,11,rep,name=ports,proto3" json:"ports,omitempty"`
 	// exposed_ports adds to the ports that the image declares, such as 80/tcp.
 	ExposedPorts []string `protobuf:"bytes,12,rep,name=exposed_ports,json=exposedPorts,proto3" json:"exposed_ports,omitempty"`
-	// publish_all publishes every exposed port that has no binding on a free host port.
+	// publish_all assigns a free host port to every exposed port that has no explicit binding.
 	PublishAll bool   `protobuf:"varint,13,opt,name=publish_all,json=publishAll,proto3" json:"publish_all,omitempty"`
 	DomainName string `protobuf:"bytes,14,opt,name=domain_name,json=domainName,proto3" json:"domain_name,omitempty"`
 	// volumes_from entries are CONTAINER[:ro|:rw].
 	VolumesFrom []string `protobuf:"bytes,15,rep,name=volumes_from,json=volumesFrom,proto3" json:"volumes_from,omitempty"`
-	// create_bind_sources lists the sources of bind mounts that are created as directories if they do not exist.
+	// create_bind_sources lists source paths of bind mounts. Each path is created as a directory if it does not
+	// exist.
 	CreateBindSources []string `protobuf:"bytes,16,rep,name=create_bind_sources,json=createBindSources,proto3" json:"create_bind_sources,omitempty"`
 	Runtime           *Runtime `protobuf:"bytes,17,opt,name=runtime,proto3" json:"runtime,omitempty"`
 	// docker_config is the container's configuration as an Engine API client sent it, in JSON. The node only stores it.
@@ -866,7 +868,8 @@ type PortBinding struct {
 	HostIp string `protobuf:"bytes,3,opt,name=host_ip,json=hostIp,proto3" json:"host_ip,omitempty"`
 	// published is the host port. In a spec, 0 selects any free port.
 	Published uint32 `protobuf:"varint,4,opt,name=published,proto3" json:"published,omitempty"`
-	// published_end makes published the start of a range, from which a free port is selected. Only a spec sets it.
+	// published_end is the end of a port range that starts at the "published" field. A free port is selected from
+	// that range. Only a spec sets it.
 	PublishedEnd  uint32 `protobuf:"varint,5,opt,name=published_end,json=publishedEnd,proto3" json:"published_end,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -944,7 +947,8 @@ type Sandbox struct {
 	Netns     string         `protobuf:"bytes,1,opt,name=netns,proto3" json:"netns,omitempty"`
 	Endpoints []*Endpoint    `protobuf:"bytes,2,rep,name=endpoints,proto3" json:"endpoints,omitempty"`
 	Ports     []*PortBinding `protobuf:"bytes,3,rep,name=ports,proto3" json:"ports,omitempty"`
-	// gateway provides the default route and the published ports if only networks of the cluster allow external access.
+	// gateway is an extra endpoint that provides the default route and the published ports. It is set if all of the
+	// container's networks with external access are cluster networks.
 	Gateway       *Endpoint `protobuf:"bytes,4,opt,name=gateway,proto3" json:"gateway,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -27,7 +27,7 @@ const (
 
 type WatchNodeEventsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// since selects past events. Without it, there are none.
+	// since selects the past events from this time on. If it is unset, no past events are sent.
 	Since *timestamppb.Timestamp `protobuf:"bytes,1,opt,name=since,proto3" json:"since,omitempty"`
 	// until excludes later events and closes the stream when that time is reached.
 	Until         *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=until,proto3" json:"until,omitempty"`

@@ -509,7 +509,7 @@ func (*RestartContainerResponse) Descriptor() ([]byte, []int) {
 type RemoveContainerRequest struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
 	ContainerId string                 `protobuf:"bytes,1,opt,name=container_id,json=containerId,proto3" json:"container_id,omitempty"`
-	// force kills a running container. Without it, a running container is FailedPrecondition.
+	// force kills a running container. Without force, the call returns FailedPrecondition for a running container.
 	Force bool `protobuf:"varint,2,opt,name=force,proto3" json:"force,omitempty"`
 	// volumes also removes the anonymous volumes that no other container uses.
 	Volumes       bool `protobuf:"varint,3,opt,name=volumes,proto3" json:"volumes,omitempty"`
@@ -695,11 +695,11 @@ func (*RenameContainerResponse) Descriptor() ([]byte, []int) {
 type UpdateContainerRequest struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
 	ContainerId string                 `protobuf:"bytes,1,opt,name=container_id,json=containerId,proto3" json:"container_id,omitempty"`
-	// spec provides task.limits, task.reservations, the CPU limits of runtime, restart and docker_config. Its other
-	// fields are ignored.
+	// spec contains the new values of task.limits, task.reservations, restart, docker_config and the CPU limits in
+	// the runtime field. The spec's other fields are ignored.
 	Spec *Spec `protobuf:"bytes,2,opt,name=spec,proto3" json:"spec,omitempty"`
-	// base_docker_config, if set, is the docker_config that spec was derived from. The update fails with a
-	// conflict if the container has a different one.
+	// base_docker_config, if set, is the docker_config that spec was derived from. The update fails with a conflict
+	// if the container has a different docker_config.
 	BaseDockerConfig []byte `protobuf:"bytes,3,opt,name=base_docker_config,json=baseDockerConfig,proto3" json:"base_docker_config,omitempty"`
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
@@ -909,8 +909,8 @@ type ConnectContainerRequest struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
 	ContainerId string                 `protobuf:"bytes,1,opt,name=container_id,json=containerId,proto3" json:"container_id,omitempty"`
 	Endpoint    *EndpointSpec          `protobuf:"bytes,2,opt,name=endpoint,proto3" json:"endpoint,omitempty"`
-	// replace changes the settings of a running container's endpoint, which keeps its addresses. Without it, a second
-	// connection to a network is AlreadyExists.
+	// replace changes the settings of a running container's endpoint, which keeps its addresses. If replace is false,
+	// a second connection to the same network fails with AlreadyExists.
 	Replace       bool `protobuf:"varint,3,opt,name=replace,proto3" json:"replace,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -37,21 +37,22 @@ const (
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
 // LifecycleService creates, starts, stops and removes standalone containers. A container_id is a full ID.
-// containers.v1.ContainerService resolves names and describes containers, and inside.v1.InsideService provides exec,
-// attach, copy, kill and pause, as they do for tasks.
+// containers.v1.ContainerService resolves names and describes containers. inside.v1.InsideService provides exec,
+// attach, copy, kill and pause. Both of those services handle standalone containers as well as tasks.
 type LifecycleServiceClient interface {
-	// CreateContainer creates a container without starting it. It never pulls: a missing image is NotFound. A name in
-	// use is AlreadyExists.
+	// CreateContainer creates a container without starting it. It never pulls an image. It returns NotFound if the
+	// image is missing, and AlreadyExists if the name is in use.
 	CreateContainer(ctx context.Context, in *CreateContainerRequest, opts ...grpc.CallOption) (*CreateContainerResponse, error)
 	// StartContainer starts a container that is not running.
 	StartContainer(ctx context.Context, in *StartContainerRequest, opts ...grpc.CallOption) (*StartContainerResponse, error)
-	// StopContainer sends the stop signal, kills the container after the timeout, and returns once it has exited.
+	// StopContainer sends the stop signal, kills the container after the timeout, and returns once the container has
+	// exited.
 	StopContainer(ctx context.Context, in *StopContainerRequest, opts ...grpc.CallOption) (*StopContainerResponse, error)
 	// RestartContainer stops a container if it is running, and starts it. auto_remove does not apply to that stop.
 	RestartContainer(ctx context.Context, in *RestartContainerRequest, opts ...grpc.CallOption) (*RestartContainerResponse, error)
 	// RemoveContainer deletes a container with its file system and logs.
 	RemoveContainer(ctx context.Context, in *RemoveContainerRequest, opts ...grpc.CallOption) (*RemoveContainerResponse, error)
-	// RenameContainer changes a container's name, in DNS too.
+	// RenameContainer changes a container's name and updates its DNS name.
 	RenameContainer(ctx context.Context, in *RenameContainerRequest, opts ...grpc.CallOption) (*RenameContainerResponse, error)
 	// UpdateContainer changes the resources and the restart policy of a container, which may be running.
 	UpdateContainer(ctx context.Context, in *UpdateContainerRequest, opts ...grpc.CallOption) (*UpdateContainerResponse, error)
@@ -185,21 +186,22 @@ func (c *lifecycleServiceClient) DisconnectContainer(ctx context.Context, in *Di
 // for forward compatibility.
 //
 // LifecycleService creates, starts, stops and removes standalone containers. A container_id is a full ID.
-// containers.v1.ContainerService resolves names and describes containers, and inside.v1.InsideService provides exec,
-// attach, copy, kill and pause, as they do for tasks.
+// containers.v1.ContainerService resolves names and describes containers. inside.v1.InsideService provides exec,
+// attach, copy, kill and pause. Both of those services handle standalone containers as well as tasks.
 type LifecycleServiceServer interface {
-	// CreateContainer creates a container without starting it. It never pulls: a missing image is NotFound. A name in
-	// use is AlreadyExists.
+	// CreateContainer creates a container without starting it. It never pulls an image. It returns NotFound if the
+	// image is missing, and AlreadyExists if the name is in use.
 	CreateContainer(context.Context, *CreateContainerRequest) (*CreateContainerResponse, error)
 	// StartContainer starts a container that is not running.
 	StartContainer(context.Context, *StartContainerRequest) (*StartContainerResponse, error)
-	// StopContainer sends the stop signal, kills the container after the timeout, and returns once it has exited.
+	// StopContainer sends the stop signal, kills the container after the timeout, and returns once the container has
+	// exited.
 	StopContainer(context.Context, *StopContainerRequest) (*StopContainerResponse, error)
 	// RestartContainer stops a container if it is running, and starts it. auto_remove does not apply to that stop.
 	RestartContainer(context.Context, *RestartContainerRequest) (*RestartContainerResponse, error)
 	// RemoveContainer deletes a container with its file system and logs.
 	RemoveContainer(context.Context, *RemoveContainerRequest) (*RemoveContainerResponse, error)
-	// RenameContainer changes a container's name, in DNS too.
+	// RenameContainer changes a container's name and updates its DNS name.
 	RenameContainer(context.Context, *RenameContainerRequest) (*RenameContainerResponse, error)
 	// UpdateContainer changes the resources and the restart policy of a container, which may be running.
 	UpdateContainer(context.Context, *UpdateContainerRequest) (*UpdateContainerResponse, error)

@@ -39,13 +39,13 @@ const (
 type StorageServiceClient interface {
 	// ListLocalVolumes lists the volumes, ordered by name.
 	ListLocalVolumes(ctx context.Context, in *ListLocalVolumesRequest, opts ...grpc.CallOption) (*ListLocalVolumesResponse, error)
-	// GetLocalVolume describes a volume that is on the disk, or that the managers have defined. The leader calls it
-	// before it removes or moves a volume.
+	// GetLocalVolume describes a volume that is on the disk, or that the managers have defined. The leader calls this
+	// method before removing or moving a volume.
 	GetLocalVolume(ctx context.Context, in *GetLocalVolumeRequest, opts ...grpc.CallOption) (*GetLocalVolumeResponse, error)
-	// CreateLocalVolume creates a volume. A name that exists on the disk is AlreadyExists.
+	// CreateLocalVolume creates a volume. It returns AlreadyExists if a volume with that name is on the disk.
 	CreateLocalVolume(ctx context.Context, in *CreateLocalVolumeRequest, opts ...grpc.CallOption) (*CreateLocalVolumeResponse, error)
-	// RemoveLocalVolume deletes a volume and its data. It is FailedPrecondition if the volume is in use, or if the node
-	// is in a cluster and the volume is not standalone.
+	// RemoveLocalVolume deletes a volume and its data. It returns FailedPrecondition if the volume is in use, or if
+	// the node is in a cluster and the volume is not standalone.
 	RemoveLocalVolume(ctx context.Context, in *RemoveLocalVolumeRequest, opts ...grpc.CallOption) (*RemoveLocalVolumeResponse, error)
 	// ExportVolume streams the content of a volume as a tar archive.
 	ExportVolume(ctx context.Context, in *v1.ExportVolumeRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[v1.ExportVolumeResponse], error)
@@ -162,13 +162,13 @@ type StorageService_MeasureItemsClient = grpc.ServerStreamingClient[v11.MeasureI
 type StorageServiceServer interface {
 	// ListLocalVolumes lists the volumes, ordered by name.
 	ListLocalVolumes(context.Context, *ListLocalVolumesRequest) (*ListLocalVolumesResponse, error)
-	// GetLocalVolume describes a volume that is on the disk, or that the managers have defined. The leader calls it
-	// before it removes or moves a volume.
+	// GetLocalVolume describes a volume that is on the disk, or that the managers have defined. The leader calls this
+	// method before removing or moving a volume.
 	GetLocalVolume(context.Context, *GetLocalVolumeRequest) (*GetLocalVolumeResponse, error)
-	// CreateLocalVolume creates a volume. A name that exists on the disk is AlreadyExists.
+	// CreateLocalVolume creates a volume. It returns AlreadyExists if a volume with that name is on the disk.
 	CreateLocalVolume(context.Context, *CreateLocalVolumeRequest) (*CreateLocalVolumeResponse, error)
-	// RemoveLocalVolume deletes a volume and its data. It is FailedPrecondition if the volume is in use, or if the node
-	// is in a cluster and the volume is not standalone.
+	// RemoveLocalVolume deletes a volume and its data. It returns FailedPrecondition if the volume is in use, or if
+	// the node is in a cluster and the volume is not standalone.
 	RemoveLocalVolume(context.Context, *RemoveLocalVolumeRequest) (*RemoveLocalVolumeResponse, error)
 	// ExportVolume streams the content of a volume as a tar archive.
 	ExportVolume(*v1.ExportVolumeRequest, grpc.ServerStreamingServer[v1.ExportVolumeResponse]) error

@@ -36,8 +36,9 @@ type ListStatsRequest struct {
 	TaskIds    []string `protobuf:"bytes,2,rep,name=task_ids,json=taskIds,proto3" json:"task_ids,omitempty"`
 	// ended includes the tasks that stopped within the last hour.
 	Ended bool `protobuf:"varint,3,opt,name=ended,proto3" json:"ended,omitempty"`
-	// window is the time span of the samples, at most 1 h. The first sample is the newest one that is at least
-	// that old, or else the oldest available. Without a window, the last two samples of each task are returned.
+	// window is the time span of the samples, at most 1 h. The result starts with the last sample taken at or before
+	// the start of the window. If there is no such sample, the result starts with the oldest sample. Without a
+	// window, the last two samples of each task are returned.
 	Window *durationpb.Duration `protobuf:"bytes,4,opt,name=window,proto3" json:"window,omitempty"`
 	// step downsamples a window to about one sample per step. The maximum is 1 h. The first and last samples
 	// are always included. Without a step, samples are about 10 s apart.
@@ -195,7 +196,7 @@ type TaskStats struct {
 	SlotNodeId string `protobuf:"bytes,5,opt,name=slot_node_id,json=slotNodeId,proto3" json:"slot_node_id,omitempty"`
 	NodeId     string `protobuf:"bytes,6,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
 	NodeName   string `protobuf:"bytes,11,opt,name=node_name,json=nodeName,proto3" json:"node_name,omitempty"`
-	// node_memory_bytes is the node's total memory, which is the effective limit of a task that sets none.
+	// node_memory_bytes is the node's total memory. It is the effective limit of a task without a memory limit.
 	NodeMemoryBytes int64 `protobuf:"varint,12,opt,name=node_memory_bytes,json=nodeMemoryBytes,proto3" json:"node_memory_bytes,omitempty"`
 	// ended is true if none of the task's containers is still running.
 	Ended bool `protobuf:"varint,7,opt,name=ended,proto3" json:"ended,omitempty"`
@@ -203,7 +204,8 @@ type TaskStats struct {
 	// those containers is unlimited.
 	LimitNanoCpus    int64 `protobuf:"varint,8,opt,name=limit_nano_cpus,json=limitNanoCpus,proto3" json:"limit_nano_cpus,omitempty"`
 	LimitMemoryBytes int64 `protobuf:"varint,9,opt,name=limit_memory_bytes,json=limitMemoryBytes,proto3" json:"limit_memory_bytes,omitempty"`
-	// samples are ordered oldest first. There is at least one, and exactly one on the task's first measurement.
+	// samples are ordered oldest first. There is always at least one sample. The first measurement of a task returns
+	// exactly one.
 	Samples       []*Sample `protobuf:"bytes,10,rep,name=samples,proto3" json:"samples,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

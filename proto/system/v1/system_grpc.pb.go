@@ -32,7 +32,7 @@ const (
 //
 // SystemService covers the entire cluster.
 type SystemServiceClient interface {
-	// ListItems queries every node for its items and determines which of them the services use.
+	// ListItems queries every node for its items and determines which items are used by services.
 	ListItems(ctx context.Context, in *ListItemsRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ListItemsResponse], error)
 	// PruneItem removes an image, a volume or a network from the entire cluster. It returns FailedPrecondition
 	// if the item is in use or a service's history refers to it.
@@ -82,7 +82,7 @@ func (c *systemServiceClient) PruneItem(ctx context.Context, in *PruneItemReques
 //
 // SystemService covers the entire cluster.
 type SystemServiceServer interface {
-	// ListItems queries every node for its items and determines which of them the services use.
+	// ListItems queries every node for its items and determines which items are used by services.
 	ListItems(*ListItemsRequest, grpc.ServerStreamingServer[ListItemsResponse]) error
 	// PruneItem removes an image, a volume or a network from the entire cluster. It returns FailedPrecondition
 	// if the item is in use or a service's history refers to it.

@@ -35,8 +35,8 @@ const (
 type ProgramServiceClient interface {
 	// GetProgram returns the running version of the daemon and the version that it would run after a restart.
 	GetProgram(ctx context.Context, in *GetProgramRequest, opts ...grpc.CallOption) (*GetProgramResponse, error)
-	// RestartDaemon restarts the daemon into the installed binary. Tasks keep running. The response may be lost
-	// in the restart, and the call is safe to retry.
+	// RestartDaemon restarts the daemon into the installed binary. Tasks keep running. The restart may cause the
+	// response to be lost. The call is safe to retry.
 	RestartDaemon(ctx context.Context, in *RestartDaemonRequest, opts ...grpc.CallOption) (*RestartDaemonResponse, error)
 }
 
@@ -76,8 +76,8 @@ func (c *programServiceClient) RestartDaemon(ctx context.Context, in *RestartDae
 type ProgramServiceServer interface {
 	// GetProgram returns the running version of the daemon and the version that it would run after a restart.
 	GetProgram(context.Context, *GetProgramRequest) (*GetProgramResponse, error)
-	// RestartDaemon restarts the daemon into the installed binary. Tasks keep running. The response may be lost
-	// in the restart, and the call is safe to retry.
+	// RestartDaemon restarts the daemon into the installed binary. Tasks keep running. The restart may cause the
+	// response to be lost. The call is safe to retry.
 	RestartDaemon(context.Context, *RestartDaemonRequest) (*RestartDaemonResponse, error)
 	mustEmbedUnimplementedProgramServiceServer()
 }

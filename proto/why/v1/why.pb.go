@@ -398,7 +398,7 @@ type WhyResponse struct {
 	Summary string `protobuf:"bytes,3,opt,name=summary,proto3" json:"summary,omitempty"`
 	// chain is the evidence, in reading order.
 	Chain []*Step `protobuf:"bytes,4,rep,name=chain,proto3" json:"chain,omitempty"`
-	// last_lines are the last log lines, at most 10, of the task that chain describes.
+	// last_lines are the last log lines, at most 10, of the task that the chain field describes.
 	LastLines []string `protobuf:"bytes,5,rep,name=last_lines,json=lastLines,proto3" json:"last_lines,omitempty"`
 	// remedies are the suggested fixes for the cause.
 	Remedies []string `protobuf:"bytes,6,rep,name=remedies,proto3" json:"remedies,omitempty"`

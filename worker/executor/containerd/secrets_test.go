@@ -14,7 +14,7 @@ import (
 )
 
 // fetchFile returns the template "ID of SERVICE" as the content of a secret or config. There are two exceptions: the
-// file with the ID "script" is a shell script, and podFile provides the content of its own secrets.
+// file with the ID "script" is a shell script, and the content of "env" and "tree" comes from podFile.
 func fetchFile(_ context.Context, r *dispatchpb.FetchFileRequest) (*dispatchpb.FetchFileResponse, error) {
 	if id := r.GetFileId(); id == "env" || id == "tree" {
 		content, err := podFile(id)

@@ -91,7 +91,7 @@ func (h *Handler) serveSession(w http.ResponseWriter, r *http.Request, namespace
 	return nil
 }
 
-// session is a command or an attachment in a container.
+// session is an exec or attach session in a container.
 type session struct {
 	api   insidepb.InsideServiceClient
 	start *insidepb.Start
@@ -247,7 +247,7 @@ func pump(r io.Reader, send func([]byte) error) error {
 	}
 }
 
-// writeTo discards the output of a stream that the client has not requested.
+// writeTo writes data to w. If the client did not request the stream, w is nil and the data is discarded.
 func writeTo(w io.Writer, data []byte) error {
 	if w == nil {
 		return nil

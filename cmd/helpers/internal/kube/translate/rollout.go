@@ -54,7 +54,7 @@ func setDeployment(s *clusterpb.ServiceSpec, d *appsv1.Deployment) {
 	replicas := uint32(valueOr(d.Spec.Replicas, 1))
 	spec.SetReplicas(s, replicas)
 	s.Update = updateConfig(s, d.Spec.MinReadySeconds, 0)
-	const year = 365 * 24 * 60 * 60 // Kubernetes' value for no deadline exceeds muster's limit
+	const year = 365 * 24 * 60 * 60 // Kubernetes disables the deadline with MaxInt32, which exceeds muster's limit
 	s.Update.ProgressDeadline = podspec.Seconds(min(valueOr(d.Spec.ProgressDeadlineSeconds, year), year))
 	rolling := d.Spec.Strategy.RollingUpdate
 	if rolling == nil {
@@ -91,7 +91,8 @@ func setStatefulSet(s *clusterpb.ServiceSpec, set *appsv1.StatefulSet) {
 func setDaemonSet(s *clusterpb.ServiceSpec, set *appsv1.DaemonSet) {
 	s.Mode = &clusterpb.ServiceSpec_Global{Global: &clusterpb.GlobalMode{}}
 	rolling := cmp.Or(set.Spec.UpdateStrategy.RollingUpdate, &appsv1.RollingUpdateDaemonSet{})
-	// The number of nodes changes without a write, so a percentage is resolved as if the cluster had one node.
+	// A DaemonSet is not translated again when nodes join or leave, so a percentage is resolved as if the cluster had
+	// one node.
 	limit, order := rolling.MaxUnavailable, clusterpb.UpdateConfig_ORDER_STOP_FIRST
 	if scale(rolling.MaxSurge, 1, true) > 0 {
 		limit, order = rolling.MaxSurge, clusterpb.UpdateConfig_ORDER_START_FIRST

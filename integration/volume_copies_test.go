@@ -378,7 +378,7 @@ func TestOtherServiceWaitsForData(t *testing.T) {
 		o.expectBlocked("renamed", "which was removed")
 		o.do("service update -d --constraint-add node.hostname==w2 renamed")
 		o.join("w1")
-		o.expectBlocked("renamed", "its volume data is on node w1: node.hostname==w2 does not hold")
+		o.expectBlocked("renamed", "its volume data is on node w1: node.hostname==w2 is not met")
 		o.do("service update -d --constraint-rm node.hostname==w2 renamed")
 		o.awaitRunningOn("renamed", "w1")
 	})

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/backoff"
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/keepalive"
 
@@ -90,7 +91,7 @@ func connectSSH(ctx context.Context, cfg Config, to endpoint.Endpoint) (*grpc.Cl
 			return endpoint.DialSSH(ctx, to.Addr)
 		}
 		return first, nil
-	}, userAgent(cfg))
+	}, userAgent(cfg), reconnectWithin(backoff.DefaultConfig.MaxDelay)) // each attempt is an ssh login
 	if err != nil {
 		return nil, errors.Join(err, first.Close())
 	}
@@ -114,6 +115,16 @@ func socketClient(notices io.Writer, dial func(context.Context) (net.Conn, error
 // userAgent sends the client's version. The daemon includes that version in its error for an unknown method.
 func userAgent(cfg Config) grpc.DialOption { return grpc.WithUserAgent(call.UserAgent(cfg.Version)) }
 
+// maxReconnectDelay lets a long-running client resume soon after an outage. gRPC's default is two minutes.
+const maxReconnectDelay = 2 * time.Second
+
+// reconnectWithin limits the delay between connection attempts. The other parameters are gRPC's defaults.
+func reconnectWithin(limit time.Duration) grpc.DialOption {
+	delays := backoff.DefaultConfig
+	delays.MaxDelay = limit
+	return grpc.WithConnectParams(grpc.ConnectParams{Backoff: delays, MinConnectTimeout: 20 * time.Second})
+}
+
 // targetScheme makes gRPC pass addresses to the dialer unresolved.
 const targetScheme = "passthrough"
 
@@ -122,6 +133,7 @@ const targetScheme = "passthrough"
 func newClient(notices io.Writer, transport ...grpc.DialOption) (*grpc.ClientConn, error) {
 	options := []grpc.DialOption{
 		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(call.MaxMessage)),
+		reconnectWithin(maxReconnectDelay),
 		grpc.WithChainUnaryInterceptor(assignRequestIDs(), retryUnavailable(notices)),
 	}
 	// Error translation is innermost, so that the interceptors above receive errdefs errors.

@@ -126,11 +126,14 @@ var Limit = Kind[time.Duration]{"duration", func(s string) (time.Duration, error
 // AtLeast is Duration with a lower bound.
 func AtLeast(low time.Duration) Kind[*durationpb.Duration] {
 	return Kind[*durationpb.Duration]{"duration", func(s string) (*durationpb.Duration, error) {
-		d, err := parseDuration(s)
-		if err == nil && d.AsDuration() < low {
+		d, err := duration.Parse(s)
+		switch {
+		case err != nil:
+			return nil, errorf("is malformed or too long: use a duration of at least %s, such as 90m or 7d", low)
+		case d < low:
 			err = errorf("must be at least %s", low)
 		}
-		return d, err
+		return durationpb.New(d), err
 	}}
 }
 

@@ -64,6 +64,15 @@ func (m *Model) explain(err error) {
 
 // reword rephrases compose-go's messages for common mistakes in YAML terms instead of Go terms.
 func reword(message string) string {
+	const cast = `error while interpolating (\S+): failed to cast to expected type: `
+	for _, rule := range [][2]string{
+		{`strconv\.\w+: parsing (".*"): value out of range`, "$1: $2: is out of range"},
+		{`strconv\.ParseFloat: parsing (".*"): invalid syntax`, "$1: $2: must be a number"},
+		{`strconv\.\w+: parsing (".*"): invalid syntax`, "$1: $2: must be an integer"},
+		{`invalid boolean: (.*)`, `$1: "$2": must be true or false`},
+	} {
+		message = regexp.MustCompile(cast+rule[0]).ReplaceAllString(message, rule[1])
+	}
 	return strings.NewReplacer(
 		"must be a array", "must be a list",
 		"]: unexpected type map[string]interface {}", `]: must be a string: in a list write NAME=VALUE, not "NAME: VALUE"`,

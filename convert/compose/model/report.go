@@ -39,7 +39,9 @@ type report struct {
 	// fallback is compose-go's own error. It is shown only if the failures list is empty, because an entry in
 	// that list describes the same problem more precisely.
 	fallback []finding
-	muted    bool
+	// unset holds the warning about the first unset variable of each line. It often explains an error on that line.
+	unset map[position]string
+	muted bool
 }
 
 func (r *report) fail(at position, text string) { r.failures = append(r.failures, finding{at, text}) }
@@ -53,6 +55,12 @@ func (r *report) joinFailures() error {
 	findings := r.failures
 	if len(findings) == 0 {
 		findings = r.fallback
+	}
+	findings = slices.Clone(findings)
+	for i, f := range findings {
+		if warning, ok := r.unset[f.position]; ok {
+			findings[i].text += " (" + warning + ")"
+		}
 	}
 	var all []error
 	for _, line := range r.lines(findings) {

@@ -7,6 +7,8 @@ import (
 	"sort"
 
 	"gopkg.in/yaml.v3"
+
+	"github.com/muster/muster/internal/errtext"
 )
 
 // syntaxErrorLine returns the line of a file's first syntax error, or 0. For an unexpected token, the YAML parsers report
@@ -30,4 +32,22 @@ func syntaxError(content []byte) string {
 			return err.Error()
 		}
 	}
+}
+
+// rejectManifests returns an error if one of the files is a Kubernetes manifest.
+func (m *Model) rejectManifests() error {
+	for _, f := range m.details.ConfigFiles {
+		if !bytes.Contains(f.Content, []byte("apiVersion")) { // avoids parsing most files again
+			continue
+		}
+		decoder := yaml.NewDecoder(bytes.NewReader(f.Content))
+		for i, doc := 0, new(yaml.Node); i < maxDocuments && decoder.Decode(doc) == nil; i++ {
+			root := node{Node: doc.Content[0]}
+			if get("apiVersion", root) != nil && get("kind", root) != nil && get("services", root) == nil {
+				return errtext.Invalidf(`%s is a Kubernetes manifest, not a compose file: use "muster kube config" and "kubectl apply"; see docs/guides/kubernetes.md`,
+					position{file: f.Filename}.format(m.dir))
+			}
+		}
+	}
+	return nil
 }

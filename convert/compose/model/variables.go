@@ -1,6 +1,7 @@
 package model
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"regexp"
@@ -52,6 +53,7 @@ func (m *Model) reportVariables(all substitutions) {
 	if len(all) == 0 {
 		return
 	}
+	m.unset = make(map[position]string)
 	m.sources.eachScalar(func(_ string, n node) {
 		s := all[n.Value]
 		if _, invalid := errors.AsType[*template.InvalidTemplateError](s.err); invalid {
@@ -60,7 +62,9 @@ func (m *Model) reportVariables(all substitutions) {
 			m.fail(n.position(), s.err.Error())
 		}
 		for _, name := range s.unset {
-			m.warn(n.position(), "variable "+name+" is not set and counts as empty")
+			at, warning := n.position(), "variable "+name+" is not set and counts as empty"
+			m.warn(at, warning)
+			m.unset[at] = cmp.Or(m.unset[at], warning)
 		}
 	})
 }

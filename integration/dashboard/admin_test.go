@@ -45,7 +45,7 @@ func captures(w *httptest.ResponseRecorder, pattern string) (all []string) {
 func issueToken(c *cluster.Cluster, admin *visitor.Visitor, user, form string) userkey.Token {
 	admin.Header.Set("Accept-Encoding", "gzip")
 	defer admin.Header.Del("Accept-Encoding")
-	w := admin.Expect("POST /users/"+user+"/tokens?"+form, 200, "shown only once")
+	w := admin.Expect("POST /users/"+user+"/tokens?"+form, 200, "Expires .* token .* Revoke .*shown only once")
 	secrets := captures(w, `(MSTRUSR-[\w-]+)`)
 	if h := w.Header(); len(secrets) != 1 || h.Get("Content-Encoding")+h.Get("Location") != "" || h.Get("Cache-Control") != "no-store" {
 		c.T().Fatalf("%d tokens in a response with the header %v", len(secrets), h)
@@ -73,7 +73,9 @@ func manageUsers(c *cluster.Cluster, admin *visitor.Visitor) {
 	admin.Expect("POST /users?name=ci@shop&role=deployer&stack=shop", 200)
 	admin.Expect("POST /users?name=ci@shop&role=admin", 409, "exists")
 	admin.Expect("POST /users/ci@shop/grant?role=viewer&pattern=db-*&labels=a=1,+b=2", 200)
-	admin.Expect("POST /users/ci@shop/tokens?ttl=never", 400, "ttl", "!MSTRUSR")
+	for _, ttl := range []string{"never", "-1h", "0", "99999999d"} {
+		admin.Expect("POST /users/ci@shop/tokens?ttl="+ttl, 400, "ttl.* at least 1s", "!MSTRUSR")
+	}
 	admin.Expect("POST /users/nobody/tokens?ttl=1h", 404, "no user", "!MSTRUSR")
 	issueToken(c, admin, "ci@shop", "ttl=1s&description=old")
 	token := issueToken(c, admin, "ci@shop", "ttl=30d&description="+url.QueryEscape("<i>pipeline\x1b"))

@@ -241,6 +241,12 @@ func loseNodeAndSession(t *testing.T, c *fleet.Fleet, b *browser.Browser, home s
 	b.Eval(`fetch("/logout", {method: "POST", headers: {"X-Csrf-Token": localStorage.csrf}})`) // as from another tab
 	awaitSleepers(0)
 	b.AwaitText("output", "the session has ended")
+	b.ExpectHTTPError()
+	b.Click("#logout button")
+	b.AwaitText("#toast a", "Sign in again")
+	b.Eval(`void (window.fetch = () => Promise.reject(new TypeError("Failed to fetch")))`)
+	b.Eval(`$("#logout button").click()`)
+	b.AwaitText("#toast", "the dashboard is not responding")
 }
 
 func openShell(b *browser.Browser, home string, in fleet.Task) {

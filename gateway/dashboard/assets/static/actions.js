@@ -13,6 +13,13 @@ function notify(text, tone) {
   if (tone === "good") timer = setTimeout(() => toast.replaceChildren(), 3000);
 }
 
+// Sign-in opens in another tab, so that this page keeps the text in its forms.
+export function offerSignIn(banner) {
+  if (banner.querySelector("a")) return;
+  const link = Object.assign(document.createElement("a"), { href: "/login", target: "_blank", textContent: "Sign in again in a new tab" });
+  banner.replaceChildren("Your session has ended. ", link, ", then continue here.");
+}
+
 // A field shadows the form's property of the same name, such as "action", so forms are read through their attributes.
 const setting = (form, button, name) => button?.getAttribute(name) ?? form.getAttribute(name);
 const targetOf = (form, button) => document.getElementById(setting(form, button, "data-target"));
@@ -31,6 +38,9 @@ function confirmThen(text, label, destructive, proceed) {
 
 function showResult(target, html) {
   target.innerHTML = html;
+  for (const part of target.querySelectorAll("template[data-updates]")) {
+    document.getElementById(part.dataset.updates).replaceChildren(part.content);
+  }
   target.dataset.keep = "";
   target.tabIndex = -1;
   toast.replaceChildren();
@@ -41,7 +51,13 @@ function showResult(target, html) {
 async function post(form, button, label, body) {
   const address = button?.getAttribute("formaction") ?? form.getAttribute("action") ?? location.href;
   notify(`${label}…`, "busy");
-  const response = await fetch(address, { method: "POST", headers: { "X-Csrf-Token": localStorage.csrf ?? "" }, body });
+  const response = await fetch(address, { method: "POST", headers: { "X-Csrf-Token": localStorage.csrf ?? "" }, body }).catch(() => {
+    throw new Error("the dashboard is not responding. When it is back, check for the change before you repeat it.");
+  });
+  if (response.status === 401) {
+    notify("", "bad");
+    return offerSignIn(toast);
+  }
   const target = targetOf(form, button);
   if (target && response.headers.get("Content-Type")?.startsWith("text/html")) return showResult(target, await response.text());
   if (!response.ok) throw new Error(await response.text());

@@ -1,8 +1,11 @@
 // Keeps the page current. htmx merges the server's HTML into it, which preserves focus, selection and scroll position.
+import { offerSignIn } from "./actions.js";
+
 const main = document.getElementById("main");
 const button = document.getElementById("live");
 const banner = document.getElementById("stale");
 const silenceLimit = 50_000; // ms; longer than the server takes for a page after its last ping
+const sessionEnded = Symbol();
 let htmx, source, timer;
 let paused = false;
 let failures = 0;
@@ -10,6 +13,7 @@ let failures = 0;
 function show(state, tone, reason = "") {
   button.textContent = state;
   button.className = `status ${tone}`;
+  if (reason === sessionEnded) return offerSignIn(banner);
   const text = reason && `This page is out of date: ${reason}.`;
   if (banner.textContent !== text) banner.textContent = text;
 }
@@ -21,11 +25,18 @@ function disconnect() {
   clearTimeout(timer);
 }
 
+// EventSource does not expose the status of a response.
+async function explainRejection() {
+  const response = await fetch(location.href, { method: "HEAD" }).catch(() => null);
+  if (failures === 0) return; // the stream has resumed
+  show("offline", "bad", response?.status === 401 ? sessionEnded : "the dashboard rejected the update request; reload to see why");
+}
+
 function retry() {
   const refused = source.readyState === EventSource.CLOSED;
   disconnect();
   // Do not report the first failure, which may only mean that the browser is leaving the page.
-  if (refused) show("offline", "bad", "the dashboard rejected the update request; reload to see why");
+  if (refused) explainRejection();
   else if (failures > 0) show("offline", "bad", "the dashboard is not responding");
   timer = setTimeout(connect, Math.min(500 * 2 ** failures++, 15_000));
 }
@@ -55,7 +66,10 @@ function connect() {
   on("same", () => show("live", "good"));
   on("ping", () => {});
   on("stale", (why) => show("stale", "warn", why));
-  on("ended", () => location.assign(`/login?next=${encodeURIComponent(location.pathname + location.search)}`));
+  on("ended", () => {
+    if (main.querySelector("[data-keep]")) show("offline", "bad", sessionEnded);
+    else location.assign(`/login?next=${encodeURIComponent(location.pathname + location.search)}`);
+  });
 }
 
 button.addEventListener("click", () => {

@@ -99,9 +99,14 @@ func lastUses(ctx context.Context, r *ui.Request, u *clusterpb.User) map[string]
 }
 
 // issuedToken is a new token. The cluster stores only the hash of its public key.
-type issuedToken struct{ Secret, Description string }
+type issuedToken struct {
+	Secret, Description string
+	// Name and Credentials update the user's table of credentials.
+	Name        string
+	Credentials credentialTable
+}
 
-func createToken(ctx context.Context, r *ui.Request, _ *ui.Subject) (any, error) {
+func createToken(ctx context.Context, r *ui.Request, s *ui.Subject) (any, error) {
 	ttl, err := ui.Field(r.Form, "ttl", flags.AtLeast(time.Second))
 	if err != nil {
 		return nil, err
@@ -113,7 +118,8 @@ func createToken(ctx context.Context, r *ui.Request, _ *ui.Subject) (any, error)
 	if err != nil {
 		return nil, err
 	}
-	return issuedToken{token.Secret(), access.DescribeCredential(added.GetCredential())}, nil
+	u, _ := getUser(ctx, r) // the token must be shown even if the table cannot be updated
+	return issuedToken{token.Secret(), access.DescribeCredential(added.GetCredential()), r.Name, credentialsOf(ctx, r, u, s.Path+"/revoke")}, nil
 }
 
 func revokeCredential(ctx context.Context, r *ui.Request, form url.Values) (string, error) {

@@ -22,7 +22,7 @@ func (s *Server) action(do ui.Change) ui.Handler {
 		s.cfg.Log.InfoContext(ctx, "dashboard action", "path", r.URL.Path, "role", req.Role, "from", r.RemoteAddr, "status", statusOf(err))
 		switch {
 		case errdefs.IsDeadlineExceeded(err):
-			writeRejection(w, r, statusOf(err), ui.Message(err)+". The change may still be applied: check before you repeat it.")
+			writeRejection(w, r, statusOf(err), ui.Message(req.Explain(err))+". The change may still be applied: check before you repeat it.")
 		case err != nil:
 			writeRejection(w, r, statusOf(err), ui.Message(err))
 		case next != "":

@@ -1,6 +1,7 @@
 package dashboard
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net/http"
@@ -51,6 +52,7 @@ func follow(ctx context.Context, out *eventWriter, req *ui.Request, load func(co
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	var changed <-chan struct{}
+	var previous error
 	for ctx.Err() == nil {
 		start := time.Now()
 		p := load(ctx)
@@ -64,6 +66,10 @@ func follow(ctx context.Context, out *eventWriter, req *ui.Request, load func(co
 		if p.Err != nil && p.Data == nil {
 			rest = min(rest, pingInterval) // the load was slow because it waited for a leader
 		}
+		if errors.Is(cmp.Or(p.Err, previous), ui.ErrDisconnected) {
+			rest, p.Refresh = minReloadDelay, 0 // waiting for a connection puts no load on the cluster
+		}
+		previous = p.Err
 		keepAlive(ctx, out, rest)
 		awaitChange(ctx, p.Refresh-rest, changed)
 	}

@@ -3,10 +3,15 @@ package dashboard_test
 import (
 	"context"
 	"fmt"
+	"net"
 	"strings"
 	"testing"
 	"time"
 
+	"google.golang.org/grpc"
+
+	"github.com/muster/muster/client"
+	"github.com/muster/muster/gateway/dashboard"
 	"github.com/muster/muster/gateway/dashboard/session"
 	"github.com/muster/muster/integration/cluster"
 	"github.com/muster/muster/integration/internal/visitor"
@@ -132,5 +137,27 @@ func TestDashboardActionsAndLiveUpdates(t *testing.T) {
 		all.Await(time.Second, "event: ended")
 		all.Await(time.Second, "^closed")
 		admin.Expect("GET /", 401)
+		admin.Expect("HEAD /services", 401) // live.js detects the end of a session this way
+		checkStoppedDaemon(c)
 	})
+}
+
+func checkStoppedDaemon(c *cluster.Cluster) {
+	back := time.Now().Add(3 * time.Minute)
+	conn, err := client.NewConn(func(ctx context.Context) (net.Conn, error) {
+		if time.Now().Before(back) {
+			return nil, net.ErrClosed
+		}
+		return cluster.DialSocket(ctx, c.Nodes["m1"])
+	})
+	if err != nil {
+		c.T().Fatal(err)
+	}
+	defer conn.Close()
+	v := visitor.Configured(c, func(cfg *dashboard.Config) {
+		cfg.Connect = func() (grpc.ClientConnInterface, error) { return conn, nil }
+	}).OpenLink(session.Admin)
+	v.Expect("GET /nodes", 502, "cannot reach the muster daemon", "!quorum")
+	v.Follow("/nodes").Await(time.Until(back)+4*time.Second, "event: page")
+	v.Expect("POST /logout", 200)
 }

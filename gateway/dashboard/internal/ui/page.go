@@ -6,13 +6,16 @@ package ui
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
+	"net/http"
 	"net/url"
 	"time"
 
 	"github.com/containerd/errdefs"
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/connectivity"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/muster/muster/gateway/dashboard/session"
@@ -149,6 +152,7 @@ type Page struct {
 // Load queries the cluster for a page's data. A page with an error still renders.
 func Load(ctx context.Context, r *Request, find Finder, content Content) *Page {
 	p := &Page{Request: r, Content: content}
+	defer func() { p.Err = r.Explain(p.Err) }()
 	findCtx, cancel := context.WithTimeout(ctx, LeaderTimeout)
 	defer cancel()
 	if p.Subject, p.Err = find(findCtx, r); p.Err != nil && (!content.Leaderless || errdefs.IsPermissionDenied(p.Err)) {
@@ -160,8 +164,24 @@ func Load(ctx context.Context, r *Request, find Finder, content Content) *Page {
 	return p
 }
 
+// ErrDisconnected reports that the dashboard has no connection to a daemon.
+var ErrDisconnected = errors.New("the dashboard cannot reach the muster daemon; check that it is running")
+
+// Explain replaces a timeout with ErrDisconnected if the connection is down. Calls are retried until their deadline, so
+// a stopped daemon and a lost quorum cause the same error.
+func (r *Request) Explain(err error) error {
+	conn, ok := r.Conn.(interface{ GetState() connectivity.State })
+	if ok && errdefs.IsDeadlineExceeded(err) && conn.GetState() == connectivity.TransientFailure {
+		return ErrDisconnected
+	}
+	return err
+}
+
 // Message formats an error as one line for the user.
 func Message(err error) string {
+	if _, ok := errors.AsType[*http.MaxBytesError](err); ok {
+		return "the form is too large: shorten its content, or use the command line"
+	}
 	if errdefs.IsDeadlineExceeded(err) {
 		return "the cluster did not respond in time; its managers may have no quorum"
 	}

@@ -48,7 +48,7 @@ func Problems(ctx context.Context, r *ui.Request, rows []Row) (problems []Proble
 		} else if row.crash.Count == 0 && row.givenUp {
 			row.crash.Exited = row.failed
 		}
-		unhealthy, results = append(unhealthy, row), append(results, r.Diagnose(ctx, kind, objectID))
+		unhealthy, results = append(unhealthy, row), append(results, r.Diagnose(ctx, kind, objectID, rollout.Present(svc).GetNumber()))
 		if len(unhealthy) == maxProblems {
 			break
 		}

@@ -34,6 +34,7 @@ type Diagnoses struct {
 // diagnosisKey includes the user and its grants, because the cluster omits details that are outside the caller's scope.
 type diagnosisKey struct {
 	session, user, grants, objectID string
+	revision                        uint64
 }
 
 type diagnosisEntry struct {
@@ -53,13 +54,14 @@ type Diagnosis struct {
 
 // Diagnose starts a diagnosis of an object if one is due. The returned function yields the latest diagnosis. If this is
 // the object's first diagnosis, the function blocks until the diagnosis arrives or the function's context is done.
-func (r *Request) Diagnose(ctx context.Context, kind whypb.Kind, objectID string) func(context.Context) Diagnosis {
+// revision is the service's current revision. An update or a rollback invalidates the earlier diagnosis and its advice.
+func (r *Request) Diagnose(ctx context.Context, kind whypb.Kind, objectID string, revision uint64) func(context.Context) Diagnosis {
 	d := r.Diagnoses
 	if d == nil {
 		return func(context.Context) Diagnosis { return Diagnosis{} }
 	}
 	api := whypb.NewWhyServiceClient(r.Conn)
-	e, first := d.refresh(ctx, r.Log, diagnosisKey{r.Role, r.User.GetName(), r.Grants(), objectID}, func(ctx context.Context) (*whypb.WhyResponse, error) {
+	e, first := d.refresh(ctx, r.Log, diagnosisKey{r.Role, r.User.GetName(), r.Grants(), objectID, revision}, func(ctx context.Context) (*whypb.WhyResponse, error) {
 		return api.Why(ctx, &whypb.WhyRequest{Kind: kind, Name: objectID})
 	})
 	return func(ctx context.Context) Diagnosis {

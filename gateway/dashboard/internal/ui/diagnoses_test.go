@@ -37,7 +37,7 @@ func (c *slowWhy) Invoke(ctx context.Context, _ string, _, reply any, _ ...grpc.
 func diagnose(r *Request, objectID string) string {
 	ctx, cancel := context.WithTimeout(context.Background(), 100*time.Millisecond)
 	defer cancel()
-	return r.Diagnose(ctx, whypb.Kind_KIND_SERVICE, objectID)(ctx).GetSummary()
+	return r.Diagnose(ctx, whypb.Kind_KIND_SERVICE, objectID, 1)(ctx).GetSummary()
 }
 
 func TestDiagnosesRunInTheBackgroundAtALimitedRate(t *testing.T) {
@@ -62,6 +62,10 @@ func TestDiagnosesRunInTheBackgroundAtALimitedRate(t *testing.T) {
 		}
 		if got := diagnose(&Request{Conn: conn, Role: "a", User: viewer, Diagnoses: r.Diagnoses}, "web"); got != "" {
 			t.Errorf("the user received %q after a change of its roles", got)
+		}
+		changed := time.Now()
+		if got := r.Diagnose(t.Context(), whypb.Kind_KIND_SERVICE, "web", 2)(t.Context()); got.At.AsTime().Before(changed) {
+			t.Error("a new revision received the diagnosis of the previous revision")
 		}
 		time.Sleep(time.Minute)
 		if got := diagnose(r, "web"); got != "" {

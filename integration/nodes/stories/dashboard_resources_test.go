@@ -43,6 +43,7 @@ func TestDashboardContainersAndImages(t *testing.T) {
 	b.Screenshots("containers")
 	b.Click("tbody a")
 	b.AwaitText("main", "Only its own node can change")
+	b.AwaitText(".problem", "<b>last words</b>")
 	b.Await(`!$(".actions button")`)
 	b.Click(".tabs a:last-child")
 	b.AwaitText("#log", "<b>last words</b>")

@@ -11,6 +11,7 @@ import (
 	"github.com/containerd/errdefs"
 
 	"github.com/muster/muster/convert/human"
+	"github.com/muster/muster/gateway/dashboard/internal/observe"
 	"github.com/muster/muster/gateway/dashboard/internal/ui"
 	"github.com/muster/muster/internal/text"
 	"github.com/muster/muster/proto/call"
@@ -88,11 +89,12 @@ func find(ctx context.Context, r *ui.Request) (s *ui.Subject, err error) {
 
 type description struct {
 	*standalonepb.Container
-	Node     ui.Link
-	ReadOnly bool
-	Err      string
-	Mounts   []mountRow
-	Checks   []*standalonepb.HealthResult
+	Node      ui.Link
+	ReadOnly  bool
+	Err       string
+	LastLines []string
+	Mounts    []mountRow
+	Checks    []*standalonepb.HealthResult
 }
 
 type mountRow struct {
@@ -101,11 +103,14 @@ type mountRow struct {
 	ReadOnly     bool
 }
 
-func loadDetails(_ context.Context, _ *ui.Request, s *ui.Subject) (any, error) {
+func loadDetails(ctx context.Context, r *ui.Request, s *ui.Subject) (any, error) {
 	own := s.Container.GetStandalone()
 	data := description{
 		Container: own, Node: s.NodeLink(s.Container.GetTask().GetNodeId()), ReadOnly: len(s.Actions) == 0,
 		Err: human.Printable(own.GetStatus().GetErr()),
+	}
+	if s.Status.Tone == ui.Bad {
+		data.LastLines = observe.LastLines(ctx, r, s)
 	}
 	for _, m := range own.GetMounts() {
 		row := mountOf(m)

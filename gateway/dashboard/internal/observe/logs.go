@@ -22,6 +22,8 @@ import (
 var Logs = ui.Content{Template: Templates.Named("logs"), Load: loadLogs, Refresh: ui.RefreshFast}
 
 const (
+	// lastLines is the number of lines shown with a failure.
+	lastLines = 10
 	// maxLine is the maximum number of characters shown per line.
 	maxLine = 2000
 	// maxMarks is the maximum number of matches marked per line.
@@ -77,6 +79,20 @@ func loadLogs(ctx context.Context, r *ui.Request, s *ui.Subject) (any, error) {
 		data.Download = strings.TrimSuffix(path+"?"+query.Encode(), "?")
 	}
 	return data, err
+}
+
+// LastLines returns the end of the subject's log. It returns nothing if the session may not open the Logs tab.
+func LastLines(ctx context.Context, r *ui.Request, s *ui.Subject) (lines []string) {
+	if !r.Can("GET", s.Path+"/logs", s.Object) {
+		return nil
+	}
+	ctx, cancel := r.UntilFirstPaint(ctx)
+	defer cancel()
+	data, _ := readTail(ctx, r, s, &logspb.LogOptions{Tail: lastLines}) // the Logs tab shows the error
+	for _, line := range data.Lines {
+		lines = append(lines, line.Text)
+	}
+	return lines
 }
 
 func readTail(ctx context.Context, r *ui.Request, s *ui.Subject, options *logspb.LogOptions) (data logs, err error) {

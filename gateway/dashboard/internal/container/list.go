@@ -99,7 +99,7 @@ func loadList(ctx context.Context, r *ui.Request, s *ui.Subject) (any, error) {
 		}
 	}
 	slices.SortFunc(rows, func(a, b row) int {
-		return cmp.Or(cmp.Compare(a.Status.Tone, b.Status.Tone), cmp.Compare(a.Container.Text, b.Container.Text), cmp.Compare(a.Node.Text, b.Node.Text))
+		return cmp.Or(cmp.Compare(a.Status.Tone, b.Status.Tone), ui.CompareNames(a.Container.Text, b.Container.Text), ui.CompareNames(a.Node.Text, b.Node.Text))
 	})
 	data.List = ui.Search(r, rows)
 	return data, nil

@@ -1,7 +1,6 @@
 package file
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"net/url"
@@ -55,7 +54,7 @@ func (k kind) loadList(ctx context.Context, r *ui.Request, _ *ui.Subject) (any, 
 			Created: f.GetCreatedAt(), Changed: present.GetCreatedAt(), labels: human.Pairs(f.GetSpec().GetLabels()),
 		})
 	}
-	slices.SortFunc(rows, func(a, b row) int { return cmp.Compare(a.File.Text, b.File.Text) })
+	slices.SortFunc(rows, func(a, b row) int { return ui.CompareNames(a.File.Text, b.File.Text) })
 	return table{k, ui.Search(r, rows)}, nil
 }
 

@@ -50,7 +50,7 @@ func loadUnused(ctx context.Context, r *ui.Request, _ *ui.Subject) (any, error) 
 	if err != nil {
 		return nil, err
 	}
-	slices.SortFunc(items, func(a, b *systempb.Item) int { return cmp.Compare(a.GetNodeName(), b.GetNodeName()) })
+	slices.SortFunc(items, func(a, b *systempb.Item) int { return ui.CompareNames(a.GetNodeName(), b.GetNodeName()) })
 	byDigest := make(map[string]*candidate)
 	for _, item := range items {
 		c := cmp.Or(byDigest[item.GetId()], &candidate{Digest: item.GetId()})

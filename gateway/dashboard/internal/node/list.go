@@ -91,7 +91,7 @@ func Rows(s *ui.Subject) (rows []Row) {
 		rows = append(rows, rowOf(s, v))
 	}
 	slices.SortFunc(rows, func(a, b Row) int {
-		return cmp.Or(cmp.Compare(a.Status.Tone, b.Status.Tone), cmp.Compare(a.Link.Text, b.Link.Text), cmp.Compare(a.Link.Path, b.Link.Path))
+		return cmp.Or(cmp.Compare(a.Status.Tone, b.Status.Tone), ui.CompareNames(a.Link.Text, b.Link.Text), cmp.Compare(a.Link.Path, b.Link.Path))
 	})
 	return rows
 }

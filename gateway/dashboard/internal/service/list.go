@@ -147,7 +147,7 @@ func sortedRows(ctx context.Context, r *ui.Request, views []*controlpb.ServiceVi
 		rows = append(rows, RowOf(v, byService[v.GetService().GetId()]...))
 	}
 	slices.SortFunc(rows, func(a, b Row) int {
-		return cmp.Or(cmp.Compare(a.Status.Tone, b.Status.Tone), cmp.Compare(b.crash.Count, a.crash.Count), cmp.Compare(a.Name, b.Name))
+		return cmp.Or(cmp.Compare(a.Status.Tone, b.Status.Tone), cmp.Compare(b.crash.Count, a.crash.Count), ui.CompareNames(a.Name, b.Name))
 	})
 	return rows, nil
 }

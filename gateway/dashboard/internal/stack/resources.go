@@ -88,7 +88,7 @@ func listResources(ctx context.Context, r *ui.Request, s *ui.Subject) resources 
 	}
 	kinds := []string{"volume", "route", "network", "secret", "config"}
 	rows := slices.SortedFunc(maps.Values(all), func(a, b resource) int {
-		return cmp.Or(slices.Index(kinds, a.Kind)-slices.Index(kinds, b.Kind), cmp.Compare(a.Name, b.Name))
+		return cmp.Or(slices.Index(kinds, a.Kind)-slices.Index(kinds, b.Kind), ui.CompareNames(a.Name, b.Name))
 	})
 	return resources{List: ui.List[resource]{Rows: rows, Total: len(rows)}, Err: cmp.Or(objectsErr, volumesErr)}
 }

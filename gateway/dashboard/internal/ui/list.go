@@ -46,3 +46,17 @@ func Search[T interface{ Texts() []string }](r *Request, all []T) List[T] {
 
 // First returns at most n rows.
 func First[T any](n int, all []T) []T { return all[:min(n, len(all))] }
+
+// CompareNames orders names alphabetically, except that a shorter number precedes a longer one: node2, then node10.
+func CompareNames(a, b string) int {
+	digits := func(s string) int { return len(s) - len(strings.TrimLeft(s, "0123456789")) }
+	for ; a != "" && b != ""; a, b = a[1:], b[1:] {
+		if m, n := digits(a), digits(b); m > 0 && n > 0 && m != n {
+			return m - n
+		}
+		if a[0] != b[0] {
+			break
+		}
+	}
+	return strings.Compare(a, b)
+}

@@ -3,6 +3,8 @@ package ui
 import (
 	"fmt"
 	"net/url"
+	"slices"
+	"strings"
 	"testing"
 )
 
@@ -17,5 +19,13 @@ func TestPaginate(t *testing.T) {
 		if got := fmt.Sprintf("%d-%d %s %s", l.First, l.Last, l.Previous, l.Next); got != want || len(l.Rows) != l.Last-l.First+1 {
 			t.Errorf("%q: %q with %d rows, want %q", query, got, len(l.Rows), want)
 		}
+	}
+}
+
+func TestNumbersInNamesSortByValue(t *testing.T) {
+	names := strings.Fields("node10 node2 web node19 node node1 node1a node20")
+	slices.SortFunc(names, CompareNames)
+	if got := strings.Join(names, " "); got != "node node1 node1a node2 node10 node19 node20 web" {
+		t.Errorf("got %s", got)
 	}
 }

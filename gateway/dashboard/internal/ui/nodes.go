@@ -18,7 +18,7 @@ func (s *Subject) SortedNodes() (nodes []*clusterpb.Node) {
 		nodes = append(nodes, v.GetNode())
 	}
 	slices.SortFunc(nodes, func(a, b *clusterpb.Node) int {
-		return cmp.Or(cmp.Compare(lifecycle.NodeName(a), lifecycle.NodeName(b)), cmp.Compare(a.GetId(), b.GetId()))
+		return cmp.Or(CompareNames(lifecycle.NodeName(a), lifecycle.NodeName(b)), cmp.Compare(a.GetId(), b.GetId()))
 	})
 	return nodes
 }

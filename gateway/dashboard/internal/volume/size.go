@@ -39,7 +39,7 @@ func loadSizes(ctx context.Context, r *ui.Request, s *ui.Subject) (any, error) {
 	}
 	items = slices.DeleteFunc(items, func(i *systempb.Item) bool { return i.GetNodeId() == "" || r.Name != "" && i.GetId() != r.Name })
 	slices.SortFunc(items, func(a, b *systempb.Item) int {
-		return cmp.Or(cmp.Compare(b.GetSizeBytes(), a.GetSizeBytes()), cmp.Compare(a.GetId(), b.GetId()), cmp.Compare(a.GetNodeName(), b.GetNodeName()))
+		return cmp.Or(cmp.Compare(b.GetSizeBytes(), a.GetSizeBytes()), cmp.Compare(a.GetId(), b.GetId()), ui.CompareNames(a.GetNodeName(), b.GetNodeName()))
 	})
 	var rows []sizeRow
 	var sum int64

@@ -139,7 +139,7 @@ func TestDashboardShowsAndMakesChanges(t *testing.T) {
 		deployer.Expect("POST "+web+"/plan?image=nginx:2", 200, "Image nginx:1 nginx:2", "4 replace", "Apply")
 		deployer.Expect("POST "+web+"/plan?replicas=5", 200, "Replicas 4 5", "5 create")
 		for form, cause := range map[string]string{"replicas=-1": "replicas", "env=A": "line 1", "env=": "empty", "image=a<b": "image"} {
-			deployer.Expect("POST "+web+"/plan?"+form, 400, cause, "!sh -c|Apply")
+			deployer.Expect("POST "+web+"/plan?"+form, 400, cause, "!sh -c|Apply|--image")
 		}
 		deployer.Expect("GET "+web+"/update?options=--env-add+A=<b>", 400, "in quotes", "!sh -c")
 		const value = `KEY=it's <b> "$new" \ ;`
@@ -177,6 +177,7 @@ func TestDashboardShowsAndMakesChanges(t *testing.T) {
 		deployer.Expect("POST "+task+"/restart", 200)
 		time.Sleep(time.Minute)
 		deployer.Expect("GET "+task, 200, "shutdown", "!Restart")
+		deployer.Expect("GET "+task+"/shell", 200, "no running container", "!Connect")
 
 		admin.Header.Del("X-Csrf-Token") // simulate a leaked cookie
 		if page := admin.Expect("GET "+web+"/history?to=2", 200, "Env.KEY .hidden. .hidden.").Body.String(); strings.Contains(page, "s3cret") {

@@ -180,6 +180,11 @@ func checkRejectedFiles(team *visitor.Visitor) {
 		stackForm("shop", web, "variables=A=1\nhunter2"):                         "line 2 of the variables",
 		stackForm("shop", web+"#"+strings.Repeat("x", 512<<10)):                  "larger than 512KiB",
 		stackForm("shop", web, "drift=maybe"):                                    "drift",
+		stackForm("shop", "services: {a: {image: 'nginx:${TAG}'}}"):              "variable TAG is not set",
+		stackForm("shop", web+"    deploy: {replicas: abc}"):                     "replicas: .*abc.*: must be an integer",
+		stackForm("shop", web+"    read_only: abc"):                              "read_only: .*abc.*: must be true or false",
+		stackForm("shop", strings.Repeat("x", 6<<20)):                            "the form is too large",
+		stackForm("shop", strings.Repeat("---\napiVersion: v1\nkind: Pod\n", 9)): "is a Kubernetes manifest.*kubectl",
 		stackForm("shop", ""):                                                    "empty",
 		stackForm("<b>", web):                                                    "stack name .*&lt;b&gt;",
 	} {
@@ -199,7 +204,7 @@ func checkDeployAndRollback(ctx context.Context, c *cluster.Cluster, team *visit
 	team.Expect("POST /deploy/plan?"+stackForm("shop", exportedFile(t, team, "shop"), "revision=1"), 200, "nothing to change", "!Deploy this plan")
 
 	broken := stackForm("shop", shopFile, "variables=TAG=2\nPW=hunter$2")
-	stale := approved(t, team.Expect("POST /deploy/plan?"+broken, 200, "already exists", "task.image nginx:1 nginx:2", "slots to replace: 1, 2"))
+	stale := approved(t, team.Expect("POST /deploy/plan?"+broken, 200, "already exists", "task.image nginx:1 nginx:2", "slots to replace: 1, 2", "!stack.image"))
 	runOnM1(ctx, c, "service scale shop_web=3")
 	team.Expect("POST /deploy?"+broken+stale, 409, "changed manually.*Manual changes")
 	team.Expect("POST /deploy?"+broken+"&drift=overwrite"+stale, 409, "show the plan again")
@@ -209,7 +214,8 @@ func checkDeployAndRollback(ctx context.Context, c *cluster.Cluster, team *visit
 	team.Expect("GET /stacks/shop", 200, "shop_web : rollout paused", "route shop.example.org/ port 80, TLS off shop_web", "secret shop_pw shop_web", "!s3cret")
 	team.Expect("GET /stacks", 200, `shop .* \(shop_web\) 2 ./3 2 ci`, "!other|loose")
 	team.Expect("GET /", 200, `All stacks .* shop .* \(shop_web\)`, "!other|loose")
-	team.Expect("GET /stacks/shop/diff", 200, "revision 1 to revision 2", "change service shop_web", "&lt;b&gt;s3cret-1.*s3cret-2", "!shop_db")
+	team.Expect("GET /stacks/shop/diff", 200, "revision 1 to revision 2", "change service shop_web", "&lt;b&gt;s3cret-1.*s3cret-2", "!shop_db|stack.image")
+	team.Expect("GET /services/shop_web/history", 200, "Image nginx:1 nginx:2", "!stack.image")
 
 	back := approved(t, team.Expect("GET /stacks/shop/rollback", 200, "task.image nginx:2 nginx:1", "Roll back to revision 1"))
 	team.Expect("POST /stacks/shop/rollback?to=2"+back, 409)

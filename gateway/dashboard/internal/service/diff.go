@@ -50,6 +50,9 @@ func diff(from, to *clusterpb.SpecRecord, show detail) []change {
 	specA, envA := splitEnv(from)
 	specB, envB := splitEnv(to)
 	changes := text.Diff(specA, specB)
+	if len(changes) > 1 {
+		changes = slices.DeleteFunc(changes, func(c change) bool { return IsImageLabel(c.Field) })
+	}
 	for i, c := range changes {
 		c.Field = strings.TrimPrefix(strings.TrimPrefix(c.Field, "TaskTemplate."), "ContainerSpec.")
 		switch a, b := human.Image(c.From, false), human.Image(c.To, false); {
@@ -79,6 +82,12 @@ func diff(from, to *clusterpb.SpecRecord, show detail) []change {
 		changes[i] = change{Field: printable(c.Field), From: printable(c.From), To: printable(c.To)}
 	}
 	return changes
+}
+
+// IsImageLabel reports whether a field is the label in which a stack deploy repeats the image. A diff shows that label
+// only if nothing else has changed.
+func IsImageLabel(field string) bool {
+	return strings.EqualFold(field, "labels.com.docker.stack.image")
 }
 
 func printable(s string) string { return human.Ellipsis(human.Printable(s), maxValue) }

@@ -28,20 +28,29 @@ func formOptions(form url.Values) (string, error) {
 	for _, name := range form["env-rm"] {
 		words = append(words, "--env-rm", quote(name))
 	}
-	for i, line := range strings.Split(form.Get("env"), "\n") {
-		line = strings.TrimLeft(strings.TrimSuffix(line, "\r"), " \t")
-		if line == "" || line[0] == '#' {
-			continue
-		}
-		if name, _, ok := strings.Cut(line, "="); !ok || name == "" || strings.ContainsAny(name, " \t") {
-			return "", errtext.Invalidf("line %d of the variables must be NAME=VALUE, without spaces in the name", i+1)
-		}
-		words = append(words, "--env-add", quote(line))
+	variables, err := ui.ParseVariables(form.Get("env"))
+	if err != nil {
+		return "", err
+	}
+	for _, variable := range variables {
+		words = append(words, "--env-add", quote(variable))
 	}
 	if len(words) == 0 {
 		return "", errtext.Invalidf("the form is empty: enter a variable to set, or select one to remove")
 	}
 	return strings.Join(words, " "), nil
+}
+
+// inFormTerms replaces the flag at the start of an error with the field that formOptions translated to that flag.
+func inFormTerms(err error) error {
+	if err == nil {
+		return nil
+	}
+	flag, rest, _ := strings.Cut(ui.Message(err), " ")
+	if field, ok := map[string]string{"--image": "image", "--replicas": "replicas", "--env-add": "variable", "--env-rm": "variable"}[flag]; ok {
+		return errtext.Invalidf("%s %s", field, rest)
+	}
+	return err
 }
 
 // quote returns s as one word of a command line.

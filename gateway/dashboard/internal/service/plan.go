@@ -94,7 +94,8 @@ func loadFormPlan(ctx context.Context, r *ui.Request, s *ui.Subject) (any, error
 	// The result appears on the Update tab, so the pager's links must select the same plan on that tab.
 	asQuery := *r
 	asQuery.URL = &url.URL{RawQuery: url.Values{"options": {options}}.Encode()}
-	return loadPlan(ctx, &asQuery, s)
+	data, err := loadPlan(ctx, &asQuery, s)
+	return data, inFormTerms(err)
 }
 
 // UpdateRequest builds an update request for the given version of a service. options is a command line of

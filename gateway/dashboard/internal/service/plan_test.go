@@ -39,7 +39,7 @@ func TestUpdateRequestKeepsRegistryAuth(t *testing.T) {
 
 func TestVariablesOfTheFormAreLiteral(t *testing.T) {
 	for _, variable := range []string{"A=", "A=a,b=c", "A= a\tb ", `A='"'\n\`, "A=`id` $(id) ${B} #c", "A=--x;|&<>(", "A=é\u2028", `A=["a"]`} {
-		options, err := formOptions(url.Values{"env": {variable + "\r\n"}})
+		options, err := formOptions(url.Values{"env": {"\ufeffexport A='" + variable[2:] + "' \r\n"}})
 		if err != nil {
 			t.Fatal(err)
 		}

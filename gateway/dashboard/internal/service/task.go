@@ -30,7 +30,7 @@ var (
 	// Containers shows the containers of a task.
 	Containers = ui.Content{Template: Templates.Named("containers"), Load: loadPod, Refresh: ui.RefreshFast}
 	// Shell is a terminal for a task.
-	Shell = ui.Content{Template: Templates.Named("shell"), Load: loadPod}
+	Shell = ui.Content{Template: Templates.Named("shell"), Load: loadShell}
 )
 
 // TaskRow is a task in a list.
@@ -84,6 +84,12 @@ func loadTasks(ctx context.Context, r *ui.Request, s *ui.Subject) (any, error) {
 
 func loadPod(_ context.Context, _ *ui.Request, s *ui.Subject) (any, error) {
 	return docker.PodOf(s.Tasks[0]), nil
+}
+
+func loadShell(_ context.Context, _ *ui.Request, s *ui.Subject) (any, error) {
+	p := docker.PodOf(s.Tasks[0])
+	p.Containers = slices.DeleteFunc(p.Containers, func(c docker.ContainerState) bool { return c.State != "running" })
+	return p, nil
 }
 
 // FindTask finds a task.

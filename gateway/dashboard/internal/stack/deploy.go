@@ -78,7 +78,7 @@ func loadForm(ctx context.Context, name string, form url.Values) (*compose.Stack
 	case len(variables) > maxVariables:
 		return nil, errtext.Invalidf("the variables are larger than %s", human.Memory(maxVariables))
 	}
-	environ, err := parseVariables(variables)
+	environ, err := ui.ParseVariables(variables)
 	if err != nil {
 		return nil, err
 	}

@@ -2,7 +2,6 @@ package stack
 
 import (
 	"context"
-	"regexp"
 	"slices"
 	"strings"
 	"unicode/utf8"
@@ -14,8 +13,6 @@ import (
 	"github.com/muster/muster/convert/compose"
 	"github.com/muster/muster/convert/human"
 	"github.com/muster/muster/gateway/dashboard/internal/ui"
-	"github.com/muster/muster/internal/errtext"
-	"github.com/muster/muster/internal/textfile"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/stack"
@@ -104,22 +101,4 @@ func keepUnedited(ctx context.Context, name string, declared, live *clusterpb.Ob
 			declared.Services[i] = current[service]
 		}
 	}
-}
-
-var assignment = regexp.MustCompile(`^(?:export\s+)?([A-Za-z_]\w*)=(?:"(.*)"|'(.*)'|(.*))$`)
-
-// parseVariables reads lines of NAME=VALUE. Values are literal, except that enclosing quotes are removed. Errors do not
-// quote the text, because it often contains passwords.
-func parseVariables(text string) (environ []string, err error) {
-	for i, line := range strings.Split(string(textfile.Decode([]byte(text))), "\n") {
-		if line = strings.TrimSpace(line); line == "" || line[0] == '#' {
-			continue
-		}
-		match := assignment.FindStringSubmatch(line)
-		if match == nil {
-			return nil, errtext.Invalidf("line %d of the variables: must be NAME=VALUE", i+1)
-		}
-		environ = append(environ, match[1]+"="+match[2]+match[3]+match[4])
-	}
-	return environ, nil
 }

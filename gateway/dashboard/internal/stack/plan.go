@@ -13,6 +13,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/muster/muster/convert/flags"
+	"github.com/muster/muster/gateway/dashboard/internal/service"
 	"github.com/muster/muster/gateway/dashboard/internal/ui"
 	"github.com/muster/muster/internal/stackplan"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -47,6 +48,11 @@ type changedObject struct {
 // RevertsDrift reports whether a field change reverts a manual change.
 func (o changedObject) RevertsDrift(f *controlpb.FieldChange) bool {
 	return stackplan.RevertsDrift(o.PlannedObject, f)
+}
+
+// Shows reports whether a field change is listed.
+func (o changedObject) Shows(f *controlpb.FieldChange) bool {
+	return len(o.Fields) == 1 || !service.IsImageLabel(f.GetField())
 }
 
 func changedObjects(p *controlpb.StackPlan) (all []changedObject) {

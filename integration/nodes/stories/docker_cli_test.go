@@ -131,7 +131,7 @@ These commands of Docker's own CLI are tested against muster's [Engine API](engi
 CLI, see [Docker flags in muster](docker-flags.md).
 
 [TestDockerCLI](../../integration/nodes/stories/docker_cli_test.go) generates this page. It runs each command on two
-real nodes, but does not try every flag. It covers every subcommand of the groups config through volume.
+real nodes, but does not try every flag. Each row after the first covers all of its group's subcommands.
 
 | group | commands that work |
 |---|---|

@@ -75,7 +75,7 @@ func jobs() []section {
 		of[batchv1.CronJobSpec](
 			support("schedule timeZone suspend jobTemplate"),
 			limit("concurrencyPolicy", "with Allow, a run waits until the previous run ends"),
-			limit("startingDeadlineSeconds", "any value skips runs that are over a minute late"),
+			limit("startingDeadlineSeconds", "if set, the deadline is always one minute"),
 			limit("successfulJobsHistoryLimit failedJobsHistoryLimit", "their sum (1 to 100) is the number of Jobs kept, regardless of outcome"),
 		),
 		of[batchv1.JobTemplateSpec](support("metadata spec")),

@@ -161,7 +161,7 @@ func volumes() []section {
 		),
 		of[corev1.VolumeMount](
 			support("name readOnly recursiveReadOnly mountPath subPath"),
-			limit("mountPropagation", "applies to hostPath volumes"),
+			limit("mountPropagation", "works only for hostPath volumes"),
 			limit("subPathExpr", "can use only variables with a literal value or a fieldRef"),
 			reject("bindMountOptions", "remove them"),
 		),

@@ -129,7 +129,7 @@ func AtLeast(low time.Duration) Kind[*durationpb.Duration] {
 		d, err := duration.Parse(s)
 		switch {
 		case err != nil:
-			return nil, errorf("is malformed or too long: use a duration of at least %s, such as 90m or 7d", low)
+			return nil, errorf("is malformed or too long: use a duration of at least %s, with a unit (ms, s, m, h or d)", low)
 		case d < low:
 			err = errorf("must be at least %s", low)
 		}

@@ -63,7 +63,7 @@ func Load(ctx context.Context, o Options) (*Model, error) {
 	} else {
 		err = m.readInput()
 	}
-	if err = cmp.Or(err, m.rejectManifests()); err != nil {
+	if err = cmp.Or(err, rejectManifests(m)); err != nil {
 		return nil, err
 	}
 	m.options.Name = cmp.Or(o.Name, m.details.Environment[consts.ComposeProjectName])

@@ -35,7 +35,7 @@ func syntaxError(content []byte) string {
 }
 
 // rejectManifests returns an error if one of the files is a Kubernetes manifest.
-func (m *Model) rejectManifests() error {
+func rejectManifests(m *Model) error {
 	for _, f := range m.details.ConfigFiles {
 		if !bytes.Contains(f.Content, []byte("apiVersion")) { // avoids parsing most files again
 			continue

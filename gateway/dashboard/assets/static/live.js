@@ -28,7 +28,7 @@ function disconnect() {
 // EventSource does not expose the status of a response.
 async function explainRejection() {
   const response = await fetch(location.href, { method: "HEAD" }).catch(() => null);
-  if (failures === 0) return; // the stream has resumed
+  if (failures === 0 || paused) return; // the stream has resumed or was paused
   show("offline", "bad", response?.status === 401 ? sessionEnded : "the dashboard rejected the update request; reload to see why");
 }
 

@@ -43,7 +43,7 @@ func get(ctx context.Context, r *ui.Request) (*containerspb.Container, error) {
 	}
 	ctx, api := call.To(ctx, nodeID), containerspb.NewContainerServiceClient(r.Conn)
 	located, err := api.LocateContainer(ctx, &containerspb.LocateContainerRequest{Name: name})
-	if errdefs.IsDeadlineExceeded(err) {
+	if err = r.Explain(err); errdefs.IsDeadlineExceeded(err) {
 		return nil, errdefs.ErrUnavailable.WithMessage("the container's node did not respond")
 	}
 	if err != nil {

@@ -62,8 +62,8 @@ func forwardSignal(pid int, s os.Signal) {
 	}
 }
 
-// reap reaps every exited process, including adopted orphans. over is true if the command is among
-// them.
+// reap reaps every exited process, including adopted orphans. The result "over" is true if the command itself has
+// exited.
 func reap(program int) (status int, over bool) {
 	for {
 		var ws syscall.WaitStatus

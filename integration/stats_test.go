@@ -24,7 +24,7 @@ func TestStatsStreamSurvivesQuorumLoss(t *testing.T) {
 
 		cluster.SetUsage(c, "web", cluster.Usage{MemoryBytes: 1 << 20})
 		c.CreateService("web", 1)
-		time.Sleep(4 * time.Second) // stop between two tables
+		time.Sleep(4 * time.Second) // crash m2 between two refreshes of the stats table
 		c.Crash(c.Nodes["m2"])
 		time.Sleep(5 * time.Second)
 		cluster.SetUsage(c, "web", cluster.Usage{MemoryBytes: 2 << 20})

@@ -27,8 +27,8 @@ func writePlan(w io.Writer, name string, plan *controlpb.StackPlan) {
 	line(w, "Stack %s: %s.", name, stackplan.Summary(plan))
 }
 
-// writeApplied shows the changes that a deploy or rollback made. It leaves out the values of fields, because the output
-// of a deploy ends up in logs and variables often hold passwords.
+// writeApplied shows the changes that a deploy or rollback made. It omits field values: environment variables
+// often contain passwords, and deploy output is often logged.
 func writeApplied(w io.Writer, name string, plan *controlpb.StackPlan) {
 	var counts []string
 	for _, a := range stackplan.Actions() {

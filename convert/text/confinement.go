@@ -55,7 +55,8 @@ func (p layout) confinement(c docker.Confinement) {
 	}
 }
 
-// shares writes a section with the limits that are not plain resource amounts. It writes nothing if there are none.
+// shares writes the Shares section: swap, OOM kill, CPU shares, cpusets and block I/O. It writes nothing if there
+// are none.
 func (p layout) shares(r *docker.ResourceRequirements) {
 	var lines strings.Builder
 	layout{&lines}.eachShare(r)

@@ -61,7 +61,7 @@ type Watcher struct {
 
 	mu        sync.Mutex
 	deletions []Deletion // since the last call of Take
-	others    bool       // state other than deletions may have changed
+	others    bool       // the kernel state may have changes that are not listed in deletions
 }
 
 // New returns a watcher for a network namespace. It calls the callback when the WireGuard device
@@ -184,9 +184,9 @@ func (w *Watcher) Notice() {
 }
 
 // isRelevantRoute reports whether a notification may mean that one of our entries was deleted or modified. For a
-// deleted route or task device, it records a Deletion and returns false. The plane's own current change may have caused
-// the deletion. The plane therefore finishes that change first, and then checks whether the entry should exist. Our own
-// changes therefore never cause a full resync.
+// deleted route or task device, it records a Deletion and returns false. The data plane may have deleted the
+// entry itself, in a change that is still in progress. The plane therefore finishes that change first, and then
+// checks whether the entry should exist. Our own changes therefore never cause a full resync.
 func (w *Watcher) isRelevantRoute(m netlink.Message) bool {
 	switch uint16(m.Header.Type) {
 	case unix.RTM_DELRULE:

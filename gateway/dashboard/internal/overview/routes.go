@@ -1,4 +1,4 @@
-// Package overview provides the first page.
+// Package overview provides the dashboard's home page.
 package overview
 
 import (

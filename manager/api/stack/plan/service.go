@@ -184,8 +184,9 @@ func (p *planner) putService(s *nextService) {
 	}
 }
 
-// reportService lists a service that the dry run created or changed. This can also be a service outside the stack that
-// uses one of the stack's secrets or configs. The service is validated again against the new state.
+// reportService adds a plan entry for a service that the dry run created or changed. This can also be a service
+// outside the stack that uses one of the stack's secrets or configs. The service is validated again against the
+// new state.
 func (p *planner) reportService(old, svc *clusterpb.Service) error {
 	k := serviceKey(svc.GetSpec())
 	o := p.objects[k]

@@ -14,7 +14,8 @@ type Version uint64
 
 const (
 	versionBase = 1000
-	// maxDistance also represents all greater distances, so a watch cannot resume from a version with this distance.
+	// Distances are clamped to maxDistance. The true distance is then unknown, so a watch cannot resume from such a
+	// version.
 	maxDistance = versionBase - 1
 )
 

@@ -66,7 +66,8 @@ func Start(t testing.TB, in *nodes.Namespace) *Browser {
 	b.must(err)
 	b.client = cdp.New().Start(conn)
 	var listening sync.WaitGroup
-	listening.Go(b.listen)
+	test := t.Context()
+	listening.Go(func() { b.listen(test) })
 	t.Cleanup(func() {
 		kill()
 		_ = cmd.Wait() // it was killed
@@ -85,7 +86,7 @@ func Start(t testing.TB, in *nodes.Namespace) *Browser {
 	return b
 }
 
-func (b *Browser) listen() {
+func (b *Browser) listen(test context.Context) {
 	for e := range b.client.Event() {
 		var message struct {
 			Type  string
@@ -95,6 +96,8 @@ func (b *Browser) listen() {
 		switch {
 		case e.Method == "Page.javascriptDialogOpening":
 			b.t.Errorf("the page opened a native dialog: %s", e.Params)
+		case message.Entry.Source == "network" && test.Err() != nil:
+			// The test has finished, and its cleanup may stop a server before it stops the browser.
 		case message.Entry.Level == "error" && message.Entry.Source == "network" && b.httpErrors.Load() > 0:
 			b.httpErrors.Add(-1)
 		case e.Method == "Runtime.exceptionThrown", message.Type == "error", message.Entry.Level == "error":

@@ -78,18 +78,18 @@ func (c *Conn) list(attributes []byte, family uint8, do func(*Flow)) error {
 // flow no longer exists.
 func (c *Conn) Delete(f Flow) error {
 	attributes := slices.Concat(padded(f.key.original), padded(f.key.zone), padded(f.key.id))
-	if err := c.delete(f.key.family, attributes); err != nil {
+	if err := c.execute(messageDelete, 0, f.key.family, attributes); err != nil {
 		return fmt.Errorf("delete the flow to %s: %w", f.Server, err)
 	}
 	return nil
 }
 
-func (c *Conn) delete(family uint8, attributes []byte) error {
+func (c *Conn) execute(message uint16, flags netlink.HeaderFlags, family uint8, attributes []byte) error {
 	if err := c.nl.SetDeadline(time.Now().Add(deleteTimeout)); err != nil {
 		return err
 	}
 	_, err := c.nl.Execute(netlink.Message{
-		Header: netlink.Header{Type: netlink.HeaderType(messageType(messageDelete)), Flags: netlink.Request | netlink.Acknowledge},
+		Header: netlink.Header{Type: netlink.HeaderType(messageType(message)), Flags: netlink.Request | netlink.Acknowledge | flags},
 		Data:   body(family, attributes),
 	})
 	return err

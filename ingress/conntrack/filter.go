@@ -23,7 +23,7 @@ type Filter struct {
 // the entire conntrack table, which costs a fifth of a full dump.
 const maxAddrQueries = 4
 
-// query is one kernel query: it lists the flows of one family. An IPv4 query can be restricted to one reply source.
+// query is one kernel query: it selects flows of one family.
 type query struct {
 	family uint8
 	server netip.Addr // any if not valid
@@ -46,13 +46,12 @@ func (f Filter) queries() []query {
 	for _, a := range f.Servers {
 		if q := (query{family: unix.AF_INET, server: a.Unmap()}); !q.server.Is4() {
 			by6 = []query{all6}
-		} else if !slices.Contains(by4, q) {
+		} else if len(by4) <= maxAddrQueries && !slices.Contains(by4, q) {
 			by4 = append(by4, q)
 		}
-		if len(by4) > maxAddrQueries {
-			by4 = []query{all4}
-			break
-		}
+	}
+	if len(by4) > maxAddrQueries {
+		by4 = []query{all4}
 	}
 	return append(by4, by6...)
 }
@@ -83,6 +82,10 @@ const (
 func (f Filter) attributes(q query) ([]byte, error) {
 	e := netlink.NewAttributeEncoder()
 	e.ByteOrder = binary.BigEndian
+	var source, destination uint16 = ipSource4, ipDestination4
+	if q.family == unix.AF_INET6 {
+		source, destination = ipSource6, ipDestination6
+	}
 	var original, reply uint32
 	if f.Protocol != 0 {
 		original |= compareProtocol
@@ -99,7 +102,7 @@ func (f Filter) attributes(q query) ([]byte, error) {
 	if original != 0 {
 		nested(e, attrTupleOriginal, func(e *netlink.AttributeEncoder) {
 			if q.called.IsValid() {
-				nested(e, tupleIP, func(e *netlink.AttributeEncoder) { e.Bytes(ipDestination4, q.called.AsSlice()) })
+				nested(e, tupleIP, func(e *netlink.AttributeEncoder) { e.Bytes(destination, q.called.AsSlice()) })
 			}
 			nested(e, tupleProto, func(e *netlink.AttributeEncoder) {
 				e.Uint8(protoNumber, f.Protocol)
@@ -110,7 +113,7 @@ func (f Filter) attributes(q query) ([]byte, error) {
 	if reply != 0 {
 		nested(e, attrTupleReply, func(e *netlink.AttributeEncoder) {
 			nested(e, tupleIP, func(e *netlink.AttributeEncoder) {
-				e.Bytes(ipSource4, q.server.AsSlice())
+				e.Bytes(source, q.server.AsSlice())
 			})
 		})
 	}

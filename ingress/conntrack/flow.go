@@ -62,6 +62,7 @@ const (
 	attrTupleOriginal = 1
 	attrTupleReply    = 2
 	attrProtoInfo     = 4
+	attrTimeout       = 7
 	attrMark          = 8
 	attrID            = 12
 	attrZone          = 18

@@ -13,14 +13,22 @@ import (
 // kernel locks every bucket of its hash table for a dump, but skips the empty ones for a flush.
 //
 // Flush returns errors.ErrUnsupported before Linux 6.12, which rejects the incomplete tuples. Flush returns the same
-// error for IPv6, where the kernel would delete the flows of every other address; see Filter.queries.
+// error for IPv6 if the kernel would delete the flows of every other address; see flushesIPv6.
 func (c *Conn) Flush(protocol uint8, called, server netip.Addr) error {
-	if !server.Is4() || called.Is6() {
+	if !server.IsValid() || called.IsValid() && called.Is6() != server.Is6() || server.Is6() && !flushesIPv6() {
 		return errors.ErrUnsupported
 	}
-	attributes, err := Filter{Protocol: protocol}.attributes(query{server: server, called: called})
+	return c.flush(protocol, called, server)
+}
+
+func (c *Conn) flush(protocol uint8, called, server netip.Addr) error {
+	q := query{family: unix.AF_INET, server: server, called: called}
+	if server.Is6() {
+		q.family = unix.AF_INET6
+	}
+	attributes, err := Filter{Protocol: protocol}.attributes(q)
 	if err == nil {
-		err = c.delete(unix.AF_INET, attributes)
+		err = c.execute(messageDelete, 0, q.family, attributes)
 	}
 	if errors.Is(err, unix.EINVAL) {
 		err = errors.ErrUnsupported

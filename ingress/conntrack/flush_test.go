@@ -50,3 +50,31 @@ func TestFlush(t *testing.T) {
 		}
 	}
 }
+
+// The probe must agree with the kernel's behavior, whether or not the kernel has the bug.
+func TestFlushIPv6(t *testing.T) {
+	unshare(t)
+	create(t,
+		flow(unix.IPPROTO_UDP, "[fd01::1]:1", "[fd88::1]:1", "[fd88::10]:1", 0),
+		flow(unix.IPPROTO_UDP, "[fd01::1]:2", "[fd88::1]:2", "[fd88::11]:2", 0),
+		flow(unix.IPPROTO_UDP, "192.0.2.1:3", "10.88.9.1:3", "10.88.0.10:3", 0),
+	)
+	c := dial(t)
+	flushErr := c.flush(0, netip.Addr{}, netip.MustParseAddr("fd88::10"))
+	var got []uint16
+	err := c.Each(Filter{}, func(f *Flow) { got = append(got, f.Server.Port()) })
+	if slices.Sort(got); err != nil || flushesIPv6() != slices.Equal(got, []uint16{2, 3}) {
+		t.Errorf("the probe returns %t, but the flows to the ports %v remain: %v", flushesIPv6(), got, errors.Join(flushErr, err))
+	}
+}
+
+func TestIPv6ServerAfterManyIPv4Servers(t *testing.T) {
+	var f Filter
+	for i := range byte(2 * maxAddrQueries) {
+		f.Servers = append(f.Servers, netip.AddrFrom4([4]byte{10, 88, 0, i}))
+	}
+	f.Servers = append(f.Servers, netip.MustParseAddr("fd88::10"))
+	if got, want := f.queries(), []query{{family: unix.AF_INET}, {family: unix.AF_INET6}}; !slices.Equal(got, want) {
+		t.Errorf("the queries are %v, want %v", got, want)
+	}
+}

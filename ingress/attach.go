@@ -38,6 +38,11 @@ func AdoptNetns(p *Plane, taskID, path string) error {
 // TaskMAC returns the MAC address of the device whose first address is a.
 func TaskMAC(a netip.Addr) net.HardwareAddr { return reserved.TaskMAC(a).HardwareAddr() }
 
+// IsTaskLink reports whether a device is the host's end of a task's veth. Such a device has only link-local addresses.
+func IsTaskLink(dev net.Interface) bool {
+	return reserved.IsDevice(dev.Name) && slices.Equal(dev.HardwareAddr, reserved.HostMAC().HardwareAddr())
+}
+
 // DeleteNetns releases a task's network namespace, which is destroyed when its last process exits.
 // It does nothing if there is none.
 func (p *Plane) DeleteNetns(taskID string) error { return namespace.Delete(p.cfg.netns(taskID)) }

@@ -35,6 +35,9 @@ func ThisHost() (Host, error) {
 		if ingress.IsBridge(i.Name) {
 			continue
 		}
+		if ingress.IsTaskLink(i) { // each call of Addrs lists the addresses of all devices
+			continue
+		}
 		addrs, err := i.Addrs()
 		if err != nil {
 			return h, fmt.Errorf("list addresses of %s: %w", i.Name, err)

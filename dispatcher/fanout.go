@@ -19,7 +19,7 @@ func (t *term) sendAssignments(str stream, s *session, base *plan.Set) (*plan.Se
 		return base, nil
 	}
 	next := t.nextSet(s.nodeID, base, d)
-	a, changed := message(base, next, s.meshDigest)
+	a, changed := s.message(base, next)
 	a.LowWaterMark, _ = t.nodes.currentLowWaterMark()
 	send := s.decide(a, next.Leaving(), changed, d.lowWater)
 	// The node is now either up to date with the plan or about to be updated, so the low-water mark
@@ -54,9 +54,9 @@ func (t *term) nextSet(nodeID string, base *plan.Set, d due) *plan.Set {
 
 // message returns the assignments that update a node from one set to the next, and reports whether
 // anything changed.
-func message(base, next *plan.Set, meshDigest []byte) (a *dispatchpb.Assignments, changed bool) {
+func (s *session) message(base, next *plan.Set) (a *dispatchpb.Assignments, changed bool) {
 	if base == nil {
-		return next.Resume(meshDigest), true
+		return next.Resume(s.meshDigest, s.taskHashes...), true
 	}
 	return next.Since(base)
 }

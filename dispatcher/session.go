@@ -33,8 +33,9 @@ type session struct {
 	activity wait.Signal
 	// format is the state format that the cluster had just before the node registered.
 	format uint32
-	// meshDigest identifies the mesh that the node had when it registered.
+	// meshDigest and taskHashes identify the mesh and the tasks that the node had when it registered.
 	meshDigest []byte
+	taskHashes []uint64
 
 	mu  sync.Mutex
 	out outbox
@@ -106,7 +107,7 @@ func (t *term) serve(str stream, nodeID string) error {
 		return err
 	}
 	s := newSession(nodeID, by)
-	s.format, s.meshDigest = format.Of(t.cfg.Store.State().Cluster()), reg.GetMeshDigest()
+	s.format, s.meshDigest, s.taskHashes = format.Of(t.cfg.Store.State().Cluster()), reg.GetMeshDigest(), reg.GetTaskHashes()
 	if err := t.register(ctx, nodeID, reg, by); err != nil {
 		return err
 	}

@@ -30,9 +30,10 @@ func (h *handler) Register(ctx context.Context) (*dispatchpb.Register, error) {
 		return nil, fmt.Errorf("list volumes: %w", err)
 	}
 	epoch, _ := (*Worker)(h).recovery()
+	desired := (*Worker)(h).currentDesired()
 	return &dispatchpb.Register{
 		Description: desc, Images: h.images.atRegistration(ctx), Volumes: volumes, Instance: h.instance, Epoch: epoch,
-		MeshDigest: (*Worker)(h).currentDesired().meshDigest,
+		MeshDigest: desired.meshDigest, TaskHashes: desired.taskHashes(h.tasks.snapshots()),
 	}, nil
 }
 
@@ -112,7 +113,11 @@ func (h *handler) Assignments(a *dispatchpb.Assignments) error {
 	if epoch, _ := (*Worker)(h).recovery(); a.GetSettings().GetEpoch() < epoch {
 		return fmt.Errorf("the assignments predate the cluster's recovery: %w", errdefs.ErrFailedPrecondition)
 	}
-	next, gone, err := (*Worker)(h).currentDesired().apply(a)
+	current, sent := (*Worker)(h).currentDesired(), a.GetTasks()
+	if err := current.addKeptTasks(a); err != nil {
+		return err
+	}
+	next, gone, err := current.apply(a)
 	if err != nil {
 		return err
 	}
@@ -129,7 +134,7 @@ func (h *handler) Assignments(a *dispatchpb.Assignments) error {
 	h.volumes.order(a.GetSettings())
 	h.tasks.applyAssignments(a.GetTasks(), gone, next.ports, next.ownPorts(h.cfg.Own))
 	if a.GetFull() {
-		h.requeueStatuses(a.GetTasks())
+		h.requeueStatuses(sent)
 		h.sweeper.due.Notify()
 	}
 	(*Worker)(h).forwardSettings(next)

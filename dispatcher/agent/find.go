@@ -43,7 +43,7 @@ func Run(ctx context.Context, cfg Config) error {
 			retry.Reset()
 			start, failures = time.Now(), 0
 		} else if failures++; failures > promptRetries && f.cfg.slack > 0 {
-			least += rand.N(2 * f.cfg.slack) //nolint:gosec // load balancing, not security-sensitive
+			least += rand.N(f.retryWindow()) //nolint:gosec // load balancing, not security-sensitive
 		}
 		select {
 		case <-ctx.Done():

@@ -34,6 +34,12 @@ func (i *idleConns) take(addr string) *grpc.ClientConn {
 	return conn
 }
 
+func (i *idleConns) isEmpty() bool {
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	return len(i.conns) == 0
+}
+
 // clear closes all connections in the background, because closing takes seconds if a manager is gone.
 func (i *idleConns) clear() {
 	i.mu.Lock()

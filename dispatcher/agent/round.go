@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"math/rand/v2"
+	"time"
 
 	"github.com/containerd/errdefs"
 
@@ -93,6 +94,15 @@ func (f *finder) stagger(ctx context.Context, settings *dispatchpb.Settings) {
 	if f.cfg.slack = settings.GetReconnectWindow().AsDuration(); f.cfg.slack > 0 {
 		wait.Sleep(ctx, rand.N(f.cfg.slack)) //nolint:gosec // load balancing, not security-sensitive
 	}
+}
+
+// retryWindow returns the time over which the nodes of a large cluster spread their retries. The window is shorter while
+// a connection to a manager is open, because a retry then needs no handshake.
+func (f *finder) retryWindow() time.Duration {
+	if f.idle.isEmpty() {
+		return 2 * f.cfg.slack
+	}
+	return f.cfg.slack
 }
 
 // recordFailure records and logs why this node has no session with the manager.

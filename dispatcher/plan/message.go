@@ -7,6 +7,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/muster/muster/internal/taskhash"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
 	"github.com/muster/muster/proto/lifecycle"
@@ -16,8 +17,9 @@ import (
 func (s *Set) Full() *dispatchpb.Assignments { return s.Resume(nil) }
 
 // Resume is like Full, for a node that already has the mesh with the given digest. If that mesh is the current one or
-// the first mesh of the term, the message contains only the changes to the mesh instead of the complete mesh.
-func (s *Set) Resume(digest []byte) *dispatchpb.Assignments {
+// the first mesh of the term, the message contains only the changes to the mesh instead of the complete mesh. It
+// lists a task only by ID if the node has sent the task's current hash.
+func (s *Set) Resume(digest []byte, taskHashes ...uint64) *dispatchpb.Assignments {
 	base, known := emptyMesh(), []byte(nil)
 	for _, m := range []*mesh{s.first, s.mesh} {
 		if bytes.Equal(m.digest[:], digest) {
@@ -25,7 +27,17 @@ func (s *Set) Resume(digest []byte) *dispatchpb.Assignments {
 		}
 	}
 	a := s.meshSince(base)
-	a.Full, a.MeshBase, a.Tasks, a.ImageOrders = true, known, s.assignments(s.tasks.all), s.images
+	taskHashes = slices.Sorted(slices.Values(taskHashes))
+	var changed []*clusterpb.Task
+	for _, t := range s.tasks.all {
+		hash, started := taskhash.Of(t, t.GetStatus())
+		if _, same := slices.BinarySearch(taskHashes, hash); started && same {
+			a.KeptTasks = append(a.KeptTasks, t.GetId())
+		} else {
+			changed = append(changed, t)
+		}
+	}
+	a.Full, a.MeshBase, a.Tasks, a.ImageOrders = true, known, s.assignments(changed), s.images
 	return a
 }
 
@@ -86,7 +98,8 @@ func (s *Set) assignments(tasks []*clusterpb.Task) (list []*dispatchpb.TaskAssig
 }
 
 // sameAssignment reports whether a and b are the same assignment. It ignores the status that the node itself reported.
-// A status change counts as a difference only if the managers have marked the task as orphaned.
+// A status change counts as a difference only if the managers have marked the task as orphaned. taskhash.Of must cover
+// the same fields.
 func sameAssignment(a, b *clusterpb.Task) bool {
 	return a == b || (a.GetDesired() == b.GetDesired() && a.GetDesiredIndex() == b.GetDesiredIndex() &&
 		sameAttachments(a.GetAttachments(), b.GetAttachments()) && isOrphaned(a) == isOrphaned(b))

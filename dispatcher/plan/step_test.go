@@ -12,6 +12,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/durationpb"
 
+	"github.com/muster/muster/internal/taskhash"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/lifecycle"
 	raftpb "github.com/muster/muster/proto/raft/v1"
@@ -171,5 +172,31 @@ func TestResume(t *testing.T) {
 	}
 	if a := set.Resume(outdated); !proto.Equal(a, set.Full()) || len(a.GetMeshBase()) > 0 {
 		t.Errorf("a node with an unknown mesh received %q", text(a))
+	}
+}
+
+// A task is sent again unless the node has the same assignment and status as the leader.
+func TestResumeKeepsUnchangedTasks(t *testing.T) {
+	w := stepWorld(t)
+	w.apply(state.ObserveTask("a", &clusterpb.TaskStatus{State: lifecycle.Running}))
+	stored, _ := w.st.Task("a")
+	for name, edit := range map[string]func(*clusterpb.Task){
+		"nothing":       func(*clusterpb.Task) {},
+		"ID":            func(t *clusterpb.Task) { t.Id = "other" },
+		"desired state": func(t *clusterpb.Task) { t.Desired = lifecycle.Shutdown },
+		"desired index": func(t *clusterpb.Task) { t.DesiredIndex++ },
+		"networks":      func(t *clusterpb.Task) { t.Attachments = append(t.Attachments, &clusterpb.Attachment{NetworkId: "x"}) },
+		"address":       func(t *clusterpb.Task) { t.Attachments[0].Addresses[0] += "0" },
+		"state":         func(t *clusterpb.Task) { t.Status.State = lifecycle.Failed },
+		"readiness":     func(t *clusterpb.Task) { t.Status.Unready = true },
+		"pause":         func(t *clusterpb.Task) { t.Status.Paused = true },
+	} {
+		own := proto.CloneOf(stored)
+		edit(own)
+		hash, _ := taskhash.Of(own, own.GetStatus())
+		a := w.plan.Set("n1").Resume(nil, hash)
+		if kept := len(a.GetKeptTasks()); kept+len(a.GetTasks()) != 1 || (kept == 1) != (name == "nothing") {
+			t.Errorf("the node's copy differs in %s: kept %v, sent %q", name, a.GetKeptTasks(), text(a))
+		}
 	}
 }

@@ -4,8 +4,10 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"maps"
 	"net"
 	"net/netip"
+	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -14,6 +16,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/muster/muster/dispatcher/mtls"
+	"github.com/muster/muster/internal/taskhash"
 	"github.com/muster/muster/internal/wait"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
@@ -39,7 +42,7 @@ type node struct {
 	synced       bool            // the current session has delivered a full set
 	index, acked uint64
 	meshDigest   []byte
-	running      map[[id.Length]byte]struct{}
+	running      map[[id.Length]byte]uint64 // the tasks' hashes
 	// starting has the service name of each task that has started but has not been reported yet. Once reported, the
 	// names move to unrecorded, keyed by the report's sequence number.
 	starting   []string
@@ -51,7 +54,7 @@ func (n *node) Register(context.Context) (*dispatchpb.Register, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	r := proto.CloneOf(n.registration)
-	r.MeshDigest = n.meshDigest
+	r.MeshDigest, r.TaskHashes = n.meshDigest, slices.Collect(maps.Values(n.running))
 	return r, nil
 }
 
@@ -86,7 +89,10 @@ func (n *node) Assignments(a *dispatchpb.Assignments) error {
 	n.index, n.meshDigest, n.synced = a.GetIndex(), a.GetMeshDigest(), true
 	had := n.running
 	if a.GetFull() {
-		n.running = make(map[[id.Length]byte]struct{}, len(had))
+		n.running = make(map[[id.Length]byte]uint64, len(had))
+	}
+	for _, kept := range a.GetKeptTasks() {
+		n.running[key(kept)] = had[key(kept)]
 	}
 	before, started := len(had), 0
 	for _, assigned := range a.GetTasks() {
@@ -110,6 +116,7 @@ func key(taskID string) [id.Length]byte { return [id.Length]byte([]byte(taskID))
 // execute brings a task to its desired state, and reports whether it has started the task.
 func (n *node) execute(t *clusterpb.Task, running bool) (started bool) {
 	now := timestamppb.Now()
+	hash, _ := taskhash.Of(t, &clusterpb.TaskStatus{State: lifecycle.Running})
 	if t.GetPredecessor() != "" {
 		n.cluster.recordReplacement(t)
 	}
@@ -118,9 +125,9 @@ func (n *node) execute(t *clusterpb.Task, running bool) (started bool) {
 		delete(n.running, key(t.GetId()))
 		n.reports.Put(t.GetId(), &clusterpb.TaskStatus{State: lifecycle.Shutdown, At: now})
 	case running:
-		n.running[key(t.GetId())] = struct{}{}
+		n.running[key(t.GetId())] = hash
 	case t.GetDesired() == lifecycle.Running:
-		n.running[key(t.GetId())], n.starting = struct{}{}, append(n.starting, t.GetServiceName())
+		n.running[key(t.GetId())], n.starting = hash, append(n.starting, t.GetServiceName())
 		n.reports.Put(t.GetId(), &clusterpb.TaskStatus{State: lifecycle.Running, At: now, Containers: []*clusterpb.ContainerStatus{
 			{Id: t.GetId(), Pid: uint32(len(n.running)), State: clusterpb.ContainerStatus_STATE_RUNNING, StartedAt: now},
 		}})

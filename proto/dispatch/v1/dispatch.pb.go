@@ -594,7 +594,9 @@ type Register struct {
 	// rejects the session.
 	Epoch uint64 `protobuf:"varint,5,opt,name=epoch,proto3" json:"epoch,omitempty"`
 	// mesh_digest is copied from the last assignments that this daemon process has applied, if any.
-	MeshDigest    []byte `protobuf:"bytes,6,opt,name=mesh_digest,json=meshDigest,proto3" json:"mesh_digest,omitempty"`
+	MeshDigest []byte `protobuf:"bytes,6,opt,name=mesh_digest,json=meshDigest,proto3" json:"mesh_digest,omitempty"`
+	// task_hashes has a hash of the assignment and the status of each started task; see Assignments.kept_tasks.
+	TaskHashes    []uint64 `protobuf:"fixed64,7,rep,packed,name=task_hashes,json=taskHashes,proto3" json:"task_hashes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -667,6 +669,13 @@ func (x *Register) GetEpoch() uint64 {
 func (x *Register) GetMeshDigest() []byte {
 	if x != nil {
 		return x.MeshDigest
+	}
+	return nil
+}
+
+func (x *Register) GetTaskHashes() []uint64 {
+	if x != nil {
+		return x.TaskHashes
 	}
 	return nil
 }
@@ -1170,7 +1179,10 @@ type Assignments struct {
 	MeshDigest []byte `protobuf:"bytes,22,opt,name=mesh_digest,json=meshDigest,proto3" json:"mesh_digest,omitempty"`
 	// mesh_base may be set only in a full set, and then equals Register.mesh_digest. Such a message replaces all
 	// tasks, but contains only the changes to the mesh with that digest.
-	MeshBase      []byte `protobuf:"bytes,23,opt,name=mesh_base,json=meshBase,proto3" json:"mesh_base,omitempty"`
+	MeshBase []byte `protobuf:"bytes,23,opt,name=mesh_base,json=meshBase,proto3" json:"mesh_base,omitempty"`
+	// kept_tasks may be set only in a full set. It has the IDs of the tasks whose hashes are in Register.task_hashes. These
+	// tasks are part of the set, and the node keeps its copies of them.
+	KeptTasks     []string `protobuf:"bytes,24,rep,name=kept_tasks,json=keptTasks,proto3" json:"kept_tasks,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1327,6 +1339,13 @@ func (x *Assignments) GetMeshDigest() []byte {
 func (x *Assignments) GetMeshBase() []byte {
 	if x != nil {
 		return x.MeshBase
+	}
+	return nil
+}
+
+func (x *Assignments) GetKeptTasks() []string {
+	if x != nil {
+		return x.KeptTasks
 	}
 	return nil
 }
@@ -2919,7 +2938,7 @@ const file_dispatch_v1_dispatch_proto_rawDesc = "" +
 	"\brecorded\x18\x04 \x01(\v2\x1d.dispatch.v1.StatusesRecordedH\x00R\brecorded\x126\n" +
 	"\theartbeat\x18\x05 \x01(\v2\x16.dispatch.v1.HeartbeatH\x00R\theartbeat\x122\n" +
 	"\x04logs\x18\x06 \x01(\v2\x1c.dispatch.v1.LogSubscriptionH\x00R\x04logsB\x06\n" +
-	"\x04kind\"\x83\x02\n" +
+	"\x04kind\"\xa4\x02\n" +
 	"\bRegister\x12C\n" +
 	"\vdescription\x18\x01 \x01(\v2\x1b.cluster.v1.NodeDescriptionB\x04\xe0\xf3\x18\x01R\vdescription\x12-\n" +
 	"\x06images\x18\x02 \x03(\v2\x15.cluster.v1.NodeImageR\x06images\x12\x1a\n" +
@@ -2927,7 +2946,9 @@ const file_dispatch_v1_dispatch_proto_rawDesc = "" +
 	"\avolumes\x18\x04 \x03(\v2\x16.cluster.v1.NodeVolumeR\avolumes\x12\x14\n" +
 	"\x05epoch\x18\x05 \x01(\x04R\x05epoch\x12\x1f\n" +
 	"\vmesh_digest\x18\x06 \x01(\fR\n" +
-	"meshDigest\"q\n" +
+	"meshDigest\x12\x1f\n" +
+	"\vtask_hashes\x18\a \x03(\x06R\n" +
+	"taskHashes\"q\n" +
 	"\n" +
 	"Registered\x12\x1d\n" +
 	"\n" +
@@ -2952,7 +2973,7 @@ const file_dispatch_v1_dispatch_proto_rawDesc = "" +
 	"\fReportImages\x12-\n" +
 	"\x06images\x18\x01 \x03(\v2\x15.cluster.v1.NodeImageR\x06images\"A\n" +
 	"\rReportVolumes\x120\n" +
-	"\avolumes\x18\x01 \x03(\v2\x16.cluster.v1.NodeVolumeR\avolumes\"\xdd\x05\n" +
+	"\avolumes\x18\x01 \x03(\v2\x16.cluster.v1.NodeVolumeR\avolumes\"\xfc\x05\n" +
 	"\vAssignments\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x12\n" +
 	"\x04full\x18\x02 \x01(\bR\x04full\x12\x12\n" +
@@ -2977,7 +2998,9 @@ const file_dispatch_v1_dispatch_proto_rawDesc = "" +
 	"gone_hosts\x18\x15 \x03(\tR\tgoneHosts\x12\x1f\n" +
 	"\vmesh_digest\x18\x16 \x01(\fR\n" +
 	"meshDigest\x12\x1b\n" +
-	"\tmesh_base\x18\x17 \x01(\fR\bmeshBase\"\xfb\x01\n" +
+	"\tmesh_base\x18\x17 \x01(\fR\bmeshBase\x12\x1d\n" +
+	"\n" +
+	"kept_tasks\x18\x18 \x03(\tR\tkeptTasks\"\xfb\x01\n" +
 	"\bMeshHost\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12.\n" +
 	"\x06routes\x18\x02 \x03(\v2\x16.dispatch.v1.MeshRouteR\x06routes\x12%\n" +

@@ -1,0 +1,33 @@
+// Package taskhash lets a reconnecting node and the leader find the tasks on which they already agree.
+package taskhash
+
+import (
+	"crypto/sha256"
+	"encoding/binary"
+	"strconv"
+
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/lifecycle"
+)
+
+// Of hashes the parts of an assigned task that the managers can change, and the parts of its status that a node reports
+// again if the managers lack them. It returns false for a task that has not started yet, because such a task's
+// assignment also lists image sources.
+func Of(t *clusterpb.Task, status *clusterpb.TaskStatus) (hash uint64, ok bool) {
+	if status.GetState() < lifecycle.Running {
+		return 0, false
+	}
+	b := append(make([]byte, 0, 256), t.GetId()...)
+	for _, n := range []uint64{uint64(t.GetDesired()), t.GetDesiredIndex(), uint64(status.GetState())} {
+		b = binary.AppendUvarint(b, n)
+	}
+	b = strconv.AppendBool(strconv.AppendBool(b, status.GetUnready()), status.GetPaused())
+	for _, a := range t.GetAttachments() {
+		b = append(append(b, '\n'), a.GetNetworkId()...)
+		for _, addr := range a.GetAddresses() {
+			b = append(append(b, ' '), addr...)
+		}
+	}
+	sum := sha256.Sum256(b)
+	return binary.BigEndian.Uint64(sum[:]), true
+}

@@ -1,0 +1,36 @@
+package worker
+
+import (
+	"fmt"
+
+	"github.com/containerd/errdefs"
+
+	"github.com/muster/muster/internal/taskhash"
+	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
+	"github.com/muster/muster/worker/task"
+)
+
+// taskHashes returns the value of Register.task_hashes. It omits the tasks that were loaded from disk, because an older
+// release may have stored them.
+func (h *desiredState) taskHashes(observed map[string]task.Snapshot) (hashes []uint64) {
+	if h.index == 0 {
+		return nil
+	}
+	for id, a := range h.tasks {
+		if hash, ok := taskhash.Of(a.GetTask(), observed[id].Status); ok {
+			hashes = append(hashes, hash)
+		}
+	}
+	return hashes
+}
+
+// addKeptTasks completes a full set with this node's copies of the tasks that the leader listed only by ID.
+func (h *desiredState) addKeptTasks(a *dispatchpb.Assignments) error {
+	for _, id := range a.GetKeptTasks() {
+		if h.tasks[id] == nil {
+			return fmt.Errorf("the assignments keep task %s, which this node no longer has: %w", id, errdefs.ErrFailedPrecondition)
+		}
+		a.Tasks = append(a.Tasks, h.tasks[id])
+	}
+	return nil
+}

@@ -36,7 +36,7 @@ type Controller struct {
 }
 
 // Backlog returns the number of keys that the controller is processing. Between turns, it returns the
-// number of keys that await a retry. It may be called while the controller runs.
+// number of keys that await a retry or the next turn. It may be called while the controller runs.
 func (c *Controller) Backlog() int { return int(c.backlog.Load()) }
 
 // Run reconciles the controllers' keys until ctx is done, and then returns nil. The caller cancels ctx

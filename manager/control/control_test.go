@@ -98,15 +98,15 @@ func TestKeysAreBatchedIntoFewCommands(t *testing.T) {
 func TestLargePlanIsSplitIntoCommands(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store := controltest.NewStore()
-		propose(t, store, putService("big", 1000))
+		propose(t, store, putService("big", 5000))
 		if err := run(t, store, func() {}, filler("fill")); err != nil {
 			t.Fatal(err)
 		}
-		if got := tasks(store); got != 1000 {
-			t.Errorf("%d tasks, want 1000", got)
+		if got := tasks(store); got != 5000 {
+			t.Errorf("%d tasks, want 5000", got)
 		}
 		for _, n := range store.Commands() {
-			if n > 200 {
+			if n > 1000 {
 				t.Errorf("a command had %d changes", n)
 			}
 		}
@@ -243,6 +243,26 @@ func TestPanicEndsTheRun(t *testing.T) {
 		err := run(t, store, func() {}, c)
 		if err == nil || !strings.Contains(err.Error(), "controller fill: plan web: index out of range") {
 			t.Errorf("got %v", err)
+		}
+	})
+}
+
+func TestLongTurnYieldsToOtherControllers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var order strings.Builder
+		slow := func(keys ...string) *control.Controller {
+			return &control.Controller{
+				Keys: func(*state.State) []string { return keys },
+				Plan: func(_ *state.State, key string, _ time.Time) ([]*raftpb.Change, time.Duration) {
+					order.WriteString(key)
+					time.Sleep(3 * time.Second)
+					return nil, 0
+				},
+			}
+		}
+		err := run(t, controltest.NewStore(), func() { time.Sleep(time.Minute) }, slow("a", "b", "c", "d", "e"), slow("X"))
+		if err != nil || order.String() != "abXcde" {
+			t.Errorf("planned %s, want abXcde: %v", &order, err)
 		}
 	})
 }

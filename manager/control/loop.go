@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"slices"
 	"time"
 
 	"github.com/containerd/errdefs"
@@ -17,8 +18,12 @@ import (
 const (
 	// maxChanges and maxBytes limit one command. A larger log entry would delay the heartbeats behind
 	// it.
-	maxChanges = 200
+	maxChanges = 1000
 	maxBytes   = 1 << 20
+
+	// maxTurn limits how long one controller keeps the others waiting. After the loss of many nodes, the first
+	// replacements are placed while the rest are still being created.
+	maxTurn = 5 * time.Second
 
 	minRetry = 100 * time.Millisecond
 	maxRetry = 10 * time.Second
@@ -51,14 +56,19 @@ func newLoop(c *Controller, store Store, log *slog.Logger) *loop {
 	}
 }
 
-// turn plans every due key and proposes the resulting changes.
+// turn plans the due keys and proposes the resulting changes. After maxTurn, it leaves the other keys for the next turn.
 func (l *loop) turn(ctx context.Context) error {
 	batch := new(batch)
 	state := l.store.State()
 	due := l.workQueue.take(time.Now())
 	l.backlog.Store(int64(max(len(due), len(l.retry))))
-	defer func() { l.backlog.Store(int64(len(l.retry))) }()
+	defer func() { l.backlog.Store(int64(max(len(l.workQueue.ready), len(l.retry)))) }()
+	deadline := time.Now().Add(maxTurn)
 	for _, key := range due {
+		if time.Now().After(deadline) {
+			l.workQueue.add(key, time.Time{})
+			continue
+		}
 		if l.rejected[key] {
 			l.flush(ctx, batch)
 			state = l.store.State()
@@ -154,6 +164,9 @@ func (b *batch) reset() { *b = batch{} }
 
 // parts splits the changes into commands of limited size, in order.
 func (b *batch) parts() (parts [][]*raftpb.Change) {
+	if b.bytes <= maxBytes {
+		return slices.Collect(slices.Chunk(b.changes, maxChanges))
+	}
 	start, size := 0, 0
 	for i, c := range b.changes {
 		n := proto.Size(c)

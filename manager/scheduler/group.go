@@ -174,9 +174,6 @@ func (g *group) choose(t *clusterpb.Task, c *cluster) (h *host, waits string) {
 		if h = g.nodeWithReaders(t, c); h != nil {
 			return h, ""
 		}
-		if g.tree == nil {
-			g.filterNodes(c)
-		}
 		return g.pick(t, c), ""
 	}
 	cause := notReady // the node is gone, so the slot is about to be removed
@@ -189,33 +186,24 @@ func (g *group) choose(t *clusterpb.Task, c *cluster) (h *host, waits string) {
 	return h, g.explain(map[reason]int{cause: 1})
 }
 
-// filterNodes runs the filters on every node and builds the preference tree from the nodes that pass.
-func (g *group) filterNodes(c *cluster) {
-	g.tree = c.buildTree(g, func(h *host) bool {
+// pick returns the best node for the task, or nil. It filters the nodes in the order of their rank, so a large cluster's
+// other nodes are never examined. A rejected node stays rejected for the rest of the pass, because free capacity only
+// shrinks.
+func (g *group) pick(t *clusterpb.Task, c *cluster) *host {
+	if g.tree == nil {
+		g.tree = c.buildTree(g, func(*host) bool { return true })
+	}
+	h := g.tree.next(func(h *host) bool {
 		cause := g.rejectionReason(h)
 		if cause != "" {
 			g.rejections[cause]++
 		}
 		return cause == ""
 	})
-}
-
-// pick returns the best node for the task, or nil. A rejected node stays rejected for the rest of
-// the pass, because free capacity only shrinks.
-func (g *group) pick(t *clusterpb.Task, c *cluster) *host {
-	for {
-		s := g.tree.best()
-		if s == nil {
-			return g.inherit(t, c)
-		}
-		// Other groups may have used this node's capacity since it was filtered.
-		cause := g.capacityShortfall(s.host)
-		if cause == "" {
-			return s.host
-		}
-		g.rejections[cause]++
-		g.tree.drop()
+	if h == nil {
+		return g.inherit(t, c)
 	}
+	return h
 }
 
 // inherit places a held task on its predecessor's node when no other node has capacity. The task

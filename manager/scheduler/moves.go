@@ -58,7 +58,7 @@ func newBalance(s *state.State, svc *clusterpb.Service, now time.Time) *balance 
 	b := &balance{group: g, domains: []*domain{{within: make(map[string]*domain)}}}
 	movable := c.movable(svc, slot.Group(s.TasksOf(svc.GetId())))
 	for _, h := range c.hosts {
-		at := &site{candidate: *c.newCandidate(g, h), domains: b.domainsOf(h), movable: movable[h]}
+		at := &site{candidate: c.newCandidate(g, h), domains: b.domainsOf(h), movable: movable[h]}
 		at.open = !at.failing && g.rejectionReason(h) == ""
 		for _, d := range at.domains {
 			d.copies += at.copies

@@ -9,7 +9,7 @@ import (
 	"github.com/muster/muster/proto/constraint"
 )
 
-// candidate is a node that passed the filters for one group, with the values that rank it.
+// candidate is a node with the values that rank it for one group.
 type candidate struct {
 	host           *host
 	copies         int
@@ -17,8 +17,8 @@ type candidate struct {
 	failing        bool
 }
 
-func (c *cluster) newCandidate(g *group, h *host) *candidate {
-	return &candidate{host: h, copies: g.copies[h], affinityWeight: g.affinityWeight(h), failing: g.failures[h] >= c.failureLimit}
+func (c *cluster) newCandidate(g *group, h *host) candidate {
+	return candidate{host: h, copies: g.copies[h], affinityWeight: g.affinityWeight(h), failing: g.failures[h] >= c.failureLimit}
 }
 
 // sortKey returns the sort key of a node within its branch, most significant field first. Lower is better. This is
@@ -72,11 +72,12 @@ type branch struct {
 // buildTree builds the preference tree. A node is eligible if the admit callback returns true for it.
 func (c *cluster) buildTree(g *group, admit func(*host) bool) *branch {
 	keys := g.spec.GetPlacement().GetSpread()
-	tree := newBranch("", len(keys) > 0)
-	for _, h := range c.hosts {
+	tree, candidates := newBranch("", len(keys) > 0), make([]candidate, len(c.hosts))
+	for i, h := range c.hosts {
 		var s *candidate
 		if admit(h) {
-			s = c.newCandidate(g, h)
+			candidates[i] = c.newCandidate(g, h)
+			s = &candidates[i]
 		}
 		tree.add(h, g.copies[h], s, keys)
 	}

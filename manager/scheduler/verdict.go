@@ -41,7 +41,7 @@ func Explain(s *state.State, svc *clusterpb.Service, now time.Time) []*controlpb
 			verdicts[h].Tasks = append(verdicts[h].Tasks, pod.ShortName(t))
 		}
 	}
-	g.filterNodes(c)
+	g.tree = c.buildTree(g, func(h *host) bool { return g.rejectionReason(h) == "" })
 	home, waits := c.home(next)
 	waits = cmp.Or(svc.GetSpec().GetBlocked(), dependency.Unmet(svc.GetSpec(), s), waits)
 	if svc.GetPausedToZero() {

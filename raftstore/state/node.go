@@ -23,6 +23,7 @@ const (
 	nodeByIndex = iota
 	nodeByEndpoint
 	nodeByHostname
+	nodeByPort // the ports that the node uses for the cluster
 )
 
 // KindNode is the kind of nodes.
@@ -36,6 +37,7 @@ func nodeKind() *kind[*clusterpb.Node] {
 			nodeByIndex:    func(n *clusterpb.Node) []string { return []string{nodeIndexKey(n.GetIndex())} },
 			nodeByEndpoint: endpointIndex,
 			nodeByHostname: func(n *clusterpb.Node) []string { return []string{n.GetDescription().GetHostname()} },
+			nodeByPort:     ownPortIndex,
 		},
 		item: func(n *clusterpb.Node) *raftpb.SnapshotItem {
 			return &raftpb.SnapshotItem{Kind: &raftpb.SnapshotItem_Node{Node: n}}

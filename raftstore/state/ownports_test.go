@@ -29,6 +29,9 @@ func TestClusterPortsCannotBePublished(t *testing.T) {
 		state.ObserveNode(&raftpb.ObserveNode{Id: "n2", Description: &clusterpb.NodeDescription{
 			Hostname: "beta", ControlAddr: "[2001:db8::2]:3000", GossipAddr: "no address", WireguardKey: make([]byte, 32),
 		}}),
+		// Of the nodes that use a port, the error names the one with the highest ID.
+		state.PutNode(&raftpb.PutNode{Id: "n0", Spec: &clusterpb.NodeSpec{}, Role: clusterpb.NodeRole_NODE_ROLE_WORKER}),
+		state.ObserveNode(&raftpb.ObserveNode{Id: "n0", Description: &clusterpb.NodeDescription{Hostname: "gamma", ControlAddr: "192.0.2.3:2377"}}),
 	}
 	for name, tt := range map[string]struct {
 		ports []*clusterpb.Port

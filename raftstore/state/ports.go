@@ -188,9 +188,12 @@ func portIndex(s *clusterpb.Service) (texts []string) {
 // excluded from the routing mesh for that port, and no other node is affected.
 func (o *objects) ownPorts(old *clusterpb.Service, next *clusterpb.ServiceSpec) map[port.Key]string {
 	own := make(map[port.Key]string)
-	for n := range o.nodes.all() {
+	for value := range o.nodes.values(nodeByPort) {
+		n := o.nodes.last(nodeByPort, value) // every release must name the same node
 		for _, key := range port.OfNode(n) {
-			own[key] = "node " + n.GetDescription().GetHostname() + " listens on it for the cluster"
+			if key.String() == value {
+				own[key] = "node " + n.GetDescription().GetHostname() + " listens on it for the cluster"
+			}
 		}
 	}
 	if number := o.cluster.one().GetDataPathPort(); number != 0 {
@@ -205,6 +208,13 @@ func (o *objects) ownPorts(old *clusterpb.Service, next *clusterpb.ServiceSpec) 
 		}
 	}
 	return own
+}
+
+func ownPortIndex(n *clusterpb.Node) (values []string) {
+	for _, key := range port.OfNode(n) {
+		values = append(values, key.String())
+	}
+	return values
 }
 
 // Contested returns the cluster ports of node n that a service or balancer also publishes in ingress mode. On these

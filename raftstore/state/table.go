@@ -80,6 +80,15 @@ func (t *table[T]) first(index int) (v T, ok bool) {
 	return v, ok
 }
 
+// last returns the object with the highest key among those with the given index value, which must exist.
+func (t *table[T]) last(index int, value string) (v T) {
+	t.indexes[index].items.DescendLessOrEqual(itemAt[T](value+"\x00", ""), func(i item[T]) bool {
+		v = t.object(i)
+		return false
+	})
+	return v
+}
+
 // values yields the distinct values of the index in order. It visits only one object for each value.
 func (t *table[T]) values(index int) iter.Seq[string] {
 	return func(yield func(string) bool) {

@@ -23,6 +23,7 @@ const (
 	taskByFile    // likewise
 	taskUnassigned
 	taskIrregular
+	taskWaiting
 )
 
 // KindTask is the kind of tasks.
@@ -60,6 +61,7 @@ func taskKind() *kind[*clusterpb.Task] {
 				}
 				return []string{""}
 			},
+			taskWaiting: waitingIndex,
 		},
 		keysOnly: []int{taskByAddress, taskByNetwork, taskByFile},
 		item: func(t *clusterpb.Task) *raftpb.SnapshotItem {
@@ -128,6 +130,18 @@ func (s *State) TasksOn(nodeID string) iter.Seq[*clusterpb.Task] {
 // UnassignedTasks yields the tasks that are waiting for a node and should still run, ordered by ID.
 func (s *State) UnassignedTasks() iter.Seq[*clusterpb.Task] {
 	return objectsOf(s).tasks.with(taskUnassigned, "")
+}
+
+// WaitingTasks yields the tasks of one service that must not start yet, ordered by ID.
+func WaitingTasks(s *State, serviceID string) iter.Seq[*clusterpb.Task] {
+	return objectsOf(s).tasks.with(taskWaiting, serviceID)
+}
+
+func waitingIndex(t *clusterpb.Task) []string {
+	if t.GetDesired() >= lifecycle.Running {
+		return nil
+	}
+	return []string{t.GetServiceId()}
 }
 
 // Addresses yields the distinct addresses of all unfinished tasks, in lexical order.

@@ -22,7 +22,7 @@ func Controller() *control.Controller {
 		Plan: func(s *state.State, id string, now time.Time) ([]*raftpb.Change, time.Duration) {
 			var changes []*raftpb.Change
 			var again time.Duration
-			for t := range s.TasksOf(id) {
+			for t := range state.WaitingTasks(s, id) {
 				change, wait := start(t, s, now)
 				if change != nil {
 					changes = append(changes, change)

@@ -1,0 +1,36 @@
+package fill
+
+import (
+	"fmt"
+	"strconv"
+
+	"github.com/muster/muster/proto/id"
+)
+
+const (
+	// randomIDs is the number of a plan's tasks whose IDs are fully random, so that users can tell them apart by their
+	// first characters.
+	randomIDs = 32
+	// counterLength is shorter than the part of an ID that appears in pod names, so those names stay unique.
+	counterLength = 7
+	counterBase   = 36
+)
+
+// adjacentIDs returns the ID generator for one plan. After randomIDs calls, the IDs start with consecutive numbers. The
+// tasks of a large plan are then adjacent in the state's trees. They change together while they start, so each log entry
+// reads and copies far fewer tree nodes.
+func adjacentIDs(random func() string) func() string {
+	var calls, counter uint64
+	return func() string {
+		next := random()
+		if !id.Valid(next) {
+			return next
+		}
+		if calls++; calls <= randomIDs {
+			counter, _ = strconv.ParseUint(next[:counterLength], counterBase, 64) // a valid ID is a number
+			return next
+		}
+		counter++
+		return fmt.Sprintf("%0*s%s", counterLength, strconv.FormatUint(counter, counterBase), next[counterLength:])
+	}
+}

@@ -118,22 +118,22 @@ func (d *director) remoteLeaderAddr() string {
 	return addr
 }
 
-// leaderPeriod is the interval for checking which manager is the leader.
+// leaderPeriod is the interval for checking which manager is the leader, while there is a connection to one.
 const leaderPeriod = 100 * time.Millisecond
 
 // run aborts calls that were forwarded to a former leader, until ctx is done. A leader that loses power or its
 // network does not close its connections, so the callers would hang. After the abort, the callers retry, and the new
 // leader recognizes the request IDs.
 func (d *director) run(ctx context.Context) error {
-	ticker := time.NewTicker(leaderPeriod)
-	defer ticker.Stop()
 	for {
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-ticker.C:
+		case <-d.leader.opened:
+		}
+		for open := true; open && wait.Sleep(ctx, leaderPeriod); {
 			if addr := d.remoteLeaderAddr(); addr != "" || d.election.IsLeader() {
-				d.leader.closeUnless(addr)
+				open = d.leader.closeUnless(addr)
 			}
 		}
 	}
@@ -141,7 +141,8 @@ func (d *director) run(ctx context.Context) error {
 
 // leaderConn maintains one connection to the leader.
 type leaderConn struct {
-	dial func(addr string) (*grpc.ClientConn, error)
+	dial   func(addr string) (*grpc.ClientConn, error)
+	opened wait.Signal
 
 	mu   sync.Mutex
 	addr string
@@ -159,18 +160,19 @@ func (l *leaderConn) to(addr string) (*grpc.ClientConn, error) {
 	return conn, err
 }
 
-// closeUnless closes the connection, unless its target is addr.
-func (l *leaderConn) closeUnless(addr string) {
+// closeUnless closes the connection, unless its target is addr. It reports whether a connection remains.
+func (l *leaderConn) closeUnless(addr string) (open bool) {
 	l.mu.Lock()
 	old := l.conn
 	if old == nil || l.addr == addr {
 		l.mu.Unlock()
-		return
+		return old != nil
 	}
 	l.conn, l.addr = nil, ""
 	l.mu.Unlock()
 	// Close in the background, because closing may take seconds if the former leader is gone.
 	go old.Close()
+	return false
 }
 
 // swap returns the connection to addr, and the connection that it replaced.
@@ -186,6 +188,7 @@ func (l *leaderConn) swap(addr string) (conn, old *grpc.ClientConn, err error) {
 	}
 	old = l.conn
 	l.addr, l.conn = addr, conn
+	l.opened.Notify()
 	return conn, old, nil
 }
 

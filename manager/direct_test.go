@@ -14,6 +14,7 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/metadata"
 
+	"github.com/muster/muster/internal/wait"
 	"github.com/muster/muster/proto/call"
 	"github.com/muster/muster/raftstore/state"
 )
@@ -69,7 +70,7 @@ func newTestDirector(t *testing.T) (*director, *fakeElection) {
 		t.Fatal(err)
 	}
 	v := new(fakeElection)
-	return &director{election: v, inside: inside, leader: leaderConn{dial: dial}}, v
+	return &director{election: v, inside: inside, leader: leaderConn{dial: dial, opened: wait.NewSignal()}}, v
 }
 
 // forwarded returns the context of a call that another manager has forwarded.

@@ -14,6 +14,7 @@ import (
 
 	"github.com/muster/muster/dispatcher"
 	"github.com/muster/muster/dispatcher/plan"
+	"github.com/muster/muster/internal/wait"
 	"github.com/muster/muster/manager/api"
 	"github.com/muster/muster/manager/api/backup"
 	"github.com/muster/muster/manager/api/events"
@@ -98,7 +99,7 @@ type Manager struct {
 
 // New returns a manager that does nothing until it is run.
 func New(cfg Config) (*Manager, error) {
-	m := &Manager{cfg: cfg, director: director{election: cfg.Store, leader: leaderConn{dial: cfg.Dial}}}
+	m := &Manager{cfg: cfg, director: director{election: cfg.Store, leader: leaderConn{dial: cfg.Dial, opened: wait.NewSignal()}}}
 	m.dispatcher = dispatcher.New(dispatcher.Config{
 		Store:  cfg.Store,
 		Leader: m.director.remoteLeaderAddr,

@@ -6,10 +6,11 @@ import (
 	"text/template"
 
 	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/internal/lazyregexp"
 )
 
 // word matches a --format that is a single word without any template action.
-var word = regexp.MustCompile(`^[a-zA-Z]+$`)
+var word = lazyregexp.New(`^[a-zA-Z]+$`)
 
 // checkWord rejects a single-word --format, which would be printed literally for each object. The
 // known parameter lists the supported format names.

@@ -3,11 +3,11 @@ package flags
 import (
 	"errors"
 	"net/netip"
-	"regexp"
 	"strings"
 
 	"github.com/docker/go-units"
 
+	"github.com/muster/muster/internal/lazyregexp"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/image"
 	"github.com/muster/muster/proto/spec"
@@ -55,7 +55,7 @@ func parseCapability(s string) (string, error) {
 	return name, nil
 }
 
-var realTimeSignal = regexp.MustCompile(`^(SIG)?RTM(IN(\+[0-9]+)?|AX(-[0-9]+)?)$`)
+var realTimeSignal = lazyregexp.New(`^(SIG)?RTM(IN(\+[0-9]+)?|AX(-[0-9]+)?)$`)
 
 func parseSignal(s string) (string, error) {
 	name := strings.ToUpper(s)

@@ -3,9 +3,9 @@ package flags
 import (
 	"errors"
 	"fmt"
-	"regexp"
 	"strings"
 
+	"github.com/muster/muster/internal/lazyregexp"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/constraint"
 	"github.com/muster/muster/proto/resource"
@@ -24,7 +24,7 @@ var (
 	Affinity = Kind[string]{"affinity", asWritten("affinity", constraint.ParseAffinity)}
 )
 
-var spreadKey = regexp.MustCompile(`^(node|engine)\.labels\.[A-Za-z0-9._/-]+$`)
+var spreadKey = lazyregexp.New(`^(node|engine)\.labels\.[A-Za-z0-9._/-]+$`)
 
 func parseSpread(s string) (string, error) {
 	strategy, key, _ := strings.Cut(s, "=")

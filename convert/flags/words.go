@@ -2,10 +2,11 @@ package flags
 
 import (
 	"encoding/json"
-	"regexp"
 	"strings"
 
 	"github.com/mattn/go-shellwords"
+
+	"github.com/muster/muster/internal/lazyregexp"
 )
 
 func parseWords(s string) ([]string, error) {
@@ -33,7 +34,7 @@ func parseShellLine(s string) (string, error) {
 
 // array matches a command in the array syntax of Dockerfiles and compose files, or a similar form. A shell and
 // Docker's CLI treat such an array as one word.
-var array = regexp.MustCompile(`(?s)^\s*\[(\s*|["'].*["']\s*)\]\s*$`)
+var array = lazyregexp.New(`(?s)^\s*\[(\s*|["'].*["']\s*)\]\s*$`)
 
 // rejectArraySyntax rejects a command in array syntax. The error shows the correct syntax.
 func rejectArraySyntax(s string) error {
@@ -51,7 +52,7 @@ func rejectArraySyntax(s string) error {
 }
 
 // plain matches a word that needs no shell quoting.
-var plain = regexp.MustCompile(`^[-a-zA-Z0-9_./:=,@%+]+$`)
+var plain = lazyregexp.New(`^[-a-zA-Z0-9_./:=,@%+]+$`)
 
 // shellLine joins words with shell quoting.
 func shellLine(words []string) string {

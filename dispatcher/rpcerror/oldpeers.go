@@ -1,21 +1,21 @@
 package rpcerror
 
 import (
-	"regexp"
 	"strings"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/muster/muster/internal/lazyregexp"
 	"github.com/muster/muster/proto/call"
 )
 
 // oldImageError matches the error for an image that cannot be resolved. An old manager may have forwarded it from a
 // newer leader, so the pattern covers both the old and the new wording.
-var oldImageError = regexp.MustCompile(`image "([^"]+)": (no node (holds|has) it|only worker )`)
+var oldImageError = lazyregexp.New(`image "([^"]+)": (no node (holds|has) it|only worker )`)
 
 // oldNameError matches the error for a name that another object has.
-var oldNameError = regexp.MustCompile(`an? (\w+) named "([^"]*)" exists already`)
+var oldNameError = lazyregexp.New(`an? (\w+) named "([^"]*)" exists already`)
 
 // reasonFromText infers the reason of a status that has no ErrorInfo. Daemons up to release 08fe4ff7 send no ErrorInfo,
 // and drop the ErrorInfo from the errors that they forward. A user's text in the message can cause a false match, so do
@@ -40,10 +40,10 @@ func reasonFromText(s *status.Status) (reason call.Reason, subject string) {
 	case is(codes.InvalidArgument, " was used already, for another request"):
 		return call.ReasonRequestIDReused, ""
 	}
-	if m := oldImageError.FindStringSubmatch(s.Message()); m != nil {
+	if m := oldImageError().FindStringSubmatch(s.Message()); m != nil {
 		return call.ReasonImageUnresolved, m[1]
 	}
-	if m := oldNameError.FindStringSubmatch(s.Message()); m != nil && s.Code() == codes.AlreadyExists {
+	if m := oldNameError().FindStringSubmatch(s.Message()); m != nil && s.Code() == codes.AlreadyExists {
 		return call.ReasonNameTaken, m[1] + " " + m[2]
 	}
 	return "", ""

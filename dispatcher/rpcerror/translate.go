@@ -3,7 +3,6 @@ package rpcerror
 import (
 	"errors"
 	"io"
-	"regexp"
 	"strconv"
 	"strings"
 
@@ -12,6 +11,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/muster/muster/internal/lazyregexp"
 	"github.com/muster/muster/internal/text"
 	"github.com/muster/muster/proto/call"
 )
@@ -92,24 +92,24 @@ func toErrdefs(code codes.Code, message string, marked bool) error {
 }
 
 // unknownMethod matches gRPC's message for a missing service or method.
-var unknownMethod = regexp.MustCompile(`^(unknown (service|method) |method \w+ not implemented$)`)
+var unknownMethod = lazyregexp.New(`^(unknown (service|method) |method \w+ not implemented$)`)
 
 // certificateRejected is the message for a client whose certificate was rejected. TLS does not report the
 // specific cause.
 const certificateRejected = "the other side refused this node's certificate: it has expired, belongs to another cluster or to a removed node, or may not use this port"
 
 // statusText matches the prefix of a status that is formatted inside another error.
-var statusText = regexp.MustCompile(`rpc error: code = \w+ desc = `)
+var statusText = lazyregexp.New(`rpc error: code = \w+ desc = `)
 
 // framing matches the prefixes that gRPC and crypto/tls add to the cause of a failed connection.
 // The cause is only available as text.
-var framing = regexp.MustCompile(`^(transport: |Error while dialing: |` +
+var framing = lazyregexp.New(`^(transport: |Error while dialing: |` +
 	`authentication handshake failed: |error reading server preface: |tls: failed to verify certificate: |name resolver error: )`)
 
 // stripFraming strips gRPC's framing from the cause of a failed connection.
 func stripFraming(message string) string {
 	const quoted = `connection error: desc = "`
-	message = statusText.ReplaceAllString(message, "")
+	message = statusText().ReplaceAllString(message, "")
 	for {
 		if i := strings.Index(message, quoted); i >= 0 {
 			start := i + len(quoted) - 1
@@ -120,7 +120,7 @@ func stripFraming(message string) string {
 				}
 			}
 		}
-		if m := framing.FindString(message); m != "" {
+		if m := framing().FindString(message); m != "" {
 			message = message[len(m):]
 			continue
 		}

@@ -2,13 +2,14 @@ package gossip
 
 import (
 	"log/slog"
-	"regexp"
 	"strings"
+
+	"github.com/muster/muster/internal/lazyregexp"
 )
 
 // suspectLogLine matches memberlist's log line for a node that did not respond. There is no
 // callback for this event. gossip_test.go fails if a new version changes the text.
-var suspectLogLine = regexp.MustCompile(`Suspect (\S+) has failed`)
+var suspectLogLine = lazyregexp.New(`Suspect (\S+) has failed`)
 
 // logWriter forwards memberlist's log lines to our logger.
 type logWriter struct {
@@ -19,7 +20,7 @@ type logWriter struct {
 // Write handles one log line.
 func (w *logWriter) Write(line []byte) (int, error) {
 	text := strings.TrimSpace(string(line))
-	if m := suspectLogLine.FindStringSubmatch(text); m != nil {
+	if m := suspectLogLine().FindStringSubmatch(text); m != nil {
 		w.suspect(m[1])
 	}
 	w.log.Debug(text) //nolint:sloglint // the message comes from memberlist

@@ -7,11 +7,12 @@ import (
 	"os"
 	"path"
 	"path/filepath"
-	"regexp"
 	"strings"
 
 	"github.com/containerd/cgroups/v3"
 	"github.com/containerd/errdefs"
+
+	"github.com/muster/muster/internal/lazyregexp"
 )
 
 // Parent is the parent of the containers' cgroups. It is either an absolute path, which selects runc's cgroupfs
@@ -29,7 +30,7 @@ const Builds = "buildkit"
 
 const scopePrefix = "muster"
 
-var sliceName = regexp.MustCompile(`^[a-zA-Z0-9][\w.]*(-[\w.]+)*\.slice$`)
+var sliceName = lazyregexp.New(`^[a-zA-Z0-9][\w.]*(-[\w.]+)*\.slice$`)
 
 // Default returns the default parent on this host.
 func Default() Parent {

@@ -4,16 +4,17 @@ package duration
 
 import (
 	"math/big"
-	"regexp"
 	"strings"
 	"time"
+
+	"github.com/muster/muster/internal/lazyregexp"
 )
 
 // maxLength is the maximum length of a text, in bytes, for the conversion of days to hours. The limit is needed because
 // the cost of the arithmetic grows quadratically with the length.
 const maxLength = 100
 
-var days = regexp.MustCompile(`[0-9.]+d`)
+var days = lazyregexp.New(`[0-9.]+d`)
 
 // Parse parses a duration such as 90s, 7d, 1.5d or 1d12h.
 func Parse(s string) (time.Duration, error) { return time.ParseDuration(Expand(s)) }
@@ -24,7 +25,7 @@ func Expand(s string) string {
 	if len(s) > maxLength {
 		return s
 	}
-	expanded := days.ReplaceAllStringFunc(s, func(term string) string {
+	expanded := days().ReplaceAllStringFunc(s, func(term string) string {
 		number := strings.TrimSuffix(term, "d")
 		n, ok := new(big.Rat).SetString(number)
 		if !ok {

@@ -4,11 +4,11 @@ package errtext
 import (
 	"context"
 	"fmt"
-	"regexp"
 	"strings"
 
 	"github.com/containerd/errdefs"
 
+	"github.com/muster/muster/internal/lazyregexp"
 	"github.com/muster/muster/internal/text"
 )
 
@@ -44,4 +44,4 @@ func Line(err error) string {
 }
 
 // notFoundPattern matches a message that already states that something was not found.
-var notFoundPattern = regexp.MustCompile(`((^|: )no [a-z ]+ ("[^"]*"|\S+)| has no .+): not found$`)
+var notFoundPattern = lazyregexp.New(`((^|: )no [a-z ]+ ("[^"]*"|\S+)| has no .+): not found$`)

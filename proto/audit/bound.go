@@ -2,10 +2,10 @@ package audit
 
 import (
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
 
+	"github.com/muster/muster/internal/lazyregexp"
 	"github.com/muster/muster/internal/text"
 	auditpb "github.com/muster/muster/proto/audit/v1"
 	callpb "github.com/muster/muster/proto/call/v1"
@@ -25,16 +25,16 @@ const (
 
 // credentialPattern matches credentials that a user typed in place of a name: the cluster's tokens and keys, and the
 // login in a URL or an image reference.
-var credentialPattern = regexp.MustCompile(`(MSTR|MSTRUSR|SWMTKN|SWMKEY)-1-[^\s"]+|AGE-SECRET-KEY-[^\s"]+|[^\s/"]+@[^\s/@]+/`)
+var credentialPattern = lazyregexp.New(`(MSTR|MSTRUSR|SWMTKN|SWMKEY)-1-[^\s"]+|AGE-SECRET-KEY-[^\s"]+|[^\s/"]+@[^\s/@]+/`)
 
 // login matches the credentials in a URL, even if the URL has no path or the password contains a slash.
-var login = regexp.MustCompile(`://[^\s"]+@`)
+var login = lazyregexp.New(`://[^\s"]+@`)
 
 func line(s string) string { return bounded(s, maxText) }
 
 func bounded(s string, limit int) string {
 	if strings.ContainsAny(s, "-@") {
-		s = credentialPattern.ReplaceAllLiteralString(login.ReplaceAllLiteralString(s, "://"+fields.Hidden+"@"), fields.Hidden)
+		s = credentialPattern().ReplaceAllLiteralString(login().ReplaceAllLiteralString(s, "://"+fields.Hidden+"@"), fields.Hidden)
 	}
 	return strings.ReplaceAll(strings.ReplaceAll(text.Clean(s, limit), "\n", " "), "\t", " ")
 }

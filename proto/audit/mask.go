@@ -1,7 +1,6 @@
 package audit
 
 import (
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -10,6 +9,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
+	"github.com/muster/muster/internal/lazyregexp"
 	"github.com/muster/muster/internal/text"
 	auditpb "github.com/muster/muster/proto/audit/v1"
 	"github.com/muster/muster/proto/call"
@@ -39,7 +39,7 @@ var storedFields = []protoreflect.FullName{ //nolint:gochecknoglobals // a const
 const maxRequestWithLists = 256 << 10
 
 // executablePattern matches the name of an executable, but not a full command line or a variable.
-var executablePattern = regexp.MustCompile(`^[\w./+-]+$`)
+var executablePattern = lazyregexp.New(`^[\w./+-]+$`)
 
 // Shown reports whether a record may contain the value of a field.
 func Shown(f protoreflect.FieldDescriptor) bool {

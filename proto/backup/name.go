@@ -2,9 +2,10 @@ package backup
 
 import (
 	"fmt"
-	"regexp"
 	"strconv"
 	"time"
+
+	"github.com/muster/muster/internal/lazyregexp"
 )
 
 const (
@@ -16,7 +17,7 @@ const (
 	nameTime = "20060102T150405Z"
 )
 
-var fileName = regexp.MustCompile(`^muster-([\w-]+)-(\w+)-(\d+)\.age$`)
+var fileName = lazyregexp.New(`^muster-([\w-]+)-(\w+)-(\d+)\.age$`)
 
 // FileName contains the parts of the name of a scheduled backup.
 type FileName struct {
@@ -33,7 +34,7 @@ func (n FileName) String() string {
 
 // ParseFileName accepts only the exact names that [FileName.String] returns.
 func ParseFileName(name string) (n FileName, ok bool) {
-	parts := fileName.FindStringSubmatch(name)
+	parts := fileName().FindStringSubmatch(name)
 	if parts == nil {
 		return n, false
 	}

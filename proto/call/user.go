@@ -4,17 +4,18 @@ import (
 	"context"
 	"fmt"
 	"net/netip"
-	"regexp"
 	"strings"
 
 	"github.com/containerd/errdefs"
 	"google.golang.org/grpc/metadata"
+
+	"github.com/muster/muster/internal/lazyregexp"
 )
 
 // These metadata keys carry a user's name and address when a caller on the local socket acts on behalf of that user.
 const userKey, userAddrKey = "muster-user", "muster-user-addr"
 
-var userName = regexp.MustCompile(`^[[:print:]]+$`)
+var userName = lazyregexp.New(`^[[:print:]]+$`)
 
 // maxUser limits a user name, in bytes.
 const maxUser = 100

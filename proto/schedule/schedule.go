@@ -9,7 +9,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -20,6 +19,7 @@ import (
 	"github.com/robfig/cron/v3"
 
 	"github.com/muster/muster/internal/duration"
+	"github.com/muster/muster/internal/lazyregexp"
 	"github.com/muster/muster/internal/text"
 )
 
@@ -114,14 +114,14 @@ func withStar(days uint64, field string) uint64 {
 }
 
 // untilSunday matches weekday 7, and ranges that end with 7 or sun.
-var untilSunday = regexp.MustCompile(`^(?:7|([0-7]|sun|mon|tue|wed|thu|fri|sat)-(7|sun))(?:/([1-7]))?$`)
+var untilSunday = lazyregexp.New(`^(?:7|([0-7]|sun|mon|tue|wed|thu|fri|sat)-(7|sun))(?:/([1-7]))?$`)
 
 // sundayAsZero rewrites a weekday field so that Sunday is always day 0. crontab(5) also allows Sunday as the last
 // day of the week, but the cron library rejects that form.
 func sundayAsZero(field string) string {
 	var days []string
 	for part := range strings.SplitSeq(field, ",") {
-		m := untilSunday.FindStringSubmatch(strings.ToLower(part))
+		m := untilSunday().FindStringSubmatch(strings.ToLower(part))
 		if m == nil {
 			days = append(days, part)
 			continue

@@ -47,7 +47,7 @@ func BalancerHasVirtual(b *clusterpb.BalancerSpec) bool {
 }
 
 func validateDNSLabel(field, name string) error {
-	return validatePattern(field, dnsLabel(), maxName, "1 to 63 lower-case letters, digits and hyphens, starting and ending with a letter or digit", name)
+	return validatePattern(field, dnsLabel, maxName, "1 to 63 lower-case letters, digits and hyphens, starting and ending with a letter or digit", name)
 }
 
 func validateBalancerKind(b *clusterpb.BalancerSpec) error {
@@ -59,7 +59,7 @@ func validateBalancerKind(b *clusterpb.BalancerSpec) error {
 	case b.GetHeadless():
 		return invalid("a balancer with an external name cannot be headless")
 	}
-	return validatePattern("external name", dnsName(), maxDomain, "a DNS name such as db.example.com", b.GetExternalName())
+	return validatePattern("external name", dnsName, maxDomain, "a DNS name such as db.example.com", b.GetExternalName())
 }
 
 func validateBalancerPorts(b *clusterpb.BalancerSpec) error {

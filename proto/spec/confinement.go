@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"maps"
 	"path"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -35,8 +34,8 @@ const (
 )
 
 var (
-	deviceRule  = regexp.MustCompile(`^[abc] ([0-9]{1,7}|\*):([0-9]{1,7}|\*) [rwm]{1,3}$`)
-	permissions = regexp.MustCompile(`^[rwm]{0,3}$`)
+	deviceRule  = lazyregexp.New(`^[abc] ([0-9]{1,7}|\*):([0-9]{1,7}|\*) [rwm]{1,3}$`)
+	permissions = lazyregexp.New(`^[rwm]{0,3}$`)
 	profileName = lazyregexp.New(`^[^\s]{1,253}$`)
 )
 

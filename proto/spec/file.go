@@ -4,11 +4,11 @@ import (
 	"fmt"
 	"maps"
 	"math"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/muster/muster/internal/kubename"
+	"github.com/muster/muster/internal/lazyregexp"
 	"github.com/muster/muster/internal/text"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/configtree"
@@ -28,7 +28,7 @@ const (
 const maxGeneratedFile = 1280 << 10
 
 // fileName matches valid names of secrets and configs.
-var fileName = regexp.MustCompile(`^[a-zA-Z0-9]([-_.a-zA-Z0-9]*[a-zA-Z0-9])?$`)
+var fileName = lazyregexp.New(`^[a-zA-Z0-9]([-_.a-zA-Z0-9]*[a-zA-Z0-9])?$`)
 
 const fileNameRule = "1 to 64 letters, digits, hyphens, underscores and dots, starting and ending with a letter or digit"
 

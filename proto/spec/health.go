@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"net"
 	"net/url"
-	"regexp"
 	"strconv"
 	"strings"
 	"time"
@@ -12,6 +11,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/durationpb"
 
+	"github.com/muster/muster/internal/lazyregexp"
 	"github.com/muster/muster/internal/text"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/port"
@@ -131,7 +131,7 @@ func validateCheck(field string, h *clusterpb.HealthCheck) error {
 }
 
 // headerLine matches an HTTP header whose name is a token (RFC 9110, 5.6.2).
-var headerLine = regexp.MustCompile("^[-!#$%&'*+.^_`|~0-9A-Za-z]+:")
+var headerLine = lazyregexp.New("^[-!#$%&'*+.^_`|~0-9A-Za-z]+:")
 
 // validateRequest validates the options of an HTTP check.
 func validateRequest(field string, h *clusterpb.HealthCheck) error {

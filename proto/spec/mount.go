@@ -7,13 +7,13 @@ import (
 	"maps"
 	"math"
 	"path"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
 	"google.golang.org/protobuf/reflect/protoreflect"
 
+	"github.com/muster/muster/internal/lazyregexp"
 	"github.com/muster/muster/internal/text"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/file"
@@ -28,7 +28,7 @@ const (
 	maxFileMode   = 0o7777
 )
 
-var volumeName = regexp.MustCompile(`^[a-zA-Z0-9][-_.a-zA-Z0-9]*$`)
+var volumeName = lazyregexp.New(`^[a-zA-Z0-9][-_.a-zA-Z0-9]*$`)
 
 // mountableProcFiles lists the files in /proc that can be mounted over. These are the files that lxcfs provides for
 // containers. runc rejects mounts over any other file in /proc.
@@ -144,7 +144,7 @@ const maxTmpfsOptions = 16
 
 // tmpfsOption matches the options that affect only the tmpfs itself. The restriction is needed because runc would
 // also accept options such as "bind". The kernel reads a number with a leading zero as octal.
-var tmpfsOption = regexp.MustCompile(`^((no)?(exec|suid|dev|(dir|rel|strict)?atime)|(a|dir)?sync|[ug]id=(0|[1-9]\d{0,9})|nr_inodes=(0|[1-9]\d{0,8})[kKmMgG]?)$`)
+var tmpfsOption = lazyregexp.New(`^((no)?(exec|suid|dev|(dir|rel|strict)?atime)|(a|dir)?sync|[ug]id=(0|[1-9]\d{0,9})|nr_inodes=(0|[1-9]\d{0,8})[kKmMgG]?)$`)
 
 // ValidateTmpfsOption checks one element of TmpfsMount.options.
 func ValidateTmpfsOption(option string) error {

@@ -4,11 +4,11 @@ import (
 	"cmp"
 	"fmt"
 	"math"
-	"regexp"
 	"time"
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/muster/muster/internal/lazyregexp"
 	"github.com/muster/muster/internal/text"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/network"
@@ -21,7 +21,7 @@ const (
 	maxContainerName = 40
 )
 
-var containerName = regexp.MustCompile(`^[a-z0-9]+(-[a-z0-9]+)*$`)
+var containerName = lazyregexp.New(`^[a-z0-9]+(-[a-z0-9]+)*$`)
 
 // validatePod validates the main container of a task and the settings that all containers share.
 func validatePod(t *clusterpb.TaskSpec) error {

@@ -4,13 +4,13 @@ import (
 	"fmt"
 	"maps"
 	"net/netip"
-	"regexp"
 	"slices"
 	"strings"
 
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
+	"github.com/muster/muster/internal/lazyregexp"
 	"github.com/muster/muster/internal/text"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/template"
@@ -23,17 +23,17 @@ const (
 )
 
 var (
-	hostname  = regexp.MustCompile(`^[a-zA-Z0-9]([-a-zA-Z0-9_.]*[a-zA-Z0-9])?$`)
-	domain    = regexp.MustCompile(`^(\.|[a-zA-Z0-9_]([-a-zA-Z0-9_.]*[a-zA-Z0-9_.])?)$`)
-	dnsOption = regexp.MustCompile(`^[-a-zA-Z0-9_]+(:[0-9]+)?$`)
-	account   = regexp.MustCompile(`^[^\s:]+(:[^\s:]+)?$`)
-	groupOnly = regexp.MustCompile(`^:[0-9]{1,10}$`) // the image's user with another group
-	labelKey  = regexp.MustCompile(`^[^\s=]+$`)
+	hostname  = lazyregexp.New(`^[a-zA-Z0-9]([-a-zA-Z0-9_.]*[a-zA-Z0-9])?$`)
+	domain    = lazyregexp.New(`^(\.|[a-zA-Z0-9_]([-a-zA-Z0-9_.]*[a-zA-Z0-9_.])?)$`)
+	dnsOption = lazyregexp.New(`^[-a-zA-Z0-9_]+(:[0-9]+)?$`)
+	account   = lazyregexp.New(`^[^\s:]+(:[^\s:]+)?$`)
+	groupOnly = lazyregexp.New(`^:[0-9]{1,10}$`) // the image's user with another group
+	labelKey  = lazyregexp.New(`^[^\s=]+$`)
 	// The label names and values that constraints can match (package constraint).
-	nodeLabel      = regexp.MustCompile(`^[A-Za-z0-9_][A-Za-z0-9\-_./]*$`)
-	nodeLabelValue = regexp.MustCompile(`^[A-Za-z0-9:\-_ .*()?+\[\]\\^$|/]*$`)
+	nodeLabel      = lazyregexp.New(`^[A-Za-z0-9_][A-Za-z0-9\-_./]*$`)
+	nodeLabelValue = lazyregexp.New(`^[A-Za-z0-9:\-_ .*()?+\[\]\\^$|/]*$`)
 	// The sysctls that the kernel keeps per container (man 7 namespaces).
-	namespaced = regexp.MustCompile(`^(net\.[^\s=]+|fs\.mqueue\.[a-z_]+|kernel\.(msgmax|msgmnb|msgmni|sem|shmall|shmmax|shmmni|shm_rmid_forced))$`)
+	namespaced = lazyregexp.New(`^(net\.[^\s=]+|fs\.mqueue\.[a-z_]+|kernel\.(msgmax|msgmnb|msgmni|sem|shmall|shmmax|shmmni|shm_rmid_forced))$`)
 )
 
 // isFreeText reports whether a field is passed verbatim to the service's processes or to API clients. All
@@ -65,7 +65,7 @@ func validateStrings(s proto.Message) error {
 }
 
 // validatePattern rejects values that are too long or do not match the pattern.
-func validatePattern(field string, form *regexp.Regexp, longest int, allowed string, values ...string) error {
+func validatePattern(field string, form lazyregexp.Regexp, longest int, allowed string, values ...string) error {
 	for _, v := range values {
 		if len(v) > longest || !form.MatchString(v) {
 			return invalid("%s %s: use %s", field, text.Quote(v), allowed)

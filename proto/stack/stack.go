@@ -4,12 +4,12 @@ package stack
 
 import (
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/containerd/errdefs"
 
+	"github.com/muster/muster/internal/lazyregexp"
 	"github.com/muster/muster/internal/text"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
@@ -40,7 +40,7 @@ const (
 // maxName leaves room for an underscore and at least one more character within the 63 bytes of a service's name.
 const maxName = 61
 
-var validName = regexp.MustCompile(`^[a-zA-Z0-9][-_a-zA-Z0-9]*$`)
+var validName = lazyregexp.New(`^[a-zA-Z0-9][-_a-zA-Z0-9]*$`)
 
 // ValidateName returns InvalidArgument if name is not a valid prefix for a service name.
 func ValidateName(name string) error {

@@ -3,12 +3,12 @@ package template
 import (
 	"errors"
 	"fmt"
-	"regexp"
 	"strings"
 	"text/template"
 
 	"github.com/containerd/errdefs"
 
+	"github.com/muster/muster/internal/lazyregexp"
 	"github.com/muster/muster/internal/text"
 )
 
@@ -124,11 +124,11 @@ func (l limitedWriter) Write(p []byte) (int, error) {
 }
 
 // errorPosition matches the position prefix of text/template errors.
-var errorPosition = regexp.MustCompile(`^template: :\d+(:\d+)?: (executing "" at )?`)
+var errorPosition = lazyregexp.New(`^template: :\d+(:\d+)?: (executing "" at )?`)
 
 // invalidTemplateError converts err to a short InvalidArgument error without the text/template prefix.
 func invalidTemplateError(err error) error {
-	reason := errorPosition.ReplaceAllString(err.Error(), "")
+	reason := errorPosition().ReplaceAllString(err.Error(), "")
 	if errors.Is(err, errOutputTooLong) {
 		reason = errOutputTooLong.Error()
 	}

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"maps"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"unicode/utf8"
@@ -14,6 +13,7 @@ import (
 	"github.com/compose-spec/compose-go/v2/types"
 
 	"github.com/muster/muster/internal/errtext"
+	"github.com/muster/muster/internal/lazyregexp"
 	"github.com/muster/muster/internal/textfile"
 )
 
@@ -31,7 +31,7 @@ type EnvFile struct {
 
 // assignment matches a comment or an assignment in an env file that compose-go has accepted. The
 // groups are the name, a quoted value, the text after the closing quote, and an unquoted value.
-var assignment = regexp.MustCompile(`#.*|(?:export\s+)?([^\s=:#]+)[^\S\n]*[=:][^\S\n]*` +
+var assignment = lazyregexp.New(`#.*|(?:export\s+)?([^\s=:#]+)[^\S\n]*[=:][^\S\n]*` +
 	`(?:((?s:"(?:\\.|[^"\\])*"|'(?:\\.|[^'\\])*'))(.*)|(.*))`)
 
 // ReadEnvFile parses the file at path. Errors use the "name" argument as the file name. Values can refer to the
@@ -48,9 +48,9 @@ func (m *Model) ReadEnvFile(path, name string, lookup dotenv.LookupFn, remedy st
 		return EnvFile{}, cmp.Or(textfile.Check(name, content), EnvFileError(name, err))
 	}
 	at, offset, defined := position{file: path, line: 1}, 0, make(types.Mapping)
-	for _, span := range assignment.FindAllStringIndex(f.Text, -1) {
+	for _, span := range assignment().FindAllStringIndex(f.Text, -1) {
 		at.line, offset = at.line+strings.Count(f.Text[offset:span[0]], "\n"), span[0]
-		match := assignment.FindStringSubmatch(f.Text[span[0]:span[1]])
+		match := assignment().FindStringSubmatch(f.Text[span[0]:span[1]])
 		key := match[1]
 		if key == "" {
 			continue

@@ -3,12 +3,12 @@ package hostfw
 import (
 	"fmt"
 	"net/netip"
-	"regexp"
 	"strings"
 
 	"github.com/google/nftables"
 
 	"github.com/muster/muster/ingress/wireguard"
+	"github.com/muster/muster/internal/lazyregexp"
 )
 
 // transient is a shell comment that is appended to commands whose rules are not persistent.
@@ -93,7 +93,7 @@ func (c Chain) iptables() string {
 	return name + backend
 }
 
-var plainWord = regexp.MustCompile(`^[\w.+-]+$`)
+var plainWord = lazyregexp.New(`^[\w.+-]+$`)
 
 // quote returns a word that the shell does not interpret.
 func quote(word string) string {

@@ -2,11 +2,12 @@ package probe
 
 import (
 	"io/fs"
-	"regexp"
 	"slices"
+
+	"github.com/muster/muster/internal/lazyregexp"
 )
 
-var keepsForeignRules = regexp.MustCompile(`(?im)^\s*ManageForeignRoutingPolicyRules\s*=\s*(no|false|off|0)\s*$`)
+var keepsForeignRules = lazyregexp.New(`(?im)^\s*ManageForeignRoutingPolicyRules\s*=\s*(no|false|off|0)\s*$`)
 
 // Networkd returns a finding if systemd-networkd is running with its default setting, which deletes foreign routing
 // rules. root is the host's root directory. Call Networkd only after rules were deleted. The finding is an inference,
@@ -19,7 +20,7 @@ func Networkd(root fs.FS) []Finding {
 		dropIns, _ := fs.Glob(root, dir+"/systemd/networkd.conf.d/*.conf") // the pattern is valid
 		if slices.ContainsFunc(append(dropIns, dir+"/systemd/networkd.conf"), func(name string) bool {
 			text, _ := fs.ReadFile(root, name) // a missing file has no settings
-			return keepsForeignRules.Match(text)
+			return keepsForeignRules().Match(text)
 		}) {
 			return nil
 		}

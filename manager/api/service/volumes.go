@@ -4,11 +4,11 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"path"
-	"regexp"
 	"slices"
 
 	"github.com/containerd/errdefs"
 
+	"github.com/muster/muster/internal/lazyregexp"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/pod"
 	"github.com/muster/muster/proto/spec"
@@ -37,13 +37,13 @@ func keepImageVolumes(want *clusterpb.ServiceSpec, images []*clusterpb.ResolvedI
 	return spec.ValidateService(want)
 }
 
-var notInName = regexp.MustCompile(`[^a-zA-Z0-9]`)
+var notInName = lazyregexp.New(`[^a-zA-Z0-9]`)
 
 // imageVolumeName returns a volume name that is the same each time the service is created. The hash
 // distinguishes paths with the same base name.
 func imageVolumeName(service, container, at string) string {
 	hash := sha256.Sum256(fmt.Appendf(nil, "%s %s %s", service, container, at))
-	return fmt.Sprintf("%s-%.32s-%x-{{.Task.Slot}}", service, notInName.ReplaceAllString(path.Base(at), "_"), hash[:3])
+	return fmt.Sprintf("%s-%.32s-%x-{{.Task.Slot}}", service, notInName().ReplaceAllString(path.Base(at), "_"), hash[:3])
 }
 
 // volumeWarnings warns about image volumes that are deleted with their tasks. It omits problems

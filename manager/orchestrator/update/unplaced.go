@@ -1,10 +1,10 @@
 package update
 
 import (
-	"regexp"
 	"slices"
 	"strings"
 
+	"github.com/muster/muster/internal/lazyregexp"
 	"github.com/muster/muster/manager/orchestrator/slot"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/lifecycle"
@@ -46,11 +46,11 @@ func stillUnplaced(t *clusterpb.Task) bool {
 
 // numbersInReason matches the node counts and amounts in a reason, which can change while the cause stays
 // the same.
-var numbersInReason = regexp.MustCompile(`\b[0-9][0-9.]*( nodes?\b|[A-Za-z]*)`)
+var numbersInReason = lazyregexp.New(`\b[0-9][0-9.]*( nodes?\b|[A-Za-z]*)`)
 
 // causes splits a scheduler reason into its parts, without their numbers.
 func causes(reason string) []string {
-	parts := strings.FieldsFunc(numbersInReason.ReplaceAllString(reason, ""), func(r rune) bool { return strings.ContainsRune("();", r) })
+	parts := strings.FieldsFunc(numbersInReason().ReplaceAllString(reason, ""), func(r rune) bool { return strings.ContainsRune("();", r) })
 	for i, part := range parts {
 		parts[i] = strings.TrimSpace(part)
 	}

@@ -2,16 +2,16 @@ package judge
 
 import (
 	"fmt"
-	"regexp"
 	"slices"
 
 	"github.com/muster/muster/internal/kubename"
+	"github.com/muster/muster/internal/lazyregexp"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/stack"
 )
 
 // changesSpec matches the commands that are rejected for a service that belongs to a Kubernetes object.
-var changesSpec = regexp.MustCompile(`muster service (update|rollback|autoscale|rm)\b`)
+var changesSpec = lazyregexp.New(`muster service (update|rollback|autoscale|rm)\b`)
 
 // forOwner adapts the remedies for a service that belongs to a Kubernetes object. It replaces each remedy that would
 // change the service's spec.

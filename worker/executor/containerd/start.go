@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io/fs"
 	"path/filepath"
-	"regexp"
 	"strings"
 	"syscall"
 	"time"
@@ -17,6 +16,7 @@ import (
 	"github.com/containerd/errdefs"
 	"golang.org/x/sys/unix"
 
+	"github.com/muster/muster/internal/lazyregexp"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/pod"
 	"github.com/muster/muster/proto/spec"
@@ -200,7 +200,7 @@ func (x *Executor) kill(ctx context.Context, taskID string, sig syscall.Signal) 
 }
 
 // runcPrefixes matches the prefixes that the shim and runc add to the underlying error.
-var runcPrefixes = regexp.MustCompile(`^(failed to create shim task|failed to start shim|OCI runtime (create|start|exec) failed|exec failed|` +
+var runcPrefixes = lazyregexp.New(`^(failed to create shim task|failed to start shim|OCI runtime (create|start|exec) failed|exec failed|` +
 	`runc (create|start) failed|unable to start container process|error during container init|` +
 	`failed to create task for container|cannot start a container that has stopped): `)
 
@@ -209,7 +209,7 @@ var runcPrefixes = regexp.MustCompile(`^(failed to create shim task|failed to st
 func shortenError(err error) error {
 	text := err.Error()
 	for {
-		short := runcPrefixes.ReplaceAllString(text, "")
+		short := runcPrefixes().ReplaceAllString(text, "")
 		if short == text {
 			break
 		}

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"net/url"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -17,6 +16,7 @@ import (
 	"github.com/muster/muster/gateway/dashboard/internal/ui"
 	"github.com/muster/muster/gateway/dashboard/session"
 	"github.com/muster/muster/internal/errtext"
+	"github.com/muster/muster/internal/lazyregexp"
 	"github.com/muster/muster/internal/stackplan"
 	"github.com/muster/muster/internal/textfile"
 	"github.com/muster/muster/proto/call"
@@ -47,7 +47,7 @@ type problem struct {
 	Line            int
 }
 
-var linePattern = regexp.MustCompile(`compose\.yaml:(\d+)`)
+var linePattern = lazyregexp.New(`compose\.yaml:(\d+)`)
 
 func loadPlan(ctx context.Context, r *ui.Request, _ *ui.Subject) (any, error) {
 	_, p, err := planDeploy(ctx, r, r.Form)
@@ -59,7 +59,7 @@ func loadPlan(ctx context.Context, r *ui.Request, _ *ui.Subject) (any, error) {
 	lines := strings.Split(string(textfile.Decode([]byte(r.Form.Get("compose")))), "\n")
 	for _, message := range ui.First(maxProblems, rejected.messages) {
 		found := problem{Message: inFormTerms(message)}
-		if match := linePattern.FindStringSubmatch(message); match != nil {
+		if match := linePattern().FindStringSubmatch(message); match != nil {
 			if n, _ := strconv.Atoi(match[1]); n >= 1 && n <= len(lines) {
 				found.Line, found.Source = n, human.Ellipsis(human.Printable(lines[n-1]), maxQuote)
 			}

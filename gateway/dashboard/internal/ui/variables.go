@@ -1,14 +1,14 @@
 package ui
 
 import (
-	"regexp"
 	"strings"
 
 	"github.com/muster/muster/internal/errtext"
+	"github.com/muster/muster/internal/lazyregexp"
 	"github.com/muster/muster/internal/textfile"
 )
 
-var assignment = regexp.MustCompile(`^(?:export\s+)?([^\s=]+)=(?:"(.*)"|'(.*)'|(.*))$`)
+var assignment = lazyregexp.New(`^(?:export\s+)?([^\s=]+)=(?:"(.*)"|'(.*)'|(.*))$`)
 
 // ParseVariables reads lines of NAME=VALUE. Values are literal, except that enclosing quotes are removed. Errors do not
 // quote the text, because it often contains passwords.
@@ -17,7 +17,7 @@ func ParseVariables(text string) (environ []string, err error) {
 		if line = strings.TrimSpace(line); line == "" || line[0] == '#' {
 			continue
 		}
-		match := assignment.FindStringSubmatch(line)
+		match := assignment().FindStringSubmatch(line)
 		if match == nil {
 			return nil, errtext.Invalidf("line %d of the variables: must be NAME=VALUE", i+1)
 		}

@@ -11,6 +11,7 @@ import (
 	"github.com/containerd/errdefs/pkg/errgrpc"
 	"github.com/opencontainers/go-digest"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
+	"golang.org/x/sync/semaphore"
 
 	nodepb "github.com/muster/muster/proto/node/v1"
 )
@@ -21,11 +22,14 @@ const chunk = 256 << 10
 // PeerServer serves the node's content to other nodes. It relies on the node's mTLS server to authorize the callers.
 type PeerServer struct {
 	nodepb.UnimplementedPeerServiceServer
-	store *Store
+	store   *Store
+	uploads *semaphore.Weighted
 }
 
 // NewPeerServer returns the server for a store.
-func NewPeerServer(s *Store) *PeerServer { return &PeerServer{store: s} }
+func NewPeerServer(s *Store) *PeerServer {
+	return &PeerServer{store: s, uploads: semaphore.NewWeighted(maxUploads)}
+}
 
 // FetchBlob implements nodepb.PeerServiceServer.
 func (p *PeerServer) FetchBlob(req *nodepb.FetchBlobRequest, stream nodepb.PeerService_FetchBlobServer) error {
@@ -41,6 +45,13 @@ func (p *PeerServer) FetchBlob(req *nodepb.FetchBlobRequest, stream nodepb.PeerS
 	defer func() { _ = blob.Close() }()
 	if req.GetOffset() < 0 || req.GetOffset() > blob.Size() {
 		return fmt.Errorf("offset %d of blob %s with %d bytes: %w", req.GetOffset(), dgst, blob.Size(), errdefs.ErrOutOfRange)
+	}
+	if req.GetMayQueue() && blob.Size() > chunk {
+		release, err := awaitUpload(ctx, p.uploads, func() error { return stream.Send(&nodepb.FetchBlobResponse{SizeBytes: blob.Size()}) })
+		if err != nil {
+			return err
+		}
+		defer release()
 	}
 	return send(stream, blob, req.GetOffset())
 }
@@ -84,7 +95,7 @@ func (c PeerClient) FetchBlob(ctx context.Context, addr, dgst string, offset int
 		return nil, 0, err
 	}
 	ctx, cancel := context.WithCancel(ctx)
-	stream, err := node.FetchBlob(ctx, &nodepb.FetchBlobRequest{Digest: dgst, Offset: offset})
+	stream, err := node.FetchBlob(ctx, &nodepb.FetchBlobRequest{Digest: dgst, Offset: offset, MayQueue: true})
 	if err != nil {
 		cancel()
 		return nil, 0, errgrpc.ToNative(err)
@@ -104,8 +115,9 @@ type streamBody struct {
 	rest   []byte
 }
 
+// Read returns no bytes for a message without data, which restarts the caller's stall timeout.
 func (b *streamBody) Read(p []byte) (int, error) {
-	for len(b.rest) == 0 {
+	if len(b.rest) == 0 {
 		resp, err := b.stream.Recv()
 		if errors.Is(err, io.EOF) {
 			return 0, io.EOF

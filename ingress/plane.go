@@ -83,6 +83,7 @@ type Plane struct {
 	known      *netstate.State // kernel state unless modified externally; nil if unknown
 	knownWant  *Want           // the Want from which p.known was built
 	knownFacts plan.Facts      // the facts from which p.known was built
+	verified   uint32          // the nftables generation at the start of the last successful verification
 	networks   []Network       // the networks last checked against host networks
 	noZones    bool            // the kernel has no conntrack zones
 

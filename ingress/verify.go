@@ -64,13 +64,13 @@ func verify(ctx context.Context, p *Plane) bool {
 		return false
 	}
 	parts := []check{verifyHost}
-	for id, table := range p.known.Tables {
-		parts = append(parts, func(known *netstate.State, _ *Plane, _ *kernel.Handle) bool {
-			return known.Tables[id] != nil && known.Tables[id].HoldsRules()
-		})
-		for name := range table.Sets {
-			parts = append(parts, verifySet(id, name))
-		}
+	var generation uint32
+	err := p.in(func(*kernel.Handle) (err error) {
+		generation, err = ruleset.Generation()
+		return err
+	})
+	if err != nil || generation != p.verified {
+		parts = append(parts, tableChecks(p.known)...)
 	}
 	for _, matches := range parts {
 		select {
@@ -84,7 +84,20 @@ func verify(ctx context.Context, p *Plane) bool {
 			return false
 		}
 	}
+	p.verified = generation
 	return true
+}
+
+func tableChecks(state *netstate.State) (parts []check) {
+	for id, table := range state.Tables {
+		parts = append(parts, func(known *netstate.State, _ *Plane, _ *kernel.Handle) bool {
+			return known.Tables[id] != nil && known.Tables[id].HoldsRules()
+		})
+		for name := range table.Sets {
+			parts = append(parts, verifySet(id, name))
+		}
+	}
+	return parts
 }
 
 // check reports whether the kernel matches one part of the known state. It also returns false if

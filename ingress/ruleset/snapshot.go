@@ -17,7 +17,7 @@ const maxDumpAttempts = 10
 // number of chains, possibly ours. The kernel reports this in a flag that the library ignores, so
 // consistentChains compares the ruleset generation before and after the dump.
 func consistentChains(list func() ([]*nftables.Chain, error)) ([]*nftables.Chain, error) {
-	before, err := generation()
+	before, err := Generation()
 	if err != nil {
 		return nil, err
 	}
@@ -26,7 +26,7 @@ func consistentChains(list func() ([]*nftables.Chain, error)) ([]*nftables.Chain
 		if err != nil {
 			return nil, fmt.Errorf("list nftables chains: %w", err)
 		}
-		after, err := generation()
+		after, err := Generation()
 		if err != nil {
 			return nil, err
 		}
@@ -38,9 +38,9 @@ func consistentChains(list func() ([]*nftables.Chain, error)) ([]*nftables.Chain
 	return nil, fmt.Errorf("list nftables chains: concurrent changes interrupted all %d attempts: %w", maxDumpAttempts, unix.EAGAIN)
 }
 
-// generation returns the ruleset generation of the calling thread's network namespace. Every
+// Generation returns the ruleset generation of the calling thread's network namespace. Every
 // transaction changes it.
-func generation() (uint32, error) {
+func Generation() (uint32, error) {
 	replies, err := netlinkRequest(nftables.TableFamilyUnspecified, unix.NFT_MSG_GETGEN, netlink.Request, func(*netlink.AttributeEncoder) {})
 	if err != nil {
 		return 0, fmt.Errorf("query the nftables generation: %w", err)

@@ -17,8 +17,13 @@ import (
 // SmallEcho is the size of a packet that every path carries, in bytes.
 const SmallEcho = 100
 
-// maxSurveyInterval limits the interval between surveys of a node. The interval doubles after each survey.
+// maxSurveyInterval limits the interval between surveys of a node. In a small cluster, the interval doubles after each
+// survey.
 const maxSurveyInterval = 5 * time.Minute
+
+// nodesPerStep is the number of additional nodes that raises the interval's growth factor by one. Every node surveys every
+// other node, so the cluster's total cost is quadratic.
+const nodesPerStep = 16
 
 // Apply returns the Want with the discovered path MTUs, which are keyed by underlay address.
 func Apply(w *desired.Want, mtus map[netip.Addr]int) *desired.Want {
@@ -36,14 +41,14 @@ type Schedule map[netip.Addr]struct{ since, next time.Time }
 
 // Due returns the nodes that are due for a survey, and deletes the entries of removed nodes.
 func (s *Schedule) Due(nodes []desired.Node, now time.Time) (due []desired.Node) {
-	next := make(Schedule, len(nodes))
+	next, factor := make(Schedule, len(nodes)), time.Duration(1+len(nodes)/nodesPerStep)
 	for _, n := range nodes {
 		turn, known := (*s)[n.Underlay]
 		if !known {
 			turn.since = now
 		}
 		if !now.Before(turn.next) {
-			due, turn.next = append(due, n), now.Add(min(now.Sub(turn.since), maxSurveyInterval))
+			due, turn.next = append(due, n), now.Add(min(factor*min(now.Sub(turn.since), maxSurveyInterval), maxSurveyInterval))
 		}
 		next[n.Underlay] = turn
 	}

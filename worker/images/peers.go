@@ -60,7 +60,7 @@ type peers struct {
 	fetcher Fetcher
 	name    string
 	digest  digest.Digest
-	// stallTimeout is the time without data after which the next node is tried.
+	// stallTimeout is the time without a message after which the next node is tried.
 	stallTimeout time.Duration
 
 	mu    sync.Mutex
@@ -162,6 +162,7 @@ type peerBody struct {
 	initialized bool      // true once the left field is initialized
 	from        *peerRead // current node, or nil
 	failed      error
+	skipped     int // the number of busy nodes that were moved to the end of left
 }
 
 // peerRead is a read of a blob from one node.
@@ -185,6 +186,11 @@ func (b *peerBody) Read(p []byte) (int, error) {
 		err = finish(err)
 		b.offset += int64(n)
 		switch {
+		case err == nil && n == 0 && len(p) > 0 && b.skipped < len(b.left):
+			// The node has queued the transfer. Try each other node once before waiting.
+			b.skipped, b.left = b.skipped+1, append(b.left, from.addr)
+			_ = b.Close()
+			return 0, nil
 		case err == nil:
 			return n, nil
 		case b.offset >= b.size: // complete, so ignore the node's error

@@ -17,7 +17,7 @@ import (
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 )
 
-// cluster is a set of nodes that store one blob. Each node has a read behavior: "ok", "away",
+// cluster is a set of nodes that store one blob. Each node has a read behavior: "ok", "away", "busy",
 // "hangs", "falls silent" (hangs halfway), "lacks it", "weak" (fails halfway), "short" (returns EOF
 // halfway), "cut" (reports half the blob as its full size) or "forged" (returns other content).
 type cluster struct {
@@ -48,6 +48,8 @@ func (c *cluster) FetchBlob(ctx context.Context, addr, _ string, offset int64) (
 	switch c.nodes[addr] {
 	case "weak":
 		rest = io.MultiReader(half, iotest.ErrReader(errors.New("connection reset")))
+	case "busy":
+		rest = io.MultiReader(new(queuedBody), rest)
 	case "short":
 		rest = half
 	case "falls silent":
@@ -63,6 +65,16 @@ type hangingBody struct{ ctx context.Context }
 func (s hangingBody) Read([]byte) (int, error) {
 	<-s.ctx.Done()
 	return 0, s.ctx.Err()
+}
+
+// queuedBody is the start of a response from a node that queues the transfer.
+type queuedBody struct{ reads int }
+
+func (q *queuedBody) Read([]byte) (int, error) {
+	if q.reads++; q.reads > 3 {
+		return 0, io.EOF
+	}
+	return 0, nil
 }
 
 type closer struct {
@@ -97,6 +109,9 @@ func TestBlobReadFailsOverToNextNode(t *testing.T) {
 		"three nodes fail in turn":        {[]string{"weak", "away", "weak"}, "n0@0 n1@4 n2@4", ""},
 		"no node provides the blob":       {[]string{"away", "lacks it"}, "n0@0 n1@0", "node n1: not found"},
 		"no node provides the rest":       {[]string{"weak", "away"}, "n0@0 n1@4", "node n0: connection reset\nnode n1: unavailable"},
+		"first node is busy":              {[]string{"busy", "ok"}, "n0@0 n1@0", ""},
+		"all nodes are busy":              {[]string{"busy", "busy", "busy"}, "n0@0 n1@0 n2@0", ""},
+		"only a busy node has the blob":   {[]string{"busy", "lacks it"}, "n0@0 n1@0 n0@0", ""},
 		"no nodes":                        {nil, "", "no node has it"},
 		"first node has a truncated blob": {[]string{"cut", "ok"}, "n0@0 n1@0", ""},
 		"only node has a truncated blob":  {[]string{"cut"}, "n0@0", "node n0: its copy of the blob has 4 bytes, expected 8"},

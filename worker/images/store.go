@@ -33,7 +33,7 @@ const authorLabel = "io.muster.author"
 // comes from a service's spec. A spec may combine any name with the digest of any image in the cluster.
 const peerAuthor = "another node"
 
-// defaultStall is the default of Config.Stall: a transfer fails if the other node sends no data for this long.
+// defaultStall is the default of Config.Stall: a transfer fails if the other node sends no message for this long.
 const defaultStall = 10 * time.Second
 
 // defaultRegistryStall is the time without data after which a pull or a push fails. The time is long because
@@ -58,7 +58,7 @@ type Config struct {
 	// Fetcher reaches other nodes. Without one, images come from archives and
 	// registries only.
 	Fetcher Fetcher
-	// Stall is the time without data after which a transfer from another node fails; 10 s when 0.
+	// Stall is the time without a message after which a transfer from another node fails; 10 s when 0.
 	Stall time.Duration
 	// RegistryStall is the same limit for pulls and pushes. It defaults to Stall if that is set, and else to 5 min.
 	RegistryStall time.Duration

@@ -1455,11 +1455,9 @@ func (x *DiagnoseResponse) GetCommands() []string {
 }
 
 type FetchBlobRequest struct {
-	state  protoimpl.MessageState `protogen:"open.v1"`
-	Digest string                 `protobuf:"bytes,1,opt,name=digest,proto3" json:"digest,omitempty"`
-	Offset int64                  `protobuf:"varint,2,opt,name=offset,proto3" json:"offset,omitempty"`
-	// may_queue lets a busy node delay the transfer. The node sends messages without data until the transfer starts.
-	MayQueue      bool `protobuf:"varint,3,opt,name=may_queue,json=mayQueue,proto3" json:"may_queue,omitempty"`
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Digest        string                 `protobuf:"bytes,1,opt,name=digest,proto3" json:"digest,omitempty"`
+	Offset        int64                  `protobuf:"varint,2,opt,name=offset,proto3" json:"offset,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1506,13 +1504,6 @@ func (x *FetchBlobRequest) GetOffset() int64 {
 		return x.Offset
 	}
 	return 0
-}
-
-func (x *FetchBlobRequest) GetMayQueue() bool {
-	if x != nil {
-		return x.MayQueue
-	}
-	return false
 }
 
 type FetchBlobResponse struct {
@@ -1671,11 +1662,10 @@ const file_node_v1_local_proto_rawDesc = "" +
 	"\rapplied_index\x18\x02 \x01(\x04R\fappliedIndex\x12\x18\n" +
 	"\arepairs\x18\x03 \x01(\x04R\arepairs\x12\x1a\n" +
 	"\bfindings\x18\x04 \x03(\tR\bfindings\x12\x1a\n" +
-	"\bcommands\x18\x05 \x03(\tR\bcommands\"e\n" +
+	"\bcommands\x18\x05 \x03(\tR\bcommands\"H\n" +
 	"\x10FetchBlobRequest\x12\x1c\n" +
 	"\x06digest\x18\x01 \x01(\tB\x04\xe0\xf3\x18\x01R\x06digest\x12\x16\n" +
-	"\x06offset\x18\x02 \x01(\x03R\x06offset\x12\x1b\n" +
-	"\tmay_queue\x18\x03 \x01(\bR\bmayQueue\"F\n" +
+	"\x06offset\x18\x02 \x01(\x03R\x06offset\"F\n" +
 	"\x11FetchBlobResponse\x12\x12\n" +
 	"\x04data\x18\x01 \x01(\fR\x04data\x12\x1d\n" +
 	"\n" +

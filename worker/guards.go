@@ -19,7 +19,8 @@ import (
 func guards(h *desiredState, tasks map[string]task.Snapshot) (list []ingress.Guard) {
 	here := make(map[string]*clusterpb.Task)
 	for id, a := range h.tasks {
-		if t := a.GetTask(); !lifecycle.Ended(t.GetStatus().GetState()) { // an ended task's address may have been reused
+		// An ended task's address may have been reused. Managers do not send back the status that this node reported.
+		if t := a.GetTask(); !lifecycle.Ended(t.GetStatus().GetState()) && !tasks[id].Released {
 			here[id] = t
 		}
 	}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/muster/muster/internal/taskhash"
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
+	"github.com/muster/muster/proto/lifecycle"
 	"github.com/muster/muster/worker/task"
 )
 
@@ -17,7 +18,9 @@ func (h *desiredState) taskHashes(observed map[string]task.Snapshot) (hashes []u
 		return nil
 	}
 	for id, a := range h.tasks {
-		if hash, ok := taskhash.Of(a.GetTask(), observed[id].Status); ok {
+		status := observed[id].Status
+		outdated := lifecycle.Ended(status.GetState()) != lifecycle.Ended(a.GetTask().GetStatus().GetState())
+		if hash, ok := taskhash.Of(a.GetTask(), status); ok && !outdated {
 			hashes = append(hashes, hash)
 		}
 	}

@@ -6,7 +6,10 @@ import (
 
 	"github.com/containerd/errdefs"
 
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
+	"github.com/muster/muster/proto/lifecycle"
+	"github.com/muster/muster/worker/task"
 )
 
 func TestKeptTasksArePartOfTheFullSet(t *testing.T) {
@@ -24,5 +27,23 @@ func TestKeptTasksArePartOfTheFullSet(t *testing.T) {
 	}
 	if err := next.addKeptTasks(&dispatchpb.Assignments{Full: true, KeptTasks: []string{"b"}}); !errdefs.IsFailedPrecondition(err) {
 		t.Errorf("keeping an unknown task: %v", err)
+	}
+}
+
+// A node's copy of a task does not show that the task has ended. Its address may belong to another task by now.
+func TestOutdatedCopyOfAnEndedTask(t *testing.T) {
+	running := &clusterpb.Task{
+		Id: "a", Status: &clusterpb.TaskStatus{State: lifecycle.Running},
+		Attachments: []*clusterpb.Attachment{{NetworkId: "back", Addresses: []string{"10.1.0.2"}}},
+	}
+	h := &desiredState{index: 5, tasks: map[string]*dispatchpb.TaskAssignment{"a": {Task: running}}}
+	for want, s := range []task.Snapshot{
+		{Task: running, Status: &clusterpb.TaskStatus{State: lifecycle.Failed}, Released: true},
+		{Task: running, Status: running.GetStatus(), Attached: true},
+	} {
+		observed := map[string]task.Snapshot{"a": s}
+		if policies, hashes := guards(h, observed), h.taskHashes(observed); len(policies) != want || len(hashes) != want {
+			t.Errorf("%v: policies %v and hashes %v, want %d of each", s.Status, policies, hashes, want)
+		}
 	}
 }

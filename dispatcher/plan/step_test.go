@@ -187,6 +187,7 @@ func TestResumeKeepsUnchangedTasks(t *testing.T) {
 		"desired index": func(t *clusterpb.Task) { t.DesiredIndex++ },
 		"networks":      func(t *clusterpb.Task) { t.Attachments = append(t.Attachments, &clusterpb.Attachment{NetworkId: "x"}) },
 		"address":       func(t *clusterpb.Task) { t.Attachments[0].Addresses[0] += "0" },
+		"alias":         func(t *clusterpb.Task) { t.Attachments[0].Aliases = []string{"x"} },
 		"state":         func(t *clusterpb.Task) { t.Status.State = lifecycle.Failed },
 		"readiness":     func(t *clusterpb.Task) { t.Status.Unready = true },
 		"pause":         func(t *clusterpb.Task) { t.Status.Paused = true },

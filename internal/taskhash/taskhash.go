@@ -10,9 +10,9 @@ import (
 	"github.com/muster/muster/proto/lifecycle"
 )
 
-// Of hashes the parts of an assigned task that the managers can change, and the parts of its status that a node reports
-// again if the managers lack them. It returns false for a task that has not started yet, because such a task's
-// assignment also lists image sources.
+// Of hashes the fields whose change causes a new assignment: the desired state and the attachments. From the status, it
+// hashes the state, the readiness and whether the task is paused. Of returns false for a task that has not started yet,
+// because such a task's assignment also lists image sources.
 func Of(t *clusterpb.Task, status *clusterpb.TaskStatus) (hash uint64, ok bool) {
 	if status.GetState() < lifecycle.Running {
 		return 0, false
@@ -26,6 +26,9 @@ func Of(t *clusterpb.Task, status *clusterpb.TaskStatus) (hash uint64, ok bool) 
 		b = append(append(b, '\n'), a.GetNetworkId()...)
 		for _, addr := range a.GetAddresses() {
 			b = append(append(b, ' '), addr...)
+		}
+		for _, alias := range a.GetAliases() {
+			b = append(append(b, ','), alias...)
 		}
 	}
 	sum := sha256.Sum256(b)

@@ -117,7 +117,7 @@ func (m *member) assemble(ctx context.Context) (run func(context.Context) error,
 	if m.survivor, err = newSurvivor(m); err != nil {
 		return nil, err
 	}
-	m.events, m.records = notes.New(m.callManager, m.log.With("part", "events")), notes.New(m.callManager, m.log.With("part", "audit"))
+	m.events, m.records = notes.New(m.uplink.Call, m.log.With("part", "events")), notes.New(m.callManager, m.log.With("part", "audit"))
 	if m.machine, err = m.node.cfg.Machine(func(index uint64) { m.worker.Applied(index) }, func(index uint64) { m.worker.Named(index) }); err != nil {
 		return nil, err
 	}

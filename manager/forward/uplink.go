@@ -60,6 +60,18 @@ func (u *Uplink) Handler(rest grpc.StreamHandler) grpc.StreamHandler {
 	}
 }
 
+// Call runs f on the shared connection. After an error, the next call connects again.
+func (u *Uplink) Call(ctx context.Context, f func(context.Context, *grpc.ClientConn) error) error {
+	conn, err := u.await(ctx)
+	if err != nil {
+		return err
+	}
+	if err = f(ctx, conn); err != nil {
+		u.drop(conn)
+	}
+	return err
+}
+
 // await returns the connection. Concurrent calls share one connection attempt, so the attempt is
 // not canceled with the call that started it.
 func (u *Uplink) await(ctx context.Context) (*grpc.ClientConn, error) {

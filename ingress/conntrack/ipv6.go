@@ -13,8 +13,9 @@ import (
 )
 
 // flushesIPv6 reports whether the kernel can flush flows by IPv6 address. Some kernels invert the comparison; see
-// Filter.queries. Fixes are backported, so the version is no guide. The test runs in a temporary network namespace.
-var flushesIPv6 = sync.OnceValue(func() bool {
+// Filter.queries. The kernel version does not indicate support, because fixes are backported. The probe runs in a
+// temporary network namespace, and any error counts as no support.
+var flushesIPv6 = sync.OnceValue(func() bool { //nolint:gochecknoglobals // a property of the kernel
 	var c *Conn
 	err := namespace.Visit(func(func(string) error) (err error) {
 		if err = unix.Unshare(unix.CLONE_NEWNET); err == nil {
@@ -29,9 +30,10 @@ var flushesIPv6 = sync.OnceValue(func() bool {
 	server := netip.MustParseAddr("2001:db8::1")
 	other := server.Next()
 	survives := func(called, replying netip.Addr) bool {
-		return c.flush(unix.IPPROTO_UDP, called, replying) != nil || errors.Is(c.createProbe(server), unix.EEXIST)
+		return c.flush(unix.IPPROTO_UDP, called, replying) == nil && errors.Is(c.createProbe(server), unix.EEXIST)
 	}
-	return c.createProbe(server) == nil && survives(other, server) && survives(server, other) && !survives(server, server)
+	return c.createProbe(server) == nil && survives(other, other) && survives(other, server) && survives(server, other) &&
+		c.flush(unix.IPPROTO_UDP, server, server) == nil && c.createProbe(server) == nil
 })
 
 // createProbe creates a UDP flow from an IPv6 address to itself. It returns unix.EEXIST if the flow exists.

@@ -21,8 +21,8 @@ const SmallEcho = 100
 // survey.
 const maxSurveyInterval = 5 * time.Minute
 
-// nodesPerStep is the number of additional nodes that raises the interval's growth factor by one. Every node surveys every
-// other node, so the cluster's total cost is quadratic.
+// The interval's growth factor increases by one for every nodesPerStep nodes. Every node surveys every other node, so
+// the cluster's total cost is quadratic.
 const nodesPerStep = 16
 
 // Apply returns the Want with the discovered path MTUs, which are keyed by underlay address.

@@ -21,8 +21,8 @@ const (
 	maxChanges = 1000
 	maxBytes   = 1 << 20
 
-	// maxTurn limits how long one controller keeps the others waiting. After the loss of many nodes, the first
-	// replacements are placed while the rest are still being created.
+	// maxTurn is the time after which a controller plans no further key and yields. After the loss of many nodes, the
+	// first replacements are placed while the rest are still being created.
 	maxTurn = 5 * time.Second
 
 	minRetry = 100 * time.Millisecond

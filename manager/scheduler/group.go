@@ -186,24 +186,26 @@ func (g *group) choose(t *clusterpb.Task, c *cluster) (h *host, waits string) {
 	return h, g.explain(map[reason]int{cause: 1})
 }
 
-// pick returns the best node for the task, or nil. It filters the nodes in the order of their rank, so a large cluster's
-// other nodes are never examined. A rejected node stays rejected for the rest of the pass, because free capacity only
+// pick returns the best node for the task, or nil. It filters the nodes in the order of their rank, and stops at the
+// first eligible node. A rejected node stays rejected for the rest of the pass, because free capacity only
 // shrinks.
 func (g *group) pick(t *clusterpb.Task, c *cluster) *host {
 	if g.tree == nil {
 		g.tree = c.buildTree(g, func(*host) bool { return true })
 	}
-	h := g.tree.next(func(h *host) bool {
-		cause := g.rejectionReason(h)
-		if cause != "" {
-			g.rejections[cause]++
-		}
-		return cause == ""
-	})
-	if h == nil {
-		return g.inherit(t, c)
+	if h := g.tree.next(g.admit); h != nil {
+		return h
 	}
-	return h
+	return g.inherit(t, c)
+}
+
+// admit reports whether a node passes the filters, and counts the reason if it does not.
+func (g *group) admit(h *host) bool {
+	cause := g.rejectionReason(h)
+	if cause != "" {
+		g.rejections[cause]++
+	}
+	return cause == ""
 }
 
 // inherit places a held task on its predecessor's node when no other node has capacity. The task
@@ -234,6 +236,7 @@ func (g *group) inherit(t *clusterpb.Task, c *cluster) *host {
 func (g *group) placed(h *host) {
 	g.copies[h]++
 	if g.tree != nil {
+		g.tree.next(func(other *host) bool { return other == h || g.admit(other) }) // pick may not have chosen h
 		g.tree.placed(h)
 	}
 }

@@ -59,17 +59,17 @@ func (p *bestHeap[T]) Pop() any {
 
 // branch is an element of the preference tree, which has one level per spread preference. A branch groups the nodes
 // that have the same label values for all preferences down to its level. An inner branch has a child for each value of
-// the next preference, and a leaf has the eligible nodes. Nodes without the label form their own branch.
+// the next preference, and a leaf has the candidates. Nodes without the label form their own branch.
 type branch struct {
 	value      string
 	copies     int // tasks of the service on all nodes below, including ineligible ones
 	inner      bool
 	byValue    map[string]*branch
-	children   bestHeap[*branch] // children that may have eligible nodes left
+	children   bestHeap[*branch] // children that may have candidates left
 	candidates bestHeap[*candidate]
 }
 
-// buildTree builds the preference tree. A node is eligible if the admit callback returns true for it.
+// buildTree builds the preference tree. A node is a candidate if the admit callback returns true for it.
 func (c *cluster) buildTree(g *group, admit func(*host) bool) *branch {
 	keys := g.spec.GetPlacement().GetSpread()
 	tree, candidates := newBranch("", len(keys) > 0), make([]candidate, len(c.hosts))
@@ -99,7 +99,7 @@ func (b *branch) before(o *branch) bool { //nolint:unused // called by bestHeap,
 }
 
 // add adds a node's task count to the branches that match its values for keys. If s is not nil, it also
-// adds the node as eligible.
+// adds the node as a candidate.
 func (b *branch) add(h *host, copies int, s *candidate, keys []string) {
 	b.copies += copies
 	if !b.inner {
@@ -127,8 +127,8 @@ func (b *branch) initHeaps() {
 	heap.Init(&b.candidates)
 }
 
-// best returns the best eligible node, or nil if none is left. At each preference level, it considers the branches that
-// still have eligible nodes, and takes the branch with the fewest tasks of the service.
+// best returns the best candidate, or nil if none is left. At each preference level, it considers the branches that
+// still have candidates, and takes the branch with the fewest tasks of the service.
 func (b *branch) best() *candidate {
 	if !b.inner {
 		if len(b.candidates) == 0 {
@@ -140,7 +140,7 @@ func (b *branch) best() *candidate {
 		if s := b.children[0].best(); s != nil {
 			return s
 		}
-		heap.Pop(&b.children) // a dropped node never becomes eligible again
+		heap.Pop(&b.children) // a dropped node never becomes a candidate again
 	}
 	return nil
 }
@@ -157,7 +157,7 @@ func (b *branch) next(admit func(*host) bool) *host {
 	return nil
 }
 
-// drop removes the best eligible node, which must exist.
+// drop removes the best candidate, which must exist.
 func (b *branch) drop() {
 	b.best() // moves the path to that node to the top of the heaps
 	for b.inner {
@@ -166,7 +166,7 @@ func (b *branch) drop() {
 	heap.Pop(&b.candidates)
 }
 
-// placed records that a task was placed on h. Normally h is the best eligible node, unless the task inherited its
+// placed records that a task was placed on h. Normally h is the best candidate, unless the task inherited its
 // predecessor's node.
 func (b *branch) placed(h *host) {
 	if s := b.best(); s != nil && s.host == h {
@@ -174,7 +174,7 @@ func (b *branch) placed(h *host) {
 	}
 }
 
-// take counts a new task on the best eligible node and in its parent branches.
+// take counts a new task on the best candidate and in its parent branches.
 func (b *branch) take() {
 	b.copies++
 	if !b.inner {

@@ -189,7 +189,7 @@ func portIndex(s *clusterpb.Service) (texts []string) {
 func (o *objects) ownPorts(old *clusterpb.Service, next *clusterpb.ServiceSpec) map[port.Key]string {
 	own := make(map[port.Key]string)
 	for value := range o.nodes.values(nodeByPort) {
-		n := o.nodes.last(nodeByPort, value) // every release must name the same node
+		n := o.nodes.last(nodeByPort, value) // older releases also name the node with the highest ID
 		for _, key := range port.OfNode(n) {
 			if key.String() == value {
 				own[key] = "node " + n.GetDescription().GetHostname() + " listens on it for the cluster"

@@ -8,7 +8,7 @@ import (
 )
 
 const (
-	// randomIDs is the number of a plan's tasks whose IDs are fully random, so that users can tell them apart by their
+	// randomIDs is the number of a plan's tasks whose IDs are fully random, so that users can distinguish them by their
 	// first characters.
 	randomIDs = 32
 	// counterLength is shorter than the part of an ID that appears in pod names, so those names stay unique.

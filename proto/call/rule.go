@@ -2,6 +2,7 @@ package call
 
 import (
 	"strings"
+	"sync"
 
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
@@ -41,12 +42,23 @@ type Rule struct {
 // returns false if the method is unknown to this binary or its options are incomplete. Such a
 // method must be denied to all callers.
 func Lookup(fullMethod string) (Rule, bool) {
+	cached, _ := rules.Load(fullMethod)
+	if r, ok := cached.(Rule); ok {
+		return r, true
+	}
 	method := Describe(fullMethod)
 	if method == nil {
 		return Rule{}, false
 	}
-	return ruleOf(method)
+	r, ok := ruleOf(method)
+	if ok {
+		rules.Store(fullMethod, r)
+	}
+	return r, ok
 }
+
+// rules caches the Rule of each known method, because every call needs its rule several times.
+var rules sync.Map //nolint:gochecknoglobals // derived from the compiled descriptors
 
 // Describe returns the descriptor for a full gRPC method name, or nil.
 func Describe(fullMethod string) protoreflect.MethodDescriptor {

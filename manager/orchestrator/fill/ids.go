@@ -11,13 +11,14 @@ const (
 	// randomIDs is the number of a plan's tasks whose IDs are fully random, so that users can distinguish them by their
 	// first characters.
 	randomIDs = 32
-	// counterLength is shorter than the part of an ID that appears in pod names, so those names stay unique.
-	counterLength = 7
+	// counterLength is the length of the shortest ID prefix that commands accept, so such a prefix is unique in a plan.
+	counterLength = 4
 	counterBase   = 36
+	counterRange  = counterBase * counterBase * counterBase * counterBase
 )
 
 // adjacentIDs returns the ID generator for one plan. After randomIDs calls, the IDs start with consecutive numbers. The
-// tasks of a large plan are then adjacent in the state's trees. They change together while they start, so each log entry
+// tasks of a large plan are then close together in the state's trees. They change together while they start, so each log entry
 // reads and copies far fewer tree nodes.
 func adjacentIDs(random func() string) func() string {
 	var calls, counter uint64
@@ -30,7 +31,7 @@ func adjacentIDs(random func() string) func() string {
 			counter, _ = strconv.ParseUint(next[:counterLength], counterBase, 64) // a valid ID is a number
 			return next
 		}
-		counter++
+		counter = (counter + 1) % counterRange
 		return fmt.Sprintf("%0*s%s", counterLength, strconv.FormatUint(counter, counterBase), next[counterLength:])
 	}
 }

@@ -12,17 +12,13 @@ import (
 	"github.com/opencontainers/go-digest"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 	"golang.org/x/sync/semaphore"
-	"google.golang.org/grpc/metadata"
 
+	"github.com/muster/muster/proto/call"
 	nodepb "github.com/muster/muster/proto/node/v1"
 )
 
 // chunk is the maximum number of blob bytes in one message.
 const chunk = 256 << 10
-
-// mayQueueKey is the metadata with which a receiver lets a busy node delay a transfer. It is not a field of the request,
-// because older nodes reject unknown fields.
-const mayQueueKey = "muster-may-queue"
 
 // PeerServer serves the node's content to other nodes. It relies on the node's mTLS server to authorize the callers.
 type PeerServer struct {
@@ -51,7 +47,7 @@ func (p *PeerServer) FetchBlob(req *nodepb.FetchBlobRequest, stream nodepb.PeerS
 	if req.GetOffset() < 0 || req.GetOffset() > blob.Size() {
 		return fmt.Errorf("offset %d of blob %s with %d bytes: %w", req.GetOffset(), dgst, blob.Size(), errdefs.ErrOutOfRange)
 	}
-	if len(metadata.ValueFromIncomingContext(ctx, mayQueueKey)) > 0 && blob.Size() > maxManifest {
+	if call.MayQueue(ctx) && blob.Size() > maxManifest {
 		release, err := awaitUpload(ctx, p.uploads, func() error { return stream.Send(&nodepb.FetchBlobResponse{SizeBytes: blob.Size()}) })
 		if err != nil {
 			return err
@@ -99,7 +95,7 @@ func (c PeerClient) FetchBlob(ctx context.Context, addr, dgst string, offset int
 	if err != nil {
 		return nil, 0, err
 	}
-	ctx, cancel := context.WithCancel(metadata.AppendToOutgoingContext(ctx, mayQueueKey, "true"))
+	ctx, cancel := context.WithCancel(call.AcceptQueuing(ctx))
 	stream, err := node.FetchBlob(ctx, &nodepb.FetchBlobRequest{Digest: dgst, Offset: offset})
 	if err != nil {
 		cancel()

@@ -68,7 +68,7 @@ type member struct {
 
 	listener *listen.Listener
 	targets  *forward.Inside // serves the calls that target this node
-	uplink   *forward.Uplink // forwards reads from the socket to a manager; used by workers
+	uplink   *forward.Uplink // carries task events, and a worker's reads, to a manager
 
 	cancel   context.CancelFunc
 	stopping <-chan struct{} // closed by cancel

@@ -19,7 +19,8 @@ import (
 const minConnLifetime = 3 * time.Second
 
 // Uplink forwards calls from a worker's socket to a manager, over one connection that is opened on
-// first use. The calls arrive with the worker's identity, so the managers authorize them.
+// first use. The calls arrive with the worker's identity, so the managers authorize them. Every node also
+// reports its tasks' events over that connection.
 type Uplink struct {
 	// Reach connects to a manager, or fails with Unavailable within seconds. Calls on the connection
 	// return errdefs errors.
@@ -60,13 +61,13 @@ func (u *Uplink) Handler(rest grpc.StreamHandler) grpc.StreamHandler {
 	}
 }
 
-// Call runs f on the shared connection. After an error, the next call connects again.
+// Call runs f on the shared connection. It closes the connection after an error that a new connection might avoid.
 func (u *Uplink) Call(ctx context.Context, f func(context.Context, *grpc.ClientConn) error) error {
 	conn, err := u.await(ctx)
 	if err != nil {
 		return err
 	}
-	if err = f(ctx, conn); err != nil {
+	if err = f(ctx, conn); err != nil && !errdefs.IsResourceExhausted(err) && !errdefs.IsInvalidArgument(err) {
 		u.drop(conn)
 	}
 	return err

@@ -21,7 +21,7 @@ const (
 	maxChanges = 1000
 	maxBytes   = 1 << 20
 
-	// maxTurn is the time after which a controller plans no further key and yields. After the loss of many nodes, the
+	// maxTurn is the time after which a controller stops planning and yields. After the loss of many nodes, the
 	// first replacements are placed while the rest are still being created.
 	maxTurn = 5 * time.Second
 

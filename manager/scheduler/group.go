@@ -236,7 +236,8 @@ func (g *group) inherit(t *clusterpb.Task, c *cluster) *host {
 func (g *group) placed(h *host) {
 	g.copies[h]++
 	if g.tree != nil {
-		g.tree.next(func(other *host) bool { return other == h || g.admit(other) }) // pick may not have chosen h
+		// Drop the ineligible nodes that rank above h, so that the tree counts the placement.
+		g.tree.next(func(other *host) bool { return other == h || g.admit(other) })
 		g.tree.placed(h)
 	}
 }

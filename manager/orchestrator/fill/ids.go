@@ -11,15 +11,15 @@ const (
 	// randomIDs is the number of a plan's tasks whose IDs are fully random, so that users can distinguish them by their
 	// first characters.
 	randomIDs = 32
-	// counterLength is the length of the shortest ID prefix that commands accept, so such a prefix is unique in a plan.
+	// counterLength is the length of the shortest ID prefix that commands accept. Such prefixes stay usable.
 	counterLength = 4
 	counterBase   = 36
 	counterRange  = counterBase * counterBase * counterBase * counterBase
 )
 
 // adjacentIDs returns the ID generator for one plan. After randomIDs calls, the IDs start with consecutive numbers. The
-// tasks of a large plan are then close together in the state's trees. They change together while they start, so each log entry
-// reads and copies far fewer tree nodes.
+// tasks of a large plan are then close together in the state's trees. These tasks change together while they start, so
+// each log entry reads and copies far fewer tree nodes.
 func adjacentIDs(random func() string) func() string {
 	var calls, counter uint64
 	return func() string {

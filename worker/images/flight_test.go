@@ -39,8 +39,8 @@ type caller struct {
 	err      error
 }
 
-// call starts a caller and returns once it is blocked.
-func call(t *testing.T, wg *sync.WaitGroup, f *flights, key string, r *run) *caller {
+// startCaller starts a caller and returns once it is blocked.
+func startCaller(t *testing.T, wg *sync.WaitGroup, f *flights, key string, r *run) *caller {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
 	c := &caller{cancel: cancel}
@@ -57,7 +57,7 @@ func withFlights(t *testing.T, test func(call func(key string, r *run) *caller))
 	synctest.Test(t, func(t *testing.T) {
 		var f flights
 		var wg sync.WaitGroup
-		test(func(key string, r *run) *caller { return call(t, &wg, &f, key, r) })
+		test(func(key string, r *run) *caller { return startCaller(t, &wg, &f, key, r) })
 		wg.Wait()
 		if len(f.running) > 0 {
 			t.Errorf("runs %v are left", f.running)

@@ -64,6 +64,7 @@ func Push(ctx context.Context, s *Store, r *controlpb.PushImageRequest, progress
 // markPushed makes the registry authoritative for a tag, as if the tag had been pulled. It does nothing if the tag was
 // moved during the upload.
 func markPushed(ctx context.Context, rs records, pushed images.Image) error {
+	defer rs.lock(pushed.Name)()
 	now, err := rs.Get(ctx, pushed.Name)
 	if err != nil || now.Target.Digest != pushed.Target.Digest {
 		return err

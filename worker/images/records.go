@@ -7,6 +7,7 @@ import (
 
 	"github.com/containerd/containerd/v2/core/images"
 	"github.com/containerd/errdefs"
+	"github.com/moby/locker"
 	"github.com/opencontainers/go-digest"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
@@ -36,11 +37,22 @@ func publicName(record images.Image) string {
 func isTag(record images.Image) bool { return digestName(record) != record.Name }
 
 // records is the node's store of image records.
-type records struct{ images.Store }
+type records struct {
+	images.Store
+	locks *locker.Locker
+}
+
+// lock excludes other writers of a record. containerd has no conditional update, so a write that depends on the
+// record's current state must hold the lock from the read to the write.
+func (rs records) lock(name string) (unlock func()) {
+	rs.locks.Lock(name)
+	return func() { _ = rs.locks.Unlock(name) } // fails only for a name that is not locked
+}
 
 // bind points the tag of r at target, at a user's request. The labels replace the tag's existing
 // labels.
 func (rs records) bind(ctx context.Context, r image.Ref, target ocispec.Descriptor, labels map[string]string) (images.Image, error) {
+	defer rs.lock(r.Name())()
 	kept := images.Image{Name: r.Pin(target.Digest).Exact(), Target: target, Labels: labels}
 	if r.Name() == kept.Name { // no tag: the reference names the content itself
 		return rs.put(ctx, kept)
@@ -60,12 +72,15 @@ func (rs records) bind(ctx context.Context, r image.Ref, target ocispec.Descript
 
 // keep stores the dangling record of target.
 func (rs records) keep(ctx context.Context, target ocispec.Descriptor) (images.Image, error) {
-	return rs.put(ctx, images.Image{Name: danglingPrefix + target.Digest.String(), Target: target, Labels: taggedNow()})
+	name := danglingPrefix + target.Digest.String()
+	defer rs.lock(name)()
+	return rs.put(ctx, images.Image{Name: name, Target: target, Labels: taggedNow()})
 }
 
 // adopt stores a copy that was fetched for r. It also moves the tag, unless a user set that tag on
 // this node.
 func (rs records) adopt(ctx context.Context, r image.Ref, target ocispec.Descriptor, loaded bool) (images.Image, error) {
+	defer rs.lock(r.Name())()
 	labels := addAuthor(ctx, make(map[string]string))
 	if loaded {
 		labels[loadedLabel] = "true"
@@ -129,7 +144,7 @@ func (rs records) drop(ctx context.Context, dropped func(images.Image), list ...
 		if i == len(list)-1 {
 			opts = append(opts, images.SynchronousDelete())
 		}
-		if err := rs.Delete(ctx, record.Name, opts...); err != nil && !errdefs.IsNotFound(err) {
+		if err := rs.deleteUnchanged(ctx, record, opts); err != nil && !errdefs.IsNotFound(err) {
 			return fmt.Errorf("image %q: remove: %w", image.Familiar(record.Name), err)
 		}
 		if dropped != nil {
@@ -137,6 +152,19 @@ func (rs records) drop(ctx context.Context, dropped func(images.Image), list ...
 		}
 	}
 	return nil
+}
+
+// deleteUnchanged deletes a record, unless the name was set again after the caller read the record.
+func (rs records) deleteUnchanged(ctx context.Context, record images.Image, opts []images.DeleteOpt) error {
+	defer rs.lock(record.Name)()
+	now, err := rs.Get(ctx, record.Name)
+	if err != nil {
+		return err
+	}
+	if now.Target.Digest != record.Target.Digest || now.Labels[taggedAtLabel] != record.Labels[taggedAtLabel] {
+		return fmt.Errorf("it was tagged again during the removal: %w", errdefs.ErrFailedPrecondition)
+	}
+	return rs.Delete(ctx, record.Name, opts...)
 }
 
 // digestName returns the REPOSITORY@DIGEST name that a record's content is stored under.

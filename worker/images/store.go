@@ -11,6 +11,7 @@ import (
 	"github.com/containerd/containerd/v2/client"
 	"github.com/containerd/containerd/v2/core/images"
 	"github.com/containerd/containerd/v2/pkg/namespaces"
+	"github.com/moby/locker"
 	"github.com/opencontainers/go-digest"
 
 	"github.com/muster/muster/internal/registryhosts"
@@ -85,6 +86,7 @@ type Store struct {
 	transfers    transferSlots
 	imageManager *imageManager
 	registries   registryhosts.Client
+	recordLocks  locker.Locker
 
 	mu sync.Mutex
 	// ready caches unpacked images by digest.
@@ -129,7 +131,7 @@ func (s *Store) inNamespace(ctx context.Context) context.Context {
 }
 
 // records returns the node's image records.
-func (s *Store) records() records { return records{s.cfg.Client.ImageService()} }
+func (s *Store) records() records { return records{s.cfg.Client.ImageService(), &s.recordLocks} }
 
 // emit reports an action on a record.
 func emit(s *Store, action string, record images.Image) {

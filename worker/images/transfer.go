@@ -67,6 +67,7 @@ func (s *Store) pull(ctx context.Context, ref image.Ref, platform ocispec.Platfo
 		t := newTransfer(stall, stop, progress)
 		img, err := s.cfg.Client.Pull(attemptCtx, ref.Exact(),
 			client.WithResolver(&guardedResolver{Resolver: resolver, t: t, ref: ref}),
+			keepTaggedAt(s.records(), ref),
 			client.WithImageHandler(images.HandlerFunc(t.addExpected)),
 			client.WithPlatformMatcher(platforms.Only(platform)),
 			client.WithPullSnapshotter(s.cfg.Snapshotter),
@@ -157,6 +158,22 @@ func (t *transfer) received(n int, err error, blob ocispec.Descriptor, done int6
 	}
 	t.reported = t.done
 	t.progress(Progress{Stage: "fetching", Done: t.done, Total: total, Layer: layerProgress(blob, done)})
+}
+
+// keepTaggedAt preserves the label of an image that a user pulled by its digest. A pull replaces all labels of the
+// digest record, and automatic cleanup would remove the image without that label.
+func keepTaggedAt(rs records, ref image.Ref) client.RemoteOpt {
+	return func(c *client.Client, pull *client.RemoteContext) error {
+		var root sync.Once // the first descriptor is the image itself
+		return client.WithImageHandler(images.HandlerFunc(func(ctx context.Context, desc ocispec.Descriptor) ([]ocispec.Descriptor, error) {
+			root.Do(func() {
+				if old, _ := rs.Get(ctx, ref.Pin(desc.Digest).Exact()); old.Labels[taggedAtLabel] != "" {
+					pull.Labels = map[string]string{taggedAtLabel: old.Labels[taggedAtLabel]}
+				}
+			})
+			return nil, nil
+		}))(c, pull)
+	}
 }
 
 // guardedResolver applies the stall timeout to every call that waits for the remote side. It names

@@ -37,7 +37,7 @@ func TestHelpOfServiceCreate(t *testing.T) {
 func TestHelpFitsTerminalWidth(t *testing.T) {
 	walkCommands(cli.Root(testEnv(new(bytes.Buffer), new(bytes.Buffer))), func(cmd *cobra.Command) {
 		if cmd.Name() == "help" || within(cmd, "completion") {
-			return // cobra's own texts
+			return // skip the help texts that cobra provides
 		}
 		args := append(strings.Fields(cmd.CommandPath())[1:], "--help")
 		for line := range strings.Lines(helpAt(t, 80, args...)) {

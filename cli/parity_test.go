@@ -181,7 +181,7 @@ func readTests(t *testing.T) (all []source) {
 		for _, path := range paths {
 			switch filepath.Base(path) {
 			case "parity_test.go", "misuse_test.go", "gaps_test.go":
-				continue // these also use unsupported flags
+				continue // skip these tests, because they also use unsupported flags
 			}
 			all = append(all, source{path, executedLines(path, readText(t, path))})
 		}
@@ -238,7 +238,7 @@ func (p *parity) runsCommand(s source, line string, words []string) bool {
 	if strings.Contains(line, "service "+words[0]) || strings.Contains(line, `"service", "`+words[0]) {
 		return false // "service logs" is not "logs"
 	}
-	if len(words) == 1 { // "cp" is in "tcp" too
+	if len(words) == 1 { // match a whole word, so that "cp" does not match "tcp"
 		return regexp.MustCompile(`muster (@\w+ )?(\d+ )?` + words[0] + ` |"` + words[0] + `[" ]`).MatchString(line)
 	}
 	return strings.Contains(line, strings.Join(words, " ")) || strings.Contains(line, `"`+strings.Join(words, `", "`)+`"`)

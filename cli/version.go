@@ -66,8 +66,8 @@ func fetchServerVersion(ctx context.Context, env *command.Env) (*serverVersion, 
 	}
 	s, err := nodepb.NewLocalServiceClient(conn).GetStatus(ctx, &nodepb.GetStatusRequest{})
 	if errdefs.IsNotImplemented(err) || errdefs.IsPermissionDenied(err) {
-		// The control port serves GetStatus only to users. In release 08fe4ff7 and earlier, it does not serve
-		// GetStatus at all.
+		// Fall back to the leader's version. The control port serves GetStatus only to callers with a user's
+		// credential. In release 08fe4ff7 and earlier, it does not serve GetStatus at all.
 		return fetchLeaderVersion(ctx, conn)
 	}
 	if err != nil {

@@ -42,7 +42,7 @@ func timeoutOf(to endpoint.Endpoint) time.Duration {
 func DialContext(ctx context.Context, cfg Config, c contexts.Context) (*grpc.ClientConn, error) {
 	conn, err := connect(ctx, cfg, c)
 	if err != nil && errors.Is(ctx.Err(), context.Canceled) {
-		return nil, ctx.Err() // the daemon is not at fault
+		return nil, ctx.Err() // report the cancellation, not an unreachable daemon
 	}
 	return conn, err
 }
@@ -74,7 +74,7 @@ func connectTCP(ctx context.Context, cfg Config, c contexts.Context) (*grpc.Clie
 	}
 	return newClient(cfg.notices(), append(withFailover(cfg, c.Hosts, first),
 		grpc.WithTransportCredentials(creds), userAgent(cfg),
-		// A manager that loses power does not close its connections.
+		// Send keepalive pings to detect a dead manager. A manager that loses power does not close its connections.
 		grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: 10 * time.Second, Timeout: dialTimeout}),
 	)...)
 }
@@ -91,7 +91,7 @@ func connectSSH(ctx context.Context, cfg Config, to endpoint.Endpoint) (*grpc.Cl
 			return endpoint.DialSSH(ctx, to.Addr)
 		}
 		return first, nil
-	}, userAgent(cfg), reconnectWithin(backoff.DefaultConfig.MaxDelay)) // each attempt is an ssh login
+	}, userAgent(cfg), reconnectWithin(backoff.DefaultConfig.MaxDelay)) // long backoff: each attempt is an ssh login
 	if err != nil {
 		return nil, errors.Join(err, first.Close())
 	}

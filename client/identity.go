@@ -36,7 +36,7 @@ func checkCredential(cfg Config, c contexts.Context) error {
 
 // credentialsOf returns the TLS credentials for the tcp hosts of a context.
 func credentialsOf(cfg Config, c contexts.Context) (credentials.TransportCredentials, error) {
-	if c.CA == "" { // --host without a context
+	if c.CA == "" { // the host came from --host, not from a stored context
 		return nodeIdentity(cfg)
 	}
 	config, err := c.TLS()

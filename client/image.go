@@ -152,9 +152,10 @@ func LoadImageWith(ctx context.Context, node controlpb.ImageServiceClient, in io
 		err := chunk.Send(func(data []byte) error {
 			return stream.Send(&controlpb.LoadImageRequest{Data: data, Platforms: o.Platforms})
 		}, func(w io.Writer) error { return writeArchive(ctx, node, w, in, o.SkipStored) })
-		if err != nil && !errors.Is(err, io.EOF) { // after io.EOF, the response carries the node's error
+		// io.EOF means that the node has ended the call. The response then carries the node's error.
+		if err != nil && !errors.Is(err, io.EOF) {
 			cancel(fmt.Errorf("read: %w", err))
-			return // closing the stream would let the node load a partial archive
+			return // skip CloseSend, which would let the node load a partial archive
 		}
 		_ = stream.CloseSend()
 	}()

@@ -64,7 +64,7 @@ func (w *waiter) follow(ctx context.Context) (seen bool, err error) {
 	updates := receiveViews(streaming, w.api, w.service)
 	defer func() {
 		cancel()
-		for range updates { // until the receiver has exited
+		for range updates { // drain the channel until the goroutine of receiveViews has exited
 		}
 	}()
 	timer := time.NewTimer(retryLimit)

@@ -47,10 +47,12 @@ func deviceFlow(ctx context.Context, env *command.Env, p *oidcpb.GetProviderResp
 	if config.Endpoint.DeviceAuthURL == "" {
 		return "", providerError(ctx, p, errors.New("it does not support the device authorization grant"))
 	}
-	// Keycloak can require PKCE in this flow. Other providers must ignore unknown parameters (RFC 8628, 3.1).
+	// Always send a PKCE challenge, because Keycloak can require PKCE in this flow. This is safe with other providers,
+	// which must ignore unknown parameters (RFC 8628, 3.1).
 	verifier := oauth2.GenerateVerifier()
 	options := []oauth2.AuthCodeOption{gooidc.Nonce(oidc.Nonce(credentialID)), oauth2.S256ChallengeOption(verifier)}
-	if config.ClientSecret != "" { // oauth2 adds the secret only to the polls
+	// Add the client secret explicitly. Package oauth2 adds it only to the requests that poll for the token.
+	if config.ClientSecret != "" {
 		options = append(options, oauth2.SetAuthURLParam("client_secret", config.ClientSecret))
 	}
 	code, err := config.DeviceAuth(ctx, options...)
@@ -60,7 +62,8 @@ func deviceFlow(ctx context.Context, env *command.Env, p *oidcpb.GetProviderResp
 	if limit := time.Now().Add(maxWait); code.Expiry.IsZero() || code.Expiry.After(limit) {
 		code.Expiry = limit
 	}
-	if code.Interval < 0 || code.Interval > int64(maxWait/time.Second) { // oauth2 would panic
+	// Reject an out-of-range polling interval, which could make package oauth2 panic.
+	if code.Interval < 0 || code.Interval > int64(maxWait/time.Second) {
 		return "", providerError(ctx, p, fmt.Errorf("it requires a polling interval of %d seconds", code.Interval))
 	}
 	fmt.Fprintf(env.Err, "Open %s and confirm the code %s.\nWaiting up to %s for confirmation.\n",

@@ -37,7 +37,8 @@ func newInspectCommand(env *command.Env) *cobra.Command {
 		Pretty:  pretty,
 	}.Command(env, &cobra.Command{Use: "inspect [OPTIONS]", Short: "Show the provider and the roles of its groups", Args: command.NoArgs})
 	inspect := cmd.RunE
-	cmd.RunE = func(cmd *cobra.Command, _ []string) error { return inspect(cmd, []string{"provider"}) } // a cluster has only one provider
+	// The generic inspect command needs an object name. Pass a placeholder, because a cluster has only one provider.
+	cmd.RunE = func(cmd *cobra.Command, _ []string) error { return inspect(cmd, []string{"provider"}) }
 	return cmd
 }
 

@@ -106,7 +106,8 @@ func storedContext(env *command.Env) (contexts.Context, error) {
 		return c, err
 	case contexts.CheckName(c.Name) != nil || !c.IsTCP():
 		return c, command.Misusef(`context %s cannot store a login: import a context that an admin created with "muster context export --oidc"`, c.Name)
-	case c.HasCredential() && !c.IsLogin(): // a login might overwrite the credential's only copy
+	case c.HasCredential() && !c.IsLogin():
+		// Do not overwrite the credential with a login, because the context may hold the credential's only copy.
 		return c, fmt.Errorf(`context %s has a credential that is not a login: use a context that an admin created with "muster context export --oidc"`, c.Name)
 	}
 	return c, nil

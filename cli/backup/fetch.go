@@ -39,8 +39,8 @@ func connect(env *command.Env, stale bool) (source, error) {
 	return source{conn, stale}, err
 }
 
-// encrypted fetches the archive and returns it encrypted. The fetch runs concurrently with building
-// the header, because scrypt takes about a second for a passphrase.
+// encrypted fetches the archive and returns it encrypted. The fetch runs concurrently with building the age header,
+// because deriving a key from a passphrase (scrypt) takes about a second.
 func (s source) encrypted(ctx context.Context, recipients []age.Recipient, notices io.Writer) (_ []byte, m backup.Manifest, _ error) {
 	var (
 		archive  []byte
@@ -60,7 +60,7 @@ func (s source) encrypted(ctx context.Context, recipients []age.Recipient, notic
 		return err
 	})
 	cancel()
-	_ = fetching.Wait() // already finished unless the header failed
+	_ = fetching.Wait() // the fetch has already finished, unless building the header failed
 	return file.Bytes(), m, err
 }
 

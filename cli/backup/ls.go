@@ -50,7 +50,7 @@ func newListCommand(env *command.Env) *cobra.Command {
 	}.Command(env, cmd)
 }
 
-// listScheduled requests the list from the leader, which has the access key.
+// listScheduled requests the list of backups from the leader, because the leader has the destination's access key.
 func listScheduled(ctx context.Context, env *command.Env) (files []backupstore.File, _ error) {
 	backups, err := command.Client(env, backuppb.NewBackupServiceClient)()
 	if err != nil {

@@ -103,7 +103,7 @@ func writeSchedule(w io.Writer, c *clusterpb.Cluster, now time.Time) {
 		field("Keep", "all")
 	}
 	for _, key := range s.GetRecipients() {
-		field("Recipient", human.Ellipsis(key, 70)) // a post-quantum key would fill the screen
+		field("Recipient", human.Ellipsis(key, 70)) // truncated, because a post-quantum key would fill the screen
 	}
 	formatAttempt := func(a *clusterpb.BackupAttempt) string {
 		return human.Ago(a.GetAt(), now) + " on " + command.Printable(a.GetHostname())

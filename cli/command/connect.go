@@ -98,7 +98,8 @@ func Repeatable(ctx context.Context, env *Env) (context.Context, error) {
 	return client.Repeatable(ctx, env.ClientConfig())
 }
 
-// Items lists the items that the cluster stores and warns about nodes that did not respond.
+// Items lists the objects that use disk space in the cluster, such as images and volumes. It warns about nodes that did
+// not respond.
 func Items(ctx context.Context, env *Env, request *systempb.ListItemsRequest) ([]*systempb.Item, error) {
 	api, err := Client(env, systempb.NewSystemServiceClient)()
 	if err != nil {

@@ -46,7 +46,8 @@ func ReadSecret(ctx context.Context, env *Env, prompt string) (string, error) {
 		if err != nil && !errors.Is(err, io.EOF) {
 			return "", fmt.Errorf("read standard input: %w", err)
 		}
-		if len(line)%2 == 1 && bytes.HasSuffix(line, []byte("\x00\n")) { // only half of a UTF-16LE LF was read
+		// In UTF-16LE, a line feed has two bytes. The read stopped after the first byte, so add the second.
+		if len(line)%2 == 1 && bytes.HasSuffix(line, []byte("\x00\n")) {
 			line = append(line, 0)
 		}
 		return strings.TrimRight(string(textfile.Decode(line)), "\r\n"), nil

@@ -71,7 +71,8 @@ func run(ctx context.Context, env *command.Env, opts options) error {
 	if _, err := env.Control(); err != nil {
 		return err
 	}
-	// There is no local daemon with --host tcp://.
+	// Prefer the local daemon's dashboard. An error from env.Local is ignored, because there is no local daemon with
+	// --host tcp://.
 	if local, err := env.Local(); err == nil && !opts.listen.IsValid() {
 		link, err := local.CreateDashboardLink(ctx, &nodepb.CreateDashboardLinkRequest{Role: opts.role.String()})
 		if err == nil {
@@ -145,7 +146,7 @@ func openBrowser(ctx context.Context, program, link string) error {
 	if err := opener.Start(); err != nil {
 		return err
 	}
-	go func() { _ = opener.Wait() }() // the link is printed in any case
+	go func() { _ = opener.Wait() }() // a failure is harmless, because the link is also printed
 	return nil
 }
 

@@ -34,7 +34,7 @@ func describeIdentity(ctx context.Context, env *command.Env, role session.Role) 
 	case errdefs.IsUnauthorized(err):
 		return "", err
 	case err != nil:
-		return "with your permissions" + limit, nil // the dashboard shows the cluster's error
+		return "with your permissions" + limit, nil // start anyway; the dashboard itself shows the error
 	case r.GetUser() == nil:
 		return "as " + role.String(), nil
 	default:

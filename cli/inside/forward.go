@@ -110,7 +110,8 @@ func (f *forwarder) run(ctx context.Context, ports []portPair) error {
 // checkAccess returns an error unless the target exists and the user may connect to it.
 func (f *forwarder) checkAccess(ctx context.Context) error {
 	_, err := findWith(ctx, f.env, &insidepb.FindContainerRequest{Target: f.name, CheckExec: true})
-	if errdefs.IsInvalidArgument(err) { // an older manager rejects the field as unknown
+	if errdefs.IsInvalidArgument(err) {
+		// Retry without CheckExec, because an older manager rejects that field as unknown.
 		_, err = find(ctx, f.env, f.name, anyTask)
 	}
 	return err

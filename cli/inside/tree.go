@@ -55,7 +55,8 @@ func (t remoteTree) unpack(ctx context.Context, r io.Reader, dir string, opts ar
 	if err = stream.Send(&insidepb.WriteArchiveRequest{ContainerId: t.GetContainerId(), Path: dir, KeepOwners: opts.KeepOwners, Confine: opts.Confine}); err == nil {
 		err = chunk.Copy(func(data []byte) error { return stream.Send(&insidepb.WriteArchiveRequest{Data: data}) }, r)
 	}
-	if err == nil || errors.Is(err, io.EOF) { // after io.EOF, the response carries the node's error
+	// io.EOF means that the node has ended the call. CloseAndRecv then returns the node's error.
+	if err == nil || errors.Is(err, io.EOF) {
 		_, err = stream.CloseAndRecv()
 	}
 	return err

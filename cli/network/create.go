@@ -81,7 +81,7 @@ func runCreate(ctx context.Context, env *command.Env, s *clusterpb.NetworkSpec, 
 	if !s.GetLocal() && !requested.anyDriver {
 		requested.scope = docker.ScopeSwarm
 	}
-	// ValidateNetwork's rules do not apply to a bridge network.
+	// Ignore the error for a node-local (bridge) network, because ValidateNetwork's rules do not apply to a bridge.
 	if err := spec.ValidateNetwork(s); err != nil && !s.GetLocal() {
 		return err
 	}

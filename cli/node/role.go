@@ -121,7 +121,7 @@ func (c roleChange) change(ctx context.Context, n *clusterpb.Node) error {
 	if err := c.wait(ctx, n.GetId(), name); err != nil {
 		return err
 	}
-	if c.to == role.Manager { // Docker's messages
+	if c.to == role.Manager { // both messages match Docker's wording
 		fmt.Fprintf(c.env.Out, "Node %s promoted to a manager in the swarm.\n", name)
 	} else {
 		fmt.Fprintf(c.env.Out, "Manager %s demoted in the swarm.\n", name)

@@ -87,7 +87,7 @@ type follower struct {
 	report converge.Report
 	phase  clusterpb.UpdateStatus_State
 	best   int       // the highest progress in this phase
-	bestAt time.Time // when it was reached
+	bestAt time.Time // when that progress was reached
 	// earlier holds the IDs of the tasks that had failed to start before the wait began.
 	earlier map[string]bool
 	// unplacedAt is when a task was first seen with no suitable node. placementTimeout limits how long the task may

@@ -53,7 +53,7 @@ type fakeControl struct {
 	controlpb.LogServiceClient
 	streams [][]step
 	calls   int
-	logs    *controlpb.SubscribeLogsRequest // the last one
+	logs    *controlpb.SubscribeLogsRequest // the most recent request
 }
 
 func (f *fakeControl) FollowService(ctx context.Context, _ *controlpb.FollowServiceRequest, _ ...grpc.CallOption) (grpc.ServerStreamingClient[controlpb.FollowServiceResponse], error) {
@@ -149,7 +149,7 @@ func TestFollowUntilConverged(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var s waitFixture
 		svc := servicetest.Service(1, 1, none)
-		svc.Spec.Update = nil // monitored for 5 s
+		svc.Spec.Update = nil // use the default monitor period of 5 s
 		err := s.follow(t.Context(), Options{}, []step{
 			{svc: svc},
 			{after: time.Second, svc: svc, tasks: servicetest.ParseTasks(t, "1:preparing@1")},

@@ -171,7 +171,8 @@ func (f *follower) explain(ctx context.Context) {
 	}
 }
 
-// showWaitingSlot shows the first unfinished slot that reports why it is not running. It skips deferred slots.
+// showWaitingSlot shows the first unfinished slot that reports why it is not running. It skips deferred slots, which
+// have had no node since before the rollout.
 func (f *follower) showWaitingSlot() {
 	for _, s := range f.report.Slots {
 		if !s.Done && !s.Deferred && s.Reason != "" {
@@ -198,7 +199,8 @@ func (f *follower) tail(ctx context.Context, task string) (lines []string, err e
 		for _, m := range r.GetMessages() {
 			lines = append(lines, command.Printable(strings.TrimRight(string(m.GetData()), "\r\n")))
 		}
-		lines = lines[max(0, len(lines)-tailLines):] // a very long line may arrive in many fragments
+		// Apply the limit on the client too, because a very long line may arrive as many messages.
+		lines = lines[max(0, len(lines)-tailLines):]
 	}
 }
 

@@ -95,8 +95,8 @@ func runRollout(ctx context.Context, env *command.Env, opts rolloutOptions) erro
 		if err != nil {
 			return err
 		}
-		// If the command restarts the service, or resumes a service that was paused to zero, the wait must ignore the
-		// outcome of the previous rollout.
+		// If the command restarts the service, or resumes a service that was paused with --to-zero, the wait must
+		// ignore the outcome of the previous rollout.
 		if opts.action == controlpb.ControlRolloutRequest_ACTION_RESTART || before.GetPausedToZero() {
 			goal.Before = before
 		}

@@ -56,7 +56,8 @@ func runExport(ctx context.Context, env *command.Env, name, dir string) error {
 	if !filepath.IsAbs(dir) {
 		dir = filepath.Join(env.Dir, dir)
 	}
-	if err := os.Mkdir(dir, 0o700); err != nil { // variables may hold passwords
+	// Make the directory private, because the exported environment variables may contain passwords.
+	if err := os.Mkdir(dir, 0o700); err != nil {
 		return command.Misusef("--output must name a new directory: %w", err)
 	}
 	if err := writeExport(dir, yaml, trees); err != nil {

@@ -32,7 +32,7 @@ func locateRejection(err error, loaded *compose.Stack) error {
 	var errs []error
 	for i, part := range parts {
 		cause := err
-		if i > 0 { // err carries only the first part's reason
+		if i > 0 { // each later part needs its own cause, because err carries only the first part's reason
 			cause = call.WithSubject(errdefs.Resolve(err), part.Reason, loaded.Built[part.Service])
 		}
 		errs = append(errs, explainBuild(restatedError{cause, loaded.Locate(command.Text(errors.New(part.Message)))}, loaded.Built))

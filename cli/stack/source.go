@@ -82,7 +82,7 @@ func (s *source) addFlags(env *command.Env, cmd *cobra.Command) {
 
 // load translates the files and, with --build, builds their images.
 func (s *source) load(ctx context.Context, env *command.Env, name string) (*compose.Stack, error) {
-	var stdin bytes.Buffer // the build reads it again
+	var stdin bytes.Buffer // a copy of standard input, which the build must read again
 	s.files.Name, s.files.Stdin = name, io.TeeReader(env.In, &stdin)
 	loaded, err := compose.Load(ctx, *s.files)
 	if err != nil {

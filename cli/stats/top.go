@@ -84,7 +84,7 @@ func findTotals(ctx context.Context, env *command.Env, q *query, services []stri
 }
 
 func (t *total) add(task *statspb.TaskStats) {
-	rate, _ := usage.Mean(task) // a task that has just started has no usage
+	rate, _ := usage.Mean(task) // the rates are zero for a task that has just started
 	t.tasks++
 	t.memory += usage.Latest(task).GetMemoryBytes()
 	t.pids += usage.Latest(task).GetPids()

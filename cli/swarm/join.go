@@ -39,7 +39,7 @@ func runJoin(ctx context.Context, env *command.Env, r *nodepb.JoinClusterRequest
 		return command.Misusef("--token is required: run \"muster swarm join-token worker\" on a manager to get a token")
 	}
 	if _, err := jointoken.Parse(r.GetToken()); err != nil {
-		return err // the error does not contain the secret
+		return err // safe to print: the error does not contain the token's secret
 	}
 	if !isRemote(r.GetRemoteAddr()) {
 		return command.Misusef("%q: must be HOST[:PORT] of a manager, such as 192.0.2.1:2377", r.GetRemoteAddr())

@@ -97,7 +97,8 @@ func restore(ctx context.Context, client recoverypb.RecoveryServiceClient, archi
 	if err = stream.Send(&recoverypb.RestoreRequest{Options: opts}); err == nil {
 		err = chunk.Copy(func(data []byte) error { return stream.Send(&recoverypb.RestoreRequest{Data: data}) }, bytes.NewReader(archive))
 	}
-	if err != nil && !errors.Is(err, io.EOF) { // after EOF, the response carries the daemon's error
+	// io.EOF means that the daemon has ended the call. The response then carries the daemon's error.
+	if err != nil && !errors.Is(err, io.EOF) {
 		return nil, err
 	}
 	return stream.CloseAndRecv()

@@ -76,7 +76,8 @@ func runEvents(ctx context.Context, env *command.Env, request *eventspb.WatchEve
 		_, err := out.WriteTo(env.Out)
 		return err
 	}
-	if request.GetAfter() != nil { // only the events of a cluster have positions
+	// When resuming after a position, follow only the cluster's events. The node's own events have no positions.
+	if request.GetAfter() != nil {
 		return client.FollowEvents(ctx, eventspb.NewEventServiceClient(conn), request, show, eventstream.Warn(env))
 	}
 	return eventmerge.Follow(ctx, conn, request, func(r *eventspb.WatchEventsResponse, _ string) error { return show(r) }, eventstream.Warn(env))

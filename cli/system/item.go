@@ -30,7 +30,7 @@ var headings = map[systempb.Kind]string{
 func list(ctx context.Context, env *command.Env, kinds []systempb.Kind) ([]*systempb.Item, error) {
 	items, err := command.Items(ctx, env, &systempb.ListItemsRequest{Kinds: kinds})
 	if call.IsNoCluster(err) {
-		conn, _ := env.Control() // command.Items has already connected
+		conn, _ := env.Control() // cannot fail: command.Items has already connected
 		items, err = catalog.Items{Conn: conn}.List(ctx, kinds)
 	}
 	slices.SortFunc(items, func(a, b *systempb.Item) int {

@@ -98,7 +98,8 @@ func checkPermission(ctx context.Context, env *command.Env, items []*systempb.It
 		return err
 	}
 	switch r, err := client.CheckAccess(ctx, &accesspb.CheckAccessRequest{Verb: "prune", Kind: "system"}); {
-	case call.IsUnknownMethod(err) || call.IsNoCluster(err) || r.GetAllowed(): // a daemon without that method has no users
+	case call.IsUnknownMethod(err) || call.IsNoCluster(err) || r.GetAllowed():
+		// An unknown method counts as permission, because a daemon without CheckAccess has no users or roles.
 		return nil
 	case err != nil:
 		return err

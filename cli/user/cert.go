@@ -32,7 +32,8 @@ If the file does not exist, it is generated locally along with key.pem. The key 
 		if err != nil {
 			return err
 		}
-		if _, err := get(cmd.Context(), users, args[0]); err != nil { // before any file is created
+		// Check that the user exists before creating any file.
+		if _, err := get(cmd.Context(), users, args[0]); err != nil {
 			return err
 		}
 		request.User = args[0]

@@ -57,7 +57,7 @@ func table(asCluster bool) render.Table {
 		{Field: "Name", Header: "VOLUME NAME"},
 		{Field: "Group", Header: "GROUP", Hidden: !asCluster},
 	}
-	if asCluster { // in Docker's order
+	if asCluster { // reorder the columns to match Docker's
 		columns = append(columns[1:], columns[0])
 	}
 	return slices.Concat(columns, render.Table{

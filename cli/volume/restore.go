@@ -96,7 +96,8 @@ func upload[Request, Response any](
 		if err == nil {
 			err = stream.CloseSend()
 		}
-		if err != nil && !errors.Is(err, io.EOF) { // on EOF, the response has the cause
+		// io.EOF means that the server has ended the call. The response then reports the cause.
+		if err != nil && !errors.Is(err, io.EOF) {
 			cancel(err)
 		}
 	}()

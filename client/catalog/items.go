@@ -17,7 +17,8 @@ import (
 	systempb "github.com/muster/muster/proto/system/v1"
 )
 
-// Items lists and prunes the items of a node that is in no cluster, as SystemService does for a cluster.
+// Items lists and prunes objects such as images, networks and volumes on a node that is not in a cluster. In a cluster,
+// SystemService provides these operations.
 type Items struct{ Conn grpc.ClientConnInterface }
 
 // List returns the node's items of the given kinds.

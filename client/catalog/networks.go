@@ -197,7 +197,8 @@ func (s Networks) withoutManager(ctx context.Context) (views []*controlpb.Networ
 // Remove removes the network that Get returns for ref.
 func (s Networks) Remove(ctx context.Context, ref string) error {
 	n, errGet := s.Get(ctx, ref)
-	if errGet != nil && !errdefs.IsNotFound(errGet) && !errdefs.IsPermissionDenied(errGet) { // removal is a separate permission
+	// Continue if the lookup is denied. Reading and removing a network are separate permissions.
+	if errGet != nil && !errdefs.IsNotFound(errGet) && !errdefs.IsPermissionDenied(errGet) {
 		return errGet
 	}
 	if n.Bridge == nil {

@@ -171,7 +171,8 @@ func (s Volumes) Create(ctx context.Context, r *controlpb.CreateVolumeRequest) (
 // volume, it removes only this node's copy, because a volume of the same name on another node is unrelated.
 func (s Volumes) Remove(ctx context.Context, name string) (down []string, err error) {
 	v, errGet := s.Get(ctx, name)
-	if errGet != nil && !errdefs.IsNotFound(errGet) && !errdefs.IsPermissionDenied(errGet) { // removal is a separate permission
+	// Continue if the lookup is denied. Reading and removing a volume are separate permissions.
+	if errGet != nil && !errdefs.IsNotFound(errGet) && !errdefs.IsPermissionDenied(errGet) {
 		return nil, errGet
 	}
 	own := errGet == nil && !v.InCluster || len(v.Local.GetContainers()) > 0 || v.Local.GetStandalone() && len(v.GetServices()) == 0

@@ -34,7 +34,8 @@ type Context struct {
 	Hosts []endpoint.Endpoint `json:"hosts"`
 	// CA holds the PEM roots that verify tcp hosts.
 	CA string `json:"ca,omitempty"`
-	// Cluster, if set, is the cluster ID that managers must have. Clusters may share a root CA.
+	// Cluster, if set, is the cluster ID that managers must have. The root CA alone does not identify a cluster,
+	// because clusters may share a root CA.
 	Cluster string `json:"cluster,omitempty"`
 	Credential
 }

@@ -88,7 +88,7 @@ func (s Store) Get(name string) (Context, error) {
 	if err != nil {
 		return Context{}, fmt.Errorf("%s: %w", path, err)
 	}
-	// Windows has no permission bits. A file there inherits the ACL of the user's profile.
+	// Skip the check on Windows, which has no permission bits. A file there inherits the ACL of the user's profile.
 	if info, err := os.Stat(path); err == nil && runtime.GOOS != "windows" && c.HasCredential() && info.Mode().Perm()&0o077 != 0 {
 		return Context{}, fmt.Errorf("other users have access to the credential of context %q: run \"chmod 600 %s\"", name, path)
 	}
@@ -164,7 +164,8 @@ func (s Store) Remove(name string) error {
 
 // Current returns the name that was last given to Use, else Default.
 func (s Store) Current() (string, error) {
-	// A service account's HOME often belongs to another user or is not a directory.
+	// Treat an inaccessible directory as an empty store. A service account's HOME often belongs to another user or is
+	// not a directory.
 	if _, err := os.Stat(s.dir); err != nil {
 		return Default, nil //nolint:nilerr // this user has no store
 	}

@@ -80,7 +80,8 @@ func (t *Tracker) Look(v *controlpb.FollowServiceResponse, now time.Time) Report
 		Message: svc.GetUpdate().GetMessage(),
 		Failure: failure(svc, tasks),
 	}
-	if r.Global { // some tasks may be on nodes that should no longer run this service
+	if r.Global {
+		// Also count the slots on nodes that have a task but should no longer run this service.
 		r.Desired = max(int(v.GetDesired()), len(r.Slots))
 	}
 	done, gaveUp, ids := 0, false, []string(nil)
@@ -185,7 +186,8 @@ func (t *Tracker) current(svc *clusterpb.Service) func(*clusterpb.Task) bool {
 		return func(*clusterpb.Task) bool { return true }
 	}
 	return func(task *clusterpb.Task) bool {
-		// A task that differs only in placement is left alone if its node still qualifies.
+		// A task also counts as current if its spec differs only in placement. A rollout does not replace such a task
+		// if the task's node is still eligible.
 		return task.GetSpecVersion() == svc.GetSpecVersion() ||
 			task.GetRestarts() == svc.GetRestarts() && spec.SamePorts(task.GetPorts(), svc.GetPorts()) && file.Same(task.GetFiles(), svc.GetFiles()) &&
 				spec.SameButPlacement(task.GetSpec(), svc.GetSpec().GetTask(), task.GetImages(), svc.GetImages())

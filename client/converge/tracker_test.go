@@ -185,7 +185,7 @@ func TestTasksThatAreNotRestarted(t *testing.T) {
 
 func TestTasksMustRunForTheMonitorPeriod(t *testing.T) {
 	svc := servicetest.Service(1, 1, none)
-	svc.Spec.Update = nil // 5 s by default
+	svc.Spec.Update = nil // use the default monitor period of 5 s
 	tracker := NewTracker(Goal{})
 	observe := func(tasks string, after time.Duration) Report {
 		return tracker.Look(servicetest.Routed(svc, servicetest.ParseTasks(t, tasks)), servicetest.Start.Add(after))

@@ -56,14 +56,15 @@ func DialSSH(ctx context.Context, addr string) (net.Conn, error) {
 	var stderr tailBuffer
 	cmd := exec.CommandContext(context.WithoutCancel(ctx), "ssh", args...)
 	cmd.Stderr = &stderr
-	cmd.WaitDelay = sshGrace // a ControlMaster may keep stderr open
+	cmd.WaitDelay = sshGrace // limit the wait, because an ssh ControlMaster process may keep stderr open
 	ours, err := startPiped(cmd)
 	if err != nil {
 		return nil, err
 	}
 	conn := &sshConn{Conn: ours, in: bufio.NewReader(ours), cmd: cmd}
 	stop := context.AfterFunc(ctx, func() {
-		_ = cmd.Process.Signal(syscall.SIGTERM) // an ssh that is still connecting does not notice the end of its input
+		// Send a signal, because ssh does not notice the end of its input while it is still connecting.
+		_ = cmd.Process.Signal(syscall.SIGTERM)
 		conn.Close()
 	})
 	first, err := conn.in.Peek(1)

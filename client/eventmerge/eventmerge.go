@@ -145,7 +145,8 @@ func (f *follower) followCluster(ctx context.Context) error {
 		attempt := timestamppb.Now()
 		switch err := f.readCluster(ctx, false, f.sink.deliver); {
 		case call.IsNoCluster(err):
-			if f.request.GetAfter() != nil { // the position means nothing in the next cluster
+			// Discard the journal position, because it is not valid in the next cluster that the node joins.
+			if f.request.GetAfter() != nil {
 				attempt = timestamppb.Now()
 			}
 			f.request.After = nil

@@ -48,7 +48,8 @@ func readNode(ctx context.Context, conn grpc.ClientConnInterface, r *standalonep
 			err = each(response.GetEvents())
 		}
 	}
-	// A daemon that does not have this service treats the call as a cluster call, and may return these errors.
+	// Ignore these errors. They come from a daemon that does not serve node events and therefore treats the request as
+	// a call to the cluster.
 	unserved := call.IsOnWorker(err) || call.IsNoCluster(err) || call.IsLocked(err)
 	if errors.Is(err, io.EOF) || inaccessible(err) || unserved {
 		return nil

@@ -49,7 +49,8 @@ func queryHelper(ctx context.Context, helper, key string) (types.AuthConfig, err
 	}
 	var resp struct{ Username, Secret string }
 	if err := json.Unmarshal([]byte(out), &resp); err != nil {
-		return types.AuthConfig{}, &helperError{helper, key, "its output is not valid JSON"} // out may contain a secret
+		// Do not quote the output in the error, because the output may contain a secret.
+		return types.AuthConfig{}, &helperError{helper, key, "its output is not valid JSON"}
 	}
 	if resp.Username == "<token>" {
 		return types.AuthConfig{IdentityToken: resp.Secret}, nil

@@ -276,7 +276,7 @@ func documentedRows(all []keys.Row) (rows []keys.Row) {
 		if row.Verdict == keys.Works && row.Note == "" && !strings.Contains(strings.Join(row.Keys, " "), keys.Extension) {
 			continue
 		}
-		row.Note = strings.TrimSuffix(row.Note, "; remove it") // useful only in a message about a file
+		row.Note = strings.TrimSuffix(row.Note, "; remove it") // this advice is for messages, not for the reference
 		i := slices.IndexFunc(rows, func(r keys.Row) bool { return r.Verdict == row.Verdict && r.Except == row.Except && r.Note == row.Note })
 		if i < 0 {
 			rows = append(rows, row)

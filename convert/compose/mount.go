@@ -37,7 +37,7 @@ func mountPoint(v value) *clusterpb.Mount {
 func readMount(p *project, v value) *clusterpb.Mount {
 	m, source := mountPoint(v), v.Get("source")
 	switch get(v.Get("type"), oneOf("volume", "bind", "tmpfs", "image", "cluster")) {
-	case "volume", "cluster": // all named volumes are cluster objects
+	case "volume", "cluster": // synonyms, because every named volume is a cluster object
 		rejectOptions(v, "a volume", "bind", "tmpfs", "image")
 		m.Source = &clusterpb.Mount_Volume{Volume: readVolumeMount(p, v)}
 	case "bind":

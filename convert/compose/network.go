@@ -67,7 +67,9 @@ func readAttachments(p *project, service value) (attachments []*clusterpb.Attach
 		declared := p.declaration("networks", v.Key(), v)
 		a := &clusterpb.AttachmentSpec{Network: p.objectName(declared)}
 		if a.GetNetwork() == docker.DriverBridge && isExternal(declared) {
-			continue // Docker's default bridge provides only outbound access, as with "network_mode: bridge"
+			// Docker's default bridge provides only outbound access, so it needs no attachment. The same applies to
+			// "network_mode: bridge".
+			continue
 		}
 		include(&a.Addresses, v.Get("ipv4_address"), flags.IP)
 		include(&a.Addresses, v.Get("ipv6_address"), flags.IP)

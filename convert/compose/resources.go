@@ -120,8 +120,8 @@ func addRequest(c *clusterpb.ContainerSpec, v value) {
 	request := flags.GPURequest{Devices: v.Get("device_ids").Texts()}
 	if driver := cmp.Or(v.Get("driver").Text(), "nvidia"); driver != "cdi" {
 		for _, capability := range v.Get("capabilities").Items() {
-			// Capabilities other than "gpu" name components of NVIDIA's driver. CDI always provides
-			// all of them.
+			// Validate the capability, but otherwise ignore it. Capabilities other than "gpu" name components of
+			// NVIDIA's driver, and CDI always provides all of these components.
 			get(capability, oneOf("gpu", "compute", "utility", "video", "graphics", "display"))
 		}
 		which := "device=" + strings.Join(request.Devices, ",")

@@ -98,7 +98,8 @@ func readHosts(v value, hostAccess bool) (lines []string) {
 
 func readLogging(v value) *clusterpb.LogDriver {
 	d := &clusterpb.LogDriver{Name: v.Get("driver").Text()}
-	if d.GetName() == "" && v.Get("options").Has("compress") { // an option of Docker's default driver
+	// "compress" is an option of json-file, Docker's default log driver, so the option implies that driver.
+	if d.GetName() == "" && v.Get("options").Has("compress") {
 		d.Name = logdriver.JSONFile
 	}
 	if !slices.Contains(logdriver.Names(), logdriver.Name(d)) {

@@ -13,7 +13,8 @@ import (
 
 func declareVolumes(p *project) (volumes []*clusterpb.DeclaredVolume) {
 	for _, v := range p.own("volume", p.Root().Get("volumes").Entries()) {
-		// A templated name expands to many volumes, which are created by the tasks that mount them.
+		// Do not declare a volume with a templated name. The name expands to many volumes, and each task creates the
+		// volume that it mounts.
 		if !template.Has(p.objectName(v)) {
 			volumes = append(volumes, validated(p, v, readVolume, validateVolume))
 		} else if v.Has(extension) {
@@ -57,7 +58,7 @@ func readVolumeSpec(p *project, v value) *clusterpb.VolumeSpec {
 	}
 	s.Labels = p.labels(v.Get("labels"))
 	if driver := v.Get("driver").Text(); driver != "" && driver != "local" {
-		return s // the plugin is rejected, and its options would only add errors
+		return s // skip the options: the driver is rejected anyway, so they would only add errors
 	}
 	putPairs(&s.Options, v.Get("driver_opts"))
 	if path := s.GetOptions()["device"]; path != "" && slices.Contains(strings.Split(s.GetOptions()["o"], ","), "bind") {

@@ -167,8 +167,8 @@ func virtualIPs(s *clusterpb.Service) (out []swarm.EndpointVirtualIP) {
 	return out
 }
 
-// The state contains only valid addresses and prefixes in these fields. An unset field parses to
-// the zero value.
+// The functions below ignore parse errors, because the cluster state contains only valid addresses and prefixes. An
+// unset field parses to the zero value.
 
 func address(s string) netip.Addr {
 	a, _ := netip.ParseAddr(s)

@@ -127,7 +127,7 @@ func nodeStatus(v *controlpb.NodeView) NodeStatus {
 		NodeStatus: swarm.NodeStatus{
 			State:   cmp.Or(word[swarm.NodeState](s.GetState(), "STATE_"), swarm.NodeStateUnknown),
 			Message: s.GetMessage(),
-			Addr:    call.Host(s.GetAddr()), // clients append their own port
+			Addr:    call.Host(s.GetAddr()), // without a port, because clients append their own
 		},
 		Since:  at(s.GetSince()),
 		Gossip: v.GetGossip(),

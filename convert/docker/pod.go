@@ -23,7 +23,7 @@ type Container struct {
 func containers(t *clusterpb.TaskSpec, images []*clusterpb.ResolvedImage, files []*clusterpb.ResolvedFile) (out []Container) {
 	for i := 1; i < len(t.GetContainers()); i++ {
 		c := pod.At(t, i)
-		// Pod-wide settings are shown with the main container.
+		// Omit the pod-wide settings, because they are shown with the main container.
 		own := containerSpec(&clusterpb.TaskSpec{Containers: []*clusterpb.ContainerSpec{c}}, images, files)
 		own.DrainTimeout = nil
 		out = append(out, Container{

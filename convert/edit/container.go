@@ -27,7 +27,7 @@ var mode = flags.OneOf(spec.Modes(), map[string]func(*Spec){
 func (e *Edits) service() {
 	replicas := scalarFlag(e, "replicas", "", "number of tasks to run; for a replicated-job, the number of completions", flags.Replicas, spec.SetReplicas)
 	e.setDefault(replicas, "1")
-	if !e.update { // the mode cannot change later, as in Docker
+	if !e.update { // only "service create" has --mode: as in Docker, the mode cannot change later
 		const kinds = "service mode: replicated (--replicas tasks), global (one task on each eligible node), replicated-job or global-job (the same, but tasks run to completion)"
 		e.setDefault(e.grouped(flags.Var(e.fs, "mode", "", kinds, mode, func(set func(*Spec)) {
 			e.first = append(e.first, set) // applied first, because other flags depend on the mode

@@ -72,7 +72,7 @@ func setFile(ref *clusterpb.FileReference, field string) (err error) {
 // parseOwner parses a numeric user or group ID. Names are not accepted, because they are specific to an image.
 func parseOwner(key, value string) (uint32, error) {
 	n, err := strconv.ParseUint(value, 10, 32)
-	if err != nil || n == math.MaxUint32 { // the kernel treats this value as "no change"
+	if err != nil || n == math.MaxUint32 { // MaxUint32 is not a valid ID: chown treats it as "no change"
 		return 0, errorf("%s %q: must be a number from 0 to %d", key, value, uint32(math.MaxUint32-1))
 	}
 	return uint32(n), nil

@@ -36,7 +36,7 @@ func parseMount(s string) (*clusterpb.Mount, error) {
 			kind = strings.ToLower(value)
 		}
 	}
-	if kind == "cluster" { // every named volume is registered in the cluster
+	if kind == "cluster" { // a synonym for "volume", because every named volume is a cluster object
 		kind = "volume"
 	}
 	m, err := mountOf(kind)
@@ -98,7 +98,8 @@ var mountKeys = map[string]setMount{
 	"destination": setMountTarget,
 	"readonly":    setMountReadOnly,
 	"ro":          setMountReadOnly,
-	// On Linux a container sees the node's files directly, which satisfies all of these values.
+	// The value is validated but has no effect. On Linux, a container sees the node's files directly, so every mount is
+	// fully consistent.
 	"consistency": setWord(map[string]bool{"default": true, "consistent": true, "cached": true, "delegated": true}, func(*clusterpb.Mount, bool) {}),
 
 	"bind-propagation": setWord(map[string]clusterpb.BindMount_Propagation{

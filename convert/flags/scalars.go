@@ -158,7 +158,8 @@ func parseSize(s string) (int64, error) {
 
 func parseCPUs(s string) (int64, error) {
 	form := errorf("must be a number of cores such as 0.5 or 2, with at most 9 decimals and at least 0.001, or 0 for none")
-	// big.Rat also accepts fractions and exponents, which are never intended here.
+	// Allow only digits and a decimal point. big.Rat also accepts fractions and exponents, which are never intended
+	// here.
 	if strings.Trim(s, "0123456789.") != "" {
 		return 0, form
 	}

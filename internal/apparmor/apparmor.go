@@ -57,7 +57,7 @@ func (k kernel) ensure(name string) error {
 	}
 	loaded, err := os.ReadFile(k.sys + "/kernel/security/apparmor/profiles")
 	if err != nil || strings.Contains("\n"+string(loaded), "\n"+name+" (") {
-		return nil //nolint:nilerr // without the list, runc reports a missing profile
+		return nil //nolint:nilerr // if the list is unreadable, leave the check to runc
 	}
 	return fmt.Errorf("this node has not loaded the AppArmor profile %s: %w", name, errdefs.ErrInvalidArgument)
 }

@@ -56,7 +56,7 @@ func packFile(out *tar.Writer, at, name string, info fs.FileInfo) (err error) {
 		return err
 	}
 	h.Name, h.Uname, h.Gname = name, "", ""
-	if runtime.GOOS == "windows" { // as in "docker cp", because Windows has no permission bits
+	if runtime.GOOS == "windows" { // Windows has no permission bits, so set the same mode as "docker cp"
 		h.Mode = h.Mode&0o755 | 0o111
 	}
 	if err := out.WriteHeader(h); err != nil || h.Size == 0 {
@@ -120,7 +120,8 @@ func (u portableUnpacker) add(ctx context.Context, h *tar.Header, content io.Rea
 	default:
 		err = fmt.Errorf("its type %q is not supported", h.Typeflag)
 	}
-	if err == nil && h.Typeflag != tar.TypeLink { // a hard link shares the owner of an existing file
+	// Do not set the owner of a hard link, because the link shares its owner with an existing file.
+	if err == nil && h.Typeflag != tar.TypeLink {
 		err = u.setOwner(parent, draft, h)
 	}
 	if err != nil {
@@ -187,7 +188,7 @@ func (u portableUnpacker) writeFile(ctx context.Context, parent *os.Root, name s
 		return err
 	}
 	err = writeSparse(ctx, f, h.Size, content, u.buf)
-	// On Windows, a later copy could not replace a read-only file.
+	// Do not set the mode on Windows. If the file became read-only there, a later copy could not replace it.
 	if runtime.GOOS != "windows" {
 		err = cmp.Or(err, f.Chmod(h.FileInfo().Mode().Perm()))
 	}

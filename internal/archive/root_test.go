@@ -145,7 +145,7 @@ func TestConcurrentRenamesCannotEscapeRoot(t *testing.T) {
 			}
 		})
 		root := rootAt(t, dir)
-		for i := range 100 { // each may fail
+		for i := range 100 { // errors are ignored, because the renames can make any call fail
 			name := []string{"a", "b"}[i%2]
 			_ = root.Pack(&read, name+"/file", "x", true)
 			_ = root.Pack(&read, "/", ".", false)

@@ -41,8 +41,8 @@ func Write(w io.Writer, dir string, since time.Time) error {
 }
 
 // WriteBase writes an archive of the files in dir that have not changed since the given time. Each file's name in the
-// archive is its stamp. The given time must lie in the past by more than the resolution of the file system's
-// timestamps.
+// archive is its stamp, a string that identifies the file's content. The given time must lie in the past by more than
+// the resolution of the file system's timestamps.
 func WriteBase(w io.Writer, dir string, since time.Time) error {
 	out := newWriter(w)
 	return out.all(dir, func(e *entry) error {

@@ -80,7 +80,7 @@ func (m *Merger) handleBatch(n batch) error {
 func (m *Merger) relist(ctx context.Context, stops map[string]context.CancelFunc, start func(*source)) {
 	nodes, err := m.nodes(ctx)
 	if err != nil {
-		return // each source reports the failure itself
+		return // no warning is needed here: the reader of each node's log reports its own failures
 	}
 	for nodeID, stop := range stops {
 		if _, listed := nodes.GetNames()[nodeID]; !listed {

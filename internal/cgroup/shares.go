@@ -36,7 +36,8 @@ func readShares(dir string) shares {
 	for line := range strings.Lines(weights) {
 		device, value, _ := strings.Cut(line, " ")
 		weight := number(value, defaultWeight)
-		if isBFQ && weight > defaultWeight { // systemd maps its range 100–10,000 onto BFQ's range 100–1,000
+		if isBFQ && weight > defaultWeight {
+			// Convert the weight back to systemd's units. systemd maps its range 100–10,000 onto BFQ's range 100–1,000.
 			weight = defaultWeight + (weight-defaultWeight)*11
 		}
 		if device == "default" {

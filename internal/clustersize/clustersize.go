@@ -15,7 +15,7 @@ const (
 	// updateCost is the delay for each additional node.
 	updateCost = time.Millisecond
 	// maxUpdateWindow is short enough that two rounds of updates fit into 5 s. A stopping task waits at most 5 s for
-	// all nodes to remove it from their meshes.
+	// all nodes to remove it from the routing mesh.
 	maxUpdateWindow = 2 * time.Second
 	// SessionPingTimeout is how long either end of a session's connection waits for the response to a gRPC
 	// keepalive ping. The timeout must be longer than a node's lease in a large cluster. Otherwise a short
@@ -50,8 +50,8 @@ func ReconnectWindow(configured time.Duration, nodes int) time.Duration {
 }
 
 // OverloadGrace returns the extra time for which a running manager may be silent in a large cluster, compared with a
-// small cluster. Raft's heartbeats compete with the messages of all nodes for the leader's CPUs. An election also adds
-// to the load because all nodes reconnect.
+// small cluster. The extra time is needed because Raft's heartbeats compete with the messages of all nodes for the
+// leader's CPUs. An election also adds to the load because all nodes reconnect.
 func OverloadGrace(nodes int) time.Duration {
 	return min(time.Duration(max(0, nodes-promptCluster))*gracePerNode, maxGrace)
 }

@@ -19,7 +19,7 @@ func Of(header http.Header) time.Duration {
 	if err != nil {
 		return 0
 	}
-	now, err := http.ParseTime(header.Get("Date")) // the server's clock may differ from ours
+	now, err := http.ParseTime(header.Get("Date")) // use the server's time, because the local clock may differ
 	if err != nil {
 		now = time.Now()
 	}

@@ -1,6 +1,6 @@
-// Package sealdb is a bbolt database with sealed values, each bound to its bucket and key. Bucket
-// names and keys stay readable. A whole file is sealed with one data key; without a data key it is
-// a plain bbolt file.
+// Package sealdb is a bbolt database with sealed (encrypted and authenticated) values, each bound to its bucket and
+// key. Bucket names and keys stay readable. A whole file is sealed with one data key; without a data key it is a plain
+// bbolt file.
 package sealdb
 
 import (
@@ -63,7 +63,8 @@ func openFile(path string, keys *seal.Keyring) (*file, error) {
 // verify finds the file's key, and checks that every record can be opened and none is missing.
 func (f *file) verify(bolt *bbolt.Tx, keys *seal.Keyring) (err error) {
 	if name, _ := bolt.Cursor().First(); name == nil {
-		if bolt.ID() > 1 && keys.AdmitClear() != nil { // a new file has transaction ID 1
+		// The file has no buckets. If sealing is required, that is valid only for a new file (transaction ID 1).
+		if bolt.ID() > 1 && keys.AdmitClear() != nil {
 			return errors.New("it has lost all records")
 		}
 		f.key = keys.Current()

@@ -21,7 +21,8 @@ const copyBytes = 8 << 20
 func (db *DB) Reseal() error {
 	old := db.file.Load()
 	if old.key.Equal(db.keys.Current()) {
-		// The previous call may have failed to sync the directory.
+		// The file already uses the current key. Sync the directory anyway, because that step may have failed in the
+		// previous call.
 		return atomicfile.SyncDir(filepath.Dir(db.path))
 	}
 	tx, err := old.bolt.Begin(true) // blocks other writers
@@ -52,7 +53,7 @@ func (db *DB) replace(from *Tx) error {
 	if err != nil {
 		return errors.Join(err, next.bolt.Close())
 	}
-	defer db.file.Store(next) // writes resume only once the rename is on disk
+	defer db.file.Store(next) // deferred, so that writes resume only once the rename is on disk
 	return atomicfile.SyncDir(filepath.Dir(db.path))
 }
 

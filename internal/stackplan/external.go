@@ -9,9 +9,9 @@ import (
 	"github.com/muster/muster/proto/stack"
 )
 
-// OwnedVolumes returns the external volumes that carry the stack's label. A deploy request lists only these external
-// volumes, because older managers reject a request with any external volume. The result is usually empty, so most
-// deploys still work with older managers.
+// OwnedVolumes returns the external volumes that carry the stack's label. Older managers reject a deploy request that
+// lists any external volume. A request therefore lists only the external volumes that this function returns. There are
+// usually none, so most deploys still work with older managers.
 func OwnedVolumes(ctx context.Context, volumes controlpb.VolumeServiceClient, name string, external []string) (owned []string, err error) {
 	for _, volume := range external {
 		r, err := volumes.GetVolume(ctx, &controlpb.GetVolumeRequest{Name: volume})

@@ -25,8 +25,8 @@ func init() { //nolint:gochecknoinits // it must run before the other initialize
 	usual := debug.SetGCPercent(percent)
 	time.AfterFunc(period, func() {
 		if current := debug.SetGCPercent(usual); current != percent {
-			debug.SetGCPercent(current) // the command has set its own percentage
+			debug.SetGCPercent(current) // restore the percentage that the command has set in the meantime
 		}
-		debug.FreeOSMemory() // an idle process would keep the garbage for minutes
+		debug.FreeOSMemory() // collect now; otherwise an idle process would keep the garbage for minutes
 	})
 }

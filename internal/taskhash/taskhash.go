@@ -12,7 +12,7 @@ import (
 
 // Of hashes the fields whose change causes a new assignment: the desired state and the attachments. From the status, it
 // hashes the state, the readiness and whether the task is paused. Of returns false for a task that has not started yet,
-// because such a task's assignment also lists image sources.
+// because such a task's assignment also lists the sources of its images, which the hash does not cover.
 func Of(t *clusterpb.Task, status *clusterpb.TaskStatus) (hash uint64, ok bool) {
 	if status.GetState() < lifecycle.Running {
 		return 0, false

@@ -39,7 +39,7 @@ func Clean(s string, limit int) string {
 		}
 		return r
 	}, s)
-	if len(s) > limit { // the replacement character is longer than one byte
+	if len(s) > limit { // s may have grown, because the replacement character is longer than one byte
 		return Clean(s, limit)
 	}
 	return s

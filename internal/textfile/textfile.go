@@ -70,7 +70,7 @@ func fromUTF16(data []byte) (decoded []byte, ok bool) {
 				return nil, false
 			}
 		}
-		if r == 0 || utf16.IsSurrogate(r) { // UTF-32, or cut off
+		if r == 0 || utf16.IsSurrogate(r) { // the data is UTF-32, or it ends within a surrogate pair
 			return nil, false
 		}
 		decoded = utf8.AppendRune(decoded, r)

@@ -59,7 +59,7 @@ func Divert(ctx context.Context, env *command.Env, root *cobra.Command, args []s
 		// Cache the error. Otherwise the root command would wait for the timeout or prompt for an ssh password a second
 		// time.
 		env.Control = func() (grpc.ClientConnInterface, error) { return nil, err }
-		return false, nil // root reports usage errors first
+		return false, nil // let the root command run, so that a usage error takes precedence over err
 	}
 	r := resolver{conn}
 	container := slices.IndexFunc(targets, func(name string) bool { return r.isContainer(ctx, name) })

@@ -39,13 +39,14 @@ func serveGateway(ctx context.Context, env *command.Env) (*gateway, error) {
 		return nil, fmt.Errorf("create a socket for the helper program: %w", err)
 	}
 	ctx, g.cancel = context.WithCancel(context.WithoutCancel(ctx))
-	// Connect on the first request. Help, "logout" and "compose config" need no daemon.
+	// Connect to the daemon only on the first request, because help, "logout" and "compose config" must work without a
+	// daemon.
 	handler := sync.OnceValue(func() http.Handler { return engineAPI(env) })
 	g.server = &http.Server{
 		Handler:     http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { handler().ServeHTTP(w, r) }),
 		BaseContext: func(net.Listener) context.Context { return ctx }, ReadHeaderTimeout: time.Minute,
 	}
-	go func() { _ = g.server.Serve(listener) }() // the helper reports a socket that fails
+	go func() { _ = g.server.Serve(listener) }() // if Serve fails, the helper reports a connection error
 	return g, nil
 }
 

@@ -59,7 +59,7 @@ func row(v *controlpb.RouteView) render.Row {
 		expires = c.GetNotAfter().AsTime().Format(time.RFC3339)
 	}
 	return render.Row{
-		"ID":          r.GetHost() + spec.RoutePath(r), // a value for --route-rm
+		"ID":          r.GetHost() + spec.RoutePath(r), // in the format that --route-rm accepts
 		"Host":        r.GetHost(),
 		"Path":        strings.TrimPrefix(spec.RouteName(r), r.GetHost()),
 		"Service":     owner,

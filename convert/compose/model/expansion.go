@@ -14,7 +14,8 @@ import (
 
 // Sizes in bytes.
 const (
-	// maxExpanded limits the size of an isolated file after all its references are replaced with copies.
+	// maxExpanded limits the size of an isolated file (see Options.Isolated) after all its references are replaced with
+	// copies.
 	maxExpanded = 8 << 20
 	// valueSize is the approximate memory of a value without its text. portSize is the same for one port of a range.
 	valueSize, portSize = 32, 512

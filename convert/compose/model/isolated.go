@@ -38,7 +38,8 @@ func readIsolated(o Options) (d types.ConfigDetails, err error) {
 		return d, errtext.Invalidf("compose file: %w", err)
 	}
 	f := &d.ConfigFiles[0]
-	if f.Filename = isolatedName; len(f.Content) == 0 { // given no content, compose-go reads the disk
+	// Reject empty content, because compose-go would then read the named file from disk.
+	if f.Filename = isolatedName; len(f.Content) == 0 {
 		return d, errtext.Invalidf("the compose file is empty")
 	}
 	return d, nil

@@ -149,7 +149,8 @@ func (m *Model) LookupEnv(name string) (string, bool) { return m.details.LookupE
 func (m *Model) Abs(path string) string { return join(m.details.WorkingDir, paths.ExpandUser(path)) }
 
 func join(dir, path string) string {
-	// On a Windows client, filepath.IsAbs is false for a node's absolute path such as /data.
+	// Also check for a leading slash. On a Windows client, filepath.IsAbs is false for a node's absolute path such as
+	// /data.
 	if filepath.IsAbs(path) || strings.HasPrefix(path, "/") {
 		return path
 	}

@@ -182,7 +182,8 @@ func TestRandomServicesReadBack(t *testing.T) {
 			}
 		}
 
-		// Simulate a stale form: muster's own API has replaced the entire spec since a Docker client last wrote it.
+		// Simulate a stale DockerForm: muster's own API has replaced the entire spec since a Docker client last wrote
+		// it.
 		svc.DockerForm, previous = previous, svc.GetDockerForm()
 		svc.Images = nil
 		stale, _ := normalized(read(t, svc, false).ServiceSpec)
@@ -243,8 +244,8 @@ func TestFormHasNoCredentials(t *testing.T) {
 	}
 }
 
-// If a forged form could misrepresent a spec, the next client would send that spec back in an update. The
-// forged settings would then be applied with that client's permissions.
+// A DockerForm records how a client wrote a spec. If a forged DockerForm could misrepresent a spec, the next client
+// would send that spec back in an update. The forged settings would then be applied with that client's permissions.
 func TestForgedFormIsIgnored(t *testing.T) {
 	svc, _ := created(parse[ServiceSpec](t, `{"TaskTemplate":{"ContainerSpec":{"Image":"nginx"}}}`))
 	want := read(t, svc, false)

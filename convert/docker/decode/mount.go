@@ -12,14 +12,14 @@ import (
 )
 
 func mountSpec(r *reader, m mount.Mount) *clusterpb.Mount {
-	// On Linux every mount is consistent, which satisfies all of these values.
+	// Validate the value, but otherwise ignore it. On Linux, every mount is fully consistent.
 	oneOf(r, "Mounts.Consistency", m.Consistency, "default", "consistent", "cached", "delegated")
 	out := &clusterpb.Mount{Target: m.Target, ReadOnly: m.ReadOnly}
 	kind := cmp.Or(mount.Type(strings.ToLower(string(m.Type))), mount.TypeBind)
 	switch kind {
 	case mount.TypeBind:
 		out.Source = &clusterpb.Mount_Bind{Bind: bindMount(r, m.Source, orZero(m.BindOptions))}
-	case mount.TypeVolume, mount.TypeCluster: // every named volume is registered in the cluster
+	case mount.TypeVolume, mount.TypeCluster: // synonyms, because every named volume is a cluster object
 		out.Source = &clusterpb.Mount_Volume{Volume: volumeMount(r, m.Source, orZero(m.VolumeOptions))}
 	case mount.TypeTmpfs:
 		r.unsupported(m.Source != "", "Mounts.Source", "a tmpfs has no source")

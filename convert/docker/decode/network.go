@@ -60,7 +60,7 @@ func NetworkSpec(n Network) (*clusterpb.NetworkSpec, error) {
 		Internal: n.Internal, Attachable: n.Attachable, Ingress: n.Ingress,
 	}
 	for _, name := range slices.Sorted(maps.Keys(n.Options)) {
-		option, _ := network.OptionNamed(name) // the managers reject unknown options
+		option, _ := network.OptionNamed(name) // an unknown option is passed on, and the managers reject it
 		out.Options[cmp.Or(option.Name, name)] = n.Options[name]
 	}
 	for _, c := range ipam.Config {

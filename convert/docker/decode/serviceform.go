@@ -36,7 +36,7 @@ func recordable(s ServiceSpec) swarm.ServiceSpec {
 		t.Placement = new(*t.Placement)
 		t.Placement.Platforms = nil
 	}
-	if t.LogDriver != nil { // the options may include credentials
+	if t.LogDriver != nil { // drop the log options, which may include credentials
 		t.LogDriver = &swarm.Driver{Name: t.LogDriver.Name}
 	}
 	c.Env = maskValues(c.Env)
@@ -105,8 +105,8 @@ func normalized(s swarm.ServiceSpec) (_ swarm.ServiceSpec, valid bool) {
 	return plainSpec(docker.ServiceSpecOf(ours, nil, nil, 0), ours, false), r.err == nil
 }
 
-// asSent rewrites a spec to match the last request that an Engine API client sent. The "shown" argument is the
-// record r, converted to Docker's format.
+// asSent rewrites a spec to match the last request that an Engine API client sent. The "shown" argument is the stored
+// spec r, converted to Docker's format.
 func asSent(shown swarm.ServiceSpec, r *clusterpb.SpecRecord) swarm.ServiceSpec {
 	form, task, c := r.GetDockerForm(), r.GetSpec().GetTask(), *shown.TaskTemplate.ContainerSpec
 	shown.TaskTemplate.ContainerSpec.Env = nil

@@ -22,7 +22,7 @@ func TestNodesThatNeverConnect(t *testing.T) {
 		w.Apply(state.PutNode(&raftpb.PutNode{Id: id, Role: role}))
 	}
 	put("worker", clusterpb.NodeRole_NODE_ROLE_WORKER)
-	put("manager", clusterpb.NodeRole_NODE_ROLE_MANAGER) // it may be a voter
+	put("manager", clusterpb.NodeRole_NODE_ROLE_MANAGER) // must not be removed, because it may be a voter
 	leaderControllers := controllers()
 	start := time.Now()
 	late := start.Add(20 * time.Minute)

@@ -74,11 +74,12 @@ func (f *FSM) ApplyBatch(logs []*raft.Log) []any {
 		}
 		cmd := new(raftpb.Command)
 		if err := proto.Unmarshal(l.Data, cmd); err != nil {
-			// Skipping the entry would make this replica differ from the others.
+			// Panic, because skipping the entry would make this replica differ from the others.
 			panic(fmt.Sprintf("raftstore: entry %d is not a command: %v", l.Index, err))
 		}
 		if err := format.CheckReadable(formatSetBy(cmd)); err != nil {
-			// Later entries may use fields of the new format. Ignoring them would make this replica diverge.
+			// Panic, because later entries may use fields of the new format. Ignoring them would make this replica
+			// diverge.
 			panic(fmt.Sprintf("raftstore: entry %d: %v", l.Index, err))
 		}
 		after, out := next.Apply(l.Index, cmd)

@@ -44,7 +44,8 @@ func (s *Store) ProposeRequest(ctx context.Context, request state.Request, chang
 	}
 	for i, c := range changes {
 		if c.GetKind() == nil {
-			// Once committed, an empty change would crash every member. The crash would repeat on each restart.
+			// Reject an empty change. Once committed, it would crash every member. The crash would repeat on each
+			// restart.
 			return "", fmt.Errorf("change %d is empty: %w", i+1, errdefs.ErrInvalidArgument)
 		}
 	}

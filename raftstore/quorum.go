@@ -93,7 +93,8 @@ func (g *Group) TransferLeadership(ctx context.Context, candidates ...string) er
 	if len(others) == 0 {
 		return fmt.Errorf("%s: there is no other voting manager: %w", op, errdefs.ErrFailedPrecondition)
 	}
-	// Raft would pick the member with the longest log, but in an idle cluster a dead member's log is just as long.
+	// Choose the successor here. Raft would pick the member with the longest log, but in an idle cluster a dead
+	// member's log is just as long.
 	var next Member
 	err := g.probe(ctx, op, func(responded map[string]bool) error {
 		var names []string

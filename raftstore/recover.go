@@ -116,7 +116,8 @@ func (d *disk) saveRecoverySnapshot(s snapshot, index uint64, id, addr string) e
 		return err
 	}
 	if d.files != nil {
-		d.files.Snapshots.Retain(1) // the log no longer continues from older snapshots
+		// Keep only the recovery snapshot, because the log no longer continues from older snapshots.
+		d.files.Snapshots.Retain(1)
 	}
 	_, encoder := raft.NewInmemTransport(raft.ServerAddress(addr)) // required by the snapshot store, sends nothing
 	sink, err := d.snapshots.Create(raft.SnapshotVersionMax, index, term, singleMemberConfig(id, encoder), index, encoder)

@@ -22,7 +22,8 @@ import (
 // use.
 type Allocator struct {
 	last map[string]netip.Addr // by network id; nil before the first pass
-	// lastInBlock is like last, for the blocks of the ingress network, by node index.
+	// lastInBlock holds the last assigned address in each node's block, by node index. A block is a range of ingress
+	// addresses that is reserved for the tasks of one node.
 	lastInBlock map[uint32]netip.Addr
 }
 
@@ -31,7 +32,7 @@ type Pass struct {
 	state      *state.State
 	allocator  *Allocator
 	taken      map[netip.Addr]bool   // assigned in this pass
-	fullBlocks map[uint32]bool       // by first host
+	fullBlocks map[uint32]bool       // by the block's first host number
 	networks   map[string]*addresses // by ID, filled on demand
 }
 
@@ -39,7 +40,8 @@ type Pass struct {
 type addresses struct {
 	id, name string
 	hosts    network.Hosts
-	// pools are tried in order. In an ingress network with blocks, the shared hosts come first.
+	// pools are tried in order. In an ingress network with blocks, the first pool has the addresses that all nodes
+	// share.
 	pools []*ipam.Walk
 }
 

@@ -137,7 +137,8 @@ func TestReleasedAddressIsNotReusedImmediately(t *testing.T) {
 	}
 }
 
-// TestBlocks exhausts an ingress network that has blocks, from one node.
+// TestBlocks uses an ingress network that has an address block for each node. It allocates addresses for one node's
+// tasks until the network is exhausted.
 func TestBlocks(t *testing.T) {
 	pass, node := New().On(storetest.State(t, storetest.Ingress("10.0.0.0/15"))), &clusterpb.Node{Id: "n2", Index: 2}
 	const shared, all = 1<<16 - 2, 1<<17 - 3

@@ -39,7 +39,7 @@ func (s *Scope) Change(p access.Permission, change *raftpb.Change) error {
 	if err := checkSuccessors(s, change.GetChangeStack()); err != nil {
 		return err
 	}
-	// Stopping or deleting a task starts a new task in the same slot.
+	// Stopping or deleting a task starts a new task in the same slot, so authorize that start too.
 	if t, ok := s.st.Task(cmp.Or(change.GetSetDesired().GetId(), change.GetDeleteTask().GetId())); ok {
 		svc, _ := s.st.Service(t.GetServiceId())
 		return cmp.Or(d.task(t.GetId()), s.checkStart(svc))
@@ -149,7 +149,9 @@ func (d diff) file(fileID string) error {
 		return nil // an unused revision was dropped
 	case err != nil || next == nil:
 		return err
-	case next.GetSpec().GetDriver() != "": // the name and labels determine which value the driver returns
+	case next.GetSpec().GetDriver() != "":
+		// Only admins may write a secret that has a driver, because the secret's name and labels determine which value
+		// the driver returns.
 		return d.after.adminOnly(fileObject(next), "a driver")
 	}
 	return d.after.adminOnly(fileObject(next), clusterCredential(d.before.st, old)) // the services that receive the new content are checked separately

@@ -40,7 +40,8 @@ func (e concealedError) Error() string {
 		return e.denial.Error()
 	}
 	message := strings.ReplaceAll(e.denial.Error(), text.Quote(e.name), hidden)
-	if grant, ok := strings.CutSuffix(message, ",name="+e.name); ok { // the advice on sharing a network
+	// The advice on how to share a network ends with the unquoted name. Hide the name there too.
+	if grant, ok := strings.CutSuffix(message, ",name="+e.name); ok {
 		return grant + ",name=NAME"
 	}
 	return message

@@ -78,8 +78,8 @@ func (d diff) balancer(balancerID string) error {
 	return err
 }
 
-// checkSuccessors checks the successor volumes in a change. They are created later, outside any user's request, so they
-// must be authorized now.
+// checkSuccessors checks the successor volumes in a change. A successor is created once the old volume of the same name
+// has been removed. That happens outside any user's request, so the successor must be authorized now.
 func checkSuccessors(s *Scope, c *raftpb.ChangeStack) (err error) {
 	for _, v := range c.GetSuccessors() {
 		err = cmp.Or(err, s.adminOnly(volumeObject(v.GetSpec()), access.VolumeSetting(v.GetSpec())))

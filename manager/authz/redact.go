@@ -83,7 +83,8 @@ func (f filter) nodeWarnings() *strings.Replacer {
 			}
 		}
 	}
-	slices.SortFunc(texts, func(a, b string) int { return len(b) - len(a) }) // the first match wins
+	// Sort the longest texts first, because the replacer uses the first match.
+	slices.SortFunc(texts, func(a, b string) int { return len(b) - len(a) })
 	for _, text := range texts {
 		if text != "" {
 			pairs = append(pairs, text, summarize(text))

@@ -51,7 +51,8 @@ func (s *Scope) serviceRequest(p access.Permission, request proto.Message) error
 	case *controlpb.ListServicesRequest, *controlpb.ListTasksRequest, *controlpb.ListRoutesRequest:
 		return nil // the response is filtered
 	case *controlpb.CreateServiceRequest:
-		if svc, ok := s.st.ServiceByName(r.GetSpec().GetName()); ok { // a retried request would return the existing service
+		// If the service exists, check the permission for it, because a retried request would return that service.
+		if svc, ok := s.st.ServiceByName(r.GetSpec().GetName()); ok {
 			return s.check(p, serviceObject(svc))
 		}
 		return access.CheckNew(s.user, p, access.ObjectOf(event.Service, r.GetSpec()))
@@ -126,7 +127,8 @@ func (s *Scope) objectRequest(p access.Permission, request proto.Message) error 
 		return nil // the response is filtered
 	case *controlpb.CreateFileRequest, *controlpb.CreateNetworkRequest, *controlpb.CreateVolumeRequest:
 		return nil // the change and the response are checked
-	// The plan compares the declared volumes with existing volumes, which may belong to another team.
+	// Check the declared volumes too. The deploy plan compares them with existing volumes, which may belong to another
+	// team.
 	case *controlpb.ApplyRequest:
 		return cmp.Or(s.check(p, access.Stack(r.GetStack())), checkEach(r.GetObjects().GetVolumes(), func(v *clusterpb.DeclaredVolume) error {
 			return ifExists(s.volume(p, v.GetSpec().GetName()))

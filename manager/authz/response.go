@@ -82,7 +82,9 @@ func (s *Scope) filterObjects(response any) error {
 		})
 	case interface{ GetContainerId() string }:
 		return s.container(access.ReadService, r.GetContainerId())
-	case interface{ GetService() *clusterpb.Service }: // a retried write finds its service by ID, not by name
+	case interface{ GetService() *clusterpb.Service }:
+		// Check the returned service. A retried write finds its service by ID, so the result may differ from the
+		// service that the request names.
 		if svc := r.GetService(); svc != nil {
 			return s.check(access.ReadService, serviceObject(svc))
 		}

@@ -13,7 +13,7 @@ import (
 // period is the interval for checking whether this leader's own clock was corrected.
 const period = 5 * time.Second
 
-// onlyKey is the controller's only key: there is one clock.
+// onlyKey is the controller's only work-queue key, because the cluster has a single clock.
 const onlyKey = "clock"
 
 // Controller returns the controller that sets the cluster's clock back if the last command's time is ahead of this

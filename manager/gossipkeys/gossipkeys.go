@@ -21,7 +21,7 @@ const (
 	urgentPeriod = time.Second
 	// size is the key size in bytes, which selects AES-256.
 	size = 32
-	// onlyKey is the controller's only key: there is one set of secrets.
+	// onlyKey is the controller's only work-queue key, because one object stores all gossip keys.
 	onlyKey = "gossip"
 )
 

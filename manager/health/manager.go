@@ -98,7 +98,7 @@ func (a *assessment) remedy(m *quorumpb.Manager, cause whypb.Cause) string {
 		return `run "muster swarm health" there`
 	case a.leader == "":
 		return "bring it back"
-	case !m.GetVoter(): // as after a recovery
+	case !m.GetVoter(): // for example, a former manager after a recovery
 		return fmt.Sprintf(`bring it back, or run "muster node rm --force %s" if it is permanently lost`, m.GetHostname())
 	}
 	return fmt.Sprintf(`bring it back, or run "muster node demote %s"`, m.GetHostname())

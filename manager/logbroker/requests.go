@@ -164,7 +164,7 @@ func (s *subscription) close() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, nodeID := range slices.Sorted(maps.Keys(s.requests)) {
-		// A node that is gone has nothing to close.
+		// Ignore the error, because a node that is gone has nothing to close.
 		_ = s.nodes.SubscribeLogs(nodeID, &dispatchpb.LogSubscription{Id: s.id, Close: true})
 	}
 }

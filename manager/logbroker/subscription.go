@@ -175,7 +175,7 @@ func (s *subscription) add(st *state.State, following bool) {
 			return
 		}
 		if pod.Several(t.GetSpec()) && t.GetStatus().GetState() < lifecycle.Accepted {
-			return // the node may not have the task's list of containers yet
+			return // too early: the node may not have the task's list of containers yet
 		}
 		s.tasks[t.GetId()] = origin{t.GetNodeId(), t.GetServiceId()}
 		a := s.requests[t.GetNodeId()]

@@ -210,7 +210,7 @@ func TestAddManagerRejectsUnusableNode(t *testing.T) {
 	}
 }
 
-// A firewall that drops packets leaves the leader without a response.
+// AddManager must time out if the node never responds, for example behind a firewall that drops packets.
 func TestAddManagerTimesOutOnUnresponsiveNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := serverFor(t, manager)
@@ -273,7 +273,7 @@ func TestIntroduceSetsOnlyAvailability(t *testing.T) {
 	}
 }
 
-// The CA registers a node without a spec.
+// Introduce must handle a node that has no spec, because the CA registers nodes without one.
 func TestIntroduceNodeWithoutSpec(t *testing.T) {
 	m := serverFor(t, worker)
 	if _, err := m.Introduce(callerContext(t, "n2"), &memberpb.IntroduceRequest{Availability: clusterpb.NodeSpec_AVAILABILITY_DRAIN}); err != nil {

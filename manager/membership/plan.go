@@ -48,8 +48,8 @@ func (v view) plan() (steps []*step, again time.Duration) {
 		return nil, 0
 	}
 	for _, m := range v.members {
-		// Removing a node does not take the Lock, so a node may become a voter just after it was removed
-		// from the state.
+		// Remove a raft member whose node is not in the state. Removing a node does not take the Lock, so a node may
+		// become a voter just after it was removed from the state.
 		if _, known := v.state.Node(m.ID); !known && m.ID != v.leader {
 			steps = append(steps, &step{node: &clusterpb.Node{Id: m.ID}, reason: "a removed node loses its vote", removeVote: true})
 		}

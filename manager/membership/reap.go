@@ -36,7 +36,9 @@ func Controller(since time.Time) *control.Controller {
 			if !ok || n.GetStatus() != nil || n.GetRole() != clusterpb.NodeRole_NODE_ROLE_WORKER {
 				return nil, 0
 			}
-			from := since // no node could connect to this leader earlier
+			// Start the timeout no earlier than this leader's term, because no node could connect to this leader before
+			// then.
+			from := since
 			if at := n.GetCreatedAt().AsTime(); at.After(since) && !at.After(now) {
 				from = at
 			}

@@ -210,7 +210,8 @@ func (p *planner) planNodes() (pending []*clusterpb.FormerNode) {
 		p.Preview.Nodes = append(p.Preview.Nodes, report)
 	}
 	for _, nodeID := range slices.Sorted(maps.Keys(p.removals)) {
-		if _, known := p.state.Node(nodeID); !known { // a node must be in the state before it can be revoked
+		// Add an unknown node first, because only a node in the state can be revoked.
+		if _, known := p.state.Node(nodeID); !known {
 			p.add(newWorker(nodeID))
 		}
 		p.add(state.ForgetNode(p.state, nodeID, p.Now))

@@ -145,8 +145,8 @@ func TestRecoveredState(t *testing.T) {
 	var got []string
 	for n := range st.Nodes() {
 		got = append(got, strings.TrimLeft(n.GetId(), "0")+":"+n.GetRole().String()[10:11]+role.Desired(n).String()[10:11])
-		// A former manager must be recorded as still running a manager. Otherwise it would be
-		// promoted again before it has discarded its log.
+		// A former manager's description must still have RunsManager set. Otherwise the node would be promoted again
+		// before it has discarded its log.
 		if role.Desired(n) != n.GetRole() && !n.GetDescription().GetRunsManager() {
 			t.Errorf("%s is not described as running a manager", n.GetId())
 		}

@@ -77,7 +77,8 @@ func Stored(s *state.State, name string) (*clusterpb.ResolvedImage, bool) {
 	}
 	stored := findHolders(s, ref.Name())
 	found := storedContent(stored.loaded)
-	// Only copies remain. The manager on which the image was loaded may be gone.
+	// If only copies of the image remain, use the digest that existing services run. This happens if the manager on
+	// which the image was loaded is gone.
 	if stored.loaded == nil && len(stored.copies) > 0 && stored.replica+stored.worker != "" {
 		found = inUse(s, ref.Name(), stored.copies)
 	}
@@ -114,7 +115,9 @@ func (r *Resolver) resolve(ctx context.Context, s *state.State, name string, ref
 		found = inUse(s, ref.Name(), stored.copies)
 	case errdefs.IsUnavailable(rejection):
 		found = storedContent(stored.pulled)
-	default: // the registry rejected the login or the name; a fallback copy would never be refreshed
+	default:
+		// The registry rejected the login or the name. Do not fall back to a stored copy, because that copy would never
+		// be refreshed.
 		return content{}, fmt.Errorf("image %q: %s, or use the copy that a manager pulled earlier: run \"muster image tag %[3]s %[3]s\" there: %[4]w",
 			name, rejection.Error(), ref.Familiar(), kindOf(rejection))
 	}

@@ -27,7 +27,7 @@ const (
 type cluster struct {
 	hosts        []*host
 	byID         map[string]*host
-	copies       map[string]map[*host]int // wanted tasks by service, for services relevant to a group
+	copies       map[string]map[*host]int // tasks that should run, for each service relevant to a group
 	failureLimit int
 	delayed      []*clusterpb.Task // tasks whose placement is delayed
 	task         func(id string) (*clusterpb.Task, bool)
@@ -35,8 +35,8 @@ type cluster struct {
 	volume       func(name string) (*clusterpb.Volume, bool)
 	uses         volumeUses
 	scopes       claims.Gate
-	// neighborhoods has the neighborhoods of the groups in this pass. attracted is the subset whose groups have task
-	// affinities.
+	// neighborhoods has the task affinity state of the groups in this pass. attracted is the subset whose groups have
+	// task affinities.
 	neighborhoods, attracted []*neighborhood
 }
 
@@ -148,7 +148,8 @@ func countFailure(t *clusterpb.Task, h *host, groups []*group, now time.Time) {
 		return
 	}
 	weight := 1
-	if observed == lifecycle.Rejected { // the cause is often on the node, such as a missing bind source
+	// A single rejection reaches the limit, because its cause is often on the node, such as a missing bind source.
+	if observed == lifecycle.Rejected {
 		weight = failureLimit
 	}
 	for _, g := range groups {

@@ -172,7 +172,7 @@ func (c *cluster) ambiguous(name string, copies []*clusterpb.VolumeCopy) string 
 }
 
 // supersededOn returns the IDs of the nodes that have a superseded copy of one of the task's volumes. It considers only
-// the volumes that the task follows (see spec.FollowsVolume).
+// the volumes that bind the task to the node with their data (see spec.FollowsVolume).
 func supersededOn(s *state.State, t *clusterpb.Task) (nodeIDs []string) {
 	svc, _ := s.Service(t.GetServiceId())
 	for _, name := range spec.VolumesOf(t, nil) {
@@ -186,8 +186,8 @@ func supersededOn(s *state.State, t *clusterpb.Task) (nodeIDs []string) {
 	return nodeIDs
 }
 
-// currentData rejects a node that has a superseded copy of a volume. On that node, the task would mount
-// the stale data instead of an empty volume.
+// currentData rejects a node that has a superseded copy of a volume: a copy that a user has discarded. On that node,
+// the task would mount the stale data instead of an empty volume.
 func currentData(g *group, h *host) reason {
 	if slices.Contains(g.superseded, h.node.GetId()) {
 		return staleCopy

@@ -32,7 +32,7 @@ type group struct {
 	volumes     []*clusterpb.Volume // volumes with a required or preferred topology
 	superseded  []string            // IDs of the nodes with a superseded copy of a volume
 
-	copies   map[*host]int // wanted tasks of the service, shared by its groups; set by newCluster
+	copies   map[*host]int // the service's tasks that should run; shared by its groups; set by newCluster
 	failures map[*host]int // recent failures of this spec
 	// neighborhood contains the tasks that attract or repel the group's tasks. newCluster fills it.
 	neighborhood *neighborhood

@@ -68,8 +68,8 @@ func (c *cluster) locate(t *clusterpb.Task, on *clusterpb.Node, name string, v *
 		}
 	}
 	unwritten, external := c.unwrittenCopies(name, v)
-	// A copy that no task has written to may still have data: the host's root user may have populated a volume that
-	// tasks only mount read-only.
+	// Bind the task to the only copy, although no task has written to that copy. The copy may still have data: the
+	// host's root user may have populated a volume that tasks only mount read-only.
 	if len(unwritten) == 1 && (volume.Moving(v.GetMove()) || !writes(t, on, name)) {
 		return unwritten[0], ""
 	}

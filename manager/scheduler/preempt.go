@@ -62,7 +62,8 @@ func (p *preemption) holdForRetries(priority int32) {
 }
 
 // nominateAll nominates nodes for the unplaced tasks of one priority level, and returns the changes that stop their
-// victims. A later pass places the tasks once the capacity is free.
+// victims. A nomination reserves the capacity that the victims will free. A later pass places the tasks once the
+// capacity is free.
 func (p *preemption) nominateAll(level []*group, free *allocator.Pass) (changes []*raftpb.Change) {
 	if !slices.ContainsFunc(level, func(g *group) bool { return len(g.unplaced) > 0 }) {
 		return nil

@@ -19,7 +19,8 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// onlyKey is the scheduler's only key: placements depend on each other.
+// onlyKey is the scheduler's only work-queue key. One pass places all pending tasks, because each placement changes the
+// capacity that is left for the other tasks.
 const onlyKey = "tasks"
 
 // reasonInterval is the minimum interval between two writes of a task's pending reason. Reasons include
@@ -134,7 +135,9 @@ func (c *cluster) place(g *group, free *allocator.Pass, now time.Time) (changes 
 		assigned.GetAssignTask().Generic = h.take(t)
 		c.uses.add(t, h)
 		c.addNeighbor(t, h.node)
-		if g.placed(h); len(g.neighborhood.rules) > 0 { // the task may have changed the rank of other nodes
+		// With task affinities, a placement can change the rank of other nodes. Discard the ranking, so that it is
+		// rebuilt.
+		if g.placed(h); len(g.neighborhood.rules) > 0 {
 			g.tree, g.rejections = nil, make(map[reason]int)
 		}
 		changes = append(changes, assigned)

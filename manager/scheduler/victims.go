@@ -8,7 +8,7 @@ import (
 	"github.com/muster/muster/proto/lifecycle"
 )
 
-// victimCandidate is a wanted task on a node.
+// victimCandidate is a task that could be preempted: it has a node and is not being stopped.
 type victimCandidate struct {
 	task     *clusterpb.Task
 	priority int32

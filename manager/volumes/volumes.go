@@ -20,7 +20,8 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// onlyKey is the controller's only key: few volumes move or drain at a time.
+// onlyKey is the controller's only work-queue key. One pass handles all volumes, because few volumes move or drain at a
+// time.
 const onlyKey = "volumes"
 
 // Controller returns the controller of volumes.

@@ -106,7 +106,8 @@ func Run(ctx context.Context, cfg Config) error {
 			}
 			cfg.record(ctx, visits, results)
 		}
-		wait.Sleep(ctx, clustersize.UpdateWindow(len(visits))/4) // each round visits all nodes
+		// Wait longer in a larger cluster, because each round iterates over all nodes.
+		wait.Sleep(ctx, clustersize.UpdateWindow(len(visits))/4)
 	}
 }
 

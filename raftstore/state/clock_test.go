@@ -44,7 +44,8 @@ func visitTimestamps(m protoreflect.Message, path string, visit func(path string
 	fields := m.Descriptor().Fields()
 	for i := range fields.Len() {
 		f := fields.Get(i)
-		if f.Message() == nil || f.IsMap() || f.ContainingOneof() != nil || f.Message() == m.Descriptor() { // a recursive field has no end
+		// Skip recursive fields too, because the traversal would never end.
+		if f.Message() == nil || f.IsMap() || f.ContainingOneof() != nil || f.Message() == m.Descriptor() {
 			continue
 		}
 		var next protoreflect.Message

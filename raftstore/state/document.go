@@ -13,7 +13,7 @@ import (
 
 const documentByStack = 0
 
-// KindDocument is the kind of Kubernetes objects.
+// KindDocument is the kind of documents. A document is a stored Kubernetes object.
 const KindDocument Kind = "document"
 
 // watermarkID is the ID of an internal document without content. If a stack has no record, this document's version is

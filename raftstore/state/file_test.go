@@ -118,7 +118,7 @@ func TestNewContentStartsRollout(t *testing.T) {
 	if !cmp.Equal(before.GetSpec(), web.GetSpec(), protocmp.Transform()) {
 		t.Error("the spec was changed")
 	}
-	// Other changes to the service keep its current revision.
+	// The rollback restores revision 1 of the secret, and a later write of the service must keep that revision.
 	back := web.GetHistory()[0]
 	s = storetest.Apply(t, s, state.RollBack("s1", web.GetSpecVersion(), web.GetUpdate(), back))
 	web, _ = s.Service("s1")
@@ -126,7 +126,7 @@ func TestNewContentStartsRollout(t *testing.T) {
 	if got := revisions(s); !slices.Equal(got, []uint64{1}) {
 		t.Errorf("after a rollback web has revisions %v", got)
 	}
-	// Storing the same content again moves the service to the current revision.
+	// Storing the same content again moves the service to the secret's newest revision.
 	s = revise(t, s, "two", false)
 	if got := revisions(s); !slices.Equal(got, []uint64{2}) || !slices.Equal(contents(s, "f1"), []string{"one", "two"}) {
 		t.Errorf("web has revisions %v, stored contents are %q", got, contents(s, "f1"))

@@ -16,7 +16,8 @@ import (
 	"github.com/muster/muster/raftstore/storetest"
 )
 
-// TestLoads checks that the loads and the irregular tasks together account for every unfinished task, also after a restore.
+// TestLoads checks that every unfinished task is accounted for: either in its node's totals (Loads), or in the list of
+// tasks that those totals omit (IrregularTasks). This must also be true after a restore.
 func TestLoads(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		s := storetest.State(t, state.PutNode(&raftpb.PutNode{Id: "n1"}), state.PutNode(&raftpb.PutNode{Id: "n2"}))

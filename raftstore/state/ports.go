@@ -189,7 +189,8 @@ func portIndex(s *clusterpb.Service) (texts []string) {
 func (o *objects) ownPorts(old *clusterpb.Service, next *clusterpb.ServiceSpec) map[port.Key]string {
 	own := make(map[port.Key]string)
 	for value := range o.nodes.values(nodeByPort) {
-		n := o.nodes.last(nodeByPort, value) // older releases also name the node with the highest ID
+		// Name the node with the highest ID, so that the error text is the same as in older releases.
+		n := o.nodes.last(nodeByPort, value)
 		for _, key := range port.OfNode(n) {
 			if key.String() == value {
 				own[key] = "node " + n.GetDescription().GetHostname() + " listens on it for the cluster"

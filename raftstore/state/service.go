@@ -242,7 +242,7 @@ func (tx *tx) withNewSpec(old *clusterpb.Service, next *raftpb.PutService) (*clu
 	return svc, nil
 }
 
-// dockerFormAfter returns the DockerForm field that a service has after a write. A rollback restores the form that was
+// dockerFormAfter returns the DockerForm field that a service has after a write. A rollback restores the value that was
 // stored with the earlier spec.
 func dockerFormAfter(old *clusterpb.Service, next *raftpb.PutService) *clusterpb.DockerForm {
 	if next.GetRollback() {

@@ -125,7 +125,8 @@ func changeStackObjects(tx *tx, c *raftpb.ChangeStack) error {
 	if err := cmp.Or(propagateStackFiles(tx, c, files), pauseServices(tx, c.GetPaused())); err != nil {
 		return err
 	}
-	if err := updateHosts(tx); err != nil { // before the sweep, which keeps the secrets of routes
+	// Update the routes before the sweep removes retired objects, because the sweep keeps any secret that a route uses.
+	if err := updateHosts(tx); err != nil {
 		return err
 	}
 	s := shallow(old)
@@ -250,7 +251,8 @@ func stageServices(tx *tx, puts []*raftpb.PutService) map[string]*clusterpb.Serv
 func putStaged(tx *tx, old *clusterpb.Service, p *raftpb.PutService, policy *clusterpb.AutoscalePolicy) error {
 	tx.services.delete(p.GetId())
 	if old != nil {
-		if policy == nil { // otherwise the service would keep its autoscaled replica count
+		// Clear the old policy first. Otherwise the service would keep its autoscaled replica count.
+		if policy == nil {
 			old = shallow(old)
 			old.Autoscale = nil
 		}

@@ -93,7 +93,7 @@ func (tx *tx) restore(item *raftpb.SnapshotItem) error {
 			return err
 		}
 	}
-	// Dropping the item would make this replica differ from the others.
+	// Fail, because dropping the item would make this replica differ from the others.
 	return errors.New("an object of a kind that this version of muster does not support")
 }
 

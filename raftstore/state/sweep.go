@@ -12,8 +12,8 @@ import (
 	"github.com/muster/muster/proto/volume"
 )
 
-// SweepStack removes the retired objects of a stack that are no longer in use. It also removes the
-// stack's record if no objects remain.
+// SweepStack removes the retired objects of a stack that are no longer in use. A retired object is an object that the
+// stack has scheduled for removal. SweepStack also removes the stack's record if no objects remain.
 func SweepStack(name string) *raftpb.Change {
 	return &raftpb.Change{Kind: &raftpb.Change_SweepStack{SweepStack: &raftpb.SweepStack{Name: name}}}
 }

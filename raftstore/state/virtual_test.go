@@ -235,7 +235,9 @@ func checkAddresses(t *rapid.T, s *state.State) {
 		for task := range s.TasksOf(svc.GetId()) {
 			for _, a := range task.GetAttachments() {
 				if !lifecycle.Ended(task.GetStatus().GetState()) {
-					named[a.GetNetworkId()] = named[a.GetNetworkId()] // the VIP may remain
+					// Add the key without changing its value. The service may keep a VIP while it has a task in the
+					// network.
+					named[a.GetNetworkId()] = named[a.GetNetworkId()]
 				}
 			}
 		}

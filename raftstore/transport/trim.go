@@ -30,8 +30,8 @@ func Trim(rpc raft.RPC, term, applied uint64) (raft.RPC, bool) {
 		if r.Term != term || r.LastLogIndex > applied {
 			break
 		}
-		// Installing this snapshot would revert the state, and the log may no longer have the entries that are
-		// needed to catch up again.
+		// Acknowledge the snapshot, but discard it. Installing it would revert the state, and the log may no longer
+		// have the entries that are needed to catch up again.
 		go func() {
 			_, err := io.Copy(io.Discard, rpc.Reader)
 			rpc.Respond(&raft.InstallSnapshotResponse{Term: term, Success: err == nil}, err)

@@ -48,7 +48,8 @@ func Creation(st *state.State, want *clusterpb.NetworkSpec) (*raftpb.CreateNetwo
 	if err := spec.ValidateNetwork(want); err != nil {
 		return nil, err
 	}
-	if strings.Contains(want.GetName(), ".") { // older managers would reject the services that use the network
+	// Allow a dot only from state format 3 on. Older managers would reject services that use such a network.
+	if strings.Contains(want.GetName(), ".") {
 		if err := format.Require(st.Cluster(), format.Third, "a dot in the name of a network"); err != nil {
 			return nil, err
 		}
@@ -107,7 +108,8 @@ func checkIngressCapacity(st *state.State, n *clusterpb.Network) error {
 func subnetsFor(st *state.State, next *clusterpb.Network) (subnets []string, err error) {
 	u, n := usesOf(st, next.GetId()), next.GetSpec()
 	v4, v6 := spec.AddrPools(st.Cluster())
-	if n.GetIngress() || kubename.Owner(n.GetLabels()) != "" { // the pods of all namespaces share one network
+	// The Kubernetes pod network is sized like the ingress network, because the pods of all namespaces share it.
+	if n.GetIngress() || kubename.Owner(n.GetLabels()) != "" {
 		v4 = ipam.ForIngress(v4)
 	}
 	for _, family := range []struct {

@@ -295,7 +295,8 @@ func TestUpdateRole(t *testing.T) {
 	if n, err := update("m2", clusterpb.NodeRole_NODE_ROLE_UNSPECIFIED); err != nil || n.GetSpec().GetRole() != worker {
 		t.Errorf("a spec without a role: %v, %v", n, err)
 	}
-	// Docker's clients always send the role, even to a cluster whose state format cannot store a requested role.
+	// An update with an unchanged role must succeed and store no role. Docker's clients always send the role, even to a
+	// cluster whose state format cannot store a requested role.
 	if n, err := update("w1", worker); err != nil || n.GetSpec().GetRole() != clusterpb.NodeRole_NODE_ROLE_UNSPECIFIED {
 		t.Errorf("update to the current role: %v, %v", n, err)
 	}

@@ -82,7 +82,7 @@ func TestFollowService(t *testing.T) {
 	checkRedacted(t, first, second, last)
 }
 
-// fakeLowWaterMark is a fake of the nodes' low-water mark.
+// fakeLowWaterMark fakes the low-water mark: the highest state index that every live node has applied.
 type fakeLowWaterMark struct {
 	mu    sync.Mutex
 	mark  uint64
@@ -131,7 +131,7 @@ func TestFollowServiceReportsRouted(t *testing.T) {
 	expect("after nodes applied the service", 0, true)
 	started := commit(state.CreateTask(&clusterpb.Task{Id: "t1", ServiceId: "s1", Slot: 1, Desired: lifecycle.Running, Spec: web().GetTask()}))
 	expect("with a task", 1, false)
-	nodes.rise(started - 1) // does not cover the task
+	nodes.rise(started - 1) // the nodes have not applied the task yet
 	nodes.rise(started)
 	expect("after nodes applied the task", 0, true) // the task is unchanged
 	commit(state.DeleteService("s1"))

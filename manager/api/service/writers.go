@@ -20,7 +20,7 @@ func secondWriterWarnings(s *clusterpb.ServiceSpec) (warnings []string) {
 	warn := func(setting, remedy string) {
 		warnings = append(warnings, fmt.Sprintf("with %s, the old and the new task write to %s at the same time, which can corrupt data: %s", setting, storage, remedy))
 	}
-	// A fixed host port makes every rollout stop-first.
+	// Ignore the update order if the service has a fixed host port, which makes every rollout stop-first.
 	if !slices.ContainsFunc(s.GetPorts(), port.IsFixedOnHost) {
 		if s.GetUpdate().GetOrder() == clusterpb.UpdateConfig_ORDER_START_FIRST {
 			warn("start-first updates", "use --update-order stop-first")

@@ -223,7 +223,8 @@ func (f *fixture) secret() (*clusterpb.File, string) {
 	return key, string(content)
 }
 
-// sweep does the controller's work and checks which kinds of objects remain.
+// sweep removes the stack's retired objects, as the stack controller would. It then checks which kinds of objects
+// remain.
 func (f *fixture) sweep(want string) {
 	f.t.Helper()
 	f.store.Commit(state.SweepStack("shop"))

@@ -109,7 +109,7 @@ func (n *neededItems) complete(item *systempb.Item, node *clusterpb.Node) {
 		if t, ok := n.state.Task(pod.TaskID(container)); ok {
 			item.Names, item.CreatedAt, item.Active = []string{pod.ShortName(t)}, t.GetCreatedAt(), !lifecycle.Ended(t.GetStatus().GetState())
 		}
-		item.Unused = false // the item is removed with its task
+		item.Unused = false // never pruned: the item is removed with its task
 		return
 	case kind == systempb.Kind_KIND_VOLUME:
 		recorded, _ := n.state.Volume(item.GetId())

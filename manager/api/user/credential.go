@@ -31,8 +31,8 @@ func (s *Server) AddCredential(ctx context.Context, r *accesspb.AddCredentialReq
 			if err != nil {
 				return nil, err
 			}
-			// The user logs in through OIDC. A credential added here would stay valid after the user's account at the
-			// identity provider is removed.
+			// Reject a user who logs in through OIDC. A credential added here would stay valid after the user's account
+			// at the identity provider is removed.
 			if u.GetIdentity() != nil {
 				return nil, fmt.Errorf(`user %s gets credentials only by "muster auth login": %w`, u.GetName(), errdefs.ErrFailedPrecondition)
 			}

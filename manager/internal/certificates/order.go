@@ -146,7 +146,7 @@ func (a *attempt) awaitNodes(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-risen:
-		case <-time.After(time.Second): // risen is nil until the dispatcher has started its term
+		case <-time.After(time.Second): // also poll: risen is nil until the dispatcher has started its term
 		}
 	}
 }

@@ -22,7 +22,7 @@ import (
 const (
 	// recheck is the longest wait for a renewal, because timers ignore jumps of the wall clock.
 	recheck = time.Hour
-	// keysDelay is the wait for the keys to be stored.
+	// keysDelay is the wait for the route CA's key and the ACME account key to be stored.
 	keysDelay = 10 * time.Millisecond
 )
 
@@ -63,7 +63,8 @@ func plan(s *state.State, name string, now time.Time) ([]*raftpb.Change, time.Du
 		return []*raftpb.Change{state.CreateRouteKeys(newKeys(s.Cluster().GetId(), now))}, keysDelay
 	}
 	directory, c := routes.Directory(s, h), h.GetCertificate()
-	// A certificate from the cluster's CA may not be valid yet if the previous leader's clock was ahead.
+	// If a certificate from the cluster's CA is not valid yet, replace the certificate. That case occurs if the
+	// previous leader's clock was ahead.
 	isCurrent := c != nil && c.GetDirectory() == directory && (directory != "" || !now.Before(c.GetNotBefore().AsTime()))
 	switch left := untilRenewal(c, now); {
 	case isCurrent && left > 0 && h.GetOrder() != nil:

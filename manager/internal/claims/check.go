@@ -93,8 +93,8 @@ func (l lookup) collision(svc *clusterpb.Service, created []access.Object) (acce
 				}
 				// A reference without labels has two possible origins. Either it was authorized for an
 				// object that has since been removed, or an admin wrote it. An admin is the likely
-				// author if the current spec has the reference and the new object does not belong to
-				// another stack.
+				// author if the current spec has the reference and the new object does not belong to another stack. In
+				// all other cases, treat the reference as a deployer's, by giving it the service's labels.
 				claim, owner := reference, o.Labels[stack.Label]
 				if len(claim.Labels) == 0 && (!Contains(current, reference) || owner != "" && owner != stack.Of(own)) {
 					claim.Labels = own.GetLabels()

@@ -17,8 +17,8 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// Follow sends the store's documents and the objects that they translate to, followed by their changes, until ctx is
-// done. Changes that arrive faster than they can be sent are coalesced.
+// Follow sends the store's documents (Kubernetes objects) and the muster objects that they translate to, followed by
+// their changes, until ctx is done. Changes that arrive faster than they can be sent are coalesced.
 func Follow(ctx context.Context, store *raftstore.Store, send func(*kubepb.FollowDocumentsResponse) error) error {
 	changes := raftstore.Follow(store)
 	defer changes.Close()

@@ -22,7 +22,8 @@ type Server struct {
 	Store once.Store
 }
 
-// WriteDocuments changes documents and the objects that they translate to in one log entry.
+// WriteDocuments changes documents (stored Kubernetes objects) and the muster objects that they translate to. All
+// changes go into one log entry.
 func (s *Server) WriteDocuments(ctx context.Context, r *kubepb.WriteDocumentsRequest) (*kubepb.WriteDocumentsResponse, error) {
 	resp := &kubepb.WriteDocumentsResponse{}
 	decide := authz.WithTagCheck(ctx, func(st *state.State) (change *raftpb.Change, err error) {
@@ -55,7 +56,7 @@ func (s *Server) AuthorizeRead(ctx context.Context, r *kubepb.AuthorizeRequest) 
 	if !r.GetShared() || !authz.IsRestricted(ctx) {
 		return resp, nil
 	}
-	resp.Stacks = []string{"default"} // exists without a document
+	resp.Stacks = []string{"default"} // this namespace exists even if it is not stored
 	for record := range state.Stacks(st) {
 		if record.GetDocumentsVersion() != 0 {
 			resp.Stacks = append(resp.Stacks, record.GetId())

@@ -1,5 +1,6 @@
 // Package kubeowned keeps the ordinary API from changing objects that were translated from Kubernetes objects. Such a
-// change would make an object differ from its document, or forge an identity that network policies rely on.
+// change would make an object differ from the stored Kubernetes object, or forge an identity that network policies rely
+// on.
 package kubeowned
 
 import (

@@ -28,7 +28,7 @@ func adjacentIDs(random func() string) func() string {
 			return next
 		}
 		if calls++; calls <= randomIDs {
-			counter, _ = strconv.ParseUint(next[:counterLength], counterBase, 64) // a valid ID is a number
+			counter, _ = strconv.ParseUint(next[:counterLength], counterBase, 64) // cannot fail for a valid ID
 			return next
 		}
 		counter = (counter + 1) % counterRange

@@ -22,7 +22,7 @@ func (p planner) run(tasks []*clusterpb.Task, slots []slot.Slot, missing []slot.
 		case !open:
 			changes = append(changes, finish(s, cmp.Or(job.TimeoutMessage(job.Current(p.svc.GetJob())), "its run has ended"))...)
 		case s.Completed(p.svc):
-			// The slot may still have a replacement task. That happens if the original task was presumed
+			// Stop any replacement task that the slot still has. Such a task exists if the original task was presumed
 			// lost with its node but completed anyway.
 			changes = append(changes, finish(s, "another task has completed")...)
 		case s.Begun(p.svc):

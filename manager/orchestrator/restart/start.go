@@ -13,7 +13,8 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// Controller starts held tasks when they are due. Its keys are services.
+// Controller starts held tasks when they are due. A held task is waiting for its restart delay, or for its predecessor
+// to stop. The controller's keys are services.
 func Controller() *control.Controller {
 	return &control.Controller{
 		Name:   "start",

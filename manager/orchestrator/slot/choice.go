@@ -36,9 +36,9 @@ func TemplateFor(svc *clusterpb.Service, s Slot) Template {
 
 // TemplateForNew returns the template for the first task of a new slot, given the existing slots. During a rollout,
 // the template has the last known-good spec, which is also the spec that a rollback restores. There are two
-// exceptions. First, if the service has no slots and its rollout is not held (see [rollout.IsHeld]), the rollout has
-// nothing to replace, so the template has the new spec. Second, an ordered service gets the new spec, because its
-// rollout would begin with the new slots anyway.
+// exceptions. First, if the service has no slots and its rollout is neither paused nor in its canary phase (see
+// [rollout.IsHeld]), the rollout has nothing to replace, so the template has the new spec. Second, an ordered service
+// gets the new spec, because its rollout would begin with the new slots anyway.
 func TemplateForNew(svc *clusterpb.Service, slots []Slot) Template {
 	state := svc.GetUpdate().GetState()
 	if rollout.IsOver(state) || rollout.IsRollback(state) || (len(slots) == 0 || spec.IsOrdered(svc.GetSpec())) && !rollout.IsHeld(svc) {

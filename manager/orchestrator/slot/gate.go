@@ -10,8 +10,9 @@ import (
 	"github.com/muster/muster/proto/spec"
 )
 
-// Blocked returns the reason why an unassigned task cannot be scheduled while its service is blocked, or "". A
-// replacement that has an earlier, complete spec is not blocked.
+// Blocked returns the reason why an unassigned task cannot be scheduled while its service is blocked, or "". A service
+// is blocked while its spec is incomplete, for example because a ConfigMap is missing. A replacement that has an
+// earlier, complete spec is not blocked.
 func Blocked(svc *clusterpb.Service, t *clusterpb.Task) string {
 	switch {
 	case Obsolete(svc, t):

@@ -43,14 +43,15 @@ func differByNode(svc *clusterpb.Service, slots []Slot, nodes Cluster) (gone []S
 		switch {
 		case next.Suits(suited[i]):
 			missing = append(missing, New{s, next})
-		case !rollout.IsHeld(svc): // the previous spec did not suit this node
+		case !rollout.IsHeld(svc):
+			// The node suits only the new spec, so the slot starts with that spec.
 			missing = append(missing, New{s, now})
 		}
 	}
 	return gone, missing
 }
 
-// suits reports whether the node suits the spec of any wanted task of the slot.
+// suits reports whether the node suits the spec of at least one of the slot's tasks. Only tasks that should run count.
 func (s Slot) suits(n *clusterpb.Node) bool {
 	return slices.ContainsFunc(s.Wanted(), func(t *clusterpb.Task) bool {
 		return Template{Spec: t.GetSpec(), Images: t.GetImages()}.Suits(n)
@@ -76,7 +77,8 @@ func Rests(svc *clusterpb.Service, n *clusterpb.Node) bool {
 // Within returns the slots that a rollout can change now. It omits the slots of nodes that take no
 // tasks (see [Rests]) or do not suit the spec, because a new task there would only wait.
 func Within(svc *clusterpb.Service, slots []Slot, nodes Nodes) []Slot {
-	if spec.IsOrdered(svc.GetSpec()) { // surplus slots may be waiting for their turn to stop
+	// Omit the slots above the replica count. In an ordered service, they may still be waiting for their turn to stop.
+	if spec.IsOrdered(svc.GetSpec()) {
 		return slices.DeleteFunc(slices.Clone(slots), func(s Slot) bool { return s.Number > spec.Replicas(svc.GetSpec()) })
 	}
 	if !spec.IsGlobal(svc.GetSpec()) {

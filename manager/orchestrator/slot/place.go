@@ -103,8 +103,8 @@ func HandsOver(svc *clusterpb.Service) bool {
 	return allowsOverlap(svc) && !requested && (spec.IsOrdered(svc.GetSpec()) || len(spec.SingleWriterStorage(svc.GetSpec())) > 0)
 }
 
-// StandsBy reports whether t is a held replacement for the task "old", and the old task has not been requested to
-// stop yet.
+// StandsBy reports whether t is a held replacement for the task "old", and the old task has not been requested to stop
+// yet. A held task starts only after its predecessor has stopped.
 func StandsBy(t, old *clusterpb.Task) bool {
 	return t.GetHold() && t.GetPredecessor() == old.GetId() && lifecycle.Wanted(t) && lifecycle.Wanted(old) && old.GetNodeId() != ""
 }

@@ -28,7 +28,7 @@ type Template struct {
 	Ports       []*clusterpb.Port
 	// Run is the number of the current run of a job.
 	Run uint64
-	// Blocked is set if the service is blocked.
+	// Blocked is set if the service's new tasks must not be scheduled (ServiceSpec.blocked).
 	Blocked bool
 }
 

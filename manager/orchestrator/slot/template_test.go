@@ -39,7 +39,7 @@ func ofVersion(v uint64) *clusterpb.Task {
 	return t
 }
 
-// The replacement of a failed task must not advance a held rollout.
+// The replacement of a failed task must not advance a rollout that is paused or awaits promotion.
 func TestReplacementDuringARollout(t *testing.T) {
 	const (
 		updating       = clusterpb.UpdateStatus_STATE_UPDATING

@@ -116,7 +116,7 @@ func (s *scenario) scale(replicas uint32) {
 	})
 }
 
-// TestUnstartedSlotsKeepTheirSpec checks that while a rollout is running or held, only the rollout gives a slot the new
+// TestUnstartedSlotsKeepTheirSpec checks that until a rollout is over, only the rollout gives a slot the new
 // spec. Tasks that other controllers create in unstarted slots must keep the old spec.
 func TestUnstartedSlotsKeepTheirSpec(t *testing.T) {
 	held := map[string]struct {

@@ -32,7 +32,7 @@ func TestAnyInterleaving(t *testing.T) {
 			Promote:         clusterpb.UpdateConfig_Promote(rapid.IntRange(0, 2).Draw(t, "promote")),
 		}
 		replicas, onEach := uint32(4), rapid.Bool().Draw(t, "global")
-		if onEach { // one task per node leaves no room for a canary
+		if onEach { // a global service has one task per node, so disable canaries
 			replicas, cfg.Canary = 3, 0
 		}
 		s := start(t, replicas, cfg, func(spec *clusterpb.ServiceSpec) {

@@ -11,7 +11,7 @@ import (
 	"github.com/muster/muster/proto/spec"
 )
 
-// outdated returns the slot's wanted tasks that are out of date.
+// outdated returns the slot's wanted tasks that are out of date. A task is wanted if it should run now or later.
 func (p *planner) outdated(s slot.Slot) (out []*clusterpb.Task) {
 	for _, t := range s.Wanted() {
 		if p.dates.OutOfDate(t) {

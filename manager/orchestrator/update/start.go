@@ -19,7 +19,9 @@ import (
 func (p *planner) startSlots() {
 	waiting := p.waiting()
 	if len(waiting) > 0 && p.unmet != "" {
-		p.status.Blocked = p.unmet // the new spec may need a migration that has not completed
+		// Start no slot while a dependency is unmet. For example, the new spec may need a migration that has not
+		// completed.
+		p.status.Blocked = p.unmet
 		return
 	}
 	available := p.slotsToStart(len(waiting))
@@ -68,7 +70,7 @@ func (p *planner) replace(s slot.Slot) []*raftpb.Change {
 	live := withoutLost(old, p.nodes.Node)
 	kept := longestServing(live)
 	if i := slices.IndexFunc(live, lifecycle.Unready); kept == nil && i >= 0 {
-		kept = live[i] // an unready task may recover long before the new task serves
+		kept = live[i] // keep an unready task: it may recover long before the new task serves
 	}
 	t := next.Successor(p.id(), s, s.Newest(), p.now)
 	t.DesiredReason = priorObstacle(p.svc, s, p.nodes.Node)

@@ -28,8 +28,8 @@ func priorObstacle(svc *clusterpb.Service, s slot.Slot, nodes slot.Nodes) string
 	return ""
 }
 
-// withoutLost drops the tasks of down and removed nodes. Such a task can keep the desired state RUNNING while it has a
-// standby, but it serves no traffic.
+// withoutLost drops the tasks of down and removed nodes. Such a task can keep the desired state RUNNING until its
+// replacement has a node, but the lost task serves no traffic.
 func withoutLost(tasks []*clusterpb.Task, nodes slot.Nodes) []*clusterpb.Task {
 	return slices.DeleteFunc(slices.Clone(tasks), func(t *clusterpb.Task) bool { return slot.Lost(t, nodes) != "" })
 }
@@ -57,8 +57,8 @@ func causes(reason string) []string {
 	return parts
 }
 
-// withoutUnhealthy drops a global service's slots on unwell nodes, unless the rollout has already started those slots. An
-// unwell node keeps its task but would not accept the replacement.
+// withoutUnhealthy drops a global service's slots on unhealthy nodes (state UNWELL), unless the rollout has already
+// started those slots. An unhealthy node keeps its task but would not accept the replacement.
 func withoutUnhealthy(slots []slot.Slot, u *clusterpb.UpdateStatus, nodes slot.Nodes) []slot.Slot {
 	return slices.DeleteFunc(slices.Clone(slots), func(s slot.Slot) bool {
 		n, _ := nodes(s.Node)

@@ -20,7 +20,7 @@ func (p *planner) watch() {
 	for _, s := range p.slots {
 		byNumber[s.Number] = s
 	}
-	// The service may have been scaled down meanwhile.
+	// Drop the entries of slots that no longer exist, for example after a scale-down.
 	p.status.Progress = slices.DeleteFunc(p.status.GetProgress(), func(e *clusterpb.SlotUpdate) bool {
 		_, ok := byNumber[e.GetSlot()]
 		return !ok
@@ -41,7 +41,8 @@ func (p *planner) watchSlot(e *clusterpb.SlotUpdate, s slot.Slot) {
 	switch deferred := rollout.IsDeferred(e); {
 	case deferred && t.GetId() == e.GetTaskId() && t.GetNodeId() == "":
 		return
-	case deferred: // the deferred slot has a node now; monitor it like any other slot
+	case deferred:
+		// The rollout skipped this slot as unschedulable, but the slot has a node now. Monitor it like any other slot.
 		e.StartedAt, e.DoneAt, e.TaskId = timestamppb.New(p.now), nil, ""
 	case stillUnplaced(t):
 		e.RunningAt, e.DoneAt, e.TaskId, e.Err = nil, timestamppb.New(p.now), t.GetId(), ""
@@ -131,8 +132,8 @@ func (p *planner) monitorEnd(since time.Time) time.Time {
 	return end
 }
 
-// checkDeadline fails a slot whose task takes too long to start running. While the task is held, the
-// deadline is extended by the time that its predecessor may take to stop.
+// checkDeadline fails a slot whose task takes too long to start running. While the task waits for its predecessor, the
+// deadline is extended by the time that the predecessor may take to stop.
 func (p *planner) checkDeadline(e *clusterpb.SlotUpdate, s slot.Slot) {
 	allowed := spec.ProgressDeadline(p.cfg)
 	since, t := slotStartTime(p.status, e), p.upToDateTask(s)

@@ -107,9 +107,9 @@ func deepestFirst(a, b fault) int {
 	return cmp.Or(cmp.Compare(depth(a.cause), depth(b.cause)), cmp.Compare(len(b.peers), len(a.peers)))
 }
 
-// addFaults adds each cause to the chain. If several nodes report a cause, the chain shows the report from the most
-// likely source, and only names the other nodes. addFaults returns the findings of the chosen nodes, root cause
-// first.
+// addFaults adds each cause to the chain of evidence. If several nodes report a cause, the chain shows the report from
+// the most likely source, and only names the other nodes. addFaults returns the findings of the chosen nodes, root
+// cause first.
 func (c *chain) addFaults(faults []fault) (findings []finding) {
 	slices.SortStableFunc(faults, deepestFirst)
 	for len(faults) > 0 {

@@ -17,7 +17,7 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// follow adds the stages that a task has reached to the chain, and adds the nodes involved to
+// follow records in the chain of evidence which stages a task has reached, and adds the nodes involved to
 // c.parties.
 func (c *Case) follow(f taskDiagnosis) {
 	t := f.witness
@@ -143,7 +143,7 @@ func listensOn(t *clusterpb.Task) (ports []uint32) {
 	return slices.Compact(ports)
 }
 
-// listeners checks that the followed task listens on the ports that receive traffic.
+// listeners checks that the task being diagnosed listens on the ports that receive traffic.
 func (c *Case) listeners(report *whypb.ExamineResponse, steps *chain) []finding {
 	if len(report.GetSilentPorts()) == 0 {
 		return nil

@@ -16,7 +16,7 @@ const (
 	maxCounted = 1000
 )
 
-// diagnoseRuns adds a job's current run to the chain, and reports runs that do not finish.
+// diagnoseRuns adds a job's current run to the chain of evidence, and reports runs that do not finish.
 func (c *Case) diagnoseRuns() []finding {
 	status, name := c.service.GetJob(), c.service.GetSpec().GetName()
 	run, all := job.Current(status), status.GetRuns()

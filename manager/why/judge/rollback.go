@@ -24,9 +24,9 @@ func (c *Case) insteadOfRollback() string {
 	return ""
 }
 
-// failedAlike checks the followed task's slot at the time when an update replaced the given spec version. It reports
-// whether the slot was already failing in the same way as now. The result is false if the tasks of that version are no
-// longer in the history.
+// failedAlike reports whether the slot of the task being diagnosed (c.followed) was already failing in the same way
+// under the given spec version. It checks the slot's last attempts before an update replaced that version. The result
+// is false if the tasks of that version are no longer in the history.
 func (c *Case) failedAlike(specVersion uint64) bool {
 	now := c.followed
 	if !lifecycle.EndedByItself(now.GetStatus().GetState()) || now.GetSpecVersion() == specVersion {

@@ -18,7 +18,7 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// Service opens a case about a service. The chain follows the task with the most severe finding.
+// Service opens a case about a service. The response's chain of evidence traces the task with the most severe finding.
 func Service(st *state.State, svc *clusterpb.Service, now time.Time) *Case {
 	c := &Case{state: st, now: now, service: svc}
 	name := svc.GetSpec().GetName()

@@ -58,7 +58,8 @@ func diagnoseTask(st *state.State, t *clusterpb.Task, now time.Time) taskDiagnos
 		f.cause, f.text = whypb.Cause_CAUSE_STARTING, name+" is "+stateOf(t, now)
 	case len(earlier) > 0 && !recovered(t, earlier, now):
 		f.finding, f.witness = diagnoseExit(st, earlier[0]), earlier[0]
-	case t.GetAttempt() > 1 && slot.Uptime(t, now) < probation.Min: // the failed predecessors are no longer in the history
+	case t.GetAttempt() > 1 && slot.Uptime(t, now) < probation.Min:
+		// Detect the crash loop by the attempt count, because the failed predecessors are no longer in the history.
 		f.cause, f.text = whypb.Cause_CAUSE_CRASH_LOOP, fmt.Sprintf("%s was restarted %d times in a row%s", name, t.GetAttempt(), detail(t.GetDesiredReason()))
 	case failing(pod.Health(status, culprit(t))):
 		f.cause, f.text = whypb.Cause_CAUSE_UNHEALTHY, name+containerSuffix(t)+" fails its health check"+lastResult(pod.Health(status, culprit(t)))

@@ -11,9 +11,9 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// volumeRemedies returns the commands that unblock the followed task if the task is waiting for a volume's data. If the
-// remedies for the given cause remove a node from the cluster, volumeRemedies also explains how that removal affects
-// volumes.
+// volumeRemedies returns the commands that unblock the task being diagnosed, if that task is waiting for a volume's
+// data. If the remedies for the given cause remove a node from the cluster, volumeRemedies also explains how that
+// removal affects volumes.
 func (c *Case) volumeRemedies(cause whypb.Cause) (lines []string) {
 	var names []string
 	if t := c.followed; c.waitsForVolume {
@@ -26,7 +26,8 @@ func (c *Case) volumeRemedies(cause whypb.Cause) (lines []string) {
 	}
 	if cause == whypb.Cause_CAUSE_NODE_UNREACHABLE || cause == whypb.Cause_CAUSE_CERTIFICATE_EXPIRED {
 		for _, p := range c.parties {
-			// Users with a scope must not learn the names of other volumes on the node.
+			// Do not list the volumes, because users with a scope must not learn the names of other volumes on the
+			// node.
 			if stored := state.DataOn(c.state, p.node); len(stored) > 0 && !lifecycle.Connected(p.node) {
 				lines = append(lines, fmt.Sprintf("%s has volumes with data (muster volume ls). If it is removed or leaves, their services wait until it joins again.", lifecycle.NodeName(p.node)))
 			}

@@ -30,7 +30,7 @@ func Records(before, after *state.State, cmd *raftpb.Command, out state.Outcome)
 	d := &diff{before: before, after: after}
 	if cmd.GetCall() != nil {
 		records = append(records, &auditpb.Record{
-			// The index alone is not unique: a restored cluster reuses indexes.
+			// The ID includes the time as well as the index, because a restored cluster reuses indexes.
 			Id:   fmt.Sprintf("%d-%x", after.Index, cmd.GetProposedAt().AsTime().UnixNano()),
 			Time: timestamppb.New(after.Time), Call: proto.CloneOf(cmd.GetCall()), Result: audit.OK, Objects: d.objects(out.Touched),
 		})
@@ -99,7 +99,7 @@ func (d *diff) objects(touched []state.Ref) []*auditpb.Object {
 		seen[key] = true
 		switch o := d.object(key); {
 		case o.GetType() == event.Cluster && len(o.GetChanges()) == 0: // bookkeeping only
-		case o.GetType() == "": // the watermark of documents
+		case o.GetType() == "": // an internal document that only stores a version
 		case ref.Kind == state.KindDocument:
 			documents = append(documents, o)
 		case ref.Kind == state.KindStack:

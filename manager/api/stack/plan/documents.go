@@ -47,8 +47,8 @@ type partial struct {
 // StoredImages resolves the name of an image that was loaded or built in the cluster.
 type StoredImages func(st *state.State, name string) (*clusterpb.ResolvedImage, bool)
 
-// Documents plans a write of documents and of the objects that they translate to. Unlike [Apply], it does not try the
-// change on the state machine.
+// Documents plans a write of documents (stored Kubernetes objects) and of the muster objects that they translate to.
+// Unlike [Apply], it does not try the change on the state machine.
 func Documents(st *state.State, stored StoredImages, r *kubepb.WriteDocumentsRequest) (change *raftpb.Change, warnings []string, err error) {
 	record, _ := state.Stack(st, r.GetStack())
 	p := partial{write: r, stored: stored, planner: &planner{
@@ -252,7 +252,9 @@ func (p partial) planOwnedFile(want *clusterpb.DeclaredFile) error {
 func (p partial) planClaim(want *clusterpb.DeclaredVolume) error {
 	k := volumeKey(want.GetSpec())
 	live := volumeapi.Named(p.before, k.name)
-	if live == nil || stack.Of(live.GetSpec()) != "" { // planVolume leaves a volume unchanged if it belongs to no stack
+	// Skip the ownership check for an existing volume that belongs to no stack. planVolume leaves such a volume
+	// unchanged.
+	if live == nil || stack.Of(live.GetSpec()) != "" {
 		if err := p.claim(k, want.GetSpec().GetLabels()); err != nil {
 			return err
 		}
@@ -267,10 +269,12 @@ func (p partial) planClaim(want *clusterpb.DeclaredVolume) error {
 		}
 		return nil
 	case stack.Of(live.GetSpec()) != "" && !volume.SingleNode(live):
-		// A StatefulSet's pod created the volume before its claim existed. An existing volume cannot get a policy.
+		// A StatefulSet's pod created the volume before its claim existed. Leave the volume unchanged, because a policy
+		// cannot be added to an existing volume.
 		return nil
 	}
-	p.cancelRemoval(k) // the earlier volume may be gone but not yet swept
+	// An earlier volume of this name may be gone but still listed for removal. Cancel that removal.
+	p.cancelRemoval(k)
 	return p.planVolume(want)
 }
 
@@ -300,7 +304,9 @@ func (p partial) planWorkload(want *clusterpb.DeclaredService) error {
 		p.change.Paused[put.GetId()] = paused
 	}
 	if live != nil && proto.Equal(declareService(live), want) {
-		return nil // the state machine gives the service any new content of its secrets and configs
+		// The service needs no write. If its secrets or configs have new content, the state machine updates the
+		// service.
+		return nil
 	}
 	p.change.Services = append(p.change.Services, put)
 	if want.GetAutoscale() != nil {

@@ -9,7 +9,8 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// Members holds the objects that carry a stack's label and are not retired. Each list is sorted by name.
+// Members holds the objects that carry a stack's label and are not retired (scheduled for removal). Each list is sorted
+// by name.
 type Members struct {
 	services []*clusterpb.Service
 	networks []*clusterpb.Network

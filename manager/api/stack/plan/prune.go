@@ -15,8 +15,9 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// A member that is no longer declared is either retired, or stays as an orphan. An orphan
-// is part of the next revision, so that a rollback to that revision does not prune it.
+// A member is an object that belongs to the stack. A member that is no longer declared is either retired (scheduled for
+// removal), or stays as an orphan. An orphan is part of the next revision, so that a rollback to that revision does not
+// prune it.
 
 // prune retires an undeclared member if pruning is requested and the member is unused. It reports
 // whether the member stays.

@@ -27,7 +27,8 @@ func Rollback(ctx context.Context, st *state.State, name string, to *clusterpb.S
 		}
 		f.Content = was.GetContent()
 	}
-	for _, s := range set.GetServices() { // a current login is more likely to work than the revision's login
+	// Prefer each service's current registry login, which is more likely to work than the login in the revision.
+	for _, s := range set.GetServices() {
 		live, _ := st.ServiceByName(s.GetSpec().GetName())
 		then := s.GetSpec()
 		s.Spec = credential.Redact(then)

@@ -1,5 +1,5 @@
-// Command muster runs containers on a cluster. It is the client and, as
-// "muster daemon", the node. On macOS and Windows, it is only the client.
+// Command muster runs containers on a cluster. The same binary is both the client and the node daemon ("muster
+// daemon"). On macOS and Windows, it is only the client.
 package main
 
 import (

@@ -18,7 +18,7 @@ type authenticator struct {
 	scheme    string
 	sessions  *session.Store
 	flows     sso.Flows
-	ssoStarts *quota.Failures // counts every attempt
+	ssoStarts *quota.Failures // counts every single sign-on attempt, not only the failures
 }
 
 func newAuthenticator(cfg Config, scheme string, sessions *session.Store) *authenticator {

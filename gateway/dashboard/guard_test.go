@@ -58,8 +58,8 @@ func send(s *Server, role session.Role, request string, headers ...string) *http
 	return w
 }
 
-// lowestLinkRole returns the lowest link role that a route may accept. A session that was started with a link may make
-// its API calls as root, so these rules are the only limit on such a session.
+// lowestLinkRole returns the lowest role of a sign-in link that a route may accept. A session that was started with a
+// link may make its API calls as root, so these rules are the only limit on such a session.
 func lowestLinkRole(rt ui.Route) session.Role {
 	var (
 		// These pages show only values that a viewer must not see.

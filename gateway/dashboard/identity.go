@@ -28,15 +28,15 @@ var root = &clusterpb.User{Name: "root", Grants: []*clusterpb.Grant{{Role: acces
 // the previous record. That is safe, because the cluster authorizes every call again. If the credential is no longer
 // valid, identify ends the session and returns Unauthenticated.
 func (a *authenticator) identify(ctx context.Context, req *ui.Request, sess *session.Session) error {
-	// A link session makes its calls over the dashboard's own connection. If that connection is a daemon's socket, the
-	// caller is always root.
+	// A session that was started with a one-time link makes its calls over the dashboard's own connection. If that
+	// connection is a daemon's socket, the caller is always root.
 	if isRoot := sess.User == "" && a.cfg.Users || sess.Account.Load() == root; !isRoot {
 		ctx, cancel := context.WithTimeout(ctx, identityTimeout)
 		defer cancel()
 		switch r, err := accesspb.NewUserServiceClient(req.Conn).WhoAmI(ctx, &accesspb.WhoAmIRequest{}); {
 		case errdefs.IsUnauthorized(err):
 			a.sessions.End(sess.ID)
-			if sess.OwnsCredential { // the cluster's error names a CLI command
+			if sess.OwnsCredential { // replace the cluster's error, whose remedy is a CLI command
 				return errdefs.ErrUnauthenticated.WithMessage("your login has expired or was revoked: sign in again")
 			}
 			return err

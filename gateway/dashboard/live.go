@@ -35,7 +35,7 @@ func page(subject ui.Finder, content ui.Content) ui.Handler {
 			follow(r.Context(), out, req, func(ctx context.Context) *ui.Page {
 				if err := req.Authorize(ctx); err != nil {
 					denied := deniedPage(req, err)
-					denied.Refresh = ui.RefreshSlow // the role may be granted again
+					denied.Refresh = ui.RefreshSlow // keep refreshing, because the role may be granted again
 					return denied
 				}
 				return ui.Load(ctx, req, subject, content)
@@ -64,10 +64,11 @@ func follow(ctx context.Context, out *eventWriter, req *ui.Request, load func(co
 		}
 		rest := max(reloadDelayFactor*time.Since(start), minReloadDelay)
 		if p.Err != nil && p.Data == nil {
-			rest = min(rest, pingInterval) // the load was slow because it waited for a leader
+			// Cap the delay. The failed load was slow because it waited for a leader, not because it was expensive.
+			rest = min(rest, pingInterval)
 		}
 		if errors.Is(cmp.Or(p.Err, previous), ui.ErrDisconnected) {
-			rest, p.Refresh = minReloadDelay, 0 // waiting for a connection puts no load on the cluster
+			rest, p.Refresh = minReloadDelay, 0 // retry soon: waiting for a connection costs the cluster nothing
 		}
 		previous = p.Err
 		keepAlive(ctx, out, rest)

@@ -43,7 +43,8 @@ func (a *authenticator) requireSignIn(w http.ResponseWriter, r *http.Request, re
 func (a *authenticator) writeSignIn(w http.ResponseWriter, r *http.Request, status int, n ui.Notice) {
 	n.AskLink, n.AskToken = true, a.cfg.Users
 	if a.cfg.Users {
-		cluster, _ := staleCluster(r.Context(), a.cfg.Connect) // on error, the other methods remain
+		// On error, the page omits single sign-on and still offers the other methods.
+		cluster, _ := staleCluster(r.Context(), a.cfg.Connect)
 		if issuer, err := url.Parse(cluster.GetSpec().GetOidc().GetIssuer()); err == nil {
 			n.Provider, n.RedirectURI = issuer.Host, a.redirectURI(r)
 		}

@@ -30,7 +30,7 @@ const maxConnections, maxConnectionsPerAddr = 1024, 64
 
 const (
 	// maxRequests limits the in-flight requests, which are mostly live pages and shells. It applies to each session of
-	// a signed-in user. Link sessions share one limit per role.
+	// a signed-in user. Sessions that were started with a one-time link share one limit per role.
 	maxRequests  = 32
 	readTimeout  = 10 * time.Second
 	writeTimeout = time.Minute

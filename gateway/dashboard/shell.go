@@ -114,14 +114,15 @@ func (t *terminal) show(ctx context.Context, output []byte) error {
 func (t *terminal) listen(ctx context.Context, log *slog.Logger, sessionID string) {
 	input := make(chan []byte, inputQueue)
 	defer close(input)
-	defer t.hangUp(errors.New("internal error")) // only a panic leaves the cause unset
+	// This cause takes effect only after a panic. Every other return has already set its own cause.
+	defer t.hangUp(errors.New("internal error"))
 	ui.Background(log, func() {
 		for data := range input {
 			_ = t.stream.Send(&insidepb.OpenSessionRequest{Kind: &insidepb.OpenSessionRequest_Stdin{Stdin: data}})
 		}
 	})
 	for {
-		// A canceled Read would close the socket before the result is sent.
+		// Read without cancellation, because a canceled Read would close the socket before the result is sent.
 		switch kind, data, err := t.socket.Read(context.WithoutCancel(ctx)); {
 		case err != nil:
 			t.hangUp(err)

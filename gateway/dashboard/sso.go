@@ -55,7 +55,7 @@ func (a *authenticator) startSSO(w http.ResponseWriter, r *http.Request) {
 		a.rejectSignIn(w, r, next, err)
 		return
 	}
-	// The provider's redirect is a cross-site request, which would not include a strict cookie.
+	// Use SameSite=Lax. The provider's redirect is a cross-site request, which would not include a strict cookie.
 	setCookie(w, r, ssoCookieName(r), browser, http.SameSiteLaxMode, int(sso.Lifetime.Seconds()))
 	http.Redirect(w, r, target, http.StatusSeeOther)
 }

@@ -120,8 +120,8 @@ func submatches(t *testing.T, glob, expression string) (all [][]string) {
 }
 
 // The in-process cluster cannot run standalone containers, bridges or builds. For an operation that needs those, a
-// real-node scenario replaces the golden exchange. The scenario's comment lists the operations that the scenario calls,
-// in lines such as
+// real-node scenario replaces the golden exchange (a recorded request and response). The scenario's comment lists the
+// operations that the scenario calls, in lines such as
 //
 //	// Engine API: POST /containers/create, DELETE /containers/{id}
 func TestEveryServedOperationHasAGoldenExchange(t *testing.T) {

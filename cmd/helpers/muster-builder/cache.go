@@ -93,7 +93,7 @@ func (c *cacheService) save(ctx context.Context, path string) error {
 		return err
 	}
 	for _, r := range usage.GetRecords() {
-		r.InUse = false // a canceled build may not have released it yet
+		r.InUse = false // all builds have ended, but a canceled build may not have released the record yet
 	}
 	data, err := proto.Marshal(usage)
 	if err != nil {

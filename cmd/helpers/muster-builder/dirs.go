@@ -40,7 +40,7 @@ func prepareDirs(ctx context.Context, cfg buildconfig.Config) (lock *os.File, er
 	if err := unix.Flock(int(lock.Fd()), unix.LOCK_EX); err != nil {
 		return nil, errors.Join(fmt.Errorf("lock %s: %w", cfg.StateDir, err), lock.Close())
 	}
-	// BuildKit mounts snapshots and secrets in the temporary directory.
+	// Put the temporary directory inside the run directory, because BuildKit mounts snapshots and secrets there.
 	temp := filepath.Join(cfg.RunDir, "tmp")
 	err = errors.Join(os.RemoveAll(cfg.UsageFile()), removeLeftovers(ctx, cfg), os.MkdirAll(temp, 0o700), os.MkdirAll(contextsDir(cfg), 0o700))
 	if err == nil && len(temp) <= maxTempDir {
@@ -67,7 +67,8 @@ func removeLeftovers(ctx context.Context, cfg buildconfig.Config) error {
 	if err := unmountAll(cfg.RunDir); err != nil {
 		return err
 	}
-	if filepath.IsAbs(cfg.CgroupParent) { // systemd removes the scopes in a slice
+	// A parent that is not a path is a systemd slice. It needs no cleanup, because systemd removes the scopes in it.
+	if filepath.IsAbs(cfg.CgroupParent) {
 		removeCgroups(cfg.CgroupParent)
 	}
 	return errors.Join(os.RemoveAll(cfg.RunDir), os.RemoveAll(contextsDir(cfg)))
@@ -87,7 +88,8 @@ func unmountAll(dir string) error {
 	}
 	slices.SortFunc(mounts, func(a, b *mountinfo.Info) int { return cmp.Compare(b.Mountpoint, a.Mountpoint) })
 	for _, m := range mounts {
-		// BuildKit may still be unmounting the steps of a canceled build.
+		// Tolerate a mount that is already gone, because BuildKit may still be unmounting the steps of a canceled
+		// build.
 		if err := unix.Unmount(m.Mountpoint, unix.MNT_DETACH); err != nil && !errors.Is(err, unix.EINVAL) && !errors.Is(err, unix.ENOENT) {
 			return fmt.Errorf("unmount %s: %w", m.Mountpoint, err)
 		}

@@ -16,7 +16,7 @@ func buildDecoded(ctx context.Context, c gatewayclient.Client, build gatewayclie
 	if err != nil || res == nil {
 		return res, err
 	}
-	// BuildKit accepts only its own references in a result.
+	// Unwrap the references, because BuildKit accepts only its own references in a result.
 	return result.ConvertResult(res, func(ref gatewayclient.Reference) (gatewayclient.Reference, error) {
 		if wrapped, ok := ref.(decodingRef); ok {
 			return wrapped.Reference, nil

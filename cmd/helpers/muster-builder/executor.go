@@ -52,7 +52,7 @@ func newRunc(cfg buildconfig.Config, opt base.WorkerOpt, script, flags, cgroupPa
 	return runcexecutor.New(runcexecutor.Opt{
 		Root: bundlesDir(cfg), CommandCandidates: []string{script}, DefaultCgroupParent: cgroupParent,
 		DNS:             &oci.DNSConfig{Nameservers: []string{nameServer}},
-		OOMScoreAdj:     new(0), // do not inherit the daemon's protection
+		OOMScoreAdj:     new(0), // do not inherit the daemon's protection from the OOM killer
 		ApparmorProfile: cfg.AppArmorProfile,
 		ResourceMonitor: opt.ResourceMonitor,
 	}, opt.NetworkProviders)

@@ -15,7 +15,7 @@ import (
 	"github.com/opencontainers/go-digest"
 )
 
-// The builds share BuildKit's cache of logins, as in one builder.
+// The builds in this test share BuildKit's cache of logins, like the builds of one builder process.
 func TestRegistryTokenReachesTheRegistry(t *testing.T) {
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch token := r.Header.Get("Authorization"); {
@@ -24,7 +24,7 @@ func TestRegistryTokenReachesTheRegistry(t *testing.T) {
 		case token == "":
 			w.Header().Set("WWW-Authenticate", `Bearer realm="http://`+r.Host+`/token",service="test"`)
 			w.WriteHeader(http.StatusUnauthorized)
-		default: // the digest reveals the token
+		default: // derive the digest from the token, so that the test can check which token was sent
 			w.Header().Set("Docker-Content-Digest", digest.FromString(token).String())
 			w.Header().Set("Content-Type", "application/vnd.oci.image.manifest.v1+json")
 			w.Header().Set("Content-Length", "2")

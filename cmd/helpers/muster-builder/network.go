@@ -19,7 +19,8 @@ import (
 )
 
 const (
-	// nameServer is the address of the node's resolver in a leased namespace.
+	// nameServer is the address of the node's resolver inside a network namespace that the builder has leased from the
+	// daemon.
 	nameServer    = "127.0.0.11"
 	resolvConf    = "/etc/resolv.conf"
 	networkSuffix = ".network.invalid"

@@ -111,7 +111,7 @@ func (o *output) vertex(v *controlapi.Vertex) {
 		return
 	}
 	stage, total, text := m[1], m[3], m[4]
-	number, _ := strconv.Atoi(m[2]) // digits
+	number, _ := strconv.Atoi(m[2]) // cannot fail: the pattern matches only digits
 	if stage == "" && len(o.steps) > 0 {
 		stage = o.steps[len(o.steps)-1].stage // BuildKit omits the name of the only stage
 	}
@@ -176,7 +176,7 @@ func (o *output) fail(err error) {
 		location = fmt.Sprintf("%s:%d", sources[0].GetInfo().GetFilename(), sources[0].GetRanges()[0].GetStart().GetLine())
 	}
 	if m := exitMessage.FindStringSubmatch(failure.Message); m != nil && o.options.classic {
-		command, _ := strconv.Unquote(m[1]) // BuildKit quoted it
+		command, _ := strconv.Unquote(m[1]) // cannot fail: BuildKit quoted the command
 		failure.Code, _ = strconv.Atoi(m[2])
 		failure.Message = fmt.Sprintf("The command '%s' returned a non-zero code: %d", command, failure.Code)
 		o.printf(" ---> Failed at %s\n", cmp.Or(location, "this step"))

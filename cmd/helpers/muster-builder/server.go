@@ -89,7 +89,8 @@ func (l *upgradeListener) upgrade(w http.ResponseWriter, r *http.Request) error 
 	if protocol := r.Header.Get("Upgrade"); protocol != "h2c" {
 		return rest.Invalidf("the Upgrade header must be h2c, not %q", protocol)
 	}
-	conn, _, err := http.NewResponseController(w).Hijack() // the gateway sends no data before the response
+	// Discard the read buffer. It is empty, because the Engine API gateway sends no data before it gets the response.
+	conn, _, err := http.NewResponseController(w).Hijack()
 	if err != nil {
 		return err
 	}

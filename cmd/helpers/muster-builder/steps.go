@@ -49,7 +49,8 @@ func readSteps(dir, name, target string) ([]step, error) {
 		return nil, rest.Invalidf("Cannot locate specified Dockerfile: %s", name)
 	}
 	if err != nil || !info.Mode().IsRegular() || info.Size() > maxDockerfile {
-		return nil, nil // BuildKit itself follows an absolute symlink or reports the problem
+		// Continue without a list of steps. BuildKit itself follows an absolute symlink or reports the problem.
+		return nil, nil
 	}
 	data, err := root.ReadFile(file)
 	if err != nil {

@@ -35,7 +35,7 @@ const noDefaultAttestations = "BUILDX_NO_DEFAULT_ATTESTATIONS"
 
 // configureBuildx sets the process-wide state of Buildx.
 func configureBuildx() {
-	// Compose rejects a Buildx without a version.
+	// Set Buildx's version, because Compose rejects a Buildx that reports none.
 	if info, ok := debug.ReadBuildInfo(); ok {
 		for _, module := range info.Deps {
 			if module.Path == version.Package {
@@ -78,10 +78,10 @@ func buildx(docker *command.DockerCli, names ...string) []*cobra.Command {
 		if cmd.Name() == "build" {
 			cmd.Short = "Build an image from a Dockerfile"
 		}
-		// Compose and scripts pass --builder.
+		// Accept --builder as a hidden flag, because Compose and scripts pass it.
 		cmd.Flags().String("builder", "", "")
 		cmd.Flags().Lookup("builder").Hidden = true
-		// Buildx's summary of warnings suggests this flag.
+		// Provide --debug, because Buildx's summary of warnings suggests that flag.
 		cmd.Flags().BoolP("debug", "D", false, "Show the details of warnings")
 		cmd.PersistentPreRunE = applyBuildxFlags
 	}

@@ -35,7 +35,7 @@ func (d *pluginDir) install(config *configfile.ConfigFile) error {
 	}
 	config.CLIPluginsExtraDirs = slices.Insert(config.CLIPluginsExtraDirs, 0, d.path)
 	link := filepath.Join(d.path, pluginName)
-	if runtime.GOOS == "windows" { // symbolic links need a privilege there
+	if runtime.GOOS == "windows" { // use a hard link, because symbolic links need a privilege on Windows
 		return os.Link(self, link+".exe")
 	}
 	return os.Symlink(self, link)

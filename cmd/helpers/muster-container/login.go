@@ -12,8 +12,8 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// rewordLogin filters the notices of the login command, which name docker commands and link to Docker's
-// manual. One of them is written directly to os.Stderr.
+// rewordLogin filters the notices of the login command, which name docker commands and link to Docker's manual. One of
+// the notices is written directly to os.Stderr.
 func rewordLogin(docker *command.DockerCli, login *cobra.Command) *cobra.Command {
 	run := login.RunE
 	login.RunE = func(cmd *cobra.Command, args []string) error {

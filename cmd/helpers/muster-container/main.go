@@ -31,7 +31,8 @@ func commands(docker *command.DockerCli) (all []*cobra.Command) {
 		switch cmd := construct(docker); cmd.Name() {
 		case "build", "history", "images", "load", "pull", "push", "rmi", "save", "tag": // implemented by muster or muster-compose
 		case "container":
-			// Docker has no top-level form of "container inspect" and "container prune".
+			// Also add "container inspect" and "container prune" as top-level commands, because Docker has no top-level
+			// form of them.
 			all = append(all, cmd)
 			all = append(all, frontend.Detach(construct(docker), "inspect", "prune")...)
 		case "image":

@@ -37,7 +37,7 @@ func serve(ctx context.Context, args []string) error {
 	if err := flags.Parse(args); err != nil || *socket == "" || *daemon == "" || flags.NArg() > 0 {
 		return errors.New("serve needs --socket and --daemon, and takes no arguments")
 	}
-	debug.SetGCPercent(gcPercent) // an inherited GOGC is meant for the daemon
+	debug.SetGCPercent(gcPercent) // override an inherited GOGC, which is meant for the daemon
 	ctx, stop := signal.NotifyContext(ctx, syscall.SIGTERM, syscall.SIGINT)
 	defer stop()
 	go func() {
@@ -54,7 +54,8 @@ func serve(ctx context.Context, args []string) error {
 	if err != nil {
 		return err
 	}
-	// The streaming library logs an error for every closed connection. Its other errors reach the client.
+	// Discard the streaming library's log, which has an error for every closed connection. The library's other errors
+	// reach the client anyway.
 	klog.SetSlogLogger(slog.New(slog.DiscardHandler))
 	log := slog.New(slog.NewTextHandler(os.Stderr, nil))
 	api := server.New(conn, log)

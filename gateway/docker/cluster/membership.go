@@ -30,7 +30,8 @@ func (h handlers) initSwarm(ctx context.Context, c *rest.Call) error {
 	if err != nil {
 		return err
 	}
-	if body.ForceNewCluster && request.GetSpec().GetAutolock() { // a forced init keeps the old settings
+	if body.ForceNewCluster && request.GetSpec().GetAutolock() {
+		// Enable autolock separately, because a forced init keeps the cluster's old settings.
 		if err := h.turnAutolockOn(ctx); err != nil {
 			return err
 		}

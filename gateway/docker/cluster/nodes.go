@@ -96,7 +96,9 @@ func (h handlers) updateNode(ctx context.Context, c *rest.Call) error {
 		if err != nil {
 			return err
 		}
-		if format.Of(cluster.GetCluster()) < format.Third { // this format cannot store the name, which has no effect
+		if format.Of(cluster.GetCluster()) < format.Third {
+			// Drop the node's name, because the cluster's state format cannot store it yet. That is harmless, because
+			// muster's behavior does not depend on this field.
 			next.Name = ""
 		}
 	}

@@ -19,7 +19,8 @@ type handlers struct {
 func Routes(conn grpc.ClientConnInterface) []rest.Route {
 	h := handlers{nodepb.NewLocalServiceClient(conn), controlpb.NewClusterServiceClient(conn), controlpb.NewNodeServiceClient(conn)}
 	return []rest.Route{
-		// The daemon applies its own timeouts to these three. Leaving can take minutes.
+		// Stream disables the request timeout for init, join and leave, because the daemon applies its own timeouts.
+		// Leaving can take minutes.
 		{Pattern: "POST /swarm/init", Handle: h.initSwarm, Stream: true},
 		{Pattern: "POST /swarm/join", Handle: h.join, Stream: true},
 		{Pattern: "POST /swarm/leave", Handle: h.leave, Stream: true},

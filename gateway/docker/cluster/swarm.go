@@ -61,7 +61,8 @@ func (h handlers) updateSwarm(ctx context.Context, c *rest.Call) error {
 	if format.Of(current.GetCluster()) < format.Third && next.GetSlowFollowerEntries() == dockerSlowFollowerEntries {
 		next.SlowFollowerEntries = 0
 	}
-	if err := format.Check(current.GetCluster(), next); err != nil { // an older leader would report only unknown fields
+	// Check the state format here to get a clear error. A leader of an older release would report only unknown fields.
+	if err := format.Check(current.GetCluster(), next); err != nil {
 		return err
 	}
 	if err := h.putSpec(ctx, version, current.GetCluster().GetSpec(), next, body.CAConfig); err != nil {

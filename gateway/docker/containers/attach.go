@@ -37,7 +37,8 @@ func (a api) attach(ctx context.Context, c *rest.Call, v view) error {
 	}
 	past := &logspb.LogOptions{Tail: -1}
 	if live && !v.running() {
-		past.Until = timestamppb.Now() // the session delivers the output of the next start
+		// Replay the log only up to now, because the session delivers the output of the container's next start.
+		past.Until = timestamppb.Now()
 	}
 	client, err := upgrade(ctx, c, v.spec().GetTty(), live && wanted.stdin)
 	client = wanted.only(client)

@@ -180,7 +180,7 @@ func TestOldestAbandonedTerminalIsHungUp(t *testing.T) {
 		e := &exec{hangUp: func() { hungUp = append(hungUp, i) }}
 		e.claimed.Store(true)
 		if r.abandon(e); i == 1 {
-			e.finish(0, nil) // no longer counts
+			e.finish(0, nil) // a finished exec does not count toward maxAbandoned
 		}
 	}
 	if !slices.Equal(hungUp, []int{0}) {

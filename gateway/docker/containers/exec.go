@@ -59,7 +59,8 @@ func newExec(r container.ExecCreateRequest, v view) (*exec, error) {
 	}
 	keys, keysErr := parseDetachKeys(r.DetachKeys, r.Tty)
 	size, sizeErr := sizeOf(r.ConsoleSize)
-	// docker sends a bare name for "-e NAME" if its own environment has no value for it.
+	// Drop the entries without a value. docker sends a bare name for "-e NAME" if NAME is not set in its own
+	// environment.
 	env := slices.DeleteFunc(r.Env, func(entry string) bool { return !strings.Contains(entry, "=") })
 	execID := id.New()
 	if v.GetStandalone() != nil {
@@ -107,7 +108,8 @@ func (a api) startExec(ctx context.Context, c *rest.Call) error {
 	// The session may outlive the call, so that the exit status can be queried later.
 	sessionCtx, hangUp := context.WithCancel(call.To(context.WithoutCancel(ctx), e.nodeID))
 	var eventID string
-	if id.IsStandalone(e.containerID) { // a task's node may run an older release that has no Exec.Id
+	// Send the ID only for a standalone container. A task's node may run an older release that has no Exec.Id.
+	if id.IsStandalone(e.containerID) {
 		eventID = e.id
 	}
 	s, err := openSession(sessionCtx, a.inside, &insidepb.Start{
@@ -145,8 +147,9 @@ func (a api) clientLeft(e *exec, start *rest.Call, err error) {
 			a.execs.abandon(e)
 		}
 	case err != nil && (e.stdin || start.Request.Header.Get("Upgrade") != ""):
-		// Clients that send no Upgrade header often disconnect immediately and poll for the exit status. Such a
-		// client's command keeps running, unless it would wait for input.
+		// Close the session after a disconnect. The exception is a client that sent no Upgrade header, because such
+		// clients often disconnect immediately and poll for the exit status. Their command keeps running, unless it
+		// would wait for input.
 		e.hangUp()
 	}
 }

@@ -48,7 +48,8 @@ func (l lifecycleAPI) either(standalone standaloneHandler, task handler) func(co
 			containerID = v.id()
 		}
 		err := standalone(ctx, c, containerID)
-		if errdefs.IsNotFound(err) { // the missing object may also be a network or a volume
+		if errdefs.IsNotFound(err) {
+			// Check whether the container itself is missing. The error may instead refer to a network or a volume.
 			if _, gone := find(ctx, l.shared.containers, containerID, false); gone != nil {
 				return rest.Missing(err, "container", c.Name)
 			}

@@ -35,7 +35,8 @@ func Routes(conn grpc.ClientConnInterface) []rest.Route {
 	a := api{conn, containerspb.NewContainerServiceClient(conn), insidepb.NewInsideServiceClient(conn), new(registry)}
 	l := lifecycleAPI{a, standalonepb.NewLifecycleServiceClient(conn)}
 	return slices.Concat([]rest.Route{
-		{Pattern: "POST /containers/create", Handle: l.create, Stream: true}, // may unpack the image and fill volumes
+		// Stream disables the timeout, because creating a container may unpack the image and populate volumes.
+		{Pattern: "POST /containers/create", Handle: l.create, Stream: true},
 		{Pattern: "POST /containers/prune", Handle: l.prune, Stream: true},
 		{Pattern: "DELETE /containers/{id}", Handle: l.removeContainerOrLink, Stream: true},
 		{Pattern: "POST /containers/{id}/rename", Handle: l.either(l.rename, rejectWith(definedByService))},

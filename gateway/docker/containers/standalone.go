@@ -26,7 +26,7 @@ type defaultBridge struct {
 	IPPrefixLen                    int
 	GlobalIPv6Address, IPv6Gateway netip.Addr
 	GlobalIPv6PrefixLen            int
-	// These are always empty, as in Docker. Templates fail on a missing field.
+	// These fields are always empty, as in Docker. They exist because a --format template fails on a missing field.
 	Bridge, LinkLocalIPv6Address string
 	LinkLocalIPv6PrefixLen       int
 	HairpinMode                  bool

@@ -20,7 +20,8 @@ func (h handlers) events(ctx context.Context, c *rest.Call) error {
 	if err != nil {
 		return err
 	}
-	// Once clients have the headers, they assume that they will miss no later event.
+	// Send the headers only after the watch has started. Once clients have the headers, they assume that they will miss
+	// no later event.
 	out := sync.OnceValue(c.JSONStream)
 	return eventmerge.Follow(ctx, h.conn, request, func(r *eventspb.WatchEventsResponse, nodeID string) error {
 		return sendEvents(out(), r.GetEvents(), nodeID, filter)

@@ -61,7 +61,9 @@ func (a api) create(ctx context.Context, c *rest.Call) error {
 		return err
 	}
 	request.Spec = spec
-	if request.Scope == docker.ScopeSwarm { // for other scopes, the node might not be in a cluster at all
+	// Add the DockerForm only for the swarm scope. IfSupported queries the cluster, and for other scopes the node might
+	// not be in a cluster at all.
+	if request.Scope == docker.ScopeSwarm {
 		if request.DockerForm, err = form.IfSupported(ctx, a.conn, decode.NetworkForm(body, spec)); err != nil {
 			return err
 		}

@@ -117,7 +117,7 @@ func checkFields(data []byte, t reflect.Type) error {
 	if err := loose.Decode(&fields); err != nil {
 		return err
 	}
-	// dockerode repeats the parameters of an update in its body.
+	// Ignore these keys, because dockerode repeats the query parameters of an update in the request body.
 	for _, key := range []string{"version", "registryAuthFrom", "rollback"} {
 		delete(fields, key)
 	}

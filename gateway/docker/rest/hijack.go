@@ -22,7 +22,8 @@ type Stdio struct {
 	In       io.Reader
 	Out, Err io.Writer
 
-	probe *func() error // a pointer, because released code may compare values of Stdio
+	// probe is a pointer so that Stdio stays comparable. Code that was written for an earlier release may rely on that.
+	probe *func() error
 }
 
 // Probe fails if the client has disconnected. A read cannot distinguish a disconnect from the end of input.

@@ -23,7 +23,8 @@ func WebSocket(ctx context.Context, c *Call, stdin bool) (Stdio, error) {
 		_ = conn.Close(status, "") // fails only if the client is gone
 	}
 	out := websocket.NetConn(ctx, conn, websocket.MessageBinary)
-	// Browsers send input as text and other clients as binary, whereas NetConn reads only one type of message.
+	// Read the input through a pipe, because NetConn reads only one type of message. Browsers send text messages, and
+	// other clients send binary messages.
 	in, messages := io.Pipe()
 	var input io.Writer = messages
 	if !stdin {

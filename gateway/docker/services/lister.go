@@ -43,7 +43,8 @@ type networkSet struct {
 type listing struct {
 	*lister
 	*api
-	// etag identifies the state of the cluster. It is empty for a user with a scope, whose lists are not cached.
+	// etag identifies the state of the cluster. It is empty for a user whose permissions are limited to a scope,
+	// because such a user's lists are not cached.
 	etag string
 }
 

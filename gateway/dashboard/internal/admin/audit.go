@@ -50,7 +50,8 @@ func readAudit(ctx context.Context, r *ui.Request, request *auditpb.ReadAuditReq
 		Client: auditpb.NewAuditServiceClient(r.Conn), Request: request, Timeout: auditTimeout,
 		Warn: func(warning string) { warnings = append(warnings, warning) },
 		Show: func(record *auditpb.Record) error {
-			audit.Bound(record) // anyone with write access to a node's disk could have written it
+			// Limit the record's size. Anyone with write access to a node's disk could have forged the record.
+			audit.Bound(record)
 			records = append(records, record)
 			return nil
 		},

@@ -82,7 +82,7 @@ func (c checkup) findings(r *ui.Request) (all []Finding) {
 	for _, p := range c.report.Problems {
 		f := Finding{Severity: ui.Status{Text: p.Severity, Tone: toneOf(p)}, Message: human.Printable(p.Message)}
 		switch {
-		case c.cluster == nil: // the other pages need a quorum
+		case c.cluster == nil: // add no link, because the linked pages need a quorum
 		case p.NodeID != "":
 			f.Details = ui.Link{Text: "Diagnose", Path: "/nodes/" + p.NodeID + "/why"}
 		case p.Check == "backup":
@@ -155,7 +155,8 @@ func (c checkup) managerRow(m healthreport.Manager) managerRow {
 		row.Link.Path = "/nodes/" + m.ID
 	}
 	row.State = ui.Status{Text: row.Status, Tone: ui.Good}
-	for _, p := range slices.Backward(c.report.Problems) { // errors come first and take precedence
+	// Errors are listed before warnings. Iterate backward, so that an error's tone overwrites a warning's tone.
+	for _, p := range slices.Backward(c.report.Problems) {
 		if p.NodeID == m.ID {
 			row.Tones[p.Check], row.State.Tone = "toned "+toneOf(p).String(), toneOf(p)
 		}

@@ -20,8 +20,8 @@ var Templates = ui.NewTemplates(sources)
 
 // Routes returns the pages and actions of this package.
 func Routes() []ui.Route {
-	// Every user may revoke their own credentials. A link session needs the admin role for that, because it would
-	// revoke the credentials of the link's creator.
+	// Every user may revoke their own credentials. A session from a one-time link needs the admin role for that,
+	// because the session would revoke the credentials of the link's creator.
 	revokeOwn := ui.Do("POST /account/revoke", access.RevokeSelf, revokeOwnCredential)
 	revokeOwn.Link = session.Admin
 	return []ui.Route{

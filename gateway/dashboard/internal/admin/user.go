@@ -94,7 +94,7 @@ func loadAccount(ctx context.Context, r *ui.Request, s *ui.Subject) (any, error)
 		return nil, err
 	}
 	u := self.GetUser()
-	if r.Link < session.Admin { // the account belongs to the link's creator
+	if r.Link < session.Admin { // hide the account's details, because they belong to the creator of the sign-in link
 		return profile{Root: u == nil, Limit: r.Link.String()}, nil
 	}
 	p := profile{Root: true}

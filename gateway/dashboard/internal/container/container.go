@@ -115,7 +115,7 @@ func loadDetails(ctx context.Context, r *ui.Request, s *ui.Subject) (any, error)
 	for _, m := range own.GetMounts() {
 		row := mountOf(m)
 		if data.ReadOnly && volume.On(s.Nodes[s.Container.GetTask().GetNodeId()].GetNode(), row.Source.Text) == nil {
-			row.Source.Path = "" // other nodes do not report their anonymous volumes
+			row.Source.Path = "" // omit the link, because other nodes do not report their anonymous volumes
 		}
 		data.Mounts = append(data.Mounts, row)
 	}

@@ -68,7 +68,8 @@ func (r row) Texts() []string {
 
 func loadList(ctx context.Context, r *ui.Request, s *ui.Subject) (any, error) {
 	selected, err := s.SelectedNode(r)
-	if err != nil && len(s.Nodes) > 0 { // without a leader, no node can be selected
+	// Without a leader, the list of nodes is empty. In that case, ignore the selection instead of failing.
+	if err != nil && len(s.Nodes) > 0 {
 		return nil, err
 	}
 	var data table

@@ -37,7 +37,7 @@ func (k kind) IsSecret() bool { return k.kind == file.Secret }
 // Routes returns the pages and actions of this package.
 func Routes() []ui.Route {
 	secrets, configs := kind{file.Secret, "Secrets"}, kind{file.Config, "Configs"}
-	// A config often contains passwords.
+	// A sign-in link needs at least the operator role for this page, because a config often contains passwords.
 	content := ui.Show("GET /configs/{name}/content", access.ReadFile, configs.find, ui.Content{Template: templates.Named("content"), Load: loadContent})
 	return append(append(secrets.routes(), configs.routes()...), content.ForOperators())
 }

@@ -35,7 +35,8 @@ func conditionsOf(v *controlpb.NodeView) (all []condition) {
 		}
 		return all
 	}
-	// The warnings that the node reported before it disconnected may no longer apply.
+	// Show the node's status instead of its warnings. The node reported them before it disconnected, so they may no
+	// longer apply.
 	status := StatusOf(v)
 	if message := n.GetStatus().GetMessage(); message != "" {
 		status.Text += ": " + message

@@ -31,7 +31,8 @@ func statusOf(e *eventspb.Event) ui.Status {
 		return ui.Status{Text: "joined", Tone: ui.Good}
 	case e.GetType() == event.Node && a["state.new"] == "ready" && slices.Contains([]string{"down", "unwell", "disconnected"}, a["state.old"]):
 		return ui.Status{Text: "ready again", Tone: ui.Good}
-	case isByUser(e), e.GetAction() == "load": // the node reports a loaded image
+	case isByUser(e), e.GetAction() == "load":
+		// Loading an image is a user's action, although the event comes from the node.
 		return ui.Status{Text: actionOf(e), Tone: ui.Busy}
 	}
 	return ui.Status{Text: e.GetAction(), Tone: ui.Idle}

@@ -115,7 +115,7 @@ func readTail(ctx context.Context, r *ui.Request, s *ui.Subject, options *logspb
 		return data, err
 	}
 	source := sourceLinks(s)
-	seen := make(map[int64]int) // lines written together share a timestamp
+	seen := make(map[int64]int) // counts the lines per timestamp, so that lines written together get unique keys
 	for _, m := range last {
 		at := m.GetAt().AsTime().UnixNano()
 		seen[at]++

@@ -30,7 +30,7 @@ type stats struct {
 	// Values holds the data of the charts as a table.
 	Values   [][]string
 	Warnings []error
-	// Waiting is set if some nodes were too slow for the first paint. The first live update includes them.
+	// Waiting is set if some nodes were too slow for the first paint. The first live update includes those nodes.
 	Waiting bool
 }
 

@@ -99,7 +99,7 @@ func loadOverview(ctx context.Context, r *ui.Request, s *ui.Subject, health *adm
 	})
 	for _, row := range allServices {
 		if row.Status.Troubled() {
-			o.FailingCount++ // these rows come first
+			o.FailingCount++ // failing services are sorted first, so the count also splits the list below
 		}
 	}
 	o.Counts, o.Problems = counts(allServices, s.Nodes), service.Problems(ctx, r, allServices)
@@ -118,7 +118,7 @@ func counts(allServices []service.Row, nodes map[string]*controlpb.NodeView) []c
 	services, tasks := count{Label: "Services healthy"}, count{Label: "Tasks running"}
 	for _, row := range allServices {
 		services.add(!row.Status.Troubled())
-		// Surplus tasks of one service must not hide missing tasks of another.
+		// Cap the count, so that surplus tasks of one service do not hide missing tasks of another.
 		tasks.Healthy += int(min(row.View.GetRunning(), row.View.GetDesired()))
 		tasks.Total += int(row.View.GetDesired())
 	}

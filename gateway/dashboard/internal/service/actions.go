@@ -64,8 +64,8 @@ func rollback(ctx context.Context, req *ui.Request, form url.Values) (string, er
 	return ui.ServiceLink(svc.GetSpec().GetName()).Path, err
 }
 
-// mayRollBack reports whether the session's link permits a rollback to a revision. An operator's link can only undo the
-// last update, because any other revision would run code that has been retired or has failed.
+// mayRollBack reports whether the role of the session's sign-in link permits a rollback to a revision. An operator's
+// link can only undo the last update, because any other revision would run code that has been retired or has failed.
 func mayRollBack(r *ui.Request, svc *clusterpb.Service, to uint64) bool {
 	previous, _ := rollout.Earlier(svc, 0) // nil if there is no update to undo
 	return r.Link == session.Admin || to == 0 || to == previous.GetNumber()

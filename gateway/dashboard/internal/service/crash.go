@@ -63,7 +63,8 @@ func findCrashes(tasks []*clusterpb.Task, now time.Time) Crashes {
 				found[t.GetId()] = c
 			}
 		case lifecycle.IsFailure(status.GetState()) && t.GetDesired() <= lifecycle.Running && !replaced[t.GetId()] &&
-			now.Sub(status.GetAppliedAt().AsTime()) < probation.Min: // its replacement is about to be created
+			now.Sub(status.GetAppliedAt().AsTime()) < probation.Min:
+			// The task has just failed, and its replacement is about to be created.
 			c := crashBefore(t, byID)
 			c.Count, c.Exited = c.Count+1, t
 			found[t.GetId()] = c
@@ -101,7 +102,9 @@ func probationOf(t *clusterpb.Task, c Crash) time.Duration {
 	if c.startFailure() != "" && t.GetRunningAt() != nil {
 		return 0
 	}
-	if c.Count > 1 && c.Exited == nil { // the predecessor ran for less than the restart delay, or Task.attempt would be 1
+	if c.Count > 1 && c.Exited == nil {
+		// The predecessor is no longer in the history, so use the restart delay as an upper bound for its lifetime.
+		// After a longer run, Task.attempt would be 1.
 		return max(probation.Min, t.GetStartAfter().AsTime().Sub(t.GetCreatedAt().AsTime()))
 	}
 	return probation.Period(c.Count, lifetime(c.Exited))

@@ -33,8 +33,8 @@ const (
 	showVariables
 )
 
-// specDetail returns the level of detail for a request. It is meant for routes that require at least the link role
-// operator.
+// specDetail returns the level of detail for a request. It is meant for routes on which a sign-in link needs at least
+// the operator role.
 func specDetail(r *ui.Request) detail {
 	if r.Verified {
 		return showVariables
@@ -56,7 +56,7 @@ func diff(from, to *clusterpb.SpecRecord, show detail) []change {
 	for i, c := range changes {
 		c.Field = strings.TrimPrefix(strings.TrimPrefix(c.Field, "TaskTemplate."), "ContainerSpec.")
 		switch a, b := human.Image(c.From, false), human.Image(c.To, false); {
-		case c.Field == "Image" && a != b: // otherwise only the digests differ
+		case c.Field == "Image" && a != b: // show the short names, unless only the digests differ
 			c.From, c.To = a, b
 		case c.Field == "Mode.Replicated.Replicas":
 			c.Field = "Replicas"

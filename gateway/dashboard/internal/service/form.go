@@ -62,7 +62,8 @@ func quote(s string) string {
 	return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'"
 }
 
-// splitOptions splits a command line of flags. No shell runs it, so the remedy for an operator is only to quote it.
+// splitOptions splits a command line of flags. No shell runs the line, so the error for a shell operator such as "|"
+// only suggests quoting the operator.
 func splitOptions(options string) ([]string, error) {
 	args, err := flags.Words.Parse(options)
 	if err == nil {

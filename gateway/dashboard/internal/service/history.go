@@ -39,7 +39,7 @@ type revision struct {
 	Author, Image string
 	Status        ui.Status
 	Current       bool
-	// Restorable is false if the session's link does not permit a rollback to the revision.
+	// Restorable is false if the role of the session's sign-in link does not permit a rollback to the revision.
 	Restorable bool
 	// Base is the number of the revision that Changes is relative to. It is 0 for the oldest revision.
 	Base    uint64

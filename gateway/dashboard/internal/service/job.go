@@ -108,7 +108,8 @@ func loadRuns(_ context.Context, r *ui.Request, s *ui.Subject) (any, error) {
 	var rows []runRow
 	for _, run := range slices.Backward(job.All(svc.GetJob())) {
 		row, tasks := runRowOf(run), byRun[run.GetNumber()]
-		if r.Link == session.Viewer && row.Command != "" { // like the command in the spec
+		// Hide the run's command from a viewer's sign-in link, because a command may contain passwords.
+		if r.Link == session.Viewer && row.Command != "" {
 			row.Command = hidden
 		}
 		for _, t := range ui.First(maxNamed, tasks) {

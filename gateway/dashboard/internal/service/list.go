@@ -133,7 +133,8 @@ func RowsOf(ctx context.Context, r *ui.Request, views []*controlpb.ServiceView) 
 func sortedRows(ctx context.Context, r *ui.Request, views []*controlpb.ServiceView, current []*clusterpb.Task) (rows []Row, err error) {
 	failed, byService := restarted(current), groupByService(current)
 	for _, v := range views {
-		// A task that has ended and is not restarted appears only in the task history.
+		// Also fetch the history of a service that was rolled back or is missing tasks. A task that has ended and is
+		// not restarted appears only in the task history.
 		if svc := v.GetService(); updateFailed(svc) || isShort(v) && len(byService[svc.GetId()]) < int(v.GetDesired()) {
 			failed = append(failed, svc.GetId())
 		}

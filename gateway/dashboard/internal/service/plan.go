@@ -107,7 +107,8 @@ func UpdateRequest(svc *clusterpb.Service, options string) (*controlpb.UpdateSer
 	}
 	set := pflag.NewFlagSet("update", pflag.ContinueOnError)
 	set.SetOutput(io.Discard)
-	edits := edit.ForUpdate(set, func(string) (string, bool) { return "", false }) // do not expose the server's environment either
+	// Pass an empty environment, so that a flag cannot read the server's variables.
+	edits := edit.ForUpdate(set, func(string) (string, bool) { return "", false })
 	err = set.ParseAll(args, func(f *pflag.Flag, value string) error {
 		if !slices.ContainsFunc(allowedFlags, func(name string) bool { return strings.HasPrefix(f.Name+"-", name+"-") }) {
 			return fmt.Errorf("--%s is available on the command line only", f.Name)

@@ -43,7 +43,7 @@ func Problems(ctx context.Context, r *ui.Request, rows []Row) (problems []Proble
 		}
 		kind, objectID := whypb.Kind_KIND_SERVICE, svc.GetId()
 		if row.crash.Count == 0 && updateFailed(svc) && row.failed != nil && row.View.GetRunning() >= row.View.GetDesired() {
-			// The current tasks are healthy. The cause of the rollback is in the task that failed.
+			// The current tasks are healthy, so diagnose the failed task that caused the rollback.
 			row.crash.Exited, kind, objectID = row.failed, whypb.Kind_KIND_TASK, row.failed.GetId()
 		} else if row.crash.Count == 0 && row.givenUp {
 			row.crash.Exited = row.failed

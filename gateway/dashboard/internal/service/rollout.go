@@ -41,8 +41,8 @@ func summarizeRollout(ctx context.Context, r *ui.Request, s *ui.Subject) *rollou
 		Author: authors(ctx, r, svc, entries[first:first+1], observe.SearchStart(ctx, r))[entries[first].GetNumber()],
 	}
 	if first > 0 {
-		// Every link role may open this page, and its live updates carry no CSRF token. The page therefore never shows
-		// variables.
+		// A sign-in link of any role may open this page, and the page's live updates carry no CSRF token. The page
+		// therefore never shows variables.
 		show := showNames
 		if r.Link >= session.Operator {
 			show = showSpec

@@ -30,7 +30,8 @@ func Routes() []ui.Route {
 		ui.Show("GET /services/{name}/events", "read event", Find, observe.Events),
 		ui.Show("GET /services/{name}/why", access.ReadService, Find, observe.Why),
 		ui.Show("GET /services/{name}/spec", access.ReadService, Find, Spec),
-		// The history and a plan show environment variables, which often hold passwords.
+		// A sign-in link needs at least the operator role for the history and for plans. These pages show environment
+		// variables, which often hold passwords.
 		ui.Show("GET /services/{name}/update", access.UpdateService, Find, Plan).ForOperators(),
 		ui.Show("GET /services/{name}/history", access.ReadService, Find, History).ForOperators(),
 		ui.Show("POST /services/{name}/plan", access.UpdateService, Find, FormPlan).ForOperators(),

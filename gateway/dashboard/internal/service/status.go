@@ -86,7 +86,7 @@ func rolloutStatus(svc *clusterpb.Service) ui.Status {
 	return status
 }
 
-// runStatus returns the status of a job's run, which is nil if the job has not run yet.
+// runStatus returns the status of a job's run r. If the job has not run yet, r is nil.
 func runStatus(r *clusterpb.JobRun) ui.Status {
 	if r == nil {
 		return ui.Status{Text: "idle", Tone: ui.Idle}

@@ -83,7 +83,8 @@ func loadForm(ctx context.Context, name string, form url.Values) (*compose.Stack
 		return nil, err
 	}
 	loaded, err := translate(ctx, name, text, environ)
-	if joined, ok := err.(interface{ Unwrap() []error }); ok { // only the outermost error is a join
+	// Do not use errors.As, because only the outermost error can be the joined list of problems.
+	if joined, ok := err.(interface{ Unwrap() []error }); ok {
 		rejected := rejection{cause: err}
 		for _, e := range joined.Unwrap() {
 			rejected.messages = append(rejected.messages, ui.Message(e))
@@ -115,8 +116,8 @@ func planDeploy(ctx context.Context, r *ui.Request, form url.Values) (*controlpb
 	if err != nil {
 		return nil, nil, err
 	}
-	// Only an admin link may plan a secret's content. A plan shows whether the secret would change, so it could be used
-	// to confirm a guess of the current content.
+	// A sign-in link needs the admin role to plan a deploy that sets a secret's content. A plan shows whether the
+	// secret would change, so it could be used to confirm a guess of the current content.
 	if r.Link < session.Admin && slices.ContainsFunc(loaded.Objects.GetFiles(), hasSecretContent) {
 		return nil, nil, errdefs.ErrPermissionDenied.WithMessage(`a plan that sets the content of a secret requires a link with --role admin: use "external: true" instead`)
 	}
@@ -124,7 +125,7 @@ func planDeploy(ctx context.Context, r *ui.Request, form url.Values) (*controlpb
 	if err != nil {
 		return nil, nil, err
 	}
-	// The stack may be new. The dry run reports other errors.
+	// Ignore the error, because the stack may not exist yet. The dry run reports any other error.
 	live, _ := stacks(r).GetStack(ctx, &controlpb.GetStackRequest{Stack: name, Objects: true})
 	if live != nil {
 		keepUnedited(ctx, name, request.GetObjects(), live.GetObjects())

@@ -131,7 +131,9 @@ func specAt(svc *clusterpb.Service, rev *clusterpb.StackRevision) *clusterpb.Spe
 	}
 	at := rev.GetCreatedAt().AsTime()
 	if rev.GetCause() == clusterpb.StackRevision_CAUSE_TAKEOVER {
-		at = at.Add(-time.Nanosecond) // a takeover has the same time as the deploy after it
+		// A takeover revision records objects that another tool created. It has the same timestamp as the deploy that
+		// follows it, so step back to exclude that deploy's specs.
+		at = at.Add(-time.Nanosecond)
 	}
 	records := append(slices.Clip(svc.GetHistory()), rollout.Present(svc))
 	for i, record := range slices.Backward(records) {
@@ -139,7 +141,7 @@ func specAt(svc *clusterpb.Service, rev *clusterpb.StackRevision) *clusterpb.Spe
 			continue
 		}
 		if i+1 < len(records) && records[i+1].GetNumber() != record.GetNumber()+1 && !record.GetCreatedAt().AsTime().Equal(at) {
-			break // the record that was current at that time may have been dropped
+			break // the history has a gap here, so the spec of that time may have been dropped
 		}
 		return record
 	}

@@ -86,7 +86,7 @@ func keepUnedited(ctx context.Context, name string, declared, live *clusterpb.Ob
 	}
 	exported, err := translate(ctx, name, text, nil)
 	if err != nil {
-		return // the plan shows every difference
+		return // keep the declared services; the plan then shows every difference
 	}
 	byName := func(set *clusterpb.ObjectSet) map[string]*clusterpb.DeclaredService {
 		services := make(map[string]*clusterpb.DeclaredService)

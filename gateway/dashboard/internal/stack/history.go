@@ -55,7 +55,7 @@ func authors(ctx context.Context, r *ui.Request, after *eventspb.Position, filte
 	by := make(map[revisionKey]string)
 	request := &eventspb.WatchEventsRequest{
 		Filters: append([]string{"type=" + event.Stack, "event=" + event.Create, "event=" + event.Update, "event=rollback"}, filters...),
-		After:   after, // with a tail, the leader would scan the events twice
+		After:   after, // Tail stays unset, because it would make the leader scan the events twice
 	}
 	events, _, _ := observe.ReadEvents(ctx, r, request)
 	for _, e := range slices.Backward(events) {

@@ -41,7 +41,8 @@ func planRollback(ctx context.Context, r *ui.Request, form url.Values) (request 
 		}
 		request.To = uint64(to)
 	}
-	// Unlike the CLI, the page always shows a plan, which marks each manual change that it reverts.
+	// Overwrite manual changes by default. That is safe because the page, unlike the CLI, always shows a plan first,
+	// and the plan marks each manual change that would be reverted.
 	if request.OnDrift, err = onDrift(form, "overwrite"); err != nil {
 		return nil, nil, err
 	}

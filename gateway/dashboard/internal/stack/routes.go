@@ -32,8 +32,8 @@ func Routes() []ui.Route {
 		ui.Do("POST /stacks/{name}/remove", "remove stack", remove),
 		ui.Do("POST /stacks/{name}/restart", access.DeployStack, restart).ForOperators(),
 
-		// An operator's link may see compose files and plans. It may not apply them: a deploy runs code of the user's
-		// choice, and a rollback removes services.
+		// A sign-in link with the operator role may see compose files and plans. It may not apply them: a deploy runs
+		// code of the user's choice, and a rollback removes services.
 		ui.Show("GET /stacks/{name}/rollback", access.DeployStack, findCompose, rollbackPage).ForOperators(),
 		ui.Do("POST /stacks/{name}/rollback", access.DeployStack, rollBack),
 		ui.Show("GET /stacks/{name}/edit", access.DeployStack, findCompose, editorPage).ForOperators(),

@@ -15,7 +15,7 @@ import (
 const (
 	// diagnosisInterval is the minimum time between two diagnoses of one object for one user.
 	diagnosisInterval = 10 * time.Second
-	// diagnosisTimeout is slightly longer than the limit of Why itself.
+	// diagnosisTimeout is slightly longer than the server's own timeout for the Why RPC.
 	diagnosisTimeout = 22 * time.Second
 	// diagnosisLifetime is the age at which a diagnosis is no longer shown.
 	diagnosisLifetime = 45 * time.Second

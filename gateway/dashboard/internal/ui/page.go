@@ -28,7 +28,7 @@ import (
 const (
 	// LeaderTimeout limits a call that needs a leader, such as the lookup of a subject. It is longer than a leader election.
 	LeaderTimeout = 8 * time.Second
-	// contentTimeout limits loading the content. It is longer than the slowest call, Why.
+	// contentTimeout limits loading the content. It is longer than the slowest call, which is the Why RPC.
 	contentTimeout = 25 * time.Second
 	// firstPaintWait leaves time to render and paint a page within 200 ms.
 	firstPaintWait = 50 * time.Millisecond

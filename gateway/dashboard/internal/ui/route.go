@@ -45,7 +45,8 @@ type Change func(ctx context.Context, r *Request, form url.Values) (next string,
 var viewer = &clusterpb.User{Grants: []*clusterpb.Grant{{Role: access.Viewer}}}
 
 func newRoute(pattern string, p access.Permission) Route {
-	// Permissions alone cannot limit a link session. Its calls may be made as root, and for root even the permission
+	// By default, a sign-in link needs the admin role for everything except the GET requests that a viewer may send.
+	// Permissions alone cannot limit a link's session. Its calls may be made as root, and for root even the permission
 	// "revoke self" reaches other users' credentials.
 	if strings.HasPrefix(pattern, "GET ") && access.AllowsAll(viewer, p) {
 		return Route{Pattern: pattern, Permission: p, Link: session.Viewer}
@@ -74,7 +75,8 @@ func Serve(pattern string, p access.Permission, serve Handler) Route {
 	return rt
 }
 
-// ForOperators makes operator the lowest link role of the route. Such a route must not run code of the user's choice.
+// ForOperators requires a sign-in link to have at least the operator role for the route. Such a route must not run code
+// of the user's choice.
 func (rt Route) ForOperators() Route {
 	rt.Link = session.Operator
 	return rt

@@ -66,8 +66,8 @@ func Section(title string) Finder {
 	}
 }
 
-// SectionWithoutNodes is like [Section], but leaves Nodes empty. It reads the cluster object, so that a page without a
-// leader still fails after [LeaderTimeout].
+// SectionWithoutNodes is like [Section], but leaves Nodes empty. It reads the cluster object, so that the page still
+// fails after [LeaderTimeout] if the cluster has no leader.
 func SectionWithoutNodes(title string) Finder {
 	return func(ctx context.Context, r *Request) (*Subject, error) {
 		_, err := GetCluster(ctx, r.Conn, LeaderTimeout)

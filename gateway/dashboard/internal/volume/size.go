@@ -45,7 +45,7 @@ func loadSizes(ctx context.Context, r *ui.Request, s *ui.Subject) (any, error) {
 	var sum int64
 	for _, i := range items {
 		row := sizeRow{link(i.GetId()), ui.Link{Text: i.GetNodeName(), Path: "/nodes/" + i.GetNodeId()}, human.Size(i.GetSizeBytes())}
-		if strings.Contains(i.GetId(), "/") { // TASK/MOUNT
+		if strings.Contains(i.GetId(), "/") { // the ID of an anonymous volume has the form TASK/MOUNT
 			row.Volume = ui.Link{Text: "anonymous volume of task " + cmp.Or(strings.Join(i.GetNames(), ", "), i.GetId())}
 		}
 		rows = append(rows, row)

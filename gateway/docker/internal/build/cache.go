@@ -43,7 +43,7 @@ func Cache(ctx context.Context, conn grpc.ClientConnInterface) ([]build.CacheRec
 }
 
 func (h handlers) prune(ctx context.Context, c *rest.Call) error {
-	// "docker system prune" sends its label filters too.
+	// Accept label filters, because "docker system prune" sends them to this operation too.
 	filters, err := c.Filters("until", "unused-for", "id", "parent", "type", "description", "inuse", "shared", "private", "label", "label!")
 	if err != nil {
 		return err

@@ -56,7 +56,7 @@ func (t *tunnel) RoundTrip(r *http.Request) (*http.Response, error) {
 	in := bufio.NewReader(chunk.Receive(stream.Recv))
 	written := make(chan error, 1)
 	go func() {
-		// The builder may respond before it has read the body.
+		// Write the request in the background, because the builder may respond before it has read the body.
 		err := r.Write(out)
 		if err != nil {
 			_ = stream.CloseSend() // the builder must not wait for the rest

@@ -112,7 +112,8 @@ func (s Settings) BindMode(target string) string {
 // convertMounts converts the mount settings that services do not have.
 func convertMounts(c *converter) {
 	h := c.HostConfig
-	if h.VolumeDriver != "" && h.VolumeDriver != docker.VolumeDriver { // Docker, too, fails only when it needs the driver
+	if h.VolumeDriver != "" && h.VolumeDriver != docker.VolumeDriver {
+		// As in Docker, an unknown driver is an error only if the container has a volume.
 		hasVolume := slices.ContainsFunc(c.container().GetMounts(), func(m *clusterpb.Mount) bool { return m.GetVolume() != nil })
 		c.rejectIf(hasVolume, "VolumeDriver %q is not supported: use %s", h.VolumeDriver, docker.VolumeDriver)
 		c.warnIf(true, "VolumeDriver %q is discarded: all volumes have the driver %s.", h.VolumeDriver, docker.VolumeDriver)

@@ -86,7 +86,7 @@ func convertProcess(c *converter) {
 	out.Env = config.Env // a name without a value unsets the image's variable
 	c.rejectIf(config.WorkingDir != "" && config.WorkingDir[0] != '/', "the working directory '%s' is invalid, it needs to be an absolute path", config.WorkingDir)
 	if config.Entrypoint != nil && len(config.Entrypoint) == 0 {
-		out.Command = []string{""} // an empty list clears the image's entrypoint too
+		out.Command = []string{""} // like [""], an empty Entrypoint list clears the image's entrypoint
 	}
 	if config.StopTimeout != nil {
 		out.StopGracePeriod = Timeout(*config.StopTimeout)

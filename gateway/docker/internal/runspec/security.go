@@ -60,7 +60,8 @@ func applySecurityOpt(c *converter, written string) {
 	}
 	switch {
 	case key == "seccomp" && value != "builtin":
-		// The value is the profile itself. The flag's parser would treat it as a file name.
+		// Store the value directly, because it is the profile itself. The parser of --security-opt would treat it as a
+		// file name.
 		c.container().Seccomp = value
 	case key == "label" || key == "disable":
 		c.warnIf(key == "label" && value != "disable", "Security option %s is discarded: containers have no SELinux labels.", written)

@@ -9,7 +9,8 @@ import (
 const (
 	// historyBytes limits the replaced objects that are retained for watches and paged lists.
 	historyBytes = 4 << 20
-	// burstBytes is the limit for changes younger than burstAge, so that a burst does not end every watch.
+	// burstBytes replaces historyBytes as the limit for changes younger than burstAge, so that a burst of changes does
+	// not end every watch.
 	burstBytes = 32 << 20
 	burstAge   = 3 * time.Second
 	// changeBytes approximates the memory of a change, without the JSON of the replaced object.

@@ -32,7 +32,7 @@ type Update struct {
 	Events []Event
 	// Version is the position after the events, for a bookmark.
 	Version Version
-	// UserChanges is as in Cache.UserChanges.
+	// UserChanges is the counter that Cache.UserChanges returns.
 	UserChanges uint64
 	// Changed is closed when Next has more to return.
 	Changed <-chan struct{}

@@ -67,7 +67,8 @@ func (c *Cluster) Apply(data []byte, namespace string) (findings []Finding) {
 
 func describe(content []byte) string {
 	var header metav1.PartialObjectMetadata
-	_ = json.Unmarshal(content, &header) // decoding reports the error, and the remaining fields are still set
+	// Ignore the error, which is reported when the whole object is decoded. The valid fields are still set.
+	_ = json.Unmarshal(content, &header)
 	if header.Kind == "" {
 		return ""
 	}
@@ -95,7 +96,7 @@ func (c *Cluster) apply(content []byte, namespace string) (errors, warnings []st
 	if len(invalid) == 0 {
 		result, invalid = translate.Plan(c, translate.Write{Object: obj, Now: time.Now()})
 	}
-	errors = unknown // kubectl requests strict validation
+	errors = unknown // unknown fields count as errors, because kubectl requests strict validation
 	for _, err := range invalid {
 		errors = append(errors, err.Error())
 	}

@@ -74,7 +74,8 @@ func splitYAML(data []byte) (list []document) {
 		if rest = bytes.TrimSpace(rest); isSeparator && (len(rest) == 0 || rest[0] == '#') {
 			flush()
 			start, first = end+len(line), number+1
-		} else if isSeparator { // the YAML parser would drop the rest of the document
+		} else if isSeparator {
+			// Reject content on the separator's line, because the YAML parser would drop the rest of the document.
 			flush()
 			return append(list, document{line: number, err: errors.New(`only a comment may follow "---" on its line`)})
 		}

@@ -23,7 +23,7 @@ type Object interface {
 // Resource is one version of a served resource. Its slices are shared and must not be modified.
 type Resource struct {
 	schema.GroupVersionKind
-	// Plural is the name in URLs and documents, such as "deployments". No two groups share a name.
+	// Plural is the name in URLs and documents, such as "deployments". It is unique across API groups.
 	Plural     string
 	ShortNames []string
 	Categories []string
@@ -72,7 +72,8 @@ func (r Resource) New() Object {
 	return obj
 }
 
-// Stored returns the version of r that documents contain. It differs from r only for autoscaling/v1.
+// Stored returns r in the API version in which its objects are stored. The result differs from r only for
+// autoscaling/v1.
 func (r Resource) Stored() Resource {
 	stored, _ := ByPlural(r.Plural)
 	return stored

@@ -77,7 +77,7 @@ func prepareCreate(obj Object) {
 	case *batchv1.Job:
 		generateSelector(o)
 	}
-	Default(obj) // some labels derive from the name
+	Default(obj) // set the defaults again, because some labels derive from the name, which may be generated
 }
 
 func prepareUpdate(obj, old Object) {

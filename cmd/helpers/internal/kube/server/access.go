@@ -139,7 +139,8 @@ func reviewAccess(user *clusterpb.User, spec authorizationv1.SelfSubjectAccessRe
 	})
 	var err error
 	switch {
-	case a.Resource == "*" && slices.Contains([]string{verbGet, verbList, verbWatch}, a.Verb): // includes Secrets
+	case a.Resource == "*" && slices.Contains([]string{verbGet, verbList, verbWatch}, a.Verb):
+		// Reading all resources includes reading Secrets, which needs the permission to deploy.
 		err = access.CheckObject(user, access.DeployStack, access.Stack(a.Namespace))
 	case a.Resource == "*":
 		err = access.CheckAdmin(user, "access to all resources")

@@ -71,7 +71,7 @@ func (s janitor) expiredJobs() (expired []*batchv1.Job) {
 		key.Namespace, key.Name = entry.Name()
 		var stored kinds.Object
 		s.cache.Read(func(state cache.Snapshot) { stored, _ = state.Stored(key) })
-		// Skip the runs of a CronJob. They have no document, and the cluster expires them itself.
+		// Skip the runs of a CronJob. They are not stored as Job objects, and the cluster expires them itself.
 		if job, ok := stored.(*batchv1.Job); !ok || job.Spec.TTLSecondsAfterFinished == nil || job.DeletionTimestamp != nil {
 			continue
 		}

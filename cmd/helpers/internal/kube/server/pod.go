@@ -50,7 +50,7 @@ func (d *deletion) stopPod(ctx context.Context) error {
 	if _, err := controlpb.NewTaskServiceClient(d.server.daemon).StopTask(ctx, &controlpb.StopTaskRequest{Task: pod.Task.GetId()}); err != nil {
 		return err
 	}
-	// The next eviction must see the reduced budget.
+	// Wait for the cache, because the next eviction must see the reduced disruption budget.
 	_, err := d.server.catchUp(ctx)
 	return err
 }

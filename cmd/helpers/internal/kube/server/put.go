@@ -106,7 +106,8 @@ func (e *edit) write(ctx context.Context, t *transaction) error {
 	var result *cache.Entry
 	var code int
 	err := t.run(ctx, func() error {
-		if r.verb == verbCreate && r.name == "" { // an earlier attempt has generated another name
+		if r.verb == verbCreate && r.name == "" {
+			// Each attempt generates a new name, so discard any object that was found under an earlier attempt's name.
 			t.entry, t.live, t.stored = nil, nil, nil
 		}
 		obj, err := e.apply(t)

@@ -50,7 +50,7 @@ type Server struct {
 
 	reads, writes, longRunning semaphore
 	// stackLocks serialize the writes of a namespace, which would otherwise conflict with each other. A namespace's
-	// lock is selected by its hash.
+	// lock is selected by the hash of the namespace's name.
 	stackLocks [64]semaphore
 	seed       maphash.Seed
 }
@@ -163,7 +163,7 @@ func (s *Server) dispatch(ctx context.Context, r *request) error {
 	}
 	var scope scope
 	var err error
-	if !r.isCreation() { // see put
+	if !r.isCreation() { // put handles the authorization of a creation
 		scope, err = s.authorize(ctx, r)
 	}
 	switch {

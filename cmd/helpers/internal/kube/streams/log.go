@@ -117,7 +117,7 @@ type logWriter struct {
 	timestamps bool
 	// left is the number of bytes that may still be written.
 	left int64
-	// started is set once the response has started, and midLine while the last line is incomplete.
+	// started is set once the response has started. midLine is set while the last line is incomplete.
 	started, midLine bool
 }
 

@@ -76,8 +76,8 @@ func spdyRequest(r *http.Request) *http.Request {
 	return inner
 }
 
-// forwarder implements [portforward.PortForwarder]. The context that the library passes to it does not identify the
-// user.
+// forwarder implements [portforward.PortForwarder]. It ignores the library's context, because that context does not
+// identify the user.
 type forwarder func(port int32, conn io.ReadWriteCloser) error
 
 // PortForward forwards one connection.

@@ -30,7 +30,7 @@ const (
 
 // serveWebSocket runs a session over protocolV5.
 func serveWebSocket(w http.ResponseWriter, r *http.Request, s *session, options *remotecommand.Options) {
-	channels := make([]wsstream.ChannelType, channelCount) // ignored unless they are set
+	channels := make([]wsstream.ChannelType, channelCount) // a channel is ignored unless its type is set below
 	for channel, used := range map[int]bool{
 		stdinChannel: options.Stdin, stdoutChannel: options.Stdout, stderrChannel: options.Stderr, statusChannel: true, resizeChannel: options.TTY,
 	} {

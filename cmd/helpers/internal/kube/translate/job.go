@@ -51,7 +51,8 @@ func setCronJob(s *clusterpb.ServiceSpec, cron *batchv1.CronJob, r *verdict.Repo
 	p.Schedule, p.TimeZone = strings.ReplaceAll(cron.Spec.Schedule, "?", "*"), valueOr(cron.Spec.TimeZone, "")
 	_, err := schedule.Parse(p.GetSchedule(), p.GetTimeZone())
 	r.Check(field.NewPath("spec", "schedule"), err)
-	if isTrue(cron.Spec.Suspend) { // unlike a pause, this lets the active run finish
+	if isTrue(cron.Spec.Suspend) {
+		// Disable the schedule instead of pausing the service, so that the active run can finish.
 		p.Schedule = schedule.Manual
 	}
 	switch cron.Spec.ConcurrencyPolicy {

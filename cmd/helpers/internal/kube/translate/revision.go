@@ -50,7 +50,8 @@ func owned[T kinds.Object](set *objects.Set, owner kinds.Object) []T {
 	return list
 }
 
-// generate returns an object that muster creates for owner. Its UID is derived, so that planning is deterministic.
+// generate returns an object that muster creates for owner. The object's UID is computed rather than random, so that
+// planning is deterministic.
 func generate[T kinds.Object](p *planner, obj T, owner kinds.Object, name string) T {
 	sum := sha256.Sum256(fmt.Appendf(nil, "%s/%s/%d", owner.GetUID(), name, p.now.UnixNano()))
 	obj.GetObjectKind().SetGroupVersionKind(kinds.Of(obj).GroupVersionKind)

@@ -54,7 +54,9 @@ func setDeployment(s *clusterpb.ServiceSpec, d *appsv1.Deployment) {
 	replicas := uint32(valueOr(d.Spec.Replicas, 1))
 	spec.SetReplicas(s, replicas)
 	s.Update = updateConfig(s, d.Spec.MinReadySeconds, 0)
-	const year = 365 * 24 * 60 * 60 // Kubernetes disables the deadline with MaxInt32, which exceeds muster's limit
+	// Cap the progress deadline at a year. Kubernetes disables the deadline with MaxInt32, which exceeds muster's
+	// limit.
+	const year = 365 * 24 * 60 * 60
 	s.Update.ProgressDeadline = podspec.Seconds(min(valueOr(d.Spec.ProgressDeadlineSeconds, year), year))
 	rolling := d.Spec.Strategy.RollingUpdate
 	if rolling == nil {

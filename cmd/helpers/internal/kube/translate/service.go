@@ -29,7 +29,8 @@ func (p *planner) putWorkload(w workload) {
 	case *appsv1.DaemonSet:
 		p.reviseController(w, obj.Spec.RevisionHistoryLimit)
 	case *appsv1.Deployment:
-		if obj.Spec.Paused { // the template must be acceptable when the rollout resumes
+		if obj.Spec.Paused {
+			// Check the new template now, so that it is not rejected later, when the rollout resumes.
 			next := w.Workload
 			next.Template = &obj.Spec.Template
 			if podspec.Translate(next, p.objects, &p.report); len(p.report.Errors) > 0 {
@@ -104,7 +105,7 @@ func (p *planner) setMode(s *clusterpb.ServiceSpec, w workload, r *verdict.Repor
 	case *batchv1.Job:
 		setJob(s, &obj.Spec)
 		if w.Live != nil && w.Live.GetRestart().GetMaxAttempts() != s.GetTask().GetRestart().GetMaxAttempts() {
-			s.Task.Restart = w.Live.GetRestart() // a new policy would run the Job again
+			s.Task.Restart = w.Live.GetRestart() // keep the old policy, because a new one would run the Job again
 			r.Warn(field.NewPath("spec", "backoffLimit"), "ignored: the Job keeps the limit that it was created with")
 		}
 		return isTrue(obj.Spec.Suspend) || valueOr(obj.Spec.Parallelism, 1) == 0
@@ -121,7 +122,8 @@ func (p *planner) setMode(s *clusterpb.ServiceSpec, w workload, r *verdict.Repor
 func (p *planner) declareFiles(w workload, pod podspec.Pod) {
 	p.declared().Files = append(p.declared().Files, pod.Files...)
 	for _, f := range pod.Files {
-		// Replacing the pod of a Pod or Job would run it again.
+		// New file content must not trigger a rollout of a bare Pod or a Job, because replacing the pod would run the
+		// workload again.
 		if name := f.GetSpec().GetName(); slices.Contains(pod.NoRoll, name) || !w.rolls() {
 			p.request.NoRoll = append(p.request.NoRoll, name)
 		}

@@ -193,7 +193,8 @@ func (p *planner) remove(kind clusterpb.ObjectRef_Kind, name string) {
 	p.request.Remove = append(p.request.Remove, &clusterpb.ObjectRef{Kind: kind, Name: name})
 }
 
-// declared returns the request's objects. They stay unset in a write that changes only documents.
+// declared returns the request's set of muster objects, and creates the set on first use. The set stays nil in a write
+// that changes only documents.
 func (p *planner) declared() *clusterpb.ObjectSet {
 	if p.request.GetObjects() == nil {
 		p.request.Objects = &clusterpb.ObjectSet{}

@@ -42,7 +42,8 @@ func (w *workload) count(hash string, minReadySeconds int32) (c counts) {
 		c.replicas++
 		c.changedAt = later(c.changedAt, p.changedAt())
 		c.everRan = c.everRan || p.Task.GetRunningAt() != nil || p.Previous.GetRunningAt() != nil
-		// New content of a mounted ConfigMap or Secret starts a rollout without a new revision.
+		// During a rollout, compare the spec version too. New content of a mounted ConfigMap or Secret starts a rollout
+		// without a new revision.
 		updated := hashOf(p.Task.GetSpec()) == current && (!rolling || p.Task.GetSpecVersion() == w.service.GetSpecVersion())
 		if updated {
 			c.updated++
@@ -54,7 +55,7 @@ func (w *workload) count(hash string, minReadySeconds int32) (c counts) {
 		if updated {
 			c.progressAt = later(c.progressAt, timeOf(p.Task.GetRunningAt()))
 		}
-		// The rollout monitors a new pod for minReadySeconds.
+		// A new pod counts as available only after the rollout has monitored it for minReadySeconds.
 		progress := rollout.Progress(w.service.GetUpdate(), p.Task.GetSlot())
 		if minReadySeconds == 0 || !rolling || !updated || progress == nil || progress.GetDoneAt() != nil {
 			c.available++

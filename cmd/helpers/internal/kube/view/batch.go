@@ -13,7 +13,8 @@ import (
 	"github.com/muster/muster/proto/volume"
 )
 
-// batch applies the parts of one batch to a State, and marks the units that they affect.
+// batch applies the parts of one batch of changes to a State. It marks each affected unit (a group of objects that are
+// rendered together) for rendering.
 type batch struct {
 	*State
 
@@ -137,7 +138,7 @@ func (b *batch) setNode(id string, n *clusterpb.Node) {
 	}
 }
 
-// mark marks a document.
+// mark marks a document for rendering.
 func (b *batch) mark(key Key) { b.dirty[unit{kind: documentUnit, key: key}] = true }
 
 // markAll marks a namespace's documents of the given resources.

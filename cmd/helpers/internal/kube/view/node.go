@@ -132,7 +132,8 @@ func nodeReady(n *clusterpb.Node) corev1.NodeCondition {
 	since := timeOf(n.GetStatus().GetSince(), n.GetCreatedAt())
 	c := corev1.NodeCondition{Type: corev1.NodeReady, LastHeartbeatTime: since, LastTransitionTime: since, Message: n.GetStatus().GetMessage()}
 	switch n.GetStatus().GetState() {
-	case clusterpb.NodeStatus_STATE_READY, clusterpb.NodeStatus_STATE_UNKNOWN: // UNKNOWN lasts for a moment after an election
+	case clusterpb.NodeStatus_STATE_READY, clusterpb.NodeStatus_STATE_UNKNOWN:
+		// UNKNOWN counts as ready, because that state lasts only for a moment after a leader election.
 		c.Status, c.Reason = corev1.ConditionTrue, "NodeReady"
 	case clusterpb.NodeStatus_STATE_UNWELL, clusterpb.NodeStatus_STATE_DISCONNECTED:
 		c.Status, c.Reason = corev1.ConditionFalse, "NodeNotReady"

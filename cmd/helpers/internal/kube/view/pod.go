@@ -111,7 +111,7 @@ func (w *workload) visibleTasks(tasks []*clusterpb.Task, all *nodes) (visible []
 		replaced := slices.ContainsFunc(tasks[:i], func(newer *clusterpb.Task) bool { return newer.GetRun() == t.GetRun() })
 		switch {
 		case !w.deleted && t.GetServiceId() != w.service.GetId() && w.key.Resource == kinds.Pods:
-			// The task belongs to a deleted Pod of the same name.
+			// Hide the task, because it belongs to a deleted Pod of the same name.
 		case lifecycle.Ended(state):
 			if current && lifecycle.EndedByItself(state) && (!replaced || keepsFailed) && !stoppedOnRequest(t) && !w.expired(t.GetRun()) {
 				visible = append(visible, t)
@@ -121,7 +121,9 @@ func (w *workload) visibleTasks(tasks []*clusterpb.Task, all *nodes) (visible []
 		}
 	}
 	if len(visible) > 1 && (w.key.Resource == kinds.StatefulSets || w.key.Resource == kinds.Pods) {
-		return visible[len(visible)-1:] // the name passes to the successor once this task has stopped
+		// These tasks share one pod name, so show only the oldest task. The name passes to the successor once that task
+		// has stopped.
+		return visible[len(visible)-1:]
 	}
 	return visible
 }

@@ -23,6 +23,7 @@ import (
 
 type unitKind uint8
 
+// The kinds of units. Each comment lists the fields of [unit] that the kind uses, and then the objects that it renders.
 const (
 	documentUnit  unitKind = iota // key: a stored object and the objects derived from it alone
 	slotUnit                      // workload, number: the pods of a slot and their events

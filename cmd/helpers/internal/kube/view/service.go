@@ -12,7 +12,8 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
-// completeService sets the addresses and ports that the cluster has allocated. Every node serves a LoadBalancer.
+// completeService sets the addresses and ports that the cluster has allocated. For a Service of type LoadBalancer,
+// every node acts as the load balancer.
 func completeService(s *corev1.Service, b *clusterpb.Balancer, nodeAddresses []string) {
 	s.Status = corev1.ServiceStatus{}
 	if addresses := b.GetVirtual().GetAddresses(); len(addresses) > 0 {

@@ -83,7 +83,7 @@ func initReason(p *corev1.Pod) string {
 		case waiting != nil && waiting.Reason != reasonInitializing:
 			return "Init:" + waiting.Reason
 		case waiting != nil && s.LastTerminationState.Terminated != nil && s.LastTerminationState.Terminated.ExitCode == 0:
-			// A later init container caused the restart.
+			// Skip this init container. It succeeded in the last run, so a later container caused the restart.
 		default:
 			return "Init:" + ratio(int32(i), int32(len(p.Spec.InitContainers)))
 		}

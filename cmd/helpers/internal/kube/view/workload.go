@@ -72,8 +72,8 @@ type taskLocation struct {
 	slot     uint32
 }
 
-// workloads indexes the workloads. Tasks refer to their workload by the service's name, not its ID. If an object is
-// deleted and created again, it gets a new service while the old service's pods are still terminating.
+// workloads indexes the workloads. Tasks refer to their workload by the service's name, not its ID. The reason is that
+// a deleted and re-created object gets a new service ID while the old service's pods are still terminating.
 type workloads struct {
 	byName      map[string]*workload
 	byServiceID map[string]*workload
@@ -295,7 +295,7 @@ func revisionsOf(owner Key, documents map[Key]document) (list []*revision) {
 				} `json:"spec"`
 			}
 			if utiljson.Unmarshal(obj.Data.Raw, &patch) != nil {
-				continue // its pods show the owner's template
+				continue // the pods of this revision fall back to the owner's template
 			}
 			r.template, r.owners = &patch.Spec.Template, obj.OwnerReferences
 			r.hashes = []string{key.Name, labels[appsv1.ControllerRevisionHashLabelKey]}

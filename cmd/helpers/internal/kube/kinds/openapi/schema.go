@@ -13,7 +13,7 @@ import (
 )
 
 // markerText has the comment markers of k8s.io/api, which reflection cannot read. A line has a model or MODEL.FIELD,
-// followed by its markers. TestMarkers regenerates it.
+// followed by its markers. TestMarkers regenerates the file.
 //
 //go:embed markers.txt
 var markerText string
@@ -133,7 +133,8 @@ func (g *generator) schema(typ reflect.Type) spec.Schema {
 	case reflect.Pointer:
 		return g.schema(typ.Elem())
 	case reflect.Struct:
-		if g.v3 { // OpenAPI v3 ignores the siblings of a reference
+		if g.v3 {
+			// Wrap the reference in allOf, because OpenAPI v3 ignores any keyword next to $ref.
 			return *spec.ComposedSchema(*spec.RefSchema("#/components/schemas/" + g.model(typ)))
 		}
 		return *spec.RefSchema("#/definitions/" + g.model(typ))

@@ -149,7 +149,7 @@ func profiles(r *report, path *field.Path, seccomp *corev1.SeccompProfile, appAr
 	}
 }
 
-// linuxID checks a user or group ID, which have the same range.
+// linuxID checks a user ID or a group ID. Both have the same range.
 func linuxID(r *report, path *field.Path, id *int64) {
 	if id != nil {
 		invalid(r, path, *id, utilvalidation.IsValidUserID(*id)...)

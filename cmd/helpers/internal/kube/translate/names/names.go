@@ -74,8 +74,8 @@ func Service(namespace, resource, name string) string {
 	return truncate(strings.ReplaceAll(full, ".", "-"), maxService-hashLength-1) + "_" + Hash(full)
 }
 
-// File returns the name of a secret or config of a service. purpose is a short word, and key distinguishes the files
-// of one service.
+// File returns the name of a secret or config of a service. purpose is a short word, and key distinguishes the secrets
+// and configs of one service.
 func File(service, purpose string, key ...string) string {
 	return filePrefix(service) + purpose + "." + Hash(append([]string{service}, key...)...)
 }

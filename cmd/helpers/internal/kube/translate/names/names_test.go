@@ -11,7 +11,7 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
-// Stored services and volumes have these names.
+// The expected names must not change, because existing clusters store services and volumes under them.
 func TestNamesAreStable(t *testing.T) {
 	for got, want := range map[string]string{
 		names.Service("shop", kinds.Deployments, "web"):  "shop_web",

@@ -186,11 +186,13 @@ func certificate(ingress *networkingv1.Ingress, route *clusterpb.Route, set *obj
 			mode = clusterpb.Route_TLS_AUTO
 		case secret != nil:
 			return certificateSource{clusterpb.Route_TLS_SECRET, secret}
-		default: // the Secret may be the next object that is applied, so no public certificate is ordered
+		default:
+			// The user may be about to apply the Secret, so use an internal certificate and do not order a public one.
 			mode = clusterpb.Route_TLS_INTERNAL
 		}
 	}
-	if mode == clusterpb.Route_TLS_AUTO && strings.HasPrefix(host, "*") { // ACME needs a DNS challenge for a wildcard
+	if mode == clusterpb.Route_TLS_AUTO && strings.HasPrefix(host, "*") {
+		// Use an internal certificate for a wildcard host, because ACME would need a DNS challenge.
 		mode = clusterpb.Route_TLS_INTERNAL
 	}
 	return certificateSource{mode: mode}

@@ -75,7 +75,7 @@ func Policy(set *objects.Set, labels map[string]string, named []*clusterpb.Named
 // list, so validation rejects any list that was truncated at maxCallers.
 const maxCallers = 1 << 12
 
-// portRanges returns callers that have only their port fields set.
+// portRanges returns allow-list entries that have only their port fields set.
 func portRanges(list []networkingv1.NetworkPolicyPort, named []*clusterpb.NamedPort) (out []*clusterpb.Caller) {
 	if len(list) == 0 {
 		return []*clusterpb.Caller{{}}
@@ -103,7 +103,7 @@ func portRanges(list []networkingv1.NetworkPolicyPort, named []*clusterpb.NamedP
 	return out
 }
 
-// clients returns callers that have no port fields set.
+// clients returns allow-list entries that have no port fields set.
 func clients(peers []networkingv1.NetworkPolicyPeer, namespace string) (out []*clusterpb.Caller) {
 	if len(peers) == 0 {
 		return []*clusterpb.Caller{{From: everyIPv4}, {From: everyIPv6}}

@@ -23,8 +23,8 @@ type value struct {
 	perTask bool
 }
 
-// generated converts a text that the translation built to a value. Only such a text can be a template; text from users
-// is always literal.
+// generated returns the value for a text that this translation has built. Only such a text can be a template; text from
+// users is always literal.
 func generated(text string) value { return value{text, template.Has(text)} }
 
 // template returns a template that expands to v.

@@ -35,7 +35,8 @@ func (b placementBuilder) placement() *clusterpb.Placement {
 		b.addPodAffinity(p, corev1.PodAffinity(*a), true, path.Child("podAntiAffinity"))
 	}
 	for _, c := range b.spec.TopologySpreadConstraints {
-		// The scheduler always spreads over nodes. Other topologies must be labels.
+		// Add a topology only if its key is a node label. Spreading by hostname needs no entry, because the scheduler
+		// always spreads tasks over nodes.
 		key := names.NodeKey(c.TopologyKey)
 		if constraint.ParseSpread(key) == nil && b.Resource != kinds.DaemonSets && !slices.Contains(p.GetSpread(), key) {
 			p.Spread = append(p.Spread, key)
@@ -47,7 +48,7 @@ func (b placementBuilder) placement() *clusterpb.Placement {
 func tolerations(list []corev1.Toleration) (out []string) {
 	effects := map[corev1.TaintEffect]string{"": "", corev1.TaintEffectNoSchedule: constraint.NoSchedule, corev1.TaintEffectNoExecute: constraint.NoExecute}
 	for _, t := range list {
-		// No node can have a taint with the effect PreferNoSchedule.
+		// Skip tolerations of PreferNoSchedule, because no node can have a taint with that effect.
 		if effect, ok := effects[t.Effect]; ok {
 			out = append(out, constraint.Toleration{Key: cmp.Or(t.Key, "*"), Value: t.Value, Effect: effect}.String())
 		}

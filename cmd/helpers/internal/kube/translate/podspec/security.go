@@ -39,7 +39,8 @@ func (b securityBuilder) addPodSecurity(t *clusterpb.TaskSpec) {
 	t.Sysctls = make(map[string]string)
 	for _, s := range b.podContext().Sysctls {
 		name := s.Name
-		if i := strings.IndexAny(name, "./"); i >= 0 && name[i] == '/' { // sysctl.d(5) swaps the separators in this form
+		// Convert a slash-separated name to the dotted form by swapping slashes and dots, as in sysctl.d(5).
+		if i := strings.IndexAny(name, "./"); i >= 0 && name[i] == '/' {
 			name = strings.NewReplacer("/", ".", ".", "/").Replace(name)
 		}
 		t.Sysctls[name] = s.Value

@@ -37,7 +37,8 @@ func envSource(from corev1.EnvFromSource) source {
 	return source{kinds.ConfigMaps, ref.Name, isTrue(ref.Optional)}
 }
 
-// keySource returns the source of a variable and the key in it. The source has no name for the downward API.
+// keySource returns the ConfigMap or Secret that a variable reads, and the key. If the variable uses the downward API,
+// the source's name is empty.
 func keySource(from *corev1.EnvVarSource) (s source, key string) {
 	if ref := from.SecretKeyRef; ref != nil {
 		return source{kinds.Secrets, ref.Name, isTrue(ref.Optional)}, ref.Key
@@ -46,7 +47,8 @@ func keySource(from *corev1.EnvVarSource) (s source, key string) {
 	return source{kinds.ConfigMaps, ref.Name, isTrue(ref.Optional)}, ref.Key
 }
 
-// projectionSource returns the source of a projection and its items. The source has no name for the downward API.
+// projectionSource returns the source of a projection and its items. If the projection uses the downward API, the
+// source's name is empty.
 func projectionSource(p corev1.VolumeProjection) (source, []corev1.KeyToPath) {
 	if ref := p.Secret; ref != nil {
 		return source{kinds.Secrets, ref.Name, isTrue(ref.Optional)}, ref.Items

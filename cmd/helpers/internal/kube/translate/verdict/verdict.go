@@ -59,7 +59,8 @@ type section struct {
 
 func of[T any](rows ...row) section { return section{reflect.TypeFor[T](), rows} }
 
-// object returns the section of a kind. The server replaces the status that a client submits.
+// object returns the section of a kind. Any status is accepted, because the server replaces the status that a client
+// submits.
 func object[T any](rows ...row) section {
 	header := []row{support("apiVersion kind metadata")}
 	if _, ok := reflect.TypeFor[T]().FieldByName("Status"); ok {

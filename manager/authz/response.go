@@ -83,8 +83,7 @@ func (s *Scope) filterObjects(response any) error {
 	case interface{ GetContainerId() string }:
 		return s.container(access.ReadService, r.GetContainerId())
 	case interface{ GetService() *clusterpb.Service }:
-		// Check the returned service. A retried write finds its service by ID, so the result may differ from the
-		// service that the request names.
+		// Check the returned service, because a retried write finds it by ID, not by the name that was authorized.
 		if svc := r.GetService(); svc != nil {
 			return s.check(access.ReadService, serviceObject(svc))
 		}

@@ -16,7 +16,8 @@ const (
 )
 
 // encoderLimit restricts the encoding of large messages to half of the CPUs. A complete mesh takes milliseconds to
-// encode. Hundreds of sessions that encode one concurrently would delay raft's heartbeats enough to cause an election.
+// encode. If hundreds of sessions encoded a mesh concurrently, they would delay raft's heartbeats enough to cause an
+// election.
 type encoderLimit chan struct{}
 
 func newEncoderLimit() encoderLimit { return make(encoderLimit, max(1, runtime.GOMAXPROCS(0)/2)) }

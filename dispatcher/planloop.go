@@ -47,7 +47,7 @@ func wakeGradually(ctx context.Context, sessions []*session) {
 	start, window := time.Now(), clustersize.UpdateWindow(len(sessions))
 	for i, s := range sessions {
 		if i > 0 && i%clustersize.UpdateBurst == 0 {
-			runtime.Gosched() // the round may be behind schedule
+			runtime.Gosched() // yield even if the loop is behind schedule and therefore does not sleep
 			wait.Sleep(ctx, window*time.Duration(i)/time.Duration(len(sessions))-time.Since(start))
 		}
 		s.wake.Notify()

@@ -276,7 +276,7 @@ func (t *term) statusLoop(ctx context.Context) error {
 		for s, sequence := range batch.upTo {
 			s.post(func(o *outbox) { o.recorded = max(o.recorded, sequence) })
 			if confirmed++; confirmed%clustersize.UpdateBurst == 0 {
-				runtime.Gosched() // see wakeGradually
+				runtime.Gosched() // yield, so that raft's heartbeats are not delayed; see wakeGradually
 			}
 		}
 		for _, written := range batch.written {

@@ -17,7 +17,7 @@ import (
 )
 
 // Plane is the node's data plane; ingress.Plane implements it. The implementation must call [Worker.Applied] with the
-// index of each Want that it has programmed in the kernel.
+// index of each desired state (ingress.Want) that it has programmed in the kernel.
 type Plane interface {
 	Set(w *ingress.Want)
 	Connections(ctx context.Context, addrs []netip.Addr) (int, error)

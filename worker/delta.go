@@ -24,7 +24,9 @@ func (d *directory) since(earlier *directory) *names.Update {
 	u.Clients, u.GoneClients = changes(earlier.clients, d.clients, func(a, b names.Client) bool { return reflect.DeepEqual(a, b) })
 	for key := range d.changedKeys(earlier) {
 		before, now := earlier.service(key), d.service(key)
-		if before != nil && (now == nil || now.GetName() != before.GetName()) { // a standalone container can be renamed
+		// Remove the old record if the service is gone or has a new name. The name changes when a standalone container
+		// is renamed.
+		if before != nil && (now == nil || now.GetName() != before.GetName()) {
 			u.GoneServices = append(u.GoneServices, serviceKeyOf(before))
 		}
 		if now != nil && (before == nil || !equalMessages(before, now)) {

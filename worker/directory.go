@@ -26,8 +26,8 @@ import (
 type directory struct {
 	networks map[string]*dispatchpb.Network
 	clients  map[string]names.Client
-	// used is the set of networks that have a DNS client on this node. No client on this node queries names
-	// in other networks.
+	// used is the set of networks that have a DNS client on this node. Local clients query names only in these
+	// networks.
 	used map[string]bool
 	// stacks are the stacks that clients belong to. The resolver needs the services of these stacks in all
 	// networks, because their aliases shadow the aliases of other stacks.

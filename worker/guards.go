@@ -19,7 +19,8 @@ import (
 func guards(h *desiredState, tasks map[string]task.Snapshot) (list []ingress.Guard) {
 	here := make(map[string]*clusterpb.Task)
 	for id, a := range h.tasks {
-		// An ended task's address may have been reused. Managers do not send back the status that this node reported.
+		// Skip ended tasks, because their addresses may have been reused. Check the local state too: the assignment's
+		// status may be stale, because managers do not send back the status that this node reported.
 		if t := a.GetTask(); !lifecycle.Ended(t.GetStatus().GetState()) && !tasks[id].Released {
 			here[id] = t
 		}
@@ -42,7 +43,7 @@ func guardsOf(h *desiredState, t *clusterpb.Task) (list []ingress.Guard) {
 	for _, a := range network.Own(t.GetAttachments()) {
 		s := h.services.Get(state.ServiceKey(&dispatchpb.MeshService{ServiceId: t.GetServiceId(), NetworkId: a.GetNetworkId()}))
 		switch {
-		case s == nil: // the service was removed, so its allow list is unknown
+		case s == nil: // allow no callers, because the service was removed and its allow list is unknown
 			list = append(list, ingress.Guard{Tasks: parseAddrs(a.GetAddresses())})
 		case s.GetIsolated():
 			list = append(list, isolate(a.GetAddresses(), s.callers))
@@ -54,8 +55,9 @@ func guardsOf(h *desiredState, t *clusterpb.Task) (list []ingress.Guard) {
 	if !isolated {
 		return list
 	}
-	// Connections to published ports arrive at the task's ingress addresses, with the client's source address. The HTTP
-	// proxy of another node connects from that node's tunnel address.
+	// Apply the allow list to the task's ingress addresses too. Connections to published ports arrive at those
+	// addresses, with the client's source address. On the ports of HTTP routes, also allow the nodes' tunnel addresses,
+	// because the HTTP proxy of another node connects from that node's tunnel address.
 	for _, to := range h.routed[t.GetId()] {
 		outside = append(outside, ingress.Caller{From: ingress.TunnelPrefixes(), To: to})
 	}

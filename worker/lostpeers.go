@@ -17,7 +17,7 @@ const lostPeerDrain = time.Second
 // node's tasks keep running, and their in-flight requests can finish. The tasks get no new connections,
 // because they are no longer endpoints.
 type lostPeers struct {
-	last     []ingress.Node // the peers of the previous Want, without the draining ones
+	last     []ingress.Node // the peers of the previous ingress.Want, except the draining nodes
 	draining []lostPeer
 }
 

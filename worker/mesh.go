@@ -20,7 +20,7 @@ const (
 	upTimeout = 60 * time.Second
 )
 
-// mesh is the worker's interface to the data plane. It sets the kernel's desired state and provides
+// mesh is the worker's interface to the data plane. It sets the kernel's desired state (an ingress.Want) and provides
 // network status to tasks. It implements task.Mesh.
 type mesh struct {
 	plane        Plane

@@ -11,8 +11,8 @@ import (
 	"github.com/muster/muster/worker/task"
 )
 
-// taskHashes returns the value of Register.task_hashes. It omits the tasks that were loaded from disk, because an older
-// release may have stored them.
+// taskHashes returns the value of Register.task_hashes. It omits the tasks that were loaded from disk, so that the
+// leader sends them again. The copies on disk may have been written by an older release.
 func (h *desiredState) taskHashes(observed map[string]task.Snapshot) (hashes []uint64) {
 	if h.index == 0 {
 		return nil

@@ -30,7 +30,8 @@ func TestKeptTasksArePartOfTheFullSet(t *testing.T) {
 	}
 }
 
-// A node's copy of a task does not show that the task has ended. Its address may belong to another task by now.
+// A task has ended, but its assignment on the node still shows it as running. The node must not report the task's hash.
+// It must also drop the task's network policy, because the address may belong to another task by now.
 func TestOutdatedCopyOfAnEndedTask(t *testing.T) {
 	running := &clusterpb.Task{
 		Id: "a", Status: &clusterpb.TaskStatus{State: lifecycle.Running},

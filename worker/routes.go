@@ -50,8 +50,9 @@ func (h *desiredState) applyHosts(earlier *desiredState, changed []*dispatchpb.M
 	}
 }
 
-// openRouted adds the ports on which local tasks serve the hosts. byService has the IDs of the local tasks. A port opens
-// before its task is ready, because another node's proxy may receive the endpoint before this node does.
+// openRouted adds to h.routed the ports on which local tasks serve the given HTTP hosts. byService lists the IDs of
+// each service's local tasks. A port opens before its task is ready, because another node's proxy may receive the
+// endpoint before this node does.
 func (h *desiredState) openRouted(hosts []*dispatchpb.MeshHost, byService map[string][]string) {
 	balancers := make(map[string]*dispatchpb.MeshService, h.balancers.Len())
 	for _, s := range h.balancers.All() {

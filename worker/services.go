@@ -13,7 +13,8 @@ import (
 )
 
 // service is a service in one of its networks, both as managers sent it and in the data plane's format. It is converted
-// once rather than for each Want, because a cluster may have ten thousand services and an update may change only one.
+// once rather than for each data plane update, because a cluster may have ten thousand services and an update may
+// change only one of them.
 type service struct {
 	*dispatchpb.MeshService
 	kernel  ingress.Service

@@ -66,8 +66,8 @@ func wantOf(h *desiredState, tasks map[string]task.Snapshot, nodeID, dataAddr st
 	return w
 }
 
-// peer is another node, both as managers sent it and in the data plane's format. Its task addresses
-// are parsed once rather than for each Want.
+// peer is another node, both as managers sent it and in the data plane's format. Its task addresses are parsed once
+// rather than for each data plane update.
 type peer struct {
 	*dispatchpb.Peer
 	kernel ingress.Node

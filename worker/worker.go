@@ -170,8 +170,8 @@ func (w *Worker) Run(ctx context.Context) error {
 	return g.Wait()
 }
 
-// Applied reports that the Want with the given index is programmed in the kernel. The index is 0 for a
-// Want built from the node's saved state.
+// Applied reports that the desired state (ingress.Want) with the given index is programmed in the kernel. The index is
+// 0 if the Want was built from the node's saved state.
 func (w *Worker) Applied(index uint64) {
 	w.mesh.applied(index)
 	if index > 0 {

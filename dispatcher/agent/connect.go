@@ -121,7 +121,7 @@ func (c *connection) run(ctx context.Context, registered func()) error {
 func (c *connection) register(ctx context.Context) (*dispatchpb.Registered, error) {
 	limit := registerTimeout
 	if c.reused {
-		limit = connectTimeout // the reused connection may be dead
+		limit = connectTimeout // use the shorter timeout, because the reused connection may be dead
 	}
 	limit += c.cfg.slack
 	waiting, cancel := context.WithTimeout(ctx, limit)

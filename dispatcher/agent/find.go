@@ -16,8 +16,8 @@ import (
 const retryMin, retryMax = 100 * time.Millisecond, 2 * time.Second
 
 // promptRetries is the number of failed rounds that a node of a large cluster retries at the usual interval, so that a
-// brief failure does not make the node's lease expire. Later rounds are spread over two reconnect windows, because the
-// managers may be overloaded with handshakes.
+// brief failure does not make the node's lease expire. Each later round gets an additional random delay (see
+// retryWindow), because the managers may be overloaded with handshakes.
 const promptRetries = 2
 
 // Run keeps a session open until ctx is done, and then returns nil. If the node has ever had a session, Run sends a

@@ -36,7 +36,7 @@ var errNoManager = errors.New("no known manager address")
 func (f *finder) round(ctx context.Context) (ok bool, err error) {
 	dialing, stopDialing := context.WithCancel(ctx)
 	defer stopDialing()
-	cfg := f.cfg // copy: an attempt may outlast the round, and disconnect changes f.cfg
+	cfg := f.cfg // copy the config, because disconnect may change f.cfg while an attempt is still running
 	connect := func(ctx context.Context, addr string) (*managerStream, error) {
 		return dial(ctx, cfg, addr, f.idle.take(addr))
 	}

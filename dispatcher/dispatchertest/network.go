@@ -59,8 +59,8 @@ func (n *Network) Serve(ctx context.Context, addr string, register func(*grpc.Se
 	return nil
 }
 
-// identify sets the caller to the node named in the stream's metadata. A real gate uses the node's
-// certificate.
+// identify sets the caller to the node named in the stream's metadata. In production, mtls.Gate identifies the caller
+// by its certificate instead.
 func identify(srv any, s grpc.ServerStream, _ *grpc.StreamServerInfo, handler grpc.StreamHandler) error {
 	md, _ := metadata.FromIncomingContext(s.Context())
 	if id := md.Get(nodeKey); len(id) == 1 {

@@ -99,7 +99,9 @@ func (l *Table) Heard(id string, now time.Time) {
 	switch {
 	case id == l.leader.id:
 		n.until, l.leader.lastSelfContact, l.leader.rejected = later(n.until, now.Add(leaderNodeLease)), now, false
-	case l.leader.recovers(now): // after a stall, the message may be old and its session may have closed
+	case l.leader.recovers(now):
+		// The leader has just stalled, so the message may be old and its session may have closed. Keep the extra time
+		// that the node was given to reconnect.
 		n.until = later(n.until, l.leader.recovered)
 	default:
 		n.excused = time.Time{}
@@ -135,10 +137,14 @@ func (l *Table) Suspect(id string, now time.Time) (connected bool) {
 	if n == nil || n.connected || !n.left.IsZero() {
 		return n != nil && n.connected
 	}
-	if id == l.leader.id || l.leader.recovers(now) { // a stalled process suspects all its peers
+	// Ignore a suspicion of the leader's own node. Also ignore all suspicions after the leader has stalled, because a
+	// stalled process suspects all its peers.
+	if id == l.leader.id || l.leader.recovers(now) {
 		return false
 	}
-	n.excused = time.Time{} // not a planned stop: a stopped daemon leaves gossip and is never suspected
+	// Stop assuming that the node was stopped on purpose. A daemon that stops on purpose leaves gossip first, and is
+	// never suspected.
+	n.excused = time.Time{}
 	n.awaited = false
 	if soon := now.Add(suspectedLease); soon.Before(n.until) {
 		n.until = soon

@@ -31,7 +31,8 @@ func (s *leader) recovers(now time.Time) bool { return now.Before(s.recovered) }
 // SetLeader sets the ID of the leader's own node, at the start of a term. The lease of that node is
 // longer, and its expiry does not mean that the node is down.
 func (l *Table) SetLeader(id string, now time.Time) {
-	// The leader's own worker needs as long as any other worker to find the new leader.
+	// Set lastSelfContact to a future time, so that the initial silence does not count as a stall. The leader's own
+	// worker needs as long as any other worker to find the new leader.
 	l.leader = leader{id: id, ticked: now, lastSelfContact: now.Add(l.Silence())}
 	if n := l.nodes[id]; n != nil {
 		n.until = later(n.until, now.Add(leaderNodeLease))

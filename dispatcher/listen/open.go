@@ -28,7 +28,7 @@ func newOpenConns() *openConns { return &openConns{conns: make(map[*trackedConn]
 
 func (o *openConns) add(conn *trackedConn, state tls.ConnectionState) {
 	if len(state.PeerCertificates) == 0 {
-		return // anonymous connections are short-lived; see quota
+		return // do not track anonymous connections, because they are short-lived (see quota)
 	}
 	o.mu.Lock()
 	o.conns[conn] = &openConn{state: state}

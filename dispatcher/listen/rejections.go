@@ -14,8 +14,8 @@ import (
 	"github.com/muster/muster/proto/call"
 )
 
-// LogRefusals makes a server log rejected calls, at most one line per [repeat.Every] for each
-// address and status code. These options go before other interceptors.
+// LogRefusals makes a server log rejected calls, at most one line per [repeat.Every] for each address and status code.
+// Pass the returned options to the server before any other interceptors.
 func LogRefusals(log *slog.Logger) []grpc.ServerOption {
 	var filter repeat.Filter
 	note := func(ctx context.Context, method string, err error) error {

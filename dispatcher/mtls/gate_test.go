@@ -201,8 +201,8 @@ func TestForwardedCalls(t *testing.T) {
 	}
 }
 
-// TestCallForwardedByDemotedManager checks that a worker's drain request does not drain the node that
-// forwarded it.
+// TestCallForwardedByDemotedManager has a demoted manager forward a worker's drain request. The call must be rejected.
+// If the demoted manager were treated as the caller, the wrong node would be drained.
 func TestCallForwardedByDemotedManager(t *testing.T) {
 	now := time.Now()
 	out, err := call.Forward(call.NewContext(t.Context(), principal("w1", call.Worker, now)))

@@ -212,8 +212,8 @@ func TestRejectsCertificateForAnotherNode(t *testing.T) {
 	})
 }
 
-// TestUnsavedCredentialsAreNotUsed checks that unsaved credentials are not used. A restart must find the
-// role that was in effect.
+// TestUnsavedCredentialsAreNotUsed checks that unsaved credentials are not used. Otherwise a restart could return the
+// node to its previous role.
 func TestUnsavedCredentialsAreNotUsed(t *testing.T) {
 	withRenewer(t, func(g *renewerFixture) {
 		old := g.holder.Current()

@@ -54,7 +54,9 @@ func (s Server) verify(cs tls.ConnectionState) error {
 		return errdefs.ErrInvalidArgument.WithMessage(fmt.Sprintf(
 			"peer requested no protocol, it must be one of %q", slices.Sorted(maps.Keys(s.Protocols))))
 	}
-	if _, ok := UserKey(cs); ok { // the gate checks user keys, because unlike TLS it can return a reason
+	// Accept any user key here. Gate checks the key on each call, because unlike TLS it can return the reason for a
+	// rejection.
+	if _, ok := UserKey(cs); ok {
 		return s.allow(cs.NegotiatedProtocol, call.Person, "a user")
 	}
 	if len(cs.PeerCertificates) > 0 {

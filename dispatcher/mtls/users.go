@@ -32,7 +32,7 @@ func (g Gate) authenticate(ctx context.Context, p call.Principal) (call.Principa
 }
 
 // authorizes reports whether g.Users must authorize an admitted call. A forwarded call is exempt, because either the
-// forwarding manager has authorized it or the leader's inner gate will authorize it.
+// forwarding manager has authorized it or a second Gate on the leader will authorize it.
 func (g Gate) authorizes(ctx context.Context) bool {
 	return g.Users != nil && call.From(ctx).Kind == call.Person && !call.IsForwarded(ctx)
 }

@@ -32,7 +32,7 @@ func (w *Wanted) Set(s *dispatchpb.Settings) {
 func (w *Wanted) metBy(c *Credentials) bool {
 	s := w.settings.Load()
 	if len(s.GetRootsDigest()) == 0 {
-		return true // no settings yet, or from an older manager
+		return true // no settings have arrived yet, or they came from an older manager that sends no digest
 	}
 	return bytes.Equal(s.GetRootsDigest(), rootca.Digest(c.RootPEM)) &&
 		slices.Equal(NamesOf(c.Certificate.Leaf), sortedSet(c.Identity.Names(s.GetTlsSans())))

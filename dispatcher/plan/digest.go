@@ -38,7 +38,7 @@ func (m *mesh) digestAfter(old *mesh) meshDigest {
 func (d *meshDigest) toggle(entries ...proto.Message) {
 	for _, e := range entries {
 		if m := e.ProtoReflect(); m.IsValid() {
-			// An entry that cannot be encoded never reaches a node.
+			// Ignore the error, because an entry that cannot be encoded never reaches a node.
 			data, _ := proto.MarshalOptions{Deterministic: true}.MarshalAppend([]byte(m.Descriptor().Name()), e)
 			hash := sha256.Sum256(data)
 			subtle.XORBytes(d[:], d[:], hash[:])

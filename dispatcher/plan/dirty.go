@@ -46,7 +46,8 @@ func allDirty(v View) dirty {
 	for b := range state.Balancers(stateOf(v)) {
 		d.services[b.GetId()] = struct{}{}
 	}
-	for t := range v.Tasks() { // tasks outlive their service and its spec
+	// Also check the tasks, because a task keeps running for a while after its service is updated or removed.
+	for t := range v.Tasks() {
 		if d.imageUsers[t.GetServiceId()] = struct{}{}; hasMeshEntry(t) {
 			d.services[t.GetServiceId()] = struct{}{}
 		}
@@ -73,7 +74,7 @@ func (p *Plan) dirtyOf(refs map[state.Ref]struct{}, now View) dirty {
 			d.hosts = append(d.hosts, ref.ID)
 		case state.KindFile:
 			d.hosts = append(d.hosts, hostsWith(now, ref.ID)...)
-		case state.KindFileContent: // nodes fetch these for their tasks
+		case state.KindFileContent: // not part of the plan: nodes fetch the content of secrets and configs
 		default: // state shared by all nodes
 			d.settings = true
 		}

@@ -17,7 +17,7 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// hostsBuilder computes the HTTP hosts that one step may have changed.
+// hostsBuilder computes the HTTP hosts that may have changed in one step, from one plan to the next.
 type hostsBuilder struct {
 	st *state.State
 	// owners are the services and balancers whose endpoints may have changed.

@@ -64,7 +64,7 @@ func sameOrders(a, b *dispatchpb.ImageOrders) bool {
 	return a != nil && slices.Equal(a.GetKeep(), b.GetKeep()) && sameSources(a.GetFetch(), b.GetFetch())
 }
 
-// of returns a node's orders, never nil.
+// of returns a node's orders: the images that the node must fetch and keep. The result is never nil.
 func (u *imagePlacement) of(nodeID string) *dispatchpb.ImageOrders {
 	if o := u.byNode[nodeID]; o != nil {
 		return o

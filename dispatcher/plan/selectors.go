@@ -37,7 +37,8 @@ func (d *dirty) markBalancers(v View, svc *clusterpb.Service) {
 }
 
 func (d *dirty) markPolicies(v View, client *clusterpb.Service) {
-	for guarded := range v.ServicesCalledBy("") { // an entry with a selector has no name
+	// Allow-list entries that use a selector are indexed under the empty service name.
+	for guarded := range v.ServicesCalledBy("") {
 		d.markIfAny(guarded.GetId(), v, client, func(t *clusterpb.Task) bool {
 			return slices.ContainsFunc(guarded.GetSpec().GetAllowFrom(), func(c *clusterpb.Caller) bool {
 				return spec.Selects(c.GetTasks(), client.GetSpec(), t)

@@ -18,8 +18,8 @@ import (
 	"github.com/muster/muster/proto/stack"
 )
 
-// nextServices returns the mesh's services, recomputed for the services that may have changed. It
-// returns the existing map if none did.
+// nextServices returns the mesh's services, recomputed for the services that may have changed. It returns the existing
+// map if no service has changed.
 func (m *mesh) nextServices(v View, changed map[string]struct{}) sharded.Map[[]*dispatchpb.MeshService] {
 	updated := make(map[string][]*dispatchpb.MeshService)
 	for id := range m.withCallees(v, changed) {

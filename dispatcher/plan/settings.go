@@ -24,7 +24,9 @@ const maxRemovedNodes = 1000
 func settingsOf(v View) *dispatchpb.Settings {
 	c, nodes := v.Cluster(), state.NodeCount(stateOf(v))
 	if format.Of(c) < format.Third {
-		nodes = 0 // the next leader may be an older release, whose leases assume the configured period
+		// Do not scale the heartbeat period with the cluster's size. The next leader may run an older release, whose
+		// leases assume the configured period.
+		nodes = 0
 	}
 	s := &dispatchpb.Settings{
 		DataPathPort:    c.GetDataPathPort(),

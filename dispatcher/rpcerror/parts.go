@@ -15,9 +15,9 @@ import (
 )
 
 const (
-	// partsKey is the ErrorInfo metadata key of an error's parts. Each part is a line "OFFSET REASON SERVICE", where
-	// OFFSET is the start of the part in the message. Parts use offsets because the headers have no room for another
-	// copy of the message.
+	// partsKey is the ErrorInfo metadata key that lists the parts of a joined error. Each part is encoded as a line
+	// "OFFSET REASON SERVICE", where OFFSET is the start of the part in the message. Offsets are used instead of the
+	// parts' text, because the headers have no room for another copy of the message.
 	partsKey = "parts"
 	// maxPart limits one line, in bytes, and maxParts the number of lines.
 	maxPart, maxParts = 100, 10

@@ -38,7 +38,8 @@ func ToWire(err error) error {
 	}
 	parts := partsOf(err)
 	message := clean(s.Message(), maxMessage-(len(parts)-1)*maxPart)
-	if code == codes.Unavailable && message == certificateRejected { // the next hop rejected this node
+	// This node forwarded the call, and the receiver rejected this node's certificate.
+	if code == codes.Unavailable && message == certificateRejected {
 		code = codes.PermissionDenied
 	}
 	s = status.New(code, message) // without errgrpc's details
@@ -60,7 +61,7 @@ func FromWire(err error) error {
 	}
 	s, ok := status.FromError(err)
 	if !ok {
-		return err // never left this process: already native
+		return err // the error never left this process, so it needs no conversion
 	}
 	message := clean(s.Message(), maxMessage)
 	if s.Code() == codes.Unimplemented && unknownMethod.MatchString(message) {
@@ -85,7 +86,8 @@ func toErrdefs(code codes.Code, message string, marked bool) error {
 	switch {
 	case code == conflict:
 		return errdefs.ErrConflict.WithMessage(message)
-	case marked && code == codes.FailedPrecondition && !errdefs.IsFailedPrecondition(err): // errgrpc inferred the kind from the end of the message
+	case marked && code == codes.FailedPrecondition && !errdefs.IsFailedPrecondition(err):
+		// Override the kind that errgrpc has inferred from the end of the message.
 		return errdefs.ErrFailedPrecondition.WithMessage(message)
 	}
 	return err

@@ -35,7 +35,9 @@ func (s *Server) ReadLog(r *containerspb.ReadLogRequest, stream containerspb.Con
 		return fmt.Errorf("the logs of %s are not stored: %w", c.name(), errdefs.ErrFailedPrecondition)
 	case !c.started(): // it may never start, so there is nothing to follow
 		return nil
-	case c.standalone != nil && c.ended() && r.GetOptions().GetFollow(): // if its last start failed, the log may never end
+	case c.standalone != nil && c.ended() && r.GetOptions().GetFollow():
+		// Do not follow the log of an exited container. If the container's last start failed, the log may never be
+		// marked as ended.
 		r.Options.Follow = false
 	}
 	err = s.Logs.Read(stream.Context(), c.id(), r.GetOptions(), func(m *logspb.LogMessage) error {

@@ -6,7 +6,8 @@ import (
 	"unicode/utf8"
 )
 
-// maxListed limits the total bytes of the paths, because every manager stores them for every node.
+// maxListed limits the total size in bytes of the device paths that a node reports, because every manager stores the
+// paths of every node.
 const maxListed = 16 << 10
 
 // unlisted returns the directories that change constantly, contain no devices, or contain only

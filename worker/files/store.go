@@ -161,7 +161,7 @@ func (s *Store) Make(t *clusterpb.Task, node template.Node) (mounts []specs.Moun
 		}
 		mounts = append(mounts, specs.Mount{
 			Destination: file.Path(ref), Type: "bind", Source: s.at(t.GetId(), n),
-			// Configs can be scripts, so files with the execute bit may be run, as in Docker.
+			// As in Docker, do not set noexec, because a config can be an executable script.
 			Options: []string{"rbind", "rprivate", "ro", "nosuid", "nodev"},
 		})
 	}

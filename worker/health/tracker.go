@@ -14,7 +14,7 @@ const (
 	logLength = 5
 	// maxOutput limits the output stored for one check.
 	maxOutput = 4 << 10
-	// minWait is the shortest delay before a check that has an initial delay.
+	// minWait is the starting value of the growing delay between the first checks of a task; see Tracker.Wait.
 	minWait = 10 * time.Millisecond
 )
 

@@ -94,7 +94,7 @@ func writeManifest(ctx context.Context, cs content.Store, d Definition) (ocispec
 		Versioned: specs.Versioned{SchemaVersion: 2}, MediaType: ocispec.MediaTypeImageManifest, Config: config, Layers: []ocispec.Descriptor{},
 	}
 	for _, layer := range d.Layers {
-		switch layer.MediaType { // some tools reject Docker's media types in an OCI manifest
+		switch layer.MediaType { // convert Docker's media types, because some tools reject them in an OCI manifest
 		case images.MediaTypeDockerSchema2LayerGzip:
 			layer.MediaType = ocispec.MediaTypeImageLayerGzip
 		case images.MediaTypeDockerSchema2Layer:

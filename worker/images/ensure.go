@@ -37,7 +37,8 @@ func (s *Store) Ensure(ctx context.Context, name string, source Source, auth str
 	}
 	return s.flights.do(ctx, flightKey{key, auth}, progress, func(ctx context.Context, progress func(Progress)) (*Image, error) {
 		record, err := s.records().find(ctx, r)
-		stored := err == nil || source.hasImage(r) // if not stored, fetch uses the registry anyway
+		// Only a stored image needs a refresh, because fetch pulls any other image from the registry anyway.
+		stored := err == nil || source.hasImage(r)
 		if stored && source.Pull == clusterpb.ContainerSpec_PULL_ALWAYS && !r.IsPinned() && !source.Loaded && record.Labels[loadedLabel] == "" {
 			if fresh, ok := refresh(ctx, s, r, auth, progress); ok {
 				return s.prepare(ctx, fresh)

@@ -76,7 +76,7 @@ func download(ctx context.Context, address string) (*http.Response, error) {
 	}
 	response, err := http.DefaultClient.Do(request)
 	if failed, ok := errors.AsType[*url.Error](err); ok {
-		err = failed.Err // the URL may contain a token
+		err = failed.Err // drop the URL from the error, because the URL may contain a token
 	} else if response.StatusCode != http.StatusOK {
 		err = errors.New(response.Status)
 		_ = response.Body.Close()
@@ -113,7 +113,7 @@ func writeLayer(ctx context.Context, cs content.Ingester, r io.Reader) (layer oc
 		_, err = entries.Next()
 	}
 	if errors.Is(err, io.EOF) {
-		_, err = io.Copy(io.Discard, in) // the padding is a part of the digest
+		_, err = io.Copy(io.Discard, in) // read the archive's trailing padding, because the digest covers it
 	}
 	if err = cmp.Or(err, zip.Close(), buffer.Flush()); err != nil {
 		return layer, "", err

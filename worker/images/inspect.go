@@ -30,7 +30,8 @@ func InspectPlatform(ctx context.Context, s *Store, name, platform string) (*con
 	}
 	target, cs := found[0].Target, s.cfg.Client.ContentStore()
 	v, err := selectVariant(ctx, cs, found[0], platform)
-	if err != nil && platform == "" { // an image without some layers still has a config
+	// Read the manifest directly, because an image can be inspected even if some of its layers are missing.
+	if err != nil && platform == "" {
 		if v.manifest, err = images.Manifest(ctx, cs, target, platforms.Default()); err != nil {
 			err = fmt.Errorf("image %q: read its manifest: %w", name, err)
 		}

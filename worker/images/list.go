@@ -23,8 +23,8 @@ import (
 	standalonepb "github.com/muster/muster/proto/standalone/v1"
 )
 
-// Held returns the images of the node, in the form that is reported to managers. A tag that a deployer wrote is
-// reported as REPOSITORY:TAG@DIGEST.
+// Held returns the images of the node, in the form that is reported to managers. If a user with the deployer role
+// created a tag, the tag is reported as REPOSITORY:TAG@DIGEST.
 func (s *Store) Held(ctx context.Context) ([]*clusterpb.NodeImage, error) {
 	ctx = s.inNamespace(ctx)
 	records, err := s.cfg.Client.ImageService().List(ctx)
@@ -224,7 +224,7 @@ func (s *Store) usedBy(ctx context.Context) (map[digest.Digest][]user, error) {
 			continue
 		}
 		content := contentOf(c.Image)
-		if content == "" { // release c45c217 stored the tag
+		if content == "" { // look up the digest, because release c45c217 stored only the image's tag in the container
 			record, _ := s.records().Get(ctx, c.Image)
 			content = record.Target.Digest
 		}

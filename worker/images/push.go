@@ -137,7 +137,8 @@ func upload(ctx context.Context, registry *registryhosts.Registry, source conten
 		_, _, err := registry.Resolve(ctx, tag.Pin(index.Digest).Exact())
 		if err == nil {
 			own, tagOnly = index, true
-			// A repository that does not exist yet may return NotFound or PermissionDenied.
+			// Ignore NotFound and PermissionDenied. A registry may return either for a repository that does not exist
+			// yet.
 		} else if !errdefs.IsNotFound(err) && !errdefs.IsPermissionDenied(registry.Refusal(err)) {
 			return own, err
 		}

@@ -64,7 +64,9 @@ func removeRecords(ctx context.Context, s *Store, records []images.Image, name s
 		r.users = used[r.content]
 		r.byID = isID(name) && strings.HasPrefix(r.content.Encoded(), strings.TrimPrefix(name, "sha256:"))
 		err := cmp.Or(r.authorize(ctx), r.checkStandalone(force))
-		if force && r.byID { // as in Docker: a stopped container needs only its snapshot
+		// As in Docker, stopped standalone containers do not block a forced removal. They need only their snapshots,
+		// not the image.
+		if force && r.byID {
 			r.users = slices.DeleteFunc(r.users, func(u user) bool { return u.standalone != nil })
 		}
 		err = cmp.Or(err, r.check(force))

@@ -31,7 +31,7 @@ func Resolve(ctx context.Context, s *Store, name, platform string) (*Image, erro
 	if err != nil {
 		return nil, err
 	}
-	resolved := *img // img may be in the cache
+	resolved := *img // copy img before modifying it, because the cache may share it
 	if r, err := image.Parse(name); err == nil && !r.IsPinned() && r.Name() == found[0].Name {
 		resolved.Author = found[0].Labels[authorLabel]
 	}

@@ -63,7 +63,8 @@ func SavePlatforms(ctx context.Context, s *Store, names, wanted []string, w io.W
 			return err
 		}
 		if isDangling(record) {
-			record.Target.Annotations = nil // annotations may contain the name under which the image was loaded
+			// Drop the annotations, because they may contain the name under which the image was loaded.
+			record.Target.Annotations = nil
 			options = append(options, archive.WithManifest(record.Target))
 		} else {
 			options = append(options, archive.WithManifest(record.Target, record.Name))
@@ -85,8 +86,9 @@ func savedTarget(ctx context.Context, cs content.Store, record images.Image, wan
 	for i := 0; err == nil && i < len(wanted); i++ {
 		v, err = exportedVariant(ctx, cs, record, wanted[i])
 	}
-	// The tar is also a docker-archive. That format can list only one manifest of an index, and the node must have that
-	// manifest.
+	// Save a single manifest if only one platform is wanted, or if the image is stored only for a foreign platform. The
+	// reason is that the tar is also a docker-archive. That format can list only one manifest of an index, and the node
+	// must have that manifest.
 	if len(wanted) == 1 || len(wanted) == 0 && !platforms.Default().Match(v.platform) {
 		return v.desc, err
 	}
@@ -113,7 +115,7 @@ func leaseContent(ctx context.Context, s *Store, list []images.Image) (release f
 	if err != nil {
 		return nil, fmt.Errorf("lease images: %w", err)
 	}
-	release = func() { _ = done(context.WithoutCancel(ctx)) } // the lease also expires automatically
+	release = func() { _ = done(context.WithoutCancel(ctx)) } // if this fails, the lease expires later
 	lease, _ := leases.FromContext(ctx)
 	for _, record := range list {
 		resource := leases.Resource{Type: "content", ID: record.Target.Digest.String()}

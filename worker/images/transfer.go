@@ -60,7 +60,7 @@ func (s *Store) pull(ctx context.Context, ref image.Ref, platform ocispec.Platfo
 	if err != nil {
 		return images.Image{}, err
 	}
-	defer func() { _ = release(context.WithoutCancel(ctx)) }() // the lease also expires
+	defer func() { _ = release(context.WithoutCancel(ctx)) }() // if this fails, the lease expires later
 	progress(Progress{Stage: "resolving"})
 	for attempt := 1; ; attempt++ {
 		attemptCtx, stop := context.WithCancelCause(ctx)
@@ -160,8 +160,8 @@ func (t *transfer) received(n int, err error, blob ocispec.Descriptor, done int6
 	t.progress(Progress{Stage: "fetching", Done: t.done, Total: total, Layer: layerProgress(blob, done)})
 }
 
-// keepTaggedAt preserves the label of an image that a user pulled by its digest. A pull replaces all labels of the
-// digest record, and automatic cleanup would remove the image without that label.
+// keepTaggedAt preserves the taggedAtLabel of an image that a user pulled by its digest. A pull normally replaces all
+// labels of the digest record. If the label were lost, automatic cleanup would remove the image.
 func keepTaggedAt(rs records, ref image.Ref) client.RemoteOpt {
 	return func(c *client.Client, pull *client.RemoteContext) error {
 		var root sync.Once // the first descriptor is the image itself

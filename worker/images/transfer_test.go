@@ -45,7 +45,8 @@ func serveLayers(t *testing.T, layers int64, send func(w http.ResponseWriter, r 
 	if img, err = mutate.ConfigFile(img, file); err != nil {
 		t.Fatal(err)
 	}
-	// Compressing a layer during a request could take longer than a test's stall timeout.
+	// Compress the layers in advance. Compressing a layer during a request could take longer than a test's stall
+	// timeout.
 	compressed := make(map[v1.Hash][]byte)
 	for _, layer := range must(img.Layers()) {
 		compressed[must(layer.Digest())] = must(io.ReadAll(must(layer.Compressed())))

@@ -12,7 +12,8 @@ const (
 	// maxUploads is the number of large blobs that a node sends at the same time. If a whole cluster shared one node's
 	// bandwidth, every transfer would time out.
 	maxUploads = 4
-	// maxUploadTurn limits how long a slow receiver keeps others waiting. Its transfer continues without a slot.
+	// maxUploadTurn limits how long a slow receiver keeps others waiting. After this time, the receiver's transfer
+	// gives up its upload slot and continues.
 	maxUploadTurn = 30 * time.Second
 	// keepAlivePeriod is the interval between messages to a waiting receiver.
 	keepAlivePeriod = 2 * time.Second

@@ -13,8 +13,8 @@ func TestOnlyTheEntireTransferStalls(t *testing.T) {
 		defer stop()
 		w := newWatchdog(defaultRegistryStall, stop)
 		w.watch()()
-		time.Sleep(time.Hour) // unpacking
-		defer w.watch()()     // a silent layer
+		time.Sleep(time.Hour) // simulate unpacking, which is not a stall
+		defer w.watch()()     // simulate a layer download that receives no data
 		for range 10 {
 			done := w.watch()
 			time.Sleep(defaultRegistryStall - time.Second)

@@ -95,8 +95,8 @@ func (s *Server) WriteArchive(stream insidepb.InsideService_WriteArchiveServer) 
 	ctx := stream.Context()
 	err = s.withRoot(ctx, r.GetContainerId(), r.GetPath(), func(c container, root archive.Root) error {
 		s.record(ctx, c, event.ExtractToDir, "path", r.GetPath())
-		// Compose and testcontainers unpack an archive at "/" and use the file's full path as the entry's name. That
-		// path may start with a symlink such as /bin.
+		// Follow symlinks in standalone containers. Compose and testcontainers unpack an archive at "/" and use the
+		// file's full path as the entry's name. That path may start with a symlink such as /bin.
 		followLinks := c.standalone != nil && r.GetConfine() == ""
 		opts := archive.UnpackOptions{KeepOwners: r.GetKeepOwners(), Confine: r.GetConfine(), FollowLinks: followLinks}
 		return root.Unpack(ctx, chunk.Receive(stream.Recv), r.GetPath(), opts)

@@ -51,7 +51,7 @@ func (s *Server) OpenSession(stream insidepb.InsideService_OpenSessionServer) er
 	}
 	find, sessionID := s.running, id.New()
 	if s.Standalone != nil {
-		sessionID = id.NewStandalone() // the form of the ID routes later calls to this server
+		sessionID = id.NewStandalone() // later calls are routed to this server by the format of the ID
 		if r.GetStart().GetAttach() != nil {
 			find = s.standalone
 		}

@@ -114,7 +114,7 @@ func (f *forwarder) follow(ctx, present context.Context) error {
 			err = cursor.Wait(ctx)
 		case removed:
 			return nil
-		default: // the container may still start or restart
+		default: // disconnect but keep waiting, because the container may still start or restart
 			f.driver.Close()
 			err = cursor.Wait(present)
 		}
@@ -197,7 +197,8 @@ func (f *forwarder) retry(ctx context.Context, attempt func() error) error {
 		}
 		delay := b.Next()
 		if status, ok := errors.AsType[*driver.StatusError](err); ok {
-			// Add to the backoff, whose jitter keeps containers from retrying together.
+			// Add Retry-After to the backoff instead of replacing the backoff. The backoff's jitter keeps containers
+			// from retrying together.
 			delay += min(status.RetryAfter, maxRetryAfter)
 		}
 		wait.Sleep(ctx, delay)

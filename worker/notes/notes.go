@@ -20,7 +20,7 @@ import (
 )
 
 const (
-	// maxQueued is how many notes can wait for a leader. Additional notes are dropped and counted.
+	// maxQueued is how many notes (node-local events) can wait for a leader. Additional notes are dropped and counted.
 	maxQueued = 1000
 	// reportTimeout limits one attempt; maxDelay is the maximum backoff.
 	reportTimeout = 5 * time.Second

@@ -186,7 +186,8 @@ func checkAddresses(t *clusterpb.Task) []string {
 		return []string{"127.0.0.1"}
 	}
 	if own := t.GetSpec().GetNetworks(); len(own) > 0 && own[0].GetNetwork() == kubename.Network {
-		return network.Known(t.GetAttachments()) // a pod's server may be bound to the pod's IP only
+		// Use the pod's IP, because a server in a Kubernetes pod may listen only on that address.
+		return network.Known(t.GetAttachments())
 	}
 	return network.Addresses(t.GetAttachments())
 }

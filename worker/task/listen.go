@@ -38,7 +38,7 @@ func awaitListeners(ctx context.Context, cfg Config, t *clusterpb.Task) string {
 	}
 	maxSilent := 0
 	if len(ports) == 0 && cfg.Targets != nil {
-		// A balancer may list ports that only some of its tasks serve.
+		// Require only one listening port, because a balancer may list ports that only some of its tasks serve.
 		ports = slices.Compact(slices.Sorted(slices.Values(cfg.Targets(t))))
 		maxSilent = len(ports) - 1
 	}

@@ -76,8 +76,9 @@ func (w *watcher) setPaused(ctx context.Context, paused bool) error {
 	return nil
 }
 
-// pacingDelay returns the extra time that a change needs to reach all nodes of a large cluster. The change waits for
-// the current round of updates, and is sent in the next one.
+// pacingDelay returns the extra time that a change needs to reach all nodes of a large cluster. The leader updates such
+// a cluster in rounds. A change may need two rounds: it waits for the current round to finish, and is sent in the next
+// round.
 func pacingDelay(cfg Config) time.Duration {
 	if cfg.Nodes == nil {
 		return 0

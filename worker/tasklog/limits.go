@@ -12,7 +12,7 @@ import (
 // limitsExt is the suffix of the file that passes a task's Limits to the logger. The file is next to the task's pipes.
 const limitsExt = ".limits"
 
-// NoFiles is the value of Limits.MaxFiles that stores no logs. The output still reaches taps.
+// NoFiles is the value of Limits.MaxFiles that stores no logs. The output still reaches attached clients (see Tap).
 const NoFiles = -1
 
 // Limits restricts the stored logs of one task. A zero field selects the logger's default.

@@ -58,7 +58,7 @@ var errUntil = errors.New("past the end of the requested time range")
 func awaitDir(ctx context.Context, n *notifier, parent, name string) (bool, error) {
 	w, err := n.subscribe(parent)
 	if errors.Is(err, unix.ENOENT) {
-		// The logger has never run on this node.
+		// The logger has never run on this node, so create the parent directory in order to watch it.
 		if err := os.MkdirAll(parent, 0o711); err != nil {
 			return false, fmt.Errorf("create log directory: %w", err)
 		}

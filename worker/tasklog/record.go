@@ -64,7 +64,8 @@ func parseRecord(line []byte) (*logspb.LogMessage, error) {
 
 // recordTime reads when a record was written.
 func recordTime(line []byte) (time.Time, error) {
-	// timeFormat is valid RFC 3339, which package time parses several times faster than other layouts.
+	// Parse with RFC3339Nano instead of timeFormat. The timestamps are valid RFC 3339, and package time parses that
+	// layout several times faster than other layouts.
 	at, err := time.Parse(time.RFC3339Nano, string(line[:min(len(line), len(timeFormat))]))
 	if err != nil {
 		return at, fmt.Errorf("record: %w", err)

@@ -107,7 +107,7 @@ func (t *Tap) CopyTo(out TapOutput) {
 func (t *Tap) Finish() {
 	_ = t.writer.Close()
 	if strings.HasSuffix(t.writer.Name(), losslessExt) {
-		_ = os.Remove(t.writer.Name()) // see logger.removed
+		_ = os.Remove(t.writer.Name()) // ends a lossless tap whose process never started; see logger.removed
 	}
 }
 

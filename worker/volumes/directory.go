@@ -56,7 +56,7 @@ func (v directory) standaloneFile() string { return filepath.Join(string(v), "st
 
 func (v directory) isStandalone() bool { return exists(v.standaloneFile()) }
 
-// markStandalone marks a draft as a standalone volume.
+// markStandalone marks a volume as standalone while the volume is being created.
 func (v directory) markStandalone() error {
 	return errors.Join(os.WriteFile(v.standaloneFile(), nil, 0o600), syncPath(string(v)))
 }

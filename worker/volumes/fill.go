@@ -86,7 +86,7 @@ func fill(dir, from string, keepOwner bool) error {
 	if err := os.RemoveAll(half); err != nil {
 		return err
 	}
-	// Not every file system supports every extended attribute.
+	// Ignore errors from copying extended attributes, because not every file system supports every attribute.
 	if err := continuity.CopyDir(half, from, continuity.WithAllowXAttrErrors()); err != nil {
 		return err
 	}

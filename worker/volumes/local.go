@@ -54,7 +54,8 @@ func (l Local) Ensure(ctx context.Context, want *clusterpb.VolumeSpec) (created 
 		return false, err
 	}
 	s.changed.Notify()
-	if order == nil { // if the managers defined the volume, the cluster has recorded the event
+	// Skip the event if the managers defined the volume, because the cluster has already recorded a create event.
+	if order == nil {
 		l.publish(event.Create, want)
 	}
 	return true, nil

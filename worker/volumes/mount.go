@@ -104,7 +104,8 @@ func mountSubpath(root, subpath, at string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	// A directory can be mounted only on a directory, and a file only on a file.
+	// Recreate the mount point with the source's type. A directory can be mounted only on a directory, and a file only
+	// on a file.
 	if err := removeEmpty(at); err != nil {
 		return "", err
 	}
@@ -135,7 +136,8 @@ func (linux) Mount(ctx context.Context, options map[string]string, at string) er
 	}
 	err = m.Mount(at)
 	if errno, ok := errors.AsType[unix.Errno](err); ok {
-		err = errno // the full message includes the options, which may contain a password
+		// Keep only the errno, because the full message includes the mount options, which may contain a password.
+		err = errno
 	}
 	if err != nil {
 		return fmt.Errorf("mount %s of type %s: %w", m.Source, m.Type, err)

@@ -52,7 +52,9 @@ func (v directory) report() *clusterpb.NodeVolume {
 	}
 	stored.Name = filepath.Base(string(v))
 	nodeVolume := &clusterpb.NodeVolume{Spec: stored, CreatedAt: timestamppb.New(created.ModTime()), UsedAt: timestamppb.New(used.ModTime())}
-	if nodeVolume.Standalone = v.isStandalone(); nodeVolume.GetStandalone() { // no task has written to it, so the managers must not record its removal as a loss
+	// Report a standalone volume as never written. No task has written to the volume, so the managers must not record
+	// its removal as data loss.
+	if nodeVolume.Standalone = v.isStandalone(); nodeVolume.GetStandalone() {
 		nodeVolume.UsedAt = timestamppb.New(volume.NeverWritten())
 	}
 	return nodeVolume
@@ -136,8 +138,8 @@ func (s *Store) discard(v directory) error {
 // goneDir is the name prefix of directories that contain a discarded volume.
 const goneDir = ".gone-"
 
-// sweep deletes discarded volumes, including those that an earlier daemon discarded. It also deletes the
-// drafts that an earlier daemon left behind.
+// sweep deletes discarded volumes, including those that an earlier daemon discarded. It also deletes the partly created
+// volumes that an earlier daemon left behind.
 func (s *Store) sweep() {
 	dirs, _ := readDir(s.dir) // retried when the next volume is discarded
 	for _, d := range dirs {

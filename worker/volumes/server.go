@@ -64,7 +64,8 @@ func (s Server) awaitRelease(ctx context.Context, name string) {
 	}
 }
 
-// timeResolution exceeds the timestamp resolution of every file system on which a move uses two passes. A file that
+// timeResolution is the safety margin for a volume move in two passes, where the second pass finds the changed files by
+// their timestamps. It exceeds the timestamp resolution of every file system on which such moves are used. A file that
 // changes twice within this time may keep its timestamp.
 const timeResolution = 2 * time.Second
 

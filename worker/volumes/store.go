@@ -34,7 +34,7 @@ type Store struct {
 	Publish    func(*eventspb.Event)
 
 	dir    string
-	drafts string // name prefix of this store's drafts; others are crash leftovers
+	drafts string // name prefix of volumes being created; drafts with another prefix are crash leftovers
 
 	devices, fills singleflight.Group // by volume; a server may take minutes to respond
 	changed        wait.Signal        // signals changes to the volumes or their users
@@ -182,7 +182,8 @@ func (s *Store) open(ctx context.Context, v directory, want *clusterpb.VolumeSpe
 func (s *Store) Image(taskID string, n int, subpath string, layers func() ([]mount.Mount, error)) (string, error) {
 	at := s.mountDir(taskID, n)
 	root := filepath.Join(at, imageDir)
-	if err := os.MkdirAll(root, 0o700); err != nil { // before the layers exist, so that Release can find them
+	// Create the directory before the layers, because Release finds the layers through this directory.
+	if err := os.MkdirAll(root, 0o700); err != nil {
 		return "", fmt.Errorf("create the task's mount directory: %w", err)
 	}
 	mounted, err := isMounted(root)

@@ -22,9 +22,10 @@ import (
 	"github.com/muster/muster/proto/volume"
 )
 
-// A volume that moves to this node is assembled in incomingDir/MOVE/NAME. Each pass is extracted into partialDir there,
-// and renamed once it is on disk. The first pass is renamed to baseDir, and the second pass is renamed to the volume's
-// content directory. A restarted daemon can therefore see which passes are done.
+// A volume that moves to this node is assembled in incomingDir/MOVE/NAME. The data arrives in up to two passes: a full
+// copy, and then the changes since that copy. Each pass is extracted into the subdirectory partialDir, and renamed once
+// it is on disk. The first pass is renamed to baseDir, and the second pass is renamed to the volume's content
+// directory. A restarted daemon can therefore see which passes are done.
 const (
 	incomingDir = ".incoming"
 	partialDir  = "partial"

@@ -25,7 +25,7 @@ func Apply(ctx context.Context, s *specs.Spec, t *clusterpb.TaskSpec, m Machine)
 		return err
 	}
 	s.Process.Capabilities = capabilities(caps, s.Process.User.UID)
-	// Docker allows setuid binaries by default.
+	// NoNewPrivileges is off unless the spec sets it, because Docker allows setuid binaries by default.
 	s.Process.NoNewPrivileges = c.GetNoNewPrivileges()
 	if c.GetOpenPaths() || c.GetPrivileged() {
 		s.Linux.MaskedPaths, s.Linux.ReadonlyPaths = nil, nil

@@ -57,15 +57,15 @@ func memory(l *clusterpb.Resources, m Machine) (*specs.LinuxMemory, error) {
 	case swap < 0:
 		out.Swap = new(int64(-1))
 	default:
-		// The OCI Swap field limits the sum of memory and swap. By default a task must not evade its memory limit by
-		// swapping.
+		// The OCI Swap field limits the sum of memory and swap. A task gets no swap by default, so that it cannot evade
+		// its memory limit by swapping.
 		out.Swap = new(bytes + swap)
 	}
 	return out, nil
 }
 
-// protectMemory makes the kernel reclaim reserved memory last (memory.low). Cgroups v1 has only a soft
-// limit, which is deprecated and ignored by recent kernels.
+// protectMemory makes the kernel reclaim reserved memory last (memory.low). It does nothing on cgroups v1, which has
+// only a soft limit. That limit is deprecated and ignored by recent kernels.
 func protectMemory(memory *specs.LinuxMemory, reserved int64, m Machine) {
 	if memory.Limit != nil {
 		reserved = min(reserved, *memory.Limit)
@@ -78,7 +78,7 @@ func protectMemory(memory *specs.LinuxMemory, reserved int64, m Machine) {
 func cpu(l *clusterpb.Resources, m Machine) (*specs.LinuxCPU, error) {
 	out := &specs.LinuxCPU{Cpus: l.GetCpusetCpus(), Mems: l.GetCpusetMems()}
 	if nano := l.GetNanoCpus(); nano > 0 {
-		// The kernel rejects quotas below a millisecond.
+		// Raise the quota to at least a millisecond, because the kernel rejects smaller quotas.
 		out.Quota, out.Period = new(max(nano*cpuPeriod/1e9, 1000)), new(uint64(cpuPeriod))
 	}
 	if n := l.GetCpuShares(); n > 0 {

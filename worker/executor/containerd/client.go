@@ -30,7 +30,7 @@ const (
 // Connect returns a client for the containerd at address, a Unix socket. It does not wait for the
 // connection; each call waits for up to 15 s.
 func Connect(address, namespace string) (*client.Client, error) {
-	// containerd's packages write errors to a process-wide logger in addition to returning them.
+	// Silence containerd's process-wide logger, because containerd's packages log the errors that they also return.
 	if err := log.SetLevel("fatal"); err != nil { //nolint:forbidigo // this turns the log off
 		return nil, fmt.Errorf("silence containerd's client: %w", err)
 	}

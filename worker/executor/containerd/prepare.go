@@ -74,7 +74,7 @@ func (x *Executor) Prepare(ctx context.Context, r executor.Request, progress fun
 	defer release()
 	err = x.create(ctx, t, node, img, mounts)
 	if errdefs.IsNotFound(err) {
-		// The image's snapshot was removed without going through the store.
+		// Evict the image from the image store's cache, because its snapshot was removed directly in containerd.
 		x.cfg.Images.Forget(img)
 		if img, err = x.ensureImage(ctx, r, pod.Main(t.GetSpec()).GetImage(), progress); err != nil {
 			return err

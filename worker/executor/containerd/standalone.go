@@ -137,7 +137,7 @@ func (s *Standalone) snapshot(ctx context.Context, c Container) error {
 	if !errdefs.IsNotFound(err) {
 		return err
 	}
-	// The image's snapshot was removed without going through the store.
+	// Evict the image from the image store's cache, because its snapshot was removed directly in containerd.
 	s.images.Forget(c.Image)
 	if _, err := s.Image(ctx, c.Image.Digest.String(), c.Image.Platform); err != nil {
 		return err

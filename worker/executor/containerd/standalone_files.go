@@ -73,7 +73,8 @@ func assembleRoot(base *os.File, binds []specs.Mount, readOnly bool) (_ *os.File
 			return nil, fmt.Errorf("enter the root file system: %w", err)
 		}
 	}
-	defer func() { _ = unix.Unmount("/", unix.MNT_DETACH) }() // the thread's exit would unmount it only later
+	// Unmount on return instead of relying on the thread's exit, which happens later.
+	defer func() { _ = unix.Unmount("/", unix.MNT_DETACH) }()
 	for i, m := range binds {
 		if err := attachMount(sources[i], m); err != nil {
 			return nil, fmt.Errorf("mount at %s: %w", m.Destination, err)
@@ -105,7 +106,8 @@ func attachMount(source *os.File, m specs.Mount) error {
 	if err != nil {
 		return err
 	}
-	switch err := makePrivate(m.Destination); { // otherwise a later mount below it would appear on the host
+	// Make the mount private. Otherwise a later mount below the destination would also appear on the host.
+	switch err := makePrivate(m.Destination); {
 	case err == nil && slices.Contains(m.Options, "rro"):
 		return unix.MountSetattr(unix.AT_FDCWD, m.Destination, unix.AT_RECURSIVE, &unix.MountAttr{Attr_set: unix.MOUNT_ATTR_RDONLY})
 	case err == nil && slices.Contains(m.Options, "ro"):
@@ -145,7 +147,8 @@ func mountSnapshot(ctx context.Context, x *Executor, key string, flags uintptr) 
 		return nil, fmt.Errorf("find root file system: %w", err)
 	}
 	with := mount.WithTempMount
-	if flags&unix.MS_RDONLY != 0 { // only one writable mount of an overlay may exist
+	// Mount the overlay itself read-only, because only one writable mount of an overlay may exist.
+	if flags&unix.MS_RDONLY != 0 {
 		with = mount.WithReadonlyTempMount
 	}
 	err = with(ctx, layers, func(root string) (err error) {

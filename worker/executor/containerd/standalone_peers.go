@@ -28,7 +28,7 @@ func joinPeers(s *specs.Spec, c Container, dir string) error {
 	join(specs.NetworkNamespace, "net", c.Network)
 	join(specs.PIDNamespace, "pid", c.PID)
 	join(specs.IPCNamespace, "ipc", c.IPC)
-	if c.Network != nil { // the default net.* sysctls would override the peer's settings
+	if c.Network != nil { // drop the default net.* sysctls, because they would override the peer's settings
 		own := c.Task.GetSpec().GetSysctls()
 		maps.DeleteFunc(s.Linux.Sysctl, func(key, _ string) bool { return strings.HasPrefix(key, "net.") && own[key] == "" })
 	}

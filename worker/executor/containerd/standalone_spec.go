@@ -158,7 +158,8 @@ func applyLimits(l *specs.LinuxResources, c Container) error {
 	if n := r.GetCpuRealtimeRuntime(); n != 0 {
 		l.CPU.RealtimeRuntime = &n
 	}
-	if n := c.Task.GetSpec().GetReservations().GetMemoryBytes(); n > 0 { // Docker also sets the soft limit of cgroup v1
+	// As in Docker, apply the memory reservation even on cgroup v1, where it sets the soft limit.
+	if n := c.Task.GetSpec().GetReservations().GetMemoryBytes(); n > 0 {
 		l.Memory.Reservation = &n
 	}
 	return confinement.WeighDevices(l, r.GetBlkioDeviceWeights())

@@ -79,7 +79,9 @@ func (c *command) start(ctx context.Context) error {
 	if err != nil {
 		return errgrpc.ToNative(err)
 	}
-	if c.pid = int(started.GetPid()); c.pid <= 1 { // signaling group 0 or 1 would hit our own group or every process
+	// Reject these PIDs. A signal to process group 0 would reach the daemon's own group, and a signal to group 1 would
+	// reach every process.
+	if c.pid = int(started.GetPid()); c.pid <= 1 {
 		return fmt.Errorf("containerd reported the invalid pid %d", c.pid)
 	}
 	if c.leader, err = os.FindProcess(c.pid); err != nil || paths.Stdin == "" {
@@ -187,7 +189,7 @@ func (c *command) signalSession(ctx context.Context, sig syscall.Signal) {
 // Close implements executor.Process.
 func (c *command) Close(ctx context.Context) error {
 	if !c.ended.Load() {
-		return nil // detached; freed with its container
+		return nil // a detached command is freed together with its container
 	}
 	ctx, cancel := context.WithTimeout(ctx, freeTimeout)
 	defer cancel()

@@ -42,7 +42,8 @@ func (ns *Namespace) Apply(s *specs.Spec, unmapped []string) {
 	s.Linux.Namespaces = append(s.Linux.Namespaces, specs.LinuxNamespace{Type: specs.UserNamespace, Path: ns.path})
 	s.Linux.UIDMappings, s.Linux.GIDMappings = ns.mapping(), ns.mapping()
 	var first, last int64
-	if _, err := fmt.Sscan(s.Linux.Sysctl[pingGroups], &first, &last); err == nil { // the kernel rejects unmapped groups
+	// Limit the range to the mapped groups, because the kernel rejects unmapped groups.
+	if _, err := fmt.Sscan(s.Linux.Sysctl[pingGroups], &first, &last); err == nil {
 		s.Linux.Sysctl[pingGroups] = fmt.Sprint(first, min(last, size-1))
 	}
 	for i, m := range s.Mounts {

@@ -160,9 +160,10 @@ func TestEveryMethodEnforcesItsRole(t *testing.T) {
 			u, _ := state.UsersOf(c.State()).Named(name)
 			forEachMethod(func(method string, rule call.Rule) {
 				p := access.Permission(rule.Permission)
-				allowed := access.Check(u, p) == nil && !strings.HasPrefix(method, "/kube.v1.") // see TestKubeDocuments
+				// Users cannot call the kube.v1 methods directly; TestKubeDocuments covers those methods.
+				allowed := access.Check(u, p) == nil && !strings.HasPrefix(method, "/kube.v1.")
 				if allowed && rule.Write && !p.PerObject() {
-					return // the call would really rotate the root or transfer leadership
+					return // skip the call, because it would really rotate the root CA or transfer leadership
 				}
 				ctx, cancel := context.WithTimeout(ctx, time.Second)
 				defer cancel()

@@ -92,8 +92,8 @@ func TestStackSurvivesLosingTheLeader(t *testing.T) {
 	})
 }
 
-// stackModel is the part of the model that deploys and removes a stack. The stack runs alongside the model's other
-// services.
+// stackModel is the part of TestModel's model that deploys and removes a stack. The stack runs alongside the model's
+// other services.
 type stackModel struct{ *model }
 
 // step deploys a random release, or removes the stack.

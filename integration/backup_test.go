@@ -65,7 +65,8 @@ func TestBackupContainsAcknowledgedWrites(t *testing.T) {
 		o.run(last, "service create -d --name second nginx", 0, "")
 		o.run(old, "swarm backup -R key.pub deposed", 1, "--stale on a manager needs no quorum")
 
-		// A manager that restarts without a quorum has applied nothing, but has all data on disk.
+		// A stale backup also works on a manager that restarted without a quorum. Such a manager has applied no log
+		// entries, but has all data on disk.
 		c.Crash(other)
 		c.Crash(last)
 		c.Restart(last)

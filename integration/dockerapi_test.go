@@ -359,7 +359,8 @@ func TestEngineAPIOverTLSIdentifiesCaller(t *testing.T) {
 		}
 		source := call.Host(m1.ControlAddr())
 		expectAudit(ctx, c, m1, "-f method=RemoveNode -f source="+source, "denied RemoveNode bob", "ok RemoveNode cert:alice w1")
-		if len(rejected) != 3 || <-rejected != source { // the unknown client, the worker, and finally alice
+		// Three certificates were rejected: the unknown client's, the worker's, and finally alice's.
+		if len(rejected) != 3 || <-rejected != source {
 			t.Errorf("%d rejected certificates were recorded, want 3, the first from the client's address", len(rejected))
 		}
 	})

@@ -141,7 +141,8 @@ func checkNoFileContains(t *testing.T, secret string, dirs ...string) {
 	t.Helper()
 	for _, dir := range dirs {
 		err := filepath.WalkDir(dir, func(path string, _ os.DirEntry, err error) error {
-			if content, _ := os.ReadFile(path); strings.Contains(string(content), secret) { // a directory has no content
+			// Ignore the read error, which is expected for directories.
+			if content, _ := os.ReadFile(path); strings.Contains(string(content), secret) {
 				t.Errorf("%s contains %q", path, secret)
 			}
 			return err

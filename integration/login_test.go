@@ -66,7 +66,8 @@ func TestLoginThroughAProvider(t *testing.T) {
 			provider.Answer(nil, errorCode)
 			alice("auth login", 1, want)
 		}
-		provider.Break(func(w http.ResponseWriter, _ *http.Request) { // one body for both endpoints
+		// The same body serves as the discovery document and as the device authorization response.
+		provider.Break(func(w http.ResponseWriter, _ *http.Request) {
 			fmt.Fprintf(w, `{"issuer":%q, "device_authorization_endpoint":%[1]q, "interval":-1}`, provider.Issuer)
 		})
 		alice("auth login", 1, "polling interval of -1 seconds")
@@ -83,7 +84,7 @@ func TestLoginThroughAProvider(t *testing.T) {
 		})
 		start := time.Now()
 		alice("auth login", 0, "/activate and confirm the code WDJB-MJHT.*EOF.*503.*Logged in as "+name)
-		if took := time.Since(start); took < 21*time.Second { // the interval doubles twice from 1 s
+		if took := time.Since(start); took < 21*time.Second { // the polling interval starts at 1 s and doubles twice
 			t.Errorf("the login took %s, so it did not back off", took)
 		}
 		provider.RequireSecret("")

@@ -15,7 +15,7 @@ import (
 	"github.com/muster/muster/worker/executor/executortest"
 )
 
-// jobModel is the part of the model that covers job runs, paused services and dependencies.
+// jobModel is the part of TestModel's model that covers job runs, paused services and dependencies.
 type jobModel struct{ *model }
 
 // tickPeriod is the scheduled job's period, far longer than an election.
@@ -38,7 +38,7 @@ func (m jobModel) run() string {
 		ok = errdefs.IsNotFound(err)
 	case !w.job:
 		ok = errdefs.IsInvalidArgument(err)
-	default: // a run may be under way
+	default: // the call may be rejected, because another run may be in progress
 		ok = errdefs.IsFailedPrecondition(err) || err == nil && !w.paused
 	}
 	if !ok {

@@ -26,7 +26,7 @@ func preemptByPriority(m *model) string {
 	return fmt.Sprintf("take %d nodes by preemption, and %s", n, meanwhile)
 }
 
-// rebalance does not change a service's desired state.
+// rebalance rebalances a random service. The model needs no update, because the desired state stays the same.
 func rebalance(m *model) string {
 	name := m.name()
 	_, err := services(m.Control()).RebalanceService(m.ctx, &controlpb.RebalanceServiceRequest{Service: name})

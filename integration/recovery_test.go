@@ -215,7 +215,7 @@ func TestRecoverWithAShorterLog(t *testing.T) {
 			c.Destroy(c.Nodes[name])
 		}
 		c.Restart(m1)
-		c.Isolate(m2) // otherwise it would replicate its log while still leader
+		c.Isolate(m2) // otherwise m2 would replicate its log while it is still the leader
 		time.Sleep(time.Second)
 		c.Heal(m2)
 		o.run(m1, "swarm recover", 1, "swarm unlock")
@@ -282,8 +282,8 @@ func TestRestore(t *testing.T) {
 		o.awaitVoters("i1", "m1")
 		undisturbed()
 
-		// The low-water mark must advance again after the restore. A stopping task waits for that mark, so the task
-		// must stop well before the wait would time out.
+		// The low-water mark is the highest index that all live nodes have applied. It must advance again after the
+		// restore. A stopping task waits for that mark, so the task must stop well before the wait would time out.
 		o.run(m1, "service scale -d web=1", 0, "")
 		c.Within(3*time.Second, "a task to stop", func() bool { return len(c.Nodes["w1"].Runtime.Running())+len(c.Nodes["w2"].Runtime.Running()) == 1 })
 	})

@@ -115,8 +115,8 @@ func TestUpgradeStopsAndContinues(t *testing.T) {
 	})
 }
 
-// TestDisksAreNotSealedBeforeUpgradeIsFinalized checks that a node does not seal its disk before the upgrade
-// is finalized. Otherwise it could not be downgraded.
+// TestDisksAreNotSealedBeforeUpgradeIsFinalized checks that a node does not encrypt its state before the upgrade is
+// finalized. Otherwise the node could not be downgraded.
 func TestDisksAreNotSealedBeforeUpgradeIsFinalized(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 1, Idle: 2}, func(ctx context.Context, c *cluster.Cluster) {
 		o, m1, i1, i2 := operator{c}, c.Nodes["m1"], c.Nodes["i1"], c.Nodes["i2"]

@@ -23,7 +23,8 @@ func TestWhyRespondsInDegradedCluster(t *testing.T) {
 			}
 		}
 		c.CreateService("web", 0)
-		expect(m3, "service why web", "stopped: web has no desired tasks") // a follower sees it immediately
+		// A follower sees the new service immediately.
+		expect(m3, "service why web", "stopped: web has no desired tasks")
 
 		c.Isolate(w1)
 		expect(m2, "node why w1", "node unreachable: w1: ")

@@ -94,7 +94,7 @@ func (h hostPair) exposeBuilder(b *testing.B) string {
 		b.Fatal(err)
 	}
 	b.Cleanup(func() { _ = listener.Close() })
-	relay := func(client net.Conn) { // buildctl reports any failure
+	relay := func(client net.Conn) { // ignores errors, because buildctl reports any failure
 		defer client.Close()
 		engine, err := net.Dial("unix", filepath.Join(h.node.RunDir(), "docker.sock"))
 		if err != nil {

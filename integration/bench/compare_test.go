@@ -16,9 +16,9 @@ type contender struct {
 	round func(measure stopwatch)
 }
 
-// compare runs n rounds of each contender per benchmark iteration, after one round to warm up. The
-// order rotates, because a round can leave work in the background. For each phase, compare reports
-// the medians, and each contender's ratio to the peer. It returns the times by contender and phase.
+// compare runs n rounds of each contender per benchmark iteration, after one round to warm up. The order rotates,
+// because a round can leave work in the background. For each phase, compare reports the medians, and each contender's
+// ratio to the baseline, which is the "peer" argument. It returns the times by contender and phase.
 func compare(b *testing.B, n int, peer contender, others ...contender) map[string]map[string][]time.Duration {
 	b.Helper()
 	order := append([]contender{peer}, others...)

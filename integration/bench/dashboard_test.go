@@ -58,7 +58,7 @@ func BenchmarkDashboard(b *testing.B) {
 			tab.Screenshots("empty-" + p.Name())
 		}
 	}
-	tab.Open(home + "/account") // it is not live
+	tab.Open(home + "/account") // keep the browser on a page without live updates while the cluster is filled
 	fillCluster(b, c)
 
 	site := tab.Crawl(home+"/", 3)
@@ -126,8 +126,8 @@ func measurePage(tab *browser.Browser, url string) (paint, content, response tim
 	const contentScript = `new Promise(resolve =>
 		new PerformanceObserver(list => resolve(list.getEntries()[0].startTime)).observe({type: "element", buffered: true}))`
 	const responseScript = `performance.getEntriesByType("navigation").map(e => e.responseEnd - e.requestStart)[0]`
-	// The open event stream has no performance entry. The stream starts by sending the page again, so the size of a
-	// live page is doubled.
+	// Count the size of a live page twice. The page's event stream starts by sending the page again, but the browser
+	// has no performance entry for an open stream.
 	const sizeScript = `performance.getEntries().reduce((sum, e) =>
 		sum + (e.transferSize ?? 0) * (e.entryType == "navigation" && $("#live") ? 2 : 1), 0)`
 	measure := func(script string) time.Duration {

@@ -70,7 +70,7 @@ func socketClient(b *testing.B, socket string) *http.Client {
 	return client
 }
 
-// createPending creates n services whose task waits for a worker.
+// createPending creates n services. Each has one task, which stays pending until there is a worker.
 func createPending(b *testing.B, client *http.Client, n int) {
 	b.Helper()
 	rate(b, n, func(i int) (*http.Response, error) {

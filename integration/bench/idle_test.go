@@ -74,7 +74,7 @@ func footprints(b *testing.B, host *nodes.Node) map[string]footprint {
 		check(err)
 		f := footprint{float64(memory.Pss) / 1e6, make(map[int]uint64)}
 		for _, thread := range threads {
-			if status, err := thread.NewStatus(); err == nil { // otherwise it has exited
+			if status, err := thread.NewStatus(); err == nil { // an error means that the thread has exited
 				f.wakeups[thread.PID] = status.VoluntaryCtxtSwitches
 			}
 		}

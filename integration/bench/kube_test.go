@@ -116,7 +116,7 @@ func BenchmarkKubeReady(b *testing.B) {
 	if err := cmp.Or(err, watch.Start()); err != nil {
 		b.Fatal(err)
 	}
-	b.Cleanup(func() { _ = watch.Wait() }) // it is killed with the context
+	b.Cleanup(func() { _ = watch.Wait() }) // kubectl is killed when the context is canceled
 	lines := bufio.NewScanner(events)
 	alternate(b, "ready", func(round int) {
 		name := fmt.Sprint("web", round)

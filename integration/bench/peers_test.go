@@ -17,8 +17,8 @@ import (
 )
 
 // hostPair consists of two hosts. One is a muster node without a cluster. The other runs the program that muster is
-// compared with. The rack gives that program its own network namespace, directories and cgroup, and removes them
-// afterwards.
+// compared with. The test harness (nodes.Rack) gives that program its own network namespace, directories and cgroup,
+// and removes them afterwards.
 type hostPair struct {
 	node, peer *nodes.Node
 	// bin is the directory of muster and runc.

@@ -93,7 +93,8 @@ func serveReplay(b *testing.B, engine *http.Client) string {
 			}
 			defer response.Body.Close()
 			maps.Copy(w.Header(), response.Header)
-			bodies[r.RequestURI], _ = io.ReadAll(response.Body) // Traefik rejects a truncated body
+			// Ignore a read error, because Traefik would reject the truncated body.
+			bodies[r.RequestURI], _ = io.ReadAll(response.Body)
 		}
 		w.Header().Set("Content-Type", "application/json")
 		_, _ = w.Write(bodies[r.RequestURI])

@@ -97,7 +97,7 @@ func (b *Browser) listen(test context.Context) {
 		case e.Method == "Page.javascriptDialogOpening":
 			b.t.Errorf("the page opened a native dialog: %s", e.Params)
 		case message.Entry.Source == "network" && test.Err() != nil:
-			// The test has finished, and its cleanup may stop a server before it stops the browser.
+			// Ignore network errors after the test, because its cleanup may stop a server before the browser.
 		case message.Entry.Level == "error" && message.Entry.Source == "network" && b.httpErrors.Load() > 0:
 			b.httpErrors.Add(-1)
 		case e.Method == "Runtime.exceptionThrown", message.Type == "error", message.Entry.Level == "error":
@@ -181,7 +181,8 @@ func (b *Browser) Open(address string) {
 	b.t.Helper()
 	b.Eval("window.left = true")
 	b.do("Page.navigate", params{"url": address})
-	// Polling would delay the page, because each poll forces a layout. This call fails if the page navigates again.
+	// Wait for the load event instead of polling, because each poll forces a layout and so delays the page. Ignore the
+	// error, which occurs if the page navigates again.
 	_, _ = b.eval(`window.left || document.readyState === "complete" || new Promise(loaded => addEventListener("load", () => loaded()))`)
 	b.Await("!window.left")
 }
@@ -212,7 +213,8 @@ func (b *Browser) Type(keys string) {
 			press["key"], press["windowsVirtualKeyCode"] = name, key
 		}
 		b.do("Input.dispatchKeyEvent", press)
-		if key != '\t' { // CheckPage presses Tab thousands of times, and its release has no effect
+		// Skip the key release for Tab. The release has no effect, and CheckPage presses Tab thousands of times.
+		if key != '\t' {
 			press["type"] = "keyUp"
 			b.do("Input.dispatchKeyEvent", press)
 		}

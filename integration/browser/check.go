@@ -39,7 +39,7 @@ func (b *Browser) CheckPage(scope string) {
 	b.Eval(hideRepeatedRows)
 	const themeRules = `runOnly: ["color-contrast", "link-in-text-block", "scrollable-region-focusable"]`
 	b.runAxe("narrow and dark", scope, themeRules)
-	if scope == "body" { // a narrow screen hides the navigation
+	if scope == "body" { // also check a wide screen, because a narrow screen hides the navigation
 		b.Screen(wide, height, "dark")
 		b.runAxe("dark", scope, themeRules)
 	}
@@ -66,15 +66,15 @@ func (b *Browser) runAxe(variant, scope, options string) {
 	if b.axe == "" {
 		return
 	}
-	// The context is the document, because some rules concern the whole page.
+	// Run axe-core on the whole document and exclude the parts outside scope, because some rules need the whole page.
 	b.expectNone("is not accessible ("+variant+")", fmt.Sprintf(`axe.run(
 		{exclude: $$("body > *").filter(e => !e.contains($(%[1]q)) && !$(%[1]q).contains(e))},
 		{preload: false, resultTypes: ["violations"], %s},
 	).then(r => r.violations.map(v => v.id + ": " + v.nodes[0].html.slice(0, 200) + "\n" + v.nodes[0].failureSummary))`, scope, options))
 }
 
-// checkTabOrder presses Tab until every control has had the focus. The task markers of a node are exempt: a page has
-// thousands of markers, and the node's page has the same links.
+// checkTabOrder presses Tab until every control has had the focus. The links that represent a node's tasks are exempt,
+// because a page can have thousands of them. Keyboard users find the same links on that node's own page.
 func (b *Browser) checkTabOrder(scope string) {
 	b.t.Helper()
 	b.Eval(fmt.Sprintf(`{

@@ -83,8 +83,9 @@ func mainOf(body []byte) []byte { return body[max(bytes.Index(body, []byte("<mai
 func (b *Browser) newSite() *Site {
 	b.t.Helper()
 	s := &Site{b: b, Pages: make(map[string][]Page), header: make(http.Header), client: &http.Client{
-		Timeout:   waitTimeout,
-		Transport: &http.Transport{DialContext: b.in.Dial, TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}, // it is self-signed
+		Timeout: waitTimeout,
+		// The dashboard's certificate is self-signed.
+		Transport: &http.Transport{DialContext: b.in.Dial, TLSClientConfig: &tls.Config{InsecureSkipVerify: true}},
 	}}
 	for pattern := range dashboard.Permissions() {
 		if route, ok := strings.CutPrefix(pattern, "GET "); ok {

@@ -52,7 +52,7 @@ type nodeConn struct {
 
 func (u nodeConn) dial() (*grpc.ClientConn, error) {
 	n := u.node
-	outside := u.cluster.network.host(n.Name, n.addr) // outlives the daemon
+	outside := u.cluster.network.host(n.Name, n.addr) // the client's own network attachment outlives the daemon
 	return grpc.NewClient("passthrough:"+socketOf(n.Name), append(rpcerror.DialOptions(),
 		grpc.WithTransportCredentials(insecure.NewCredentials()),
 		grpc.WithContextDialer(func(ctx context.Context, addr string) (net.Conn, error) { return outside.dial(ctx, n.Name, addr) }),

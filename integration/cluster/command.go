@@ -31,7 +31,7 @@ func (n *Node) MusterWith(ctx context.Context, input string, args ...string) Out
 	c.t.Helper()
 	env, closeConn := command.NewEnv(strings.NewReader(input), os.Stdout, os.Stderr, "test")
 	defer func() { c.must(closeConn()) }()
-	outside := c.network.host(n.Name, n.addr) // outlives the daemon
+	outside := c.network.host(n.Name, n.addr) // the client's own network attachment outlives the daemon
 	env.Dial = func(ctx context.Context, network, addr string) (net.Conn, error) {
 		if network == "tcp" {
 			return outside.Dial(ctx, addr)

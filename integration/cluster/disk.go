@@ -23,7 +23,8 @@ const (
 // that the copy contains everything that the instance has sent to other nodes.
 func cloneDisk(m *raftstore.Memory) (*raftstore.Memory, error) {
 	next := raftstore.NewMemory()
-	next.Snapshots = m.Snapshots // a snapshot that finishes later contains only committed entries
+	// Sharing the snapshot store is safe, because a snapshot that finishes later contains only committed entries.
+	next.Snapshots = m.Snapshots
 	for _, key := range []string{currentTerm, lastVoteTerm} {
 		v, err := m.Log.GetUint64([]byte(key))
 		if err != nil {
@@ -83,7 +84,7 @@ func FoundedWithFormat(n *Node, format uint32) {
 	}))
 }
 
-// HasDataKey reports whether the node seals its disk.
+// HasDataKey reports whether the node encrypts its data at rest.
 func HasDataKey(n *Node) bool {
 	_, err := os.Stat(filepath.Join(n.dir, "identity", "data.key"))
 	return err == nil

@@ -40,7 +40,7 @@ type network struct {
 type uplink struct {
 	unreached []string
 	delay     time.Duration
-	timeslice time.Duration // also delays the bytes that it receives
+	timeslice time.Duration // also delays the bytes that the node receives
 }
 
 func newNetwork() *network {

@@ -27,15 +27,15 @@ type Node struct {
 	Name string
 	// ID is the node ID; empty while the node is not in a cluster.
 	ID string
-	// Runtime runs its containers, Kernel applies its mesh, and Names resolves names for its tasks.
+	// Runtime runs the node's containers, Kernel applies the routing mesh, and Names resolves names for tasks.
 	Runtime *executortest.Fake
 	Kernel  *Kernel
 	Names   *Names
 	// Faults injects disk, network and clock faults.
 	Faults *Faults
-	// Meter holds the resource usage of its tasks.
+	// Meter holds the resource usage of the node's tasks.
 	Meter Meter
-	// Log holds its daemon's log.
+	// Log holds the log of the node's daemon.
 	Log DaemonLog
 	// Program is the installed muster binary.
 	Program Program
@@ -43,7 +43,7 @@ type Node struct {
 	DataAddr string
 	// GossipPortTaken simulates another process using the gossip port.
 	GossipPortTaken atomic.Bool
-	// Warning is the problem that its log drivers report; nil for none.
+	// Warning is the problem that the node's log drivers report; nil for none.
 	Warning atomic.Pointer[string]
 
 	diskDelay  atomic.Int64 // a time.Duration

@@ -104,7 +104,7 @@ func manageUsers(c *cluster.Cluster, admin *visitor.Visitor) {
 	stale := hiddenField(c.T(), admin.Expect("GET /users/ci@shop", 200, "ci@shop disabled Enable"), "version")
 	ci.Expect("GET /account", 401)
 	admin.Expect("POST /users/ci@shop/enable", 200)
-	time.Sleep(time.Second) // the manager that authenticates the call may be a follower
+	time.Sleep(time.Second) // wait for replication, because a follower may authenticate the next call
 	ci = visitor.New(c).SignIn("user-token=" + token.Secret())
 	admin.Expect("POST /users/ci@shop/revoke?id="+token.ID(), 200)
 	ci.Expect("GET /account", 401)
@@ -120,7 +120,8 @@ func manageOwnAccount(c *cluster.Cluster, admin *visitor.Visitor) {
 	dev.Expect("GET /account?can=update+node", 200, "User dev", "laptop .* Revoke .* this session", "Not allowed: .*operator", "Only an admin", "!Grant a role|Last audited")
 	visitor.New(c).SignIn("user-token="+other.Secret()).Expect("GET /account", 200, "No role", "self read, revoke")
 
-	// A link session makes its calls as root, so the cluster would let it revoke any credential.
+	// The dashboard itself must deny this revocation. A session from a sign-in link makes its calls as root, so the
+	// cluster would let that session revoke any credential.
 	viewer := visitor.WithLink(c, session.Viewer)
 	viewer.Expect("GET /account", 200, "dashboard:viewer", "limits this session to the role viewer", "!manage")
 	viewer.Expect("POST /account/revoke?id="+other.ID(), 403)
@@ -153,7 +154,7 @@ func readAuditLog(ctx context.Context, c *cluster.Cluster, admin *visitor.Visito
 	}
 	admin.Expect("GET /audit?since=1m&until=1h", 400, "later than")
 
-	// The fake clock gives many of these records the same time.
+	// Pagination must list each record once, even though the fake clock gives many records the same time.
 	var want, got []string
 	for i := range 120 {
 		want = slices.Insert(want, 0, fmt.Sprint("u", i))
@@ -163,7 +164,8 @@ func readAuditLog(ctx context.Context, c *cluster.Cluster, admin *visitor.Visito
 	for next := []string{"/audit?q=method=CreateUser"}; len(next) > 0 && len(got) <= len(want); {
 		w := admin.Expect("GET "+next[0], 200)
 		got, next = append(got, captures(w, `href="/users/(u\d+)"`)...), captures(w, `href="([^"]+)" rel="next"`)
-		admin.Expect(fmt.Sprint("POST /users?role=viewer&name=late", len(got)), 200) // must not shift the pages
+		// A new record must not shift the remaining pages.
+		admin.Expect(fmt.Sprint("POST /users?role=viewer&name=late", len(got)), 200)
 	}
 	if !slices.Equal(got, want) {
 		c.T().Errorf("the pages of the audit log list %v, want %v", got, want)

@@ -58,7 +58,7 @@ func checkUsageAndWarnings(t *testing.T, viewer, scoped *visitor.Visitor) {
 		"/nodes/w1/events?show=all": "node w1 update",
 		"/events":                   "node w1 warning",
 	} {
-		// The raw page includes attributes, such as the titles of the task chips.
+		// Search the raw HTML, because attributes such as a task's title could also leak data.
 		if leak := regexp.MustCompile(`billing|ledger|198\.51|Drain|nodes/\w+/why`).FindString(scoped.Expect("GET "+path, 200, want).Body.String()); leak != "" {
 			t.Errorf("%s shows %q to a scoped user", path, leak)
 		}

@@ -81,7 +81,9 @@ func TestDashboardPages(t *testing.T) {
 
 		lines := viewer.Follow("/services/web/logs?tail=1")
 		lines.Await(time.Second, "Dec 31 .* hello")
-		lines.Await(time.Minute, `Jan 01 \S+ web\.\d hello`) // lines are dated a minute ago, so only a later line shows Jan 1
+		// The fake clock starts on Jan 1, and log lines are backdated by a minute. A line dated Jan 1 therefore proves
+		// that the stream delivers new lines.
+		lines.Await(time.Minute, `Jan 01 \S+ web\.\d hello`)
 		runOnM1(ctx, c, "service update -d --env-add KEY=s3cret stuck")
 		viewer.Expect("GET /services/stuck/events", 200, "service stuck update", "!s3cret")
 
@@ -110,7 +112,7 @@ func TestDashboardActionsAndLiveUpdates(t *testing.T) {
 		}
 		admin.Expect("POST /services/web/scale?replicas=-1", 400, `replicas "-1"`)
 		admin.Expect("POST /services/web/scale?replicas=2", 200)
-		all.Await(time.Second, `web \w+ ./2`) // triggered by an event; the timer takes longer
+		all.Await(time.Second, `web \w+ ./2`) // the event must trigger this update; the periodic refresh takes longer
 		admin.Expect("POST"+update+planned, 409, "has changed")
 		admin.Expect("POST"+update+version(), 200)
 		web.Await(time.Minute, `web updating .* nginx:2 .* previous draining \w+ nginx:1`)

@@ -28,7 +28,8 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
-// planted appears in every field of the fixtures that a viewer link must not show.
+// planted is a marker for confidential data. The fixtures have it in every field that must be hidden from a visitor who
+// signed in with a viewer link.
 const planted = "hunter2"
 
 const teamCompose = `services:
@@ -100,7 +101,8 @@ func (f teams) target(pattern, team string) (request, kind, name string) {
 	request = strings.NewReplacer("{name}", inPath, "{$}", "").Replace(pattern)
 	if strings.HasPrefix(pattern, "POST ") {
 		request += "?" + f.form(strings.TrimPrefix(request, "POST "), name, team).Encode()
-	} else if !strings.Contains(pattern, "{name}") || strings.HasSuffix(pattern, "/exec") { // a shell is denied after the upgrade
+	} else if !strings.Contains(pattern, "{name}") || strings.HasSuffix(pattern, "/exec") {
+		// The exec route checks access to the object only after the WebSocket upgrade.
 		name = ""
 	}
 	return request, kind, name
@@ -166,13 +168,14 @@ func (f teams) check(user string, v, unguarded *visitor.Visitor, pattern, team s
 	if denies(w.Code) == allowed {
 		t.Errorf("%s, %.60s: status %d, but can-i is %t: %.200q", user, request, w.Code, allowed, w.Body)
 	}
-	// A response may repeat the name in the request.
+	// Ignore the name that was in the request, because the response may repeat it.
 	leak := otherTeam.FindString(strings.ReplaceAll(w.Body.String(), cmp.Or(name, "a_"), ""))
 	if leak != "" && !f.canI(user, access.ReadService, "service", "b_web") {
 		t.Errorf("%s, %.60s: the response names %s", user, request, leak)
 	}
 	if strings.HasPrefix(pattern, "POST ") && !allowed {
-		// The cluster hides standalone containers from users who are not admins.
+		// For a standalone container, 404 counts as a denial, because the cluster hides such containers from
+		// non-admins.
 		if w := unguarded.Send(request); !denies(w.Code) && (kind != "container" || w.Code != http.StatusNotFound) {
 			t.Errorf("%s, %.60s: the dashboard denies it, but the cluster does not: status %d: %.200q", user, request, w.Code, w.Body)
 		}
@@ -203,7 +206,8 @@ func TestEveryRouteAgreesWithTheCluster(t *testing.T) {
 			f.mux.Handle(pattern, http.NotFoundHandler())
 			request, _, _ := f.target(pattern, "a")
 			page := link.Send(request).Body.String()
-			if strings.HasSuffix(pattern, "/why") { // a diagnosis includes the command for every role
+			// Ignore the task's command line, because a diagnosis shows it to every role.
+			if strings.HasSuffix(pattern, "/why") {
 				page = strings.ReplaceAll(page, "--password="+planted, "")
 			}
 			if strings.Contains(page, planted) {

@@ -50,7 +50,7 @@ func TestDashboardShowsFailures(t *testing.T) {
 		time.Sleep(time.Minute)
 		expectMarkup(t, viewer, "/services?q=absent", `class="status bad">failed to start, retrying`)
 
-		for range 15 { // longer than one cycle of the slow loop
+		for range 15 { // poll for longer than one crash cycle of the service "slow"
 			for _, name := range []string{"fast", "slow", "sick"} {
 				const red = `class="status bad">crashing, (at least )?\d+ in a row`
 				expectMarkup(t, viewer, "/services?q="+name+"+crashing", red)
@@ -81,7 +81,7 @@ func TestDashboardShowsFailures(t *testing.T) {
 		viewer.Expect("GET /services/web", 200, `web rollout paused; crashing, \d in a row`, "exit status 3", "hello from", "Image nginx:1 fast:1", "until the rollout is resumed")
 
 		c.Script("fast:1", executortest.Behaviour{})
-		time.Sleep(8 * time.Minute) // the next task was prepared with the old behavior
+		time.Sleep(8 * time.Minute) // wait for one more crash: the next task was prepared with the old behavior
 		viewer.Expect("GET /services/fast", 200, "fast running", "!crash")
 		checkMissingReplicas(ctx, c, viewer)
 	})

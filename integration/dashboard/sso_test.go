@@ -39,7 +39,7 @@ func startProvider(ctx context.Context, c *cluster.Cluster) codeProvider {
 // authorize starts a sign-in, and returns the callback request of a browser whose user has the given claims.
 func (p codeProvider) authorize(t *testing.T, v *visitor.Visitor, next string, claims logintest.Claims) string {
 	t.Helper()
-	time.Sleep(5 * time.Second) // the cluster accepts one ID token per user and second
+	time.Sleep(5 * time.Second) // wait, because the cluster accepts at most one ID token per second from a user
 	v.Header.Del("Sec-Fetch-Site")
 	w := v.Expect("GET /login/sso?next="+url.QueryEscape(next), 303)
 	query, ok := strings.CutPrefix(w.Header().Get("Location"), p.Issuer+"/authorize?")

@@ -162,8 +162,8 @@ func transient(err error) bool {
 	return demoted || errdefs.IsUnavailable(err) || errdefs.IsDeadlineExceeded(err)
 }
 
-// check waits for all calls, reads the register and the counter again to expose lost writes, and checks their
-// histories.
+// check waits for all calls, reads both shared values (the register and the counter) again to expose lost writes, and
+// checks their histories.
 func (cs *clients) check(ctx context.Context, r *rand.Rand) (all error) {
 	cs.calls.Wait()
 	for object, h := range cs.histories {

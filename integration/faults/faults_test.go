@@ -14,13 +14,14 @@ import (
 	quorumpb "github.com/muster/muster/proto/quorum/v1"
 )
 
-// fault is a kind of step. Its effect lasts until the node is repaired or the schedule ends.
+// fault is a failure or an operator action that a schedule can inject. Its effect lasts until the node is repaired or
+// the schedule ends.
 type fault struct {
 	name string
 	do   func(step)
 }
 
-// step is a fault about to hit a node.
+// step is one injection of a fault: the cluster, the target node and the random source.
 type step struct {
 	*trial
 	node *cluster.Node

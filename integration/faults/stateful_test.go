@@ -34,7 +34,7 @@ volumes: {data: {}}
 `
 )
 
-// stateful is a trial whose only tasks are those of a database, deployed as the stack s.
+// stateful is a test cluster (see trial) that runs only a database. The database is deployed as the stack "s".
 type stateful struct {
 	*trial
 	db       *database

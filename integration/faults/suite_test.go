@@ -1,4 +1,4 @@
-// The post-quantum key exchange takes most of the time of a handshake under the race detector.
+// Disable the post-quantum key exchange, because it takes most of a handshake's time under the race detector.
 //go:debug tlsmlkem=0
 
 package faults

@@ -53,7 +53,7 @@ func cgroupsBelow(cgroup string) ([]string, error) {
 
 // removeCgroups removes a cgroup and its descendants, which must contain no processes.
 func removeCgroups(cgroup string) error {
-	// A process that was just killed holds its cgroup for a moment.
+	// Retry, because a process that was just killed stays in its cgroup for a moment.
 	return poll("cgroup "+cgroup+" to be empty", 5*time.Second, func() error {
 		dirs, err := cgroupsBelow(cgroup)
 		if err != nil {

@@ -10,7 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// claims is the directory of rack claims, with a subdirectory for each number.
+// claims is the directory in which processes reserve [Rack] numbers. It has a subdirectory for each number.
 const claims = "/run/muster-racks"
 
 // maxNumber limits the numbers that tests claim, because a number is one octet of an address.

@@ -83,7 +83,8 @@ func (d *Disk) thawIfFrozen() error {
 	if is, err := d.mounted(); !is {
 		return err
 	}
-	if err := d.Thaw(); err != nil && !strings.Contains(err.Error(), "Invalid argument") { // it is not frozen
+	// Ignore "Invalid argument", which means that the disk was not frozen.
+	if err := d.Thaw(); err != nil && !strings.Contains(err.Error(), "Invalid argument") {
 		return err
 	}
 	return nil
@@ -98,7 +99,7 @@ func (d *Disk) awaitRelease() error {
 			return err
 		}
 		for _, file := range files {
-			// The file of a removed or unused loop device has no content.
+			// Ignore read errors, because the file of a removed or unused loop device has no content.
 			if b, err := os.ReadFile(file); err == nil && strings.TrimSpace(string(b)) == d.image {
 				return fmt.Errorf("the image is still attached: %s", file)
 			}

@@ -228,7 +228,7 @@ func signal(p Process, sig unix.Signal, timeout time.Duration) error {
 		if now, err := readProcess(p.PID); err == nil && now.Parent == p.Parent {
 			return errors.New("the process is still running")
 		}
-		// The process's listening sockets accept connections until its last thread exits.
+		// Wait for all threads, because the listening sockets accept connections until the last thread exits.
 		if threads, err := os.ReadDir(fmt.Sprintf("/proc/%d/task", p.PID)); err == nil && len(threads) > 1 {
 			return fmt.Errorf("%d of its threads are still running", len(threads))
 		}

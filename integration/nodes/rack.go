@@ -263,7 +263,7 @@ func (r *Rack) clear() error {
 	for _, c := range r.Clients {
 		errs = append(errs, c.destroy())
 	}
-	// A node's containers may remain after its directory and namespace are gone.
+	// Also search the cgroup, because a node's containers may outlive the node's directory and namespace.
 	contained := func() ([]Process, error) { return processesOf(Namespace{Name: "none"}, r.cgroup()) }
 	errs = append(errs, r.wire.destroy(), killAll("what is in cgroup "+r.cgroup(), contained), removeCgroups(r.cgroup()), os.RemoveAll(r.Dir))
 	return errors.Join(errs...)

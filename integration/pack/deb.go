@@ -83,7 +83,8 @@ func download(ctx context.Context, dir string, packages []string) ([]string, err
 		return run(ctx, "apt-get", append([]string{
 			"-o", "Dir::State::status=" + status,
 			"-o", "Dir::Cache::archives=" + archives + "/",
-			"-o", "Dir::Cache::srcpkgcache=" + filepath.Join(dir, "index.bin"), // container images disable this cache
+			// Set the cache files explicitly, because the apt configuration of container images disables them.
+			"-o", "Dir::Cache::srcpkgcache=" + filepath.Join(dir, "index.bin"),
 			"-o", "Dir::Cache::pkgcache=" + filepath.Join(dir, "status.bin"),
 			"-o", "Debug::NoLocking=1", // we lock dir ourselves, and apt only reads the system's state
 			"-o", "APT::Sandbox::User=root", // the sandbox's user might have no access to dir

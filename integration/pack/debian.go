@@ -65,7 +65,8 @@ http {
 	return Image{
 		Name:     ref,
 		Packages: []string{"nginx", "dash", "coreutils", "busybox-static"},
-		// Only the installation scripts use these. Most scenarios unpack this image on every node.
+		// Keep the image small, because most scenarios unpack it on every node. Only the installation scripts use these
+		// packages.
 		Without: []string{"iproute2", "dpkg", "libbpf", "libdb", "libelf", "libgssapi", "libk5", "libkrb5", "libtirpc"},
 		Files: append(accounts(),
 			File{Path: "/etc/nginx/nginx.conf", Content: strings.TrimPrefix(config, "\n")},

@@ -90,7 +90,7 @@ func TestDebian(t *testing.T) {
 			if err := os.MkdirAll(filepath.Join(dir, "dev"), 0o755); err != nil {
 				t.Fatal(err)
 			}
-			// nginx opens its logs to test its configuration.
+			// Create stand-ins for the device files, because nginx opens its logs when it tests its configuration.
 			for _, log := range []string{"stdout", "stderr", "null"} {
 				if err := os.WriteFile(filepath.Join(dir, "dev", log), nil, 0o600); err != nil {
 					t.Fatal(err)

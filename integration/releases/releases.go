@@ -54,8 +54,8 @@ func All(t testing.TB) []Release {
 	return all
 }
 
-// Numbered returns the releases that have a state format number. The one release that predates these numbers
-// is migrated instead, and has tests of its own.
+// Numbered returns the releases that have a state format number. One release predates these numbers. Its state needs a
+// migration, which separate tests cover.
 func Numbered(t testing.TB) []Release {
 	t.Helper()
 	return slices.DeleteFunc(All(t), func(r Release) bool { return r.Format == 0 })

@@ -117,6 +117,6 @@ func indented(v any) string {
 	encoder := json.NewEncoder(&b)
 	encoder.SetEscapeHTML(false)
 	encoder.SetIndent("", "  ")
-	_ = encoder.Encode(v) // it was decoded from JSON
+	_ = encoder.Encode(v) // cannot fail, because v was decoded from JSON
 	return b.String()
 }

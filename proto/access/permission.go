@@ -78,9 +78,9 @@ var policy = []struct { //nolint:gochecknoglobals // a constant
 	{Deployer, clusterWide, []Permission{"trace network"}},
 	{Operator, perObject, []Permission{"move volume"}},
 	{Operator, clusterWide, []Permission{UpdateNode, "operate cluster", "prune system"}},
-	// "manage image" is admin-only. It applies to every image name, regardless of scope, so its holder could
-	// replace the image of a privileged service. ManageContainer is admin-only because a standalone container can
-	// mount the host's files.
+	// "manage image" is admin-only because it applies to every image name, regardless of scope. A user with this
+	// permission could replace the image of a privileged service. ManageContainer is admin-only because a standalone
+	// container can mount the host's files.
 	{Admin, clusterWide, []Permission{"manage cluster", "remove node", "manage image", ManageContainer, ManageUser, "read audit"}},
 }
 

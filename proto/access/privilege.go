@@ -148,7 +148,7 @@ func ServiceSetting(old, next *clusterpb.Service) string {
 	return ""
 }
 
-// BalancerSetting is [ServiceSetting] for a balancer. Either spec may be nil.
+// BalancerSetting is [ServiceSetting] for a balancer, which implements a Kubernetes Service. Either spec may be nil.
 func BalancerSetting(old, next *clusterpb.BalancerSpec) string {
 	for _, p := range next.GetPorts() {
 		for _, published := range p.GetPublished() {

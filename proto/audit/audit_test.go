@@ -141,7 +141,8 @@ func TestFilter(t *testing.T) {
 	}
 }
 
-// Anyone who can decrypt the backups has the cluster's keys.
+// The audit log must show a backup's destination and recipients, because anyone who can decrypt a backup has the
+// cluster's keys.
 func TestBackupDestinationAndRecipientsAreShown(t *testing.T) {
 	spec := parse(t, new(clusterpb.BackupSpec), `destination:"s3://far" s3_endpoint:"https://away" recipients:"age1who" s3_secret:"k"`)
 	got := make(map[string]string)

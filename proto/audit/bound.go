@@ -17,7 +17,7 @@ const (
 	maxText    = 512
 	maxName    = 128 // for each field of an attribution
 	maxRequest = 4 << 10
-	// maxObjects is enough to name each object of the largest stack.
+	// maxObjects limits a record's list of objects. It leaves room to name each object of the largest stack.
 	maxObjects = 160 << 10
 	// overhead is the approximate JSON overhead of an object or a change.
 	overhead = 48

@@ -10,7 +10,7 @@ import (
 	"github.com/muster/muster/internal/text"
 )
 
-// maxRecipients limits the keys of one backup. A post-quantum key takes 2 KB.
+// maxRecipients limits the public keys that a backup is encrypted to, because a post-quantum key takes 2 KB.
 const maxRecipients = 20
 
 // ParseRecipients parses 1 to 20 age public keys, which must be all X25519 or all post-quantum.

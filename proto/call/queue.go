@@ -6,7 +6,8 @@ import (
 	"google.golang.org/grpc/metadata"
 )
 
-// mayQueueKey is metadata rather than a field of the request, because older nodes reject unknown fields.
+// mayQueueKey is the metadata key that [AcceptQueuing] sets. A request field would not work, because older nodes reject
+// unknown fields.
 const mayQueueKey = "muster-may-queue"
 
 // AcceptQueuing allows a busy node to delay a transfer. The node sends empty messages until the transfer starts.

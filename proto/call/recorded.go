@@ -14,7 +14,8 @@ const recordedKey = "muster-recorded"
 
 // SetRecorded marks the call that ctx serves as recorded in the raft log.
 func SetRecorded(ctx context.Context) {
-	_ = grpc.SetTrailer(ctx, metadata.Pairs(recordedKey, "true")) // at worst the call is recorded twice
+	// Ignore the error. Without the trailer, the call is only recorded twice.
+	_ = grpc.SetTrailer(ctx, metadata.Pairs(recordedKey, "true"))
 }
 
 // RecordedStream wraps a forwarded call and detects whether the leader called [SetRecorded].

@@ -24,7 +24,7 @@ func TestBuild(t *testing.T) {
 			}
 			continue
 		}
-		entries, _ := configtree.Parse(archive) // Build has parsed it
+		entries, _ := configtree.Parse(archive) // cannot fail, because Build has already parsed the archive
 		var got []string
 		for _, e := range entries {
 			got = append(got, fmt.Sprintf("%s:%o", e.Path, *e.Mode))

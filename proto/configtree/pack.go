@@ -26,7 +26,8 @@ func Pack(path string) ([]byte, error) {
 	}
 	var out limitedBuffer
 	w := tar.NewWriter(&out)
-	err = filepath.WalkDir(root, func(at string, d fs.DirEntry, err error) error { // in lexical order
+	// WalkDir visits the files in lexical order, so the archive is deterministic.
+	err = filepath.WalkDir(root, func(at string, d fs.DirEntry, err error) error {
 		if err != nil {
 			return err
 		}
@@ -85,10 +86,10 @@ func packFile(w *tar.Writer, at, name string) error {
 	return err
 }
 
-// isScript reports whether a file starts with "#!". Windows has no execute bit.
+// isScript reports whether a file starts with "#!". It identifies executables on Windows, which has no execute bit.
 func isScript(f *os.File) bool {
 	var start [2]byte
-	n, _ := f.ReadAt(start[:], 0) // a read error recurs when the content is copied
+	n, _ := f.ReadAt(start[:], 0) // a read error is reported later, when the content is copied
 	return string(start[:n]) == "#!"
 }
 

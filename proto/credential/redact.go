@@ -63,8 +63,8 @@ func IsSecret(f protoreflect.FieldDescriptor) bool {
 	return ok && options.GetDebugRedact()
 }
 
-// secretFieldCache caches, by message type, the fields that are or can contain secrets. Most messages have
-// none, and a list may have 100,000 messages.
+// secretFieldCache caches, by message type, the fields that are or can contain secrets. The cache keeps redaction fast:
+// a list may have 100,000 messages, and most message types have no such fields.
 var secretFieldCache sync.Map //nolint:gochecknoglobals // cache that depends only on the message types
 
 func secretFields(d protoreflect.MessageDescriptor) []protoreflect.FieldDescriptor {

@@ -14,7 +14,8 @@ import (
 )
 
 const (
-	// Scope is Docker's name for the cluster-wide scope, which all events in the journal have.
+	// Scope is Docker's name for the cluster-wide scope. All events in the cluster's event log (the journal) have this
+	// scope.
 	Scope = "swarm"
 	// ScopeLocal is the scope of the events that a node keeps about its own objects.
 	ScopeLocal = "local"

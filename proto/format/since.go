@@ -16,7 +16,7 @@ func Check(c *clusterpb.Cluster, m proto.Message) (err error) {
 		eachNewer(m.ProtoReflect(), Of(c), func(_ protoreflect.Message, f protoreflect.FieldDescriptor, needed uint32) {
 			feature := string(f.Name())
 			if since(f) < needed {
-				feature = "this " + feature // only the value is new
+				feature = "this " + feature // the cluster's format supports the field, but not this value
 			}
 			err = Require(c, needed, feature)
 		})
@@ -46,7 +46,8 @@ func eachNewer(m protoreflect.Message, have uint32, visit func(in protoreflect.M
 				case protoreflect.EnumNumber:
 					needed = max(needed, since(elementType(f).Enum().Values().ByNumber(e)))
 				case string:
-					if f.Name() == "schedule" && schedule.HasDays(e) { // an older leader could not parse it
+					// A schedule with the unit d needs format 3, because an older leader could not parse that unit.
+					if f.Name() == "schedule" && schedule.HasDays(e) {
 						needed = max(needed, Third)
 					}
 				}

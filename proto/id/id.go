@@ -12,7 +12,7 @@ import (
 )
 
 const (
-	// Length of an identifier in characters.
+	// Length is the number of characters in an identifier.
 	Length = 25
 	// Most is the maximum number of object IDs in one request.
 	Most = 1000

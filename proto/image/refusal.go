@@ -14,7 +14,7 @@ import (
 // LoadRemedy ends an error message about an image that could not be pulled.
 const LoadRemedy = `or give it to a node with "muster image load"`
 
-// plainHTTP is the net/http error for a server without TLS. It is available only as text.
+// plainHTTP is the message of net/http's error for a server without TLS. The error can be recognized only by its text.
 const plainHTTP = "server gave HTTP response to HTTPS client"
 
 // Refusal describes why a registry did not return an image. Its message is one line with the

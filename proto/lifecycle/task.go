@@ -7,7 +7,7 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
-// StoppedByUser is the desired reason of a task that was stopped with StopTask.
+// StoppedByUser is the value of Task.DesiredReason for a task that was stopped with StopTask.
 const StoppedByUser = "stopped by a user"
 
 // Wanted reports whether the task should run now or later: it is not being stopped and has not

@@ -80,11 +80,11 @@ func TestWindow(t *testing.T) {
 	const window = 300 * time.Millisecond
 	runScenario(t, window, func(s *scenario) {
 		s.put(s.a, 1, 3)
-		s.want("", window) // b may have equally old lines
+		s.want("", window) // the merge waits, because b may have equally old lines
 		time.Sleep(100 * time.Millisecond)
 		s.want("", 200*time.Millisecond)
 		s.put(s.b, 2)
-		s.want("1ns 2ns", window) // b just delivered a line
+		s.want("1ns 2ns", window) // b just delivered a line, so the wait for b starts again
 		time.Sleep(window)
 		s.want("3ns", forever)
 

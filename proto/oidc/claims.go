@@ -107,7 +107,7 @@ func (c Claims) checkName(claim string) error {
 	switch verified := c["email_verified"]; {
 	case claim != emailClaim, verified == true, verified == "true":
 		return nil
-	case verified == nil: // Microsoft Entra ID and Okta omit it
+	case verified == nil: // Microsoft Entra ID and Okta omit email_verified
 		return errUnauthenticated(`the ID token has no claim "email_verified", so the e-mail address %s is not verified: `+
 			`an admin can select another claim with "muster auth oidc set --username-claim"`, text.Quote(c.text(claim)))
 	}

@@ -61,7 +61,7 @@ func ParseDestination(s string) (Destination, error) {
 		return wrong(fmt.Sprintf("port %q is not between 1 and %d", number, Max))
 	}
 	p, ok := ParseProtocol(protocol)
-	if !ok || p == clusterpb.Port_PROTOCOL_SCTP { // few kernels support SCTP sockets
+	if !ok || p == clusterpb.Port_PROTOCOL_SCTP { // reject SCTP, because few kernels support SCTP sockets
 		return wrong(fmt.Sprintf("protocol %q is neither tcp nor udp", protocol))
 	}
 	return Destination{Host: host, Port: Key{p, uint32(n)}}, nil

@@ -115,7 +115,7 @@ func (s Stock) move(has []*clusterpb.GenericResource, by int) {
 }
 
 func (s *kindInventory) moveName(name string, by int) {
-	if len(s.names) == 0 { // the kind is now offered as an amount
+	if len(s.names) == 0 { // the node no longer offers named instances, so count the name as one unit
 		s.amount -= int64(by)
 		return
 	}

@@ -70,7 +70,7 @@ func TestParseErrors(t *testing.T) {
 		{", * * * *", "", "no such date"},
 		{"@every 0s", "", "whole seconds"},
 		{"@every 1500ms", "", "whole seconds"},
-		{"TZ=UTC", "", "--time-zone"}, // the library panics on it
+		{"TZ=UTC", "", "--time-zone"}, // the cron library would panic on this input
 		{strings.Repeat("1,", 300) + "1 * * * *", "", "at most 512"},
 		{"@daily", "Mars/Olympus", `time zone "Mars/Olympus"`},
 		{"@daily", "Local", "IANA"},

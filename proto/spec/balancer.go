@@ -12,7 +12,7 @@ import (
 	"github.com/muster/muster/proto/stack"
 )
 
-// maxBalancerPorts limits the ports of a balancer.
+// maxBalancerPorts limits the ports of a balancer, which implements a Kubernetes Service.
 const maxBalancerPorts = 256
 
 var (

@@ -37,7 +37,7 @@ func TestValidateBalancer(t *testing.T) {
 	}
 }
 
-// TestIsolatedService checks the entries that only a Kubernetes NetworkPolicy produces.
+// TestIsolatedService checks the allow list entries that only a Kubernetes NetworkPolicy produces.
 func TestIsolatedService(t *testing.T) {
 	first := &clusterpb.Selector{Requirements: []*clusterpb.Requirement{{Key: "index", Values: []string{"0"}}}}
 	c := &clusterpb.Caller{Tasks: &clusterpb.TaskSelector{Labels: first}, Protocol: clusterpb.Port_PROTOCOL_TCP, Port: 80, EndPort: 90}

@@ -105,7 +105,8 @@ func validateUserns(t *clusterpb.TaskSpec) error {
 			return invalid("userns auto: user or group %d: use 0 to %d", id, UsernsIDs-1)
 		}
 		for _, d := range c.GetDevices() {
-			if DeviceTarget(d) != d.GetPath() { // runc bind-mounts the device from the same path on the node
+			// A device cannot be renamed, because runc bind-mounts it from the same path on the node.
+			if DeviceTarget(d) != d.GetPath() {
 				return invalid("userns auto: device %s must keep its path in the container", d.GetPath())
 			}
 		}

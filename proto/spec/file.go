@@ -85,7 +85,8 @@ func ValidateFile(f *clusterpb.FileSpec, content []byte) error {
 	return nil
 }
 
-// mapContent applies f to the content of a secret or config or, in a tree, to each regular file.
+// mapContent applies f to the content of a secret or config. If the content is a directory tree (package configtree),
+// mapContent applies f to each regular file.
 func mapContent(content []byte, tree bool, f func(string) (string, error)) ([]byte, error) {
 	if !tree {
 		mapped, err := f(string(content))

@@ -28,7 +28,7 @@ func TestValidateFileReferences(t *testing.T) {
 		"no kind":                              {[]*clusterpb.FileReference{{Name: "key"}}, `file "key" has no kind`},
 		"no name":                              {[]*clusterpb.FileReference{ref("", "")}, `secret name ""`},
 		"same target":                          {[]*clusterpb.FileReference{ref("a", "/x"), ref("b", "/x")}, "secret a and secret b: /x and /x overlap: neither may be at or inside the other"},
-		"target inside an earlier one":         {[]*clusterpb.FileReference{ref("a", "/x"), ref("b", "/x/y")}, ""}, // the managers check that it is a tree
+		"target inside an earlier one":         {[]*clusterpb.FileReference{ref("a", "/x"), ref("b", "/x/y")}, ""}, // the managers check that secret a is a directory tree
 		"target contains an earlier one":       {[]*clusterpb.FileReference{ref("a", "/x/y"), ref("b", "/x")}, ""},
 		"environment files":                    {[]*clusterpb.FileReference{{Kind: file.Secret, Name: "a", Env: true}, ref("a", "")}, ""},
 		"environment file with a target":       {[]*clusterpb.FileReference{{Kind: file.Secret, Name: "a", Env: true, Target: "/x"}}, "it has no target"},

@@ -142,8 +142,8 @@ func validateTmpfs(t *clusterpb.TmpfsMount) error {
 
 const maxTmpfsOptions = 16
 
-// tmpfsOption matches the options that affect only the tmpfs itself. The restriction is needed because runc would
-// also accept options such as "bind". The kernel reads a number with a leading zero as octal.
+// tmpfsOption matches the options that affect only the tmpfs itself. The restriction is needed because runc would also
+// accept options such as "bind". Numbers must not have a leading zero, because the kernel would read them as octal.
 var tmpfsOption = lazyregexp.New(`^((no)?(exec|suid|dev|(dir|rel|strict)?atime)|(a|dir)?sync|[ug]id=(0|[1-9]\d{0,9})|nr_inodes=(0|[1-9]\d{0,8})[kKmMgG]?)$`)
 
 // ValidateTmpfsOption checks one element of TmpfsMount.options.

@@ -80,7 +80,7 @@ func ValidateNetwork(n *clusterpb.NetworkSpec) error {
 	return validateSubnets(n)
 }
 
-// validateNetworkName also accepts dots, because a network's name is not a DNS label.
+// validateNetworkName validates a network's name. Dots are allowed, because the name is not used as a DNS label.
 func validateNetworkName(field, name string) error {
 	return validatePattern(field, hostname, maxName, "1 to 63 letters, digits, hyphens, underscores and dots, starting and ending with a letter or digit", name)
 }

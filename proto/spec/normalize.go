@@ -66,7 +66,9 @@ func normalize(t *clusterpb.TaskSpec, images []*clusterpb.ResolvedImage) *cluste
 		c.DrainTimeout = durationpb.New(DrainTimeout(c))
 		c.Readiness = Readiness(c)
 		c.Init = new(c.GetInit())
-		if c.GetExpand() { // a Kubernetes container's login comes from a Secret, and rotating it must not replace tasks
+		// Ignore the registry login of a Kubernetes container. The login comes from a Secret, and rotating that Secret
+		// must not replace tasks.
+		if c.GetExpand() {
 			c.RegistryAuth = ""
 		}
 		if s, err := Signal(c.GetStopSignal()); err == nil {

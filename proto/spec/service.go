@@ -19,7 +19,7 @@ import (
 const (
 	minMemory   = 4 << 20   // with less memory, runc cannot start a process
 	minNanoCPUs = 1_000_000 // 0.001 core
-	// Larger values would overflow when passed to the kernel.
+	// The CPU and memory maximums prevent an overflow when the values are passed to the kernel.
 	maxNanoCPUs = 10_000 * 1_000_000_000 // 10,000 cores
 	maxMemory   = 1 << 50                // 1 PiB
 	maxPids     = 1 << 22                // the kernel's PID_MAX_LIMIT, the most that a cgroup accepts

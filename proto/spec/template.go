@@ -166,7 +166,8 @@ func example(s *clusterpb.ServiceSpec) (*clusterpb.Task, template.Node) {
 // any task exists. It also validates the expanded mounts.
 func validateTemplates(s *clusterpb.ServiceSpec) error {
 	t, err := Expand(example(s))
-	if of := (*envError)(nil); errors.As(err, &of) { // the author of the spec may see the variable's name
+	// Name the variable here, because this error goes to the author of the spec.
+	if of := (*envError)(nil); errors.As(err, &of) {
 		name, _, _ := strings.Cut(pod.Main(s.GetTask()).GetEnv()[of.at], "=")
 		return fmt.Errorf("environment variable %s: %w", text.Quote(name), of.err)
 	}

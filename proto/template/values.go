@@ -9,7 +9,7 @@ type Values struct {
 	*Container
 
 	calls map[string]Call
-	// anyLabel accepts every label, because the service's labels are not known yet.
+	// anyLabel makes a template accept any label key. It is set when the service's labels are not known yet.
 	anyLabel bool
 }
 

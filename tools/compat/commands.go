@@ -52,7 +52,8 @@ func addOutput(s featureSet, pkgs []*packages.Package, probe probeReport) {
 // routes, but the command prints none of those types.
 func isServer(path string) bool { return path == "muster daemon" || path == "muster dashboard" }
 
-// servesHelpers reports whether a package serves the Engine API to the helper programs; see isServer.
+// servesHelpers reports whether a package serves the Engine API to the helper programs. Like a server command (see
+// isServer), such a package refers to response types but does not print them.
 func servesHelpers(p *packages.Package) bool {
 	return strings.HasSuffix(p.PkgPath, "/cli/internal/delegate")
 }

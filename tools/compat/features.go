@@ -9,7 +9,7 @@ import (
 // an import path nor the name of a function, so that code can be moved and renamed.
 type feature struct{ Kind, Name string }
 
-// The kinds of features that are found in the source. The probe reports the others.
+// The kinds of features that are found in the source. The program in ./probe reports the other kinds at run time.
 const (
 	kindColumn    = "table column"
 	kindField     = "output field"

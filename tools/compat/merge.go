@@ -74,7 +74,7 @@ func (m *merger) object(o types.Object) types.Object {
 			return named.Obj()
 		}
 		if alias, ok := o.Type().(*types.Alias); ok && isNamed && alias.TypeParams().Len() > 0 {
-			t = named.Origin() // type List[T any] = moved.List[T]
+			t = named.Origin() // a generic alias, such as: type List[T any] = moved.List[T]
 		}
 		return types.NewTypeName(token.NoPos, m.pkg, m.name(o), t)
 	}

@@ -14,7 +14,7 @@ import (
 	"golang.org/x/tools/go/packages"
 )
 
-// probeSource is compiled against the packages of each tree.
+// probeSource is the probe, a program that prints the run-time features. It is compiled against each tree.
 const probeSource = "tools/compat/probe/main.go"
 
 // tree is one version of the module.

@@ -82,7 +82,7 @@ func releasedPackages(releases []string) (map[string]declarations, error) {
 				return fs.SkipDir
 			}
 			d, err := readPackage(name)
-			if dir, _ := filepath.Rel(root, name); d.name != "" { // name is below root
+			if dir, _ := filepath.Rel(root, name); d.name != "" { // Rel cannot fail, because name is below root
 				maps.Copy(d.exported, all[dir].exported)
 				all[dir] = d
 			}

@@ -39,7 +39,7 @@ func measureScale(b *testing.B, workers int) {
 	start := time.Now()
 	c.Grow(workers)
 	report(b, "join-s", time.Since(start).Seconds())
-	time.Sleep(clustersize.UpdateWindow(workers)) // until all nodes have received the last peers
+	time.Sleep(clustersize.UpdateWindow(workers)) // wait until every node has the complete list of nodes
 	joined, tasks := usageOf(b, c.Nodes[0]), workers*tasksPerNode
 	report(b, "leader-KB/node", (joined.bytes-small.bytes)/1e3/float64(workers))
 
@@ -134,7 +134,7 @@ func usageOf(b *testing.B, n *nodes.Node) usage {
 	return usage{float64(stat.ResidentMemory()), stat.CPUTime()}
 }
 
-// report also prints the figure, because a large run takes minutes.
+// report records a benchmark metric. It also prints the metric immediately, because a large run takes minutes.
 func report(b *testing.B, unit string, value float64) {
 	b.Helper()
 	fmt.Printf("%s: %.2f %s\n", b.Name(), value, unit)

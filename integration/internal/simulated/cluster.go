@@ -37,7 +37,8 @@ import (
 )
 
 const (
-	// workerRange contains the workers' addresses, which are all local to the rack's first client.
+	// workerRange contains the workers' addresses. All of them are local addresses of the first client host in the test
+	// network (nodes.Rack).
 	workerRange     = "10.78.0.0/16"
 	imageName       = "registry.example.org/app:1.0"
 	imageDigest     = "sha256:0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef"

@@ -157,7 +157,7 @@ func (f *Fleet) PIDs(command string) map[string][]int {
 		}
 		found := make(map[int]bool)
 		for _, p := range procs {
-			// A forked child has its parent's name until it sets its own.
+			// Skip the children of a match, because a forked child has its parent's name until it sets its own.
 			if strings.HasPrefix(p.String(), command) && !found[p.Parent] {
 				found[p.PID] = true
 				all[node.Name] = append(all[node.Name], p.PID)

@@ -37,7 +37,7 @@ func (d Dialer) TLS(roots *x509.CertPool) Dialer {
 		if err != nil {
 			return nil, err
 		}
-		name, _, _ := net.SplitHostPort(addr) // d has parsed it
+		name, _, _ := net.SplitHostPort(addr) // cannot fail, because the dialer has already parsed addr
 		secure := tls.Client(conn, &tls.Config{ServerName: name, RootCAs: roots, MinVersion: tls.VersionTLS13})
 		if err := secure.HandshakeContext(ctx); err != nil {
 			conn.Close()

@@ -38,7 +38,7 @@ func Reference(t testing.TB, host *nodes.Client) (*Client, []int) {
 			"--bind-address=127.0.0.1", "--advertise-address", host.Addr.String(), "--service-cluster-ip-range=10.96.0.0/16",
 			"--token-auth-file", tokens, "--allow-privileged", "--service-account-issuer=https://kubernetes.default.svc",
 			"--service-account-key-file", key, "--service-account-signing-key-file", key,
-			// These plugins depend on controllers, or add settings that have no meaning in muster.
+			// Disable the plugins that depend on controllers, or add settings that have no meaning in muster.
 			"--disable-admission-plugins=ServiceAccount,DefaultTolerationSeconds,Priority,StorageObjectInUseProtection"),
 	}
 	c := newClient(t, &host.Namespace, fmt.Sprintf(referenceConfig, token))
@@ -64,7 +64,7 @@ func serve(t testing.TB, host *nodes.Client, program string, args ...string) (pi
 	}
 	t.Cleanup(func() {
 		cancel()
-		_ = cmd.Wait() // the error is the signal
+		_ = cmd.Wait() // the error only reports that the process was killed
 		if out, err := os.ReadFile(log.Name()); err == nil && t.Failed() {
 			t.Logf("%s: ...%s", filepath.Base(program), out[max(0, len(out)-500):])
 		}

@@ -172,7 +172,8 @@ func wipe(s *soak, n *nodes.Node) {
 		by.MustMuster("node", "rm", "--force", id)
 	}
 	s.join(n)
-	if n == s.Nodes[0] { // only a manager resolves the name of a loaded image
+	// Load the image on this manager again, because only a manager resolves the name of a loaded image.
+	if n == s.Nodes[0] {
 		s.Load(checkedPostgres(), n)
 	}
 	if n == s.db.node {

@@ -74,7 +74,7 @@ func (s *soak) checkServiceDiscovery() error {
 	})
 }
 
-// fromLedger calls f with the network namespace of the ledger's task.
+// fromLedger calls f with the network namespace of the only task of the service "ledger".
 func (s *soak) fromLedger(f func(from *nodes.Namespace) error) error {
 	for _, pids := range s.PIDs("sleep 1000000") {
 		for _, pid := range pids {

@@ -100,7 +100,7 @@ func start(t *testing.T, random *rand.Rand) *soak {
 	return s
 }
 
-// serve creates the service that receives requests and the service that the writers update.
+// serve creates the workloads. The service "web" receives requests, and the writers update the service "ledger".
 func (s *soak) serve() {
 	first := s.Nodes[0]
 	first.MustMuster("network", "create", "back")

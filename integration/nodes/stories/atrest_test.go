@@ -32,7 +32,7 @@ func readBootstrapEntry(manager *nodes.Node) (founded *raftpb.CreateCluster, err
 		return nil, err
 	}
 	var log *storage.Log
-	for try := 0; log == nil; try++ { // a copy of a file in use may be torn
+	for try := 0; log == nil; try++ { // retry, because a copy of a file in use may be inconsistent
 		if log, err = copyOfLog(manager, keys); err != nil && try == 10 {
 			return nil, err
 		}

@@ -149,7 +149,8 @@ func withoutKnownDifferences(s *serviceSpec, except string) *serviceSpec {
 func sameService(a, b *serviceSpec) bool {
 	rest := func(s *serviceSpec) *serviceSpec {
 		s = proto.CloneOf(s)
-		s.Task = &clusterpb.TaskSpec{Networks: s.GetTask().GetNetworks()} // SameTask ignores aliases and addresses
+		// Keep the networks in this comparison, because SameTask ignores aliases and addresses.
+		s.Task = &clusterpb.TaskSpec{Networks: s.GetTask().GetNetworks()}
 		slices.SortFunc(s.Ports, port.Compare)
 		if s.Update != nil {
 			s.Update.Parallelism = new(spec.Parallelism(s.Update))

@@ -33,7 +33,8 @@ func TestContainerAccess(t *testing.T) {
 	s := accessScenario{f, f.Nodes[1], f.Nodes[2]}
 	f.Load(pack.Busybox("busybox:latest"), s.user)
 	f.Load(pack.Busybox("tools:latest"), s.user)
-	for dir := s.host.RunDir(); strings.HasPrefix(dir, os.TempDir()+"/"); dir = filepath.Dir(dir) { // for --userns
+	// Make the run directory's path traversable, which tasks with --userns need.
+	for dir := s.host.RunDir(); strings.HasPrefix(dir, os.TempDir()+"/"); dir = filepath.Dir(dir) {
 		if err := os.Chmod(dir, 0o711); err != nil {
 			t.Fatal(err)
 		}

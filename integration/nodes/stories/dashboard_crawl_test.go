@@ -137,7 +137,8 @@ func checkIsolation(t *testing.T, b *browser.Browser, home string, admin *browse
 			pages = append(pages, own.Get(p.URL))
 		}
 		for _, p := range pages {
-			// An error repeats the name in the path, and a filter repeats the query.
+			// Skip pages that may echo another team's name from the URL: an error page repeats the path, and a filtered
+			// page repeats the query.
 			path, query, _ := strings.Cut(p.URL, "?")
 			if p.Status != http.StatusOK && otherTeams.MatchString(path) || otherTeams.MatchString(query) {
 				continue

@@ -153,7 +153,7 @@ func breakAndRollBack(b *browser.Browser, stack string) {
 	b.Await(`!$("#confirm").open && document.activeElement.id == "roll-back" && !$("#toast").textContent`)
 	b.Type("\r")
 	b.Await(`$("#confirm").open`)
-	b.CheckPage("#confirm") // it tabs to the last button
+	b.CheckPage("#confirm") // CheckPage leaves the focus on the last button
 	b.Type("\r")
 	b.AwaitText("#service-"+stack+"_api", "running 1/1")
 	b.Await(`!$(".problem")`)

@@ -48,7 +48,7 @@ func TestServiceDiscoveryAfterNodeFailure(t *testing.T) {
 		within time.Duration
 	}{{"a node", follower, nodeLossTime + slack}, {"the leader", leader, leaderLossTime + slack}} {
 		t.Run(dies.name, func(t *testing.T) {
-			var gone []string // addresses of its tasks
+			var gone []string // addresses of the tasks on the node that is killed
 			for line := range strings.Lines(last.MustMuster("network", "inspect", "--verbose", "--format",
 				`{{range .Services.web.Tasks}}{{println .EndpointIP (index .Info "Host IP")}}{{end}}`, "back")) {
 				if words := strings.Fields(line); len(words) == 2 && words[1] == dies.node.Addr.String() {

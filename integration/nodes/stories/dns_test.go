@@ -48,7 +48,7 @@ func nameServer(t *testing.T, n *nodes.Node, addr string) {
 		t.Skip("this host has no nameserver in /etc/resolv.conf")
 	}
 	at := conf.Servers[0]
-	_, _ = n.Output(t.Context(), "ip", "addr", "add", at, "dev", "lo") // it may already exist
+	_, _ = n.Output(t.Context(), "ip", "addr", "add", at, "dev", "lo") // the address may already exist
 	started := make(chan struct{})
 	s := &dns.Server{NotifyStartedFunc: func() { close(started) }, Handler: dns.HandlerFunc(func(w dns.ResponseWriter, q *dns.Msg) {
 		m := new(dns.Msg)

@@ -2,6 +2,6 @@
 // node is a network namespace with its own daemon, containerd and address. Each test reads like the
 // incident that it prevents.
 //
-// Each test has its own rack and mostly waits, so the tests run in parallel, except those that
-// deliberately keep the CPU busy.
+// Each test has its own hosts and network (a nodes.Rack) and mostly waits, so the tests run in parallel, except those
+// that deliberately keep the CPU busy.
 package stories

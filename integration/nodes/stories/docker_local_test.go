@@ -1,6 +1,7 @@
 package stories
 
-// containerRows are the rows for container commands. They require the service web to have a task on each node.
+// containerRows are TestDockerCLI's test cases for container commands. They require the service web to have a task on
+// each node.
 var containerRows = []dockerRow{
 	{command: "ps", script: `
 		prints "web.* $REGISTRY/app:1 \"sh -c * Up *(virtual *" docker ps --size --format '{{.Names}} {{.Image}} {{.Command}} {{.Status}} {{.Size}}'
@@ -59,7 +60,8 @@ var containerRows = []dockerRow{
 		prints once docker rm once`},
 }
 
-// imageRows are the rows for image commands. They require a registry login, and a service that runs app:1.
+// imageRows are TestDockerCLI's test cases for image commands. They require a registry login, and a service that runs
+// app:1.
 var imageRows = []dockerRow{
 	{command: "tag", script: `
 		docker pull $REGISTRY/app:1 # docker gave the service a digest, which brings no tag to a node

@@ -42,7 +42,7 @@ func (s clientsScenario) replayTraefik(t *testing.T) (seen []string, _ error) {
 		if task.Status.State != swarm.TaskStateRunning {
 			continue
 		}
-		// Unless a network is configured, Traefik picks any of a task's networks.
+		// The task must list only one network, because by default Traefik picks any of a task's networks.
 		if len(task.NetworksAttachments) != 1 || task.NetworksAttachments[0].Network.ID != proxy.ID || task.Slot == 0 {
 			t.Fatalf("slot %d is attached to %+v, want only the proxy network", task.Slot, task.NetworksAttachments)
 		}

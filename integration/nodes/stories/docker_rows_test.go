@@ -2,8 +2,8 @@ package stories
 
 import "strings"
 
-// The rows of TestDockerCLI. Where possible, muster reads back docker's changes, so that two bugs
-// in the Engine API cannot cancel out.
+// Each row is one test case of TestDockerCLI. Where possible, muster reads back docker's changes, so that two bugs in
+// the Engine API cannot cancel out.
 
 var swarmRows = []dockerRow{
 	{command: "version", script: `prints '1.51 1.24 linux' docker version -f '{{.Server.APIVersion}} {{.Server.MinAPIVersion}} {{.Server.Os}}'`},

@@ -143,7 +143,7 @@ func awaitServing(c *fleet.Fleet, contents goldenContents) {
 func checkContexts(t *testing.T, release releases.Release, from *nodes.Node) {
 	t.Helper()
 	dir := t.TempDir()
-	// git does not keep the mode, and muster rejects a credential that others can read.
+	// Copy the files with mode 600. git does not keep that mode, and muster rejects a credential that others can read.
 	mustRunAtRepoRoot(t, `install -m 600 "$1"/* "$2"`, release.Golden("contexts"), dir)
 	for _, step := range []struct{ args, want string }{
 		{"context show", "certificate"},

@@ -8,7 +8,7 @@ import (
 	"github.com/muster/muster/integration/pack"
 )
 
-// localImageRows run in order on a node that is in no cluster at first.
+// localImageRows are the test cases for image commands. They run in order, on a node that starts without a cluster.
 var localImageRows = []struct{ name, script string }{
 	{"import and prune", `
 		docker create --name base busybox true

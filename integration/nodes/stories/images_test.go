@@ -17,7 +17,8 @@ func TestLoadedImageOutlivesItsNode(t *testing.T) {
 	t.Parallel()
 	c := fleet.Start(t, 4, 3)
 	first := c.Nodes[0]
-	c.Load(pack.Busybox("busybox:latest"), c.Nodes[2]) // a manager: workers do not resolve image names
+	// Load the image on a manager, because workers do not resolve image names.
+	c.Load(pack.Busybox("busybox:latest"), c.Nodes[2])
 	holders := func() (list []*nodes.Node) {
 		for _, n := range c.Nodes {
 			if strings.TrimSpace(n.MustMuster("image", "ls", "-q", "busybox")) != "" {

@@ -150,7 +150,8 @@ func flatten(path string, value json.RawMessage) (lines []string) {
 	case json.Unmarshal(value, &array) == nil && len(array) > 0:
 		for i, element := range array {
 			at := fmt.Sprintf("%s[%d]", path, i)
-			// The order of managedFields depends on the second in which each write happened.
+			// Key the entries of managedFields by their writer, because their order depends on the timing of the
+			// writes.
 			var entry struct{ Manager, Operation, Subresource string }
 			if json.Unmarshal(element, &entry) == nil && entry.Manager != "" {
 				at = fmt.Sprint(path, entry)

@@ -82,7 +82,7 @@ func (k *kube) helm() {
 		k.t.Helper()
 		k.await("^"+image+"\n$", "-n", "charts", "exec", "deployment/demo-chart", "--", "wget", "-qO-", "http://demo-chart/version")
 	}
-	// The chart's probes request /, which the packed image does not serve.
+	// Override the path of the chart's probes. Their default is /, which the test image does not serve.
 	install := []string{"demo", chart, "--wait", kubeTimeout, "--set=livenessProbe.httpGet.path=/quiet,readinessProbe.httpGet.path=/quiet"}
 	helm(`Creating`, "create", chart)
 	helm(`STATUS: deployed`, append([]string{"install", "--create-namespace", "--set-string=image.tag=1"}, install...)...)

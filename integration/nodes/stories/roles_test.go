@@ -48,8 +48,8 @@ func TestRolesChangeUnderLoad(t *testing.T) {
 	}
 }
 
-// TestManagersAreLostOneByOne kills one manager, which the spare replaces, and gives another manager a wrong clock.
-// Then the quorum is lost permanently, and finally the remaining manager is cloned.
+// TestManagersAreLostOneByOne kills one manager, and a worker that is labeled as a spare replaces it. Another manager
+// gets a wrong clock. Then the quorum is lost permanently, and finally the remaining manager is cloned.
 func TestManagersAreLostOneByOne(t *testing.T) {
 	t.Parallel()
 	c := fleet.Start(t, 4, 3)

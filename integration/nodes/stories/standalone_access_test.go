@@ -13,7 +13,7 @@ import (
 // flood prints more than the pipes and flow control windows between a container and its client can hold.
 const flood = "seq 100000; head -c 50000000 /dev/zero; echo; echo end"
 
-// standaloneAccessRows run in order on a node that is in no cluster.
+// standaloneAccessRows are the test cases of TestStandaloneAccess. They run in order, on a node without a cluster.
 var standaloneAccessRows = []struct{ name, script string }{
 	{"attach", `
 		prints out,err eval 'docker run --rm busybox sh -c "echo out; echo err >&2" >out 2>err; paste -d, out err'

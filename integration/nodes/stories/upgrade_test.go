@@ -137,8 +137,8 @@ func TestUpgradeFromThePreviousReleaseAndBack(t *testing.T) {
 		t.Log(first.MustMuster("swarm", "upgrade", "--monitor", "0s", n.Name))
 		write()
 	}
-	// An old leader has nothing to finalize, and a new leader rejects the command. Either may be the leader here, so
-	// only log the result; hasFormat checks the format.
+	// A leader on the old version has nothing to finalize, and a leader on the new version rejects the command. The
+	// leader may run either version here, so only log the result; hasFormat checks the format.
 	t.Logf("finalize with mixed versions: %+v", first.Muster("swarm", "upgrade", "--finalize"))
 	t.Log(first.MustMuster("swarm", "upgrade", "--monitor", "0s"))
 	awaitVersion(t, c, current, c.Nodes...)

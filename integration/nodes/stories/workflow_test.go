@@ -24,8 +24,8 @@ type workflow struct {
 	registry string
 }
 
-// TestFromDockerfileToCluster builds, runs, pushes and deploys the project in testdata/workflow with muster
-// alone. The steps depend on each other. The node has no cluster until the pipeline.
+// TestFromDockerfileToCluster builds, runs, pushes and deploys the project in testdata/workflow with muster alone. The
+// steps depend on each other. The node has no cluster until the step that runs the project's pipeline script.
 func TestFromDockerfileToCluster(t *testing.T) {
 	t.Parallel()
 	needs.Programs(t, "docker-registry")

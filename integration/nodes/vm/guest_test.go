@@ -166,7 +166,7 @@ func (g *guest) muster(format string, args ...any) string {
 // reboot reboots the guest, and checks that systemd did not have to wait for or kill any process.
 func (g *guest) reboot() {
 	g.t.Helper()
-	// The connection may be closed before either command has returned.
+	// Ignore errors, because the reboot may close the connection before either command has returned.
 	_, _ = g.run("systemctl reboot")
 	_, _ = g.ssh("-O", "exit")
 	select {

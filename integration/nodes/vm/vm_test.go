@@ -155,7 +155,7 @@ func (s *scenario) awaitHealthy() {
 func (s *scenario) checkLimits() {
 	const task = "pid=$(pgrep -nxf 'sh /serve'); cd /sys/fs/cgroup$(cut -d: -f3 /proc/$pid/cgroup)\n"
 	s.expect(task+"cat memory.max memory.low cpu.max pids.max", "67108864\n33554432\n50000 100000\n50")
-	// A cgroup's memory protection (memory.low) is capped by the protection of its ancestors.
+	// Check the ancestor cgroups too, because their memory.low caps the task's memory protection.
 	s.expect(task+`while cd ..; [ $PWD != /sys/fs/cgroup ]; do
 		low=$(<memory.low); [ $low = max ] || [ $low -ge 33554432 ] || echo $PWD $low; done`, "")
 }

@@ -16,16 +16,17 @@ import (
 	"github.com/containerd/plugin/registry"
 )
 
-// gcPercent lets a container start without a garbage collection. The shim still frees its garbage every 30 seconds.
+// gcPercent is high enough that no garbage collection runs during a container's start. The shim still frees its garbage
+// every 30 seconds.
 const gcPercent = 100
 
 func main() {
-	// The launcher starts the shim with GOMAXPROCS=4, which runc would inherit. Neither has parallel work, and each
-	// additional processor costs threads and page faults.
+	// Limit the shim and runc to one processor. The launcher sets GOMAXPROCS=4, which runc would inherit. Neither
+	// program has parallel work, and each additional processor costs threads and page faults.
 	runtime.GOMAXPROCS(1)
 	_ = os.Setenv("GOMAXPROCS", "1") // fails only for an invalid name
 
-	// RunShim sets its own GC percentage, and loads the plugins afterward.
+	// Set the GC percentage from a plugin, because RunShim overwrites the percentage before it loads the plugins.
 	registry.Register(&plugin.Registration{Type: plugins.InternalPlugin, ID: "gc", InitFn: func(*plugin.InitContext) (any, error) {
 		return debug.SetGCPercent(gcPercent), nil
 	}})

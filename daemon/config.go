@@ -187,7 +187,7 @@ func EnvName(flag string) string {
 	return "MUSTER_" + strings.ToUpper(strings.ReplaceAll(flag, "-", "_"))
 }
 
-// readFile returns the settings as lists, since some flags repeat.
+// readFile returns each setting as a list of values, because some flags can be repeated.
 func readFile(path string, explicit bool) (map[string][]string, error) {
 	data, err := textfile.Read(path)
 	if errors.Is(err, fs.ErrNotExist) && !explicit {
@@ -277,7 +277,8 @@ func (c *Config) Complete() (err error) {
 			return err
 		}
 	}
-	// A unix socket path is limited to 107 bytes. The managed containerd has the longest path.
+	// A unix socket path is limited to 107 bytes. Check the socket of the managed containerd, which has the longest
+	// path.
 	if n := len(filepath.Join(c.RunDir, "containerd", "containerd.sock.ttrpc")); n > 107 {
 		return fmt.Errorf("--run-dir %s is too long by %d characters for the sockets in it: %w", c.RunDir, n-107, errdefs.ErrInvalidArgument)
 	}

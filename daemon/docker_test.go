@@ -62,7 +62,7 @@ func TestLinkSocket(t *testing.T) {
 	}
 }
 
-// A hard link stands in for the bind mount of a container.
+// The test uses a hard link to simulate a container's bind mount of the socket.
 func TestResumeSocket(t *testing.T) {
 	dir := t.TempDir()
 	first, next, mounted := newParkingSocket(dir), newParkingSocket(dir), filepath.Join(dir, "mounted")

@@ -14,7 +14,7 @@ const listenTimeout = 250 * time.Millisecond
 // isListening reports whether IP:PORT accepts TCP connections. Only the two kernels take part in the handshake, so a
 // busy daemon passes the check unless its accept queue is full.
 func isListening(addr string) bool {
-	const attempts = 2 // the kernel would retransmit a lost SYN only after a second
+	const attempts = 2 // retry here, because the kernel retransmits a lost SYN only after a second
 	peer, err := netip.ParseAddrPort(addr)
 	for range attempts {
 		if err == nil && completesHandshake(peer) {

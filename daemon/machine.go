@@ -139,8 +139,8 @@ func (r *runtime) disk() diskusage.Server {
 	return diskusage.Server{Images: r.images, Volumes: r.volumes, StateDir: r.cfg.StateDir}
 }
 
-// volumeStore creates the volume directory before any volume exists, because global services such as Portainer's agent
-// bind-mount the directory on every node.
+// volumeStore creates the volume directory before any volume exists, because some global services bind-mount the
+// directory on every node. Portainer's agent is an example.
 func (r *runtime) volumeStore() (*volumes.Store, error) {
 	dir := volumes.Dir(r.cfg.StateDir)
 	if err := os.MkdirAll(dir, 0o700); err != nil {

@@ -31,7 +31,7 @@ type socket struct {
 	mu       sync.Mutex
 	dir      *os.File // the locked run directory; nil for docker.sock, which relies on the main socket's lock
 	l        *net.UnixListener
-	fileInfo os.FileInfo // l's socket file when it was created
+	fileInfo os.FileInfo // identifies the socket file that was created for l
 	closed   bool
 	lost     error // why the socket could not be recreated
 }
@@ -64,7 +64,7 @@ func (s *socket) open() error {
 	if err != nil {
 		return fmt.Errorf("listen on the client socket: %w", err)
 	}
-	l.SetUnlinkOnClose(false) // the path may belong to another socket by then
+	l.SetUnlinkOnClose(false) // by the time l is closed, the path may belong to another socket
 	err = os.Chmod(s.path, 0o600)
 	info, errStat := os.Stat(s.path)
 	if err := errors.Join(err, errStat); err != nil {

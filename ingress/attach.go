@@ -66,8 +66,8 @@ func (c Config) netns(taskID string) string { return filepath.Join(c.TaskDir, ta
 // the task's addresses, the task's routes and the node's routes to the task. The executor calls it before the task's
 // process starts. It is idempotent and safe to call concurrently for many tasks.
 //
-// Attach waits until the first Want is applied, which creates the overlay, and until a Want has all of the task's
-// networks. It returns ErrUnavailable if that takes longer than 10 s.
+// Attach waits until the first Want (desired state) is applied, which creates the overlay, and until a Want has all of
+// the task's networks. It returns ErrUnavailable if that takes longer than 10 s.
 func (p *Plane) Attach(ctx context.Context, t Task) error {
 	routes, err := waitForNetworks(ctx, p, t)
 	if err != nil {

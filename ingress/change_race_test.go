@@ -17,7 +17,7 @@ func TestPacketRacingWithChangeIsRetransmitted(t *testing.T) {
 	a := l.task(0, "a")
 	l.ports = []Port{{Protocol: unix.IPPROTO_TCP, Published: 8001, Endpoints: []Endpoint{endpoint(a)}}}
 	l.apply()
-	// Simulate a packet that reaches a balancer with no rules yet.
+	// Simulate a packet that reaches a load-balancing chain that has no rules yet.
 	for _, family := range []string{"ip", "ip6"} {
 		l.in(l.nodes[0].netns, "nft", "flush", "chain", family, "muster", "d1_1")
 	}

@@ -5,8 +5,8 @@ import (
 	"testing"
 )
 
-// TestDriftCheckKeepsNewTaskConfined runs a drift check after a task is attached, but before any Want lists the task.
-// The task must stay confined.
+// TestDriftCheckKeepsNewTaskConfined runs a drift check after a task is attached, but before the desired state lists
+// the task. The task must stay confined.
 func TestDriftCheckKeepsNewTaskConfined(t *testing.T) {
 	l := newLab(t, 1, false)
 	l.apply()

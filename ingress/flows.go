@@ -23,8 +23,8 @@ func (p *Plane) Connections(ctx context.Context, addrs []netip.Addr) (total int,
 	return total, err
 }
 
-// sweepFlows periodically deletes the remaining stale conntrack entries. A packet that is in flight during a change may
-// create a stale entry after that change's stale entries have already been deleted.
+// sweepFlows periodically deletes the remaining stale conntrack entries. Each change deletes the entries that it makes
+// stale. However, a packet that was in flight during the change may then create another stale entry.
 func sweepFlows(ctx context.Context, p *Plane) {
 	latest := func() *Want { return desired.WithoutNetworks(p.want.Load(), p.tasks.ExcludedNetworks()) }
 	for delay := p.cfg.Resync; ; {

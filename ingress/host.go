@@ -38,8 +38,9 @@ func Overlaps(tasks []netip.Prefix, hostNets []Nearby) (conflicts, wider error) 
 	return hostnet.Overlaps(tasks, hostNets)
 }
 
-// excludeOverlapping returns the Want without the networks that overlap host networks (see hostnet.Excluded), and makes
-// Attach reject tasks in the excluded networks. It inspects the host only if full is set or the networks have changed.
+// excludeOverlapping returns the desired state without the networks that overlap host networks (see hostnet.Excluded),
+// and makes Attach reject tasks in the excluded networks. It inspects the host only if full is set or the networks have
+// changed.
 func excludeOverlapping(p *Plane, k *kernel.Handle, w *Want, full bool) (*Want, error) {
 	if !full && p.known != nil && reflect.DeepEqual(w.Networks, p.networks) {
 		return desired.WithoutNetworks(w, p.tasks.ExcludedNetworks()), nil

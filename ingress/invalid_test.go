@@ -123,7 +123,7 @@ func sequenceNumbers(t *testing.T, c net.Conn) (next, awaited uint32) {
 		return uint32(n)
 	}
 	const (
-		off, on        = -1, 1 // without a window probe
+		off, on        = -1, 1 // -1 turns TCP_REPAIR off without sending a window probe
 		receive, send_ = 1, 2
 	)
 	err = raw.Control(func(fd uintptr) {

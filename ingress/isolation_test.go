@@ -83,7 +83,7 @@ func TestIsolation(t *testing.T) {
 // access starts as soon as the task is attached, and ends when the task leaves that network.
 func TestHostAccess(t *testing.T) {
 	l := newLab(t, 2, false)
-	l.networks[2].HostAccess = true // back
+	l.networks[2].HostAccess = true // the network "back"
 	l.apply()
 	for _, n := range l.nodes {
 		l.serve(n.netns, n.ID)

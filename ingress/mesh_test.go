@@ -45,8 +45,7 @@ func TestMesh(t *testing.T) {
 	}
 }
 
-// TestReturnPaths calls from sources with a difficult return path: the nodes themselves, localhost and
-// tasks.
+// TestReturnPaths calls from sources whose replies need special routing: the nodes themselves, localhost and tasks.
 func TestReturnPaths(t *testing.T) {
 	l := newLab(t, 3, false)
 	l.apply()

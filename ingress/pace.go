@@ -13,8 +13,8 @@ const (
 	resyncBurst = 3 * time.Second
 )
 
-// resyncIntervalFactor is the minimum ratio of the periodic resync interval to the CPU time of a
-// resync. In a cluster with very many tasks a resync is slow, and changes wait for it.
+// resyncIntervalFactor is the minimum ratio of the periodic resync interval to the CPU time of a resync. It makes
+// resyncs less frequent in a cluster with very many tasks, where each resync is slow and delays changes.
 const resyncIntervalFactor = 100
 
 // settleDelay is how long a resync waits for the rest of a change. For example, when a device is deleted, the kernel

@@ -11,7 +11,7 @@ import (
 )
 
 const (
-	// firstSurveyDelay is the delay before the path to a new node is surveyed.
+	// firstSurveyDelay is the delay before the path MTU to a new node is measured.
 	firstSurveyDelay = time.Second
 	// surveyBatch is the number of nodes that are probed concurrently. Their replies share one socket
 	// buffer.

@@ -50,7 +50,8 @@ func TestSourceAddressSelection(t *testing.T) {
 		if diff := cmp.Diff(want, got); diff != "" {
 			t.Errorf("responses by destination address (-want +got):\n%s", diff)
 		}
-		// Applications announce the first address of a family, and peers cannot reach the ingress address.
+		// The ingress address must come last, because applications announce the first address of a family, and peers
+		// cannot reach the ingress address.
 		const order = "10.1.0.10/32 10.2.0.10/32 10.88.0.10/32 fd01::10/128 fd02::10/128 fd88::10/128"
 		if listed := l.in(l.netnsOf(a), "ip", "-brief", "addr", "show", "eth0"); !strings.Contains(listed, order) {
 			t.Errorf("the task's device is %q, want the addresses %s", listed, order)

@@ -35,7 +35,8 @@ func ThisHost() (Host, error) {
 		if ingress.IsBridge(i.Name) {
 			continue
 		}
-		if ingress.IsTaskLink(i) { // each call of Addrs lists the addresses of all devices
+		// Skip the veths of tasks to save time: each call of Addrs lists the addresses of all devices.
+		if ingress.IsTaskLink(i) {
 			continue
 		}
 		addrs, err := i.Addrs()
@@ -106,8 +107,8 @@ func invalidAddress(addr netip.Addr, violation error) error {
 	return fmt.Errorf("address %s: %w: %w", addr, violation, errdefs.ErrInvalidArgument)
 }
 
-// listening is like advertised, for the listen address. The wildcard address is allowed and is the
-// default.
+// listening is like the method "advertised", but resolves the listen address. The wildcard address is allowed and is
+// the default.
 func (h Host) listening(s string) (netip.AddrPort, error) {
 	if s == "" {
 		return netip.AddrPortFrom(netip.IPv6Unspecified(), spec.DefaultControlPort), nil
@@ -225,7 +226,8 @@ func (h Host) Resolve(advertise, listen, dataPath string) (s Settings, err error
 	if s.Listen, err = h.listening(listen); err != nil {
 		return s, fmt.Errorf("--listen-addr: %w", err)
 	}
-	if advertise == "" && h.has(s.Listen.Addr()) { // the node is reachable only at its listen address
+	// By default, advertise the listen address, because the node is reachable only at that address.
+	if advertise == "" && h.has(s.Listen.Addr()) {
 		advertise = s.ListenHost()
 	}
 	if s.Advertise, err = h.advertised(advertise, s.Listen.Port()); err != nil {

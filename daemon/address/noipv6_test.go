@@ -11,8 +11,8 @@ import (
 	"github.com/muster/muster/integration/needs"
 )
 
-// TestHostWithoutIPv6 covers a node that listens on all addresses. The node has this setting by default, or because it
-// was saved while the host had IPv6. The control port and gossip must listen on the addresses that the host has.
+// TestHostWithoutIPv6 covers a node that listens on all addresses. That listen address is either the default, or was
+// saved while the host had IPv6. The control port and gossip must listen on the addresses that the host has.
 func TestHostWithoutIPv6(t *testing.T) {
 	if !needs.WithoutIPv6(t) {
 		return

@@ -30,8 +30,8 @@ type Settings struct {
 	Copy bool `json:"copy,omitempty"`
 }
 
-// ListenHost returns the address to listen on, or "" for all addresses. A kernel without IPv6
-// rejects the wildcard [::], except through net.Listen.
+// ListenHost returns the address to listen on, or "" for all addresses. It returns "" instead of the wildcard [::],
+// because binding [::] fails on a kernel without IPv6 unless the caller uses net.Listen.
 func (s Settings) ListenHost() string {
 	if a := s.Listen.Addr(); !a.IsUnspecified() {
 		return a.String()

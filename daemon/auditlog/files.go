@@ -16,11 +16,11 @@ import (
 	auditpb "github.com/muster/muster/proto/audit/v1"
 )
 
-// maxFile is the maximum file size in bytes, because tail reads an entire file into memory.
+// maxFile is the maximum file size in bytes. The limit is needed because files.tail reads an entire file into memory.
 const maxFile = 4 << 20
 
-// files manages the files of one series, numbered from 1. Only the newest file grows. No file is
-// renamed, truncated or kept open, so an operator may copy or remove any of them.
+// files manages the files of one series (one kind of audit record). The files are numbered from 1. Only the newest file
+// grows. No file is renamed, truncated or kept open, so an operator may copy or remove any of them.
 type files struct {
 	dir, name string
 	limit     int64 // total size limit, in bytes

@@ -49,7 +49,8 @@ func (l *limit) allow(key caller) bool {
 	return c.n <= l.each
 }
 
-// reset starts the next period and returns a gap record for each caller that exceeded the limit.
+// reset starts the next period and returns a gap record for each caller that exceeded the limit. A gap record holds the
+// number of dropped records.
 func (l *limit) reset(log *Log) (gaps []*auditpb.Record) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -21,7 +21,7 @@ func encode(r *auditpb.Record) ([]byte, error) {
 		return nil, err
 	}
 	var line bytes.Buffer
-	err = json.Compact(&line, data) // protojson deliberately varies its white space
+	err = json.Compact(&line, data) // normalize the white space, which protojson deliberately varies
 	line.WriteByte('\n')
 	return line.Bytes(), err
 }

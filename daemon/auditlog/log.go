@@ -36,8 +36,8 @@ const (
 	flushTimeout = 2 * time.Second
 )
 
-// The series of a log. Each has its own files, queue and share of the size limit, so that records
-// of one kind never evict records of another.
+// A log is divided into these series, by kind of record. Each series has its own files, queue and share of the size
+// limit, so that records of one kind never evict records of another.
 const (
 	changes               = "changes"   // committed changes
 	calls                 = "calls"     // other successful calls by users
@@ -168,7 +168,7 @@ func (l *Log) enqueue(s *series, line []byte) {
 	l.taken++
 }
 
-// gap returns a gap record for the records that were lost since the given time.
+// gap returns a gap record, which reports how many records were lost since the given time.
 func (l *Log) gap(from time.Time, lost uint64, reason string) *auditpb.Record {
 	return &auditpb.Record{Time: timestamppb.New(from), Id: id.New(), Node: l.node, Result: audit.Gap, Lost: lost, Error: reason}
 }

@@ -28,7 +28,7 @@ func (a *callerQuota) take(r *auditpb.Record, size int) bool {
 	case r.GetCopiedAt() != nil:
 		// Charge a copied record to the node that sent it, because that node could claim to act for any user.
 		user = r.GetNode()
-	case user == "", user == audit.Root: // root could delete the files anyway
+	case user == "", user == audit.Root: // no quota: root could delete the audit files anyway
 		return true
 	}
 	if time.Since(a.since) >= quotaPeriod {

@@ -152,7 +152,7 @@ func (sc *scanner) advance() error {
 		case !errors.Is(err, io.EOF):
 			return err
 		case len(sc.later) == 0:
-			return nil // an unterminated line may still be being written
+			return nil // stop without a warning: an unterminated last line may still be being written
 		default:
 			if length > 0 {
 				sc.warnDamaged()

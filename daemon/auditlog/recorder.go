@@ -193,7 +193,8 @@ func seriesOf(p call.Principal, result string, started bool) string {
 	switch known := isKnown(p); {
 	case !known && result != audit.OK:
 		return unauthenticatedSeries
-	case !known, p.Kind == call.Worker: // an unauthenticated caller can succeed only by joining with a token
+	case !known, p.Kind == call.Worker:
+		// An unauthenticated call can succeed only if a node joins with a token, so treat the caller as a worker.
 		return workers
 	case result == audit.OK, started:
 		return calls

@@ -37,9 +37,9 @@ func (r *Recorder) Stream(in grpc.ServerStream, method string, serve func(grpc.S
 	s := &stream{RecordedStream: call.RecordedStream{ServerStream: in}, recorder: r, method: method}
 	if rule.Audited {
 		d := call.Describe(method)
-		// A client stream normally counts as started at the handler's second receive. Two kinds of stream count as
-		// started only at the first response. The first is a call for the leader, because only the leader checks such a
-		// call. The second is a session, because it responds once its process is running.
+		// A client stream normally counts as started at the handler's second receive. Calls for the leader and sessions
+		// count as started only at the first response. A call for the leader is checked only by the leader, and a
+		// session responds once its process is running.
 		s.startsOnSend, s.startsOnRecv = d.IsStreamingServer(), d.IsStreamingClient() && !rule.Leader && !s.isSession()
 	}
 	err := serve(s)

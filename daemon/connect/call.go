@@ -19,8 +19,8 @@ import (
 const (
 	// retryDelay is the delay before trying the next manager.
 	retryDelay = 200 * time.Millisecond
-	// connectTimeout limits a connection attempt. An attempt to reach a host that is down would otherwise hang,
-	// although another manager may be available.
+	// connectTimeout limits the duration of a connection attempt. An attempt to reach a host that is down would
+	// otherwise hang, although another manager may be available.
 	connectTimeout = 2 * time.Second
 )
 

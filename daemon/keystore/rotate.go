@@ -13,7 +13,7 @@ import (
 
 // Policy is the cluster's desired protection for a node's disk.
 type Policy struct {
-	// Seal makes an unsealed node seal its state. Sealing is never undone.
+	// Seal makes the node seal (encrypt) its state if the state is still in cleartext. Sealing is never undone.
 	Seal bool
 	// UnlockKey locks the keys; empty for none.
 	UnlockKey string
@@ -81,7 +81,7 @@ func (f keyFile) begin(lock *seal.Key, version uint64) keyFile {
 func (s *Store) resealCredentials(sealed bool) error {
 	c, err := mtls.LoadWith(s.dir, s.openIdentity)
 	if errdefs.IsNotFound(err) {
-		return nil // a joining node saves its credentials last
+		return nil // nothing to reseal: the node is joining and has not saved its credentials yet
 	}
 	if err != nil {
 		return err

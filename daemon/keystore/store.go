@@ -1,5 +1,5 @@
-// Package keystore stores a node's keys on disk: the data key that seals its state, and its TLS
-// key. With autolock, the cluster's unlock key protects both. See DESIGN.md.
+// Package keystore stores a node's keys on disk: the data key that seals (encrypts) its state, and its TLS key. With
+// autolock, the cluster's unlock key protects both. See DESIGN.md.
 package keystore
 
 import (
@@ -105,8 +105,8 @@ func (s *Store) Load(unlockKey string) (*mtls.Credentials, error) {
 func (s *Store) loadKeys(lock *seal.Key) error {
 	data, err := os.ReadFile(s.path())
 	if errors.Is(err, fs.ErrNotExist) {
-		// State format 1 has no key file. In later formats, the missing key causes an error when the sealed files are
-		// opened.
+		// This is not an error yet, because state format 1 has no key file. In later formats, the missing key causes an
+		// error when the sealed files are opened.
 		return nil
 	}
 	if err != nil {

@@ -17,7 +17,7 @@ import (
 	"github.com/muster/muster/internal/textfile"
 )
 
-// minToken is the minimum token length, because guesses are not rate-limited.
+// minToken is the minimum token length. Short tokens are unsafe, because guesses are not rate-limited.
 const minToken = 16
 
 // Config holds the daemon's flags for the metrics address and client authentication. The files are

@@ -77,7 +77,7 @@ func (s *Server) serve(ctx context.Context, l net.Listener) error {
 	server := &http.Server{
 		Handler:           mux,
 		ReadHeaderTimeout: readTimeout, ReadTimeout: readTimeout, WriteTimeout: writeTimeout, MaxHeaderBytes: maxHeader,
-		ErrorLog: slog.NewLogLogger(s.log.Handler(), slog.LevelDebug), // any client can fail a handshake
+		ErrorLog: slog.NewLogLogger(s.log.Handler(), slog.LevelDebug), // debug level: any client can cause errors
 	}
 	// Disable keep-alives. A certificate is verified only once per connection, so a reused connection could stay open
 	// after the certificate has expired.

@@ -77,7 +77,7 @@ func (g *stateGuard) run(ctx context.Context) error {
 	var watching sync.WaitGroup
 	watching.Go(func() {
 		if finding := g.watcher.Run(ctx); finding != "" {
-			go g.halt(ctx, finding) // in a new goroutine, because halt waits for this one
+			go g.halt(ctx, finding) // in a new goroutine, because halt waits for the current goroutine
 		}
 	})
 	g.keeper.Run(ctx, changes.C, func() (keystore.Policy, bool) {

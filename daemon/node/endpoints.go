@@ -31,7 +31,8 @@ func AskEndpoints(ctx context.Context, n *Node, do func(context.Context, dispatc
 	return err
 }
 
-// settledMember returns the member. If there is none, it first waits for a start or a change of role to finish.
+// settledMember returns the member (the node's cluster components). If no member is running, it first waits for a start
+// or a change of role to finish.
 func settledMember(ctx context.Context, n *Node) (*member, error) {
 	if m := n.member.Load(); m != nil {
 		return m, nil

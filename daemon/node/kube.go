@@ -66,7 +66,8 @@ func (m controlPort) peer(ctx context.Context) (call.Principal, error) {
 	if err != nil || p.Kind != call.Person || !strings.HasPrefix(method, "/"+kubepb.KubeService_ServiceDesc.ServiceName+"/") {
 		return p, err
 	}
-	if p, err = m.users().Authenticate(ctx, p); err != nil { // the audit record names the user
+	// Authenticate before denying the call, so that the audit record names the user.
+	if p, err = m.users().Authenticate(ctx, p); err != nil {
 		return p, err
 	}
 	return p, errdefs.ErrPermissionDenied.WithMessage("permission denied: only the Kubernetes API may call KubeService: use kubectl")

@@ -41,7 +41,8 @@ func (n *Node) leave(ctx context.Context, force bool) error {
 	if m == nil {
 		return call.WithReason(fmt.Errorf("this node is in no cluster: %w", errdefs.ErrFailedPrecondition), call.ReasonNoCluster)
 	}
-	warnings, _ := volumeWarnings(n) // for clients that do not call PreviewLeave, such as Docker's CLI
+	// Collect the warnings for the log, because some clients, such as Docker's CLI, do not call PreviewLeave.
+	warnings, _ := volumeWarnings(n)
 	if err := n.prepareLeave(ctx, m, force); err != nil {
 		return err
 	}
@@ -59,7 +60,8 @@ func (l *Local) PreviewLeave(context.Context, *nodepb.PreviewLeaveRequest) (*nod
 	return &nodepb.PreviewLeaveResponse{Warnings: warnings}, err
 }
 
-// volumeWarnings uses only local information, because the node may be partitioned or halted.
+// volumeWarnings returns the warnings for PreviewLeave. It uses only local information, because the node may be
+// partitioned or halted.
 func volumeWarnings(n *Node) ([]string, error) {
 	m := n.member.Load()
 	if m == nil && n.halted.err() == nil {

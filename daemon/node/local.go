@@ -78,7 +78,8 @@ func (n socket) principal(ctx context.Context) (call.Principal, error) {
 	if err != nil {
 		return p, err
 	}
-	if err := n.halted.reject(ctx); err != nil && !mayBeStandalone(ctx) { // a restart may end in a halt
+	// Check for a halt only after the wait, because the node may halt during the restart.
+	if err := n.halted.reject(ctx); err != nil && !mayBeStandalone(ctx) {
 		return p, err
 	}
 	if user, named := call.PersonOf(ctx); named {
@@ -108,10 +109,10 @@ func (n socket) toCluster(srv any, stream grpc.ServerStream) error {
 	return handler(srv, stream)
 }
 
-// LeaderReads returns a function that gives callers inside the daemon a direct connection to the manager's read
-// handlers, for one request. This avoids the two gRPC hops through the socket. The function returns nil unless the node
-// is the leader and ctx has root's permissions. Requests from users must go through the socket, so that their denials
-// are audited.
+// LeaderReads returns a function for callers inside the daemon. For one request, that function provides a direct
+// connection to the manager's read handlers. This avoids the two gRPC hops through the socket. The function returns nil
+// unless the node is the leader and ctx has root's permissions. Requests from users must go through the socket, so that
+// their denials are audited.
 func LeaderReads(n *Node) func(context.Context) grpc.ClientConnInterface {
 	return func(ctx context.Context) grpc.ClientConnInterface {
 		m := n.member.Load()

@@ -57,7 +57,7 @@ const inventoryTimeout = 5 * time.Second
 func ImageUsers(ctx context.Context, n *Node, r *dispatchpb.FindImageUsersRequest) (users *dispatchpb.FindImageUsersResponse, err error) {
 	m := n.member.Load()
 	if m == nil {
-		// The error is nil unless the node is halted. Outside a cluster, the image is unused.
+		// A halted node returns its halt reason. Otherwise the node is in no cluster, so the image has no users.
 		return nil, n.halted.err()
 	}
 	err = queryInventory(ctx, m, inventoryTimeout, func(ctx context.Context, c dispatchpb.InventoryServiceClient) (err error) {
@@ -76,7 +76,7 @@ func FetchFile(ctx context.Context, n *Node, r *dispatchpb.FetchFileRequest) (go
 	}
 	limit := inventoryTimeout
 	if r.GetTaskId() != "" {
-		// Double the timeout, because each manager gets only half of the remaining time.
+		// Add twice the secret driver's timeout, because each manager gets only half of the remaining time.
 		limit += 2 * file.DriverTimeout
 	}
 	err = queryInventory(ctx, m, limit, func(ctx context.Context, c dispatchpb.InventoryServiceClient) (err error) {

@@ -231,7 +231,7 @@ func (m *member) run(ctx context.Context) error {
 	if exporter := m.node.cfg.Metrics; exporter != nil {
 		g.Go(func() error { return exporter.Export(gctx, metricsSource(m)) })
 	}
-	// The manager outlives the worker, because the manager may have to record the worker's graceful disconnect.
+	// Stop the manager only after the worker, because the manager may have to record the worker's graceful disconnect.
 	managing, resign := context.WithCancel(context.WithoutCancel(gctx))
 	g.Go(func() error {
 		defer resign()

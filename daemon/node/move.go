@@ -116,8 +116,8 @@ const (
 	probeTimeout = 2 * time.Second
 )
 
-// addressWatch moves a node whose host has a new address in the same network, and halts a node that
-// turns out to be a copy.
+// addressWatch moves a node whose host has a new address in the same network, and halts a node that turns out to run
+// from a copy of another host's state directory.
 type addressWatch struct {
 	node *Node
 	// seen is the new address from the last check. An address must be seen twice in a row.

@@ -64,9 +64,9 @@ func New(cfg Config) *Node {
 	return n
 }
 
-// Run resumes the membership stored in the state directory and maintains the current membership until
-// ctx is done. Containers keep running afterward. Run returns an error if the node can no longer run
-// its member.
+// Run resumes the membership stored in the state directory and maintains the current membership until ctx is done.
+// Containers keep running afterward. Run returns an error if the node can no longer run its member (its cluster
+// components).
 func (n *Node) Run(ctx context.Context) (err error) {
 	defer n.audit.Start(ctx)()
 	stopStandalone, err := serveStandalone(ctx, n)
@@ -241,7 +241,7 @@ func (n *Node) become(ctx context.Context, s address.Settings, credentials *mtls
 		return err
 	}
 	n.member.Store(m)
-	if from.restore == nil { // after a restore there is no leader yet
+	if from.restore == nil { // do not wait after a restore, because there is no leader yet
 		m.awaitRouting(ctx)
 	}
 	return nil

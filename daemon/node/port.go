@@ -135,8 +135,8 @@ func userLimits() []grpc.ServerOption {
 	return append(authenticatedLimits(), grpc.MaxRecvMsgSize(4*state.MaxCommand), grpc.MaxHeaderListSize(16<<10))
 }
 
-// unauthenticatedLimits returns the limits for unauthenticated clients. A joining node requests the root and
-// a certificate, which takes a few KiB and a few seconds.
+// unauthenticatedLimits returns the limits for unauthenticated clients. A joining node requests the root CA and its own
+// certificate, which takes a few KiB and a few seconds.
 func unauthenticatedLimits() []grpc.ServerOption {
 	return []grpc.ServerOption{
 		grpc.MaxRecvMsgSize(maxAnonymousMessage),
@@ -175,7 +175,7 @@ func (m controlPort) server(limits []grpc.ServerOption) *grpc.Server {
 		m.fence.ServerOption(),
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: 5 * time.Second, PermitWithoutStream: true}),
 		grpc.ForceServerCodecV2(forward.Codec()),
-		// The error kind lets a joining node detect that it has contacted a worker instead of a manager.
+		// ErrNotImplemented lets a joining node detect that it has contacted a worker instead of a manager.
 		grpc.UnknownServiceHandler(route(m.member, errdefs.ErrNotImplemented)),
 	)
 	s := legacy.NewServer(listen.ServerCredentials(), opts...)

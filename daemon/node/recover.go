@@ -171,7 +171,7 @@ type recoveryOptions interface {
 // forced.
 func (r recoverer) preview(ctx context.Context, st *state.State, c recovery.Case, dial recovery.Dial, opts recoveryOptions) (recovery.Plan, error) {
 	if ctx.Err() != nil {
-		// The survey was cut short, so nodes that did not respond to it may still be up.
+		// Give up, because the survey of the other nodes was cut short. Nodes that did not respond may still be up.
 		return recovery.Plan{}, context.Cause(ctx)
 	}
 	plan, err := recovery.Decide(st, c)
@@ -287,7 +287,8 @@ func (r recoverer) Restore(stream recoverypb.RecoveryService_RestoreServer) erro
 	return stream.SendAndClose(resp)
 }
 
-// restore restores from an archive whose checksum has been verified. head is its [backup.ReadHead].
+// restore restores from an archive whose checksum has been verified. head is the result of [backup.ReadHead] for the
+// archive.
 func (r recoverer) restore(ctx context.Context, head *state.State, archive io.Reader, opts *recoverypb.RestoreOptions) (*recoverypb.RestoreResponse, error) {
 	n := r.node
 	end, err := n.begin(ctx)

@@ -9,8 +9,8 @@ import (
 	"github.com/containerd/errdefs"
 )
 
-// membership holds the running member. It is nil while the node is not in a cluster, and briefly
-// during a restart.
+// membership holds the running member (the node's cluster components). It is nil while the node is not in a cluster,
+// and briefly during a restart.
 type membership struct {
 	atomic.Pointer[member]
 	// restarted is closed when the latest restart is over; nil before the first.

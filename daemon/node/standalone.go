@@ -114,7 +114,7 @@ func routeWithoutMember(ctx context.Context, n *Node) grpc.StreamHandler {
 	}}.Handler(reject) //nolint:contextcheck // each call has the context of its stream
 }
 
-// noTasks is the finder of a node without a member.
+// noTasks implements FinderService for a node that is locked, halted or in no cluster.
 type noTasks struct {
 	insidepb.UnimplementedFinderServiceServer
 	node *Node

@@ -55,7 +55,7 @@ func (c *Config) prepare(from origin) error {
 // because the state may be the only copy.
 func (c *Config) checkNoOrphanedState() error {
 	if _, err := os.Stat(c.unfinishedFile()); err == nil {
-		return nil // an interrupted bootstrap, join or restore had no identity to lose
+		return nil // the state is left over from an interrupted bootstrap, join or restore, so it may be wiped
 	}
 	settings := filepath.Join(c.StateDir, address.SettingsFile)
 	for _, path := range []string{settings, c.raftDir()} {

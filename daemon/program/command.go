@@ -23,7 +23,7 @@ const (
 	// validatedFormat is read by other versions of muster, so it must never change.
 	validatedFormat = "configuration OK: muster %s reads state formats up to %d\n"
 	inspectTimeout  = 15 * time.Second
-	// maxOutput is the number of bytes used from the installed binary's output.
+	// maxOutput limits how many bytes of the installed binary's output are used.
 	maxOutput = 500
 )
 

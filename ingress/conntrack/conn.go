@@ -18,7 +18,7 @@ const deleteTimeout = 10 * time.Second
 // Conn queries the connection tracking of a network namespace. It is not safe for concurrent use.
 type Conn struct {
 	nl *dump.Conn
-	// flow is the last flow read. It is reused, because there may be very many.
+	// flow is the last flow read. The struct is reused to avoid an allocation for each of very many flows.
 	flow Flow
 }
 

@@ -51,7 +51,8 @@ func TestFlush(t *testing.T) {
 	}
 }
 
-// The probe must agree with the kernel's behavior, whether or not the kernel has the bug.
+// The result of flushesIPv6 must agree with the kernel's behavior, whether or not the kernel has the bug that inverts
+// IPv6 address filters.
 func TestFlushIPv6(t *testing.T) {
 	unshare(t)
 	create(t,

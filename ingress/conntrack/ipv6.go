@@ -26,7 +26,7 @@ var flushesIPv6 = sync.OnceValue(func() bool { //nolint:gochecknoglobals // a pr
 	if err != nil {
 		return false
 	}
-	defer func() { go c.Close() }() // closing may wait for unrelated nftables changes
+	defer func() { go c.Close() }() // in the background, because Close may wait for unrelated nftables changes
 	server := netip.MustParseAddr("2001:db8::1")
 	other := server.Next()
 	survives := func(called, replying netip.Addr) bool {

@@ -141,7 +141,7 @@ func (f *Feed) LookUp(ctx context.Context, taskID, name string) (found []netip.A
 		case m.Rcode == dns.RcodeServerFailure:
 			return nil, errors.New("the upstream name servers for external names do not respond")
 		case m.Rcode == dns.RcodeRefused && c.Internal:
-			return nil, nil // internal clients have no upstream
+			return nil, nil // not an error: a client without external access cannot resolve external names
 		case m.Rcode != dns.RcodeSuccess && m.Rcode != dns.RcodeNameError:
 			return nil, fmt.Errorf("the query returned %s", dns.RcodeToString[m.Rcode])
 		}

@@ -101,7 +101,7 @@ func (f *Feed) Succeed(ctx context.Context, pid int) error {
 	f.mu.Lock()
 	f.wanted = pid
 	if f.conn != nil && f.ready != pid {
-		_ = f.conn.Close() // the connection may be to the previous resolver
+		_ = f.conn.Close() // force a reconnect, because the connection may be to the previous resolver
 	}
 	f.wake()
 	f.mu.Unlock()
@@ -148,7 +148,7 @@ func (f *Feed) Run(ctx context.Context) error {
 			delays.Reset()
 			reason = ""
 		}
-		// The resolver starts together with the feed, so the first attempts usually fail.
+		// Do not log the first attempts. They usually fail, because the resolver starts together with the feed.
 		if err.Error() != reason && ctx.Err() == nil && !f.isWaiting() && time.Since(started) > maxRetryDelay {
 			reason = err.Error()
 			f.cfg.Log.WarnContext(ctx, "cannot send updates to the resolver: will retry", "err", err)

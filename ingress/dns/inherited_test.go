@@ -11,7 +11,8 @@ import (
 	"github.com/muster/muster/ingress/dns/names"
 )
 
-// The previous resolver must keep running until its successor has received the entries of every source.
+// The previous resolver must keep running until its successor has received the entries of both sources: the cluster and
+// standalone containers.
 func TestSuccessorWaitsForInheritedSources(t *testing.T) {
 	n := newNode(t)
 	pid := n.resolver().Process.Pid

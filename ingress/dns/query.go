@@ -10,8 +10,8 @@ import (
 )
 
 const (
-	// defaultUDPSize is the maximum UDP response size for a client that does not advertise one.
-	// maxUDPSize is the size that we allow and advertise. All of this traffic stays on one host.
+	// defaultUDPSize is the maximum UDP response size for a client that does not advertise one. maxUDPSize is the size
+	// that we allow and advertise. It can be large, because all of this traffic stays on one host.
 	defaultUDPSize = dns.MinMsgSize
 	maxUDPSize     = 4096
 	headerLen      = 12
@@ -26,7 +26,7 @@ func (r *resolver) handleQuery(client string, packet []byte, stream bool, reply 
 	q := new(dns.Msg)
 	err := q.Unpack(packet)
 	if len(packet) < headerLen || q.Response {
-		reply(nil) // responding to a response could loop forever
+		reply(nil) // do not answer a packet that is itself a response: that could loop forever
 		return
 	}
 	size := dns.MaxMsgSize

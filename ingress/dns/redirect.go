@@ -33,7 +33,8 @@ func redirect() error {
 	if exists || err != nil {
 		return err
 	}
-	// Newer kernels do not let rules modify packets in a network namespace owned by a user namespace.
+	// Fall back to NAT on EPERM. Newer kernels do not let rules modify packets in a network namespace owned by a user
+	// namespace.
 	if err = createTable(redirectByRewriting); errors.Is(err, unix.EPERM) {
 		err = createTable(redirectByNAT)
 	}

@@ -86,8 +86,8 @@ type resolver struct {
 	count     counters
 	// isSuccessor is set if another resolver was running when this one started.
 	isSuccessor bool
-	// hasTable is set, and the channel named known is closed, once the first table has arrived. Only the goroutine that
-	// applies updates may use hasTable.
+	// hasTable is set, and the channel named "known" is closed, once the first table has arrived. Only the goroutine
+	// that applies updates may use hasTable.
 	hasTable bool
 	known    chan struct{}
 }

@@ -105,7 +105,7 @@ func TestDeletedNamespaceIsReleased(t *testing.T) {
 			} else {
 				n.stop()
 			}
-			_ = tcp.Close() // our socket in the namespace
+			_ = tcp.Close() // an open socket would keep the namespace alive
 			if err := namespace.Delete(back); err != nil {
 				t.Fatal(err)
 			}
@@ -251,7 +251,7 @@ func TestProbe(t *testing.T) {
 		t.Errorf("a dead upstream server was reported as a node condition: %v", err)
 	}
 	_ = cmd.Process.Signal(syscall.SIGSTOP)
-	eventually(t, "a hung resolver to be reported", func() bool { // it may still be running
+	eventually(t, "a hung resolver to be reported", func() bool { // SIGSTOP may not have taken effect yet
 		err := n.feed.Trouble(t.Context())
 		return err != nil && strings.Contains(err.Error(), "does not respond in task task")
 	})

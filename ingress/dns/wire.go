@@ -22,8 +22,9 @@ const maxFrame = 64 << 20
 type hello struct {
 	Format int `json:"format"`
 	Pid    int `json:"pid"`
-	// Keeps is set if the resolver supports names.Update.Keep. An older resolver would drop the entries of the other
-	// source, and close the sockets of that source's clients.
+	// Keeps is set if the resolver supports names.Update.Keep. The table has two sources, the cluster and standalone
+	// containers. On a complete update from one source, an older resolver would drop the entries of the other source,
+	// and close the sockets of that source's clients.
 	Keeps bool `json:"keeps,omitempty"`
 }
 
@@ -39,8 +40,8 @@ func (h hello) check() error {
 	return nil
 }
 
-// status is the message that a resolver sends after each update, and also whenever one of the message's other fields
-// changes. In the other direction, the daemon sends only names.Update.
+// status is the message that a resolver sends after each update, and also whenever its content changes. In the other
+// direction, the daemon sends only names.Update.
 type status struct {
 	Index uint64 `json:"index"`
 	// Updates counts the applied updates on this connection. A multi-part update counts as one.

@@ -173,7 +173,7 @@ func (f family) parseReply(b []byte, id int) (seq int, ok bool) {
 		return body.Seq, isReply && body.ID == id
 	case *icmp.DstUnreach:
 		if msg.Code != f.noHost {
-			return 0, false // sent by a firewall
+			return 0, false // other codes come from a firewall, and do not count as a response
 		}
 		// The body quotes our request: the IP header, then type, code, checksum, ID and sequence
 		// number.

@@ -203,7 +203,8 @@ func (g *Gossip) config(self *delegate) *memberlist.Config {
 	c.Keyring = g.keys
 	c.GossipVerifyIncoming, c.GossipVerifyOutgoing = true, true
 	c.DeadNodeReclaimTime = deadNodeReclaimTime
-	c.EnableCompression = false // it allocates 64 KiB for each packet; compressed packets are still accepted
+	// Disable compression, which allocates 64 KiB for each packet. Compressed packets are still accepted.
+	c.EnableCompression = false
 	c.Delegate = self
 	c.Events, c.Ping = g.view, g.view
 	c.Logger = log.New(&logWriter{log: g.cfg.Log, suspect: g.view.suspect}, "", 0) //nolint:forbidigo // memberlist does not accept a slog.Logger

@@ -47,7 +47,8 @@ func (b *backlog) add(p packet, now time.Time) {
 		b.lines[id] = new(serviceQueue)
 	}
 	l := b.lines[id]
-	unreadable := id == "" && !p.hasPort() // reinjecting it would only queue it again, forever
+	// Drop a packet that has neither a service nor a port. If reinjected, it would return to the queue forever.
+	unreadable := id == "" && !p.hasPort()
 	if unreadable || len(l.packets) == maxPerService {
 		b.verdict(p.id, nfqueue.NfDrop)
 		return

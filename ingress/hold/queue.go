@@ -53,8 +53,8 @@ func openQueue(ctx context.Context, netns string, packets chan<- packet, failed 
 		return 0
 	}
 	broken := func(err error) (stop int) {
-		// ENOENT is the response to a verdict on a packet that was removed with its device. ENOBUFS
-		// means that the kernel dropped part of a burst.
+		// Keep reading after these two errors. ENOENT is the response to a verdict on a packet that was removed with
+		// its device. ENOBUFS means that the kernel dropped part of a burst.
 		if errors.Is(err, unix.ENOENT) || errors.Is(err, unix.ENOBUFS) {
 			return 0
 		}

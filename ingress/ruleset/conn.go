@@ -57,7 +57,7 @@ func readRules(id ID) (*Table, error) {
 		return nil, fmt.Errorf("list nftables table %s: %w", id.Name, err)
 	}
 	t := &Table{ID: id, Chains: make(map[string]*Chain), Sets: make(map[string]*Set)}
-	// The library decodes the flags in the host's byte order, although they are big-endian.
+	// Test both byte orders, because the library decodes the big-endian flags in the host's byte order.
 	t.dormant = (nt.Flags|bits.ReverseBytes32(nt.Flags))&unix.NFT_TABLE_F_DORMANT != 0
 	if err := t.readChains(c); err != nil {
 		return nil, err
@@ -130,8 +130,9 @@ func Remove(id ID) error {
 	if err != nil {
 		return err
 	}
-	defer c.CloseLasting()                                             //nolint:errcheck // nothing is buffered
-	t := c.AddTable(&nftables.Table{Name: id.Name, Family: id.Family}) // so that deleting it cannot fail
+	defer c.CloseLasting() //nolint:errcheck // nothing is buffered
+	// Add the table first, so that the deletion succeeds even if the table did not exist.
+	t := c.AddTable(&nftables.Table{Name: id.Name, Family: id.Family})
 	c.DelTable(t)
 	if err := c.Flush(); err != nil {
 		return fmt.Errorf("delete nftables table %s: %w", id.Name, err)

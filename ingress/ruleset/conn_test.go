@@ -151,7 +151,7 @@ func count(messages []string, m string) (n int) {
 	return n
 }
 
-// The library loses elements of a message that is too long.
+// Elements must be split across messages, because the library loses elements if a message is too long.
 func TestElementsAreSplitAcrossMessages(t *testing.T) {
 	want := mesh(nil)
 	want.PutPort(tcp, 80, taskAddrs(want.Family, 2*maxElementsPerMessage+7))
@@ -166,8 +166,8 @@ func TestElementsAreSplitAcrossMessages(t *testing.T) {
 	}
 }
 
-// The kernel rejects an interval that starts or ends inside another, even if the next element would resolve the
-// overlap.
+// An interval set must be flushed and rewritten in order. The kernel rejects an interval that starts or ends inside
+// another, even if the next element would resolve the overlap.
 func TestIntervalSetsAreRewrittenInOrder(t *testing.T) {
 	have, want := mesh(nil), mesh(nil)
 	have.PutSubnet(netip.MustParsePrefix("10.0.0.0/24"))

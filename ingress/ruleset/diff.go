@@ -14,7 +14,7 @@ type Changes struct {
 	Rebuild string
 	// Create is true if there is no table to replace. The rebuild then skips the deletion, which costs 10 ms.
 	Create bool
-	// If Rebuild is empty, only balancers and elements differ.
+	// If Rebuild is empty, only load-balancing chains and set elements differ.
 	AddChains, DelChains []string
 	AddElements          map[string]map[Element]string
 	DelElements          map[string]map[Element]string
@@ -94,7 +94,8 @@ func structuralDifference(have, want *Table) string {
 		switch {
 		case s == nil:
 			return fmt.Sprintf("set %s is missing", name)
-		case s.Spec.KeyType.Bytes != w.Spec.KeyType.Bytes && !w.isVerdictMap() || // the library misreads the key of a verdict map
+		// Do not compare the key types of verdict maps, because the library misreads them.
+		case s.Spec.KeyType.Bytes != w.Spec.KeyType.Bytes && !w.isVerdictMap() ||
 			s.Spec.IsMap != w.Spec.IsMap || s.Spec.Interval != w.Spec.Interval:
 			return fmt.Sprintf("set %s has a different type", name)
 		case !sameOptions(s, w):

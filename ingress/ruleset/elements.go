@@ -7,7 +7,7 @@ import (
 )
 
 // PutPort publishes a port. Connections to it are balanced across the endpoints, or rejected immediately if there are
-// no endpoints. Endpoints must be of the table's family. They are assigned to slots in the given order.
+// no endpoints. Endpoints must be of the table's family. They are assigned to round-robin slots in the given order.
 func (t *Table) PutPort(proto byte, published uint16, endpoints []netip.AddrPort) {
 	key := portKey(proto, published)
 	if len(endpoints) == 0 {

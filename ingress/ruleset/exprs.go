@@ -152,7 +152,7 @@ func in(set string, not bool) expr.Any {
 }
 
 // hasEndpoint matches if a published port has an endpoint. It expects port() to have loaded the protocol and port
-// number. Every unrestricted port with endpoints has a slot 0.
+// number. It looks up slot 0, which holds the first endpoint of every unrestricted port.
 func hasEndpoint() []expr.Any {
 	return append([]expr.Any{&expr.Immediate{Register: reg(2), Data: native(0)}}, inMap(Endpoints)...)
 }

@@ -16,7 +16,7 @@ func forward(f family, n Names) []Rule {
 	accept, drop := verdict(expr.VerdictAccept), verdict(expr.VerdictDrop)
 	outside := slices.Concat(iifNot(n.Tasks), n.notFromNodes())
 	return slices.Concat([]Rule{
-		// A VXLAN frame from a task would leave with the node's address, which other nodes trust.
+		// Drop VXLAN frames from tasks. Such a frame would leave with the node's address, which other nodes trust.
 		rule(f.nft, "drop VXLAN from tasks", toPort(n.VXLANPort), iif(n.Tasks), counter(), drop),
 		rule(f.nft, "drop reply from wrong node", ctDirection(ctReply), n.fromNodes(), ctAny(expr.CtKeySTATE, ctEstablished),
 			f.foreignSource(), counter(), drop),

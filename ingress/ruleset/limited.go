@@ -39,8 +39,8 @@ func putLimits(t *Table, key string, at netip.Prefix, clients []netip.Prefix) {
 	}
 }
 
-// limitedSlot is the first slot of a limited port. It is not 0, because hasEndpoint uses slot 0 to
-// recognize unrestricted ports. The addresses of limited ports are in PortAddresses.
+// limitedSlot is the slot (endpoint number) of a restricted port's first endpoint. It is not 0, because hasEndpoint
+// uses slot 0 to recognize unrestricted ports. The addresses of restricted ports are in PortAddresses.
 const limitedSlot = 1
 
 // limitedBalancer is a balancer for restricted ports. It rejects clients that are not on the allow list instead of
@@ -54,7 +54,7 @@ func limitedBalancer(f family, endpoints int) *Chain {
 	return &Chain{Rules: append(rules, roundRobin(f, endpoints, limitedSlot)...)}
 }
 
-// limit passes only packets that match a limited port's addresses and allowed clients.
+// limit passes only packets that match a restricted port's addresses and allowed clients.
 func limit(f family) []Rule {
 	return append([]Rule{
 		rule(f.nft, "skip port bound to another address", port(), []expr.Any{f.addr(true, 2), in(PortAddresses, true)}, verdict(expr.VerdictReturn)),

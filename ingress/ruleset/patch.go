@@ -3,9 +3,9 @@ package ruleset
 import "slices"
 
 // Patch applies the changes c to t. It returns the changes that bring the kernel from the old t to the new t. The
-// changes in c come from Diff(_, part), which compares partial tables. They may therefore add a balancer that t already
-// has, or delete a balancer that other elements of t still use. The result omits both kinds of change. After the first
-// Patch, t must not be changed in any other way.
+// changes in c come from Diff(_, part), which compares partial tables. They may therefore add a load-balancing chain
+// that t already has, or delete a chain that other elements of t still use. The result omits both kinds of change.
+// After the first Patch, t must not be changed in any other way.
 func (t *Table) Patch(c Changes, part *Table) Changes {
 	for name, s := range t.Sets {
 		s.patch(c.DelElements[name], c.AddElements[name])

@@ -15,10 +15,10 @@ const countsPerChain = 4
 // firstCount returns the lowest endpoint count of the chain that serves the given count.
 func firstCount(endpoints int) int { return endpoints - (endpoints-1)%countsPerChain }
 
-// rotateSlots returns lookup keys for [translate] that select a slot by round robin. It returns one key for each
-// endpoint count that the chain serves, highest first. The key for a higher count matches only if that count's last
-// slot exists. A key consists of the prefix expressions and then the slot number, which is loaded into register i. The
-// "first" argument is the number of the first slot.
+// rotateSlots returns lookup keys for [translate] that select a slot (an endpoint number) by round robin. It returns
+// one key for each endpoint count that the chain serves, highest first. The key for a higher count matches only if that
+// count's last slot exists. A key consists of the prefix expressions and then the slot number, which is loaded into
+// register i. The "first" argument is the number of the first slot.
 func rotateSlots(set string, prefix []expr.Any, i int, first uint32, endpoints int) (keys [][]expr.Any) {
 	lowest := uint32(firstCount(endpoints))
 	for n := lowest + countsPerChain - 1; n >= lowest; n-- {

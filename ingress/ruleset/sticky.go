@@ -9,8 +9,8 @@ import (
 	"github.com/google/nftables/expr"
 )
 
-// stickyBuckets is the number of slots of a sticky port. It does not depend on the number of endpoints, so a client
-// always hashes to the same slot.
+// stickyBuckets is the number of slots of a sticky port. Each slot maps to an endpoint. The number of slots does not
+// depend on the number of endpoints, so a client always hashes to the same slot.
 const stickyBuckets = 256
 
 // PutStickyPort is like [Table.PutLimitedPort], but the client's address selects the endpoint. All nodes select the

@@ -90,7 +90,8 @@ func rule(family nftables.TableFamily, purpose string, parts ...[]expr.Any) Rule
 	exprs := slices.Concat(parts...)
 	encoded := encode(family, exprs)
 	r := Rule{Tag: tag(purpose, encoded), Exprs: exprs}
-	if !usesQueue(r) { // the kernel may hold a substitute, see supportedExprs
+	// A queue rule gets no outline, because the kernel may hold a substitute expression; see supportedExprs.
+	if !usesQueue(r) {
 		r.outline = outlineOf(encoded)
 	}
 	return r

@@ -9,8 +9,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// listRules returns the tags and outlines of a table's rules, in order, by chain. It bypasses the library, because the
-// library would also decode the expressions and would fail on unsupported ones.
+// listRules returns the tags (comments) and outlines (expression summaries) of a table's rules, in order, by chain. It
+// bypasses the library, because the library would also decode the expressions and would fail on unsupported ones.
 func listRules(id ID) (map[string][]Rule, error) {
 	rules, err := netlinkRequest(id.Family, unix.NFT_MSG_GETRULE, netlink.Request|netlink.Dump, func(e *netlink.AttributeEncoder) {
 		e.String(unix.NFTA_RULE_TABLE, id.Name)

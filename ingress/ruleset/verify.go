@@ -44,9 +44,9 @@ type element struct {
 	end              bool
 }
 
-// eachElement calls do for each element of a set. The element is valid only until do returns. Our sets are
-// never read while they are being changed. If the kernel flags the dump as interrupted, the cause is
-// therefore a change to another table.
+// eachElement calls do for each element of a set. The element is valid only until do returns. eachElement ignores the
+// kernel's flag for an interrupted dump. Our sets are never read while they are being changed, so only a change to
+// another table can set that flag.
 func eachElement(id ID, set string, do func(*element)) error {
 	c, err := dump.Dial(unix.NETLINK_NETFILTER)
 	if err != nil {

@@ -9,7 +9,7 @@ import (
 
 // PutVirtual adds a service VIP. Connections to it from the same network are balanced across the endpoints, on all
 // ports and protocols, or rejected immediately if there are no endpoints. All addresses must be of the table's family.
-// The endpoints are assigned to slots in the given order.
+// The endpoints are assigned to round-robin slots in the given order.
 func (t *Table) PutVirtual(virtual netip.Addr, endpoints []netip.Addr) {
 	chain := virtualBalancerName(virtual, len(endpoints))
 	if t.Chains[chain] == nil {

@@ -31,8 +31,8 @@ type Traffic struct {
 type Meter struct {
 	census    *census.Census[Traffic]
 	taskLinks string
-	// createdAt is when this process last created a table. The table has no data from before that time. The field needs no
-	// lock: it is used only during a count, and the census runs one count at a time.
+	// createdAt is when this process last created a table. The table has no data from before that time. The field needs
+	// no lock: it is used only during a count, and package census runs one count at a time.
 	createdAt time.Time
 }
 
@@ -108,11 +108,12 @@ func addOpen(found map[netip.Addr]Traffic, addrs []netip.Addr) error {
 	defer c.Close()
 	return c.Each(conntrack.Filter{Servers: addrs}, func(f *conntrack.Flow) {
 		switch task := f.Server.Addr(); {
-		case own[f.Client] && f.Called == f.Server && f.Mark != ruleset.ProxyMark: // a health check
+		case own[f.Client] && f.Called == f.Server && f.Mark != ruleset.ProxyMark: // skip health checks
 		case f.Client == task: // a task's connection to itself is not load
-		case f.IsOpen() && f.TCPState >= conntrack.TCPEstablished: // a spoofed SYN is not load
+		// Count only established connections, so that a spoofed SYN does not count as load.
+		case f.IsOpen() && f.TCPState >= conntrack.TCPEstablished:
 			found[task] = Traffic{Connections: found[task].Connections + 1}
-		case f.Protocol != unix.IPPROTO_TCP: // open until its conntrack entry expires
+		case f.Protocol != unix.IPPROTO_TCP: // a non-TCP flow counts as open until its conntrack entry expires
 			found[task] = Traffic{Connections: found[task].Connections}
 		}
 	})

@@ -130,7 +130,8 @@ func (l *Link) try(ctx context.Context) error {
 		case <-late:
 			l.recordResult(ctx, w, fmt.Errorf("device %s is not responding: %w", Device, errdefs.ErrUnavailable))
 		case <-ctx.Done():
-			select { // otherwise apply could create the device after Remove
+			// Wait for apply to finish. Otherwise it could create the device after the caller has called Remove.
+			select {
 			case err := <-done:
 				return errors.Join(ctx.Err(), err)
 			case <-time.After(reportDelay):

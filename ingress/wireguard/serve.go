@@ -47,7 +47,7 @@ func Serve(ctx context.Context, name string, port uint16, log *slog.Logger) erro
 		},
 	})
 	defer dev.Close()
-	// Set the link up. The library follows the link state in the kernel.
+	// Bring the link up, because the library stops its device whenever the kernel reports the link as down.
 	link, err := netlink.LinkByName(Device)
 	if err == nil {
 		err = netlink.LinkSetUp(link)

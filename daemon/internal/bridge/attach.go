@@ -61,7 +61,7 @@ func (m *Manager) Attach(ctx context.Context, c *standalonepb.Container) (*stand
 	return next.describe(), nil
 }
 
-// revert undoes a failed change. previous is nil if the container had no sandbox.
+// revert undoes a failed change. previous is nil if the container had no sandbox (network namespace).
 func (m *Manager) revert(ctx context.Context, previous, failed *sandbox) error {
 	if previous == nil {
 		return m.remove(ctx, failed)

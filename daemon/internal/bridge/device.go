@@ -55,8 +55,8 @@ func createBridge(n *network) error {
 	}
 	err := errors.Join(
 		configureIPv6(n.device, n.hasIPv6()), enableForwarding(n),
-		// Enable route_localnet. If a local process connects to a published port at 127.0.0.1, the replies arrive on
-		// the bridge.
+		// Enable route_localnet, so that the bridge accepts the replies when a local process connects to a published
+		// port at 127.0.0.1.
 		sysctl.Write("net/ipv4/conf/"+n.device+"/route_localnet", "1"))
 	for _, s := range n.subnets {
 		err = errors.Join(err, netlink.AddrReplace(link, staticAddr(netip.PrefixFrom(s.gateway, s.prefix.Bits()))))
@@ -133,7 +133,8 @@ func deleteBridge(n *network) error {
 // deleteOtherDevices deletes our bridges and veths, except those with the given names.
 func deleteOtherDevices(keep []string) error {
 	links, err := netlink.LinkList()
-	if errors.Is(err, netlink.ErrDumpInterrupted) { // a missed device stays until the next start
+	// Accept an incomplete list. A device that is missing from the list is deleted when the daemon next starts.
+	if errors.Is(err, netlink.ErrDumpInterrupted) {
 		err = nil
 	}
 	for _, link := range links {

@@ -10,7 +10,7 @@ import (
 	"github.com/muster/muster/ingress/dns/names"
 )
 
-// directory holds the resolver's entries for all sandboxes.
+// directory holds the resolver's entries for all sandboxes. A sandbox describes one container's network namespace.
 type directory struct {
 	networks map[string]names.Network
 	services map[names.Key]names.Service
@@ -31,7 +31,7 @@ func planDirectory(sandboxes map[string]*sandbox) *directory {
 		for _, e := range s.endpoints {
 			c.Networks = append(c.Networks, e.network.id)
 			c.Hosts = append(c.Hosts, linkedHosts(e, byName)...)
-			if !e.isOverlay() { // the worker provides the names in the cluster's networks
+			if !e.isOverlay() { // skip cluster networks, because the worker provides their DNS names
 				d.addEndpoint(s, e)
 			}
 		}
@@ -65,7 +65,7 @@ func (d *directory) addEndpoint(s *sandbox, e *endpoint) {
 func linkedHosts(e *endpoint, byName map[string]*sandbox) (hosts []names.Host) {
 	for _, link := range e.links {
 		name, alias, _ := strings.Cut(link, ":")
-		// Engine API clients may send the form /NAME:/CONTAINER/ALIAS.
+		// Strip the prefixes, because Engine API clients may send the form /NAME:/CONTAINER/ALIAS.
 		name, alias = strings.TrimPrefix(name, "/"), alias[strings.LastIndex(alias, "/")+1:]
 		target := byName[name]
 		if target == nil || target.isLease() || target.in(e.network.id) == nil {

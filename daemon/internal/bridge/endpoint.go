@@ -107,7 +107,7 @@ type endpoint struct {
 // newEndpoint allocates the addresses for a request.
 func newEndpoint(r request, used map[netip.Addr]bool) (*endpoint, error) {
 	e := &endpoint{request: r, id: id.NewStandalone()}
-	if r.isOverlay() { // see register
+	if r.isOverlay() { // the managers allocate the addresses later; see Connector.register
 		return e, nil
 	}
 	for _, s := range r.network.subnets {

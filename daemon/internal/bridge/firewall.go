@@ -137,7 +137,8 @@ func deleteFlows(changed []*binding) error {
 	if err != nil {
 		return err
 	}
-	defer func() { go conn.Close() }() // closing waits for RCU after an nftables change
+	// Close in the background, because after an nftables change, Close waits for an RCU grace period.
+	defer func() { go conn.Close() }()
 	var stale []conntrack.Flow
 	for protocol, bindings := range byProtocol {
 		err = errors.Join(err, conn.Each(conntrack.Filter{Protocol: protocol}, func(f *conntrack.Flow) {

@@ -100,7 +100,8 @@ func (n *network) setOption(key, value string) (want string) {
 		if n.hostIP, err = parseAddr(value); err != nil {
 			return "an IP address"
 		}
-		if n.hostIP == netip.IPv4Unspecified() { // Docker's default, which includes IPv6
+		// Treat 0.0.0.0, which is Docker's default, as all IPv4 and IPv6 addresses.
+		if n.hostIP == netip.IPv4Unspecified() {
 			n.hostIP = netip.Addr{}
 		}
 	case optionICC:

@@ -38,7 +38,7 @@ type Overlays interface {
 	Plug(ctx context.Context, t ingress.Task) error
 	// Release deletes an endpoint's device, and then frees its addresses. It is idempotent.
 	Release(ctx context.Context, endpointID string) error
-	// Disconnect removes a network from a container's spec, which leads to a call of Attach.
+	// Disconnect removes a network from a container's spec. That change triggers a call of Manager.Attach.
 	Disconnect(ctx context.Context, containerID, networkID string) error
 }
 
@@ -82,7 +82,9 @@ func (c *Connector) resolve(ctx context.Context, ref string) (*network, error) {
 	case findErr == nil && (errdefs.IsNotFound(err) || record.GetSpec().GetName() == ref):
 		return overlayNetwork(record), nil
 	case errdefs.IsNotFound(findErr), !errdefs.IsNotFound(err) && !errdefs.IsPermissionDenied(findErr):
-		return n, err // a bridge's ID prefix also works while the managers are unavailable
+		// Return the result of the bridge lookup, so that a bridge's ID prefix works even while the managers are
+		// unavailable.
+		return n, err
 	}
 	return nil, fmt.Errorf("could not attach to network %s: %w", ref, findErr)
 }

@@ -187,7 +187,7 @@ func TestUDPFlowFollowsItsPort(t *testing.T) {
 				l.Errorf("got %q from %s", got, name)
 			}
 			l.must(l.m.Detach(l.Context(), c.GetId()))
-			l.attach(container("after-"+name, nil, "bridge")) // takes the address
+			l.attach(container("after-"+name, nil, "bridge")) // takes the address of the detached container
 		}
 	})
 }

@@ -36,7 +36,8 @@ func proxy(ctx context.Context, l net.Listener, target func() netip.AddrPort) {
 func relay(ctx context.Context, client net.Conn, target func() netip.AddrPort) {
 	defer client.Close()
 	addr := target()
-	if !addr.IsValid() { // the container is starting or stopping; dialing no address would reach the host's own port
+	if !addr.IsValid() {
+		// The container is starting or stopping. Do not dial, because an empty address would reach the host itself.
 		return
 	}
 	dialer := net.Dialer{Timeout: proxyDialTimeout}

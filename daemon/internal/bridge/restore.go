@@ -20,7 +20,8 @@ import (
 func (m *Manager) Restore(ctx context.Context, running []*standalonepb.Container) error {
 	defer m.markRestored()
 	running = slices.DeleteFunc(slices.Clone(running), func(c *standalonepb.Container) bool { return c.GetNetwork() == nil })
-	if m.isRestored() && len(running) == 0 { // no daemon with these directories has changed the kernel
+	if m.isRestored() && len(running) == 0 {
+		// There is nothing to restore: no earlier daemon with the same directories has changed the kernel.
 		return nil
 	}
 	defer m.changed.Notify()
@@ -62,7 +63,8 @@ func (m *Manager) adopt(ctx context.Context, c *standalonepb.Container) error {
 			continue
 		}
 		s.endpoints = append(s.endpoints, e)
-		if e.implicit = record == c.GetNetwork().GetGateway(); e.isOverlay() { // see reconcile
+		if e.implicit = record == c.GetNetwork().GetGateway(); e.isOverlay() {
+			// Connector.reconcile repairs the endpoints in cluster networks.
 			continue
 		}
 		if isPlugged(e) {
@@ -133,7 +135,8 @@ func (m *Manager) removeStrays() error {
 			err = errors.Join(err, namespace.Delete(m.cfg.netns(e.Name())))
 		}
 	}
-	if len(m.sandboxes) > 0 { // a container may use the default network's gateway as host-gateway
+	// Keep the default bridge while any container runs, because "host-gateway" resolves to that bridge's address.
+	if len(m.sandboxes) > 0 {
 		if link, _ := findBridge(m.networks.named(defaultNetwork)); link != nil {
 			_, activateErr := m.activate(m.networks.named(defaultNetwork))
 			err = errors.Join(err, activateErr)

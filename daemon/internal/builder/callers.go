@@ -26,8 +26,8 @@ func builderOf(ctx context.Context) string {
 	return hex.EncodeToString(sum[:8])
 }
 
-// callers holds the open connections to a restricted builder. They all belong to one user, and each carries that
-// user's permissions. A connection ends when its user loses a role.
+// callers holds the open connections to the builder of a non-admin user. Each connection carries that user's
+// permissions. A connection ends when its user loses a role.
 type callers struct {
 	mu   sync.Mutex
 	open []*caller

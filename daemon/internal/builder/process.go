@@ -68,7 +68,7 @@ func (p *process) wait(stderr io.Reader, log *slog.Logger) {
 		last = lines.Text()
 		log.Warn("the builder reported a problem", "message", last)
 	}
-	_, _ = io.Copy(io.Discard, stderr) // the scanner stops at an overlong line
+	_, _ = io.Copy(io.Discard, stderr) // drain the rest, in case the scanner stopped at an overlong line
 	if p.err = p.cmd.Wait(); p.err != nil && last != "" {
 		p.err = fmt.Errorf("%s (%w)", last, p.err)
 	}

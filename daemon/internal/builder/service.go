@@ -142,7 +142,7 @@ func (s *Service) ConnectBuilder(stream standalonepb.BuildService_ConnectBuilder
 	}()
 	_, err = io.CopyBuffer(chunk.Writer(send), struct{ io.Reader }{conn}, make([]byte, bufferSize))
 	if errors.Is(err, net.ErrClosed) || ctx.Err() != nil {
-		return nil // a client ends a session by disconnecting
+		return nil // not an error: disconnecting is the normal way to end a session
 	}
 	return err
 }
@@ -191,7 +191,8 @@ func (s *Service) AddBuiltImage(ctx context.Context, r *standalonepb.AddBuiltIma
 	if len(names) == 0 {
 		names = []string{""}
 	}
-	for _, name := range names { // the user's permissions may have changed during the build
+	// Check the names again, because the user's permissions may have changed during the build.
+	for _, name := range names {
 		if _, err := s.CheckBuildImage(ctx, &standalonepb.CheckBuildImageRequest{Builder: r.GetBuilder(), Name: name}); err != nil {
 			return nil, err
 		}

@@ -50,8 +50,8 @@ func (all Containers) Attach(ctx context.Context, start *insidepb.Start) (execut
 		// Standard input is never closed for a terminal, because the shim would close the output too.
 		closesStdin: start.GetStdin() && c.GetSpec().GetStdinOnce() && !pod.Main(c.GetSpec().GetTask()).GetTty(),
 	}
-	// Select the run to wait for before opening the output tap. Otherwise the tap could receive the end of the previous
-	// run's output.
+	// Select the run to wait for before subscribing to the output. Otherwise the client could receive the end of the
+	// previous run's output.
 	if a.exit, err = all.NextExit(id); err != nil {
 		return nil, err
 	}

@@ -116,7 +116,8 @@ func overlay(base, top dockerspec.DockerOCIImageConfig) dockerspec.DockerOCIImag
 	base.Entrypoint, base.Cmd = runconfig.Command(&clusterpb.ContainerSpec{Command: top.Entrypoint, Args: top.Cmd}, &base)
 	base.User, base.WorkingDir, base.StopSignal = cmp.Or(top.User, base.User), cmp.Or(top.WorkingDir, base.WorkingDir), cmp.Or(top.StopSignal, base.StopSignal)
 	base.Labels, base.ExposedPorts, base.Volumes = union(base.Labels, top.Labels), union(base.ExposedPorts, top.ExposedPorts), union(base.Volumes, top.Volumes)
-	base.OnBuild = top.OnBuild // the triggers of an image apply only to its direct children
+	// Do not inherit ONBUILD triggers, because an image's triggers apply only to its direct children.
+	base.OnBuild = top.OnBuild
 	if len(top.Shell) > 0 {
 		base.Shell = top.Shell
 	}

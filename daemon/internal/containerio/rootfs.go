@@ -25,8 +25,8 @@ type RootFS struct {
 	Images     *images.Store
 }
 
-// read calls f for an existing container. It does not call Hold, so that a slow client cannot delay a restart. It fails
-// if the container was removed meanwhile, because f has then seen only some of its files.
+// read calls f for an existing container. It does not lock the container with Engine.Hold, so that a slow client cannot
+// delay a restart. It fails if the container was removed meanwhile, because f has then seen only some of its files.
 func (s RootFS) read(id string, f func(*standalonepb.Container) error) error {
 	c, err := s.Containers.Get(id)
 	if err != nil {

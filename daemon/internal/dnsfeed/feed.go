@@ -9,7 +9,8 @@ import (
 	"github.com/muster/muster/ingress/dns/names"
 )
 
-// Feed merges the updates of both sources into one table. It lives as long as the daemon.
+// Feed merges the updates of two sources, the worker and the bridge networks, into one table. A Feed lives as long as
+// the daemon.
 type Feed struct {
 	*dns.Feed
 

@@ -43,7 +43,7 @@ func newProgress(send func(*controlpb.ImageProgress) error) *progress {
 func (p *progress) report(u images.Progress) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.ended { // the reader of a failed transfer may outlive it
+	if p.ended { // ignore late updates: a reader may keep running after its transfer has failed
 		return
 	}
 	if u.Warning != "" {

@@ -84,8 +84,8 @@ func (s Server) authenticate(r *http.Request) (call.Principal, error) {
 	return s.Users.Authenticate(r.Context(), call.Principal{Kind: call.Person, CredentialID: credentialID, Addr: r.RemoteAddr})
 }
 
-// newProxy returns the handler that forwards requests, including upgrades to WebSocket and SPDY. It flushes
-// a response without a length, such as a watch, after each write.
+// newProxy returns the handler that forwards requests, including upgrades to WebSocket and SPDY. If a response has no
+// Content-Length, as with a watch, the handler flushes after each write.
 func newProxy(transport http.RoundTripper, errorLog *log.Logger) http.Handler {
 	return &httputil.ReverseProxy{
 		Transport: transport, ErrorLog: errorLog,

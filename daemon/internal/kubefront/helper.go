@@ -84,7 +84,7 @@ func (h helper) run(ctx context.Context) error {
 	for lines := bufio.NewScanner(stderr); lines.Scan(); {
 		h.Log.WarnContext(ctx, "muster-kube reported a problem", "message", lines.Text())
 	}
-	_, _ = io.Copy(io.Discard, stderr) // the scanner stops at an overlong line
+	_, _ = io.Copy(io.Discard, stderr) // drain the rest, in case the scanner stopped at an overlong line
 	return cmd.Wait()
 }
 

@@ -72,7 +72,8 @@ func (s Server) Run(ctx context.Context) error {
 }
 
 func (s Server) serve(ctx context.Context, dial func(context.Context) (net.Conn, error)) error {
-	errorLog := slog.NewLogLogger(s.Log.Handler(), slog.LevelDebug) // any client can cause these errors
+	// Log HTTP errors only at debug level, because any client can cause them.
+	errorLog := slog.NewLogLogger(s.Log.Handler(), slog.LevelDebug)
 	transport := &http.Transport{
 		DialContext:         func(ctx context.Context, _, _ string) (net.Conn, error) { return dial(ctx) },
 		MaxIdleConnsPerHost: 64, IdleConnTimeout: time.Minute, DisableCompression: true,

@@ -17,8 +17,8 @@ import (
 	"github.com/muster/muster/proto/rollout"
 )
 
-// adapt adjusts an upgraded request so that it has the same effect as the old request. An update is
-// merged into the stored spec, and is made conditional on the version of that spec.
+// adapt adjusts a request after its translation to the current schema, so that it has the same effect as the old
+// request. An update is merged into the stored spec, and is made conditional on the version of that spec.
 func adapt(ctx context.Context, conn *grpc.ClientConn, request proto.Message, old protoreflect.Message) error {
 	switch r := request.(type) {
 	case *controlpb.CreateServiceRequest:
@@ -75,7 +75,7 @@ func getService(ctx context.Context, conn *grpc.ClientConn, name string) (*clust
 func mergeSpec[S proto.Message](spec *S, object proto.Message) error {
 	sent := (*spec).ProtoReflect()
 	if !sent.IsValid() {
-		return nil // the current API rejects the request
+		return nil // the request has no spec, so the current API will reject it
 	}
 	old := newOld(object.ProtoReflect().Descriptor().FullName())
 	downgrade(old, proto.Clone(object))

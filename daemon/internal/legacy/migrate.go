@@ -18,8 +18,8 @@ const (
 	// lockName is the old daemon's lock file. A migration replaces it with a directory, so that an old
 	// daemon fails before it reads any state.
 	lockName = "daemon.lock"
-	// backupName is the directory for the original parts. stagingName is the directory in which the new
-	// parts are written.
+	// backupName is the directory that keeps the original files. stagingName is the directory in which the converted
+	// files are written.
 	backupName, stagingName = release, release + ".tmp"
 )
 
@@ -144,7 +144,8 @@ func (m migration) swap(names []string) error {
 	}
 	for _, name := range names {
 		backup := m.path(backupName, name)
-		for n := 2; exists(backup); n++ { // left by a migration that the operator has undone
+		// Choose an unused name. A backup already exists if the operator has undone an earlier migration.
+		for n := 2; exists(backup); n++ {
 			backup = m.path(backupName, fmt.Sprint(name, ".", n))
 		}
 		if err := m.rename(m.path(name), backup); err != nil {

@@ -17,9 +17,9 @@ import (
 // errRejected is the outcome of a command that the old state machine did not apply.
 var errRejected = errors.New("rejected")
 
-// replica is the old release's state machine, operating on upgraded objects. The old log also contains rejected
-// commands, so the replica must accept and reject exactly the same commands as that release. These rules must never
-// change. Stored objects are immutable.
+// replica is the old release's state machine. It operates on objects that have been translated to the current schema.
+// The old log also contains rejected commands, so the replica must accept and reject exactly the same commands as that
+// release. These rules must never change. Stored objects are immutable.
 type replica struct {
 	index uint64
 	now   *timestamppb.Timestamp

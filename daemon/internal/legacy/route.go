@@ -104,10 +104,10 @@ func (r route) upload(ctx context.Context, conn *grpc.ClientConn, in grpc.Server
 				_ = out.CloseSend()
 				return
 			case err != nil:
-				cancel() // a truncated upload must not look complete
+				cancel() // abort the call, so that a truncated upload does not look complete
 				return
 			case out.SendMsg(upgrade(newCurrent(r.current.Input()), old)) != nil:
-				return // download receives the cause
+				return // route.download receives the cause of the failure
 			}
 		}
 	}()
@@ -152,7 +152,7 @@ func (r route) path() string {
 func newCurrent(d protoreflect.MessageDescriptor) proto.Message {
 	t, err := protoregistry.GlobalTypes.FindMessageByName(d.FullName())
 	if err != nil {
-		panic(err) // d comes from the same registry
+		panic(err) // cannot happen: d describes a registered message type
 	}
 	return t.New().Interface()
 }

@@ -21,7 +21,7 @@ var descriptorSet string
 var schema = sync.OnceValue(func() *protoregistry.Files {
 	var set descriptorpb.FileDescriptorSet
 	if err := proto.Unmarshal([]byte(descriptorSet), &set); err != nil {
-		panic(err) // the set is embedded
+		panic(err) // cannot happen: the descriptor set is embedded in the binary
 	}
 	files, err := protodesc.NewFiles(&set)
 	if err != nil {

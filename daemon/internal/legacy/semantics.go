@@ -21,7 +21,8 @@ import (
 // scalar translates a value that is not a message.
 func scalar(from, to protoreflect.FieldDescriptor, v protoreflect.Value, up bool) protoreflect.Value {
 	switch from.FullName() {
-	case "cluster.v1.ContainerSpec.env": // the old release has no templates, so braces are literal
+	case "cluster.v1.ContainerSpec.env":
+		// Escape braces for the current release. They are literal text in the old release, which has no templates.
 		text, replacement := "{{", `{{"{{"}}`
 		if !up {
 			text, replacement = replacement, text
@@ -29,7 +30,8 @@ func scalar(from, to protoreflect.FieldDescriptor, v protoreflect.Value, up bool
 		if name, value, ok := strings.Cut(v.String(), "="); ok {
 			return protoreflect.ValueOfString(name + "=" + strings.ReplaceAll(value, text, replacement))
 		}
-	case "cluster.v1.SpecRecord.outcome": // the old release stores the rollout's last state
+	case "cluster.v1.SpecRecord.outcome":
+		// The old release stores the rollout's last state instead of an outcome, so convert between the two.
 		if up {
 			return protoreflect.ValueOfEnum(outcomeOf(rollout.State(v.Enum())).Number())
 		}

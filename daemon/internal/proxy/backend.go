@@ -71,7 +71,7 @@ func (b *backend) roundTrip(r *http.Request) (*http.Response, error) {
 	switch {
 	case b.protocol == clusterpb.Route_PROTOCOL_HTTPS:
 		r.URL.Scheme = "https"
-	case r.Header.Get("Upgrade") != "": // only HTTP/1.1 has upgrades
+	case r.Header.Get("Upgrade") != "": // do not use h2c, because only HTTP/1.1 has upgrades
 	case b.protocol == clusterpb.Route_PROTOCOL_H2C || isGRPC(r):
 		pool = &b.h2c
 	}

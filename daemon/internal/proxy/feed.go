@@ -23,8 +23,9 @@ import (
 )
 
 const (
-	// lagLimit is how long the node waits for the proxy to apply an index. After that time, the node acknowledges the
-	// index anyway. lagLimit equals the time for which a stopping task waits for the nodes' acknowledgments.
+	// lagLimit is how long the node waits for the proxy to apply an index of the cluster's state. After that time, the
+	// node acknowledges the index anyway. lagLimit equals the time for which a stopping task waits for the nodes'
+	// acknowledgments.
 	lagLimit = 5 * time.Second
 	// callTimeout limits an update or a query.
 	callTimeout = 10 * time.Second
@@ -299,7 +300,7 @@ func call[T status | []string | []RouteStats](ctx context.Context, client *http.
 	}
 	response, err := client.Do(request)
 	if err != nil {
-		return result, errors.Unwrap(err) // without the meaningless URL
+		return result, errors.Unwrap(err) // strip the URL, which is meaningless for a unix socket
 	}
 	defer func() { _ = response.Body.Close() }()
 	if response.StatusCode != http.StatusOK {

@@ -27,7 +27,7 @@ var (
 // -Host and -Proto headers.
 func (x *exchange) rewrite(p *httputil.ProxyRequest) {
 	for name := range p.Out.Header {
-		// CGI and WSGI servers read X_Forwarded_For as X-Forwarded-For.
+		// Also remove spellings with underscores, because CGI and WSGI servers read X_Forwarded_For as X-Forwarded-For.
 		if canonical := strings.ReplaceAll(name, "_", "-"); hasPrefixFold(canonical, "X-Forwarded-") || strings.EqualFold(canonical, "X-Real-Ip") {
 			delete(p.Out.Header, name)
 		}
@@ -141,12 +141,13 @@ func (x *exchange) pinned() string {
 // amend completes a task's response.
 func (x *exchange) amend(r *http.Response) error {
 	if r.StatusCode == http.StatusSwitchingProtocols {
-		x.out.code = r.StatusCode // ReverseProxy writes this response to the hijacked connection
+		// Record the status here, because ReverseProxy writes this response directly to the hijacked connection.
+		x.out.code = r.StatusCode
 	} else {
 		x.closeIfUploading()
 	}
 	if _, typed := r.Header["Content-Type"]; !typed {
-		x.out.Header()["Content-Type"] = nil // net/http would guess a type, possibly HTML
+		x.out.Header()["Content-Type"] = nil // keeps net/http from guessing a type, possibly HTML
 	}
 	if x.route.spec.GetSticky() && x.pinned() != x.backend.pin() {
 		cookie := http.Cookie{ //nolint:gosec // Secure would disable the cookie on a route without TLS

@@ -69,8 +69,8 @@ func (x *exchange) serve() {
 	case r.Method == http.MethodConnect:
 		x.reject(http.StatusMethodNotAllowed, "CONNECT is not supported")
 	case r.URL.Opaque != "":
-		// For the request target "a:http://host/admin", Go reports no path, but a task would receive
-		// "http://host/admin".
+		// Reject opaque URLs. For the request target "a:http://host/admin", Go reports no path, but a task would
+		// receive "http://host/admin".
 		x.reject(http.StatusBadRequest, "the request target is malformed")
 	case x.isAmbiguous(t):
 		x.reject(http.StatusBadRequest, "the path is ambiguous: servers could resolve it to another route")
@@ -79,7 +79,7 @@ func (x *exchange) serve() {
 	case !x.route.allows(x.client):
 		x.reject(http.StatusForbidden, "this client address is not allowed")
 	case r.TLS == nil && x.route.spec.GetTls() != clusterpb.Route_TLS_OFF && !x.route.spec.GetNoRedirect():
-		// 308 preserves the method and the body.
+		// Redirect with status 308, which preserves the method and the body.
 		x.out.Header().Set("Location", "https://"+x.name+r.URL.RequestURI())
 		x.out.WriteHeader(http.StatusPermanentRedirect)
 	default:

@@ -154,7 +154,7 @@ type recorder struct {
 	bytes       uint64
 }
 
-// unlimitedBytes is the part of a response that net/http's HTTP/2 server buffers without blocking.
+// unlimitedBytes is the number of response bytes that net/http's HTTP/2 server buffers without blocking.
 const unlimitedBytes = 4 << 10
 
 // WriteHeader implements http.ResponseWriter.

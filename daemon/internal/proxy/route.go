@@ -109,7 +109,8 @@ func (r *route) pick(pinned string, excluded map[string]bool, tried []*backend) 
 			return b
 		}
 	}
-	// Concurrent requests also advance the round robin, so the loop above may have missed a backend.
+	// Scan the backends in order. The loop above may have missed a backend, because concurrent requests also advance
+	// the round robin.
 	for _, b := range r.backends {
 		if usable(b) && (fallback == nil || fallback.suspect() && !b.suspect()) {
 			fallback = b

@@ -138,7 +138,7 @@ func (w *delayedWriter) Write(line []byte) (int, error) {
 		time.AfterFunc(flushDelay, w.flush)
 	}
 	if len(line) > w.buffer.Available() {
-		_ = w.buffer.Flush() // Write returns the error
+		_ = w.buffer.Flush() // if this fails, the Write below returns the error
 	}
 	return w.buffer.Write(line)
 }
@@ -147,7 +147,7 @@ func (w *delayedWriter) flush() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.buffer != nil {
-		_ = w.buffer.Flush() // the next buffer tries again
+		_ = w.buffer.Flush() // if this fails, these lines are lost, and later lines get a new buffer
 		w.buffer = nil
 	}
 }

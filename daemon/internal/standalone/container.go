@@ -54,8 +54,8 @@ type container struct {
 // version.
 type version struct {
 	state *standalonepb.Container
-	// exit is set if the container exited with this version. failed is set if its start failed. removed is set on the
-	// last version.
+	// exit is set if this version records the container's exit. failed is set if it records a failed start. removed is
+	// set on the last version.
 	exit, failed, removed bool
 	// replaced is closed after next is set.
 	replaced chan struct{}

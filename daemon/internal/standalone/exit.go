@@ -35,7 +35,7 @@ func (c *container) monitor(ctx context.Context) {
 		exit := awaitExit(ctx, c)
 		unlock, err := c.lock(ctx, c.busy)
 		if err != nil {
-			return // the daemon is stopping, and the next one finds the exit
+			return // the daemon is stopping; the next daemon will detect the container's exit
 		}
 		defer unlock()
 		if delay, again := c.finish(context.WithoutCancel(ctx), exit); again {
@@ -83,8 +83,8 @@ func (c *container) finish(ctx context.Context, exit containerd.Exit) (delay tim
 		// Save the exit status before deleting the shim, which has the only other copy of the status.
 		c.record(ctx, s)
 	}
-	// Deleting the process is slow. "run --rm" waits for the deletion only if the container has a volume, because the
-	// volume must be free when the command returns.
+	// Deleting the process is slow, so postpone it until "run --rm" has returned. Do not postpone it if the container
+	// has a volume, because the volume must be free when the command returns.
 	c.unreaped = autoRemove && !slices.ContainsFunc(s.GetMounts(), func(m *clusterpb.Mount) bool { return m.GetVolume() != nil })
 	c.free(ctx)
 	if exit.OOMKilled {

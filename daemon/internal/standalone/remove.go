@@ -94,7 +94,7 @@ func (c *container) destroy(ctx context.Context, volumes bool) error {
 // deleteResources only frees the image, and a background goroutine deletes the other resources and the record.
 func deleteResources(ctx context.Context, c *container) error {
 	e := c.e
-	// The live record is missing if an earlier attempt already renamed it.
+	// Ignore a missing record, because an earlier attempt may already have renamed it.
 	if err := e.records.rename(c.id, live, removed); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}

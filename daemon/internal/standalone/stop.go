@@ -45,7 +45,7 @@ func errNotRunning(id string) error { return conflict("container %s is not runni
 // stopSignal returns the stop signal of the spec, else of the image, else SIGTERM.
 func stopSignal(c *container) syscall.Signal {
 	sig, _ := spec.Signal(cmp.Or(pod.Main(c.get().GetSpec().GetTask()).GetStopSignal(), c.image.Config.StopSignal))
-	return cmp.Or(sig, syscall.SIGTERM) // the image's value may be invalid
+	return cmp.Or(sig, syscall.SIGTERM) // sig is 0 if the stop signal is unset or invalid
 }
 
 // signal sends a signal, and returns the container's version from before the signal, so that the caller can wait for

@@ -93,7 +93,7 @@ func asService(s *standalonepb.Spec) *clusterpb.ServiceSpec {
 	}
 	t.Hosts = replaceHostGateway(t.GetHosts(), netip.IPv4Unspecified())
 	if t.GetLimits().GetMemoryBytes() == 0 && t.GetLimits().GetOomKillDisable() {
-		// Docker accepts this setting without a memory limit, and only warns.
+		// Exclude this setting from validation, because Docker accepts it without a memory limit and only warns.
 		t.Limits.OomKillDisable = false
 	}
 	return &clusterpb.ServiceSpec{Name: "container", Task: t, Mode: &clusterpb.ServiceSpec_Replicated{Replicated: &clusterpb.ReplicatedMode{}}}
@@ -203,7 +203,7 @@ func reword(err error) error {
 	}
 	words := strings.NewReplacer("the service ", "the container ", "a service ", "a container ", "the task", "the container", "a task ", "a container ")
 	parts := strings.Split(err.Error(), `"`)
-	for i := 0; i < len(parts); i += 2 { // the quoted parts are user input
+	for i := 0; i < len(parts); i += 2 { // skip the quoted parts, which are user input
 		parts[i] = words.Replace(parts[i])
 	}
 	return &rewordedError{text: strings.Join(parts, `"`), err: err}

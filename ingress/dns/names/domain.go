@@ -37,7 +37,7 @@ func inDomain(name string) bool {
 	return name == kubename.Domain || strings.HasSuffix(name, "."+kubename.Domain)
 }
 
-// balancer returns the balancer with that name in the client's networks, or nil.
+// balancer returns the balancer (Kubernetes Service) with that name in the client's networks, or nil.
 func (t *Table) balancer(c *Client, name string) *Service {
 	for _, id := range c.Networks {
 		if n := t.networks[id]; n != nil {
@@ -111,7 +111,8 @@ func (s *Service) balancerSRV(name string, ports []Port) Answer {
 			}
 		}
 	}
-	if len(s.Ports)+len(s.Virtual) == 0 && strings.EqualFold(dns.Fqdn(s.Name), name) { // peers are discovered without ports too
+	// A headless balancer without ports gets SRV records with port 0, so that its pods can discover each other.
+	if len(s.Ports)+len(s.Virtual) == 0 && strings.EqualFold(dns.Fqdn(s.Name), name) {
 		for _, e := range s.Endpoints {
 			if len(e.Addrs) > 0 {
 				a.addSRV(name, dns.Fqdn(e.label(e.Addrs[0])+"."+s.Name), 0, e.labeled())

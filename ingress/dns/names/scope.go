@@ -34,7 +34,8 @@ func (t *Table) hostsInScope(c *Client, name string, matches []*Service) []*Serv
 	case len(matches) == 0:
 	case slices.ContainsFunc(matches, c.owns):
 		return slices.DeleteFunc(matches, func(s *Service) bool { return !c.owns(s) })
-	case t.stackHas(c, serviceOf(name), aliasIndex) || t.stackHas(c, name, hostIndex): // in another network
+	case t.stackHas(c, serviceOf(name), aliasIndex) || t.stackHas(c, name, hostIndex):
+		// The client's own stack has this name in another network, so hide the other matches.
 		return nil
 	case c.Removed:
 		return slices.DeleteFunc(matches, func(s *Service) bool { return s.Stack != "" })

@@ -251,7 +251,7 @@ func ownedAddrs(s *Service) iter.Seq2[netip.Addr, owner] {
 			}
 		}
 		if s.Balancer && len(s.Virtual) > 0 {
-			return // only a headless balancer gives names to the addresses of tasks
+			return // skip the tasks: only a headless Kubernetes Service gives names to their addresses
 		}
 		for e := range s.tasks() {
 			for _, a := range e.Addrs {

@@ -9,7 +9,7 @@ import (
 
 const (
 	maxTTL         = time.Hour
-	maxNegativeTTL = 30 * time.Second // for negative answers: the name may be created soon
+	maxNegativeTTL = 30 * time.Second // short, because a missing name may be created soon
 	// maxEntrySize is the size of the largest cached response. entryOverhead is the additional cost of
 	// each entry.
 	maxEntrySize  = 8 << 10

@@ -84,7 +84,7 @@ func TestCacheKeysAreDistinct(t *testing.T) {
 	})
 }
 
-// TestCacheIsBounded checks that queries for random names evict only entries that were never hit.
+// TestCacheIsBounded checks that queries for random names evict only entries that never had a cache hit.
 func TestCacheIsBounded(t *testing.T) {
 	s := &servers{handlers: map[string]func(string, *dns.Msg) []*dns.Msg{first: func(_ string, q *dns.Msg) []*dns.Msg {
 		return []*dns.Msg{answer(q, 0, q.Question[0].Name+" 3600 A 192.0.2.9")}

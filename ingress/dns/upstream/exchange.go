@@ -75,7 +75,7 @@ func (f *Forwarder) query(ctx context.Context, query *dns.Msg, servers []server)
 			errResponse, responded = m, true
 		}
 		if responded {
-			break // a retry would not help
+			break // a server responded with an error, so a retry would not help
 		}
 	}
 	return errResponse

@@ -50,7 +50,7 @@ type Forwarder struct {
 	mu      sync.Mutex
 	cache   *cache
 	flights map[key]*flight
-	total   int            // number of queries waiting for a flight
+	total   int            // number of client queries that wait for an upstream response
 	clients map[string]int // the same number, per client
 }
 

@@ -67,7 +67,7 @@ func (h *health) record(s server, responded bool, now time.Time) {
 		return
 	}
 	if len(h.of) >= maxTrackedServers {
-		clear(h.of) // failures will be detected again
+		clear(h.of) // safe, because later queries detect the unresponsive servers again
 	}
 	st := h.of[s]
 	st.failed++

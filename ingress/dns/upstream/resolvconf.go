@@ -60,8 +60,8 @@ func content(path string) string {
 
 // selectServers returns the servers listed in a resolv.conf. A server on a loopback address is the node's own, and is
 // reachable from the node's namespace. That includes systemd-resolved's stub, which applies the node's split DNS and
-// DNS over TLS. If conf lists no servers, selectServers returns the servers in resolved. If both files list no servers,
-// selectServers returns Docker's fallback servers.
+// DNS over TLS. If conf lists no servers, selectServers uses the argument "resolved", which holds systemd-resolved's
+// resolv.conf. If neither file lists a server, selectServers returns Docker's fallback servers.
 func selectServers(conf, resolved string) []netip.AddrPort {
 	for _, text := range []string{conf, resolved} {
 		if servers := parse(text); len(servers) > 0 {

@@ -10,11 +10,11 @@ import (
 	"github.com/muster/muster/internal/sharded"
 )
 
-// change is the difference between two Wants. Old and New are partial desired states. Each contains only the
-// changed parts and their dependencies. Each kernel entry is derived from one or a few parts of a Want. ChangeOf
-// includes either all of those parts or none of them. The plans of Old and New therefore differ in exactly the
-// same entries as the plans of the complete Wants. This makes the cost of a change independent of the number of
-// tasks and services in the cluster.
+// change is the difference between two desired states (Wants). Old and New are partial desired states. Each contains
+// only the changed parts and their dependencies. Each kernel entry is derived from one or a few parts of a Want.
+// ChangeOf includes either all of those parts or none of them. The plans of Old and New therefore differ in exactly the
+// same entries as the plans of the complete Wants. This makes the cost of a change independent of the number of tasks
+// and services in the cluster.
 type change struct{ Old, New *Want }
 
 // ChangeOf returns the difference between prev and next. ok is false if this node, another node or a

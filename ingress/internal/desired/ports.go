@@ -34,7 +34,7 @@ func IsOwnPort(w *Want, p Port) bool {
 	return slices.Contains(w.Own, Listener{p.Protocol, p.Published})
 }
 
-// PortAllows reports whether the client may connect to the port at the called address.
+// PortAllows reports whether the client may connect to the port at the destination address "called".
 func PortAllows(p Port, client, called netip.Addr) bool {
 	within := func(p netip.Prefix) bool { return p.Contains(client) }
 	return (!p.At.IsValid() || p.At.Contains(called)) && (len(p.Allow) == 0 || slices.ContainsFunc(p.Allow, within))

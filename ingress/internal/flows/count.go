@@ -46,7 +46,7 @@ func CountConnections(netns string, addrs []netip.Addr) (n map[netip.Addr]int, c
 // dump visits all buckets of the table, however few flows it has.
 func isTableSmall() bool {
 	const small = 2000
-	text, _ := sysctl.Read("net/netfilter/nf_conntrack_count") // unreadable counts as large
+	text, _ := sysctl.Read("net/netfilter/nf_conntrack_count") // if the read fails, the table counts as large
 	n, err := strconv.Atoi(text)
 	return err == nil && n <= small
 }

@@ -17,7 +17,7 @@ import (
 	"github.com/muster/muster/ingress/internal/desired/desiredtest"
 )
 
-// flow returns a flow with the original destination called and the reply source server.
+// flow returns a flow. The argument "called" is its original destination, and "server" is the source of its replies.
 func flow(proto uint8, called, server string, tcpState uint8) *conntrack.Flow {
 	return &conntrack.Flow{
 		Protocol: proto, Called: netip.MustParseAddrPort(called), Server: netip.MustParseAddrPort(server), TCPState: tcpState,

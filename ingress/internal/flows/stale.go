@@ -19,9 +19,9 @@ import (
 	"github.com/muster/muster/ingress/ruleset"
 )
 
-// DeleteStale deletes the conntrack entries that a change made stale, so that their clients fail
-// immediately instead of waiting for responses. old is the previous Want, and latest returns the current
-// one. If old is nil, DeleteStale checks all entries.
+// DeleteStale deletes the conntrack entries that a change made stale, so that their clients fail immediately instead of
+// waiting for responses. old is the previous desired state, and latest returns the current one. If old is nil,
+// DeleteStale checks all entries.
 func DeleteStale(k *kernel.Handle, old *desired.Want, latest func() *desired.Want) error {
 	c, err := conntrack.Dial()
 	if err != nil {
@@ -53,7 +53,8 @@ func DeleteStale(k *kernel.Handle, old *desired.Want, latest func() *desired.Wan
 		if err != nil {
 			return err
 		}
-		if is := latest(); is != w && len(flows) > 0 { // tasks may have been added meanwhile
+		// Check the flows again against the latest desired state, because tasks may have been added meanwhile.
+		if is := latest(); is != w && len(flows) > 0 {
 			now = newClassifier(is, now.local)
 			flows = slices.DeleteFunc(flows, func(f conntrack.Flow) bool { return !now.isStale(&f) })
 		}
@@ -281,7 +282,7 @@ func (s *classifier) isStale(f *conntrack.Flow) bool {
 		return len(s.endpoints[port]) > 0
 	case s.local[called]:
 		return (s.before == nil || s.before.endpoints[port] != nil) && s.isTaskAddr(server) && !s.endpoints[port][f.Server]
-	default: // in a direct call to a task, called equals server
+	default: // a flow through a VIP; called != server excludes direct connections to a task
 		return (s.before == nil || s.before.virtual[called] != nil) && called != server && s.isTaskAddr(called) &&
 			!s.virtual[called][server] && !s.targets[f.Called][f.Server]
 	}

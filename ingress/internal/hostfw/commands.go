@@ -18,7 +18,9 @@ const transient = "  # until the next reboot or reload"
 // + in a name is a wildcard. Keep the commands equal to those in docs/guides/install.md and ports.md.
 func (c Chain) AllowDevices(devices []string) string {
 	manager := c.Manager
-	if manager == Firewalld && c.Hook == Prerouting { // firewalld's reverse-path filter precedes all zones
+	if manager == Firewalld && c.Hook == Prerouting {
+		// Disable firewalld's reverse-path filter. Trusting the devices would not help, because the filter runs before
+		// the rules of all zones.
 		return "sed -i 's/^IPv6_rpfilter=.*/IPv6_rpfilter=no/' /etc/firewalld/firewalld.conf && firewall-cmd --reload"
 	}
 	var names []string
@@ -41,7 +43,8 @@ func (c Chain) AllowDevices(devices []string) string {
 	case Docker, Iptables:
 	}
 	body := strings.Replace(rule, "%s", in, 1)
-	if c.Hook == Forward { // the output device is unknown before routing
+	// Match the output device only in a forward chain, because that device is unknown before routing.
+	if c.Hook == Forward {
 		body += "; " + strings.Replace(rule, "%s", out, 1)
 	}
 	return fmt.Sprintf("for d in %s; do %s; done%s", strings.Join(names, " "), body, then)
@@ -72,7 +75,7 @@ func (c Chain) insert() string {
 	switch {
 	case c.Manager == Nft:
 		return fmt.Sprintf("nft insert rule %s %s %s", c.familyName(), quote(c.Table), quote(c.Name))
-	case c.Manager == Docker: // Docker moves its own rules to the top of FORWARD
+	case c.Manager == Docker: // use DOCKER-USER, because Docker moves its own rules to the top of FORWARD
 		return c.iptables() + " -I DOCKER-USER"
 	case c.Table != "filter":
 		return fmt.Sprintf("%s -t %s -I %s", c.iptables(), c.Table, quote(c.Name))

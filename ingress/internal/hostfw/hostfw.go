@@ -91,9 +91,9 @@ func (c Chain) familyName() string {
 // the given name.
 func managerOf(c Chain, has func(chain string) bool) Manager {
 	switch {
-	case c.Table == "firewalld" || has("FORWARD_ZONES"): // its nftables and iptables backends
+	case c.Table == "firewalld" || has("FORWARD_ZONES"): // firewalld with its nftables or iptables backend
 		return Firewalld
-	// iptables-nft creates its built-in chains under their iptables names.
+	// iptables-nft uses the table and chain names of iptables, so any other chain is a native nftables chain.
 	case c.Family == nftables.TableFamilyINet || !slices.Contains([]string{"filter", "mangle", "raw", "security"}, c.Table) || c.Name != strings.ToUpper(c.Name):
 		return Nft
 	// Check for the user chains, because ufw's other chains remain after ufw is disabled. If both ufw and Docker are

@@ -100,7 +100,8 @@ func (f legacyFamily) read(table string) (info, entries []byte, err error) {
 		entries = make([]byte, entriesTable+size)
 		copy(entries, table)
 		binary.NativeEndian.PutUint32(entries[entriesSize:], size)
-		if err = getsockopt(fd, f.level, getEntries, entries); !errors.Is(err, unix.EAGAIN) { // the table was replaced meanwhile
+		// Retry on EAGAIN, which means that the table was replaced meanwhile.
+		if err = getsockopt(fd, f.level, getEntries, entries); !errors.Is(err, unix.EAGAIN) {
 			break
 		}
 	}

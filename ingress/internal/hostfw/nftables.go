@@ -77,7 +77,7 @@ func readRules(t *nftables.Table, digest io.Writer) (map[string]int, error) {
 		return nil, err
 	}
 	header, counts := []byte{byte(t.Family), unix.NFNETLINK_V0, 0, 0}, make(map[string]int)
-	// An interrupted dump may produce a different digest, which costs one unnecessary probe.
+	// Accept an interrupted dump. At worst it changes the digest, which causes one unnecessary firewall probe.
 	_, err = conn.Each(unix.NFNL_SUBSYS_NFTABLES<<8|unix.NFT_MSG_GETRULE, slices.Concat(header, filter), func(_ uint16, data []byte) {
 		for a, rest, more := dump.Next(data[min(len(header), len(data)):]); more; a, rest, more = dump.Next(rest) {
 			switch a.Kind {

@@ -25,8 +25,8 @@ import (
 // Failures are isolated: if the kernel rejects something for one family or one address, the rest is
 // still applied.
 func (k *Handle) Apply(have, want *netstate.State, tables netstate.TableChanges) (on Links, err error) {
-	// Apply the zones first. If a connection started without its conntrack zone, the kernel would no longer find the
-	// connection's entry after the zone rule was added.
+	// Apply the conntrack zone rules first. If a connection started without its conntrack zone, the kernel would no
+	// longer find the connection's entry after the zone rule was added.
 	if err := applyTables(ruleset.Zones, want, tables); err != nil {
 		return nil, err
 	}

@@ -98,7 +98,8 @@ func (k *Handle) readOverlay(s *netstate.State, name string, link netlink.Link) 
 		return fmt.Errorf("list addresses of %s: %w", name, err)
 	}
 	for _, a := range addrs {
-		if p := cidr.FromIPNet(a.IPNet); !p.Addr().IsLinkLocalUnicast() || p.Addr().Is4() { // the kernel creates IPv6 link-local addresses
+		// Skip IPv6 link-local addresses, because the kernel creates them.
+		if p := cidr.FromIPNet(a.IPNet); !p.Addr().IsLinkLocalUnicast() || p.Addr().Is4() {
 			s.Addrs.Add(netstate.Addr{Dev: name, Addr: p})
 		}
 	}

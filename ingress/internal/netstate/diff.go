@@ -59,9 +59,10 @@ func describe[T comparable](kind string, have, want set.Set[T]) []string {
 	return lines
 }
 
-// Patch updates s from the plan of one complete Want to the plan of the next. Its arguments are the plans of the two
-// partial Wants from desired.ChangeOf. It returns the differences between the tables of those two partial plans. The
-// result omits the addition or deletion of a balancer chain if other ports or services also use that chain.
+// Patch updates s from the plan of one complete Want (desired state) to the plan of the next. A plan is the kernel
+// state that is computed from a Want. Its arguments are the plans of the two partial Wants from desired.ChangeOf. It
+// returns the differences between the tables of those two partial plans. The result omits the addition or deletion of a
+// balancer chain if other ports or services also use that chain.
 func (s *State) Patch(before, after *State) TableChanges {
 	s.Addrs.Patch(before.Addrs, after.Addrs)
 	s.Neighbors.Patch(before.Neighbors, after.Neighbors)

@@ -1,5 +1,5 @@
-// Package pathmtu measures the path MTU to other nodes with echo requests through the tunnel, and
-// schedules these surveys.
+// Package pathmtu measures the path MTU to other nodes with echo requests through the tunnel, and schedules these
+// measurements, which are called surveys.
 package pathmtu
 
 import (

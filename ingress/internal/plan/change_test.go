@@ -111,8 +111,10 @@ func mutateWant(rng *rand.Rand, old *desired.Want) *desired.Want {
 			}
 			w.Ports = append(w.Ports, p)
 		case 4: // a service
-			i := rng.IntN(8)                                                                            // a task belongs to one service
-			s := desired.Service{Network: "front", Virtual: desiredtest.Addrs("front", 100+i/2+i%2*64)} // two share their balancers
+			// Each service has its own range of tasks, so that no task belongs to two services.
+			i := rng.IntN(8)
+			// The VIPs of each pair of services are 64 apart, so that the pair shares its balancer chains.
+			s := desired.Service{Network: "front", Virtual: desiredtest.Addrs("front", 100+i/2+i%2*64)}
 			for _, a := range endpoints("front", 10+4*i, 14+4*i) {
 				s.Endpoints = append(s.Endpoints, a...)
 			}

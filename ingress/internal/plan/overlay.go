@@ -79,7 +79,8 @@ func (o Overlay) plan(s *netstate.State, w *desired.Want, f Facts) {
 	// connected to. This node's route to the client uses another device, or may not exist at all.
 	s.Sysctls.Add(sysctl.Setting{Path: "net/ipv4/conf/" + o.Name + "/rp_filter", Value: sysctl.LooseRPFilter(f.StrictRPFilter)})
 	s.Sysctls.Add(sysctl.Setting{Path: "net/ipv4/conf/" + o.Name + "/forwarding", Value: "1"})
-	// Replies to a local process that connected to 127.0.0.1 arrive on this device.
+	// Enable route_localnet. If a local process connects to a published port at 127.0.0.1, the replies arrive on this
+	// device.
 	s.Sysctls.Add(sysctl.Setting{Path: "net/ipv4/conf/" + o.Name + "/route_localnet", Value: "1"})
 	if o.IPv6 {
 		// Ignore router advertisements. Otherwise any other node could make itself this node's router.

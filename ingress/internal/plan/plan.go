@@ -65,7 +65,7 @@ func Elements(w *desired.Want, f Facts) *netstate.State {
 func planForwarding(s *netstate.State, f Facts) {
 	s.Sysctls.Add(sysctl.Setting{Path: "net/netfilter/nf_conntrack_tcp_timeout_close", Value: "0"})
 	s.Sysctls.Add(sysctl.Setting{Path: "net/ipv4/ip_forward", Value: "1"})
-	// A device may override the global setting.
+	// Enable forwarding on the underlay device too, because a device may override the global setting.
 	s.Sysctls.Add(sysctl.Setting{Path: "net/ipv4/conf/" + f.Underlay + "/forwarding", Value: "1"})
 	if f.IPv6 {
 		s.Sysctls.Add(sysctl.Setting{Path: "net/ipv6/conf/all/forwarding", Value: "1"})

@@ -9,7 +9,7 @@ import (
 	"github.com/muster/muster/ingress/ruleset"
 )
 
-// putPolicy adds the network policy for the guard's tasks.
+// putPolicy adds the network policy g for the tasks that g lists.
 func (r *tableBuilder) putPolicy(g desired.Guard) {
 	tasks := cidr.OfFamily(g.Tasks, r.v6)
 	for _, task := range tasks {

@@ -85,7 +85,7 @@ func (f *Forwarding) check(k *kernel.Handle, r rig, paths []path, devices []stri
 	}
 	f.result, f.delay = describeLosses(losses, devices), 0
 	if after, _ := hostfw.Read(hostfw.Prerouting, hostfw.Forward); after.Digest != rules.Digest {
-		f.subject = "" // the ruleset may have been only partly loaded during the probe
+		f.subject = "" // probe again next time: the ruleset may have been only partly loaded during this probe
 	}
 	return f.result
 }

@@ -76,7 +76,8 @@ func taskPaths(w *desired.Want, vni uint32, port uint16, v6 bool) []path {
 		tunnel = reserved.Tunnel6(peer.Index)
 	}
 	paths = append(paths, path{"from clients to other nodes", r.fromOutside(), outside, tunnel, true})
-	if desired.AllEncrypted(w.Networks) { // frames are accepted only from WireGuard
+	// If all traffic is encrypted, omit the path from other nodes, because frames are accepted only from WireGuard.
+	if desired.AllEncrypted(w.Networks) {
 		return paths
 	}
 	frames := tunnelSender{peer.Underlay.Unmap(), netip.AddrPortFrom(w.Self.Underlay.Unmap(), port), reserved.NodeMAC(peer.Index), reserved.NodeMAC(w.Self.Index), vni}

@@ -85,7 +85,9 @@ func (p Prober) hasSession(n desired.Node) bool {
 func (p Prober) silentOnEncryptedOverlay(ctx context.Context, nodes []desired.Node) (silent []desired.Node, err error) {
 	err = kernel.In(p.Netns, func(k *kernel.Handle) error {
 		overlay, _ := k.Netlink.LinkByName(reserved.EncryptedOverlay)
-		if overlay == nil { // all networks are encrypted, or the device is reported as drift
+		// Skip the probe if there is no second overlay. Either all networks are encrypted and use the first overlay, or
+		// the drift check reports the missing device.
+		if overlay == nil {
 			return nil
 		}
 		var echoes []echo.Request

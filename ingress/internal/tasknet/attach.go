@@ -158,9 +158,9 @@ func setUpTask(k *kernel.Handle, t desired.Task, routes []Route) error {
 	}))
 }
 
-// addOrder returns a task's addresses in the order in which they are added to its device. Clustered applications
-// announce the device's first address, and no peer can reach the ingress address, so the kernel must list the ingress
-// address last. The kernel lists IPv4 addresses oldest first, and IPv6 addresses newest first.
+// addOrder returns a task's addresses in the order in which they are added to its device. The kernel must list the
+// ingress address last: clustered applications announce the device's first address to their peers, and no peer can
+// reach the ingress address. The kernel lists IPv4 addresses oldest first, and IPv6 addresses newest first.
 func addOrder(t desired.Task) []netip.Addr {
 	if t.Device == "" && len(t.Attachments) > 1 {
 		t.Attachments = slices.Concat(t.Attachments[1:], t.Attachments[:1])
@@ -306,7 +306,7 @@ func writeSysctls(k *kernel.Handle, name string) error {
 // filter is therefore relaxed. This is safe, because ruleset's antiSpoofing checks source addresses.
 func hostEndSysctls(name string, ipv6 bool) []sysctl.Setting {
 	v4, v6 := "net/ipv4/conf/"+name+"/", "net/ipv6/conf/"+name+"/"
-	all, _ := sysctl.Read(sysctl.RPFilterAll) // unreadable counts as not strict
+	all, _ := sysctl.Read(sysctl.RPFilterAll) // if the read fails, assume that the filter is not strict
 	list := []sysctl.Setting{{Path: v4 + "forwarding", Value: "1"}, {Path: v4 + "rp_filter", Value: sysctl.LooseRPFilter(all == "1")}, {Path: v4 + "route_localnet", Value: "1"}}
 	if ipv6 {
 		list = append(list, sysctl.Setting{Path: v6 + "disable_ipv6", Value: "0"}, sysctl.Setting{Path: v6 + "addr_gen_mode", Value: "1"},

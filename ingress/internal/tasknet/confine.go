@@ -12,8 +12,9 @@ import (
 	"github.com/muster/muster/ingress/ruleset"
 )
 
-// Confine adds the task's confined addresses to the rules before the task can send anything. Waiting for the next Want
-// would be too late, because a Want lists the task only after the task is attached.
+// Confine adds the task's addresses that have no external access to the nftables rules, before the task can send
+// anything. Waiting for the next desired state would be too late, because that state lists the task only after the task
+// is attached.
 func Confine(k *kernel.Handle, t desired.Task, networks []desired.Network) error {
 	addrs := desired.ConfinedAddrs(t, desired.NetworksByID(networks))
 	for _, fam := range netstate.TableFamilies(k.IPv6) {

@@ -93,7 +93,7 @@ func (r *Registry) Observe(t desired.Task, attached bool, extra []netip.Addr) (b
 	defer r.mu.Unlock()
 	before, ok = r.attached[t.ID]
 	switch {
-	case len(extra) > 0: // it left a network while the daemon was down, or the update failed
+	case len(extra) > 0: // the task left a network while the daemon was down, or an update failed
 		before, ok = t, true
 		before.Attachments = append(slices.Clip(t.Attachments), desired.Attachment{Addrs: extra})
 		r.attached[t.ID] = before
@@ -147,9 +147,9 @@ func (r *Registry) SetExcluded(networks map[string]error) {
 	r.excluded = networks
 }
 
-// IgnoreConfined hides the confinement entries of new tasks from the observed state, so that they are not deleted as
-// stale. Confine adds these entries before the Want lists the tasks. Without the entries, the tasks would have external
-// access until the next Want.
+// IgnoreConfined keeps the nftables entries that block new tasks' external access from being deleted as stale, by
+// hiding the entries from the observed state. Confine adds these entries before the Want (the desired state) lists the
+// tasks. Without the entries, the tasks would have external access until the next Want.
 func (r *Registry) IgnoreConfined(have *netstate.State, w *desired.Want) {
 	named := make(map[string]bool)
 	for _, t := range w.Tasks {

@@ -135,7 +135,7 @@ func (w *Watcher) listen(ctx context.Context, family int, groups []uint32, relev
 		}
 		w.Notice() // notifications may have been missed
 		if errors.Is(err, unix.ENOBUFS) {
-			delay = minRetry // a buffer overflow is not a fault
+			delay = minRetry // do not back off, because a buffer overflow is not a fault
 		} else {
 			w.log.WarnContext(ctx, "cannot watch for kernel changes: will retry", "in", delay, "err", err)
 		}
@@ -217,7 +217,7 @@ func (w *Watcher) isRelevantRoute(m netlink.Message) bool {
 		}
 		return !ok
 	case unix.RTM_DELNEIGH:
-		// Neighbor entries of other devices change constantly.
+		// Ignore the neighbor entries of other devices, which change constantly.
 		return len(m.Data) >= 8 && w.isOverlay(binary.NativeEndian.Uint32(m.Data[4:])) // ndm_ifindex
 	}
 	return false

@@ -58,7 +58,7 @@ func forwardedSignals() (signals []os.Signal) {
 // forwardSignal forwards a signal to the command.
 func forwardSignal(pid int, s os.Signal) {
 	if number, ok := s.(syscall.Signal); ok {
-		_ = syscall.Kill(pid, number) // may fail if it switched to another user
+		_ = syscall.Kill(pid, number) // may fail if the command has switched to another user
 	}
 }
 

@@ -831,7 +831,7 @@ func (x *ClusterSecrets) GetRouteKeys() *RouteKeys {
 	return nil
 }
 
-// RouteKeys are the keys from which the certificates of routes are obtained, in PEM format.
+// RouteKeys are the PEM keys that the cluster uses to issue or order certificates for HTTP routes.
 type RouteKeys struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// ca and ca_key are the root certificate for tls=internal and its private key.

@@ -258,7 +258,7 @@ func (x *Certificate) GetNotAfter() *timestamppb.Timestamp {
 	return nil
 }
 
-// CertificateOrder is the progress of an ACME order. A new leader resumes the order from it.
+// CertificateOrder is the progress of an ACME order. A new leader resumes the order from this record.
 type CertificateOrder struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// settings is a digest of the ACME settings. The order starts again if they change.

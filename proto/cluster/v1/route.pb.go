@@ -144,7 +144,8 @@ type Route struct {
 	Path string `protobuf:"bytes,2,opt,name=path,proto3" json:"path,omitempty"`
 	// exact restricts the route to requests whose path equals the path field.
 	Exact bool `protobuf:"varint,3,opt,name=exact,proto3" json:"exact,omitempty"`
-	// port is the port of the tasks. In a balancer, it is the balancer's port.
+	// port is the port of the tasks. If the route belongs to a balancer (a Kubernetes Service), this field is a port of
+	// the balancer instead.
 	Port uint32    `protobuf:"varint,4,opt,name=port,proto3" json:"port,omitempty"`
 	Tls  Route_Tls `protobuf:"varint,5,opt,name=tls,proto3,enum=cluster.v1.Route_Tls" json:"tls,omitempty"`
 	// secret is the name of the secret for TLS_SECRET.

@@ -828,8 +828,8 @@ type Service struct {
 	// repeated_spec is true if the last update changed nothing and therefore added nothing to history. Docker
 	// clients then see the current spec as the previous spec.
 	RepeatedSpec bool `protobuf:"varint,40,opt,name=repeated_spec,json=repeatedSpec,proto3" json:"repeated_spec,omitempty"`
-	// docker_form comes from the last write through the Engine API. A later rollback restores the form that was
-	// stored with the rollback's target.
+	// docker_form records how the client wrote the last Engine API request for this service. A rollback restores the
+	// docker_form that was stored with the earlier spec.
 	DockerForm    *DockerForm `protobuf:"bytes,41,opt,name=docker_form,json=dockerForm,proto3" json:"docker_form,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1820,7 +1820,7 @@ type TaskSpec struct {
 	ShmBytes int64 `protobuf:"varint,25,opt,name=shm_bytes,json=shmBytes,proto3" json:"shm_bytes,omitempty"`
 	// labels are matched by selectors. Values may contain templates.
 	Labels map[string]string `protobuf:"bytes,70,rep,name=labels,proto3" json:"labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	// named_ports are the ports to which a balancer can refer by name.
+	// named_ports are the ports to which a balancer (a Kubernetes Service) can refer by name.
 	NamedPorts []*NamedPort `protobuf:"bytes,71,rep,name=named_ports,json=namedPorts,proto3" json:"named_ports,omitempty"`
 	// subdomain is the name of a headless balancer of the same stack. If that balancer selects the task,
 	// HOSTNAME.SUBDOMAIN resolves to the task under the balancer's domain.

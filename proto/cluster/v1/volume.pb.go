@@ -274,7 +274,7 @@ type Volume struct {
 	// removed instructs nodes to delete their copies. The record is deleted when the last copy is gone.
 	Removed bool          `protobuf:"varint,6,opt,name=removed,proto3" json:"removed,omitempty"`
 	Policy  *VolumePolicy `protobuf:"bytes,7,opt,name=policy,proto3" json:"policy,omitempty"`
-	// secret_ids are the IDs of the secrets that the policy refers to, under the same keys.
+	// secret_ids are the IDs of the secrets in VolumePolicy.secrets. Both maps have the same keys.
 	SecretIds map[string]string `protobuf:"bytes,8,rep,name=secret_ids,json=secretIds,proto3" json:"secret_ids,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	// move is the move in progress, or else the last move.
 	Move *VolumeMove `protobuf:"bytes,9,opt,name=move,proto3" json:"move,omitempty"`

@@ -773,7 +773,7 @@ type GetStackResponse struct {
 	Services []*ServiceView `protobuf:"bytes,2,rep,name=services,proto3" json:"services,omitempty"`
 	// objects are the members in their current state, including the content of configs.
 	Objects *v1.ObjectSet `protobuf:"bytes,3,opt,name=objects,proto3" json:"objects,omitempty"`
-	// waiting explains why each retired object still exists.
+	// waiting covers the objects that were removed from the stack but still exist, and explains why each remains.
 	Waiting       []string `protobuf:"bytes,4,rep,name=waiting,proto3" json:"waiting,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -595,7 +595,8 @@ type Register struct {
 	Epoch uint64 `protobuf:"varint,5,opt,name=epoch,proto3" json:"epoch,omitempty"`
 	// mesh_digest is copied from the last assignments that this daemon process has applied, if any.
 	MeshDigest []byte `protobuf:"bytes,6,opt,name=mesh_digest,json=meshDigest,proto3" json:"mesh_digest,omitempty"`
-	// task_hashes has a hash of the assignment and the status of each started task; see Assignments.kept_tasks.
+	// task_hashes has one hash for each started task. The hash covers the task's assignment and status; see
+	// Assignments.kept_tasks.
 	TaskHashes    []uint64 `protobuf:"fixed64,7,rep,packed,name=task_hashes,json=taskHashes,proto3" json:"task_hashes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1177,11 +1178,11 @@ type Assignments struct {
 	GoneHosts []string    `protobuf:"bytes,21,rep,name=gone_hosts,json=goneHosts,proto3" json:"gone_hosts,omitempty"`
 	// mesh_digest identifies the mesh (peers, ports, services and hosts) that results from this message.
 	MeshDigest []byte `protobuf:"bytes,22,opt,name=mesh_digest,json=meshDigest,proto3" json:"mesh_digest,omitempty"`
-	// mesh_base may be set only in a full set, and then equals Register.mesh_digest. Such a message replaces all
-	// tasks, but contains only the changes to the mesh with that digest.
+	// mesh_base may be set only in a full set, and then equals Register.mesh_digest. Such a message replaces all tasks,
+	// but updates the mesh incrementally. The mesh changes are relative to the mesh with that digest.
 	MeshBase []byte `protobuf:"bytes,23,opt,name=mesh_base,json=meshBase,proto3" json:"mesh_base,omitempty"`
-	// kept_tasks may be set only in a full set. It has the IDs of the tasks whose hashes are in Register.task_hashes. These
-	// tasks are part of the set, and the node keeps its copies of them.
+	// kept_tasks may be set only in a full set. It has the IDs of the tasks whose hashes are in Register.task_hashes.
+	// These tasks are part of the set but are not sent again, so the node keeps its existing copies.
 	KeptTasks     []string `protobuf:"bytes,24,rep,name=kept_tasks,json=keptTasks,proto3" json:"kept_tasks,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1428,7 +1429,7 @@ func (x *MeshHost) GetChallenges() map[string]string {
 type MeshRoute struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Route *v1.Route              `protobuf:"bytes,1,opt,name=route,proto3" json:"route,omitempty"`
-	// service_id and name identify the service or balancer that owns the route.
+	// service_id and name identify the service or balancer (Kubernetes Service) that owns the route.
 	ServiceId string `protobuf:"bytes,2,opt,name=service_id,json=serviceId,proto3" json:"service_id,omitempty"`
 	Name      string `protobuf:"bytes,3,opt,name=name,proto3" json:"name,omitempty"`
 	// endpoints are as in MeshPort.

@@ -4111,8 +4111,8 @@ func (x *DeleteTask) GetId() string {
 	return ""
 }
 
-// SetClock only records the current time. It is used when the last command was proposed with a
-// clock that was ahead.
+// SetClock only records the current time. It corrects the state's time if the previous command has a timestamp in the
+// future.
 type SetClock struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields

@@ -82,7 +82,7 @@ func unreachable(to endpoint.Endpoint, err error) error {
 	case to.Scheme == endpoint.Unix && (errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ECONNREFUSED)):
 		return fmt.Errorf("cannot reach the muster daemon at %s: is it running? start it with \"systemctl start muster\" or \"muster daemon\"", to)
 	case errors.As(err, new(x509.UnknownAuthorityError)) && errors.As(err, new(*tls.CertificateVerificationError)):
-		return fmt.Errorf("cannot reach the muster daemon at %s: the context's root certificate does not verify it: it belongs to another cluster, or the context is out of date", to)
+		return fmt.Errorf("cannot reach the muster daemon at %s: its certificate is not signed by the context's root CA: the daemon belongs to another cluster, or the context is out of date", to)
 	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, os.ErrDeadlineExceeded):
 		return fmt.Errorf("cannot reach the muster daemon at %s: no response within %s: %w", to, timeoutOf(to), errdefs.ErrUnavailable)
 	}

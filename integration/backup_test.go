@@ -63,7 +63,7 @@ func TestBackupContainsAcknowledgedWrites(t *testing.T) {
 		o.run(last, "swarm backup -R key.pub during", 0, "Saved cluster")
 		expectContains("during", "first", false)
 		o.run(last, "service create -d --name second nginx", 0, "")
-		o.run(old, "swarm backup -R key.pub deposed", 1, "--stale on a manager needs no quorum")
+		o.run(old, "swarm backup -R key.pub deposed", 1, "without a quorum, use --stale on a manager")
 
 		// A stale backup also works on a manager that restarted without a quorum. Such a manager has applied no log
 		// entries, but has all data on disk.

@@ -93,7 +93,7 @@ func (r record) text() string {
 		}
 	}
 	if r.Omitted > 0 {
-		lines = append(lines, fmt.Sprintf("  and %d more that did not fit", r.Omitted))
+		lines = append(lines, fmt.Sprintf("  and %d more fields or objects that did not fit in the record", r.Omitted))
 	}
 	for i := range lines {
 		lines[i] = command.Printable(lines[i])

@@ -74,7 +74,7 @@ func (s source) fetch(ctx context.Context, notices io.Writer) (archive []byte, m
 	if s.stale {
 		err = request()
 	} else if err = client.AwaitLeader(ctx, notices, request); errdefs.IsUnavailable(err) {
-		err = fmt.Errorf("no backup was taken (--stale on a manager needs no quorum): %w", err)
+		err = fmt.Errorf("no backup was taken (without a quorum, use --stale on a manager): %w", err)
 	}
 	return archive, m, err
 }

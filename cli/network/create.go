@@ -177,7 +177,7 @@ func (s *subnets) specs() ([]*clusterpb.SubnetSpec, error) {
 		}
 		for addr, name := range subnet.GetReserved() {
 			if name == r.name || addr == r.addr.String() {
-				return nil, command.Misusef("--%s %q: %s of %s is already %s", r.flag, r.value, name, subnet.GetSubnet(), addr)
+				return nil, command.Misusef("--%s %q: subnet %s already reserves %s as %q", r.flag, r.value, subnet.GetSubnet(), addr, name)
 			}
 		}
 		if subnet.Reserved == nil {

@@ -37,8 +37,8 @@ func warnOfReinterpretedEnv(ctx context.Context, env *command.Env, name string, 
 		}
 		if len(changed) > 0 {
 			slices.Sort(changed)
-			env.Warn(fmt.Sprintf(`service %s: the values of %s change: "docker stack deploy" reads an env_file literally, `+
-				`and muster parses quotes, "$" and comments as "docker compose" does; "format: raw" keeps the values`,
+			env.Warn(fmt.Sprintf(`service %s: the values of these variables change: %s; "docker stack deploy" reads an env_file literally, `+
+				`but muster parses quotes, "$" and comments as "docker compose" does; set "format: raw" to keep the values`,
 				live.GetName(), strings.Join(changed, ", ")))
 		}
 	}

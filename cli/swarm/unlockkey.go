@@ -89,6 +89,7 @@ func printUnlockKey(env *command.Env, r *controlpb.GetUnlockKeyResponse, quiet b
 			"Store the key in a password manager: without it you cannot restart the managers.\n", r.GetKey())
 	}
 	if names := r.GetUnconfirmed(); len(names) > 0 {
-		env.Warn("not confirmed by " + strings.Join(names, ", ") + ". A manager needs the key that it last ran with: keep the previous keys until all managers are back online.")
+		env.Warn("the current unlock key is not confirmed by " + strings.Join(names, ", ") +
+			". A manager needs the key that it last ran with: keep the previous keys until all managers are back online.")
 	}
 }

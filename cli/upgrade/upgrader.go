@@ -67,7 +67,7 @@ func (u *upgrader) checkCluster(ctx context.Context) (newFormat bool, err error)
 	switch {
 	case call.IsUnknownMethod(err):
 		return false, errors.New(`this manager's daemon is too old for the command: check with "muster node ls" that all managers are reachable, ` +
-			`run "systemctl restart muster" on it, and try again`)
+			`run "systemctl restart muster" on this manager, and try again`)
 	case err != nil:
 		return false, err
 	case p.GetInstalled() == nil:

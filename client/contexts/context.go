@@ -85,7 +85,7 @@ func (c Context) Validate() error {
 	}
 	switch {
 	case len(c.Hosts) == 0 || len(c.Hosts) > maxHosts:
-		return fmt.Errorf("%d hosts: a context needs 1 to %d", len(c.Hosts), maxHosts)
+		return fmt.Errorf("the context has %d hosts, but must have 1 to %d", len(c.Hosts), maxHosts)
 	case slices.Contains(c.Hosts, endpoint.Endpoint{}):
 		return errors.New("one of the hosts is empty")
 	case c.IsTCP():

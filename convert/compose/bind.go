@@ -17,7 +17,7 @@ import (
 	"github.com/muster/muster/proto/stack"
 )
 
-const bindRemedy = "use a named volume for data, or --bind host to mount this path of each node"
+const bindRemedy = "use a named volume for data, or --bind host to mount this path from each node"
 
 // isRelativeBind reports whether a mount is a bind of a path relative to the compose file.
 func isRelativeBind(mount value) bool {
@@ -31,7 +31,7 @@ func copyBind(p *project, v value) *clusterpb.FileReference {
 	source, target, readOnly := v.Get("source").Text(), v.Get("target"), v.Get("read_only")
 	ref := &clusterpb.FileReference{Kind: file.Config, Name: treeName(p.name, source), Target: parse(target, flags.MountTarget, target.Text())}
 	rejectOptions(v, "a copy of "+source, "bind", "volume", "tmpfs", "image", extension)
-	if !p.mayRead(v, "use a config, a named volume, or an absolute path of the nodes") {
+	if !p.mayRead(v, "use a config, a named volume, or an absolute path on the nodes") {
 		return ref
 	}
 	if p.trees[ref.GetName()] == nil {

@@ -97,7 +97,7 @@ func addLink(link value, from, to *clusterpb.ServiceSpec, alias string) {
 		}
 	}
 	if !shared {
-		link.Warnf("the name does not resolve, because the services have no network in common; add one to both")
+		link.Warnf("the name does not resolve, because the services have no network in common; attach both to the same network")
 	} else if wasValid {
 		check(link, spec.ValidateService(to))
 	}

@@ -25,7 +25,7 @@ func readHooks(p *project, steps value, main *clusterpb.ContainerSpec, several b
 		if isSidecar {
 			c.Role = pod.Sidecar
 		} else if each := v.Get("per_replica"); several && !get(each, flags.Bool) {
-			each.Errorf("not supported: the step would run in every task; set it to true, or make the step a service that this one depends on")
+			each.Errorf("not supported: the step would run in every task; set per_replica to true to allow that, or make the step a service that this one depends on")
 		}
 		set(&c.Name, x.Get("name"), flags.Name)
 		c.Tty, c.Stdin = get(x.Get("tty"), flags.Bool), get(x.Get("stdin_open"), flags.Bool)

@@ -18,7 +18,7 @@ func (p *project) mayRead(v value, remedy string) bool {
 // nodePath returns the absolute form of a path on the nodes. A relative path depends on the client's working
 // directory or home directory, so relative paths are rejected if Options.Isolated is set.
 func (p *project) nodePath(v value, written string) string {
-	if !path.IsAbs(written) && !p.mayRead(v, "use an absolute path of the nodes") {
+	if !path.IsAbs(written) && !p.mayRead(v, "use an absolute path on the nodes") {
 		return written
 	}
 	return p.Abs(written)
@@ -29,7 +29,7 @@ func (p *project) nodePath(v value, written string) string {
 func (p *project) checkBuild(service value) {
 	switch build := service.Get("build"); {
 	case !service.Get("image").IsSet():
-		p.mayRead(build, "build and push the image, and name it with the key image")
+		p.mayRead(build, "build and push the image, and set the \"image\" key to its name")
 	case p.isolated:
 		build.Warnf("ignored: the image is not built, so it must already exist")
 	}

@@ -49,11 +49,11 @@ func setDockerOption(n *clusterpb.NetworkSpec, v value, name string, option valu
 			put(&n.Options, "policy", "deny")
 		}
 	case "bridge.enable_ip_masquerade":
-		requireDefault(n.GetInternal() || get(option, flags.Bool), "outbound traffic is always masqueraded; to block it, use internal")
+		requireDefault(n.GetInternal() || get(option, flags.Bool), `outbound traffic is always masqueraded; to block it, set "internal: true"`)
 	case "bridge.host_binding_ipv4":
 		requireDefault(option.Text() == "0.0.0.0", "the ports would be open on all addresses; write the address in each entry of ports")
 	case "bridge.gateway_mode_ipv4", "bridge.gateway_mode_ipv6":
-		requireDefault(n.GetInternal() || option.Text() == "nat", "tasks are always behind NAT; use ports or internal")
+		requireDefault(n.GetInternal() || option.Text() == "nat", `tasks are always behind NAT; publish ports, or set "internal: true"`)
 	default:
 		option.Warnf("ignored: muster has no such network option; remove it")
 	}

@@ -65,7 +65,7 @@ func setEither[T comparable](field *T, a, b value, kind flags.Kind[T]) {
 	set(field, a, kind)
 	set(field, b, kind)
 	if a.Text() != "" && *field != get(a, kind) {
-		a.Errorf("%s differs from %s: %s at %s; remove one of them", a.Text(), b.Key(), b.Text(), b.Where())
+		a.Errorf("%s differs from %s (%s at %s); remove one of them", a.Text(), b.Key(), b.Text(), b.Where())
 	}
 }
 

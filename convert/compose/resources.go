@@ -47,7 +47,7 @@ func setLimits(r *clusterpb.Resources, v value) {
 	case total < 0:
 		r.SwapBytes = total
 	case total < r.GetMemoryBytes():
-		v.Get("memswap_limit").Errorf("must be at least the memory limit, which it includes")
+		v.Get("memswap_limit").Errorf("must be at least the memory limit, because it is the total of memory and swap")
 	default:
 		r.SwapBytes = total - r.GetMemoryBytes()
 	}

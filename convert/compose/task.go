@@ -43,7 +43,7 @@ var ipcKind = flags.Kind[clusterpb.NamespaceMode]{Parse: func(s string) (cluster
 
 func readNamespace(v value, kind flags.Kind[clusterpb.NamespaceMode]) (mode clusterpb.NamespaceMode) {
 	if namesContainer(v) {
-		v.Errorf("not supported: the other container may run on another node; use host in both, and constrain them to one node")
+		v.Errorf(`not supported: the other container may run on another node; use "host" in both services, and constrain them to one node`)
 		return mode
 	}
 	return get(v, kind)

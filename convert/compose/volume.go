@@ -18,7 +18,7 @@ func declareVolumes(p *project) (volumes []*clusterpb.DeclaredVolume) {
 		if !template.Has(p.objectName(v)) {
 			volumes = append(volumes, validated(p, v, readVolume, validateVolume))
 		} else if v.Has(extension) {
-			v.Get(extension).Errorf("not supported: the name has a template; use muster volume update on each of the volumes")
+			v.Get(extension).Errorf(`not supported: the volume name is a template; run "muster volume update" on each volume that it expands to`)
 		}
 	}
 	return volumes

@@ -25,7 +25,7 @@ func (e *Edits) restart() {
 	conditions.Parse = func(s string) (clusterpb.RestartPolicy_Condition, error) {
 		c, err := known(s)
 		if err != nil && (s == "always" || s == "unless-stopped") { // values from Compose and "docker run"
-			err = fmt.Errorf("%w; use any instead of %s", err, s)
+			err = fmt.Errorf(`%w; use "any" instead of %q`, err, s)
 		}
 		return c, err
 	}

@@ -62,7 +62,7 @@ func parseIPC(s string) (clusterpb.NamespaceMode, error) {
 	case s == "none":
 		return clusterpb.NamespaceMode_NAMESPACE_MODE_NONE, nil
 	case s == "shareable":
-		return 0, errorf("must be private, none or host: no other container could share it")
+		return 0, errorf("must be private, none or host: a task cannot join another task's IPC namespace")
 	}
 	return 0, errorf("must be private, none or host")
 }

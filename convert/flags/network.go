@@ -67,9 +67,9 @@ func driverOption(option string) string {
 	name, _, _ := strings.Cut(option, "=")
 	switch name {
 	case "com.docker.network.endpoint.sysctls":
-		return "driver option " + name + ": use --sysctl, a task has one interface for all networks"
+		return "driver option " + name + ": a task has one interface for all networks; use --sysctl"
 	case "com.docker.network.endpoint.ifname":
-		return "driver option " + name + ": a task has one interface for all networks, eth0"
+		return "driver option " + name + ": a task has one interface for all networks, always named eth0"
 	}
 	return fmt.Sprintf("driver option %q is unknown; no driver options are supported", name)
 }

@@ -82,7 +82,7 @@ func parseAllowed(list []string, s string) ([]string, error) {
 		}
 		p, err := parseSubnet(one)
 		if err != nil {
-			return nil, errorf("allows %q: it %s", one, err)
+			return nil, errorf("allowed client %q %s", one, err)
 		}
 		list = append(list, p.String())
 	}

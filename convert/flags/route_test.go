@@ -33,7 +33,7 @@ func routeValues() map[string]string {
 		"a.org,port=0":                            "!from 1 to 65535",
 		"a.org,tls=true":                          "!auto, internal, off",
 		"a.org,protocol=grpc":                     "!http, h2c or https",
-		"a.org,allow=all":                         "!allows",
+		"a.org,allow=all":                         "!allowed client",
 		"a.org\nport=1":                           "!must be host=",
 	}
 }

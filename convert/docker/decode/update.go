@@ -60,7 +60,7 @@ func UpdateService(old *clusterpb.Service, s ServiceSpec, minor int) (*controlpb
 	}
 	request.Spec = mergeSpec(old.GetSpec(), read, sent)
 	if opensPort(request.GetSpec().GetPorts(), old.GetSpec().GetPorts()) {
-		r.warn("EndpointSpec.Ports", `a new port is open to all clients, unlike some of the service's previous ports; "muster service update" restricts it`)
+		r.warn("EndpointSpec.Ports", `a new port is open to all clients, unlike some of the service's previous ports; restrict it with "muster service update"`)
 	}
 	return request, r.warnings, nil
 }

@@ -64,8 +64,8 @@ func UpdateVolume(old *controlpb.VolumeView, s mobyvolume.ClusterVolumeSpec) (*c
 func volumePolicy(r *reader, s mobyvolume.ClusterVolumeSpec) *clusterpb.VolumePolicy {
 	access, topology := orZero(s.AccessMode), orZero(s.AccessibilityRequirements)
 	r.unsupported(access.BlockVolume != nil, "AccessMode.BlockVolume", "a volume is a directory (--type mount)")
-	r.unsupported(orZero(access.MountVolume).FsType != "", "MountVolume.FsType", "use the driver option type")
-	r.unsupported(len(orZero(access.MountVolume).MountFlags) > 0, "MountVolume.MountFlags", "use the driver option o")
+	r.unsupported(orZero(access.MountVolume).FsType != "", "MountVolume.FsType", `use the driver option "type"`)
+	r.unsupported(len(orZero(access.MountVolume).MountFlags) > 0, "MountVolume.MountFlags", `use the driver option "o"`)
 	out := &clusterpb.VolumePolicy{
 		Availability:  enum[clusterpb.VolumePolicy_Availability](r, "Availability", s.Availability),
 		Scope:         enum[clusterpb.VolumePolicy_Scope](r, "AccessMode.Scope", access.Scope),

@@ -35,7 +35,7 @@ func setTime(tx *tx, s *State, now time.Time) {
 	case s.IsAhead(now):
 		tx.now = now
 		for _, t := range tx.tables() {
-			t.setBack(tx, s.Time.Sub(now))
+			t.shiftTimes(tx, s.Time.Sub(now))
 		}
 	case now.Before(s.Time):
 		tx.now = s.Time
@@ -44,14 +44,14 @@ func setTime(tx *tx, s *State, now time.Time) {
 	}
 }
 
-// setBack shifts the timestamps from which delays are measured, in all of the table's objects.
-func (t *table[T]) setBack(tx *tx, by time.Duration) {
-	if t.kind.setBack == nil {
+// shiftTimes shifts the timestamps from which delays are measured, in all of the table's objects.
+func (t *table[T]) shiftTimes(tx *tx, by time.Duration) {
+	if t.kind.shiftTimes == nil {
 		return
 	}
 	// Collect first, because the table must not be written during iteration.
 	for _, old := range slices.Collect(t.all()) {
-		v := t.kind.setBack(old, by)
+		v := t.kind.shiftTimes(old, by)
 		t.put(v)
 		notify(tx, t.kind, v)
 	}

@@ -132,7 +132,7 @@ func TestUnassignedTaskIsSetBack(t *testing.T) {
 	at := timestamppb.New(time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC))
 	for _, node := range []string{"", "n1"} {
 		old := &clusterpb.Task{NodeId: node, Status: &clusterpb.TaskStatus{At: at}}
-		moved := !proto.Equal(setTaskBack(old, time.Hour).GetStatus().GetAt(), at)
+		moved := !proto.Equal(shiftTaskTimes(old, time.Hour).GetStatus().GetAt(), at)
 		if want := node == ""; moved != want {
 			t.Errorf("on node %q: moved is %v, want %v", node, moved, want)
 		}

@@ -26,8 +26,8 @@ func clusterKind() *kind[*clusterpb.Cluster] {
 		item: func(c *clusterpb.Cluster) *raftpb.SnapshotItem {
 			return &raftpb.SnapshotItem{Kind: &raftpb.SnapshotItem_Cluster{Cluster: c}}
 		},
-		object:  (*raftpb.SnapshotItem).GetCluster,
-		setBack: setBackBackups,
+		object:     (*raftpb.SnapshotItem).GetCluster,
+		shiftTimes: shiftBackupTimes,
 	}
 }
 
@@ -285,8 +285,8 @@ func recordBackup(tx *tx, r *raftpb.RecordBackup) {
 	set(tx, &tx.cluster, c)
 }
 
-// setBackBackups shifts the attempt times, from which the next attempt is scheduled.
-func setBackBackups(old *clusterpb.Cluster, by time.Duration) *clusterpb.Cluster {
+// shiftBackupTimes shifts the attempt times, from which the next attempt is scheduled.
+func shiftBackupTimes(old *clusterpb.Cluster, by time.Duration) *clusterpb.Cluster {
 	if old.GetBackups() == nil {
 		return old
 	}

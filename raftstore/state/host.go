@@ -47,7 +47,7 @@ func hostKind() *kind[*clusterpb.Host] {
 			return &raftpb.SnapshotItem{Kind: &raftpb.SnapshotItem_Host{Host: h}}
 		},
 		object: (*raftpb.SnapshotItem).GetHost,
-		setBack: func(old *clusterpb.Host, by time.Duration) *clusterpb.Host {
+		shiftTimes: func(old *clusterpb.Host, by time.Duration) *clusterpb.Host {
 			if old.GetOrder() == nil {
 				return old
 			}

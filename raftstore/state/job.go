@@ -59,9 +59,10 @@ func jobAfterPut(tx *tx, old, svc *clusterpb.Service, rollback bool) *clusterpb.
 	return status
 }
 
-// setJobBack shifts the times of runs, from which their timeout and TTL are measured. Schedule times stay
-// unchanged, because a time that has fired must not fire again.
-func setJobBack(old *clusterpb.JobStatus, by time.Duration) *clusterpb.JobStatus {
+// shiftJobTimes moves the times of a job's runs back when the state's clock is set back (see clock.go). A run's
+// timeout and TTL are measured from those times. Schedule times stay unchanged, because a time that has fired must not
+// fire again.
+func shiftJobTimes(old *clusterpb.JobStatus, by time.Duration) *clusterpb.JobStatus {
 	status := proto.CloneOf(old)
 	for _, r := range job.All(status) {
 		shiftBack(by, &r.StartedAt, &r.ResumedAt, &r.EndedAt)

@@ -44,9 +44,9 @@ type kind[T comparable] struct {
 	// in the snapshot have already been restored.
 	restore func(*tx, T)
 
-	// setBack, when set, returns the object with some timestamps shifted into the past. Only the timestamps from which
-	// delays are measured are shifted.
-	setBack func(v T, by time.Duration) T
+	// shiftTimes, when set, returns the object with some timestamps shifted into the past. Only the timestamps from
+	// which delays are measured are shifted.
+	shiftTimes func(v T, by time.Duration) T
 
 	// belongs, when set, returns the IDs of an object's service and node.
 	belongs func(T) (owner, node string)
@@ -81,7 +81,7 @@ type anyTable interface {
 	items() iter.Seq[*raftpb.SnapshotItem]
 	// take restores an object from a snapshot item. ok is false if the item has another kind.
 	take(*tx, *raftpb.SnapshotItem) (ok bool, err error)
-	setBack(tx *tx, by time.Duration)
+	shiftTimes(tx *tx, by time.Duration)
 	// refs yields the Ref of each object, for watchers.
 	refs() iter.Seq[Ref]
 }

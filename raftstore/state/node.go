@@ -44,7 +44,7 @@ func nodeKind() *kind[*clusterpb.Node] {
 		},
 		object:    (*raftpb.SnapshotItem).GetNode,
 		returnsID: true,
-		setBack: func(old *clusterpb.Node, by time.Duration) *clusterpb.Node {
+		shiftTimes: func(old *clusterpb.Node, by time.Duration) *clusterpb.Node {
 			n := shallow(old)
 			if n.GetStatus() != nil {
 				n.Status = shallow(n.GetStatus())

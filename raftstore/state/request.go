@@ -30,7 +30,7 @@ func requestKind() *kind[*raftpb.AppliedRequest] {
 		},
 		object:    (*raftpb.SnapshotItem).GetRequest,
 		unwatched: true,
-		setBack: func(old *raftpb.AppliedRequest, by time.Duration) *raftpb.AppliedRequest {
+		shiftTimes: func(old *raftpb.AppliedRequest, by time.Duration) *raftpb.AppliedRequest {
 			r := shallow(old)
 			shiftBack(by, &r.At)
 			return r

@@ -20,7 +20,7 @@ func secretsKind() *kind[*clusterpb.ClusterSecrets] {
 			return &raftpb.SnapshotItem{Kind: &raftpb.SnapshotItem_Secrets{Secrets: s}}
 		},
 		object: (*raftpb.SnapshotItem).GetSecrets,
-		setBack: func(old *clusterpb.ClusterSecrets, by time.Duration) *clusterpb.ClusterSecrets {
+		shiftTimes: func(old *clusterpb.ClusterSecrets, by time.Duration) *clusterpb.ClusterSecrets {
 			s := shallow(old)
 			shiftBack(by, &s.GossipKeysAt)
 			return s

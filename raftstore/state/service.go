@@ -63,21 +63,21 @@ func serviceKind() *kind[*clusterpb.Service] {
 		item: func(s *clusterpb.Service) *raftpb.SnapshotItem {
 			return &raftpb.SnapshotItem{Kind: &raftpb.SnapshotItem_Service{Service: s}}
 		},
-		object:    (*raftpb.SnapshotItem).GetService,
-		returnsID: true,
-		setBack:   setServiceBack,
+		object:     (*raftpb.SnapshotItem).GetService,
+		returnsID:  true,
+		shiftTimes: shiftServiceTimes,
 	}
 }
 
-// setServiceBack shifts the times of a rollout, except for its start and end times. Those two times stay unchanged
+// shiftServiceTimes shifts the times of a rollout, except for its start and end times. Those two times stay unchanged
 // because they are displayed and identify the rollout.
-func setServiceBack(old *clusterpb.Service, by time.Duration) *clusterpb.Service {
+func shiftServiceTimes(old *clusterpb.Service, by time.Duration) *clusterpb.Service {
 	svc := shallow(old)
 	if svc.GetRebalance() != nil {
 		svc.Rebalance = shallow(svc.GetRebalance())
 		shiftBack(by, &svc.Rebalance.EndedAt)
 	}
-	svc.Job = setJobBack(svc.GetJob(), by)
+	svc.Job = shiftJobTimes(svc.GetJob(), by)
 	if svc.GetUpdate() == nil {
 		return svc
 	}

@@ -72,14 +72,14 @@ func taskKind() *kind[*clusterpb.Task] {
 			tx.shareSpec(t)
 			updateLoad(tx, nil, t)
 		},
-		setBack: setTaskBack,
-		belongs: func(t *clusterpb.Task) (owner, node string) { return t.GetServiceId(), t.GetNodeId() },
+		shiftTimes: shiftTaskTimes,
+		belongs:    func(t *clusterpb.Task) (owner, node string) { return t.GetServiceId(), t.GetNodeId() },
 	}
 }
 
-// setTaskBack shifts the task timestamps that leaders wrote. An assigned task's observation time
+// shiftTaskTimes shifts the task timestamps that leaders wrote. An assigned task's observation time
 // comes from its node's clock and stays unchanged.
-func setTaskBack(old *clusterpb.Task, by time.Duration) *clusterpb.Task {
+func shiftTaskTimes(old *clusterpb.Task, by time.Duration) *clusterpb.Task {
 	t := shallowTask(old)
 	shiftBack(by, &t.CreatedAt, &t.DesiredAt, &t.StartAfter, &t.RunningAt)
 	if t.GetStatus() == nil {

@@ -31,7 +31,7 @@ func volumeKind() *kind[*clusterpb.Volume] {
 		},
 		object:    (*raftpb.SnapshotItem).GetVolume,
 		returnsID: true,
-		setBack: func(old *clusterpb.Volume, by time.Duration) *clusterpb.Volume {
+		shiftTimes: func(old *clusterpb.Volume, by time.Duration) *clusterpb.Volume {
 			v := proto.CloneOf(old)
 			if m := v.GetMove(); m != nil {
 				shiftBack(by, &m.StoppedAt)

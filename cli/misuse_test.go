@@ -94,7 +94,7 @@ var usageErrors = map[string]string{
 	"service create --security-opt credentialspec=a nginx": `must be no-new-privileges, seccomp=`,
 	"service create --pid container:web nginx":             `--pid "container:web": must be private or host`,
 	"service create --ipc shareable nginx":                 `--ipc "shareable": must be private, none or host: a task cannot join another task's IPC namespace`,
-	"service create --uts host --hostname a nginx":         `hostname "a": with uts host a task uses the node's hostname`,
+	"service create --uts host --hostname a nginx":         `hostname "a": cannot be set when uts is "host": the task uses the node's hostname`,
 	"service create --memory-swap 64m nginx":               `swap limit: it needs a memory limit`,
 	"service create --memory-swappiness 101 nginx":         `--memory-swappiness "101": must be an integer from -1 to 100`,
 	"service create --cpu-shares 1 nginx":                  `cpu shares 1: use 2 to 262144`,

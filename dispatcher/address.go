@@ -44,7 +44,7 @@ func (t *term) checkDescription(nodeID string, d *clusterpb.NodeDescription) err
 // checkDescriptionLimits rejects a description that exceeds a limit. A real daemon stays within these limits.
 func checkDescriptionLimits(d *clusterpb.NodeDescription) error {
 	if n := proto.Size(d); n > maxDescription {
-		return fmt.Errorf("the node description is %d KiB: the limit is %d, use fewer or shorter labels: %w",
+		return fmt.Errorf("the node description is %d KiB, but the limit is %d KiB: use fewer or shorter labels: %w",
 			n>>10, maxDescription>>10, errdefs.ErrInvalidArgument)
 	}
 	return resource.CheckOffer(d.GetResources().GetGeneric())

@@ -48,7 +48,7 @@ func TestNodeWithVeryManyLabels(t *testing.T) {
 	for i := range 10_000 {
 		d.Labels[fmt.Sprint("label", i)] = "a value of some length"
 	}
-	if err := checkDescriptionLimits(d); !errdefs.IsInvalidArgument(err) || !strings.Contains(err.Error(), "the limit is 128, use fewer or shorter labels") {
+	if err := checkDescriptionLimits(d); !errdefs.IsInvalidArgument(err) || !strings.Contains(err.Error(), "the limit is 128 KiB: use fewer or shorter labels") {
 		t.Errorf("got %v", err)
 	}
 }

@@ -52,7 +52,7 @@ func TestPromoteAndDemote(t *testing.T) {
 		o, m1, w1, w2 := operator{c}, c.Nodes["m1"], c.Nodes["w1"], c.Nodes["w2"]
 		c.CreateService("web", 3)
 		c.Eventually("three tasks", func() bool { return len(c.Serving("web")) == 3 })
-		o.run(m1, "node demote m1", 1, "without m1 the cluster has no manager")
+		o.run(m1, "node demote m1", 1, "without m1, the cluster would have no manager")
 		o.run(m1, "swarm leader transfer", 1, "m1 is the only manager")
 		o.run(m1, "swarm leader transfer w1", 1, `run "muster node promote w1" first`)
 		o.run(m1, "node promote w1 nobody", 1, "nobody")

@@ -71,9 +71,10 @@ func checkRemoval(members []Member, responded map[string]bool, ids []string, nam
 	switch without, responsive := strings.Join(leaving, ", "), remain-len(silent); {
 	case len(leaving) == 0:
 	case remain == 0:
-		return fmt.Errorf(`without %s the cluster has no manager: add one first with "muster node promote": %w`, without, errdefs.ErrFailedPrecondition)
+		return fmt.Errorf(`without %s, the cluster would have no manager: add one first with "muster node promote": %w`,
+			without, errdefs.ErrFailedPrecondition)
 	case responsive < Quorum(remain):
-		return fmt.Errorf(`without %s only %d of %d managers can be reached, which is not a quorum: first bring back %s, or run "muster node demote %s": %w`,
+		return fmt.Errorf(`without %s, only %d of %d managers can be reached, which is not a quorum: first bring back %s, or run "muster node demote %s": %w`,
 			without, responsive, remain, strings.Join(silent, ", "), strings.Join(silent, " "), errdefs.ErrFailedPrecondition)
 	}
 	return nil

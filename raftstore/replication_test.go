@@ -237,7 +237,7 @@ func TestMembers(t *testing.T) {
 
 		// With m3 unreachable, the quorum needs m2.
 		err := ms[0].RemoveMember(t.Context(), "m2")
-		if !errdefs.IsFailedPrecondition(err) || err.Error() != `without m2 only 1 of 2 managers can be reached, which is not a quorum: first bring back m3, or run "muster node demote m3": failed precondition` {
+		if !errdefs.IsFailedPrecondition(err) || err.Error() != `without m2, only 1 of 2 managers can be reached, which is not a quorum: first bring back m3, or run "muster node demote m3": failed precondition` {
 			t.Errorf("remove m2: %v", err)
 		}
 		if err := ms[1].RemoveMember(t.Context(), "m3"); !errdefs.IsUnavailable(err) {

@@ -83,7 +83,7 @@ func (f *file) verify(bolt *bbolt.Tx, keys *seal.Keyring) (err error) {
 	}
 	written, err := tx.count()
 	if err == nil && found != written {
-		return fmt.Errorf("it has %d records of %d", found, written)
+		return fmt.Errorf("it has %d records instead of %d", found, written)
 	}
 	return err
 }

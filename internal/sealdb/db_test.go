@@ -105,7 +105,7 @@ func TestTamperingIsRefused(t *testing.T) {
 	keys := seal.NewKeyring(seal.NewKey())
 	for want, tamper := range map[string]func(*bbolt.Bucket) error{
 		`record "2" of "b": it was modified`: func(b *bbolt.Bucket) error { return b.Put([]byte("2"), slices.Clone(b.Get([]byte("1")))) },
-		"it has 8 records of 9":              func(b *bbolt.Bucket) error { return b.Delete([]byte("7")) },
+		"it has 8 records instead of 9":      func(b *bbolt.Bucket) error { return b.Delete([]byte("7")) },
 		"it should be encrypted":             func(b *bbolt.Bucket) error { return b.Tx().DeleteBucket([]byte(manifestBucket)) },
 	} {
 		db := newFilledDB(t, keys)

@@ -24,7 +24,8 @@ func FirstRoot(clusterID string, s *clusterpb.ClusterSpec) (certPEM, keyPEM []by
 	}
 	first := s.GetExternalCas()[0]
 	if len(first.GetCaCert()) == 0 {
-		return nil, nil, invalid("external CA %s: a new cluster needs the root that it signs with; add cacert=FILE", first.GetUrl())
+		return nil, nil, invalid("external CA %s: a new cluster needs this CA's root certificate; add cacert=FILE",
+			first.GetUrl())
 	}
 	r, err := parseRoot(first.GetCaCert(), nil)
 	if err == nil {

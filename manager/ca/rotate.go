@@ -28,7 +28,7 @@ func (a Authority) Rotate(ctx context.Context, s *clusterpb.ClusterSpec, certPEM
 	if len(certPEM) == 0 {
 		rootless := func(e *clusterpb.ExternalCA) bool { return len(e.GetCaCert()) == 0 }
 		if len(keyPEM) > 0 || slices.ContainsFunc(s.GetExternalCas(), rootless) {
-			return nil, invalid("a key or an external CA needs the root certificate that belongs to it")
+			return nil, invalid("a key or an external CA must be specified together with its root certificate")
 		}
 		if certPEM, keyPEM, err = NewRoot(a.cluster.GetId()); err != nil {
 			return nil, err

@@ -86,7 +86,7 @@ func TestInvalidRootsAreRejected(t *testing.T) {
 	cert, key = newRoot(t)
 	expectRejected("only the root", slices.Concat(cert, cert), key)
 	expectRejected("no key for the root", cert, nil)
-	expectRejected("needs the root certificate", nil, key)
+	expectRejected("must be specified together with its root certificate", nil, key)
 }
 
 func TestRotationToGivenRoots(t *testing.T) {

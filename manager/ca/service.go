@@ -117,7 +117,7 @@ func (s *Service) join(ctx context.Context, c Cluster, req *capb.IssueNodeCertif
 	if role == clusterpb.NodeRole_NODE_ROLE_UNSPECIFIED {
 		s.wrong.Count(from, time.Now())
 		return "", 0, errdefs.ErrPermissionDenied.WithMessage(
-			`the join token's secret is not valid: it was rotated or mistyped; "muster swarm join-token" on a manager prints the current ones`)
+			`the join token's secret is not valid: it was rotated or mistyped; "muster swarm join-token" on a manager prints the current tokens`)
 	}
 	if role == clusterpb.NodeRole_NODE_ROLE_MANAGER {
 		if err := format.CheckReader("the new manager", req.GetMaxFormat(), format.Of(c.cluster)); err != nil {

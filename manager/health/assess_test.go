@@ -91,8 +91,8 @@ func TestAssess(t *testing.T) {
 		{`c: silent; bring it back, or run "muster node rm --force c"`, false, 0, func(s *scene) { s.lose("c", gone); s.Voters = s.Voters[:2] }},
 		{"b: silent; its daemon is stopped or has halted", false, 0, func(s *scene) { s.lose("b", closed) }},
 		{"b: silent; if its daemon runs, it is probably locked", false, 0, func(s *scene) { s.lose("b", closed); s.cluster.Spec.Autolock, s.cluster.UnlockKey = true, "key" }},
-		{"no quorum: a finds 1 of 3 managers working, and 2 must; if the others are permanently lost", false, 0, func(s *scene) { s.lose("b", gone); s.lose("c", gone) }},
-		{"no quorum: a finds 1 of 3 managers working, and 2 must; it may have been removed", false, 0, func(s *scene) {
+		{"no quorum: a finds 1 of 3 managers working, but needs 2; if the others are permanently lost", false, 0, func(s *scene) { s.lose("b", gone); s.lose("c", gone) }},
+		{"no quorum: a finds 1 of 3 managers working, but needs 2; it may have been removed", false, 0, func(s *scene) {
 			s.lose("b", gone)
 			s.lose("c", whypb.Cause_CAUSE_CERTIFICATE_REFUSED)
 		}},

@@ -28,7 +28,7 @@ func (a *assessment) checkQuorum(h *quorumpb.GetHealthResponse, working uint32) 
 	const check = quorumpb.Problem_CHECK_QUORUM
 	switch {
 	case working < h.GetQuorum():
-		a.failf(check, "", "no quorum: %s finds %d of %d managers working, and %d must; %s",
+		a.failf(check, "", "no quorum: %s finds %d of %d managers working, but needs %d; %s",
 			a.name(a.evidence.Self), working, h.GetVoters(), h.GetQuorum(), a.quorumRemedy())
 	case a.leader == "":
 		a.failf(check, "", "%d of %d managers work, but there is no leader: check that they can reach each other", working, h.GetVoters())
@@ -36,7 +36,8 @@ func (a *assessment) checkQuorum(h *quorumpb.GetHealthResponse, working uint32) 
 		h.FailureTolerance = working - h.GetQuorum()
 	}
 	if h.GetVoters()%2 == 0 {
-		a.warnf(check, "", "%d managers tolerate no more failures than %d: promote or demote one", h.GetVoters(), h.GetVoters()-1)
+		a.warnf(check, "", "%d managers tolerate no more failures than %d would: promote or demote a node",
+			h.GetVoters(), h.GetVoters()-1)
 	}
 }
 

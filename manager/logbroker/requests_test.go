@@ -167,7 +167,7 @@ func TestWarningsUseHostnames(t *testing.T) {
 	k.later(0)
 	stream, _ := k.open("n2")
 	k.closed("n2", stream, false)
-	if warning := <-k.warnings; warning != "node two was lost while it sent logs: they may be incomplete" {
+	if warning := <-k.warnings; warning != "node two disconnected while sending logs: the logs may be incomplete" {
 		t.Errorf("warned %q", warning)
 	}
 
@@ -283,7 +283,7 @@ func TestBrokenStreamWithoutFollowWarns(t *testing.T) {
 	one, _ := k.open("n1")
 	two, _ := k.open("n2")
 	k.closed("n1", one, false)
-	if warning := <-k.warnings; warning != "node n1 was lost while it sent logs: they may be incomplete" {
+	if warning := <-k.warnings; warning != "node n1 disconnected while sending logs: the logs may be incomplete" {
 		t.Errorf("warned %q", warning)
 	}
 	if k.isFinished() {

@@ -107,7 +107,7 @@ func (s *subscription) closed(nodeID string, a *nodeResponse, complete bool) {
 	s.mu.Unlock()
 	if known && !complete && !follow {
 		// Warn before closing the source, because the reader may exit afterward.
-		s.warn(of.node + " was lost while it sent logs: they may be incomplete")
+		s.warn(of.node + " disconnected while sending logs: the logs may be incomplete")
 	}
 	a.lines.Close()
 }

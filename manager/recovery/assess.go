@@ -100,12 +100,14 @@ func (p *planner) assessRecover(managers []Finding) {
 	later := slices.IndexFunc(p.Found, func(f Finding) bool { return f.Answer.GetEpoch() > p.state.Cluster().GetRecovery().GetEpoch() })
 	switch {
 	case later >= 0:
-		p.Preview.Refusal = fmt.Sprintf("%s has joined a later recovery of the cluster: wait until its manager notifies this one to rejoin", nameOf(p.Found[later].Node))
+		p.Preview.Refusal = fmt.Sprintf("%s has joined a later recovery of the cluster: "+
+			"wait until the recovered manager notifies this manager to rejoin", nameOf(p.Found[later].Node))
 	case p.Own.GetHasLeader() || responding >= quorum || slices.ContainsFunc(managers, hasLeader):
 		p.Preview.Refusal = `the cluster has a quorum: remove lost managers with "muster node rm --force"`
 	case p.Longest != nil:
 		p.Preview.Refusal = fmt.Sprintf(`manager %s has a longer log than this one: run "muster swarm recover" there`, nameOf(p.Longest))
 	case p.rejectingNode() != nil:
-		p.Preview.Refusal = fmt.Sprintf(`%s rejects this manager, which was probably removed or demoted: see "muster node ls" on another one`, nameOf(p.rejectingNode()))
+		p.Preview.Refusal = fmt.Sprintf(`%s rejects this manager, which was probably removed or demoted: see "muster node ls" on another manager`,
+			nameOf(p.rejectingNode()))
 	}
 }

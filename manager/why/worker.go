@@ -32,7 +32,8 @@ type Worker struct {
 func (w *Worker) Why(ctx context.Context, r *whypb.WhyRequest) (*whypb.WhyResponse, error) {
 	addrs := w.Managers()
 	if r.GetKind() != whypb.Kind_KIND_NODE || !slices.Contains([]string{self, w.Name, w.Nodes.Self}, r.GetName()) {
-		return nil, call.WithReason(fmt.Errorf("this node is a worker, which answers only \"muster node why self\": run the command on a manager (%s): %w",
+		return nil, call.WithReason(fmt.Errorf("this node is a worker, which supports only \"muster node why self\": "+
+			"run the command on a manager (%s): %w",
 			strings.Join(addrs, ", "), errdefs.ErrFailedPrecondition), call.ReasonOnWorker)
 	}
 	var (

@@ -169,7 +169,7 @@ func ParsePermission(verb, kind string) (Permission, error) {
 	}
 	all := Verbs(Admin)
 	if verbs, ok := all[kind]; ok {
-		return "", invalid("verb %s: with %s, use one of %s", text.Quote(verb), kind, strings.Join(verbs, ", "))
+		return "", invalid("verb %s: for kind %s, use one of %s", text.Quote(verb), kind, strings.Join(verbs, ", "))
 	}
 	return "", invalid("object kind %s: use one of %s", text.Quote(kind), strings.Join(slices.Sorted(maps.Keys(all)), ", "))
 }

@@ -40,7 +40,8 @@ func IsOnWorker(err error) bool {
 // ErrNoLeader returns the error for a call that a manager could not forward to a leader. Unlike
 // other errors of kind Unavailable, it guarantees that the call had no effect.
 func ErrNoLeader() error {
-	err := fmt.Errorf(`%s; see "muster swarm health", or give --stale to muster's ls, ps and inspect: %w`, noLeader, errdefs.ErrUnavailable)
+	err := fmt.Errorf(`%s; see "muster swarm health", or use --stale with muster's ls, ps and inspect commands: %w`,
+		noLeader, errdefs.ErrUnavailable)
 	return WithReason(err, ReasonNoLeader)
 }
 

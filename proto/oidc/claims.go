@@ -68,7 +68,8 @@ func (c Claims) User(o *clusterpb.OIDC, credentialID string, now time.Time) (*cl
 func (c Claims) describeGroups(claim string) string {
 	// Microsoft Entra ID replaces a list of more than 200 groups by a reference (OpenID Connect Core, 5.6.2).
 	if references, _ := c["_claim_names"].(map[string]any); references[claim] != nil {
-		return fmt.Sprintf("the ID token only refers to the claim %s: have the provider list fewer groups", text.Quote(claim))
+		return fmt.Sprintf("the ID token has a reference in place of the claim %s: have the provider list fewer groups",
+			text.Quote(claim))
 	}
 	if c[claim] == nil {
 		return fmt.Sprintf(`the ID token has no claim %s: an admin can set --scope or --groups-claim with "muster auth oidc set"`, text.Quote(claim))

@@ -59,7 +59,7 @@ func Login(c *clusterpb.Cluster, users iter.Seq[*clusterpb.User], claimed *clust
 // identity's token.
 func withStaleAt(c *clusterpb.Cluster, identity *clusterpb.Identity, now time.Time) (*clusterpb.Identity, error) {
 	issued := identity.GetIssuedAt().AsTime()
-	err := format.Require(c, format.Third, "an ID token that is dated 5 minutes back or more")
+	err := format.Require(c, format.Third, "an ID token that was issued 5 or more minutes ago")
 	switch {
 	case err == nil:
 		identity = proto.CloneOf(identity)

@@ -41,7 +41,8 @@ func Parse(s string) (*clusterpb.GenericResource, error) {
 	}
 	amount, err := strconv.ParseInt(value, 10, 64)
 	if err != nil {
-		return nil, invalid("generic resource %q: use an amount, such as %s=1: a service cannot request one by name", s, kind)
+		return nil, invalid("generic resource %q: use an amount, such as %s=1: a service cannot request a resource by name",
+			s, kind)
 	}
 	r := &clusterpb.GenericResource{Kind: kind, Amount: amount}
 	return r, CheckReserved([]*clusterpb.GenericResource{r})
@@ -53,7 +54,7 @@ func ParseOffer(list []string) (offer []*clusterpb.GenericResource, err error) {
 	for _, s := range list {
 		kind, value, ok := split(s)
 		if !ok {
-			return nil, invalid("generic resource %q: use KIND=AMOUNT, or KIND=NAME for each one", s)
+			return nil, invalid("generic resource %q: use KIND=AMOUNT, or KIND=NAME for each instance", s)
 		}
 		amount, notAmount := strconv.ParseInt(value, 10, 64)
 		r := find(offer, kind)
@@ -82,7 +83,7 @@ func split(s string) (kind, value string, ok bool) {
 func CheckReserved(list []*clusterpb.GenericResource) error {
 	for _, r := range list {
 		if len(r.GetNames()) > 0 {
-			return invalid("generic resource %s: use an amount: a service cannot request one by name", Format(r))
+			return invalid("generic resource %s: use an amount: a service cannot request a resource by name", Format(r))
 		}
 	}
 	return check(list)

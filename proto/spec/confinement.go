@@ -68,17 +68,18 @@ func validateNamespaces(t *clusterpb.TaskSpec) error {
 	}
 	switch shm, ipc := t.GetShmBytes(), t.GetIpc(); {
 	case t.GetUts() == onHost && t.GetHostname() != "":
-		return invalid("hostname %s: with uts host a task uses the node's hostname", text.Quote(t.GetHostname()))
+		return invalid(`hostname %s: cannot be set when uts is "host": the task uses the node's hostname`,
+			text.Quote(t.GetHostname()))
 	case shm < 0 || shm > maxMemory:
 		return invalid("shm size %d: use up to 1 PiB, or 0 for 64 MiB", shm)
 	case shm != 0 && ipc == onHost:
-		return invalid("shm size: with ipc host a task uses the node's /dev/shm")
+		return invalid(`shm size: cannot be set when ipc is "host": the task uses the node's /dev/shm`)
 	case shm != 0 && ipc == without:
-		return invalid("shm size: with ipc none a task has no /dev/shm")
+		return invalid(`shm size: cannot be set when ipc is "none": the task has no /dev/shm`)
 	case ipc == onHost:
 		for _, key := range slices.Sorted(maps.Keys(t.GetSysctls())) {
 			if !strings.HasPrefix(key, "net.") {
-				return invalid("sysctl %s: with ipc host it would change the node's setting", key)
+				return invalid(`sysctl %s: cannot be set when ipc is "host": it would change the node's setting`, key)
 			}
 		}
 	}
@@ -95,11 +96,11 @@ func validateUserns(t *clusterpb.TaskSpec) error {
 		return nil
 	}
 	if shared := HostNamespaces(t); len(shared) > 0 {
-		return invalid("userns auto: a task with %s host needs userns host", shared[0])
+		return invalid(`userns auto: a task with %s "host" needs userns "host"`, shared[0])
 	}
 	for _, c := range t.GetContainers() {
 		if c.GetPrivileged() {
-			return invalid("userns auto: a privileged container needs userns host")
+			return invalid(`userns auto: a privileged container needs userns "host"`)
 		}
 		if id := highestID(c); id >= UsernsIDs {
 			return invalid("userns auto: user or group %d: use 0 to %d", id, UsernsIDs-1)
@@ -189,7 +190,8 @@ func validateDevices(c *clusterpb.ContainerSpec) error {
 	for _, d := range c.GetDevices() {
 		if device.IsCDI(d.GetPath()) {
 			if d.GetTarget() != "" || d.GetPermissions() != "" {
-				return invalid("CDI device %s: its spec on the node sets paths and permissions", text.Quote(d.GetPath()))
+				return invalid("CDI device %s: omit the target and permissions; the node's CDI spec sets them",
+					text.Quote(d.GetPath()))
 			}
 			continue
 		}

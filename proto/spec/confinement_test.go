@@ -43,12 +43,12 @@ func TestConfinement(t *testing.T) {
 		"pid none":               {task(func(s *clusterpb.TaskSpec) { s.Pid = without }), "pid none: use private or host"},
 		"uts none":               {task(func(s *clusterpb.TaskSpec) { s.Uts = without }), "uts none: use private or host"},
 		"cgroupns none":          {task(func(s *clusterpb.TaskSpec) { s.Cgroupns = without }), "cgroupns none: use private or host"},
-		"hostname with uts host": {task(func(s *clusterpb.TaskSpec) { s.Uts, s.Hostname = onHost, "web" }), `hostname "web": with uts host`},
+		"hostname with uts host": {task(func(s *clusterpb.TaskSpec) { s.Uts, s.Hostname = onHost, "web" }), `hostname "web": cannot be set when uts is "host"`},
 		"IPC sysctl with ipc host": {task(func(s *clusterpb.TaskSpec) {
 			s.Ipc, s.Sysctls = onHost, map[string]string{"kernel.shmmax": "1"}
-		}), "sysctl kernel.shmmax: with ipc host it would change the node's setting"},
-		"shm size with ipc host":     {task(func(s *clusterpb.TaskSpec) { s.Ipc, s.ShmBytes = onHost, 1 }), "with ipc host a task uses the node's /dev/shm"},
-		"shm size with ipc none":     {task(func(s *clusterpb.TaskSpec) { s.Ipc, s.ShmBytes = without, 1 }), "with ipc none a task has no /dev/shm"},
+		}), `sysctl kernel.shmmax: cannot be set when ipc is "host": it would change the node's setting`},
+		"shm size with ipc host":     {task(func(s *clusterpb.TaskSpec) { s.Ipc, s.ShmBytes = onHost, 1 }), `when ipc is "host": the task uses the node's /dev/shm`},
+		"shm size with ipc none":     {task(func(s *clusterpb.TaskSpec) { s.Ipc, s.ShmBytes = without, 1 }), `when ipc is "none": the task has no /dev/shm`},
 		"negative shm size":          {task(func(s *clusterpb.TaskSpec) { s.ShmBytes = -1 }), "shm size -1: use up to 1 PiB"},
 		"an AppArmor profile":        {main(func(c *clusterpb.ContainerSpec) { c.Apparmor = "docker-default" }), ""},
 		"invalid AppArmor profile":   {main(func(c *clusterpb.ContainerSpec) { c.Apparmor = "a b" }), `apparmor profile "a b": use a profile name, or unconfined`},

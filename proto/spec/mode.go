@@ -65,7 +65,7 @@ func validateMode(s *clusterpb.ServiceSpec) error {
 		return invalid("the service has no mode: set replicas")
 	}
 	if n := Replicas(s); n > MaxReplicas {
-		return invalid("replicas %d: at most %d, the addresses of a /16", n, MaxReplicas)
+		return invalid("replicas %d: at most %d, the number of addresses in a /16 subnet", n, MaxReplicas)
 	}
 	if IsJob(s) && (s.GetUpdate() != nil || s.GetRollback() != nil) {
 		return invalid("update and rollback settings do not apply to jobs: an update reruns the job")
@@ -100,11 +100,14 @@ func validateGlobal(s *clusterpb.ServiceSpec) error {
 	p, canary := s.GetTask().GetPlacement(), s.GetUpdate().GetCanary()
 	switch {
 	case p.GetMaxPerNode() > 0:
-		return invalid("at most %d replicas per node: a global service has one task on each node", p.GetMaxPerNode())
+		return invalid("max replicas per node %d: does not apply to a global service, which has one task on each node",
+			p.GetMaxPerNode())
 	case len(p.GetSpread()) > 0:
-		return invalid("placement preference %s: a global service has a task on each node, there is nothing to spread", p.GetSpread()[0])
+		return invalid("placement preference %s: a global service has a task on each node, so there is nothing to spread",
+			p.GetSpread()[0])
 	case len(p.GetAffinities()) > 0:
-		return invalid("affinity %s: a global service has a task on each node, there is nothing to choose", p.GetAffinities()[0])
+		return invalid("affinity %s: a global service has a task on each node, so there is no node to choose",
+			p.GetAffinities()[0])
 	case canary > 0:
 		return invalid("update canary %d: a global service has one task on each node and no room for a canary; the update parallelism sets how many are updated at a time", canary)
 	}

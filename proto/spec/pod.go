@@ -107,7 +107,7 @@ func validateAuxContainer(s *clusterpb.ServiceSpec) error {
 	case c.GetRole() == pod.Init && (c.GetStartup() != nil || c.GetPostStart() != nil || c.GetPreStop() != nil || c.GetConcurrent()):
 		return invalid("it runs to completion: it cannot be concurrent, or have a startup check or a hook")
 	case c.GetRole() == pod.Sidecar && network.Instead(t) == network.None:
-		return invalid("with network none there is no network to share: use an internal network")
+		return invalid(`with network "none", the containers have no network to share: use an internal network`)
 	}
 	return cmp.Or(
 		validateContainer(c), validateTemplates(s), validateConfinement(t),

@@ -20,7 +20,7 @@ func TestValidateInitContainersAndSidecars(t *testing.T) {
 		`name: "a" role: ROLE_INIT image: "a" health {tcp: 1}`:   "cannot have a health or readiness check",
 		proxy + `} containers {` + proxy:                         "two containers are named proxy",
 		strings.Repeat("} containers {", 15):                     "17 containers: 1 to 16",
-		proxy + `} networks {network: "none"`:                    "sidecar proxy: with network none",
+		proxy + `} networks {network: "none"`:                    `sidecar proxy: with network "none"`,
 		proxy + `drain_timeout {}`:                               "sidecar proxy: a drain timeout",
 		proxy + `env: "A={{.Nope}}"`:                             `sidecar proxy: environment variable "A"`,
 		proxy + `limits {memory_bytes: 1}`:                       "sidecar proxy: memory limit",

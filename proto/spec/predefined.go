@@ -28,20 +28,20 @@ func validatePredefined(s *clusterpb.ServiceSpec) error {
 	case len(s.GetAllowFrom()) > 0:
 		return invalid("callers cannot be allowed for a service with network %s: it has no address on that network", name)
 	case name == network.None && len(s.GetPorts()) > 0:
-		return invalid("ports cannot be published with network none: its tasks are unreachable")
+		return invalid(`ports cannot be published with network "none": the tasks are unreachable`)
 	case name == network.None && isNetworkCheck(main.GetReadiness()):
-		return invalid("a readiness check by HTTP or TCP needs a network; with network none use a command")
+		return invalid(`an HTTP or TCP readiness check needs a network; with network "none", use a command`)
 	case name == network.None && isNetworkCheck(main.GetHealth()):
-		return invalid("a health check by HTTP or TCP needs a network; with network none use a command")
+		return invalid(`an HTTP or TCP health check needs a network; with network "none", use a command`)
 	case name == network.None && slices.ContainsFunc([]*clusterpb.HealthCheck{main.GetStartup(), main.GetPostStart().GetAction(), main.GetPreStop().GetAction()}, isNetworkCheck):
-		return invalid("a startup check or hook by HTTP or TCP needs a network; with network none use a command")
+		return invalid(`an HTTP or TCP startup check or hook needs a network; with network "none", use a command`)
 	case name == network.Host && len(s.GetPorts()) > 0:
-		return invalid("ports cannot be published with network host: its tasks already listen on the node's ports")
+		return invalid(`ports cannot be published with network "host": the tasks already listen on the node's ports`)
 	}
 	if name == network.Host {
 		for _, key := range slices.Sorted(maps.Keys(t.GetSysctls())) {
 			if strings.HasPrefix(key, "net.") {
-				return invalid("sysctl %s: with network host it would change the node's setting", key)
+				return invalid(`sysctl %s: cannot be set with network "host": it would change the node's setting`, key)
 			}
 		}
 	}

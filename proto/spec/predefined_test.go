@@ -30,10 +30,10 @@ func TestValidatePredefinedNetworks(t *testing.T) {
 		{"host", withOther, "network host cannot be combined with other networks"},
 		{"none", alias, "network none: a service cannot have an alias or an address on this network"},
 		{"host", allow, "callers cannot be allowed for a service with network host"},
-		{"host", publish, "ports cannot be published with network host"},
-		{"none", publish, "ports cannot be published with network none"},
-		{"none", http, "with network none use a command"},
-		{"host", sysctl, "sysctl net.core.somaxconn: with network host it would change the node's setting"},
+		{"host", publish, `ports cannot be published with network "host"`},
+		{"none", publish, `ports cannot be published with network "none"`},
+		{"none", http, `with network "none", use a command`},
+		{"host", sysctl, `sysctl net.core.somaxconn: cannot be set with network "host": it would change the node's setting`},
 	}
 	for _, tt := range tests {
 		s := valid()

@@ -159,7 +159,8 @@ func validateRouteTLS(r *clusterpb.Route) error {
 	case mode == clusterpb.Route_TLS_AUTO && strings.HasPrefix(r.GetHost(), "*"):
 		return invalid("route %s: tls=auto cannot order a wildcard certificate; use tls=SECRET, tls=internal or tls=off", RouteName(r))
 	case (mode == clusterpb.Route_TLS_SECRET) != (r.GetSecret() != ""):
-		return invalid("route %s: a secret must be named if and only if it provides the certificate", RouteName(r))
+		return invalid("route %s: the TLS mode \"secret\" requires a secret, and other TLS modes do not allow one",
+			RouteName(r))
 	}
 	return nil
 }

@@ -79,7 +79,7 @@ func ValidateService(s *clusterpb.ServiceSpec) error {
 		}
 	}
 	if s.GetRollback().GetFailureAction() == clusterpb.UpdateConfig_FAILURE_ACTION_ROLLBACK {
-		return invalid("rollback failure action rollback: a rollback is not rolled back; use pause or continue")
+		return invalid(`rollback failure action "rollback": a rollback cannot be rolled back; use pause or continue`)
 	}
 	return nil
 }
@@ -138,7 +138,7 @@ func validateResources(field string, r *clusterpb.Resources) error {
 // validateGeneric validates the task's generic resources.
 func validateGeneric(t *clusterpb.TaskSpec) error {
 	if limits := t.GetLimits().GetGeneric(); len(limits) > 0 {
-		return invalid("limit of generic resource %s: they can only be reserved", limits[0].GetKind())
+		return invalid("limit of generic resource %s: generic resources can only be reserved", limits[0].GetKind())
 	}
 	return resource.CheckReserved(t.GetReservations().GetGeneric())
 }

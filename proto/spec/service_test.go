@@ -100,7 +100,7 @@ func TestValidateService(t *testing.T) {
 		"generic resource as a limit": {
 			func(s *clusterpb.ServiceSpec) {
 				s.Task.Limits = &clusterpb.Resources{Generic: []*clusterpb.GenericResource{{Kind: "gpu", Amount: 1}}}
-			}, "limit of generic resource gpu: they can only be reserved",
+			}, "limit of generic resource gpu: generic resources can only be reserved",
 		},
 		"generic resource reserved by name": {
 			func(s *clusterpb.ServiceSpec) {
@@ -117,7 +117,7 @@ func TestValidateService(t *testing.T) {
 			func(s *clusterpb.ServiceSpec) {
 				makeGlobal(s)
 				s.Task.Placement = &clusterpb.Placement{MaxPerNode: 1}
-			}, "at most 1 replicas per node: a global service has one task on each node",
+			}, "max replicas per node 1: does not apply to a global service, which has one task on each node",
 		},
 		"global, spread": {
 			func(s *clusterpb.ServiceSpec) {
@@ -167,20 +167,22 @@ func TestValidateService(t *testing.T) {
 			func(s *clusterpb.ServiceSpec) { s.Ports = []*clusterpb.Port{published(8080, 70000)} }, "target port 70000",
 		},
 		"invalid host IP": {
-			func(s *clusterpb.ServiceSpec) { s.Ports = []*clusterpb.Port{limited("node1")} }, `host IP "node1": use an IP address`,
+			func(s *clusterpb.ServiceSpec) { s.Ports = []*clusterpb.Port{restrictedPort("node1")} }, `host IP "node1": use an IP address`,
 		},
 		"invalid allow list prefix": {
-			func(s *clusterpb.ServiceSpec) { s.Ports = []*clusterpb.Port{limited("", "10.1.2.3/8")} }, "allowed clients 10.1.2.3/8: use 10.0.0.0/8",
+			func(s *clusterpb.ServiceSpec) { s.Ports = []*clusterpb.Port{restrictedPort("", "10.1.2.3/8")} }, "allowed clients 10.1.2.3/8: use 10.0.0.0/8",
 		},
 		"duplicate allow list prefix": {
-			func(s *clusterpb.ServiceSpec) { s.Ports = []*clusterpb.Port{limited("", "::/0", "::/0")} }, "port 80/tcp allows ::/0 twice",
+			func(s *clusterpb.ServiceSpec) { s.Ports = []*clusterpb.Port{restrictedPort("", "::/0", "::/0")} }, "port 80/tcp allows ::/0 twice",
 		},
 		"allow list too long": {
-			func(s *clusterpb.ServiceSpec) { s.Ports = []*clusterpb.Port{limited("", make([]string, 257)...)} }, "port 80/tcp allows 257 prefixes: at most 256",
+			func(s *clusterpb.ServiceSpec) {
+				s.Ports = []*clusterpb.Port{restrictedPort("", make([]string, 257)...)}
+			}, "port 80/tcp allows 257 prefixes: at most 256",
 		},
 		"host IP and allow list": {
 			func(s *clusterpb.ServiceSpec) {
-				s.Ports = []*clusterpb.Port{limited("10.0.0.5", "10.0.0.0/8", "fd00::/8")}
+				s.Ports = []*clusterpb.Port{restrictedPort("10.0.0.5", "10.0.0.0/8", "fd00::/8")}
 			}, "",
 		},
 		"port twice": {
@@ -309,7 +311,7 @@ func TestValidateService(t *testing.T) {
 	}
 }
 
-func limited(hostIP string, allow ...string) *clusterpb.Port {
+func restrictedPort(hostIP string, allow ...string) *clusterpb.Port {
 	p := published(80, 80)
 	p.HostIp, p.Allow = hostIP, allow
 	return p

@@ -58,7 +58,7 @@ func validateVolumeOptions(v *clusterpb.VolumeSpec) error {
 	}
 	switch size, limited := options[volume.SizeOption]; {
 	case limited && len(options) > 1:
-		return invalid("volume option size limits a volume on a node's disk: omit it when using type, device and o")
+		return invalid(`volume option "size" applies only to a node's disk: omit it when using type, device and o`)
 	case limited && (volume.Limit(v) < minVolumeSize || volume.Limit(v) > maxVolumeSize):
 		return invalid("volume size %s: use 1m to 1024p, such as 10g", text.Quote(size))
 	case !limited && len(options) > 0 && (options["type"] == "" || options["device"] == ""):
@@ -77,7 +77,8 @@ func ValidateVolumePolicy(v *clusterpb.VolumeSpec, p *clusterpb.VolumePolicy) er
 	case p.GetScope() == clusterpb.VolumePolicy_SCOPE_MULTI && !external:
 		return invalid("scope multi: a volume on a node's disk exists only on that node; use scope single, or specify a file server with the options type and device")
 	case len(p.GetSecrets()) > 0 && !external:
-		return invalid("secrets are mount options, and this volume mounts nothing: specify a file server with the options type and device")
+		return invalid("a volume's secrets are passed as mount options, but this volume mounts nothing: " +
+			"specify a file server with the options type and device")
 	case len(p.GetSecrets()) > maxVolumeSecrets:
 		return invalid("%d secrets: a volume can have at most %d", len(p.GetSecrets()), maxVolumeSecrets)
 	case p.GetRequiredBytes() != 0 && external:

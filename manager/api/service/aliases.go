@@ -24,8 +24,9 @@ func aliasWarnings(st *state.State, before, svc *clusterpb.Service) (warnings []
 			})
 			if !known && isAmbiguous(st, svc, a.GetNetwork(), alias) {
 				warnings = append(warnings, fmt.Sprintf(
-					"alias %[1]s is ambiguous in network %[2]s: for tasks whose own stack has no %[1]s, it also resolves to a service of another owner; "+
-						"they should use the full name %[3]s", alias, a.GetNetwork(), name))
+					"alias %[1]s is ambiguous in network %[2]s: for tasks whose own stack has no service with that alias, "+
+						"it also resolves to a service of another owner; those tasks should use the full name %[3]s",
+					alias, a.GetNetwork(), name))
 			}
 		}
 	}

@@ -43,5 +43,6 @@ func StrandedDependents(st *state.State, removed string) (warnings []string) {
 }
 
 func missingDependency(service, needs string) string {
-	return fmt.Sprintf("service %s depends on %s: its new tasks will wait until there is a service of that name, except those that replace a task", service, needs)
+	return fmt.Sprintf("service %s depends on %s: its new tasks will wait until there is a service of that name; "+
+		"replacement tasks do not wait", service, needs)
 }

@@ -88,7 +88,8 @@ func (c ListenerCheck) Warnings(ctx context.Context, st *state.State, ports []Ne
 			}
 		}
 		if slices.Sort(names); len(names) > 0 {
-			warnings = append(warnings, fmt.Sprintf("port %s is in use by a process or a standalone container on node %s: where the service publishes it, new traffic goes to the service instead",
+			warnings = append(warnings, fmt.Sprintf("port %s is in use by a process or a standalone container on node %s: "+
+				"on the addresses where the service publishes the port, new traffic goes to the service instead",
 				port.Of(p), text.List(names, maxListedNodes)))
 		}
 	}

@@ -32,7 +32,8 @@ func keepImageVolumes(want *clusterpb.ServiceSpec, images []*clusterpb.ResolvedI
 		}
 	}
 	if !declared {
-		return fmt.Errorf("image %s declares no volume, as far as it could be read: specify the paths to keep with --mount: %w", pod.Main(want.GetTask()).GetImage(), errdefs.ErrInvalidArgument)
+		return fmt.Errorf("image %s declares no volume, or its configuration could not be read: "+
+			"specify the paths to keep with --mount: %w", pod.Main(want.GetTask()).GetImage(), errdefs.ErrInvalidArgument)
 	}
 	return spec.ValidateService(want)
 }

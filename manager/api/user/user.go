@@ -59,7 +59,8 @@ func (s *Server) UpdateUser(ctx context.Context, r *accesspb.UpdateUserRequest) 
 			return nil, err
 		}
 		if u.GetIdentity() != nil && len(r.GetAddGrants())+len(r.GetRemoveGrants()) > 0 {
-			return nil, fmt.Errorf(`user %s has the roles of its groups: change those with "muster auth oidc": %w`, u.GetName(), errdefs.ErrFailedPrecondition)
+			return nil, fmt.Errorf(`user %s has the roles of its groups: change the groups' roles with "muster auth oidc": %w`,
+				u.GetName(), errdefs.ErrFailedPrecondition)
 		}
 		for _, g := range r.GetRemoveGrants() {
 			if !access.HasGrant(u.GetGrants(), g) {

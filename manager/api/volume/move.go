@@ -85,7 +85,8 @@ func newMove(st *state.State, names []string, to string) (*move, error) {
 		m.source = state.SoleVolumeHolder(st, name)
 	}
 	if !lifecycle.TakesTasks(target) {
-		return nil, precondition("node %s does not accept tasks: move to one that is ready and active", state.NodeName(st, target.GetId()))
+		return nil, precondition("node %s does not accept tasks: choose a target node that is ready and active",
+			state.NodeName(st, target.GetId()))
 	}
 	return m, nil
 }

@@ -79,13 +79,13 @@ func TestServingTaskMovesWithItsOwnSpec(t *testing.T) {
 		tasks []*clusterpb.Task
 		want  uint64
 	}{
-		"an update":                                {updating, []*clusterpb.Task{serving(1)}, 1},
-		"serving task behind a newer one":          {updating, []*clusterpb.Task{ofVersion(5), serving(1)}, 1},
-		"no serving task: newest spec":             {updating, []*clusterpb.Task{ofVersion(5), ofVersion(1)}, 5},
-		"only a canary is left":                    {updating, []*clusterpb.Task{canary}, 1},
-		"a rollback":                               {back, []*clusterpb.Task{serving(5)}, 5},
-		"rollback, no serving task":                {back, []*clusterpb.Task{ofVersion(5)}, 9},
-		"unstarted slot already runs the new spec": {updating, []*clusterpb.Task{serving(9)}, 9},
+		"an update":                              {updating, []*clusterpb.Task{serving(1)}, 1},
+		"serving task behind a newer one":        {updating, []*clusterpb.Task{ofVersion(5), serving(1)}, 1},
+		"no serving task: newest spec":           {updating, []*clusterpb.Task{ofVersion(5), ofVersion(1)}, 5},
+		"only a canary is left":                  {updating, []*clusterpb.Task{canary}, 1},
+		"a rollback":                             {back, []*clusterpb.Task{serving(5)}, 5},
+		"rollback, no serving task":              {back, []*clusterpb.Task{ofVersion(5)}, 9},
+		"slot not yet reached runs the new spec": {updating, []*clusterpb.Task{serving(9)}, 9},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {

@@ -187,7 +187,7 @@ var causes = map[whypb.Cause]struct {
 		"Fix it on {node}, which then recovers automatically. To move its tasks: muster node update --availability drain {node}",
 	}},
 	whypb.Cause_CAUSE_CLOCK_SKEW: {"clock skew", broken, []string{
-		"Synchronize the clock of {node}: timedatectl set-ntp true. The order of logs, schedules and certificates depend on it.",
+		"Synchronize the clock of {node}: timedatectl set-ntp true. Log ordering, schedules and certificates depend on it.",
 	}},
 	whypb.Cause_CAUSE_NODE_INACTIVE: {"not active", verdictOK, []string{
 		"To give it tasks again: muster node update --availability active {node}",
@@ -196,14 +196,15 @@ var causes = map[whypb.Cause]struct {
 		runDoctor,
 	}},
 	whypb.Cause_CAUSE_FORWARD_DROP: {"FORWARD drop", broken, []string{
-		"Let the firewall of {node} forward from and to the devices mu0, mu1 and mt*. The doctor prints the commands.",
+		"Allow forwarding from and to the devices mu0, mu1 and mt* in the firewall of {node}. " +
+			"The node doctor prints the commands.",
 		runDoctor,
 	}},
 	whypb.Cause_CAUSE_TUNNEL_CLOSED: {"tunnel port closed", broken, []string{
 		"Open the port between the nodes, in both directions and for packets of any state, in security groups too.",
 	}},
 	whypb.Cause_CAUSE_MTU_TOO_LARGE: {"MTU too large", broken, []string{
-		"Lower the MTU of the nodes' network devices to what the path carries (ip link set DEVICE mtu SIZE), or repair the path.",
+		"Lower the MTU of the nodes' network devices to the path MTU (ip link set DEVICE mtu SIZE), or repair the path.",
 	}},
 	whypb.Cause_CAUSE_MESH_DRIFT: {"mesh drift", broken, []string{
 		"Look for software on {node} that keeps changing routes or nftables.",

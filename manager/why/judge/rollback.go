@@ -15,7 +15,8 @@ func (c *Case) insteadOfRollback() string {
 	target, err := rollout.Earlier(c.service, 0)
 	switch {
 	case rollout.IsRollback(c.service.GetUpdate().GetState()):
-		return "It was already rolled back. Choose another spec from muster service history {service}, for muster service rollback --to"
+		return "It was already rolled back. Choose another spec (muster service history {service}), " +
+			"and roll back to it: muster service rollback --to N {service}"
 	case err != nil:
 		return "It has no earlier spec to roll back to. Correct it: muster service update {service}"
 	case c.failedAlike(target.GetSpecVersion()):

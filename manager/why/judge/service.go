@@ -23,7 +23,8 @@ func Service(st *state.State, svc *clusterpb.Service, now time.Time) *Case {
 	c := &Case{state: st, now: now, service: svc}
 	name := svc.GetSpec().GetName()
 	if svc.GetPausedToZero() {
-		c.findings = []finding{{cause: whypb.Cause_CAUSE_STOPPED, text: fmt.Sprintf("%s is paused until muster service resume %s", name, name)}}
+		text := fmt.Sprintf(`%s is paused until you run "muster service resume %s"`, name, name)
+		c.findings = []finding{{cause: whypb.Cause_CAUSE_STOPPED, text: text}}
 		return c
 	}
 	slots := slot.Group(st.TasksOf(svc.GetId()))

@@ -59,7 +59,8 @@ func copyRemedies(st *state.State, name string) []string {
 	}
 	return []string{
 		fmt.Sprintf("The data of volume %s was last on %s. The task starts when a node reports it again, under any ID or hostname.", name, copies[0].GetHostname()),
-		fmt.Sprintf("If it is permanently lost, restore a backup once that node is removed: muster volume restore --node NODE %s < FILE", name),
+		fmt.Sprintf("If that node is permanently lost, remove it and then restore a backup: "+
+			"muster volume restore --node NODE %s < FILE", name),
 		"Or give up the data and start empty: muster volume choose --empty " + name,
 	}
 }

@@ -41,7 +41,7 @@ func (p *planner) planNetwork(want *clusterpb.NetworkSpec) error {
 		return err
 	}
 	if differs := fields.Diff(effectiveNetworkSpec(live.GetSpec()), effectiveNetworkSpec(want)); len(differs) > 0 {
-		return fmt.Errorf("%s cannot be changed (%s): give it another name, and its services move to the new one: %w",
+		return fmt.Errorf("%s cannot be changed (%s): give it another name to move its services to a new network: %w",
 			k, fieldNames(differs), errdefs.ErrFailedPrecondition)
 	}
 	if !maps.Equal(live.GetSpec().GetLabels(), want.GetLabels()) {

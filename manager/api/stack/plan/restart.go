@@ -37,7 +37,8 @@ func Restart(st *state.State, record *clusterpb.Stack, names []string) (*raftpb.
 		}
 	}
 	if len(services) == 0 {
-		return nil, fmt.Errorf("stack %s has no service to restart; a job runs again only if it is named: %w", record.GetId(), errdefs.ErrFailedPrecondition)
+		return nil, fmt.Errorf("stack %s has no service to restart; to rerun a job, specify it by name: %w",
+			record.GetId(), errdefs.ErrFailedPrecondition)
 	}
 	change := &raftpb.ChangeStack{
 		Name: record.GetId(), Version: record.GetVersion(), Retired: record.GetRetired(), Policies: make(map[string]*clusterpb.AutoscalePolicy),

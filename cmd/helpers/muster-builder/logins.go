@@ -55,8 +55,9 @@ func (l *logins) Credentials(_ context.Context, r *auth.CredentialsRequest) (*au
 	if login.IdentityToken == "" && login.Password != "" {
 		return &auth.CredentialsResponse{Username: login.Username, Secret: login.Password}, nil
 	}
-	// BuildKit never sends a registry token to a registry as a secret, but it does compare this secret with the secret
-	// of an earlier build. If both were empty, BuildKit would reuse that build's anonymous login.
+	// A registry token is returned as Secret only so that BuildKit can distinguish this login from an earlier build's.
+	// BuildKit compares the two secrets, and would reuse that build's anonymous login if both were empty. The registry
+	// token is never sent to a registry as a secret: BuildKit obtains it from FetchToken and uses it as a bearer token.
 	return &auth.CredentialsResponse{Secret: cmp.Or(login.IdentityToken, login.RegistryToken)}, nil
 }
 

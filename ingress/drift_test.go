@@ -31,9 +31,9 @@ func TestDrift(t *testing.T) {
 		harm string
 		want string // expected in the report
 	}{
-		"element deleted":           {"nft delete element ip muster endpoints { tcp . 8001 . 1 }", "endpoints lacks tcp . 8001 . 0x1 : 10.88.0.11 . 80"},
-		"element added":             {"nft add element ip muster empty { tcp . 22 }", "empty has left over tcp . 22"},
-		"subnet deleted":            {"nft delete element ip6 muster subnets { fd88::/64 }", "subnets lacks fd88::"},
+		"element deleted":           {"nft delete element ip muster endpoints { tcp . 8001 . 1 }", "set endpoints is missing element tcp . 8001 . 0x1 : 10.88.0.11 . 80"},
+		"element added":             {"nft add element ip muster empty { tcp . 22 }", "set empty has unexpected element tcp . 22"},
+		"subnet deleted":            {"nft delete element ip6 muster subnets { fd88::/64 }", "set subnets is missing element fd88::"},
 		"rule added":                {"nft add rule ip muster forward drop", "chain forward has different rules"},
 		"chain flushed":             {"nft flush chain ip6 muster outbound", "chain outbound has different rules"},
 		"table deleted":             {"nft delete table ip muster", "the table is missing"},
@@ -63,7 +63,7 @@ func TestDrift(t *testing.T) {
 		"set size":                  {reload("/set empty {/a size 1"), "set empty has different options"},
 		"set timeout":               {reload("/set empty {/a flags timeout"), "set empty has different options"},
 		"rule replaced":             {replaceRule, "chain forget has different rules"},
-		"verdict changed":           {"nft delete element ip muster ports { tcp . 8002 }; nft add element ip muster ports { tcp . 8002 : drop }", "ports has left over tcp . 8002"},
+		"verdict changed":           {"nft delete element ip muster ports { tcp . 8002 }; nft add element ip muster ports { tcp . 8002 : drop }", "set ports has unexpected element tcp . 8002"},
 		"ARP off":                   {"ip link set mu0 arp off", "arp off"},
 		"device in a bridge":        {"ip link add br9 type bridge; ip link set mu0 master br9", "has a master"},
 		"veth ARP off":              {"ip link set " + link + " arp off", "task a is not attached"},

@@ -276,5 +276,5 @@ func (p *Plane) countRepairs(ctx context.Context, lines []string) {
 		return
 	}
 	p.repairs.Add(uint64(len(lines)))
-	p.log.WarnContext(ctx, "kernel state had drifted, repaired", "repairs", len(lines), "first", lines[0])
+	p.log.WarnContext(ctx, "repaired drift in the kernel state", "repairs", len(lines), "first", lines[0])
 }

@@ -81,7 +81,7 @@ func (m *mesh) Up(ctx context.Context, taskID string) error {
 		return ctx.Err() // if the network is not up, the later attach fails and reports why
 	}
 	if err := m.appliedIndex.wait(waiting, index); err != nil || waiting.Err() != nil {
-		return cmp.Or(ctx.Err(), fmt.Errorf("after %s this node's kernel has not applied the task's network policy: %w", upTimeout, errdefs.ErrUnavailable))
+		return cmp.Or(ctx.Err(), fmt.Errorf("the task's network policy was not applied to this node's kernel within %s: %w", upTimeout, errdefs.ErrUnavailable))
 	}
 	return nil
 }

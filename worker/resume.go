@@ -31,7 +31,7 @@ func (h *desiredState) taskHashes(observed map[string]task.Snapshot) (hashes []u
 func (h *desiredState) addKeptTasks(a *dispatchpb.Assignments) error {
 	for _, id := range a.GetKeptTasks() {
 		if h.tasks[id] == nil {
-			return fmt.Errorf("the assignments keep task %s, which this node no longer has: %w", id, errdefs.ErrFailedPrecondition)
+			return fmt.Errorf("the assignments list task %s as unchanged, but this node no longer has it: %w", id, errdefs.ErrFailedPrecondition)
 		}
 		a.Tasks = append(a.Tasks, h.tasks[id])
 	}

@@ -25,7 +25,7 @@ var errCopy = errdefs.ErrFailedPrecondition.WithMessage(
 	`this host has a copy of its state directory; run "muster swarm leave --force" here, which does not affect that node, and join with a token`)
 
 func copyError(s address.Settings, id mtls.Identity) error {
-	return fmt.Errorf("node %s is another host, at %s: %w", id.NodeID, s.Advertise, errCopy)
+	return fmt.Errorf("node %s runs on another host, at %s: %w", id.NodeID, s.Advertise, errCopy)
 }
 
 // originalResponds reports whether another host is the original node. That is the case if this host does not have the

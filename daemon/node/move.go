@@ -46,7 +46,7 @@ func move(ctx context.Context, n *Node, r *nodepb.MoveNodeRequest) (*nodepb.Move
 		return startAtNewAddress(ctx, n, next, m.holder.Current())
 	})
 	if err != nil {
-		return nil, fmt.Errorf("this node stays at %s: %w", old.Advertise, err)
+		return nil, fmt.Errorf("this node keeps the address %s: %w", old.Advertise, err)
 	}
 	again.awaitRouting(ctx)
 	return &nodepb.MoveNodeResponse{Addr: next.Advertise.String()}, nil
@@ -55,7 +55,7 @@ func move(ctx context.Context, n *Node, r *nodepb.MoveNodeRequest) (*nodepb.Move
 // checkMove rejects a move to or from loopback that would make the node unreachable.
 func checkMove(m *member, next address.Settings, r *nodepb.MoveNodeRequest) error {
 	if r.GetListenAddr() == "" && next.Listen.Addr().IsLoopback() && next.Advertise.Addr() != next.Listen.Addr() {
-		return fmt.Errorf("this node listens on %s only: change that too, with --listen-addr: %w", next.Listen, errdefs.ErrInvalidArgument)
+		return fmt.Errorf("this node listens on %s only: also change the listen address with --listen-addr: %w", next.Listen, errdefs.ErrInvalidArgument)
 	}
 	if m.store == nil || !isOnlyMember(m.store) || len(m.worker.Peers()) > 0 {
 		return next.CheckShared()

@@ -245,7 +245,7 @@ func validateKeys(keys [][]byte) error {
 	}
 	for _, k := range keys {
 		if err := memberlist.ValidateKey(k); err != nil {
-			return fmt.Errorf("gossip: a key of %d bytes, not 16, 24 or 32: %w", len(k), errdefs.ErrInvalidArgument)
+			return fmt.Errorf("gossip: a key has %d bytes, but must have 16, 24 or 32: %w", len(k), errdefs.ErrInvalidArgument)
 		}
 	}
 	return nil

@@ -166,12 +166,12 @@ func (c Changes) Describe(t *Table) []string {
 	}
 	for _, set := range slices.Sorted(maps.Keys(c.AddElements)) {
 		for e, v := range c.AddElements[set] {
-			add("%s lacks %s", set, t.Sets[set].format(e, v))
+			add("set %s is missing element %s", set, t.Sets[set].format(e, v))
 		}
 	}
 	for _, set := range slices.Sorted(maps.Keys(c.DelElements)) {
 		for e, v := range c.DelElements[set] {
-			add("%s has left over %s", set, t.Sets[set].format(e, v))
+			add("set %s has unexpected element %s", set, t.Sets[set].format(e, v))
 		}
 	}
 	slices.SortStableFunc(lines, strings.Compare)

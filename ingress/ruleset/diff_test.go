@@ -38,24 +38,24 @@ func TestDiff(t *testing.T) {
 		"no table": {nil, one, []string{"nftables ip muster: the table is missing"}},
 		"published": {mesh(nil), one, []string{
 			"nftables ip muster: chain d1_16 is missing",
-			"nftables ip muster: endpoints lacks tcp . 80 . 0x0 : 10.0.0.1 . 80",
-			"nftables ip muster: ports lacks tcp . 80 : jump d1_16",
+			"nftables ip muster: set endpoints is missing element tcp . 80 . 0x0 : 10.0.0.1 . 80",
+			"nftables ip muster: set ports is missing element tcp . 80 : jump d1_16",
 		}},
 		"one more endpoint": {one, mesh(map[uint16]int{80: 2}), []string{
-			"nftables ip muster: endpoints lacks tcp . 80 . 0x1 : 10.0.0.2 . 80",
+			"nftables ip muster: set endpoints is missing element tcp . 80 . 0x1 : 10.0.0.2 . 80",
 		}},
 		"a fifth endpoint": {mesh(map[uint16]int{80: 4}), mesh(map[uint16]int{80: 5}), []string{
 			"nftables ip muster: chain d1_16 is left over",
 			"nftables ip muster: chain d5_16 is missing",
-			"nftables ip muster: endpoints lacks tcp . 80 . 0x4 : 10.0.0.5 . 80",
-			"nftables ip muster: ports has left over tcp . 80 : jump d1_16",
-			"nftables ip muster: ports lacks tcp . 80 : jump d5_16",
+			"nftables ip muster: set endpoints is missing element tcp . 80 . 0x4 : 10.0.0.5 . 80",
+			"nftables ip muster: set ports has unexpected element tcp . 80 : jump d1_16",
+			"nftables ip muster: set ports is missing element tcp . 80 : jump d5_16",
 		}},
 		"last endpoint removed": {one, mesh(map[uint16]int{80: 0}), []string{
 			"nftables ip muster: chain d1_16 is left over",
-			"nftables ip muster: empty lacks tcp . 80",
-			"nftables ip muster: endpoints has left over tcp . 80 . 0x0 : 10.0.0.1 . 80",
-			"nftables ip muster: ports has left over tcp . 80 : jump d1_16",
+			"nftables ip muster: set empty is missing element tcp . 80",
+			"nftables ip muster: set endpoints has unexpected element tcp . 80 . 0x0 : 10.0.0.1 . 80",
+			"nftables ip muster: set ports has unexpected element tcp . 80 : jump d1_16",
 		}},
 		"missing rule": {
 			spoiled(func(m *Table) { m.Chains["publish"].Rules = nil }), one,

@@ -59,5 +59,5 @@ func Generation() (uint32, error) {
 			}
 		}
 	}
-	return 0, fmt.Errorf("query the nftables generation: %d messages without it: %w", len(replies), unix.EBADMSG)
+	return 0, fmt.Errorf("query the nftables generation: none of the %d replies contains it: %w", len(replies), unix.EBADMSG)
 }

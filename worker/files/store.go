@@ -157,7 +157,7 @@ func (s *Store) Make(t *clusterpb.Task, node template.Node) (mounts []specs.Moun
 			continue
 		}
 		if err := s.make(t, node, n); err != nil {
-			return nil, fmt.Errorf("make %s %s: %w", file.Word(ref.GetKind()), ref.GetName(), err)
+			return nil, fmt.Errorf("create the file for %s %s: %w", file.Word(ref.GetKind()), ref.GetName(), err)
 		}
 		mounts = append(mounts, specs.Mount{
 			Destination: file.Path(ref), Type: "bind", Source: s.at(t.GetId(), n),

@@ -85,7 +85,7 @@ func nameOf(m ocispec.Descriptor) (ref image.Ref, ok bool, err error) {
 		return image.Ref{}, false, err
 	}
 	if ref.IsPinned() && ref.Digest != m.Digest {
-		return image.Ref{}, false, fmt.Errorf("image %q: the archive entry with this name is %s: %w",
+		return image.Ref{}, false, fmt.Errorf("image %q: the archive entry with this name has the digest %s: %w",
 			name, m.Digest, errdefs.ErrInvalidArgument)
 	}
 	return ref, true, nil

@@ -106,7 +106,7 @@ func TestLoadWhatToolsWrite(t *testing.T) {
 		"layout for another platform":         {ociLayout(t, "web:1", arm), "it is for linux/arm64"},
 		"index for another platform":          {ociLayout(t, "web:1", multiPlatformIndex(t, map[string]v1.Image{"arm64": arm})), "it is for linux/arm64"},
 		"index entry with the wrong platform": {ociLayout(t, "web:1", multiPlatformIndex(t, map[string]v1.Image{"amd64": arm})), "it is for linux/arm64, this node is linux/amd64"},
-		"name with the wrong digest":          {ociLayout(t, zeros, amd), "the archive entry with this name is sha256:"},
+		"name with the wrong digest":          {ociLayout(t, zeros, amd), "the archive entry with this name has the digest sha256:"},
 		"xz":                                  {xzipped(t, archive(t, "web:1", amd)), ""},
 		"bzip2":                               {bzipped(t, archive(t, "web:1", amd)), ""},
 		"lz4":                                 {[]byte("\x04\x22\x4d\x18 and so on"), "compressed with lz4; the supported formats are gzip, zstd, xz, bzip2"},

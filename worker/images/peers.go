@@ -94,7 +94,7 @@ var _ remotes.Resolver = (*peers)(nil)
 func (p *peers) Resolve(ctx context.Context, _ string) (string, ocispec.Descriptor, error) {
 	// Managers forward the digest from a node without validating it, so the digest may be invalid.
 	if err := p.digest.Validate(); err != nil {
-		return "", ocispec.Descriptor{}, fmt.Errorf("the nodes store it as %q: %w: %w", p.digest, err, errdefs.ErrInvalidArgument)
+		return "", ocispec.Descriptor{}, fmt.Errorf("other nodes report the invalid digest %q: %w: %w", p.digest, err, errdefs.ErrInvalidArgument)
 	}
 	body := &peerBody{ctx: ctx, peers: p, digest: p.digest}
 	defer func() { _ = body.Close() }()

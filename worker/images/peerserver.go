@@ -45,7 +45,7 @@ func (p *PeerServer) FetchBlob(req *nodepb.FetchBlobRequest, stream nodepb.PeerS
 	}
 	defer func() { _ = blob.Close() }()
 	if req.GetOffset() < 0 || req.GetOffset() > blob.Size() {
-		return fmt.Errorf("offset %d of blob %s with %d bytes: %w", req.GetOffset(), dgst, blob.Size(), errdefs.ErrOutOfRange)
+		return fmt.Errorf("offset %d is outside blob %s, which has %d bytes: %w", req.GetOffset(), dgst, blob.Size(), errdefs.ErrOutOfRange)
 	}
 	if call.MayQueue(ctx) && blob.Size() > maxManifest {
 		release, err := awaitUpload(ctx, p.uploads, func() error { return stream.Send(&nodepb.FetchBlobResponse{SizeBytes: blob.Size()}) })

@@ -30,7 +30,7 @@ func checkStart(start *insidepb.Start) error {
 	case exec.GetDetached() && start.GetStdin():
 		return invalid("a detached command cannot use stdin")
 	case exec.GetId() != "" && (!id.IsStandalone(exec.GetId()) || !id.IsStandalone(start.GetContainerId())):
-		return invalid("exec id %s: use 64 hexadecimal digits, and only for a standalone container", text.Quote(exec.GetId()))
+		return invalid("exec id %s: must be 64 hexadecimal digits, and is allowed only for a standalone container", text.Quote(exec.GetId()))
 	case debug != nil && debug.GetImage().GetReference() == "":
 		return invalid("debug needs an image")
 	}
@@ -69,7 +69,7 @@ func (c container) checkSession(start *insidepb.Start) error {
 	case start.GetDebug() != nil:
 		return nil // a debug container has its own cgroup, which is not frozen
 	case attach && !spec.KeepsLogs(c.task.GetSpec()):
-		return fmt.Errorf("cannot attach to %s: with the log driver none its output is discarded: %w", c, errdefs.ErrFailedPrecondition)
+		return fmt.Errorf("cannot attach to %s: its output is discarded because its log driver is \"none\": %w", c, errdefs.ErrFailedPrecondition)
 	case attach && start.GetStdin() && !c.spec.GetStdin():
 		return fmt.Errorf("%s has no stdin: its service was not created with --stdin: %w", c, errdefs.ErrFailedPrecondition)
 	}

@@ -61,7 +61,7 @@ func (f Finder) FindContainer(_ context.Context, r *insidepb.FindContainerReques
 		}
 		names = append(names, pod.ContainerName(c))
 	}
-	return nil, fmt.Errorf("container %s: task %s has %s: %w", text.Quote(container), pod.ShortName(t), strings.Join(names, ", "), errdefs.ErrInvalidArgument)
+	return nil, fmt.Errorf("container %s: task %s has only these containers: %s: %w", text.Quote(container), pod.ShortName(t), strings.Join(names, ", "), errdefs.ErrInvalidArgument)
 }
 
 // choose picks one of the tasks that match a name. The choice is stable while the tasks are unchanged, so consecutive

@@ -52,7 +52,7 @@ func (s *Sampler) Running() (tasks []*statspb.TaskStats) {
 
 func validate(r *statspb.ListStatsRequest) error {
 	if n := max(len(r.GetServiceIds()), len(r.GetTaskIds())); n > maxIDs {
-		return fmt.Errorf("%d ids: specify at most %d services and as many tasks: %w", n, maxIDs, errdefs.ErrInvalidArgument)
+		return fmt.Errorf("%d ids: specify at most %d ids each for services and tasks: %w", n, maxIDs, errdefs.ErrInvalidArgument)
 	}
 	return cmp.Or(validateSpan("window", r.GetWindow()), validateSpan("step", r.GetStep()))
 }

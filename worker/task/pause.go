@@ -92,7 +92,7 @@ func (w *watcher) refreeze(ctx context.Context) {
 		return
 	}
 	if err := eachRunning(ctx, w.Controller, w.cfg.Freezer.Freeze); err != nil && ctx.Err() == nil {
-		w.log.Warn("a paused task may not be frozen", "err", err)
+		w.log.Warn("cannot freeze a paused task: it may still be running", "err", err)
 	}
 }
 

@@ -157,7 +157,7 @@ func enter(dir, from, scratch string) error {
 		fds[name] = fd
 	}
 	if err := unix.Mount("tmpfs", scratch, "tmpfs", unix.MS_NOSUID|unix.MS_NODEV, "size=64k,mode=0700"); err != nil {
-		return fmt.Errorf("cover %s: %w", scratch, err)
+		return fmt.Errorf("mount a tmpfs on %s: %w", scratch, err)
 	}
 	for name, fd := range fds {
 		at := filepath.Join(scratch, name)

@@ -170,7 +170,7 @@ func device(options map[string]string, lookup func(host string) (string, error))
 	})
 	host = strings.Trim(host, "[]")
 	if host == "" {
-		return m, fmt.Errorf("device %s: no server specified: use device=HOST:/PATH, or addr=HOST in the option o", m.Source)
+		return m, fmt.Errorf("device %s: no server specified: use device=HOST:/PATH, or o=addr=HOST", m.Source)
 	}
 	addr, err := lookup(host)
 	if err != nil {

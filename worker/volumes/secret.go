@@ -35,7 +35,7 @@ func withSecrets(ctx context.Context, fetch Fetch, options map[string]string, v 
 		}
 		value := strings.TrimSuffix(string(r.GetContent()), "\n")
 		if strings.ContainsAny(value, ",\n\x00") {
-			return nil, fmt.Errorf("secret %s cannot be the mount option %s: use one line without a comma", name, key)
+			return nil, fmt.Errorf("secret %s cannot be used for mount option %s: its content must be one line without a comma", name, key)
 		}
 		options["o"] = strings.TrimPrefix(options["o"]+","+key+"="+value, ",")
 	}

@@ -175,7 +175,7 @@ func (m *Manager) allocatePorts(ctx context.Context, s *sandbox, ports []*standa
 			return err
 		}
 		if v6 := b.hostIP.Is6(); b.protocol != "tcp" && b.hostIP.IsValid() && (s.gateway(v6) == nil || v6 && b.hostIP.IsLoopback()) {
-			return invalid("cannot publish %s port %d on %s: use an address other than ::1, in a family that the container has", b.protocol, b.target, b.hostIP)
+			return invalid("cannot publish %s port %d on %s: use a host address other than ::1, in an IP family for which the container has an address", b.protocol, b.target, b.hostIP)
 		}
 		if err := m.ports.allocate(ctx, b, given, m.cfg.Cluster(), m.proxyTarget(s.id)); err != nil {
 			return err

@@ -115,7 +115,7 @@ func ParsePool(text string) (p Pool, err error) {
 		}
 	}
 	if a := p.Base.Addr(); !a.Is4() || !a.IsGlobalUnicast() || p.Base != p.Base.Masked() || p.Size < p.Base.Bits() || p.Size > maxPrefix4 {
-		return p, invalid("address pool %q: use an IPv4 prefix and a size from its length to %d, such as base=172.80.0.0/16,size=24", text, maxPrefix4)
+		return p, invalid("address pool %q: base must be an IPv4 prefix, and size must be between its prefix length and %d, as in base=172.80.0.0/16,size=24", text, maxPrefix4)
 	}
 	return p, nil
 }

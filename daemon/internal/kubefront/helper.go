@@ -54,7 +54,7 @@ func (h helper) supervise(ctx context.Context) {
 			delays.Reset()
 		}
 		if ctx.Err() == nil && h.IsManager() {
-			h.Log.WarnContext(ctx, "muster-kube exited and is restarted", "err", err)
+			h.Log.WarnContext(ctx, "muster-kube exited: restarting it", "err", err)
 			wait.Sleep(ctx, delays.Next())
 		}
 	}

@@ -103,7 +103,7 @@ func (c *container) record(ctx context.Context, s *standalonepb.Container) {
 // warn logs an error that has no caller to return to.
 func (c *container) warn(ctx context.Context, step string, err error) {
 	if err != nil && ctx.Err() == nil {
-		c.e.cfg.Log.WarnContext(ctx, "a step of a container failed", "container", c.id, "step", step, "err", err)
+		c.e.cfg.Log.WarnContext(ctx, "a container operation failed", "container", c.id, "step", step, "err", err)
 	}
 }
 

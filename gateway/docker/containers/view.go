@@ -128,7 +128,7 @@ func (v view) checkRunning() error {
 // checkMain rejects a sidecar in operations that apply to the entire task.
 func (v view) checkMain() error {
 	if !v.isMain() {
-		return rest.Invalidf("this applies to all containers of a task: specify the main container, %s", pod.Name(v.GetTask()))
+		return rest.Invalidf("this operation applies to all containers of a task: specify the main container, %s", pod.Name(v.GetTask()))
 	}
 	return nil
 }

@@ -26,8 +26,8 @@ func Networkd(root fs.FS) []Finding {
 		}
 	}
 	return []Finding{{
-		Text: "muster's routing rules were deleted, and systemd-networkd does that whenever it restarts or reconfigures a device: " +
-			"connections through other nodes fail until each repair; set ManageForeignRoutingPolicyRules=no and ManageForeignRoutes=no in networkd.conf",
+		Text: "muster's routing rules were deleted, and systemd-networkd deletes them whenever it restarts or reconfigures a device: " +
+			"connections through other nodes fail until muster restores the rules; set ManageForeignRoutingPolicyRules=no and ManageForeignRoutes=no in networkd.conf",
 		Commands: []string{`mkdir -p /etc/systemd/networkd.conf.d && printf '[Network]\nManageForeignRoutingPolicyRules=no\nManageForeignRoutes=no\n' ` +
 			`>/etc/systemd/networkd.conf.d/60-muster.conf && systemctl restart systemd-networkd`},
 	}}

@@ -120,11 +120,11 @@ func hasPeerIn(link netlink.Link, netns, device string) bool {
 func setUpTask(k *kernel.Handle, t desired.Task, routes []Route) error {
 	lo, err := k.Netlink.LinkByName("lo")
 	if err != nil {
-		return fmt.Errorf("look up lo of the task: %w", err)
+		return fmt.Errorf("look up the task's interface lo: %w", err)
 	}
 	dev, err := k.Netlink.LinkByName(deviceOf(t))
 	if err != nil {
-		return fmt.Errorf("look up %s of the task: %w", deviceOf(t), err)
+		return fmt.Errorf("look up the task's interface %s: %w", deviceOf(t), err)
 	}
 	for _, l := range []netlink.Link{lo, dev} {
 		if err := k.Netlink.LinkSetUp(l); err != nil {
@@ -272,7 +272,7 @@ func RemoveOldAddrs(k *kernel.Handle, before, now desired.Task, netns string) er
 	}), kernel.In(netns, func(inner *kernel.Handle) error {
 		dev, err := inner.Netlink.LinkByName(taskDevice)
 		if err != nil {
-			return fmt.Errorf("look up %s of the task: %w", taskDevice, err)
+			return fmt.Errorf("look up the task's interface %s: %w", taskDevice, err)
 		}
 		return kernel.TryAll(left, func(a netip.Addr) error {
 			a = a.Unmap()

@@ -84,7 +84,7 @@ func idmap(source string, users *os.File) error {
 }
 
 func errNoIdmap(m specs.Mount) error {
-	remedy := "its file system does not support that"
+	remedy := "its file system does not support idmapped mounts"
 	var fs unix.Statfs_t
 	if unix.Statfs(m.Source, &fs) == nil && fs.Type == unix.TMPFS_MAGIC {
 		remedy = "for secrets, configs and other files on a tmpfs, use Linux 6.3 or later"

@@ -102,7 +102,7 @@ func confirmation(i *stored) string {
 		fmt.Sprintf("It is deleted from %s. This cannot be undone.", text.List(names, namedNodes)),
 	}
 	if slices.ContainsFunc(i.nodes, func(n *clusterpb.Node) bool { return i.loaded[n.GetId()] }) {
-		lines = append(lines, "The image was built or loaded in the cluster, so no registry may have it.")
+		lines = append(lines, "The image was built or loaded in the cluster, so it might not be in any registry.")
 	}
 	return strings.Join(lines, "\n")
 }

@@ -78,5 +78,5 @@ func splitOptions(options string) ([]string, error) {
 	if _, other := flags.Words.Parse(withoutOperators); other != nil {
 		return nil, errtext.Invalidf("%.64q %w", options, other)
 	}
-	return nil, errtext.Invalidf("%.64q has one of %s outside quotes: put the value in quotes, as in --env-add 'A=x<y'", options, shellOperators)
+	return nil, errtext.Invalidf("%.64q contains a shell operator (one of %s) outside quotes: put the value in quotes, as in --env-add 'A=x<y'", options, shellOperators)
 }

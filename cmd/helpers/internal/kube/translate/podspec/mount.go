@@ -25,7 +25,7 @@ func (b *builder) addMounts(out *clusterpb.ContainerSpec, c *corev1.Container, c
 		v, volumePath := b.volume(m.Name)
 		if projected := asProjected(v); projected != nil {
 			if subPath.perTask {
-				b.report.Reject(at.Child("subPathExpr"), "must be the same for all pods in a configMap, secret, downwardAPI or projected volume")
+				b.report.Reject(at.Child("subPathExpr"), "for a configMap, secret, downwardAPI or projected volume, must be the same in all pods")
 			}
 			t := b.project(projected, c, volumePath)
 			t.target = target
@@ -77,7 +77,7 @@ func (b *builder) subPath(m corev1.VolumeMount, c *corev1.Container, at *field.P
 	}
 	text := expand(escape(m.SubPathExpr), lookup)
 	if strings.Contains(text, "$(") {
-		b.report.Reject(at, "can refer only to variables of env that have a value or a fieldRef")
+		b.report.Reject(at, "can refer only to env entries that have a value or a fieldRef")
 	}
 	return value{text, template.Has(text)}
 }

@@ -72,7 +72,7 @@ func (c *container) finish(ctx context.Context, exit containerd.Exit) (delay tim
 		if ran >= stableAfter {
 			c.delay = 0
 		}
-		c.delay = min(max(2*c.delay, firstDelay), maxDelay)
+		c.delay = wait.Double(c.delay, firstDelay, maxDelay)
 		s.State = restarting
 		s.RestartCount++
 	}
@@ -127,7 +127,7 @@ func (c *container) retry(ctx context.Context, s *standalonepb.Container, cause 
 	s.Status.Err = cause.Error()
 	c.record(ctx, s)
 	c.publish(version{state: s})
-	c.delay = min(max(2*c.delay, firstDelay), maxRetryDelay)
+	c.delay = wait.Double(c.delay, firstDelay, maxRetryDelay)
 	c.restartAfter(ctx, c.delay)
 }
 

@@ -11,7 +11,7 @@ import (
 )
 
 // Inventory lists a node's resources in the kernel and in containerd, one per line: "process
-// containerd", "mount /…", "netns …", "link veth12", "route …", "rule …", "nft …", "cgroup …",
+// containerd", "mount /…", "link veth12", "address …", "route …", "rule …", "nft …", "cgroup …",
 // "container …". If several resources have the same description, the line appears once for each.
 type Inventory []string
 
@@ -30,8 +30,8 @@ func (inv Inventory) Minus(other Inventory) Inventory {
 	return more
 }
 
-// OfTasks returns the resources that exist only on a node that runs tasks. Rules and routes are
-// excluded, because they also refer to other nodes and their tasks.
+// OfTasks keeps the kinds of resources that tasks create. It filters only by kind, so call it on the result of Minus.
+// Rules and routes are excluded, because they also refer to other nodes and their tasks.
 func (inv Inventory) OfTasks() (found Inventory) {
 	for _, thing := range inv {
 		kind, _, _ := strings.Cut(thing, " ")
@@ -88,7 +88,8 @@ func (n *Node) Leftovers() Inventory {
 	return n.Inventory().Minus(n.base)
 }
 
-// inventory queries every source in turn. A deleted namespace contributes nothing.
+// inventory queries every source in turn. It skips the network resources if the node's network namespace has been
+// deleted.
 func (n *Node) inventory() (Inventory, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
 	defer cancel()

@@ -180,7 +180,7 @@ func readTests(t *testing.T) (all []source) {
 		}
 		for _, path := range paths {
 			switch filepath.Base(path) {
-			case "parity_test.go", "misuse_test.go", "gaps_test.go":
+			case "parity_test.go", "usage_test.go", "gaps_test.go":
 				continue // skip these tests, because they also use unsupported flags
 			}
 			all = append(all, source{path, executedLines(path, readText(t, path))})

@@ -45,7 +45,7 @@ func retryUnavailable(w io.Writer) grpc.UnaryClientInterceptor {
 			return AwaitLeader(ctx, w, attempt)
 		}
 		var write outcome
-		return write.explain(ctx, AwaitLeader(ctx, w, func() error { return write.note(attempt()) }))
+		return write.explain(ctx, AwaitLeader(ctx, w, func() error { return write.recordAttempt(attempt()) }))
 	}
 }
 

@@ -57,8 +57,8 @@ type outcome struct {
 	unknown bool
 }
 
-// note records the result of an attempt and returns it.
-func (o *outcome) note(err error) error {
+// recordAttempt records the result of an attempt and returns it.
+func (o *outcome) recordAttempt(err error) error {
 	o.unknown = o.unknown || isNoResponse(err) && !call.IsNoLeader(err)
 	return err
 }

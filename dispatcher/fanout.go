@@ -6,16 +6,16 @@ import (
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
 )
 
-// due records why a session must check the latest plan. The field "tasks" means that the node's tasks may have changed,
-// and "shared" means that the state shared by all nodes may have changed. "lowWater" means that the low-water mark has
-// reached an index that the node's tasks are waiting for.
-type due struct{ tasks, shared, lowWater bool }
+// dueChecks records why a session must check the latest plan. The field "tasks" means that the node's tasks may have
+// changed, and "shared" means that the state shared by all nodes may have changed. "lowWater" means that the low-water
+// mark has reached an index that the node's tasks are waiting for.
+type dueChecks struct{ tasks, shared, lowWater bool }
 
 // sendAssignments sends the node the changes since base, and returns the new base. base is the last set of assignments
 // that was sent to the node, or nil on the first call.
 func (t *term) sendAssignments(str stream, s *session, base *plan.Set) (*plan.Set, error) {
 	d := s.takeDue()
-	if d == (due{}) {
+	if d == (dueChecks{}) {
 		return base, nil
 	}
 	next := t.nextSet(s.nodeID, base, d)
@@ -39,7 +39,7 @@ func (t *term) sendAssignments(str stream, s *session, base *plan.Set) (*plan.Se
 
 // nextSet returns the node's desired state according to the latest plan. It recomputes only the
 // parts that d marks as due.
-func (t *term) nextSet(nodeID string, base *plan.Set, d due) *plan.Set {
+func (t *term) nextSet(nodeID string, base *plan.Set, d dueChecks) *plan.Set {
 	p := t.plan.Load()
 	switch {
 	case base == nil:
@@ -62,11 +62,11 @@ func (s *session) message(base, next *plan.Set) (a *dispatchpb.Assignments, chan
 }
 
 // takeDue returns the pending work and marks it as in progress.
-func (s *session) takeDue() due {
+func (s *session) takeDue() dueChecks {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	d := s.due
-	s.due, s.working = due{}, d != due{}
+	s.due, s.working = dueChecks{}, d != dueChecks{}
 	return d
 }
 

@@ -47,6 +47,6 @@ func (t *term) expire(ctx context.Context, now time.Time) (next time.Time, err e
 	if err := t.cfg.Store.Propose(event.ByComponent(ctx, "dispatcher"), changes...); err != nil {
 		return next, err
 	}
-	t.nodes.lose(ids)
+	t.nodes.removeDown(ids)
 	return next, nil
 }

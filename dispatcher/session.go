@@ -39,7 +39,7 @@ type session struct {
 
 	mu  sync.Mutex
 	out outbox
-	due due // the assignments that may have changed since the last send
+	due dueChecks // the assignments that may have changed since the last send
 	// working is set while the sender computes or sends the changes.
 	working bool
 	// sent is the index of the last assignments sent. acked is the highest index that the node
@@ -68,7 +68,7 @@ func newSession(nodeID string, by daemon) *session {
 	kicked := make(chan struct{})
 	return &session{
 		nodeID: nodeID, by: by, kicked: kicked, kick: sync.OnceFunc(func() { close(kicked) }),
-		wake: wait.NewSignal(), activity: wait.NewSignal(), due: due{tasks: true, shared: true},
+		wake: wait.NewSignal(), activity: wait.NewSignal(), due: dueChecks{tasks: true, shared: true},
 	}
 }
 

@@ -230,8 +230,8 @@ func (r *sessionTable) expired(now time.Time) (ids []string, silence time.Durati
 	return ids, silence, next
 }
 
-// lose removes the leases and sessions of nodes that were marked down.
-func (r *sessionTable) lose(ids []string) {
+// removeDown removes the leases and sessions of nodes that were marked down.
+func (r *sessionTable) removeDown(ids []string) {
 	r.mu.Lock()
 	for _, id := range ids {
 		r.expel(id)

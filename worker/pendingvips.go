@@ -30,7 +30,7 @@ type previousService struct {
 // index that the modified d reflects completely.
 func (a *pendingVIPs) withhold(d *directory, index, kernel uint64) (appliedIndex uint64) {
 	if index != a.index {
-		a.note(d.services, index)
+		a.recordNew(d.services, index)
 	}
 	appliedIndex = index
 	for key, was := range a.earlier {
@@ -45,8 +45,8 @@ func (a *pendingVIPs) withhold(d *directory, index, kernel uint64) (appliedIndex
 	return appliedIndex
 }
 
-// note finds the services that gained a VIP since the last check.
-func (a *pendingVIPs) note(services sharded.Map[*service], index uint64) {
+// recordNew records the services that gained a VIP since the last check.
+func (a *pendingVIPs) recordNew(services sharded.Map[*service], index uint64) {
 	for _, key := range services.Since(a.services) {
 		before, now := a.services.Get(key), services.Get(key)
 		if before == nil || now == nil || !gainedAddress(before.kernel.Virtual, now.kernel.Virtual) {

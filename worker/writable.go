@@ -22,8 +22,8 @@ import (
 // compared literally, without resolving symlinks.
 const resolveTimeout = 2 * time.Second
 
-// writable is a volume or bind mount that a task can write to.
-type writable struct {
+// writableMount is a volume or bind mount that a task can write to.
+type writableMount struct {
 	// name is "volume data" or "bind mount /srv/data".
 	name string
 	// paths lists every path that refers to the mounted tree. A path that is not on the node's own file
@@ -35,7 +35,7 @@ type writable struct {
 }
 
 // overlaps reports whether the two mounts have files in common.
-func (w writable) overlaps(other writable) bool {
+func (w writableMount) overlaps(other writableMount) bool {
 	for _, a := range w.paths {
 		if slices.ContainsFunc(other.paths, func(b string) bool { return containsPath(a, b) || containsPath(b, a) }) {
 			return true
@@ -56,11 +56,11 @@ type mountResolver struct {
 }
 
 // writables returns the writable volumes and bind mounts of all containers of a task.
-func (r mountResolver) writables(t *clusterpb.Task) []writable {
-	var written []writable
+func (r mountResolver) writables(t *clusterpb.Task) []writableMount {
+	var written []writableMount
 	for _, m := range r.writableMounts(t) {
 		if b := m.GetBind(); b != nil {
-			written = append(written, writable{name: "bind mount " + b.GetSource(), paths: []string{path.Clean(b.GetSource())}})
+			written = append(written, writableMount{name: "bind mount " + b.GetSource(), paths: []string{path.Clean(b.GetSource())}})
 		} else if w := r.volume(m); len(w.paths) > 0 {
 			written = append(written, w)
 		}
@@ -68,7 +68,7 @@ func (r mountResolver) writables(t *clusterpb.Task) []writable {
 	if len(written) == 0 {
 		return nil
 	}
-	resolved := make(chan []writable, 1)
+	resolved := make(chan []writableMount, 1)
 	go func() { resolved <- followLinks(written) }()
 	select {
 	case list := <-resolved:
@@ -94,9 +94,9 @@ func (r mountResolver) writableMounts(t *clusterpb.Task) (mounts []*clusterpb.Mo
 
 // volume returns the paths of a volume mount. There are none for other mounts, and for an
 // anonymous volume on the node's disk.
-func (r mountResolver) volume(m *clusterpb.Mount) writable {
+func (r mountResolver) volume(m *clusterpb.Mount) writableMount {
 	v, subpath := m.GetVolume().GetVolume(), m.GetVolume().GetSubpath()
-	w := writable{name: "volume " + cmp.Or(v.GetName(), "at "+m.GetTarget())}
+	w := writableMount{name: "volume " + cmp.Or(v.GetName(), "at "+m.GetTarget())}
 	if v.GetName() != "" {
 		dir := "volume:" + v.GetName()
 		if r.locate != nil {
@@ -139,7 +139,7 @@ func devicePath(options map[string]string) string {
 
 // followLinks adds the targets of symbolic links, and drops mounts of sockets, pipes and
 // character devices, which store no data.
-func followLinks(written []writable) (list []writable) {
+func followLinks(written []writableMount) (list []writableMount) {
 	for _, w := range written {
 		aliases := slices.Clone(w.paths)
 		for _, p := range w.paths {

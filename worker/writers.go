@@ -36,7 +36,7 @@ type writerGate struct {
 	changed chan struct{}
 	// writables caches the storage of tasks by ID, because a symlink may change after a task has mounted the
 	// symlink's target.
-	writables map[string][]writable
+	writables map[string][]writableMount
 	// strays describes why tasks must wait for containers that belong to no known task. It is "" once no such
 	// container is running.
 	strays string
@@ -45,7 +45,7 @@ type writerGate struct {
 func newWriterGate(cfg Config, tasks func() map[string]task.Snapshot) *writerGate {
 	return &writerGate{
 		executor: cfg.Executor, tasks: tasks, resolver: mountResolver{locate: cfg.LocateVolume},
-		writables: make(map[string][]writable), strays: "waiting for the runtime to list the node's containers",
+		writables: make(map[string][]writableMount), strays: "waiting for the runtime to list the node's containers",
 	}
 }
 
@@ -82,7 +82,7 @@ func (g *writerGate) admit(ctx context.Context, t *clusterpb.Task, waiting func(
 
 // conflict returns the reason why t must wait for one of the earlier tasks, or "". The parameter "own" is the storage
 // that t writes to.
-func (g *writerGate) conflict(t *clusterpb.Task, own []writable, earlier []string) string {
+func (g *writerGate) conflict(t *clusterpb.Task, own []writableMount, earlier []string) string {
 	tasks := g.tasks()
 	delete(tasks, t.GetId())
 	for _, id := range earlier {
@@ -103,7 +103,7 @@ func (g *writerGate) conflict(t *clusterpb.Task, own []writable, earlier []strin
 
 // sharedByReplicas reports whether another task of t's service writes to w and keeps running. The service then has
 // several writers by design, so t does not have to wait for the service's old tasks.
-func (g *writerGate) sharedByReplicas(t *clusterpb.Task, w writable, others map[string]task.Snapshot) bool {
+func (g *writerGate) sharedByReplicas(t *clusterpb.Task, w writableMount, others map[string]task.Snapshot) bool {
 	for _, s := range others {
 		running := s.Status.GetState() >= lifecycle.Starting && !s.Stopping && !s.Released
 		if running && s.Task.GetServiceId() == t.GetServiceId() && g.writesTo(s.Task, w) {
@@ -122,7 +122,7 @@ func taskLabel(other, t *clusterpb.Task) string {
 	return other.GetId()
 }
 
-func (g *writerGate) writesTo(t *clusterpb.Task, w writable) bool {
+func (g *writerGate) writesTo(t *clusterpb.Task, w writableMount) bool {
 	g.mu.Lock()
 	list, ok := g.writables[t.GetId()]
 	g.mu.Unlock()
@@ -133,7 +133,7 @@ func (g *writerGate) writesTo(t *clusterpb.Task, w writable) bool {
 }
 
 // resolve finds and caches the storage of a task.
-func (g *writerGate) resolve(t *clusterpb.Task) []writable {
+func (g *writerGate) resolve(t *clusterpb.Task) []writableMount {
 	list := g.resolver.writables(t)
 	g.mu.Lock()
 	defer g.mu.Unlock()

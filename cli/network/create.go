@@ -132,18 +132,18 @@ type subnets struct {
 	scope            string
 	anyDriver        bool // --driver is not set
 	prefixes, ranges []netip.Prefix
-	reserved         []reserved
+	reserved         []reservedAddr
 }
 
-// reserved is an address that a flag excludes from allocation.
-type reserved struct {
+// reservedAddr is an address that a flag excludes from allocation.
+type reservedAddr struct {
 	flag, value string // as given on the command line
 	name        string
 	addr        netip.Addr
 }
 
 func (s *subnets) reserve(flag, value, name, ip string) {
-	s.reserved = append(s.reserved, reserved{flag, value, name, netip.MustParseAddr(ip)})
+	s.reserved = append(s.reserved, reservedAddr{flag, value, name, netip.MustParseAddr(ip)})
 }
 
 // specs assigns each range and address to the subnet that contains it.

@@ -152,14 +152,14 @@ func reportHalt(action, reason string) func(context.Context, *grpc.ClientConn) e
 	}
 }
 
-// halted holds the reason why a node in a cluster is not running its cluster components (see member): the node is
+// haltState holds the reason why a node in a cluster is not running its cluster components (see member): the node is
 // locked, its state has diverged, or it is a copy of another host. Its containers keep running.
-type halted struct{ reason atomic.Pointer[error] }
+type haltState struct{ reason atomic.Pointer[error] }
 
-func (h *halted) set(reason error) { h.reason.Store(&reason) }
+func (h *haltState) set(reason error) { h.reason.Store(&reason) }
 
 // err returns the reason, or nil if the node has not halted.
-func (h *halted) err() error {
+func (h *haltState) err() error {
 	if reason := h.reason.Load(); reason != nil {
 		return *reason
 	}
@@ -167,7 +167,7 @@ func (h *halted) err() error {
 }
 
 // reject returns the halt reason, unless the call in ctx is needed to inspect or recover the node.
-func (h *halted) reject(ctx context.Context) error {
+func (h *haltState) reject(ctx context.Context) error {
 	switch method, _ := grpc.Method(ctx); method {
 	case nodepb.LocalService_GetStatus_FullMethodName, nodepb.LocalService_DescribeMachine_FullMethodName,
 		nodepb.LocalService_Unlock_FullMethodName, nodepb.LocalService_LeaveCluster_FullMethodName, nodepb.LocalService_PreviewLeave_FullMethodName,

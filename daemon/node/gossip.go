@@ -63,7 +63,7 @@ func (g *gossiper) last() (*dispatchpb.Settings, []string) {
 // managers returns the control addresses of the currently known managers.
 func (g *gossiper) managers() []string {
 	s, _ := g.last()
-	epoch, announced := g.member.survivor.recovery()
+	epoch, announced := g.member.recoveryPeer.recovery()
 	switch {
 	case len(s.GetManagers()) > 0 && s.GetEpoch() >= epoch:
 		return s.GetManagers()
@@ -138,7 +138,7 @@ func (g *gossiper) run(ctx context.Context) error {
 			continue
 		}
 		start := time.Now()
-		g.note(nil, nil)
+		g.setState(nil, nil)
 		err := g.gossip(ctx, s)
 		if ctx.Err() != nil {
 			return nil //nolint:nilerr // cancellation is not an error
@@ -147,14 +147,14 @@ func (g *gossiper) run(ctx context.Context) error {
 			retry.Reset()
 		}
 		pause := retry.Next()
-		g.note(nil, err)
+		g.setState(nil, err)
 		g.member.log.WarnContext(ctx, "gossip failed: will retry", "in", pause, "err", err)
 		again = time.After(pause)
 	}
 }
 
-// note stores the running Gossip, or the error that stopped it.
-func (g *gossiper) note(running Gossip, broken error) {
+// setState stores the running Gossip, or the error that stopped it.
+func (g *gossiper) setState(running Gossip, broken error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.running, g.broken = running, broken
@@ -186,7 +186,7 @@ func (g *gossiper) gossip(ctx context.Context, s *dispatchpb.Settings) error {
 	if err != nil {
 		return err
 	}
-	g.note(running, nil)
+	g.setState(running, nil)
 	group, ctx := errgroup.WithContext(ctx)
 	group.Go(func() error { return running.Run(ctx) })
 	group.Go(func() error {

@@ -64,7 +64,7 @@ type member struct {
 	stats *stats.Sampler
 	guard *stateGuard
 
-	survivor *survivor
+	recoveryPeer *recoveryPeer
 
 	listener *listen.Listener
 	targets  *forward.Inside // serves the calls that target this node
@@ -114,7 +114,7 @@ func (n *Node) startMember(ctx context.Context, s address.Settings, credentials 
 // assemble creates the components and returns a function that runs them all.
 func (m *member) assemble(ctx context.Context) (run func(context.Context) error, err error) {
 	m.gossip, m.roles, m.uplink = newGossiper(m), newRoleFollower(m), newUplink(m)
-	if m.survivor, err = newSurvivor(m); err != nil {
+	if m.recoveryPeer, err = newRecoveryPeer(m); err != nil {
 		return nil, err
 	}
 	m.events, m.records = notes.New(m.uplink.Call, m.log.With("part", "events")), notes.New(m.callManager, m.log.With("part", "audit"))
@@ -139,7 +139,7 @@ func (m *member) assemble(ctx context.Context) (run func(context.Context) error,
 	}
 	return func(ctx context.Context) error {
 		defer m.uplink.Close()
-		defer m.survivor.stop()
+		defer m.recoveryPeer.stop()
 		err := m.run(ctx)
 		return errors.Join(err, db.Close())
 	}, nil

@@ -37,7 +37,7 @@ type Node struct {
 	// changing holds a token while the node bootstraps, joins or leaves a cluster.
 	changing chan struct{}
 	member   membership // nil while not in a cluster
-	halted   halted
+	halted   haltState
 	// recovered is passed to the member that a recovery starts. Only the goroutine that holds the token in n.changing
 	// may access it.
 	recovered *raftstore.Recovered

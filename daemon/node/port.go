@@ -183,7 +183,7 @@ func (m controlPort) server(limits []grpc.ServerOption) *grpc.Server {
 	autoscalepb.RegisterTrafficServiceServer(s, trafficServer{machine: m.machine})
 	nodepb.RegisterVolumeDataServiceServer(s, volumes.Server{Store: m.machine.Volumes})
 	systempb.RegisterDiskServiceServer(s, m.machine.Disk)
-	recoverypb.RegisterSurvivorServiceServer(s, m.survivor)
+	recoverypb.RegisterSurvivorServiceServer(s, m.recoveryPeer)
 	if m.node.cfg.ImageService != nil {
 		controlpb.RegisterImageServiceServer(s, m.node.cfg.ImageService)
 	}

@@ -77,7 +77,7 @@ func (r recoverer) recover(ctx context.Context, req *recoverypb.RecoverRequest) 
 	}
 	c := recoveryCase(m.identity().NodeID, s)
 	c.Found = recovery.Survey(ctx, st, c.Self, m.connect.Node)
-	c.Own, c.Members = m.survivor.progress(), m.store.Members()
+	c.Own, c.Members = m.recoveryPeer.progress(), m.store.Members()
 	plan, err := r.preview(ctx, st, c, m.connect.Node, req)
 	if err != nil || req.GetDryRun() {
 		return &recoverypb.RecoverResponse{Preview: plan.Preview}, err

@@ -97,7 +97,7 @@ func (f *roleFollower) warnings() []string {
 func (f *roleFollower) raftRole(nodeID string, kind call.Callers) (call.Callers, error) {
 	store, managers := f.member.store, f.settings.Load().GetManagerIds()
 	votes := slices.ContainsFunc(store.Members(), func(m raftstore.Member) bool { return m.Voter && m.ID == store.ID() })
-	if !votes && len(managers) > 0 && !slices.Contains(managers, nodeID) || !f.member.survivor.acceptsRaft(nodeID) {
+	if !votes && len(managers) > 0 && !slices.Contains(managers, nodeID) || !f.member.recoveryPeer.acceptsRaft(nodeID) {
 		return call.Worker, nil
 	}
 	return f.member.manager.RaftStanding(nodeID, kind)

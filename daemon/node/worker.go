@@ -31,7 +31,7 @@ func (m *member) newWorker(db *state.DB) (*worker.Worker, error) {
 		Volumes:  volumes.NewAgent(m.machine.Volumes, m.identity().NodeID, m.connect.Node, m.log.With("part", "volumes")),
 		Logs:     m.machine.Logs,
 		Managers: m.settings.Managers,
-		Recovery: m.survivor.recovery, Announced: m.survivor.announced,
+		Recovery: m.recoveryPeer.recovery, Announced: m.recoveryPeer.announced,
 		Dial: func(_ context.Context, addr string) (*grpc.ClientConn, error) {
 			return m.connect.Session(addr)
 		},

@@ -87,7 +87,7 @@ type connection struct {
 func (c *connection) run(ctx context.Context, registered func()) error {
 	defer c.close()
 	reg, err := c.register(ctx)
-	if errors.As(err, &redirected{}) {
+	if errors.As(err, &redirectError{}) {
 		c.idle.put(c.addr, c.conn)
 		c.conn = nil
 	}
@@ -150,7 +150,7 @@ func (c *connection) sendRegistration(ctx context.Context) (*dispatchpb.Register
 	case *dispatchpb.SessionResponse_Registered:
 		return k.Registered, nil
 	case *dispatchpb.SessionResponse_Redirect:
-		return nil, redirected{leader: k.Redirect.GetLeaderAddr()}
+		return nil, redirectError{leader: k.Redirect.GetLeaderAddr()}
 	default:
 		return nil, fmt.Errorf("unexpected first response %T: %w", k, errdefs.ErrFailedPrecondition)
 	}

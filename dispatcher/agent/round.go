@@ -66,7 +66,7 @@ func (f *finder) follow(ctx context.Context, a Attempt[*managerStream], settled 
 			f.stagger(ctx, c.settings)
 		}
 		f.recordFailure(ctx, a.Addr, err)
-		var r redirected
+		var r redirectError
 		if !errors.As(err, &r) {
 			if !ok && ctx.Err() == nil && f.cfg.Failed != nil {
 				f.cfg.Failed(err)
@@ -111,7 +111,7 @@ func (f *finder) recordFailure(ctx context.Context, addr string, err error) {
 		f.cfg.Refused(err)
 	}
 	level := slog.LevelDebug
-	if !errors.As(err, &redirected{}) {
+	if !errors.As(err, &redirectError{}) {
 		f.silent = addr
 		if reason := fmt.Sprint(err); reason != f.lastLogged[addr] { // skip repeats
 			f.lastLogged[addr], level = reason, slog.LevelInfo
@@ -120,10 +120,10 @@ func (f *finder) recordFailure(ctx context.Context, addr string, err error) {
 	f.cfg.Log.Log(ctx, level, "session ended", "addr", addr, "err", err)
 }
 
-// redirected is the error for a manager that is not the leader.
-type redirected struct{ leader string }
+// redirectError is the error for a manager that is not the leader.
+type redirectError struct{ leader string }
 
-func (e redirected) Error() string {
+func (e redirectError) Error() string {
 	if e.leader == "" {
 		return "there is no leader now"
 	}

@@ -79,7 +79,7 @@ func (c *connection) take(msg *dispatchpb.SessionResponse, behind *backlog) erro
 	case *dispatchpb.SessionResponse_Logs:
 		c.cfg.Handler.Logs(k.Logs)
 	case *dispatchpb.SessionResponse_Redirect:
-		return redirected{leader: k.Redirect.GetLeaderAddr()}
+		return redirectError{leader: k.Redirect.GetLeaderAddr()}
 	case *dispatchpb.SessionResponse_Registered, *dispatchpb.SessionResponse_Heartbeat:
 		// Nothing to do here: Registered is handled at the start of the session, and the heartbeater handles
 		// heartbeats.
@@ -98,7 +98,7 @@ func (c *connection) leave(ctx context.Context, out *sender, in <-chan *dispatch
 		select {
 		case msg := <-in:
 			if r := msg.GetRedirect(); r != nil {
-				return redirected{leader: r.GetLeaderAddr()}
+				return redirectError{leader: r.GetLeaderAddr()}
 			}
 		case err := <-done:
 			if errors.Is(err, io.EOF) {

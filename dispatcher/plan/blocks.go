@@ -43,7 +43,7 @@ func blockNetwork(v View) *clusterpb.Network {
 }
 
 // next returns the blocks of state v. If a node's block has changed, it also adds the node to d.peers.
-func (b blocks) next(v View, d dirty) blocks {
+func (b blocks) next(v View, d dirtySet) blocks {
 	ingress, nodes := b.ingress, d.peers
 	if d.settings {
 		ingress = blockNetwork(v)

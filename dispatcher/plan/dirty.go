@@ -12,8 +12,8 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// dirty records the parts that may differ from the last plan.
-type dirty struct {
+// dirtySet records the parts that may differ from the last plan.
+type dirtySet struct {
 	// nodes holds the IDs of the nodes whose tasks changed. The field "peers" holds the nodes whose node object or task
 	// addresses changed. The field "services" holds three kinds of ID: services whose ports or endpoints changed, nodes
 	// whose standalone containers changed, and balancers whose spec or endpoints may have changed.
@@ -31,8 +31,8 @@ type dirty struct {
 
 // allDirty marks all parts dirty, for the first plan. It omits the services that do not appear in the mesh, because
 // recomputing a service visits its tasks several times.
-func allDirty(v View) dirty {
-	d := dirty{nodes: map[string]struct{}{}, peers: map[string]struct{}{}, services: map[string]struct{}{}, images: true, settings: true}
+func allDirty(v View) dirtySet {
+	d := dirtySet{nodes: map[string]struct{}{}, peers: map[string]struct{}{}, services: map[string]struct{}{}, images: true, settings: true}
 	d.imageUsers = make(map[string]struct{})
 	for n := range v.Nodes() {
 		d.nodes[n.GetId()], d.peers[n.GetId()], d.services[n.GetId()] = struct{}{}, struct{}{}, struct{}{}
@@ -56,9 +56,9 @@ func allDirty(v View) dirty {
 }
 
 // dirtyOf maps changed objects to the parts of the plan that they affect.
-func (p *Plan) dirtyOf(refs map[state.Ref]struct{}, now View) dirty {
+func (p *Plan) dirtyOf(refs map[state.Ref]struct{}, now View) dirtySet {
 	before := p.view
-	d := dirty{nodes: map[string]struct{}{}, peers: map[string]struct{}{}, services: map[string]struct{}{}, clients: map[string]struct{}{}}
+	d := dirtySet{nodes: map[string]struct{}{}, peers: map[string]struct{}{}, services: map[string]struct{}{}, clients: map[string]struct{}{}}
 	d.imageUsers = make(map[string]struct{})
 	for ref := range refs {
 		switch ref.Kind {
@@ -87,7 +87,7 @@ func (p *Plan) dirtyOf(refs map[state.Ref]struct{}, now View) dirty {
 
 // task marks the parts of plan p that a task change affects. Recomputing a service or a peer visits all of its tasks,
 // so the service or peer is marked only if its mesh entry can contain the task.
-func (d *dirty) task(ref state.Ref, p *Plan, now View) {
+func (d *dirtySet) task(ref state.Ref, p *Plan, now View) {
 	d.nodes[ref.Node] = struct{}{}
 	b, _ := p.view.Task(ref.ID)
 	t, _ := now.Task(ref.ID)
@@ -129,7 +129,7 @@ func movesAddresses(b, t *clusterpb.Task) bool {
 }
 
 // service marks the parts of the plan that a service change affects.
-func (d *dirty) service(id string, before, now View) {
+func (d *dirtySet) service(id string, before, now View) {
 	d.services[id], d.clients[id], d.imageUsers[id] = struct{}{}, struct{}{}, struct{}{}
 	b, _ := before.Service(id)
 	if s, _ := now.Service(id); len(b.GetSpec().GetRoutes()) == 0 && len(s.GetSpec().GetRoutes()) > 0 {
@@ -141,7 +141,7 @@ func (d *dirty) service(id string, before, now View) {
 
 // node marks the parts of the plan that a node change affects. The most common changes, such as a pulled image or a new
 // status with the same node state, affect few other nodes.
-func (d *dirty) node(id string, p *Plan, now View) {
+func (d *dirtySet) node(id string, p *Plan, now View) {
 	before := p.view
 	d.nodes[id], d.peers[id] = struct{}{}, struct{}{}
 	b, _ := before.Node(id)

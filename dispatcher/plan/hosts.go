@@ -35,7 +35,7 @@ type backend struct {
 
 // withHosts returns the mesh with the hosts of v. It returns m if none has changed. The cost depends only on the changed
 // hosts and on the hosts of the changed owners.
-func (m *mesh) withHosts(v View, d dirty) *mesh {
+func (m *mesh) withHosts(v View, d dirtySet) *mesh {
 	b := hostsBuilder{st: stateOf(v), owners: d.services, endpoints: make(map[backend][]*dispatchpb.MeshEndpoint), secrets: make(map[string][]byte)}
 	names := make(map[string]struct{})
 	for _, name := range d.hosts {

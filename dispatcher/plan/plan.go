@@ -55,7 +55,7 @@ func (p *Plan) Next(v View, index uint64, changed map[state.Ref]struct{}) Step {
 	return p.next(v, index, p.dirtyOf(changed, v))
 }
 
-func (p *Plan) next(v View, index uint64, d dirty) Step {
+func (p *Plan) next(v View, index uint64, d dirtySet) Step {
 	q := &Plan{index: index, view: v, sources: p.sources, imagePlacement: p.imagePlacement, settings: p.settings}
 	q.blocks = new(p.blocks.next(v, d))
 	if q.mesh = p.mesh.next(v, *q.blocks, d.peers, d.services).withHosts(v, d); q.mesh != p.mesh {

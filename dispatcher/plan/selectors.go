@@ -14,7 +14,7 @@ import (
 // markSelecting marks the balancers and network policies whose selectors match a task of a dirty service. It checks
 // both the earlier and the later state. A policy depends only on the addresses and labels of tasks, so for policies it
 // checks only the services in d.clients.
-func (d *dirty) markSelecting(before, now View) {
+func (d *dirtySet) markSelecting(before, now View) {
 	changed := slices.Collect(maps.Keys(d.services))
 	for _, v := range []View{before, now} {
 		for _, id := range changed {
@@ -30,13 +30,13 @@ func (d *dirty) markSelecting(before, now View) {
 	}
 }
 
-func (d *dirty) markBalancers(v View, svc *clusterpb.Service) {
+func (d *dirtySet) markBalancers(v View, svc *clusterpb.Service) {
 	for b := range state.StackBalancers(stateOf(v), stack.Of(svc.GetSpec())) {
 		d.markIfAny(b.GetId(), v, svc, func(t *clusterpb.Task) bool { return spec.BalancerSelects(b.GetSpec(), svc.GetSpec(), t) })
 	}
 }
 
-func (d *dirty) markPolicies(v View, client *clusterpb.Service) {
+func (d *dirtySet) markPolicies(v View, client *clusterpb.Service) {
 	// Allow-list entries that use a selector are indexed under the empty service name.
 	for guarded := range v.ServicesCalledBy("") {
 		d.markIfAny(guarded.GetId(), v, client, func(t *clusterpb.Task) bool {
@@ -48,7 +48,7 @@ func (d *dirty) markPolicies(v View, client *clusterpb.Service) {
 }
 
 // markIfAny marks the object with that ID if it selects an unfinished task of svc.
-func (d *dirty) markIfAny(id string, v View, svc *clusterpb.Service, selects func(*clusterpb.Task) bool) {
+func (d *dirtySet) markIfAny(id string, v View, svc *clusterpb.Service, selects func(*clusterpb.Task) bool) {
 	if _, marked := d.services[id]; marked {
 		return
 	}

@@ -66,7 +66,7 @@ type Gossip struct {
 	mu   sync.Mutex // guards the order of changes to keys
 	keys *memberlist.Keyring
 
-	running atomic.Pointer[running] // nil unless Run has started to listen
+	running atomic.Pointer[instance] // nil unless Run has started to listen
 }
 
 // New validates the configuration. It returns ErrInvalidArgument if there is no key, a key has the
@@ -111,7 +111,7 @@ func (g *Gossip) Run(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("listen for gossip on %s: %w", net.JoinHostPort(g.cfg.BindAddr, strconv.Itoa(g.cfg.BindPort)), err)
 	}
-	g.running.Store(&running{list, config.Transport})
+	g.running.Store(&instance{list, config.Transport})
 	g.rejoin(ctx, list)
 	g.running.Store(nil)
 	self.leaving.Store(true)

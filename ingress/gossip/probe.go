@@ -18,7 +18,7 @@ const (
 	maxConcurrentProbes = 64
 )
 
-type running struct {
+type instance struct {
 	list      *memberlist.Memberlist
 	transport memberlist.Transport
 }
@@ -50,7 +50,7 @@ func (g *Gossip) Probe() []Blocked {
 	return slices.DeleteFunc(results, func(b Blocked) bool { return len(b.Protocols) == 0 })
 }
 
-func (r *running) probe(addr netip.AddrPort) Blocked {
+func (r *instance) probe(addr netip.AddrPort) Blocked {
 	b := Blocked{Addr: addr}
 	if conn, err := r.transport.DialTimeout(addr.String(), probeTimeout); err != nil {
 		b.Protocols = append(b.Protocols, "tcp")

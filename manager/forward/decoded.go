@@ -9,15 +9,16 @@ import (
 	"google.golang.org/protobuf/reflect/protoregistry"
 )
 
-// decoded presents decoded messages instead of raw frames to a stream's interceptors. The interceptors can then enforce
-// a user's scope before the call reaches a node. The node itself cannot enforce the scope, because it has no user data.
-type decoded struct {
+// decodingStream presents decoded messages instead of raw frames to a stream's interceptors. The interceptors can then
+// enforce a user's scope before the call reaches a node. The node itself cannot enforce the scope, because it has no
+// user data.
+type decodingStream struct {
 	grpc.ServerStream
 	method protoreflect.MethodDescriptor
 }
 
 // RecvMsg implements grpc.ServerStream. It forwards exactly the message that the interceptors saw.
-func (d decoded) RecvMsg(to any) error {
+func (d decodingStream) RecvMsg(to any) error {
 	m, err := newMessage(d.method.Input())
 	if err != nil {
 		return err
@@ -29,7 +30,7 @@ func (d decoded) RecvMsg(to any) error {
 }
 
 // SendMsg implements grpc.ServerStream.
-func (d decoded) SendMsg(from any) error {
+func (d decodingStream) SendMsg(from any) error {
 	m, err := newMessage(d.method.Output())
 	if err != nil {
 		return err

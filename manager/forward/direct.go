@@ -35,16 +35,16 @@ func (r registrar) RegisterService(desc *grpc.ServiceDesc, service any) {
 func (in *Inside) Direct(ctx context.Context, caller call.Principal) grpc.ClientConnInterface {
 	gate := in.direct.gate
 	gate.Peer = func(context.Context) (call.Principal, error) { return caller, ctx.Err() }
-	return direct{in.direct.methods, gate}
+	return directConn{in.direct.methods, gate}
 }
 
-type direct struct {
+type directConn struct {
 	methods map[string]unaryMethod // by full name
 	gate    mtls.Gate
 }
 
 // Invoke implements grpc.ClientConnInterface.
-func (d direct) Invoke(ctx context.Context, method string, request, reply any, _ ...grpc.CallOption) error {
+func (d directConn) Invoke(ctx context.Context, method string, request, reply any, _ ...grpc.CallOption) error {
 	// Reject calls on behalf of a user. Only the daemon's socket can switch to a user's permissions, so a direct call
 	// would run with the caller's own permissions.
 	if rule, _ := call.Lookup(method); d.methods[method] == nil || rule.Write || rule.Audited || call.ActsAsPerson(ctx) {
@@ -58,7 +58,7 @@ func (d direct) Invoke(ctx context.Context, method string, request, reply any, _
 }
 
 // NewStream implements grpc.ClientConnInterface.
-func (direct) NewStream(_ context.Context, _ *grpc.StreamDesc, method string, _ ...grpc.CallOption) (grpc.ClientStream, error) {
+func (directConn) NewStream(_ context.Context, _ *grpc.StreamDesc, method string, _ ...grpc.CallOption) (grpc.ClientStream, error) {
 	return nil, errNotDirect(method)
 }
 

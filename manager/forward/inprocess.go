@@ -23,14 +23,14 @@ type Inside struct {
 
 	listener *bufconn.Listener
 	server   *grpc.Server
-	direct   *direct // a pointer, so that Inside stays comparable as in earlier releases
+	direct   *directConn // a pointer, so that Inside stays comparable as in earlier releases
 }
 
 // NewInside creates a server and calls register to add its services. The "users" argument is nil if users' calls are
 // authorized before they are forwarded.
 func NewInside(register func(grpc.ServiceRegistrar), effectiveRole mtls.Standing, users mtls.Users) (*Inside, error) {
 	gate := mtls.Gate{Peer: call.Forwarded, Standing: effectiveRole, Users: users}
-	in := &Inside{listener: bufconn.Listen(1 << 18), direct: &direct{make(map[string]unaryMethod), gate}}
+	in := &Inside{listener: bufconn.Listen(1 << 18), direct: &directConn{make(map[string]unaryMethod), gate}}
 	opts := append(append(rpcerror.ServerOptions(), gate.ServerOptions()...), grpc.MaxRecvMsgSize(call.MaxMessage))
 	in.server = grpc.NewServer(opts...)
 	register(registrar{in})

@@ -6,8 +6,8 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 )
 
-// peeked is a stream whose first message has been received already.
-type peeked struct {
+// peekedStream is a stream whose first message has been received already.
+type peekedStream struct {
 	grpc.ServerStream
 	first *frame // nil once it has been passed on
 }
@@ -22,11 +22,11 @@ func peek(in grpc.ServerStream, method protoreflect.MethodDescriptor) (proto.Mes
 	if err := in.RecvMsg(first); err != nil {
 		return nil, nil, err
 	}
-	return request, &peeked{in, first}, recode(first, request)
+	return request, &peekedStream{in, first}, recode(first, request)
 }
 
 // RecvMsg implements grpc.ServerStream.
-func (p *peeked) RecvMsg(to any) error {
+func (p *peekedStream) RecvMsg(to any) error {
 	first := p.first
 	if first == nil {
 		return p.ServerStream.RecvMsg(to)

@@ -55,7 +55,7 @@ func (r Relay) Handler(rest grpc.StreamHandler) grpc.StreamHandler {
 			return rest(srv, in)
 		}
 		if call.From(ctx).Kind == call.Person && !call.IsForwarded(ctx) {
-			in = decoded{in, call.Describe(method)}
+			in = decodingStream{in, call.Describe(method)}
 		}
 		if !rule.Stream {
 			var cancel context.CancelFunc

@@ -67,7 +67,7 @@ func (s *Server) AddManager(ctx context.Context, r *memberpb.AddManagerRequest) 
 	if err := format.CheckReader("the new manager", r.GetMaxFormat(), format.Of(s.Store.State().Cluster())); err != nil {
 		return nil, err
 	}
-	if err := s.reach(ctx, r.GetAddr()); err != nil {
+	if err := s.checkReachable(ctx, r.GetAddr()); err != nil {
 		return nil, err
 	}
 	ctx, cancel := context.WithTimeoutCause(ctx, joinTimeout,
@@ -104,8 +104,8 @@ func mayVote(n *clusterpb.Node) error {
 // reachTimeout limits the time for connecting to a new manager.
 const reachTimeout = 5 * time.Second
 
-// reach rejects an address that this manager cannot connect to.
-func (s *Server) reach(ctx context.Context, addr string) error {
+// checkReachable rejects an address that this manager cannot connect to.
+func (s *Server) checkReachable(ctx context.Context, addr string) error {
 	host, _, err := net.SplitHostPort(addr)
 	if err != nil || host == "" {
 		return fmt.Errorf("manager address %q: use HOST:PORT: %w", addr, errdefs.ErrInvalidArgument)

@@ -41,15 +41,15 @@ type group struct {
 	// rejections counts nodes by the reason why they cannot take a task.
 	rejections map[reason]int
 	// unplaced are the tasks that no node took.
-	unplaced []*unplaced
+	unplaced []*unplacedTask
 	// reasonDeferred is set if an update of a pending reason was deferred because the previous update is too recent.
 	reasonDeferred bool
 	// recordsCodes is set if the state format has TaskStatus.reason.
 	recordsCodes bool
 }
 
-// unplaced is a task that currently fits on no node.
-type unplaced struct {
+// unplacedTask is a task that currently fits on no node.
+type unplacedTask struct {
 	task   *clusterpb.Task
 	only   *host // the node that it is bound to, if any
 	reason string

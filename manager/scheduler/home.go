@@ -94,9 +94,9 @@ func (c *cluster) holders(name string) string {
 
 func hostname(h *host) string { return lifecycle.NodeName(h.node) }
 
-// atHome returns the node with a task's volumes, or nil if the task can run anywhere. If the task must
+// requiredNode returns the node with a task's volumes, or nil if the task can run anywhere. If the task must
 // wait, the second result is the reason.
-func (g *group) atHome(t *clusterpb.Task, c *cluster) (h *host, waits string) {
+func (g *group) requiredNode(t *clusterpb.Task, c *cluster) (h *host, waits string) {
 	if h, waits = c.home(t); h != nil {
 		waits = g.checkHomeNode(t, h, c)
 	}

@@ -30,9 +30,9 @@ func Moves(s *state.State, svc *clusterpb.Service, limit int, now time.Time) (mo
 
 // balance is how the tasks of one service are distributed.
 type balance struct {
-	group   *group
-	sites   []*site
-	domains []*domain // parents before children, so the cluster is first
+	group     *group
+	nodeLoads []*nodeLoad
+	domains   []*domain // parents before children, so the cluster is first
 }
 
 // domain is the cluster, or the nodes that share values of spread labels: a zone,
@@ -41,11 +41,11 @@ type domain struct {
 	copies int
 	within map[string]*domain
 	// heaviest is the most loaded node with a movable task; lightest is the least loaded node that has capacity.
-	heaviest, lightest *site
+	heaviest, lightest *nodeLoad
 }
 
-// site is a node's state during a rebalance.
-type site struct {
+// nodeLoad is a node's state during a rebalance.
+type nodeLoad struct {
 	candidate
 	domains []*domain         // enclosing domains, widest first
 	movable []*clusterpb.Task // by slot
@@ -58,12 +58,12 @@ func newBalance(s *state.State, svc *clusterpb.Service, now time.Time) *balance 
 	b := &balance{group: g, domains: []*domain{{within: make(map[string]*domain)}}}
 	movable := c.movable(svc, slot.Group(s.TasksOf(svc.GetId())))
 	for _, h := range c.hosts {
-		at := &site{candidate: c.newCandidate(g, h), domains: b.domainsOf(h), movable: movable[h]}
+		at := &nodeLoad{candidate: c.newCandidate(g, h), domains: b.domainsOf(h), movable: movable[h]}
 		at.open = !at.failing && g.rejectionReason(h) == ""
 		for _, d := range at.domains {
 			d.copies += at.copies
 		}
-		b.sites = append(b.sites, at)
+		b.nodeLoads = append(b.nodeLoads, at)
 	}
 	return b
 }
@@ -106,7 +106,7 @@ func (b *balance) domainsOf(h *host) []*domain {
 
 // compare orders two nodes by load, as placement does. The "taken" argument is the number of tasks to subtract from s
 // first.
-func (s *site) compare(o *site, taken int) int {
+func (s *nodeLoad) compare(o *nodeLoad, taken int) int {
 	for i, d := range s.domains {
 		if order := cmp.Compare(d.copies-taken, o.domains[i].copies); d != o.domains[i] && order != 0 {
 			return order
@@ -117,13 +117,13 @@ func (s *site) compare(o *site, taken int) int {
 
 // next returns the source and destination of the next move, or nil. A node above the service's
 // per-node maximum is chosen as the source first, regardless of load.
-func (b *balance) next() (from, to *site) {
+func (b *balance) next() (from, to *nodeLoad) {
 	b.weigh()
 	if to = b.domains[0].lightest; to == nil {
 		return nil, nil
 	}
 	limit := b.group.maxPerNode
-	for _, s := range b.sites {
+	for _, s := range b.nodeLoads {
 		if limit > 0 && s.copies > limit && len(s.movable) > 0 {
 			return s, to
 		}
@@ -141,7 +141,7 @@ func (b *balance) weigh() {
 	for _, d := range b.domains {
 		d.heaviest, d.lightest = nil, nil
 	}
-	for _, s := range b.sites {
+	for _, s := range b.nodeLoads {
 		for _, d := range s.domains {
 			if len(s.movable) > 0 && (d.heaviest == nil || s.compare(d.heaviest, 0) > 0) {
 				d.heaviest = s
@@ -155,7 +155,7 @@ func (b *balance) weigh() {
 
 // move accounts for moving a task between two nodes and returns the task. The task's reservations count on both nodes,
 // because the next move does not wait for the old task to stop.
-func (b *balance) move(from, to *site) *clusterpb.Task {
+func (b *balance) move(from, to *nodeLoad) *clusterpb.Task {
 	t := from.movable[0]
 	from.movable = from.movable[1:]
 	from.host.tasks--
@@ -166,7 +166,7 @@ func (b *balance) move(from, to *site) *clusterpb.Task {
 }
 
 // count adjusts the number of the service's tasks on a node.
-func (b *balance) count(s *site, copies int) {
+func (b *balance) count(s *nodeLoad, copies int) {
 	s.copies += copies
 	b.group.copies[s.host] += copies
 	for _, d := range s.domains {

@@ -27,7 +27,7 @@ func (c *cluster) overflow(s *state.State, g *group, free *allocator.Pass, now t
 	relaxed := *g
 	relaxed.maxPerNode++
 	relaxed.tasks, relaxed.unplaced, relaxed.tree, relaxed.rejections = nil, nil, nil, make(map[reason]int)
-	var others []*unplaced
+	var others []*unplacedTask
 	for _, u := range g.unplaced {
 		if drained[u.task.GetSlot()] {
 			relaxed.tasks = append(relaxed.tasks, u.task)

@@ -78,7 +78,7 @@ func (p *preemption) nominateAll(level []*group, free *allocator.Pass) (changes 
 	p.renewNominations(level)
 	ceilings := append([]int32{noVictims}, p.priorities[:lower]...)
 	for _, g := range level {
-		var unbound []*unplaced
+		var unbound []*unplacedTask
 		for _, u := range g.unplaced {
 			switch {
 			case u.nominated:
@@ -118,7 +118,7 @@ func (p *preemption) renewNominations(level []*group) {
 // preemptOnAnyNode preempts for tasks that may run on any node. Victims of one priority are exhausted
 // cluster-wide before the next priority is considered. Among nodes with victims, the normal
 // placement order applies.
-func (p *preemption) preemptOnAnyNode(g *group, tasks []*unplaced, ceilings []int32, free *allocator.Pass) (changes []*raftpb.Change) {
+func (p *preemption) preemptOnAnyNode(g *group, tasks []*unplacedTask, ceilings []int32, free *allocator.Pass) (changes []*raftpb.Change) {
 	hosts := p.cluster.hosts
 	if !slices.ContainsFunc(hosts, func(h *host) bool { return p.fits(g, h, g.priority-1) }) {
 		ceilings = nil // skip the scans for each priority, because no preemption can make the task fit
@@ -139,7 +139,7 @@ func (p *preemption) preemptOnAnyNode(g *group, tasks []*unplaced, ceilings []in
 
 // preempt stops tasks on node h to make room for the unplaced task u. The caller must have checked that u fits once
 // the victims have stopped.
-func (p *preemption) preempt(g *group, u *unplaced, h *host, free *allocator.Pass) (changes []*raftpb.Change) {
+func (p *preemption) preempt(g *group, u *unplacedTask, h *host, free *allocator.Pass) (changes []*raftpb.Change) {
 	victims, _ := p.victims(g, h, g.priority-1)
 	if len(victims) > 0 {
 		// Allocate addresses first. Without an address the task could not use the freed capacity, and its victims would
@@ -159,7 +159,7 @@ func (p *preemption) preempt(g *group, u *unplaced, h *host, free *allocator.Pas
 }
 
 // nominate reserves capacity on a node for the task for the rest of the pass.
-func (u *unplaced) nominate(g *group, h *host) {
+func (u *unplacedTask) nominate(g *group, h *host) {
 	defer h.without(h.stopping)() // the task will receive the stopping tasks' named resources
 	h.take(u.task)
 	g.placed(h)
@@ -168,7 +168,7 @@ func (u *unplaced) nominate(g *group, h *host) {
 
 // blameBudget checks whether a preemption budget keeps the tasks off one of the nodes. If so, it adds a note about
 // the budget to the tasks' pending reason.
-func (p *preemption) blameBudget(g *group, hosts []*host, tasks ...*unplaced) {
+func (p *preemption) blameBudget(g *group, hosts []*host, tasks ...*unplacedTask) {
 	for _, h := range hosts {
 		if cause := p.describeBudgetLimit(g, h); cause != "" {
 			for _, u := range tasks {

@@ -110,7 +110,7 @@ func groupByNode(changes []*raftpb.Change) {
 // are left in g.unplaced.
 func (c *cluster) place(g *group, free *allocator.Pass, now time.Time) (changes []*raftpb.Change) {
 	for _, t := range g.tasks {
-		h, waits := g.atHome(t, c)
+		h, waits := g.requiredNode(t, c)
 		if h == nil && waits == "" {
 			h, waits = g.choose(t, c)
 		}
@@ -119,7 +119,7 @@ func (c *cluster) place(g *group, free *allocator.Pass, now time.Time) (changes 
 			changes = append(changes, g.recordPendingReason(t, waits, now)...)
 			continue
 		case h == nil || waits != "":
-			g.unplaced = append(g.unplaced, &unplaced{task: t, only: h, reason: waits})
+			g.unplaced = append(g.unplaced, &unplacedTask{task: t, only: h, reason: waits})
 			continue
 		}
 		if cause := c.unstoppedWriter(t, h); cause != "" {

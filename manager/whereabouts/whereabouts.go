@@ -68,8 +68,8 @@ type visit struct {
 	next     time.Time
 }
 
-// found is the result of a verification.
-type found struct {
+// verification is the result of a verification.
+type verification struct {
 	id    string
 	addrs []string
 }
@@ -80,7 +80,7 @@ func Run(ctx context.Context, cfg Config) error {
 	defer sub.Close()
 	var wg sync.WaitGroup
 	defer wg.Wait()
-	visits, back, running := make(map[string]*visit), make(chan found, maxResults), make(chan struct{}, maxConcurrent)
+	visits, back, running := make(map[string]*visit), make(chan verification, maxResults), make(chan struct{}, maxConcurrent)
 	for {
 		due, delay := next(cfg.Store.State(), visits, time.Now())
 		for _, n := range due {
@@ -88,7 +88,7 @@ func Run(ctx context.Context, cfg Config) error {
 				running <- struct{}{}
 				defer func() { <-running }()
 				select {
-				case back <- found{n.GetId(), cfg.visit(ctx, n)}:
+				case back <- verification{n.GetId(), cfg.visit(ctx, n)}:
 				case <-ctx.Done():
 				}
 			})
@@ -100,7 +100,7 @@ func Run(ctx context.Context, cfg Config) error {
 			sub.Take()
 		case <-time.After(delay):
 		case f := <-back:
-			results := []found{f}
+			results := []verification{f}
 			for range len(back) {
 				results = append(results, <-back)
 			}
@@ -203,7 +203,7 @@ func (c Config) isReachableAt(ctx context.Context, id, addr string) bool {
 }
 
 // record stores the nodes' verified addresses and schedules their next verification.
-func (c Config) record(ctx context.Context, visits map[string]*visit, results []found) {
+func (c Config) record(ctx context.Context, visits map[string]*visit, results []verification) {
 	var changes []*raftpb.Change
 	for _, f := range results {
 		v := visits[f.id]

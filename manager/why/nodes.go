@@ -42,7 +42,7 @@ type Nodes struct {
 // query requests a self-diagnosis from a node.
 func (n Nodes) query(ctx context.Context, nodeID, addr string, question *whypb.ExamineRequest) judge.Report {
 	if nodeID != n.Self {
-		if failure := n.reach(ctx, mtls.Peer{NodeID: nodeID}, addr); failure != nil {
+		if failure := n.checkReachable(ctx, mtls.Peer{NodeID: nodeID}, addr); failure != nil {
 			return judge.Report{Failure: failure}
 		}
 	}
@@ -68,9 +68,9 @@ func (n Nodes) examine(ctx context.Context, nodeID, addr string, question *whypb
 	return whypb.NewExamineServiceClient(conn).Examine(ctx, question)
 }
 
-// reach connects to a control port without gRPC and returns the cause of a failure, or nil. It avoids gRPC because gRPC
-// reports connection failures only as text.
-func (n Nodes) reach(ctx context.Context, peer mtls.Peer, addr string) *whypb.Finding {
+// checkReachable connects to a control port without gRPC and returns the cause of a failure, or nil. It avoids gRPC
+// because gRPC reports connection failures only as text.
+func (n Nodes) checkReachable(ctx context.Context, peer mtls.Peer, addr string) *whypb.Finding {
 	if addr == "" {
 		return findingf(whypb.Cause_CAUSE_NODE_UNREACHABLE, "it has joined, but never connected")
 	}

@@ -43,7 +43,7 @@ func (w *Worker) Why(ctx context.Context, r *whypb.WhyRequest) (*whypb.WhyRespon
 	managers := make(map[string]*whypb.Finding)
 	for _, addr := range addrs {
 		wg.Go(func() {
-			failure := w.Nodes.reach(ctx, mtls.AnyManager(), addr)
+			failure := w.Nodes.checkReachable(ctx, mtls.AnyManager(), addr)
 			mu.Lock()
 			defer mu.Unlock()
 			managers[addr] = failure

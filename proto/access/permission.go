@@ -45,12 +45,12 @@ const (
 	ManageContainer Permission = "manage container"
 )
 
-// reach describes how scopes apply to a permission.
-type reach int
+// scoping describes how scopes apply to a permission.
+type scoping int
 
 const (
 	// perObject permissions apply to the objects in the scope of the grant.
-	perObject reach = iota + 1
+	perObject scoping = iota + 1
 	// anyScope permissions apply regardless of scope.
 	anyScope
 	// clusterWide permissions need a grant without a scope.
@@ -60,7 +60,7 @@ const (
 // policy lists every permission with the lowest role that has it.
 var policy = []struct { //nolint:gochecknoglobals // a constant
 	role        clusterpb.Role
-	reach       reach
+	scoping     scoping
 	permissions []Permission
 }{
 	{noRole, anyScope, []Permission{"read self", RevokeSelf}},
@@ -84,11 +84,11 @@ var policy = []struct { //nolint:gochecknoglobals // a constant
 	{Admin, clusterWide, []Permission{"manage cluster", "remove node", "manage image", ManageContainer, ManageUser, "read audit"}},
 }
 
-// rule returns the permission's policy entry. reach is 0 for an unknown permission.
-func (p Permission) rule() (clusterpb.Role, reach) {
+// rule returns the permission's policy entry. The scoping is 0 for an unknown permission.
+func (p Permission) rule() (clusterpb.Role, scoping) {
 	for _, line := range policy {
 		if slices.Contains(line.permissions, p) {
-			return line.role, line.reach
+			return line.role, line.scoping
 		}
 	}
 	return Admin, 0

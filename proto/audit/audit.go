@@ -77,7 +77,7 @@ func Attribute(ctx context.Context, method string) *callpb.Attribution {
 	if call.HasRequestID(ctx) {
 		a.RequestId = call.RequestID(ctx)
 	}
-	boundCall(a)
+	truncateCall(a)
 	return a
 }
 

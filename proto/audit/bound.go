@@ -44,10 +44,10 @@ func bounded(s string, limit int) string {
 func Bound(r *auditpb.Record) {
 	r.Id, r.Node, r.Result, r.Error = bounded(r.GetId(), maxName), line(r.GetNode()), bounded(r.GetResult(), maxName), line(r.GetError())
 	if r.GetCall() != nil {
-		boundCall(r.GetCall())
+		truncateCall(r.GetCall())
 	}
 	var omitted int
-	r.Request, omitted = boundMap(r.GetRequest(), maxRequest)
+	r.Request, omitted = truncateMap(r.GetRequest(), maxRequest)
 	r.Omitted += uint32(omitted)
 
 	remaining := maxObjects
@@ -69,15 +69,15 @@ func Bound(r *auditpb.Record) {
 	}
 }
 
-func boundCall(a *callpb.Attribution) {
+func truncateCall(a *callpb.Attribution) {
 	for _, s := range []*string{&a.Method, &a.User, &a.Credential, &a.Source, &a.RequestId} {
 		*s = bounded(*s, maxName)
 	}
 }
 
-// boundMap keeps the entries that fit. The shortest paths come first, because they identify the
+// truncateMap keeps the entries that fit. The shortest paths come first, because they identify the
 // subject of a request.
-func boundMap(m map[string]string, remaining int) (kept map[string]string, omitted int) {
+func truncateMap(m map[string]string, remaining int) (kept map[string]string, omitted int) {
 	kept = make(map[string]string)
 	keys := slices.Sorted(maps.Keys(m))
 	slices.SortStableFunc(keys, func(a, b string) int { return strings.Count(a, ".") - strings.Count(b, ".") })

@@ -31,7 +31,7 @@ func ToNote(r *auditpb.Record) *eventspb.Note {
 		"at": r.GetTime().AsTime().Format(time.RFC3339Nano), "method": r.GetCall().GetMethod(),
 		"source": r.GetCall().GetSource(), "credential": r.GetCall().GetCredential(), "requestID": r.GetCall().GetRequestId(),
 	}
-	request, omitted := boundMap(r.GetRequest(), maxNoteRequestBytes)
+	request, omitted := truncateMap(r.GetRequest(), maxNoteRequestBytes)
 	for field, value := range request {
 		a[requestPrefix+field] = value
 	}

@@ -21,20 +21,20 @@ const (
 // Bound reduces each string in e to one line of limited length, because the strings come from users,
 // nodes and tasks. It gives e new maps instead of modifying the existing ones.
 func Bound(e *eventspb.Event) {
-	boundLines(&e.Action, &e.Id, &e.Name, &e.By, &e.Reason, &e.NodeName, &e.Image)
-	e.Attributes, e.Labels = boundMap(e.GetAttributes()), boundMap(e.GetLabels())
+	truncateLines(&e.Action, &e.Id, &e.Name, &e.By, &e.Reason, &e.NodeName, &e.Image)
+	e.Attributes, e.Labels = truncateMap(e.GetAttributes()), truncateMap(e.GetLabels())
 }
 
 // BoundNote is Bound for a note.
 func BoundNote(n *eventspb.Note) {
-	boundLines(&n.Action, &n.Id, &n.Reason)
-	n.Attributes = boundMap(n.GetAttributes())
+	truncateLines(&n.Action, &n.Id, &n.Reason)
+	n.Attributes = truncateMap(n.GetAttributes())
 	if o := n.GetOrigin(); o != nil {
-		boundLines(&o.User, &o.NodeId)
+		truncateLines(&o.User, &o.NodeId)
 	}
 }
 
-func boundLines(texts ...*string) {
+func truncateLines(texts ...*string) {
 	for _, s := range texts {
 		*s = line(*s)
 	}
@@ -42,8 +42,8 @@ func boundLines(texts ...*string) {
 
 func line(s string) string { return strings.ReplaceAll(text.Clean(s, maxText), "\n", " ") }
 
-// boundMap keeps the entries that fit, in key order, so that all managers keep the same entries.
-func boundMap(m map[string]string) map[string]string {
+// truncateMap keeps the entries that fit, in key order, so that all managers keep the same entries.
+func truncateMap(m map[string]string) map[string]string {
 	if len(m) == 0 {
 		return nil
 	}

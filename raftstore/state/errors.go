@@ -31,8 +31,8 @@ type nameTaken struct {
 	kind, name string
 }
 
-// refuseName returns a nameTaken error. The detail argument is appended to the error text.
-func refuseName(kind, name, detail string) error {
+// rejectName returns a nameTaken error. The detail argument is appended to the error text.
+func rejectName(kind, name, detail string) error {
 	return nameTaken{reject(alreadyExists, nameInUse+"%s", kind, name, detail), kind, name}
 }
 

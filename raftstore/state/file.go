@@ -196,7 +196,7 @@ func storeFile(tx *tx, p *raftpb.PutFile) (*clusterpb.File, error) {
 		return nil, reject(invalid, "a %s needs an id and a name", file.Word(kind))
 	}
 	if other, ok := tx.FileByName(kind, name); ok && other.GetId() != p.GetId() {
-		return nil, refuseName(file.Word(kind), name, "")
+		return nil, rejectName(file.Word(kind), name, "")
 	}
 	old, exists := tx.files.get(p.GetId())
 	if err := checkVersion(file.Name(p.GetSpec()), old.GetVersion(), p.GetVersion()); err != nil {

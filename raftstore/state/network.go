@@ -135,7 +135,7 @@ func (tx *tx) createNetwork(c *raftpb.CreateNetwork) error {
 		return reject(alreadyExists, "network %s exists already", name)
 	}
 	if tx.networks.has(networkByName, name) {
-		return refuseName("network", name, "")
+		return rejectName("network", name, "")
 	}
 	if err := checkSubnets(name, c.GetSubnets(), otherNetworks(&tx.objects, c.GetId())); err != nil {
 		return err

@@ -252,9 +252,9 @@ func routesWith(o *objects, f *clusterpb.File) (routes []*clusterpb.HostRoute) {
 	return routes
 }
 
-// retreatSecretIndex returns the names of the secrets that the service's routes would use if its unfinished rollout
+// rollbackSecretIndex returns the names of the secrets that the service's routes would use if its unfinished rollout
 // were rolled back.
-func retreatSecretIndex(svc *clusterpb.Service) (names []string) {
+func rollbackSecretIndex(svc *clusterpb.Service) (names []string) {
 	hadRoutes := slices.ContainsFunc(svc.GetHistory(), func(r *clusterpb.SpecRecord) bool { return len(r.GetSpec().GetRoutes()) > 0 })
 	if !hadRoutes || rollout.IsOver(svc.GetUpdate().GetState()) {
 		return nil
@@ -272,7 +272,7 @@ func checkRouteSecretUnused(tx *tx, f *clusterpb.File) error {
 	if routes := routesWith(&tx.objects, f); len(routes) > 0 {
 		return reject(precondition, "%s is in use by route %s", file.Name(f.GetSpec()), spec.RouteName(routes[0].GetRoute()))
 	}
-	for svc := range tx.services.with(serviceByRetreatSecret, f.GetSpec().GetName()) {
+	for svc := range tx.services.with(serviceByRollbackSecret, f.GetSpec().GetName()) {
 		if f.GetSpec().GetKind() == file.Secret {
 			return reject(precondition, "%s is needed until the rollout of service %s is over, which may go back to it", file.Name(f.GetSpec()), svc.GetSpec().GetName())
 		}

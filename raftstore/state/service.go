@@ -31,7 +31,7 @@ const (
 	serviceByCaller
 	serviceByDependency
 	serviceByStack
-	serviceByRetreatSecret
+	serviceByRollbackSecret
 	serviceGlobal
 )
 
@@ -43,16 +43,16 @@ func serviceKind() *kind[*clusterpb.Service] {
 		name: KindService,
 		key:  (*clusterpb.Service).GetId,
 		indexes: []func(*clusterpb.Service) []string{
-			serviceByName:          func(s *clusterpb.Service) []string { return []string{nameKey(s.GetSpec().GetName())} },
-			serviceByPort:          portIndex,
-			serviceByNetwork:       networkIndex,
-			serviceByAlias:         aliasIndex,
-			serviceByAddress:       virtualIndex,
-			serviceByFile:          fileIndex,
-			serviceByCaller:        callerIndex,
-			serviceByDependency:    dependencyIndex,
-			serviceByStack:         stackIndex,
-			serviceByRetreatSecret: retreatSecretIndex,
+			serviceByName:           func(s *clusterpb.Service) []string { return []string{nameKey(s.GetSpec().GetName())} },
+			serviceByPort:           portIndex,
+			serviceByNetwork:        networkIndex,
+			serviceByAlias:          aliasIndex,
+			serviceByAddress:        virtualIndex,
+			serviceByFile:           fileIndex,
+			serviceByCaller:         callerIndex,
+			serviceByDependency:     dependencyIndex,
+			serviceByStack:          stackIndex,
+			serviceByRollbackSecret: rollbackSecretIndex,
 			serviceGlobal: func(s *clusterpb.Service) []string {
 				if !spec.IsGlobal(s.GetSpec()) {
 					return nil
@@ -146,9 +146,9 @@ func (o *objects) CheckServiceName(name, id string) error {
 		switch have := other.GetSpec().GetName(); {
 		case other.GetId() == id:
 		case have == name:
-			return refuseName("service", name, "")
+			return rejectName("service", name, "")
 		default:
-			return refuseName("service", have, fmt.Sprintf(", which is the same as %q in DNS", name))
+			return rejectName("service", have, fmt.Sprintf(", which is the same as %q in DNS", name))
 		}
 	}
 	return nil

@@ -141,7 +141,7 @@ func createVolume(tx *tx, c *raftpb.CreateVolume) error {
 		return reject(precondition, "volume %s is being removed: a node that is down may still have it", name)
 	}
 	if isKnown(tx, name) {
-		return refuseName("volume", name, "")
+		return rejectName("volume", name, "")
 	}
 	ids := make(map[string]string)
 	for _, key := range slices.Sorted(maps.Keys(c.GetPolicy().GetSecrets())) {

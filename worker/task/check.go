@@ -115,7 +115,7 @@ func (w *watcher) handleLiveness(i int, h *clusterpb.HealthStatus) {
 		}
 	})
 	if h.GetState() == failing {
-		w.conclude(i, attributeError(w.of.GetSpec(), i, unhealthy{output: lastOutput(h)}), nil)
+		w.conclude(i, attributeError(w.of.GetSpec(), i, unhealthyError{output: lastOutput(h)}), nil)
 	}
 }
 

@@ -17,9 +17,9 @@ import (
 // classify the cause while the error's type is still available.
 func failureOf(cause error) clusterpb.TaskStatus_Failure {
 	var (
-		part      failed
-		healthErr unhealthy
-		exit      exited
+		part      containerError
+		healthErr unhealthyError
+		exit      exitError
 		rejection *image.Refusal
 	)
 	switch {
@@ -49,7 +49,7 @@ func failureOf(cause error) clusterpb.TaskStatus_Failure {
 
 // reasonOf classifies the cause in more detail than failureOf.
 func reasonOf(cause error) clusterpb.TaskStatus_Reason {
-	if part, ok := errors.AsType[failed](cause); ok {
+	if part, ok := errors.AsType[containerError](cause); ok {
 		return part.code
 	}
 	if refusal, ok := errors.AsType[*image.Refusal](cause); ok && errdefs.IsUnavailable(refusal) && refusal.StatusCode == http.StatusTooManyRequests {

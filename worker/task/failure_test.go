@@ -16,14 +16,14 @@ func TestFailureOf(t *testing.T) {
 	pull := func(err error) error { return fmt.Errorf("image: %w", &image.Refusal{Err: err}) }
 	for want, causes := range map[clusterpb.TaskStatus_Failure][]error{
 		clusterpb.TaskStatus_FAILURE_UNSPECIFIED: {
-			exited{}, exited{executor.Exit{Code: 1}}, errdefs.ErrNotFound, unhealthy{"no space left on device"},
+			exitError{}, exitError{executor.Exit{Code: 1}}, errdefs.ErrNotFound, unhealthyError{"no space left on device"},
 		},
 		clusterpb.TaskStatus_FAILURE_IMAGE_NOT_FOUND:      {pull(errdefs.ErrNotFound), attributeError(nil, 1, pull(errdefs.ErrNotFound))},
 		clusterpb.TaskStatus_FAILURE_REGISTRY_DENIED:      {errors.Join(pull(errdefs.ErrPermissionDenied), errdefs.ErrNotFound)},
 		clusterpb.TaskStatus_FAILURE_REGISTRY_UNAVAILABLE: {pull(image.NoAnswer(1))},
 		clusterpb.TaskStatus_FAILURE_NO_SPACE:             {pull(errors.New("write blob: no space left on device"))},
 		clusterpb.TaskStatus_FAILURE_COMMAND: {
-			unstarted{executor.ErrCommand}, exited{executor.Exit{Code: 127}}, exited{executor.Exit{Code: 255, Reason: "for arm64"}},
+			startError{executor.ErrCommand}, exitError{executor.Exit{Code: 127}}, exitError{executor.Exit{Code: 255, Reason: "for arm64"}},
 		},
 	} {
 		for _, cause := range causes {

@@ -24,7 +24,7 @@ func startUp(ctx context.Context, w *watcher, i int) {
 	}
 	w.wg.Go(func() {
 		if err := runHook(ctx, w.cfg.Executor, w.of, i, c.GetPostStart()); err != nil {
-			cause := failed{reason: "post-start hook: " + text.Clean(err.Error(), briefOutput)}
+			cause := containerError{reason: "post-start hook: " + text.Clean(err.Error(), briefOutput)}
 			w.post(ctx, func() {
 				if !w.processes[i].gone() { // if the process has exited, report the exit instead
 					w.conclude(i, attributeError(w.of.GetSpec(), i, cause), nil)

@@ -185,7 +185,7 @@ func (c *Controller) start(ctx context.Context, t *clusterpb.Task, i int) (edit 
 		return err
 	})
 	if err != nil {
-		return nil, unstarted{attributeError(t.GetSpec(), i, fmt.Errorf("start: %w", err))}
+		return nil, startError{attributeError(t.GetSpec(), i, fmt.Errorf("start: %w", err))}
 	}
 	return func(s *clusterpb.TaskStatus) {
 		own := statusOf(s, i)

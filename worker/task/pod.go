@@ -143,14 +143,14 @@ func exitCause(t *clusterpb.TaskSpec, i int, cause error) error {
 }
 
 // succeeded reports whether a process has exited with status 0.
-func succeeded(cause error) bool { return errors.Is(cause, exited{}) }
+func succeeded(cause error) bool { return errors.Is(cause, exitError{}) }
 
 // attributeError adds the name of container i to err, if that container is an init container or a sidecar.
 func attributeError(t *clusterpb.TaskSpec, i int, err error) error {
 	if i == 0 {
 		return err
 	}
-	return failed{pod.Describe(pod.At(t, i)) + ": " + err.Error(), failureOf(err), reasonOf(err)}
+	return containerError{pod.Describe(pod.At(t, i)) + ": " + err.Error(), failureOf(err), reasonOf(err)}
 }
 
 // recordedCause returns the saved reason why a pod has started to shut down on its own, or nil. The
@@ -159,11 +159,11 @@ func attributeError(t *clusterpb.TaskSpec, i int, err error) error {
 func recordedCause(s *clusterpb.TaskStatus) error {
 	for _, c := range s.GetContainers() {
 		if reason := c.GetErr(); reason != "" {
-			return failed{reason: reason}
+			return containerError{reason: reason}
 		}
 	}
 	if pod.MainStatus(s).GetState() == pod.Exited {
-		return exited{}
+		return exitError{}
 	}
 	return nil
 }
@@ -179,7 +179,7 @@ func statusOf(s *clusterpb.TaskStatus, i int) *clusterpb.ContainerStatus {
 // recordExit records how a container's process exited.
 func recordExit(c *clusterpb.ContainerStatus, state clusterpb.ContainerStatus_State, cause error) {
 	c.State, c.Pid, c.FinishedAt, c.ExitCode = state, 0, timestamppb.Now(), -1
-	if exit, ok := errors.AsType[exited](cause); ok {
+	if exit, ok := errors.AsType[exitError](cause); ok {
 		c.ExitCode, c.OomKilled = exit.Code, exit.OOMKilled
 	}
 }

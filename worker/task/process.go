@@ -49,7 +49,7 @@ func (p *process) wait(ctx context.Context) {
 		case ctx.Err() != nil:
 			return
 		case err == nil:
-			p.cause = exited{exit}
+			p.cause = exitError{exit}
 		case errdefs.IsNotFound(err):
 			p.cause = errGone
 		default:

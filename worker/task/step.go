@@ -30,10 +30,10 @@ const (
 	clean
 )
 
-// exited is the cause when the main process exits on its own.
-type exited struct{ executor.Exit }
+// exitError is the cause when the main process exits on its own.
+type exitError struct{ executor.Exit }
 
-func (e exited) Error() string {
+func (e exitError) Error() string {
 	switch {
 	case e.OOMKilled:
 		return fmt.Sprintf("exit status %d: OOM killed (memory limit reached)", e.Code)
@@ -46,30 +46,30 @@ func (e exited) Error() string {
 	}
 }
 
-// unhealthy is the cause when health checks fail.
-type unhealthy struct{ output string }
+// unhealthyError is the cause when health checks fail.
+type unhealthyError struct{ output string }
 
-func (e unhealthy) Error() string {
+func (e unhealthyError) Error() string {
 	if e.output == "" {
 		return "unhealthy"
 	}
 	return "unhealthy: " + e.output
 }
 
-// failed is the cause when a container fails while others may still be running. It wraps no error, so that a sidecar's
-// exit is not mistaken for the exit of the task itself.
-type failed struct {
+// containerError is the cause when a container fails while others may still be running. It wraps no error, so that a
+// sidecar's exit is not mistaken for the exit of the task itself.
+type containerError struct {
 	reason string
 	kind   clusterpb.TaskStatus_Failure
 	code   clusterpb.TaskStatus_Reason
 }
 
-func (e failed) Error() string { return e.reason }
+func (e containerError) Error() string { return e.reason }
 
-// unstarted is the cause when the process of a prepared task fails to start.
-type unstarted struct{ error }
+// startError is the cause when the process of a prepared task fails to start.
+type startError struct{ error }
 
-func (e unstarted) Unwrap() error { return e.error }
+func (e startError) Unwrap() error { return e.error }
 
 // step returns a task's next action, and the state to report once that action is done. Its inputs are the
 // desired state, the last observed state, and the cause: an exit or failure since that state was observed,
@@ -101,7 +101,7 @@ func step(desired, observed clusterpb.TaskState, cause error) (action, clusterpb
 
 // stepForStop returns the step for a task that should stop.
 func stepForStop(observed clusterpb.TaskState, cause error) (action, clusterpb.TaskState) {
-	var exit exited
+	var exit exitError
 	if observed < lifecycle.Starting || errors.As(cause, &exit) {
 		return clean, lifecycle.Shutdown
 	}
@@ -111,10 +111,10 @@ func stepForStop(observed clusterpb.TaskState, cause error) (action, clusterpb.T
 // stepAfterCause returns the step for a task that has exited or failed although no stop was requested.
 func stepAfterCause(observed clusterpb.TaskState, cause error) (action, clusterpb.TaskState) {
 	var (
-		exit      exited
-		healthErr unhealthy
-		late      unstarted
-		part      failed
+		exit      exitError
+		healthErr unhealthyError
+		late      startError
+		part      containerError
 	)
 	switch {
 	case errors.As(cause, &healthErr), errors.As(cause, &part) && observed >= lifecycle.Starting:

@@ -15,9 +15,9 @@ func (a action) String() string {
 }
 
 var (
-	exit0    = exited{}
-	exit1    = exited{executor.Exit{Code: 1}}
-	exitOOM  = exited{executor.Exit{Code: 137, OOMKilled: true}}
+	exit0    = exitError{}
+	exit1    = exitError{executor.Exit{Code: 1}}
+	exitOOM  = exitError{executor.Exit{Code: 137, OOMKilled: true}}
 	errOther = errors.New("no such image")
 )
 
@@ -43,18 +43,18 @@ func TestStep(t *testing.T) {
 		"stop at ready":           {lifecycle.Shutdown, lifecycle.Ready, nil, "clean shutdown"},
 		"stop while starting":     {lifecycle.Shutdown, lifecycle.Starting, nil, "stop shutdown"},
 		"stop while running":      {lifecycle.Shutdown, lifecycle.Running, nil, "stop shutdown"},
-		"stop and unhealthy":      {lifecycle.Shutdown, lifecycle.Running, unhealthy{}, "stop shutdown"},
+		"stop and unhealthy":      {lifecycle.Shutdown, lifecycle.Running, unhealthyError{}, "stop shutdown"},
 		"stop after exit":         {lifecycle.Shutdown, lifecycle.Running, exit1, "clean shutdown"},
-		"stop after failed start": {lifecycle.Shutdown, lifecycle.Ready, unstarted{errOther}, "clean shutdown"},
+		"stop after failed start": {lifecycle.Shutdown, lifecycle.Ready, startError{errOther}, "clean shutdown"},
 
 		"cannot be prepared":                 {lifecycle.Ready, lifecycle.Preparing, errOther, "clean rejected"},
-		"cannot be started":                  {lifecycle.Running, lifecycle.Ready, unstarted{errOther}, "clean failed"},
+		"cannot be started":                  {lifecycle.Running, lifecycle.Ready, startError{errOther}, "clean failed"},
 		"exits with status 0":                {lifecycle.Running, lifecycle.Running, exit0, "clean complete"},
-		"becomes unhealthy":                  {lifecycle.Running, lifecycle.Running, unhealthy{}, "evict failed"},
+		"becomes unhealthy":                  {lifecycle.Running, lifecycle.Running, unhealthyError{}, "evict failed"},
 		"exits with an error":                {lifecycle.Running, lifecycle.Running, exit1, "clean failed"},
 		"exits with an error while starting": {lifecycle.Running, lifecycle.Starting, exit1, "clean failed"},
 		"out of memory":                      {lifecycle.Running, lifecycle.Running, exitOOM, "clean failed"},
-		"never became healthy":               {lifecycle.Running, lifecycle.Starting, unhealthy{}, "evict failed"},
+		"never became healthy":               {lifecycle.Running, lifecycle.Starting, unhealthyError{}, "evict failed"},
 		"process is gone":                    {lifecycle.Running, lifecycle.Running, errGone, "clean failed"},
 
 		"ended":                    {lifecycle.Running, lifecycle.Failed, exit1, "clean failed"},
@@ -75,7 +75,7 @@ func TestStep(t *testing.T) {
 // TestStepAlwaysTerminates checks that for every state, desired state and cause, the transition table moves
 // forward and never loops.
 func TestStepAlwaysTerminates(t *testing.T) {
-	causes := []error{nil, errOther, exit0, exit1, exitOOM, unhealthy{}, unstarted{errOther}, errGone}
+	causes := []error{nil, errOther, exit0, exit1, exitOOM, unhealthyError{}, startError{errOther}, errGone}
 	for d := range clusterpb.TaskState_name {
 		for o := range clusterpb.TaskState_name {
 			for _, cause := range causes {

@@ -91,7 +91,7 @@ func (w *watcher) observe(ctx context.Context, i int) {
 	w.wg.Go(func() {
 		select {
 		case <-w.processes[i].done:
-			w.post(ctx, func() { w.exited(ctx, i) })
+			w.post(ctx, func() { w.handleExit(ctx, i) })
 		case <-ctx.Done():
 		}
 	})
@@ -100,8 +100,8 @@ func (w *watcher) observe(ctx context.Context, i int) {
 	}
 }
 
-// exited handles the exit of container i's process.
-func (w *watcher) exited(ctx context.Context, i int) {
+// handleExit handles the exit of container i's process.
+func (w *watcher) handleExit(ctx context.Context, i int) {
 	if hasCompleted(w, i) {
 		if i > 0 {
 			w.update(func(s *clusterpb.TaskStatus) { recordExit(statusOf(s, i), pod.Exited, w.processes[i].cause) })

@@ -103,10 +103,10 @@ type logger struct {
 	buf   []byte
 	out   []byte
 
-	unfinished unfinished
-	taps       taps
-	lossless   losslessTaps
-	throttling bool // some pipe may be blocked
+	partialLines partialLines
+	taps         taps
+	lossless     losslessTaps
+	throttling   bool // some pipe may be blocked
 }
 
 // pipe is one stream of a task.
@@ -153,7 +153,7 @@ func (l *logger) loop(ctx context.Context) error {
 	lastCheck := time.Now()
 	for ctx.Err() == nil {
 		l.throttle()
-		n, err := unix.EpollWait(l.epoll, events, minTimeout(l.unfinished.wait(time.Now()), time.Until(lastCheck.Add(dirCheckPeriod))))
+		n, err := unix.EpollWait(l.epoll, events, minTimeout(l.partialLines.wait(time.Now()), time.Until(lastCheck.Add(dirCheckPeriod))))
 		if errors.Is(err, unix.EINTR) {
 			continue
 		}
@@ -274,7 +274,7 @@ func (l *logger) isAt(p *pipe) bool {
 
 // read reads the available data from a pipe. The stream ends when there is no data and no writer.
 func (l *logger) read(p *pipe) {
-	defer func() { l.unfinished.note(p, time.Now()) }()
+	defer func() { l.partialLines.update(p, time.Now()) }()
 	for range burst {
 		n, err := unix.Read(p.fd, l.buf)
 		switch {
@@ -305,7 +305,7 @@ func (l *logger) write(p *pipe, records []byte) {
 	if len(records) == 0 {
 		return
 	}
-	l.unfinished.remove(p) // any buffered data now starts a new line
+	l.partialLines.remove(p) // any buffered data now starts a new line
 	s := l.sinks[p.taskID]
 	err := s.write(records)
 	if loss, ok := errors.AsType[lossError](err); ok {

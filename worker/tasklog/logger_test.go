@@ -170,16 +170,16 @@ func TestUnfinishedLineArrivesWhileTheTaskRuns(t *testing.T) {
 }
 
 func TestPartialLineTracking(t *testing.T) {
-	var u unfinished
+	var u partialLines
 	now := time.Unix(1000, 0)
 	a, b := &pipe{}, &pipe{}
 	if u.wait(now) != -1 || u.due(now) != nil {
 		t.Error("got a deadline although no line is unfinished")
 	}
 	a.rest, b.rest = []byte("a"), []byte("b")
-	u.note(a, now)
-	u.note(b, now.Add(300*time.Millisecond))
-	u.note(a, now.Add(500*time.Millisecond)) // the wait still counts from the first call
+	u.update(a, now)
+	u.update(b, now.Add(300*time.Millisecond))
+	u.update(a, now.Add(500*time.Millisecond)) // the wait still counts from the first call
 	if got := u.wait(now.Add(500 * time.Millisecond)); got != 501 {
 		t.Errorf("waits for %d ms", got)
 	}
@@ -190,7 +190,7 @@ func TestPartialLineTracking(t *testing.T) {
 		t.Errorf("waits for %d ms more", got)
 	}
 	b.rest = nil
-	if u.note(b, now); u.wait(now) != -1 || u.due(now.Add(time.Hour)) != nil {
+	if u.update(b, now); u.wait(now) != -1 || u.due(now.Add(time.Hour)) != nil {
 		t.Error("a completed line still has a deadline")
 	}
 }

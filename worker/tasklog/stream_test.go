@@ -97,8 +97,8 @@ func TestEachPartialLineHasItsOwnTimeout(t *testing.T) {
 	for i := range 4 {
 		now := time.Unix(0, 0).Add(time.Duration(i) * partialLineTimeout / 2)
 		l.write(p, p.split(nil, now, []byte("end\nbeginning")))
-		l.unfinished.note(p, now)
-		if len(l.unfinished.due(now)) > 0 {
+		l.partialLines.update(p, now)
+		if len(l.partialLines.due(now)) > 0 {
 			t.Fatalf("line %d was flushed as soon as it started", i)
 		}
 	}

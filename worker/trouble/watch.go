@@ -126,9 +126,9 @@ func (w *Watch) run(ctx context.Context, i int) {
 		select {
 		case err := <-hanging:
 			hanging = nil
-			w.note(ctx, i, err)
+			w.record(ctx, i, err)
 		case <-timeout.C:
-			w.note(ctx, i, fmt.Errorf("has not responded for %s", Timeout))
+			w.record(ctx, i, fmt.Errorf("has not responded for %s", Timeout))
 		case <-ctx.Done():
 		}
 		timeout.Stop()
@@ -148,8 +148,8 @@ func probe(ctx context.Context, c Check, done chan<- error) {
 	done <- c.Look(ctx)
 }
 
-// note records a probe's result and signals if the reported condition changes.
-func (w *Watch) note(ctx context.Context, i int, err error) {
+// record stores a probe's result and signals if the reported condition changes.
+func (w *Watch) record(ctx context.Context, i int, err error) {
 	if ctx.Err() != nil {
 		return // canceled by shutdown
 	}

@@ -15,12 +15,12 @@ type Feed struct {
 	*dns.Feed
 
 	mu      sync.Mutex
-	last    uint64    // the index of the last update
-	pending []pending // ordered by index
+	last    uint64          // the index of the last update
+	pending []pendingUpdate // ordered by index
 }
 
-// pending is an update that the resolver has not applied yet.
-type pending struct {
+// pendingUpdate is an update that the resolver has not applied yet.
+type pendingUpdate struct {
 	index   uint64
 	applied func()
 }
@@ -44,7 +44,7 @@ func (f *Feed) Send(from names.Source, u names.Update, applied func()) error {
 	defer f.mu.Unlock()
 	f.last++
 	u.Index = f.last
-	f.pending = append(f.pending, pending{f.last, applied})
+	f.pending = append(f.pending, pendingUpdate{f.last, applied})
 	return f.Change(&u)
 }
 

@@ -34,14 +34,14 @@ func measureScale(b *testing.B, workers int) {
 	defer debug.SetGCPercent(debug.SetGCPercent(150)) // leave the CPUs to the managers
 	c := simulated.Start(b)
 	c.Grow(5)
-	empty, small := oneMoreService(c), usageOf(b, c.Nodes[0])
+	baseLatency, baseUsage := oneMoreService(c), usageOf(b, c.Nodes[0])
 
 	start := time.Now()
 	c.Grow(workers)
 	report(b, "join-s", time.Since(start).Seconds())
 	time.Sleep(clustersize.UpdateWindow(workers)) // wait until every node has the complete list of nodes
 	joined, tasks := usageOf(b, c.Nodes[0]), workers*tasksPerNode
-	report(b, "leader-KB/node", (joined.bytes-small.bytes)/1e3/float64(workers))
+	report(b, "leader-KB/node", (joined.bytes-baseUsage.bytes)/1e3/float64(workers))
 
 	start = time.Now()
 	took := c.Deploy(tasks/replicas, replicas, inFlight, nil)
@@ -56,7 +56,7 @@ func measureScale(b *testing.B, workers int) {
 
 	more := oneMoreService(c)
 	report(b, "one-more-ms", more.Seconds()*1e3)
-	report(b, "one-more/empty", more.Seconds()/empty.Seconds())
+	report(b, "one-more/empty", more.Seconds()/baseLatency.Seconds())
 	report(b, "lost-sessions", float64(c.Sessions.Load())-float64(workers))
 
 	started := c.Started()

@@ -27,7 +27,7 @@ func surplus(slots []Slot, keep uint32) (gone []Slot) {
 	for len(gone) < excess {
 		fullest := ""
 		for node, on := range perNode {
-			if fullest == "" || fuller(on, perNode[fullest]) {
+			if fullest == "" || hasMoreSlots(on, perNode[fullest]) {
 				fullest = node
 			}
 		}
@@ -41,7 +41,7 @@ func surplus(slots []Slot, keep uint32) (gone []Slot) {
 	return gone
 }
 
-// fuller orders nodes by how many slots they serve, then by their highest slot number.
-func fuller(a, b []Slot) bool {
+// hasMoreSlots reports whether node a serves more slots than node b. The highest slot number breaks a tie.
+func hasMoreSlots(a, b []Slot) bool {
 	return cmp.Or(cmp.Compare(len(a), len(b)), cmp.Compare(a[len(a)-1].Number, b[len(b)-1].Number)) > 0
 }

@@ -22,7 +22,7 @@ func (p *planner) promote() {
 		p.status = proceed(p.status, p.hasCanaries())
 	case canariesLackReplicas(p.svc, p.slots, p.dates):
 		p.status = setWaitMessage(p.status, "it has no replicas: canaries start once it is scaled up")
-	case !p.canariesProved():
+	case !p.canariesPassed():
 		if rollout.AwaitsPromotion(p.status.GetState()) { // a canary was lost with its node, or scaling needs more
 			p.status = rollout.Reconsider(p.status)
 		}
@@ -72,8 +72,8 @@ func canariesLackReplicas(svc *clusterpb.Service, slots []slot.Slot, dates *slot
 	return dates.OutOfDate(slot.TemplateForNew(svc, slots).Task("", slot.Slot{}, time.Time{}))
 }
 
-// canariesProved reports whether all canaries exist and have served for long enough.
-func (p *planner) canariesProved() bool {
+// canariesPassed reports whether all canaries exist and have served for long enough.
+func (p *planner) canariesPassed() bool {
 	started, waiting := len(p.status.GetProgress()), len(p.waiting())
 	if started == 0 || waiting > 0 && p.slotsToStart(waiting) > 0 {
 		return false

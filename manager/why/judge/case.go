@@ -31,8 +31,8 @@ type Case struct {
 
 	findings []finding
 	chain    chain
-	// parties are the nodes that are relevant to the diagnosis, most important first.
-	parties []party
+	// involvedNodes are the nodes that are relevant to the diagnosis, most important first.
+	involvedNodes []involvedNode
 	// skipped is set if there are more relevant nodes than the case queries.
 	skipped bool
 	// followed is the task that the diagnosis traces, if any. The response lists the stages that this task has reached.
@@ -43,8 +43,8 @@ type Case struct {
 	service *clusterpb.Service
 }
 
-// party is a node that is relevant to a case.
-type party struct {
+// involvedNode is a node that is relevant to a case.
+type involvedNode struct {
 	node *clusterpb.Node
 	role role
 }
@@ -120,15 +120,15 @@ func Cluster(st *state.State, now time.Time) *Case {
 	return &Case{state: st, now: now, findings: []finding{{cause: whypb.Cause_CAUSE_NONE, text: "the managers have a leader"}}}
 }
 
-// involve adds a node to c.parties, unless it is already listed.
+// involve adds a node to c.involvedNodes, unless it is already listed.
 func (c *Case) involve(nodeID string, r role) {
 	n, ok := c.state.Node(nodeID)
 	switch {
-	case !ok || slices.ContainsFunc(c.parties, func(p party) bool { return p.node == n }):
-	case len(c.parties) == maxProbed:
+	case !ok || slices.ContainsFunc(c.involvedNodes, func(p involvedNode) bool { return p.node == n }):
+	case len(c.involvedNodes) == maxProbed:
 		c.skipped = true
 	default:
-		c.parties = append(c.parties, party{n, r})
+		c.involvedNodes = append(c.involvedNodes, involvedNode{n, r})
 	}
 }
 
@@ -141,7 +141,7 @@ func (c *Case) Questions(e Evidence) map[string]*whypb.ExamineRequest {
 			questions[id] = &whypb.ExamineRequest{}
 		}
 	}
-	for _, p := range c.parties {
+	for _, p := range c.involvedNodes {
 		questions[p.node.GetId()] = &whypb.ExamineRequest{Probe: true}
 	}
 	if t := c.followed; started(t) {
@@ -162,7 +162,7 @@ func (c *Case) Answer(e Evidence) *whypb.WhyResponse {
 	deeper, others := c.diagnoseNodes(e, &steps)
 	resp := buildResponse(slices.Concat(first, deeper, c.findings, silent, others), steps, c.service.GetSpec().GetName(), c.insteadOfRollback())
 	resp.Remedies = append(forOwner(resp.GetRemedies(), c.service), c.volumeRemedies(resp.GetCause())...)
-	if resp.GetVerdict() != broken && slices.ContainsFunc(c.parties, func(p party) bool { return !e.Reports[p.node.GetId()].complete() }) {
+	if resp.GetVerdict() != broken && slices.ContainsFunc(c.involvedNodes, func(p involvedNode) bool { return !e.Reports[p.node.GetId()].complete() }) {
 		resp.Summary += " (not everything could be checked)"
 	}
 	lines := report.GetLastLines()

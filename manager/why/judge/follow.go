@@ -18,7 +18,7 @@ import (
 )
 
 // follow records in the chain of evidence which stages a task has reached, and adds the nodes involved to
-// c.parties.
+// c.involvedNodes.
 func (c *Case) follow(f taskDiagnosis) {
 	t := f.witness
 	c.followed = t

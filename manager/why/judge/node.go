@@ -17,7 +17,7 @@ import (
 
 // Node opens a case about a node.
 func Node(st *state.State, n *clusterpb.Node, now time.Time) *Case {
-	c := &Case{state: st, now: now, parties: []party{{n, subject}}}
+	c := &Case{state: st, now: now, involvedNodes: []involvedNode{{n, subject}}}
 	name := state.NodeName(st, n.GetId())
 	var wanted, running int
 	for t := range st.TasksOn(n.GetId()) {
@@ -54,7 +54,7 @@ func statusOf(n *clusterpb.Node, now time.Time) string {
 func (c *Case) diagnoseNodes(e Evidence, steps *chain) (deeper, others []finding) {
 	var all []fault
 	var healthy []string
-	for _, p := range c.parties {
+	for _, p := range c.involvedNodes {
 		name, report := state.NodeName(c.state, p.node.GetId()), e.Reports[p.node.GetId()]
 		found := c.findingsOf(p, e)
 		if p.role == subject && report.Answer != nil {
@@ -85,7 +85,7 @@ func (c *Case) diagnoseNodes(e Evidence, steps *chain) (deeper, others []finding
 }
 
 // findingsOf returns the faults of a node that are relevant to the case.
-func (c *Case) findingsOf(p party, e Evidence) []*whypb.Finding {
+func (c *Case) findingsOf(p involvedNode, e Evidence) []*whypb.Finding {
 	report := e.Reports[p.node.GetId()]
 	if report.Answer == nil && (p.role == subject || !lifecycle.Connected(p.node)) {
 		return []*whypb.Finding{report.Failure}

@@ -25,7 +25,7 @@ func (c *Case) volumeRemedies(cause whypb.Cause) (lines []string) {
 		}
 	}
 	if cause == whypb.Cause_CAUSE_NODE_UNREACHABLE || cause == whypb.Cause_CAUSE_CERTIFICATE_EXPIRED {
-		for _, p := range c.parties {
+		for _, p := range c.involvedNodes {
 			// Do not list the volumes, because users with a scope must not learn the names of other volumes on the
 			// node.
 			if stored := state.DataOn(c.state, p.node); len(stored) > 0 && !lifecycle.Connected(p.node) {

@@ -29,7 +29,7 @@ import (
 // contain a dot, so the result cannot collide with the ID of a pod's container.
 const debugInfix = ".debug."
 
-func (in inside) debug(ctx context.Context, sessionID string, start *insidepb.Start, progress func(string)) (executor.Process, error) {
+func (in containerAccess) debug(ctx context.Context, sessionID string, start *insidepb.Start, progress func(string)) (executor.Process, error) {
 	target, err := in.enter(ctx, start.GetContainerId())
 	if err != nil {
 		return nil, err
@@ -59,7 +59,7 @@ func (in inside) debug(ctx context.Context, sessionID string, start *insidepb.St
 }
 
 // Sweep implements executor.Inside.
-func (in inside) Sweep(ctx context.Context, open func(sessionID string) bool) error {
+func (in containerAccess) Sweep(ctx context.Context, open func(sessionID string) bool) error {
 	ids, err := in.x.containerIDs(ctx)
 	for _, id := range ids {
 		if _, sessionID, isDebug := strings.Cut(id, debugInfix); isDebug && !open(sessionID) {

@@ -25,19 +25,19 @@ import (
 	"github.com/muster/muster/worker/runconfig"
 )
 
-// inside implements executor.Inside.
-type inside struct{ x *Executor }
+// containerAccess implements executor.Inside.
+type containerAccess struct{ x *Executor }
 
 // Inside returns the interface for accessing an executor's containers. The executor's namespace
 // must be its client's default namespace.
-func Inside(x *Executor) executor.Inside { return inside{x} }
+func Inside(x *Executor) executor.Inside { return containerAccess{x} }
 
-func (in inside) ref(id, execID string) session.Ref {
+func (in containerAccess) ref(id, execID string) session.Ref {
 	return session.Ref{Tasks: in.x.tasks(), Container: id, Exec: execID}
 }
 
 // pid returns the PID of a running container's main process.
-func (in inside) pid(ctx context.Context, id string) (uint32, error) {
+func (in containerAccess) pid(ctx context.Context, id string) (uint32, error) {
 	p, err := in.x.process(ctx, id)
 	if errdefs.IsNotFound(err) || err == nil && !running(p) {
 		return 0, fmt.Errorf("container %s is not running: %w", id, errdefs.ErrFailedPrecondition)
@@ -45,7 +45,7 @@ func (in inside) pid(ctx context.Context, id string) (uint32, error) {
 	return p.GetPid(), err
 }
 
-func (in inside) enter(ctx context.Context, id string) (*enter.Container, error) {
+func (in containerAccess) enter(ctx context.Context, id string) (*enter.Container, error) {
 	ctx, cancel := context.WithTimeout(ctx, readyTimeout)
 	defer cancel()
 	pid, err := in.pid(ctx, id)
@@ -67,7 +67,7 @@ func (in inside) enter(ctx context.Context, id string) (*enter.Container, error)
 }
 
 // Open implements executor.Inside.
-func (in inside) Open(ctx context.Context, sessionID string, start *insidepb.Start, progress func(string)) (executor.Process, error) {
+func (in containerAccess) Open(ctx context.Context, sessionID string, start *insidepb.Start, progress func(string)) (executor.Process, error) {
 	ctx, id := in.x.inNamespace(ctx), start.GetContainerId()
 	switch {
 	case start.GetExec() != nil:
@@ -83,7 +83,7 @@ func (in inside) Open(ctx context.Context, sessionID string, start *insidepb.Sta
 	}
 }
 
-func (in inside) exec(ctx context.Context, execID string, start *insidepb.Start) (executor.Process, error) {
+func (in containerAccess) exec(ctx context.Context, execID string, start *insidepb.Start) (executor.Process, error) {
 	id := start.GetContainerId()
 	p, err := in.commandSpec(ctx, id, start.GetExec().GetCommand())
 	if err != nil {
@@ -121,7 +121,7 @@ func startSession(ctx context.Context, cfg session.Config) (executor.Process, er
 }
 
 // commandSpec returns the container's process spec with the overrides in cmd applied.
-func (in inside) commandSpec(ctx context.Context, id string, cmd *insidepb.Command) (*specs.Process, error) {
+func (in containerAccess) commandSpec(ctx context.Context, id string, cmd *insidepb.Command) (*specs.Process, error) {
 	ctx, cancel := context.WithTimeout(ctx, readyTimeout)
 	defer cancel()
 	spec, err := storedSpec(ctx, in.x, id)
@@ -150,17 +150,17 @@ func consoleSize(size *insidepb.Size) *specs.Box {
 }
 
 // Kill implements executor.Inside.
-func (in inside) Kill(ctx context.Context, id string, sig syscall.Signal) error {
+func (in containerAccess) Kill(ctx context.Context, id string, sig syscall.Signal) error {
 	return in.x.kill(ctx, id, sig)
 }
 
 // Resize implements executor.Inside.
-func (in inside) Resize(ctx context.Context, id string, size *insidepb.Size) error {
+func (in containerAccess) Resize(ctx context.Context, id string, size *insidepb.Size) error {
 	return in.ref(id, "").Resize(ctx, size)
 }
 
 // Root implements executor.Inside.
-func (in inside) Root(ctx context.Context, id string) (archive.Root, error) {
+func (in containerAccess) Root(ctx context.Context, id string) (archive.Root, error) {
 	c, err := in.enter(ctx, id)
 	if err != nil {
 		return archive.Root{}, err
@@ -170,7 +170,7 @@ func (in inside) Root(ctx context.Context, id string) (archive.Root, error) {
 }
 
 // Dial implements executor.Inside.
-func (in inside) Dial(ctx context.Context, id, addr string) (executor.Conn, error) {
+func (in containerAccess) Dial(ctx context.Context, id, addr string) (executor.Conn, error) {
 	c, err := in.enter(ctx, id)
 	if err != nil {
 		return nil, err
@@ -180,7 +180,7 @@ func (in inside) Dial(ctx context.Context, id, addr string) (executor.Conn, erro
 }
 
 // Processes implements executor.Inside.
-func (in inside) Processes(ctx context.Context, id string) (*insidepb.ListProcessesResponse, error) {
+func (in containerAccess) Processes(ctx context.Context, id string) (*insidepb.ListProcessesResponse, error) {
 	c, err := in.enter(ctx, id)
 	if err != nil {
 		return nil, err
@@ -194,7 +194,7 @@ func (in inside) Processes(ctx context.Context, id string) (*insidepb.ListProces
 }
 
 // Freeze implements executor.Freezer.
-func (in inside) Freeze(ctx context.Context, id string) error {
+func (in containerAccess) Freeze(ctx context.Context, id string) error {
 	p, err := in.x.process(ctx, id)
 	if err == nil && p.GetStatus() != taskpb.Status_PAUSED {
 		_, err = in.x.tasks().Pause(ctx, &tasks.PauseTaskRequest{ContainerID: id})
@@ -203,7 +203,7 @@ func (in inside) Freeze(ctx context.Context, id string) error {
 }
 
 // Thaw implements executor.Freezer.
-func (in inside) Thaw(ctx context.Context, id string) error {
+func (in containerAccess) Thaw(ctx context.Context, id string) error {
 	p, err := in.x.process(ctx, id)
 	if errdefs.IsNotFound(err) {
 		return in.thawOrphan(id)
@@ -216,7 +216,7 @@ func (in inside) Thaw(ctx context.Context, id string) error {
 
 // thawOrphan thaws a container that containerd has lost track of. With cgroups v1, a frozen
 // container cannot even be killed.
-func (in inside) thawOrphan(id string) error {
+func (in containerAccess) thawOrphan(id string) error {
 	path, thawed := filepath.Join(in.x.host.cgroups, "freezer", in.x.cgroup(id), "freezer.state"), "THAWED"
 	if in.x.host.Unified {
 		path, thawed = filepath.Join(in.x.host.cgroups, in.x.cgroup(id), "cgroup.freeze"), "0"

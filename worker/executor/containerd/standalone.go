@@ -77,7 +77,7 @@ type Exit struct {
 // NewStandalone wraps an executor whose Config.Standalone is set. Call NewStandalone before a managed containerd
 // starts. If a process exited while containerd was down, containerd discards the exit status on startup.
 func NewStandalone(ctx context.Context, x *Executor, store *images.Store) *Standalone {
-	return &Standalone{Freezer: inside{x}, x: x, images: store, missed: missedExits(ctx, x)}
+	return &Standalone{Freezer: containerAccess{x}, x: x, images: store, missed: missedExits(ctx, x)}
 }
 
 // Image returns a local image by name, ID or ID prefix; see [images.Resolve].

@@ -14,8 +14,8 @@ import (
 	"github.com/muster/muster/worker/tasklog"
 )
 
-// attached is a container's main process.
-type attached struct {
+// attachedProcess is a container's main process.
+type attachedProcess struct {
 	Ref
 	input
 	tap *tasklog.Tap
@@ -26,16 +26,16 @@ type attached struct {
 // Attach connects to the main process of a container. runDir is the logger's run directory. stdin
 // is the path of the process's input pipe, or "" to send no input.
 func Attach(ctx context.Context, ref Ref, runDir, stdin string) (executor.Process, error) {
-	return attach(ctx, &attached{Ref: ref}, runDir, stdin)
+	return attach(ctx, &attachedProcess{Ref: ref}, runDir, stdin)
 }
 
 // AttachOnce is like Attach, but the end of the client's input closes the process's input. The process must not have a
 // terminal, because the shim would close the terminal's output along with the input.
 func AttachOnce(ctx context.Context, ref Ref, runDir, stdin string) (executor.Process, error) {
-	return attach(ctx, &attached{Ref: ref, once: true}, runDir, stdin)
+	return attach(ctx, &attachedProcess{Ref: ref, once: true}, runDir, stdin)
 }
 
-func attach(ctx context.Context, a *attached, runDir, stdin string) (_ executor.Process, err error) {
+func attach(ctx context.Context, a *attachedProcess, runDir, stdin string) (_ executor.Process, err error) {
 	if stdin != "" {
 		if a.pipe, err = os.OpenFile(stdin, os.O_WRONLY|unix.O_NONBLOCK, 0); err != nil {
 			return nil, fmt.Errorf("open stdin: %w", err)
@@ -49,7 +49,7 @@ func attach(ctx context.Context, a *attached, runDir, stdin string) (_ executor.
 }
 
 // CloseStdin implements executor.Process. Unless the client used AttachOnce, the input stays open for the next client.
-func (a *attached) CloseStdin(ctx context.Context) error {
+func (a *attachedProcess) CloseStdin(ctx context.Context) error {
 	if !a.once {
 		return nil
 	}
@@ -58,7 +58,7 @@ func (a *attached) CloseStdin(ctx context.Context) error {
 }
 
 // Signal implements executor.Process.
-func (a *attached) Signal(ctx context.Context, sig syscall.Signal) error {
+func (a *attachedProcess) Signal(ctx context.Context, sig syscall.Signal) error {
 	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()
 	_, err := a.Tasks.Kill(ctx, &tasks.KillRequest{ContainerID: a.Container, Signal: uint32(sig)})
@@ -66,7 +66,7 @@ func (a *attached) Signal(ctx context.Context, sig syscall.Signal) error {
 }
 
 // Wait implements executor.Process.
-func (a *attached) Wait(ctx context.Context, out executor.Output) (int32, error) {
+func (a *attachedProcess) Wait(ctx context.Context, out executor.Output) (int32, error) {
 	copied := make(chan struct{})
 	go func() {
 		defer close(copied)
@@ -83,7 +83,7 @@ func (a *attached) Wait(ctx context.Context, out executor.Output) (int32, error)
 }
 
 // Close implements executor.Process.
-func (a *attached) Close(context.Context) error {
+func (a *attachedProcess) Close(context.Context) error {
 	a.close()
 	a.tap.Close()
 	return nil

@@ -15,9 +15,9 @@ func acceptDays(cmd *cobra.Command) {
 	cmd.Flags().VisitAll(func(f *pflag.Flag) {
 		switch {
 		case f.Value.Type() == "duration", f.Name == "since", f.Name == "until":
-			f.Value = rewritten{f.Value, duration.Expand}
+			f.Value = rewritingValue{f.Value, duration.Expand}
 		case f.Name == "filter":
-			f.Value = rewritten{f.Value, expandFilter}
+			f.Value = rewritingValue{f.Value, expandFilter}
 		}
 	})
 	for _, c := range cmd.Commands() {
@@ -33,11 +33,11 @@ func expandFilter(filter string) string {
 	return filter
 }
 
-// rewritten is a flag value that rewrites its text before it is parsed.
-type rewritten struct {
+// rewritingValue is a flag value that rewrites its text before it is parsed.
+type rewritingValue struct {
 	pflag.Value
 	rewrite func(string) string
 }
 
 // Set implements [pflag.Value].
-func (v rewritten) Set(text string) error { return v.Value.Set(v.rewrite(text)) }
+func (v rewritingValue) Set(text string) error { return v.Value.Set(v.rewrite(text)) }

@@ -58,18 +58,18 @@ type versionRow struct {
 	Nodes   int
 }
 
-// checkup is the result of a health check. The cluster is nil if there is no quorum.
-type checkup struct {
+// healthResult is the result of a health check. The cluster is nil if there is no quorum.
+type healthResult struct {
 	report  healthreport.Report
 	cluster *clusterpb.Cluster
 }
 
-func checkHealth(ctx context.Context, conn grpc.ClientConnInterface) (checkup, error) {
+func checkHealth(ctx context.Context, conn grpc.ClientConnInterface) (healthResult, error) {
 	h, err := quorumpb.NewHealthServiceClient(conn).GetHealth(ctx, &quorumpb.GetHealthRequest{})
 	if err != nil {
-		return checkup{}, err
+		return healthResult{}, err
 	}
-	c := checkup{report: healthreport.Of(h)}
+	c := healthResult{report: healthreport.Of(h)}
 	if healthreport.HasQuorum(c.report) {
 		c.cluster, _ = ui.GetCluster(ctx, conn, detailTimeout) // the report is useful without it
 	}
@@ -77,7 +77,7 @@ func checkHealth(ctx context.Context, conn grpc.ClientConnInterface) (checkup, e
 }
 
 // findings returns the problems, errors first.
-func (c checkup) findings(r *ui.Request) (all []Finding) {
+func (c healthResult) findings(r *ui.Request) (all []Finding) {
 	backups := ui.Link{Text: "Backups", Path: "/backups"}
 	for _, p := range c.report.Problems {
 		f := Finding{Severity: ui.Status{Text: p.Severity, Tone: toneOf(p)}, Message: human.Printable(p.Message)}
@@ -146,7 +146,7 @@ func loadHealth(ctx context.Context, r *ui.Request, s *ui.Subject) (any, error) 
 	return v, nil
 }
 
-func (c checkup) managerRow(m healthreport.Manager) managerRow {
+func (c healthResult) managerRow(m healthreport.Manager) managerRow {
 	row := managerRow{
 		Cells: healthreport.Format(m, human.Size), Link: ui.Link{Text: human.Printable(m.Hostname)},
 		ID: m.ID, Addr: human.Printable(m.Addr), Version: human.Printable(m.Version), Tones: make(map[string]string),

@@ -29,7 +29,7 @@ type Monitor struct {
 type cachedCheck struct {
 	started time.Time
 	running bool
-	result  checkup
+	result  healthResult
 }
 
 // Findings returns the problems of the most recent health check, errors first, and starts a new check in the background
@@ -69,7 +69,7 @@ func (m *Monitor) refresh(ctx context.Context, r *ui.Request) (c *cachedCheck, f
 	c.started, c.running = time.Now(), true
 	conn := r.Conn
 	ui.Background(r.Log, func() {
-		var result checkup
+		var result healthResult
 		defer func() {
 			m.mu.Lock()
 			defer m.mu.Unlock()

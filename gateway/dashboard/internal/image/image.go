@@ -30,7 +30,7 @@ func findAll(ctx context.Context, r *ui.Request) (*ui.Subject, error) {
 }
 
 type table struct {
-	ui.List[*stored]
+	ui.List[*storedImage]
 	Sum string
 }
 
@@ -43,7 +43,7 @@ func loadList(ctx context.Context, r *ui.Request, s *ui.Subject) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	all = slices.DeleteFunc(all, func(i *stored) bool { return selected != nil && !slices.Contains(i.nodes, selected) })
+	all = slices.DeleteFunc(all, func(i *storedImage) bool { return selected != nil && !slices.Contains(i.nodes, selected) })
 	var sum int64
 	for _, i := range all {
 		sum += i.bytes
@@ -57,7 +57,7 @@ func find(ctx context.Context, r *ui.Request) (*ui.Subject, error) {
 }
 
 type copies struct {
-	*stored
+	*storedImage
 	Copies ui.List[copyRow]
 }
 
@@ -73,7 +73,7 @@ func loadDetails(ctx context.Context, r *ui.Request, s *ui.Subject) (any, error)
 	if err != nil {
 		return nil, err
 	}
-	at := slices.IndexFunc(all, func(i *stored) bool { return i.Digest == r.Name })
+	at := slices.IndexFunc(all, func(i *storedImage) bool { return i.Digest == r.Name })
 	if at < 0 {
 		return nil, fmt.Errorf("no node has an image with the digest %s: %w", text.Quote(r.Name), errdefs.ErrNotFound)
 	}
@@ -90,7 +90,7 @@ func loadDetails(ctx context.Context, r *ui.Request, s *ui.Subject) (any, error)
 	return copies{i, ui.Paginate(r, rows)}, nil
 }
 
-func confirmation(i *stored) string {
+func confirmation(i *storedImage) string {
 	var names []string
 	for _, n := range i.nodes {
 		if lifecycle.Connected(n) {

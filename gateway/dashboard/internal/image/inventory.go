@@ -18,8 +18,8 @@ import (
 	"github.com/muster/muster/proto/pod"
 )
 
-// stored is an image with its copies on all nodes.
-type stored struct {
+// storedImage is an image with its copies on all nodes.
+type storedImage struct {
 	Digest string
 	// Names are the image's tags, or its repositories if it has no tag.
 	Names []string
@@ -37,14 +37,14 @@ type stored struct {
 }
 
 // Link links to the image's page.
-func (i *stored) Link() ui.Link { return link(i.Digest, i.Names) }
+func (i *storedImage) Link() ui.Link { return link(i.Digest, i.Names) }
 
 func link(digest string, names []string) ui.Link {
 	return ui.Link{Text: cmp.Or(human.Printable(strings.Join(names, ", ")), human.NoTag), Path: "/images/" + url.PathEscape(digest)}
 }
 
 // ID returns the short form of the digest, as in "image ls".
-func (i *stored) ID() string { return shortID(i.Digest) }
+func (i *storedImage) ID() string { return shortID(i.Digest) }
 
 func shortID(digest string) string {
 	_, hex, _ := strings.Cut(digest, ":")
@@ -52,10 +52,10 @@ func shortID(digest string) string {
 }
 
 // Size returns the size of the largest copy. Copies differ if nodes have different platforms.
-func (i *stored) Size() string { return human.Size(i.bytes) }
+func (i *storedImage) Size() string { return human.Size(i.bytes) }
 
 // Status describes the image's use by services. The cluster does not record its use by standalone containers.
-func (i *stored) Status() ui.Status {
+func (i *storedImage) Status() ui.Status {
 	switch {
 	case len(i.Services) > 0:
 		return ui.Status{Text: "in use", Tone: ui.Good}
@@ -65,13 +65,13 @@ func (i *stored) Status() ui.Status {
 	return ui.Status{Text: "no services", Tone: ui.Idle}
 }
 
-func (i *stored) Texts() []string {
+func (i *storedImage) Texts() []string {
 	return slices.Concat([]string{i.Digest, i.Status().Text}, i.Names, i.Nodes.Texts(), i.Services.Texts(), i.Rollbacks.Texts())
 }
 
 // inventory returns the images that the nodes have reported to the managers, ordered by name. It queries no node, so
 // the result is complete even while nodes are down.
-func inventory(ctx context.Context, r *ui.Request, s *ui.Subject) ([]*stored, error) {
+func inventory(ctx context.Context, r *ui.Request, s *ui.Subject) ([]*storedImage, error) {
 	services, err := client.ListServices(ctx, r.Services())
 	if err != nil {
 		return nil, err
@@ -94,15 +94,15 @@ func inventory(ctx context.Context, r *ui.Request, s *ui.Subject) ([]*stored, er
 		i.Services = ui.ServiceLinks(now)
 		i.Rollbacks = ui.ServiceLinks(slices.DeleteFunc(earlier.of(keys), func(name string) bool { return slices.Contains(now, name) }))
 	}
-	slices.SortFunc(all, func(a, b *stored) int {
+	slices.SortFunc(all, func(a, b *storedImage) int {
 		return cmp.Or(slices.Compare(a.Names, b.Names), cmp.Compare(a.Digest, b.Digest))
 	})
 	return all, nil
 }
 
 // mergeReports merges the reports of all nodes by digest.
-func mergeReports(s *ui.Subject) []*stored {
-	byDigest := make(map[string]*stored)
+func mergeReports(s *ui.Subject) []*storedImage {
+	byDigest := make(map[string]*storedImage)
 	for _, n := range s.SortedNodes() {
 		link := s.NodeLink(n.GetId())
 		if lifecycle.Down(n) {
@@ -111,7 +111,7 @@ func mergeReports(s *ui.Subject) []*stored {
 		for _, reported := range n.GetImages() {
 			i := byDigest[reported.GetDigest()]
 			if i == nil {
-				i = &stored{Digest: reported.GetDigest(), loaded: make(map[string]bool)}
+				i = &storedImage{Digest: reported.GetDigest(), loaded: make(map[string]bool)}
 				byDigest[i.Digest] = i
 			}
 			if len(i.nodes) == 0 || i.nodes[len(i.nodes)-1] != n {

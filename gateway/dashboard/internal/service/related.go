@@ -20,16 +20,16 @@ import (
 // maxNamed is the number of related objects of one kind that a heading or a prompt names.
 const maxNamed = 5
 
-// mounted describes the named volumes of a service.
-type mounted struct {
+// mountedVolumes describes the named volumes of a service.
+type mountedVolumes struct {
 	names []string
 	// nodes maps each of the first maxNamed volume names to the nodes that store the volume. It covers only the volumes
 	// that the user may read.
 	nodes map[string][]string
 }
 
-func volumesOf(ctx context.Context, r *ui.Request, s *ui.Subject) mounted {
-	m := mounted{nodes: make(map[string][]string)}
+func volumesOf(ctx context.Context, r *ui.Request, s *ui.Subject) mountedVolumes {
+	m := mountedVolumes{nodes: make(map[string][]string)}
 	for t := range spec.NextTasks(s.Service, slices.Values(s.Tasks), slices.Values([]*clusterpb.Node{})) {
 		m.names = append(m.names, spec.VolumesOf(t, nil)...)
 	}
@@ -45,14 +45,14 @@ func volumesOf(ctx context.Context, r *ui.Request, s *ui.Subject) mounted {
 	return m
 }
 
-func (m mounted) describe(name string) string {
+func (m mountedVolumes) describe(name string) string {
 	if len(m.nodes[name]) == 0 {
 		return name
 	}
 	return name + " (on " + text.List(m.nodes[name], maxNamed) + ")"
 }
 
-func facts(row Row, volumes mounted) []ui.Fact {
+func facts(row Row, volumes mountedVolumes) []ui.Fact {
 	svc := row.View.GetService()
 	all := []ui.Fact{
 		{Name: "Stack", Value: row.Stack},
@@ -103,7 +103,7 @@ func AnonymousVolumes(svc *clusterpb.Service) []string {
 }
 
 // removalPrompt names the data and the traffic that the removal of a service affects.
-func removalPrompt(row Row, volumes mounted) string {
+func removalPrompt(row Row, volumes mountedVolumes) string {
 	svc := row.View.GetService()
 	lines := []string{"Remove " + svc.GetSpec().GetName() + " and stop all of its tasks?", "Its history and its logs are deleted."}
 	add := func(heading string, names []string) {

@@ -73,7 +73,7 @@ func isScalable(svc *clusterpb.Service) bool {
 
 // serviceActions returns the actions available for a service in its current state. They use the
 // service ID, so they never affect a later service with the same name.
-func serviceActions(row Row, volumes mounted) (all []ui.Action) {
+func serviceActions(row Row, volumes mountedVolumes) (all []ui.Action) {
 	svc := row.View.GetService()
 	offer := func(possible bool, verb string, a ui.Action) {
 		if possible {

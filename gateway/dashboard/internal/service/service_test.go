@@ -73,7 +73,7 @@ func TestServiceOfAKubernetesObjectOffersOnlyPermittedActions(t *testing.T) {
 	svc.SpecVersion, svc.History = 2, []*clusterpb.SpecRecord{{Number: 1, SpecVersion: 1, Spec: replicatedService().GetSpec()}}
 	for _, want := range []string{"Roll back, Scale, Restart, Remove", "Scale, Restart"} {
 		var labels []string
-		for _, a := range serviceActions(RowOf(&controlpb.ServiceView{Service: svc}), mounted{}) {
+		for _, a := range serviceActions(RowOf(&controlpb.ServiceView{Service: svc}), mountedVolumes{}) {
 			labels = append(labels, a.Label)
 		}
 		if got := strings.Join(labels, ", "); got != want {
@@ -82,7 +82,7 @@ func TestServiceOfAKubernetesObjectOffersOnlyPermittedActions(t *testing.T) {
 		svc.Spec.Labels = map[string]string{kubename.OwnerLabel: "deployments/web", stack.Label: "shop"}
 	}
 	hint := ui.Plain("Managed by Kubernetes", "kubectl -n shop edit deployments/web")
-	if got := facts(RowOf(&controlpb.ServiceView{Service: svc}), mounted{}); !slices.Contains(got, hint) {
+	if got := facts(RowOf(&controlpb.ServiceView{Service: svc}), mountedVolumes{}); !slices.Contains(got, hint) {
 		t.Errorf("facts = %v, want %v", got, hint)
 	}
 }

@@ -36,7 +36,7 @@ const (
 	maxQuote = 200
 )
 
-type planned struct {
+type planResult struct {
 	Plan     *plan
 	Problems []problem
 }
@@ -53,9 +53,9 @@ func loadPlan(ctx context.Context, r *ui.Request, _ *ui.Subject) (any, error) {
 	_, p, err := planDeploy(ctx, r, r.Form)
 	rejected, ok := errors.AsType[rejection](err)
 	if !ok {
-		return planned{Plan: p}, err
+		return planResult{Plan: p}, err
 	}
-	var data planned
+	var data planResult
 	lines := strings.Split(string(textfile.Decode([]byte(r.Form.Get("compose")))), "\n")
 	for _, message := range ui.First(maxProblems, rejected.messages) {
 		found := problem{Message: inFormTerms(message)}

@@ -68,7 +68,7 @@ func (t *tunnel) RoundTrip(r *http.Request) (*http.Response, error) {
 		return nil, fmt.Errorf("the builder did not respond: %w", err)
 	}
 	if resp.StatusCode == http.StatusSwitchingProtocols {
-		resp.Body = upgraded{io.NopCloser(in), out}
+		resp.Body = upgradedConn{io.NopCloser(in), out}
 		return resp, <-written
 	}
 	t.body, resp.Body = resp.Body, io.NopCloser(t)
@@ -100,8 +100,8 @@ func (t *tunnel) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// upgraded is the connection after a protocol upgrade.
-type upgraded struct {
+// upgradedConn is the connection after a protocol upgrade.
+type upgradedConn struct {
 	io.ReadCloser
 	io.Writer
 }

@@ -16,7 +16,7 @@ import (
 // environment is a container's environment file. It contains all values that can change without a change of the pod
 // template. These include the labels and annotations of a bare Pod.
 type environment struct {
-	material
+	sourceSummary
 	used    bool
 	content []byte
 }
@@ -32,7 +32,7 @@ func (e *environment) set(name string, text []byte) {
 func (b *builder) addEnv(out *clusterpb.ContainerSpec, c *corev1.Container, path *field.Path) {
 	env := &environment{used: len(c.EnvFrom) > 0}
 	for _, from := range c.EnvFrom {
-		data := b.read(&env.material, envSource(from))
+		data := b.read(&env.sourceSummary, envSource(from))
 		for _, key := range slices.Sorted(maps.Keys(data)) {
 			env.set(from.Prefix+key, data[key])
 		}
@@ -49,7 +49,7 @@ func (b *builder) addEnv(out *clusterpb.ContainerSpec, c *corev1.Container, path
 		// In Kubernetes, the last definition of a variable wins. Remove an earlier definition from the spec, because it
 		// would override the environment file.
 		out.Env = slices.DeleteFunc(out.GetEnv(), func(entry string) bool { return strings.HasPrefix(entry, e.Name+"=") })
-		v, ok := b.valueFrom(&env.material, e.ValueFrom, c, path.Child("env").Index(i).Child("valueFrom"))
+		v, ok := b.valueFrom(&env.sourceSummary, e.ValueFrom, c, path.Child("env").Index(i).Child("valueFrom"))
 		if v.perTask {
 			out.Env = append(out.Env, e.Name+"="+v.text)
 			continue
@@ -59,7 +59,7 @@ func (b *builder) addEnv(out *clusterpb.ContainerSpec, c *corev1.Container, path
 		}
 	}
 	if env.used {
-		ref := b.declare(&env.material, &clusterpb.FileSpec{Name: names.File(b.service, "env", c.Name)}, env.content, path.Child("env"))
+		ref := b.declare(&env.sourceSummary, &clusterpb.FileSpec{Name: names.File(b.service, "env", c.Name)}, env.content, path.Child("env"))
 		ref.Env = true
 		out.Files = append(out.Files, ref)
 		b.out.NoRoll = append(b.out.NoRoll, ref.GetName())
@@ -67,7 +67,7 @@ func (b *builder) addEnv(out *clusterpb.ContainerSpec, c *corev1.Container, path
 }
 
 // valueFrom returns the value of a variable, or false if it has none.
-func (b *builder) valueFrom(m *material, from *corev1.EnvVarSource, c *corev1.Container, path *field.Path) (value, bool) {
+func (b *builder) valueFrom(m *sourceSummary, from *corev1.EnvVarSource, c *corev1.Container, path *field.Path) (value, bool) {
 	if from.FieldRef != nil {
 		return b.field(from.FieldRef, path.Child("fieldRef")), true
 	}

@@ -39,7 +39,7 @@ func asProjected(v corev1.VolumeSource) *corev1.ProjectedVolumeSource {
 
 // tree is a projected volume, or its subPath, as one container mounts it.
 type tree struct {
-	material
+	sourceSummary
 	target string
 	// partial is set for a subPath, which Kubernetes does not update in running pods.
 	partial bool
@@ -56,7 +56,7 @@ type treeFile struct {
 }
 
 func (b *builder) project(v *corev1.ProjectedVolumeSource, c *corev1.Container, at *field.Path) *tree {
-	t := &tree{material: material{binary: true}, files: make(map[string]treeFile), path: at}
+	t := &tree{sourceSummary: sourceSummary{binary: true}, files: make(map[string]treeFile), path: at}
 	add := func(name string, content value, mode *int32) {
 		t.files[path.Clean(name)] = treeFile{content, *cmp.Or(mode, v.DefaultMode, new(corev1.ProjectedVolumeSourceDefaultMode))}
 		t.perTask = t.perTask || content.perTask
@@ -64,7 +64,7 @@ func (b *builder) project(v *corev1.ProjectedVolumeSource, c *corev1.Container, 
 	for _, p := range v.Sources {
 		if p.DownwardAPI != nil {
 			for _, item := range p.DownwardAPI.Items {
-				content, _ := b.valueFrom(&t.material, &corev1.EnvVarSource{FieldRef: item.FieldRef, ResourceFieldRef: item.ResourceFieldRef}, c, at)
+				content, _ := b.valueFrom(&t.sourceSummary, &corev1.EnvVarSource{FieldRef: item.FieldRef, ResourceFieldRef: item.ResourceFieldRef}, c, at)
 				add(item.Path, content, item.Mode)
 			}
 		}
@@ -72,7 +72,7 @@ func (b *builder) project(v *corev1.ProjectedVolumeSource, c *corev1.Container, 
 		if s.name == "" {
 			continue
 		}
-		data := b.read(&t.material, s)
+		data := b.read(&t.sourceSummary, s)
 		if len(items) == 0 {
 			for key, content := range data {
 				add(key, value{text: string(content)}, nil)
@@ -134,7 +134,7 @@ func (b *builder) declareTree(t *tree, container string) *clusterpb.FileReferenc
 	content, err := configtree.Build(files)
 	b.report.Check(t.path, err)
 	name := names.File(b.service, "vol", container, t.target, strconv.FormatBool(t.perTask))
-	ref := b.declare(&t.material, &clusterpb.FileSpec{Name: name, Tree: true, Template: t.perTask}, content, t.path)
+	ref := b.declare(&t.sourceSummary, &clusterpb.FileSpec{Name: name, Tree: true, Template: t.perTask}, content, t.path)
 	ref.Target = t.target
 	if t.partial {
 		b.out.NoRoll = append(b.out.NoRoll, name)

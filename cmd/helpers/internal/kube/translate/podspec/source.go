@@ -57,8 +57,8 @@ func projectionSource(p corev1.VolumeProjection) (source, []corev1.KeyToPath) {
 	return source{kinds.ConfigMaps, ref.Name, isTrue(ref.Optional)}, ref.Items
 }
 
-// material describes the sources of one secret or config.
-type material struct {
+// sourceSummary describes the sources of one secret or config.
+type sourceSummary struct {
 	// secret is set if any source is a Secret.
 	secret bool
 	// missing is the first reason why the content is incomplete.
@@ -67,12 +67,12 @@ type material struct {
 	binary bool
 }
 
-func (m *material) fail(format string, args ...any) {
+func (m *sourceSummary) fail(format string, args ...any) {
 	m.missing = cmp.Or(m.missing, fmt.Sprintf(format, args...))
 }
 
 // key returns one value of a source's data.
-func (m *material) key(s source, data map[string][]byte, key string) ([]byte, bool) {
+func (m *sourceSummary) key(s source, data map[string][]byte, key string) ([]byte, bool) {
 	text, ok := data[key]
 	if !ok && !s.optional {
 		m.fail("%s has no key %q", s, key)
@@ -81,7 +81,7 @@ func (m *material) key(s source, data map[string][]byte, key string) ([]byte, bo
 }
 
 // read returns the data of a source, or nil if it does not exist.
-func (b *builder) read(m *material, s source) map[string][]byte {
+func (b *builder) read(m *sourceSummary, s source) map[string][]byte {
 	if s.resource == kinds.Secrets {
 		m.secret = true
 		if secret := objects.Get[*corev1.Secret](b.objects, s.name); secret != nil {
@@ -107,7 +107,7 @@ func (b *builder) read(m *material, s source) map[string][]byte {
 
 // declare adds a secret or config to the translation, and returns a reference to it. If a source is missing, the pods
 // are blocked, and an existing file keeps its content.
-func (b *builder) declare(m *material, f *clusterpb.FileSpec, content []byte, path *field.Path) *clusterpb.FileReference {
+func (b *builder) declare(m *sourceSummary, f *clusterpb.FileSpec, content []byte, path *field.Path) *clusterpb.FileReference {
 	f.Kind, f.Labels = file.Config, names.Labels(b.objects.Namespace, b.Resource, b.Name)
 	if m.secret {
 		f.Kind = file.Secret

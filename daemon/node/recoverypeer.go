@@ -21,9 +21,9 @@ import (
 	"github.com/muster/muster/raftstore"
 )
 
-// survivor implements SurvivorService, the member's side of a recovery run by another node. See
+// recoveryPeer implements SurvivorService, the member's side of a recovery run by another node. See
 // manager/recovery/DESIGN.md.
-type survivor struct {
+type recoveryPeer struct {
 	recoverypb.UnimplementedSurvivorServiceServer
 
 	member    *member
@@ -34,8 +34,8 @@ type survivor struct {
 	stopped bool
 }
 
-// newSurvivor reads the last recovery notice and discards the raft log if the notice marks the log as outdated.
-func newSurvivor(m *member) (*survivor, error) {
+// newRecoveryPeer reads the last recovery notice and discards the raft log if the notice marks the log as outdated.
+func newRecoveryPeer(m *member) (*recoveryPeer, error) {
 	cfg := &m.node.cfg
 	notice, err := recovery.ReadNotice(cfg.StateDir)
 	if err != nil {
@@ -51,21 +51,21 @@ func newSurvivor(m *member) (*survivor, error) {
 			return nil, err
 		}
 	}
-	s := &survivor{member: m, announced: wait.NewSignal()}
+	s := &recoveryPeer{member: m, announced: wait.NewSignal()}
 	s.notice.Store(&notice)
 	return s, nil
 }
 
 // stop prevents further notices from being saved, because the directory now belongs to the next
 // member.
-func (s *survivor) stop() {
+func (s *recoveryPeer) stop() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.stopped = true
 }
 
 // epoch returns the epoch of the latest recovery known to this node from any source.
-func (s *survivor) epoch() uint64 {
+func (s *recoveryPeer) epoch() uint64 {
 	settings, _ := s.member.gossip.last()
 	epoch := max(s.notice.Load().Epoch, settings.GetEpoch())
 	if store := s.member.store; store != nil {
@@ -75,13 +75,13 @@ func (s *survivor) epoch() uint64 {
 }
 
 // recovery implements [worker.Config.Recovery].
-func (s *survivor) recovery() (epoch uint64, managers []string) {
+func (s *recoveryPeer) recovery() (epoch uint64, managers []string) {
 	return s.epoch(), s.notice.Load().Managers
 }
 
 // acceptsRaft reports whether to accept raft traffic from a manager. It rejects a manager that may
 // still lead or vote with a log from before the last recovery.
-func (s *survivor) acceptsRaft(nodeID string) bool {
+func (s *recoveryPeer) acceptsRaft(nodeID string) bool {
 	store, epoch := s.member.store, s.epoch()
 	if settings, _ := s.member.gossip.last(); epoch == 0 || settings.GetEpoch() == epoch && slices.Contains(settings.GetManagerIds(), nodeID) {
 		return true
@@ -93,7 +93,7 @@ func (s *survivor) acceptsRaft(nodeID string) bool {
 }
 
 // progress returns this node's recovery epoch and log position.
-func (s *survivor) progress() *recoverypb.ProbeResponse {
+func (s *recoveryPeer) progress() *recoverypb.ProbeResponse {
 	m := s.member
 	r := &recoverypb.ProbeResponse{Epoch: s.epoch(), Index: m.machine.Plane.Index()}
 	if m.store != nil {
@@ -105,7 +105,7 @@ func (s *survivor) progress() *recoverypb.ProbeResponse {
 }
 
 // Probe implements SurvivorService.
-func (s *survivor) Probe(_ context.Context, req *recoverypb.ProbeRequest) (*recoverypb.ProbeResponse, error) {
+func (s *recoveryPeer) Probe(_ context.Context, req *recoverypb.ProbeRequest) (*recoverypb.ProbeResponse, error) {
 	m, r := s.member, s.progress()
 	settings, _ := m.gossip.last()
 	r.RemovedNodes, r.Tasks = settings.GetRemovedNodes(), make(map[string]string)
@@ -125,7 +125,7 @@ func (s *survivor) Probe(_ context.Context, req *recoverypb.ProbeRequest) (*reco
 }
 
 // ListLoggedEvents implements SurvivorService.
-func (s *survivor) ListLoggedEvents(_ context.Context, req *recoverypb.ListLoggedEventsRequest) (*recoverypb.ListLoggedEventsResponse, error) {
+func (s *recoveryPeer) ListLoggedEvents(_ context.Context, req *recoverypb.ListLoggedEventsRequest) (*recoverypb.ListLoggedEventsResponse, error) {
 	if s.member.store == nil {
 		return nil, call.WithReason(fmt.Errorf("this node is a worker, which has no log: %w", errdefs.ErrFailedPrecondition), call.ReasonOnWorker)
 	}
@@ -138,7 +138,7 @@ func (s *survivor) ListLoggedEvents(_ context.Context, req *recoverypb.ListLogge
 const maxAnnounced = 100
 
 // Announce implements SurvivorService.
-func (s *survivor) Announce(ctx context.Context, req *recoverypb.AnnounceRequest) (*recoverypb.AnnounceResponse, error) {
+func (s *recoveryPeer) Announce(ctx context.Context, req *recoverypb.AnnounceRequest) (*recoverypb.AnnounceResponse, error) {
 	malformed := func(addr string) bool { _, err := netip.ParseAddrPort(addr); return err != nil }
 	if req.GetEpoch() == 0 || len(req.GetManagers()) > maxAnnounced || slices.ContainsFunc(req.GetManagers(), malformed) {
 		return nil, fmt.Errorf("an announcement must contain an epoch and the IP:PORT of at most %d managers: %w", maxAnnounced, errdefs.ErrInvalidArgument)
@@ -168,7 +168,7 @@ func (s *survivor) Announce(ctx context.Context, req *recoverypb.AnnounceRequest
 }
 
 // keep saves a notice, unless this node has seen a later epoch.
-func (s *survivor) keep(notice recovery.Notice) error {
+func (s *recoveryPeer) keep(notice recovery.Notice) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.stopped {
@@ -197,7 +197,7 @@ func leaveRaftGroup(ctx context.Context, n *Node) {
 	if m == nil {
 		return
 	}
-	switch notice := m.survivor.notice.Load(); {
+	switch notice := m.recoveryPeer.notice.Load(); {
 	case notice.Removed:
 		n.log.ErrorContext(ctx, "halting this manager", "err", notice.Refusal())
 		n.halted.set(notice.Refusal())

@@ -6,15 +6,15 @@ import "time"
 // terminate their lines.
 const partialLineTimeout = time.Second
 
-// unfinished tracks the pipes that have a buffered partial line. It records when each line started
+// partialLines tracks the pipes that have a buffered partial line. It records when each line started
 // waiting, and when to check the pipes next. The zero value is empty.
-type unfinished struct {
+type partialLines struct {
 	since     map[*pipe]time.Time
 	nextCheck time.Time
 }
 
-// note records whether a pipe has a partial line after a read.
-func (u *unfinished) note(p *pipe, now time.Time) {
+// update records whether a pipe has a partial line after a read.
+func (u *partialLines) update(p *pipe, now time.Time) {
 	if len(p.rest) == 0 {
 		u.remove(p)
 		return
@@ -31,10 +31,10 @@ func (u *unfinished) note(p *pipe, now time.Time) {
 	u.since[p] = now
 }
 
-func (u *unfinished) remove(p *pipe) { delete(u.since, p) }
+func (u *partialLines) remove(p *pipe) { delete(u.since, p) }
 
 // due removes and returns the pipes whose partial line has waited for partialLineTimeout.
-func (u *unfinished) due(now time.Time) (pipes []*pipe) {
+func (u *partialLines) due(now time.Time) (pipes []*pipe) {
 	if len(u.since) == 0 || now.Before(u.nextCheck) {
 		return nil
 	}
@@ -54,7 +54,7 @@ func (u *unfinished) due(now time.Time) (pipes []*pipe) {
 
 // wait returns the time until the next pipe is due, as an epoll timeout in milliseconds. It returns
 // -1 if there are none.
-func (u *unfinished) wait(now time.Time) int {
+func (u *partialLines) wait(now time.Time) int {
 	if len(u.since) == 0 {
 		return -1
 	}
@@ -63,7 +63,7 @@ func (u *unfinished) wait(now time.Time) int {
 
 // writeUnfinished stores overdue partial lines as pieces.
 func (l *logger) writeUnfinished(now time.Time) {
-	for _, p := range l.unfinished.due(now) {
+	for _, p := range l.partialLines.due(now) {
 		l.write(p, p.finish(l.out[:0], now))
 	}
 }

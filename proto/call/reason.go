@@ -28,6 +28,8 @@ const (
 	ReasonImageUnresolved Reason = "IMAGE_UNRESOLVED"
 	// ReasonNameTaken means that another object has the name. The subject is that object, such as "service web".
 	ReasonNameTaken Reason = "NAME_TAKEN"
+	// ReasonPlatformMissing means that the node has the image, but not for the requested platform.
+	ReasonPlatformMissing Reason = "PLATFORM_MISSING"
 )
 
 // reasoned is an error with a reason. The state machine must not import this package, so its errors implement this

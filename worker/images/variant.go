@@ -14,6 +14,7 @@ import (
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
 	"github.com/muster/muster/internal/text"
+	"github.com/muster/muster/proto/call"
 	controlpb "github.com/muster/muster/proto/control/v1"
 )
 
@@ -143,8 +144,9 @@ func selectVariant(ctx context.Context, cs content.Store, record images.Image, p
 		}
 	}
 	if platform != "" && !order.Match(best.platform) {
-		return variant{}, errdefs.ErrNotFound.WithMessage(fmt.Sprintf("image %s was found but does not provide the specified platform (%s): this node stores it for %s",
+		err = errdefs.ErrNotFound.WithMessage(fmt.Sprintf("image %s was found but does not provide the specified platform (%s): this node stores it for %s",
 			displayName(record), platforms.Format(wanted), strings.Join(have, ", ")))
+		return variant{}, call.WithReason(err, call.ReasonPlatformMissing)
 	}
 	return best, nil
 }

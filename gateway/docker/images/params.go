@@ -10,6 +10,7 @@ import (
 
 	"github.com/muster/muster/gateway/docker/rest"
 	"github.com/muster/muster/internal/text"
+	"github.com/muster/muster/proto/call"
 	"github.com/muster/muster/proto/image"
 )
 
@@ -48,7 +49,7 @@ func platformsOf(c *rest.Call) (list []string) {
 // missing is like [rest.Missing], but keeps the original message if the image exists and only lacks the requested
 // platform.
 func missing(err error, name string) error {
-	if err != nil && strings.Contains(err.Error(), "does not provide the specified platform") {
+	if call.ReasonOf(err) == call.ReasonPlatformMissing {
 		return err
 	}
 	return rest.Missing(err, "image", name)

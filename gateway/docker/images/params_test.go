@@ -5,7 +5,10 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/containerd/errdefs"
+
 	"github.com/muster/muster/gateway/docker/rest"
+	"github.com/muster/muster/proto/call"
 	"github.com/muster/muster/proto/image"
 )
 
@@ -32,4 +35,15 @@ func FuzzPlatform(f *testing.F) {
 			t.Error(err)
 		}
 	})
+}
+
+func TestMissingPlatformKeepsItsMessage(t *testing.T) {
+	for want, err := range map[string]error{
+		"reworded":           call.WithReason(errdefs.ErrNotFound.WithMessage("reworded"), call.ReasonPlatformMissing),
+		"No such image: app": errdefs.ErrNotFound.WithMessage("does not provide the specified platform"),
+	} {
+		if got := rest.ErrorOf(missing(err, "app")); got.Status != http.StatusNotFound || got.Message != want {
+			t.Errorf("got %d %s, want 404 %s", got.Status, got.Message, want)
+		}
+	}
 }

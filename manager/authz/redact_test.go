@@ -1,11 +1,14 @@
 package authz
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/muster/muster/manager/api/apitest"
+	"github.com/muster/muster/proto/access"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
+	"github.com/muster/muster/proto/event"
 	raftpb "github.com/muster/muster/proto/raft/v1"
 	whypb "github.com/muster/muster/proto/why/v1"
 )
@@ -46,6 +49,19 @@ func TestMessageTextIsRedacted(t *testing.T) {
 		list := &controlpb.ListTasksResponse{Tasks: []*clusterpb.Task{stored}}
 		if err := s.Response(list); err != nil || list.GetTasks()[0].GetStatus().GetErr() != want || stored.GetStatus().GetErr() != text {
 			t.Errorf("%v, %v; want %q, and the state's task unchanged: %v", list, err, want, stored)
+		}
+	}
+}
+
+// TestDenialHidesTheName fails if package access rewords a denial so that concealedError no longer finds the name.
+func TestDenialHidesTheName(t *testing.T) {
+	s := NewScope(apitest.New(t).State(), parse(t, new(clusterpb.User), `name:"alice" grants{role:ROLE_DEPLOYER stack:"shop"}`))
+	for kind, p := range map[string]access.Permission{
+		event.Service: access.UpdateService, event.Network: access.UseNetwork, event.Secret: access.UseFile, event.Config: access.UseFile,
+	} {
+		err := s.check(p, access.Object{Kind: kind, Name: "vault"})
+		if err == nil || strings.Contains(err.Error(), "vault") || !strings.Contains(err.Error(), hidden) {
+			t.Errorf("%s: got %v, want a denial without the name", kind, err)
 		}
 	}
 }

@@ -23,7 +23,7 @@ func unblocked(s *state.State, groups []*group, now time.Time) (ready []*group, 
 		g.tasks = slices.DeleteFunc(g.tasks, func(t *clusterpb.Task) bool {
 			o := waits(t)
 			if o.Text != "" {
-				changes = append(changes, g.recordPendingReason(t, o.Text, now)...)
+				changes = append(changes, g.recordPendingReason(t, pendingReason{text: o.Text}, now)...)
 			}
 			return o.Text != ""
 		})

@@ -7,19 +7,27 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
 // noSuitableNode starts the reason of a task that every node has rejected. Older clients match on this text.
 const noSuitableNode = "no suitable node"
 
+// pendingReason is the reason why a task is pending. Most reasons have no code.
+type pendingReason struct {
+	text string
+	code clusterpb.TaskStatus_Reason
+}
+
 // explain returns the reason why no node can take a task of the group. The "rejections" argument counts the nodes
 // by reason.
-func (g *group) explain(rejections map[reason]int) string {
+func (g *group) explain(rejections map[reason]int) pendingReason {
 	if g.broken != nil {
-		return g.broken.Error()
+		return pendingReason{text: g.broken.Error()}
 	}
 	if len(rejections) == 0 {
-		return noSuitableNode + ": the cluster has none"
+		return pendingReason{noSuitableNode + ": the cluster has none", clusterpb.TaskStatus_REASON_NO_SUITABLE_NODE}
 	}
 	reasons := slices.SortedFunc(maps.Keys(rejections), func(a, b reason) int {
 		return cmp.Or(cmp.Compare(rejections[b], rejections[a]), cmp.Compare(a, b))
@@ -32,7 +40,7 @@ func (g *group) explain(rejections map[reason]int) string {
 		}
 		parts[i] = fmt.Sprintf(string(r), nodes)
 	}
-	return noSuitableNode + " (" + strings.Join(parts, "; ") + ")"
+	return pendingReason{noSuitableNode + " (" + strings.Join(parts, "; ") + ")", clusterpb.TaskStatus_REASON_NO_SUITABLE_NODE}
 }
 
 // oldest returns the creation time of the group's oldest task.

@@ -52,7 +52,7 @@ type group struct {
 type unplacedTask struct {
 	task   *clusterpb.Task
 	only   *host // the node that it is bound to, if any
-	reason string
+	reason pendingReason
 	// nominated is set if the task has a reservation on capacity that stopping tasks are about to free.
 	nominated bool
 }
@@ -166,22 +166,22 @@ func (g *group) affinityWeight(h *host) (sum int) {
 
 // choose returns the best node for the task, or nil if there is none. A task of a global service is bound to its node
 // from the start. If that node cannot take the task, the second result is the reason.
-func (g *group) choose(t *clusterpb.Task, c *cluster) (h *host, waits string) {
-	if h, waits = g.destination(t, c); h != nil || waits != "" {
+func (g *group) choose(t *clusterpb.Task, c *cluster) (h *host, waits pendingReason) {
+	if h, waits = g.destination(t, c); h != nil || waits.text != "" {
 		return h, waits
 	}
 	if t.GetSlotNodeId() == "" {
 		if h = g.nodeWithReaders(t, c); h != nil {
-			return h, ""
+			return h, pendingReason{}
 		}
-		return g.pick(t, c), ""
+		return g.pick(t, c), pendingReason{}
 	}
 	cause := notReady // the node is gone, so the slot is about to be removed
 	if h = c.byID[t.GetSlotNodeId()]; h != nil {
 		cause = g.rejectionReason(h)
 	}
 	if cause == "" || g.inherit(t, c) != nil {
-		return h, ""
+		return h, pendingReason{}
 	}
 	return h, g.explain(map[reason]int{cause: 1})
 }

@@ -178,19 +178,19 @@ func (b *balance) count(s *nodeLoad, copies int) {
 // destination returns the node that a rebalance chose for the task. A move never preempts, so if the task does not
 // fit there, the second result is the reason why the task must wait. Both results are empty if the task may run
 // anywhere, for example because its slot has no other task.
-func (g *group) destination(t *clusterpb.Task, c *cluster) (h *host, waits string) {
+func (g *group) destination(t *clusterpb.Task, c *cluster) (h *host, waits pendingReason) {
 	if t.GetMoveTo() == "" {
-		return nil, ""
+		return nil, pendingReason{}
 	}
 	cause := notReady
 	if h = c.byID[t.GetMoveTo()]; h != nil {
 		cause = g.rejectionReason(h)
 	}
 	if cause == "" {
-		return h, ""
+		return h, pendingReason{}
 	}
 	if old, ok := c.task(t.GetPredecessor()); ok && lifecycle.Wanted(old) {
 		return nil, g.explain(map[reason]int{cause: 1})
 	}
-	return nil, ""
+	return nil, pendingReason{}
 }

@@ -145,7 +145,7 @@ func (p *preemption) preempt(g *group, u *unplacedTask, h *host, free *allocator
 		// Allocate addresses first. Without an address the task could not use the freed capacity, and its victims would
 		// have been stopped for nothing.
 		if _, err := free.Attach(u.task); err != nil {
-			u.reason = err.Error()
+			u.reason = pendingReason{text: err.Error()}
 			return nil
 		}
 	}
@@ -163,7 +163,7 @@ func (u *unplacedTask) nominate(g *group, h *host) {
 	defer h.without(h.stopping)() // the task will receive the stopping tasks' named resources
 	h.take(u.task)
 	g.placed(h)
-	u.nominated, u.reason = true, "waiting for tasks to stop on node "+hostname(h)
+	u.nominated, u.reason = true, pendingReason{text: "waiting for tasks to stop on node " + hostname(h)}
 }
 
 // blameBudget checks whether a preemption budget keeps the tasks off one of the nodes. If so, it adds a note about
@@ -172,7 +172,7 @@ func (p *preemption) blameBudget(g *group, hosts []*host, tasks ...*unplacedTask
 	for _, h := range hosts {
 		if cause := p.describeBudgetLimit(g, h); cause != "" {
 			for _, u := range tasks {
-				u.reason += "; " + cause
+				u.reason.text += "; " + cause
 			}
 			return
 		}

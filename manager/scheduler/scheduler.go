@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"maps"
 	"slices"
-	"strings"
 	"time"
 
 	"google.golang.org/protobuf/proto"
@@ -110,25 +109,26 @@ func groupByNode(changes []*raftpb.Change) {
 // are left in g.unplaced.
 func (c *cluster) place(g *group, free *allocator.Pass, now time.Time) (changes []*raftpb.Change) {
 	for _, t := range g.tasks {
-		h, waits := g.requiredNode(t, c)
-		if h == nil && waits == "" {
+		h, homeReason := g.requiredNode(t, c)
+		waits := pendingReason{text: homeReason}
+		if h == nil && homeReason == "" {
 			h, waits = g.choose(t, c)
 		}
 		switch {
-		case h == nil && waits != "": // not waiting for capacity
+		case h == nil && waits.text != "": // not waiting for capacity
 			changes = append(changes, g.recordPendingReason(t, waits, now)...)
 			continue
-		case h == nil || waits != "":
+		case h == nil || waits.text != "":
 			g.unplaced = append(g.unplaced, &unplacedTask{task: t, only: h, reason: waits})
 			continue
 		}
 		if cause := c.unstoppedWriter(t, h); cause != "" {
-			changes = append(changes, g.recordPendingReason(t, cause, now)...)
+			changes = append(changes, g.recordPendingReason(t, pendingReason{text: cause}, now)...)
 			continue
 		}
 		attachments, err := free.AttachOn(t, h.node)
 		if err != nil {
-			changes = append(changes, g.recordPendingReason(t, err.Error(), now)...)
+			changes = append(changes, g.recordPendingReason(t, pendingReason{text: err.Error()}, now)...)
 			continue
 		}
 		assigned := state.AssignTask(t.GetId(), h.node.GetId(), attachments)
@@ -151,10 +151,10 @@ func (c *cluster) place(g *group, free *allocator.Pass, now time.Time) (changes 
 
 // recordPendingReason records why a task is pending, unless the reason is unchanged or the previous one was
 // written too recently.
-func (g *group) recordPendingReason(t *clusterpb.Task, reason string, now time.Time) []*raftpb.Change {
+func (g *group) recordPendingReason(t *clusterpb.Task, reason pendingReason, now time.Time) []*raftpb.Change {
 	status := t.GetStatus()
 	if status.GetState() == lifecycle.Pending {
-		if status.GetErr() == reason {
+		if status.GetErr() == reason.text {
 			return nil
 		}
 		if now.Sub(status.GetAt().AsTime()) < reasonInterval {
@@ -166,10 +166,10 @@ func (g *group) recordPendingReason(t *clusterpb.Task, reason string, now time.T
 	if next == nil {
 		next = new(clusterpb.TaskStatus)
 	}
-	next.State, next.Err, next.At = lifecycle.Pending, reason, timestamppb.New(now)
+	next.State, next.Err, next.At = lifecycle.Pending, reason.text, timestamppb.New(now)
 	next.Reason = clusterpb.TaskStatus_REASON_UNSPECIFIED
-	if g.recordsCodes && strings.HasPrefix(reason, noSuitableNode) {
-		next.Reason = clusterpb.TaskStatus_REASON_NO_SUITABLE_NODE
+	if g.recordsCodes {
+		next.Reason = reason.code
 	}
 	return []*raftpb.Change{state.ObserveTask(t.GetId(), next)}
 }

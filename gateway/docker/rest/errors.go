@@ -86,6 +86,7 @@ func ErrorOf(err error) *Error {
 		// this message.
 		return &Error{http.StatusInternalServerError, stale + ": " + message}
 	case call.ReasonOf(err) == call.ReasonNameTaken: // scripts match on Docker's "service web already exists"
+		// Only the text has the detail. The state machine stores that text, so its wording cannot change.
 		_, detail, _ := strings.Cut(message, "exists already")
 		return &Error{http.StatusConflict, nameTaken + ": " + text.Clean(call.SubjectOf(err), maxMessage) + " already exists" + detail}
 	case errdefs.IsAlreadyExists(err):

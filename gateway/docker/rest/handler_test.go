@@ -37,6 +37,9 @@ func TestErrorOf(t *testing.T) {
 
 		"409 " + nameTaken + ": volume a already exists": call.ErrNameTaken("volume", "a"),
 		"409 " + nameTaken + ": secret a already exists": call.WithSubject(errdefs.ErrAlreadyExists.WithMessage("reworded"), call.ReasonNameTaken, "secret a"),
+
+		"409 " + nameTaken + `: service a already exists, which is the same as "A" in DNS`: call.WithSubject(
+			errdefs.ErrAlreadyExists.WithMessage(`a service named "a" exists already, which is the same as "A" in DNS`), call.ReasonNameTaken, "service a"),
 	} {
 		if e := ErrorOf(err); fmt.Sprint(e.Status, " ", e.Message) != want {
 			t.Errorf("%d %s, want %s", e.Status, e.Message, want)

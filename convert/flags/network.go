@@ -18,8 +18,7 @@ var Attachment = Kind[*clusterpb.AttachmentSpec]{"network", parseAttachment}
 var Caller = Kind[*clusterpb.Caller]{"caller", func(s string) (*clusterpb.Caller, error) {
 	c, err := spec.ParseCaller(s)
 	if err != nil {
-		_, cause, _ := strings.Cut(reason(err), ": use ")
-		return nil, errorf("must be %s", cause)
+		return nil, errorf("must be %s", spec.CallerSyntax)
 	}
 	return c, nil
 }}

@@ -22,12 +22,15 @@ const (
 	maxIsolatedCallers = 2048
 )
 
+// CallerSyntax describes the input of [ParseCaller], for error messages.
+const CallerSyntax = "a service, a network or a prefix such as 10.1.0.0/24, optionally followed by :PORT[/PROTOCOL]"
+
 // ParseCaller parses an allow list entry: NAME, CIDR or IP, optionally followed by :PORT or
 // :PORT/PROTOCOL. An IPv6 address with a port must be in brackets. The error describes the valid
 // syntax.
 func ParseCaller(s string) (*clusterpb.Caller, error) {
 	wrong := func() error {
-		return invalid("caller %s: use a service, a network or a prefix such as 10.1.0.0/24, optionally followed by :PORT[/PROTOCOL]", text.Quote(s))
+		return invalid("caller %s: use %s", text.Quote(s), CallerSyntax)
 	}
 	c := &clusterpb.Caller{From: s}
 	if _, isPrefix := prefixOf(s); !isPrefix {

@@ -2,6 +2,7 @@ package flags
 
 import (
 	"errors"
+	"fmt"
 	"strings"
 
 	"github.com/spf13/pflag"
@@ -42,11 +43,25 @@ func On(fs *pflag.FlagSet, on *bool, name, short, usage string) {
 	Switch(fs, name, short, usage, Into(on))
 }
 
+// ValueError is the error for an invalid value of a flag.
+type ValueError struct {
+	// Flag is the flag's name, without dashes.
+	Flag  string
+	Value string
+	Err   error
+}
+
+// Error names the flag, the value and the cause.
+func (e *ValueError) Error() string { return fmt.Sprintf("--%s %q: %v", e.Flag, e.Value, e.Err) }
+
+// Unwrap returns the cause.
+func (e *ValueError) Unwrap() error { return e.Err }
+
 // Error converts an error of the flag parser to a usage error that names the flag, the value and the
 // allowed values. path is the command whose help lists the flags.
 func Error(path string, err error) error {
 	if invalid, ok := errors.AsType[*pflag.InvalidValueError](err); ok {
-		return errtext.Invalidf("--%s %q: %w", invalid.GetFlag().Name, invalid.GetValue(), invalid.Unwrap())
+		return errtext.Invalidf("%w", &ValueError{Flag: invalid.GetFlag().Name, Value: invalid.GetValue(), Err: invalid.Unwrap()})
 	}
 	return errtext.Invalidf("%w; see %q", err, path+" --help")
 }

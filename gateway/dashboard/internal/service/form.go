@@ -1,6 +1,7 @@
 package service
 
 import (
+	"errors"
 	"net/url"
 	"strings"
 
@@ -41,14 +42,11 @@ func formOptions(form url.Values) (string, error) {
 	return strings.Join(words, " "), nil
 }
 
-// inFormTerms replaces the flag at the start of an error with the field that formOptions translated to that flag.
+// inFormTerms replaces the flag in a [flags.ValueError] with the field that formOptions translated to that flag.
 func inFormTerms(err error) error {
-	if err == nil {
-		return nil
-	}
-	flag, rest, _ := strings.Cut(ui.Message(err), " ")
-	if field, ok := map[string]string{"--image": "image", "--replicas": "replicas", "--env-add": "variable", "--env-rm": "variable"}[flag]; ok {
-		return errtext.Invalidf("%s %s", field, rest)
+	fields := map[string]string{"image": "image", "replicas": "replicas", "env-add": "variable", "env-rm": "variable"}
+	if invalid, ok := errors.AsType[*flags.ValueError](err); ok && fields[invalid.Flag] != "" {
+		return errtext.Invalidf("%s %q: %w", fields[invalid.Flag], invalid.Value, invalid.Err)
 	}
 	return err
 }

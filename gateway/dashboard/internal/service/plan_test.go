@@ -1,6 +1,7 @@
 package service
 
 import (
+	"errors"
 	"fmt"
 	"net/url"
 	"slices"
@@ -47,5 +48,16 @@ func TestVariablesOfTheFormAreLiteral(t *testing.T) {
 		if got := pod.Main(request.GetSpec().GetTask()).GetEnv(); err != nil || !slices.Equal(got, []string{variable}) {
 			t.Errorf("%q becomes %q, %v", variable, got, err)
 		}
+	}
+}
+
+func TestFormErrorsNameTheField(t *testing.T) {
+	_, err := UpdateRequest(replicatedService(), "--replicas many")
+	if got := inFormTerms(err).Error(); !strings.HasPrefix(got, `replicas "many": `) || "--"+got != err.Error() {
+		t.Errorf("%q becomes %q", err, got)
+	}
+	const other = "--image is only the first word"
+	if got := inFormTerms(errors.New(other)).Error(); got != other {
+		t.Errorf("%q becomes %q", other, got)
 	}
 }

@@ -31,6 +31,12 @@ func condition(d *clusterpb.Dependency) string {
 	return strings.ToLower(strings.TrimPrefix(cmp.Or(d.GetCondition(), Started).String(), "CONDITION_"))
 }
 
+// WaitingText returns the result of [Unmet] for a dependency that can be met by waiting. Tasks store the text as their
+// pending reason, and clients compare it, so it must not change.
+func WaitingText(d *clusterpb.Dependency) string {
+	return fmt.Sprintf("waiting for %s to be %s", d.GetService(), condition(d))
+}
+
 // Cluster is the state that Unmet reads.
 type Cluster interface {
 	ServiceByName(name string) (*clusterpb.Service, bool)
@@ -44,7 +50,7 @@ func Unmet(s *clusterpb.ServiceSpec, c Cluster) string { return firstUnmet(s.Get
 func firstUnmet(list []*clusterpb.Dependency, c Cluster) string {
 	for _, d := range list {
 		if svc, ok := c.ServiceByName(d.GetService()); !ok || !isMet(d, svc, c) {
-			reason := fmt.Sprintf("waiting for %s to be %s", d.GetService(), condition(d))
+			reason := WaitingText(d)
 			if o := unmeetableReason(d, svc, c); o != "" {
 				reason += ": " + o
 			}

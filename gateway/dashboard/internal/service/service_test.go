@@ -106,3 +106,25 @@ func TestNextStep(t *testing.T) {
 		}
 	}
 }
+
+func TestPendingTaskIsStartingOnlyWhileItAwaitsADependency(t *testing.T) {
+	svc, now := replicatedService(), time.Now()
+	svc.Spec.DependsOn = []*clusterpb.Dependency{{Service: "cache"}, {Service: "db", Condition: clusterpb.Dependency_CONDITION_HEALTHY}}
+	for reason, want := range map[string]bool{
+		"waiting for cache to be started":                               true,
+		"waiting for db to be healthy":                                  true,
+		"waiting for db to be healthy: it is paused":                    false,
+		"waiting for tasks to stop on node w1":                          false,
+		"waiting for the tasks of a removed service on node w1 to stop": false,
+		"waiting for the tasks of the previous spec to stop":            false,
+		"waiting for the previous task of slot 1 to stop":               false,
+	} {
+		task := &clusterpb.Task{
+			Desired: lifecycle.Running, CreatedAt: timestamppb.New(now),
+			Status: &clusterpb.TaskStatus{State: lifecycle.Pending, Err: reason},
+		}
+		if got := isStarting(svc, task, now); got != want {
+			t.Errorf("%q: starting = %t, want %t", reason, got, want)
+		}
+	}
+}

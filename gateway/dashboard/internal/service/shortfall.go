@@ -2,12 +2,13 @@ package service
 
 import (
 	"fmt"
-	"strings"
+	"slices"
 	"time"
 
 	"github.com/muster/muster/gateway/dashboard/internal/ui"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
+	"github.com/muster/muster/proto/dependency"
 	"github.com/muster/muster/proto/lifecycle"
 	"github.com/muster/muster/proto/rollout"
 	"github.com/muster/muster/proto/spec"
@@ -63,8 +64,10 @@ func isStarting(svc *clusterpb.Service, t *clusterpb.Task, now time.Time) bool {
 		return now.Sub(t.GetRunningAt().AsTime()) < readSkew
 	case lifecycle.Pending:
 		// Only the error text shows that a task is waiting for a dependency. If the dependency cannot be met, the text
-		// also has a colon and the reason.
-		return strings.HasPrefix(status.GetErr(), "waiting for ") && !strings.Contains(status.GetErr(), ":") && len(svc.GetSpec().GetDependsOn()) > 0
+		// also has the reason, so it does not match.
+		return slices.ContainsFunc(svc.GetSpec().GetDependsOn(), func(d *clusterpb.Dependency) bool {
+			return status.GetErr() == dependency.WaitingText(d)
+		})
 	default:
 		return true
 	}

@@ -206,10 +206,6 @@ func TestEveryRouteAgreesWithTheCluster(t *testing.T) {
 			f.mux.Handle(pattern, http.NotFoundHandler())
 			request, _, _ := f.target(pattern, "a")
 			page := link.Send(request).Body.String()
-			// Ignore the task's command line, because a diagnosis shows it to every role.
-			if strings.HasSuffix(pattern, "/why") {
-				page = strings.ReplaceAll(page, "--password="+planted, "")
-			}
 			if strings.Contains(page, planted) {
 				c.T().Errorf("%s shows a password to a viewer link", request)
 			}

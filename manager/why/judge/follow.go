@@ -71,7 +71,7 @@ func (c *Case) followStart(t *clusterpb.Task, cause whypb.Cause) {
 		if i > 0 {
 			command = pod.Describe(container) + ": " + command
 		}
-		c.chain.addf("start", false, "%s", command)
+		c.chain.addf("start", false, "%s", command) // the dashboard hides this step's text from viewer links
 		c.chain.addCheck("health", pod.Health(status, i))
 		c.chain.addCheck("readiness", own.GetReadiness())
 	case lifecycle.IsFailure(status.GetState()):

@@ -11,6 +11,7 @@ import (
 
 	"github.com/muster/muster/client"
 	"github.com/muster/muster/gateway/dashboard/internal/ui"
+	"github.com/muster/muster/gateway/dashboard/session"
 	"github.com/muster/muster/internal/errtext"
 	"github.com/muster/muster/proto/event"
 	eventspb "github.com/muster/muster/proto/events/v1"
@@ -107,7 +108,8 @@ func allEvents(ctx context.Context, r *ui.Request, s *ui.Subject, request *event
 	return found, err
 }
 
-// ReadEvents returns the past events that match the request, newest first.
+// ReadEvents returns the past events that match the request, newest first. It hides the commands of exec sessions from
+// a viewer link.
 func ReadEvents(ctx context.Context, r *ui.Request, request *eventspb.WatchEventsRequest) (events []*eventspb.Event, gap *eventspb.Gap, err error) {
 	request.NoFollow = true
 	err = client.FollowEvents(ctx, eventspb.NewEventServiceClient(r.Conn), request, func(response *eventspb.WatchEventsResponse) error {
@@ -115,6 +117,11 @@ func ReadEvents(ctx context.Context, r *ui.Request, request *eventspb.WatchEvent
 		return nil
 	}, nil)
 	slices.Reverse(events)
+	for _, e := range events {
+		if r.Link == session.Viewer && strings.HasPrefix(e.GetAction(), event.ExecStart+": ") {
+			e.Action = event.ExecStart + ": " + hidden
+		}
+	}
 	return events, gap, err
 }
 

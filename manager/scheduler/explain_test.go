@@ -5,8 +5,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/muster/muster/manager/authz/authztest"
 	"github.com/muster/muster/manager/control/controltest"
+	"github.com/muster/muster/manager/internal/authztest"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/format"
 	"github.com/muster/muster/proto/lifecycle"

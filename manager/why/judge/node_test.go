@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/muster/muster/manager/authz/authztest"
+	"github.com/muster/muster/manager/internal/authztest"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 

@@ -51,7 +51,7 @@ func NewCommand(env *command.Env) *cobra.Command {
 	}
 	set := cmd.Flags()
 	role := flags.Kind[session.Role]{Name: "string", Parse: session.ParseRole}
-	flags.Default(flags.Var(set, "role", "", "limit the session to a link role: viewer, operator or admin (no limit)", role, flags.Into(&opts.role)), opts.role.String())
+	flags.Default(flags.Var(set, "role", "", "highest role that the sign-in link grants: viewer, operator or admin", role, flags.Into(&opts.role)), opts.role.String())
 	loopback := flags.Kind[netip.AddrPort]{Name: "address", Parse: parseLoopback}
 	flags.Default(flags.Var(set, "listen", "", "loopback address to serve on; port 0 selects a free port", loopback, flags.Into(&opts.listen)), defaultAddr)
 	flags.On(set, &opts.noOpen, "no-open", "", "do not open a browser")

@@ -91,8 +91,8 @@ func (s search) find(ctx context.Context, name string) (noun.Object, error) {
 	return noun.Object{}, cmp.Or(err, fmt.Errorf("no such object: %s: %w", text.Quote(name), errdefs.ErrNotFound))
 }
 
-// inCluster returns the cluster objects that match name. It may return matches together with an
-// error if the name is ambiguous within one kind.
+// inCluster returns the cluster objects that match name. It may return matches together with an error if the name is
+// ambiguous within one kind, or if a lookup failed because this node is a worker.
 func (s search) inCluster(ctx context.Context, name string) (found []match, ambiguous error) {
 	for _, k := range s.cluster {
 		switch o, err := k.Find(ctx, name); {

@@ -58,7 +58,7 @@ func runVersion(ctx context.Context, env *command.Env, format string) error {
 	return errDaemon
 }
 
-// fetchServerVersion queries the connected daemon. With a context, that is one of the managers.
+// fetchServerVersion queries the connected daemon. With a tcp host, that is one of the managers.
 func fetchServerVersion(ctx context.Context, env *command.Env) (*serverVersion, error) {
 	conn, err := env.Control()
 	if err != nil {

@@ -68,8 +68,8 @@ func formatter(format string) (func(*auditpb.Record) (string, error), error) {
 	return func(r *auditpb.Record) (string, error) { return line(recordOf(r)) }, err
 }
 
-// text returns the line TIME RESULT METHOD (WHO) REQUEST, followed by an indented line for each
-// object and change.
+// text returns the line TIME RESULT METHOD (KEY=VALUE, ...) REQUEST, followed by an indented line for each object and
+// change.
 func (r record) text() string {
 	about := map[string]string{"user": r.User, "credential": id.Short(r.Credential), "source": r.Source, "node": r.Node, "error": r.Error}
 	if r.ExitCode != nil {

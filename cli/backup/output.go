@@ -51,7 +51,7 @@ func (o output) exists() error {
 	return fmt.Errorf("%s already exists: specify another file, or replace it with --force: %w", o.name, errdefs.ErrAlreadyExists)
 }
 
-// write atomically creates a file that only its owner can read.
+// write sends the content to standard output, or atomically creates a file that only its owner can read.
 func (o output) write(content func(io.Writer) error) error {
 	if o.name == backupfile.Stdio {
 		return content(o.env.Out)

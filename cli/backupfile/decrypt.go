@@ -73,8 +73,8 @@ func (d *Decryption) Decrypt(ctx context.Context, env *command.Env, content io.R
 	case err != nil && !errors.Is(err, io.EOF):
 		return nil, err
 	case plain && (len(d.identityFiles) > 0 || d.passphraseFile != ""):
-		// Reject an unencrypted file if the user provided a passphrase. That user relies on decryption to authenticate
-		// the backup.
+		// Reject an unencrypted file if the user provided a key or a passphrase. That user relies on decryption to
+		// authenticate the backup.
 		return nil, command.Misusef("the backup is not encrypted: if you decrypted it yourself, omit the key and passphrase")
 	case plain:
 		return file, nil

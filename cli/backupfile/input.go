@@ -70,7 +70,7 @@ func promptsForPassphrase(env *command.Env, file string) bool {
 	return file == "" || file == Stdio && env.AtTerminal()
 }
 
-// readPassphrase returns the single line in file, or prompts on the terminal if file is "". The second result,
+// readPassphrase returns the single line in file, or prompts for it if promptsForPassphrase is true. The second result,
 // undecoded, is the same line in the file's own encoding and with its byte order mark. Backups of state format 2 were
 // encrypted with that form of the passphrase.
 func readPassphrase(ctx context.Context, env *command.Env, file string) (passphrase, undecoded string, err error) {

@@ -46,12 +46,12 @@ type Env struct {
 	// Version is the version of this binary.
 	Version string
 
-	// Patience is the timeout for the daemon to respond on a new connection. Zero means 5 s.
+	// Patience is the timeout for the daemon to respond on a new connection. Zero means 5 s, or a minute for ssh.
 	Patience time.Duration
 
-	// Control, Images and Local dial on first use. Control is the connection to the managers' API;
-	// see Client for typed clients. Images and Local use a single daemon's socket and are not
-	// available with a tcp host.
+	// Control, Images and Local dial on first use. Control is the connection to the managers' API; see Client for typed
+	// clients. Images manages the images of the connected node. Local requires a daemon's socket and is not available
+	// with a tcp host.
 	Control func() (grpc.ClientConnInterface, error)
 	Images  func() (controlpb.ImageServiceClient, error)
 	Local   func() (nodepb.LocalServiceClient, error)

@@ -106,7 +106,8 @@ func serveLocally(ctx context.Context, env *command.Env, opts options) error {
 	return server.Serve(ctx, l)
 }
 
-// showLink prints a link, and opens it if there is a desktop and the output is a terminal.
+// showLink prints a link. Unless --no-open is set, it also opens the link if the output is a terminal and there is a
+// desktop or a $BROWSER.
 func showLink(ctx context.Context, env *command.Env, link *nodepb.CreateDashboardLinkResponse, identity string, opts options) {
 	fmt.Fprintln(env.Out, link.GetUrl())
 	fmt.Fprintf(env.Err, "The link signs in %s, can be used once, and expires in %.0f minutes.\n", identity, session.TokenLifetime.Minutes())

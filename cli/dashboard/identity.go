@@ -42,7 +42,8 @@ func describeIdentity(ctx context.Context, env *command.Env, role session.Role) 
 	}
 }
 
-// contextName returns the name of the selected context if the user chose that name, and "" otherwise.
+// contextName returns the name of the selected context if it is a stored context. It returns "" for the built-in
+// default, and for a context that comes from --host, $MUSTER_HOST or $MUSTER_CONTEXT_DATA.
 func contextName(env *command.Env) string {
 	c, err := env.Selected()
 	if err != nil || contexts.CheckName(c.Name) != nil {

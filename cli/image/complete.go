@@ -8,7 +8,7 @@ import (
 	"github.com/muster/muster/convert/human"
 )
 
-// imageNames lists the images on this node as users write them.
+// imageNames lists the tagged images on this node as REPOSITORY:TAG.
 func imageNames(ctx context.Context, env *command.Env) ([]string, error) {
 	node, err := env.Images()
 	if err != nil {

@@ -108,7 +108,7 @@ func runCopy(ctx context.Context, env *command.Env, src, dst location, opts copy
 // directly into dir.
 type destination struct{ dir, name string }
 
-// locate applies the rules of "docker cp", which are those of "cp -a".
+// locate determines where src is copied to. It follows the rules of "docker cp", which are those of "cp -a".
 func locate(ctx context.Context, from, to tree, src, dst string, follow bool) (destination, error) {
 	source, err := from.stat(ctx, src, follow)
 	if err != nil {

@@ -156,8 +156,8 @@ func (s *session) sendInput(fail context.CancelCauseFunc) {
 	}
 }
 
-// relay forwards signals. The second SIGINT or SIGTERM closes the session instead, so that the user can disconnect from
-// a process that ignores these signals.
+// relay forwards signals or, if the process has a terminal, changes of the terminal size. The second SIGINT or SIGTERM
+// closes the session instead, so that the user can disconnect from a process that ignores these signals.
 func (s *session) relay(ctx context.Context, signals <-chan os.Signal) error {
 	for stopRequested := false; ; {
 		select {

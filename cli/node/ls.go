@@ -76,7 +76,8 @@ func listTable() render.Table {
 	}
 }
 
-// selfID returns this node's ID, or "" if the host is not a node.
+// selfID returns this node's ID, or "" if the client is connected to a tcp host, the daemon does not respond, or the
+// node is in no cluster.
 func selfID(ctx context.Context, env *command.Env) string {
 	local, err := env.Local()
 	if err != nil {

@@ -73,7 +73,7 @@ func (i Inspect[C, T]) pretty(env *command.Env, names []string, get func(string)
 	})
 }
 
-// json prints the objects that exist. If there are none it prints an empty list, as Docker does.
+// json prints the objects that exist. If there are none and no format is set, it prints an empty list, as Docker does.
 func (i Inspect[C, T]) json(env *command.Env, names []string, format string, get func(string) (T, error)) error {
 	var shapes []any
 	err := ForEach(names, func(name string) error {

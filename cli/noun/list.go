@@ -29,7 +29,8 @@ type List[C, T any] struct {
 	Compare func(a, b T) int
 	// Rows converts the objects to rows. See Each for one row per object.
 	Rows func([]T) []render.Row
-	// Notes returns lines to print on standard error below the table. It may be nil.
+	// Notes returns lines to print on standard error below the table. They are omitted with --format or --quiet. Notes
+	// may be nil.
 	Notes func([]T) []string
 }
 

@@ -32,7 +32,7 @@ func (v view) headline(r converge.Report) string {
 	return s
 }
 
-// count summarizes the serving tasks. Both old and new tasks of a rollout count.
+// count summarizes the serving tasks. Tasks from before the rollout are counted separately, as "not updated".
 func count(r converge.Report) string {
 	if r.Job {
 		return fmt.Sprintf("%d of %d complete, %d running", r.Completed, r.Desired, r.Running)

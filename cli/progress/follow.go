@@ -135,8 +135,8 @@ func (f *follower) run(ctx context.Context) error {
 	return fmt.Errorf("follow service %s: %w", f.name, err)
 }
 
-// show draws the latest report. It returns an error if tasks cannot start, or if the rollout has stopped making
-// progress.
+// show draws the latest report. It returns an error if tasks cannot start or cannot be placed. If the user set no
+// timeout, it also returns an error once the rollout has stopped making progress.
 func (f *follower) show(ctx context.Context) error {
 	now := time.Now()
 	f.fetchNodeNames(ctx)

@@ -145,7 +145,8 @@ func (f *follower) timedOut(ctx context.Context, err error) error {
 		f.name, reason, count(f.report), f.name)}
 }
 
-// explain shows the error and the last log lines of the task that failed.
+// explain shows the error and the last log lines of the task that failed. If no task failed, it shows why a slot is
+// still waiting.
 func (f *follower) explain(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, explainTimeout)
 	defer cancel()

@@ -45,7 +45,7 @@ func functions() template.FuncMap {
 
 // parseTemplate reads the value of --format.
 func parseTemplate(text string) (*template.Template, error) {
-	// Shells pass \t and \n on as they are written.
+	// Expand \t and \n, because shells pass them on unexpanded.
 	text = strings.NewReplacer(`\t`, "\t", `\n`, "\n").Replace(text)
 	t, err := template.New("").Funcs(functions()).Option("missingkey=error").Parse(text)
 	if err != nil {

@@ -21,7 +21,7 @@ func checkWord(format, known string) error {
 	return command.Misusef("--format %q: must be %s or a Go template such as {{.ID}}", format, known)
 }
 
-// The template package has no error types for field errors.
+// These patterns match field errors by their text, because package template has no error types for them.
 var (
 	noField    = regexp.MustCompile(`at <(.*)>: can't evaluate field (\S+) in type `)
 	typeSuffix = regexp.MustCompile(`at <(.*)>: (.*) of type .*$`)

@@ -111,9 +111,9 @@ func newSpec(ctx context.Context, env *command.Env, opts createOptions) (*cluste
 	return s, nil
 }
 
-// resolveImages selects which images to resolve. If the command line names an image, all of the service's images are
-// resolved, because the tag may now point to another image. Otherwise only images that are new to the service are
-// resolved.
+// resolveImages selects which images to resolve. If never is set, none is resolved. If the command line names an image,
+// all of the service's images are resolved, because the tag may now point to another image. Otherwise only images that
+// are new to the service are resolved.
 func resolveImages(named, never bool) controlpb.ResolveImages {
 	switch {
 	case never:

@@ -16,7 +16,7 @@ import (
 	controlpb "github.com/muster/muster/proto/control/v1"
 )
 
-// defaultNodeLimit is how many nodes a terminal shows at once.
+// defaultNodeLimit is how many nodes "service explain" shows without --all.
 const defaultNodeLimit = 20
 
 func newExplainCommand(env *command.Env) *cobra.Command {

@@ -55,7 +55,7 @@ func historyTable() render.Table {
 	}
 }
 
-// historyRows returns the rows for list, which is ordered oldest first.
+// historyRows returns the rows, newest first. list is ordered oldest first.
 func historyRows(list []history.Entry, noTrunc bool, now time.Time) (rows []render.Row) {
 	for i, r := range slices.Backward(list) {
 		rows = append(rows, render.Row{

@@ -8,8 +8,9 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// misplacedFlagWarning returns a warning if a "service create" option follows IMAGE, or "" if none does. Arguments
-// after IMAGE are passed to the container. The user may intend that, so the result is a warning and not an error.
+// misplacedFlagWarning returns a warning if the first argument after IMAGE is a "service create" option, and ""
+// otherwise. Arguments after IMAGE are passed to the container. The user may intend that, so the result is a warning
+// and not an error.
 func misplacedFlagWarning(fs *pflag.FlagSet, args []string) string {
 	if len(args) == 0 {
 		return ""

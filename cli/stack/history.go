@@ -56,7 +56,7 @@ func historyTable() render.Table {
 	}
 }
 
-// historyRows returns the rows for list, which is ordered oldest first.
+// historyRows returns the rows, newest first. list is ordered oldest first.
 func historyRows(list []*clusterpb.StackRevision, noTrunc bool, now time.Time) (rows []render.Row) {
 	width := maxChanges
 	if noTrunc {

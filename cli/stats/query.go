@@ -90,8 +90,8 @@ func (q *query) refreshNodes(ctx context.Context) {
 	_, _ = q.listNodes(ctx), q.locateServices(ctx)
 }
 
-// first runs a command's initial query, using the collect method. If a task has never been measured, the function waits
-// a second so that the task's rates are available. It fails if no node responds.
+// first runs a command's initial query, using the collect method. A rate needs two samples. If a running task has
+// fewer, first waits a second and queries again. It fails if no node responds.
 func (q *query) first(ctx context.Context) (result, error) {
 	if err := q.locateServices(ctx); err != nil {
 		return result{}, err

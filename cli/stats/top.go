@@ -56,7 +56,7 @@ func NewTop(env *command.Env) *cobra.Command {
 	}.Command(env, cmd)
 }
 
-// findTotals returns the services that are named, or all that have a running task.
+// findTotals returns the usage of each named service or, if none is named, of each service that has a running task.
 func findTotals(ctx context.Context, env *command.Env, q *query, services []string) ([]*total, error) {
 	totals := make(map[string]*total)
 	for _, name := range services {

@@ -1,2 +1,2 @@
-// Package task lists tasks, for "service ps" and "node ps".
+// Package task lists tasks, for "service ps", "stack ps" and "node ps".
 package task

@@ -103,7 +103,7 @@ func hasLocalVolume(t *clusterpb.Task) bool {
 }
 
 // checkRecovered returns an error if a service runs fewer tasks than desired and also fewer than it ran before. A
-// service that was already short of tasks therefore does not block an upgrade.
+// service that was already short of tasks therefore does not block an upgrade. Jobs are not checked.
 func checkRecovered(before, now []*controlpb.ServiceView) error {
 	ran := make(map[string]uint32)
 	for _, v := range before {

@@ -62,7 +62,7 @@ func backup(ctx context.Context, env *command.Env, r *controlpb.BackupVolumeRequ
 
 // streamingConn returns a connection once there is a leader. Streams are not retried, so streamingConn first makes a
 // unary call, which waits for any election to finish. The result named "local" is true if the node must serve the
-// stream itself, because it is a worker or is not in a cluster.
+// stream itself, because it is a worker or is not in a cluster. It is never true if the "node" argument is set.
 func streamingConn(ctx context.Context, env *command.Env, name, node string) (conn grpc.ClientConnInterface, local bool, err error) {
 	if conn, err = env.Control(); err != nil {
 		return nil, false, err

@@ -1,5 +1,5 @@
-// Package delegate runs the helper programs that implement muster's commands for standalone containers,
-// builds and Compose. See DESIGN.md.
+// Package delegate runs the helper programs that implement muster's commands for standalone containers, builds and
+// Compose, and "muster kube check". See DESIGN.md.
 package delegate
 
 import (

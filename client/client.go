@@ -63,5 +63,5 @@ func (c *Client) Logs() controlpb.LogServiceClient { return controlpb.NewLogServ
 // Events returns the API that streams the events of the cluster.
 func (c *Client) Events() eventspb.EventServiceClient { return eventspb.NewEventServiceClient(c) }
 
-// Images returns the API that manages the images of the connected node. It is not available on a tcp host.
+// Images returns the API that manages the images of the connected node.
 func (c *Client) Images() controlpb.ImageServiceClient { return controlpb.NewImageServiceClient(c) }

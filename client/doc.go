@@ -6,7 +6,8 @@
 //
 //   - A call that needs the leader waits for an election, for up to 30 s. With a context that lists
 //     several managers, it fails over to the next one.
-//   - Every write carries a request ID, so a retry after a lost response is applied only once.
+//   - Every write that the leader handles carries a request ID, so a retry after a lost response is
+//     applied only once.
 //   - Errors have the kinds of [github.com/containerd/errdefs], such as errdefs.IsNotFound. Package
 //     [github.com/muster/muster/proto/call] reports more specific reasons. Do not match on error text.
 //

@@ -17,7 +17,8 @@ import (
 // DefaultIdentity is where the daemon keeps its node certificate.
 const DefaultIdentity = "/var/lib/muster/identity"
 
-// checkCredential rejects a context that the managers would treat as unauthenticated.
+// checkCredential rejects a context that the managers would treat as unauthenticated. It also rejects --identity for a
+// context that has its own root CA.
 func checkCredential(cfg Config, c contexts.Context) error {
 	switch {
 	case c.CA == "":
@@ -36,7 +37,7 @@ func checkCredential(cfg Config, c contexts.Context) error {
 
 // credentialsOf returns the TLS credentials for the tcp hosts of a context.
 func credentialsOf(cfg Config, c contexts.Context) (credentials.TransportCredentials, error) {
-	if c.CA == "" { // the host came from --host, not from a stored context
+	if c.CA == "" { // the host came from --host or $MUSTER_HOST, not from a context
 		return nodeIdentity(cfg)
 	}
 	config, err := c.TLS()

@@ -20,8 +20,7 @@ const (
 	Paused
 	// Canary: the new tasks run alongside the old ones and wait for promotion.
 	Canary
-	// Flawed: the update or rollback finished with failed slots, or a job run has no result to
-	// report.
+	// Flawed: the update or rollback finished with failed slots, or a job run timed out or has no result to report.
 	Flawed
 	// Ended: tasks exited, and the restart policy does not restart them.
 	Ended
@@ -52,8 +51,7 @@ type Report struct {
 	Message string
 	// Slots are the service's slots by number, then its canaries.
 	Slots []Slot
-	// Failure is the task that explains why the rollout is not progressing. Its ID is empty if no
-	// task failed.
+	// Failure is the task that explains why the rollout is not progressing. Its TaskID is empty if no task failed.
 	Failure Failure
 	// Headway grows as the rollout progresses within its phase. It distinguishes a slow rollout from
 	// a stuck one.

@@ -75,7 +75,8 @@ func Follow(ctx context.Context, conn grpc.ClientConnInterface, request *eventsp
 	return group.Wait()
 }
 
-// inaccessible reports whether the caller cannot use a method. LocalService, for example, is not served to remote users.
+// inaccessible reports whether the caller cannot use a method. For example, the control port serves LocalService only
+// to callers with a user's credential.
 func inaccessible(err error) bool {
 	return errdefs.IsPermissionDenied(err) || errdefs.IsNotImplemented(err)
 }

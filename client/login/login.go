@@ -87,8 +87,8 @@ func find(ctx context.Context, dir, host string) (types.AuthConfig, error) {
 	if err != nil {
 		return types.AuthConfig{}, fmt.Errorf("read registry logins: %w", err)
 	}
-	// Docker Hub has two names. Docker stores the Docker Hub login under the value of the variable "key", and other
-	// tools store it under the value of "host".
+	// Look up both key and host, which differ only for Docker Hub. Docker stores that login under
+	// credential.HubAddress, and other tools store it under docker.io.
 	helper := config.CredentialsStore
 	for _, name := range []string{host, key} {
 		if own, ok := config.CredentialHelpers[name]; ok {

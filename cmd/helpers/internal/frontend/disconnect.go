@@ -27,8 +27,8 @@ func (disconnectError) Error() string {
 // Unwrap returns the command's error.
 func (e disconnectError) Unwrap() error { return e.error }
 
-// explainDisconnect names the cause if a command failed because the daemon exited. The error alone does not prove that
-// the daemon exited, because a truncated file also causes EOF.
+// explainDisconnect names the cause if a command failed because the daemon exited. It pings the daemon to confirm the
+// exit. The error alone is not proof, because a truncated file also causes EOF.
 func explainDisconnect(ctx context.Context, daemon client.APIClient, err error) error {
 	// If the wait for the container fails, "run" and "start" log the error themselves and return only this exit status.
 	status, _ := errors.AsType[cli.StatusError](err)

@@ -85,7 +85,7 @@ func (e *Entry) Decode(r kinds.Resource) (kinds.Object, error) {
 	return kinds.Convert(obj, r), nil
 }
 
-// at returns the entry with another version.
+// at returns a copy of the entry with another version.
 func (e *Entry) at(version Version) *Entry {
 	copied := *e
 	copied.Version = version

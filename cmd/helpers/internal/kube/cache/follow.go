@@ -121,8 +121,9 @@ func (f *follower) apply(parts []*kubepb.FollowDocumentsResponse) {
 	c.changed = make(chan struct{})
 }
 
-// hasTransient reports whether the part removes a document or a task that no earlier batch contained. Such an object
-// appeared and vanished within this batch, but another manager may have shown it to a client.
+// hasTransient reports whether the part removes a document or a task that no earlier batch contained, or adds a task
+// that is already stopping or has ended. Such an object may have appeared and vanished within this batch, and another
+// manager may have shown it to a client.
 func (f *follower) hasTransient(part *kubepb.FollowDocumentsResponse) (found bool) {
 	for _, t := range part.GetTasks() {
 		_, known := f.tasks[t.GetId()]

@@ -47,7 +47,7 @@ type history struct {
 	bytes   int
 }
 
-// add appends b unless it is empty.
+// add appends b if it has changes or is lossy, and then trims the history.
 func (h *history) add(b *batch) {
 	for _, c := range b.changes {
 		b.bytes += changeBytes

@@ -33,8 +33,8 @@ func (r Resource) Decode(data []byte, fieldValidation string) (obj Object, warni
 	return obj, warnings, nil
 }
 
-// DecodeInto is Decode for any empty struct of k8s.io/api, such as a Scale or an Eviction. A body without apiVersion
-// and kind is accepted as kind.
+// DecodeInto is Decode for any empty struct of k8s.io/api, such as a Scale or an Eviction. If the body omits its
+// apiVersion or kind, the value is taken from the "kind" argument.
 func DecodeInto(data []byte, into runtime.Object, kind schema.GroupVersionKind, fieldValidation string) ([]string, error) {
 	strict, err := Unmarshal(data, into)
 	found := into.GetObjectKind().GroupVersionKind()

@@ -138,8 +138,8 @@ func typed(in runtime.Object) (kinds.Object, error) {
 	return obj, err
 }
 
-// resource returns the resource of a kind. For an unknown version, it returns a special error. On that error, the field
-// manager drops the field owners that used the version.
+// resource returns the resource of a kind. For an unknown version, it returns a "not registered" error. On that error,
+// the field manager drops the field owners that used the version.
 func resource(kind schema.GroupVersionKind) (kinds.Resource, error) {
 	r, ok := kinds.ByKind(kind)
 	if !ok {

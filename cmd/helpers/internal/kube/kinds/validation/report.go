@@ -136,7 +136,8 @@ func portNumberOrName(r *report, path *field.Path, port intstr.IntOrString) {
 	}
 }
 
-// countOrPercent checks a value such as maxSurge, and returns its number, which is 0 if value is nil.
+// countOrPercent checks a value such as maxSurge, and returns its number. The result is 0 if value is nil, and -1 if
+// the number in a percentage cannot be parsed.
 func countOrPercent(r *report, path *field.Path, value *intstr.IntOrString) int {
 	switch {
 	case value == nil:

@@ -39,7 +39,8 @@ func allowedEntitlements(cfg buildconfig.Config) []string {
 	return []string{entitlements.EntitlementNetworkHost.String()}
 }
 
-// uploadsOnly rejects Git and HTTP sources, because the builder fetches them as root and from the host's network.
+// uploadsOnly rejects Git and HTTP sources, because the builder fetches them as root and from the host's network. It
+// allows only the files that the client uploads through its session.
 type uploadsOnly struct{ source.Source }
 
 // Identifier implements source.Source.
@@ -50,8 +51,8 @@ func (s uploadsOnly) Identifier(scheme, ref string, attrs map[string]string, pla
 	return s.Source.Identifier(scheme, ref, attrs, platform)
 }
 
-// restrictAPI returns the server options for a restricted builder. The clients of such a builder may read content only
-// from the build history, where Buildx finds a build's provenance.
+// restrictAPI returns the server options for a restricted builder. The clients of such a builder may not prune the
+// cache. They may read content only from the build history, where Buildx finds a build's provenance.
 func restrictAPI(history content.InfoProvider) []grpc.ServerOption {
 	unary := func(ctx context.Context, request any, info *grpc.UnaryServerInfo, handle grpc.UnaryHandler) (any, error) {
 		if err := checkRequest(ctx, history, info.FullMethod, request); err != nil {

@@ -31,13 +31,14 @@ func Validate(obj, old Object) field.ErrorList {
 	return validation.Update(obj, old, Of(obj).Namespaced)
 }
 
-// Prepare sets the fields of obj that the server owns, before Validate. Both objects have the stored version, and old
-// is nil on creation.
+// Prepare sets the fields of obj that the server owns, before Validate. Both objects are in the stored API version, and
+// old is nil on creation.
 //
 // On creation, Prepare generates the name from generateName, and sets the UID, the creation time, the generation, a
-// Job's selector and a Namespace's finalizer. On an update, it copies these fields from old, along with a Service's
-// allocated addresses and ports. It also increments the generation if the spec changed. It copies the status from old,
-// or sets the initial status. It does not change resourceVersion.
+// Job's selector and a Namespace's finalizer. It also sets the initial status. On an update, it copies from old the UID
+// (unless obj has one), the creation and deletion times, the generation, the status, a Namespace's finalizers, and a
+// Service's allocated addresses and ports. It then increments the generation if the spec changed. It does not change
+// resourceVersion.
 func Prepare(obj, old Object) {
 	if !Of(obj).Namespaced {
 		obj.SetNamespace("")

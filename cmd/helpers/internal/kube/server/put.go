@@ -132,7 +132,7 @@ func (e *edit) write(ctx context.Context, t *transaction) error {
 	return r.respond(code, result)
 }
 
-// apply returns the object that the request describes, in the stored version, with defaults and managed fields.
+// apply returns the object that the request describes, in the stored API version, with defaults and managed fields.
 func (e *edit) apply(t *transaction) (obj kinds.Object, err error) {
 	var live kinds.Object
 	switch {

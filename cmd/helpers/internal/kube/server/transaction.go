@@ -50,8 +50,8 @@ type transaction struct {
 	sent bool
 }
 
-// run calls attempt with the object's current state. It retries for as long as the leader reports that the state was
-// outdated.
+// run calls attempt with the object's current state. It retries while the leader reports that the state was outdated,
+// up to maxAttempts attempts in total.
 func (t *transaction) run(ctx context.Context, attempt func() error) error {
 	unlock, err := t.server.lockStack(ctx, t.stack())
 	if err != nil {

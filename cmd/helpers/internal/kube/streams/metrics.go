@@ -92,7 +92,8 @@ func (h *Handler) NodeMetrics(ctx context.Context, name string, selector labels.
 	return list, nil
 }
 
-// measure queries nodes for the tasks of the services, or for all tasks. It omits the nodes that do not respond.
+// measure queries nodes for the tasks of the services, or for all tasks. It omits the nodes whose query fails. It
+// returns an error only if all queries fail or if a node denies permission.
 func (h *Handler) measure(ctx context.Context, nodeIDs, serviceIDs []string) ([]*statspb.TaskStats, error) {
 	var nodes []*clusterpb.Node
 	for _, nodeID := range slices.Compact(slices.Sorted(slices.Values(nodeIDs))) {

@@ -33,8 +33,8 @@ type State interface {
 
 // Write is a change of one object.
 type Write struct {
-	// Object has the stored version and is defaulted, prepared and valid. If Delete is set, only its type, namespace
-	// and name are read.
+	// Object is in the stored API version and is defaulted, prepared and valid. If Delete is set, only its type,
+	// namespace and name are read.
 	Object kinds.Object
 	// Delete deletes the object and its dependents instead of storing it.
 	Delete bool

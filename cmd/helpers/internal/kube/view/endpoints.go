@@ -205,7 +205,8 @@ func newSlice(svc *corev1.Service, id ...string) *discoveryv1.EndpointSlice {
 	}
 }
 
-// renderEndpoints returns a Service's Endpoints. As in Kubernetes, a Service without pods has an empty EndpointSlice.
+// renderEndpoints returns a Service's Endpoints. For a Service that selects no pods, it also returns an empty
+// EndpointSlice, as in Kubernetes.
 //
 //nolint:staticcheck // Endpoints is deprecated, but clients still read it
 func (s *State) renderEndpoints(key Key) []kinds.Object {

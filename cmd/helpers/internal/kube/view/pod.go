@@ -81,7 +81,8 @@ func (p *pod) addresses() []string {
 	return sharedAddresses(p.Task)
 }
 
-// sharedAddresses returns the addresses of a task's second attachment. The first attachment is the ingress network.
+// sharedAddresses returns the addresses of a task's second attachment. The first attachment is the ingress network. If
+// the task has only one attachment, sharedAddresses returns its addresses.
 func sharedAddresses(t *clusterpb.Task) []string {
 	if attachments := t.GetAttachments(); len(attachments) > 0 {
 		return attachments[min(1, len(attachments)-1)].GetAddresses()

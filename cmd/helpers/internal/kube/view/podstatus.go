@@ -240,7 +240,8 @@ func (p Pod) waiting(i int) *corev1.ContainerStateWaiting {
 	return &corev1.ContainerStateWaiting{Reason: "ContainerCreating"}
 }
 
-// causedRestart reports whether container i ran in the previous task. An init container that succeeded does not count.
+// causedRestart reports whether container i terminated in the previous task. An init container counts only if it failed
+// and the main container never started.
 func (p Pod) causedRestart(i int) bool {
 	exit := terminated(p.Previous, i)
 	return exit != nil && (i == 0 || i > len(p.Spec.InitContainers) || exit.ExitCode != 0 && !started(p.Previous, 0))

@@ -22,7 +22,7 @@ import (
 	"github.com/muster/muster/proto/stack"
 )
 
-// workloadResources maps the kinds that own pods to their resources.
+// workloadResources maps the workload kinds that keep revisions to their resources.
 //
 //nolint:gochecknoglobals // a constant table
 var workloadResources = map[string]string{"Deployment": kinds.Deployments, "StatefulSet": kinds.StatefulSets, "DaemonSet": kinds.DaemonSets}

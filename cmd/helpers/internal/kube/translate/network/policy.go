@@ -96,7 +96,7 @@ func portRanges(list []networkingv1.NetworkPolicyPort, named []*clusterpb.NamedP
 		if p.EndPort != nil && uint32(*p.EndPort) > c.GetPort() {
 			c.EndPort = uint32(*p.EndPort)
 		}
-		if c.GetPort() != 0 { // the pod has the named port
+		if c.GetPort() != 0 { // 0 means that the pod does not declare the named port
 			out = append(out, c)
 		}
 	}

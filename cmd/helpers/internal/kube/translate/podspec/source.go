@@ -137,7 +137,8 @@ func SameFile(a, b *clusterpb.FileReference) bool {
 	return a.GetKind() == b.GetKind() && a.GetName() == b.GetName()
 }
 
-// Uses reports whether the translation of a pod reads a ConfigMap, Secret, PersistentVolumeClaim or ServiceAccount.
+// Uses reports whether the translation of a pod reads the given ConfigMap, Secret, PersistentVolumeClaim or
+// ServiceAccount.
 func Uses(pod *corev1.PodSpec, set *objects.Set, resource, name string) bool {
 	sources := []source{{resource: kinds.ServiceAccounts, name: accountName(pod)}}
 	for _, secret := range pullSecrets(pod, set) {

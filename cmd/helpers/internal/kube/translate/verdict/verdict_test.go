@@ -102,7 +102,8 @@ func markdown() string {
 	return out.String()
 }
 
-// restrictions returns a table line, without its first column, for each row that has a note.
+// restrictions returns a table line, without its first column, for each row that is ignored or rejected, or that has a
+// note.
 func restrictions(rows []row) (lines []string) {
 	code := func(words []string) string { return "`" + strings.Join(words, "`, `") + "`" }
 	for _, r := range rows {

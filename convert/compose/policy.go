@@ -33,7 +33,7 @@ func readRestart(v value) *clusterpb.RestartPolicy {
 	r := &clusterpb.RestartPolicy{}
 	switch short, long := v.Get("restart"), v.Get("deploy", "restart_policy"); {
 	case v.Has("triggers"):
-		// Do not restart a scheduled job: endless retries of one run would block all later runs.
+		// By default, do not restart a scheduled job: endless retries of one run would block all later runs.
 		r.Condition = clusterpb.RestartPolicy_CONDITION_NONE
 	case long.IsSet():
 		// Compose also accepts the values of "restart" as the condition.

@@ -74,7 +74,7 @@ func NetworkOf(n *clusterpb.Network) Network {
 		},
 		Containers: map[string]network.EndpointResource{},
 	}}
-	// The network is encrypted because of the cluster-wide setting, not because of its own spec.
+	// Show the "encrypted" option even if only the cluster-wide setting, not the spec, encrypts the network.
 	if n.GetEncrypted() && !ournetwork.IsEncrypted(n.GetSpec()) {
 		out.Options = maps.Clone(out.Options)
 		out.Options[ournetwork.Encrypted] = ""

@@ -35,8 +35,9 @@ func ForCreate(fs *pflag.FlagSet, lookup flags.Lookup) *Edits {
 	return newEdits(fs, lookup, false)
 }
 
-// ForUpdate defines the flags of "service update" on fs. They are the same as for ForCreate, except
-// that each list has an -add and an -rm flag.
+// ForUpdate defines the flags of "service update" on fs. They are mostly the same as for ForCreate, but each list has
+// an -add and an -rm flag. ForUpdate also adds --image, --args and --no-readiness-check, and omits --mode and
+// --env-file.
 func ForUpdate(fs *pflag.FlagSet, lookup flags.Lookup) *Edits {
 	return newEdits(fs, lookup, true)
 }

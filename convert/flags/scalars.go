@@ -36,7 +36,7 @@ var (
 	Ratio = Kind[float64]{"float", parseRatio}
 	// Duration is 0 or more.
 	Duration = Kind[*durationpb.Duration]{"duration", parseDuration}
-	// Bytes is an amount with an optional unit, where k is 1024.
+	// Bytes is an amount of memory with an optional unit, where k is 1024. It must be 0 or at least 4 MiB.
 	Bytes = Kind[int64]{"bytes", parseBytes}
 	// Size is like Bytes, but has no minimum.
 	Size = Kind[int64]{"bytes", parseSize}

@@ -5,8 +5,8 @@ import (
 	"strings"
 )
 
-// selectProfiles removes the services and jobs that have no active profile. It also removes a secret or config if
-// only the removed workloads or builds use it.
+// selectProfiles removes the services and jobs that have no active profile. It also removes a secret or config that is
+// used only by build sections or by the removed workloads.
 func (m *Model) selectProfiles() {
 	active := m.options.Profiles
 	if len(active) == 0 {

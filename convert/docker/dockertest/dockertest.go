@@ -28,7 +28,7 @@ func Small() *clusterpb.Service {
 	}
 }
 
-// Everything is a service that sets every field.
+// Everything returns a replicated service that sets most of the displayed fields.
 func Everything() *clusterpb.Service {
 	s := Small()
 	second := durationpb.New(time.Second)

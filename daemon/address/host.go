@@ -173,7 +173,8 @@ func (h Host) Lost(s Settings) bool { return s.Advertise.Addr() == s.DataPath &&
 
 // Successor returns the address that has replaced a lost address: the host's only address in the same network.
 // Addresses in other networks are ignored, because they may belong to a bridge or a VPN. Otherwise, whenever its link
-// went down, the node would move to a remaining bridge or VPN address.
+// went down, the node would move to a remaining bridge or VPN address. A node that listens on one specific address has
+// no successor.
 func (h Host) Successor(s Settings) (netip.Addr, bool) {
 	own, _ := h.InUse()
 	var found []netip.Addr

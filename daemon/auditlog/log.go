@@ -99,7 +99,7 @@ func (l *Log) named(name string) *series {
 }
 
 // Applying returns a function that receives the records of each raft log entry that a manager applies. The function
-// never blocks and skips entries that are already in the audit log.
+// never blocks. It skips entries that are already in the audit log, and the copies of this node's own records.
 func (l *Log) Applying(ctx context.Context) func([]*auditpb.Record) {
 	for _, name := range []string{changes, copies} {
 		s := l.named(name)
@@ -143,7 +143,8 @@ func (l *Log) advance(s *series, r *auditpb.Record) bool {
 // commitTime returns the time of the entry from which r was created.
 func commitTime(r *auditpb.Record) time.Time { return cmp.Or(r.GetCopiedAt(), r.GetTime()).AsTime() }
 
-// add queues a record that has passed through [audit.Bound], or counts it as lost.
+// add queues a record that has passed through [audit.Bound], or counts it as lost. A record over its caller's quota
+// goes to the excess series instead of the named one.
 func (l *Log) add(name string, r *auditpb.Record) {
 	s := l.named(name)
 	line, err := encode(r)
@@ -215,7 +216,7 @@ func (l *Log) writeAll(ctx context.Context) (ok bool) {
 	return ok
 }
 
-// writeQueue keeps the lines that it cannot write for the next attempt.
+// writeQueue writes the queued lines of s. Lines that it cannot write stay queued for the next attempt.
 func (l *Log) writeQueue(ctx context.Context, s *series) (ok bool) {
 	l.mu.Lock()
 	lines, failed := s.queue, s.failure != nil

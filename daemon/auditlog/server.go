@@ -43,8 +43,8 @@ func (s *Server) ListAuditNodes(context.Context, *auditpb.ListAuditNodesRequest)
 	return r, nil
 }
 
-// ReadAudit returns a page of records. The first request flushes the log, so the response covers everything recorded
-// before the call.
+// ReadAudit returns a page of records. A request that has no cursor or that sets wait first flushes the log, so the
+// response covers everything recorded before the call.
 func (s *Server) ReadAudit(ctx context.Context, r *auditpb.ReadAuditRequest) (*auditpb.ReadAuditResponse, error) {
 	filter, err := audit.ParseFilter(r.GetFilters())
 	if err != nil {

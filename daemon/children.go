@@ -90,7 +90,8 @@ func (c *children) adopt(ctx context.Context) {
 	c.linger(context.WithoutCancel(ctx))
 }
 
-// close is the last call before the daemon exits.
+// close ends the supervision, and stops the processes if they are no longer needed. It is the last call before the
+// daemon exits.
 func (c *children) close(ctx context.Context) error {
 	err := c.stopIdle(ctx)
 	c.mu.Lock()

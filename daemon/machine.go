@@ -126,8 +126,8 @@ func (r *runtime) describe(ctx context.Context, given describe.Given) (*clusterp
 	return describe.Node(given)
 }
 
-// release frees the resources that only containers need. containerd keeps running because it also
-// stores the images.
+// release frees the resources that only containers need, after the node has left its cluster. containerd keeps running
+// because it also stores the images.
 func (r *runtime) release(ctx context.Context, x *containerd.Executor, logs *logship.Shipper) error {
 	volumes.Local{Store: r.volumes}.Leave()
 	r.releaseCluster(ctx)

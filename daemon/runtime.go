@@ -37,7 +37,7 @@ import (
 // LoggerCommand is the hidden command that runs the task logger.
 const LoggerCommand = "logger"
 
-// childGrace is the grace period for stopping the logger and the resolver.
+// childGrace is the grace period for stopping the logger, the resolver and the on-demand child processes.
 const childGrace = 5 * time.Second
 
 // runtime holds the components that the node needs to run containers. They live as long as the
@@ -136,8 +136,8 @@ func newRuntime(ctx context.Context, cfg Config, sock, dockerSock *socket, peers
 }
 
 // newLogger creates the child process that writes the logs of all tasks. The logger is a subcommand of this binary, so
-// that there is only one binary. Because the logger runs as long as there are containers, it also keeps a file open
-// across daemon restarts. The callback "inherited" returns that file.
+// that there is only one binary. Because the logger runs as long as there are containers, it also keeps the listener of
+// docker.sock open across daemon restarts. The callback "inherited" returns that listener's file.
 func newLogger(cfg Config, inherited func() (*os.File, error), log *slog.Logger) (*supervise.Child, error) {
 	self, err := os.Executable()
 	if err != nil {

@@ -24,7 +24,7 @@ const socketCheckPeriod = time.Second
 type socket struct {
 	path string
 	// parked is an optional path. Close moves the socket file there, and the next daemon moves it back.
-	// In between, clients fail immediately instead of waiting on a listener that is kept open.
+	// In between, clients fail immediately instead of waiting on the listener, which the logger keeps open.
 	parked string
 	log    *slog.Logger
 

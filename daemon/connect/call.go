@@ -72,8 +72,9 @@ func withHalfTimeout(ctx context.Context) (context.Context, context.CancelFunc) 
 	return context.WithTimeout(ctx, time.Until(end)/2)
 }
 
-// Reach connects to the managers concurrently and returns the first connection that succeeds. If
-// none does, it returns the first manager's error.
+// Reach connects to the managers concurrently and returns the first connection whose attempt finishes within
+// connectTimeout. That attempt may have failed; see Connector.connected. If no attempt finishes in time, Reach returns
+// the first manager's error.
 func (c Connector) Reach(ctx context.Context, managers []string) (conn *grpc.ClientConn, addr string, err error) {
 	for a := range agent.Beside(ctx, managers, c.connected, func(conn *grpc.ClientConn) { _ = conn.Close() }) {
 		if a.Err == nil {

@@ -22,7 +22,7 @@ const (
 
 // Leave removes this node from the cluster. It first calls Drain, which checks that the node may leave.
 // A node that may not leave therefore keeps its tasks and its leadership. The resign function transfers
-// leadership. If force is set, Leave does not wait for the tasks.
+// leadership. If force is set, Leave skips Drain, and so does not wait for the tasks.
 func (c Connector) Leave(ctx context.Context, managers func() []string, resign func(context.Context) error, force bool) error {
 	if force {
 		return errors.Join(resign(ctx), c.Forget(ctx, managers))

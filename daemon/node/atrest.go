@@ -153,7 +153,8 @@ func reportHalt(action, reason string) func(context.Context, *grpc.ClientConn) e
 }
 
 // haltState holds the reason why a node in a cluster is not running its cluster components (see member): the node is
-// locked, its state has diverged, or it is a copy of another host. Its containers keep running.
+// locked, its state has diverged, a recovery has removed it, or it is a copy of another host. Its containers keep
+// running.
 type haltState struct{ reason atomic.Pointer[error] }
 
 func (h *haltState) set(reason error) { h.reason.Store(&reason) }

@@ -193,7 +193,7 @@ type Machine struct {
 	// Run runs the host components that are active only while the node is a member, until ctx is
 	// done.
 	Run func(ctx context.Context) error
-	// Release frees the resources that only containers need, after the node has left its cluster and
-	// no containers remain.
+	// Release frees the resources that only containers need, after the node has left its cluster and no task containers
+	// remain.
 	Release func(ctx context.Context) error
 }

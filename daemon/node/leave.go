@@ -147,7 +147,8 @@ func (m *member) resign(ctx context.Context) error {
 	return nil
 }
 
-// removeContainers removes every container that muster has on this node.
+// removeContainers removes the containers of all tasks on this node, and then calls Machine.Release. Standalone
+// containers are not affected.
 func removeContainers(ctx context.Context, on *Machine) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, removeContainersTimeout, fmt.Errorf("containers were not removed within %s: %w", removeContainersTimeout, errdefs.ErrUnavailable))
 	defer cancel()

@@ -158,8 +158,9 @@ func (w *addressWatch) successor(m *member) (none netip.Addr) {
 	return next
 }
 
-// canAnnounce reports whether there is a leader to notify of a move. Without a leader, a moving manager would block its
-// local socket while it waited for an election. That is exactly when an operator needs the socket.
+// canAnnounce reports whether there is a leader to notify of a move. On a worker, it always returns true. Without a
+// leader, a moving manager would block its local socket while it waited for an election. That is exactly when an
+// operator needs the socket.
 func canAnnounce(ctx context.Context, m *member) bool {
 	if m.store == nil || m.store.IsLeader() {
 		return true

@@ -34,7 +34,7 @@ type Node struct {
 	// standalone serves the calls for standalone containers. It is set before resumed is closed, and may stay nil.
 	standalone *forward.Inside
 
-	// changing holds a token while the node bootstraps, joins or leaves a cluster.
+	// changing holds a token during any membership change, such as a bootstrap, join, leave, move or role change.
 	changing chan struct{}
 	member   membership // nil while not in a cluster
 	halted   haltState
@@ -116,8 +116,7 @@ func (n *Node) Peer(addr string) (nodepb.PeerServiceClient, error) { return n.pe
 // any.
 func (n *Node) Resumed() <-chan struct{} { return n.resumed }
 
-// Store returns this node's replica of the store, for tests that inspect cluster internals. It
-// returns nil if the node is not a manager.
+// Store returns this node's replica of the store, or nil if the node is not running as a manager.
 func (n *Node) Store() *raftstore.Store {
 	if m := n.member.Load(); m != nil {
 		return m.store

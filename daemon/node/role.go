@@ -23,7 +23,7 @@ const roleRetryMin, roleRetryMax = time.Second, 30 * time.Second
 // determines the role. See manager/membership/DESIGN.md.
 type roleFollower struct {
 	member   *member
-	changed  wait.Signal // signaled when the settings field changes
+	changed  wait.Signal // signaled when the managers or voters in the settings change
 	settings atomic.Pointer[dispatchpb.Settings]
 	// voteErr is the error from the last request to become a voter.
 	voteErr atomic.Pointer[string]

@@ -197,9 +197,9 @@ func (m *Manager) proxyTarget(sandboxID string) func() netip.Addr {
 	}
 }
 
-// replace switches the rules and the resolver from the sandbox "from" to the sandbox "to". If "to" has no ID, the
-// current sandbox is removed. The addresses of "from" stay reserved until finish is called. The channel is closed when
-// the resolver has applied the change.
+// replace switches the rules and the resolver from the sandbox "from" to the sandbox "to". If "to" has no ID, replace
+// only drops the rules and DNS entries of "from". The addresses of "from" stay reserved until finish is called. The
+// channel is closed when the resolver has applied the change.
 func (m *Manager) replace(from, to *sandbox) (resolvable <-chan struct{}, err error) {
 	m.mu.Lock()
 	if from.id != "" {
@@ -242,7 +242,8 @@ func (m *Manager) sendNames() <-chan struct{} {
 	return applied
 }
 
-// publishChanges reports the connections that differ between two sandboxes of a container.
+// publishChanges emits a connect or disconnect event for each network that a container has joined or left. Leased
+// namespaces and implicit endpoints cause no events.
 func (c *Config) publishChanges(from, to *sandbox) {
 	if from.isLease() && to.isLease() {
 		return

@@ -73,7 +73,7 @@ type Manager struct {
 	networks  registry
 	lastUsed  map[string]time.Time // by ID, for the networks that have a bridge
 	sandboxes map[string]*sandbox
-	// pending holds the sandboxes under construction, which already own their addresses.
+	// pending holds the sandboxes that are being configured or removed. Their addresses are reserved.
 	pending   map[string]*sandbox
 	ports     portTable
 	directory *directory // as last sent to the resolver
@@ -134,8 +134,8 @@ func (m *Manager) Run(ctx context.Context) error {
 	}
 }
 
-// maintain removes the bridges that have been idle for the given time, and verifies the rules. It reports
-// whether any work may remain.
+// maintain removes the bridges that have been idle for the given time, and verifies the rules. It reports whether it
+// must be called again, because a bridge still exists or a step failed.
 func (m *Manager) maintain(idle time.Duration) (again bool) {
 	active, err := m.removeIdle(idle)
 	for _, f := range m.firewalls {

@@ -48,7 +48,7 @@ type network struct {
 	device          string
 	mtu             int
 	icc, masquerade bool
-	hostIP          netip.Addr // the default address of published ports; invalid for all addresses
+	hostIP          netip.Addr // the default address of published ports; the zero Addr means all addresses
 }
 
 // parseNetwork validates a record, and fills in the gateways of its subnets.

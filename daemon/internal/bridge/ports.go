@@ -21,7 +21,7 @@ import (
 // binding is a published port.
 type binding struct {
 	hostPort
-	hostIP netip.Addr // invalid for all addresses of both families
+	hostIP netip.Addr // the zero Addr means all addresses of both families
 	target uint16
 	// socket prevents host processes from binding the port, and makes the port visible to the cluster's conflict check.
 	// socket is nil for SCTP.

@@ -49,7 +49,7 @@ func (s *sandbox) in(networkID string) *endpoint {
 	return nil
 }
 
-// without returns the endpoints that other does not have.
+// without returns the endpoints of s in the networks to which the sandbox "other" is not connected.
 func (s *sandbox) without(other *sandbox) []*endpoint {
 	return slices.DeleteFunc(slices.Clone(s.endpoints), func(e *endpoint) bool { return other.in(e.network.id) != nil })
 }
@@ -100,8 +100,8 @@ func (s *sandbox) nameInterfaces() error {
 	return nil
 }
 
-// gateway returns the endpoint that carries the default route and the published ports of an address family, or nil. As
-// in Docker, the network's name breaks a tie.
+// gateway returns the endpoint that carries the default route and the published ports of an address family, or nil. The
+// highest gateway priority wins, and then a dual-stack network. As in Docker, the network's name breaks a tie.
 func (s *sandbox) gateway(v6 bool) *endpoint {
 	candidates := slices.DeleteFunc(slices.Clone(s.endpoints), func(e *endpoint) bool { return e.network.internal || e.isOverlay() || !e.addr(v6).IsValid() })
 	if len(candidates) == 0 {
@@ -120,7 +120,8 @@ func (s *sandbox) targets() [2]netip.Addr {
 	return [2]netip.Addr{s.gateway(false).addr(false), s.gateway(true).addr(true)}
 }
 
-// dnsNames returns the names of the container in an endpoint's network. The default network has none.
+// dnsNames returns the names of the container in an endpoint's network. A container has no names in the default network
+// or on an implicit endpoint.
 func (s *sandbox) dnsNames(e *endpoint) (all []string) {
 	if e.network.isDefault() || e.implicit {
 		return nil

@@ -139,7 +139,8 @@ func (s *Service) unregister(ref string) (*network, error) {
 	return n, nil
 }
 
-// LeaseNamespace provides a namespace in the default network until the call ends.
+// LeaseNamespace provides a network namespace until the call ends. The namespace is in the requested bridge network, or
+// else in the default network.
 func (s *Service) LeaseNamespace(r *standalonepb.LeaseNamespaceRequest, stream standalonepb.BridgeService_LeaseNamespaceServer) (err error) {
 	ctx, leaseID := stream.Context(), id.NewStandalone()
 	box, err := s.m.Attach(ctx, &standalonepb.Container{

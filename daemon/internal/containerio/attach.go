@@ -137,7 +137,8 @@ func (a *attachment) Wait(ctx context.Context, out executor.Output) (int32, erro
 		return code, nil
 	}
 	a.tap.Close()
-	// The only client that can send input is gone. Close the input, so that a process that reads until EOF exits.
+	// The client is gone. If closesStdin is set, no other client can send input. Close the input in that case, so that
+	// a process that reads until EOF exits.
 	if c, _ := a.all.Get(a.Container); hasProcess(c) {
 		closing, cancel := context.WithTimeout(context.WithoutCancel(ctx), closeTimeout)
 		defer cancel()

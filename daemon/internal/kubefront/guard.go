@@ -26,7 +26,8 @@ const recheckPeriod = time.Second
 
 type callerKey struct{}
 
-// guard passes authenticated requests to next, and cancels them when their credential becomes invalid.
+// guard passes authenticated requests to next, and cancels them when their credential becomes invalid. Anonymous health
+// and version requests also pass. Unless the node is a manager, guard rejects all requests.
 func (s Server) guard(next http.Handler) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		if !s.IsManager() {

@@ -134,8 +134,8 @@ func portOwners(r *replica, except string) (owners, meshed map[port.Key]string) 
 	return owners, meshed
 }
 
-// choosePort returns the first preferred port with the same target as p. If there is none, it returns
-// the lowest free port, or 0 if no port is free.
+// choosePort returns the first preferred ingress-mode port that has the same target and protocol as p and is not taken.
+// If there is none, it returns the lowest free port, or 0 if no port is free.
 func choosePort(p *clusterpb.Port, preferred []*clusterpb.Port, taken map[port.Key]bool, owners map[port.Key]string) uint32 {
 	for _, q := range preferred {
 		if port.IsMeshed(q) && q.GetTarget() == p.GetTarget() && port.Protocol(q) == port.Protocol(p) && !taken[port.Of(q)] {

@@ -138,7 +138,7 @@ func (x *exchange) pinned() string {
 	return ""
 }
 
-// amend completes a task's response.
+// amend adjusts a task's response before it is sent to the client, for example by adding the sticky cookie.
 func (x *exchange) amend(r *http.Response) error {
 	if r.StatusCode == http.StatusSwitchingProtocols {
 		// Record the status here, because ReverseProxy writes this response directly to the hijacked connection.

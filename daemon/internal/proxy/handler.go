@@ -54,7 +54,7 @@ type exchange struct {
 	route   *route   // nil if no route matches
 	backend *backend // the last backend that was tried
 	body    *requestBody
-	err     error // the reason for a 5xx response of the proxy itself
+	err     error // why forwarding the request to a task failed
 }
 
 func (x *exchange) serve() {

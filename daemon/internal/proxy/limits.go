@@ -26,7 +26,7 @@ const (
 // task after a failed connection attempt. ReverseProxy closes the underlying body.
 type requestBody struct {
 	body io.Reader
-	// control is nil for a gRPC call, whose stream may be silent indefinitely.
+	// control is nil for a gRPC call over HTTP/2, whose stream may be silent indefinitely.
 	control *http.ResponseController
 
 	reading sync.Mutex // held during a read

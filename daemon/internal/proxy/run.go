@@ -36,7 +36,7 @@ type Config struct {
 	Log     *slog.Logger
 }
 
-// Run serves routes until ctx is done, and then lets the requests in progress finish.
+// Run serves routes until ctx is done, and then gives the requests in progress shutdownTimeout to finish.
 func Run(ctx context.Context, cfg Config) error {
 	socket, err := listenControl(ctx, cfg.Socket)
 	if err != nil {

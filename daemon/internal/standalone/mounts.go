@@ -58,8 +58,8 @@ func resolveMounts(ctx context.Context, e *Engine, s *standalonepb.Spec, img *im
 	return list, nil
 }
 
-// resolveSource generates a name for an anonymous volume. For any other mount, it checks that the source exists or will
-// be created.
+// resolveSource generates a name for an anonymous volume. For a bind mount or an image mount, it checks that the source
+// exists or will be created.
 func resolveSource(ctx context.Context, e *Engine, s *standalonepb.Spec, m *clusterpb.Mount) error {
 	switch from := m.GetSource().(type) {
 	case *clusterpb.Mount_Volume:

@@ -45,7 +45,8 @@ func attach(ctx context.Context, c *container, s *standalonepb.Container) (err e
 	return err
 }
 
-// exposedPorts returns the ports that a container's image and spec declare, in order. Invalid entries are skipped.
+// exposedPorts returns the ports that a container's image or spec exposes or publishes, sorted by protocol and number.
+// Invalid entries are skipped.
 func exposedPorts(c *container, s *standalonepb.Container) (ports []*standalonepb.PortBinding) {
 	for _, p := range s.GetSpec().GetPorts() {
 		ports = append(ports, &standalonepb.PortBinding{Protocol: p.GetProtocol(), Target: p.GetTarget()})

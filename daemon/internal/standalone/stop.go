@@ -42,15 +42,16 @@ func (e *Engine) Kill(ctx context.Context, id string, sig syscall.Signal) error 
 
 func errNotRunning(id string) error { return conflict("container %s is not running", id) }
 
-// stopSignal returns the stop signal of the spec, else of the image, else SIGTERM.
+// stopSignal returns the spec's stop signal, or else the image's. The default is SIGTERM.
 func stopSignal(c *container) syscall.Signal {
 	sig, _ := spec.Signal(cmp.Or(pod.Main(c.get().GetSpec().GetTask()).GetStopSignal(), c.image.Config.StopSignal))
 	return cmp.Or(sig, syscall.SIGTERM) // sig is 0 if the stop signal is unset or invalid
 }
 
 // signal sends a signal, and returns the container's version from before the signal, so that the caller can wait for
-// the next exit. It returns nil if the container is not active. If the parameter "stop" is true, the restart policy is
-// suspended, and a paused container is resumed to handle the signal.
+// the next exit. It returns nil if the container is not active. A restarting container has no process, so it gets no
+// signal. If the parameter "stop" is true, the restart policy is suspended, and a paused container is resumed to handle
+// the signal.
 func (c *container) signal(ctx context.Context, sig syscall.Signal, stop bool) (*version, error) {
 	unlock, err := c.lock(ctx, c.busy)
 	if err != nil {

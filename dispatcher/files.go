@@ -17,8 +17,8 @@ import (
 )
 
 // FetchFile returns the content of a revision of a secret or config. The calling node must have a task that uses that
-// revision, directly or through a volume. All other requests get PermissionDenied, even if the secret or config does
-// not exist.
+// revision, directly or through a volume. For a secret with a driver, the request must name that task, and the task
+// must not be stopping. All other requests get PermissionDenied, even if the secret or config does not exist.
 func (i *Inventory) FetchFile(ctx context.Context, r *dispatchpb.FetchFileRequest) (*dispatchpb.FetchFileResponse, error) {
 	nodeID, err := call.Node(ctx)
 	if err != nil {

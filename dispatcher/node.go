@@ -32,7 +32,7 @@ func connected(d *clusterpb.NodeDescription, by daemon, now time.Time) *clusterp
 	return s
 }
 
-// joinMessages joins texts into a single line.
+// joinMessages joins the first three texts into a single line, and appends the number of omitted texts.
 func joinMessages(texts []string) string {
 	const most = 3
 	if more := len(texts) - most; more > 0 {

@@ -14,8 +14,8 @@ import (
 const maxPlanDelay = 20 * time.Millisecond
 
 // planLoop computes a plan for each new state and wakes the affected sessions. When idle, it reacts
-// immediately. Under load, it sleeps for as long as the last round took, which batches changes and
-// leaves half the time for other work.
+// immediately. Under load, it sleeps for as long as the last round took, but at most maxPlanDelay. This batches changes
+// and leaves time for other work.
 func (t *term) planLoop(ctx context.Context, sub *raftstore.Subscription) error {
 	for {
 		select {

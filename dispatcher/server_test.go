@@ -383,7 +383,7 @@ func TestDeadNodeDelaysLowWaterMarkUntilLeaseExpires(t *testing.T) {
 	})
 }
 
-// TestSlowNodeDelaysOnlyItself has one node that reads nothing for a while.
+// TestSlowNodeDelaysOnlyItself blocks one node's handling of assignments for a while.
 func TestSlowNodeDelaysOnlyItself(t *testing.T) {
 	run(t, func(c *cluster) {
 		w1, _ := c.join("n1")

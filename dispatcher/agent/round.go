@@ -25,7 +25,7 @@ type finder struct {
 	// redirected, if set, is called for every redirect.
 	redirected func()
 
-	silent     string            // the last manager that did not respond
+	silent     string            // the last manager whose attempt or session ended other than by a redirect
 	lastLogged map[string]string // the last reason logged, by manager
 }
 
@@ -86,7 +86,7 @@ func (f *finder) follow(ctx context.Context, a Attempt[*managerStream], settled 
 
 // stagger delays the worker's next connection attempt by a random time within the reconnect window. The window comes
 // from the settings of the last session. The nodes of a large cluster must not all start their handshakes with the next
-// leader together.
+// leader together. A node that runs a manager is not delayed.
 func (f *finder) stagger(ctx context.Context, settings *dispatchpb.Settings) {
 	if settings == nil || f.cfg.Local != "" {
 		return

@@ -13,7 +13,8 @@ import (
 )
 
 // sender sends messages from its own goroutine. Flow control may block a send, and reading must continue
-// meanwhile, or the two sides would deadlock. The queue holds only as many messages as the handler produces.
+// meanwhile, or the two sides would deadlock. The queue has no limit of its own, so the handler must limit the messages
+// that it produces.
 type sender struct {
 	stream client
 	log    *slog.Logger

@@ -12,7 +12,8 @@ const lowWaterGracePeriod = 10 * time.Second
 // LowWaterMark returns the highest index that every live node has applied to its kernel. If there are no live nodes, it
 // returns the argument "index". For a connected node, the sessionIndex callback returns the index that the node is
 // known to have applied. A node without a session still counts as live until its lease expires, because its kernel
-// continues to forward packets. A killed node therefore holds the mark back only until its lease expires.
+// continues to forward packets. A killed node therefore holds the mark back only until its lease expires. After a
+// graceful disconnect, a node counts for at most lowWaterGracePeriod.
 func (l *Table) LowWaterMark(index uint64, now time.Time, sessionIndex func(id string) (uint64, bool)) uint64 {
 	mark := index
 	for id, n := range l.nodes {

@@ -17,7 +17,8 @@ func (l *Table) Excuse(now time.Time) {
 }
 
 // Postpone handles the nodes that [Table.Excuse] has marked. If the lease of such a node has expired, Postpone treats
-// the node as if it had announced a stop. It returns these nodes, each with the start of its [GoodbyeGrace].
+// the node as if it had announced a stop at the end of the outage, unless the outage ended more than [GoodbyeGrace]
+// ago. It returns these nodes, each with the start of its grace period.
 func (l *Table) Postpone(now time.Time) map[string]time.Time {
 	stopped := make(map[string]time.Time)
 	for id, n := range l.nodes {

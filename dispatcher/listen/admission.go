@@ -14,7 +14,7 @@ const (
 	maxHandshakes, maxHandshakesPerAddr = 512, 64
 
 	// maxUnproven limits the failed or unauthenticated handshakes per address in each unprovenPeriod. Each handshake
-	// costs a signature.
+	// costs a signature. Node addresses are exempt.
 	maxUnproven, unprovenPeriod = 200, 10 * time.Second
 )
 

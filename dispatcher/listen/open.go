@@ -28,7 +28,7 @@ func newOpenConns() *openConns { return &openConns{conns: make(map[*trackedConn]
 
 func (o *openConns) add(conn *trackedConn, state tls.ConnectionState) {
 	if len(state.PeerCertificates) == 0 {
-		return // do not track anonymous connections, because they are short-lived (see quota)
+		return // do not track anonymous connections, because their server limits their age
 	}
 	o.mu.Lock()
 	o.conns[conn] = &openConn{state: state}
@@ -40,9 +40,9 @@ func (o *openConns) add(conn *trackedConn, state tls.ConnectionState) {
 	})
 }
 
-// Watch checks the open connections of nodes until ctx is done. It passes each connection's TLS state to the callback
-// named verify, and closes the connection within two periods if the callback returns an error. Calls in progress
-// therefore end when the node loses the right to connect.
+// Watch checks the open connections of nodes and users until ctx is done. It passes each connection's TLS state to the
+// callback named verify, and closes the connection within two periods if the callback returns an error. Calls in
+// progress therefore end when the peer loses the right to connect.
 func (l *Listener) Watch(ctx context.Context, verify func(tls.ConnectionState) error) error {
 	tick := time.NewTicker(watchPeriod)
 	defer tick.Stop()

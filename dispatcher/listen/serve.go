@@ -15,7 +15,7 @@ const (
 	serveGrace = 2 * time.Second
 )
 
-// Serve runs a server until ctx is done, then lets the calls in progress finish.
+// Serve runs a server until ctx is done, then gives the calls in progress serveGrace to finish.
 func Serve(ctx context.Context, s *grpc.Server, l net.Listener) error {
 	failed := make(chan error, 1)
 	go func() { failed <- s.Serve(l) }()

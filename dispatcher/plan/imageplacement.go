@@ -101,8 +101,8 @@ func (s *imageInventory) take(node *clusterpb.Node, img *clusterpb.NodeImage, n 
 	}
 }
 
-// isBetterName reports whether image name a is preferred to b. Names with a tag come first, and ties are broken by sort
-// order.
+// isBetterName reports whether image name a is preferred to b. Names without a digest come first, and ties are broken
+// by sort order.
 func isBetterName(a, b string) bool {
 	_, inA := nameAndDigest(a)
 	_, inB := nameAndDigest(b)

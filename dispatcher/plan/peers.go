@@ -60,7 +60,8 @@ func (m *mesh) peerOf(v View, b blocks, id string) *dispatchpb.Peer {
 	return p
 }
 
-// attachmentsOn returns the addresses of a node's tasks and standalone containers in each network, sorted.
+// attachmentsOn returns the addresses of a node's unfinished tasks and standalone containers in each network, sorted.
+// It skips the tasks for which omit returns true.
 func attachmentsOn(v View, n *clusterpb.Node, omit func(*clusterpb.Task) bool) (list []*clusterpb.Attachment) {
 	byNetwork := make(map[string][]string)
 	for _, e := range n.GetEndpoints() {

@@ -9,8 +9,8 @@ import (
 	"github.com/muster/muster/proto/rollout"
 )
 
-// servingTasks yields a service's tasks that may receive new connections over any route, in ID order. svc
-// is nil if the service was removed and its tasks are stopping.
+// servingTasks yields a service's tasks that may receive new connections (through a port, a VIP or an HTTP route), in
+// ID order. svc is nil if the service was removed and its tasks are stopping.
 func servingTasks(v View, svc *clusterpb.Service, id string) iter.Seq[*clusterpb.Task] {
 	return func(yield func(*clusterpb.Task) bool) {
 		for t := range v.TasksOf(id) {

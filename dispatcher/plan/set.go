@@ -24,7 +24,7 @@ type Set struct {
 	node             *clusterpb.Node
 }
 
-// ownTasks are the tasks on one node. Sets share them until one of the tasks changes.
+// ownTasks are the tasks on one node. The node's successive Set values share them until one of the tasks changes.
 type ownTasks struct {
 	// all is ordered by ID. Finished tasks stay listed until the managers delete them. The node keeps their logs until
 	// then.

@@ -24,7 +24,7 @@ const maxSources = 5
 // maxCandidates is the number of nodes from which the sources are chosen.
 const maxCandidates = 16
 
-// sources indexes which ready nodes store which images. Only its cache is mutable.
+// sources indexes which connected nodes store which images. Only its cache is mutable.
 type sources struct {
 	// byName and byDigest index the holders. If nodes have different digests for a name, byName lists only the nodes
 	// with the most common digest.

@@ -15,8 +15,8 @@ import (
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
 )
 
-// registerTimeout limits how long a worker may take to register, and how long the leader may take
-// to store the registration.
+// registerTimeout limits how long a worker may take to register, and how long the leader may take to store the
+// registration. It also limits the wait for other writes: status updates, graceful disconnects and marking nodes down.
 const registerTimeout = 5 * time.Second
 
 // Config configures a Server. Store, Leader and Log are required.

@@ -302,7 +302,8 @@ func (t *term) logThrottled(ctx context.Context, throttled map[string]struct{}, 
 	}
 }
 
-// record commits one batch, and retries for as long as this manager is the leader.
+// record commits one batch. It retries an Unavailable error for as long as this manager is the leader, and drops the
+// batch on any other error. It returns false only if ctx is done.
 func (t *term) record(ctx context.Context, batch []*raftpb.Change) (ok bool) {
 	retry := wait.Jittered(50*time.Millisecond, time.Second).WithFactor(2)
 	for {

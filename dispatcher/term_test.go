@@ -127,8 +127,8 @@ func TestSilentNodeAfterAnElection(t *testing.T) {
 	}
 }
 
-// TestLeaderReusesDeadNodeAddress checks that the leader's own worker is rejected until the
-// dead node is down, and that this does not count as a stall.
+// TestLeaderReusesDeadNodeAddress checks that the leader's own worker is rejected until the dead node is down, and that
+// the worker's silence meanwhile does not count as a stall of the leader.
 func TestLeaderReusesDeadNodeAddress(t *testing.T) {
 	run(t, func(c *cluster) {
 		c.propose(addNode("n1"), addNode("n2"), at("n2", "two", "192.0.2.2", clusterpb.NodeStatus_STATE_READY))

@@ -68,8 +68,9 @@ func (c *certificate) name() string {
 	return ""
 }
 
-// selfSigned loads the self-signed certificate from the given file. It generates a new certificate only if the file has
-// no usable one, so a browser's security exception stays valid across restarts.
+// selfSigned loads the self-signed certificate from the given file. It reuses that certificate, so that a browser's
+// security exception stays valid across restarts. It generates a new certificate only if the stored one cannot be
+// loaded, is for another hostname, or is past half of its lifetime.
 func selfSigned(file, hostname string) (*certificate, error) {
 	c, err := loadCertificate(file, file)
 	if err == nil && c.name() == hostname && time.Until(c.leaf().NotAfter) > selfSignedLifetime/2 {

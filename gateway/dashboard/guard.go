@@ -112,9 +112,9 @@ func (s *Server) guard(rt ui.Route) http.HandlerFunc {
 	}
 }
 
-// confirmCrossSite reports whether a request comes from another site, and if so responds with a link to the same URL.
-// Such a request is either a click on a shared link or a forgery. Only a real user will then click the link in the
-// response.
+// confirmCrossSite reports whether a request comes from another origin, even on the same site, and if so responds with
+// a link to the same URL. Such a request is either a click on a shared link or a forgery. Only a real user will then
+// click the link in the response.
 func confirmCrossSite(w http.ResponseWriter, r *http.Request) bool {
 	if site := r.Header.Get("Sec-Fetch-Site"); site != "cross-site" && site != "same-site" {
 		return false

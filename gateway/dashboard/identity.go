@@ -25,8 +25,8 @@ const identityTimeout = time.Second
 var root = &clusterpb.User{Name: "root", Grants: []*clusterpb.Grant{{Role: access.Admin}}}
 
 // identify sets the user of a request to the cluster's current record. If the cluster does not respond, identify uses
-// the previous record. That is safe, because the cluster authorizes every call again. If the credential is no longer
-// valid, identify ends the session and returns Unauthenticated.
+// the previous record, or root if there is none. That is safe, because the cluster authorizes every call again. If the
+// credential is no longer valid, identify ends the session and returns Unauthenticated.
 func (a *authenticator) identify(ctx context.Context, req *ui.Request, sess *session.Session) error {
 	// A session that was started with a one-time link makes its calls over the dashboard's own connection. If that
 	// connection is a daemon's socket, the caller is always root.
@@ -63,7 +63,8 @@ func staleCluster(ctx context.Context, connect func() (grpc.ClientConnInterface,
 }
 
 // clusterName returns the cluster name to show to a user. A cluster has only an ID, so the result is the name of the
-// context, or else the name of the manager that serves the dashboard.
+// context, or else the name of the manager that serves the dashboard, followed by the cluster's short ID if it can be
+// read.
 func (s *Server) clusterName(ctx context.Context, user *clusterpb.User) string {
 	if s.cfg.Context != "" || access.Check(user, "read cluster") != nil {
 		return cmp.Or(s.cfg.Context, s.cfg.Hostname)

@@ -122,9 +122,9 @@ func (a *authenticator) logout(w http.ResponseWriter, r *http.Request, req *ui.R
 	w.Header().Set("Location", "/login")
 }
 
-// localPath returns target if it is the path and query of a page on this server, and "" otherwise. Browsers read a
-// backslash as a slash, so a leading "/\" is rejected like "//". Browsers also skip tabs and newlines, but url.Parse
-// already rejects these characters.
+// localPath returns target if it is the path and query of a page on this server other than the sign-in pages, and ""
+// otherwise. Browsers read a backslash as a slash, so a leading "/\" is rejected like "//". Browsers also skip tabs and
+// newlines, but url.Parse already rejects these characters.
 func localPath(target string) string {
 	u, err := url.Parse(target)
 	if err != nil || len(target) > maxNext || !strings.HasPrefix(target, "/") || strings.HasPrefix(target, "//") ||

@@ -48,15 +48,16 @@ type Config struct {
 	// Connect returns the connection to the managers' API. It is called for each request of a
 	// session.
 	Connect func() (grpc.ClientConnInterface, error)
-	// Users lets the cluster's users sign in with their tokens. Connect must then use the daemon's
-	// socket, because only calls on that socket can act on behalf of a user.
+	// Users lets the cluster's users sign in with their tokens or with single sign-on. Connect must then use the
+	// daemon's socket, because only calls on that socket can act on behalf of a user.
 	Users bool
 	// Dial connects to the identity provider and to the managers' control port for single sign-on. Nil means the host's
 	// network.
 	Dial func(ctx context.Context, network, addr string) (net.Conn, error)
 	// Context is the name of the context that Connect uses, if any. The header shows it as the cluster's name.
 	Context string
-	// Refused is notified of each write or sign-in that the dashboard itself rejects. It may be nil.
+	// Refused is notified when the dashboard itself rejects a sign-in, or denies a request for lack of a role or a
+	// permission. It is also notified of a write without a session, the CSRF token or the right origin. It may be nil.
 	Refused audit.Refuser
 	Log     *slog.Logger
 }

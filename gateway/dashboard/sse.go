@@ -31,8 +31,9 @@ func newEventWriter(w http.ResponseWriter, r *http.Request) *eventWriter {
 	return e
 }
 
-// sendPage sends the event "page" if the content has changed, and "same" if not. While the cluster is not
-// responding, it sends "stale" with the reason, and the browser keeps its current content.
+// sendPage sends the event "page" if the content has changed, and "same" if not. If the page cannot be rendered or has
+// a server error, for example because the cluster is not responding, it sends "stale" with the reason, and the browser
+// keeps its current content.
 func (e *eventWriter) sendPage(p *ui.Page) error {
 	html, err := p.Main()
 	switch {

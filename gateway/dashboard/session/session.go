@@ -51,8 +51,8 @@ type Session struct {
 	ID, CSRF string
 	// Role limits the session to the routes that a link with this role may use.
 	Role Role
-	// User and CredentialID identify a user who signed in with a cluster token. They are empty for a
-	// session started with a one-time link.
+	// User and CredentialID identify a user who signed in with a cluster token or with single sign-on. They are empty
+	// for a session started with a one-time link.
 	User, CredentialID string
 	// OwnsCredential is set if the credential was registered for this session, by single sign-on.
 	OwnsCredential bool

@@ -37,9 +37,10 @@ func initRequest(in swarm.InitRequest) (out *nodepb.InitClusterRequest, err erro
 	return out, err
 }
 
-// clusterSpec applies a Docker spec to a copy of the current spec, which may be nil. A zero value leaves a setting
-// unchanged, as in Docker. A value that equals the setting's effective value is also ignored. Otherwise, reading a spec
-// and writing it back would turn defaults into explicit settings.
+// clusterSpec applies a Docker spec to a copy of the current spec, which may be nil. As in Docker, a zero value leaves
+// a setting unchanged, except that autolock and the external CAs are always replaced. A value that equals the setting's
+// effective value is also ignored. Otherwise, reading a spec and writing it back would turn defaults into explicit
+// settings.
 func clusterSpec(in swarm.Spec, current *clusterpb.ClusterSpec) (*clusterpb.ClusterSpec, error) {
 	if err := checkSupported(in); err != nil {
 		return nil, err
@@ -99,8 +100,8 @@ func setRaftConfig(next *clusterpb.ClusterSpec, in swarm.RaftConfig) {
 	}
 }
 
-// nodeSpec converts a Docker node spec. The name and the labels are replaced. Other omitted fields keep their
-// current values, because Docker's clients do not support taints.
+// nodeSpec converts a Docker node spec. The name and the labels are replaced. Other omitted fields keep their current
+// values. Otherwise Docker's clients, which do not support taints, would remove a node's taints with each update.
 func nodeSpec(in docker.NodeSpec, current *clusterpb.Node) (*clusterpb.NodeSpec, error) {
 	availability, err := availabilityOf(in.Availability)
 	if err != nil {

@@ -70,8 +70,8 @@ func (e *exec) fail(err error) {
 	close(e.opened)
 }
 
-// registry stores execs. Clients never delete an exec, so a full registry has to evict. It picks the owner with the
-// most non-running execs and evicts the oldest of those execs.
+// registry stores execs. Clients never delete an exec, so a full registry has to evict. It picks the owner whose
+// non-running execs use the most memory, and evicts the oldest of those execs.
 type registry struct {
 	mu    sync.Mutex
 	execs []*exec // oldest first
@@ -128,9 +128,9 @@ func (r *registry) claim(ctx context.Context, id string) (*exec, error) {
 	return e, err
 }
 
-// abandon records that the client has disconnected from an exec that has a terminal. A shell would then wait for input
-// forever and use up a session. If more than maxAbandoned execs are abandoned, the session of the oldest exec is
-// therefore closed.
+// abandon records that the client has detached or disconnected from an exec that has a terminal. A shell would then
+// wait for input forever and use up a session. If more than maxAbandoned execs are abandoned, the session of the oldest
+// exec is therefore closed.
 func (r *registry) abandon(e *exec) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

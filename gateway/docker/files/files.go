@@ -128,7 +128,8 @@ func (a api) update(ctx context.Context, c *rest.Call) error {
 	if request.Version, err = c.ObjectVersion(); err != nil {
 		return err
 	}
-	// If the request has no data and changes no label, there is nothing to write, and no service needs an update.
+	// If the request is for the current version, has no data and changes no label, there is nothing to write, and no
+	// service needs an update.
 	if was := old.GetFile().GetFile(); len(spec.Data) == 0 && request.GetVersion() == was.GetVersion() && maps.Equal(spec.Labels, was.GetSpec().GetLabels()) {
 		return c.Status(http.StatusOK)
 	}

@@ -25,7 +25,7 @@ type User interface{ GetServiceId() string }
 
 // Await waits for an object to become unused. It waits only for the tasks of removed services, because those tasks are
 // about to stop. If an existing service uses the object, Await returns immediately. It returns an error only if a query
-// fails. If the object is still in use afterwards, the managers reject its removal.
+// fails or ctx is done. If the object is still in use afterwards, the managers reject its removal.
 func Await[U User](ctx context.Context, services controlpb.ServiceServiceClient, users func() ([]U, error)) error {
 	deadline := time.Now().Add(taskStopTimeout)
 	delays := wait.Exact(50*time.Millisecond, time.Second).WithFactor(1.5)

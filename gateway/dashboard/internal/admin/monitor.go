@@ -33,7 +33,8 @@ type cachedCheck struct {
 }
 
 // Findings returns the problems of the most recent health check, errors first, and starts a new check in the background
-// if one is due. It returns nil if the session may not read them, or if no check has succeeded yet.
+// if one is due. It returns nil if the session may not read them, if no check has finished yet, or if the last check
+// failed.
 func (m *Monitor) Findings(ctx context.Context, r *ui.Request) []Finding {
 	if !r.Allows("GET", "/health") {
 		return nil

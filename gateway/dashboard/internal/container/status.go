@@ -65,7 +65,7 @@ func isActive(c *standalonepb.Container) bool {
 	return standalonepb.State_STATE_RUNNING <= c.GetState() && c.GetState() <= standalonepb.State_STATE_RESTARTING
 }
 
-// since returns when a container entered its state.
+// since returns when a container entered its state. For a paused container, it returns the start time.
 func since(c *standalonepb.Container) *timestamppb.Timestamp {
 	if c.GetState() == standalonepb.State_STATE_RUNNING || c.GetState() == standalonepb.State_STATE_PAUSED {
 		return c.GetStatus().GetStartedAt()

@@ -36,8 +36,8 @@ func drainPrompt(ctx context.Context, r *ui.Request, n *clusterpb.Node, tasks []
 	if len(serviceIDs) == 0 {
 		return prompt
 	}
-	// If these lists cannot be loaded, every volume is assumed to tie its task to the node. That is the safe
-	// assumption.
+	// If these lists cannot be loaded, every volume is assumed to tie its task to the node, which is the safe
+	// assumption. The volumes of a global service's tasks still count as separate copies.
 	services, volumes := make(map[string]*clusterpb.Service), make(map[string]*clusterpb.Volume)
 	request := &controlpb.ListServicesRequest{}
 	if len(serviceIDs) <= maxServiceFilter {

@@ -151,8 +151,8 @@ func lastIndex(ctx context.Context, r *ui.Request) (uint64, error) {
 	return newest[0].GetPosition().GetIndex(), nil
 }
 
-// mayShow hides the events that only admins may read. The cluster does not hide them from a session that was started
-// with a one-time link.
+// mayShow reports whether the session may see an event. Only admins may read audit and user events, but the cluster
+// does not hide those events from a session that was started with a one-time link.
 func mayShow(r *ui.Request, e *eventspb.Event) bool {
 	return r.Admin || e.GetType() != event.Audit && e.GetType() != event.User
 }

@@ -17,8 +17,8 @@ func isByUser(e *eventspb.Event) bool {
 	return kind != "" && kind != "manager" && kind != "node"
 }
 
-// statusOf describes an event in a few words. The tone is Bad or Warn for a failure, Good for a recovery, Busy for a
-// user's action, and Idle for a routine event.
+// statusOf describes an event in a few words. The tone is Bad or Warn for a failure, Good for a node that joins or
+// recovers, Busy for a user's action, and Idle for a routine event.
 func statusOf(e *eventspb.Event) ui.Status {
 	if text := failureOf(e); text != "" {
 		return ui.Status{Text: text, Tone: ui.Bad}

@@ -17,7 +17,8 @@ import (
 // readSkew allows for the time between the read of a service and the read of its tasks, and for the creation of tasks.
 const readSkew = 2 * time.Second
 
-// isShort reports whether a service lacks running replicas for a reason other than a rollout or a pause.
+// isShort reports whether a service lacks running replicas for a reason other than a rollout or a pause. It is always
+// false for a job.
 func isShort(v *controlpb.ServiceView) bool {
 	svc := v.GetService()
 	return v.GetRunning() < v.GetDesired() && !spec.IsJob(svc.GetSpec()) && !svc.GetPausedToZero() && rollout.IsOver(svc.GetUpdate().GetState())
@@ -54,7 +55,8 @@ func shortfallStatus(v *controlpb.ServiceView, tasks []*clusterpb.Task, now time
 	return status
 }
 
-// isStarting reports whether a task is the first of its slot, and is on its way to running within the progress deadline.
+// isStarting reports whether a task is the first of its slot, and is on its way to running within the progress
+// deadline. A running task counts only for readSkew, and a pending task only if it is waiting for a dependency.
 func isStarting(svc *clusterpb.Service, t *clusterpb.Task, now time.Time) bool {
 	if !lifecycle.Wanted(t) || t.GetPredecessor() != "" || now.Sub(t.GetCreatedAt().AsTime()) > spec.ProgressDeadline(rollout.Config(svc)) {
 		return false

@@ -62,7 +62,7 @@ func loadSlots(ctx context.Context, r *ui.Request, s *ui.Subject) (any, error) {
 	return data, nil
 }
 
-// crashingFirst keeps a crash loop on the first page of a large service.
+// crashingFirst moves the crashing slots to the front, so that they are on the first page of a large service.
 func crashingFirst(rows []slotRow, crashes Crashes) []slotRow {
 	slices.SortStableFunc(rows, func(a, b slotRow) int { return min(crashes[b.TaskID].Count, 1) - min(crashes[a.TaskID].Count, 1) })
 	return rows

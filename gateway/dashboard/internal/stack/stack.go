@@ -75,7 +75,8 @@ func checkCompose(found *controlpb.GetStackResponse) error {
 func recordOf(found *controlpb.GetStackResponse) *clusterpb.Stack { return found.GetStack().GetStack() }
 
 // isNamespace reports whether a stack is a Kubernetes namespace. The API has no field for that, so the function checks
-// a service's owner label. A stack that has no services and no revisions must be a namespace.
+// a service's owner label. A stack that has no services and no revisions must be a namespace, unless it is being
+// removed.
 func isNamespace(record *clusterpb.Stack, services []*controlpb.ServiceView) bool {
 	if len(services) == 0 {
 		return len(record.GetRevisions()) == 0 && !record.GetRemoving()

@@ -33,7 +33,7 @@ func restrictable(kind string) []access.Permission {
 }
 
 // Can reports whether the session may send a request that concerns an object. For the zero object, it reports whether
-// the session may send the request for any object.
+// the session may send the request for at least one object.
 func (r *Request) Can(method, path string, o access.Object) bool {
 	return r.Allows(method, path) && (o.Name == "" || r.User == nil || r.check(r.Permission(method, path), o) == nil)
 }
@@ -45,7 +45,7 @@ func (r *Request) check(p access.Permission, o access.Object) error {
 	return access.CheckObject(r.User, p, o)
 }
 
-// Checked returns a Finder that fails if the user does not have a permission for the subject.
+// Checked returns a Finder that fails if the user does not have the permission p for the subject.
 func (find Finder) Checked(p access.Permission) Finder {
 	return func(ctx context.Context, r *Request) (*Subject, error) {
 		s, err := find(ctx, r)

@@ -127,7 +127,8 @@ type Content struct {
 	Template Template
 	// Load returns the data for the template.
 	Load func(context.Context, *Request, *Subject) (any, error)
-	// Leaderless is set if the content should be loaded even when its subject failed to load.
+	// Leaderless is set if the content should be loaded even when its subject failed to load, unless permission for the
+	// subject was denied.
 	Leaderless bool
 	// Confidential is set if Load creates a credential that the content shows.
 	Confidential bool

@@ -36,7 +36,7 @@ type Subject struct {
 
 	Kind  whypb.Kind
 	Nodes map[string]*controlpb.NodeView // by node ID
-	// Tasks holds the tasks of a service or a node, or the task itself.
+	// Tasks holds the tasks of a service, a stack or a node, or the task itself.
 	Tasks []*clusterpb.Task
 	// ServiceIDs and TaskIDs select the subject's logs and stats.
 	ServiceIDs, TaskIDs []string

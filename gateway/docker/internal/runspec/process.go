@@ -23,8 +23,8 @@ import (
 // hostGateway is the address in ExtraHosts that the node replaces with its own address.
 const hostGateway = "host-gateway"
 
-// convertTask converts the settings that containers share with Docker's services. It reports whether the spec now has a
-// task.
+// convertTask converts the settings that containers share with Docker's services. It reports whether it succeeded. The
+// later steps need the spec's task, so they must not run after a failure.
 func convertTask(c *converter) bool {
 	config, h := c.Config, c.HostConfig
 	c.rejectIf(config.Image == "", "config cannot be empty in order to create a container: specify an image")
@@ -123,8 +123,8 @@ func convertLog(c *converter, isDefault bool) {
 	_, err := logdriver.Parse(log)
 	c.check(err)
 	if isDefault && log.GetOptions()["compress"] == "" {
-		// Default to the local driver. json-file would write a second copy of the log for collectors. That doubles the
-		// writes, and the copy cannot keep up with heavy output.
+		// Default to the local driver, unless the option "compress" is set. json-file would write a second copy of the
+		// log for collectors. That doubles the writes, and the copy cannot keep up with heavy output.
 		log.Name = logdriver.Local
 	}
 }

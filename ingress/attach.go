@@ -67,7 +67,8 @@ func (c Config) netns(taskID string) string { return filepath.Join(c.TaskDir, ta
 // process starts. It is idempotent and safe to call concurrently for many tasks.
 //
 // Attach waits until the first Want (desired state) is applied, which creates the overlay, and until a Want has all of
-// the task's networks. It returns ErrUnavailable if that takes longer than 10 s.
+// the task's networks. It returns ErrUnavailable if that takes longer than 10 s. If one of those networks is encrypted,
+// Attach then waits up to another 10 s until the node can encrypt.
 func (p *Plane) Attach(ctx context.Context, t Task) error {
 	routes, err := waitForNetworks(ctx, p, t)
 	if err != nil {

@@ -16,7 +16,8 @@ type Stats struct {
 	Cluster uint64 `json:"cluster"`
 	// Forwarded counts queries answered by upstream servers or from the cache.
 	Forwarded uint64 `json:"forwarded"`
-	// Failed counts queries whose upstream servers failed, refused or did not respond.
+	// Failed counts queries whose upstream servers failed, refused or did not respond. It also counts queries that
+	// exceeded the limit on pending upstream queries or on a chain of aliases.
 	Failed uint64 `json:"failed"`
 	// Refused counts queries that were malformed or not allowed.
 	Refused uint64 `json:"refused"`
@@ -24,7 +25,7 @@ type Stats struct {
 	Upstream histogram.Counts `json:"upstream"`
 }
 
-// Stats returns the resolver's last report. The resolver reports every second.
+// Stats returns the resolver's last report. The resolver reports changed counters every second.
 func (f *Feed) Stats() Stats {
 	f.mu.Lock()
 	defer f.mu.Unlock()

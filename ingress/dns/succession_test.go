@@ -217,7 +217,7 @@ func TestExitingResolverAnswersQueuedQueries(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	// A successor that exits before it is ready does not affect the next takeover.
+	// A successor that dies while the old resolver is still running does not affect the next takeover.
 	failed := n.resolver()
 	if err := n.feed.Succeed(t.Context(), failed.Process.Pid); err != nil {
 		t.Fatal(err)

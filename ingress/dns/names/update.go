@@ -83,7 +83,8 @@ type Endpoint struct {
 	Addrs []netip.Addr `json:"addrs"`
 	// Task is the ID in NAME.SLOT.ID.
 	Task string `json:"task,omitempty"`
-	// Hostname is the task's hostname. The names and aliases of services take precedence over it.
+	// Hostname is the task's hostname. The names and aliases of services take precedence over it, except that a
+	// hostname in the client's stack takes precedence over other stacks' aliases.
 	Hostname string `json:"hostname,omitempty"`
 	// Targets has the task's port for each port of a balancer, or 0 if the task does not serve that port.
 	Targets []uint16 `json:"targets,omitempty"`

@@ -21,8 +21,8 @@ const (
 	// queryTimeout is the total timeout for a query. It is less than the five seconds after which a
 	// client retries.
 	queryTimeout = 4500 * time.Millisecond
-	// serverTimeout is the timeout for one server. silentServerTimeout is the timeout for a server
-	// that did not respond last time.
+	// serverTimeout is the timeout for one server. silentServerTimeout is the timeout for a server that did not respond
+	// last time, unless it is the only server.
 	serverTimeout       = 1500 * time.Millisecond
 	silentServerTimeout = 300 * time.Millisecond
 	// udpSize is the largest response size that avoids fragmentation.

@@ -21,7 +21,7 @@ type Config struct {
 	// namespace.
 	Dial func(ctx context.Context, netns, network, addr string) (net.Conn, error)
 	// Resolv is the file that lists the node's servers (default /etc/resolv.conf). If that file lists no servers, they
-	// are read from the file named by Resolved (default /run/systemd/resolve/resolv.conf).
+	// are read from the file named by Resolved (/run/systemd/resolve/resolv.conf if Resolv has its default).
 	Resolv, Resolved string
 	// MaxQueries limits concurrent queries (default 1,000), and MaxOfClient limits the concurrent queries of one client
 	// (default 100). Additional queries get SERVFAIL immediately.

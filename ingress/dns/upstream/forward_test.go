@@ -94,7 +94,7 @@ func TestBackOff(t *testing.T) {
 			}
 			time.Sleep(100 * time.Millisecond)
 		}
-		// The backoffs are 0, 1, 2, 4, 8, 16 and 30 seconds.
+		// Six queries are slow: the first, and one after each backoff of 1, 2, 4, 8 and 16 seconds.
 		if len(slow) != 6 || slow[0] != serverTimeout || slow[5] != silentServerTimeout {
 			t.Errorf("an unresponsive server caused delays of %v within a minute", slow)
 		}

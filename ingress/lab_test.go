@@ -244,7 +244,7 @@ func (l *lab) serveOn(netns, name string, port int) {
 	wg.Go(func() { serveUDP(udp, name) })
 }
 
-// serveTCP answers each line with one line.
+// serveTCP responds to each read with one line: the server's name and the client's address.
 func serveTCP(ln net.Listener, name string, wg *sync.WaitGroup) {
 	for {
 		c, err := ln.Accept()

@@ -43,7 +43,7 @@ const (
 // Probe tests the paths that requests take and lists the problems in human-readable form. It finds
 // nodes that do not respond through the tunnel or drop full-size packets, remote tasks that accept
 // no connections, devices that do not forward, and third-party rules that drop forwarded packets.
-// It changes nothing. It takes a few seconds if a probe gets no response.
+// It makes no lasting changes. It takes a few seconds if a probe gets no response.
 func (p *Plane) Probe(ctx context.Context) []Finding {
 	w := p.want.Load()
 	if w == nil {

@@ -52,7 +52,8 @@ func (p *Plane) Set(w *ingress.Want) {
 	}
 }
 
-// Attach records the task, or returns the error passed to Fail.
+// Attach records the task, or returns the error passed to Fail. It returns ErrNotFound if the task has no network
+// namespace.
 func (p *Plane) Attach(_ context.Context, t ingress.Task) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()

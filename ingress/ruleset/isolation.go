@@ -54,7 +54,8 @@ func protectHost(f family, n Names) []Rule {
 	})
 }
 
-// allowProxy lets the matching senders reach the node's HTTP proxy, so that tasks can use routes like any other client.
+// allowProxy lets the matching senders reach the node's HTTP proxy, so that tasks can use its HTTP routes like any
+// other client.
 func allowProxy(f family, n Names, from []expr.Any) (rules []Rule) {
 	if !n.Proxy {
 		return nil

@@ -217,7 +217,7 @@ func publishLocal(f family) []Rule {
 	return []Rule{rule(f.nft, "published ports, local client", notLoopback(f), toLocal(), port(), []expr.Any{jumpTo(Ports)})}
 }
 
-// notLoopback matches all addresses except ::1.
+// notLoopback matches all destinations except ::1.
 func notLoopback(f family) []expr.Any {
 	if f.nft != nftables.TableFamilyIPv6 {
 		return nil

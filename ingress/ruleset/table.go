@@ -76,8 +76,8 @@ type Element struct {
 // hasEnds reports whether the elements are interval boundaries.
 func (s *Set) hasEnds() bool { return s.Spec.Interval && !s.Spec.Concatenation }
 
-// isBalancer reports whether the chain balances connections across endpoints. These chains are
-// added and deleted as the endpoint counts change; all others are permanent.
+// isBalancer reports whether the chain is only jumped to. Most such chains balance connections across endpoints; the
+// hold and policy chains count too. They are added and deleted as needed, whereas base chains are permanent.
 func (c *Chain) isBalancer() bool { return c.Hook == nil }
 
 // isVerdictMap reports whether the values of the set are chains to jump to.

@@ -8,8 +8,8 @@ import (
 	"github.com/google/nftables"
 )
 
-// Rules read from the kernel are compared only by tag, so rules that behave differently must have
-// different tags.
+// Rules read from the kernel are compared only by tag and by a coarse outline, so rules that behave differently must
+// have different tags.
 func TestDifferentRulesHaveDifferentTags(t *testing.T) {
 	base := Names{Overlay: "mu0", OverlayGroup: 7, Wireguard: "wg0", Tasks: "mt*", MarkTag: 0x1000, MarkTagMask: 0xff00ffff, VNI: 1, EncryptedVNI: 3, VXLANPort: 4789}
 	changes := map[string]struct {

@@ -32,7 +32,7 @@ type Config struct {
 	Netns string
 	// Key is the node's private key.
 	Key Key
-	// Name is passed to [Serve] if the kernel has no WireGuard.
+	// Name is the name that is passed to [Serve] if the kernel has no WireGuard. It selects the configuration socket.
 	Name string
 	// Serve is called repeatedly. Its argument specifies whether a userspace process that runs [Serve] is needed. The
 	// callback must not block. If the callback is nil, no such process is available.

@@ -16,8 +16,8 @@ import (
 	"golang.zx2c4.com/wireguard/tun"
 )
 
-// SocketOf returns the path of the configuration socket of a process that runs [Serve] under that
-// name. The library supports no other directory.
+// SocketOf returns the path of the configuration socket of a process that runs [Serve] with the given name. The library
+// supports no other directory.
 func SocketOf(name string) string { return "/var/run/wireguard/" + name + ".sock" }
 
 // memoryLimit is the Go runtime's soft memory limit for the process, in bytes. Without it the
@@ -25,8 +25,9 @@ func SocketOf(name string) string { return "/var/run/wireguard/" + name + ".sock
 const memoryLimit = 64 << 20
 
 // Serve runs userspace WireGuard, for kernels without WireGuard. It creates the device and forwards its packets until
-// ctx is done; the device is then removed. A [Link] configures the device through the given name. The name must be
-// unique among the nodes on a host. port is the UDP port to listen on.
+// ctx is done; the device is then removed. The device is always named [Device]. The name argument selects the socket
+// (see [SocketOf]) through which a [Link] configures the device, and must be unique among the nodes on a host. port is
+// the UDP port to listen on.
 func Serve(ctx context.Context, name string, port uint16, log *slog.Logger) error {
 	debug.SetMemoryLimit(memoryLimit)
 	socket, err := ipc.UAPIOpen(name)

@@ -17,8 +17,8 @@ import (
 // and services in the cluster.
 type change struct{ Old, New *Want }
 
-// ChangeOf returns the difference between prev and next. ok is false if this node, another node or a
-// network has changed, because the entire plan depends on those.
+// ChangeOf returns the difference between prev and next. ok is false if this node, a network or a node-wide setting has
+// changed, or if the other nodes differ in more than their attachments. The entire plan depends on those.
 func ChangeOf(prev, next *Want) (c change, ok bool) {
 	c = change{prev.base(), next.base()}
 	if !reflect.DeepEqual(c.Old, c.New) || len(prev.Nodes) != len(next.Nodes) {

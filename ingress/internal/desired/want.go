@@ -13,7 +13,7 @@ import (
 // Want is the desired state of the node's kernel. It is always complete, never a delta, and is not
 // modified after it is handed over.
 type Want struct {
-	// Self is this node. Its Tasks are not used.
+	// Self is this node. Its Attachments are not used.
 	Self Node
 	// Nodes are the other nodes, except those that are down. Nodes without tasks are included,
 	// because clients connect through them.

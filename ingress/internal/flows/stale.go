@@ -205,7 +205,8 @@ func (s *classifier) isTarget(virtual, endpoint netip.Addr) bool {
 }
 
 // filters returns filters for the flows that may have become stale since s.before: flows to removed tasks, UDP flows to
-// former endpoints, flows to newly published ports, and flows to ports whose allowed clients changed.
+// former endpoints, UDP flows to ports that got their first endpoints, flows to ports whose addresses or allowed
+// clients changed, and flows to tasks whose network policy changed.
 func (s *classifier) filters() (filters []conntrack.Filter) {
 	gone := make(set.Set[netip.Addr])
 	for a := range s.before.tasks {
@@ -318,8 +319,8 @@ func (s *classifier) isTaskAddr(a netip.Addr) bool {
 	return false
 }
 
-// MayBeStale reports whether the changes remove a task or an endpoint, or publish a port. Such changes can make flows
-// stale.
+// MayBeStale reports whether the changes remove a task or an endpoint, publish a port, restrict access to a port or a
+// task, or rebuild a table. Such changes can make flows stale.
 func MayBeStale(have, want *netstate.State, tables netstate.TableChanges) bool {
 	if len(have.Routes.Minus(want.Routes)) > 0 {
 		return true

@@ -123,7 +123,7 @@ func (n Network) describe() string {
 }
 
 // Excluded returns the networks that a host must not program, with the reasons. A network is excluded if it overlaps a
-// host network and none of the given tasks is attached to it.
+// host network and none of the given tasks is attached to it. The ingress network is never excluded.
 func Excluded(w *desired.Want, tasks []desired.Task, hostNets []Network) map[string]error {
 	used := make(set.Set[string])
 	for _, t := range tasks {

@@ -108,7 +108,7 @@ func (k *Handle) deleteStale(on Links, have, want *netstate.State) error {
 	)
 }
 
-// DeleteError wraps the error of a deletion.
+// DeleteError wraps the error of a deletion. It returns nil if the deletion succeeded or the entry was already gone.
 func DeleteError(kind string, which fmt.Stringer, err error) error {
 	if err == nil || isGone(err) {
 		return nil

@@ -60,9 +60,9 @@ func describe[T comparable](kind string, have, want set.Set[T]) []string {
 }
 
 // Patch updates s from the plan of one complete Want (desired state) to the plan of the next. A plan is the kernel
-// state that is computed from a Want. Its arguments are the plans of the two partial Wants from desired.ChangeOf. It
-// returns the differences between the tables of those two partial plans. The result omits the addition or deletion of a
-// balancer chain if other ports or services also use that chain.
+// state that is computed from a Want. The arguments of Patch are the plans of the two partial Wants from
+// desired.ChangeOf. It returns the differences between the tables of those two partial plans. The result omits the
+// addition or deletion of a balancer chain if other ports or services also use that chain.
 func (s *State) Patch(before, after *State) TableChanges {
 	s.Addrs.Patch(before.Addrs, after.Addrs)
 	s.Neighbors.Patch(before.Neighbors, after.Neighbors)

@@ -95,8 +95,8 @@ func New() *State {
 // AddTable adds or replaces an nftables table.
 func (s *State) AddTable(t *ruleset.Table) { s.Tables[t.ID] = t }
 
-// DropDevice drops the entries that the kernel removes when a VXLAN device is deleted or goes
-// down.
+// DropDevice drops the entries that the kernel removes when a VXLAN device is deleted or goes down. It also clears all
+// sysctls, so that they are written again.
 func (s *State) DropDevice(name string) {
 	delete(s.Devices, name)
 	maps.DeleteFunc(s.Addrs, func(a Addr, _ struct{}) bool { return a.Dev == name })

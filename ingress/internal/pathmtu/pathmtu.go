@@ -182,7 +182,7 @@ func ping(ctx context.Context, w *desired.Want, nodes []desired.Node, size int) 
 	return carry, err
 }
 
-// unusedAddr returns the last IPv4 address of the first network. That address is never assigned to a task.
+// unusedAddr returns the last address of the cluster's lowest IPv4 subnet. That address is never assigned to a task.
 func unusedAddr(w *desired.Want) (netip.Addr, bool) {
 	list := desired.Subnets(w, false)
 	if len(list) == 0 {

@@ -98,7 +98,7 @@ func Wireguard4(index uint32) netip.Addr {
 	return netip.AddrFrom4([4]byte{240, 109, byte(index >> 8), byte(index)})
 }
 
-// IsDevice reports whether the data plane created the device.
+// IsDevice reports whether a device has one of the names that the data plane reserves.
 func IsDevice(dev string) bool {
 	return dev == Overlay || dev == EncryptedOverlay || dev == wireguard.Device || strings.HasPrefix(dev, TaskLinkPrefix)
 }

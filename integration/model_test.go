@@ -102,7 +102,7 @@ func (m *model) step() {
 // name returns the name of a service that may or may not exist.
 func (m *model) name() string { return fmt.Sprintf("s%d", m.r.IntN(5)) }
 
-// accept fails the test when err is not of an expected kind.
+// accept fails the test unless err is nil or of an expected kind. It reports whether err is nil.
 func (m *model) accept(desc string, err error, kinds ...func(error) bool) bool {
 	m.t.Helper()
 	if err != nil && !slices.ContainsFunc(kinds, func(is func(error) bool) bool { return is(err) }) {

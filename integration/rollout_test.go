@@ -101,7 +101,8 @@ func (r *rollout) images() map[string]int {
 	return n
 }
 
-// expectServing fails the test unless the given number of tasks per image are serving, both now and a minute later.
+// expectServing waits until the given number of tasks per image are serving, and checks that the numbers are the same a
+// minute later.
 func (r *rollout) expectServing(want map[string]int) {
 	r.t.Helper()
 	r.Eventually(fmt.Sprintf("%v to serve", want), func() bool { return cmp.Equal(want, r.images()) })

@@ -171,8 +171,8 @@ func TestGracefulStopGetsGracePeriod(t *testing.T) {
 	})
 }
 
-// TestGracefulStopOfLeaderGetsGracePeriod checks that no task moves for 30 s after a graceful stop, even if
-// the leader and another node stop concurrently.
+// TestGracefulStopOfLeaderGetsGracePeriod checks that no task moves during a graceful stop of 20 s, even if the leader
+// and another node stop concurrently.
 func TestGracefulStopOfLeaderGetsGracePeriod(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 3, Workers: 1, Mixed: true}, func(_ context.Context, c *cluster.Cluster) {
 		c.CreateService("web", 8)

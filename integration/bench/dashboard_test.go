@@ -89,7 +89,7 @@ func BenchmarkDashboard(b *testing.B) {
 	b.ReportMetric(largest/1000, "max-KB")
 }
 
-// serveDashboard returns a sign-in link.
+// serveDashboard starts a dashboard on the host, and returns a sign-in link.
 func serveDashboard(b *testing.B, c *cluster.Cluster, host *nodes.Namespace) string {
 	b.Helper()
 	// Like a daemon's dashboard, this dashboard sends all calls over one connection.

@@ -98,7 +98,7 @@ func (c engineCluster) create(b *testing.B, spec swarm.ServiceSpec) swarm.Servic
 	return c.converge(b, func(swarm.Service) bool { return true })
 }
 
-// update makes the first update of a service, and waits until it is complete.
+// update updates a service that has not been updated before, and waits until the update is complete.
 func (c engineCluster) update(b *testing.B, s swarm.Service, spec swarm.ServiceSpec) {
 	b.Helper()
 	if _, err := c.api.ServiceUpdate(b.Context(), s.ID, client.ServiceUpdateOptions{Version: s.Version, Spec: spec}); err != nil {

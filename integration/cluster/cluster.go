@@ -103,8 +103,8 @@ func Start(b *testing.B, cfg Config) *Cluster {
 	return c
 }
 
-// stateDir returns the directory for the workers' databases. It is in memory if possible, because
-// thousands of them are synced to disk.
+// stateDir returns the directory for the workers' databases. It is in memory if possible, because the tests create
+// thousands of databases and each one syncs its writes.
 func stateDir(t testing.TB) string {
 	t.Helper()
 	dir, err := os.MkdirTemp("/dev/shm", "muster-cluster-") //nolint:usetesting // t.TempDir is on disk

@@ -54,8 +54,8 @@ func (n referenceLog) history() iter.Seq[*state.State] {
 	}
 }
 
-// initialState returns the state before the first entry of a log. It is empty unless a new cluster was
-// forced, which replaces the log with a snapshot.
+// initialState returns the state before the first entry of a log. It is the newest snapshot, or empty if there is none.
+// A snapshot exists if a new cluster was forced, or if Config.LogBytes caused a compaction.
 func initialState(m *raftstore.Memory) (*state.State, error) {
 	metas, err := m.Snapshots.List()
 	if err != nil || len(metas) == 0 {
@@ -159,8 +159,8 @@ func (c *checker) next(now *state.State) (problems []string) {
 	return problems
 }
 
-// addressViolations reports addresses that are assigned to more than one task or service, and tasks that
-// are missing from their networks.
+// addressViolations reports addresses that are assigned to more than one task or service, and tasks or services that
+// have no address in one of their networks.
 func addressViolations(s *state.State) (problems []string) {
 	owners := make(map[string]string)
 	claim := func(owner string, attachments []*clusterpb.Attachment) {
@@ -200,7 +200,7 @@ func addressViolations(s *state.State) (problems []string) {
 	return problems
 }
 
-// portConflicts reports ports that two services both publish.
+// portConflicts reports ports that two services both publish, ignoring host-mode ports.
 func portConflicts(s *state.State) (problems []string) {
 	published := make(map[port.Key]string)
 	for svc := range s.Services() {
@@ -218,7 +218,8 @@ func portConflicts(s *state.State) (problems []string) {
 	return problems
 }
 
-// backwardTransitions reports backward transitions of a task.
+// backwardTransitions reports invalid changes to a task: a state or desired state that goes backward, a change of state
+// after the task has ended, or a move to another node.
 func backwardTransitions(old, t *clusterpb.Task) (problems []string) {
 	from, to := old.GetStatus().GetState(), t.GetStatus().GetState()
 	if to < from || lifecycle.Ended(from) && to != from {
@@ -233,8 +234,9 @@ func backwardTransitions(old, t *clusterpb.Task) (problems []string) {
 	return problems
 }
 
-// mustBeOnlyTaskInSlot reports whether t must be the only task desired to run in its slot. That is the case
-// if t's service exists and uses stop-first order.
+// mustBeOnlyTaskInSlot reports whether t must be the only task desired to run in its slot. That is the case if t's
+// service exists and uses neither start-first order nor canaries, and t is not a standby. Unless the service explicitly
+// specifies stop-first order, a task that a drain or a rebalance moves is exempt too.
 func (c *checker) mustBeOnlyTaskInSlot(t *clusterpb.Task) bool {
 	svc, ok := c.before.Service(t.GetServiceId())
 	if !ok || !lifecycle.Wanted(t) || t.GetCanary() {

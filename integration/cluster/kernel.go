@@ -89,10 +89,10 @@ func (k *Kernel) Connections(_ context.Context, addrs []netip.Addr) (n int, err 
 	return n, nil
 }
 
-// Probe implements node.Plane: all routes work.
+// Probe implements node.Plane: it finds no problems.
 func (*Kernel) Probe(context.Context) []ingress.Finding { return nil }
 
-// Ways implements node.Trace: all routes work.
+// Ways implements node.Trace: all other nodes are reachable.
 func (*Kernel) Ways(context.Context, []string) []string { return nil }
 
 // Listening implements node.Trace: all tasks listen on all ports.
@@ -100,7 +100,7 @@ func (*Kernel) Listening(context.Context, string, uint8, uint16) ([]netip.Addr, 
 	return []netip.Addr{netip.IPv4Unspecified()}, nil
 }
 
-// Connect implements node.Trace: it succeeds if the address has an endpoint.
+// Connect implements node.Trace: it succeeds unless the address is a VIP without endpoints.
 func (k *Kernel) Connect(_ context.Context, _ string, _ uint8, to netip.AddrPort) error {
 	if len(k.Behind(to.Addr())) == 0 {
 		return unix.ECONNREFUSED

@@ -25,7 +25,7 @@ import (
 // Tokens are the join tokens for each role.
 type Tokens struct{ Worker, Manager string }
 
-// Node returns the node with the given cluster ID, or nil.
+// Node returns the node with the given node ID, or nil.
 func (c *Cluster) Node(id string) *Node {
 	for _, n := range c.Nodes {
 		if n.ID == id {

@@ -150,7 +150,7 @@ func (c *Cluster) StopGracefully(n *Node) {
 	}
 }
 
-// Restart starts the daemon of a node that is down, and connects it.
+// Restart reconnects a node if it is isolated, and starts its daemon if that is down.
 func (c *Cluster) Restart(n *Node) {
 	c.t.Helper()
 	c.Heal(n)

@@ -63,7 +63,7 @@ type Rack struct {
 }
 
 // New builds a rack of n nodes that are connected but not started, and tears it down when the test
-// ends. It skips the test if it is not running as root.
+// ends. It skips the test if it is not running as root, or if ip, nsenter or nft is missing.
 func New(t T, n int) *Rack {
 	t.Helper()
 	return Build(t, Config{Nodes: n})

@@ -135,7 +135,8 @@ func (c *Cluster) serveControlPort() {
 	c.tb.Cleanup(server.Stop)
 }
 
-// Grow joins workers until there are that many, and waits until the leader has verified their addresses.
+// Grow joins workers until the cluster has the given number of them, and waits until the leader has verified their
+// addresses.
 func (c *Cluster) Grow(workers int) {
 	c.tb.Helper()
 	token := strings.TrimSpace(c.Nodes[0].MustMuster("swarm", "join-token", "-q", "worker"))

@@ -36,8 +36,8 @@ type Client struct {
 	bin, home string
 }
 
-// New returns a client with the output of "muster kube config ARGS" on a manager, once the API responds. The client
-// runs in that manager's network namespace.
+// New returns a client whose kubeconfig is the output of "muster kube config ARGS" on a manager. It waits until the API
+// responds. The client runs in that manager's network namespace.
 func New(t testing.TB, manager *nodes.Node, args ...string) *Client {
 	t.Helper()
 	c := newClient(t, &manager.Namespace, manager.MustMuster(append([]string{"kube", "config"}, args...)...))

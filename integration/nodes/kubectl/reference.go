@@ -23,7 +23,8 @@ const referenceConfig = `{"apiVersion": "v1", "kind": "Config", "current-context
 "contexts": [{"name": "reference", "context": {"cluster": "reference", "user": "admin"}}]}`
 
 // Reference starts etcd and kube-apiserver on the loopback interface of a host outside the cluster, until the test
-// ends. It returns their client and process IDs. No controller runs, so objects get no status and no pods.
+// ends. It returns a client of the API server, and the IDs of both processes. No controller runs, so objects get no
+// status and no pods.
 func Reference(t testing.TB, host *nodes.Client) (*Client, []int) {
 	t.Helper()
 	bin, dir, token := needs.Cached(t, "kube-server/bin"), t.TempDir(), rand.Text()

@@ -67,7 +67,7 @@ func checkFrame(b *browser.Browser) {
 	b.AwaitText("h1", "Overview")
 }
 
-// signInWithLink returns the dashboard's address.
+// signInWithLink signs in with a one-time link, and returns the dashboard's address.
 func signInWithLink(b *browser.Browser, manager *nodes.Node) (home string) {
 	link := strings.TrimSpace(manager.MustMuster("dashboard"))
 	b.Open(link)

@@ -23,7 +23,7 @@ type goldenContents struct {
 	// Stopped is when the nodes were powered off.
 	Stopped   time.Time
 	UnlockKey string
-	// Running is the number of running tasks by service, and Responses the response body by published port.
+	// Running is the number of running tasks by service. Responses is the response body by published port.
 	Running   map[string]int
 	Responses map[string]string
 	// The State queries are replayed both on a cluster started from the state directories and on a cluster restored

@@ -83,7 +83,7 @@ func (k *kube) await(pattern string, args ...string) {
 	})
 }
 
-// awaitPage waits until a port of the first node serves a page that matches the pattern.
+// awaitPage waits until the first node serves a page at address (:PORT/PATH) that matches the pattern.
 func (k *kube) awaitPage(address, pattern string) {
 	k.t.Helper()
 	nodes.Eventually(k.t, address, fleet.Converge, func() error {

@@ -97,7 +97,7 @@ func (c *legacyCluster) view() map[string]string {
 	return view
 }
 
-// awaitServing waits until every node answers on the published port.
+// awaitServing waits until every node responds with want on the published port.
 func (c *legacyCluster) awaitServing(want string) {
 	c.t.Helper()
 	c.Eventually("every node to serve "+want, fleet.Converge, func() error {

@@ -135,7 +135,7 @@ func (s proxyScenario) awaitProxies(want int) {
 	})
 }
 
-// awaitCertificate waits until every node redirects to HTTPS and presents one of the certificates.
+// awaitCertificate waits until every node redirects to HTTPS and presents the certificate with index i.
 func (s proxyScenario) awaitCertificate(i int) {
 	s.t.Helper()
 	pair, _ := os.ReadFile(s.certificates[i])

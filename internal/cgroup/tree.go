@@ -23,8 +23,8 @@ func NewTree(root string, parent Parent) Tree { return Tree{root: root, parent: 
 // protecting serializes the updates of a parent's memory.low, because tasks and standalone containers share the parent.
 var protecting sync.Mutex //nolint:gochecknoglobals // it guards a file of the host
 
-// Create creates the slice for a container's scope. It first removes any slice from an earlier run, which
-// resets the counters.
+// Create creates the slice for a container's scope. It first removes any slice from an earlier run, which resets the
+// counters. It does nothing unless the parent is a slice.
 func (t Tree) Create(ctx context.Context, id string) error {
 	if !t.parent.IsSlice() {
 		return nil

@@ -17,7 +17,7 @@ type Section struct {
 	Flags   *pflag.FlagSet
 }
 
-// Write writes the help of cmd with the given flags, at most width columns wide.
+// Write writes the help of cmd with the given flags. It wraps the description and the flags to width columns.
 func Write(w io.Writer, cmd *cobra.Command, width int, sections ...Section) {
 	fmt.Fprintf(w, "Usage: %s\n", useLine(cmd))
 	if len(cmd.Aliases) > 0 {

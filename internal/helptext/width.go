@@ -13,7 +13,7 @@ const (
 	minWidth     = 40
 )
 
-// Width returns the width of help text: the value of COLUMNS if set, otherwise the terminal width.
+// Width returns the width of help text: the value of COLUMNS if set, otherwise the terminal width, but at least 40.
 // terminal is 0 if there is no terminal.
 func Width(columns string, terminal int) int {
 	if n, err := strconv.Atoi(columns); err == nil && n > 0 {
@@ -25,8 +25,8 @@ func Width(columns string, terminal int) int {
 	return defaultWidth
 }
 
-// wrapText wraps paragraphs, which are separated by blank lines. A paragraph with indented lines is
-// left unchanged.
+// wrapText wraps paragraphs, which are separated by blank lines. A paragraph is left unchanged if any line after its
+// first starts with a space.
 func wrapText(text string, width int) string {
 	paragraphs := strings.Split(strings.TrimSpace(text), "\n\n")
 	for i, p := range paragraphs {

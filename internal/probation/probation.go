@@ -15,7 +15,7 @@ const (
 func IsCrashLoop(exits int, lifetime time.Duration) bool { return exits > 1 && lifetime < Max }
 
 // Period returns how long a task must run to count as recovered, after its predecessors have exited one after another.
-// In a crash loop, the task must run twice as long as its last predecessor.
+// In a crash loop, the task must run twice as long as its last predecessor, within the limits Min and Max.
 func Period(exits int, lifetime time.Duration) time.Duration {
 	if !IsCrashLoop(exits, lifetime) {
 		return Min

@@ -41,8 +41,8 @@ func LooseRPFilter(strict bool) string {
 	return "0"
 }
 
-// KeepRouterAdvertisements makes devices keep accepting IPv6 router advertisements if they learn routes from them. By
-// default, the kernel ignores router advertisements once forwarding is enabled.
+// KeepRouterAdvertisements makes devices keep accepting IPv6 router advertisements, by changing accept_ra from 1 to 2
+// on every device. With the default of 1, the kernel ignores router advertisements once forwarding is enabled.
 func KeepRouterAdvertisements() error {
 	devices, err := os.ReadDir("/proc/sys/net/ipv6/conf")
 	if err != nil {

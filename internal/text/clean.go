@@ -17,7 +17,7 @@ const MaxObserved = 4 << 10
 const ellipsis = "…"
 
 // Clean returns s as valid UTF-8 of at most limit bytes, in whole characters. Invalid bytes and
-// terminal control characters become U+FFFD. Line breaks of any style and tabs are preserved.
+// terminal control characters become U+FFFD. Tabs are preserved, and CRLF and CR become LF.
 func Clean(s string, limit int) string {
 	if len(s) > limit {
 		s = s[:max(0, limit-len(ellipsis))]
@@ -52,8 +52,8 @@ func isClean(s string) bool {
 	return utf8.ValidString(s) && !strings.ContainsFunc(s, isControl)
 }
 
-// isControl reports whether a terminal interprets r instead of displaying it: control characters, and
-// characters that change the text direction (Unicode Standard Annex 9, section 2).
+// isControl reports whether a terminal interprets r instead of displaying it: control characters other than LF and tab,
+// and characters that change the text direction (Unicode Standard Annex 9, section 2).
 func isControl(r rune) bool {
 	return unicode.IsControl(r) && r != '\n' && r != '\t' || unicode.Is(unicode.Bidi_Control, r)
 }

@@ -19,7 +19,8 @@ func checkKnown(m protoreflect.Message) error {
 }
 
 // dropUnknown removes unknown fields. Otherwise this version would store them without limiting or cleaning them. It
-// also clears values that this version cannot display: unknown enum values, and times and durations out of range.
+// also clears values that this version cannot display: unknown enum values, and times and durations out of range. Such
+// values stay if they are elements of a list or a map.
 func dropUnknown(m protoreflect.Message) {
 	eachMessage(m, func(m protoreflect.Message) error { //nolint:errcheck // the callback never fails
 		if len(m.GetUnknown()) > 0 {

@@ -17,9 +17,8 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// ReportEvents records a node's events about its own tasks and about the calls that it handled. Any
-// other event is counted as dropped and does not fail the call, because an error would lose the rest of
-// the report.
+// ReportEvents records a node's events about its own tasks, the calls that it handled, and why its daemon halted. Any
+// other event is counted as dropped and does not fail the call, because an error would lose the rest of the report.
 func (s *Server) ReportEvents(ctx context.Context, r *eventspb.ReportEventsRequest) (*eventspb.ReportEventsResponse, error) {
 	nodeID, err := call.Node(ctx)
 	if err != nil {

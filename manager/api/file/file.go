@@ -72,7 +72,7 @@ func (s *Server) CreateFile(ctx context.Context, r *controlpb.CreateFileRequest)
 }
 
 // UpdateFile replaces the content or the labels of a secret or config. Changing the content also updates the services
-// that use the secret or config.
+// that use the secret or config, unless the request sets NoRoll.
 func (s *Server) UpdateFile(ctx context.Context, r *controlpb.UpdateFileRequest) (*controlpb.UpdateFileResponse, error) {
 	f, err := s.write(ctx, r.GetKind(), func(st *state.State) (*raftpb.PutFile, error) {
 		f, err := lookup.File(st, r.GetKind(), r.GetFile())

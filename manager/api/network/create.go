@@ -68,7 +68,7 @@ func Creation(st *state.State, want *clusterpb.NetworkSpec) (*raftpb.CreateNetwo
 	return &raftpb.CreateNetwork{Id: n.GetId(), Spec: want, Subnets: n.GetSubnets()}, checkIngressCapacity(st, n)
 }
 
-// checkMTU rejects an MTU that is too large for any node.
+// checkMTU rejects an MTU that exceeds the limit of at least one node.
 func checkMTU(st *state.State, n *clusterpb.NetworkSpec) error {
 	mtu := network.MTU(n.GetOptions())
 	ports, _ := st.Network(network.Ingress)

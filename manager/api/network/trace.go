@@ -56,7 +56,7 @@ func (s *Server) TraceConnection(ctx context.Context, r *controlpb.TraceConnecti
 	return &controlpb.TraceConnectionResponse{Steps: t.steps(), Fault: t.fault()}, nil
 }
 
-// sourceTask finds the source task. For a service, it returns the first running task.
+// sourceTask finds the source task. For a service, it returns the starting or running task with the lowest slot.
 func sourceTask(st *state.State, ref string) (first *clusterpb.Task, err error) {
 	svc, err := lookup.Service(st, ref)
 	if errdefs.IsNotFound(err) {

@@ -19,7 +19,8 @@ func (m *Manager) Standing(nodeID string, kind call.Callers) (call.Callers, erro
 }
 
 // SurvivorStanding is like Standing for calls from a manager that is recovering the cluster. A manager that has
-// restored a backup is unknown to all other nodes, so a valid certificate is the only requirement.
+// restored a backup is unknown to all other nodes, so a manager certificate is accepted even if its node is missing
+// from the state. A removed node is still rejected, and a demoted node counts as a worker.
 func (m *Manager) SurvivorStanding(nodeID string, kind call.Callers) (call.Callers, error) {
 	if kind != call.Manager {
 		return m.Standing(nodeID, kind)

@@ -1,6 +1,7 @@
 // Package authz enforces users' roles and scopes on API calls. Package proto/access defines the
 // permissions of each role. This package finds the objects that a call affects by inspecting the call's request, state
-// change and responses. Handlers call this package directly only to check images. See DESIGN.md.
+// change and responses. Handlers call this package directly only to check images, and to answer a caller's queries
+// about permissions. See DESIGN.md.
 package authz
 
 import (

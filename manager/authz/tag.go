@@ -22,8 +22,8 @@ import (
 )
 
 // WithTagCheck wraps a function that computes a change. The wrapper checks whether the change makes a service run a
-// deployer's tagged image. If so, the wrapper returns FailedPrecondition, unless that deployer could have created the
-// service. This applies to every caller, including root.
+// deployer's tagged image. If so, the wrapper returns FailedPrecondition, unless every deployer who may write that
+// image name may also choose the service's code (see trustsWriters). This applies to every caller, including root.
 func WithTagCheck(ctx context.Context, decide func(*state.State) (*raftpb.Change, error)) func(*state.State) (*raftpb.Change, error) {
 	return func(st *state.State) (*raftpb.Change, error) {
 		change, err := decide(st)

@@ -35,7 +35,8 @@ type Cluster struct {
 type State interface {
 	// Cluster returns false until this manager has caught up.
 	Cluster() (Cluster, bool)
-	// NodeRole returns a node's desired role, or false if the node is not in the state.
+	// NodeRole returns a node's current role (Node.role, not the desired role in its spec), or false if the node is not
+	// in the state.
 	NodeRole(nodeID string) (clusterpb.NodeRole, bool)
 	// Removed reports whether a node was removed from the cluster.
 	Removed(nodeID string) bool
@@ -159,8 +160,8 @@ func (s *Service) rejoin(c Cluster, req *capb.IssueNodeCertificateRequest, invit
 	return former.NodeID, role, nil
 }
 
-// renew identifies the calling node and returns its desired role from the state. This is how a
-// promotion reaches the node.
+// renew identifies the calling node and returns the role that the state records for it, which may differ from the role
+// in its certificate. This is how a promotion or demotion reaches the node.
 func (s *Service) renew(ctx context.Context) (string, clusterpb.NodeRole, error) {
 	nodeID, err := call.Node(ctx)
 	if err != nil {

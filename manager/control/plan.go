@@ -9,8 +9,9 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// plan calls the controller's Plan. A panic is a bug that a retry would hit again. The panic is returned as an error,
-// which ends only this leadership term. An unrecovered panic would crash the daemon that runs the containers.
+// plan calls the controller's Plan. A panic is a bug that a retry would hit again. plan returns the panic as an error,
+// which ends the run. The daemon then shuts down in an orderly way instead of crashing, and its containers keep
+// running.
 func (l *loop) plan(s *state.State, key string, now time.Time) (changes []*raftpb.Change, again time.Duration, err error) {
 	defer func() {
 		if p := recover(); p != nil {

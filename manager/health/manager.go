@@ -77,7 +77,8 @@ func (a *assessment) checkManager(m *quorumpb.Manager) {
 	if skew := judge.ClockFinding(report, a.evidence.Reports); skew != nil {
 		a.failf(quorumpb.Problem_CHECK_CLOCK, id, "%s: check its time synchronization", skew.GetText())
 	}
-	// A certificate is normally renewed before it reaches the last fifth of its lifetime.
+	// A certificate is normally renewed before it reaches the last fifth of its lifetime, so report a certificate only
+	// in the last tenth, and no earlier than certificateNotice before it expires.
 	notice := min(certificateNotice, spec.CertExpiry(a.state.Cluster().GetSpec())/10)
 	if end := m.GetCertificateExpiresAt().AsTime(); end.Sub(a.now) < notice {
 		a.failf(quorumpb.Problem_CHECK_CERTIFICATE, id, "its certificate is valid only until %s and has not been renewed: see its log", end.Format(time.RFC3339))

@@ -35,8 +35,9 @@ type verifier struct {
 }
 
 // verify returns the claims of a token with a valid signature, issuer, audience and expiry. It returns Unauthenticated
-// for an invalid token, and FailedPrecondition if the provider is at fault. It never returns Unavailable, which clients
-// would mistake for a leader change.
+// if the token is invalid or the provider's keys cannot be fetched, and FailedPrecondition if the provider's
+// configuration cannot be fetched or used. It never returns Unavailable, which clients would mistake for a leader
+// change.
 func (v *verifier) verify(ctx context.Context, o *clusterpb.OIDC, idToken string) (oidc.Claims, error) {
 	ctx = gooidc.ClientContext(ctx, v.client(o.GetCa()))
 	provider, err := gooidc.NewProvider(ctx, o.GetIssuer())

@@ -194,8 +194,8 @@ func findHolders(s *state.State, name string) (h holders) {
 }
 
 // inUse checks whether existing services have already resolved the name to a stored image, and returns that image. The
-// name can then be resolved without trusting a worker, even if the manager on which the image was loaded is lost. If
-// the services use different digests, inUse returns the zero value.
+// name can then be resolved without trusting a worker, even if the manager on which the image was loaded is lost. inUse
+// returns the zero value if the services use different digests, or a digest that is not in "copies".
 func inUse(s *state.State, name string, copies map[string]bool) (used content) {
 	for svc := range s.Services() {
 		for _, i := range svc.GetImages() {

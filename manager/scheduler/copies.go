@@ -131,8 +131,9 @@ func (g *group) nodeWithReaders(t *clusterpb.Task, c *cluster) *host {
 }
 
 // onlyCopyMissing returns the reason why a task must not create a new copy of a volume on its node, or "". The check
-// applies to services that keep a separate copy on each node. Their tasks wait in only two cases: all copies of the
-// volume are missing, or the task is global and the copy on its own node is missing.
+// applies to services that keep a separate copy on each node. Their tasks wait only if they have a writable mount of
+// the volume, and only in two cases: all copies of the volume are missing, or the task is global and the copy on its
+// own node is missing.
 func (c *cluster) onlyCopyMissing(t *clusterpb.Task, on *clusterpb.Node, v *clusterpb.Volume) string {
 	missing := volume.Missing(v)
 	if len(missing) == 0 || !writes(t, on, v.GetId()) {

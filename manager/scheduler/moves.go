@@ -177,7 +177,8 @@ func (b *balance) count(s *nodeLoad, copies int) {
 
 // destination returns the node that a rebalance chose for the task. A move never preempts, so if the task does not
 // fit there, the second result is the reason why the task must wait. Both results are empty if the task may run
-// anywhere, for example because its slot has no other task.
+// anywhere. That is the case if it is not part of a move, or if it does not fit on the chosen node and its predecessor
+// has stopped or is being stopped.
 func (g *group) destination(t *clusterpb.Task, c *cluster) (h *host, waits pendingReason) {
 	if t.GetMoveTo() == "" {
 		return nil, pendingReason{}

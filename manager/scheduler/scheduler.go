@@ -39,9 +39,9 @@ func Controller() *control.Controller {
 	}
 }
 
-// keysOf triggers the scheduler when tasks are pending and the change may affect their placement. Relevant changes
-// are any change to a service or node, and a new task. A change to an existing task is relevant if the task released
-// its reservations, restored a preemption budget or may satisfy a dependency.
+// keysOf triggers the scheduler when tasks are pending and the change may affect their placement. A new task is
+// relevant, and so is any change to an object other than a task. A change to an existing task is relevant if the task
+// released its reservations, restored a preemption budget or may satisfy a dependency.
 func keysOf(s *state.State, ref state.Ref) []string {
 	if ref.Kind == state.KindTask {
 		t, ok := s.Task(ref.ID)

@@ -343,8 +343,8 @@ func TestHeldTaskInheritsPredecessorReservations(t *testing.T) {
 	}
 }
 
-// TestHeldTaskInheritsNothingFromExitedPredecessor checks that resources released by a predecessor may
-// go to another task.
+// TestHeldTaskInheritsNothingFromExitedPredecessor checks that a held task waits if its predecessor has exited and
+// another task has taken the predecessor's memory or host port.
 func TestHeldTaskInheritsNothingFromExitedPredecessor(t *testing.T) {
 	for name, tt := range map[string]struct {
 		spec *clusterpb.TaskSpec

@@ -166,8 +166,8 @@ func (b *branch) drop() {
 	heap.Pop(&b.candidates)
 }
 
-// placed records that a task was placed on h. Normally h is the best candidate, unless the task inherited its
-// predecessor's node.
+// placed counts a task that was placed on h, provided that h is the best candidate. Otherwise it does nothing. That
+// happens, for example, if the task inherited its predecessor's node.
 func (b *branch) placed(h *host) {
 	if s := b.best(); s != nil && s.host == h {
 		b.take()

@@ -27,9 +27,9 @@ func Controller() *control.Controller {
 	}
 }
 
-// keysOf returns the stacks to reconcile after ref changes. If ref was deleted, it returns all stacks,
-// because the deletion may have left a stack empty. Any other change affects only stacks with pending removals, and
-// usually there are none.
+// keysOf returns the stacks to reconcile after ref changes. If ref is a deleted service, network, secret or config, it
+// returns all stacks, because the deletion may have left a stack empty. Any other change affects only stacks with
+// pending removals, and usually there are none.
 func keysOf(s *state.State, ref state.Ref) []string {
 	exists := true
 	switch ref.Kind {

@@ -110,8 +110,8 @@ func (f *followStream) sendUpdate(st *state.State, changed map[string]struct{}) 
 	return f.message.GetRouted(), f.stream.Send(f.message)
 }
 
-// countStopping returns the number of tasks that have not stopped yet. It returns 0 unless the service is paused to
-// zero replicas.
+// countStopping returns the number of tasks that have not stopped yet, excluding tasks on down nodes. It returns 0
+// unless the service is paused to zero replicas.
 func countStopping(st *state.State, svc *clusterpb.Service) (count uint32) {
 	if !svc.GetPausedToZero() {
 		return 0

@@ -60,8 +60,8 @@ func chooseNode(st *state.State, name, ref string) (*raftpb.Change, error) {
 	return state.ChooseVolumeCopy(name, n.GetId()), nil
 }
 
-// checkUnused rejects discarding data that a task is using. The missing node may have returned
-// since the user last checked.
+// checkUnused rejects discarding data that a task is using. The node with the data may have returned since the user
+// decided to start with an empty volume.
 func checkUnused(st *state.State, name string) error {
 	v, _ := st.Volume(name)
 	for _, t := range state.VolumeTasks(st)[name] {

@@ -15,8 +15,8 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// Volumes returns the volumes that the tasks of a service mount. A name with a template
-// becomes a pattern: the text before the template, followed by *.
+// Volumes returns the volumes that the tasks of a service mount. {{.Service.Name}} is expanded. A name with any other
+// template becomes a pattern: the text before the template, followed by *.
 func Volumes(service string, t *clusterpb.TaskSpec) (all []*clusterpb.VolumeSpec) {
 	for _, m := range pod.Mounts(t) {
 		v := m.GetVolume().GetVolume()

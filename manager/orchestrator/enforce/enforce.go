@@ -125,7 +125,7 @@ func missingGenericResources(tasks, evicted []*clusterpb.Task, have *clusterpb.R
 	return gone
 }
 
-// evict stops a task and replaces it immediately, unless its slot has another task.
+// evict stops a task and replaces it immediately, unless its slot has another task that should run.
 func (e enforcer) evict(t *clusterpb.Task, svc *clusterpb.Service, reason string) []*raftpb.Change {
 	changes := []*raftpb.Change{slot.Desire(t, lifecycle.Shutdown, reason)}
 	s, ok := e.slot(svc.GetId(), t.GetSlot())

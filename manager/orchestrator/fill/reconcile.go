@@ -141,8 +141,9 @@ func (p planner) version(t *clusterpb.Task) uint64 {
 
 // stopLeaving stops the tasks that have to leave their nodes. A serving task is stopped once its replacement is
 // serving. An unready task may serve again, so it stays until its replacement has a node. Any other task is stopped
-// immediately. If the task's host is shutting down and the replacement cannot be scheduled, the task is stopped without
-// waiting.
+// immediately, as is every task of a service that permits neither an overlap nor a handover (see slot.Overlaps and
+// slot.HandsOver). If the task's host is shutting down and the replacement cannot be scheduled, the task is stopped
+// without waiting.
 func (p planner) stopLeaving(leaving, placed []*clusterpb.Task) (changes []*raftpb.Change) {
 	serves := slices.ContainsFunc(placed, lifecycle.Serving)
 	noPlace := len(placed) > 0 && !slices.ContainsFunc(placed, func(t *clusterpb.Task) bool { return !slot.Unplaceable(t) })

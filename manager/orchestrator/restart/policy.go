@@ -69,7 +69,7 @@ func AfterSuccess(policy *clusterpb.RestartPolicy) bool {
 	return c != clusterpb.RestartPolicy_CONDITION_NONE && c != clusterpb.RestartPolicy_CONDITION_ON_FAILURE
 }
 
-// stayedUp reports whether the task ran for longer than both minUptime and the restart delay before the task started.
+// stayedUp reports whether the task ran for longer than both minUptime and the restart delay that preceded the task.
 func stayedUp(policy *clusterpb.RestartPolicy, t *clusterpb.Task) bool {
 	return slot.Uptime(t, slot.EndedAt(t)) > max(minUptime, backoff(policy, t.GetAttempt()))
 }

@@ -35,10 +35,10 @@ func TemplateFor(svc *clusterpb.Service, s Slot) Template {
 }
 
 // TemplateForNew returns the template for the first task of a new slot, given the existing slots. During a rollout,
-// the template has the last known-good spec, which is also the spec that a rollback restores. There are two
-// exceptions. First, if the service has no slots and its rollout is neither paused nor in its canary phase (see
-// [rollout.IsHeld]), the rollout has nothing to replace, so the template has the new spec. Second, an ordered service
-// gets the new spec, because its rollout would begin with the new slots anyway.
+// the template has the last known-good spec, which is also the spec that a rollback restores. There are two exceptions,
+// which apply only if the rollout is neither paused nor in its canary phase (see [rollout.IsHeld]). First, a service
+// without slots gets the new spec, because the rollout has nothing to replace. Second, an ordered service gets the new
+// spec, because its rollout would begin with the new slots anyway.
 func TemplateForNew(svc *clusterpb.Service, slots []Slot) Template {
 	state := svc.GetUpdate().GetState()
 	if rollout.IsOver(state) || rollout.IsRollback(state) || (len(slots) == 0 || spec.IsOrdered(svc.GetSpec())) && !rollout.IsHeld(svc) {
@@ -47,7 +47,8 @@ func TemplateForNew(svc *clusterpb.Service, slots []Slot) Template {
 	return lastGoodTemplate(svc)
 }
 
-// templateOf returns the template from which the task was created.
+// templateOf returns the template from which the task was created. For an unassigned task that was created while its
+// service was blocked, it returns the template of the current spec instead.
 func templateOf(svc *clusterpb.Service, t *clusterpb.Task) Template {
 	next := Current(svc)
 	if t.GetSpecVersion() == svc.GetSpecVersion() || t.GetBlocked() && t.GetNodeId() == "" {

@@ -59,7 +59,8 @@ func (s Slot) suits(n *clusterpb.Node) bool {
 }
 
 // Suits reports whether the node could run a task of the template if the node had no other tasks. That is the case if
-// the node meets the placement rules, and its total resources cover the task's reservations.
+// the node meets the placement rules, has the task's devices and has no taint that would evict the task, and if its
+// total resources cover the task's reservations.
 func (t Template) Suits(n *clusterpb.Node) bool {
 	have, want := n.GetDescription().GetResources(), pod.Reservations(t.Spec)
 	large := have == nil || want.GetNanoCpus() <= have.GetNanoCpus() && want.GetMemoryBytes() <= have.GetMemoryBytes()
@@ -68,7 +69,8 @@ func (t Template) Suits(n *clusterpb.Node) bool {
 }
 
 // Rests reports whether the node is temporarily unavailable to the service, so that none of the service's tasks should
-// be started or replaced there. That is the case if the node is down, paused, draining, shutting down, or tainted.
+// be started or replaced there. That is the case if the node is down, paused, draining, shutting down, or has a taint
+// that the service does not tolerate.
 func Rests(svc *clusterpb.Service, n *clusterpb.Node) bool {
 	repelling := constraint.Repelling(constraint.Taints(n), constraint.Tolerations(svc.GetSpec().GetTask().GetPlacement()))
 	return lifecycle.Down(n) || !lifecycle.Active(n) || Emptied(n) != "" || len(repelling) > 0

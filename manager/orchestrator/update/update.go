@@ -163,7 +163,8 @@ func (p *planner) countSlots() {
 }
 
 // result returns the planned changes. It puts the status update first. If the stored status has changed in the
-// meantime, that update is rejected, and the task changes are rejected along with it.
+// meantime, that update is rejected, and the task changes are rejected along with it. If the status update exceeds
+// maxStep, result returns only a part of it, and leaves the task changes to a later plan.
 func (p *planner) result() ([]*raftpb.Change, time.Duration) {
 	switch {
 	case p.back != nil:

@@ -173,8 +173,8 @@ func (c *Case) Answer(e Evidence) *whypb.WhyResponse {
 }
 
 // buildResponse builds a response from findings, which must not be empty. The main cause is the first finding of the
-// highest severity. Each other cause is listed once. The "service" and "noRollback" arguments are passed on to
-// [remedies].
+// highest severity. Up to maxListed other causes with the verdict "broken" are listed too, each once. The "service" and
+// "noRollback" arguments are passed on to [remedies].
 func buildResponse(findings []finding, steps chain, service, noRollback string) *whypb.WhyResponse {
 	slices.SortStableFunc(findings, worstFirst)
 	first := findings[0]

@@ -103,8 +103,9 @@ func (p *planner) pruneResources() {
 	p.pruneVolumes()
 }
 
-// pruneVolumes never removes a volume. A volume that has become external is no longer a member of the stack, so that
-// a later stack removal does not delete the volume.
+// pruneVolumes handles the volumes that are no longer declared. It never removes a volume: a previously declared volume
+// stays as an orphan. If a volume has become external, pruneVolumes removes the stack's label from it, so that a later
+// stack removal does not delete the volume.
 func (p *planner) pruneVolumes() {
 	external := p.externalVolumes()
 	for _, v := range p.members.volumes {
@@ -166,8 +167,8 @@ func firstUser(services iter.Seq[*clusterpb.Service]) string {
 	return ""
 }
 
-// fileUser returns the display name of a user of f: a service, a volume that is not retired, or the
-// backup schedule. It returns "" if f is unused.
+// fileUser returns the display name of a user of f: a service, a route, a volume that is not retired, or the backup
+// schedule. It returns "" if f is unused.
 func fileUser(st *state.State, f *clusterpb.File, retired []*clusterpb.ObjectRef) string {
 	if state.IsBackupSecret(st.Cluster(), f) {
 		return "the backup schedule"

@@ -89,8 +89,9 @@ func (p Principal) encode() (string, error) {
 	return string(data), nil
 }
 
-// decode is the inverse of encode. It returns InvalidArgument for an incomplete identity: an
-// unknown kind, a caller without a node, or a node without a certificate expiry.
+// decode is the inverse of encode. It returns InvalidArgument for an incomplete identity: an unknown kind, a Person
+// without a user name, credential or cluster, a node or Local caller without a node or cluster ID, or a node without a
+// certificate expiry.
 func decode(data string) (Principal, error) {
 	if len(data) > maxPrincipal {
 		return Principal{}, fmt.Errorf("principal of %d bytes: at most %d are allowed: %w", len(data), maxPrincipal, errdefs.ErrInvalidArgument)

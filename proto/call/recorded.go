@@ -14,7 +14,7 @@ const recordedKey = "muster-recorded"
 
 // SetRecorded marks the call that ctx serves as recorded in the raft log.
 func SetRecorded(ctx context.Context) {
-	// Ignore the error. Without the trailer, the call is only recorded twice.
+	// Ignore the error. If the trailer is lost, the only harm is a duplicate audit record.
 	_ = grpc.SetTrailer(ctx, metadata.Pairs(recordedKey, "true"))
 }
 

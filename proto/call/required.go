@@ -11,8 +11,8 @@ import (
 	callpb "github.com/muster/muster/proto/call/v1"
 )
 
-// CheckRequired returns InvalidArgument if a request is missing a field that its proto file marks
-// as required.
+// CheckRequired returns InvalidArgument if a request is missing a field that its proto file marks as required. A
+// required list may be empty, but must not contain an empty string.
 func CheckRequired(request proto.Message) error {
 	r := request.ProtoReflect()
 	fields := r.Descriptor().Fields()

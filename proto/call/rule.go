@@ -29,8 +29,8 @@ type Rule struct {
 	// may call the method.
 	Permission string
 	// Audited is set if every call is recorded in the audit log. For other methods only denials are recorded. By
-	// default a method is audited in two cases: the method writes, or it requires a user permission that allows
-	// more than viewing. The proto file can override the default.
+	// default, all writes are audited. So are the reads that users or Local callers may call, unless the method has a
+	// view-only Permission. The proto file can override the default.
 	Audited bool
 	// Probe methods are reads that clients make speculatively. For example, a client looks up a name among the
 	// node's bridges before it tries the cluster's networks. If a user lacks the role for a probe method, the

@@ -94,8 +94,8 @@ func (r Ref) Exact() string {
 	return r.Repository + "@" + r.Digest.String()
 }
 
-// Pin returns the reference pinned to a digest. It keeps the tag, and adds the default tag if
-// needed.
+// Pin returns the reference pinned to a digest. It keeps the tag. If the reference had neither a tag nor a digest, Pin
+// adds the default tag.
 func (r Ref) Pin(content digest.Digest) Ref {
 	if r.Tag == "" && !r.IsPinned() {
 		r.Tag = DefaultTag

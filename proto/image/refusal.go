@@ -26,8 +26,8 @@ type Refusal struct {
 	Registry string
 	// Err is the error of the registry client.
 	Err error
-	// StatusCode is the HTTP status of the registry's last response. It is set only if a response caused Err and
-	// the status maps to no specific error kind. Otherwise it is 0.
+	// StatusCode is the HTTP status of the registry's response. It is set if the registry throttled the client, or if
+	// the registry client reported an unexpected status. Otherwise it is 0.
 	StatusCode int
 	// Unauthorized is set if the registry requires a login that the client does not have.
 	Unauthorized bool

@@ -55,8 +55,9 @@ func Login(c *clusterpb.Cluster, users iter.Seq[*clusterpb.User], claimed *clust
 	return access.WithCredential(u, login, TTL(c.GetSpec().GetOidc()), now)
 }
 
-// withStaleAt sets the identity's StaleAt. Until that time, the state machine must prevent a replay of the
-// identity's token.
+// withStaleAt returns a copy of the identity with StaleAt set. Until that time, the state machine must prevent a replay
+// of the identity's token. Before state format 3, StaleAt cannot be stored. withStaleAt then returns the identity
+// unchanged, or an error if the token's age has reached secondFormatMaxAge.
 func withStaleAt(c *clusterpb.Cluster, identity *clusterpb.Identity, now time.Time) (*clusterpb.Identity, error) {
 	issued := identity.GetIssuedAt().AsTime()
 	err := format.Require(c, format.Third, "an ID token that was issued 5 or more minutes ago")

@@ -10,7 +10,8 @@ import (
 	"github.com/muster/muster/proto/pod"
 )
 
-// IsRebalancing reports whether tasks of the service are being moved to less loaded nodes.
+// IsRebalancing reports whether tasks of the service are being moved to less loaded nodes. It is also true while a
+// single task is being restarted, because such a restart is stored as a rebalance.
 func IsRebalancing(svc *clusterpb.Service) bool {
 	return svc.GetRebalance() != nil && svc.GetRebalance().GetEndedAt() == nil
 }

@@ -124,7 +124,8 @@ func isTLSSAN(name string) bool {
 // maxTaints is the maximum number of taints per node, and of tolerations per service.
 const maxTaints = 64
 
-// ValidateNode rejects a label if constraints cannot refer to it, and a taint if tolerations cannot match it.
+// ValidateNode validates the name, labels and taints of a node. It rejects a label that no constraint could match, and
+// a taint that no toleration could match.
 func ValidateNode(n *clusterpb.NodeSpec) error {
 	if len(n.GetTaints()) > maxTaints {
 		return invalid("%d taints: at most %d", len(n.GetTaints()), maxTaints)

@@ -88,7 +88,7 @@ func validateHook(field string, h *clusterpb.Hook) error {
 	return cmp.Or(validateOwnCheck(field, h.GetAction()), validateDurations(field+" ", longest, namedDuration{"sleep", h.GetSleep()}))
 }
 
-// validateCheck validates a health or readiness check. The first argument names the check in errors.
+// validateCheck validates any kind of check, or the action of a hook. The first argument names the check in errors.
 func validateCheck(field string, h *clusterpb.HealthCheck) error {
 	if h == nil {
 		return nil

@@ -56,7 +56,8 @@ func validateLog(s *clusterpb.ServiceSpec) error {
 	return err
 }
 
-// normalizeLog normalizes a log driver by making its name and limits explicit. It modifies d.
+// normalizeLog normalizes a log driver by making its name and limits explicit. It modifies d. It returns nil for the
+// default driver without options.
 func normalizeLog(d *clusterpb.LogDriver) *clusterpb.LogDriver {
 	if logdriver.Name(d) == logdriver.Local && len(d.GetOptions()) == 0 {
 		return nil

@@ -227,8 +227,8 @@ func VolumesOf(t *clusterpb.Task, n *clusterpb.Node) []string {
 	return volumesOf(t, n, func(*clusterpb.Mount) bool { return true })
 }
 
-// OwnVolumes is like VolumesOf, but returns only the volumes that no other task of the service mounts. The replicas
-// argument is the service's replica count.
+// OwnVolumes is like VolumesOf with a nil node, but returns only the volumes that no other task of the service mounts.
+// The replicas argument is the service's replica count.
 func OwnVolumes(t *clusterpb.Task, replicas uint32) []string {
 	return volumesOf(t, nil, func(m *clusterpb.Mount) bool {
 		return replicas <= 1 || strings.Contains(m.GetVolume().GetVolume().GetName(), ".Task.")

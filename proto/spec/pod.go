@@ -120,8 +120,8 @@ func validateAuxContainer(s *clusterpb.ServiceSpec) error {
 // period. The kubelet uses the same value.
 const GraceAfterHook = 2 * time.Second
 
-// StopTime returns the longest time that a task may take to stop: the drain timeout plus each
-// container's grace period in turn.
+// StopTime returns the longest time that a task may take to stop: the drain timeout, plus each container's grace
+// period, plus [GraceAfterHook] for each container that has a pre-stop hook.
 func StopTime(t *clusterpb.TaskSpec) time.Duration {
 	total := DrainTimeout(pod.Main(t))
 	for _, c := range t.GetContainers() {

@@ -37,7 +37,7 @@ func RouteTLS(r *clusterpb.Route) clusterpb.Route_Tls {
 }
 
 // RouteSource returns the source of a route's certificate as the user writes it: auto, internal, off or the name of a
-// secret. A secret that is named like one of the modes gets the prefix "secret:".
+// secret. A secret gets the prefix "secret:" if its name is one of those modes, "true" or "false".
 func RouteSource(r *clusterpb.Route) string {
 	switch name := r.GetSecret(); {
 	case RouteTLS(r) != clusterpb.Route_TLS_SECRET:

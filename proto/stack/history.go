@@ -81,8 +81,9 @@ func Revision(s *clusterpb.Stack, number uint64) *clusterpb.StackRevision {
 	return nil
 }
 
-// Earlier returns the revision that a rollback restores. If number is 0, that is the last revision before the
-// current one in which no rollout failed. As with services, a second consecutive rollback needs an explicit number.
+// Earlier returns the revision that a rollback restores. If number is 0, that is the newest earlier revision in which
+// no rollout failed. If all earlier revisions had failures, it is the previous revision, provided that none of its
+// services was automatically rolled back. As with services, a second consecutive rollback needs an explicit number.
 // Without a number, the second rollback would undo the first rollback.
 //
 // It returns errdefs.ErrNotFound if the revision is not kept, and ErrFailedPrecondition if there is

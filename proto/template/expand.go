@@ -34,7 +34,7 @@ func (e *Expander) With(calls map[string]Call) *Expander {
 	return e
 }
 
-// Check rejects a template that cannot be expanded for any task of any service. The "extra" arguments name the
+// Check rejects a template that cannot be expanded for any task of any service. The "calls" arguments name the
 // functions that will be available in addition to the built-in ones.
 func Check(s string, calls ...string) error {
 	e := New(Values{anyLabel: true, calls: make(map[string]Call)})

@@ -48,7 +48,7 @@ func Between(a, b *statspb.Sample) Rate {
 // replaced.
 func increase(from, to uint64) float64 { return float64(to - min(from, to)) }
 
-// Mean returns the rate from a task's first sample to its last. It returns false if the task has only one sample.
+// Mean returns the rate from a task's first sample to its last. It returns false if there are fewer than two samples.
 func Mean(t *statspb.TaskStats) (Rate, bool) {
 	if len(t.GetSamples()) < 2 {
 		return Rate{}, false

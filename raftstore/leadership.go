@@ -45,8 +45,8 @@ func (l *leadership) get() (term uint64, changed <-chan struct{}) {
 // channel is closed when Run returns. A term may be skipped if it ends before the caller receives its context.
 func (s *Store) Leadership() <-chan context.Context { return s.leadership.terms }
 
-// IsLeader reports whether this member is the leader and its State contains everything that earlier
-// leaders committed.
+// IsLeader reports whether this member is the leader and its State contains everything that earlier leaders committed.
+// It is false as soon as a hung disk write forces this member to step down.
 func (s *Store) IsLeader() bool {
 	term, _ := s.leadership.get()
 	return term != 0 && !s.stall.mustStepDown()

@@ -29,15 +29,15 @@ const callTimeout = 30 * time.Second
 //
 // An Unavailable error means that the outcome is unknown or nothing happened: another member is the leader, leadership
 // was lost during the call, or the store is stopping. Retry with a request ID if the change is not idempotent. Other
-// errors mean that the state machine rejected a change, or that a change needs a newer state format than the cluster
-// uses. In those cases nothing was changed.
+// errors mean that the state machine rejected a change, that a change is empty or needs a newer state format than the
+// cluster uses, or that the command is too large. In those cases nothing was changed.
 func (s *Store) Propose(ctx context.Context, changes ...*raftpb.Change) error {
 	_, err := s.ProposeRequest(ctx, state.Request{}, changes...)
 	return err
 }
 
-// ProposeRequest is like Propose, but for a user's request. A repeated request ID changes nothing and returns the
-// original result: the ID of the first service or node that was changed, or the error.
+// ProposeRequest is like Propose, but for a user's request. It also returns the ObjectID of the [state.Outcome]. A
+// repeated request ID changes nothing and returns the original ID or error.
 func (s *Store) ProposeRequest(ctx context.Context, request state.Request, changes ...*raftpb.Change) (objectID string, err error) {
 	if len(changes) == 0 {
 		return "", nil

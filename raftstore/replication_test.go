@@ -85,8 +85,7 @@ func TestRetriedWriteAppliesOnce(t *testing.T) {
 	run(t, 3, func(b *bubble) {
 		t, ms := b.T, b.members
 		old := ms[0]
-		// The leader receives nothing, but its own messages arrive. The entry is replicated, and the
-		// leader never gets the acknowledgment.
+		// The partition races with the proposal, so the entry may or may not have been replicated.
 		done := make(chan error, 1)
 		go func() {
 			_, err := old.ProposeRequest(t.Context(), state.Request{ID: "r1"}, service("s1"))

@@ -37,7 +37,7 @@ func addNodes(t *testing.T, m *member, prefix string, n int) []string {
 	return files
 }
 
-// newest returns the last of the snapshots' files. Their directories are named TERM-INDEX-TIME.
+// newest returns the file of the most recent snapshot. The snapshots' directories are named TERM-INDEX-TIME.
 func newest(files []string) string {
 	suffix := func(file string) string { return file[strings.LastIndex(file, "-"):] }
 	return slices.MaxFunc(files, func(a, b string) int { return strings.Compare(suffix(a), suffix(b)) })

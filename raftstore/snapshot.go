@@ -13,8 +13,8 @@ import (
 // Snapshot captures the current State and events. Both are immutable, so nothing is copied.
 func (f *FSM) Snapshot() (raft.FSMSnapshot, error) { return snapshot{f.State(), f.events.View()}, nil }
 
-// Restore replaces the state with the contents of a snapshot. If the input is truncated, has another format or is not a
-// snapshot, Restore returns an error and leaves the state unchanged.
+// Restore replaces the state with the contents of a snapshot. If the input is truncated, is not a snapshot or has a
+// state format that this binary cannot read, Restore returns an error and leaves the state unchanged.
 func (f *FSM) Restore(from io.ReadCloser) error {
 	next, events, err := state.ReadSnapshotWithEvents(from)
 	if err != nil {

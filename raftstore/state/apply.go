@@ -9,7 +9,9 @@ import (
 
 // Outcome is the result of a command.
 type Outcome struct {
-	// ObjectID is the first service or node that the command created or changed; empty if there is no such object.
+	// ObjectID is the ID of the first service, node, network, secret, config, volume or user that the command changed.
+	// It is empty if there is no such object. A ChangeStack returns the stack's revision number instead, or the log
+	// index if the change comes from the Kubernetes API.
 	ObjectID string
 	// Err is the reason why the command was rejected: an errdefs kind with a user-readable message.
 	// None of a rejected command's changes are applied.

@@ -50,8 +50,8 @@ func volumeCopies(o *objects, name string) (copies []*clusterpb.VolumeCopy) {
 
 // hasRejoined reports whether the host of node n has rejoined the cluster as a new node, and the new node now reports
 // n's copy of a volume. That happens when a host leaves the cluster while it cannot reach a manager, and then joins
-// again. If n stayed connected after the new node joined, the new node is not the same host but a clone of it. The
-// clone's copy is out of date, so hasRejoined returns false.
+// again. If n stayed connected for rejoinOverlap or longer after the new node joined, the new node is not the same host
+// but a clone of it. The clone's copy is out of date, so hasRejoined returns false.
 func hasRejoined(n *clusterpb.Node, name string, holders []*clusterpb.Node) bool {
 	if lifecycle.Connected(n) {
 		return false

@@ -295,8 +295,8 @@ func deleteContent(tx *tx, fileID string, revision uint64) {
 	}
 }
 
-// deleteFile removes a secret or config and its content. The removal fails if a service references the object,
-// an unfinished task uses it, or a rollout may still roll back to it.
+// deleteFile removes a secret or config and its content. The removal fails if a service, a volume, a route or the
+// backup schedule references the object, an unfinished task uses it, or a rollout may still roll back to it.
 func (tx *tx) deleteFile(d *raftpb.DeleteFile) error {
 	f, ok := tx.files.get(d.GetId())
 	if !ok {

@@ -36,7 +36,7 @@ func commands(log [][]*raftpb.Change) (commands []*raftpb.Command) {
 		cmd := &raftpb.Command{
 			ProposedAt: timestamppb.New(storetest.Start().Add(time.Duration(i) * time.Second)),
 			Changes:    c,
-			RequestId:  strings.Repeat("r", i%3), // some have none, some are repeated
+			RequestId:  strings.Repeat("r", i%3), // every third command has none
 		}
 		if cmd.GetRequestId() != "" {
 			cmd.RequestId += string(rune('a' + i))

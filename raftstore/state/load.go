@@ -34,8 +34,8 @@ func LoadOn(s *State, nodeID string) Load {
 }
 
 // IrregularTasks yields the tasks that affect placement but are not part of a [Load], ordered by ID. These are the
-// tasks that are stopping, the unassigned tasks that wait for a restart delay, and the tasks with host ports, generic
-// resources or task affinities.
+// tasks that are stopping, the unassigned tasks that wait for a restart delay, and the assigned tasks with fixed host
+// ports, generic resources or task affinities.
 func IrregularTasks(s *State) iter.Seq[*clusterpb.Task] {
 	return objectsOf(s).tasks.with(taskIrregular, "")
 }

@@ -62,7 +62,8 @@ func (o *objects) ServicesIn(networkName string) iter.Seq[*clusterpb.Service] {
 	return o.services.with(serviceByNetwork, networkName)
 }
 
-// TasksIn yields the unfinished tasks in the network, ordered by id.
+// TasksIn yields the unfinished tasks in the network, ordered by ID. In a predefined network, they are ordered by
+// service ID first.
 func (o *objects) TasksIn(networkID string) iter.Seq[*clusterpb.Task] {
 	switch {
 	case network.IsPredefined(networkID):
@@ -254,8 +255,9 @@ func overlaps(n *clusterpb.Network, p netip.Prefix) bool {
 	return false
 }
 
-// deleteNetwork removes the network. It fails if a service or balancer references the network, or if an unfinished
-// task or a standalone container is attached to it.
+// deleteNetwork removes the network. It fails if a service or balancer references the network, or if an unfinished task
+// or a standalone container is attached to it. The ingress network is the exception: it is only marked as removed, and
+// only published ports prevent its removal.
 func (tx *tx) deleteNetwork(d *raftpb.DeleteNetwork) error {
 	if network.IsPredefined(d.GetId()) {
 		return reject(invalid, "network %s cannot be removed: every node has it", d.GetId())

@@ -54,7 +54,7 @@ func isForAllNodes(p *clusterpb.Port) bool { return !port.HasHostMode(p) }
 // portChoice holds the allocation state while the ports of one service are chosen.
 type portChoice struct {
 	preferred []*clusterpb.Port
-	taken     map[port.Key]bool                  // ports that the service has now
+	taken     map[port.Key]bool                  // the spec's ports, the cluster's own ports, and those chosen so far
 	next      map[clusterpb.Port_Protocol]uint32 // the lowest port not tried yet
 }
 
@@ -99,9 +99,9 @@ func (o *objects) portFree(key port.Key, serviceID string) bool {
 	return !o.balancers.has(balancerByPort, key.String())
 }
 
-// checkPorts rejects the cluster's own ports, which the "own" argument lists. Like Docker, it also rejects a port that
-// is published by two services, or twice by one service. Different services may share a port in host mode, because the
-// scheduler places their tasks on different nodes.
+// checkPorts rejects the cluster's own ports, which the "own" argument lists, and the ports that balancers publish.
+// Like Docker, it also rejects a port that is published by two services, or twice by one service. Different services
+// may share a port in host mode, because the scheduler places their tasks on different nodes.
 func (o *objects) checkPorts(serviceID string, ports []*clusterpb.Port, own map[port.Key]string) error {
 	keys := publishedKeys(ports)
 	slices.SortFunc(keys, port.Key.Compare)

@@ -27,8 +27,8 @@ func SetUpdateStatus(svc *clusterpb.Service, status *clusterpb.UpdateStatus) *ra
 }
 
 // RollBack records the status of a new rollout and restores an earlier spec. The spec's resolved images, secrets,
-// configs and restart count are restored too. RollBack changes spec_version. If a port of that spec has since been
-// taken, the rollout is paused instead, with the reason in its message.
+// configs and restart count are restored too. RollBack changes spec_version. If that spec can no longer be used, for
+// example because one of its ports has been taken, the rollout is paused instead, with the reason in its message.
 func RollBack(serviceID string, specVersion uint64, status *clusterpb.UpdateStatus, earlier *clusterpb.SpecRecord) *raftpb.Change {
 	return setUpdateStatus(&raftpb.SetUpdateStatus{
 		ServiceId: serviceID, SpecVersion: specVersion, Status: status,

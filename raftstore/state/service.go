@@ -69,8 +69,8 @@ func serviceKind() *kind[*clusterpb.Service] {
 	}
 }
 
-// shiftServiceTimes shifts the times of a rollout, except for its start and end times. Those two times stay unchanged
-// because they are displayed and identify the rollout.
+// shiftServiceTimes shifts the times of a service's rollout, rebalance and job runs back. The rollout's start and end
+// times stay unchanged, because they are displayed and identify the rollout.
 func shiftServiceTimes(old *clusterpb.Service, by time.Duration) *clusterpb.Service {
 	svc := shallow(old)
 	if svc.GetRebalance() != nil {
@@ -205,8 +205,8 @@ func (tx *tx) putService(p *raftpb.PutService) error {
 	return nil
 }
 
-// withNewSpec returns a copy of old with a new spec and its associated fields. The old spec is
-// added to the history, and spec_version changes if tasks must be replaced.
+// withNewSpec returns a copy of old with a new spec and its associated fields. spec_version changes if tasks must be
+// replaced. The old spec is added to the history, unless both the spec and spec_version are unchanged.
 func (tx *tx) withNewSpec(old *clusterpb.Service, next *raftpb.PutService) (*clusterpb.Service, error) {
 	if cycle := dependency.Cycle(next.GetSpec(), tx.ServiceByName); cycle != nil {
 		return nil, reject(invalid, "the dependencies would form a cycle: %s", strings.Join(cycle, " -> "))
@@ -263,7 +263,8 @@ func replacesTasks(old, next *clusterpb.Service) bool {
 		old.GetRestarts() != next.GetRestarts()
 }
 
-// deleteService removes the service. Its tasks stay until they have stopped.
+// deleteService removes the service. Its tasks stay until they have stopped. A change from [ExpireJob] is skipped if
+// the job status has changed in the meantime.
 func (tx *tx) deleteService(d *raftpb.DeleteService) error {
 	svc, ok := tx.services.get(d.GetId())
 	if v := d.GetJobVersion(); v != 0 && v != svc.GetJob().GetVersion() {

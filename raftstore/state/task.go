@@ -127,7 +127,8 @@ func (s *State) TasksOn(nodeID string) iter.Seq[*clusterpb.Task] {
 	return objectsOf(s).tasks.with(taskByNode, nodeID)
 }
 
-// UnassignedTasks yields the tasks that are waiting for a node and should still run, ordered by ID.
+// UnassignedTasks yields the tasks that are waiting for a node and should still run, ordered by ID. It omits the tasks
+// whose desired state is Pending, because they wait for a restart delay.
 func (s *State) UnassignedTasks() iter.Seq[*clusterpb.Task] {
 	return objectsOf(s).tasks.with(taskUnassigned, "")
 }
@@ -236,9 +237,9 @@ func share[M proto.Message](own, shared []M) []M {
 	return own
 }
 
-// assignTask assigns a task to a node. It is a no-op if the task is already assigned, deleted or
-// should no longer run. It is also a no-op if the node was deleted: the scheduler then sees the
-// task as unassigned and chooses again.
+// assignTask assigns a task to a node. It is a no-op if the task is already assigned, deleted or should no longer run.
+// It is also a no-op if the node was deleted, or if the task may no longer use its volumes on that node: the scheduler
+// then sees the task as unassigned and chooses again.
 func (tx *tx) assignTask(a *raftpb.AssignTask) error {
 	old, ok := tx.tasks.get(a.GetId())
 	if !ok || old.GetNodeId() != "" || !lifecycle.Wanted(old) {

@@ -61,7 +61,7 @@ func virtualAddresses(tx *tx, old *clusterpb.Service, next *clusterpb.ServiceSpe
 
 // ownAddress returns a service's VIPs in a network. It keeps the existing attachment if the attachment includes all
 // requested addresses. Otherwise it uses the requested addresses, and allocates free ones for the other address
-// families.
+// families. If old is nil, ownAddress allocates the addresses of a task or a standalone container in the same way.
 func ownAddress(tx *tx, n *clusterpb.Network, old *clusterpb.Service, requested []string) (*clusterpb.Attachment, error) {
 	for _, had := range old.GetVirtual() {
 		isMissing := func(addr string) bool { return !slices.Contains(had.GetAddresses(), addr) }

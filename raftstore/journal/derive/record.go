@@ -111,7 +111,7 @@ func (d *diff) objects(touched []state.Ref) []*auditpb.Object {
 	return slices.Concat(documents, stacks, rest)
 }
 
-// object compares the fields of one object that calls can set.
+// object describes the change of one object for an audit record. It compares only the fields that API calls can set.
 func (d *diff) object(key object) *auditpb.Object {
 	o := &auditpb.Object{Type: string(key.kind), Id: key.id, Name: key.id, Action: event.Update}
 	switch key.kind {

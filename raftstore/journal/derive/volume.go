@@ -18,8 +18,8 @@ func volumeSubject(v *clusterpb.VolumeSpec) subject {
 	return subject{kind: event.Volume, id: v.GetName(), name: v.GetName(), labels: v.GetLabels()}
 }
 
-// volumeEvents adds events for user actions on a volume. A volume created by a service has no object in the
-// state until a user updates, moves or removes it.
+// volumeEvents adds events for changes to the record of a volume. A volume created by a service has no record until a
+// user updates, moves or removes the volume, or a copy of it goes missing.
 func volumeEvents(d *diff, old, now *clusterpb.Volume) {
 	s := volumeSubject(cmp.Or(now, old).GetSpec())
 	switch move := now.GetMove(); {

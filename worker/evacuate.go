@@ -17,8 +17,8 @@ const (
 )
 
 // Evacuate notifies managers that the host is shutting down. It waits until the managers have moved or stopped the
-// node's tasks, no manager is reachable, or ctx is done. The node keeps reporting the shutdown for the rest of this
-// run.
+// node's tasks. It returns an error if ctx is done first, or if for managerTimeout no manager is reachable and no task
+// is stopping. The node keeps reporting the shutdown for the rest of this run.
 func (w *Worker) Evacuate(ctx context.Context) error {
 	w.describer.stopping.set()
 	tick := time.NewTicker(evacuationPeriod)

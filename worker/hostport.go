@@ -13,9 +13,10 @@ import (
 	"github.com/muster/muster/worker/task"
 )
 
-// chooseHostPorts returns t's host-mode ports with their published numbers filled in. It avoids the ports
-// of the node's other tasks, of the routing mesh, and of the node itself (listed in "own"). It returns
-// AlreadyExists if another task or the node uses a port that t requests.
+// chooseHostPorts returns t's host-mode ports with their published numbers filled in. If a port has no number, the
+// function chooses one. The choice avoids the ports of the node's other tasks, of the routing mesh, and of the node
+// itself (listed in "own"). The error is AlreadyExists if another task or the node uses a port that t requests, and
+// ResourceExhausted if no port is free.
 func chooseHostPorts(
 	t *clusterpb.Task, tasks map[string]task.Snapshot, mesh map[port.Key]*dispatchpb.MeshPort, own []port.Key,
 ) ([]*clusterpb.Port, error) {

@@ -79,7 +79,7 @@ func (p *logPublisher) connected(ctx context.Context, conn grpc.ClientConnInterf
 	p.session, p.conn = ctx, conn
 }
 
-// take starts, extends or ends a subscription. It opens one stream for each subscription message that lists tasks.
+// take starts, extends or ends a subscription. Each message that starts or extends a subscription opens one stream.
 func (p *logPublisher) take(sub *dispatchpb.LogSubscription) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -162,8 +162,8 @@ func loggedContainers(t task.Snapshot, only string) (names []string) {
 	return names
 }
 
-// readAll reads the logs of a subscription's tasks until all are read or ctx is
-// done.
+// readAll starts one reader for each selected container of a subscription's tasks, and returns without waiting. A
+// reader runs until its log is read or ctx is done.
 func (p *logPublisher) readAll(ctx context.Context, sub *dispatchpb.LogSubscription) *taskLogs {
 	var wanted []containerLog
 	for _, id := range sub.GetTaskIds() {

@@ -28,7 +28,8 @@ type lostPeer struct {
 }
 
 // retain adds the draining nodes to w, which was computed from h. It calls the "expired" callback when a drain ends. A
-// node that is removed from the cluster loses its access immediately.
+// node loses its access immediately if it is removed from the cluster, or if w uses the node's index or one of its
+// addresses again.
 func (l *lostPeers) retain(w *ingress.Want, h *desiredState, expired func()) {
 	now := time.Now()
 	for _, n := range l.last {

@@ -42,8 +42,8 @@ func newMesh(plane Plane, names *dnsSync) *mesh {
 }
 
 // run passes the desired state to the data plane whenever that state may have changed. After each round, run sleeps for
-// as long as the round took, at most 20 ms, so that a burst of changes uses no more than half a core. The want callback
-// returns the desired state, or nil to leave the kernel unchanged.
+// as long as the round took, at most 20 ms. A burst of changes therefore uses no more than half a core, unless a round
+// takes longer than 20 ms. The want callback returns the desired state, or nil to leave the kernel unchanged.
 func (m *mesh) run(ctx context.Context, want func() *ingress.Want) error {
 	m.due.Notify()
 	for {

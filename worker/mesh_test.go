@@ -30,8 +30,8 @@ func background(t *testing.T, f func(context.Context) error) {
 	t.Cleanup(func() { cancel(); wg.Wait() })
 }
 
-// Under constant change, mesh updates use at most half of the time, and no change is delayed by
-// more than 20 ms.
+// Under constant change, each mesh update is followed by a delay of the same length, at most 20 ms. Updates that take
+// up to 20 ms therefore use half of the time.
 func TestMeshUpdatesUseAtMostHalfTheTime(t *testing.T) {
 	tests := map[string]struct {
 		cost time.Duration // time to compute the desired state

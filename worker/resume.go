@@ -12,7 +12,8 @@ import (
 )
 
 // taskHashes returns the value of Register.task_hashes. It omits the tasks that were loaded from disk, so that the
-// leader sends them again. The copies on disk may have been written by an older release.
+// leader sends them again. The copies on disk may have been written by an older release. It also omits a task if its
+// assignment and its local status disagree on whether the task has ended.
 func (h *desiredState) taskHashes(observed map[string]task.Snapshot) (hashes []uint64) {
 	if h.index == 0 {
 		return nil

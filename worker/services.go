@@ -71,7 +71,8 @@ func (s *service) serving(tasks map[string]task.Snapshot, nodeID string) *servic
 
 // servingNow finds the local endpoints that currently accept no new connections, and returns their services with those
 // endpoints removed. The result is keyed by state.ServiceKey. It finds local endpoints through the node's own tasks,
-// because the cluster may have ten thousand services and few of them run here.
+// because the cluster may have ten thousand services and few of them run here. In a node-local network, it also removes
+// the endpoints on other nodes.
 func servingNow(h *desiredState, tasks map[string]task.Snapshot, nodeID string) map[string]*service {
 	fewer := make(map[string]*service)
 	if slices.ContainsFunc(h.settings.GetNetworks(), (*dispatchpb.Network).GetLocal) {

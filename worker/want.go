@@ -128,7 +128,7 @@ func meshPorts(h *desiredState, tasks map[string]task.Snapshot, nodeID string) (
 	return ports
 }
 
-// published returns a port without endpoints.
+// published converts a published port to the data plane's format. The result has no endpoints.
 func published(p interface {
 	port.Published
 	GetHostIp() string
@@ -141,7 +141,7 @@ func published(p interface {
 	}
 }
 
-// hostPorts returns the ports that are published only on this node.
+// hostPorts returns the ports that are published only on this node. It omits the ports of tasks that are not serving.
 func hostPorts(tasks map[string]task.Snapshot) (ports []ingress.Port) {
 	found := make(map[port.Key]*ingress.Port)
 	var keys []port.Key
@@ -185,8 +185,8 @@ func endpoint(addresses []string, target uint32) (e ingress.Endpoint) {
 	return e
 }
 
-// parseAddr returns the address, or the invalid address if s does not parse. The data plane rejects an
-// invalid address with an error that names it.
+// parseAddr returns the address, or the zero Addr if s does not parse. The data plane rejects an invalid address with
+// an error that names it.
 func parseAddr(s string) netip.Addr {
 	a, _ := netip.ParseAddr(s)
 	return a.Unmap()

@@ -16,8 +16,8 @@ func unlisted() []string {
 	return []string{"dev/block", "dev/char", "dev/cpu", "dev/hugepages", "dev/mqueue", "dev/pts", "dev/shm"}
 }
 
-// paths lists the devices and links under dev in root. Entries that cannot be listed are
-// represented by their directory, with a trailing slash.
+// paths lists the devices and links under dev in root. A directory that is unreadable or skipped (see unlisted) appears
+// as its own path with a trailing slash. If the paths exceed maxListed, the result is only "/dev/".
 func paths(root fs.FS) (list []string) {
 	size := 0
 	err := fs.WalkDir(root, "dev", func(path string, d fs.DirEntry, err error) error {

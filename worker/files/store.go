@@ -34,7 +34,7 @@ type Store struct {
 	fetch Fetch
 
 	flights singleflight.Group
-	mu      sync.Mutex // guards dir, so that new content is not cleaned up before it is linked
+	mu      sync.Mutex // guards the files in dir, so that new content is not cleaned up before it is linked
 }
 
 // New returns a store that mounts its tmpfs at dir.

@@ -45,8 +45,8 @@ type Checker struct {
 	anyStatus bool
 }
 
-// Run runs checks until ctx is done or the task becomes unhealthy, and calls changed after every
-// check.
+// Run runs checks until ctx is done or the task becomes unhealthy, and calls changed after every result. A check has no
+// result if the runtime was unavailable.
 func (c *Checker) Run(ctx context.Context, t *Tracker, changed func(*Tracker)) {
 	timer := time.NewTimer(t.Wait(time.Now()))
 	defer timer.Stop()

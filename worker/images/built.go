@@ -8,9 +8,10 @@ import (
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 )
 
-// AddBuilt names an image that the builder has written to containerd and unpacked. Each name is NAME[:TAG]. Unless the
-// parameter "pushed" is true, the names are marked as loaded, which means that no registry has them. As with [Create],
-// the node never removes the image automatically.
+// AddBuilt names an image that the builder has written to containerd and unpacked. Each name is NAME[:TAG]. The names
+// are marked as loaded, which means that no registry has them. As with [Create], the node never removes the image
+// automatically. If the parameter "pushed" is true, AddBuilt creates no names. It only records the push, and clears the
+// loaded mark of the names that already refer to target.
 func AddBuilt(ctx context.Context, s *Store, target ocispec.Descriptor, names []string, pushed bool) error {
 	var entries []archiveEntry
 	for _, name := range names {

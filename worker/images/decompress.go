@@ -20,8 +20,8 @@ const (
 	lz4Magic   = "\x04\x22\x4D\x18"
 )
 
-// decompress returns a stream's decompressed content. Like "docker load", it supports gzip, zstd,
-// xz and bzip2, and treats anything else as uncompressed.
+// decompress returns a stream's decompressed content. Like "docker load", it supports gzip, zstd, xz and bzip2. It
+// rejects lz4 and an empty stream, and treats anything else as uncompressed.
 func decompress(r io.Reader) (io.ReadCloser, error) {
 	in := bufio.NewReader(r)
 	head, err := in.Peek(len(xzMagic))

@@ -76,8 +76,8 @@ func listsThisPlatform(ctx context.Context, s *Store, record images.Image) bool 
 	return slices.ContainsFunc(list, platforms.Default().Match)
 }
 
-// Pull pulls the named image from its registry, even if it is present locally. It skips the pull only if
-// the name has a digest and that content is already present.
+// Pull pulls the named image from its registry. It always contacts the registry, even if the name has a digest and that
+// content is present locally.
 func (s *Store) Pull(ctx context.Context, name, auth string, progress func(Progress)) (*clusterpb.NodeImage, error) {
 	return PullPlatform(ctx, s, name, "", auth, progress)
 }

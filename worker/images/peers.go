@@ -31,7 +31,8 @@ type Source struct {
 	Digest digest.Digest
 	// Addrs are the nodes' control addresses, HOST:PORT, best first.
 	Addrs []string
-	// Loaded is true if the image came from an archive rather than a registry.
+	// Loaded is true if no registry has the image under its name, for example because it came from an archive or a
+	// build.
 	Loaded bool
 	// Pull specifies when the image's registry is used.
 	Pull clusterpb.ContainerSpec_Pull
@@ -47,7 +48,7 @@ type Fetcher interface {
 // fromPeers fetches an image from the nodes that have it and stores it under its digest.
 func (s *Store) fromPeers(ctx context.Context, r image.Ref, source Source, progress func(Progress)) (images.Image, error) {
 	r = r.Pin(source.Digest)
-	// Use half the stall timeout, so that another node is tried before the whole transfer times out.
+	// Give each node half of Config.Stall. The timeout of the entire transfer is long enough to try every node.
 	stallTimeout := s.cfg.Stall / 2
 	stall := stallTimeout * time.Duration(len(source.Addrs)+1)
 	p := &peers{fetcher: s.cfg.Fetcher, name: r.Exact(), digest: source.Digest, addrs: source.Addrs, stallTimeout: stallTimeout}

@@ -24,8 +24,8 @@ type Users func(context.Context, *dispatchpb.FindImageUsersRequest) (*dispatchpb
 
 // Remove removes the image with the given name, or all names of the given digest, and returns the removals. Content is
 // deleted with its last tag. Unless force is set, Remove keeps an image if containers use it or the cluster needs it.
-// Even with force, the image's content remains until its containers are removed. On error, the response lists the
-// removals that succeeded.
+// Even with force, the image's content remains until its containers are removed. The exception is a forced removal by
+// ID, which ignores stopped standalone containers. On error, the response lists the removals that succeeded.
 func (s *Store) Remove(ctx context.Context, name string, force bool, users Users) (*controlpb.RemoveImageResponse, error) {
 	ctx = s.inNamespace(ctx)
 	records, err := s.records().match(ctx, name)

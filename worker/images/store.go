@@ -24,7 +24,8 @@ import (
 // fetched for a task do not have this label.
 const taggedAtLabel = "io.muster.tagged-at"
 
-// loadedLabel marks an image that came from an archive.
+// loadedLabel marks an image that no registry has under this name: it was loaded from an archive, or was built,
+// committed, imported or tagged on a node. A push clears the label.
 const loadedLabel = "io.muster.loaded"
 
 // authorLabel holds [Image.Author]. muster-builder reads it too.
@@ -34,7 +35,7 @@ const authorLabel = "io.muster.author"
 // comes from a service's spec. A spec may combine any name with the digest of any image in the cluster.
 const peerAuthor = "another node"
 
-// defaultStall is the default of Config.Stall: a transfer fails if the other node sends no message for this long.
+// defaultStall is the default of Config.Stall.
 const defaultStall = 10 * time.Second
 
 // defaultRegistryStall is the time without data after which a pull or a push fails. The time is long because
@@ -59,9 +60,11 @@ type Config struct {
 	// Fetcher reaches other nodes. Without one, images come from archives and
 	// registries only.
 	Fetcher Fetcher
-	// Stall is the time without a message after which a transfer from another node fails; 10 s when 0.
+	// Stall sets the timeout for transfers from other nodes; 10 s when 0. If a node sends no message for half of this
+	// time, the transfer moves on to the next node, or fails if there is none.
 	Stall time.Duration
-	// RegistryStall is the same limit for pulls and pushes. It defaults to Stall if that is set, and else to 5 min.
+	// RegistryStall is the time without data after which a pull or a push fails. It defaults to Stall if that is set,
+	// and else to 5 min.
 	RegistryStall time.Duration
 	// Observer connects the store to the rest of the node; may be nil.
 	Observer Observer

@@ -51,8 +51,8 @@ type forwarder struct {
 	// The remaining fields are owned by run.
 	done    checkpoint
 	unsaved bool // the last attempt to save the checkpoint failed
-	// portion is the maximum number of lines per send. It is halved when the receiver cannot handle
-	// that many, and grows by one with each success.
+	// portion is the maximum number of lines per send. It is halved when the receiver cannot handle that many, and
+	// grows by one after each successful send of a full portion.
 	portion int
 }
 

@@ -53,8 +53,8 @@ func Arguments(spec *clusterpb.ContainerSpec, image *dockerspec.DockerOCIImageCo
 	return args, nil
 }
 
-// Environment merges the default, image and spec variables; later ones win. A spec entry without
-// "=" unsets the variable.
+// Environment merges the default variables, the image's, the spec's and the given ones; later ones win. An entry
+// without "=" unsets the variable.
 func Environment(spec *clusterpb.ContainerSpec, image []string, hostname string, given ...string) []string {
 	defaults := []string{defaultPath, "HOSTNAME=" + hostname}
 	if spec.GetTty() {

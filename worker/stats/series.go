@@ -21,7 +21,8 @@ type series struct {
 
 func newSeries(p point) *series { return &series{history: newRing(p), previous: p, latest: p} }
 
-// due reports whether the given time is at least minInterval after the latest point.
+// due reports whether the task must be measured at the given time: the latest point is at least minInterval old, or the
+// history needs a point.
 func (s *series) due(at time.Duration) bool { return at-s.latest.at >= minInterval || s.needsPoint(at) }
 
 // needsPoint reports whether the history has no point yet for the period that contains the given time.

@@ -163,8 +163,9 @@ func (c *Child) runOnce(ctx context.Context) error {
 	return errors.New("exit status 0")
 }
 
-// takeOver adopts the running child, or returns nil if there is none. A child with a different
-// version or options is replaced instead.
+// takeOver adopts the running child, or returns nil if there is none. It also returns nil for a child that must be
+// replaced, because the child has a different version or options or is unreachable. takeOver stops such a child, unless
+// the child keeps running for a handover (see Config.Succeed).
 func (c *Child) takeOver(ctx context.Context) (*process, error) {
 	p, fingerprint, err := adopt(c.pidFile())
 	if err != nil {

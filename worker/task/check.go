@@ -29,8 +29,8 @@ const (
 var errNoExec = errors.New("this runtime cannot run health checks inside containers")
 
 // startChecks runs the liveness and readiness checks of container i. A main container with neither check counts as
-// running once it listens on its ports. Any other container without a liveness check counts as running immediately.
-// These rules ignore a liveness check that has AssumeHealthy.
+// running once it listens on its ports. Any other container without a liveness check counts as running immediately. In
+// these two rules, a liveness check with AssumeHealthy counts as no check.
 func (w *watcher) startChecks(ctx context.Context, i int) {
 	liveness, err := w.livenessCheck(ctx, pod.Narrow(w.of, i))
 	if err != nil {

@@ -27,8 +27,8 @@ const (
 
 // awaitListeners waits until the task listens, because earlier connections would be refused. The task must listen on
 // all its published TCP ports. A task without such ports must listen on one of the target ports of its balancers. A
-// task that is reached only by name must listen on one of its image's exposed ports. The result is a status message for
-// a task that does not listen, or "".
+// task that is reached only by name must listen on one of its image's exposed ports. The wait is limited. The result is
+// a status message if the wait for published or target ports timed out, and "" otherwise.
 func awaitListeners(ctx context.Context, cfg Config, t *clusterpb.Task) string {
 	var ports []uint16
 	for _, p := range t.GetPorts() {

@@ -59,8 +59,8 @@ func (c *Controller) leave() {
 	c.cfg.Changed()
 }
 
-// drain waits until no node sends new connections to the task, and then until its existing
-// connections close. Both waits are limited and end early if the process exits.
+// drain waits until no node sends new connections to the task, and then until its existing connections close. Both
+// waits are limited, and end early if the main process exits or the task is discarded.
 func (c *Controller) drain(ctx context.Context, t *clusterpb.Task, act action) {
 	ctx, cancel := cancelOnClose(ctx, c.processes[0].done)
 	defer cancel()

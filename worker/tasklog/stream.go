@@ -35,7 +35,8 @@ func (s *splitter) split(out []byte, at time.Time, data []byte) []byte {
 	return out
 }
 
-// finish appends the buffered partial line once the stream has ended.
+// finish appends the buffered partial line, if any, as a piece. It is called when the stream ends, the line has waited
+// too long for its newline, or the logger stops.
 func (s *splitter) finish(out []byte, at time.Time) []byte {
 	if len(s.rest) == 0 {
 		return out

@@ -37,7 +37,8 @@ func NewAgent(s *Store, nodeID string, dial func(nodeID, addr string) (*grpc.Cli
 	return &Agent{store: s, nodeID: nodeID, dial: dial, log: log, wake: wait.NewSignal(), transfers: make(map[string]*transfer)}
 }
 
-// Held returns the volumes that the node has and those that it is receiving, by name.
+// Held returns the volumes that the node has and those that it is receiving, sorted by name. It omits the standalone
+// volumes that are hidden from the managers; see isPrivate.
 func (a *Agent) Held() ([]*clusterpb.NodeVolume, error) {
 	list, err := a.store.Held()
 	if err != nil {
@@ -53,9 +54,10 @@ func (a *Agent) Held() ([]*clusterpb.NodeVolume, error) {
 	return list, nil
 }
 
-// isPrivate reports whether a standalone volume is hidden from the managers. An anonymous volume is hidden, because
-// reporting it would cost two raft writes per container. A volume is also hidden while the managers are removing a
-// volume with the same name, because reporting it would keep that removal pending forever.
+// isPrivate reports whether a standalone volume is hidden from the managers. An anonymous volume is hidden unless the
+// managers have a record of it, because reporting it would cost two raft writes per container. A volume is also hidden
+// while the managers are removing a volume with the same name, because reporting it would keep that removal pending
+// forever.
 func (a *Agent) isPrivate(v *clusterpb.NodeVolume) bool {
 	name := v.GetSpec().GetName()
 	_, anonymous := v.GetSpec().GetLabels()[AnonymousLabel]

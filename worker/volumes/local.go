@@ -21,8 +21,8 @@ import (
 // AnonymousLabel marks a volume whose name was generated, as in Docker.
 const AnonymousLabel = "com.docker.volume.anonymous"
 
-// removalTimeout applies when the managers have removed an earlier volume with the same name. It limits the wait for
-// them to withdraw that removal order.
+// removalTimeout applies when the managers have removed an earlier volume with the same name, or are moving such a
+// volume. It limits how long Ensure waits for that removal or move to finish.
 const removalTimeout = 5 * time.Second
 
 // Local manages the named volumes of a store on behalf of the node's own users and standalone containers. See

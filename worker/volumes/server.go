@@ -51,9 +51,9 @@ const (
 	releasePeriod  = 100 * time.Millisecond
 )
 
-// awaitRelease waits up to releaseTimeout until no task uses a volume. A task's exit is reported to
-// the managers before its containers are removed, so a call right after a drain may arrive too
-// early.
+// awaitRelease waits up to releaseTimeout until no task uses a volume. A task's exit is reported to the managers before
+// its containers are removed, so a call right after a drain may arrive too early. awaitRelease does not wait if a
+// standalone container references the volume.
 func (s Server) awaitRelease(ctx context.Context, name string) {
 	ctx, cancel := context.WithTimeout(ctx, releaseTimeout)
 	defer cancel()

@@ -81,9 +81,9 @@ func (s *Store) Volume(ctx context.Context, taskID string, n int, m *clusterpb.V
 	return s.acquire(ctx, taskID, n, m, true)
 }
 
-// ReadOnlyVolume is like Volume, but for a read-only mount. Such a mount does not count as a use of the
-// volume's data. If the call creates this node's copy of the volume, that copy is reported as never
-// written.
+// ReadOnlyVolume is like Volume, but for a read-only mount. Such a mount does not count as a use of the volume's data.
+// If the call creates this node's copy of the volume, that copy is reported as never written, unless a device or a
+// server backs it.
 func (s *Store) ReadOnlyVolume(ctx context.Context, taskID string, n int, m *clusterpb.VolumeMount) (string, error) {
 	return s.acquire(ctx, taskID, n, m, false)
 }
@@ -205,8 +205,8 @@ func (s *Store) Image(taskID string, n int, subpath string, layers func() ([]mou
 	return mountSubpath(root, subpath, filepath.Join(at, partPath))
 }
 
-// Release unmounts a task's mounts and removes its anonymous volumes. Named volumes are kept. The free
-// callback is called for each image mount after it is unmounted.
+// Release unmounts a task's mounts and removes its anonymous volumes. Named volumes are kept, unless they are due for
+// removal and this task was their last user. The free callback is called for each image mount after it is unmounted.
 func (s *Store) Release(taskID string, free func(n int) error) error {
 	mounts, err := readDir(s.task(taskID))
 	if err != nil {
@@ -258,7 +258,8 @@ func (s *Store) release(at string, free func() error) error {
 	return err
 }
 
-// releaseUnused unmounts a volume that no task uses anymore, and deletes it if it is marked as removed.
+// releaseUnused unmounts a volume that no task uses anymore, and deletes it if it is due for removal; see
+// isDueForRemoval.
 func (s *Store) releaseUnused(name string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -61,8 +61,8 @@ const defaultHosts = "127.0.0.1\tlocalhost\n" +
 	"::1\tlocalhost ip6-localhost ip6-loopback\n" +
 	"fe00::0\tip6-localnet\nff00::0\tip6-mcastprefix\nff02::1\tip6-allnodes\nff02::2\tip6-allrouters\n"
 
-// hosts returns the content of /etc/hosts: localhost, the addresses at which other tasks reach this
-// one, and the spec's extra entries. A task on the host network also gets the host's entries.
+// hosts returns the content of /etc/hosts: localhost, the addresses at which other tasks reach this one, and the spec's
+// extra entries. A task on the host network gets the entries of the host's /etc/hosts instead of the localhost entries.
 func hosts(t *clusterpb.Task) string {
 	var b strings.Builder
 	if network.Instead(t.GetSpec()) == network.Host {

@@ -11,8 +11,8 @@ import (
 	"github.com/muster/muster/proto/pod"
 )
 
-// TestLogDriverNoneStoresNothing checks that a task with the log driver none runs and exits normally and
-// leaves no pipes or logs.
+// TestLogDriverNoneStoresNothing checks that a task with the log driver "none" runs and exits normally and leaves no
+// pipes or logs.
 func TestLogDriverNoneStoresNothing(t *testing.T) {
 	n := startNode(t)
 	n.busybox(t, box)

@@ -98,8 +98,8 @@ func Ready(ctx context.Context, c *client.Client, timeout time.Duration) error {
 	}
 }
 
-// config returns a minimal configuration: CRI and unused plugins are disabled, and garbage
-// collection runs soon after images are removed.
+// config returns a minimal configuration: CRI and unused plugins are disabled, and the first garbage collection is
+// delayed until 10 s after startup.
 func (m *Managed) config() string {
 	return fmt.Sprintf(`# Written by muster at every start: changes are lost.
 version = 4

@@ -300,8 +300,8 @@ func tmpfsOptions(t *clusterpb.TmpfsMount, readOnly bool) []string {
 	return append(options, t.GetOptions()...) // runc lets later options win
 }
 
-// mergeMounts merges mounts into a container's default mounts. Each mount replaces the default mount at the same path,
-// and parents are ordered before their children.
+// mergeMounts merges mounts into a container's default mounts. Each mount replaces the default mount at the same path.
+// A mount at /dev also replaces the default mounts below /dev. Parents are ordered before their children.
 func mergeMounts(has, mounts []specs.Mount) []specs.Mount {
 	has = slices.DeleteFunc(has, func(h specs.Mount) bool {
 		return slices.ContainsFunc(mounts, func(m specs.Mount) bool {

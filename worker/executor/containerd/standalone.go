@@ -46,7 +46,8 @@ type Container struct {
 	Netns string
 	// Network, PID and IPC are the containers whose namespaces this one joins, or nil.
 	Network, PID, IPC *Peer
-	// DirectDNS makes resolv.conf name the task's own DNS servers instead of the embedded resolver.
+	// DirectDNS puts the DNS servers of the task's spec, if it has any, into resolv.conf instead of the embedded
+	// resolver.
 	DirectDNS bool
 }
 
@@ -244,8 +245,8 @@ func (s *Standalone) Wait(ctx context.Context, id string) (Exit, error) {
 	return Exit{Exit: ended, At: time.Now()}, err
 }
 
-// Reap kills a container's process if it still runs, and frees its shim, cgroup and pipes. On return, the log contains
-// all of the process's output.
+// Reap kills a container's process if it still runs, and frees its shim, cgroup and pipes. It waits up to drainTimeout
+// until the log contains all of the process's output.
 func (s *Standalone) Reap(ctx context.Context, id string) error {
 	x := s.x
 	ctx = x.inNamespace(ctx)

@@ -50,7 +50,9 @@ func TestStandaloneKeepsItsFilesAndReportsTheCurrentRun(t *testing.T) {
 	s = containerd.NewStandalone(ctx, x, n.images)
 	run(2)
 
-	// Delete the resources that the sweeper of release 08fe4ff7 would delete.
+	// Act like the sweeper of release 08fe4ff7, which treats the container as an unknown task. It deletes the process,
+	// the container record and the snapshot named after the container's ID. That snapshot must not exist, or a
+	// downgrade would lose the container's files; see rootKey.
 	must(cmp.Or(s.Reap(ctx, containerID), n.client.ContainerService().Delete(ctx, containerID)))
 	if err := n.client.SnapshotService(defaults.DefaultSnapshotter).Remove(ctx, containerID); !errdefs.IsNotFound(err) {
 		t.Fatalf("removal of the snapshot with the container's ID: %v", err)

@@ -29,7 +29,7 @@ func TestUnexecutable(t *testing.T) {
 	native, foreign := header(elf.EM_X86_64, "/lib/ld-nosuch.so"), header(elf.EM_AARCH64, "")
 	tests := map[string]struct {
 		script string // content of /x in the image
-		want   string // "" runs and exits with 255
+		want   string // "" if the script runs and itself exits with 255
 	}{
 		"for another machine":                  {"", `exec "/x": exec format error: it is for arm64, this node is amd64`},
 		"its loader is missing":                {"", `exec "/x": its loader "/lib/ld-nosuch.so" is not in the image, or not executable`},

@@ -38,7 +38,7 @@ type Behaviour struct {
 	// returns 1 again; 0 means never.
 	HealthyAfter   time.Duration
 	UnhealthyAfter time.Duration
-	// Failing is a command line for which Exec always returns 1.
+	// Failing makes Exec return 1 for any command that has this string as one of its arguments.
 	Failing string
 	// Output is the output of each Exec. If empty, Exec prints the health status.
 	Output string

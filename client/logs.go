@@ -50,7 +50,7 @@ func FollowLogs(
 		return eachErr
 	}}
 	for lost := time.Now(); ; {
-		last := r.last
+		last, responses := r.last, r.responses
 		err := r.read(ctx)
 		if !errdefs.IsUnavailable(err) || !request.GetOptions().GetFollow() || eachErr != nil {
 			return err
@@ -58,11 +58,11 @@ func FollowLogs(
 		if interrupted != nil {
 			interrupted(err)
 		}
-		if r.last.After(last) {
+		if r.responses > responses {
 			lost = time.Now()
-			if !resumeAfter(r.request.GetOptions(), r.last) {
-				return nil
-			}
+		}
+		if r.last.After(last) && !resumeAfter(r.request.GetOptions(), r.last) {
+			return nil
 		}
 		if time.Since(lost) > logsRetryLimit {
 			return fmt.Errorf("no manager responded for %s: %w", logsRetryLimit, err)
@@ -93,8 +93,9 @@ type logReader struct {
 	lookup  TaskLookup
 	each    func(*controlpb.SubscribeLogsResponse) error
 
-	last   time.Time // timestamp of the newest message
-	active []string  // the tasks that may still produce logs, as last reported
+	responses int       // the number received, including keep-alives
+	last      time.Time // timestamp of the newest message
+	active    []string  // the tasks that may still produce logs, as last reported
 }
 
 // read reads one stream to its end. It returns Unavailable if the stream goes idle.
@@ -126,6 +127,7 @@ func (r *logReader) read(ctx context.Context) error {
 }
 
 func (r *logReader) record(response *controlpb.SubscribeLogsResponse) {
+	r.responses++
 	if response.GetPrinting() != nil {
 		r.active = response.GetPrinting().GetTaskIds()
 	}

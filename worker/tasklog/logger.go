@@ -358,7 +358,9 @@ func (l *logger) close() error {
 	}
 	var errs []error
 	for _, s := range l.sinks {
-		errs = append(errs, s.file.Close())
+		if s.file != nil {
+			errs = append(errs, s.file.Close())
+		}
 	}
 	if l.watch != nil {
 		errs = append(errs, l.watch.close())

@@ -113,6 +113,7 @@ func (d *describer) checkChanged(ctx context.Context) {
 		return
 	}
 	d.mu.Lock()
+	d.pendingReport = nil // a change may have been undone before it was sent
 	if d.sent != nil && !proto.Equal(d.sent, desc) {
 		d.pendingReport = desc
 	}

@@ -53,7 +53,13 @@ func TestDescriberReportsChanges(t *testing.T) {
 			t.Errorf("reported %v after %d wakeups", got, woken.Load())
 		}
 		if got := after(); got != nil {
-			t.Errorf("told twice: %v", got)
+			t.Errorf("reported twice: %v", got)
+		}
+		reported := now.Swap(&clusterpb.NodeDescription{})
+		d.checkChanged(ctx)
+		now.Store(reported)
+		if got := after(); got != nil {
+			t.Errorf("reported %v although the change was undone", got)
 		}
 		failing.Store(true)
 		if got := after(); got != nil {

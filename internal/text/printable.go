@@ -4,12 +4,14 @@ import (
 	"strconv"
 	"strings"
 	"unicode"
+	"unicode/utf8"
 )
 
 // Printable returns s with nonprintable characters escaped as in Go strings: \n, \x1b. Text reported by nodes and
-// containers is displayed on users' terminals and must not be able to control those terminals.
+// containers is displayed on users' terminals and must not be able to control those terminals. Invalid UTF-8
+// becomes U+FFFD.
 func Printable(s string) string {
-	if !strings.ContainsFunc(s, isNonprintable) {
+	if utf8.ValidString(s) && !strings.ContainsFunc(s, isNonprintable) {
 		return s
 	}
 	var b strings.Builder

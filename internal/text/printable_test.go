@@ -10,6 +10,7 @@ func TestPrintable(t *testing.T) {
 		"a\x1b[2Jb":               `a\x1b[2Jb`,
 		"a\nfake row\tx\r":        `a\nfake row\tx\r`,
 		"\u009b31m":               `\u009b31m`,
+		"\x9b31m":                 "\ufffd31m",
 		"safe\u202egnp.exe":       `safe\u202egnp.exe`,
 		`what was written so: \n`: `what was written so: \n`,
 	} {

@@ -6,8 +6,8 @@ import (
 
 // FuzzTaint checks that a valid taint round-trips through String.
 func FuzzTaint(f *testing.F) {
-	f.Add("gpu=yes:NoSchedule")
-	f.Add("a:NoExecute")
+	f.Add("gpu=yes:no-schedule")
+	f.Add("a:no-execute")
 	f.Fuzz(func(t *testing.T, s string) {
 		v, err := ParseTaint(s)
 		if err != nil {
@@ -21,7 +21,7 @@ func FuzzTaint(f *testing.F) {
 
 // FuzzToleration checks that a valid toleration round-trips through String.
 func FuzzToleration(f *testing.F) {
-	f.Add("gpu=yes:NoSchedule")
+	f.Add("gpu=yes:no-schedule")
 	f.Add("gpu")
 	f.Fuzz(func(t *testing.T, s string) {
 		v, err := ParseToleration(s)

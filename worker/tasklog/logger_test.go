@@ -271,13 +271,6 @@ func (p *testNode) eventually(t *testing.T, id, want string) {
 	}
 }
 
-func TestStopWithoutLogFile(t *testing.T) {
-	p := newTestNode(t)
-	p.start(t)
-	p.limited(t, "a", Limits{MaxFiles: NoFiles})
-	p.stop() // fails the test if the logger returns an error
-}
-
 func TestSecondLoggerIsRejected(t *testing.T) {
 	p := newTestNode(t)
 	p.start(t)

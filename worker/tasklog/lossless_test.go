@@ -84,3 +84,10 @@ func TestLosslessTapWithoutLog(t *testing.T) {
 		t.Errorf("the taps have %q; a log exists: %t", got.out.String(), exists(TaskDir(p.StateDir, "a")))
 	}
 }
+
+func TestStopWithoutLogFile(t *testing.T) {
+	p := newTestNode(t)
+	p.start(t)
+	p.limited(t, "a", Limits{MaxFiles: NoFiles})
+	p.stop() // fails the test if the logger returns an error
+}

@@ -117,6 +117,7 @@ func TestStopWaitsWhenConnectionCountFails(t *testing.T) {
 		pod.Main(stop.Spec).DrainTimeout = durationpb.New(time.Minute)
 		n.order(stop)
 		time.Sleep(50 * time.Second)
+		synctest.Wait() // a count may be due at this very moment
 		n.mu.Lock()
 		if n.counts < 10 || n.counts > 35 {
 			t.Errorf("connections were counted %d times in 50 s, want 10 to 35", n.counts)

@@ -23,8 +23,10 @@ type Kernel struct {
 	desired    *ingress.Want
 	working    bool
 	programmed *ingress.Want
-	conns      map[netip.Addr]int
-	applied    func(index uint64)
+	// services caches the services of programmed, because tests poll them thousands of times per second.
+	services []ingress.Service
+	conns    map[netip.Addr]int
+	applied  func(index uint64)
 }
 
 func newKernel() *Kernel {
@@ -58,6 +60,9 @@ func (k *Kernel) apply() {
 	w, notify := k.desired, k.applied
 	again := k.programmed != w
 	k.programmed = w
+	if w != nil {
+		k.services = w.Services.Values()
+	}
 	k.mu.Unlock()
 	if again && notify != nil {
 		notify(w.Index)
@@ -176,7 +181,7 @@ func (k *Kernel) LeadsTo(a netip.Addr) bool {
 			}
 		}
 	}
-	return slices.ContainsFunc(k.programmed.Services.Values(), func(s ingress.Service) bool { return slices.Contains(s.Endpoints, a) })
+	return slices.ContainsFunc(k.services, func(s ingress.Service) bool { return slices.Contains(s.Endpoints, a) })
 }
 
 // Behind returns where the node routes connections to an address: the service's endpoints if it is
@@ -185,7 +190,7 @@ func (k *Kernel) Behind(a netip.Addr) []netip.Addr {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if k.programmed != nil {
-		for _, s := range k.programmed.Services.Values() {
+		for _, s := range k.services {
 			if slices.Contains(s.Virtual, a) {
 				return s.Endpoints
 			}

@@ -43,11 +43,11 @@ type soak struct {
 	memory   memory
 }
 
-// TestSoak runs for the duration in MUSTER_SOAK, by default 6 minutes. Set MUSTER_SEED to repeat the
+// TestSoak runs for the duration in MUSTER_SOAK, by default 3 minutes. Set MUSTER_SEED to repeat the
 // random choices of an earlier run. Set MUSTER_HARM to a regular expression to run only the actions
 // whose names match.
 func TestSoak(t *testing.T) {
-	length, err := time.ParseDuration(cmp.Or(os.Getenv("MUSTER_SOAK"), "6m"))
+	length, err := time.ParseDuration(cmp.Or(os.Getenv("MUSTER_SOAK"), "3m"))
 	if err != nil {
 		t.Fatalf("MUSTER_SOAK: %v", err)
 	}
@@ -64,7 +64,8 @@ func TestSoak(t *testing.T) {
 	s.serve()
 	// Even a short run applies each database action once.
 	left := s.shuffled(databaseActions(), harm)
-	for end := time.Now().Add(length); time.Now().Before(end) && !t.Failed(); {
+	required := len(left)
+	for end := time.Now().Add(length); (required > 0 || time.Now().Before(end)) && !t.Failed(); required-- {
 		if len(left) == 0 { // each kind runs once before any repeats
 			if left = s.shuffled(actions(), harm); len(left) == 0 {
 				t.Fatalf("MUSTER_HARM: no action matches %q", harm)

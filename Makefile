@@ -32,7 +32,7 @@ TESTCONTAINERS := integration/nodes/stories/testdata/testcontainers
 REAL := ^$(MODULE)/integration/\(pack\|nodes\|demo\)\b
 
 # Compiler, linker, linters and race detector spend much of their time collecting garbage. Real nodes keep the default.
-$(BIN)/muster $(RUNTIME) $(TOOLS)/nfpm $(TOOLS)/testcontainers helpers proto-check compat lint unit race-cluster race-packages bulk fault-schedules: export GOGC ?= 400
+$(BIN)/muster $(RUNTIME) $(TOOLS)/nfpm $(TOOLS)/testcontainers helpers proto-check compat lint unit race-cluster race-packages race-compile bulk fault-schedules: export GOGC ?= 400
 
 .PHONY: help
 help: ## List the targets.
@@ -109,13 +109,14 @@ clean: ## Remove everything that was built.
 # A tool takes longer to compile than to run, and compiling without inlining is a quarter faster.
 QUICK_BUILD := -gcflags='github.com/...=-dwarf=false -l' -ldflags '-s -w'
 
-# Tools are built once, from the versions that tools/lint/go.mod pins.
+# Tools are built once, from the versions that tools/lint/go.mod pins. The optional second argument is a script that
+# tries to download the tool instead.
 define tool
 $(TOOLS)/$(notdir $(1)): tools/lint/go.mod tools/lint/go.sum
-	cd tools/lint && go build $(QUICK_BUILD) -o $(CURDIR)/$$@ $(1)
+	$(if $(2),$(2) $$@ || )go build -C tools/lint $(QUICK_BUILD) -o $(CURDIR)/$$@ $(1)
 	@touch $$@
 endef
-$(eval $(call tool,github.com/bufbuild/buf/cmd/buf))
+$(eval $(call tool,github.com/bufbuild/buf/cmd/buf,tools/lint/download-buf))
 $(eval $(call tool,github.com/golangci/golangci-lint/v2/cmd/golangci-lint))
 $(eval $(call tool,golang.org/x/tools/cmd/deadcode))
 $(eval $(call tool,mvdan.cc/gofumpt))
@@ -135,6 +136,11 @@ compat: $(TOOLS)/buf $(TOOLS)/compat $(TOOLS)/forward ## Check that everything t
 	tools/compat/check $(TOOLS)/buf $(TOOLS)/compat
 
 RELEASE_SOURCES = $$(awk '/^[0-9a-f]/ && $$2 > 0 { print $$1 }' RELEASES | xargs -n 1 tools/release/released source)
+
+# The upgrade scenarios and "compat" would otherwise compile the same release at the same time.
+.PHONY: released
+released:
+	awk '/^[0-9a-f]/ { print $$1 }' RELEASES | xargs -n 1 tools/release/released binary
 
 .PHONY: forward
 forward: $(TOOLS)/forward ## Generate the forwarders for the moves in tools/forward/moves. Needs the git history.
@@ -165,7 +171,7 @@ test: unit main-scenarios ## Run the unit tests and the main scenarios on real n
 
 # Real nodes mostly wait, so the checks that do not depend on real time use the idle CPU time.
 .PHONY: check
-check: setup-tests build $(PACKERS) ## Run the static checks, the race detector, the other scenarios, a short soak and the Debian guest. Needs root.
+check: setup-tests build released $(PACKERS) ## Run the static checks, the race detector, the other scenarios, a short soak and the Debian guest. Needs root.
 	$(MAKE) --no-print-directory --jobs 2 --output-sync=recurse foreground background
 
 .PHONY: foreground background
@@ -173,9 +179,12 @@ foreground:
 	$(MAKE) --no-print-directory --jobs 1 short-soak test-vm-short other-scenarios race-packages bulk
 
 background:
-	nice -n 19 $(MAKE) --no-print-directory --jobs 2 race-cluster static SHARDS=8
+	nice -n 19 $(MAKE) --no-print-directory --jobs 2 race-shard static
 
-.PHONY: static
+.PHONY: race-shard static
+race-shard:
+	$(MAKE) --no-print-directory --jobs 1 race-compile race-cluster SHARDS=8
+
 static:
 	$(MAKE) --no-print-directory --jobs 1 proto-check compat lint
 
@@ -186,11 +195,15 @@ LONG := CertificatesAreRenewed|CertificatesAreRenewedByAnyManager|TaskLeavesMesh
 SEEDED := Model|AcknowledgedWritesAreKept|EveryRestartCounts|[A-Za-z]+SurvivesKillingTheLeader
 BULK := Test($(LARGE)|$(LONG)|$(SEEDED))
 
+# Hundreds of test binaries are linked. The linker is a quarter faster if it collects garbage only above 1 GiB.
+GO_TEST := go test -vet=off -ldflags '-s -w' -toolexec 'env GOGC=off GOMEMLIMIT=1GiB'
+
 # Under -short, a test that needs anything from the host skips itself. "go test -short -v" prints the reasons.
+# The tests of worker/ wait the longest, so the packages run in reverse order.
 .PHONY: unit
 unit: ## Run the unit tests that need only Go: no root, no system packages, no container runtime.
-	go test -vet=off -short -ldflags '-s -w' -p $$(($$(nproc) + 1)) -timeout 30m $(UNIT_FLAGS) -skip '^$(BULK)$$' $$(go list ./... | grep -v '$(REAL)')
-	go test -C cmd/helpers -vet=off -short -ldflags '-s -w' $(UNIT_FLAGS) ./...
+	$(GO_TEST) -short -p $$(($$(nproc) + 1)) -timeout 30m $(UNIT_FLAGS) -skip '^$(BULK)$$' $$(go list ./... | grep -v '$(REAL)' | sort -r)
+	cd cmd/helpers && $(GO_TEST) -short $(UNIT_FLAGS) ./...
 
 # Tests that start their own binary again also need qemu-aarch64 to be registered with binfmt_misc.
 .PHONY: unit-arm64
@@ -199,13 +212,14 @@ unit-arm64: ## Run the unit tests for arm64 under qemu-user.
 	GOARCH=arm64 $(MAKE) --no-print-directory unit UNIT_FLAGS='-exec qemu-aarch64 -timeout 2h'
 
 # The race detector also enables pointer checks, which only muster's own code needs. Cryptographic primitives share no
-# memory, and instrumenting their arithmetic would make every TLS handshake several times slower.
-RACE_GCFLAGS := -gcflags='all=-dwarf=false -d=checkptr=0' -gcflags='$(MODULE)/...=-dwarf=false' \
-	-gcflags='crypto/internal/...=-dwarf=false -race=false'
+# memory, and instrumenting their arithmetic would make every TLS handshake several times slower. The tests take longer
+# to compile than to run, so most code is compiled without inlining.
+RACE_GCFLAGS := -gcflags='all=-dwarf=false -d=checkptr=0' -gcflags='github.com/...=-dwarf=false -d=checkptr=0 -l' \
+	-gcflags='$(MODULE)/...=-dwarf=false -l' -gcflags='crypto/internal/...=-dwarf=false -race=false'
 WITH_RACE := CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 MUSTER_TEST_SEED=$${MUSTER_TEST_SEED:-$$RANDOM} \
-	go test -vet=off -race $(RACE_GCFLAGS) -ldflags '-s -w' -shuffle=on -timeout 80m -skip '^Test($(LARGE)|$(LONG))$$'
+	$(GO_TEST) -race $(RACE_GCFLAGS) -shuffle=on -timeout 80m -skip '^Test($(LARGE)|$(LONG))$$'
 
-.PHONY: race race-cluster race-packages
+.PHONY: race race-cluster race-packages race-compile
 race: race-cluster race-packages ## Run the unit tests of concurrent code with the race detector, in random order.
 
 # The scenarios of the in-process cluster run on a fake clock, where goroutines mostly take turns. More threads would
@@ -220,9 +234,13 @@ race-cluster:
 race-packages: $(RUNTIME)
 	$(WITH_RACE) -p $$(($$(nproc) + 1)) $$(tools/race-packages)
 
+# This fills Go's build cache for race-packages, without linking or running a test.
+race-compile:
+	CGO_ENABLED=1 go list -race $(RACE_GCFLAGS) -test -export $$(tools/race-packages) >/dev/null
+
 .PHONY: bulk
 bulk: $(RUNTIME) ## Run the largest and the seeded unit tests without the race detector.
-	go test -vet=off -ldflags '-s -w' -count=1 -timeout 20m -run '^$(BULK)$$' \
+	$(GO_TEST) -count=1 -cpu 1 -timeout 20m -run '^$(BULK)$$' \
 		$$(grep -rlE --include='*_test.go' '^func $(BULK)\(' . | xargs dirname | sort -u)
 
 # One package and three scenarios at a time: real nodes share one host, and a starved node looks like a failed one.
@@ -259,7 +277,7 @@ test-vm-short: setup-vm build $(PACKERS) $(TOOLS)/nfpm ## Run the part of "test-
 zero: setup build ## Send REQUESTS (200000) requests, and 2.5 times as many with keep-alive, during each planned action. Takes 90 minutes on two cores.
 	MUSTER_REQUESTS=$(or $(REQUESTS),200000) go test -count=1 -timeout 3h -v -run 'Test(PlannedActions|Routes)DropNothing' ./integration/nodes/stories
 
-# "make check" runs six minutes of it. MUSTER_SEED repeats the choices of a run, and MUSTER_HARM limits them to the
+# "make check" runs three minutes of it. MUSTER_SEED repeats the choices of a run, and MUSTER_HARM limits them to the
 # named actions.
 .PHONY: soak
 soak: setup-tests build ## Inject random faults into five real nodes for DURATION (1h), and check the invariants after each.

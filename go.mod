@@ -1,6 +1,6 @@
 module github.com/muster/muster
 
-// The least that the modules below ask for; the toolchain is what is built and tested with.
+// The minimum that the modules below require. Builds and tests use the toolchain.
 go 1.26.6
 
 toolchain go1.26.8

@@ -1,8 +1,8 @@
-// Tools that check the source. They have a module of their own so that what
-// they need does not steer the versions of what we ship.
+// Linters and generators. They are a separate module, so that their requirements do not raise muster's.
+// After changing buf's version, update the checksum in download-buf.
 module github.com/muster/muster/tools/lint
 
-// The least that the modules below ask for; the toolchain is what is built and tested with.
+// The minimum that the modules below require. Builds and tests use the toolchain.
 go 1.26.7
 
 toolchain go1.26.8

@@ -1,5 +1,4 @@
-// The program that makes .deb and .rpm packages. It has a module of its own so
-// that what it needs does not steer the versions of ours.
+// nfpm, which builds the .deb and .rpm packages. It is a separate module, so that its requirements do not raise muster's.
 module github.com/muster/muster/tools/packaging
 
 go 1.26.6

@@ -195,7 +195,8 @@ LONG := CertificatesAreRenewed|CertificatesAreRenewedByAnyManager|TaskLeavesMesh
 SEEDED := Model|AcknowledgedWritesAreKept|EveryRestartCounts|[A-Za-z]+SurvivesKillingTheLeader
 BULK := Test($(LARGE)|$(LONG)|$(SEEDED))
 
-# Hundreds of test binaries are linked. The linker is a quarter faster if it collects garbage only above 1 GiB.
+# Hundreds of test binaries are linked. The linker is a quarter faster if it collects garbage only above 1 GiB. The
+# setting also applies to the compiler, but not to the tests.
 GO_TEST := go test -vet=off -ldflags '-s -w' -toolexec 'env GOGC=off GOMEMLIMIT=1GiB'
 
 # Under -short, a test that needs anything from the host skips itself. "go test -short -v" prints the reasons.
@@ -240,7 +241,7 @@ race-compile:
 
 .PHONY: bulk
 bulk: $(RUNTIME) ## Run the largest and the seeded unit tests without the race detector.
-	$(GO_TEST) -count=1 -cpu 1 -timeout 20m -run '^$(BULK)$$' \
+	$(GO_TEST) -count=1 -timeout 20m -run '^$(BULK)$$' \
 		$$(grep -rlE --include='*_test.go' '^func $(BULK)\(' . | xargs dirname | sort -u)
 
 # One package and three scenarios at a time: real nodes share one host, and a starved node looks like a failed one.
@@ -277,7 +278,7 @@ test-vm-short: setup-vm build $(PACKERS) $(TOOLS)/nfpm ## Run the part of "test-
 zero: setup build ## Send REQUESTS (200000) requests, and 2.5 times as many with keep-alive, during each planned action. Takes 90 minutes on two cores.
 	MUSTER_REQUESTS=$(or $(REQUESTS),200000) go test -count=1 -timeout 3h -v -run 'Test(PlannedActions|Routes)DropNothing' ./integration/nodes/stories
 
-# "make check" runs three minutes of it. MUSTER_SEED repeats the choices of a run, and MUSTER_HARM limits them to the
+# "make check" runs six minutes of it. MUSTER_SEED repeats the choices of a run, and MUSTER_HARM limits them to the
 # named actions.
 .PHONY: soak
 soak: setup-tests build ## Inject random faults into five real nodes for DURATION (1h), and check the invariants after each.

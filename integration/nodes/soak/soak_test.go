@@ -43,11 +43,11 @@ type soak struct {
 	memory   memory
 }
 
-// TestSoak runs for the duration in MUSTER_SOAK, by default 3 minutes. Set MUSTER_SEED to repeat the
+// TestSoak runs for the duration in MUSTER_SOAK, by default 6 minutes. Set MUSTER_SEED to repeat the
 // random choices of an earlier run. Set MUSTER_HARM to a regular expression to run only the actions
 // whose names match.
 func TestSoak(t *testing.T) {
-	length, err := time.ParseDuration(cmp.Or(os.Getenv("MUSTER_SOAK"), "3m"))
+	length, err := time.ParseDuration(cmp.Or(os.Getenv("MUSTER_SOAK"), "6m"))
 	if err != nil {
 		t.Fatalf("MUSTER_SOAK: %v", err)
 	}

@@ -59,10 +59,7 @@ func (k *Kernel) apply() {
 	}
 	w, notify := k.desired, k.applied
 	again := k.programmed != w
-	k.programmed = w
-	if w != nil {
-		k.services = w.Services.Values()
-	}
+	k.programmed, k.services = w, w.Services.Values()
 	k.mu.Unlock()
 	if again && notify != nil {
 		notify(w.Index)

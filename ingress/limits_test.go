@@ -17,7 +17,7 @@ import (
 	"github.com/muster/muster/ingress/namespace"
 )
 
-// limit restricts all published ports to the given address of node 1 and the given clients.
+// limit restricts all published ports to the given address prefix and clients.
 func (l *lab) limit(at netip.Prefix, clients ...netip.Prefix) {
 	l.ports = slices.Clone(l.ports) // a Want may share the slice
 	for i := range l.ports {

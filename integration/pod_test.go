@@ -61,7 +61,7 @@ func TestPodJobSurvivesLosingLeaders(t *testing.T) {
 }
 
 // TestReadinessAndLiveness checks that an unready task is removed from the published port, the VIP
-// and DNS on every node, and is added back later, regardless of the leader. A task that fails its
+// and DNS on every node, and is added back once it is ready, even if the leader changes. A task that fails its
 // liveness check is replaced.
 func TestReadinessAndLiveness(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 3, Workers: 1}, func(ctx context.Context, c *cluster.Cluster) {

@@ -45,9 +45,9 @@ func effectiveRole(st *state.State, isLeader bool, nodeID string, kind call.Call
 }
 
 // RaftStanding is like Standing for raft traffic between managers. A follower accepts a node if the follower's state
-// or raft configuration lists that node as a manager. The follower also accepts a node if it may have missed the
-// node's join or promotion. The follower assumes that it has missed such a change when it has no leader, or when the
-// node is its leader.
+// or raft configuration lists that node as a manager. A follower's state may lack a recent join or promotion. The
+// follower therefore also trusts the node's certificate when the follower has no leader, or when the node is its
+// leader.
 func (m *Manager) RaftStanding(nodeID string, certified call.Callers) (call.Callers, error) {
 	kind, err := m.Standing(nodeID, certified)
 	if err != nil {

@@ -12,9 +12,9 @@ type Changes struct {
 	// Rebuild, if set, describes a structural difference in chains, rules or sets. The whole table is
 	// then replaced in one transaction.
 	Rebuild string
-	// Create is true if there is no table to replace. The rebuild then skips the deletion, which costs 10 ms.
+	// Create is true if there is no table to replace. The rebuild then saves the 10 ms that deleting a table takes.
 	Create bool
-	// If Rebuild is empty, only load-balancing chains and set elements differ.
+	// If Rebuild is empty, only set elements and chains without a hook differ.
 	AddChains, DelChains []string
 	AddElements          map[string]map[Element]string
 	DelElements          map[string]map[Element]string

@@ -32,14 +32,15 @@ func TestCallsDuringAnOutage(t *testing.T) {
 	})
 }
 
-// restartCounter calls one node, without retries.
+// restartCounter restarts the service "counter" through one node, without retries.
 func (tr *trial) restartCounter(n *cluster.Node) error {
 	_, err := controlpb.NewServiceServiceClient(tr.On(n)).ControlRollout(call.WithRequestID(tr.ctx, id.New()),
 		&controlpb.ControlRolloutRequest{Service: counter, Action: controlpb.ControlRolloutRequest_ACTION_RESTART})
 	return err
 }
 
-// A leader that is stuck in a write is partitioned. It still acts as the leader for a while.
+// This scenario stalls the leader's disk during a write, and then isolates the leader. That node acts as the leader for
+// a while, but must reject reads and writes.
 func deposedLeaderServesNoStaleReads(tr *trial) {
 	old := tr.Leader()
 	stall(step{node: old})

@@ -88,8 +88,8 @@ const goldenSpec = `
 		hostname: "www" hosts: "10.1.1.1 db" dns {servers: "10.1.1.2"} sysctls {key: "net.core.somaxconn" value: "512"}
 	}`
 
-// TestGoldenManager compares a migrated directory with the output of the old client. Nothing here
-// checks the validity period of a certificate.
+// TestGoldenManager compares a migrated directory with the output of the old client. The test does not check
+// validity periods, so it still passes after the golden certificates expire.
 func TestGoldenManager(t *testing.T) {
 	dir := unpack(t, "manager")
 	check(t, migrate(dir))

@@ -25,7 +25,7 @@ const (
 	stableAfter = 10 * time.Second
 )
 
-// maxRetryDelay limits the delay before a restart that failed for a temporary reason is retried.
+// maxRetryDelay is the longest delay between attempts when a restart fails for a temporary reason.
 const maxRetryDelay = 10 * time.Second
 
 // monitor runs a container's health checks and handles its exit, in the background. The caller holds c.busy.

@@ -79,7 +79,7 @@ func (r *rig) propose(c *raftpb.Change) {
 	}
 }
 
-// route replaces the routes of the only service, and lets a second pass.
+// route replaces the routes of the only service, and then sleeps for one second.
 func (r *rig) route(mode clusterpb.Route_Tls, hosts ...string) {
 	old, _ := r.store.State().Service("web")
 	s := &clusterpb.ServiceSpec{Name: "web"}

@@ -76,7 +76,7 @@ type planner struct {
 	now   time.Time
 	// since is when the leader took over; the zero time means long ago.
 	since time.Time
-	// reportDelay is the duration of nodeReportPeriods.
+	// reportDelay is how long a new leader waits for the nodes to report: nodeReportPeriods heartbeat periods.
 	reportDelay time.Duration
 	// unmet describes the service's unmet dependency, if any.
 	unmet string

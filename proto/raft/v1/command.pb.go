@@ -1899,8 +1899,7 @@ func (x *CreateRouteKeys) GetKeys() *v12.RouteKeys {
 	return nil
 }
 
-// SetCertificate replaces the certificate and the order of a host. It is skipped unless the host has the given
-// version.
+// SetCertificate replaces a host's certificate and ACME order. It is skipped unless the host has the given version.
 type SetCertificate struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Host          string                 `protobuf:"bytes,1,opt,name=host,proto3" json:"host,omitempty"`
@@ -3338,7 +3337,8 @@ type ChangeStack struct {
 	DocumentsIndex *uint64 `protobuf:"varint,23,opt,name=documents_index,json=documentsIndex,proto3,oneof" json:"documents_index,omitempty"`
 	// paused pauses services to zero tasks (true) or resumes them (false), keyed by service ID.
 	Paused map[string]bool `protobuf:"bytes,24,rep,name=paused,proto3" json:"paused,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
-	// successors set Volume.successor, keyed by volume name. A value without a spec clears the successor.
+	// successors maps a volume's name to the definition that replaces the volume once its removal is complete
+	// (Volume.successor). A value without a spec clears the successor.
 	Successors    map[string]*CreateVolume `protobuf:"bytes,25,rep,name=successors,proto3" json:"successors,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -1,7 +1,6 @@
 package dashboard
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"net/http"
@@ -67,8 +66,10 @@ func follow(ctx context.Context, out *eventWriter, req *ui.Request, load func(co
 			// Cap the delay. The failed load was slow because it waited for a leader, not because it was expensive.
 			rest = min(rest, pingInterval)
 		}
-		if errors.Is(cmp.Or(p.Err, previous), ui.ErrDisconnected) {
-			rest, p.Refresh = minReloadDelay, 0 // retry soon: waiting for a connection costs the cluster nothing
+		// Waiting for a connection costs the cluster nothing, so retry soon. This includes the first load after a
+		// disconnect, which times out if the connection returns just before the load's deadline.
+		if errors.Is(p.Err, ui.ErrDisconnected) || errors.Is(previous, ui.ErrDisconnected) {
+			rest, p.Refresh = minReloadDelay, 0
 		}
 		previous = p.Err
 		keepAlive(ctx, out, rest)

@@ -119,7 +119,7 @@ func ReadEvents(ctx context.Context, r *ui.Request, request *eventspb.WatchEvent
 	slices.Reverse(events)
 	for _, e := range events {
 		if r.Link == session.Viewer && strings.HasPrefix(e.GetAction(), event.ExecStart+": ") {
-			e.Action = event.ExecStart + ": " + hidden
+			e.Action = event.ExecStart + ": " + ui.Hidden
 		}
 	}
 	return events, gap, err

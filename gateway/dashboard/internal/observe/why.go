@@ -8,9 +8,6 @@ import (
 	whypb "github.com/muster/muster/proto/why/v1"
 )
 
-// hidden replaces a command for a viewer link.
-const hidden = "(hidden)"
-
 // Why shows a diagnosis of its subject's problems. It probes nodes, so the page does not refresh.
 var Why = ui.Content{Template: Templates.Named("why"), Load: loadWhy, Leaderless: true}
 
@@ -27,7 +24,7 @@ func loadWhy(ctx context.Context, r *ui.Request, s *ui.Subject) (any, error) {
 	for _, step := range response.GetChain() {
 		// The text of a successful start is the container's command line, which often contains passwords.
 		if r.Link == session.Viewer && step.GetStage() == "start" && !step.GetFault() {
-			step.Text = hidden
+			step.Text = ui.Hidden
 		}
 	}
 	switch response.GetVerdict() {

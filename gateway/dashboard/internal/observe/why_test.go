@@ -25,7 +25,7 @@ func (fixedWhy) Invoke(_ context.Context, _ string, _, reply any, _ ...grpc.Call
 }
 
 func TestWhyHidesTheCommandFromViewerLinks(t *testing.T) {
-	for role, command := range map[session.Role]string{session.Viewer: hidden, session.Operator: "serve --password=hunter2"} {
+	for role, command := range map[session.Role]string{session.Viewer: "(hidden)", session.Operator: "serve --password=hunter2"} {
 		data, err := loadWhy(t.Context(), &ui.Request{Conn: fixedWhy{}, Link: role}, new(ui.Subject))
 		if err != nil {
 			t.Fatal(err)

@@ -1,11 +1,15 @@
 package service
 
-import "google.golang.org/protobuf/reflect/protoreflect"
+import (
+	"google.golang.org/protobuf/reflect/protoreflect"
+
+	"github.com/muster/muster/gateway/dashboard/internal/ui"
+)
 
 // conceal hides the free text in a spec that often contains passwords: commands, health check requests, and the values
 // of labels and options.
 func conceal(m protoreflect.Message) {
-	placeholder := protoreflect.ValueOfString(hidden)
+	placeholder := protoreflect.ValueOfString(ui.Hidden)
 	m.Range(func(field protoreflect.FieldDescriptor, value protoreflect.Value) bool {
 		switch name := field.Name(); {
 		case field.IsMap():

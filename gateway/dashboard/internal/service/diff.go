@@ -15,12 +15,8 @@ import (
 	"github.com/muster/muster/proto/pod"
 )
 
-const (
-	// hidden replaces a value that the request may not see.
-	hidden = "(hidden)"
-	// maxValue is the number of characters that a diff shows of a value.
-	maxValue = 2000
-)
+// maxValue is the number of characters that a diff shows of a value.
+const maxValue = 2000
 
 // detail selects the values that a diff shows.
 type detail int
@@ -95,7 +91,7 @@ func printable(s string) string { return human.Ellipsis(human.Printable(s), maxV
 func hide(c change) change {
 	for _, value := range []*string{&c.From, &c.To} {
 		if *value != "" {
-			*value = hidden
+			*value = ui.Hidden
 		}
 	}
 	return c

@@ -110,7 +110,7 @@ func loadRuns(_ context.Context, r *ui.Request, s *ui.Subject) (any, error) {
 		row, tasks := runRowOf(run), byRun[run.GetNumber()]
 		// Hide the run's command from a viewer's sign-in link, because a command may contain passwords.
 		if r.Link == session.Viewer && row.Command != "" {
-			row.Command = hidden
+			row.Command = ui.Hidden
 		}
 		for _, t := range ui.First(maxNamed, tasks) {
 			task := taskRowOf(s, nil, t)

@@ -165,6 +165,9 @@ func Load(ctx context.Context, r *Request, find Finder, content Content) *Page {
 	return p
 }
 
+// Hidden replaces a value that the request may not see.
+const Hidden = "(hidden)"
+
 // ErrDisconnected reports that the dashboard has no connection to a daemon.
 var ErrDisconnected = errors.New("the dashboard cannot reach the muster daemon; check that it is running")
 

@@ -5,7 +5,7 @@ module github.com/muster/muster/tools/lint
 // The minimum that the modules below require. Builds and tests use the toolchain.
 go 1.26.7
 
-toolchain go1.26.8
+toolchain go1.26.12
 
 tool (
 	github.com/bufbuild/buf/cmd/buf

@@ -3,7 +3,7 @@ module github.com/muster/muster/tools/packaging
 
 go 1.26.6
 
-toolchain go1.26.8
+toolchain go1.26.12
 
 tool github.com/goreleaser/nfpm/v2/cmd/nfpm
 

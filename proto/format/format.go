@@ -16,8 +16,10 @@ const (
 	Second uint32 = 2
 	// Third adds the fields that testdata/3.txt lists, and the unit d in schedules.
 	Third uint32 = 3
+	// Fourth adds the fields that testdata/4.txt lists.
+	Fourth uint32 = 4
 	// Newest is the newest format that this binary reads. New clusters start with it.
-	Newest = Third
+	Newest = Fourth
 )
 
 // Of returns the state format of a cluster; First for nil.

@@ -15,6 +15,8 @@ const (
 	readLogs  = "Read its logs: muster service logs {service}"
 	runDoctor = "See all findings, on {node}: muster node doctor"
 	logIn     = "Log in (muster login), and send the credentials: muster service update --with-registry-auth {service}"
+	freeSpace = "Free space on {node}, for example with muster image prune --all. The node recovers automatically."
+	findUsage = "List the containers, volumes, logs and images that use the space: muster system df --verbose"
 
 	rollBack      = "Roll back: muster service rollback {service}"
 	rollBackIfNew = "If it started with an update: muster service rollback {service}"
@@ -177,7 +179,16 @@ var causes = map[whypb.Cause]struct {
 		"Check that {node} may connect to the control port of every manager; see its log for details: journalctl -u muster",
 	}},
 	whypb.Cause_CAUSE_DISK_FULL: {"disk full", broken, []string{
-		"Free space on {node}, for example with muster image rm. The node recovers automatically.",
+		freeSpace,
+		findUsage,
+	}},
+	whypb.Cause_CAUSE_DISK_PRESSURE: {"disk nearly full", broken, []string{
+		freeSpace,
+		findUsage,
+	}},
+	whypb.Cause_CAUSE_CONTAINERD_DAMAGED: {"containerd damaged", broken, []string{
+		"On {node}, stop the daemon, rename containerd/root and delete build in the state directory, and start the daemon.",
+		"Volumes are kept, and services fetch their images again. Load or build other images again, and recreate standalone containers.",
 	}},
 	whypb.Cause_CAUSE_CONTAINERD_HUNG: {"containerd hung", broken, []string{
 		"On {node}, read containerd/containerd.log in the state directory, then kill containerd with SIGKILL.",

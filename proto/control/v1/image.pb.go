@@ -517,7 +517,10 @@ type LocalImage struct {
 	// entry. GetImage always sets this field.
 	Manifests []*ImageManifest `protobuf:"bytes,9,rep,name=manifests,proto3" json:"manifests,omitempty"`
 	// tagged_at is when a user last bound the name on this node.
-	TaggedAt      *timestamppb.Timestamp `protobuf:"bytes,10,opt,name=tagged_at,json=taggedAt,proto3" json:"tagged_at,omitempty"`
+	TaggedAt *timestamppb.Timestamp `protobuf:"bytes,10,opt,name=tagged_at,json=taggedAt,proto3" json:"tagged_at,omitempty"`
+	// layer_bytes maps the digests of the layers to their parts of size_bytes. It is empty for an image of another
+	// platform.
+	LayerBytes    map[string]int64 `protobuf:"bytes,11,rep,name=layer_bytes,json=layerBytes,proto3" json:"layer_bytes,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -618,6 +621,13 @@ func (x *LocalImage) GetManifests() []*ImageManifest {
 func (x *LocalImage) GetTaggedAt() *timestamppb.Timestamp {
 	if x != nil {
 		return x.TaggedAt
+	}
+	return nil
+}
+
+func (x *LocalImage) GetLayerBytes() map[string]int64 {
+	if x != nil {
+		return x.LayerBytes
 	}
 	return nil
 }
@@ -1962,7 +1972,7 @@ const file_control_v1_image_proto_rawDesc = "" +
 	"\tmanifests\x18\x03 \x01(\bR\tmanifests\"l\n" +
 	"\x12ListImagesResponse\x12.\n" +
 	"\x06images\x18\x01 \x03(\v2\x16.control.v1.LocalImageR\x06images\x12&\n" +
-	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"\xe5\x03\n" +
+	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"\xed\x04\n" +
 	"\n" +
 	"LocalImage\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
@@ -1977,10 +1987,15 @@ const file_control_v1_image_proto_rawDesc = "" +
 	"\x06target\x18\b \x01(\v2\x19.control.v1.ImageManifestR\x06target\x127\n" +
 	"\tmanifests\x18\t \x03(\v2\x19.control.v1.ImageManifestR\tmanifests\x127\n" +
 	"\ttagged_at\x18\n" +
-	" \x01(\v2\x1a.google.protobuf.TimestampR\btaggedAt\x1a9\n" +
+	" \x01(\v2\x1a.google.protobuf.TimestampR\btaggedAt\x12G\n" +
+	"\vlayer_bytes\x18\v \x03(\v2&.control.v1.LocalImage.LayerBytesEntryR\n" +
+	"layerBytes\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xde\x01\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a=\n" +
+	"\x0fLayerBytesEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"\xde\x01\n" +
 	"\rImageManifest\x12\x16\n" +
 	"\x06digest\x18\x01 \x01(\tR\x06digest\x12\x1d\n" +
 	"\n" +
@@ -2102,7 +2117,7 @@ func file_control_v1_image_proto_rawDescGZIP() []byte {
 }
 
 var (
-	file_control_v1_image_proto_msgTypes = make([]protoimpl.MessageInfo, 33)
+	file_control_v1_image_proto_msgTypes = make([]protoimpl.MessageInfo, 34)
 	file_control_v1_image_proto_goTypes  = []any{
 		(*LoadImageRequest)(nil),         // 0: control.v1.LoadImageRequest
 		(*LoadImageResponse)(nil),        // 1: control.v1.LoadImageResponse
@@ -2137,57 +2152,59 @@ var (
 		(*SearchRegistryResponse)(nil),   // 30: control.v1.SearchRegistryResponse
 		(*SearchResult)(nil),             // 31: control.v1.SearchResult
 		nil,                              // 32: control.v1.LocalImage.LabelsEntry
-		(*v1.NodeImage)(nil),             // 33: cluster.v1.NodeImage
-		(*timestamppb.Timestamp)(nil),    // 34: google.protobuf.Timestamp
+		nil,                              // 33: control.v1.LocalImage.LayerBytesEntry
+		(*v1.NodeImage)(nil),             // 34: cluster.v1.NodeImage
+		(*timestamppb.Timestamp)(nil),    // 35: google.protobuf.Timestamp
 	}
 )
 
 var file_control_v1_image_proto_depIdxs = []int32{
 	4,  // 0: control.v1.LoadImageResponse.progress:type_name -> control.v1.ImageProgress
 	4,  // 1: control.v1.PullImageResponse.progress:type_name -> control.v1.ImageProgress
-	33, // 2: control.v1.ImageProgress.images:type_name -> cluster.v1.NodeImage
+	34, // 2: control.v1.ImageProgress.images:type_name -> cluster.v1.NodeImage
 	5,  // 3: control.v1.ImageProgress.layers:type_name -> control.v1.LayerProgress
 	8,  // 4: control.v1.ListImagesResponse.images:type_name -> control.v1.LocalImage
-	34, // 5: control.v1.LocalImage.created_at:type_name -> google.protobuf.Timestamp
+	35, // 5: control.v1.LocalImage.created_at:type_name -> google.protobuf.Timestamp
 	32, // 6: control.v1.LocalImage.labels:type_name -> control.v1.LocalImage.LabelsEntry
 	9,  // 7: control.v1.LocalImage.target:type_name -> control.v1.ImageManifest
 	9,  // 8: control.v1.LocalImage.manifests:type_name -> control.v1.ImageManifest
-	34, // 9: control.v1.LocalImage.tagged_at:type_name -> google.protobuf.Timestamp
-	8,  // 10: control.v1.GetImageResponse.images:type_name -> control.v1.LocalImage
-	4,  // 11: control.v1.PushImageResponse.progress:type_name -> control.v1.ImageProgress
-	23, // 12: control.v1.ImportImageRequest.options:type_name -> control.v1.ImportOptions
-	31, // 13: control.v1.SearchRegistryResponse.results:type_name -> control.v1.SearchResult
-	0,  // 14: control.v1.ImageService.LoadImage:input_type -> control.v1.LoadImageRequest
-	2,  // 15: control.v1.ImageService.PullImage:input_type -> control.v1.PullImageRequest
-	6,  // 16: control.v1.ImageService.ListImages:input_type -> control.v1.ListImagesRequest
-	10, // 17: control.v1.ImageService.RemoveImage:input_type -> control.v1.RemoveImageRequest
-	12, // 18: control.v1.ImageService.GetImage:input_type -> control.v1.GetImageRequest
-	14, // 19: control.v1.ImageService.TagImage:input_type -> control.v1.TagImageRequest
-	16, // 20: control.v1.ImageService.SaveImages:input_type -> control.v1.SaveImagesRequest
-	18, // 21: control.v1.ImageService.PushImage:input_type -> control.v1.PushImageRequest
-	20, // 22: control.v1.ImageService.FindBlobs:input_type -> control.v1.FindBlobsRequest
-	22, // 23: control.v1.ImageService.ImportImage:input_type -> control.v1.ImportImageRequest
-	25, // 24: control.v1.ImageService.ListAttestations:input_type -> control.v1.ListAttestationsRequest
-	27, // 25: control.v1.ImageService.ListRegistryTags:input_type -> control.v1.ListRegistryTagsRequest
-	29, // 26: control.v1.ImageService.SearchRegistry:input_type -> control.v1.SearchRegistryRequest
-	1,  // 27: control.v1.ImageService.LoadImage:output_type -> control.v1.LoadImageResponse
-	3,  // 28: control.v1.ImageService.PullImage:output_type -> control.v1.PullImageResponse
-	7,  // 29: control.v1.ImageService.ListImages:output_type -> control.v1.ListImagesResponse
-	11, // 30: control.v1.ImageService.RemoveImage:output_type -> control.v1.RemoveImageResponse
-	13, // 31: control.v1.ImageService.GetImage:output_type -> control.v1.GetImageResponse
-	15, // 32: control.v1.ImageService.TagImage:output_type -> control.v1.TagImageResponse
-	17, // 33: control.v1.ImageService.SaveImages:output_type -> control.v1.SaveImagesResponse
-	19, // 34: control.v1.ImageService.PushImage:output_type -> control.v1.PushImageResponse
-	21, // 35: control.v1.ImageService.FindBlobs:output_type -> control.v1.FindBlobsResponse
-	24, // 36: control.v1.ImageService.ImportImage:output_type -> control.v1.ImportImageResponse
-	26, // 37: control.v1.ImageService.ListAttestations:output_type -> control.v1.ListAttestationsResponse
-	28, // 38: control.v1.ImageService.ListRegistryTags:output_type -> control.v1.ListRegistryTagsResponse
-	30, // 39: control.v1.ImageService.SearchRegistry:output_type -> control.v1.SearchRegistryResponse
-	27, // [27:40] is the sub-list for method output_type
-	14, // [14:27] is the sub-list for method input_type
-	14, // [14:14] is the sub-list for extension type_name
-	14, // [14:14] is the sub-list for extension extendee
-	0,  // [0:14] is the sub-list for field type_name
+	35, // 9: control.v1.LocalImage.tagged_at:type_name -> google.protobuf.Timestamp
+	33, // 10: control.v1.LocalImage.layer_bytes:type_name -> control.v1.LocalImage.LayerBytesEntry
+	8,  // 11: control.v1.GetImageResponse.images:type_name -> control.v1.LocalImage
+	4,  // 12: control.v1.PushImageResponse.progress:type_name -> control.v1.ImageProgress
+	23, // 13: control.v1.ImportImageRequest.options:type_name -> control.v1.ImportOptions
+	31, // 14: control.v1.SearchRegistryResponse.results:type_name -> control.v1.SearchResult
+	0,  // 15: control.v1.ImageService.LoadImage:input_type -> control.v1.LoadImageRequest
+	2,  // 16: control.v1.ImageService.PullImage:input_type -> control.v1.PullImageRequest
+	6,  // 17: control.v1.ImageService.ListImages:input_type -> control.v1.ListImagesRequest
+	10, // 18: control.v1.ImageService.RemoveImage:input_type -> control.v1.RemoveImageRequest
+	12, // 19: control.v1.ImageService.GetImage:input_type -> control.v1.GetImageRequest
+	14, // 20: control.v1.ImageService.TagImage:input_type -> control.v1.TagImageRequest
+	16, // 21: control.v1.ImageService.SaveImages:input_type -> control.v1.SaveImagesRequest
+	18, // 22: control.v1.ImageService.PushImage:input_type -> control.v1.PushImageRequest
+	20, // 23: control.v1.ImageService.FindBlobs:input_type -> control.v1.FindBlobsRequest
+	22, // 24: control.v1.ImageService.ImportImage:input_type -> control.v1.ImportImageRequest
+	25, // 25: control.v1.ImageService.ListAttestations:input_type -> control.v1.ListAttestationsRequest
+	27, // 26: control.v1.ImageService.ListRegistryTags:input_type -> control.v1.ListRegistryTagsRequest
+	29, // 27: control.v1.ImageService.SearchRegistry:input_type -> control.v1.SearchRegistryRequest
+	1,  // 28: control.v1.ImageService.LoadImage:output_type -> control.v1.LoadImageResponse
+	3,  // 29: control.v1.ImageService.PullImage:output_type -> control.v1.PullImageResponse
+	7,  // 30: control.v1.ImageService.ListImages:output_type -> control.v1.ListImagesResponse
+	11, // 31: control.v1.ImageService.RemoveImage:output_type -> control.v1.RemoveImageResponse
+	13, // 32: control.v1.ImageService.GetImage:output_type -> control.v1.GetImageResponse
+	15, // 33: control.v1.ImageService.TagImage:output_type -> control.v1.TagImageResponse
+	17, // 34: control.v1.ImageService.SaveImages:output_type -> control.v1.SaveImagesResponse
+	19, // 35: control.v1.ImageService.PushImage:output_type -> control.v1.PushImageResponse
+	21, // 36: control.v1.ImageService.FindBlobs:output_type -> control.v1.FindBlobsResponse
+	24, // 37: control.v1.ImageService.ImportImage:output_type -> control.v1.ImportImageResponse
+	26, // 38: control.v1.ImageService.ListAttestations:output_type -> control.v1.ListAttestationsResponse
+	28, // 39: control.v1.ImageService.ListRegistryTags:output_type -> control.v1.ListRegistryTagsResponse
+	30, // 40: control.v1.ImageService.SearchRegistry:output_type -> control.v1.SearchRegistryResponse
+	28, // [28:41] is the sub-list for method output_type
+	15, // [15:28] is the sub-list for method input_type
+	15, // [15:15] is the sub-list for extension type_name
+	15, // [15:15] is the sub-list for extension extendee
+	0,  // [0:15] is the sub-list for field type_name
 }
 
 func init() { file_control_v1_image_proto_init() }
@@ -2201,7 +2218,7 @@ func file_control_v1_image_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_control_v1_image_proto_rawDesc), len(file_control_v1_image_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   33,
+			NumMessages:   34,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -136,8 +136,10 @@ type GetStatusResponse struct {
 	ContainerdPid int32 `protobuf:"varint,10,opt,name=containerd_pid,json=containerdPid,proto3" json:"containerd_pid,omitempty"`
 	// data_path_encrypted is true if all traffic between the cluster's nodes is encrypted.
 	DataPathEncrypted bool `protobuf:"varint,11,opt,name=data_path_encrypted,json=dataPathEncrypted,proto3" json:"data_path_encrypted,omitempty"`
-	unknownFields     protoimpl.UnknownFields
-	sizeCache         protoimpl.SizeCache
+	// warnings report a nearly full disk and damaged files in the state directory, with or without a cluster.
+	Warnings      []string `protobuf:"bytes,12,rep,name=warnings,proto3" json:"warnings,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *GetStatusResponse) Reset() {
@@ -245,6 +247,13 @@ func (x *GetStatusResponse) GetDataPathEncrypted() bool {
 		return x.DataPathEncrypted
 	}
 	return false
+}
+
+func (x *GetStatusResponse) GetWarnings() []string {
+	if x != nil {
+		return x.Warnings
+	}
+	return nil
 }
 
 type InitClusterRequest struct {
@@ -1565,7 +1574,7 @@ var File_node_v1_local_proto protoreflect.FileDescriptor
 const file_node_v1_local_proto_rawDesc = "" +
 	"\n" +
 	"\x13node/v1/local.proto\x12\anode.v1\x1a\x12call/v1/call.proto\x1a\x18cluster/v1/cluster.proto\x1a\x15cluster/v1/node.proto\x1a\x18cluster/v1/service.proto\"\x12\n" +
-	"\x10GetStatusRequest\"\x94\x04\n" +
+	"\x10GetStatusRequest\"\xb0\x04\n" +
 	"\x11GetStatusResponse\x126\n" +
 	"\x05state\x18\x01 \x01(\x0e2 .node.v1.GetStatusResponse.StateR\x05state\x12\x10\n" +
 	"\x03err\x18\x02 \x01(\tR\x03err\x12\x17\n" +
@@ -1579,7 +1588,8 @@ const file_node_v1_local_proto_rawDesc = "" +
 	"\x12containerd_version\x18\t \x01(\tR\x11containerdVersion\x12%\n" +
 	"\x0econtainerd_pid\x18\n" +
 	" \x01(\x05R\rcontainerdPid\x12.\n" +
-	"\x13data_path_encrypted\x18\v \x01(\bR\x11dataPathEncrypted\"z\n" +
+	"\x13data_path_encrypted\x18\v \x01(\bR\x11dataPathEncrypted\x12\x1a\n" +
+	"\bwarnings\x18\f \x03(\tR\bwarnings\"z\n" +
 	"\x05State\x12\x15\n" +
 	"\x11STATE_UNSPECIFIED\x10\x00\x12\x12\n" +
 	"\x0eSTATE_INACTIVE\x10\x01\x12\x11\n" +

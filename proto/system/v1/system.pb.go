@@ -41,6 +41,8 @@ const (
 	Kind_KIND_LOG Kind = 4
 	// NETWORK: a network. It uses addresses but no disk space.
 	Kind_KIND_NETWORK Kind = 5
+	// BUILD_CACHE: a record of a build cache. Only the BuildService of its node prunes it.
+	Kind_KIND_BUILD_CACHE Kind = 6
 )
 
 // Enum value maps for Kind.
@@ -52,6 +54,7 @@ var (
 		3: "KIND_VOLUME",
 		4: "KIND_LOG",
 		5: "KIND_NETWORK",
+		6: "KIND_BUILD_CACHE",
 	}
 	Kind_value = map[string]int32{
 		"KIND_UNSPECIFIED": 0,
@@ -60,6 +63,7 @@ var (
 		"KIND_VOLUME":      3,
 		"KIND_LOG":         4,
 		"KIND_NETWORK":     5,
+		"KIND_BUILD_CACHE": 6,
 	}
 )
 
@@ -104,8 +108,10 @@ type Item struct {
 	Labels    map[string]string      `protobuf:"bytes,8,rep,name=labels,proto3" json:"labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	// active is true if a task currently uses the item.
 	Active bool `protobuf:"varint,9,opt,name=active,proto3" json:"active,omitempty"`
-	// unused is true if PruneItem would remove the item.
-	Unused        bool `protobuf:"varint,10,opt,name=unused,proto3" json:"unused,omitempty"`
+	// unused is true if PruneItem would remove the item, or if pruning a build cache record would free its space.
+	Unused bool `protobuf:"varint,10,opt,name=unused,proto3" json:"unused,omitempty"`
+	// layer_bytes maps the digests of an image's layers to their parts of size_bytes. Images on one node share layers.
+	LayerBytes    map[string]int64 `protobuf:"bytes,11,rep,name=layer_bytes,json=layerBytes,proto3" json:"layer_bytes,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -208,6 +214,13 @@ func (x *Item) GetUnused() bool {
 		return x.Unused
 	}
 	return false
+}
+
+func (x *Item) GetLayerBytes() map[string]int64 {
+	if x != nil {
+		return x.LayerBytes
+	}
+	return nil
 }
 
 type ListItemsRequest struct {
@@ -588,7 +601,7 @@ var File_system_v1_system_proto protoreflect.FileDescriptor
 
 const file_system_v1_system_proto_rawDesc = "" +
 	"\n" +
-	"\x16system/v1/system.proto\x12\tsystem.v1\x1a\x12call/v1/call.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x81\x03\n" +
+	"\x16system/v1/system.proto\x12\tsystem.v1\x1a\x12call/v1/call.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x82\x04\n" +
 	"\x04Item\x12#\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x0f.system.v1.KindR\x04kind\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x12\x14\n" +
@@ -602,10 +615,15 @@ const file_system_v1_system_proto_rawDesc = "" +
 	"\x06labels\x18\b \x03(\v2\x1b.system.v1.Item.LabelsEntryR\x06labels\x12\x16\n" +
 	"\x06active\x18\t \x01(\bR\x06active\x12\x16\n" +
 	"\x06unused\x18\n" +
-	" \x01(\bR\x06unused\x1a9\n" +
+	" \x01(\bR\x06unused\x12@\n" +
+	"\vlayer_bytes\x18\v \x03(\v2\x1f.system.v1.Item.LayerBytesEntryR\n" +
+	"layerBytes\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"R\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a=\n" +
+	"\x0fLayerBytesEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"R\n" +
 	"\x10ListItemsRequest\x12%\n" +
 	"\x05kinds\x18\x01 \x03(\x0e2\x0f.system.v1.KindR\x05kinds\x12\x17\n" +
 	"\anode_id\x18\x02 \x01(\tR\x06nodeId\"T\n" +
@@ -623,7 +641,7 @@ const file_system_v1_system_proto_rawDesc = "" +
 	"\x05items\x18\x01 \x03(\v2\x0f.system.v1.ItemR\x05items\"2\n" +
 	"\x12DeleteImageRequest\x12\x1c\n" +
 	"\x06digest\x18\x01 \x01(\tB\x04\xe0\xf3\x18\x01R\x06digest\"\x15\n" +
-	"\x13DeleteImageResponse*q\n" +
+	"\x13DeleteImageResponse*\x87\x01\n" +
 	"\x04Kind\x12\x14\n" +
 	"\x10KIND_UNSPECIFIED\x10\x00\x12\x0e\n" +
 	"\n" +
@@ -631,7 +649,8 @@ const file_system_v1_system_proto_rawDesc = "" +
 	"\x0eKIND_CONTAINER\x10\x02\x12\x0f\n" +
 	"\vKIND_VOLUME\x10\x03\x12\f\n" +
 	"\bKIND_LOG\x10\x04\x12\x10\n" +
-	"\fKIND_NETWORK\x10\x052\xe0\x01\n" +
+	"\fKIND_NETWORK\x10\x05\x12\x14\n" +
+	"\x10KIND_BUILD_CACHE\x10\x062\xe0\x01\n" +
 	"\rSystemService\x12g\n" +
 	"\tListItems\x12\x1b.system.v1.ListItemsRequest\x1a\x1c.system.v1.ListItemsResponse\"\x1d\xc8\xf3\x18\x01\xd0\xf3\x18\x01\xda\xf3\x18\x02\x03\x04\xe2\xf4\x18\vread system0\x01\x12f\n" +
 	"\tPruneItem\x12\x1b.system.v1.PruneItemRequest\x1a\x1c.system.v1.PruneItemResponse\"\x1e\xc8\xf3\x18\x02\xd0\xf3\x18\x01\xda\xf3\x18\x02\x03\x04\xe2\xf4\x18\fprune system2\xcc\x01\n" +
@@ -655,7 +674,7 @@ func file_system_v1_system_proto_rawDescGZIP() []byte {
 
 var (
 	file_system_v1_system_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-	file_system_v1_system_proto_msgTypes  = make([]protoimpl.MessageInfo, 10)
+	file_system_v1_system_proto_msgTypes  = make([]protoimpl.MessageInfo, 11)
 	file_system_v1_system_proto_goTypes   = []any{
 		Kind(0),                       // 0: system.v1.Kind
 		(*Item)(nil),                  // 1: system.v1.Item
@@ -668,32 +687,34 @@ var (
 		(*DeleteImageRequest)(nil),    // 8: system.v1.DeleteImageRequest
 		(*DeleteImageResponse)(nil),   // 9: system.v1.DeleteImageResponse
 		nil,                           // 10: system.v1.Item.LabelsEntry
-		(*timestamppb.Timestamp)(nil), // 11: google.protobuf.Timestamp
+		nil,                           // 11: system.v1.Item.LayerBytesEntry
+		(*timestamppb.Timestamp)(nil), // 12: google.protobuf.Timestamp
 	}
 )
 
 var file_system_v1_system_proto_depIdxs = []int32{
 	0,  // 0: system.v1.Item.kind:type_name -> system.v1.Kind
-	11, // 1: system.v1.Item.created_at:type_name -> google.protobuf.Timestamp
+	12, // 1: system.v1.Item.created_at:type_name -> google.protobuf.Timestamp
 	10, // 2: system.v1.Item.labels:type_name -> system.v1.Item.LabelsEntry
-	0,  // 3: system.v1.ListItemsRequest.kinds:type_name -> system.v1.Kind
-	1,  // 4: system.v1.ListItemsResponse.items:type_name -> system.v1.Item
-	0,  // 5: system.v1.PruneItemRequest.kind:type_name -> system.v1.Kind
-	0,  // 6: system.v1.MeasureItemsRequest.kind:type_name -> system.v1.Kind
-	1,  // 7: system.v1.MeasureItemsResponse.items:type_name -> system.v1.Item
-	2,  // 8: system.v1.SystemService.ListItems:input_type -> system.v1.ListItemsRequest
-	4,  // 9: system.v1.SystemService.PruneItem:input_type -> system.v1.PruneItemRequest
-	6,  // 10: system.v1.DiskService.MeasureItems:input_type -> system.v1.MeasureItemsRequest
-	8,  // 11: system.v1.DiskService.DeleteImage:input_type -> system.v1.DeleteImageRequest
-	3,  // 12: system.v1.SystemService.ListItems:output_type -> system.v1.ListItemsResponse
-	5,  // 13: system.v1.SystemService.PruneItem:output_type -> system.v1.PruneItemResponse
-	7,  // 14: system.v1.DiskService.MeasureItems:output_type -> system.v1.MeasureItemsResponse
-	9,  // 15: system.v1.DiskService.DeleteImage:output_type -> system.v1.DeleteImageResponse
-	12, // [12:16] is the sub-list for method output_type
-	8,  // [8:12] is the sub-list for method input_type
-	8,  // [8:8] is the sub-list for extension type_name
-	8,  // [8:8] is the sub-list for extension extendee
-	0,  // [0:8] is the sub-list for field type_name
+	11, // 3: system.v1.Item.layer_bytes:type_name -> system.v1.Item.LayerBytesEntry
+	0,  // 4: system.v1.ListItemsRequest.kinds:type_name -> system.v1.Kind
+	1,  // 5: system.v1.ListItemsResponse.items:type_name -> system.v1.Item
+	0,  // 6: system.v1.PruneItemRequest.kind:type_name -> system.v1.Kind
+	0,  // 7: system.v1.MeasureItemsRequest.kind:type_name -> system.v1.Kind
+	1,  // 8: system.v1.MeasureItemsResponse.items:type_name -> system.v1.Item
+	2,  // 9: system.v1.SystemService.ListItems:input_type -> system.v1.ListItemsRequest
+	4,  // 10: system.v1.SystemService.PruneItem:input_type -> system.v1.PruneItemRequest
+	6,  // 11: system.v1.DiskService.MeasureItems:input_type -> system.v1.MeasureItemsRequest
+	8,  // 12: system.v1.DiskService.DeleteImage:input_type -> system.v1.DeleteImageRequest
+	3,  // 13: system.v1.SystemService.ListItems:output_type -> system.v1.ListItemsResponse
+	5,  // 14: system.v1.SystemService.PruneItem:output_type -> system.v1.PruneItemResponse
+	7,  // 15: system.v1.DiskService.MeasureItems:output_type -> system.v1.MeasureItemsResponse
+	9,  // 16: system.v1.DiskService.DeleteImage:output_type -> system.v1.DeleteImageResponse
+	13, // [13:17] is the sub-list for method output_type
+	9,  // [9:13] is the sub-list for method input_type
+	9,  // [9:9] is the sub-list for extension type_name
+	9,  // [9:9] is the sub-list for extension extendee
+	0,  // [0:9] is the sub-list for field type_name
 }
 
 func init() { file_system_v1_system_proto_init() }
@@ -707,7 +728,7 @@ func file_system_v1_system_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_system_v1_system_proto_rawDesc), len(file_system_v1_system_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   10,
+			NumMessages:   11,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

@@ -190,6 +190,8 @@ const (
 	Cause_CAUSE_CLOCK_SKEW          Cause = 59
 	Cause_CAUSE_NODE_INACTIVE       Cause = 60
 	Cause_CAUSE_NODE_WARNING        Cause = 61
+	Cause_CAUSE_DISK_PRESSURE       Cause = 62
+	Cause_CAUSE_CONTAINERD_DAMAGED  Cause = 63
 	// The cause is in the network between nodes.
 	Cause_CAUSE_FORWARD_DROP  Cause = 70
 	Cause_CAUSE_TUNNEL_CLOSED Cause = 71
@@ -247,6 +249,8 @@ var (
 		59: "CAUSE_CLOCK_SKEW",
 		60: "CAUSE_NODE_INACTIVE",
 		61: "CAUSE_NODE_WARNING",
+		62: "CAUSE_DISK_PRESSURE",
+		63: "CAUSE_CONTAINERD_DAMAGED",
 		70: "CAUSE_FORWARD_DROP",
 		71: "CAUSE_TUNNEL_CLOSED",
 		72: "CAUSE_MTU_TOO_LARGE",
@@ -300,6 +304,8 @@ var (
 		"CAUSE_CLOCK_SKEW":                59,
 		"CAUSE_NODE_INACTIVE":             60,
 		"CAUSE_NODE_WARNING":              61,
+		"CAUSE_DISK_PRESSURE":             62,
+		"CAUSE_CONTAINERD_DAMAGED":        63,
 		"CAUSE_FORWARD_DROP":              70,
 		"CAUSE_TUNNEL_CLOSED":             71,
 		"CAUSE_MTU_TOO_LARGE":             72,
@@ -582,7 +588,8 @@ const file_why_v1_why_proto_rawDesc = "" +
 	"\n" +
 	"VERDICT_OK\x10\x01\x12\x13\n" +
 	"\x0fVERDICT_WAITING\x10\x02\x12\x12\n" +
-	"\x0eVERDICT_BROKEN\x10\x03*\xf6\t\n" +
+	"\x0eVERDICT_BROKEN\x10\x03*\xad\n" +
+	"\n" +
 	"\x05Cause\x12\x15\n" +
 	"\x11CAUSE_UNSPECIFIED\x10\x00\x12\x0e\n" +
 	"\n" +
@@ -631,7 +638,9 @@ const file_why_v1_why_proto_rawDesc = "" +
 	"\x11CAUSE_NODE_UNWELL\x10:\x12\x14\n" +
 	"\x10CAUSE_CLOCK_SKEW\x10;\x12\x17\n" +
 	"\x13CAUSE_NODE_INACTIVE\x10<\x12\x16\n" +
-	"\x12CAUSE_NODE_WARNING\x10=\x12\x16\n" +
+	"\x12CAUSE_NODE_WARNING\x10=\x12\x17\n" +
+	"\x13CAUSE_DISK_PRESSURE\x10>\x12\x1c\n" +
+	"\x18CAUSE_CONTAINERD_DAMAGED\x10?\x12\x16\n" +
 	"\x12CAUSE_FORWARD_DROP\x10F\x12\x17\n" +
 	"\x13CAUSE_TUNNEL_CLOSED\x10G\x12\x17\n" +
 	"\x13CAUSE_MTU_TOO_LARGE\x10H\x12\x14\n" +

@@ -252,6 +252,150 @@ func (x *FindImageUsersResponse) GetElsewhere() bool {
 	return false
 }
 
+type FindVolumeDataRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// names are at most 1,000 volume names.
+	Names         []string `protobuf:"bytes,1,rep,name=names,proto3" json:"names,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FindVolumeDataRequest) Reset() {
+	*x = FindVolumeDataRequest{}
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FindVolumeDataRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FindVolumeDataRequest) ProtoMessage() {}
+
+func (x *FindVolumeDataRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FindVolumeDataRequest.ProtoReflect.Descriptor instead.
+func (*FindVolumeDataRequest) Descriptor() ([]byte, []int) {
+	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *FindVolumeDataRequest) GetNames() []string {
+	if x != nil {
+		return x.Names
+	}
+	return nil
+}
+
+type FindVolumeDataResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// volumes omits the volumes that have no data, and those whose data is on the calling node.
+	Volumes       []*RemoteVolume `protobuf:"bytes,1,rep,name=volumes,proto3" json:"volumes,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FindVolumeDataResponse) Reset() {
+	*x = FindVolumeDataResponse{}
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FindVolumeDataResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FindVolumeDataResponse) ProtoMessage() {}
+
+func (x *FindVolumeDataResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FindVolumeDataResponse.ProtoReflect.Descriptor instead.
+func (*FindVolumeDataResponse) Descriptor() ([]byte, []int) {
+	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *FindVolumeDataResponse) GetVolumes() []*RemoteVolume {
+	if x != nil {
+		return x.Volumes
+	}
+	return nil
+}
+
+// RemoteVolume is a volume whose data is on other nodes.
+type RemoteVolume struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// hostnames are sorted.
+	Hostnames     []string `protobuf:"bytes,2,rep,name=hostnames,proto3" json:"hostnames,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RemoteVolume) Reset() {
+	*x = RemoteVolume{}
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RemoteVolume) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RemoteVolume) ProtoMessage() {}
+
+func (x *RemoteVolume) ProtoReflect() protoreflect.Message {
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RemoteVolume.ProtoReflect.Descriptor instead.
+func (*RemoteVolume) Descriptor() ([]byte, []int) {
+	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *RemoteVolume) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *RemoteVolume) GetHostnames() []string {
+	if x != nil {
+		return x.Hostnames
+	}
+	return nil
+}
+
 // SessionRequest is a message from a worker.
 type SessionRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -272,7 +416,7 @@ type SessionRequest struct {
 
 func (x *SessionRequest) Reset() {
 	*x = SessionRequest{}
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[4]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -284,7 +428,7 @@ func (x *SessionRequest) String() string {
 func (*SessionRequest) ProtoMessage() {}
 
 func (x *SessionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[4]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -297,7 +441,7 @@ func (x *SessionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SessionRequest.ProtoReflect.Descriptor instead.
 func (*SessionRequest) Descriptor() ([]byte, []int) {
-	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{4}
+	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *SessionRequest) GetKind() isSessionRequest_Kind {
@@ -451,7 +595,7 @@ type SessionResponse struct {
 
 func (x *SessionResponse) Reset() {
 	*x = SessionResponse{}
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[5]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -463,7 +607,7 @@ func (x *SessionResponse) String() string {
 func (*SessionResponse) ProtoMessage() {}
 
 func (x *SessionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[5]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -476,7 +620,7 @@ func (x *SessionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SessionResponse.ProtoReflect.Descriptor instead.
 func (*SessionResponse) Descriptor() ([]byte, []int) {
-	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{5}
+	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *SessionResponse) GetKind() isSessionResponse_Kind {
@@ -604,7 +748,7 @@ type Register struct {
 
 func (x *Register) Reset() {
 	*x = Register{}
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[6]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -616,7 +760,7 @@ func (x *Register) String() string {
 func (*Register) ProtoMessage() {}
 
 func (x *Register) ProtoReflect() protoreflect.Message {
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[6]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -629,7 +773,7 @@ func (x *Register) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Register.ProtoReflect.Descriptor instead.
 func (*Register) Descriptor() ([]byte, []int) {
-	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{6}
+	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Register) GetDescription() *v1.NodeDescription {
@@ -694,7 +838,7 @@ type Registered struct {
 
 func (x *Registered) Reset() {
 	*x = Registered{}
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[7]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -706,7 +850,7 @@ func (x *Registered) String() string {
 func (*Registered) ProtoMessage() {}
 
 func (x *Registered) ProtoReflect() protoreflect.Message {
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[7]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -719,7 +863,7 @@ func (x *Registered) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Registered.ProtoReflect.Descriptor instead.
 func (*Registered) Descriptor() ([]byte, []int) {
-	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{7}
+	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Registered) GetSessionId() string {
@@ -747,7 +891,7 @@ type Redirect struct {
 
 func (x *Redirect) Reset() {
 	*x = Redirect{}
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[8]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -759,7 +903,7 @@ func (x *Redirect) String() string {
 func (*Redirect) ProtoMessage() {}
 
 func (x *Redirect) ProtoReflect() protoreflect.Message {
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[8]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -772,7 +916,7 @@ func (x *Redirect) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Redirect.ProtoReflect.Descriptor instead.
 func (*Redirect) Descriptor() ([]byte, []int) {
-	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{8}
+	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Redirect) GetLeaderAddr() string {
@@ -790,7 +934,7 @@ type Heartbeat struct {
 
 func (x *Heartbeat) Reset() {
 	*x = Heartbeat{}
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[9]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -802,7 +946,7 @@ func (x *Heartbeat) String() string {
 func (*Heartbeat) ProtoMessage() {}
 
 func (x *Heartbeat) ProtoReflect() protoreflect.Message {
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[9]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -815,7 +959,7 @@ func (x *Heartbeat) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Heartbeat.ProtoReflect.Descriptor instead.
 func (*Heartbeat) Descriptor() ([]byte, []int) {
-	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{9}
+	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{12}
 }
 
 type Goodbye struct {
@@ -826,7 +970,7 @@ type Goodbye struct {
 
 func (x *Goodbye) Reset() {
 	*x = Goodbye{}
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[10]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -838,7 +982,7 @@ func (x *Goodbye) String() string {
 func (*Goodbye) ProtoMessage() {}
 
 func (x *Goodbye) ProtoReflect() protoreflect.Message {
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[10]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -851,7 +995,7 @@ func (x *Goodbye) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Goodbye.ProtoReflect.Descriptor instead.
 func (*Goodbye) Descriptor() ([]byte, []int) {
-	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{10}
+	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{13}
 }
 
 // Acknowledge confirms that the assignments at index are programmed in the node's kernel.
@@ -864,7 +1008,7 @@ type Acknowledge struct {
 
 func (x *Acknowledge) Reset() {
 	*x = Acknowledge{}
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[11]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -876,7 +1020,7 @@ func (x *Acknowledge) String() string {
 func (*Acknowledge) ProtoMessage() {}
 
 func (x *Acknowledge) ProtoReflect() protoreflect.Message {
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[11]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -889,7 +1033,7 @@ func (x *Acknowledge) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Acknowledge.ProtoReflect.Descriptor instead.
 func (*Acknowledge) Descriptor() ([]byte, []int) {
-	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{11}
+	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Acknowledge) GetIndex() uint64 {
@@ -911,7 +1055,7 @@ type ReportStatuses struct {
 
 func (x *ReportStatuses) Reset() {
 	*x = ReportStatuses{}
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[12]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -923,7 +1067,7 @@ func (x *ReportStatuses) String() string {
 func (*ReportStatuses) ProtoMessage() {}
 
 func (x *ReportStatuses) ProtoReflect() protoreflect.Message {
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[12]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -936,7 +1080,7 @@ func (x *ReportStatuses) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportStatuses.ProtoReflect.Descriptor instead.
 func (*ReportStatuses) Descriptor() ([]byte, []int) {
-	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{12}
+	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *ReportStatuses) GetSequence() uint64 {
@@ -963,7 +1107,7 @@ type TaskReport struct {
 
 func (x *TaskReport) Reset() {
 	*x = TaskReport{}
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[13]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -975,7 +1119,7 @@ func (x *TaskReport) String() string {
 func (*TaskReport) ProtoMessage() {}
 
 func (x *TaskReport) ProtoReflect() protoreflect.Message {
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[13]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -988,7 +1132,7 @@ func (x *TaskReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskReport.ProtoReflect.Descriptor instead.
 func (*TaskReport) Descriptor() ([]byte, []int) {
-	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{13}
+	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *TaskReport) GetTaskId() string {
@@ -1015,7 +1159,7 @@ type StatusesRecorded struct {
 
 func (x *StatusesRecorded) Reset() {
 	*x = StatusesRecorded{}
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[14]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1027,7 +1171,7 @@ func (x *StatusesRecorded) String() string {
 func (*StatusesRecorded) ProtoMessage() {}
 
 func (x *StatusesRecorded) ProtoReflect() protoreflect.Message {
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[14]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1040,7 +1184,7 @@ func (x *StatusesRecorded) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusesRecorded.ProtoReflect.Descriptor instead.
 func (*StatusesRecorded) Descriptor() ([]byte, []int) {
-	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{14}
+	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *StatusesRecorded) GetSequence() uint64 {
@@ -1060,7 +1204,7 @@ type ReportImages struct {
 
 func (x *ReportImages) Reset() {
 	*x = ReportImages{}
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[15]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1072,7 +1216,7 @@ func (x *ReportImages) String() string {
 func (*ReportImages) ProtoMessage() {}
 
 func (x *ReportImages) ProtoReflect() protoreflect.Message {
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[15]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1085,7 +1229,7 @@ func (x *ReportImages) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportImages.ProtoReflect.Descriptor instead.
 func (*ReportImages) Descriptor() ([]byte, []int) {
-	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{15}
+	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *ReportImages) GetImages() []*v1.NodeImage {
@@ -1105,7 +1249,7 @@ type ReportVolumes struct {
 
 func (x *ReportVolumes) Reset() {
 	*x = ReportVolumes{}
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[16]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1117,7 +1261,7 @@ func (x *ReportVolumes) String() string {
 func (*ReportVolumes) ProtoMessage() {}
 
 func (x *ReportVolumes) ProtoReflect() protoreflect.Message {
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[16]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1130,7 +1274,7 @@ func (x *ReportVolumes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportVolumes.ProtoReflect.Descriptor instead.
 func (*ReportVolumes) Descriptor() ([]byte, []int) {
-	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{16}
+	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *ReportVolumes) GetVolumes() []*v1.NodeVolume {
@@ -1190,7 +1334,7 @@ type Assignments struct {
 
 func (x *Assignments) Reset() {
 	*x = Assignments{}
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[17]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1202,7 +1346,7 @@ func (x *Assignments) String() string {
 func (*Assignments) ProtoMessage() {}
 
 func (x *Assignments) ProtoReflect() protoreflect.Message {
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[17]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1215,7 +1359,7 @@ func (x *Assignments) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Assignments.ProtoReflect.Descriptor instead.
 func (*Assignments) Descriptor() ([]byte, []int) {
-	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{17}
+	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Assignments) GetIndex() uint64 {
@@ -1369,7 +1513,7 @@ type MeshHost struct {
 
 func (x *MeshHost) Reset() {
 	*x = MeshHost{}
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[18]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1381,7 +1525,7 @@ func (x *MeshHost) String() string {
 func (*MeshHost) ProtoMessage() {}
 
 func (x *MeshHost) ProtoReflect() protoreflect.Message {
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[18]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1394,7 +1538,7 @@ func (x *MeshHost) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MeshHost.ProtoReflect.Descriptor instead.
 func (*MeshHost) Descriptor() ([]byte, []int) {
-	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{18}
+	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *MeshHost) GetName() string {
@@ -1442,7 +1586,7 @@ type MeshRoute struct {
 
 func (x *MeshRoute) Reset() {
 	*x = MeshRoute{}
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[19]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1454,7 +1598,7 @@ func (x *MeshRoute) String() string {
 func (*MeshRoute) ProtoMessage() {}
 
 func (x *MeshRoute) ProtoReflect() protoreflect.Message {
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[19]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1467,7 +1611,7 @@ func (x *MeshRoute) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MeshRoute.ProtoReflect.Descriptor instead.
 func (*MeshRoute) Descriptor() ([]byte, []int) {
-	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{19}
+	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *MeshRoute) GetRoute() *v1.Route {
@@ -1519,7 +1663,7 @@ type ImageOrders struct {
 
 func (x *ImageOrders) Reset() {
 	*x = ImageOrders{}
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[20]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1531,7 +1675,7 @@ func (x *ImageOrders) String() string {
 func (*ImageOrders) ProtoMessage() {}
 
 func (x *ImageOrders) ProtoReflect() protoreflect.Message {
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[20]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1544,7 +1688,7 @@ func (x *ImageOrders) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageOrders.ProtoReflect.Descriptor instead.
 func (*ImageOrders) Descriptor() ([]byte, []int) {
-	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{20}
+	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *ImageOrders) GetFetch() []*ImageSource {
@@ -1574,7 +1718,7 @@ type TaskAssignment struct {
 
 func (x *TaskAssignment) Reset() {
 	*x = TaskAssignment{}
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[21]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1586,7 +1730,7 @@ func (x *TaskAssignment) String() string {
 func (*TaskAssignment) ProtoMessage() {}
 
 func (x *TaskAssignment) ProtoReflect() protoreflect.Message {
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[21]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1599,7 +1743,7 @@ func (x *TaskAssignment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskAssignment.ProtoReflect.Descriptor instead.
 func (*TaskAssignment) Descriptor() ([]byte, []int) {
-	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{21}
+	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *TaskAssignment) GetTask() *v1.Task {
@@ -1645,7 +1789,7 @@ type Peer struct {
 
 func (x *Peer) Reset() {
 	*x = Peer{}
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[22]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1657,7 +1801,7 @@ func (x *Peer) String() string {
 func (*Peer) ProtoMessage() {}
 
 func (x *Peer) ProtoReflect() protoreflect.Message {
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[22]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1670,7 +1814,7 @@ func (x *Peer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Peer.ProtoReflect.Descriptor instead.
 func (*Peer) Descriptor() ([]byte, []int) {
-	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{22}
+	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *Peer) GetId() string {
@@ -1771,7 +1915,7 @@ type MeshPort struct {
 
 func (x *MeshPort) Reset() {
 	*x = MeshPort{}
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[23]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1783,7 +1927,7 @@ func (x *MeshPort) String() string {
 func (*MeshPort) ProtoMessage() {}
 
 func (x *MeshPort) ProtoReflect() protoreflect.Message {
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[23]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1796,7 +1940,7 @@ func (x *MeshPort) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MeshPort.ProtoReflect.Descriptor instead.
 func (*MeshPort) Descriptor() ([]byte, []int) {
-	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{23}
+	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *MeshPort) GetProtocol() v1.Port_Protocol {
@@ -1871,7 +2015,7 @@ type MeshEndpoint struct {
 
 func (x *MeshEndpoint) Reset() {
 	*x = MeshEndpoint{}
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[24]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1883,7 +2027,7 @@ func (x *MeshEndpoint) String() string {
 func (*MeshEndpoint) ProtoMessage() {}
 
 func (x *MeshEndpoint) ProtoReflect() protoreflect.Message {
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[24]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1896,7 +2040,7 @@ func (x *MeshEndpoint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MeshEndpoint.ProtoReflect.Descriptor instead.
 func (*MeshEndpoint) Descriptor() ([]byte, []int) {
-	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{24}
+	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *MeshEndpoint) GetTaskId() string {
@@ -1977,7 +2121,7 @@ type MeshService struct {
 
 func (x *MeshService) Reset() {
 	*x = MeshService{}
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[25]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1989,7 +2133,7 @@ func (x *MeshService) String() string {
 func (*MeshService) ProtoMessage() {}
 
 func (x *MeshService) ProtoReflect() protoreflect.Message {
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[25]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2002,7 +2146,7 @@ func (x *MeshService) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MeshService.ProtoReflect.Descriptor instead.
 func (*MeshService) Descriptor() ([]byte, []int) {
-	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{25}
+	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *MeshService) GetServiceId() string {
@@ -2131,7 +2275,7 @@ type MeshBalancer struct {
 
 func (x *MeshBalancer) Reset() {
 	*x = MeshBalancer{}
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[26]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2143,7 +2287,7 @@ func (x *MeshBalancer) String() string {
 func (*MeshBalancer) ProtoMessage() {}
 
 func (x *MeshBalancer) ProtoReflect() protoreflect.Message {
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[26]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2156,7 +2300,7 @@ func (x *MeshBalancer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MeshBalancer.ProtoReflect.Descriptor instead.
 func (*MeshBalancer) Descriptor() ([]byte, []int) {
-	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{26}
+	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *MeshBalancer) GetPorts() []*MeshBalancerPort {
@@ -2194,7 +2338,7 @@ type MeshBalancerPort struct {
 
 func (x *MeshBalancerPort) Reset() {
 	*x = MeshBalancerPort{}
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[27]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2206,7 +2350,7 @@ func (x *MeshBalancerPort) String() string {
 func (*MeshBalancerPort) ProtoMessage() {}
 
 func (x *MeshBalancerPort) ProtoReflect() protoreflect.Message {
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[27]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2219,7 +2363,7 @@ func (x *MeshBalancerPort) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MeshBalancerPort.ProtoReflect.Descriptor instead.
 func (*MeshBalancerPort) Descriptor() ([]byte, []int) {
-	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{27}
+	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *MeshBalancerPort) GetName() string {
@@ -2266,7 +2410,7 @@ type MeshCaller struct {
 
 func (x *MeshCaller) Reset() {
 	*x = MeshCaller{}
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[28]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2278,7 +2422,7 @@ func (x *MeshCaller) String() string {
 func (*MeshCaller) ProtoMessage() {}
 
 func (x *MeshCaller) ProtoReflect() protoreflect.Message {
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[28]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2291,7 +2435,7 @@ func (x *MeshCaller) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MeshCaller.ProtoReflect.Descriptor instead.
 func (*MeshCaller) Descriptor() ([]byte, []int) {
-	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{28}
+	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *MeshCaller) GetPrefixes() []string {
@@ -2344,7 +2488,7 @@ type ServiceEndpoint struct {
 
 func (x *ServiceEndpoint) Reset() {
 	*x = ServiceEndpoint{}
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[29]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2356,7 +2500,7 @@ func (x *ServiceEndpoint) String() string {
 func (*ServiceEndpoint) ProtoMessage() {}
 
 func (x *ServiceEndpoint) ProtoReflect() protoreflect.Message {
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[29]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2369,7 +2513,7 @@ func (x *ServiceEndpoint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ServiceEndpoint.ProtoReflect.Descriptor instead.
 func (*ServiceEndpoint) Descriptor() ([]byte, []int) {
-	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{29}
+	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *ServiceEndpoint) GetTaskId() string {
@@ -2432,7 +2576,7 @@ type ServicePort struct {
 
 func (x *ServicePort) Reset() {
 	*x = ServicePort{}
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[30]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2444,7 +2588,7 @@ func (x *ServicePort) String() string {
 func (*ServicePort) ProtoMessage() {}
 
 func (x *ServicePort) ProtoReflect() protoreflect.Message {
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[30]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2457,7 +2601,7 @@ func (x *ServicePort) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ServicePort.ProtoReflect.Descriptor instead.
 func (*ServicePort) Descriptor() ([]byte, []int) {
-	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{30}
+	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *ServicePort) GetProtocol() v1.Port_Protocol {
@@ -2495,7 +2639,7 @@ type Network struct {
 
 func (x *Network) Reset() {
 	*x = Network{}
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[31]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2507,7 +2651,7 @@ func (x *Network) String() string {
 func (*Network) ProtoMessage() {}
 
 func (x *Network) ProtoReflect() protoreflect.Message {
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[31]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2520,7 +2664,7 @@ func (x *Network) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Network.ProtoReflect.Descriptor instead.
 func (*Network) Descriptor() ([]byte, []int) {
-	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{31}
+	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *Network) GetId() string {
@@ -2611,7 +2755,7 @@ type Settings struct {
 
 func (x *Settings) Reset() {
 	*x = Settings{}
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[32]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2623,7 +2767,7 @@ func (x *Settings) String() string {
 func (*Settings) ProtoMessage() {}
 
 func (x *Settings) ProtoReflect() protoreflect.Message {
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[32]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2636,7 +2780,7 @@ func (x *Settings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Settings.ProtoReflect.Descriptor instead.
 func (*Settings) Descriptor() ([]byte, []int) {
-	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{32}
+	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *Settings) GetSelfIndex() uint32 {
@@ -2776,7 +2920,7 @@ type ImageSource struct {
 
 func (x *ImageSource) Reset() {
 	*x = ImageSource{}
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[33]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2788,7 +2932,7 @@ func (x *ImageSource) String() string {
 func (*ImageSource) ProtoMessage() {}
 
 func (x *ImageSource) ProtoReflect() protoreflect.Message {
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[33]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2801,7 +2945,7 @@ func (x *ImageSource) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageSource.ProtoReflect.Descriptor instead.
 func (*ImageSource) Descriptor() ([]byte, []int) {
-	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{33}
+	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *ImageSource) GetImage() string {
@@ -2846,7 +2990,7 @@ type LogSubscription struct {
 
 func (x *LogSubscription) Reset() {
 	*x = LogSubscription{}
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[34]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2858,7 +3002,7 @@ func (x *LogSubscription) String() string {
 func (*LogSubscription) ProtoMessage() {}
 
 func (x *LogSubscription) ProtoReflect() protoreflect.Message {
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[34]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2871,7 +3015,7 @@ func (x *LogSubscription) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogSubscription.ProtoReflect.Descriptor instead.
 func (*LogSubscription) Descriptor() ([]byte, []int) {
-	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{34}
+	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *LogSubscription) GetId() string {
@@ -2919,7 +3063,14 @@ const file_dispatch_v1_dispatch_proto_rawDesc = "" +
 	"\x16FindImageUsersResponse\x12\x1a\n" +
 	"\bservices\x18\x01 \x03(\tR\bservices\x12\x12\n" +
 	"\x04more\x18\x02 \x01(\rR\x04more\x12\x1c\n" +
-	"\telsewhere\x18\x03 \x01(\bR\telsewhere\"\xde\x03\n" +
+	"\telsewhere\x18\x03 \x01(\bR\telsewhere\"3\n" +
+	"\x15FindVolumeDataRequest\x12\x1a\n" +
+	"\x05names\x18\x01 \x03(\tB\x04\xe0\xf3\x18\x01R\x05names\"M\n" +
+	"\x16FindVolumeDataResponse\x123\n" +
+	"\avolumes\x18\x01 \x03(\v2\x19.dispatch.v1.RemoteVolumeR\avolumes\"@\n" +
+	"\fRemoteVolume\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1c\n" +
+	"\thostnames\x18\x02 \x03(\tR\thostnames\"\xde\x03\n" +
 	"\x0eSessionRequest\x123\n" +
 	"\bregister\x18\x01 \x01(\v2\x15.dispatch.v1.RegisterH\x00R\bregister\x126\n" +
 	"\theartbeat\x18\x02 \x01(\v2\x16.dispatch.v1.HeartbeatH\x00R\theartbeat\x12<\n" +
@@ -3146,9 +3297,10 @@ const file_dispatch_v1_dispatch_proto_rawDesc = "" +
 	"\btask_ids\x18\x03 \x03(\tR\ataskIds\x12-\n" +
 	"\aoptions\x18\x04 \x01(\v2\x13.logs.v1.LogOptionsR\aoptions2q\n" +
 	"\x11DispatcherService\x12\\\n" +
-	"\aSession\x12\x1b.dispatch.v1.SessionRequest\x1a\x1c.dispatch.v1.SessionResponse\"\x12\xc8\xf3\x18\x02\xd0\xf3\x18\x02\xda\xf3\x18\x02\x02\x03\x80\xf6\x18\x00(\x010\x012\xd9\x01\n" +
+	"\aSession\x12\x1b.dispatch.v1.SessionRequest\x1a\x1c.dispatch.v1.SessionResponse\"\x12\xc8\xf3\x18\x02\xd0\xf3\x18\x02\xda\xf3\x18\x02\x02\x03\x80\xf6\x18\x00(\x010\x012\xc4\x02\n" +
 	"\x10InventoryService\x12i\n" +
-	"\x0eFindImageUsers\x12\".dispatch.v1.FindImageUsersRequest\x1a#.dispatch.v1.FindImageUsersResponse\"\x0e\xc8\xf3\x18\x01\xd0\xf3\x18\x01\xda\xf3\x18\x02\x02\x03\x12Z\n" +
+	"\x0eFindImageUsers\x12\".dispatch.v1.FindImageUsersRequest\x1a#.dispatch.v1.FindImageUsersResponse\"\x0e\xc8\xf3\x18\x01\xd0\xf3\x18\x01\xda\xf3\x18\x02\x02\x03\x12i\n" +
+	"\x0eFindVolumeData\x12\".dispatch.v1.FindVolumeDataRequest\x1a#.dispatch.v1.FindVolumeDataResponse\"\x0e\xc8\xf3\x18\x01\xd0\xf3\x18\x01\xda\xf3\x18\x02\x02\x03\x12Z\n" +
 	"\tFetchFile\x12\x1d.dispatch.v1.FetchFileRequest\x1a\x1e.dispatch.v1.FetchFileResponse\"\x0e\xc8\xf3\x18\x01\xd0\xf3\x18\x01\xda\xf3\x18\x02\x02\x03B\xa4\x01\n" +
 	"\x0fcom.dispatch.v1B\rDispatchProtoP\x01Z5github.com/muster/muster/proto/dispatch/v1;dispatchv1\xa2\x02\x03DXX\xaa\x02\vDispatch.V1\xca\x02\vDispatch\\V1\xe2\x02\x17Dispatch\\V1\\GPBMetadata\xea\x02\fDispatch::V1b\x06proto3"
 
@@ -3165,129 +3317,135 @@ func file_dispatch_v1_dispatch_proto_rawDescGZIP() []byte {
 }
 
 var (
-	file_dispatch_v1_dispatch_proto_msgTypes = make([]protoimpl.MessageInfo, 37)
+	file_dispatch_v1_dispatch_proto_msgTypes = make([]protoimpl.MessageInfo, 40)
 	file_dispatch_v1_dispatch_proto_goTypes  = []any{
 		(*FetchFileRequest)(nil),       // 0: dispatch.v1.FetchFileRequest
 		(*FetchFileResponse)(nil),      // 1: dispatch.v1.FetchFileResponse
 		(*FindImageUsersRequest)(nil),  // 2: dispatch.v1.FindImageUsersRequest
 		(*FindImageUsersResponse)(nil), // 3: dispatch.v1.FindImageUsersResponse
-		(*SessionRequest)(nil),         // 4: dispatch.v1.SessionRequest
-		(*SessionResponse)(nil),        // 5: dispatch.v1.SessionResponse
-		(*Register)(nil),               // 6: dispatch.v1.Register
-		(*Registered)(nil),             // 7: dispatch.v1.Registered
-		(*Redirect)(nil),               // 8: dispatch.v1.Redirect
-		(*Heartbeat)(nil),              // 9: dispatch.v1.Heartbeat
-		(*Goodbye)(nil),                // 10: dispatch.v1.Goodbye
-		(*Acknowledge)(nil),            // 11: dispatch.v1.Acknowledge
-		(*ReportStatuses)(nil),         // 12: dispatch.v1.ReportStatuses
-		(*TaskReport)(nil),             // 13: dispatch.v1.TaskReport
-		(*StatusesRecorded)(nil),       // 14: dispatch.v1.StatusesRecorded
-		(*ReportImages)(nil),           // 15: dispatch.v1.ReportImages
-		(*ReportVolumes)(nil),          // 16: dispatch.v1.ReportVolumes
-		(*Assignments)(nil),            // 17: dispatch.v1.Assignments
-		(*MeshHost)(nil),               // 18: dispatch.v1.MeshHost
-		(*MeshRoute)(nil),              // 19: dispatch.v1.MeshRoute
-		(*ImageOrders)(nil),            // 20: dispatch.v1.ImageOrders
-		(*TaskAssignment)(nil),         // 21: dispatch.v1.TaskAssignment
-		(*Peer)(nil),                   // 22: dispatch.v1.Peer
-		(*MeshPort)(nil),               // 23: dispatch.v1.MeshPort
-		(*MeshEndpoint)(nil),           // 24: dispatch.v1.MeshEndpoint
-		(*MeshService)(nil),            // 25: dispatch.v1.MeshService
-		(*MeshBalancer)(nil),           // 26: dispatch.v1.MeshBalancer
-		(*MeshBalancerPort)(nil),       // 27: dispatch.v1.MeshBalancerPort
-		(*MeshCaller)(nil),             // 28: dispatch.v1.MeshCaller
-		(*ServiceEndpoint)(nil),        // 29: dispatch.v1.ServiceEndpoint
-		(*ServicePort)(nil),            // 30: dispatch.v1.ServicePort
-		(*Network)(nil),                // 31: dispatch.v1.Network
-		(*Settings)(nil),               // 32: dispatch.v1.Settings
-		(*ImageSource)(nil),            // 33: dispatch.v1.ImageSource
-		(*LogSubscription)(nil),        // 34: dispatch.v1.LogSubscription
-		nil,                            // 35: dispatch.v1.MeshHost.ChallengesEntry
-		nil,                            // 36: dispatch.v1.Network.OptionsEntry
-		(*v1.NodeDescription)(nil),     // 37: cluster.v1.NodeDescription
-		(*v1.NodeImage)(nil),           // 38: cluster.v1.NodeImage
-		(*v1.NodeVolume)(nil),          // 39: cluster.v1.NodeVolume
-		(*durationpb.Duration)(nil),    // 40: google.protobuf.Duration
-		(*v1.TaskStatus)(nil),          // 41: cluster.v1.TaskStatus
-		(*v1.Route)(nil),               // 42: cluster.v1.Route
-		(*v1.Task)(nil),                // 43: cluster.v1.Task
-		(*v1.Attachment)(nil),          // 44: cluster.v1.Attachment
-		v1.Port_Protocol(0),            // 45: cluster.v1.Port.Protocol
-		(*v1.Volume)(nil),              // 46: cluster.v1.Volume
-		(*v1.NodeEndpoint)(nil),        // 47: cluster.v1.NodeEndpoint
-		(*v11.LogOptions)(nil),         // 48: logs.v1.LogOptions
+		(*FindVolumeDataRequest)(nil),  // 4: dispatch.v1.FindVolumeDataRequest
+		(*FindVolumeDataResponse)(nil), // 5: dispatch.v1.FindVolumeDataResponse
+		(*RemoteVolume)(nil),           // 6: dispatch.v1.RemoteVolume
+		(*SessionRequest)(nil),         // 7: dispatch.v1.SessionRequest
+		(*SessionResponse)(nil),        // 8: dispatch.v1.SessionResponse
+		(*Register)(nil),               // 9: dispatch.v1.Register
+		(*Registered)(nil),             // 10: dispatch.v1.Registered
+		(*Redirect)(nil),               // 11: dispatch.v1.Redirect
+		(*Heartbeat)(nil),              // 12: dispatch.v1.Heartbeat
+		(*Goodbye)(nil),                // 13: dispatch.v1.Goodbye
+		(*Acknowledge)(nil),            // 14: dispatch.v1.Acknowledge
+		(*ReportStatuses)(nil),         // 15: dispatch.v1.ReportStatuses
+		(*TaskReport)(nil),             // 16: dispatch.v1.TaskReport
+		(*StatusesRecorded)(nil),       // 17: dispatch.v1.StatusesRecorded
+		(*ReportImages)(nil),           // 18: dispatch.v1.ReportImages
+		(*ReportVolumes)(nil),          // 19: dispatch.v1.ReportVolumes
+		(*Assignments)(nil),            // 20: dispatch.v1.Assignments
+		(*MeshHost)(nil),               // 21: dispatch.v1.MeshHost
+		(*MeshRoute)(nil),              // 22: dispatch.v1.MeshRoute
+		(*ImageOrders)(nil),            // 23: dispatch.v1.ImageOrders
+		(*TaskAssignment)(nil),         // 24: dispatch.v1.TaskAssignment
+		(*Peer)(nil),                   // 25: dispatch.v1.Peer
+		(*MeshPort)(nil),               // 26: dispatch.v1.MeshPort
+		(*MeshEndpoint)(nil),           // 27: dispatch.v1.MeshEndpoint
+		(*MeshService)(nil),            // 28: dispatch.v1.MeshService
+		(*MeshBalancer)(nil),           // 29: dispatch.v1.MeshBalancer
+		(*MeshBalancerPort)(nil),       // 30: dispatch.v1.MeshBalancerPort
+		(*MeshCaller)(nil),             // 31: dispatch.v1.MeshCaller
+		(*ServiceEndpoint)(nil),        // 32: dispatch.v1.ServiceEndpoint
+		(*ServicePort)(nil),            // 33: dispatch.v1.ServicePort
+		(*Network)(nil),                // 34: dispatch.v1.Network
+		(*Settings)(nil),               // 35: dispatch.v1.Settings
+		(*ImageSource)(nil),            // 36: dispatch.v1.ImageSource
+		(*LogSubscription)(nil),        // 37: dispatch.v1.LogSubscription
+		nil,                            // 38: dispatch.v1.MeshHost.ChallengesEntry
+		nil,                            // 39: dispatch.v1.Network.OptionsEntry
+		(*v1.NodeDescription)(nil),     // 40: cluster.v1.NodeDescription
+		(*v1.NodeImage)(nil),           // 41: cluster.v1.NodeImage
+		(*v1.NodeVolume)(nil),          // 42: cluster.v1.NodeVolume
+		(*durationpb.Duration)(nil),    // 43: google.protobuf.Duration
+		(*v1.TaskStatus)(nil),          // 44: cluster.v1.TaskStatus
+		(*v1.Route)(nil),               // 45: cluster.v1.Route
+		(*v1.Task)(nil),                // 46: cluster.v1.Task
+		(*v1.Attachment)(nil),          // 47: cluster.v1.Attachment
+		v1.Port_Protocol(0),            // 48: cluster.v1.Port.Protocol
+		(*v1.Volume)(nil),              // 49: cluster.v1.Volume
+		(*v1.NodeEndpoint)(nil),        // 50: cluster.v1.NodeEndpoint
+		(*v11.LogOptions)(nil),         // 51: logs.v1.LogOptions
 	}
 )
 
 var file_dispatch_v1_dispatch_proto_depIdxs = []int32{
-	6,  // 0: dispatch.v1.SessionRequest.register:type_name -> dispatch.v1.Register
-	9,  // 1: dispatch.v1.SessionRequest.heartbeat:type_name -> dispatch.v1.Heartbeat
-	11, // 2: dispatch.v1.SessionRequest.acknowledge:type_name -> dispatch.v1.Acknowledge
-	12, // 3: dispatch.v1.SessionRequest.statuses:type_name -> dispatch.v1.ReportStatuses
-	15, // 4: dispatch.v1.SessionRequest.images:type_name -> dispatch.v1.ReportImages
-	10, // 5: dispatch.v1.SessionRequest.goodbye:type_name -> dispatch.v1.Goodbye
-	37, // 6: dispatch.v1.SessionRequest.description:type_name -> cluster.v1.NodeDescription
-	16, // 7: dispatch.v1.SessionRequest.volumes:type_name -> dispatch.v1.ReportVolumes
-	7,  // 8: dispatch.v1.SessionResponse.registered:type_name -> dispatch.v1.Registered
-	8,  // 9: dispatch.v1.SessionResponse.redirect:type_name -> dispatch.v1.Redirect
-	17, // 10: dispatch.v1.SessionResponse.assignments:type_name -> dispatch.v1.Assignments
-	14, // 11: dispatch.v1.SessionResponse.recorded:type_name -> dispatch.v1.StatusesRecorded
-	9,  // 12: dispatch.v1.SessionResponse.heartbeat:type_name -> dispatch.v1.Heartbeat
-	34, // 13: dispatch.v1.SessionResponse.logs:type_name -> dispatch.v1.LogSubscription
-	37, // 14: dispatch.v1.Register.description:type_name -> cluster.v1.NodeDescription
-	38, // 15: dispatch.v1.Register.images:type_name -> cluster.v1.NodeImage
-	39, // 16: dispatch.v1.Register.volumes:type_name -> cluster.v1.NodeVolume
-	40, // 17: dispatch.v1.Registered.heartbeat_period:type_name -> google.protobuf.Duration
-	13, // 18: dispatch.v1.ReportStatuses.reports:type_name -> dispatch.v1.TaskReport
-	41, // 19: dispatch.v1.TaskReport.status:type_name -> cluster.v1.TaskStatus
-	38, // 20: dispatch.v1.ReportImages.images:type_name -> cluster.v1.NodeImage
-	39, // 21: dispatch.v1.ReportVolumes.volumes:type_name -> cluster.v1.NodeVolume
-	21, // 22: dispatch.v1.Assignments.tasks:type_name -> dispatch.v1.TaskAssignment
-	22, // 23: dispatch.v1.Assignments.peers:type_name -> dispatch.v1.Peer
-	23, // 24: dispatch.v1.Assignments.ports:type_name -> dispatch.v1.MeshPort
-	23, // 25: dispatch.v1.Assignments.gone_ports:type_name -> dispatch.v1.MeshPort
-	32, // 26: dispatch.v1.Assignments.settings:type_name -> dispatch.v1.Settings
-	20, // 27: dispatch.v1.Assignments.image_orders:type_name -> dispatch.v1.ImageOrders
-	25, // 28: dispatch.v1.Assignments.services:type_name -> dispatch.v1.MeshService
-	25, // 29: dispatch.v1.Assignments.gone_services:type_name -> dispatch.v1.MeshService
-	18, // 30: dispatch.v1.Assignments.hosts:type_name -> dispatch.v1.MeshHost
-	19, // 31: dispatch.v1.MeshHost.routes:type_name -> dispatch.v1.MeshRoute
-	35, // 32: dispatch.v1.MeshHost.challenges:type_name -> dispatch.v1.MeshHost.ChallengesEntry
-	42, // 33: dispatch.v1.MeshRoute.route:type_name -> cluster.v1.Route
-	24, // 34: dispatch.v1.MeshRoute.endpoints:type_name -> dispatch.v1.MeshEndpoint
-	33, // 35: dispatch.v1.ImageOrders.fetch:type_name -> dispatch.v1.ImageSource
-	43, // 36: dispatch.v1.TaskAssignment.task:type_name -> cluster.v1.Task
-	33, // 37: dispatch.v1.TaskAssignment.sources:type_name -> dispatch.v1.ImageSource
-	44, // 38: dispatch.v1.Peer.attachments:type_name -> cluster.v1.Attachment
-	45, // 39: dispatch.v1.MeshPort.protocol:type_name -> cluster.v1.Port.Protocol
-	24, // 40: dispatch.v1.MeshPort.endpoints:type_name -> dispatch.v1.MeshEndpoint
-	29, // 41: dispatch.v1.MeshService.endpoints:type_name -> dispatch.v1.ServiceEndpoint
-	30, // 42: dispatch.v1.MeshService.ports:type_name -> dispatch.v1.ServicePort
-	28, // 43: dispatch.v1.MeshService.callers:type_name -> dispatch.v1.MeshCaller
-	29, // 44: dispatch.v1.MeshService.unready:type_name -> dispatch.v1.ServiceEndpoint
-	26, // 45: dispatch.v1.MeshService.balancer:type_name -> dispatch.v1.MeshBalancer
-	27, // 46: dispatch.v1.MeshBalancer.ports:type_name -> dispatch.v1.MeshBalancerPort
-	45, // 47: dispatch.v1.MeshBalancerPort.protocol:type_name -> cluster.v1.Port.Protocol
-	45, // 48: dispatch.v1.MeshCaller.protocol:type_name -> cluster.v1.Port.Protocol
-	45, // 49: dispatch.v1.ServicePort.protocol:type_name -> cluster.v1.Port.Protocol
-	36, // 50: dispatch.v1.Network.options:type_name -> dispatch.v1.Network.OptionsEntry
-	31, // 51: dispatch.v1.Settings.networks:type_name -> dispatch.v1.Network
-	40, // 52: dispatch.v1.Settings.heartbeat_period:type_name -> google.protobuf.Duration
-	40, // 53: dispatch.v1.Settings.reconnect_window:type_name -> google.protobuf.Duration
-	46, // 54: dispatch.v1.Settings.volumes:type_name -> cluster.v1.Volume
-	47, // 55: dispatch.v1.Settings.endpoints:type_name -> cluster.v1.NodeEndpoint
-	48, // 56: dispatch.v1.LogSubscription.options:type_name -> logs.v1.LogOptions
-	4,  // 57: dispatch.v1.DispatcherService.Session:input_type -> dispatch.v1.SessionRequest
-	2,  // 58: dispatch.v1.InventoryService.FindImageUsers:input_type -> dispatch.v1.FindImageUsersRequest
-	0,  // 59: dispatch.v1.InventoryService.FetchFile:input_type -> dispatch.v1.FetchFileRequest
-	5,  // 60: dispatch.v1.DispatcherService.Session:output_type -> dispatch.v1.SessionResponse
-	3,  // 61: dispatch.v1.InventoryService.FindImageUsers:output_type -> dispatch.v1.FindImageUsersResponse
-	1,  // 62: dispatch.v1.InventoryService.FetchFile:output_type -> dispatch.v1.FetchFileResponse
-	60, // [60:63] is the sub-list for method output_type
-	57, // [57:60] is the sub-list for method input_type
-	57, // [57:57] is the sub-list for extension type_name
-	57, // [57:57] is the sub-list for extension extendee
-	0,  // [0:57] is the sub-list for field type_name
+	6,  // 0: dispatch.v1.FindVolumeDataResponse.volumes:type_name -> dispatch.v1.RemoteVolume
+	9,  // 1: dispatch.v1.SessionRequest.register:type_name -> dispatch.v1.Register
+	12, // 2: dispatch.v1.SessionRequest.heartbeat:type_name -> dispatch.v1.Heartbeat
+	14, // 3: dispatch.v1.SessionRequest.acknowledge:type_name -> dispatch.v1.Acknowledge
+	15, // 4: dispatch.v1.SessionRequest.statuses:type_name -> dispatch.v1.ReportStatuses
+	18, // 5: dispatch.v1.SessionRequest.images:type_name -> dispatch.v1.ReportImages
+	13, // 6: dispatch.v1.SessionRequest.goodbye:type_name -> dispatch.v1.Goodbye
+	40, // 7: dispatch.v1.SessionRequest.description:type_name -> cluster.v1.NodeDescription
+	19, // 8: dispatch.v1.SessionRequest.volumes:type_name -> dispatch.v1.ReportVolumes
+	10, // 9: dispatch.v1.SessionResponse.registered:type_name -> dispatch.v1.Registered
+	11, // 10: dispatch.v1.SessionResponse.redirect:type_name -> dispatch.v1.Redirect
+	20, // 11: dispatch.v1.SessionResponse.assignments:type_name -> dispatch.v1.Assignments
+	17, // 12: dispatch.v1.SessionResponse.recorded:type_name -> dispatch.v1.StatusesRecorded
+	12, // 13: dispatch.v1.SessionResponse.heartbeat:type_name -> dispatch.v1.Heartbeat
+	37, // 14: dispatch.v1.SessionResponse.logs:type_name -> dispatch.v1.LogSubscription
+	40, // 15: dispatch.v1.Register.description:type_name -> cluster.v1.NodeDescription
+	41, // 16: dispatch.v1.Register.images:type_name -> cluster.v1.NodeImage
+	42, // 17: dispatch.v1.Register.volumes:type_name -> cluster.v1.NodeVolume
+	43, // 18: dispatch.v1.Registered.heartbeat_period:type_name -> google.protobuf.Duration
+	16, // 19: dispatch.v1.ReportStatuses.reports:type_name -> dispatch.v1.TaskReport
+	44, // 20: dispatch.v1.TaskReport.status:type_name -> cluster.v1.TaskStatus
+	41, // 21: dispatch.v1.ReportImages.images:type_name -> cluster.v1.NodeImage
+	42, // 22: dispatch.v1.ReportVolumes.volumes:type_name -> cluster.v1.NodeVolume
+	24, // 23: dispatch.v1.Assignments.tasks:type_name -> dispatch.v1.TaskAssignment
+	25, // 24: dispatch.v1.Assignments.peers:type_name -> dispatch.v1.Peer
+	26, // 25: dispatch.v1.Assignments.ports:type_name -> dispatch.v1.MeshPort
+	26, // 26: dispatch.v1.Assignments.gone_ports:type_name -> dispatch.v1.MeshPort
+	35, // 27: dispatch.v1.Assignments.settings:type_name -> dispatch.v1.Settings
+	23, // 28: dispatch.v1.Assignments.image_orders:type_name -> dispatch.v1.ImageOrders
+	28, // 29: dispatch.v1.Assignments.services:type_name -> dispatch.v1.MeshService
+	28, // 30: dispatch.v1.Assignments.gone_services:type_name -> dispatch.v1.MeshService
+	21, // 31: dispatch.v1.Assignments.hosts:type_name -> dispatch.v1.MeshHost
+	22, // 32: dispatch.v1.MeshHost.routes:type_name -> dispatch.v1.MeshRoute
+	38, // 33: dispatch.v1.MeshHost.challenges:type_name -> dispatch.v1.MeshHost.ChallengesEntry
+	45, // 34: dispatch.v1.MeshRoute.route:type_name -> cluster.v1.Route
+	27, // 35: dispatch.v1.MeshRoute.endpoints:type_name -> dispatch.v1.MeshEndpoint
+	36, // 36: dispatch.v1.ImageOrders.fetch:type_name -> dispatch.v1.ImageSource
+	46, // 37: dispatch.v1.TaskAssignment.task:type_name -> cluster.v1.Task
+	36, // 38: dispatch.v1.TaskAssignment.sources:type_name -> dispatch.v1.ImageSource
+	47, // 39: dispatch.v1.Peer.attachments:type_name -> cluster.v1.Attachment
+	48, // 40: dispatch.v1.MeshPort.protocol:type_name -> cluster.v1.Port.Protocol
+	27, // 41: dispatch.v1.MeshPort.endpoints:type_name -> dispatch.v1.MeshEndpoint
+	32, // 42: dispatch.v1.MeshService.endpoints:type_name -> dispatch.v1.ServiceEndpoint
+	33, // 43: dispatch.v1.MeshService.ports:type_name -> dispatch.v1.ServicePort
+	31, // 44: dispatch.v1.MeshService.callers:type_name -> dispatch.v1.MeshCaller
+	32, // 45: dispatch.v1.MeshService.unready:type_name -> dispatch.v1.ServiceEndpoint
+	29, // 46: dispatch.v1.MeshService.balancer:type_name -> dispatch.v1.MeshBalancer
+	30, // 47: dispatch.v1.MeshBalancer.ports:type_name -> dispatch.v1.MeshBalancerPort
+	48, // 48: dispatch.v1.MeshBalancerPort.protocol:type_name -> cluster.v1.Port.Protocol
+	48, // 49: dispatch.v1.MeshCaller.protocol:type_name -> cluster.v1.Port.Protocol
+	48, // 50: dispatch.v1.ServicePort.protocol:type_name -> cluster.v1.Port.Protocol
+	39, // 51: dispatch.v1.Network.options:type_name -> dispatch.v1.Network.OptionsEntry
+	34, // 52: dispatch.v1.Settings.networks:type_name -> dispatch.v1.Network
+	43, // 53: dispatch.v1.Settings.heartbeat_period:type_name -> google.protobuf.Duration
+	43, // 54: dispatch.v1.Settings.reconnect_window:type_name -> google.protobuf.Duration
+	49, // 55: dispatch.v1.Settings.volumes:type_name -> cluster.v1.Volume
+	50, // 56: dispatch.v1.Settings.endpoints:type_name -> cluster.v1.NodeEndpoint
+	51, // 57: dispatch.v1.LogSubscription.options:type_name -> logs.v1.LogOptions
+	7,  // 58: dispatch.v1.DispatcherService.Session:input_type -> dispatch.v1.SessionRequest
+	2,  // 59: dispatch.v1.InventoryService.FindImageUsers:input_type -> dispatch.v1.FindImageUsersRequest
+	4,  // 60: dispatch.v1.InventoryService.FindVolumeData:input_type -> dispatch.v1.FindVolumeDataRequest
+	0,  // 61: dispatch.v1.InventoryService.FetchFile:input_type -> dispatch.v1.FetchFileRequest
+	8,  // 62: dispatch.v1.DispatcherService.Session:output_type -> dispatch.v1.SessionResponse
+	3,  // 63: dispatch.v1.InventoryService.FindImageUsers:output_type -> dispatch.v1.FindImageUsersResponse
+	5,  // 64: dispatch.v1.InventoryService.FindVolumeData:output_type -> dispatch.v1.FindVolumeDataResponse
+	1,  // 65: dispatch.v1.InventoryService.FetchFile:output_type -> dispatch.v1.FetchFileResponse
+	62, // [62:66] is the sub-list for method output_type
+	58, // [58:62] is the sub-list for method input_type
+	58, // [58:58] is the sub-list for extension type_name
+	58, // [58:58] is the sub-list for extension extendee
+	0,  // [0:58] is the sub-list for field type_name
 }
 
 func init() { file_dispatch_v1_dispatch_proto_init() }
@@ -3295,7 +3453,7 @@ func file_dispatch_v1_dispatch_proto_init() {
 	if File_dispatch_v1_dispatch_proto != nil {
 		return
 	}
-	file_dispatch_v1_dispatch_proto_msgTypes[4].OneofWrappers = []any{
+	file_dispatch_v1_dispatch_proto_msgTypes[7].OneofWrappers = []any{
 		(*SessionRequest_Register)(nil),
 		(*SessionRequest_Heartbeat)(nil),
 		(*SessionRequest_Acknowledge)(nil),
@@ -3305,7 +3463,7 @@ func file_dispatch_v1_dispatch_proto_init() {
 		(*SessionRequest_Description)(nil),
 		(*SessionRequest_Volumes)(nil),
 	}
-	file_dispatch_v1_dispatch_proto_msgTypes[5].OneofWrappers = []any{
+	file_dispatch_v1_dispatch_proto_msgTypes[8].OneofWrappers = []any{
 		(*SessionResponse_Registered)(nil),
 		(*SessionResponse_Redirect)(nil),
 		(*SessionResponse_Assignments)(nil),
@@ -3319,7 +3477,7 @@ func file_dispatch_v1_dispatch_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_dispatch_v1_dispatch_proto_rawDesc), len(file_dispatch_v1_dispatch_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   37,
+			NumMessages:   40,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

@@ -127,6 +127,7 @@ var DispatcherService_ServiceDesc = grpc.ServiceDesc{
 
 const (
 	InventoryService_FindImageUsers_FullMethodName = "/dispatch.v1.InventoryService/FindImageUsers"
+	InventoryService_FindVolumeData_FullMethodName = "/dispatch.v1.InventoryService/FindVolumeData"
 	InventoryService_FetchFile_FullMethodName      = "/dispatch.v1.InventoryService/FetchFile"
 )
 
@@ -139,6 +140,8 @@ const (
 type InventoryServiceClient interface {
 	// FindImageUsers reports why an image on the calling node must be retained.
 	FindImageUsers(ctx context.Context, in *FindImageUsersRequest, opts ...grpc.CallOption) (*FindImageUsersResponse, error)
+	// FindVolumeData reports the other nodes that have the current data of volumes, if the calling node does not.
+	FindVolumeData(ctx context.Context, in *FindVolumeDataRequest, opts ...grpc.CallOption) (*FindVolumeDataResponse, error)
 	// FetchFile returns the content of a revision of a secret or config. A non-terminal task on the calling node must
 	// use the revision.
 	FetchFile(ctx context.Context, in *FetchFileRequest, opts ...grpc.CallOption) (*FetchFileResponse, error)
@@ -156,6 +159,16 @@ func (c *inventoryServiceClient) FindImageUsers(ctx context.Context, in *FindIma
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(FindImageUsersResponse)
 	err := c.cc.Invoke(ctx, InventoryService_FindImageUsers_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *inventoryServiceClient) FindVolumeData(ctx context.Context, in *FindVolumeDataRequest, opts ...grpc.CallOption) (*FindVolumeDataResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(FindVolumeDataResponse)
+	err := c.cc.Invoke(ctx, InventoryService_FindVolumeData_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -181,6 +194,8 @@ func (c *inventoryServiceClient) FetchFile(ctx context.Context, in *FetchFileReq
 type InventoryServiceServer interface {
 	// FindImageUsers reports why an image on the calling node must be retained.
 	FindImageUsers(context.Context, *FindImageUsersRequest) (*FindImageUsersResponse, error)
+	// FindVolumeData reports the other nodes that have the current data of volumes, if the calling node does not.
+	FindVolumeData(context.Context, *FindVolumeDataRequest) (*FindVolumeDataResponse, error)
 	// FetchFile returns the content of a revision of a secret or config. A non-terminal task on the calling node must
 	// use the revision.
 	FetchFile(context.Context, *FetchFileRequest) (*FetchFileResponse, error)
@@ -196,6 +211,10 @@ type UnimplementedInventoryServiceServer struct{}
 
 func (UnimplementedInventoryServiceServer) FindImageUsers(context.Context, *FindImageUsersRequest) (*FindImageUsersResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method FindImageUsers not implemented")
+}
+
+func (UnimplementedInventoryServiceServer) FindVolumeData(context.Context, *FindVolumeDataRequest) (*FindVolumeDataResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method FindVolumeData not implemented")
 }
 
 func (UnimplementedInventoryServiceServer) FetchFile(context.Context, *FetchFileRequest) (*FetchFileResponse, error) {
@@ -240,6 +259,24 @@ func _InventoryService_FindImageUsers_Handler(srv interface{}, ctx context.Conte
 	return interceptor(ctx, in, info, handler)
 }
 
+func _InventoryService_FindVolumeData_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(FindVolumeDataRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(InventoryServiceServer).FindVolumeData(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: InventoryService_FindVolumeData_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(InventoryServiceServer).FindVolumeData(ctx, req.(*FindVolumeDataRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _InventoryService_FetchFile_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(FetchFileRequest)
 	if err := dec(in); err != nil {
@@ -268,6 +305,10 @@ var InventoryService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "FindImageUsers",
 			Handler:    _InventoryService_FindImageUsers_Handler,
+		},
+		{
+			MethodName: "FindVolumeData",
+			Handler:    _InventoryService_FindVolumeData_Handler,
 		},
 		{
 			MethodName: "FetchFile",

@@ -22,9 +22,9 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// Document is a Kubernetes object, stored as submitted. The managers do not parse it. The Kubernetes API translates
-// the document to services, secrets, configs, volumes and balancers, and writes these objects together with the
-// document.
+// Document is a Kubernetes object, stored as submitted. The managers read only the deletion time of a claim. The
+// Kubernetes API translates the document to services, secrets, configs, volumes and balancers, and writes these objects
+// together with the document.
 type Document struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// id is STACK/RESOURCE/NAME. Set by the state machine.

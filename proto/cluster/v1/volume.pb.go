@@ -509,7 +509,10 @@ type VolumePolicy struct {
 	// required_bytes is the free disk space that a node needs for the volume to be created there.
 	RequiredBytes int64 `protobuf:"varint,7,opt,name=required_bytes,json=requiredBytes,proto3" json:"required_bytes,omitempty"`
 	// secrets maps mount options to the names of the secrets that contain their values.
-	Secrets       map[string]string `protobuf:"bytes,8,rep,name=secrets,proto3" json:"secrets,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	Secrets map[string]string `protobuf:"bytes,8,rep,name=secrets,proto3" json:"secrets,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	// node_selectors restricts the volume to nodes that match one of these selectors, as in Placement. Empty allows any
+	// node.
+	NodeSelectors []*Selector `protobuf:"bytes,9,rep,name=node_selectors,json=nodeSelectors,proto3" json:"node_selectors,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -596,6 +599,13 @@ func (x *VolumePolicy) GetRequiredBytes() int64 {
 func (x *VolumePolicy) GetSecrets() map[string]string {
 	if x != nil {
 		return x.Secrets
+	}
+	return nil
+}
+
+func (x *VolumePolicy) GetNodeSelectors() []*Selector {
+	if x != nil {
+		return x.NodeSelectors
 	}
 	return nil
 }
@@ -982,7 +992,7 @@ var File_cluster_v1_volume_proto protoreflect.FileDescriptor
 const file_cluster_v1_volume_proto_rawDesc = "" +
 	"\n" +
 	"\x17cluster/v1/volume.proto\x12\n" +
-	"cluster.v1\x1a\x13call/v1/since.proto\x1a\x17cluster/v1/docker.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xf9\x04\n" +
+	"cluster.v1\x1a\x13call/v1/since.proto\x1a\x17cluster/v1/docker.proto\x1a\x19cluster/v1/selector.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xf9\x04\n" +
 	"\x06Volume\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\x04R\aversion\x129\n" +
@@ -1014,7 +1024,7 @@ const file_cluster_v1_volume_proto_rawDesc = "" +
 	"\amissing\x18\x05 \x01(\bR\amissing\x12\x1e\n" +
 	"\n" +
 	"superseded\x18\x06 \x01(\bR\n" +
-	"superseded\"\x99\x06\n" +
+	"superseded\"\xdc\x06\n" +
 	"\fVolumePolicy\x12I\n" +
 	"\favailability\x18\x01 \x01(\x0e2%.cluster.v1.VolumePolicy.AvailabilityR\favailability\x124\n" +
 	"\x05scope\x18\x02 \x01(\x0e2\x1e.cluster.v1.VolumePolicy.ScopeR\x05scope\x12:\n" +
@@ -1023,7 +1033,8 @@ const file_cluster_v1_volume_proto_rawDesc = "" +
 	"\brequired\x18\x05 \x03(\v2\x14.cluster.v1.TopologyR\brequired\x122\n" +
 	"\tpreferred\x18\x06 \x03(\v2\x14.cluster.v1.TopologyR\tpreferred\x12%\n" +
 	"\x0erequired_bytes\x18\a \x01(\x03R\rrequiredBytes\x12?\n" +
-	"\asecrets\x18\b \x03(\v2%.cluster.v1.VolumePolicy.SecretsEntryR\asecrets\x1a:\n" +
+	"\asecrets\x18\b \x03(\v2%.cluster.v1.VolumePolicy.SecretsEntryR\asecrets\x12A\n" +
+	"\x0enode_selectors\x18\t \x03(\v2\x14.cluster.v1.SelectorB\x04\xe0\xf9\x18\x04R\rnodeSelectors\x1a:\n" +
 	"\fSecretsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"u\n" +
@@ -1136,7 +1147,8 @@ var (
 		nil,                           // 16: cluster.v1.VolumeSpec.OptionsEntry
 		(*timestamppb.Timestamp)(nil), // 17: google.protobuf.Timestamp
 		(*DockerForm)(nil),            // 18: cluster.v1.DockerForm
-		(*durationpb.Duration)(nil),   // 19: google.protobuf.Duration
+		(*Selector)(nil),              // 19: cluster.v1.Selector
+		(*durationpb.Duration)(nil),   // 20: google.protobuf.Duration
 	}
 )
 
@@ -1158,23 +1170,24 @@ var file_cluster_v1_volume_proto_depIdxs = []int32{
 	7,  // 14: cluster.v1.VolumePolicy.required:type_name -> cluster.v1.Topology
 	7,  // 15: cluster.v1.VolumePolicy.preferred:type_name -> cluster.v1.Topology
 	13, // 16: cluster.v1.VolumePolicy.secrets:type_name -> cluster.v1.VolumePolicy.SecretsEntry
-	14, // 17: cluster.v1.Topology.labels:type_name -> cluster.v1.Topology.LabelsEntry
-	3,  // 18: cluster.v1.VolumeMove.phase:type_name -> cluster.v1.VolumeMove.Phase
-	17, // 19: cluster.v1.VolumeMove.started_at:type_name -> google.protobuf.Timestamp
-	17, // 20: cluster.v1.VolumeMove.stopped_at:type_name -> google.protobuf.Timestamp
-	19, // 21: cluster.v1.VolumeMove.max_downtime:type_name -> google.protobuf.Duration
-	3,  // 22: cluster.v1.VolumeTransfer.finished:type_name -> cluster.v1.VolumeMove.Phase
-	11, // 23: cluster.v1.NodeVolume.spec:type_name -> cluster.v1.VolumeSpec
-	17, // 24: cluster.v1.NodeVolume.created_at:type_name -> google.protobuf.Timestamp
-	17, // 25: cluster.v1.NodeVolume.used_at:type_name -> google.protobuf.Timestamp
-	9,  // 26: cluster.v1.NodeVolume.transfer:type_name -> cluster.v1.VolumeTransfer
-	15, // 27: cluster.v1.VolumeSpec.labels:type_name -> cluster.v1.VolumeSpec.LabelsEntry
-	16, // 28: cluster.v1.VolumeSpec.options:type_name -> cluster.v1.VolumeSpec.OptionsEntry
-	29, // [29:29] is the sub-list for method output_type
-	29, // [29:29] is the sub-list for method input_type
-	29, // [29:29] is the sub-list for extension type_name
-	29, // [29:29] is the sub-list for extension extendee
-	0,  // [0:29] is the sub-list for field type_name
+	19, // 17: cluster.v1.VolumePolicy.node_selectors:type_name -> cluster.v1.Selector
+	14, // 18: cluster.v1.Topology.labels:type_name -> cluster.v1.Topology.LabelsEntry
+	3,  // 19: cluster.v1.VolumeMove.phase:type_name -> cluster.v1.VolumeMove.Phase
+	17, // 20: cluster.v1.VolumeMove.started_at:type_name -> google.protobuf.Timestamp
+	17, // 21: cluster.v1.VolumeMove.stopped_at:type_name -> google.protobuf.Timestamp
+	20, // 22: cluster.v1.VolumeMove.max_downtime:type_name -> google.protobuf.Duration
+	3,  // 23: cluster.v1.VolumeTransfer.finished:type_name -> cluster.v1.VolumeMove.Phase
+	11, // 24: cluster.v1.NodeVolume.spec:type_name -> cluster.v1.VolumeSpec
+	17, // 25: cluster.v1.NodeVolume.created_at:type_name -> google.protobuf.Timestamp
+	17, // 26: cluster.v1.NodeVolume.used_at:type_name -> google.protobuf.Timestamp
+	9,  // 27: cluster.v1.NodeVolume.transfer:type_name -> cluster.v1.VolumeTransfer
+	15, // 28: cluster.v1.VolumeSpec.labels:type_name -> cluster.v1.VolumeSpec.LabelsEntry
+	16, // 29: cluster.v1.VolumeSpec.options:type_name -> cluster.v1.VolumeSpec.OptionsEntry
+	30, // [30:30] is the sub-list for method output_type
+	30, // [30:30] is the sub-list for method input_type
+	30, // [30:30] is the sub-list for extension type_name
+	30, // [30:30] is the sub-list for extension extendee
+	0,  // [0:30] is the sub-list for field type_name
 }
 
 func init() { file_cluster_v1_volume_proto_init() }
@@ -1183,6 +1196,7 @@ func file_cluster_v1_volume_proto_init() {
 		return
 	}
 	file_cluster_v1_docker_proto_init()
+	file_cluster_v1_selector_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

@@ -410,7 +410,9 @@ type FollowDocumentsResponse struct {
 	GoneNodes     []string `protobuf:"bytes,12,rep,name=gone_nodes,json=goneNodes,proto3" json:"gone_nodes,omitempty"`
 	GoneVolumes   []string `protobuf:"bytes,13,rep,name=gone_volumes,json=goneVolumes,proto3" json:"gone_volumes,omitempty"`
 	// users_changed is true if a user, role or credential has changed. Open watches must then be authorized again.
-	UsersChanged  bool `protobuf:"varint,14,opt,name=users_changed,json=usersChanged,proto3" json:"users_changed,omitempty"`
+	UsersChanged bool `protobuf:"varint,14,opt,name=users_changed,json=usersChanged,proto3" json:"users_changed,omitempty"`
+	// format is the cluster's state format. It is set only in the last part of a batch.
+	Format        uint32 `protobuf:"varint,15,opt,name=format,proto3" json:"format,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -543,6 +545,13 @@ func (x *FollowDocumentsResponse) GetUsersChanged() bool {
 	return false
 }
 
+func (x *FollowDocumentsResponse) GetFormat() uint32 {
+	if x != nil {
+		return x.Format
+	}
+	return 0
+}
+
 var File_kube_v1_kube_proto protoreflect.FileDescriptor
 
 const file_kube_v1_kube_proto_rawDesc = "" +
@@ -574,7 +583,7 @@ const file_kube_v1_kube_proto_rawDesc = "" +
 	"\n" +
 	"all_stacks\x18\x02 \x01(\bR\tallStacks\x12\x16\n" +
 	"\x06stacks\x18\x03 \x03(\tR\x06stacks\"\x18\n" +
-	"\x16FollowDocumentsRequest\"\xbf\x04\n" +
+	"\x16FollowDocumentsRequest\"\xd7\x04\n" +
 	"\x17FollowDocumentsResponse\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x122\n" +
 	"\tdocuments\x18\x02 \x03(\v2\x14.cluster.v1.DocumentR\tdocuments\x12/\n" +
@@ -592,7 +601,8 @@ const file_kube_v1_kube_proto_rawDesc = "" +
 	"\n" +
 	"gone_nodes\x18\f \x03(\tR\tgoneNodes\x12!\n" +
 	"\fgone_volumes\x18\r \x03(\tR\vgoneVolumes\x12#\n" +
-	"\rusers_changed\x18\x0e \x01(\bR\fusersChanged2\xbc\x03\n" +
+	"\rusers_changed\x18\x0e \x01(\bR\fusersChanged\x12\x16\n" +
+	"\x06format\x18\x0f \x01(\rR\x06format2\xbc\x03\n" +
 	"\vKubeService\x12p\n" +
 	"\x0eWriteDocuments\x12\x1e.kube.v1.WriteDocumentsRequest\x1a\x1f.kube.v1.WriteDocumentsResponse\"\x1d\xc8\xf3\x18\x02\xd0\xf3\x18\x01\xda\xf3\x18\x01\x04\xe2\xf4\x18\fdeploy stack\x12c\n" +
 	"\rAuthorizeRead\x12\x19.kube.v1.AuthorizeRequest\x1a\x1a.kube.v1.AuthorizeResponse\"\x1b\xc8\xf3\x18\x01\xd0\xf3\x18\x01\xda\xf3\x18\x01\x04\xe2\xf4\x18\n" +

@@ -43,6 +43,7 @@ const (
 	Problem_CHECK_VERSION     Problem_Check = 9
 	Problem_CHECK_WORKER      Problem_Check = 10
 	Problem_CHECK_BACKUP      Problem_Check = 11
+	Problem_CHECK_ACCESS      Problem_Check = 12
 )
 
 // Enum value maps for Problem_Check.
@@ -60,6 +61,7 @@ var (
 		9:  "CHECK_VERSION",
 		10: "CHECK_WORKER",
 		11: "CHECK_BACKUP",
+		12: "CHECK_ACCESS",
 	}
 	Problem_Check_value = map[string]int32{
 		"CHECK_UNSPECIFIED": 0,
@@ -74,6 +76,7 @@ var (
 		"CHECK_VERSION":     9,
 		"CHECK_WORKER":      10,
 		"CHECK_BACKUP":      11,
+		"CHECK_ACCESS":      12,
 	}
 )
 
@@ -670,12 +673,12 @@ const file_quorum_v1_quorum_proto_rawDesc = "" +
 	"\tlog_bytes\x18\x04 \x01(\x04R\blogBytes\x12<\n" +
 	"\fdisk_latency\x18\x05 \x01(\v2\x19.google.protobuf.DurationR\vdiskLatency\x12\x1d\n" +
 	"\n" +
-	"disk_error\x18\x06 \x01(\tR\tdiskError\"\xe9\x02\n" +
+	"disk_error\x18\x06 \x01(\tR\tdiskError\"\xfb\x02\n" +
 	"\aProblem\x12.\n" +
 	"\x05check\x18\x01 \x01(\x0e2\x18.quorum.v1.Problem.CheckR\x05check\x12\x18\n" +
 	"\awarning\x18\x02 \x01(\bR\awarning\x12\x17\n" +
 	"\anode_id\x18\x03 \x01(\tR\x06nodeId\x12\x18\n" +
-	"\amessage\x18\x04 \x01(\tR\amessage\"\xe0\x01\n" +
+	"\amessage\x18\x04 \x01(\tR\amessage\"\xf2\x01\n" +
 	"\x05Check\x12\x15\n" +
 	"\x11CHECK_UNSPECIFIED\x10\x00\x12\x10\n" +
 	"\fCHECK_QUORUM\x10\x01\x12\x11\n" +
@@ -691,7 +694,8 @@ const file_quorum_v1_quorum_proto_rawDesc = "" +
 	"\rCHECK_VERSION\x10\t\x12\x10\n" +
 	"\fCHECK_WORKER\x10\n" +
 	"\x12\x10\n" +
-	"\fCHECK_BACKUP\x10\v2\x96\x01\n" +
+	"\fCHECK_BACKUP\x10\v\x12\x10\n" +
+	"\fCHECK_ACCESS\x10\f2\x96\x01\n" +
 	"\rLeaderService\x12\x84\x01\n" +
 	"\x12TransferLeadership\x12$.quorum.v1.TransferLeadershipRequest\x1a%.quorum.v1.TransferLeadershipResponse\"!\xc8\xf3\x18\x02\xd0\xf3\x18\x01\xda\xf3\x18\x02\x03\x04\xe2\xf4\x18\x0foperate cluster2w\n" +
 	"\rHealthService\x12f\n" +

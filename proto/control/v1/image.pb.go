@@ -734,9 +734,11 @@ type RemoveImageRequest struct {
 	// force removes the image even if containers on the node or services in the cluster use it.
 	Force bool `protobuf:"varint,2,opt,name=force,proto3" json:"force,omitempty"`
 	// untagged_only rejects the removal if the image has a tag.
-	UntaggedOnly  bool `protobuf:"varint,3,opt,name=untagged_only,json=untaggedOnly,proto3" json:"untagged_only,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	UntaggedOnly bool `protobuf:"varint,3,opt,name=untagged_only,json=untaggedOnly,proto3" json:"untagged_only,omitempty"`
+	// keep_multiple_tags rejects the removal by ID of an image that has more than one tag, unless force is set.
+	KeepMultipleTags bool `protobuf:"varint,4,opt,name=keep_multiple_tags,json=keepMultipleTags,proto3" json:"keep_multiple_tags,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *RemoveImageRequest) Reset() {
@@ -786,6 +788,13 @@ func (x *RemoveImageRequest) GetForce() bool {
 func (x *RemoveImageRequest) GetUntaggedOnly() bool {
 	if x != nil {
 		return x.UntaggedOnly
+	}
+	return false
+}
+
+func (x *RemoveImageRequest) GetKeepMultipleTags() bool {
+	if x != nil {
+		return x.KeepMultipleTags
 	}
 	return false
 }
@@ -2005,11 +2014,12 @@ const file_control_v1_image_proto_rawDesc = "" +
 	"\bplatform\x18\x04 \x01(\tR\bplatform\x12\x18\n" +
 	"\aattests\x18\x05 \x01(\tR\aattests\x12\x1c\n" +
 	"\tavailable\x18\x06 \x01(\bR\tavailable\x12#\n" +
-	"\rcontent_bytes\x18\a \x01(\x03R\fcontentBytes\"k\n" +
+	"\rcontent_bytes\x18\a \x01(\x03R\fcontentBytes\"\x99\x01\n" +
 	"\x12RemoveImageRequest\x12\x1a\n" +
 	"\x05image\x18\x01 \x01(\tB\x04\xe0\xf3\x18\x01R\x05image\x12\x14\n" +
 	"\x05force\x18\x02 \x01(\bR\x05force\x12#\n" +
-	"\runtagged_only\x18\x03 \x01(\bR\funtaggedOnly\"K\n" +
+	"\runtagged_only\x18\x03 \x01(\bR\funtaggedOnly\x12,\n" +
+	"\x12keep_multiple_tags\x18\x04 \x01(\bR\x10keepMultipleTags\"K\n" +
 	"\x13RemoveImageResponse\x12\x1a\n" +
 	"\buntagged\x18\x01 \x03(\tR\buntagged\x12\x18\n" +
 	"\adeleted\x18\x02 \x03(\tR\adeleted\"I\n" +

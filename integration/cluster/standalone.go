@@ -15,4 +15,5 @@ func registerStandalone(s grpc.ServiceRegistrar) {
 	standalonepb.RegisterRootFSServiceServer(s, standalonepb.UnimplementedRootFSServiceServer{})
 	standalonepb.RegisterStorageServiceServer(s, standalonepb.UnimplementedStorageServiceServer{})
 	standalonepb.RegisterBuildServiceServer(s, standalonepb.UnimplementedBuildServiceServer{})
+	standalonepb.RegisterImageHoldServiceServer(s, standalonepb.UnimplementedImageHoldServiceServer{})
 }

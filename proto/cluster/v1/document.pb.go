@@ -11,6 +11,7 @@ import (
 	sync "sync"
 	unsafe "unsafe"
 
+	_ "github.com/muster/muster/proto/call/v1"
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 )
@@ -38,7 +39,10 @@ type Document struct {
 	Resource string `protobuf:"bytes,4,opt,name=resource,proto3" json:"resource,omitempty"`
 	Name     string `protobuf:"bytes,5,opt,name=name,proto3" json:"name,omitempty"`
 	// content is the object as JSON. It may contain secrets.
-	Content       []byte `protobuf:"bytes,6,opt,name=content,proto3" json:"content,omitempty"`
+	Content []byte `protobuf:"bytes,6,opt,name=content,proto3" json:"content,omitempty"`
+	// images are set if the document is a revision of a workload. They are the images that the revision last ran, keyed
+	// by service name. An image that nodes pull by name has no pinned reference. Set by the leader.
+	Images        map[string]*ResolvedImages `protobuf:"bytes,7,rep,name=images,proto3" json:"images,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -115,19 +119,30 @@ func (x *Document) GetContent() []byte {
 	return nil
 }
 
+func (x *Document) GetImages() map[string]*ResolvedImages {
+	if x != nil {
+		return x.Images
+	}
+	return nil
+}
+
 var File_cluster_v1_document_proto protoreflect.FileDescriptor
 
 const file_cluster_v1_document_proto_rawDesc = "" +
 	"\n" +
 	"\x19cluster/v1/document.proto\x12\n" +
-	"cluster.v1\"\x99\x01\n" +
+	"cluster.v1\x1a\x13call/v1/since.proto\x1a\x16cluster/v1/stack.proto\"\xb0\x02\n" +
 	"\bDocument\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\x04R\aversion\x12\x14\n" +
 	"\x05stack\x18\x03 \x01(\tR\x05stack\x12\x1a\n" +
 	"\bresource\x18\x04 \x01(\tR\bresource\x12\x12\n" +
 	"\x04name\x18\x05 \x01(\tR\x04name\x12\x1d\n" +
-	"\acontent\x18\x06 \x01(\fB\x03\x80\x01\x01R\acontentB\x9d\x01\n" +
+	"\acontent\x18\x06 \x01(\fB\x03\x80\x01\x01R\acontent\x12>\n" +
+	"\x06images\x18\a \x03(\v2 .cluster.v1.Document.ImagesEntryB\x04\xe0\xf9\x18\x04R\x06images\x1aU\n" +
+	"\vImagesEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x120\n" +
+	"\x05value\x18\x02 \x01(\v2\x1a.cluster.v1.ResolvedImagesR\x05value:\x028\x01B\x9d\x01\n" +
 	"\x0ecom.cluster.v1B\rDocumentProtoP\x01Z3github.com/muster/muster/proto/cluster/v1;clusterv1\xa2\x02\x03CXX\xaa\x02\n" +
 	"Cluster.V1\xca\x02\n" +
 	"Cluster\\V1\xe2\x02\x16Cluster\\V1\\GPBMetadata\xea\x02\vCluster::V1b\x06proto3"
@@ -145,18 +160,22 @@ func file_cluster_v1_document_proto_rawDescGZIP() []byte {
 }
 
 var (
-	file_cluster_v1_document_proto_msgTypes = make([]protoimpl.MessageInfo, 1)
+	file_cluster_v1_document_proto_msgTypes = make([]protoimpl.MessageInfo, 2)
 	file_cluster_v1_document_proto_goTypes  = []any{
-		(*Document)(nil), // 0: cluster.v1.Document
+		(*Document)(nil),       // 0: cluster.v1.Document
+		nil,                    // 1: cluster.v1.Document.ImagesEntry
+		(*ResolvedImages)(nil), // 2: cluster.v1.ResolvedImages
 	}
 )
 
 var file_cluster_v1_document_proto_depIdxs = []int32{
-	0, // [0:0] is the sub-list for method output_type
-	0, // [0:0] is the sub-list for method input_type
-	0, // [0:0] is the sub-list for extension type_name
-	0, // [0:0] is the sub-list for extension extendee
-	0, // [0:0] is the sub-list for field type_name
+	1, // 0: cluster.v1.Document.images:type_name -> cluster.v1.Document.ImagesEntry
+	2, // 1: cluster.v1.Document.ImagesEntry.value:type_name -> cluster.v1.ResolvedImages
+	2, // [2:2] is the sub-list for method output_type
+	2, // [2:2] is the sub-list for method input_type
+	2, // [2:2] is the sub-list for extension type_name
+	2, // [2:2] is the sub-list for extension extendee
+	0, // [0:2] is the sub-list for field type_name
 }
 
 func init() { file_cluster_v1_document_proto_init() }
@@ -164,13 +183,14 @@ func file_cluster_v1_document_proto_init() {
 	if File_cluster_v1_document_proto != nil {
 		return
 	}
+	file_cluster_v1_stack_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_cluster_v1_document_proto_rawDesc), len(file_cluster_v1_document_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   1,
+			NumMessages:   2,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -948,6 +948,81 @@ func (x *NodeImage) GetPlatforms() []*Platform {
 	return nil
 }
 
+// ImageTag records the image that a user last built, loaded or tagged under a name on a manager. The state machine
+// derives it from the managers' image reports. See manager/resolver/DESIGN.md.
+type ImageTag struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// name is the full reference, such as docker.io/library/app:latest.
+	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// image is the entry in the manager's report.
+	Image *NodeImage `protobuf:"bytes,2,opt,name=image,proto3" json:"image,omitempty"`
+	// node_id is that manager. It may since have been demoted or removed.
+	NodeId string `protobuf:"bytes,3,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
+	// withdrawn is true if a user has since removed, pushed or pulled the tag. The record then only prevents older
+	// images from taking the name.
+	Withdrawn     bool `protobuf:"varint,4,opt,name=withdrawn,proto3" json:"withdrawn,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ImageTag) Reset() {
+	*x = ImageTag{}
+	mi := &file_cluster_v1_node_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ImageTag) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ImageTag) ProtoMessage() {}
+
+func (x *ImageTag) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_v1_node_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ImageTag.ProtoReflect.Descriptor instead.
+func (*ImageTag) Descriptor() ([]byte, []int) {
+	return file_cluster_v1_node_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *ImageTag) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *ImageTag) GetImage() *NodeImage {
+	if x != nil {
+		return x.Image
+	}
+	return nil
+}
+
+func (x *ImageTag) GetNodeId() string {
+	if x != nil {
+		return x.NodeId
+	}
+	return ""
+}
+
+func (x *ImageTag) GetWithdrawn() bool {
+	if x != nil {
+		return x.Withdrawn
+	}
+	return false
+}
+
 var File_cluster_v1_node_proto protoreflect.FileDescriptor
 
 const file_cluster_v1_node_proto_rawDesc = "" +
@@ -1047,7 +1122,12 @@ const file_cluster_v1_node_proto_rawDesc = "" +
 	"\x06loaded\x18\x04 \x01(\bR\x06loaded\x12\x1b\n" +
 	"\ttagged_at\x18\x05 \x01(\x03R\btaggedAt\x12\x18\n" +
 	"\avolumes\x18\x06 \x03(\tR\avolumes\x128\n" +
-	"\tplatforms\x18\a \x03(\v2\x14.cluster.v1.PlatformB\x04\xe0\xf9\x18\x03R\tplatforms*R\n" +
+	"\tplatforms\x18\a \x03(\v2\x14.cluster.v1.PlatformB\x04\xe0\xf9\x18\x03R\tplatforms\"\x82\x01\n" +
+	"\bImageTag\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12+\n" +
+	"\x05image\x18\x02 \x01(\v2\x15.cluster.v1.NodeImageR\x05image\x12\x17\n" +
+	"\anode_id\x18\x03 \x01(\tR\x06nodeId\x12\x1c\n" +
+	"\twithdrawn\x18\x04 \x01(\bR\twithdrawn*R\n" +
 	"\bNodeRole\x12\x19\n" +
 	"\x15NODE_ROLE_UNSPECIFIED\x10\x00\x12\x14\n" +
 	"\x10NODE_ROLE_WORKER\x10\x01\x12\x15\n" +
@@ -1070,7 +1150,7 @@ func file_cluster_v1_node_proto_rawDescGZIP() []byte {
 
 var (
 	file_cluster_v1_node_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-	file_cluster_v1_node_proto_msgTypes  = make([]protoimpl.MessageInfo, 8)
+	file_cluster_v1_node_proto_msgTypes  = make([]protoimpl.MessageInfo, 9)
 	file_cluster_v1_node_proto_goTypes   = []any{
 		NodeRole(0),                   // 0: cluster.v1.NodeRole
 		NodeSpec_Availability(0),      // 1: cluster.v1.NodeSpec.Availability
@@ -1081,39 +1161,41 @@ var (
 		(*NodeDescription)(nil),       // 6: cluster.v1.NodeDescription
 		(*NodeStatus)(nil),            // 7: cluster.v1.NodeStatus
 		(*NodeImage)(nil),             // 8: cluster.v1.NodeImage
-		nil,                           // 9: cluster.v1.NodeSpec.LabelsEntry
-		nil,                           // 10: cluster.v1.NodeDescription.LabelsEntry
-		(*timestamppb.Timestamp)(nil), // 11: google.protobuf.Timestamp
-		(*NodeVolume)(nil),            // 12: cluster.v1.NodeVolume
-		(*Platform)(nil),              // 13: cluster.v1.Platform
-		(*Resources)(nil),             // 14: cluster.v1.Resources
+		(*ImageTag)(nil),              // 9: cluster.v1.ImageTag
+		nil,                           // 10: cluster.v1.NodeSpec.LabelsEntry
+		nil,                           // 11: cluster.v1.NodeDescription.LabelsEntry
+		(*timestamppb.Timestamp)(nil), // 12: google.protobuf.Timestamp
+		(*NodeVolume)(nil),            // 13: cluster.v1.NodeVolume
+		(*Platform)(nil),              // 14: cluster.v1.Platform
+		(*Resources)(nil),             // 15: cluster.v1.Resources
 	}
 )
 
 var file_cluster_v1_node_proto_depIdxs = []int32{
-	11, // 0: cluster.v1.Node.created_at:type_name -> google.protobuf.Timestamp
-	11, // 1: cluster.v1.Node.updated_at:type_name -> google.protobuf.Timestamp
+	12, // 0: cluster.v1.Node.created_at:type_name -> google.protobuf.Timestamp
+	12, // 1: cluster.v1.Node.updated_at:type_name -> google.protobuf.Timestamp
 	5,  // 2: cluster.v1.Node.spec:type_name -> cluster.v1.NodeSpec
 	0,  // 3: cluster.v1.Node.role:type_name -> cluster.v1.NodeRole
 	6,  // 4: cluster.v1.Node.description:type_name -> cluster.v1.NodeDescription
 	7,  // 5: cluster.v1.Node.status:type_name -> cluster.v1.NodeStatus
 	8,  // 6: cluster.v1.Node.images:type_name -> cluster.v1.NodeImage
-	12, // 7: cluster.v1.Node.volumes:type_name -> cluster.v1.NodeVolume
+	13, // 7: cluster.v1.Node.volumes:type_name -> cluster.v1.NodeVolume
 	4,  // 8: cluster.v1.Node.endpoints:type_name -> cluster.v1.NodeEndpoint
-	9,  // 9: cluster.v1.NodeSpec.labels:type_name -> cluster.v1.NodeSpec.LabelsEntry
+	10, // 9: cluster.v1.NodeSpec.labels:type_name -> cluster.v1.NodeSpec.LabelsEntry
 	1,  // 10: cluster.v1.NodeSpec.availability:type_name -> cluster.v1.NodeSpec.Availability
 	0,  // 11: cluster.v1.NodeSpec.role:type_name -> cluster.v1.NodeRole
-	13, // 12: cluster.v1.NodeDescription.platform:type_name -> cluster.v1.Platform
-	14, // 13: cluster.v1.NodeDescription.resources:type_name -> cluster.v1.Resources
-	10, // 14: cluster.v1.NodeDescription.labels:type_name -> cluster.v1.NodeDescription.LabelsEntry
+	14, // 12: cluster.v1.NodeDescription.platform:type_name -> cluster.v1.Platform
+	15, // 13: cluster.v1.NodeDescription.resources:type_name -> cluster.v1.Resources
+	11, // 14: cluster.v1.NodeDescription.labels:type_name -> cluster.v1.NodeDescription.LabelsEntry
 	2,  // 15: cluster.v1.NodeStatus.state:type_name -> cluster.v1.NodeStatus.State
-	11, // 16: cluster.v1.NodeStatus.since:type_name -> google.protobuf.Timestamp
-	13, // 17: cluster.v1.NodeImage.platforms:type_name -> cluster.v1.Platform
-	18, // [18:18] is the sub-list for method output_type
-	18, // [18:18] is the sub-list for method input_type
-	18, // [18:18] is the sub-list for extension type_name
-	18, // [18:18] is the sub-list for extension extendee
-	0,  // [0:18] is the sub-list for field type_name
+	12, // 16: cluster.v1.NodeStatus.since:type_name -> google.protobuf.Timestamp
+	14, // 17: cluster.v1.NodeImage.platforms:type_name -> cluster.v1.Platform
+	8,  // 18: cluster.v1.ImageTag.image:type_name -> cluster.v1.NodeImage
+	19, // [19:19] is the sub-list for method output_type
+	19, // [19:19] is the sub-list for method input_type
+	19, // [19:19] is the sub-list for extension type_name
+	19, // [19:19] is the sub-list for extension extendee
+	0,  // [0:19] is the sub-list for field type_name
 }
 
 func init() { file_cluster_v1_node_proto_init() }
@@ -1129,7 +1211,7 @@ func file_cluster_v1_node_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_cluster_v1_node_proto_rawDesc), len(file_cluster_v1_node_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   8,
+			NumMessages:   9,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

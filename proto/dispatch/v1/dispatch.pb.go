@@ -190,8 +190,8 @@ func (x *FindImageUsersRequest) GetDigest() string {
 
 type FindImageUsersResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// services names the services that refer to the image in their spec, their history or a non-terminal task. It has
-	// only the first five names, in sorted order.
+	// services names the services that refer to the image in their spec, their history, a non-terminal task or a
+	// revision of their stack or workload. It has only the first five names, in sorted order.
 	Services []string `protobuf:"bytes,1,rep,name=services,proto3" json:"services,omitempty"`
 	// more counts the additional services that refer to the image.
 	More uint32 `protobuf:"varint,2,opt,name=more,proto3" json:"more,omitempty"`

@@ -49,7 +49,11 @@ type WriteDocumentsRequest struct {
 	// paused names the services to pause to zero tasks. All other services in the objects field are resumed.
 	Paused []string `protobuf:"bytes,9,rep,name=paused,proto3" json:"paused,omitempty"`
 	// dry_run returns the same response or error as the write, and changes nothing.
-	DryRun        bool `protobuf:"varint,10,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
+	DryRun bool `protobuf:"varint,10,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
+	// revisions maps the name of a service in objects to the document of its current revision, as RESOURCE/NAME.
+	Revisions map[string]string `protobuf:"bytes,20,rep,name=revisions,proto3" json:"revisions,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	// undo gives those services the images that their revisions last ran, instead of resolving the names again.
+	Undo          bool `protobuf:"varint,21,opt,name=undo,proto3" json:"undo,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -150,6 +154,20 @@ func (x *WriteDocumentsRequest) GetPaused() []string {
 func (x *WriteDocumentsRequest) GetDryRun() bool {
 	if x != nil {
 		return x.DryRun
+	}
+	return false
+}
+
+func (x *WriteDocumentsRequest) GetRevisions() map[string]string {
+	if x != nil {
+		return x.Revisions
+	}
+	return nil
+}
+
+func (x *WriteDocumentsRequest) GetUndo() bool {
+	if x != nil {
+		return x.Undo
 	}
 	return false
 }
@@ -556,7 +574,7 @@ var File_kube_v1_kube_proto protoreflect.FileDescriptor
 
 const file_kube_v1_kube_proto_rawDesc = "" +
 	"\n" +
-	"\x12kube/v1/kube.proto\x12\akube.v1\x1a\x13call/v1/audit.proto\x1a\x12call/v1/call.proto\x1a\x19cluster/v1/balancer.proto\x1a\x19cluster/v1/document.proto\x1a\x15cluster/v1/node.proto\x1a\x18cluster/v1/service.proto\x1a\x16cluster/v1/stack.proto\x1a\x15cluster/v1/task.proto\x1a\x17cluster/v1/volume.proto\"\xfb\x02\n" +
+	"\x12kube/v1/kube.proto\x12\akube.v1\x1a\x13call/v1/audit.proto\x1a\x12call/v1/call.proto\x1a\x19cluster/v1/balancer.proto\x1a\x19cluster/v1/document.proto\x1a\x15cluster/v1/node.proto\x1a\x18cluster/v1/service.proto\x1a\x16cluster/v1/stack.proto\x1a\x15cluster/v1/task.proto\x1a\x17cluster/v1/volume.proto\"\x9a\x04\n" +
 	"\x15WriteDocumentsRequest\x12\x14\n" +
 	"\x05stack\x18\x01 \x01(\tR\x05stack\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\x04R\x05index\x12&\n" +
@@ -568,7 +586,12 @@ const file_kube_v1_kube_proto_rawDesc = "" +
 	"\ano_roll\x18\b \x03(\tR\x06noRoll\x12\x16\n" +
 	"\x06paused\x18\t \x03(\tR\x06paused\x12\x17\n" +
 	"\adry_run\x18\n" +
-	" \x01(\bR\x06dryRun\"~\n" +
+	" \x01(\bR\x06dryRun\x12K\n" +
+	"\trevisions\x18\x14 \x03(\v2-.kube.v1.WriteDocumentsRequest.RevisionsEntryR\trevisions\x12\x12\n" +
+	"\x04undo\x18\x15 \x01(\bR\x04undo\x1a<\n" +
+	"\x0eRevisionsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"~\n" +
 	"\x16WriteDocumentsResponse\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x1a\n" +
 	"\bwarnings\x18\x02 \x03(\tR\bwarnings\x122\n" +
@@ -624,7 +647,7 @@ func file_kube_v1_kube_proto_rawDescGZIP() []byte {
 }
 
 var (
-	file_kube_v1_kube_proto_msgTypes = make([]protoimpl.MessageInfo, 6)
+	file_kube_v1_kube_proto_msgTypes = make([]protoimpl.MessageInfo, 7)
 	file_kube_v1_kube_proto_goTypes  = []any{
 		(*WriteDocumentsRequest)(nil),   // 0: kube.v1.WriteDocumentsRequest
 		(*WriteDocumentsResponse)(nil),  // 1: kube.v1.WriteDocumentsResponse
@@ -632,44 +655,46 @@ var (
 		(*AuthorizeResponse)(nil),       // 3: kube.v1.AuthorizeResponse
 		(*FollowDocumentsRequest)(nil),  // 4: kube.v1.FollowDocumentsRequest
 		(*FollowDocumentsResponse)(nil), // 5: kube.v1.FollowDocumentsResponse
-		(*v1.Document)(nil),             // 6: cluster.v1.Document
-		(*v1.ObjectSet)(nil),            // 7: cluster.v1.ObjectSet
-		(*v1.BalancerSpec)(nil),         // 8: cluster.v1.BalancerSpec
-		(*v1.ObjectRef)(nil),            // 9: cluster.v1.ObjectRef
-		(*v1.Balancer)(nil),             // 10: cluster.v1.Balancer
-		(*v1.Service)(nil),              // 11: cluster.v1.Service
-		(*v1.Task)(nil),                 // 12: cluster.v1.Task
-		(*v1.Node)(nil),                 // 13: cluster.v1.Node
-		(*v1.Volume)(nil),               // 14: cluster.v1.Volume
+		nil,                             // 6: kube.v1.WriteDocumentsRequest.RevisionsEntry
+		(*v1.Document)(nil),             // 7: cluster.v1.Document
+		(*v1.ObjectSet)(nil),            // 8: cluster.v1.ObjectSet
+		(*v1.BalancerSpec)(nil),         // 9: cluster.v1.BalancerSpec
+		(*v1.ObjectRef)(nil),            // 10: cluster.v1.ObjectRef
+		(*v1.Balancer)(nil),             // 11: cluster.v1.Balancer
+		(*v1.Service)(nil),              // 12: cluster.v1.Service
+		(*v1.Task)(nil),                 // 13: cluster.v1.Task
+		(*v1.Node)(nil),                 // 14: cluster.v1.Node
+		(*v1.Volume)(nil),               // 15: cluster.v1.Volume
 	}
 )
 
 var file_kube_v1_kube_proto_depIdxs = []int32{
-	6,  // 0: kube.v1.WriteDocumentsRequest.put:type_name -> cluster.v1.Document
-	6,  // 1: kube.v1.WriteDocumentsRequest.delete:type_name -> cluster.v1.Document
-	7,  // 2: kube.v1.WriteDocumentsRequest.objects:type_name -> cluster.v1.ObjectSet
-	8,  // 3: kube.v1.WriteDocumentsRequest.balancers:type_name -> cluster.v1.BalancerSpec
-	9,  // 4: kube.v1.WriteDocumentsRequest.remove:type_name -> cluster.v1.ObjectRef
-	10, // 5: kube.v1.WriteDocumentsResponse.balancers:type_name -> cluster.v1.Balancer
-	6,  // 6: kube.v1.FollowDocumentsResponse.documents:type_name -> cluster.v1.Document
-	11, // 7: kube.v1.FollowDocumentsResponse.services:type_name -> cluster.v1.Service
-	12, // 8: kube.v1.FollowDocumentsResponse.tasks:type_name -> cluster.v1.Task
-	10, // 9: kube.v1.FollowDocumentsResponse.balancers:type_name -> cluster.v1.Balancer
-	13, // 10: kube.v1.FollowDocumentsResponse.nodes:type_name -> cluster.v1.Node
-	14, // 11: kube.v1.FollowDocumentsResponse.volumes:type_name -> cluster.v1.Volume
-	0,  // 12: kube.v1.KubeService.WriteDocuments:input_type -> kube.v1.WriteDocumentsRequest
-	2,  // 13: kube.v1.KubeService.AuthorizeRead:input_type -> kube.v1.AuthorizeRequest
-	2,  // 14: kube.v1.KubeService.AuthorizeSecretRead:input_type -> kube.v1.AuthorizeRequest
-	4,  // 15: kube.v1.KubeService.FollowDocuments:input_type -> kube.v1.FollowDocumentsRequest
-	1,  // 16: kube.v1.KubeService.WriteDocuments:output_type -> kube.v1.WriteDocumentsResponse
-	3,  // 17: kube.v1.KubeService.AuthorizeRead:output_type -> kube.v1.AuthorizeResponse
-	3,  // 18: kube.v1.KubeService.AuthorizeSecretRead:output_type -> kube.v1.AuthorizeResponse
-	5,  // 19: kube.v1.KubeService.FollowDocuments:output_type -> kube.v1.FollowDocumentsResponse
-	16, // [16:20] is the sub-list for method output_type
-	12, // [12:16] is the sub-list for method input_type
-	12, // [12:12] is the sub-list for extension type_name
-	12, // [12:12] is the sub-list for extension extendee
-	0,  // [0:12] is the sub-list for field type_name
+	7,  // 0: kube.v1.WriteDocumentsRequest.put:type_name -> cluster.v1.Document
+	7,  // 1: kube.v1.WriteDocumentsRequest.delete:type_name -> cluster.v1.Document
+	8,  // 2: kube.v1.WriteDocumentsRequest.objects:type_name -> cluster.v1.ObjectSet
+	9,  // 3: kube.v1.WriteDocumentsRequest.balancers:type_name -> cluster.v1.BalancerSpec
+	10, // 4: kube.v1.WriteDocumentsRequest.remove:type_name -> cluster.v1.ObjectRef
+	6,  // 5: kube.v1.WriteDocumentsRequest.revisions:type_name -> kube.v1.WriteDocumentsRequest.RevisionsEntry
+	11, // 6: kube.v1.WriteDocumentsResponse.balancers:type_name -> cluster.v1.Balancer
+	7,  // 7: kube.v1.FollowDocumentsResponse.documents:type_name -> cluster.v1.Document
+	12, // 8: kube.v1.FollowDocumentsResponse.services:type_name -> cluster.v1.Service
+	13, // 9: kube.v1.FollowDocumentsResponse.tasks:type_name -> cluster.v1.Task
+	11, // 10: kube.v1.FollowDocumentsResponse.balancers:type_name -> cluster.v1.Balancer
+	14, // 11: kube.v1.FollowDocumentsResponse.nodes:type_name -> cluster.v1.Node
+	15, // 12: kube.v1.FollowDocumentsResponse.volumes:type_name -> cluster.v1.Volume
+	0,  // 13: kube.v1.KubeService.WriteDocuments:input_type -> kube.v1.WriteDocumentsRequest
+	2,  // 14: kube.v1.KubeService.AuthorizeRead:input_type -> kube.v1.AuthorizeRequest
+	2,  // 15: kube.v1.KubeService.AuthorizeSecretRead:input_type -> kube.v1.AuthorizeRequest
+	4,  // 16: kube.v1.KubeService.FollowDocuments:input_type -> kube.v1.FollowDocumentsRequest
+	1,  // 17: kube.v1.KubeService.WriteDocuments:output_type -> kube.v1.WriteDocumentsResponse
+	3,  // 18: kube.v1.KubeService.AuthorizeRead:output_type -> kube.v1.AuthorizeResponse
+	3,  // 19: kube.v1.KubeService.AuthorizeSecretRead:output_type -> kube.v1.AuthorizeResponse
+	5,  // 20: kube.v1.KubeService.FollowDocuments:output_type -> kube.v1.FollowDocumentsResponse
+	17, // [17:21] is the sub-list for method output_type
+	13, // [13:17] is the sub-list for method input_type
+	13, // [13:13] is the sub-list for extension type_name
+	13, // [13:13] is the sub-list for extension extendee
+	0,  // [0:13] is the sub-list for field type_name
 }
 
 func init() { file_kube_v1_kube_proto_init() }
@@ -683,7 +708,7 @@ func file_kube_v1_kube_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_kube_v1_kube_proto_rawDesc), len(file_kube_v1_kube_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   6,
+			NumMessages:   7,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -120,6 +120,7 @@ type SnapshotItem struct {
 	//	*SnapshotItem_Document
 	//	*SnapshotItem_Balancer
 	//	*SnapshotItem_Host
+	//	*SnapshotItem_ImageTag
 	Kind          isSnapshotItem_Kind `protobuf_oneof:"kind"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -306,6 +307,15 @@ func (x *SnapshotItem) GetHost() *v11.Host {
 	return nil
 }
 
+func (x *SnapshotItem) GetImageTag() *v11.ImageTag {
+	if x != nil {
+		if x, ok := x.Kind.(*SnapshotItem_ImageTag); ok {
+			return x.ImageTag
+		}
+	}
+	return nil
+}
+
 type isSnapshotItem_Kind interface {
 	isSnapshotItem_Kind()
 }
@@ -375,6 +385,10 @@ type SnapshotItem_Host struct {
 	Host *v11.Host `protobuf:"bytes,30,opt,name=host,proto3,oneof"`
 }
 
+type SnapshotItem_ImageTag struct {
+	ImageTag *v11.ImageTag `protobuf:"bytes,31,opt,name=image_tag,json=imageTag,proto3,oneof"`
+}
+
 func (*SnapshotItem_Cluster) isSnapshotItem_Kind() {}
 
 func (*SnapshotItem_Secrets) isSnapshotItem_Kind() {}
@@ -406,6 +420,8 @@ func (*SnapshotItem_Document) isSnapshotItem_Kind() {}
 func (*SnapshotItem_Balancer) isSnapshotItem_Kind() {}
 
 func (*SnapshotItem_Host) isSnapshotItem_Kind() {}
+
+func (*SnapshotItem_ImageTag) isSnapshotItem_Kind() {}
 
 // AppliedRequest records the outcome of a user's request.
 type AppliedRequest struct {
@@ -558,7 +574,7 @@ const file_raft_v1_snapshot_proto_rawDesc = "" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\x04R\x05index\x12.\n" +
 	"\x04time\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x12*\n" +
-	"\x06events\x18\x04 \x01(\v2\x12.events.v1.JournalR\x06events\"\x9f\x06\n" +
+	"\x06events\x18\x04 \x01(\v2\x12.events.v1.JournalR\x06events\"\xda\x06\n" +
 	"\fSnapshotItem\x12/\n" +
 	"\acluster\x18\x01 \x01(\v2\x13.cluster.v1.ClusterH\x00R\acluster\x126\n" +
 	"\asecrets\x18\x02 \x01(\v2\x1a.cluster.v1.ClusterSecretsH\x00R\asecrets\x12&\n" +
@@ -576,7 +592,8 @@ const file_raft_v1_snapshot_proto_rawDesc = "" +
 	"\x04user\x18\x14 \x01(\v2\x10.cluster.v1.UserB\x04\xe0\xf9\x18\x02H\x00R\x04user\x128\n" +
 	"\bdocument\x18\x15 \x01(\v2\x14.cluster.v1.DocumentB\x04\xe0\xf9\x18\x03H\x00R\bdocument\x128\n" +
 	"\bbalancer\x18\x16 \x01(\v2\x14.cluster.v1.BalancerB\x04\xe0\xf9\x18\x03H\x00R\bbalancer\x12,\n" +
-	"\x04host\x18\x1e \x01(\v2\x10.cluster.v1.HostB\x04\xe0\xf9\x18\x03H\x00R\x04hostB\x06\n" +
+	"\x04host\x18\x1e \x01(\v2\x10.cluster.v1.HostB\x04\xe0\xf9\x18\x03H\x00R\x04host\x129\n" +
+	"\timage_tag\x18\x1f \x01(\v2\x14.cluster.v1.ImageTagB\x04\xe0\xf9\x18\x04H\x00R\bimageTagB\x06\n" +
 	"\x04kind\"\xd3\x01\n" +
 	"\x0eAppliedRequest\x12\x1d\n" +
 	"\n" +
@@ -627,6 +644,7 @@ var (
 		(*v11.Document)(nil),          // 17: cluster.v1.Document
 		(*v11.Balancer)(nil),          // 18: cluster.v1.Balancer
 		(*v11.Host)(nil),              // 19: cluster.v1.Host
+		(*v11.ImageTag)(nil),          // 20: cluster.v1.ImageTag
 	}
 )
 
@@ -649,12 +667,13 @@ var file_raft_v1_snapshot_proto_depIdxs = []int32{
 	17, // 15: raft.v1.SnapshotItem.document:type_name -> cluster.v1.Document
 	18, // 16: raft.v1.SnapshotItem.balancer:type_name -> cluster.v1.Balancer
 	19, // 17: raft.v1.SnapshotItem.host:type_name -> cluster.v1.Host
-	4,  // 18: raft.v1.AppliedRequest.at:type_name -> google.protobuf.Timestamp
-	19, // [19:19] is the sub-list for method output_type
-	19, // [19:19] is the sub-list for method input_type
-	19, // [19:19] is the sub-list for extension type_name
-	19, // [19:19] is the sub-list for extension extendee
-	0,  // [0:19] is the sub-list for field type_name
+	20, // 18: raft.v1.SnapshotItem.image_tag:type_name -> cluster.v1.ImageTag
+	4,  // 19: raft.v1.AppliedRequest.at:type_name -> google.protobuf.Timestamp
+	20, // [20:20] is the sub-list for method output_type
+	20, // [20:20] is the sub-list for method input_type
+	20, // [20:20] is the sub-list for extension type_name
+	20, // [20:20] is the sub-list for extension extendee
+	0,  // [0:20] is the sub-list for field type_name
 }
 
 func init() { file_raft_v1_snapshot_proto_init() }
@@ -679,6 +698,7 @@ func file_raft_v1_snapshot_proto_init() {
 		(*SnapshotItem_Document)(nil),
 		(*SnapshotItem_Balancer)(nil),
 		(*SnapshotItem_Host)(nil),
+		(*SnapshotItem_ImageTag)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{

@@ -25,6 +25,87 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+type HoldImagesRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// names are NAME[:TAG]. The tags need not exist yet.
+	Names         []string `protobuf:"bytes,1,rep,name=names,proto3" json:"names,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *HoldImagesRequest) Reset() {
+	*x = HoldImagesRequest{}
+	mi := &file_standalone_v1_build_proto_msgTypes[0]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *HoldImagesRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*HoldImagesRequest) ProtoMessage() {}
+
+func (x *HoldImagesRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_standalone_v1_build_proto_msgTypes[0]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use HoldImagesRequest.ProtoReflect.Descriptor instead.
+func (*HoldImagesRequest) Descriptor() ([]byte, []int) {
+	return file_standalone_v1_build_proto_rawDescGZIP(), []int{0}
+}
+
+func (x *HoldImagesRequest) GetNames() []string {
+	if x != nil {
+		return x.Names
+	}
+	return nil
+}
+
+type HoldImagesResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *HoldImagesResponse) Reset() {
+	*x = HoldImagesResponse{}
+	mi := &file_standalone_v1_build_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *HoldImagesResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*HoldImagesResponse) ProtoMessage() {}
+
+func (x *HoldImagesResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_standalone_v1_build_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use HoldImagesResponse.ProtoReflect.Descriptor instead.
+func (*HoldImagesResponse) Descriptor() ([]byte, []int) {
+	return file_standalone_v1_build_proto_rawDescGZIP(), []int{1}
+}
+
 type ConnectBuilderRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// operation is the method and path of the HTTP request, such as "POST /build". It is for the audit log.
@@ -36,7 +117,7 @@ type ConnectBuilderRequest struct {
 
 func (x *ConnectBuilderRequest) Reset() {
 	*x = ConnectBuilderRequest{}
-	mi := &file_standalone_v1_build_proto_msgTypes[0]
+	mi := &file_standalone_v1_build_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -48,7 +129,7 @@ func (x *ConnectBuilderRequest) String() string {
 func (*ConnectBuilderRequest) ProtoMessage() {}
 
 func (x *ConnectBuilderRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_standalone_v1_build_proto_msgTypes[0]
+	mi := &file_standalone_v1_build_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -61,7 +142,7 @@ func (x *ConnectBuilderRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConnectBuilderRequest.ProtoReflect.Descriptor instead.
 func (*ConnectBuilderRequest) Descriptor() ([]byte, []int) {
-	return file_standalone_v1_build_proto_rawDescGZIP(), []int{0}
+	return file_standalone_v1_build_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *ConnectBuilderRequest) GetOperation() string {
@@ -87,7 +168,7 @@ type ConnectBuilderResponse struct {
 
 func (x *ConnectBuilderResponse) Reset() {
 	*x = ConnectBuilderResponse{}
-	mi := &file_standalone_v1_build_proto_msgTypes[1]
+	mi := &file_standalone_v1_build_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -99,7 +180,7 @@ func (x *ConnectBuilderResponse) String() string {
 func (*ConnectBuilderResponse) ProtoMessage() {}
 
 func (x *ConnectBuilderResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_standalone_v1_build_proto_msgTypes[1]
+	mi := &file_standalone_v1_build_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -112,7 +193,7 @@ func (x *ConnectBuilderResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConnectBuilderResponse.ProtoReflect.Descriptor instead.
 func (*ConnectBuilderResponse) Descriptor() ([]byte, []int) {
-	return file_standalone_v1_build_proto_rawDescGZIP(), []int{1}
+	return file_standalone_v1_build_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *ConnectBuilderResponse) GetData() []byte {
@@ -143,7 +224,7 @@ type BuildCacheRecord struct {
 
 func (x *BuildCacheRecord) Reset() {
 	*x = BuildCacheRecord{}
-	mi := &file_standalone_v1_build_proto_msgTypes[2]
+	mi := &file_standalone_v1_build_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -155,7 +236,7 @@ func (x *BuildCacheRecord) String() string {
 func (*BuildCacheRecord) ProtoMessage() {}
 
 func (x *BuildCacheRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_standalone_v1_build_proto_msgTypes[2]
+	mi := &file_standalone_v1_build_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -168,7 +249,7 @@ func (x *BuildCacheRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BuildCacheRecord.ProtoReflect.Descriptor instead.
 func (*BuildCacheRecord) Descriptor() ([]byte, []int) {
-	return file_standalone_v1_build_proto_rawDescGZIP(), []int{2}
+	return file_standalone_v1_build_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *BuildCacheRecord) GetId() string {
@@ -249,7 +330,7 @@ type ListBuildCacheRequest struct {
 
 func (x *ListBuildCacheRequest) Reset() {
 	*x = ListBuildCacheRequest{}
-	mi := &file_standalone_v1_build_proto_msgTypes[3]
+	mi := &file_standalone_v1_build_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -261,7 +342,7 @@ func (x *ListBuildCacheRequest) String() string {
 func (*ListBuildCacheRequest) ProtoMessage() {}
 
 func (x *ListBuildCacheRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_standalone_v1_build_proto_msgTypes[3]
+	mi := &file_standalone_v1_build_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -274,7 +355,7 @@ func (x *ListBuildCacheRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListBuildCacheRequest.ProtoReflect.Descriptor instead.
 func (*ListBuildCacheRequest) Descriptor() ([]byte, []int) {
-	return file_standalone_v1_build_proto_rawDescGZIP(), []int{3}
+	return file_standalone_v1_build_proto_rawDescGZIP(), []int{5}
 }
 
 type ListBuildCacheResponse struct {
@@ -286,7 +367,7 @@ type ListBuildCacheResponse struct {
 
 func (x *ListBuildCacheResponse) Reset() {
 	*x = ListBuildCacheResponse{}
-	mi := &file_standalone_v1_build_proto_msgTypes[4]
+	mi := &file_standalone_v1_build_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -298,7 +379,7 @@ func (x *ListBuildCacheResponse) String() string {
 func (*ListBuildCacheResponse) ProtoMessage() {}
 
 func (x *ListBuildCacheResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_standalone_v1_build_proto_msgTypes[4]
+	mi := &file_standalone_v1_build_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -311,7 +392,7 @@ func (x *ListBuildCacheResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListBuildCacheResponse.ProtoReflect.Descriptor instead.
 func (*ListBuildCacheResponse) Descriptor() ([]byte, []int) {
-	return file_standalone_v1_build_proto_rawDescGZIP(), []int{4}
+	return file_standalone_v1_build_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *ListBuildCacheResponse) GetRecords() []*BuildCacheRecord {
@@ -341,7 +422,7 @@ type PruneBuildCacheRequest struct {
 
 func (x *PruneBuildCacheRequest) Reset() {
 	*x = PruneBuildCacheRequest{}
-	mi := &file_standalone_v1_build_proto_msgTypes[5]
+	mi := &file_standalone_v1_build_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -353,7 +434,7 @@ func (x *PruneBuildCacheRequest) String() string {
 func (*PruneBuildCacheRequest) ProtoMessage() {}
 
 func (x *PruneBuildCacheRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_standalone_v1_build_proto_msgTypes[5]
+	mi := &file_standalone_v1_build_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -366,7 +447,7 @@ func (x *PruneBuildCacheRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PruneBuildCacheRequest.ProtoReflect.Descriptor instead.
 func (*PruneBuildCacheRequest) Descriptor() ([]byte, []int) {
-	return file_standalone_v1_build_proto_rawDescGZIP(), []int{5}
+	return file_standalone_v1_build_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *PruneBuildCacheRequest) GetAll() bool {
@@ -421,7 +502,7 @@ type PruneBuildCacheResponse struct {
 
 func (x *PruneBuildCacheResponse) Reset() {
 	*x = PruneBuildCacheResponse{}
-	mi := &file_standalone_v1_build_proto_msgTypes[6]
+	mi := &file_standalone_v1_build_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -433,7 +514,7 @@ func (x *PruneBuildCacheResponse) String() string {
 func (*PruneBuildCacheResponse) ProtoMessage() {}
 
 func (x *PruneBuildCacheResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_standalone_v1_build_proto_msgTypes[6]
+	mi := &file_standalone_v1_build_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -446,7 +527,7 @@ func (x *PruneBuildCacheResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PruneBuildCacheResponse.ProtoReflect.Descriptor instead.
 func (*PruneBuildCacheResponse) Descriptor() ([]byte, []int) {
-	return file_standalone_v1_build_proto_rawDescGZIP(), []int{6}
+	return file_standalone_v1_build_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *PruneBuildCacheResponse) GetRemovedIds() []string {
@@ -478,7 +559,7 @@ type CheckBuildImageRequest struct {
 
 func (x *CheckBuildImageRequest) Reset() {
 	*x = CheckBuildImageRequest{}
-	mi := &file_standalone_v1_build_proto_msgTypes[7]
+	mi := &file_standalone_v1_build_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -490,7 +571,7 @@ func (x *CheckBuildImageRequest) String() string {
 func (*CheckBuildImageRequest) ProtoMessage() {}
 
 func (x *CheckBuildImageRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_standalone_v1_build_proto_msgTypes[7]
+	mi := &file_standalone_v1_build_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -503,7 +584,7 @@ func (x *CheckBuildImageRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckBuildImageRequest.ProtoReflect.Descriptor instead.
 func (*CheckBuildImageRequest) Descriptor() ([]byte, []int) {
-	return file_standalone_v1_build_proto_rawDescGZIP(), []int{7}
+	return file_standalone_v1_build_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *CheckBuildImageRequest) GetBuilder() string {
@@ -535,7 +616,7 @@ type CheckBuildImageResponse struct {
 
 func (x *CheckBuildImageResponse) Reset() {
 	*x = CheckBuildImageResponse{}
-	mi := &file_standalone_v1_build_proto_msgTypes[8]
+	mi := &file_standalone_v1_build_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -547,7 +628,7 @@ func (x *CheckBuildImageResponse) String() string {
 func (*CheckBuildImageResponse) ProtoMessage() {}
 
 func (x *CheckBuildImageResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_standalone_v1_build_proto_msgTypes[8]
+	mi := &file_standalone_v1_build_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -560,7 +641,7 @@ func (x *CheckBuildImageResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckBuildImageResponse.ProtoReflect.Descriptor instead.
 func (*CheckBuildImageResponse) Descriptor() ([]byte, []int) {
-	return file_standalone_v1_build_proto_rawDescGZIP(), []int{8}
+	return file_standalone_v1_build_proto_rawDescGZIP(), []int{10}
 }
 
 type AddBuiltImageRequest struct {
@@ -581,7 +662,7 @@ type AddBuiltImageRequest struct {
 
 func (x *AddBuiltImageRequest) Reset() {
 	*x = AddBuiltImageRequest{}
-	mi := &file_standalone_v1_build_proto_msgTypes[9]
+	mi := &file_standalone_v1_build_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -593,7 +674,7 @@ func (x *AddBuiltImageRequest) String() string {
 func (*AddBuiltImageRequest) ProtoMessage() {}
 
 func (x *AddBuiltImageRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_standalone_v1_build_proto_msgTypes[9]
+	mi := &file_standalone_v1_build_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -606,7 +687,7 @@ func (x *AddBuiltImageRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddBuiltImageRequest.ProtoReflect.Descriptor instead.
 func (*AddBuiltImageRequest) Descriptor() ([]byte, []int) {
-	return file_standalone_v1_build_proto_rawDescGZIP(), []int{9}
+	return file_standalone_v1_build_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *AddBuiltImageRequest) GetNames() []string {
@@ -659,7 +740,7 @@ type AddBuiltImageResponse struct {
 
 func (x *AddBuiltImageResponse) Reset() {
 	*x = AddBuiltImageResponse{}
-	mi := &file_standalone_v1_build_proto_msgTypes[10]
+	mi := &file_standalone_v1_build_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -671,7 +752,7 @@ func (x *AddBuiltImageResponse) String() string {
 func (*AddBuiltImageResponse) ProtoMessage() {}
 
 func (x *AddBuiltImageResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_standalone_v1_build_proto_msgTypes[10]
+	mi := &file_standalone_v1_build_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -684,14 +765,17 @@ func (x *AddBuiltImageResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddBuiltImageResponse.ProtoReflect.Descriptor instead.
 func (*AddBuiltImageResponse) Descriptor() ([]byte, []int) {
-	return file_standalone_v1_build_proto_rawDescGZIP(), []int{10}
+	return file_standalone_v1_build_proto_rawDescGZIP(), []int{12}
 }
 
 var File_standalone_v1_build_proto protoreflect.FileDescriptor
 
 const file_standalone_v1_build_proto_rawDesc = "" +
 	"\n" +
-	"\x19standalone/v1/build.proto\x12\rstandalone.v1\x1a\x13call/v1/audit.proto\x1a\x12call/v1/call.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"I\n" +
+	"\x19standalone/v1/build.proto\x12\rstandalone.v1\x1a\x13call/v1/audit.proto\x1a\x12call/v1/call.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"/\n" +
+	"\x11HoldImagesRequest\x12\x1a\n" +
+	"\x05names\x18\x01 \x03(\tB\x04\xe0\xf3\x18\x01R\x05names\"\x14\n" +
+	"\x12HoldImagesResponse\"I\n" +
 	"\x15ConnectBuilderRequest\x12\x1c\n" +
 	"\toperation\x18\x01 \x01(\tR\toperation\x12\x12\n" +
 	"\x04data\x18\x02 \x01(\fR\x04data\",\n" +
@@ -748,7 +832,10 @@ const file_standalone_v1_build_proto_rawDesc = "" +
 	"\x0eListBuildCache\x12$.standalone.v1.ListBuildCacheRequest\x1a%.standalone.v1.ListBuildCacheResponse\"%\xc8\xf3\x18\x01\xd0\xf3\x18\x02\xda\xf3\x18\x01\x04\xe2\xf4\x18\fmanage image\x80\xf6\x18\x00\x88\xf6\x18\x01\x12\x7f\n" +
 	"\x0fPruneBuildCache\x12%.standalone.v1.PruneBuildCacheRequest\x1a&.standalone.v1.PruneBuildCacheResponse\"\x1d\xc8\xf3\x18\x02\xd0\xf3\x18\x02\xda\xf3\x18\x01\x04\xe2\xf4\x18\fmanage image\x12s\n" +
 	"\x0fCheckBuildImage\x12%.standalone.v1.CheckBuildImageRequest\x1a&.standalone.v1.CheckBuildImageResponse\"\x11\xc8\xf3\x18\x01\xd0\xf3\x18\x02\xda\xf3\x18\x01\x04\x80\xf6\x18\x00\x12i\n" +
-	"\rAddBuiltImage\x12#.standalone.v1.AddBuiltImageRequest\x1a$.standalone.v1.AddBuiltImageResponse\"\r\xc8\xf3\x18\x02\xd0\xf3\x18\x02\xda\xf3\x18\x01\x04B\xaf\x01\n" +
+	"\rAddBuiltImage\x12#.standalone.v1.AddBuiltImageRequest\x1a$.standalone.v1.AddBuiltImageResponse\"\r\xc8\xf3\x18\x02\xd0\xf3\x18\x02\xda\xf3\x18\x01\x042\x85\x01\n" +
+	"\x10ImageHoldService\x12q\n" +
+	"\n" +
+	"HoldImages\x12 .standalone.v1.HoldImagesRequest\x1a!.standalone.v1.HoldImagesResponse\"\x1c\xc8\xf3\x18\x01\xd0\xf3\x18\x02\xda\xf3\x18\x01\x04\xe2\xf4\x18\vwrite image0\x01B\xaf\x01\n" +
 	"\x11com.standalone.v1B\n" +
 	"BuildProtoP\x01Z9github.com/muster/muster/proto/standalone/v1;standalonev1\xa2\x02\x03SXX\xaa\x02\rStandalone.V1\xca\x02\rStandalone\\V1\xe2\x02\x19Standalone\\V1\\GPBMetadata\xea\x02\x0eStandalone::V1b\x06proto3"
 
@@ -765,41 +852,45 @@ func file_standalone_v1_build_proto_rawDescGZIP() []byte {
 }
 
 var (
-	file_standalone_v1_build_proto_msgTypes = make([]protoimpl.MessageInfo, 11)
+	file_standalone_v1_build_proto_msgTypes = make([]protoimpl.MessageInfo, 13)
 	file_standalone_v1_build_proto_goTypes  = []any{
-		(*ConnectBuilderRequest)(nil),   // 0: standalone.v1.ConnectBuilderRequest
-		(*ConnectBuilderResponse)(nil),  // 1: standalone.v1.ConnectBuilderResponse
-		(*BuildCacheRecord)(nil),        // 2: standalone.v1.BuildCacheRecord
-		(*ListBuildCacheRequest)(nil),   // 3: standalone.v1.ListBuildCacheRequest
-		(*ListBuildCacheResponse)(nil),  // 4: standalone.v1.ListBuildCacheResponse
-		(*PruneBuildCacheRequest)(nil),  // 5: standalone.v1.PruneBuildCacheRequest
-		(*PruneBuildCacheResponse)(nil), // 6: standalone.v1.PruneBuildCacheResponse
-		(*CheckBuildImageRequest)(nil),  // 7: standalone.v1.CheckBuildImageRequest
-		(*CheckBuildImageResponse)(nil), // 8: standalone.v1.CheckBuildImageResponse
-		(*AddBuiltImageRequest)(nil),    // 9: standalone.v1.AddBuiltImageRequest
-		(*AddBuiltImageResponse)(nil),   // 10: standalone.v1.AddBuiltImageResponse
-		(*timestamppb.Timestamp)(nil),   // 11: google.protobuf.Timestamp
-		(*durationpb.Duration)(nil),     // 12: google.protobuf.Duration
+		(*HoldImagesRequest)(nil),       // 0: standalone.v1.HoldImagesRequest
+		(*HoldImagesResponse)(nil),      // 1: standalone.v1.HoldImagesResponse
+		(*ConnectBuilderRequest)(nil),   // 2: standalone.v1.ConnectBuilderRequest
+		(*ConnectBuilderResponse)(nil),  // 3: standalone.v1.ConnectBuilderResponse
+		(*BuildCacheRecord)(nil),        // 4: standalone.v1.BuildCacheRecord
+		(*ListBuildCacheRequest)(nil),   // 5: standalone.v1.ListBuildCacheRequest
+		(*ListBuildCacheResponse)(nil),  // 6: standalone.v1.ListBuildCacheResponse
+		(*PruneBuildCacheRequest)(nil),  // 7: standalone.v1.PruneBuildCacheRequest
+		(*PruneBuildCacheResponse)(nil), // 8: standalone.v1.PruneBuildCacheResponse
+		(*CheckBuildImageRequest)(nil),  // 9: standalone.v1.CheckBuildImageRequest
+		(*CheckBuildImageResponse)(nil), // 10: standalone.v1.CheckBuildImageResponse
+		(*AddBuiltImageRequest)(nil),    // 11: standalone.v1.AddBuiltImageRequest
+		(*AddBuiltImageResponse)(nil),   // 12: standalone.v1.AddBuiltImageResponse
+		(*timestamppb.Timestamp)(nil),   // 13: google.protobuf.Timestamp
+		(*durationpb.Duration)(nil),     // 14: google.protobuf.Duration
 	}
 )
 
 var file_standalone_v1_build_proto_depIdxs = []int32{
-	11, // 0: standalone.v1.BuildCacheRecord.created_at:type_name -> google.protobuf.Timestamp
-	11, // 1: standalone.v1.BuildCacheRecord.last_used_at:type_name -> google.protobuf.Timestamp
-	2,  // 2: standalone.v1.ListBuildCacheResponse.records:type_name -> standalone.v1.BuildCacheRecord
-	12, // 3: standalone.v1.PruneBuildCacheRequest.unused_for:type_name -> google.protobuf.Duration
-	0,  // 4: standalone.v1.BuildService.ConnectBuilder:input_type -> standalone.v1.ConnectBuilderRequest
-	3,  // 5: standalone.v1.BuildService.ListBuildCache:input_type -> standalone.v1.ListBuildCacheRequest
-	5,  // 6: standalone.v1.BuildService.PruneBuildCache:input_type -> standalone.v1.PruneBuildCacheRequest
-	7,  // 7: standalone.v1.BuildService.CheckBuildImage:input_type -> standalone.v1.CheckBuildImageRequest
-	9,  // 8: standalone.v1.BuildService.AddBuiltImage:input_type -> standalone.v1.AddBuiltImageRequest
-	1,  // 9: standalone.v1.BuildService.ConnectBuilder:output_type -> standalone.v1.ConnectBuilderResponse
-	4,  // 10: standalone.v1.BuildService.ListBuildCache:output_type -> standalone.v1.ListBuildCacheResponse
-	6,  // 11: standalone.v1.BuildService.PruneBuildCache:output_type -> standalone.v1.PruneBuildCacheResponse
-	8,  // 12: standalone.v1.BuildService.CheckBuildImage:output_type -> standalone.v1.CheckBuildImageResponse
-	10, // 13: standalone.v1.BuildService.AddBuiltImage:output_type -> standalone.v1.AddBuiltImageResponse
-	9,  // [9:14] is the sub-list for method output_type
-	4,  // [4:9] is the sub-list for method input_type
+	13, // 0: standalone.v1.BuildCacheRecord.created_at:type_name -> google.protobuf.Timestamp
+	13, // 1: standalone.v1.BuildCacheRecord.last_used_at:type_name -> google.protobuf.Timestamp
+	4,  // 2: standalone.v1.ListBuildCacheResponse.records:type_name -> standalone.v1.BuildCacheRecord
+	14, // 3: standalone.v1.PruneBuildCacheRequest.unused_for:type_name -> google.protobuf.Duration
+	2,  // 4: standalone.v1.BuildService.ConnectBuilder:input_type -> standalone.v1.ConnectBuilderRequest
+	5,  // 5: standalone.v1.BuildService.ListBuildCache:input_type -> standalone.v1.ListBuildCacheRequest
+	7,  // 6: standalone.v1.BuildService.PruneBuildCache:input_type -> standalone.v1.PruneBuildCacheRequest
+	9,  // 7: standalone.v1.BuildService.CheckBuildImage:input_type -> standalone.v1.CheckBuildImageRequest
+	11, // 8: standalone.v1.BuildService.AddBuiltImage:input_type -> standalone.v1.AddBuiltImageRequest
+	0,  // 9: standalone.v1.ImageHoldService.HoldImages:input_type -> standalone.v1.HoldImagesRequest
+	3,  // 10: standalone.v1.BuildService.ConnectBuilder:output_type -> standalone.v1.ConnectBuilderResponse
+	6,  // 11: standalone.v1.BuildService.ListBuildCache:output_type -> standalone.v1.ListBuildCacheResponse
+	8,  // 12: standalone.v1.BuildService.PruneBuildCache:output_type -> standalone.v1.PruneBuildCacheResponse
+	10, // 13: standalone.v1.BuildService.CheckBuildImage:output_type -> standalone.v1.CheckBuildImageResponse
+	12, // 14: standalone.v1.BuildService.AddBuiltImage:output_type -> standalone.v1.AddBuiltImageResponse
+	1,  // 15: standalone.v1.ImageHoldService.HoldImages:output_type -> standalone.v1.HoldImagesResponse
+	10, // [10:16] is the sub-list for method output_type
+	4,  // [4:10] is the sub-list for method input_type
 	4,  // [4:4] is the sub-list for extension type_name
 	4,  // [4:4] is the sub-list for extension extendee
 	0,  // [0:4] is the sub-list for field type_name
@@ -816,9 +907,9 @@ func file_standalone_v1_build_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_standalone_v1_build_proto_rawDesc), len(file_standalone_v1_build_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   11,
+			NumMessages:   13,
 			NumExtensions: 0,
-			NumServices:   1,
+			NumServices:   2,
 		},
 		GoTypes:           file_standalone_v1_build_proto_goTypes,
 		DependencyIndexes: file_standalone_v1_build_proto_depIdxs,

@@ -293,3 +293,116 @@ var BuildService_ServiceDesc = grpc.ServiceDesc{
 	},
 	Metadata: "standalone/v1/build.proto",
 }
+
+const (
+	ImageHoldService_HoldImages_FullMethodName = "/standalone.v1.ImageHoldService/HoldImages"
+)
+
+// ImageHoldServiceClient is the client API for ImageHoldService service.
+//
+// For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
+//
+// ImageHoldService protects the images of a deploy in progress, on the node that builds them.
+type ImageHoldServiceClient interface {
+	// HoldImages rejects unforced removals of the tags until the caller cancels the call. It sends one response, when
+	// the hold is in effect.
+	HoldImages(ctx context.Context, in *HoldImagesRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[HoldImagesResponse], error)
+}
+
+type imageHoldServiceClient struct {
+	cc grpc.ClientConnInterface
+}
+
+func NewImageHoldServiceClient(cc grpc.ClientConnInterface) ImageHoldServiceClient {
+	return &imageHoldServiceClient{cc}
+}
+
+func (c *imageHoldServiceClient) HoldImages(ctx context.Context, in *HoldImagesRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[HoldImagesResponse], error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	stream, err := c.cc.NewStream(ctx, &ImageHoldService_ServiceDesc.Streams[0], ImageHoldService_HoldImages_FullMethodName, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	x := &grpc.GenericClientStream[HoldImagesRequest, HoldImagesResponse]{ClientStream: stream}
+	if err := x.ClientStream.SendMsg(in); err != nil {
+		return nil, err
+	}
+	if err := x.ClientStream.CloseSend(); err != nil {
+		return nil, err
+	}
+	return x, nil
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type ImageHoldService_HoldImagesClient = grpc.ServerStreamingClient[HoldImagesResponse]
+
+// ImageHoldServiceServer is the server API for ImageHoldService service.
+// All implementations must embed UnimplementedImageHoldServiceServer
+// for forward compatibility.
+//
+// ImageHoldService protects the images of a deploy in progress, on the node that builds them.
+type ImageHoldServiceServer interface {
+	// HoldImages rejects unforced removals of the tags until the caller cancels the call. It sends one response, when
+	// the hold is in effect.
+	HoldImages(*HoldImagesRequest, grpc.ServerStreamingServer[HoldImagesResponse]) error
+	mustEmbedUnimplementedImageHoldServiceServer()
+}
+
+// UnimplementedImageHoldServiceServer must be embedded to have
+// forward compatible implementations.
+//
+// NOTE: this should be embedded by value instead of pointer to avoid a nil
+// pointer dereference when methods are called.
+type UnimplementedImageHoldServiceServer struct{}
+
+func (UnimplementedImageHoldServiceServer) HoldImages(*HoldImagesRequest, grpc.ServerStreamingServer[HoldImagesResponse]) error {
+	return status.Error(codes.Unimplemented, "method HoldImages not implemented")
+}
+func (UnimplementedImageHoldServiceServer) mustEmbedUnimplementedImageHoldServiceServer() {}
+func (UnimplementedImageHoldServiceServer) testEmbeddedByValue()                          {}
+
+// UnsafeImageHoldServiceServer may be embedded to opt out of forward compatibility for this service.
+// Use of this interface is not recommended, as added methods to ImageHoldServiceServer will
+// result in compilation errors.
+type UnsafeImageHoldServiceServer interface {
+	mustEmbedUnimplementedImageHoldServiceServer()
+}
+
+func RegisterImageHoldServiceServer(s grpc.ServiceRegistrar, srv ImageHoldServiceServer) {
+	// If the following call panics, it indicates UnimplementedImageHoldServiceServer was
+	// embedded by pointer and is nil.  This will cause panics if an
+	// unimplemented method is ever invoked, so we test this at initialization
+	// time to prevent it from happening at runtime later due to I/O.
+	if t, ok := srv.(interface{ testEmbeddedByValue() }); ok {
+		t.testEmbeddedByValue()
+	}
+	s.RegisterService(&ImageHoldService_ServiceDesc, srv)
+}
+
+func _ImageHoldService_HoldImages_Handler(srv interface{}, stream grpc.ServerStream) error {
+	m := new(HoldImagesRequest)
+	if err := stream.RecvMsg(m); err != nil {
+		return err
+	}
+	return srv.(ImageHoldServiceServer).HoldImages(m, &grpc.GenericServerStream[HoldImagesRequest, HoldImagesResponse]{ServerStream: stream})
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type ImageHoldService_HoldImagesServer = grpc.ServerStreamingServer[HoldImagesResponse]
+
+// ImageHoldService_ServiceDesc is the grpc.ServiceDesc for ImageHoldService service.
+// It's only intended for direct use with grpc.RegisterService,
+// and not to be introspected or modified (even as a copy)
+var ImageHoldService_ServiceDesc = grpc.ServiceDesc{
+	ServiceName: "standalone.v1.ImageHoldService",
+	HandlerType: (*ImageHoldServiceServer)(nil),
+	Methods:     []grpc.MethodDesc{},
+	Streams: []grpc.StreamDesc{
+		{
+			StreamName:    "HoldImages",
+			Handler:       _ImageHoldService_HoldImages_Handler,
+			ServerStreams: true,
+		},
+	},
+	Metadata: "standalone/v1/build.proto",
+}

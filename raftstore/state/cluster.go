@@ -123,6 +123,11 @@ func raiseFormat(tx *tx, r *raftpb.RaiseFormat) error {
 	c := shallow(old)
 	c.Format, c.UpdatedAt = r.GetFormat(), timestamppb.New(tx.now)
 	set(tx, &tx.cluster, c)
+	if format.Of(old) < format.Fourth {
+		for n := range tx.nodes.all() {
+			recordImageTags(tx, nil, n)
+		}
+	}
 	return nil
 }
 

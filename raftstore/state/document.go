@@ -2,6 +2,7 @@ package state
 
 import (
 	"cmp"
+	"iter"
 	"maps"
 	"slices"
 	"strconv"
@@ -46,6 +47,11 @@ func Document(s *State, id string) (*clusterpb.Document, bool) {
 		return nil, false
 	}
 	return objectsOf(s).documents.get(id)
+}
+
+// Documents yields the documents of a stack. Their content may be confidential.
+func Documents(s *State, stackName string) iter.Seq[*clusterpb.Document] {
+	return objectsOf(s).documents.with(documentByStack, stackName)
 }
 
 // HasDocument reports whether a stack has the document RESOURCE/NAME.

@@ -121,6 +121,9 @@ func (tx *tx) putNode(p *raftpb.PutNode) error {
 	n.Version = tx.index
 	n.UpdatedAt = timestamppb.New(tx.now)
 	set(tx, &tx.nodes, n)
+	if old.GetRole() != n.GetRole() {
+		adoptImageTags(tx, n)
+	}
 	return nil
 }
 
@@ -192,6 +195,9 @@ func (tx *tx) observeNode(o *raftpb.ObserveNode) error {
 		return nil
 	}
 	n.UpdatedAt = timestamppb.New(tx.now)
+	if o.GetImages() != nil {
+		recordImageTags(tx, old, n)
+	}
 	if o.GetVolumes() == nil {
 		set(tx, &tx.nodes, n)
 		return nil
@@ -234,6 +240,7 @@ func (tx *tx) deleteNode(d *raftpb.DeleteNode) error {
 	tx.revoke(n.GetId(), d.GetExpiresAt())
 	outdateGossipKeys(tx)
 	tx.orphanTasks(n)
+	pruneImageTags(tx, nil)
 	pruneVolumeRecords(tx)
 	return nil
 }

@@ -26,6 +26,7 @@ type objects struct {
 	requests  table[*raftpb.AppliedRequest]
 
 	documents table[*clusterpb.Document]
+	imageTags table[*clusterpb.ImageTag]
 }
 
 // database is the content of a State or of a command in progress.
@@ -87,10 +88,11 @@ func newObjects() objects {
 		requests:  newTable(requestKind()),
 
 		documents: newTable(documentKind()),
+		imageTags: newTable(imageTagKind()),
 	}
 }
 
 // tables lists every table in snapshot order. A table comes after the tables that it refers to.
 func (o *objects) tables() []anyTable {
-	return []anyTable{&o.cluster, &o.secrets, &o.networks, &o.files, &o.contents, &o.volumes, &o.nodes, &o.services, &o.balancers, &o.hosts, &o.stacks, &o.documents, &o.tasks, &o.users, &o.requests}
+	return []anyTable{&o.cluster, &o.secrets, &o.networks, &o.files, &o.contents, &o.volumes, &o.nodes, &o.imageTags, &o.services, &o.balancers, &o.hosts, &o.stacks, &o.documents, &o.tasks, &o.users, &o.requests}
 }

@@ -19,6 +19,7 @@ func TestImportsArePure(t *testing.T) {
 		"github.com/muster/muster/proto/events/v1",
 		"github.com/muster/muster/proto/file",
 		"github.com/muster/muster/proto/format",
+		"github.com/muster/muster/proto/image",
 		"github.com/muster/muster/proto/job",
 		"github.com/muster/muster/proto/lifecycle",
 		"github.com/muster/muster/proto/spec",

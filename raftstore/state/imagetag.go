@@ -1,0 +1,135 @@
+package state
+
+import (
+	"iter"
+	"slices"
+	"strings"
+
+	"google.golang.org/protobuf/proto"
+
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/format"
+	"github.com/muster/muster/proto/image"
+	raftpb "github.com/muster/muster/proto/raft/v1"
+)
+
+// imageTagKind describes the records of built and loaded tags; see manager/resolver/DESIGN.md. They change only as a
+// side effect of a change of a node or of the format, so watchers get no separate notification.
+func imageTagKind() *kind[*clusterpb.ImageTag] {
+	return &kind[*clusterpb.ImageTag]{
+		name: "image_tag",
+		key:  (*clusterpb.ImageTag).GetName,
+		item: func(t *clusterpb.ImageTag) *raftpb.SnapshotItem {
+			return &raftpb.SnapshotItem{Kind: &raftpb.SnapshotItem_ImageTag{ImageTag: t}}
+		},
+		object: (*raftpb.SnapshotItem).GetImageTag,
+	}
+}
+
+// ImageTag returns the record of a full image name. There are no records before state format 4.
+func ImageTag(s *State, name string) (*clusterpb.ImageTag, bool) {
+	return objectsOf(s).imageTags.get(name)
+}
+
+// ImageTags yields the records that are not withdrawn, ordered by name.
+func ImageTags(s *State) iter.Seq[*clusterpb.ImageTag] {
+	return func(yield func(*clusterpb.ImageTag) bool) {
+		for t := range objectsOf(s).imageTags.all() {
+			if !t.GetWithdrawn() && !yield(t) {
+				return
+			}
+		}
+	}
+}
+
+func setsImageTags(tx *tx, n *clusterpb.Node) bool {
+	return n.GetRole() == clusterpb.NodeRole_NODE_ROLE_MANAGER && format.Of(tx.cluster.one()) >= format.Fourth
+}
+
+// recordImageTags applies the differences between two image reports of a node. old may be nil.
+func recordImageTags(tx *tx, old, n *clusterpb.Node) {
+	removed := imagesOnlyIn(old, n)
+	for _, i := range removed {
+		if t, ok := tx.imageTags.get(image.TagOf(i)); ok && t.GetNodeId() == n.GetId() {
+			setWithdrawn(tx, t, true)
+		}
+	}
+	for _, i := range imagesOnlyIn(n, old) {
+		switch t, recorded := tx.imageTags.get(image.TagOf(i)); {
+		case t.GetNodeId() == n.GetId() && proto.Equal(t.GetImage(), i): // the previous report was incomplete
+			setWithdrawn(tx, t, false)
+		case !setsImageTags(tx, n) || image.Newer(t.GetImage(), i):
+		case image.Given(i):
+			putImageTag(tx, n, i)
+		case recorded: // pushed or pulled
+			setWithdrawn(tx, t, true)
+		}
+	}
+	if slices.ContainsFunc(removed, (*clusterpb.NodeImage).GetLoaded) {
+		pruneImageTags(tx, n)
+	}
+}
+
+// adoptImageTags records the tags of a promoted node, except for names that already resolve to another node's image.
+func adoptImageTags(tx *tx, n *clusterpb.Node) {
+	if !setsImageTags(tx, n) {
+		return
+	}
+	for _, i := range n.GetImages() {
+		if t, recorded := tx.imageTags.get(image.TagOf(i)); image.Given(i) && (!recorded || t.GetWithdrawn() && image.Newer(i, t.GetImage())) {
+			putImageTag(tx, n, i)
+		}
+	}
+}
+
+func putImageTag(tx *tx, n *clusterpb.Node, i *clusterpb.NodeImage) {
+	if name := image.TagOf(i); name != "" && !strings.ContainsRune(name, 0) {
+		tx.imageTags.put(&clusterpb.ImageTag{Name: name, Image: i, NodeId: n.GetId()})
+	}
+}
+
+func setWithdrawn(tx *tx, t *clusterpb.ImageTag, withdrawn bool) {
+	t = shallow(t)
+	t.Withdrawn = withdrawn
+	tx.imageTags.put(t)
+}
+
+// imagesOnlyIn returns the entries of a's report that are missing from b's report or differ there.
+func imagesOnlyIn(a, b *clusterpb.Node) []*clusterpb.NodeImage {
+	byName := make(map[string]*clusterpb.NodeImage, len(b.GetImages()))
+	for _, i := range b.GetImages() {
+		byName[i.GetName()] = i
+	}
+	return slices.DeleteFunc(slices.Clone(a.GetImages()), func(i *clusterpb.NodeImage) bool { return proto.Equal(i, byName[i.GetName()]) })
+}
+
+// pruneImageTags deletes the records that have no effect: they neither name an image that is stored or in use, nor
+// supersede a node's tag. reporting, if not nil, is the next version of a node.
+func pruneImageTags(tx *tx, reporting *clusterpb.Node) {
+	if tx.imageTags.len() == 0 {
+		return
+	}
+	names, digests := make(map[string]bool), make(map[string]bool)
+	for n := range tx.nodes.all() {
+		if n.GetId() == reporting.GetId() {
+			n = reporting
+		}
+		for _, i := range n.GetImages() {
+			if i.GetLoaded() {
+				names[image.TagOf(i)], digests[i.GetDigest()] = true, true
+			}
+		}
+	}
+	// A recovery can remove every node that has a service's image. The nodes then join again, in any order.
+	for svc := range tx.services.all() {
+		for _, i := range svc.GetImages() {
+			_, digest, _ := strings.Cut(i.GetPinned(), "@")
+			digests[digest] = true
+		}
+	}
+	for _, t := range slices.Collect(tx.imageTags.all()) {
+		if !names[t.GetName()] && (t.GetWithdrawn() || !digests[t.GetImage().GetDigest()]) {
+			tx.imageTags.delete(t.GetName())
+		}
+	}
+}

@@ -14,12 +14,21 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/muster/muster/internal/atomicfile"
 )
 
 // diskTimeout limits a disk command, which may first flush pending writes.
 const diskTimeout = 30 * time.Second
 
-// Disk is a dedicated file system for a node's state; see Config.Disk. It survives a power-off.
+// The ioctl EXT4_IOC_SHUTDOWN and its flag EXT4_GOING_FLAGS_NOLOGFLUSH, from <linux/ext4.h>.
+const (
+	ext4Shutdown   = 0x8004587d
+	ext4NoLogFlush = 2
+)
+
+// Disk is a dedicated file system for a node's state; see Config.Disk. Only synced data is certain to survive a
+// power-off.
 type Disk struct {
 	image, point string
 	size         int64 // in bytes; 0 when the node has none
@@ -71,12 +80,51 @@ func (d *Disk) Fill() error {
 }
 
 // Free releases the space that Fill used.
-func (d *Disk) Free() error { return os.Remove(d.ballast()) }
+func (d *Disk) Free() error {
+	if err := os.Remove(d.ballast()); err != nil {
+		return err
+	}
+	return atomicfile.SyncDir(d.point) // or a power-off would fill the disk again
+}
 
 func (d *Disk) ballast() string { return filepath.Join(d.point, "ballast") }
 
 // Wipe erases the disk of a node that is powered off.
 func (d *Disk) Wipe() error { return os.Remove(d.image) }
+
+// cutPower shuts the file system down without writing its dirty pages or its journal, as xfstests does to simulate
+// a power failure. All I/O fails until the disk is mounted again.
+func (d *Disk) cutPower() error {
+	if is, err := d.mounted(); !is {
+		return err
+	}
+	root, err := os.Open(d.point)
+	if err != nil {
+		return err
+	}
+	defer root.Close()
+	// Check the descriptor, not the path: the ioctl would shut down the host's file system just as well.
+	if err := d.checkContains(root); err != nil {
+		return err
+	}
+	return os.NewSyscallError("shut down "+d.point, unix.IoctlSetPointerInt(int(root.Fd()), ext4Shutdown, ext4NoLogFlush))
+}
+
+// checkContains returns an error unless an open file is on a loop device that is backed by the disk's image.
+func (d *Disk) checkContains(f *os.File) error {
+	var st unix.Stat_t
+	if err := unix.Fstat(int(f.Fd()), &st); err != nil {
+		return os.NewSyscallError("fstat", err)
+	}
+	backing, err := os.ReadFile(fmt.Sprintf("/sys/dev/block/%d:%d/loop/backing_file", unix.Major(st.Dev), unix.Minor(st.Dev)))
+	if err != nil {
+		return fmt.Errorf("%s is not on a loop device: %w", f.Name(), err)
+	}
+	if image := strings.TrimSpace(string(backing)); image != d.image {
+		return fmt.Errorf("%s is on %s, not on %s", f.Name(), image, d.image)
+	}
+	return nil
+}
 
 // thawIfFrozen thaws the disk if it is frozen, so that processes blocked on it can be killed.
 func (d *Disk) thawIfFrozen() error {

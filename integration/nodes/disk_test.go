@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/muster/muster/internal/atomicfile"
 )
 
 // idleRackWithDisk builds a rack of one node with a disk and an idle daemon.
@@ -103,5 +105,45 @@ func TestDiskIsFull(t *testing.T) {
 	}
 	if err := errors.Join(n.Disk.Free(), os.WriteFile(file, []byte("some"), 0o600)); err != nil {
 		t.Errorf("write after freeing disk space: %v", err)
+	}
+}
+
+func TestPowerOffKeepsOnlySyncedData(t *testing.T) {
+	_, n := idleRackWithDisk(t)
+	for name, prepare := range map[string]func() error{"empty": func() error { return nil }, "full": n.Disk.Fill} {
+		file := filepath.Join(n.StateDir(), name)
+		if err := atomicfile.Write(file, []byte("synced")); err != nil {
+			t.Fatal(err)
+		}
+		if err := prepare(); err != nil {
+			t.Fatal(err)
+		}
+		// Overwrite in place, which needs no free space.
+		if _, err := n.Output(t.Context(), "sh", "-c", "printf cached 1<>"+file); err != nil {
+			t.Fatal(err)
+		}
+		n.Kill()
+		n.Start()
+		if got, err := os.ReadFile(file); string(got) != "synced" {
+			t.Errorf("%s disk: the file contains %q (%v), want its synced content", name, got, err)
+		}
+		if err := n.Disk.Free(); err != nil && !errors.Is(err, os.ErrNotExist) {
+			t.Fatal(err)
+		}
+	}
+}
+
+func TestDiskContainsOnlyItsOwnFiles(t *testing.T) {
+	_, n := idleRackWithDisk(t)
+	_, other := idleRackWithDisk(t)
+	for dir, want := range map[string]bool{n.StateDir(): true, n.Dir: false, other.StateDir(): false} {
+		f, err := os.Open(dir)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := n.Disk.checkContains(f); (err == nil) != want {
+			t.Errorf("%s: %v, want contained = %t", dir, err, want)
+		}
+		f.Close()
 	}
 }

@@ -16,7 +16,8 @@ import (
 )
 
 // Kill powers the node off. Its link goes silent, all its processes are killed immediately, and its
-// kernel state is lost. Only the state directory remains. Start boots it again.
+// kernel state is lost. Only the state directory remains. A node with a [Disk] also loses the writes that are still
+// in the page cache. Start boots it again.
 func (n *Node) Kill() {
 	n.rack.t.Helper()
 	if err := n.kill(); err != nil {
@@ -31,6 +32,14 @@ func (n *Node) kill() error {
 	if err := n.port.unplug(); err != nil {
 		return err
 	}
+	// Stop the processes, so that they cannot react to the failing disk. They must not exit yet, because unmounting a
+	// container's overlay syncs the disk.
+	if _, err := signalAll(n.Processes, unix.SIGSTOP); err != nil {
+		return err
+	}
+	if err := n.Disk.cutPower(); err != nil {
+		return err
+	}
 	return n.destroy()
 }
 
@@ -39,7 +48,7 @@ func (n *Node) kill() error {
 func (n *Node) destroy() error {
 	sockets := n.shimSockets()
 	// Kill before thawing, so that a process blocked on the disk dies as soon as the disk resumes.
-	if _, err := killOnce(n.Processes); err != nil {
+	if _, err := signalAll(n.Processes, unix.SIGKILL); err != nil {
 		return err
 	}
 	if err := n.Disk.thawIfFrozen(); err != nil {

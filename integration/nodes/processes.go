@@ -115,7 +115,7 @@ func inCgroup(pid int, cgroup string) bool {
 // killAll kills processes until list returns none.
 func killAll(desc string, list func() ([]Process, error)) error {
 	return poll(desc+" to exit", 10*time.Second, func() error {
-		left, err := killOnce(list)
+		left, err := signalAll(list, unix.SIGKILL)
 		if err == nil && len(left) > 0 {
 			err = fmt.Errorf("%d processes are left, first %d: %s", len(left), left[0].PID, left[0])
 		}
@@ -123,14 +123,14 @@ func killAll(desc string, list func() ([]Process, error)) error {
 	})
 }
 
-// killOnce kills the listed processes and returns them.
-func killOnce(list func() ([]Process, error)) ([]Process, error) {
+// signalAll sends a signal to the listed processes and returns them.
+func signalAll(list func() ([]Process, error), sig unix.Signal) ([]Process, error) {
 	all, err := list()
 	if err != nil {
 		return nil, err
 	}
 	for _, p := range all {
-		if err := unix.Kill(p.PID, unix.SIGKILL); err != nil && !errors.Is(err, unix.ESRCH) {
+		if err := unix.Kill(p.PID, sig); err != nil && !errors.Is(err, unix.ESRCH) {
 			return nil, fmt.Errorf("kill %d: %w", p.PID, err)
 		}
 	}

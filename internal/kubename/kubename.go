@@ -1,6 +1,8 @@
 // Package kubename defines the names that the managers, the nodes and the Kubernetes API share.
 package kubename
 
+import "strings"
+
 const (
 	// OwnerLabel marks a service, secret, config or volume that was translated from a Kubernetes object. Its value is
 	// the object's RESOURCE/NAME, such as "deployments/web". The object's namespace is the stack.
@@ -13,6 +15,14 @@ const (
 
 // Owner returns the value of OwnerLabel, or "" if the labeled object was not translated from a Kubernetes object.
 func Owner(labels map[string]string) string { return labels[OwnerLabel] }
+
+// Claim returns the name of the PersistentVolumeClaim that owns a volume with these labels, or "".
+func Claim(labels map[string]string) string {
+	if name, ok := strings.CutPrefix(Owner(labels), "persistentvolumeclaims/"); ok {
+		return name
+	}
+	return ""
+}
 
 // Host returns the DNS name of a Service, without a trailing dot.
 func Host(namespace, service string) string { return service + "." + namespace + ".svc." + Domain }

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -43,6 +44,18 @@ func New() *Cluster {
 // Objects returns the objects of a namespace.
 func (c *Cluster) Objects(namespace string) []kinds.Object {
 	return slices.Collect(maps.Values(c.objects[namespace]))
+}
+
+// List returns the objects of a resource in all namespaces.
+func (c *Cluster) List(resource string) (list []kinds.Object) {
+	for _, objects := range c.objects {
+		for key, obj := range objects {
+			if strings.HasPrefix(key, resource+"/") {
+				list = append(list, obj)
+			}
+		}
+	}
+	return list
 }
 
 // Services returns the services of a namespace.
@@ -94,7 +107,7 @@ func (c *Cluster) apply(content []byte, namespace string) (errors, warnings []st
 	invalid := kinds.Validate(obj, nil)
 	var result translate.Result
 	if len(invalid) == 0 {
-		result, invalid = translate.Plan(c, translate.Write{Object: obj, Now: time.Now()})
+		result, invalid = translate.Plan(c, translate.Write{Object: obj, Now: time.Now(), Submitted: content})
 	}
 	errors = unknown // unknown fields count as errors, because kubectl requests strict validation
 	for _, err := range invalid {

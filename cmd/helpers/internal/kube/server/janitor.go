@@ -18,7 +18,7 @@ import (
 	"github.com/muster/muster/internal/wait"
 )
 
-// janitorInterval is the time between searches for expired Jobs and missing claims.
+// janitorInterval is the time between searches for due writes.
 const janitorInterval = 2 * time.Second
 
 // janitor makes the writes that no request triggers.
@@ -27,20 +27,44 @@ type janitor struct{ *Server }
 // run performs the writes that no user requests, as root. It runs on every manager that serves the API. That is safe,
 // because a write fails if the state has changed since the write was planned.
 func (s janitor) run(ctx context.Context) {
-	report := func(action string, key view.Key, err error) {
-		if err != nil && !apierrors.IsNotFound(err) && statusOf(err).Code != http.StatusConflict && !isUnavailable(err) && ctx.Err() == nil {
-			s.log.Warn("a background write failed", "action", action, "namespace", key.Namespace, "name", key.Name, "error", err)
-		}
-	}
 	for wait.Sleep(ctx, janitorInterval) {
 		for _, job := range s.expiredJobs() {
 			key := view.Key{Resource: kinds.Jobs, Namespace: job.Namespace, Name: job.Name}
 			options := &metav1.DeleteOptions{Preconditions: &metav1.Preconditions{UID: &job.UID, ResourceVersion: &job.ResourceVersion}}
-			report("delete an expired job", key, s.newDeletion(key, options, func(...string) {}).execute(ctx))
+			s.report(ctx, "delete an expired job", key, s.newDeletion(key, options, func(...string) {}).execute(ctx))
 		}
 		for _, key := range s.setsWithoutClaims() {
-			report("create the claims of a StatefulSet", key, s.createClaims(ctx, key))
+			s.report(ctx, "create the claims of a StatefulSet", key, s.createClaims(ctx, key))
 		}
+		s.commitDue(ctx)
+	}
+}
+
+func (s janitor) report(ctx context.Context, action string, key view.Key, err error) {
+	if err != nil && !apierrors.IsNotFound(err) && statusOf(err).Code != http.StatusConflict && !isUnavailable(err) && ctx.Err() == nil {
+		s.log.Warn("a background write failed", "action", action, "namespace", key.Namespace, "name", key.Name, "error", err)
+	}
+}
+
+func keyOf(obj kinds.Object) view.Key {
+	return view.Key{Resource: kinds.Of(obj).Plural, Namespace: obj.GetNamespace(), Name: obj.GetName()}
+}
+
+// commitDue commits the writes of [translate.Due]. It tries each object once, so that a failure delays no other object.
+func (s janitor) commitDue(ctx context.Context) {
+	tried := make(map[view.Key]bool)
+	for {
+		t := &transaction{server: s.Server, warn: func(...string) {}}
+		var due []translate.Write
+		s.cache.Read(func(state cache.Snapshot) { t.index, due = state.Index, translate.Due(state.State) })
+		i := slices.IndexFunc(due, func(w translate.Write) bool { return !tried[keyOf(w.Object)] })
+		if i < 0 {
+			return
+		}
+		t.key = keyOf(due[i].Object)
+		tried[t.key] = true
+		_, err := t.commit(ctx, due[i])
+		s.report(ctx, "update "+t.key.Resource, t.key, err)
 	}
 }
 

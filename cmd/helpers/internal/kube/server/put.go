@@ -89,6 +89,9 @@ func (s *Server) put(ctx context.Context, r *request) error {
 		return err
 	}
 	t := &transaction{server: s, resource: r.resource, key: r.key(), dryRun: len(e.DryRun) > 0, warn: r.warn}
+	if r.verb != verbUpdate { // the body of an update usually contains the server's defaults
+		t.submitted = e.data
+	}
 	if r.isCreation() {
 		if err := e.write(ctx, t); t.sent {
 			return err

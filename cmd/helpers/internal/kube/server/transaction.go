@@ -32,6 +32,8 @@ type transaction struct {
 	key      view.Key
 	dryRun   bool
 	warn     func(...string)
+	// submitted is the value for [translate.Write.Submitted].
+	submitted []byte
 
 	index uint64
 	// entry and live are the object as users read it. live is a private copy, in the API version that documents store.
@@ -111,7 +113,7 @@ func (t *transaction) commit(ctx context.Context, write translate.Write) (*cache
 	}
 	var plan translate.Result
 	var errs field.ErrorList
-	write.Now = time.Now()
+	write.Now, write.Submitted = time.Now(), t.submitted
 	// The state may be newer than t.index. If the namespace has changed in between, the leader reports a conflict.
 	t.server.cache.Read(func(state cache.Snapshot) { plan, errs = translate.Plan(state.State, write) })
 	if len(errs) > 0 {

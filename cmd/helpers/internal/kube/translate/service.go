@@ -59,6 +59,7 @@ func (p *planner) declareService(w workload, written bool, r *verdict.Report) {
 			spec.SetReplicas(s, spec.Replicas(live.GetSpec()))
 		}
 	}
+	keepOneWriter(p, s, w.object, r)
 	if !w.Template.Spec.HostNetwork { // network policies do not apply to such pods in Kubernetes either
 		s.Isolated, s.AllowFrom = network.Policy(p.objects, w.Labels, s.GetTask().GetNamedPorts())
 	}

@@ -27,6 +27,8 @@ import (
 type State interface {
 	// Objects returns the stored objects of a namespace, including the Namespace itself, in any order.
 	Objects(namespace string) []kinds.Object
+	// List returns the stored objects of a resource in all namespaces, in any order.
+	List(resource string) []kinds.Object
 	// Services returns the services of the namespace's workloads, in any order.
 	Services(namespace string) []*clusterpb.Service
 }
@@ -40,7 +42,16 @@ type Write struct {
 	Delete bool
 	// Now is the creation time of generated objects.
 	Now time.Time
+	// Submitted is the manifest or the patch as its author wrote it, if known. It affects only warnings.
+	Submitted []byte
+
+	// apply plans a write that [Due] returned.
+	apply func(*planner, kinds.Object)
 }
+
+// Due returns the writes that the state requires although no user requests them. Each is planned from s, so call Due
+// again after one of them has been committed.
+func Due(s State) []Write { return unsafeRollouts(s) }
 
 // Result is a planned write.
 type Result struct {
@@ -61,16 +72,20 @@ func Plan(s State, w Write) (Result, field.ErrorList) {
 		namespace = w.Object.GetName()
 	}
 	p := &planner{
-		now: w.Now, request: &kubepb.WriteDocumentsRequest{Stack: namespace},
+		now: w.Now, submitted: w.Submitted, request: &kubepb.WriteDocumentsRequest{Stack: namespace},
 		objects: objects.New(namespace, s.Objects(namespace)), services: make(map[string]*clusterpb.Service),
 	}
 	for _, svc := range s.Services(namespace) {
 		p.services[svc.GetSpec().GetName()] = svc
 	}
 	var result Result
-	if w.Delete {
+	switch {
+	case w.Delete:
 		p.delete(w.Object)
-	} else {
+	case w.apply != nil:
+		w.apply(p, w.Object)
+		result.Object = w.Object
+	default:
 		result.Object = p.put(w.Object)
 	}
 	if len(p.report.Errors) > 0 {
@@ -82,7 +97,8 @@ func Plan(s State, w Write) (Result, field.ErrorList) {
 
 // planner builds the request of one write.
 type planner struct {
-	now time.Time
+	now       time.Time
+	submitted []byte
 	// objects includes the changes that request already contains.
 	objects *objects.Set
 	// services are the existing services, by name.

@@ -132,6 +132,18 @@ func (s *State) Objects(namespace string) (list []kinds.Object) {
 	return list
 }
 
+// List returns the stored objects of a resource in all namespaces, in any order.
+func (s *State) List(resource string) (list []kinds.Object) {
+	for _, documents := range s.documents {
+		for key, d := range documents {
+			if key.Resource == resource {
+				list = append(list, d.object)
+			}
+		}
+	}
+	return list
+}
+
 // Services returns the services of a namespace's workloads, ordered by name.
 func (s *State) Services(namespace string) (list []*clusterpb.Service) {
 	for _, w := range s.workloads.in(namespace) {

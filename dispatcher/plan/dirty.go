@@ -20,7 +20,7 @@ type dirtySet struct {
 	nodes, peers, services map[string]struct{}
 	// clients lists the services whose tasks may have changed their addresses or labels.
 	clients map[string]struct{}
-	// imageUsers lists the services whose image references may have changed.
+	// imageUsers lists the services and revision keys whose image references may have changed.
 	imageUsers map[string]struct{}
 	// hosts lists the HTTP hosts whose routes, certificate or challenges changed.
 	hosts []string
@@ -42,6 +42,9 @@ func allDirty(v View) dirtySet {
 		if len(s.GetPorts())+len(s.GetVirtual())+len(s.GetSpec().GetRoutes())+len(s.GetSpec().GetTask().GetNetworks()) > 0 {
 			d.services[s.GetId()] = struct{}{}
 		}
+	}
+	for _, key := range revisionKeys(v) {
+		d.imageUsers[key] = struct{}{}
 	}
 	for b := range state.Balancers(stateOf(v)) {
 		d.services[b.GetId()] = struct{}{}
@@ -70,6 +73,8 @@ func (p *Plan) dirtyOf(refs map[state.Ref]struct{}, now View) dirtySet {
 			d.services[ref.ID] = struct{}{}
 		case state.KindNode:
 			d.node(ref.ID, p, now)
+		case state.KindStack, state.KindDocument:
+			d.imageUsers[revisionKey(ref.Kind, ref.ID)], d.settings = struct{}{}, true
 		case state.KindHost:
 			d.hosts = append(d.hosts, ref.ID)
 		case state.KindFile:

@@ -33,7 +33,8 @@ type imageInventory struct {
 	loaded   bool              // it came from an archive
 	loadedOn []string          // nodes on which a user loaded the image, even if they are down
 	holders  []*clusterpb.Node // excludes nodes that are down
-	named    bool              // referenced by a service
+	named    bool              // referenced by a service or a revision
+	orphaned bool              // see orphanedImages
 }
 
 // next returns the placement for the nodes in v. It returns u if nothing changed.
@@ -73,12 +74,12 @@ func (u *imagePlacement) of(nodeID string) *dispatchpb.ImageOrders {
 }
 
 func takeInventory(v View, n *referencedImages) map[string]*imageInventory {
-	inventories := make(map[string]*imageInventory)
+	inventories, orphaned := make(map[string]*imageInventory), orphanedImages(v)
 	for node := range v.Nodes() {
 		for _, img := range node.GetImages() {
 			s := inventories[img.GetDigest()]
 			if s == nil {
-				s = &imageInventory{name: img.GetName()}
+				s = &imageInventory{name: img.GetName(), orphaned: orphaned[img.GetDigest()]}
 				inventories[img.GetDigest()] = s
 			}
 			s.take(node, img, n)
@@ -115,7 +116,7 @@ func imagesToKeep(node *clusterpb.Node, inventories map[string]*imageInventory) 
 	for _, img := range node.GetImages() {
 		s := inventories[img.GetDigest()]
 		elsewhere := slices.ContainsFunc(s.loadedOn, func(id string) bool { return id != node.GetId() })
-		if s.named || elsewhere {
+		if s.named || s.orphaned || elsewhere {
 			o.Keep = append(o.Keep, img.GetDigest())
 		}
 	}

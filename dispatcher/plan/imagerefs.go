@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/muster/muster/internal/sharded"
@@ -9,11 +10,11 @@ import (
 	"github.com/muster/muster/proto/pod"
 )
 
-// referencedImages is the set of images that are referenced by services, their histories or their tasks. An
+// referencedImages is the set of images that are referenced by services, their histories, their tasks or revisions. An
 // image is identified by its digest, or by its full name if it is unresolved. The set is immutable.
 type referencedImages struct {
-	byService sharded.Map[[]string]
-	count     sharded.Map[int] // number of referencing services
+	byService sharded.Map[[]string] // by service ID or revision key
+	count     sharded.Map[int]      // number of referencing services
 	// serial changes when an image gets its first reference or loses its last.
 	serial uint64
 }
@@ -65,7 +66,7 @@ func hasCurrentImages(svc *clusterpb.Service, t *clusterpb.Task) bool {
 	return svc != nil && t.GetSpec() == svc.GetSpec().GetTask() && slices.Equal(t.GetImages(), svc.GetImages())
 }
 
-// imagesReferencedBy returns the images that a service references, sorted.
+// imagesReferencedBy returns the images that a service references, sorted. id may also be a revision key.
 func imagesReferencedBy(v View, id string) []string {
 	refs := make(map[string]struct{})
 	add := func(spec *clusterpb.TaskSpec, resolved []*clusterpb.ResolvedImage) {
@@ -87,12 +88,17 @@ func imagesReferencedBy(v View, id string) []string {
 	}
 	var list []string
 	for ref := range refs {
-		name, digest := nameAndDigest(ref)
-		if digest != "" {
-			name = digest
-		}
-		list = append(list, name)
+		list = append(list, digestOrName(ref))
+	}
+	for _, r := range revisionImages(v, id) {
+		list = append(list, r.image)
 	}
 	slices.Sort(list)
 	return slices.Compact(list)
+}
+
+// digestOrName returns the form in which referencedImages stores a reference.
+func digestOrName(ref string) string {
+	name, digest := nameAndDigest(ref)
+	return cmp.Or(digest, name)
 }

@@ -4,10 +4,12 @@ import (
 	"slices"
 
 	"github.com/muster/muster/proto/image"
+	"github.com/muster/muster/raftstore/state"
 )
 
 // ImageUsers returns the sorted, unique names of the services that need an image. A service needs
-// it if its spec, its history or an unfinished task references the digest or one of the names.
+// it if its spec, its history or an unfinished task references the digest or one of the names. If only a revision
+// references the image, the service may no longer exist, so its name is followed by that reason.
 func ImageUsers(v View, digest string, names []string) (users []string) {
 	called := make(map[string]string) // service names by ID; includes removed services that still have tasks
 	for t := range v.Tasks() {
@@ -16,9 +18,17 @@ func ImageUsers(v View, digest string, names []string) (users []string) {
 	for svc := range v.Services() {
 		called[svc.GetId()] = svc.GetSpec().GetName()
 	}
+	matches := func(n string) bool { return n == digest || slices.Contains(names, n) }
 	for id, name := range called {
-		if slices.ContainsFunc(imagesReferencedBy(v, id), func(n string) bool { return n == digest || slices.Contains(names, n) }) {
+		if slices.ContainsFunc(imagesReferencedBy(v, id), matches) {
 			users = append(users, name)
+		}
+	}
+	for _, key := range revisionKeys(v) {
+		for _, r := range revisionImages(v, key) {
+			if matches(r.image) && !slices.Contains(users, r.service) {
+				users = append(users, r.service+" (in an earlier revision of "+r.stack+")")
+			}
 		}
 	}
 	slices.Sort(users)
@@ -28,7 +38,7 @@ func ImageUsers(v View, digest string, names []string) (users []string) {
 // GivenElsewhere reports whether a user supplied the image to other nodes but not to the node nodeID. If so,
 // any copy on that node is only a replica.
 func GivenElsewhere(v View, nodeID, digest string) bool {
-	elsewhere := false
+	elsewhere := orphanedImages(v)[digest]
 	for node := range v.Nodes() {
 		for _, img := range node.GetImages() {
 			if img.GetDigest() != digest || !image.Given(img) {
@@ -43,6 +53,18 @@ func GivenElsewhere(v View, nodeID, digest string) bool {
 	return elsewhere
 }
 
+// orphanedImages returns the digests of the tags that were built or loaded on a node that has since been removed. Only
+// replicas of these images remain, and the tags still resolve to them.
+func orphanedImages(v View) map[string]bool {
+	digests := make(map[string]bool)
+	for tag := range state.ImageTags(stateOf(v)) {
+		if _, exists := v.Node(tag.GetNodeId()); !exists {
+			digests[tag.GetImage().GetDigest()] = true
+		}
+	}
+	return digests
+}
+
 // NamedImages returns the digests of the images that services need. The set includes every image for which [ImageUsers]
 // returns a service.
 func NamedImages(v View) map[string]bool {
@@ -52,6 +74,9 @@ func NamedImages(v View) map[string]bool {
 	}
 	for svc := range v.Services() {
 		services[svc.GetId()] = struct{}{}
+	}
+	for _, key := range revisionKeys(v) {
+		services[key] = struct{}{}
 	}
 	n := new(referencedImages).next(v, services)
 	digests := make(map[string]bool)

@@ -4,9 +4,7 @@ import (
 	"cmp"
 	"hash/fnv"
 	"iter"
-	"path"
 	"slices"
-	"strings"
 	"sync"
 
 	"google.golang.org/protobuf/proto"
@@ -167,10 +165,7 @@ func (s *sources) holdersOf(ref string) holders {
 // storedName returns an image's name on its node. If a user with the deployer role tagged the image, the node reports
 // it as REPOSITORY:TAG@DIGEST, and storedName strips the digest.
 func storedName(img *clusterpb.NodeImage) string {
-	if name, _, _ := strings.Cut(img.GetName(), "@"); strings.Contains(path.Base(name), ":") {
-		return name
-	}
-	return img.GetName()
+	return cmp.Or(image.TagOf(img), img.GetName())
 }
 
 // nameAndDigest returns a reference in full ("docker.io/library/nginx:latest"),

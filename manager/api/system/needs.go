@@ -55,10 +55,18 @@ func neededItemsOf(st *state.State, namedImages map[string]bool) *neededItems {
 			n.addSpec(svc, earlier.GetSpec())
 		}
 	}
+	for record := range state.Stacks(st) {
+		for _, revision := range record.GetRevisions() {
+			for _, declared := range revision.GetObjects().GetServices() {
+				svc, _ := st.ServiceByName(declared.GetSpec().GetName())
+				n.addSpec(svc, declared.GetSpec())
+			}
+		}
+	}
 	return n
 }
 
-// addSpec adds the networks and volumes that a service would use with this spec.
+// addSpec adds the networks and volumes that a service would use with this spec. svc is nil if it was removed.
 func (n *neededItems) addSpec(svc *clusterpb.Service, s *clusterpb.ServiceSpec) {
 	for _, a := range s.GetTask().GetNetworks() {
 		if named, ok := n.state.NetworkByName(a.GetNetwork()); ok {

@@ -46,6 +46,11 @@ func (s *Server) checkUnused(st *state.State, r *systempb.PruneItemRequest) erro
 	if r.GetKind() != systempb.Kind_KIND_IMAGE || r.GetTagged() {
 		return nil
 	}
+	for tag := range state.ImageTags(st) {
+		if _, exists := st.Node(tag.GetNodeId()); !exists && tag.GetImage().GetDigest() == r.GetId() {
+			return fmt.Errorf("it is tagged %s in the cluster: %w", image.Familiar(tag.GetName()), errdefs.ErrFailedPrecondition)
+		}
+	}
 	for n := range st.Nodes() {
 		for _, i := range n.GetImages() {
 			if i.GetDigest() == r.GetId() && image.HasTag(i.GetName()) {

@@ -43,8 +43,8 @@ func checkTags(st *state.State, change *raftpb.Change) error {
 		old, _ := st.Service(put.GetId())
 		next := &clusterpb.Service{Spec: put.GetSpec(), Images: put.GetImages(), Files: old.GetFiles()}
 		for name := range pod.Images(next.GetSpec().GetTask()) {
-			ref, node := deployerTag(st, next, name)
-			if node == nil || runsSameCode(old, next) {
+			ref, where := deployerTag(st, next, name)
+			if where == "" || runsSameCode(old, next) {
 				continue
 			}
 			after, err := raftstore.DryRun(st, change) // a stack may also create the service's networks and volumes
@@ -53,8 +53,8 @@ func checkTags(st *state.State, change *raftpb.Change) error {
 			}
 			if !trustsWriters(after, next, ref) {
 				return fmt.Errorf("image %s was tagged by a deployer, and service %s has privileges or is outside the scope of a user who may write that name: "+
-					`specify it as REPOSITORY@DIGEST, or have an admin accept the image with "muster image tag %[1]s %[1]s" on node %[3]s: %[4]w`,
-					image.Familiar(ref.Name()), next.GetSpec().GetName(), lifecycle.NodeName(node), errdefs.ErrFailedPrecondition)
+					`specify it as REPOSITORY@DIGEST, or have an admin accept the image with "muster image tag %[1]s %[1]s" on %[3]s: %[4]w`,
+					image.Familiar(ref.Name()), next.GetSpec().GetName(), where, errdefs.ErrFailedPrecondition)
 			}
 		}
 		return nil
@@ -62,23 +62,27 @@ func checkTags(st *state.State, change *raftpb.Change) error {
 }
 
 // deployerTag checks whether a deployer tagged the image that svc runs under the given name. It returns a manager that
-// has the deployer's tag, or nil if there is none. Nodes report such a tag as REPOSITORY:TAG@DIGEST. An unresolved name
+// has the deployer's tag, or "" if there is none. Nodes report such a tag as REPOSITORY:TAG@DIGEST. An unresolved name
 // matches any digest, because each task then runs whichever image has that tag on its node. A name with both a tag and
 // a digest can match too, because Docker's clients add the digest automatically. Reports from workers are ignored.
 // Otherwise a compromised worker could block updates of any service.
-func deployerTag(st *state.State, svc *clusterpb.Service, name string) (image.Ref, *clusterpb.Node) {
+func deployerTag(st *state.State, svc *clusterpb.Service, name string) (ref image.Ref, where string) {
 	ref, err := image.Parse(name)
 	if err != nil || ref.IsPinned() && ref.Tag == "" {
-		return ref, nil
+		return ref, ""
 	}
 	resolved, _ := image.Parse(pod.Pinned(svc.GetImages(), name))
 	tag := ref.Name() + "@" + resolved.Digest.String()
 	for n := range st.Nodes() {
 		if n.GetRole() == role.Manager && slices.ContainsFunc(n.GetImages(), func(i *clusterpb.NodeImage) bool { return strings.HasPrefix(i.GetName(), tag) }) {
-			return ref, n
+			return ref, "node " + lifecycle.NodeName(n)
 		}
 	}
-	return ref, nil
+	// The name outlives the manager on which the deployer set it.
+	if record, _ := state.ImageTag(st, ref.Name()); strings.HasPrefix(record.GetImage().GetName(), tag) && (resolved.IsPinned() || !record.GetWithdrawn()) {
+		return ref, "a manager that has it"
+	}
+	return ref, ""
 }
 
 // trustsWriters finds the users who could have created a tag, and reports whether all of them may choose the code of

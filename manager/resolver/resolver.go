@@ -3,7 +3,6 @@
 package resolver
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -82,6 +81,11 @@ func Stored(s *state.State, name string) (*clusterpb.ResolvedImage, bool) {
 	if stored.loaded == nil && len(stored.copies) > 0 && stored.replica+stored.worker != "" {
 		found = inUse(s, ref.Name(), stored.copies)
 	}
+	// Without a digest, the manager with the superseded tag would run that image.
+	if found.digest == "" && stored.superseded != "" {
+		tag, _ := state.ImageTag(s, ref.Name())
+		found = storedContent(tag.GetImage())
+	}
 	resolved, err := pin(name, ref, found)
 	return resolved, err == nil
 }
@@ -125,6 +129,10 @@ func (r *Resolver) resolve(ctx context.Context, s *state.State, name string, ref
 	case found.digest != "":
 		found.registryErr = rejection
 		return found, nil
+	case stored.superseded != "":
+		return content{}, fmt.Errorf("image %q: its latest version was removed, lost or pushed, and manager %s has an older one: "+
+			"build or load the image again, or run \"muster image tag %[3]s %[3]s\" there to use the older version (%[4]s): %[5]w",
+			name, stored.superseded, ref.Familiar(), rejection.Error(), errdefs.ErrFailedPrecondition)
 	case stored.replica != "" && stored.original != "":
 		return content{}, fmt.Errorf("image %q: only worker %s has the original, and the copy on manager %s does not resolve the name: "+
 			"run \"muster image load\" on a manager (%s): %w", name, stored.original, stored.replica, rejection.Error(), errdefs.ErrFailedPrecondition)
@@ -160,15 +168,18 @@ type holders struct {
 	// The worker field names a worker with any image under the name. The original field names a worker on which the
 	// image was loaded.
 	replica, worker, original string
+	// superseded is the host name of a manager whose tag a later one has replaced.
+	superseded string
 	// copies holds the digests of all images that were loaded from an archive, on any node.
 	copies map[string]bool
 }
 
 // findHolders collects the images that managers store under a name. Every node runs the resolved image,
 // so a worker must not influence the choice: the worker may be compromised. If managers disagree, the
-// most recent tag wins. The digest breaks ties, so that every manager returns the same result.
+// tag's record decides. Before state format 4 there is no record, and the most recent tag wins.
 func findHolders(s *state.State, name string) (h holders) {
 	h.copies = make(map[string]bool)
+	tag, recorded := state.ImageTag(s, name)
 	for n := range s.Nodes() {
 		for _, i := range n.GetImages() {
 			if i.GetLoaded() {
@@ -181,6 +192,8 @@ func findHolders(s *state.State, name string) (h holders) {
 				if image.Given(i) {
 					h.original = h.worker
 				}
+			case image.Given(i) && recorded && i.GetDigest() != tag.GetImage().GetDigest():
+				h.superseded = lifecycle.NodeName(n)
 			case image.Given(i):
 				h.loaded = later(h.loaded, i) // an image loaded on a manager counts even if the manager is down
 			case i.GetLoaded(): // ignore a replica when resolving: its original may come from a worker
@@ -190,7 +203,18 @@ func findHolders(s *state.State, name string) (h holders) {
 			}
 		}
 	}
+	if recorded && !tag.GetWithdrawn() && h.copies[tag.GetImage().GetDigest()] {
+		h.loaded = tag.GetImage()
+	}
 	return h
+}
+
+// LastTaggedAt returns the timestamp that a new tag must exceed to take a full image name, in Unix nanoseconds.
+func LastTaggedAt(s *state.State, name string) int64 {
+	if tag, recorded := state.ImageTag(s, name); recorded {
+		return tag.GetImage().GetTaggedAt()
+	}
+	return findHolders(s, name).loaded.GetTaggedAt()
 }
 
 // inUse checks whether existing services have already resolved the name to a stored image, and returns that image. The
@@ -213,7 +237,7 @@ func inUse(s *state.State, name string, copies map[string]bool) (used content) {
 }
 
 func later(a, b *clusterpb.NodeImage) *clusterpb.NodeImage {
-	if a == nil || cmp.Or(cmp.Compare(a.GetTaggedAt(), b.GetTaggedAt()), cmp.Compare(a.GetDigest(), b.GetDigest())) < 0 {
+	if a == nil || image.Newer(b, a) {
 		return b
 	}
 	return a

@@ -2,12 +2,14 @@ package service
 
 import (
 	"context"
+	"fmt"
 	"iter"
 
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/image"
 	"github.com/muster/muster/proto/pod"
+	raftpb "github.com/muster/muster/proto/raft/v1"
 	"github.com/muster/muster/proto/spec"
 	"github.com/muster/muster/raftstore/state"
 )
@@ -42,6 +44,36 @@ func Resolve(
 		}
 	}
 	return resolved, nil
+}
+
+// availabilityChecker is an [Images] that can check whether nodes could obtain an image.
+type availabilityChecker interface {
+	CheckAvailable(ctx context.Context, s *state.State, ref, auth string) error
+}
+
+// CheckRollback rejects a rollback that would switch a service to an image that is no longer available.
+func CheckRollback(ctx context.Context, images Images, st *state.State, puts ...*raftpb.PutService) error {
+	checker, ok := images.(availabilityChecker)
+	if !ok {
+		return nil
+	}
+	for _, put := range puts {
+		live, _ := st.Service(put.GetId())
+		current := make(map[string]bool)
+		for name := range pod.Images(live.GetSpec().GetTask()) {
+			current[pod.Pinned(live.GetImages(), name)] = true
+		}
+		for name, auth := range imagesWithLogins(put.GetSpec()) {
+			ref := pod.Pinned(put.GetImages(), name)
+			if current[ref] {
+				continue
+			}
+			if err := checker.CheckAvailable(ctx, st, ref, auth); err != nil {
+				return fmt.Errorf("cannot roll back service %s: %w", put.GetSpec().GetName(), err)
+			}
+		}
+	}
+	return nil
 }
 
 // imagesWithLogins yields the images of a spec, each with the login for its registry.

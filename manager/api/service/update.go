@@ -156,7 +156,7 @@ func (s *Server) RollbackService(ctx context.Context, r *controlpb.RollbackServi
 		next.Spec, next.Images, next.Restarts, next.Files = earlier.GetSpec(), earlier.GetImages(), earlier.GetRestarts(), earlier.GetFiles()
 		to = earlier.GetNumber()
 		next.Rollback, next.Message = true, fmt.Sprintf("rollback to number %d requested by the user", to)
-		return nil
+		return CheckRollback(ctx, s.Images, s.Store.State(), next)
 	})
 	if err != nil {
 		return nil, err

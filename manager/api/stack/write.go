@@ -40,7 +40,11 @@ func (s *Server) RollbackStack(ctx context.Context, r *controlpb.RollbackStackRe
 		if to, err = stack.Earlier(record, r.GetTo(), st.ServiceByName); err != nil {
 			return nil, err
 		}
-		return plan.Rollback(ctx, st, r.GetStack(), to, r.GetOnDrift())
+		p, err := plan.Rollback(ctx, st, r.GetStack(), to, r.GetOnDrift())
+		if err != nil {
+			return nil, err
+		}
+		return p, service.CheckRollback(ctx, s.Images, st, p.Change.GetChangeStack().GetServices()...)
 	})
 	if err != nil {
 		return nil, err

@@ -7,6 +7,7 @@ import (
 	"strconv"
 
 	"github.com/muster/muster/manager/api/once"
+	"github.com/muster/muster/manager/api/service"
 	"github.com/muster/muster/manager/api/stack/plan"
 	"github.com/muster/muster/manager/authz"
 	"github.com/muster/muster/manager/resolver"
@@ -19,7 +20,8 @@ import (
 type Server struct {
 	kubepb.UnimplementedKubeServiceServer
 
-	Store once.Store
+	Store  once.Store
+	Images service.Images
 }
 
 // WriteDocuments changes documents (stored Kubernetes objects) and the muster objects that they translate to. All
@@ -28,6 +30,9 @@ func (s *Server) WriteDocuments(ctx context.Context, r *kubepb.WriteDocumentsReq
 	resp := &kubepb.WriteDocumentsResponse{}
 	decide := authz.WithTagCheck(ctx, func(st *state.State) (change *raftpb.Change, err error) {
 		change, resp.Warnings, err = plan.Documents(st, resolver.Stored, r)
+		if err == nil && r.GetUndo() {
+			err = service.CheckRollback(ctx, s.Images, st, change.GetChangeStack().GetServices()...)
+		}
 		return change, err
 	})
 	respond := func(st *state.State, index string) (_ *kubepb.WriteDocumentsResponse, err error) {

@@ -21,7 +21,6 @@ import (
 	"github.com/muster/muster/proto/format"
 	"github.com/muster/muster/proto/id"
 	kubepb "github.com/muster/muster/proto/kube/v1"
-	"github.com/muster/muster/proto/pod"
 	raftpb "github.com/muster/muster/proto/raft/v1"
 	"github.com/muster/muster/proto/spec"
 	"github.com/muster/muster/proto/stack"
@@ -86,7 +85,8 @@ func (p partial) planDocuments() error {
 		}
 	}
 	for _, d := range p.write.GetPut() {
-		p.change.Documents = append(p.change.Documents, &clusterpb.Document{Resource: d.GetResource(), Name: d.GetName(), Content: d.GetContent()})
+		old, _ := state.Document(p.before, state.DocumentID(p.write.GetStack(), d))
+		p.change.Documents = append(p.change.Documents, &clusterpb.Document{Resource: d.GetResource(), Name: d.GetName(), Content: d.GetContent(), Images: old.GetImages()})
 	}
 	for _, d := range p.write.GetDelete() {
 		p.change.DeletedDocuments = append(p.change.DeletedDocuments, state.DocumentID(p.write.GetStack(), d))
@@ -300,6 +300,7 @@ func (p partial) planWorkload(want *clusterpb.DeclaredService) error {
 		Id: cmp.Or(live.GetId(), id.New()), Version: live.GetVersion(), Spec: next, Restarts: live.GetRestarts(),
 		Images: p.pinImages(live, next), Files: p.rolledFiles(live),
 	}
+	p.recordImages(put)
 	if paused := slices.Contains(p.write.GetPaused(), k.name); paused != live.GetPausedToZero() {
 		p.change.Paused[put.GetId()] = paused
 	}
@@ -338,20 +339,6 @@ func (p partial) rolledFiles(live *clusterpb.Service) (files []*clusterpb.Resolv
 		}
 	}
 	return files
-}
-
-// pinImages pins the images that were loaded or built in the cluster. Nodes pull all other images by name. Pins
-// change only if the tasks are replaced anyway.
-func (p partial) pinImages(live *clusterpb.Service, next *clusterpb.ServiceSpec) (images []*clusterpb.ResolvedImage) {
-	if live != nil && spec.SameButPlacement(live.GetSpec().GetTask(), next.GetTask(), live.GetImages(), live.GetImages()) {
-		return live.GetImages()
-	}
-	for name := range pod.Images(next.GetTask()) {
-		if found, ok := p.stored(p.before, name); ok && pod.Resolved(images, name) == nil {
-			images = append(images, found)
-		}
-	}
-	return images
 }
 
 func (p partial) planBalancer(want *clusterpb.BalancerSpec) error {

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 
 	jsonpatch "github.com/evanphx/json-patch/v5"
@@ -63,6 +64,24 @@ func (e *edit) patch(live, into runtime.Object) error {
 	}
 	e.warn(warnings...)
 	return nil
+}
+
+// replacesTemplate reports whether the request is a patch that replaces the entire pod template. Kubernetes has no
+// rollback call: "kubectl rollout undo" and similar tools send such a patch.
+func (e *edit) replacesTemplate() bool {
+	switch e.patchType {
+	case types.JSONPatchType:
+		type operation struct{ Op, Path string }
+		var patch []operation
+		return json.Unmarshal(e.data, &patch) == nil && slices.Contains(patch, operation{"replace", "/spec/template"})
+	case types.StrategicMergePatchType:
+		var patch struct {
+			Spec struct{ Template map[string]json.RawMessage }
+		}
+		return json.Unmarshal(e.data, &patch) == nil && string(patch.Spec.Template["$patch"]) == `"replace"`
+	default:
+		return false
+	}
 }
 
 func applyJSONPatch(object, data []byte) ([]byte, error) {

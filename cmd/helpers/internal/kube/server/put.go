@@ -88,7 +88,7 @@ func (s *Server) put(ctx context.Context, r *request) error {
 	if _, err := newEncoder(r); err != nil {
 		return err
 	}
-	t := &transaction{server: s, resource: r.resource, key: r.key(), dryRun: len(e.DryRun) > 0, warn: r.warn}
+	t := &transaction{server: s, resource: r.resource, key: r.key(), dryRun: len(e.DryRun) > 0, warn: r.warn, replacesTemplate: e.replacesTemplate()}
 	if r.verb != verbUpdate { // the body of an update usually contains the server's defaults
 		t.submitted = e.data
 	}

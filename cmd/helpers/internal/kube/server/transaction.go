@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"reflect"
+	"strings"
 	"time"
 
 	"github.com/containerd/errdefs"
@@ -34,6 +35,8 @@ type transaction struct {
 	warn     func(...string)
 	// submitted is the value for [translate.Write.Submitted].
 	submitted []byte
+	// replacesTemplate is the value for [translate.Write.ReplacesTemplate].
+	replacesTemplate bool
 
 	index uint64
 	// entry and live are the object as users read it. live is a private copy, in the API version that documents store.
@@ -113,14 +116,14 @@ func (t *transaction) commit(ctx context.Context, write translate.Write) (*cache
 	}
 	var plan translate.Result
 	var errs field.ErrorList
-	write.Now, write.Submitted = time.Now(), t.submitted
+	write.Now, write.Submitted, write.ReplacesTemplate = time.Now(), t.submitted, t.replacesTemplate
 	// The state may be newer than t.index. If the namespace has changed in between, the leader reports a conflict.
 	t.server.cache.Read(func(state cache.Snapshot) { plan, errs = translate.Plan(state.State, write) })
 	if len(errs) > 0 {
 		return nil, invalid(write.Object, errs)
 	}
 	plan.Request.Index, plan.Request.DryRun, t.sent = t.index, t.dryRun, true
-	written, err := t.server.store.WriteDocuments(ctx, plan.Request)
+	written, err := t.send(ctx, plan.Request)
 	if isRejection(err) {
 		return nil, invalidTranslation(write.Object, err)
 	}
@@ -139,6 +142,20 @@ func (t *transaction) commit(ctx context.Context, write translate.Write) (*cache
 		return entry, nil
 	}
 	return t.preview(plan.Object, written)
+}
+
+// send sends a write to the leader. During an upgrade, a leader of release eb4b120e rejects the fields about revisions,
+// so send repeats the write without them.
+func (t *transaction) send(ctx context.Context, r *kubepb.WriteDocumentsRequest) (*kubepb.WriteDocumentsResponse, error) {
+	written, err := t.server.store.WriteDocuments(ctx, r)
+	if len(r.GetRevisions()) == 0 || !errdefs.IsInvalidArgument(err) || !strings.Contains(err.Error(), "unknown to this version") {
+		return written, err
+	}
+	if r.GetUndo() {
+		t.warn("the leader has not been upgraded, and cannot restore the revision's image digests: pods get the images that have these names now")
+	}
+	r.Revisions, r.Undo = nil, false
+	return t.server.store.WriteDocuments(ctx, r)
 }
 
 // checkPausedTemplate authorizes a new template of a paused Deployment with a dry run of its rollout. The write itself

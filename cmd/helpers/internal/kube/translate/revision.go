@@ -75,6 +75,7 @@ func revise[T kinds.Object](p *planner, w workload, name string, limit *int32, c
 		}
 	}
 	if i := slices.IndexFunc(old, func(r T) bool { return r.GetName() == name }); i >= 0 {
+		p.request.Undo = p.replacesTemplate
 		revision, old = kinds.Copy(old[i]), slices.Delete(old, i, i+1)
 	} else {
 		revision = generate(p, create(), w.object, name)
@@ -135,6 +136,23 @@ func (p *planner) reviseController(w workload, limit *int32) {
 	})
 	revision.Revision = number
 	p.store(revision)
+}
+
+// declareRevision names the revision that a workload's service runs, if its kind has revisions. The leader stores the
+// service's images with the revision.
+func declareRevision(p *planner, w workload) {
+	var current kinds.Object
+	if sets := owned[*appsv1.ReplicaSet](p.objects, w.object); len(sets) > 0 {
+		current = sets[len(sets)-1]
+	} else if revisions := owned[*appsv1.ControllerRevision](p.objects, w.object); len(revisions) > 0 {
+		current = revisions[len(revisions)-1]
+	} else {
+		return
+	}
+	if p.request.Revisions == nil {
+		p.request.Revisions = make(map[string]string)
+	}
+	p.request.Revisions[w.service()] = kinds.Of(current).Plural + "/" + current.GetName()
 }
 
 // templatePatch returns the strategic merge patch that restores a template. "kubectl rollout undo" compares the patch

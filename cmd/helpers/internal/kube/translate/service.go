@@ -76,6 +76,7 @@ func (p *planner) declareService(w workload, written bool, r *verdict.Report) {
 		p.request.Paused = append(p.request.Paused, s.GetName())
 	}
 	p.declareFiles(w, pod)
+	declareRevision(p, w)
 }
 
 func validate(s *clusterpb.DeclaredService) error {

@@ -40,6 +40,9 @@ type Write struct {
 	Object kinds.Object
 	// Delete deletes the object and its dependents instead of storing it.
 	Delete bool
+	// ReplacesTemplate is set for a patch that replaces the entire pod template. If the result is the template of an
+	// existing revision, the write is an undo.
+	ReplacesTemplate bool
 	// Now is the creation time of generated objects.
 	Now time.Time
 	// Submitted is the manifest or the patch as its author wrote it, if known. It affects only warnings.
@@ -72,7 +75,7 @@ func Plan(s State, w Write) (Result, field.ErrorList) {
 		namespace = w.Object.GetName()
 	}
 	p := &planner{
-		now: w.Now, submitted: w.Submitted, request: &kubepb.WriteDocumentsRequest{Stack: namespace},
+		now: w.Now, submitted: w.Submitted, replacesTemplate: w.ReplacesTemplate, request: &kubepb.WriteDocumentsRequest{Stack: namespace},
 		objects: objects.New(namespace, s.Objects(namespace)), services: make(map[string]*clusterpb.Service),
 	}
 	for _, svc := range s.Services(namespace) {
@@ -97,8 +100,9 @@ func Plan(s State, w Write) (Result, field.ErrorList) {
 
 // planner builds the request of one write.
 type planner struct {
-	now       time.Time
-	submitted []byte
+	now              time.Time
+	submitted        []byte
+	replacesTemplate bool
 	// objects includes the changes that request already contains.
 	objects *objects.Set
 	// services are the existing services, by name.

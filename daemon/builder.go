@@ -8,7 +8,6 @@ import (
 
 	"github.com/muster/muster/daemon/internal/builder"
 	"github.com/muster/muster/internal/buildconfig"
-	"github.com/muster/muster/proto/image"
 	"github.com/muster/muster/worker/executor/containerd"
 	"github.com/muster/muster/worker/images"
 )
@@ -30,12 +29,5 @@ func (r *runtime) newBuilder() *builder.Service {
 
 // addBuiltImage tags the result of a build with the given names, and waits until services can use the names.
 func (r *runtime) addBuiltImage(ctx context.Context, target ocispec.Descriptor, names []string, pushed bool) error {
-	if err := images.AddBuilt(ctx, r.images, target, names, pushed); err != nil || pushed {
-		return err
-	}
-	for _, name := range names {
-		ref, _ := image.Parse(name) // checked by AddBuilt
-		r.awaitImage(ctx, ref.Name(), target.Digest.String())
-	}
-	return nil
+	return images.AddBuilt(ctx, r.images, target, names, pushed)
 }

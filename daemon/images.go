@@ -12,7 +12,7 @@ import (
 // connectImages sets the remaining fields of the image service. They cannot be set earlier, because some need the node,
 // and the node is created after the image store.
 func (r *runtime) connectImages(n *node.Node) {
-	r.awaitImage = func(ctx context.Context, name, digest string) { node.AwaitImage(ctx, n, name, digest) }
+	r.imageTags.Node = n
 	s := &r.imageService
 	s.Store, s.Events, s.Registries = r.images, &r.events, &resolver.Resolver{HostsDir: r.cfg.HostsDir}
 	s.Standalone = r.engine.List

@@ -21,6 +21,7 @@ import (
 	"github.com/muster/muster/daemon/internal/imageservice"
 	"github.com/muster/muster/daemon/internal/nodeevents"
 	"github.com/muster/muster/daemon/internal/standalone"
+	"github.com/muster/muster/daemon/node"
 	"github.com/muster/muster/ingress"
 	"github.com/muster/muster/ingress/wireguard"
 	"github.com/muster/muster/internal/apparmor"
@@ -79,8 +80,8 @@ type runtime struct {
 	fetch         files.Fetch // fetches secrets and configs from managers
 	// wake requests a replica from the managers for services that have waiting connections.
 	wake func(ctx context.Context, serviceIDs []string) error
-	// awaitImage waits until the cluster resolves a name to an image that this node has just stored.
-	awaitImage func(ctx context.Context, name, digest string)
+	// imageTags connects the image store to the cluster's records of tags.
+	imageTags node.ImageTags
 	// key is this node's WireGuard key. encryption runs userspace WireGuard if the kernel has no
 	// support for it.
 	key        wireguard.Key
@@ -129,7 +130,7 @@ func newRuntime(ctx context.Context, cfg Config, sock, dockerSock *socket, peers
 	}
 	r.images = images.New(images.Config{
 		Client: r.client, Namespace: containerd.Namespace, CertsDir: cfg.HostsDir, Fetcher: peers, Log: log.With("part", "images"),
-		Observer: &r.imageService.Node, RegistryStall: cfg.RegistryStall,
+		Observer: &r.imageService.Node, Cluster: &r.imageTags, RegistryStall: cfg.RegistryStall,
 	})
 	r.builder = r.newBuilder()
 	return r, r.initEngine(ctx)

@@ -18,4 +18,5 @@ func (r *runtime) register(s grpc.ServiceRegistrar) {
 	standalonepb.RegisterRootFSServiceServer(s, containerio.RootFS{Containers: r.containers, Images: r.images})
 	standalonepb.RegisterStorageServiceServer(s, storage.Server{Disk: r.disk()})
 	standalonepb.RegisterBuildServiceServer(s, r.builder)
+	standalonepb.RegisterImageHoldServiceServer(s, &r.imageService)
 }

@@ -11,6 +11,8 @@ import (
 	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/cli/internal/delegate"
 	"github.com/muster/muster/convert/compose"
+	"github.com/muster/muster/proto/call"
+	standalonepb "github.com/muster/muster/proto/standalone/v1"
 )
 
 // buildImages runs "muster compose build" on the files. stdin is the content of the file "-".
@@ -21,6 +23,22 @@ func buildImages(ctx context.Context, env *command.Env, files *compose.Options, 
 	err := delegate.Compose.Run(ctx, env, delegate.Streams{In: bytes.NewReader(stdin), Out: env.Err, Err: env.Err}, args...)
 	if _, failed := errors.AsType[*command.StatusError](err); failed {
 		return cmp.Or(ctx.Err(), errors.New("the build failed; the stack was not changed"))
+	}
+	return err
+}
+
+// holdImages keeps pruning from removing the images until ctx is done. Until the deploy, no service refers to them.
+func holdImages(ctx context.Context, env *command.Env, names []string) error {
+	node, err := command.Client(env, standalonepb.NewImageHoldServiceClient)()
+	if err != nil {
+		return err
+	}
+	stream, err := node.HoldImages(ctx, &standalonepb.HoldImagesRequest{Names: names})
+	if err == nil {
+		_, err = stream.Recv()
+	}
+	if call.IsUnknownMethod(err) { // an older daemon
+		return nil
 	}
 	return err
 }

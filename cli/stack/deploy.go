@@ -1,6 +1,8 @@
 package stack
 
 import (
+	"context"
+
 	"github.com/spf13/cobra"
 
 	"github.com/muster/muster/cli/command"
@@ -28,7 +30,9 @@ func newDeployCommand(env *command.Env) *cobra.Command {
 			if from.build && opts.plan {
 				return command.Misusef("--plan makes no changes and cannot build images: omit --build")
 			}
-			loaded, err := from.load(cmd.Context(), env, args[0])
+			ctx, releaseImages := context.WithCancel(cmd.Context())
+			defer releaseImages()
+			loaded, err := from.load(ctx, env, args[0])
 			if err != nil {
 				return err
 			}

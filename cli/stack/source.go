@@ -80,7 +80,7 @@ func (s *source) addFlags(env *command.Env, cmd *cobra.Command) {
 		controlpb.ResolveImages_RESOLVE_IMAGES_ALWAYS, controlpb.ResolveImages_RESOLVE_IMAGES_CHANGED, controlpb.ResolveImages_RESOLVE_IMAGES_NEVER)
 }
 
-// load translates the files and, with --build, builds their images.
+// load translates the files and, with --build, builds their images and protects them until ctx is done.
 func (s *source) load(ctx context.Context, env *command.Env, name string) (*compose.Stack, error) {
 	var stdin bytes.Buffer // a copy of standard input, which the build must read again
 	s.files.Name, s.files.Stdin = name, io.TeeReader(env.In, &stdin)
@@ -95,6 +95,10 @@ func (s *source) load(ctx context.Context, env *command.Env, name string) (*comp
 	if s.resolve != controlpb.ResolveImages_RESOLVE_IMAGES_ALWAYS {
 		env.Warn("a rebuilt image with an unchanged name is rolled out only with --resolve-image always")
 	}
+	if err := holdImages(ctx, env, slices.Sorted(maps.Values(loaded.Built))); err != nil {
+		return nil, err
+	}
+	loaded.Built = nil // errors must not recommend --build
 	return loaded, buildImages(ctx, env, s.files, stdin.Bytes())
 }
 

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/muster/muster/manager/resolver"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/image"
 	"github.com/muster/muster/raftstore/state"
@@ -13,6 +14,29 @@ import (
 
 // imageReportTimeout limits the wait for an image report. A cluster without a leader must not block local work.
 const imageReportTimeout = 3 * time.Second
+
+// ImageTags gives the image store access to the tags in a manager's copy of the state. On other nodes it does nothing.
+type ImageTags struct{ Node *Node }
+
+// LastTaggedAt returns [resolver.LastTaggedAt], or 0.
+func (t *ImageTags) LastTaggedAt(name string) int64 {
+	m := t.Node.member.Load()
+	if m == nil || m.store == nil {
+		return 0
+	}
+	return resolver.LastTaggedAt(m.store.State(), name)
+}
+
+// AwaitTags calls [AwaitImage] for each image that has a tag, with one timeout for all.
+func (t *ImageTags) AwaitTags(ctx context.Context, tagged []*clusterpb.NodeImage) {
+	ctx, cancel := context.WithTimeout(ctx, imageReportTimeout)
+	defer cancel()
+	for _, i := range tagged {
+		if name := image.TagOf(i); name != "" {
+			AwaitImage(ctx, t.Node, name, i.GetDigest())
+		}
+	}
+}
 
 // AwaitImage waits until the cluster's state shows that this node has an image under the full name. A service deployed
 // before then would get the image that previously had this name. Only managers resolve names, so other nodes do not
@@ -31,7 +55,9 @@ func AwaitImage(ctx context.Context, n *Node, name, digest string) {
 		return strings.TrimSuffix(i.GetName(), "@"+digest) == name && i.GetDigest() == digest && image.Given(i)
 	}
 	for {
-		if node, _ := m.store.State().Node(self); slices.ContainsFunc(node.GetImages(), isImage) {
+		st := m.store.State()
+		resolved, _ := resolver.Stored(st, name) // the node may already have reported the image under a superseded tag
+		if node, _ := st.Node(self); slices.ContainsFunc(node.GetImages(), isImage) && strings.HasSuffix(resolved.GetPinned(), "@"+digest) {
 			return
 		}
 		select {

@@ -102,7 +102,7 @@ func PullPlatform(ctx context.Context, s *Store, name, platform, auth string, pr
 			_, err = selectVariant(ctx, s.cfg.Client.ContentStore(), record, platform)
 		}
 		if err == nil {
-			_, err = s.records().bind(ctx, r, record.Target, taggedNow())
+			_, err = s.records().bind(ctx, r, record.Target, orderTag(s, r, taggedNow()))
 		} else if record.CreatedAt.After(started) { // do not keep an unusable image
 			err = errors.Join(err, s.records().drop(context.WithoutCancel(ctx), nil, record))
 		}

@@ -155,7 +155,7 @@ func (s *Store) bindAll(ctx context.Context, action string, list []archiveEntry)
 		if isDangling(record) {
 			record, err = s.records().keep(ctx, a.target)
 		} else {
-			record, err = s.records().bind(ctx, a.ref, a.target, addAuthor(ctx, loadedNow()))
+			record, err = s.records().bind(ctx, a.ref, a.target, addAuthor(ctx, orderTag(s, a.ref, loadedNow())))
 		}
 		if err != nil {
 			return nil, err
@@ -165,6 +165,7 @@ func (s *Store) bindAll(ctx context.Context, action string, list []archiveEntry)
 		described.Name = publicName(record)
 		loaded = append(loaded, described)
 	}
+	publishTags(ctx, s, loaded)
 	return loaded, nil
 }
 

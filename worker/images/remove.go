@@ -71,7 +71,7 @@ func removeRecords(ctx context.Context, s *Store, records []images.Image, name s
 		}
 		err = cmp.Or(err, r.check(force))
 		if err == nil && !force {
-			err = r.checkRemovable(ctx, users)
+			err = cmp.Or(s.holds.check(r.selected), r.checkRemovable(ctx, users))
 		}
 		if err == nil {
 			err = s.remove(ctx, r, resp)

@@ -68,7 +68,9 @@ type Config struct {
 	RegistryStall time.Duration
 	// Observer connects the store to the rest of the node; may be nil.
 	Observer Observer
-	Log      *slog.Logger
+	// Cluster orders this node's tags with those of other nodes; may be nil.
+	Cluster Cluster
+	Log     *slog.Logger
 }
 
 // Observer provides the node's standalone containers, and receives the store's events.
@@ -90,6 +92,7 @@ type Store struct {
 	imageManager *imageManager
 	registries   registryhosts.Client
 	recordLocks  locker.Locker
+	holds        holds
 
 	mu sync.Mutex
 	// ready caches unpacked images by digest.

@@ -19,12 +19,14 @@ import (
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/image"
 	"github.com/muster/muster/proto/page"
+	standalonepb "github.com/muster/muster/proto/standalone/v1"
 	"github.com/muster/muster/worker/images"
 )
 
-// Server implements ImageService.
+// Server implements ImageService and ImageHoldService.
 type Server struct {
 	controlpb.UnimplementedImageServiceServer
+	standalonepb.UnimplementedImageHoldServiceServer
 	Node
 	Store      *images.Store
 	Users      images.Users
@@ -82,6 +84,18 @@ func (s *Server) RemoveImage(ctx context.Context, r *controlpb.RemoveImageReques
 		return images.RemoveUntagged(s.restrict(ctx), s.Store, r.GetImage(), s.Users)
 	}
 	return s.Store.Remove(s.restrict(ctx), r.GetImage(), r.GetForce(), s.Users)
+}
+
+// HoldImages protects tags from pruning until the caller cancels the call.
+func (s *Server) HoldImages(r *standalonepb.HoldImagesRequest, stream standalonepb.ImageHoldService_HoldImagesServer) error {
+	if err := images.Hold(s.restrict(stream.Context()), s.Store, r.GetNames()); err != nil {
+		return err
+	}
+	if err := stream.Send(&standalonepb.HoldImagesResponse{}); err != nil {
+		return err
+	}
+	<-stream.Context().Done()
+	return nil
 }
 
 // PullImage fetches an image from its registry.

@@ -59,7 +59,7 @@ func (b *backend) suspect() bool {
 	return at != nil && time.Since(*at) < suspectPeriod
 }
 
-// dialError is a failure to connect. The task has received no part of the request.
+// dialError is a failure to connect. The task may have received the request on an earlier connection.
 type dialError struct{ error }
 
 func (e dialError) Unwrap() error { return e.error }
@@ -92,12 +92,14 @@ func (b *backend) newTransport(h2c bool) *http.Transport {
 	protocols.SetHTTP1(!h2c)
 	protocols.SetHTTP2(!h2c)
 	protocols.SetUnencryptedHTTP2(h2c)
-	return &http.Transport{
+	t := &http.Transport{
 		Protocols: protocols, DialContext: b.dial, DisableCompression: true,
 		MaxIdleConnsPerHost: maxIdlePerBackend, IdleConnTimeout: backendIdleTimeout,
 		MaxResponseHeaderBytes: maxResponseHeader, ExpectContinueTimeout: time.Second, TLSHandshakeTimeout: headerTimeout,
 		TLSClientConfig: &tls.Config{InsecureSkipVerify: true}, //nolint:gosec // tasks have no names that a CA could certify
 	}
+	limitDeliveries(t)
+	return t
 }
 
 func (b *backend) dial(ctx context.Context, network, addr string) (net.Conn, error) {

@@ -68,9 +68,10 @@ func rooted(path string) string {
 	return path
 }
 
-// RoundTrip implements http.RoundTripper. It tries another task only if it could not connect, because no task has seen
-// the request in that case.
+// RoundTrip implements http.RoundTripper. It tries another task only if it could not connect, and has not written the
+// request to any connection.
 func (x *exchange) RoundTrip(r *http.Request) (*http.Response, error) {
+	r, deliveries := countDeliveries(r)
 	var tried []*backend
 	var failure error
 	for len(tried) < maxAttempts {
@@ -80,7 +81,7 @@ func (x *exchange) RoundTrip(r *http.Request) (*http.Response, error) {
 		}
 		x.backend = b
 		response, err := b.roundTrip(r)
-		if _, notSent := errors.AsType[dialError](err); !notSent || r.Context().Err() != nil || x.body.started() {
+		if _, unreachable := errors.AsType[dialError](err); !unreachable || deliveries.Load() > 0 || r.Context().Err() != nil || x.body.started() {
 			return response, err
 		}
 		tried, failure = append(tried, b), err

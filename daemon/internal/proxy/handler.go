@@ -76,7 +76,7 @@ func (x *exchange) serve() {
 		x.reject(http.StatusBadRequest, "the path is ambiguous: servers could resolve it to another route")
 	case x.route == nil:
 		x.reject(http.StatusNotFound, "no route matches this host and path")
-	case !x.route.allows(x.client):
+	case !x.route.allows(x.client), x.reachesRestricted(t):
 		x.reject(http.StatusForbidden, "this client address is not allowed")
 	case r.TLS == nil && x.route.spec.GetTls() != clusterpb.Route_TLS_OFF && !x.route.spec.GetNoRedirect():
 		// Redirect with status 308, which preserves the method and the body.

@@ -30,6 +30,7 @@ type route struct {
 	service  string
 	onDemand bool
 	allow    []netip.Prefix
+	segments []string // of the folded path
 	backends []*backend
 	*counters
 }
@@ -45,6 +46,7 @@ type counters struct {
 // newRoute converts a route from the managers. previous is its earlier version, or nil.
 func newRoute(m *dispatchpb.MeshRoute, previous *route) *route {
 	r := &route{routeKey: keyOf(m), spec: m.GetRoute(), service: m.GetName(), onDemand: m.GetOnDemand()}
+	r.segments = fold(r.path).segments
 	for _, s := range r.spec.GetAllow() {
 		prefix, _ := netip.ParsePrefix(s) // an invalid prefix contains no address
 		r.allow = append(r.allow, prefix)

@@ -48,8 +48,11 @@ func (s *Store) contents() string { return filepath.Join(s.dir, "contents") }
 
 func (s *Store) tasks() string { return filepath.Join(s.dir, "tasks") }
 
+// Dir returns a task's directory on the tmpfs. If the task has files, it exists from Fetch until Release.
+func (s *Store) Dir(taskID string) string { return filepath.Join(s.tasks(), taskID) }
+
 func (s *Store) at(taskID string, n int) string {
-	return filepath.Join(s.tasks(), taskID, strconv.Itoa(n))
+	return filepath.Join(s.Dir(taskID), strconv.Itoa(n))
 }
 
 func (s *Store) link(taskID string, n int) string { return s.at(taskID, n) + ".content" }
@@ -224,7 +227,7 @@ func (s *Store) Environment(t *clusterpb.Task, node template.Node) (env []string
 func (s *Store) Release(taskID string) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if err := os.RemoveAll(filepath.Join(s.tasks(), taskID)); err != nil {
+	if err := os.RemoveAll(s.Dir(taskID)); err != nil {
 		return err
 	}
 	contents, err := os.ReadDir(s.contents())

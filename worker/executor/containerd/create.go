@@ -12,6 +12,7 @@ import (
 	"github.com/muster/muster/internal/cgroup"
 	"github.com/muster/muster/proto/pod"
 	"github.com/muster/muster/worker/executor/userns"
+	"github.com/muster/muster/worker/internal/withhold"
 )
 
 // createProcess creates the shim, the cgroups and the process of a container. The process is paused before its first
@@ -32,7 +33,9 @@ func createProcess(ctx context.Context, x *Executor, req *tasks.CreateTaskReques
 		return fmt.Errorf("build runc options: %w", err)
 	}
 	scoped := cgroup.IsScope(ociSpec)
-	req.Options, err = typeurl.MarshalAnyToProto(&options.Options{Root: runcRoot(x), IoUid: root, IoGid: root, SystemdCgroup: scoped})
+	req.Options, err = typeurl.MarshalAnyToProto(&options.Options{
+		BinaryName: withhold.Runtime(x.cfg.Files.Dir(id)), Root: runcRoot(x), IoUid: root, IoGid: root, SystemdCgroup: scoped,
+	})
 	if err != nil {
 		return fmt.Errorf("build runc options: %w", err)
 	}

@@ -145,6 +145,9 @@ func (x *Executor) create(ctx context.Context, t *clusterpb.Task, node template.
 	if err := apparmor.Ensure(ociSpec.Process.ApparmorProfile); err != nil { // a failure here rejects the task
 		return err
 	}
+	if err := withholdSecrets(x, t, img, ociSpec); err != nil {
+		return err
+	}
 	raw, err := typeurl.MarshalAny(ociSpec)
 	if err != nil {
 		return fmt.Errorf("encode OCI spec: %w", err)

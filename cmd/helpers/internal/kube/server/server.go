@@ -73,6 +73,7 @@ func (s *Server) Run(ctx context.Context) {
 	var wg sync.WaitGroup
 	wg.Go(func() { s.cache.Follow(ctx, s.store) })
 	wg.Go(func() { janitor{s}.run(ctx) })
+	wg.Go(func() { janitor{s}.restoreRestrictions(ctx) })
 	wg.Wait()
 }
 

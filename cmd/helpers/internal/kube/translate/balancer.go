@@ -27,24 +27,23 @@ func (p *planner) routingBefore(obj kinds.Object) *network.Routing {
 }
 
 // updateBalancers adds the changed balancers and certificates to the request. It compares the namespace's routing with
-// the routing from before the write. If the written object is a Service, its balancer is always added.
+// the routing from before the write.
 func (p *planner) updateBalancers(before *network.Routing, written kinds.Object) {
 	if before == nil {
 		return
 	}
 	after := network.Route(p.objects)
-	_, isService := written.(*corev1.Service)
-	changed := objects.Select(p.objects, func(svc *corev1.Service) bool {
-		return isService && svc.Name == written.GetName() ||
-			!slices.EqualFunc(before.Routes[svc.Name], after.Routes[svc.Name], func(a, b *clusterpb.Route) bool { return proto.Equal(a, b) })
-	})
-	for _, svc := range changed {
-		b := network.Balancer(svc, after.Routes[svc.Name])
-		p.report.Check(field.NewPath("spec"), spec.ValidateBalancer(b))
-		p.request.Balancers = append(p.request.Balancers, b)
+	used := make(map[string]bool) // the certificates of the declared routes
+	for _, name := range changedBalancers(before, after, written) {
+		updateBalancer(p, name, after.Routes[name])
+		for _, route := range after.Routes[name] {
+			used[route.GetSecret()] = true
+		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(after.Certificates)) {
-		if f := after.Certificates[name]; !bytes.Equal(f.GetContent(), before.Certificates[name].GetContent()) {
+		// Release eb4b120e stored neither the routes without a backend nor their certificates.
+		mayBeMissing := used[name] && len(before.Unserved) > 0
+		if f := after.Certificates[name]; mayBeMissing || !bytes.Equal(f.GetContent(), before.Certificates[name].GetContent()) {
 			p.declared().Files = append(p.declared().Files, f)
 		}
 	}
@@ -53,4 +52,34 @@ func (p *planner) updateBalancers(before *network.Routing, written kinds.Object)
 			p.remove(clusterpb.ObjectRef_KIND_SECRET, name)
 		}
 	}
+}
+
+// changedBalancers returns the sorted names of the balancers whose routes differ. It always includes the balancer of a
+// written Service, and the balancers of a written Ingress's routes without a backend.
+func changedBalancers(before, after *network.Routing, written kinds.Object) (changed []string) {
+	if _, isService := written.(*corev1.Service); isService {
+		changed = append(changed, written.GetName())
+	}
+	_, isIngress := written.(*networkingv1.Ingress)
+	for _, name := range slices.AppendSeq(slices.Collect(maps.Keys(before.Routes)), maps.Keys(after.Routes)) {
+		same := slices.EqualFunc(before.Routes[name], after.Routes[name], func(a, b *clusterpb.Route) bool { return proto.Equal(a, b) })
+		if !same || isIngress && slices.Contains(after.Unserved[name], written.GetName()) {
+			changed = append(changed, name)
+		}
+	}
+	slices.Sort(changed)
+	return slices.Compact(changed)
+}
+
+// updateBalancer declares a balancer, or removes it if it has neither a Service nor routes.
+func updateBalancer(p *planner, name string, routes []*clusterpb.Route) {
+	b := network.Placeholder(p.objects.Namespace, name, routes)
+	if svc := objects.Get[*corev1.Service](p.objects, name); svc != nil {
+		b = network.Balancer(svc, routes)
+	} else if len(routes) == 0 {
+		p.remove(clusterpb.ObjectRef_KIND_BALANCER, name)
+		return
+	}
+	p.report.Check(field.NewPath("spec"), spec.ValidateBalancer(b))
+	p.request.Balancers = append(p.request.Balancers, b)
 }

@@ -115,6 +115,7 @@ type planner struct {
 func (p *planner) put(obj kinds.Object) kinds.Object {
 	old := p.objects.Stored(obj)
 	verdict.Check(obj, &p.report)
+	network.CheckRestrictions(obj, old, &p.report)
 	p.checkObject(obj, old)
 	if len(p.report.Errors) > 0 {
 		return nil
@@ -140,6 +141,10 @@ func (p *planner) checkObject(obj, old kinds.Object) {
 	switch obj := obj.(type) {
 	case *corev1.Namespace:
 		p.report.Check(field.NewPath("metadata", "name"), stack.ValidateName(obj.Name))
+		const enforce = "pod-security.kubernetes.io/enforce"
+		if level := obj.Labels[enforce]; level != "" && level != "privileged" {
+			p.report.Warn(field.NewPath("metadata", "labels").Key(enforce), `ignored: a user's role determines which pods are admitted ("muster user")`)
+		}
 	case *corev1.ServiceAccount:
 		p.report.Warnings = append(p.report.Warnings, "a ServiceAccount is stored but grants nothing: pods get no token, and only its imagePullSecrets apply")
 	case *rbacv1.Role, *rbacv1.RoleBinding, *rbacv1.ClusterRole, *rbacv1.ClusterRoleBinding:

@@ -113,7 +113,7 @@ func (s *State) renderDocument(key Key) []kinds.Object {
 	case *corev1.Namespace:
 		list = append(list, s.namespaceObjects(obj)...)
 	}
-	return list
+	return append(list, restrictionEvents(stored)...)
 }
 
 // Preview returns a shallow copy of obj with the status and the live values that it would have if it were stored. For a

@@ -9,6 +9,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation/field"
 
 	"github.com/muster/muster/cmd/helpers/internal/kube/translate/verdict"
+	"github.com/muster/muster/internal/kubeaccess"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
@@ -24,18 +25,19 @@ func options(ingress *networkingv1.Ingress, r *verdict.Report) *clusterpb.Route 
 	route := &clusterpb.Route{}
 	for _, key := range slices.Sorted(maps.Keys(ingress.Annotations)) {
 		path, value := field.NewPath("metadata", "annotations").Key(key), ingress.Annotations[key]
-		domain, name, _ := strings.Cut(key, "/")
+		earlier := route.GetAllow()
 		known, valid := setOption(route, key, value)
 		switch {
 		case known && valid != "":
 			r.Reject(path, "use %s", valid)
-		case known, key == "kubernetes.io/ingress.class" && value == verdict.IngressClass, !isControllerDomain(domain) && key != "kubernetes.io/ingress.class":
+		case len(earlier) > 0 && !slices.Equal(earlier, route.GetAllow()):
+			r.Reject(path, "another annotation has a different allow list: remove one of them")
+		case known, key == "kubernetes.io/ingress.class" && value == verdict.IngressClass:
 		case (key == rewriteTarget || key == nginxPrefix+"use-regex") && onlyStripsPrefixes(ingress):
 		case strings.HasPrefix(key, ownPrefix):
 			r.Reject(path, "unknown annotation: use tls, redirect, sticky, allow, protocol or strip-path")
-		case strings.HasPrefix(name, "auth-"), name == "denylist-source-range":
-			r.Reject(path, "not supported, and ignoring it would expose the backend: restrict access in the application, or with %sallow", ownPrefix)
-		default:
+		case kubeaccess.IsDescriptive(key):
+		default: // CheckRestrictions rejects it unless it is harmless or waived
 			r.Warn(path, "ignored: it configures another ingress controller")
 		}
 	}
@@ -67,10 +69,6 @@ func onlyStripsPrefixes(ingress *networkingv1.Ingress) bool {
 			return !ok
 		})
 	})
-}
-
-func isControllerDomain(domain string) bool {
-	return slices.ContainsFunc([]string{"ingress", "nginx", "traefik", "haproxy", "konghq", "contour"}, func(word string) bool { return strings.Contains(domain, word) })
 }
 
 // setOption applies an annotation. If its value is invalid, valid describes the allowed values.

@@ -36,13 +36,13 @@ func CheckService(svc, old *corev1.Service, r *verdict.Report) {
 
 // Balancer translates a Service.
 func Balancer(svc *corev1.Service, routes []*clusterpb.Route) *clusterpb.BalancerSpec {
-	b := &clusterpb.BalancerSpec{Stack: svc.Namespace, Name: svc.Name, Network: kubename.Network}
+	b := &clusterpb.BalancerSpec{Stack: svc.Namespace, Name: svc.Name, Network: kubename.Network, Routes: routes}
 	if svc.Spec.Type == corev1.ServiceTypeExternalName {
 		b.ExternalName = svc.Spec.ExternalName
 		return b
 	}
 	b.Headless, b.IncludeUnready = svc.Spec.ClusterIP == corev1.ClusterIPNone, svc.Spec.PublishNotReadyAddresses
-	b.Sticky, b.Routes = svc.Spec.SessionAffinity == corev1.ServiceAffinityClientIP, routes
+	b.Sticky = svc.Spec.SessionAffinity == corev1.ServiceAffinityClientIP
 	if len(svc.Spec.Selector) > 0 {
 		b.Selector = names.Selector(&metav1.LabelSelector{MatchLabels: svc.Spec.Selector}, nil)
 	}
@@ -56,6 +56,11 @@ func Balancer(svc *corev1.Service, routes []*clusterpb.Route) *clusterpb.Balance
 		b.Ports = append(b.Ports, out)
 	}
 	return b
+}
+
+// Placeholder returns the balancer for the routes to a Service that does not exist. It has no address and no endpoints.
+func Placeholder(namespace, name string, routes []*clusterpb.Route) *clusterpb.BalancerSpec {
+	return &clusterpb.BalancerSpec{Stack: namespace, Name: name, Network: kubename.Network, Headless: true, Routes: routes}
 }
 
 // published returns the node port, followed by the port of a load balancer. Every node acts as the load balancer.

@@ -26,10 +26,14 @@ type Routing struct {
 	Routes map[string][]*clusterpb.Route
 	// Certificates are the secrets that the routes use, by name.
 	Certificates map[string]*clusterpb.DeclaredFile
+	// Unserved has the names of the Services with a route that only restricts a path, because the Service or its port is
+	// missing. Each maps to the names of the Ingresses of those routes.
+	Unserved map[string][]string
 }
 
 // rule is one path of an Ingress. Its route has neither a port nor a certificate.
 type rule struct {
+	ingress string
 	route   *clusterpb.Route
 	backend *networkingv1.IngressServiceBackend
 	path    *field.Path
@@ -48,7 +52,7 @@ func rules(ingress *networkingv1.Ingress, r *verdict.Report) (list []rule) {
 			r.Reject(path.Child("path"), "regular expressions are not supported: use a prefix, and %sstrip-path to remove it", ownPrefix)
 		}
 		route.Path = spec.RoutePath(route)
-		list = append(list, rule{route, backend, path, fallback})
+		list = append(list, rule{ingress.Name, route, backend, path, fallback})
 	}
 	hosts := ingress.Spec.Rules
 	if len(hosts) == 0 {
@@ -103,8 +107,11 @@ func CheckIngress(ingress *networkingv1.Ingress, set *objects.Set, r *verdict.Re
 	}
 }
 
-// servicePort returns the port that a backend refers to, or nil.
+// servicePort returns the port that a backend refers to, or nil. svc may be nil.
 func servicePort(svc *corev1.Service, ref networkingv1.ServiceBackendPort) *corev1.ServicePort {
+	if svc == nil {
+		return nil
+	}
 	i := slices.IndexFunc(svc.Spec.Ports, func(p corev1.ServicePort) bool {
 		return podspec.Protocol(p.Protocol) == clusterpb.Port_PROTOCOL_TCP && (p.Port == ref.Number || ref.Name != "" && p.Name == ref.Name)
 	})
@@ -114,9 +121,12 @@ func servicePort(svc *corev1.Service, ref networkingv1.ServiceBackendPort) *core
 	return &svc.Spec.Ports[i]
 }
 
-// Route translates the Ingresses of a namespace. A path is not served while its Service or port is missing.
+// Route translates the Ingresses of a namespace. A path is not served while its Service or port is missing. If
+// it has an allow list, it still gets a route, because its requests would otherwise match a shorter, open path.
 func Route(set *objects.Set) *Routing {
-	out := &Routing{Routes: make(map[string][]*clusterpb.Route), Certificates: make(map[string]*clusterpb.DeclaredFile)}
+	out := &Routing{
+		Routes: make(map[string][]*clusterpb.Route), Certificates: make(map[string]*clusterpb.DeclaredFile), Unserved: make(map[string][]string),
+	}
 	var all, fallbacks []rule
 	sources := make(map[string]certificateSource) // by host; a host has one certificate
 	for _, ingress := range objects.List[*networkingv1.Ingress](set) {
@@ -137,9 +147,8 @@ func Route(set *objects.Set) *Routing {
 		if taken[name] {
 			continue
 		}
-		if taken[name] = true; svc != nil {
-			out.add(r, svc, sources[r.route.GetHost()])
-		}
+		taken[name] = true
+		out.add(r, svc, sources[r.route.GetHost()])
 	}
 	return out
 }
@@ -147,7 +156,11 @@ func Route(set *objects.Set) *Routing {
 func (out *Routing) add(r rule, svc *corev1.Service, source certificateSource) {
 	p, route := servicePort(svc, r.backend.Port), r.route
 	if p == nil {
-		return
+		if len(route.GetAllow()) == 0 {
+			return
+		}
+		p = &corev1.ServicePort{Port: unusedPort(svc, r.backend.Port.Number)}
+		out.Unserved[r.backend.Name] = append(out.Unserved[r.backend.Name], r.ingress)
 	}
 	route.Port, route.Tls = uint32(p.Port), cmp.Or(source.mode, clusterpb.Route_TLS_OFF)
 	if p.AppProtocol != nil {
@@ -157,7 +170,16 @@ func (out *Routing) add(r rule, svc *corev1.Service, source certificateSource) {
 		route.Secret = source.secret.GetSpec().GetName()
 		out.Certificates[route.GetSecret()] = source.secret
 	}
-	out.Routes[svc.Name] = append(out.Routes[svc.Name], route)
+	out.Routes[r.backend.Name] = append(out.Routes[r.backend.Name], route)
+}
+
+// unusedPort returns a port for which a Service has no endpoints. preferred is 0 if the backend names its port.
+func unusedPort(svc *corev1.Service, preferred int32) int32 {
+	number := max(preferred, 1)
+	for servicePort(svc, networkingv1.ServiceBackendPort{Number: number}) != nil {
+		number++
+	}
+	return number
 }
 
 // certificateSource is the origin of a host's certificate. The zero value means plain HTTP.

@@ -1,0 +1,39 @@
+package server
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	kubepb "github.com/muster/muster/proto/kube/v1"
+)
+
+// TestIngressOfAnEarlierRelease starts with an Ingress that has an unenforced login, and an allow list without a route.
+func TestIngressOfAnEarlierRelease(t *testing.T) {
+	run(t, func(c apiClient) {
+		const ingress, listEvents = "/apis/networking.k8s.io/v1/namespaces/default/ingresses/old", "GET /api/v1/namespaces/default/events"
+		c.daemon.commit(&kubepb.FollowDocumentsResponse{Documents: []*clusterpb.Document{{
+			Id: "default/ingresses/old", Stack: "default", Resource: "ingresses", Name: "old", Version: 1,
+			Content: []byte(`{"apiVersion":"networking.k8s.io/v1","kind":"Ingress","metadata":{"name":"old","namespace":"default","uid":"1",
+				"annotations":{"konghq.com/plugins":"key-auth","muster.ingress.kubernetes.io/allow":"10.0.0.0/8"}},
+				"spec":{"defaultBackend":{"service":{"name":"web","port":{"number":80}}}}}`),
+		}}})
+		index := c.daemon.index
+		time.Sleep(time.Minute)
+		if writes := c.daemon.index - index; writes != 1 {
+			t.Errorf("the missing route caused %d writes", writes)
+		}
+		c.expect(listEvents, "", 200, "RestrictionNotEnforced", "konghq.com/plugins")
+		c.expect("POST /api/v1/namespaces/default/services", `{"metadata":{"name":"web"},"spec":{"ports":[{"port":80}]}}`, 201)
+		labeled := c.expect("PATCH "+ingress, `{"metadata":{"labels":{"a":"b"}}}`, 200)
+		if warnings := strings.Join(labeled.Header().Values("Warning"), "\n"); !strings.Contains(warnings, "not enforced") {
+			t.Errorf("warnings: %s", warnings)
+		}
+		c.expect("PATCH "+ingress, `{"spec":{"rules":[{"host":"new.test"}]}}`, 422)
+		c.expect("PATCH "+ingress, `{"metadata":{"annotations":{"konghq.com/plugins":"jwt"}}}`, 422)
+		c.expect("PATCH "+ingress, `{"metadata":{"annotations":{"muster.kubernetes.io/ignore":"konghq.com/plugins"}}}`, 200)
+		c.expect(listEvents, "", 200, "!RestrictionNotEnforced")
+		c.expect("PATCH "+ingress, `{"metadata":{"annotations":{"muster.kubernetes.io/ignore":null}}}`, 422)
+	})
+}

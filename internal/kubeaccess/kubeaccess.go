@@ -1,0 +1,106 @@
+// Package kubeaccess finds the settings of an Ingress or a Service that may restrict access, but that muster does not
+// enforce. The Kubernetes API rejects them, and the managers report the stored objects that have them. The package
+// reads JSON, because the managers do not link the Kubernetes types.
+package kubeaccess
+
+import (
+	"encoding/json"
+	"fmt"
+	"maps"
+	"net/netip"
+	"slices"
+	"strings"
+)
+
+// Waiver is the annotation that lists the settings to ignore, separated by commas.
+const Waiver = "muster.kubernetes.io/ignore"
+
+// Setting is an annotation or a field of the spec.
+type Setting struct {
+	// Name is the annotation's key, or a path such as "spec.ingressClassName".
+	Name  string
+	Value string
+}
+
+// object has the relevant fields of both kinds.
+type object struct {
+	Metadata struct{ Annotations map[string]string }
+	Spec     struct {
+		IngressClassName string
+		Rules            []struct{ Host string }
+		TLS              []tlsEntry
+
+		Type, LoadBalancerClass, LoadBalancerIP string
+	}
+}
+
+type tlsEntry struct{ Hosts []string }
+
+// Covers reports whether a resource, such as "ingresses", can have unenforced settings.
+func Covers(resource string) bool { return resource == "ingresses" || resource == "services" }
+
+// Unenforced returns the settings of a document that are neither applied, known to be harmless nor waived. A malformed
+// document has none, because it is never translated.
+func Unenforced(resource string, content []byte) (list []Setting) {
+	var o object
+	if !Covers(resource) || json.Unmarshal(content, &o) != nil {
+		return nil
+	}
+	if class := o.Spec.IngressClassName; !o.isPublicClass(class) {
+		list = append(list, Setting{"spec.ingressClassName", class})
+	}
+	if class := o.Spec.LoadBalancerClass; class != "" {
+		list = append(list, Setting{"spec.loadBalancerClass", class})
+	}
+	if addr, err := netip.ParseAddr(o.Spec.LoadBalancerIP); err == nil && o.isLoadBalancer() && !isPublic(addr) {
+		list = append(list, Setting{"spec.loadBalancerIP", o.Spec.LoadBalancerIP})
+	}
+	isSafe := o.isSafeOnIngress
+	if resource == "services" {
+		isSafe = o.isSafeOnService
+	}
+	for _, key := range slices.Sorted(maps.Keys(o.Metadata.Annotations)) {
+		if value := o.Metadata.Annotations[key]; !IsDescriptive(key) && !isSafe(key, value) {
+			list = append(list, Setting{key, value})
+		}
+	}
+	waived := strings.Fields(strings.ReplaceAll(o.Metadata.Annotations[Waiver], ",", " "))
+	return slices.DeleteFunc(list, func(s Setting) bool { return slices.Contains(waived, s.Name) })
+}
+
+// Remedy returns the advice for an unenforced setting of a resource.
+func Remedy(resource string, s Setting) string {
+	native := "the annotation muster.ingress.kubernetes.io/allow"
+	if resource == "services" {
+		native = "loadBalancerSourceRanges"
+	}
+	return fmt.Sprintf("remove it and restrict access in the application or with %s, or list %q in the annotation %s to serve without it", native, s.Name, Waiver)
+}
+
+func (o *object) isLoadBalancer() bool { return o.Spec.Type == "LoadBalancer" }
+
+func isPublic(addr netip.Addr) bool {
+	shared := netip.MustParsePrefix("100.64.0.0/10") // RFC 6598, used by VPNs
+	return addr.IsGlobalUnicast() && !addr.IsPrivate() && !shared.Contains(addr)
+}
+
+// isHTTPSOnly reports whether muster redirects the plain HTTP requests for every host of an Ingress.
+func (o *object) isHTTPSOnly() bool {
+	a := o.Metadata.Annotations
+	if a["muster.ingress.kubernetes.io/redirect"] == "false" || a["nginx.ingress.kubernetes.io/ssl-redirect"] == "false" {
+		return false
+	}
+	for _, rule := range o.Spec.Rules {
+		if !o.hasTLS(rule.Host) {
+			return false
+		}
+	}
+	return len(o.Spec.Rules) > 0 || o.hasTLS("")
+}
+
+func (o *object) hasTLS(host string) bool {
+	_, parent, _ := strings.Cut(host, ".")
+	return o.Metadata.Annotations["muster.ingress.kubernetes.io/tls"] != "" || slices.ContainsFunc(o.Spec.TLS, func(e tlsEntry) bool {
+		return len(e.Hosts) == 0 || slices.Contains(e.Hosts, host) || slices.Contains(e.Hosts, "*."+parent)
+	})
+}

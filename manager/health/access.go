@@ -1,0 +1,30 @@
+package health
+
+import (
+	"fmt"
+
+	"github.com/muster/muster/internal/kubeaccess"
+	"github.com/muster/muster/internal/text"
+	quorumpb "github.com/muster/muster/proto/quorum/v1"
+	"github.com/muster/muster/raftstore/state"
+)
+
+// checkAccess reports the Kubernetes objects that an earlier release accepted with a restriction that is not enforced.
+func (a *assessment) checkAccess() {
+	const check, maxReported = quorumpb.Problem_CHECK_ACCESS, 20
+	var messages []string
+	for stack := range state.Stacks(a.state) {
+		for d := range state.Documents(a.state, stack.GetId()) {
+			for _, s := range kubeaccess.Unenforced(d.GetResource(), d.GetContent()) {
+				messages = append(messages, fmt.Sprintf("%s in namespace %s is served without %q, which may restrict access: %s",
+					text.Quote(d.GetResource()+"/"+d.GetName()), d.GetStack(), s.Name, kubeaccess.Remedy(d.GetResource(), s)))
+			}
+		}
+	}
+	for _, message := range messages[:min(len(messages), maxReported)] {
+		a.warnf(check, "", "%s", message)
+	}
+	if more := len(messages) - maxReported; more > 0 {
+		a.warnf(check, "", `%d more restrictions are not enforced: see "kubectl get events --all-namespaces"`, more)
+	}
+}

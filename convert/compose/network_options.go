@@ -54,6 +54,8 @@ func setDockerOption(n *clusterpb.NetworkSpec, v value, name string, option valu
 		requireDefault(option.Text() == "0.0.0.0", "the ports would be open on all addresses; write the address in each entry of ports")
 	case "bridge.gateway_mode_ipv4", "bridge.gateway_mode_ipv6":
 		requireDefault(n.GetInternal() || option.Text() == "nat", `tasks are always behind NAT; publish ports, or set "internal: true"`)
+	case "bridge.inhibit_ipv4":
+		requireDefault(n.GetInternal() || !get(option, flags.Bool), `tasks would have a gateway; remove it, or set "internal: true"`)
 	default:
 		option.Warnf("ignored: muster has no such network option; remove it")
 	}

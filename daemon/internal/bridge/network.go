@@ -115,6 +115,19 @@ func (n *network) setOption(key, value string) (want string) {
 	return ""
 }
 
+// checkRestrictions rejects the options with which Docker separates a network from the host's addresses. It is not part
+// of parseNetwork, because stored networks may have these options.
+func checkRestrictions(spec *standalonepb.BridgeSpec) error {
+	for key, value := range spec.GetOptions() {
+		name, _ := strings.CutPrefix(key, "com.docker.network.bridge.")
+		enabled, _ := strconv.ParseBool(value)
+		if name == "inhibit_ipv4" && enabled || strings.HasPrefix(name, "gateway_mode_") && (value == "isolated" || value == "routed") {
+			return invalid("option %s=%s is not supported: remove it to let containers reach the host and publish ports on its addresses", key, value)
+		}
+	}
+	return nil
+}
+
 // parseAddr parses an address and normalizes it for comparison.
 func parseAddr(text string) (netip.Addr, error) {
 	a, err := netip.ParseAddr(text)

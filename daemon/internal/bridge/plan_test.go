@@ -58,6 +58,8 @@ func TestPlanNetwork(t *testing.T) {
 		"invalid ip-range":              one(&standalonepb.Subnet{Subnet: "10.1.0.0/24", Range: "10.1.0.0/16"}),
 		"invalid auxiliary address":     one(&standalonepb.Subnet{Subnet: "10.1.0.0/24", Reserved: map[string]string{"a": "10.2.0.1"}}),
 		"a number from 68":              option(optionMTU, "1"),
+		"isolated is not supported":     option("com.docker.network.bridge.gateway_mode_ipv4", "isolated"),
+		"true is not supported":         option("com.docker.network.bridge.inhibit_ipv4", "true"),
 		"true or false":                 option(optionICC, "maybe"),
 		"use an IP address":             option(optionHostIP, "eth0"),
 		"does not start with mt":        option(optionDevice, "mt0"),

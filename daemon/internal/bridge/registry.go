@@ -125,6 +125,9 @@ func (r *registry) find(ref string) (*network, error) {
 // plan returns a network whose subnets and device conflict with nothing. It does not store the network.
 // If the ID exists, the result is a replacement for that network.
 func (r *registry) plan(networkID string, spec *standalonepb.BridgeSpec, foreign []claim) (*network, error) {
+	if err := checkRestrictions(spec); err != nil && r.byID[networkID] == nil {
+		return nil, err
+	}
 	record := &standalonepb.Bridge{Id: networkID, CreatedAt: timestamppb.Now(), Spec: spec}
 	claims := slices.Clone(foreign)
 	for _, other := range r.sorted() {

@@ -27,7 +27,11 @@ func newConnectCommand(env *command.Env) *cobra.Command {
 				return err
 			}
 			networks := catalog.NewNetworks(conn)
-			if id := networks.StandaloneID(cmd.Context(), r.GetTask()); id != "" {
+			id, err := networks.FindStandalone(cmd.Context(), r.GetTask())
+			if err != nil {
+				return err
+			}
+			if id != "" {
 				return networks.Connect(cmd.Context(), id, &standalonepb.EndpointSpec{Network: r.GetNetwork(), Aliases: r.GetAliases(), Addresses: r.GetAddresses()})
 			}
 			_, err = controlpb.NewNetworkServiceClient(conn).ConnectTask(cmd.Context(), r)

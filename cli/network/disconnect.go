@@ -26,7 +26,11 @@ func newDisconnectCommand(env *command.Env) *cobra.Command {
 				return err
 			}
 			networks := catalog.NewNetworks(conn)
-			if id := networks.StandaloneID(cmd.Context(), r.GetTask()); id != "" {
+			id, err := networks.FindStandalone(cmd.Context(), r.GetTask())
+			if err != nil {
+				return err
+			}
+			if id != "" {
 				return networks.Disconnect(cmd.Context(), id, r.GetNetwork())
 			}
 			_, err = controlpb.NewNetworkServiceClient(conn).DisconnectTask(cmd.Context(), r)

@@ -27,14 +27,18 @@ func newRemoveCommand(env *command.Env) *cobra.Command {
 	return noun.Remove[catalog.Networks]{
 		Connect: command.Client(env, catalog.NewNetworks),
 		Remove: func(ctx context.Context, networks catalog.Networks, name string) ([]string, error) {
-			if n, err := networks.Get(ctx, name); err == nil && n.ID() == network.Ingress {
+			n, err := networks.Get(ctx, name)
+			if err != nil && !errdefs.IsNotFound(err) && !errdefs.IsPermissionDenied(err) {
+				return nil, err
+			}
+			if err == nil && n.ID() == network.Ingress {
 				fmt.Fprintf(env.Err, "Network %s is the ingress network. Ports cannot be published until you create a new one:\n"+
 					"  muster network create --ingress %[1]s\n", command.Printable(name))
 				if !env.Confirmed(ctx, "Remove it?") {
 					return nil, fmt.Errorf("network %s was not removed", name)
 				}
 			}
-			err := networks.Remove(ctx, name)
+			err = networks.Remove(ctx, name)
 			if force && errdefs.IsNotFound(err) {
 				return nil, nil
 			}

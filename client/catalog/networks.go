@@ -94,8 +94,8 @@ func (s Networks) List(ctx context.Context) ([]Network, error) {
 // Get resolves an ID, a name or an ID prefix. If a bridge and a network of the cluster have the same name, Get
 // returns the bridge.
 func (s Networks) Get(ctx context.Context, ref string) (Network, error) {
-	if b, err := s.bridge(ctx, ref); err == nil && b.is(ref) {
-		return b, nil
+	if b, err := s.bridge(ctx, ref); lookupFailed(err) || err == nil && b.is(ref) {
+		return b, err
 	}
 	n, err := s.GetInCluster(ctx, ref)
 	if !errdefs.IsNotFound(err) {
@@ -218,16 +218,31 @@ func (s Networks) Remove(ctx context.Context, ref string) error {
 	return nil
 }
 
-// StandaloneID returns the ID of the standalone container that ref identifies, or "" if there is none.
-func (s Networks) StandaloneID(ctx context.Context, ref string) string {
-	if r, _ := s.containers.LocateContainer(ctx, &containerspb.LocateContainerRequest{Name: ref}); id.IsStandalone(r.GetContainerId()) {
-		return r.GetContainerId()
+// lookupFailed reports whether a lookup on the node leaves open whether an object has exactly that name. An ambiguous
+// prefix is an invalid argument.
+func lookupFailed(err error) bool {
+	return err != nil && !absent(err) && !errdefs.IsInvalidArgument(err)
+}
+
+// FindStandalone returns the ID of the standalone container that ref identifies, or "" if there is none.
+func (s Networks) FindStandalone(ctx context.Context, ref string) (string, error) {
+	r, err := s.containers.LocateContainer(ctx, &containerspb.LocateContainerRequest{Name: ref})
+	if lookupFailed(err) || id.IsStandalone(r.GetContainerId()) {
+		return r.GetContainerId(), err
 	}
-	return ""
+	return "", nil
+}
+
+// StandaloneID is like FindStandalone, but also returns "" if the lookup fails.
+//
+// Deprecated: use [Networks.FindStandalone].
+func (s Networks) StandaloneID(ctx context.Context, ref string) string {
+	found, _ := s.FindStandalone(ctx, ref)
+	return found
 }
 
 // NoContainer converts a "no cluster" error to NotFound, and returns any other error unchanged. Use it when the
-// caller has tried ref twice without success: first as a standalone container with StandaloneID, and then as a
+// caller has tried ref twice without success: first as a standalone container with FindStandalone, and then as a
 // task.
 func NoContainer(err error, ref string) error {
 	if call.IsNoCluster(err) {

@@ -194,3 +194,11 @@ func TestNameBeatsPrefixOfBridge(t *testing.T) {
 		}
 	}
 }
+
+// TestFailedLookupRemovesNothing checks that a network of the cluster is not removed in place of a bridge.
+func TestFailedLookupRemovesNothing(t *testing.T) {
+	d := &daemon{errNode: errdefs.ErrUnavailable, network: &clusterpb.Network{Id: id.New(), Spec: &clusterpb.NetworkSpec{Name: "app"}}}
+	if err := d.networks().Remove(t.Context(), "app"); !errdefs.IsUnavailable(err) || d.network == nil {
+		t.Errorf("got %v, and the cluster has the network %v", err, d.network)
+	}
+}

@@ -3,6 +3,7 @@
 package delegate_test
 
 import (
+	"cmp"
 	"context"
 	"os"
 	"path/filepath"
@@ -13,6 +14,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/muster/muster/cli/clitest"
+	"github.com/muster/muster/proto/call"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	containerspb "github.com/muster/muster/proto/containers/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
@@ -95,8 +97,11 @@ func TestCompletionPassesThrough(t *testing.T) {
 type node struct {
 	containerspb.UnimplementedContainerServiceServer
 	controlpb.UnimplementedServiceServiceServer
+	controlpb.UnimplementedTaskServiceServer
 	nodepb.UnimplementedLocalServiceServer
 	state nodepb.GetStatusResponse_State
+	// errService and errTask replace NotFound.
+	errService, errTask error
 }
 
 func (n node) serve(t *testing.T) clitest.Daemon {
@@ -104,6 +109,7 @@ func (n node) serve(t *testing.T) clitest.Daemon {
 	return clitest.Serve(t, func(r grpc.ServiceRegistrar) {
 		containerspb.RegisterContainerServiceServer(r, n)
 		controlpb.RegisterServiceServiceServer(r, n)
+		controlpb.RegisterTaskServiceServer(r, n)
 		nodepb.RegisterLocalServiceServer(r, n)
 	})
 }
@@ -115,11 +121,15 @@ func (node) LocateContainer(_ context.Context, r *containerspb.LocateContainerRe
 	return nil, errdefs.ErrNotFound
 }
 
-func (node) GetService(_ context.Context, r *controlpb.GetServiceRequest) (*controlpb.GetServiceResponse, error) {
+func (n node) GetService(_ context.Context, r *controlpb.GetServiceRequest) (*controlpb.GetServiceResponse, error) {
 	if name := map[string]string{"web": "web", "ab": "web", "both": "both"}[r.GetService()]; name != "" {
 		return &controlpb.GetServiceResponse{Service: &clusterpb.Service{Spec: &clusterpb.ServiceSpec{Name: name}}}, nil
 	}
-	return nil, errdefs.ErrNotFound
+	return nil, cmp.Or[error](n.errService, errdefs.ErrNotFound)
+}
+
+func (n node) GetTask(context.Context, *controlpb.GetTaskRequest) (*controlpb.GetTaskResponse, error) {
+	return nil, cmp.Or[error](n.errTask, errdefs.ErrNotFound)
 }
 
 func (n node) GetStatus(context.Context, *nodepb.GetStatusRequest) (*nodepb.GetStatusResponse, error) {
@@ -164,6 +174,23 @@ func TestSharedCommands(t *testing.T) {
 	r := member.Run(t, "kill", "web", "box")
 	if r.Status != 2 || r.Out != "" || !strings.Contains(r.Err, `"box" is a standalone container and "web" is a task or service`) {
 		t.Errorf("kill with both kinds: %+v", r)
+	}
+}
+
+func TestFailedLookupDoesNotSelectTheContainer(t *testing.T) {
+	installHelpers(t, `echo "$*"`)
+	for _, n := range []node{{errService: errdefs.ErrInternal}, {errTask: errdefs.ErrInternal}, {errService: call.ErrLocked()}} {
+		daemon := n.serve(t)
+		if r := daemon.Run(t, "kill", "box"); r.Status == 0 || r.Out != "" || !strings.Contains(r.Err, "muster container kill") {
+			t.Errorf("kill: %+v", r)
+		}
+		if r := daemon.Run(t, "logs", "box"); r.Status != 0 {
+			t.Errorf("logs: %+v", r)
+		}
+	}
+	onWorker := call.ErrOnWorker("m1", errdefs.ErrFailedPrecondition)
+	if r := (node{errService: onWorker, errTask: onWorker}).serve(t).Run(t, "kill", "box"); r.Status != 0 {
+		t.Errorf("on a worker: %+v", r)
 	}
 }
 

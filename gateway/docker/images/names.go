@@ -39,13 +39,16 @@ func (a api) remove(ctx context.Context, c *rest.Call) error {
 // checkRemoval rejects the removal of only some of an image's platforms, because the node can only remove all platforms
 // together.
 func (a api) checkRemoval(ctx context.Context, c *rest.Call) error {
-	d, _ := client.DescribeImage(ctx, a.node, c.Name) // on an error, let the removal itself succeed or fail
-	if len(d.Names) == 0 {
+	wanted, _ := platforms.ParseAll(platformsOf(c)) // already checked
+	if len(wanted) == 0 {
 		return nil
 	}
-	wanted, _ := platforms.ParseAll(platformsOf(c)) // already checked
+	d, err := client.DescribeImage(ctx, a.node, c.Name)
+	if err != nil || len(d.Names) == 0 {
+		return rest.Missing(err, "image", c.Name)
+	}
 	for _, m := range manifests(d.Names[0]) {
-		if len(wanted) > 0 && m.Available && m.ImageData != nil && !platforms.Any(wanted...).Match(m.ImageData.Platform) {
+		if m.Available && m.ImageData != nil && !platforms.Any(wanted...).Match(m.ImageData.Platform) {
 			return rest.Invalidf("image %s is also stored for %s, and its platforms can only be removed together", c.Name, platforms.Format(m.ImageData.Platform))
 		}
 	}

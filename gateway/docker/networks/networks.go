@@ -83,7 +83,11 @@ func (a api) connect(ctx context.Context, c *rest.Call) error {
 	if err := c.Decode(&body); err != nil {
 		return err
 	}
-	if id := a.networks.StandaloneID(ctx, body.Container); id != "" {
+	id, err := a.networks.FindStandalone(ctx, body.Container)
+	if err != nil {
+		return err
+	}
+	if id != "" {
 		if err := a.networks.Connect(ctx, id, runspec.Endpoint(c.Name, body.EndpointConfig)); err != nil {
 			return rest.Missing(err, "network", c.Name)
 		}
@@ -105,7 +109,11 @@ func (a api) disconnect(ctx context.Context, c *rest.Call) error {
 	if err := c.Decode(&body); err != nil {
 		return err
 	}
-	if id := a.networks.StandaloneID(ctx, body.Container); id != "" {
+	id, err := a.networks.FindStandalone(ctx, body.Container)
+	if err != nil {
+		return err
+	}
+	if id != "" {
 		if err := a.networks.Disconnect(ctx, id, c.Name); err != nil {
 			return err
 		}

@@ -125,8 +125,11 @@ func planDeploy(ctx context.Context, r *ui.Request, form url.Values) (*controlpb
 	if err != nil {
 		return nil, nil, err
 	}
-	// Ignore the error, because the stack may not exist yet. The dry run reports any other error.
-	live, _ := stacks(r).GetStack(ctx, &controlpb.GetStackRequest{Stack: name, Objects: true})
+	live, err := stacks(r).GetStack(ctx, &controlpb.GetStackRequest{Stack: name, Objects: true})
+	// The stack may not exist yet, and the dry run reports a missing permission.
+	if err != nil && !errdefs.IsNotFound(err) && !errdefs.IsPermissionDenied(err) {
+		return nil, nil, err
+	}
 	if live != nil {
 		keepUnedited(ctx, name, request.GetObjects(), live.GetObjects())
 	}

@@ -73,8 +73,20 @@ func Newest(t testing.TB) Release {
 // broken upgrade.
 func Binary(t testing.TB, commit string) string {
 	t.Helper()
+	return build(t, "binary", commit)
+}
+
+// Programs is like [Binary], but returns a directory that also has the release's helper programs and container runtime.
+// Building them takes several times as long.
+func Programs(t testing.TB, commit string) string {
+	t.Helper()
+	return build(t, "programs", commit)
+}
+
+func build(t testing.TB, kind, commit string) string {
+	t.Helper()
 	var stderr strings.Builder
-	cmd := exec.CommandContext(t.Context(), filepath.Join(checkout.Dir(), "tools/release/released"), "binary", commit)
+	cmd := exec.CommandContext(t.Context(), filepath.Join(checkout.Dir(), "tools/release/released"), kind, commit)
 	cmd.Stderr = &stderr
 	out, err := cmd.Output()
 	if err != nil {

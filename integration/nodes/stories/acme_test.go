@@ -56,7 +56,7 @@ func TestCertificatesFromPebble(t *testing.T) {
 		return strings.Contains(n.MustMuster("node", "ls", "--format", "{{.Hostname}} {{.ManagerStatus}}"), n.Name+" Leader")
 	})
 	leader, survivor, other := f.Nodes[at], f.Nodes[(at+1)%3], f.Nodes[(at+2)%3]
-	ca := startPebble(t, f, program, map[string]netip.Addr{"flag.test.": survivor.Addr, "ingress.test.": other.Addr, "compose.test.": f.Clients[1].Addr})
+	ca := startPebble(t, f, program, 30*time.Second, map[string]netip.Addr{"flag.test.": survivor.Addr, "ingress.test.": other.Addr, "compose.test.": f.Clients[1].Addr})
 	relayTCP(t, &f.Clients[1].Namespace, ":443", netip.AddrPortFrom(other.Addr, 443).String(), func() {})
 	survivor.MustMuster("swarm", "update", "--acme-directory", "https://"+ca.host.Addr.String()+":14001/dir", "--acme-ca", ca.path("server.pem"), "--acme-email", "admin@example.org")
 	survivor.MustMuster("service", "create", "-q", "--name", "web", "--constraint", "node.hostname=="+other.Name, "--update-monitor", "1ms", "nginx:latest")
@@ -90,8 +90,8 @@ func TestCertificatesFromPebble(t *testing.T) {
 	}
 }
 
-// pebble is Let's Encrypt's test CA on a host outside the cluster. Its certificates are valid for 30 seconds. The
-// cluster cannot reach the CA from the first validation until the "resume" channel is closed.
+// pebble is Let's Encrypt's test CA on a host outside the cluster. The cluster cannot reach the CA from the first
+// validation until the "resume" channel is closed.
 type pebble struct {
 	host       *nodes.Client
 	dir        string
@@ -102,11 +102,12 @@ type pebble struct {
 
 func (p *pebble) path(name string) string { return filepath.Join(p.dir, name) }
 
-func startPebble(t *testing.T, f *fleet.Fleet, program string, records map[string]netip.Addr) *pebble {
+func startPebble(t *testing.T, f *fleet.Fleet, program string, validity time.Duration, records map[string]netip.Addr) *pebble {
 	t.Helper()
 	p := &pebble{host: f.Clients[0], dir: t.TempDir(), roots: x509.NewCertPool(), resume: make(chan struct{})}
 	config := fmt.Sprintf(`{"pebble": {"listenAddress": ":14000", "managementListenAddress": ":15000", "httpPort": 80, "tlsPort": 443, "keyAlgorithm": "ecdsa",
-		"certificate": %q, "privateKey": %q, "profiles": {"default": {"validityPeriod": 30}}, "retryAfter": {"authz": 1, "order": 1}}}`, p.path("server.pem"), p.path("server.key"))
+		"certificate": %q, "privateKey": %q, "profiles": {"default": {"validityPeriod": %.0f}}, "retryAfter": {"authz": 1, "order": 1}}}`,
+		p.path("server.pem"), p.path("server.key"), validity.Seconds())
 	log, err := os.Create(p.path("log"))
 	if err := errors.Join(err, os.WriteFile(p.path("config.json"), []byte(config), 0o600), p.writeServerCertificate()); err != nil {
 		t.Fatal(err)

@@ -15,6 +15,7 @@ import (
 	"github.com/muster/muster/integration/needs"
 	"github.com/muster/muster/integration/nodes"
 	"github.com/muster/muster/integration/nodes/fleet"
+	"github.com/muster/muster/integration/nodes/kubectl"
 	"github.com/muster/muster/integration/releases"
 )
 
@@ -29,6 +30,10 @@ type goldenContents struct {
 	// The State queries are replayed both on a cluster started from the state directories and on a cluster restored
 	// from the backup. The Nodes queries are replayed only on a cluster started from the state directories.
 	State, Nodes []goldenQuery
+	// Pages are the manager's responses for routes and standalone containers.
+	Pages []goldenPage
+	// The argument of a Kubernetes query is a path of the API.
+	Kubernetes []goldenQuery
 }
 
 type goldenQuery struct {
@@ -36,12 +41,12 @@ type goldenQuery struct {
 	Output []any
 }
 
-// goldenRack builds a manager, a worker and a spare node that run the muster in bin. Its addresses and
-// directories are fixed, because state directories contain both.
-func goldenRack(t *testing.T, bin string) *nodes.Rack {
+// goldenRack builds a manager, a worker and a spare node that run the muster in bin, and the other programs in
+// helpers. Its addresses and directories are fixed, because state directories contain both.
+func goldenRack(t *testing.T, bin, helpers string) *nodes.Rack {
 	t.Helper()
 	return nodes.Build(t, nodes.Config{
-		Nodes: 2, Spare: 1, Number: 254, Dir: "/tmp/mn254-golden", Bin: bin, Flags: []string{"--bin-dir", needs.Runtime(t, "muster")},
+		Nodes: 2, Spare: 1, Number: 254, Dir: "/tmp/mn254-golden", Bin: bin, Flags: []string{"--bin-dir", helpers, kubectl.Flag},
 	})
 }
 
@@ -55,7 +60,7 @@ func TestGolden(t *testing.T) {
 			if err := errors.Join(err, json.Unmarshal(data, &contents)); err != nil {
 				t.Fatal(err)
 			}
-			c := fleet.Of(goldenRack(t, binAt(t, contents.Stopped.Add(time.Minute))), t)
+			c := fleet.Of(goldenRack(t, binAt(t, contents.Stopped.Add(time.Minute)), needs.Runtime(t)), t)
 			manager, worker, spare := c.Nodes[0], c.Nodes[1], c.Spare[0]
 			for _, n := range c.Nodes {
 				mustRunAtRepoRoot(t, `tar --extract --xattrs --xattrs-include='*' --numeric-owner --file "$1" -C "$2"`, release.Golden(n.Name+".tar.gz"), n.StateDir())
@@ -67,12 +72,15 @@ func TestGolden(t *testing.T) {
 				t.Fatalf("unlock: %+v, %v", r, err)
 			}
 			awaitServing(c, contents)
+			checkPages(t, c, contents.Pages)
+			replayKubernetes(t, c, manager, contents.Kubernetes)
 			replay(t, "state directory", manager, slices.Concat(contents.State, contents.Nodes))
 			checkContexts(t, release, worker)
 
 			manager.MustMuster("swarm", "upgrade", "--finalize")
 			manager.MustMuster("service", "update", "-q", "--force", "web")
 			awaitServing(c, contents)
+			checkPages(t, c, contents.Pages)
 
 			worker.Kill()
 			manager.Kill()
@@ -81,6 +89,7 @@ func TestGolden(t *testing.T) {
 				"--identity-file", release.Golden("backup.key"), release.Golden("backup.age"))
 			awaitNewBackup(t, c, spare, contents.State)
 			replay(t, "backup", spare, contents.State)
+			replayKubernetes(t, c, spare, contents.Kubernetes)
 		})
 	}
 }
@@ -114,6 +123,9 @@ func binAt(t *testing.T, now time.Time) string {
 		t.Skipf("the golden state directories contain an amd64 image: %v", err)
 	}
 	if err != nil {
+		t.Fatal(err)
+	}
+	if err := os.Symlink(filepath.Join(needs.Runtime(t), "muster-container"), filepath.Join(dir, "muster-container")); err != nil {
 		t.Fatal(err)
 	}
 	return dir

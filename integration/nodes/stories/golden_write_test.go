@@ -10,8 +10,11 @@ import (
 	"testing"
 	"time"
 
+	"github.com/muster/muster/integration/checkout"
+	"github.com/muster/muster/integration/needs"
 	"github.com/muster/muster/integration/nodes"
 	"github.com/muster/muster/integration/nodes/fleet"
+	"github.com/muster/muster/integration/nodes/kubectl"
 	"github.com/muster/muster/integration/pack"
 	"github.com/muster/muster/integration/releases"
 	"github.com/muster/muster/manager/login/logintest"
@@ -60,6 +63,34 @@ muster user create --role viewer alice
 muster user create --role deployer,stack=shop bob
 muster user disable bob
 
+printf 'built,' >built
+printf 'FROM server:1\nCOPY built /built\n' >Dockerfile
+muster build -q -t built:1 .
+muster swarm update --acme-directory "$ACME" --acme-ca "$ACME_CA"
+muster secret create site-tls site.pem
+muster service create $quick --name site --constraint node.hostname==node2 --route acme.test --route internal.test,tls=internal \
+	--route secret.test,tls=site-tls --route internal.test/admin,tls=internal,allow=192.0.2.0/24 built:1 /built
+
+kubectl apply -f "$MANIFESTS"
+kubectl -n team rollout status deployment/app
+kubectl -n team rollout status statefulset/db
+muster cp file team_app.1:/data/file
+muster cp file team_db_sts.1:/data/file
+
+muster network create --driver bridge --scope local --subnet 10.30.0.0/24 lan
+muster run -d --name single --restart always --stop-timeout 0 --network lan -p 8113:80 -v notes:/notes -v /scratch built:1 \
+	/built /notes/file /scratch/file /file
+for dir in /notes /scratch ''; do muster container cp file single:$dir/file; done
+muster run --name exited --label team=shop server:1
+muster commit exited committed:1
+cat >local.yaml <<END
+services:
+  app: {image: "built:1", command: [/data/file], ports: ["8114:80"], volumes: ["data:/data"], restart: always}
+volumes: {data: {}}
+END
+muster compose -p local -f local.yaml up -d
+muster container cp file local-app-1:/data/file
+
 muster swarm update --snapshot-interval 1
 timeout 30 bash -c 'until compgen -G "$0/raft/snapshots/*/state.bin"; do sleep 0.1; done' "$STATE_DIR"
 muster swarm update --snapshot-interval 5000
@@ -71,6 +102,8 @@ muster service create $quick --name paused --depends-on migrate:completed server
 muster service pause --to-zero paused
 muster config create removed file
 muster config rm removed
+kubectl -n team set env deployment/app STAGE=2
+kubectl -n team rollout status deployment/app
 
 muster auth oidc set --issuer "$ISSUER" --client-id "$CLIENT_ID" --ca provider.pem
 muster auth oidc grant dev operator
@@ -91,7 +124,9 @@ muster swarm update --autolock
 // These are the commands whose output is recorded. goldenStateQueries shows only objects that a backup also
 // contains.
 const (
-	goldenStateQueries = `service inspect web agent pod migrate sweep yearly paused shop_app
+	goldenStateQueries = `service inspect web agent pod migrate sweep yearly paused shop_app site team_app team_db_sts
+		route ls --format {{.Host}}{{.Path}}:{{.Service}}:{{.Certificate}}
+		route ca
 		service history --format json web
 		service runs --format json yearly
 		network inspect back vault shop_default
@@ -111,15 +146,22 @@ const (
 		swarm unlock-key -q`
 	goldenNodeQueries = `service ps --no-trunc --format {{.ID}}:{{.Name}}:{{.Node}} web
 		service ps --no-trunc --format {{.ID}}:{{.Name}}:{{.DesiredState}} migrate sweep
-		inspect --type image server:1
+		inspect --type image server:1 built:1 committed:1
+		container inspect --format {{.Id|json}}{{.Config|json}}{{.HostConfig|json}}{{.Mounts|json}} single exited local-app-1
+		container logs --timestamps exited
+		network inspect --format {{.Name}}:{{.IPAM|json}} lan local_default
+		volume ls --quiet
 		service logs --timestamps web
 		service logs --timestamps yearly
 		events --no-follow --after 0 --filter type=service --format json
 		audit --filter method=CreateService --format json
 		info --format {{.Swarm.Cluster|json}}`
+	goldenKubernetesPaths = `/api/v1/namespaces/team /api/v1/namespaces/team/configmaps/settings /api/v1/namespaces/team/secrets
+		/api/v1/namespaces/team/services /api/v1/persistentvolumeclaims /apis/apps/v1/deployments /apis/apps/v1/statefulsets
+		/apis/batch/v1/cronjobs /apis/networking.k8s.io/v1/ingresses /apis/networking.k8s.io/v1/networkpolicies`
 )
 
-// TestWriteGolden is "make golden": the binary of the newest release writes the files that
+// TestWriteGolden is "make golden": the programs of the newest release write the files that
 // [TestGolden] opens.
 func TestWriteGolden(t *testing.T) {
 	if os.Getenv("MUSTER_WRITE_GOLDEN") != "1" {
@@ -129,39 +171,34 @@ func TestWriteGolden(t *testing.T) {
 	if _, err := os.Stat(release.Golden("")); err == nil {
 		t.Fatalf("release %s already has golden files, and they must not change", release.Name())
 	}
-	binary, work, out := releases.Binary(t, release.Commit), t.TempDir(), t.TempDir()
-	c := fleet.Make(goldenRack(t, filepath.Dir(binary)), t, 1)
+	bin, out := releases.Programs(t, release.Commit), t.TempDir()
+	c := fleet.Make(goldenRack(t, bin, bin), t, 1)
 	manager, worker := c.Nodes[0], c.Nodes[1]
 	c.LoadFile(goldenImage(t))
-
-	addr := netip.AddrPortFrom(worker.Addr, 8443).String()
-	listener, err := worker.Listen(t.Context(), addr)
-	if err != nil {
-		t.Fatal(err)
-	}
-	provider := logintest.New(t, listener, addr)
-	defer provider.Close()
-	if err := os.WriteFile(filepath.Join(work, "provider.pem"), provider.CA, 0o600); err != nil {
-		t.Fatal(err)
-	}
-	script := func(text string) {
-		t.Helper()
-		cmd := manager.Command(t.Context(), "bash", "-euxo", "pipefail", "-c", text)
-		cmd.Dir = work
-		cmd.Env = append(os.Environ(), "PATH="+filepath.Dir(binary)+":"+os.Getenv("PATH"), "MUSTER_HOST=unix://"+manager.Socket(),
-			"GOLDEN="+out, "STATE_DIR="+manager.StateDir(), "ISSUER="+provider.Issuer, "CLIENT_ID="+logintest.ClientID)
-		if r, err := manager.Run(cmd); err != nil || r.Exit != 0 {
-			t.Fatalf("%v\n%s%s", err, r.Stdout, r.Stderr)
-		}
-	}
+	script := goldenShell(t, c, bin, out)
 	script(goldenObjects)
 
 	contents := goldenContents{
 		UnlockKey: strings.TrimSpace(manager.MustMuster("swarm", "unlock-key", "-q")),
-		Running:   map[string]int{"web": 1, "agent": 2, "pod": 1, "shop_app": 1},
-		Responses: map[string]string{"8111": "secret,config on node2,volume", "8112": "stack"},
+		Running:   map[string]int{"web": 1, "agent": 2, "pod": 1, "shop_app": 1, "site": 1, "team_app": 1, "team_db_sts": 1},
+		Responses: map[string]string{"8111": "secret,config on node2,volume", "8112": "stack", "30080": "volume"},
+		Pages: []goldenPage{
+			{URL: "https://acme.test", Body: "built,"},
+			{URL: "https://internal.test", Body: "built,"},
+			{URL: "https://secret.test", Body: "built,"},
+			{URL: "https://ingress.test", Body: "secret,config,volume"},
+			{URL: "http://node1:8113", Body: "built,volumevolumevolume"},
+			{URL: "http://node1:8114", Body: "volume"},
+		},
 	}
 	awaitServing(c, contents)
+	for i, want := range contents.Pages {
+		contents.Pages[i] = awaitPage(t, c, want)
+	}
+	get := kubernetesReader(t, c, manager)
+	for path := range strings.FieldsSeq(goldenKubernetesPaths) {
+		contents.Kubernetes = append(contents.Kubernetes, goldenQuery{[]string{path}, parseOutput(get(path))})
+	}
 	c.Eventually("the rollouts to complete", fleet.Converge, func() error {
 		if out := manager.MustMuster("service", "inspect", "-f", "{{.UpdateStatus.State}}", "web", "shop_app"); out != "completed\ncompleted\n" {
 			return fmt.Errorf("the update states are %q", out)
@@ -187,6 +224,43 @@ func TestWriteGolden(t *testing.T) {
 	}
 	if err != nil {
 		t.Fatal(err)
+	}
+}
+
+// goldenShell starts the servers that goldenObjects needs, and returns a function that runs a script on the manager.
+func goldenShell(t *testing.T, c *fleet.Fleet, bin, out string) func(script string) {
+	t.Helper()
+	manager, worker, work := c.Nodes[0], c.Nodes[1], t.TempDir()
+	addr := netip.AddrPortFrom(worker.Addr, 8443).String()
+	listener, err := worker.Listen(t.Context(), addr)
+	if err != nil {
+		t.Fatal(err)
+	}
+	provider := logintest.New(t, listener, addr)
+	t.Cleanup(provider.Close)
+	ca := startPebble(t, c, needs.Cached(t, "pebble/pebble"), 90*24*time.Hour, map[string]netip.Addr{"acme.test.": manager.Addr})
+	close(ca.resume)
+	site, err := fleet.SelfSigned("secret.test", ca.roots)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for name, content := range map[string][]byte{"provider.pem": provider.CA, "site.pem": site} {
+		if err := os.WriteFile(filepath.Join(work, name), content, 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	env := append(os.Environ(), "PATH="+bin+":"+needs.Cached(t, "kube-clients/bin")+":"+os.Getenv("PATH"), "HOME="+t.TempDir(),
+		"MUSTER_HOST=unix://"+manager.Socket(), "GOLDEN="+out, "STATE_DIR="+manager.StateDir(),
+		"ISSUER="+provider.Issuer, "CLIENT_ID="+logintest.ClientID,
+		"ACME=https://"+ca.host.Addr.String()+":14001/dir", "ACME_CA="+ca.path("server.pem"),
+		"KUBECONFIG="+kubectl.New(t, manager).Config, "MANIFESTS="+filepath.Join(checkout.Dir(), "integration/nodes/stories/testdata/golden.yaml"))
+	return func(script string) {
+		t.Helper()
+		cmd := manager.Command(t.Context(), "bash", "-euxo", "pipefail", "-c", script)
+		cmd.Dir, cmd.Env = work, env
+		if r, err := manager.Run(cmd); err != nil || r.Exit != 0 {
+			t.Fatalf("%v\n%s%s", err, r.Stdout, r.Stderr)
+		}
 	}
 }
 

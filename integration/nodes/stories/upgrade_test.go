@@ -2,7 +2,9 @@ package stories
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -15,6 +17,7 @@ import (
 	"github.com/muster/muster/integration/needs"
 	"github.com/muster/muster/integration/nodes"
 	"github.com/muster/muster/integration/nodes/fleet"
+	"github.com/muster/muster/integration/nodes/kubectl"
 	"github.com/muster/muster/integration/pack"
 	"github.com/muster/muster/integration/releases"
 	"github.com/muster/muster/proto/format"
@@ -105,12 +108,18 @@ func TestUpgradeDropsNoRequests(t *testing.T) {
 	traffic.None()
 }
 
-// TestUpgradeFromThePreviousReleaseAndBack upgrades three managers and a worker from the newest release while clients
+// TestUpgradeFromThePreviousReleaseAndBack upgrades three managers and a worker from each release while clients
 // send requests. It then downgrades them, upgrades them again and finalizes the upgrade.
 func TestUpgradeFromThePreviousReleaseAndBack(t *testing.T) {
 	t.Parallel()
+	for _, release := range releases.Numbered(t) {
+		t.Run(release.Name(), func(t *testing.T) { upgradeAndRollBack(t, release) })
+	}
+}
+
+func upgradeAndRollBack(t *testing.T, release releases.Release) {
+	t.Helper()
 	current := filepath.Join(needs.Runtime(t, "muster"), "muster")
-	release := releases.Newest(t)
 	previous := releases.Binary(t, release.Commit)
 	c, traffic := serveUnderLoad(t, previous, 1)
 	first, writes := c.Nodes[0], 0
@@ -171,5 +180,63 @@ func TestUpgradeFromThePreviousReleaseAndBack(t *testing.T) {
 		old.Start()
 		failsWith(t, old.Muster("swarm", "join", "--token", token, "--advertise-addr", old.Addr.String(), first.Addr.String()),
 			"the new manager reads only up to format")
+		old.Stop()
 	}
+	c.Install(current, c.Spare...)
+	first.MustMuster("service", "rm", "web")
+	runFirstExample(t, c)
+}
+
+// runFirstExample runs the README's first example on an existing cluster, which the spare host joins.
+func runFirstExample(t *testing.T, c *fleet.Fleet) {
+	t.Helper()
+	first, dir := c.Nodes[0], t.TempDir()
+	if err := os.WriteFile(filepath.Join(dir, "Dockerfile"), []byte("FROM nginx:latest\nCOPY Dockerfile /\n"), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	first.MustMuster("build", "-t", "web:1.0", dir)
+	first.MustMuster("run", "-d", "-p", "8080:80", "web:1.0")
+	c.Spare[0].Start()
+	c.Join(c.Spare[0], "worker")
+	first.MustMuster("service", "create", "--replicas", "3", "--name", "web-server", "-p", "8111:80", "web:1.0")
+	c.Eventually("the container and the replicas to respond", fleet.Converge, func() error {
+		_, err := c.Clients[0].Get("http://" + first.Addr.String() + ":8080/quiet")
+		return errors.Join(err, respondsEverywhere(c, slices.Concat(c.Nodes, c.Spare), 8111, 3))
+	})
+}
+
+// TestUpgradeOfAllPrograms upgrades the newest release's entire installation, including its container runtime and
+// helpers, while a service, a route, a Deployment and a standalone container serve requests.
+func TestUpgradeOfAllPrograms(t *testing.T) {
+	needs.Long(t)
+	bin := t.TempDir()
+	install := func(from string) { mustRunAtRepoRoot(t, `install "$1"/{muster,containerd,runc}* "$2"`, from, bin) }
+	install(releases.Programs(t, releases.Newest(t).Commit))
+	c := fleet.Make(nodes.Build(t, nodes.Config{Nodes: 4, Spare: 1, Clients: 2, Bin: bin, Flags: []string{kubectl.Flag}}), t, 3)
+	first := c.Nodes[0]
+	c.Load(pack.Nginx("nginx:latest"), first)
+	first.MustMuster("tag", "nginx:latest", "nginx:1")
+	first.MustMuster("service", "create", "-q", "--replicas", "2", "--name", "web", "-p", "8112:80", "--route", "host=*,tls=off", "nginx:latest")
+	first.MustMuster("run", "-d", "--name", "single", "-p", "8113:80", "nginx:latest")
+	k := kubectl.New(t, first)
+	k.Must("apply", "-f", "testdata/kubernetes/webserver.yaml")
+	k.Must("rollout", "status", "deployment/webserver")
+
+	gently := load.Config{Clients: 1, Pause: 10 * time.Millisecond}
+	var all []*fleet.Traffic
+	for port, through := range map[string][]*nodes.Node{":8112": c.Nodes, ":80": c.Nodes, ":30080": c.Nodes, ":8113": {first}} {
+		all = append(all, c.Request(through, port+"/quiet", gently, gently))
+	}
+	install(needs.Runtime(t, "muster"))
+	t.Log(first.MustMuster("swarm", "upgrade"))
+	awaitVersion(t, c, filepath.Join(bin, "muster"), c.Nodes...)
+	first.MustMuster("swarm", "upgrade", "--finalize")
+	first.MustMuster("exec", "single", "nginx", "-v")
+	k = kubectl.New(t, first)
+	k.Must("rollout", "restart", "deployment/webserver")
+	k.Must("rollout", "status", "deployment/webserver")
+	for _, traffic := range all {
+		traffic.None()
+	}
+	runFirstExample(t, c)
 }

@@ -165,7 +165,7 @@ func TestInvalidSnapshotIsRejected(t *testing.T) {
 		snapshot []byte
 		want     string
 	}{
-		"newer format":   {items(t, &raftpb.SnapshotHeader{Format: 99}, end(0)), "the cluster has state format 99, but this program reads only up to format 3: install a newer version of muster"},
+		"newer format":   {items(t, &raftpb.SnapshotHeader{Format: 99}, end(0)), "the cluster has state format 99, but this program reads only up to format 4: install a newer version of muster"},
 		"not a snapshot": {[]byte("\x02\xff\xff"), "read snapshot header: "},
 		"miscounted":     {items(t, header, n1, end(2)), "snapshot contains 1 items but declares 2"},
 		"twice":          {items(t, header, n1, n1, end(2)), "snapshot item 2: node n1 appears twice"},

@@ -282,7 +282,7 @@ zero: setup build ## Send REQUESTS (200000) requests, and 2.5 times as many with
 # named actions.
 .PHONY: soak
 soak: setup-tests build ## Inject random faults into five real nodes for DURATION (1h), and check the invariants after each.
-	MUSTER_SOAK=$(or $(DURATION),1h) go test -count=1 -timeout 48h -v ./integration/nodes/soak
+	MUSTER_SOAK=$(or $(DURATION),1h) go test -count=1 -timeout 48h -v -run TestSoak ./integration/nodes/soak
 
 # integration/FAULTS.md describes these suites. The unit tests include twenty schedules.
 .PHONY: test-faults
@@ -354,6 +354,7 @@ uninstall: ## Remove the installed files, but not /var/lib/muster or the firewal
 ARCHES := amd64 arm64
 CLIENTS := darwin-amd64 darwin-arm64 windows-amd64 windows-arm64
 NATIVE = $(shell go env GOHOSTARCH)
+GOVULNCHECK := v1.10.0
 CC_amd64 := x86_64-linux-gnu-gcc
 CC_arm64 := aarch64-linux-gnu-gcc
 
@@ -376,9 +377,14 @@ $(ARCHES:%=programs-%): programs-%:
 	$(if $(filter $*,$(NATIVE)),,tools/setup --cross $* && tools/release/setup-cross $* .cache/$* && \
 		GOARCH=$* CC=$(CC_$*) CPATH=$(CURDIR)/.cache/$* CGO_LDFLAGS=-L$(CURDIR)/.cache/$*) $(MAKE) build BIN=bin/$*
 
+.PHONY: audit
+audit: ## Check every module for known vulnerabilities, and list newer patch releases. Needs the internet.
+	GOBIN=$(abspath $(TOOLS)) go install golang.org/x/vuln/cmd/govulncheck@$(GOVULNCHECK)
+	tools/release/audit $(abspath $(TOOLS))/govulncheck
+
 .PHONY: golden
-golden: setup build ## Have the newest release in RELEASES write its golden state directories, backup and contexts: needs root.
-	MUSTER_WRITE_GOLDEN=1 go test -vet=off -count=1 -v -run '^TestWriteGolden$$' ./integration/nodes/stories
+golden: setup-tests ## Have the newest release in RELEASES write its golden state directories, backup and contexts: needs root.
+	MUSTER_WRITE_GOLDEN=1 go test -vet=off -count=1 -timeout 30m -v -run '^TestWriteGolden$$' ./integration/nodes/stories
 
 .PHONY: $(PACKERS) $(TOOLS)/compat $(TOOLS)/forward
 $(PACKERS) $(TOOLS)/compat $(TOOLS)/forward: $(TOOLS)/%:

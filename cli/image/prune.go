@@ -8,7 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/muster/muster/cli/command"
-	"github.com/muster/muster/cli/render"
+	"github.com/muster/muster/cli/internal/prunefilter"
 	"github.com/muster/muster/client"
 	"github.com/muster/muster/client/filter"
 	"github.com/muster/muster/convert/flags"
@@ -26,7 +26,7 @@ func newPruneCommand(env *command.Env) *cobra.Command {
 	var all, force bool
 	flags.On(cmd.Flags(), &all, "all", "a", "also remove unused images that have a tag")
 	flags.On(cmd.Flags(), &force, "force", "f", "do not prompt for confirmation")
-	selection := render.PruneFlag(cmd.Flags(), "label", "label!", "until")
+	selection := prunefilter.Flag(env, cmd, "label", "label!", "until")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if _, err := filter.Prune(selection, env.Now()); err != nil {
 			return err

@@ -12,8 +12,8 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/cli/internal/prunefilter"
 	"github.com/muster/muster/cli/noun"
-	"github.com/muster/muster/cli/render"
 	"github.com/muster/muster/client/catalog"
 	"github.com/muster/muster/client/filter"
 	"github.com/muster/muster/convert/flags"
@@ -40,7 +40,7 @@ func newPruneCommand(env *command.Env) *cobra.Command {
 		Args: command.NoArgs,
 	}
 	fs := cmd.Flags()
-	o := pruneOptions{filters: render.PruneFlag(fs, "label", "label!", "until")}
+	o := pruneOptions{filters: prunefilter.Flag(env, cmd, "label", "label!", "until")}
 	flags.On(fs, &o.all, "all", "a", "also remove unused tagged images, including loaded images that are not in any registry")
 	flags.On(fs, &o.force, "force", "f", "do not prompt for confirmation")
 	flags.On(fs, &o.dryRun, "dry-run", "", "only list what would be removed")

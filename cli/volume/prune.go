@@ -9,8 +9,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/cli/internal/prunefilter"
 	"github.com/muster/muster/cli/noun"
-	"github.com/muster/muster/cli/render"
 	"github.com/muster/muster/client/catalog"
 	"github.com/muster/muster/client/filter"
 	"github.com/muster/muster/convert/flags"
@@ -26,7 +26,7 @@ func newPruneCommand(env *command.Env) *cobra.Command {
 	var all, force bool
 	flags.On(cmd.Flags(), &all, "all", "a", "remove unused named volumes")
 	flags.On(cmd.Flags(), &force, "force", "f", "do not prompt for confirmation")
-	selection := render.PruneFlag(cmd.Flags(), "label", "label!")
+	selection := prunefilter.Flag(env, cmd, "label", "label!")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if !all {
 			env.Warn("named volumes are kept: use --all to remove the unused ones")

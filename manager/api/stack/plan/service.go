@@ -198,7 +198,7 @@ func (p *planner) reportService(old, svc *clusterpb.Service) error {
 	} else {
 		o.Action, o.Fields = stack.Change, serviceChanges(old, svc)
 	}
-	for _, warning := range service.Warnings(p.trial, old, svc) {
+	for _, warning := range append(service.Warnings(p.trial, old, svc), anonymousWarnings(svc)...) {
 		p.warn("%s: %s", k, strings.TrimPrefix(warning, k.String()+" "))
 	}
 	if svc.GetPausedToZero() {

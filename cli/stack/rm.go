@@ -133,7 +133,11 @@ func pendingVolume(ctx context.Context, env *command.Env, removed []*clusterpb.O
 		if err != nil && !errdefs.IsNotFound(err) {
 			return "", err
 		}
-		if !r.GetVolume().GetVolume().GetRemoved() { // gone, or in use again
+		if err != nil {
+			continue
+		}
+		if !r.GetVolume().GetVolume().GetRemoved() {
+			warnings = append(warnings, fmt.Sprintf(`volume %s still exists, because it was used outside the stack: remove it with "muster volume rm %[1]s"`, ref.GetName()))
 			continue
 		}
 		for _, h := range r.GetVolume().GetHolders() {

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/format"
 	"github.com/muster/muster/proto/lifecycle"
 	raftpb "github.com/muster/muster/proto/raft/v1"
 	"github.com/muster/muster/proto/rollout"
@@ -95,8 +96,12 @@ func sweepVolume(tx *tx, s *clusterpb.Stack, name string) error {
 	if slices.ContainsFunc(s.GetRetired(), func(ref *clusterpb.ObjectRef) bool { return ref.GetKind() == stack.Service }) {
 		return reject(precondition, "volume %s stays until all tasks have stopped", name)
 	}
-	if len(tx.VolumeUsers()[name]) > 0 {
-		return nil
+	if users := tx.VolumeUsers()[name]; len(users) > 0 {
+		exists := func(service string) bool { _, ok := tx.ServiceByName(service); return ok }
+		if format.Of(tx.cluster.one()) < format.Fourth || slices.ContainsFunc(users, exists) {
+			return nil
+		}
+		return reject(precondition, "volume %s stays until all tasks have stopped", name)
 	}
 	return removeVolume(tx, &raftpb.RemoveVolume{Name: name})
 }

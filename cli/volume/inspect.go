@@ -82,7 +82,12 @@ func pretty(w io.Writer, v catalog.Volume, now time.Time) {
 			state = ", which is down"
 		}
 		use := "used " + human.Ago(h.GetVolume().GetUsedAt(), now)
-		if volume.Unwritten(h.GetVolume()) {
+		switch unwritten, standalone := volume.Unwritten(h.GetVolume()), h.GetVolume().GetStandalone(); {
+		case standalone && unwritten:
+			use = "created for standalone containers"
+		case standalone:
+			use += " by a standalone container"
+		case unwritten:
 			use = "only mounted read-only"
 		}
 		if volume.Superseded(v.GetVolume(), h.GetNodeId()) {

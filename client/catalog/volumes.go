@@ -19,6 +19,7 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	standalonepb "github.com/muster/muster/proto/standalone/v1"
+	"github.com/muster/muster/proto/volume"
 )
 
 // AnonymousLabel marks a volume whose name was generated, as in Docker.
@@ -77,6 +78,20 @@ func (v Volume) withUsers() *controlpb.VolumeView {
 // IsLocalCopy reports whether the holder h is this node. A holder is a node that stores a copy of the volume.
 func (v Volume) IsLocalCopy(h *controlpb.VolumeHolder) bool {
 	return v.Local.GetMountpoint() != "" && proto.Equal(h.GetVolume().GetCreatedAt(), v.Local.GetCreatedAt())
+}
+
+// OtherNodes returns the sorted hostnames of the other nodes whose disk has, or last had, a copy of the cluster's volume.
+func (v Volume) OtherNodes() (hostnames []string) {
+	for _, h := range v.GetHolders() {
+		if !v.IsLocalCopy(h) && !h.GetVolume().GetStandalone() && !volume.IsExternal(h.GetVolume().GetSpec()) {
+			hostnames = append(hostnames, h.GetHostname())
+		}
+	}
+	for _, c := range volume.Missing(v.GetVolume()) {
+		hostnames = append(hostnames, c.GetHostname())
+	}
+	slices.Sort(hostnames)
+	return hostnames
 }
 
 // VolumeFilters returns the filters of a volume list.
@@ -175,11 +190,19 @@ func (s Volumes) Remove(ctx context.Context, name string) (down []string, err er
 	if errGet != nil && !errdefs.IsNotFound(errGet) && !errdefs.IsPermissionDenied(errGet) {
 		return nil, errGet
 	}
-	own := errGet == nil && !v.InCluster || len(v.Local.GetContainers()) > 0 || v.Local.GetStandalone() && len(v.GetServices()) == 0
+	own := errGet == nil && !v.InCluster || len(v.Local.GetContainers()) > 0 || v.Local.GetStandalone() && (len(v.GetServices()) == 0 || len(v.OtherNodes()) > 0)
 	if own {
 		elsewhere := slices.ContainsFunc(v.GetHolders(), func(h *controlpb.VolumeHolder) bool { return !v.IsLocalCopy(h) })
-		if err := s.removeLocal(ctx, name); err != nil || !v.InCluster || elsewhere {
+		if err := s.removeLocal(ctx, name); err != nil || !v.InCluster {
 			return nil, err
+		}
+		if elsewhere || len(v.OtherNodes()) > 0 {
+			// Wait for the node's report, so that the copy does not affect the next command.
+			await(ctx, orderTimeout, func(ctx context.Context) bool {
+				r, _ := s.cluster.GetVolume(ctx, &controlpb.GetVolumeRequest{Name: name})
+				return !slices.ContainsFunc(r.GetVolume().GetHolders(), v.IsLocalCopy)
+			})
+			return nil, nil
 		}
 	}
 	r, err := s.cluster.RemoveVolume(ctx, &controlpb.RemoveVolumeRequest{Name: name})

@@ -8,6 +8,7 @@ import (
 	"maps"
 	"net/http"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/containerd/errdefs"
@@ -108,6 +109,11 @@ func (a api) update(ctx context.Context, c *rest.Call) error {
 }
 
 func (a api) remove(ctx context.Context, c *rest.Call) error {
+	if c.Bool("force") {
+		if err := a.checkOnlyLocal(ctx, c.Name); err != nil {
+			return err
+		}
+	}
 	switch _, err := a.volumes.Remove(ctx, c.Name); {
 	case err == nil:
 		a.awaitRemoval(ctx, c.Name)
@@ -115,6 +121,28 @@ func (a api) remove(ctx context.Context, c *rest.Call) error {
 		return rest.Missing(err, "volume", c.Name)
 	}
 	return c.Status(http.StatusNoContent)
+}
+
+// checkOnlyLocal rejects a removal that would delete data on another node. It guards the force option, which means
+// "remove the volume if this host has it": Compose and cleanup scripts send it for names that they may not have created.
+func (a api) checkOnlyLocal(ctx context.Context, name string) error {
+	v, err := a.volumes.Get(ctx, name)
+	if errdefs.IsNotFound(err) {
+		return nil
+	}
+	if err != nil || v.GetVolume().GetRemoved() || v.Local.GetStandalone() {
+		return err
+	}
+	self, err := a.local.GetStatus(ctx, &nodepb.GetStatusRequest{})
+	if err != nil {
+		return err
+	}
+	// v.Local does not identify this node's copy if the caller is not an admin.
+	v.Holders = slices.DeleteFunc(v.GetHolders(), func(h *controlpb.VolumeHolder) bool { return h.GetNodeId() == self.GetNodeId() })
+	if nodes := v.OtherNodes(); len(nodes) > 0 {
+		return rest.Errorf(http.StatusConflict, `volume %s has data on node %s: "muster volume rm %[1]s" deletes it on all nodes`, name, strings.Join(nodes, ", "))
+	}
+	return nil
 }
 
 // awaitRemoval gives the nodes a few seconds to remove their copies. The name is in use until then,
@@ -181,5 +209,7 @@ func (a api) localOnlyVolumes(ctx context.Context) ([]catalog.Volume, error) {
 		return nil, err
 	}
 	elsewhere := func(h *controlpb.VolumeHolder) bool { return h.GetNodeId() != self.GetNodeId() }
-	return slices.DeleteFunc(all, func(v catalog.Volume) bool { return slices.ContainsFunc(v.GetHolders(), elsewhere) }), nil
+	return slices.DeleteFunc(all, func(v catalog.Volume) bool {
+		return slices.ContainsFunc(v.GetHolders(), elsewhere) || slices.ContainsFunc(v.GetVolume().GetCopies(), (*clusterpb.VolumeCopy).GetMissing)
+	}), nil
 }

@@ -56,7 +56,7 @@ func obstacle(v catalog.Volume) string {
 		return "The volume cannot be removed while a service or a container uses it."
 	case volume.Moving(v.GetVolume().GetMove()):
 		return "The volume cannot be removed during a move."
-	case !v.Local.GetStandalone() && slices.ContainsFunc(v.GetHolders(), isStandalone):
+	case !v.Local.GetStandalone() && len(v.GetHolders()) > 0 && affected(v) == "":
 		return `A standalone volume belongs to its node. To remove it, run "muster volume rm" on that node.`
 	}
 	return ""
@@ -66,7 +66,7 @@ func obstacle(v catalog.Volume) string {
 func affected(v catalog.Volume) string {
 	var names []string
 	for _, h := range v.GetHolders() {
-		if !v.Local.GetStandalone() || v.IsLocalCopy(h) {
+		if !v.Local.GetStandalone() && !isStandalone(h) || v.IsLocalCopy(h) {
 			names = append(names, h.GetHostname())
 		}
 	}

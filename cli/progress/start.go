@@ -13,6 +13,7 @@ import (
 	"github.com/muster/muster/proto/lifecycle"
 	"github.com/muster/muster/proto/pod"
 	"github.com/muster/muster/proto/rollout"
+	"github.com/muster/muster/proto/volume"
 )
 
 // maxFailedStarts is how many tasks of a slot may fail to start in a row before the wait ends.
@@ -81,19 +82,25 @@ func failedToStart(t *clusterpb.Task) bool {
 	return s.GetState() == lifecycle.Rejected || s.GetState() == lifecycle.Failed && !started && !pod.HasExitCode(s)
 }
 
-// checkPlacement returns errTimeout once a task has had no suitable node for f.placementTimeout. A job with
+// checkPlacement returns errTimeout once a task has had no suitable node, or has waited for a standalone container,
+// for f.placementTimeout. A job with
 // running tasks is exempt, because its pending tasks may be waiting for the resources that the running tasks hold. A
 // rollout is exempt, because it has its own deadline.
 func (f *follower) checkPlacement(now time.Time) error {
 	r := f.report
 	unplaced := slices.ContainsFunc(r.Slots, func(s converge.Slot) bool { return !s.Deferred && s.Unplaced })
+	blocked := slices.ContainsFunc(f.seen.GetTasks(), func(t *clusterpb.Task) bool { return volume.WaitsForContainer(t.GetStatus()) })
+	cause := "no suitable node"
+	if blocked {
+		cause = "blocked by a standalone container"
+	}
 	switch {
-	case f.placementTimeout == 0 || !unplaced || r.Job && r.Running > 0 || rollout.TakesSlots(r.Phase):
+	case f.placementTimeout == 0 || !unplaced && !blocked || r.Job && r.Running > 0 || rollout.TakesSlots(r.Phase):
 		f.unplacedAt = time.Time{}
 	case f.unplacedAt.IsZero():
 		f.unplacedAt = now
 	case now.Sub(f.unplacedAt) >= f.placementTimeout:
-		return fmt.Errorf("no suitable node for %s: %w", f.placementTimeout, errTimeout)
+		return fmt.Errorf("%s for %s: %w", cause, f.placementTimeout, errTimeout)
 	}
 	return nil
 }

@@ -75,13 +75,17 @@ func (s *Scope) checkMount(v *clusterpb.VolumeSpec, kept bool) error {
 }
 
 // checkStandalone rejects a volume that a node has created for its standalone containers, because only admins may
-// access those containers. There are two exceptions: a volume that the cluster defined before the node created it,
-// and a volume that an admin's task has mounted.
+// access those containers. There are two exceptions: a volume that the cluster defined or used before the node created
+// it, and a volume that an admin's task has mounted.
 func checkStandalone(s *Scope, name string) error {
 	record, _ := s.st.Volume(name)
-	for _, n := range state.VolumeHolders(s.st, name) {
-		nodeVolume := volume.On(n, name)
-		definedFirst := record.GetCreatedAt() != nil && record.GetCreatedAt().AsTime().Before(nodeVolume.GetCreatedAt().AsTime())
+	holders := state.VolumeHolders(s.st, name)
+	for _, n := range holders {
+		nodeVolume, since := volume.On(n, name), record.GetCreatedAt()
+		if used := volume.On(holders[0], name); since == nil && !used.GetStandalone() {
+			since = used.GetCreatedAt()
+		}
+		definedFirst := since != nil && since.AsTime().Before(nodeVolume.GetCreatedAt().AsTime())
 		if nodeVolume.GetStandalone() && !definedFirst {
 			return access.CheckAdmin(s.user, fmt.Sprintf("the standalone volume %s on node %s", text.Quote(name), lifecycle.NodeName(n)))
 		}

@@ -56,7 +56,8 @@ func (c *cluster) currentCopy(t *clusterpb.Task, name string, copies []*clusterp
 			return usable[0]
 		}
 	}
-	if len(eligible) > 0 && len(older) == 0 || len(eligible) == 1 && (perNode || !state.RecordsCopies(c.uses.state)) {
+	standalone := volume.On(c.byID[copies[0].GetNodeId()].node, name).GetStandalone() // then all candidates are
+	if len(eligible) > 0 && len(older) == 0 || len(eligible) == 1 && (perNode || standalone || !state.RecordsCopies(c.uses.state)) {
 		return eligible[0]
 	}
 	return nil
@@ -166,7 +167,8 @@ func (c *cluster) ambiguous(name string, copies []*clusterpb.VolumeCopy) string 
 	}
 	slices.Sort(nodes)
 	remedy := fmt.Sprintf(`select one with "muster volume choose --node NODE %s"`, name)
-	if !state.RecordsCopies(c.uses.state) {
+	// A candidate is unwritten if it is a standalone copy before state format 4, which cannot be chosen.
+	if !state.RecordsCopies(c.uses.state) || copies[0].GetUsedAt().AsTime().Equal(volume.NeverWritten()) {
 		remedy = "constrain the service to one of them"
 	}
 	return fmt.Sprintf("nodes %s each have a copy of its volume %s that was written to: %s", text.List(nodes, maxNamedCopies), name, remedy)

@@ -14,9 +14,18 @@ import (
 // NeverWritten returns the sentinel used_at value of a volume copy that has only been mounted read-only.
 func NeverWritten() time.Time { return time.Unix(0, 0) }
 
-// Unwritten reports whether a copy has only been mounted read-only.
+// Unwritten reports whether a copy has only been mounted read-only. It is also true for an [Untracked] copy.
 func Unwritten(nodeVolume *clusterpb.NodeVolume) bool {
-	return nodeVolume.GetUsedAt() != nil && nodeVolume.GetUsedAt().AsTime().Equal(NeverWritten())
+	if nodeVolume.GetUsedAt() == nil {
+		return nodeVolume.GetStandalone()
+	}
+	return nodeVolume.GetUsedAt().AsTime().Equal(NeverWritten())
+}
+
+// Untracked reports whether a standalone copy may have writes that its node's report omits. Before state format 4,
+// every standalone copy is reported as [NeverWritten]. From then on, an unwritten one has no used_at.
+func Untracked(nodeVolume *clusterpb.NodeVolume) bool {
+	return nodeVolume.GetStandalone() && nodeVolume.GetUsedAt() != nil && Unwritten(nodeVolume) && !IsExternal(nodeVolume.GetSpec())
 }
 
 // HasData reports whether a copy is on its node's disk and may have been written to.

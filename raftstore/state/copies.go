@@ -32,20 +32,45 @@ func RecordsCopies(s *State) bool { return recordsCopies(objectsOf(s)) }
 func recordsCopies(o *objects) bool { return format.Of(o.cluster.one()) >= format.Third }
 
 // VolumeCopies returns the copies that may hold the current data of a volume. A copy qualifies if it was written to and
-// is not superseded, even if the copy is missing.
+// is not superseded, even if the copy is missing. Standalone copies qualify only if no other copy does.
 func VolumeCopies(s *State, name string) []*clusterpb.VolumeCopy {
-	return volumeCopies(objectsOf(s), name)
-}
-
-func volumeCopies(o *objects, name string) (copies []*clusterpb.VolumeCopy) {
-	v, _ := o.Volume(name)
-	holders := volumeHolders(o, name)
-	for _, n := range holders {
-		if volume.HasData(volume.On(n, name)) && !volume.Superseded(v, n.GetId()) && !hasRejoined(n, name, holders) {
+	if copies := clusterCopies(objectsOf(s), name); len(copies) > 0 {
+		return copies
+	}
+	copies := writtenCopies(objectsOf(s), name, true)
+	for _, n := range VolumeHolders(s, name) {
+		if volume.Untracked(volume.On(n, name)) {
 			copies = append(copies, volume.CopyOn(n, name))
 		}
 	}
-	return append(copies, volume.Missing(v)...)
+	return copies
+}
+
+func clusterCopies(o *objects, name string) []*clusterpb.VolumeCopy {
+	v, _ := o.Volume(name)
+	return append(writtenCopies(o, name, false), volume.Missing(v)...)
+}
+
+// volumeCopies is [VolumeCopies] without untracked copies, which earlier releases ignore when they apply a command.
+func volumeCopies(o *objects, name string) []*clusterpb.VolumeCopy {
+	if copies := clusterCopies(o, name); len(copies) > 0 {
+		return copies
+	}
+	return writtenCopies(o, name, true)
+}
+
+// writtenCopies returns the reported copies that were written to and are not superseded: either the standalone copies,
+// or the others. Before state format 4, no standalone copy is reported as written.
+func writtenCopies(o *objects, name string, standalone bool) (copies []*clusterpb.VolumeCopy) {
+	v, _ := o.Volume(name)
+	holders := volumeHolders(o, name)
+	for _, n := range holders {
+		on := volume.On(n, name)
+		if volume.HasData(on) && on.GetStandalone() == standalone && !volume.Superseded(v, n.GetId()) && !hasRejoined(n, name, holders) {
+			copies = append(copies, volume.CopyOn(n, name))
+		}
+	}
+	return copies
 }
 
 // hasRejoined reports whether the host of node n has rejoined the cluster as a new node, and the new node now reports
@@ -141,7 +166,7 @@ func perNodeVolumes(o *objects, n *clusterpb.Node) map[string]bool {
 // before the node is changed in the state.
 func recordLostCopies(tx *tx, old, next *clusterpb.Node) {
 	lost := slices.DeleteFunc(slices.Clone(old.GetVolumes()), func(nodeVolume *clusterpb.NodeVolume) bool {
-		return !volume.HasData(nodeVolume) || volume.HasData(volume.On(next, nodeVolume.GetSpec().GetName()))
+		return !isLost(nodeVolume, volume.On(next, nodeVolume.GetSpec().GetName()))
 	})
 	if len(lost) == 0 || !recordsCopies(&tx.objects) {
 		return
@@ -150,13 +175,17 @@ func recordLostCopies(tx *tx, old, next *clusterpb.Node) {
 	for _, nodeVolume := range lost {
 		name := nodeVolume.GetSpec().GetName()
 		v, err := editVolume(tx, name)
-		if _, mounted := perNode[name]; err != nil || v.GetVersion() == 0 && !mounted && records >= maxVolumeRecords {
+		_, mounted := perNode[name]
+		if err != nil || v.GetVersion() == 0 && !mounted && records >= maxVolumeRecords {
 			continue
 		}
 		copies, c := volumeCopies(&tx.objects, name), volume.CopyOn(old, name)
 		c.Missing, c.Superseded = true, volume.Superseded(v, old.GetId()) || !volume.Allows(v.GetMove(), old.GetId())
 		kept := slices.DeleteFunc(slices.Clone(v.GetCopies()), presentOn(old.GetId()))
 		needed := slices.ContainsFunc(copies, presentOn(old.GetId())) && (!perNode[name] || len(copies) == 1)
+		if nodeVolume.GetStandalone() && next != nil { // a node may remove its own volume, unless a service waits for it
+			needed = needed && mounted && volume.On(next, name) == nil
+		}
 		// Also record a superseded copy on a removed node, so that the copy is recognized if the host rejoins.
 		if needed || c.GetSuperseded() && next == nil {
 			kept = append(kept, c)
@@ -169,6 +198,12 @@ func recordLostCopies(tx *tx, old, next *clusterpb.Node) {
 		v.Copies = limitMissing(kept)
 		putVolume(tx, v)
 	}
+}
+
+// isLost compares two successive reports of a volume on a node. A standalone volume that a container has created in
+// place of the cluster's volume does not have that volume's data.
+func isLost(old, next *clusterpb.NodeVolume) bool {
+	return volume.HasData(old) && (!volume.HasData(next) || next.GetStandalone() && !old.GetStandalone())
 }
 
 // limitMissing drops the oldest missing copy if there are too many. Superseded copies are dropped first.
@@ -228,11 +263,7 @@ func chooseVolumeCopy(tx *tx, choice *raftpb.ChooseVolumeCopy) error {
 	if n, _ := tx.nodes.get(choice.GetNodeId()); choice.GetNodeId() != "" && !volume.HasData(volume.On(n, name)) {
 		return reject(conflict, "volume %s was changed meanwhile", name)
 	}
-	for _, c := range volumeCopies(&tx.objects, name) {
-		if !c.GetMissing() {
-			v.Copies = append(v.GetCopies(), c)
-		}
-	}
+	v.Copies = slices.Concat(v.GetCopies(), writtenCopies(&tx.objects, name, false), writtenCopies(&tx.objects, name, true))
 	v.Copies = slices.DeleteFunc(v.GetCopies(), presentOn(choice.GetNodeId()))
 	for _, c := range v.GetCopies() {
 		c.Superseded = true

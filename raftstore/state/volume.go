@@ -47,7 +47,7 @@ func (o *objects) Volume(name string) (*clusterpb.Volume, bool) { return o.volum
 // Volumes yields all volume records, ordered by name.
 func (o *objects) Volumes() iter.Seq[*clusterpb.Volume] { return o.volumes.all() }
 
-// VolumeHolders returns the nodes that have a volume, starting with the node that used it most recently. During
+// VolumeHolders returns the nodes that have a volume, starting with the node where a task used it last. During
 // a move, only one of the two copies counts.
 func VolumeHolders(s *State, name string) []*clusterpb.Node { return volumeHolders(objectsOf(s), name) }
 
@@ -58,9 +58,13 @@ func volumeHolders(o *objects, name string) (holders []*clusterpb.Node) {
 			holders = append(holders, n)
 		}
 	}
-	slices.SortStableFunc(holders, func(a, b *clusterpb.Node) int {
-		return volume.On(b, name).GetUsedAt().AsTime().Compare(volume.On(a, name).GetUsedAt().AsTime())
-	})
+	usedByTask := func(n *clusterpb.Node) time.Time {
+		if on := volume.On(n, name); !on.GetStandalone() {
+			return on.GetUsedAt().AsTime()
+		}
+		return volume.NeverWritten()
+	}
+	slices.SortStableFunc(holders, func(a, b *clusterpb.Node) int { return usedByTask(b).Compare(usedByTask(a)) })
 	return holders
 }
 

@@ -6,6 +6,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/muster/muster/manager/api/volume"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/id"
 	raftpb "github.com/muster/muster/proto/raft/v1"
@@ -35,6 +36,7 @@ func (s *Server) CreateService(ctx context.Context, r *controlpb.CreateServiceRe
 		return nil, err
 	}
 	st := s.Store.State()
-	all := slices.Concat(unresolved, Warnings(st, nil, svc), s.Listeners.Warnings(ctx, st, NewPorts(nil, svc)))
+	all := slices.Concat(unresolved, Warnings(st, nil, svc), s.Listeners.Warnings(ctx, st, NewPorts(nil, svc)),
+		volume.ContainerWarnings(ctx, st, s.Listeners.Node, svc))
 	return &controlpb.CreateServiceResponse{Service: svc, Warnings: all}, nil
 }

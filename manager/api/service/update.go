@@ -10,6 +10,7 @@ import (
 
 	"github.com/muster/muster/manager/api/lookup"
 	"github.com/muster/muster/manager/api/once"
+	"github.com/muster/muster/manager/api/volume"
 	"github.com/muster/muster/manager/authz"
 	"github.com/muster/muster/proto/autoscale"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -47,6 +48,7 @@ func (s *Server) UpdateService(ctx context.Context, r *controlpb.UpdateServiceRe
 	resp.Warnings = slices.Concat(unresolved, resp.GetWarnings(), volumeWarnings(before, resp.GetService()), emptyCopyWarnings(s.Store.State(), before, resp.GetService()))
 	resp.Warnings = append(resp.Warnings, aliasWarnings(s.Store.State(), before, resp.GetService())...)
 	resp.Warnings = append(resp.Warnings, s.Listeners.Warnings(ctx, s.Store.State(), NewPorts(before, resp.GetService()))...)
+	resp.Warnings = append(resp.Warnings, volume.ContainerWarnings(ctx, s.Store.State(), s.Listeners.Node, resp.GetService())...)
 	return resp, nil
 }
 

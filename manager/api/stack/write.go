@@ -5,9 +5,11 @@ import (
 	"context"
 	"strconv"
 
+	"github.com/muster/muster/internal/errtext"
 	"github.com/muster/muster/manager/api/once"
 	"github.com/muster/muster/manager/api/service"
 	"github.com/muster/muster/manager/api/stack/plan"
+	"github.com/muster/muster/manager/api/volume"
 	"github.com/muster/muster/manager/authz"
 	"github.com/muster/muster/manager/internal/kubeowned"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -81,7 +83,17 @@ func (s *Server) RemoveStack(ctx context.Context, r *controlpb.RemoveStackReques
 			resp.Removed, resp.Warnings = change.GetRetired(), warnings
 			return state.ChangeStack(change), err
 		},
-		Answer: func(*state.State, string) (*controlpb.RemoveStackResponse, error) { return resp, nil },
+		Answer: func(st *state.State, _ string) (*controlpb.RemoveStackResponse, error) {
+			for _, ref := range resp.GetRemoved() {
+				if ref.GetKind() != stack.Volume {
+					continue
+				}
+				if err := volume.CheckContainers(ctx, st, s.Listeners.Node, ref.GetName()); err != nil {
+					resp.Warnings = append(resp.Warnings, "not deleted yet: "+errtext.Line(err))
+				}
+			}
+			return resp, nil
+		},
 	}.Do(ctx, s.Store)
 }
 
@@ -105,6 +117,7 @@ func (s *Server) write(ctx context.Context, name string, onlyPlan bool, decide f
 			return nil, err
 		}
 		p.Report.Warnings = append(p.Report.GetWarnings(), s.Listeners.Warnings(ctx, st, ports)...)
+		p.Report.Warnings = append(p.Report.GetWarnings(), volume.ContainerWarnings(ctx, st, s.Listeners.Node, state.StackServices(p.After, name)...)...)
 		return s.preview(st, p), nil
 	}
 	return once.Write[*controlpb.StackPlan]{
@@ -117,6 +130,7 @@ func (s *Server) write(ctx context.Context, name string, onlyPlan bool, decide f
 				addOutcome(report, record)
 				report.Warnings = append(report.GetWarnings(), s.Listeners.Warnings(ctx, st, ports)...)
 			}
+			report.Warnings = append(report.GetWarnings(), volume.ContainerWarnings(ctx, st, s.Listeners.Node, state.StackServices(st, name)...)...)
 			return report, err
 		},
 	}.Do(ctx, s.Store)

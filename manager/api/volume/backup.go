@@ -78,7 +78,7 @@ func nodeOf(st *state.State, v *controlpb.VolumeView, ref string) (*clusterpb.No
 }
 
 func isCurrent(v *controlpb.VolumeView, h *controlpb.VolumeHolder) bool {
-	return volume.HasData(h.GetVolume()) && !volume.Superseded(v.GetVolume(), h.GetNodeId())
+	return volume.HasData(h.GetVolume()) && !h.GetVolume().GetStandalone() && !volume.Superseded(v.GetVolume(), h.GetNodeId())
 }
 
 // checkIdle rejects a volume that a task uses on node n. If n does not have the volume yet, checkIdle also rejects

@@ -34,6 +34,11 @@ func (s *Server) ChooseVolumeCopy(ctx context.Context, r *controlpb.ChooseVolume
 			if volume.IsExternal(v.GetVolume().GetSpec()) {
 				return nil, precondition("volume %s is not stored on a node's disk, so it has no copies", r.GetName())
 			}
+			if onlyStandalone(state.VolumeHolders(st, r.GetName()), r.GetName()) && len(volume.Missing(v.GetVolume())) == 0 {
+				if err := format.Require(st.Cluster(), format.Fourth, "choosing among standalone volumes"); err != nil {
+					return nil, err
+				}
+			}
 			if r.GetEmpty() {
 				return state.ChooseVolumeCopy(r.GetName(), ""), checkUnused(st, r.GetName())
 			}
@@ -54,6 +59,8 @@ func chooseNode(st *state.State, name, ref string) (*raftpb.Change, error) {
 		return nil, err
 	case nodeVolume == nil:
 		return nil, precondition(`node %s has no copy of volume %s: "muster volume inspect --pretty %[2]s" lists the copies`, lifecycle.NodeName(n), name)
+	case nodeVolume.GetStandalone() && format.Of(st.Cluster()) < format.Fourth:
+		return nil, format.Require(st.Cluster(), format.Fourth, "choosing a standalone volume")
 	case !volume.HasData(nodeVolume):
 		return nil, precondition("no task has written to the copy of volume %s on node %s: use --empty to start without data", name, lifecycle.NodeName(n))
 	}

@@ -39,7 +39,7 @@ func (s *Server) MoveVolumes(ctx context.Context, r *controlpb.MoveVolumesReques
 		return nil, fmt.Errorf("maximum downtime %s: use at least 1s: %w", downtime.AsDuration(), errdefs.ErrInvalidArgument)
 	}
 	for _, name := range names {
-		if err := CheckContainers(ctx, s.Store.State(), s.Node, name); err != nil {
+		if err := checkSource(ctx, s.Store.State(), s.Node, name); err != nil {
 			return nil, err
 		}
 	}
@@ -93,6 +93,7 @@ func newMove(st *state.State, names []string, to string) (*move, error) {
 
 func (m *move) checkHolder(v *controlpb.VolumeView) error {
 	name := v.GetVolume().GetId()
+	onTarget := volume.On(m.target, name)
 	switch source := state.SoleVolumeHolder(m.state, name); {
 	case volume.Moving(v.GetVolume().GetMove()):
 		return precondition("node %s has yet to remove its old copy of volume %s: wait for it, or remove that node", v.GetMoveSource(), name)
@@ -104,7 +105,9 @@ func (m *move) checkHolder(v *controlpb.VolumeView) error {
 		return precondition("no node has created volume %s yet: there is nothing to move", name)
 	case source.GetId() == m.target.GetId():
 		return precondition("volume %s is already on node %s", name, lifecycle.NodeName(source))
-	case volume.On(m.target, name) != nil:
+	case onTarget.GetStandalone() && volume.HasData(onTarget):
+		return precondition(`containers on node %s have written to a separate volume %s: run "muster volume rm %[2]s" there first`, lifecycle.NodeName(m.target), name)
+	case onTarget != nil && !onTarget.GetStandalone(): // the target deletes an empty standalone copy
 		return precondition("node %s has another copy of volume %s: delete its directory there and restart the daemon first", lifecycle.NodeName(m.target), name)
 	case lifecycle.Down(source):
 		return precondition("volume %s is on node %s, which is down", name, lifecycle.NodeName(source))

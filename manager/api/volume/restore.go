@@ -107,7 +107,7 @@ func (s *Server) awaitReport(ctx context.Context, nodeID, name string) error {
 	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
 	defer cancel()
 	for {
-		if n, _ := s.Store.State().Node(nodeID); volume.HasData(volume.On(n, name)) {
+		if n, _ := s.Store.State().Node(nodeID); volume.HasData(volume.On(n, name)) && !volume.On(n, name).GetStandalone() {
 			return nil
 		}
 		if !wait.Sleep(ctx, reportPeriod) {

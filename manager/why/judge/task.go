@@ -17,6 +17,7 @@ import (
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/lifecycle"
 	"github.com/muster/muster/proto/pod"
+	"github.com/muster/muster/proto/volume"
 	whypb "github.com/muster/muster/proto/why/v1"
 	"github.com/muster/muster/raftstore/state"
 )
@@ -54,6 +55,8 @@ func diagnoseTask(st *state.State, t *clusterpb.Task, now time.Time) taskDiagnos
 		f.cause, f.text = whypb.Cause_CAUSE_STOPPED, name+detail(cmp.Or(t.GetDesiredReason(), status.GetErr(), "it is no longer needed"))
 	case status.GetState() == lifecycle.Pending:
 		return diagnoseUnplaced(st, t, name, now)
+	case volume.WaitsForContainer(status):
+		f.cause, f.text = whypb.Cause_CAUSE_VOLUME_UNAVAILABLE, name+" is "+status.GetMessage()
 	case status.GetState() == lifecycle.Ready && status.GetMessage() != "": // the task's node delays the start
 		f.cause, f.text = whypb.Cause_CAUSE_STARTING, name+" is "+stateOf(t, now)
 	case len(earlier) > 0 && !recovered(t, earlier, now):

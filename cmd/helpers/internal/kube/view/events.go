@@ -43,6 +43,9 @@ func (p *pod) events() []kinds.Object {
 	} else if reason := p.unschedulable(); reason != "" {
 		l.add(corev1.EventTypeWarning, "FailedScheduling", "", p.changedAt(), reason)
 	}
+	if s := p.Task.GetStatus(); s.GetState() == lifecycle.Ready && s.GetErr() != "" { // the node waits for another writer
+		l.add(corev1.EventTypeWarning, "FailedMount", "", timeOf(s.GetAppliedAt()), s.GetErr())
+	}
 	for _, t := range []*clusterpb.Task{p.Task, p.Previous} {
 		if s := t.GetStatus(); lifecycle.IsFailure(s.GetState()) {
 			l.add(corev1.EventTypeWarning, "Failed", "", timeOf(s.GetAppliedAt()), "Error: "+s.GetErr())

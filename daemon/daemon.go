@@ -63,6 +63,9 @@ func runParts(ctx context.Context, cfg Config, version string, installed program
 		return err
 	}
 	exporter := metrics.New(cfg.Metrics, log.With("part", "metrics"))
+	r.volumes.FindData = func(ctx context.Context, names []string) ([]*dispatchpb.RemoteVolume, error) {
+		return node.FindVolumeData(ctx, n, names)
+	}
 	r.callEndpoints = func(ctx context.Context, do func(context.Context, dispatchpb.EndpointServiceClient) error) error {
 		return node.AskEndpoints(ctx, n, do)
 	}

@@ -29,6 +29,7 @@ func (r *runtime) initEngine(ctx context.Context) (err error) {
 		Runtime:  processes,
 		Networks: r.bridges,
 		Volumes:  volumes.Local{Store: r.volumes},
+		Users:    r.volumes.Users,
 		Events:   &r.events,
 		Demand:   r.children.demand,
 		Log:      r.log.With("part", "containers"),
@@ -37,6 +38,7 @@ func (r *runtime) initEngine(ctx context.Context) (err error) {
 		Engine: r.engine, Executor: processes, Runtime: containerd.Inside(r.executor), Tasks: r.client.TaskService(),
 		RunDir: r.cfg.RunDir, Demand: r.children.demand,
 	}
+	r.volumes.Users.Evict = func(id string) { standalone.Evict(ctx, r.engine, id) }
 	r.volumes.Containers = func(volume string) (names []string) {
 		for _, c := range r.engine.VolumeUsers(volume) {
 			names = append(names, c.GetName())

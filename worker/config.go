@@ -14,6 +14,7 @@ import (
 	"github.com/muster/muster/proto/port"
 	"github.com/muster/muster/worker/executor"
 	"github.com/muster/muster/worker/state"
+	"github.com/muster/muster/worker/volumes"
 )
 
 // Plane is the node's data plane; ingress.Plane implements it. The implementation must call [Worker.Applied] with the
@@ -63,6 +64,8 @@ type Config struct {
 	// LocateVolume returns the directory of a named volume and the spec that it was created with. If LocateVolume is
 	// nil, the worker uses only the mount specs to detect that two tasks write to the same volume.
 	LocateVolume func(want *clusterpb.VolumeSpec) (dir string, actual *clusterpb.VolumeSpec)
+	// VolumeUsers coordinates tasks with the node's standalone containers. It is nil if the node has no volume store.
+	VolumeUsers *volumes.Users
 	// Logs reads the logs of the node's tasks. It is nil if the node stores no logs.
 	Logs Logs
 

@@ -3,13 +3,19 @@ package worker
 import (
 	"context"
 	"log/slog"
+	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
+	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/muster/muster/internal/wait"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
+	stateformat "github.com/muster/muster/proto/format"
+	"github.com/muster/muster/proto/volume"
 )
 
 // Volumes manages the node's volumes; volumes.Agent implements it.
@@ -30,6 +36,9 @@ type volumeReporter struct {
 	volumes Volumes // nil if the node has no volume store
 	log     *slog.Logger
 	changed func() // called when there is an update to report
+	relist  wait.Signal
+	// containerWrites is true if the state format lets a standalone volume be reported as written.
+	containerWrites atomic.Bool
 
 	mu            sync.Mutex
 	pendingReport *dispatchpb.ReportVolumes // not reported yet
@@ -41,7 +50,17 @@ func (r *volumeReporter) list() ([]*clusterpb.NodeVolume, error) {
 	if r.volumes == nil {
 		return nil, nil
 	}
-	return r.volumes.Held()
+	list, err := r.volumes.Held()
+	for _, v := range list {
+		switch {
+		case !v.GetStandalone():
+		case !r.containerWrites.Load(): // an older manager would mistake the copy's removal for data loss
+			v.UsedAt = timestamppb.New(volume.NeverWritten())
+		case volume.Unwritten(v):
+			v.UsedAt = nil // see volume.Untracked
+		}
+	}
+	return list, err
 }
 
 func (r *volumeReporter) run(ctx context.Context) error {
@@ -66,6 +85,10 @@ func (r *volumeReporter) watch(ctx context.Context) error {
 			return nil
 		case <-r.volumes.Changed():
 		case <-again:
+		case <-r.relist:
+			if list, err := r.list(); err == nil && !slices.ContainsFunc(list, (*clusterpb.NodeVolume).GetStandalone) {
+				continue
+			}
 		}
 		list, err := r.list()
 		if err != nil {
@@ -93,6 +116,10 @@ func (r *volumeReporter) take() *dispatchpb.ReportVolumes {
 func (r *volumeReporter) order(s *dispatchpb.Settings) {
 	if r.volumes == nil {
 		return
+	}
+	supported := s.GetFormat() >= stateformat.Fourth
+	if before := r.containerWrites.Swap(supported); before != supported {
+		r.relist.Notify()
 	}
 	if err := r.volumes.Order(s.GetVolumes()); err != nil {
 		r.log.Warn("a volume cannot be removed", "err", err)

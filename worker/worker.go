@@ -72,7 +72,7 @@ func New(cfg Config) (*Worker, error) {
 	}
 	w.reports = report.New(w.due.Notify)
 	w.images = &imageReporter{images: cfg.Images, log: cfg.Log, changed: w.due.Notify}
-	w.volumes = &volumeReporter{volumes: cfg.Volumes, log: cfg.Log, changed: w.due.Notify}
+	w.volumes = &volumeReporter{volumes: cfg.Volumes, log: cfg.Log, changed: w.due.Notify, relist: wait.NewSignal()}
 	w.volumes.order(w.desired.settings)
 	w.describer = &describer{describe: cfg.Describe, conditionsChanged: cfg.Troubles, renewed: cfg.Renewed, log: cfg.Log, changed: w.due.Notify, stopping: newLatch()}
 	w.writers = newWriterGate(cfg, func() map[string]task.Snapshot { return w.tasks.snapshots() })
@@ -144,8 +144,9 @@ func (w *Worker) Run(ctx context.Context) error {
 		return fmt.Errorf("describe the node: %w", err)
 	}
 	w.dataAddr = desc.GetDataAddr()
-	w.writers.resolver.node = runconfig.Node(desc.GetHostname())
-	w.writers.resolver.node.IP = w.dataAddr
+	node := runconfig.Node(desc.GetHostname())
+	node.IP = w.dataAddr
+	w.writers.resume(node)
 	w.forwardSettings(w.currentDesired())
 
 	g, ctx := errgroup.WithContext(ctx)

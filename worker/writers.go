@@ -12,8 +12,11 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/lifecycle"
 	"github.com/muster/muster/proto/pod"
+	"github.com/muster/muster/proto/template"
 	"github.com/muster/muster/worker/executor"
+	"github.com/muster/muster/worker/internal/writable"
 	"github.com/muster/muster/worker/task"
+	"github.com/muster/muster/worker/volumes"
 )
 
 const (
@@ -24,19 +27,21 @@ const (
 	strayPoll = time.Second
 )
 
-// writerGate delays the start of a task while a stopping or superseded task of the node
+// writerGate delays the start of a task while a standalone container, or a stopping or superseded task of the node,
 // can still write to the same storage. See "One writer" in DESIGN.md.
 type writerGate struct {
 	executor executor.Executor
 	tasks    func() map[string]task.Snapshot
-	resolver mountResolver
+	locate   writable.Locator
+	users    *volumes.Users // nil if the node has no volume store
+	node     template.Node
 
 	mu sync.Mutex
 	// changed is closed when the state of a task changes. It is nil while no task waits.
 	changed chan struct{}
 	// writables caches the storage of tasks by ID, because a symlink may change after a task has mounted the
 	// symlink's target.
-	writables map[string][]writableMount
+	writables map[string][]writable.Mount
 	// strays describes why tasks must wait for containers that belong to no known task. It is "" once no such
 	// container is running.
 	strays string
@@ -44,13 +49,39 @@ type writerGate struct {
 
 func newWriterGate(cfg Config, tasks func() map[string]task.Snapshot) *writerGate {
 	return &writerGate{
-		executor: cfg.Executor, tasks: tasks, resolver: mountResolver{locate: cfg.LocateVolume},
-		writables: make(map[string][]writableMount), strays: "waiting for the runtime to list the node's containers",
+		executor: cfg.Executor, tasks: tasks, locate: cfg.LocateVolume, users: cfg.VolumeUsers,
+		writables: make(map[string][]writable.Mount), strays: "waiting for the runtime to list the node's containers",
 	}
+}
+
+// resume prepares the gate before the tasks run, and records the tasks that an earlier daemon started.
+func (g *writerGate) resume(node template.Node) {
+	g.node = node
+	if g.users == nil {
+		return
+	}
+	var started []*clusterpb.Task
+	for _, s := range g.tasks() {
+		if state := s.Status.GetState(); state >= lifecycle.Starting && !lifecycle.Ended(state) {
+			started = append(started, s.Task)
+		}
+	}
+	g.users.ResumeTasks(started, node, func(id string) bool {
+		s, known := g.tasks()[id]
+		return !known || s.Stopping || s.Released
+	})
 }
 
 // admit implements task.Config.Admit.
 func (g *writerGate) admit(ctx context.Context, t *clusterpb.Task, waiting func(reason string)) error {
+	if err := g.awaitTasks(ctx, t, waiting); err != nil || g.users == nil {
+		return err
+	}
+	return g.users.AdmitTask(ctx, t, g.node, waiting)
+}
+
+// awaitTasks waits until no other task blocks t.
+func (g *writerGate) awaitTasks(ctx context.Context, t *clusterpb.Task, waiting func(reason string)) error {
 	own := g.resolve(t)
 	if len(own) == 0 {
 		return nil
@@ -82,7 +113,7 @@ func (g *writerGate) admit(ctx context.Context, t *clusterpb.Task, waiting func(
 
 // conflict returns the reason why t must wait for one of the earlier tasks, or "". The parameter "own" is the storage
 // that t writes to.
-func (g *writerGate) conflict(t *clusterpb.Task, own []writableMount, earlier []string) string {
+func (g *writerGate) conflict(t *clusterpb.Task, own []writable.Mount, earlier []string) string {
 	tasks := g.tasks()
 	delete(tasks, t.GetId())
 	for _, id := range earlier {
@@ -94,7 +125,7 @@ func (g *writerGate) conflict(t *clusterpb.Task, own []writableMount, earlier []
 		sibling := other.Task.GetServiceId() == t.GetServiceId()
 		for _, w := range own {
 			if g.writesTo(other.Task, w) && (superseded || !sibling || !g.sharedByReplicas(t, w, tasks)) {
-				return fmt.Sprintf("waiting for task %s to stop: it can still write to %s", taskLabel(other.Task, t), w.name)
+				return fmt.Sprintf("waiting for task %s to stop: it can still write to %s", taskLabel(other.Task, t), w.Name)
 			}
 		}
 	}
@@ -103,7 +134,7 @@ func (g *writerGate) conflict(t *clusterpb.Task, own []writableMount, earlier []
 
 // sharedByReplicas reports whether another task of t's service writes to w and keeps running. The service then has
 // several writers by design, so t does not have to wait for the service's old tasks.
-func (g *writerGate) sharedByReplicas(t *clusterpb.Task, w writableMount, others map[string]task.Snapshot) bool {
+func (g *writerGate) sharedByReplicas(t *clusterpb.Task, w writable.Mount, others map[string]task.Snapshot) bool {
 	for _, s := range others {
 		running := s.Status.GetState() >= lifecycle.Starting && !s.Stopping && !s.Released
 		if running && s.Task.GetServiceId() == t.GetServiceId() && g.writesTo(s.Task, w) {
@@ -122,19 +153,19 @@ func taskLabel(other, t *clusterpb.Task) string {
 	return other.GetId()
 }
 
-func (g *writerGate) writesTo(t *clusterpb.Task, w writableMount) bool {
+func (g *writerGate) writesTo(t *clusterpb.Task, w writable.Mount) bool {
 	g.mu.Lock()
 	list, ok := g.writables[t.GetId()]
 	g.mu.Unlock()
 	if !ok { // the task was started by an earlier daemon, or never started
 		list = g.resolve(t)
 	}
-	return slices.ContainsFunc(list, w.overlaps)
+	return slices.ContainsFunc(list, w.Overlaps)
 }
 
 // resolve finds and caches the storage of a task.
-func (g *writerGate) resolve(t *clusterpb.Task) []writableMount {
-	list := g.resolver.writables(t)
+func (g *writerGate) resolve(t *clusterpb.Task) []writable.Mount {
+	list := writable.Of(writable.Containers(t, g.node), g.locate)
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.writables[t.GetId()] = list

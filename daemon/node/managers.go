@@ -67,6 +67,23 @@ func ImageUsers(ctx context.Context, n *Node, r *dispatchpb.FindImageUsersReques
 	return users, err
 }
 
+// volumeDataTimeout is short, because a standalone container must also start without a quorum.
+const volumeDataTimeout = 2 * time.Second
+
+// FindVolumeData queries the managers for the volumes whose data is on other nodes. Outside a cluster there are none.
+func FindVolumeData(ctx context.Context, n *Node, names []string) (remote []*dispatchpb.RemoteVolume, err error) {
+	m := n.member.Load()
+	if m == nil {
+		return nil, n.halted.err()
+	}
+	err = queryInventory(ctx, m, volumeDataTimeout, func(ctx context.Context, c dispatchpb.InventoryServiceClient) error {
+		r, err := c.FindVolumeData(ctx, &dispatchpb.FindVolumeDataRequest{Names: names})
+		remote = r.GetVolumes()
+		return err
+	})
+	return remote, err
+}
+
 // FetchFile fetches the content of a secret or config that a task on this node uses. Unavailable
 // means that no manager could respond yet.
 func FetchFile(ctx context.Context, n *Node, r *dispatchpb.FetchFileRequest) (got *dispatchpb.FetchFileResponse, err error) {

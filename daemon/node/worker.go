@@ -51,6 +51,7 @@ func (m *member) newWorker(db *state.DB) (*worker.Worker, error) {
 		},
 		Log: m.log.With("part", "worker"),
 	}
+	cfg.VolumeUsers = m.machine.Volumes.Users
 	cfg.LocateVolume = func(want *clusterpb.VolumeSpec) (string, *clusterpb.VolumeSpec) {
 		return volumes.Locate(m.machine.Volumes, want)
 	}

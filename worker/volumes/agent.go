@@ -71,7 +71,7 @@ func (a *Agent) Changed() <-chan struct{} { return a.store.Changed() }
 
 // Order applies the volume records as Store.Order does. If a volume has moved to another node, this node deletes its
 // copy as if a user had removed the volume.
-func (a *Agent) Order(list []*clusterpb.Volume) error {
+func (a *Agent) Order(list []*clusterpb.Volume) (err error) {
 	list = slices.Clone(list)
 	incoming := make(map[string]*clusterpb.Volume)
 	for i, v := range list {
@@ -84,9 +84,10 @@ func (a *Agent) Order(list []*clusterpb.Volume) error {
 			incoming[v.GetId()] = v
 		case m.GetSource() == a.nodeID && m.GetPhase() == volume.Cleaning:
 			list[i] = &clusterpb.Volume{Spec: v.GetSpec(), Removed: true}
+			err = errors.Join(err, a.releaseMoved(v))
 		}
 	}
-	err := a.store.Order(list)
+	err = errors.Join(err, a.store.Order(list))
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.incoming == nil || len(a.incoming)+len(incoming) > 0 {
@@ -94,6 +95,18 @@ func (a *Agent) Order(list []*clusterpb.Volume) error {
 	}
 	a.incoming = incoming
 	return err
+}
+
+// releaseMoved hands the source's copy of a moved volume over to the cluster, because a removal keeps a standalone copy.
+func (a *Agent) releaseMoved(v *clusterpb.Volume) error {
+	a.store.mu.Lock()
+	defer a.store.mu.Unlock()
+	dir := a.store.named(v.GetSpec().GetName())
+	// After a restart, the saved order may be older than a new standalone volume with the same name.
+	if dir.report().GetCreatedAt().AsTime().After(v.GetUpdatedAt().AsTime()) {
+		return nil
+	}
+	return dir.handOver()
 }
 
 // Run receives the volumes that move to this node, until ctx is done.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -33,7 +34,8 @@ func (v directory) spec() (*clusterpb.VolumeSpec, error) {
 	}
 	stored := new(clusterpb.VolumeSpec)
 	if err := (protojson.UnmarshalOptions{DiscardUnknown: true}).Unmarshal(raw, stored); err != nil {
-		return nil, fmt.Errorf("read %s: %w", v.specFile(), err)
+		return nil, fmt.Errorf(`%s is damaged, but the volume's data is not affected: replace the file's content with {}, `+
+			`or with {"options":{"KEY":"VALUE"}} if the volume has options: %w`, v.specFile(), err)
 	}
 	return stored, nil
 }
@@ -61,14 +63,37 @@ func (v directory) markStandalone() error {
 	return errors.Join(os.WriteFile(v.standaloneFile(), nil, 0o600), syncPath(string(v)))
 }
 
-// handOver durably turns a standalone volume into a volume of the cluster. From then on, the volume is also reported as
-// written.
+// handOver durably turns a standalone volume into a volume of the cluster. It keeps the last-used time, which the
+// removal of the marker would update.
 func (v directory) handOver() error {
-	err := os.Remove(v.standaloneFile())
-	if errors.Is(err, fs.ErrNotExist) {
+	if !v.isStandalone() {
 		return nil
 	}
-	return cmp.Or(err, syncPath(string(v)))
+	info, err := os.Stat(string(v))
+	if err != nil {
+		return err
+	}
+	if err := os.Remove(v.standaloneFile()); err != nil {
+		return err
+	}
+	if err := os.Chtimes(string(v), time.Time{}, info.ModTime()); err != nil {
+		return err
+	}
+	return syncPath(string(v))
+}
+
+// isEmpty reports whether the volume is on the node's disk and contains no files.
+func (v directory) isEmpty() bool {
+	if stored, err := v.spec(); err != nil || volume.IsExternal(stored) {
+		return false
+	}
+	dir, err := os.Open(v.data())
+	if err != nil {
+		return false
+	}
+	defer dir.Close()
+	_, err = dir.Readdirnames(1)
+	return errors.Is(err, io.EOF)
 }
 
 // touch updates the volume's last-used time, if the volume exists.

@@ -2,6 +2,6 @@
 // that tasks use so that they can be bound into containers.
 //
 // Usage is tracked in the file system: each task has a directory, with a subdirectory for each
-// mount. No other state is needed, so neither a daemon restart nor a reboot loses a volume or leaks
-// a mount.
+// mount. Neither a daemon restart nor a reboot therefore loses a volume or leaks a mount. [Users]
+// stores its records in the same directories.
 package volumes

@@ -95,6 +95,8 @@ func (l Local) Get(name string) (*standalonepb.LocalVolume, error) {
 func (l Local) List() (list []*standalonepb.LocalVolume, err error) {
 	stored, err := l.Store.Held()
 	claims := claimed(l.Store)
+	l.Store.mu.Lock()
+	defer l.Store.mu.Unlock()
 	for _, v := range stored {
 		list = append(list, l.view(v, claims))
 	}
@@ -139,7 +141,7 @@ func (l Local) view(nodeVolume *clusterpb.NodeVolume, claims map[string]bool) *s
 	v := l.Store.named(name)
 	return &standalonepb.LocalVolume{
 		Spec: nodeVolume.GetSpec(), CreatedAt: nodeVolume.GetCreatedAt(), Mountpoint: v.data(), Standalone: v.isStandalone(),
-		Containers: l.Store.Containers(name), Mounted: claims[name],
+		Containers: l.Store.Containers(name), Mounted: claims[name], Writers: l.Store.Users.writers(name),
 	}
 }
 

@@ -98,12 +98,15 @@ func TestTaskTakesOverStandaloneVolume(t *testing.T) {
 	must(t, s.Order(nil))
 	ensureLocal(t, s, &clusterpb.VolumeSpec{Name: "data"})
 	for _, step := range []struct {
-		user    string
-		hasData bool
-	}{{id.NewStandalone(), false}, {"task", true}} {
-		acquireVolume(t, s, step.user, 0, named("data"))
+		user                string
+		file                string
+		hasData, standalone bool
+	}{{id.NewStandalone(), "", false, true}, {id.NewStandalone(), "rows", true, true}, {"task", "", true, false}} {
+		if at := acquireVolume(t, s, step.user, 0, named("data")); step.file != "" {
+			write(t, at, step.file, "")
+		}
 		release(t, s, step.user)
-		if stored, err := s.Held(); err != nil || volume.HasData(stored[0]) != step.hasData || stored[0].GetStandalone() == step.hasData {
+		if stored, err := s.Held(); err != nil || volume.HasData(stored[0]) != step.hasData || stored[0].GetStandalone() != step.standalone {
 			t.Errorf("after a mount by %s, the node reports %v, %v", step.user, stored, err)
 		}
 	}

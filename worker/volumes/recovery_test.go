@@ -3,6 +3,7 @@ package volumes
 import (
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/containerd/errdefs"
@@ -62,5 +63,23 @@ func TestVolumesInUseAreProtected(t *testing.T) {
 	})
 	if !errdefs.IsFailedPrecondition(err) {
 		t.Errorf("a task started and exited during a copy: %v", err)
+	}
+}
+
+func TestDamagedSpecNamesWorkingRemedy(t *testing.T) {
+	s := open(t)
+	write(t, acquireVolume(t, s, "a", 0, named("data")), "rows", "kept")
+	for _, damaged := range []string{"", `{"name":"da`} {
+		write(t, s.dir, "data/volume.json", damaged)
+		_, errMount := s.Volume(t.Context(), "b", 0, named("data"))
+		for _, err := range []error{errMount, Server{Store: s}.check("data", true)} {
+			if err == nil || !strings.Contains(err.Error(), "replace the file's content with {}") {
+				t.Errorf("with volume.json %q: %v", damaged, err)
+			}
+		}
+	}
+	write(t, s.dir, "data/volume.json", "{}")
+	if got := read(t, acquireVolume(t, s, "b", 0, named("data")), "rows"); got != "kept" {
+		t.Errorf("after the repair, the file contains %q", got)
 	}
 }

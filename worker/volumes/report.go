@@ -51,21 +51,17 @@ func (v directory) report() *clusterpb.NodeVolume {
 		return nil
 	}
 	stored.Name = filepath.Base(string(v))
-	nodeVolume := &clusterpb.NodeVolume{Spec: stored, CreatedAt: timestamppb.New(created.ModTime()), UsedAt: timestamppb.New(used.ModTime())}
-	// Report a standalone volume as never written. No task has written to the volume, so the managers must not record
-	// its removal as data loss.
-	if nodeVolume.Standalone = v.isStandalone(); nodeVolume.GetStandalone() {
-		nodeVolume.UsedAt = timestamppb.New(volume.NeverWritten())
+	return &clusterpb.NodeVolume{
+		Spec: stored, CreatedAt: timestamppb.New(created.ModTime()), UsedAt: timestamppb.New(used.ModTime()), Standalone: v.isStandalone(),
 	}
-	return nodeVolume
 }
 
-// recordListed records the volumes with data, for checkPresent.
+// recordListed records the cluster's volumes with data, for checkPresent.
 func recordListed(s *Store, list []*clusterpb.NodeVolume) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, v := range list {
-		if name := v.GetSpec().GetName(); volume.HasData(v) && exists(s.named(name).specFile()) { // it may have been removed meanwhile
+		if name := v.GetSpec().GetName(); volume.HasData(v) && !v.GetStandalone() && exists(s.named(name).specFile()) { // it may have been removed meanwhile
 			s.listed[name] = v
 		}
 	}
@@ -89,10 +85,14 @@ func (s *Store) Order(list []*clusterpb.Volume) (err error) {
 			s.changed.Notify()
 		}
 	}
+	previous := s.orders
 	s.orders = make(map[string]*clusterpb.Volume, len(list))
 	for _, v := range list {
 		name := v.GetSpec().GetName()
 		s.orders[name] = v
+		if volume.Availability(v) == volume.Drain && volume.Availability(previous[name]) != volume.Drain {
+			s.Users.evict(name)
+		}
 		recorded := func(c *clusterpb.VolumeCopy) bool { return c.GetMissing() && volume.IsCopy(s.listed[name], c) }
 		if v.GetRemoved() || slices.ContainsFunc(v.GetCopies(), recorded) && !exists(s.named(name).specFile()) {
 			delete(s.listed, name)

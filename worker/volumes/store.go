@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"strconv"
 	"sync"
+	"time"
 
 	"github.com/containerd/containerd/v2/core/mount"
 	"golang.org/x/sync/singleflight"
@@ -27,6 +28,10 @@ type Store struct {
 	Kernel Kernel
 	// Fetch must be set before the first call if volumes may have secrets.
 	Fetch Fetch
+	// FindData may be set before the first call.
+	FindData FindData
+	// Users records the tasks and containers that use the volumes.
+	Users *Users
 	// Containers returns the names of the standalone containers that reference a volume. It is called with the store
 	// locked. Publish receives the volume events that are not recorded by a cluster. Both fields may be replaced before
 	// the store is first used.
@@ -49,10 +54,12 @@ func Dir(stateDir string) string { return filepath.Join(stateDir, "volumes") }
 
 // New returns a store in dir, which is created on demand.
 func New(dir string) *Store {
-	return &Store{
+	s := &Store{
 		Kernel: linux{}, Containers: func(string) []string { return nil }, Publish: func(*eventspb.Event) {},
 		dir: dir, drafts: draftDir + id.New(), changed: wait.NewSignal(), listed: make(map[string]*clusterpb.NodeVolume),
 	}
+	s.Users = loadUsers(s)
+	return s
 }
 
 // The store's directory has a subdirectory for each named volume. One more subdirectory contains the directories of all
@@ -208,6 +215,7 @@ func (s *Store) Image(taskID string, n int, subpath string, layers func() ([]mou
 // Release unmounts a task's mounts and removes its anonymous volumes. Named volumes are kept, unless they are due for
 // removal and this task was their last user. The free callback is called for each image mount after it is unmounted.
 func (s *Store) Release(taskID string, free func(n int) error) error {
+	s.Users.remove(taskID)
 	mounts, err := readDir(s.task(taskID))
 	if err != nil {
 		return err
@@ -267,6 +275,11 @@ func (s *Store) releaseUnused(name string) {
 		return
 	}
 	_ = unmount(s.named(name).data()) // on failure, the next task finds it mounted
+	// A container that left the volume empty must not bind services to this node.
+	if v := s.named(name); v.isStandalone() && v.isEmpty() {
+		_ = os.Chtimes(string(v), time.Time{}, volume.NeverWritten()) // on failure, the copy still counts as written
+		s.changed.Notify()
+	}
 	if isDueForRemoval(s, name) {
 		_ = s.discard(s.named(name)) // on failure, the next order retries and reports the error
 	}
@@ -275,11 +288,17 @@ func (s *Store) releaseUnused(name string) {
 // isClaimed reports whether any task uses the volume.
 func (s *Store) isClaimed(name string) bool { return claimed(s)[name] }
 
-// claimed returns the names of the volumes that tasks use.
-func claimed(s *Store) map[string]bool {
+// claimed returns the names of the volumes that tasks and containers use.
+func claimed(s *Store) map[string]bool { return claimedBy(s, func(string) bool { return true }) }
+
+// claimedBy is like claimed, but counts only the users whose ID matches.
+func claimedBy(s *Store, matches func(userID string) bool) map[string]bool {
 	names := make(map[string]bool)
 	tasks, _ := s.Tasks() // unreadable claims are ignored
 	for _, taskID := range tasks {
+		if !matches(taskID) {
+			continue
+		}
 		mounts, _ := readDir(s.task(taskID))
 		for _, m := range mounts {
 			if name, err := os.ReadFile(filepath.Join(s.task(taskID), m.Name(), nameFile)); err == nil {

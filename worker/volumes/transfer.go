@@ -117,11 +117,14 @@ func (t *transfer) Write(p []byte) (int, error) {
 // work performs the remaining steps of the phase.
 func (t *transfer) work(ctx context.Context) error {
 	s, name, phase := t.agent.store, t.volume.GetId(), t.volume.GetMove().GetPhase()
+	if err := discardEmpty(s, name); err != nil {
+		return err
+	}
 	if exists(string(s.named(name))) {
 		if phase == volume.Switching {
 			return syncPath(s.dir) // an earlier try installed it
 		}
-		return fmt.Errorf("it already has its own volume %s", name)
+		return fmt.Errorf(`it already has its own volume %s: run "muster volume rm %[1]s" there`, name)
 	}
 	if err := t.prepare(); err != nil {
 		return err
@@ -143,6 +146,16 @@ func (t *transfer) work(ctx context.Context) error {
 		return err
 	}
 	return s.install(t.dir, name, unix.RENAME_NOREPLACE)
+}
+
+// discardEmpty removes an empty and unused standalone volume, so that it does not block a move to this node.
+func discardEmpty(s *Store, name string) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if v := s.named(name); v.isStandalone() && v.isEmpty() && !s.isClaimed(name) && len(s.Containers(name)) == 0 {
+		return s.discard(v)
+	}
+	return nil
 }
 
 // prepare creates the copy's directory, without content.

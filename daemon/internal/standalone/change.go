@@ -69,6 +69,9 @@ func rename(ctx context.Context, c *container, name string) (err error) {
 		return err
 	}
 	c.e.releaseName(old)
+	if hasProcess(s) {
+		c.e.cfg.Users.ResumeContainer(Task(s))
+	}
 	c.emit("rename", map[string]string{"oldName": "/" + old})
 	return nil
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/muster/muster/worker/executor"
 	"github.com/muster/muster/worker/executor/containerd"
 	"github.com/muster/muster/worker/images"
+	"github.com/muster/muster/worker/volumes"
 )
 
 // Config holds an Engine's settings and dependencies. Fields are required unless documented otherwise.
@@ -22,6 +23,7 @@ type Config struct {
 	Runtime  Runtime
 	Networks Networks
 	Volumes  Volumes
+	Users    *volumes.Users
 	Events   *nodeevents.Log
 	// Demand keeps the logger and the DNS resolver running until release is called.
 	Demand func(ctx context.Context) (release func(), err error)

@@ -45,6 +45,9 @@ func New(cfg Config) (*Engine, error) {
 			cfg.Log.Error("cannot read the record of a container: its data is kept until it is removed", "container", r.state.GetId(), "err", r.damage)
 		}
 		e.add(r)
+		if hasProcess(r.state) {
+			cfg.Users.ResumeContainer(Task(r.state))
+		}
 	}
 	return e, err
 }

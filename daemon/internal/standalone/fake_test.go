@@ -24,6 +24,7 @@ import (
 	"github.com/muster/muster/worker/executor"
 	"github.com/muster/muster/worker/executor/containerd"
 	"github.com/muster/muster/worker/images"
+	"github.com/muster/muster/worker/volumes"
 )
 
 // host fakes the runtime, the networks and the volumes. It outlives an engine, as the kernel outlives a daemon.
@@ -230,7 +231,7 @@ func (r *rig) boot() {
 	r.demands = 0
 	e, err := New(Config{
 		Dir: r.dir, Runtime: fakeRuntime{r.host}, Networks: fakeNetworks{r.host}, Volumes: fakeVolumes{r.host}, Events: r.events,
-		Log: slog.New(slog.DiscardHandler),
+		Log: slog.New(slog.DiscardHandler), Users: volumes.New(r.dir + "-volumes").Users,
 		Demand: func(context.Context) (func(), error) {
 			r.with(func() { r.demands++ })
 			return func() { r.with(func() { r.demands-- }) }, nil

@@ -50,11 +50,15 @@ func (c *container) start(ctx context.Context) (unchanged bool, err error) {
 
 // launch runs a container that has no process. s is a copy of its state. The caller holds c.files and c.busy.
 func (c *container) launch(ctx context.Context, s *standalonepb.Container) error {
-	ctx = context.WithoutCancel(ctx) // a client that disconnects must not leave a partially started container
 	if c.e.isHostDown() {
 		return fmt.Errorf("the host is shutting down: %w", errdefs.ErrUnavailable)
 	}
-	if err := startProcess(ctx, c, s); err != nil {
+	err := c.e.cfg.Users.AdmitContainer(ctx, Task(s), s.GetState() == restarting)
+	ctx = context.WithoutCancel(ctx) // a client that disconnects must not leave a partially started container
+	if err == nil {
+		err = startProcess(ctx, c, s)
+	}
+	if err != nil {
 		transient := errdefs.IsUnavailable(err)
 		code, err := classify(reword(err))
 		c.free(ctx)
@@ -157,6 +161,7 @@ func (c *container) free(ctx context.Context) {
 	if !c.unreaped {
 		c.warn(ctx, "delete its process", c.e.cfg.Runtime.Reap(ctx, c.id))
 	}
+	c.e.cfg.Users.ContainerExited(c.id)
 	c.warn(ctx, "detach it from its networks", <-detached)
 	c.release()
 }

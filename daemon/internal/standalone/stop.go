@@ -236,6 +236,17 @@ func (e *Engine) Shutdown(ctx context.Context) {
 	wg.Wait()
 }
 
+// Evict stops a container in the background, because one of its volumes is drained.
+func Evict(ctx context.Context, e *Engine, id string) {
+	e.workers.start(ctx, func(ctx context.Context) {
+		if c, err := e.restoredByID(ctx, id); err == nil {
+			e.cfg.Log.InfoContext(ctx, "stopping a container because its volume is drained", "container", id)
+			_, err = c.stop(ctx, nil)
+			c.warn(ctx, "stop", err)
+		}
+	})
+}
+
 func (e *Engine) isHostDown() bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()

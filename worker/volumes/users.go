@@ -1,0 +1,159 @@
+package volumes
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"github.com/muster/muster/internal/atomicfile"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/id"
+	"github.com/muster/muster/proto/template"
+)
+
+// userFile is the record of a user. It is in the directory of the user's first mount, where every release deletes it
+// together with the mounts.
+const userFile = "user.json"
+
+// Users is the node's record of the tasks and standalone containers that use its volumes and bind mounts. It decides
+// whether one may start next to the others. A container is passed as a task that has the container's ID, with the
+// container's name as its service name. [Store.Release] deletes a user.
+type Users struct {
+	// Evict stops a container whose volume is drained. It must not block, and may be replaced before the first call.
+	Evict func(containerID string)
+
+	store *Store // its mutex guards the fields below
+	byID  map[string]*user
+	// stopping reports whether a task is stopping. Until the worker runs, as on a locked node, no task is.
+	stopping func(taskID string) bool
+}
+
+// loadUsers reads the stored records. It skips a damaged record, which is rebuilt when its user is resumed.
+func loadUsers(s *Store) *Users {
+	r := &Users{Evict: func(string) {}, store: s, byID: make(map[string]*user), stopping: func(string) bool { return false }}
+	ids, _ := s.Tasks()
+	for _, userID := range ids {
+		u := &user{id: userID, running: !id.IsStandalone(userID)}
+		if raw, err := os.ReadFile(filepath.Join(s.mountDir(userID, 0), userFile)); err == nil && json.Unmarshal(raw, u) == nil {
+			r.byID[userID] = u
+		}
+	}
+	return r
+}
+
+// put records a user durably. The store must be locked.
+func (r *Users) put(u *user) error {
+	raw, err := json.Marshal(u)
+	if err != nil {
+		return err
+	}
+	if err := writeRecord(r.store.mountDir(u.id, 0), raw); err != nil {
+		return fmt.Errorf("record the storage of %s: %w", u, err)
+	}
+	r.byID[u.id] = u
+	return nil
+}
+
+// writeRecord skips an unchanged record, so that a container can restart on a full disk.
+func writeRecord(dir string, raw []byte) error {
+	if old, err := os.ReadFile(filepath.Join(dir, userFile)); err == nil && slices.Equal(old, raw) {
+		return nil
+	}
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		return err
+	}
+	if err := atomicfile.Write(filepath.Join(dir, userFile), raw); err != nil {
+		return err
+	}
+	parent := filepath.Dir(dir)
+	return errors.Join(syncPath(parent), syncPath(filepath.Dir(parent)))
+}
+
+// adopt records a user that is already running. The store must be locked.
+func (r *Users) adopt(u *user) {
+	if u.hasStorage() {
+		r.byID[u.id] = u
+		_ = r.put(u) // the user runs regardless, and the next daemon adopts it again
+	}
+}
+
+// ResumeTasks records the tasks that an earlier daemon started. stopping reports whether a task is stopping; it is
+// called with the store locked.
+func (r *Users) ResumeTasks(started []*clusterpb.Task, node template.Node, stopping func(taskID string) bool) {
+	for _, t := range started {
+		if !r.has(t.GetId()) {
+			u := taskUser(r.store, t, node)
+			r.store.mu.Lock()
+			r.adopt(u)
+			r.store.mu.Unlock()
+		}
+	}
+	r.store.mu.Lock()
+	defer r.store.mu.Unlock()
+	r.stopping = stopping
+}
+
+func (r *Users) has(userID string) bool {
+	r.store.mu.Lock()
+	defer r.store.mu.Unlock()
+	return r.byID[userID] != nil
+}
+
+// ResumeContainer records a container that an earlier daemon started, or that was renamed while it runs.
+func (r *Users) ResumeContainer(c *clusterpb.Task) {
+	u := containerUser(r.store, c)
+	r.store.mu.Lock()
+	defer r.store.mu.Unlock()
+	if old := r.byID[u.id]; old != nil {
+		u.Joined = old.Joined
+	} else if len(u.Volumes) > 0 { // an earlier release started the container
+		byTasks := claimedBy(r.store, func(userID string) bool { return !id.IsStandalone(userID) })
+		u.Joined = slices.DeleteFunc(slices.Sorted(maps.Keys(u.Volumes)), func(name string) bool { return !byTasks[name] })
+	}
+	r.adopt(u)
+}
+
+// ContainerExited records that a container has no process anymore.
+func (r *Users) ContainerExited(containerID string) {
+	r.store.mu.Lock()
+	defer r.store.mu.Unlock()
+	if u := r.byID[containerID]; u != nil {
+		u.running = false
+	}
+}
+
+func (r *Users) remove(userID string) {
+	r.store.mu.Lock()
+	defer r.store.mu.Unlock()
+	delete(r.byID, userID)
+}
+
+// sorted returns all users, ordered by name. The store must be locked.
+func (r *Users) sorted() []*user {
+	return slices.SortedFunc(maps.Values(r.byID), func(a, b *user) int { return cmp.Compare(a.Name, b.Name) })
+}
+
+// writers returns the names of the running containers that own a volume. The store must be locked.
+func (r *Users) writers(name string) (names []string) {
+	for _, u := range r.byID {
+		if u.isContainer() && u.running && u.Volumes[name] && !u.Shared && !slices.Contains(u.Joined, name) && !allowsWriters(r.store.orders[name]) {
+			names = append(names, u.Name)
+		}
+	}
+	slices.Sort(names)
+	return names
+}
+
+// evict stops the containers that use a volume. The store must be locked.
+func (r *Users) evict(name string) {
+	for _, u := range r.byID {
+		if _, uses := u.Volumes[name]; uses && u.running && u.isContainer() {
+			r.Evict(u.id)
+		}
+	}
+}

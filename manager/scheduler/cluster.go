@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/muster/muster/internal/diskspace"
 	"github.com/muster/muster/manager/internal/claims"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/constraint"
@@ -49,6 +50,8 @@ type host struct {
 	memory    int64          // unreserved memory
 	inventory resource.Stock // unreserved generic resources
 	tasks     int            // number of tasks that should run
+	// lowOnDisk is set if the node reports a nearly full disk.
+	lowOnDisk bool
 	// ports counts the users of each port, including the cluster itself. Two tasks share a port only while one of
 	// them waits to replace the other.
 	ports map[port.Key]int
@@ -102,7 +105,7 @@ func (c *cluster) addHosts(s *state.State, withPorts bool) {
 	for n := range s.Nodes() {
 		h, offered := &hosts[len(c.hosts)], n.GetDescription().GetResources()
 		*h = host{
-			node: n, rank: len(c.hosts), taints: constraint.Taints(n),
+			node: n, rank: len(c.hosts), taints: constraint.Taints(n), lowOnDisk: diskspace.Pressure(n) != "",
 			cpus: offered.GetNanoCpus(), memory: offered.GetMemoryBytes(), inventory: resource.NewStock(offered.GetGeneric()),
 		}
 		if withPorts {
@@ -149,7 +152,8 @@ func countFailure(t *clusterpb.Task, h *host, groups []*group, now time.Time) {
 	}
 	weight := 1
 	// A single rejection reaches the limit, because its cause is often on the node, such as a missing bind source.
-	if observed == lifecycle.Rejected {
+	// So does a lack of space, which the node may not have reported yet.
+	if observed == lifecycle.Rejected || t.GetStatus().GetFailure() == clusterpb.TaskStatus_FAILURE_NO_SPACE {
 		weight = failureLimit
 	}
 	for _, g := range groups {

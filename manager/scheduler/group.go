@@ -193,10 +193,18 @@ func (g *group) pick(t *clusterpb.Task, c *cluster) *host {
 	if g.tree == nil {
 		g.tree = c.buildTree(g, func(*host) bool { return true })
 	}
-	if h := g.tree.next(g.admit); h != nil {
-		return h
+	h := g.tree.next(g.admit)
+	if h == nil || h.lowOnDisk && c.predecessorHasSpace(t) {
+		return cmp.Or(g.inherit(t, c), h)
 	}
-	return g.inherit(t, c)
+	return h
+}
+
+// predecessorHasSpace reports whether the task replaces a task on a node that is not low on disk space.
+func (c *cluster) predecessorHasSpace(t *clusterpb.Task) bool {
+	old, _ := c.task(t.GetPredecessor())
+	h := c.byID[old.GetNodeId()]
+	return h != nil && !h.lowOnDisk
 }
 
 // admit reports whether a node passes the filters, and counts the reason if it does not.

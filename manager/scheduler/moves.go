@@ -59,7 +59,7 @@ func newBalance(s *state.State, svc *clusterpb.Service, now time.Time) *balance 
 	movable := c.movable(svc, slot.Group(s.TasksOf(svc.GetId())))
 	for _, h := range c.hosts {
 		at := &nodeLoad{candidate: c.newCandidate(g, h), domains: b.domainsOf(h), movable: movable[h]}
-		at.open = !at.failing && g.rejectionReason(h) == ""
+		at.open = !at.failing && !h.lowOnDisk && g.rejectionReason(h) == ""
 		for _, d := range at.domains {
 			d.copies += at.copies
 		}
@@ -172,7 +172,7 @@ func (b *balance) count(s *nodeLoad, copies int) {
 	for _, d := range s.domains {
 		d.copies += copies
 	}
-	s.open = !s.failing && b.group.rejectionReason(s.host) == ""
+	s.open = !s.failing && !s.host.lowOnDisk && b.group.rejectionReason(s.host) == ""
 }
 
 // destination returns the node that a rebalance chose for the task. A move never preempts, so if the task does not

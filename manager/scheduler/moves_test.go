@@ -22,6 +22,7 @@ func TestMoves(t *testing.T) {
 		"only task of a stop-first service stays": {nodes: "a b", tasks: "1@a", other: "1@a", order: clusterpb.UpdateConfig_ORDER_STOP_FIRST},
 		"not from a paused node":                  {nodes: "a,pause b", tasks: "4@a"},
 		"not to a tainted node":                   {nodes: "a b,taint=x:no-schedule", tasks: "4@a"},
+		"not to a nearly full disk":               {nodes: "a b,lowdisk", tasks: "4@a"},
 		"limited by capacity":                     {nodes: "a,mem=6 b,mem=1", tasks: "6@a", spec: reserve(1, 0), want: "a>b"},
 		"zones come first":                        {nodes: "a,zone=x b,zone=x c,zone=y", tasks: "2@a 2@b 2@c", spec: byZone, want: "a>c"},
 		"within a zone":                           {nodes: "a,zone=x b,zone=x c,zone=y", tasks: "2@a 2@c", spec: byZone, want: "a>b"},

@@ -20,7 +20,7 @@ import (
 
 // addNodes reads nodes as "ID[,key=value…]". The keys are mem and cpu (in units), zone and rack
 // (labels), arch, control (a port), gpu (an amount, or repeated with one name each), taint, and the
-// states down, drain and pause.
+// states down, lowdisk, drain and pause.
 func addNodes(t *testing.T, w *controltest.World, text string) {
 	t.Helper()
 	for f := range strings.FieldsSeq(text) {
@@ -51,6 +51,8 @@ func addNodes(t *testing.T, w *controltest.World, text string) {
 					n.Status.State = clusterpb.NodeStatus_STATE_DOWN
 				case "unwell":
 					n.Status.State = clusterpb.NodeStatus_STATE_UNWELL
+				case "lowdisk":
+					n.Description.Warnings = []string{"disk pressure: low"}
 				case "drain":
 					n.Spec.Availability = clusterpb.NodeSpec_AVAILABILITY_DRAIN
 				case "pause":

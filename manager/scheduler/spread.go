@@ -15,6 +15,7 @@ type candidate struct {
 	copies         int
 	affinityWeight int // subtracted from copies
 	failing        bool
+	tier           string // set by buildTree
 }
 
 func (c *cluster) newCandidate(g *group, h *host) candidate {
@@ -64,25 +65,57 @@ type branch struct {
 	value      string
 	copies     int // tasks of the service on all nodes below, including ineligible ones
 	inner      bool
+	lastResort bool // the branch is used only when its sibling has no candidate left
 	byValue    map[string]*branch
 	children   bestHeap[*branch] // children that may have candidates left
 	candidates bestHeap[*candidate]
 }
 
+// The root of the preference tree has a child for each tier, so that disk space outranks all preferences.
+const (
+	normalTier = "normal"
+	// lastTier exists only while a node is low on disk space. It then also contains the nodes on which the service keeps
+	// failing, because they are no alternative to that node.
+	lastTier = "last resort"
+)
+
 // buildTree builds the preference tree. A node is a candidate if the admit callback returns true for it.
 func (c *cluster) buildTree(g *group, admit func(*host) bool) *branch {
-	keys := g.spec.GetPlacement().GetSpread()
-	tree, candidates := newBranch("", len(keys) > 0), make([]candidate, len(c.hosts))
+	tiered := slices.ContainsFunc(c.hosts, func(h *host) bool { return h.lowOnDisk })
+	candidates := make([]candidate, len(c.hosts))
 	for i, h := range c.hosts {
-		var s *candidate
-		if admit(h) {
-			candidates[i] = c.newCandidate(g, h)
-			s = &candidates[i]
+		if !admit(h) {
+			continue
 		}
-		tree.add(h, g.copies[h], s, keys)
+		s := c.newCandidate(g, h)
+		s.tier = normalTier
+		if h.lowOnDisk || tiered && s.failing {
+			s.tier = lastTier
+		}
+		candidates[i] = s
+	}
+	tree := newBranch("", true)
+	tree.byValue[normalTier] = c.buildTier(g, normalTier, candidates)
+	if tiered {
+		tree.byValue[lastTier] = c.buildTier(g, lastTier, candidates)
 	}
 	tree.initHeaps()
 	return tree
+}
+
+// buildTier builds the branch of a tier. It counts the tasks on all nodes. candidates is indexed like c.hosts.
+func (c *cluster) buildTier(g *group, tier string, candidates []candidate) *branch {
+	keys := g.spec.GetPlacement().GetSpread()
+	b := newBranch(tier, len(keys) > 0)
+	b.lastResort = tier == lastTier
+	for i, h := range c.hosts {
+		var s *candidate
+		if candidates[i].tier == tier {
+			s = &candidates[i]
+		}
+		b.add(h, g.copies[h], s, keys)
+	}
+	return b
 }
 
 func newBranch(value string, inner bool) *branch {
@@ -95,6 +128,9 @@ func newBranch(value string, inner bool) *branch {
 
 // before puts the branch with the fewest tasks of the service first.
 func (b *branch) before(o *branch) bool { //nolint:unused // called by bestHeap, which the linter does not detect
+	if b.lastResort != o.lastResort {
+		return o.lastResort
+	}
 	return cmp.Or(cmp.Compare(b.copies, o.copies), cmp.Compare(b.value, o.value)) < 0
 }
 

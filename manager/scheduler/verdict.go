@@ -207,7 +207,15 @@ func (g *group) compare(s, first *candidate) string {
 		return "takes the next task"
 	}
 	prefix := "ranks below " + first.host.node.GetDescription().GetHostname() + ": "
-	at := g.tree
+	const failing = "the service keeps failing on this node"
+	switch {
+	case s.tier == first.tier:
+	case s.host.lowOnDisk:
+		return prefix + "its disk is nearly full"
+	default:
+		return prefix + failing
+	}
+	at := g.tree.byValue[first.tier]
 	for _, key := range g.spec.GetPlacement().GetSpread() {
 		own, other := at.byValue[constraint.Attribute(s.host.node, key)], at.byValue[constraint.Attribute(first.host.node, key)]
 		if own != other {
@@ -218,7 +226,7 @@ func (g *group) compare(s, first *candidate) string {
 	own, other := s.sortKey(), first.sortKey()
 	switch {
 	case own[0] != other[0]:
-		return prefix + "the service keeps failing on this node"
+		return prefix + failing
 	case own[1] != other[1] && s.affinityWeight != first.affinityWeight:
 		return fmt.Sprintf("%sruns %s of the service and has affinity weight %d, versus %s and weight %d", prefix, tasks(s.copies), s.affinityWeight, tasks(first.copies), first.affinityWeight)
 	case own[1] != other[1]:

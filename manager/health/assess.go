@@ -49,6 +49,7 @@ func Assess(st *state.State, e judge.Evidence, now time.Time) *quorumpb.GetHealt
 	}
 	a.checkRoot()
 	a.checkNodes()
+	a.checkWorkerDisks()
 	a.checkBackups()
 	a.checkAccess()
 	h.Healthy, h.Problems = len(a.failures) == 0, slices.Concat(a.failures, a.warnings)

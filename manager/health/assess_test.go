@@ -96,6 +96,7 @@ func TestAssess(t *testing.T) {
 			s.lose("b", gone)
 			s.lose("c", whypb.Cause_CAUSE_CERTIFICATE_REFUSED)
 		}},
+		{"workers have a nearly full disk: w", true, 1, func(s *scene) { s.seen["w"].Description.Warnings = []string{"disk pressure: low"} }},
 		{"3 of 3 managers work, but there is no leader", false, 0, func(s *scene) { s.of("a").LeaderIndex = 0 }},
 		{"b: it does not follow the leader", false, 0, func(s *scene) { s.of("b").Replica.LeaderId = "" }},
 		{"b: it is 1001 entries behind", false, 0, func(s *scene) { s.of("b").Replica.AppliedIndex = 3999 }},

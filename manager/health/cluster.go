@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/muster/muster/internal/diskspace"
 	"github.com/muster/muster/internal/text"
 	"github.com/muster/muster/proto/format"
 	"github.com/muster/muster/proto/lifecycle"
@@ -71,6 +72,20 @@ func (a *assessment) checkRoot() {
 		a.failf(check, "", expires, root.NotAfter.Format(time.DateOnly))
 	case root.NotAfter.Sub(a.now) < rootWarning:
 		a.warnf(check, "", expires, root.NotAfter.Format(time.DateOnly))
+	}
+}
+
+// checkWorkerDisks reports the workers whose disks are nearly full. checkManager reports the warnings of managers.
+func (a *assessment) checkWorkerDisks() {
+	var low []string
+	for n := range a.state.Nodes() {
+		if _, examined := a.evidence.Reports[n.GetId()]; !examined && lifecycle.Well(n) && diskspace.Pressure(n) != "" {
+			low = append(low, a.name(n.GetId()))
+		}
+	}
+	if len(low) > 0 {
+		slices.Sort(low)
+		a.warnf(quorumpb.Problem_CHECK_DISK, "", `workers have a nearly full disk: %s; see "muster node why"`, text.List(low, maxNamed))
 	}
 }
 

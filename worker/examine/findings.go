@@ -54,7 +54,7 @@ func withFailures(failures []trouble.Failure, probed []*whypb.Finding) (all []*w
 func causeOfFailure(f trouble.Failure) whypb.Cause {
 	switch {
 	case f.Warning:
-		return whypb.Cause_CAUSE_NODE_WARNING
+		return cmp.Or(f.Cause, whypb.Cause_CAUSE_NODE_WARNING)
 	case errors.Is(f.Err, syscall.ENOSPC), errors.Is(f.Err, syscall.EDQUOT):
 		return whypb.Cause_CAUSE_DISK_FULL
 	}

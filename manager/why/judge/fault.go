@@ -19,6 +19,7 @@ func depth(cause whypb.Cause) int {
 		whypb.Cause_CAUSE_DAEMON_STOPPED,
 		whypb.Cause_CAUSE_NODE_UNREACHABLE,
 		whypb.Cause_CAUSE_DISK_FULL,
+		whypb.Cause_CAUSE_CONTAINERD_DAMAGED,
 		whypb.Cause_CAUSE_CONTAINERD_HUNG,
 		whypb.Cause_CAUSE_NODE_UNWELL,
 		whypb.Cause_CAUSE_NODE_DISCONNECTED, // the faults up to here disable a node
@@ -29,6 +30,7 @@ func depth(cause whypb.Cause) int {
 		whypb.Cause_CAUSE_PORT_TAKEN,
 		whypb.Cause_CAUSE_MESH_DRIFT,
 		whypb.Cause_CAUSE_NETWORK_FAULT,
+		whypb.Cause_CAUSE_DISK_PRESSURE,
 		whypb.Cause_CAUSE_NODE_WARNING,
 	}, cause)
 }
@@ -147,7 +149,7 @@ func stageOf(cause whypb.Cause) string {
 		return "clock"
 	case cause == whypb.Cause_CAUSE_MESH_DRIFT, cause == whypb.Cause_CAUSE_PORT_TAKEN:
 		return "mesh"
-	case cause == whypb.Cause_CAUSE_NODE_WARNING, disables(cause):
+	case cause == whypb.Cause_CAUSE_NODE_WARNING, cause == whypb.Cause_CAUSE_DISK_PRESSURE, disables(cause):
 		return "node"
 	}
 	return "network"

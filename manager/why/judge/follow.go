@@ -26,7 +26,7 @@ func (c *Case) follow(f taskDiagnosis) {
 		c.followUnplaced(f)
 		return
 	}
-	if f.cause == whypb.Cause_CAUSE_CANNOT_START && lifecycle.Wanted(f.task) {
+	if (f.cause == whypb.Cause_CAUSE_CANNOT_START || f.cause == whypb.Cause_CAUSE_DISK_FULL) && lifecycle.Wanted(f.task) {
 		c.involve(t.GetNodeId(), suspect)
 	}
 	if lifecycle.Wanted(f.task) { // a node's current state is irrelevant to a past task

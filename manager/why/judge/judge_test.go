@@ -157,6 +157,7 @@ func TestService(t *testing.T) {
 			s.run(0)
 			s.clock("b", minute, 0)
 		}, "exited: web.1 on b: exit status 1 after 1m0s"},
+		"its node is low on space":    {func(s *scene) { s.run(0); s.finds("b", whypb.Cause_CAUSE_DISK_PRESSURE, "") }, "disk nearly full: b: so it says"},
 		"node does not respond":       {func(s *scene) { s.run(0); s.silent("b") }, allWell + " (not everything could be checked)"},
 		"closed tunnel is irrelevant": {func(s *scene) { s.run(0); s.finds("b", closed, "c") }, allWell},
 		"blames the node with most unreachable peers": {func(s *scene) {
@@ -281,5 +282,15 @@ func TestEveryCauseIsExplained(t *testing.T) {
 		if number != 0 && (c.title == "" || c.verdict != verdictOK && len(c.remedies) == 0 || !strings.Contains(string(page), "`"+word+"`")) {
 			t.Errorf("%s needs a title and a remedy in causes.go, and a row in docs/guides/troubleshooting.md", name)
 		}
+	}
+}
+
+func TestFullDiskRanksAboveThePausedRollout(t *testing.T) {
+	s := newScene(t)
+	s.place(&clusterpb.TaskStatus{State: lifecycle.Rejected, Failure: clusterpb.TaskStatus_FAILURE_NO_SPACE})
+	svc := proto.CloneOf(s.Service("web"))
+	svc.Update = &clusterpb.UpdateStatus{State: clusterpb.UpdateStatus_STATE_PAUSED}
+	if got := Service(s.State, svc, s.Now).Answer(s.Evidence); got.GetCause() != whypb.Cause_CAUSE_DISK_FULL || len(got.GetAlso()) != 1 {
+		t.Errorf("got %v, want the full disk first, and then the rollout", got)
 	}
 }

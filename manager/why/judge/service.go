@@ -39,7 +39,9 @@ func Service(st *state.State, svc *clusterpb.Service, now time.Time) *Case {
 		if i == 0 {
 			c.follow(f)
 		}
-		if causes[f.cause].verdict != verdictOK {
+		if i == 0 && f.cause == whypb.Cause_CAUSE_DISK_FULL { // before the rollout, because a rollback frees no space
+			c.findings = slices.Insert(c.findings, 0, f.finding)
+		} else if causes[f.cause].verdict != verdictOK {
 			c.findings = append(c.findings, f.finding)
 		}
 		if lifecycle.Wanted(f.task) {

@@ -14,6 +14,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation/field"
 
 	"github.com/muster/muster/cmd/helpers/internal/kube/translate/names"
+	"github.com/muster/muster/internal/diskspace"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/constraint"
 	"github.com/muster/muster/proto/id"
@@ -110,7 +111,7 @@ func renderNode(n *clusterpb.Node, name string) *corev1.Node {
 		ObjectMeta: metav1.ObjectMeta{Name: name, UID: derivedUID(n.GetId()), CreationTimestamp: timeOf(n.GetCreatedAt()), Labels: names.NodeLabels(n)},
 		Spec:       corev1.NodeSpec{ProviderID: "muster://" + n.GetId(), Unschedulable: !lifecycle.Active(n)},
 		Status: corev1.NodeStatus{
-			Capacity: capacity, Allocatable: capacity, Conditions: []corev1.NodeCondition{nodeReady(n)},
+			Capacity: capacity, Allocatable: capacity, Conditions: []corev1.NodeCondition{nodeReady(n), diskPressure(n)},
 			Addresses: []corev1.NodeAddress{{Type: corev1.NodeInternalIP, Address: nodeIP(n)}, {Type: corev1.NodeHostName, Address: d.GetHostname()}},
 			NodeInfo: corev1.NodeSystemInfo{
 				MachineID: n.GetId(), KernelVersion: d.GetKernel(), ContainerRuntimeVersion: "containerd://" + d.GetContainerdVersion(),
@@ -139,6 +140,21 @@ func nodeReady(n *clusterpb.Node) corev1.NodeCondition {
 		c.Status, c.Reason = corev1.ConditionFalse, "NodeNotReady"
 	case clusterpb.NodeStatus_STATE_DOWN, clusterpb.NodeStatus_STATE_UNSPECIFIED:
 		c.Status, c.Reason = corev1.ConditionUnknown, "NodeStatusUnknown"
+	}
+	return c
+}
+
+// diskPressure has no transition time, because the state does not record when a warning began.
+func diskPressure(n *clusterpb.Node) corev1.NodeCondition {
+	ready := nodeReady(n)
+	c := corev1.NodeCondition{Type: corev1.NodeDiskPressure, LastHeartbeatTime: ready.LastHeartbeatTime}
+	switch report := diskspace.Pressure(n); {
+	case ready.Status == corev1.ConditionUnknown:
+		c.Status, c.Reason = ready.Status, ready.Reason
+	case report != "":
+		c.Status, c.Reason, c.Message = corev1.ConditionTrue, "NodeHasDiskPressure", report
+	default:
+		c.Status, c.Reason = corev1.ConditionFalse, "NodeHasNoDiskPressure"
 	}
 	return c
 }

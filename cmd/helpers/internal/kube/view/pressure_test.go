@@ -1,0 +1,20 @@
+package view
+
+import (
+	"testing"
+
+	corev1 "k8s.io/api/core/v1"
+
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+)
+
+func TestNodeHasDiskPressureCondition(t *testing.T) {
+	for warning, want := range map[string]corev1.ConditionStatus{"disk pressure: low": corev1.ConditionTrue, "firewall: drops": corev1.ConditionFalse} {
+		got := renderNode(&clusterpb.Node{
+			Description: &clusterpb.NodeDescription{Warnings: []string{warning}}, Status: &clusterpb.NodeStatus{State: clusterpb.NodeStatus_STATE_READY},
+		}, "a").Status.Conditions
+		if len(got) != 2 || got[0].Status != corev1.ConditionTrue || got[1].Type != corev1.NodeDiskPressure || got[1].Status != want {
+			t.Errorf("%s: got %v, want Ready, and DiskPressure %s", warning, got, want)
+		}
+	}
+}

@@ -1,6 +1,7 @@
 package volumes
 
 import (
+	"crypto/rand"
 	"errors"
 	"io/fs"
 	"maps"
@@ -124,18 +125,15 @@ func (s *Store) discard(v directory) error {
 			return err
 		}
 	}
-	gone, err := os.MkdirTemp(s.dir, goneDir)
-	if err != nil {
-		return err
-	}
-	if err := os.Rename(string(v), filepath.Join(gone, ownDir)); err != nil {
+	// Create no directory, because a removal must work on a full disk.
+	if err := os.Rename(string(v), filepath.Join(s.dir, goneDir+rand.Text())); err != nil {
 		return err
 	}
 	go s.sweep()
 	return syncPath(s.dir) // otherwise a power failure could restore a volume reported as removed
 }
 
-// goneDir is the name prefix of directories that contain a discarded volume.
+// goneDir is the name prefix of discarded volumes. Earlier releases moved the volume to ownDir in such a directory.
 const goneDir = ".gone-"
 
 // sweep deletes discarded volumes, including those that an earlier daemon discarded. It also deletes the partly created
@@ -145,7 +143,7 @@ func (s *Store) sweep() {
 	for _, d := range dirs {
 		gone := filepath.Join(s.dir, d.Name())
 		stale := strings.HasPrefix(d.Name(), draftDir) && !strings.HasPrefix(d.Name(), s.drafts)
-		if stale || strings.HasPrefix(d.Name(), goneDir) && directory(filepath.Join(gone, ownDir)).remove() == nil {
+		if stale || strings.HasPrefix(d.Name(), goneDir) && directory(filepath.Join(gone, ownDir)).remove() == nil && directory(gone).remove() == nil {
 			_ = os.RemoveAll(gone)
 		}
 	}

@@ -21,8 +21,8 @@ const lockTimeout = 2 * time.Second
 
 // Open checks and opens the file at path, or creates it if it is missing. Errors are classified by [Explain].
 func Open(path string) (*bbolt.DB, error) {
-	if err := checkFile(path); err != nil {
-		return nil, Explain(path, err)
+	if err := Check(path); err != nil {
+		return nil, err
 	}
 	// The freelist is rebuilt by a scan at startup instead of being written with every change.
 	db, err := bbolt.Open(path, 0o600, &bbolt.Options{Timeout: lockTimeout, NoFreelistSync: true, FreelistType: bbolt.FreelistMapType})
@@ -30,6 +30,14 @@ func Open(path string) (*bbolt.DB, error) {
 		return nil, Explain(path, err)
 	}
 	return db, nil
+}
+
+// Check checks a file without changing it. An empty or missing file is valid. Errors are classified by [Explain].
+func Check(path string) error {
+	if err := checkFile(path); err != nil {
+		return Explain(path, err)
+	}
+	return nil
 }
 
 // checkFile checks the file at path before it is used. An empty or missing file is valid. Bolt trusts its memory
@@ -64,6 +72,9 @@ func checkFile(path string) (err error) {
 		defer file.Close()
 		pageSize := int64(db.Info().PageSize)
 		pages := pageChecker{file: file, pageSize: uint64(pageSize), seen: make([]bool, tx.Size()/pageSize)}
+		if err := pages.checkFreelist(uint64(tx.ID())); err != nil {
+			return fmt.Errorf("freelist: %w", err)
+		}
 		return pages.check(uint64(tx.Cursor().Bucket().Root()), nil, nil)
 	})
 }

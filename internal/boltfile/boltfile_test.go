@@ -99,3 +99,19 @@ func TestOpenDistinguishesOtherErrorsFromCorruption(t *testing.T) {
 		t.Errorf("Open in a missing directory: %v", err)
 	}
 }
+
+func TestCheckCoversAStoredFreelist(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "x.db")
+	db, err := bbolt.Open(path, 0o600, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	content, err := os.ReadFile(path)
+	if err := errors.Join(err, db.Close(), Check(path)); err != nil {
+		t.Fatal(err)
+	}
+	clear(content[2*os.Getpagesize():][:os.Getpagesize()]) // a new file has its freelist in page 2
+	if err := errors.Join(os.WriteFile(path, content, 0o600), Check(path)); !errdefs.IsDataLoss(err) {
+		t.Errorf("got %v, want data loss", err)
+	}
+}

@@ -16,7 +16,10 @@ const (
 	bucketHeader = 16 // root page uint64, sequence uint64; if root is 0, a page follows inline
 	branchPage   = 1
 	leafPage     = 2
+	freelistPage = 16
 	bucketFlag   = 1
+	metaFreelist = pageHeader + 32 // offset of the freelist's page id in a meta page
+	noFreelist   = 1<<64 - 1
 )
 
 // pageChecker checks the pages of a file. Bolt's own check is unsuitable: it follows references without
@@ -38,6 +41,23 @@ func (t *pageChecker) check(id uint64, low, high []byte) error {
 		return fmt.Errorf("page %d: %w", id, err)
 	}
 	return nil
+}
+
+// checkFreelist checks the header of a transaction's freelist, if the file stores one.
+func (t *pageChecker) checkFreelist(txID uint64) error {
+	var field [8]byte
+	if _, err := t.file.ReadAt(field[:], int64(txID%2*t.pageSize+metaFreelist)); err != nil { // the meta pages alternate
+		return err
+	}
+	id := binary.NativeEndian.Uint64(field[:])
+	if id == noFreelist {
+		return nil
+	}
+	page, err := t.read(id)
+	if err == nil && binary.NativeEndian.Uint16(page[8:]) != freelistPage {
+		return errors.New("its header is corrupt")
+	}
+	return err
 }
 
 // read returns a page together with its overflow pages.

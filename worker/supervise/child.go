@@ -36,6 +36,8 @@ type Config struct {
 	Command []string
 	// Env is added to the environment of the daemon.
 	Env []string
+	// Check, if set, is called before each start. While it fails, the start is retried with the restart backoff.
+	Check func() error
 	// Holds, if set, returns a file for each new process to keep open. The process does not use the file; it only holds
 	// it so that the next daemon can retrieve it ([Child.Held]). The Child closes the daemon's descriptor for the file.
 	Holds func() (*os.File, error)
@@ -202,6 +204,11 @@ func (c *Child) fingerprint() string {
 func (c *Child) start() (*exec.Cmd, error) {
 	if err := c.makeDirs(); err != nil {
 		return nil, err
+	}
+	if c.cfg.Check != nil {
+		if err := c.cfg.Check(); err != nil {
+			return nil, err
+		}
 	}
 	out, err := os.OpenFile(c.cfg.LogFile, os.O_APPEND|os.O_CREATE|os.O_WRONLY, 0o640)
 	if err != nil {

@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"sync/atomic"
 	"time"
 
 	"github.com/containerd/containerd/v2/client"
@@ -37,6 +38,8 @@ type ManagedConfig struct {
 type Managed struct {
 	cfg   ManagedConfig
 	child *supervise.Child
+	// damage is the result of the last checkDatabases.
+	damage atomic.Pointer[error]
 }
 
 // NewManaged writes the configuration of a managed containerd. Nothing runs until Run is called.
@@ -58,6 +61,7 @@ func NewManaged(cfg ManagedConfig) (*Managed, error) {
 	m.child = supervise.New(supervise.Config{
 		Name:    "containerd",
 		Command: []string{program, "--config", config},
+		Check:   m.checkDatabases,
 		// BinDir comes first in PATH, so the bundled shim and runc take precedence over the host's. GOGC=50 reduces
 		// containerd's memory use by a fifth, and costs no CPU time while containerd is idle.
 		Env:    []string{"PATH=" + cfg.BinDir + ":" + os.Getenv("PATH"), "GOGC=50"},
@@ -70,6 +74,9 @@ func NewManaged(cfg ManagedConfig) (*Managed, error) {
 
 // Address is the path of containerd's socket.
 func (m *Managed) Address() string { return filepath.Join(m.cfg.RunDir, "containerd.sock") }
+
+// root returns the directory of containerd's persistent data.
+func (m *Managed) root() string { return filepath.Join(m.cfg.StateDir, "root") }
 
 // ttrpcAddress returns the path of the socket to which shims send task events.
 func (m *Managed) ttrpcAddress() string { return m.Address() + ".ttrpc" }
@@ -140,7 +147,7 @@ startup_delay = "10s"
 
 [plugins."io.containerd.monitor.task.v1.cgroups"]
 no_prometheus = true
-%s`, filepath.Join(m.cfg.StateDir, "root"), filepath.Join(m.cfg.RunDir, "state"),
+%s`, m.root(), filepath.Join(m.cfg.RunDir, "state"),
 		m.Address(), m.ttrpcAddress(), m.shimConfig())
 }
 

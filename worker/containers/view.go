@@ -42,7 +42,7 @@ func (s *Server) newViewer(ctx context.Context, size bool, list ...container) (v
 	ctx, cancel := context.WithTimeout(ctx, runtimeTimeout)
 	defer cancel()
 	for _, c := range list {
-		if _, known := v.images[c.image()]; known {
+		if _, known := v.images[c.image()]; known || c.image() == "" { // a damaged record has no image
 			continue
 		}
 		if v.images[c.image()], err = images.Lookup(ctx, s.Images, c.image()); err != nil && !errdefs.IsNotFound(err) {

@@ -29,6 +29,8 @@ type Config struct {
 	HostsDir string
 	// CacheBytes is the size above which the least recently used cache records are removed.
 	CacheBytes int64
+	// DiskReserve is the daemon's --disk-reserve in bytes, or 0 for the default.
+	DiskReserve int64
 }
 
 // HTTPSocket returns the socket on which the builder serves the Engine API's build operations.

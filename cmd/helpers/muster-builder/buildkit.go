@@ -61,11 +61,11 @@ func newBuildKit(ctx context.Context, cfg buildconfig.Config, daemon grpc.Client
 	if err != nil {
 		return nil, err
 	}
-	keys, err := bboltcachestorage.NewStore(filepath.Join(cfg.StateDir, "cache.db"))
+	keys, err := bboltcachestorage.NewStore(filepath.Join(cfg.StateDir, keysFile))
 	if err != nil {
 		return nil, fmt.Errorf("open the build cache: %w", err)
 	}
-	history, err := boltutil.SafeOpen(filepath.Join(cfg.StateDir, "history.db"), 0o600, &bolt.Options{FreelistType: bolt.FreelistMapType})
+	history, err := boltutil.SafeOpen(filepath.Join(cfg.StateDir, historyFile), 0o600, &bolt.Options{FreelistType: bolt.FreelistMapType})
 	if err != nil {
 		return nil, fmt.Errorf("open the build history: %w", err)
 	}

@@ -14,6 +14,8 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/muster/muster/internal/atomicfile"
+	"github.com/muster/muster/internal/buildconfig"
+	"github.com/muster/muster/internal/diskspace"
 	"github.com/muster/muster/internal/text"
 	standalonepb "github.com/muster/muster/proto/standalone/v1"
 )
@@ -25,10 +27,15 @@ const (
 	maxDescription = 256
 )
 
-// gcPolicy removes old records, and then removes the least recently used records until the cache's size is within the
-// given limit.
-func gcPolicy(limit int64) []client.PruneInfo {
-	return []client.PruneInfo{{All: true, KeepDuration: maxCacheAge}, {MaxUsedSpace: limit}, {All: true, MaxUsedSpace: limit}}
+// gcPolicy removes old records, and then removes the least recently used records until the cache's size is within its
+// limit and twice the disk's reserve is available. All builders share the disk, so that also limits their sum.
+func gcPolicy(cfg buildconfig.Config, disk diskspace.Usage) []client.PruneInfo {
+	free := 2*disk.Reserve(cfg.DiskReserve) + disk.Withheld // BuildKit counts withheld blocks as free
+	return []client.PruneInfo{
+		{All: true, KeepDuration: maxCacheAge},
+		{MaxUsedSpace: cfg.CacheBytes, MinFreeSpace: free},
+		{All: true, MaxUsedSpace: cfg.CacheBytes, MinFreeSpace: free},
+	}
 }
 
 // cacheService implements the cache methods of BuildService for the daemon.

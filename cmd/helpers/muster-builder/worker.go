@@ -19,6 +19,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/muster/muster/internal/buildconfig"
+	"github.com/muster/muster/internal/diskspace"
 	standalonepb "github.com/muster/muster/proto/standalone/v1"
 )
 
@@ -33,6 +34,13 @@ type nodeWorker struct {
 
 // newWorker returns a worker that keeps content and snapshots in containerd, and runs containers with runc.
 func newWorker(ctx context.Context, cfg buildconfig.Config, daemon grpc.ClientConnInterface, gateway netip.Addr) (*nodeWorker, error) {
+	leases, err := newLeaseManager(cfg)
+	if err != nil {
+		return nil, err
+	}
+	if err := resetDamagedCache(ctx, cfg, leases); err != nil {
+		return nil, fmt.Errorf("reset the build cache: %w", err)
+	}
 	labels := map[string]string{label.Executor: "oci", label.Network: "bridge"}
 	if gateway.IsValid() {
 		labels[hostGatewayLabel] = gateway.String()
@@ -58,11 +66,13 @@ func newWorker(ctx context.Context, cfg buildconfig.Config, daemon grpc.ClientCo
 	}
 	n := node{builds: standalonepb.NewBuildServiceClient(daemon), builder: cfg.Name}
 	opt.ImageStore = imageView{Store: opt.ImageStore, node: n, restricted: cfg.Restricted}
-	if opt.LeaseManager, err = newLeaseManager(cfg); err != nil {
+	opt.LeaseManager = leases
+	opt.RegistryHosts = config.ConfigureHosts(ctx, config.HostOptions{HostDir: config.HostDirFromRoot(cfg.HostsDir)})
+	disk, err := diskspace.Measure(cfg.StateDir)
+	if err != nil {
 		return nil, err
 	}
-	opt.RegistryHosts = config.ConfigureHosts(ctx, config.HostOptions{HostDir: config.HostDirFromRoot(cfg.HostsDir)})
-	opt.GCPolicy = gcPolicy(cfg.CacheBytes)
+	opt.GCPolicy = gcPolicy(cfg, disk)
 	opt.BuildkitVersion = setVersion()
 	w, err := base.NewWorker(ctx, opt)
 	if err != nil {

@@ -18,6 +18,7 @@ import (
 	"github.com/muster/muster/client/filter"
 	"github.com/muster/muster/convert/human"
 	"github.com/muster/muster/internal/chunk"
+	"github.com/muster/muster/internal/layersize"
 	"github.com/muster/muster/internal/thintar"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
@@ -199,8 +200,8 @@ func FindImages(ctx context.Context, node controlpb.ImageServiceClient, args []s
 }
 
 // PruneImages removes the unused images that Docker's prune filters select, and calls the "removed" callback for
-// each image. Unless the filter "dangling" is false, it removes only untagged images. It returns the total size of
-// the removed images in bytes.
+// each image. Unless the filter "dangling" is false, it removes only untagged images. It returns the size of the
+// removed images in bytes, without the layers that other images still use.
 func PruneImages(ctx context.Context, node controlpb.ImageServiceClient, f filter.Values, now time.Time, removed func(*controlpb.RemoveImageResponse)) (int64, error) {
 	fits, err := filter.Prune(f, now)
 	untaggedOnly, errDangling := filter.Bool(f, "dangling", true)
@@ -211,8 +212,10 @@ func PruneImages(ctx context.Context, node controlpb.ImageServiceClient, f filte
 	if err != nil {
 		return 0, err
 	}
-	var reclaimed int64
-	seen := make(map[string]bool)
+	seen, gone := make(map[string]bool), make(map[string]bool)
+	reclaimed := func() int64 {
+		return layersize.Freed(layersize.Distinct(all), func(i *controlpb.LocalImage) bool { return gone[i.GetDigest()] })
+	}
 	for _, i := range all {
 		if seen[i.GetDigest()] || i.GetUsedBy() > 0 || !fits(i.GetLabels(), i.GetCreatedAt().AsTime()) {
 			continue
@@ -225,12 +228,12 @@ func PruneImages(ctx context.Context, node controlpb.ImageServiceClient, f filte
 		switch r, err := node.RemoveImage(ctx, &controlpb.RemoveImageRequest{Image: i.GetDigest(), UntaggedOnly: untaggedOnly}); {
 		case err == nil:
 			removed(r)
-			reclaimed += i.GetSizeBytes()
+			gone[i.GetDigest()] = true
 		case !filter.LostRace(err):
-			return reclaimed, err
+			return reclaimed(), err
 		}
 	}
-	return reclaimed, nil
+	return reclaimed(), nil
 }
 
 // RegistryTags returns a reference for each tag that a repository has in its registry.

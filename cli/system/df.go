@@ -2,6 +2,7 @@ package system
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -9,6 +10,7 @@ import (
 	"github.com/muster/muster/cli/render"
 	"github.com/muster/muster/convert/flags"
 	"github.com/muster/muster/convert/human"
+	"github.com/muster/muster/internal/layersize"
 	systempb "github.com/muster/muster/proto/system/v1"
 )
 
@@ -17,7 +19,7 @@ func newDiskUsageCommand(env *command.Env) *cobra.Command {
 		Use:   "df [OPTIONS]",
 		Short: "Show disk usage on all nodes",
 		Long: "Show disk usage on all nodes. An item stored on several nodes is counted once per node. " +
-			`For the build cache, use "muster builder du".`,
+			"The totals count a layer that images share once per node.",
 		Args: command.NoArgs,
 	}
 	var (
@@ -34,7 +36,7 @@ func newDiskUsageCommand(env *command.Env) *cobra.Command {
 		if err := table.Check(format); err != nil {
 			return err
 		}
-		items, err := list(cmd.Context(), env, diskKinds)
+		items, err := listWithBuildCache(cmd.Context(), env, diskKinds)
 		if err != nil {
 			return err
 		}
@@ -54,21 +56,19 @@ var summaryTable = render.Table{
 }
 
 func summaryRows(items []*systempb.Item) (rows []render.Row) {
-	for _, kind := range diskKinds {
-		var total, active, size, unused int64
+	for _, kind := range append(slices.Clip(diskKinds), buildCache) {
+		var total, active int64
 		for _, i := range items {
 			if i.GetKind() != kind {
 				continue
 			}
 			total++
-			size += i.GetSizeBytes()
 			if i.GetActive() {
 				active++
 			}
-			if i.GetUnused() {
-				unused += i.GetSizeBytes()
-			}
 		}
+		size := layersize.OfItems(items, func(i *systempb.Item) bool { return i.GetKind() == kind })
+		unused := layersize.OfItems(items, func(i *systempb.Item) bool { return i.GetKind() == kind && i.GetUnused() })
 		reclaimable := human.Size(unused)
 		if size > 0 {
 			reclaimable += fmt.Sprintf(" (%d%%)", 100*unused/size)

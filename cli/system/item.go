@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/containerd/errdefs"
+
 	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/client/catalog"
 	"github.com/muster/muster/proto/call"
@@ -19,11 +21,26 @@ const (
 	volumes    = systempb.Kind_KIND_VOLUME
 	logs       = systempb.Kind_KIND_LOG
 	networks   = systempb.Kind_KIND_NETWORK
+	buildCache = systempb.Kind_KIND_BUILD_CACHE
 )
 
 // headings are Docker's names for the kinds.
 var headings = map[systempb.Kind]string{
-	images: "Images", containers: "Containers", volumes: "Local Volumes", logs: "Logs", networks: "Networks",
+	images: "Images", containers: "Containers", volumes: "Local Volumes", logs: "Logs", networks: "Networks", buildCache: "Build Cache",
+}
+
+// listWithBuildCache is like list, but adds the build cache if it can. An earlier release rejects that kind, and a
+// builder may be unable to start on a full disk.
+func listWithBuildCache(ctx context.Context, env *command.Env, kinds []systempb.Kind) ([]*systempb.Item, error) {
+	items, errCache := list(ctx, env, append(slices.Clip(kinds), buildCache))
+	if errCache == nil || errdefs.IsUnavailable(errCache) {
+		return items, errCache
+	}
+	items, err := list(ctx, env, kinds)
+	if err == nil && !errdefs.IsInvalidArgument(errCache) {
+		env.Warn("incomplete results: build cache: " + command.Text(errCache))
+	}
+	return items, err
 }
 
 // list returns the items of some kinds, ordered by kind, name and node.
@@ -42,6 +59,11 @@ func list(ctx context.Context, env *command.Env, kinds []systempb.Kind) ([]*syst
 	return items, err
 }
 
-func kindOf(i *systempb.Item) string { return enumName(i.GetKind().String(), "KIND_") }
+// keyOf identifies an object. Its copies on several nodes have the same key.
+func keyOf(i *systempb.Item) string { return kindOf(i) + " " + i.GetId() }
+
+func kindOf(i *systempb.Item) string {
+	return strings.ReplaceAll(enumName(i.GetKind().String(), "KIND_"), "_", "-")
+}
 
 func nameOf(i *systempb.Item) string { return cmp.Or(strings.Join(i.GetNames(), ", "), i.GetId()) }

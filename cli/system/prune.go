@@ -1,9 +1,11 @@
 package system
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -18,6 +20,7 @@ import (
 	"github.com/muster/muster/client/filter"
 	"github.com/muster/muster/convert/flags"
 	"github.com/muster/muster/convert/human"
+	"github.com/muster/muster/internal/layersize"
 	accesspb "github.com/muster/muster/proto/access/v1"
 	"github.com/muster/muster/proto/call"
 	"github.com/muster/muster/proto/image"
@@ -36,7 +39,7 @@ func newPruneCommand(env *command.Env) *cobra.Command {
 		Long: "Remove unused networks and dangling (untagged) images from all nodes. " +
 			"Anything that a service references is kept, including references in earlier specs that the service can be rolled back to. " +
 			"Without a cluster, the command prunes this node. It keeps all standalone containers, and their images, networks and volumes. " +
-			`For the build cache, use "muster builder prune".`,
+			`It reports the size of the build cache, which "muster builder prune" removes.`,
 		Args: command.NoArgs,
 	}
 	fs := cmd.Flags()
@@ -62,7 +65,7 @@ func runPrune(ctx context.Context, env *command.Env, o pruneOptions) error {
 	if o.volumes && !o.namedVolumes {
 		env.Warn("named volumes are kept: use --named-volumes to remove the unused ones")
 	}
-	items, err := list(ctx, env, kinds)
+	items, err := listWithBuildCache(ctx, env, kinds)
 	if err != nil {
 		return err
 	}
@@ -70,7 +73,7 @@ func runPrune(ctx context.Context, env *command.Env, o pruneOptions) error {
 		if _, anonymous := i.GetLabels()[catalog.AnonymousLabel]; i.GetKind() == volumes && !anonymous && !o.namedVolumes {
 			return false
 		}
-		return i.GetUnused() && fits(i.GetLabels(), i.GetCreatedAt().AsTime()) && (o.all || !tagged(i))
+		return i.GetKind() != buildCache && i.GetUnused() && fits(i.GetLabels(), i.GetCreatedAt().AsTime()) && (o.all || !tagged(i))
 	})
 	var lines []string
 	for _, i := range chosen {
@@ -88,7 +91,24 @@ func runPrune(ctx context.Context, env *command.Env, o pruneOptions) error {
 	if len(chosen) > 0 && !o.force && !env.Agreed(ctx, "No service uses these objects:", lines, "Remove them from all nodes?") {
 		return errors.New("nothing was removed")
 	}
-	return remove(ctx, env, chosen, o.all)
+	removed, err := remove(ctx, env, chosen, o.all)
+	reclaimed := layersize.OfItems(items, func(i *systempb.Item) bool { return removed[keyOf(i)] })
+	fmt.Fprintln(env.Out, "Total reclaimed space:", human.Size(reclaimed))
+	reportBuildCache(env, items)
+	return err
+}
+
+// reportBuildCache reports the size of each node's build cache. The cache also keeps the layers of removed images.
+func reportBuildCache(env *command.Env, items []*systempb.Item) {
+	sizes := make(map[string]int64)
+	for _, i := range items {
+		if i.GetKind() == buildCache && i.GetSizeBytes() > 0 {
+			sizes[cmp.Or(i.GetNodeName(), "this node")] += i.GetSizeBytes()
+		}
+	}
+	for _, node := range slices.Sorted(maps.Keys(sizes)) {
+		env.Warn(fmt.Sprintf(`%s of build cache remains: to remove it, run "muster builder prune --all" on %s`, human.Size(sizes[node]), node))
+	}
 }
 
 // checkPermission returns the same error that [remove] would return if the user may not prune.
@@ -119,14 +139,13 @@ func tagged(i *systempb.Item) bool {
 func selectPrunable(items []*systempb.Item, prunable func(*systempb.Item) bool) (chosen []*systempb.Item) {
 	merged := make(map[string]*systempb.Item)
 	for _, i := range items {
-		key := kindOf(i) + " " + i.GetId()
+		key := keyOf(i)
 		m := merged[key]
 		if m == nil {
 			m = &systempb.Item{Kind: i.GetKind(), Id: i.GetId(), Unused: true}
 			merged[key], chosen = m, append(chosen, m)
 		}
 		m.Names = slices.Compact(slices.Sorted(slices.Values(slices.Concat(m.GetNames(), i.GetNames()))))
-		m.SizeBytes += i.GetSizeBytes()
 		m.Unused = m.GetUnused() && prunable(i)
 	}
 	return slices.DeleteFunc(chosen, func(m *systempb.Item) bool { return !m.GetUnused() })
@@ -140,15 +159,14 @@ func pruneItem(ctx context.Context, conn grpc.ClientConnInterface, r *systempb.P
 	return err
 }
 
-func remove(ctx context.Context, env *command.Env, items []*systempb.Item, all bool) error {
+// remove returns the keys of the items that it has removed, even after an error.
+func remove(ctx context.Context, env *command.Env, items []*systempb.Item, all bool) (map[string]bool, error) {
 	conn, err := env.Control()
 	if err != nil {
-		return err
+		return nil, err
 	}
-	var (
-		reclaimed int64
-		section   systempb.Kind
-	)
+	removed := make(map[string]bool)
+	var section systempb.Kind
 	err = noun.ForEach(items, func(i *systempb.Item) error {
 		switch err := pruneItem(ctx, conn, &systempb.PruneItemRequest{Kind: i.GetKind(), Id: i.GetId(), Tagged: all}); {
 		case errdefs.IsNotFound(err) || errdefs.IsFailedPrecondition(err): // removed or in use since it was listed
@@ -162,9 +180,8 @@ func remove(ctx context.Context, env *command.Env, items []*systempb.Item, all b
 			fmt.Fprintf(env.Out, "Deleted %s:\n", strings.TrimPrefix(headings[section], "Local "))
 		}
 		fmt.Fprintln(env.Out, command.Printable(nameOf(i)))
-		reclaimed += i.GetSizeBytes()
+		removed[keyOf(i)] = true
 		return nil
 	})
-	fmt.Fprintln(env.Out, "Total reclaimed space:", human.Size(reclaimed))
-	return err
+	return removed, err
 }

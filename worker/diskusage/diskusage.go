@@ -12,6 +12,7 @@ import (
 
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
 	"github.com/muster/muster/proto/image"
+	standalonepb "github.com/muster/muster/proto/standalone/v1"
 	systempb "github.com/muster/muster/proto/system/v1"
 	"github.com/muster/muster/worker/images"
 	"github.com/muster/muster/worker/tasklog"
@@ -28,6 +29,8 @@ type Server struct {
 	// Images is nil on a node without an image store.
 	Images  *images.Store
 	Volumes *volumes.Store
+	// BuildCache is nil on a node without builders.
+	BuildCache standalonepb.BuildServiceServer
 	// StateDir holds the logs of tasks.
 	StateDir string
 }
@@ -56,6 +59,8 @@ func (s Server) measure(ctx context.Context, kind systempb.Kind) ([]*systempb.It
 		return s.measureVolumes(ctx)
 	case kind == systempb.Kind_KIND_LOG:
 		return s.measureLogs(ctx)
+	case kind == systempb.Kind_KIND_BUILD_CACHE && s.BuildCache != nil:
+		return s.measureBuildCache(ctx)
 	}
 	return nil, nil
 }
@@ -74,7 +79,7 @@ func (s Server) measureImages(ctx context.Context) ([]*systempb.Item, error) {
 			names = append(names, image.Familiar(i.GetName()))
 		}
 		byDigest[i.GetDigest()] = &systempb.Item{
-			Kind: systempb.Kind_KIND_IMAGE, Id: i.GetDigest(), Names: names,
+			Kind: systempb.Kind_KIND_IMAGE, Id: i.GetDigest(), Names: names, LayerBytes: i.GetLayerBytes(),
 			SizeBytes: i.GetSizeBytes(), CreatedAt: i.GetCreatedAt(), Labels: i.GetLabels(), Active: i.GetUsedBy() > 0,
 		}
 	}
@@ -119,6 +124,18 @@ func (s Server) measureLogs(ctx context.Context) (items []*systempb.Item, err er
 		items = append(items, &systempb.Item{Kind: systempb.Kind_KIND_LOG, Id: container, SizeBytes: size})
 	}
 	return items, nil
+}
+
+// measureBuildCache omits the descriptions of the records, because they contain the commands of other users' builds.
+func (s Server) measureBuildCache(ctx context.Context) (items []*systempb.Item, err error) {
+	cache, err := s.BuildCache.ListBuildCache(ctx, &standalonepb.ListBuildCacheRequest{})
+	for _, r := range cache.GetRecords() {
+		items = append(items, &systempb.Item{
+			Kind: systempb.Kind_KIND_BUILD_CACHE, Id: r.GetId(), SizeBytes: r.GetSizeBytes(), CreatedAt: r.GetCreatedAt(),
+			Active: r.GetInUse(), Unused: !r.GetInUse() && !r.GetShared(),
+		})
+	}
+	return items, err
 }
 
 // DeleteImage removes an image unless containers use it.

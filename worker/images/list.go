@@ -75,11 +75,12 @@ func withoutFormerRepositories(records []images.Image) []images.Image {
 // image. Unreadable fields are shown as unknown, so that one broken image does not fail the list.
 func describeRecord(ctx context.Context, s *Store, record images.Image, used int) *controlpb.LocalImage {
 	local := &controlpb.LocalImage{
-		Name:      publicName(record),
-		Digest:    record.Target.Digest.String(),
-		SizeBytes: s.size(ctx, record),
-		UsedBy:    uint32(used),
-		Target:    describeTarget(record.Target),
+		Name:       publicName(record),
+		Digest:     record.Target.Digest.String(),
+		SizeBytes:  s.size(ctx, record),
+		UsedBy:     uint32(used),
+		LayerBytes: declarationOf(ctx, s, record).layerBytes,
+		Target:     describeTarget(record.Target),
 	}
 	if at, err := strconv.ParseInt(record.Labels[taggedAtLabel], 10, 64); err == nil && isTag(record) {
 		local.TaggedAt = timestamppb.New(time.Unix(0, at))
@@ -148,6 +149,8 @@ func (s *Store) nodeImage(ctx context.Context, record images.Image) *clusterpb.N
 type declaration struct {
 	volumes   []string
 	platforms []*clusterpb.Platform
+	// layerBytes has the sizes of the layers for this node's platform, by digest.
+	layerBytes map[string]int64
 }
 
 // declarationOf omits the details that it cannot read.
@@ -171,6 +174,14 @@ func declarationOf(ctx context.Context, s *Store, record images.Image) declarati
 		return d // not cached, because the node's platform may be pulled later
 	}
 	d.volumes = image.RecordedVolumes(img.Config.Volumes)
+	manifest, err := images.Manifest(ctx, s.cfg.Client.ContentStore(), record.Target, platforms.Default())
+	if err != nil {
+		return d
+	}
+	d.layerBytes = make(map[string]int64)
+	for _, layer := range manifest.Layers {
+		d.layerBytes[layer.Digest.String()] += layer.Size
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.declarations[record.Target.Digest] = d

@@ -44,7 +44,7 @@ func (h handlers) diskUsage(ctx context.Context, c *rest.Call) (err error) {
 		case "container":
 			usage.Containers, err = containers.List(ctx, h.conn, true)
 		case "image":
-			usage.Images, err = images.List(ctx, h.conn)
+			usage.Images, usage.LayersSize, err = images.Usage(ctx, h.conn)
 		case "volume":
 			usage.Volumes, err = h.volumeUsage(ctx)
 		default:
@@ -53,12 +53,6 @@ func (h handlers) diskUsage(ctx context.Context, c *rest.Call) (err error) {
 		if err != nil {
 			return err
 		}
-	}
-	for i := range usage.Images {
-		// Report a shared size of 0, so that each image counts in full. With -1 ("unknown"), docker would report images
-		// in use as reclaimable.
-		usage.Images[i].SharedSize = 0
-		usage.LayersSize += usage.Images[i].Size
 	}
 	return c.JSON(http.StatusOK, usage)
 }

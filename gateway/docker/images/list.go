@@ -18,6 +18,7 @@ import (
 	"github.com/muster/muster/client/filter"
 	"github.com/muster/muster/convert/human"
 	"github.com/muster/muster/gateway/docker/rest"
+	"github.com/muster/muster/internal/layersize"
 	controlpb "github.com/muster/muster/proto/control/v1"
 )
 
@@ -25,6 +26,18 @@ import (
 func List(ctx context.Context, conn grpc.ClientConnInterface) ([]dockerimage.Summary, error) {
 	all, err := client.ListImages(ctx, controlpb.NewImageServiceClient(conn))
 	return summaries(all), err
+}
+
+// Usage is like [List], but also sets the shared sizes. It returns the combined size of the images in bytes.
+func Usage(ctx context.Context, conn grpc.ClientConnInterface) (list []dockerimage.Summary, total int64, err error) {
+	all, err := client.ListImages(ctx, controlpb.NewImageServiceClient(conn))
+	distinct := layersize.Distinct(all)
+	shared := layersize.Shared(distinct)
+	list = summaries(all)
+	for i := range list {
+		list[i].SharedSize = shared[list[i].ID]
+	}
+	return list, layersize.Total(distinct), err
 }
 
 func (a api) list(ctx context.Context, c *rest.Call) error {

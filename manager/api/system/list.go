@@ -9,6 +9,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/containerd/errdefs"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/muster/muster/internal/text"
@@ -57,7 +58,7 @@ func (s *Server) ListItems(r *systempb.ListItemsRequest, stream systempb.SystemS
 
 // kindsOf returns the kinds that r requests, without duplicates.
 func kindsOf(r *systempb.ListItemsRequest) (kinds []systempb.Kind) {
-	for k := systempb.Kind_KIND_IMAGE; k <= systempb.Kind_KIND_NETWORK; k++ {
+	for k := systempb.Kind_KIND_IMAGE; k <= systempb.Kind_KIND_BUILD_CACHE; k++ {
 		if len(r.GetKinds()) == 0 || slices.Contains(r.GetKinds(), k) {
 			kinds = append(kinds, k)
 		}
@@ -112,7 +113,8 @@ func (l *listing) relay(ctx context.Context, disk systempb.DiskServiceClient, n 
 		text.CleanMessage(r)
 		err = l.sendItems(r.GetItems(), n)
 	}
-	if errors.Is(err, io.EOF) {
+	// A node of an earlier release rejects the kind of the build cache.
+	if errors.Is(err, io.EOF) || kind == systempb.Kind_KIND_BUILD_CACHE && errdefs.IsInvalidArgument(err) {
 		return nil
 	}
 	return err

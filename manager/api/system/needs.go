@@ -113,6 +113,8 @@ func (n *neededItems) complete(item *systempb.Item, node *clusterpb.Node) {
 	item.NodeId, item.NodeName = node.GetId(), lifecycle.NodeName(node)
 	container, _, ownVolume := strings.Cut(item.GetId(), "/")
 	switch kind := item.GetKind(); {
+	case kind == systempb.Kind_KIND_BUILD_CACHE:
+		return // only its node records its use
 	case kind == systempb.Kind_KIND_CONTAINER || kind == systempb.Kind_KIND_LOG || ownVolume:
 		if t, ok := n.state.Task(pod.TaskID(container)); ok {
 			item.Names, item.CreatedAt, item.Active = []string{pod.ShortName(t)}, t.GetCreatedAt(), !lifecycle.Ended(t.GetStatus().GetState())

@@ -13,6 +13,7 @@ import (
 	"github.com/muster/muster/convert/human"
 	"github.com/muster/muster/gateway/dashboard/internal/ui"
 	"github.com/muster/muster/internal/errtext"
+	"github.com/muster/muster/internal/layersize"
 	systempb "github.com/muster/muster/proto/system/v1"
 )
 
@@ -66,11 +67,11 @@ func loadUnused(ctx context.Context, r *ui.Request, _ *ui.Subject) (any, error) 
 		c.names, _ = namesOf(c.names)
 	}
 	data := candidates{List: ui.Search(r, all), Warnings: warnings}
-	var sum int64
+	shown := make(map[string]bool)
 	for _, c := range data.Rows {
-		sum += c.bytes
+		shown[c.Digest] = true
 	}
-	data.Sum = human.Size(sum)
+	data.Sum = human.Size(layersize.OfItems(items, func(i *systempb.Item) bool { return shown[i.GetId()] }))
 	return data, nil
 }
 

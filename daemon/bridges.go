@@ -54,7 +54,7 @@ func (p observedPlane) Set(w *ingress.Want) {
 	p.r.bridges.Connector.Changed()
 }
 
-// Diagnose diagnoses the node and its bridge networks. Outside a cluster, it diagnoses only the bridge networks. Bridge
+// Diagnose diagnoses the node and its bridge networks. Outside a cluster, it diagnoses only those and the disk. Bridge
 // findings are kept separate from the data plane's findings. Otherwise "service why" would report bridge findings as
 // service faults.
 func (l *local) Diagnose(ctx context.Context, r *nodepb.DiagnoseRequest) (*nodepb.DiagnoseResponse, error) {
@@ -66,10 +66,10 @@ func (l *local) Diagnose(ctx context.Context, r *nodepb.DiagnoseRequest) (*nodep
 	}
 	findings := bridges.Diagnose()
 	if noCluster {
-		if len(findings) == 0 && !bridges.InUse() {
+		resp = &nodepb.DiagnoseResponse{Findings: storageWarnings(ctx, l.runtime)}
+		if len(findings)+len(resp.GetFindings()) == 0 && !bridges.InUse() {
 			return nil, err
 		}
-		resp = &nodepb.DiagnoseResponse{}
 	}
 	for _, f := range findings {
 		resp.Findings = append(resp.Findings, f.Text)

@@ -18,7 +18,7 @@ func (r *runtime) newBuilder() *builder.Service {
 			StateDir: filepath.Join(r.cfg.StateDir, "build"), RunDir: filepath.Join(r.cfg.RunDir, "build"),
 			Daemon: r.cfg.Socket(), Containerd: r.address, Namespace: containerd.Namespace,
 			RuncRoot: filepath.Join(r.cfg.RunDir, "runc", "build"), CgroupParent: r.cfg.CgroupParent,
-			HostsDir: r.cfg.HostsDir, CacheBytes: r.cfg.BuildCacheSize, AppArmorProfile: r.appArmor,
+			HostsDir: r.cfg.HostsDir, CacheBytes: r.cfg.BuildCacheSize, DiskReserve: r.cfg.DiskReserve, AppArmorProfile: r.appArmor,
 		},
 		Locate:     func(name string) (string, error) { return helperBinary(r.cfg, name) },
 		CheckWrite: r.imageService.CheckWrite,

@@ -29,7 +29,7 @@ const listenerPeriod = 2 * time.Second
 // checks returns the node's health checks.
 func (r *runtime) checks(plane *ingress.Plane, names resolverFeed, routes *routeProxy, x *containerd.Executor, logs *logship.Shipper) []trouble.Check {
 	hostNets := ingress.Neighbourhood{Plane: plane}
-	return []trouble.Check{
+	return append(storageChecks(r), []trouble.Check{
 		{Name: "containerd", Look: r.checkContainerd, Cause: whypb.Cause_CAUSE_CONTAINERD_HUNG},
 		{Name: "state directory", Look: r.checkWritable},
 		{Name: "run directory", Look: r.sock.condition},
@@ -47,20 +47,32 @@ func (r *runtime) checks(plane *ingress.Plane, names resolverFeed, routes *route
 		{Name: "CDI specs", Look: r.cfg.catalog().Check, Period: conflictPeriod, Warning: true},
 		{Name: "firewall", Look: plane.Obstructed, Period: firewallPeriod, Warning: true},
 		{Name: "bridge firewall", Look: r.bridges.Prober.Obstructed, Period: firewallPeriod, Warning: true},
-	}
+	}...)
 }
 
-// checkContainerd checks that containerd responds.
+// checkContainerd checks that containerd responds, unless a damaged database keeps it from starting.
 func (r *runtime) checkContainerd(ctx context.Context) error {
+	if r.managed != nil && r.managed.Damage(ctx) != nil {
+		return nil //nolint:nilerr // reported by its own check
+	}
 	if _, err := r.client.Version(ctx); err != nil {
 		return fmt.Errorf("is not responding at %s: %w", r.address, err)
 	}
 	return nil
 }
 
-// checkWritable checks that the state directory is writable.
-func (r *runtime) checkWritable(context.Context) (err error) {
-	f, err := os.CreateTemp(r.cfg.StateDir, ".probe-*")
+// checkWritable checks that the state directory is writable. The error omits the random name of the probe, because
+// every change of its text is a raft write.
+func (r *runtime) checkWritable(context.Context) error {
+	err := writeProbe(r.cfg.StateDir)
+	if failed, ok := errors.AsType[*os.PathError](err); ok {
+		return fmt.Errorf("cannot write to %s: %w", r.cfg.StateDir, failed.Err)
+	}
+	return err
+}
+
+func writeProbe(dir string) (err error) {
+	f, err := os.CreateTemp(dir, ".probe-*")
 	if err != nil {
 		return err
 	}

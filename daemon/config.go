@@ -77,6 +77,8 @@ type Config struct {
 	// BuildCacheSize is the size in bytes above which the least recently used build cache is removed. 0 selects the
 	// default.
 	BuildCacheSize int64
+	// DiskReserve is the number of available bytes below which the disk is nearly full. 0 selects the default.
+	DiskReserve int64
 	// Labels are NAME=VALUE, matched by engine.labels.NAME constraints.
 	Labels []string
 	// GenericResources are KIND=AMOUNT, or one KIND=NAME per named resource.
@@ -119,6 +121,8 @@ func (c *Config) AddFlags(set *pflag.FlagSet) {
 	flags.Default(flags.Var(set, "audit-max-size", "", "size of the audit log at which its oldest records are removed", flags.Size, flags.Into(&c.AuditMaxSize)), "256m")
 	c.BuildCacheSize = builder.DefaultCacheBytes
 	flags.Default(flags.Var(set, "build-cache-max-size", "", "size of the build cache at which its least recently used records are removed", flags.Size, flags.Into(&c.BuildCacheSize)), "10g")
+	flags.Var(set, "disk-reserve", "", "free space below which the disk counts as nearly full (default 10% of the disk, at most 5g)", flags.Size,
+		func(n int64) { c.DiskReserve = max(n, 1) }) // an explicit 0 must not select the default
 	set.StringArrayVar(&c.Labels, "label", nil, "label of this node for engine.labels.NAME constraints: `name=value` (repeatable)")
 	set.StringArrayVar(&c.AddressPools, "default-address-pool", nil,
 		"address pool for the subnets of bridge networks: `base=PREFIX,size=BITS` (repeatable; default Docker's pools)")

@@ -32,6 +32,7 @@ var _ nodepb.LocalServiceServer = (*local)(nil)
 func (l *local) GetStatus(ctx context.Context, r *nodepb.GetStatusRequest) (*nodepb.GetStatusResponse, error) {
 	resp, err := l.Local.GetStatus(ctx, r)
 	resp.ContainerdVersion, resp.ContainerdPid = l.runtime.version(ctx), int32(l.runtime.pid())
+	resp.Warnings = storageWarnings(ctx, l.runtime)
 	return resp, err
 }
 

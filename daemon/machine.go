@@ -57,6 +57,7 @@ func (r *runtime) machine(applied, named func(index uint64)) (*node.Machine, err
 		Conflicts: func(ports []ingress.Port) ([]string, error) { return ingress.Conflicts(plane, ports) },
 		MeshSyncs: func() histogram.Counts { return ingress.SyncTimes(plane) },
 		DNSStats:  names.Stats,
+		DiskUsage: r.diskWatch.Usage,
 		LostLogLines: func() uint64 {
 			lines, _ := tasklog.Lost(r.cfg.RunDir)
 			return lines
@@ -136,7 +137,7 @@ func (r *runtime) release(ctx context.Context, x *containerd.Executor, logs *log
 }
 
 func (r *runtime) disk() diskusage.Server {
-	return diskusage.Server{Images: r.images, Volumes: r.volumes, StateDir: r.cfg.StateDir}
+	return diskusage.Server{Images: r.images, Volumes: r.volumes, BuildCache: r.builder, StateDir: r.cfg.StateDir}
 }
 
 // volumeStore creates the volume directory before any volume exists, because some global services bind-mount the

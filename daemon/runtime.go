@@ -17,6 +17,7 @@ import (
 	"github.com/muster/muster/daemon/internal/bridge"
 	"github.com/muster/muster/daemon/internal/builder"
 	"github.com/muster/muster/daemon/internal/containerio"
+	"github.com/muster/muster/daemon/internal/diskwatch"
 	"github.com/muster/muster/daemon/internal/dnsfeed"
 	"github.com/muster/muster/daemon/internal/imageservice"
 	"github.com/muster/muster/daemon/internal/nodeevents"
@@ -60,6 +61,7 @@ type runtime struct {
 	volumes      *volumes.Store
 	files        *files.Store
 	builder      *builder.Service
+	diskWatch    *diskwatch.Watch
 	events       nodeevents.Log
 	names        *dnsfeed.Feed
 	bridges      *bridge.Manager
@@ -133,6 +135,7 @@ func newRuntime(ctx context.Context, cfg Config, sock, dockerSock *socket, peers
 		Observer: &r.imageService.Node, Cluster: &r.imageTags, RegistryStall: cfg.RegistryStall,
 	})
 	r.builder = r.newBuilder()
+	r.diskWatch = newDiskWatch(r)
 	return r, r.initEngine(ctx)
 }
 
@@ -175,6 +178,7 @@ func (r *runtime) run(ctx context.Context) error {
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error { return r.runContainerd(last) })
 	g.Go(func() error { return r.logs.Run(ctx) })
+	g.Go(func() error { return r.diskWatch.Run(ctx) })
 	g.Go(func() error {
 		defer stop()
 		return r.engine.Run(ctx)

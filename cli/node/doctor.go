@@ -21,7 +21,7 @@ func newDoctorCommand(env *command.Env) *cobra.Command {
 		Long: "Compare the network state in this node's kernel with the desired state and list the differences that " +
 			"persist after one second. The daemon repairs differences automatically, so a persistent difference is a fault. The command also probes other nodes and their tasks through " +
 			"the tunnel, including with full-size packets. It tests gossip and DNS resolution in this node's tasks. It detects host firewalls that drop the traffic of tasks or " +
-			"bridge networks, and prints the commands that allow it. Outside a cluster, it tests only bridge networks. " +
+			"bridge networks, and prints the commands that allow it. Outside a cluster, it tests only bridge networks and the state directory. " +
 			"The exit status is 1 if a problem is found.",
 		Args: command.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {

@@ -45,6 +45,7 @@ type info struct {
 	ContainerdVersion string
 	ContainerdPID     int32 `json:",omitempty"`
 	DataPathEncrypted bool
+	Warnings          []string `json:",omitempty"`
 }
 
 func runInfo(ctx context.Context, env *command.Env, format string) error {
@@ -63,12 +64,15 @@ func runInfo(ctx context.Context, env *command.Env, format string) error {
 		NodeID: s.GetNodeId(), ClusterID: s.GetClusterId(), Role: enumName(s.GetRole().String(), "NODE_ROLE_"),
 		NodeAddr: s.GetNodeAddr(), Managers: s.GetManagers(),
 		Version: s.GetVersion(), ContainerdVersion: s.GetContainerdVersion(), ContainerdPID: s.GetContainerdPid(),
-		DataPathEncrypted: s.GetDataPathEncrypted(),
+		DataPathEncrypted: s.GetDataPathEncrypted(), Warnings: s.GetWarnings(),
 	}
 	if format != "" {
 		return render.Inspect(env.Out, format, []any{i})
 	}
 	i.write(env.Out)
+	for _, warning := range i.Warnings {
+		env.Warn(warning)
+	}
 	return nil
 }
 

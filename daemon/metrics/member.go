@@ -5,6 +5,7 @@ import (
 
 	"github.com/muster/muster/dispatcher/mtls"
 	"github.com/muster/muster/ingress/dns"
+	"github.com/muster/muster/internal/diskspace"
 	"github.com/muster/muster/internal/histogram"
 	"github.com/muster/muster/internal/metric"
 	statspb "github.com/muster/muster/proto/stats/v1"
@@ -32,6 +33,9 @@ type Figures struct {
 	// Troubles counts the node conditions that keep the node from working. Warnings counts all other
 	// problems.
 	Troubles, Warnings int
+	// Disk is the file system of the state directory. DiskPressure is set while a disk is nearly full.
+	Disk         diskspace.Usage
+	DiskPressure bool
 	// Unrecorded is the number of task statuses that no manager has recorded yet.
 	Unrecorded int
 	// LostLogLines counts the lines of container logs that could not be stored.
@@ -70,9 +74,22 @@ func (m *Member) collect(out metric.Out) {
 	queries.Set(float64(f.DNS.Refused), "refused")
 	out.Histogram("muster_dns_forward_duration_seconds", "Time to answer a query for a name outside the cluster.", f.DNS.Upstream)
 
+	collectDisk(out, f)
 	collectRoutes(out, f.Routes)
 	collectTasks(out, f.Tasks)
 	if m.Manager != nil {
 		m.Manager.Collect(out)
 	}
+}
+
+func collectDisk(out metric.Out, f Figures) {
+	var pressure float64
+	if f.DiskPressure {
+		pressure = 1
+	}
+	out.Gauge("muster_disk_pressure", "1 while this node is low on disk space or inodes.").Set(pressure)
+	out.Gauge("muster_disk_size_bytes", "Used plus available space on the disk of the state directory.").Set(float64(f.Disk.Size))
+	out.Gauge("muster_disk_available_bytes", "Available space on the disk of the state directory.").Set(float64(f.Disk.Available))
+	out.Gauge("muster_disk_inodes", "Inodes on the disk of the state directory; 0 if it has no limit.").Set(float64(f.Disk.Inodes))
+	out.Gauge("muster_disk_free_inodes", "Free inodes on the disk of the state directory.").Set(float64(f.Disk.FreeInodes))
 }

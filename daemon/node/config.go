@@ -16,6 +16,7 @@ import (
 	"github.com/muster/muster/ingress/dns"
 	"github.com/muster/muster/ingress/gossip"
 	"github.com/muster/muster/ingress/traffic"
+	"github.com/muster/muster/internal/diskspace"
 	"github.com/muster/muster/internal/histogram"
 	"github.com/muster/muster/manager/api/service"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -180,6 +181,8 @@ type Machine struct {
 	DNSStats  func() dns.Stats
 	// LostLogLines returns the number of log lines that the node could not store; may be nil.
 	LostLogLines func() uint64
+	// DiskUsage returns the usage of the state directory's file system; may be nil.
+	DiskUsage func() diskspace.Usage
 	// Volumes stores the node's volumes, which outlive tasks.
 	Volumes *volumes.Store
 	// Disk reports disk usage.

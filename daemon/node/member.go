@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"github.com/containerd/errdefs"
@@ -19,6 +20,7 @@ import (
 	"github.com/muster/muster/daemon/metrics"
 	"github.com/muster/muster/dispatcher/listen"
 	"github.com/muster/muster/dispatcher/mtls"
+	"github.com/muster/muster/internal/diskspace"
 	"github.com/muster/muster/internal/wait"
 	"github.com/muster/muster/manager"
 	"github.com/muster/muster/manager/ca"
@@ -35,6 +37,7 @@ import (
 	"github.com/muster/muster/worker/notes"
 	"github.com/muster/muster/worker/state"
 	"github.com/muster/muster/worker/stats"
+	"github.com/muster/muster/worker/trouble"
 )
 
 // firstElectionTimeout limits how long the first manager waits for its own election.
@@ -341,6 +344,10 @@ func metricsSource(m *member) metrics.Member {
 		}
 		if m.machine.Proxy != nil {
 			f.Routes = m.machine.Proxy.Stats()
+		}
+		if m.machine.DiskUsage != nil {
+			f.Disk = m.machine.DiskUsage()
+			f.DiskPressure = slices.ContainsFunc(m.machine.Troubles.Failures(), func(c trouble.Failure) bool { return c.Name == diskspace.Check })
 		}
 		if m.machine.LostLogLines != nil {
 			f.LostLogLines = m.machine.LostLogLines()

@@ -42,6 +42,14 @@ groups:
           summary: "The disk of manager {{ $labels.instance }} takes over 250 ms to sync"
           description: "Every write waits for the sync, and a leader steps down if a sync takes 1.25 s."
 
+      - alert: MusterDiskNearlyFull
+        expr: muster_disk_pressure == 1
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} is low on disk space or inodes"
+          description: "Removing caches was not enough. Run: muster system df --verbose"
+
       - alert: MusterScrapeFailing
         expr: up{job="muster"} == 0
         for: 2m

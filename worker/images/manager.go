@@ -17,6 +17,9 @@ const (
 	// keepUnneeded is how long content is kept once the managers no longer list it as needed. A user
 	// who removes a service may soon recreate it.
 	keepUnneeded = time.Hour
+	// keepUnderPressure replaces keepUnneeded on a nearly full disk. It is not zero, because the managers list an
+	// image as needed only after the node has reported it.
+	keepUnderPressure = 30 * time.Second
 	// gcPeriod is how often the node checks for images to remove.
 	gcPeriod = 10 * time.Minute
 	// Failed copies are retried with a backoff from firstRetry up to lastRetry.
@@ -32,6 +35,8 @@ type imageManager struct {
 
 	mu     sync.Mutex
 	orders *dispatchpb.ImageOrders // nil until the first orders arrive
+	// reclaimedAt is when a nearly full disk last triggered a cleanup.
+	reclaimedAt time.Time
 
 	// Owned by the run goroutine:
 	retries map[digest.Digest]retry
@@ -72,6 +77,28 @@ func (k *imageManager) ordered() *dispatchpb.ImageOrders {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return k.orders
+}
+
+// Reclaim shortens the time for which unneeded images are kept, because the disk is nearly full. It does not wait for
+// their removal.
+func Reclaim(s *Store) { s.imageManager.reclaim() }
+
+func (k *imageManager) reclaim() {
+	k.mu.Lock()
+	k.reclaimedAt = time.Now()
+	k.mu.Unlock()
+	k.due.Notify()
+}
+
+// gracePeriod returns how long to keep content that became unneeded at the given time. A cleanup also covers the
+// content that becomes unneeded during the following gcPeriod.
+func (k *imageManager) gracePeriod(since time.Time) time.Duration {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if since.Before(k.reclaimedAt.Add(gcPeriod)) {
+		return keepUnderPressure
+	}
+	return keepUnneeded
 }
 
 // run carries out orders until ctx is done, and then clears them.
@@ -122,7 +149,7 @@ func (k *imageManager) fetch(ctx context.Context, orders []*dispatchpb.ImageSour
 	return next
 }
 
-// collectGarbage removes content that has been unneeded for keepUnneeded and returns the delay until the next
+// collectGarbage removes content that has been unneeded for its grace period and returns the delay until the next
 // removal.
 func (k *imageManager) collectGarbage(ctx context.Context, keep []string) (next time.Duration) {
 	next = gcPeriod
@@ -140,7 +167,7 @@ func (k *imageManager) collectGarbage(ctx context.Context, keep []string) (next 
 		if !known {
 			since = time.Now()
 		}
-		left := keepUnneeded - time.Since(since)
+		left := k.gracePeriod(since) - time.Since(since)
 		if left > 0 {
 			idle[content] = since
 			next = min(next, left)

@@ -125,3 +125,20 @@ func TestImageManagerFetchesWithBackoff(t *testing.T) {
 		}
 	})
 }
+
+func TestImageManagerDropsImagesEarlyOnANearlyFullDisk(t *testing.T) {
+	r := &fakeImageStore{content: []digest.Digest{"old", "kept", "recent"}}
+	withImageManager(t, r, func(k *imageManager) {
+		k.order(&dispatchpb.ImageOrders{Keep: []string{"kept", "recent"}})
+		time.Sleep(time.Minute)
+		k.order(&dispatchpb.ImageOrders{Keep: []string{"kept"}})
+		k.reclaim()
+		for _, want := range [][]digest.Digest{{"kept", "recent"}, {"kept"}} {
+			synctest.Wait()
+			if left := r.left(t); !slices.Equal(left, want) {
+				t.Errorf("%v remain, want %v", left, want)
+			}
+			time.Sleep(keepUnderPressure)
+		}
+	})
+}

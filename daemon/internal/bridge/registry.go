@@ -27,7 +27,12 @@ type registry struct {
 	dir   string
 	pools []Pool
 	byID  map[string]*network
+	// damage describes a file that load skipped, or is nil. It does not change after load.
+	damage error
 }
+
+// Damage returns the cause and the remedy if the file of a network was damaged at startup, and otherwise nil.
+func Damage(m *Manager) error { return m.networks.damage }
 
 // load reads the stored networks. A damaged file affects only its own network.
 func (r *registry) load(log *slog.Logger) error {
@@ -41,6 +46,7 @@ func (r *registry) load(log *slog.Logger) error {
 			_ = os.Remove(path) // harmless if it stays
 		} else if n, err := readNetwork(path); err != nil {
 			log.Error("skipping an unreadable bridge network", "file", path, "err", err)
+			r.damage = fmt.Errorf("%s is damaged (%w); delete the file, restart the daemon, and create the network and its containers again", path, err)
 		} else {
 			r.byID[n.id] = n
 		}

@@ -157,3 +157,17 @@ func (b *instance) usage(ctx context.Context) (*standalonepb.ListBuildCacheRespo
 	})
 	return resp, err
 }
+
+// reclaim removes all unused records. It does not start a builder whose cache is empty.
+func (b *instance) reclaim(ctx context.Context) error {
+	if usage, err := b.usage(ctx); err != nil || len(usage.GetRecords()) == 0 {
+		return err
+	}
+	return b.call(ctx, func(c standalonepb.BuildServiceClient) error {
+		resp, err := c.PruneBuildCache(ctx, &standalonepb.PruneBuildCacheRequest{All: true})
+		if err == nil {
+			b.log.InfoContext(ctx, "pruned the build cache to free disk space", "bytes", resp.GetReclaimedBytes())
+		}
+		return err
+	})
+}

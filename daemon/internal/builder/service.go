@@ -177,6 +177,15 @@ func (s *Service) PruneBuildCache(ctx context.Context, r *standalonepb.PruneBuil
 	return all, nil
 }
 
+// Reclaim removes all cache records that no build uses, because the disk is nearly full.
+func (s *Service) Reclaim(ctx context.Context) {
+	for _, b := range s.stored() {
+		if err := b.reclaim(ctx); err != nil && ctx.Err() == nil {
+			b.log.WarnContext(ctx, "cannot prune the build cache", "err", err)
+		}
+	}
+}
+
 // CheckBuildImage checks an image name against the permissions of a builder's user.
 func (s *Service) CheckBuildImage(_ context.Context, r *standalonepb.CheckBuildImageRequest) (*standalonepb.CheckBuildImageResponse, error) {
 	if r.GetBuilder() == adminBuilder {

@@ -8,6 +8,7 @@ tests:
       - {series: 'muster_raft_member_reachable', values: 1x30}
       - {series: 'muster_raft_term', values: 2x20 9x9}
       - {series: 'muster_backup_overdue', values: 0x27 1x2}
+      - {series: 'muster_disk_pressure', values: 0x28 1x1}
       - {series: 'muster_raft_fsync_duration_seconds_bucket{le="0.128"}', values: 0+10x30}
       - {series: 'muster_raft_fsync_duration_seconds_bucket{le="0.512"}', values: 0+10x30}
       - {series: 'muster_raft_fsync_duration_seconds_bucket{le="+Inf"}', values: 0+10x30}
@@ -39,6 +40,7 @@ tests:
       - {series: 'muster_raft_member_reachable', values: 0x30}
       - {series: 'muster_raft_term', values: 2+1x30}
       - {series: 'muster_backup_overdue', values: 1x30}
+      - {series: 'muster_disk_pressure', values: 1x30}
       - {series: 'muster_raft_fsync_duration_seconds_bucket{le="0.128"}', values: 0+5x30}
       - {series: 'muster_raft_fsync_duration_seconds_bucket{le="0.512"}', values: 0+10x30}
       - {series: 'muster_raft_fsync_duration_seconds_bucket{le="+Inf"}', values: 0+10x30}
@@ -68,6 +70,7 @@ tests:
           - {labels: '{alertname="MusterFrequentElections"}', value: 1}
           - {labels: '{alertname="MusterBackupOverdue"}', value: 1}
           - {labels: '{alertname="MusterSlowDisk"}', value: 1}
+          - {labels: '{alertname="MusterDiskNearlyFull"}', value: 1}
           - {labels: '{alertname="MusterScrapeFailing"}', value: 1}
           - {labels: '{alertname="MusterNodeNotReady"}', value: 1}
           - {labels: '{alertname="MusterCertificateExpiring"}', value: 1}

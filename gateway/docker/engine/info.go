@@ -53,6 +53,9 @@ func (h handlers) info(ctx context.Context, c *rest.Call) error {
 	if err := h.addCounts(ctx, &info); err != nil {
 		info.Warnings = []string{"WARNING: containers and images are not counted: " + errtext.Line(err)}
 	}
+	for _, warning := range status.GetWarnings() {
+		info.Warnings = append(info.Warnings, "WARNING: "+warning)
+	}
 	return c.JSON(http.StatusOK, info)
 }
 

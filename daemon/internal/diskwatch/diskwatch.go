@@ -1,0 +1,156 @@
+// Package diskwatch detects a nearly full disk, starts the cleanup of caches, and keeps the node's databases writable
+// on a full disk. It runs with or without a cluster. See DESIGN.md.
+package diskwatch
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"log/slog"
+	"sync"
+	"time"
+
+	"github.com/docker/go-units"
+
+	"github.com/muster/muster/internal/diskspace"
+	"github.com/muster/muster/internal/tick"
+	"github.com/muster/muster/internal/wait"
+)
+
+const (
+	// period is the interval between measurements.
+	period = 5 * time.Second
+	// reclaimPeriod is how often the cleanup is repeated while the disk stays nearly full.
+	reclaimPeriod = 5 * time.Minute
+)
+
+// Config configures a Watch.
+type Config struct {
+	// Dirs are the directories whose file systems are watched, the state directory first. They need not exist.
+	Dirs []string
+	// CacheDir is the element of Dirs in which Reclaim frees space.
+	CacheDir string
+	// Reserve is the number of available bytes below which a disk is nearly full. 0 selects the default.
+	Reserve int64
+	// Databases are the files that must be able to grow on a full disk. They need not exist.
+	Databases []string
+	// Measure is [diskspace.Measure], except in tests.
+	Measure func(dir string) (diskspace.Usage, error)
+	// Reclaim removes cached data.
+	Reclaim func(context.Context)
+	Log     *slog.Logger
+}
+
+// Watch measures the disks periodically. Its other methods return the last result, so a hung disk does not block them.
+type Watch struct {
+	cfg        Config
+	reclaimDue wait.Signal
+
+	mu    sync.Mutex
+	disks map[string]disk // by directory
+}
+
+// disk is the state of a file system. An error is nil unless that resource is low.
+type disk struct {
+	usage         diskspace.Usage
+	space, inodes error
+}
+
+func (d disk) pressure() error { return cmp.Or(d.space, d.inodes) }
+
+// next returns the state after a measurement.
+func (d disk) next(dir string, u diskspace.Usage, configured int64) disk {
+	bytes, inodes := u.Reserve(configured), u.InodeReserve()
+	return disk{
+		usage:  u,
+		space:  latch(d.space, u.Available, bytes, fmt.Errorf("the free space of %s fell below %s", dir, units.BytesSize(float64(bytes)))),
+		inodes: latch(d.inodes, u.FreeInodes, inodes, fmt.Errorf("the free inodes of %s fell below %d", dir, inodes)),
+	}
+}
+
+// latch raises a report when free falls below the reserve. It then keeps the same report until free exceeds the reserve
+// by a quarter, because every change is a raft write.
+func latch(raised error, free, reserve int64, report error) error {
+	switch {
+	case free < reserve:
+		return cmp.Or(raised, report)
+	case free-reserve < reserve/4:
+		return raised
+	}
+	return nil
+}
+
+// New returns a watch that does nothing until Run is called.
+func New(cfg Config) *Watch {
+	return &Watch{cfg: cfg, reclaimDue: wait.NewSignal(), disks: make(map[string]disk)}
+}
+
+// Pressure returns an error while a disk is nearly full.
+func (w *Watch) Pressure(context.Context) (err error) {
+	for _, dir := range w.cfg.Dirs {
+		err = cmp.Or(err, w.disk(dir).pressure())
+	}
+	return err
+}
+
+// Usage returns the usage of the state directory's file system.
+func (w *Watch) Usage() diskspace.Usage { return w.disk(w.cfg.Dirs[0]).usage }
+
+func (w *Watch) disk(dir string) disk {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.disks[dir]
+}
+
+// Run watches the disks until ctx is done.
+func (w *Watch) Run(ctx context.Context) error {
+	var reclaimer sync.WaitGroup
+	defer reclaimer.Wait()
+	reclaimer.Go(func() { w.reclaim(ctx) })
+	for {
+		before := w.Pressure(ctx)
+		for _, dir := range w.cfg.Dirs {
+			w.measure(dir)
+		}
+		if err := w.Pressure(ctx); err != nil && before == nil {
+			w.cfg.Log.WarnContext(ctx, "the disk is nearly full", "err", err)
+		}
+		for _, path := range w.cfg.Databases {
+			_ = preallocate(path) // best effort: the disk may be full, or may not support it
+		}
+		if !wait.Sleep(ctx, tick.Delay(period)) {
+			return nil
+		}
+	}
+}
+
+// measure updates the state of a directory's disk. A directory that cannot be measured is not nearly full.
+func (w *Watch) measure(dir string) {
+	before, now := w.disk(dir), disk{}
+	if u, err := w.cfg.Measure(dir); err == nil {
+		now = before.next(dir, u, w.cfg.Reserve)
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.disks[dir] = now
+	if dir == w.cfg.CacheDir && before.pressure() == nil && now.pressure() != nil {
+		w.reclaimDue.Notify()
+	}
+}
+
+// reclaim runs the cleanups. It has its own goroutine, so that a slow cleanup does not delay measurements.
+func (w *Watch) reclaim(ctx context.Context) {
+	var again <-chan time.Time
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-w.reclaimDue:
+		case <-again:
+		}
+		if w.disk(w.cfg.CacheDir).pressure() != nil {
+			w.cfg.Reclaim(ctx)
+			again = time.After(reclaimPeriod)
+		}
+	}
+}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"strconv"
+	"time"
 
 	"github.com/muster/muster/internal/errtext"
 	"github.com/muster/muster/manager/api/once"
@@ -84,17 +85,28 @@ func (s *Server) RemoveStack(ctx context.Context, r *controlpb.RemoveStackReques
 			return state.ChangeStack(change), err
 		},
 		Answer: func(st *state.State, _ string) (*controlpb.RemoveStackResponse, error) {
-			for _, ref := range resp.GetRemoved() {
-				if ref.GetKind() != stack.Volume {
-					continue
-				}
-				if err := volume.CheckContainers(ctx, st, s.Listeners.Node, ref.GetName()); err != nil {
-					resp.Warnings = append(resp.Warnings, "not deleted yet: "+errtext.Line(err))
-				}
-			}
+			resp.Warnings = append(resp.Warnings, s.heldVolumes(ctx, st, resp.GetRemoved())...)
 			return resp, nil
 		},
 	}.Do(ctx, s.Store)
+}
+
+// heldVolumesTimeout is short, because an unreachable node must not delay a removal for the sake of a warning.
+const heldVolumesTimeout = 500 * time.Millisecond
+
+// heldVolumes returns a warning for each removed volume that a node keeps for its standalone containers.
+func (s *Server) heldVolumes(ctx context.Context, st *state.State, removed []*clusterpb.ObjectRef) (warnings []string) {
+	ctx, cancel := context.WithTimeout(ctx, heldVolumesTimeout)
+	defer cancel()
+	for _, ref := range removed {
+		if ref.GetKind() != stack.Volume {
+			continue
+		}
+		if err := volume.CheckContainers(ctx, st, s.Listeners.Node, ref.GetName()); err != nil {
+			warnings = append(warnings, "not deleted yet: "+errtext.Line(err))
+		}
+	}
+	return warnings
 }
 
 // write builds a plan and, unless onlyPlan is set, applies it idempotently.

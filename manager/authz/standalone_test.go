@@ -126,3 +126,20 @@ func TestVolumeThatTheClusterDefinedFirstIsNotStandalone(t *testing.T) {
 		}
 	}
 }
+
+// A container's stray copy does not lock a deployer out of a volume that the cluster had first.
+func TestLaterStandaloneCopyNeedsNoAdmin(t *testing.T) {
+	const report = `observe_node{id:%q volumes{volumes{spec{name:"data"} created_at{seconds:%d} used_at{seconds:%[2]d} standalone:%t}}}`
+	for created, denied := range map[int]bool{1: true, 3: false} {
+		store := apitest.New(t)
+		for _, change := range []string{
+			`create_cluster{id:"c" format:4}`, `put_node{id:"a"}`, `put_node{id:"b"}`, fmt.Sprintf(report, "a", created, true), fmt.Sprintf(report, "b", 2, false),
+		} {
+			store.Commit(parse(t, new(raftpb.Change), change))
+		}
+		s := NewScope(store.State(), parse(t, new(clusterpb.User), `name:"alice" grants{role:ROLE_DEPLOYER}`))
+		if err := s.Request(access.UseVolume, &controlpb.BackupVolumeRequest{Name: "data"}); (err != nil) != denied {
+			t.Errorf("with a standalone copy created at %d: %v", created, err)
+		}
+	}
+}

@@ -14,11 +14,12 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/muster/muster/internal/thread"
+	"github.com/muster/muster/internal/treesync"
 	"github.com/muster/muster/proto/volume"
 )
 
 // Content is first copied to a temporary directory in the volume. That directory is renamed once
-// the copy is complete, and its entries are then moved into place. An interrupted copy is therefore
+// the copy is on disk, and its entries are then moved into place. An interrupted copy is therefore
 // restarted, an interrupted move is finished, and existing files are never overwritten.
 const (
 	halfCopy     = ".muster-filling"
@@ -90,6 +91,9 @@ func fill(dir, from string, keepOwner bool) error {
 	if err := continuity.CopyDir(half, from, continuity.WithAllowXAttrErrors()); err != nil {
 		return err
 	}
+	if err := treesync.All(half); err != nil {
+		return err
+	}
 	if err := os.Rename(half, filepath.Join(dir, completeCopy)); err != nil {
 		return err
 	}
@@ -124,7 +128,10 @@ func moveIntoPlace(dir string, keepOwner bool) error {
 			return err
 		}
 	}
-	return os.RemoveAll(completeDir)
+	if err := os.RemoveAll(completeDir); err != nil {
+		return err
+	}
+	return treesync.Files(dir)
 }
 
 // confined calls f with two host directories. f runs on a thread that can access only these directories. Another task

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc/backoff"
 	"google.golang.org/grpc/connectivity"
 
+	"github.com/muster/muster/internal/snapshotdir"
 	"github.com/muster/muster/internal/wait"
 )
 
@@ -28,7 +29,7 @@ const (
 )
 
 // Connect returns a client for the containerd at address, a Unix socket. It does not wait for the
-// connection; each call waits for up to 15 s.
+// connection; each call waits for up to 15 s. The client syncs every snapshot that it commits.
 func Connect(address, namespace string) (*client.Client, error) {
 	// Silence containerd's process-wide logger, because containerd's packages log the errors that they also return.
 	if err := log.SetLevel("fatal"); err != nil { //nolint:forbidigo // this turns the log off
@@ -44,7 +45,7 @@ func Connect(address, namespace string) (*client.Client, error) {
 				},
 				MinConnectTimeout: 5 * time.Second,
 			}),
-			grpc.WithChainUnaryInterceptor(awaitUnary),
+			grpc.WithChainUnaryInterceptor(awaitUnary, snapshotdir.SyncBeforeCommit),
 			grpc.WithChainStreamInterceptor(awaitStream),
 		}))
 	if err != nil {

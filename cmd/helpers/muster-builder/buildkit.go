@@ -39,6 +39,8 @@ type buildKit struct {
 	cache      *cacheService
 	// limits are the gRPC server's options that enforce the limits of a restricted builder.
 	limits []grpc.ServerOption
+	// unsynced are the paths that the cache depends on and that BuildKit does not sync.
+	unsynced []string
 	// gateway is the host's address on the default bridge. It is invalid if there is no such bridge.
 	gateway netip.Addr
 }
@@ -93,6 +95,7 @@ func newBuildKit(ctx context.Context, cfg buildconfig.Config, daemon grpc.Client
 		return nil, err
 	}
 	kit := &buildKit{controller: controller, sessions: sessions, cache: &cacheService{worker: w, results: results}, gateway: gateway}
+	kit.unsynced = []string{filepath.Join(cfg.StateDir, keysFile), filepath.Join(w.Root, "workerid"), w.Root}
 	if cfg.Restricted {
 		kit.limits = restrictAPI(w.ContentStore().WithNamespace(cfg.Namespace + historySuffix))
 	}

@@ -90,7 +90,7 @@ func serve(ctx context.Context, cfg buildconfig.Config, kit *buildKit) error {
 	defer loopback.Close()
 
 	g, ctx := errgroup.WithContext(ctx)
-	grpcServer := newGRPCServer(kit.limits)
+	grpcServer := newGRPCServer(append(kit.limits, syncAfterBuild(kit.unsynced...)))
 	kit.controller.Register(grpcServer)
 	standalonepb.RegisterBuildServiceServer(grpcServer, kit.cache)
 	upgrades := newUpgradeListener(httpSocket.Addr())

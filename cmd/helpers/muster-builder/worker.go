@@ -48,7 +48,7 @@ func newWorker(ctx context.Context, cfg buildconfig.Config, daemon grpc.ClientCo
 	opt, err := containerdworker.NewWorkerOpt(containerdworker.WorkerOptions{
 		Root: cfg.StateDir, Address: cfg.Containerd, Namespace: cfg.Namespace, SnapshotterName: "overlayfs", Labels: labels,
 		NetworkOpt: netproviders.Opt{Mode: "host"},
-	}, waitForContainerd())
+	}, waitForContainerd(), syncCommits())
 	if err != nil {
 		return nil, fmt.Errorf("connect to containerd: %w", err)
 	}
@@ -57,6 +57,7 @@ func newWorker(ctx context.Context, cfg buildconfig.Config, daemon grpc.ClientCo
 		_ = opt.ProxyProvider.Close()
 		opt.ProxyProvider = nil
 	}
+	opt.Snapshotter = syncingSnapshotter{opt.Snapshotter}
 	opt.NetworkProviders = newNetworks(daemon)
 	if opt.ResourceMonitor, err = resources.NewMonitor(); err != nil {
 		return nil, err

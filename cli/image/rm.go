@@ -21,12 +21,12 @@ func newRemoveCommand(env *command.Env) *cobra.Command {
 		ValidArgsFunction: command.Complete(env, 0, imageNames),
 	}
 	var force bool
-	flags.On(cmd.Flags(), &force, "force", "f", "remove an image even if containers use it or the cluster needs it")
+	flags.On(cmd.Flags(), &force, "force", "f", "remove an image even if it has several tags, containers use it or the cluster needs it")
 	flags.On(cmd.Flags(), new(bool), "no-prune", "", "keep untagged parent images; always on")
 	return noun.Remove[controlpb.ImageServiceClient]{
 		Connect: env.Images,
 		Remove: func(ctx context.Context, node controlpb.ImageServiceClient, name string) ([]string, error) {
-			r, err := node.RemoveImage(ctx, &controlpb.RemoveImageRequest{Image: name, Force: force})
+			r, err := node.RemoveImage(ctx, &controlpb.RemoveImageRequest{Image: name, Force: force, KeepMultipleTags: true})
 			return removalLines(r), err
 		},
 	}.Command(env, cmd)

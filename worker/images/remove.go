@@ -48,6 +48,25 @@ func RemoveUntagged(ctx context.Context, s *Store, name string, users Users) (*c
 	return removeRecords(ctx, s, records, name, false, users)
 }
 
+// RemoveSingleTag is like [Store.Remove] without force. As Docker does, it rejects the ID of an image that has several
+// tags, even in one repository.
+func RemoveSingleTag(ctx context.Context, s *Store, name string, users Users) (*controlpb.RemoveImageResponse, error) {
+	ctx = s.inNamespace(ctx)
+	records, err := s.records().match(ctx, name)
+	if err != nil {
+		return nil, err
+	}
+	if i := slices.IndexFunc(records, isTag); i >= 0 && slices.ContainsFunc(records[i+1:], isTag) {
+		return nil, conflict(fmt.Sprintf("%.12s", records[i].Target.Digest.Encoded()), "must be forced", "image is referenced in multiple repositories")
+	}
+	return removeRecords(ctx, s, records, name, false, users)
+}
+
+// conflict returns Docker's error for a rejected removal.
+func conflict(subject, remedy, reason string) error {
+	return errdefs.ErrFailedPrecondition.WithMessage(fmt.Sprintf("conflict: unable to delete %s (%s) - %s", subject, remedy, reason))
+}
+
 // removeRecords removes the records that match the given name.
 func removeRecords(ctx context.Context, s *Store, records []images.Image, name string, force bool, users Users) (*controlpb.RemoveImageResponse, error) {
 	used, err := s.usedBy(ctx)
@@ -169,9 +188,6 @@ func (r *removal) authorize(ctx context.Context) error {
 func (r removal) checkStandalone(force bool) error {
 	if r.left != "" {
 		return nil
-	}
-	conflict := func(subject, remedy, reason string) error {
-		return errdefs.ErrFailedPrecondition.WithMessage(fmt.Sprintf("conflict: unable to delete %s (%s) - %s", subject, remedy, reason))
 	}
 	var soft error
 	imageID := fmt.Sprintf("%.12s", r.content.Encoded())

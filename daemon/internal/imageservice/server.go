@@ -83,6 +83,9 @@ func (s *Server) RemoveImage(ctx context.Context, r *controlpb.RemoveImageReques
 	if r.GetUntaggedOnly() {
 		return images.RemoveUntagged(s.restrict(ctx), s.Store, r.GetImage(), s.Users)
 	}
+	if r.GetKeepMultipleTags() && !r.GetForce() {
+		return images.RemoveSingleTag(s.restrict(ctx), s.Store, r.GetImage(), s.Users)
+	}
 	return s.Store.Remove(s.restrict(ctx), r.GetImage(), r.GetForce(), s.Users)
 }
 

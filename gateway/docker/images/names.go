@@ -29,7 +29,7 @@ func (a api) remove(ctx context.Context, c *rest.Call) error {
 	if err := a.checkRemoval(ctx, c); err != nil {
 		return err
 	}
-	r, err := a.node.RemoveImage(ctx, &controlpb.RemoveImageRequest{Image: c.Name, Force: c.Bool("force")})
+	r, err := a.node.RemoveImage(ctx, &controlpb.RemoveImageRequest{Image: c.Name, Force: c.Bool("force"), KeepMultipleTags: true})
 	if err != nil {
 		return rest.Missing(err, "image", c.Name)
 	}

@@ -27,7 +27,9 @@ var localImageRows = []struct{ name, script string }{
 		docker tag app:1 copy:1
 		id=$(docker images -q app:1)
 		docker save -o app.tar $id
-		docker rmi $id
+		fails '(must be forced) - image is referenced in multiple repositories' docker rmi $id
+		fails '(must be forced) - image is referenced in multiple repositories' muster rmi $id
+		docker rmi -f $id
 		prints '*Loaded image: copy:1*' docker load -i app.tar`},
 	{"deployer", `
 		muster swarm init --advertise-addr $ADDR

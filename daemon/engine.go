@@ -6,6 +6,7 @@ import (
 
 	"github.com/muster/muster/daemon/internal/bridge"
 	"github.com/muster/muster/daemon/internal/containerio"
+	"github.com/muster/muster/daemon/internal/imageservice"
 	"github.com/muster/muster/daemon/internal/standalone"
 	"github.com/muster/muster/daemon/node"
 	standalonepb "github.com/muster/muster/proto/standalone/v1"
@@ -56,6 +57,7 @@ func (r *runtime) standaloneServers() *node.Standalone {
 			Meter: containerio.Meter{Meter: meter.New(r.cfg.CgroupParent), Engine: r.engine},
 		},
 		Inside: &inside.Server{Runtime: r.containers.Runtime, Standalone: r.containers, Log: r.log.With("part", "inside")},
+		Verify: imageservice.Verifier{Store: r.images, Builder: r.builder},
 	}
 }
 

@@ -14,6 +14,7 @@ import (
 	"github.com/muster/muster/manager/forward"
 	"github.com/muster/muster/proto/call"
 	containerspb "github.com/muster/muster/proto/containers/v1"
+	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/id"
 	insidepb "github.com/muster/muster/proto/inside/v1"
 	"github.com/muster/muster/proto/pod"
@@ -26,6 +27,8 @@ import (
 type Standalone struct {
 	Containers *containers.Server
 	Inside     *inside.Server
+	// Verify repairs the node's images; may be nil.
+	Verify controlpb.VerifyServiceServer
 }
 
 // serveStandalone starts the in-process server for standalone containers, if the node supports them.
@@ -38,6 +41,9 @@ func serveStandalone(ctx context.Context, n *Node) (stop func() error, err error
 		containerspb.RegisterContainerServiceServer(s, servers.Containers)
 		insidepb.RegisterInsideServiceServer(s, servers.Inside)
 		insidepb.RegisterFinderServiceServer(s, standaloneFinder{FinderServiceServer: noTasks{node: n}, servers: servers})
+		if servers.Verify != nil {
+			controlpb.RegisterVerifyServiceServer(s, servers.Verify)
+		}
 	}, nil, nil)
 	if err != nil {
 		return nil, err
@@ -55,14 +61,17 @@ func serveStandalone(ctx context.Context, n *Node) (stop func() error, err error
 // mayBeStandalone reports whether the method of the call in ctx can concern a standalone container.
 func mayBeStandalone(ctx context.Context) bool {
 	method, _ := grpc.Method(ctx)
-	return slices.ContainsFunc([]string{"/standalone.v1.", "/containers.v1.", "/inside.v1."}, func(prefix string) bool {
+	return slices.ContainsFunc([]string{"/standalone.v1.", "/containers.v1.", "/inside.v1.", "/control.v1.VerifyService/"}, func(prefix string) bool {
 		return strings.HasPrefix(method, prefix)
 	})
 }
 
-// isStandalone reports whether the first request of a call refers to a standalone container or to a session in one.
+// isStandalone reports whether the first request of a call refers to a standalone container, to a session in one, or
+// to the node's images.
 func isStandalone(request proto.Message) bool {
 	switch r := request.(type) {
+	case *controlpb.VerifyImagesRequest:
+		return true
 	case *insidepb.OpenSessionRequest:
 		return id.IsStandalone(r.GetStart().GetContainerId())
 	case *insidepb.PauseTaskRequest:

@@ -46,7 +46,11 @@ func readableBlobs(ctx context.Context, s *Store) (map[digest.Digest]bool, error
 			}
 		}
 	}
-	return blobs, nil
+	damaged, err := damagedBlobs(ctx, s.cfg.Client.ContentStore())
+	for _, blob := range damaged {
+		delete(blobs, blob)
+	}
+	return blobs, err
 }
 
 // blobOpener opens the blobs that a thin archive omits.

@@ -66,7 +66,10 @@ func receiveArchive(ctx context.Context, s *Store, r io.Reader) ([]archiveEntry,
 		return nil, archiveReadError(ctx, err)
 	}
 	defer func() { _ = plain.Close() }()
-	cs := s.cfg.Client.ContentStore()
+	cs, err := replacingDamaged(ctx, s.cfg.Client)
+	if err != nil {
+		return nil, err
+	}
 	tar := thintar.Expand(plain, blobOpener(ctx, s))
 	defer func() { _ = tar.Close() }()
 	received := &receivedContent{Store: cs, blobs: make(map[digest.Digest]bool)}

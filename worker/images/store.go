@@ -95,6 +95,8 @@ type Store struct {
 	holds        holds
 
 	mu sync.Mutex
+	// repairs is the result of [Repairs].
+	repairs int
 	// ready caches unpacked images by digest.
 	ready        map[digest.Digest]*Image
 	sizes        map[digest.Digest]int64

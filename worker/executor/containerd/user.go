@@ -28,6 +28,8 @@ import (
 // user and group names.
 type userKey struct {
 	chainID, user, groups string
+	// repairs is part of the key because a repair changes the files under the same chain ID.
+	repairs int
 }
 
 // taskUser returns the user and the groups of a task's process.
@@ -51,7 +53,10 @@ func (x *Executor) user(ctx context.Context, chainID, snapshot, name string, gro
 	if err := checkUser(name); err != nil {
 		return specs.User{}, err
 	}
-	key := userKey{chainID, name, strings.Join(groups, ",")}
+	key := userKey{chainID: chainID, user: name, groups: strings.Join(groups, ",")}
+	if store, ok := x.cfg.Images.(*images.Store); ok {
+		key.repairs = images.Repairs(store)
+	}
 	x.mu.Lock()
 	u, ok := x.users[key]
 	x.mu.Unlock()

@@ -2,6 +2,7 @@ package judge
 
 import (
 	"cmp"
+	"slices"
 	"strings"
 
 	whypb "github.com/muster/muster/proto/why/v1"
@@ -28,6 +29,9 @@ func remedies(f finding, service, noRollback string) (lines []string) {
 	advice := causes[f.cause].remedies
 	if f.rateLimited {
 		advice = []string{"Wait until the limit is reset, or use a registry mirror.", logIn}
+	}
+	if suggestsDamage(f) {
+		advice = append(slices.Clip(advice), verifyImages)
 	}
 	for _, line := range advice {
 		if noRollback != "" && (line == rollBack || line == rollBackIfNew) {

@@ -61,6 +61,7 @@ var kubernetesOnly = map[protoreflect.Name]string{
 	"Caller":        "tasks end_port",
 	"FileReference": "env",
 	"VolumeMount":   "create_subpath",
+	"VolumePolicy":  "node_selectors",
 	"PodMount":      "subpath memory size_bytes",
 }
 

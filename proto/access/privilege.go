@@ -9,6 +9,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/muster/muster/internal/kubename"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/logdriver"
 	"github.com/muster/muster/proto/network"
@@ -70,8 +71,14 @@ func limitsPrivilege(r *clusterpb.Resources) string {
 	return ""
 }
 
+// staticClaim is privileged before it is bound, because the PersistentVolume may be a directory of a node.
+const staticClaim = "a claim for a PersistentVolume"
+
 // VolumePrivilege names a setting that exposes part of the node to tasks that mount the volume.
 func VolumePrivilege(v *clusterpb.VolumeSpec) string {
+	if kubename.IsStatic(v.GetLabels()) || kubename.IsUnbound(v.GetOptions()) {
+		return staticClaim
+	}
 	for _, value := range v.GetOptions() {
 		if strings.Contains(value, ".Service.Labels") { // a user who sets the labels would control the options
 			return "volume options templated from labels"
@@ -86,6 +93,9 @@ func VolumePrivilege(v *clusterpb.VolumeSpec) string {
 
 // VolumeSetting names a setting that only admins may use when creating a volume.
 func VolumeSetting(v *clusterpb.VolumeSpec) string {
+	if kubename.IsUnbound(v.GetOptions()) {
+		return staticClaim
+	}
 	for key := range v.GetOptions() {
 		if key != volume.SizeOption {
 			return "volume driver options"

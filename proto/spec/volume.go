@@ -94,6 +94,7 @@ func ValidateVolumePolicy(v *clusterpb.VolumeSpec, p *clusterpb.VolumePolicy) er
 	return cmp.Or(
 		validateVolumeWords("mount option", slices.Sorted(maps.Keys(p.GetSecrets()))...),
 		validateTopologies(p.GetRequired()), validateTopologies(p.GetPreferred()),
+		validateSelectors(&clusterpb.Placement{NodeSelectors: p.GetNodeSelectors()}),
 	)
 }
 

@@ -8,6 +8,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/muster/muster/internal/kubename"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
@@ -29,9 +30,10 @@ func Untracked(nodeVolume *clusterpb.NodeVolume) bool {
 }
 
 // HasData reports whether a copy is on its node's disk and may have been written to.
-// It is false for nil.
+// The host directory of a PersistentVolume counts as a copy. HasData is false for nil.
 func HasData(nodeVolume *clusterpb.NodeVolume) bool {
-	return nodeVolume != nil && nodeVolume.GetTransfer() == nil && !IsExternal(nodeVolume.GetSpec()) && !Unwritten(nodeVolume)
+	onDisk := !IsExternal(nodeVolume.GetSpec()) || kubename.HostDirectory(nodeVolume.GetSpec()) != ""
+	return nodeVolume != nil && nodeVolume.GetTransfer() == nil && onDisk && !Unwritten(nodeVolume)
 }
 
 // CopyOn describes the copy of a volume that a node reports.

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/constraint"
 )
 
 // The availabilities of a volume.
@@ -55,10 +56,11 @@ func Excludes(v *clusterpb.Volume, oneWrites, otherWrites bool) bool {
 	return sharing == clusterpb.VolumePolicy_SHARING_NONE || sharing == clusterpb.VolumePolicy_SHARING_ONEWRITER && oneWrites && otherWrites
 }
 
-// Accessible reports whether a node is in the topology that a volume requires.
+// Accessible reports whether a node is in the topology that a volume requires, and matches its node selectors.
 func Accessible(v *clusterpb.Volume, n *clusterpb.Node) bool {
 	required := v.GetPolicy().GetRequired()
-	return len(required) == 0 || rank(required, n) > 0
+	selected := constraint.Selected(&clusterpb.Placement{NodeSelectors: v.GetPolicy().GetNodeSelectors()}, n)
+	return selected && (len(required) == 0 || rank(required, n) > 0)
 }
 
 // Preference scores a node for a volume. The score is 0 if the node is in no preferred topology. Otherwise the first

@@ -42,6 +42,9 @@ func createVolume(s *Store, v directory, want *clusterpb.VolumeSpec, policy *clu
 		return false, err
 	}
 	defer os.RemoveAll(string(next))
+	if err := prepareClaim(next, want); err != nil {
+		return false, err
+	}
 	if standalone {
 		if err := next.markStandalone(); err != nil {
 			return false, err

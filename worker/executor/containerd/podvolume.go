@@ -10,6 +10,7 @@ import (
 	"github.com/moby/sys/mountinfo"
 	"golang.org/x/sys/unix"
 
+	"github.com/muster/muster/internal/kubename"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/pod"
 	"github.com/muster/muster/worker/volumes"
@@ -84,10 +85,14 @@ func unmountPodVolumes(taskDir string) error {
 }
 
 // shareVolumes makes a container's writable volumes accessible to the task's file system group (fsGroup). As in
-// Kubernetes, it skips data that the node does not own, such as data on a file server.
+// Kubernetes, it skips data that the node does not own, such as data on a file server, but not a local
+// PersistentVolume.
 func shareVolumes(ctx context.Context, store *volumes.Store, t *clusterpb.TaskSpec, list []resolvedMount) error {
 	for _, m := range list {
-		if t.FsGroup == nil || m.GetVolume() == nil || m.GetReadOnly() || volumes.IsForeign(store, m.at) {
+		if t.FsGroup == nil || m.GetVolume() == nil || m.GetReadOnly() {
+			continue
+		}
+		if _, stored := volumes.Locate(store, m.GetVolume().GetVolume()); volumes.IsForeign(store, m.at) && stored.GetLabels()[kubename.LocalLabel] == "" {
 			continue
 		}
 		if err := volumes.ShareWithGroup(ctx, m.at, t.GetFsGroup()); err != nil {

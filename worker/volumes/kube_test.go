@@ -1,0 +1,43 @@
+package volumes
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/muster/muster/internal/kubename"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+)
+
+func claimSpec(options map[string]string) *clusterpb.VolumeSpec {
+	return &clusterpb.VolumeSpec{Name: "shop_data", Labels: map[string]string{kubename.OwnerLabel: "persistentvolumeclaims/data"}, Options: options}
+}
+
+func TestOnlyClaimsAreWritableByAnyUser(t *testing.T) {
+	s := New(t.TempDir())
+	for spec, want := range map[*clusterpb.VolumeSpec]bool{claimSpec(nil): true, {Name: "plain"}: false} {
+		v := s.named(spec.GetName())
+		if _, err := s.ensure(v, spec); err != nil {
+			t.Fatal(err)
+		}
+		if info, err := os.Stat(v.data()); err != nil || (info.Mode().Perm() == 0o777) != want {
+			t.Errorf("volume %s: %v, %v", spec.GetName(), info, err)
+		}
+	}
+}
+
+func TestHostDirectoryIsCreatedOnlyOnFirstUse(t *testing.T) {
+	s, host := New(t.TempDir()), filepath.Join(t.TempDir(), "a", "b")
+	spec := claimSpec(map[string]string{"type": kubename.DirectoryType, "device": host})
+	v := s.named(spec.GetName())
+	if _, err := s.ensure(v, spec); err == nil || exists(string(v)) {
+		t.Fatalf("a node without the directory got a copy: %v", err)
+	}
+	spec.Labels[kubename.CreateLabel] = "true"
+	for _, want := range []bool{true, false} {
+		if _, err := s.ensure(v, spec); err != nil || exists(host) != want {
+			t.Fatalf("want the directory: %t, error: %v", want, err)
+		}
+		_ = os.Remove(host)
+	}
+}

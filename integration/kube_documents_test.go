@@ -83,6 +83,8 @@ func TestKubeDocuments(t *testing.T) {
 		socket.expect(ci, kubeWrite("blog", `delete{resource:"namespaces" name:"blog"}`), outOfScope)
 		socket.expect(ci, kubeWrite("", `put{resource:"clusterroles" name:"x"}`), "without a scope")
 		socket.expect(ci, kubeWrite("shop", fmt.Sprintf(balancer, 22)), needsAdmin)
+		unscoped := call.AsPerson(ctx, addUser(ctx, c, "ops", "deployer").ID(), "")
+		socket.expect(unscoped, kubeWrite("", `put{resource:"persistentvolumes" name:"x"}`), needsAdmin)
 		socket.expect(ci, `AuthorizeRead shared:true`, succeeds, "shop", "!blog|default|all_stacks")
 		socket.expect(ci, `AuthorizeRead`, "without a scope")
 		socket.expect(ci, `AuthorizeSecretRead stack:"blog" shared:true`, outOfScope)

@@ -25,7 +25,7 @@ func kubeRequest(s *Scope, p access.Permission, request proto.Message) error {
 		}
 		return checkNamespace(s, p, r.GetStack())
 	case *kubepb.WriteDocumentsRequest:
-		return cmp.Or(checkNamespace(s, p, r.GetStack()), checkSources(s, r), checkEach(r.GetObjects().GetVolumes(), func(v *clusterpb.DeclaredVolume) error {
+		return cmp.Or(checkNamespace(s, p, r.GetStack()), checkSources(s, r), checkStorage(s, r), checkEach(r.GetObjects().GetVolumes(), func(v *clusterpb.DeclaredVolume) error {
 			return ifExists(s.volume(p, v.GetSpec().GetName()))
 		}))
 	}
@@ -44,6 +44,16 @@ func checkSources(s *Scope, r *kubepb.WriteDocumentsRequest) error {
 	}
 	return checkEach(r.GetObjects().GetServices(), func(d *clusterpb.DeclaredService) error {
 		return s.adminOnly(serviceObject(asService(d)), privilege(s.st, d.GetSpec().GetName(), d.GetSpec().GetTask()))
+	})
+}
+
+// checkStorage reserves PersistentVolumes and StorageClasses for admins, because they expose the directories of nodes.
+func checkStorage(s *Scope, r *kubepb.WriteDocumentsRequest) error {
+	return checkEach(slices.Concat(r.GetPut(), r.GetDelete()), func(d *clusterpb.Document) error {
+		if !kubename.DefinesStorage(d.GetResource()) {
+			return nil
+		}
+		return access.CheckAdmin(s.user, "a change of "+d.GetResource())
 	})
 }
 

@@ -25,7 +25,7 @@ const preferenceWeight = 1_000_000
 func withTopology(s *state.State, t *clusterpb.Task) (list []*clusterpb.Volume, key string) {
 	var names []string
 	for _, name := range spec.VolumesOf(t, nil) {
-		if v, _ := s.Volume(name); len(v.GetPolicy().GetRequired())+len(v.GetPolicy().GetPreferred()) > 0 {
+		if v, _ := s.Volume(name); len(v.GetPolicy().GetRequired())+len(v.GetPolicy().GetPreferred())+len(v.GetPolicy().GetNodeSelectors()) > 0 {
 			list, names = append(list, v), append(names, name)
 		}
 	}

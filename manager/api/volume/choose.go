@@ -31,7 +31,7 @@ func (s *Server) ChooseVolumeCopy(ctx context.Context, r *controlpb.ChooseVolume
 			if err := format.Require(st.Cluster(), format.Third, "choosing a copy of a volume"); err != nil {
 				return nil, err
 			}
-			if volume.IsExternal(v.GetVolume().GetSpec()) {
+			if volume.IsExternal(v.GetVolume().GetSpec()) && len(state.VolumeCopies(st, r.GetName())) == 0 {
 				return nil, precondition("volume %s is not stored on a node's disk, so it has no copies", r.GetName())
 			}
 			if onlyStandalone(state.VolumeHolders(st, r.GetName()), r.GetName()) && len(volume.Missing(v.GetVolume())) == 0 {

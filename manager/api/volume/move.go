@@ -171,7 +171,7 @@ func (m *move) checkTask(svc *clusterpb.Service, t *clusterpb.Task) error {
 		switch nodeVolume := volume.On(m.source, name); {
 		case m.has(name) && !binds:
 			return precondition("service %s uses a separate volume %s on each node, so its task would not move with the volume", t.GetServiceName(), name)
-		case !m.has(name) && binds && nodeVolume != nil && !volume.IsExternal(nodeVolume.GetSpec()):
+		case !m.has(name) && binds && nodeVolume != nil && (!volume.IsExternal(nodeVolume.GetSpec()) || volume.HasData(nodeVolume)):
 			return precondition("service %s needs volume %s on the same node: specify it too", t.GetServiceName(), name)
 		}
 		if err := checkTopology(v, m.target); err != nil {

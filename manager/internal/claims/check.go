@@ -19,6 +19,9 @@ import (
 // to a new object by name, but the object is outside the scope of that service's deployers.
 func Check(st *state.State, change *raftpb.Change) error {
 	l, set := newLookup(st), asSet(change)
+	if err := l.checkStaticClaims(set); err != nil {
+		return err
+	}
 	if len(set.GetServices())+len(set.GetNewVolumes())+len(set.GetNetworks())+len(set.GetFiles()) == 0 || len(l.deployers()) == 0 {
 		return nil
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/muster/muster/internal/kubename"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/credential"
+	"github.com/muster/muster/proto/format"
 	kubepb "github.com/muster/muster/proto/kube/v1"
 	"github.com/muster/muster/proto/page"
 	"github.com/muster/muster/raftstore"
@@ -77,6 +78,7 @@ func (f *follower) sendBatch(st *state.State, refs []state.Ref) error {
 		}
 		m, f.size = new(kubepb.FollowDocumentsResponse), page.Size{}
 	}
+	m.Format = format.Of(st.Cluster())
 	m.Index, f.sent = st.Index, st
 	return f.send(m)
 }

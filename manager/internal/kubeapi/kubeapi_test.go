@@ -20,6 +20,7 @@ import (
 	"github.com/muster/muster/proto/page"
 	raftpb "github.com/muster/muster/proto/raft/v1"
 	"github.com/muster/muster/proto/spec"
+	"github.com/muster/muster/proto/volume"
 	"github.com/muster/muster/raftstore/state"
 	"github.com/muster/muster/raftstore/storetest"
 )
@@ -165,6 +166,22 @@ func TestVolumesWithoutRecord(t *testing.T) {
 	f.write(`remove{kind:KIND_VOLUME name:"shop_data"}`)
 	if v, _ := f.State().Volume("shop_data"); !v.GetRemoved() || len(v.GetSpec().GetLabels()) != len(labels) {
 		t.Errorf("the volume is %v, want it removed and still in the scope of its namespace", v)
+	}
+}
+
+func TestNewClaimActivatesTheVolumeThatARecoveryKept(t *testing.T) {
+	f := newFixture(t)
+	const document = `{resource:"persistentvolumeclaims" name:"data"}`
+	const claim = `put` + document + ` objects{volumes{spec{name:"shop_data" labels{key:"muster.kube.owner" value:"persistentvolumeclaims/data"}} policy{scope:SCOPE_SINGLE}}}`
+	f.write(claim)
+	v, _ := f.State().Volume("shop_data")
+	f.Commit(state.UpdateVolume(&raftpb.UpdateVolume{Name: v.GetId(), Version: v.GetVersion(), Labels: v.GetSpec().GetLabels(), Availability: volume.Pause}))
+	for _, want := range []clusterpb.VolumePolicy_Availability{volume.Pause, volume.Active} { // an update, then a creation
+		f.write(claim)
+		if v, _ := f.State().Volume("shop_data"); volume.Availability(v) != want {
+			t.Errorf("the volume is %v, want %s", v, want)
+		}
+		f.write(`delete` + document)
 	}
 }
 

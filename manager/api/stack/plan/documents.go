@@ -268,10 +268,18 @@ func (p partial) planClaim(want *clusterpb.DeclaredVolume) error {
 			p.warn("%s belongs to a deleted claim: its data is deleted when its pods stop, and the new claim starts empty", k)
 		}
 		return nil
+	case live != nil && (volume.IsExternal(want.GetSpec()) || stack.Of(live.GetSpec()) != "" && volume.IsExternal(live.GetSpec())):
+		return fmt.Errorf(`%s already exists and is not the storage that the claim requests: rename the claim, or run "muster volume rm %s": %w`,
+			k, k.name, errdefs.ErrFailedPrecondition)
 	case stack.Of(live.GetSpec()) != "" && !volume.SingleNode(live):
 		// A StatefulSet's pod created the volume before its claim existed. Leave the volume unchanged, because a policy
 		// cannot be added to an existing volume.
 		return nil
+	}
+	if volume.Availability(live) == volume.Pause && !state.HasDocument(p.before, p.write.GetStack(), kubename.Owner(want.GetSpec().GetLabels())) {
+		// The deletion of an earlier claim paused the volume, and a recovery canceled the removal.
+		want = proto.CloneOf(want)
+		proto.Merge(want, &clusterpb.DeclaredVolume{Policy: &clusterpb.VolumePolicy{Availability: volume.Active}})
 	}
 	// An earlier volume of this name may be gone but still listed for removal. Cancel that removal.
 	p.cancelRemoval(k)

@@ -1,0 +1,82 @@
+package claims
+
+import (
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/containerd/errdefs"
+
+	"github.com/muster/muster/internal/kubename"
+	"github.com/muster/muster/internal/kubepod"
+	"github.com/muster/muster/proto/access"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/event"
+	raftpb "github.com/muster/muster/proto/raft/v1"
+	"github.com/muster/muster/proto/spec"
+	"github.com/muster/muster/raftstore/state"
+)
+
+// awaitedClaim returns the reason why a pod cannot use one of its PersistentVolumeClaims, or "".
+func (g Gate) awaitedClaim(t *clusterpb.Task) string {
+	predecessor, _ := g.st.Task(t.GetPredecessor())
+	for _, declared := range Volumes(t.GetServiceName(), t.GetSpec()) {
+		if kubename.Claim(declared.GetLabels()) == "" {
+			continue
+		}
+		for _, name := range spec.VolumesOf(t, nil) {
+			v, recorded := g.st.Volume(name)
+			switch namespace, claim, _ := strings.Cut(name, "_"); {
+			case !Overlap(declared.GetName(), name):
+			case kubename.IsUnbound(v.GetSpec().GetOptions()), !recorded && kubename.IsStatic(declared.GetLabels()) && g.volume(name) == nil:
+				return fmt.Sprintf("persistentvolumeclaim %q is not bound to a PersistentVolume", claim)
+			case !kubepod.Continues(t, predecessor) && isTerminating(g.st, namespace, claim):
+				return fmt.Sprintf("persistentvolumeclaim %q is being deleted", claim)
+			}
+		}
+	}
+	return ""
+}
+
+func isTerminating(st *state.State, namespace, claim string) bool {
+	var object struct {
+		Metadata struct{ DeletionTimestamp string }
+	}
+	d, _ := state.Document(st, state.DocumentID(namespace, &clusterpb.Document{Resource: "persistentvolumeclaims", Name: claim}))
+	return json.Unmarshal(d.GetContent(), &object) == nil && object.Metadata.DeletionTimestamp != ""
+}
+
+// checkStaticClaims rejects a new claim for a PersistentVolume if a workload that a scoped user may have written already
+// refers to it. The workload would gain a host directory that no admin has granted to it.
+func (l lookup) checkStaticClaims(set *raftpb.ChangeStack) error {
+	created := slices.Clone(set.GetNewVolumes())
+	for _, v := range set.GetSuccessors() {
+		created = append(created, v)
+	}
+	for _, v := range created {
+		if !kubename.IsUnbound(v.GetSpec().GetOptions()) {
+			continue
+		}
+		for _, svc := range state.StackServices(l.st, set.GetName()) {
+			if l.gainsPrivilege(svc, v.GetSpec().GetName()) {
+				return fmt.Errorf("%s already refers to claim %s, and users who are not admins may have written it: "+
+					"delete that workload, create the claim, and apply the workload as an admin: %w",
+					kubename.Owner(svc.GetSpec().GetLabels()), kubename.Claim(v.GetSpec().GetLabels()), errdefs.ErrFailedPrecondition)
+			}
+		}
+	}
+	return nil
+}
+
+// gainsPrivilege reports whether a service that a scoped user can change mounts the named volume.
+func (l lookup) gainsPrivilege(svc *clusterpb.Service, name string) bool {
+	mayUpdate := func(u *clusterpb.User) bool {
+		return access.Allows(u, access.UpdateService, access.ObjectOf(event.Service, svc.GetSpec()))
+	}
+	return slices.ContainsFunc(l.deployers(), mayUpdate) && slices.ContainsFunc(Specs(l.st, svc), func(t *clusterpb.TaskSpec) bool {
+		return slices.ContainsFunc(Volumes(svc.GetSpec().GetName(), t), func(v *clusterpb.VolumeSpec) bool {
+			return Overlap(v.GetName(), name) && access.VolumePrivilege(v) == "" && access.TaskPrivilege(t) == ""
+		})
+	})
+}

@@ -86,7 +86,11 @@ func (s *Server) evict(ctx context.Context, r *request) error {
 	}
 	d := s.newDeletion(r.key(), options, r.warn)
 	d.eviction = true
-	if err := d.execute(ctx); err != nil {
+	replaced, err := d.replaceFirst(ctx)
+	if err == nil && !replaced {
+		err = d.execute(ctx)
+	}
+	if err != nil {
 		return err
 	}
 	return writeJSON(r.w, http.StatusCreated, &metav1.Status{TypeMeta: v1Type("Status"), Status: metav1.StatusSuccess, Code: http.StatusCreated})

@@ -16,6 +16,7 @@ import (
 	"github.com/muster/muster/cmd/helpers/internal/kube/kinds"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	kubepb "github.com/muster/muster/proto/kube/v1"
+	"github.com/muster/muster/proto/lifecycle"
 )
 
 // Key identifies an object. Resource is the plural name of its kind. Namespace is empty for a cluster-scoped object,
@@ -168,6 +169,9 @@ func (s *State) Node(name string) *clusterpb.Node {
 	}
 	return nil
 }
+
+// IsCordoned reports whether the node with the given ID takes no new pods.
+func (s *State) IsCordoned(nodeID string) bool { return !lifecycle.Active(s.nodes.byID[nodeID]) }
 
 // Nodes returns all Node objects, ordered by name.
 func (s *State) Nodes() (list []*corev1.Node) {

@@ -39,6 +39,10 @@ func runKubernetesSteps(t *testing.T, c *fleet.Fleet) {
 		{"helm", (*kube).helm},
 		{"k9s", (*kube).k9s},
 		{"rollout", (*kube).rollout},
+		{"claim in use", (*kube).claimInUse},
+		{"persistent volumes", (*kube).persistentVolumes},
+		{"storage access", (*kube).storageAccess},
+		{"drain", (*kube).drainSingle},
 		{"leader", (*kube).leaderDies},
 	} {
 		t.Run(step.name, func(t *testing.T) {

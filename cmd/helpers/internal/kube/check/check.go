@@ -63,6 +63,9 @@ func (c *Cluster) Services(namespace string) []*clusterpb.Service {
 	return slices.Collect(maps.Values(c.services[namespace]))
 }
 
+// NodeWith returns "", because the cluster has no nodes.
+func (*Cluster) NodeWith(_, _ string) string { return "" }
+
 // Apply checks the objects of a file in UTF-8, and keeps those that are accepted. namespace applies to the objects
 // that specify none.
 func (c *Cluster) Apply(data []byte, namespace string) (findings []Finding) {
@@ -114,11 +117,28 @@ func (c *Cluster) apply(content []byte, namespace string) (errors, warnings []st
 		errors = append(errors, err.Error())
 	}
 	if len(errors) == 0 {
-		if err := c.Commit(result.Request); err != nil {
+		if err := cmp.Or(c.Commit(result.Request), c.bindClaims(obj)); err != nil {
 			errors = append(errors, err.Error())
 		}
 	}
 	return errors, result.Warnings
+}
+
+// bindClaims makes the writes that the API server would make after a write of obj.
+func (c *Cluster) bindClaims(obj kinds.Object) error {
+	if !translate.AffectsBindings(kinds.Of(obj).Plural) {
+		return nil
+	}
+	for due := translate.Due(c); len(due) > 0; due = translate.Due(c) {
+		result, invalid := translate.Plan(c, due[0])
+		if len(invalid) > 0 {
+			return invalid.ToAggregate()
+		}
+		if err := c.Commit(result.Request); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // Commit applies the documents and services of a planned write.

@@ -94,7 +94,7 @@ func TestUnserved(t *testing.T) {
 		"admissionregistration.k8s.io/v1 mutatingwebhookconfigurations": "no admission webhooks",
 		"serving.knative.dev/v1 Service":                                "is a custom resource",
 		"extensions/v1beta1 Deployment":                                 "use kind Deployment with apiVersion apps/v1",
-		"v1 persistentvolumes":                                          "creates its own volume",
+		"v2 persistentvolumes":                                          "use kind PersistentVolume with apiVersion v1",
 		"v1 LimitRange":                                                 "not among the Kubernetes resources",
 	} {
 		apiVersion, name, _ := strings.Cut(input, " ")

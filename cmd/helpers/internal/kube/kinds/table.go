@@ -26,6 +26,7 @@ const (
 	ConfigMaps               = "configmaps"
 	Secrets                  = "secrets"
 	PersistentVolumeClaims   = "persistentvolumeclaims"
+	PersistentVolumes        = "persistentvolumes"
 	ServiceAccounts          = "serviceaccounts"
 	Events                   = "events"
 	Deployments              = "deployments"
@@ -66,6 +67,7 @@ var table = []Resource{
 	entry[corev1.ConfigMap](corev1.SchemeGroupVersion, ConfigMaps, "cm", 0),
 	entry[corev1.Secret](corev1.SchemeGroupVersion, Secrets, "", 0),
 	entry[corev1.PersistentVolumeClaim](corev1.SchemeGroupVersion, PersistentVolumeClaims, "pvc", 0, "status"),
+	entry[corev1.PersistentVolume](corev1.SchemeGroupVersion, PersistentVolumes, "pv", clusterScoped, "status"),
 	entry[corev1.ServiceAccount](corev1.SchemeGroupVersion, ServiceAccounts, "sa", 0),
 	entry[corev1.Event](corev1.SchemeGroupVersion, Events, "ev", readOnly),
 	entry[appsv1.Deployment](appsv1.SchemeGroupVersion, Deployments, "deploy", inAll, "status", "scale"),
@@ -85,7 +87,7 @@ var table = []Resource{
 	entry[rbacv1.RoleBinding](rbacv1.SchemeGroupVersion, RoleBindings, "", 0),
 	entry[rbacv1.ClusterRole](rbacv1.SchemeGroupVersion, ClusterRoles, "", clusterScoped),
 	entry[rbacv1.ClusterRoleBinding](rbacv1.SchemeGroupVersion, ClusterRoleBindings, "", clusterScoped),
-	entry[storagev1.StorageClass](storagev1.SchemeGroupVersion, StorageClasses, "sc", clusterScoped|readOnly),
+	entry[storagev1.StorageClass](storagev1.SchemeGroupVersion, StorageClasses, "sc", clusterScoped),
 	entry[discoveryv1.EndpointSlice](discoveryv1.SchemeGroupVersion, EndpointSlices, "", readOnly),
 }
 

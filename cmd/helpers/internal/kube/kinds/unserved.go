@@ -25,8 +25,6 @@ func Unserved(version schema.GroupVersion, name string) string {
 		return fmt.Sprintf("%s is not served: use kind %s with apiVersion %s", subject, served.Kind, served.GroupVersion())
 	case is("replicationcontroller"):
 		return subject + " is not supported: use a Deployment"
-	case is("persistentvolume"):
-		return subject + " is not supported: a PersistentVolumeClaim creates its own volume"
 	}
 	return subject + " is not among the Kubernetes resources that muster supports"
 }

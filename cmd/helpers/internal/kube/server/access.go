@@ -11,6 +11,7 @@ import (
 	"github.com/muster/muster/cmd/helpers/internal/kube/cache"
 	"github.com/muster/muster/cmd/helpers/internal/kube/kinds"
 	"github.com/muster/muster/internal/errtext"
+	"github.com/muster/muster/internal/kubename"
 	"github.com/muster/muster/proto/access"
 	accesspb "github.com/muster/muster/proto/access/v1"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -85,6 +86,8 @@ func checkAccess(user *clusterpb.User, r apiResource, subresource, verb, stack s
 		return access.Check(user, access.ReadStack)
 	case read && r.Plural != kinds.Secrets:
 		needed = access.ReadStack
+	case kubename.DefinesStorage(r.Plural):
+		return access.CheckAdmin(user, "a change of "+r.Plural)
 	case r.Plural == kinds.Nodes:
 		return access.Check(user, access.UpdateNode)
 	case r.Plural == kinds.Namespaces && stack == "":

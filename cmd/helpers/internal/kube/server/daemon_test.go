@@ -23,6 +23,7 @@ import (
 	"github.com/muster/muster/proto/call"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
+	"github.com/muster/muster/proto/format"
 	kubepb "github.com/muster/muster/proto/kube/v1"
 	"github.com/muster/muster/proto/lifecycle"
 )
@@ -38,6 +39,8 @@ type fakeDaemon struct {
 	// written is the index of the last write of each stack.
 	written map[string]uint64
 	revoked string
+	format  uint32
+	volumes map[string]*clusterpb.DeclaredVolume
 	// beforeWrite runs once, before the next write. Its error fails the write.
 	beforeWrite func() error
 }
@@ -45,7 +48,7 @@ type fakeDaemon struct {
 // commit appends a log entry. The caller holds mu, or no request is in progress.
 func (d *fakeDaemon) commit(batch *kubepb.FollowDocumentsResponse) {
 	d.index++
-	batch.Index = d.index
+	batch.Index, batch.Format = d.index, d.format
 	d.batches <- proto.CloneOf(batch)
 }
 
@@ -142,6 +145,9 @@ func (d *fakeDaemon) write(r *kubepb.WriteDocumentsRequest, reply *kubepb.WriteD
 		d.services[name] = &clusterpb.Service{Id: name, Spec: s.GetSpec(), Job: d.services[name].GetJob()}
 		batch.Services = append(batch.Services, d.services[name])
 	}
+	for _, v := range r.GetObjects().GetVolumes() {
+		d.volumes[v.GetSpec().GetName()] = v
+	}
 	d.written[r.GetStack()] = reply.GetIndex()
 	d.commit(batch)
 	return nil
@@ -174,6 +180,7 @@ func run(t *testing.T, test func(apiClient)) {
 		d := &fakeDaemon{
 			batches: make(chan *kubepb.FollowDocumentsResponse, 100), written: map[string]uint64{},
 			services: map[string]*clusterpb.Service{}, tasks: map[string]*clusterpb.Task{},
+			format: format.Newest, volumes: map[string]*clusterpb.DeclaredVolume{},
 		}
 		d.commit(&kubepb.FollowDocumentsResponse{Nodes: []*clusterpb.Node{{
 			Id: "node", Description: &clusterpb.NodeDescription{Hostname: "node"}, Status: &clusterpb.NodeStatus{State: clusterpb.NodeStatus_STATE_READY},

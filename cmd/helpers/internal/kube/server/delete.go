@@ -28,7 +28,7 @@ type deletion struct {
 	options *metav1.DeleteOptions
 	// eviction makes the deletion of a pod respect PodDisruptionBudgets.
 	eviction bool
-	// finalizing is set if the object remains until its finalizers are removed.
+	// finalizing is set if the object remains until it is unused and its finalizers are removed.
 	finalizing bool
 }
 
@@ -64,7 +64,7 @@ func (s *Server) delete(ctx context.Context, r *request) error {
 		return err
 	}
 	// kube-apiserver returns the objects of these resources, and a Status for the others.
-	if d.finalizing || slices.Contains([]string{kinds.Pods, kinds.Services, kinds.Namespaces, kinds.PersistentVolumeClaims, kinds.ServiceAccounts}, r.resource.Plural) {
+	if d.finalizing || slices.Contains([]string{kinds.Pods, kinds.Services, kinds.Namespaces, kinds.PersistentVolumeClaims, kinds.PersistentVolumes, kinds.ServiceAccounts}, r.resource.Plural) {
 		return r.respond(http.StatusOK, d.entry)
 	}
 	return writeJSON(r.w, http.StatusOK, &metav1.Status{
@@ -116,7 +116,8 @@ func (d *deletion) attempt(ctx context.Context) (err error) {
 	if err := d.check(); err != nil {
 		return err
 	}
-	d.finalizing = d.stored != nil && len(pendingFinalizers(d.stored)) > 0
+	user := d.user()
+	d.finalizing = user != "" || d.stored != nil && len(pendingFinalizers(d.stored)) > 0
 	switch {
 	case d.isComputed() && d.key.Resource == kinds.Pods:
 		return d.stopPod(ctx)
@@ -130,7 +131,11 @@ func (d *deletion) attempt(ctx context.Context) (err error) {
 		obj := kinds.Copy(d.live)
 		obj.SetDeletionTimestamp(new(metav1.Now()))
 		obj.SetDeletionGracePeriodSeconds(new(int64))
-		d.warn(fmt.Sprintf("%s %q remains until its finalizers are removed: %s", d.resource.Kind, d.key.Name, strings.Join(pendingFinalizers(obj), ", ")))
+		if user != "" {
+			d.warn(fmt.Sprintf("%s %q is in use, and stays Terminating until %s is deleted", d.resource.Kind, d.key.Name, user))
+		} else {
+			d.warn(fmt.Sprintf("%s %q remains until its finalizers are removed: %s", d.resource.Kind, d.key.Name, strings.Join(pendingFinalizers(obj), ", ")))
+		}
 		d.entry, err = d.commit(ctx, translate.Write{Object: d.document(obj)})
 	}
 	return err
@@ -206,7 +211,7 @@ func (d *deletion) policy() metav1.DeletionPropagation {
 func pendingFinalizers(obj metav1.Object) []string {
 	builtIn := []string{
 		metav1.FinalizerOrphanDependents, metav1.FinalizerDeleteDependents,
-		"kubernetes.io/pvc-protection", "service.kubernetes.io/load-balancer-cleanup", "batch.kubernetes.io/job-tracking",
+		"kubernetes.io/pvc-protection", "kubernetes.io/pv-protection", "service.kubernetes.io/load-balancer-cleanup", "batch.kubernetes.io/job-tracking",
 	}
 	return slices.DeleteFunc(slices.Clone(obj.GetFinalizers()), func(name string) bool { return slices.Contains(builtIn, name) })
 }

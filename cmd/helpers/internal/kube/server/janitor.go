@@ -15,7 +15,6 @@ import (
 	"github.com/muster/muster/cmd/helpers/internal/kube/kinds"
 	"github.com/muster/muster/cmd/helpers/internal/kube/translate"
 	"github.com/muster/muster/cmd/helpers/internal/kube/view"
-	"github.com/muster/muster/internal/wait"
 )
 
 // janitorInterval is the time between searches for due writes.
@@ -27,7 +26,17 @@ type janitor struct{ *Server }
 // run performs the writes that no user requests, as root. It runs on every manager that serves the API. That is safe,
 // because a write fails if the state has changed since the write was planned.
 func (s janitor) run(ctx context.Context) {
-	for wait.Sleep(ctx, janitorInterval) {
+	ticks := time.Tick(janitorInterval)
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-s.wakeJanitor:
+			s.commitDue(ctx)
+			continue
+		case <-ticks:
+		}
+		s.deleteUnused(ctx)
 		for _, job := range s.expiredJobs() {
 			key := view.Key{Resource: kinds.Jobs, Namespace: job.Namespace, Name: job.Name}
 			options := &metav1.DeleteOptions{Preconditions: &metav1.Preconditions{UID: &job.UID, ResourceVersion: &job.ResourceVersion}}

@@ -247,7 +247,7 @@ func (t *transaction) update(ctx context.Context, obj kinds.Object) (*cache.Entr
 	switch {
 	case isSame(obj, t.live):
 		return t.entry, t.server.checkWrite(ctx, t.resource, t.stack())
-	case obj.GetDeletionTimestamp() != nil && len(pendingFinalizers(obj)) == 0:
+	case obj.GetDeletionTimestamp() != nil && len(pendingFinalizers(obj)) == 0 && t.user() == "":
 		if _, err := t.commit(ctx, translate.Write{Object: obj, Delete: true}); err != nil {
 			return nil, err
 		}
@@ -291,7 +291,7 @@ func (t *transaction) document(obj kinds.Object) kinds.Object {
 	}
 	if claim, ok := obj.(*corev1.PersistentVolumeClaim); ok {
 		if stored, ok := t.stored.(*corev1.PersistentVolumeClaim); ok {
-			claim.Spec.VolumeName = stored.Spec.VolumeName
+			claim.Spec.VolumeName = cmp.Or(claim.Spec.VolumeName, stored.Spec.VolumeName)
 		}
 	}
 	return obj

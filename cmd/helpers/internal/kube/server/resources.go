@@ -34,7 +34,6 @@ var resources = slices.Concat(storedResources(), []apiResource{
 	virtual(metricsGroup+"/v1beta1", "NodeMetrics", kinds.Nodes, false, verbGet, verbList),
 	virtual(metricsGroup+"/v1beta1", "PodMetrics", kinds.Pods, true, verbGet, verbList),
 	rejected("v1", "LimitRange", "limitranges", true, "limits"),
-	rejected("v1", "PersistentVolume", "persistentvolumes", false, "pv"),
 	rejected("v1", "ReplicationController", "replicationcontrollers", true, "rc"),
 	rejected("v1", "ResourceQuota", "resourcequotas", true, "quota"),
 	rejected("admissionregistration.k8s.io/v1", "MutatingWebhookConfiguration", "mutatingwebhookconfigurations", false),

@@ -22,6 +22,7 @@ import (
 	"github.com/muster/muster/cmd/helpers/internal/kube/kinds/openapi"
 	"github.com/muster/muster/cmd/helpers/internal/kube/streams"
 	"github.com/muster/muster/internal/kubename"
+	"github.com/muster/muster/internal/wait"
 	"github.com/muster/muster/proto/call"
 	kubepb "github.com/muster/muster/proto/kube/v1"
 )
@@ -53,6 +54,8 @@ type Server struct {
 	// lock is selected by the hash of the namespace's name.
 	stackLocks [64]semaphore
 	seed       maphash.Seed
+	// wakeJanitor makes the janitor bind claims before its next pass.
+	wakeJanitor wait.Signal
 }
 
 // New returns a server that uses a connection to the daemon's socket, as client.NewConn returns it.
@@ -60,6 +63,7 @@ func New(daemon grpc.ClientConnInterface, log *slog.Logger) *Server {
 	s := &Server{
 		log: log, daemon: daemon, store: kubepb.NewKubeServiceClient(daemon), cache: cache.New(log), openAPI: openapi.Handler(gitVersion),
 		reads: make(semaphore, maxReads), writes: make(semaphore, maxWrites), longRunning: make(semaphore, maxStreams), seed: maphash.MakeSeed(),
+		wakeJanitor: wait.NewSignal(),
 	}
 	s.streams = streams.New(daemon, podSource{s.cache})
 	for i := range s.stackLocks {

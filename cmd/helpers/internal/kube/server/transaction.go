@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -111,7 +112,7 @@ func (t *transaction) isCurrent(v cache.Version) bool {
 
 // commit translates a write and sends it to the leader. Except for a deletion, it returns the object as users read it.
 func (t *transaction) commit(ctx context.Context, write translate.Write) (*cache.Entry, error) {
-	if err := t.checkPausedTemplate(ctx, write); err != nil {
+	if err := cmp.Or(t.checkStorage(write.Object), t.checkPausedTemplate(ctx, write)); err != nil {
 		return nil, err
 	}
 	var plan translate.Result
@@ -135,6 +136,9 @@ func (t *transaction) commit(ctx context.Context, write translate.Write) (*cache
 	// The write has succeeded even if this manager's copy of the state lags behind. Later reads wait for that copy to
 	// catch up.
 	visible := !t.dryRun && t.server.cache.AwaitIndex(ctx, written.GetIndex()) == nil
+	if visible && translate.AffectsBindings(t.key.Resource) {
+		defer t.server.wakeJanitor.Notify()
+	}
 	if write.Delete {
 		return t.entry, nil
 	}

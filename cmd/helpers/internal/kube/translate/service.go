@@ -69,7 +69,7 @@ func (p *planner) declareService(w workload, written bool, r *verdict.Report) {
 		r.Check(w.Path, validate(declared))
 	}
 	if set, ok := w.object.(*appsv1.StatefulSet); ok {
-		p.updateClaims(set, max(spec.Replicas(s), declared.GetAutoscale().GetMax()), r)
+		p.updateClaims(set, s.GetTask(), max(spec.Replicas(s), declared.GetAutoscale().GetMax()), r)
 	}
 	p.declared().Services = append(p.declared().Services, declared)
 	if paused {

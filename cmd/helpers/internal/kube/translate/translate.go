@@ -4,6 +4,7 @@ package translate
 
 import (
 	"encoding/json"
+	"sync"
 	"time"
 
 	appsv1 "k8s.io/api/apps/v1"
@@ -11,9 +12,11 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	networkingv1 "k8s.io/api/networking/v1"
 	rbacv1 "k8s.io/api/rbac/v1"
+	storagev1 "k8s.io/api/storage/v1"
 	"k8s.io/apimachinery/pkg/util/validation/field"
 
 	"github.com/muster/muster/cmd/helpers/internal/kube/kinds"
+	"github.com/muster/muster/cmd/helpers/internal/kube/translate/binding"
 	"github.com/muster/muster/cmd/helpers/internal/kube/translate/names"
 	"github.com/muster/muster/cmd/helpers/internal/kube/translate/network"
 	"github.com/muster/muster/cmd/helpers/internal/kube/translate/objects"
@@ -31,6 +34,8 @@ type State interface {
 	List(resource string) []kinds.Object
 	// Services returns the services of the namespace's workloads, in any order.
 	Services(namespace string) []*clusterpb.Service
+	// NodeWith returns the hostname of the node that last used a host directory as the named volume, or "".
+	NodeWith(volume, directory string) string
 }
 
 // Write is a change of one object.
@@ -54,7 +59,7 @@ type Write struct {
 
 // Due returns the writes that the state requires although no user requests them. Each is planned from s, so call Due
 // again after one of them has been committed.
-func Due(s State) []Write { return unsafeRollouts(s) }
+func Due(s State) []Write { return append(unsafeRollouts(s), bindings(s)...) }
 
 // Result is a planned write.
 type Result struct {
@@ -77,6 +82,7 @@ func Plan(s State, w Write) (Result, field.ErrorList) {
 	p := &planner{
 		now: w.Now, submitted: w.Submitted, replacesTemplate: w.ReplacesTemplate, request: &kubepb.WriteDocumentsRequest{Stack: namespace},
 		objects: objects.New(namespace, s.Objects(namespace)), services: make(map[string]*clusterpb.Service),
+		storage: sync.OnceValue(func() *binding.Inventory { return binding.New(s.List) }),
 	}
 	for _, svc := range s.Services(namespace) {
 		p.services[svc.GetSpec().GetName()] = svc
@@ -108,6 +114,8 @@ type planner struct {
 	// services are the existing services, by name.
 	services map[string]*clusterpb.Service
 	request  *kubepb.WriteDocumentsRequest
+	// storage returns the storage objects of all namespaces, as they were before the write.
+	storage func() *binding.Inventory
 	// report collects the errors and warnings about the written object.
 	report verdict.Report
 }
@@ -123,13 +131,13 @@ func (p *planner) put(obj kinds.Object) kinds.Object {
 	if d, ok := obj.(*appsv1.Deployment); ok {
 		obj = p.reviseDeployment(d)
 	}
+	if claim, ok := obj.(*corev1.PersistentVolumeClaim); ok {
+		obj = putClaim(p, claim)
+	}
 	routing := p.routingBefore(obj)
 	p.store(obj)
 	if w, ok := asWorkload(obj); ok {
 		p.putWorkload(w)
-	}
-	if claim, ok := obj.(*corev1.PersistentVolumeClaim); ok {
-		p.declareVolume(claim)
 	}
 	p.updateDependents(old, obj)
 	p.updateBalancers(routing, obj)
@@ -153,8 +161,12 @@ func (p *planner) checkObject(obj, old kinds.Object) {
 		if obj.Type == corev1.SecretTypeServiceAccountToken {
 			p.report.Warn(field.NewPath("type"), "no token is added to the Secret: muster has no service account tokens")
 		}
-	case *corev1.PersistentVolumeClaim:
-		checkClaim(&obj.Spec, field.NewPath("spec"), &p.report)
+	case *corev1.PersistentVolume:
+		was, _ := old.(*corev1.PersistentVolume)
+		checkVolume(obj, &p.report)
+		checkClaimsOf(p.storage(), obj, was, &p.report)
+	case *storagev1.StorageClass:
+		checkClass(obj, &p.report)
 	case *corev1.Service:
 		was, _ := old.(*corev1.Service)
 		network.CheckService(obj, was, &p.report)

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"slices"
 
+	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/muster/muster/cmd/helpers/internal/kube/kinds"
@@ -150,6 +151,15 @@ func (b *batch) markAll(namespace string, resources ...string) {
 	}
 }
 
+// markVolumesOf marks the PersistentVolumes that refer to a claim.
+func (b *batch) markVolumesOf(claim Key) {
+	for key, d := range b.documents[""] {
+		if v, ok := d.object.(*corev1.PersistentVolume); ok && v.Spec.ClaimRef != nil && v.Spec.ClaimRef.Name == claim.Name {
+			b.mark(key)
+		}
+	}
+}
+
 // propagate marks the units that depend on the applied changes.
 func (b *batch) propagate() {
 	if b.nodesChanged {
@@ -175,6 +185,8 @@ func (b *batch) propagate() {
 		switch key.Resource {
 		case kinds.Services:
 			b.markService(key)
+		case kinds.PersistentVolumeClaims:
+			b.markVolumesOf(key)
 		case kinds.Namespaces:
 			b.dirty[unit{kind: builtinUnit}] = true
 		case kinds.ServiceAccounts:

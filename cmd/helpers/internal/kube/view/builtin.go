@@ -12,12 +12,13 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/muster/muster/cmd/helpers/internal/kube/kinds"
+	"github.com/muster/muster/cmd/helpers/internal/kube/translate/binding"
 	"github.com/muster/muster/cmd/helpers/internal/kube/translate/names"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
 const (
-	// className is the name of the only StorageClass and of the only IngressClass.
+	// className is the name of the built-in StorageClass and of the only IngressClass.
 	className      = "muster"
 	defaultAccount = "default"
 )
@@ -64,8 +65,12 @@ func (s *State) namespaceObjects(n *corev1.Namespace) []kinds.Object {
 	}}}
 }
 
-// completeClaim reports a claim as bound, because its volume is declared in the same log entry.
+// completeClaim reports a claim as bound, because its volume is declared in the same log entry. A claim for a
+// PersistentVolume keeps its stored status.
 func completeClaim(c *corev1.PersistentVolumeClaim) {
+	if binding.IsStatic(c) {
+		return
+	}
 	c.Status = corev1.PersistentVolumeClaimStatus{Phase: corev1.ClaimBound, AccessModes: c.Spec.AccessModes, Capacity: c.Spec.Resources.Requests}
 }
 

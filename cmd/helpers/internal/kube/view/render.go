@@ -136,6 +136,8 @@ func (s *State) Preview(obj kinds.Object, balancer *clusterpb.Balancer) kinds.Ob
 		}
 	case *corev1.PersistentVolumeClaim:
 		completeClaim(o)
+	case *corev1.PersistentVolume:
+		o.Status = corev1.PersistentVolumeStatus{Phase: volumePhase(s, o)}
 	case *autoscalingv2.HorizontalPodAutoscaler:
 		target := o.Spec.ScaleTargetRef
 		o.Status = autoscalerStatus(o, s.workloads.of(Key{workloadResources[target.Kind], o.Namespace, target.Name}))

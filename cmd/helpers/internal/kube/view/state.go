@@ -61,6 +61,9 @@ type document struct {
 // State is a copy of the cluster's documents and of the objects that they translate to. Apply must not run concurrently
 // with any other method. Results are shared and must not be modified.
 type State struct {
+	// Format is the cluster's state format.
+	Format uint32
+
 	documents map[string]map[Key]document // by stack
 	workloads workloads
 	balancers map[Key]*clusterpb.Balancer // by the key of the Service
@@ -100,6 +103,7 @@ func (s *State) Apply(part *kubepb.FollowDocumentsResponse) ([]Change, error) {
 		errs = append(errs, b.apply(p))
 	}
 	s.parts = nil
+	s.Format = part.GetFormat()
 	b.propagate()
 	return s.flush(), errors.Join(errs...)
 }

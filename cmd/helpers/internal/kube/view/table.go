@@ -34,6 +34,7 @@ func columns(resource string) string {
 		kinds.Secrets:                  "Type,Data,Age",
 		kinds.ServiceAccounts:          "Age",
 		kinds.PersistentVolumeClaims:   "Status,Volume,Capacity,Access Modes,StorageClass,VolumeAttributesClass,Age,+VolumeMode",
+		kinds.PersistentVolumes:        "Capacity,Access Modes,Reclaim Policy,Status,Claim,StorageClass,VolumeAttributesClass,Reason,Age,+VolumeMode",
 		kinds.Deployments:              "Ready,Up-to-date,Available,Age," + containers,
 		kinds.StatefulSets:             "Ready,Age,+Containers,+Images",
 		kinds.DaemonSets:               "#Desired,#Current,#Ready,#Up-to-date,#Available,Node Selector,Age," + containers,

@@ -27,11 +27,13 @@ const (
 	unset       = "<unset>"
 )
 
-// displayName returns the Name cell. The only StorageClass and IngressClass are the defaults.
+// displayName returns the Name cell. The built-in StorageClass and IngressClass are the defaults.
 func displayName(obj kinds.Object) string {
 	switch obj.(type) {
 	case *storagev1.StorageClass, *networkingv1.IngressClass:
-		return obj.GetName() + " (default)"
+		if obj.GetName() == className {
+			return className + " (default)"
+		}
 	}
 	return obj.GetName()
 }
@@ -115,25 +117,45 @@ func storageCells(obj kinds.Object, age elapsed) cells {
 	case *corev1.Secret:
 		return cells{string(o.Type), int64(len(o.Data)), age}
 	case *corev1.PersistentVolumeClaim:
-		short := map[corev1.PersistentVolumeAccessMode]string{
-			corev1.ReadWriteOnce: "RWO", corev1.ReadOnlyMany: "ROX", corev1.ReadWriteMany: "RWX", corev1.ReadWriteOncePod: "RWOP",
-		}
-		var modes []string
-		for _, mode := range o.Status.AccessModes {
-			modes = append(modes, short[mode])
-		}
-		phase := string(o.Status.Phase)
-		if o.DeletionTimestamp != nil {
-			phase = "Terminating"
+		capacity := ""
+		if o.Status.Phase == corev1.ClaimBound {
+			capacity = o.Status.Capacity.Storage().String()
 		}
 		return cells{
-			phase, o.Spec.VolumeName, o.Status.Capacity.Storage().String(), strings.Join(modes, ","), ptr.Deref(o.Spec.StorageClassName, className),
+			storagePhase(o, string(o.Status.Phase)), o.Spec.VolumeName, capacity, shortModes(o.Status.AccessModes), ptr.Deref(o.Spec.StorageClassName, className),
 			ptr.Deref(o.Spec.VolumeAttributesClassName, unset), age, string(ptr.Deref(o.Spec.VolumeMode, unset)),
+		}
+	case *corev1.PersistentVolume:
+		claim := ""
+		if ref := o.Spec.ClaimRef; ref != nil {
+			claim = ref.Namespace + "/" + ref.Name
+		}
+		return cells{
+			o.Spec.Capacity.Storage().String(), shortModes(o.Spec.AccessModes), string(o.Spec.PersistentVolumeReclaimPolicy), storagePhase(o, string(o.Status.Phase)),
+			claim, o.Spec.StorageClassName, ptr.Deref(o.Spec.VolumeAttributesClassName, unset), o.Status.Reason, age, string(ptr.Deref(o.Spec.VolumeMode, unset)),
 		}
 	case *storagev1.StorageClass:
 		return cells{o.Provisioner, string(ptr.Deref(o.ReclaimPolicy, "")), string(ptr.Deref(o.VolumeBindingMode, "")), ptr.Deref(o.AllowVolumeExpansion, false), age}
 	}
 	return nil
+}
+
+func shortModes(list []corev1.PersistentVolumeAccessMode) string {
+	short := map[corev1.PersistentVolumeAccessMode]string{
+		corev1.ReadWriteOnce: "RWO", corev1.ReadOnlyMany: "ROX", corev1.ReadWriteMany: "RWX", corev1.ReadWriteOncePod: "RWOP",
+	}
+	var modes []string
+	for _, mode := range list {
+		modes = append(modes, short[mode])
+	}
+	return strings.Join(modes, ",")
+}
+
+func storagePhase(obj kinds.Object, phase string) string {
+	if obj.GetDeletionTimestamp() != nil {
+		return "Terminating"
+	}
+	return phase
 }
 
 func clusterCells(obj kinds.Object, age elapsed) cells {

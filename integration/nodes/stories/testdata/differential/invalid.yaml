@@ -142,3 +142,11 @@ spec:
   selector: {matchLabels: {app: a}}
   template: {metadata: {labels: {app: a}}, spec: {containers: [{name: a, image: a}]}}
   strategy: {type: Recreate, rollingUpdate: {maxSurge: 1}}
+---
+{apiVersion: v1, kind: PersistentVolume, metadata: {name: empty}, spec: {}}
+---
+{apiVersion: v1, kind: PersistentVolume, metadata: {name: local}, spec: {accessModes: [RWO], capacity: {storage: 0}, local: {path: /a/../b}}}
+---
+{apiVersion: v1, kind: PersistentVolume, metadata: {name: nfs}, spec: {accessModes: [ReadWriteMany], capacity: {storage: 1}, nfs: {path: a}, nodeAffinity: {}}}
+---
+{apiVersion: storage.k8s.io/v1, kind: StorageClass, metadata: {name: empty}, volumeBindingMode: Later}

@@ -135,3 +135,13 @@ kind: ClusterRoleBinding
 metadata: {name: probe}
 roleRef: {kind: ClusterRole, name: probe}
 subjects: [{kind: Group, name: ops}]
+---
+apiVersion: storage.k8s.io/v1
+kind: StorageClass
+metadata: {name: disks}
+provisioner: kubernetes.io/no-provisioner
+---
+apiVersion: v1
+kind: PersistentVolume
+metadata: {name: disk, annotations: {muster.kube.node: node1}}
+spec: {storageClassName: disks, accessModes: [ReadWriteOnce], capacity: {storage: 1Gi}, hostPath: {path: /srv/disk}}

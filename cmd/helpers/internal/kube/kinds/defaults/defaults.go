@@ -10,6 +10,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	networkingv1 "k8s.io/api/networking/v1"
 	rbacv1 "k8s.io/api/rbac/v1"
+	storagev1 "k8s.io/api/storage/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 )
@@ -29,6 +30,11 @@ func Set(obj runtime.Object) {
 		secret(o)
 	case *corev1.PersistentVolumeClaim:
 		claim(&o.Spec)
+	case *corev1.PersistentVolume:
+		persistentVolume(&o.Spec)
+	case *storagev1.StorageClass:
+		pointer(&o.ReclaimPolicy, corev1.PersistentVolumeReclaimDelete)
+		pointer(&o.VolumeBindingMode, storagev1.VolumeBindingImmediate)
 	case *appsv1.Deployment:
 		deployment(&o.Spec)
 	case *appsv1.StatefulSet:
@@ -81,6 +87,15 @@ func secret(s *corev1.Secret) {
 func claim(spec *corev1.PersistentVolumeClaimSpec) {
 	pointer(&spec.VolumeMode, corev1.PersistentVolumeFilesystem)
 	roundUp(spec.Resources.Limits, spec.Resources.Requests)
+}
+
+func persistentVolume(spec *corev1.PersistentVolumeSpec) {
+	value(&spec.PersistentVolumeReclaimPolicy, corev1.PersistentVolumeReclaimRetain)
+	pointer(&spec.VolumeMode, corev1.PersistentVolumeFilesystem)
+	roundUp(spec.Capacity)
+	if spec.HostPath != nil {
+		pointer(&spec.HostPath.Type, corev1.HostPathUnset)
+	}
 }
 
 func binding(role *rbacv1.RoleRef, subjects []rbacv1.Subject) {

@@ -67,11 +67,7 @@ func claim(r *report, path *field.Path, spec *corev1.PersistentVolumeClaimSpec) 
 	modes := path.Child("accessModes")
 	r.require(len(spec.AccessModes) > 0, modes, "at least 1 access mode is required")
 	r.labelSelector(spec.Selector, path.Child("selector"))
-	for _, mode := range spec.AccessModes {
-		oneOf(r, modes, mode, corev1.ReadOnlyMany, corev1.ReadWriteMany, corev1.ReadWriteOnce, corev1.ReadWriteOncePod)
-	}
-	r.forbidIf(len(spec.AccessModes) > 1 && slices.Contains(spec.AccessModes, corev1.ReadWriteOncePod), modes,
-		"may not use ReadWriteOncePod with other access modes")
+	accessModes(r, modes, spec.AccessModes)
 	size, ok := spec.Resources.Requests[corev1.ResourceStorage]
 	if storage := path.Child("resources").Key("storage"); r.require(ok, storage, "") {
 		invalidIf(r, size.Sign() <= 0, storage, size.String(), "must be greater than zero")

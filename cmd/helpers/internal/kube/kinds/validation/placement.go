@@ -34,15 +34,19 @@ func placement(r *report, path *field.Path, spec *corev1.PodSpec) {
 
 func nodeAffinity(r *report, path *field.Path, affinity *corev1.NodeAffinity) {
 	if selector := affinity.RequiredDuringSchedulingIgnoredDuringExecution; selector != nil {
-		terms := path.Child(requiredTerms, "nodeSelectorTerms")
-		r.require(len(selector.NodeSelectorTerms) > 0, terms, "must have at least one node selector term")
-		for i, term := range selector.NodeSelectorTerms {
-			nodeTerm(r, terms.Index(i), term)
-		}
+		nodeSelector(r, path.Child(requiredTerms), selector)
 	}
 	for i, term := range affinity.PreferredDuringSchedulingIgnoredDuringExecution {
 		weight(r, path.Child(preferredTerms).Index(i), term.Weight)
 		nodeTerm(r, path.Child(preferredTerms).Index(i).Child("preference"), term.Preference)
+	}
+}
+
+func nodeSelector(r *report, path *field.Path, selector *corev1.NodeSelector) {
+	terms := path.Child("nodeSelectorTerms")
+	r.require(len(selector.NodeSelectorTerms) > 0, terms, "must have at least one node selector term")
+	for i, term := range selector.NodeSelectorTerms {
+		nodeTerm(r, terms.Index(i), term)
 	}
 }
 

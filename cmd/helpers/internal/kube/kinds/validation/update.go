@@ -38,6 +38,8 @@ func changes(r *report, obj, old metav1.Object) {
 		}
 	case *corev1.PersistentVolumeClaim:
 		claimChanges(r, spec, o.Spec, &like(o, old).Spec)
+	case *corev1.PersistentVolume:
+		persistentVolumeChanges(r, spec, &o.Spec, &like(o, old).Spec)
 	case *appsv1.Deployment:
 		immutable(r, spec.Child("selector"), o.Spec.Selector, like(o, old).Spec.Selector)
 	case *appsv1.DaemonSet:

@@ -11,6 +11,7 @@ import (
 	networkingv1 "k8s.io/api/networking/v1"
 	policyv1 "k8s.io/api/policy/v1"
 	rbacv1 "k8s.io/api/rbac/v1"
+	storagev1 "k8s.io/api/storage/v1"
 	"k8s.io/apimachinery/pkg/api/validate/content"
 	apivalidation "k8s.io/apimachinery/pkg/api/validation"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -53,6 +54,10 @@ func object(r *report, obj metav1.Object, namespaced bool) {
 		secret(r, o)
 	case *corev1.PersistentVolumeClaim:
 		claim(r, spec, &o.Spec)
+	case *corev1.PersistentVolume:
+		persistentVolume(r, spec, &o.Spec)
+	case *storagev1.StorageClass:
+		storageClass(r, o)
 	case *appsv1.Deployment:
 		deployment(r, spec, &o.Spec)
 	case *appsv1.StatefulSet:

@@ -12,6 +12,7 @@ import (
 	"github.com/muster/muster/cmd/helpers/internal/kube/kinds"
 	"github.com/muster/muster/cmd/helpers/internal/kube/translate/names"
 	"github.com/muster/muster/cmd/helpers/internal/kube/translate/objects"
+	"github.com/muster/muster/internal/kubename"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/template"
 )
@@ -89,7 +90,11 @@ func (b *builder) setSource(out *clusterpb.Mount, m corev1.VolumeMount, v corev1
 	}
 	switch {
 	case slices.Contains(b.Claims, m.Name):
-		mountVolume(ClaimVolume(namespace, names.Claim(m.Name, b.Name, names.Ordinal)))
+		volume := ClaimVolume(namespace, names.Claim(m.Name, b.Name, names.Ordinal))
+		if slices.Contains(b.StaticClaims, m.Name) {
+			volume.Labels[kubename.StaticLabel] = "true"
+		}
+		mountVolume(volume)
 	case v.PersistentVolumeClaim != nil:
 		claim := v.PersistentVolumeClaim.ClaimName
 		if objects.Get[*corev1.PersistentVolumeClaim](b.objects, claim) == nil {

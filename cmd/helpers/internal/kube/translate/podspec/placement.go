@@ -82,6 +82,15 @@ func (b placementBuilder) addNodeAffinity(p *clusterpb.Placement, a *corev1.Node
 	}
 }
 
+// VolumeSelectors converts the node affinity of a PersistentVolume, which may be nil. If node is not empty, the result
+// selects at most that node.
+func VolumeSelectors(a *corev1.VolumeNodeAffinity, node string) []*clusterpb.Selector {
+	var p clusterpb.Placement
+	required := cmp.Or(a, &corev1.VolumeNodeAffinity{}).Required
+	placementBuilder{spec: &corev1.PodSpec{NodeName: node}}.addNodeAffinity(&p, &corev1.NodeAffinity{RequiredDuringSchedulingIgnoredDuringExecution: required})
+	return p.GetNodeSelectors()
+}
+
 // nodeSelector converts a term. An empty term matches no node.
 func nodeSelector(term corev1.NodeSelectorTerm) *clusterpb.Selector {
 	s := &clusterpb.Selector{}

@@ -40,6 +40,8 @@ type Workload struct {
 	Labels map[string]string
 	// Claims are the names of a StatefulSet's claim templates.
 	Claims []string
+	// StaticClaims are those of Claims that may be bound to PersistentVolumes.
+	StaticClaims []string
 	// Hostname and Subdomain override those of Template. Hostname may contain templates.
 	Hostname, Subdomain string
 	// Live is the task spec of the workload's service, or nil.

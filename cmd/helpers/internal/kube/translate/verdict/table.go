@@ -10,12 +10,13 @@ import (
 	networkingv1 "k8s.io/api/networking/v1"
 	policyv1 "k8s.io/api/policy/v1"
 	rbacv1 "k8s.io/api/rbac/v1"
+	storagev1 "k8s.io/api/storage/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
 // table returns all verdicts, in the order of the reference page.
 func table() []section {
-	return slices.Concat(common(), workloads(), jobs(), pods(), containers(), security(), scheduling(), volumes(), data(), networking(), scaling())
+	return slices.Concat(common(), workloads(), jobs(), pods(), containers(), security(), scheduling(), volumes(), data(), storage(), networking(), scaling())
 }
 
 func common() []section {
@@ -90,10 +91,9 @@ func data() []section {
 		object[corev1.PersistentVolumeClaim](),
 		of[corev1.PersistentVolumeClaimSpec](
 			support("resources"),
-			limit("accessModes", "all pods that mount a claim run on one node"),
-			ignore("storageClassName", "the volume is a directory on a node's disk").unless(StorageClass),
+			limit("accessModes", "all pods that mount a claim run on one node, unless it is bound to an nfs PersistentVolume"),
+			limit("storageClassName volumeName selector", "see [PersistentVolumes](../guides/kubernetes.md#persistentvolumes)"),
 			ignore("volumeAttributesClassName", "the volume is a directory on a node's disk"),
-			reject("volumeName selector", "a claim creates its own volume; for a file server, use an nfs volume"),
 			reject("dataSource dataSourceRef", "a volume starts empty; fill it with an init container"),
 			reject("volumeMode", "use Filesystem").unless("Filesystem"),
 		),
@@ -101,7 +101,30 @@ func data() []section {
 	}
 }
 
-// The names of muster's only StorageClass and IngressClass.
+func storage() []section {
+	return []section{
+		object[corev1.PersistentVolume](),
+		of[corev1.PersistentVolumeSpec](
+			support("capacity accessModes storageClassName mountOptions nodeAffinity nfs"),
+			accept("claimRef"),
+			limit("hostPath local", "a directory, without the file systems that are mounted below it"),
+			ignore("persistentVolumeReclaimPolicy", "the data is always retained").unless("Retain"),
+			ignore("volumeAttributesClassName", "muster has no storage drivers"),
+			reject("volumeMode", "use Filesystem").unless("Filesystem"),
+			reject("csi awsElasticBlockStore azureDisk azureFile cephfs cinder fc flexVolume flocker gcePersistentDisk glusterfs iscsi "+
+				"photonPersistentDisk portworxVolume quobyte rbd scaleIO storageos vsphereVolume", "use hostPath, local or nfs"),
+		),
+		of[corev1.LocalVolumeSource](support("path"), ignore("fsType", "the path must be a directory")),
+		of[corev1.VolumeNodeAffinity](support("required")),
+		object[storagev1.StorageClass](
+			reject("provisioner", "omit the class to get a directory on a node's disk, or use kubernetes.io/no-provisioner").unless("kubernetes.io/no-provisioner"),
+			accept("parameters reclaimPolicy mountOptions allowVolumeExpansion allowedTopologies"), // only a provisioner reads them
+			ignore("volumeBindingMode", "a claim is bound immediately, and its pods follow the volume").unless("Immediate"),
+		),
+	}
+}
+
+// The names of muster's built-in StorageClass and IngressClass.
 const (
 	StorageClass = "muster"
 	IngressClass = "muster"

@@ -29,6 +29,14 @@ spec:
     - {name: KEY, valueFrom: {secretKeyRef: {name: login, key: PASSWORD}}}
     - {name: URL, value: "db://$(KEY)"}
     readinessProbe: {exec: {command: [sh, -c, 'test ${#KEY} = 14']}, periodSeconds: 1, timeoutSeconds: 30}
+---
+apiVersion: v1
+kind: Pod
+metadata: {name: typo}
+spec:
+  restartPolicy: Never
+  containers:
+  - {name: app, image: "busybox:latest", envFrom: [{secretRef: {name: login}}], command: ["/bin/app --password=$(PASSWORD)"]}
 `
 
 // TestKubeAccess checks that Secrets stay off the disk, and that an allow list outlives its backend.
@@ -48,6 +56,10 @@ func TestKubeAccess(t *testing.T) {
 		const show = `echo $PASSWORD $KEY $URL; cat /proc/1/cmdline /proc/1/environ`
 		want := strings.ReplaceAll(`^@ @ db://@\n.*true\x00db://@\x00.*KEY=@\x00`, "@", secret)
 		k.expect(want, "exec", "app", "--", "sh", "-c", show)
+		k.await(`typo.*exec: .*no such file`, "get", "events")
+		if events := k.Must("get", "events"); strings.Contains(events, secret) {
+			t.Errorf("an error quotes the secret:\n%s", events)
+		}
 		n.KillDaemon()
 		n.KillContainerd()
 		n.Start()

@@ -45,7 +45,7 @@ func createProcess(ctx context.Context, x *Executor, req *tasks.CreateTaskReques
 		}
 	}
 	if _, err := x.tasks().Create(ctx, req); err != nil {
-		return err
+		return redactCommand(err, ociSpec)
 	}
 	if err := cgroupTreeOf(x, id).Propagate(ctx, id); err != nil {
 		x.cfg.Log.WarnContext(ctx, "the container's weights and memory reservation may have no effect", "container", id, "err", err)

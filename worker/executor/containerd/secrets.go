@@ -1,13 +1,16 @@
 package containerd
 
 import (
+	"errors"
 	"slices"
+	"strings"
 
 	"github.com/opencontainers/runtime-spec/specs-go"
 
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/file"
 	"github.com/muster/muster/proto/pod"
+	"github.com/muster/muster/worker/executor"
 	"github.com/muster/muster/worker/images"
 	"github.com/muster/muster/worker/internal/withhold"
 )
@@ -24,4 +27,14 @@ func withholdSecrets(x *Executor, t *clusterpb.Task, img *images.Image, ociSpec 
 	}
 	public := slices.Concat(publicEnv(t, img, ociSpec), c.GetCommand(), c.GetArgs(), img.Config.Entrypoint, img.Config.Cmd)
 	return withhold.Apply(ociSpec, public, x.cfg.Files.Dir(t.GetId()))
+}
+
+// redactCommand removes a command that may derive from a secret from runc's error, which becomes the task's status.
+func redactCommand(err error, ociSpec *specs.Spec) error {
+	short := shortenError(toErrdefs(err))
+	if !errors.Is(short, executor.ErrCommand) || !withhold.HidesCommand(ociSpec) {
+		return err
+	}
+	parts := strings.Split(short.Error(), ": ")
+	return errors.New("exec: (a command that may contain a secret): " + parts[len(parts)-1])
 }

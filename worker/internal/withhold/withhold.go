@@ -60,6 +60,13 @@ func Apply(s *specs.Spec, public []string, dir string) error {
 	return nil
 }
 
+// HidesCommand reports whether [Apply] has replaced the first argument of s.
+func HidesCommand(s *specs.Spec) bool {
+	// The root's placeholder is one digit between two delimiters.
+	delimiter := s.Root.Path[:len(s.Root.Path)/2]
+	return strings.HasSuffix(s.Root.Path, delimiter) && strings.HasPrefix(s.Process.Args[0], delimiter)
+}
+
 // Runtime returns the path of the wrapper that [Apply] wrote to dir, or "" if there is none.
 func Runtime(dir string) string {
 	path := filepath.Join(dir, "runc")

@@ -51,3 +51,13 @@ func TestWrapperRestoresValues(t *testing.T) {
 		t.Errorf("leftover files: %v", left)
 	}
 }
+
+func TestHidesCommand(t *testing.T) {
+	for command, want := range map[string]bool{"root": false, "root s3cret": true} {
+		s := &specs.Spec{Root: &specs.Root{Path: "rootfs"}, Process: &specs.Process{Args: []string{command, "s3cret"}}}
+		before := HidesCommand(s)
+		if err := Apply(s, []string{"root"}, t.TempDir()); err != nil || before || HidesCommand(s) != want {
+			t.Errorf("%q: hidden before: %t, afterward: %t, error: %v", command, before, HidesCommand(s), err)
+		}
+	}
+}

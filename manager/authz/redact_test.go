@@ -9,6 +9,7 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/event"
+	quorumpb "github.com/muster/muster/proto/quorum/v1"
 	raftpb "github.com/muster/muster/proto/raft/v1"
 	whypb "github.com/muster/muster/proto/why/v1"
 )
@@ -62,6 +63,16 @@ func TestDenialHidesTheName(t *testing.T) {
 		err := s.check(p, access.Object{Kind: kind, Name: "vault"})
 		if err == nil || strings.Contains(err.Error(), "vault") || !strings.Contains(err.Error(), hidden) {
 			t.Errorf("%s: got %v, want a denial without the name", kind, err)
+		}
+	}
+}
+
+func TestScopedUserSeesNoExposedObjects(t *testing.T) {
+	for scope, want := range map[string]int{``: 2, `stack:"shop"`: 1} {
+		s := NewScope(apitest.New(t).State(), parse(t, new(clusterpb.User), `name:"alice" grants{role:ROLE_VIEWER `+scope+`}`))
+		h := parse(t, new(quorumpb.GetHealthResponse), `problems{check:CHECK_BACKUP} problems{check:CHECK_ACCESS}`)
+		if err := s.Response(h); err != nil || len(h.GetProblems()) != want {
+			t.Errorf("scope %q: %v, %v; want %d problems", scope, h, err, want)
 		}
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/muster/muster/proto/event"
 	eventspb "github.com/muster/muster/proto/events/v1"
 	kubepb "github.com/muster/muster/proto/kube/v1"
+	quorumpb "github.com/muster/muster/proto/quorum/v1"
 	statspb "github.com/muster/muster/proto/stats/v1"
 )
 
@@ -71,15 +72,12 @@ func (s *Scope) filterObjects(response any) error {
 		}
 	case *controlpb.GetNodeResponse:
 		f.nodeView(r.GetNode())
+	case *quorumpb.GetHealthResponse:
+		keep(&r.Problems, func(p *quorumpb.Problem) bool { return p.GetCheck() != quorumpb.Problem_CHECK_ACCESS || !f.scoped() })
 	case *statspb.ListStatsResponse:
 		keep(&r.Tasks, func(t *statspb.TaskStats) bool { return f.canReadService(t.GetServiceId()) })
 	case *containerspb.ListContainersResponse:
-		keep(&r.Containers, func(c *containerspb.Container) bool {
-			if c.GetStandalone() != nil {
-				return access.AllowsAll(s.user, access.ManageContainer)
-			}
-			return f.canReadTask(c.GetTask())
-		})
+		keep(&r.Containers, f.canReadContainer)
 	case interface{ GetContainerId() string }:
 		return s.container(access.ReadService, r.GetContainerId())
 	case interface{ GetService() *clusterpb.Service }:
@@ -132,6 +130,13 @@ func (f filter) scoped() bool { return !access.AllowsAll(f.user, access.ReadServ
 func (f filter) canRead(o access.Object) bool { return mayRead(f.user, o) }
 
 func (f filter) canReadTask(t *clusterpb.Task) bool { return f.canRead(taskObject(f.st, t)) }
+
+func (f filter) canReadContainer(c *containerspb.Container) bool {
+	if c.GetStandalone() != nil {
+		return access.AllowsAll(f.user, access.ManageContainer)
+	}
+	return f.canReadTask(c.GetTask())
+}
 
 func (f filter) canReadService(serviceID string) bool {
 	svc, _ := f.st.Service(serviceID) // a deleted service is in no scope

@@ -15,7 +15,7 @@ const (
 		skaffold.dev/* *.spinnaker.io/* app.gitlab.com/* app.quarkus.io/* field.cattle.io/* objectset.rio.cattle.io/*
 		cert-manager.io/* acme.cert-manager.io/* certmanager.k8s.io/* external-dns.alpha.kubernetes.io/*
 		prometheus.io/* ad.datadoghq.com/* k8s.grafana.com/* gethomepage.dev/* hajimari.io/* forecastle.stakater.com/*
-		backstage.io/* a8r.io/* ignore-check.kube-linter.io/* checkov.io/*
+		backstage.io/* a8r.io/* ignore-check.kube-linter.io/* checkov.io/* reloader.stakater.com/* kubernetes.io/ingress.provider
 		*/owner */team */contact */description */documentation */repository */version */revision */commit */managed-by */created-by`
 
 	// publicClasses are the default classes of controllers that serve all clients.
@@ -33,7 +33,15 @@ const (
 		affinity affinity-mode session-cookie-* cookie-persistence service.sticky.* service.serversscheme service.passhostheader
 		service.nativelb backend-protocol protocol upstream-protocol.* enable-cors cors-* enable-access-log enable-rewrite-log
 		enable-opentelemetry enable-websocket websocket-* use-regex app-root from-to-www-redirect preserve-host strip-path
-		router.priority router.tls.certresolver router.tls.domains.* target-type healthcheck-* success-codes certificate-arn tags`
+		router.priority target-type target-group-attributes healthcheck-* *healthy-threshold-count success-codes tags
+		backend-protocol-version secure-backends ssl-services grpc-services proxy-redirect-* x-forwarded-prefix server-alias
+		connection-proxy-header http2-push-preload enable-opentracing`
+
+	// optional features of a controller restrict nothing while they are "false" or empty.
+	optional = "ssl-passthrough enable-global-auth enable-modsecurity enable-owasp-core-rules *-snippet *-snippets router.middlewares"
+
+	// requiringTLS lists the names with which a controller stops serving plain HTTP.
+	requiringTLS = "ssl-redirect force-ssl-redirect redirect-to-https router.tls router.tls.certresolver router.tls.domains.* certificate-arn"
 
 	// loadBalancing lists the harmless annotations of a Service of type LoadBalancer, and the source ranges, which apply.
 	loadBalancing = sourceRanges + ` service.kubernetes.io/topology-* service.alpha.kubernetes.io/tolerate-unready-endpoints
@@ -77,10 +85,15 @@ func (o *object) isSafeOnIngress(key, value string) bool {
 		return true
 	case !matches(controllers, domain):
 		return false
+	case matches(optional, name):
+		return value == "false" || value == ""
+	case matches(requiringTLS, name):
+		return value == "false" || o.isHTTPSOnly()
 	}
 	switch name {
-	case "ssl-redirect", "force-ssl-redirect", "redirect-to-https", "router.tls":
-		return value == "false" || o.isHTTPSOnly()
+	case "listen-ports": // a firewall may block any other port
+		ports := strings.ReplaceAll(value, " ", "")
+		return strings.Contains(ports, `{"HTTP":80}`) || strings.Contains(ports, `{"HTTPS":443}`) && o.isHTTPSOnly()
 	case "router.entrypoints": // any other entry point may listen on a private address
 		entries := strings.ReplaceAll(value, " ", "")
 		return matches("web web,websecure websecure,web", entries) || entries == "websecure" && o.isHTTPSOnly()

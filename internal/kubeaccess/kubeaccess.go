@@ -1,4 +1,4 @@
-// Package kubeaccess finds the settings of an Ingress or a Service that may restrict access, but that muster does not
+// Package kubeaccess finds the settings of a Kubernetes object that may restrict access, but that muster does not
 // enforce. The Kubernetes API rejects them, and the managers report the stored objects that have them. The package
 // reads JSON, because the managers do not link the Kubernetes types.
 package kubeaccess
@@ -15,16 +15,19 @@ import (
 // Waiver is the annotation that lists the settings to ignore, separated by commas.
 const Waiver = "muster.kubernetes.io/ignore"
 
-// Setting is an annotation or a field of the spec.
+// podSecurity is the label with which a Namespace limits the privileges of its pods.
+const podSecurity = "pod-security.kubernetes.io/enforce"
+
+// Setting is an annotation, a label or a field of the spec.
 type Setting struct {
-	// Name is the annotation's key, or a path such as "spec.ingressClassName".
+	// Name is the key of the annotation or label, or a path such as "spec.ingressClassName".
 	Name  string
 	Value string
 }
 
-// object has the relevant fields of both kinds.
+// object has the relevant fields of all covered resources.
 type object struct {
-	Metadata struct{ Annotations map[string]string }
+	Metadata struct{ Annotations, Labels map[string]string }
 	Spec     struct {
 		IngressClassName string
 		Rules            []struct{ Host string }
@@ -37,7 +40,9 @@ type object struct {
 type tlsEntry struct{ Hosts []string }
 
 // Covers reports whether a resource, such as "ingresses", can have unenforced settings.
-func Covers(resource string) bool { return resource == "ingresses" || resource == "services" }
+func Covers(resource string) bool {
+	return resource == "ingresses" || resource == "services" || resource == "namespaces"
+}
 
 // Unenforced returns the settings of a document that are neither applied, known to be harmless nor waived. A malformed
 // document has none, because it is never translated.
@@ -46,6 +51,17 @@ func Unenforced(resource string, content []byte) (list []Setting) {
 	if !Covers(resource) || json.Unmarshal(content, &o) != nil {
 		return nil
 	}
+	if resource != "namespaces" {
+		list = o.networkRestrictions(resource)
+	} else if level := o.Metadata.Labels[podSecurity]; level != "" && level != "privileged" {
+		list = []Setting{{podSecurity, level}}
+	}
+	waived := strings.Fields(strings.ReplaceAll(o.Metadata.Annotations[Waiver], ",", " "))
+	return slices.DeleteFunc(list, func(s Setting) bool { return slices.Contains(waived, s.Name) })
+}
+
+// networkRestrictions returns the settings of an Ingress or a Service that are neither applied nor known to be harmless.
+func (o *object) networkRestrictions(resource string) (list []Setting) {
 	if class := o.Spec.IngressClassName; !o.isPublicClass(class) {
 		list = append(list, Setting{"spec.ingressClassName", class})
 	}
@@ -64,17 +80,17 @@ func Unenforced(resource string, content []byte) (list []Setting) {
 			list = append(list, Setting{key, value})
 		}
 	}
-	waived := strings.Fields(strings.ReplaceAll(o.Metadata.Annotations[Waiver], ",", " "))
-	return slices.DeleteFunc(list, func(s Setting) bool { return slices.Contains(waived, s.Name) })
+	return list
 }
 
 // Remedy returns the advice for an unenforced setting of a resource.
 func Remedy(resource string, s Setting) string {
-	native := "the annotation muster.ingress.kubernetes.io/allow"
-	if resource == "services" {
-		native = "loadBalancerSourceRanges"
-	}
-	return fmt.Sprintf("remove it and restrict access in the application or with %s, or list %q in the annotation %s to serve without it", native, s.Name, Waiver)
+	native := map[string]string{
+		"ingresses":  "restrict access in the application or with the annotation muster.ingress.kubernetes.io/allow",
+		"services":   "restrict access in the application or with loadBalancerSourceRanges",
+		"namespaces": `give users the role deployer, which cannot create privileged pods ("muster role grant")`,
+	}[resource]
+	return fmt.Sprintf("remove it and %s, or list %q in the annotation %s to serve without it", native, s.Name, Waiver)
 }
 
 func (o *object) isLoadBalancer() bool { return o.Spec.Type == "LoadBalancer" }

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -35,5 +36,27 @@ func TestIngressOfAnEarlierRelease(t *testing.T) {
 		c.expect("PATCH "+ingress, `{"metadata":{"annotations":{"muster.kubernetes.io/ignore":"konghq.com/plugins"}}}`, 200)
 		c.expect(listEvents, "", 200, "!RestrictionNotEnforced")
 		c.expect("PATCH "+ingress, `{"metadata":{"annotations":{"muster.kubernetes.io/ignore":null}}}`, 422)
+	})
+}
+
+func TestPodSecurityLevelNeedsAWaiver(t *testing.T) {
+	run(t, func(c apiClient) {
+		const label, create, old = "pod-security.kubernetes.io/enforce", "POST /api/v1/namespaces", "/api/v1/namespaces/old"
+		namespace := func(name, level, waived string) string {
+			return fmt.Sprintf(`{"apiVersion":"v1","kind":"Namespace","metadata":{"name":%q,"labels":{%q:%q},
+				"annotations":{"muster.kubernetes.io/ignore":%q,"example.com/note":"a"}}}`, name, label, level, waived)
+		}
+		c.expect(create, namespace("a", "baseline", ""), 422, "metadata.labels["+label+"]", "muster.kubernetes.io/ignore")
+		c.expect(create, namespace("a", "baseline", label), 201)
+		c.expect(create, namespace("b", "privileged", ""), 201)
+
+		c.daemon.commit(&kubepb.FollowDocumentsResponse{Documents: []*clusterpb.Document{{
+			Id: "old/namespaces/old", Stack: "old", Resource: "namespaces", Name: "old", Version: 1, Content: []byte(namespace("old", "baseline", "")),
+		}}})
+		c.expect("GET "+old+"/events", "", 200, "RestrictionNotEnforced", label)
+		c.expect("POST "+old+"/configmaps", `{"metadata":{"name":"a"}}`, 201)
+		c.expect("PATCH "+old, `{"metadata":{"labels":{"a":"b"}}}`, 200)
+		c.expect("PATCH "+old, namespace("old", "restricted", ""), 422)
+		c.expect("DELETE "+old, "", 200)
 	})
 }

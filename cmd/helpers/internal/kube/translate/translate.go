@@ -149,10 +149,6 @@ func (p *planner) checkObject(obj, old kinds.Object) {
 	switch obj := obj.(type) {
 	case *corev1.Namespace:
 		p.report.Check(field.NewPath("metadata", "name"), stack.ValidateName(obj.Name))
-		const enforce = "pod-security.kubernetes.io/enforce"
-		if level := obj.Labels[enforce]; level != "" && level != "privileged" {
-			p.report.Warn(field.NewPath("metadata", "labels").Key(enforce), `ignored: a user's role determines which pods are admitted ("muster user")`)
-		}
 	case *corev1.ServiceAccount:
 		p.report.Warnings = append(p.report.Warnings, "a ServiceAccount is stored but grants nothing: pods get no token, and only its imagePullSecrets apply")
 	case *rbacv1.Role, *rbacv1.RoleBinding, *rbacv1.ClusterRole, *rbacv1.ClusterRoleBinding:

@@ -1,6 +1,7 @@
 package view
 
 import (
+	"cmp"
 	"strings"
 
 	corev1 "k8s.io/api/core/v1"
@@ -15,11 +16,12 @@ import (
 func restrictionEvents(obj kinds.Object) (events []kinds.Object) {
 	const reason = "RestrictionNotEnforced"
 	resource, at := kinds.Of(obj), obj.GetCreationTimestamp()
+	namespace := cmp.Or(obj.GetNamespace(), obj.GetName()) // a Namespace contains its own events
 	for _, s := range network.Unenforced(obj) {
 		uid := derivedUID(string(obj.GetUID()), reason, s.Name)
 		events = append(events, &corev1.Event{
 			ObjectMeta: metav1.ObjectMeta{
-				Name: obj.GetName() + "." + strings.ReplaceAll(string(uid), "-", "")[:16], Namespace: obj.GetNamespace(), UID: uid, CreationTimestamp: at,
+				Name: obj.GetName() + "." + strings.ReplaceAll(string(uid), "-", "")[:16], Namespace: namespace, UID: uid, CreationTimestamp: at,
 			},
 			InvolvedObject: corev1.ObjectReference{
 				APIVersion: resource.GroupVersion().String(), Kind: resource.Kind, Namespace: obj.GetNamespace(), Name: obj.GetName(), UID: obj.GetUID(),

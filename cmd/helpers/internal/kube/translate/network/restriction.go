@@ -34,21 +34,29 @@ func CheckRestrictions(obj, old kinds.Object, r *verdict.Report) {
 	if exposesSame(obj, old) {
 		stored = Unenforced(old)
 	}
+	risk := "expose the backend"
+	if _, ok := obj.(*corev1.Namespace); ok {
+		risk = "admit the pods that it forbids"
+	}
 	for _, s := range Unenforced(obj) {
 		path, remedy := field.NewPath(s.Name), kubeaccess.Remedy(kinds.Of(obj).Plural, s)
 		if _, annotated := obj.GetAnnotations()[s.Name]; annotated {
 			path = field.NewPath("metadata", "annotations").Key(s.Name)
+		} else if _, labeled := obj.GetLabels()[s.Name]; labeled {
+			path = field.NewPath("metadata", "labels").Key(s.Name)
 		}
 		if slices.Contains(stored, s) {
-			r.Warn(path, "not enforced, so the backend may be exposed: %s", remedy)
+			r.Warn(path, "not enforced, which could %s: %s", risk, remedy)
 		} else {
-			r.Reject(path, "not supported, and ignoring it could expose the backend: %s", remedy)
+			r.Reject(path, "not supported, and ignoring it could %s: %s", risk, remedy)
 		}
 	}
 }
 
 func exposesSame(obj, old kinds.Object) bool {
 	switch obj := obj.(type) {
+	case *corev1.Namespace:
+		return old != nil
 	case *networkingv1.Ingress:
 		was, ok := old.(*networkingv1.Ingress)
 		return ok && equality.Semantic.DeepEqual(obj.Spec, was.Spec)

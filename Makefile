@@ -284,6 +284,11 @@ zero: setup build ## Send REQUESTS (200000) requests, and 2.5 times as many with
 soak: setup-tests build ## Inject random faults into five real nodes for DURATION (1h), and check the invariants after each.
 	MUSTER_SOAK=$(or $(DURATION),1h) go test -count=1 -timeout 48h -v -run TestSoak ./integration/nodes/soak
 
+# "make check" runs six of the thirty pairs.
+.PHONY: handover
+handover: setup-tests build ## Hand a database's volume from each interface to each other one, while clients commit rows.
+	MUSTER_LONG=1 $(ON_REAL_NODES) -v -run TestHandover ./integration/nodes/soak
+
 # integration/FAULTS.md describes these suites. The unit tests include twenty schedules.
 .PHONY: test-faults
 test-faults: fault-schedules setup-tests build $(PACKERS) $(TOOLS)/testcontainers $(TOOLS)/nfpm ## Run the fault suite at length: the schedules, then all scenarios including the long ones, and the soak.

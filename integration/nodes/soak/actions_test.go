@@ -145,6 +145,7 @@ func faults() []action {
 			s.pause(0, 15*time.Second)
 			n.Start()
 		}},
+		{name: "build an image and cut the power of", on: (*soak).follower, do: cutPowerAfterBuild},
 		{name: "interrupt a pod on", do: interruptPod},
 		{name: "wipe", do: wipe},
 		{name: "clone", do: clone},
@@ -159,6 +160,9 @@ func faults() []action {
 
 // wipe erases a node's state and rejoins it as a new node.
 func wipe(s *soak, n *nodes.Node) {
+	if n == s.db.node {
+		s.db.require(isScheduled)
+	}
 	by := s.manager(n)
 	id := strings.TrimSpace(by.MustMuster("node", "inspect", "--format", "{{.ID}}", n.Name))
 	n.Kill()
@@ -235,7 +239,7 @@ func copyState(s *soak, n *nodes.Node, dir string) {
 
 // role returns a node's role. The first nodes are managers.
 func (s *soak) role(n *nodes.Node) string {
-	if slices.Contains(s.Nodes[:managers], n) {
+	if slices.Contains(s.Nodes[:min(managers, len(s.Nodes))], n) {
 		return "manager"
 	}
 	return "worker"

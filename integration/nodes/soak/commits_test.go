@@ -90,7 +90,7 @@ func (d *database) write() (stop func()) {
 	})
 	wg.Go(func() {
 		for i := 0; wait(300 * time.Millisecond); i++ {
-			session(d.s.Nodes[i%members], func() bool { return false })
+			session(d.s.Nodes[i%len(d.s.Nodes)], func() bool { return false })
 		}
 	})
 	return func() { cancel(); wg.Wait() }
@@ -98,7 +98,7 @@ func (d *database) write() (stop func()) {
 
 // connect opens a session from outside the cluster, through a node's published port.
 func (d *database) connect(through *nodes.Node) (*pgconn.PgConn, error) {
-	config, err := pgconn.ParseConfig(fmt.Sprintf("host=%s port=%d user=postgres sslmode=disable", through.Addr, databasePort))
+	config, err := pgconn.ParseConfig(fmt.Sprintf("host=%s port=%d user=postgres sslmode=disable", through.Addr, d.port.Load()))
 	if err != nil {
 		return nil, err
 	}

@@ -1,44 +1,33 @@
 package soak
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
+	"sync/atomic"
 
 	"github.com/muster/muster/integration/nodes"
 	"github.com/muster/muster/integration/pack"
 )
 
 const (
-	databaseStack  = "shop"
-	databaseVolume = databaseStack + "_data"
-	databasePort   = 5432
+	databaseImage  = "postgres:checked"
+	databaseTarget = "/var/lib/postgresql"
+	serverCommand  = "postgres -c"
 )
-
-// databaseFile is the stack's compose file. It is a format string for the service's name and a version.
-const databaseFile = `
-services:
-  %s:
-    image: postgres:checked
-    hostname: "v%d-{{.Task.ID}}"
-    ports: ["5432:5432"]
-    volumes: ["data:/var/lib/postgresql"]
-    deploy:
-      update_config: {monitor: 0s}
-      restart_policy: {delay: 0s}
-    x-muster: {drain_timeout: 3s}
-volumes:
-  data: {}
-`
 
 // lockedStart starts Postgres with a lock on a file in the volume. All of the server's processes inherit the lock, so
 // the lock is free only when the last process has exited. A server that finds the lock taken records the overlap and
 // starts anyway, as it would in a real image, because Postgres's own lock file does not work across PID namespaces.
 const lockedStart = `#!/bin/sh
+echo "$VERSION" >/tmp/version
+mkdir -p /var/lib/postgresql/checks
 exec 9>>/var/lib/postgresql/checks/lock
 flock --nonblock 9 || echo "$(date -u +%T) $(cat /etc/hostname)" >>/var/lib/postgresql/checks/overlaps
 exec start
@@ -46,42 +35,89 @@ exec start
 
 // checkedPostgres is a Postgres image that detects a second server on its volume.
 func checkedPostgres() pack.Image {
-	image := pack.Postgres("postgres:checked")
+	image := pack.Postgres(databaseImage)
 	image.Packages = append(image.Packages, "util-linux")
 	image.Files = append(image.Files,
 		pack.File{Path: "/var/lib/postgresql/checks", Mode: fs.ModeDir | 0o755, UID: 900, GID: 900},
 		pack.File{Path: "/usr/local/bin/locked-start", Mode: 0o755, Content: lockedStart})
 	image.Config.Cmd = []string{"locked-start"}
+	image.Config.Volumes = map[string]struct{}{databaseTarget: {}}
 	return image
 }
 
-// database is the stateful workload: Postgres on a named volume, deployed as a stack
-// without constraints or sharing options.
+// database is the stateful workload: Postgres on a named volume, without constraints, sharing options or an update
+// strategy.
 type database struct {
 	s *soak
 	// node is the node that has the data.
-	node *nodes.Node
-	// name is the service's name in the compose file.
-	name    string
-	version int
-	commits commitLog
+	node     *nodes.Node
+	workload *workload
+	// port is the workload's port, for the clients.
+	port atomic.Int64
+	// project names the Compose project, the stack and the Kubernetes namespace.
+	project string
+	// name is the service's name in the Compose file.
+	name string
+	// external is true if the Compose file declares the volume as external.
+	external bool
+	// namespaced is true while the project is a namespace, and therefore cannot be a stack.
+	namespaced bool
+	version    int
+	commits    commitLog
 }
 
-func (d *database) service() string { return databaseStack + "_" + d.name }
+func newDatabase(s *soak) *database {
+	// A service without tasks keeps the image from being pruned while only a standalone container uses it.
+	s.Nodes[0].MustMuster("service", "create", "-q", "--name", "image", "--replicas", "0", databaseImage)
+	return &database{s: s, node: s.Nodes[0], project: "shop", name: "db"}
+}
 
-// create deploys the stack for the first time.
-func (d *database) create() {
-	d.name = "db"
-	d.deploy(d.s.Nodes[0])
+func (d *database) service() string { return d.expand(d.workload, "$SERVICE") }
+
+// volume returns the name that a StatefulSet's volume must have. The other workloads can choose theirs.
+func (d *database) volume() string { return d.project + "_data-db-0" }
+
+// create starts the database for the first time.
+func (d *database) create(w *workload) {
+	d.start(w)
 	d.initialize()
 }
 
-// deploy deploys the current compose file without waiting for its tasks.
-func (d *database) deploy(by *nodes.Node) {
+// start creates a workload without waiting for its server.
+func (d *database) start(w *workload) {
 	d.s.t.Helper()
-	file := filepath.Join(d.s.Dir, "compose.yaml")
-	d.s.must(os.WriteFile(file, fmt.Appendf(nil, databaseFile, d.name, d.version), 0o644))
-	by.MustMuster("stack", "deploy", "--detach", "--prune", "-c", file, databaseStack)
+	if w.isStandalone() {
+		d.provideImage(d.node)
+	}
+	// A stack and a namespace cannot have the same name, and neither can the networks of a stack and a Compose project.
+	if w == asStack && d.namespaced {
+		d.s.must(d.run(w, "muster stack rm $PROJECT"))
+		d.namespaced = false
+	}
+	if !d.namespaced && (w.isPod() || w == asCompose) {
+		d.awaitStackRemoval()
+		d.namespaced = w.isPod()
+	}
+	d.workload = w
+	d.port.Store(int64(w.port))
+	d.mustRun(w.create)
+}
+
+func (d *database) awaitStackRemoval() {
+	d.s.t.Helper()
+	d.s.Eventually("the stack to be removed", recoveryTimeout, func() error {
+		if stacks := d.s.manager(d.node).MustMuster("stack", "ls"); strings.Contains(stacks, d.project) {
+			return errors.New(stacks)
+		}
+		return nil
+	})
+}
+
+// update replaces the server with a new version.
+func (d *database) update() {
+	d.s.t.Helper()
+	d.version++
+	d.mustRun(cmp.Or(d.workload.update, d.workload.create))
 }
 
 // initialize waits for a server on an empty volume and creates the table. No other code creates the table, so
@@ -89,7 +125,7 @@ func (d *database) deploy(by *nodes.Node) {
 func (d *database) initialize() {
 	d.s.t.Helper()
 	d.s.Eventually("the new database to accept a table", recoveryTimeout, func() error {
-		_, err := d.query(d.s.Nodes[0], "create table if not exists commits (id bigint primary key)")
+		_, err := d.query(d.node, "create table if not exists commits (id bigint primary key)")
 		return err
 	})
 	copies := d.copies()
@@ -100,31 +136,61 @@ func (d *database) initialize() {
 }
 
 // volumeFile returns the path of a file in a node's copy of the volume.
-func volumeFile(n *nodes.Node, name string) string {
-	return filepath.Join(n.StateDir(), "volumes", databaseVolume, "_data", name)
+func (d *database) volumeFile(n *nodes.Node, name string) string {
+	return filepath.Join(n.StateDir(), "volumes", d.volume(), "_data", name)
 }
 
 // copies returns the nodes on whose disk Postgres has created a data directory.
 func (d *database) copies() []*nodes.Node {
 	return slices.DeleteFunc(slices.Clone(d.s.Nodes), func(n *nodes.Node) bool {
-		_, err := os.Stat(volumeFile(n, "data/PG_VERSION"))
+		_, err := os.Stat(d.volumeFile(n, "data/PG_VERSION"))
 		return err != nil
 	})
 }
 
-// checkSingleServer returns nil if the service's current version is the only running server.
+// checkSingleServer returns nil if the workload's current version is the only running server.
 func (d *database) checkSingleServer() error {
 	d.checkDisks()
-	tasks := d.s.Running(d.s.Nodes[0], d.service())
-	servers := d.s.PIDs("postgres -c")
-	if len(tasks) != 1 || tasks[0].Node != d.node.Name || len(servers) != 1 || len(servers[d.node.Name]) != 1 {
-		return fmt.Errorf("want one server on %s, have %v:\n%s", d.node.Name, servers, d.s.Nodes[0].Muster("service", "ps", "--no-trunc", d.service()).Stdout)
+	servers := d.s.PIDs(serverCommand)
+	if len(servers) != 1 || len(servers[d.node.Name]) != 1 {
+		return fmt.Errorf("want one server on %s, have %v:\n%s", d.node.Name, servers, d.describe())
 	}
-	content, err := os.ReadFile(fmt.Sprintf("/proc/%d/root/etc/hostname", servers[d.node.Name][0]))
-	if have, want := strings.TrimSpace(string(content)), fmt.Sprintf("v%d-%s", d.version, tasks[0].ID); err == nil && have != want {
-		err = fmt.Errorf("the server's hostname is %s, want %s", have, want)
+	process := fmt.Sprint("/proc/", servers[d.node.Name][0])
+	version, err := os.ReadFile(process + "/root/tmp/version")
+	if err != nil {
+		return err
+	}
+	if have := strings.TrimSpace(string(version)); have != strconv.Itoa(d.version) {
+		return fmt.Errorf("the server has version %s, want %d:\n%s", have, d.version, d.describe())
+	}
+	if d.workload.isStandalone() {
+		return nil
+	}
+	tasks := d.s.Running(d.s.Nodes[0], d.service())
+	cgroups, err := os.ReadFile(process + "/cgroup")
+	if err == nil && (len(tasks) != 1 || !strings.Contains(string(cgroups), tasks[0].ID)) {
+		return fmt.Errorf("the server is not the service's only task:\n%s", d.describe())
 	}
 	return err
+}
+
+// describe lists the workload's containers or tasks.
+func (d *database) describe() string {
+	if d.workload.isStandalone() {
+		return d.node.Muster("container", "ls", "--all").Stdout
+	}
+	return d.s.Nodes[0].Muster("service", "ps", "--no-trunc", d.service()).Stdout
+}
+
+// awaitCommit waits until the clients have committed more than the given number of rows.
+func (d *database) awaitCommit(committed int) {
+	d.s.t.Helper()
+	d.s.Eventually("the database to acknowledge a commit", recoveryTimeout, func() error {
+		if d.commits.count() == committed {
+			return errors.New("no new commit")
+		}
+		return nil
+	})
 }
 
 // checkDisks ends the test if two servers have shared the volume, or if a server has
@@ -136,7 +202,7 @@ func (d *database) checkDisks() {
 			d.s.t.Fatalf("the data is on %s, but Postgres started on an empty volume on %s", d.node.Name, n.Name)
 		}
 	}
-	overlaps, err := os.ReadFile(volumeFile(d.node, "checks/overlaps"))
+	overlaps, err := os.ReadFile(d.volumeFile(d.node, "checks/overlaps"))
 	if errors.Is(err, fs.ErrNotExist) {
 		return
 	}

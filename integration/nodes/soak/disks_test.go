@@ -2,12 +2,15 @@ package soak
 
 import (
 	"fmt"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/muster/muster/integration/nodes"
 	"github.com/muster/muster/integration/nodes/fleet"
+	"github.com/muster/muster/integration/pack"
 )
 
 // reportTimeout is the time limit for a node to be reported as unhealthy.
@@ -43,6 +46,20 @@ func fillDisk(s *soak, n *nodes.Node) {
 	if _, ended := n.Process("muster", "daemon"); ended != nil {
 		s.t.Logf("the daemon of %s exited: %s", n.Name, n.LogTail(1))
 		n.Start()
+	}
+}
+
+// cutPowerAfterBuild builds an image, and cuts the node's power as soon as the command has returned. The image must be
+// complete afterwards.
+func cutPowerAfterBuild(s *soak, n *nodes.Node) {
+	s.Load(pack.Busybox("busybox:latest"), n)
+	dir, content := s.t.TempDir(), fmt.Sprint(s.rand.Uint64())
+	s.must(os.WriteFile(filepath.Join(dir, "Dockerfile"), []byte("FROM busybox:latest\nRUN echo "+content+" >/content\n"), 0o644))
+	n.MustMuster("build", "-q", "-t", "built", dir)
+	n.Kill()
+	n.Start()
+	if got := n.MustMuster("run", "--rm", "--network", "none", "built", "cat", "/content"); strings.TrimSpace(got) != content {
+		s.t.Errorf("the built file contains %q, want %q", got, content)
 	}
 }
 

@@ -6,4 +6,6 @@
 // The workload includes Postgres on a named volume, with clients that record every
 // acknowledged commit. Two servers never run on the volume, no server starts on an
 // empty volume without an explicit command, and no acknowledged row is missing.
+// The database moves between a service, a stack, a standalone container, a Compose
+// project, a Deployment and a StatefulSet.
 package soak

@@ -15,6 +15,7 @@ import (
 	"github.com/muster/muster/integration/load"
 	"github.com/muster/muster/integration/nodes"
 	"github.com/muster/muster/integration/nodes/fleet"
+	"github.com/muster/muster/integration/nodes/kubectl"
 	"github.com/muster/muster/integration/pack"
 )
 
@@ -89,12 +90,15 @@ func (s *soak) shuffled(all []action, names *regexp.Regexp) []action {
 // start creates the cluster. Each node has its own disk, which can be frozen or filled.
 func start(t *testing.T, random *rand.Rand) *soak {
 	t.Helper()
-	f := fleet.Make(nodes.Build(t, nodes.Config{Nodes: members, Spare: 1, Clients: 2, Disk: 1 << 30}), t, managers)
+	f := fleet.Make(nodes.Build(t, nodes.Config{Nodes: members, Spare: 1, Clients: 2, Disk: 1 << 30, Flags: []string{kubectl.Flag}}), t, managers)
 	f.Load(pack.Nginx("nginx:latest"), f.Nodes[0])
 	f.Load(pack.Busybox("busybox:latest"), f.Nodes[0])
 	f.Load(checkedPostgres(), f.Nodes[0])
 	s := &soak{Fleet: f, t: t, rand: random, bare: make(map[*nodes.Node]nodes.Inventory), replicas: 6, spare: f.Spare[0]}
-	s.db = &database{s: s}
+	s.db = newDatabase(s)
+	for _, n := range f.Nodes[:managers] {
+		kubectl.New(t, n) // the API's process must be part of the inventory
+	}
 	for _, n := range f.Nodes {
 		s.bare[n] = n.Inventory()
 	}
@@ -110,7 +114,8 @@ func (s *soak) serve() {
 		"--restart-delay", "0s", "--update-monitor", "0s", "--drain-timeout", "2s", "nginx:latest")
 	first.MustMuster("service", "create", "-q", "--name", "ledger", "--network", "back", "--update-monitor", "0s", "--stop-grace-period", "1s", "--restart-delay", "0s", "busybox:latest", "sleep", "1000000")
 	jobs{s}.create()
-	s.db.create()
+	first.MustMuster("volume", "create", s.db.volume()) // a claim could not use a stack's own volume
+	s.db.create(asStack)
 	for i := range 2 {
 		s.writes = append(s.writes, &writer{key: fmt.Sprintf("writer%d", i)})
 	}
@@ -141,30 +146,30 @@ func (s *soak) try(a action) {
 		traffic.None()
 	}
 	s.checkAcknowledgedWrites()
-	s.Eventually("the database to acknowledge a commit", recoveryTimeout, func() error {
-		if s.db.commits.count() == committed {
-			return errors.New("no commit since the action started")
-		}
-		return nil
-	})
+	s.db.awaitCommit(committed)
 	stopCommits()
 	s.db.verify()
-	s.t.Logf("%s %s: %s, recovered after %s; %s; %d rows committed", a.name, n.Name, did.Round(10*time.Millisecond),
-		time.Since(started).Round(10*time.Millisecond), s.writeSummary(), s.db.commits.count())
+	s.t.Logf("%s %s: %s, recovered after %s; %s; %d rows committed (%s)", a.name, n.Name, did.Round(10*time.Millisecond),
+		time.Since(started).Round(10*time.Millisecond), s.writeSummary(), s.db.commits.count(), s.db.workload.name)
 	s.memory.sample(s.t, s.Nodes)
 }
 
 // checkNoLeftovers removes the services and their network, and checks for leftovers.
 func (s *soak) checkNoLeftovers() {
 	s.t.Helper()
-	s.Nodes[0].MustMuster("service", "rm", "web", "ledger", "agent", "tick")
-	s.Nodes[0].MustMuster("stack", "rm", "--volumes", databaseStack)
-	s.Eventually("the network to be removable", recoveryTimeout, func() error {
-		if r := s.Nodes[0].Muster("network", "rm", "back"); r.Exit != 0 {
-			return errors.New(r.Stderr)
-		}
-		return nil
-	})
+	s.Nodes[0].MustMuster("service", "rm", "web", "ledger", "agent", "tick", "image")
+	s.db.mustRun(s.db.workload.remove)
+	if s.db.namespaced {
+		s.Nodes[0].MustMuster("stack", "rm", s.db.project)
+	}
+	for kind, name := range map[string]string{"network": "back", "volume": s.db.volume()} {
+		s.Eventually("the "+kind+" to be removable", recoveryTimeout, func() error {
+			if r := s.Nodes[0].Muster(kind, "rm", name); r.Exit != 0 {
+				return errors.New(r.Stderr)
+			}
+			return nil
+		})
+	}
 	for _, n := range s.Nodes {
 		s.Eventually("the services to be cleaned up on "+n.Name, recoveryTimeout, func() error {
 			now := n.Inventory()

@@ -29,27 +29,29 @@ func databaseActions() []action {
 			s.pause(0, 6*time.Second)
 			s.manager(n).MustMuster("node", "update", "--availability", "active", n.Name)
 		}},
-		{name: "update", do: func(s *soak, n *nodes.Node) {
-			s.db.version++
-			s.db.deploy(s.manager(n))
+		{name: "cut the power", do: func(s *soak, n *nodes.Node) {
+			s.db.awaitCommit(s.db.commits.count())
+			n.Kill()
+			s.pause(0, 6*time.Second)
+			n.Start()
 		}},
-		{name: "remove and redeploy the stack", do: func(s *soak, n *nodes.Node) {
-			s.manager(n).MustMuster("stack", "rm", "--detach", databaseStack)
-			s.db.deploy(s.manager(n))
-		}},
-		{name: "rename the service", do: func(s *soak, n *nodes.Node) {
-			s.db.version++
+		{name: "update", do: func(s *soak, _ *nodes.Node) { s.db.update() }},
+		{name: "remove and create again", do: func(s *soak, _ *nodes.Node) { s.db.handOver(s.db.workload) }},
+		{name: "rename the service", do: func(s *soak, _ *nodes.Node) {
+			s.db.require(func(w *workload) bool { return w == asStack })
 			s.db.name = fmt.Sprint("db", s.db.version)
-			s.db.deploy(s.manager(n))
+			s.db.update()
 		}},
-		{name: "scale to zero and back", do: func(s *soak, n *nodes.Node) {
-			s.manager(n).MustMuster("service", "scale", "-d", s.db.service()+"=0")
-			s.manager(n).MustMuster("service", "scale", "-d", s.db.service()+"=1")
+		{name: "stop and resume", do: func(s *soak, _ *nodes.Node) {
+			s.db.mustRun(s.db.workload.stop + "\n" + s.db.workload.resume)
 		}},
 		{name: "move the volume", do: moveDatabase},
 		{name: "remove the node and rejoin", do: removeDatabaseNode},
 		{name: "leave and rejoin", do: leaveWithDatabase},
 		{name: "destroy the disk", do: wipe},
+	}
+	for _, w := range workloads {
+		actions = append(actions, action{name: "hand over to " + w.name, do: func(s *soak, _ *nodes.Node) { s.db.handOver(w) }})
 	}
 	for i, a := range actions {
 		actions[i].name = "database: " + a.name + " on"
@@ -57,6 +59,20 @@ func databaseActions() []action {
 	}
 	return actions
 }
+
+// require hands the database to a random workload that fits, unless the current one fits.
+func (d *database) require(fits func(*workload) bool) {
+	d.s.t.Helper()
+	if fits(d.workload) {
+		return
+	}
+	fitting := slices.DeleteFunc(slices.Clone(workloads), func(w *workload) bool { return !fits(w) })
+	d.handOver(fitting[d.s.rand.IntN(len(fitting))])
+	d.verify()
+}
+
+// isScheduled reports whether the cluster runs the workload. Only such a workload can follow its volume or wait for it.
+func isScheduled(w *workload) bool { return !w.isStandalone() }
 
 // nodeWithoutDatabase returns a node that a drain can empty. A drain cannot empty the database's node,
 // because no other node has the data.
@@ -66,8 +82,9 @@ func (s *soak) nodeWithoutDatabase() *nodes.Node {
 }
 
 func moveDatabase(s *soak, n *nodes.Node) {
+	s.db.require(isScheduled)
 	to := s.other(n)
-	s.manager(n).MustMuster("volume", "move", databaseVolume, "--to", to.Name)
+	s.manager(n).MustMuster("volume", "move", s.db.volume(), "--to", to.Name)
 	s.Eventually("the old copy to be removed", recoveryTimeout, func() error {
 		if copies := s.db.copies(); len(copies) != 1 {
 			return fmt.Errorf("%d nodes have a copy, want 1", len(copies))
@@ -79,6 +96,7 @@ func moveDatabase(s *soak, n *nodes.Node) {
 
 // removeDatabaseNode removes the node while its daemon is down and its server is still running.
 func removeDatabaseNode(s *soak, n *nodes.Node) {
+	s.db.require(isScheduled)
 	by := s.manager(n)
 	n.KillDaemon()
 	s.db.mustNameVolume(by, "node", "rm", "--force", n.Name)
@@ -89,6 +107,7 @@ func removeDatabaseNode(s *soak, n *nodes.Node) {
 }
 
 func leaveWithDatabase(s *soak, n *nodes.Node) {
+	s.db.require(isScheduled)
 	by := s.manager(n)
 	s.db.mustNameVolume(n, "swarm", "leave", "--force")
 	s.db.mustWait(by)
@@ -99,8 +118,8 @@ func leaveWithDatabase(s *soak, n *nodes.Node) {
 // name the volume.
 func (d *database) mustNameVolume(on *nodes.Node, args ...string) {
 	d.s.t.Helper()
-	if r := on.Muster(args...); r.Exit != 0 || !strings.Contains(r.Stderr, databaseVolume) {
-		d.s.t.Fatalf("muster %s: exit %d, want 0 and a warning about %s:\n%s%s", strings.Join(args, " "), r.Exit, databaseVolume, r.Stdout, r.Stderr)
+	if r := on.Muster(args...); r.Exit != 0 || !strings.Contains(r.Stderr, d.volume()) {
+		d.s.t.Fatalf("muster %s: exit %d, want 0 and a warning about %s:\n%s%s", strings.Join(args, " "), r.Exit, d.volume(), r.Stdout, r.Stderr)
 	}
 }
 
@@ -111,7 +130,7 @@ func (d *database) mustWait(by *nodes.Node) {
 	d.s.Eventually("the database to wait for its volume", recoveryTimeout, func() error {
 		d.checkDisks()
 		r := by.Muster("service", "why", d.service())
-		if !strings.Contains(r.Stdout, databaseVolume) || !strings.Contains(r.Stdout, d.node.Name) || len(d.s.Running(by, d.service())) > 0 {
+		if !strings.Contains(r.Stdout, d.volume()) || !strings.Contains(r.Stdout, d.node.Name) || len(d.s.Running(by, d.service())) > 0 {
 			return errors.New(r.Stdout + r.Stderr)
 		}
 		return nil
@@ -129,6 +148,6 @@ func (d *database) startEmpty(by *nodes.Node) {
 		d.s.t.Fatalf("Postgres started on an empty volume on %s without a command", copies[0].Name)
 	}
 	d.commits.discard()
-	by.MustMuster("volume", "choose", "--empty", databaseVolume)
+	by.MustMuster("volume", "choose", "--empty", d.volume())
 	d.initialize()
 }

@@ -72,7 +72,7 @@ func (v Volume) withUsers() *controlpb.VolumeView {
 	if v.Local.GetMounted() && !v.InCluster {
 		users = append(users, "a task")
 	}
-	return &controlpb.VolumeView{Volume: v.GetVolume(), Services: users}
+	return &controlpb.VolumeView{Volume: v.GetVolume(), Services: users, KeptForRollback: v.GetKeptForRollback()}
 }
 
 // IsLocalCopy reports whether the holder h is this node. A holder is a node that stores a copy of the volume.

@@ -35,7 +35,7 @@ func Files() []Filter[*controlpb.FileView] {
 func Networks() []Filter[*controlpb.NetworkView] {
 	type view = *controlpb.NetworkView
 	return []Filter[view]{
-		dangling(UnusedNetwork),
+		dangling(danglingNetwork),
 		Word("driver", func(v view) string { return docker.NetworkDriver(v.GetNetwork()) }, "overlay", "bridge", "host", "null", "macvlan", "ipvlan"),
 		Pattern("id", func(v view) string { return v.GetNetwork().GetId() }),
 		Labels("label", func(v view) map[string]string { return v.GetNetwork().GetSpec().GetLabels() }),
@@ -56,6 +56,10 @@ func networkType(v *controlpb.NetworkView) string {
 
 // UnusedNetwork reports whether pruning may remove the network.
 func UnusedNetwork(v *controlpb.NetworkView) bool {
+	return danglingNetwork(v) && !v.GetKeptForRollback()
+}
+
+func danglingNetwork(v *controlpb.NetworkView) bool {
 	return networkType(v) == "custom" && v.GetServices() == 0 && v.GetTasks() == 0
 }
 
@@ -74,7 +78,7 @@ func Volumes() []Filter[*controlpb.VolumeView] {
 // UnusedVolume reports whether pruning may remove the volume. The volume of a Kubernetes claim is never pruned,
 // even while no pod mounts it.
 func UnusedVolume(v *controlpb.VolumeView) bool {
-	return len(v.GetServices()) == 0 && !v.GetVolume().GetRemoved() && kubename.Owner(v.GetVolume().GetSpec().GetLabels()) == ""
+	return len(v.GetServices()) == 0 && !v.GetKeptForRollback() && !v.GetVolume().GetRemoved() && kubename.Owner(v.GetVolume().GetSpec().GetLabels()) == ""
 }
 
 func dangling[T any](is func(T) bool) Filter[T] {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/muster/muster/manager/api/lookup"
 	"github.com/muster/muster/manager/api/once"
+	"github.com/muster/muster/manager/internal/retained"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/network"
@@ -38,6 +39,10 @@ func (s *Server) ListNetworks(_ context.Context, r *controlpb.ListNetworksReques
 		return nil, err
 	}
 	st := s.Store.State()
+	var needed map[string]bool
+	if !r.GetSkipUsage() {
+		needed = retained.Networks(st)
+	}
 	resp := &controlpb.ListNetworksResponse{}
 	resp.Networks, resp.NextPageToken = page.Cut(p, lookup.Networks(st), (*clusterpb.Network).GetId, func(n *clusterpb.Network) *controlpb.NetworkView {
 		v := &controlpb.NetworkView{Network: n}
@@ -47,6 +52,7 @@ func (s *Server) ListNetworks(_ context.Context, r *controlpb.ListNetworksReques
 		for range st.ServicesIn(n.GetSpec().GetName()) {
 			v.Services++
 		}
+		v.KeptForRollback = v.GetServices() == 0 && needed[n.GetSpec().GetName()]
 		for range st.TasksIn(n.GetId()) {
 			v.Tasks++
 		}

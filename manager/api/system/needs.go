@@ -8,12 +8,12 @@ import (
 
 	"github.com/muster/muster/internal/kubename"
 	volumeapi "github.com/muster/muster/manager/api/volume"
+	"github.com/muster/muster/manager/internal/retained"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/image"
 	"github.com/muster/muster/proto/lifecycle"
 	"github.com/muster/muster/proto/network"
 	"github.com/muster/muster/proto/pod"
-	"github.com/muster/muster/proto/spec"
 	systempb "github.com/muster/muster/proto/system/v1"
 	"github.com/muster/muster/proto/volume"
 	"github.com/muster/muster/raftstore/state"
@@ -30,7 +30,7 @@ type neededItems struct {
 func neededItemsOf(st *state.State, namedImages map[string]bool) *neededItems {
 	n := &neededItems{
 		state: st, mounted: state.VolumeTasks(st),
-		images: make(map[string]bool), volumes: make(map[string]bool), networks: map[string]bool{network.Ingress: true},
+		images: make(map[string]bool), volumes: retained.Volumes(st), networks: map[string]bool{network.Ingress: true},
 	}
 	maps.Copy(n.images, namedImages)
 	if pods, _ := st.NetworkByName(kubename.Network); kubename.Owner(pods.GetSpec().GetLabels()) != "" {
@@ -49,37 +49,12 @@ func neededItemsOf(st *state.State, namedImages map[string]bool) *neededItems {
 	for name := range st.VolumeUsers() {
 		n.volumes[name] = true
 	}
-	for svc := range st.Services() {
-		n.addSpec(svc, svc.GetSpec())
-		for _, earlier := range svc.GetHistory() {
-			n.addSpec(svc, earlier.GetSpec())
-		}
-	}
-	for record := range state.Stacks(st) {
-		for _, revision := range record.GetRevisions() {
-			for _, declared := range revision.GetObjects().GetServices() {
-				svc, _ := st.ServiceByName(declared.GetSpec().GetName())
-				n.addSpec(svc, declared.GetSpec())
-			}
-		}
-	}
-	return n
-}
-
-// addSpec adds the networks and volumes that a service would use with this spec. svc is nil if it was removed.
-func (n *neededItems) addSpec(svc *clusterpb.Service, s *clusterpb.ServiceSpec) {
-	for _, a := range s.GetTask().GetNetworks() {
-		if named, ok := n.state.NetworkByName(a.GetNetwork()); ok {
+	for name := range retained.Networks(st) {
+		if named, ok := st.NetworkByName(name); ok {
 			n.networks[named.GetId()] = true
 		}
 	}
-	rolledBack := &clusterpb.Service{Id: svc.GetId(), Spec: s, Autoscale: svc.GetAutoscale()}
-	for t := range spec.NextTasks(rolledBack, n.state.TasksOf(svc.GetId()), n.state.Nodes()) {
-		node, _ := n.state.Node(cmp.Or(t.GetNodeId(), t.GetSlotNodeId()))
-		for _, name := range spec.VolumesOf(t, node) {
-			n.volumes[name] = true
-		}
-	}
+	return n
 }
 
 func (n *neededItems) unused(kind systempb.Kind, itemID string) bool {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/muster/muster/internal/text"
 	"github.com/muster/muster/manager/api/once"
+	"github.com/muster/muster/manager/internal/retained"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/page"
@@ -46,6 +47,10 @@ func (s *Server) ListVolumes(_ context.Context, r *controlpb.ListVolumesRequest)
 	resp, withUsers := &controlpb.ListVolumesResponse{}, usersOf(st)
 	resp.Volumes, resp.NextPageToken = page.Cut(p, slices.Values(Names(st, func(*clusterpb.VolumeSpec) bool { return true })),
 		func(name string) string { return name }, func(name string) *controlpb.VolumeView { return withUsers(view(st, name)) })
+	needed := retained.Volumes(st)
+	for _, v := range resp.GetVolumes() {
+		v.KeptForRollback = len(v.GetServices()) == 0 && needed[v.GetVolume().GetId()]
+	}
 	return resp, nil
 }
 

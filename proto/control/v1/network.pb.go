@@ -148,10 +148,12 @@ type NetworkView struct {
 	Network *v1.Network            `protobuf:"bytes,1,opt,name=network,proto3" json:"network,omitempty"`
 	// services counts the services that refer to the network. tasks counts the attached tasks
 	// that are not in a terminal state.
-	Services      uint32 `protobuf:"varint,2,opt,name=services,proto3" json:"services,omitempty"`
-	Tasks         uint32 `protobuf:"varint,3,opt,name=tasks,proto3" json:"tasks,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Services uint32 `protobuf:"varint,2,opt,name=services,proto3" json:"services,omitempty"`
+	Tasks    uint32 `protobuf:"varint,3,opt,name=tasks,proto3" json:"tasks,omitempty"`
+	// kept_for_rollback is true if no service refers to the network, but a rollback would need it.
+	KeptForRollback bool `protobuf:"varint,4,opt,name=kept_for_rollback,json=keptForRollback,proto3" json:"kept_for_rollback,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *NetworkView) Reset() {
@@ -203,6 +205,13 @@ func (x *NetworkView) GetTasks() uint32 {
 		return x.Tasks
 	}
 	return 0
+}
+
+func (x *NetworkView) GetKeptForRollback() bool {
+	if x != nil {
+		return x.KeptForRollback
+	}
+	return false
 }
 
 type GetNetworkRequest struct {
@@ -974,11 +983,12 @@ const file_control_v1_network_proto_rawDesc = "" +
 	"skip_usage\x18\x03 \x01(\bR\tskipUsage\"s\n" +
 	"\x14ListNetworksResponse\x123\n" +
 	"\bnetworks\x18\x01 \x03(\v2\x17.control.v1.NetworkViewR\bnetworks\x12&\n" +
-	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"n\n" +
+	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"\x9a\x01\n" +
 	"\vNetworkView\x12-\n" +
 	"\anetwork\x18\x01 \x01(\v2\x13.cluster.v1.NetworkR\anetwork\x12\x1a\n" +
 	"\bservices\x18\x02 \x01(\rR\bservices\x12\x14\n" +
-	"\x05tasks\x18\x03 \x01(\rR\x05tasks\"3\n" +
+	"\x05tasks\x18\x03 \x01(\rR\x05tasks\x12*\n" +
+	"\x11kept_for_rollback\x18\x04 \x01(\bR\x0fkeptForRollback\"3\n" +
 	"\x11GetNetworkRequest\x12\x1e\n" +
 	"\anetwork\x18\x01 \x01(\tB\x04\xe0\xf3\x18\x01R\anetwork\"\xab\x01\n" +
 	"\x12GetNetworkResponse\x12-\n" +

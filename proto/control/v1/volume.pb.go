@@ -153,9 +153,11 @@ type VolumeView struct {
 	// reports an error.
 	MoveStalled bool `protobuf:"varint,7,opt,name=move_stalled,json=moveStalled,proto3" json:"move_stalled,omitempty"`
 	// tasks counts the tasks that use the volume on nodes that are not down.
-	Tasks         uint32 `protobuf:"varint,8,opt,name=tasks,proto3" json:"tasks,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Tasks uint32 `protobuf:"varint,8,opt,name=tasks,proto3" json:"tasks,omitempty"`
+	// kept_for_rollback is true if no service mounts the volume, but a rollback would need it. Only ListVolumes sets it.
+	KeptForRollback bool `protobuf:"varint,9,opt,name=kept_for_rollback,json=keptForRollback,proto3" json:"kept_for_rollback,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *VolumeView) Reset() {
@@ -242,6 +244,13 @@ func (x *VolumeView) GetTasks() uint32 {
 		return x.Tasks
 	}
 	return 0
+}
+
+func (x *VolumeView) GetKeptForRollback() bool {
+	if x != nil {
+		return x.KeptForRollback
+	}
+	return false
 }
 
 // VolumeHolder is a node that stores a volume.
@@ -1232,7 +1241,7 @@ const file_control_v1_volume_proto_rawDesc = "" +
 	"page_token\x18\x02 \x01(\tR\tpageToken\"o\n" +
 	"\x13ListVolumesResponse\x120\n" +
 	"\avolumes\x18\x01 \x03(\v2\x16.control.v1.VolumeViewR\avolumes\x12&\n" +
-	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"\xbb\x02\n" +
+	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"\xe7\x02\n" +
 	"\n" +
 	"VolumeView\x12*\n" +
 	"\x06volume\x18\x01 \x01(\v2\x12.cluster.v1.VolumeR\x06volume\x122\n" +
@@ -1244,7 +1253,8 @@ const file_control_v1_volume_proto_rawDesc = "" +
 	"moveTarget\x126\n" +
 	"\btransfer\x18\x06 \x01(\v2\x1a.cluster.v1.VolumeTransferR\btransfer\x12!\n" +
 	"\fmove_stalled\x18\a \x01(\bR\vmoveStalled\x12\x14\n" +
-	"\x05tasks\x18\b \x01(\rR\x05tasks\"\x87\x01\n" +
+	"\x05tasks\x18\b \x01(\rR\x05tasks\x12*\n" +
+	"\x11kept_for_rollback\x18\t \x01(\bR\x0fkeptForRollback\"\x87\x01\n" +
 	"\fVolumeHolder\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x12\x1a\n" +
 	"\bhostname\x18\x02 \x01(\tR\bhostname\x12\x12\n" +

@@ -20,10 +20,11 @@ func (r *runtime) newBuilder() *builder.Service {
 			RuncRoot: filepath.Join(r.cfg.RunDir, "runc", "build"), CgroupParent: r.cfg.CgroupParent,
 			HostsDir: r.cfg.HostsDir, CacheBytes: r.cfg.BuildCacheSize, DiskReserve: r.cfg.DiskReserve, AppArmorProfile: r.appArmor,
 		},
-		Locate:     func(name string) (string, error) { return helperBinary(r.cfg, name) },
-		CheckWrite: r.imageService.CheckWrite,
-		AddImage:   r.addBuiltImage,
-		Log:        r.log.With("part", "builder"),
+		Locate:        func(name string) (string, error) { return helperBinary(r.cfg, name) },
+		CheckWrite:    r.imageService.CheckWrite,
+		AddImage:      r.addBuiltImage,
+		ImageWarnings: r.imageTags.Warnings,
+		Log:           r.log.With("part", "builder"),
 	})
 }
 

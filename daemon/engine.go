@@ -34,6 +34,8 @@ func (r *runtime) initEngine(ctx context.Context) (err error) {
 		Events:   &r.events,
 		Demand:   r.children.demand,
 		Log:      r.log.With("part", "containers"),
+
+		ImageWarnings: r.imageTags.Warnings,
 	})
 	r.containers = containerio.Containers{
 		Engine: r.engine, Executor: processes, Runtime: containerd.Inside(r.executor), Tasks: r.client.TaskService(),

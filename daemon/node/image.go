@@ -27,6 +27,15 @@ func (t *ImageTags) LastTaggedAt(name string) int64 {
 	return resolver.LastTaggedAt(m.store.State(), name)
 }
 
+// Warnings returns a warning if a later tag on another manager has superseded this node's tag of that name.
+func (t *ImageTags) Warnings(name string) []string {
+	m := t.Node.member.Load()
+	if m == nil || m.store == nil || !resolver.Superseded(m.store.State(), m.identity().NodeID, name) {
+		return nil
+	}
+	return []string{"using this node's image " + name + ", although a later one was built or loaded on another manager"}
+}
+
 // AwaitTags calls [AwaitImage] for each image that has a tag, with one timeout for all.
 func (t *ImageTags) AwaitTags(ctx context.Context, tagged []*clusterpb.NodeImage) {
 	ctx, cancel := context.WithTimeout(ctx, imageReportTimeout)

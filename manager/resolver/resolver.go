@@ -6,6 +6,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"slices"
 	"strings"
 	"time"
 
@@ -215,6 +216,19 @@ func LastTaggedAt(s *state.State, name string) int64 {
 		return tag.GetImage().GetTaggedAt()
 	}
 	return findHolders(s, name).loaded.GetTaggedAt()
+}
+
+// Superseded reports whether a node has a tag of that name, but the name resolves to another node's image.
+func Superseded(s *state.State, nodeID, name string) bool {
+	ref, err := image.Parse(name)
+	if err != nil || ref.IsPinned() {
+		return false
+	}
+	tag, recorded := state.ImageTag(s, ref.Name())
+	n, _ := s.Node(nodeID)
+	return recorded && !tag.GetWithdrawn() && slices.ContainsFunc(n.GetImages(), func(i *clusterpb.NodeImage) bool {
+		return image.TagOf(i) == tag.GetName() && i.GetDigest() != tag.GetImage().GetDigest() && image.Newer(tag.GetImage(), i)
+	})
 }
 
 // inUse checks whether existing services have already resolved the name to a stored image, and returns that image. The

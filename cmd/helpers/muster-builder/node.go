@@ -84,8 +84,12 @@ func (v imageView) Get(ctx context.Context, name string) (images.Image, error) {
 		return images.Image{}, fmt.Errorf("image %q is from %s: %w", name, author, errdefs.ErrNotFound)
 	}
 	request := &standalonepb.CheckBuildImageRequest{Builder: v.node.builder, Name: name, Base: author == ""}
-	if _, err := v.node.builds.CheckBuildImage(ctx, request); err != nil {
+	checked, err := v.node.builds.CheckBuildImage(ctx, request)
+	if err != nil {
 		return images.Image{}, fmt.Errorf("%w: %w", plain(err), errdefs.ErrNotFound)
+	}
+	for _, warning := range checked.GetWarnings() {
+		logs.LoggerFromContext(ctx)(fmt.Appendf(nil, "WARNING: %s\n", warning))
 	}
 	return record, nil
 }

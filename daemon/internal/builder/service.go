@@ -45,6 +45,8 @@ type Config struct {
 	AddImage func(ctx context.Context, target ocispec.Descriptor, names []string, pushed bool) error
 	// CheckWrite returns an error unless the caller in ctx may write an image name.
 	CheckWrite func(ctx context.Context, name string) error
+	// ImageWarnings returns the warnings about the use of a local image; may be nil.
+	ImageWarnings func(name string) []string
 	// Idle is how long a builder without clients keeps running; one minute when 0.
 	Idle time.Duration
 	Log  *slog.Logger
@@ -188,10 +190,14 @@ func (s *Service) Reclaim(ctx context.Context) {
 
 // CheckBuildImage checks an image name against the permissions of a builder's user.
 func (s *Service) CheckBuildImage(_ context.Context, r *standalonepb.CheckBuildImageRequest) (*standalonepb.CheckBuildImageResponse, error) {
-	if r.GetBuilder() == adminBuilder {
-		return &standalonepb.CheckBuildImageResponse{}, nil
+	resp := &standalonepb.CheckBuildImageResponse{}
+	if s.cfg.ImageWarnings != nil {
+		resp.Warnings = s.cfg.ImageWarnings(r.GetName())
 	}
-	return &standalonepb.CheckBuildImageResponse{}, s.instance(r.GetBuilder()).callers.check(r)
+	if r.GetBuilder() == adminBuilder {
+		return resp, nil
+	}
+	return resp, s.instance(r.GetBuilder()).callers.check(r)
 }
 
 // AddBuiltImage tags the result of a build with the requested names.

@@ -33,6 +33,9 @@ func (e *Engine) create(ctx context.Context, name string, s *standalonepb.Spec) 
 		return "", nil, err
 	}
 	warnings = append(e.cfg.Runtime.Discard(r.state.GetSpec().GetTask().GetLimits()), warningsOf(r)...)
+	if e.cfg.ImageWarnings != nil {
+		warnings = append(warnings, e.cfg.ImageWarnings(pod.Main(s.GetTask()).GetImage())...)
+	}
 	warnings = append(warnings, e.cfg.Users.Warnings(ctx, Task(r.state))...)
 	if r.state.Name, err = e.reserveName(r.state.GetId(), name); err != nil {
 		return "", nil, err

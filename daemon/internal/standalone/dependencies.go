@@ -27,7 +27,9 @@ type Config struct {
 	Events   *nodeevents.Log
 	// Demand keeps the logger and the DNS resolver running until release is called.
 	Demand func(ctx context.Context) (release func(), err error)
-	Log    *slog.Logger
+	// ImageWarnings returns the warnings about the use of a local image; may be nil.
+	ImageWarnings func(name string) []string
+	Log           *slog.Logger
 }
 
 // Runtime runs containers. [containerd.Standalone] implements it and documents its methods.

@@ -63,6 +63,13 @@ var buildRows = []struct{ name, script string }{
 		make_image muster $R/web 3
 		kubectl rollout undo --to-revision 2 -f web.yaml
 		all_run $rebuilt`},
+	{"superseded tag", `
+		make_image muster $R/base 1
+		make_image second $R/base 2
+		create() { $1 create $R/base true 2>&1 >/dev/null; }
+		eventually prints '*a later one was built*' create muster
+		prints '' create second
+		matches '*a later one was built*' "$(echo "FROM $R/base" | muster build --progress plain - 2>&1)" build`},
 	{"removal of a manager", `
 		first=$(make_image muster $R/app 1)
 		rebuilt=$(make_image second $R/app 2)

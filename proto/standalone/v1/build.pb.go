@@ -609,7 +609,9 @@ func (x *CheckBuildImageRequest) GetBase() bool {
 }
 
 type CheckBuildImageResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// warnings apply if the build uses the node's image of that name as a base image.
+	Warnings      []string `protobuf:"bytes,1,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -642,6 +644,13 @@ func (x *CheckBuildImageResponse) ProtoReflect() protoreflect.Message {
 // Deprecated: Use CheckBuildImageResponse.ProtoReflect.Descriptor instead.
 func (*CheckBuildImageResponse) Descriptor() ([]byte, []int) {
 	return file_standalone_v1_build_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *CheckBuildImageResponse) GetWarnings() []string {
+	if x != nil {
+		return x.Warnings
+	}
+	return nil
 }
 
 type AddBuiltImageRequest struct {
@@ -815,8 +824,9 @@ const file_standalone_v1_build_proto_rawDesc = "" +
 	"\x16CheckBuildImageRequest\x12\x1e\n" +
 	"\abuilder\x18\x01 \x01(\tB\x04\xe0\xf3\x18\x01R\abuilder\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
-	"\x04base\x18\x03 \x01(\bR\x04base\"\x19\n" +
-	"\x17CheckBuildImageResponse\"\xc6\x01\n" +
+	"\x04base\x18\x03 \x01(\bR\x04base\"5\n" +
+	"\x17CheckBuildImageResponse\x12\x1a\n" +
+	"\bwarnings\x18\x01 \x03(\tR\bwarnings\"\xc6\x01\n" +
 	"\x14AddBuiltImageRequest\x12\x14\n" +
 	"\x05names\x18\x01 \x03(\tR\x05names\x12\x1c\n" +
 	"\x06digest\x18\x02 \x01(\tB\x04\xe0\xf3\x18\x01R\x06digest\x12#\n" +

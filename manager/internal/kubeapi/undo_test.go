@@ -14,6 +14,24 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
+func TestPodsOfAPushedTagGetAWarning(t *testing.T) {
+	f := newFixture(t)
+	f.Commit(&raftpb.Change{Kind: &raftpb.Change_RaiseFormat{RaiseFormat: &raftpb.RaiseFormat{Format: format.Fourth}}})
+	report := func(node string, taggedAt int64, loaded bool) *raftpb.Change {
+		return state.ObserveNode(&raftpb.ObserveNode{Id: node, Images: &raftpb.NodeImages{Images: []*clusterpb.NodeImage{
+			{Name: "docker.io/library/nginx:latest", Digest: digest.FromString(node).String(), Loaded: loaded, TaggedAt: taggedAt},
+		}}})
+	}
+	for i, node := range []string{"m", "n"} {
+		f.Commit(state.PutNode(&raftpb.PutNode{Id: node, Role: clusterpb.NodeRole_NODE_ROLE_MANAGER}), report(node, int64(i+1), true))
+	}
+	f.Commit(report("n", 2, false))
+	resp, err := f.send(f.request("objects{" + web("replicated{}", "", "") + "}"))
+	if err != nil || !strings.Contains(fmt.Sprint(resp.GetWarnings()), digest.FromString("n").String()+", not the registry's latest image") {
+		t.Errorf("%q, %v; want a warning that pods stay on the pushed build", resp.GetWarnings(), err)
+	}
+}
+
 func TestUndoRestoresTheDigestOfTheRevision(t *testing.T) {
 	// In format 4, a revision outlives the service's history, which scaling fills.
 	for stateFormat, scalings := range map[uint32]int{format.Third: 1, format.Fourth: 12} {

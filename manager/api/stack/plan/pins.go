@@ -10,6 +10,7 @@ import (
 	"github.com/muster/muster/proto/pod"
 	raftpb "github.com/muster/muster/proto/raft/v1"
 	"github.com/muster/muster/proto/spec"
+	"github.com/muster/muster/raftstore/state"
 )
 
 // pinImages pins the images that were loaded or built in the cluster. Nodes pull all other images by name. Pins
@@ -29,6 +30,8 @@ func (p partial) pinImages(live *clusterpb.Service, next *clusterpb.ServiceSpec)
 			p.warn(`image %s has changed since this template last ran as %s: pods get the current image, because only "kubectl rollout undo" restores a digest`, name, was.GetPinned())
 		case p.write.GetUndo() && (stored || pullsAlways(next, name)):
 			p.warn("the revision has no digest for image %s: pods get the image that has this name now", name)
+		case stored && isWithdrawn(p.before, name):
+			p.warn(`image %s was pushed or removed, but another node still has a build of that name: pods get %s, not the registry's latest image, until you run "muster image rm %[1]s" there`, name, now.GetPinned())
 		}
 		if stored {
 			images = append(images, now)
@@ -89,6 +92,13 @@ func imageNames(s *clusterpb.ServiceSpec) (names []string) {
 		}
 	}
 	return names
+}
+
+// isWithdrawn reports whether a user has removed, pushed or pulled the latest tag of that name.
+func isWithdrawn(st *state.State, name string) bool {
+	ref, _ := image.Parse(name) // the spec is valid
+	tag, _ := state.ImageTag(st, ref.Name())
+	return tag.GetWithdrawn()
 }
 
 // pullsAlways reports whether nodes look up the tag in its registry for each task.

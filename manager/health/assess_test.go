@@ -106,6 +106,9 @@ func TestAssess(t *testing.T) {
 		{"b: its certificate is valid only until 2030-01-02", false, 1, func(s *scene) { s.of("b").CertificateExpiresAt = in(day) }},
 		{"b: its clock is 1m0s behind", false, 1, func(s *scene) { s.of("b").ReceivedAt, s.of("b").AnsweredAt = in(-time.Minute), in(-time.Minute) }},
 		{"b: no gossip", true, 1, func(s *scene) { s.seen["b"].Status.Message = "no gossip" }},
+		{"a: disk pressure: low", false, 1, func(s *scene) {
+			s.seen["a"].Description.Warnings, s.seen["a"].Status.Message = []string{"disk pressure: low"}, "disk pressure: low"
+		}},
 		{"b: no containerd", false, 1, func(s *scene) {
 			s.seen["b"].Status = &clusterpb.NodeStatus{State: clusterpb.NodeStatus_STATE_UNWELL, Message: "no containerd"}
 		}},

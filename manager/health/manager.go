@@ -8,6 +8,7 @@ import (
 
 	"google.golang.org/protobuf/types/known/durationpb"
 
+	"github.com/muster/muster/internal/diskspace"
 	"github.com/muster/muster/manager/why/judge"
 	"github.com/muster/muster/proto/lifecycle"
 	quorumpb "github.com/muster/muster/proto/quorum/v1"
@@ -69,10 +70,14 @@ func (a *assessment) checkManager(m *quorumpb.Manager) {
 	if pending := role.Pending(n); pending != "" {
 		a.failf(quorumpb.Problem_CHECK_ROLE, id, "its role change is not complete: %s", pending)
 	}
-	if message := n.GetStatus().GetMessage(); message != "" && lifecycle.Well(n) {
-		a.warnf(quorumpb.Problem_CHECK_MANAGER, id, "%s", message)
-	} else if message != "" {
+	switch message := n.GetStatus().GetMessage(); {
+	case message == "":
+	case !lifecycle.Well(n):
 		a.failf(quorumpb.Problem_CHECK_MANAGER, id, "%s", message)
+	case diskspace.Pressure(n) != "": // once the disk is full, the manager cannot commit
+		a.failf(quorumpb.Problem_CHECK_DISK, id, `%s; see "muster node why %s"`, message, m.GetHostname())
+	default:
+		a.warnf(quorumpb.Problem_CHECK_MANAGER, id, "%s", message)
 	}
 	if skew := judge.ClockFinding(report, a.evidence.Reports); skew != nil {
 		a.failf(quorumpb.Problem_CHECK_CLOCK, id, "%s: check its time synchronization", skew.GetText())

@@ -36,16 +36,24 @@ func Measure(path string) (Usage, error) {
 	if err := unix.Statfs(path, &st); err != nil {
 		return Usage{}, &fs.PathError{Op: "statfs", Path: path, Err: err}
 	}
-	bytes := func(blocks uint64) int64 { return int64(blocks * uint64(st.Bsize)) }
-	return Usage{
-		Size: bytes(st.Blocks - st.Bfree + st.Bavail), Available: bytes(st.Bavail), Withheld: bytes(st.Bfree - st.Bavail),
-		Inodes: int64(st.Files), FreeInodes: int64(st.Ffree),
-	}, nil
+	return usageOf(&st), nil
+}
+
+func usageOf(st *unix.Statfs_t) Usage {
+	bytes := func(blocks uint64) int64 { return int64(blocks * uint64(st.Frsize)) } // Bsize is only the preferred I/O size
+	u := Usage{Size: bytes(st.Blocks - st.Bfree + st.Bavail), Available: bytes(st.Bavail), Withheld: bytes(st.Bfree - st.Bavail)}
+	if inodes := int64(st.Files); inodes > 0 && st.Ffree <= st.Files { // CephFS has no limit, and reports -1 free inodes
+		u.Inodes, u.FreeInodes = inodes, int64(st.Ffree)
+	}
+	return u
 }
 
 // Reserve returns the number of available bytes below which the disk is nearly full. If configured is 0, it returns
 // the default.
 func (u Usage) Reserve(configured int64) int64 {
+	if u.Size == 0 {
+		return 0
+	}
 	return cmp.Or(configured, min(u.Size/100*bytesPercent, maxBytes))
 }
 

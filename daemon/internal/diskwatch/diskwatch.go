@@ -61,9 +61,13 @@ func (d disk) pressure() error { return cmp.Or(d.space, d.inodes) }
 // next returns the state after a measurement.
 func (d disk) next(dir string, u diskspace.Usage, configured int64) disk {
 	bytes, inodes := u.Reserve(configured), u.InodeReserve()
+	low := fmt.Errorf("the free space of %s fell below %s", dir, units.BytesSize(float64(bytes)))
+	if bytes > u.Size {
+		low = fmt.Errorf("%w, which is more than the whole disk: lower the daemon's --disk-reserve", low)
+	}
 	return disk{
 		usage:  u,
-		space:  latch(d.space, u.Available, bytes, fmt.Errorf("the free space of %s fell below %s", dir, units.BytesSize(float64(bytes)))),
+		space:  latch(d.space, u.Available, bytes, low),
 		inodes: latch(d.inodes, u.FreeInodes, inodes, fmt.Errorf("the free inodes of %s fell below %d", dir, inodes)),
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -31,11 +32,19 @@ func TestReserve(t *testing.T) {
 		"huge disk, low":         {usage: diskspace.Usage{Size: 8000 * gib, Available: 4 * gib}, low: true},
 		"low on inodes":          {usage: diskspace.Usage{Size: gib, Available: gib, Inodes: 1000, FreeInodes: 49}, low: true},
 		"no limits are reported": {},
+		"configured, no size":    {configured: gib},
 		"configured":             {usage: diskspace.Usage{Size: 100 * gib, Available: 19 * gib}, configured: 20 * gib, low: true},
 	} {
 		if err := (disk{}).next("/state", tt.usage, tt.configured).pressure(); (err != nil) != tt.low {
 			t.Errorf("%s: got %v, want low: %v", name, err, tt.low)
 		}
+	}
+}
+
+func TestReserveAboveTheDiskSizeNamesTheFlag(t *testing.T) {
+	err := disk{}.next("/state", diskspace.Usage{Size: gib, Available: gib}, 2*gib).pressure()
+	if err == nil || !strings.Contains(err.Error(), "--disk-reserve") {
+		t.Errorf("got %v, want the advice to lower the reserve", err)
 	}
 }
 

@@ -56,18 +56,20 @@ var summaryTable = render.Table{
 }
 
 func summaryRows(items []*systempb.Item) (rows []render.Row) {
+	var counted []*systempb.Item // a layer that an image shares with the build cache counts in the earlier row
 	for _, kind := range append(slices.Clip(diskKinds), buildCache) {
 		var total, active int64
 		for _, i := range items {
 			if i.GetKind() != kind {
 				continue
 			}
+			counted = append(counted, i)
 			total++
 			if i.GetActive() {
 				active++
 			}
 		}
-		size := layersize.OfItems(items, func(i *systempb.Item) bool { return i.GetKind() == kind })
+		size := layersize.OfItems(counted, func(i *systempb.Item) bool { return i.GetKind() == kind })
 		unused := layersize.OfItems(items, func(i *systempb.Item) bool { return i.GetKind() == kind && i.GetUnused() })
 		reclaimable := human.Size(unused)
 		if size > 0 {

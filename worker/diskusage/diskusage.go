@@ -59,7 +59,7 @@ func (s Server) measure(ctx context.Context, kind systempb.Kind) ([]*systempb.It
 		return s.measureVolumes(ctx)
 	case kind == systempb.Kind_KIND_LOG:
 		return s.measureLogs(ctx)
-	case kind == systempb.Kind_KIND_BUILD_CACHE && s.BuildCache != nil:
+	case kind == systempb.Kind_KIND_BUILD_CACHE && s.BuildCache != nil && s.Images != nil:
 		return s.measureBuildCache(ctx)
 	}
 	return nil, nil
@@ -78,9 +78,12 @@ func (s Server) measureImages(ctx context.Context) ([]*systempb.Item, error) {
 		if i.GetName() != "" {
 			names = append(names, image.Familiar(i.GetName()))
 		}
+		layers := images.UnpackedFootprint(ctx, s.Images, record)
+		size := i.GetSizeBytes() + layers.Bytes()
+		maps.Copy(layers, i.GetLayerBytes())
 		byDigest[i.GetDigest()] = &systempb.Item{
-			Kind: systempb.Kind_KIND_IMAGE, Id: i.GetDigest(), Names: names, LayerBytes: i.GetLayerBytes(),
-			SizeBytes: i.GetSizeBytes(), CreatedAt: i.GetCreatedAt(), Labels: i.GetLabels(), Active: i.GetUsedBy() > 0,
+			Kind: systempb.Kind_KIND_IMAGE, Id: i.GetDigest(), Names: names, LayerBytes: layers,
+			SizeBytes: size, CreatedAt: i.GetCreatedAt(), Labels: i.GetLabels(), Active: i.GetUsedBy() > 0,
 		}
 	}
 	return slices.Collect(maps.Values(byDigest)), nil
@@ -130,9 +133,13 @@ func (s Server) measureLogs(ctx context.Context) (items []*systempb.Item, err er
 func (s Server) measureBuildCache(ctx context.Context) (items []*systempb.Item, err error) {
 	cache, err := s.BuildCache.ListBuildCache(ctx, &standalonepb.ListBuildCacheRequest{})
 	for _, r := range cache.GetRecords() {
+		layers, err := images.LeasedFootprint(ctx, s.Images, r.GetId()) // a record's lease has the record's ID
+		if err != nil {
+			return nil, err
+		}
 		items = append(items, &systempb.Item{
-			Kind: systempb.Kind_KIND_BUILD_CACHE, Id: r.GetId(), SizeBytes: r.GetSizeBytes(), CreatedAt: r.GetCreatedAt(),
-			Active: r.GetInUse(), Unused: !r.GetInUse() && !r.GetShared(),
+			Kind: systempb.Kind_KIND_BUILD_CACHE, Id: r.GetId(), SizeBytes: max(r.GetSizeBytes(), layers.Bytes()), LayerBytes: layers,
+			CreatedAt: r.GetCreatedAt(), Active: r.GetInUse(), Unused: !r.GetInUse(),
 		})
 	}
 	return items, err

@@ -17,6 +17,20 @@ var fullDiskRows = []struct{ name, script string }{
 		eventually prints '*Deleted Images*Total reclaimed space: *kB*' sh -c 'muster system prune -f 2>notes'
 		prints '*MB of build cache remains*on node2' cat notes
 		prints '*Build Cache [5-9].*MB*' muster system df --format '{{.Type}} {{.Size}}'`},
+	{"totals match the disk", `
+		reported() { muster system df --format '{{.Size}}' | awk '/MB/ {n += $1} END {print int(n)}'; }
+		unreported() { echo $(($(du -csx -B1000000 $STATE $MANAGER_STATE | tail -1 | cut -f1) - $(reported))); }
+		before=$(unreported)
+		deviation() { echo $(($(unreported) - before)) | tr -d -; }
+		head -c 10000000 /dev/urandom >data
+		tar -c data | worker import - imported
+		printf 'FROM imported\nCOPY data /copy\n' >Dockerfile
+		worker build -q .
+		eventually prints '[0-3]' deviation
+		# Only the unpacked layer is freed, because the cache keeps its blob.
+		eventually prints '*Total reclaimed space: 10*MB*' muster system prune -f
+		worker builder prune -af
+		eventually prints '[0-3]' deviation`},
 	{"nearly full", `
 		fallocate -l $(($(df -B1 --output=avail $STATE | tail -1) - 8000000)) $STATE/big
 		eventually prints '*disk pressure: the free space of *' muster node ls --format '{{.Message}}'
@@ -39,15 +53,22 @@ var fullDiskRows = []struct{ name, script string }{
 		eventually prints Ready,Ready muster node ls --format '{{.Status}}'
 		rm $STATE/big
 		eventually prints 'Ready ,Ready ' muster node ls --format '{{.Status}} {{.Message}}'`},
+	{"manager low on inodes", `
+		mkdir $MANAGER_STATE/many
+		(cd $MANAGER_STATE/many && seq $(($(df --output=iavail . | tail -1) - 200)) | xargs touch)
+		eventually fails 'error: node1: disk pressure: the free inodes' muster swarm health
+		create late --replicas 2 busybox sleep 1d
+		prints node2,node2 running late '{{.Node}}'`},
 }
 
-// TestFullDisk fills the disk of a worker, first nearly and then to the last block.
+// TestFullDisk fills the disk of a worker, first nearly and then to the last block. It then uses up the manager's inodes.
 func TestFullDisk(t *testing.T) {
 	t.Parallel()
 	c := fleet.Make(nodes.Build(t, nodes.Config{Nodes: 2, Disk: 256 << 20}), t, 1)
 	worker := c.Nodes[1]
 	c.Load(pack.Busybox("busybox:latest"))
-	client := dockerOn(t, c.Nodes[0]).With("TESTDATA="+dockerTestdata(""), "STATE="+worker.StateDir(), "WORKER=unix://"+worker.Socket())
+	client := dockerOn(t, c.Nodes[0]).With("TESTDATA="+dockerTestdata(""), "STATE="+worker.StateDir(), "WORKER=unix://"+worker.Socket(),
+		"MANAGER_STATE="+c.Nodes[0].StateDir())
 	for _, row := range fullDiskRows {
 		t.Run(row.name, func(t *testing.T) {
 			runScript(t, client, `

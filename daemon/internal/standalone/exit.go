@@ -87,6 +87,9 @@ func (c *container) finish(ctx context.Context, exit containerd.Exit) (delay tim
 	// has a volume, because the volume must be free when the command returns.
 	c.unreaped = autoRemove && !slices.ContainsFunc(s.GetMounts(), func(m *clusterpb.Mount) bool { return m.GetVolume() != nil })
 	c.free(ctx)
+	if !again {
+		yieldStorage(c)
+	}
 	if exit.OOMKilled {
 		c.emit("oom", nil)
 	}
@@ -99,6 +102,13 @@ func (c *container) finish(ctx context.Context, exit containerd.Exit) (delay tim
 		c.autoRemove(ctx)
 	}
 	return c.delay, again
+}
+
+// yieldStorage lets waiting tasks take over the storage of a stopped container, unless a user is restarting it.
+func yieldStorage(c *container) {
+	if c.restarts.Load() == 0 {
+		c.e.cfg.Users.ContainerExited(c.id)
+	}
 }
 
 // shouldRestart applies the restart policy to a container that has exited.
@@ -146,6 +156,7 @@ func (c *container) restartByPolicy(ctx context.Context) {
 // cancelRestart ends the delay of a restarting container. s is a copy of its state. The caller holds c.busy.
 func (c *container) cancelRestart(ctx context.Context, s *standalonepb.Container) {
 	c.stopRestart()
+	yieldStorage(c)
 	s.State = exited
 	c.record(ctx, s)
 	c.publish(version{state: s, exit: true})

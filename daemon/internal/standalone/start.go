@@ -62,6 +62,7 @@ func (c *container) launch(ctx context.Context, s *standalonepb.Container) error
 		transient := errdefs.IsUnavailable(err)
 		code, err := classify(reword(err))
 		c.free(ctx)
+		c.e.cfg.Users.ContainerExited(c.id)
 		s = c.edit()
 		wasRestarting := s.GetState() == restarting
 		if wasRestarting && transient { // for example, a cluster network is unavailable without a quorum
@@ -161,7 +162,6 @@ func (c *container) free(ctx context.Context) {
 	if !c.unreaped {
 		c.warn(ctx, "delete its process", c.e.cfg.Runtime.Reap(ctx, c.id))
 	}
-	c.e.cfg.Users.ContainerExited(c.id)
 	c.warn(ctx, "detach it from its networks", <-detached)
 	c.release()
 }

@@ -108,6 +108,8 @@ func (r *Users) tryContainer(c *user, automatic bool) (refusal, error) {
 	r.store.mu.Lock()
 	defer r.store.mu.Unlock()
 	switch old := r.byID[c.id]; {
+	case old == nil && c.hasRun:
+		c.Joined = r.usedByTasks(c)
 	case old == nil:
 		c.Joined = slices.Sorted(maps.Keys(r.writingTasks(c)))
 	case automatic && old.Displaced != "":
@@ -144,8 +146,10 @@ func (r *Users) conflict(c, other *user) refusal {
 	case byPolicy != "":
 		return refusal{fmt.Sprintf("%s uses %s", other, storage), orderDelay, true}
 	}
-	return refusal{timeout: orderDelay, reason: fmt.Sprintf("%s writes to %s, and a second writer could corrupt the data: "+
-		"stop service %s first, use a read-only mount, or create the container with the label %s=true", other, storage, other.Service, sharedLabel)}
+	reason := fmt.Sprintf("%s writes to %s, and a second writer could corrupt the data: "+
+		"stop service %s first, use a read-only mount, or create the container with the label %s=true", other, storage, other.Service, sharedLabel)
+	// The policies may allow both writers, but they are unknown until the worker runs.
+	return refusal{reason, orderDelay, !r.resumed}
 }
 
 // writingTasks returns, by the name of a container's writable volume, a task that also writes to the volume and is not

@@ -289,16 +289,10 @@ func (s *Store) releaseUnused(name string) {
 func (s *Store) isClaimed(name string) bool { return claimed(s)[name] }
 
 // claimed returns the names of the volumes that tasks and containers use.
-func claimed(s *Store) map[string]bool { return claimedBy(s, func(string) bool { return true }) }
-
-// claimedBy is like claimed, but counts only the users whose ID matches.
-func claimedBy(s *Store, matches func(userID string) bool) map[string]bool {
+func claimed(s *Store) map[string]bool {
 	names := make(map[string]bool)
 	tasks, _ := s.Tasks() // unreadable claims are ignored
 	for _, taskID := range tasks {
-		if !matches(taskID) {
-			continue
-		}
 		mounts, _ := readDir(s.task(taskID))
 		for _, m := range mounts {
 			if name, err := os.ReadFile(filepath.Join(s.task(taskID), m.Name(), nameFile)); err == nil {

@@ -40,6 +40,8 @@ type user struct {
 
 	id      string
 	running bool
+	// hasRun is true if the container was started before.
+	hasRun bool
 }
 
 func (u *user) isContainer() bool { return id.IsStandalone(u.id) }
@@ -74,6 +76,7 @@ func taskUser(s *Store, t *clusterpb.Task, node template.Node) *user {
 
 func containerUser(s *Store, c *clusterpb.Task) *user {
 	u := newUser(s, c.GetId(), c.GetServiceName(), c.GetSpec().GetContainers())
+	u.hasRun = slices.ContainsFunc(c.GetStatus().GetContainers(), func(s *clusterpb.ContainerStatus) bool { return s.GetStartedAt() != nil })
 	labels := pod.Main(c.GetSpec()).GetLabels()
 	u.Shared = labels[sharedLabel] == "true"
 	if labels[composeOneOff] == "False" {

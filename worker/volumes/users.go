@@ -31,6 +31,8 @@ type Users struct {
 	byID  map[string]*user
 	// stopping reports whether a task is stopping. Until the worker runs, as on a locked node, no task is.
 	stopping func(taskID string) bool
+	// resumed is true once the worker runs.
+	resumed bool
 }
 
 // loadUsers reads the stored records. It skips a damaged record, which is rebuilt when its user is resumed.
@@ -95,7 +97,7 @@ func (r *Users) ResumeTasks(started []*clusterpb.Task, node template.Node, stopp
 	}
 	r.store.mu.Lock()
 	defer r.store.mu.Unlock()
-	r.stopping = stopping
+	r.stopping, r.resumed = stopping, true
 }
 
 func (r *Users) has(userID string) bool {
@@ -111,14 +113,19 @@ func (r *Users) ResumeContainer(c *clusterpb.Task) {
 	defer r.store.mu.Unlock()
 	if old := r.byID[u.id]; old != nil {
 		u.Joined = old.Joined
-	} else if len(u.Volumes) > 0 { // an earlier release started the container
-		byTasks := claimedBy(r.store, func(userID string) bool { return !id.IsStandalone(userID) })
-		u.Joined = slices.DeleteFunc(slices.Sorted(maps.Keys(u.Volumes)), func(name string) bool { return !byTasks[name] })
+	} else {
+		u.Joined = r.usedByTasks(u)
 	}
 	r.adopt(u)
 }
 
-// ContainerExited records that a container has no process anymore.
+// usedByTasks returns the volumes of a container that a task has ever mounted. A container that an earlier release
+// started joins them, so that an upgrade does not block a service that has shared its volume.
+func (r *Users) usedByTasks(c *user) []string {
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(c.Volumes)), func(name string) bool { return r.store.named(name).isStandalone() })
+}
+
+// ContainerExited records that a container has no process and is not about to restart.
 func (r *Users) ContainerExited(containerID string) {
 	r.store.mu.Lock()
 	defer r.store.mu.Unlock()

@@ -10,6 +10,7 @@ import (
 
 	"github.com/containerd/errdefs"
 	"google.golang.org/protobuf/encoding/prototext"
+	"google.golang.org/protobuf/types/known/timestamppb"
 
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/id"
@@ -66,7 +67,10 @@ func (r *usersRig) setPolicy(policy string) {
 	must(r.T, r.store.Order([]*clusterpb.Volume{v}))
 }
 
-func (r *usersRig) restartDaemon() { r.store = New(r.store.dir) }
+func (r *usersRig) restartDaemon() {
+	r.store = New(r.store.dir)
+	Local{r.store}.Resume(true)
+}
 
 func TestTaskAndContainerOnOneVolume(t *testing.T) {
 	for _, tt := range []struct {
@@ -74,6 +78,9 @@ func TestTaskAndContainerOnOneVolume(t *testing.T) {
 		taskWaits, containerFails     bool // if it starts second
 	}{
 		{"same program", database + writesData, `image:"docker.io/library/postgres:17"` + writesData, "", true, true},
+		{"same program with options", database + writesData, database + ` args:["-c","port=1"]` + writesData, "", true, true},
+		{"same program by name", `image:"redis" args:["redis-server","--save","1"]` + writesData, `image:"redis"` + writesData, "", true, true},
+		{"other script", `image:"node" args:["node","a.js"]` + writesData, `image:"node" args:["node","b.js"]` + writesData, "", true, false},
 		{"same Compose service", database + writesData, composeDB + writesData, "", true, true},
 		{"dump", database + writesData, database + ` args:"pg_dump"` + writesData, "", true, false},
 		{"reading container", database + writesData, database + readsData, "", false, false},
@@ -123,12 +130,40 @@ func TestJoinedContainerDoesNotBlockNextTask(t *testing.T) {
 	})
 }
 
-func TestContainerOfEarlierReleaseBlocksTask(t *testing.T) {
+func TestContainerOfEarlierReleaseOwnsOnlyStandaloneVolume(t *testing.T) {
+	for _, tt := range []struct{ usedByTask, running bool }{{}, {running: true}, {usedByTask: true}, {true, true}} {
+		withUsers(t, func(r *usersRig) {
+			c := r.user(id.NewStandalone(), "old", archiver+writesData)
+			c.Status = &clusterpb.TaskStatus{Containers: []*clusterpb.ContainerStatus{{StartedAt: timestamppb.Now()}}}
+			acquireVolume(r.T, r.store, c.GetId(), 0, named("data"))
+			if tt.usedByTask {
+				acquireVolume(r.T, r.store, "earlier", 0, named("data"))
+				release(r.T, r.store, "earlier")
+			}
+			if tt.running {
+				r.store.Users.ResumeContainer(c)
+			} else {
+				must(r.T, r.store.Users.AdmitContainer(r.Context(), c, true))
+			}
+			if reason := r.startTask(database + writesData); (reason == "") != tt.usedByTask {
+				r.Errorf("%+v: the task's reason to wait is %q", tt, reason)
+			}
+		})
+	}
+}
+
+func TestRestartIsRetriedUntilPoliciesAreLoaded(t *testing.T) {
 	withUsers(t, func(r *usersRig) {
-		r.store.Users.ResumeContainer(r.user(id.NewStandalone(), "old", archiver+writesData))
-		if r.startTask(database+writesData) == "" {
-			r.Error("the task started")
+		r.setPolicy("sharing:SHARING_ALL")
+		r.startTask(database + writesData)
+		c, err := r.run(database + writesData)
+		must(r.T, err)
+		r.restartDaemon()
+		if err := r.store.Users.AdmitContainer(r.Context(), c, true); !errdefs.IsUnavailable(err) {
+			r.Errorf("restart before the worker runs: %v", err)
 		}
+		r.setPolicy("sharing:SHARING_ALL")
+		must(r.T, r.store.Users.AdmitContainer(r.Context(), c, true))
 	})
 }
 

@@ -108,8 +108,20 @@ func Containers(t *clusterpb.Task, node template.Node) (list []*clusterpb.Contai
 func program(c *clusterpb.ContainerSpec, m *clusterpb.Mount) string {
 	name, _, _ := strings.Cut(c.GetImage(), "@")
 	name, _, _ = strings.Cut(path.Base(name), ":")
-	words := slices.Concat([]string{name, spec.MountPath(m)}, c.GetCommand(), c.GetArgs())
+	words := []string{name, spec.MountPath(m)}
+	if command := slices.Concat(c.GetCommand(), c.GetArgs()); !runsDefault(name, command) {
+		words = append(words, command...)
+	}
 	return fmt.Sprintf("%x", sha256.Sum256(fmt.Appendf(nil, "%q", words)))
+}
+
+// runsDefault reports whether a command only passes options to an image's main program, as "-c port=1" and
+// "postgres -c port=1" do.
+func runsDefault(image string, command []string) bool {
+	if len(command) > 0 && slices.Contains([]string{image, image + "d", image + "-server"}, path.Base(command[0])) {
+		command = command[1:]
+	}
+	return len(command) == 0 || strings.HasPrefix(command[0], "-")
 }
 
 // volumeMount returns the paths of a volume mount. There are none for other mounts, and for an

@@ -109,7 +109,7 @@ func (a api) update(ctx context.Context, c *rest.Call) error {
 }
 
 func (a api) remove(ctx context.Context, c *rest.Call) error {
-	if c.Bool("force") {
+	if isCompose(c) {
 		if err := a.checkOnlyLocal(ctx, c.Name); err != nil {
 			return err
 		}
@@ -123,8 +123,15 @@ func (a api) remove(ctx context.Context, c *rest.Call) error {
 	return c.Status(http.StatusNoContent)
 }
 
-// checkOnlyLocal rejects a removal that would delete data on another node. It guards the force option, which means
-// "remove the volume if this host has it": Compose and cleanup scripts send it for names that they may not have created.
+// isCompose reports whether Compose sent a removal. "muster compose" and Compose 2 before 2.24 send the default user
+// agent of Docker's CLI library, and always set force.
+func isCompose(c *rest.Call) bool {
+	agent := c.Request.UserAgent()
+	return strings.Contains(agent, "compose/") || strings.HasPrefix(agent, "Docker-Client/unknown-version") && c.Bool("force")
+}
+
+// checkOnlyLocal rejects a removal that would delete data on another node. Compose acts on one node, but removes
+// volumes by name, even if it has not created them.
 func (a api) checkOnlyLocal(ctx context.Context, name string) error {
 	v, err := a.volumes.Get(ctx, name)
 	if errdefs.IsNotFound(err) {

@@ -160,7 +160,10 @@ func (s Volumes) local(ctx context.Context, name string) (*standalonepb.LocalVol
 func (s Volumes) Create(ctx context.Context, r *controlpb.CreateVolumeRequest) (Volume, error) {
 	name := r.GetSpec().GetName()
 	// Check the node first, because it may have a standalone volume that it has not reported to the managers yet.
-	if v, _ := s.local(ctx, name); v.GetStandalone() {
+	switch v, err := s.local(ctx, name); {
+	case err != nil && !absent(err):
+		return Volume{}, err
+	case v.GetStandalone():
 		return Volume{}, call.ErrNameTaken("volume", name)
 	}
 	defined, err := s.cluster.CreateVolume(ctx, r)

@@ -66,6 +66,19 @@ func TestContainerCopyCountsOnlyIfChosen(t *testing.T) {
 	})
 }
 
+func TestStrayContainerCopiesAreReported(t *testing.T) {
+	withData(t, 1, func(o volumeOperator) {
+		o.writeInContainer("w1")
+		o.writeInContainer("w2")
+		o.runWithInput("m1", "", "service create -d --name db --constraint node.hostname==w1 --mount source=data,target=/d redis", 0,
+			"containers wrote separate copies of volume data on nodes w1")
+		o.awaitRunningOn("db", "w1")
+		o.do("service rm db")
+		time.Sleep(time.Minute)
+		o.runWithInput("m1", "", "volume rm data", 0, "standalone copy of volume data stays on node w2")
+	})
+}
+
 func TestRemovedContainerCopyIsMissingOnlyIfNeeded(t *testing.T) {
 	withData(t, 1, func(o volumeOperator) {
 		remove := func(s *volumes.Store) { o.must(volumes.Local{Store: s}.Remove("data")) }

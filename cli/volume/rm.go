@@ -39,11 +39,19 @@ func newRemoveCommand(env *command.Env) *cobra.Command {
 func remove(ctx context.Context, env *command.Env, volumes catalog.Volumes, name string) error {
 	before, _ := volumes.Get(ctx, name) // Remove reports the error
 	down, err := volumes.Remove(ctx, name)
-	if others := before.OtherNodes(); err == nil && before.Local.GetStandalone() && len(others) > 0 {
+	if err != nil {
+		return err
+	}
+	for _, h := range before.GetHolders() {
+		if h.GetVolume().GetStandalone() && !before.Local.GetStandalone() {
+			env.Warn(fmt.Sprintf("a standalone copy of volume %s stays on node %s, and a new service would use it", name, h.GetHostname()))
+		}
+	}
+	if others := before.OtherNodes(); before.Local.GetStandalone() && len(others) > 0 {
 		env.Warn(fmt.Sprintf("removed only this node's standalone copy of volume %s: the cluster's volume stays on node %s", name, strings.Join(others, ", ")))
 	}
-	if err == nil && len(down) > 0 {
+	if len(down) > 0 {
 		env.Warn(fmt.Sprintf("node %s is down and will delete its copy of volume %s when it reconnects", strings.Join(down, ", "), name))
 	}
-	return err
+	return nil
 }

@@ -125,6 +125,7 @@ func ContainerWarnings(ctx context.Context, st *state.State, dial func(id, addr 
 		var queried []*clusterpb.Node
 		record, _ := st.Volume(name)
 		copies := state.VolumeCopies(st, name)
+		warnings = append(warnings, separateCopyWarnings(st, name, copies)...)
 		for _, n := range state.VolumeHolders(st, name) {
 			current := len(copies) == 0 || slices.ContainsFunc(copies, func(c *clusterpb.VolumeCopy) bool { return c.GetNodeId() == n.GetId() })
 			switch on := volume.On(n, name); {
@@ -143,6 +144,25 @@ func ContainerWarnings(ctx context.Context, st *state.State, dial func(id, addr 
 		}
 	}
 	return warnings
+}
+
+// maxNamedNodes limits how many nodes a warning names.
+const maxNamedNodes = 5
+
+// separateCopyWarnings warns if several standalone copies may have a volume's data. A constraint can select one of them,
+// and the others are ignored from then on.
+func separateCopyWarnings(st *state.State, name string, copies []*clusterpb.VolumeCopy) []string {
+	var nodes []string
+	for _, c := range copies {
+		if n, _ := st.Node(c.GetNodeId()); volume.On(n, name).GetStandalone() {
+			nodes = append(nodes, c.GetHostname())
+		}
+	}
+	if len(nodes) < 2 {
+		return nil
+	}
+	slices.Sort(nodes)
+	return []string{fmt.Sprintf("containers wrote separate copies of volume %s on nodes %s: a task sees only the copy on its node", name, text.List(nodes, maxNamedNodes))}
 }
 
 // hasWriter reports whether a running task writes to a volume on a node. No container can own the volume then.

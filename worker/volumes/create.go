@@ -20,9 +20,7 @@ const draftDir = ".new-"
 // options is rejected, because it would be unclear whether the old or the new options point to the intended data.
 func (s *Store) ensure(v directory, want *clusterpb.VolumeSpec) (*clusterpb.VolumeSpec, error) {
 	order := s.ordered(want.GetName())
-	if order != nil && !order.GetRemoved() && len(want.GetOptions()) == 0 {
-		want = order.GetSpec()
-	}
+	want = creationSpec(want, order)
 	if !exists(v.specFile()) {
 		if _, err := createVolume(s, v, want, order.GetPolicy(), false); err != nil {
 			return nil, err
@@ -33,6 +31,14 @@ func (s *Store) ensure(v directory, want *clusterpb.VolumeSpec) (*clusterpb.Volu
 		return nil, errors.New("it already exists on this node with different options than the service specifies: use another name")
 	}
 	return stored, err
+}
+
+// creationSpec returns the spec that a mount creates its volume with. order is nil if the managers have no record.
+func creationSpec(want *clusterpb.VolumeSpec, order *clusterpb.Volume) *clusterpb.VolumeSpec {
+	if order != nil && !order.GetRemoved() && len(want.GetOptions()) == 0 {
+		return order.GetSpec()
+	}
+	return want
 }
 
 // createVolume creates an empty volume. It returns false and no error if a concurrent call created the volume first.

@@ -3,6 +3,7 @@ package volumes
 import (
 	"os"
 	"path/filepath"
+	"slices"
 	"testing"
 
 	"github.com/muster/muster/internal/kubename"
@@ -39,5 +40,17 @@ func TestHostDirectoryIsCreatedOnlyOnFirstUse(t *testing.T) {
 			t.Fatalf("want the directory: %t, error: %v", want, err)
 		}
 		_ = os.Remove(host)
+	}
+}
+
+// A pod's mount has no options, and its storage is recorded before the node creates the volume.
+func TestFirstPodWritesToTheHostDirectory(t *testing.T) {
+	s, host := New(t.TempDir()), t.TempDir()
+	s.orders = map[string]*clusterpb.Volume{"shop_data": {Spec: claimSpec(map[string]string{"type": kubename.DirectoryType, "device": host, "o": "bind"})}}
+	u := newUser(s, "task", "db", []*clusterpb.ContainerSpec{{Mounts: []*clusterpb.Mount{
+		{Target: "/data", Source: &clusterpb.Mount_Volume{Volume: &clusterpb.VolumeMount{Volume: claimSpec(nil)}}},
+	}}})
+	if len(u.Writes) != 1 || !slices.Contains(u.Writes[0].Paths, host) {
+		t.Errorf("the pod writes to %v, want %s", u.Writes, host)
 	}
 }

@@ -16,13 +16,13 @@ type Location struct {
 }
 
 // Locate returns the content directory of a named volume and the spec that the volume was created with. If the volume
-// does not exist, Locate returns the given spec.
+// does not exist, Locate returns the spec that it would be created with. The store must not be locked.
 func Locate(s *Store, want *clusterpb.VolumeSpec) (dir string, actual *clusterpb.VolumeSpec) {
 	v := s.named(want.GetName())
 	if stored, err := v.spec(); err == nil {
 		return v.data(), stored
 	}
-	return v.data(), want
+	return v.data(), creationSpec(want, s.ordered(want.GetName()))
 }
 
 // Locations lists the node's volumes, including anonymous ones.

@@ -136,10 +136,10 @@ func privilege(st *state.State, service string, t *clusterpb.TaskSpec) string {
 }
 
 // volumePrivilege checks every copy of a volume, because nodes may have created it with different
-// options.
+// options. It also checks the successor, which a waiting task will mount.
 func volumePrivilege(st *state.State, name string) string {
 	v, _ := st.Volume(name)
-	required := access.VolumePrivilege(v.GetSpec())
+	required := cmp.Or(access.VolumePrivilege(v.GetSpec()), access.VolumePrivilege(v.GetSuccessor().GetSpec()))
 	for _, n := range state.VolumeHolders(st, name) {
 		required = cmp.Or(required, access.VolumePrivilege(volume.On(n, name).GetSpec()))
 	}

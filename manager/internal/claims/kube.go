@@ -47,7 +47,7 @@ func isTerminating(st *state.State, namespace, claim string) bool {
 	return json.Unmarshal(d.GetContent(), &object) == nil && object.Metadata.DeletionTimestamp != ""
 }
 
-// checkStaticClaims rejects a new claim for a PersistentVolume if a workload that a scoped user may have written already
+// checkStaticClaims rejects a new claim for a PersistentVolume if a workload that a deployer may have written already
 // refers to it. The workload would gain a host directory that no admin has granted to it.
 func (l lookup) checkStaticClaims(set *raftpb.ChangeStack) error {
 	created := slices.Clone(set.GetNewVolumes())
@@ -69,14 +69,15 @@ func (l lookup) checkStaticClaims(set *raftpb.ChangeStack) error {
 	return nil
 }
 
-// gainsPrivilege reports whether a service that a scoped user can change mounts the named volume.
+// gainsPrivilege reports whether a service that a deployer can change mounts the named volume.
 func (l lookup) gainsPrivilege(svc *clusterpb.Service, name string) bool {
 	mayUpdate := func(u *clusterpb.User) bool {
-		return access.Allows(u, access.UpdateService, access.ObjectOf(event.Service, svc.GetSpec()))
+		return !access.IsAdmin(u) && access.Allows(u, access.UpdateService, access.ObjectOf(event.Service, svc.GetSpec()))
 	}
-	return slices.ContainsFunc(l.deployers(), mayUpdate) && slices.ContainsFunc(Specs(l.st, svc), func(t *clusterpb.TaskSpec) bool {
+	mounts := slices.ContainsFunc(Specs(l.st, svc), func(t *clusterpb.TaskSpec) bool {
 		return slices.ContainsFunc(Volumes(svc.GetSpec().GetName(), t), func(v *clusterpb.VolumeSpec) bool {
 			return Overlap(v.GetName(), name) && access.VolumePrivilege(v) == "" && access.TaskPrivilege(t) == ""
 		})
 	})
+	return mounts && slices.ContainsFunc(Users(l.st), mayUpdate)
 }

@@ -190,3 +190,18 @@ func TestClaimStaysUntilItsPodIsDeleted(t *testing.T) {
 		report("!deletionTimestamp")
 	})
 }
+
+func TestContainerOnAnotherNodeDoesNotMoveTheVolume(t *testing.T) {
+	run(t, func(c apiClient) {
+		c.create(volumes, volumeManifest("a", "2Gi", hostPath))
+		c.create(claims, claimManifest("data", "ReadWriteOnce", noClass))
+		for _, name := range []string{"home", "other"} {
+			used := &clusterpb.NodeVolume{Spec: c.daemon.volumes["default_data"].GetSpec(), UsedAt: timestamppb.Now(), Standalone: name == "other"}
+			c.daemon.commit(&kubepb.FollowDocumentsResponse{Nodes: []*clusterpb.Node{{
+				Id: name, Description: &clusterpb.NodeDescription{Hostname: name}, Volumes: []*clusterpb.NodeVolume{used},
+			}}})
+			awaitJanitor()
+			c.expect("GET "+volumes+"/a", "", 200, `"muster.kube.node":"home"`)
+		}
+	})
+}

@@ -31,10 +31,12 @@ func volumePhase(s *State, v *corev1.PersistentVolume) corev1.PersistentVolumePh
 }
 
 // NodeWith returns the hostname, in lower case, of the node that last used a host directory as the named volume, or "".
+// A copy that only standalone containers have used does not count, because they can mount the volume on any node.
 func (s *State) NodeWith(name, directory string) (hostname string) {
 	var latest time.Time
 	for _, n := range s.nodes.oldestFirst() {
-		if v := volume.On(n, name); volume.HasData(v) && kubename.HostDirectory(v.GetSpec()) == directory && v.GetUsedAt().AsTime().After(latest) {
+		v := volume.On(n, name)
+		if volume.HasData(v) && !v.GetStandalone() && kubename.HostDirectory(v.GetSpec()) == directory && v.GetUsedAt().AsTime().After(latest) {
 			hostname, latest = strings.ToLower(n.GetDescription().GetHostname()), v.GetUsedAt().AsTime()
 		}
 	}

@@ -185,6 +185,17 @@ func TestNewClaimActivatesTheVolumeThatARecoveryKept(t *testing.T) {
 	}
 }
 
+func TestRecreatedClaimWarnsOnlyIfItStartsEmpty(t *testing.T) {
+	for options, want := range map[string]int{"": 1, `options{key:"type" value:"unbound"} options{key:"device" value:"unbound"}`: 0} {
+		f := newFixture(t)
+		claim := `objects{volumes{spec{name:"shop_data" labels{key:"muster.kube.owner" value:"persistentvolumeclaims/data"} ` + options + `}}}`
+		f.write(claim)
+		if resp, err := f.send(f.request(`remove{kind:KIND_VOLUME name:"shop_data"} ` + claim)); err != nil || len(resp.GetWarnings()) != want {
+			t.Errorf("with the options %q: %v, %v", options, resp, err)
+		}
+	}
+}
+
 // TestLargestSecret uses dry runs, which check the size of the log entry in the same way as real writes.
 func TestLargestSecret(t *testing.T) {
 	f := newFixture(t)

@@ -264,7 +264,7 @@ func (p partial) planClaim(want *clusterpb.DeclaredVolume) error {
 		return fmt.Errorf("%s: the volume of a claim cannot refer to secrets: %w", k, errdefs.ErrInvalidArgument)
 	case live != nil && (live.GetRemoved() || p.isRetired(k, live)):
 		p.change.Successors[k.name] = &raftpb.CreateVolume{Spec: want.GetSpec(), Policy: want.GetPolicy()}
-		if !live.GetRemoved() {
+		if !live.GetRemoved() && !volume.IsExternal(live.GetSpec()) && !volume.IsExternal(want.GetSpec()) {
 			p.warn("%s belongs to a deleted claim: its data is deleted when its pods stop, and the new claim starts empty", k)
 		}
 		return nil

@@ -121,6 +121,7 @@ PATH=$(echo /usr/lib/postgresql/*/bin):$PATH
 if [ ! -s "$PGDATA/PG_VERSION" ]; then
   initdb --username=postgres --auth=trust --locale=C --encoding=UTF8 --no-instructions >/dev/null
   echo "host all all all trust" >>"$PGDATA/pg_hba.conf"
+  sync "$PGDATA/pg_hba.conf"
 fi
 exec postgres -c jit=off -c listen_addresses='*' -c unix_socket_directories=/tmp
 `

@@ -63,12 +63,36 @@ func mendEntry(path, fresh string) (changed int, err error) {
 		return Tree(path, fresh)
 	case intact:
 		return 0, nil
+	case got.isDir() && want.isDir():
+		if err := mendDir(path, got, want); err != nil {
+			return 0, err
+		}
+		changed, err = Tree(path, fresh)
+		return changed + 1, err
 	case got.isDir() || want.isDir(): // a rename cannot replace these
 		if err := os.RemoveAll(path); err != nil {
 			return 0, err
 		}
 	}
 	return 1, os.Rename(fresh, path)
+}
+
+// mendDir corrects the properties of a directory. If it were replaced, running containers would lose its files.
+func mendDir(path string, got, want entry) error {
+	if err := os.Lchown(path, int(want.uid), int(want.gid)); err != nil {
+		return err
+	}
+	if err := unix.Chmod(path, want.mode&^unix.S_IFMT); err != nil {
+		return &fs.PathError{Op: "chmod", Path: path, Err: err}
+	}
+	switch want.opaque {
+	case got.opaque:
+		return nil
+	case "":
+		return os.NewSyscallError("removexattr", unix.Lremovexattr(path, opaqueXattr))
+	default:
+		return os.NewSyscallError("setxattr", unix.Lsetxattr(path, opaqueXattr, []byte(want.opaque), 0))
+	}
 }
 
 // entry holds the properties of a file that its layer determines. Times are not among them, because a layer need not

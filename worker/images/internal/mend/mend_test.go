@@ -8,16 +8,17 @@ import (
 
 func TestTree(t *testing.T) {
 	const (
-		layers = `mkdir outside fresh fresh/d; echo kept >outside/f; cd fresh
-			echo data >d/f; echo intact >intact; ln -s d/f link; mkfifo fifo; cp -a . ../layer`
-		list = `find layer outside -printf '%p %M %l\n' | sort; cat layer/d/f outside/f; ls -i layer/intact`
+		layers = `mkdir outside fresh fresh/d fresh/e; echo kept >outside/f; cd fresh
+			echo data >d/f; echo intact >e/intact; ln -s d/f link; mkfifo fifo; cp -a . ../layer`
+		list = `find layer outside -printf '%p %M %l\n' | sort; cat layer/d/f outside/f; ls -i layer/e/intact`
 	)
 	for damage, want := range map[string]int{
 		"true":                        0,
 		": >d/f":                      1,
 		"echo date >d/f":              1,
 		"chmod +x d/f":                1,
-		"chmod 711 d":                 1,
+		"chmod 2711 e":                1,
+		"chmod 711 d; : >d/f":         2,
 		"rm -r d fifo":                2,
 		"ln -sf intact link":          1,
 		"mkdir -p extra/deep":         1,

@@ -11,6 +11,8 @@ import (
 	"github.com/containerd/containerd/v2/client"
 	"github.com/containerd/containerd/v2/core/content"
 	"github.com/containerd/containerd/v2/core/leases"
+	"github.com/containerd/containerd/v2/pkg/namespaces"
+	"github.com/containerd/errdefs"
 	"github.com/opencontainers/go-digest"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 )
@@ -19,9 +21,36 @@ import (
 // images can still run from their unpacked layers.
 const damagedLabel = "io.muster.damaged"
 
+// childLabel starts the name of each label with which a blob refers to another blob.
+const childLabel = "containerd.io/gc.ref.content."
+
 func markDamaged(ctx context.Context, cs content.Manager, blob digest.Digest) error {
 	_, err := cs.Update(ctx, content.Info{Digest: blob, Labels: map[string]string{damagedLabel: "true"}}, "labels."+damagedLabel)
 	return err
+}
+
+// markDamagedBelow marks the damaged blobs that an unreadable manifest or index refers to, so that one load replaces
+// them all. It skips the blobs in seen, because BuildKit's labels form cycles.
+func markDamagedBelow(ctx context.Context, cs content.Store, parent digest.Digest, seen map[digest.Digest]bool) error {
+	seen[parent] = true
+	info, err := cs.Info(ctx, parent)
+	if err != nil {
+		return err
+	}
+	for label, target := range info.Labels {
+		child := digest.Digest(target)
+		if !strings.HasPrefix(label, childLabel) || seen[child] || child.Validate() != nil {
+			continue
+		}
+		err := markDamagedBelow(ctx, cs, child, seen)
+		if err == nil && checkBlob(ctx, cs, ocispec.Descriptor{Digest: child}) != nil {
+			err = markDamaged(ctx, cs, child)
+		}
+		if err != nil && !errdefs.IsNotFound(err) { // the node stores only some platforms
+			return err
+		}
+	}
+	return nil
 }
 
 // damagedBlobs returns the blobs that are marked as damaged.
@@ -95,14 +124,20 @@ func evict(ctx context.Context, c *client.Client, blob content.Info) error {
 		child := leases.Resource{ID: target, Type: "content"}
 		if snapshotter, ok := strings.CutPrefix(label, "containerd.io/gc.ref.snapshot."); ok {
 			child.Type = "snapshots/" + snapshotter
-		} else if !strings.HasPrefix(label, "containerd.io/gc.ref.content.") {
+		} else if !strings.HasPrefix(label, childLabel) {
 			continue
 		}
 		if err := c.LeasesService().AddResource(ctx, leases.Lease{ID: lease}, child); err != nil {
 			return err
 		}
 	}
-	// Delete removes only the record. The garbage collector removes the file.
+	// Delete removes only a record. The garbage collector removes the file once no namespace has a record of it, and
+	// BuildKit keeps the manifests and configs of recent builds in a second namespace.
+	namespace, _ := namespaces.Namespace(ctx)
+	history := namespaces.WithNamespace(ctx, namespace+"_history")
+	if err := c.ContentStore().Delete(history, blob.Digest); err != nil && !errdefs.IsNotFound(err) {
+		return err
+	}
 	return withCollectedLease(ctx, c, func(ctx context.Context) error { return c.ContentStore().Delete(ctx, blob.Digest) })
 }
 

@@ -32,7 +32,7 @@ func Verify(ctx context.Context, s *Store, r *controlpb.VerifyImagesRequest, rep
 		return fmt.Errorf("verify images: %w", err)
 	}
 	defer func() { _ = done(context.WithoutCancel(ctx)) }()
-	v := &verifier{store: s, peers: r.GetPeers(), login: login, intactBlobs: make(map[digest.Digest]bool), intactLayers: make(map[digest.Digest]bool)}
+	v := &verifier{store: s, request: r, login: login, intactBlobs: make(map[digest.Digest]bool), intactLayers: make(map[digest.Digest]bool)}
 	for _, record := range selected {
 		result := &controlpb.VerifyImagesResponse{Name: displayName(record), Digest: record.Target.Digest.String()}
 		if err := v.verifyImage(ctx, record, result); err != nil {
@@ -95,9 +95,9 @@ func forgetAll(s *Store) {
 
 // verifier is one run of [Verify].
 type verifier struct {
-	store *Store
-	peers []string
-	login credential.Login
+	store   *Store
+	request *controlpb.VerifyImagesRequest
+	login   credential.Login
 	// intactBlobs and intactLayers, by chain ID, keep shared data from being read again for each image.
 	intactBlobs, intactLayers map[digest.Digest]bool
 }

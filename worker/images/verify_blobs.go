@@ -11,9 +11,11 @@ import (
 	"github.com/containerd/containerd/v2/core/images"
 	"github.com/containerd/containerd/v2/core/remotes"
 	"github.com/containerd/errdefs"
+	"github.com/opencontainers/go-digest"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
 	controlpb "github.com/muster/muster/proto/control/v1"
+	"github.com/muster/muster/proto/credential"
 	"github.com/muster/muster/proto/id"
 	"github.com/muster/muster/proto/image"
 )
@@ -29,7 +31,7 @@ func (v *verifier) verifyBlobs(ctx context.Context, record images.Image, result 
 		if !v.intactBlobs[blob.Digest] && checkBlob(ctx, cs, blob) != nil {
 			if err := v.repairBlob(ctx, record, blob); err != nil {
 				failed = cmp.Or(failed, err)
-				return nil, images.ErrSkipDesc
+				return nil, markDamagedBelow(ctx, cs, blob.Digest, make(map[digest.Digest]bool))
 			}
 			result.RepairedBlobs++
 		}
@@ -62,7 +64,7 @@ func (v *verifier) repairBlob(ctx context.Context, record images.Image, blob oci
 	if err := markDamaged(ctx, s.cfg.Client.ContentStore(), blob.Digest); err != nil {
 		return err
 	}
-	for _, addr := range v.peers { // one at a time, because their copies may be damaged too
+	for _, addr := range v.request.GetPeers() { // one at a time, because their copies may be damaged too
 		peer := &peers{fetcher: s.cfg.Fetcher, addrs: []string{addr}, stallTimeout: s.cfg.Stall / 2}
 		if s.cfg.Fetcher != nil && refetch(ctx, s, peer, record.Name, blob) == nil {
 			return nil
@@ -72,17 +74,29 @@ func (v *verifier) repairBlob(ctx context.Context, record images.Image, blob oci
 	if err != nil {
 		return fmt.Errorf("list images: %w", err)
 	}
+	names = slices.DeleteFunc(names, func(i images.Image) bool { return isDangling(i) || i.Labels[loadedLabel] != "" })
 	detail := ""
-	for _, pulled := range slices.DeleteFunc(names, func(i images.Image) bool { return isDangling(i) || isTag(i) || i.Labels[loadedLabel] != "" }) {
-		r, _ := image.Parse(pulled.Name) // the store has created the name
-		registry := s.registries.Open(ctx, s.cfg.CertsDir, r.Registry(), v.login)
-		err := refetch(ctx, s, registry, pulled.Name, blob)
+	for _, published := range withoutDuplicates(names) {
+		r, _ := image.Parse(published.Name) // the store has created the name
+		registry := s.registries.Open(ctx, s.cfg.CertsDir, r.Registry(), v.loginFor(r))
+		err := refetch(ctx, s, registry, digestName(published), blob)
 		if err == nil {
 			return nil
 		}
 		detail = fmt.Sprintf(" (%v)", registry.Refusal(err))
 	}
 	return fmt.Errorf("blob %s is damaged, and no other node or registry supplied a copy%s: load the image on that node, and verify it again", blob.Digest, detail)
+}
+
+// loginFor returns the caller's login only for a repository that the caller named. The node may have pulled the same
+// image from other registries too.
+func (v *verifier) loginFor(r image.Ref) credential.Login {
+	for _, name := range v.request.GetImages() {
+		if named, err := image.Parse(name); err == nil && named.Repository == r.Repository {
+			return v.login
+		}
+	}
+	return credential.Login{}
 }
 
 // refetch downloads a damaged blob of the named image.

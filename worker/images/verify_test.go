@@ -1,12 +1,19 @@
 package images_test
 
 import (
+	"bytes"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 
+	"github.com/containerd/containerd/v2/core/content"
+	"github.com/containerd/containerd/v2/pkg/namespaces"
+	"github.com/opencontainers/go-digest"
+	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
+
 	controlpb "github.com/muster/muster/proto/control/v1"
+	"github.com/muster/muster/worker/executor/containerd"
 	"github.com/muster/muster/worker/images"
 )
 
@@ -20,8 +27,9 @@ const (
 // fragileStore is a store whose files a test can damage.
 type fragileStore struct {
 	*images.Store
-	t    *testing.T
-	root string
+	t     *testing.T
+	root  string
+	blobs content.Store
 }
 
 func newFragileStore(t *testing.T, peer images.Fetcher) fragileStore {
@@ -29,6 +37,7 @@ func newFragileStore(t *testing.T, peer images.Fetcher) fragileStore {
 	f := fragileStore{t: t}
 	f.Store = store(t, func(c *images.Config) {
 		c.Fetcher = peer
+		f.blobs = c.Client.ContentStore()
 		f.root = filepath.Join(filepath.Dir(c.CertsDir), "state", "root")
 	})
 	return f
@@ -83,6 +92,44 @@ func TestVerifyRepairsFromRegistry(t *testing.T) {
 	}
 }
 
+func TestVerifyRepairsPushedImage(t *testing.T) {
+	s := newFragileStore(t, nil)
+	name := startRegistry(t, sample(t)) + "/team/pushed:1"
+	load(t, s.Store, name, sample(t))
+	must(images.Push(t.Context(), s.Store, &controlpb.PushImageRequest{Image: name, RegistryAuth: login("ann", "secret")}, quiet))
+	s.damage(blobFiles, truncate)
+	s.wantRepaired(name, 5, 0)
+}
+
+func TestVerifyRepairsBlobInBuildHistory(t *testing.T) {
+	img, s := sample(t), newFragileStore(t, nil)
+	name := startRegistry(t, img) + "/team/web:1"
+	must(s.Pull(t.Context(), name, login("ann", "secret"), quiet))
+	config := must(img.RawConfigFile())
+	blob := ocispec.Descriptor{Digest: digest.FromBytes(config), Size: int64(len(config))}
+	history := namespaces.WithNamespace(t.Context(), containerd.Namespace+"_history")
+	keep := content.WithLabels(map[string]string{"containerd.io/gc.root": "true"})
+	if err := content.WriteBlob(history, s.blobs, "config", bytes.NewReader(config), blob, keep); err != nil {
+		t.Fatal(err)
+	}
+	s.damage(blobFiles+blob.Digest.Encoded(), truncate)
+	s.wantRepaired(name, 1, 0)
+}
+
+func TestVerifySendsLoginOnlyToNamedRepository(t *testing.T) {
+	s := newFragileStore(t, nil)
+	pulled, renamed := startRegistry(t, sample(t))+"/team/web:1", "127.0.0.1:1/web:1"
+	must(s.Pull(t.Context(), pulled, login("ann", "secret"), quiet))
+	if err := images.Tag(t.Context(), s.Store, pulled, renamed); err != nil {
+		t.Fatal(err)
+	}
+	s.damage(blobFiles, truncate)
+	if r := s.verify(renamed); r.GetRepairedBlobs() > 0 {
+		t.Fatalf("the login for %s was sent to another registry: %v", renamed, r)
+	}
+	s.wantRepaired(pulled, 5, 0)
+}
+
 func TestVerifyRepairsLoadedImage(t *testing.T) {
 	img, peer := sample(t), newFragileStore(t, nil)
 	s := newFragileStore(t, peerFetcher(dial(t, peer.Store)))
@@ -103,6 +150,20 @@ func TestVerifyRepairsLoadedImage(t *testing.T) {
 	}
 	if found := must(images.FindBlobs(t.Context(), s.Store, []string{layer.String()})); len(found) > 0 {
 		t.Error("a remote load would omit the damaged blob")
+	}
+	load(t, s.Store, "web:1", img)
+	s.wantRepaired("web:1", 0, 0)
+}
+
+func TestLoadReplacesBlobsBelowDamagedManifest(t *testing.T) {
+	img, s := sample(t), newFragileStore(t, nil)
+	load(t, s.Store, "web:1", img)
+	layer := must(must(img.Layers())[0].Digest()).String()
+	cycle := content.Info{Digest: digest.Digest(layer), Labels: map[string]string{"containerd.io/gc.ref.content.blob": layer}}
+	must(s.blobs.Update(namespaces.WithNamespace(t.Context(), containerd.Namespace), cycle, "labels"))
+	s.damage(blobFiles, truncate)
+	if r := s.verify("web:1"); !strings.Contains(r.GetErr(), "load the image") {
+		t.Fatalf("verify without an intact copy: %v, want advice to load the image", r)
 	}
 	load(t, s.Store, "web:1", img)
 	s.wantRepaired("web:1", 0, 0)

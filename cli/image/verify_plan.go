@@ -30,9 +30,15 @@ func (q verifyQuery) plan(nodes []*clusterpb.Node) (jobs []*verifyJob) {
 		return !slices.ContainsFunc(n.GetImages(), func(i *clusterpb.NodeImage) bool { return q.image == "" || slices.Contains(names, i.GetDigest()) })
 	})
 	for _, n := range nodes {
-		if n.GetId() == q.nodeID || q.nodeID == "" && (!lifecycle.Down(n) || slices.Contains(holders, n)) {
-			jobs = append(jobs, &verifyJob{node: n, request: &controlpb.VerifyImagesRequest{Images: names, Peers: peersOf(n, holders), RegistryAuth: q.auth}})
+		expected := n.GetId() == q.nodeID || q.nodeID == "" && slices.Contains(holders, n)
+		if !expected && (q.nodeID != "" || lifecycle.Down(n)) {
+			continue
 		}
+		request := &controlpb.VerifyImagesRequest{Images: names, Peers: peersOf(n, holders)}
+		if expected { // other nodes have no need for the user's login
+			request.RegistryAuth = q.auth
+		}
+		jobs = append(jobs, &verifyJob{node: n, request: request})
 	}
 	slices.SortFunc(jobs, func(a, b *verifyJob) int {
 		return strings.Compare(a.node.GetDescription().GetHostname(), b.node.GetDescription().GetHostname())

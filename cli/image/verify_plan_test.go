@@ -34,3 +34,18 @@ func TestVerifyPlan(t *testing.T) {
 		}
 	}
 }
+
+func TestVerifySendsLoginOnlyToNodesWithTheImage(t *testing.T) {
+	nodes := []*clusterpb.Node{
+		{Id: "holder", Images: []*clusterpb.NodeImage{{Name: "docker.io/library/app:latest", Digest: "sha256:11"}}}, {Id: "other"},
+	}
+	for selected, want := range map[string]string{"": "holder=login other=", "other": "other=login"} {
+		var got []string
+		for _, j := range (verifyQuery{image: "app", nodeID: selected, auth: "login"}).plan(nodes) {
+			got = append(got, j.node.GetId()+"="+j.request.GetRegistryAuth())
+		}
+		if strings.Join(got, " ") != want {
+			t.Errorf("--node %q: %v, want %s", selected, got, want)
+		}
+	}
+}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/muster/muster/ingress"
 	"github.com/muster/muster/internal/sharded"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
 	"github.com/muster/muster/proto/port"
 	"github.com/muster/muster/worker/task"
@@ -107,4 +108,13 @@ func followProxy(ctx context.Context, p Proxy, changed func()) error {
 		}
 	}
 	return nil
+}
+
+// awaitedPorts returns the TCP ports on which a task receives traffic from routes and from the VIPs of balancers.
+func awaitedPorts(h *desiredState, t *clusterpb.Task) []uint16 {
+	ports := balancedPortsOn(h, t.GetNodeId())[t.GetId()].virtual
+	for _, l := range h.routed[t.GetId()] {
+		ports = append(ports, l.Port)
+	}
+	return ports
 }

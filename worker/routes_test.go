@@ -47,6 +47,9 @@ func TestRoutedPorts(t *testing.T) {
 			if got := h.routed[id]; len(got) != 1 || got[0].Port != want {
 				t.Errorf("step %d: task %s has the ports %v, want %d", i, id, got, want)
 			}
+			if got := awaitedPorts(h, h.tasks[id].GetTask()); !slices.Contains(got, want) {
+				t.Errorf("step %d: task %s is ready once it listens on one of %v, want %d", i, id, got, want)
+			}
 		}
 	}
 	if got := notServing(h, map[string]task.Snapshot{"pod": {}, "unrouted": {}}); h.hosts.Len() != 0 || !slices.Equal(got, []string{"pod"}) {

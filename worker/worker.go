@@ -95,13 +95,11 @@ func (w *Worker) newTasks(saved *state.Saved) *tasks {
 		cfg: task.Config{
 			Executor: w.cfg.Executor, Freezer: w.cfg.Freezer, Mesh: w.mesh, Log: w.cfg.Log,
 			Save: w.cfg.State.SaveStatus, Report: w.reports.Put,
-			Admit:  w.writers.admit,
-			Nodes:  func() int { return len(w.currentDesired().peers) + 1 },
-			NodeIP: func() string { return w.dataAddr },
-			Routed: func(taskID string) bool { return len(w.currentDesired().routed[taskID]) > 0 },
-			Targets: func(t *clusterpb.Task) []uint16 {
-				return balancedPortsOn(w.currentDesired(), t.GetNodeId())[t.GetId()].virtual
-			},
+			Admit:   w.writers.admit,
+			Nodes:   func() int { return len(w.currentDesired().peers) + 1 },
+			NodeIP:  func() string { return w.dataAddr },
+			Routed:  func(taskID string) bool { return len(w.currentDesired().routed[taskID]) > 0 },
+			Targets: func(t *clusterpb.Task) []uint16 { return awaitedPorts(w.currentDesired(), t) },
 			Changed: func() {
 				w.mesh.due.Notify()
 				w.writers.notify()

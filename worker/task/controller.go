@@ -47,7 +47,7 @@ type Config struct {
 	Changed func()
 	// HostPorts chooses the node's ports for the task's ports in host mode.
 	HostPorts func(t *clusterpb.Task) ([]*clusterpb.Port, error)
-	// Targets returns the task's TCP ports that receive traffic from the VIPs of balancers. It may be nil.
+	// Targets returns the task's TCP ports that receive traffic from routes or the VIPs of balancers. It may be nil.
 	Targets func(t *clusterpb.Task) []uint16
 	// Admit blocks until the task may start its first container, or ctx is done. If the delay is noticeable, Admit
 	// passes the reason to the "waiting" callback. If Admit is nil, every task is admitted.

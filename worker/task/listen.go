@@ -26,9 +26,9 @@ const (
 )
 
 // awaitListeners waits until the task listens, because earlier connections would be refused. The task must listen on
-// all its published TCP ports. A task without such ports must listen on one of the target ports of its balancers. A
-// task that is reached only by name must listen on one of its image's exposed ports. The wait is limited. The result is
-// a status message if the wait for published or target ports timed out, and "" otherwise.
+// all its published TCP ports. A task without such ports must listen on one of the target ports of its routes and
+// balancers. A task that is reached only by name must listen on one of its image's exposed ports. The wait is limited.
+// The result is a status message if the wait for published or target ports timed out, and "" otherwise.
 func awaitListeners(ctx context.Context, cfg Config, t *clusterpb.Task) string {
 	var ports []uint16
 	for _, p := range t.GetPorts() {

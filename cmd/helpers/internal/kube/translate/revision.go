@@ -26,6 +26,7 @@ import (
 const (
 	revisionAnnotation  = "deployment.kubernetes.io/revision"
 	defaultHistoryLimit = 10
+	rolloutHistoryLimit = 100
 )
 
 // templateHash identifies a pod template.
@@ -82,10 +83,10 @@ func revise[T kinds.Object](p *planner, w workload, name string, limit *int32, c
 		revision.SetOwnerReferences([]metav1.OwnerReference{*metav1.NewControllerRef(w.object, kinds.Of(w.object).GroupVersionKind)})
 	}
 	keep := int(valueOr(limit, defaultHistoryLimit))
-	// Keep the latest earlier revisions during a rollout. Their pods still run, and the specs of those pods are read
-	// from the revisions.
-	if rollout.TakesSlots(p.services[w.service()].GetUpdate().GetState()) {
-		keep = max(keep, 2)
+	// As in Kubernetes, the limit does not apply until a rollout completes. After several failed updates, the pods that
+	// still serve belong to one of the oldest revisions.
+	if !rollout.IsOver(p.services[w.service()].GetUpdate().GetState()) {
+		keep = max(keep, rolloutHistoryLimit)
 	} else if !unchanged {
 		keep = max(keep, 1)
 	}

@@ -80,6 +80,25 @@ func TestRevisionsFollowTheTemplate(t *testing.T) {
 	equal(t, "a Deployment that is created paused", fmt.Sprint(newCluster(t).put(workload("Deployment", "paused: true", nginx(""))).GetPaused()), "[shop_web]")
 }
 
+func TestFailedUpdatesKeepTheWorkingRevision(t *testing.T) {
+	c := newCluster(t)
+	deploy := func(version int) {
+		c.put(workload("Deployment", "revisionHistoryLimit: 1", nginx(fmt.Sprintf("args: [v%d]", version))))
+	}
+	deploy(0)
+	working := c.names(kinds.ReplicaSets)[0]
+	for version := 1; version <= 12; version++ {
+		deploy(version)
+		c.Services("shop")[0].Update = &clusterpb.UpdateStatus{State: clusterpb.UpdateStatus_STATE_UPDATING}
+	}
+	if c.stored(kinds.ReplicaSets, working) == nil {
+		t.Error("the revision whose pods still run was deleted")
+	}
+	c.Services("shop")[0].Update.State = clusterpb.UpdateStatus_STATE_COMPLETED
+	deploy(13)
+	equal(t, "revisions after a complete rollout", len(c.names(kinds.ReplicaSets)), 2)
+}
+
 func TestStatefulSetKeepsItsClaims(t *testing.T) {
 	c := newCluster(t)
 	manifest := func(fields string) string {

@@ -83,6 +83,7 @@ func Root(commands ...*cobra.Command) *cobra.Command {
 	root.AddCommand(commands...)
 	acceptDays(root)
 	guardFileFlags(root)
+	guardPrune(root)
 	return root
 }
 

@@ -137,7 +137,7 @@ func (r *runtime) release(ctx context.Context, x *containerd.Executor, logs *log
 }
 
 func (r *runtime) disk() diskusage.Server {
-	return diskusage.Server{Images: r.images, Volumes: r.volumes, BuildCache: r.builder, StateDir: r.cfg.StateDir}
+	return diskusage.Server{Images: r.images, Volumes: r.volumes, BuildCache: r.builder, Standalone: r.engine, StateDir: r.cfg.StateDir}
 }
 
 // volumeStore creates the volume directory before any volume exists, because some global services bind-mount the

@@ -61,7 +61,7 @@ func complete(i *systempb.Item, containers []*containerspb.Container, volumes []
 			v := volumes[at]
 			i.Names, i.Labels, i.CreatedAt, i.Unused = []string{v.Name()}, v.Local.GetSpec().GetLabels(), v.Local.GetCreatedAt(), v.Unused()
 		}
-	default:
+	default: // a daemon of an earlier release does not describe its containers
 		if at := slices.IndexFunc(containers, func(c *containerspb.Container) bool { return c.GetStandalone().GetId() == i.GetId() }); at >= 0 {
 			c := containers[at].GetStandalone()
 			i.Names, i.CreatedAt = []string{c.GetName()}, c.GetCreatedAt()

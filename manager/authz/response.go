@@ -12,9 +12,11 @@ import (
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/event"
 	eventspb "github.com/muster/muster/proto/events/v1"
+	"github.com/muster/muster/proto/id"
 	kubepb "github.com/muster/muster/proto/kube/v1"
 	quorumpb "github.com/muster/muster/proto/quorum/v1"
 	statspb "github.com/muster/muster/proto/stats/v1"
+	systempb "github.com/muster/muster/proto/system/v1"
 )
 
 // Response filters a response: it removes the objects, names and addresses that the user may not read. It may also
@@ -22,6 +24,9 @@ import (
 func (s *Scope) Response(response any) error {
 	if err := s.filterObjects(response); err != nil {
 		return err
+	}
+	if r, ok := response.(*systempb.ListItemsResponse); ok && !access.AllowsAll(s.user, access.ManageContainer) {
+		anonymizeStandalone(r.GetItems())
 	}
 	// A CheckAccess response is not redacted: its reason quotes the name that the caller sent.
 	_, echoes := response.(*accesspb.CheckAccessResponse)
@@ -162,6 +167,15 @@ func (f filter) nodeView(v *controlpb.NodeView) {
 	if f.scoped() {
 		v.Node = proto.CloneOf(v.GetNode())
 		v.Node.Images, v.Node.Volumes, v.Node.Endpoints = nil, nil, nil
+	}
+}
+
+// anonymizeStandalone removes the details of standalone containers. The items remain, so that totals are correct.
+func anonymizeStandalone(items []*systempb.Item) {
+	for _, i := range items {
+		if kind := i.GetKind(); (kind == systempb.Kind_KIND_CONTAINER || kind == systempb.Kind_KIND_LOG) && id.IsStandalone(i.GetId()) {
+			i.Names, i.CreatedAt = nil, nil
+		}
 	}
 }
 

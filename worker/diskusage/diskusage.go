@@ -31,6 +31,10 @@ type Server struct {
 	Volumes *volumes.Store
 	// BuildCache is nil on a node without builders.
 	BuildCache standalonepb.BuildServiceServer
+	// Standalone is nil on a node that cannot run standalone containers.
+	Standalone interface {
+		List() []*standalonepb.Container
+	}
 	// StateDir holds the logs of tasks.
 	StateDir string
 }
@@ -94,6 +98,7 @@ func (s Server) measureContainers(ctx context.Context) (items []*systempb.Item, 
 	for container, size := range sizes {
 		items = append(items, &systempb.Item{Kind: systempb.Kind_KIND_CONTAINER, Id: container, SizeBytes: size})
 	}
+	s.describeStandalone(items)
 	return items, err
 }
 
@@ -126,7 +131,25 @@ func (s Server) measureLogs(ctx context.Context) (items []*systempb.Item, err er
 		}
 		items = append(items, &systempb.Item{Kind: systempb.Kind_KIND_LOG, Id: container, SizeBytes: size})
 	}
+	s.describeStandalone(items)
 	return items, nil
+}
+
+// describeStandalone completes the items of standalone containers, because the leader has no record of them.
+func (s Server) describeStandalone(items []*systempb.Item) {
+	if s.Standalone == nil {
+		return
+	}
+	byID := make(map[string]*standalonepb.Container)
+	for _, c := range s.Standalone.List() {
+		byID[c.GetId()] = c
+	}
+	for _, i := range items {
+		if c, ok := byID[i.GetId()]; ok {
+			i.Names, i.CreatedAt = []string{c.GetName()}, c.GetCreatedAt()
+			i.Active = c.GetState() != standalonepb.State_STATE_CREATED && c.GetState() != standalonepb.State_STATE_EXITED
+		}
+	}
 }
 
 // measureBuildCache omits the descriptions of the records, because they contain the commands of other users' builds.

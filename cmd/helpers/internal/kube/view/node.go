@@ -144,10 +144,10 @@ func nodeReady(n *clusterpb.Node) corev1.NodeCondition {
 	return c
 }
 
-// diskPressure has no transition time, because the state does not record when a warning began.
+// diskPressure has the times of the Ready condition, because the state does not record when a warning began.
 func diskPressure(n *clusterpb.Node) corev1.NodeCondition {
 	ready := nodeReady(n)
-	c := corev1.NodeCondition{Type: corev1.NodeDiskPressure, LastHeartbeatTime: ready.LastHeartbeatTime}
+	c := corev1.NodeCondition{Type: corev1.NodeDiskPressure, LastHeartbeatTime: ready.LastHeartbeatTime, LastTransitionTime: ready.LastTransitionTime}
 	switch report := diskspace.Pressure(n); {
 	case ready.Status == corev1.ConditionUnknown:
 		c.Status, c.Reason = ready.Status, ready.Reason

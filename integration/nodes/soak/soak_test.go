@@ -9,6 +9,7 @@ import (
 	"regexp"
 	"slices"
 	"strconv"
+	"strings"
 	"testing"
 	"time"
 
@@ -162,9 +163,10 @@ func (s *soak) checkNoLeftovers() {
 	if s.db.namespaced {
 		s.Nodes[0].MustMuster("stack", "rm", s.db.project)
 	}
-	for kind, name := range map[string]string{"network": "back", "volume": s.db.volume()} {
-		s.Eventually("the "+kind+" to be removable", recoveryTimeout, func() error {
-			if r := s.Nodes[0].Muster(kind, "rm", name); r.Exit != 0 {
+	// The pods' network exists only if the database has been a pod.
+	for _, command := range []string{"network rm back", "network rm --force kubernetes", "volume rm " + s.db.volume()} {
+		s.Eventually(command+" to succeed", recoveryTimeout, func() error {
+			if r := s.Nodes[0].Muster(strings.Fields(command)...); r.Exit != 0 {
 				return errors.New(r.Stderr)
 			}
 			return nil

@@ -8,6 +8,7 @@ import (
 	"os"
 	"time"
 
+	"github.com/muster/muster/internal/kubename"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/volume"
 )
@@ -20,9 +21,13 @@ const draftDir = ".new-"
 // options is rejected, because it would be unclear whether the old or the new options point to the intended data.
 func (s *Store) ensure(v directory, want *clusterpb.VolumeSpec) (*clusterpb.VolumeSpec, error) {
 	order := s.ordered(want.GetName())
+	finish := func(directory) error { return nil }
+	if kubename.Claim(want.GetLabels()) != "" { // the claim may use a volume that a user has defined
+		finish = directory.openToAllUsers
+	}
 	want = creationSpec(want, order)
 	if !exists(v.specFile()) {
-		if _, err := createVolume(s, v, want, order.GetPolicy(), false); err != nil {
+		if _, err := createVolume(s, v, want, order.GetPolicy(), finish); err != nil {
 			return nil, err
 		}
 	}
@@ -41,8 +46,9 @@ func creationSpec(want *clusterpb.VolumeSpec, order *clusterpb.Volume) *clusterp
 	return want
 }
 
-// createVolume creates an empty volume. It returns false and no error if a concurrent call created the volume first.
-func createVolume(s *Store, v directory, want *clusterpb.VolumeSpec, policy *clusterpb.VolumePolicy, standalone bool) (bool, error) {
+// createVolume creates an empty volume, and calls finish before the volume becomes visible. It returns false and no
+// error if a concurrent call created the volume first.
+func createVolume(s *Store, v directory, want *clusterpb.VolumeSpec, policy *clusterpb.VolumePolicy, finish func(directory) error) (bool, error) {
 	next, err := s.draft(want, policy)
 	if err != nil {
 		return false, err
@@ -51,10 +57,8 @@ func createVolume(s *Store, v directory, want *clusterpb.VolumeSpec, policy *clu
 	if err := prepareClaim(next, want); err != nil {
 		return false, err
 	}
-	if standalone {
-		if err := next.markStandalone(); err != nil {
-			return false, err
-		}
+	if err := finish(next); err != nil {
+		return false, err
 	}
 	if err := os.Chtimes(string(next), time.Time{}, volume.NeverWritten()); err != nil {
 		return false, err

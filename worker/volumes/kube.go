@@ -24,7 +24,12 @@ func prepareClaim(v directory, want *clusterpb.VolumeSpec) error {
 		}
 		return nil
 	}
-	// Manifests expect that any user can write to a new claim, as in k3s. The host's users cannot enter the parent.
+	return v.openToAllUsers()
+}
+
+// openToAllUsers lets any user of a container write to a volume. Manifests expect this of a new claim, as in k3s. The
+// host's users cannot enter the parent directory.
+func (v directory) openToAllUsers() error {
 	return cmp.Or(os.Chmod(v.data(), 0o777), syncPath(v.data()))
 }
 

@@ -16,7 +16,9 @@ func claimSpec(options map[string]string) *clusterpb.VolumeSpec {
 
 func TestOnlyClaimsAreWritableByAnyUser(t *testing.T) {
 	s := New(t.TempDir())
-	for spec, want := range map[*clusterpb.VolumeSpec]bool{claimSpec(nil): true, {Name: "plain"}: false} {
+	defined := &clusterpb.VolumeSpec{Name: "defined", Labels: claimSpec(nil).GetLabels()}
+	s.orders = map[string]*clusterpb.Volume{"defined": {Spec: &clusterpb.VolumeSpec{Name: "defined"}}}
+	for spec, want := range map[*clusterpb.VolumeSpec]bool{claimSpec(nil): true, defined: true, {Name: "plain"}: false} {
 		v := s.named(spec.GetName())
 		if _, err := s.ensure(v, spec); err != nil {
 			t.Fatal(err)

@@ -50,7 +50,7 @@ func (l Local) Ensure(ctx context.Context, want *clusterpb.VolumeSpec) (created 
 	if order != nil && len(want.GetOptions()) == 0 {
 		want = order.GetSpec()
 	}
-	if created, err = createVolume(s, s.named(name), want, order.GetPolicy(), true); !created {
+	if created, err = createVolume(s, s.named(name), want, order.GetPolicy(), directory.markStandalone); !created {
 		return false, err
 	}
 	s.changed.Notify()

@@ -19,6 +19,7 @@ import (
 	containerspb "github.com/muster/muster/proto/containers/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	nodepb "github.com/muster/muster/proto/node/v1"
+	standalonepb "github.com/muster/muster/proto/standalone/v1"
 )
 
 // installHelpers puts shell scripts in place of the helper programs.
@@ -194,10 +195,19 @@ func TestFailedLookupDoesNotSelectTheContainer(t *testing.T) {
 	}
 }
 
+type imageHolds struct {
+	standalonepb.UnimplementedImageHoldServiceServer
+}
+
+func (imageHolds) HoldImages(_ *standalonepb.HoldImagesRequest, stream grpc.ServerStreamingServer[standalonepb.HoldImagesResponse]) error {
+	return stream.Send(&standalonepb.HoldImagesResponse{})
+}
+
 func TestDeployStopsWhenTheBuildFails(t *testing.T) {
 	installHelpers(t, echoArgs+"; cat; exit 3")
 	const file = "services: {web: {build: .}}\n"
-	r := clitest.Nobody().RunWith(t, file, "stack", "deploy", "--build", "-c", "-", "--profile", "a", "Shop")
+	daemon := clitest.Serve(t, func(r grpc.ServiceRegistrar) { standalonepb.RegisterImageHoldServiceServer(r, imageHolds{}) })
+	r := daemon.RunWith(t, file, "stack", "deploy", "--build", "-c", "-", "--profile", "a", "Shop")
 	want := "muster-compose compose --project-name shop --file - --profile a build\n" + file + "muster: the build failed; the stack was not changed\n"
 	if r != (clitest.Result{Err: want, Status: 1}) {
 		t.Errorf("%+v, want status 1 and %q", r, want)

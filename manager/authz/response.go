@@ -59,8 +59,7 @@ func (s *Scope) filterObjects(response any) error {
 			return isCommon(v.GetNetwork()) || f.canRead(networkObject(v.GetNetwork()))
 		})
 	case *controlpb.GetNetworkResponse:
-		keep(&r.Users, func(u *controlpb.NetworkUser) bool { return f.canReadService(u.GetServiceId()) })
-		keep(&r.Containers, func(*controlpb.NetworkTask) bool { return !f.scoped() })
+		filterNetworkUsers(f, r)
 	case *controlpb.CreateNetworkResponse:
 		return s.check(access.ReadNetwork, networkObject(r.GetNetwork()))
 	case *controlpb.ListFilesResponse:
@@ -92,6 +91,11 @@ func (s *Scope) filterObjects(response any) error {
 		}
 	}
 	return nil
+}
+
+func filterNetworkUsers(f filter, r *controlpb.GetNetworkResponse) {
+	keep(&r.Users, func(u *controlpb.NetworkUser) bool { return f.canReadService(u.GetServiceId()) })
+	keep(&r.Containers, func(*controlpb.NetworkTask) bool { return !f.scoped() })
 }
 
 // SeesEvent reports whether a user may see an event, based on the object's name and labels at the

@@ -174,7 +174,8 @@ func TestAuditInStateFormatOne(t *testing.T) {
 		c.StopGracefully(m1)
 		cluster.FoundedWithFormat(m1, format.First)
 		c.Restart(m1)
-		runOnM1(ctx, c, "network create before")
+		// The read waits for the election. A write that finds no leader would be audited as a failure.
+		runOnM1(ctx, c, "network ls", "network create before")
 		if got := format.Of(c.State().Cluster()); got != format.First {
 			c.T().Fatalf("cluster format = %d, want the first format", got)
 		}

@@ -122,6 +122,7 @@ var optional = map[string]string{
 	"AuthorizeRequest.stack":          "all namespaces",
 	"AuthorizeRequest.resource":       "none in the audit record",
 	"AuthorizeRequest.name":           "a list",
+	"WriteDocumentsRequest.revisions": "no service has revisions",
 	"WriteDocumentsRequest.stack":     "documents without a namespace",
 	"WriteDocumentsRequest.put":       "none",
 	"WriteDocumentsRequest.delete":    "none",

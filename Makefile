@@ -61,23 +61,23 @@ HELPER_LDFLAGS = -s -w -X $(COMPOSE)/internal.Version=$(shell awk '$$1 == "$(COM
 helpers: ## Build only the helper programs for containers, builds and Compose.
 	go build -C cmd/helpers -ldflags '$(HELPER_LDFLAGS)' -o $(abspath $(BIN))/ $(HELPERS:$(BIN)/%=./%)
 
-RUNTIME_MODULE := tools/runtime/go.mod tools/runtime/go.sum
+RUNTIME_MODULE := cmd/runtime/go.mod cmd/runtime/go.sum
 # A tag that changes the standard library, such as netgo, would compile the libraries that muster also uses again.
 CONTAINERD_TAGS := no_rdt urfave_cli_no_docs static_build
 
-$(BIN)/containerd: $(RUNTIME_MODULE) tools/runtime/containerd/main.go
-	cd tools/runtime && go build -tags '$(CONTAINERD_TAGS)' -ldflags '-s -w' -o $(CURDIR)/$@ ./containerd
+$(BIN)/containerd: $(RUNTIME_MODULE) cmd/runtime/containerd/main.go
+	cd cmd/runtime && go build -tags '$(CONTAINERD_TAGS)' -ldflags '-s -w' -o $(CURDIR)/$@ ./containerd
 	@touch $@
 
-$(BIN)/containerd-shim-runc-v2: $(RUNTIME_MODULE) tools/runtime/containerd-shim-runc-v2/main.go
-	cd tools/runtime && go build -tags '$(CONTAINERD_TAGS) no_grpc' -ldflags '-s -w' -o $(CURDIR)/$@ ./containerd-shim-runc-v2
+$(BIN)/containerd-shim-runc-v2: $(RUNTIME_MODULE) cmd/runtime/containerd-shim-runc-v2/main.go
+	cd cmd/runtime && go build -tags '$(CONTAINERD_TAGS) no_grpc' -ldflags '-s -w' -o $(CURDIR)/$@ ./containerd-shim-runc-v2
 	@touch $@
 
 # Static, so that it starts quickly and runs where libseccomp is not installed. Its build id would depend on
 # where the C libraries are.
-$(BIN)/runc: $(RUNTIME_MODULE) tools/runtime/runc/linear_seccomp.c | setup
+$(BIN)/runc: $(RUNTIME_MODULE) cmd/runtime/runc/linear_seccomp.c | setup
 	rm -f $@
-	cd tools/runtime && CGO_ENABLED=1 go build -tags 'seccomp runc_nocriu urfave_cli_no_docs osusergo netgo' \
+	cd cmd/runtime && CGO_ENABLED=1 go build -tags 'seccomp runc_nocriu urfave_cli_no_docs osusergo netgo' \
 		-ldflags '-s -w -buildid= -linkmode external -extldflags "-static -Wl,--wrap=seccomp_attr_set runc/linear_seccomp.c"' \
 		-o $(CURDIR)/$@ github.com/opencontainers/runc
 	@touch $@

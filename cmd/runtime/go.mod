@@ -1,6 +1,6 @@
 // The container runtime that muster manages. It is a separate module, so that its requirements do not raise muster's.
 // Keep the shared libraries at the versions of the main module if possible, so that they are compiled only once.
-module github.com/muster/muster/tools/runtime
+module github.com/muster/muster/cmd/runtime
 
 // The minimum that the modules below require. Builds and tests use the toolchain.
 go 1.26.6

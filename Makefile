@@ -21,9 +21,9 @@ UNITDIR ?= /etc/systemd/system
 BIN := bin
 TOOLS := bin/tools
 RUNTIME := $(BIN)/containerd $(BIN)/containerd-shim-runc-v2 $(BIN)/runc $(BIN)/muster-init
-# The programs of the module cmd/helpers. The client runs CLIENT_HELPERS, and the daemon runs the others.
-HELPERS := $(patsubst cmd/helpers/%,$(BIN)/%,$(wildcard cmd/helpers/muster-*))
-CLIENT_HELPERS := ./muster-container ./muster-compose ./muster-kube
+# The helper programs. The client runs CLIENT_HELPERS and muster-kube, and the daemon runs the others.
+HELPERS := $(patsubst cmd/helpers/%,$(BIN)/%,$(wildcard cmd/helpers/muster-*)) $(BIN)/muster-kube
+CLIENT_HELPERS := ./muster-container ./muster-compose
 # The tools that tools/release/pack runs.
 PACKERS := $(TOOLS)/manual $(TOOLS)/sbom
 # A module of its own, so that muster does not depend on testcontainers-go.
@@ -59,7 +59,8 @@ HELPER_LDFLAGS = -s -w -X $(COMPOSE)/internal.Version=$(shell awk '$$1 == "$(COM
 
 .PHONY: helpers
 helpers: ## Build only the helper programs for containers, builds and Compose.
-	go build -C cmd/helpers -ldflags '$(HELPER_LDFLAGS)' -o $(abspath $(BIN))/ $(HELPERS:$(BIN)/%=./%)
+	go build -C cmd/helpers -ldflags '$(HELPER_LDFLAGS)' -o $(abspath $(BIN))/ ./muster-...
+	go build -C gateway/kube -ldflags '-s -w' -o $(abspath $(BIN))/ ./muster-kube
 
 RUNTIME_MODULE := cmd/runtime/go.mod cmd/runtime/go.sum
 # A tag that changes the standard library, such as netgo, would compile the libraries that muster also uses again.
@@ -150,6 +151,7 @@ forward: $(TOOLS)/forward ## Generate the forwarders for the moves in tools/forw
 fmt: $(TOOLS)/golangci-lint ## Format the Go code.
 	$(TOOLS)/golangci-lint fmt ./...
 	cd cmd/helpers && $(CURDIR)/$(TOOLS)/golangci-lint fmt ./...
+	cd gateway/kube && $(CURDIR)/$(TOOLS)/golangci-lint fmt ./...
 	cd $(TESTCONTAINERS) && $(CURDIR)/$(TOOLS)/golangci-lint fmt ./...
 
 # go vet is one of the linters; the test targets do not run it again. Examples that need a cluster have no caller.
@@ -157,6 +159,7 @@ fmt: $(TOOLS)/golangci-lint ## Format the Go code.
 lint: $(TOOLS)/golangci-lint $(TOOLS)/deadcode ## Check the Go code: vet, linters, format, dead code.
 	$(TOOLS)/golangci-lint run --allow-parallel-runners ./...
 	cd cmd/helpers && $(CURDIR)/$(TOOLS)/golangci-lint run --allow-parallel-runners ./...
+	cd gateway/kube && $(CURDIR)/$(TOOLS)/golangci-lint run --allow-parallel-runners ./...
 	cd $(TESTCONTAINERS) && $(CURDIR)/$(TOOLS)/golangci-lint run --allow-parallel-runners ./...
 	@dead=$$($(TOOLS)/deadcode -test ./... | { grep -v 'func: Example' || true; }); [ -z "$$dead" ] || { echo "$$dead"; echo "lint: nothing uses these" >&2; exit 1; }
 
@@ -205,6 +208,7 @@ GO_TEST := go test -vet=off -ldflags '-s -w' -toolexec 'env GOGC=off GOMEMLIMIT=
 unit: ## Run the unit tests that need only Go: no root, no system packages, no container runtime.
 	$(GO_TEST) -short -p $$(($$(nproc) + 1)) -timeout 30m $(UNIT_FLAGS) -skip '^$(BULK)$$' $$(go list ./... | grep -v '$(REAL)' | sort -r)
 	cd cmd/helpers && $(GO_TEST) -short $(UNIT_FLAGS) ./...
+	cd gateway/kube && $(GO_TEST) -short $(UNIT_FLAGS) ./...
 
 # Tests that start their own binary again also need qemu-aarch64 to be registered with binfmt_misc.
 .PHONY: unit-arm64
@@ -376,6 +380,8 @@ $(CLIENTS:%=client-%): client-%:
 		go build -ldflags '-s -w -X main.version=$(VERSION)' -o bin/$*/ ./cmd/muster
 	GOOS=$(word 1,$(subst -, ,$*)) GOARCH=$(word 2,$(subst -, ,$*)) \
 		go build -C cmd/helpers -ldflags '$(HELPER_LDFLAGS)' -o $(CURDIR)/bin/$*/ $(CLIENT_HELPERS)
+	GOOS=$(word 1,$(subst -, ,$*)) GOARCH=$(word 2,$(subst -, ,$*)) \
+		go build -C gateway/kube -ldflags '-s -w' -o $(CURDIR)/bin/$*/ ./muster-kube
 
 .PHONY: $(ARCHES:%=programs-%)
 $(ARCHES:%=programs-%): programs-%:

@@ -31,7 +31,7 @@ var ownedIdentifiers = []struct {
 		"dispatcher":       "records the observed state of nodes",
 		"dispatcher/lease": "tracks the nodes that have a lease without a session",
 
-		"cmd/helpers/internal/kube/view": "maps each state to a node condition",
+		"gateway/kube/internal/view": "maps each state to a node condition",
 	}},
 	{"cmp.Or(n.GetDescription().GetHostname(), ", "proto/lifecycle", map[string]string{
 		"manager/api/network": "falls back to the short id",
@@ -47,10 +47,10 @@ var ownedIdentifiers = []struct {
 		"convert/edit":    "builds restart policies",
 		"convert/compose": "builds restart policies",
 
-		"gateway/docker/internal/runspec":     "builds the restart policies of standalone containers",
-		"daemon/internal/standalone":          "applies the restart policies of standalone containers",
-		"cmd/helpers/internal/kube/translate": "builds restart policies",
-		"worker/task":                         "lets a sidecar complete in a pod that is not restarted on success",
+		"gateway/docker/internal/runspec": "builds the restart policies of standalone containers",
+		"daemon/internal/standalone":      "applies the restart policies of standalone containers",
+		"gateway/kube/internal/translate": "builds restart policies",
+		"worker/task":                     "lets a sidecar complete in a pod that is not restarted on success",
 	}},
 	{".GetStopGracePeriod()", "proto/spec", map[string]string{"convert/compose": "exports it only if it is set"}},
 	{".GetDrainTimeout()", "proto/spec", map[string]string{
@@ -62,13 +62,13 @@ var ownedIdentifiers = []struct {
 		"convert/flags": "builds ports",
 		"convert/edit":  "removes ports by a flag that may omit the protocol",
 
-		"cmd/helpers/internal/kube/translate/network": "builds ports",
+		"gateway/kube/internal/translate/network": "builds ports",
 	}},
 	{"Port_MODE_", "proto/port", map[string]string{
 		"proto/spec":    "rejects a port without one",
 		"convert/flags": "builds ports",
 
-		"cmd/helpers/internal/kube/translate/podspec": "builds ports",
+		"gateway/kube/internal/translate/podspec": "builds ports",
 	}},
 }
 

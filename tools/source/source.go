@@ -71,7 +71,7 @@ func (p Package) ForTests() bool {
 }
 
 // Load reads the packages of the module at root, sorted by directory. Like the go command, it skips testdata and nested
-// modules. The nested module cmd/helpers is an exception, because it is part of the product.
+// modules. The nested modules cmd/helpers and gateway/kube are exceptions, because they are part of the product.
 func Load(root string) ([]Package, error) {
 	byDir := make(map[string]*Package)
 	err := filepath.WalkDir(root, func(name string, entry fs.DirEntry, err error) error {
@@ -107,7 +107,8 @@ func skipped(dir string) bool {
 		return true
 	}
 	_, err := os.Stat(filepath.Join(dir, "go.mod"))
-	return err == nil && !strings.HasSuffix("/"+filepath.ToSlash(dir), "/cmd/helpers")
+	dir = "/" + filepath.ToSlash(dir)
+	return err == nil && !strings.HasSuffix(dir, "/cmd/helpers") && !strings.HasSuffix(dir, "/gateway/kube")
 }
 
 // add parses the file at name and puts it into its package.

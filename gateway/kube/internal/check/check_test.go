@@ -1,0 +1,99 @@
+package check_test
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/muster/muster/gateway/kube/internal/check"
+)
+
+const (
+	config     = "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: a}\n"
+	configJSON = `{"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "a"}}`
+)
+
+func TestDocuments(t *testing.T) {
+	for name, tt := range map[string]struct{ input, want string }{
+		"empty documents":  {"---\n# comment\n--- # next\n" + config + "---\n\n---\n" + config + "...\n", "4 ConfigMap/a; 10 ConfigMap/a"},
+		"JSON values":      {configJSON + "\n\n" + configJSON, "1 ConfigMap/a; 3 ConfigMap/a"},
+		"JSON in YAML":     {configJSON + "\n---\n" + config, "1 ConfigMap/a; 3 ConfigMap/a"},
+		"List":             {"apiVersion: v1\nkind: List\nitems: [" + configJSON + ", 5]", "1 ConfigMap/a; 1  not a Kubernetes object"},
+		"syntax error":     {"a: [\n---\n" + config, "1  yaml: line 1; 3 ConfigMap/a"},
+		"unknown field":    {config + "date: {}", `1 ConfigMap/a unknown field "date"`},
+		"text after ---":   {config + "--- kind: Pod\n", `1 ConfigMap/a; 4  only a comment`},
+		"custom resource":  {"apiVersion: example.com/v1\nkind: Thing\nmetadata: {name: a}", "1 Thing/a custom resource"},
+		"read-only kind":   {"apiVersion: apps/v1\nkind: ReplicaSet\nmetadata: {name: a}", "1 ReplicaSet/a read-only"},
+		"invalid":          {strings.Replace(config, "name: a", "name: A", 1), "1 ConfigMap/A metadata.name: Invalid value"},
+		"invalid encoding": {config + "# \xff\n", "4  UTF-8"},
+		"too large":        {`{"kind": "` + strings.Repeat("a", 3<<20) + `"}`, "1  larger than 3 MiB"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			findings, want := check.New().Apply([]byte(tt.input), "default"), strings.Split(tt.want, "; ")
+			if len(findings) != len(want) {
+				t.Fatalf("got %.500v, want %s", fmt.Sprint(findings), tt.want)
+			}
+			for i, f := range findings {
+				rest, ok := strings.CutPrefix(want[i], fmt.Sprint(f.Line, " ", f.Object))
+				if rest = strings.TrimSpace(rest); !ok || (rest == "") != (len(f.Errors) == 0) || !strings.Contains(fmt.Sprint(f.Errors), rest) {
+					t.Errorf("got %.500v, want %s", fmt.Sprint(f), want[i])
+				}
+			}
+		})
+	}
+}
+
+func TestDuplicateKeyIsAWarning(t *testing.T) {
+	f := check.New().Apply([]byte(config+"data: {a: b, a: c}"), "default")[0]
+	if len(f.Errors) > 0 || !strings.Contains(fmt.Sprint(f.Warnings), `key "a" already set`) {
+		t.Errorf("got %v", f)
+	}
+}
+
+// FuzzApply checks that no manifest crashes validation or translation, and that an accepted file can be applied again.
+func FuzzApply(f *testing.F) {
+	f.Add(config + "data: {k: v}\n---" + `
+apiVersion: apps/v1
+kind: StatefulSet
+metadata: {name: db}
+spec:
+  replicas: 2
+  selector: {matchLabels: {a: b}}
+  volumeClaimTemplates: [{metadata: {name: d}, spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 1}}}}]
+  template:
+    metadata: {labels: {a: b}}
+    spec:
+      volumes: [{name: c, configMap: {name: a}}]
+      containers:
+      - {name: c, image: i, resources: {limits: {cpu: 1}}, volumeMounts: [{name: c, mountPath: /c, subPath: k}, {name: d, mountPath: /d, subPathExpr: $(P)}],
+         env: [{name: P, valueFrom: {fieldRef: {fieldPath: metadata.name}}}], readinessProbe: {httpGet: {port: 80}}}
+---
+apiVersion: autoscaling/v1
+kind: HorizontalPodAutoscaler
+metadata: {name: db}
+spec: {maxReplicas: 3, scaleTargetRef: {apiVersion: apps/v1, kind: StatefulSet, name: db}}
+---
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata: {name: db}
+spec: {podSelector: {}, ingress: [{from: [{ipBlock: {cidr: 10.0.0.0/8, except: [10.1.0.0/16]}}], ports: [{port: 80}]}]}`)
+	f.Add(`{"kind": "List", "items": [` + configJSON + `]}`)
+	f.Add(`
+apiVersion: networking.k8s.io/v1
+kind: Ingress
+metadata: {name: a}
+spec: {tls: [{}], rules: [{host: a.b, http: {paths: [{path: /, pathType: Prefix, backend: {service: {name: s, port: {number: 80}}}}]}}]}
+---
+apiVersion: v1
+kind: Service
+metadata: {name: s}
+spec: {type: LoadBalancer, selector: {a: b}, ports: [{port: 80}]}`)
+	f.Fuzz(func(t *testing.T, manifests string) {
+		cluster := check.New()
+		if findings := cluster.Apply([]byte(manifests), "default"); len(findings) == 1 && len(findings[0].Errors) == 0 && !strings.Contains(manifests, "generateName") {
+			if again := cluster.Apply([]byte(manifests), "default"); len(again[0].Errors) > 0 {
+				t.Errorf("the second apply fails: %v", again[0].Errors)
+			}
+		}
+	})
+}

@@ -1,0 +1,126 @@
+package server
+
+import (
+	"context"
+	"net/http"
+	"slices"
+	"time"
+
+	batchv1 "k8s.io/api/batch/v1"
+	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/muster/muster/gateway/kube/internal/cache"
+	"github.com/muster/muster/gateway/kube/internal/kinds"
+	"github.com/muster/muster/gateway/kube/internal/translate"
+	"github.com/muster/muster/gateway/kube/internal/view"
+)
+
+// janitorInterval is the time between searches for due writes.
+const janitorInterval = 2 * time.Second
+
+// janitor makes the writes that no request triggers.
+type janitor struct{ *Server }
+
+// run performs the writes that no user requests, as root. It runs on every manager that serves the API. That is safe,
+// because a write fails if the state has changed since the write was planned.
+func (s janitor) run(ctx context.Context) {
+	ticks := time.Tick(janitorInterval)
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-s.wakeJanitor:
+			s.commitDue(ctx)
+			continue
+		case <-ticks:
+		}
+		s.deleteUnused(ctx)
+		for _, job := range s.expiredJobs() {
+			key := view.Key{Resource: kinds.Jobs, Namespace: job.Namespace, Name: job.Name}
+			options := &metav1.DeleteOptions{Preconditions: &metav1.Preconditions{UID: &job.UID, ResourceVersion: &job.ResourceVersion}}
+			s.report(ctx, "delete an expired job", key, s.newDeletion(key, options, func(...string) {}).execute(ctx))
+		}
+		for _, key := range s.setsWithoutClaims() {
+			s.report(ctx, "create the claims of a StatefulSet", key, s.createClaims(ctx, key))
+		}
+		s.commitDue(ctx)
+	}
+}
+
+func (s janitor) report(ctx context.Context, action string, key view.Key, err error) {
+	if err != nil && !apierrors.IsNotFound(err) && statusOf(err).Code != http.StatusConflict && !isUnavailable(err) && ctx.Err() == nil {
+		s.log.Warn("a background write failed", "action", action, "namespace", key.Namespace, "name", key.Name, "error", err)
+	}
+}
+
+func keyOf(obj kinds.Object) view.Key {
+	return view.Key{Resource: kinds.Of(obj).Plural, Namespace: obj.GetNamespace(), Name: obj.GetName()}
+}
+
+// commitDue commits the writes of [translate.Due]. It tries each object once, so that a failure delays no other object.
+func (s janitor) commitDue(ctx context.Context) {
+	tried := make(map[view.Key]bool)
+	for {
+		t := &transaction{server: s.Server, warn: func(...string) {}}
+		var due []translate.Write
+		s.cache.Read(func(state cache.Snapshot) { t.index, due = state.Index, translate.Due(state.State) })
+		i := slices.IndexFunc(due, func(w translate.Write) bool { return !tried[keyOf(w.Object)] })
+		if i < 0 {
+			return
+		}
+		t.key = keyOf(due[i].Object)
+		tried[t.key] = true
+		_, err := t.commit(ctx, due[i])
+		s.report(ctx, "update "+t.key.Resource, t.key, err)
+	}
+}
+
+func (s janitor) setsWithoutClaims() (keys []view.Key) {
+	s.cache.Read(func(state cache.Snapshot) { keys = state.SetsWithoutClaims() })
+	return keys
+}
+
+// createClaims writes a StatefulSet again without changing it. Translating that write creates the missing claims.
+func (s janitor) createClaims(ctx context.Context, key view.Key) error {
+	resource, _ := kinds.ByPlural(key.Resource)
+	t := &transaction{server: s.Server, resource: apiResource{Resource: resource}, key: key, warn: func(...string) {}}
+	return t.run(ctx, func() error {
+		if t.live == nil || !slices.Contains(s.setsWithoutClaims(), key) {
+			return nil
+		}
+		_, err := t.commit(ctx, translate.Write{Object: t.document(t.live)})
+		return err
+	})
+}
+
+func (s janitor) expiredJobs() (expired []*batchv1.Job) {
+	resource, _ := kinds.ByPlural(kinds.Jobs)
+	query, _ := cache.NewQuery(resource, "", nil, nil) // only a selector can be invalid
+	entries, _, _ := s.cache.List(query, 0)            // the latest version is always available
+	for _, entry := range entries {
+		key := view.Key{Resource: kinds.Jobs}
+		key.Namespace, key.Name = entry.Name()
+		var stored kinds.Object
+		s.cache.Read(func(state cache.Snapshot) { stored, _ = state.Stored(key) })
+		// Skip the runs of a CronJob. They are not stored as Job objects, and the cluster expires them itself.
+		if job, ok := stored.(*batchv1.Job); !ok || job.Spec.TTLSecondsAfterFinished == nil || job.DeletionTimestamp != nil {
+			continue
+		}
+		obj, _ := entry.Decode(resource)
+		if job, ok := obj.(*batchv1.Job); ok && isExpired(job) {
+			expired = append(expired, job)
+		}
+	}
+	return expired
+}
+
+func isExpired(job *batchv1.Job) bool {
+	for _, c := range job.Status.Conditions {
+		if ttl := job.Spec.TTLSecondsAfterFinished; ttl != nil && c.Status == corev1.ConditionTrue && (c.Type == batchv1.JobComplete || c.Type == batchv1.JobFailed) {
+			return time.Since(c.LastTransitionTime.Time) >= time.Duration(*ttl)*time.Second
+		}
+	}
+	return false
+}

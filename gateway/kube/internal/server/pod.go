@@ -1,0 +1,215 @@
+package server
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+	"strconv"
+	"strings"
+
+	batchv1 "k8s.io/api/batch/v1"
+	corev1 "k8s.io/api/core/v1"
+	policyv1 "k8s.io/api/policy/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	metavalidation "k8s.io/apimachinery/pkg/apis/meta/v1/validation"
+	"k8s.io/apimachinery/pkg/labels"
+
+	"github.com/muster/muster/gateway/kube/internal/cache"
+	"github.com/muster/muster/gateway/kube/internal/kinds"
+	"github.com/muster/muster/gateway/kube/internal/translate"
+	"github.com/muster/muster/gateway/kube/internal/translate/names"
+	"github.com/muster/muster/gateway/kube/internal/view"
+	controlpb "github.com/muster/muster/proto/control/v1"
+	"github.com/muster/muster/proto/lifecycle"
+)
+
+// stopPod deletes a pod of a workload. The workload replaces the pod, unless the pod has finished.
+func (d *deletion) stopPod(ctx context.Context) error {
+	pod, ok := podSource{d.server.cache}.Pod(d.key.Namespace, d.key.Name)
+	switch {
+	case !ok:
+		return d.notFound()
+	case d.dryRun || d.live.GetDeletionTimestamp() != nil:
+		return d.server.checkWrite(ctx, d.resource, d.stack())
+	}
+	if owner := metav1.GetControllerOf(d.live); owner != nil && owner.Kind == "Job" && lifecycle.Ended(pod.Task.GetStatus().GetState()) {
+		job := d.server.newDeletion(view.Key{Resource: kinds.Jobs, Namespace: d.key.Namespace, Name: owner.Name}, d.options, func(...string) {})
+		if err := job.read(); err != nil {
+			return err
+		}
+		if live, ok := job.live.(*batchv1.Job); ok && job.stored != nil {
+			view.DeletePod(live, d.key.Name)
+			_, err := job.commit(ctx, translate.Write{Object: job.document(live)})
+			return err
+		}
+	}
+	if _, err := controlpb.NewTaskServiceClient(d.server.daemon).StopTask(ctx, &controlpb.StopTaskRequest{Task: pod.Task.GetId()}); err != nil {
+		return err
+	}
+	// Wait for the cache, because the next eviction must see the reduced disruption budget.
+	_, err := d.server.catchUp(ctx)
+	return err
+}
+
+// removeRun deletes a Job of a CronJob.
+func (d *deletion) removeRun(ctx context.Context) error {
+	owner := metav1.GetControllerOf(d.live)
+	run, err := strconv.ParseUint(d.key.Name[strings.LastIndexByte(d.key.Name, '-')+1:], 10, 64)
+	switch {
+	case owner == nil || err != nil:
+		return d.notFound()
+	case d.dryRun:
+		return d.server.checkWrite(ctx, d.resource, d.stack())
+	}
+	_, err = controlpb.NewServiceServiceClient(d.server.daemon).RemoveRun(ctx, &controlpb.RemoveRunRequest{
+		Service: names.Service(d.key.Namespace, kinds.CronJobs, owner.Name), Run: run,
+	})
+	return err
+}
+
+func (s *Server) evict(ctx context.Context, r *request) error {
+	var eviction policyv1.Eviction
+	if err := r.decode(&eviction, r.resource.kindOf(r.subresource)); err != nil {
+		return err
+	}
+	if eviction.Name != r.name {
+		return apierrors.NewBadRequest("name in URL does not match name in Eviction object")
+	}
+	options := cmp.Or(eviction.DeleteOptions, &metav1.DeleteOptions{})
+	options.DryRun = append(options.DryRun, r.URL.Query()["dryRun"]...)
+	if err := invalidOptions("DeleteOptions", metavalidation.ValidateDeleteOptions(options)); err != nil {
+		return err
+	}
+	d := s.newDeletion(r.key(), options, r.warn)
+	d.eviction = true
+	replaced, err := d.replaceFirst(ctx)
+	if err == nil && !replaced {
+		err = d.execute(ctx)
+	}
+	if err != nil {
+		return err
+	}
+	return writeJSON(r.w, http.StatusCreated, &metav1.Status{TypeMeta: v1Type("Status"), Status: metav1.StatusSuccess, Code: http.StatusCreated})
+}
+
+// checkBudgets rejects an eviction that a PodDisruptionBudget does not allow.
+func (d *deletion) checkBudgets() error {
+	pod, ok := d.live.(*corev1.Pod)
+	if !ok || pod.Status.Phase != corev1.PodRunning || pod.DeletionTimestamp != nil {
+		return nil
+	}
+	budgets, err := listObjects[*policyv1.PodDisruptionBudget](d.server.cache, d.key.Namespace)
+	if err != nil {
+		return err
+	}
+	for _, budget := range budgets {
+		selector, err := metav1.LabelSelectorAsSelector(budget.Spec.Selector)
+		if err != nil || !selector.Matches(labels.Set(pod.Labels)) || allowsEviction(budget, pod) {
+			continue
+		}
+		denial := apierrors.NewTooManyRequests("Cannot evict pod as it would violate the pod's disruption budget.", 0)
+		denial.ErrStatus.Details.Causes = []metav1.StatusCause{{
+			Type:    policyv1.DisruptionBudgetCause,
+			Message: fmt.Sprintf("The disruption budget %s needs %d healthy pods and has %d currently", budget.Name, budget.Status.DesiredHealthy, budget.Status.CurrentHealthy),
+		}}
+		return denial
+	}
+	return nil
+}
+
+func allowsEviction(budget *policyv1.PodDisruptionBudget, pod *corev1.Pod) bool {
+	ready := slices.ContainsFunc(pod.Status.Conditions, func(c corev1.PodCondition) bool {
+		return c.Type == corev1.PodReady && c.Status == corev1.ConditionTrue
+	})
+	if ready {
+		return budget.Status.DisruptionsAllowed > 0
+	}
+	policy := budget.Spec.UnhealthyPodEvictionPolicy
+	return policy != nil && *policy == policyv1.AlwaysAllow || budget.Status.CurrentHealthy >= budget.Status.DesiredHealthy
+}
+
+// listObjects decodes the objects of one type in a namespace, or in all namespaces if it is empty.
+func listObjects[T kinds.Object](c *cache.Cache, namespace string) ([]T, error) {
+	var none T
+	resource := kinds.Of(none)
+	query, errQuery := cache.NewQuery(resource, namespace, nil, nil)
+	entries, _, errList := c.List(query, 0)
+	errs := []error{errQuery, errList}
+	var objects []T
+	for _, entry := range entries {
+		obj, err := entry.Decode(resource)
+		if typed, ok := obj.(T); ok {
+			objects = append(objects, typed)
+		}
+		errs = append(errs, err)
+	}
+	return objects, errors.Join(errs...)
+}
+
+func (s *Server) serveStream(ctx context.Context, r *request) error {
+	serve := s.streams.Log
+	switch r.subresource {
+	case "exec":
+		serve = s.streams.Exec
+	case "attach":
+		serve = s.streams.Attach
+	case "portforward":
+		serve = s.streams.PortForward
+	}
+	return serve(r.w, r.WithContext(ctx), r.namespace, r.name)
+}
+
+func (s *Server) serveMetrics(ctx context.Context, r *request) error {
+	selector, err := labels.Parse(r.URL.Query().Get("labelSelector"))
+	if err != nil {
+		return apierrors.NewBadRequest(err.Error())
+	}
+	if r.resource.Plural == kinds.Nodes {
+		list, err := s.streams.NodeMetrics(ctx, r.name, selector)
+		if err != nil {
+			return err
+		}
+		return writeMetrics(r, list, list.Items)
+	}
+	list, err := s.streams.PodMetrics(ctx, r.namespace, r.name, selector)
+	if err != nil {
+		return err
+	}
+	return writeMetrics(r, list, list.Items)
+}
+
+// writeMetrics writes the list, or its only item if the request has a name.
+func writeMetrics[List, Item any](r *request, list List, items []Item) error {
+	switch {
+	case r.name == "":
+		return writeJSON(r.w, http.StatusOK, list)
+	case len(items) == 0:
+		return apierrors.NewNotFound(r.resource.GroupResource(), r.name)
+	}
+	return writeJSON(r.w, http.StatusOK, &items[0])
+}
+
+// podSource implements streams.Source.
+type podSource struct{ cache *cache.Cache }
+
+// Pod returns the pod with a name.
+func (p podSource) Pod(namespace, name string) (pod view.Pod, ok bool) {
+	p.cache.Read(func(state cache.Snapshot) { pod, ok = state.Pod(namespace, name) })
+	return pod, ok
+}
+
+// Pods returns the pods of a namespace, or of all namespaces if it is empty.
+func (p podSource) Pods(namespace string) (pods []view.Pod) {
+	p.cache.Read(func(state cache.Snapshot) { pods = state.Pods(namespace) })
+	return pods
+}
+
+// Nodes returns all nodes.
+func (p podSource) Nodes() (nodes []*corev1.Node) {
+	p.cache.Read(func(state cache.Snapshot) { nodes = state.Nodes() })
+	return nodes
+}

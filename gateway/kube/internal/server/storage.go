@@ -1,0 +1,55 @@
+package server
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/muster/muster/gateway/kube/internal/cache"
+	"github.com/muster/muster/gateway/kube/internal/kinds"
+	"github.com/muster/muster/internal/kubename"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/format"
+)
+
+// checkStorage rejects a write of the built-in StorageClass. It also rejects PersistentVolumes and StorageClasses during
+// an upgrade, because an older leader does not reserve them for admins.
+func (t *transaction) checkStorage(obj kinds.Object) error {
+	if !kubename.DefinesStorage(t.key.Resource) {
+		return nil
+	}
+	if t.live != nil && t.stored == nil {
+		return apierrors.NewForbidden(t.resource.GroupResource(), t.key.Name, errors.New("the built-in class is read-only"))
+	}
+	var cluster clusterpb.Cluster
+	t.server.cache.Read(func(state cache.Snapshot) { cluster.Format = state.Format })
+	if err := format.Require(&cluster, format.Fourth, "a "+kinds.Of(obj).Kind); err != nil {
+		return invalidTranslation(obj, err)
+	}
+	return nil
+}
+
+// user names an object that uses the stored claim or PersistentVolume, or returns "".
+func (t *transaction) user() (name string) {
+	t.server.cache.Read(func(state cache.Snapshot) { name = state.User(t.stored) })
+	return name
+}
+
+// deleteUnused completes the deletion of the claims and PersistentVolumes that are no longer in use.
+func (s janitor) deleteUnused(ctx context.Context) {
+	for _, resource := range []string{kinds.PersistentVolumeClaims, kinds.PersistentVolumes} {
+		var unused []kinds.Object
+		s.cache.Read(func(state cache.Snapshot) {
+			unused = slices.DeleteFunc(state.List(resource), func(obj kinds.Object) bool {
+				return obj.GetDeletionTimestamp() == nil || len(pendingFinalizers(obj)) > 0 || state.User(obj) != ""
+			})
+		})
+		for _, obj := range unused {
+			d := s.newDeletion(keyOf(obj), metav1.NewPreconditionDeleteOptions(string(obj.GetUID())), func(...string) {})
+			s.report(ctx, "delete unused "+resource, d.key, d.execute(ctx))
+		}
+	}
+}

@@ -1,0 +1,85 @@
+package translate
+
+import (
+	"bytes"
+	"maps"
+	"slices"
+
+	"google.golang.org/protobuf/proto"
+	corev1 "k8s.io/api/core/v1"
+	networkingv1 "k8s.io/api/networking/v1"
+	"k8s.io/apimachinery/pkg/util/validation/field"
+
+	"github.com/muster/muster/gateway/kube/internal/kinds"
+	"github.com/muster/muster/gateway/kube/internal/translate/network"
+	"github.com/muster/muster/gateway/kube/internal/translate/objects"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/spec"
+)
+
+// routingBefore returns the namespace's routes before obj changes, or nil if obj cannot affect any balancer.
+func (p *planner) routingBefore(obj kinds.Object) *network.Routing {
+	switch obj.(type) {
+	case *corev1.Service, *networkingv1.Ingress, *corev1.Secret:
+		return network.Route(p.objects)
+	}
+	return nil
+}
+
+// updateBalancers adds the changed balancers and certificates to the request. It compares the namespace's routing with
+// the routing from before the write.
+func (p *planner) updateBalancers(before *network.Routing, written kinds.Object) {
+	if before == nil {
+		return
+	}
+	after := network.Route(p.objects)
+	used := make(map[string]bool) // the certificates of the declared routes
+	for _, name := range changedBalancers(before, after, written) {
+		updateBalancer(p, name, after.Routes[name])
+		for _, route := range after.Routes[name] {
+			used[route.GetSecret()] = true
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(after.Certificates)) {
+		// Release eb4b120e stored neither the routes without a backend nor their certificates.
+		mayBeMissing := used[name] && len(before.Unserved) > 0
+		if f := after.Certificates[name]; mayBeMissing || !bytes.Equal(f.GetContent(), before.Certificates[name].GetContent()) {
+			p.declared().Files = append(p.declared().Files, f)
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(before.Certificates)) {
+		if after.Certificates[name] == nil {
+			p.remove(clusterpb.ObjectRef_KIND_SECRET, name)
+		}
+	}
+}
+
+// changedBalancers returns the sorted names of the balancers whose routes differ. It always includes the balancer of a
+// written Service, and the balancers of a written Ingress's routes without a backend.
+func changedBalancers(before, after *network.Routing, written kinds.Object) (changed []string) {
+	if _, isService := written.(*corev1.Service); isService {
+		changed = append(changed, written.GetName())
+	}
+	_, isIngress := written.(*networkingv1.Ingress)
+	for _, name := range slices.AppendSeq(slices.Collect(maps.Keys(before.Routes)), maps.Keys(after.Routes)) {
+		same := slices.EqualFunc(before.Routes[name], after.Routes[name], func(a, b *clusterpb.Route) bool { return proto.Equal(a, b) })
+		if !same || isIngress && slices.Contains(after.Unserved[name], written.GetName()) {
+			changed = append(changed, name)
+		}
+	}
+	slices.Sort(changed)
+	return slices.Compact(changed)
+}
+
+// updateBalancer declares a balancer, or removes it if it has neither a Service nor routes.
+func updateBalancer(p *planner, name string, routes []*clusterpb.Route) {
+	b := network.Placeholder(p.objects.Namespace, name, routes)
+	if svc := objects.Get[*corev1.Service](p.objects, name); svc != nil {
+		b = network.Balancer(svc, routes)
+	} else if len(routes) == 0 {
+		p.remove(clusterpb.ObjectRef_KIND_BALANCER, name)
+		return
+	}
+	p.report.Check(field.NewPath("spec"), spec.ValidateBalancer(b))
+	p.request.Balancers = append(p.request.Balancers, b)
+}

@@ -1,0 +1,207 @@
+package translate
+
+import (
+	"cmp"
+	"slices"
+	"strconv"
+	"strings"
+
+	appsv1 "k8s.io/api/apps/v1"
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/util/validation/field"
+
+	"github.com/muster/muster/gateway/kube/internal/kinds"
+	"github.com/muster/muster/gateway/kube/internal/translate/binding"
+	"github.com/muster/muster/gateway/kube/internal/translate/names"
+	"github.com/muster/muster/gateway/kube/internal/translate/objects"
+	"github.com/muster/muster/gateway/kube/internal/translate/podspec"
+	"github.com/muster/muster/gateway/kube/internal/translate/verdict"
+	"github.com/muster/muster/internal/kubename"
+	"github.com/muster/muster/proto/autoscale"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/pod"
+	"github.com/muster/muster/proto/spec"
+)
+
+const (
+	// maxClaims limits the claims of one StatefulSet, because one write creates all of them.
+	maxClaims = 1000
+	// maxStatefulSetName keeps the name of a revision within the length of a label value. Kubernetes accepts a longer
+	// name and then fails to create the pods.
+	maxStatefulSetName = 52
+)
+
+// putClaim declares the volume of a written claim, and returns the claim to store. A claim keeps the kind of volume that
+// it got when it was created.
+func putClaim(p *planner, claim *corev1.PersistentVolumeClaim) *corev1.PersistentVolumeClaim {
+	claim, path := claim.DeepCopy(), field.NewPath("spec")
+	old := objects.Get[*corev1.PersistentVolumeClaim](p.objects, claim.Name)
+	switch {
+	case old == nil || old.UID != claim.UID:
+		declareClaim(p, claim, p.storage().Requests(claim))
+	case claim.Spec.VolumeName != old.Spec.VolumeName, binding.IsStatic(old) && old.Spec.StorageClassName == nil && claim.Spec.StorageClassName != nil:
+		p.report.Reject(path, "volumeName and storageClassName cannot be added to a claim: create a new claim")
+	case binding.IsStatic(old):
+		claim.Status, claim.Spec.StorageClassName = old.Status, old.Spec.StorageClassName
+	default:
+		declareClaim(p, claim, false)
+	}
+	if claim.DeletionTimestamp == nil {
+		checkClaim(p.storage(), claim, path, &p.report)
+	}
+	return claim
+}
+
+// declareClaim sets the status that a claim is stored with, and declares its volume.
+func declareClaim(p *planner, claim *corev1.PersistentVolumeClaim, static bool) {
+	claim.Status = corev1.PersistentVolumeClaimStatus{}
+	v := binding.OwnVolume(claim)
+	if static {
+		claim.Status.Phase = corev1.ClaimPending
+		v = binding.Placeholder(claim)
+	}
+	p.declared().Volumes = append(p.declared().Volumes, v)
+}
+
+// checkClaim warns if a claim gets other storage than its author may expect.
+func checkClaim(inv *binding.Inventory, claim *corev1.PersistentVolumeClaim, path *field.Path, r *verdict.Report) {
+	switch static, v := binding.IsStatic(claim), inv.Match(claim); {
+	case static && v == nil:
+		r.Warn(path, "no available PersistentVolume matches: the claim stays Pending until one does; "+
+			"for a new, empty volume, omit storageClassName, volumeName and selector")
+		return
+	case static && v.Spec.NFS != nil:
+		return
+	case static:
+	case binding.Class(claim) != verdict.StorageClass:
+		r.Warn(path.Child("storageClassName"), "ignored: the volume is a directory on a node's disk")
+	case claim.Spec.StorageClassName == nil:
+		if other := inv.Match(withoutClass(claim)); other != nil {
+			r.Warn(path.Child("storageClassName"), `the claim has a volume of its own: to use the PersistentVolume %s, create the claim with the class ""`, other.Name)
+		}
+	}
+	if binding.IsShared(claim) {
+		r.Warn(path.Child("accessModes"), "all pods that mount the claim run on one node; to share files between nodes, use an nfs volume")
+	}
+}
+
+// withoutClass returns a claim as it would be in a cluster without a default storage class.
+func withoutClass(claim *corev1.PersistentVolumeClaim) *corev1.PersistentVolumeClaim {
+	claim = claim.DeepCopy()
+	claim.Spec.StorageClassName = cmp.Or(claim.Spec.StorageClassName, new(""))
+	return claim
+}
+
+func checkStatefulSet(set *appsv1.StatefulSet, r *verdict.Report) {
+	if len(set.Name) > maxStatefulSetName {
+		r.Errors = append(r.Errors, field.TooLong(field.NewPath("metadata", "name"), set.Name, maxStatefulSetName))
+	}
+}
+
+func generateClaim(p *planner, set *appsv1.StatefulSet, template *corev1.PersistentVolumeClaim, ordinal int) *corev1.PersistentVolumeClaim {
+	claim := generate(p, &corev1.PersistentVolumeClaim{Spec: *template.Spec.DeepCopy()}, set, names.Claim(template.Name, set.Name, strconv.Itoa(ordinal)))
+	claim.Labels, claim.Annotations = merge(template.Labels, set.Spec.Selector.MatchLabels), template.Annotations
+	kinds.Default(claim)
+	return claim
+}
+
+// isStaticTemplate reports whether the claims of a template may be bound to PersistentVolumes. An existing mount keeps its
+// answer, because a changed mount would replace the pods and would not be authorized for the StatefulSet's author.
+func isStaticTemplate(p *planner, set *appsv1.StatefulSet, template *corev1.PersistentVolumeClaim, live *clusterpb.TaskSpec) bool {
+	if labels := mountLabels(live, set, template); labels != nil {
+		return kubename.IsStatic(labels)
+	}
+	for ordinal := range min(max(int(valueOr(set.Spec.Replicas, 1)), 1), maxClaims) {
+		if p.storage().Requests(generateClaim(p, set, template, ordinal)) {
+			return true
+		}
+	}
+	return false
+}
+
+// mountLabels returns the labels of a task's mount of a claim template, or nil if it has no such mount.
+func mountLabels(t *clusterpb.TaskSpec, set *appsv1.StatefulSet, template *corev1.PersistentVolumeClaim) map[string]string {
+	for _, m := range pod.Mounts(t) {
+		if labels := m.GetVolume().GetVolume().GetLabels(); kubename.Claim(labels) == names.Claim(template.Name, set.Name, names.Ordinal) {
+			return labels
+		}
+	}
+	return nil
+}
+
+// updateClaims creates a StatefulSet's missing claims for the given number of pods. It applies the retention policy to
+// the claims with higher ordinals.
+func (p *planner) updateClaims(set *appsv1.StatefulSet, task *clusterpb.TaskSpec, pods uint32, r *verdict.Report) {
+	if n := int(pods) * len(set.Spec.VolumeClaimTemplates); n > maxClaims {
+		r.Reject(field.NewPath("spec", "replicas"), "%d pods need %d claims: at most %d are allowed", pods, n, maxClaims)
+		return
+	}
+	for i := range set.Spec.VolumeClaimTemplates {
+		template := &set.Spec.VolumeClaimTemplates[i]
+		static := kubename.IsStatic(mountLabels(task, set, template))
+		for ordinal := range int(pods) {
+			claim := objects.Get[*corev1.PersistentVolumeClaim](p.objects, names.Claim(template.Name, set.Name, strconv.Itoa(ordinal)))
+			if claim == nil {
+				claim = generateClaim(p, set, template, ordinal)
+				declareClaim(p, claim, static && p.storage().Requests(claim))
+				p.store(claim)
+			}
+			checkClaim(p.storage(), claim, field.NewPath("spec", "volumeClaimTemplates").Index(i).Child("spec"), r)
+		}
+	}
+	if retention(set).WhenScaled == appsv1.DeletePersistentVolumeClaimRetentionPolicyType {
+		before := maxPods(p, set)
+		p.discardClaims(set, func(ordinal uint32, _ *corev1.PersistentVolumeClaim) bool { return pods <= ordinal && ordinal < before })
+	}
+}
+
+// maxPods returns the number of pods that a StatefulSet could have before the write.
+func maxPods(p *planner, set *appsv1.StatefulSet) uint32 {
+	live := p.services[names.Service(set.Namespace, kinds.StatefulSets, set.Name)]
+	if live == nil {
+		return 0
+	}
+	return max(spec.Replicas(live.GetSpec()), autoscale.Policy(live).GetMax())
+}
+
+// discardOwnClaims deletes the claims of a StatefulSet's pods, and the claims that the StatefulSet created for earlier
+// pods.
+func discardOwnClaims(p *planner, set *appsv1.StatefulSet) {
+	pods := maxPods(p, set)
+	p.discardClaims(set, func(ordinal uint32, claim *corev1.PersistentVolumeClaim) bool {
+		return ordinal < pods || objects.Matches(set.Spec.Selector, claim.Labels)
+	})
+}
+
+func retention(set *appsv1.StatefulSet) *appsv1.StatefulSetPersistentVolumeClaimRetentionPolicy {
+	return cmp.Or(set.Spec.PersistentVolumeClaimRetentionPolicy, &appsv1.StatefulSetPersistentVolumeClaimRetentionPolicy{})
+}
+
+// discardClaims deletes a claim if it is named after one of a StatefulSet's pods and is also selected by the caller.
+// The name alone is not enough: a user or an earlier StatefulSet may have created the claim.
+func (p *planner) discardClaims(set *appsv1.StatefulSet, selected func(ordinal uint32, claim *corev1.PersistentVolumeClaim) bool) {
+	for _, template := range set.Spec.VolumeClaimTemplates {
+		for _, claim := range objects.List[*corev1.PersistentVolumeClaim](p.objects) {
+			suffix, ok := strings.CutPrefix(claim.Name, names.Claim(template.Name, set.Name, ""))
+			if n, err := strconv.ParseUint(suffix, 10, 32); ok && err == nil && suffix == strconv.FormatUint(n, 10) && selected(uint32(n), claim) {
+				discardClaim(p, claim)
+			}
+		}
+	}
+}
+
+// discardClaim deletes a StatefulSet's claim. If another workload refers to it, the claim only becomes Terminating, and
+// the API server deletes it once no pod uses it.
+func discardClaim(p *planner, claim *corev1.PersistentVolumeClaim) {
+	if !slices.ContainsFunc(p.objects.All(), func(obj kinds.Object) bool {
+		w, ok := asWorkload(obj)
+		return ok && podspec.Uses(&w.Template.Spec, p.objects, kinds.PersistentVolumeClaims, claim.Name)
+	}) {
+		p.discard(claim)
+		return
+	}
+	claim = claim.DeepCopy()
+	claim.DeletionTimestamp = cmp.Or(claim.DeletionTimestamp, &metav1.Time{Time: p.now})
+	p.store(claim)
+}

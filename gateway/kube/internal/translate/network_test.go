@@ -1,0 +1,138 @@
+package translate_test
+
+import (
+	"crypto/ed25519"
+	"crypto/rand"
+	"crypto/x509"
+	"encoding/pem"
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/muster/muster/gateway/kube/internal/kinds"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	kubepb "github.com/muster/muster/proto/kube/v1"
+	"github.com/muster/muster/proto/spec"
+)
+
+func TestServiceTypes(t *testing.T) {
+	const selector, tcp = `selector {requirements {key: "app" operator: OPERATOR_IN values: "web"}} `, "protocol: PROTOCOL_TCP port: 80 "
+	for manifest, want := range map[string]string{
+		"ports: [{port: 80, targetPort: http}], sessionAffinity: ClientIP":     selector + `sticky: true ports {` + tcp + `target_name: "http"}`,
+		"type: NodePort, ports: [{port: 80, targetPort: 81, nodePort: 30080}]": selector + `ports {` + tcp + `target: 81 published {port: 30080}}`,
+		"type: LoadBalancer, ports: [{port: 80}], loadBalancerSourceRanges: [' 10.0.0.0/8']": selector +
+			`ports {` + tcp + `target: 80 published {allow: "10.0.0.0/8"} published {port: 80 optional: true allow: "10.0.0.0/8"}}`,
+		"clusterIP: None, publishNotReadyAddresses: true":  selector + `headless: true include_unready: true`,
+		"type: ExternalName, externalName: db.example.com": `external_name: "db.example.com"`,
+	} {
+		c := newCluster(t)
+		r := c.put(object("v1", "Service", "web", "spec: {selector: {app: web}, "+manifest+"}"))
+		equalProto(t, r.GetBalancers()[0], `stack: "shop" name: "web" network: "kubernetes" `+want)
+		equal(t, "warnings", fmt.Sprint(c.last.Warnings), "[]")
+	}
+}
+
+func TestNetworkPolicy(t *testing.T) {
+	c := newCluster(t)
+	c.put(workload("Deployment", "", nginx("ports: [{name: http, containerPort: 81}]")))
+	c.put(object("v1", "Pod", "other", "spec: {"+nginx("")+"}"))
+	s := service(t, c.put(object("networking.k8s.io/v1", "NetworkPolicy", "web", `spec: {podSelector: {matchLabels: {app: web}}, ingress: [
+  {ports: [{port: http}, {port: none}, {port: 81}], from: [{podSelector: {}}, {namespaceSelector: {matchLabels: {team: a}}}]},
+  {ports: [{protocol: UDP}], from: [{ipBlock: {cidr: 10.0.0.0/8, except: [10.64.0.0/10]}}]}, {ports: [{port: none}]}]}`)))
+	const udp = "protocol: PROTOCOL_UDP port: 1 end_port: 65535"
+	equalProto(t, &clusterpb.ServiceSpec{Isolated: s.GetIsolated(), AllowFrom: s.GetAllowFrom()}, `isolated: true
+		allow_from {protocol: PROTOCOL_TCP port: 81 tasks {stack: "shop" labels {}}}
+		allow_from {protocol: PROTOCOL_TCP port: 81 tasks {labels {requirements {key: "namespace:team" operator: OPERATOR_IN values: "a"}}}}
+		allow_from {from: "10.0.0.0/10" `+udp+`} allow_from {from: "10.128.0.0/9" `+udp+`}`)
+	equal(t, "isolated without the policy", service(t, c.delete(kinds.NetworkPolicies, "web")).GetIsolated(), false)
+}
+
+func tlsSecret(t *testing.T) string {
+	t.Helper()
+	public, key, _ := ed25519.GenerateKey(rand.Reader)
+	template := &x509.Certificate{DNSNames: []string{"a.example.com"}}
+	certificate, err := x509.CreateCertificate(rand.Reader, template, template, public, key)
+	if err != nil {
+		t.Fatal(err)
+	}
+	der, _ := x509.MarshalPKCS8PrivateKey(key)
+	return object("v1", "Secret", "cert", fmt.Sprintf("type: kubernetes.io/tls\nstringData: {tls.crt: %q, tls.key: %q}",
+		pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: certificate}), pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der})))
+}
+
+func routes(r *kubepb.WriteDocumentsRequest) string {
+	var lines []string
+	for _, b := range r.GetBalancers() {
+		for _, route := range b.GetRoutes() {
+			text, _, _ := strings.Cut(spec.RouteText(route), ".tls.")
+			lines = append(lines, text)
+		}
+	}
+	return strings.Join(lines, "\n")
+}
+
+func ingress(metadata, fields string) string {
+	return object("networking.k8s.io/v1", "Ingress", metadata, "spec: {"+strings.ReplaceAll(fields, "WEB", "{service: {name: web, port: {name: http}}}")+"}")
+}
+
+func TestIngressInAnyOrder(t *testing.T) {
+	c := newCluster(t)
+	equal(t, "without the Service", routes(c.put(ingress("a", `defaultBackend: WEB, tls: [{hosts: [a.example.com], secretName: cert}, {hosts: [b.example.com]}], rules: [
+  {host: a.example.com, http: {paths: [{path: /api/, pathType: Prefix, backend: WEB}, {path: /x/, pathType: Exact, backend: WEB}]}},
+  {host: b.example.com, http: {paths: [{pathType: ImplementationSpecific, backend: WEB}]}}, {}]`))), "")
+	want := `host=a.example.com,path=/api,port=80,tls=SOURCE
+host=a.example.com,path=/x/,exact=true,port=80,tls=SOURCE
+host=b.example.com,path=/,port=80
+host=a.example.com,path=/,port=80,tls=SOURCE
+host=*,path=/,port=80,tls=off`
+	r := c.put(object("v1", "Service", "web", "spec: {selector: {app: web}, ports: [{name: http, port: 80}]}"))
+	equal(t, "without the Secret", routes(r), strings.ReplaceAll(want, "SOURCE", "internal"))
+	r = c.put(tlsSecret(t))
+	equal(t, "with the Secret", routes(r), strings.ReplaceAll(want, "SOURCE", "shop_cert"))
+	equal(t, "secret", r.GetObjects().GetFiles()[0].GetSpec().GetName(), r.GetBalancers()[0].GetRoutes()[0].GetSecret())
+	r = c.put(tlsSecret(t))
+	equal(t, "a renewal writes files and balancers", fmt.Sprint(len(r.GetObjects().GetFiles()), len(r.GetBalancers())), "1 0")
+
+	errs := c.try(ingress("b", "rules: [{host: a.example.com, http: {paths: [{path: /api, pathType: Prefix, backend: WEB}]}}]"))
+	equal(t, "conflict", fmt.Sprint(errs), "[spec.rules[0].http.paths[0]: Forbidden: the Ingress a already serves a.example.com/api]")
+	r = c.delete(kinds.Ingresses, "a")
+	equal(t, "deleted", fmt.Sprint(len(r.GetBalancers()), " ", routes(r), removed(r)), "1 secret shop_cert.tls")
+}
+
+func TestIngressRewrite(t *testing.T) {
+	for rewrite, want := range map[[2]string]string{
+		{"/api(/|$)(.*)", "/$2"}: "host=*,path=/api,port=80,tls=off,strip-path=true 0",
+		{"/api/(.*)", "/$1"}:     "host=*,path=/api,port=80,tls=off,strip-path=true 0",
+		{"/api", "/"}:            "host=*,path=/api,port=80,tls=off 1",
+		{"/v[12]/(.+)", "/$1"}:   "spec.rules[0].http.paths[0].path",
+	} {
+		c := newCluster(t)
+		c.put(object("v1", "Service", "web", "spec: {selector: {app: web}, ports: [{name: http, port: 80}]}"))
+		errs := c.try(ingress("a, annotations: {nginx.ingress.kubernetes.io/rewrite-target: '"+rewrite[1]+"'}",
+			"rules: [{http: {paths: [{path: '"+rewrite[0]+"', pathType: ImplementationSpecific, backend: WEB}]}}]"))
+		got := fmt.Sprint(routes(c.last.Request), " ", len(c.last.Warnings))
+		if len(errs) > 0 {
+			got = errs[0].Field
+		}
+		equal(t, rewrite[0], got, want)
+	}
+}
+
+func TestIngressAnnotations(t *testing.T) {
+	for annotations, want := range map[string]string{
+		"muster.ingress.kubernetes.io/tls: internal, muster.ingress.kubernetes.io/sticky: 'true'": "tls=internal,sticky=true",
+		"nginx.ingress.kubernetes.io/whitelist-source-range: '10.0.0.1, 10.1.2.0/16'":             "tls=off,allow=10.0.0.1/32;10.1.0.0/16",
+		"nginx.ingress.kubernetes.io/proxy-body-size: 1m, example.com/owner: me":                  "tls=off, 1 warning",
+		"nginx.ingress.kubernetes.io/auth-type: basic":                                            "rejected",
+		"muster.ingress.kubernetes.io/allow: everyone":                                            "rejected",
+		"muster.ingress.kubernetes.io/stiky: 'true'":                                              "rejected",
+	} {
+		c := newCluster(t)
+		c.put(object("v1", "Service", "web", "spec: {selector: {app: web}, ports: [{name: http, port: 80}]}"))
+		got := "rejected"
+		if len(c.try(ingress("a, annotations: {"+annotations+"}", "defaultBackend: WEB"))) == 0 {
+			got = strings.TrimPrefix(routes(c.last.Request), "host=*,path=/,port=80,") + strings.Repeat(", 1 warning", len(c.last.Warnings))
+		}
+		equal(t, annotations, got, want)
+	}
+}

@@ -1,0 +1,213 @@
+package view
+
+import (
+	"fmt"
+	"strconv"
+	"strings"
+
+	batchv1 "k8s.io/api/batch/v1"
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/utils/ptr"
+
+	"github.com/muster/muster/gateway/kube/internal/kinds"
+	"github.com/muster/muster/gateway/kube/internal/translate/names"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/job"
+	"github.com/muster/muster/proto/lifecycle"
+)
+
+// jobRenderer computes the status of Jobs and CronJobs, and the Jobs of a CronJob.
+type jobRenderer struct{ *workload }
+
+// deletedPodsAnnotation lists a Job's finished pods that users have deleted, by the last part of each pod's name. The
+// task of such a pod remains, because its slot would otherwise run again.
+const deletedPodsAnnotation = "muster/deleted-pods"
+
+// DeletePod edits a Job so that one of its finished pods is no longer shown. The pod still counts in the Job's status.
+func DeletePod(j *batchv1.Job, podName string) {
+	metav1.SetMetaDataAnnotation(&j.ObjectMeta, deletedPodsAnnotation, strings.TrimSpace(j.Annotations[deletedPodsAnnotation]+" "+nameSuffix(podName)))
+}
+
+func (w *workload) isDeleted(p *pod) bool {
+	return w.key.Resource == kinds.Jobs && lifecycle.Ended(p.Task.GetStatus().GetState()) &&
+		strings.Contains(w.owner.GetAnnotations()[deletedPodsAnnotation], nameSuffix(p.Name))
+}
+
+func nameSuffix(name string) string { return name[strings.LastIndexByte(name, '-')+1:] }
+
+func (w jobRenderer) completeJob(j *batchv1.Job) {
+	j.Status = batchv1.JobStatus{}
+	if w.service != nil {
+		j.Status = w.runStatus(j, job.Current(w.service.GetJob()))
+	}
+}
+
+// runStatus returns the status of the Job j, computed from its run. run is nil before the job has started.
+func (w jobRenderer) runStatus(j *batchv1.Job, run *clusterpb.JobRun) batchv1.JobStatus {
+	s := w.countRun(run.GetNumber(), ptr.Deref(j.Spec.CompletionMode, "") == batchv1.IndexedCompletion)
+	suspended := w.key.Resource == kinds.Jobs && ptr.Deref(j.Spec.Suspend, false)
+	if run.GetStartedAt() != nil && !suspended {
+		s.StartTime = new(timeOf(run.GetStartedAt()))
+	}
+	at := later(timeOf(run.GetEndedAt(), w.service.GetUpdatedAt()), j.CreationTimestamp)
+	add := func(reason, message string, conditionTypes ...batchv1.JobConditionType) {
+		for _, t := range conditionTypes {
+			s.Conditions = append(s.Conditions, batchv1.JobCondition{
+				Type: t, Status: corev1.ConditionTrue, Reason: reason, Message: message, LastProbeTime: at, LastTransitionTime: at,
+			})
+		}
+	}
+	switch state := run.GetState(); {
+	case state == clusterpb.JobRun_STATE_COMPLETED:
+		s.CompletionTime = &at
+		add(batchv1.JobReasonCompletionsReached, "Reached expected number of succeeded pods", batchv1.JobSuccessCriteriaMet, batchv1.JobComplete)
+	case job.TimedOut(run):
+		add(batchv1.JobReasonDeadlineExceeded, "Job was active longer than specified deadline", batchv1.JobFailureTarget, batchv1.JobFailed)
+	case state == clusterpb.JobRun_STATE_FAILED:
+		s.Failed = max(s.Failed, 1)
+		add(batchv1.JobReasonBackoffLimitExceeded, "Job has reached the specified backoff limit", batchv1.JobFailureTarget, batchv1.JobFailed)
+	case suspended:
+		add("JobSuspended", "Job suspended", batchv1.JobSuspended)
+	}
+	return s
+}
+
+// countRun counts the pods of a run.
+func (w jobRenderer) countRun(number uint64, indexed bool) batchv1.JobStatus {
+	s := batchv1.JobStatus{Ready: new(int32(0)), Terminating: new(int32(0))}
+	var completed []int
+	for slot := range w.slots {
+		var failed int32
+		for _, p := range w.slots[slot].pods {
+			if p.Task.GetRun() != number {
+				continue
+			}
+			state := p.Task.GetStatus().GetState()
+			switch {
+			case state == lifecycle.Complete:
+				s.Succeeded++
+				completed = append(completed, slot-1)
+			case p.terminating:
+				*s.Terminating++
+			case p.active():
+				s.Active++
+			}
+			if p.serving() {
+				*s.Ready++
+			}
+			// The count includes the failed tasks that the history no longer contains.
+			if p.Spec.RestartPolicy == corev1.RestartPolicyNever {
+				failed = max(failed, int32(p.Task.GetRestarted()))
+				if lifecycle.IsFailure(state) {
+					failed = max(failed, int32(p.Task.GetRestarted())+1)
+				}
+			}
+		}
+		s.Failed += failed
+	}
+	if indexed {
+		s.CompletedIndexes = intervals(completed)
+	}
+	return s
+}
+
+// intervals formats ascending numbers as in "1,3-5".
+func intervals(numbers []int) string {
+	var parts []string
+	for first := 0; first < len(numbers); {
+		last := first
+		for last+1 < len(numbers) && numbers[last+1] <= numbers[last]+1 {
+			last++
+		}
+		if numbers[last] > numbers[first] {
+			parts = append(parts, fmt.Sprintf("%d-%d", numbers[first], numbers[last]))
+		} else {
+			parts = append(parts, strconv.Itoa(numbers[first]))
+		}
+		first = last + 1
+	}
+	return strings.Join(parts, ",")
+}
+
+func (w jobRenderer) completeCronJob(c *batchv1.CronJob) {
+	c.Status = batchv1.CronJobStatus{}
+	for _, run := range w.service.GetJob().GetRuns() {
+		if run.GetScheduledAt() != nil {
+			c.Status.LastScheduleTime = new(timeOf(run.GetScheduledAt()))
+		}
+		if run.GetState() == clusterpb.JobRun_STATE_COMPLETED {
+			c.Status.LastSuccessfulTime = new(timeOf(run.GetEndedAt()))
+		}
+		if run.GetState() == clusterpb.JobRun_STATE_RUNNING {
+			c.Status.Active = append(c.Status.Active, corev1.ObjectReference{
+				APIVersion: batchv1.SchemeGroupVersion.String(), Kind: "Job", Namespace: c.Namespace,
+				Name: names.Job(c.Name, run.GetNumber()), UID: w.runUID(run.GetNumber()),
+			})
+		}
+	}
+}
+
+// expired reports whether Kubernetes would have deleted the Job of a CronJob's run: the run was replaced, or it is
+// beyond the history limit for its outcome.
+func (w *workload) expired(number uint64) bool {
+	c, ok := w.owner.(*batchv1.CronJob)
+	if !ok {
+		return false
+	}
+	state, newer := job.Find(w.service.GetJob(), number).GetState(), int32(0)
+	for _, run := range w.service.GetJob().GetRuns() {
+		if run.GetNumber() > number && run.GetState() == state {
+			newer++
+		}
+	}
+	if state == clusterpb.JobRun_STATE_COMPLETED {
+		return newer >= ptr.Deref(c.Spec.SuccessfulJobsHistoryLimit, newer+1)
+	}
+	if state == clusterpb.JobRun_STATE_FAILED {
+		return newer >= ptr.Deref(c.Spec.FailedJobsHistoryLimit, newer+1)
+	}
+	return state != clusterpb.JobRun_STATE_RUNNING
+}
+
+// renderRuns returns a Job for each retained run of a CronJob.
+func (w jobRenderer) renderRuns(c *batchv1.CronJob) (list []kinds.Object) {
+	if w.workload == nil {
+		return nil
+	}
+	for _, run := range w.service.GetJob().GetRuns() {
+		if !w.expired(run.GetNumber()) {
+			j := w.runJob(c, run)
+			j.Status = w.runStatus(j, run)
+			list = append(list, j)
+		}
+	}
+	return list
+}
+
+// runJob returns the Job of a CronJob's run, without its status.
+func (w jobRenderer) runJob(c *batchv1.CronJob, run *clusterpb.JobRun) *batchv1.Job {
+	template, uid := &c.Spec.JobTemplate, w.runUID(run.GetNumber())
+	j := &batchv1.Job{
+		ObjectMeta: metav1.ObjectMeta{
+			Name: names.Job(c.Name, run.GetNumber()), Namespace: c.Namespace, UID: uid, Generation: 1, CreationTimestamp: timeOf(run.GetStartedAt()),
+			Labels: template.Labels, Annotations: template.Annotations, OwnerReferences: controlledBy(c),
+		},
+		Spec: *template.Spec.DeepCopy(),
+	}
+	j.Spec.Selector = &metav1.LabelSelector{MatchLabels: map[string]string{batchv1.ControllerUidLabel: string(uid)}}
+	j.Spec.Template.Labels = w.runLabels(j.Spec.Template.Labels, run.GetNumber())
+	kinds.Default(j)
+	return j
+}
+
+func (w *workload) runUID(run uint64) types.UID {
+	return derivedUID(string(w.owner.GetUID()), strconv.FormatUint(run, 10))
+}
+
+// runLabels adds the labels of a run's pods to those of the template.
+func (w *workload) runLabels(labels map[string]string, run uint64) map[string]string {
+	name, uid := names.Job(w.key.Name, run), string(w.runUID(run))
+	return withEntries(labels, batchv1.JobNameLabel, name, "job-name", name, batchv1.ControllerUidLabel, uid, "controller-uid", uid)
+}

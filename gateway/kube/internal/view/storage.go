@@ -1,0 +1,114 @@
+package view
+
+import (
+	"slices"
+	"strings"
+	"time"
+
+	appsv1 "k8s.io/api/apps/v1"
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/muster/muster/gateway/kube/internal/kinds"
+	"github.com/muster/muster/gateway/kube/internal/translate/binding"
+	"github.com/muster/muster/gateway/kube/internal/translate/names"
+	"github.com/muster/muster/internal/kubename"
+	"github.com/muster/muster/internal/kubepod"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/lifecycle"
+	"github.com/muster/muster/proto/volume"
+)
+
+// volumePhase derives the phase of a PersistentVolume from the claim that it refers to.
+func volumePhase(s *State, v *corev1.PersistentVolume) corev1.PersistentVolumePhase {
+	ref := v.Spec.ClaimRef
+	if ref == nil || ref.UID == "" {
+		return corev1.VolumeAvailable
+	}
+	if claim := s.stored(Key{kinds.PersistentVolumeClaims, ref.Namespace, ref.Name}); claim != nil && claim.GetUID() == ref.UID {
+		return corev1.VolumeBound
+	}
+	return corev1.VolumeReleased
+}
+
+// NodeWith returns the hostname, in lower case, of the node that last used a host directory as the named volume, or "".
+// A copy that only standalone containers have used does not count, because they can mount the volume on any node.
+func (s *State) NodeWith(name, directory string) (hostname string) {
+	var latest time.Time
+	for _, n := range s.nodes.oldestFirst() {
+		v := volume.On(n, name)
+		if volume.HasData(v) && !v.GetStandalone() && kubename.HostDirectory(v.GetSpec()) == directory && v.GetUsedAt().AsTime().After(latest) {
+			hostname, latest = strings.ToLower(n.GetDescription().GetHostname()), v.GetUsedAt().AsTime()
+		}
+	}
+	return hostname
+}
+
+// User names an object that keeps obj from being deleted: a pod that uses a claim, or the claim of a PersistentVolume.
+// It returns "" if there is none.
+func (s *State) User(obj kinds.Object) string {
+	switch obj := obj.(type) {
+	case *corev1.PersistentVolume:
+		for _, stored := range s.List(kinds.PersistentVolumeClaims) {
+			if c, _ := stored.(*corev1.PersistentVolumeClaim); binding.IsReserved(obj, c) || binding.IsBound(c) && c.Spec.VolumeName == obj.Name {
+				return "claim " + c.Namespace + "/" + c.Name
+			}
+		}
+	case *corev1.PersistentVolumeClaim:
+		if obj.Status.Phase == corev1.ClaimPending {
+			return ""
+		}
+		for _, w := range s.workloads.in(obj.Namespace) {
+			for _, t := range placedPods(w) {
+				if mountsClaim(w, t, obj.Name) {
+					return "pod " + names.Pod(w.key.Resource, w.key.Name, t)
+				}
+			}
+		}
+	}
+	return ""
+}
+
+// placedPods returns the tasks of the pods that Kubernetes would keep on their nodes. That includes a pod between two
+// of its tasks. The pods of a deleted workload are omitted: they cannot restart, and their volumes outlast them anyway.
+func placedPods(w *workload) (tasks []*clusterpb.Task) {
+	if w.deleted || w.owner == nil {
+		return nil
+	}
+	isJob := w.key.Resource == kinds.Jobs || w.key.Resource == kinds.CronJobs
+	for _, s := range w.slots {
+		for _, p := range s.pods {
+			if !w.isDeleted(p) && s.wasPlaced(p.Task) {
+				tasks = append(tasks, p.Task)
+			}
+		}
+		newest := slices.IndexFunc(s.tasks, func(t *clusterpb.Task) bool { return t.GetDesired() < lifecycle.Remove })
+		if !isJob && newest >= 0 && !kubepod.Deleted(s.tasks[newest]) && s.wasPlaced(s.tasks[newest]) {
+			tasks = append(tasks, s.tasks[newest])
+		}
+	}
+	return tasks
+}
+
+// wasPlaced reports whether a task of the slot has a node or continues an earlier task's pod.
+func (s slot) wasPlaced(t *clusterpb.Task) bool {
+	var predecessor *clusterpb.Task
+	if i := slices.IndexFunc(s.tasks, func(other *clusterpb.Task) bool { return other.GetId() == t.GetPredecessor() }); i >= 0 {
+		predecessor = s.tasks[i]
+	}
+	return t.GetNodeId() != "" || kubepod.Continues(t, predecessor)
+}
+
+func mountsClaim(w *workload, t *clusterpb.Task, claim string) bool {
+	spec := &w.revisionOf(t).template.Spec
+	volumes := spec.Volumes
+	if set, ok := w.owner.(*appsv1.StatefulSet); ok {
+		volumes = append(claimVolumes(set, t), volumes...)
+	}
+	return slices.ContainsFunc(volumes, func(v corev1.Volume) bool {
+		mounts := func(c corev1.Container) bool {
+			return slices.ContainsFunc(c.VolumeMounts, func(m corev1.VolumeMount) bool { return m.Name == v.Name })
+		}
+		return v.PersistentVolumeClaim != nil && v.PersistentVolumeClaim.ClaimName == claim &&
+			(slices.ContainsFunc(spec.Containers, mounts) || slices.ContainsFunc(spec.InitContainers, mounts))
+	})
+}

@@ -21,13 +21,13 @@ import (
 	miekg "github.com/miekg/dns"
 
 	"github.com/muster/muster/daemon/internal/dnsfeed"
-	"github.com/muster/muster/daemon/internal/nodeevents"
 	"github.com/muster/muster/ingress"
 	"github.com/muster/muster/ingress/dns"
 	"github.com/muster/muster/ingress/dns/names"
 	"github.com/muster/muster/ingress/dns/upstream"
 	"github.com/muster/muster/ingress/namespace"
 	"github.com/muster/muster/integration/needs"
+	"github.com/muster/muster/internal/nodeevents"
 	"github.com/muster/muster/proto/id"
 	standalonepb "github.com/muster/muster/proto/standalone/v1"
 )

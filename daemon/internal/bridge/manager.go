@@ -18,10 +18,10 @@ import (
 
 	"github.com/google/nftables"
 
-	"github.com/muster/muster/daemon/internal/nodeevents"
 	"github.com/muster/muster/ingress"
 	"github.com/muster/muster/ingress/dns/names"
 	"github.com/muster/muster/ingress/ruleset"
+	"github.com/muster/muster/internal/nodeevents"
 	"github.com/muster/muster/internal/wait"
 	"github.com/muster/muster/proto/event"
 	eventspb "github.com/muster/muster/proto/events/v1"

@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"github.com/muster/muster/daemon/internal/bridge"
-	"github.com/muster/muster/daemon/internal/diskwatch"
 	"github.com/muster/muster/daemon/internal/standalone"
 	"github.com/muster/muster/internal/diskspace"
+	"github.com/muster/muster/internal/diskwatch"
 	whypb "github.com/muster/muster/proto/why/v1"
 	"github.com/muster/muster/worker/images"
 	"github.com/muster/muster/worker/tasklog"

@@ -8,9 +8,9 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/muster/muster/daemon/internal/dnsfeed"
 	"github.com/muster/muster/daemon/node"
 	"github.com/muster/muster/ingress/dns"
+	"github.com/muster/muster/ingress/dns/dnsfeed"
 	"github.com/muster/muster/ingress/dns/names"
 	"github.com/muster/muster/worker/supervise"
 )

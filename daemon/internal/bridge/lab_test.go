@@ -20,9 +20,9 @@ import (
 
 	miekg "github.com/miekg/dns"
 
-	"github.com/muster/muster/daemon/internal/dnsfeed"
 	"github.com/muster/muster/ingress"
 	"github.com/muster/muster/ingress/dns"
+	"github.com/muster/muster/ingress/dns/dnsfeed"
 	"github.com/muster/muster/ingress/dns/names"
 	"github.com/muster/muster/ingress/dns/upstream"
 	"github.com/muster/muster/ingress/namespace"

@@ -18,11 +18,12 @@ import (
 var layers = map[string]string{
 	"cmd":        "cli client daemon gateway/docker/rest", // muster-kube is a client, and muster-builder serves part of the Engine API
 	"cli":        "gateway client convert",
-	"daemon":     "gateway client convert manager worker ingress dispatcher raftstore",
+	"daemon":     "gateway client convert manager standalone worker ingress dispatcher raftstore",
 	"gateway":    "client convert dispatcher/mtls",
 	"client":     "convert dispatcher/mtls dispatcher/rpcerror",
 	"convert":    "",
 	"manager":    "dispatcher raftstore",
+	"standalone": "worker ingress",
 	"worker":     "ingress dispatcher/agent",
 	"dispatcher": "raftstore",
 	"raftstore":  "",
@@ -41,11 +42,15 @@ var forbidden = []struct{ from, imports, reason string }{
 	{"daemon", "manager/allocator manager/orchestrator", "the daemon assembles components, not their parts"},
 }
 
+// routeProxy is exempt from the rule that forbids proto in ingress. It receives routes and certificates in the managers'
+// own messages, which the node passes on unchanged.
+const routeProxy = "ingress/proxy"
+
 // importError returns the reason why the package in dir may not import another package of this
 // module, or "".
 func importError(dir, imported string) string {
 	for _, rule := range forbidden {
-		if within(dir, rule.from) && within(imported, rule.imports) {
+		if within(dir, rule.from) && within(imported, rule.imports) && !within(dir, routeProxy) {
 			return rule.reason
 		}
 	}
@@ -103,6 +108,11 @@ func TestImportError(t *testing.T) {
 		"manager/api/service manager/orchestrator": false,
 		"manager raftstore/storetest":              false,
 		"ingress/dns proto/spec":                   false,
+		"ingress/proxy proto/dispatch/v1":          true,
+		"ingress/proxy worker":                     false,
+		"standalone worker/volumes":                true,
+		"standalone raftstore/state":               false,
+		"worker standalone":                        false,
 		"newdirectory proto":                       false,
 	} {
 		dir, imported, _ := strings.Cut(pair, " ")

@@ -8,7 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/muster/muster/daemon/internal/proxy"
+	"github.com/muster/muster/ingress/proxy"
 	"github.com/muster/muster/worker/supervise"
 )
 

@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/muster/muster/daemon/internal/proxy"
+	"github.com/muster/muster/ingress/proxy"
 	"github.com/muster/muster/internal/metric"
 )
 

@@ -6,11 +6,11 @@ import (
 	"path/filepath"
 	"slices"
 
-	"github.com/muster/muster/daemon/internal/bridge"
 	"github.com/muster/muster/ingress"
 	"github.com/muster/muster/ingress/dns/names"
 	"github.com/muster/muster/proto/call"
 	nodepb "github.com/muster/muster/proto/node/v1"
+	"github.com/muster/muster/standalone/bridge"
 )
 
 // sandboxDir holds the network namespaces of standalone containers. It is separate from netnsDir, where the data

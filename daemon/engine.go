@@ -4,12 +4,12 @@ import (
 	"context"
 	"path/filepath"
 
-	"github.com/muster/muster/daemon/internal/bridge"
-	"github.com/muster/muster/daemon/internal/containerio"
 	"github.com/muster/muster/daemon/internal/imageservice"
-	"github.com/muster/muster/daemon/internal/standalone"
 	"github.com/muster/muster/daemon/node"
 	standalonepb "github.com/muster/muster/proto/standalone/v1"
+	"github.com/muster/muster/standalone/bridge"
+	"github.com/muster/muster/standalone/containerio"
+	"github.com/muster/muster/standalone/engine"
 	"github.com/muster/muster/worker/containers"
 	"github.com/muster/muster/worker/executor/containerd"
 	"github.com/muster/muster/worker/inside"
@@ -25,7 +25,7 @@ func (r *runtime) initEngine(ctx context.Context) (err error) {
 		return err
 	}
 	processes := containerd.NewStandalone(ctx, r.executor, r.images)
-	r.engine, err = standalone.New(standalone.Config{
+	r.engine, err = engine.New(engine.Config{
 		Dir:      filepath.Join(r.cfg.StateDir, "containers"),
 		Runtime:  processes,
 		Networks: r.bridges,
@@ -41,7 +41,7 @@ func (r *runtime) initEngine(ctx context.Context) (err error) {
 		Engine: r.engine, Executor: processes, Runtime: containerd.Inside(r.executor), Tasks: r.client.TaskService(),
 		RunDir: r.cfg.RunDir, Demand: r.children.demand,
 	}
-	r.volumes.Users.Evict = func(id string) { standalone.Evict(ctx, r.engine, id) }
+	r.volumes.Users.Evict = func(id string) { engine.Evict(ctx, r.engine, id) }
 	r.volumes.Containers = func(volume string) (names []string) {
 		for _, c := range r.engine.VolumeUsers(volume) {
 			names = append(names, c.GetName())

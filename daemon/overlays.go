@@ -6,12 +6,12 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"github.com/muster/muster/daemon/internal/bridge"
-	"github.com/muster/muster/daemon/internal/standalone"
 	"github.com/muster/muster/ingress"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
 	standalonepb "github.com/muster/muster/proto/standalone/v1"
+	"github.com/muster/muster/standalone/bridge"
+	"github.com/muster/muster/standalone/engine"
 )
 
 // overlays gives standalone containers access to the networks of the current cluster.
@@ -64,7 +64,7 @@ func (o overlays) Release(ctx context.Context, endpointID string) error {
 
 // Disconnect implements bridge.Overlays.
 func (o overlays) Disconnect(ctx context.Context, containerID, networkID string) error {
-	_, err := standalone.Server{Engine: o.r.engine}.DisconnectContainer(ctx,
+	_, err := engine.Server{Engine: o.r.engine}.DisconnectContainer(ctx,
 		&standalonepb.DisconnectContainerRequest{ContainerId: containerID, Network: networkID})
 	return err
 }

@@ -14,11 +14,8 @@ import (
 	"github.com/containerd/containerd/v2/client"
 	"golang.org/x/sync/errgroup"
 
-	"github.com/muster/muster/daemon/internal/bridge"
 	"github.com/muster/muster/daemon/internal/builder"
-	"github.com/muster/muster/daemon/internal/containerio"
 	"github.com/muster/muster/daemon/internal/imageservice"
-	"github.com/muster/muster/daemon/internal/standalone"
 	"github.com/muster/muster/daemon/node"
 	"github.com/muster/muster/ingress"
 	"github.com/muster/muster/ingress/dns/dnsfeed"
@@ -27,6 +24,9 @@ import (
 	"github.com/muster/muster/internal/diskwatch"
 	"github.com/muster/muster/internal/nodeevents"
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
+	"github.com/muster/muster/standalone/bridge"
+	"github.com/muster/muster/standalone/containerio"
+	"github.com/muster/muster/standalone/engine"
 	"github.com/muster/muster/worker/executor/containerd"
 	"github.com/muster/muster/worker/files"
 	"github.com/muster/muster/worker/images"
@@ -67,7 +67,7 @@ type runtime struct {
 	bridges      *bridge.Manager
 	// engine manages the standalone containers. The executor and logs fields serve only those containers. Each cluster
 	// membership has its own executor and log shipper for its tasks.
-	engine   *standalone.Engine
+	engine   *engine.Engine
 	executor *containerd.Executor
 	logs     *logship.Shipper
 	children *children

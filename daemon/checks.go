@@ -46,7 +46,7 @@ func (r *runtime) checks(plane *ingress.Plane, names resolverFeed, routes *route
 		{Name: "log drivers", Look: logs.Trouble, Warning: true},
 		{Name: "CDI specs", Look: r.cfg.catalog().Check, Period: conflictPeriod, Warning: true},
 		{Name: "firewall", Look: plane.Obstructed, Period: firewallPeriod, Warning: true},
-		{Name: "bridge firewall", Look: r.bridges.Prober.Obstructed, Period: firewallPeriod, Warning: true},
+		{Name: "bridge firewall", Look: r.standalone.CheckFirewall, Period: firewallPeriod, Warning: true},
 	}...)
 }
 

@@ -28,6 +28,7 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/resource"
 	"github.com/muster/muster/proto/spec"
+	"github.com/muster/muster/standalone"
 	"github.com/muster/muster/worker/devices"
 )
 
@@ -307,8 +308,8 @@ func (c *Config) Complete() (err error) {
 	if _, err := resource.ParseOffer(c.GenericResources); err != nil {
 		return fmt.Errorf("--node-generic-resource: %w", err)
 	}
-	if _, err := parseBridgePools(c.AddressPools); err != nil {
-		return err
+	if err := standalone.CheckAddressPools(c.AddressPools); err != nil {
+		return fmt.Errorf("--default-address-pool: %w", err)
 	}
 	if _, err := c.level(); err != nil {
 		return err

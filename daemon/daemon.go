@@ -90,7 +90,7 @@ func runParts(ctx context.Context, cfg Config, version string, installed program
 		return err
 	}
 	return runAll(ctx, n, r, withReadiness(ready, n, exporter,
-		r.run, r.bridges.Run, web.serve, engine.Run, kube, n.Run,
+		r.run, web.serve, engine.Run, kube, n.Run,
 		func(ctx context.Context) error { return sock.keep(ctx, dockerSock) },
 		func(ctx context.Context) error { return n.ServeLocal(ctx, sock, self) },
 	))
@@ -136,7 +136,7 @@ func withReadiness(ready *readiness, n *node.Node, exporter *metrics.Server, par
 // runAll runs the components until ctx is done or one of them fails.
 func runAll(ctx context.Context, n *node.Node, r *runtime, parts []func(context.Context) error) error {
 	r.wake = func(ctx context.Context, serviceIDs []string) error { return node.Wake(ctx, n, serviceIDs) }
-	ctx, stop := shutdown{hostIsShuttingDown, n.Evacuate, r.engine.Shutdown, r.log}.delay(ctx)
+	ctx, stop := shutdown{hostIsShuttingDown, n.Evacuate, r.standalone.Shutdown, r.log}.delay(ctx)
 	defer stop()
 	g, ctx := errgroup.WithContext(ctx)
 	for _, run := range append(parts, limitGarbage) {

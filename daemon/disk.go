@@ -9,8 +9,6 @@ import (
 	"github.com/muster/muster/internal/diskspace"
 	"github.com/muster/muster/internal/diskwatch"
 	whypb "github.com/muster/muster/proto/why/v1"
-	"github.com/muster/muster/standalone/bridge"
-	"github.com/muster/muster/standalone/engine"
 	"github.com/muster/muster/worker/images"
 	"github.com/muster/muster/worker/tasklog"
 	"github.com/muster/muster/worker/trouble"
@@ -44,9 +42,8 @@ func newDiskWatch(r *runtime) *diskwatch.Watch {
 func storageChecks(r *runtime) []trouble.Check {
 	checks := []trouble.Check{
 		{Name: diskspace.Check, Look: r.diskWatch.Pressure, Period: pressurePeriod, Warning: true, Cause: whypb.Cause_CAUSE_DISK_PRESSURE},
-		{Name: "standalone containers", Look: func(context.Context) error { return engine.Damage(r.engine) }, Warning: true},
-		{Name: "bridge networks", Look: func(context.Context) error { return bridge.Damage(r.bridges) }, Warning: true},
 	}
+	checks = append(checks, r.standalone.StorageChecks()...)
 	if r.managed == nil {
 		return checks
 	}

@@ -37,7 +37,7 @@ func (r *runtime) machine(applied, named func(index uint64)) (*node.Machine, err
 		return nil, err
 	}
 	return &node.Machine{
-		Plane:    observedPlane{plane, r},
+		Plane:    observedPlane{plane, r.standalone},
 		Names:    names,
 		Proxy:    routes,
 		Executor: x,
@@ -131,13 +131,14 @@ func (r *runtime) describe(ctx context.Context, given describe.Given) (*clusterp
 // because it also stores the images.
 func (r *runtime) release(ctx context.Context, x *containerd.Executor, logs *logship.Shipper) error {
 	volumes.Local{Store: r.volumes}.Leave()
-	r.releaseCluster(ctx)
+	r.standalone.LeaveCluster(ctx)
+	r.releaseNames()
 	logs.Drain(ctx)
 	return errors.Join(x.RemoveCgroups(), r.children.stopIdle(ctx), r.encryption.stop(ctx))
 }
 
 func (r *runtime) disk() diskusage.Server {
-	return diskusage.Server{Images: r.images, Volumes: r.volumes, BuildCache: r.builder, Standalone: r.engine, StateDir: r.cfg.StateDir}
+	return diskusage.Server{Images: r.images, Volumes: r.volumes, BuildCache: r.builder, Standalone: r.standalone, StateDir: r.cfg.StateDir}
 }
 
 // volumeStore creates the volume directory before any volume exists, because some global services bind-mount the

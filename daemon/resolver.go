@@ -49,6 +49,11 @@ func newFeed(cfg Config, log *slog.Logger) *dnsfeed.Feed {
 	return dnsfeed.New(feed)
 }
 
+// releaseNames removes the DNS entries of a cluster that the node has left.
+func (r *runtime) releaseNames() {
+	_ = r.names.Send(names.Cluster, names.Update{Whole: true}, func() {}) // an empty update has no invalid entry
+}
+
 func resolverSocket(cfg Config) string { return filepath.Join(cfg.RunDir, "resolver", "resolver.sock") }
 
 // newResolver creates the child process that serves DNS for tasks. If the process exits, DNS is down only while a new

@@ -8,7 +8,6 @@ import (
 	"os"
 	"path/filepath"
 	"strconv"
-	"sync/atomic"
 	"time"
 
 	"github.com/containerd/containerd/v2/client"
@@ -17,16 +16,13 @@ import (
 	"github.com/muster/muster/daemon/internal/builder"
 	"github.com/muster/muster/daemon/internal/imageservice"
 	"github.com/muster/muster/daemon/node"
-	"github.com/muster/muster/ingress"
 	"github.com/muster/muster/ingress/dns/dnsfeed"
 	"github.com/muster/muster/ingress/wireguard"
 	"github.com/muster/muster/internal/apparmor"
 	"github.com/muster/muster/internal/diskwatch"
 	"github.com/muster/muster/internal/nodeevents"
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
-	"github.com/muster/muster/standalone/bridge"
-	"github.com/muster/muster/standalone/containerio"
-	"github.com/muster/muster/standalone/engine"
+	"github.com/muster/muster/standalone"
 	"github.com/muster/muster/worker/executor/containerd"
 	"github.com/muster/muster/worker/files"
 	"github.com/muster/muster/worker/images"
@@ -64,19 +60,12 @@ type runtime struct {
 	diskWatch    *diskwatch.Watch
 	events       nodeevents.Log
 	names        *dnsfeed.Feed
-	bridges      *bridge.Manager
-	// engine manages the standalone containers. The executor and logs fields serve only those containers. Each cluster
-	// membership has its own executor and log shipper for its tasks.
-	engine   *engine.Engine
+	standalone   *standalone.Host
+	// executor and logs serve only the standalone containers. Each cluster membership has its own executor and log
+	// shipper for its tasks.
 	executor *containerd.Executor
 	logs     *logship.Shipper
 	children *children
-	// containers gives access to the streams and files of the engine's containers.
-	containers containerio.Containers
-	// clusterState is the last desired state of the data plane, or nil outside a cluster.
-	clusterState atomic.Pointer[ingress.Want]
-	// plane is the data plane, or nil outside a cluster.
-	plane atomic.Pointer[ingress.Plane]
 	// callEndpoints calls the managers about the connections of standalone containers to the cluster's networks.
 	callEndpoints func(ctx context.Context, do func(context.Context, dispatchpb.EndpointServiceClient) error) error
 	fetch         files.Fetch // fetches secrets and configs from managers
@@ -104,9 +93,7 @@ func newRuntime(ctx context.Context, cfg Config, sock, dockerSock *socket, peers
 	}
 	r.files = files.New(filepath.Join(cfg.RunDir, "secrets"), fetch)
 	r.names = newFeed(cfg, log.With("part", "names"))
-	if r.bridges, err = r.newBridges(); err != nil {
-		return nil, err
-	}
+	r.children = r.newChildren()
 	address := cfg.Containerd
 	if address == "" {
 		dir, err := binDir(cfg)
@@ -136,7 +123,7 @@ func newRuntime(ctx context.Context, cfg Config, sock, dockerSock *socket, peers
 	})
 	r.builder = r.newBuilder()
 	r.diskWatch = newDiskWatch(r)
-	return r, r.initEngine(ctx)
+	return r, r.initStandalone(ctx)
 }
 
 // newLogger creates the child process that writes the logs of all tasks. The logger is a subcommand of this binary, so
@@ -181,7 +168,7 @@ func (r *runtime) run(ctx context.Context) error {
 	g.Go(func() error { return r.diskWatch.Run(ctx) })
 	g.Go(func() error {
 		defer stop()
-		return r.engine.Run(ctx)
+		return r.standalone.Run(ctx)
 	})
 	return g.Wait()
 }

@@ -1,4 +1,4 @@
-package daemon
+package standalone
 
 import (
 	"context"
@@ -15,13 +15,13 @@ import (
 )
 
 // overlays gives standalone containers access to the networks of the current cluster.
-type overlays struct{ r *runtime }
+type overlays struct{ h *Host }
 
 var _ bridge.Overlays = overlays{}
 
 // Find implements bridge.Overlays.
 func (o overlays) Find(ctx context.Context, ref string) (n *clusterpb.Network, err error) {
-	err = o.r.callEndpoints(ctx, func(ctx context.Context, c dispatchpb.EndpointServiceClient) error {
+	err = o.h.cfg.CallManagers(ctx, func(ctx context.Context, c dispatchpb.EndpointServiceClient) error {
 		found, err := c.FindNetwork(ctx, &dispatchpb.FindNetworkRequest{Network: ref})
 		n = found.GetNetwork()
 		return err
@@ -31,7 +31,7 @@ func (o overlays) Find(ctx context.Context, ref string) (n *clusterpb.Network, e
 
 // Put implements bridge.Overlays.
 func (o overlays) Put(ctx context.Context, e *clusterpb.NodeEndpoint) (addresses []string, err error) {
-	err = o.r.callEndpoints(ctx, func(ctx context.Context, c dispatchpb.EndpointServiceClient) error {
+	err = o.h.cfg.CallManagers(ctx, func(ctx context.Context, c dispatchpb.EndpointServiceClient) error {
 		put, err := c.PutEndpoint(ctx, &dispatchpb.PutEndpointRequest{Endpoint: e})
 		addresses = put.GetAddresses()
 		return err
@@ -41,7 +41,7 @@ func (o overlays) Put(ctx context.Context, e *clusterpb.NodeEndpoint) (addresses
 
 // Plug implements bridge.Overlays.
 func (o overlays) Plug(ctx context.Context, t ingress.Task) error {
-	if p := o.r.plane.Load(); p != nil {
+	if p := o.h.cluster.plane.Load(); p != nil {
 		return p.Attach(ctx, t)
 	}
 	return fmt.Errorf("this node is not participating in a cluster: %w", errdefs.ErrUnavailable)
@@ -49,14 +49,14 @@ func (o overlays) Plug(ctx context.Context, t ingress.Task) error {
 
 // Release implements bridge.Overlays.
 func (o overlays) Release(ctx context.Context, endpointID string) error {
-	p := o.r.plane.Load()
+	p := o.h.cluster.plane.Load()
 	if p == nil {
 		return nil
 	}
 	if err := p.Detach(ctx, endpointID); err != nil {
 		return err
 	}
-	return o.r.callEndpoints(ctx, func(ctx context.Context, c dispatchpb.EndpointServiceClient) error {
+	return o.h.cfg.CallManagers(ctx, func(ctx context.Context, c dispatchpb.EndpointServiceClient) error {
 		_, err := c.DeleteEndpoint(ctx, &dispatchpb.DeleteEndpointRequest{Id: endpointID})
 		return err
 	})
@@ -64,7 +64,7 @@ func (o overlays) Release(ctx context.Context, endpointID string) error {
 
 // Disconnect implements bridge.Overlays.
 func (o overlays) Disconnect(ctx context.Context, containerID, networkID string) error {
-	_, err := engine.Server{Engine: o.r.engine}.DisconnectContainer(ctx,
+	_, err := engine.Server{Engine: o.h.engine}.DisconnectContainer(ctx,
 		&standalonepb.DisconnectContainerRequest{ContainerId: containerID, Network: networkID})
 	return err
 }

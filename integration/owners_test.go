@@ -48,14 +48,14 @@ var ownedIdentifiers = []struct {
 		"convert/compose": "builds restart policies",
 
 		"gateway/docker/internal/runspec": "builds the restart policies of standalone containers",
-		"standalone/engine":               "applies the restart policies of standalone containers",
+		"standalone/internal/engine":      "applies the restart policies of standalone containers",
 		"gateway/kube/internal/translate": "builds restart policies",
 		"worker/task":                     "lets a sidecar complete in a pod that is not restarted on success",
 	}},
 	{".GetStopGracePeriod()", "proto/spec", map[string]string{"convert/compose": "exports it only if it is set"}},
 	{".GetDrainTimeout()", "proto/spec", map[string]string{
-		"convert/compose":   "exports it only if it is set",
-		"standalone/engine": "rejects it if it is set",
+		"convert/compose":            "exports it only if it is set",
+		"standalone/internal/engine": "rejects it if it is set",
 	}},
 	{"Port_PROTOCOL_", "proto/port", map[string]string{
 		"proto/spec":    "rejects a port without one",

@@ -3,7 +3,7 @@ package standalone
 import (
 	"path/filepath"
 
-	"github.com/muster/muster/standalone/bridge"
+	"github.com/muster/muster/standalone/internal/bridge"
 )
 
 // CheckAddressPools returns an error unless every pool is in dockerd's format, such as base=172.80.0.0/16,size=24.

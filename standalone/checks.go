@@ -4,8 +4,8 @@ import (
 	"context"
 
 	"github.com/muster/muster/ingress"
-	"github.com/muster/muster/standalone/bridge"
-	"github.com/muster/muster/standalone/engine"
+	"github.com/muster/muster/standalone/internal/bridge"
+	"github.com/muster/muster/standalone/internal/engine"
 	"github.com/muster/muster/worker/trouble"
 )
 

@@ -10,8 +10,8 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
 	standalonepb "github.com/muster/muster/proto/standalone/v1"
-	"github.com/muster/muster/standalone/bridge"
-	"github.com/muster/muster/standalone/engine"
+	"github.com/muster/muster/standalone/internal/bridge"
+	"github.com/muster/muster/standalone/internal/engine"
 )
 
 // overlays gives standalone containers access to the networks of the current cluster.

@@ -13,7 +13,7 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	standalonepb "github.com/muster/muster/proto/standalone/v1"
 	statspb "github.com/muster/muster/proto/stats/v1"
-	"github.com/muster/muster/standalone/engine"
+	"github.com/muster/muster/standalone/internal/engine"
 	"github.com/muster/muster/worker/containers"
 	"github.com/muster/muster/worker/executor"
 	"github.com/muster/muster/worker/executor/containerd"

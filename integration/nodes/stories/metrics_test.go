@@ -94,7 +94,7 @@ func TestStatsAndMetrics(t *testing.T) {
 		lintMetrics(t, worker)
 	})
 	t.Run("documented metrics match exported metrics", func(t *testing.T) {
-		name, page := regexp.MustCompile(`\bmuster_\w+`), document(t, "guides/monitoring.md")
+		name, page := regexp.MustCompile(`\bmuster_\w+`), document(t, "reference/metrics.md")
 		p.await(t, name.FindAllString(document(t, "monitoring/alerts.yml")+document(t, "monitoring/grafana.json"), -1)...)
 		for _, family := range name.FindAllString(page, -1) {
 			p.await(t, family+" or "+family+"_bucket")
@@ -105,7 +105,7 @@ func TestStatsAndMetrics(t *testing.T) {
 		}
 		for _, family := range name.FindAllString(families, -1) {
 			if !strings.Contains(page, family) {
-				t.Errorf("docs/guides/monitoring.md does not document %s", family)
+				t.Errorf("docs/reference/metrics.md does not document %s", family)
 			}
 		}
 	})

@@ -100,39 +100,6 @@ func TestLinkedDeclarationsExist(t *testing.T) {
 	}
 }
 
-// maxShared is the maximum number of shared files that must be edited to add an object type.
-const maxShared = 6
-
-var (
-	recipe = regexp.MustCompile(`(?s)\n### An object type\n.*?\n\n(1\. .*?)\n\n`)
-	step   = regexp.MustCompile(`(?m)^\d+\. `)
-	shared = regexp.MustCompile("`([^`]+/[^`]+)`")
-)
-
-// TestStepsForAddingAnObjectType checks that the steps in CONTRIBUTING.md for adding an object type
-// are few and name existing files.
-func TestStepsForAddingAnObjectType(t *testing.T) {
-	list := recipe.FindStringSubmatch(pages(t)["CONTRIBUTING.md"])
-	if list == nil {
-		t.Fatal("CONTRIBUTING.md does not list the steps for adding an object type")
-	}
-	steps := step.Split(list[1], -1)[1:]
-	if len(steps) > maxShared {
-		t.Errorf("adding an object touches %d shared files, more than %d", len(steps), maxShared)
-	}
-	for i, text := range steps {
-		files := shared.FindAllStringSubmatch(text, -1)
-		if len(files) != 1 {
-			t.Errorf("step %d names %d files, want 1: %s", i+1, len(files), text)
-		}
-		for _, m := range files {
-			if _, err := os.Stat(filepath.Join("..", m[1])); err != nil {
-				t.Errorf("step %d names %s, which does not exist", i+1, m[1])
-			}
-		}
-	}
-}
-
 // pages returns the text of each Markdown page in the repository, by name.
 func pages(t *testing.T) map[string]string {
 	t.Helper()

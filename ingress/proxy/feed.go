@@ -16,6 +16,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/muster/muster/ingress/proxy/internal/server"
 	"github.com/muster/muster/internal/sharded"
 	"github.com/muster/muster/internal/wait"
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
@@ -29,6 +30,8 @@ const (
 	lagLimit = 5 * time.Second
 	// callTimeout limits an update or a query.
 	callTimeout = 10 * time.Second
+	// maxReason limits the bytes of an error response that are reported.
+	maxReason = 1024
 	// firstRetry and lastRetry bound the delay before a failed update is repeated.
 	firstRetry, lastRetry = 5 * time.Millisecond, time.Second
 )
@@ -176,11 +179,11 @@ func (f *Feed) send(ctx context.Context) (accepted bool, err error) {
 		return false, nil
 	}
 	u, err := newUpdate(have, *want, base)
-	var s status
+	var s server.Status
 	if err == nil {
 		timely, cancel := context.WithTimeout(ctx, callTimeout)
 		defer cancel()
-		s, err = call[status](timely, f.client, pathHosts, u)
+		s, err = call[server.Status](timely, f.client, server.PathHosts, u)
 	}
 
 	f.mu.Lock()
@@ -210,11 +213,11 @@ func (f *Feed) send(ctx context.Context) (accepted bool, err error) {
 
 // newUpdate returns the update that turns the table "have" into the table "want". If base is empty, the update contains
 // all hosts.
-func newUpdate(have, want snapshot, base string) (*update, error) {
+func newUpdate(have, want snapshot, base string) (*server.Update, error) {
 	if base == "" {
 		have = snapshot{}
 	}
-	u := &update{ID: id.New(), Base: base, Excluded: want.excluded}
+	u := &server.Update{ID: id.New(), Base: base, Excluded: want.excluded}
 	for _, name := range want.hosts.Since(have.hosts) {
 		h := want.hosts.Get(name)
 		if h == nil {
@@ -240,7 +243,7 @@ func (f *Feed) watch(ctx context.Context, connected wait.Signal) {
 		case <-connected:
 		}
 		for {
-			services, err := call[[]string](ctx, f.client, pathWaiting, nil)
+			services, err := call[[]string](ctx, f.client, server.PathWaiting, nil)
 			if err != nil {
 				break
 			}
@@ -282,12 +285,12 @@ func (f *Feed) Stats() []RouteStats {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 	defer cancel()
 	// Ignore the error. If the proxy should be running but is not, Trouble reports that.
-	stats, _ := call[[]RouteStats](ctx, f.client, pathStats, nil)
+	stats, _ := call[[]RouteStats](ctx, f.client, server.PathStats, nil)
 	return stats
 }
 
 // call sends a request to the control socket. u is nil for a query.
-func call[T status | []string | []RouteStats](ctx context.Context, client *http.Client, path string, u *update) (result T, err error) {
+func call[T server.Status | []string | []RouteStats](ctx context.Context, client *http.Client, path string, u *server.Update) (result T, err error) {
 	var body []byte
 	if u != nil {
 		if body, err = json.Marshal(u); err != nil {
@@ -304,7 +307,7 @@ func call[T status | []string | []RouteStats](ctx context.Context, client *http.
 	}
 	defer func() { _ = response.Body.Close() }()
 	if response.StatusCode != http.StatusOK {
-		reason, _ := io.ReadAll(io.LimitReader(response.Body, maxLogField))
+		reason, _ := io.ReadAll(io.LimitReader(response.Body, maxReason))
 		return result, fmt.Errorf("%s: %s", response.Status, bytes.TrimSpace(reason))
 	}
 	err = json.NewDecoder(response.Body).Decode(&result)

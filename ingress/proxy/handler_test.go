@@ -8,13 +8,17 @@ import (
 	"crypto/x509/pkix"
 	"fmt"
 	"net/http"
-	"net/http/httptest"
 	"slices"
 	"strings"
 	"testing"
 
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
-	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
+)
+
+// The path of HTTP-01 challenges (RFC 8555), and the protocol of TLS-ALPN-01 challenges (RFC 8737).
+const (
+	challengePath     = "/.well-known/acme-challenge/"
+	challengeProtocol = "acme-tls/1"
 )
 
 func TestRouting(t *testing.T) {
@@ -76,23 +80,6 @@ func TestRouting(t *testing.T) {
 	n.put(hostOf("*", routeTo(&clusterpb.Route{}, echo(t, "default"))), hostOf("shop.test"))
 	if got := send(t.Context(), c, "http://shop.test/", "").body; got != "default /" {
 		t.Errorf("a removed host responds with %q", got)
-	}
-}
-
-func TestUnusualRequestTargets(t *testing.T) {
-	t.Parallel()
-	h := newHandler(nil, nil)
-	h.apply(&update{}, []*dispatchpb.MeshHost{hostOf("*", routeTo(&clusterpb.Route{Tls: clusterpb.Route_TLS_INTERNAL}))})
-	for target, want := range map[string]string{
-		"a:http://shop.test/admin":  "400 ",
-		"http://[2001:db8::1]:80/a": "308 https://[2001:db8::1]/a",
-		"http://[2001:db8::1]/a":    "308 https://[2001:db8::1]/a",
-	} {
-		w := httptest.NewRecorder()
-		h.ServeHTTP(w, httptest.NewRequestWithContext(t.Context(), http.MethodGet, target, nil))
-		if got := fmt.Sprint(w.Code, " ", w.Header().Get("Location")); got != want {
-			t.Errorf("%s: got %q, want %q", target, got, want)
-		}
 	}
 }
 
@@ -168,7 +155,7 @@ func TestAccessLogAndStats(t *testing.T) {
 	n.put(site(t))
 	send(t.Context(), n.client(), "http://shop.test/", "")
 	eventually(t, "both requests are logged", func() bool { return strings.Count(n.log.String(), "\n") == 2 })
-	for _, want := range []string{`"path":"/a\nb"`, `"status":200`, `"service":"web"`, web.GetTaskId(), `"status":503`, errNoBackend.Error()} {
+	for _, want := range []string{`"path":"/a\nb"`, `"status":200`, `"service":"web"`, web.GetTaskId(), `"status":503`, "the service has no ready task"} {
 		if got := n.log.String(); !strings.Contains(got, want) || strings.Contains(got, "secret") {
 			t.Errorf("the log is %s, want %s and no query", got, want)
 		}
@@ -176,17 +163,4 @@ func TestAccessLogAndStats(t *testing.T) {
 	if s := n.feed.Stats(); len(s) != 1 || s[0].Responses != [6]uint64{2: 1, 5: 1} || s[0].Duration.Count != 2 || s[0].Bytes == 0 || s[0].Host != "shop.test" {
 		t.Errorf("the statistics are %+v", s)
 	}
-}
-
-// FuzzCleanPath checks that a cleaned path has no segment that a server could resolve differently.
-func FuzzCleanPath(f *testing.F) {
-	for _, seed := range []string{"", "a/../b/", "/a", "a/.", "..", ".well-known/x"} {
-		f.Add(seed)
-	}
-	f.Fuzz(func(t *testing.T, rest string) {
-		clean := cleanPath("/" + rest)
-		if segments := strings.Split(clean, "/"); clean[0] != '/' || strings.Contains(clean, "//") || slices.Contains(segments, ".") || slices.Contains(segments, "..") {
-			t.Errorf("%q became %q", "/"+rest, clean)
-		}
-	})
 }

@@ -1,4 +1,4 @@
-package proxy
+package server
 
 import (
 	"context"
@@ -28,13 +28,13 @@ type control struct {
 
 func (c *control) routes() http.Handler {
 	mux := http.NewServeMux()
-	mux.HandleFunc(pathHosts, c.update)
-	mux.HandleFunc(pathWaiting, func(w http.ResponseWriter, r *http.Request) { respond(w, c.handler.waiting.next(r.Context())) })
-	mux.HandleFunc(pathStats, func(w http.ResponseWriter, _ *http.Request) { respond(w, c.handler.table.Load().stats()) })
+	mux.HandleFunc(PathHosts, c.update)
+	mux.HandleFunc(PathWaiting, func(w http.ResponseWriter, r *http.Request) { respond(w, c.handler.waiting.next(r.Context())) })
+	mux.HandleFunc(PathStats, func(w http.ResponseWriter, _ *http.Request) { respond(w, c.handler.table.Load().stats()) })
 	return mux
 }
 
-func respond[T status | []string | []RouteStats](w http.ResponseWriter, body T) {
+func respond[T Status | []string | []RouteStats](w http.ResponseWriter, body T) {
 	_ = json.NewEncoder(w).Encode(body) //nolint:errchkjson // the daemon repeats a request that got no response
 }
 
@@ -51,15 +51,15 @@ func (c *control) update(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	c.handler.apply(u, hosts)
-	s := status{PID: os.Getpid()}
+	s := Status{PID: os.Getpid()}
 	if err := c.listen(); err != nil {
 		s.ListenError = err.Error()
 	}
 	respond(w, s)
 }
 
-func decodeUpdate(r *http.Request) (*update, []*dispatchpb.MeshHost, error) {
-	u := new(update)
+func decodeUpdate(r *http.Request) (*Update, []*dispatchpb.MeshHost, error) {
+	u := new(Update)
 	if err := json.NewDecoder(r.Body).Decode(u); err != nil {
 		return nil, nil, fmt.Errorf("decode the update: %w", err)
 	}
@@ -74,7 +74,7 @@ func decodeUpdate(r *http.Request) (*update, []*dispatchpb.MeshHost, error) {
 }
 
 // apply replaces the table. Requests in progress continue. Calls must not be concurrent.
-func (h *handler) apply(u *update, hosts []*dispatchpb.MeshHost) {
+func (h *handler) apply(u *Update, hosts []*dispatchpb.MeshHost) {
 	old := h.table.Load()
 	next, retired := old.with(u, hosts)
 	h.table.Store(next)

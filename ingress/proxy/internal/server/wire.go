@@ -1,4 +1,4 @@
-package proxy
+package server
 
 import (
 	"github.com/muster/muster/internal/histogram"
@@ -6,16 +6,16 @@ import (
 
 // The control socket speaks HTTP with JSON bodies.
 const (
-	// pathHosts takes an update and returns a status. It returns 409 if the update's base is not the current table.
-	pathHosts = "/hosts"
-	// pathWaiting blocks until requests wait for services that are scaled to zero, and returns the services' IDs.
-	pathWaiting = "/waiting"
-	// pathStats returns the RouteStats of all routes that have had a request.
-	pathStats = "/stats"
+	// PathHosts takes an Update and returns a Status. It returns 409 if the update's base is not the current table.
+	PathHosts = "/hosts"
+	// PathWaiting blocks until requests wait for services that are scaled to zero, and returns the services' IDs.
+	PathWaiting = "/waiting"
+	// PathStats returns the RouteStats of all routes that have had a request.
+	PathStats = "/stats"
 )
 
-// update changes the proxy's table.
-type update struct {
+// Update changes the proxy's table.
+type Update struct {
 	// ID identifies the resulting table. Base is the ID of the table to change, or empty to replace any table.
 	ID, Base string
 	// Hosts are encoded dispatch.v1.MeshHost messages. Gone are the names of removed hosts.
@@ -25,8 +25,8 @@ type update struct {
 	Excluded []string
 }
 
-// status is the response to an update.
-type status struct {
+// Status is the response to an update.
+type Status struct {
 	PID int
 	// ListenError is the reason why the proxy does not listen on all of its ports.
 	ListenError string

@@ -1,4 +1,4 @@
-package proxy
+package server
 
 import (
 	"crypto/tls"
@@ -32,7 +32,7 @@ func newTable() *table { return &table{replaced: make(chan struct{})} }
 
 // with returns the table that results from an update, and the backends that the update removed. A route that remains
 // keeps its counters and its connections.
-func (t *table) with(u *update, changed []*dispatchpb.MeshHost) (next *table, retired []*backend) {
+func (t *table) with(u *Update, changed []*dispatchpb.MeshHost) (next *table, retired []*backend) {
 	next = newTable()
 	next.id, next.excluded = u.ID, make(map[string]bool, len(u.Excluded))
 	for _, id := range u.Excluded {

@@ -1,4 +1,4 @@
-package proxy
+package server
 
 import (
 	"net/http"
@@ -17,7 +17,7 @@ const insider, outsider = "192.0.2.1:1", "198.51.100.1:1"
 // isForwarded reports whether the proxy would forward a request for a host with open and restricted paths.
 func isForwarded(r *http.Request, client string) bool {
 	h, allow := newHandler(nil, nil), []string{"192.0.2.0/24"}
-	h.apply(&update{}, []*dispatchpb.MeshHost{hostOf("*", routeTo(&clusterpb.Route{})), hostOf("example.com",
+	h.apply(&Update{}, []*dispatchpb.MeshHost{hostOf("*", routeTo(&clusterpb.Route{})), hostOf("example.com",
 		routeTo(&clusterpb.Route{Path: "/admin/public"}),
 		routeTo(&clusterpb.Route{Path: "/api/Private", Allow: allow}),
 		routeTo(&clusterpb.Route{Path: "/setup.php", Exact: true, Allow: allow}),

@@ -1,4 +1,6 @@
-package proxy
+// Package server is the proxy process. It terminates TLS and forwards requests to tasks, according to the table that
+// it receives on its control socket. The tests of package proxy cover it end to end.
+package server
 
 import (
 	"bufio"
@@ -23,17 +25,13 @@ const (
 	flushDelay = 200 * time.Millisecond
 )
 
-// Config configures the proxy process.
+// Config has the fields of proxy.Config, which documents them.
 type Config struct {
-	// Socket is the path of the control socket.
-	Socket string
-	// HTTP and HTTPS are the addresses to listen on.
+	Socket      string
 	HTTP, HTTPS string
-	// AccessLog receives one line of JSON for each request. It may be nil.
-	AccessLog io.Writer
-	// Confine makes the process drop its privileges once the control socket is open.
-	Confine bool
-	Log     *slog.Logger
+	AccessLog   io.Writer
+	Confine     bool
+	Log         *slog.Logger
 }
 
 // Run serves routes until ctx is done, and then gives the requests in progress shutdownTimeout to finish.

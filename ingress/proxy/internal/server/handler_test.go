@@ -1,0 +1,54 @@
+package server
+
+import (
+	"cmp"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"slices"
+	"strings"
+	"testing"
+
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
+)
+
+// routeTo returns a route without tasks, which serves HTTP by default.
+func routeTo(spec *clusterpb.Route) *dispatchpb.MeshRoute {
+	spec.Tls = cmp.Or(spec.GetTls(), clusterpb.Route_TLS_OFF)
+	return &dispatchpb.MeshRoute{Route: spec, ServiceId: "service-id", Name: "web"}
+}
+
+func hostOf(name string, routes ...*dispatchpb.MeshRoute) *dispatchpb.MeshHost {
+	return &dispatchpb.MeshHost{Name: name, Routes: routes}
+}
+
+func TestUnusualRequestTargets(t *testing.T) {
+	t.Parallel()
+	h := newHandler(nil, nil)
+	h.apply(&Update{}, []*dispatchpb.MeshHost{hostOf("*", routeTo(&clusterpb.Route{Tls: clusterpb.Route_TLS_INTERNAL}))})
+	for target, want := range map[string]string{
+		"a:http://shop.test/admin":  "400 ",
+		"http://[2001:db8::1]:80/a": "308 https://[2001:db8::1]/a",
+		"http://[2001:db8::1]/a":    "308 https://[2001:db8::1]/a",
+	} {
+		w := httptest.NewRecorder()
+		h.ServeHTTP(w, httptest.NewRequestWithContext(t.Context(), http.MethodGet, target, nil))
+		if got := fmt.Sprint(w.Code, " ", w.Header().Get("Location")); got != want {
+			t.Errorf("%s: got %q, want %q", target, got, want)
+		}
+	}
+}
+
+// FuzzCleanPath checks that a cleaned path has no segment that a server could resolve differently.
+func FuzzCleanPath(f *testing.F) {
+	for _, seed := range []string{"", "a/../b/", "/a", "a/.", "..", ".well-known/x"} {
+		f.Add(seed)
+	}
+	f.Fuzz(func(t *testing.T, rest string) {
+		clean := cleanPath("/" + rest)
+		if segments := strings.Split(clean, "/"); clean[0] != '/' || strings.Contains(clean, "//") || slices.Contains(segments, ".") || slices.Contains(segments, "..") {
+			t.Errorf("%q became %q", "/"+rest, clean)
+		}
+	})
+}

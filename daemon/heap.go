@@ -7,7 +7,6 @@ import (
 	"runtime/metrics"
 	"time"
 
-	"github.com/muster/muster/internal/tick"
 	"github.com/muster/muster/internal/wait"
 )
 
@@ -23,7 +22,7 @@ const (
 // large cluster would hold gigabytes of garbage. An explicit GOGC takes precedence.
 func limitGarbage(ctx context.Context) error {
 	live := []metrics.Sample{{Name: "/gc/heap/live:bytes"}}
-	for current := defaultGCPercent; os.Getenv("GOGC") == "" && wait.Sleep(ctx, tick.Delay(heapCheckPeriod)); {
+	for current := defaultGCPercent; os.Getenv("GOGC") == "" && wait.Sleep(ctx, heapCheckPeriod); {
 		metrics.Read(live)
 		if next := gcPercent(live[0].Value.Uint64()); next != current {
 			current = next

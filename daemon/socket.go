@@ -12,8 +12,6 @@ import (
 	"time"
 
 	"github.com/containerd/errdefs"
-
-	"github.com/muster/muster/internal/tick"
 )
 
 // socketCheckPeriod is how often the daemon checks that its socket still exists.
@@ -84,7 +82,7 @@ func (s *socket) keep(ctx context.Context, others ...*socket) error {
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-tick.After(socketCheckPeriod):
+		case <-time.After(socketCheckPeriod):
 		}
 		if err := s.check(); errdefs.IsFailedPrecondition(err) {
 			return err

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/muster/muster/ingress/internal/pathmtu"
-	"github.com/muster/muster/internal/tick"
 )
 
 const (
@@ -27,7 +26,7 @@ func discoverPathMTUs(ctx context.Context, p *Plane) {
 		select {
 		case <-ctx.Done():
 			return
-		case <-tick.After(firstSurveyDelay):
+		case <-time.After(firstSurveyDelay):
 		}
 		mtu := int(p.mtu.Load())
 		if mtu == 0 {

@@ -14,7 +14,6 @@ import (
 
 	"github.com/muster/muster/cli"
 	"github.com/muster/muster/cli/command"
-	_ "github.com/muster/muster/internal/startgc"
 )
 
 // version is set by the build.

@@ -13,7 +13,6 @@ import (
 	"github.com/docker/go-units"
 
 	"github.com/muster/muster/internal/diskspace"
-	"github.com/muster/muster/internal/tick"
 	"github.com/muster/muster/internal/wait"
 )
 
@@ -122,7 +121,7 @@ func (w *Watch) Run(ctx context.Context) error {
 		for _, path := range w.cfg.Databases {
 			_ = preallocate(path) // best effort: the disk may be full, or may not support it
 		}
-		if !wait.Sleep(ctx, tick.Delay(period)) {
+		if !wait.Sleep(ctx, period) {
 			return nil
 		}
 	}

@@ -10,7 +10,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/muster/muster/internal/tick"
 	"github.com/muster/muster/internal/wait"
 )
 
@@ -26,7 +25,7 @@ const removalTime = 2 * time.Second
 // whose sockets are gone, because that child is unreachable.
 func (c *Child) monitor(ctx context.Context, p *process) error {
 	for {
-		pollCtx, cancel := context.WithTimeout(ctx, tick.Delay(runDirCheckPeriod))
+		pollCtx, cancel := context.WithTimeout(ctx, runDirCheckPeriod)
 		err := p.wait(pollCtx)
 		over := pollCtx.Err() != nil
 		cancel()

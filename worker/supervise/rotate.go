@@ -7,8 +7,6 @@ import (
 	"io"
 	"os"
 	"time"
-
-	"github.com/muster/muster/internal/tick"
 )
 
 // rotateEvery is how often the size of the log is checked.
@@ -23,7 +21,7 @@ func (c *Child) rotate(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 			return
-		case <-tick.After(rotateEvery):
+		case <-time.After(rotateEvery):
 		}
 	}
 }

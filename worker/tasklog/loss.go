@@ -10,7 +10,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/muster/muster/internal/tick"
 	"github.com/muster/muster/internal/wait"
 )
 
@@ -57,7 +56,7 @@ func countLost(runDir string, lines int, cause string) {
 func WarnOfLoss(ctx context.Context, runDir string, log *slog.Logger) {
 	last, _ := Lost(runDir)
 	var lostAt time.Time
-	for wait.Sleep(ctx, tick.Delay(lossPeriod)) {
+	for wait.Sleep(ctx, lossPeriod) {
 		lines, cause := Lost(runDir)
 		if lines > last {
 			if time.Since(lostAt) > lossQuiet {

@@ -7,7 +7,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/muster/muster/internal/tick"
 	"github.com/muster/muster/internal/wait"
 	whypb "github.com/muster/muster/proto/why/v1"
 )
@@ -117,7 +116,7 @@ func (w *Watch) run(ctx context.Context, i int) {
 	}
 	var hanging chan error // result of a probe that has not returned
 	for {
-		next := tick.After(period)
+		next := time.After(period)
 		if hanging == nil || len(hanging) > 0 { // a late result is stale and was counted as a timeout
 			hanging = make(chan error, 1)
 			go probe(ctx, c, hanging)

@@ -11,7 +11,6 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/muster/muster/internal/tick"
 	"github.com/muster/muster/internal/wait"
 )
 
@@ -42,7 +41,7 @@ func (h helper) supervise(ctx context.Context) {
 	for delays := wait.Exact(100*time.Millisecond, maxRestartDelay); ctx.Err() == nil; {
 		if !h.IsManager() {
 			select {
-			case <-tick.After(rolePeriod):
+			case <-time.After(rolePeriod):
 			case <-h.needed:
 			case <-ctx.Done():
 			}
@@ -78,7 +77,7 @@ func (h helper) run(ctx context.Context) error {
 	}
 	go func() {
 		defer cancel()
-		for wait.Sleep(ctx, tick.Delay(rolePeriod)) && h.IsManager() {
+		for wait.Sleep(ctx, rolePeriod) && h.IsManager() {
 		}
 	}()
 	for lines := bufio.NewScanner(stderr); lines.Scan(); {

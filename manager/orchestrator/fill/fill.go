@@ -24,7 +24,7 @@ func Controller(id func() string) *control.Controller {
 			if !ok {
 				return removeAll(slices.Collect(s.TasksOf(key)), "its service was removed"), 0
 			}
-			p := planner{svc: svc, nodes: s, dates: slot.NewDates(svc, s.Node), id: adjacentIDs(id), now: now}
+			p := planner{svc: svc, nodes: s, dates: slot.NewDates(svc, s.Node), id: id, now: now}
 			tasks := slices.Collect(s.TasksOf(key))
 			return p.plan(tasks), p.nextGraceEnd(tasks, s.Task)
 		},

@@ -20,7 +20,7 @@ import (
 // Cache is safe for concurrent use.
 type Cache struct {
 	log *slog.Logger
-	// burst is signaled after a batch that needed a lot of temporary memory. See releaseMemory.
+	// burst is signaled when the history exceeds historyBytes.
 	burst wait.Signal
 
 	mu    sync.RWMutex

@@ -3,7 +3,6 @@ package cache
 import (
 	"bytes"
 	"context"
-	"runtime/debug"
 	"slices"
 	"strings"
 	"time"
@@ -16,7 +15,7 @@ import (
 
 // Follow keeps the cache current until ctx is done. While the stream is broken, the cache retains its last state.
 func (c *Cache) Follow(ctx context.Context, store kubepb.KubeServiceClient) {
-	go c.releaseMemory(ctx)
+	go c.trimAfterBursts(ctx)
 	delays := wait.Jittered(50*time.Millisecond, time.Second)
 	for {
 		f := &follower{cache: c}
@@ -31,9 +30,8 @@ func (c *Cache) Follow(ctx context.Context, store kubepb.KubeServiceClient) {
 	}
 }
 
-// releaseMemory returns memory to the operating system after each burst of changes. Otherwise an idle process would
-// keep that memory for minutes.
-func (c *Cache) releaseMemory(ctx context.Context) {
+// trimAfterBursts shrinks the history to its usual limit after each burst of changes, even if no batch follows.
+func (c *Cache) trimAfterBursts(ctx context.Context) {
 	for {
 		select {
 		case <-c.burst:
@@ -45,7 +43,6 @@ func (c *Cache) releaseMemory(ctx context.Context) {
 		c.mu.Lock()
 		c.history.trim(time.Now())
 		c.mu.Unlock()
-		debug.FreeOSMemory()
 	}
 }
 
@@ -113,7 +110,7 @@ func (f *follower) apply(parts []*kubepb.FollowDocumentsResponse) {
 	if !restart {
 		c.history.add(b)
 	}
-	if first || c.history.bytes > historyBytes {
+	if c.history.bytes > historyBytes {
 		c.burst.Notify()
 	}
 	c.index = b.index

@@ -1,4 +1,4 @@
-// Package dockercli runs the host's docker command, and other clients that honor DOCKER_HOST,
+// Package dockercli runs the docker command, and other clients that honor DOCKER_HOST,
 // against a socket that serves the Engine API.
 package dockercli
 
@@ -6,11 +6,14 @@ import (
 	"context"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"slices"
 	"strings"
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/muster/muster/integration/needs"
 )
 
 // timeout limits one run, because docker waits forever for a service that does not converge.
@@ -25,14 +28,16 @@ type Client struct {
 	Env []string
 }
 
-// New returns a client of the unix socket at the path. It skips the test if
-// docker is not installed.
+// Program returns the path of the docker command that "make setup-tests" installs.
+func Program(t testing.TB) string {
+	t.Helper()
+	return needs.Cached(t, "docker28/bin/docker")
+}
+
+// New returns a client of the unix socket at the path. Its scripts find [Program] in their PATH.
 func New(t testing.TB, socket string) Client {
 	t.Helper()
-	if _, err := exec.LookPath("docker"); err != nil {
-		t.Skip("needs the docker CLI; a running Docker engine is not required")
-	}
-	return WithPath(t, socket)
+	return WithPath(t, socket, filepath.Dir(Program(t)))
 }
 
 // WithPath is like New for a test that brings its own clients. It puts dirs first in the PATH of the client's scripts.
@@ -80,5 +85,5 @@ func (c Client) Run(t testing.TB, program string, args ...string) string {
 // Must is like Run, with docker as the program.
 func (c Client) Must(t testing.TB, args ...string) string {
 	t.Helper()
-	return c.Run(t, "docker", args...)
+	return c.Run(t, Program(t), args...)
 }

@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/muster/muster/integration/needs"
+	"github.com/muster/muster/integration/dockercli"
 	"github.com/muster/muster/integration/nodes"
 	"github.com/muster/muster/integration/nodes/fleet"
 	"github.com/muster/muster/integration/pack"
@@ -91,10 +91,10 @@ func TestUsersOnRealNodes(t *testing.T) {
 	})
 
 	t.Run("docker", func(t *testing.T) {
-		needs.Programs(t, "docker")
+		program := dockercli.Program(t)
 		docker := func(line string) *exec.Cmd {
 			options := []string{"--config", dir, "--host", "tcp://127.0.0.1:2376", "--tls", "--tlscacert", in("server.pem"), "--tlscert", in("cert.pem"), "--tlskey", in("key.pem")}
-			return manager.Command(t.Context(), "docker", append(options, strings.Fields(line)...)...)
+			return manager.Command(t.Context(), program, append(options, strings.Fields(line)...)...)
 		}
 		expect(t, manager, docker("service ls --format {{.Name}}"), "^web\n$")
 		expect(t, manager, docker("exec "+c.Running(manager, "web")[0].ID+" echo inside"), "^inside\n$")

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/muster/muster/integration/needs"
 	"github.com/muster/muster/integration/nodes"
 	"github.com/muster/muster/integration/nodes/fleet"
 	"github.com/muster/muster/integration/pack"
@@ -70,7 +71,7 @@ func startSSH(b *testing.B, client, server *nodes.Node) (scp func(from, to strin
 	b.Helper()
 	sshd, err := exec.LookPath("/usr/sbin/sshd")
 	if err != nil {
-		b.Skip("needs openssh-server")
+		needs.Missing(b, "needs openssh-server")
 	}
 	key := filepath.Join(b.TempDir(), "key")
 	if _, err := nodes.Output(b.Context(), "ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", key); err != nil {

@@ -9,7 +9,7 @@ import (
 	"github.com/muster/muster/integration/needs"
 )
 
-// LoadAxe enables axe-core in CheckPage. If axe-core is not installed, a skipped subtest reports that.
+// LoadAxe enables axe-core in CheckPage. If axe-core is not installed, a subtest reports that.
 func (b *Browser) LoadAxe(t *testing.T) {
 	t.Helper()
 	t.Run("axe-core", func(t *testing.T) {

@@ -15,7 +15,8 @@ func Dir() string {
 		return "."
 	}
 	for dir := here; ; dir = filepath.Dir(dir) {
-		if _, err := os.Stat(filepath.Join(dir, "go.mod")); err == nil {
+		// go.mod does not mark the root, because modules are nested.
+		if _, err := os.Stat(filepath.Join(dir, "RELEASES")); err == nil {
 			return dir
 		}
 		if dir == filepath.Dir(dir) {

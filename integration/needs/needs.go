@@ -1,5 +1,5 @@
-// Package needs skips tests that the host cannot run, and reports the missing prerequisite. Under
-// -short, which "make unit" uses, tests require nothing from the host.
+// Package needs declares what a test requires from the host. A missing prerequisite skips the test on a developer's
+// host and fails it in CI; see [Missing].
 package needs
 
 import (
@@ -11,7 +11,20 @@ import (
 	"github.com/muster/muster/integration/checkout"
 )
 
-// Root skips the test unless it runs as root. purpose describes why root is needed, such as
+// Missing stops a test that lacks a prerequisite which the setup targets or the CI job provide. It fails the test if
+// the environment variable CI is true, and skips it otherwise. It always skips under -short, because "make unit" runs
+// without any setup, and "make check" repeats the packages that import this one.
+//
+// For a kernel feature, which no setup can provide, call t.Skip instead.
+func Missing(t testing.TB, format string, args ...any) {
+	t.Helper()
+	if os.Getenv("CI") == "true" && !testing.Short() {
+		t.Fatalf(format, args...)
+	}
+	t.Skipf(format, args...)
+}
+
+// Root requires root, and skips the test under -short. purpose describes why root is needed, such as
 // "network namespaces".
 func Root(t testing.TB, purpose string) {
 	t.Helper()
@@ -19,42 +32,40 @@ func Root(t testing.TB, purpose string) {
 		t.Skipf("skipped with -short: needs root for %s", purpose)
 	}
 	if os.Geteuid() != 0 {
-		t.Skipf("needs root for %s", purpose)
+		Missing(t, "needs root for %s", purpose)
 	}
 }
 
-// Programs skips the test unless all of the programs are in PATH.
+// Programs requires all of the programs to be in PATH.
 func Programs(t testing.TB, names ...string) {
 	t.Helper()
 	for _, name := range names {
 		if _, err := exec.LookPath(name); err != nil {
-			t.Skipf("needs %s: run make setup", name)
+			Missing(t, "needs %s: run make setup-tests", name)
 		}
 	}
 }
 
-// Runtime returns the directory of the containerd, shim and runc that "make build" builds. It skips
-// the test if these binaries or the additional named ones have not been built, or if the test is not
-// running as root.
+// Runtime returns the directory of the containerd, shim and runc that "make build" builds. It requires
+// root, these binaries and the additional named ones.
 func Runtime(t testing.TB, more ...string) string {
 	t.Helper()
 	Root(t, "containerd")
 	dir := filepath.Join(checkout.Dir(), "bin")
 	for _, program := range append([]string{"containerd", "containerd-shim-runc-v2", "runc"}, more...) {
 		if _, err := os.Stat(filepath.Join(dir, program)); err != nil {
-			t.Skipf("needs %s: run make build", program)
+			Missing(t, "needs %s: run make build", program)
 		}
 	}
 	return dir
 }
 
-// Cached returns the path of a file or directory that a setup target puts into .cache. It skips
-// the test if the file is missing.
+// Cached requires a file or directory that a setup target puts into .cache, and returns its path.
 func Cached(t testing.TB, name string) string {
 	t.Helper()
 	path := filepath.Join(checkout.Dir(), ".cache", name)
 	if _, err := os.Stat(path); err != nil {
-		t.Skipf("needs .cache/%s: run make setup-tests, setup-bench or setup-vm", name)
+		Missing(t, "needs .cache/%s: run make setup-tests, setup-bench or setup-vm", name)
 	}
 	return path
 }

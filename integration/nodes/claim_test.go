@@ -9,6 +9,8 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+
+	"github.com/muster/muster/integration/needs"
 )
 
 // fakeT is a T for use outside a test. It records errors and cleanups.
@@ -55,7 +57,7 @@ func idleConfig(number int, keep bool) Config {
 
 func TestRackLeavesNothing(t *testing.T) {
 	if reason := missingPrerequisite(); reason != "" {
-		t.Skip(reason)
+		needs.Missing(t, "%s", reason)
 	}
 	p := &fakeT{name: t.Name()}
 	r := Build(p, Config{Nodes: 1, Command: idleConfig(0, false).Command, Ready: idleConfig(0, false).Ready})
@@ -74,7 +76,7 @@ func TestRackLeavesNothing(t *testing.T) {
 // as the demo's teardown does.
 func TestKeptRack(t *testing.T) {
 	if reason := missingPrerequisite(); reason != "" {
-		t.Skip(reason)
+		needs.Missing(t, "%s", reason)
 	}
 	const number = 251 // never taken by default
 	r := Build(&fakeT{name: t.Name()}, idleConfig(number, true))
@@ -127,7 +129,7 @@ func startInChildCgroup(t *testing.T, r *Rack) {
 
 func TestAbandonedRackIsCleanedUp(t *testing.T) {
 	if reason := missingPrerequisite(); reason != "" {
-		t.Skip(reason)
+		needs.Missing(t, "%s", reason)
 	}
 	const number = 252
 	dead := Build(&fakeT{name: t.Name()}, idleConfig(number, false))

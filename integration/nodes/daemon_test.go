@@ -1,20 +1,16 @@
 package nodes
 
 import (
-	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
-	"github.com/muster/muster/integration/checkout"
+	"github.com/muster/muster/integration/needs"
 )
 
 // TestDaemon runs the real daemon on a node, in no cluster.
 func TestDaemon(t *testing.T) {
-	if _, err := os.Stat(filepath.Join(checkout.Dir(), "bin", "muster")); err != nil {
-		t.Skipf("no muster binary: %v; run 'make build'", err)
-	}
+	needs.Runtime(t, "muster")
 	r := New(t, 1)
 	n := r.Nodes[0]
 	n.Start()

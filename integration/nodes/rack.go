@@ -10,9 +10,11 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"testing"
 	"time"
 
 	"github.com/muster/muster/integration/checkout"
+	"github.com/muster/muster/integration/needs"
 )
 
 // Config describes a rack. A zero field selects its default.
@@ -63,7 +65,7 @@ type Rack struct {
 }
 
 // New builds a rack of n nodes that are connected but not started, and tears it down when the test
-// ends. It skips the test if it is not running as root, or if ip, nsenter or nft is missing.
+// ends. It requires root, ip, nsenter and nft; see [needs.Missing].
 func New(t T, n int) *Rack {
 	t.Helper()
 	return Build(t, Config{Nodes: n})
@@ -73,8 +75,8 @@ func New(t T, n int) *Rack {
 func Build(t T, config Config) *Rack {
 	t.Helper()
 	if reason := missingPrerequisite(); reason != "" {
-		if s, ok := t.(skipper); ok {
-			s.Skipf("cannot build a rack on this host: %s", reason)
+		if test, ok := t.(testing.TB); ok {
+			needs.Missing(test, "cannot build a rack on this host: %s", reason)
 		}
 		t.Fatalf("cannot build a rack on this host: %s", reason)
 	}

@@ -19,11 +19,6 @@ type T interface {
 	Cleanup(f func())
 }
 
-// skipper is implemented by a T that can skip the test.
-type skipper interface {
-	Skipf(format string, args ...any)
-}
-
 // The initial and maximum polling intervals.
 const minPollInterval, maxPollInterval = 20 * time.Millisecond, 300 * time.Millisecond
 

@@ -4,6 +4,8 @@ import (
 	"os/exec"
 	"strings"
 	"testing"
+
+	"github.com/muster/muster/integration/needs"
 )
 
 // repository describes a test repository with two releases and a stub of the compat tool. The stub
@@ -22,9 +24,7 @@ touch later; commit; release
 `
 
 func TestCheckScript(t *testing.T) {
-	if _, err := exec.LookPath("git"); err != nil {
-		t.Skip("needs git")
-	}
+	needs.Programs(t, "git")
 	for script, want := range map[string]string{
 		`check`:                              "",
 		`rm later; check`:                    "cannot access 'later'",

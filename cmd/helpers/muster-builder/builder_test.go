@@ -24,6 +24,8 @@ import (
 	"github.com/moby/buildkit/session/auth"
 	"github.com/opencontainers/go-digest"
 	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/muster/muster/integration/needs"
 )
 
 func parseQuery(t *testing.T, query string) (*options, error) {
@@ -120,9 +122,7 @@ Successfully tagged web:latest
 }
 
 func TestExtractStaysInItsDirectory(t *testing.T) {
-	if os.Getuid() != 0 {
-		t.Skip("needs root for chroot")
-	}
+	needs.Root(t, "chroot")
 	outside := t.TempDir()
 	var archive bytes.Buffer
 	w := tar.NewWriter(&archive)

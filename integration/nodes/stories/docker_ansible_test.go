@@ -1,13 +1,10 @@
 package stories
 
 import (
-	"os"
 	"os/exec"
-	"path/filepath"
 	"regexp"
 	"testing"
 
-	"github.com/muster/muster/integration/checkout"
 	"github.com/muster/muster/integration/needs"
 )
 
@@ -17,7 +14,7 @@ const python = "/usr/bin/python3"
 func needsPython(t *testing.T, modules string) {
 	t.Helper()
 	if exec.CommandContext(t.Context(), python, "-c", "import "+modules).Run() != nil {
-		t.Skipf("needs the Python modules %s: run make setup-tests", modules)
+		needs.Missing(t, "needs the Python modules %s: run make setup-tests", modules)
 	}
 }
 
@@ -27,10 +24,7 @@ func TestAnsible(t *testing.T) {
 	t.Parallel()
 	needs.Programs(t, "ansible-playbook")
 	needsPython(t, "docker, jsondiff")
-	collections := filepath.Join(checkout.Dir(), ".cache/ansible")
-	if _, err := os.Stat(collections); err != nil {
-		t.Skip("needs Ansible's collection community.docker: run make setup-tests")
-	}
+	collections := needs.Cached(t, "ansible")
 	rack := newDockerRack(t)
 	rack.Start()
 	ansible := rack.client.With("ANSIBLE_COLLECTIONS_PATH="+collections, "ANSIBLE_COLLECTIONS_SCAN_SYS_PATH=false")

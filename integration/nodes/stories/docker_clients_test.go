@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/muster/muster/integration/checkout"
+	"github.com/muster/muster/integration/needs"
 	"github.com/muster/muster/integration/nodes"
 	"github.com/muster/muster/integration/nodes/fleet"
 	"github.com/muster/muster/proto/id"
@@ -87,7 +88,7 @@ func findProgram(t *testing.T, program string) string {
 			return path
 		}
 	}
-	t.Skipf("needs %s: run make setup-tests", program)
+	needs.Missing(t, "needs %s: run make setup-tests", program)
 	return ""
 }
 

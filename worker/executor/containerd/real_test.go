@@ -262,7 +262,7 @@ func busyboxLayer(t testing.TB) []byte {
 	}
 	program, err := os.ReadFile("/bin/busybox")
 	if err != nil {
-		t.Skip("needs /bin/busybox: apt-get install busybox-static")
+		needs.Missing(t, "needs /bin/busybox: run make setup")
 	}
 	add(tar.Header{Typeflag: tar.TypeReg, Name: "bin/busybox", Mode: 0o755}, program)
 	for applet := range strings.FieldsSeq("sh cat echo id sleep env pwd hostname ls dd head seq kill unshare mount grep wc true false test trap yes ulimit mkdir tail nc httpd stat touch readlink ip ps") {

@@ -191,13 +191,6 @@ race-shard:
 static:
 	$(MAKE) --no-print-directory --jobs 1 proto-check compat lint
 
-# Tests with very large inputs, or with hours on the fake clock, take ten times as long with the race detector. Their
-# smaller neighbors cover the same code. Seeded tests run on one seed with the race detector, and on several without it.
-LARGE := RolloutOfTheMostSlots|ListManyTasks|FollowManyTasks|OddImages|LoadWhatToolsWrite|LogIsBoundedInBytes|KeysHaveTheirEffect|ProjectsRoundTrip
-LONG := CertificatesAreRenewed|CertificatesAreRenewedByAnyManager|TaskLeavesMeshBeforeStopSignal|BlueGreen|BlueGreenThatFails|FailedUpdatePauses|ResumeAfterALongPause
-SEEDED := Model|AcknowledgedWritesAreKept|EveryRestartCounts|[A-Za-z]+SurvivesKillingTheLeader
-BULK := Test($(LARGE)|$(LONG)|$(SEEDED))
-
 # Hundreds of test binaries are linked. The linker is a quarter faster if it collects garbage only above 1 GiB. The
 # setting also applies to the compiler, but not to the tests.
 GO_TEST := go test -vet=off -ldflags '-s -w' -toolexec 'env GOGC=off GOMEMLIMIT=1GiB'
@@ -206,7 +199,7 @@ GO_TEST := go test -vet=off -ldflags '-s -w' -toolexec 'env GOGC=off GOMEMLIMIT=
 # The tests of worker/ wait the longest, so the packages run in reverse order.
 .PHONY: unit
 unit: ## Run the unit tests that need only Go: no root, no system packages, no container runtime.
-	$(GO_TEST) -short -p $$(($$(nproc) + 1)) -timeout 30m $(UNIT_FLAGS) -skip '^$(BULK)$$' $$(go list ./... | grep -v '$(REAL)' | sort -r)
+	$(GO_TEST) -short -p $$(($$(nproc) + 1)) -timeout 30m $(UNIT_FLAGS) -skip '^Test(Bulk|Seeded)' $$(go list ./... | grep -v '$(REAL)' | sort -r)
 	cd cmd/helpers && $(GO_TEST) -short $(UNIT_FLAGS) ./...
 	cd gateway/kube && $(GO_TEST) -short $(UNIT_FLAGS) ./...
 
@@ -222,7 +215,7 @@ unit-arm64: ## Run the unit tests for arm64 under qemu-user.
 RACE_GCFLAGS := -gcflags='all=-dwarf=false -d=checkptr=0' -gcflags='github.com/...=-dwarf=false -d=checkptr=0 -l' \
 	-gcflags='$(MODULE)/...=-dwarf=false -l' -gcflags='crypto/internal/...=-dwarf=false -race=false'
 WITH_RACE := CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 MUSTER_TEST_SEED=$${MUSTER_TEST_SEED:-$$RANDOM} \
-	$(GO_TEST) -race $(RACE_GCFLAGS) -shuffle=on -timeout 80m -skip '^Test($(LARGE)|$(LONG))$$'
+	$(GO_TEST) -race $(RACE_GCFLAGS) -shuffle=on -timeout 80m -skip '^TestBulk'
 
 .PHONY: race race-cluster race-packages race-compile
 race: race-cluster race-packages ## Run the unit tests of concurrent code with the race detector, in random order.
@@ -245,23 +238,21 @@ race-compile:
 
 .PHONY: bulk
 bulk: $(RUNTIME) ## Run the largest and the seeded unit tests without the race detector.
-	$(GO_TEST) -count=1 -timeout 20m -run '^$(BULK)$$' \
-		$$(grep -rlE --include='*_test.go' '^func $(BULK)\(' . | xargs dirname | sort -u)
+	$(GO_TEST) -count=1 -timeout 20m -run '^Test(Bulk|Seeded)' \
+		$$(grep -rlE --include='*_test.go' '^func Test(Bulk|Seeded)' . | xargs dirname | sort -u)
 
 # One package and three scenarios at a time: real nodes share one host, and a starved node looks like a failed one.
 ON_REAL_NODES := go test -vet=off -ldflags '-s -w' -count=1 -p 1 -parallel 3 -timeout 40m
-# These cover the README's first example, healing, rolling updates under load, stacks and the Go client.
-MAIN := ^Test(ThreeReplicasOnThreeNodes|PlannedActionsDropNothing|Stack|GoClient)$$
 
 .PHONY: root-test
 root-test: main-scenarios other-scenarios short-soak ## Run all tests on real nodes. Needs root.
 
 .PHONY: main-scenarios other-scenarios short-soak
 main-scenarios: setup build
-	$(ON_REAL_NODES) -run '$(MAIN)' ./integration/nodes/stories
+	$(ON_REAL_NODES) -run '^TestSmoke' ./integration/nodes/stories
 
 other-scenarios: setup-tests build $(PACKERS) $(TOOLS)/testcontainers
-	$(ON_REAL_NODES) -skip '$(MAIN)' $$(go list ./... | grep '$(REAL)' | grep -v -e /soak$$ -e /vm$$)
+	$(ON_REAL_NODES) -skip '^TestSmoke' $$(go list ./... | grep '$(REAL)' | grep -v -e /soak$$ -e /vm$$)
 
 .PHONY: $(TOOLS)/testcontainers
 $(TOOLS)/testcontainers:
@@ -280,7 +271,7 @@ test-vm-short: setup-vm build $(PACKERS) $(TOOLS)/nfpm ## Run the part of "test-
 # "make test" runs the short form, with fewer requests.
 .PHONY: zero
 zero: setup build ## Send REQUESTS (200000) requests, and 2.5 times as many with keep-alive, during each planned action. Takes 90 minutes on two cores.
-	MUSTER_REQUESTS=$(or $(REQUESTS),200000) go test -count=1 -timeout 3h -v -run 'Test(PlannedActions|Routes)DropNothing' ./integration/nodes/stories
+	MUSTER_REQUESTS=$(or $(REQUESTS),200000) go test -count=1 -timeout 3h -v -run 'Test(SmokePlannedActions|Routes)DropNothing' ./integration/nodes/stories
 
 # "make check" runs six minutes of it. MUSTER_SEED repeats the choices of a run, and MUSTER_HARM limits them to the
 # named actions.

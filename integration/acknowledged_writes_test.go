@@ -17,9 +17,10 @@ import (
 	"github.com/muster/muster/proto/id"
 )
 
-// TestAcknowledgedWritesAreKept runs clients that write through any manager while leaders crash and are partitioned.
+// TestSeededAcknowledgedWritesAreKept runs clients that write through any manager while leaders crash and are
+// partitioned.
 // Every acknowledged write must be applied exactly once, although clients retry requests that got no response.
-func TestAcknowledgedWritesAreKept(t *testing.T) {
+func TestSeededAcknowledgedWritesAreKept(t *testing.T) {
 	for _, seed := range seeds(t, 4) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			cluster.Run(t, cluster.Config{Managers: 3, Workers: 1, Seed: seed}, func(ctx context.Context, c *cluster.Cluster) {
@@ -197,9 +198,9 @@ func TestRepeatedWriteIsAppliedOnce(t *testing.T) {
 	})
 }
 
-// TestEveryRestartCounts checks that each restart is applied exactly once, despite conflicting
+// TestSeededEveryRestartCounts checks that each restart is applied exactly once, despite conflicting
 // writers and leader crashes.
-func TestEveryRestartCounts(t *testing.T) {
+func TestSeededEveryRestartCounts(t *testing.T) {
 	for _, seed := range seeds(t, 4) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			cluster.Run(t, cluster.Config{Managers: 3, Workers: 1, Seed: seed}, func(ctx context.Context, c *cluster.Cluster) {

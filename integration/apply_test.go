@@ -92,7 +92,7 @@ func TestStackSurvivesLosingTheLeader(t *testing.T) {
 	})
 }
 
-// stackModel is the part of TestModel's model that deploys and removes a stack. The stack runs alongside the model's
+// stackModel is the part of TestSeededModel that deploys and removes a stack. The stack runs alongside the model's
 // other services.
 type stackModel struct{ *model }
 

@@ -122,8 +122,8 @@ func blueGreen(t *testing.T, promote clusterpb.UpdateConfig_Promote, f func(r *r
 	}, withPublishedPort(8111))
 }
 
-// TestBlueGreen checks that every node switches all traffic in one step.
-func TestBlueGreen(t *testing.T) {
+// TestBulkBlueGreen checks that every node switches all traffic in one step.
+func TestBulkBlueGreen(t *testing.T) {
 	t.Run("promoted by the user", func(t *testing.T) {
 		blueGreen(t, clusterpb.UpdateConfig_PROMOTE_MANUAL, func(r *rollout, c *routedImages) {
 			r.update()
@@ -177,8 +177,8 @@ func TestBlueGreen(t *testing.T) {
 	})
 }
 
-// TestBlueGreenThatFails checks that a failed update never moves traffic.
-func TestBlueGreenThatFails(t *testing.T) {
+// TestBulkBlueGreenThatFails checks that a failed update never moves traffic.
+func TestBulkBlueGreenThatFails(t *testing.T) {
 	late := slowImage()
 	late.ExitAfter, late.Exit = 5*time.Minute, exit(1)
 	for name, b := range map[string]func(r *rollout){
@@ -204,8 +204,8 @@ func TestBlueGreenThatFails(t *testing.T) {
 	}
 }
 
-// TestBlueGreenSurvivesKillingTheLeader kills the leader around the traffic switch.
-func TestBlueGreenSurvivesKillingTheLeader(t *testing.T) {
+// TestSeededBlueGreenSurvivesKillingTheLeader kills the leader around the traffic switch.
+func TestSeededBlueGreenSurvivesKillingTheLeader(t *testing.T) {
 	for _, seed := range seeds(t, 3) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			blueGreen(t, clusterpb.UpdateConfig_PROMOTE_AUTO, func(r *rollout, c *routedImages) {

@@ -16,8 +16,8 @@ import (
 	nodepb "github.com/muster/muster/proto/node/v1"
 )
 
-// TestCertificatesAreRenewed runs for a day with the shortest certificate expiry.
-func TestCertificatesAreRenewed(t *testing.T) {
+// TestBulkCertificatesAreRenewed runs for a day with the shortest certificate expiry.
+func TestBulkCertificatesAreRenewed(t *testing.T) {
 	spec := &clusterpb.ClusterSpec{CertExpiry: durationpb.New(time.Hour)}
 	cluster.Run(t, cluster.Config{Managers: 1, Workers: 1, Spec: spec}, func(_ context.Context, c *cluster.Cluster) {
 		c.CreateService("web", 1)
@@ -47,9 +47,9 @@ func TestCertificatesAreRenewed(t *testing.T) {
 	})
 }
 
-// TestCertificatesAreRenewedByAnyManager checks that each node falls back to another manager when
+// TestBulkCertificatesAreRenewedByAnyManager checks that each node falls back to another manager when
 // its first one is down.
-func TestCertificatesAreRenewedByAnyManager(t *testing.T) {
+func TestBulkCertificatesAreRenewedByAnyManager(t *testing.T) {
 	spec := &clusterpb.ClusterSpec{CertExpiry: durationpb.New(time.Hour)}
 	cluster.Run(t, cluster.Config{Managers: 3, Workers: 1, Spec: spec}, func(_ context.Context, c *cluster.Cluster) {
 		start := time.Now()

@@ -65,9 +65,9 @@ func (s *signals) signalled(_ *cluster.Node, t *clusterpb.Task) {
 	}
 }
 
-// TestTaskLeavesMeshBeforeStopSignal checks that no node routes to a task when it gets the stop
+// TestBulkTaskLeavesMeshBeforeStopSignal checks that no node routes to a task when it gets the stop
 // signal, for every stop reason and despite slow kernels.
-func TestTaskLeavesMeshBeforeStopSignal(t *testing.T) {
+func TestBulkTaskLeavesMeshBeforeStopSignal(t *testing.T) {
 	reasons := map[string]func(ctx context.Context, t *testing.T, c *cluster.Cluster){
 		"scaled down": func(ctx context.Context, t *testing.T, c *cluster.Cluster) {
 			t.Helper()

@@ -15,7 +15,7 @@ import (
 	"github.com/muster/muster/worker/executor/executortest"
 )
 
-// jobModel is the part of TestModel's model that covers job runs, paused services and dependencies.
+// jobModel is the part of TestSeededModel's model that covers job runs, paused services and dependencies.
 type jobModel struct{ *model }
 
 // tickPeriod is the scheduled job's period, far longer than an election.

@@ -17,7 +17,7 @@ import (
 	"github.com/muster/muster/raftstore/storetest"
 )
 
-// Network operations of TestModel's model.
+// Network operations of TestSeededModel's model.
 
 // someNetworks returns the names of a random subset of the existing networks.
 func (m *model) someNetworks() string {

@@ -10,7 +10,7 @@ import (
 	controlpb "github.com/muster/muster/proto/control/v1"
 )
 
-// Placement operations of TestModel's model.
+// Placement operations of TestSeededModel's model.
 
 // modelCores is the CPU reservation of each model task. All tasks fit on one node.
 const modelCores = 1

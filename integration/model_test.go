@@ -25,10 +25,10 @@ import (
 	"github.com/muster/muster/worker/executor/executortest"
 )
 
-// TestModel applies random user operations and host faults, and keeps a model of the expected services. The
+// TestSeededModel applies random user operations and host faults, and keeps a model of the expected services. The
 // harness checks every intermediate state. At the end, once all hosts are healthy, the cluster must match the
 // model. MUSTER_TEST_STEPS lengthens the run, and MUSTER_TEST_SEED repeats an earlier run.
-func TestModel(t *testing.T) {
+func TestSeededModel(t *testing.T) {
 	steps := 60
 	if n, err := strconv.Atoi(os.Getenv("MUSTER_TEST_STEPS")); err == nil {
 		steps = n

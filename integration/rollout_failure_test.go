@@ -28,8 +28,8 @@ func neverHealthy() executortest.Behaviour {
 
 func neverReady() executortest.Behaviour { return executortest.Behaviour{PrepareDelay: time.Hour} }
 
-// TestFailedUpdatePauses checks that a failed update pauses after the first slot.
-func TestFailedUpdatePauses(t *testing.T) {
+// TestBulkFailedUpdatePauses checks that a failed update pauses after the first slot.
+func TestBulkFailedUpdatePauses(t *testing.T) {
 	for name, b := range map[string]executortest.Behaviour{"crashes": crashes(), "unhealthy": neverHealthy(), "stuck": neverReady()} {
 		t.Run(name, func(t *testing.T) {
 			cfg := &clusterpb.UpdateConfig{ProgressDeadline: seconds(30), Monitor: seconds(1)}

@@ -36,9 +36,9 @@ func (r *rollout) killLeaders(random *rand.Rand, end clusterpb.UpdateStatus_Stat
 	}
 }
 
-// TestUpdateSurvivesKillingTheLeader kills the leader at ten points per subtest. The seed in the
+// TestSeededUpdateSurvivesKillingTheLeader kills the leader at ten points per subtest. The seed in the
 // subtest's name determines the points.
-func TestUpdateSurvivesKillingTheLeader(t *testing.T) {
+func TestSeededUpdateSurvivesKillingTheLeader(t *testing.T) {
 	tests := map[string]struct {
 		cfg *clusterpb.UpdateConfig
 		// least is the minimum number of the twelve slots that serve at all times.
@@ -71,8 +71,8 @@ func TestUpdateSurvivesKillingTheLeader(t *testing.T) {
 	}
 }
 
-// TestRollbackSurvivesKillingTheLeader: the update fails in its sixth slot.
-func TestRollbackSurvivesKillingTheLeader(t *testing.T) {
+// TestSeededRollbackSurvivesKillingTheLeader: the update fails in its sixth slot.
+func TestSeededRollbackSurvivesKillingTheLeader(t *testing.T) {
 	for _, seed := range seeds(t, 3) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			cfg := &clusterpb.UpdateConfig{
@@ -99,8 +99,8 @@ func TestRollbackSurvivesKillingTheLeader(t *testing.T) {
 	}
 }
 
-// TestCanarySurvivesKillingTheLeader kills leaders from the canary phase through to completion.
-func TestCanarySurvivesKillingTheLeader(t *testing.T) {
+// TestSeededCanarySurvivesKillingTheLeader kills leaders from the canary phase through to completion.
+func TestSeededCanarySurvivesKillingTheLeader(t *testing.T) {
 	for _, seed := range seeds(t, 3) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			cfg := &clusterpb.UpdateConfig{Canary: 3, Promote: clusterpb.UpdateConfig_PROMOTE_AUTO, Monitor: seconds(2)}

@@ -250,9 +250,9 @@ func TestPauseAndResume(t *testing.T) {
 	})
 }
 
-// TestResumeAfterALongPause checks that a task created before the pause does not miss its progress
+// TestBulkResumeAfterALongPause checks that a task created before the pause does not miss its progress
 // deadline.
-func TestResumeAfterALongPause(t *testing.T) {
+func TestBulkResumeAfterALongPause(t *testing.T) {
 	withRollout(t, 2, &clusterpb.UpdateConfig{ProgressDeadline: seconds(60), Monitor: seconds(1)}, func(r *rollout) {
 		late := slowImage()
 		late.PrepareDelay = 10*time.Minute + 30*time.Second

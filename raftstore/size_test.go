@@ -22,9 +22,9 @@ func largeChange(i int) *raftpb.Change {
 	return state.ObserveNode(&raftpb.ObserveNode{Id: "n1", RaftAddr: fmt.Sprint(i, strings.Repeat("x", 512<<10))})
 }
 
-// TestLogIsBoundedInBytes checks that a few large entries do not fill any member's disk, and that
+// TestBulkLogIsBoundedInBytes checks that a few large entries do not fill any member's disk, and that
 // compaction loses nothing.
-func TestLogIsBoundedInBytes(t *testing.T) {
+func TestBulkLogIsBoundedInBytes(t *testing.T) {
 	run(t, 2, func(b *bubble) {
 		t, ms := b.T, b.members
 		for _, m := range ms {

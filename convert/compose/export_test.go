@@ -113,7 +113,7 @@ secrets: {a: {file: password.txt}}`)).Objects
 	}
 }
 
-func TestProjectsRoundTrip(t *testing.T) {
+func TestBulkProjectsRoundTrip(t *testing.T) {
 	for _, path := range must(filepath.Glob("testdata/projects/*.yaml")) {
 		t.Run(filepath.Base(path), func(t *testing.T) {
 			text := roundTrip(t, mustLoad(t, compose.Options{Name: "s", Files: []string{path}}).Objects)

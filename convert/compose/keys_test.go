@@ -77,9 +77,9 @@ var unalterableKeys = []string{
 	"networks.*.driver", "secrets.*.external", "configs.*.external",
 }
 
-// TestKeysHaveTheirEffect removes or alters each key in the examples. The objects must change if the table lists
+// TestBulkKeysHaveTheirEffect removes or alters each key in the examples. The objects must change if the table lists
 // the key as working, and must not change if the table lists the key as accepted.
-func TestKeysHaveTheirEffect(t *testing.T) {
+func TestBulkKeysHaveTheirEffect(t *testing.T) {
 	all := examples()
 	names, loaded := slices.Sorted(maps.Keys(all)), make(map[string]*compose.Stack)
 	for name, doc := range all {

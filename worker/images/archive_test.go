@@ -90,8 +90,8 @@ func packedIndex(t *testing.T, index v1.ImageIndex, left ...v1.Image) []byte {
 	return b.Bytes()
 }
 
-// TestLoadWhatToolsWrite loads archives and layouts in the forms that tools produce.
-func TestLoadWhatToolsWrite(t *testing.T) {
+// TestBulkLoadWhatToolsWrite loads archives and layouts in the forms that tools produce.
+func TestBulkLoadWhatToolsWrite(t *testing.T) {
 	s := store(t, nil)
 	amd, other, arm := sample(t), imageForArch(t, "386"), imageForArch(t, "arm64")
 	zeros := "web@sha256:" + strings.Repeat("0", 64)

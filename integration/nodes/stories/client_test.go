@@ -14,9 +14,9 @@ import (
 	"github.com/muster/muster/integration/pack"
 )
 
-// TestGoClient builds the examples of package client as a program in another module, and runs it
+// TestSmokeGoClient builds the examples of package client as a program in another module, and runs it
 // against a real node.
-func TestGoClient(t *testing.T) {
+func TestSmokeGoClient(t *testing.T) {
 	t.Parallel()
 	program := buildExamples(t)
 	c := fleet.Start(t, 1, 1)

@@ -97,9 +97,9 @@ func saturateCPUs(t *testing.T) {
 // healthCheckFlags gives a web server a health check that passes soon after it starts.
 var healthCheckFlags = []string{"--health-http", "80", "--health-start-interval", "200ms", "--health-start-period", "10s"}
 
-// TestPlannedActionsDropNothing checks that no planned action on a service or node loses a request,
+// TestSmokePlannedActionsDropNothing checks that no planned action on a service or node loses a request,
 // with or without a health check.
-func TestPlannedActionsDropNothing(t *testing.T) {
+func TestSmokePlannedActionsDropNothing(t *testing.T) {
 	c := fleet.Start(t, 3, 3)
 	c.Load(pack.Nginx("nginx:latest"))
 	for _, check := range []struct {

@@ -45,9 +45,9 @@ func respondsEverywhere(c *fleet.Fleet, through []*nodes.Node, port, n int) erro
 	return nil
 }
 
-// TestThreeReplicasOnThreeNodes runs a series of scenarios on one cluster. Each must leave three
+// TestSmokeThreeReplicasOnThreeNodes runs a series of scenarios on one cluster. Each must leave three
 // replicas that respond through every node.
-func TestThreeReplicasOnThreeNodes(t *testing.T) {
+func TestSmokeThreeReplicasOnThreeNodes(t *testing.T) {
 	t.Parallel()
 	c := fleet.Start(t, 3, 3)
 	first := c.Nodes[0]

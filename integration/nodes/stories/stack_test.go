@@ -96,9 +96,9 @@ func onePage(name, port, text string) pack.Image {
 	return image
 }
 
-// TestStack deploys an unmodified compose file, changes the directory mounted into nginx, rolls
+// TestSmokeStack deploys an unmodified compose file, changes the directory mounted into nginx, rolls
 // back without the files, and removes the stack.
-func TestStack(t *testing.T) {
+func TestSmokeStack(t *testing.T) {
 	t.Parallel()
 	c := fleet.Start(t, 2, 1)
 	manager, dir := c.Nodes[0], t.TempDir()

@@ -141,9 +141,9 @@ func TestFollowServiceReportsRouted(t *testing.T) {
 	}
 }
 
-// TestFollowManyTasks checks that all tasks are first sent in messages of limited size, and that
+// TestBulkFollowManyTasks checks that all tasks are first sent in messages of limited size, and that
 // later messages contain only the changes.
-func TestFollowManyTasks(t *testing.T) {
+func TestBulkFollowManyTasks(t *testing.T) {
 	const most = 65_533
 	store := storetest.New(t)
 	commit := func(changes ...*raftpb.Change) {

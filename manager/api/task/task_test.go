@@ -90,9 +90,9 @@ func TestListTasksFilterLimit(t *testing.T) {
 	}
 }
 
-// TestListManyTasks pages through as many tasks as a service may have slots, plus some others. Each
+// TestBulkListManyTasks pages through as many tasks as a service may have slots, plus some others. Each
 // task must appear once and in order, and no page may exceed the message size limit.
-func TestListManyTasks(t *testing.T) {
+func TestBulkListManyTasks(t *testing.T) {
 	const most = 65_533
 	store, server := serve(t)
 	var changes []*raftpb.Change

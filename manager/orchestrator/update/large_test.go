@@ -21,9 +21,9 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// TestRolloutOfTheMostSlots updates the maximum number of slots concurrently and fails them all.
+// TestBulkRolloutOfTheMostSlots updates the maximum number of slots concurrently and fails them all.
 // Each step must fit in a log entry, and the service must fit in a snapshot.
-func TestRolloutOfTheMostSlots(t *testing.T) {
+func TestBulkRolloutOfTheMostSlots(t *testing.T) {
 	const most = 65_533
 	w := controltest.New(t)
 	w.AddNode("a")

@@ -21,9 +21,9 @@ func declares(paths ...string) func(*v1.Config) {
 	}
 }
 
-// TestOddImages checks that an image with arbitrary metadata either runs or is rejected with a
+// TestBulkOddImages checks that an image with arbitrary metadata either runs or is rejected with a
 // clear error before anything starts.
-func TestOddImages(t *testing.T) {
+func TestBulkOddImages(t *testing.T) {
 	n := startNode(t)
 	long, entries := strings.Repeat("x", 200<<10), make([]string, 0, 70_000)
 	labels := map[string]string{"": "x", "a\x00": "\x00", "io.muster.task": "mine", "containerd.io/gc.root": "x", "long": long}

@@ -12,7 +12,6 @@ SHELL := /bin/bash
 export GOFLAGS := -buildvcs=false -trimpath -gcflags=all=-dwarf=false
 export CGO_ENABLED := 0
 VERSION := $(shell tools/release/version)
-MODULE := github.com/muster/muster
 PREFIX ?= /usr/local
 DESTDIR ?=
 UNITDIR ?= /etc/systemd/system
@@ -28,11 +27,13 @@ CLIENT_HELPERS := ./muster-container ./muster-compose
 PACKERS := $(TOOLS)/manual $(TOOLS)/sbom
 # A module of its own, so that muster does not depend on testcontainers-go.
 TESTCONTAINERS := integration/nodes/stories/testdata/testcontainers
-# The packages whose tests run real nodes. They run one at a time.
-REAL := ^$(MODULE)/integration/\(pack\|nodes\|demo\)\b
 
-# Compiler, linker, linters and race detector spend much of their time collecting garbage. Real nodes keep the default.
-$(BIN)/muster $(RUNTIME) $(TOOLS)/nfpm $(TOOLS)/testcontainers helpers proto-check compat lint unit race-cluster race-packages race-compile bulk fault-schedules: export GOGC ?= 400
+# The modules that are formatted, linted and tested. Those in tools/ only pin versions.
+MODULES := . cmd/helpers cmd/runtime gateway/kube $(TESTCONTAINERS)
+# $(call in_each_module,COMMAND) stops at the first failure.
+in_each_module = for module in $(MODULES); do (cd $$module; $(1)); done
+
+include tools/tuning.mk
 
 .PHONY: help
 help: ## List the targets.
@@ -107,9 +108,6 @@ clean: ## Remove everything that was built.
 
 # --- Source ----------------------------------------------------------------------------------------------------------
 
-# A tool takes longer to compile than to run, and compiling without inlining is a quarter faster.
-QUICK_BUILD := -gcflags='github.com/...=-dwarf=false -l' -ldflags '-s -w'
-
 # Tools are built once, from the versions that tools/lint/go.mod pins. The optional second argument is a script that
 # tries to download the tool instead.
 define tool
@@ -138,30 +136,19 @@ compat: $(TOOLS)/buf $(TOOLS)/compat $(TOOLS)/forward ## Check that everything t
 
 RELEASE_SOURCES = $$(awk '/^[0-9a-f]/ && $$2 > 0 { print $$1 }' RELEASES | xargs -n 1 tools/release/released source)
 
-# The upgrade scenarios and "compat" would otherwise compile the same release at the same time.
-.PHONY: released
-released:
-	awk '/^[0-9a-f]/ { print $$1 }' RELEASES | xargs -n 1 tools/release/released binary
-
 .PHONY: forward
 forward: $(TOOLS)/forward ## Generate the forwarders for the moves in tools/forward/moves. Needs the git history.
 	$(TOOLS)/forward $(RELEASE_SOURCES)
 
 .PHONY: fmt
 fmt: $(TOOLS)/golangci-lint ## Format the Go code.
-	$(TOOLS)/golangci-lint fmt ./...
-	cd cmd/helpers && $(CURDIR)/$(TOOLS)/golangci-lint fmt ./...
-	cd gateway/kube && $(CURDIR)/$(TOOLS)/golangci-lint fmt ./...
-	cd $(TESTCONTAINERS) && $(CURDIR)/$(TOOLS)/golangci-lint fmt ./...
+	$(call in_each_module,$(CURDIR)/$(TOOLS)/golangci-lint fmt ./...)
 
 # go vet is one of the linters; the test targets do not run it again. Examples that need a cluster have no caller.
 .PHONY: lint
 lint: $(TOOLS)/golangci-lint $(TOOLS)/deadcode ## Check the Go code: vet, linters, format, dead code.
-	$(TOOLS)/golangci-lint run --allow-parallel-runners ./...
-	cd cmd/helpers && $(CURDIR)/$(TOOLS)/golangci-lint run --allow-parallel-runners ./...
-	cd gateway/kube && $(CURDIR)/$(TOOLS)/golangci-lint run --allow-parallel-runners ./...
-	cd $(TESTCONTAINERS) && $(CURDIR)/$(TOOLS)/golangci-lint run --allow-parallel-runners ./...
-	@dead=$$($(TOOLS)/deadcode -test ./... | { grep -v 'func: Example' || true; }); [ -z "$$dead" ] || { echo "$$dead"; echo "lint: nothing uses these" >&2; exit 1; }
+	$(call in_each_module,$(CURDIR)/$(TOOLS)/golangci-lint run --allow-parallel-runners ./...)
+	$(call in_each_module,$(CURDIR)/$(TOOLS)/deadcode -test ./... | (! grep -v 'func: Example'))
 
 .PHONY: figures
 figures: ## Print the sizes of files, functions, types and packages, and the share of tests.
@@ -169,39 +156,30 @@ figures: ## Print the sizes of files, functions, types and packages, and the sha
 
 # --- Test ------------------------------------------------------------------------------------------------------------
 
+# A test's name and package determine which target runs it; see "Test classes" in CONTRIBUTING.md.
+PACKAGES := $(CURDIR)/tools/test-packages
+GO_TEST := go test -vet=off $(QUICK_TEST)
+
 .PHONY: test
 test: unit main-scenarios ## Run the unit tests and the main scenarios on real nodes. Needs root.
 
-# Real nodes mostly wait, so the checks that do not depend on real time use the idle CPU time.
-.PHONY: check
-check: setup-tests build released $(PACKERS) ## Run the static checks, the race detector, the other scenarios, a short soak and the Debian guest. Needs root.
-	$(MAKE) --no-print-directory --jobs 2 --output-sync=recurse foreground background
+.PHONY: check check-inputs check-untimed check-timed
+check: check-inputs check-untimed check-timed ## Run the static checks, the race detector, the other scenarios, a short soak and the Debian guest. Needs root.
 
-.PHONY: foreground background
-foreground:
-	$(MAKE) --no-print-directory --jobs 1 short-soak test-vm-short other-scenarios race-packages bulk
+# The programs that both halves of "check" use. Once they exist, the halves can run at the same time, as in .ci/run.
+check-inputs: setup-tests build $(PACKERS)
+	awk '/^[0-9a-f]/ { print $$1 }' RELEASES | xargs -n 1 tools/release/released binary
 
-background:
-	nice -n 19 $(MAKE) --no-print-directory --jobs 2 race-shard static
+# These checks do not depend on real time, so they pass however little CPU they get.
+check-untimed: SHARDS := 8
+check-untimed: race-compile race-cluster proto-check compat lint
 
-.PHONY: race-shard static
-race-shard:
-	$(MAKE) --no-print-directory --jobs 1 race-compile race-cluster SHARDS=8
-
-static:
-	$(MAKE) --no-print-directory --jobs 1 proto-check compat lint
-
-# Hundreds of test binaries are linked. The linker is a quarter faster if it collects garbage only above 1 GiB. The
-# setting also applies to the compiler, but not to the tests.
-GO_TEST := go test -vet=off -ldflags '-s -w' -toolexec 'env GOGC=off GOMEMLIMIT=1GiB'
+check-timed: short-soak test-vm-short other-scenarios race-packages bulk
 
 # Under -short, a test that needs anything from the host skips itself. "go test -short -v" prints the reasons.
-# The tests of worker/ wait the longest, so the packages run in reverse order.
 .PHONY: unit
 unit: ## Run the unit tests that need only Go: no root, no system packages, no container runtime.
-	$(GO_TEST) -short -p $$(($$(nproc) + 1)) -timeout 30m $(UNIT_FLAGS) -skip '^Test(Bulk|Seeded)' $$(go list ./... | grep -v '$(REAL)' | sort -r)
-	cd cmd/helpers && $(GO_TEST) -short $(UNIT_FLAGS) ./...
-	cd gateway/kube && $(GO_TEST) -short $(UNIT_FLAGS) ./...
+	$(call in_each_module,$(PACKAGES) unit | xargs -r $(GO_TEST) -short -timeout 30m -skip '^Test(Bulk|Seeded)' $(UNIT_FLAGS))
 
 # Tests that start their own binary again also need qemu-aarch64 to be registered with binfmt_misc.
 .PHONY: unit-arm64
@@ -209,13 +187,8 @@ unit-arm64: ## Run the unit tests for arm64 under qemu-user.
 	@tools/setup --qemu-user
 	GOARCH=arm64 $(MAKE) --no-print-directory unit UNIT_FLAGS='-exec qemu-aarch64 -timeout 2h'
 
-# The race detector also enables pointer checks, which only muster's own code needs. Cryptographic primitives share no
-# memory, and instrumenting their arithmetic would make every TLS handshake several times slower. The tests take longer
-# to compile than to run, so most code is compiled without inlining.
-RACE_GCFLAGS := -gcflags='all=-dwarf=false -d=checkptr=0' -gcflags='github.com/...=-dwarf=false -d=checkptr=0 -l' \
-	-gcflags='$(MODULE)/...=-dwarf=false -l' -gcflags='crypto/internal/...=-dwarf=false -race=false'
-WITH_RACE := CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 MUSTER_TEST_SEED=$${MUSTER_TEST_SEED:-$$RANDOM} \
-	$(GO_TEST) -race $(RACE_GCFLAGS) -shuffle=on -timeout 80m -skip '^TestBulk'
+WITH_RACE := env CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 MUSTER_TEST_SEED=$${MUSTER_TEST_SEED:-$$RANDOM} \
+	$(GO_TEST) -race $(QUICK_RACE) -shuffle=on -timeout 80m -skip '^TestBulk'
 
 .PHONY: race race-cluster race-packages race-compile
 race: race-cluster race-packages ## Run the unit tests of concurrent code with the race detector, in random order.
@@ -228,18 +201,17 @@ IN_PROCESS := ./integration ./integration/dashboard
 race-cluster:
 	tests=$$(tools/test-shard $(SHARDS) $(IN_PROCESS)); $(WITH_RACE) -cpu 1 -run "$$tests" $(IN_PROCESS)
 
-# This includes the tests of single packages against the kernel or containerd. They skip themselves without root.
-race-packages: $(RUNTIME)
-	$(WITH_RACE) -p $$(($$(nproc) + 1)) $$(tools/race-packages)
+# This includes the tests of single packages against the kernel or containerd.
+race-packages: setup-tests $(RUNTIME)
+	$(call in_each_module,$(PACKAGES) race | xargs -r $(WITH_RACE))
 
 # This fills Go's build cache for race-packages, without linking or running a test.
 race-compile:
-	CGO_ENABLED=1 go list -race $(RACE_GCFLAGS) -test -export $$(tools/race-packages) >/dev/null
+	$(call in_each_module,$(PACKAGES) race | CGO_ENABLED=1 xargs -r go list -race $(QUICK_RACE) -test -export >/dev/null)
 
 .PHONY: bulk
-bulk: $(RUNTIME) ## Run the largest and the seeded unit tests without the race detector.
-	$(GO_TEST) -count=1 -timeout 20m -run '^Test(Bulk|Seeded)' \
-		$$(grep -rlE --include='*_test.go' '^func Test(Bulk|Seeded)' . | xargs dirname | sort -u)
+bulk: setup-tests $(RUNTIME) ## Run the largest and the seeded unit tests without the race detector.
+	$(call in_each_module,$(PACKAGES) bulk | xargs -r $(GO_TEST) -count=1 -timeout 20m -run '^Test(Bulk|Seeded)')
 
 # One package and three scenarios at a time: real nodes share one host, and a starved node looks like a failed one.
 ON_REAL_NODES := go test -vet=off -ldflags '-s -w' -count=1 -p 1 -parallel 3 -timeout 40m
@@ -252,7 +224,7 @@ main-scenarios: setup build
 	$(ON_REAL_NODES) -run '^TestSmoke' ./integration/nodes/stories
 
 other-scenarios: setup-tests build $(PACKERS) $(TOOLS)/testcontainers
-	$(ON_REAL_NODES) -skip '^TestSmoke' $$(go list ./... | grep '$(REAL)' | grep -v -e /soak$$ -e /vm$$)
+	$(PACKAGES) scenarios | xargs $(ON_REAL_NODES) -skip '^TestSmoke'
 
 .PHONY: $(TOOLS)/testcontainers
 $(TOOLS)/testcontainers:
@@ -365,7 +337,6 @@ release: $(ARCHES:%=programs-%) clients $(PACKERS) $(TOOLS)/nfpm ## Build tarbal
 
 .PHONY: clients $(CLIENTS:%=client-%)
 clients: $(CLIENTS:%=client-%) ## Build the client for CLIENTS (darwin and windows, on amd64 and arm64) into bin/OS-ARCH/.
-clients: export GOGC ?= 400
 $(CLIENTS:%=client-%): client-%:
 	GOOS=$(word 1,$(subst -, ,$*)) GOARCH=$(word 2,$(subst -, ,$*)) \
 		go build -ldflags '-s -w -X main.version=$(VERSION)' -o bin/$*/ ./cmd/muster

@@ -25,11 +25,9 @@ HELPERS := $(patsubst cmd/helpers/%,$(BIN)/%,$(wildcard cmd/helpers/muster-*)) $
 CLIENT_HELPERS := ./muster-container ./muster-compose
 # The tools that tools/release/pack runs.
 PACKERS := $(TOOLS)/manual $(TOOLS)/sbom
-# A module of its own, so that muster does not depend on testcontainers-go.
-TESTCONTAINERS := integration/nodes/stories/testdata/testcontainers
 
 # The modules that are formatted, linted and tested. Those in tools/ only pin versions.
-MODULES := . cmd/helpers cmd/runtime gateway/kube $(TESTCONTAINERS)
+MODULES := . cmd/helpers cmd/runtime gateway/kube integration/nodes/stories/testdata/testcontainers
 # $(call in_each_module,COMMAND) stops at the first failure.
 in_each_module = for module in $(MODULES); do (cd $$module; $(1)); done
 
@@ -226,9 +224,10 @@ main-scenarios: setup build
 other-scenarios: setup-tests build $(PACKERS) $(TOOLS)/testcontainers
 	$(PACKAGES) scenarios | xargs $(ON_REAL_NODES) -skip '^TestSmoke'
 
+# A module of its own, so that muster does not depend on testcontainers-go.
 .PHONY: $(TOOLS)/testcontainers
 $(TOOLS)/testcontainers:
-	go test -C $(TESTCONTAINERS) -c -vet=off -ldflags '-s -w' -o $(abspath $@)
+	go test -C integration/nodes/stories/testdata/testcontainers -c -vet=off -ldflags '-s -w' -o $(abspath $@)
 
 short-soak: setup-tests build
 	$(ON_REAL_NODES) ./integration/nodes/soak

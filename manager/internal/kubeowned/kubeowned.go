@@ -56,11 +56,16 @@ func Check(st *state.State, c *raftpb.Change) error {
 
 // CheckCompose rejects a deploy or a rollback of a stack that is a Kubernetes namespace.
 func CheckCompose(st *state.State, name string) error {
-	if record, _ := state.Stack(st, name); record.GetDocumentsVersion() != 0 {
+	if isNamespace(st, name) {
 		return fmt.Errorf(`stack %[1]s is a Kubernetes namespace: use "kubectl -n %[1]s apply" or "kubectl -n %[1]s rollout undo", `+
 			"or choose another stack name: %[2]w", name, errdefs.ErrFailedPrecondition)
 	}
 	return nil
+}
+
+func isNamespace(st *state.State, name string) bool {
+	record, _ := state.Stack(st, name)
+	return record.GetDocumentsVersion() != 0
 }
 
 func checkStack(st *state.State, c *raftpb.ChangeStack) (err error) {
@@ -125,16 +130,17 @@ func checkFile(st *state.State, p *raftpb.PutFile) error {
 	return checkLabels(p.GetSpec())
 }
 
-// checkVolume allows an update that keeps the owner, such as a drain.
+// checkVolume allows an update that keeps the owner, such as a drain. A volume that has outlived its namespace may also
+// lose its owner.
 func checkVolume(st *state.State, u *raftpb.UpdateVolume) error {
 	old := volumeSpec(st, u.GetName())
 	switch owner := kubename.Owner(old.GetLabels()); {
-	case owner == "":
+	case owner != "" && owner == kubename.Owner(u.GetLabels()) && stack.Of(old) == stack.Of(u):
+		return nil
+	case owner == "" || !isNamespace(st, stack.Of(old)):
 		return checkLabels(u)
-	case owner != kubename.Owner(u.GetLabels()) || stack.Of(old) != stack.Of(u):
-		return reject("volume "+u.GetName(), old, "edit")
 	}
-	return nil
+	return reject("volume "+u.GetName(), old, "edit")
 }
 
 // checkVolumeRemoval also protects a volume outside any stack, such as a restored volume, if a PersistentVolumeClaim

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/muster/muster/internal/kubename"
 	"github.com/muster/muster/internal/text"
 	"github.com/muster/muster/manager/api/service"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -92,6 +93,7 @@ const maxNamedNodes = 5
 func disown(v *clusterpb.Volume) *raftpb.UpdateVolume {
 	labels := maps.Clone(v.GetSpec().GetLabels())
 	delete(labels, stack.Label)
+	delete(labels, kubename.OwnerLabel) // left by a namespace of the same name
 	return &raftpb.UpdateVolume{Name: v.GetId(), Version: v.GetVersion(), Labels: labels, Availability: v.GetPolicy().GetAvailability()}
 }
 

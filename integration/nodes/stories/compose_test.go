@@ -110,8 +110,8 @@ func drainedNode(t *testing.T) *nodes.Node {
 	return n
 }
 
-// specsOn returns the specs of all services by name.
-func specsOn(t *testing.T, n *nodes.Node) map[string]*serviceSpec {
+// serviceAPI connects to a node's socket until the test ends.
+func serviceAPI(t *testing.T, n *nodes.Node) controlpb.ServiceServiceClient {
 	t.Helper()
 	conn, err := client.NewConn(func(ctx context.Context) (net.Conn, error) {
 		return new(net.Dialer).DialContext(ctx, "unix", n.Socket())
@@ -119,8 +119,14 @@ func specsOn(t *testing.T, n *nodes.Node) map[string]*serviceSpec {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer conn.Close()
-	views, err := client.ListServices(t.Context(), controlpb.NewServiceServiceClient(conn))
+	t.Cleanup(func() { _ = conn.Close() })
+	return controlpb.NewServiceServiceClient(conn)
+}
+
+// specsOn returns the specs of all services by name.
+func specsOn(t *testing.T, n *nodes.Node) map[string]*serviceSpec {
+	t.Helper()
+	views, err := client.ListServices(t.Context(), serviceAPI(t, n))
 	if err != nil {
 		t.Fatal(err)
 	}

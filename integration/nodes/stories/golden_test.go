@@ -60,6 +60,7 @@ func TestGolden(t *testing.T) {
 			if err := errors.Join(err, json.Unmarshal(data, &contents)); err != nil {
 				t.Fatal(err)
 			}
+			older := expectStopFirst(contents.State)
 			c := fleet.Of(goldenRack(t, binAt(t, contents.Stopped.Add(time.Minute)), needs.Runtime(t)), t)
 			manager, worker, spare := c.Nodes[0], c.Nodes[1], c.Spare[0]
 			for _, n := range c.Nodes {
@@ -74,6 +75,7 @@ func TestGolden(t *testing.T) {
 			awaitServing(c, contents)
 			checkPages(t, c, contents.Pages)
 			replayKubernetes(t, c, manager, contents.Kubernetes)
+			awaitStopFirst(t, c, manager, older)
 			replay(t, "state directory", manager, slices.Concat(contents.State, contents.Nodes))
 			checkContexts(t, release, worker)
 
@@ -88,8 +90,9 @@ func TestGolden(t *testing.T) {
 			spare.MustMuster("swarm", "restore", "--yes", "--advertise-addr", spare.Addr.String(),
 				"--identity-file", release.Golden("backup.key"), release.Golden("backup.age"))
 			awaitNewBackup(t, c, spare, contents.State)
-			replay(t, "backup", spare, contents.State)
 			replayKubernetes(t, c, spare, contents.Kubernetes)
+			awaitStopFirst(t, c, spare, older)
+			replay(t, "backup", spare, contents.State)
 		})
 	}
 }

@@ -69,16 +69,17 @@ $(BIN)/containerd: $(RUNTIME_MODULE) cmd/runtime/containerd/main.go
 	cd cmd/runtime && go build -tags '$(CONTAINERD_TAGS)' -ldflags '-s -w' -o $(CURDIR)/$@ ./containerd
 	@touch $@
 
-$(BIN)/containerd-shim-runc-v2: $(RUNTIME_MODULE) cmd/runtime/containerd-shim-runc-v2/main.go
-	cd cmd/runtime && go build -tags '$(CONTAINERD_TAGS) no_grpc' -ldflags '-s -w' -o $(CURDIR)/$@ ./containerd-shim-runc-v2
+$(BIN)/containerd-shim-runc-v2: $(RUNTIME_MODULE)
+	cd cmd/runtime && go build -tags '$(CONTAINERD_TAGS) no_grpc' -ldflags '-s -w' \
+		-o $(CURDIR)/$@ github.com/containerd/containerd/v2/cmd/containerd-shim-runc-v2
 	@touch $@
 
 # Static, so that it starts quickly and runs where libseccomp is not installed. Its build id would depend on
 # where the C libraries are.
-$(BIN)/runc: $(RUNTIME_MODULE) cmd/runtime/runc/linear_seccomp.c | setup
+$(BIN)/runc: $(RUNTIME_MODULE) | setup
 	rm -f $@
 	cd cmd/runtime && CGO_ENABLED=1 go build -tags 'seccomp runc_nocriu urfave_cli_no_docs osusergo netgo' \
-		-ldflags '-s -w -buildid= -linkmode external -extldflags "-static -Wl,--wrap=seccomp_attr_set runc/linear_seccomp.c"' \
+		-ldflags '-s -w -buildid= -linkmode external -extldflags -static' \
 		-o $(CURDIR)/$@ github.com/opencontainers/runc
 	@touch $@
 

@@ -83,7 +83,7 @@ func runParts(ctx context.Context, cfg Config, version string, installed program
 	engine.TLS.Refused = auditRejection
 	self := &local{ImageServiceServer: &r.imageService, version: version, runtime: r, dashboard: web.server}
 	n = newNode(cfg, installed, self, exporter, log)
-	self.Node, engine.LeaderReads = n, node.LeaderReads(n)
+	self.Node = n
 	r.connectImages(n)
 	kube, err := serveKube(cfg, n, log)
 	if err != nil {

@@ -272,7 +272,7 @@ func TestEngineAPIOverTLSIdentifiesCaller(t *testing.T) {
 		known, knownPEM := selfSigned(t, "alice")
 		untrusted, untrustedPEM := selfSigned(t, "mallory")
 		server := dockerapi.Server{
-			Socket: bufconn.Listen(1), Remote: port, TLS: tlsFiles(t, append(knownPEM, c.State().Cluster().GetRootCa()...)), LeaderReads: cluster.LeaderReads(m1),
+			Socket: bufconn.Listen(1), Remote: port, TLS: tlsFiles(t, append(knownPEM, c.State().Cluster().GetRootCa()...)),
 			Dial: func(ctx context.Context) (net.Conn, error) { return cluster.DialSocket(ctx, m1) }, Log: slog.New(slog.DiscardHandler),
 		}
 		rejected := make(chan string, 10)

@@ -16,7 +16,7 @@ import (
 	controlpb "github.com/muster/muster/proto/control/v1"
 )
 
-// The leader serves lists within its process, and a follower over gRPC. Both cache responses and their elements.
+// The leader and its followers cache their responses.
 func TestEngineListsAreNeverStale(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 3, Mixed: true}, func(ctx context.Context, c *cluster.Cluster) {
 		t, leader := c.T(), c.Leader()

@@ -184,6 +184,8 @@ func (m *Manager) Handler() grpc.StreamHandler {
 // Reads returns a [forward.Inside.Direct] connection for one request of a caller, once a quorum has confirmed that
 // this manager is the leader. Otherwise it returns nil. The calls observe every write that was acknowledged before
 // Reads was called.
+//
+// Deprecated: send calls through [Manager.Handler].
 func (m *Manager) Reads(ctx context.Context, caller call.Principal) grpc.ClientConnInterface {
 	if !m.cfg.Store.IsLeader() {
 		return nil

@@ -109,10 +109,10 @@ func (n socket) toCluster(srv any, stream grpc.ServerStream) error {
 	return handler(srv, stream)
 }
 
-// LeaderReads returns a function for callers inside the daemon. For one request, that function provides a direct
-// connection to the manager's read handlers. This avoids the two gRPC hops through the socket. The function returns nil
-// unless the node is the leader and ctx has root's permissions. Requests from users must go through the socket, so that
-// their denials are audited.
+// LeaderReads returns a function that provides a read-only connection to the manager for one request. The function
+// returns nil unless the node is the leader and ctx has root's permissions.
+//
+// Deprecated: connect to the listener of [Node.ServeLocal].
 func LeaderReads(n *Node) func(context.Context) grpc.ClientConnInterface {
 	return func(ctx context.Context) grpc.ClientConnInterface {
 		m := n.member.Load()

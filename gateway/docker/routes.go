@@ -22,12 +22,8 @@ import (
 // Routes returns every operation of the API, including the unsupported ones. The handlers call the daemon
 // over conn, which comes from client.NewConn.
 func Routes(conn grpc.ClientConnInterface) []rest.Route {
-	return routesWith(conn, services.Routes(conn))
-}
-
-func routesWith(conn grpc.ClientConnInterface, serviceRoutes []rest.Route) []rest.Route {
 	return withIntents(slices.Concat(
-		serviceRoutes,
+		services.Routes(conn),
 		files.Routes(conn),
 		networks.Routes(conn),
 		volumes.Routes(conn),

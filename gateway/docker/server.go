@@ -30,7 +30,7 @@ const (
 type Server struct {
 	// Dial connects to the daemon's own socket.
 	Dial func(ctx context.Context) (net.Conn, error)
-	// LeaderReads speeds up lists on the leader. It may be nil.
+	// Deprecated: lists use Dial, like all other requests.
 	LeaderReads services.LeaderReads
 	// Socket must be accessible only to root.
 	Socket net.Listener
@@ -46,7 +46,7 @@ func (s Server) Run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	handler := rest.Handler{Routes: routesWith(conn, services.RoutesWith(conn, s.LeaderReads)), Log: s.Log}
+	handler := rest.Handler{Routes: Routes(conn), Log: s.Log}
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error { return s.serve(ctx, quota.Listener(s.Socket, maxConnections, maxConnections), handler) })
 	if s.Remote != nil {

@@ -69,5 +69,5 @@ func (*localService) CheckLogin(_ context.Context, r *nodepb.CheckLoginRequest) 
 
 // LeaderReads returns [node.LeaderReads] of a running node.
 func LeaderReads(n *Node) func(context.Context) grpc.ClientConnInterface {
-	return node.LeaderReads(n.current().node)
+	return node.LeaderReads(n.current().node) //nolint:staticcheck // tests the deprecated function
 }

@@ -132,7 +132,6 @@ func (n *Node) start() error {
 		return fmt.Errorf("start %s: %w", n.Name, err)
 	}
 	l.node = node.New(l.config())
-	engine.LeaderReads = node.LeaderReads(l.node)
 	done := make(chan struct{})
 	n.cluster.mu.Lock()
 	n.run, n.done = l, done

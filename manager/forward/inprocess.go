@@ -23,17 +23,16 @@ type Inside struct {
 
 	listener *bufconn.Listener
 	server   *grpc.Server
-	direct   *directConn // a pointer, so that Inside stays comparable as in earlier releases
 }
 
 // NewInside creates a server and calls register to add its services. The "users" argument is nil if users' calls are
 // authorized before they are forwarded.
 func NewInside(register func(grpc.ServiceRegistrar), effectiveRole mtls.Standing, users mtls.Users) (*Inside, error) {
 	gate := mtls.Gate{Peer: call.Forwarded, Standing: effectiveRole, Users: users}
-	in := &Inside{listener: bufconn.Listen(1 << 18), direct: &directConn{make(map[string]unaryMethod), gate}}
+	in := &Inside{listener: bufconn.Listen(1 << 18)}
 	opts := append(append(rpcerror.ServerOptions(), gate.ServerOptions()...), grpc.MaxRecvMsgSize(call.MaxMessage))
 	in.server = grpc.NewServer(opts...)
-	register(registrar{in})
+	register(in.server)
 	var err error
 	in.Conn, err = grpc.NewClient("passthrough:inside",
 		grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) { return in.listener.DialContext(ctx) }),

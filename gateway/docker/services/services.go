@@ -24,22 +24,10 @@ type api struct {
 	tasks    controlpb.TaskServiceClient
 }
 
-func newAPI(conn grpc.ClientConnInterface) *api {
-	return &api{conn: conn, services: controlpb.NewServiceServiceClient(conn), tasks: controlpb.NewTaskServiceClient(conn)}
-}
-
-// LeaderReads returns a connection that serves the reads of one request within the process. It returns nil if the
-// request must use the daemon's socket.
-type LeaderReads func(context.Context) grpc.ClientConnInterface
-
 // Routes returns the operations on services and tasks.
-func Routes(conn grpc.ClientConnInterface) []rest.Route { return RoutesWith(conn, nil) }
-
-// RoutesWith is like [Routes], but its list operations use the given LeaderReads when possible. That argument may be
-// nil.
-func RoutesWith(conn grpc.ClientConnInterface, leader LeaderReads) []rest.Route {
-	a := newAPI(conn)
-	lists := newLister(a, leader)
+func Routes(conn grpc.ClientConnInterface) []rest.Route {
+	a := &api{conn: conn, services: controlpb.NewServiceServiceClient(conn), tasks: controlpb.NewTaskServiceClient(conn)}
+	lists := newLister(a)
 	return []rest.Route{
 		{Pattern: "GET /services", Handle: lists.serve(listServices)},
 		{Pattern: "POST /services/create", Handle: a.create},
@@ -53,17 +41,26 @@ func RoutesWith(conn grpc.ClientConnInterface, leader LeaderReads) []rest.Route 
 	}
 }
 
+// LeaderReads returns a connection that serves the reads of one request, or nil. It is the argument of [RoutesWith].
+type LeaderReads func(context.Context) grpc.ClientConnInterface
+
+// RoutesWith returns the same operations as [Routes]. All of them use conn.
+//
+// Deprecated: use [Routes].
+func RoutesWith(conn grpc.ClientConnInterface, _ LeaderReads) []rest.Route { return Routes(conn) }
+
 func listServices(ctx context.Context, l listing, c *rest.Call, w io.Writer) error {
 	known := filter.Services()
 	f, err := rest.FiltersOf(c, known)
 	if err != nil {
 		return err
 	}
-	array, err := l.newArray(ctx, w)
+	networks, err := l.currentNetworks(ctx)
 	if err != nil {
 		return err
 	}
 	request := &controlpb.ListServicesRequest{IdPrefixes: f["id"], NamePrefixes: f["name"], Labels: f["label"], ShortHistory: true}
+	array := rest.NewArray(w)
 	for v, err := range client.EachService(ctx, l.services, request) {
 		if err != nil {
 			return err
@@ -71,28 +68,17 @@ func listServices(ctx context.Context, l listing, c *rest.Call, w io.Writer) err
 		if !filter.Selected(known, f, v) {
 			continue
 		}
+		shown := decode.ShowService(v.GetService(), networks, false)
 		if c.Bool("status") {
-			err = add(array, v, showWithStatus)
-		} else {
-			err = add(array, v.GetService(), showService)
+			shown.ServiceStatus = &swarm.ServiceStatus{
+				RunningTasks: uint64(v.GetRunning()), DesiredTasks: uint64(v.GetDesired()), CompletedTasks: uint64(v.GetCompleted()),
+			}
 		}
-		if err != nil {
+		if err := array.Add(&shown); err != nil {
 			return err
 		}
 	}
 	return array.Close()
-}
-
-func showService(svc *clusterpb.Service, networks decode.Networks) swarm.Service {
-	return decode.ShowService(svc, networks, false)
-}
-
-func showWithStatus(v *controlpb.ServiceView, networks decode.Networks) swarm.Service {
-	shown := showService(v.GetService(), networks)
-	shown.ServiceStatus = &swarm.ServiceStatus{
-		RunningTasks: uint64(v.GetRunning()), DesiredTasks: uint64(v.GetDesired()), CompletedTasks: uint64(v.GetCompleted()),
-	}
-	return shown
 }
 
 func (a *api) inspect(ctx context.Context, c *rest.Call) error {
@@ -120,13 +106,9 @@ func (a *api) service(ctx context.Context, name string) (*clusterpb.Service, err
 }
 
 func (a *api) networks(ctx context.Context) (decode.Networks, error) {
-	all, err := a.listNetworks(ctx)
-	return decode.NewNetworks(all), err
-}
-
-func (a *api) listNetworks(ctx context.Context) ([]*controlpb.NetworkView, error) {
-	return page.All(func(token string) ([]*controlpb.NetworkView, string, error) {
+	all, err := page.All(func(token string) ([]*controlpb.NetworkView, string, error) {
 		r, err := controlpb.NewNetworkServiceClient(a.conn).ListNetworks(ctx, &controlpb.ListNetworksRequest{PageToken: token, SkipUsage: true})
 		return r.GetNetworks(), r.GetNextPageToken(), err
 	})
+	return decode.NewNetworks(all), err
 }

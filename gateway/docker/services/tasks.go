@@ -28,10 +28,11 @@ func listTasks(ctx context.Context, l listing, c *rest.Call, w io.Writer) error 
 	if err != nil {
 		return err
 	}
-	array, err := l.newArray(ctx, w)
+	networks, err := l.currentNetworks(ctx)
 	if err != nil {
 		return err
 	}
+	array := rest.NewArray(w)
 	for t, err := range client.EachTask(ctx, l.tasks, request) {
 		if err != nil {
 			return err
@@ -40,7 +41,7 @@ func listTasks(ctx context.Context, l listing, c *rest.Call, w io.Writer) error 
 		if !matches || request.GetUpToDate() && isWithdrawn(t) {
 			continue
 		}
-		if err := add(array, t, decode.ShowTask); err != nil {
+		if err := array.Add(new(decode.ShowTask(t, networks))); err != nil {
 			return err
 		}
 	}

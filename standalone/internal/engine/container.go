@@ -42,9 +42,6 @@ type container struct {
 
 	// delay is the last delay of the restart policy.
 	delay time.Duration
-	// unreaped is set if the exited process has not been deleted yet. The process is then deleted after the container's
-	// automatic removal.
-	unreaped bool
 	// stopChecks stops the health checks. stopRestart cancels a pending restart. release undoes the call of Demand that
 	// keeps the logger and the resolver running. None of them is nil, and all are idempotent.
 	stopChecks, stopRestart, release func()

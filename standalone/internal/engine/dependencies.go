@@ -46,7 +46,6 @@ type Runtime interface {
 	Kill(ctx context.Context, id string, sig syscall.Signal) error
 	Wait(ctx context.Context, id string) (containerd.Exit, error)
 	Reap(ctx context.Context, id string) error
-	Unpin(ctx context.Context, id string) error
 	Remove(ctx context.Context, id string) error
 	Adopt(id string, r *standalonepb.Runtime)
 	Processes(ctx context.Context, ids []string) (map[string]containerd.Process, error)

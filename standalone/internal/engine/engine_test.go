@@ -173,12 +173,19 @@ func TestAutoRemovalSparesARestartAndWaitsForAHold(t *testing.T) {
 	})
 }
 
-func TestAutoRemovalWithoutVolumesFinishesInTheBackground(t *testing.T) {
+func TestAutoRemovalIsReportedOnlyOnceNothingIsLeft(t *testing.T) {
 	run(t, func(r *rig) {
 		id := r.started("web", withAutoRemove, func(s *standalonepb.Spec) {
 			pod.Main(s.GetTask()).Mounts = []*clusterpb.Mount{{Target: "/data", Source: &clusterpb.Mount_Tmpfs{Tmpfs: &clusterpb.TmpfsMount{}}}}
 		})
+		r.with(func() { r.fail["Remove"] = errdefs.ErrUnavailable })
 		r.exit(id, 0)
+		r.expect(id, removing, 0)
+		r.expectEvents(id, "create", "start", "die")
+
+		r.with(func() { clear(r.fail) })
+		_, err := r.RemoveContainer(r.Context(), &standalonepb.RemoveContainerRequest{ContainerId: id})
+		r.must(err)
 		r.expectEvents(id, "create", "start", "die", "destroy")
 		r.expectNothingLeft()
 	})

@@ -2,7 +2,6 @@ package engine
 
 import (
 	"context"
-	"slices"
 	"strconv"
 	"time"
 
@@ -83,9 +82,6 @@ func (c *container) finish(ctx context.Context, exit containerd.Exit) (delay tim
 		// Save the exit status before deleting the shim, which has the only other copy of the status.
 		c.record(ctx, s)
 	}
-	// Deleting the process is slow, so postpone it until "run --rm" has returned. Do not postpone it if the container
-	// has a volume, because the volume must be free when the command returns.
-	c.unreaped = autoRemove && !slices.ContainsFunc(s.GetMounts(), func(m *clusterpb.Mount) bool { return m.GetVolume() != nil })
 	c.free(ctx)
 	if !again {
 		yieldStorage(c)

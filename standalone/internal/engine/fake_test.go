@@ -164,7 +164,6 @@ func (r fakeRuntime) Thaw(_ context.Context, id string) error {
 func (r fakeRuntime) Update(context.Context, containerd.Container) error {
 	return r.set("Update", "", false)
 }
-func (fakeRuntime) Unpin(context.Context, string) error   { return nil }
 func (fakeRuntime) WriteFiles(containerd.Container) error { return nil }
 func (fakeRuntime) Discard(*clusterpb.Resources) []string { return nil }
 func (fakeRuntime) Adopt(string, *standalonepb.Runtime)   {}

@@ -78,9 +78,7 @@ func (c *container) destroy(ctx context.Context, volumes bool) error {
 	if volumes {
 		c.warn(ctx, "remove its volumes", removeVolumes(e.cfg.Volumes, anonymous))
 	}
-	if !c.unreaped {
-		c.warn(ctx, "remove its record", e.records.remove(c.id))
-	}
+	c.warn(ctx, "remove its record", e.records.remove(c.id))
 	c.emit(event.Destroy, nil)
 	e.mu.Lock()
 	delete(e.containers, c.id)
@@ -90,24 +88,12 @@ func (c *container) destroy(ctx context.Context, volumes bool) error {
 	return nil
 }
 
-// deleteResources marks a container's record as removed, and deletes its resources. If c.unreaped is set,
-// deleteResources only frees the image, and a background goroutine deletes the other resources and the record.
+// deleteResources marks a container's record as removed, and deletes its resources.
 func deleteResources(ctx context.Context, c *container) error {
 	e := c.e
 	// Ignore a missing record, because an earlier attempt may already have renamed it.
 	if err := e.records.rename(c.id, live, removed); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	if !c.unreaped {
-		return e.cfg.Runtime.Remove(ctx, c.id)
-	}
-	if err := e.cfg.Runtime.Unpin(ctx, c.id); err != nil {
-		return err
-	}
-	e.workers.start(ctx, func(ctx context.Context) {
-		ctx = context.WithoutCancel(ctx)
-		c.warn(ctx, "delete its process", e.cfg.Runtime.Reap(ctx, c.id))
-		e.purge(ctx, c.id, nil)
-	})
-	return nil
+	return e.cfg.Runtime.Remove(ctx, c.id)
 }

@@ -159,9 +159,7 @@ func (c *container) free(ctx context.Context) {
 		}
 		detached <- c.e.cfg.Networks.Detach(ctx, c.id)
 	}()
-	if !c.unreaped {
-		c.warn(ctx, "delete its process", c.e.cfg.Runtime.Reap(ctx, c.id))
-	}
+	c.warn(ctx, "delete its process", c.e.cfg.Runtime.Reap(ctx, c.id))
 	c.warn(ctx, "detach it from its networks", <-detached)
 	c.release()
 }

@@ -39,7 +39,7 @@ func (u *upgrader) upgradeNode(ctx context.Context, n *clusterpb.Node) error {
 		}
 	}
 	if s.restart {
-		if err := u.restart(ctx, s); err != nil {
+		if err := u.restart(ctx, n); err != nil {
 			return err
 		}
 	}
@@ -73,8 +73,7 @@ func (u *upgrader) drain(ctx context.Context, n *clusterpb.Node) error {
 	})
 }
 
-func (u *upgrader) restart(ctx context.Context, s step) error {
-	n := s.node
+func (u *upgrader) restart(ctx context.Context, n *clusterpb.Node) error {
 	// Check again, because another manager may have failed during the drain.
 	var health *quorumpb.GetHealthResponse
 	if err := u.await(ctx, n, func(ctx context.Context) (err error) {
@@ -84,16 +83,10 @@ func (u *upgrader) restart(ctx context.Context, s step) error {
 		return err
 	}
 	if n.GetRole() == clusterpb.NodeRole_NODE_ROLE_MANAGER && health.GetVoters() > 1 {
-		// An older leader does not support this call. That is harmless, because such a leader transfers leadership
-		// anyway when its daemon stops.
 		_, err := u.leader.TransferLeadership(ctx, &quorumpb.TransferLeadershipRequest{From: n.GetId()})
-		if err != nil && !call.IsUnknownMethod(err) {
+		if err != nil {
 			return err
 		}
-	}
-	if s.manualRestart {
-		u.printStatus(n, fmt.Sprintf(`its daemon is too old to restart itself: install version %s there and run "systemctl restart muster" now`, u.version))
-		return nil
 	}
 	u.printStatus(n, "restarting")
 	return u.await(ctx, n, func(ctx context.Context) error {

@@ -37,27 +37,21 @@ type step struct {
 	drain, restart bool
 	// noDrain is the reason why a requested drain is skipped.
 	noDrain string
-	// manualRestart is set if the daemon is too old to restart on request.
-	manualRestart bool
 }
 
 // String describes the step in the plan.
 func (s step) String() string {
-	action := "restart"
-	if s.manualRestart {
-		action = "wait for a manual restart"
-	}
 	switch {
 	case !s.restart && drainedByUpgrade(s.node):
 		return "reactivate"
 	case !s.restart:
 		return "none"
 	case s.drain:
-		return "drain, " + action
+		return "drain, restart"
 	case s.noDrain != "":
-		return action + " without a drain: " + s.noDrain
+		return "restart without a drain: " + s.noDrain
 	}
-	return action
+	return "restart"
 }
 
 // plan returns the step for a node, or an error if the upgrade cannot continue.
@@ -73,8 +67,6 @@ func (u *upgrader) plan(ctx context.Context, n *clusterpb.Node) (step, error) {
 	}
 	p, err := u.programs.GetProgram(call.To(ctx, n.GetId()), &upgradepb.GetProgramRequest{})
 	switch {
-	case call.IsUnknownMethod(err):
-		s.manualRestart = true
 	case err != nil:
 		return s, err
 	case p.GetInstalled() == nil:

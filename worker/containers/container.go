@@ -1,38 +1,40 @@
 package containers
 
 import (
-	"cmp"
+	"context"
 
 	"google.golang.org/protobuf/proto"
 
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	containerspb "github.com/muster/muster/proto/containers/v1"
 	"github.com/muster/muster/proto/lifecycle"
+	logspb "github.com/muster/muster/proto/logs/v1"
 	"github.com/muster/muster/proto/pod"
-	"github.com/muster/muster/proto/spec"
-	standalonepb "github.com/muster/muster/proto/standalone/v1"
+	"github.com/muster/muster/worker/images"
 	"github.com/muster/muster/worker/runconfig"
 )
 
-// container identifies one container of a task by its index in the task's spec.
+// container identifies one container of a task by its index in the task's spec. A standalone container has a synthetic
+// task that describes it.
 type container struct {
 	task *clusterpb.Task
 	// observed is the task's status, which may be newer than the status in the task field.
 	observed *clusterpb.TaskStatus
 	index    int
-	// standalone is nil for a task's container. For a standalone container, the task field holds a synthetic task that
-	// describes the container.
-	standalone *standalonepb.Container
+	kind     kind
 }
 
-// containersOf returns the containers of a task that have started, or are about to start.
-func containersOf(t *clusterpb.Task, observed *clusterpb.TaskStatus) (list []container) {
-	prepared := observed.GetState() >= lifecycle.Ready && !lifecycle.Ended(observed.GetState())
-	for i := range t.GetSpec().GetContainers() {
-		if c := (container{task: t, observed: observed, index: i}); prepared || c.started() {
-			list = append(list, c)
-		}
-	}
-	return list
+// kind is the behavior in which the container of a task and a standalone container differ.
+type kind interface {
+	name(c container) string
+	// expand returns a narrowed task with its templates expanded.
+	expand(t *clusterpb.Task, nodeName string) *clusterpb.Task
+	// describe adds the kind's fields to a list entry. addDetails adds the fields that only GetContainer returns.
+	describe(out *containerspb.Container)
+	addDetails(out *containerspb.Container, img images.Stored) error
+	readLog(ctx context.Context, c container, opts *logspb.LogOptions, emit func(*logspb.LogMessage) error) error
+	// wait returns the container's last status once it has exited or, if removed is set, once it has been removed.
+	wait(ctx context.Context, c container, removed bool) (*clusterpb.ContainerStatus, error)
 }
 
 func (c container) spec() *clusterpb.ContainerSpec { return pod.At(c.task.GetSpec(), c.index) }
@@ -43,9 +45,7 @@ func (c container) id() string { return pod.ContainerID(c.task.GetId(), c.spec()
 
 func (c container) distinctID() string { return pod.DistinctID(c.id()) }
 
-func (c container) name() string {
-	return cmp.Or(c.standalone.GetName(), pod.FullName(c.task, c.spec()))
-}
+func (c container) name() string { return c.kind.name(c) }
 
 func (c container) image() string { return pod.Pinned(c.task.GetImages(), c.spec().GetImage()) }
 
@@ -58,12 +58,7 @@ func (c container) ended() bool {
 // narrowed returns a copy of the task with only this container, and with its templates and hostname
 // expanded. A value that cannot be expanded is left as written. Such a value makes the task fail.
 func (c container) narrowed(nodeName string) *clusterpb.Task {
-	t := pod.Narrow(c.task, c.index)
-	if c.standalone == nil { // only tasks have templates
-		if expanded, err := spec.Expand(t, runconfig.Node(nodeName)); err == nil {
-			t = expanded
-		}
-	}
+	t := c.kind.expand(pod.Narrow(c.task, c.index), nodeName)
 	if named, err := runconfig.WithMachineHostname(t); err == nil {
 		t = named
 	}

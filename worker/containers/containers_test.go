@@ -59,7 +59,7 @@ func TestViewIncludesImageDefaults(t *testing.T) {
 	envoy.Config.Cmd, envoy.Config.Env, envoy.Config.User = []string{"envoy"}, []string{"PATH=/bin"}, "101"
 	envoy.Config.Labels = map[string]string{"a": "image", "b": "image"}
 	of := runningTask("xone", "here", "")
-	got := viewer{nodeName: "n1", images: map[string]images.Stored{"envoy": envoy}}.view(container{task: of, observed: of.GetStatus(), index: 1}).GetTask()
+	got := viewer{nodeName: "n1", images: map[string]images.Stored{"envoy": envoy}}.view(container{task: of, observed: of.GetStatus(), index: 1, kind: taskKind{}}).GetTask()
 	want := &clusterpb.ContainerSpec{
 		Image: "envoy", Name: "proxy", Role: pod.Sidecar, Args: []string{"envoy"}, User: "101",
 		Env: []string{"PATH=/bin", "HOSTNAME=xone", "ON=n1"}, Labels: map[string]string{"a": "spec", "b": "image"},

@@ -38,7 +38,7 @@ func (s *Server) matchTasks(name string) []container {
 	}
 	if len(found) == 0 && len(name) >= pod.MinPrefix && s.Elsewhere != nil {
 		for t := range s.Elsewhere {
-			found = append(found, matchName(containersOf(t, t.GetStatus()), name)...)
+			found = append(found, matchName(taskKind{}.containers(t, t.GetStatus()), name)...)
 		}
 	}
 	return found

@@ -5,7 +5,6 @@ package containers
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"iter"
 	"slices"
 	"time"
@@ -56,18 +55,6 @@ type Server struct {
 	Standalone Standalone
 }
 
-// ofTasks returns the containers of the node's tasks.
-func (s *Server) ofTasks() (list []container) {
-	if s.Controllers == nil {
-		return nil
-	}
-	for _, controller := range s.Controllers() {
-		now := controller.Snapshot()
-		list = append(list, containersOf(now.Task, now.Status)...)
-	}
-	return list
-}
-
 // all returns the node's containers, ordered by id.
 func (s *Server) all() []container {
 	list := append(s.ofTasks(), s.standalones(func(*standalonepb.Container) bool { return true })...)
@@ -75,25 +62,24 @@ func (s *Server) all() []container {
 	return list
 }
 
-// find returns a container and the controller of its task, which is nil for a standalone container. Every ID is
-// validated here before it is used on disk.
-func (s *Server) find(id string) (container, *task.Controller, error) {
+// find returns a container of either kind. Every ID is validated here before it is used on disk.
+func (s *Server) find(id string) (container, error) {
 	if s.Controllers == nil || s.Standalone != nil && ids.IsStandalone(id) {
 		c, _, err := s.Standalone.Watch(id)
 		if err != nil {
-			return container{}, nil, err
+			return container{}, err
 		}
-		return s.fromStandalone(c), nil, nil
+		return s.fromStandalone(c), nil
 	}
 	if controller := s.Controllers()[pod.TaskID(id)]; controller != nil {
 		now := controller.Snapshot()
-		for _, c := range containersOf(now.Task, now.Status) {
+		for _, c := range (taskKind{s, controller}).containers(now.Task, now.Status) {
 			if c.id() == id {
-				return c, controller, nil
+				return c, nil
 			}
 		}
 	}
-	return container{}, nil, errdefs.ErrNotFound.WithMessage("this node has no container " + text.Quote(id))
+	return container{}, errdefs.ErrNotFound.WithMessage("this node has no container " + text.Quote(id))
 }
 
 // ListContainers lists the node's containers.
@@ -113,7 +99,7 @@ func (s *Server) ListContainers(ctx context.Context, r *containerspb.ListContain
 
 // GetContainer describes one container.
 func (s *Server) GetContainer(ctx context.Context, r *containerspb.GetContainerRequest) (*containerspb.GetContainerResponse, error) {
-	c, _, err := s.find(r.GetContainerId())
+	c, err := s.find(r.GetContainerId())
 	if err != nil {
 		return nil, err
 	}
@@ -122,9 +108,6 @@ func (s *Server) GetContainer(ctx context.Context, r *containerspb.GetContainerR
 		return nil, err
 	}
 	out := v.view(c)
-	if c.standalone != nil {
-		out.EtcDir = s.Standalone.EtcDir(c.standalone)
-		out.ImageDefaults, err = json.Marshal(v.images[c.image()].Config)
-	}
+	err = c.kind.addDetails(out, v.images[c.image()])
 	return &containerspb.GetContainerResponse{Container: out}, err
 }

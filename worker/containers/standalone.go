@@ -2,13 +2,18 @@ package containers
 
 import (
 	"context"
+	"encoding/json"
 	"slices"
 	"strings"
 
 	"github.com/containerd/errdefs"
+	"google.golang.org/protobuf/proto"
 
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	containerspb "github.com/muster/muster/proto/containers/v1"
+	logspb "github.com/muster/muster/proto/logs/v1"
 	standalonepb "github.com/muster/muster/proto/standalone/v1"
+	"github.com/muster/muster/worker/images"
 )
 
 // Standalone is the source of the containers that belong to the node. The containers are immutable snapshots.
@@ -25,7 +30,7 @@ type Standalone interface {
 func (s *Server) fromStandalone(c *standalonepb.Container) container {
 	t := s.Standalone.Task(c)
 	t.NodeId = s.NodeID
-	return container{task: t, observed: t.GetStatus(), standalone: c}
+	return container{task: t, observed: t.GetStatus(), kind: standaloneKind{s, c}}
 }
 
 // standalones returns the standalone containers that match.
@@ -58,6 +63,46 @@ func (s *Server) withStandalonePrefix(found []container, prefix string) []contai
 		return found
 	}
 	return append(found, s.standalones(func(c *standalonepb.Container) bool { return strings.HasPrefix(c.GetId(), prefix) })...)
+}
+
+// standaloneKind implements kind for one standalone container.
+type standaloneKind struct {
+	server *Server
+	record *standalonepb.Container
+}
+
+func (k standaloneKind) name(container) string { return k.record.GetName() }
+
+// expand changes nothing, because only tasks have templates.
+func (standaloneKind) expand(t *clusterpb.Task, _ string) *clusterpb.Task { return t }
+
+func (k standaloneKind) describe(out *containerspb.Container) { out.Standalone = k.record }
+
+func (k standaloneKind) addDetails(out *containerspb.Container, img images.Stored) (err error) {
+	out.EtcDir = k.server.Standalone.EtcDir(k.record)
+	out.ImageDefaults, err = json.Marshal(img.Config)
+	return err
+}
+
+func (k standaloneKind) readLog(ctx context.Context, c container, opts *logspb.LogOptions, emit func(*logspb.LogMessage) error) error {
+	if c.ended() && opts.GetFollow() {
+		// Do not follow the log of an exited container. If the container's last start failed, the log may never be
+		// marked as ended.
+		opts.Follow = false
+	}
+	err := k.server.Logs.Read(ctx, c.id(), opts, emit)
+	if err == nil && opts.GetFollow() && opts.GetUntil() == nil {
+		// Wait until the exit is recorded. The log ends before the exit is recorded, and scripts inspect the exit code
+		// as soon as the log has ended.
+		_, err = k.server.waitStandalone(ctx, c, func(now container) bool {
+			return now.ended() || !proto.Equal(now.status().GetStartedAt(), c.status().GetStartedAt())
+		})
+	}
+	return err
+}
+
+func (k standaloneKind) wait(ctx context.Context, c container, removed bool) (*clusterpb.ContainerStatus, error) {
+	return k.server.waitStandalone(ctx, c, func(now container) bool { return now.ended() && !removed })
 }
 
 // waitStandalone returns the last status of a standalone container, once done returns true or the container has been

@@ -62,8 +62,9 @@ func (v viewer) view(c container) *containerspb.Container {
 	ref, _ := image.Parse(c.image()) // the managers have validated the reference
 	out := &containerspb.Container{
 		Task: credential.Redact(t), ImageDigest: cmp.Or(ref.Digest, img.Digest).String(),
-		ExposedPorts: slices.Sorted(maps.Keys(img.Config.ExposedPorts)), Standalone: c.standalone,
+		ExposedPorts: slices.Sorted(maps.Keys(img.Config.ExposedPorts)),
 	}
+	c.kind.describe(out)
 	for _, n := range v.networks {
 		if network.In(t.GetAttachments(), n.GetId()) != nil {
 			out.Networks = append(out.Networks, &clusterpb.Network{Id: n.GetId(), Subnets: n.GetSubnets(), Spec: &clusterpb.NetworkSpec{Name: n.GetName()}})

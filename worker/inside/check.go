@@ -10,9 +10,7 @@ import (
 	"github.com/containerd/errdefs"
 
 	"github.com/muster/muster/internal/text"
-	"github.com/muster/muster/proto/id"
 	insidepb "github.com/muster/muster/proto/inside/v1"
-	"github.com/muster/muster/proto/spec"
 )
 
 func invalid(format string, args ...any) error {
@@ -29,8 +27,6 @@ func checkStart(start *insidepb.Start) error {
 		return invalid("exec needs a command")
 	case exec.GetDetached() && start.GetStdin():
 		return invalid("a detached command cannot use stdin")
-	case exec.GetId() != "" && (!id.IsStandalone(exec.GetId()) || !id.IsStandalone(start.GetContainerId())):
-		return invalid("exec id %s: must be 64 hexadecimal digits, and is allowed only for a standalone container", text.Quote(exec.GetId()))
 	case debug != nil && debug.GetImage().GetReference() == "":
 		return invalid("debug needs an image")
 	}
@@ -59,19 +55,4 @@ func checkSize(s *insidepb.Size) error {
 		return invalid("terminal size %dx%d: at most %d in each dimension", s.GetColumns(), s.GetRows(), math.MaxUint16)
 	}
 	return nil
-}
-
-// checkSession rejects a session that this container does not support.
-func (c container) checkSession(start *insidepb.Start) error {
-	switch attach := start.GetAttach() != nil; {
-	case c.standalone != nil:
-		return c.checkStandaloneSession(start)
-	case start.GetDebug() != nil:
-		return nil // a debug container has its own cgroup, which is not frozen
-	case attach && !spec.KeepsLogs(c.task.GetSpec()):
-		return fmt.Errorf("cannot attach to %s: its output is discarded because its log driver is \"none\": %w", c, errdefs.ErrFailedPrecondition)
-	case attach && start.GetStdin() && !c.spec.GetStdin():
-		return fmt.Errorf("%s has no stdin: its service was not created with --stdin: %w", c, errdefs.ErrFailedPrecondition)
-	}
-	return c.checkNotPaused()
 }

@@ -21,25 +21,7 @@ import (
 // withRoot calls f with a container's root file system, and adds the container and path to its
 // error.
 func (s *Server) withRoot(ctx context.Context, id, path string, f func(container, archive.Root) error) error {
-	if s.Standalone != nil {
-		c, err := s.standalone(id)
-		if err != nil {
-			return err
-		}
-		return s.Standalone.WithRoot(ctx, id, func(root archive.Root) error { return c.pathError(path, f(c, root)) })
-	}
-	c, err := s.running(id)
-	if err != nil {
-		return err
-	}
-	ctx, cancel := context.WithTimeout(ctx, runtimeTimeout)
-	defer cancel()
-	root, err := s.Runtime.Root(ctx, c.id)
-	if err != nil {
-		return explainTimeout(err)
-	}
-	defer root.Close()
-	return c.pathError(path, f(c, root))
+	return s.kind().withRoot(ctx, id, func(c container, root archive.Root) error { return c.pathError(path, f(c, root)) })
 }
 
 // pathError classifies the error of an operation on a path. err may be nil.
@@ -77,7 +59,7 @@ func (s *Server) ReadArchive(r *insidepb.ReadArchiveRequest, stream insidepb.Ins
 	}
 	ctx := stream.Context()
 	return s.withRoot(ctx, r.GetContainerId(), r.GetPath(), func(c container, root archive.Root) error {
-		s.record(ctx, c, event.ArchivePath, "path", r.GetPath())
+		c.record(ctx, event.ArchivePath, "path", r.GetPath())
 		return chunk.Send(func(data []byte) error { return stream.Send(&insidepb.ReadArchiveResponse{Data: data}) },
 			func(w io.Writer) error { return root.Pack(w, r.GetPath(), r.GetName(), r.GetFollow()) })
 	})
@@ -94,10 +76,8 @@ func (s *Server) WriteArchive(stream insidepb.InsideService_WriteArchiveServer) 
 	}
 	ctx := stream.Context()
 	err = s.withRoot(ctx, r.GetContainerId(), r.GetPath(), func(c container, root archive.Root) error {
-		s.record(ctx, c, event.ExtractToDir, "path", r.GetPath())
-		// Follow symlinks in standalone containers. Compose and testcontainers unpack an archive at "/" and use the
-		// file's full path as the entry's name. That path may start with a symlink such as /bin.
-		followLinks := c.standalone != nil && r.GetConfine() == ""
+		c.record(ctx, event.ExtractToDir, "path", r.GetPath())
+		followLinks := c.followLinks && r.GetConfine() == ""
 		opts := archive.UnpackOptions{KeepOwners: r.GetKeepOwners(), Confine: r.GetConfine(), FollowLinks: followLinks}
 		return root.Unpack(ctx, chunk.Receive(stream.Recv), r.GetPath(), opts)
 	})

@@ -8,7 +8,6 @@ import (
 	"maps"
 	"net"
 	"strconv"
-	"strings"
 	"sync"
 	"time"
 
@@ -18,7 +17,6 @@ import (
 	"github.com/muster/muster/proto/call"
 	"github.com/muster/muster/proto/event"
 	insidepb "github.com/muster/muster/proto/inside/v1"
-	"github.com/muster/muster/proto/network"
 	"github.com/muster/muster/proto/port"
 	"github.com/muster/muster/worker/executor"
 )
@@ -52,23 +50,16 @@ func (s *Server) ForwardPort(stream insidepb.InsideService_ForwardPortServer) er
 
 // dial tries loopback and then the task's addresses, because a process may listen on any of them.
 func (s *Server) dial(ctx context.Context, id, number string) (executor.Conn, error) {
-	c, err := s.running(id)
-	if err := cmp.Or(err, c.checkNotPaused()); err != nil {
+	c, err := s.kind().running(id)
+	if err := cmp.Or(err, c.errPaused); err != nil {
 		return nil, err
 	}
 	if s.forwards.add(call.From(ctx).String() + " " + id + " " + number) {
-		s.record(ctx, c, event.PortForward, "port", number)
+		c.record(ctx, event.PortForward, "port", number)
 	}
 	ctx, cancel := context.WithTimeout(ctx, runtimeTimeout)
 	defer cancel()
-	ips := append([]string{"127.0.0.1", "::1"}, network.Addresses(c.task.GetAttachments())...)
-	for _, e := range c.standalone.GetNetwork().GetEndpoints() {
-		for _, prefix := range e.GetAddresses() {
-			ip, _, _ := strings.Cut(prefix, "/")
-			ips = append(ips, ip)
-		}
-	}
-	for _, ip := range ips {
+	for _, ip := range append([]string{"127.0.0.1", "::1"}, c.addresses...) {
 		conn, errDial := s.Runtime.Dial(ctx, id, net.JoinHostPort(ip, number))
 		if errDial == nil {
 			return conn, nil

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"io"
 	"strconv"
-	"strings"
 	"sync/atomic"
 	"time"
 
@@ -14,7 +13,6 @@ import (
 	"github.com/muster/muster/internal/text"
 	"github.com/muster/muster/proto/call"
 	"github.com/muster/muster/proto/event"
-	"github.com/muster/muster/proto/id"
 	insidepb "github.com/muster/muster/proto/inside/v1"
 	"github.com/muster/muster/proto/spec"
 	"github.com/muster/muster/worker/executor"
@@ -22,9 +20,6 @@ import (
 
 // maxReason limits the length, in bytes, of the message that explains why a command could not be executed.
 const maxReason = 1 << 10
-
-// maxCommand limits the length of a command line in an event, in bytes.
-const maxCommand = 1 << 10
 
 // session is a user's connection to a process. The session outlives its gRPC call if the user detaches.
 type session struct {
@@ -49,18 +44,8 @@ func (s *Server) OpenSession(stream insidepb.InsideService_OpenSessionServer) er
 	if err := checkStart(r.GetStart()); err != nil {
 		return err
 	}
-	find, sessionID := s.running, id.New()
-	if s.Standalone != nil {
-		sessionID = id.NewStandalone() // later calls are routed to this server by the format of the ID
-		if r.GetStart().GetAttach() != nil {
-			find = s.standalone
-		}
-	}
-	c, err := find(r.GetStart().GetContainerId())
+	c, sessionID, err := s.kind().admit(r.GetStart())
 	if err != nil {
-		return err
-	}
-	if err := c.checkSession(r.GetStart()); err != nil {
 		return err
 	}
 	one := &session{server: s, id: sessionID, in: c, start: r.GetStart(), out: output{stream: stream, lastProgress: time.Now()}}
@@ -85,8 +70,8 @@ func (s *session) open(ctx context.Context) (_ <-chan error, err error) {
 	if err := s.server.sessions.add(s); err != nil {
 		return nil, err
 	}
-	if s.attaches() && s.in.standalone != nil {
-		s.process, err = s.server.Standalone.Attach(ctx, s.start)
+	if s.attaches() {
+		s.process, err = s.server.kind().attach(ctx, s)
 	} else {
 		s.process, err = s.server.Runtime.Open(ctx, s.id, s.start, s.out.progress)
 	}
@@ -125,9 +110,7 @@ func (s *session) execID() string {
 	return s.id
 }
 
-// recordStart emits the event for the start of a session. For a task it records only the command name, because
-// arguments and variables may contain passwords. The event of a standalone container includes the arguments, because
-// only admins can see that event.
+// recordStart emits the event for the start of a session.
 func (s *session) recordStart(ctx context.Context) {
 	cmd, attributes := commandOf(s.start), []string{"execID", s.execID()}
 	if cmd.GetUser() != "" {
@@ -138,27 +121,23 @@ func (s *session) recordStart(ctx context.Context) {
 	}
 	switch {
 	case s.attaches():
-		s.server.record(ctx, s.in, event.Attach)
+		s.in.record(ctx, event.Attach)
 	case s.start.GetDebug() != nil:
-		s.server.record(ctx, s.in, event.Debug, append(attributes, "debugImage", s.start.GetDebug().GetImage().GetReference())...)
-	case s.in.standalone != nil:
-		for _, action := range []string{eventExecCreate, event.ExecStart} {
-			s.server.record(ctx, s.in, action+": "+text.Clean(strings.Join(cmd.GetArgs(), " "), maxCommand), attributes...)
-		}
+		s.in.record(ctx, event.Debug, append(attributes, "debugImage", s.start.GetDebug().GetImage().GetReference())...)
 	default:
-		s.server.record(ctx, s.in, event.ExecStart+": "+cmd.GetArgs()[0], attributes...)
+		for _, action := range s.server.kind().execActions(cmd.GetArgs()) {
+			s.in.record(ctx, action, attributes...)
+		}
 	}
 }
 
 func (s *session) wait(ctx context.Context) error {
 	code, err := s.process.Wait(ctx, &s.out)
 	switch {
-	case s.attaches() && (s.in.standalone == nil || err != nil):
-		// Emit a detach event when an attach session ends. As in Docker, there is no such event if the session ended
-		// because a standalone container exited.
-		s.server.record(ctx, s.in, event.Detach)
+	case s.attaches() && err != nil: // the session ended before the process
+		s.in.record(ctx, event.Detach)
 	case !s.attaches() && err == nil:
-		s.server.record(ctx, s.in, event.ExecDie, "execID", s.execID(), event.ExitCode, strconv.Itoa(int(code)))
+		s.in.record(ctx, event.ExecDie, "execID", s.execID(), event.ExitCode, strconv.Itoa(int(code)))
 	}
 	if err == nil && !s.start.GetExec().GetDetached() {
 		s.out.exit(&insidepb.Exit{Code: code})
@@ -186,7 +165,7 @@ func (s *session) serveClient(stream insidepb.InsideService_OpenSessionServer, d
 	if err != nil || s.attaches() {
 		s.hangUp()
 	} else {
-		s.server.record(stream.Context(), s.in, event.ExecDetach, "execID", s.execID())
+		s.in.record(stream.Context(), event.ExecDetach, "execID", s.execID())
 	}
 	return err
 }
@@ -230,9 +209,6 @@ func (s *Server) SignalSession(ctx context.Context, r *insidepb.SignalSessionReq
 	one, err := s.sessions.started(call.From(ctx), r.GetSessionId())
 	if err != nil {
 		return nil, err
-	}
-	if one.attaches() && one.in.standalone == nil {
-		s.record(ctx, one.in, event.Kill, "signal", strconv.Itoa(int(sig)))
 	}
 	return &insidepb.SignalSessionResponse{}, one.process.Signal(ctx, sig)
 }

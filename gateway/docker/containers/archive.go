@@ -22,7 +22,7 @@ import (
 // statPath sets a response header that describes the file named by the "path" parameter.
 func (a api) statPath(ctx context.Context, c *rest.Call, v view) error {
 	name := c.Query.Get("path")
-	if err := v.checkRunning(); err != nil && v.GetStandalone() == nil {
+	if err := v.checkCopy(); err != nil {
 		return err
 	}
 	r, err := a.inside.StatPath(ctx, &insidepb.StatPathRequest{ContainerId: v.id(), Path: name})

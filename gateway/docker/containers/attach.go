@@ -6,7 +6,6 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/moby/moby/api/types/container"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/muster/muster/gateway/docker/rest"
@@ -26,8 +25,8 @@ func (a api) attach(ctx context.Context, c *rest.Call, v view) error {
 	if err != nil {
 		return err
 	}
-	// Attach to a standalone container even if it is not running, because it may be started later.
-	live := c.Bool("stream") && (v.running() || !c.Bool("logs") || v.GetStandalone() != nil)
+	// Attach to a container that is not running if it may be started later.
+	live := c.Bool("stream") && (v.running() || !c.Bool("logs") || v.restartable())
 	var s session
 	if live { // attach before reading the log, so that no output is lost
 		begin := &insidepb.Start{ContainerId: v.id(), Kind: &insidepb.Start_Attach{Attach: &insidepb.Attach{}}}
@@ -69,11 +68,8 @@ func upgrade(ctx context.Context, c *rest.Call, tty, stdin bool) (rest.Stdio, er
 
 // attachedStreams reads the parameters of an attach, and rejects a container that cannot be attached to.
 func attachedStreams(c *rest.Call, v view) (streams, error) {
-	switch {
-	case v.state() == container.StateRestarting:
-		return streams{}, v.checkRunning()
-	case v.state() == container.StatePaused && v.GetStandalone() != nil:
-		return streams{}, rest.Errorf(http.StatusConflict, "container %s is paused, unpause the container before attach", v.dockerID())
+	if err := v.checkAttach(); err != nil {
+		return streams{}, err
 	}
 	// Before API 1.42, a WebSocket always had all streams.
 	all := isWebSocket(c) && c.Version < 42

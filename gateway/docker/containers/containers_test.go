@@ -27,7 +27,7 @@ import (
 
 func example(tb testing.TB) view {
 	tb.Helper()
-	v := view{new(containerspb.Container)}
+	v := viewOf(new(containerspb.Container))
 	data, err := os.ReadFile("testdata/container.txtpb")
 	if err = cmp.Or(err, prototext.Unmarshal(data, v.Container)); err != nil {
 		tb.Fatal(err)
@@ -92,7 +92,7 @@ var filterCases = map[string][]string{
 }
 
 func applyFilters(v view, written string) string {
-	known, values := filters(func(string) (view, error) { return view{}, nil }), make(filter.Values)
+	known, values := filters(func(string) (view, error) { return viewOf(nil), nil }), make(filter.Values)
 	for pair := range strings.FieldsSeq(written) {
 		key, value, _ := strings.Cut(pair, "=")
 		if known[key] == nil {
@@ -189,12 +189,12 @@ func TestOldestAbandonedTerminalIsHungUp(t *testing.T) {
 }
 
 func TestNetworkNameIsNotTakenForAnIDPrefix(t *testing.T) {
-	all := standaloneEndpoints(&standalonepb.Container{
+	all := standaloneKind{record: &standalonepb.Container{
 		Spec: &standalonepb.Spec{Endpoints: []*standalonepb.EndpointSpec{{Network: "db01"}, {Network: "db"}}},
 		Network: &standalonepb.Sandbox{Endpoints: []*standalonepb.Endpoint{
 			{NetworkName: "front", NetworkId: "db01"}, {NetworkName: "db", NetworkId: "1234"},
 		}},
-	})
+	}}.endpoints()
 	if len(all) != 2 || all["front"].NetworkID != "db01" || all["db"].NetworkID != "1234" {
 		t.Errorf("got %v, want front and db", all)
 	}

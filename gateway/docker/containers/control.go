@@ -43,8 +43,8 @@ func (a api) kill(ctx context.Context, c *rest.Call, v view) error {
 	if !v.running() {
 		return v.checkRunning()
 	}
-	if signal == syscall.SIGKILL && v.GetStandalone() == nil { // for a standalone container, the node waits
-		err = a.terminate(ctx, v, name, killTimeout)
+	if signal == syscall.SIGKILL {
+		err = v.kill(ctx, a)
 	} else {
 		_, err = a.inside.KillContainer(ctx, &insidepb.KillContainerRequest{ContainerId: v.id(), Signal: name})
 	}

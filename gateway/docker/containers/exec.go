@@ -13,7 +13,6 @@ import (
 
 	"github.com/muster/muster/gateway/docker/rest"
 	"github.com/muster/muster/proto/call"
-	"github.com/muster/muster/proto/id"
 	insidepb "github.com/muster/muster/proto/inside/v1"
 	"github.com/muster/muster/proto/pod"
 )
@@ -62,15 +61,13 @@ func newExec(r container.ExecCreateRequest, v view) (*exec, error) {
 	// Drop the entries without a value. docker sends a bare name for "-e NAME" if NAME is not set in its own
 	// environment.
 	env := slices.DeleteFunc(r.Env, func(entry string) bool { return !strings.Contains(entry, "=") })
-	execID := id.New()
-	if v.GetStandalone() != nil {
-		execID = id.NewStandalone()
-	}
-	return &exec{
-		id: execID, nodeID: v.GetTask().GetNodeId(), containerID: v.id(), size: size, opened: make(chan struct{}),
+	e := &exec{
+		nodeID: v.GetTask().GetNodeId(), containerID: v.id(), size: size, opened: make(chan struct{}),
 		command: &insidepb.Command{Args: r.Cmd, Env: env, User: r.User, Dir: r.WorkingDir, Tty: r.Tty, Privileged: r.Privileged},
 		streams: streams{stdin: r.AttachStdin, stdout: r.AttachStdout, stderr: r.AttachStderr, detachKeys: keys},
-	}, cmp.Or(keysErr, sizeErr)
+	}
+	v.initExec(e)
+	return e, cmp.Or(keysErr, sizeErr)
 }
 
 // startRequest is the body that starts an exec. Only Detach, Tty and ConsoleSize are used. Older
@@ -107,13 +104,8 @@ func (a api) startExec(ctx context.Context, c *rest.Call) error {
 	}
 	// The session may outlive the call, so that the exit status can be queried later.
 	sessionCtx, hangUp := context.WithCancel(call.To(context.WithoutCancel(ctx), e.nodeID))
-	var eventID string
-	// Send the ID only for a standalone container. A task's node may run an older release that has no Exec.Id.
-	if id.IsStandalone(e.containerID) {
-		eventID = e.id
-	}
 	s, err := openSession(sessionCtx, a.inside, &insidepb.Start{
-		ContainerId: e.containerID, Size: cmp.Or(size, e.size), Kind: &insidepb.Start_Exec{Exec: &insidepb.Exec{Command: e.command, Id: eventID}},
+		ContainerId: e.containerID, Size: cmp.Or(size, e.size), Kind: &insidepb.Start_Exec{Exec: &insidepb.Exec{Command: e.command, Id: e.eventID}},
 	}, wanted)
 	if err != nil {
 		hangUp()
@@ -142,7 +134,7 @@ func (a api) startExec(ctx context.Context, c *rest.Call) error {
 // err is set after a disconnect.
 func (a api) clientLeft(e *exec, start *rest.Call, err error) {
 	switch {
-	case id.IsStandalone(e.containerID): // as in Docker, the command keeps running
+	case e.outlivesClient:
 		if e.command.GetTty() && e.stdin && e.running() {
 			a.execs.abandon(e)
 		}

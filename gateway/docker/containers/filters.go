@@ -44,7 +44,7 @@ func filters(lookUp func(name string) (view, error)) map[string]filterParser {
 		"isolation": plain(func(_ view, wanted string) bool { return container.Isolation(wanted).IsDefault() }),
 		"label":     plain(func(v view, wanted string) bool { return label.Match(v.labels(), wanted) }),
 		"name":      byName,
-		"network":   plain(inNetwork),
+		"network":   plain(view.inNetwork),
 		"publish":   byPort(func(p container.PortSummary) uint16 { return p.PublicPort }),
 		"since":     relative(-1),
 		"status":    byEnum(view.state, container.ValidateContainerState),
@@ -113,14 +113,6 @@ func byExitCode(value string) (predicate, error) {
 	return func(v view) bool { return v.state() == container.StateExited && int(v.status().GetExitCode()) == code }, nil
 }
 
-func byIsTask(value string) (predicate, error) {
-	wanted, err := strconv.ParseBool(value)
-	if err != nil {
-		return nil, errors.New("must be true or false")
-	}
-	return func(v view) bool { return wanted == (v.GetStandalone() == nil) }, nil
-}
-
 // hasImage reports whether name is the container's image, its digest, or a prefix of the digest.
 func hasImage(v view, name string) bool {
 	own, _ := image.Parse(v.image())
@@ -133,15 +125,15 @@ func hasImage(v view, name string) bool {
 	return name != "" && strings.HasPrefix(v.GetImageDigest(), "sha256:"+strings.TrimPrefix(name, "sha256:"))
 }
 
-func inNetwork(v view, name string) bool {
-	for known, e := range endpoints(v) {
+func hasNetwork(endpoints map[string]*dockernetwork.EndpointSettings, name string) bool {
+	for known, e := range endpoints {
 		if known == name || len(name) >= pod.MinPrefix && strings.HasPrefix(e.NetworkID, name) {
 			return true
 		}
 	}
-	return v.GetStandalone() == nil && name == networkMode(v)
+	return false
 }
 
 func hasMount(v view, name string) bool {
-	return slices.ContainsFunc(mountPoints(v), func(m container.MountPoint) bool { return name == cmp.Or(m.Name, m.Source) || name == m.Destination })
+	return slices.ContainsFunc(v.mountPoints(), func(m container.MountPoint) bool { return name == cmp.Or(m.Name, m.Source) || name == m.Destination })
 }

@@ -16,7 +16,7 @@ func hostConfigOf(v view, t docker.TaskSpec) *container.HostConfig {
 	c, log := t.ContainerSpec, v.GetTask().GetSpec().GetLog()
 	out := &container.HostConfig{
 		LogConfig:   container.LogConfig{Type: logdriver.Name(log), Config: maps.Collect(maps.All(log.GetOptions()))},
-		NetworkMode: container.NetworkMode(networkMode(v)), PortBindings: portMap(v),
+		NetworkMode: container.NetworkMode(v.networkMode()), PortBindings: portMap(v),
 		// A task is replaced, never restarted.
 		RestartPolicy: container.RestartPolicy{Name: container.RestartPolicyDisabled},
 		CapAdd:        c.CapabilityAdd, CapDrop: c.CapabilityDrop, GroupAdd: c.Groups, Privileged: c.Privileged, ReadonlyRootfs: c.ReadOnly,

@@ -44,7 +44,7 @@ type taskFields struct {
 func (a api) inspect(ctx context.Context, c *rest.Call, v view) error {
 	d := detailsOf(v)
 	d.ExecIDs = a.execs.runningIn(ctx, v.id())
-	newReferences(ctx, a.conn).complete(v, d.Mounts, d.NetworkSettings.Networks)
+	v.resolve(newReferences(ctx, a.conn), d.Mounts, d.NetworkSettings.Networks)
 	return c.JSON(http.StatusOK, d)
 }
 
@@ -53,23 +53,16 @@ func detailsOf(v view) details {
 	d := details{InspectResponse: container.InspectResponse{
 		ID: v.dockerID(), Name: v.name(), Created: timeText(v.GetTask().GetCreatedAt()), Image: v.GetImageDigest(),
 		Args: []string{}, State: stateOf(v), Driver: "overlayfs", Platform: "linux", AppArmorProfile: v.spec().GetApparmor(),
-		Config: configOf(v, task.Spec.ContainerSpec), HostConfig: hostConfigOf(v, task.Spec), Mounts: mountPoints(v),
+		Config: configOf(v, task.Spec.ContainerSpec), HostConfig: hostConfigOf(v, task.Spec), Mounts: v.mountPoints(),
 	}}
-	d.NetworkSettings.Ports, d.NetworkSettings.Networks = portMap(v), endpoints(v)
+	d.NetworkSettings.Ports, d.NetworkSettings.Networks = portMap(v), v.endpoints()
 	if words := v.commandLine(); len(words) > 0 {
 		d.Path, d.Args = words[0], words[1:]
 	}
 	if size := v.GetSize(); size != nil {
 		d.SizeRw, d.SizeRootFs = new(size.GetWrittenBytes()), new(size.GetWrittenBytes()+size.GetImageBytes())
 	}
-	if v.GetStandalone() != nil {
-		addStandaloneDetails(&d, v)
-	} else if v.isMain() {
-		d.taskFields = &taskFields{
-			TaskID: task.ID, ServiceID: task.ServiceID, NodeID: task.NodeID, Slot: task.Slot, CreatedAt: task.CreatedAt, UpdatedAt: task.UpdatedAt,
-			Status: task.Status, DesiredState: task.DesiredState, NetworksAttachments: task.NetworksAttachments,
-		}
-	}
+	v.addDetails(&d)
 	return d
 }
 
@@ -94,17 +87,8 @@ func stateOf(v view) *container.State {
 	if v.health() == container.NoHealthcheck {
 		return out
 	}
-	health := v.GetTask().GetStatus().GetHealth()
-	out.Health = &container.Health{Status: v.health(), FailingStreak: int(health.GetFailingStreak()), Log: []*container.HealthcheckResult{}}
-	if c := v.GetStandalone(); c != nil {
-		out.Health.FailingStreak, out.Health.Log = int(c.GetFailingStreak()), standaloneHealthLog(c)
-		return out
-	}
-	for _, r := range health.GetLog() {
-		out.Health.Log = append(out.Health.Log, &container.HealthcheckResult{
-			Start: r.GetStart().AsTime(), End: r.GetEnd().AsTime(), ExitCode: int(r.GetExitCode()), Output: r.GetOutput(),
-		})
-	}
+	streak, log := v.healthLog()
+	out.Health = &container.Health{Status: v.health(), FailingStreak: streak, Log: log}
 	return out
 }
 
@@ -123,7 +107,7 @@ func configOf(v view, c docker.ContainerSpec) *container.Config {
 	return out
 }
 
-func mountPoints(v view) []container.MountPoint {
+func (v reported) specMounts() []container.MountPoint {
 	list := []container.MountPoint{}
 	for _, m := range v.task().Spec.ContainerSpec.Mounts {
 		p := container.MountPoint{Type: m.Type, Destination: m.Target, RW: !m.ReadOnly}
@@ -139,9 +123,6 @@ func mountPoints(v view) []container.MountPoint {
 			p.Propagation = m.BindOptions.Propagation
 		}
 		list = append(list, p)
-	}
-	if v.GetStandalone() != nil {
-		return standaloneMountPoints(list, settingsOf(v))
 	}
 	return list
 }

@@ -11,8 +11,6 @@ import (
 	"github.com/muster/muster/gateway/docker/internal/runspec"
 	"github.com/muster/muster/gateway/docker/rest"
 	"github.com/muster/muster/internal/errtext"
-	"github.com/muster/muster/proto/call"
-	"github.com/muster/muster/proto/id"
 	standalonepb "github.com/muster/muster/proto/standalone/v1"
 )
 
@@ -31,32 +29,6 @@ type lifecycleAPI struct {
 
 // standaloneHandler handles a call for a standalone container. containerID is the container's full ID.
 type standaloneHandler func(ctx context.Context, c *rest.Call, containerID string) error
-
-// either dispatches a call to one of two handlers, depending on whether the container is standalone or belongs to a
-// task. A full standalone ID, which "docker run" and Compose use, needs no lookup.
-func (l lifecycleAPI) either(standalone standaloneHandler, task handler) func(context.Context, *rest.Call) error {
-	return func(ctx context.Context, c *rest.Call) error {
-		containerID := c.Name
-		if !id.IsStandalone(containerID) {
-			v, err := find(ctx, l.shared.containers, c.Name, false)
-			if err != nil {
-				return err
-			}
-			if v.GetStandalone() == nil {
-				return task(call.To(ctx, v.GetTask().GetNodeId()), c, v)
-			}
-			containerID = v.id()
-		}
-		err := standalone(ctx, c, containerID)
-		if errdefs.IsNotFound(err) {
-			// Check whether the container itself is missing. The error may instead refer to a network or a volume.
-			if _, gone := find(ctx, l.shared.containers, containerID, false); gone != nil {
-				return rest.Missing(err, "container", c.Name)
-			}
-		}
-		return conflictOf(err)
-	}
-}
 
 // conflictOf converts a "name in use" error to a 409 that keeps the node's message. Otherwise the message would be
 // replaced with Docker's message for swarm objects.

@@ -41,7 +41,7 @@ func fetch(ctx context.Context, node containerspb.ContainerServiceClient, size b
 	}
 	all := make([]view, len(list))
 	for i, c := range list {
-		all[i] = view{c}
+		all[i] = viewOf(c)
 	}
 	slices.SortFunc(all, newestFirst)
 	return all, err
@@ -82,7 +82,7 @@ func (a api) list(ctx context.Context, c *rest.Call) error {
 // summary returns a container's entry in a list.
 func (r references) summary(v view) container.Summary {
 	s := summaryOf(v, time.Now())
-	r.complete(v, s.Mounts, s.NetworkSettings.Networks)
+	v.resolve(r, s.Mounts, s.NetworkSettings.Networks)
 	return s
 }
 
@@ -106,11 +106,11 @@ func summaryOf(v view, now time.Time) container.Summary {
 	s := container.Summary{
 		ID: v.dockerID(), Names: []string{v.name()}, Image: v.image(), ImageID: v.GetImageDigest(),
 		Command: quoteCommand(v.commandLine()), Created: v.created().Unix(), Labels: v.labels(),
-		State: v.state(), Status: statusText(v, now), Ports: ports(v), Mounts: mountPoints(v),
-		NetworkSettings: &container.NetworkSettingsSummary{Networks: endpoints(v)},
+		State: v.state(), Status: statusText(v, now), Ports: ports(v), Mounts: v.mountPoints(),
+		NetworkSettings: &container.NetworkSettingsSummary{Networks: v.endpoints()},
 		SizeRw:          v.GetSize().GetWrittenBytes(), SizeRootFs: v.GetSize().GetWrittenBytes() + v.GetSize().GetImageBytes(),
 	}
-	s.HostConfig.NetworkMode, s.HostConfig.Annotations = networkMode(v), v.GetStandalone().GetSpec().GetRuntime().GetAnnotations()
+	s.HostConfig.NetworkMode, s.HostConfig.Annotations = v.networkMode(), v.GetStandalone().GetSpec().GetRuntime().GetAnnotations()
 	return s
 }
 

@@ -14,10 +14,10 @@ func TestStandalonePortsListTheServedFamilies(t *testing.T) {
 		"172.17.0.1 fd00::1": "tcp 0.0.0.0, tcp ::, udp 0.0.0.0, udp ::, tcp 127.0.0.1",
 	} {
 		var got []string
-		for _, p := range standalonePorts(&standalonepb.Container{Network: &standalonepb.Sandbox{
+		for _, p := range (standaloneKind{record: &standalonepb.Container{Network: &standalonepb.Sandbox{
 			Endpoints: []*standalonepb.Endpoint{{Gateways: strings.Fields(gateways)}},
 			Ports:     []*standalonepb.PortBinding{{Protocol: "tcp"}, {Protocol: "udp"}, {Protocol: "tcp", HostIp: "127.0.0.1"}},
-		}}) {
+		}}}).publishedPorts() {
 			got = append(got, fmt.Sprint(p.Type, " ", p.IP))
 		}
 		if strings.Join(got, ", ") != want {

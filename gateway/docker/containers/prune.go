@@ -23,13 +23,13 @@ func (l lifecycleAPI) prune(ctx context.Context, c *rest.Call) error {
 	if err != nil {
 		return err
 	}
-	all, err := fetch(ctx, l.shared.containers, true)
+	all, err := fetchStandalone(ctx, l.shared.containers)
 	if err != nil {
 		return err
 	}
 	var report container.PruneReport
 	for _, v := range all {
-		if v.GetStandalone() == nil || v.running() || !selected(v.labels(), v.created()) {
+		if v.running() || !selected(v.labels(), v.created()) {
 			continue
 		}
 		switch _, err := l.node.RemoveContainer(ctx, &standalonepb.RemoveContainerRequest{ContainerId: v.id()}); {

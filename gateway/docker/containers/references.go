@@ -35,12 +35,9 @@ func newReferences(ctx context.Context, conn grpc.ClientConnInterface) reference
 	}
 }
 
-// complete adds the host paths of a container's volumes. If the container is not running, complete also fills in the
+// resolve adds the host paths of a container's volumes. If the container is not running, resolve also fills in the
 // IDs of its networks, and keys each network by name even if the container refers to it by ID.
-func (r references) complete(v view, mounts []container.MountPoint, networks map[string]*dockernetwork.EndpointSettings) {
-	if v.GetStandalone() == nil {
-		return
-	}
+func (standaloneKind) resolve(r references, mounts []container.MountPoint, networks map[string]*dockernetwork.EndpointSettings) {
 	for i, p := range mounts {
 		if p.Type != mount.TypeVolume {
 			continue

@@ -34,6 +34,10 @@ type exec struct {
 	streams
 	// owner is the ID of the credential that created the exec, or "" for root.
 	owner string
+	// eventID identifies the exec in events. If it is empty, the node uses the ID of the session.
+	eventID string
+	// outlivesClient keeps the command running after its client has disconnected.
+	outlivesClient bool
 
 	claimed atomic.Bool
 	// opened is closed once sessionID is set, or the start has failed.

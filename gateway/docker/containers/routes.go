@@ -6,16 +6,13 @@ package containers
 import (
 	"context"
 	"slices"
-	"strings"
 	"time"
 
-	"github.com/containerd/errdefs"
 	"google.golang.org/grpc"
 
 	"github.com/muster/muster/gateway/docker/rest"
 	"github.com/muster/muster/proto/call"
 	containerspb "github.com/muster/muster/proto/containers/v1"
-	"github.com/muster/muster/proto/id"
 	insidepb "github.com/muster/muster/proto/inside/v1"
 	standalonepb "github.com/muster/muster/proto/standalone/v1"
 )
@@ -78,25 +75,4 @@ func (a api) on(h handler) func(context.Context, *rest.Call) error {
 		}
 		return h(call.To(ctx, v.GetTask().GetNodeId()), c, v)
 	}
-}
-
-func find(ctx context.Context, node containerspb.ContainerServiceClient, name string, size bool) (view, error) {
-	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
-	defer cancel()
-	if id.IsStandalone(name) {
-		// Try the node directly, without LocateContainer. If that fails, the name may still match another kind of
-		// container.
-		if r, err := node.GetContainer(ctx, &containerspb.GetContainerRequest{ContainerId: name, Size: size}); err == nil {
-			return view{r.GetContainer()}, nil
-		}
-	}
-	at, err := node.LocateContainer(ctx, &containerspb.LocateContainerRequest{Name: strings.TrimPrefix(name, "/")})
-	if call.IsNoCluster(err) {
-		err = errdefs.ErrNotFound
-	}
-	if err != nil {
-		return view{}, rest.Missing(err, "container", name)
-	}
-	r, err := node.GetContainer(call.To(ctx, at.GetNodeId()), &containerspb.GetContainerRequest{ContainerId: at.GetContainerId(), Size: size})
-	return view{r.GetContainer()}, rest.Missing(err, "container", name)
 }

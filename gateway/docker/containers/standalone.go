@@ -2,8 +2,11 @@ package containers
 
 import (
 	"cmp"
+	"context"
 	"encoding/json"
+	"maps"
 	"net"
+	"net/http"
 	"net/netip"
 	"path"
 	"slices"
@@ -15,6 +18,11 @@ import (
 	dockernetwork "github.com/moby/moby/api/types/network"
 
 	"github.com/muster/muster/gateway/docker/internal/runspec"
+	"github.com/muster/muster/gateway/docker/rest"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/id"
+	insidepb "github.com/muster/muster/proto/inside/v1"
+	"github.com/muster/muster/proto/pod"
 	standalonepb "github.com/muster/muster/proto/standalone/v1"
 )
 
@@ -32,8 +40,64 @@ type defaultBridge struct {
 	HairpinMode                  bool
 }
 
-func standaloneState(s standalonepb.State) container.ContainerState {
-	return container.ContainerState(strings.ToLower(strings.TrimPrefix(s.String(), "STATE_")))
+// standaloneKind implements kind for a standalone container.
+type standaloneKind struct {
+	reported
+	record *standalonepb.Container
+}
+
+func (k standaloneKind) name() string { return "/" + k.record.GetName() }
+
+// image returns the image as the client wrote it.
+func (k standaloneKind) image() string { return pod.Main(k.record.GetSpec().GetTask()).GetImage() }
+
+func (k standaloneKind) labels() map[string]string {
+	return maps.Collect(maps.All(k.spec().GetLabels()))
+}
+
+func (k standaloneKind) status() *clusterpb.ContainerStatus { return k.record.GetStatus() }
+
+func (k standaloneKind) state() container.ContainerState {
+	return container.ContainerState(strings.ToLower(strings.TrimPrefix(k.record.GetState().String(), "STATE_")))
+}
+
+func (k standaloneKind) networkMode() string {
+	if s, ok := runspec.Stored(k.record.GetSpec()); ok {
+		return string(s.HostConfig.NetworkMode)
+	}
+	return k.specNetworkMode()
+}
+
+func (k standaloneKind) inNetwork(name string) bool { return hasNetwork(k.endpoints(), name) }
+
+func (standaloneKind) restartable() bool { return true }
+
+func (k standaloneKind) checkAttach() error {
+	switch k.state() {
+	case container.StateRestarting:
+		return viewOf(k.Container).checkRunning()
+	case container.StatePaused:
+		return rest.Errorf(http.StatusConflict, "container %s is paused, unpause the container before attach", k.dockerID())
+	default:
+		return nil
+	}
+}
+
+// checkCopy accepts any state, because the files exist until the container is removed.
+func (standaloneKind) checkCopy() error { return nil }
+
+func (standaloneKind) checkTop(string) error { return nil }
+
+func (standaloneKind) initExec(e *exec) {
+	e.id = id.NewStandalone()
+	e.eventID = e.id
+	e.outlivesClient = true // as in Docker
+}
+
+// kill only sends the signal, because the node waits for the exit.
+func (k standaloneKind) kill(ctx context.Context, a api) error {
+	_, err := a.inside.KillContainer(ctx, &insidepb.KillContainerRequest{ContainerId: k.id(), Signal: "KILL"})
+	return err
 }
 
 // settingsOf returns the configuration of a standalone container. If the container was not created through the Engine
@@ -46,12 +110,12 @@ func settingsOf(v view) runspec.Settings {
 	return runspec.Settings{Config: *configOf(v, task.ContainerSpec), HostConfig: *hostConfigOf(v, task)}
 }
 
-// addStandaloneDetails replaces the configuration in d with the configuration that the client sent. It also adds the
+// addDetails replaces the configuration in d with the configuration that the client sent. It also adds the
 // state that only standalone containers have.
-func addStandaloneDetails(d *details, v view) {
-	c, s := v.GetStandalone(), settingsOf(v)
+func (k standaloneKind) addDetails(d *details) {
+	c, s := k.record, settingsOf(viewOf(k.Container))
 	var image dockerspec.DockerOCIImageConfig
-	_ = json.Unmarshal(v.GetImageDefaults(), &image) // empty if the image is gone
+	_ = json.Unmarshal(k.GetImageDefaults(), &image) // empty if the image is gone
 	s.Config = runspec.WithImage(s.Config, image)
 	s.Config.Hostname = cmp.Or(s.Config.Hostname, d.Config.Hostname)
 	if other := c.GetSpec().GetNetworkContainer(); other != "" {
@@ -66,10 +130,10 @@ func addStandaloneDetails(d *details, v view) {
 	s.HostConfig.Links = nil
 	for _, link := range defaultEndpoint(c).GetLinks() {
 		target, alias := splitLink(link)
-		s.HostConfig.Links = append(s.HostConfig.Links, "/"+target+":"+v.name()+"/"+alias)
+		s.HostConfig.Links = append(s.HostConfig.Links, "/"+target+":"+k.name()+"/"+alias)
 	}
 	d.Config, d.HostConfig, d.RestartCount = &s.Config, &s.HostConfig, int(c.GetRestartCount())
-	if dir := v.GetEtcDir(); dir != "" {
+	if dir := k.GetEtcDir(); dir != "" {
 		d.HostnamePath, d.HostsPath, d.ResolvConfPath = path.Join(dir, "hostname"), path.Join(dir, "hosts"), path.Join(dir, "resolv.conf")
 	}
 
@@ -84,19 +148,20 @@ func addStandaloneDetails(d *details, v view) {
 	}
 }
 
-func standaloneHealthLog(c *standalonepb.Container) []*container.HealthcheckResult {
+func (k standaloneKind) healthLog() (int, []*container.HealthcheckResult) {
 	log := []*container.HealthcheckResult{}
-	for _, r := range c.GetHealthLog() {
+	for _, r := range k.record.GetHealthLog() {
 		log = append(log, &container.HealthcheckResult{
 			Start: r.GetStartedAt().AsTime(), End: r.GetFinishedAt().AsTime(), ExitCode: int(r.GetExitCode()), Output: r.GetOutput(),
 		})
 	}
-	return log
+	return int(k.record.GetFailingStreak()), log
 }
 
-// standaloneMountPoints adds the fields that depend on how a mount was requested. As in Docker, it omits the mounts
+// mountPoints adds the fields that depend on how a mount was requested. As in Docker, it omits the mounts
 // of HostConfig.Tmpfs.
-func standaloneMountPoints(list []container.MountPoint, s runspec.Settings) []container.MountPoint {
+func (k standaloneKind) mountPoints() []container.MountPoint {
+	list, s := k.specMounts(), settingsOf(viewOf(k.Container))
 	for i := range list {
 		p := &list[i]
 		p.Destination = path.Clean(p.Destination)
@@ -111,17 +176,17 @@ func standaloneMountPoints(list []container.MountPoint, s runspec.Settings) []co
 	return list
 }
 
-// standalonePorts returns the published ports. As in Docker, a port that is published on all addresses has one entry
+// publishedPorts returns the published ports. As in Docker, a port that is published on all addresses has one entry
 // for each address family that serves it. TCP is always served over both IPv4 and IPv6. Other protocols are served only
 // over the families in which the container has a gateway.
-func standalonePorts(c *standalonepb.Container) (list []container.PortSummary) {
+func (k standaloneKind) publishedPorts() (list []container.PortSummary) {
 	routed := make(map[bool]bool) // by Is6
-	for _, e := range c.GetNetwork().GetEndpoints() {
+	for _, e := range k.record.GetNetwork().GetEndpoints() {
 		for _, gateway := range e.GetGateways() {
 			routed[strings.Contains(gateway, ":")] = true
 		}
 	}
-	for _, p := range c.GetNetwork().GetPorts() {
+	for _, p := range k.record.GetNetwork().GetPorts() {
 		ips := slices.DeleteFunc([]netip.Addr{netip.IPv4Unspecified(), netip.IPv6Unspecified()}, func(ip netip.Addr) bool {
 			return p.GetProtocol() != "tcp" && !routed[ip.Is6()]
 		})
@@ -135,19 +200,19 @@ func standalonePorts(c *standalonepb.Container) (list []container.PortSummary) {
 	return list
 }
 
-// standaloneEndpoints returns the container's requested network connections, keyed by network name. A connection that
+// endpoints returns the container's requested network connections, keyed by network name. A connection that
 // currently exists also includes its state.
-func standaloneEndpoints(c *standalonepb.Container) map[string]*dockernetwork.EndpointSettings {
+func (k standaloneKind) endpoints() map[string]*dockernetwork.EndpointSettings {
 	all := make(map[string]*dockernetwork.EndpointSettings)
-	switch c.GetSpec().GetNetworkMode() {
+	switch k.record.GetSpec().GetNetworkMode() {
 	case standalonepb.Spec_NETWORK_MODE_HOST:
 		all[dockernetwork.NetworkHost] = &dockernetwork.EndpointSettings{NetworkID: dockernetwork.NetworkHost}
 	case standalonepb.Spec_NETWORK_MODE_NONE:
 		all[dockernetwork.NetworkNone] = &dockernetwork.EndpointSettings{NetworkID: dockernetwork.NetworkNone}
 	default:
 	}
-	existing := c.GetNetwork().GetEndpoints()
-	for _, requested := range c.GetSpec().GetEndpoints() {
+	existing := k.record.GetNetwork().GetEndpoints()
+	for _, requested := range k.record.GetSpec().GetEndpoints() {
 		name, out := requested.GetNetwork(), requestedEndpoint(requested)
 		at := slices.IndexFunc(existing, func(e *standalonepb.Endpoint) bool { return e.GetNetworkName() == name })
 		if at < 0 { // names match first, because a name such as "db" may also be a prefix of another network's ID

@@ -82,7 +82,7 @@ func TestConcurrentUpdatesAreBothApplied(t *testing.T) {
 	}
 	node.beforeUpdate = func() { update(`{"CpuShares":512}`) }
 	update(`{"PidsLimit":9}`)
-	if h := settingsOf(view{node.container()}).HostConfig; h.CPUShares != 512 || h.PidsLimit == nil {
+	if h := settingsOf(viewOf(node.container())).HostConfig; h.CPUShares != 512 || h.PidsLimit == nil {
 		t.Errorf("CPU shares %d and PID limit %v, want both to be set", h.CPUShares, h.PidsLimit)
 	}
 }

@@ -50,7 +50,7 @@ func (a api) nextSample(ctx context.Context, v view, previous container.StatsRes
 	}
 	r, err := a.containers.MeasureContainer(ctx, &containerspb.MeasureContainerRequest{ContainerId: v.id()})
 	if errdefs.IsFailedPrecondition(err) || errdefs.IsNotFound(err) {
-		return container.StatsResponse{ID: v.dockerID(), Name: v.name()}, errdefs.IsNotFound(err) || v.GetStandalone() == nil, nil
+		return container.StatsResponse{ID: v.dockerID(), Name: v.name()}, errdefs.IsNotFound(err) || !v.restartable(), nil
 	}
 	return statsOf(v, r, previous), false, err
 }

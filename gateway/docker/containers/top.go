@@ -27,11 +27,8 @@ const (
 // top lists processes with their host PIDs, as Docker does. It does not run ps, which the host may not have.
 func (a api) top(ctx context.Context, c *rest.Call, v view) error {
 	args := cmp.Or(c.Query.Get("ps_args"), "-ef")
-	if args != "-ef" && v.GetStandalone() == nil {
-		return rest.Unsupportedf("ps_args %s: muster does not run ps, and always shows the columns of -ef", text.Quote(args))
-	}
 	format, err := psFormat(args)
-	if err = cmp.Or(err, v.checkRunning()); err != nil {
+	if err = cmp.Or(v.checkTop(args), err, v.checkRunning()); err != nil {
 		return err
 	}
 	r, err := a.inside.ListProcesses(ctx, &insidepb.ListProcessesRequest{ContainerId: v.id()})

@@ -111,7 +111,7 @@ func validateCheck(field string, h *clusterpb.HealthCheck) error {
 		}
 	}
 	if kinds > 1 {
-		return invalid("a service can have only one %s check: a command, http or tcp", field)
+		return invalid("a container can have only one %s check: a command, http or tcp", field)
 	}
 	if h.GetTcp() > port.Max {
 		return invalid("%s tcp port %d: use 1 to 65535", field, h.GetTcp())

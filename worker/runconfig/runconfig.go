@@ -47,7 +47,7 @@ func Arguments(spec *clusterpb.ContainerSpec, image *dockerspec.DockerOCIImageCo
 	entrypoint, command := Command(spec, image)
 	args := slices.Concat(entrypoint, command)
 	if len(args) == 0 || args[0] == "" {
-		return nil, fmt.Errorf("image %q has no command and the service specifies none: %w",
+		return nil, fmt.Errorf("image %q has no command and the container specifies none: %w",
 			spec.GetImage(), errdefs.ErrInvalidArgument)
 	}
 	return args, nil

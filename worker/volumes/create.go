@@ -33,7 +33,7 @@ func (s *Store) ensure(v directory, want *clusterpb.VolumeSpec) (*clusterpb.Volu
 	}
 	stored, err := v.spec()
 	if err == nil && len(want.GetOptions()) > 0 && !maps.Equal(want.GetOptions(), stored.GetOptions()) {
-		return nil, errors.New("it already exists on this node with different options than the service specifies: use another name")
+		return nil, errors.New("it already exists on this node with different options than the container specifies: use another name")
 	}
 	return stored, err
 }

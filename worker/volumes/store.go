@@ -98,7 +98,7 @@ func (s *Store) ReadOnlyVolume(ctx context.Context, taskID string, n int, m *clu
 func (s *Store) acquire(ctx context.Context, taskID string, n int, m *clusterpb.VolumeMount, writable bool) (string, error) {
 	at, name := s.mountDir(taskID, n), m.GetVolume().GetName()
 	if err := os.MkdirAll(at, 0o700); err != nil {
-		return "", fmt.Errorf("create the task's mount directory: %w", err)
+		return "", fmt.Errorf("create the container's mount directory: %w", err)
 	}
 	v := directory(filepath.Join(at, ownDir))
 	want, standalone := m.GetVolume(), id.IsStandalone(taskID)
@@ -140,7 +140,7 @@ func (s *Store) claim(at, name string, writable, standalone bool) error {
 		return err
 	}
 	if err := os.WriteFile(filepath.Join(at, nameFile), []byte(name), 0o600); err != nil {
-		return fmt.Errorf("record that the task uses volume %s: %w", name, err)
+		return fmt.Errorf("record that the container uses volume %s: %w", name, err)
 	}
 	if !standalone {
 		if err := s.named(name).handOver(); err != nil {
@@ -191,7 +191,7 @@ func (s *Store) Image(taskID string, n int, subpath string, layers func() ([]mou
 	root := filepath.Join(at, imageDir)
 	// Create the directory before the layers, because Release finds the layers through this directory.
 	if err := os.MkdirAll(root, 0o700); err != nil {
-		return "", fmt.Errorf("create the task's mount directory: %w", err)
+		return "", fmt.Errorf("create the container's mount directory: %w", err)
 	}
 	mounted, err := isMounted(root)
 	if err != nil {
@@ -226,7 +226,7 @@ func (s *Store) Release(taskID string, free func(n int) error) error {
 			return fmt.Errorf("mount of task %s: %w", taskID, err)
 		}
 		if err := s.release(s.mountDir(taskID, n), func() error { return free(n) }); err != nil {
-			return fmt.Errorf("release mount %d of the task: %w", n, err)
+			return fmt.Errorf("release mount %d of the container: %w", n, err)
 		}
 	}
 	return os.RemoveAll(s.task(taskID))

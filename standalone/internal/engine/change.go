@@ -117,7 +117,7 @@ func update(ctx context.Context, c *container, from *standalonepb.Spec) (warning
 	}
 	warnings = c.e.cfg.Runtime.Discard(to.GetTask().GetLimits())
 	err = commit(ctx, c, s, func(ctx context.Context, c *container, s *standalonepb.Container) error {
-		return reword(c.e.cfg.Runtime.Update(ctx, describe(s, c.image)))
+		return c.e.cfg.Runtime.Update(ctx, describe(s, c.image))
 	})
 	if err != nil {
 		return nil, fmt.Errorf("cannot update container %s: %w", c.id, err)

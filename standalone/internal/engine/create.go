@@ -165,7 +165,7 @@ func createResources(ctx context.Context, e *Engine, r record) (err error) {
 		return err
 	}
 	if err := e.cfg.Runtime.Create(ctx, describe(r.state, r.image)); err != nil {
-		return reword(err)
+		return err
 	}
 	if err := commit(); err != nil {
 		return fmt.Errorf("save the container: %w", err)

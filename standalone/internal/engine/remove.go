@@ -69,7 +69,7 @@ func (c *container) destroy(ctx context.Context, volumes bool) error {
 		s = c.edit()
 		s.Status.Err = err.Error()
 		c.publish(version{state: s})
-		return fmt.Errorf("cannot remove container %q: %w", s.GetName(), reword(err))
+		return fmt.Errorf("cannot remove container %q: %w", s.GetName(), err)
 	}
 	anonymous := anonymousVolumes(s)
 	s = c.edit()

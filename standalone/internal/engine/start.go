@@ -60,7 +60,7 @@ func (c *container) launch(ctx context.Context, s *standalonepb.Container) error
 	}
 	if err != nil {
 		transient := errdefs.IsUnavailable(err)
-		code, err := classify(reword(err))
+		code, err := classify(err)
 		c.free(ctx)
 		c.e.cfg.Users.ContainerExited(c.id)
 		s = c.edit()

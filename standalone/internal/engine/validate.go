@@ -3,9 +3,9 @@ package engine
 import (
 	"cmp"
 	"errors"
+	"fmt"
 	"net/netip"
 	"runtime"
-	"slices"
 	"strings"
 
 	"google.golang.org/protobuf/proto"
@@ -30,33 +30,31 @@ const (
 const (
 	// maxHostname is the kernel's limit for a hostname and a domain name.
 	maxHostname = 64
+	// maxEcho limits the length of an invalid value in an error, in bytes.
+	maxEcho = 256
 	// minMemory is Docker's lowest memory limit.
 	minMemory = 6 << 20
 	// The kernel's range of a CFS period, and its lowest quota, in microseconds.
 	minCFS, maxCFSPeriod = 1000, 1_000_000
 )
 
-// validate rejects a spec that could never run.
+// validate rejects a spec that could never run. It is the only validator of a spec, also for the Engine API, so it uses
+// Docker's messages: clients match on them.
 func validate(s *standalonepb.Spec) error {
 	t := s.GetTask()
 	if len(t.GetContainers()) != 1 {
 		return invalid("the spec has %d containers: it needs exactly one", len(t.GetContainers()))
 	}
 	main := pod.Main(t)
-	switch {
-	case main.GetImage() == "":
+	if main.GetImage() == "" {
 		return invalid("the container has no image")
-	case t.GetRestart() != nil || t.GetPlacement() != nil || len(t.GetNetworks()) > 0 || main.GetReadiness() != nil || main.GetDrainTimeout() != nil:
-		return invalid("a task's restart policy, placement, networks, readiness check and drain timeout do not apply to a standalone container")
-	case t.GetUserns() || len(main.GetFiles()) > 0 || len(t.GetReservations().GetGeneric()) > 0 ||
-		slices.ContainsFunc(main.GetMounts(), func(m *clusterpb.Mount) bool { return m.GetPod() != nil }):
-		return invalid("user namespaces, secrets, configs, generic resources and pod volumes are available only to services")
-	case hasPodSettings(t):
-		return invalid("the settings of Kubernetes pods, such as startup checks and hooks, are available only to services")
+	}
+	if err := validateFields(t); err != nil {
+		return err
 	}
 	for _, entry := range main.GetEnv() {
 		if entry == "" || entry[0] == '=' {
-			return invalid("invalid environment variable: %s", text.Quote(entry))
+			return invalid("invalid environment variable: %s", text.Clean(entry, maxEcho))
 		}
 	}
 	for _, name := range []string{t.GetHostname(), s.GetDomainName()} {
@@ -64,15 +62,7 @@ func validate(s *standalonepb.Spec) error {
 			return invalid("hostname or domain name %s: use at most %d bytes without spaces", text.Quote(name), maxHostname)
 		}
 	}
-	return cmp.Or(validateRestart(s), validateLimits(s), validateSharing(s), validatePorts(s), reword(spec.ValidateService(asService(s))))
-}
-
-// hasPodSettings reports whether a spec has settings that only the controller of a task implements.
-func hasPodSettings(t *clusterpb.TaskSpec) bool {
-	c := pod.Main(t)
-	return len(t.GetLabels())+len(t.GetNamedPorts()) > 0 || t.GetSubdomain() != "" || t.FsGroup != nil ||
-		c.GetExpand() || c.GetNonRoot() || c.GetPull() != clusterpb.ContainerSpec_PULL_UNSPECIFIED ||
-		c.GetStartup() != nil || c.GetPostStart() != nil || c.GetPreStop() != nil || c.GetHealth().GetAssumeHealthy()
+	return cmp.Or(validateRestart(s), validateLimits(s), validateSharing(s), validatePorts(s), spec.ValidateService(asService(s)))
 }
 
 // asService converts a spec to a service spec for validation. The result has only the settings that follow the same
@@ -125,7 +115,7 @@ func validateRestart(s *standalonepb.Spec) error {
 	case r.GetMaxAttempts() > 0 && r.GetCondition() != standalonepb.RestartPolicy_CONDITION_ON_FAILURE:
 		return invalid("invalid restart policy: maximum retry count can only be used with 'on-failure'")
 	case s.GetAutoRemove() && r.GetCondition() != standalonepb.RestartPolicy_CONDITION_UNSPECIFIED:
-		return invalid("a container cannot have both AutoRemove and a restart policy")
+		return invalid("can't create 'AutoRemove' container with restart policy")
 	}
 	return nil
 }
@@ -137,17 +127,19 @@ func validateLimits(s *standalonepb.Spec) error {
 	case memory != 0 && memory < minMemory:
 		return invalid("Minimum memory limit allowed is 6MB")
 	case memory != 0 && memory < s.GetTask().GetReservations().GetMemoryBytes():
-		return invalid("the memory limit is less than the memory reservation")
+		return invalid("Minimum memory limit can not be less than memory reservation limit")
 	case limits.GetNanoCpus() > int64(runtime.NumCPU())*1e9:
 		return invalid("range of CPUs is from 0.01 to %[1]d.00, as there are only %[1]d CPUs available", runtime.NumCPU())
-	case limits.GetNanoCpus() > 0 && (period > 0 || quota > 0):
-		return invalid("conflicting options: a CPU limit cannot be combined with a CPU period or quota")
+	case limits.GetNanoCpus() > 0 && period > 0:
+		return invalid("Conflicting options: Nano CPUs and CPU Period cannot both be set")
+	case limits.GetNanoCpus() > 0 && quota > 0:
+		return invalid("Conflicting options: Nano CPUs and CPU Quota cannot both be set")
 	case period != 0 && (period < minCFS || period > maxCFSPeriod):
-		return invalid("CPU period %d: use %d to %d microseconds", period, minCFS, maxCFSPeriod)
+		return invalid("CPU cfs period can not be less than 1ms (i.e. %d) or larger than 1s (i.e. %d)", minCFS, maxCFSPeriod)
 	case quota > 0 && quota < minCFS:
-		return invalid("CPU quota %d: use at least %d microseconds, or -1 for no limit", quota, minCFS)
-	case r.GetCpuRealtimePeriod() > 0 && r.GetCpuRealtimeRuntime() > r.GetCpuRealtimePeriod():
-		return invalid("the CPU real-time runtime is longer than its period")
+		return invalid("CPU cfs quota can not be less than 1ms (i.e. %d)", minCFS)
+	case r.GetCpuRealtimePeriod() != 0 && r.GetCpuRealtimeRuntime() > r.GetCpuRealtimePeriod():
+		return invalid("cpu real-time runtime cannot be higher than cpu real-time period")
 	}
 	return text.CheckLine("cgroup parent", r.GetCgroupParent())
 }
@@ -158,13 +150,19 @@ func validateSharing(s *standalonepb.Spec) error {
 	isPrivate := func(m clusterpb.NamespaceMode) bool { return m <= clusterpb.NamespaceMode_NAMESPACE_MODE_PRIVATE }
 	switch {
 	case joins != (s.GetNetworkContainer() != ""):
-		return invalid("invalid network mode: use container:NAME or container:ID")
+		return invalid("invalid network mode: invalid container format container:<name|id>")
 	case s.GetNetworkMode() != ownNetwork && len(s.GetEndpoints()) > 0:
 		return errNoEndpoints(s)
-	case joins && (t.GetHostname() != "" || len(t.GetHosts()) > 0 || len(t.GetDns().GetServers()) > 0):
-		return invalid("conflicting options: hostname, extra hosts or dns and the container type network mode")
+	case joins && t.GetHostname() != "":
+		return invalid("conflicting options: hostname and the network mode")
+	case joins && len(t.GetDns().GetServers()) > 0:
+		return invalid("conflicting options: dns and the network mode")
+	case joins && len(t.GetHosts()) > 0:
+		return invalid("conflicting options: custom host-to-IP mapping and the network mode")
 	case joins && (len(s.GetPorts()) > 0 || s.GetPublishAll()):
 		return invalid("conflicting options: port publishing and the container type network mode")
+	case t.GetUts() == clusterpb.NamespaceMode_NAMESPACE_MODE_HOST && t.GetHostname() != "":
+		return invalid("conflicting options: hostname and the UTS mode")
 	case s.GetPidContainer() != "" && !isPrivate(t.GetPid()), s.GetIpcContainer() != "" && !isPrivate(t.GetIpc()):
 		return invalid("conflicting options: a PID or IPC namespace cannot both be shared with another container and have a mode other than private")
 	}
@@ -195,20 +193,6 @@ func validatePorts(s *standalonepb.Spec) error {
 
 func isProtocol(name string) bool { return name == "tcp" || name == "udp" || name == "sctp" }
 
-// reword adapts an error message for a standalone container. The error comes from code that is shared with tasks, so
-// its message refers to a service.
-func reword(err error) error {
-	if err == nil {
-		return nil
-	}
-	words := strings.NewReplacer("the service ", "the container ", "a service ", "a container ", "the task", "the container", "a task ", "a container ")
-	parts := strings.Split(err.Error(), `"`)
-	for i := 0; i < len(parts); i += 2 { // skip the quoted parts, which are user input
-		parts[i] = words.Replace(parts[i])
-	}
-	return &rewordedError{text: strings.Join(parts, `"`), err: err}
-}
-
 // withKind returns an error with the message of err, and with another kind.
 func withKind(err, kind error) error {
 	message := err.Error()
@@ -217,14 +201,5 @@ func withKind(err, kind error) error {
 			message = strings.TrimSuffix(message, ": "+cause.Error())
 		}
 	}
-	return &rewordedError{text: message + ": " + kind.Error(), err: kind}
+	return fmt.Errorf("%s: %w", message, kind)
 }
-
-// rewordedError wraps err with another message.
-type rewordedError struct {
-	text string
-	err  error
-}
-
-func (e *rewordedError) Error() string { return e.text }
-func (e *rewordedError) Unwrap() error { return e.err }

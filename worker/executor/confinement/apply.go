@@ -65,7 +65,7 @@ func setAppArmor(s *specs.Spec, c *clusterpb.ContainerSpec, m Machine) error {
 	case name == "" || name == spec.DefaultAppArmor:
 		s.Process.ApparmorProfile = m.DefaultAppArmor
 	case !m.AppArmor:
-		return errUnsupported("the service requests the AppArmor profile %s, and this node's kernel has no AppArmor", name)
+		return errUnsupported("the container requests the AppArmor profile %s, and this node's kernel has no AppArmor", name)
 	default:
 		s.Process.ApparmorProfile = name
 	}

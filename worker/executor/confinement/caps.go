@@ -22,7 +22,7 @@ func mergeCaps(known, add, drop []string) ([]string, error) {
 	}
 	for _, name := range add {
 		if name != spec.AllCapabilities && !slices.Contains(known, name) {
-			return nil, errUnsupported("the service requests %s, which is not available on this node", name)
+			return nil, errUnsupported("the container requests %s, which is not available on this node", name)
 		}
 	}
 	var have []string

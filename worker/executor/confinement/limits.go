@@ -35,14 +35,14 @@ func setLimits(s *specs.Spec, l *clusterpb.Resources, m Machine) (err error) {
 func memory(l *clusterpb.Resources, m Machine) (*specs.LinuxMemory, error) {
 	out := &specs.LinuxMemory{}
 	if m.Unified && l.GetOomKillDisable() {
-		return nil, errUnsupported("the service disables the OOM killer, which this node does not support: it uses cgroup v2")
+		return nil, errUnsupported("the container disables the OOM killer, which this node does not support: it uses cgroup v2")
 	}
 	if l.GetOomKillDisable() {
 		out.DisableOOMKiller = new(true)
 	}
 	if l != nil && l.Swappiness != nil {
 		if m.Unified {
-			return nil, errUnsupported("the service sets memory swappiness, which this node does not support: it uses cgroup v2")
+			return nil, errUnsupported("the container sets memory swappiness, which this node does not support: it uses cgroup v2")
 		}
 		out.Swappiness = new(uint64(l.GetSwappiness()))
 	}
@@ -53,7 +53,7 @@ func memory(l *clusterpb.Resources, m Machine) (*specs.LinuxMemory, error) {
 	switch {
 	case bytes == 0 || !m.Swap && swap <= 0:
 	case !m.Swap:
-		return nil, errUnsupported("the service sets a swap limit, which this node's kernel does not support")
+		return nil, errUnsupported("the container sets a swap limit, which this node's kernel does not support")
 	case swap < 0:
 		out.Swap = new(int64(-1))
 	default:
@@ -89,7 +89,7 @@ func cpu(l *clusterpb.Resources, m Machine) (*specs.LinuxCPU, error) {
 		have, ok := spec.Numbers(set.have)
 		for n := range want {
 			if ok && set.have != "" && !have[n] {
-				return nil, errUnsupported("the service is pinned to %s %s, but this node has %s", set.label, set.want, set.have)
+				return nil, errUnsupported("the container is pinned to %s %s, but this node has %s", set.label, set.want, set.have)
 			}
 		}
 	}

@@ -22,11 +22,11 @@ func seccompProfile(s *specs.Spec, c *clusterpb.ContainerSpec, m Machine) (*spec
 	case own == "":
 		return defaultFilter(s)
 	case !m.Seccomp:
-		return nil, errUnsupported("the service has a seccomp profile, but this node's kernel does not support seccomp")
+		return nil, errUnsupported("the container has a seccomp profile, but this node's kernel does not support seccomp")
 	default:
 		profile, err := seccomp.LoadProfile(own, s)
 		if err != nil {
-			return nil, errUnsupported("seccomp profile of the service: %v", err)
+			return nil, errUnsupported("seccomp profile of the container: %v", err)
 		}
 		return profile, nil
 	}

@@ -191,8 +191,8 @@ func TestMissingNodeResourceRejectsTask(t *testing.T) {
 	}{
 		"missing device":         {device("/dev/none"), "this node has no device /dev/none"},
 		"regular file as device": {device("/etc/passwd"), "/etc/passwd on this node is not a device"},
-		"cores":                  {limit(&clusterpb.Resources{CpusetCpus: "0,8000"}), "the service is pinned to CPUs 0,8000, but this node has 0"},
-		"memory nodes":           {limit(&clusterpb.Resources{CpusetMems: "900"}), "the service is pinned to memory nodes 900, but this node has 0"},
+		"cores":                  {limit(&clusterpb.Resources{CpusetCpus: "0,8000"}), "the container is pinned to CPUs 0,8000, but this node has 0"},
+		"memory nodes":           {limit(&clusterpb.Resources{CpusetMems: "900"}), "the container is pinned to memory nodes 900, but this node has 0"},
 		"not a block device":     {limit(&clusterpb.Resources{Blocks: []*clusterpb.BlockLimit{{Path: "/dev/null", ReadBps: 1}}}), "/dev/null on this node is not a block device"},
 	}
 	if raw, _ := os.ReadFile("/sys/module/apparmor/parameters/enabled"); !strings.HasPrefix(string(raw), "Y") {

@@ -40,7 +40,7 @@ func writeEtc(dir string, t *clusterpb.Task, resolv string) ([]specs.Mount, erro
 	}
 	for _, f := range files {
 		if err := os.WriteFile(filepath.Join(dir, filepath.Base(f.at)), []byte(f.content), 0o644); err != nil {
-			return nil, fmt.Errorf("write %s of the task: %w", f.at, err)
+			return nil, fmt.Errorf("write %s of the container: %w", f.at, err)
 		}
 	}
 	return etcMounts(dir, "rw"), nil

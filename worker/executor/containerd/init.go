@@ -15,7 +15,7 @@ const initPath = "/dev/muster-init"
 // addInit prepends the init binary to the arguments of the container's process.
 func (r specInputs) addInit(s *specs.Spec) error {
 	if r.init == "" {
-		return fmt.Errorf("the service requests an init process, but this node has no muster-init next to its containerd or muster binary: %w", errdefs.ErrInvalidArgument)
+		return fmt.Errorf("the container requests an init process, but this node has no muster-init next to its containerd or muster binary: %w", errdefs.ErrInvalidArgument)
 	}
 	s.Mounts = append(s.Mounts, specs.Mount{
 		Destination: initPath, Type: "bind", Source: r.init, Options: []string{"bind", "rprivate", "ro", "nosuid", "nodev"},

@@ -56,7 +56,7 @@ func (x *Executor) Release(ctx context.Context, taskID string) error {
 		return fmt.Errorf("remove pipes of health checks: %w", err)
 	}
 	if err := x.cfg.Files.Release(taskID); err != nil {
-		return fmt.Errorf("remove secrets of the task: %w", err)
+		return fmt.Errorf("remove secrets of the container: %w", err)
 	}
 	err = x.cfg.Volumes.Release(taskID, func(n int) error {
 		err := withRetry(ctx, func() error { return x.snapshots().Remove(ctx, viewKey(taskID, n)) })
@@ -72,7 +72,7 @@ func (x *Executor) Release(ctx context.Context, taskID string) error {
 		return err
 	}
 	if err := os.RemoveAll(x.taskDir(taskID)); err != nil {
-		return fmt.Errorf("remove files of the task: %w", err)
+		return fmt.Errorf("remove files of the container: %w", err)
 	}
 	return nil
 }

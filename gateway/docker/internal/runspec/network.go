@@ -52,10 +52,6 @@ func convertNetworkMode(c *converter, first *standalonepb.EndpointSpec) {
 	switch {
 	case h.NetworkMode.IsContainer() || h.NetworkMode == "container":
 		c.spec.NetworkMode, c.spec.NetworkContainer = standalonepb.Spec_NETWORK_MODE_CONTAINER, h.NetworkMode.ConnectedContainer()
-		c.rejectIf(c.spec.GetNetworkContainer() == "", "invalid network mode: invalid container format container:<name|id>")
-		c.rejectIf(c.Config.Hostname != "", "conflicting options: hostname and the network mode")
-		c.rejectIf(len(h.DNS) > 0, "conflicting options: dns and the network mode")
-		c.rejectIf(len(h.ExtraHosts) > 0, "conflicting options: custom host-to-IP mapping and the network mode")
 		c.rejectIf(len(h.PortBindings) > 0 || h.PublishAllPorts, "conflicting options: port publishing and the container type network mode")
 		c.rejectIf(len(c.Config.ExposedPorts) > 0, "conflicting options: port exposing and the container type network mode")
 	case h.NetworkMode.IsNone() || first.GetNetwork() == network.NetworkNone || c.Config.NetworkDisabled:

@@ -80,9 +80,6 @@ func hosts(c *converter) (lines []string) {
 // convertProcess converts the settings of the main process that services do not have.
 func convertProcess(c *converter) {
 	config, h, out := c.Config, c.HostConfig, c.container()
-	for _, entry := range config.Env {
-		c.rejectIf(envName(entry) == "", "invalid environment variable: %s", entry)
-	}
 	out.Env = config.Env // a name without a value unsets the image's variable
 	c.rejectIf(config.WorkingDir != "" && config.WorkingDir[0] != '/', "the working directory '%s' is invalid, it needs to be an absolute path", config.WorkingDir)
 	if config.Entrypoint != nil && len(config.Entrypoint) == 0 {
@@ -132,7 +129,6 @@ func convertLog(c *converter, isDefault bool) {
 func convertRestart(c *converter) {
 	policy := c.HostConfig.RestartPolicy
 	c.check(container.ValidateRestartPolicy(policy))
-	c.rejectIf(c.HostConfig.AutoRemove && !policy.IsNone(), "can't create 'AutoRemove' container with restart policy")
 	conditions := map[container.RestartPolicyMode]standalonepb.RestartPolicy_Condition{
 		container.RestartPolicyOnFailure:     standalonepb.RestartPolicy_CONDITION_ON_FAILURE,
 		container.RestartPolicyUnlessStopped: standalonepb.RestartPolicy_CONDITION_UNLESS_STOPPED,

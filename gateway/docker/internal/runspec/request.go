@@ -2,8 +2,8 @@
 // package is pure: it makes no calls and does not modify its arguments.
 //
 // Each field of a request is converted, rejected with a reason, or discarded with a warning. A test checks this for
-// every field of Docker's types. This package validates a setting only if the check needs Docker's fields, or if
-// clients match on the error message. The node validates the resulting spec.
+// every field of Docker's types. The node validates the resulting spec. This package checks a setting only if the
+// conversion loses it, or if Docker's rule or message differs from the one that containers share with services.
 package runspec
 
 import (

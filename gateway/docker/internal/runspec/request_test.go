@@ -82,7 +82,6 @@ func TestConvert(t *testing.T) {
 
 func TestConvertRejects(t *testing.T) {
 	for fields, want := range map[string]string{
-		`"Env":["=1"]`:                           "invalid environment variable",
 		`"WorkingDir":"srv"`:                     "needs to be an absolute path",
 		`"ExposedPorts":{"80/icmp":{}}`:          "invalid port specification",
 		`"HostConfig":{"Binds":["/a:b"]}`:        "invalid volume specification",
@@ -90,12 +89,10 @@ func TestConvertRejects(t *testing.T) {
 		`"HostConfig":{"Binds":["a:/b:shared"]}`: "invalid mode",
 
 		`"HostConfig":{"Binds":["/a:/b"],"Tmpfs":{"/b/":""}}`:                    "Duplicate mount point: /b",
-		`"HostConfig":{"AutoRemove":true,"RestartPolicy":{"Name":"always"}}`:     "AutoRemove",
 		`"HostConfig":{"NetworkMode":"container:a","PublishAllPorts":true}`:      "conflicting options",
 		`"HostConfig":{"NetworkMode":"host","Links":["a"]}`:                      "conflicting options",
 		`"NetworkingConfig":{"EndpointsConfig":{"host":{},"a":{}}}`:              "cannot be combined",
 		`"Volumes":{"/b":{}},"HostConfig":{"VolumeDriver":"nfs"}`:                "VolumeDriver",
-		`"HostConfig":{"NanoCpus":1,"CpuQuota":1000}`:                            "Conflicting options",
 		`"HostConfig":{"LogConfig":{"Type":"asdf"}}`:                             "no log driver named 'asdf'",
 		`"HostConfig":{"PortBindings":{"80/tcp":[{"HostPort":"70000"}]}}`:        "invalid port specification",
 		`"HostConfig":{"DeviceRequests":[{"Count":1,"Capabilities":[["tpu"]]}]}`: "could not select device driver",

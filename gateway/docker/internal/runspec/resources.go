@@ -10,16 +10,13 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
-// Docker's limits, in bytes and microseconds.
-const (
-	minMemory                  = 6 << 20
-	minCPUPeriod, maxCPUPeriod = 1000, 1_000_000
-)
+// minReservation is Docker's lowest memory reservation, in bytes. The node accepts less.
+const minReservation = 6 << 20
 
 func convertResources(c *converter, kernel kernelMemory) {
 	r := c.HostConfig.Resources
 	checkMemory(c, r)
-	checkCPU(c, r)
+	c.rejectIf(r.CPUShares < 0 || r.CPUShares > math.MaxUint32, "invalid CPU shares (%d): value must be a positive integer", r.CPUShares)
 	c.rejectIf(r.BlkioWeight != 0 && (r.BlkioWeight < 10 || r.BlkioWeight > 1000), "Range of blkio weight is from 10 to 1000")
 	c.rejectIf(r.IOMaximumBandwidth != 0 || r.IOMaximumIOps != 0, "IOMaximumBandwidth and IOMaximumIOps apply only to Windows")
 	c.warnIf(r.CPUCount != 0 || r.CPUPercent != 0, "CpuCount and CpuPercent are discarded: they apply only to Windows.")
@@ -52,24 +49,12 @@ func convertResources(c *converter, kernel kernelMemory) {
 }
 
 func checkMemory(c *converter, r container.Resources) {
-	c.rejectIf(r.Memory != 0 && r.Memory < minMemory, "Minimum memory limit allowed is 6MB")
 	c.rejectIf(r.MemorySwap > 0 && r.MemorySwap < r.Memory, "Minimum memoryswap limit should be larger than memory limit")
 	c.rejectIf(r.MemorySwap > 0 && r.Memory == 0, "You should always set the Memory limit when using Memoryswap limit")
-	c.rejectIf(r.MemoryReservation != 0 && r.MemoryReservation < minMemory, "Minimum memory reservation allowed is 6MB")
-	c.rejectIf(r.Memory > 0 && r.Memory < r.MemoryReservation, "Minimum memory limit can not be less than memory reservation limit")
+	c.rejectIf(r.MemoryReservation != 0 && r.MemoryReservation < minReservation, "Minimum memory reservation allowed is 6MB")
 	if n := r.MemorySwappiness; n != nil {
 		c.rejectIf(*n < 0 || *n > 100, "Invalid value: %d, valid memory swappiness range is 0-100", *n)
 	}
-}
-
-func checkCPU(c *converter, r container.Resources) {
-	c.rejectIf(r.NanoCPUs > 0 && r.CPUPeriod > 0, "Conflicting options: Nano CPUs and CPU Period cannot both be set")
-	c.rejectIf(r.NanoCPUs > 0 && r.CPUQuota > 0, "Conflicting options: Nano CPUs and CPU Quota cannot both be set")
-	c.rejectIf(r.CPUPeriod != 0 && (r.CPUPeriod < minCPUPeriod || r.CPUPeriod > maxCPUPeriod),
-		"CPU cfs period can not be less than 1ms (i.e. %d) or larger than 1s (i.e. %d)", minCPUPeriod, maxCPUPeriod)
-	c.rejectIf(r.CPUQuota > 0 && r.CPUQuota < minCPUPeriod, "CPU cfs quota can not be less than 1ms (i.e. %d)", minCPUPeriod)
-	c.rejectIf(r.CPUShares < 0 || r.CPUShares > math.MaxUint32, "invalid CPU shares (%d): value must be a positive integer", r.CPUShares)
-	c.rejectIf(r.CPURealtimePeriod != 0 && r.CPURealtimeRuntime > r.CPURealtimePeriod, "cpu real-time runtime cannot be higher than cpu real-time period")
 }
 
 // blockLimits groups Docker's four lists of rates by device.

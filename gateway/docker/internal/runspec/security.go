@@ -23,7 +23,6 @@ func convertNamespaces(c *converter) {
 	c.rejectIf(!h.UTSMode.Valid(), "invalid UTS mode: %s", h.UTSMode)
 	c.rejectIf(!h.CgroupnsMode.Valid(), "invalid cgroup namespace mode: %s", h.CgroupnsMode)
 	c.rejectIf(!h.UsernsMode.Valid(), "invalid UsernsMode: %s", h.UsernsMode)
-	c.rejectIf(h.UTSMode.IsHost() && c.Config.Hostname != "", "conflicting options: hostname and the UTS mode")
 	c.rejectIf(h.ShmSize < 0, "SHM size can not be less than 0")
 	c.warnIf(h.Cgroup != "", "Cgroup is discarded: a container has its own cgroup. Use CgroupParent to group containers.")
 	t.Pid, t.Ipc, t.Uts, t.Cgroupns = namespace(h.PidMode), namespace(h.IpcMode), namespace(h.UTSMode), namespace(h.CgroupnsMode)

@@ -136,6 +136,9 @@ func New(cfg Config) (*Executor, error) {
 	if cfg.Log == nil {
 		cfg.Log = slog.New(slog.DiscardHandler)
 	}
+	if cfg.Standalone {
+		cfg.Network = noNetwork{}
+	}
 	host := inspectHost()
 	if cfg.Parallel <= 0 {
 		cfg.Parallel = 2 * host.cores

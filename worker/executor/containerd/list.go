@@ -73,9 +73,6 @@ func (x *Executor) containerIDs(ctx context.Context) ([]string, error) {
 }
 
 func (x *Executor) networkIDs(context.Context) ([]string, error) {
-	if x.cfg.Standalone {
-		return nil, nil
-	}
 	ids, err := x.cfg.Network.Attached()
 	if err != nil {
 		return nil, fmt.Errorf("list networks of tasks: %w", err)

@@ -23,6 +23,7 @@ import (
 	"github.com/muster/muster/proto/spec"
 	"github.com/muster/muster/proto/template"
 	"github.com/muster/muster/worker/executor"
+	"github.com/muster/muster/worker/executor/userns"
 	"github.com/muster/muster/worker/files"
 	"github.com/muster/muster/worker/images"
 	"github.com/muster/muster/worker/logship"
@@ -131,15 +132,8 @@ func (x *Executor) create(ctx context.Context, t *clusterpb.Task, node template.
 	if err := x.snapshot(ctx, t.GetId(), img.ChainID, users.SnapshotOpts()); err != nil {
 		return err
 	}
-	ociSpec, err := x.spec(ctx, t, node, img, netns, mounts)
+	ociSpec, err := x.spec(ctx, t, node, img, users, netns, mounts)
 	if err != nil {
-		return err
-	}
-	users.Apply(ociSpec, unmapped(mounts))
-	if err := users.Check(ociSpec); err != nil {
-		return err
-	}
-	if err := x.cfg.Devices.Inject(ctx, ociSpec, t); err != nil {
 		return err
 	}
 	if err := apparmor.Ensure(ociSpec.Process.ApparmorProfile); err != nil { // a failure here rejects the task
@@ -147,10 +141,6 @@ func (x *Executor) create(ctx context.Context, t *clusterpb.Task, node template.
 	}
 	if err := withholdSecrets(x, t, img, ociSpec); err != nil {
 		return err
-	}
-	raw, err := typeurl.MarshalAny(ociSpec)
-	if err != nil {
-		return fmt.Errorf("encode OCI spec: %w", err)
 	}
 	check, err := encodeHealthCheck(t, img)
 	if err != nil {
@@ -161,23 +151,8 @@ func (x *Executor) create(ctx context.Context, t *clusterpb.Task, node template.
 	if err != nil {
 		return err
 	}
-	err = withRetry(ctx, func() error {
-		_, err := x.containers().Create(ctx, containers.Container{
-			ID:          t.GetId(),
-			Labels:      labels,
-			Extensions:  map[string]typeurl.Any{checkExtension: check},
-			Image:       img.Name,
-			Runtime:     containers.RuntimeInfo{Name: runtimeName},
-			Spec:        raw,
-			SnapshotKey: t.GetId(),
-			Snapshotter: x.cfg.Snapshotter,
-		})
-		return err
-	})
-	if err != nil && !errdefs.IsAlreadyExists(err) {
-		return fmt.Errorf("create container: %w", err)
-	}
-	return nil
+	record := containers.Container{ID: t.GetId(), Image: img.Name, Labels: labels, Extensions: map[string]typeurl.Any{checkExtension: check}}
+	return x.createRecord(ctx, record, ociSpec)
 }
 
 // publicEnv returns the variables that a log driver may attach to log lines. They exclude the values from environment
@@ -205,7 +180,7 @@ func (x *Executor) snapshot(ctx context.Context, key, parent string, opts []snap
 	return nil
 }
 
-func (x *Executor) spec(ctx context.Context, t *clusterpb.Task, node template.Node, img *images.Image, netns string, resolved []resolvedMount) (*specs.Spec, error) {
+func (x *Executor) spec(ctx context.Context, t *clusterpb.Task, node template.Node, img *images.Image, users *userns.Namespace, netns string, resolved []resolvedMount) (*specs.Spec, error) {
 	t, err := runconfig.WithMachineHostname(t)
 	if err != nil {
 		return nil, err
@@ -242,14 +217,11 @@ func (x *Executor) spec(ctx context.Context, t *clusterpb.Task, node template.No
 	if t, err = runconfig.WithVariables(t, env); err != nil {
 		return nil, err
 	}
-	ociSpec, err := specInputs{
-		task: t, image: img, host: x.host, user: user, netns: netns, cgroup: nextParent(x, t.GetId()),
-		files: slices.Concat(etc, secrets), mounts: mounts, init: x.cfg.Init,
-	}.spec(ctx)
-	if err != nil {
-		return nil, err
-	}
-	return ociSpec, createMountPoints(x.cfg.Volumes, resolved, ociSpec.Mounts)
+	in := specInputs{task: t, image: img, user: user, netns: netns, files: slices.Concat(etc, secrets), mounts: mounts}
+	return x.assemble(ctx, in, resolved, func(ociSpec *specs.Spec) error {
+		users.Apply(ociSpec, unmapped(resolved))
+		return users.Check(ociSpec)
+	})
 }
 
 // labels merges the image's, the spec's and muster's labels; later ones win. It drops labels that

@@ -44,7 +44,7 @@ func (x *Executor) Release(ctx context.Context, taskID string) error {
 	if err != nil && !errdefs.IsNotFound(err) {
 		return fmt.Errorf("remove root file system: %w", err)
 	}
-	if pod.TaskID(taskID) == taskID && !x.cfg.Standalone { // the main container
+	if pod.TaskID(taskID) == taskID { // the main container
 		if err := x.cfg.Network.Detach(ctx, taskID); err != nil {
 			return fmt.Errorf("detach network: %w", err)
 		}

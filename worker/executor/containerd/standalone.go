@@ -111,26 +111,13 @@ func (s *Standalone) Create(ctx context.Context, c Container) error {
 	if err != nil {
 		return err
 	}
+	record := containers.Container{ID: id, Image: c.Image.Name, Labels: map[string]string{standaloneLabel: "true", nodeLabel: x.cfg.NodeName}}
 	// The full OCI spec is stored on each start. This initial spec has only the fields needed to access the container's
 	// files.
-	raw, err := typeurl.MarshalAny(&specs.Spec{
+	return x.createRecord(ctx, record, &specs.Spec{
 		Version: specs.Version, Root: &specs.Root{Readonly: main.GetReadOnly()}, Mounts: mergeMounts(nil, mounts),
 		Process: &specs.Process{}, Linux: &specs.Linux{},
 	})
-	if err != nil {
-		return fmt.Errorf("encode OCI spec: %w", err)
-	}
-	err = withRetry(ctx, func() error {
-		_, err := x.containers().Create(ctx, containers.Container{
-			ID: id, Labels: map[string]string{standaloneLabel: "true", nodeLabel: x.cfg.NodeName}, Image: c.Image.Name,
-			Runtime: containers.RuntimeInfo{Name: runtimeName}, Spec: raw, SnapshotKey: rootKey(id), Snapshotter: x.cfg.Snapshotter,
-		})
-		return err
-	})
-	if err != nil && !errdefs.IsAlreadyExists(err) {
-		return fmt.Errorf("create container: %w", err)
-	}
-	return nil
 }
 
 func (s *Standalone) snapshot(ctx context.Context, c Container) error {

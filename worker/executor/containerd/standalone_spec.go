@@ -43,25 +43,18 @@ func (s *Standalone) spec(ctx context.Context, c Container) (_ *specs.Spec, err 
 	if pod.Main(c.Task.GetSpec()).GetReadOnly() {
 		access = "ro"
 	}
-	ociSpec, err := specInputs{
-		task: c.Task, image: c.Image, host: x.host, user: user, netns: c.Netns, cgroup: nextParent(x, id),
-		files: etcMounts(x.taskDir(owner), access), mounts: mounts, init: x.cfg.Init, annotations: c.Runtime.GetAnnotations(),
-	}.spec(ctx)
-	if err != nil {
-		return nil, err
+	in := specInputs{
+		task: c.Task, image: c.Image, user: user, netns: c.Netns,
+		files: etcMounts(x.taskDir(owner), access), mounts: mounts, annotations: c.Runtime.GetAnnotations(),
 	}
-	if err := createMountPoints(x.cfg.Volumes, resolved, ociSpec.Mounts); err != nil {
-		return nil, err
-	}
-	applyRuntime(ociSpec, c)
-	applyMountOptions(ociSpec.Mounts, c.Runtime)
-	if err := applyLimits(ociSpec.Linux.Resources, c); err != nil {
-		return nil, err
-	}
-	if err := joinPeers(ociSpec, c, x.taskDir(id)); err != nil {
-		return nil, err
-	}
-	return ociSpec, x.cfg.Devices.Inject(ctx, ociSpec, c.Task)
+	return x.assemble(ctx, in, resolved, func(ociSpec *specs.Spec) error {
+		applyRuntime(ociSpec, c)
+		applyMountOptions(ociSpec.Mounts, c.Runtime)
+		if err := applyLimits(ociSpec.Linux.Resources, c); err != nil {
+			return err
+		}
+		return joinPeers(ociSpec, c, x.taskDir(id))
+	})
 }
 
 // user resolves a container's user. It uses the cached result for the image, unless the container has changed

@@ -16,7 +16,7 @@ import (
 
 // finderServer returns the server that resolves the names given to exec, cp, attach and similar commands.
 func finderServer(m *member, nodes why.Nodes) insidepb.FinderServiceServer {
-	local := standaloneFinder{finder(m), m.node.cfg.Standalone, m.identity().NodeID}
+	local := standaloneFinder{finder(m), m.node.cfg.Standalone, m.identity().NodeID, containerServer(m), memberNames{m}}
 	if m.store == nil {
 		return local
 	}

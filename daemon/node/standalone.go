@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/containerd/errdefs"
 	"golang.org/x/sync/errgroup"
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/proto"
@@ -17,7 +16,6 @@ import (
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/id"
 	insidepb "github.com/muster/muster/proto/inside/v1"
-	"github.com/muster/muster/proto/pod"
 	"github.com/muster/muster/worker/containers"
 	"github.com/muster/muster/worker/inside"
 )
@@ -40,7 +38,9 @@ func serveStandalone(ctx context.Context, n *Node) (stop func() error, err error
 	n.standalone, err = forward.NewInside(func(s grpc.ServiceRegistrar) {
 		containerspb.RegisterContainerServiceServer(s, servers.Containers)
 		insidepb.RegisterInsideServiceServer(s, servers.Inside)
-		insidepb.RegisterFinderServiceServer(s, standaloneFinder{FinderServiceServer: noTasks{node: n}, servers: servers})
+		insidepb.RegisterFinderServiceServer(s, standaloneFinder{
+			FinderServiceServer: noTasks{node: n}, servers: servers, locator: servers.Containers, cluster: noTasks{node: n},
+		})
 		if servers.Verify != nil {
 			controlpb.RegisterVerifyServiceServer(s, servers.Verify)
 		}
@@ -111,7 +111,7 @@ func routeWithoutMember(ctx context.Context, n *Node) grpc.StreamHandler {
 	// The node has no ID now, but the caller may address it by its former ID. Treat any target as this node.
 	return forward.Relay{Self: call.Target(ctx), Select: func(request proto.Message) (*grpc.ClientConn, error) {
 		switch request.(type) {
-		case *containerspb.ListContainersRequest, *containerspb.LocateContainerRequest, *insidepb.FindContainerRequest:
+		case *containerspb.ListContainersRequest, *containerspb.LocateContainerRequest, *insidepb.FindContainerRequest, *insidepb.ResolveTargetsRequest:
 			if call.Target(ctx) == "" {
 				return n.standalone.Conn, nil
 			}
@@ -121,38 +121,4 @@ func routeWithoutMember(ctx context.Context, n *Node) grpc.StreamHandler {
 		}
 		return n.standalone.Conn, nil
 	}}.Handler(reject) //nolint:contextcheck // each call has the context of its stream
-}
-
-// noTasks implements FinderService for a node that is locked, halted or in no cluster.
-type noTasks struct {
-	insidepb.UnimplementedFinderServiceServer
-	node *Node
-}
-
-// FindContainer implements FinderService.
-func (f noTasks) FindContainer(context.Context, *insidepb.FindContainerRequest) (*insidepb.FindContainerResponse, error) {
-	return nil, errNoMember(f.node)
-}
-
-// standaloneFinder finds a standalone container for a name that matches no task.
-type standaloneFinder struct {
-	insidepb.FinderServiceServer
-	servers *Standalone // may be nil
-	nodeID  string      // empty without a member
-}
-
-// FindContainer implements FinderService.
-func (f standaloneFinder) FindContainer(ctx context.Context, r *insidepb.FindContainerRequest) (*insidepb.FindContainerResponse, error) {
-	found, err := f.FinderServiceServer.FindContainer(ctx, r)
-	if f.servers == nil || f.nodeID != "" && !errdefs.IsNotFound(err) {
-		return found, err
-	}
-	c, errStandalone := f.servers.Inside.Standalone.Find(r.GetTarget())
-	if errdefs.IsNotFound(errStandalone) {
-		return nil, err
-	}
-	main := pod.Main(c.GetSpec().GetTask())
-	return &insidepb.FindContainerResponse{
-		NodeId: f.nodeID, TaskId: c.GetId(), ContainerId: c.GetId(), Name: c.GetName(), Tty: main.GetTty(), Stdin: main.GetStdin(),
-	}, errStandalone
 }

@@ -18,6 +18,7 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	containerspb "github.com/muster/muster/proto/containers/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
+	insidepb "github.com/muster/muster/proto/inside/v1"
 	nodepb "github.com/muster/muster/proto/node/v1"
 	standalonepb "github.com/muster/muster/proto/standalone/v1"
 )
@@ -192,6 +193,29 @@ func TestFailedLookupDoesNotSelectTheContainer(t *testing.T) {
 	onWorker := call.ErrOnWorker("m1", errdefs.ErrFailedPrecondition)
 	if r := (node{errService: onWorker, errTask: onWorker}).serve(t).Run(t, "kill", "box"); r.Status != 0 {
 		t.Errorf("on a worker: %+v", r)
+	}
+}
+
+// finder is a daemon that serves only ResolveTargets. The type node is a daemon that is too old to serve it.
+type finder struct {
+	insidepb.UnimplementedFinderServiceServer
+}
+
+func (finder) ResolveTargets(_ context.Context, r *insidepb.ResolveTargetsRequest) (*insidepb.ResolveTargetsResponse, error) {
+	if !r.GetReadOnly() {
+		return nil, errdefs.ErrInternal.WithMessage("undecided for " + r.GetCommand())
+	}
+	return &insidepb.ResolveTargetsResponse{Containers: r.GetNames()}, nil
+}
+
+func TestDaemonResolvesTargets(t *testing.T) {
+	installHelpers(t, `echo "$*"`)
+	daemon := clitest.Serve(t, func(r grpc.ServiceRegistrar) { insidepb.RegisterFinderServiceServer(r, finder{}) })
+	if r := daemon.Run(t, "logs", "box"); r != (clitest.Result{Out: "logs -- box\n"}) {
+		t.Errorf("logs: %+v", r)
+	}
+	if r := daemon.Run(t, "kill", "box"); r.Status == 0 || r.Out != "" || !strings.Contains(r.Err, "undecided for kill") {
+		t.Errorf("kill: %+v", r)
 	}
 }
 

@@ -1,6 +1,7 @@
 package stories
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/muster/muster/integration/nodes"
@@ -62,6 +63,14 @@ func TestContainersInOverlay(t *testing.T) {
 		docker network connect near app
 		eventually prints db docker exec app $get http://db/
 		prints two muster exec db.1 $get http://app/`)
+	worker.MustMuster("run", "-d", "--name", "svc", "busybox", "sleep", "1000")
+	worker.MustMuster("exec", "svc", "true") // without read access, the worker finds no service with this name
+	manager.MustMuster("node", "update", "--label-add", "muster.access=read", worker.Name)
+	worker.MustMuster("exec", "web", "true")
+	if r := worker.Muster("kill", "svc"); !strings.Contains(r.Stderr, "only its own tasks") {
+		t.Errorf("the service svc did not take precedence over the container: %+v", r)
+	}
+	worker.MustMuster("rm", "-f", "svc")
 	manager.KillDaemon()
 	worker.KillDaemon()
 	worker.Start()

@@ -61,6 +61,10 @@ var standaloneAccessRows = []struct{ name, script string }{
 		say before
 		muster swarm init --advertise-addr $ADDR; say member
 		prints shell docker ps --format '{{.Names}}'
+		prints inside muster exec shell echo inside
+		muster service create -d --name shell --replicas 0 busybox true
+		fails 'no service with tasks' muster kill shell
+		fails 'separate command' muster kill shell "$(docker ps -q --no-trunc)"
 		muster swarm leave --force; say after
 		docker kill shell; wait`},
 }
@@ -102,7 +106,9 @@ func TestStandaloneAccess(t *testing.T) {
 		runScript(t, client, `
 			kill -9 $(cat client)
 			fails locked muster service ls
+			fails 'muster container kill' muster kill shell
 			prints 0 docker wait blocked
+			prints 0 muster wait blocked
 			prints end docker logs --tail 1 blocked
 			prints inside docker exec shell echo inside
 			fails 'No such container' docker top nothing`)

@@ -177,6 +177,123 @@ func (x *FindContainerResponse) GetStdin() bool {
 	return false
 }
 
+type ResolveTargetsRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Names []string               `protobuf:"bytes,1,rep,name=names,proto3" json:"names,omitempty"`
+	// command is the client's command, such as "kill". Errors mention it.
+	Command string `protobuf:"bytes,2,opt,name=command,proto3" json:"command,omitempty"`
+	// read_only states that the command cannot harm a wrong target. A failed lookup then counts as no match. Otherwise
+	// it fails the call.
+	ReadOnly      bool `protobuf:"varint,3,opt,name=read_only,json=readOnly,proto3" json:"read_only,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ResolveTargetsRequest) Reset() {
+	*x = ResolveTargetsRequest{}
+	mi := &file_inside_v1_inside_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ResolveTargetsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ResolveTargetsRequest) ProtoMessage() {}
+
+func (x *ResolveTargetsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_inside_v1_inside_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ResolveTargetsRequest.ProtoReflect.Descriptor instead.
+func (*ResolveTargetsRequest) Descriptor() ([]byte, []int) {
+	return file_inside_v1_inside_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *ResolveTargetsRequest) GetNames() []string {
+	if x != nil {
+		return x.Names
+	}
+	return nil
+}
+
+func (x *ResolveTargetsRequest) GetCommand() string {
+	if x != nil {
+		return x.Command
+	}
+	return ""
+}
+
+func (x *ResolveTargetsRequest) GetReadOnly() bool {
+	if x != nil {
+		return x.ReadOnly
+	}
+	return false
+}
+
+type ResolveTargetsResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// containers are the names that refer to standalone containers.
+	Containers []string `protobuf:"bytes,1,rep,name=containers,proto3" json:"containers,omitempty"`
+	// tasks are the names that refer to tasks or services. They are looked up only if containers is not empty.
+	Tasks         []string `protobuf:"bytes,2,rep,name=tasks,proto3" json:"tasks,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ResolveTargetsResponse) Reset() {
+	*x = ResolveTargetsResponse{}
+	mi := &file_inside_v1_inside_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ResolveTargetsResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ResolveTargetsResponse) ProtoMessage() {}
+
+func (x *ResolveTargetsResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_inside_v1_inside_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ResolveTargetsResponse.ProtoReflect.Descriptor instead.
+func (*ResolveTargetsResponse) Descriptor() ([]byte, []int) {
+	return file_inside_v1_inside_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *ResolveTargetsResponse) GetContainers() []string {
+	if x != nil {
+		return x.Containers
+	}
+	return nil
+}
+
+func (x *ResolveTargetsResponse) GetTasks() []string {
+	if x != nil {
+		return x.Tasks
+	}
+	return nil
+}
+
 type FindImageRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Image string                 `protobuf:"bytes,1,opt,name=image,proto3" json:"image,omitempty"`
@@ -190,7 +307,7 @@ type FindImageRequest struct {
 
 func (x *FindImageRequest) Reset() {
 	*x = FindImageRequest{}
-	mi := &file_inside_v1_inside_proto_msgTypes[2]
+	mi := &file_inside_v1_inside_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -202,7 +319,7 @@ func (x *FindImageRequest) String() string {
 func (*FindImageRequest) ProtoMessage() {}
 
 func (x *FindImageRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_inside_v1_inside_proto_msgTypes[2]
+	mi := &file_inside_v1_inside_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -215,7 +332,7 @@ func (x *FindImageRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindImageRequest.ProtoReflect.Descriptor instead.
 func (*FindImageRequest) Descriptor() ([]byte, []int) {
-	return file_inside_v1_inside_proto_rawDescGZIP(), []int{2}
+	return file_inside_v1_inside_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *FindImageRequest) GetImage() string {
@@ -248,7 +365,7 @@ type FindImageResponse struct {
 
 func (x *FindImageResponse) Reset() {
 	*x = FindImageResponse{}
-	mi := &file_inside_v1_inside_proto_msgTypes[3]
+	mi := &file_inside_v1_inside_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -260,7 +377,7 @@ func (x *FindImageResponse) String() string {
 func (*FindImageResponse) ProtoMessage() {}
 
 func (x *FindImageResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_inside_v1_inside_proto_msgTypes[3]
+	mi := &file_inside_v1_inside_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -273,7 +390,7 @@ func (x *FindImageResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindImageResponse.ProtoReflect.Descriptor instead.
 func (*FindImageResponse) Descriptor() ([]byte, []int) {
-	return file_inside_v1_inside_proto_rawDescGZIP(), []int{3}
+	return file_inside_v1_inside_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *FindImageResponse) GetImage() *Image {
@@ -298,7 +415,7 @@ type Image struct {
 
 func (x *Image) Reset() {
 	*x = Image{}
-	mi := &file_inside_v1_inside_proto_msgTypes[4]
+	mi := &file_inside_v1_inside_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -310,7 +427,7 @@ func (x *Image) String() string {
 func (*Image) ProtoMessage() {}
 
 func (x *Image) ProtoReflect() protoreflect.Message {
-	mi := &file_inside_v1_inside_proto_msgTypes[4]
+	mi := &file_inside_v1_inside_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -323,7 +440,7 @@ func (x *Image) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Image.ProtoReflect.Descriptor instead.
 func (*Image) Descriptor() ([]byte, []int) {
-	return file_inside_v1_inside_proto_rawDescGZIP(), []int{4}
+	return file_inside_v1_inside_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *Image) GetReference() string {
@@ -368,7 +485,7 @@ type OpenSessionRequest struct {
 
 func (x *OpenSessionRequest) Reset() {
 	*x = OpenSessionRequest{}
-	mi := &file_inside_v1_inside_proto_msgTypes[5]
+	mi := &file_inside_v1_inside_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -380,7 +497,7 @@ func (x *OpenSessionRequest) String() string {
 func (*OpenSessionRequest) ProtoMessage() {}
 
 func (x *OpenSessionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_inside_v1_inside_proto_msgTypes[5]
+	mi := &file_inside_v1_inside_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -393,7 +510,7 @@ func (x *OpenSessionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenSessionRequest.ProtoReflect.Descriptor instead.
 func (*OpenSessionRequest) Descriptor() ([]byte, []int) {
-	return file_inside_v1_inside_proto_rawDescGZIP(), []int{5}
+	return file_inside_v1_inside_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *OpenSessionRequest) GetKind() isOpenSessionRequest_Kind {
@@ -474,7 +591,7 @@ type Start struct {
 
 func (x *Start) Reset() {
 	*x = Start{}
-	mi := &file_inside_v1_inside_proto_msgTypes[6]
+	mi := &file_inside_v1_inside_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -486,7 +603,7 @@ func (x *Start) String() string {
 func (*Start) ProtoMessage() {}
 
 func (x *Start) ProtoReflect() protoreflect.Message {
-	mi := &file_inside_v1_inside_proto_msgTypes[6]
+	mi := &file_inside_v1_inside_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -499,7 +616,7 @@ func (x *Start) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Start.ProtoReflect.Descriptor instead.
 func (*Start) Descriptor() ([]byte, []int) {
-	return file_inside_v1_inside_proto_rawDescGZIP(), []int{6}
+	return file_inside_v1_inside_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Start) GetContainerId() string {
@@ -593,7 +710,7 @@ type Exec struct {
 
 func (x *Exec) Reset() {
 	*x = Exec{}
-	mi := &file_inside_v1_inside_proto_msgTypes[7]
+	mi := &file_inside_v1_inside_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -605,7 +722,7 @@ func (x *Exec) String() string {
 func (*Exec) ProtoMessage() {}
 
 func (x *Exec) ProtoReflect() protoreflect.Message {
-	mi := &file_inside_v1_inside_proto_msgTypes[7]
+	mi := &file_inside_v1_inside_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -618,7 +735,7 @@ func (x *Exec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Exec.ProtoReflect.Descriptor instead.
 func (*Exec) Descriptor() ([]byte, []int) {
-	return file_inside_v1_inside_proto_rawDescGZIP(), []int{7}
+	return file_inside_v1_inside_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Exec) GetCommand() *Command {
@@ -656,7 +773,7 @@ type Attach struct {
 
 func (x *Attach) Reset() {
 	*x = Attach{}
-	mi := &file_inside_v1_inside_proto_msgTypes[8]
+	mi := &file_inside_v1_inside_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -668,7 +785,7 @@ func (x *Attach) String() string {
 func (*Attach) ProtoMessage() {}
 
 func (x *Attach) ProtoReflect() protoreflect.Message {
-	mi := &file_inside_v1_inside_proto_msgTypes[8]
+	mi := &file_inside_v1_inside_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -681,7 +798,7 @@ func (x *Attach) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Attach.ProtoReflect.Descriptor instead.
 func (*Attach) Descriptor() ([]byte, []int) {
-	return file_inside_v1_inside_proto_rawDescGZIP(), []int{8}
+	return file_inside_v1_inside_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Attach) GetStdinOnce() bool {
@@ -704,7 +821,7 @@ type Debug struct {
 
 func (x *Debug) Reset() {
 	*x = Debug{}
-	mi := &file_inside_v1_inside_proto_msgTypes[9]
+	mi := &file_inside_v1_inside_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -716,7 +833,7 @@ func (x *Debug) String() string {
 func (*Debug) ProtoMessage() {}
 
 func (x *Debug) ProtoReflect() protoreflect.Message {
-	mi := &file_inside_v1_inside_proto_msgTypes[9]
+	mi := &file_inside_v1_inside_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -729,7 +846,7 @@ func (x *Debug) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Debug.ProtoReflect.Descriptor instead.
 func (*Debug) Descriptor() ([]byte, []int) {
-	return file_inside_v1_inside_proto_rawDescGZIP(), []int{9}
+	return file_inside_v1_inside_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Debug) GetCommand() *Command {
@@ -772,7 +889,7 @@ type Command struct {
 
 func (x *Command) Reset() {
 	*x = Command{}
-	mi := &file_inside_v1_inside_proto_msgTypes[10]
+	mi := &file_inside_v1_inside_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -784,7 +901,7 @@ func (x *Command) String() string {
 func (*Command) ProtoMessage() {}
 
 func (x *Command) ProtoReflect() protoreflect.Message {
-	mi := &file_inside_v1_inside_proto_msgTypes[10]
+	mi := &file_inside_v1_inside_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -797,7 +914,7 @@ func (x *Command) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Command.ProtoReflect.Descriptor instead.
 func (*Command) Descriptor() ([]byte, []int) {
-	return file_inside_v1_inside_proto_rawDescGZIP(), []int{10}
+	return file_inside_v1_inside_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Command) GetArgs() []string {
@@ -853,7 +970,7 @@ type Size struct {
 
 func (x *Size) Reset() {
 	*x = Size{}
-	mi := &file_inside_v1_inside_proto_msgTypes[11]
+	mi := &file_inside_v1_inside_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -865,7 +982,7 @@ func (x *Size) String() string {
 func (*Size) ProtoMessage() {}
 
 func (x *Size) ProtoReflect() protoreflect.Message {
-	mi := &file_inside_v1_inside_proto_msgTypes[11]
+	mi := &file_inside_v1_inside_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -878,7 +995,7 @@ func (x *Size) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Size.ProtoReflect.Descriptor instead.
 func (*Size) Descriptor() ([]byte, []int) {
-	return file_inside_v1_inside_proto_rawDescGZIP(), []int{11}
+	return file_inside_v1_inside_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Size) GetColumns() uint32 {
@@ -914,7 +1031,7 @@ type OpenSessionResponse struct {
 
 func (x *OpenSessionResponse) Reset() {
 	*x = OpenSessionResponse{}
-	mi := &file_inside_v1_inside_proto_msgTypes[12]
+	mi := &file_inside_v1_inside_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -926,7 +1043,7 @@ func (x *OpenSessionResponse) String() string {
 func (*OpenSessionResponse) ProtoMessage() {}
 
 func (x *OpenSessionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_inside_v1_inside_proto_msgTypes[12]
+	mi := &file_inside_v1_inside_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -939,7 +1056,7 @@ func (x *OpenSessionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenSessionResponse.ProtoReflect.Descriptor instead.
 func (*OpenSessionResponse) Descriptor() ([]byte, []int) {
-	return file_inside_v1_inside_proto_rawDescGZIP(), []int{12}
+	return file_inside_v1_inside_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *OpenSessionResponse) GetKind() isOpenSessionResponse_Kind {
@@ -1053,7 +1170,7 @@ type Exit struct {
 
 func (x *Exit) Reset() {
 	*x = Exit{}
-	mi := &file_inside_v1_inside_proto_msgTypes[13]
+	mi := &file_inside_v1_inside_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1065,7 +1182,7 @@ func (x *Exit) String() string {
 func (*Exit) ProtoMessage() {}
 
 func (x *Exit) ProtoReflect() protoreflect.Message {
-	mi := &file_inside_v1_inside_proto_msgTypes[13]
+	mi := &file_inside_v1_inside_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1078,7 +1195,7 @@ func (x *Exit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Exit.ProtoReflect.Descriptor instead.
 func (*Exit) Descriptor() ([]byte, []int) {
-	return file_inside_v1_inside_proto_rawDescGZIP(), []int{13}
+	return file_inside_v1_inside_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Exit) GetCode() int32 {
@@ -1105,7 +1222,7 @@ type ResizeSessionRequest struct {
 
 func (x *ResizeSessionRequest) Reset() {
 	*x = ResizeSessionRequest{}
-	mi := &file_inside_v1_inside_proto_msgTypes[14]
+	mi := &file_inside_v1_inside_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1117,7 +1234,7 @@ func (x *ResizeSessionRequest) String() string {
 func (*ResizeSessionRequest) ProtoMessage() {}
 
 func (x *ResizeSessionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_inside_v1_inside_proto_msgTypes[14]
+	mi := &file_inside_v1_inside_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1130,7 +1247,7 @@ func (x *ResizeSessionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResizeSessionRequest.ProtoReflect.Descriptor instead.
 func (*ResizeSessionRequest) Descriptor() ([]byte, []int) {
-	return file_inside_v1_inside_proto_rawDescGZIP(), []int{14}
+	return file_inside_v1_inside_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *ResizeSessionRequest) GetSessionId() string {
@@ -1155,7 +1272,7 @@ type ResizeSessionResponse struct {
 
 func (x *ResizeSessionResponse) Reset() {
 	*x = ResizeSessionResponse{}
-	mi := &file_inside_v1_inside_proto_msgTypes[15]
+	mi := &file_inside_v1_inside_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1167,7 +1284,7 @@ func (x *ResizeSessionResponse) String() string {
 func (*ResizeSessionResponse) ProtoMessage() {}
 
 func (x *ResizeSessionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_inside_v1_inside_proto_msgTypes[15]
+	mi := &file_inside_v1_inside_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1180,7 +1297,7 @@ func (x *ResizeSessionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResizeSessionResponse.ProtoReflect.Descriptor instead.
 func (*ResizeSessionResponse) Descriptor() ([]byte, []int) {
-	return file_inside_v1_inside_proto_rawDescGZIP(), []int{15}
+	return file_inside_v1_inside_proto_rawDescGZIP(), []int{17}
 }
 
 type SignalSessionRequest struct {
@@ -1194,7 +1311,7 @@ type SignalSessionRequest struct {
 
 func (x *SignalSessionRequest) Reset() {
 	*x = SignalSessionRequest{}
-	mi := &file_inside_v1_inside_proto_msgTypes[16]
+	mi := &file_inside_v1_inside_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1206,7 +1323,7 @@ func (x *SignalSessionRequest) String() string {
 func (*SignalSessionRequest) ProtoMessage() {}
 
 func (x *SignalSessionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_inside_v1_inside_proto_msgTypes[16]
+	mi := &file_inside_v1_inside_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1219,7 +1336,7 @@ func (x *SignalSessionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SignalSessionRequest.ProtoReflect.Descriptor instead.
 func (*SignalSessionRequest) Descriptor() ([]byte, []int) {
-	return file_inside_v1_inside_proto_rawDescGZIP(), []int{16}
+	return file_inside_v1_inside_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *SignalSessionRequest) GetSessionId() string {
@@ -1244,7 +1361,7 @@ type SignalSessionResponse struct {
 
 func (x *SignalSessionResponse) Reset() {
 	*x = SignalSessionResponse{}
-	mi := &file_inside_v1_inside_proto_msgTypes[17]
+	mi := &file_inside_v1_inside_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1256,7 +1373,7 @@ func (x *SignalSessionResponse) String() string {
 func (*SignalSessionResponse) ProtoMessage() {}
 
 func (x *SignalSessionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_inside_v1_inside_proto_msgTypes[17]
+	mi := &file_inside_v1_inside_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1269,7 +1386,7 @@ func (x *SignalSessionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SignalSessionResponse.ProtoReflect.Descriptor instead.
 func (*SignalSessionResponse) Descriptor() ([]byte, []int) {
-	return file_inside_v1_inside_proto_rawDescGZIP(), []int{17}
+	return file_inside_v1_inside_proto_rawDescGZIP(), []int{19}
 }
 
 type ResizeContainerRequest struct {
@@ -1282,7 +1399,7 @@ type ResizeContainerRequest struct {
 
 func (x *ResizeContainerRequest) Reset() {
 	*x = ResizeContainerRequest{}
-	mi := &file_inside_v1_inside_proto_msgTypes[18]
+	mi := &file_inside_v1_inside_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1294,7 +1411,7 @@ func (x *ResizeContainerRequest) String() string {
 func (*ResizeContainerRequest) ProtoMessage() {}
 
 func (x *ResizeContainerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_inside_v1_inside_proto_msgTypes[18]
+	mi := &file_inside_v1_inside_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1307,7 +1424,7 @@ func (x *ResizeContainerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResizeContainerRequest.ProtoReflect.Descriptor instead.
 func (*ResizeContainerRequest) Descriptor() ([]byte, []int) {
-	return file_inside_v1_inside_proto_rawDescGZIP(), []int{18}
+	return file_inside_v1_inside_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *ResizeContainerRequest) GetContainerId() string {
@@ -1332,7 +1449,7 @@ type ResizeContainerResponse struct {
 
 func (x *ResizeContainerResponse) Reset() {
 	*x = ResizeContainerResponse{}
-	mi := &file_inside_v1_inside_proto_msgTypes[19]
+	mi := &file_inside_v1_inside_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1344,7 +1461,7 @@ func (x *ResizeContainerResponse) String() string {
 func (*ResizeContainerResponse) ProtoMessage() {}
 
 func (x *ResizeContainerResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_inside_v1_inside_proto_msgTypes[19]
+	mi := &file_inside_v1_inside_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1357,7 +1474,7 @@ func (x *ResizeContainerResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResizeContainerResponse.ProtoReflect.Descriptor instead.
 func (*ResizeContainerResponse) Descriptor() ([]byte, []int) {
-	return file_inside_v1_inside_proto_rawDescGZIP(), []int{19}
+	return file_inside_v1_inside_proto_rawDescGZIP(), []int{21}
 }
 
 type StatPathRequest struct {
@@ -1373,7 +1490,7 @@ type StatPathRequest struct {
 
 func (x *StatPathRequest) Reset() {
 	*x = StatPathRequest{}
-	mi := &file_inside_v1_inside_proto_msgTypes[20]
+	mi := &file_inside_v1_inside_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1385,7 +1502,7 @@ func (x *StatPathRequest) String() string {
 func (*StatPathRequest) ProtoMessage() {}
 
 func (x *StatPathRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_inside_v1_inside_proto_msgTypes[20]
+	mi := &file_inside_v1_inside_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1398,7 +1515,7 @@ func (x *StatPathRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatPathRequest.ProtoReflect.Descriptor instead.
 func (*StatPathRequest) Descriptor() ([]byte, []int) {
-	return file_inside_v1_inside_proto_rawDescGZIP(), []int{20}
+	return file_inside_v1_inside_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *StatPathRequest) GetContainerId() string {
@@ -1436,7 +1553,7 @@ type StatPathResponse struct {
 
 func (x *StatPathResponse) Reset() {
 	*x = StatPathResponse{}
-	mi := &file_inside_v1_inside_proto_msgTypes[21]
+	mi := &file_inside_v1_inside_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1448,7 +1565,7 @@ func (x *StatPathResponse) String() string {
 func (*StatPathResponse) ProtoMessage() {}
 
 func (x *StatPathResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_inside_v1_inside_proto_msgTypes[21]
+	mi := &file_inside_v1_inside_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1461,7 +1578,7 @@ func (x *StatPathResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatPathResponse.ProtoReflect.Descriptor instead.
 func (*StatPathResponse) Descriptor() ([]byte, []int) {
-	return file_inside_v1_inside_proto_rawDescGZIP(), []int{21}
+	return file_inside_v1_inside_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *StatPathResponse) GetMode() uint32 {
@@ -1506,7 +1623,7 @@ type ReadArchiveRequest struct {
 
 func (x *ReadArchiveRequest) Reset() {
 	*x = ReadArchiveRequest{}
-	mi := &file_inside_v1_inside_proto_msgTypes[22]
+	mi := &file_inside_v1_inside_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1518,7 +1635,7 @@ func (x *ReadArchiveRequest) String() string {
 func (*ReadArchiveRequest) ProtoMessage() {}
 
 func (x *ReadArchiveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_inside_v1_inside_proto_msgTypes[22]
+	mi := &file_inside_v1_inside_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1531,7 +1648,7 @@ func (x *ReadArchiveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadArchiveRequest.ProtoReflect.Descriptor instead.
 func (*ReadArchiveRequest) Descriptor() ([]byte, []int) {
-	return file_inside_v1_inside_proto_rawDescGZIP(), []int{22}
+	return file_inside_v1_inside_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *ReadArchiveRequest) GetContainerId() string {
@@ -1571,7 +1688,7 @@ type ReadArchiveResponse struct {
 
 func (x *ReadArchiveResponse) Reset() {
 	*x = ReadArchiveResponse{}
-	mi := &file_inside_v1_inside_proto_msgTypes[23]
+	mi := &file_inside_v1_inside_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1583,7 +1700,7 @@ func (x *ReadArchiveResponse) String() string {
 func (*ReadArchiveResponse) ProtoMessage() {}
 
 func (x *ReadArchiveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_inside_v1_inside_proto_msgTypes[23]
+	mi := &file_inside_v1_inside_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1596,7 +1713,7 @@ func (x *ReadArchiveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadArchiveResponse.ProtoReflect.Descriptor instead.
 func (*ReadArchiveResponse) Descriptor() ([]byte, []int) {
-	return file_inside_v1_inside_proto_rawDescGZIP(), []int{23}
+	return file_inside_v1_inside_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *ReadArchiveResponse) GetData() []byte {
@@ -1625,7 +1742,7 @@ type WriteArchiveRequest struct {
 
 func (x *WriteArchiveRequest) Reset() {
 	*x = WriteArchiveRequest{}
-	mi := &file_inside_v1_inside_proto_msgTypes[24]
+	mi := &file_inside_v1_inside_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1637,7 +1754,7 @@ func (x *WriteArchiveRequest) String() string {
 func (*WriteArchiveRequest) ProtoMessage() {}
 
 func (x *WriteArchiveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_inside_v1_inside_proto_msgTypes[24]
+	mi := &file_inside_v1_inside_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1650,7 +1767,7 @@ func (x *WriteArchiveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WriteArchiveRequest.ProtoReflect.Descriptor instead.
 func (*WriteArchiveRequest) Descriptor() ([]byte, []int) {
-	return file_inside_v1_inside_proto_rawDescGZIP(), []int{24}
+	return file_inside_v1_inside_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *WriteArchiveRequest) GetContainerId() string {
@@ -1696,7 +1813,7 @@ type WriteArchiveResponse struct {
 
 func (x *WriteArchiveResponse) Reset() {
 	*x = WriteArchiveResponse{}
-	mi := &file_inside_v1_inside_proto_msgTypes[25]
+	mi := &file_inside_v1_inside_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1708,7 +1825,7 @@ func (x *WriteArchiveResponse) String() string {
 func (*WriteArchiveResponse) ProtoMessage() {}
 
 func (x *WriteArchiveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_inside_v1_inside_proto_msgTypes[25]
+	mi := &file_inside_v1_inside_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1721,7 +1838,7 @@ func (x *WriteArchiveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WriteArchiveResponse.ProtoReflect.Descriptor instead.
 func (*WriteArchiveResponse) Descriptor() ([]byte, []int) {
-	return file_inside_v1_inside_proto_rawDescGZIP(), []int{25}
+	return file_inside_v1_inside_proto_rawDescGZIP(), []int{27}
 }
 
 // ForwardPortRequest is streamed. The first message sets all fields except data, and later
@@ -1737,7 +1854,7 @@ type ForwardPortRequest struct {
 
 func (x *ForwardPortRequest) Reset() {
 	*x = ForwardPortRequest{}
-	mi := &file_inside_v1_inside_proto_msgTypes[26]
+	mi := &file_inside_v1_inside_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1749,7 +1866,7 @@ func (x *ForwardPortRequest) String() string {
 func (*ForwardPortRequest) ProtoMessage() {}
 
 func (x *ForwardPortRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_inside_v1_inside_proto_msgTypes[26]
+	mi := &file_inside_v1_inside_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1762,7 +1879,7 @@ func (x *ForwardPortRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForwardPortRequest.ProtoReflect.Descriptor instead.
 func (*ForwardPortRequest) Descriptor() ([]byte, []int) {
-	return file_inside_v1_inside_proto_rawDescGZIP(), []int{26}
+	return file_inside_v1_inside_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *ForwardPortRequest) GetContainerId() string {
@@ -1797,7 +1914,7 @@ type ForwardPortResponse struct {
 
 func (x *ForwardPortResponse) Reset() {
 	*x = ForwardPortResponse{}
-	mi := &file_inside_v1_inside_proto_msgTypes[27]
+	mi := &file_inside_v1_inside_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1809,7 +1926,7 @@ func (x *ForwardPortResponse) String() string {
 func (*ForwardPortResponse) ProtoMessage() {}
 
 func (x *ForwardPortResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_inside_v1_inside_proto_msgTypes[27]
+	mi := &file_inside_v1_inside_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1822,7 +1939,7 @@ func (x *ForwardPortResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForwardPortResponse.ProtoReflect.Descriptor instead.
 func (*ForwardPortResponse) Descriptor() ([]byte, []int) {
-	return file_inside_v1_inside_proto_rawDescGZIP(), []int{27}
+	return file_inside_v1_inside_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *ForwardPortResponse) GetData() []byte {
@@ -1848,7 +1965,7 @@ type ListProcessesRequest struct {
 
 func (x *ListProcessesRequest) Reset() {
 	*x = ListProcessesRequest{}
-	mi := &file_inside_v1_inside_proto_msgTypes[28]
+	mi := &file_inside_v1_inside_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1860,7 +1977,7 @@ func (x *ListProcessesRequest) String() string {
 func (*ListProcessesRequest) ProtoMessage() {}
 
 func (x *ListProcessesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_inside_v1_inside_proto_msgTypes[28]
+	mi := &file_inside_v1_inside_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1873,7 +1990,7 @@ func (x *ListProcessesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListProcessesRequest.ProtoReflect.Descriptor instead.
 func (*ListProcessesRequest) Descriptor() ([]byte, []int) {
-	return file_inside_v1_inside_proto_rawDescGZIP(), []int{28}
+	return file_inside_v1_inside_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *ListProcessesRequest) GetContainerId() string {
@@ -1894,7 +2011,7 @@ type ListProcessesResponse struct {
 
 func (x *ListProcessesResponse) Reset() {
 	*x = ListProcessesResponse{}
-	mi := &file_inside_v1_inside_proto_msgTypes[29]
+	mi := &file_inside_v1_inside_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1906,7 +2023,7 @@ func (x *ListProcessesResponse) String() string {
 func (*ListProcessesResponse) ProtoMessage() {}
 
 func (x *ListProcessesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_inside_v1_inside_proto_msgTypes[29]
+	mi := &file_inside_v1_inside_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1919,7 +2036,7 @@ func (x *ListProcessesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListProcessesResponse.ProtoReflect.Descriptor instead.
 func (*ListProcessesResponse) Descriptor() ([]byte, []int) {
-	return file_inside_v1_inside_proto_rawDescGZIP(), []int{29}
+	return file_inside_v1_inside_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *ListProcessesResponse) GetProcesses() []*Process {
@@ -1960,7 +2077,7 @@ type Process struct {
 
 func (x *Process) Reset() {
 	*x = Process{}
-	mi := &file_inside_v1_inside_proto_msgTypes[30]
+	mi := &file_inside_v1_inside_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1972,7 +2089,7 @@ func (x *Process) String() string {
 func (*Process) ProtoMessage() {}
 
 func (x *Process) ProtoReflect() protoreflect.Message {
-	mi := &file_inside_v1_inside_proto_msgTypes[30]
+	mi := &file_inside_v1_inside_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1985,7 +2102,7 @@ func (x *Process) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Process.ProtoReflect.Descriptor instead.
 func (*Process) Descriptor() ([]byte, []int) {
-	return file_inside_v1_inside_proto_rawDescGZIP(), []int{30}
+	return file_inside_v1_inside_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *Process) GetPid() uint32 {
@@ -2069,7 +2186,7 @@ type KillContainerRequest struct {
 
 func (x *KillContainerRequest) Reset() {
 	*x = KillContainerRequest{}
-	mi := &file_inside_v1_inside_proto_msgTypes[31]
+	mi := &file_inside_v1_inside_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2081,7 +2198,7 @@ func (x *KillContainerRequest) String() string {
 func (*KillContainerRequest) ProtoMessage() {}
 
 func (x *KillContainerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_inside_v1_inside_proto_msgTypes[31]
+	mi := &file_inside_v1_inside_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2094,7 +2211,7 @@ func (x *KillContainerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KillContainerRequest.ProtoReflect.Descriptor instead.
 func (*KillContainerRequest) Descriptor() ([]byte, []int) {
-	return file_inside_v1_inside_proto_rawDescGZIP(), []int{31}
+	return file_inside_v1_inside_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *KillContainerRequest) GetContainerId() string {
@@ -2119,7 +2236,7 @@ type KillContainerResponse struct {
 
 func (x *KillContainerResponse) Reset() {
 	*x = KillContainerResponse{}
-	mi := &file_inside_v1_inside_proto_msgTypes[32]
+	mi := &file_inside_v1_inside_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2131,7 +2248,7 @@ func (x *KillContainerResponse) String() string {
 func (*KillContainerResponse) ProtoMessage() {}
 
 func (x *KillContainerResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_inside_v1_inside_proto_msgTypes[32]
+	mi := &file_inside_v1_inside_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2144,7 +2261,7 @@ func (x *KillContainerResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KillContainerResponse.ProtoReflect.Descriptor instead.
 func (*KillContainerResponse) Descriptor() ([]byte, []int) {
-	return file_inside_v1_inside_proto_rawDescGZIP(), []int{32}
+	return file_inside_v1_inside_proto_rawDescGZIP(), []int{34}
 }
 
 type PauseTaskRequest struct {
@@ -2158,7 +2275,7 @@ type PauseTaskRequest struct {
 
 func (x *PauseTaskRequest) Reset() {
 	*x = PauseTaskRequest{}
-	mi := &file_inside_v1_inside_proto_msgTypes[33]
+	mi := &file_inside_v1_inside_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2170,7 +2287,7 @@ func (x *PauseTaskRequest) String() string {
 func (*PauseTaskRequest) ProtoMessage() {}
 
 func (x *PauseTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_inside_v1_inside_proto_msgTypes[33]
+	mi := &file_inside_v1_inside_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2183,7 +2300,7 @@ func (x *PauseTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseTaskRequest.ProtoReflect.Descriptor instead.
 func (*PauseTaskRequest) Descriptor() ([]byte, []int) {
-	return file_inside_v1_inside_proto_rawDescGZIP(), []int{33}
+	return file_inside_v1_inside_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *PauseTaskRequest) GetTaskId() string {
@@ -2208,7 +2325,7 @@ type PauseTaskResponse struct {
 
 func (x *PauseTaskResponse) Reset() {
 	*x = PauseTaskResponse{}
-	mi := &file_inside_v1_inside_proto_msgTypes[34]
+	mi := &file_inside_v1_inside_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2220,7 +2337,7 @@ func (x *PauseTaskResponse) String() string {
 func (*PauseTaskResponse) ProtoMessage() {}
 
 func (x *PauseTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_inside_v1_inside_proto_msgTypes[34]
+	mi := &file_inside_v1_inside_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2233,7 +2350,7 @@ func (x *PauseTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseTaskResponse.ProtoReflect.Descriptor instead.
 func (*PauseTaskResponse) Descriptor() ([]byte, []int) {
-	return file_inside_v1_inside_proto_rawDescGZIP(), []int{34}
+	return file_inside_v1_inside_proto_rawDescGZIP(), []int{36}
 }
 
 var File_inside_v1_inside_proto protoreflect.FileDescriptor
@@ -2252,7 +2369,16 @@ const file_inside_v1_inside_proto_rawDesc = "" +
 	"\fcontainer_id\x18\x03 \x01(\tR\vcontainerId\x12\x12\n" +
 	"\x04name\x18\x04 \x01(\tR\x04name\x12\x10\n" +
 	"\x03tty\x18\x05 \x01(\bR\x03tty\x12\x14\n" +
-	"\x05stdin\x18\x06 \x01(\bR\x05stdin\"w\n" +
+	"\x05stdin\x18\x06 \x01(\bR\x05stdin\"d\n" +
+	"\x15ResolveTargetsRequest\x12\x14\n" +
+	"\x05names\x18\x01 \x03(\tR\x05names\x12\x18\n" +
+	"\acommand\x18\x02 \x01(\tR\acommand\x12\x1b\n" +
+	"\tread_only\x18\x03 \x01(\bR\breadOnly\"N\n" +
+	"\x16ResolveTargetsResponse\x12\x1e\n" +
+	"\n" +
+	"containers\x18\x01 \x03(\tR\n" +
+	"containers\x12\x14\n" +
+	"\x05tasks\x18\x02 \x03(\tR\x05tasks\"w\n" +
 	"\x10FindImageRequest\x12\x1a\n" +
 	"\x05image\x18\x01 \x01(\tB\x04\xe0\xf3\x18\x01R\x05image\x12\x1d\n" +
 	"\anode_id\x18\x02 \x01(\tB\x04\xe0\xf3\x18\x01R\x06nodeId\x12(\n" +
@@ -2386,9 +2512,10 @@ const file_inside_v1_inside_proto_rawDesc = "" +
 	"\x10PauseTaskRequest\x12\x1d\n" +
 	"\atask_id\x18\x01 \x01(\tB\x04\xe0\xf3\x18\x01R\x06taskId\x12\x16\n" +
 	"\x06paused\x18\x02 \x01(\bR\x06paused\"\x13\n" +
-	"\x11PauseTaskResponse2\xeb\x01\n" +
+	"\x11PauseTaskResponse2\xea\x02\n" +
 	"\rFinderService\x12r\n" +
-	"\rFindContainer\x12\x1f.inside.v1.FindContainerRequest\x1a .inside.v1.FindContainerResponse\"\x1e\xc8\xf3\x18\x01\xd0\xf3\x18\x03\xda\xf3\x18\x02\x03\x04\xe2\xf4\x18\fread service\x12f\n" +
+	"\rFindContainer\x12\x1f.inside.v1.FindContainerRequest\x1a .inside.v1.FindContainerResponse\"\x1e\xc8\xf3\x18\x01\xd0\xf3\x18\x03\xda\xf3\x18\x02\x03\x04\xe2\xf4\x18\fread service\x12}\n" +
+	"\x0eResolveTargets\x12 .inside.v1.ResolveTargetsRequest\x1a!.inside.v1.ResolveTargetsResponse\"&\xc8\xf3\x18\x01\xd0\xf3\x18\x03\xda\xf3\x18\x02\x03\x04\xe2\xf4\x18\x10manage container\x88\xf6\x18\x01\x12f\n" +
 	"\tFindImage\x12\x1b.inside.v1.FindImageRequest\x1a\x1c.inside.v1.FindImageResponse\"\x1e\xc8\xf3\x18\x01\xd0\xf3\x18\x03\xda\xf3\x18\x02\x03\x04\xe2\xf4\x18\fexec service2\xf9\t\n" +
 	"\rInsideService\x12p\n" +
 	"\vOpenSession\x12\x1d.inside.v1.OpenSessionRequest\x1a\x1e.inside.v1.OpenSessionResponse\"\x1e\xc8\xf3\x18\x02\xd0\xf3\x18\x03\xda\xf3\x18\x02\x03\x04\xe2\xf4\x18\fexec service(\x010\x01\x12v\n" +
@@ -2418,93 +2545,97 @@ func file_inside_v1_inside_proto_rawDescGZIP() []byte {
 }
 
 var (
-	file_inside_v1_inside_proto_msgTypes = make([]protoimpl.MessageInfo, 35)
+	file_inside_v1_inside_proto_msgTypes = make([]protoimpl.MessageInfo, 37)
 	file_inside_v1_inside_proto_goTypes  = []any{
 		(*FindContainerRequest)(nil),    // 0: inside.v1.FindContainerRequest
 		(*FindContainerResponse)(nil),   // 1: inside.v1.FindContainerResponse
-		(*FindImageRequest)(nil),        // 2: inside.v1.FindImageRequest
-		(*FindImageResponse)(nil),       // 3: inside.v1.FindImageResponse
-		(*Image)(nil),                   // 4: inside.v1.Image
-		(*OpenSessionRequest)(nil),      // 5: inside.v1.OpenSessionRequest
-		(*Start)(nil),                   // 6: inside.v1.Start
-		(*Exec)(nil),                    // 7: inside.v1.Exec
-		(*Attach)(nil),                  // 8: inside.v1.Attach
-		(*Debug)(nil),                   // 9: inside.v1.Debug
-		(*Command)(nil),                 // 10: inside.v1.Command
-		(*Size)(nil),                    // 11: inside.v1.Size
-		(*OpenSessionResponse)(nil),     // 12: inside.v1.OpenSessionResponse
-		(*Exit)(nil),                    // 13: inside.v1.Exit
-		(*ResizeSessionRequest)(nil),    // 14: inside.v1.ResizeSessionRequest
-		(*ResizeSessionResponse)(nil),   // 15: inside.v1.ResizeSessionResponse
-		(*SignalSessionRequest)(nil),    // 16: inside.v1.SignalSessionRequest
-		(*SignalSessionResponse)(nil),   // 17: inside.v1.SignalSessionResponse
-		(*ResizeContainerRequest)(nil),  // 18: inside.v1.ResizeContainerRequest
-		(*ResizeContainerResponse)(nil), // 19: inside.v1.ResizeContainerResponse
-		(*StatPathRequest)(nil),         // 20: inside.v1.StatPathRequest
-		(*StatPathResponse)(nil),        // 21: inside.v1.StatPathResponse
-		(*ReadArchiveRequest)(nil),      // 22: inside.v1.ReadArchiveRequest
-		(*ReadArchiveResponse)(nil),     // 23: inside.v1.ReadArchiveResponse
-		(*WriteArchiveRequest)(nil),     // 24: inside.v1.WriteArchiveRequest
-		(*WriteArchiveResponse)(nil),    // 25: inside.v1.WriteArchiveResponse
-		(*ForwardPortRequest)(nil),      // 26: inside.v1.ForwardPortRequest
-		(*ForwardPortResponse)(nil),     // 27: inside.v1.ForwardPortResponse
-		(*ListProcessesRequest)(nil),    // 28: inside.v1.ListProcessesRequest
-		(*ListProcessesResponse)(nil),   // 29: inside.v1.ListProcessesResponse
-		(*Process)(nil),                 // 30: inside.v1.Process
-		(*KillContainerRequest)(nil),    // 31: inside.v1.KillContainerRequest
-		(*KillContainerResponse)(nil),   // 32: inside.v1.KillContainerResponse
-		(*PauseTaskRequest)(nil),        // 33: inside.v1.PauseTaskRequest
-		(*PauseTaskResponse)(nil),       // 34: inside.v1.PauseTaskResponse
-		(*timestamppb.Timestamp)(nil),   // 35: google.protobuf.Timestamp
-		(*durationpb.Duration)(nil),     // 36: google.protobuf.Duration
+		(*ResolveTargetsRequest)(nil),   // 2: inside.v1.ResolveTargetsRequest
+		(*ResolveTargetsResponse)(nil),  // 3: inside.v1.ResolveTargetsResponse
+		(*FindImageRequest)(nil),        // 4: inside.v1.FindImageRequest
+		(*FindImageResponse)(nil),       // 5: inside.v1.FindImageResponse
+		(*Image)(nil),                   // 6: inside.v1.Image
+		(*OpenSessionRequest)(nil),      // 7: inside.v1.OpenSessionRequest
+		(*Start)(nil),                   // 8: inside.v1.Start
+		(*Exec)(nil),                    // 9: inside.v1.Exec
+		(*Attach)(nil),                  // 10: inside.v1.Attach
+		(*Debug)(nil),                   // 11: inside.v1.Debug
+		(*Command)(nil),                 // 12: inside.v1.Command
+		(*Size)(nil),                    // 13: inside.v1.Size
+		(*OpenSessionResponse)(nil),     // 14: inside.v1.OpenSessionResponse
+		(*Exit)(nil),                    // 15: inside.v1.Exit
+		(*ResizeSessionRequest)(nil),    // 16: inside.v1.ResizeSessionRequest
+		(*ResizeSessionResponse)(nil),   // 17: inside.v1.ResizeSessionResponse
+		(*SignalSessionRequest)(nil),    // 18: inside.v1.SignalSessionRequest
+		(*SignalSessionResponse)(nil),   // 19: inside.v1.SignalSessionResponse
+		(*ResizeContainerRequest)(nil),  // 20: inside.v1.ResizeContainerRequest
+		(*ResizeContainerResponse)(nil), // 21: inside.v1.ResizeContainerResponse
+		(*StatPathRequest)(nil),         // 22: inside.v1.StatPathRequest
+		(*StatPathResponse)(nil),        // 23: inside.v1.StatPathResponse
+		(*ReadArchiveRequest)(nil),      // 24: inside.v1.ReadArchiveRequest
+		(*ReadArchiveResponse)(nil),     // 25: inside.v1.ReadArchiveResponse
+		(*WriteArchiveRequest)(nil),     // 26: inside.v1.WriteArchiveRequest
+		(*WriteArchiveResponse)(nil),    // 27: inside.v1.WriteArchiveResponse
+		(*ForwardPortRequest)(nil),      // 28: inside.v1.ForwardPortRequest
+		(*ForwardPortResponse)(nil),     // 29: inside.v1.ForwardPortResponse
+		(*ListProcessesRequest)(nil),    // 30: inside.v1.ListProcessesRequest
+		(*ListProcessesResponse)(nil),   // 31: inside.v1.ListProcessesResponse
+		(*Process)(nil),                 // 32: inside.v1.Process
+		(*KillContainerRequest)(nil),    // 33: inside.v1.KillContainerRequest
+		(*KillContainerResponse)(nil),   // 34: inside.v1.KillContainerResponse
+		(*PauseTaskRequest)(nil),        // 35: inside.v1.PauseTaskRequest
+		(*PauseTaskResponse)(nil),       // 36: inside.v1.PauseTaskResponse
+		(*timestamppb.Timestamp)(nil),   // 37: google.protobuf.Timestamp
+		(*durationpb.Duration)(nil),     // 38: google.protobuf.Duration
 	}
 )
 
 var file_inside_v1_inside_proto_depIdxs = []int32{
-	4,  // 0: inside.v1.FindImageResponse.image:type_name -> inside.v1.Image
-	6,  // 1: inside.v1.OpenSessionRequest.start:type_name -> inside.v1.Start
-	7,  // 2: inside.v1.Start.exec:type_name -> inside.v1.Exec
-	8,  // 3: inside.v1.Start.attach:type_name -> inside.v1.Attach
-	9,  // 4: inside.v1.Start.debug:type_name -> inside.v1.Debug
-	11, // 5: inside.v1.Start.size:type_name -> inside.v1.Size
-	10, // 6: inside.v1.Exec.command:type_name -> inside.v1.Command
-	10, // 7: inside.v1.Debug.command:type_name -> inside.v1.Command
-	4,  // 8: inside.v1.Debug.image:type_name -> inside.v1.Image
-	13, // 9: inside.v1.OpenSessionResponse.exit:type_name -> inside.v1.Exit
-	11, // 10: inside.v1.ResizeSessionRequest.size:type_name -> inside.v1.Size
-	11, // 11: inside.v1.ResizeContainerRequest.size:type_name -> inside.v1.Size
-	35, // 12: inside.v1.StatPathResponse.modified_at:type_name -> google.protobuf.Timestamp
-	30, // 13: inside.v1.ListProcessesResponse.processes:type_name -> inside.v1.Process
-	35, // 14: inside.v1.Process.started_at:type_name -> google.protobuf.Timestamp
-	36, // 15: inside.v1.Process.cpu_time:type_name -> google.protobuf.Duration
+	6,  // 0: inside.v1.FindImageResponse.image:type_name -> inside.v1.Image
+	8,  // 1: inside.v1.OpenSessionRequest.start:type_name -> inside.v1.Start
+	9,  // 2: inside.v1.Start.exec:type_name -> inside.v1.Exec
+	10, // 3: inside.v1.Start.attach:type_name -> inside.v1.Attach
+	11, // 4: inside.v1.Start.debug:type_name -> inside.v1.Debug
+	13, // 5: inside.v1.Start.size:type_name -> inside.v1.Size
+	12, // 6: inside.v1.Exec.command:type_name -> inside.v1.Command
+	12, // 7: inside.v1.Debug.command:type_name -> inside.v1.Command
+	6,  // 8: inside.v1.Debug.image:type_name -> inside.v1.Image
+	15, // 9: inside.v1.OpenSessionResponse.exit:type_name -> inside.v1.Exit
+	13, // 10: inside.v1.ResizeSessionRequest.size:type_name -> inside.v1.Size
+	13, // 11: inside.v1.ResizeContainerRequest.size:type_name -> inside.v1.Size
+	37, // 12: inside.v1.StatPathResponse.modified_at:type_name -> google.protobuf.Timestamp
+	32, // 13: inside.v1.ListProcessesResponse.processes:type_name -> inside.v1.Process
+	37, // 14: inside.v1.Process.started_at:type_name -> google.protobuf.Timestamp
+	38, // 15: inside.v1.Process.cpu_time:type_name -> google.protobuf.Duration
 	0,  // 16: inside.v1.FinderService.FindContainer:input_type -> inside.v1.FindContainerRequest
-	2,  // 17: inside.v1.FinderService.FindImage:input_type -> inside.v1.FindImageRequest
-	5,  // 18: inside.v1.InsideService.OpenSession:input_type -> inside.v1.OpenSessionRequest
-	14, // 19: inside.v1.InsideService.ResizeSession:input_type -> inside.v1.ResizeSessionRequest
-	16, // 20: inside.v1.InsideService.SignalSession:input_type -> inside.v1.SignalSessionRequest
-	18, // 21: inside.v1.InsideService.ResizeContainer:input_type -> inside.v1.ResizeContainerRequest
-	20, // 22: inside.v1.InsideService.StatPath:input_type -> inside.v1.StatPathRequest
-	22, // 23: inside.v1.InsideService.ReadArchive:input_type -> inside.v1.ReadArchiveRequest
-	24, // 24: inside.v1.InsideService.WriteArchive:input_type -> inside.v1.WriteArchiveRequest
-	26, // 25: inside.v1.InsideService.ForwardPort:input_type -> inside.v1.ForwardPortRequest
-	28, // 26: inside.v1.InsideService.ListProcesses:input_type -> inside.v1.ListProcessesRequest
-	31, // 27: inside.v1.InsideService.KillContainer:input_type -> inside.v1.KillContainerRequest
-	33, // 28: inside.v1.InsideService.PauseTask:input_type -> inside.v1.PauseTaskRequest
-	1,  // 29: inside.v1.FinderService.FindContainer:output_type -> inside.v1.FindContainerResponse
-	3,  // 30: inside.v1.FinderService.FindImage:output_type -> inside.v1.FindImageResponse
-	12, // 31: inside.v1.InsideService.OpenSession:output_type -> inside.v1.OpenSessionResponse
-	15, // 32: inside.v1.InsideService.ResizeSession:output_type -> inside.v1.ResizeSessionResponse
-	17, // 33: inside.v1.InsideService.SignalSession:output_type -> inside.v1.SignalSessionResponse
-	19, // 34: inside.v1.InsideService.ResizeContainer:output_type -> inside.v1.ResizeContainerResponse
-	21, // 35: inside.v1.InsideService.StatPath:output_type -> inside.v1.StatPathResponse
-	23, // 36: inside.v1.InsideService.ReadArchive:output_type -> inside.v1.ReadArchiveResponse
-	25, // 37: inside.v1.InsideService.WriteArchive:output_type -> inside.v1.WriteArchiveResponse
-	27, // 38: inside.v1.InsideService.ForwardPort:output_type -> inside.v1.ForwardPortResponse
-	29, // 39: inside.v1.InsideService.ListProcesses:output_type -> inside.v1.ListProcessesResponse
-	32, // 40: inside.v1.InsideService.KillContainer:output_type -> inside.v1.KillContainerResponse
-	34, // 41: inside.v1.InsideService.PauseTask:output_type -> inside.v1.PauseTaskResponse
-	29, // [29:42] is the sub-list for method output_type
-	16, // [16:29] is the sub-list for method input_type
+	2,  // 17: inside.v1.FinderService.ResolveTargets:input_type -> inside.v1.ResolveTargetsRequest
+	4,  // 18: inside.v1.FinderService.FindImage:input_type -> inside.v1.FindImageRequest
+	7,  // 19: inside.v1.InsideService.OpenSession:input_type -> inside.v1.OpenSessionRequest
+	16, // 20: inside.v1.InsideService.ResizeSession:input_type -> inside.v1.ResizeSessionRequest
+	18, // 21: inside.v1.InsideService.SignalSession:input_type -> inside.v1.SignalSessionRequest
+	20, // 22: inside.v1.InsideService.ResizeContainer:input_type -> inside.v1.ResizeContainerRequest
+	22, // 23: inside.v1.InsideService.StatPath:input_type -> inside.v1.StatPathRequest
+	24, // 24: inside.v1.InsideService.ReadArchive:input_type -> inside.v1.ReadArchiveRequest
+	26, // 25: inside.v1.InsideService.WriteArchive:input_type -> inside.v1.WriteArchiveRequest
+	28, // 26: inside.v1.InsideService.ForwardPort:input_type -> inside.v1.ForwardPortRequest
+	30, // 27: inside.v1.InsideService.ListProcesses:input_type -> inside.v1.ListProcessesRequest
+	33, // 28: inside.v1.InsideService.KillContainer:input_type -> inside.v1.KillContainerRequest
+	35, // 29: inside.v1.InsideService.PauseTask:input_type -> inside.v1.PauseTaskRequest
+	1,  // 30: inside.v1.FinderService.FindContainer:output_type -> inside.v1.FindContainerResponse
+	3,  // 31: inside.v1.FinderService.ResolveTargets:output_type -> inside.v1.ResolveTargetsResponse
+	5,  // 32: inside.v1.FinderService.FindImage:output_type -> inside.v1.FindImageResponse
+	14, // 33: inside.v1.InsideService.OpenSession:output_type -> inside.v1.OpenSessionResponse
+	17, // 34: inside.v1.InsideService.ResizeSession:output_type -> inside.v1.ResizeSessionResponse
+	19, // 35: inside.v1.InsideService.SignalSession:output_type -> inside.v1.SignalSessionResponse
+	21, // 36: inside.v1.InsideService.ResizeContainer:output_type -> inside.v1.ResizeContainerResponse
+	23, // 37: inside.v1.InsideService.StatPath:output_type -> inside.v1.StatPathResponse
+	25, // 38: inside.v1.InsideService.ReadArchive:output_type -> inside.v1.ReadArchiveResponse
+	27, // 39: inside.v1.InsideService.WriteArchive:output_type -> inside.v1.WriteArchiveResponse
+	29, // 40: inside.v1.InsideService.ForwardPort:output_type -> inside.v1.ForwardPortResponse
+	31, // 41: inside.v1.InsideService.ListProcesses:output_type -> inside.v1.ListProcessesResponse
+	34, // 42: inside.v1.InsideService.KillContainer:output_type -> inside.v1.KillContainerResponse
+	36, // 43: inside.v1.InsideService.PauseTask:output_type -> inside.v1.PauseTaskResponse
+	30, // [30:44] is the sub-list for method output_type
+	16, // [16:30] is the sub-list for method input_type
 	16, // [16:16] is the sub-list for extension type_name
 	16, // [16:16] is the sub-list for extension extendee
 	0,  // [0:16] is the sub-list for field type_name
@@ -2515,17 +2646,17 @@ func file_inside_v1_inside_proto_init() {
 	if File_inside_v1_inside_proto != nil {
 		return
 	}
-	file_inside_v1_inside_proto_msgTypes[5].OneofWrappers = []any{
+	file_inside_v1_inside_proto_msgTypes[7].OneofWrappers = []any{
 		(*OpenSessionRequest_Start)(nil),
 		(*OpenSessionRequest_Stdin)(nil),
 		(*OpenSessionRequest_Detach)(nil),
 	}
-	file_inside_v1_inside_proto_msgTypes[6].OneofWrappers = []any{
+	file_inside_v1_inside_proto_msgTypes[8].OneofWrappers = []any{
 		(*Start_Exec)(nil),
 		(*Start_Attach)(nil),
 		(*Start_Debug)(nil),
 	}
-	file_inside_v1_inside_proto_msgTypes[12].OneofWrappers = []any{
+	file_inside_v1_inside_proto_msgTypes[14].OneofWrappers = []any{
 		(*OpenSessionResponse_SessionId)(nil),
 		(*OpenSessionResponse_Stdout)(nil),
 		(*OpenSessionResponse_Stderr)(nil),
@@ -2538,7 +2669,7 @@ func file_inside_v1_inside_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_inside_v1_inside_proto_rawDesc), len(file_inside_v1_inside_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   35,
+			NumMessages:   37,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

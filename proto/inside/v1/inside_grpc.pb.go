@@ -23,8 +23,9 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
-	FinderService_FindContainer_FullMethodName = "/inside.v1.FinderService/FindContainer"
-	FinderService_FindImage_FullMethodName     = "/inside.v1.FinderService/FindImage"
+	FinderService_FindContainer_FullMethodName  = "/inside.v1.FinderService/FindContainer"
+	FinderService_ResolveTargets_FullMethodName = "/inside.v1.FinderService/ResolveTargets"
+	FinderService_FindImage_FullMethodName      = "/inside.v1.FinderService/FindImage"
 )
 
 // FinderServiceClient is the client API for FinderService service.
@@ -36,6 +37,10 @@ const (
 type FinderServiceClient interface {
 	// FindContainer finds a container of a task that is not in a terminal state.
 	FindContainer(ctx context.Context, in *FindContainerRequest, opts ...grpc.CallOption) (*FindContainerResponse, error)
+	// ResolveTargets decides whether the names in a command refer to standalone containers, or to tasks and services. A
+	// task or service takes precedence over a container with the same name. A worker looks up these in the cluster, if
+	// it has read access.
+	ResolveTargets(ctx context.Context, in *ResolveTargetsRequest, opts ...grpc.CallOption) (*ResolveTargetsResponse, error)
 	// FindImage resolves an image to its digest and returns the sources from which a node can fetch it.
 	FindImage(ctx context.Context, in *FindImageRequest, opts ...grpc.CallOption) (*FindImageResponse, error)
 }
@@ -52,6 +57,16 @@ func (c *finderServiceClient) FindContainer(ctx context.Context, in *FindContain
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(FindContainerResponse)
 	err := c.cc.Invoke(ctx, FinderService_FindContainer_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *finderServiceClient) ResolveTargets(ctx context.Context, in *ResolveTargetsRequest, opts ...grpc.CallOption) (*ResolveTargetsResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ResolveTargetsResponse)
+	err := c.cc.Invoke(ctx, FinderService_ResolveTargets_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -77,6 +92,10 @@ func (c *finderServiceClient) FindImage(ctx context.Context, in *FindImageReques
 type FinderServiceServer interface {
 	// FindContainer finds a container of a task that is not in a terminal state.
 	FindContainer(context.Context, *FindContainerRequest) (*FindContainerResponse, error)
+	// ResolveTargets decides whether the names in a command refer to standalone containers, or to tasks and services. A
+	// task or service takes precedence over a container with the same name. A worker looks up these in the cluster, if
+	// it has read access.
+	ResolveTargets(context.Context, *ResolveTargetsRequest) (*ResolveTargetsResponse, error)
 	// FindImage resolves an image to its digest and returns the sources from which a node can fetch it.
 	FindImage(context.Context, *FindImageRequest) (*FindImageResponse, error)
 	mustEmbedUnimplementedFinderServiceServer()
@@ -91,6 +110,10 @@ type UnimplementedFinderServiceServer struct{}
 
 func (UnimplementedFinderServiceServer) FindContainer(context.Context, *FindContainerRequest) (*FindContainerResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method FindContainer not implemented")
+}
+
+func (UnimplementedFinderServiceServer) ResolveTargets(context.Context, *ResolveTargetsRequest) (*ResolveTargetsResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ResolveTargets not implemented")
 }
 
 func (UnimplementedFinderServiceServer) FindImage(context.Context, *FindImageRequest) (*FindImageResponse, error) {
@@ -135,6 +158,24 @@ func _FinderService_FindContainer_Handler(srv interface{}, ctx context.Context, 
 	return interceptor(ctx, in, info, handler)
 }
 
+func _FinderService_ResolveTargets_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ResolveTargetsRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(FinderServiceServer).ResolveTargets(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: FinderService_ResolveTargets_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(FinderServiceServer).ResolveTargets(ctx, req.(*ResolveTargetsRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _FinderService_FindImage_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(FindImageRequest)
 	if err := dec(in); err != nil {
@@ -163,6 +204,10 @@ var FinderService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "FindContainer",
 			Handler:    _FinderService_FindContainer_Handler,
+		},
+		{
+			MethodName: "ResolveTargets",
+			Handler:    _FinderService_ResolveTargets_Handler,
 		},
 		{
 			MethodName: "FindImage",

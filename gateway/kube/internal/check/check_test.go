@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"github.com/muster/muster/gateway/kube/internal/check"
+	"github.com/muster/muster/gateway/kube/internal/kinds"
+	"github.com/muster/muster/gateway/kube/internal/kubetest"
 )
 
 const (
@@ -96,4 +98,39 @@ spec: {type: LoadBalancer, selector: {a: b}, ports: [{port: 80}]}`)
 			}
 		}
 	})
+}
+
+func TestMessagesCountLinesFromTheStartOfTheFile(t *testing.T) {
+	for document, want := range map[string]string{
+		"a: b\nc: d: e\n":                                 "yaml: line 6: mapping values are not allowed",
+		config + "data:\n  a: b\n  a: c\n  a: d\n":        "line 10: key \"a\" already set in map\n  line 11: key",
+		config + "data: {'line 1: ': b, 'line 1: ': c}\n": `line 8: key "line 1: " already set`,
+	} {
+		f := check.New().Apply([]byte(config+"---\n"+document), "default")[1]
+		if got := fmt.Sprint(f.Errors, f.Warnings); !strings.Contains(got, want) {
+			t.Errorf("got %s, want %s", got, want)
+		}
+	}
+}
+
+func TestObjectsSeeTheAcceptedObjectsBeforeThem(t *testing.T) {
+	const static = "spec: {storageClassName: manual}"
+	volume, claim := kubetest.Manifest(t, kinds.PersistentVolumes, static), kubetest.Manifest(t, kinds.PersistentVolumeClaims, static)
+	autoscaler := func(fields string) string { return kubetest.Manifest(t, kinds.HorizontalPodAutoscalers, fields) }
+	for name, tt := range map[string]struct {
+		manifests        string
+		errors, warnings int // of the last object
+	}{
+		"free volume":     {volume + claim, 0, 0},
+		"bound volume":    {volume + claim + strings.Replace(claim, "web", "late", 1), 0, 1},
+		"conflict":        {autoscaler("metadata: {name: a, namespace: shop}") + autoscaler(""), 1, 0},
+		"other namespace": {autoscaler("metadata: {name: a, namespace: b}") + autoscaler(""), 0, 0},
+		"rejected object": {autoscaler("metadata: {name: a}, unknown: 1") + autoscaler(""), 0, 0},
+		"no kind":         {`{"apiVersion": "v1"}`, 1, 0},
+	} {
+		findings := check.New().Apply([]byte(tt.manifests), "shop")
+		if last := findings[len(findings)-1]; len(last.Errors) != tt.errors || len(last.Warnings) != tt.warnings {
+			t.Errorf("%s: got %v, want %d errors and %d warnings", name, last, tt.errors, tt.warnings)
+		}
+	}
 }

@@ -6,6 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"regexp"
+	"strconv"
 	"strings"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -92,7 +94,24 @@ func parseYAML(data []byte, line int) document {
 	} else if d.json, d.duplicate = yaml.YAMLToJSONStrict(data); d.duplicate != nil {
 		d.json, d.err = yaml.YAMLToJSON(data)
 	}
+	d.err = withFileLines(d.err, line)
+	d.duplicate = withFileLines(d.duplicate, line)
 	return d
+}
+
+var lineInMessage = regexp.MustCompile(`(?m)^(yaml:|\s*) line \d+`)
+
+// withFileLines converts the line numbers in an error of the YAML parser, which counts from the start of a document.
+// first is the document's first line in its file. err may be nil.
+func withFileLines(err error, first int) error {
+	if err == nil {
+		return nil
+	}
+	return errors.New(lineInMessage.ReplaceAllStringFunc(err.Error(), func(match string) string {
+		prefix, digits, _ := strings.Cut(match, "line ")
+		line, _ := strconv.Atoi(digits)
+		return fmt.Sprintf("%sline %d", prefix, first+line-1)
+	}))
 }
 
 // items returns the items of a List, or the document itself.

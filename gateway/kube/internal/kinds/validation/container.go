@@ -132,7 +132,7 @@ func resourceRef(r *report, path *field.Path, ref *corev1.ResourceFieldSelector)
 		divisors = []string{"1m", "1"}
 	}
 	if divisor := ref.Divisor; !divisor.IsZero() {
-		oneOf(r, path.Child("divisor"), divisor.String(), divisors...)
+		invalidIf(r, !slices.Contains(divisors, divisor.String()), path.Child("divisor"), divisor.String(), "must be one of "+strings.Join(divisors, ", "))
 	}
 }
 

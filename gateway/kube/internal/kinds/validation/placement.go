@@ -67,8 +67,9 @@ func nodeTerm(r *report, path *field.Path, term corev1.NodeSelectorTerm) {
 	}
 	for i, match := range term.MatchFields {
 		at := path.Child("matchFields").Index(i)
-		oneOf(r, at.Child("key"), match.Key, "metadata.name")
-		oneOf(r, at.Child("operator"), match.Operator, corev1.NodeSelectorOpIn, corev1.NodeSelectorOpNotIn)
+		invalidIf(r, match.Key != "metadata.name", at.Child("key"), match.Key, "must be metadata.name")
+		invalidIf(r, match.Operator != corev1.NodeSelectorOpIn && match.Operator != corev1.NodeSelectorOpNotIn, at.Child("operator"), match.Operator,
+			"must be In or NotIn")
 		r.require(len(match.Values) == 1, at.Child("values"), "must be only one value when `operator` is 'In' or 'NotIn' for node field selector")
 	}
 }

@@ -139,7 +139,7 @@ func profiles(r *report, path *field.Path, seccomp *corev1.SeccompProfile, appAr
 	check := func(at *field.Path, kind string, localhost *string) {
 		oneOf(r, at.Child("type"), kind, "Localhost", "RuntimeDefault", "Unconfined")
 		r.require(kind != "Localhost" || localhost != nil, at.Child("localhostProfile"), "must be set when the type is Localhost")
-		r.forbidIf(kind != "Localhost" && localhost != nil, at.Child("localhostProfile"), "can only be set when the type is Localhost")
+		invalidIf(r, kind != "Localhost" && localhost != nil, at.Child("localhostProfile"), localhost, "can only be set when the type is Localhost")
 	}
 	if seccomp != nil {
 		check(path.Child("seccompProfile"), string(seccomp.Type), seccomp.LocalhostProfile)

@@ -65,7 +65,7 @@ func (b securityBuilder) addSecurity(out *clusterpb.ContainerSpec, c *corev1.Con
 	if p := cmp.Or(own.SeccompProfile, pod.SeccompProfile); p != nil && p.Type == corev1.SeccompProfileTypeUnconfined {
 		out.Seccomp = spec.Unconfined
 	}
-	out.Apparmor = b.appArmor(c.Name, cmp.Or(own.AppArmorProfile, pod.AppArmorProfile))
+	out.Apparmor = b.appArmor(c.Name, own.AppArmorProfile)
 	if own.Capabilities != nil {
 		out.CapDrop = b.capabilities(own.Capabilities.Drop, path.Child("capabilities", "drop"))
 		// In Kubernetes, a capability in both lists is dropped. In muster, it would be added, so remove it from CapAdd.
@@ -74,10 +74,14 @@ func (b securityBuilder) addSecurity(out *clusterpb.ContainerSpec, c *corev1.Con
 	}
 }
 
-// appArmor returns the profile of a container. Older manifests specify it in an annotation.
-func (b securityBuilder) appArmor(container string, p *corev1.AppArmorProfile) string {
+// appArmor returns the profile of a container. Older manifests specify it in an annotation, which ranks
+// between the container's own profile and the pod's.
+func (b securityBuilder) appArmor(container string, own *corev1.AppArmorProfile) string {
+	p := cmp.Or(own, b.podContext().AppArmorProfile)
 	switch annotation := b.annotations["container.apparmor.security.beta.kubernetes.io/"+container]; {
-	case annotation != "" && annotation != "runtime/default":
+	case own == nil && annotation == "runtime/default":
+		return ""
+	case own == nil && annotation != "":
 		return strings.TrimPrefix(annotation, "localhost/")
 	case p == nil:
 		return ""

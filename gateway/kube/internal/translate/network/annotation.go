@@ -17,6 +17,8 @@ const (
 	ownPrefix     = "muster.ingress.kubernetes.io/"
 	nginxPrefix   = "nginx.ingress.kubernetes.io/"
 	rewriteTarget = nginxPrefix + "rewrite-target"
+	ownProtocol   = ownPrefix + "protocol"
+	nginxProtocol = nginxPrefix + "backend-protocol"
 )
 
 // options returns a route with the settings of an Ingress's annotations. Its TLS mode is unspecified unless an
@@ -90,7 +92,7 @@ func setOption(route *clusterpb.Route, key, value string) (known bool, valid str
 	case ownPrefix + "allow", nginxPrefix + "whitelist-source-range", nginxPrefix + "allowlist-source-range":
 		route.Allow, ok = prefixes(value)
 		valid = "a comma-separated list of prefixes such as 192.0.2.0/24"
-	case ownPrefix + "protocol", nginxPrefix + "backend-protocol":
+	case ownProtocol, nginxProtocol:
 		route.Protocol, ok = protocols()[strings.ToLower(value)]
 		valid = "http, https, h2c or grpc"
 	default:

@@ -39,10 +39,13 @@ type rule struct {
 	path    *field.Path
 	// fallback marks the rule of a defaultBackend, which yields to every other rule.
 	fallback bool
+	// hasProtocol is set if an annotation selects the protocol. The route cannot show that for HTTP, its zero value.
+	hasProtocol bool
 }
 
 func rules(ingress *networkingv1.Ingress, r *verdict.Report) (list []rule) {
 	base := options(ingress, r)
+	hasProtocol := ingress.Annotations[ownProtocol] != "" || ingress.Annotations[nginxProtocol] != ""
 	add := func(host, prefix string, exact bool, backend *networkingv1.IngressServiceBackend, path *field.Path, fallback bool) {
 		route := proto.CloneOf(base)
 		route.Host, route.Path, route.Exact = cmp.Or(host, spec.AnyHost), prefix, exact
@@ -52,7 +55,7 @@ func rules(ingress *networkingv1.Ingress, r *verdict.Report) (list []rule) {
 			r.Reject(path.Child("path"), "regular expressions are not supported: use a prefix, and %sstrip-path to remove it", ownPrefix)
 		}
 		route.Path = spec.RoutePath(route)
-		list = append(list, rule{ingress.Name, route, backend, path, fallback})
+		list = append(list, rule{ingress.Name, route, backend, path, fallback, hasProtocol})
 	}
 	hosts := ingress.Spec.Rules
 	if len(hosts) == 0 {
@@ -163,8 +166,8 @@ func (out *Routing) add(r rule, svc *corev1.Service, source certificateSource) {
 		out.Unserved[r.backend.Name] = append(out.Unserved[r.backend.Name], r.ingress)
 	}
 	route.Port, route.Tls = uint32(p.Port), cmp.Or(source.mode, clusterpb.Route_TLS_OFF)
-	if p.AppProtocol != nil {
-		route.Protocol = cmp.Or(route.GetProtocol(), protocols()[strings.ToLower(*p.AppProtocol)])
+	if p.AppProtocol != nil && !r.hasProtocol {
+		route.Protocol = protocols()[strings.ToLower(*p.AppProtocol)]
 	}
 	if source.secret != nil {
 		route.Secret = source.secret.GetSpec().GetName()

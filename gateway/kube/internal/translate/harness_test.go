@@ -7,7 +7,6 @@ import (
 	"testing"
 	"time"
 
-	"google.golang.org/protobuf/encoding/prototext"
 	"google.golang.org/protobuf/proto"
 	batchv1 "k8s.io/api/batch/v1"
 	"k8s.io/apimachinery/pkg/api/equality"
@@ -16,6 +15,7 @@ import (
 
 	"github.com/muster/muster/gateway/kube/internal/check"
 	"github.com/muster/muster/gateway/kube/internal/kinds"
+	"github.com/muster/muster/gateway/kube/internal/kubetest"
 	"github.com/muster/muster/gateway/kube/internal/translate"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/configtree"
@@ -161,25 +161,6 @@ func content(t *testing.T, r *kubepb.WriteDocumentsRequest, ref *clusterpb.FileR
 	return "(not written)"
 }
 
-func equal[T comparable](t *testing.T, desc string, got, want T) {
-	t.Helper()
-	if got != want {
-		t.Errorf("%s:\n got %v\nwant %v", desc, got, want)
-	}
-}
-
-// equalProto compares a message with its text format.
-func equalProto(t *testing.T, got proto.Message, want string) {
-	t.Helper()
-	expected := got.ProtoReflect().New().Interface()
-	if err := prototext.Unmarshal([]byte(want), expected); err != nil {
-		t.Fatal(err)
-	}
-	if !proto.Equal(got, expected) {
-		t.Errorf("\n got %v\nwant %v", got, expected)
-	}
-}
-
 // workload returns a manifest with the label app=web. spec and pod are additional fields in YAML's flow style.
 func workload(kind, spec, pod string) string {
 	return fmt.Sprintf(`
@@ -197,3 +178,11 @@ func object(apiVersion, kind, name, body string) string {
 func nginx(fields string) string {
 	return "containers: [{name: app, image: 'nginx:1', " + fields + "}]"
 }
+
+// apply writes the smallest object of a resource, with additional fields in its spec.
+func (c *cluster) apply(resource, fields string) *kubepb.WriteDocumentsRequest {
+	c.t.Helper()
+	return c.put(kubetest.Manifest(c.t, resource, kubetest.Nest("spec", fields)))
+}
+
+func podFields(fields string) string { return kubetest.Nest("template.spec", fields) }

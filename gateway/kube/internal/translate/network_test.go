@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/muster/muster/gateway/kube/internal/kinds"
+	"github.com/muster/muster/gateway/kube/internal/kubetest"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	kubepb "github.com/muster/muster/proto/kube/v1"
 	"github.com/muster/muster/proto/spec"
@@ -27,8 +28,8 @@ func TestServiceTypes(t *testing.T) {
 	} {
 		c := newCluster(t)
 		r := c.put(object("v1", "Service", "web", "spec: {selector: {app: web}, "+manifest+"}"))
-		equalProto(t, r.GetBalancers()[0], `stack: "shop" name: "web" network: "kubernetes" `+want)
-		equal(t, "warnings", fmt.Sprint(c.last.Warnings), "[]")
+		kubetest.EqualProto(t, "balancers", r.GetBalancers()[0], `stack: "shop" name: "web" network: "kubernetes" `+want)
+		kubetest.Equal(t, "warnings", fmt.Sprint(c.last.Warnings), "[]")
 	}
 }
 
@@ -40,11 +41,11 @@ func TestNetworkPolicy(t *testing.T) {
   {ports: [{port: http}, {port: none}, {port: 81}], from: [{podSelector: {}}, {namespaceSelector: {matchLabels: {team: a}}}]},
   {ports: [{protocol: UDP}], from: [{ipBlock: {cidr: 10.0.0.0/8, except: [10.64.0.0/10]}}]}, {ports: [{port: none}]}]}`)))
 	const udp = "protocol: PROTOCOL_UDP port: 1 end_port: 65535"
-	equalProto(t, &clusterpb.ServiceSpec{Isolated: s.GetIsolated(), AllowFrom: s.GetAllowFrom()}, `isolated: true
+	kubetest.EqualProto(t, "service", &clusterpb.ServiceSpec{Isolated: s.GetIsolated(), AllowFrom: s.GetAllowFrom()}, `isolated: true
 		allow_from {protocol: PROTOCOL_TCP port: 81 tasks {stack: "shop" labels {}}}
 		allow_from {protocol: PROTOCOL_TCP port: 81 tasks {labels {requirements {key: "namespace:team" operator: OPERATOR_IN values: "a"}}}}
 		allow_from {from: "10.0.0.0/10" `+udp+`} allow_from {from: "10.128.0.0/9" `+udp+`}`)
-	equal(t, "isolated without the policy", service(t, c.delete(kinds.NetworkPolicies, "web")).GetIsolated(), false)
+	kubetest.Equal(t, "isolated without the policy", service(t, c.delete(kinds.NetworkPolicies, "web")).GetIsolated(), false)
 }
 
 func tlsSecret(t *testing.T) string {
@@ -77,7 +78,7 @@ func ingress(metadata, fields string) string {
 
 func TestIngressInAnyOrder(t *testing.T) {
 	c := newCluster(t)
-	equal(t, "without the Service", routes(c.put(ingress("a", `defaultBackend: WEB, tls: [{hosts: [a.example.com], secretName: cert}, {hosts: [b.example.com]}], rules: [
+	kubetest.Equal(t, "without the Service", routes(c.put(ingress("a", `defaultBackend: WEB, tls: [{hosts: [a.example.com], secretName: cert}, {hosts: [b.example.com]}], rules: [
   {host: a.example.com, http: {paths: [{path: /api/, pathType: Prefix, backend: WEB}, {path: /x/, pathType: Exact, backend: WEB}]}},
   {host: b.example.com, http: {paths: [{pathType: ImplementationSpecific, backend: WEB}]}}, {}]`))), "")
 	want := `host=a.example.com,path=/api,port=80,tls=SOURCE
@@ -86,17 +87,17 @@ host=b.example.com,path=/,port=80
 host=a.example.com,path=/,port=80,tls=SOURCE
 host=*,path=/,port=80,tls=off`
 	r := c.put(object("v1", "Service", "web", "spec: {selector: {app: web}, ports: [{name: http, port: 80}]}"))
-	equal(t, "without the Secret", routes(r), strings.ReplaceAll(want, "SOURCE", "internal"))
+	kubetest.Equal(t, "without the Secret", routes(r), strings.ReplaceAll(want, "SOURCE", "internal"))
 	r = c.put(tlsSecret(t))
-	equal(t, "with the Secret", routes(r), strings.ReplaceAll(want, "SOURCE", "shop_cert"))
-	equal(t, "secret", r.GetObjects().GetFiles()[0].GetSpec().GetName(), r.GetBalancers()[0].GetRoutes()[0].GetSecret())
+	kubetest.Equal(t, "with the Secret", routes(r), strings.ReplaceAll(want, "SOURCE", "shop_cert"))
+	kubetest.Equal(t, "secret", r.GetObjects().GetFiles()[0].GetSpec().GetName(), r.GetBalancers()[0].GetRoutes()[0].GetSecret())
 	r = c.put(tlsSecret(t))
-	equal(t, "a renewal writes files and balancers", fmt.Sprint(len(r.GetObjects().GetFiles()), len(r.GetBalancers())), "1 0")
+	kubetest.Equal(t, "a renewal writes files and balancers", fmt.Sprint(len(r.GetObjects().GetFiles()), len(r.GetBalancers())), "1 0")
 
 	errs := c.try(ingress("b", "rules: [{host: a.example.com, http: {paths: [{path: /api, pathType: Prefix, backend: WEB}]}}]"))
-	equal(t, "conflict", fmt.Sprint(errs), "[spec.rules[0].http.paths[0]: Forbidden: the Ingress a already serves a.example.com/api]")
+	kubetest.Equal(t, "conflict", fmt.Sprint(errs), "[spec.rules[0].http.paths[0]: Forbidden: the Ingress a already serves a.example.com/api]")
 	r = c.delete(kinds.Ingresses, "a")
-	equal(t, "deleted", fmt.Sprint(len(r.GetBalancers()), " ", routes(r), removed(r)), "1 secret shop_cert.tls")
+	kubetest.Equal(t, "deleted", fmt.Sprint(len(r.GetBalancers()), " ", routes(r), removed(r)), "1 secret shop_cert.tls")
 }
 
 func TestIngressRewrite(t *testing.T) {
@@ -114,7 +115,7 @@ func TestIngressRewrite(t *testing.T) {
 		if len(errs) > 0 {
 			got = errs[0].Field
 		}
-		equal(t, rewrite[0], got, want)
+		kubetest.Equal(t, rewrite[0], got, want)
 	}
 }
 
@@ -133,6 +134,6 @@ func TestIngressAnnotations(t *testing.T) {
 		if len(c.try(ingress("a, annotations: {"+annotations+"}", "defaultBackend: WEB"))) == 0 {
 			got = strings.TrimPrefix(routes(c.last.Request), "host=*,path=/,port=80,") + strings.Repeat(", 1 warning", len(c.last.Warnings))
 		}
-		equal(t, annotations, got, want)
+		kubetest.Equal(t, annotations, got, want)
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/muster/muster/gateway/kube/internal/kinds"
+	"github.com/muster/muster/gateway/kube/internal/kubetest"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/credential"
 	"github.com/muster/muster/proto/pod"
@@ -23,26 +24,26 @@ func TestEnvironment(t *testing.T) {
   {name: POD, valueFrom: {fieldRef: {fieldPath: metadata.name}}}, {name: NS, valueFrom: {fieldRef: {fieldPath: metadata.namespace}}},
   {name: CORES, valueFrom: {resourceFieldRef: {resource: limits.cpu}}}, {name: MIB, valueFrom: {resourceFieldRef: {resource: requests.memory, divisor: 1Mi}}}]`)))
 	blocked := service(t, r)
-	equal(t, "blocked", blocked.GetBlocked(), `secret "db" not found`)
+	kubetest.Equal(t, "blocked", blocked.GetBlocked(), `secret "db" not found`)
 
 	r = c.put(object("v1", "Secret", "db", "stringData: {password: hunter2}"))
 	s := service(t, r)
-	equal(t, "blocked", s.GetBlocked(), "")
-	equal(t, "same task", spec.SameTask(blocked.GetTask(), s.GetTask(), nil, nil), true)
-	equal(t, "secret in the spec", strings.Contains(s.String(), "hunter2"), false)
+	kubetest.Equal(t, "blocked", s.GetBlocked(), "")
+	kubetest.Equal(t, "same task", spec.SameTask(blocked.GetTask(), s.GetTask(), nil, nil), true)
+	kubetest.Equal(t, "secret in the spec", strings.Contains(s.String(), "hunter2"), false)
 	ref := pod.Main(s.GetTask()).GetFiles()[0]
-	equal(t, "kind", ref.GetKind(), clusterpb.FileKind_FILE_KIND_SECRET)
-	equal(t, "file", content(t, r, ref), "C_A={{1 C_B=2 PASSWORD=hunter2 NS=shop CORES=2 MIB=64")
-	equal(t, "no_roll", fmt.Sprint(r.GetNoRoll()), "["+ref.GetName()+"]")
+	kubetest.Equal(t, "kind", ref.GetKind(), clusterpb.FileKind_FILE_KIND_SECRET)
+	kubetest.Equal(t, "file", content(t, r, ref), "C_A={{1 C_B=2 PASSWORD=hunter2 NS=shop CORES=2 MIB=64")
+	kubetest.Equal(t, "no_roll", fmt.Sprint(r.GetNoRoll()), "["+ref.GetName()+"]")
 	task, err := spec.Expand(&clusterpb.Task{Id: "0123456789", Slot: 2, Spec: s.GetTask()}, template.Node{})
 	if err != nil {
 		t.Fatal(err)
 	}
-	equal(t, "env", fmt.Sprint(pod.Main(task.GetSpec()).GetEnv()), "[TEXT=a{{{.Task.ID}} $(C_B) POD=web-1]")
+	kubetest.Equal(t, "env", fmt.Sprint(pod.Main(task.GetSpec()).GetEnv()), "[TEXT=a{{{.Task.ID}} $(C_B) POD=web-1]")
 
 	r = c.delete(kinds.Secrets, "db")
-	equal(t, "after the deletion", service(t, r).GetBlocked()+" "+content(t, r, ref)+removed(r), `secret "db" not found (not written)`)
-	equal(t, "unused file", removed(c.put(workload("StatefulSet", "", nginx("")))), "secret shop_web_sts.env")
+	kubetest.Equal(t, "after the deletion", service(t, r).GetBlocked()+" "+content(t, r, ref)+removed(r), `secret "db" not found (not written)`)
+	kubetest.Equal(t, "unused file", removed(c.put(workload("StatefulSet", "", nginx("")))), "secret shop_web_sts.env")
 }
 
 func TestProjectedVolumes(t *testing.T) {
@@ -60,23 +61,23 @@ func TestProjectedVolumes(t *testing.T) {
 	for _, ref := range main.GetFiles() {
 		got = append(got, fmt.Sprint(ref.GetKind(), " ", ref.GetTarget(), " ", content(t, r, ref)))
 	}
-	equal(t, "files", strings.Join(got, "\n"), `FILE_KIND_CONFIG /etc/app a.conf:644={{a}} bin:644=AB empty:644= one:444= tmp/.mountpoint:444=
+	kubetest.Equal(t, "files", strings.Join(got, "\n"), `FILE_KIND_CONFIG /etc/app a.conf:644={{a}} bin:644=AB empty:644= one:444= tmp/.mountpoint:444=
 FILE_KIND_CONFIG /etc/app/one .:644=
 FILE_KIND_SECRET /all a:400={{"{"}}{{"{"}}a}} d/key:755=k uid:400={{.Task.ID}}`)
-	equal(t, "only the subPath does not roll", fmt.Sprint(r.GetNoRoll()), "["+main.GetFiles()[1].GetName()+"]")
-	equalProto(t, main.GetMounts()[0], `target: "/etc/app/tmp" pod {name: "tmp" subpath: "x/{{.Node.Hostname}}" memory: true size_bytes: 1048576}`)
+	kubetest.Equal(t, "only the subPath does not roll", fmt.Sprint(r.GetNoRoll()), "["+main.GetFiles()[1].GetName()+"]")
+	kubetest.EqualProto(t, "mounts", main.GetMounts()[0], `target: "/etc/app/tmp" pod {name: "tmp" subpath: "x/{{.Node.Hostname}}" memory: true size_bytes: 1048576}`)
 }
 
 func TestClaimBlocksUntilItExists(t *testing.T) {
 	c := newCluster(t)
 	before := service(t, c.put(workload("Deployment", "", "volumes: [{name: v, persistentVolumeClaim: {claimName: data}}], "+nginx("volumeMounts: [{name: v, mountPath: /v}]"))))
-	equal(t, "blocked", before.GetBlocked(), `persistentvolumeclaim "data" not found`)
+	kubetest.Equal(t, "blocked", before.GetBlocked(), `persistentvolumeclaim "data" not found`)
 	r := c.put(object("v1", "PersistentVolumeClaim", "data", "spec: {accessModes: [ReadWriteOncePod], resources: {requests: {storage: 1Gi}}}"))
-	equal(t, "blocked", service(t, r).GetBlocked(), "")
-	equalProto(t, r.GetObjects().GetVolumes()[0].GetPolicy(), "scope: SCOPE_SINGLE sharing: SHARING_NONE")
+	kubetest.Equal(t, "blocked", service(t, r).GetBlocked(), "")
+	kubetest.EqualProto(t, "policy", r.GetObjects().GetVolumes()[0].GetPolicy(), "scope: SCOPE_SINGLE sharing: SHARING_NONE")
 	r = c.delete(kinds.PersistentVolumeClaims, "data")
-	equal(t, "removed", removed(r), "volume shop_data")
-	equal(t, "running pods stay", spec.SameTask(before.GetTask(), service(t, r).GetTask(), nil, nil), true)
+	kubetest.Equal(t, "removed", removed(r), "volume shop_data")
+	kubetest.Equal(t, "running pods stay", spec.SameTask(before.GetTask(), service(t, r).GetTask(), nil, nil), true)
 }
 
 func TestContainers(t *testing.T) {
@@ -93,13 +94,13 @@ func TestContainers(t *testing.T) {
 	for _, c := range task.GetContainers()[1:] {
 		got = append(got, fmt.Sprint(c.GetName()[:5], " ", c.GetRole(), " ", c.GetConcurrent(), " ", c.GetUser()))
 	}
-	equal(t, "containers", strings.Join(got, ", "), "setup ROLE_INIT false 4:2, proxy ROLE_SIDECAR false 1:2, main- ROLE_SIDECAR true 1:2")
-	equalProto(t, pod.Main(task), `image: "a" pull: PULL_ALWAYS expand: true env: "U=me" user: "1:2" non_root: true no_new_privileges: true
+	kubetest.Equal(t, "containers", strings.Join(got, ", "), "setup ROLE_INIT false 4:2, proxy ROLE_SIDECAR false 1:2, main- ROLE_SIDECAR true 1:2")
+	kubetest.EqualProto(t, "container", pod.Main(task), `image: "a" pull: PULL_ALWAYS expand: true env: "U=me" user: "1:2" non_root: true no_new_privileges: true
 		cap_add: "CAP_NET_ADMIN" cap_drop: ["ALL", "CAP_KILL"] stop_grace_period {seconds: 5} pre_stop {sleep {seconds: 3}}
 		health {test: ["CMD", "ping", "me", "$(X)", "$"] assume_healthy: true initial_delay {} interval {seconds: 10} timeout {seconds: 1} retries: 3}
 		readiness {http: "81/ok?a%20b" https: true headers: "Host: h" successes: 2 initial_delay {seconds: 4} interval {seconds: 10} timeout {seconds: 1} retries: 3}`)
-	equalProto(t, task.GetReservations(), `nano_cpus: 500000000 memory_bytes: 4194304 generic {kind: "example.com/gpu" amount: 1}`)
-	equal(t, "fs_group", task.GetFsGroup(), 3)
+	kubetest.EqualProto(t, "reservations", task.GetReservations(), `nano_cpus: 500000000 memory_bytes: 4194304 generic {kind: "example.com/gpu" amount: 1}`)
+	kubetest.Equal(t, "fs_group", task.GetFsGroup(), 3)
 }
 
 func TestPlacement(t *testing.T) {
@@ -110,7 +111,7 @@ func TestPlacement(t *testing.T) {
       {matchExpressions: [{key: node-role.kubernetes.io/control-plane, operator: DoesNotExist}]}, {matchExpressions: [{key: disk, operator: Exists}]}]}},
     podAntiAffinity: {requiredDuringSchedulingIgnoredDuringExecution: [{topologyKey: kubernetes.io/hostname, labelSelector: {}, matchLabelKeys: [app]}]}}`)))
 	const linux = `requirements {key: "node.platform.os" operator: OPERATOR_IN values: "linux"}`
-	equalProto(t, s.GetTask().GetPlacement(), `tolerations: ["*", "gpu=yes:no-schedule"] spread: "node.labels.zone"
+	kubetest.EqualProto(t, "placement", s.GetTask().GetPlacement(), `tolerations: ["*", "gpu=yes:no-schedule"] spread: "node.labels.zone"
 		node_selectors {requirements {key: "node.role" operator: OPERATOR_NOT_IN values: "manager"} `+linux+`}
 		node_selectors {requirements {key: "node.labels.disk" operator: OPERATOR_EXISTS} `+linux+`}
 		task_affinities {anti: true topology: "node.hostname" tasks {stack: "shop" labels {requirements {key: "app" operator: OPERATOR_IN values: "web"}}}}`)
@@ -129,6 +130,6 @@ func TestPullSecretOfTheServiceAccount(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		equal(t, image, login.Username+" "+login.Password, want)
+		kubetest.Equal(t, image, login.Username+" "+login.Password, want)
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/muster/muster/gateway/kube/internal/kinds"
+	"github.com/muster/muster/gateway/kube/internal/kubetest"
 )
 
 func TestRestrictionsFailClosed(t *testing.T) {
@@ -82,7 +83,7 @@ func TestRestrictionsFailClosed(t *testing.T) {
 		if got := try("*"); !strings.Contains(got, want) {
 			t.Errorf("%v: got %s, want %s", tt, got, want)
 		}
-		equal(t, name+" with a waiver", try("other, "+name), "[]")
+		kubetest.Equal(t, name+" with a waiver", try("other, "+name), "[]")
 	}
 }
 
@@ -91,7 +92,7 @@ func TestAllowListsDoNotOverrideEachOther(t *testing.T) {
 		return ingress("a, annotations: {muster.ingress.kubernetes.io/allow: 10.0.0.0/8, nginx.ingress.kubernetes.io/whitelist-source-range: '"+second+"'}", "defaultBackend: WEB")
 	}
 	for second, want := range map[string]int{"": 1, "0.0.0.0/0": 1, "10.0.0.0/8": 0} {
-		equal(t, "errors with "+second, len(newCluster(t).try(both(second))), want)
+		kubetest.Equal(t, "errors with "+second, len(newCluster(t).try(both(second))), want)
 	}
 }
 
@@ -103,17 +104,17 @@ func TestRestrictedPathKeepsItsRouteWithoutABackend(t *testing.T) {
 	web := func(fields string) string { return routes(c.put(object("v1", "Service", "web", "spec: {"+fields+"}"))) }
 	const metadata = "a, annotations: {muster.ingress.kubernetes.io/allow: 10.0.0.0/8}"
 	const rules = "rules: [{host: a.example.com, http: {paths: [{path: /admin, pathType: Prefix, backend: WEB}]}}]"
-	equal(t, "without the Service", routes(c.put(ingress(metadata, rules))), route(1))
-	equal(t, "written again", routes(c.put(ingress(metadata, rules))), route(1))
-	equal(t, "without the port", web("ports: [{name: other, port: 1}]"), route(2))
-	equal(t, "with an external name", web("type: ExternalName, externalName: a.test"), route(1))
-	equal(t, "with the Service", web("ports: [{name: http, port: 80}]"), route(80))
-	equal(t, "after its deletion", routes(c.delete(kinds.Services, "web")), route(1))
-	equal(t, "without the Ingress", removed(c.delete(kinds.Ingresses, "a")), "balancer web")
+	kubetest.Equal(t, "without the Service", routes(c.put(ingress(metadata, rules))), route(1))
+	kubetest.Equal(t, "written again", routes(c.put(ingress(metadata, rules))), route(1))
+	kubetest.Equal(t, "without the port", web("ports: [{name: other, port: 1}]"), route(2))
+	kubetest.Equal(t, "with an external name", web("type: ExternalName, externalName: a.test"), route(1))
+	kubetest.Equal(t, "with the Service", web("ports: [{name: http, port: 80}]"), route(80))
+	kubetest.Equal(t, "after its deletion", routes(c.delete(kinds.Services, "web")), route(1))
+	kubetest.Equal(t, "without the Ingress", removed(c.delete(kinds.Ingresses, "a")), "balancer web")
 
 	t.Log("the certificate is declared with the route, because an earlier release stored neither")
 	c.put(tlsSecret(t))
 	c.put(ingress(metadata, rules+", tls: [{secretName: cert}]"))
 	web("ports: [{name: http, port: 80}]")
-	equal(t, "certificates", len(c.last.Request.GetObjects().GetFiles()), 1)
+	kubetest.Equal(t, "certificates", len(c.last.Request.GetObjects().GetFiles()), 1)
 }

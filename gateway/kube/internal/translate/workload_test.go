@@ -9,6 +9,7 @@ import (
 	appsv1 "k8s.io/api/apps/v1"
 
 	"github.com/muster/muster/gateway/kube/internal/kinds"
+	"github.com/muster/muster/gateway/kube/internal/kubetest"
 	"github.com/muster/muster/gateway/kube/internal/translate/names"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/spec"
@@ -17,7 +18,7 @@ import (
 func TestDeploymentBecomesOneService(t *testing.T) {
 	c := newCluster(t)
 	s := service(t, c.put(workload("Deployment", "replicas: 3", nginx("ports: [{name: http, containerPort: 80}]"))))
-	equalProto(t, s, strings.ReplaceAll(`
+	kubetest.EqualProto(t, "service", s, strings.ReplaceAll(`
 		name: "shop_web" endpoint_mode: ENDPOINT_MODE_DNSRR replicated {replicas: 3}
 		labels {key: "com.docker.stack.namespace" value: "shop"} labels {key: "muster.kube.owner" value: "deployments/web"}
 		task_labels {key: "namespace:kubernetes.io/metadata.name" value: "shop"}
@@ -30,9 +31,9 @@ func TestDeploymentBecomesOneService(t *testing.T) {
 			dns {search: ["shop.svc.cluster.local", "svc.cluster.local", "cluster.local"] options: "ndots:5"}
 			labels {key: "app" value: "web"} labels {key: "pod-template-hash" value: "HASH"}
 		}`, "HASH", strings.TrimPrefix(c.names(kinds.ReplicaSets)[0], "web-")))
-	equal(t, "warnings", len(c.last.Warnings), 0)
-	equal(t, "removed", removed(c.delete(kinds.Deployments, "web")), "service shop_web")
-	equal(t, "remaining objects", len(c.Objects("shop")), 0)
+	kubetest.Equal(t, "warnings", len(c.last.Warnings), 0)
+	kubetest.Equal(t, "removed", removed(c.delete(kinds.Deployments, "web")), "service shop_web")
+	kubetest.Equal(t, "remaining objects", len(c.Objects("shop")), 0)
 }
 
 func TestRolloutOrderAndParallelism(t *testing.T) {
@@ -52,7 +53,7 @@ func TestRolloutOrderAndParallelism(t *testing.T) {
 		{"DaemonSet", "updateStrategy: {rollingUpdate: {maxUnavailable: 0, maxSurge: 2}}", "", "ORDER_START_FIRST 2"},
 	} {
 		u := service(t, newCluster(t).put(workload(tt.kind, tt.spec, nginx(tt.container)))).GetUpdate()
-		equal(t, tt.kind+" "+tt.spec, fmt.Sprint(u.GetOrder(), u.GetParallelism()), tt.want)
+		kubetest.Equal(t, tt.kind+" "+tt.spec, fmt.Sprint(u.GetOrder(), u.GetParallelism()), tt.want)
 	}
 }
 
@@ -75,9 +76,9 @@ func TestRevisionsFollowTheTemplate(t *testing.T) {
 		{"", "d", "5", "d", 3},
 	} {
 		revision, running := deploy(step.spec, step.version)
-		equal(t, fmt.Sprint(step), fmt.Sprint(revision, running, len(c.names(kinds.ReplicaSets))), fmt.Sprint(step.revision, step.running, step.sets))
+		kubetest.Equal(t, fmt.Sprint(step), fmt.Sprint(revision, running, len(c.names(kinds.ReplicaSets))), fmt.Sprint(step.revision, step.running, step.sets))
 	}
-	equal(t, "a Deployment that is created paused", fmt.Sprint(newCluster(t).put(workload("Deployment", "paused: true", nginx(""))).GetPaused()), "[shop_web]")
+	kubetest.Equal(t, "a Deployment that is created paused", fmt.Sprint(newCluster(t).put(workload("Deployment", "paused: true", nginx(""))).GetPaused()), "[shop_web]")
 }
 
 func TestFailedUpdatesKeepTheWorkingRevision(t *testing.T) {
@@ -96,7 +97,7 @@ func TestFailedUpdatesKeepTheWorkingRevision(t *testing.T) {
 	}
 	c.Services("shop")[0].Update.State = clusterpb.UpdateStatus_STATE_COMPLETED
 	deploy(13)
-	equal(t, "revisions after a complete rollout", len(c.names(kinds.ReplicaSets)), 2)
+	kubetest.Equal(t, "revisions after a complete rollout", len(c.names(kinds.ReplicaSets)), 2)
 }
 
 func TestStatefulSetKeepsItsClaims(t *testing.T) {
@@ -108,22 +109,22 @@ func TestStatefulSetKeepsItsClaims(t *testing.T) {
 	}
 	r := c.put(manifest("replicas: 3"))
 	task := service(t, r).GetTask()
-	equal(t, "names", task.GetHostname()+"."+task.GetSubdomain(), "web-{{.Task.Ordinal}}.db")
+	kubetest.Equal(t, "names", task.GetHostname()+"."+task.GetSubdomain(), "web-{{.Task.Ordinal}}.db")
 	mounted := spec.VolumesOf(&clusterpb.Task{Slot: 3, Spec: task}, nil)
-	equal(t, "volume of the third pod", mounted[0], r.GetObjects().GetVolumes()[2].GetSpec().GetName())
-	equal(t, "no_copy", task.GetContainers()[0].GetMounts()[0].GetVolume().GetNoCopy(), true)
+	kubetest.Equal(t, "volume of the third pod", mounted[0], r.GetObjects().GetVolumes()[2].GetSpec().GetName())
+	kubetest.Equal(t, "no_copy", task.GetContainers()[0].GetMounts()[0].GetVolume().GetNoCopy(), true)
 	revision := c.stored(kinds.ControllerRevisions, task.GetLabels()["controller-revision-hash"]).(*appsv1.ControllerRevision)
-	equal(t, "patch", strings.HasPrefix(string(revision.Data.Raw), `{"spec":{"template":{"$patch":"replace","metadata":`), true)
+	kubetest.Equal(t, "patch", strings.HasPrefix(string(revision.Data.Raw), `{"spec":{"template":{"$patch":"replace","metadata":`), true)
 
-	equal(t, "scaled down", removed(c.put(manifest("replicas: 1"))), "")
-	equal(t, "deleted", removed(c.delete(kinds.StatefulSets, "web")), "service shop_web_sts")
-	equal(t, "claims", fmt.Sprint(c.names(kinds.PersistentVolumeClaims)), "[data-web-0 data-web-1 data-web-2]")
+	kubetest.Equal(t, "scaled down", removed(c.put(manifest("replicas: 1"))), "")
+	kubetest.Equal(t, "deleted", removed(c.delete(kinds.StatefulSets, "web")), "service shop_web_sts")
+	kubetest.Equal(t, "claims", fmt.Sprint(c.names(kinds.PersistentVolumeClaims)), "[data-web-0 data-web-1 data-web-2]")
 
 	const policy = ", persistentVolumeClaimRetentionPolicy: {whenScaled: Delete, whenDeleted: Delete}"
 	c.put(object("v1", "PersistentVolumeClaim", "data-web-2024", "spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Gi}}}"))
-	equal(t, "created again with fewer pods", removed(c.put(manifest("replicas: 2"+policy))), "")
-	equal(t, "whenScaled", removed(c.put(manifest("replicas: 1"+policy))), "volume shop_data-web-1")
-	equal(t, "whenDeleted", removed(c.delete(kinds.StatefulSets, "web")), "service shop_web_sts, volume shop_data-web-0, volume shop_data-web-2")
+	kubetest.Equal(t, "created again with fewer pods", removed(c.put(manifest("replicas: 2"+policy))), "")
+	kubetest.Equal(t, "whenScaled", removed(c.put(manifest("replicas: 1"+policy))), "volume shop_data-web-1")
+	kubetest.Equal(t, "whenDeleted", removed(c.delete(kinds.StatefulSets, "web")), "service shop_web_sts, volume shop_data-web-0, volume shop_data-web-2")
 }
 
 func job(fields, pod string) string {
@@ -134,20 +135,20 @@ func TestJobs(t *testing.T) {
 	c := newCluster(t)
 	r := c.put(object("batch/v1", "Job", "import", "spec: {"+job("completions: 5, parallelism: 2, completionMode: Indexed, activeDeadlineSeconds: 60, suspend: true", nginx(""))+"}"))
 	s := service(t, r)
-	equalProto(t, s.GetReplicatedJob(), "completions: 5 max_concurrent: 2")
-	equalProto(t, s.GetJob(), "run_timeout {seconds: 60}")
-	equalProto(t, s.GetTask().GetRestart(), "condition: CONDITION_ON_FAILURE max_attempts: 6 delay {seconds: 10} max_delay {seconds: 360}")
-	equal(t, "paused", fmt.Sprint(r.GetPaused()), "[shop_import_job]")
-	equal(t, "env", fmt.Sprint(s.GetTask().GetContainers()[0].GetEnv()), "[JOB_COMPLETION_INDEX={{.Task.Ordinal}}]")
-	equal(t, "pod", names.Pod(kinds.Jobs, "import", &clusterpb.Task{Id: "0123456789", Slot: 2, Spec: s.GetTask()}), "import-1-01234567")
+	kubetest.EqualProto(t, "replicatedJob", s.GetReplicatedJob(), "completions: 5 max_concurrent: 2")
+	kubetest.EqualProto(t, "job", s.GetJob(), "run_timeout {seconds: 60}")
+	kubetest.EqualProto(t, "restart", s.GetTask().GetRestart(), "condition: CONDITION_ON_FAILURE max_attempts: 6 delay {seconds: 10} max_delay {seconds: 360}")
+	kubetest.Equal(t, "paused", fmt.Sprint(r.GetPaused()), "[shop_import_job]")
+	kubetest.Equal(t, "env", fmt.Sprint(s.GetTask().GetContainers()[0].GetEnv()), "[JOB_COMPLETION_INDEX={{.Task.Ordinal}}]")
+	kubetest.Equal(t, "pod", names.Pod(kinds.Jobs, "import", &clusterpb.Task{Id: "0123456789", Slot: 2, Spec: s.GetTask()}), "import-1-01234567")
 
 	cron := func(fields string) *clusterpb.ServiceSpec {
 		return service(t, c.put(object("batch/v1", "CronJob", "nightly", "spec: {schedule: '0 2 ? * *', jobTemplate: {spec: {"+job("backoffLimit: 0", nginx(""))+"}}, "+fields+"}")))
 	}
 	s = cron("timeZone: Europe/Berlin, concurrencyPolicy: Forbid, startingDeadlineSeconds: 30")
-	equalProto(t, s.GetJob(), `schedule: "0 2 * * *" time_zone: "Europe/Berlin" overlap: OVERLAP_SKIP missed: MISSED_SKIP history: 4`)
-	equalProto(t, s.GetTask().GetRestart(), "condition: CONDITION_NONE")
-	equalProto(t, cron("suspend: true").GetJob(), `schedule: "@manual" overlap: OVERLAP_QUEUE history: 4`)
+	kubetest.EqualProto(t, "job", s.GetJob(), `schedule: "0 2 * * *" time_zone: "Europe/Berlin" overlap: OVERLAP_SKIP missed: MISSED_SKIP history: 4`)
+	kubetest.EqualProto(t, "restart", s.GetTask().GetRestart(), "condition: CONDITION_NONE")
+	kubetest.EqualProto(t, "job", cron("suspend: true").GetJob(), `schedule: "@manual" overlap: OVERLAP_QUEUE history: 4`)
 }
 
 // Each case writes an object, and then makes a change that must not restart or rerun its pods.
@@ -176,7 +177,7 @@ func TestChangesOutsideTheTemplateKeepTasks(t *testing.T) {
 			if after := service(t, r); !spec.SameTask(before.GetTask(), after.GetTask(), nil, nil) {
 				t.Errorf("the task changed from %v to %v", before.GetTask(), after.GetTask())
 			}
-			equal(t, "files that do not roll", len(r.GetNoRoll()), len(r.GetObjects().GetFiles()))
+			kubetest.Equal(t, "files that do not roll", len(r.GetNoRoll()), len(r.GetObjects().GetFiles()))
 		})
 	}
 }
@@ -187,18 +188,18 @@ func TestAutoscalerAndBudget(t *testing.T) {
   minReplicas: 2, maxReplicas: 9, behavior: {scaleDown: {stabilizationWindowSeconds: 60, policies: [{type: Pods, value: 8, periodSeconds: 60}]}},
   metrics: [{type: Resource, resource: {name: cpu, target: {type: Utilization, averageUtilization: 80}}},
     {type: Resource, resource: {name: memory, target: {type: AverageValue, averageValue: 32Mi}}}]}`)
-	equal(t, "services without a target", len(c.put(hpa).GetObjects().GetServices()), 0)
+	kubetest.Equal(t, "services without a target", len(c.put(hpa).GetObjects().GetServices()), 0)
 	pod := nginx("resources: {requests: {cpu: 100m}, limits: {cpu: 400m, memory: 64Mi}}")
-	equalProto(t, c.put(workload("Deployment", "", pod)).GetObjects().GetServices()[0].GetAutoscale(),
+	kubetest.EqualProto(t, "autoscale", c.put(workload("Deployment", "", pod)).GetObjects().GetServices()[0].GetAutoscale(),
 		"min: 2 max: 9 cpu_percent: 20 memory_percent: 50 up_window {} down_window {seconds: 60} down_step: 2")
 
 	spec.SetReplicas(c.Services("shop")[0].GetSpec(), 7) // the autoscaler's decision
 	s := service(t, c.put(object("policy/v1", "PodDisruptionBudget", "web", "spec: {minAvailable: 50%, selector: {matchLabels: {app: web}}}")))
-	equal(t, "replicas and budget", fmt.Sprint(spec.Replicas(s), s.GetPreemptionBudget()), "7 3")
+	kubetest.Equal(t, "replicas and budget", fmt.Sprint(spec.Replicas(s), s.GetPreemptionBudget()), "7 3")
 	declared := c.delete(kinds.HorizontalPodAutoscalers, "web").GetObjects().GetServices()[0]
-	equal(t, "replicas and policy", fmt.Sprint(spec.Replicas(declared.GetSpec()), declared.GetAutoscale() == nil), "7 true")
+	kubetest.Equal(t, "replicas and policy", fmt.Sprint(spec.Replicas(declared.GetSpec()), declared.GetAutoscale() == nil), "7 true")
 	c.put(hpa)
-	equal(t, "policy at zero replicas", c.put(workload("Deployment", "replicas: 0", pod)).GetObjects().GetServices()[0].GetAutoscale() == nil, true)
+	kubetest.Equal(t, "policy at zero replicas", c.put(workload("Deployment", "replicas: 0", pod)).GetObjects().GetServices()[0].GetAutoscale() == nil, true)
 }
 
 func TestDeletingANamespaceRemovesEverything(t *testing.T) {
@@ -211,8 +212,8 @@ func TestDeletingANamespaceRemovesEverything(t *testing.T) {
 	if unrelated.Put = nil; proto.Size(unrelated) != len("..shop") {
 		t.Errorf("a ConfigMap that nothing uses changes %v", unrelated)
 	}
-	equal(t, "removed", removed(c.delete(kinds.Namespaces, "shop")), "balancer web, secret shop_web.env, service shop_web, volume shop_data")
-	equal(t, "remaining objects", len(c.Objects("shop")), 0)
+	kubetest.Equal(t, "removed", removed(c.delete(kinds.Namespaces, "shop")), "balancer web, secret shop_web.env, service shop_web, volume shop_data")
+	kubetest.Equal(t, "remaining objects", len(c.Objects("shop")), 0)
 }
 
 func TestRejectedAndIgnoredFields(t *testing.T) {
@@ -249,6 +250,6 @@ func TestRejectedAndIgnoredFields(t *testing.T) {
 			path, _, _ := strings.Cut(warning, ": ")
 			got = append(got, "warning "+path)
 		}
-		equal(t, manifest, strings.Join(got, ", "), want)
+		kubetest.Equal(t, manifest, strings.Join(got, ", "), want)
 	}
 }

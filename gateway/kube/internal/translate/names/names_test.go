@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/muster/muster/gateway/kube/internal/kinds"
+	"github.com/muster/muster/gateway/kube/internal/kubetest"
 	"github.com/muster/muster/gateway/kube/internal/translate/names"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
@@ -59,5 +60,34 @@ func TestNamesAreValidAndDistinct(t *testing.T) {
 		if got := names.PodLocal(word(31, "-", "--")); len(got) > 40 || !local.MatchString(got) {
 			t.Fatalf("invalid container name %s", got)
 		}
+	}
+}
+
+func TestNamesAreShortenedOnlyBeyondTheirLimit(t *testing.T) {
+	for limit, shorten := range map[int]func(string) string{
+		63:  func(name string) string { return names.Service("a", kinds.Deployments, name[2:]) },
+		255: func(name string) string { return names.Volume("a", name[2:]) },
+		40:  names.PodLocal,
+	} {
+		longest := "a_" + strings.Repeat("b", limit-2)
+		kubetest.Equal(t, "longest name", shorten(longest), longest)
+		if got := shorten(longest + "b"); len(got) != limit || got == longest {
+			t.Errorf("got %s, want another name of %d bytes", got, limit)
+		}
+	}
+}
+
+func TestPodNames(t *testing.T) {
+	task := kubetest.Merge(t, &clusterpb.Task{}, `id: "0123456789" slot: 3 run: 7
+		spec {labels {key: "pod-template-hash" value: "hash"} labels {key: "batch.kubernetes.io/job-completion-index"}}`)
+	for resource, want := range map[string]string{
+		kinds.Pods:         "web",
+		kinds.StatefulSets: "web-2",
+		kinds.Deployments:  "web-hash-01234567",
+		kinds.DaemonSets:   "web-01234567",
+		kinds.Jobs:         "web-2-01234567",
+		kinds.CronJobs:     "web-7-2-01234567",
+	} {
+		kubetest.Equal(t, resource, names.Pod(resource, "web", task), want)
 	}
 }

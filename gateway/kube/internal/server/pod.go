@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"slices"
 	"strconv"
 	"strings"
 
@@ -122,10 +121,7 @@ func (d *deletion) checkBudgets() error {
 }
 
 func allowsEviction(budget *policyv1.PodDisruptionBudget, pod *corev1.Pod) bool {
-	ready := slices.ContainsFunc(pod.Status.Conditions, func(c corev1.PodCondition) bool {
-		return c.Type == corev1.PodReady && c.Status == corev1.ConditionTrue
-	})
-	if ready {
+	if view.IsReady(pod) {
 		return budget.Status.DisruptionsAllowed > 0
 	}
 	policy := budget.Spec.UnhealthyPodEvictionPolicy

@@ -116,6 +116,13 @@ func (p *pod) conditions(s *corev1.PodStatus) []corev1.PodCondition {
 	return []corev1.PodCondition{sandbox, initialized, ready, containersReady, scheduled}
 }
 
+// IsReady reports whether a rendered pod has the condition Ready.
+func IsReady(p *corev1.Pod) bool {
+	return slices.ContainsFunc(p.Status.Conditions, func(c corev1.PodCondition) bool {
+		return c.Type == corev1.PodReady && c.Status == corev1.ConditionTrue
+	})
+}
+
 // unschedulable returns the reason why the scheduler has not placed the pod, or "".
 func (p *pod) unschedulable() string {
 	if p.node != "" || p.Task.GetStatus().GetState() != lifecycle.Pending || p.backingOff() {
@@ -151,9 +158,12 @@ func (p *pod) containerStatuses(containers []corev1.Container) []corev1.Containe
 }
 
 func (p *pod) containerReady(c *corev1.Container, status *clusterpb.ContainerStatus, state corev1.ContainerState) bool {
-	if state.Terminated != nil { // only a completed init container stays ready
-		isInit := slices.ContainsFunc(p.Spec.InitContainers, func(init corev1.Container) bool { return init.Name == c.Name })
-		return isInit && !isSidecar(c) && state.Terminated.ExitCode == 0
+	isInit := slices.ContainsFunc(p.Spec.InitContainers, func(init corev1.Container) bool { return init.Name == c.Name })
+	if isInit && !isSidecar(c) { // an init container is ready only once it has completed
+		return state.Terminated != nil && state.Terminated.ExitCode == 0
+	}
+	if state.Terminated != nil {
+		return false
 	}
 	passes := c.ReadinessProbe == nil || status.GetReadiness().GetState() == clusterpb.HealthStatus_STATE_HEALTHY
 	return p.ready || len(p.Spec.Containers)+len(p.Spec.InitContainers) > 1 && passes && status.GetState() == clusterpb.ContainerStatus_STATE_RUNNING

@@ -67,10 +67,22 @@ func podReason(p *corev1.Pod) string {
 			return s.State.Waiting.Reason
 		}
 		if s.State.Terminated != nil {
-			return s.State.Terminated.Reason
+			return exitReason(p, s.State.Terminated)
 		}
 	}
 	return string(p.Status.Phase)
+}
+
+// exitReason returns the Status cell of a pod with an exited container. The pod is not completed while another one serves.
+func exitReason(p *corev1.Pod, exit *corev1.ContainerStateTerminated) string {
+	serves := slices.ContainsFunc(p.Status.ContainerStatuses, func(s corev1.ContainerStatus) bool { return s.Ready })
+	switch {
+	case exit.Reason != reasonCompleted || !serves:
+		return exit.Reason
+	case IsReady(p):
+		return string(corev1.PodRunning)
+	}
+	return "NotReady"
 }
 
 // initReason returns the Status cell of a pod whose init containers have not all succeeded, or else "".

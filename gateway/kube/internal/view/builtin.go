@@ -84,6 +84,17 @@ func claimVolumes(s *appsv1.StatefulSet, t *clusterpb.Task) (volumes []corev1.Vo
 	return volumes
 }
 
+// withClaimVolumes returns all volumes of a StatefulSet's pod. A claim template replaces the declared volume of its name.
+func withClaimVolumes(declared []corev1.Volume, s *appsv1.StatefulSet, t *clusterpb.Task) []corev1.Volume {
+	volumes := claimVolumes(s, t)
+	for _, v := range declared {
+		if !slices.ContainsFunc(volumes, func(other corev1.Volume) bool { return other.Name == v.Name }) {
+			volumes = append(volumes, v)
+		}
+	}
+	return volumes
+}
+
 // SetsWithoutClaims returns the StatefulSets that have a pod without its claim. It ignores a pod that still uses the
 // volume of a deleted claim.
 func (s *State) SetsWithoutClaims() (keys []Key) {

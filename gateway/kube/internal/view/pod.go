@@ -225,7 +225,7 @@ func (w *workload) renderPod(p *pod) *corev1.Pod {
 	switch owner := w.owner.(type) {
 	case *appsv1.StatefulSet:
 		out.Spec.Hostname, out.Spec.Subdomain = p.Name, owner.Spec.ServiceName
-		out.Spec.Volumes = append(claimVolumes(owner, p.Task), out.Spec.Volumes...)
+		out.Spec.Volumes = withClaimVolumes(out.Spec.Volumes, owner, p.Task)
 	case *batchv1.CronJob:
 		if run := job.Find(w.service.GetJob(), p.Task.GetRun()); run != nil {
 			out.OwnerReferences = controlledBy(jobRenderer{w}.runJob(owner, run))

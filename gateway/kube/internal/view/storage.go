@@ -102,7 +102,7 @@ func mountsClaim(w *workload, t *clusterpb.Task, claim string) bool {
 	spec := &w.revisionOf(t).template.Spec
 	volumes := spec.Volumes
 	if set, ok := w.owner.(*appsv1.StatefulSet); ok {
-		volumes = append(claimVolumes(set, t), volumes...)
+		volumes = withClaimVolumes(volumes, set, t)
 	}
 	return slices.ContainsFunc(volumes, func(v corev1.Volume) bool {
 		mounts := func(c corev1.Container) bool {

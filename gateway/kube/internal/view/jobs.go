@@ -113,7 +113,7 @@ func (w jobRenderer) countRun(number uint64, indexed bool) batchv1.JobStatus {
 	return s
 }
 
-// intervals formats ascending numbers as in "1,3-5".
+// intervals formats ascending numbers as in "0,1,3-5". A range has at least three numbers.
 func intervals(numbers []int) string {
 	var parts []string
 	for first := 0; first < len(numbers); {
@@ -121,10 +121,12 @@ func intervals(numbers []int) string {
 		for last+1 < len(numbers) && numbers[last+1] <= numbers[last]+1 {
 			last++
 		}
-		if numbers[last] > numbers[first] {
+		if numbers[last] > numbers[first]+1 {
 			parts = append(parts, fmt.Sprintf("%d-%d", numbers[first], numbers[last]))
 		} else {
-			parts = append(parts, strconv.Itoa(numbers[first]))
+			for n := numbers[first]; n <= numbers[last]; n++ {
+				parts = append(parts, strconv.Itoa(n))
+			}
 		}
 		first = last + 1
 	}

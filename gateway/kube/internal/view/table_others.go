@@ -145,8 +145,10 @@ func shortModes(list []corev1.PersistentVolumeAccessMode) string {
 		corev1.ReadWriteOnce: "RWO", corev1.ReadOnlyMany: "ROX", corev1.ReadWriteMany: "RWX", corev1.ReadWriteOncePod: "RWOP",
 	}
 	var modes []string
-	for _, mode := range list {
-		modes = append(modes, short[mode])
+	for _, mode := range []corev1.PersistentVolumeAccessMode{corev1.ReadWriteOnce, corev1.ReadOnlyMany, corev1.ReadWriteMany, corev1.ReadWriteOncePod} {
+		if slices.Contains(list, mode) {
+			modes = append(modes, short[mode])
+		}
 	}
 	return strings.Join(modes, ",")
 }

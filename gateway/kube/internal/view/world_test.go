@@ -3,6 +3,8 @@ package view
 import (
 	"encoding/json"
 	"fmt"
+	"maps"
+	"slices"
 	"strings"
 	"testing"
 
@@ -15,6 +17,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/intstr"
 
 	"github.com/muster/muster/gateway/kube/internal/kinds"
+	"github.com/muster/muster/gateway/kube/internal/kubetest"
 	"github.com/muster/muster/gateway/kube/internal/translate/names"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	kubepb "github.com/muster/muster/proto/kube/v1"
@@ -178,3 +181,65 @@ func desiring(state clusterpb.TaskState, t *clusterpb.Task) *clusterpb.Task {
 	t.Desired, t.DesiredAt = state, at(t.GetCreatedAt().GetSeconds())
 	return t
 }
+
+// States of a task, in text format.
+const (
+	running   = `running_at {} status {state: TASK_STATE_RUNNING containers {id: "c" state: STATE_RUNNING}} `
+	starting  = `status {state: TASK_STATE_STARTING containers {id: "c" state: STATE_STARTING}} `
+	completed = `status {state: TASK_STATE_COMPLETE containers {id: "c" state: STATE_EXITED}} `
+	crashed   = `status {state: TASK_STATE_FAILED err: "exit 3" containers {id: "c" state: STATE_EXITED exit_code: 3}} `
+	unplaced  = `status {state: TASK_STATE_PENDING err: "no room"} `
+	// delayed waits for a restart delay that ends at second 11.
+	delayed = "desired: TASK_STATE_READY restarted: 2 attempt: 2 start_after {seconds: 11} status {state: TASK_STATE_READY} "
+	// stopping is added to another state.
+	stopping = "desired: TASK_STATE_SHUTDOWN desired_at {} "
+)
+
+// scene describes the workload "web".
+type scene struct {
+	// spec has additional fields of the workload's spec, in YAML.
+	spec string
+	// service has additional fields of its service, in text format.
+	service string
+	// tasks are named t1, t2 and so on, and tN was created at second N. By default, a task is in slot 1, should run,
+	// and is on node 1 unless it is pending.
+	tasks tasks
+}
+
+type tasks []string
+
+// stage returns a world with a scene, whose service has one replica by default.
+func stage(t *testing.T, resource string, s scene, others ...kinds.Object) *world {
+	t.Helper()
+	svc := serviceOf(resource, 1, 1)
+	svc.CreatedAt = &timestamppb.Timestamp{}
+	owner := kubetest.Object(t, resource, "metadata: {uid: uid-web, generation: 1}", kubetest.Nest("spec", s.spec))
+	u := &update{Documents: documents(append(others, owner)...), Services: []*clusterpb.Service{kubetest.Merge(t, svc, s.service)}}
+	for i, text := range s.tasks {
+		task := proto.CloneOf(taskOf(svc, i+1, 1, lifecycle.New))
+		task.CreatedAt.Seconds = int64(i + 1)
+		task.Status.AppliedAt.Seconds = int64(i + 1)
+		kubetest.Merge(t, task, text)
+		if task.GetStatus().GetState() == lifecycle.Pending {
+			task.NodeId = ""
+			task.Attachments = nil
+		}
+		u.Tasks = append(u.Tasks, task)
+	}
+	w := newWorld(t)
+	w.apply(u)
+	return w
+}
+
+// all returns the objects of a type, ordered by name.
+func all[T kinds.Object](w *world) (list []T) {
+	for _, key := range slices.SortedFunc(maps.Keys(w.objects), Key.compare) {
+		if obj, ok := w.objects[key].(T); ok {
+			list = append(list, obj)
+		}
+	}
+	return list
+}
+
+// second returns a time in the first minute of a scene, in YAML.
+func second(n int) string { return fmt.Sprintf("'1970-01-01T00:00:%02dZ'", n) }

@@ -2,6 +2,8 @@ package streams
 
 import (
 	"errors"
+	"io"
+	"net/http"
 	"net/http/httptest"
 	"net/url"
 	"testing"
@@ -10,7 +12,9 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/muster/muster/gateway/kube/internal/kubetest"
 	"github.com/muster/muster/gateway/kube/internal/view"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
@@ -67,4 +71,44 @@ func TestLogTask(t *testing.T) {
 			t.Errorf("%s: got %v, %v", name, got, err)
 		}
 	}
+}
+
+// SubscribeLogs sends two lines, and a warning with the second one.
+func (n *fakeNodes) SubscribeLogs(r *controlpb.SubscribeLogsRequest, stream controlpb.LogService_SubscribeLogsServer) error {
+	n.requests <- r
+	if r.GetTaskIds()[0] == "denied" {
+		return errDenied
+	}
+	_ = stream.Send(&controlpb.SubscribeLogsResponse{Messages: []*logspb.LogMessage{{Data: []byte("one\n")}}})
+	if r.GetTaskIds()[0] == "broken" {
+		return io.ErrUnexpectedEOF
+	}
+	return stream.Send(&controlpb.SubscribeLogsResponse{Messages: []*logspb.LogMessage{{Data: []byte("two\n")}}, Warning: "slow"})
+}
+
+func TestLog(t *testing.T) {
+	base, nodes := serve(t)
+	for _, tt := range []struct {
+		target, options, body string
+		err                   error
+	}{
+		{"/web/log?stream=All", "container: main, tail: -1, follow: null, since: null", "one\ntwo\n", nil},
+		{"/web/log?container=app&limitBytes=5&sinceTime=1970-01-01T00:00:09Z", "since: {seconds: 9}", "one\nt", nil},
+		{"/pair/log?container=helper&follow=true", "container: helper, follow: true", "one\ntwo\n", nil},
+		{"/done/log?follow=true", "follow: null", "one\ntwo\n", nil},
+		{"/broken/log", "tail: -1", "one\n", io.ErrUnexpectedEOF},
+		{"/pending/log", "", "", nil},
+	} {
+		if code, body, err := get(t, base+tt.target); code != http.StatusOK || body != tt.body || !errors.Is(err, tt.err) {
+			t.Fatalf("%s: got %d %q, %v, want %q, %v", tt.target, code, body, err, tt.body, tt.err)
+		}
+		if tt.options != "" {
+			kubetest.Match(t, tt.target, <-nodes.requests, kubetest.Nest("options", tt.options))
+		}
+	}
+}
+
+func TestWarningBeforeTheFirstLineFailsTheRequest(t *testing.T) {
+	err := (&logWriter{w: httptest.NewRecorder()}).write(&controlpb.SubscribeLogsResponse{Warning: "the node is down"})
+	kubetest.Equal(t, "reason", apierrors.ReasonForError(err), metav1.StatusReasonServiceUnavailable)
 }

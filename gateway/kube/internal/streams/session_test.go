@@ -1,11 +1,20 @@
 package streams
 
 import (
+	"cmp"
+	"context"
+	"encoding/json"
 	"io"
+	"strings"
 	"testing"
+	"testing/iotest"
 	"testing/synctest"
 
+	"golang.org/x/net/websocket"
 	"k8s.io/cri-streaming/pkg/streaming/remotecommand"
+
+	"github.com/muster/muster/gateway/kube/internal/kubetest"
+	insidepb "github.com/muster/muster/proto/inside/v1"
 )
 
 // TestTypeAhead sends keys before the terminal's size. As on a real connection, each frame waits until the previous one
@@ -26,4 +35,87 @@ func TestTypeAhead(t *testing.T) {
 			t.Errorf("size %v, input %q, %v", size, keys, err)
 		}
 	})
+}
+
+// OpenSession runs a process that prints "out" and "err", and then echoes its input. The command "true" succeeds, the
+// command "missing" cannot be run, and every other process exits with 3.
+func (n *fakeNodes) OpenSession(stream insidepb.InsideService_OpenSessionServer) error {
+	type response = insidepb.OpenSessionResponse
+	first, _ := stream.Recv()
+	n.requests <- first.GetStart()
+	_ = stream.Send(&response{Kind: &insidepb.OpenSessionResponse_SessionId{SessionId: "session"}})
+	_ = stream.Send(&response{Kind: &insidepb.OpenSessionResponse_Stdout{Stdout: []byte("out")}})
+	_ = stream.Send(&response{Kind: &insidepb.OpenSessionResponse_Stderr{Stderr: []byte("err")}})
+	for first.GetStart().GetStdin() {
+		input, err := stream.Recv()
+		if err != nil {
+			break
+		}
+		_ = stream.Send(&response{Kind: &insidepb.OpenSessionResponse_Stdout{Stdout: input.GetStdin()}})
+	}
+	command := strings.Join(first.GetStart().GetExec().GetCommand().GetArgs(), " ")
+	exit := cmp.Or(map[string]*insidepb.Exit{"true": {}, "missing": {Err: "no such file"}}[command], &insidepb.Exit{Code: 3})
+	return stream.Send(&response{Kind: &insidepb.OpenSessionResponse_Exit{Exit: exit}})
+}
+
+func (n *fakeNodes) ResizeSession(_ context.Context, r *insidepb.ResizeSessionRequest) (*insidepb.ResizeSessionResponse, error) {
+	n.requests <- r
+	return &insidepb.ResizeSessionResponse{}, nil
+}
+
+const (
+	protocolV4 = "v4.channel.k8s.io"
+	closeStdin = "\xff\x00"
+)
+
+func TestSessions(t *testing.T) {
+	base, nodes := serve(t)
+	const success = "status: Success"
+	for _, protocol := range []string{protocolV4, protocolV5} {
+		for _, tt := range []struct{ target, start, output, result string }{
+			{"/web/exec?command=true&stdout=1&stderr=1", `container_id: "web" exec {command {args: "true"}}`, "out|err", success},
+			{
+				"/web/exec?command=a&command=b&stderr=1", `container_id: "web" exec {command {args: ["a", "b"]}}`, "|err",
+				"reason: NonZeroExitCode, details: {causes: [{reason: ExitCode, message: '3'}]}",
+			},
+			{"/web/exec?command=missing&stdout=1", `container_id: "web" exec {command {args: "missing"}}`, "out|", "reason: InternalError"},
+			{"/pair/attach?container=app&stdout=1", `container_id: "pair" attach {}`, "out|", success},
+			{"/pair/attach?container=helper&stdout=1", `container_id: "pair:helper" attach {stdin_once: true}`, "out|", success},
+		} {
+			name, got := protocol+tt.target, exchange(t, dial(t, base+tt.target, protocol))
+			kubetest.Equal(t, name, got[1]+"|"+got[2], tt.output)
+			kubetest.Match(t, name, json.RawMessage(got[3]), tt.result)
+			kubetest.EqualProto(t, name, <-nodes.requests, tt.start)
+		}
+	}
+}
+
+func TestInputEndsWhenTheClientClosesIt(t *testing.T) {
+	base, _ := serve(t)
+	got := exchange(t, dial(t, base+"/web/exec?command=cat&stdin=1&stdout=1", protocolV5), "\x00a", "\x00b", closeStdin)
+	kubetest.Equal(t, "output", got[1], "outab")
+}
+
+func TestResize(t *testing.T) {
+	for _, protocol := range []string{protocolV4, protocolV5} {
+		base, nodes := serve(t)
+		ws := dial(t, base+"/web/attach?stdin=1&stdout=1&tty=1", protocol)
+		for range 2 { // the first size may arrive in time for the start
+			kubetest.Must(t, websocket.Message.Send(ws, []byte("\x04"+`{"Width": 80, "Height": 24}`)))
+		}
+		<-nodes.requests
+		kubetest.EqualProto(t, protocol, <-nodes.requests, `session_id: "session" size {columns: 80 rows: 24}`)
+	}
+}
+
+func TestPumpReturnsTheErrorsOfBothSides(t *testing.T) {
+	fail := func([]byte) error { return io.ErrClosedPipe }
+	kubetest.Equal(t, "send", pump(strings.NewReader("a"), fail), io.ErrClosedPipe)
+	kubetest.Equal(t, "read", pump(iotest.ErrReader(io.ErrUnexpectedEOF), fail), io.ErrUnexpectedEOF)
+}
+
+func TestFailedReadReportsADisconnection(t *testing.T) {
+	calls := 0
+	_, _ = io.ReadAll(&notifyingConn{reader: iotest.OneByteReader(strings.NewReader("abc")), disconnected: func() { calls++ }})
+	kubetest.Equal(t, "calls", calls, 1)
 }

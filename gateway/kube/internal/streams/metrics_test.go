@@ -1,0 +1,52 @@
+package streams
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"strings"
+	"testing"
+
+	"google.golang.org/protobuf/types/known/timestamppb"
+	"k8s.io/apimachinery/pkg/labels"
+
+	"github.com/muster/muster/gateway/kube/internal/kubetest"
+	"github.com/muster/muster/proto/call"
+	statspb "github.com/muster/muster/proto/stats/v1"
+)
+
+// ListStats reports two tasks, which each use half a core and 1 MiB. The first has the node's ID.
+func (*fakeNodes) ListStats(ctx context.Context, _ *statspb.ListStatsRequest) (*statspb.ListStatsResponse, error) {
+	node := call.Target(ctx)
+	if err := map[string]error{"denied": errDenied, "broken": io.ErrUnexpectedEOF}[node]; err != nil {
+		return nil, err
+	}
+	samples := []*statspb.Sample{{At: &timestamppb.Timestamp{}}, {At: &timestamppb.Timestamp{Seconds: 2}, CpuNanos: 1e9, MemoryBytes: 1 << 20}}
+	return &statspb.ListStatsResponse{Tasks: []*statspb.TaskStats{
+		{TaskId: node, NodeId: node, Samples: samples}, {TaskId: "other", NodeId: node, Samples: samples},
+	}}, nil
+}
+
+func TestMetrics(t *testing.T) {
+	h, _ := newHandler(t)
+	const ofPod, ofNode = "{metadata: {name: web}, containers: [{name: app, usage: {cpu: 500m, memory: 1Mi}}]}", "{usage: {cpu: '1', memory: 2Mi}}"
+	for _, tt := range []struct{ name, selector, pods, nodes, err string }{
+		{name: "web", pods: ofPod, nodes: ofNode},
+		{selector: "app in (web, broken, done, pending)", pods: ofPod, nodes: ofNode + ", " + ofNode + ", {}"},
+		{selector: "app=none"},
+		{name: "pending", err: "not found"},
+		{name: "broken", err: "unexpected EOF"},
+		{err: "denied"},
+	} {
+		selector, err := labels.Parse(tt.selector)
+		kubetest.Must(t, err)
+		pods, errPods := h.PodMetrics(t.Context(), "shop", tt.name, selector)
+		nodes, errNodes := h.NodeMetrics(t.Context(), tt.name, selector)
+		if tt.err == "" {
+			kubetest.Match(t, "pods "+tt.name+tt.selector, pods, "items: ["+tt.pods+"]")
+			kubetest.Match(t, "nodes "+tt.name+tt.selector, nodes, "items: ["+tt.nodes+"]")
+		} else if !strings.Contains(fmt.Sprint(errPods), tt.err) || !strings.Contains(fmt.Sprint(errNodes), tt.err) {
+			t.Errorf("%q: got %v and %v, want %s", tt.name, errPods, errNodes, tt.err)
+		}
+	}
+}

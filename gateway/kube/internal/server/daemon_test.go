@@ -4,9 +4,11 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"maps"
 	"net/http"
 	"net/http/httptest"
 	"path"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -43,6 +45,8 @@ type fakeDaemon struct {
 	volumes map[string]*clusterpb.DeclaredVolume
 	// beforeWrite runs once, before the next write. Its error fails the write.
 	beforeWrite func() error
+	// other serves the calls that Invoke does not implement. It runs while mu is held.
+	other func(request proto.Message) error
 }
 
 // commit appends a log entry. The caller holds mu, or no request is in progress.
@@ -111,7 +115,7 @@ func (d *fakeDaemon) Invoke(ctx context.Context, method string, args, reply any,
 		d.tasks[r.GetTask()].Desired = lifecycle.Shutdown
 		d.commit(&kubepb.FollowDocumentsResponse{Tasks: []*clusterpb.Task{d.tasks[r.GetTask()]}})
 	default:
-		return errdefs.ErrNotImplemented
+		return d.other(args.(proto.Message))
 	}
 	return nil
 }
@@ -181,6 +185,7 @@ func run(t *testing.T, test func(apiClient)) {
 			batches: make(chan *kubepb.FollowDocumentsResponse, 100), written: map[string]uint64{},
 			services: map[string]*clusterpb.Service{}, tasks: map[string]*clusterpb.Task{},
 			format: format.Newest, volumes: map[string]*clusterpb.DeclaredVolume{},
+			other: func(proto.Message) error { return errdefs.ErrNotImplemented },
 		}
 		d.commit(&kubepb.FollowDocumentsResponse{Nodes: []*clusterpb.Node{{
 			Id: "node", Description: &clusterpb.NodeDescription{Hostname: "node"}, Status: &clusterpb.NodeStatus{State: clusterpb.NodeStatus_STATE_READY},
@@ -236,4 +241,28 @@ func (c apiClient) expect(line, body string, code int, texts ...string) *httptes
 		}
 	}
 	return w
+}
+
+// exchanges lists the arguments of [apiClient.expect].
+type exchanges []struct {
+	line, body string
+	code       int
+	text       string
+}
+
+func (c apiClient) expectAll(list exchanges) {
+	c.t.Helper()
+	for _, e := range list {
+		c.expect(e.line, e.body, e.code, e.text)
+	}
+}
+
+// change edits the daemon, commits its services and tasks, and waits until the server has received them.
+func (c apiClient) change(edit func(*fakeDaemon)) {
+	d := c.daemon
+	d.mu.Lock()
+	edit(d)
+	d.commit(&kubepb.FollowDocumentsResponse{Services: slices.Collect(maps.Values(d.services)), Tasks: slices.Collect(maps.Values(d.tasks))})
+	d.mu.Unlock()
+	synctest.Wait()
 }

@@ -1,11 +1,17 @@
 package main
 
 import (
+	"bytes"
+	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 	"unicode/utf16"
+
+	"github.com/muster/muster/gateway/kube/internal/kubetest"
+	"github.com/muster/muster/internal/textfile"
 )
 
 func TestCheck(t *testing.T) {
@@ -34,6 +40,8 @@ func TestCheck(t *testing.T) {
 		{"-f m", 0, warned + "1 accepted (1 with warnings), 0 rejected\n"},
 		{"-R -f m", 1, warned + "m/sub/b.yml:1: Pod/web: rejected\n  error: spec.shareProcessNamespace: Forbidden: not supported: "},
 		{"-f - -n shop", 0, "-:1: Pod/web: ok\n"},
+		{"-f m/a.yaml", 0, warned},
+		{"-f m empty", 2, "muster: specify each file or directory with -f"},
 		{"-f empty", 2, "muster: no objects found"},
 		{"-f missing", 2, "muster: open missing: no such file"},
 		{"m", 2, "muster: specify each file or directory with -f"},
@@ -46,4 +54,17 @@ func TestCheck(t *testing.T) {
 			t.Errorf("%s: status %d and\n%s\nwant %d and\n%s", tt.args, status, &out, tt.status, tt.want)
 		}
 	}
+}
+
+func TestDirectoryIncludesSymbolicLinks(t *testing.T) {
+	t.Chdir(t.TempDir())
+	kubetest.Must(t, errors.Join(os.Symlink("target", "link.yaml"), os.Mkdir("directory.yaml", 0o755)))
+	files, err := manifestFiles([]string{"."}, true)
+	kubetest.Must(t, err)
+	kubetest.Equal(t, "files", fmt.Sprint(files), "[link.yaml]")
+}
+
+func TestStandardInputIsLimited(t *testing.T) {
+	_, err := readManifest("-", bytes.NewReader(make([]byte, textfile.MaxSize+1)))
+	kubetest.Equal(t, "rejected", err != nil, true)
 }

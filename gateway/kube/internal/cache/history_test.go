@@ -5,6 +5,10 @@ import (
 	"testing"
 	"time"
 
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/fields"
+
+	"github.com/muster/muster/gateway/kube/internal/kinds"
 	"github.com/muster/muster/gateway/kube/internal/kubetest"
 	kubepb "github.com/muster/muster/proto/kube/v1"
 )
@@ -66,4 +70,18 @@ func TestUserChanges(t *testing.T) {
 	kubetest.Equal(t, "after the connection and another batch", m.UserChanges(), 1)
 	m.receive(t, "index: 3 users_changed: true")
 	kubetest.Equal(t, "after a change", m.UserChanges(), 2)
+}
+
+func TestWatchFromTheFuture(t *testing.T) {
+	kubetest.Equal(t, "result", describe(t, newManager().Watch(redMaps(t), VersionAt(2))), "Timeout")
+}
+
+func TestUnchangedObjectIsSentOnlyAfterAnotherManagersState(t *testing.T) {
+	m := newManager()
+	m.receive(t, `index: 2 nodes {id: "a"} nodes {id: "b"}`)
+	m.receive(t, `index: 4 nodes {id: "a"} nodes {id: "b"}`)
+	q, err := NewQuery(kinds.Of(&corev1.Node{}), "", nil, fields.OneTermEqualSelector("metadata.name", "a"))
+	kubetest.Must(t, err)
+	kubetest.Equal(t, "before the batch", describe(t, m.Watch(q, VersionAt(2))), "")
+	kubetest.Equal(t, "inside the batch", describe(t, m.Watch(q, VersionAt(3))), "MODIFIED a")
 }

@@ -21,6 +21,7 @@ func TestDocuments(t *testing.T) {
 		"JSON values":      {configJSON + "\n\n" + configJSON, "1 ConfigMap/a; 3 ConfigMap/a"},
 		"JSON in YAML":     {configJSON + "\n---\n" + config, "1 ConfigMap/a; 3 ConfigMap/a"},
 		"List":             {"apiVersion: v1\nkind: List\nitems: [" + configJSON + ", 5]", "1 ConfigMap/a; 1  not a Kubernetes object"},
+		"invalid List":     {"apiVersion: v1\nkind: List\nitems: 5", "1 List/ not among"},
 		"syntax error":     {"a: [\n---\n" + config, "1  yaml: line 1; 3 ConfigMap/a"},
 		"unknown field":    {config + "date: {}", `1 ConfigMap/a unknown field "date"`},
 		"text after ---":   {config + "--- kind: Pod\n", `1 ConfigMap/a; 4  only a comment`},

@@ -48,6 +48,7 @@ func TestDecode(t *testing.T) {
 		{`{"Data": {}}`, "Ignore", "map[] []"},
 		{`{"Data": {}}`, "Strict", `ConfigMap in version "v1" cannot be handled as a ConfigMap: strict decoding error: unknown field "Data"`},
 		{"data:\n  a: x\n  a: b", "Warn", `key "a" already set`},
+		{"data: [", "", "did not find expected"},
 		{`{"kind": "Secret"}`, "", `Secret in version "v1" cannot be handled as a ConfigMap`},
 		{`{"apiVersion": "apps/v1"}`, "", "does not match the expected API version (v1)"},
 		{protobufMagic + "\xff", "", "cannot be handled as a ConfigMap"},
@@ -88,6 +89,14 @@ func TestHugeExponentsAreRejectedOnlyInQuantities(t *testing.T) {
 	}
 }
 
+func TestManifestNeedsAHeader(t *testing.T) {
+	for manifest, want := range map[string]string{"kind: Pod": "must have an apiVersion", "apiVersion: v1": "and a kind", "kind: [": "yaml"} {
+		if _, _, err := DecodeManifest([]byte(manifest), ""); !strings.Contains(fmt.Sprint(err), want) {
+			t.Errorf("%s: got %v, want %s", manifest, err, want)
+		}
+	}
+}
+
 func TestUnserved(t *testing.T) {
 	for input, want := range map[string]string{
 		"apiextensions.k8s.io/v1 CustomResourceDefinition":              "no custom resources",
@@ -95,6 +104,11 @@ func TestUnserved(t *testing.T) {
 		"serving.knative.dev/v1 Service":                                "is a custom resource",
 		"extensions/v1beta1 Deployment":                                 "use kind Deployment with apiVersion apps/v1",
 		"v2 persistentvolumes":                                          "use kind PersistentVolume with apiVersion v1",
+		"apiregistration.k8s.io/v1 APIService":                          "extension API servers",
+		"gateway.networking.k8s.io/v1 Gateway":                          "is a custom resource",
+		"coordination.k8s.io/v1 Lease":                                  "not among the Kubernetes resources",
+		"v1 ReplicationController":                                      "use a Deployment",
+		"v1 replicationcontrollers":                                     "use a Deployment",
 		"v1 LimitRange":                                                 "not among the Kubernetes resources",
 	} {
 		apiVersion, name, _ := strings.Cut(input, " ")

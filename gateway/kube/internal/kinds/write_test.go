@@ -87,7 +87,7 @@ func TestAutoscalerConversion(t *testing.T) {
 		fields, want string
 	}{
 		{v1, "", "apiVersion: autoscaling/v1, metadata: {annotations: null}, spec: {targetCPUUtilizationPercentage: 80}"},
-		{v1, "spec: {metrics: [{}, {resource: {name: cpu}}]}", "metadata: {annotations: {}}, spec: {targetCPUUtilizationPercentage: null}"},
+		{v1, "spec: {metrics: [{}, {resource: {name: cpu}}, {resource: {name: cpu, target: {averageUtilization: 7}}}]}", "spec: {targetCPUUtilizationPercentage: 7}"},
 		{v1, "status: {currentMetrics: [{}, {resource: {name: cpu, current: {averageUtilization: 7}}}, {resource: {name: memory}}]}", "status: {currentCPUUtilizationPercentage: 7}"},
 		{v1.Stored(), "apiVersion: autoscaling/v1", "apiVersion: autoscaling/v2, spec: {metrics: [{resource: {target: {averageUtilization: 80}}}]}"},
 	} {

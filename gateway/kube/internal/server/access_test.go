@@ -63,6 +63,8 @@ func TestOtherReviews(t *testing.T) {
 			{self, "{}", 201, `"username":"alice"`},
 			{self, "{", 400, ""},
 		})
+		listed := c.expect(rules, "spec: {namespace: shop}", 201).Body.String()
+		kubetest.Equal(c.t, "rules for autoscalers", strings.Count(listed, `["horizontalpodautoscalers"]`), 1)
 		c.as("unknown").expect(self, "{}", 401)
 	})
 }
@@ -74,6 +76,7 @@ func TestDenialPrecedesOtherErrors(t *testing.T) {
 			{"POST " + configMaps, "metadata: {name: a}", 403, "!exists"},
 			{"GET " + pods + "/a/log", "", 403, "pods/log"},
 			{"GET /api/v1/pods", "", 403, "at the cluster scope"},
+			{"GET " + namespaces + "/shop/pods", "", 200, ""},
 			{"GET /api/v1/nodes", "", 200, `"name":"node"`},
 		})
 		c.as("viewer").expectAll(exchanges{{"DELETE " + configMaps + "/none", "", 403, ""}, {"GET " + namespaces, "", 200, `"name":"default"`}})

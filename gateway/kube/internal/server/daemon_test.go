@@ -112,6 +112,9 @@ func (d *fakeDaemon) Invoke(ctx context.Context, method string, args, reply any,
 		}
 		return d.write(r, reply.(*kubepb.WriteDocumentsResponse))
 	case *controlpb.StopTaskRequest:
+		if err := access.CheckObject(user, access.DeployStack, access.Stack("default")); err != nil {
+			return err
+		}
 		d.tasks[r.GetTask()].Desired = lifecycle.Shutdown
 		d.commit(&kubepb.FollowDocumentsResponse{Tasks: []*clusterpb.Task{d.tasks[r.GetTask()]}})
 	default:
@@ -129,6 +132,9 @@ func (d *fakeDaemon) write(r *kubepb.WriteDocumentsRequest, reply *kubepb.WriteD
 	}
 	if d.written[r.GetStack()] > r.GetIndex() {
 		return errdefs.ErrConflict
+	}
+	for _, b := range r.GetBalancers() {
+		reply.Balancers = append(reply.Balancers, &clusterpb.Balancer{Spec: b, Virtual: &clusterpb.Attachment{Addresses: []string{"10.1.0.1"}}})
 	}
 	if r.GetDryRun() {
 		return nil

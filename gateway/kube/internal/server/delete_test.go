@@ -6,11 +6,15 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/containerd/errdefs"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/muster/muster/gateway/kube/internal/kinds"
 	"github.com/muster/muster/gateway/kube/internal/kubetest"
+	"github.com/muster/muster/gateway/kube/internal/translate/names"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
+	"github.com/muster/muster/proto/lifecycle"
 )
 
 func TestDeletionWithFinalizers(t *testing.T) {
@@ -96,5 +100,53 @@ func TestDeleteJobOfACronJob(t *testing.T) {
 		kubetest.EqualProto(c.t, "dry run", removal, "")
 		c.expect("DELETE "+batch+"/jobs/web-7", "", 200)
 		kubetest.EqualProto(c.t, "request", removal, `service: "default_web_cron" run: 7`)
+	})
+}
+
+func TestDeletePodOfAJob(t *testing.T) {
+	for _, tt := range []struct {
+		resource       string
+		state, desired clusterpb.TaskState
+	}{
+		{kinds.Jobs, lifecycle.Running, lifecycle.Shutdown},
+		{kinds.Jobs, lifecycle.Complete, lifecycle.Running}, // the pod is only hidden
+		{kinds.CronJobs, lifecycle.Complete, lifecycle.Shutdown},
+	} {
+		run(t, func(c apiClient) {
+			c.create("/apis/batch/v1/namespaces/default/"+tt.resource, kubetest.Manifest(c.t, tt.resource))
+			var task *clusterpb.Task
+			c.change(func(d *fakeDaemon) {
+				svc := kubetest.Merge(c.t, d.services[names.Service("default", tt.resource, "web")], "job {runs {number: 1 state: STATE_RUNNING}}")
+				task = kubetest.Merge(c.t, d.start(svc.GetId(), 1), fmt.Sprintf("run: 1 status {state: %s}", tt.state))
+			})
+			awaitJanitor() // a Job without a TTL stays
+			table := string(c.accepting("Table").read(pods))
+			kubetest.Equal(c.t, "the row is completed", strings.Contains(table, `"type":"Completed"`), tt.state == lifecycle.Complete)
+			c.expect("DELETE "+pods+"/"+names.Pod(tt.resource, "web", task), "", 200)
+			kubetest.Equal(c.t, fmt.Sprint(tt), task.GetDesired(), tt.desired)
+		})
+	}
+}
+
+func TestDeletionOfSeveralObjects(t *testing.T) {
+	run(t, func(c apiClient) {
+		create := func() {
+			owned := fmt.Sprintf(`,"ownerReferences":[{"apiVersion":"v1","kind":"ConfigMap","name":"a","uid":%q}]`, c.createMap("a", "").UID)
+			c.createMap("b", owned)
+			c.createMap("c", owned)
+		}
+		for _, target := range []string{configMaps, configMaps + "/a"} {
+			create()
+			c.expect("DELETE "+target, "", 200)
+			kubetest.Match(c.t, target, c.read(configMaps), "items: []")
+		}
+
+		c.t.Log("the failed deletion of a dependent fails the request")
+		create()
+		c.daemon.beforeWrite = func() error {
+			c.daemon.beforeWrite = func() error { return errdefs.ErrUnavailable }
+			return nil
+		}
+		c.expect("DELETE "+configMaps+"/a", "", 503)
 	})
 }

@@ -33,6 +33,8 @@ func TestEvictionRequests(t *testing.T) {
 		name, task := c.startPod("", "")
 		c.expect("POST "+pods+"/"+name+"/eviction", "metadata: {name: other}", 400, "does not match")
 		c.expect("POST "+pods+"/"+name+"/eviction", "{", 400, "cannot be handled")
+		c.as("viewer").evict(name, "", 403)
+		expectWarning(c.t, c.expect("DELETE "+pods+"/"+name+"?dryRun=All", "", 200), "")
 		c.evict("none", "", 404)
 		c.evict(name, "?dryRun=Some", 422)
 		c.evict(name, "?dryRun=All", 201)
@@ -47,13 +49,14 @@ func TestWhichPodsABudgetProtects(t *testing.T) {
 		budget, task string
 		code         int
 	}{
-		"ready":                      {"unhealthyPodEvictionPolicy: AlwaysAllow", "", 429},
-		"not selected":               {"selector: {matchLabels: {app: db}}", "", 201},
-		"pending":                    {"", "status {state: TASK_STATE_PREPARING}", 201},
-		"terminating":                {"", "desired: TASK_STATE_SHUTDOWN", 201},
-		"unready":                    {"", unready, 429},
-		"unready within the budget":  {"minAvailable: 0", unready, 201},
-		"unready and always allowed": {"unhealthyPodEvictionPolicy: AlwaysAllow", unready, 201},
+		"ready":                           {"unhealthyPodEvictionPolicy: AlwaysAllow", "", 429},
+		"not selected":                    {"selector: {matchLabels: {app: db}}", "", 201},
+		"pending":                         {"", "status {state: TASK_STATE_PREPARING}", 201},
+		"terminating":                     {"", "desired: TASK_STATE_SHUTDOWN", 201},
+		"unready":                         {"", unready, 429},
+		"unready with the default policy": {"unhealthyPodEvictionPolicy: IfHealthyBudget", unready, 429},
+		"unready within the budget":       {"minAvailable: 0", unready, 201},
+		"unready and always allowed":      {"unhealthyPodEvictionPolicy: AlwaysAllow", unready, 201},
 	} {
 		t.Run(name, func(t *testing.T) {
 			run(t, func(c apiClient) {
@@ -78,6 +81,7 @@ func TestDrainReplacesASolePodFirst(t *testing.T) {
 		keepsRunning   bool
 	}{
 		"replaced":           {replaced: "desired: TASK_STATE_SHUTDOWN", code: 201, restarts: 1},
+		"replaced and gone":  {replaced: "status {state: TASK_STATE_SHUTDOWN}", code: 201, restarts: 1},
 		"slow replacement":   {code: 429, restarts: 1, keepsRunning: true},
 		"failed replacement": {rebalance: "ended_at {}", code: 201, restarts: 1},
 		"rollout":            {err: errdefs.ErrFailedPrecondition, code: 201, restarts: 1},
@@ -91,6 +95,7 @@ func TestDrainReplacesASolePodFirst(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			run(t, func(c apiClient) {
 				c.daemon.commit(kubetest.Merge(c.t, &kubepb.FollowDocumentsResponse{}, `nodes {id: "node" spec {availability: AVAILABILITY_PAUSE}}`))
+				c.create(deployments, kubetest.Manifest(c.t, kinds.Deployments, "metadata: {name: other}"))
 				pod, task := c.startPod(kubetest.Nest("spec", tt.spec), tt.task)
 				restarts := 0
 				c.daemon.other = func(proto.Message) error {
@@ -102,10 +107,11 @@ func TestDrainReplacesASolePodFirst(t *testing.T) {
 					}
 					return tt.err
 				}
-				for range 2 { // kubectl retries
+				c.evict(pod, tt.query, tt.code)
+				if tt.code != 201 { // kubectl retries
 					c.evict(pod, tt.query, tt.code)
-					kubetest.Equal(c.t, "keeps running", lifecycle.Wanted(task), tt.keepsRunning)
 				}
+				kubetest.Equal(c.t, "keeps running", lifecycle.Wanted(task), tt.keepsRunning)
 				kubetest.Equal(c.t, "restarts", restarts, tt.restarts)
 			})
 		})

@@ -13,6 +13,7 @@ import (
 	"github.com/muster/muster/gateway/kube/internal/kinds"
 	"github.com/muster/muster/gateway/kube/internal/kubetest"
 	"github.com/muster/muster/proto/call"
+	kubepb "github.com/muster/muster/proto/kube/v1"
 )
 
 func TestErrorsOfTheLeader(t *testing.T) {
@@ -66,6 +67,7 @@ func TestWritePreconditions(t *testing.T) {
 			{"POST " + configMaps, "metadata: {name: c}", 409, "!generate"},
 			{"POST " + namespaces, "metadata: {name: c, namespace: ignored}", 201, "!ignored"},
 			{"PUT " + configMaps + "/none", "metadata: {name: a}", 400, "does not match"},
+			{"PATCH " + namespaces + "/default", `{"metadata":{"labels":{"a":"b"}}}`, 200, `"a":"b"`},
 			{"PATCH " + configMaps + "/none", "{}", 404, ""},
 			{"PUT " + a, "metadata: {name: a, uid: other}", 409, "UID in precondition"},
 			{"PUT " + a, "metadata: {name: a, resourceVersion: x}", 400, ""},
@@ -86,6 +88,7 @@ func TestBodies(t *testing.T) {
 	run(t, func(c apiClient) {
 		const patch = "PATCH " + configMaps + "/a"
 		c.with("User-Agent", "helm/4.0").expect("POST "+configMaps, "metadata: {name: a}\ndata: {k: v}", 201, `"manager":"helm"`)
+		c.expect(patch, `{"data":{"k":"`+strings.Repeat("a", maxBody-100)+`"}}`, 413, "the patched object")
 		c.expect(patch, `{"data":1}`, 422, "!cannot be handled")
 		c.with("Content-Type", "application/json-patch+json").expectAll(exchanges{
 			{patch, "{}", 400, "error decoding patch"},
@@ -94,6 +97,7 @@ func TestBodies(t *testing.T) {
 		})
 		c.with("Content-Type", "application/apply-patch+yaml").expectAll(exchanges{
 			{patch + "?fieldManager=a", "{", 400, "error decoding YAML"},
+			{patch + "?fieldManager=a&force=false", "{apiVersion: v1, kind: ConfigMap, metadata: {name: a}, data: {k: other}}", 409, "conflict"},
 			{"PATCH " + deployments + "/web/scale?fieldManager=a", "{}", 415, ""},
 			{"PATCH /api/v1/nodes/new?fieldManager=a", "{apiVersion: v1, kind: Node, metadata: {name: new}}", 404, ""},
 		})
@@ -138,5 +142,46 @@ func TestNodeUpdate(t *testing.T) {
 			}
 			c.expect(patch, cordon, code)
 		}
+	})
+}
+
+func TestDryRunShowsTheResult(t *testing.T) {
+	run(t, func(c apiClient) {
+		c.expect("POST "+namespaces+"/default/services?dryRun=All", kubetest.Manifest(c.t, kinds.Services), 201, `"clusterIP":"10.1.0.1"`)
+		c.expect("POST "+deployments+"?dryRun=All", kubetest.Manifest(c.t, kinds.Deployments, "spec: {paused: true}"), 201, `"paused":true`)
+	})
+}
+
+func TestWriteSucceedsWhileTheCacheLags(t *testing.T) {
+	run(t, func(c apiClient) {
+		c.createMap("a", "")
+		c.daemon.batches = make(chan *kubepb.FollowDocumentsResponse, 1) // the server keeps reading the old channel
+		c.expect("PATCH "+configMaps+"/a", `{"data":{"k":"2"}}`, 200, `"k":"2"`, `"resourceVersion":"3999"`)
+		c.expect("GET "+configMaps+"/a", "", 504)
+	})
+}
+
+func TestConflictsAreRetriedALimitedNumberOfTimes(t *testing.T) {
+	run(t, func(c apiClient) {
+		attempts := 0
+		var conflict func() error
+		conflict = func() error {
+			attempts++
+			c.daemon.beforeWrite = conflict
+			c.daemon.commit(&kubepb.FollowDocumentsResponse{})
+			return errdefs.ErrConflict
+		}
+		c.daemon.beforeWrite = conflict
+		c.expect("POST "+configMaps, "metadata: {name: a}", 409)
+		kubetest.Equal(c.t, "attempts", attempts, maxAttempts)
+	})
+}
+
+func TestWriteTimesOutBehindAnotherWrite(t *testing.T) {
+	run(t, func(c apiClient) {
+		unlock, err := c.server.lockStack(c.t.Context(), "default")
+		kubetest.Must(c.t, err)
+		c.expect("PUT "+configMaps+"/a", "metadata: {name: a}", 504)
+		unlock()
 	})
 }

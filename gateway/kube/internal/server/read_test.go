@@ -31,7 +31,7 @@ func TestRepresentations(t *testing.T) {
 			{"Table", "?includeObject=Object", "rows: [{object: {kind: ConfigMap, data: {}}}]"},
 			{"Table", "?includeObject=None", "rows: [{object: null}]"},
 			{"Table;v=v1beta1", "", "apiVersion: meta.k8s.io/v1beta1"},
-			{"Tree, */*", "/a?includeObject=Some", "kind: ConfigMap"},
+			{"Tree, */*", "?includeObject=Some", "kind: ConfigMapList"},
 		} {
 			kubetest.Match(c.t, tt.kind+tt.target, c.accepting(tt.kind).read(configMaps+tt.target), tt.want)
 		}

@@ -71,6 +71,7 @@ func TestDiscovery(t *testing.T) {
 		kubetest.Match(c.t, "group", c.read("/apis/apps"), "versions: [{version: v1}]")
 		w := c.with("Accept", aggregatedType).expect("GET /api", "", 200, `"scope":"Namespaced","singularResource":"pod"`, `"scope":"Cluster","singularResource":"node"`)
 		kubetest.Equal(c.t, "content type", w.Header().Get("Content-Type"), aggregatedType)
+		c.with("Accept", aggregatedType).expect("GET /apis/apps/v1", "", 200, "APIResourceList")
 		c.with("Accept", strings.Replace(aggregatedType, "v2", "v2beta1", 1)).expect("GET /api", "", 200, "APIVersions")
 	})
 }

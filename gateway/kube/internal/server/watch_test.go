@@ -1,11 +1,16 @@
 package server
 
 import (
+	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptest"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/muster/muster/gateway/kube/internal/kubetest"
+	"github.com/muster/muster/internal/kubename"
 )
 
 func TestWatchStartsAndEnds(t *testing.T) {
@@ -43,5 +48,40 @@ func TestWatchOfNamespacesFollowsTheScope(t *testing.T) {
 		c.change(func(d *fakeDaemon) { d.revoked = grant })
 		time.Sleep(checkInterval)
 		kubetest.Equal(c.t, "events", events(c.t, w), "ADDED shop, DELETED shop, ERROR")
+	})
+}
+
+// closingWriter is the connection of a client that disconnects after a number of writes.
+type closingWriter struct {
+	*httptest.ResponseRecorder
+	writes int
+}
+
+func (w *closingWriter) Write(p []byte) (int, error) {
+	w.writes--
+	if w.writes < 0 {
+		return 0, io.ErrClosedPipe
+	}
+	return w.ResponseRecorder.Write(p)
+}
+
+func (c apiClient) disconnectAfter(writes int, target string) {
+	r := httptest.NewRequestWithContext(c.t.Context(), http.MethodGet, target, nil)
+	r.Header.Set(kubename.CredentialHeader, c.grant)
+	c.server.ServeHTTP(&closingWriter{httptest.NewRecorder(), writes}, r)
+}
+
+func TestFailedWriteEndsTheResponse(t *testing.T) {
+	run(t, func(c apiClient) {
+		for writes, want := range []time.Duration{0, checkInterval} { // the second write is a bookmark
+			start := time.Now()
+			c.disconnectAfter(writes, configMaps+"?watch=1&allowWatchBookmarks=true")
+			kubetest.Equal(c.t, "duration of the watch", time.Since(start), want)
+		}
+		c.create(configMaps, "metadata: {name: a}\ndata: {k: "+strings.Repeat("a", flushBytes)+"}")
+		defer func() {
+			kubetest.Equal(c.t, "end of a list in two pieces", fmt.Sprint(recover()), http.ErrAbortHandler.Error())
+		}()
+		c.disconnectAfter(1, configMaps)
 	})
 }

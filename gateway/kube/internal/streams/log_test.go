@@ -64,6 +64,7 @@ func TestLogTask(t *testing.T) {
 		"backing off":     {task: waiting, predecessor: exited, want: exited},
 		"never restarted": {task: running, previous: true, fails: true},
 		"creating":        {task: waiting, fails: true},
+		"pulling again":   {predecessor: waiting, fails: true},
 		"unscheduled":     {},
 	} {
 		p := view.Pod{Spec: &corev1.PodSpec{Containers: []corev1.Container{{Name: "app"}}}, Task: tt.task, Previous: tt.predecessor}

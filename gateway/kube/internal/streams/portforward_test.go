@@ -2,8 +2,10 @@ package streams
 
 import (
 	"errors"
+	"fmt"
 	"io"
 	"net/http"
+	"net/http/httptest"
 	"strings"
 	"testing"
 
@@ -59,4 +61,12 @@ func TestPortForwardThroughATunnel(t *testing.T) {
 	kubetest.Must(t, err)
 	kubetest.Equal(t, "echo", string(echo), "ping")
 	kubetest.Equal(t, "another protocol fails", selectTunnel(&websocket.Config{Protocol: []string{"SPDY/3.1+other"}}, nil) != nil, true)
+}
+
+func TestInvalidUpgradesAreRejected(t *testing.T) {
+	base, _ := serve(t)
+	_, err := websocket.Dial(strings.Replace(base, "http", "ws", 1)+"/web/portforward?ports=http", protocolV4, base)
+	kubetest.Equal(t, "a named port fails", strings.Contains(fmt.Sprint(err), websocket.ErrBadStatus.Error()), true)
+	_, _, err = (&disconnectNotifier{ResponseWriter: httptest.NewRecorder()}).Hijack()
+	kubetest.Equal(t, "a connection without upgrades fails", errors.Is(err, http.ErrNotSupported), true)
 }

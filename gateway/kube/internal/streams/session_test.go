@@ -9,6 +9,7 @@ import (
 	"testing"
 	"testing/iotest"
 	"testing/synctest"
+	"time"
 
 	"golang.org/x/net/websocket"
 	"k8s.io/cri-streaming/pkg/streaming/remotecommand"
@@ -118,4 +119,25 @@ func TestFailedReadReportsADisconnection(t *testing.T) {
 	calls := 0
 	_, _ = io.ReadAll(&notifyingConn{reader: iotest.OneByteReader(strings.NewReader("abc")), disconnected: func() { calls++ }})
 	kubetest.Equal(t, "calls", calls, 1)
+}
+
+func TestSessionEndsWhenItsOutputFails(t *testing.T) {
+	h, _ := newHandler(t)
+	s := &session{api: insidepb.NewInsideServiceClient(h.conn), start: &insidepb.Start{}}
+	_, closed := io.Pipe()
+	kubetest.Must(t, closed.Close())
+	kubetest.Equal(t, "error", s.run(t.Context(), terminal{stderr: closed}), io.ErrClosedPipe)
+}
+
+func TestTerminalWithoutASizeOrInput(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		silent, closed := make(chan remotecommand.TerminalSize), make(chan remotecommand.TerminalSize)
+		close(closed)
+		for sizes, wait := range map[chan remotecommand.TerminalSize]time.Duration{nil: 0, closed: 0, silent: 500 * time.Millisecond} {
+			start := time.Now()
+			if size, stdin := initialSize(t.Context(), terminal{sizes: sizes}); size != nil || stdin != nil || time.Since(start) != wait {
+				t.Errorf("got %v and %v after %s, want nothing after %s", size, stdin, time.Since(start), wait)
+			}
+		}
+	})
 }

@@ -37,6 +37,8 @@ const (
 func TestFindingsOfSingleObjects(t *testing.T) {
 	checkWrites(t, "", writes{
 		{kinds.Namespaces, "metadata: {name: " + strings.Repeat("a", 62) + "}", "metadata.name: Forbidden"},
+		{kinds.ReplicaSets, "", "cannot be written"},
+		{kinds.Pods, "spec: {tolerations: [{key: a, effect: NoExecute, tolerationSeconds: 0}]}", "tolerationSeconds: ignored"},
 		{kinds.ServiceAccounts, "", "grants nothing"},
 		{kinds.RoleBindings, "", "grants nothing"},
 		{kinds.Secrets, "", ""},
@@ -67,6 +69,8 @@ func TestFindingsOfWorkloadUpdates(t *testing.T) {
 		{kinds.Jobs, "spec: {backoffLimit: 1}", "spec.backoffLimit: ignored"},
 		{kinds.Deployments, "spec: {paused: true, " + podFields("containers: [{name: a, image: A}]") + "}", "image: Forbidden"},
 		{kinds.Deployments, "spec: {" + writer + "}", "can corrupt data"},
+		{kinds.Deployments, "spec: {" + podFields("volumes: [{name: v, hostPath: {path: /a}}, {name: c, persistentVolumeClaim: {claimName: a}}], "+
+			nginx("volumeMounts: [{name: v, mountPath: /v}, {name: c, mountPath: /c, readOnly: true}]")) + "}", "can corrupt data"},
 		{kinds.DaemonSets, "spec: {" + surge + writer + "}", "maxSurge: 0"},
 	})
 }
@@ -102,14 +106,4 @@ func TestFindingsOfClaimsAndTheirVolumes(t *testing.T) {
 		{kinds.PersistentVolumes, "spec: {" + nfs + ", " + onNode + "}", "next claim"},
 		{kinds.PersistentVolumeClaims, "spec: {volumeName: web, storageClassName: a}", "create a new claim"},
 	})
-}
-
-func TestRetentionPolicyWaitsForOtherUsersOfAClaim(t *testing.T) {
-	c := newCluster(t)
-	c.put(kubetest.Manifest(t, kinds.PersistentVolumeClaims, "metadata: {name: data-web-0}"))
-	c.put(kubetest.Manifest(t, kinds.PersistentVolumeClaims, "metadata: {name: data-web-00}"))
-	c.apply(kinds.StatefulSets, "replicas: 2, persistentVolumeClaimRetentionPolicy: {whenDeleted: Delete}, "+claimTemplate)
-	c.apply(kinds.Pods, "volumes: [{name: v, persistentVolumeClaim: {claimName: data-web-1}}]")
-	kubetest.Equal(t, "removed", removed(c.delete(kinds.StatefulSets, "web")), "service shop_web_sts, volume shop_data-web-0")
-	kubetest.Equal(t, "terminating", c.stored(kinds.PersistentVolumeClaims, "data-web-1").GetDeletionTimestamp() != nil, true)
 }

@@ -137,3 +137,12 @@ func TestIngressAnnotations(t *testing.T) {
 		kubetest.Equal(t, annotations, got, want)
 	}
 }
+
+func TestUnchangedRoutesAreNotWritten(t *testing.T) {
+	c := newCluster(t)
+	c.put(tlsSecret(t))
+	c.apply(kinds.Services, "")
+	c.apply(kinds.Ingresses, "tls: [{secretName: cert}]")
+	kubetest.Match(t, "same Ingress", c.apply(kinds.Ingresses, "tls: [{secretName: cert}]"), "balancers: null, objects: null, remove: null")
+	kubetest.Match(t, "same Service", c.apply(kinds.Services, ""), "balancers: [{}], objects: null")
+}

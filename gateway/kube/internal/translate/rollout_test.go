@@ -10,7 +10,10 @@ import (
 
 	"github.com/muster/muster/gateway/kube/internal/kinds"
 	"github.com/muster/muster/gateway/kube/internal/kubetest"
+	"github.com/muster/muster/gateway/kube/internal/translate"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	kubepb "github.com/muster/muster/proto/kube/v1"
+	"github.com/muster/muster/proto/spec"
 )
 
 func TestPodsThatCannotShareANodeStopFirst(t *testing.T) {
@@ -104,4 +107,21 @@ func TestDependents(t *testing.T) {
 	labeled := object("v1", "Namespace", "shop, labels: {team: a}", "")
 	kubetest.Equal(t, "label of the namespace", c.put(labeled).GetObjects().GetServices()[0].GetSpec().GetTaskLabels()["namespace:team"], "a")
 	kubetest.Match(t, "unchanged labels", c.put(labeled), "objects: null")
+}
+
+func TestOnlyTheDeploymentWithASecondWriterIsDue(t *testing.T) {
+	c := newCluster(t)
+	c.apply(kinds.Deployments, "replicas: 2, "+podFields("volumes: [{name: v, persistentVolumeClaim: {claimName: a}}], "+nginx("volumeMounts: [{name: v, mountPath: /v}]")))
+	spec.SetReplicas(c.Services("shop")[0].GetSpec(), 1)
+	c.put(kubetest.Manifest(t, kinds.Deployments, "metadata: {name: other}"))
+	due := translate.Due(c)
+	if len(due) != 1 || due[0].Object.GetName() != "web" {
+		t.Fatalf("got %v, want a write of web", due)
+	}
+
+	t.Log("a removed service is not created again")
+	kubetest.Must(t, c.Commit(kubetest.Merge(t, &kubepb.WriteDocumentsRequest{}, `stack: "shop" remove {kind: KIND_SERVICE name: "shop_web"}`)))
+	kubetest.Must(t, c.write(due[0]).ToAggregate())
+	kubetest.Match(t, "due write", c.last.Request, "objects: null")
+	kubetest.Equal(t, "dependent", service(t, c.apply(kinds.NetworkPolicies, "")).GetName(), "shop_other")
 }

@@ -1,13 +1,16 @@
 package view
 
 import (
+	"slices"
 	"testing"
 
+	"google.golang.org/protobuf/proto"
 	discoveryv1 "k8s.io/api/discovery/v1"
 
 	"github.com/muster/muster/gateway/kube/internal/kinds"
 	"github.com/muster/muster/gateway/kube/internal/kubetest"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/lifecycle"
 )
 
 func TestEndpoints(t *testing.T) {
@@ -59,5 +62,28 @@ func TestServiceShowsItsAllocations(t *testing.T) {
 	} {
 		svc := kubetest.Object(t, kinds.Services, kubetest.Nest("spec", tt.fields))
 		kubetest.Match(t, tt.fields, newWorld(t).state.Preview(svc, kubetest.Merge(t, &clusterpb.Balancer{}, tt.balancer)), tt.want)
+	}
+}
+
+func TestWhichChangesOfATaskRenderEndpoints(t *testing.T) {
+	for name, tt := range map[string]struct {
+		edit func(*clusterpb.Task)
+		want int
+	}{
+		"message":     {func(task *clusterpb.Task) { task.Status.Message = "a" }, 0},
+		"identity":    {func(task *clusterpb.Task) { task.Id = "t2" }, 1},
+		"node":        {func(task *clusterpb.Task) { task.NodeId = "n2" }, 1},
+		"address":     {func(task *clusterpb.Task) { task.Attachments = nil }, 1},
+		"labels":      {func(task *clusterpb.Task) { task.Spec.Labels["a"] = "b" }, 1},
+		"readiness":   {func(task *clusterpb.Task) { task.Status.State = lifecycle.Running }, 1},
+		"termination": {func(task *clusterpb.Task) { task.Desired = lifecycle.Shutdown }, 1},
+		"exit":        {func(task *clusterpb.Task) { task.Status.State = lifecycle.Failed }, 1},
+	} {
+		unrelated := kubetest.Object(t, kinds.Services, "metadata: {name: db}, spec: {selector: {app: db}}")
+		w := stage(t, kinds.Deployments, scene{tasks: tasks{starting}}, webService(), unrelated)
+		task := proto.CloneOf(w.state.Pods("shop")[0].Task)
+		tt.edit(task)
+		changes := w.apply(&update{GoneTasks: []string{"t1"}, Tasks: []*clusterpb.Task{task}})
+		kubetest.Equal(t, name, len(slices.DeleteFunc(changes, func(c Change) bool { return c.Key.Resource != kinds.Endpoints })), tt.want)
 	}
 }

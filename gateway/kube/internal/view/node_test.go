@@ -1,6 +1,8 @@
 package view
 
 import (
+	"fmt"
+	"slices"
 	"testing"
 
 	"google.golang.org/protobuf/types/known/timestamppb"
@@ -80,6 +82,7 @@ func TestChangesOfNodesReachPodsAndIngresses(t *testing.T) {
 		p := get[*corev1.Pod](w, "web")
 		kubetest.Match(t, step.update, p, step.pod)
 		kubetest.Equal(t, "the pod's node", w.state.Node(p.Spec.NodeName).GetId(), "n1")
+		kubetest.Equal(t, "unknown node", w.state.Node("none"), nil)
 		kubetest.Equal(t, "Nodes", w.count(kinds.Nodes), len(w.state.Nodes()))
 		w.expectRow(get[*networkingv1.Ingress](w, "web"), "<none> * "+step.addresses)
 	}
@@ -87,4 +90,11 @@ func TestChangesOfNodesReachPodsAndIngresses(t *testing.T) {
 		w.apply(&update{Nodes: []*clusterpb.Node{testNode(n, clusterpb.NodeStatus_STATE_READY)}})
 	}
 	kubetest.Equal(t, "addresses", len(get[*networkingv1.Ingress](w, "web").Status.LoadBalancer.Ingress), 8)
+}
+
+func TestCordonRendersNoPods(t *testing.T) {
+	w, n := stage(t, kinds.Pods, scene{tasks: tasks{running}}), testNode(1, clusterpb.NodeStatus_STATE_READY)
+	changes := w.apply(&update{Nodes: []*clusterpb.Node{kubetest.Merge(t, n, "spec {availability: AVAILABILITY_PAUSE}")}})
+	kubetest.Equal(t, "renders a pod", slices.ContainsFunc(changes, func(c Change) bool { return c.Key.Resource == kinds.Pods }), false)
+	kubetest.Equal(t, "eligible nodes", fmt.Sprint(w.state.nodes.eligible(nil)), "map[n2:true]")
 }

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	appsv1 "k8s.io/api/apps/v1"
+	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/muster/muster/gateway/kube/internal/kinds"
@@ -70,21 +71,19 @@ func TestBarePodFollowsItsDocumentAndService(t *testing.T) {
 	kubetest.Equal(t, "pods", w.count(kinds.Pods), 0)
 }
 
-func TestUserOfAClaim(t *testing.T) {
-	const volume, mount = "volumes: [{name: v, persistentVolumeClaim: {claimName: web}}, {name: tmp}], ", "[{name: a, volumeMounts: [{name: v}]}]"
-	shutDown := withContainers("SHUTDOWN")
-	for name, tt := range map[string]struct{ resource, pod, task, claim, want string }{
-		"mounted":        {kinds.Deployments, "containers: " + mount, running, "", "pod web-h1-t1"},
-		"init container": {kinds.Jobs, "initContainers: " + mount, completed, "", "pod web-t1"},
-		"between tasks":  {kinds.Deployments, "containers: " + mount, shutDown, "", "pod web-h1-t1"},
-		"scaled down":    {kinds.Deployments, "containers: " + mount, shutDown + "desired: TASK_STATE_REMOVE", "", ""},
-		"stopped Job":    {kinds.Jobs, "containers: " + mount, shutDown, "", ""},
-		"not scheduled":  {kinds.Deployments, "containers: " + mount, unplaced, "", ""},
-		"not mounted":    {kinds.Deployments, kubetest.Container("volumeMounts: [{name: tmp}]"), running, "", ""},
-		"pending claim":  {kinds.Deployments, "containers: " + mount, running, "status: {phase: Pending}", ""},
-		"other claim":    {kinds.Deployments, "containers: " + mount, running, "metadata: {name: other}", ""},
-	} {
-		w := stage(t, tt.resource, scene{spec: kubetest.Nest("template.spec", volume+tt.pod), tasks: tasks{tt.task}})
-		kubetest.Equal(t, name, w.state.User(kubetest.Object(t, kinds.PersistentVolumeClaims, tt.claim)), tt.want)
+func TestDeletedPodOfAJobIsHidden(t *testing.T) {
+	w := stage(t, kinds.Jobs, scene{tasks: tasks{crashed, completed}})
+	j := kinds.Copy(get[*batchv1.Job](w, "web"))
+	DeletePod(j, "web-t2")
+	w.apply(&update{Documents: documents(j)})
+	if _, found := w.state.Pod("shop", "web-t2"); found || len(w.state.Pods("shop")) != 1 || w.count(kinds.Pods) != 1 {
+		t.Errorf("got %v, want only the failed pod", w.state.Pods("shop"))
 	}
+}
+
+func TestPodsOfACronJobExpireWithTheirRun(t *testing.T) {
+	w := stage(t, kinds.CronJobs, scene{"", "job {runs {number: 1 state: STATE_COMPLETED}}", tasks{completed + "run: 1", running + "run: 2"}})
+	kubetest.Equal(t, "pods", w.count(kinds.Pods), 2)
+	w.apply(&update{Services: []*clusterpb.Service{serviceOf(kinds.CronJobs, 1, 1)}})
+	kubetest.Equal(t, "pods without the run", w.count(kinds.Pods), 1)
 }

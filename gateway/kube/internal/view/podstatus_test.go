@@ -66,6 +66,10 @@ func TestPhaseAndRow(t *testing.T) {
 		{withSidecar, tasks{withContainers("STARTING", unborn, up)}, "Pending 1/2 PodInitializing"},
 		{withSidecar, tasks{withContainers("RUNNING", up, up)}, "Running 2/2 Running"},
 		{twoApps, tasks{withContainers("RUNNING unready: true", up, up)}, "Running 1/2 Running"},
+		{twoApps, tasks{withContainers("RUNNING unready: true", "{state: STATE_RUNNING readiness {state: STATE_HEALTHY}}", up)}, "Running 2/2 Running"},
+		{twoApps, tasks{withContainers("RUNNING", up, exit3)}, "Running 1/2 Error"},
+		{withSidecar, tasks{withContainers("PREPARING")}, "Pending 0/2 Init:0/1"},
+		{withInit, tasks{withContainers("FAILED", unborn, exit3), withContainers("PREPARING")}, "Pending 0/1 Init:0/1"},
 		{twoApps, tasks{withContainers("RUNNING", up, exit0)}, "Running 1/2 Running"},
 		{twoApps, tasks{withContainers("RUNNING unready: true", exit0, up)}, "Running 1/2 NotReady"},
 	} {
@@ -126,6 +130,14 @@ func TestPodStatus(t *testing.T) {
 	} {
 		kubetest.Match(t, tt.spec+" "+tt.task, barePod(t, tt.spec, tt.task).Status, tt.want)
 	}
+}
+
+func TestStatusDuringTheRestartDelay(t *testing.T) {
+	const backOff = "{state: {waiting: {reason: CrashLoopBackOff}}}"
+	p := barePod(t, withSidecar+", "+twoApps, withContainers("FAILED", exit3, exit3, exit0), delayed)
+	kubetest.Match(t, "on a node", p.Status, "containerStatuses: ["+backOff+", "+backOff+`],
+  initContainerStatuses: [{state: {waiting: {reason: PodInitializing}}}], conditions: [{}, {type: Initialized, status: 'True'}, {}, {}, {}]`)
+	kubetest.Match(t, "without a node", barePod(t, "", crashed, unplaced+"desired: TASK_STATE_READY").Status, "conditions: null")
 }
 
 func TestQOSClass(t *testing.T) {

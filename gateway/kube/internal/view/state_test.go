@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/muster/muster/gateway/kube/internal/kinds"
@@ -56,5 +57,25 @@ func TestPhases(t *testing.T) {
 		{kinds.PersistentVolumeClaims, "status: {phase: Pending}", "Pending"},
 	} {
 		kubetest.Match(t, tt.fields, w.state.Preview(kubetest.Object(t, tt.resource, tt.fields), nil), "status: {phase: "+tt.want+"}")
+	}
+}
+
+func TestWorkloadsOfANamespaceAreIndependent(t *testing.T) {
+	w := stage(t, kinds.Jobs, scene{tasks: tasks{running + `spec {labels {key: "pod-template-hash" value: "h1"}}`}})
+	w.apply(deploy(1, 1))
+	w.apply(&update{Documents: documents(get[*batchv1.Job](w, "web"))})
+	kubetest.Match(t, "pod", get[*corev1.Pod](w, "web-t1"), "metadata: {ownerReferences: [{kind: Job}]}")
+	kubetest.Equal(t, "services", len(w.state.Services("shop")), 2)
+	for _, u := range []*update{{GoneServices: []string{kinds.Jobs}}, {GoneTasks: []string{"t1"}}} {
+		w.apply(u)
+		kubetest.Equal(t, "services after "+u.String(), len(w.state.Services("shop")), 1)
+	}
+}
+
+func TestDocumentsWithoutAServiceAreShown(t *testing.T) {
+	for _, resource := range []string{kinds.Pods, kinds.CronJobs, kinds.ControllerRevisions} {
+		w := newWorld(t)
+		w.apply(&update{Documents: documents(kubetest.Object(t, resource))})
+		kubetest.Equal(t, resource, w.count(resource), 1)
 	}
 }

@@ -148,3 +148,8 @@ func TestBudgetStatus(t *testing.T) {
 		kubetest.Match(t, budget, get[*policyv1.PodDisruptionBudget](w, "web").Status, want)
 	}
 }
+
+func TestBudgetIgnoresFinishedPods(t *testing.T) {
+	w := stage(t, kinds.Jobs, scene{"", "spec {replicated_job {}}", tasks{crashed, running}}, kubetest.Object(t, kinds.PodDisruptionBudgets, "spec: {selector: {}}"))
+	kubetest.Equal(t, "expected pods", get[*policyv1.PodDisruptionBudget](w, "web").Status.ExpectedPods, 1)
+}

@@ -1,6 +1,7 @@
 package openapi
 
 import (
+	"bytes"
 	"encoding/json"
 	"net/http"
 	"net/http/httptest"
@@ -12,6 +13,8 @@ import (
 	"k8s.io/apimachinery/pkg/util/strategicpatch"
 	"k8s.io/kube-openapi/pkg/spec3"
 	protoschema "k8s.io/kube-openapi/pkg/util/proto"
+
+	"github.com/muster/muster/gateway/kube/internal/kubetest"
 )
 
 func get(handler http.Handler, path, header, value string) *httptest.ResponseRecorder {
@@ -61,4 +64,23 @@ func TestV2SupportsStrategicMerges(t *testing.T) {
 	if want := `{"spec":{"containers":[{"name":"b"},{"name":"a"}]}}`; string(merged) != want {
 		t.Errorf("got %s, %v; want %s", merged, err, want)
 	}
+}
+
+func TestSchemas(t *testing.T) {
+	handler := Handler("v1")
+	v2Body, v3Body := get(handler, "/openapi/v2", "Accept", "*/*").Body.Bytes(), get(handler, "/openapi/v3/api/v1", "Accept", "*/*").Body.Bytes()
+	kubetest.Match(t, "v2", json.RawMessage(v2Body), `definitions: {
+  io.k8s.apimachinery.pkg.util.intstr.IntOrString: {type: string, oneOf: null},
+  io.k8s.api.core.v1.GRPCAction: {required: [port]},
+  io.k8s.api.core.v1.Secret: {properties: {kind: {}, data: {additionalProperties: {format: byte}}}},
+  io.k8s.api.core.v1.Container: {description: null, required: [name], properties: {
+    args: {x-kubernetes-list-type: atomic, x-kubernetes-patch-strategy: null, x-kubernetes-patch-merge-key: null},
+    env: {x-kubernetes-list-type: map, x-kubernetes-patch-strategy: merge, x-kubernetes-patch-merge-key: name}}}},
+  paths: {'/api/v1/namespaces/{name}': {get: {parameters: [{required: true, type: string}]}, patch: {requestBody: null}}}`)
+	kubetest.Match(t, "v3", json.RawMessage(v3Body), `components: {schemas: {
+  io.k8s.apimachinery.pkg.util.intstr.IntOrString: {oneOf: [{type: integer}, {type: string}]},
+  io.k8s.api.core.v1.Pod: {properties: {spec: {allOf: [{}]}}}}},
+  paths: {'/api/v1/namespaces/{namespace}/events/{name}': {patch: null},
+    '/api/v1/namespaces/{name}': {patch: {requestBody: {}, parameters: [{name: dryRun, required: null, schema: {}}, {}, {}, {}, {}]}}}`)
+	kubetest.Equal(t, "v3 has descriptions", bytes.Contains(v3Body, []byte("Pod is a collection of containers")), true)
 }

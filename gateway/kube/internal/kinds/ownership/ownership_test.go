@@ -9,6 +9,7 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
 	"github.com/muster/muster/gateway/kube/internal/kinds"
+	"github.com/muster/muster/gateway/kube/internal/kubetest"
 )
 
 func TestManagersShareAListByItsKeys(t *testing.T) {
@@ -69,4 +70,12 @@ func TestEveryWritableKindRecordsItsCreator(t *testing.T) {
 			t.Errorf("%s has the owners %v", r.Kind, obj.GetManagedFields())
 		}
 	}
+}
+
+func TestOwnerWithAnUnservedVersionIsDropped(t *testing.T) {
+	live := kubetest.Object(t, kinds.HorizontalPodAutoscalers, `metadata: {managedFields: [
+  {manager: old, operation: Update, apiVersion: autoscaling/v2beta2, fieldsType: FieldsV1, fieldsV1: {'f:spec': {'f:maxReplicas': {}}}}]}`)
+	obj, err := Apply(kinds.Of(live), live, []byte(kubetest.Manifest(t, kinds.HorizontalPodAutoscalers, "spec: {maxReplicas: 9}")), "new", false)
+	kubetest.Must(t, err)
+	kubetest.Match(t, "owners", obj, "metadata: {managedFields: [{manager: new}]}")
 }

@@ -148,6 +148,7 @@ func TestMounts(t *testing.T) {
 	const mount = "volumeMounts: [{name: data, mountPath: /a"
 	checkContainer(t, "", cases{
 		{mount + ", subPath: a..b, mountPropagation: None}, {name: data, mountPath: /b, subPathExpr: $(A)}]", ""},
+		{"volumeMounts: [{mountPath: /a}]", "volumeMounts[0].name Required"},
 		{"volumeMounts: [{name: data}]", "volumeMounts[0].mountPath Required"},
 		{"volumeMounts: [{name: other, mountPath: /a}]", "volumeMounts[0].name NotFound"},
 		{mount + "}, {name: data, mountPath: /a}]", "volumeMounts[1].mountPath Invalid"},

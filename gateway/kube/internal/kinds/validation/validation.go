@@ -1,6 +1,6 @@
 // Package validation rejects the objects that kube-apiserver rejects, with its field paths and messages. It expects
 // objects with defaults. It does not check whether muster supports a setting, and it skips the details of settings
-// that muster never supports, such as cloud volumes.
+// that muster never supports, such as cloud volumes. A few errors name a more exact field than kube-apiserver's.
 package validation
 
 import (

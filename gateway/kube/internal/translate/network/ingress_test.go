@@ -95,6 +95,8 @@ func TestCheckIngress(t *testing.T) {
 		{"", paths("/", "/a", "/a+b"), ""},
 		{"", paths("/taken/"), "rules[0].http.paths[0] Forbidden"},
 		{"", paths("/a", "/a/"), "rules[0].http.paths[1] Warning"},
+		{"", "defaultBackend: {service: null, resource: {}}", ""},
+		{nginx + "use-regex: 'true'", "rules: [{host: a.test}]", ""},
 		{"", "defaultBackend: {service: {name: later}}", ""},
 		{"", "defaultBackend: {service: {port: {number: 53}}}", "defaultBackend Warning"},
 		{"", "tls: [{}, {secretName: missing}]", "tls[1].secretName Warning"},
@@ -139,4 +141,8 @@ func TestLacksRestrictedRoute(t *testing.T) {
 		}
 		kubetest.Equal(t, fmt.Sprint(tt), network.LacksRestrictedRoute(ingress(t, tt.annotation, ""), live), tt.want)
 	}
+}
+
+func TestExternalNameIsNotABackend(t *testing.T) {
+	kubetest.Equal(t, "routes", routes(ingress(t, "", ""), service(t, "type: ExternalName")), "")
 }

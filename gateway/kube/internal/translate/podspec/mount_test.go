@@ -89,6 +89,7 @@ func TestProjections(t *testing.T) {
 		{items, "", "config d/a:755=one db:644=two"},
 		{items, "d", "config a:755=one"},
 		{items, "missing", "config"},
+		{"downwardAPI: {items: [{path: a, fieldRef: {fieldPath: metadata.uid}}, {path: b, fieldRef: {fieldPath: metadata.namespace}}]}", "", "config a:644={{.Task.ID}} b:644=shop"},
 		{"secret: {secretName: web, defaultMode: 0400}", "key", "secret .:400=hidden"},
 		{"downwardAPI: {items: [{path: a, fieldRef: {fieldPath: metadata.annotations}}]}", "", `config a:644=note="{{a"`},
 		{"downwardAPI: {items: [{path: a, fieldRef: {fieldPath: metadata.labels}}]}", "", "config a:644=app=\"web\"\nindex=\"{{.Task.Ordinal}}\""},

@@ -263,6 +263,19 @@ func (c apiClient) expectAll(list exchanges) {
 	}
 }
 
+// commit appends a log entry while the janitor may be calling the daemon.
+func (c apiClient) commit(batch *kubepb.FollowDocumentsResponse) {
+	c.daemon.mu.Lock()
+	defer c.daemon.mu.Unlock()
+	c.daemon.commit(batch)
+}
+
+func (c apiClient) index() uint64 {
+	c.daemon.mu.Lock()
+	defer c.daemon.mu.Unlock()
+	return c.daemon.index
+}
+
 // change edits the daemon, commits its services and tasks, and waits until the server has received them.
 func (c apiClient) change(edit func(*fakeDaemon)) {
 	d := c.daemon

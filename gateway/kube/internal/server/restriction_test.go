@@ -14,15 +14,15 @@ import (
 func TestIngressOfAnEarlierRelease(t *testing.T) {
 	run(t, func(c apiClient) {
 		const ingress, listEvents = "/apis/networking.k8s.io/v1/namespaces/default/ingresses/old", "GET /api/v1/namespaces/default/events"
-		c.daemon.commit(&kubepb.FollowDocumentsResponse{Documents: []*clusterpb.Document{{
+		c.commit(&kubepb.FollowDocumentsResponse{Documents: []*clusterpb.Document{{
 			Id: "default/ingresses/old", Stack: "default", Resource: "ingresses", Name: "old", Version: 1,
 			Content: []byte(`{"apiVersion":"networking.k8s.io/v1","kind":"Ingress","metadata":{"name":"old","namespace":"default","uid":"1",
 				"annotations":{"konghq.com/plugins":"key-auth","muster.ingress.kubernetes.io/allow":"10.0.0.0/8"}},
 				"spec":{"defaultBackend":{"service":{"name":"web","port":{"number":80}}}}}`),
 		}}})
-		index := c.daemon.index
+		index := c.index()
 		time.Sleep(time.Minute)
-		if writes := c.daemon.index - index; writes != 1 {
+		if writes := c.index() - index; writes != 1 {
 			t.Errorf("the missing route caused %d writes", writes)
 		}
 		c.expect(listEvents, "", 200, "RestrictionNotEnforced", "konghq.com/plugins")
@@ -50,7 +50,7 @@ func TestPodSecurityLevelNeedsAWaiver(t *testing.T) {
 		c.expect(create, namespace("a", "baseline", label), 201)
 		c.expect(create, namespace("b", "privileged", ""), 201)
 
-		c.daemon.commit(&kubepb.FollowDocumentsResponse{Documents: []*clusterpb.Document{{
+		c.commit(&kubepb.FollowDocumentsResponse{Documents: []*clusterpb.Document{{
 			Id: "old/namespaces/old", Stack: "old", Resource: "namespaces", Name: "old", Version: 1, Content: []byte(namespace("old", "baseline", "")),
 		}}})
 		c.expect("GET "+old+"/events", "", 200, "RestrictionNotEnforced", label)

@@ -46,7 +46,7 @@ func TestRejectedRequestsChangeNothing(t *testing.T) {
 	run(t, func(c apiClient) {
 		c.createMap("a", "")
 		c.expect("POST "+deployments, web, 201)
-		index := c.daemon.index
+		index := c.index()
 		for _, test := range []struct {
 			line, body string
 			code       int
@@ -87,8 +87,8 @@ func TestRejectedRequestsChangeNothing(t *testing.T) {
 		c.expect("PATCH "+deployments+"/web?dryRun=All", `{"spec":{"replicas":9}}`, 200, `"replicas":9`, `"unavailableReplicas":2`)
 		c.expect("PATCH "+configMaps+"/a", `{"data":{"k":"1"}}`, 200)
 		c.expect("PUT "+deployments+"/web", c.expect("GET "+deployments+"/web", "", 200).Body.String(), 200)
-		if c.daemon.index != index {
-			t.Errorf("%d entries were written", c.daemon.index-index)
+		if c.index() != index {
+			t.Errorf("%d entries were written", c.index()-index)
 		}
 	})
 }
@@ -100,9 +100,9 @@ func TestPatches(t *testing.T) {
 		const config = "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: a}\ndata: "
 		apply.expect(a+"?fieldManager=helm", config+"{k: one, old: x}", 201)
 		apply.expect(a+"?fieldManager=helm", config+"{k: one}", 200, "!old")
-		index := c.daemon.index
+		index := c.index()
 		time.Sleep(time.Minute)
-		if apply.expect(a+"?fieldManager=helm", config+"{k: one}", 200); c.daemon.index != index {
+		if apply.expect(a+"?fieldManager=helm", config+"{k: one}", 200); c.index() != index {
 			t.Error("a repeated apply was written")
 		}
 		apply.expect(a+"?fieldManager=other", config+"{k: two}", 409, `conflict with \"helm\"`)
@@ -198,11 +198,12 @@ func TestWatch(t *testing.T) {
 		c.expect("PATCH "+configMaps+"/b", `{"data":{"k":"2"}}`, 200)
 		c.expect("PATCH "+configMaps+"/a", `{"metadata":{"labels":null}}`, 200)
 		check("ADDED b, MODIFIED b, DELETED a")
+		c.createMap("unselected", "")
 		time.Sleep(checkInterval)
 		check("BOOKMARK")
 
 		c.daemon.revoked = "viewer"
-		c.daemon.commit(&kubepb.FollowDocumentsResponse{UsersChanged: true})
+		c.commit(&kubepb.FollowDocumentsResponse{UsersChanged: true})
 		c.expect("DELETE "+configMaps+"/b", "", 200)
 		check("ERROR")
 		c.expect("GET "+configMaps+"?watch=1&resourceVersion=5", "", 200, `"code":410`)
@@ -294,11 +295,12 @@ func TestFinishedJob(t *testing.T) {
 		c.expect("POST "+jobs, `{"metadata":{"name":"once"},"spec":{"ttlSecondsAfterFinished":60,
 			"template":{"spec":{"restartPolicy":"Never","containers":[{"name":"c","image":"busybox"}]}}}}`, 201)
 		time.Sleep(time.Hour)
+		synctest.Wait()
 		for _, svc := range c.daemon.services {
 			svc.Job = &clusterpb.JobStatus{Runs: []*clusterpb.JobRun{{Number: 1, State: clusterpb.JobRun_STATE_COMPLETED, StartedAt: timestamppb.Now(), EndedAt: timestamppb.Now()}}}
 			task := c.daemon.start(svc.GetId(), 1)
 			task.Run, task.Status.State = 1, lifecycle.Complete
-			c.daemon.commit(&kubepb.FollowDocumentsResponse{Services: []*clusterpb.Service{svc}, Tasks: []*clusterpb.Task{task}})
+			c.commit(&kubepb.FollowDocumentsResponse{Services: []*clusterpb.Service{svc}, Tasks: []*clusterpb.Task{task}})
 		}
 		synctest.Wait()
 		c.expect("DELETE "+pods+"?fieldSelector=status.phase=Succeeded", "", 200, "once-11111111")
@@ -318,16 +320,16 @@ func TestDeletedClaimReturnsWithItsPod(t *testing.T) {
 		c.daemon.start("default_web_sts", 1)
 		old := decode[corev1.PersistentVolumeClaim](t, c.expect("DELETE "+claim, "", 200))
 		paused := &clusterpb.Volume{Id: "default_data-web-0", Policy: &clusterpb.VolumePolicy{Availability: volume.Pause}}
-		c.daemon.commit(&kubepb.FollowDocumentsResponse{Volumes: []*clusterpb.Volume{paused}})
+		c.commit(&kubepb.FollowDocumentsResponse{Volumes: []*clusterpb.Volume{paused}})
 		time.Sleep(time.Minute + janitorInterval/2)
 		c.expect("GET "+claim, "", 404)
 
 		t.Log("the cluster removes the volume when the old pod has stopped")
-		c.daemon.commit(&kubepb.FollowDocumentsResponse{GoneVolumes: []string{paused.GetId()}})
+		c.commit(&kubepb.FollowDocumentsResponse{GoneVolumes: []string{paused.GetId()}})
 		time.Sleep(janitorInterval)
 		c.expect("GET "+claim, "", 200, "!"+string(old.UID))
-		index := c.daemon.index
-		if time.Sleep(time.Minute); c.daemon.index != index {
+		index := c.index()
+		if time.Sleep(time.Minute); c.index() != index {
 			t.Error("the StatefulSet was written again")
 		}
 	})

@@ -163,7 +163,7 @@ func TestClaimStaysUntilItsPodIsDeleted(t *testing.T) {
 		c.expect("PATCH "+claim, `{"metadata":{"labels":{"a":"b"}}}`, 200)
 		report := func(want string) {
 			c.t.Helper()
-			c.daemon.commit(&kubepb.FollowDocumentsResponse{Tasks: []*clusterpb.Task{task}})
+			c.commit(&kubepb.FollowDocumentsResponse{Tasks: []*clusterpb.Task{task}})
 			awaitJanitor()
 			c.expect("GET "+claim, "", 200, want)
 		}
@@ -197,7 +197,7 @@ func TestContainerOnAnotherNodeDoesNotMoveTheVolume(t *testing.T) {
 		c.create(claims, claimManifest("data", "ReadWriteOnce", noClass))
 		for _, name := range []string{"home", "other"} {
 			used := &clusterpb.NodeVolume{Spec: c.daemon.volumes["default_data"].GetSpec(), UsedAt: timestamppb.Now(), Standalone: name == "other"}
-			c.daemon.commit(&kubepb.FollowDocumentsResponse{Nodes: []*clusterpb.Node{{
+			c.commit(&kubepb.FollowDocumentsResponse{Nodes: []*clusterpb.Node{{
 				Id: name, Description: &clusterpb.NodeDescription{Hostname: name}, Volumes: []*clusterpb.NodeVolume{used},
 			}}})
 			awaitJanitor()

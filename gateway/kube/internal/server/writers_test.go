@@ -94,7 +94,7 @@ func TestOneWriterSurvivesLaterWrites(t *testing.T) {
 		c.t.Log("the service has one replica and surges, as after muster service scale or an upgrade")
 		before := c.daemon.services["default_db"]
 		spec.SetReplicas(before.GetSpec(), 1)
-		c.daemon.commit(&kubepb.FollowDocumentsResponse{Services: []*clusterpb.Service{before}})
+		c.commit(&kubepb.FollowDocumentsResponse{Services: []*clusterpb.Service{before}})
 		awaitJanitor()
 		c.expectSurge(false)
 		if after := c.daemon.services["default_db"].GetSpec(); spec.Replicas(after) != 1 || !proto.Equal(after.GetTask(), before.GetSpec().GetTask()) {

@@ -81,6 +81,8 @@ var optional = map[string]string{
 	"ReadAuditRequest.since":                "no earliest time",
 	"ReadAuditRequest.until":                "no latest time",
 	"ReportEventsRequest.notes":             "only a count of dropped ones",
+	"ResolveTargetsRequest.command":         "errors name no command",
+	"ResolveTargetsRequest.names":           "an empty response",
 	"WatchEventsRequest.after":              "no position to resume at",
 	"WatchEventsRequest.filters":            "all events",
 	"WatchEventsRequest.since":              "no earliest time",

@@ -4,13 +4,12 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
-	"regexp"
 	"slices"
 	"strings"
-	"sync"
 
 	"github.com/containerd/errdefs"
 
+	"github.com/muster/muster/internal/lazyregexp"
 	"github.com/muster/muster/internal/sysctl"
 	"github.com/muster/muster/proto/id"
 	standalonepb "github.com/muster/muster/proto/standalone/v1"
@@ -25,9 +24,7 @@ const (
 // vethPrefix is the name prefix for the host end of a veth.
 const vethPrefix = "mv"
 
-var interfaceSysctl = sync.OnceValue(func() *regexp.Regexp {
-	return regexp.MustCompile(`^net\.(ipv4|ipv6|mpls)\.(\w+)\.(?i:IFNAME)\.(\w+)=(.+)$`)
-})
+var interfaceSysctl = lazyregexp.New(`^net\.(ipv4|ipv6|mpls)\.(\w+)\.(?i:IFNAME)\.(\w+)=(.+)$`)
 
 // request is a validated EndpointSpec.
 type request struct {

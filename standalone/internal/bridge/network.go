@@ -3,16 +3,15 @@ package bridge
 import (
 	"cmp"
 	"net/netip"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 	"unicode"
 
 	"google.golang.org/protobuf/proto"
 
 	"github.com/muster/muster/ingress"
+	"github.com/muster/muster/internal/lazyregexp"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/id"
 	standalonepb "github.com/muster/muster/proto/standalone/v1"
@@ -35,7 +34,7 @@ const (
 	optionHostIP     = "com.docker.network.bridge.host_binding_ipv4"
 )
 
-var deviceName = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^[a-zA-Z0-9][-a-zA-Z0-9_.]{0,14}$`) })
+var deviceName = lazyregexp.New(`^[a-zA-Z0-9][-a-zA-Z0-9_.]{0,14}$`)
 
 // network is a validated bridge network, or a network of the cluster. It is immutable.
 type network struct {

@@ -5,21 +5,20 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
-	"sync"
 
 	"github.com/containerd/errdefs"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/muster/muster/internal/lazyregexp"
 	"github.com/muster/muster/proto/id"
 	standalonepb "github.com/muster/muster/proto/standalone/v1"
 )
 
 // validID matches the IDs of both standalone networks and cluster networks. IDs must be validated, because they are
 // used in file names.
-var validID = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^[a-z0-9]{12,64}$`) })
+var validID = lazyregexp.New(`^[a-z0-9]{12,64}$`)
 
 // Service implements BridgeService.
 type Service struct {

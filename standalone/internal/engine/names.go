@@ -3,13 +3,12 @@ package engine
 import (
 	"fmt"
 	"math/rand/v2"
-	"regexp"
 	"strconv"
 	"strings"
-	"sync"
 
 	"github.com/containerd/errdefs"
 
+	"github.com/muster/muster/internal/lazyregexp"
 	"github.com/muster/muster/internal/text"
 )
 
@@ -19,7 +18,7 @@ const maxName = 253
 // nameChars is Docker's rule for names.
 const nameChars = `[a-zA-Z0-9][a-zA-Z0-9_.-]`
 
-var validName = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^` + nameChars + `+$`) })
+var validName = lazyregexp.New(`^` + nameChars + `+$`)
 
 // The words of generated names.
 const (

@@ -91,6 +91,8 @@ func (x *exchange) serve() {
 }
 
 // quiet discards the messages of net/http. Any client can cause them, and the access log has the outcome of a request.
+//
+//nolint:gochecknoglobals // stateless, and used by every request
 var quiet = slog.NewLogLogger(slog.DiscardHandler, slog.LevelDebug)
 
 // path returns the request's decoded path.

@@ -65,7 +65,7 @@ func Run(ctx context.Context, cfg Config) error {
 		return err
 	}
 
-	time.Sleep(acceptGrace)
+	time.Sleep(acceptGrace) //nolint:forbidigo // no event reports that the kernel's accept queue is empty
 	last, cancel := context.WithTimeout(context.WithoutCancel(ctx), shutdownTimeout)
 	defer cancel()
 	var closing sync.WaitGroup

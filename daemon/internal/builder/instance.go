@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/muster/muster/daemon/internal/child"
 	"github.com/muster/muster/internal/buildconfig"
 	"github.com/muster/muster/proto/call"
 	standalonepb "github.com/muster/muster/proto/standalone/v1"
@@ -29,7 +30,7 @@ type instance struct {
 	callers callers
 
 	mu      sync.Mutex
-	process *process
+	process *child.Process
 	clients int
 	timer   *time.Timer // stops the idle process; nil while there are clients
 	closed  bool
@@ -39,7 +40,7 @@ type instance struct {
 func (b *instance) acquire(ctx context.Context) (release func(), err error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if _, err := os.Stat(b.cfg.HTTPSocket()); err != nil || !b.process.running() {
+	if _, err := os.Stat(b.cfg.HTTPSocket()); err != nil || !b.process.Running() {
 		// Stop the old process first. If the run directory was emptied, the process still runs but has no socket.
 		b.stop()
 		if err := b.start(ctx); err != nil {
@@ -92,8 +93,9 @@ func (b *instance) start(ctx context.Context) error {
 	}
 	b.process = p
 	go func() {
-		if <-p.exited; !p.stopping.Load() {
-			b.log.WarnContext(ctx, "the builder exited unexpectedly", "err", p.err)
+		err := p.Wait()
+		if !p.Stopped() {
+			b.log.WarnContext(ctx, "the builder exited unexpectedly", "err", err)
 			b.cleanUp(ctx)
 		}
 	}()
@@ -103,7 +105,7 @@ func (b *instance) start(ctx context.Context) error {
 // stop stops the process, if there is one. The caller holds the mutex.
 func (b *instance) stop() {
 	if b.process != nil {
-		b.process.stop()
+		b.process.Stop(stopTimeout)
 		b.process = nil
 	}
 }
@@ -112,7 +114,7 @@ func (b *instance) stop() {
 func (b *instance) cleanUp(ctx context.Context) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if _, err := os.Stat(b.cfg.UsageFile()); err == nil || b.closed || b.process.running() {
+	if _, err := os.Stat(b.cfg.UsageFile()); err == nil || b.closed || b.process.Running() {
 		return
 	}
 	if err := b.start(ctx); err != nil {

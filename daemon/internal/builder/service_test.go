@@ -87,7 +87,7 @@ func TestKilledBuilderIsRunOnceToCleanUp(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer release()
-	b.process.kill()
+	b.process.Kill()
 	awaitCleanExit(t, b)
 	if runs() != 2 {
 		t.Errorf("%d runs, want 2", runs())

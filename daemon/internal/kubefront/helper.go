@@ -1,16 +1,13 @@
 package kubefront
 
 import (
-	"bufio"
 	"context"
-	"errors"
-	"io"
 	"net"
 	"os"
 	"os/exec"
-	"syscall"
 	"time"
 
+	"github.com/muster/muster/daemon/internal/child"
 	"github.com/muster/muster/internal/wait"
 )
 
@@ -59,32 +56,22 @@ func (h helper) supervise(ctx context.Context) {
 	}
 }
 
-// run runs the helper once. The helper exits when its input ends, so it never outlives the daemon.
+// run runs the helper until it exits, the node is no longer a manager, or ctx is done.
 func (h helper) run(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	_ = os.Remove(h.socket) // left over by a crash
-	cmd := exec.CommandContext(ctx, h.Binary, "serve", "--socket", h.socket, "--daemon", h.DaemonSocket)
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // Ctrl-C must reach only the daemon
-	stdin, errIn := cmd.StdinPipe()
-	stderr, errErr := cmd.StderrPipe()
-	cmd.Cancel, cmd.WaitDelay = func() error { return stdin.Close() }, stopTimeout
-	if err := errors.Join(errIn, errErr); err != nil {
-		return err
-	}
-	if err := cmd.Start(); err != nil {
+	_ = os.Remove(h.socket)                                                                  // left over by a crash
+	cmd := exec.Command(h.Binary, "serve", "--socket", h.socket, "--daemon", h.DaemonSocket) //nolint:noctx // stopped gracefully below
+	p, err := child.Start(cmd, h.Log)
+	if err != nil {
 		return err
 	}
 	go func() {
-		defer cancel()
+		defer p.Stop(stopTimeout)
 		for wait.Sleep(ctx, rolePeriod) && h.IsManager() {
 		}
 	}()
-	for lines := bufio.NewScanner(stderr); lines.Scan(); {
-		h.Log.WarnContext(ctx, "muster-kube reported a problem", "message", lines.Text())
-	}
-	_, _ = io.Copy(io.Discard, stderr) // drain the rest, in case the scanner stopped at an overlong line
-	return cmd.Wait()
+	return p.Wait()
 }
 
 // dial connects to the helper. It waits for a helper that is starting.

@@ -4,22 +4,44 @@ import (
 	"bytes"
 	"fmt"
 	"io"
+	"maps"
 	"os"
 	"path/filepath"
 	"strings"
-	_ "unsafe" // for go:linkname
 
 	"github.com/compose-spec/compose-go/v2/dotenv"
 	"github.com/docker/cli/pkg/kvfile"
 	"github.com/spf13/pflag"
 
+	"github.com/muster/muster/internal/lazyregexp"
 	"github.com/muster/muster/internal/textfile"
 )
 
-// parseDotEnv is Compose's default parser. The exported parsers cannot resolve variables from earlier files.
-//
-//go:linkname parseDotEnv github.com/compose-spec/compose-go/v2/dotenv.parseWithLookup
-func parseDotEnv(r io.Reader, vars map[string]string, lookup dotenv.LookupFn) error
+// variableName matches the names that an interpolation can refer to.
+var variableName = lazyregexp.New(`^[A-Za-z_]\w*$`)
+
+// earlierPrefix marks the lookup of a variable from an earlier file.
+const earlierPrefix = "__muster_earlier_"
+
+// parseDotEnv adds the variables of a file to vars, which holds those of earlier files. As in Compose, an interpolation
+// prefers lookup, then the file's preceding lines, then vars. The library's parser accepts no initial variables, so
+// they are assigned at the start of the first line, which keeps the line numbers in errors.
+func parseDotEnv(r io.Reader, vars map[string]string, lookup dotenv.LookupFn) error {
+	var earlier bytes.Buffer
+	for name := range vars {
+		if variableName.MatchString(name) {
+			fmt.Fprintf(&earlier, `%s="${%s}" `, name, earlierPrefix+name)
+		}
+	}
+	parsed, err := dotenv.ParseWithLookup(io.MultiReader(&earlier, r), func(name string) (string, bool) {
+		if original, ok := strings.CutPrefix(name, earlierPrefix); ok {
+			return vars[original], true
+		}
+		return lookup(name)
+	})
+	maps.Copy(vars, parsed)
+	return err
+}
 
 // decodeEnvFiles replaces Compose's parsers of env_file and label_file with parsers that decode the file first.
 func decodeEnvFiles() {

@@ -16,7 +16,7 @@ import (
 //
 // Changing these rules is a design decision; docs/concepts/architecture.md explains them.
 var layers = map[string]string{
-	"cmd":        "cli client daemon gateway/docker/rest", // muster-kube is a client, and muster-builder serves part of the Engine API
+	"cmd":        "cli daemon gateway/docker/rest", // muster-builder serves part of the Engine API
 	"cli":        "gateway client convert",
 	"daemon":     "gateway client convert manager standalone worker ingress dispatcher raftstore",
 	"gateway":    "client convert dispatcher/mtls",

@@ -33,7 +33,6 @@ func newDiskWatch(r *runtime) *diskwatch.Watch {
 	if r.managed != nil {
 		cfg.CacheDir = filepath.Join(dir, "containerd")
 		cfg.Dirs = append(cfg.Dirs, cfg.CacheDir)
-		cfg.Databases = append(cfg.Databases, r.managed.Databases()...)
 	}
 	return diskwatch.New(cfg)
 }

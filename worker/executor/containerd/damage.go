@@ -19,8 +19,8 @@ const (
 	snapshotterDir = "io.containerd.snapshotter.v1.overlayfs"
 )
 
-// Databases returns the paths of the bbolt files in which containerd records images, containers and snapshots.
-func (m *Managed) Databases() []string {
+// databases returns the paths of the bbolt files in which containerd records images, containers and snapshots.
+func (m *Managed) databases() []string {
 	return []string{filepath.Join(m.root(), metadataDir, "meta.db"), filepath.Join(m.root(), snapshotterDir, "metadata.db")}
 }
 
@@ -36,7 +36,7 @@ func (m *Managed) Damage(context.Context) error {
 // empty database, it would delete the snapshots or reuse their directories.
 func (m *Managed) checkDatabases() error {
 	snapshots, _ := os.ReadDir(filepath.Join(m.root(), snapshotterDir, "snapshots")) // missing on a new node
-	for _, path := range m.Databases() {
+	for _, path := range m.databases() {
 		err := boltfile.Check(path)
 		if len(snapshots) > 0 && isBlank(path) {
 			err = boltfile.Explain(path, errors.New("it is empty or missing, but snapshots exist"))

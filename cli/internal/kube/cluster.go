@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/base64"
 	"fmt"
-	"io"
 	"net"
 	"net/netip"
 	"net/url"
@@ -14,7 +13,6 @@ import (
 
 	"github.com/containerd/errdefs"
 	"google.golang.org/grpc"
-	"gopkg.in/yaml.v3"
 
 	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/client"
@@ -26,7 +24,6 @@ import (
 	"github.com/muster/muster/proto/lifecycle"
 	nodepb "github.com/muster/muster/proto/node/v1"
 	"github.com/muster/muster/proto/role"
-	"github.com/muster/muster/proto/userkey"
 )
 
 // cluster is the cluster entry of a kubeconfig.
@@ -89,7 +86,7 @@ func findAddress(ctx context.Context, env *command.Env, conn grpc.ClientConnInte
 	}
 	listen, err := netip.ParseAddrPort(best.GetDescription().GetKubeAddr())
 	if err != nil {
-		return "", fmt.Errorf("no manager serves the Kubernetes API: start a manager's daemon with --kube-addr :6443: %w", errdefs.ErrFailedPrecondition)
+		return "", fmt.Errorf("no manager serves the Kubernetes API: start a manager's daemon with --kube-addr :6443, or set kube-addr in its /etc/muster/daemon.yaml and restart it: %w", errdefs.ErrFailedPrecondition)
 	}
 	if !listen.Addr().IsUnspecified() {
 		return listen.String(), nil
@@ -100,33 +97,4 @@ func findAddress(ctx context.Context, env *command.Env, conn grpc.ClientConnInte
 		host = call.Host(c.Hosts[0].Addr)
 	}
 	return net.JoinHostPort(host, strconv.Itoa(int(listen.Port()))), nil
-}
-
-// entry is an element of one of a kubeconfig's lists. It has a name and one other field.
-type entry struct {
-	Name    string            `yaml:"name"`
-	Cluster *cluster          `yaml:"cluster,omitempty"`
-	User    map[string]string `yaml:"user,omitempty"`
-	Context map[string]string `yaml:"context,omitempty"`
-}
-
-// writeConfig writes a kubeconfig. The names of its entries are unique to the cluster and the user, so that the file
-// can be merged with other kubeconfigs.
-func writeConfig(w io.Writer, c cluster, user, namespace string, token userkey.Token) error {
-	name := user + "@" + c.name
-	encoder := yaml.NewEncoder(w)
-	encoder.SetIndent(2)
-	return encoder.Encode(struct {
-		APIVersion string  `yaml:"apiVersion"`
-		Kind       string  `yaml:"kind"`
-		Current    string  `yaml:"current-context"`
-		Clusters   []entry `yaml:"clusters"`
-		Users      []entry `yaml:"users"`
-		Contexts   []entry `yaml:"contexts"`
-	}{
-		APIVersion: "v1", Kind: "Config", Current: name,
-		Clusters: []entry{{Name: c.name, Cluster: &c}},
-		Users:    []entry{{Name: name, User: map[string]string{"token": token.Secret()}}},
-		Contexts: []entry{{Name: name, Context: map[string]string{"cluster": c.name, "user": name, "namespace": namespace}}},
-	})
 }

@@ -32,15 +32,18 @@ func New(env *command.Env) *cobra.Command {
 
 type configOptions struct {
 	user, namespace, server string
-	ttl                     *durationpb.Duration
+	ttl                     *durationpb.Duration // nil without --ttl
+	merge                   bool
 }
 
 func newConfigCommand(env *command.Env) *cobra.Command {
-	o := configOptions{ttl: durationpb.New(access.DefaultTTL)}
+	var o configOptions
 	cmd := &cobra.Command{
 		Use:   "config [OPTIONS]",
-		Short: "Print a kubeconfig with a new token",
+		Short: "Print a kubeconfig, or merge it into yours",
 		Long: `Print a self-contained kubeconfig with a new token. A manager must run with --kube-addr.
+
+--merge adds the cluster to ~/.kube/config instead, or to the first existing file in $KUBECONFIG, and switches to its context. Other entries are kept. The file's token is reused for half of its lifetime, unless you pass --ttl.
 
 Without --user, the token belongs to the admin ` + adminUser + `, who is created if necessary. Revoke it with "muster token revoke".`,
 		Args: command.NoArgs,
@@ -49,6 +52,7 @@ Without --user, the token belongs to the admin ` + adminUser + `, who is created
 	cmd.Flags().StringVar(&o.user, "user", "", "existing user whose roles apply (default "+adminUser+")")
 	cmd.Flags().StringVarP(&o.namespace, "namespace", "n", "", `namespace of the context (default the user's only stack, or "default")`)
 	cmd.Flags().StringVar(&o.server, "server", "", "`URL` of the API, https://HOST[:PORT] (default the address of a manager)")
+	cmd.Flags().BoolVar(&o.merge, "merge", false, "add the cluster to your kubeconfig instead of printing it")
 	ttl := flags.Var(cmd.Flags(), "ttl", "", "validity period of the token", flags.AtLeast(time.Second), flags.Into(&o.ttl))
 	flags.Default(ttl, fmt.Sprintf("%dh", access.DefaultTTL/time.Hour))
 	return cmd
@@ -58,27 +62,69 @@ func (o *configOptions) run(ctx context.Context, env *command.Env) error {
 	if o.namespace != "" && (stack.ValidateName(o.namespace) != nil || strings.ContainsAny(o.namespace, "_ABCDEFGHIJKLMNOPQRSTUVWXYZ")) {
 		return command.Misusef("--namespace %.64q: use lowercase letters, digits and hyphens", o.namespace)
 	}
-	cluster, err := findCluster(ctx, env, o.server)
+	c, err := findCluster(ctx, env, o.server)
 	if err != nil {
 		return err
 	}
-	users, err := command.Client(env, accesspb.NewUserServiceClient)()
+	if o.merge {
+		return o.mergeConfig(ctx, env, c)
+	}
+	text, err := o.addLogin(ctx, env, c, emptyConfig())
 	if err != nil {
 		return err
+	}
+	_, err = env.Out.Write(text)
+	return err
+}
+
+func (o *configOptions) mergeConfig(ctx context.Context, env *command.Env, c cluster) error {
+	path, err := configPath(env.Getenv)
+	if err != nil {
+		return err
+	}
+	err = editFile(path, func(config *kubeconfig) ([]byte, error) { return o.addLogin(ctx, env, c, config) })
+	if err != nil {
+		return err
+	}
+	current := login{cluster: c, user: cmp.Or(o.user, adminUser)}
+	fmt.Fprintf(env.Err, "The current context in %s is %s.\n", path, current.name())
+	return nil
+}
+
+// addLogin returns the text of config with a login to the cluster. It reuses a fresh token, because repeated merges would
+// otherwise reach the limit on a user's credentials.
+func (o *configOptions) addLogin(ctx context.Context, env *command.Env, c cluster, config *kubeconfig) ([]byte, error) {
+	users, err := command.Client(env, accesspb.NewUserServiceClient)()
+	if err != nil {
+		return nil, err
 	}
 	u, err := findUser(ctx, users, o.user)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	token := userkey.NewToken()
+	l := login{cluster: c, user: u.GetName(), namespace: cmp.Or(o.namespace, onlyStack(u), "default"), token: userkey.NewToken()}
+	if old, ok := config.token(l.name()); ok && o.ttl == nil && isFresh(access.Credential(u, old.ID()), env.Now()) {
+		l.token = old
+		return config.merge(l)
+	}
+	text, err := config.merge(l)
+	if err != nil {
+		return nil, err
+	}
 	added, err := users.AddCredential(ctx, &accesspb.AddCredentialRequest{
-		User: u.GetName(), Id: token.ID(), Kind: clusterpb.Credential_KIND_TOKEN, Description: "kubeconfig", Ttl: o.ttl,
+		User: u.GetName(), Id: l.token.ID(), Kind: clusterpb.Credential_KIND_TOKEN, Description: "kubeconfig",
+		Ttl: cmp.Or(o.ttl, durationpb.New(access.DefaultTTL)),
 	})
 	if err != nil {
-		return err
+		return nil, err
 	}
 	fmt.Fprintf(env.Err, "Added %s for user %s.\n", access.DescribeCredential(added.GetCredential()), u.GetName())
-	return writeConfig(env.Out, cluster, u.GetName(), cmp.Or(o.namespace, onlyStack(u), "default"), token)
+	return text, nil
+}
+
+// isFresh reports whether a credential exists and is in the first half of its lifetime.
+func isFresh(c *clusterpb.Credential, now time.Time) bool {
+	return c != nil && now.Sub(c.GetCreatedAt().AsTime()) < c.GetExpiresAt().AsTime().Sub(now)
 }
 
 // findUser returns the named user. Without a name it returns adminUser, and creates that user if necessary.

@@ -139,8 +139,8 @@ func services() []Row {
 		accepted("attach develop", "they affect only compose up and compose watch"),
 		ignored("external_links", "service discovery works per network; join an external network, and use the service's own name"),
 		rejected("deploy.resources.reservations.devices.[].options", noGPUOptions),
-		rejected("post_start", "hooks cannot run in a running container; use pre_start, or a job with depends_on"),
-		rejected("pre_stop", "hooks cannot run in a running container; use stop_signal and x-muster.drain_timeout"),
+		rejected("post_start", "stacks do not support this hook; use pre_start, or a job with depends_on"),
+		rejected("pre_stop", "stacks do not support this hook; use stop_signal and x-muster.drain_timeout"),
 		rejected("provider", "there are no provider plugins; create the resource first and pass its address in environment"),
 	}
 }

@@ -151,5 +151,11 @@ real nodes, but does not try every flag. Each row after the first covers all of 
 	for _, group := range slices.Sorted(maps.Keys(working)) {
 		fmt.Fprintf(&page, "| `%s` | `%s` |\n", group, strings.Join(working[group], "`, `"))
 	}
-	return page.String() + "\n| other commands | result |\n|---|---|\n" + others.String()
+	return page.String() + "\n| other commands | result |\n|---|---|\n" + others.String() + standaloneCommands
 }
+
+// standaloneCommands lists the commands that TestStandaloneClients covers.
+const standaloneCommands = "\n" +
+	"On one node, [another test](../../integration/nodes/stories/standalone_clients_test.go) runs `docker run`,\n" +
+	"`docker port`, `docker build` (with and without Buildx) and `docker compose`. See the\n" +
+	"[tested versions](../guides/integrations.md#tested-clients).\n"

@@ -20,6 +20,8 @@ type Release struct {
 	Commit string
 	// Format is the newest state format that the release writes; 0 before formats were numbered.
 	Format uint32
+	// Version is the version number, such as 1.2.0.
+	Version string
 }
 
 // Name returns the first eight digits of the commit id.
@@ -43,8 +45,8 @@ func All(t testing.TB) []Release {
 			continue
 		}
 		var r Release
-		if _, err := fmt.Sscanf(line, "%s %d", &r.Commit, &r.Format); err != nil || len(r.Commit) != 40 {
-			t.Fatalf("RELEASES: %q is not a full commit id and a state format", line)
+		if _, err := fmt.Sscanf(line, "%s %d %s", &r.Commit, &r.Format, &r.Version); err != nil || len(r.Commit) != 40 {
+			t.Fatalf("RELEASES: %q is not a full commit id, a state format and a version number", line)
 		}
 		all = append(all, r)
 	}

@@ -30,6 +30,8 @@ func TestCheckScript(t *testing.T) {
 		`rm later; check`:                    "cannot access 'later'",
 		`rm feature; commit; release; check`: "cannot access 'feature'",
 		`rm feature; commit; : >RELEASES; release; check`:                      "a release cannot be withdrawn",
+		`sed -i 's/$/ 1.0.0/' RELEASES; check`:                                 "",
+		`sed -i 's/$/ 1.0.0/' RELEASES; commit; sed -i s/$/1/ RELEASES; check`: "a release cannot be withdrawn",
 		`sed -i 's/ 2$/ 0/' RELEASES; check`:                                   "a release cannot be withdrawn",
 		`git clone -q --depth 1 "file://$PWD" ../clone; cd ../clone; check`:    "git fetch --unshallow",
 		`mkdir tarball; git archive HEAD | tar -xC tarball; cd tarball; check`: "is not a git repository",

@@ -139,6 +139,21 @@ func TestVersionNumbers(t *testing.T) {
 	}
 }
 
+func TestVersionNumbersFollowReleases(t *testing.T) {
+	needs.Programs(t, "git")
+	got := mustRunAtRepoRoot(t, `version=$PWD/tools/release/version; cd "$1"; unset "${!GIT_@}"; export GIT_CONFIG_GLOBAL=/dev/null
+		commit() { git add -A; git -c user.name=a -c user.email=a@example.com commit -qm more --allow-empty; }
+		release() { echo "$(git rev-parse HEAD) 2 $1" >>RELEASES; commit; }
+		git init -q; commit; git tag v0.1.0-rc.1; release 0.1.0; commit; release 0.2.0; commit; git tag v0.3.0
+		{
+			for id in $(git rev-list --reverse HEAD); do "$version" $id; done
+			git clone -q --depth 1 --no-tags "file://$PWD" shallow; cd shallow; "$version"
+		} | sed -E 's/\.g[0-9a-f]{8}/.gX/' | xargs`, t.TempDir())
+	if want := "0.1.0 0.1.1-dev.1.gX 0.2.0 0.2.1-dev.1.gX 0.3.0 0.2.1-dev.1.gX\n"; got != want {
+		t.Errorf("got %swant %s", got, want)
+	}
+}
+
 const daemonPID = "systemctl show --value -p MainPID muster"
 
 // bootedMachine is a node that runs a real systemd, and has a release in its working directory.

@@ -36,6 +36,12 @@
 //	```console real     not run, because it needs real hosts; the test checks only that
 //	                    the muster commands and flags and the make targets exist,
 //	                    apart from the flags of the helper programs
+//	```console real test=NAME
+//	                    the same, and the named test in integration/nodes runs the block. For a
+//	                    new guide, add the page to TestGuides, which interrupts a command
+//	                    whose comment says "until Ctrl-C"
+//
+// The first block of each guide must be one that a test runs.
 //
 // The tutorial is also run by TestTutorial in integration/nodes/stories. That test runs every block, and runs the
 // blocks marked "real" on i1.
@@ -43,7 +49,7 @@
 // The line "<!-- new cluster -->" starts another scenario on the same page.
 //
 // A block that starts with "```LANGUAGE file=PATH" is written to that file for the "stack" commands
-// after it.
+// after it. A block for /etc/muster/daemon.yaml is checked against the daemon's options.
 //
 // A command follows "$ " or "# ". A preceding "printf TEXT |" supplies its input, and "> FILE"
 // saves its output for a later "< FILE". Two spaces and "#" start a comment; "exit status N" in the

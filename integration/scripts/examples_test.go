@@ -60,9 +60,12 @@ func runBlocks(t *testing.T, blocks []manual.Block) {
 		if b.On == manual.Real {
 			checkBlock(t, b)
 		}
+		if b.File == daemon.DefaultConfigFile {
+			checkDaemonConfig(t, b)
+		}
 	}
 	blocks = slices.DeleteFunc(blocks, func(b manual.Block) bool { return b.On == manual.Real })
-	if len(blocks) == 0 {
+	if !slices.ContainsFunc(blocks, func(b manual.Block) bool { return b.File == "" }) {
 		return
 	}
 	cluster.Run(t, cluster.Config{Managers: 1, Workers: 2, Idle: 3, Mixed: true, Generic: genericResources(), Devices: nodeDevices()}, func(ctx context.Context, c *cluster.Cluster) {
@@ -124,6 +127,17 @@ func checkBlock(t *testing.T, b manual.Block) {
 				}
 			}
 		}
+	}
+}
+
+// checkDaemonConfig verifies that the daemon can read the block as its configuration file.
+func checkDaemonConfig(t *testing.T, b manual.Block) {
+	t.Helper()
+	dir := t.TempDir()
+	b.Write(t, dir)
+	env := map[string]string{"MUSTER_CONFIG": filepath.Join(dir, b.File)}
+	if err := daemon.Fill(daemon.NewCommand("test").Flags(), func(name string) string { return env[name] }); err != nil {
+		t.Error(err)
 	}
 }
 

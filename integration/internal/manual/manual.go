@@ -20,6 +20,7 @@ const Real = "real"
 type Block struct {
 	On       string // a host, or Real
 	Lost     string // a host to power off first, if any
+	Test     string // the test that runs a Real block, if any
 	Commands []Example
 
 	File    string
@@ -30,6 +31,7 @@ type Block struct {
 type Example struct {
 	At      string // PAGE:LINE
 	Command string
+	Endless bool // the command runs until it is interrupted
 	status  int
 	output  []string
 }
@@ -55,7 +57,8 @@ func Read(t *testing.T, page, text string, isCommandLine func(string) bool) (blo
 			in, console = true, len(words) > 0 && words[0] == "console"
 			if console {
 				_, lost, _ := strings.Cut(fence, " lost=")
-				blocks = append(blocks, Block{On: append(words, "m1")[1], Lost: lost})
+				_, test, _ := strings.Cut(fence, " test=")
+				blocks = append(blocks, Block{On: append(words, "m1")[1], Lost: lost, Test: test})
 			}
 		case !console:
 			if strings.HasPrefix(shown, "muster ") && (in || isCommandLine(shown)) {
@@ -88,7 +91,7 @@ var exitStatus = regexp.MustCompile(`exit status (\d+)`)
 
 func newExample(at, line string) Example {
 	shown, comment, _ := strings.Cut(line, "  #")
-	e := Example{At: at, Command: strings.TrimSpace(shown)}
+	e := Example{At: at, Command: strings.TrimSpace(shown), Endless: strings.Contains(comment, "until Ctrl-C")}
 	if m := exitStatus.FindStringSubmatch(comment); m != nil {
 		e.status, _ = strconv.Atoi(m[1])
 	}

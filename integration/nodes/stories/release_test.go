@@ -60,6 +60,8 @@ func TestInstallScript(t *testing.T) {
 		m := bootSystemd(t, dist)
 		m.must(installBlock(t, "With the install script"))
 		m.checkInstalled("/usr/local")
+		m.follow("guides/configure.md", "TestInstallScript")
+		m.await("muster node inspect --format '{{json .Description.Engine.Labels}}' self", `{"disk":"ssd","rack":"a1"}`)
 	})
 	t.Run("from a server", func(t *testing.T) {
 		mux := http.NewServeMux()
@@ -217,6 +219,20 @@ func (m *bootedMachine) await(script, want string) {
 		}
 		return err
 	})
+}
+
+// follow runs the blocks of a page that name a test.
+func (m *bootedMachine) follow(page, test string) {
+	m.t.Helper()
+	for _, b := range blocksOf(m.t, page, test) {
+		if b.File != "" {
+			b.Write(m.t, m.rack.Nodes[0].Dir+"/var/page")
+			m.must("install -D -m 644 /var/page" + b.File + " " + b.File)
+		}
+		for _, e := range b.Commands {
+			e.Check(m.t, 0, m.must(e.Command)+"\n")
+		}
+	}
 }
 
 // checkInstalled checks the installed files, and that a task survives every restart or stop of the

@@ -285,8 +285,8 @@ bench-scale: setup build ## Measure clusters of up to 5,000 simulated nodes and 
 	go test -vet=off -run '^$$' -bench . -benchtime 1x -timeout 2h ./integration/bench/scale
 
 .PHONY: bench-peers
-bench-peers: setup-bench build ## Run the same work on muster and on Docker Swarm, print the ratios, and plot them in docs/images/peers.svg.
-	MUSTER_PLOT=$(CURDIR)/docs/images/peers.svg go test -vet=off -run '^$$' -bench '^BenchmarkSwarm$$' -benchtime 1x -timeout 30m -v ./integration/bench
+bench-peers: setup-bench build ## Run the same work on muster and on Docker Swarm, and print the ratios.
+	go test -vet=off -run '^$$' -bench '^BenchmarkSwarm$$' -benchtime 1x -timeout 30m -v ./integration/bench
 
 # The demo does not use the helper programs, which take minutes to compile. A second job keeps the CPU busy during
 # downloads and links. containerd comes after runc, so that it finds the libraries that it shares with muster compiled.

@@ -1,7 +1,6 @@
 package bench
 
 import (
-	"os"
 	"path/filepath"
 	"testing"
 	"time"
@@ -26,7 +25,7 @@ func webSpec(replicas uint64, env ...string) swarm.ServiceSpec {
 }
 
 // BenchmarkSwarm sends the same Engine API requests to three muster nodes and to three Docker Swarm nodes. For exec,
-// each system uses its own CLI. If MUSTER_PLOT is set, the results are plotted in the SVG file at that path.
+// each system uses its own CLI.
 func BenchmarkSwarm(b *testing.B) {
 	programs := map[string]string{"muster": filepath.Join(needs.Runtime(b, "muster"), "muster"), "swarm": debianDocker(b)}
 	theirs, ours := startSwarm(b, 3), startMuster(b, 3)
@@ -47,7 +46,7 @@ func BenchmarkSwarm(b *testing.B) {
 			took := compare(b, rounds, on(theirs), on(ours))
 			for _, r := range phases {
 				r.ours, r.theirs = median(took[ours.name][r.phase]), median(took[theirs.name][r.phase])
-				b.ReportMetric(r.speedup(), r.phase+"-speedup")
+				b.ReportMetric(r.ratio(), r.phase+"-ratio")
 				results = append(results, r)
 			}
 		})
@@ -80,11 +79,14 @@ func BenchmarkSwarm(b *testing.B) {
 	})
 
 	for _, r := range results {
-		b.Logf("%-26s muster %8s, Swarm %8s: %.2f×", r.title, formatTime(r.ours), formatTime(r.theirs), r.speedup())
-	}
-	if path := os.Getenv("MUSTER_PLOT"); path != "" && !b.Failed() {
-		if err := os.WriteFile(path, plot(results), 0o644); err != nil {
-			b.Fatal(err)
-		}
+		b.Logf("%-26s muster %8s, Swarm %8s: %.2f×", r.title, r.ours.Round(time.Millisecond), r.theirs.Round(time.Millisecond), r.ratio())
 	}
 }
+
+// result holds the median times of one phase on muster and on Swarm.
+type result struct {
+	phase, title string
+	ours, theirs time.Duration
+}
+
+func (r result) ratio() float64 { return r.ours.Seconds() / r.theirs.Seconds() }

@@ -34,10 +34,11 @@ func Program(t testing.TB) string {
 	return needs.Cached(t, "docker28/bin/docker")
 }
 
-// New returns a client of the unix socket at the path. Its scripts find [Program] in their PATH.
-func New(t testing.TB, socket string) Client {
+// New returns a client of the unix socket at the path. The PATH of its scripts starts with the directory of [Program],
+// followed by dirs.
+func New(t testing.TB, socket string, dirs ...string) Client {
 	t.Helper()
-	return WithPath(t, socket, filepath.Dir(Program(t)))
+	return WithPath(t, socket, append([]string{filepath.Dir(Program(t))}, dirs...)...)
 }
 
 // WithPath is like New for a test that brings its own clients. It puts dirs first in the PATH of the client's scripts.

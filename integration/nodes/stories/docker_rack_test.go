@@ -1,7 +1,6 @@
 package stories
 
 import (
-	"os"
 	"path/filepath"
 	"testing"
 
@@ -19,8 +18,7 @@ func dockerSocket(n *nodes.Node) string { return filepath.Join(n.RunDir(), "dock
 // dockerOn returns an environment in which both docker and muster talk to the node.
 func dockerOn(t *testing.T, n *nodes.Node) dockercli.Client {
 	t.Helper()
-	return dockercli.New(t, dockerSocket(n)).With(
-		"MUSTER_HOST=unix://"+n.Socket(), "PATH="+filepath.Join(checkout.Dir(), "bin")+":"+os.Getenv("PATH"))
+	return dockercli.New(t, dockerSocket(n), filepath.Join(checkout.Dir(), "bin")).With("MUSTER_HOST=unix://" + n.Socket())
 }
 
 // dockerRack is two nodes, not yet started, and a registry that requires a login and contains app:1

@@ -3,6 +3,7 @@ package bridge
 import (
 	"bufio"
 	"context"
+	"flag"
 	"fmt"
 	"log/slog"
 	"net"
@@ -51,6 +52,8 @@ type lab struct {
 	m       *Manager
 	api     *Service
 	stop    func() // stops the components that belong to the daemon
+
+	overlays Overlays // for the next daemon; may be nil
 }
 
 // inLab runs a test in a process with its own network and mount namespaces.
@@ -62,6 +65,7 @@ func inLab(t *testing.T, test func(l *lab)) {
 		needs.Programs(t, "ip", "nft", "nsenter")
 		t.Parallel()
 		cmd := exec.Command(os.Args[0], "-test.run", "^"+t.Name()+"$", "-test.timeout", "2m", "-test.v")
+		cmd.Args = append(cmd.Args, "-test.gocoverdir="+flag.Lookup("test.gocoverdir").Value.String()) // count its coverage too
 		cmd.Env = append(os.Environ(), marker+"=1")
 		cmd.SysProcAttr = &syscall.SysProcAttr{Unshareflags: syscall.CLONE_NEWNET | syscall.CLONE_NEWNS}
 		out, err := cmd.CombinedOutput()
@@ -115,7 +119,7 @@ func (l *lab) startDaemon(inherited ...names.Source) {
 	l.feed = dnsfeed.New(dns.FeedConfig{Socket: filepath.Join(l.dir, "dns"), Inherited: inherited})
 	m, err := New(Config{
 		StateDir: filepath.Join(l.dir, "state"), NetnsDir: filepath.Join(l.dir, "netns"), Resolver: l.feed,
-		Cluster: l.cluster.Load, Events: l.events, Log: slog.New(slog.NewTextHandler(l.Output(), nil)),
+		Cluster: l.cluster.Load, Overlays: l.overlays, Events: l.events, Log: slog.New(slog.NewTextHandler(l.Output(), nil)),
 	})
 	l.must(err)
 	l.m, l.api = m, NewService(m)

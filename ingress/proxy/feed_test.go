@@ -1,9 +1,13 @@
 package proxy
 
 import (
+	"context"
+	"errors"
 	"log/slog"
 	"net"
 	"net/http"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -103,6 +107,56 @@ func TestIndexIsWithheldForALimitedTime(t *testing.T) {
 		f.Set(none, nil, 4)
 		if !slices.Equal(demands, []bool{false, true, false}) {
 			t.Errorf("the demands are %v", demands)
+		}
+	})
+}
+
+func TestSuccessionWaitsForTheNamedProcess(t *testing.T) {
+	t.Parallel()
+	n := newNode(t)
+	n.put(site(t))
+	if err := n.feed.Succeed(t.Context(), os.Getpid()); err != nil {
+		t.Errorf("the serving process: %v", err)
+	}
+	synctest.Test(t, func(t *testing.T) {
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		if err := NewFeed(FeedConfig{}).Succeed(ctx, 7); !errors.Is(err, context.DeadlineExceeded) {
+			t.Errorf("a process that never serves: %v", err)
+		}
+	})
+}
+
+func TestUnchangedTableIsAppliedWithoutAnUpdate(t *testing.T) {
+	t.Parallel()
+	n := newNode(t)
+	n.put(site(t))
+	if err := n.feed.Succeed(t.Context(), os.Getpid()); err != nil {
+		t.Fatal(err)
+	}
+	n.feed.Set(n.hosts, nil, 7)
+	if got := n.feed.Applied(7); got != 7 {
+		t.Errorf("index %d is applied, want 7", got)
+	}
+}
+
+func TestMissingProxyIsReportedOnceItHadTimeToStart(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := NewFeed(FeedConfig{Socket: filepath.Join(t.TempDir(), "missing"), Demand: func(bool) {}})
+		go func() { _ = f.Run(t.Context()) }()
+		var none sharded.Map[*dispatchpb.MeshHost]
+		f.Set(none.With(map[string]*dispatchpb.MeshHost{"shop.test": hostOf("shop.test")}), nil, 1)
+		time.Sleep(4 * time.Second)
+		if err := f.Trouble(t.Context()); err != nil {
+			t.Errorf("while the proxy may be starting: %v", err)
+		}
+		time.Sleep(time.Second)
+		if err := f.Trouble(t.Context()); err == nil || !strings.Contains(err.Error(), "the proxy does not respond") {
+			t.Errorf("after 5 s: %v", err)
+		}
+		f.Set(none, nil, 2)
+		if err := f.Trouble(t.Context()); err != nil {
+			t.Errorf("without routes: %v", err)
 		}
 	})
 }

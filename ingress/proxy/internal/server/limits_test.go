@@ -98,3 +98,32 @@ func TestStalledBodyOfARejectedRequestIsCutOff(t *testing.T) {
 		time.Sleep(time.Second) // net/http lingers before it closes the connection
 	})
 }
+
+// deadlineWriter records whether each write had a deadline.
+type deadlineWriter struct {
+	http.ResponseWriter
+	deadline time.Time
+	limited  []bool
+}
+
+func (w *deadlineWriter) SetWriteDeadline(at time.Time) error {
+	w.deadline = at
+	return nil
+}
+
+func (w *deadlineWriter) Write(p []byte) (int, error) {
+	w.limited = append(w.limited, !w.deadline.IsZero())
+	return len(p), nil
+}
+
+func TestOnlyAnHTTP2WriteThatCanBlockHasADeadline(t *testing.T) {
+	for _, http2 := range []bool{false, true} {
+		w := new(deadlineWriter)
+		r := recorder{ResponseWriter: w, multiplexed: http2}
+		_, _ = r.Write(make([]byte, unlimitedBytes))
+		_, _ = r.Write([]byte("more"))
+		if w.limited[0] || w.limited[1] != http2 || !w.deadline.IsZero() {
+			t.Errorf("HTTP/2 is %t: the writes had deadlines %v, and %v remains", http2, w.limited, w.deadline)
+		}
+	}
+}

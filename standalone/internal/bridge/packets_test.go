@@ -209,6 +209,7 @@ func TestNames(t *testing.T) {
 		l.resolves(netnsOf(app), "store", addrOf(app), addrOf(db))
 		l.resolves(netnsOf(app), addrOf(db), "db.my.net.")
 		l.resolves(netnsOf(legacy), "sql", "172.17.0.3")
+		l.resolves(netnsOf(legacy), "dbhost", "172.17.0.3")
 		l.resolves(netnsOf(db), "legacy")
 		db.Name = "renamed"
 		l.attach(db)

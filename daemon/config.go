@@ -57,6 +57,8 @@ type Config struct {
 	PluginDir string
 	// GossipPort is the membership port, tcp and udp.
 	GossipPort uint16
+	// RaftMultiplier scales the timeouts between managers. 0 selects the default.
+	RaftMultiplier uint
 	// Metrics configures the address and authentication of /metrics.
 	Metrics metrics.Config
 	// Dashboard configures where the web dashboard is served.
@@ -105,6 +107,8 @@ func (c *Config) AddFlags(set *pflag.FlagSet) {
 	flags.Default(flags.Var(set, "registry-stall-timeout", "", "time without data after which a pull or a push fails", flags.AtLeast(time.Second),
 		func(d *durationpb.Duration) { c.RegistryStall = d.AsDuration() }), "5m")
 	set.Uint16Var(&c.GossipPort, "gossip-port", 7946, "gossip port, TCP and UDP")
+	flags.Default(flags.Var(set, "raft-multiplier", "", "factor for the timeouts between managers, 1 to 10; raise it for slow links, slow disks or large clusters",
+		flags.Int(1, 10), func(n int64) { c.RaftMultiplier = uint(n) }), "1")
 	set.StringVar(&c.Metrics.Addr, "metrics-addr", "", "serve /metrics for Prometheus over HTTPS at `[ip]:port`")
 	set.StringVar(&c.Metrics.TokenFile, "metrics-token-file", "", "`file` with the bearer token for /metrics")
 	set.StringVar(&c.Metrics.ClientCA, "metrics-client-ca", "", "PEM `file` with the CAs that verify client certificates for /metrics")

@@ -82,6 +82,8 @@ func TestBadConfig(t *testing.T) {
 		"run dir too long":        {[]string{"--run-dir", "/" + strings.Repeat("x", 100)}, nil, "", "too long by"},
 		"env":                     {nil, map[string]string{"MUSTER_GOSSIP_PORT": "x"}, "", `environment MUSTER_GOSSIP_PORT: gossip-port "x"`},
 		"file value":              {nil, nil, "gossip-port: high", `gossip-port "high"`},
+		"no raft timeouts":        {nil, nil, "raft-multiplier: 0", "1 to 10"},
+		"long raft timeouts":      {nil, nil, "raft-multiplier: 11", "1 to 10"},
 		"file key":                {nil, nil, "gosip-port: 1", `unknown setting "gosip-port"`},
 		"file syntax":             {nil, nil, "a: [", "configuration file"},
 		"no log files":            {[]string{"--task-log-max-files", "0"}, nil, "", "--task-log-max-files 0: use 1 to 1000"},
@@ -201,7 +203,7 @@ func TestEveryFlagHasEnvVarAndFileSetting(t *testing.T) {
 		"gossip-port": "1", "log-level": "warn", "log-format": "json", "task-log-max-size": "70000", "task-log-max-files": "7", "label": "a=1",
 		"node-generic-resource": "gpu=1", "cdi-spec-dir": "/d", "plugin-dir": "/p", "audit-max-size": "1g", "build-cache-max-size": "1g",
 		"default-address-pool": "base=10.9.0.0/16,size=24", "registry-stall-timeout": "1m", "kube-addr": ":1", "route-access-log": "false",
-		"disk-reserve": "0",
+		"disk-reserve": "0", "raft-multiplier": "5",
 	}
 	fs := pflag.NewFlagSet("daemon", pflag.ContinueOnError)
 	(&Config{}).AddFlags(fs)

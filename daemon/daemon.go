@@ -102,7 +102,7 @@ func newNode(cfg Config, installed program.Installed, self *local, exporter *met
 	return node.New(node.Config{
 		Name: cfg.Name, Version: self.version, Installed: installed, Labels: cfg.labels(), Generic: cfg.generic(), StateDir: cfg.StateDir,
 		Network:      tcp{},
-		Raft:         raftstore.Config{Listening: isListening},
+		Raft:         raftstore.Config{Multiplier: cfg.RaftMultiplier},
 		GossipPort:   cfg.GossipPort,
 		Gossip:       func(c gossip.Config) (node.Gossip, error) { return gossip.New(c) },
 		Machine:      r.machine,

@@ -107,7 +107,7 @@ func TestJoinWaitsForAnElection(t *testing.T) {
 		for _, n := range c.Others(c.Nodes["m1"]) {
 			c.Isolate(n)
 		}
-		time.Sleep(time.Second)
+		time.Sleep(2 * time.Second)
 		time.AfterFunc(12*time.Second, func() { c.Heal() })
 		if err := c.Nodes["i1"].Join(ctx, &nodepb.JoinClusterRequest{Token: c.Tokens.Worker}); err != nil {
 			c.T().Error(err)

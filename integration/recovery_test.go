@@ -137,7 +137,7 @@ func TestRecoveredManagerRejectsFormerManagers(t *testing.T) {
 		}
 		c.PowerOff(m2)
 		c.PowerOff(c.Nodes["m3"])
-		time.Sleep(time.Second)
+		time.Sleep(2 * time.Second)
 		o.run(m1, "swarm recover", 0, "")
 		o.run(m1, "node promote w1", 0, "")
 		c.Crash(w1)
@@ -216,7 +216,7 @@ func TestRecoverWithAShorterLog(t *testing.T) {
 		}
 		c.Restart(m1)
 		c.Isolate(m2) // otherwise m2 would replicate its log while it is still the leader
-		time.Sleep(time.Second)
+		time.Sleep(2 * time.Second)
 		c.Heal(m2)
 		o.run(m1, "swarm recover", 1, "swarm unlock")
 		o.runWithInput("m1", key, "swarm unlock", 0, "")

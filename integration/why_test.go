@@ -35,7 +35,6 @@ func TestWhyRespondsInDegradedCluster(t *testing.T) {
 		expect(m3, "service why web", "stopped: ") // waits for the election
 		c.PowerOff(m2)
 		const noQuorum = "no quorum: m3 reaches 1 of 3 managers and needs 2; missing: m1, m2\n"
-		time.Sleep(time.Second) // wait for the leader's lease to expire
 		expect(m3, "service why web", noQuorum)
 		expect(m3, "task why unheard-of", noQuorum)
 		c.PowerOff(m3)

@@ -20,7 +20,7 @@ import (
 // own compaction is not enough: it counts entries, not bytes, and runs only every few minutes.
 type compactor struct {
 	raft   *raft.Raft
-	tuning *tuning
+	config *reloader
 	log    *measuredLog
 	fsm    *FSM
 	disk   *disk
@@ -104,7 +104,7 @@ func (c *compactor) configure(settings *clusterpb.ClusterSpec) error {
 	if files := c.disk.files; files != nil {
 		files.Snapshots.Retain(1 + int(spec.MaxSnapshots(settings)))
 	}
-	return c.tuning.change(func(rc *raft.Config) {
+	return c.config.change(func(rc *raft.ReloadableConfig) {
 		rc.TrailingLogs = c.log.newest(c.keep, cmp.Or(settings.GetSlowFollowerEntries(), c.trailing))
 		rc.SnapshotThreshold = cmp.Or(settings.GetSnapshotInterval(), c.threshold)
 	})

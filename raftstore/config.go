@@ -40,15 +40,17 @@ type Config struct {
 	// must not block or modify the records.
 	Audit func([]*auditpb.Record)
 
-	// HeartbeatTimeout is how long a follower waits for its leader before it starts an election; 500
-	// ms when 0. It is also the election timeout.
+	// Multiplier scales the default HeartbeatTimeout and the time limit of a log write; 1 when 0.
+	Multiplier uint
+	// HeartbeatTimeout is how long a follower waits for its leader before it starts an election; Multiplier seconds
+	// when 0. It is also the shortest election timeout.
 	HeartbeatTimeout time.Duration
-	// LeaderLease is how long a leader remains leader without contact with a quorum; 250 ms when 0.
-	// It must be less than HeartbeatTimeout.
+	// LeaderLease is how long a leader remains leader without contact with a quorum. HeartbeatTimeout is its default
+	// and its maximum.
 	LeaderLease time.Duration
-	// Listening, when set, reports whether a member's address accepts connections. It must not wait for that member's
-	// process. In a large cluster, a silent member that still listens gets a grace period on top of HeartbeatTimeout
-	// and LeaderLease.
+	// Listening is never called.
+	//
+	// Deprecated: Set Multiplier to give overloaded members more time.
 	Listening func(addr string) bool
 
 	// SnapshotThreshold is the number of entries that triggers a snapshot, unless the cluster spec
@@ -92,9 +94,9 @@ func (c *Config) raftConfig(notify chan<- bool) (*raft.Config, error) {
 	}
 	rc := raft.DefaultConfig()
 	rc.LocalID = raft.ServerID(c.ID)
-	rc.HeartbeatTimeout = cmp.Or(c.HeartbeatTimeout, 500*time.Millisecond)
+	rc.HeartbeatTimeout = cmp.Or(c.HeartbeatTimeout, c.scale(time.Second))
 	rc.ElectionTimeout = rc.HeartbeatTimeout
-	rc.LeaderLeaseTimeout = cmp.Or(c.LeaderLease, 250*time.Millisecond)
+	rc.LeaderLeaseTimeout = cmp.Or(c.LeaderLease, rc.HeartbeatTimeout)
 	rc.SnapshotThreshold = cmp.Or(c.SnapshotThreshold, spec.DefaultSnapshotInterval)
 	rc.SnapshotInterval = cmp.Or(c.SnapshotInterval, rc.SnapshotInterval)
 	rc.TrailingLogs = cmp.Or(c.TrailingLogs, rc.TrailingLogs)
@@ -106,6 +108,9 @@ func (c *Config) raftConfig(notify chan<- bool) (*raft.Config, error) {
 	rc.Logger = raftLogger(c.log())
 	return rc, nil
 }
+
+// scale applies the multiplier to a default timeout.
+func (c *Config) scale(d time.Duration) time.Duration { return d * time.Duration(max(c.Multiplier, 1)) }
 
 func (c *Config) log() *slog.Logger {
 	if c.Log == nil {

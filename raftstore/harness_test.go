@@ -1,6 +1,7 @@
 package raftstore_test
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strings"
@@ -23,6 +24,8 @@ type member struct {
 	stop   func()
 	// failure is a substring of the error expected from Run, or "" for no error.
 	failure string
+	// rpcTimeout, when set, replaces the default timeout of the in-memory transport.
+	rpcTimeout time.Duration
 }
 
 // bubble is the fixture that run passes to a test.
@@ -63,7 +66,7 @@ func run(t *testing.T, n int, f func(b *bubble)) {
 // start opens and runs the store on the existing contents of its directory.
 func (m *member) start() {
 	m.t.Helper()
-	_, m.link = raft.NewInmemTransport(raft.ServerAddress(m.config.ID))
+	_, m.link = raft.NewInmemTransportWithTimeout(raft.ServerAddress(m.config.ID), cmp.Or(m.rpcTimeout, 500*time.Millisecond))
 	m.config.Transport = m.link
 	s, err := raftstore.Open(m.t.Context(), m.config)
 	if err != nil {

@@ -95,7 +95,6 @@ func (s *Store) watchLeadership(ctx context.Context) (err error) {
 			resign()
 			return nil
 		case leading := <-s.leadership.notify:
-			s.elect.adapt(ctx)
 			// Always end the current term first, even if leadership was regained, so that the leader's loops restart.
 			if resign(); leading {
 				end, err = s.begin(ctx)
@@ -103,7 +102,7 @@ func (s *Store) watchLeadership(ctx context.Context) (err error) {
 		case <-s.stall.changed:
 			resign()
 			if s.stall.mustStepDown() {
-				s.log.ErrorContext(ctx, "a disk write is stalled: this manager gives up leadership", "for", maxWrite+s.elect.grace())
+				s.log.ErrorContext(ctx, "a disk write is stalled: this manager gives up leadership", "for", s.stall.limit)
 			} else if s.raft.State() == raft.Leader { // no other member took over
 				end, err = s.begin(ctx)
 			}

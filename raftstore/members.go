@@ -14,9 +14,6 @@ import (
 )
 
 const (
-	// reachableWindow is how long a member counts as reachable after its last response. Heartbeats are
-	// sent every 50–100 ms, and every 250 ms after a failure.
-	reachableWindow = time.Second
 	// catchUpTimeout limits the wait for a new member to receive the log.
 	catchUpTimeout = 30 * time.Second
 	catchUpPoll    = 20 * time.Millisecond
@@ -89,7 +86,7 @@ func voters(members []Member) (n int) {
 	return n
 }
 
-// Reachable reports which members responded to the leader in the last second. It returns nil if
+// Reachable reports which members responded to the leader within the heartbeat timeout. It returns nil if
 // this member is not the leader.
 func (g *Group) Reachable() map[string]bool {
 	if g.store.raft.State() != raft.Leader {
@@ -97,7 +94,7 @@ func (g *Group) Reachable() map[string]bool {
 	}
 	reachable := make(map[string]bool)
 	for _, m := range g.Members() {
-		reachable[m.ID] = m.ID == g.store.id || time.Since(g.store.observedTransport.contact(m.ID).at) < reachableWindow
+		reachable[m.ID] = m.ID == g.store.id || time.Since(g.store.observedTransport.contact(m.ID).at) < g.store.heartbeatTimeout
 	}
 	return reachable
 }

@@ -19,7 +19,7 @@ const (
 	rpcTimeout = 10 * time.Second
 )
 
-// reconnectPollInterval is the polling interval for a failed member. It equals the heartbeat interval.
+// reconnectPollInterval is the polling interval for a failed member.
 const reconnectPollInterval = 100 * time.Millisecond
 
 // maxAppend limits the bytes in a message with multiple entries. A lagging member must receive the

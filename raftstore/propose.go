@@ -141,8 +141,8 @@ func (s *Store) call(ctx context.Context, op string, f func(ctx context.Context)
 	case errors.Is(hangs, errStalled):
 		s.calls.leave()
 		return fmt.Errorf("%s: %w: %w", op, hangs, errdefs.ErrUnavailable)
-	case hangs != nil: // this is the only voter, so no other manager can take over: wait up to maxWrite for the disk
-		ctx, cancel = context.WithTimeoutCause(ctx, maxWrite, hangs)
+	case hangs != nil: // this is the only voter, so no other manager can take over: wait for the disk
+		ctx, cancel = context.WithTimeoutCause(ctx, s.stall.limit, hangs)
 		defer cancel()
 		stalled = nil
 	}

@@ -38,7 +38,7 @@ func (g *Group) RemoveMember(ctx context.Context, id string) error {
 }
 
 // Removable checks whether the members with the given IDs can be removed. It returns FailedPrecondition
-// unless a majority of the remaining voters responds now. It waits one second for responses before it returns
+// unless a majority of the remaining voters responds now. It waits two election timeouts for responses before it returns
 // that error.
 func (g *Group) Removable(ctx context.Context, ids ...string) error {
 	// Confirm leadership first. The check in g.probe is not enough, because raft also counts non-voters and earlier
@@ -116,7 +116,7 @@ func (g *Group) TransferLeadership(ctx context.Context, candidates ...string) er
 }
 
 // probe sends heartbeats and collects the members that respond with an up-to-date log. It waits until the check
-// callback accepts that set of members. After one second, probe gives up and returns the callback's error.
+// callback accepts that set of members. After two election timeouts, probe returns the callback's error.
 //
 // Reachable is not a sufficient test: it includes members that just died or whose disk hangs. Comparing a
 // member's log with the commit index is not sufficient either. If the quorum needs a member whose disk hangs,
@@ -134,7 +134,7 @@ func (g *Group) probe(ctx context.Context, op string, check func(responded map[s
 			c := s.observedTransport.contact(m.ID)
 			responded[m.ID] = m.ID == s.id || !c.at.Before(start) && c.lastLog >= last
 		}
-		if err := check(responded); err == nil || time.Since(start) >= reachableWindow {
+		if err := check(responded); err == nil || time.Since(start) >= 2*s.raft.ReloadableConfig().ElectionTimeout {
 			return err
 		}
 		if !wait.Sleep(ctx, delays.Next()) {

@@ -103,7 +103,7 @@ func TestFollowersNoticeASilentLeaderInTime(t *testing.T) {
 			time.Sleep(3 * time.Second)
 			old := leader(b, b.members)
 			isolate(old, b.members)
-			time.Sleep(660 * time.Millisecond)
+			time.Sleep(1160 * time.Millisecond)
 			for _, m := range b.members {
 				if id, _ := m.Leader(); id == old.ID() {
 					b.Errorf("%s still follows %s", m.ID(), id)

@@ -13,11 +13,11 @@ import (
 
 // maxWrite is how long a write to the log may take before the leader steps down. The limit is needed because a hung
 // disk blocks only raft's main loop. Heartbeats continue, so without the limit the followers would keep a leader that
-// cannot write.
+// cannot write. Config.Multiplier scales it.
 const maxWrite = 1250 * time.Millisecond
 
 var (
-	errOverdue = errors.New("this manager's disk has not completed a write for " + maxWrite.String())
+	errOverdue = errors.New("this manager's disk has not completed a write in time")
 	errStalled = fmt.Errorf("%w: it cannot be the leader until the write completes", errOverdue)
 )
 
@@ -41,8 +41,8 @@ type stall struct {
 	// onlyVoter reports whether this member is the only voter, so that no other member could take over. The only voter
 	// does not step down during a hung write, because stepping down would only add to its load.
 	onlyVoter func() bool
-	// grace returns the time that a write gets in addition to maxWrite.
-	grace func() time.Duration
+	// limit is how long a write may take.
+	limit time.Duration
 
 	mu      sync.Mutex
 	err     error         // nil, errStalled, or errOverdue for the only voter
@@ -50,14 +50,14 @@ type stall struct {
 	changed wait.Signal   // signaled when err changes to or from errStalled
 }
 
-func newStall(onlyVoter func() bool, grace func() time.Duration) *stall {
-	return &stall{onlyVoter: onlyVoter, grace: grace, started: make(chan struct{}), changed: wait.NewSignal()}
+func newStall(onlyVoter func() bool, limit time.Duration) *stall {
+	return &stall{onlyVoter: onlyVoter, limit: limit, started: make(chan struct{}), changed: wait.NewSignal()}
 }
 
 // watch is called before a write. Call the returned function after the write.
 func (s *stall) watch() (done func()) {
 	fired := make(chan struct{})
-	timer := time.AfterFunc(maxWrite+s.grace(), func() {
+	timer := time.AfterFunc(s.limit, func() {
 		if s.onlyVoter() {
 			s.set(errOverdue)
 		} else {

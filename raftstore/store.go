@@ -19,9 +19,8 @@ import (
 
 // Shutdown timeouts. Work that takes longer is aborted.
 const (
-	transferTimeout = 2 * time.Second
-	drainTimeout    = 5 * time.Second
-	sendTimeout     = time.Second
+	drainTimeout = 5 * time.Second
+	sendTimeout  = time.Second
 )
 
 // Store is one member of the replicated store.
@@ -47,6 +46,7 @@ type Store struct {
 	calls             gate
 	compact           compactor
 	elect             electionTimer
+	heartbeatTimeout  time.Duration
 	now               func() time.Time
 	// inFlightBytes limits the total bytes of in-flight proposals.
 	inFlightBytes *semaphore.Weighted
@@ -80,11 +80,11 @@ func Open(ctx context.Context, c Config) (*Store, error) {
 		disk:              d,
 		log:               c.log(),
 		leadership:        newLeadership(notify),
+		heartbeatTimeout:  rc.HeartbeatTimeout,
 		now:               c.clock(),
 		inFlightBytes:     semaphore.NewWeighted(maxInFlightBytes),
 	}
-	s.elect = electionTimer{store: s, timeout: rc.HeartbeatTimeout, lease: rc.LeaderLeaseTimeout, listening: c.Listening}
-	s.stall = newStall(s.observedTransport.onlyVoter, s.elect.grace)
+	s.stall = newStall(s.observedTransport.onlyVoter, c.scale(maxWrite))
 	s.fsm.audit, s.beforeSubscribe = c.Audit, c.BeforeSubscribe
 	s.Events, s.Digests, s.Files = &s.fsm.events, &s.fsm.digests, d.files
 	s.Group = Group{store: s, changing: semaphore.NewWeighted(1)}
@@ -101,9 +101,10 @@ func Open(ctx context.Context, c Config) (*Store, error) {
 		return nil, errors.Join(err, s.observedTransport.Close(), d.close())
 	}
 	s.observedTransport.raft.Store(s.raft)
-	s.elect.tuning = newTuning(s.raft)
+	config := &reloader{raft: s.raft}
+	s.elect = electionTimer{store: s, config: config}
 	s.compact = compactor{
-		raft: s.raft, tuning: s.elect.tuning, log: measured, fsm: s.fsm, disk: d, logger: s.log,
+		raft: s.raft, config: config, log: measured, fsm: s.fsm, disk: d, logger: s.log,
 		keep: cmp.Or(c.LogBytes, 64<<20), trailing: rc.TrailingLogs, threshold: rc.SnapshotThreshold,
 	}
 	return s, nil
@@ -156,7 +157,7 @@ func (s *Store) Run(ctx context.Context) error {
 }
 
 func (s *Store) close(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, transferTimeout)
+	ctx, cancel := context.WithTimeout(ctx, 2*s.heartbeatTimeout)
 	defer cancel()
 	if s.raft.State() == raft.Leader && voters(s.Members()) > 1 {
 		if err := s.TransferLeadership(ctx); err != nil {

@@ -81,7 +81,7 @@ func (tr *trial) muster(n *cluster.Node, line string) cluster.Output {
 func staleReadsNeedNoQuorum(tr *trial) {
 	survivor := tr.Others(tr.Leader())[0]
 	tr.Isolate(survivor)
-	time.Sleep(time.Second) // until the node detects the loss of the leader
+	time.Sleep(2 * time.Second) // until the node detects the loss of the leader
 	if got := tr.muster(survivor, "service ls"); got.Status == 0 || !strings.Contains(got.Err, "--stale") {
 		tr.T().Errorf("service ls: %+v", got)
 	}

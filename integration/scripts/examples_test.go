@@ -181,7 +181,7 @@ func (r *reader) try(t *testing.T, b manual.Block) {
 	}
 	if b.Lost != "" {
 		r.cluster.PowerOff(r.cluster.Nodes[b.Lost])
-		time.Sleep(time.Second) // wait until the other nodes have detected the loss
+		time.Sleep(2 * time.Second) // wait until the other nodes have detected the loss
 	}
 	for _, e := range b.Commands {
 		line, input := piped(e)

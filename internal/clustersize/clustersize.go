@@ -21,9 +21,6 @@ const (
 	// keepalive ping. The timeout must be longer than a node's lease in a large cluster. Otherwise a short
 	// stall would end all sessions.
 	SessionPingTimeout = 20 * time.Second
-	// promptCluster is the size of the largest cluster that has no overload grace period. Each additional node adds
-	// gracePerNode, up to maxGrace.
-	promptCluster, gracePerNode, maxGrace = 16, 50 * time.Millisecond, 5 * time.Second
 )
 
 // HeartbeatPeriod returns the configured period, unless that is the default of one second. In that case, the period
@@ -47,11 +44,4 @@ func UpdateWindow(nodes int) time.Duration {
 func ReconnectWindow(configured time.Duration, nodes int) time.Duration {
 	period := min(HeartbeatPeriod(configured, nodes), HeartbeatPeriod(time.Second, nodes))
 	return max(0, period-time.Second) * 3 / 2
-}
-
-// OverloadGrace returns the extra time for which a running manager may be silent in a large cluster, compared with a
-// small cluster. The extra time is needed because Raft's heartbeats compete with the messages of all nodes for the
-// leader's CPUs. An election also adds to the load because all nodes reconnect.
-func OverloadGrace(nodes int) time.Duration {
-	return min(time.Duration(max(0, nodes-promptCluster))*gracePerNode, maxGrace)
 }

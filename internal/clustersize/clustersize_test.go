@@ -15,7 +15,7 @@ func TestIntervals(t *testing.T) {
 	if got := HeartbeatPeriod(2*time.Second, 5000); got != 2*time.Second {
 		t.Errorf("a configured period became %v", got)
 	}
-	if UpdateWindow(UpdateBurst) != 0 || ReconnectWindow(time.Second, 128) != 0 || ReconnectWindow(time.Minute, 128) != 0 || OverloadGrace(16) != 0 {
+	if UpdateWindow(UpdateBurst) != 0 || ReconnectWindow(time.Second, 128) != 0 || ReconnectWindow(time.Minute, 128) != 0 {
 		t.Error("a small cluster is delayed")
 	}
 }

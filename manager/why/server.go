@@ -116,7 +116,11 @@ func (m *Manager) CatchUp(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, electionTimeout)
 	defer cancel()
 	var index uint64
-	for ctx.Err() == nil && !m.Store.IsLeader() {
+	for ctx.Err() == nil {
+		// IsLeader alone stays true until the lease expires, even if the quorum is lost.
+		if m.Store.IsLeader() && m.Store.VerifyLeader(ctx) == nil {
+			return
+		}
 		if id, addr := m.Store.Leader(); id != "" && index == 0 {
 			once, done := context.WithTimeout(ctx, leaderTimeout)
 			index = m.Nodes.query(once, id, addr, &whypb.ExamineRequest{}).Answer.GetLeaderIndex()

@@ -16,9 +16,10 @@ import (
 const electedMessage = "this manager is now the leader"
 
 // BenchmarkHundredDaemons joins 100 real daemons one after another, and then calls a global service on each.
+// With -short, it only joins them.
 func BenchmarkHundredDaemons(b *testing.B) {
 	const size, managers = 100, 3
-	c := fleet.Make(nodes.Build(b, nodes.Config{Nodes: managers, Spare: size - managers}), b, managers)
+	c := fleet.Make(nodes.Build(b, nodes.Config{Nodes: managers, Spare: size - managers, Flags: []string{largeCluster}}), b, managers)
 	first := c.Nodes[0]
 	elections := func() (n int) {
 		for _, m := range c.Nodes {
@@ -41,6 +42,9 @@ func BenchmarkHundredDaemons(b *testing.B) {
 	c.AwaitReady(size)
 	report(b, "join-s", time.Since(start).Seconds())
 	report(b, "leader-changes", float64(elections()-before))
+	if testing.Short() {
+		return
+	}
 
 	c.Load(pack.Nginx("nginx:latest"), first)
 	start = time.Now()

@@ -19,6 +19,8 @@ const (
 	replicas     = 1000
 	// inFlight is the number of services that are starting at any time.
 	inFlight = 50
+	// largeCluster is the daemon flag that the sizing guide recommends for 100 nodes and more.
+	largeCluster = "--raft-multiplier=5"
 )
 
 // BenchmarkScale fills a cluster of three real managers and simulated workers, adds one more service, kills the leader
@@ -32,7 +34,11 @@ func BenchmarkScale(b *testing.B) {
 func measureScale(b *testing.B, workers int) {
 	b.Helper()
 	defer debug.SetGCPercent(debug.SetGCPercent(150)) // leave the CPUs to the managers
-	c := simulated.Start(b)
+	var flags []string
+	if workers >= 100 {
+		flags = append(flags, largeCluster)
+	}
+	c := simulated.Start(b, flags...)
 	c.Grow(5)
 	baseLatency, baseUsage := oneMoreService(c), usageOf(b, c.Nodes[0])
 

@@ -70,9 +70,9 @@ type Cluster struct {
 }
 
 // Start starts the managers. The first is the leader.
-func Start(tb testing.TB) *Cluster {
+func Start(tb testing.TB, flags ...string) *Cluster {
 	tb.Helper()
-	c := &Cluster{Fleet: fleet.Start(tb, 3, 3), tb: tb, deploying: make(map[string]*deployment), placed: make(map[string]time.Time)}
+	c := &Cluster{Fleet: fleet.Start(tb, 3, 3, flags...), tb: tb, deploying: make(map[string]*deployment), placed: make(map[string]time.Time)}
 	c.handshakes = semaphore.NewWeighted(concurrentHandshakes)
 	_, err := c.Clients[0].Output(tb.Context(), "ip", "route", "add", "local", workerRange, "dev", "lo")
 	c.must(err)

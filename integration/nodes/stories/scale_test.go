@@ -18,7 +18,7 @@ import (
 // It is not parallel, because it saturates the CPUs.
 func TestFiveHundredNodes(t *testing.T) {
 	const workers, lost, services = 500, 50, 9
-	c := simulated.Start(t)
+	c := simulated.Start(t, "--raft-multiplier=5")
 	c.Grow(workers)
 	c.Deploy(services-1, workers, services, nil)
 	c.Deploy(1, workers, 1, func(s *clusterpb.ServiceSpec) {

@@ -23,7 +23,11 @@ type electionTimer struct {
 
 // run watches the leader until ctx is done.
 func (e electionTimer) run(ctx context.Context) {
+	backoff := electionBackoff{base: e.store.heartbeatTimeout}
 	for delay := electionPoll; wait.Sleep(ctx, delay); {
+		if err := e.adapt(&backoff); err != nil {
+			e.store.log.WarnContext(ctx, "failed to change the election timeout", "err", err)
+		}
 		if delay = min(e.remaining(), electionPoll); delay > 0 {
 			continue
 		}
@@ -32,6 +36,14 @@ func (e electionTimer) run(ctx context.Context) {
 		}
 		delay = electionPoll
 	}
+}
+
+// adapt sets the timeout of the next election. Raft also uses it for leadership transfers.
+func (e electionTimer) adapt(backoff *electionBackoff) error {
+	_, leader := e.store.raft.LeaderWithID()
+	latency, _ := e.store.compact.log.latest.summary()
+	timeout := backoff.next(e.store.raft.CurrentTerm(), leader != "", latency)
+	return e.config.change(func(c *raft.ReloadableConfig) { c.ElectionTimeout = timeout })
 }
 
 // remaining returns how much longer this member waits for a leader. The followers' timeouts are staggered in ID order,

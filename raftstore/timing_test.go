@@ -199,3 +199,28 @@ func (b *bubble) slowDown(multiplier uint, perSync time.Duration) *member {
 func TestMultiplierAllowsSlowerWrites(t *testing.T) {
 	run(t, 3, func(b *bubble) { b.checkStable(b.slowDown(5, time.Second)) })
 }
+
+func TestElectionOnSlowDisks(t *testing.T) {
+	for perSync, limit := range map[time.Duration]time.Duration{150 * time.Millisecond: 15 * time.Second, 500 * time.Millisecond: time.Minute} {
+		t.Run(perSync.String(), func(t *testing.T) {
+			run(t, 3, func(b *bubble) {
+				old := b.slowDown(1, perSync)
+				start := time.Now()
+				b.failOver(old)
+				if took := time.Since(start); took > limit {
+					b.Errorf("the election took %s, want at most %s", took, limit)
+				}
+			})
+		})
+	}
+}
+
+func TestTransferOnSlowDisks(t *testing.T) {
+	run(t, 3, func(b *bubble) {
+		b.checkStable(b.slowDown(1, 150*time.Millisecond))
+		for _, m := range b.members {
+			time.Sleep(5 * time.Second)
+			b.transferTo(m)
+		}
+	})
+}

@@ -34,6 +34,8 @@ type observedTransport struct {
 	inbox *transport.Inbox
 	raft  atomic.Pointer[raft.Raft] // nil until it has started
 	acks  acks
+	// campaigns records the pre-votes in both directions.
+	campaigns campaigns
 	// background counts the calls that raft does not wait for when it shuts down.
 	background gate
 	// stall suppresses a leader's messages while its disk hangs, so that the others elect a new leader.
@@ -80,6 +82,9 @@ func newObservedTransport(c Config, rc *raft.Config) *observedTransport {
 
 // fixRequest rewrites or responds to requests that raft would handle incorrectly.
 func (l *observedTransport) fixRequest(rpc raft.RPC) (raft.RPC, bool) {
+	if preVote, ok := rpc.Command.(*raft.RequestPreVoteRequest); ok {
+		l.campaigns.record(preVote.Term)
+	}
 	if r := l.raft.Load(); r != nil {
 		rpc = transport.Vouch(rpc, r.GetConfiguration().Configuration().Servers, r.LastIndex())
 		return transport.Trim(rpc, r.CurrentTerm(), r.AppliedIndex())
@@ -203,6 +208,12 @@ func (l *observedTransport) leaderAfter(after uint64) (id, addr string, ok bool)
 // also bypass the check in AppendEntries that stops a leader from sending while its disk hangs.
 func (*observedTransport) AppendEntriesPipeline(raft.ServerID, raft.ServerAddress) (raft.AppendPipeline, error) {
 	return nil, raft.ErrPipelineReplicationNotSupported
+}
+
+// RequestPreVote implements raft.WithPreVote.
+func (l *observedTransport) RequestPreVote(id raft.ServerID, target raft.ServerAddress, args *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
+	l.campaigns.record(args.Term)
+	return l.Transport.RequestPreVote(id, target, args, resp)
 }
 
 // TimeoutNow implements raft.Transport. It requests that a member take over leadership. On shutdown, raft does

@@ -13,6 +13,8 @@ import (
 type Stats struct {
 	// Term rises with each election.
 	Term uint64
+	// RecentElections is the number of elections in the last 10 minutes, without leadership transfers.
+	RecentElections int
 	// LastLeader is when the member last received a message from a leader, or stepped down as the
 	// leader. It is zero if neither has happened since the member started.
 	LastLeader time.Time
@@ -39,7 +41,7 @@ func StatsOf(s *Store) Stats {
 		err = hangs
 	}
 	return Stats{
-		DiskLatency: latency, DiskErr: err, LastLeader: s.raft.LastContact(),
+		DiskLatency: latency, DiskErr: err, LastLeader: s.raft.LastContact(), RecentElections: s.observedTransport.campaigns.count(),
 		Term: s.raft.CurrentTerm(), AppliedIndex: s.raft.AppliedIndex(), CommitIndex: s.raft.CommitIndex(), LastIndex: s.raft.LastIndex(),
 		LogBytes: s.compact.log.bytes(), Writes: s.compact.log.writes.Counts(),
 		Pending: s.proposals.pending.Load(), Proposals: s.proposals.took.Counts(),

@@ -224,3 +224,22 @@ func TestTransferOnSlowDisks(t *testing.T) {
 		}
 	})
 }
+
+func TestRecentElections(t *testing.T) {
+	run(t, 3, func(b *bubble) {
+		old := b.members[1]
+		check := func(after string, want int) {
+			if got := raftstore.StatsOf(old.Store).RecentElections; got != want {
+				b.Errorf("%d elections after %s, want %d", got, after, want)
+			}
+		}
+		b.transferTo(old)
+		check("a transfer", 0)
+		b.failOver(old)
+		time.Sleep(time.Minute)
+		check("a minute without a quorum", 1)
+		heal(b.members)
+		time.Sleep(11 * time.Minute)
+		check("11 quiet minutes", 0)
+	})
+}

@@ -98,6 +98,8 @@ func TestAssess(t *testing.T) {
 		}},
 		{"workers have a nearly full disk: w", true, 1, func(s *scene) { s.seen["w"].Description.Warnings = []string{"disk pressure: low"} }},
 		{"3 of 3 managers work, but there is no leader", false, 0, func(s *scene) { s.of("a").LeaderIndex = 0 }},
+		{"", true, 1, func(s *scene) { s.RecentElections = 4 }},
+		{"the managers started 5 elections in the last 10 minutes", true, 1, func(s *scene) { s.RecentElections = 5 }},
 		{"b: it does not follow the leader", false, 0, func(s *scene) { s.of("b").Replica.LeaderId = "" }},
 		{"b: it is 1001 entries behind", false, 0, func(s *scene) { s.of("b").Replica.AppliedIndex = 3999 }},
 		{"b: it cannot write its log: full", false, 0, func(s *scene) { s.of("b").Replica.DiskError = "full" }},

@@ -22,6 +22,10 @@ const (
 	rootWarning, rootFailure = 180 * day, 30 * day
 	// maxNamed is the maximum number of nodes or versions that one message lists.
 	maxNamed = 5
+	// maxElections is the number of recent elections that a few failures can explain.
+	maxElections = 4
+	// timeoutRemedy is the advice for managers that cannot elect or keep a leader.
+	timeoutRemedy = "if their links, disks or CPUs are slow, raise the daemon option raft-multiplier"
 )
 
 // checkQuorum checks the quorum, and fills in how many more manager failures the cluster can tolerate.
@@ -32,9 +36,12 @@ func (a *assessment) checkQuorum(h *quorumpb.GetHealthResponse, working uint32) 
 		a.failf(check, "", "no quorum: %s finds %d of %d managers working, but needs %d; %s",
 			a.name(a.evidence.Self), working, h.GetVoters(), h.GetQuorum(), a.quorumRemedy())
 	case a.leader == "":
-		a.failf(check, "", "%d of %d managers work, but there is no leader: check that they can reach each other", working, h.GetVoters())
+		a.failf(check, "", "%d of %d managers work, but there is no leader: check that they can reach each other; %s", working, h.GetVoters(), timeoutRemedy)
 	default:
 		h.FailureTolerance = working - h.GetQuorum()
+	}
+	if n := a.evidence.RecentElections; n > maxElections {
+		a.warnf(check, "", "the managers started %d elections in the last 10 minutes: %s", n, timeoutRemedy)
 	}
 	if h.GetVoters()%2 == 0 {
 		a.warnf(check, "", "%d managers tolerate no more failures than %d would: promote or demote a node",

@@ -79,7 +79,7 @@ func (m *Manager) Survey(ctx context.Context) (*state.State, judge.Evidence, err
 // begin returns this manager's state and evidence, before any node is examined.
 func (m *Manager) begin(ctx context.Context) (*state.State, judge.Evidence, error) {
 	m.CatchUp(ctx)
-	e := judge.Evidence{Self: m.Nodes.Self}
+	e := judge.Evidence{Self: m.Nodes.Self, RecentElections: raftstore.StatsOf(m.Store).RecentElections}
 	e.Leader, _ = m.Store.Leader()
 	for _, member := range m.Store.Members() {
 		if member.Voter {

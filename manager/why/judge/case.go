@@ -100,6 +100,8 @@ type Evidence struct {
 	Self, Leader string
 	// Voters lists the IDs of the managers that are raft voters.
 	Voters []string
+	// RecentElections is the number of unplanned elections that the responding manager saw in the last 10 minutes.
+	RecentElections int
 	// Reports are by node id.
 	Reports map[string]Report
 }

@@ -46,6 +46,8 @@ type Config struct {
 	// LogBytes makes managers compact their logs to that size. [Cluster.History] then starts at the
 	// last snapshot.
 	LogBytes int
+	// RaftMultiplier is the daemon option raft-multiplier.
+	RaftMultiplier uint
 	// KeepLogs records each daemon's log in Node.Log.
 	KeepLogs bool
 	// Seed seeds the harness's own random choices, such as the manager that a client uses.

@@ -16,7 +16,7 @@ import (
 func (l *daemonRun) raftConfig() raftstore.Config {
 	cfg := l.of.cluster.cfg
 	// History is read from the log, so the whole log is kept unless a test configures otherwise.
-	c := raftstore.Config{SnapshotThreshold: 1 << 30, TrailingLogs: 1 << 30, LogBytes: cfg.LogBytes}
+	c := raftstore.Config{SnapshotThreshold: 1 << 30, TrailingLogs: 1 << 30, LogBytes: cfg.LogBytes, Multiplier: cfg.RaftMultiplier}
 	if cfg.Faults {
 		c.Now, c.BeforeSubscribe = l.of.Faults.now, l.of.Faults.delayStart
 		c.WrapLog = func(s raft.LogStore) raft.LogStore { return faultyLog{s, l} }
@@ -75,6 +75,12 @@ func (s faultyLog) DeleteRange(first, last uint64) error {
 type faultyStable struct {
 	raft.StableStore
 	run *daemonRun
+}
+
+// Set implements raft.StableStore.
+func (s faultyStable) Set(key, value []byte) error {
+	s.run.awaitDisk()
+	return s.StableStore.Set(key, value)
 }
 
 // SetUint64 implements raft.StableStore.

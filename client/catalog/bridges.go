@@ -14,9 +14,7 @@ import (
 	"github.com/muster/muster/proto/call"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
-	"github.com/muster/muster/proto/id"
 	"github.com/muster/muster/proto/spec"
-	"github.com/muster/muster/proto/stack"
 	standalonepb "github.com/muster/muster/proto/standalone/v1"
 )
 
@@ -24,16 +22,24 @@ import (
 // election.
 const leaderTimeout = 5 * time.Second
 
+// composeLabel marks the networks that Compose creates for a project's containers.
+const composeLabel = "com.docker.compose.project"
+
 // NewNetwork is a request to create a network.
 type NewNetwork struct {
 	Spec *clusterpb.NetworkSpec
 	// Scope is docker.ScopeLocal for a bridge of the node, and docker.ScopeSwarm for a network of the cluster. If it is
-	// empty, Create stores the network in the cluster if it can, and otherwise creates a bridge.
+	// empty, Create chooses the owner as DESIGN.md describes.
 	Scope string
 	// IPAMOptions are stored with a bridge.
 	IPAMOptions map[string]string
 	// DockerForm is stored with a network of the cluster.
 	DockerForm *clusterpb.DockerForm
+}
+
+// forNode reports whether the network is meant only for the node's standalone containers.
+func (r NewNetwork) forNode() bool {
+	return r.Scope == docker.ScopeLocal || r.Spec.GetLocal() && r.Spec.GetLabels()[composeLabel] != ""
 }
 
 // Create creates a network and returns its ID. It returns AlreadyExists if the name is taken on the node or in the
@@ -53,7 +59,7 @@ func (s Networks) Create(ctx context.Context, r NewNetwork) (string, error) {
 			return "", errTaken
 		}
 		noLeader := errdefs.IsUnavailable(err) || errdefs.IsDeadlineExceeded(err)
-		if noManager(err) || r.Scope == docker.ScopeLocal || r.Spec.GetLocal() && (noLeader || errInvalid != nil) {
+		if noManager(err) || r.forNode() || r.Spec.GetLocal() && (noLeader || errInvalid != nil) {
 			return s.createBridge(ctx, r)
 		}
 	}
@@ -87,61 +93,10 @@ func (s Networks) probe(ctx context.Context, ref string) (*controlpb.GetNetworkR
 	return s.cluster.GetNetwork(ctx, &controlpb.GetNetworkRequest{Network: ref})
 }
 
-// Prepare moves the networks of the given endpoints from the cluster to the node. Call it before a request that
-// connects a standalone container to these endpoints. It moves a network only if the network has the bridge driver
-// and no service, stack or container uses it. Prepare ignores all other networks, including unknown ones, and
-// leaves them to the connect request.
-func (s Networks) Prepare(ctx context.Context, endpoints ...*standalonepb.EndpointSpec) error {
-	for _, e := range endpoints {
-		b, err := s.bridge(ctx, e.GetNetwork())
-		if err == nil && b.is(e.GetNetwork()) {
-			s.finishMove(ctx, b)
-		} else if !inaccessible(err) {
-			if err := s.move(ctx, e.GetNetwork()); err != nil {
-				return fmt.Errorf("move network %s from the cluster to this node: %w", e.GetNetwork(), err)
-			}
-		}
-	}
-	return nil
-}
-
-// move creates the bridge before it removes the cluster's network, so that the network exists at all times.
-func (s Networks) move(ctx context.Context, ref string) error {
-	r, _ := s.probe(ctx, ref)
-	n := r.GetNetwork()
-	if !n.GetSpec().GetLocal() || len(r.GetUsers())+len(r.GetContainers()) > 0 || n.GetSpec().GetLabels()[stack.Label] != "" {
-		return nil
-	}
-	_, err := s.bridges.CreateBridge(ctx, &standalonepb.CreateBridgeRequest{Id: n.GetId(), Spec: bridgeSpec(n.GetSpec())})
-	if err != nil {
-		if _, errGet := s.bridge(ctx, n.GetId()); errGet == nil { // a concurrent request is moving the network
-			return nil
-		}
-		return err
-	}
-	if errdefs.IsFailedPrecondition(s.removeOriginal(ctx, n.GetId())) { // a service has started to use it
-		_, err = s.bridges.RemoveBridge(ctx, &standalonepb.RemoveBridgeRequest{Bridge: n.GetId()})
-	}
-	return err
-}
-
-// finishMove removes the cluster's network if a move to the node was interrupted. A failure is harmless: lookups return
-// the bridge instead of the cluster's network, and the next use of the bridge retries the removal.
-func (s Networks) finishMove(ctx context.Context, bridge Network) {
-	if !id.Valid(bridge.ID()) { // the bridge did not come from a cluster
-		return
-	}
-	if _, err := s.probe(ctx, bridge.ID()); err == nil {
-		_ = s.removeOriginal(ctx, bridge.ID())
-	}
-}
-
-func (s Networks) removeOriginal(ctx context.Context, networkID string) error {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), leaderTimeout)
-	defer cancel()
-	_, err := s.cluster.RemoveNetwork(ctx, &controlpb.RemoveNetworkRequest{Network: networkID})
-	return err
-}
+// Prepare does nothing.
+//
+// Deprecated: a container can join a network without preparation.
+func (Networks) Prepare(context.Context, ...*standalonepb.EndpointSpec) error { return nil }
 
 func bridgeSpec(n *clusterpb.NetworkSpec) *standalonepb.BridgeSpec {
 	out := &standalonepb.BridgeSpec{

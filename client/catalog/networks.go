@@ -66,8 +66,6 @@ func NewNetworks(conn grpc.ClientConnInterface) Networks {
 
 // List returns the cluster's networks and then the node's bridges.
 func (s Networks) List(ctx context.Context) ([]Network, error) {
-	// The cluster is read first. In the opposite order, a network would be missed if it moved to the node between
-	// the two reads.
 	views, err := client.ListNetworks(ctx, s.cluster)
 	if noManager(err) {
 		views, err = s.withoutManager(ctx)
@@ -81,6 +79,7 @@ func (s Networks) List(ctx context.Context) ([]Network, error) {
 	}
 	var all []Network
 	for _, v := range views {
+		// An earlier release may have left a network in the cluster after it created a bridge with the same ID.
 		if !slices.ContainsFunc(r.GetBridges(), func(b *standalonepb.Bridge) bool { return b.GetId() == v.GetNetwork().GetId() }) {
 			all = append(all, Network{NetworkView: v})
 		}
@@ -94,16 +93,13 @@ func (s Networks) List(ctx context.Context) ([]Network, error) {
 // Get resolves an ID, a name or an ID prefix. If a bridge and a network of the cluster have the same name, Get
 // returns the bridge.
 func (s Networks) Get(ctx context.Context, ref string) (Network, error) {
-	if b, err := s.bridge(ctx, ref); lookupFailed(err) || err == nil && b.is(ref) {
-		return b, err
+	b, errNode := s.bridge(ctx, ref)
+	if lookupFailed(errNode) || errNode == nil && b.is(ref) {
+		return b, errNode
 	}
 	n, err := s.GetInCluster(ctx, ref)
-	if !errdefs.IsNotFound(err) {
-		return n, err
-	}
-	// Check the bridges again: ref may be a prefix of a bridge's ID, or the network may have just moved to the node.
-	if b, err := s.bridge(ctx, ref); !absent(err) {
-		return b, err
+	if errdefs.IsNotFound(err) && !absent(errNode) { // ref is a prefix of a bridge's ID
+		return b, errNode
 	}
 	return n, err
 }
@@ -211,11 +207,8 @@ func (s Networks) Remove(ctx context.Context, ref string) error {
 		}
 		return err
 	}
-	if _, err := s.bridges.RemoveBridge(ctx, &standalonepb.RemoveBridgeRequest{Bridge: n.ID()}); err != nil {
-		return err
-	}
-	s.finishMove(ctx, n)
-	return nil
+	_, err := s.bridges.RemoveBridge(ctx, &standalonepb.RemoveBridgeRequest{Bridge: n.ID()})
+	return err
 }
 
 // lookupFailed reports whether a lookup on the node leaves open whether an object has exactly that name. An ambiguous
@@ -253,9 +246,6 @@ func NoContainer(err error, ref string) error {
 
 // Connect adds an endpoint to a standalone container.
 func (s Networks) Connect(ctx context.Context, containerID string, e *standalonepb.EndpointSpec) error {
-	if err := s.Prepare(ctx, e); err != nil {
-		return err
-	}
 	_, err := s.lifecycle.ConnectContainer(ctx, &standalonepb.ConnectContainerRequest{ContainerId: containerID, Endpoint: e})
 	return err
 }

@@ -3,9 +3,7 @@ package catalog
 import (
 	"cmp"
 	"context"
-	"slices"
 	"strings"
-	"sync"
 	"testing"
 
 	"github.com/containerd/errdefs"
@@ -16,7 +14,6 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/id"
-	"github.com/muster/muster/proto/stack"
 	standalonepb "github.com/muster/muster/proto/standalone/v1"
 )
 
@@ -25,10 +22,8 @@ type daemon struct {
 	controlpb.NetworkServiceClient
 	standalonepb.BridgeServiceClient
 
-	errCluster, errNode, errRemove error
-	users                          []*controlpb.NetworkUser
+	errCluster, errNode error
 
-	mu      sync.Mutex
 	network *clusterpb.Network
 	bridge  *standalonepb.Bridge
 }
@@ -40,12 +35,10 @@ func (d *daemon) ListNetworks(context.Context, *controlpb.ListNetworksRequest, .
 }
 
 func (d *daemon) GetNetwork(_ context.Context, r *controlpb.GetNetworkRequest, _ ...grpc.CallOption) (*controlpb.GetNetworkResponse, error) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
 	if ref := r.GetNetwork(); ref != d.network.GetId() && ref != d.network.GetSpec().GetName() {
 		return nil, cmp.Or[error](d.errCluster, errdefs.ErrNotFound)
 	}
-	return &controlpb.GetNetworkResponse{Network: d.network, Users: d.users}, nil
+	return &controlpb.GetNetworkResponse{Network: d.network}, nil
 }
 
 func (d *daemon) CreateNetwork(_ context.Context, r *controlpb.CreateNetworkRequest, _ ...grpc.CallOption) (*controlpb.CreateNetworkResponse, error) {
@@ -56,12 +49,8 @@ func (d *daemon) CreateNetwork(_ context.Context, r *controlpb.CreateNetworkRequ
 }
 
 func (d *daemon) RemoveNetwork(context.Context, *controlpb.RemoveNetworkRequest, ...grpc.CallOption) (*controlpb.RemoveNetworkResponse, error) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if d.errRemove == nil {
-		d.network = nil
-	}
-	return nil, d.errRemove
+	d.network = nil
+	return nil, nil
 }
 
 func (d *daemon) ListBridges(context.Context, *standalonepb.ListBridgesRequest, ...grpc.CallOption) (*standalonepb.ListBridgesResponse, error) {
@@ -69,8 +58,6 @@ func (d *daemon) ListBridges(context.Context, *standalonepb.ListBridgesRequest, 
 }
 
 func (d *daemon) GetBridge(_ context.Context, r *standalonepb.GetBridgeRequest, _ ...grpc.CallOption) (*standalonepb.GetBridgeResponse, error) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
 	if ref := r.GetBridge(); !strings.HasPrefix(d.bridge.GetId(), ref) && ref != d.bridge.GetSpec().GetName() {
 		return nil, cmp.Or[error](d.errNode, errdefs.ErrNotFound)
 	}
@@ -78,12 +65,10 @@ func (d *daemon) GetBridge(_ context.Context, r *standalonepb.GetBridgeRequest, 
 }
 
 func (d *daemon) CreateBridge(_ context.Context, r *standalonepb.CreateBridgeRequest, _ ...grpc.CallOption) (*standalonepb.CreateBridgeResponse, error) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
 	if d.bridge != nil {
 		return nil, errdefs.ErrAlreadyExists
 	}
-	d.bridge = &standalonepb.Bridge{Id: cmp.Or(r.GetId(), id.NewStandalone()), Spec: r.GetSpec()}
+	d.bridge = &standalonepb.Bridge{Id: id.NewStandalone(), Spec: r.GetSpec()}
 	return &standalonepb.CreateBridgeResponse{Bridge: d.bridge}, nil
 }
 
@@ -110,6 +95,7 @@ func localNetwork(name string) *clusterpb.Network {
 
 func TestCreateChoosesNodeOrCluster(t *testing.T) {
 	bridge, overlay := localNetwork("n").GetSpec(), &clusterpb.NetworkSpec{Name: "n"}
+	project := map[string]string{composeLabel: "shop"}
 	for name, tt := range map[string]struct {
 		daemon  *daemon
 		request NewNetwork
@@ -118,6 +104,8 @@ func TestCreateChoosesNodeOrCluster(t *testing.T) {
 	}{
 		"bridge on a manager":       {&daemon{}, NewNetwork{Spec: bridge}, "cluster", false},
 		"scope local":               {&daemon{}, NewNetwork{Spec: bridge, Scope: docker.ScopeLocal}, "node", false},
+		"bridge of Compose":         {&daemon{}, NewNetwork{Spec: &clusterpb.NetworkSpec{Name: "n", Local: true, Labels: project}}, "node", false},
+		"overlay of Compose":        {&daemon{}, NewNetwork{Spec: &clusterpb.NetworkSpec{Name: "n", Labels: project}}, "cluster", false},
 		"name with a dot":           {&daemon{}, NewNetwork{Spec: localNetwork("a.b").GetSpec()}, "cluster", false},
 		"name valid only locally":   {&daemon{}, NewNetwork{Spec: localNetwork("a_").GetSpec()}, "node", false},
 		"older state format":        {&daemon{errCluster: errdefs.ErrFailedPrecondition}, NewNetwork{Spec: localNetwork("a.b").GetSpec()}, "node", false},
@@ -138,51 +126,11 @@ func TestCreateChoosesNodeOrCluster(t *testing.T) {
 	}
 }
 
-func TestPrepareKeepsNetworksOfServices(t *testing.T) {
-	ofStack, overlay := localNetwork("n"), localNetwork("n")
-	ofStack.Spec.Labels, overlay.Spec.Local = map[string]string{stack.Label: "shop"}, false
-	for name, d := range map[string]*daemon{
-		"overlay":                 {network: overlay},
-		"stack":                   {network: ofStack},
-		"service":                 {network: localNetwork("n"), users: []*controlpb.NetworkUser{{Name: "web"}}},
-		"service during the move": {network: localNetwork("n"), errRemove: errdefs.ErrFailedPrecondition},
-	} {
-		if err := d.networks().Prepare(t.Context(), &standalonepb.EndpointSpec{Network: "n"}); err != nil || d.location() != "cluster" {
-			t.Errorf("%s: the network is in %q, error %v", name, d.location(), err)
-		}
-	}
-}
-
-func TestPrepareMovesNetworkOnce(t *testing.T) {
+func TestBridgeHidesClusterNetworkWithItsID(t *testing.T) {
 	n := localNetwork("n")
-	n.Spec.Subnets = []*clusterpb.SubnetSpec{{Subnet: "10.9.0.0/24", Reserved: map[string]string{"10.9.0.7": docker.Gateway}}}
-	d := &daemon{network: n}
-	var creates sync.WaitGroup
-	for range 8 {
-		creates.Go(func() {
-			if err := d.networks().Prepare(t.Context(), &standalonepb.EndpointSpec{Network: "n"}); err != nil {
-				t.Error(err)
-			}
-		})
-	}
-	creates.Wait()
-	gateway := func(s *standalonepb.Subnet) bool { return s.GetGateway() == "10.9.0.7" }
-	if d.location() != "node" || d.bridge.GetId() != n.GetId() || !slices.ContainsFunc(d.bridge.GetSpec().GetSubnets(), gateway) {
-		t.Errorf("the network is in %q, and the bridge is %v", d.location(), d.bridge)
-	}
-}
-
-func TestInterruptedMoveIsHiddenAndCompleted(t *testing.T) {
-	d, endpoint := &daemon{network: localNetwork("n"), errRemove: call.ErrNoLeader()}, &standalonepb.EndpointSpec{Network: "n"}
-	if err := d.networks().Prepare(t.Context(), endpoint); err != nil || d.location() != "cluster node" {
-		t.Fatalf("the network is in %q, error %v", d.location(), err)
-	}
+	d := &daemon{network: n, bridge: &standalonepb.Bridge{Id: n.GetId()}}
 	if all, err := d.networks().List(t.Context()); err != nil || len(all) != 1 || all[0].Bridge == nil {
 		t.Errorf("List = %v, %v; want only the bridge", all, err)
-	}
-	d.errRemove = nil
-	if err := d.networks().Prepare(t.Context(), endpoint); err != nil || d.location() != "node" {
-		t.Errorf("after the next use, the network is in %q, error %v", d.location(), err)
 	}
 }
 

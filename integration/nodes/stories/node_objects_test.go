@@ -37,7 +37,7 @@ func TestNodeObjectsSurviveMembership(t *testing.T) {
 				docker -H $host volume rm cache
 				prints '' docker -H $host volume ls -q -f name=cache
 			done`},
-		{"a network moves to its first container's node", `
+		{"a network stays in the cluster", `
 			id=$(docker network create --subnet 10.77.0.0/24 near)
 			docker network connect near $(docker create --name member $REGISTRY/app:1)
 			docker start member
@@ -45,6 +45,8 @@ func TestNodeObjectsSurviveMembership(t *testing.T) {
 			prints near docker network ls -f name=near --format '{{.Name}}'
 			fails 'already exists' docker network create -d overlay near
 			docker rm -f member
+			muster service create -d --name late --replicas 0 --network near --with-registry-auth $REGISTRY/app:1
+			muster service rm late
 			docker network rm near
 			fails 'not found' docker network inspect near`},
 		{"after leaving", `

@@ -34,7 +34,7 @@ func hostClaims() (claims []claim, err error) {
 }
 
 // foreignClaims returns the networks of the cluster and of the host. cluster may be nil. It omits the cluster network
-// whose ID is the argument "self", because that network is being converted to a bridge network of this node.
+// whose ID is the argument "self", because the clients of earlier releases convert such a network to a bridge.
 func foreignClaims(cluster *ingress.Want, self string) ([]claim, error) {
 	claims, err := hostClaims()
 	if cluster != nil {

@@ -97,7 +97,7 @@ func (c *Connector) resolveOverlays(ctx context.Context, s *sandbox, specs []*st
 		case err != nil:
 			return nil, err
 		case n.overlay != nil && s.isLease():
-			return nil, invalid("network %s belongs to the cluster: a build needs a bridge network", n.name)
+			return nil, invalid("network %s belongs to the cluster: a build needs a bridge network created with --scope local", n.name)
 		case n.overlay != nil:
 			overlays[spec.GetNetwork()] = n
 		}

@@ -34,7 +34,7 @@ func TestContainersInOverlay(t *testing.T) {
 		docker network create -d overlay --attachable --subnet 10.93.0.0/24 ov
 		docker network create -d overlay closed
 		muster service create -q --name svc --hostname svc --network ov --constraint node.role==manager --stop-grace-period 0s busybox sh -c "$serve"
-		fails 'not manually attachable' w run --network closed busybox true
+		fails 'not manually attachable*--attachable*--driver bridge --scope local' w run --network closed busybox true
 		w run -d --name web -h one --network ov --network-alias www --ip 10.93.0.9 -p 8080:80 busybox sh -c "$serve"
 		eventually prints one muster exec svc.1 $get http://www/
 		prints svc w exec web $get http://svc/

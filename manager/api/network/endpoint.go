@@ -60,8 +60,12 @@ func attachable(st *state.State, nodeID, ref string) (*clusterpb.Network, error)
 	}
 	node, _ := st.Node(nodeID)
 	open := n.GetSpec().GetAttachable() || n.GetSpec().GetLocal() && node.GetRole() == role.Manager
-	if !open || n.GetId() == network.Ingress || network.IsPredefined(n.GetId()) {
-		return nil, errdefs.ErrPermissionDenied.WithMessage("network " + n.GetSpec().GetName() + " not manually attachable")
+	switch denial := "network " + n.GetSpec().GetName() + " not manually attachable"; {
+	case n.GetId() == network.Ingress || network.IsPredefined(n.GetId()):
+		return nil, errdefs.ErrPermissionDenied.WithMessage(denial)
+	case !open:
+		return nil, errdefs.ErrPermissionDenied.WithMessage(denial +
+			": create it with --attachable, or with --driver bridge --scope local if only this node's containers use it")
 	}
 	if err := hostOverlap(node, n); err != nil {
 		return nil, fmt.Errorf("the containers of this node cannot connect to network %s: %w", n.GetSpec().GetName(), err)

@@ -10,6 +10,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/muster/muster/internal/errtext"
+	"github.com/muster/muster/internal/offline"
 	"github.com/muster/muster/internal/wait"
 	"github.com/muster/muster/proto/call"
 )
@@ -58,11 +59,11 @@ func AwaitLeader(ctx context.Context, w io.Writer, attempt func() error) error {
 	for {
 		err := attempt()
 		waited := time.Since(start)
-		if !errdefs.IsUnavailable(err) || waited >= retryLimit {
-			if errdefs.IsUnavailable(err) {
-				return fmt.Errorf("no manager was available within %s: %w", retryLimit, err)
-			}
+		if !errdefs.IsUnavailable(err) || offline.Is(err) {
 			return err
+		}
+		if waited >= retryLimit {
+			return fmt.Errorf("no manager was available within %s: %w", retryLimit, err)
 		}
 		if !notified && w != nil && waited >= retryNoticeDelay {
 			notified = true

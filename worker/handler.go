@@ -3,6 +3,7 @@ package worker
 import (
 	"context"
 	"fmt"
+	"time"
 
 	"github.com/containerd/errdefs"
 	"google.golang.org/grpc"
@@ -44,7 +45,15 @@ func newInstance() string { return id.New() }
 func (h *handler) Connected(ctx context.Context, conn grpc.ClientConnInterface) {
 	h.mu.Lock()
 	h.acked, h.applied, h.rejection, h.sessionEnded = 0, 0, nil, ctx.Done()
+	h.disconnectedAt = time.Time{}
 	h.mu.Unlock()
+	context.AfterFunc(ctx, func() {
+		h.mu.Lock()
+		defer h.mu.Unlock()
+		if h.sessionEnded == ctx.Done() { // the next session has not started yet
+			h.disconnectedAt = time.Now()
+		}
+	})
 	h.session.set()
 	h.reports.Resend()
 	h.logs.connected(ctx, conn)

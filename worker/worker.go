@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"time"
 
 	"golang.org/x/sync/errgroup"
 
@@ -52,6 +53,8 @@ type Worker struct {
 	failure        error // see AwaitSession
 	// sessionEnded is closed when the latest session ends. It is nil before the first session.
 	sessionEnded <-chan struct{}
+	// disconnectedAt is when the latest session ended, or when the worker was created. It is zero during a session.
+	disconnectedAt time.Time
 }
 
 // New returns a worker that resumes from cfg.State.
@@ -61,7 +64,7 @@ func New(cfg Config) (*Worker, error) {
 		return nil, err
 	}
 	w := &Worker{
-		cfg: cfg, instance: newInstance(),
+		cfg: cfg, instance: newInstance(), disconnectedAt: time.Now(),
 		due: wait.NewSignal(), routing: newLatch(), session: newLatch(), desired: restoreDesired(saved),
 	}
 	w.dnsSync = newDNSSync(cfg.Names, cfg.Log, w.due.Notify)
@@ -132,6 +135,16 @@ func (w *Worker) AwaitSession(ctx context.Context) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return cmp.Or(w.rejection, w.failure, context.Cause(ctx))
+}
+
+// DisconnectedFor returns how long the worker has been without a session. It returns 0 during a session.
+func (w *Worker) DisconnectedFor() time.Duration {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.disconnectedAt.IsZero() {
+		return 0
+	}
+	return time.Since(w.disconnectedAt)
 }
 
 // Run reconciles the node with the managers' desired state until ctx is done. It then leaves

@@ -8,6 +8,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/cli/internal/local"
 	"github.com/muster/muster/cli/noun"
 	"github.com/muster/muster/client"
 	"github.com/muster/muster/client/catalog"
@@ -37,7 +38,7 @@ func Kind(env *command.Env) noun.Kind {
 
 func inspector(env *command.Env, verbose *bool) noun.Inspect[grpc.ClientConnInterface, view] {
 	return noun.Inspect[grpc.ClientConnInterface, view]{
-		Connect: env.Control,
+		Connect: local.Client(env, func(conn grpc.ClientConnInterface) grpc.ClientConnInterface { return conn }),
 		Get:     get,
 		Shape: func(v view) any {
 			shape := v.Docker()

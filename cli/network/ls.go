@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/cli/internal/local"
 	"github.com/muster/muster/cli/noun"
 	"github.com/muster/muster/cli/render"
 	"github.com/muster/muster/client/catalog"
@@ -30,7 +31,7 @@ func newListCommand(env *command.Env) *cobra.Command {
 	var noTrunc bool
 	flags.On(cmd.Flags(), &noTrunc, "no-trunc", "", "do not truncate output")
 	return noun.List[catalog.Networks, catalog.Network]{
-		Connect: command.Client(env, catalog.NewNetworks),
+		Connect: local.Client(env, catalog.NewNetworks),
 		Table:   table,
 		Filters: catalog.NetworkFilters(),
 		Find: func(ctx context.Context, networks catalog.Networks, _ []string, _ filter.Values) ([]catalog.Network, error) {

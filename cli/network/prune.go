@@ -11,11 +11,13 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/cli/internal/local"
 	"github.com/muster/muster/cli/internal/prunefilter"
 	"github.com/muster/muster/cli/noun"
 	"github.com/muster/muster/client/catalog"
 	"github.com/muster/muster/client/filter"
 	"github.com/muster/muster/convert/flags"
+	"github.com/muster/muster/internal/offline"
 )
 
 func newPruneCommand(env *command.Env) *cobra.Command {
@@ -38,11 +40,10 @@ func newPruneCommand(env *command.Env) *cobra.Command {
 }
 
 func runPrune(ctx context.Context, env *command.Env, fits func(map[string]string, time.Time) bool, force bool) error {
-	conn, err := env.Control()
+	networks, err := local.Client(env, catalog.NewNetworks)()
 	if err != nil {
 		return err
 	}
-	networks := catalog.NewNetworks(conn)
 	all, err := list(ctx, networks)
 	if err != nil {
 		return err
@@ -64,7 +65,7 @@ func runPrune(ctx context.Context, env *command.Env, fits func(map[string]string
 	fmt.Fprintln(env.Out, "Deleted Networks:")
 	return noun.ForEach(all, func(v catalog.Network) error {
 		err := networks.Remove(ctx, v.ID())
-		if filter.LostRace(err) {
+		if filter.LostRace(err) || offline.Is(err) {
 			return nil
 		}
 		if err == nil {

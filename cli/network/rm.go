@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/cli/internal/local"
 	"github.com/muster/muster/cli/noun"
 	"github.com/muster/muster/client/catalog"
 	"github.com/muster/muster/convert/flags"
@@ -25,7 +26,7 @@ func newRemoveCommand(env *command.Env) *cobra.Command {
 	var force bool
 	flags.On(cmd.Flags(), &force, "force", "f", "do not fail if the network does not exist")
 	return noun.Remove[catalog.Networks]{
-		Connect: command.Client(env, catalog.NewNetworks),
+		Connect: local.Client(env, catalog.NewNetworks),
 		Remove: func(ctx context.Context, networks catalog.Networks, name string) ([]string, error) {
 			n, err := networks.Get(ctx, name)
 			if err != nil && !errdefs.IsNotFound(err) && !errdefs.IsPermissionDenied(err) {

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/cli/internal/local"
 	"github.com/muster/muster/cli/noun"
 	"github.com/muster/muster/client/catalog"
 	"github.com/muster/muster/convert/docker"
@@ -47,7 +48,7 @@ func runCreate(ctx context.Context, env *command.Env, v *clusterpb.VolumeSpec, p
 	if err := cmp.Or(spec.ValidateVolume(v), spec.ValidateVolumePolicy(v, policy)); err != nil {
 		return err
 	}
-	volumes, err := command.Client(env, catalog.NewVolumes)()
+	volumes, err := local.Client(env, catalog.NewVolumes)()
 	if err != nil {
 		return err
 	}

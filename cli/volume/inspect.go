@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/cli/internal/local"
 	"github.com/muster/muster/cli/noun"
 	"github.com/muster/muster/cli/render"
 	"github.com/muster/muster/client/catalog"
@@ -37,7 +38,7 @@ func Kind(env *command.Env) noun.Kind {
 
 func inspector(env *command.Env) noun.Inspect[catalog.Volumes, catalog.Volume] {
 	return noun.Inspect[catalog.Volumes, catalog.Volume]{
-		Connect: command.Client(env, catalog.NewVolumes),
+		Connect: local.Client(env, catalog.NewVolumes),
 		Get: func(ctx context.Context, volumes catalog.Volumes, name string) (catalog.Volume, error) {
 			return volumes.Get(ctx, name)
 		},

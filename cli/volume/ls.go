@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/cli/internal/local"
 	"github.com/muster/muster/cli/noun"
 	"github.com/muster/muster/cli/render"
 	"github.com/muster/muster/client/catalog"
@@ -23,7 +24,7 @@ import (
 func newListCommand(env *command.Env) *cobra.Command {
 	var asCluster bool
 	cmd := noun.List[catalog.Volumes, catalog.Volume]{
-		Connect: command.Client(env, catalog.NewVolumes),
+		Connect: local.Client(env, catalog.NewVolumes),
 		Table:   func() render.Table { return table(asCluster) },
 		Filters: catalog.VolumeFilters(),
 		Find: func(ctx context.Context, volumes catalog.Volumes, _ []string, _ filter.Values) ([]catalog.Volume, error) {

@@ -9,11 +9,13 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/cli/internal/local"
 	"github.com/muster/muster/cli/internal/prunefilter"
 	"github.com/muster/muster/cli/noun"
 	"github.com/muster/muster/client/catalog"
 	"github.com/muster/muster/client/filter"
 	"github.com/muster/muster/convert/flags"
+	"github.com/muster/muster/internal/offline"
 )
 
 func newPruneCommand(env *command.Env) *cobra.Command {
@@ -41,7 +43,7 @@ func runPrune(ctx context.Context, env *command.Env, f filter.Values, all, force
 	if err != nil {
 		return err
 	}
-	volumes, err := command.Client(env, catalog.NewVolumes)()
+	volumes, err := local.Client(env, catalog.NewVolumes)()
 	if err != nil {
 		return err
 	}
@@ -65,7 +67,7 @@ func runPrune(ctx context.Context, env *command.Env, f filter.Values, all, force
 	fmt.Fprintln(env.Out, "Deleted Volumes:")
 	return noun.ForEach(names, func(name string) error {
 		err := remove(ctx, env, volumes, name)
-		if filter.LostRace(err) {
+		if filter.LostRace(err) || offline.Is(err) {
 			return nil
 		}
 		if err == nil {

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/cli/internal/local"
 	"github.com/muster/muster/cli/noun"
 	"github.com/muster/muster/client/catalog"
 	"github.com/muster/muster/convert/flags"
@@ -25,7 +26,7 @@ func newRemoveCommand(env *command.Env) *cobra.Command {
 	var force bool
 	flags.On(cmd.Flags(), &force, "force", "f", "do not fail if the volume does not exist")
 	return noun.Remove[catalog.Volumes]{
-		Connect: command.Client(env, catalog.NewVolumes),
+		Connect: local.Client(env, catalog.NewVolumes),
 		Remove: func(ctx context.Context, volumes catalog.Volumes, name string) ([]string, error) {
 			err := remove(ctx, env, volumes, name)
 			if force && errdefs.IsNotFound(err) {

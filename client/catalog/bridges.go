@@ -11,6 +11,7 @@ import (
 
 	"github.com/muster/muster/convert/docker"
 	"github.com/muster/muster/convert/docker/decode"
+	"github.com/muster/muster/internal/offline"
 	"github.com/muster/muster/proto/call"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
@@ -54,8 +55,8 @@ func (s Networks) Create(ctx context.Context, r NewNetwork) (string, error) {
 	errInvalid := spec.ValidateNetwork(r.Spec)
 	mayBeBridge := r.Scope != docker.ScopeSwarm && !r.Spec.GetIngress() && (errNode == nil || errdefs.IsNotFound(errNode) || errdefs.IsInvalidArgument(errNode))
 	if mayBeBridge {
-		n, err := s.probe(ctx, name)
-		if err == nil && n.GetNetwork().GetSpec().GetName() == name {
+		taken, err := s.probe(ctx, name)
+		if taken {
 			return "", errTaken
 		}
 		noLeader := errdefs.IsUnavailable(err) || errdefs.IsDeadlineExceeded(err)
@@ -86,11 +87,17 @@ func (s Networks) createBridge(ctx context.Context, r NewNetwork) (string, error
 	return created.GetBridge().GetId(), err
 }
 
-// probe looks up a network in the cluster, but does not wait long for a leader.
-func (s Networks) probe(ctx context.Context, ref string) (*controlpb.GetNetworkResponse, error) {
+// probe reports whether the cluster has a network with the name, but does not wait long for a leader. On a manager that
+// is offline, it returns the manager's last known result together with the error.
+func (s Networks) probe(ctx context.Context, name string) (taken bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, leaderTimeout)
 	defer cancel()
-	return s.cluster.GetNetwork(ctx, &controlpb.GetNetworkRequest{Network: ref})
+	request := &controlpb.GetNetworkRequest{Network: name}
+	r, err := s.cluster.GetNetwork(offline.FailFast(ctx), request)
+	if offline.Is(err) {
+		r, _ = s.cluster.GetNetwork(call.AcceptStale(ctx), request)
+	}
+	return r != nil && r.GetNetwork().GetSpec().GetName() == name, err
 }
 
 // Prepare does nothing.

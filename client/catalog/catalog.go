@@ -9,12 +9,16 @@ import (
 	"github.com/containerd/errdefs"
 
 	"github.com/muster/muster/client/filter"
+	"github.com/muster/muster/internal/offline"
 	"github.com/muster/muster/internal/wait"
 	"github.com/muster/muster/proto/call"
 )
 
 // noManager reports whether a call to the cluster failed because the node is a worker, or in no cluster.
 func noManager(err error) bool { return call.IsOnWorker(err) || call.IsNoCluster(err) }
+
+// noState reports whether a read failed because the node has no state of a cluster to show.
+func noState(err error) bool { return noManager(err) || offline.Is(err) }
 
 // inaccessible reports whether a call for the node's own objects failed because the caller is not allowed to manage
 // them, or because the daemon does not support them. In both cases the caller sees only the cluster's objects.

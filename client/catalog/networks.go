@@ -67,7 +67,7 @@ func NewNetworks(conn grpc.ClientConnInterface) Networks {
 // List returns the cluster's networks and then the node's bridges.
 func (s Networks) List(ctx context.Context) ([]Network, error) {
 	views, err := client.ListNetworks(ctx, s.cluster)
-	if noManager(err) {
+	if noState(err) {
 		views, err = s.withoutManager(ctx)
 	}
 	if err != nil {
@@ -107,7 +107,7 @@ func (s Networks) Get(ctx context.Context, ref string) (Network, error) {
 // GetInCluster is like Get, but ignores the node's bridges.
 func (s Networks) GetInCluster(ctx context.Context, ref string) (Network, error) {
 	r, err := s.cluster.GetNetwork(ctx, &controlpb.GetNetworkRequest{Network: ref})
-	if !noManager(err) {
+	if !noState(err) {
 		n := Network{NetworkView: &controlpb.NetworkView{Network: r.GetNetwork()}, Users: r.GetUsers()}
 		if len(r.GetContainers()) > 0 {
 			return s.withMembers(ctx, n)

@@ -3,6 +3,7 @@ package catalog
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"maps"
 	"slices"
 	"time"
@@ -15,6 +16,7 @@ import (
 	"github.com/muster/muster/client"
 	"github.com/muster/muster/client/filter"
 	"github.com/muster/muster/convert/docker/decode"
+	"github.com/muster/muster/internal/offline"
 	"github.com/muster/muster/proto/call"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
@@ -36,6 +38,9 @@ type Volume struct {
 	Local *standalonepb.LocalVolume
 	// InCluster is false if the view was derived from Local.
 	InCluster bool
+
+	// usersUnknown is set by Get on a manager that has had no leader since it started.
+	usersUnknown bool
 }
 
 func localVolume(v *standalonepb.LocalVolume) Volume {
@@ -111,7 +116,7 @@ func NewVolumes(conn grpc.ClientConnInterface) Volumes {
 // List returns all volumes, ordered by name.
 func (s Volumes) List(ctx context.Context) ([]Volume, error) {
 	views, err := client.ListVolumes(ctx, s.cluster)
-	if err != nil && !noManager(err) {
+	if err != nil && !noState(err) {
 		return nil, err
 	}
 	r, errNode := s.node.ListLocalVolumes(ctx, &standalonepb.ListLocalVolumesRequest{})
@@ -142,9 +147,11 @@ func (s Volumes) Get(ctx context.Context, name string) (Volume, error) {
 	switch {
 	case err == nil:
 		return Volume{VolumeView: r.GetVolume(), Local: local, InCluster: true}, nil
-	case noManager(err) && local != nil, errdefs.IsNotFound(err) && local.GetMountpoint() != "":
-		return localVolume(local), nil
-	case noManager(err) && !inaccessible(errNode):
+	case noState(err) && local != nil, errdefs.IsNotFound(err) && local.GetMountpoint() != "":
+		v := localVolume(local)
+		v.usersUnknown = offline.Is(err)
+		return v, nil
+	case noState(err) && !inaccessible(errNode):
 		return Volume{}, errNode
 	}
 	return Volume{}, err
@@ -155,8 +162,8 @@ func (s Volumes) local(ctx context.Context, name string) (*standalonepb.LocalVol
 	return r.GetVolume(), err
 }
 
-// Create defines a volume in the cluster. If the node is not a manager, Create creates the volume on the node instead.
-// A volume with a policy can be created only in the cluster.
+// Create defines a volume in the cluster. If the node is not a manager or has lost its leader, Create creates the volume
+// on the node instead. A volume with a policy can be created only in the cluster.
 func (s Volumes) Create(ctx context.Context, r *controlpb.CreateVolumeRequest) (Volume, error) {
 	name := r.GetSpec().GetName()
 	// Check the node first, because it may have a standalone volume that it has not reported to the managers yet.
@@ -165,6 +172,8 @@ func (s Volumes) Create(ctx context.Context, r *controlpb.CreateVolumeRequest) (
 		return Volume{}, err
 	case v.GetStandalone():
 		return Volume{}, call.ErrNameTaken("volume", name)
+	case !inaccessible(err) && proto.Size(r.GetPolicy()) == 0 && s.isOffline(ctx, name):
+		return s.createOffline(ctx, r.GetSpec())
 	}
 	defined, err := s.cluster.CreateVolume(ctx, r)
 	if err == nil {
@@ -185,6 +194,21 @@ func (s Volumes) Create(ctx context.Context, r *controlpb.CreateVolumeRequest) (
 	return localVolume(created.GetVolume()), errNode
 }
 
+// isOffline reports whether the lookup of a volume fails because the node is a manager that has lost its leader.
+func (s Volumes) isOffline(ctx context.Context, name string) bool {
+	_, err := s.cluster.GetVolume(offline.FailFast(ctx), &controlpb.GetVolumeRequest{Name: name})
+	return offline.Is(err)
+}
+
+// createOffline creates a standalone volume, unless the manager's copy of the state has a volume with that name.
+func (s Volumes) createOffline(ctx context.Context, spec *clusterpb.VolumeSpec) (Volume, error) {
+	if _, err := s.cluster.GetVolume(call.AcceptStale(ctx), &controlpb.GetVolumeRequest{Name: spec.GetName()}); err == nil {
+		return Volume{}, call.ErrNameTaken("volume", spec.GetName())
+	}
+	created, err := s.node.CreateLocalVolume(ctx, &standalonepb.CreateLocalVolumeRequest{Spec: spec})
+	return localVolume(created.GetVolume()), err
+}
+
 // Remove removes a volume from all nodes, and returns the hostnames of the nodes that are down. For a standalone
 // volume, it removes only this node's copy, because a volume of the same name on another node is unrelated.
 func (s Volumes) Remove(ctx context.Context, name string) (down []string, err error) {
@@ -193,6 +217,9 @@ func (s Volumes) Remove(ctx context.Context, name string) (down []string, err er
 	if errGet != nil && !errdefs.IsNotFound(errGet) && !errdefs.IsPermissionDenied(errGet) {
 		return nil, errGet
 	}
+	if v.usersUnknown && !v.Anonymous() {
+		return nil, fmt.Errorf("cannot check whether a service uses volume %s: %w", name, offline.Err())
+	}
 	own := errGet == nil && !v.InCluster || len(v.Local.GetContainers()) > 0 || v.Local.GetStandalone() && (len(v.GetServices()) == 0 || len(v.OtherNodes()) > 0)
 	if own {
 		elsewhere := slices.ContainsFunc(v.GetHolders(), func(h *controlpb.VolumeHolder) bool { return !v.IsLocalCopy(h) })
@@ -200,11 +227,7 @@ func (s Volumes) Remove(ctx context.Context, name string) (down []string, err er
 			return nil, err
 		}
 		if elsewhere || len(v.OtherNodes()) > 0 {
-			// Wait for the node's report, so that the copy does not affect the next command.
-			await(ctx, orderTimeout, func(ctx context.Context) bool {
-				r, _ := s.cluster.GetVolume(ctx, &controlpb.GetVolumeRequest{Name: name})
-				return !slices.ContainsFunc(r.GetVolume().GetHolders(), v.IsLocalCopy)
-			})
+			s.awaitReport(ctx, v)
 			return nil, nil
 		}
 	}
@@ -212,6 +235,9 @@ func (s Volumes) Remove(ctx context.Context, name string) (down []string, err er
 	switch {
 	case own && errdefs.IsNotFound(err):
 		// The standalone volume was never defined in the cluster, and the node has already reported its removal.
+		return nil, nil
+	case own && offline.Is(err):
+		// The data is gone. If the cluster has a definition of the volume, the definition stays.
 		return nil, nil
 	case noManager(err) && errGet != nil:
 		return nil, errGet
@@ -224,6 +250,14 @@ func (s Volumes) Remove(ctx context.Context, name string) (down []string, err er
 		return err != nil
 	})
 	return r.GetDown(), nil
+}
+
+// awaitReport waits until the node has reported that its copy is gone, so that the copy does not affect the next command.
+func (s Volumes) awaitReport(ctx context.Context, v Volume) {
+	await(ctx, orderTimeout, func(ctx context.Context) bool {
+		r, _ := s.cluster.GetVolume(offline.FailFast(ctx), &controlpb.GetVolumeRequest{Name: v.Name()})
+		return !slices.ContainsFunc(r.GetVolume().GetHolders(), v.IsLocalCopy)
+	})
 }
 
 func (s Volumes) removeLocal(ctx context.Context, name string) error {

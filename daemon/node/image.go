@@ -52,7 +52,7 @@ func (t *ImageTags) AwaitTags(ctx context.Context, tagged []*clusterpb.NodeImage
 // wait.
 func AwaitImage(ctx context.Context, n *Node, name, digest string) {
 	m := n.member.Load()
-	if m == nil || m.store == nil {
+	if m == nil || m.store == nil || m.isOffline() {
 		return
 	}
 	self := m.identity().NodeID

@@ -106,7 +106,7 @@ func (n socket) toCluster(srv any, stream grpc.ServerStream) error {
 	if m.manager == nil {
 		handler = m.uplink.Handler(handler)
 	}
-	return handler(srv, stream)
+	return m.failFast(handler)(srv, stream)
 }
 
 // LeaderReads returns a function that provides a read-only connection to the manager for one request. The function

@@ -76,6 +76,9 @@ func FindVolumeData(ctx context.Context, n *Node, names []string) (remote []*dis
 	if m == nil {
 		return nil, n.halted.err()
 	}
+	if m.isOffline() {
+		return nil, errdefs.ErrUnavailable.WithMessage("this node cannot reach a leader")
+	}
 	err = queryInventory(ctx, m, volumeDataTimeout, func(ctx context.Context, c dispatchpb.InventoryServiceClient) error {
 		r, err := c.FindVolumeData(ctx, &dispatchpb.FindVolumeDataRequest{Names: names})
 		remote = r.GetVolumes()

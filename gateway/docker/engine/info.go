@@ -22,6 +22,7 @@ import (
 	"github.com/muster/muster/gateway/docker/images"
 	"github.com/muster/muster/gateway/docker/rest"
 	"github.com/muster/muster/internal/errtext"
+	"github.com/muster/muster/internal/offline"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/credential"
@@ -46,7 +47,7 @@ func (h handlers) info(ctx context.Context, c *rest.Call) error {
 	info.ID, info.Swarm = cmp.Or(status.GetNodeId(), info.Name), docker.SwarmOf(status).Info
 	if info.Swarm.ControlAvailable {
 		info.Swarm.Cluster = &swarm.ClusterInfo{ID: status.GetClusterId()}
-		if err := h.addCluster(ctx, &info.Swarm); err != nil {
+		if err := h.addCluster(offline.FailFast(ctx), &info.Swarm); err != nil {
 			info.Swarm.Error = cmp.Or(info.Swarm.Error, "The swarm does not have a reachable leader: "+errtext.Line(err))
 		}
 	}

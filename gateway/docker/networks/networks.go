@@ -20,6 +20,7 @@ import (
 	"github.com/muster/muster/gateway/docker/internal/runspec"
 	"github.com/muster/muster/gateway/docker/removal"
 	"github.com/muster/muster/gateway/docker/rest"
+	"github.com/muster/muster/internal/offline"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/network"
 )
@@ -31,16 +32,22 @@ type api struct {
 }
 
 // Routes returns the operations on networks.
-func Routes(conn grpc.ClientConnInterface) []rest.Route {
-	a := api{conn, catalog.NewNetworks(conn), controlpb.NewNetworkServiceClient(conn)}
+func Routes(daemon grpc.ClientConnInterface) []rest.Route {
+	perRequest := func(handle func(api, context.Context, *rest.Call) error) func(context.Context, *rest.Call) error {
+		return func(ctx context.Context, c *rest.Call) error {
+			conn := &offline.Conn{ClientConnInterface: daemon}
+			a := api{conn, catalog.NewNetworks(conn), controlpb.NewNetworkServiceClient(conn)}
+			return handle(a, ctx, c)
+		}
+	}
 	return []rest.Route{
-		{Pattern: "GET /networks", Handle: a.list},
-		{Pattern: "GET /networks/{id}", Handle: a.inspect},
-		{Pattern: "POST /networks/create", Handle: a.create},
-		{Pattern: "POST /networks/{id}/connect", Handle: a.connect},
-		{Pattern: "POST /networks/{id}/disconnect", Handle: a.disconnect},
-		{Pattern: "DELETE /networks/{id}", Handle: a.remove, Stream: true},
-		{Pattern: "POST /networks/prune", Handle: a.prune},
+		{Pattern: "GET /networks", Handle: perRequest(api.list)},
+		{Pattern: "GET /networks/{id}", Handle: perRequest(api.inspect)},
+		{Pattern: "POST /networks/create", Handle: perRequest(api.create)},
+		{Pattern: "POST /networks/{id}/connect", Handle: perRequest(api.connect)},
+		{Pattern: "POST /networks/{id}/disconnect", Handle: perRequest(api.disconnect)},
+		{Pattern: "DELETE /networks/{id}", Handle: perRequest(api.remove), Stream: true},
+		{Pattern: "POST /networks/prune", Handle: perRequest(api.prune)},
 	}
 }
 
@@ -165,7 +172,7 @@ func (a api) prune(ctx context.Context, c *rest.Call) error {
 		switch err := a.networks.Remove(ctx, n.GetId()); {
 		case err == nil:
 			report.NetworksDeleted = append(report.NetworksDeleted, n.GetSpec().GetName())
-		case !filter.LostRace(err) && !rest.IsNoManager(err):
+		case !filter.LostRace(err) && !offline.Is(err) && !rest.IsNoManager(err):
 			return err
 		}
 	}

@@ -21,6 +21,7 @@ import (
 	"github.com/muster/muster/convert/docker/decode"
 	"github.com/muster/muster/gateway/docker/internal/form"
 	"github.com/muster/muster/gateway/docker/rest"
+	"github.com/muster/muster/internal/offline"
 	"github.com/muster/muster/internal/wait"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
@@ -37,15 +38,21 @@ type api struct {
 }
 
 // Routes returns the operations on volumes.
-func Routes(conn grpc.ClientConnInterface) []rest.Route {
-	a := api{conn, catalog.NewVolumes(conn), controlpb.NewVolumeServiceClient(conn), catalog.Items{Conn: conn}, nodepb.NewLocalServiceClient(conn)}
+func Routes(daemon grpc.ClientConnInterface) []rest.Route {
+	perRequest := func(handle func(api, context.Context, *rest.Call) error) func(context.Context, *rest.Call) error {
+		return func(ctx context.Context, c *rest.Call) error {
+			conn := &offline.Conn{ClientConnInterface: daemon}
+			a := api{conn, catalog.NewVolumes(conn), controlpb.NewVolumeServiceClient(conn), catalog.Items{Conn: conn}, nodepb.NewLocalServiceClient(conn)}
+			return handle(a, ctx, c)
+		}
+	}
 	return []rest.Route{
-		{Pattern: "GET /volumes", Handle: a.list},
-		{Pattern: "GET /volumes/{name}", Handle: a.inspect},
-		{Pattern: "POST /volumes/create", Handle: a.create},
-		{Pattern: "PUT /volumes/{name}", Handle: a.update},
-		{Pattern: "DELETE /volumes/{name}", Handle: a.remove},
-		{Pattern: "POST /volumes/prune", Handle: a.prune},
+		{Pattern: "GET /volumes", Handle: perRequest(api.list)},
+		{Pattern: "GET /volumes/{name}", Handle: perRequest(api.inspect)},
+		{Pattern: "POST /volumes/create", Handle: perRequest(api.create)},
+		{Pattern: "PUT /volumes/{name}", Handle: perRequest(api.update)},
+		{Pattern: "DELETE /volumes/{name}", Handle: perRequest(api.remove)},
+		{Pattern: "POST /volumes/prune", Handle: perRequest(api.prune)},
 	}
 }
 
@@ -160,7 +167,7 @@ func (a api) awaitRemoval(ctx context.Context, name string) {
 	defer cancel()
 	delays := wait.Exact(20*time.Millisecond, timeout)
 	for {
-		if r, _ := a.cluster.GetVolume(ctx, &controlpb.GetVolumeRequest{Name: name}); !r.GetVolume().GetVolume().GetRemoved() {
+		if r, _ := a.cluster.GetVolume(offline.FailFast(ctx), &controlpb.GetVolumeRequest{Name: name}); !r.GetVolume().GetVolume().GetRemoved() {
 			return
 		}
 		if !wait.Sleep(ctx, delays.Next()) {
@@ -197,7 +204,7 @@ func (a api) prune(ctx context.Context, c *rest.Call) error {
 		case err == nil:
 			report.VolumesDeleted = append(report.VolumesDeleted, v.Name())
 			report.SpaceReclaimed += uint64(sizes[v.Name()])
-		case !filter.LostRace(err):
+		case !filter.LostRace(err) && !offline.Is(err):
 			return err
 		}
 	}

@@ -103,17 +103,18 @@ func leaderSuspended(t *testing.T, c *fleet.Fleet) {
 			t.Fatal(err)
 		}
 	}
+	old.MustMuster("config", "create", "earlier", "doc.go")
 	signal(unix.SIGSTOP)
 	old.Isolate()
-	other.MustMuster("network", "create", "later")
+	other.MustMuster("config", "create", "later", "doc.go")
 	fresh := make(chan nodes.Result, 1)
-	go func() { fresh <- old.Muster("network", "ls") }()
+	go func() { fresh <- old.Muster("config", "ls") }()
 	signal(unix.SIGCONT)
-	if r := old.Muster("network", "ls", "--stale"); !strings.Contains(r.Stdout, "ingress") || strings.Contains(r.Stdout, "later") {
-		t.Errorf("network ls --stale printed the following, want ingress but not the network named later:\n%s%s", r.Stdout, r.Stderr)
+	if r := old.Muster("config", "ls", "--stale"); !strings.Contains(r.Stdout, "earlier") || strings.Contains(r.Stdout, "later") {
+		t.Errorf("config ls --stale printed the following, want earlier but not the config named later:\n%s%s", r.Stdout, r.Stderr)
 	}
 	old.Heal()
 	if r := <-fresh; !strings.Contains(r.Stdout, "later") {
-		t.Errorf("the output is missing the network named later:\n%s%s", r.Stdout, r.Stderr)
+		t.Errorf("the output is missing the config named later:\n%s%s", r.Stdout, r.Stderr)
 	}
 }

@@ -4,6 +4,8 @@ import (
 	"encoding/binary"
 	"net"
 	"net/netip"
+
+	"github.com/muster/muster/internal/cidr"
 )
 
 // PutPort publishes a port. Connections to it are balanced across the endpoints, or rejected immediately if there are
@@ -49,7 +51,7 @@ func (t *Table) PutSubnet(p netip.Prefix) { t.putRange(Subnets, p) }
 func (t *Table) putRange(set string, p netip.Prefix) {
 	s := t.Sets[set].Elements
 	s[Element{Key: string(p.Masked().Addr().AsSlice())}] = ""
-	if end := lastAddr(p).Next(); end.IsValid() {
+	if end := cidr.Last(p).Next(); end.IsValid() {
 		s[Element{Key: string(end.AsSlice()), End: true}] = ""
 	}
 }
@@ -84,7 +86,7 @@ func (t *Table) PutMachine(a netip.Addr, mark uint32) {
 func (t *Table) PutTogether(from, to netip.Prefix) {
 	e := Element{
 		Key:  string(from.Masked().Addr().AsSlice()) + string(to.Masked().Addr().AsSlice()),
-		Last: string(lastAddr(from).AsSlice()) + string(lastAddr(to).AsSlice()),
+		Last: string(cidr.Last(from).AsSlice()) + string(cidr.Last(to).AsSlice()),
 	}
 	t.Sets[Together].Elements[e] = ""
 }
@@ -100,15 +102,6 @@ func portBytes(p uint16) string {
 	b := make([]byte, 4)
 	binary.BigEndian.PutUint16(b, p)
 	return string(b)
-}
-
-func lastAddr(p netip.Prefix) netip.Addr {
-	b := p.Masked().Addr().AsSlice()
-	for i := p.Bits(); i < len(b)*8; i++ {
-		b[i/8] |= 1 << (7 - i%8)
-	}
-	a, _ := netip.AddrFromSlice(b)
-	return a
 }
 
 // PutBlock allows the node with the MAC address to send from a block of 256 source addresses. The "first" argument is

@@ -208,20 +208,6 @@ func TestSubnets(t *testing.T) {
 	}
 }
 
-func TestLastAddr(t *testing.T) {
-	for prefix, want := range map[string]string{
-		"10.88.0.0/16":  "10.88.255.255",
-		"10.0.0.128/25": "10.0.0.255",
-		"10.0.0.6/31":   "10.0.0.7",
-		"0.0.0.0/0":     "255.255.255.255",
-		"fd88::/64":     "fd88::ffff:ffff:ffff:ffff",
-	} {
-		if got := lastAddr(netip.MustParsePrefix(prefix)).String(); got != want {
-			t.Errorf("lastAddr(%s) = %s, want %s", prefix, got, want)
-		}
-	}
-}
-
 // If a key is put twice, the last value wins.
 func TestPutReplacesValue(t *testing.T) {
 	table := New(nftables.TableFamilyIPv4).Hook(names)

@@ -5,6 +5,8 @@ import (
 	"net/netip"
 
 	"github.com/google/nftables/expr"
+
+	"github.com/muster/muster/internal/cidr"
 )
 
 // PutLimitedPort is like PutPort for a port that is restricted to some of the node's addresses or
@@ -30,7 +32,7 @@ func (t *Table) PutLimitedPort(proto byte, published uint16, endpoints []netip.A
 // port's allowed clients.
 func putLimits(t *Table, key string, at netip.Prefix, clients []netip.Prefix) {
 	put := func(set string, p netip.Prefix) {
-		e := Element{Key: key + string(p.Masked().Addr().AsSlice()), Last: key + string(lastAddr(p).AsSlice())}
+		e := Element{Key: key + string(p.Masked().Addr().AsSlice()), Last: key + string(cidr.Last(p).AsSlice())}
 		t.Sets[set].Elements[e] = ""
 	}
 	put(PortAddresses, at)

@@ -4,6 +4,8 @@ import (
 	"net/netip"
 
 	"github.com/google/nftables/expr"
+
+	"github.com/muster/muster/internal/cidr"
 )
 
 // PutGuarded restricts access to a local task, within its network, to its allowed callers.
@@ -26,7 +28,7 @@ func PutCallerRange(t *Table, task netip.Addr, from netip.Prefix, proto byte, fi
 	key := func(a netip.Addr, port uint16) string {
 		return string(task.AsSlice()) + string(a.AsSlice()) + portKey(proto, port)
 	}
-	t.Sets[Callers].Elements[Element{Key: key(from.Masked().Addr(), first), Last: key(lastAddr(from), last)}] = ""
+	t.Sets[Callers].Elements[Element{Key: key(from.Masked().Addr(), first), Last: key(cidr.Last(from), last)}] = ""
 }
 
 // policyChain builds the chain that enforces network policies. Packets from allowed clients return to the calling

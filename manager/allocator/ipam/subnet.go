@@ -8,6 +8,7 @@ import (
 
 	"github.com/containerd/errdefs"
 
+	"github.com/muster/muster/internal/cidr"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
@@ -28,7 +29,7 @@ func FreeSubnet(pools []*clusterpb.AddrPool, taken, avoid []netip.Prefix) (netip
 			return netip.Prefix{}, fmt.Errorf("cannot allocate /%d subnets from %q: %w", bits, p.GetPrefix(), errdefs.ErrInvalidArgument)
 		}
 		pool = pool.Masked()
-		if subnet := lowestFreeSubnet(pool, bits, overlapping(pool, used)); subnet.IsValid() {
+		if subnet := cidr.FirstFree(pool, bits, used); subnet.IsValid() {
 			return subnet, nil
 		}
 		all = append(all, pool)
@@ -54,42 +55,6 @@ func ForIngress(pools []*clusterpb.AddrPool) (sized []*clusterpb.AddrPool) {
 	return sized
 }
 
-// lowestFreeSubnet returns the lowest subnet of pool that does not overlap any prefix in used, or the
-// zero Prefix. The prefixes are sorted by first address, so one pass is enough.
-func lowestFreeSubnet(pool netip.Prefix, bits int, used []netip.Prefix) netip.Prefix {
-	candidate := netip.PrefixFrom(pool.Addr(), bits)
-	for _, u := range used {
-		if !u.Overlaps(candidate) {
-			if candidate.Addr().Less(u.Addr()) {
-				break // all remaining prefixes are higher too
-			}
-			continue
-		}
-		// Continue after the candidate or after the used prefix, whichever ends later.
-		behind := candidate
-		if u.Bits() < candidate.Bits() {
-			behind = u
-		}
-		next := lastAddr(behind).Next()
-		if !next.IsValid() || !pool.Contains(next) {
-			return netip.Prefix{}
-		}
-		candidate = netip.PrefixFrom(next, bits)
-	}
-	return candidate
-}
-
-// overlapping returns the prefixes that overlap pool, sorted by first address.
-func overlapping(pool netip.Prefix, list []netip.Prefix) (in []netip.Prefix) {
-	for _, p := range list {
-		if p.Overlaps(pool) {
-			in = append(in, p.Masked())
-		}
-	}
-	slices.SortFunc(in, func(a, b netip.Prefix) int { return a.Addr().Compare(b.Addr()) })
-	return in
-}
-
 // countWithin returns how many prefixes in list overlap one of the pools.
 func countWithin(pools, list []netip.Prefix) (n int) {
 	for _, p := range list {
@@ -106,14 +71,4 @@ func describe(pools []*clusterpb.AddrPool) string {
 		texts[i] = fmt.Sprintf("%s (/%d each)", p.GetPrefix(), p.GetSubnetBits())
 	}
 	return strings.Join(texts, " and ")
-}
-
-// lastAddr returns the highest address of p.
-func lastAddr(p netip.Prefix) netip.Addr {
-	b := p.Masked().Addr().AsSlice()
-	for i := p.Bits(); i < len(b)*8; i++ {
-		b[i/8] |= 0x80 >> (i % 8)
-	}
-	a, _ := netip.AddrFromSlice(b)
-	return a
 }

@@ -3,6 +3,7 @@ package ipam
 import (
 	"encoding/binary"
 	"net/netip"
+	"slices"
 	"strings"
 	"testing"
 
@@ -83,7 +84,7 @@ func TestFreeSubnetProperty(t *testing.T) {
 		}
 		free := 0
 		for n := range 1 << (bits - 20) {
-			if overlapping(netip.PrefixFrom(offset(pool.Addr(), uint32(n)<<(32-bits)), bits), taken) == nil {
+			if !slices.ContainsFunc(taken, netip.PrefixFrom(offset(pool.Addr(), uint32(n)<<(32-bits)), bits).Overlaps) {
 				free++
 			}
 		}
@@ -95,7 +96,7 @@ func TestFreeSubnetProperty(t *testing.T) {
 				}
 				return
 			}
-			if overlapping(subnet, taken) != nil || subnet != subnet.Masked() || !pool.Contains(subnet.Addr()) {
+			if slices.ContainsFunc(taken, subnet.Overlaps) || subnet != subnet.Masked() || !pool.Contains(subnet.Addr()) {
 				t.Fatalf("subnet %s overlaps %v or is not a valid subnet of the pool", subnet, taken)
 			}
 			taken = append(taken, subnet)

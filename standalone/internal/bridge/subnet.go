@@ -2,15 +2,14 @@ package bridge
 
 import (
 	"crypto/sha256"
-	"encoding/binary"
 	"fmt"
 	"net/netip"
-	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/containerd/errdefs"
 
+	"github.com/muster/muster/internal/cidr"
 	standalonepb "github.com/muster/muster/proto/standalone/v1"
 )
 
@@ -134,13 +133,8 @@ func defaultPools() []Pool {
 // freeSubnet returns the first subnet of the pools that overlaps none of the taken prefixes.
 func freeSubnet(pools []Pool, taken []netip.Prefix) (netip.Prefix, error) {
 	for _, pool := range pools {
-		first := binary.BigEndian.Uint32(pool.Base.Addr().AsSlice())
-		for i := range uint32(1) << (pool.Size - pool.Base.Bits()) {
-			var a [4]byte
-			binary.BigEndian.PutUint32(a[:], first+i<<(32-pool.Size))
-			if p := netip.PrefixFrom(netip.AddrFrom4(a), pool.Size); !slices.ContainsFunc(taken, p.Overlaps) {
-				return p, nil
-			}
+		if p := cidr.FirstFree(pool.Base, pool.Size, taken); p.IsValid() {
+			return p, nil
 		}
 	}
 	return netip.Prefix{}, fmt.Errorf("all predefined address pools have been fully subnetted: remove unused networks, or specify a subnet: %w",

@@ -228,7 +228,7 @@ func checkDeployAndRollback(ctx context.Context, c *cluster.Cluster, team *visit
 	renamed := stackForm("shop", strings.NewReplacer("  web:", "  www:", "host: shop", "host: www").Replace(shopFile), "variables=TAG=1\nPW=hunter$2")
 	team.Expect("POST /deploy/plan?"+renamed, 200, "shop_web is no longer in the file; the option .*Prune", "!to remove")
 	team.Expect("GET /stacks/shop/diff?from=1&to=3", 200, "same spec in both")
-	team.Expect("GET /stacks/shop/diff?from=3&to=2", 200, "task.image nginx:1 nginx:2")
+	team.Expect("GET /stacks/shop/diff?from=3&to=2", 200, "Image nginx:1 nginx:2")
 	checkHiddenValues(c)
 	deployFromPage(t, team, renamed+"&prune=on", "remove service shop_web")
 	team.Expect("GET /stacks/shop/diff?from=4&to=1", 200, "create service shop_web remove service shop_www")
@@ -241,7 +241,7 @@ func checkDeployAndRollback(ctx context.Context, c *cluster.Cluster, team *visit
 
 // checkHiddenValues requests the pages with a viewer's link, and with a cookie that lacks the CSRF token.
 func checkHiddenValues(c *cluster.Cluster) {
-	visitor.WithLink(c, session.Viewer).Expect("GET /stacks/shop/diff", 200, "task.image nginx:2 nginx:1", `KEY \(hidden\)`, "!s3cret")
+	visitor.WithLink(c, session.Viewer).Expect("GET /stacks/shop/diff", 200, "Image nginx:2 nginx:1", `KEY \(hidden\)`, "!s3cret")
 	cookie := visitor.WithLink(c, session.Admin)
 	cookie.Header.Del("X-Csrf-Token")
 	for _, page := range []string{"diff", "edit", "rollback?to=2"} {

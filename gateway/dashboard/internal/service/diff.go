@@ -41,6 +41,15 @@ func specDetail(r *ui.Request) detail {
 // change is a changed field, for the template "changes".
 type change = text.Change
 
+// Diff compares two revisions for a page that viewers can open. Unless the request is verified, it hides the values
+// that the list of services does not show.
+func Diff(r *ui.Request, from, to *clusterpb.SpecRecord) []text.Change {
+	if r.Verified {
+		return diff(from, to, showVariables)
+	}
+	return diff(from, to, showNames)
+}
+
 // diff compares two revisions. Each environment variable is a field of its own.
 func diff(from, to *clusterpb.SpecRecord, show detail) []change {
 	specA, envA := splitEnv(from)

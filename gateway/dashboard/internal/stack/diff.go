@@ -10,16 +10,13 @@ import (
 	"time"
 
 	"github.com/containerd/errdefs"
-	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"github.com/muster/muster/client"
 	"github.com/muster/muster/convert/flags"
+	"github.com/muster/muster/gateway/dashboard/internal/service"
 	"github.com/muster/muster/gateway/dashboard/internal/ui"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
-	"github.com/muster/muster/proto/fields"
-	"github.com/muster/muster/proto/file"
-	"github.com/muster/muster/proto/pod"
 	"github.com/muster/muster/proto/rollout"
 	"github.com/muster/muster/proto/stack"
 )
@@ -75,7 +72,7 @@ func loadDiff(ctx context.Context, r *ui.Request, s *ui.Subject) (any, error) {
 	for _, row := range changedObjects(&controlpb.StackPlan{Objects: objects}) {
 		if ref := row.GetObject(); ref.GetKind() == stack.Service && row.GetAction() == stack.Change {
 			svc := services[ref.GetName()]
-			row.Fields, row.Notes = compareSpecs(specAt(svc, from), specAt(svc, to), r.Verified)
+			row.Fields, row.Notes = compareSpecs(r, specAt(svc, from), specAt(svc, to))
 		}
 		rows = append(rows, row)
 	}
@@ -148,29 +145,13 @@ func specAt(svc *clusterpb.Service, rev *clusterpb.StackRevision) *clusterpb.Spe
 	return nil
 }
 
-// compareSpecs returns the changed fields, or a note if there are none to show. Without showValues, it hides all texts
-// except images.
-func compareSpecs(from, to *clusterpb.SpecRecord, showValues bool) (changes []*controlpb.FieldChange, notes []string) {
+// compareSpecs returns the changed fields, or a note if there are none to show.
+func compareSpecs(r *ui.Request, from, to *clusterpb.SpecRecord) (changes []*controlpb.FieldChange, notes []string) {
 	if from == nil || to == nil {
 		return nil, []string{"The service's history no longer contains both specs, so its fields cannot be compared."}
 	}
-	if showValues {
-		changes = fields.Diff(from.GetSpec(), to.GetSpec())
-	} else {
-		changes = fields.Masked(from.GetSpec(), to.GetSpec(), func(f protoreflect.FieldDescriptor) bool { return f.Name() == "image" })
-	}
-	for _, is := range to.GetImages() {
-		if was := pod.Resolved(from.GetImages(), is.GetImage()); was != nil && was.GetPinned() != is.GetPinned() {
-			changes = append(changes, &controlpb.FieldChange{Field: "image", From: was.GetPinned(), To: is.GetPinned()})
-		}
-	}
-	for _, is := range to.GetFiles() {
-		was := file.Resolved(from.GetFiles(), &clusterpb.FileReference{Kind: is.GetKind(), Name: is.GetName()})
-		if was != nil && was.GetRevision() != is.GetRevision() {
-			changes = append(changes, &controlpb.FieldChange{
-				Field: file.Name(is), From: fmt.Sprint("revision ", was.GetRevision()), To: fmt.Sprint("revision ", is.GetRevision()),
-			})
-		}
+	for _, c := range service.Diff(r, from, to) {
+		changes = append(changes, &controlpb.FieldChange{Field: c.Field, From: c.From, To: c.To})
 	}
 	if len(changes) == 0 {
 		notes = []string{"It changed in between, but has the same spec in both revisions."}

@@ -2,9 +2,14 @@
 // first run for a probation period. Otherwise a crash loop would look healthy between two crashes.
 package probation
 
-import "time"
+import (
+	"time"
 
-// The limits of a [Period].
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/lifecycle"
+)
+
+// The limits of the probation period.
 const (
 	Min = 10 * time.Second
 	Max = 10 * time.Minute
@@ -14,11 +19,54 @@ const (
 // last of these tasks ran.
 func IsCrashLoop(exits int, lifetime time.Duration) bool { return exits > 1 && lifetime < Max }
 
-// Period returns how long a task must run to count as recovered, after its predecessors have exited one after another.
-// In a crash loop, the task must run twice as long as its last predecessor, within the limits Min and Max.
-func Period(exits int, lifetime time.Duration) time.Duration {
-	if !IsCrashLoop(exits, lifetime) {
-		return Min
+// Exits describes the consecutive exits that precede a task in its slot.
+type Exits struct {
+	// Count is the number of consecutive exits.
+	Count int
+	// Truncated is set if the task history ends before the first of these exits, so that Count is a lower bound.
+	Truncated bool
+	// Exited is the last task that exited. It is nil if it is no longer in the task history.
+	Exited *clusterpb.Task
+}
+
+// Applies reports whether a task was created by a restart and is young enough to be part of a crash loop.
+func Applies(t *clusterpb.Task, now time.Time) bool {
+	return t.GetAttempt() > 0 && lifecycle.Wanted(t) && lifecycle.Uptime(t, now) < Max
+}
+
+// Check returns the exits that precede t, and whether t has run long enough since. lookup finds a task in the history.
+// Task.attempt alone reveals only fast crash loops, because the restart policy resets it after a run of a few seconds.
+func Check(t *clusterpb.Task, lookup func(id string) (*clusterpb.Task, bool), now time.Time) (e Exits, recovered bool) {
+	for next := t; next.GetAttempt() > 0; {
+		before, ok := lookup(next.GetPredecessor())
+		if !ok || !lifecycle.EndedByItself(before.GetStatus().GetState()) {
+			e.Count += int(next.GetAttempt())
+			e.Truncated = next.GetRestarted() > next.GetAttempt()
+			break
+		}
+		e.Count++
+		if e.Exited == nil {
+			e.Exited = before
+		}
+		if before.GetSpecVersion() != next.GetSpecVersion() || lifecycle.Uptime(before, now) >= Max {
+			break
+		}
+		next = before
 	}
-	return min(max(Min, 2*lifetime), Max)
+	return e, lifecycle.Uptime(t, now) >= e.period(t, now)
+}
+
+// period returns how long t must run to count as recovered. In a crash loop, that is twice as long as its predecessor.
+func (e Exits) period(t *clusterpb.Task, now time.Time) time.Duration {
+	switch lifetime := lifecycle.Uptime(e.Exited, now); {
+	case e.Count == 0, e.Exited.GetStatus().GetState() == lifecycle.Rejected && t.GetRunningAt() != nil:
+		return 0
+	case !IsCrashLoop(e.Count, lifetime):
+		return Min
+	case e.Exited == nil:
+		// The restart delay is an upper bound for the predecessor's lifetime. After a longer run, Task.attempt would be 1.
+		return min(max(Min, t.GetStartAfter().AsTime().Sub(t.GetCreatedAt().AsTime())), Max)
+	default:
+		return min(max(Min, 2*lifetime), Max)
+	}
 }

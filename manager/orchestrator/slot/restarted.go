@@ -20,15 +20,7 @@ func (t Template) Restarted(old *clusterpb.Task, now time.Time) uint32 {
 }
 
 // Uptime returns how long a task ran or, if it is still running, how long it has run so far.
-func Uptime(t *clusterpb.Task, now time.Time) time.Duration {
-	if t.GetRunningAt() == nil {
-		return 0
-	}
-	if lifecycle.Ended(t.GetStatus().GetState()) {
-		now = EndedAt(t)
-	}
-	return now.Sub(t.GetRunningAt().AsTime())
-}
+func Uptime(t *clusterpb.Task, now time.Time) time.Duration { return lifecycle.Uptime(t, now) }
 
 // EndedAt returns the leader's time at which the task's exit was recorded.
 func EndedAt(t *clusterpb.Task) time.Time {

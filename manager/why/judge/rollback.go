@@ -3,6 +3,7 @@ package judge
 import (
 	"slices"
 
+	"github.com/muster/muster/internal/probation"
 	"github.com/muster/muster/manager/orchestrator/slot"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/lifecycle"
@@ -42,7 +43,7 @@ func (c *Case) failedAlike(specVersion uint64) bool {
 	last := slices.MinFunc(old, lifecycle.NewestFirst)
 	if !lifecycle.EndedByItself(last.GetStatus().GetState()) || lifecycle.Asked(last) {
 		earlier := attemptsBefore(c.state, last)
-		if len(earlier) == 0 || recovered(last, earlier, c.now) {
+		if _, recovered := probation.Check(last, c.state.Task, c.now); recovered || len(earlier) == 0 {
 			return false
 		}
 		last = earlier[0]

@@ -48,6 +48,7 @@ type taskDiagnosis struct {
 func diagnoseTask(st *state.State, t *clusterpb.Task, now time.Time) taskDiagnosis {
 	status, name := t.GetStatus(), taskName(st, t)
 	f := taskDiagnosis{task: t, witness: t, finding: finding{node: state.NodeName(st, t.GetNodeId())}}
+	_, recovered := probation.Check(t, st.Task, now)
 	switch earlier := attemptsBefore(st, t); {
 	case lifecycle.EndedByItself(status.GetState()) && !lifecycle.Asked(t):
 		f.finding = diagnoseExit(st, t)
@@ -59,9 +60,9 @@ func diagnoseTask(st *state.State, t *clusterpb.Task, now time.Time) taskDiagnos
 		f.cause, f.text = whypb.Cause_CAUSE_VOLUME_UNAVAILABLE, name+" is "+status.GetMessage()
 	case status.GetState() == lifecycle.Ready && status.GetMessage() != "": // the task's node delays the start
 		f.cause, f.text = whypb.Cause_CAUSE_STARTING, name+" is "+stateOf(t, now)
-	case len(earlier) > 0 && !recovered(t, earlier, now):
+	case len(earlier) > 0 && !recovered:
 		f.finding, f.witness = diagnoseExit(st, earlier[0]), earlier[0]
-	case t.GetAttempt() > 1 && slot.Uptime(t, now) < probation.Min:
+	case t.GetAttempt() > 1 && !recovered:
 		// Detect the crash loop by the attempt count, because the failed predecessors are no longer in the history.
 		f.cause, f.text = whypb.Cause_CAUSE_CRASH_LOOP, fmt.Sprintf("%s was restarted %d times in a row%s", name, t.GetAttempt(), detail(t.GetDesiredReason()))
 	case failing(pod.Health(status, culprit(t))):
@@ -111,11 +112,6 @@ func attemptsBefore(st *state.State, t *clusterpb.Task) (earlier []*clusterpb.Ta
 		earlier, t = append(earlier, before), before
 	}
 	return earlier
-}
-
-// recovered reports whether a restarted task has run long enough to count as stable.
-func recovered(t *clusterpb.Task, earlier []*clusterpb.Task, now time.Time) bool {
-	return slot.Uptime(t, now) >= probation.Period(len(earlier), lifetime(earlier[0]))
 }
 
 // diagnoseExit diagnoses a task that exited on its own.

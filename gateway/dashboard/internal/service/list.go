@@ -13,6 +13,7 @@ import (
 	"github.com/muster/muster/convert/human"
 	"github.com/muster/muster/convert/text"
 	"github.com/muster/muster/gateway/dashboard/internal/ui"
+	"github.com/muster/muster/internal/probation"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/job"
@@ -165,7 +166,7 @@ func groupByService(tasks []*clusterpb.Task) map[string][]*clusterpb.Task {
 func restarted(tasks []*clusterpb.Task) (serviceIDs []string) {
 	now := time.Now()
 	for _, t := range tasks {
-		if inProbation(t, now) || t.GetAttempt() > 0 && t.GetDesired() <= lifecycle.Running && lifecycle.IsFailure(t.GetStatus().GetState()) {
+		if probation.Applies(t, now) || t.GetAttempt() > 0 && t.GetDesired() <= lifecycle.Running && lifecycle.IsFailure(t.GetStatus().GetState()) {
 			serviceIDs = append(serviceIDs, t.GetServiceId())
 		}
 	}

@@ -77,7 +77,7 @@ func FindVolumeData(ctx context.Context, n *Node, names []string) (remote []*dis
 		return nil, n.halted.err()
 	}
 	if m.isOffline() {
-		return nil, errdefs.ErrUnavailable.WithMessage("this node cannot reach a leader")
+		return nil, errOffline
 	}
 	err = queryInventory(ctx, m, volumeDataTimeout, func(ctx context.Context, c dispatchpb.InventoryServiceClient) error {
 		r, err := c.FindVolumeData(ctx, &dispatchpb.FindVolumeDataRequest{Names: names})

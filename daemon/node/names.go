@@ -10,7 +10,6 @@ import (
 
 	"github.com/muster/muster/internal/targets"
 	"github.com/muster/muster/manager/api/lookup"
-	"github.com/muster/muster/manager/forward"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	insidepb "github.com/muster/muster/proto/inside/v1"
 	"github.com/muster/muster/proto/pod"
@@ -80,14 +79,14 @@ func (n memberNames) Service(ctx context.Context, name string) (*clusterpb.Servi
 	if n.m.store != nil {
 		return lookUpInState(n.m.store.State(), name, lookup.Service)
 	}
-	return lookUpOnManager(ctx, n.m.uplink, func(manager targets.Remote) (*clusterpb.Service, error) { return manager.Service(ctx, name) })
+	return lookUpOnManager(ctx, n.m, func(manager targets.Remote) (*clusterpb.Service, error) { return manager.Service(ctx, name) })
 }
 
 func (n memberNames) Task(ctx context.Context, name string) (*clusterpb.Task, error) {
 	if n.m.store != nil {
 		return lookUpInState(n.m.store.State(), name, lookup.Task)
 	}
-	return lookUpOnManager(ctx, n.m.uplink, func(manager targets.Remote) (*clusterpb.Task, error) { return manager.Task(ctx, name) })
+	return lookUpOnManager(ctx, n.m, func(manager targets.Remote) (*clusterpb.Task, error) { return manager.Task(ctx, name) })
 }
 
 // lookUpInState fails on a manager that has not applied its log, because its empty state proves nothing.
@@ -99,8 +98,11 @@ func lookUpInState[T any](now *state.State, name string, find func(*state.State,
 }
 
 // lookUpOnManager runs a worker's lookup. A worker without read access finds nothing.
-func lookUpOnManager[T any](ctx context.Context, uplink *forward.Uplink, find func(targets.Remote) (*T, error)) (found *T, err error) {
-	err = uplink.Call(ctx, func(_ context.Context, conn *grpc.ClientConn) (err error) {
+func lookUpOnManager[T any](ctx context.Context, m *member, find func(targets.Remote) (*T, error)) (found *T, err error) {
+	if m.isOffline() {
+		return nil, errOffline
+	}
+	err = m.uplink.Call(ctx, func(_ context.Context, conn *grpc.ClientConn) (err error) {
 		found, err = find(targets.Remote{Conn: conn})
 		if errdefs.IsNotFound(err) || errdefs.IsPermissionDenied(err) {
 			return nil // an error would close the shared connection

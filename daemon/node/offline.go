@@ -19,6 +19,9 @@ const (
 	offlinePeriod = 100 * time.Millisecond
 )
 
+// errOffline is the result of a query that the daemon skips because the node is offline.
+var errOffline = errdefs.ErrUnavailable.WithMessage("this node cannot reach a leader")
+
 // isOffline reports whether local work should stop waiting for the cluster.
 func (m *member) isOffline() bool {
 	if m.store != nil {

@@ -19,6 +19,7 @@ const offlineProject = `
 
 const localWorkScript = `
 	muster compose -p during up -d
+	muster logs during-app-1
 	muster compose -p during down -v
 	for cli in muster docker; do
 		$cli network create -d bridge lan

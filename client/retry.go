@@ -51,7 +51,7 @@ func retryUnavailable(w io.Writer) grpc.UnaryClientInterceptor {
 }
 
 // AwaitLeader retries the given function while it returns Unavailable, for up to 30 s, and writes a waiting notice
-// to w, which may be nil. Only streams need AwaitLeader: the connection retries other calls automatically.
+// to w, which may be nil. The connection does this automatically for the unary calls that the leader serves.
 func AwaitLeader(ctx context.Context, w io.Writer, attempt func() error) error {
 	// The backoff is short because the receiving manager also waits for a leader.
 	delays := wait.Jittered(100*time.Millisecond, 500*time.Millisecond).WithFactor(1.2)

@@ -54,7 +54,7 @@ func Divert(ctx context.Context, env *command.Env, root *cobra.Command, args []s
 		env.Control = func() (grpc.ClientConnInterface, error) { return nil, err }
 		return false, nil // let the root command run, so that a usage error takes precedence over err
 	}
-	r := resolver{conn, cmd.Name()}
+	r := resolver{conn, cmd.Name(), env.Err}
 	found, err := r.hasContainers(ctx, targets)
 	if err != nil {
 		return true, err

@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"github.com/containerd/errdefs"
@@ -215,6 +216,27 @@ func TestDaemonResolvesTargets(t *testing.T) {
 		t.Errorf("logs: %+v", r)
 	}
 	if r := daemon.Run(t, "kill", "box"); r.Status == 0 || r.Out != "" || !strings.Contains(r.Err, "undecided for kill") {
+		t.Errorf("kill: %+v", r)
+	}
+}
+
+// failingOver is a worker whose manager has just stopped. Its second lookup reaches another manager.
+type failingOver struct {
+	insidepb.UnimplementedFinderServiceServer
+	reconnected atomic.Bool
+}
+
+func (f *failingOver) ResolveTargets(_ context.Context, r *insidepb.ResolveTargetsRequest) (*insidepb.ResolveTargetsResponse, error) {
+	if !f.reconnected.Swap(true) {
+		return nil, errdefs.ErrUnavailable
+	}
+	return &insidepb.ResolveTargetsResponse{Containers: r.GetNames()}, nil
+}
+
+func TestLookupWaitsForAManager(t *testing.T) {
+	installHelpers(t, `echo "$*"`)
+	daemon := clitest.Serve(t, func(r grpc.ServiceRegistrar) { insidepb.RegisterFinderServiceServer(r, new(failingOver)) })
+	if r := daemon.Run(t, "kill", "box"); r.Status != 0 || r.Out != "kill -- box\n" {
 		t.Errorf("kill: %+v", r)
 	}
 }

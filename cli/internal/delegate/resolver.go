@@ -2,12 +2,14 @@ package delegate
 
 import (
 	"context"
+	"io"
 	"slices"
 
 	"github.com/containerd/errdefs"
 	"google.golang.org/grpc"
 
 	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/client"
 	"github.com/muster/muster/internal/targets"
 	"github.com/muster/muster/internal/text"
 	insidepb "github.com/muster/muster/proto/inside/v1"
@@ -21,6 +23,7 @@ var readOnly = []string{"inspect", "logs", "stats", "top", "wait"}
 type resolver struct {
 	conn    grpc.ClientConnInterface
 	command string
+	notices io.Writer
 }
 
 // hasContainers reports whether a target is a standalone container. In that case, no target may be a task or service.
@@ -29,7 +32,11 @@ func (r resolver) hasContainers(ctx context.Context, names []string) (bool, erro
 		return false, nil
 	}
 	request := &insidepb.ResolveTargetsRequest{Names: names, Command: r.command, ReadOnly: slices.Contains(readOnly, r.command)}
-	found, err := insidepb.NewFinderServiceClient(r.conn).ResolveTargets(ctx, request)
+	var found *insidepb.ResolveTargetsResponse
+	err := client.AwaitLeader(ctx, r.notices, func() (err error) { // a worker needs a manager for the lookup
+		found, err = insidepb.NewFinderServiceClient(r.conn).ResolveTargets(ctx, request)
+		return err
+	})
 	if errdefs.IsNotImplemented(err) { // the daemon runs an older release
 		daemon := targets.Remote{Conn: r.conn}
 		found, err = targets.Resolve(ctx, daemon, daemon, request)

@@ -67,8 +67,13 @@ func (u *Uplink) Call(ctx context.Context, f func(context.Context, *grpc.ClientC
 	if err != nil {
 		return err
 	}
-	if err = f(ctx, conn); err != nil && !errdefs.IsResourceExhausted(err) && !errdefs.IsInvalidArgument(err) {
-		u.drop(conn)
+	err = f(ctx, conn)
+	if err == nil || errdefs.IsResourceExhausted(err) || errdefs.IsInvalidArgument(err) || errdefs.IsCanceled(ctx.Err()) {
+		return err
+	}
+	u.drop(conn)
+	if errdefs.IsCanceled(err) { // another call has closed the connection
+		return errdefs.ErrUnavailable.WithMessage(err.Error())
 	}
 	return err
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/containerd/errdefs"
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/connectivity"
 	"google.golang.org/grpc/credentials/insecure"
 )
 
@@ -28,5 +29,33 @@ func TestUplinkCallsShareAConnection(t *testing.T) {
 		if u.Close(); dials != want {
 			t.Errorf("two calls with the result %v used %d connections, want %d", result, dials, want)
 		}
+	}
+}
+
+func idleConn(context.Context) (*grpc.ClientConn, error) {
+	return grpc.NewClient("passthrough:manager", grpc.WithTransportCredentials(insecure.NewCredentials()))
+}
+
+func TestCanceledUplinkCallDoesNotAffectOthers(t *testing.T) {
+	u := &Uplink{Reach: idleConn}
+	defer u.Close()
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	var shared *grpc.ClientConn
+	err := u.Call(ctx, func(ctx context.Context, conn *grpc.ClientConn) error {
+		shared = conn
+		cancel()
+		return ctx.Err()
+	})
+	if !errors.Is(err, context.Canceled) || shared.GetState() == connectivity.Shutdown {
+		t.Errorf("got %v and a connection in state %v, want a cancellation and an open connection", err, shared.GetState())
+	}
+}
+
+func TestUplinkCallOnAClosedConnectionCanBeRetried(t *testing.T) {
+	u := &Uplink{Reach: idleConn}
+	defer u.Close()
+	if err := u.Call(t.Context(), func(context.Context, *grpc.ClientConn) error { return context.Canceled }); !errdefs.IsUnavailable(err) {
+		t.Errorf("got %v, want Unavailable", err)
 	}
 }

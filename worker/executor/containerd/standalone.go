@@ -250,6 +250,8 @@ func (s *Standalone) Reap(ctx context.Context, id string) error {
 }
 
 // Unpin lets a container's image be removed while the container still exists.
+//
+// Deprecated: [Standalone.Remove] releases the image.
 func (s *Standalone) Unpin(ctx context.Context, id string) error {
 	ctx = s.x.inNamespace(ctx)
 	err := withRetry(ctx, func() error {

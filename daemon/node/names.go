@@ -49,7 +49,10 @@ func (f standaloneFinder) FindContainer(ctx context.Context, r *insidepb.FindCon
 // meansContainer reports whether no task or service takes precedence over the standalone container with a name. A
 // service does so even if it has no task that this node can reach.
 func (f standaloneFinder) meansContainer(ctx context.Context, name string) bool {
-	r, err := f.ResolveTargets(ctx, &insidepb.ResolveTargetsRequest{Names: []string{strings.TrimPrefix(name, "/")}, ReadOnly: true})
+	if strings.HasPrefix(name, "/") { // only containers have such names, as inspect prints them
+		return true
+	}
+	r, err := f.ResolveTargets(ctx, &insidepb.ResolveTargetsRequest{Names: []string{name}, ReadOnly: true})
 	return err == nil && len(r.GetContainers()) > 0
 }
 

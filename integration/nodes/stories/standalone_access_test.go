@@ -64,6 +64,7 @@ var standaloneAccessRows = []struct{ name, script string }{
 		prints inside muster exec shell echo inside
 		muster service create -d --name shell --replicas 0 busybox true
 		fails 'no service with tasks' muster kill shell
+		prints inside muster exec /shell echo inside
 		fails 'separate command' muster kill shell "$(docker ps -q --no-trunc)"
 		muster swarm leave --force; say after
 		docker kill shell; wait`},

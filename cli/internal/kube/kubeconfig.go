@@ -99,6 +99,9 @@ func (k *kubeconfig) readOutline() error {
 	}
 	err := k.document.Decode(&k.stored)
 	if invalid, ok := errors.AsType[*yaml.TypeError](err); ok {
+		if line, _, found := strings.Cut(invalid.Errors[0], ": cannot unmarshal"); found { // the rest names Go types
+			return fmt.Errorf("%s: a value has the wrong type", line)
+		}
 		return errors.New(invalid.Errors[0])
 	}
 	switch s := k.stored; {

@@ -118,7 +118,7 @@ func TestMergeLeavesABadFileUnchanged(t *testing.T) {
 		"kind: Pod":                 `kind is "Pod"`,
 		"services: {}":              `not "Config"`,
 		"apiVersion: v2":            `apiVersion is "v2"`,
-		"users: alice":              "line 1",
+		"users: alice":              "line 1: a value has the wrong type",
 		"users: [null]":             "empty items",
 		"users: []\nusers: []":      "already defined",
 		"users: []\n---\nusers: []": "second YAML document",

@@ -62,7 +62,7 @@ func NewCommand(env *command.Env) *cobra.Command {
 func parseLoopback(s string) (netip.AddrPort, error) {
 	addr, err := netip.ParseAddrPort(s)
 	if err != nil || !addr.Addr().IsLoopback() {
-		return addr, errors.New("must be a loopback address such as " + defaultAddr + `; to serve other hosts, use "muster daemon --dashboard-addr"`)
+		return addr, errors.New("must be a loopback address such as " + defaultAddr + "; to serve other hosts, set the daemon option --dashboard-addr")
 	}
 	return addr, nil
 }

@@ -12,6 +12,6 @@ import (
 )
 
 // Deprecated: use [github.com/muster/muster/gateway/docker/volumes.Routes].
-func Routes(conn _grpc.ClientConnInterface) []_rest.Route {
-	return _volumes.Routes(conn)
+func Routes(daemon _grpc.ClientConnInterface) []_rest.Route {
+	return _volumes.Routes(daemon)
 }

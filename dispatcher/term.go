@@ -11,6 +11,10 @@ import (
 	"github.com/muster/muster/dispatcher/plan"
 )
 
+// longElection is the time without a leader that counts as an outage. With the default raft timeouts, an election is
+// shorter even if its first round fails.
+const longElection = lease.Outage + 500*time.Millisecond
+
 // term is the dispatcher's state while its manager is the leader. A new term is created each time the manager becomes
 // the leader. Anything that must outlive the term is in the replicated state.
 type term struct {
@@ -40,7 +44,7 @@ func newTerm(ctx context.Context, cfg Config) *term {
 	now := time.Now() // the leases start after the plan, which takes a while in a large cluster
 	leases := lease.New(st.Nodes(), t.plan.Load().HeartbeatPeriod(), now)
 	leases.SetLeader(cfg.Self, now)
-	if cfg.LastLeader != nil && now.Sub(cfg.LastLeader()) > lease.Outage {
+	if cfg.LastLeader != nil && now.Sub(cfg.LastLeader()) > longElection {
 		leases.Excuse(now)
 	}
 	t.nodes = newSessionTable(leases, t.statuses)

@@ -3,9 +3,8 @@ package lease
 import "time"
 
 // Outage is the time without a working leader that counts as an outage. During an outage, a node may stop without being
-// able to announce its stop. A stopping daemon waits longer than Outage for an election. With the default raft
-// timeouts, an election takes less than Outage even if its first round fails.
-const Outage = 3500 * time.Millisecond
+// able to announce its stop. A stopping daemon waits longer than Outage for an election.
+const Outage = 3 * time.Second
 
 // Excuse records that an outage ends now. A node that stays silent may have been stopped on purpose during the outage,
 // so [Table.Postpone] treats its silence as an announced stop.

@@ -34,11 +34,10 @@ func Program(t testing.TB) string {
 	return needs.Cached(t, "docker28/bin/docker")
 }
 
-// New returns a client of the unix socket at the path. The PATH of its scripts starts with the directory of [Program],
-// followed by dirs.
-func New(t testing.TB, socket string, dirs ...string) Client {
+// New returns a client of the unix socket at the path. The PATH of its scripts starts with the directory of [Program].
+func New(t testing.TB, socket string) Client {
 	t.Helper()
-	return WithPath(t, socket, append([]string{filepath.Dir(Program(t))}, dirs...)...)
+	return WithPath(t, socket, filepath.Dir(Program(t)))
 }
 
 // WithPath is like New for a test that brings its own clients. It puts dirs first in the PATH of the client's scripts.

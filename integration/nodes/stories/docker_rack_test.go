@@ -18,7 +18,7 @@ func dockerSocket(n *nodes.Node) string { return filepath.Join(n.RunDir(), "dock
 // dockerOn returns an environment in which both docker and muster talk to the node.
 func dockerOn(t *testing.T, n *nodes.Node) dockercli.Client {
 	t.Helper()
-	return dockercli.New(t, dockerSocket(n), filepath.Join(checkout.Dir(), "bin")).With("MUSTER_HOST=unix://" + n.Socket())
+	return dockercli.WithPath(t, dockerSocket(n), filepath.Dir(dockercli.Program(t)), filepath.Join(checkout.Dir(), "bin")).With("MUSTER_HOST=unix://" + n.Socket())
 }
 
 // dockerRack is two nodes, not yet started, and a registry that requires a login and contains app:1

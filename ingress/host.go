@@ -79,7 +79,9 @@ func (n Neighbourhood) LeftOut(context.Context) error {
 	var lines []error
 	out := n.Plane.tasks.ExcludedNetworks()
 	for _, id := range slices.Sorted(maps.Keys(out)) {
-		lines = append(lines, out[id])
+		if !errors.Is(out[id], hostnet.ErrStandalone) {
+			lines = append(lines, out[id])
+		}
 	}
 	return errors.Join(lines...)
 }

@@ -55,8 +55,8 @@ func (s Networks) Create(ctx context.Context, r NewNetwork) (string, error) {
 	errInvalid := spec.ValidateNetwork(r.Spec)
 	mayBeBridge := r.Scope != docker.ScopeSwarm && !r.Spec.GetIngress() && (errNode == nil || errdefs.IsNotFound(errNode) || errdefs.IsInvalidArgument(errNode))
 	if mayBeBridge {
-		taken, err := s.probe(ctx, name)
-		if taken {
+		n, err := s.probe(ctx, name)
+		if n != nil && n.GetNetwork().GetSpec().GetName() == name {
 			return "", errTaken
 		}
 		noLeader := errdefs.IsUnavailable(err) || errdefs.IsDeadlineExceeded(err)
@@ -87,23 +87,18 @@ func (s Networks) createBridge(ctx context.Context, r NewNetwork) (string, error
 	return created.GetBridge().GetId(), err
 }
 
-// probe reports whether the cluster has a network with the name, but does not wait long for a leader. On a manager that
+// probe looks up a network in the cluster, but does not wait long for a leader. On a manager that
 // is offline, it returns the manager's last known result together with the error.
-func (s Networks) probe(ctx context.Context, name string) (taken bool, err error) {
+func (s Networks) probe(ctx context.Context, ref string) (*controlpb.GetNetworkResponse, error) {
 	ctx, cancel := context.WithTimeout(ctx, leaderTimeout)
 	defer cancel()
-	request := &controlpb.GetNetworkRequest{Network: name}
+	request := &controlpb.GetNetworkRequest{Network: ref}
 	r, err := s.cluster.GetNetwork(offline.FailFast(ctx), request)
 	if offline.Is(err) {
 		r, _ = s.cluster.GetNetwork(call.AcceptStale(ctx), request)
 	}
-	return r != nil && r.GetNetwork().GetSpec().GetName() == name, err
+	return r, err
 }
-
-// Prepare does nothing.
-//
-// Deprecated: a container can join a network without preparation.
-func (Networks) Prepare(context.Context, ...*standalonepb.EndpointSpec) error { return nil }
 
 func bridgeSpec(n *clusterpb.NetworkSpec) *standalonepb.BridgeSpec {
 	out := &standalonepb.BridgeSpec{

@@ -77,17 +77,19 @@ func (s Networks) List(ctx context.Context) ([]Network, error) {
 	if err != nil && !inaccessible(err) {
 		return nil, err
 	}
-	var all []Network
+	var all, bridges []Network
+	for _, b := range r.GetBridges() {
+		bridges = append(bridges, bridgeNetwork(b))
+	}
 	for _, v := range views {
-		// An earlier release may have left a network in the cluster after it created a bridge with the same ID.
-		if !slices.ContainsFunc(r.GetBridges(), func(b *standalonepb.Bridge) bool { return b.GetId() == v.GetNetwork().GetId() }) {
+		if i := slices.IndexFunc(bridges, func(b Network) bool { return b.ID() == v.GetNetwork().GetId() }); i >= 0 {
+			bridges[i].Services, bridges[i].KeptForRollback = v.GetServices(), v.GetKeptForRollback()
+			bridges[i].Tasks += v.GetTasks()
+		} else {
 			all = append(all, Network{NetworkView: v})
 		}
 	}
-	for _, b := range r.GetBridges() {
-		all = append(all, bridgeNetwork(b))
-	}
-	return all, nil
+	return append(all, bridges...), nil
 }
 
 // Get resolves an ID, a name or an ID prefix. If a bridge and a network of the cluster have the same name, Get
@@ -95,6 +97,7 @@ func (s Networks) List(ctx context.Context) ([]Network, error) {
 func (s Networks) Get(ctx context.Context, ref string) (Network, error) {
 	b, errNode := s.bridge(ctx, ref)
 	if lookupFailed(errNode) || errNode == nil && b.is(ref) {
+		b.Users = s.definition(ctx, b).GetUsers()
 		return b, errNode
 	}
 	n, err := s.GetInCluster(ctx, ref)
@@ -207,8 +210,7 @@ func (s Networks) Remove(ctx context.Context, ref string) error {
 		}
 		return err
 	}
-	_, err := s.bridges.RemoveBridge(ctx, &standalonepb.RemoveBridgeRequest{Bridge: n.ID()})
-	return err
+	return s.removeBridge(ctx, n)
 }
 
 // lookupFailed reports whether a lookup on the node leaves open whether an object has exactly that name. An ambiguous
@@ -246,6 +248,9 @@ func NoContainer(err error, ref string) error {
 
 // Connect adds an endpoint to a standalone container.
 func (s Networks) Connect(ctx context.Context, containerID string, e *standalonepb.EndpointSpec) error {
+	if err := s.Prepare(ctx, e); err != nil {
+		return err
+	}
 	_, err := s.lifecycle.ConnectContainer(ctx, &standalonepb.ConnectContainerRequest{ContainerId: containerID, Endpoint: e})
 	return err
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/moby/moby/api/types/container"
 
 	"github.com/muster/muster/client"
+	"github.com/muster/muster/client/catalog"
 	"github.com/muster/muster/gateway/docker/internal/runspec"
 	"github.com/muster/muster/gateway/docker/rest"
 	controlpb "github.com/muster/muster/proto/control/v1"
@@ -36,6 +37,9 @@ func (l lifecycleAPI) create(ctx context.Context, c *rest.Call) error {
 		return err
 	}
 	spec.Platform = c.Query.Get("platform")
+	if err := catalog.NewNetworks(l.shared.conn).Prepare(ctx, spec.GetEndpoints()...); err != nil {
+		return err
+	}
 	r, err := l.node.CreateContainer(ctx, &standalonepb.CreateContainerRequest{Name: strings.TrimPrefix(c.Query.Get("name"), "/"), Spec: spec})
 	if errdefs.IsNotFound(err) && l.imageIsMissing(ctx, request.Image) {
 		return rest.Missing(err, "image", withTag(request.Image)) // this message makes clients pull the image

@@ -54,7 +54,7 @@ func (a api) inspect(ctx context.Context, c *rest.Call) error {
 		return rest.Missing(err, "network", c.Name)
 	}
 	shown := n.Docker()
-	if n.Bridge == nil {
+	if n.Bridge == nil || len(n.Users) > 0 {
 		tasks, err := a.networks.Tasks(ctx)
 		if err != nil {
 			return err

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
+	"strings"
 
 	"golang.org/x/sys/unix"
 
@@ -122,6 +123,12 @@ func (n Network) describe() string {
 	return "route to " + n.String()
 }
 
+// shortID is the length of a network's ID in the name of its bridge.
+const shortID = 12
+
+// ErrStandalone is the reason for excluding a network whose subnet is on the node's own bridge for that network.
+var ErrStandalone = errors.New("standalone containers on this node use its subnet: stop them, or use another network")
+
 // Excluded returns the networks that a host must not program, with the reasons. A network is excluded if it overlaps a
 // host network and none of the given tasks is attached to it. The ingress network is never excluded.
 func Excluded(w *desired.Want, tasks []desired.Task, hostNets []Network) map[string]error {
@@ -138,6 +145,10 @@ func Excluded(w *desired.Want, tasks []desired.Task, hostNets []Network) map[str
 		}
 		for _, subnet := range network.Subnets {
 			if i := slices.IndexFunc(hostNets, func(n Network) bool { return n.conflictsWith(subnet) }); i >= 0 {
+				if strings.HasSuffix(hostNets[i].Device, "-"+network.ID[:min(len(network.ID), shortID)]) { // the bridge is named after the network
+					out[network.ID] = fmt.Errorf("network %s: %w", network.Name, ErrStandalone)
+					continue
+				}
 				out[network.ID] = fmt.Errorf("this host's %s overlaps with %s of network %s: tasks on that network cannot run here; "+
 					"move the host to other addresses, or recreate the network with another --subnet",
 					hostNets[i].describe(), subnet, cmp.Or(network.Name, network.ID))

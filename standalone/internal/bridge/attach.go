@@ -41,6 +41,9 @@ func (m *Manager) Attach(ctx context.Context, c *standalonepb.Container) (*stand
 		err = rewire(ctx, from, next)
 	}
 	if err == nil {
+		err = awaitSubnets(ctx, next)
+	}
+	if err == nil {
 		err = m.Connector.register(ctx, from, next)
 	}
 	var resolvable <-chan struct{}

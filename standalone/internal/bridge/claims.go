@@ -34,7 +34,7 @@ func hostClaims() (claims []claim, err error) {
 }
 
 // foreignClaims returns the networks of the cluster and of the host. cluster may be nil. It omits the cluster network
-// whose ID is the argument "self", because the clients of earlier releases convert such a network to a bridge.
+// whose ID is the argument "self", because a bridge with that ID is an instance of that network.
 func foreignClaims(cluster *ingress.Want, self string) ([]claim, error) {
 	claims, err := hostClaims()
 	if cluster != nil {

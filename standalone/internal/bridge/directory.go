@@ -29,7 +29,7 @@ func planDirectory(sandboxes map[string]*sandbox) *directory {
 		// internal network.
 		c := names.Client{ID: s.id, Source: names.Standalone, Netns: s.netns, Upstreams: s.upstreams, Internal: s.external() == nil && len(s.upstreams) == 0}
 		for _, e := range s.endpoints {
-			c.Networks = append(c.Networks, e.network.id)
+			c.Networks = append(c.Networks, e.network.resolverID())
 			c.Hosts = append(c.Hosts, linkedHosts(e, byName)...)
 			if !e.isOverlay() { // skip cluster networks, because the worker provides their DNS names
 				d.addEndpoint(s, e)
@@ -41,7 +41,7 @@ func planDirectory(sandboxes map[string]*sandbox) *directory {
 }
 
 func (d *directory) addEndpoint(s *sandbox, e *endpoint) {
-	n := names.Network{ID: e.network.id, Source: names.Standalone}
+	n := names.Network{ID: e.network.resolverID(), Source: names.Standalone}
 	for _, sub := range e.network.subnets {
 		n.Subnets = append(n.Subnets, sub.prefix)
 	}

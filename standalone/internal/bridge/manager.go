@@ -159,7 +159,7 @@ func (m *Manager) removeIdle(idle time.Duration) (active bool, err error) {
 		// gateway address to reach the host.
 		if len(m.users(n)) > 0 || n.isDefault() && len(m.sandboxes)+len(m.pending) > 0 {
 			m.lastUsed[n.id] = time.Now()
-		} else if time.Since(m.lastUsed[n.id]) >= idle {
+		} else if time.Since(m.lastUsed[n.id]) >= idle || n.sharesSubnet() { // tasks may need a shared subnet
 			if err := deleteBridge(n); err != nil {
 				return true, err
 			}

@@ -15,7 +15,6 @@ import (
 	"github.com/muster/muster/client/catalog"
 	"github.com/muster/muster/client/filter"
 	"github.com/muster/muster/convert/flags"
-	"github.com/muster/muster/internal/offline"
 )
 
 func newPruneCommand(env *command.Env) *cobra.Command {
@@ -67,7 +66,7 @@ func runPrune(ctx context.Context, env *command.Env, f filter.Values, all, force
 	fmt.Fprintln(env.Out, "Deleted Volumes:")
 	return noun.ForEach(names, func(name string) error {
 		err := remove(ctx, env, volumes, name)
-		if filter.LostRace(err) || offline.Is(err) {
+		if filter.LostRace(err) {
 			return nil
 		}
 		if err == nil {

@@ -38,9 +38,6 @@ type Volume struct {
 	Local *standalonepb.LocalVolume
 	// InCluster is false if the view was derived from Local.
 	InCluster bool
-
-	// usersUnknown is set by Get on a manager that has had no leader since it started.
-	usersUnknown bool
 }
 
 func localVolume(v *standalonepb.LocalVolume) Volume {
@@ -139,6 +136,11 @@ func (s Volumes) List(ctx context.Context) ([]Volume, error) {
 
 // Get returns the volume with the given name.
 func (s Volumes) Get(ctx context.Context, name string) (Volume, error) {
+	return s.get(ctx, name, noState)
+}
+
+// get falls back to the node's volume if nodeOnly reports true for the cluster's error.
+func (s Volumes) get(ctx context.Context, name string, nodeOnly func(error) bool) (Volume, error) {
 	local, errNode := s.local(ctx, name)
 	if errNode != nil && !absent(errNode) {
 		return Volume{}, errNode
@@ -147,11 +149,9 @@ func (s Volumes) Get(ctx context.Context, name string) (Volume, error) {
 	switch {
 	case err == nil:
 		return Volume{VolumeView: r.GetVolume(), Local: local, InCluster: true}, nil
-	case noState(err) && local != nil, errdefs.IsNotFound(err) && local.GetMountpoint() != "":
-		v := localVolume(local)
-		v.usersUnknown = offline.Is(err)
-		return v, nil
-	case noState(err) && !inaccessible(errNode):
+	case nodeOnly(err) && local != nil, errdefs.IsNotFound(err) && local.GetMountpoint() != "":
+		return localVolume(local), nil
+	case nodeOnly(err) && !inaccessible(errNode):
 		return Volume{}, errNode
 	}
 	return Volume{}, err
@@ -212,13 +212,14 @@ func (s Volumes) createOffline(ctx context.Context, spec *clusterpb.VolumeSpec) 
 // Remove removes a volume from all nodes, and returns the hostnames of the nodes that are down. For a standalone
 // volume, it removes only this node's copy, because a volume of the same name on another node is unrelated.
 func (s Volumes) Remove(ctx context.Context, name string) (down []string, err error) {
-	v, errGet := s.Get(ctx, name)
+	// A stale read would miss a service or claim that was created while this manager was cut off.
+	v, errGet := s.get(offline.FailFast(ctx), name, noManager)
+	if offline.Is(errGet) {
+		return nil, fmt.Errorf("cannot check whether a service uses volume %s: %w", name, errGet)
+	}
 	// Continue if the lookup is denied. Reading and removing a volume are separate permissions.
 	if errGet != nil && !errdefs.IsNotFound(errGet) && !errdefs.IsPermissionDenied(errGet) {
 		return nil, errGet
-	}
-	if v.usersUnknown && !v.Anonymous() {
-		return nil, fmt.Errorf("cannot check whether a service uses volume %s: %w", name, offline.Err())
 	}
 	own := errGet == nil && !v.InCluster || len(v.Local.GetContainers()) > 0 || v.Local.GetStandalone() && (len(v.GetServices()) == 0 || len(v.OtherNodes()) > 0)
 	if own {
@@ -235,9 +236,6 @@ func (s Volumes) Remove(ctx context.Context, name string) (down []string, err er
 	switch {
 	case own && errdefs.IsNotFound(err):
 		// The standalone volume was never defined in the cluster, and the node has already reported its removal.
-		return nil, nil
-	case own && offline.Is(err):
-		// The data is gone. If the cluster has a definition of the volume, the definition stays.
 		return nil, nil
 	case noManager(err) && errGet != nil:
 		return nil, errGet

@@ -21,6 +21,7 @@ func (a api) list(ctx context.Context, c *rest.Call) error {
 		return err
 	}
 	resp := volume.ListResponse{Volumes: []volume.Volume{}}
+	a.conn.Warn = func(warning string) { resp.Warnings = append(resp.Warnings, warning) }
 	all, err := a.volumes.List(ctx)
 	if rest.IsNoManager(err) {
 		resp.Warnings = []string{"this node is not a manager, and only managers list volumes"}

@@ -30,7 +30,7 @@ import (
 )
 
 type api struct {
-	conn    grpc.ClientConnInterface
+	conn    *offline.Conn
 	volumes catalog.Volumes
 	cluster controlpb.VolumeServiceClient
 	items   catalog.Items
@@ -204,7 +204,7 @@ func (a api) prune(ctx context.Context, c *rest.Call) error {
 		case err == nil:
 			report.VolumesDeleted = append(report.VolumesDeleted, v.Name())
 			report.SpaceReclaimed += uint64(sizes[v.Name()])
-		case !filter.LostRace(err) && !offline.Is(err):
+		case !filter.LostRace(err):
 			return err
 		}
 	}

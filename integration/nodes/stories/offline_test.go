@@ -20,20 +20,19 @@ const offlineProject = `
 const localWorkScript = `
 	muster compose -p during up -d
 	muster logs during-app-1
-	muster compose -p during down -v
+	muster compose -p during down
 	for cli in muster docker; do
 		$cli network create -d bridge lan
-		$cli volume create cache
-		$cli run --rm --network lan -v cache:/cache busybox mkdir /cache/once
+		$cli volume create cache-$cli
+		$cli run --rm --network lan -v cache-$cli:/cache busybox mkdir /cache/once
 		prints lan $cli network ls -f name=lan -f name=during --format '{{.Name}}'
-		prints cache $cli volume ls -q -f name=cache -f name=during
-		$cli volume inspect cache
+		prints cache-$cli $cli volume ls -q -f name=cache-$cli
+		$cli volume inspect cache-$cli
 		$cli network prune -f
-		$cli volume rm cache
 	done`
 
 // TestLocalWorkWithoutLeader uses containers, networks and volumes on a manager without a quorum and on a worker that
-// is cut off. The volumes of services stay protected.
+// is cut off. The manager removes no volume, because a service that it has not seen may need the data.
 func TestLocalWorkWithoutLeader(t *testing.T) {
 	t.Parallel()
 	needs.Runtime(t, "muster-compose", "muster-container")
@@ -49,19 +48,29 @@ func TestLocalWorkWithoutLeader(t *testing.T) {
 	step("with a quorum", manager, `
 		muster compose -p before up -d
 		muster network create wide
+		docker network create near
+		docker create --name member --network near busybox true
 		muster run --rm -v needed:/data busybox touch /data/file
 		muster service create -d --name db --replicas 0 --mount src=needed,dst=/data busybox`)
 	worker.Isolate()
 	other.KillDaemon()
 	step("manager", manager, `
 		muster compose -p before restart
-		muster compose -p before down -v`+localWorkScript+`
+		docker start -a member
+		docker run --rm --network near busybox true
+		docker network rm near
+		muster compose -p before down`+localWorkScript+`
 		fails 'exists already' muster network create -d bridge wide
 		fails 'no leader' docker network rm wide
 		fails 'no leader' docker volume rm needed
-		muster volume prune --all -f
+		fails 'no leader' docker volume rm before_data
+		fails 'no leader' muster volume prune --all -f
+		fails 'no leader' docker volume prune --all -f
 		muster run --rm -v needed:/data busybox cat /data/file`)
-	step("worker", worker, localWorkScript)
+	step("worker", worker, localWorkScript+`
+		muster compose -p during down -v
+		muster volume rm cache-muster cache-docker
+		prints '' docker volume ls -q`)
 	manager.KillDaemon()
 	manager.Start()
 	step("restarted manager", manager, `

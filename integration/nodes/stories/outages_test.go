@@ -107,13 +107,18 @@ func leaderSuspended(t *testing.T, c *fleet.Fleet) {
 	signal(unix.SIGSTOP)
 	old.Isolate()
 	other.MustMuster("config", "create", "later", "doc.go")
-	fresh := make(chan nodes.Result, 1)
+	other.MustMuster("network", "create", "later")
+	fresh, networks := make(chan nodes.Result, 1), make(chan nodes.Result, 1)
+	go func() { networks <- old.Muster("network", "ls") }()
 	go func() { fresh <- old.Muster("config", "ls") }()
 	signal(unix.SIGCONT)
 	if r := old.Muster("config", "ls", "--stale"); !strings.Contains(r.Stdout, "earlier") || strings.Contains(r.Stdout, "later") {
 		t.Errorf("config ls --stale printed the following, want earlier but not the config named later:\n%s%s", r.Stdout, r.Stderr)
 	}
 	old.Heal()
+	if r := <-networks; !strings.Contains(r.Stdout, "later") && !strings.Contains(r.Stderr, "out of date") {
+		t.Errorf("network ls printed neither the network named later nor a warning:\n%s%s", r.Stdout, r.Stderr)
+	}
 	if r := <-fresh; !strings.Contains(r.Stdout, "later") {
 		t.Errorf("the output is missing the config named later:\n%s%s", r.Stdout, r.Stderr)
 	}

@@ -49,7 +49,7 @@ func parseRequest(n *network, spec *standalonepb.EndpointSpec) (r request, err e
 	r.ref = spec.GetNetwork()
 	switch {
 	case r.isOverlay() && (spec.GetMacAddress() != "" || len(spec.GetLinkLocalAddresses()) > 0 || spec.GetOptions()[optionSysctls] != ""):
-		return r, invalid("network %s belongs to the cluster: MAC addresses, link-local addresses and interface sysctls need a network created with --driver bridge --scope local", n.name)
+		return r, invalid("network %s belongs to the cluster: MAC addresses, link-local addresses and interface sysctls need a bridge network created with --scope local", n.name)
 	case n.isDefault() && len(spec.GetAddresses()) > 0:
 		return r, invalid("user specified IP address is supported on user defined networks only")
 	case n.isDefault() && len(spec.GetAliases()) > 0:

@@ -14,10 +14,13 @@ import (
 func (t *term) leaseLoop(ctx context.Context) error {
 	var warned time.Time
 	for ctx.Err() == nil {
+		if t.cfg.LastQuorum != nil {
+			t.nodes.recordQuorum(t.cfg.LastQuorum())
+		}
 		now := time.Now()
 		if stall := t.nodes.tick(now); stall > 0 && now.Sub(warned) > time.Minute {
 			warned = now
-			t.log.WarnContext(ctx, "the leader is overloaded or was suspended: no node is declared down until it recovers", "stall", stall.Round(time.Millisecond))
+			t.log.WarnContext(ctx, "the leader is overloaded, is partitioned or was suspended: no node is declared down until it recovers", "stall", stall.Round(time.Millisecond))
 		}
 		delay := lease.TickPeriod
 		if next, err := t.expire(ctx, now); err != nil {

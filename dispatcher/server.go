@@ -29,6 +29,8 @@ type Config struct {
 	// LastLeader returns when this manager last had contact with a leader, or was the leader, before
 	// the current term. It returns the zero time if neither has happened since the manager started.
 	LastLeader func() time.Time
+	// LastQuorum returns when this manager, as the leader, last had contact with a quorum.
+	LastQuorum func() time.Time
 	Log        *slog.Logger
 }
 

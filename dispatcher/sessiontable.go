@@ -110,6 +110,12 @@ func (r *sessionTable) recordContact(nodeID string) {
 	r.leases.Heard(nodeID, time.Now())
 }
 
+func (r *sessionTable) recordQuorum(at time.Time) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.leases.RecordQuorum(at)
+}
+
 func (r *sessionTable) reject(nodeID string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -2,6 +2,7 @@ package integration_test
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"testing"
 	"time"
@@ -50,6 +51,22 @@ func TestSlowLinksAndDisks(t *testing.T) {
 				if after := c.Serving("web"); !slices.EqualFunc(before, after, func(a, b *clusterpb.Task) bool { return a.GetId() == b.GetId() }) {
 					t.Errorf("the tasks were replaced: %v", after)
 				}
+			})
+		})
+	}
+}
+
+// TestBrieflyIsolatedLeaderReplacesNoTasks covers a raft lease that outlasts the leases of the nodes.
+func TestBrieflyIsolatedLeaderReplacesNoTasks(t *testing.T) {
+	t.Parallel()
+	for multiplier, isolated := range map[uint]time.Duration{5: 4 * time.Second, 10: 8 * time.Second} {
+		t.Run(fmt.Sprint("multiplier ", multiplier), func(t *testing.T) {
+			checkTasksSurvive(t, cluster.Config{Managers: 3, Workers: 2, RaftMultiplier: multiplier}, func(c *cluster.Cluster) {
+				time.Sleep(time.Minute) // leases are longer at the start of a term
+				leader := c.Leader()
+				c.Isolate(leader)
+				time.Sleep(isolated)
+				c.Heal(leader)
 			})
 		})
 	}

@@ -86,6 +86,18 @@ func voters(members []Member) (n int) {
 	return n
 }
 
+// lastQuorum computes [Stats.LastQuorum].
+func (g *Group) lastQuorum() time.Time {
+	contacts := []time.Time{time.Now()} // this member
+	for _, m := range g.Members() {
+		if m.Voter && m.ID != g.store.id {
+			contacts = append(contacts, g.store.observedTransport.contact(m.ID).at)
+		}
+	}
+	slices.SortFunc(contacts, time.Time.Compare)
+	return contacts[(len(contacts)-1)/2]
+}
+
 // Reachable reports which members responded to the leader within the heartbeat timeout. It returns nil if
 // this member is not the leader.
 func (g *Group) Reachable() map[string]bool {

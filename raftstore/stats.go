@@ -18,6 +18,8 @@ type Stats struct {
 	// LastLeader is when the member last received a message from a leader, or stepped down as the
 	// leader. It is zero if neither has happened since the member started.
 	LastLeader time.Time
+	// LastQuorum is the latest time since which a majority of voters has responded to this member as their leader.
+	LastQuorum time.Time
 	// LastIndex is the index of the last stored entry. CommitIndex is the index of the last entry known to be
 	// committed. AppliedIndex is the index of the last entry passed to the state machine.
 	LastIndex, CommitIndex, AppliedIndex uint64
@@ -42,7 +44,8 @@ func StatsOf(s *Store) Stats {
 	}
 	return Stats{
 		DiskLatency: latency, DiskErr: err, LastLeader: s.raft.LastContact(), RecentElections: s.observedTransport.campaigns.count(),
-		Term: s.raft.CurrentTerm(), AppliedIndex: s.raft.AppliedIndex(), CommitIndex: s.raft.CommitIndex(), LastIndex: s.raft.LastIndex(),
+		LastQuorum: s.lastQuorum(),
+		Term:       s.raft.CurrentTerm(), AppliedIndex: s.raft.AppliedIndex(), CommitIndex: s.raft.CommitIndex(), LastIndex: s.raft.LastIndex(),
 		LogBytes: s.compact.log.bytes(), Writes: s.compact.log.writes.Counts(),
 		Pending: s.proposals.pending.Load(), Proposals: s.proposals.took.Counts(),
 	}

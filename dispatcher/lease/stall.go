@@ -17,6 +17,8 @@ type leader struct {
 	ticked time.Time
 	// lastSelfContact and lastAnyContact are the times of the last message from the leader's own worker, and from any worker.
 	lastSelfContact, lastAnyContact time.Time
+	// lastQuorum is the time of the last contact with a quorum, or zero if it is unknown.
+	lastQuorum time.Time
 	// lastArrival is when a node most recently made its first connection of this term.
 	lastArrival time.Time
 	// rejected is set when the registration of the leader's own worker is rejected, and cleared by that worker's next
@@ -46,6 +48,9 @@ func (l *Table) Leader() string { return l.leader.id }
 // does not indicate a stall. The worker may simply be unable to register until another node is marked down.
 func (l *Table) Reject(id string) { l.leader.rejected = l.leader.rejected || id == l.leader.id }
 
+// RecordQuorum records the time of the leader's last contact with a quorum of managers.
+func (l *Table) RecordQuorum(at time.Time) { l.leader.lastQuorum = at }
+
 // Tick checks whether the leader has stalled, and returns for how long, or 0. Call it before
 // every [Table.Expired]. After a stall the nodes get as much time as in a new term, because
 // they may have closed their sessions.
@@ -57,7 +62,7 @@ func (l *Table) Tick(now time.Time) (stall time.Duration) {
 	if late > max(l.period/2, TickPeriod) {
 		stall = late
 	}
-	if stall = max(stall, l.receiveStall(now)); stall == 0 {
+	if stall = max(stall, l.receiveStall(now), l.quorumStall(now)); stall == 0 {
 		return 0
 	}
 	l.leader.recovered = now.Add(termLeases * l.Silence())
@@ -95,6 +100,16 @@ func (l *Table) receiveStall(now time.Time) time.Duration {
 	silent := now.Sub(l.leader.lastSelfContact)
 	brokenProbe := l.leader.rejected || silent > leaderNodeLease && now.Sub(l.leader.lastAnyContact) <= overdue
 	if l.leader.id == "" || silent <= overdue || brokenProbe {
+		return 0
+	}
+	return silent
+}
+
+// quorumStall returns how long the leader has been partitioned from the other managers, or 0. With long raft timeouts,
+// such a leader outlasts the leases of the nodes. It would commit their expiry as soon as the partition heals.
+func (l *Table) quorumStall(now time.Time) time.Duration {
+	silent := now.Sub(l.leader.lastQuorum)
+	if l.leader.lastQuorum.IsZero() || silent <= max(l.period*3/2, time.Second) {
 		return 0
 	}
 	return silent

@@ -22,6 +22,7 @@ func TestSlowLinksAndDisks(t *testing.T) {
 		"200ms round trip": {1, cluster.Condition{Delay: 100 * time.Millisecond}},
 		"400ms round trip": {5, cluster.Condition{Delay: 200 * time.Millisecond}},
 		"600ms round trip": {5, cluster.Condition{Delay: 300 * time.Millisecond}},
+		"800ms round trip": {10, cluster.Condition{Delay: 400 * time.Millisecond}},
 		"150ms syncs":      {1, cluster.Condition{DiskDelay: 300 * time.Millisecond}},
 		"500ms syncs":      {5, cluster.Condition{DiskDelay: time.Second}},
 	} {

@@ -47,6 +47,7 @@ type director struct {
 	election election
 	inside   *grpc.ClientConn // to the leader-only services in this process
 	leader   leaderConn
+	slack    time.Duration // see Config.LinkSlack
 }
 
 // direct returns the connection to the manager that should handle a call: this manager if a stale
@@ -74,7 +75,7 @@ func (d *director) successor(ctx context.Context, failed *grpc.ClientConn) *grpc
 // this manager is the leader. Writes need this confirmation too: a rejected or no-op write gets its response from the
 // local state, like a read.
 func (d *director) await(ctx context.Context, except *grpc.ClientConn) (*grpc.ClientConn, error) {
-	ctx, cancel := context.WithTimeout(ctx, electionWait)
+	ctx, cancel := context.WithTimeout(ctx, electionWait+d.slack)
 	defer cancel()
 	delays := wait.Exact(time.Millisecond, electionPeriod).WithFactor(1.5)
 	for {

@@ -70,6 +70,8 @@ type Config struct {
 	// Connect opens a raw connection to HOST:PORT. The leader uses it to check that a new manager is
 	// reachable, and to contact Prometheus, S3 servers, ACME directories and identity providers.
 	Connect func(ctx context.Context, addr string) (net.Conn, error)
+	// LinkSlack extends the time in which a quorum must confirm the leader for a call, for slow links.
+	LinkSlack time.Duration
 	// Images resolves image references.
 	Images service.Images
 	// ExternalCA is the client for external certificate authorities.
@@ -99,7 +101,7 @@ type Manager struct {
 
 // New returns a manager that does nothing until it is run.
 func New(cfg Config) (*Manager, error) {
-	m := &Manager{cfg: cfg, director: director{election: cfg.Store, leader: leaderConn{dial: cfg.Dial, opened: wait.NewSignal()}}}
+	m := &Manager{cfg: cfg, director: director{election: cfg.Store, slack: cfg.LinkSlack, leader: leaderConn{dial: cfg.Dial, opened: wait.NewSignal()}}}
 	m.dispatcher = dispatcher.New(dispatcher.Config{
 		Store:  cfg.Store,
 		Leader: m.director.remoteLeaderAddr,

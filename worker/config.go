@@ -4,6 +4,7 @@ import (
 	"context"
 	"log/slog"
 	"net/netip"
+	"time"
 
 	"google.golang.org/grpc"
 
@@ -74,6 +75,8 @@ type Config struct {
 	Managers []string
 	Local    string
 	Dial     func(ctx context.Context, addr string) (*grpc.ClientConn, error)
+	// LinkSlack extends the timeout for connecting to a manager, for slow links.
+	LinkSlack time.Duration
 	// Recovery returns the epoch of the last recovery known to the node, and the managers that announced that recovery.
 	// Announced signals each announcement. Both may be nil.
 	Recovery  func() (epoch uint64, managers []string)

@@ -176,7 +176,7 @@ func (w *Worker) Run(ctx context.Context) error {
 		return agent.Run(ctx, agent.Config{
 			Managers: w.managers, Local: w.cfg.Local, Dial: w.cfg.Dial, Handler: (*handler)(w), Log: w.cfg.Log,
 			Superseded: w.cfg.Announced, Refused: (*handler)(w).recordRejection, Failed: (*handler)(w).failed,
-			Registered: w.currentDesired().settings != nil,
+			Registered: w.currentDesired().settings != nil, LinkSlack: w.cfg.LinkSlack,
 		})
 	})
 	return g.Wait()

@@ -97,8 +97,8 @@ func (c Connector) connected(ctx context.Context, addr string) (*grpc.ClientConn
 	if err != nil {
 		return nil, err
 	}
-	if !forward.Connect(ctx, conn, connectTimeout) {
-		silent := fmt.Errorf("manager at %s: no response within %s: %w", addr, connectTimeout, errdefs.ErrUnavailable)
+	if limit := connectTimeout + c.LinkSlack; !forward.Connect(ctx, conn, limit) {
+		silent := fmt.Errorf("manager at %s: no response within %s: %w", addr, limit, errdefs.ErrUnavailable)
 		return nil, errors.Join(silent, conn.Close())
 	}
 	return conn, nil

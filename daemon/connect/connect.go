@@ -37,6 +37,8 @@ type Connector struct {
 	Credentials func() *mtls.Credentials
 	// Renewed is [mtls.Holder.Renewed]; nil if the credentials never change.
 	Renewed func() <-chan struct{}
+	// LinkSlack extends the timeout for connecting to a manager, for slow links.
+	LinkSlack time.Duration
 }
 
 // To returns a connection to the control port at addr. The node at that address must match want. The
@@ -156,7 +158,7 @@ func (p *Peers) Node(addr string) (nodepb.PeerServiceClient, error) {
 	conn, ok := p.conns[addr]
 	if !ok {
 		var err error
-		if conn, err = (Connector{p.Dial, p.credentials.Current, p.credentials.Renewed}).To(addr, mtls.Peer{}); err != nil {
+		if conn, err = (Connector{Dial: p.Dial, Credentials: p.credentials.Current, Renewed: p.credentials.Renewed}).To(addr, mtls.Peer{}); err != nil {
 			return nil, err
 		}
 		p.conns[addr] = conn

@@ -44,7 +44,7 @@ func originalResponds(ctx context.Context, n *Node, s address.Settings, credenti
 
 // connectAs returns a Connector for calling other nodes while no member is running.
 func connectAs(n *Node, credentials *mtls.Credentials) connect.Connector {
-	return connect.Connector{Dial: n.cfg.Network.Dial, Credentials: func() *mtls.Credentials { return credentials }}
+	return connect.Connector{Dial: n.cfg.Network.Dial, Credentials: func() *mtls.Credentials { return credentials }, LinkSlack: n.cfg.linkSlack()}
 }
 
 // rejectCopy returns an errCopy if this host is a copy. It notifies the cluster and records the

@@ -84,7 +84,7 @@ func (n *Node) startMember(ctx context.Context, s address.Settings, credentials 
 	m := &member{node: n, log: n.log, settings: s, holder: &mtls.Holder{}, renew: wait.NewSignal(), done: make(chan error, 1)}
 	m.holder.Set(credentials)
 	m.wanted = mtls.NewWanted()
-	m.connect = connect.Connector{Dial: n.cfg.Network.Dial, Credentials: m.holder.Current, Renewed: m.holder.Renewed}
+	m.connect = connect.Connector{Dial: n.cfg.Network.Dial, Credentials: m.holder.Current, Renewed: m.holder.Renewed, LinkSlack: n.cfg.linkSlack()}
 	m.fence = legacy.Fence{Active: legacy.IsMigrated(n.cfg.StateDir), Connect: m.connect.Node, Log: n.log}
 	n.peers.Use(m.holder)
 	port, err := n.cfg.Network.Listen(s.Listen.String())
@@ -162,10 +162,10 @@ func (m *member) assembleManager(ctx context.Context) error {
 		Store:   m.store,
 		Dial:    m.connect.Forwarding,
 		Node:    m.connect.Node,
-		Connect: m.node.cfg.Network.Dial,
-		Images:  m.node.cfg.Images,
-		Gossip:  m.gossip.view,
-		Log:     m.log,
+		Connect: m.node.cfg.Network.Dial, LinkSlack: m.node.cfg.linkSlack(),
+		Images: m.node.cfg.Images,
+		Gossip: m.gossip.view,
+		Log:    m.log,
 
 		Hostname:   m.node.cfg.Name,
 		Version:    m.node.cfg.Version,
@@ -358,4 +358,11 @@ func metricsSource(m *member) metrics.Member {
 		e.Manager = m.manager.Metrics()
 	}
 	return e
+}
+
+// linkSlack returns the time that the raft multiplier adds to the timeouts of connections and calls. These do not grow
+// in proportion: a node that waits for a dead manager must still reach the new leader before its lease expires.
+func (c *Config) linkSlack() time.Duration {
+	const step, limit = 200 * time.Millisecond, 1500 * time.Millisecond
+	return min(step*time.Duration(max(c.Raft.Multiplier, 1)-1), limit)
 }

@@ -44,6 +44,8 @@ type Config struct {
 	// caller must configure keepalive; see KeepaliveParams.
 	Dial    func(ctx context.Context, addr string) (*grpc.ClientConn, error)
 	Handler Handler
+	// LinkSlack extends the timeout for connecting to a manager, for slow links.
+	LinkSlack time.Duration
 	// Superseded is signaled when the managers have been replaced. The agent then closes its session
 	// and immediately tries the addresses from Managers. It may be nil.
 	Superseded <-chan struct{}

@@ -39,12 +39,13 @@ type client = grpc.BidiStreamingClient[dispatchpb.SessionRequest, dispatchpb.Ses
 func dial(ctx context.Context, cfg Config, addr string, conn *grpc.ClientConn) (*managerStream, error) {
 	own, end := context.WithCancel(context.WithoutCancel(ctx))
 	l := &managerStream{addr: addr, conn: conn, reused: conn != nil, cancel: end}
-	waiting, cancel := context.WithTimeout(ctx, connectTimeout+cfg.slack)
+	limit := connectTimeout + cfg.LinkSlack + cfg.slack
+	waiting, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	stop := context.AfterFunc(waiting, l.cancel)
 	err := l.open(own, cfg)
 	if !stop() {
-		err = fmt.Errorf("no response within %v: %w", connectTimeout+cfg.slack, errdefs.ErrUnavailable)
+		err = fmt.Errorf("no response within %v: %w", limit, errdefs.ErrUnavailable)
 	}
 	if err != nil {
 		l.close()
@@ -123,7 +124,7 @@ func (c *connection) register(ctx context.Context) (*dispatchpb.Registered, erro
 	if c.reused {
 		limit = connectTimeout // use the shorter timeout, because the reused connection may be dead
 	}
-	limit += c.cfg.slack
+	limit += c.cfg.LinkSlack + c.cfg.slack
 	waiting, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	stop := context.AfterFunc(waiting, c.cancel)

@@ -23,7 +23,8 @@ func TestRuleset(t *testing.T) {
 	want := plan.Build(desiredtest.Example(), plan.Facts{Underlay: "eth0", MTU: 1500, IPv6: true, Zones: true, VNI: DefaultVNI, Port: DefaultPort})
 	families := map[nftables.TableFamily]string{nftables.TableFamilyIPv4: "ip", nftables.TableFamilyIPv6: "ip6"}
 	described := make(map[string]string)
-	for _, table := range want.Tables {
+	byName := func(a, b *ruleset.Table) int { return strings.Compare(a.Name, b.Name) }
+	for _, table := range slices.SortedFunc(maps.Values(want.Tables), byName) {
 		var have *ruleset.Table
 		err := namespace.In(l.nodes[0].netns, func() (err error) {
 			if err := ruleset.Apply(ruleset.Diff(nil, table), table); err != nil {

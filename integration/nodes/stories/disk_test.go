@@ -20,6 +20,10 @@ var fullDiskRows = []struct{ name, script string }{
 	{"totals match the disk", `
 		reported() { muster system df --format '{{.Size}}' | awk '/MB/ {n += $1} END {print int(n)}'; }
 		unreported() { echo $(($(du -csx -B1000000 $STATE $MANAGER_STATE | tail -1 | cut -f1) - $(reported))); }
+		# The daemons preallocate 2 MiB for each database within seconds of its creation. The baseline must include that.
+		for db in $STATE/worker/tasks.db $MANAGER_STATE/worker/tasks.db $MANAGER_STATE/raft/raft.db; do
+			eventually prints '?*' du --threshold 2M $db
+		done
 		before=$(unreported)
 		deviation() { echo $(($(unreported) - before)) | tr -d -; }
 		head -c 10000000 /dev/urandom >data

@@ -2,6 +2,7 @@ package stories
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -9,6 +10,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"github.com/muster/muster/integration/nodes"
@@ -48,12 +50,18 @@ func (c caller) find(name string) (addr string, err error) {
 
 // connect connects to port 80 of an address.
 func (c caller) connect(ctx context.Context, addr string) (net.Conn, error) {
-	local := &net.TCPAddr{Port: 5000 + int(ports.Add(1))%56000}
-	conn, err := nodes.NamespaceOfTask(c.node, c.task).DialFrom(ctx, local, "tcp", net.JoinHostPort(addr, "80"))
-	if err != nil {
-		return nil, fmt.Errorf("call %s: %w", addr, err)
+	for {
+		local := &net.TCPAddr{Port: 5000 + int(ports.Add(1))%56000}
+		conn, err := nodes.NamespaceOfTask(c.node, c.task).DialFrom(ctx, local, "tcp", net.JoinHostPort(addr, "80"))
+		if errors.Is(err, syscall.EADDRINUSE) {
+			// The counter wrapped around to a port that an earlier connection still holds. No packet was sent.
+			continue
+		}
+		if err != nil {
+			return nil, fmt.Errorf("call %s: %w", addr, err)
+		}
+		return conn, nil
 	}
-	return conn, nil
 }
 
 // callTimeout is the call timeout, far longer than a successful call takes.

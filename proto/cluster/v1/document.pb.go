@@ -23,7 +23,7 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// Document is a Kubernetes object, stored as submitted. The managers read only the deletion time of a claim. The
+// Document is a Kubernetes object, stored as submitted. The managers read few of its fields. The
 // Kubernetes API translates the document to services, secrets, configs, volumes and balancers, and writes these objects
 // together with the document.
 type Document struct {

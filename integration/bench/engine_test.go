@@ -32,8 +32,8 @@ func newEngineCluster(b *testing.B, name string, n int) engineCluster {
 			b.Fatal(err)
 		}
 	}
-	// 1.41 is the newest version that Debian 12's dockerd serves.
-	api, err := client.New(client.WithHost("unix://"+engineSocket(rack.Nodes[0])), client.WithAPIVersion("1.41"))
+	// 1.45 is the newest version that Debian 13's dockerd serves.
+	api, err := client.New(client.WithHost("unix://"+engineSocket(rack.Nodes[0])), client.WithAPIVersion("1.45"))
 	if err != nil {
 		b.Fatal(err)
 	}

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/muster/muster/integration/checkout"
 	"github.com/muster/muster/integration/dockercli"
 	"github.com/muster/muster/integration/needs"
 	"github.com/muster/muster/integration/nodes"
@@ -66,10 +67,10 @@ func startPeer(b *testing.B, host *nodes.Node, socket, script string, env ...str
 }
 
 // dockerdScript passes its own configuration files. Otherwise the daemons would read the host's files, and
-// write to /opt and /etc/docker.
+// write to /opt.
 const dockerdScript = `
 	printf '%s\n' 'version = 2' 'disabled_plugins = ["io.containerd.grpc.v1.cri", "io.containerd.internal.v1.opt"]' >$RUN/containerd.toml
-	printf '{"deprecated-key-path": "%s"}' $STATE/key.json >$RUN/daemon.json
+	echo '{}' >$RUN/daemon.json
 	containerd --config $RUN/containerd.toml --address $RUN/containerd.sock --root $STATE/containerd --state $RUN/containerd &
 	exec dockerd --config-file $RUN/daemon.json --host unix://$RUN/docker.sock --containerd $RUN/containerd.sock \
 		--data-root $STATE/docker --exec-root $RUN/docker --pidfile $RUN/docker.pid \
@@ -81,22 +82,24 @@ func engineSocket(host *nodes.Node) string { return filepath.Join(host.RunDir(),
 // debianDocker returns the path of Debian's docker CLI.
 func debianDocker(b *testing.B) string {
 	b.Helper()
-	return needs.Cached(b, "dockerd/usr/bin/docker")
+	return needs.Cached(b, "debian13/usr/bin/docker")
 }
 
 // startDockerdOn starts Debian's dockerd with its default networking.
 func startDockerdOn(b *testing.B, host *nodes.Node) {
 	b.Helper()
-	root := needs.Cached(b, "dockerd")
-	libraries, err := filepath.Glob(root + "/usr/lib/*-linux-gnu")
-	if err != nil || len(libraries) != 1 {
-		b.Fatalf("library directories in %s: %v, %v", root, libraries, err)
-	}
-	startPeer(b, host, engineSocket(host), dockerdScript,
-		fmt.Sprintf("PATH=%[1]s/usr/sbin:%[1]s/usr/bin:%s", root, os.Getenv("PATH")),
-		"LD_LIBRARY_PATH="+libraries[0]+":"+filepath.Join(root, "lib", filepath.Base(libraries[0])),
-		"XTABLES_LIBDIR="+libraries[0]+"/xtables")
+	startPeer(b, host, engineSocket(host), dockerdScript, "PATH="+peerPath(b))
 }
+
+// peerPath is a search path with Debian 13's dockerd, containerd and shim. It has muster's runc, so that both sides of
+// a comparison use the same OCI runtime.
+func peerPath(b *testing.B) string {
+	b.Helper()
+	return fmt.Sprintf("%[1]s/usr/sbin:%[1]s/usr/bin:%s:%s", needs.Cached(b, "debian13"), binDir(), os.Getenv("PATH"))
+}
+
+// binDir is the output directory of "make build".
+func binDir() string { return filepath.Join(checkout.Dir(), "bin") }
 
 // startDockerd starts dockerd on the second host, and loads busybox into it and into muster. It returns the path of
 // Debian's docker CLI, and an environment that points the CLI to dockerd.

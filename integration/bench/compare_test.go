@@ -16,16 +16,27 @@ type contender struct {
 	round func(measure stopwatch)
 }
 
-// compare runs n rounds of each contender per benchmark iteration, after one round to warm up. The order rotates,
-// because a round can leave work in the background. For each phase, compare reports the medians, and each contender's
-// ratio to the baseline, which is the "peer" argument. It returns the times by contender and phase.
-func compare(b *testing.B, n int, peer contender, others ...contender) map[string]map[string][]time.Duration {
+// compare is like compareCold, after one round of each contender to warm up.
+func compare(b *testing.B, n int, peer contender, others ...contender) {
 	b.Helper()
+	for _, c := range append([]contender{peer}, others...) {
+		c.round(func(_ string, f func()) { f() })
+	}
+	compareCold(b, n, peer, others...)
+}
+
+// compareCold runs n rounds of each contender per benchmark iteration, or one round with -short. The order rotates,
+// because a round can leave work in the background. For each phase, it reports the medians, and each contender's ratio
+// to the baseline, which is the "peer" argument.
+func compareCold(b *testing.B, n int, peer contender, others ...contender) {
+	b.Helper()
+	if testing.Short() {
+		n = 1
+	}
 	order := append([]contender{peer}, others...)
 	took := map[string]map[string][]time.Duration{}
 	for _, c := range order {
 		took[c.name] = map[string][]time.Duration{}
-		c.round(func(_ string, f func()) { f() })
 	}
 	for b.Loop() {
 		for range n {
@@ -45,5 +56,4 @@ func compare(b *testing.B, n int, peer contender, others ...contender) map[strin
 			}
 		}
 	}
-	return took
 }

@@ -3,7 +3,6 @@ package bench
 import (
 	"testing"
 
-	"github.com/moby/moby/api/types/swarm"
 	"github.com/prometheus/procfs"
 
 	"github.com/muster/muster/integration/nodes"
@@ -70,12 +69,11 @@ func (s *cpuUsage) log(b *testing.B, name string) {
 func BenchmarkStartCPU(b *testing.B) {
 	const tasks = 100
 	c := startMuster(b, 1)
-	c.load(b, pack.Nginx("nginx:latest"))
+	c.load(b, pack.Nginx(oldImage))
 	var use cpuUsage
 	for range rounds {
-		var s swarm.Service
-		use.measure(b, c.Nodes[0], func() { s = c.create(b, webSpec(tasks)) })
-		c.remove(b, s, tasks)
+		use.measure(b, c.Nodes[0], func() { c.create(b, tasks, noMonitor) })
+		c.remove(b, tasks, tasks)
 	}
 	b.ReportMetric(1000*use.daemon/rounds/tasks, "daemon-ms")
 	b.ReportMetric(1000*use.containerd/rounds/tasks, "containerd-ms")

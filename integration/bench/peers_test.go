@@ -128,7 +128,12 @@ func (h hostPair) startBuildkitd(b *testing.B) (buildctl string, buildkitd docke
 
 func busyboxArchive(b *testing.B) string {
 	b.Helper()
-	path, err := pack.Debian(b.Context(), pack.DefaultCache(), pack.Busybox("busybox:latest"))
+	return archiveOf(b, pack.Busybox("busybox:latest"))
+}
+
+func archiveOf(b *testing.B, image pack.Image) string {
+	b.Helper()
+	path, err := pack.Debian(b.Context(), pack.DefaultCache(), image)
 	if err != nil {
 		b.Fatal(err)
 	}
@@ -138,7 +143,7 @@ func busyboxArchive(b *testing.B) string {
 func writeFiles(b *testing.B, dir string, files map[string]string) {
 	b.Helper()
 	for name, content := range files {
-		if err := os.WriteFile(filepath.Join(dir, name), []byte(content), 0o600); err != nil {
+		if err := os.WriteFile(filepath.Join(dir, name), []byte(content), 0o644); err != nil {
 			b.Fatal(err)
 		}
 	}

@@ -1,92 +1,106 @@
 package bench
 
 import (
-	"path/filepath"
+	"fmt"
+	"slices"
+	"strings"
 	"testing"
-	"time"
 
-	"github.com/moby/moby/api/types/swarm"
+	"golang.org/x/sys/unix"
 
-	"github.com/muster/muster/integration/dockercli"
-	"github.com/muster/muster/integration/needs"
+	"github.com/muster/muster/integration/nodes"
+	"github.com/muster/muster/integration/nodes/fleet"
 	"github.com/muster/muster/integration/pack"
 )
 
-// webSpec publishes its port in host mode, because Swarm's routing mesh needs IPVS, which not every kernel has. The
-// monitor period is not zero, because Swarm would replace zero with its default.
-func webSpec(replicas uint64, env ...string) swarm.ServiceSpec {
-	return swarm.ServiceSpec{
-		Annotations:  swarm.Annotations{Name: "web"},
-		TaskTemplate: swarm.TaskSpec{ContainerSpec: &swarm.ContainerSpec{Image: "nginx:latest", Env: env}},
-		Mode:         swarm.ServiceMode{Replicated: &swarm.ReplicatedService{Replicas: &replicas}},
-		UpdateConfig: &swarm.UpdateConfig{Parallelism: 10, Monitor: time.Millisecond},
-		EndpointSpec: &swarm.EndpointSpec{Ports: []swarm.PortConfig{{TargetPort: 80, PublishMode: swarm.PortConfigPublishModeHost}}},
-	}
-}
-
-// BenchmarkSwarm sends the same Engine API requests to three muster nodes and to three Docker Swarm nodes. For exec,
-// each system uses its own CLI.
+// BenchmarkSwarm runs the same commands on three muster nodes and on three Docker Swarm nodes, each with its own CLI.
+// The nodes already have the images.
 func BenchmarkSwarm(b *testing.B) {
-	programs := map[string]string{"muster": filepath.Join(needs.Runtime(b, "muster"), "muster"), "swarm": debianDocker(b)}
 	theirs, ours := startSwarm(b, 3), startMuster(b, 3)
-	theirs.load(b, pack.Nginx("nginx:latest"))
-	ours.load(b, pack.Nginx("nginx:latest"))
-	onFirstNode := func(b *testing.B, c engineCluster, spec swarm.ServiceSpec) swarm.ServiceSpec {
-		b.Helper()
-		id := dockerOn(b, c.Nodes[0], "info", "--format", "{{.Swarm.NodeID}}")
-		spec.TaskTemplate.Placement = &swarm.Placement{Constraints: []string{"node.id==" + id}}
-		return spec
+	for _, c := range []engineCluster{theirs, ours} {
+		c.load(b, pack.Nginx(oldImage), pack.Nginx(newImage))
 	}
-	var results []result
-	run := func(name string, phases []result, round func(*testing.B, engineCluster, stopwatch)) {
+	run := func(name string, round func(engineCluster, *testing.B, stopwatch), clusters ...engineCluster) {
 		b.Run(name, func(b *testing.B) {
-			on := func(c engineCluster) contender {
-				return contender{c.name, func(measure stopwatch) { round(b, c, measure) }}
+			var all []contender
+			for _, c := range clusters {
+				all = append(all, contender{c.name, func(measure stopwatch) { round(c, b, measure) }})
 			}
-			took := compare(b, rounds, on(theirs), on(ours))
-			for _, r := range phases {
-				r.ours, r.theirs = median(took[ours.name][r.phase]), median(took[theirs.name][r.phase])
-				b.ReportMetric(r.ratio(), r.phase+"-ratio")
-				results = append(results, r)
-			}
+			compareCold(b, rounds, all[0], all[1:]...)
 		})
 	}
+	run("Update", engineCluster.updateTen, theirs, ours)
+	run("Thirty", engineCluster.createAndUpdateThirty, theirs, ours)
+	run("Hundred", engineCluster.createHundred, theirs, ours)
+	run("Exec", engineCluster.exec, theirs, ours)
+}
 
-	run("Thirty", []result{{phase: "create", title: "Create 30 replicas"}, {phase: "update", title: "Update 30, ten at a time"}},
-		func(b *testing.B, c engineCluster, measure stopwatch) {
-			b.Helper()
-			var s swarm.Service
-			measure("create", func() { s = c.create(b, webSpec(30)) })
-			measure("update", func() { c.update(b, s, webSpec(30, "UPDATED=1")) })
-			c.remove(b, s, 60)
-		})
-	run("Hundred", []result{{phase: "create", title: "100 tasks on one node"}}, func(b *testing.B, c engineCluster, measure stopwatch) {
-		b.Helper()
-		var s swarm.Service
-		spec := onFirstNode(b, c, webSpec(100))
-		measure("create", func() { s = c.create(b, spec) })
-		c.remove(b, s, 100)
-	})
-	run("Exec", []result{{phase: "exec", title: "exec TASK true"}}, func(b *testing.B, c engineCluster, measure stopwatch) {
-		b.Helper()
-		s, first := c.create(b, onFirstNode(b, c, webSpec(1))), c.Nodes[0]
-		cli := dockercli.WithPath(b, engineSocket(first)).With("MUSTER_HOST=unix://" + first.Socket())
-		task := dockerOn(b, first, "ps", "--format", "{{.Names}}")
-		for range 11 {
-			measure("exec", func() { cli.Run(b, programs[c.name], "exec", task, "true") })
-		}
-		c.remove(b, s, 1)
-	})
+// noMonitor removes the fixed waits from a command. Swarm would replace a period of zero with its default.
+const noMonitor = "--update-monitor=1ms"
 
-	for _, r := range results {
-		b.Logf("%-26s muster %8s, Swarm %8s: %.2f×", r.title, r.ours.Round(time.Millisecond), r.theirs.Round(time.Millisecond), r.ratio())
+// updateTen is a rolling update with default settings.
+func (c engineCluster) updateTen(b *testing.B, measure stopwatch) {
+	b.Helper()
+	c.create(b, 10)
+	measure("update", func() { c.run(b, "service", "update", "--image", newImage, "web") })
+	c.remove(b, 10, 20)
+}
+
+func (c engineCluster) createAndUpdateThirty(b *testing.B, measure stopwatch) {
+	b.Helper()
+	measure("create", func() { c.create(b, 30, noMonitor, "--update-parallelism=10") })
+	measure("update", func() { c.run(b, "service", "update", "--image", newImage, "web") })
+	c.remove(b, 30, 60)
+}
+
+func (c engineCluster) createHundred(b *testing.B, measure stopwatch) {
+	b.Helper()
+	constraint := c.onFirstNode(b)
+	measure("create", func() { c.create(b, 100, noMonitor, constraint) })
+	c.remove(b, 100, 100)
+}
+
+func (c engineCluster) exec(b *testing.B, measure stopwatch) {
+	b.Helper()
+	c.create(b, 1, noMonitor, c.onFirstNode(b))
+	task := dockerOn(b, c.Nodes[0], "ps", "--format", "{{.Names}}")
+	for range 11 {
+		measure("exec", func() { c.run(b, "exec", task, "true") })
 	}
+	c.remove(b, 1, 1)
 }
 
-// result holds the median times of one phase on muster and on Swarm.
-type result struct {
-	phase, title string
-	ours, theirs time.Duration
+// onFirstNode returns the flag that places all tasks on the first node.
+func (c engineCluster) onFirstNode(b *testing.B) string {
+	b.Helper()
+	return "--constraint=node.id==" + dockerOn(b, c.Nodes[0], "info", "--format", "{{.Swarm.NodeID}}")
 }
 
-func (r result) ratio() float64 { return r.ours.Seconds() / r.theirs.Seconds() }
+// create creates the service "web". Its port is in host mode, because Swarm's routing mesh needs IPVS, which not every
+// kernel has.
+func (c engineCluster) create(b *testing.B, replicas int, flags ...string) {
+	b.Helper()
+	create := []string{"service", "create", "--name=web", "--publish=mode=host,target=80", fmt.Sprint("--replicas=", replicas)}
+	c.run(b, slices.Concat(create, flags, []string{oldImage})...)
+}
+
+// remove checks the numbers of the service's running tasks and of all its tasks, so that none was skipped or retried.
+// It then removes the service, and waits until the nodes have freed its containers.
+func (c engineCluster) remove(b *testing.B, running, total int) {
+	b.Helper()
+	states := c.run(b, "service", "ps", "--format", "{{.CurrentState}} {{.Error}}", "web")
+	if strings.Count(states, "Running") != running || strings.Count(states, "\n") != total {
+		b.Fatalf("%s should have %d tasks, %d of them running:\n%s", c.name, total, running, states)
+	}
+	c.run(b, "service", "rm", "web")
+	awaitTeardown(b, c.Fleet)
+	for _, host := range c.Nodes {
+		nodes.Eventually(b, "the containers to be removed", fleet.Converge, func() error {
+			if left := dockerOn(b, host, "ps", "-aq"); left != "" {
+				return fmt.Errorf("%s of %s has %s", host.Name, c.name, left)
+			}
+			return nil
+		})
+	}
+	unix.Sync()
+}

@@ -45,6 +45,8 @@ type Node struct {
 	base Inventory
 	// program is the binary that the daemon runs instead of the rack's muster; see SkewClock.
 	program string
+	// flags are the flags of the last Restart.
+	flags []string
 }
 
 func (r *Rack) newNode(i int) *Node {
@@ -86,7 +88,7 @@ func (n *Node) daemonCommand() []string {
 		"--state-dir", n.StateDir(),
 		"--run-dir", n.RunDir(),
 		"--cgroup-parent", n.Cgroup(),
-	}, n.rack.config.Flags)
+	}, n.rack.config.Flags, n.flags)
 }
 
 // containerdSocket is where the daemon's containerd listens.
@@ -144,10 +146,12 @@ func (n *Node) start() error {
 		return fmt.Errorf("start %s: %w", n.Name, err)
 	}
 	defer log.Close()
-	argv := n.rack.config.Command(n)
-	cmd := n.Command(context.Background(), argv[0], argv[1:]...)
+	cmd, err := n.daemon(context.Background())
+	if err != nil {
+		return err
+	}
 	cmd.Stdout, cmd.Stderr = log, log
-	cmd.Env = append(os.Environ(), "GOTRACEBACK=all", "PATH="+string(systemdOf(n))+":"+os.Getenv("PATH"))
+	cmd.Env = append(cmd.Environ(), "GOTRACEBACK=all", "PATH="+string(systemdOf(n))+":"+os.Getenv("PATH"))
 	// Use a separate session, so that an interrupt on the test's or demo's terminal does not reach
 	// the daemon.
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
@@ -168,13 +172,41 @@ func (n *Node) start() error {
 	})
 }
 
+// daemon prepares a run of the node's daemon. crun is selected in the environment, so that a flag can override it.
+func (n *Node) daemon(ctx context.Context) (*exec.Cmd, error) {
+	argv := n.rack.config.Command(n)
+	if n.rack.mountNamespace != nil {
+		path, err := n.rack.mountNamespace()
+		if err != nil {
+			return nil, fmt.Errorf("start %s: %w", n.Name, err)
+		}
+		argv = append([]string{"nsenter", "--mount=" + path, "--"}, argv...)
+	}
+	cmd := n.Command(ctx, argv[0], argv[1:]...)
+	if n.rack.crun != "" {
+		cmd.Env = append(os.Environ(), "MUSTER_OCI_RUNTIME="+n.rack.crun)
+	}
+	return cmd, nil
+}
+
+// Restart stops the daemon and starts it with the given flags in addition to the rack's.
+func (n *Node) Restart(flags ...string) {
+	n.rack.t.Helper()
+	n.Stop()
+	n.flags = flags
+	n.Start()
+}
+
 // FailedStart runs a daemon that is expected to fail at startup, and returns its stderr.
 func FailedStart(n *Node) string {
 	n.rack.t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), startTimeout)
 	defer cancel()
-	argv := n.rack.config.Command(n)
-	res, err := n.Run(n.Command(ctx, argv[0], argv[1:]...))
+	cmd, err := n.daemon(ctx)
+	if err != nil {
+		n.rack.t.Fatalf("%v", err)
+	}
+	res, err := n.Run(cmd)
 	if err != nil || res.Exit <= 0 {
 		n.rack.t.Fatalf("the daemon of %s did not fail at startup as expected: %v, %+v", n.Name, err, res)
 	}

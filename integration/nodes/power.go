@@ -129,7 +129,7 @@ func (n *Node) shimSockets() []string {
 
 // mountsBelow lists the mount points below dir, deepest first.
 func mountsBelow(dir string) ([]string, error) {
-	f, err := os.Open("/proc/self/mountinfo")
+	f, err := os.Open("/proc/thread-self/mountinfo")
 	if err != nil {
 		return nil, err
 	}

@@ -46,6 +46,9 @@ type Config struct {
 	// Disk is the size in bytes of each node's dedicated state disk; spare nodes have none. If 0,
 	// nodes share the host's disk.
 	Disk int64
+	// Crun makes the nodes run containers with crun. It excludes Disk. On a host with hybrid cgroups, the nodes and the
+	// test then share only the mounts that exist when the first node starts.
+	Crun bool
 }
 
 // Rack is a switch with nodes and clients.
@@ -62,6 +65,10 @@ type Rack struct {
 	config Config
 	claim  *claim
 	wire   *wire
+	// crun is the path of crun, or "".
+	crun string
+	// mountNamespace returns the path of the daemons' mount namespace. It is nil if they use the test's.
+	mountNamespace func() (string, error)
 }
 
 // New builds a rack of n nodes that are connected but not started, and tears it down when the test
@@ -133,6 +140,11 @@ func build(t T, config Config) (*Rack, error) {
 	r.fill(r.config.Nodes, r.config.Clients)
 	for i := range config.Spare {
 		r.Spare = append(r.Spare, r.newNode(len(r.Nodes)+i+1))
+	}
+	if config.Crun {
+		if err := r.useCrun(); err != nil {
+			return nil, err
+		}
 	}
 	return r, r.assemble()
 }

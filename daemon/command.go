@@ -48,6 +48,9 @@ SIGTERM stops the daemon. Containers keep running, and the next daemon adopts th
 			if _, err := cfg.kubeAddress(); err != nil {
 				return err
 			}
+			if _, err := cfg.crunPath(cmd.Context()); err != nil {
+				return err
+			}
 			if validate {
 				fmt.Fprint(cmd.OutOrStdout(), program.Validated(version))
 				return nil

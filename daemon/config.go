@@ -47,6 +47,8 @@ type Config struct {
 	// BinDir holds containerd, its shim and runc. If empty, they are searched for next to muster, in
 	// ../lib/muster and in PATH.
 	BinDir string
+	// OCIRuntime is the name or path of an installed crun. "runc" or "" selects the bundled runtime.
+	OCIRuntime string
 	// CgroupParent is the cgroup that containers are put under: a path, or the name of a systemd slice.
 	CgroupParent string
 	// HostsDir holds registry settings in containerd's hosts.toml format.
@@ -102,6 +104,7 @@ func (c *Config) AddFlags(set *pflag.FlagSet) {
 	set.StringVar(&c.Name, "name", "", "name of this node (default the hostname)")
 	set.StringVar(&c.Containerd, "containerd", "", "socket of an external containerd to use instead of the bundled one")
 	set.StringVar(&c.BinDir, "bin-dir", "", "directory with containerd, its shim and runc (default next to muster, ../lib/muster, then PATH)")
+	set.StringVar(&c.OCIRuntime, "oci-runtime", bundledRuntime, "runtime for new containers: runc, or the name or path of an installed crun")
 	set.StringVar(&c.CgroupParent, "cgroup-parent", "", "parent cgroup or systemd slice for all containers (default muster.slice with systemd and cgroup v2, otherwise /muster)")
 	set.StringVar(&c.HostsDir, "registry-dir", "/etc/muster/certs.d", "directory with registry settings, REGISTRY/hosts.toml")
 	flags.Default(flags.Var(set, "registry-stall-timeout", "", "time without data after which a pull or a push fails", flags.AtLeast(time.Second),

@@ -85,6 +85,7 @@ func (r *runtime) newExecutor(tasks executor.Network, logs *logship.Shipper) (*c
 		Volumes:      r.volumes,
 		Logs:         logs,
 		Devices:      r.cfg.catalog(),
+		Crun:         r.crun,
 		Init:         first,
 		Log:          r.log.With("part", "executor"),
 

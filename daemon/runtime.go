@@ -19,6 +19,7 @@ import (
 	"github.com/muster/muster/ingress/dns/dnsfeed"
 	"github.com/muster/muster/ingress/wireguard"
 	"github.com/muster/muster/internal/apparmor"
+	"github.com/muster/muster/internal/crun"
 	"github.com/muster/muster/internal/diskwatch"
 	"github.com/muster/muster/internal/nodeevents"
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
@@ -46,6 +47,7 @@ type runtime struct {
 	sock *socket
 	// appArmor is the default AppArmor profile of containers, or "" if the host has none.
 	appArmor string
+	crun     crun.Runtime
 	// dockerSock is kept open by the logger.
 	dockerSock *socket
 	// managed is nil if containerd is external.
@@ -87,6 +89,9 @@ func newRuntime(ctx context.Context, cfg Config, sock, dockerSock *socket, peers
 	}
 	if r.appArmor, err = apparmor.LoadDefault(); err != nil {
 		log.WarnContext(ctx, "containers run without the default AppArmor profile", "err", err)
+	}
+	if err := r.initCrun(ctx); err != nil {
+		return nil, err
 	}
 	if r.volumes, err = r.volumeStore(); err != nil {
 		return nil, err

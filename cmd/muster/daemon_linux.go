@@ -4,10 +4,12 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/muster/muster/daemon"
+	"github.com/muster/muster/internal/crun"
 )
 
 func daemonCommands() []*cobra.Command {
 	return []*cobra.Command{
 		daemon.NewCommand(version), daemon.NewLoggerCommand(), daemon.NewResolverCommand(), daemon.NewWireguardCommand(), daemon.NewProxyCommand(),
+		crun.NewProbeCommand(),
 	}
 }

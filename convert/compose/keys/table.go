@@ -68,7 +68,7 @@ func containers() []Row {
 		rejectedExcept("isolation", "default", noWindows),
 		rejected("gpus.[].options", noGPUOptions),
 		rejected("models", noModels),
-		rejectedExcept("runtime", "runc", "all tasks run with runc; for GPUs, use gpus"),
+		rejectedExcept("runtime", "runc", "each node selects its runtime; for GPUs, use gpus"),
 		rejected("umask", "processes start with umask 0022; change it in the entrypoint"),
 		rejectedExcept("use_api_socket", "false", "it would expose your registry credentials; mount the node's Docker socket under volumes"),
 	}

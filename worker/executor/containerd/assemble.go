@@ -8,6 +8,8 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/containerd/typeurl/v2"
 	"github.com/opencontainers/runtime-spec/specs-go"
+
+	"github.com/muster/muster/proto/pod"
 )
 
 // assemble builds the OCI spec of a task's container or a standalone container, and creates its mount points. It adds
@@ -26,7 +28,12 @@ func (x *Executor) assemble(ctx context.Context, in specInputs, resolved []resol
 	if err := adjust(ociSpec); err != nil {
 		return nil, err
 	}
-	return ociSpec, x.cfg.Devices.Inject(ctx, ociSpec, in.task)
+	if err := x.cfg.Devices.Inject(ctx, ociSpec, in.task); err != nil {
+		return nil, err
+	}
+	ownProfile := ociSpec.Linux.Seccomp != nil && pod.Main(in.task.GetSpec()).GetSeccomp() != ""
+	x.cfg.Crun.Adapt(ociSpec, ownProfile || len(in.annotations) > 0)
+	return ociSpec, nil
 }
 
 // createRecord stores a container in containerd with its OCI spec and root file system, unless it exists.

@@ -3,10 +3,12 @@ package containerd
 import (
 	"context"
 	"fmt"
+	"path/filepath"
 
 	"github.com/containerd/containerd/api/services/tasks/v1"
 	"github.com/containerd/containerd/api/types/runc/options"
 	"github.com/containerd/typeurl/v2"
+	"github.com/opencontainers/runtime-spec/specs-go"
 
 	"github.com/muster/muster/internal/apparmor"
 	"github.com/muster/muster/internal/cgroup"
@@ -32,9 +34,13 @@ func createProcess(ctx context.Context, x *Executor, req *tasks.CreateTaskReques
 	if err != nil {
 		return fmt.Errorf("build runc options: %w", err)
 	}
+	binary, stateDir, err := x.runtimeOf(id, ociSpec)
+	if err != nil {
+		return err
+	}
 	scoped := cgroup.IsScope(ociSpec)
 	req.Options, err = typeurl.MarshalAnyToProto(&options.Options{
-		BinaryName: withhold.Runtime(x.cfg.Files.Dir(id)), Root: runcRoot(x), IoUid: root, IoGid: root, SystemdCgroup: scoped,
+		BinaryName: binary, Root: stateDir, IoUid: root, IoGid: root, SystemdCgroup: scoped,
 	})
 	if err != nil {
 		return fmt.Errorf("build runc options: %w", err)
@@ -52,3 +58,17 @@ func createProcess(ctx context.Context, x *Executor, req *tasks.CreateTaskReques
 	}
 	return nil
 }
+
+// runtimeOf returns the program that the shim calls for a container, where "" is runc, and its state directory.
+func (x *Executor) runtimeOf(id string, ociSpec *specs.Spec) (binary, stateDir string, err error) {
+	crun := x.cfg.Crun.Binary(ociSpec)
+	binary, err = withhold.Runtime(x.cfg.Files.Dir(id), crun)
+	if wrapped := binary != crun; wrapped && crun != "" {
+		return binary, x.secretRoot(id), err
+	}
+	return binary, runcRoot(x), err
+}
+
+// secretRoot returns crun's state directory for a container with secret variables. It is on the tmpfs of the secrets,
+// because crun stores a copy of the OCI spec.
+func (x *Executor) secretRoot(id string) string { return filepath.Join(x.cfg.Files.Dir(id), "crun") }

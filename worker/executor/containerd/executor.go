@@ -21,6 +21,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/muster/muster/internal/cgroup"
+	"github.com/muster/muster/internal/crun"
 	"github.com/muster/muster/proto/id"
 	"github.com/muster/muster/proto/pod"
 	"github.com/muster/muster/proto/template"
@@ -71,6 +72,8 @@ type Config struct {
 	// AppArmorProfile is the default profile for containers. If it is empty, a container is unconfined unless it
 	// specifies a profile.
 	AppArmorProfile string
+	// Crun replaces runc for the new containers that it supports. The zero value selects runc.
+	Crun crun.Runtime
 	// ShimSocket returns the socket path of a task's shim. It is nil if the path is unknown.
 	ShimSocket func(taskID string) string
 	// NodeName is set as a label on containers.

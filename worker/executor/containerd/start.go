@@ -16,6 +16,7 @@ import (
 	"github.com/containerd/errdefs"
 	"golang.org/x/sys/unix"
 
+	"github.com/muster/muster/internal/crun"
 	"github.com/muster/muster/internal/lazyregexp"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/pod"
@@ -111,7 +112,7 @@ func inputPipe(x *Executor, id string) string {
 }
 
 // runcRoot returns runc's state directory, which is in muster's run directory rather than
-// /run/containerd.
+// /run/containerd. crun shares it.
 func runcRoot(x *Executor) string { return filepath.Join(x.cfg.RunDir, "runc") }
 
 // run starts the process that createTask created, unless it was already started.
@@ -207,7 +208,7 @@ var runcPrefixes = lazyregexp.New(`^(failed to create shim task|failed to start 
 // shortenError shortens a containerd error to the part that the user can act on, such as `exec: "foo":
 // executable file not found in $PATH`. It preserves the error kind.
 func shortenError(err error) error {
-	text := err.Error()
+	text := crun.Reword(err.Error())
 	for {
 		short := runcPrefixes().ReplaceAllString(text, "")
 		if short == text {

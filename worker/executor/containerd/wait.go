@@ -9,6 +9,7 @@ import (
 	"github.com/containerd/containerd/v2/core/mount"
 	"github.com/containerd/errdefs"
 
+	"github.com/muster/muster/internal/crun"
 	"github.com/muster/muster/internal/wait"
 	"github.com/muster/muster/worker/executor"
 	"github.com/muster/muster/worker/executor/program"
@@ -36,9 +37,7 @@ func (x *Executor) Wait(ctx context.Context, taskID string) (executor.Exit, erro
 				// If only a child process was OOM-killed, the task does not count as OOM-killed.
 				OOMKilled: resp.GetExitStatus() == killed && oomKilled(x, taskID),
 			}
-			if exit.Code == notExecuted {
-				exit.Reason = unexecutable(ctx, x, taskID)
-			}
+			exit.Reason = unexecutable(ctx, x, taskID, exit.Code)
 			return exit, nil
 		}
 		if ctx.Err() != nil {
@@ -71,10 +70,13 @@ func (x *Executor) Wait(ctx context.Context, taskID string) (executor.Exit, erro
 const notExecuted = 255
 
 // unexecutable returns the reason why a task's binary cannot be executed, or "" if nothing is wrong with
-// it. It is called for a task that exited with the code notExecuted.
-func unexecutable(ctx context.Context, x *Executor, taskID string) (reason string) {
+// it. It inspects the binary only if the task's runtime reports a failed exec with this exit code.
+func unexecutable(ctx context.Context, x *Executor, taskID string, code int32) (reason string) {
+	if code != notExecuted && code != crun.NotExecuted {
+		return ""
+	}
 	spec, err := storedSpec(ctx, x, taskID)
-	if err != nil {
+	if err != nil || code == crun.NotExecuted && !crun.IsAdapted(spec) {
 		return ""
 	}
 	layers, err := x.snapshots().Mounts(ctx, rootKey(taskID))

@@ -17,6 +17,7 @@ import (
 	"github.com/containerd/fifo"
 	"golang.org/x/sys/unix"
 
+	"github.com/muster/muster/internal/crun"
 	"github.com/muster/muster/worker/executor"
 )
 
@@ -97,7 +98,7 @@ func (c *command) start(ctx context.Context) error {
 
 // classify recognizes the error for a binary that runc could not execute. runc reports this error only as text.
 func classify(err error) error {
-	_, rest, found := strings.Cut(err.Error(), `exec: "`)
+	_, rest, found := strings.Cut(crun.Reword(err.Error()), `exec: "`)
 	if !found {
 		return err
 	}

@@ -28,4 +28,6 @@ for arg; do
   esac
   flag=$arg
 done
-exec runc "$@"
+runtime=
+[ ! -f "$dir/runtime" ] || IFS= read -r runtime <"$dir/runtime"
+exec "${runtime:-runc}" "$@"

@@ -67,11 +67,15 @@ func HidesCommand(s *specs.Spec) bool {
 	return strings.HasSuffix(s.Root.Path, delimiter) && strings.HasPrefix(s.Process.Args[0], delimiter)
 }
 
-// Runtime returns the path of the wrapper that [Apply] wrote to dir, or "" if there is none.
-func Runtime(dir string) string {
+// Runtime returns the program that the shim must call to run a container with the given OCI runtime, where "" is runc.
+// If [Apply] wrote a wrapper to dir, Runtime points the wrapper at that runtime and returns the wrapper's path.
+func Runtime(dir, binary string) (string, error) {
 	path := filepath.Join(dir, "runc")
-	if _, err := os.Stat(path); err != nil {
-		return ""
+	if _, err := os.Stat(path); errors.Is(err, os.ErrNotExist) {
+		return binary, nil
 	}
-	return path
+	if err := os.WriteFile(filepath.Join(dir, "runtime"), []byte(binary+"\n"), 0o600); err != nil {
+		return "", fmt.Errorf("select the OCI runtime: %w", err)
+	}
+	return path, nil
 }

@@ -42,8 +42,12 @@ func TestWrapperRestoresValues(t *testing.T) {
 	}
 	write("config.json", stored)
 	write("process", stored)
+	program, err := Runtime(dir, "")
+	if err != nil {
+		t.Fatal(err)
+	}
 	for flag, path := range map[string]string{"--bundle": bundle, "--process": filepath.Join(bundle, "process")} {
-		if got, err := exec.Command(Runtime(dir), flag, path).CombinedOutput(); err != nil || string(got) != string(want) {
+		if got, err := exec.Command(program, flag, path).CombinedOutput(); err != nil || string(got) != string(want) {
 			t.Errorf("%s: runc read %.500s, %v", flag, got, err)
 		}
 	}

@@ -32,7 +32,7 @@ func pods() []section {
 			reject("activeDeadlineSeconds", "use the activeDeadlineSeconds of a Job"),
 			reject("shareProcessNamespace", "each container has its own PID namespace"),
 			reject("ephemeralContainers", "use kubectl exec"),
-			reject("runtimeClassName", "all containers run with runc"),
+			reject("runtimeClassName", "each node selects its runtime"),
 			reject("setHostnameAsFQDN hostnameOverride", "use hostname and subdomain"),
 			reject("schedulingGates schedulingGroup evictionResponders", "muster has no external controllers"),
 			reject("resources", "set the resources of each container"),

@@ -1,0 +1,41 @@
+package daemon
+
+import (
+	"context"
+	"fmt"
+	"path/filepath"
+
+	"github.com/muster/muster/internal/cgroup"
+	"github.com/muster/muster/internal/crun"
+)
+
+// bundledRuntime is the default of --oci-runtime.
+const bundledRuntime = "runc"
+
+// crunPath returns the path of the crun that --oci-runtime selects, or "" for the bundled runtime.
+func (c *Config) crunPath(ctx context.Context) (string, error) {
+	if c.OCIRuntime == "" || c.OCIRuntime == bundledRuntime {
+		return "", nil
+	}
+	path, err := crun.Find(ctx, c.OCIRuntime)
+	if err != nil {
+		return "", fmt.Errorf("--oci-runtime %q: use runc, or the name or path of an installed crun: %w", c.OCIRuntime, err)
+	}
+	return path, nil
+}
+
+// initCrun tests and selects crun, if it is configured.
+func (r *runtime) initCrun(ctx context.Context) error {
+	path, err := r.cfg.crunPath(ctx)
+	if err != nil || path == "" {
+		return err
+	}
+	r.crun, err = crun.SelfTest(ctx, crun.Config{
+		Path: path, Dir: filepath.Join(r.cfg.RunDir, "selftest"), Cgroup: cgroup.Parent(r.cfg.CgroupParent), AppArmorProfile: r.appArmor,
+	})
+	if err != nil {
+		return fmt.Errorf("--oci-runtime: %w: install a crun that supports this host, or use runc", err)
+	}
+	r.log.InfoContext(ctx, "crun passed the self-test", "path", path)
+	return nil
+}

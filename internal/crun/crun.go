@@ -1,0 +1,83 @@
+// Package crun lets an installed crun run containers in place of the bundled runc. It tests the installation, and
+// adapts OCI specs and error messages. worker/executor/containerd/DESIGN.md explains the design.
+package crun
+
+import (
+	"context"
+	"fmt"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/containerd/errdefs"
+	"github.com/opencontainers/runtime-spec/specs-go"
+)
+
+const (
+	// adaptedAnnotation marks an OCI spec that crun may run.
+	adaptedAnnotation = "io.muster.crun"
+	// subgroupAnnotation names the child of a systemd scope that gets the processes and limits. If its value is empty,
+	// crun uses the scope itself, as runc does.
+	subgroupAnnotation = "run.oci.systemd.subgroup"
+	// recursiveReadOnly is the mount option that needs mount_setattr(2).
+	recursiveReadOnly = "rro"
+)
+
+// Runtime is a crun that has passed [SelfTest]. The zero value leaves every container to runc.
+type Runtime struct {
+	path string
+	// mountSetattr is false if the kernel lacks mount_setattr(2), or crun was built with older kernel headers.
+	mountSetattr bool
+}
+
+// Find returns the absolute path of a crun, which is given as a path or as a name in PATH.
+func Find(ctx context.Context, name string) (string, error) {
+	path, err := exec.LookPath(name)
+	if err != nil {
+		return "", err
+	}
+	ctx, cancel := context.WithTimeout(ctx, commandTimeout)
+	defer cancel()
+	version, err := exec.CommandContext(ctx, path, "--version").Output()
+	if err != nil {
+		return "", fmt.Errorf("%s --version: %w", path, err)
+	}
+	if !strings.HasPrefix(string(version), "crun version ") {
+		return "", fmt.Errorf("%s is not crun: %w", path, errdefs.ErrInvalidArgument)
+	}
+	return filepath.Abs(path)
+}
+
+// Adapt rewrites a complete OCI spec for crun, unless the container needs runc. runc can still run the result. custom
+// is true if the container's owner supplied the seccomp profile or any annotations.
+func (r Runtime) Adapt(s *specs.Spec, custom bool) {
+	if r.path == "" || custom || !r.supports(s) {
+		delete(s.Annotations, adaptedAnnotation)
+		return
+	}
+	if s.Annotations == nil {
+		s.Annotations = make(map[string]string)
+	}
+	s.Annotations[adaptedAnnotation] = "true"
+	s.Annotations[subgroupAnnotation] = ""
+	if s.Linux.Seccomp != nil {
+		denyExplicitly(s.Linux.Seccomp)
+	}
+}
+
+func (r Runtime) supports(s *specs.Spec) bool {
+	needsSetattr := func(m specs.Mount) bool { return slices.Contains(m.Options, recursiveReadOnly) }
+	return len(s.Linux.UIDMappings) == 0 && (r.mountSetattr || !slices.ContainsFunc(s.Mounts, needsSetattr))
+}
+
+// IsAdapted reports whether [Runtime.Adapt] has rewritten an OCI spec.
+func IsAdapted(s *specs.Spec) bool { return s.Annotations[adaptedAnnotation] != "" }
+
+// Binary returns the path of crun if it should run the container, and "" for runc.
+func (r Runtime) Binary(s *specs.Spec) string {
+	if !IsAdapted(s) {
+		return ""
+	}
+	return r.path
+}

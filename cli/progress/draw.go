@@ -32,16 +32,15 @@ func (v view) headline(r converge.Report) string {
 	return s
 }
 
-// count summarizes the serving tasks. Tasks from before the rollout are counted separately, as "not updated".
+// count summarizes the serving tasks. During a rollout, "running" includes the tasks that are not updated yet.
 func count(r converge.Report) string {
 	if r.Job {
 		return fmt.Sprintf("%d of %d complete, %d running", r.Completed, r.Desired, r.Running)
 	}
-	s := fmt.Sprintf("%d of %d running", r.Running, r.Desired)
-	if r.Before > 0 {
-		s += fmt.Sprintf(", %d not updated", r.Before)
+	if r.Before > 0 || !rollout.IsOver(r.Phase) {
+		return fmt.Sprintf("%d of %d updated, %d running", r.Running, r.Desired, r.Running+r.Before)
 	}
-	return s
+	return fmt.Sprintf("%d of %d running", r.Running, r.Desired)
 }
 
 // slot is the line of one slot.

@@ -22,7 +22,7 @@ func TestLines(t *testing.T) {
 	r := converge.NewTracker(converge.Goal{}).Look(servicetest.Routed(svc, tasks), servicetest.Start)
 	got := strings.Join(view{"web", func(id string) string { return id + "1" }}.lines(r, maxLines), "\n")
 	want := strings.Join([]string{
-		"web: 1 of 4 running, 1 not updated, updating",
+		"web: 1 of 4 updated, 2 running, updating",
 		"  web.1  running",
 		"  web.2  running    on node1  waiting to be updated",
 		"  web.3  ready      on node1  restarts in 9s, previous task failed: exit 1",
@@ -43,17 +43,17 @@ func TestCount(t *testing.T) {
 	}{
 		"start-first, new tasks are unschedulable": {
 			servicetest.Service(3, 2, paused), "1:running@1 2:running@1 3:running@1 1:pending@2",
-			"0 of 3 running, 3 not updated, update paused", "waiting to be updated",
+			"0 of 3 updated, 3 running, update paused", "waiting to be updated",
 		},
 		"stop-first, in progress": {
 			servicetest.Service(3, 2, updating), "1:running@1! 1:running@2 2:running@1! 2:starting@2 3:running@1",
-			"1 of 3 running, 1 not updated, updating", "waiting to be updated",
+			"1 of 3 updated, 2 running, updating", "waiting to be updated",
 		},
 		"scaled up while old tasks are stopping": {
 			servicetest.Service(3, 1, none), "1:running@1 2:running@1! 3:running@1!", "1 of 3 running", "running    on node  stopping",
 		},
 		"all updated":                {servicetest.Service(1, 2, completed), "1:running@1! 1:running@2", "1 of 1 running", "running    on node"},
-		"canary next to an old task": {servicetest.Service(1, 2, canary), "1:running@1 1:running@2c", "0 of 1 running, 1 not updated, canary", "running    on node"},
+		"canary next to an old task": {servicetest.Service(1, 2, canary), "1:running@1 1:running@2c", "0 of 1 updated, 1 running, canary", "running    on node"},
 	} {
 		r := converge.NewTracker(converge.Goal{}).Look(servicetest.Routed(tt.svc, servicetest.ParseTasks(t, tt.tasks)), servicetest.Start)
 		lines := view{"web", func(id string) string { return id }}.lines(r, maxLines)

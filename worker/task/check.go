@@ -50,21 +50,22 @@ func (w *watcher) startChecks(ctx context.Context, i int) {
 	case liveness != nil && !liveness.GetAssumeHealthy(), status.GetState() == pod.Running:
 	case i == 0 && readiness == nil:
 		w.wg.Go(func() {
-			silent := awaitListeners(ctx, w.cfg, w.of)
-			w.post(ctx, func() { w.running(i, silent) })
+			listening, silent := awaitListeners(ctx, w.cfg, w.of)
+			w.post(ctx, func() { w.running(i, listening, silent) })
 		})
 	default:
-		w.running(i, "")
+		w.running(i, false, "")
 	}
 }
 
 // running reports that container i is running, with an optional message for the user.
-func (w *watcher) running(i int, remark string) {
+func (w *watcher) running(i int, listening bool, remark string) {
 	if w.processes[i].gone() {
 		return
 	}
 	w.report(w.observed(), func(s *clusterpb.TaskStatus) {
 		statusOf(s, i).State = pod.Running
+		statusOf(s, i).Listening = listening
 		summarize(w.of.GetSpec(), s)
 		s.Message = cmp.Or(s.GetMessage(), remark)
 	})

@@ -28,8 +28,8 @@ const (
 // awaitListeners waits until the task listens, because earlier connections would be refused. The task must listen on
 // all its published TCP ports. A task without such ports must listen on one of the target ports of its routes and
 // balancers. A task that is reached only by name must listen on one of its image's exposed ports. The wait is limited.
-// The result is a status message if the wait for published or target ports timed out, and "" otherwise.
-func awaitListeners(ctx context.Context, cfg Config, t *clusterpb.Task) string {
+// It reports whether the task listens, and returns a status message if the wait for published or target ports timed out.
+func awaitListeners(ctx context.Context, cfg Config, t *clusterpb.Task) (listening bool, message string) {
 	var ports []uint16
 	for _, p := range t.GetPorts() {
 		if key := port.Of(p); key == port.TCP(key.Number) {
@@ -45,18 +45,19 @@ func awaitListeners(ctx context.Context, cfg Config, t *clusterpb.Task) string {
 	if len(ports) == 0 {
 		if prober, ok := cfg.Executor.(executor.Prober); ok && hasDNSName(t) {
 			exposed, _ := prober.Exposed(ctx, t.GetId()) // on error, do not wait
-			_, _ = awaitPorts(ctx, cfg.Mesh, t.GetId(), exposed, len(exposed)-1, exposedTimeout)
+			silent, err := awaitPorts(ctx, cfg.Mesh, t.GetId(), exposed, len(exposed)-1, exposedTimeout)
+			return err == nil && len(silent) < len(exposed), ""
 		}
-		return ""
+		return false, ""
 	}
 	silent, err := awaitPorts(ctx, cfg.Mesh, t.GetId(), ports, maxSilent, listenTimeout)
 	switch {
 	case err != nil:
-		return fmt.Sprintf("cannot determine whether it is listening: %v", err)
+		return false, fmt.Sprintf("cannot determine whether it is listening: %v", err)
 	case len(silent) > 0:
-		return fmt.Sprintf("nothing in it listens on %s after %s; it receives connections anyway", formatPorts(silent), listenTimeout)
+		return false, fmt.Sprintf("nothing in it listens on %s after %s; it receives connections anyway", formatPorts(silent), listenTimeout)
 	}
-	return ""
+	return true, ""
 }
 
 // awaitPorts waits until the task listens on the ports. The parameter maxSilent is how many of them may

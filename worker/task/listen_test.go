@@ -65,6 +65,10 @@ func TestTaskIsRunningOnceItListens(t *testing.T) {
 				if took := time.Since(started); took < min(tt.after, tt.running) || took > tt.running+500*time.Millisecond {
 					t.Errorf("the task is running after %s, want %s", took, tt.running)
 				}
+				listens := tt.after < time.Hour && (tt.ports != nil || slices.Contains(tt.exposed, 80))
+				if got := n.last().GetContainers()[0].GetListening(); got != listens {
+					t.Errorf("listening is %t, want %t", got, listens)
+				}
 				if got := n.last().GetMessage(); got != tt.message {
 					t.Errorf("it says %q, want %q", got, tt.message)
 				}
@@ -80,7 +84,7 @@ func TestBalancedTaskWaitsForOneTarget(t *testing.T) {
 		n, one := newNode(t), web(lifecycle.Running)
 		one.Ports, n.listensAt = nil, time.Now().Add(5*time.Second)
 		cfg := Config{Mesh: n, Targets: func(*clusterpb.Task) []uint16 { return []uint16{443, 80, 443} }}
-		if message := awaitListeners(t.Context(), cfg, one); message != "" || time.Now().Before(n.listensAt) {
+		if listening, message := awaitListeners(t.Context(), cfg, one); !listening || message != "" || time.Now().Before(n.listensAt) {
 			t.Errorf("the wait ended %s before the task listens, with message %q", time.Until(n.listensAt), message)
 		}
 	})

@@ -858,8 +858,10 @@ type ContainerStatus struct {
 	Err string `protobuf:"bytes,8,opt,name=err,proto3" json:"err,omitempty"`
 	// health is the outcome of a sidecar's liveness check. readiness is the outcome of any container's
 	// readiness check. Both retain only the last result.
-	Health        *HealthStatus `protobuf:"bytes,9,opt,name=health,proto3" json:"health,omitempty"`
-	Readiness     *HealthStatus `protobuf:"bytes,10,opt,name=readiness,proto3" json:"readiness,omitempty"`
+	Health    *HealthStatus `protobuf:"bytes,9,opt,name=health,proto3" json:"health,omitempty"`
+	Readiness *HealthStatus `protobuf:"bytes,10,opt,name=readiness,proto3" json:"readiness,omitempty"`
+	// listening is true if the container became RUNNING because the node found it listening on its ports.
+	Listening     bool `protobuf:"varint,11,opt,name=listening,proto3" json:"listening,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -962,6 +964,13 @@ func (x *ContainerStatus) GetReadiness() *HealthStatus {
 		return x.Readiness
 	}
 	return nil
+}
+
+func (x *ContainerStatus) GetListening() bool {
+	if x != nil {
+		return x.Listening
+	}
+	return false
 }
 
 // HealthStatus is the outcome of the last health checks.
@@ -1177,7 +1186,7 @@ const file_cluster_v1_task_proto_rawDesc = "" +
 	"\x06Reason\x12\x16\n" +
 	"\x12REASON_UNSPECIFIED\x10\x00\x12\x1b\n" +
 	"\x17REASON_NO_SUITABLE_NODE\x10\x01\x12\x17\n" +
-	"\x13REASON_RATE_LIMITED\x10\x02\"\x88\x04\n" +
+	"\x13REASON_RATE_LIMITED\x10\x02\"\xac\x04\n" +
 	"\x0fContainerStatus\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x10\n" +
 	"\x03pid\x18\x02 \x01(\rR\x03pid\x12\x1b\n" +
@@ -1192,7 +1201,8 @@ const file_cluster_v1_task_proto_rawDesc = "" +
 	"\x03err\x18\b \x01(\tR\x03err\x120\n" +
 	"\x06health\x18\t \x01(\v2\x18.cluster.v1.HealthStatusR\x06health\x126\n" +
 	"\treadiness\x18\n" +
-	" \x01(\v2\x18.cluster.v1.HealthStatusR\treadiness\"j\n" +
+	" \x01(\v2\x18.cluster.v1.HealthStatusR\treadiness\x12\"\n" +
+	"\tlistening\x18\v \x01(\bB\x04\xe0\xf9\x18\x04R\tlistening\"j\n" +
 	"\x05State\x12\x15\n" +
 	"\x11STATE_UNSPECIFIED\x10\x00\x12\x12\n" +
 	"\x0eSTATE_STARTING\x10\x01\x12\x11\n" +

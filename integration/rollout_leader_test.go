@@ -119,3 +119,23 @@ func TestSeededCanarySurvivesKillingTheLeader(t *testing.T) {
 		})
 	}
 }
+
+// TestReleasedSlotFailsWithoutALeader crashes the leader while slots are monitored in the background. Their tasks then
+// exit within their monitor period.
+func TestReleasedSlotFailsWithoutALeader(t *testing.T) {
+	cfg := &clusterpb.UpdateConfig{FailureAction: clusterpb.UpdateConfig_FAILURE_ACTION_ROLLBACK}
+	withRollout(t, 10, cfg, func(r *rollout) {
+		r.update()
+		r.Eventually("the first slot", func() bool { return r.images()["v2"] == 1 })
+		bad := slowImage()
+		bad.ExitAfter, bad.Exit = 2*time.Second, exit(1)
+		r.Script("v2", bad)
+		r.Eventually("two released slots", func() bool { return r.images()["v2"] == 3 })
+		r.Crash(r.Leader())
+		r.awaitState(rollbackCompleted)
+		r.expectServing(map[string]int{"v1": 10})
+		if v2 := r.v2TasksPerSlot(); len(v2) > 4 {
+			t.Errorf("the new leader started further slots: %v", v2)
+		}
+	}, func(s *clusterpb.ServiceSpec) { s.Ports = []*clusterpb.Port{{Published: 8111, Target: 80}} })
+}

@@ -4,7 +4,8 @@
 //
 // Environment: START_DELAY (default 1s) until it listens, HEALTH_DELAY (default 1s) until /health
 // returns 200, STOP_DELAY (default 1s) between SIGTERM and exit, ANSWER_DELAY (default 20ms) for
-// each request, FAIL=1 to never become healthy, VERSION for the response of /version.
+// each request, FAIL=1 to never become healthy, VERSION for the response of /version, CRASH_DELAY
+// (default never) until it exits with an error.
 package main
 
 import (
@@ -12,6 +13,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"net"
 	"net/http"
 	"os"
@@ -58,6 +60,8 @@ func run() error {
 	select {
 	case err := <-failed:
 		return err
+	case <-time.After(delay("CRASH_DELAY", math.MaxInt64)):
+		return errors.New("CRASH_DELAY has passed")
 	case <-ctx.Done():
 	}
 	fmt.Println("stopping")

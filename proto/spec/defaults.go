@@ -83,9 +83,18 @@ func Parallelism(u *clusterpb.UpdateConfig) uint32 {
 	return u.GetParallelism()
 }
 
+// defaultWaitMonitor replaces DefaultMonitor with the failure action "wait", which Kubernetes workloads use. Kubernetes
+// has no such period, so this one only covers a crash at startup.
+const defaultWaitMonitor = 2 * time.Second
+
 // Monitor returns how long a task is watched after it starts running. A failure in that period counts against
 // the rollout.
-func Monitor(u *clusterpb.UpdateConfig) time.Duration { return or(u.GetMonitor(), DefaultMonitor) }
+func Monitor(u *clusterpb.UpdateConfig) time.Duration {
+	if u.GetFailureAction() == clusterpb.UpdateConfig_FAILURE_ACTION_WAIT {
+		return or(u.GetMonitor(), defaultWaitMonitor)
+	}
+	return or(u.GetMonitor(), DefaultMonitor)
+}
 
 // ProgressDeadline is how long a slot's new task may take to reach the running state.
 func ProgressDeadline(u *clusterpb.UpdateConfig) time.Duration {

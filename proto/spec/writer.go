@@ -27,6 +27,13 @@ func SingleWriterStorage(s *clusterpb.ServiceSpec) (names []string) {
 	return names
 }
 
+// HasWritableStorage reports whether a task can write to a volume, or to a bind mount that stores data.
+func HasWritableStorage(t *clusterpb.TaskSpec) bool {
+	return slices.ContainsFunc(pod.Mounts(t), func(m *clusterpb.Mount) bool {
+		return !m.GetReadOnly() && (m.GetVolume() != nil || storageName(m) != "")
+	})
+}
+
 // storageName names the source of a mount if it stores data that outlives a task, else "".
 func storageName(m *clusterpb.Mount) string {
 	if b := m.GetBind(); b != nil && !isHostInterface(path.Clean(b.GetSource())) {

@@ -210,3 +210,23 @@ func TestNewPortInheritsRestrictionOrWarns(t *testing.T) {
 		}
 	}
 }
+
+// TestUpdateDoesNotStoreTheDefaultMonitor matters because a stored monitor period slows down rollouts.
+func TestUpdateDoesNotStoreTheDefaultMonitor(t *testing.T) {
+	svc := dockertest.Everything()
+	sent := read(t, svc, false)
+	sent.UpdateConfig.Monitor = 0
+	for round := range 3 {
+		r := update(t, svc, sent, latest)
+		if got := r.GetSpec().GetUpdate().GetMonitor(); got != nil {
+			t.Fatalf("round %d stored the period %v", round, got)
+		}
+		if svc.Spec = r.GetSpec(); round > 0 { // the first result stands for a spec that muster's CLI wrote
+			svc.DockerForm = r.GetDockerForm()
+		}
+		sent = read(t, svc, false)
+		sent.UpdateConfig.Parallelism++
+	}
+	sent.UpdateConfig.Monitor = spec.DefaultMonitor
+	wantEqual(t, durationpb.New(spec.DefaultMonitor), update(t, svc, sent, latest).GetSpec().GetUpdate().GetMonitor())
+}

@@ -13,8 +13,8 @@ import (
 	"github.com/muster/muster/integration/pack"
 )
 
-// loadSlowServer loads the slow server's image.
-func loadSlowServer(t *testing.T, c *fleet.Fleet) {
+// loadSlowServer loads the slow server's image, by default on all nodes.
+func loadSlowServer(t *testing.T, c *fleet.Fleet, to ...*nodes.Node) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()
@@ -22,7 +22,7 @@ func loadSlowServer(t *testing.T, c *fleet.Fleet) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	c.LoadFile(path)
+	c.LoadFile(path, to...)
 }
 
 func TestRolloutOfSlowServersDropsNoRequests(t *testing.T) {
@@ -92,4 +92,33 @@ func TestRolloutOfSlowServersDropsNoRequests(t *testing.T) {
 			})
 		}},
 	})
+}
+
+// TestDefaultPace updates ten replicas with the default update settings, with and without a health check.
+func TestDefaultPace(t *testing.T) {
+	t.Parallel()
+	c := fleet.Start(t, 3, 1)
+	first := c.Nodes[0]
+	loadSlowServer(t, c)
+	first.MustMuster("service", "create", "-q", "--replicas", "10", "--name", "slow", "-p", "8112:8080",
+		"--env", "START_DELAY=200ms", "--env", "HEALTH_DELAY=0s", "--env", "STOP_DELAY=0s", "slow:latest")
+	update := func(args ...string) func() {
+		return func() {
+			first.MustMuster(slices.Concat([]string{"service", "update", "-q", "--force"}, args, []string{"slow"})...)
+		}
+	}
+	runUnderLoad(t, startTraffic(c, c.Nodes, ":8112/"), []step{
+		{"unchecked", 10, update()},
+		{"checked", 10, update("--health-http", "8080/health", "--health-start-interval", "200ms", "--health-start-period", "30s")},
+	})
+
+	running := func() []string {
+		return strings.Fields(first.MustMuster("service", "ps", "-q", "--filter", "desired-state=running", "slow"))
+	}
+	before := running()
+	res := first.Muster("service", "update", "-q", "--env-add", "CRASH_DELAY=3s", "slow")
+	kept := slices.DeleteFunc(running(), func(id string) bool { return !slices.Contains(before, id) })
+	if res.Exit != 4 || len(kept) != 9 {
+		t.Errorf("a version that crashes after 3 s left %d replicas with exit %d, want 9 with exit 4: %s", len(kept), res.Exit, res.Stderr)
+	}
 }

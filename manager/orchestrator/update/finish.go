@@ -64,7 +64,13 @@ func (p *planner) complete() {
 
 // isFinished reports whether every slot exists and is done, and old tasks remain only in failed slots.
 func (p *planner) isFinished() bool {
-	unfinished := func(e *clusterpb.SlotUpdate) bool { return e.GetDoneAt() == nil }
+	unfinished := func(e *clusterpb.SlotUpdate) bool {
+		if waitsOutFailures(p) { // a failure could only hold back further slots, so the last periods need not elapse
+			_, released := p.pace.ReleasedAt(e)
+			return !released
+		}
+		return e.GetDoneAt() == nil
+	}
 	if slices.ContainsFunc(p.status.GetProgress(), unfinished) || len(p.waiting()) > 0 {
 		return false
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/muster/muster/manager/orchestrator/slot"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/lifecycle"
+	"github.com/muster/muster/proto/pod"
 	"github.com/muster/muster/proto/rollout"
 	"github.com/muster/muster/proto/spec"
 )
@@ -31,12 +32,19 @@ func TestAnyInterleaving(t *testing.T) {
 			Canary:          uint32(rapid.IntRange(0, 2).Draw(t, "canary")),
 			Promote:         clusterpb.UpdateConfig_Promote(rapid.IntRange(0, 2).Draw(t, "promote")),
 		}
+		paced := rapid.Bool().Draw(t, "paced")
+		if paced {
+			cfg.Monitor = nil
+		}
 		replicas, onEach := uint32(4), rapid.Bool().Draw(t, "global")
 		if onEach { // a global service has one task per node, so disable canaries
 			replicas, cfg.Canary = 3, 0
 		}
 		s := start(t, replicas, cfg, func(spec *clusterpb.ServiceSpec) {
 			spec.Rollback = cfg
+			if paced {
+				pod.Main(spec.GetTask()).Readiness = &clusterpb.HealthCheck{Tcp: 80}
+			}
 			if onEach {
 				controltest.Global(spec)
 			}
@@ -80,7 +88,7 @@ func (s *scenario) checkLimits(t *rapid.T) {
 	}
 	busy, more := 0, false
 	for _, e := range svc.GetUpdate().GetProgress() {
-		if e.GetDoneAt() == nil {
+		if e.GetDoneAt() == nil && (cfg.GetMonitor() != nil || e.GetRunningAt() == nil) {
 			busy++
 		}
 		more = more || rollout.Progress(s.seen, e.GetSlot()) == nil

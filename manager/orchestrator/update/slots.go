@@ -91,9 +91,9 @@ func (p *planner) inCanaryPhase() bool { return rollout.IsAtCanaries(p.next()) }
 // blueGreen reports whether the canaries cover all slots that the rollout changes.
 func (p *planner) blueGreen() bool { return rollout.IsBlueGreen(p.next()) }
 
-// next returns the service as it will be after this step. Only the fields that package rollout reads are set.
+// next returns the service as it will be after this step. It sets only the fields that rollout and pacing read.
 func (p *planner) next() *clusterpb.Service {
-	return &clusterpb.Service{Spec: p.svc.GetSpec(), Update: p.status}
+	return &clusterpb.Service{Spec: p.svc.GetSpec(), SpecVersion: p.svc.GetSpecVersion(), Update: p.status}
 }
 
 // hasCanaries reports whether any wanted task is an unpromoted canary.

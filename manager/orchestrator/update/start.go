@@ -33,7 +33,7 @@ func (p *planner) startSlots() {
 }
 
 // slotsToStart returns how many slots may be started now. All canaries start together. Outside the canary phase, the
-// result is the parallelism minus the number of slots that are unfinished or still in their update delay.
+// result is the parallelism minus the number of slots that are not released or still in their update delay.
 func (p *planner) slotsToStart(waiting int) int {
 	switch {
 	case p.inCanaryPhase() && p.blueGreen():
@@ -46,11 +46,12 @@ func (p *planner) slotsToStart(waiting int) int {
 		return waiting
 	}
 	for _, e := range p.status.GetProgress() {
-		if e.GetDoneAt() == nil {
+		releasedAt, released := p.pace.ReleasedAt(e)
+		if !released {
 			limit--
 			continue
 		}
-		if end := e.GetDoneAt().AsTime().Add(p.cfg.GetDelay().AsDuration()); end.After(p.now) && !rollout.IsDeferred(e) {
+		if end := releasedAt.Add(p.cfg.GetDelay().AsDuration()); end.After(p.now) && !rollout.IsDeferred(e) {
 			if waiting > 0 {
 				p.wake(end)
 			}
@@ -110,8 +111,8 @@ func (p *planner) stopStaleCanaries() {
 	}
 }
 
-// stopReplacedTasks stops a slot's outdated tasks once the slot's up-to-date task has passed its monitor period. The
-// outdated tasks keep running if the up-to-date task is an unpromoted canary.
+// stopReplacedTasks stops a slot's outdated tasks once the slot's up-to-date task can take over. The outdated tasks
+// keep running if the up-to-date task is an unpromoted canary.
 func (p *planner) stopReplacedTasks() {
 	for _, s := range p.slots {
 		t := p.upToDateTask(s)
@@ -119,17 +120,18 @@ func (p *planner) stopReplacedTasks() {
 			continue
 		}
 		old := p.outdated(s)
-		if len(old) > 0 && p.passedMonitor(s, t) {
+		if len(old) > 0 && p.canTakeOver(s, t) {
 			p.changes = append(p.changes, shutDown(old)...)
 		}
 	}
 }
 
-// passedMonitor reports whether the slot's serving task has passed its monitor period. The previous
-// task keeps running until then. If the new task fails, the slot is therefore not empty, and a rollback
+// canTakeOver reports whether the slot is released, or its serving task has passed the monitor period. The previous
+// task keeps running until then. If the new task fails earlier, the slot is therefore not empty, and a rollback
 // does not need to start a task.
-func (p *planner) passedMonitor(s slot.Slot, t *clusterpb.Task) bool {
-	if e := rollout.Progress(p.status, s.Number); e.GetDoneAt() != nil && !e.GetFailed() {
+func (p *planner) canTakeOver(s slot.Slot, t *clusterpb.Task) bool {
+	e := rollout.Progress(p.status, s.Number)
+	if _, released := p.pace.ReleasedAt(e); released && !e.GetFailed() {
 		return true
 	}
 	if end := p.monitorEnd(runningSince(t)); end.After(p.now) {

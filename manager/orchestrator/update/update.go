@@ -8,6 +8,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/muster/muster/internal/clustersize"
+	"github.com/muster/muster/internal/pacing"
 	"github.com/muster/muster/manager/control"
 	"github.com/muster/muster/manager/orchestrator/slot"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -81,12 +82,15 @@ type planner struct {
 	// unmet describes the service's unmet dependency, if any.
 	unmet string
 
+	tasks []*clusterpb.Task
 	// all holds every slot of the service. The "slots" field holds the slots that can be changed now.
 	all, slots []slot.Slot
 	dates      *slot.Dates
 
 	// status starts as a copy of the service's update status and is edited into the new one.
 	status *clusterpb.UpdateStatus
+	// pace is set once status reflects the tasks.
+	pace pacing.Pace
 	// reasons counts the failed slots whose reason is stored in status.
 	reasons int
 	// back is the spec that the service returns to if this step is a rollback.
@@ -98,7 +102,7 @@ type planner struct {
 func newPlanner(svc *clusterpb.Service, tasks []*clusterpb.Task, nodes slot.Cluster, id func() string, now time.Time) *planner {
 	all := slot.Group(slices.Values(tasks))
 	p := &planner{
-		svc: svc, cfg: rollout.Config(svc), nodes: nodes, id: id, now: now,
+		svc: svc, cfg: rollout.Config(svc), tasks: tasks, nodes: nodes, id: id, now: now,
 		all: all, slots: withoutUnhealthy(slot.Within(svc, all, nodes.Node), svc.GetUpdate(), nodes.Node), dates: slot.NewDates(svc, nodes.Node),
 		status: proto.CloneOf(svc.GetUpdate()), reportDelay: nodeReportPeriods * spec.DefaultHeartbeatPeriod,
 	}
@@ -136,6 +140,9 @@ func (p *planner) plan() {
 	}
 	if p.back != nil {
 		return // the next step belongs to the rollback
+	}
+	if !p.awaitsReports() {
+		p.pace = pacing.Of(p.next(), p.tasks)
 	}
 	p.stopReplacedTasks()
 	if rollout.IsUnderWay(p.status.GetState()) {

@@ -132,6 +132,13 @@ func (p *planner) monitorEnd(since time.Time) time.Time {
 	return end
 }
 
+// awaitsReports reports whether a monitored task started under an earlier leader, and may have failed unnoticed since.
+func (p *planner) awaitsReports() bool {
+	return slices.ContainsFunc(p.status.GetProgress(), func(e *clusterpb.SlotUpdate) bool {
+		return e.GetDoneAt() == nil && e.GetRunningAt() != nil && e.GetRunningAt().AsTime().Before(p.since)
+	})
+}
+
 // checkDeadline fails a slot whose task takes too long to start running. While the task waits for its predecessor, the
 // deadline is extended by the time that the predecessor may take to stop.
 func (p *planner) checkDeadline(e *clusterpb.SlotUpdate, s slot.Slot) {

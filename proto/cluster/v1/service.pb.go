@@ -3710,7 +3710,8 @@ type UpdateConfig struct {
 	Delay         *durationpb.Duration       `protobuf:"bytes,2,opt,name=delay,proto3" json:"delay,omitempty"`
 	FailureAction UpdateConfig_FailureAction `protobuf:"varint,3,opt,name=failure_action,json=failureAction,proto3,enum=cluster.v1.UpdateConfig_FailureAction" json:"failure_action,omitempty"`
 	// monitor is the period after a task reaches RUNNING during which its failure counts against the update.
-	// The default is 5 s.
+	// The default is 5 s, or 2 s with FAILURE_ACTION_WAIT. If the field is set, every slot passes the period before
+	// the next one starts. Otherwise the slots after the first batch may be monitored in the background.
 	Monitor *durationpb.Duration `protobuf:"bytes,4,opt,name=monitor,proto3" json:"monitor,omitempty"`
 	// max_failure_ratio is the fraction of the updated slots that may fail, from 0 to 1. The update fails if
 	// this fraction is exceeded.

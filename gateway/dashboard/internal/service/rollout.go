@@ -12,6 +12,7 @@ import (
 	"github.com/muster/muster/gateway/dashboard/internal/observe"
 	"github.com/muster/muster/gateway/dashboard/internal/ui"
 	"github.com/muster/muster/gateway/dashboard/session"
+	"github.com/muster/muster/internal/pacing"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/rollout"
 	"github.com/muster/muster/proto/spec"
@@ -37,7 +38,7 @@ func summarizeRollout(ctx context.Context, r *ui.Request, s *ui.Subject) *rollou
 	first := slices.IndexFunc(entries, func(e history.Entry) bool { return e.GetSpecVersion() == svc.GetSpecVersion() })
 	present := rollout.Present(svc)
 	summary := &rolloutSummary{
-		To: present.GetNumber(), Rollback: rollout.IsRollback(u.GetState()), Started: u.GetStartedAt(), Next: nextStep(svc, time.Now()),
+		To: present.GetNumber(), Rollback: rollout.IsRollback(u.GetState()), Started: u.GetStartedAt(), Next: nextStep(svc, s.Tasks, time.Now()),
 		Author: authors(ctx, r, svc, entries[first:first+1], observe.SearchStart(ctx, r))[entries[first].GetNumber()],
 	}
 	if first > 0 {
@@ -53,7 +54,7 @@ func summarizeRollout(ctx context.Context, r *ui.Request, s *ui.Subject) *rollou
 }
 
 // nextStep states the next step of a rollout and its time. It returns "" if the step is imminent.
-func nextStep(svc *clusterpb.Service, now time.Time) string {
+func nextStep(svc *clusterpb.Service, tasks []*clusterpb.Task, now time.Time) string {
 	u, cfg := svc.GetUpdate(), rollout.Config(svc)
 	switch {
 	case svc.GetPausedToZero():
@@ -76,8 +77,9 @@ func nextStep(svc *clusterpb.Service, now time.Time) string {
 	if rollout.IsAtCanaries(svc) {
 		task = "The canary"
 	}
+	pace, delay := pacing.Of(svc, tasks), cfg.GetDelay().AsDuration()
 	for _, p := range u.GetProgress() {
-		switch delay := cfg.GetDelay().AsDuration(); {
+		switch {
 		case p.GetDoneAt() == nil && p.GetRunningAt() != nil:
 			consider(p.GetRunningAt().AsTime().Add(spec.Monitor(cfg)), "%s of slot %d passes its monitor period of %s", task, p.GetSlot(), spec.Monitor(cfg))
 		case p.GetDoneAt() == nil:
@@ -86,8 +88,10 @@ func nextStep(svc *clusterpb.Service, now time.Time) string {
 				started = resumed
 			}
 			consider(started.Add(spec.ProgressDeadline(cfg)), "%s of slot %d is not running yet. Its progress deadline is", task, p.GetSlot())
-		case len(u.GetProgress()) < int(u.GetSlots()) && !rollout.IsDeferred(p) && !rollout.IsAtCanaries(svc):
-			consider(p.GetDoneAt().AsTime().Add(delay), "After the update delay of %s, the next slot starts", delay)
+		}
+		releasedAt, released := pace.ReleasedAt(p)
+		if released && len(u.GetProgress()) < int(u.GetSlots()) && !rollout.IsDeferred(p) && !rollout.IsAtCanaries(svc) {
+			consider(releasedAt.Add(delay), "After the update delay of %s, the next slot starts", delay)
 		}
 	}
 	if step == "" {

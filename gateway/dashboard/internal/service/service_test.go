@@ -101,7 +101,7 @@ func TestNextStep(t *testing.T) {
 		svc := replicatedService()
 		svc.Spec.Update, svc.Update = &clusterpb.UpdateConfig{Canary: tt.canary}, rollout.Begin(false, "", now)
 		svc.Update.Slots, svc.Update.Progress = 2, []*clusterpb.SlotUpdate{tt.slot}
-		if got := nextStep(svc, now); got != want {
+		if got := nextStep(svc, nil, now); got != want {
 			t.Errorf("next step = %q, want %q", got, want)
 		}
 	}

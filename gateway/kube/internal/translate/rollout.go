@@ -32,16 +32,18 @@ func restartPolicy(policy corev1.RestartPolicy) *clusterpb.RestartPolicy {
 
 // updateConfig returns the settings of a rollout that stops pods before it starts their replacements.
 func updateConfig(s *clusterpb.ServiceSpec, minReadySeconds int32, parallelism uint32) *clusterpb.UpdateConfig {
-	if pod.Main(s.GetTask()).GetReadiness() == nil {
-		// Monitor new pods for at least this long. Otherwise a version that has no probe and crashes immediately would
-		// count as ready and replace all working pods.
-		const crashSeconds = 2
-		minReadySeconds = max(minReadySeconds, crashSeconds)
+	u := &clusterpb.UpdateConfig{
+		Parallelism: &parallelism, FailureAction: clusterpb.UpdateConfig_FAILURE_ACTION_WAIT, Order: clusterpb.UpdateConfig_ORDER_STOP_FIRST,
 	}
-	return &clusterpb.UpdateConfig{
-		Parallelism: &parallelism, Monitor: podspec.Seconds(minReadySeconds),
-		FailureAction: clusterpb.UpdateConfig_FAILURE_ACTION_WAIT, Order: clusterpb.UpdateConfig_ORDER_STOP_FIRST,
+	// A pod without a readiness probe gets at least the default monitor period. Otherwise a version that crashes
+	// immediately would count as ready and replace all working pods.
+	switch {
+	case pod.Main(s.GetTask()).GetReadiness() != nil:
+		u.Monitor = podspec.Seconds(minReadySeconds)
+	case minReadySeconds > 0:
+		u.Monitor = podspec.Seconds(max(minReadySeconds, int32(spec.Monitor(u).Seconds())))
 	}
+	return u
 }
 
 // scale resolves a number or a percentage of total. An unset value is 0.

@@ -37,6 +37,7 @@ func TestPodsThatCannotShareANodeStopFirst(t *testing.T) {
 func TestWorkloadSettings(t *testing.T) {
 	for _, tt := range []struct{ resource, fields, want string }{
 		{kinds.Deployments, podFields(nginx("readinessProbe: {grpc: {port: 1}}")), "update: {monitor: 0s}"},
+		{kinds.Deployments, "minReadySeconds: 1", "update: {monitor: 2s}"},
 		{kinds.Deployments, "minReadySeconds: 9, progressDeadlineSeconds: 2147483647", "update: {monitor: 9s, progressDeadline: 31536000s}"},
 		{kinds.StatefulSets, "", "slotOrder: SLOT_ORDER_SEQUENTIAL"},
 		{kinds.StatefulSets, "podManagementPolicy: Parallel", "slotOrder: SLOT_ORDER_PARALLEL"},

@@ -22,7 +22,7 @@ func TestDeploymentBecomesOneService(t *testing.T) {
 		name: "shop_web" endpoint_mode: ENDPOINT_MODE_DNSRR replicated {replicas: 3}
 		labels {key: "com.docker.stack.namespace" value: "shop"} labels {key: "muster.kube.owner" value: "deployments/web"}
 		task_labels {key: "namespace:kubernetes.io/metadata.name" value: "shop"}
-		update {parallelism: 1 order: ORDER_START_FIRST failure_action: FAILURE_ACTION_WAIT monitor {seconds: 2} progress_deadline {seconds: 600}}
+		update {parallelism: 1 order: ORDER_START_FIRST failure_action: FAILURE_ACTION_WAIT progress_deadline {seconds: 600}}
 		task {
 			containers {image: "nginx:1" expand: true stop_grace_period {seconds: 30} health {test: "NONE"}}
 			limits {} reservations {} placement {} networks {network: "kubernetes"}

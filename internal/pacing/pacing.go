@@ -1,0 +1,78 @@
+// Package pacing decides when a rollout releases a slot, which lets the next slot start. The updater acts on the
+// decision, and the dashboard shows it. manager/orchestrator/update/DESIGN.md explains the rules.
+package pacing
+
+import (
+	"slices"
+	"time"
+
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/lifecycle"
+	"github.com/muster/muster/proto/pod"
+	"github.com/muster/muster/proto/rollout"
+	"github.com/muster/muster/proto/spec"
+)
+
+// Pace is the current pace of a rollout. The zero value releases each slot only when it is done.
+type Pace struct {
+	// provenAt is when the first batch passed its monitor period.
+	provenAt time.Time
+	// ready holds the slots whose new task has shown that it is ready.
+	ready map[uint32]bool
+}
+
+// Of returns the pace of a service's rollout, given the service's tasks.
+func Of(svc *clusterpb.Service, tasks []*clusterpb.Task) Pace {
+	cfg, u := rollout.Config(svc), svc.GetUpdate()
+	if cfg.GetMonitor() != nil || spec.HasWritableStorage(svc.GetSpec().GetTask()) || rollout.IsHeld(svc) || rollout.Failed(u) > 0 {
+		return Pace{}
+	}
+	passed, batch := passTimes(u), int(spec.Parallelism(cfg))
+	if batch == 0 || len(passed) < batch {
+		return Pace{}
+	}
+	p := Pace{provenAt: passed[batch-1], ready: make(map[uint32]bool)}
+	for _, t := range tasks {
+		switch {
+		case t.GetSpecVersion() != svc.GetSpecVersion():
+		case t.GetAttempt() > 0 || lifecycle.EndedByItself(t.GetStatus().GetState()):
+			return Pace{} // the failure action "wait" and a resume leave no failed slot in the status
+		case lifecycle.Serving(t) && showsReadiness(t):
+			p.ready[t.GetSlot()] = true
+		}
+	}
+	return p
+}
+
+// ReleasedAt returns when a slot was released, or false if it has not been. The update delay starts at that time.
+func (p Pace) ReleasedAt(e *clusterpb.SlotUpdate) (time.Time, bool) {
+	if p.ready[e.GetSlot()] && e.GetRunningAt() != nil {
+		early := e.GetRunningAt().AsTime()
+		if early.Before(p.provenAt) {
+			early = p.provenAt
+		}
+		if e.GetDoneAt() == nil || early.Before(e.GetDoneAt().AsTime()) {
+			return early, true
+		}
+	}
+	return e.GetDoneAt().AsTime(), e.GetDoneAt() != nil
+}
+
+// passTimes returns the times at which slots passed their monitor period, sorted. No slot of u may have failed.
+func passTimes(u *clusterpb.UpdateStatus) (times []time.Time) {
+	for _, e := range u.GetProgress() {
+		if e.GetDoneAt() != nil && !rollout.IsDeferred(e) {
+			times = append(times, e.GetDoneAt().AsTime())
+		}
+	}
+	slices.SortFunc(times, time.Time.Compare)
+	return times
+}
+
+// showsReadiness reports whether a serving task's main container had to pass a check or open its ports. Any other task
+// serves merely because its process has started.
+func showsReadiness(t *clusterpb.Task) bool {
+	c, status := pod.Main(t.GetSpec()), t.GetStatus()
+	healthy := status.GetHealth().GetState() == clusterpb.HealthStatus_STATE_HEALTHY && !c.GetHealth().GetAssumeHealthy()
+	return healthy || spec.Readiness(c) != nil || spec.Startup(c) != nil || pod.MainStatus(status).GetListening()
+}

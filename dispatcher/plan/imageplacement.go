@@ -62,7 +62,8 @@ func (u *imagePlacement) next(v View, n *referencedImages) *imagePlacement {
 }
 
 func sameOrders(a, b *dispatchpb.ImageOrders) bool {
-	return a != nil && slices.Equal(a.GetKeep(), b.GetKeep()) && sameSources(a.GetFetch(), b.GetFetch())
+	return a != nil && slices.Equal(a.GetKeep(), b.GetKeep()) && sameSources(a.GetFetch(), b.GetFetch()) &&
+		samePrefetches(a.GetPrefetch(), b.GetPrefetch())
 }
 
 // of returns a node's orders: the images that the node must fetch and keep. The result is never nil.

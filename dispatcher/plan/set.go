@@ -31,6 +31,8 @@ type ownTasks struct {
 	all []*clusterpb.Task
 	// unsettled are the tasks that still need their image or are stopping, ordered by ID.
 	unsettled []*clusterpb.Task
+	// outdated is the result of rollouts.outdated.
+	outdated []*clusterpb.Task
 }
 
 // differing yields the old and the new version of each task that differs between two lists, which are ordered by ID.
@@ -76,6 +78,7 @@ func (p *Plan) Update(old *Set) *Set {
 		}
 	}
 	slices.SortFunc(tasks.unsettled, compareIDs)
+	tasks.outdated = p.rollouts.outdated(tasks.all)
 	return p.set(old, tasks)
 }
 
@@ -90,6 +93,7 @@ func (p *Plan) set(old *Set, tasks *ownTasks) *Set {
 	if s.node, _ = p.view.Node(s.nodeID); s.node != old.node || s.shared != old.shared {
 		s.settings = p.settingsFor(s.nodeID)
 	}
+	s.images = p.withPrefetches(s.images, s.node, tasks.outdated)
 	if len(tasks.unsettled) > 0 {
 		s.sources = p.sources.of(s.nodeID, tasks.unsettled)
 	}

@@ -3,6 +3,7 @@ package images
 import (
 	"context"
 	"fmt"
+	"sync"
 
 	"github.com/containerd/errdefs"
 	"github.com/opencontainers/go-digest"
@@ -14,10 +15,18 @@ import (
 var _ imageStore = storeAdapter{}
 
 // Order sets the images that the managers want the node to have.
-func (s *Store) Order(o *dispatchpb.ImageOrders) { s.imageManager.order(o) }
+func (s *Store) Order(o *dispatchpb.ImageOrders) {
+	s.imageManager.order(o)
+	s.prefetcher.order(o.GetPrefetch())
+}
 
 // Run carries out the managers' orders until ctx is done.
-func (s *Store) Run(ctx context.Context) error { return s.imageManager.run(s.inNamespace(ctx)) }
+func (s *Store) Run(ctx context.Context) error {
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	wg.Go(func() { s.prefetcher.run(ctx) })
+	return s.imageManager.run(s.inNamespace(ctx))
+}
 
 // storeAdapter adapts the Store for its imageManager.
 type storeAdapter struct{ *Store }

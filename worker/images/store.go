@@ -90,6 +90,7 @@ type Store struct {
 	// transfers limits the number of concurrent transfers.
 	transfers    transferSlots
 	imageManager *imageManager
+	prefetcher   *prefetcher
 	registries   registryhosts.Client
 	recordLocks  locker.Locker
 	holds        holds
@@ -125,6 +126,7 @@ func New(cfg Config) *Store {
 		declarations: make(map[digest.Digest]declaration),
 	}
 	s.imageManager = newImageManager(storeAdapter{s}, cfg.Log)
+	s.prefetcher = &prefetcher{ensure: s.Ensure, log: cfg.Log, due: wait.NewSignal()}
 	return s
 }
 

@@ -76,6 +76,39 @@ func TestRegistry(t *testing.T) {
 	}
 }
 
+// TestRolloutPrefetchesImages holds a rollout at its first slot, and expects the new image on all nodes. One image
+// requires a login, and the other is in no registry.
+func TestRolloutPrefetchesImages(t *testing.T) {
+	t.Parallel()
+	certs, logins := t.TempDir(), t.TempDir()
+	c := fleet.Start(t, 4, 1, "--registry-dir", certs)
+	first, host := c.Nodes[0], c.Clients[0]
+	at := host.Addr.String() + ":5000"
+	serveRegistry(t, host, at)
+	push(t, host, packed(t, pack.Nginx("nginx:latest")), at+"/team/nginx:latest")
+	configureRegistryHost(t, certs, at, at, "")
+	login(t, logins, at)
+	c.Load(pack.Busybox("busybox:latest"))
+	loadSlowServer(t, c, first)
+	first.MustMuster("service", "create", "-q", "--name", "web", "--mode", "global", "--update-monitor", "0s", "--update-delay", "1h",
+		"--update-failure-action", "continue", "--stop-grace-period", "0s", "busybox:latest", "sleep", "1000000")
+	for _, image := range []string{at + "/team/nginx", "slow"} {
+		cmd := first.MusterCommand(t.Context(), "service", "update", "-d", "--with-registry-auth", "--image", image, "web")
+		cmd.Env = append(cmd.Env, "DOCKER_CONFIG="+logins)
+		if res, err := first.Run(cmd); err != nil || res.Exit != 0 {
+			t.Fatalf("service update: %v, exit %d: %s", err, res.Exit, res.Stderr)
+		}
+		for _, n := range c.Nodes {
+			c.Eventually(image+" on "+n.Name, fleet.Converge, func() error {
+				if list := n.MustMuster("image", "ls"); !strings.Contains(list, image) {
+					return fmt.Errorf("the images are:\n%s", list)
+				}
+				return nil
+			})
+		}
+	}
+}
+
 // serveRegistry serves an empty registry that requires a login.
 func serveRegistry(t *testing.T, host *nodes.Client, addr string) {
 	t.Helper()

@@ -1656,7 +1656,9 @@ type ImageOrders struct {
 	Fetch []*ImageSource `protobuf:"bytes,1,rep,name=fetch,proto3" json:"fetch,omitempty"`
 	// keep lists the digests of the reported images that the node must retain. Each is referenced by a service,
 	// its history or a task, or was loaded on another node.
-	Keep          []string `protobuf:"bytes,2,rep,name=keep,proto3" json:"keep,omitempty"`
+	Keep []string `protobuf:"bytes,2,rep,name=keep,proto3" json:"keep,omitempty"`
+	// prefetch are the images that rollouts will soon need on the node.
+	Prefetch      []*ImagePrefetch `protobuf:"bytes,3,rep,name=prefetch,proto3" json:"prefetch,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1705,6 +1707,85 @@ func (x *ImageOrders) GetKeep() []string {
 	return nil
 }
 
+func (x *ImageOrders) GetPrefetch() []*ImagePrefetch {
+	if x != nil {
+		return x.Prefetch
+	}
+	return nil
+}
+
+// ImagePrefetch is an image that a node should fetch and unpack before a task needs it.
+type ImagePrefetch struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// image is the reference that the task will request.
+	Image string `protobuf:"bytes,1,opt,name=image,proto3" json:"image,omitempty"`
+	// registry_auth and pull are as in ContainerSpec.
+	RegistryAuth string                `protobuf:"bytes,2,opt,name=registry_auth,json=registryAuth,proto3" json:"registry_auth,omitempty"`
+	Pull         v1.ContainerSpec_Pull `protobuf:"varint,3,opt,name=pull,proto3,enum=cluster.v1.ContainerSpec_Pull" json:"pull,omitempty"`
+	// source is unset if no other node stores the image.
+	Source        *ImageSource `protobuf:"bytes,4,opt,name=source,proto3" json:"source,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ImagePrefetch) Reset() {
+	*x = ImagePrefetch{}
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[24]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ImagePrefetch) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ImagePrefetch) ProtoMessage() {}
+
+func (x *ImagePrefetch) ProtoReflect() protoreflect.Message {
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[24]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ImagePrefetch.ProtoReflect.Descriptor instead.
+func (*ImagePrefetch) Descriptor() ([]byte, []int) {
+	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{24}
+}
+
+func (x *ImagePrefetch) GetImage() string {
+	if x != nil {
+		return x.Image
+	}
+	return ""
+}
+
+func (x *ImagePrefetch) GetRegistryAuth() string {
+	if x != nil {
+		return x.RegistryAuth
+	}
+	return ""
+}
+
+func (x *ImagePrefetch) GetPull() v1.ContainerSpec_Pull {
+	if x != nil {
+		return x.Pull
+	}
+	return v1.ContainerSpec_Pull(0)
+}
+
+func (x *ImagePrefetch) GetSource() *ImageSource {
+	if x != nil {
+		return x.Source
+	}
+	return nil
+}
+
 // TaskAssignment is a task with the information that the node needs to prepare it.
 type TaskAssignment struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1718,7 +1799,7 @@ type TaskAssignment struct {
 
 func (x *TaskAssignment) Reset() {
 	*x = TaskAssignment{}
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[24]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1730,7 +1811,7 @@ func (x *TaskAssignment) String() string {
 func (*TaskAssignment) ProtoMessage() {}
 
 func (x *TaskAssignment) ProtoReflect() protoreflect.Message {
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[24]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1743,7 +1824,7 @@ func (x *TaskAssignment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskAssignment.ProtoReflect.Descriptor instead.
 func (*TaskAssignment) Descriptor() ([]byte, []int) {
-	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{24}
+	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *TaskAssignment) GetTask() *v1.Task {
@@ -1789,7 +1870,7 @@ type Peer struct {
 
 func (x *Peer) Reset() {
 	*x = Peer{}
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[25]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1801,7 +1882,7 @@ func (x *Peer) String() string {
 func (*Peer) ProtoMessage() {}
 
 func (x *Peer) ProtoReflect() protoreflect.Message {
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[25]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1814,7 +1895,7 @@ func (x *Peer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Peer.ProtoReflect.Descriptor instead.
 func (*Peer) Descriptor() ([]byte, []int) {
-	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{25}
+	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *Peer) GetId() string {
@@ -1915,7 +1996,7 @@ type MeshPort struct {
 
 func (x *MeshPort) Reset() {
 	*x = MeshPort{}
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[26]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1927,7 +2008,7 @@ func (x *MeshPort) String() string {
 func (*MeshPort) ProtoMessage() {}
 
 func (x *MeshPort) ProtoReflect() protoreflect.Message {
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[26]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1940,7 +2021,7 @@ func (x *MeshPort) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MeshPort.ProtoReflect.Descriptor instead.
 func (*MeshPort) Descriptor() ([]byte, []int) {
-	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{26}
+	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *MeshPort) GetProtocol() v1.Port_Protocol {
@@ -2015,7 +2096,7 @@ type MeshEndpoint struct {
 
 func (x *MeshEndpoint) Reset() {
 	*x = MeshEndpoint{}
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[27]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2027,7 +2108,7 @@ func (x *MeshEndpoint) String() string {
 func (*MeshEndpoint) ProtoMessage() {}
 
 func (x *MeshEndpoint) ProtoReflect() protoreflect.Message {
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[27]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2040,7 +2121,7 @@ func (x *MeshEndpoint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MeshEndpoint.ProtoReflect.Descriptor instead.
 func (*MeshEndpoint) Descriptor() ([]byte, []int) {
-	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{27}
+	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *MeshEndpoint) GetTaskId() string {
@@ -2121,7 +2202,7 @@ type MeshService struct {
 
 func (x *MeshService) Reset() {
 	*x = MeshService{}
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[28]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2133,7 +2214,7 @@ func (x *MeshService) String() string {
 func (*MeshService) ProtoMessage() {}
 
 func (x *MeshService) ProtoReflect() protoreflect.Message {
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[28]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2146,7 +2227,7 @@ func (x *MeshService) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MeshService.ProtoReflect.Descriptor instead.
 func (*MeshService) Descriptor() ([]byte, []int) {
-	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{28}
+	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *MeshService) GetServiceId() string {
@@ -2275,7 +2356,7 @@ type MeshBalancer struct {
 
 func (x *MeshBalancer) Reset() {
 	*x = MeshBalancer{}
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[29]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2287,7 +2368,7 @@ func (x *MeshBalancer) String() string {
 func (*MeshBalancer) ProtoMessage() {}
 
 func (x *MeshBalancer) ProtoReflect() protoreflect.Message {
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[29]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2300,7 +2381,7 @@ func (x *MeshBalancer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MeshBalancer.ProtoReflect.Descriptor instead.
 func (*MeshBalancer) Descriptor() ([]byte, []int) {
-	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{29}
+	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *MeshBalancer) GetPorts() []*MeshBalancerPort {
@@ -2338,7 +2419,7 @@ type MeshBalancerPort struct {
 
 func (x *MeshBalancerPort) Reset() {
 	*x = MeshBalancerPort{}
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[30]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2350,7 +2431,7 @@ func (x *MeshBalancerPort) String() string {
 func (*MeshBalancerPort) ProtoMessage() {}
 
 func (x *MeshBalancerPort) ProtoReflect() protoreflect.Message {
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[30]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2363,7 +2444,7 @@ func (x *MeshBalancerPort) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MeshBalancerPort.ProtoReflect.Descriptor instead.
 func (*MeshBalancerPort) Descriptor() ([]byte, []int) {
-	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{30}
+	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *MeshBalancerPort) GetName() string {
@@ -2410,7 +2491,7 @@ type MeshCaller struct {
 
 func (x *MeshCaller) Reset() {
 	*x = MeshCaller{}
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[31]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2422,7 +2503,7 @@ func (x *MeshCaller) String() string {
 func (*MeshCaller) ProtoMessage() {}
 
 func (x *MeshCaller) ProtoReflect() protoreflect.Message {
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[31]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2435,7 +2516,7 @@ func (x *MeshCaller) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MeshCaller.ProtoReflect.Descriptor instead.
 func (*MeshCaller) Descriptor() ([]byte, []int) {
-	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{31}
+	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *MeshCaller) GetPrefixes() []string {
@@ -2488,7 +2569,7 @@ type ServiceEndpoint struct {
 
 func (x *ServiceEndpoint) Reset() {
 	*x = ServiceEndpoint{}
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[32]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2500,7 +2581,7 @@ func (x *ServiceEndpoint) String() string {
 func (*ServiceEndpoint) ProtoMessage() {}
 
 func (x *ServiceEndpoint) ProtoReflect() protoreflect.Message {
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[32]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2513,7 +2594,7 @@ func (x *ServiceEndpoint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ServiceEndpoint.ProtoReflect.Descriptor instead.
 func (*ServiceEndpoint) Descriptor() ([]byte, []int) {
-	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{32}
+	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *ServiceEndpoint) GetTaskId() string {
@@ -2576,7 +2657,7 @@ type ServicePort struct {
 
 func (x *ServicePort) Reset() {
 	*x = ServicePort{}
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[33]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2588,7 +2669,7 @@ func (x *ServicePort) String() string {
 func (*ServicePort) ProtoMessage() {}
 
 func (x *ServicePort) ProtoReflect() protoreflect.Message {
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[33]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2601,7 +2682,7 @@ func (x *ServicePort) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ServicePort.ProtoReflect.Descriptor instead.
 func (*ServicePort) Descriptor() ([]byte, []int) {
-	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{33}
+	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *ServicePort) GetProtocol() v1.Port_Protocol {
@@ -2639,7 +2720,7 @@ type Network struct {
 
 func (x *Network) Reset() {
 	*x = Network{}
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[34]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2651,7 +2732,7 @@ func (x *Network) String() string {
 func (*Network) ProtoMessage() {}
 
 func (x *Network) ProtoReflect() protoreflect.Message {
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[34]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2664,7 +2745,7 @@ func (x *Network) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Network.ProtoReflect.Descriptor instead.
 func (*Network) Descriptor() ([]byte, []int) {
-	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{34}
+	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *Network) GetId() string {
@@ -2755,7 +2836,7 @@ type Settings struct {
 
 func (x *Settings) Reset() {
 	*x = Settings{}
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[35]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2767,7 +2848,7 @@ func (x *Settings) String() string {
 func (*Settings) ProtoMessage() {}
 
 func (x *Settings) ProtoReflect() protoreflect.Message {
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[35]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2780,7 +2861,7 @@ func (x *Settings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Settings.ProtoReflect.Descriptor instead.
 func (*Settings) Descriptor() ([]byte, []int) {
-	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{35}
+	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *Settings) GetSelfIndex() uint32 {
@@ -2920,7 +3001,7 @@ type ImageSource struct {
 
 func (x *ImageSource) Reset() {
 	*x = ImageSource{}
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[36]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2932,7 +3013,7 @@ func (x *ImageSource) String() string {
 func (*ImageSource) ProtoMessage() {}
 
 func (x *ImageSource) ProtoReflect() protoreflect.Message {
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[36]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2945,7 +3026,7 @@ func (x *ImageSource) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageSource.ProtoReflect.Descriptor instead.
 func (*ImageSource) Descriptor() ([]byte, []int) {
-	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{36}
+	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *ImageSource) GetImage() string {
@@ -2990,7 +3071,7 @@ type LogSubscription struct {
 
 func (x *LogSubscription) Reset() {
 	*x = LogSubscription{}
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[37]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3002,7 +3083,7 @@ func (x *LogSubscription) String() string {
 func (*LogSubscription) ProtoMessage() {}
 
 func (x *LogSubscription) ProtoReflect() protoreflect.Message {
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[37]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3015,7 +3096,7 @@ func (x *LogSubscription) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogSubscription.ProtoReflect.Descriptor instead.
 func (*LogSubscription) Descriptor() ([]byte, []int) {
-	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{37}
+	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *LogSubscription) GetId() string {
@@ -3169,10 +3250,16 @@ const file_dispatch_v1_dispatch_proto_rawDesc = "" +
 	"service_id\x18\x02 \x01(\tR\tserviceId\x12\x12\n" +
 	"\x04name\x18\x03 \x01(\tR\x04name\x127\n" +
 	"\tendpoints\x18\x04 \x03(\v2\x19.dispatch.v1.MeshEndpointR\tendpoints\x12\x1b\n" +
-	"\ton_demand\x18\x05 \x01(\bR\bonDemand\"Q\n" +
+	"\ton_demand\x18\x05 \x01(\bR\bonDemand\"\x89\x01\n" +
 	"\vImageOrders\x12.\n" +
 	"\x05fetch\x18\x01 \x03(\v2\x18.dispatch.v1.ImageSourceR\x05fetch\x12\x12\n" +
-	"\x04keep\x18\x02 \x03(\tR\x04keep\"j\n" +
+	"\x04keep\x18\x02 \x03(\tR\x04keep\x126\n" +
+	"\bprefetch\x18\x03 \x03(\v2\x1a.dispatch.v1.ImagePrefetchR\bprefetch\"\xb5\x01\n" +
+	"\rImagePrefetch\x12\x14\n" +
+	"\x05image\x18\x01 \x01(\tR\x05image\x12(\n" +
+	"\rregistry_auth\x18\x02 \x01(\tB\x03\x80\x01\x01R\fregistryAuth\x122\n" +
+	"\x04pull\x18\x03 \x01(\x0e2\x1e.cluster.v1.ContainerSpec.PullR\x04pull\x120\n" +
+	"\x06source\x18\x04 \x01(\v2\x18.dispatch.v1.ImageSourceR\x06source\"j\n" +
 	"\x0eTaskAssignment\x12$\n" +
 	"\x04task\x18\x01 \x01(\v2\x10.cluster.v1.TaskR\x04task\x122\n" +
 	"\asources\x18\x02 \x03(\v2\x18.dispatch.v1.ImageSourceR\asources\"\xd4\x02\n" +
@@ -3317,7 +3404,7 @@ func file_dispatch_v1_dispatch_proto_rawDescGZIP() []byte {
 }
 
 var (
-	file_dispatch_v1_dispatch_proto_msgTypes = make([]protoimpl.MessageInfo, 40)
+	file_dispatch_v1_dispatch_proto_msgTypes = make([]protoimpl.MessageInfo, 41)
 	file_dispatch_v1_dispatch_proto_goTypes  = []any{
 		(*FetchFileRequest)(nil),       // 0: dispatch.v1.FetchFileRequest
 		(*FetchFileResponse)(nil),      // 1: dispatch.v1.FetchFileResponse
@@ -3343,34 +3430,36 @@ var (
 		(*MeshHost)(nil),               // 21: dispatch.v1.MeshHost
 		(*MeshRoute)(nil),              // 22: dispatch.v1.MeshRoute
 		(*ImageOrders)(nil),            // 23: dispatch.v1.ImageOrders
-		(*TaskAssignment)(nil),         // 24: dispatch.v1.TaskAssignment
-		(*Peer)(nil),                   // 25: dispatch.v1.Peer
-		(*MeshPort)(nil),               // 26: dispatch.v1.MeshPort
-		(*MeshEndpoint)(nil),           // 27: dispatch.v1.MeshEndpoint
-		(*MeshService)(nil),            // 28: dispatch.v1.MeshService
-		(*MeshBalancer)(nil),           // 29: dispatch.v1.MeshBalancer
-		(*MeshBalancerPort)(nil),       // 30: dispatch.v1.MeshBalancerPort
-		(*MeshCaller)(nil),             // 31: dispatch.v1.MeshCaller
-		(*ServiceEndpoint)(nil),        // 32: dispatch.v1.ServiceEndpoint
-		(*ServicePort)(nil),            // 33: dispatch.v1.ServicePort
-		(*Network)(nil),                // 34: dispatch.v1.Network
-		(*Settings)(nil),               // 35: dispatch.v1.Settings
-		(*ImageSource)(nil),            // 36: dispatch.v1.ImageSource
-		(*LogSubscription)(nil),        // 37: dispatch.v1.LogSubscription
-		nil,                            // 38: dispatch.v1.MeshHost.ChallengesEntry
-		nil,                            // 39: dispatch.v1.Network.OptionsEntry
-		(*v1.NodeDescription)(nil),     // 40: cluster.v1.NodeDescription
-		(*v1.NodeImage)(nil),           // 41: cluster.v1.NodeImage
-		(*v1.NodeVolume)(nil),          // 42: cluster.v1.NodeVolume
-		(*durationpb.Duration)(nil),    // 43: google.protobuf.Duration
-		(*v1.TaskStatus)(nil),          // 44: cluster.v1.TaskStatus
-		(*v1.Route)(nil),               // 45: cluster.v1.Route
-		(*v1.Task)(nil),                // 46: cluster.v1.Task
-		(*v1.Attachment)(nil),          // 47: cluster.v1.Attachment
-		v1.Port_Protocol(0),            // 48: cluster.v1.Port.Protocol
-		(*v1.Volume)(nil),              // 49: cluster.v1.Volume
-		(*v1.NodeEndpoint)(nil),        // 50: cluster.v1.NodeEndpoint
-		(*v11.LogOptions)(nil),         // 51: logs.v1.LogOptions
+		(*ImagePrefetch)(nil),          // 24: dispatch.v1.ImagePrefetch
+		(*TaskAssignment)(nil),         // 25: dispatch.v1.TaskAssignment
+		(*Peer)(nil),                   // 26: dispatch.v1.Peer
+		(*MeshPort)(nil),               // 27: dispatch.v1.MeshPort
+		(*MeshEndpoint)(nil),           // 28: dispatch.v1.MeshEndpoint
+		(*MeshService)(nil),            // 29: dispatch.v1.MeshService
+		(*MeshBalancer)(nil),           // 30: dispatch.v1.MeshBalancer
+		(*MeshBalancerPort)(nil),       // 31: dispatch.v1.MeshBalancerPort
+		(*MeshCaller)(nil),             // 32: dispatch.v1.MeshCaller
+		(*ServiceEndpoint)(nil),        // 33: dispatch.v1.ServiceEndpoint
+		(*ServicePort)(nil),            // 34: dispatch.v1.ServicePort
+		(*Network)(nil),                // 35: dispatch.v1.Network
+		(*Settings)(nil),               // 36: dispatch.v1.Settings
+		(*ImageSource)(nil),            // 37: dispatch.v1.ImageSource
+		(*LogSubscription)(nil),        // 38: dispatch.v1.LogSubscription
+		nil,                            // 39: dispatch.v1.MeshHost.ChallengesEntry
+		nil,                            // 40: dispatch.v1.Network.OptionsEntry
+		(*v1.NodeDescription)(nil),     // 41: cluster.v1.NodeDescription
+		(*v1.NodeImage)(nil),           // 42: cluster.v1.NodeImage
+		(*v1.NodeVolume)(nil),          // 43: cluster.v1.NodeVolume
+		(*durationpb.Duration)(nil),    // 44: google.protobuf.Duration
+		(*v1.TaskStatus)(nil),          // 45: cluster.v1.TaskStatus
+		(*v1.Route)(nil),               // 46: cluster.v1.Route
+		v1.ContainerSpec_Pull(0),       // 47: cluster.v1.ContainerSpec.Pull
+		(*v1.Task)(nil),                // 48: cluster.v1.Task
+		(*v1.Attachment)(nil),          // 49: cluster.v1.Attachment
+		v1.Port_Protocol(0),            // 50: cluster.v1.Port.Protocol
+		(*v1.Volume)(nil),              // 51: cluster.v1.Volume
+		(*v1.NodeEndpoint)(nil),        // 52: cluster.v1.NodeEndpoint
+		(*v11.LogOptions)(nil),         // 53: logs.v1.LogOptions
 	}
 )
 
@@ -3382,70 +3471,73 @@ var file_dispatch_v1_dispatch_proto_depIdxs = []int32{
 	15, // 4: dispatch.v1.SessionRequest.statuses:type_name -> dispatch.v1.ReportStatuses
 	18, // 5: dispatch.v1.SessionRequest.images:type_name -> dispatch.v1.ReportImages
 	13, // 6: dispatch.v1.SessionRequest.goodbye:type_name -> dispatch.v1.Goodbye
-	40, // 7: dispatch.v1.SessionRequest.description:type_name -> cluster.v1.NodeDescription
+	41, // 7: dispatch.v1.SessionRequest.description:type_name -> cluster.v1.NodeDescription
 	19, // 8: dispatch.v1.SessionRequest.volumes:type_name -> dispatch.v1.ReportVolumes
 	10, // 9: dispatch.v1.SessionResponse.registered:type_name -> dispatch.v1.Registered
 	11, // 10: dispatch.v1.SessionResponse.redirect:type_name -> dispatch.v1.Redirect
 	20, // 11: dispatch.v1.SessionResponse.assignments:type_name -> dispatch.v1.Assignments
 	17, // 12: dispatch.v1.SessionResponse.recorded:type_name -> dispatch.v1.StatusesRecorded
 	12, // 13: dispatch.v1.SessionResponse.heartbeat:type_name -> dispatch.v1.Heartbeat
-	37, // 14: dispatch.v1.SessionResponse.logs:type_name -> dispatch.v1.LogSubscription
-	40, // 15: dispatch.v1.Register.description:type_name -> cluster.v1.NodeDescription
-	41, // 16: dispatch.v1.Register.images:type_name -> cluster.v1.NodeImage
-	42, // 17: dispatch.v1.Register.volumes:type_name -> cluster.v1.NodeVolume
-	43, // 18: dispatch.v1.Registered.heartbeat_period:type_name -> google.protobuf.Duration
+	38, // 14: dispatch.v1.SessionResponse.logs:type_name -> dispatch.v1.LogSubscription
+	41, // 15: dispatch.v1.Register.description:type_name -> cluster.v1.NodeDescription
+	42, // 16: dispatch.v1.Register.images:type_name -> cluster.v1.NodeImage
+	43, // 17: dispatch.v1.Register.volumes:type_name -> cluster.v1.NodeVolume
+	44, // 18: dispatch.v1.Registered.heartbeat_period:type_name -> google.protobuf.Duration
 	16, // 19: dispatch.v1.ReportStatuses.reports:type_name -> dispatch.v1.TaskReport
-	44, // 20: dispatch.v1.TaskReport.status:type_name -> cluster.v1.TaskStatus
-	41, // 21: dispatch.v1.ReportImages.images:type_name -> cluster.v1.NodeImage
-	42, // 22: dispatch.v1.ReportVolumes.volumes:type_name -> cluster.v1.NodeVolume
-	24, // 23: dispatch.v1.Assignments.tasks:type_name -> dispatch.v1.TaskAssignment
-	25, // 24: dispatch.v1.Assignments.peers:type_name -> dispatch.v1.Peer
-	26, // 25: dispatch.v1.Assignments.ports:type_name -> dispatch.v1.MeshPort
-	26, // 26: dispatch.v1.Assignments.gone_ports:type_name -> dispatch.v1.MeshPort
-	35, // 27: dispatch.v1.Assignments.settings:type_name -> dispatch.v1.Settings
+	45, // 20: dispatch.v1.TaskReport.status:type_name -> cluster.v1.TaskStatus
+	42, // 21: dispatch.v1.ReportImages.images:type_name -> cluster.v1.NodeImage
+	43, // 22: dispatch.v1.ReportVolumes.volumes:type_name -> cluster.v1.NodeVolume
+	25, // 23: dispatch.v1.Assignments.tasks:type_name -> dispatch.v1.TaskAssignment
+	26, // 24: dispatch.v1.Assignments.peers:type_name -> dispatch.v1.Peer
+	27, // 25: dispatch.v1.Assignments.ports:type_name -> dispatch.v1.MeshPort
+	27, // 26: dispatch.v1.Assignments.gone_ports:type_name -> dispatch.v1.MeshPort
+	36, // 27: dispatch.v1.Assignments.settings:type_name -> dispatch.v1.Settings
 	23, // 28: dispatch.v1.Assignments.image_orders:type_name -> dispatch.v1.ImageOrders
-	28, // 29: dispatch.v1.Assignments.services:type_name -> dispatch.v1.MeshService
-	28, // 30: dispatch.v1.Assignments.gone_services:type_name -> dispatch.v1.MeshService
+	29, // 29: dispatch.v1.Assignments.services:type_name -> dispatch.v1.MeshService
+	29, // 30: dispatch.v1.Assignments.gone_services:type_name -> dispatch.v1.MeshService
 	21, // 31: dispatch.v1.Assignments.hosts:type_name -> dispatch.v1.MeshHost
 	22, // 32: dispatch.v1.MeshHost.routes:type_name -> dispatch.v1.MeshRoute
-	38, // 33: dispatch.v1.MeshHost.challenges:type_name -> dispatch.v1.MeshHost.ChallengesEntry
-	45, // 34: dispatch.v1.MeshRoute.route:type_name -> cluster.v1.Route
-	27, // 35: dispatch.v1.MeshRoute.endpoints:type_name -> dispatch.v1.MeshEndpoint
-	36, // 36: dispatch.v1.ImageOrders.fetch:type_name -> dispatch.v1.ImageSource
-	46, // 37: dispatch.v1.TaskAssignment.task:type_name -> cluster.v1.Task
-	36, // 38: dispatch.v1.TaskAssignment.sources:type_name -> dispatch.v1.ImageSource
-	47, // 39: dispatch.v1.Peer.attachments:type_name -> cluster.v1.Attachment
-	48, // 40: dispatch.v1.MeshPort.protocol:type_name -> cluster.v1.Port.Protocol
-	27, // 41: dispatch.v1.MeshPort.endpoints:type_name -> dispatch.v1.MeshEndpoint
-	32, // 42: dispatch.v1.MeshService.endpoints:type_name -> dispatch.v1.ServiceEndpoint
-	33, // 43: dispatch.v1.MeshService.ports:type_name -> dispatch.v1.ServicePort
-	31, // 44: dispatch.v1.MeshService.callers:type_name -> dispatch.v1.MeshCaller
-	32, // 45: dispatch.v1.MeshService.unready:type_name -> dispatch.v1.ServiceEndpoint
-	29, // 46: dispatch.v1.MeshService.balancer:type_name -> dispatch.v1.MeshBalancer
-	30, // 47: dispatch.v1.MeshBalancer.ports:type_name -> dispatch.v1.MeshBalancerPort
-	48, // 48: dispatch.v1.MeshBalancerPort.protocol:type_name -> cluster.v1.Port.Protocol
-	48, // 49: dispatch.v1.MeshCaller.protocol:type_name -> cluster.v1.Port.Protocol
-	48, // 50: dispatch.v1.ServicePort.protocol:type_name -> cluster.v1.Port.Protocol
-	39, // 51: dispatch.v1.Network.options:type_name -> dispatch.v1.Network.OptionsEntry
-	34, // 52: dispatch.v1.Settings.networks:type_name -> dispatch.v1.Network
-	43, // 53: dispatch.v1.Settings.heartbeat_period:type_name -> google.protobuf.Duration
-	43, // 54: dispatch.v1.Settings.reconnect_window:type_name -> google.protobuf.Duration
-	49, // 55: dispatch.v1.Settings.volumes:type_name -> cluster.v1.Volume
-	50, // 56: dispatch.v1.Settings.endpoints:type_name -> cluster.v1.NodeEndpoint
-	51, // 57: dispatch.v1.LogSubscription.options:type_name -> logs.v1.LogOptions
-	7,  // 58: dispatch.v1.DispatcherService.Session:input_type -> dispatch.v1.SessionRequest
-	2,  // 59: dispatch.v1.InventoryService.FindImageUsers:input_type -> dispatch.v1.FindImageUsersRequest
-	4,  // 60: dispatch.v1.InventoryService.FindVolumeData:input_type -> dispatch.v1.FindVolumeDataRequest
-	0,  // 61: dispatch.v1.InventoryService.FetchFile:input_type -> dispatch.v1.FetchFileRequest
-	8,  // 62: dispatch.v1.DispatcherService.Session:output_type -> dispatch.v1.SessionResponse
-	3,  // 63: dispatch.v1.InventoryService.FindImageUsers:output_type -> dispatch.v1.FindImageUsersResponse
-	5,  // 64: dispatch.v1.InventoryService.FindVolumeData:output_type -> dispatch.v1.FindVolumeDataResponse
-	1,  // 65: dispatch.v1.InventoryService.FetchFile:output_type -> dispatch.v1.FetchFileResponse
-	62, // [62:66] is the sub-list for method output_type
-	58, // [58:62] is the sub-list for method input_type
-	58, // [58:58] is the sub-list for extension type_name
-	58, // [58:58] is the sub-list for extension extendee
-	0,  // [0:58] is the sub-list for field type_name
+	39, // 33: dispatch.v1.MeshHost.challenges:type_name -> dispatch.v1.MeshHost.ChallengesEntry
+	46, // 34: dispatch.v1.MeshRoute.route:type_name -> cluster.v1.Route
+	28, // 35: dispatch.v1.MeshRoute.endpoints:type_name -> dispatch.v1.MeshEndpoint
+	37, // 36: dispatch.v1.ImageOrders.fetch:type_name -> dispatch.v1.ImageSource
+	24, // 37: dispatch.v1.ImageOrders.prefetch:type_name -> dispatch.v1.ImagePrefetch
+	47, // 38: dispatch.v1.ImagePrefetch.pull:type_name -> cluster.v1.ContainerSpec.Pull
+	37, // 39: dispatch.v1.ImagePrefetch.source:type_name -> dispatch.v1.ImageSource
+	48, // 40: dispatch.v1.TaskAssignment.task:type_name -> cluster.v1.Task
+	37, // 41: dispatch.v1.TaskAssignment.sources:type_name -> dispatch.v1.ImageSource
+	49, // 42: dispatch.v1.Peer.attachments:type_name -> cluster.v1.Attachment
+	50, // 43: dispatch.v1.MeshPort.protocol:type_name -> cluster.v1.Port.Protocol
+	28, // 44: dispatch.v1.MeshPort.endpoints:type_name -> dispatch.v1.MeshEndpoint
+	33, // 45: dispatch.v1.MeshService.endpoints:type_name -> dispatch.v1.ServiceEndpoint
+	34, // 46: dispatch.v1.MeshService.ports:type_name -> dispatch.v1.ServicePort
+	32, // 47: dispatch.v1.MeshService.callers:type_name -> dispatch.v1.MeshCaller
+	33, // 48: dispatch.v1.MeshService.unready:type_name -> dispatch.v1.ServiceEndpoint
+	30, // 49: dispatch.v1.MeshService.balancer:type_name -> dispatch.v1.MeshBalancer
+	31, // 50: dispatch.v1.MeshBalancer.ports:type_name -> dispatch.v1.MeshBalancerPort
+	50, // 51: dispatch.v1.MeshBalancerPort.protocol:type_name -> cluster.v1.Port.Protocol
+	50, // 52: dispatch.v1.MeshCaller.protocol:type_name -> cluster.v1.Port.Protocol
+	50, // 53: dispatch.v1.ServicePort.protocol:type_name -> cluster.v1.Port.Protocol
+	40, // 54: dispatch.v1.Network.options:type_name -> dispatch.v1.Network.OptionsEntry
+	35, // 55: dispatch.v1.Settings.networks:type_name -> dispatch.v1.Network
+	44, // 56: dispatch.v1.Settings.heartbeat_period:type_name -> google.protobuf.Duration
+	44, // 57: dispatch.v1.Settings.reconnect_window:type_name -> google.protobuf.Duration
+	51, // 58: dispatch.v1.Settings.volumes:type_name -> cluster.v1.Volume
+	52, // 59: dispatch.v1.Settings.endpoints:type_name -> cluster.v1.NodeEndpoint
+	53, // 60: dispatch.v1.LogSubscription.options:type_name -> logs.v1.LogOptions
+	7,  // 61: dispatch.v1.DispatcherService.Session:input_type -> dispatch.v1.SessionRequest
+	2,  // 62: dispatch.v1.InventoryService.FindImageUsers:input_type -> dispatch.v1.FindImageUsersRequest
+	4,  // 63: dispatch.v1.InventoryService.FindVolumeData:input_type -> dispatch.v1.FindVolumeDataRequest
+	0,  // 64: dispatch.v1.InventoryService.FetchFile:input_type -> dispatch.v1.FetchFileRequest
+	8,  // 65: dispatch.v1.DispatcherService.Session:output_type -> dispatch.v1.SessionResponse
+	3,  // 66: dispatch.v1.InventoryService.FindImageUsers:output_type -> dispatch.v1.FindImageUsersResponse
+	5,  // 67: dispatch.v1.InventoryService.FindVolumeData:output_type -> dispatch.v1.FindVolumeDataResponse
+	1,  // 68: dispatch.v1.InventoryService.FetchFile:output_type -> dispatch.v1.FetchFileResponse
+	65, // [65:69] is the sub-list for method output_type
+	61, // [61:65] is the sub-list for method input_type
+	61, // [61:61] is the sub-list for extension type_name
+	61, // [61:61] is the sub-list for extension extendee
+	0,  // [0:61] is the sub-list for field type_name
 }
 
 func init() { file_dispatch_v1_dispatch_proto_init() }
@@ -3477,7 +3569,7 @@ func file_dispatch_v1_dispatch_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_dispatch_v1_dispatch_proto_rawDesc), len(file_dispatch_v1_dispatch_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   40,
+			NumMessages:   41,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

@@ -18,7 +18,6 @@ import (
 	"github.com/muster/muster/internal/apparmor"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
-	"github.com/muster/muster/proto/image"
 	"github.com/muster/muster/proto/pod"
 	"github.com/muster/muster/proto/spec"
 	"github.com/muster/muster/proto/template"
@@ -88,15 +87,9 @@ func (x *Executor) Prepare(ctx context.Context, r executor.Request, progress fun
 // ensureImage makes an image available on the node. The parameter "written" is the image reference as it
 // appears in the task's spec.
 func (x *Executor) ensureImage(ctx context.Context, r executor.Request, written string, progress func(string)) (*images.Image, error) {
-	name, auth := pod.Pinned(r.Task.GetImages(), written), spec.ImageLogin(pod.Main(r.Task.GetSpec()), written)
-	from := source(r.Sources, name)
+	name, auth := spec.ImageToPull(r.Task.GetImages(), written), spec.ImageLogin(pod.Main(r.Task.GetSpec()), written)
+	from := source(r.Sources, pod.Pinned(r.Task.GetImages(), written))
 	from.Pull = pod.Main(r.Task.GetSpec()).GetPull()
-	// If the spec's author chose the digest, drop the tag, because nothing has verified that the tag refers
-	// to that digest. If the tag were kept, a pull would point it at the pulled content, which would affect
-	// other services that use the tag.
-	if ref, err := image.Parse(written); err == nil && ref.IsPinned() {
-		name = ref.Exact()
-	}
 	return x.cfg.Images.Ensure(ctx, name, from, auth, func(p images.Progress) { progress(describe(p)) })
 }
 

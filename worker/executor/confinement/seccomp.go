@@ -41,5 +41,26 @@ func defaultFilter(s *specs.Spec) (*specs.LinuxSeccomp, error) {
 		return nil, fmt.Errorf("build seccomp profile: %w", err)
 	}
 	profile.Architectures = slices.DeleteFunc(profile.Architectures, func(a specs.Arch) bool { return a == specs.ArchX32 })
+	profile.Syscalls = expandRanges(profile.Syscalls)
 	return profile, nil
+}
+
+// maxExpansion is the largest range that expandRanges expands.
+const maxExpansion = 8
+
+// expandRanges replaces a condition such as "family < 3" with one rule for each value. libseccomp compiles a call's
+// rules much faster if they all test for equality, and socket(2) has dozens of rules.
+func expandRanges(rules []specs.LinuxSyscall) (expanded []specs.LinuxSyscall) {
+	for _, rule := range rules {
+		if len(rule.Args) != 1 || rule.Args[0].Op != specs.OpLessThan || rule.Args[0].Value > maxExpansion {
+			expanded = append(expanded, rule)
+			continue
+		}
+		limit := rule.Args[0]
+		for value := range limit.Value {
+			rule.Args = []specs.LinuxSeccompArg{{Index: limit.Index, Op: specs.OpEqualTo, Value: value}}
+			expanded = append(expanded, rule)
+		}
+	}
+	return expanded
 }

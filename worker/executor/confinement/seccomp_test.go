@@ -1,0 +1,23 @@
+package confinement
+
+import (
+	"reflect"
+	"testing"
+
+	"github.com/opencontainers/runtime-spec/specs-go"
+)
+
+func TestExpandRanges(t *testing.T) {
+	rule := func(op specs.LinuxSeccompOperator, value uint64, more ...specs.LinuxSeccompArg) specs.LinuxSyscall {
+		args := append([]specs.LinuxSeccompArg{{Index: 1, Op: op, Value: value}}, more...)
+		return specs.LinuxSyscall{Names: []string{"socket"}, Action: specs.ActAllow, Args: args}
+	}
+	kept := []specs.LinuxSyscall{
+		{Names: []string{"read"}}, rule(specs.OpGreaterThan, 2), rule(specs.OpLessThan, 1000), rule(specs.OpLessThan, 2, specs.LinuxSeccompArg{}),
+	}
+	got := expandRanges(append([]specs.LinuxSyscall{rule(specs.OpLessThan, 2)}, kept...))
+	want := append([]specs.LinuxSyscall{rule(specs.OpEqualTo, 0), rule(specs.OpEqualTo, 1)}, kept...)
+	if !reflect.DeepEqual(got, want) {
+		t.Errorf("got %+v, want %+v", got, want)
+	}
+}

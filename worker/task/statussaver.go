@@ -5,6 +5,7 @@ import (
 	"time"
 
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/lifecycle"
 )
 
 // saveTimeout is how long a report to the managers waits for the node's disk. A hung disk must not keep
@@ -23,8 +24,12 @@ func newStatusSaver(save func(*clusterpb.TaskStatus) error, newest func() *clust
 }
 
 // saveNewest saves the newest status. It returns when the status is on disk, or after saveTimeout. After a timeout, the
-// save completes in the background once the disk responds.
+// save completes in the background once the disk responds. A status before READY is not saved, because a restarted
+// daemon repeats an unfinished preparation anyway.
 func (m *statusSaver) saveNewest() error {
+	if m.newest().GetState() < lifecycle.Ready {
+		return nil
+	}
 	timeout := time.NewTimer(saveTimeout)
 	defer timeout.Stop()
 	saved := make(chan error, 1)

@@ -48,3 +48,20 @@ func TestHungDiskDoesNotBlockReport(t *testing.T) {
 		}
 	})
 }
+
+func TestPreparationDoesNotWaitForTheDisk(t *testing.T) {
+	for state, want := range map[clusterpb.TaskState]bool{
+		lifecycle.Accepted: false, lifecycle.Preparing: false, lifecycle.Ready: true, lifecycle.Rejected: true,
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			status, saved := &clusterpb.TaskStatus{State: state}, false
+			m := newStatusSaver(func(*clusterpb.TaskStatus) error {
+				saved = true
+				return nil
+			}, func() *clusterpb.TaskStatus { return status })
+			if err := m.saveNewest(); err != nil || saved != want {
+				t.Errorf("%v: saved: %t, error: %v", state, saved, err)
+			}
+		})
+	}
+}

@@ -94,8 +94,8 @@ type Config struct {
 	// Init is the binary that runs as PID 1 in containers that request an init (cmd/muster-init). It is
 	// empty if the host has none.
 	Init string
-	// Parallel is how many containers are started or released concurrently; twice the number of cores
-	// when 0.
+	// Parallel is how many containers are prepared, how many are started and how many are released concurrently; twice
+	// the number of cores when 0.
 	Parallel int
 	// Standalone selects the node's standalone containers instead of its tasks. Neither kind of executor lists the
 	// other's containers. A standalone executor has no Network, and is used through [NewStandalone].
@@ -109,9 +109,9 @@ type Executor struct {
 	cfg  Config
 	host host
 	node template.Node // template data, without the node ID
-	// slots limits concurrency. Once the host's cores are busy, additional concurrent starts only slow down
-	// every start.
-	slots chan struct{}
+	// Each phase has its own concurrency limit. Preparations and releases mostly wait for the disk and the kernel, so
+	// in a shared queue they would delay starts while the cores are idle.
+	preparing, starting, releasing slots
 	// ranges allocates ID ranges for user namespaces.
 	ranges userns.Pool
 
@@ -163,19 +163,24 @@ func New(cfg Config) (*Executor, error) {
 		cfg:   cfg,
 		host:  host,
 		node:  runconfig.Node(cfg.NodeName),
-		slots: make(chan struct{}, cfg.Parallel),
 		users: make(map[userKey]specs.User),
 		stale: stale,
 
-		parents: make(map[string]string),
+		preparing: make(slots, cfg.Parallel),
+		starting:  make(slots, cfg.Parallel),
+		releasing: make(slots, cfg.Parallel),
+		parents:   make(map[string]string),
 	}, nil
 }
 
+// slots limits concurrency. Once the host's cores are busy, additional concurrent operations only slow each other down.
+type slots chan struct{}
+
 // acquire waits for a free concurrency slot. The caller must call release to free it.
-func (x *Executor) acquire(ctx context.Context) (release func(), err error) {
+func (s slots) acquire(ctx context.Context) (release func(), err error) {
 	select {
-	case x.slots <- struct{}{}:
-		return func() { <-x.slots }, nil
+	case s <- struct{}{}:
+		return func() { <-s }, nil
 	case <-ctx.Done():
 		return nil, context.Cause(ctx)
 	}

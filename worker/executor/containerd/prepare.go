@@ -1,6 +1,7 @@
 package containerd
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -14,6 +15,7 @@ import (
 	"github.com/containerd/typeurl/v2"
 	"github.com/opencontainers/go-digest"
 	"github.com/opencontainers/runtime-spec/specs-go"
+	"golang.org/x/sync/errgroup"
 
 	"github.com/muster/muster/internal/apparmor"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -67,7 +69,7 @@ func (x *Executor) Prepare(ctx context.Context, r executor.Request, progress fun
 	if err := x.cfg.Files.Fetch(ctx, t); err != nil {
 		return err
 	}
-	release, err := x.acquire(ctx)
+	release, err := x.preparing.acquire(ctx)
 	if err != nil {
 		return err
 	}
@@ -118,11 +120,15 @@ func describe(p images.Progress) string {
 
 // create creates the namespaces, snapshot, files and container. Each step is idempotent.
 func (x *Executor) create(ctx context.Context, t *clusterpb.Task, node template.Node, img *images.Image, mounts []resolvedMount) error {
-	users, netns, err := namespacesOf(ctx, x, t)
+	users, err := userNamespace(ctx, x, t)
 	if err != nil {
 		return err
 	}
-	if err := x.snapshot(ctx, t.GetId(), img.ChainID, users.SnapshotOpts()); err != nil {
+	// The snapshot waits for the disk, so attach the network in the meantime.
+	var snapshot errgroup.Group
+	snapshot.Go(func() error { return x.snapshot(ctx, t.GetId(), img.ChainID, users.SnapshotOpts()) })
+	netns, err := x.attach(ctx, t)
+	if err := cmp.Or(err, snapshot.Wait()); err != nil {
 		return err
 	}
 	ociSpec, err := x.spec(ctx, t, node, img, users, netns, mounts)

@@ -27,7 +27,7 @@ const (
 // Release implements executor.Executor. The order matters: each resource is freed after the steps
 // that need it, so an interrupted release can be retried.
 func (x *Executor) Release(ctx context.Context, taskID string) error {
-	release, err := x.acquire(ctx)
+	release, err := x.releasing.acquire(ctx)
 	if err != nil {
 		return err
 	}

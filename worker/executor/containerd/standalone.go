@@ -167,7 +167,7 @@ func (s *Standalone) Load(ctx context.Context, c Container) (pid uint32, err err
 	if err := storeSpec(ctx, s, c, ociSpec); err != nil {
 		return 0, fmt.Errorf("store OCI spec: %w", err)
 	}
-	release, err := x.acquire(ctx)
+	release, err := x.starting.acquire(ctx)
 	if err != nil {
 		return 0, err
 	}

@@ -31,7 +31,7 @@ const loggerTimeout = time.Second
 // Start implements executor.Executor. A process that has exited is not restarted; Wait returns its
 // exit status.
 func (x *Executor) Start(ctx context.Context, t *clusterpb.Task) (*clusterpb.ContainerStatus, error) {
-	release, err := x.acquire(ctx)
+	release, err := x.starting.acquire(ctx)
 	if err != nil {
 		return nil, err
 	}

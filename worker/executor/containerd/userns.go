@@ -17,24 +17,24 @@ import (
 // remapIDs is the capability of a snapshotter that can idmap layers.
 const remapIDs = "remap-ids"
 
-// namespacesOf creates the namespaces that a task's containers share. The result "users" is nil if the containers use
-// the host's user namespace. netns is "" if the containers are not on any cluster network.
-func namespacesOf(ctx context.Context, x *Executor, t *clusterpb.Task) (users *userns.Namespace, netns string, err error) {
-	id, attached := pod.TaskID(t.GetId()), network.Instead(t.GetSpec()) == ""
-	if t.GetSpec().GetUserns() {
-		if users, err = userNamespace(ctx, x, id, attached); err != nil {
-			return nil, "", err
-		}
+// attach creates the network namespace that a task's containers share. It returns "" if they are not on any cluster
+// network. Call userNamespace first, because a task's user namespace must own its network namespace.
+func (x *Executor) attach(ctx context.Context, t *clusterpb.Task) (netns string, err error) {
+	if network.Instead(t.GetSpec()) != "" {
+		return "", nil
 	}
-	if attached {
-		if netns, err = x.cfg.Network.Attach(ctx, id, t.GetAttachments()); err != nil {
-			return nil, "", fmt.Errorf("attach network: %w", err)
-		}
+	if netns, err = x.cfg.Network.Attach(ctx, pod.TaskID(t.GetId()), t.GetAttachments()); err != nil {
+		return "", fmt.Errorf("attach network: %w", err)
 	}
-	return users, netns, nil
+	return netns, nil
 }
 
-func userNamespace(ctx context.Context, x *Executor, taskID string, attached bool) (*userns.Namespace, error) {
+// userNamespace creates the user namespace that a task's containers share. It returns nil if they use the host's.
+func userNamespace(ctx context.Context, x *Executor, t *clusterpb.Task) (*userns.Namespace, error) {
+	if !t.GetSpec().GetUserns() {
+		return nil, nil //nolint:nilnil // nil is the host's namespace
+	}
+	taskID := pod.TaskID(t.GetId())
 	var can []string
 	err := withRetry(ctx, func() (err error) {
 		can, err = x.cfg.Client.GetSnapshotterCapabilities(ctx, x.cfg.Snapshotter)
@@ -47,7 +47,7 @@ func userNamespace(ctx context.Context, x *Executor, taskID string, attached boo
 		return nil, fmt.Errorf("the service requests a user namespace, but this node cannot idmap images: use Linux 5.19 or later: %w", errdefs.ErrInvalidArgument)
 	}
 	return x.ranges.Ensure(x.taskDir(taskID), func(netns string) error {
-		if !attached {
+		if network.Instead(t.GetSpec()) != "" {
 			return nil
 		}
 		return x.cfg.Network.Adopt(taskID, netns)

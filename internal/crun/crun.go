@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"os/exec"
 	"path/filepath"
-	"slices"
 	"strings"
 
 	"github.com/containerd/errdefs"
@@ -20,8 +19,6 @@ const (
 	// subgroupAnnotation names the child of a systemd scope that gets the processes and limits. If its value is empty,
 	// crun uses the scope itself, as runc does.
 	subgroupAnnotation = "run.oci.systemd.subgroup"
-	// recursiveReadOnly is the mount option that needs mount_setattr(2).
-	recursiveReadOnly = "rro"
 )
 
 // Runtime is a crun that has passed [SelfTest]. The zero value leaves every container to runc.
@@ -52,10 +49,15 @@ func Find(ctx context.Context, name string) (string, error) {
 // Adapt rewrites a complete OCI spec for crun, unless the container needs runc. runc can still run the result. custom
 // is true if the container's owner supplied the seccomp profile or any annotations.
 func (r Runtime) Adapt(s *specs.Spec, custom bool) {
-	if r.path == "" || custom || !r.supports(s) {
-		delete(s.Annotations, adaptedAnnotation)
+	delete(s.Annotations, adaptedAnnotation)
+	if r.path == "" || custom || len(s.Linux.UIDMappings) > 0 {
 		return
 	}
+	mounts, ok := r.adaptMounts(s.Mounts)
+	if !ok {
+		return
+	}
+	s.Mounts = mounts
 	if s.Annotations == nil {
 		s.Annotations = make(map[string]string)
 	}
@@ -64,11 +66,6 @@ func (r Runtime) Adapt(s *specs.Spec, custom bool) {
 	if s.Linux.Seccomp != nil {
 		denyExplicitly(s.Linux.Seccomp)
 	}
-}
-
-func (r Runtime) supports(s *specs.Spec) bool {
-	needsSetattr := func(m specs.Mount) bool { return slices.Contains(m.Options, recursiveReadOnly) }
-	return len(s.Linux.UIDMappings) == 0 && (r.mountSetattr || !slices.ContainsFunc(s.Mounts, needsSetattr))
 }
 
 // IsAdapted reports whether [Runtime.Adapt] has rewritten an OCI spec.

@@ -21,6 +21,7 @@ func TestRuntimeOfAContainer(t *testing.T) {
 		"prepared for crun":       {prepares: full},
 		"custom":                  {prepares: full, starts: full, custom: true},
 		"user namespace":          {prepares: full, starts: full, linux: specs.Linux{UIDMappings: make([]specs.LinuxIDMapping, 1)}},
+		"missing bind source":     {prepares: full, starts: full, option: "rbind"},
 		"read-only":               {prepares: full, starts: full, option: "rro", want: "/crun"},
 		"read-only, an old build": {prepares: old, starts: old, option: "rro"},
 	} {

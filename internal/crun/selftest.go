@@ -80,7 +80,7 @@ func (c Config) spec(ctx context.Context, mountOption string) (*specs.Spec, erro
 		return nil, fmt.Errorf("locate the muster binary: %w", err)
 	}
 	s, err := oci.GenerateSpec(namespaces.WithNamespace(ctx, testID), nil, &containers.Container{ID: testID},
-		oci.WithMounts([]specs.Mount{{Destination: "/muster", Type: "bind", Source: self, Options: []string{"rbind", mountOption}}}),
+		oci.WithMounts([]specs.Mount{{Destination: "/muster", Type: "bind", Source: self, Options: []string{"rbind", "ro", mountOption}}}),
 		oci.WithProcessArgs("/muster", probeCommand, c.Cgroup.Path(testID)),
 		oci.WithApparmorProfile(c.AppArmorProfile),
 		oci.WithCapabilities(nil))

@@ -38,7 +38,10 @@ func TestCrun(t *testing.T) {
 			muster run --rm --security-opt seccomp=profile busybox mkdir /new || true
 		done`, `No space left on device\n.*Read-only file system\n$`)
 	})
-	t.Run("read-only volume", func(t *testing.T) {
+	t.Run("mount flags", func(t *testing.T) {
+		s.run(t, `muster volume create -o type=none -o o=bind,ro,noexec -o device=$PWD host
+			muster run --rm -v host:/a --tmpfs /b:exec busybox grep ' /[ab] ' /proc/mounts | cut -d' ' -f2,4 | sort`,
+			`/a ro,.*noexec.*\n/b rw,nosuid,nodev,relatime`)
 		s.run(t, `muster run --rm -v data:/data:ro busybox mkdir /data/new || true`, `Read-only file system\n$`)
 	})
 	k.await(`typo.*exec: \(a command that may contain a secret\): no such file`, "get", "events")

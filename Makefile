@@ -278,15 +278,15 @@ cover: ## Report the coverage of the unit tests.
 
 .PHONY: bench
 bench: setup-bench build ## Measure the figures that the README and docs/reference/performance.md quote.
-	go test -run '^$$' -bench . -benchtime 1x -p 1 -timeout 60m ./integration/bench ./cli/backup ./daemon/metrics ./ingress/... ./manager ./manager/api/events ./manager/scheduler
+	go test -run '^$$' -bench . -benchtime 1x -p 1 -timeout 90m ./integration/bench ./cli/backup ./daemon/metrics ./ingress/... ./manager ./manager/api/events ./manager/scheduler
 
 .PHONY: bench-scale
 bench-scale: setup build ## Measure clusters of up to 5,000 simulated nodes and of 100 daemons. Needs root and about 32 GB of memory.
 	go test -vet=off -run '^$$' -bench . -benchtime 1x -timeout 2h ./integration/bench/scale
 
 .PHONY: bench-peers
-bench-peers: setup-bench build ## Run the same work on muster and on Docker Swarm, and print the ratios.
-	go test -vet=off -run '^$$' -bench '^BenchmarkSwarm$$' -benchtime 1x -timeout 30m -v ./integration/bench
+bench-peers: setup-bench build ## Run the same work on muster and on Docker Swarm, Kubernetes or release 0.3.0, and print the ratios.
+	go test -vet=off -run '^$$' -bench '^Benchmark(Swarm|KubeRollout|DeployBuild)$$' -benchtime 1x -timeout 60m -v ./integration/bench
 
 # The demo does not use the helper programs, which take minutes to compile. A second job keeps the CPU busy during
 # downloads and links. containerd comes after runc, so that it finds the libraries that it shares with muster compiled.

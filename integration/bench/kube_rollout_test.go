@@ -1,0 +1,103 @@
+package bench
+
+import (
+	_ "embed"
+	"fmt"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/muster/muster/integration/needs"
+	"github.com/muster/muster/integration/nodes"
+	"github.com/muster/muster/integration/nodes/fleet"
+	"github.com/muster/muster/integration/nodes/kubectl"
+	"github.com/muster/muster/integration/pack"
+)
+
+// BenchmarkKubeRollout times "kubectl set image" and "kubectl rollout status" for a Deployment with the default
+// strategy, on one muster node and on one Kubernetes node. Both nodes already have the images.
+func BenchmarkKubeRollout(b *testing.B) {
+	images := []pack.Image{pack.Nginx(oldImage), pack.Nginx(newImage)}
+	theirs := startKubernetes(b, images...)
+	c := startMusterWith(b, "muster", nodes.Config{Nodes: 1, Flags: []string{kubectl.Flag}})
+	c.load(b, images...)
+	ours := kubeNode{c, kubectl.New(b, c.Nodes[0]).Config}
+	for _, replicas := range []int{3, 30} {
+		b.Run(fmt.Sprint(replicas, "Replicas"), func(b *testing.B) {
+			compareCold(b, rounds, theirs.rollout(b, replicas), ours.rollout(b, replicas))
+		})
+	}
+}
+
+// kubeNode is a cluster of one node that serves the Kubernetes API.
+type kubeNode struct {
+	engineCluster
+	kubeconfig string
+}
+
+//go:embed testdata/kubernetes.sh
+var kubernetesScript string
+
+// startKubernetes starts a control plane and a kubelet, and loads the images.
+func startKubernetes(b *testing.B, images ...pack.Image) kubeNode {
+	b.Helper()
+	pause := pack.Busybox(noRegistry + "pause:1")
+	pause.Config.Cmd = []string{"sleep", "365d"}
+	c := newEngineCluster(b, "kubernetes", nodes.Config{Nodes: 1})
+	host, debian := c.Nodes[0], needs.Cached(b, "debian13")
+	socket := filepath.Join(host.RunDir(), "containerd.sock")
+	startPeer(b, host, socket, kubernetesScript, "ADDR="+host.Addr.String(), "CNI="+debian+"/usr/lib/cni", "PAUSE="+pause.Name,
+		"PATH="+needs.Cached(b, "kube-server/bin")+":"+needs.Cached(b, "kube-clients/bin")+":"+peerPath(b))
+	for _, image := range append(images, pause) {
+		_, err := host.Output(b.Context(), debian+"/usr/bin/ctr", "--address", socket, "--namespace", "k8s.io", "images", "import", archiveOf(b, image))
+		if err != nil {
+			b.Fatal(err)
+		}
+	}
+	k := kubeNode{c, filepath.Join(host.StateDir(), "kubeconfig")}
+	nodes.Eventually(b, "Kubernetes to accept pods", 3*time.Minute, func() error {
+		_, err := k.kubectl(b, "get", "node/peer", "serviceaccount/default")
+		return err
+	})
+	return k
+}
+
+func (k kubeNode) kubectl(b *testing.B, args ...string) (string, error) {
+	b.Helper()
+	host := k.Nodes[0]
+	args = append([]string{"--kubeconfig", k.kubeconfig, "--cache-dir", filepath.Join(host.Dir, "kubectl")}, args...)
+	return host.Output(b.Context(), needs.Cached(b, "kube-clients/bin/kubectl"), args...)
+}
+
+// rollout returns a contender that creates a Deployment, changes its image and deletes it.
+func (k kubeNode) rollout(b *testing.B, replicas int) contender {
+	b.Helper()
+	run := func(args ...string) string {
+		out, err := k.kubectl(b, args...)
+		if err != nil {
+			b.Fatal(err)
+		}
+		return out
+	}
+	return contender{k.name, func(measure stopwatch) {
+		run("create", "deployment", "web", "--image", oldImage, "--port", "80", "--replicas", fmt.Sprint(replicas))
+		run("rollout", "status", "deployment/web", "--timeout", "3m")
+		measure("rollout", func() {
+			run("set", "image", "deployment/web", "nginx="+newImage)
+			run("rollout", "status", "deployment/web", "--timeout", "3m")
+		})
+		pods := run("get", "pods", "-o", `jsonpath={range .items[*]}{.spec.containers[0].image} {.status.phase}{"\n"}{end}`)
+		if strings.Count(pods, newImage+" Running") != replicas {
+			b.Fatalf("%s does not run %d updated pods:\n%s", k.name, replicas, pods)
+		}
+		run("delete", "deployment/web")
+		awaitTeardown(b, k.Fleet)
+		nodes.Eventually(b, "the pods to be deleted", fleet.Converge, func() error {
+			if left := run("get", "pods", "-o", "name"); left != "" {
+				return fmt.Errorf("%s has %s", k.name, left)
+			}
+			return nil
+		})
+	}}
+}

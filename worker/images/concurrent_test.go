@@ -2,7 +2,10 @@ package images_test
 
 import (
 	"fmt"
+	"os"
+	"path/filepath"
 	"slices"
+	"strconv"
 	"sync"
 	"testing"
 
@@ -30,6 +33,32 @@ func TestLoadDuringCopy(t *testing.T) {
 	}
 	if copies := slices.DeleteFunc(must(s.Held(t.Context())), image.Given); len(copies) > 0 {
 		t.Errorf("%d loaded images count as copies: %v", len(copies), copies)
+	}
+}
+
+// After a build, a node may fetch the image both as a replica and for a task.
+func TestConcurrentTransfersUnpackEachLayerOnce(t *testing.T) {
+	from, img := store(t, nil), sample(t)
+	dgst := load(t, from, "web:1", img)
+	s := newFragileStore(t, peerFetcher(dial(t, from)))
+	source := images.Source{Digest: digestOf(dgst), Addrs: []string{"a:1"}, Loaded: true}
+	var transfers sync.WaitGroup
+	for _, user := range []string{"ann", "bob", "eve"} { // callers with different credentials share no transfer
+		transfers.Go(func() {
+			if _, err := s.Ensure(t.Context(), "web:1@"+dgst, source, login(user, "secret"), quiet); err != nil {
+				t.Error(err)
+			}
+		})
+	}
+	if err := images.ShelfOf(s.Store).Copy(t.Context(), "web:1@"+dgst, source); err != nil {
+		t.Error(err)
+	}
+	transfers.Wait()
+	// containerd numbers its snapshots consecutively, including those that it discards.
+	for _, dir := range must(os.ReadDir(filepath.Join(s.root, "io.containerd.snapshotter.v1.overlayfs/snapshots"))) {
+		if n, layers := must(strconv.Atoi(dir.Name())), len(must(img.Layers())); n > layers {
+			t.Errorf("found snapshot number %d, but the image has %d layers", n, layers)
+		}
 	}
 }
 

@@ -94,6 +94,7 @@ type Store struct {
 	registries   registryhosts.Client
 	recordLocks  locker.Locker
 	holds        holds
+	layerLocks   layerLocks
 
 	mu sync.Mutex
 	// repairs is the result of [Repairs].

@@ -73,7 +73,7 @@ func (s *Store) pull(ctx context.Context, ref image.Ref, platform ocispec.Platfo
 			client.WithPullSnapshotter(s.cfg.Snapshotter),
 			// Also fetch layers that are already unpacked from a differently compressed blob. Without them
 			// the image could not be saved, pushed or served to other nodes.
-			client.WithUnpackOpts([]client.UnpackOpt{client.WithUnpackFetchAllContent()}),
+			client.WithUnpackOpts([]client.UnpackOpt{client.WithUnpackFetchAllContent(), client.WithUnpackDuplicationSuppressor(&s.layerLocks)}),
 			client.WithPullUnpack)
 		stop(nil)
 		if err == nil {

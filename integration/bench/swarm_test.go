@@ -14,10 +14,11 @@ import (
 )
 
 // BenchmarkSwarm runs the same commands on three muster nodes and on three Docker Swarm nodes, each with its own CLI.
-// The nodes already have the images.
+// The nodes already have the images. The contender "crun" is muster with crun instead of runc.
 func BenchmarkSwarm(b *testing.B) {
 	theirs, ours := startSwarm(b, 3), startMuster(b, 3)
-	for _, c := range []engineCluster{theirs, ours} {
+	crun := startMusterWith(b, "crun", nodes.Config{Nodes: 3, Crun: true})
+	for _, c := range []engineCluster{theirs, ours, crun} {
 		c.load(b, pack.Nginx(oldImage), pack.Nginx(newImage))
 	}
 	run := func(name string, round func(engineCluster, *testing.B, stopwatch), clusters ...engineCluster) {
@@ -30,8 +31,8 @@ func BenchmarkSwarm(b *testing.B) {
 		})
 	}
 	run("Update", engineCluster.updateTen, theirs, ours)
-	run("Thirty", engineCluster.createAndUpdateThirty, theirs, ours)
-	run("Hundred", engineCluster.createHundred, theirs, ours)
+	run("Thirty", engineCluster.createAndUpdateThirty, theirs, ours, crun)
+	run("Hundred", engineCluster.createHundred, theirs, ours, crun)
 	run("Exec", engineCluster.exec, theirs, ours)
 }
 

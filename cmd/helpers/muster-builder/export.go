@@ -19,6 +19,8 @@ const (
 	// danglingName is Docker's placeholder for the repository of an image without a name. BuildKit unpacks only images
 	// that have a name.
 	danglingName = "moby-dangling"
+	// localGzipLevel compresses source code in about half the time of the default level, into 4% more bytes.
+	localGzipLevel = "4"
 )
 
 // imageExporter wraps BuildKit's image exporter. Once the exported image is complete, imageExporter calls the daemon to
@@ -41,8 +43,7 @@ func (e imageExporter) Resolve(ctx context.Context, id int, given map[string]str
 	if err := e.node.checkNames(ctx, names); err != nil {
 		return nil, err
 	}
-	attrs := map[string]string{string(exptypes.OptKeyUnpack): "true"}
-	maps.Copy(attrs, given)
+	attrs := withDefaults(given)
 	attrs[string(exptypes.OptKeyName)] = strings.Join(names, ",")
 	attrs[string(exptypes.OptKeyDanglingPrefix)] = danglingName
 	attrs[string(exptypes.OptKeyDanglingEmptyOnly)] = "true"
@@ -54,6 +55,19 @@ func (e imageExporter) Resolve(ctx context.Context, id int, given map[string]str
 		names = nil
 	}
 	return imageExport{ExporterInstance: inner, node: e.node, names: names}, nil
+}
+
+// withDefaults returns a copy of an export's attributes with the node's defaults. Pushed and reproducible builds keep
+// BuildKit's compression level, because their size or digest matters more than their speed.
+func withDefaults(given map[string]string) map[string]string {
+	attrs := map[string]string{string(exptypes.OptKeyUnpack): "true"}
+	_, chosen := given[string(exptypes.OptKeyLayerCompression)]
+	reproducible := given[string(exptypes.OptKeySourceDateEpoch)] != "" || enabled(given, exptypes.OptKeyRewriteTimestamp, false)
+	if !chosen && !reproducible && !enabled(given, exptypes.OptKeyPush, false) {
+		attrs[string(exptypes.OptKeyCompressionLevel)] = localGzipLevel
+	}
+	maps.Copy(attrs, given)
+	return attrs
 }
 
 // parseNames returns the full form of each name in a comma-separated list. It adds the default tag, except for a push

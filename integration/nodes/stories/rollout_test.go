@@ -101,7 +101,9 @@ func TestDefaultPace(t *testing.T) {
 	first := c.Nodes[0]
 	loadSlowServer(t, c)
 	first.MustMuster("service", "create", "-q", "--replicas", "10", "--name", "slow", "-p", "8112:8080",
-		"--env", "START_DELAY=200ms", "--env", "HEALTH_DELAY=0s", "--env", "STOP_DELAY=0s", "slow:latest")
+		"--env", "START_DELAY=200ms", "--env", "HEALTH_DELAY=0s", "--env", "STOP_DELAY=0s",
+		"--drain-timeout", "300ms", // the keep-alive connections would hold each slot for the entire default timeout
+		"slow:latest")
 	update := func(args ...string) func() {
 		return func() {
 			first.MustMuster(slices.Concat([]string{"service", "update", "-q", "--force"}, args, []string{"slow"})...)

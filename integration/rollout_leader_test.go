@@ -137,5 +137,7 @@ func TestReleasedSlotFailsWithoutALeader(t *testing.T) {
 		if v2 := r.v2TasksPerSlot(); len(v2) > 4 {
 			t.Errorf("the new leader started further slots: %v", v2)
 		}
-	}, func(s *clusterpb.ServiceSpec) { s.Ports = []*clusterpb.Port{{Published: 8111, Target: 80}} })
+	}, func(s *clusterpb.ServiceSpec) {
+		s.Ports = []*clusterpb.Port{{Protocol: clusterpb.Port_PROTOCOL_TCP, Mode: clusterpb.Port_MODE_INGRESS, Published: 8111, Target: 80}}
+	})
 }

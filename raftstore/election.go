@@ -47,8 +47,8 @@ func (e electionTimer) adapt(backoff *electionBackoff) error {
 }
 
 // remaining returns how much longer this member waits for a leader. The followers' timeouts are staggered in ID order,
-// so that two followers do not start elections together and split the vote. The step exceeds the 100 ms by which their
-// last contacts with an idle leader can differ.
+// so that two followers do not start elections together and split the vote. Their last contacts with the leader rarely
+// differ by as much as the step.
 func (e electionTimer) remaining() time.Duration {
 	s := e.store
 	limit := s.heartbeatTimeout

@@ -40,6 +40,7 @@ type observedTransport struct {
 	background gate
 	// stall suppresses a leader's messages while its disk hangs, so that the others elect a new leader.
 	stall *stall
+	quiet *quiescence
 
 	mu       sync.Mutex
 	contacts map[raft.ServerID]contact
@@ -119,6 +120,9 @@ func (l *observedTransport) Close() error {
 
 // AppendEntries implements raft.Transport.
 func (l *observedTransport) AppendEntries(id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
+	if !isHeartbeat(args) {
+		l.quiet.delay(id, args.Term)
+	}
 	if l.stall.mustStepDown() {
 		return errStalled
 	}
@@ -127,16 +131,22 @@ func (l *observedTransport) AppendEntries(id raft.ServerID, target raft.ServerAd
 		args.Entries = fit
 	}
 	err := l.send(id, target, args, resp)
-	if heartbeat := args.PrevLogEntry == 0 && len(args.Entries) == 0; err != nil && !heartbeat {
+	if err != nil && !isHeartbeat(args) {
 		l.awaitReconnect(id, args.Term)
 	}
 	return err
 }
 
+func isHeartbeat(args *raft.AppendEntriesRequest) bool {
+	return args.PrevLogEntry == 0 && len(args.Entries) == 0
+}
+
 // send sends entries or a heartbeat, and records the response.
 func (l *observedTransport) send(id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	sent := ack{args.Term, l.acks.reads.Load()}
+	start := time.Now()
 	err := l.Transport.AppendEntries(id, target, args, resp)
+	l.quiet.record(id, args, err == nil && resp.Success, time.Since(start))
 	if err == nil {
 		if resp.Success {
 			l.acks.record(string(id), sent)

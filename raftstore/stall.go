@@ -21,10 +21,11 @@ var (
 	errStalled = fmt.Errorf("%w: it cannot be the leader until the write completes", errOverdue)
 )
 
-// watchedLog is a log store that detects hung writes.
+// watchedLog is a log store that detects hung writes, and ends quiescence before each write.
 type watchedLog struct {
 	raft.LogStore
 	stall *stall
+	quiet *quiescence
 }
 
 // StoreLog implements raft.LogStore.
@@ -32,6 +33,9 @@ func (l watchedLog) StoreLog(entry *raft.Log) error { return l.StoreLogs([]*raft
 
 // StoreLogs implements raft.LogStore.
 func (l watchedLog) StoreLogs(entries []*raft.Log) error {
+	if n := len(entries); n > 0 {
+		l.quiet.beginWrite(entries[n-1].Index)
+	}
 	defer l.stall.watch()()
 	return l.LogStore.StoreLogs(entries)
 }

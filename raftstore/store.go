@@ -95,7 +95,9 @@ func Open(ctx context.Context, c Config) (*Store, error) {
 	if err != nil {
 		return nil, errors.Join(d.damaged(err), s.observedTransport.Close(), d.close())
 	}
-	d.log, s.observedTransport.stall = watchedLog{&suffixLog{LogStore: measured, pending: s.observedTransport.pending}, s.stall}, s.stall
+	s.observedTransport.stall = s.stall
+	s.observedTransport.quiet = newQuiescence(&s.leadership)
+	d.log = watchedLog{&suffixLog{LogStore: measured, pending: s.observedTransport.pending}, s.stall, s.observedTransport.quiet}
 	rc.NoSnapshotRestoreOnStart = c.Recovered.load(s.fsm, d)
 	if s.raft, err = startRaft(rc, s.fsm, d, s.observedTransport); err != nil {
 		return nil, errors.Join(err, s.observedTransport.Close(), d.close())

@@ -24,27 +24,29 @@ func BenchmarkIdleNode(b *testing.B) {
 		}
 	}
 	time.Sleep(settle)
-	before, pss := make(map[string]map[string]footprint), make(map[string]float64)
+	before := make(map[string]map[string]footprint)
 	for name, host := range hosts {
 		before[name] = footprints(b, host)
 	}
 	time.Sleep(window)
+	pss := make(map[string]float64)
+	wakeups := make(map[string]float64)
 	for name, host := range hosts {
-		var total float64
 		for process, now := range footprints(b, host) {
 			var rate float64
 			for thread, n := range now.wakeups {
 				rate += float64(n-before[name][process].wakeups[thread]) / window.Seconds()
 			}
 			b.Logf("%s, %s: %.1f wake-ups/s, %.1f MB", name, process, rate, now.megabytes)
-			total += rate
+			wakeups[name] += rate
 			pss[name] += now.megabytes
 		}
-		b.ReportMetric(total, name+"-wakeups/s")
+		b.ReportMetric(wakeups[name], name+"-wakeups/s")
 		b.ReportMetric(pss[name], name+"-PSS-MB")
 	}
 	for role := range roles {
 		b.ReportMetric(pss[role+"-muster"]/pss[role+"-swarm"], role+"-PSS-muster/swarm")
+		b.ReportMetric(wakeups[role+"-muster"]/wakeups[role+"-swarm"], role+"-wakeups-muster/swarm")
 	}
 }
 

@@ -3,6 +3,7 @@ package containerd
 import (
 	"context"
 	"fmt"
+	"os"
 	"path/filepath"
 
 	"github.com/containerd/containerd/api/services/tasks/v1"
@@ -34,7 +35,7 @@ func createProcess(ctx context.Context, x *Executor, req *tasks.CreateTaskReques
 	if err != nil {
 		return fmt.Errorf("build runc options: %w", err)
 	}
-	binary, stateDir, err := x.runtimeOf(id, ociSpec)
+	binary, stateDir, err := x.selectRuntime(id, ociSpec)
 	if err != nil {
 		return err
 	}
@@ -59,16 +60,17 @@ func createProcess(ctx context.Context, x *Executor, req *tasks.CreateTaskReques
 	return nil
 }
 
-// runtimeOf returns the program that the shim calls for a container, where "" is runc, and its state directory.
-func (x *Executor) runtimeOf(id string, ociSpec *specs.Spec) (binary, stateDir string, err error) {
-	crun := x.cfg.Crun.Binary(ociSpec)
-	binary, err = withhold.Runtime(x.cfg.Files.Dir(id), crun)
-	if wrapped := binary != crun; wrapped && crun != "" {
-		return binary, x.secretRoot(id), err
+// selectRuntime returns the program that the shim calls for a new process, where "" is runc, and its state directory.
+func (x *Executor) selectRuntime(id string, ociSpec *specs.Spec) (binary, stateDir string, err error) {
+	crun, secrets := x.cfg.Crun.Binary(ociSpec), x.cfg.Files.Dir(id)
+	if binary, err = withhold.Runtime(secrets, crun); err != nil {
+		return "", "", err
 	}
-	return binary, runcRoot(x), err
+	if wrapped := binary != crun; !wrapped || crun == "" {
+		return binary, runcRoot(x), nil
+	}
+	// crun stores a copy of the OCI spec, so its state belongs on the tmpfs of the secrets. A process that containerd
+	// lost may have left state there.
+	stateDir = filepath.Join(secrets, "crun")
+	return binary, stateDir, os.RemoveAll(stateDir)
 }
-
-// secretRoot returns crun's state directory for a container with secret variables. It is on the tmpfs of the secrets,
-// because crun stores a copy of the OCI spec.
-func (x *Executor) secretRoot(id string) string { return filepath.Join(x.cfg.Files.Dir(id), "crun") }

@@ -171,10 +171,8 @@ func endOrphans(x *Executor, taskID string) error {
 			return fmt.Errorf("kill remaining processes of task %s: %w", taskID, err)
 		}
 	}
-	for _, root := range []string{runcRoot(x), x.secretRoot(taskID)} {
-		if err := os.RemoveAll(filepath.Join(root, x.cfg.Namespace, taskID)); err != nil {
-			return fmt.Errorf("remove runtime state of the container: %w", err)
-		}
+	if err := os.RemoveAll(filepath.Join(runcRoot(x), x.cfg.Namespace, taskID)); err != nil {
+		return fmt.Errorf("remove runc state of the container: %w", err)
 	}
 	return removeShimSocket(x, taskID)
 }

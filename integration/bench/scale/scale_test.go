@@ -1,6 +1,8 @@
 package scale
 
 import (
+	"cmp"
+	"flag"
 	"fmt"
 	"runtime/debug"
 	"slices"
@@ -12,59 +14,114 @@ import (
 	"github.com/muster/muster/integration/internal/simulated"
 	"github.com/muster/muster/integration/nodes"
 	"github.com/muster/muster/internal/clustersize"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
 const (
-	tasksPerNode = 200
-	replicas     = 1000
 	// inFlight is the number of services that are starting at any time.
 	inFlight = 50
 	// largeCluster is the daemon flag that the sizing guide recommends for 100 nodes and more.
 	largeCluster = "--raft-multiplier=5"
 )
 
+var (
+	workerCount  = flag.Int("workers", 0, "override the number of simulated workers")
+	tasksPerNode = flag.Int("tasks-per-node", 0, "override the number of tasks on each simulated worker")
+)
+
+// workload describes a cluster and its services.
+type workload struct {
+	workers, tasksPerNode, replicas int
+	// networked gives each service a published port and its own network, and makes the workers decode their peers.
+	networked bool
+}
+
 // BenchmarkScale fills a cluster of three real managers and simulated workers, adds one more service, kills the leader
 // and then kills a tenth of the workers.
 func BenchmarkScale(b *testing.B) {
-	for _, workers := range []int{5, 50, 500, 5000} {
-		b.Run(fmt.Sprint(workers), func(b *testing.B) { measureScale(b, workers) })
+	workload{tasksPerNode: 200, replicas: 1000}.run(b, 5, 50, 500, 5000)
+}
+
+// BenchmarkNetworked is like BenchmarkScale, but every worker receives the addresses of every task. It has fewer tasks,
+// because one process decodes the messages of all workers.
+func BenchmarkNetworked(b *testing.B) {
+	workload{tasksPerNode: 30, replicas: 100, networked: true}.run(b, 50, 500)
+}
+
+func (w workload) run(b *testing.B, sizes ...int) {
+	b.Helper()
+	if *workerCount > 0 {
+		sizes = []int{*workerCount}
+	}
+	for _, workers := range sizes {
+		w.workers = workers
+		b.Run(fmt.Sprint(workers), w.measure)
 	}
 }
 
-func measureScale(b *testing.B, workers int) {
+func (w workload) measure(b *testing.B) {
 	b.Helper()
 	defer debug.SetGCPercent(debug.SetGCPercent(150)) // leave the CPUs to the managers
 	var flags []string
-	if workers >= 100 {
+	if w.workers >= 100 {
 		flags = append(flags, largeCluster)
 	}
 	c := simulated.Start(b, flags...)
+	c.DecodePeers = w.networked
 	c.Grow(5)
-	baseLatency, baseUsage := oneMoreService(c), usageOf(b, c.Nodes[0])
+	var edit func(*clusterpb.ServiceSpec)
+	if w.networked {
+		edit = c.Expose
+	}
+	baseLatency := oneMoreService(c, edit)
+	w.measureJoin(b, c)
+	w.measureDeploy(b, c, edit)
 
-	start := time.Now()
-	c.Grow(workers)
-	report(b, "join-s", time.Since(start).Seconds())
-	time.Sleep(clustersize.UpdateWindow(workers)) // wait until every node has the complete list of nodes
-	joined, tasks := usageOf(b, c.Nodes[0]), workers*tasksPerNode
-	report(b, "leader-KB/node", (joined.bytes-baseUsage.bytes)/1e3/float64(workers))
-
-	start = time.Now()
-	took := c.Deploy(tasks/replicas, replicas, inFlight, nil)
-	report(b, "tasks/s", float64(tasks)/time.Since(start).Seconds())
-	report(b, "start-p50-s", took[tasks/2].Seconds())
-	report(b, "start-p99-s", took[tasks*99/100].Seconds())
-	full := usageOf(b, c.Nodes[0])
-	report(b, "leader-cpu-µs/task", (full.cpu-joined.cpu)*1e6/float64(tasks))
-	report(b, "leader-KB/task", (full.bytes-joined.bytes)/1e3/float64(tasks))
-	report(b, "leader-MB", full.bytes/1e6)
-	report(b, "follower-MB", usageOf(b, c.Nodes[1]).bytes/1e6)
-
-	more := oneMoreService(c)
+	more := oneMoreService(c, edit)
 	report(b, "one-more-ms", more.Seconds()*1e3)
 	report(b, "one-more/empty", more.Seconds()/baseLatency.Seconds())
-	report(b, "lost-sessions", float64(c.Sessions.Load())-float64(workers))
+	report(b, "lost-sessions", float64(c.Sessions.Load())-float64(w.workers))
+	w.measureFailures(b, c)
+}
 
+func (w workload) measureJoin(b *testing.B, c *simulated.Cluster) {
+	b.Helper()
+	leader := c.Leader()
+	before := usageOf(b, leader)
+	cpu := leaderCPU(b, leader, "join", func() {
+		start := time.Now()
+		c.Grow(w.workers)
+		report(b, "join-s", time.Since(start).Seconds())
+		time.Sleep(clustersize.UpdateWindow(w.workers)) // wait until every node has the complete list of nodes
+	})
+	report(b, "leader-cpu-ms/join", cpu*1e3/float64(w.workers))
+	report(b, "leader-KB/node", (usageOf(b, leader).bytes-before.bytes)/1e3/float64(w.workers))
+}
+
+func (w workload) measureDeploy(b *testing.B, c *simulated.Cluster, edit func(*clusterpb.ServiceSpec)) {
+	b.Helper()
+	services := max(1, w.workers*cmp.Or(*tasksPerNode, w.tasksPerNode)/w.replicas)
+	tasks := float64(services * w.replicas)
+	leader := c.Leader()
+	before := usageOf(b, leader)
+	received := c.Received.Load()
+	cpu := leaderCPU(b, leader, "deploy", func() {
+		start := time.Now()
+		took := c.Deploy(services, w.replicas, inFlight, edit)
+		report(b, "tasks/s", tasks/time.Since(start).Seconds())
+		report(b, "start-p50-s", took[len(took)/2].Seconds())
+		report(b, "start-p99-s", took[len(took)*99/100].Seconds())
+	})
+	full := usageOf(b, leader)
+	report(b, "leader-cpu-µs/task", cpu*1e6/tasks)
+	report(b, "sent-B/task/node", float64(c.Received.Load()-received)/tasks/float64(w.workers))
+	report(b, "leader-KB/task", (full.bytes-before.bytes)/1e3/tasks)
+	report(b, "leader-MB", full.bytes/1e6)
+	report(b, "follower-MB", usageOf(b, c.Nodes[1]).bytes/1e6)
+}
+
+func (w workload) measureFailures(b *testing.B, c *simulated.Cluster) {
+	b.Helper()
 	started := c.Started()
 	write, sessions := c.KillLeader()
 	report(b, "failover-write-s", write.Seconds())
@@ -73,21 +130,24 @@ func measureScale(b *testing.B, workers int) {
 		b.Errorf("the failover started %d tasks", c.Started()-started)
 	}
 
-	detected, placed, running := c.KillWorkers(max(1, workers/10))
-	report(b, "loss-detected-s", detected.Seconds())
-	report(b, "loss-placed-s", placed.Seconds())
-	report(b, "loss-running-s", running.Seconds())
+	cpu := leaderCPU(b, c.Leader(), "loss", func() {
+		detected, placed, running := c.KillWorkers(max(1, w.workers/10))
+		report(b, "loss-detected-s", detected.Seconds())
+		report(b, "loss-placed-s", placed.Seconds())
+		report(b, "loss-running-s", running.Seconds())
+	})
+	report(b, "leader-cpu-µs/lost-task", cpu*1e6/float64(c.Started()-started))
 	if stopped := c.Stopped.Load(); stopped > 0 {
 		b.Errorf("%d tasks were stopped on live workers", stopped)
 	}
 }
 
 // oneMoreService returns the median time until the three tasks of a new service are recorded as running.
-func oneMoreService(c *simulated.Cluster) time.Duration {
+func oneMoreService(c *simulated.Cluster, edit func(*clusterpb.ServiceSpec)) time.Duration {
 	var took []time.Duration
 	for range 31 {
 		time.Sleep(200 * time.Millisecond)
-		took = append(took, slices.Max(c.Deploy(1, 3, 1, nil)))
+		took = append(took, slices.Max(c.Deploy(1, 3, 1, edit)))
 	}
 	slices.Sort(took)
 	return took[len(took)/2]
@@ -125,6 +185,15 @@ type usage struct{ bytes, cpu float64 }
 
 func usageOf(b *testing.B, n *nodes.Node) usage {
 	b.Helper()
+	stat, err := daemonOf(b, n).Stat()
+	if err != nil {
+		b.Fatal(err)
+	}
+	return usage{float64(stat.ResidentMemory()), stat.CPUTime()}
+}
+
+func daemonOf(b *testing.B, n *nodes.Node) procfs.Proc {
+	b.Helper()
 	daemon, err := n.Process("muster", "daemon")
 	if err != nil {
 		b.Fatal(err)
@@ -133,11 +202,7 @@ func usageOf(b *testing.B, n *nodes.Node) usage {
 	if err != nil {
 		b.Fatal(err)
 	}
-	stat, err := p.Stat()
-	if err != nil {
-		b.Fatal(err)
-	}
-	return usage{float64(stat.ResidentMemory()), stat.CPUTime()}
+	return p
 }
 
 // report records a benchmark metric. It also prints the metric immediately, because a large run takes minutes.

@@ -53,9 +53,14 @@ type Cluster struct {
 
 	// Sessions counts the sessions that workers have opened, and Stopped the tasks that they have stopped.
 	Sessions, Stopped atomic.Int64
+	// Received counts the bytes that workers have received.
+	Received atomic.Int64
+	// DecodePeers makes the workers decode the list of peers, as real workers do. Set it before Grow.
+	DecodePeers bool
 
 	tb      testing.TB
 	api     *client.Client
+	manager *nodes.Node // serves api
 	agents  sync.WaitGroup
 	workers []*node
 	byID    sync.Map
@@ -116,6 +121,7 @@ func (c *Cluster) connect(manager *nodes.Node) {
 	api, err := client.Connect(c.tb.Context(), client.Config{Host: "unix://" + manager.Socket()})
 	c.must(err)
 	c.api = api
+	c.manager = manager
 	c.tb.Cleanup(func() { _ = api.Close() })
 }
 

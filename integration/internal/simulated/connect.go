@@ -27,7 +27,11 @@ func (n *node) connect(ctx context.Context, addr string) (*grpc.ClientConn, erro
 	}
 	defer n.cluster.handshakes.Release(1)
 	connector := connect.Connector{Dial: n.dial, Credentials: func() *mtls.Credentials { return n.credentials }}
-	conn, err := connector.Session(addr, grpc.WithDefaultCallOptions(grpc.ForceCodecV2(peerSkipper{encoding.GetCodecV2(grpcproto.Name)})))
+	codec := encoding.GetCodecV2(grpcproto.Name)
+	if !n.cluster.DecodePeers {
+		codec = peerSkipper{codec}
+	}
+	conn, err := connector.Session(addr, grpc.WithDefaultCallOptions(grpc.ForceCodecV2(codec)))
 	if err != nil {
 		return nil, err
 	}
@@ -37,8 +41,8 @@ func (n *node) connect(ctx context.Context, addr string) (*grpc.ClientConn, erro
 	return conn, nil
 }
 
-// peerSkipper decodes a session's responses without the list of peers. One process cannot decode every peer for every
-// worker.
+// peerSkipper decodes a session's responses without the list of peers. One process cannot decode every peer for
+// thousands of workers.
 type peerSkipper struct{ encoding.CodecV2 }
 
 // Unmarshal implements [encoding.CodecV2].

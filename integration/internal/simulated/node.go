@@ -179,14 +179,21 @@ func (n *node) dial(ctx context.Context, addr string) (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	return mortalConn{conn, &n.dead}, nil
+	return mortalConn{conn, &n.dead, &n.cluster.Received}, nil
 }
 
 // mortalConn sends nothing once its node is dead, so the node cannot announce its stop.
 type mortalConn struct {
 	net.Conn
 
-	dead *atomic.Bool
+	dead     *atomic.Bool
+	received *atomic.Int64
+}
+
+func (c mortalConn) Read(p []byte) (int, error) {
+	n, err := c.Conn.Read(p)
+	c.received.Add(int64(n))
+	return n, err
 }
 
 func (c mortalConn) Write(p []byte) (int, error) {

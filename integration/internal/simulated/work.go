@@ -56,6 +56,15 @@ func (c *Cluster) Deploy(services, replicas, inFlight int, edit func(*clusterpb.
 	return took
 }
 
+// Expose gives a service a port in the routing mesh and a new network. Pass it to Deploy.
+func (c *Cluster) Expose(s *clusterpb.ServiceSpec) {
+	c.tb.Helper()
+	_, err := c.api.Networks().CreateNetwork(c.tb.Context(), &controlpb.CreateNetworkRequest{Spec: &clusterpb.NetworkSpec{Name: s.GetName()}})
+	c.must(err)
+	s.Task.Networks = []*clusterpb.AttachmentSpec{{Network: s.GetName()}}
+	s.Ports = []*clusterpb.Port{{Protocol: clusterpb.Port_PROTOCOL_TCP, Mode: clusterpb.Port_MODE_INGRESS, Target: 80}}
+}
+
 func (c *Cluster) deploy(ctx context.Context, s *clusterpb.ServiceSpec, tasks int) error {
 	d := &deployment{created: time.Now(), missing: tasks, done: make(chan struct{})}
 	c.mu.Lock()
@@ -113,12 +122,18 @@ func (c *Cluster) TasksPerWorker() (counts []int) {
 	return counts
 }
 
+// Leader returns the manager that is the leader.
+func (c *Cluster) Leader() *nodes.Node {
+	c.tb.Helper()
+	name := strings.TrimSpace(c.manager.MustMuster("node", "ls", "--filter", "role=manager", "--format", `{{if eq .ManagerStatus "Leader"}}{{.Hostname}}{{end}}`))
+	return c.Nodes[slices.IndexFunc(c.Nodes, func(n *nodes.Node) bool { return n.Name == name })]
+}
+
 // KillLeader kills the leader's daemon. It returns the time until a write succeeds, and until every worker has a new
 // session and its assignments.
 func (c *Cluster) KillLeader() (write, sessions time.Duration) {
 	c.tb.Helper()
-	name := strings.TrimSpace(c.Nodes[0].MustMuster("node", "ls", "--format", `{{if eq .ManagerStatus "Leader"}}{{.Hostname}}{{end}}`))
-	i := slices.IndexFunc(c.Nodes, func(n *nodes.Node) bool { return n.Name == name })
+	i := slices.Index(c.Nodes, c.Leader())
 	c.connect(c.Nodes[(i+1)%len(c.Nodes)])
 	daemon, err := c.Nodes[i].Process("muster", "daemon")
 	c.must(err)

@@ -14,6 +14,7 @@ func TestImportsArePure(t *testing.T) {
 		"bufio", "bytes", "cmp", "encoding/binary", "encoding/hex", "errors", "fmt", "io", "iter", "maps", "net/netip", "slices", "strconv", "strings", "time",
 		"github.com/containerd/errdefs",
 		"github.com/google/btree",
+		"github.com/muster/muster/internal/protocopy",
 		"github.com/muster/muster/proto/cluster/v1",
 		"github.com/muster/muster/proto/dependency",
 		"github.com/muster/muster/proto/events/v1",
@@ -34,7 +35,6 @@ func TestImportsArePure(t *testing.T) {
 		"github.com/muster/muster/proto/volume",
 		"google.golang.org/protobuf/encoding/protodelim",
 		"google.golang.org/protobuf/proto",
-		"google.golang.org/protobuf/reflect/protoreflect",
 		"google.golang.org/protobuf/types/known/durationpb",
 		"google.golang.org/protobuf/types/known/timestamppb",
 	}

@@ -6,9 +6,9 @@ import (
 	"time"
 
 	"google.golang.org/protobuf/proto"
-	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/muster/muster/internal/protocopy"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	raftpb "github.com/muster/muster/proto/raft/v1"
 )
@@ -99,16 +99,7 @@ func (tx *tx) restore(item *raftpb.SnapshotItem) error {
 
 // shallow copies a message but shares its nested messages. That is safe because a State is immutable. As a
 // result, memory holds only one copy of a task's spec, however often the task's status changes.
-func shallow[M proto.Message](m M) M {
-	from := m.ProtoReflect()
-	to := from.New()
-	from.Range(func(field protoreflect.FieldDescriptor, value protoreflect.Value) bool {
-		to.Set(field, value)
-		return true
-	})
-	to.SetUnknown(from.GetUnknown())
-	return to.Interface().(M) //nolint:forcetypeassert // New returns the type of from
-}
+func shallow[M proto.Message](m M) M { return protocopy.Shallow(m) }
 
 // shallowTask is like the function shallow, but avoids reflection. Reflection would take a quarter of the time of a
 // task change.

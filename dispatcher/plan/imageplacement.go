@@ -90,7 +90,7 @@ func takeInventory(v View, n *referencedImages) map[string]*imageInventory {
 }
 
 func (s *imageInventory) take(node *clusterpb.Node, img *clusterpb.NodeImage, n *referencedImages) {
-	if isBetterName(img.GetName(), s.name) {
+	if img.GetName() != s.name && isBetterName(img.GetName(), s.name) {
 		s.name = img.GetName()
 	}
 	s.named = s.named || n.has(storedName(img), img.GetDigest())

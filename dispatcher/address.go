@@ -13,6 +13,7 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/lifecycle"
 	"github.com/muster/muster/proto/resource"
+	"github.com/muster/muster/raftstore/state"
 )
 
 // maxDescription is the maximum size of a node description in bytes. The description is stored on
@@ -23,17 +24,17 @@ const maxDescription = 128 << 10
 // because other nodes send the traffic for this node's tasks to that address.
 func (t *term) checkDescription(nodeID string, d *clusterpb.NodeDescription) error {
 	err := checkDescriptionLimits(d)
-	// Skip the conflict checks if the address and the key are unchanged. After an election every node registers again,
-	// and comparing each node with all other nodes would take quadratic time.
-	if n, _ := t.cfg.Store.State().Node(nodeID); err == nil && lifecycle.Connected(n) &&
+	st := t.cfg.Store.State()
+	// A connected node has already passed the conflict checks with its stored address and key.
+	if n, _ := st.Node(nodeID); err == nil && lifecycle.Connected(n) &&
 		n.GetDescription().GetDataAddr() == d.GetDataAddr() && bytes.Equal(n.GetDescription().GetWireguardKey(), d.GetWireguardKey()) {
 		return nil
 	}
 	if err == nil {
-		err = checkDataPathAddr(t.cfg.Store.State().Nodes(), nodeID, d.GetDataAddr())
+		err = checkDataPathAddr(st, nodeID, d)
 	}
 	if err == nil {
-		err = checkWireGuardKey(t.cfg.Store.State().Nodes(), nodeID, d.GetWireguardKey())
+		err = checkWireGuardKey(state.DataPathConflicts(st, d), nodeID, d.GetWireguardKey())
 	}
 	if err != nil {
 		t.log.Warn("rejected a node description", "node", nodeID, "err", err)
@@ -52,11 +53,16 @@ func checkDescriptionLimits(d *clusterpb.NodeDescription) error {
 
 // checkDataPathAddr rejects an address that is not a valid data-path address or that belongs to
 // another connected node. An empty address is allowed: the node may not have one yet.
-func checkDataPathAddr(nodes iter.Seq[*clusterpb.Node], nodeID, addr string) error {
+func checkDataPathAddr(st *state.State, nodeID string, d *clusterpb.NodeDescription) error {
+	addr := d.GetDataAddr()
 	if addr == "" {
 		return nil
 	}
 	a, _ := netip.ParseAddr(addr) // a parse error gives the zero value, which the check rejects
+	nodes := state.DataPathConflicts(st, d)
+	if nodeaddr.CheckShared(a) != nil {
+		nodes = st.Nodes() // such an address conflicts with every other node
+	}
 	if err := nodeaddr.CheckAmong(nodes, nodeID, a); err != nil {
 		return fmt.Errorf("data-path address %q of node %s: %w: %w", addr, nodeID, err, errdefs.ErrFailedPrecondition)
 	}

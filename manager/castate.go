@@ -62,7 +62,7 @@ func (s caState) RegisterNode(ctx context.Context, nodeID string, role clusterpb
 	have, ok := s.store.State().Node(nodeID)
 	switch {
 	case !ok:
-		if err := nodeaddr.CheckJoinable(s.store.State().Nodes()); err != nil {
+		if err := nodeaddr.CheckJoinable(state.DataPathConflicts(s.store.State(), nil)); err != nil {
 			return fmt.Errorf("%w: %w", err, errdefs.ErrFailedPrecondition)
 		}
 		return s.store.Propose(ctx, state.PutNode(&raftpb.PutNode{Id: nodeID, Spec: &clusterpb.NodeSpec{}, Role: role}))

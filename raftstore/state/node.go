@@ -24,6 +24,7 @@ const (
 	nodeByEndpoint
 	nodeByHostname
 	nodeByPort // the ports that the node uses for the cluster
+	nodeByDataPath
 )
 
 // KindNode is the kind of nodes.
@@ -38,6 +39,7 @@ func nodeKind() *kind[*clusterpb.Node] {
 			nodeByEndpoint: endpointIndex,
 			nodeByHostname: func(n *clusterpb.Node) []string { return []string{n.GetDescription().GetHostname()} },
 			nodeByPort:     ownPortIndex,
+			nodeByDataPath: func(n *clusterpb.Node) []string { return dataPathKeys(n.GetDescription()) },
 		},
 		item: func(n *clusterpb.Node) *raftpb.SnapshotItem {
 			return &raftpb.SnapshotItem{Kind: &raftpb.SnapshotItem_Node{Node: n}}

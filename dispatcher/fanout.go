@@ -31,10 +31,7 @@ func (t *term) sendAssignments(str stream, s *session, base *plan.Set) (*plan.Se
 	if taskWeight*len(a.GetTasks())+len(a.GetPeers())+len(a.GetPorts())+len(a.GetServices())+len(a.GetHosts()) > largeMesh {
 		defer t.encoders.acquire(t.done)()
 	}
-	if err := t.peers.preEncode(a); err != nil {
-		return nil, err
-	}
-	return next, str.Send(&dispatchpb.SessionResponse{Kind: &dispatchpb.SessionResponse_Assignments{Assignments: a}})
+	return next, str.SendMsg(next.Response(base, a))
 }
 
 // nextSet returns the node's desired state according to the latest plan. It recomputes only the

@@ -27,7 +27,6 @@ type term struct {
 	statuses *statusQueue
 	nodes    *sessionTable
 	encoders encoderLimit
-	peers    peerCache
 
 	// sessions counts the goroutines of sessions. None is added after the term is closed.
 	sessions sync.WaitGroup

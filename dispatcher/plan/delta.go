@@ -3,6 +3,7 @@ package plan
 import (
 	"cmp"
 	"slices"
+	"sync"
 
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
 	"github.com/muster/muster/proto/port"
@@ -19,6 +20,9 @@ type meshDelta struct {
 	goneServices []*dispatchpb.MeshService
 	hosts        []*dispatchpb.MeshHost
 	goneHosts    []string
+
+	// encoded returns the cached result of encode. It is nil in the delta from a mesh to itself.
+	encoded func() (encodedDelta, error)
 }
 
 // since returns the difference from old. It is computed once for all nodes with the same old mesh.
@@ -36,6 +40,7 @@ func (m *mesh) since(old *mesh) *meshDelta {
 		m.deltas = make(map[uint64]*meshDelta)
 	}
 	d := m.compare(old)
+	d.encoded = sync.OnceValues(d.encode)
 	m.deltas[old.serial] = d
 	return d
 }

@@ -20,12 +20,7 @@ func (s *Set) Full() *dispatchpb.Assignments { return s.Resume(nil) }
 // the first mesh of the term, the message contains only the changes to the mesh instead of the complete mesh. It
 // lists a task only by ID if the node has sent the task's current hash.
 func (s *Set) Resume(digest []byte, taskHashes ...uint64) *dispatchpb.Assignments {
-	base, known := emptyMesh(), []byte(nil)
-	for _, m := range []*mesh{s.first, s.mesh} {
-		if bytes.Equal(m.digest[:], digest) {
-			base, known = m, digest
-		}
-	}
+	base, known := s.knownMesh(digest)
 	a := s.meshSince(base)
 	taskHashes = slices.Sorted(slices.Values(taskHashes))
 	var changed []*clusterpb.Task
@@ -39,6 +34,16 @@ func (s *Set) Resume(digest []byte, taskHashes ...uint64) *dispatchpb.Assignment
 	}
 	a.Full, a.MeshBase, a.Tasks, a.ImageOrders = true, known, s.assignments(changed), s.images
 	return a
+}
+
+// knownMesh returns the mesh with that digest, and the digest. For an unknown digest, it returns the empty mesh and nil.
+func (s *Set) knownMesh(digest []byte) (*mesh, []byte) {
+	for _, m := range []*mesh{s.mesh, s.first} {
+		if bytes.Equal(m.digest[:], digest) {
+			return m, digest
+		}
+	}
+	return emptyMesh(), nil
 }
 
 // Since returns the message that updates a node from the old set to s, and reports whether anything
@@ -113,11 +118,13 @@ func isOrphaned(t *clusterpb.Task) bool { return t.GetStatus().GetState() == lif
 
 // peersExcept returns peers without self.
 func peersExcept(peers []*dispatchpb.Peer, self string) []*dispatchpb.Peer {
-	i, ok := slices.BinarySearchFunc(peers, self, func(p *dispatchpb.Peer, id string) int {
-		return cmp.Compare(p.GetId(), id)
-	})
+	i, ok := searchPeer(peers, self)
 	if !ok {
 		return peers
 	}
 	return slices.Concat(peers[:i], peers[i+1:])
+}
+
+func searchPeer(peers []*dispatchpb.Peer, id string) (at int, found bool) {
+	return slices.BinarySearchFunc(peers, id, func(p *dispatchpb.Peer, id string) int { return cmp.Compare(p.GetId(), id) })
 }

@@ -6,7 +6,6 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
 	"github.com/muster/muster/proto/lifecycle"
 	"github.com/muster/muster/raftstore/state"
 )
@@ -23,7 +22,7 @@ type Plan struct {
 	imagePlacement *imagePlacement
 	rollouts       rollouts
 	// settings are the same for every node, except for self_index and endpoints.
-	settings *dispatchpb.Settings
+	settings sharedSettings
 }
 
 // First builds the plan for the state v at index from scratch.
@@ -72,11 +71,11 @@ func (p *Plan) next(v View, index uint64, d dirtySet) Step {
 		q.imagePlacement = p.imagePlacement.next(v, q.named)
 	}
 	if d.settings {
-		if s := settingsOf(v); !proto.Equal(s, p.settings) {
-			q.settings = s
+		if s := settingsOf(v); !proto.Equal(s, p.settings.Settings) {
+			q.settings = shareSettings(s)
 		}
 	}
-	step := Step{Plan: q, Nodes: d.nodes, All: q.mesh != p.mesh || q.settings != p.settings || q.sources != p.sources || q.imagePlacement != p.imagePlacement}
+	step := Step{Plan: q, Nodes: d.nodes, All: q.mesh != p.mesh || q.settings.Settings != p.settings.Settings || q.sources != p.sources || q.imagePlacement != p.imagePlacement}
 	for id := range d.nodes {
 		if n, ok := v.Node(id); !ok || lifecycle.Down(n) {
 			step.Lost = append(step.Lost, id)

@@ -86,7 +86,7 @@ func (w *world) send(id string) *dispatchpb.Assignments {
 	if n == nil {
 		n = &node{}
 		w.received[id] = n
-		n.take(next.Full())
+		n.take(transmit(w.t, next, nil, next.Full()))
 	} else {
 		next = w.plan.Update(n.base)
 		a, changed := next.Since(n.base)
@@ -95,7 +95,7 @@ func (w *world) send(id string) *dispatchpb.Assignments {
 			n.last = nil
 			return nil
 		}
-		n.take(a)
+		n.take(transmit(w.t, next, n.base, a))
 	}
 	n.base = next
 	return n.last

@@ -20,8 +20,9 @@ type Set struct {
 	sources map[string][]*dispatchpb.ImageSource
 	images  *dispatchpb.ImageOrders
 	// settings is derived from the fields "shared" and "node".
-	settings, shared *dispatchpb.Settings
-	node             *clusterpb.Node
+	settings *dispatchpb.Settings
+	shared   sharedSettings
+	node     *clusterpb.Node
 }
 
 // ownTasks are the tasks on one node. The node's successive Set values share them until one of the tasks changes.
@@ -90,7 +91,7 @@ func (p *Plan) set(old *Set, tasks *ownTasks) *Set {
 		index: p.index, nodeID: old.nodeID, mesh: p.mesh, first: p.first, tasks: tasks, images: p.imagePlacement.of(old.nodeID),
 		settings: old.settings, shared: p.settings,
 	}
-	if s.node, _ = p.view.Node(s.nodeID); s.node != old.node || s.shared != old.shared {
+	if s.node, _ = p.view.Node(s.nodeID); s.node != old.node || s.shared.Settings != old.shared.Settings {
 		s.settings = p.settingsFor(s.nodeID)
 	}
 	s.images = p.withPrefetches(s.images, s.node, tasks.outdated)

@@ -3,10 +3,10 @@ package plan
 import (
 	"slices"
 
-	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/muster/muster/internal/clustersize"
+	"github.com/muster/muster/internal/protocopy"
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
 	"github.com/muster/muster/proto/format"
 	"github.com/muster/muster/proto/network"
@@ -73,9 +73,9 @@ func settingsOf(v View) *dispatchpb.Settings {
 func (p *Plan) settingsFor(nodeID string) *dispatchpb.Settings {
 	n, ok := p.view.Node(nodeID)
 	if !ok || p.settings.GetSelfIndex() == n.GetIndex() {
-		return p.settings
+		return p.settings.Settings
 	}
-	own := proto.CloneOf(p.settings)
+	own := protocopy.Shallow(p.settings.Settings)
 	own.SelfIndex, own.Endpoints = n.GetIndex(), withoutNames(n.GetEndpoints())
 	return own
 }

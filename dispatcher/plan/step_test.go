@@ -167,7 +167,7 @@ func TestResume(t *testing.T) {
 	w.apply(nodeIs("n3", clusterpb.NodeStatus_STATE_DOWN))
 	set := w.plan.Set("n1")
 
-	if a := set.Resume(known); text(a) != "a:running | -n3 | " || !a.GetFull() || !bytes.Equal(a.GetMeshBase(), known) {
+	if a := transmit(t, set, nil, set.Resume(known)); text(a) != "a:running | -n3 | " || !a.GetFull() || !bytes.Equal(a.GetMeshBase(), known) {
 		t.Errorf("resumed with %q from base %x", text(a), a.GetMeshBase())
 	}
 	if a := set.Resume(outdated); !proto.Equal(a, set.Full()) || len(a.GetMeshBase()) > 0 {

@@ -1,0 +1,54 @@
+package plan
+
+import (
+	"bytes"
+	"fmt"
+	"testing"
+
+	"google.golang.org/protobuf/proto"
+
+	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
+)
+
+func encodeParts(t testing.TB, next, old *Set, a *dispatchpb.Assignments) [][]byte {
+	t.Helper()
+	parts, err := next.Response(old, a).(response).MarshalParts()
+	if err != nil {
+		t.Fatal(err)
+	}
+	return parts
+}
+
+// transmit checks that a node decodes the shared encoding as the original message, and returns that message.
+func transmit(t testing.TB, next, old *Set, a *dispatchpb.Assignments) *dispatchpb.Assignments {
+	t.Helper()
+	got := new(dispatchpb.SessionResponse)
+	err := proto.Unmarshal(bytes.Join(encodeParts(t, next, old, a), nil), got)
+	if err != nil || !proto.Equal(got.GetAssignments(), a) {
+		t.Fatalf("decoded %v, %v; want %v", got, err, a)
+	}
+	return a
+}
+
+func TestNodesShareTheEncodedMeshAndSettings(t *testing.T) {
+	w := stepWorld(t)
+	olds := []*Set{w.plan.Set("n1"), w.plan.Set("n2")}
+	for i := range uint32(100) {
+		w.apply(addService(fmt.Sprint("s", i), 1000+i), addNetwork(fmt.Sprint("x", i), fmt.Sprintf("10.200.%d.0/24", i)))
+	}
+	seen := make(map[*byte]bool)
+	encoded := make([]int, len(olds))
+	for i, old := range olds {
+		next := w.plan.Refresh(old)
+		a, _ := next.Since(old)
+		for _, part := range encodeParts(t, next, old, a) {
+			if !seen[&part[0]] {
+				encoded[i] += len(part)
+			}
+			seen[&part[0]] = true
+		}
+	}
+	if encoded[0] < 1000 || encoded[1] > 100 {
+		t.Errorf("encoded %v bytes for the two nodes; want only a header for the second", encoded)
+	}
+}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/containerd/errdefs"
 
+	"github.com/muster/muster/internal/clustersize"
 	"github.com/muster/muster/internal/wait"
 	"github.com/muster/muster/raftstore"
 	"github.com/muster/muster/raftstore/state"
@@ -52,6 +53,8 @@ func (r *Reconciler) Lead(term context.Context) error {
 			return nil
 		case <-due:
 		case <-changed.C:
+			// Collect more changes in a larger cluster, because each round iterates over all nodes.
+			wait.Sleep(term, clustersize.UpdateWindow(state.NodeCount(r.Store.State()))/4)
 			changed.Take()
 		}
 	}

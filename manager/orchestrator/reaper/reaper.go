@@ -56,6 +56,13 @@ func keysOf(s *state.State, ref state.Ref) []string {
 	if ref.Kind == state.KindCluster { // the limit may have changed
 		return control.ServiceKeys(s)
 	}
+	// A plan visits all tasks of the service, so ignore the progress of live tasks. A new task, which can push an older
+	// one out of the history, has no node in its first Ref.
+	if ref.Kind == state.KindTask && ref.Node != "" {
+		if t, ok := s.Task(ref.ID); ok && !slot.Stopped(t, s.Node) {
+			return nil
+		}
+	}
 	return control.ServicesOf(s, ref)
 }
 

@@ -121,3 +121,25 @@ func TestNodeDownForADay(t *testing.T) {
 		t.Errorf("left %q, want it orphaned", got)
 	}
 }
+
+func TestProgressOfLiveTasksCausesNoPlan(t *testing.T) {
+	w := controltest.New(t)
+	w.AddNode("a")
+	w.AddNode("down")
+	w.SetNode("down", clusterpb.NodeStatus_STATE_DOWN)
+	addTasks(t, w, "1:running@a 2:failed@a 3:assigned@down")
+	for name, tt := range map[string]struct {
+		task, node string
+		want       []string
+	}{
+		"running":        {"t1", "a", nil},
+		"created":        {"t1", "", []string{"web"}},
+		"exited":         {"t2", "a", []string{"web"}},
+		"on a down node": {"t3", "down", []string{"web"}},
+		"deleted":        {"t4", "a", []string{"web"}},
+	} {
+		if got := keysOf(w.State, state.Ref{Kind: state.KindTask, ID: tt.task, Owner: "web", Node: tt.node}); !slices.Equal(got, tt.want) {
+			t.Errorf("%s: got %q, want %q", name, got, tt.want)
+		}
+	}
+}

@@ -142,6 +142,9 @@ func (c *cluster) place(g *group, free *allocator.Pass, now time.Time) (changes 
 		}
 		changes = append(changes, assigned)
 	}
+	if len(g.unplaced) == 0 {
+		g.tree = nil // otherwise the pass would keep a ranking of all nodes for each group
+	}
 	noNode := g.explain(g.rejections)
 	for _, u := range g.unplaced {
 		u.reason = cmp.Or(u.reason, noNode)

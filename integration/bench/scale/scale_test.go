@@ -45,7 +45,7 @@ func BenchmarkScale(b *testing.B) {
 // BenchmarkNetworked is like BenchmarkScale, but every worker receives the addresses of every task. It has fewer tasks,
 // because one process decodes the messages of all workers.
 func BenchmarkNetworked(b *testing.B) {
-	workload{tasksPerNode: 30, replicas: 100, networked: true}.run(b, 50, 500)
+	workload{tasksPerNode: 20, replicas: 100, networked: true}.run(b, 50, 500)
 }
 
 func (w workload) run(b *testing.B, sizes ...int) {

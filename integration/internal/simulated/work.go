@@ -33,7 +33,8 @@ func (c *Cluster) Deploy(services, replicas, inFlight int, edit func(*clusterpb.
 	defer cancel()
 	all, ctx := errgroup.WithContext(ctx)
 	all.SetLimit(inFlight)
-	for range services {
+	specs := make([]*clusterpb.ServiceSpec, services)
+	for i := range specs {
 		s := &clusterpb.ServiceSpec{
 			Name: "app-" + id.Short(id.New()),
 			Mode: &clusterpb.ServiceSpec_Replicated{Replicated: &clusterpb.ReplicatedMode{Replicas: uint32(replicas)}},
@@ -45,6 +46,9 @@ func (c *Cluster) Deploy(services, replicas, inFlight int, edit func(*clusterpb.
 		if edit != nil {
 			edit(s)
 		}
+		specs[i] = s
+	}
+	for _, s := range specs {
 		all.Go(func() error { return c.deploy(ctx, s, replicas) })
 	}
 	c.must(all.Wait())

@@ -25,16 +25,18 @@ func (t *term) planLoop(ctx context.Context, sub *raftstore.Subscription) error 
 		}
 		start := time.Now()
 		var affected []*session
+		var window time.Duration
 		// Read the state and the list of changed objects together. The plan compares only the listed objects, so it
 		// would miss changes if the state were newer than the list.
 		if st, refs := sub.TakeState(); len(refs) > 0 && st.Index >= t.plan.Load().Index() {
 			step := t.plan.Load().Next(st, st.Index, refs)
 			t.plan.Store(step.Plan)
 			affected = t.nodes.spread(step, st)
+			window = clustersize.BroadcastWindow(len(affected), step.MeshBytes)
 		}
 		t.nodes.lowWaterDue.Notify()
 		took := time.Since(start)
-		wakeGradually(ctx, affected)
+		wakeGradually(ctx, affected, window)
 		if !wait.Sleep(ctx, min(took, maxPlanDelay)) {
 			return nil
 		}
@@ -43,8 +45,8 @@ func (t *term) planLoop(ctx context.Context, sub *raftstore.Subscription) error 
 
 // wakeGradually wakes sessions in small groups. Thousands of runnable goroutines would delay raft's heartbeats. The
 // changes that accumulate meanwhile reach each node in one message.
-func wakeGradually(ctx context.Context, sessions []*session) {
-	start, window := time.Now(), clustersize.UpdateWindow(len(sessions))
+func wakeGradually(ctx context.Context, sessions []*session, window time.Duration) {
+	start := time.Now()
 	for i, s := range sessions {
 		if i > 0 && i%clustersize.UpdateBurst == 0 {
 			runtime.Gosched() // yield even if the loop is behind schedule and therefore does not sleep

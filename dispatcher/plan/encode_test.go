@@ -52,3 +52,12 @@ func TestNodesShareTheEncodedMeshAndSettings(t *testing.T) {
 		t.Errorf("encoded %v bytes for the two nodes; want only a header for the second", encoded)
 	}
 }
+
+func TestStepReportsTheSizeOfItsDelta(t *testing.T) {
+	w := stepWorld(t)
+	w.send("n1")
+	w.apply(addService("db", 81))
+	if want := proto.Size(&dispatchpb.Assignments{Ports: w.send("n1").GetPorts()}); want == 0 || w.step.MeshBytes != want {
+		t.Errorf("got %d bytes, want %d", w.step.MeshBytes, want)
+	}
+}

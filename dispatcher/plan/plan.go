@@ -47,12 +47,19 @@ type Step struct {
 	// Lost are the nodes whose sessions must be closed. They were removed, or they are down and must register to become
 	// ready again.
 	Lost []string
+	// MeshBytes is the encoded size of the new and changed entries of the mesh, which every node receives.
+	MeshBytes int
 }
 
 // Next returns the plan for a later state v at index, given the objects that changed in between. It
 // recomputes only the changed parts.
 func (p *Plan) Next(v View, index uint64, changed map[state.Ref]struct{}) Step {
-	return p.next(v, index, p.dirtyOf(changed, v))
+	step := p.next(v, index, p.dirtyOf(changed, v))
+	if step.mesh != p.mesh {
+		delta, _ := step.mesh.since(p.mesh).encoded() // the sessions report an error
+		step.MeshBytes = len(delta.wire)
+	}
+	return step
 }
 
 func (p *Plan) next(v View, index uint64, d dirtySet) Step {

@@ -14,6 +14,8 @@ const (
 	UpdateBurst = 64
 	// updateCost is the delay for each additional node.
 	updateCost = time.Millisecond
+	// byteCost is the time that one byte takes at 1 Gbit/s.
+	byteCost = 8 * time.Nanosecond
 	// maxUpdateWindow is short enough that two rounds of updates fit into 5 s. A stopping task waits at most 5 s for
 	// all nodes to remove it from the routing mesh.
 	maxUpdateWindow = 2 * time.Second
@@ -36,6 +38,11 @@ func HeartbeatPeriod(configured time.Duration, nodes int) time.Duration {
 // UpdateWindow returns the time over which the leader spreads a round of updates to the given number of nodes.
 func UpdateWindow(nodes int) time.Duration {
 	return min(time.Duration(max(0, nodes-UpdateBurst))*updateCost, maxUpdateWindow)
+}
+
+// BroadcastWindow is like UpdateWindow, but is longer if each node receives many bytes.
+func BroadcastWindow(nodes, bytes int) time.Duration {
+	return max(UpdateWindow(nodes), min(time.Duration(max(0, nodes-UpdateBurst)*bytes)*byteCost, maxUpdateWindow))
 }
 
 // ReconnectWindow returns the time over which nodes spread their reconnects after losing a session. The window is

@@ -19,3 +19,19 @@ func TestIntervals(t *testing.T) {
 		t.Error("a small cluster is delayed")
 	}
 }
+
+func TestBroadcastWindow(t *testing.T) {
+	for _, tt := range []struct {
+		nodes, bytes int
+		want         time.Duration
+	}{
+		{UpdateBurst, 1e7, 0},
+		{UpdateBurst + 500, 100, 500 * time.Millisecond},
+		{UpdateBurst + 500, 250_000, time.Second},
+		{UpdateBurst + 500, 1e7, maxUpdateWindow},
+	} {
+		if got := BroadcastWindow(tt.nodes, tt.bytes); got != tt.want {
+			t.Errorf("%d bytes to %d nodes: got %v, want %v", tt.bytes, tt.nodes, got, tt.want)
+		}
+	}
+}

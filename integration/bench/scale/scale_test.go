@@ -72,6 +72,8 @@ func (w workload) measure(b *testing.B) {
 	var edit func(*clusterpb.ServiceSpec)
 	if w.networked {
 		edit = c.Expose
+		// Decoding for all workers saturates this process, which delays their heartbeats.
+		c.Leader().MustMuster("swarm", "update", "--dispatcher-heartbeat", "20s")
 	}
 	baseLatency := oneMoreService(c, edit)
 	w.measureJoin(b, c)

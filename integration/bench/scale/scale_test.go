@@ -20,6 +20,8 @@ import (
 const (
 	// inFlight is the number of services that are starting at any time.
 	inFlight = 50
+	// decoders is the number of workers that decode the mesh of a networked cluster.
+	decoders = 50
 	// largeCluster is the daemon flag that the sizing guide recommends for 100 nodes and more.
 	largeCluster = "--raft-multiplier=5"
 )
@@ -32,20 +34,22 @@ var (
 // workload describes a cluster and its services.
 type workload struct {
 	workers, tasksPerNode, replicas int
-	// networked gives each service a published port and its own network, and makes the workers decode their peers.
+	// samples is the number of services that oneMoreService creates.
+	samples int
+	// networked gives each service a published port and its own network.
 	networked bool
 }
 
 // BenchmarkScale fills a cluster of three real managers and simulated workers, adds one more service, kills the leader
 // and then kills a tenth of the workers.
 func BenchmarkScale(b *testing.B) {
-	workload{tasksPerNode: 200, replicas: 1000}.run(b, 5, 50, 500, 5000)
+	workload{tasksPerNode: 200, replicas: 1000, samples: 31}.run(b, 5, 50, 500, 5000)
 }
 
 // BenchmarkNetworked is like BenchmarkScale, but every worker receives the addresses of every task. It has fewer tasks,
-// because one process decodes the messages of all workers.
+// because one process receives the messages of all workers.
 func BenchmarkNetworked(b *testing.B) {
-	workload{tasksPerNode: 20, replicas: 100, networked: true}.run(b, 50, 500)
+	workload{tasksPerNode: 20, replicas: 100, samples: 11, networked: true}.run(b, 50, 500)
 }
 
 func (w workload) run(b *testing.B, sizes ...int) {
@@ -67,19 +71,19 @@ func (w workload) measure(b *testing.B) {
 		flags = append(flags, largeCluster)
 	}
 	c := simulated.Start(b, flags...)
-	c.DecodePeers = w.networked
-	c.Grow(5)
 	var edit func(*clusterpb.ServiceSpec)
 	if w.networked {
 		edit = c.Expose
-		// Decoding for all workers saturates this process, which delays their heartbeats.
-		c.Leader().MustMuster("swarm", "update", "--dispatcher-heartbeat", "20s")
+		c.DecodeEvery = max(1, w.workers/decoders)
+		// A worker's heartbeat can wait for seconds while this process receives the mesh for all the others.
+		c.Leader().MustMuster("swarm", "update", "--dispatcher-heartbeat", "5s")
 	}
-	baseLatency := oneMoreService(c, edit)
+	c.Grow(5)
+	baseLatency := w.oneMoreService(c, edit)
 	w.measureJoin(b, c)
 	w.measureDeploy(b, c, edit)
 
-	more := oneMoreService(c, edit)
+	more := w.oneMoreService(c, edit)
 	report(b, "one-more-ms", more.Seconds()*1e3)
 	report(b, "one-more/empty", more.Seconds()/baseLatency.Seconds())
 	report(b, "lost-sessions", float64(c.Sessions.Load())-float64(w.workers))
@@ -124,6 +128,8 @@ func (w workload) measureDeploy(b *testing.B, c *simulated.Cluster, edit func(*c
 
 func (w workload) measureFailures(b *testing.B, c *simulated.Cluster) {
 	b.Helper()
+	// Let the last change arrive. A worker that has missed it would get the complete mesh from the next leader.
+	time.Sleep(2 * clustersize.UpdateWindow(w.workers))
 	started := c.Started()
 	write, sessions := c.KillLeader()
 	report(b, "failover-write-s", write.Seconds())
@@ -145,9 +151,9 @@ func (w workload) measureFailures(b *testing.B, c *simulated.Cluster) {
 }
 
 // oneMoreService returns the median time until the three tasks of a new service are recorded as running.
-func oneMoreService(c *simulated.Cluster, edit func(*clusterpb.ServiceSpec)) time.Duration {
+func (w workload) oneMoreService(c *simulated.Cluster, edit func(*clusterpb.ServiceSpec)) time.Duration {
 	var took []time.Duration
-	for range 31 {
+	for range w.samples {
 		time.Sleep(200 * time.Millisecond)
 		took = append(took, slices.Max(c.Deploy(1, 3, 1, edit)))
 	}

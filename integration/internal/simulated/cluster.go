@@ -55,8 +55,9 @@ type Cluster struct {
 	Sessions, Stopped atomic.Int64
 	// Received counts the bytes that workers have received.
 	Received atomic.Int64
-	// DecodePeers makes the workers decode the list of peers, as real workers do. Set it before Grow.
-	DecodePeers bool
+	// DecodeEvery makes every nth worker decode the mesh, as real workers do. The others receive it and skip it, because
+	// one process cannot do the work of hundreds of hosts. Zero means none. Set it before Grow.
+	DecodeEvery int
 
 	tb      testing.TB
 	api     *client.Client
@@ -188,6 +189,7 @@ func (c *Cluster) run(n *node, managers []string) {
 
 func (c *Cluster) newNode(i int) *node {
 	n := &node{cluster: c, addr: netip.AddrFrom4([4]byte{10, 78, byte(i / 250), byte(1 + i%250)}), stop: func() {}, due: wait.NewSignal(), unrecorded: make(map[uint64][]string)}
+	n.decodesMesh = c.DecodeEvery > 0 && i%c.DecodeEvery == 0
 	n.reports = report.New(n.due.Notify)
 	n.registration = &dispatchpb.Register{
 		Instance: id.New(), Images: []*clusterpb.NodeImage{{Name: imageName, Digest: imageDigest}},

@@ -2,6 +2,7 @@ package simulated
 
 import (
 	"context"
+	"slices"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/connectivity"
@@ -28,8 +29,8 @@ func (n *node) connect(ctx context.Context, addr string) (*grpc.ClientConn, erro
 	defer n.cluster.handshakes.Release(1)
 	connector := connect.Connector{Dial: n.dial, Credentials: func() *mtls.Credentials { return n.credentials }}
 	codec := encoding.GetCodecV2(grpcproto.Name)
-	if !n.cluster.DecodePeers {
-		codec = peerSkipper{codec}
+	if !n.decodesMesh {
+		codec = meshSkipper{codec}
 	}
 	conn, err := connector.Session(addr, grpc.WithDefaultCallOptions(grpc.ForceCodecV2(codec)))
 	if err != nil {
@@ -41,12 +42,11 @@ func (n *node) connect(ctx context.Context, addr string) (*grpc.ClientConn, erro
 	return conn, nil
 }
 
-// peerSkipper decodes a session's responses without the list of peers. One process cannot decode every peer for
-// thousands of workers.
-type peerSkipper struct{ encoding.CodecV2 }
+// meshSkipper decodes a session's responses without the peers, ports and services.
+type meshSkipper struct{ encoding.CodecV2 }
 
 // Unmarshal implements [encoding.CodecV2].
-func (c peerSkipper) Unmarshal(data mem.BufferSlice, v any) error {
+func (c meshSkipper) Unmarshal(data mem.BufferSlice, v any) error {
 	response, assignments := v.(*dispatchpb.SessionResponse), new(dispatchpb.Assignments)
 	buffer := data.MaterializeToBuffer(mem.DefaultBufferPool())
 	defer buffer.Free()
@@ -54,14 +54,15 @@ func (c peerSkipper) Unmarshal(data mem.BufferSlice, v any) error {
 	if kind != response.ProtoReflect().Descriptor().Fields().ByName("assignments").Number() {
 		return c.CodecV2.Unmarshal(data, v)
 	}
-	peers := assignments.ProtoReflect().Descriptor().Fields().ByName("peers").Number()
+	schema := assignments.ProtoReflect().Descriptor().Fields()
+	skipped := []protowire.Number{schema.ByName("peers").Number(), schema.ByName("ports").Number(), schema.ByName("services").Number()}
 	var kept []byte
 	for fields, _ := protowire.ConsumeBytes(buffer.ReadOnlyData()[tagSize:]); len(fields) > 0; {
 		number, _, size := protowire.ConsumeField(fields)
 		if size < 0 {
 			return protowire.ParseError(size)
 		}
-		if number != peers {
+		if !slices.Contains(skipped, number) {
 			kept = append(kept, fields[:size]...)
 		}
 		fields = fields[size:]

@@ -32,6 +32,7 @@ type node struct {
 	registration *dispatchpb.Register
 	credentials  *mtls.Credentials
 	addr         netip.Addr
+	decodesMesh  bool
 	due          wait.Signal
 	reports      *report.Queue
 	dead         atomic.Bool

@@ -1,6 +1,7 @@
 package raftstore_test
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"sync/atomic"
@@ -71,6 +72,29 @@ func TestQuiescenceDelaysNoWrite(t *testing.T) {
 			time.Sleep(time.Duration(i) * 10 * time.Millisecond)
 		}
 	})
+}
+
+func TestQuiescenceDelaysNoOtherOperation(t *testing.T) {
+	for name, operation := range map[string]func(ctx context.Context, l, follower *member) error{
+		"read":     func(ctx context.Context, l, _ *member) error { return l.VerifyLeader(ctx) },
+		"removal":  func(ctx context.Context, l, follower *member) error { return l.RemoveMember(ctx, follower.ID()) },
+		"transfer": func(ctx context.Context, l, _ *member) error { return l.TransferLeadership(ctx) },
+		"shutdown": func(_ context.Context, l, _ *member) error {
+			l.stop()
+			return nil
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			run(t, 3, func(b *bubble) {
+				l, followers, _ := b.quiesce()
+				start := time.Now()
+				err := operation(b.Context(), l, followers[0])
+				if took := time.Since(start); err != nil || took >= 250*time.Millisecond {
+					b.Errorf("got %v after %s", err, took)
+				}
+			})
+		})
+	}
 }
 
 func TestDistantMembersDoNotQuiesce(t *testing.T) {

@@ -37,7 +37,7 @@ func count(r converge.Report) string {
 	if r.Job {
 		return fmt.Sprintf("%d of %d complete, %d running", r.Completed, r.Desired, r.Running)
 	}
-	if r.Before > 0 || !rollout.IsOver(r.Phase) {
+	if r.Before > 0 || rollout.IsUnderWay(r.Phase) {
 		return fmt.Sprintf("%d of %d updated, %d running", r.Running, r.Desired, r.Running+r.Before)
 	}
 	return fmt.Sprintf("%d of %d running", r.Running, r.Desired)

@@ -63,6 +63,15 @@ func TestCount(t *testing.T) {
 	}
 }
 
+func TestScalingDuringAPauseReportsNoTaskAsUpdated(t *testing.T) {
+	tracker := converge.NewTracker(converge.Goal{Before: servicetest.Service(1, 2, paused)})
+	tasks := servicetest.ParseTasks(t, "1:running@1 2:running@1")
+	r := tracker.Look(servicetest.Routed(servicetest.Service(2, 2, paused), tasks), servicetest.Start)
+	if got, want := count(r), "2 of 2 running"; got != want {
+		t.Errorf("count = %q, want %q", got, want)
+	}
+}
+
 func TestLargeServiceShowsOnlyUnfinishedSlots(t *testing.T) {
 	var words []string
 	for i := 1; i <= 30; i++ {

@@ -24,7 +24,8 @@ type Pace struct {
 // Of returns the pace of a service's rollout, given the service's tasks.
 func Of(svc *clusterpb.Service, tasks []*clusterpb.Task) Pace {
 	cfg, u := rollout.Config(svc), svc.GetUpdate()
-	if cfg.GetMonitor() != nil || spec.HasWritableStorage(svc.GetSpec().GetTask()) || rollout.IsHeld(svc) || rollout.Failed(u) > 0 {
+	stateful := spec.HasWritableStorage(svc.GetSpec().GetTask()) || len(spec.AnonymousVolumes(svc)) > 0
+	if cfg.GetMonitor() != nil || stateful || rollout.IsHeld(svc) || rollout.Failed(u) > 0 {
 		return Pace{}
 	}
 	passed, batch := passTimes(u), int(spec.Parallelism(cfg))

@@ -12,6 +12,7 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/lifecycle"
 	"github.com/muster/muster/proto/pod"
+	raftpb "github.com/muster/muster/proto/raft/v1"
 	"github.com/muster/muster/proto/rollout"
 	"github.com/muster/muster/raftstore/state"
 )
@@ -102,6 +103,21 @@ func TestPaceOfTenReplicas(t *testing.T) {
 			}
 			s.expect(completed, "10 v2", "")
 		})
+	}
+}
+
+func TestImageVolumeSlowsTheUpdate(t *testing.T) {
+	for mounts, want := range map[string]int{"": 3 * (1 + 5), `mounts {target: "/data" tmpfs {}}`: 3 + 5 + 5} {
+		s := start(t, 3, nil)
+		svc := proto.CloneOf(s.Service("web"))
+		withText(t, pod.Main(svc.GetSpec().GetTask()), `image: "v2" `+mounts)
+		s.Apply(state.PutService(&raftpb.PutService{
+			Id: "web", Version: svc.GetVersion(), Spec: svc.GetSpec(),
+			Images: []*clusterpb.ResolvedImage{{Image: "v2", Volumes: []string{"/data"}}},
+		}))
+		if took := s.pace(60, listens); took != want {
+			t.Errorf("with mounts %q, the update took %d s, want %d", mounts, took, want)
+		}
 	}
 }
 

@@ -93,7 +93,7 @@ func (p *planner) blueGreen() bool { return rollout.IsBlueGreen(p.next()) }
 
 // next returns the service as it will be after this step. It sets only the fields that rollout and pacing read.
 func (p *planner) next() *clusterpb.Service {
-	return &clusterpb.Service{Spec: p.svc.GetSpec(), SpecVersion: p.svc.GetSpecVersion(), Update: p.status}
+	return &clusterpb.Service{Spec: p.svc.GetSpec(), SpecVersion: p.svc.GetSpecVersion(), Images: p.svc.GetImages(), Update: p.status}
 }
 
 // hasCanaries reports whether any wanted task is an unpromoted canary.

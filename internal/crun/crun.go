@@ -7,10 +7,13 @@ import (
 	"fmt"
 	"os/exec"
 	"path/filepath"
+	"strconv"
 	"strings"
 
 	"github.com/containerd/errdefs"
 	"github.com/opencontainers/runtime-spec/specs-go"
+
+	"github.com/muster/muster/internal/cgroup"
 )
 
 const (
@@ -63,8 +66,21 @@ func (r Runtime) Adapt(s *specs.Spec, custom bool) {
 	}
 	s.Annotations[adaptedAnnotation] = "true"
 	s.Annotations[subgroupAnnotation] = ""
+	AdaptLimits(s, s.Linux.Resources)
 	if s.Linux.Seccomp != nil {
 		denyExplicitly(s.Linux.Seccomp)
+	}
+}
+
+// AdaptLimits rewrites the initial or updated limits of the container with the spec s. crun would pass the sum of memory
+// and swap to systemd as the swap limit, which the next daemon-reload would apply.
+func AdaptLimits(s *specs.Spec, limits *specs.LinuxResources) {
+	if !IsAdapted(s) || !cgroup.IsScope(s) {
+		return
+	}
+	if m := limits.Memory; m != nil && m.Limit != nil && m.Swap != nil && *m.Swap > 0 {
+		limits.Unified = map[string]string{"memory.swap.max": strconv.FormatInt(*m.Swap-*m.Limit, 10)}
+		m.Swap = nil
 	}
 }
 

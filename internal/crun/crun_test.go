@@ -34,6 +34,24 @@ func TestRuntimeOfAContainer(t *testing.T) {
 	}
 }
 
+func TestSwapLimitOfScope(t *testing.T) {
+	for name, c := range map[string]struct {
+		cgroup, want string
+		total        int64
+	}{
+		"no swap":   {cgroup: "a.slice:muster:a", total: 64, want: "0"},
+		"some swap": {cgroup: "a.slice:muster:a", total: 80, want: "16"},
+		"unlimited": {cgroup: "a.slice:muster:a", total: -1},
+		"cgroupfs":  {cgroup: "/muster/a", total: 80},
+	} {
+		limits := &specs.LinuxResources{Memory: &specs.LinuxMemory{Limit: new(int64(64)), Swap: &c.total}}
+		Runtime{path: "/crun"}.Adapt(&specs.Spec{Linux: &specs.Linux{CgroupsPath: c.cgroup, Resources: limits}}, false)
+		if got, kept := limits.Unified["memory.swap.max"], limits.Memory.Swap != nil; got != c.want || kept != (c.want == "") {
+			t.Errorf("%s: memory.swap.max is %q, want %q; the total is kept: %t", name, got, c.want, kept)
+		}
+	}
+}
+
 func TestRewriteOnlyAddsDenials(t *testing.T) {
 	for capability, want := range map[string]map[string]int{
 		"CAP_CHOWN":     {"read": 0, "clone3": 0, "keyctl": 1, "mount": 1, "clone": 7},

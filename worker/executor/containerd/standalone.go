@@ -16,6 +16,7 @@ import (
 	"github.com/opencontainers/runtime-spec/specs-go"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/muster/muster/internal/crun"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/pod"
 	standalonepb "github.com/muster/muster/proto/standalone/v1"
@@ -297,7 +298,12 @@ func (s *Standalone) Update(ctx context.Context, c Container) error {
 		return err
 	}
 	id := c.Task.GetId()
+	ociSpec, err := storedSpec(s.x.inNamespace(ctx), s.x, id)
+	if err != nil {
+		return err
+	}
 	currentParent(s.x, id).KeepLimits(limits)
+	crun.AdaptLimits(ociSpec, limits)
 	raw, err := typeurl.MarshalAnyToProto(limits)
 	if err != nil {
 		return fmt.Errorf("encode resource limits: %w", err)

@@ -100,6 +100,7 @@ setup-bench: setup-tests ## Also unpack dockerd and build stock BuildKit, which 
 setup-vm: ## Install QEMU, and build the Debian guest of "test-vm" into .cache.
 	@tools/setup --vm
 	@tools/setup-vm
+	@[ "$${MUSTER_LONG:-}" != 1 ] || tools/unpack-debian13 .cache/debian13-crun crun libc6 libyajl2
 
 .PHONY: clean
 clean: ## Remove everything that was built.

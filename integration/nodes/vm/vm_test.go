@@ -47,6 +47,7 @@ func TestDebianHost(t *testing.T) {
 		{"daemon restart", s.restartDaemon, false},
 		{"networkd restart", s.restartNetworkd, true},
 		{"out of memory", s.runOutOfMemory, true},
+		{"crun", s.runWithCrun, true},
 		{"names", s.resolveNames, true},
 		{"idle journal", s.awaitIdleJournal, true},
 		{"second node", s.joinSecondNode, true},
@@ -77,7 +78,8 @@ func start(t *testing.T) *scenario {
 	needs.Runtime(t, "muster", "muster-builder", "muster-container", "tools/manual", "tools/sbom", "tools/nfpm")
 	needs.Cached(t, "vm")
 	dist := t.TempDir()
-	release := exec.Command("sh", "-ec", `PACKAGES=deb GZIP_LEVEL=1 SOURCE_DATE_EPOCH=1700000000 tools/release/pack 1.2.0 "$0" amd64=bin; rm "$0"/*.tar.gz`, dist)
+	release := exec.Command("sh", "-ec", `PACKAGES=deb GZIP_LEVEL=1 SOURCE_DATE_EPOCH=1700000000 tools/release/pack 1.2.0 "$0" amd64=bin; rm "$0"/*.tar.gz
+		[ ! -d .cache/debian13-crun ] || cp -a .cache/debian13-crun "$0"`, dist)
 	release.Dir = checkout.Dir()
 	if out, err := release.CombinedOutput(); err != nil {
 		t.Fatalf("pack: %v\n%s", err, out)
@@ -123,12 +125,16 @@ func (s *scenario) awaitServed(port uint16, addrs ...netip.Addr) {
 	}
 }
 
-func (s *scenario) buildAndRun() {
+func (s *scenario) loadBusybox() {
 	busybox, err := pack.Debian(s.t.Context(), pack.DefaultCache(), pack.Busybox("busybox:latest"))
 	if err != nil {
 		s.t.Fatal(err)
 	}
 	s.muster("image load -i %s", busybox)
+}
+
+func (s *scenario) buildAndRun() {
+	s.loadBusybox()
 	s.muster("build -t web:1.0 testdata/web")
 	s.muster("run -d -p %d:80 --restart always --stop-timeout 50 %s web:1.0", containerPort, s.reportsStop("standalone", "USR1"))
 	s.awaitServed(containerPort, s.host.Addr)

@@ -21,8 +21,8 @@ type sharedSettings struct {
 	encoded func() ([]byte, error)
 }
 
-func shareSettings(s *dispatchpb.Settings) sharedSettings {
-	return sharedSettings{s, sync.OnceValues(func() ([]byte, error) { return proto.Marshal(&dispatchpb.Assignments{Settings: s}) })}
+func shareSettings(s *dispatchpb.Settings) *sharedSettings {
+	return &sharedSettings{s, sync.OnceValues(func() ([]byte, error) { return proto.Marshal(&dispatchpb.Assignments{Settings: s}) })}
 }
 
 // encodedDelta is the encoding of Assignments that contain only the new and changed entries of a meshDelta.

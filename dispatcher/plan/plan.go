@@ -20,14 +20,14 @@ type Plan struct {
 	sources        *sources
 	named          *referencedImages
 	imagePlacement *imagePlacement
-	rollouts       rollouts
+	rollouts       *rollouts
 	// settings are the same for every node, except for self_index and endpoints.
-	settings sharedSettings
+	settings *sharedSettings
 }
 
 // First builds the plan for the state v at index from scratch.
 func First(v View, index uint64) *Plan {
-	p := &Plan{mesh: emptyMesh(), blocks: &blocks{}, named: &referencedImages{}}
+	p := &Plan{mesh: emptyMesh(), blocks: &blocks{}, named: &referencedImages{}, rollouts: &rollouts{}, settings: shareSettings(nil)}
 	return p.next(v, index, allDirty(v)).Plan
 }
 
@@ -82,7 +82,7 @@ func (p *Plan) next(v View, index uint64, d dirtySet) Step {
 			q.settings = shareSettings(s)
 		}
 	}
-	step := Step{Plan: q, Nodes: d.nodes, All: q.mesh != p.mesh || q.settings.Settings != p.settings.Settings || q.sources != p.sources || q.imagePlacement != p.imagePlacement}
+	step := Step{Plan: q, Nodes: d.nodes, All: q.mesh != p.mesh || q.settings != p.settings || q.sources != p.sources || q.imagePlacement != p.imagePlacement}
 	for id := range d.nodes {
 		if n, ok := v.Node(id); !ok || lifecycle.Down(n) {
 			step.Lost = append(step.Lost, id)

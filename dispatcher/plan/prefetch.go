@@ -18,17 +18,17 @@ import (
 
 // rollouts holds the services whose rollout is under way, by ID. It is immutable. An entry is replaced only when the
 // service's task spec or images change, so its other fields may be stale.
-type rollouts map[string]*clusterpb.Service
+type rollouts struct{ services map[string]*clusterpb.Service }
 
 // next returns the rollouts in v. If a rollout has started, changed or stopped, it adds the service's nodes to d.
-func (r rollouts) next(v View, d dirtySet) rollouts {
-	changed := make(rollouts)
+func (r *rollouts) next(v View, d dirtySet) *rollouts {
+	changed := make(map[string]*clusterpb.Service)
 	for id := range d.imageUsers {
 		svc, _ := v.Service(id)
 		if !rollout.IsUnderWay(svc.GetUpdate().GetState()) || svc.GetPausedToZero() || svc.GetSpec().GetBlocked() != "" {
 			svc = nil
 		}
-		if svc.GetSpecVersion() == r[id].GetSpecVersion() && proto.Equal(svc.GetSpec().GetTask(), r[id].GetSpec().GetTask()) {
+		if svc.GetSpecVersion() == r.services[id].GetSpecVersion() && proto.Equal(svc.GetSpec().GetTask(), r.services[id].GetSpec().GetTask()) {
 			continue
 		}
 		changed[id] = svc
@@ -41,23 +41,23 @@ func (r rollouts) next(v View, d dirtySet) rollouts {
 	if len(changed) == 0 {
 		return r
 	}
-	next := make(rollouts)
-	maps.Copy(next, r)
+	next := make(map[string]*clusterpb.Service)
+	maps.Copy(next, r.services)
 	maps.Copy(next, changed)
 	maps.DeleteFunc(next, func(_ string, svc *clusterpb.Service) bool { return svc == nil })
-	return next
+	return &rollouts{next}
 }
 
 // outdated returns one of the given tasks for each rollout that replaces any of them. A task still counts after the
 // rollout has stopped it, so that the download continues while its replacement is being scheduled.
-func (r rollouts) outdated(tasks []*clusterpb.Task) (found []*clusterpb.Task) {
-	if len(r) == 0 {
+func (r *rollouts) outdated(tasks []*clusterpb.Task) (found []*clusterpb.Task) {
+	if len(r.services) == 0 {
 		return nil
 	}
 	seen := make(map[string]bool)
 	for _, t := range tasks {
 		id := t.GetServiceId()
-		version := r[id].GetSpecVersion()
+		version := r.services[id].GetSpecVersion()
 		if t.GetSpecVersion() < version && !seen[id] && (lifecycle.Wanted(t) || t.GetDesiredIndex() >= version) {
 			seen[id] = true
 			found = append(found, t)
@@ -70,7 +70,7 @@ func (r rollouts) outdated(tasks []*clusterpb.Task) (found []*clusterpb.Task) {
 func (p *Plan) withPrefetches(orders *dispatchpb.ImageOrders, node *clusterpb.Node, outdated []*clusterpb.Task) *dispatchpb.ImageOrders {
 	var list []*dispatchpb.ImagePrefetch
 	for _, t := range outdated {
-		if svc := p.rollouts[t.GetServiceId()]; mayPrefetch(node, svc) {
+		if svc := p.rollouts.services[t.GetServiceId()]; mayPrefetch(node, svc) {
 			list = append(list, p.prefetches(svc, t)...)
 		}
 	}

@@ -21,7 +21,7 @@ type Set struct {
 	images  *dispatchpb.ImageOrders
 	// settings is derived from the fields "shared" and "node".
 	settings *dispatchpb.Settings
-	shared   sharedSettings
+	shared   *sharedSettings
 	node     *clusterpb.Node
 }
 
@@ -91,7 +91,7 @@ func (p *Plan) set(old *Set, tasks *ownTasks) *Set {
 		index: p.index, nodeID: old.nodeID, mesh: p.mesh, first: p.first, tasks: tasks, images: p.imagePlacement.of(old.nodeID),
 		settings: old.settings, shared: p.settings,
 	}
-	if s.node, _ = p.view.Node(s.nodeID); s.node != old.node || s.shared.Settings != old.shared.Settings {
+	if s.node, _ = p.view.Node(s.nodeID); s.node != old.node || s.shared != old.shared {
 		s.settings = p.settingsFor(s.nodeID)
 	}
 	s.images = p.withPrefetches(s.images, s.node, tasks.outdated)

@@ -32,11 +32,12 @@ func TestReasonsAreForwarded(t *testing.T) {
 		uplink := &Uplink{Reach: to(follower)}
 		worker := node(uplink.Handler(func(any, grpc.ServerStream) error { return errors.New("not forwarded") }), rpcerror.DialOptions()...)
 
-		_, unary := controlpb.NewServiceServiceClient(worker).GetService(t.Context(), &controlpb.GetServiceRequest{Service: "web"})
 		stream, err := controlpb.NewServiceServiceClient(follower).FollowService(t.Context(), &controlpb.FollowServiceRequest{Service: "web"})
 		if err == nil {
 			_, err = stream.Recv()
 		}
+		// This call comes last, because the uplink may close the connection to the follower after an error.
+		_, unary := controlpb.NewServiceServiceClient(worker).GetService(t.Context(), &controlpb.GetServiceRequest{Service: "web"})
 		for _, got := range []error{unary, err} {
 			if got == nil || got.Error() != sent.Error() || call.ReasonOf(got) != want {
 				t.Errorf("got %v with reason %q, want %v with %q", got, call.ReasonOf(got), sent, want)

@@ -86,12 +86,15 @@ func TestImagesSurvivePowerCut(t *testing.T) {
 	t.Run("copy from a peer, and repair in a cluster", func(t *testing.T) {
 		manager.MustMuster("swarm", "init", "--advertise-addr", manager.Addr.String())
 		fleet.Of(rack, t).Join(worker, "worker")
-		runScript(t, client, `eventually prints '*busybox*' env MUSTER_HOST=$WORKER muster images`)
+		runScript(t, client, `eventually prints '*built*busybox*committed*imported*' env MUSTER_HOST=$WORKER muster images`)
 		worker.Kill()
 		worker.Start()
 		runScript(t, client, `
+			# The node counts as ready throughout a quick reboot. Its own socket responds only once its control port is open.
+			eventually env MUSTER_HOST=$WORKER muster images
 			eventually prints Ready,Ready muster node ls --format '{{.Status}}'
 			prints '* on node1: ok,* on node2: ok' muster image verify busybox
+			prints '*: ok,*: ok,*: ok,*: ok' muster image verify --node node2
 			find $ROOT2/*.overlayfs $ROOT2/*.content/blobs -type f -size +500k -exec truncate -s 0 {} +
 			muster service create -d --name web --restart-delay 1s --constraint node.hostname==node2 busybox sleep 1000
 			eventually fails 'muster image verify --node node2' muster service why web

@@ -18,11 +18,17 @@ func TestComposeAndStacksShareVolumes(t *testing.T) {
 		app=$REGISTRY/app:1
 		echo "{services: {db: {image: '$app', volumes: ['data:/d']}}, volumes: {data: {}}}" >compose.yaml
 		mentions() { pattern=$1; shift; "$@" >out 2>&1 || true; grep -q "$pattern" out || { echo "$*: want $pattern in: $(cat out)" >&2; return 1; }; }
-		fill() { muster service create -q --name $1 --mode replicated-job --with-registry-auth --constraint node.hostname==$2 --mount src=$1,dst=/d $app touch /d/rows; }`
+		# The leader rate-limits a node's volume reports, so a writer may exit before the cluster has recorded its data.
+		await_data() { eventually mentions "$2, used" muster volume inspect --pretty $1; }
+		fill() {
+			muster service create -q --name $1 --mode replicated-job --with-registry-auth --constraint node.hostname==$2 --mount src=$1,dst=/d $app touch /d/rows
+			await_data $1 $2
+		}`
 	for _, step := range []struct{ name, script string }{
 		{"one writer", `
 			muster compose -f compose.yaml -p shop up -d
 			docker exec shop-db-1 touch /d/rows
+			await_data shop_data node1
 			mentions 'container shop-db-1 writes to volume shop_data.*compose down' muster stack deploy --plan --with-registry-auth shop
 			mentions 'container shop-db-1 writes' muster stack deploy -d --with-registry-auth shop
 			eventually mentions 'waiting for container shop-db-1' muster service why shop_db
@@ -37,7 +43,7 @@ func TestComposeAndStacksShareVolumes(t *testing.T) {
 			fails 'is drained' docker start backup`},
 		{"a container's data binds a service", `
 			docker -H $WORKER run --rm -v blog:/d $app touch /d/rows
-			eventually mentions node2 muster volume inspect --pretty blog
+			await_data blog node2
 			muster volume choose --node node2 blog
 			muster service create -d --name blog --with-registry-auth --constraint node.hostname==node1 --mount src=blog,dst=/d $app
 			eventually mentions 'volume blog is on node node2' muster service why blog

@@ -123,7 +123,7 @@ func TestDamagedFiles(t *testing.T) {
 			muster run --rm --network back busybox true
 			muster build -q .
 			muster service update -q --force db
-			prints 'started,started*' cat $STATE/volumes/data/_data/rows
+			eventually prints 'started,started*' cat $STATE/volumes/data/_data/rows
 			eventually muster node why self`},
 	} {
 		node.Stop()

@@ -102,7 +102,7 @@ func TestDefaultPace(t *testing.T) {
 	loadSlowServer(t, c)
 	first.MustMuster("service", "create", "-q", "--replicas", "10", "--name", "slow", "-p", "8112:8080",
 		"--env", "START_DELAY=200ms", "--env", "HEALTH_DELAY=0s", "--env", "STOP_DELAY=0s",
-		"--drain-timeout", "300ms", // the keep-alive connections would hold each slot for the entire default timeout
+		"--drain-timeout", "1s", // the keep-alive connections would hold each slot for the entire default timeout
 		"slow:latest")
 	update := func(args ...string) func() {
 		return func() {

@@ -31,6 +31,9 @@ func (t *term) sendAssignments(str stream, s *session, base *plan.Set) (*plan.Se
 	if taskWeight*len(a.GetTasks())+len(a.GetPeers())+len(a.GetPorts())+len(a.GetServices())+len(a.GetHosts()) > largeMesh {
 		defer t.encoders.acquire(t.done)()
 	}
+	if s.acceptsPatches && base != nil {
+		return next, str.SendMsg(next.PatchResponse(base, a))
+	}
 	return next, str.SendMsg(next.Response(base, a))
 }
 

@@ -32,7 +32,7 @@ func (t *term) planLoop(ctx context.Context, sub *raftstore.Subscription) error 
 			step := t.plan.Load().Next(st, st.Index, refs)
 			t.plan.Store(step.Plan)
 			affected = t.nodes.spread(step, st)
-			window = clustersize.BroadcastWindow(len(affected), step.MeshBytes)
+			window = clustersize.BroadcastWindow(len(affected), step.MeshBytes(t.nodes.acceptPatches()))
 		}
 		t.nodes.lowWaterDue.Notify()
 		took := time.Since(start)

@@ -36,6 +36,8 @@ type session struct {
 	// meshDigest and taskHashes identify the mesh and the tasks that the node had when it registered.
 	meshDigest []byte
 	taskHashes []uint64
+	// acceptsPatches is as in Register.
+	acceptsPatches bool
 
 	mu  sync.Mutex
 	out outbox
@@ -108,6 +110,7 @@ func (t *term) serve(str stream, nodeID string) error {
 	}
 	s := newSession(nodeID, by)
 	s.format, s.meshDigest, s.taskHashes = format.Of(t.cfg.Store.State().Cluster()), reg.GetMeshDigest(), reg.GetTaskHashes()
+	s.acceptsPatches = reg.GetAcceptsPatches()
 	if err := t.register(ctx, nodeID, reg, by); err != nil {
 		return err
 	}

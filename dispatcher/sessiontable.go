@@ -57,6 +57,18 @@ func (r *sessionTable) len() int {
 	return len(r.byNode)
 }
 
+// acceptPatches reports whether all connected nodes accept patches.
+func (r *sessionTable) acceptPatches() bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, s := range r.byNode {
+		if !s.acceptsPatches {
+			return false
+		}
+	}
+	return true
+}
+
 // admit makes s the node's session and closes the previous one. status is the status that results from the node's
 // registration.
 func (r *sessionTable) admit(s *session, status *clusterpb.NodeStatus) {

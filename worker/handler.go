@@ -34,7 +34,7 @@ func (h *handler) Register(ctx context.Context) (*dispatchpb.Register, error) {
 	desired := (*Worker)(h).currentDesired()
 	return &dispatchpb.Register{
 		Description: desc, Images: h.images.atRegistration(ctx), Volumes: volumes, Instance: h.instance, Epoch: epoch,
-		MeshDigest: desired.meshDigest, TaskHashes: desired.taskHashes(h.tasks.snapshots()),
+		MeshDigest: desired.meshDigest, TaskHashes: desired.taskHashes(h.tasks.snapshots()), AcceptsPatches: true,
 	}, nil
 }
 
@@ -116,13 +116,17 @@ func (h *handler) acknowledged() (index uint64, changed bool) {
 
 // Assignments implements agent.Handler.
 func (h *handler) Assignments(a *dispatchpb.Assignments) error {
+	current, sent := (*Worker)(h).currentDesired(), a.GetTasks()
+	if err := current.expandPatches(a); err != nil {
+		h.discardMeshDigest()
+		return err
+	}
 	// Reject assignments that predate the cluster's recovery. A manager from before the recovery normally
 	// rejects the session itself. This check is still needed if that manager runs an older version, or if the
 	// session was already open.
 	if epoch, _ := (*Worker)(h).recovery(); a.GetSettings().GetEpoch() < epoch {
 		return fmt.Errorf("the assignments predate the cluster's recovery: %w", errdefs.ErrFailedPrecondition)
 	}
-	current, sent := (*Worker)(h).currentDesired(), a.GetTasks()
 	if err := current.addKeptTasks(a); err != nil {
 		return err
 	}

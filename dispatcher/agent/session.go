@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -72,7 +73,7 @@ func (c *connection) runSession(ctx context.Context, out *sender, in <-chan *dis
 func (c *connection) take(msg *dispatchpb.SessionResponse, behind *backlog) error {
 	switch k := msg.GetKind().(type) {
 	case *dispatchpb.SessionResponse_Assignments:
-		c.settings = k.Assignments.GetSettings()
+		c.settings = cmp.Or(k.Assignments.GetSettings(), c.settings)
 		behind.put(k.Assignments)
 	case *dispatchpb.SessionResponse_Recorded:
 		c.cfg.Handler.Recorded(k.Recorded.GetSequence())

@@ -23,6 +23,10 @@ type meshDelta struct {
 
 	// encoded returns the cached result of encode. It is nil in the delta from a mesh to itself.
 	encoded func() (encodedDelta, error)
+
+	// patches caches the result of patchesSince. A closure would keep the old mesh, and so every earlier mesh, in memory.
+	patches   *meshDelta
+	patchOnce sync.Once
 }
 
 // since returns the difference from old. It is computed once for all nodes with the same old mesh.

@@ -60,21 +60,35 @@ func (d *meshDelta) partsFor(nodeID string) ([][]byte, error) {
 // Response returns the SessionResponse with the result of Since(old), or of Resume if old is nil. Any protobuf codec
 // can encode it. The daemon's codec encodes the mesh and the settings only once for all nodes.
 func (s *Set) Response(old *Set, a *dispatchpb.Assignments) proto.Message {
-	r := response{SessionResponse: &dispatchpb.SessionResponse{Kind: &dispatchpb.SessionResponse_Assignments{Assignments: a}}, set: s}
-	if old != nil {
-		r.base = old.mesh
-	} else {
-		r.base, _ = s.knownMesh(a.GetMeshBase())
+	if old == nil {
+		base, _ := s.knownMesh(a.GetMeshBase())
+		return s.newResponse(a, s.mesh.since(base))
 	}
-	return r
+	return s.newResponse(a, s.mesh.since(old.mesh))
 }
 
-// response updates a node that has the base mesh.
+// PatchResponse is like Response, but omits the settings and the list elements that are unchanged since old, which must
+// not be nil.
+func (s *Set) PatchResponse(old *Set, a *dispatchpb.Assignments) proto.Message {
+	d := s.mesh.patchesSince(old.mesh)
+	a = protocopy.Shallow(a)
+	a.Peers, a.Ports, a.Services, a.Hosts = peersExcept(d.peers, s.nodeID), d.ports, d.services, d.hosts
+	if s.sameSettings(old) {
+		a.Settings = nil
+	}
+	return s.newResponse(a, d)
+}
+
+// response contains assignments whose mesh entries come from delta.
 type response struct {
 	*dispatchpb.SessionResponse
 
-	set  *Set
-	base *mesh
+	set   *Set
+	delta *meshDelta
+}
+
+func (s *Set) newResponse(a *dispatchpb.Assignments, d *meshDelta) response {
+	return response{&dispatchpb.SessionResponse{Kind: &dispatchpb.SessionResponse_Assignments{Assignments: a}}, s, d}
 }
 
 // MarshalParts returns the encoding in parts, which the caller must not modify. It relies on the protobuf rule that
@@ -82,14 +96,17 @@ type response struct {
 func (r response) MarshalParts() ([][]byte, error) {
 	a := protocopy.Shallow(r.GetAssignments())
 	a.Peers, a.Ports, a.Services, a.Hosts = nil, nil, nil, nil
-	a.Settings = &dispatchpb.Settings{SelfIndex: a.GetSettings().GetSelfIndex(), Endpoints: a.GetSettings().GetEndpoints()}
-	own, ownErr := proto.Marshal(a)
+	parts, meshErr := r.delta.partsFor(r.set.nodeID)
 	settings, settingsErr := r.set.shared.encoded()
-	parts, meshErr := r.set.mesh.since(r.base).partsFor(r.set.nodeID)
+	if s := a.GetSettings(); s != nil {
+		a.Settings = &dispatchpb.Settings{SelfIndex: s.GetSelfIndex(), Endpoints: s.GetEndpoints()}
+		parts = append(parts, settings)
+	}
+	own, ownErr := proto.Marshal(a)
 	if err := errors.Join(ownErr, settingsErr, meshErr); err != nil {
 		return nil, fmt.Errorf("encode the assignments of node %s: %w", r.set.nodeID, err)
 	}
-	parts = append(parts, settings, own)
+	parts = append(parts, own)
 
 	size := 0
 	for _, part := range parts {

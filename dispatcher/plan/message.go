@@ -57,9 +57,12 @@ func (s *Set) Since(old *Set) (a *dispatchpb.Assignments, changed bool) {
 	}
 	changed = len(a.GetTasks())+len(a.GetGoneTasks())+len(a.GetPeers())+len(a.GetGonePeers())+
 		len(a.GetPorts())+len(a.GetGonePorts())+len(a.GetServices())+len(a.GetGoneServices())+
-		len(a.GetHosts())+len(a.GetGoneHosts()) > 0 || a.GetImageOrders() != nil ||
-		(old.settings != s.settings && !proto.Equal(old.settings, s.settings))
+		len(a.GetHosts())+len(a.GetGoneHosts()) > 0 || a.GetImageOrders() != nil || !s.sameSettings(old)
 	return a, changed
+}
+
+func (s *Set) sameSettings(old *Set) bool {
+	return old.settings == s.settings || proto.Equal(old.settings, s.settings)
 }
 
 // meshSince returns a message with the settings and the changes of the mesh.

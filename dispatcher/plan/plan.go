@@ -47,19 +47,27 @@ type Step struct {
 	// Lost are the nodes whose sessions must be closed. They were removed, or they are down and must register to become
 	// ready again.
 	Lost []string
-	// MeshBytes is the encoded size of the new and changed entries of the mesh, which every node receives.
-	MeshBytes int
+
+	previous *mesh
+}
+
+// MeshBytes returns the encoded size of the new and changed entries of the mesh, as patches or as complete entries.
+func (s Step) MeshBytes(patches bool) int {
+	if s.mesh == s.previous {
+		return 0
+	}
+	d := s.mesh.since(s.previous)
+	if patches {
+		d = s.mesh.patchesSince(s.previous)
+	}
+	e, _ := d.encoded() // the sessions report an error
+	return len(e.wire)
 }
 
 // Next returns the plan for a later state v at index, given the objects that changed in between. It
 // recomputes only the changed parts.
 func (p *Plan) Next(v View, index uint64, changed map[state.Ref]struct{}) Step {
-	step := p.next(v, index, p.dirtyOf(changed, v))
-	if step.mesh != p.mesh {
-		delta, _ := step.mesh.since(p.mesh).encoded() // the sessions report an error
-		step.MeshBytes = len(delta.wire)
-	}
-	return step
+	return p.next(v, index, p.dirtyOf(changed, v))
 }
 
 func (p *Plan) next(v View, index uint64, d dirtySet) Step {
@@ -82,7 +90,8 @@ func (p *Plan) next(v View, index uint64, d dirtySet) Step {
 			q.settings = shareSettings(s)
 		}
 	}
-	step := Step{Plan: q, Nodes: d.nodes, All: q.mesh != p.mesh || q.settings != p.settings || q.sources != p.sources || q.imagePlacement != p.imagePlacement}
+	step := Step{Plan: q, Nodes: d.nodes, previous: p.mesh}
+	step.All = q.mesh != p.mesh || q.settings != p.settings || q.sources != p.sources || q.imagePlacement != p.imagePlacement
 	for id := range d.nodes {
 		if n, ok := v.Node(id); !ok || lifecycle.Down(n) {
 			step.Lost = append(step.Lost, id)

@@ -95,6 +95,7 @@ func (w *world) send(id string) *dispatchpb.Assignments {
 			n.last = nil
 			return nil
 		}
+		n.checkPatches(w.t, next, a)
 		n.take(transmit(w.t, next, n.base, a))
 	}
 	n.base = next

@@ -192,7 +192,7 @@ func (c *Cluster) newNode(i int) *node {
 	n.decodesMesh = c.DecodeEvery > 0 && i%c.DecodeEvery == 0
 	n.reports = report.New(n.due.Notify)
 	n.registration = &dispatchpb.Register{
-		Instance: id.New(), Images: []*clusterpb.NodeImage{{Name: imageName, Digest: imageDigest}},
+		Instance: id.New(), Images: []*clusterpb.NodeImage{{Name: imageName, Digest: imageDigest}}, AcceptsPatches: true,
 		Description: &clusterpb.NodeDescription{
 			Hostname: fmt.Sprint("worker", i+1), DataAddr: n.addr.String(), ControlAddr: net.JoinHostPort(n.addr.String(), mtls.DefaultPort),
 			Platform: &clusterpb.Platform{Os: "linux", Architecture: "amd64"}, Resources: &clusterpb.Resources{NanoCpus: 64e9, MemoryBytes: 256 << 30},

@@ -741,9 +741,11 @@ type Register struct {
 	MeshDigest []byte `protobuf:"bytes,6,opt,name=mesh_digest,json=meshDigest,proto3" json:"mesh_digest,omitempty"`
 	// task_hashes has one hash for each started task. The hash covers the task's assignment and status; see
 	// Assignments.kept_tasks.
-	TaskHashes    []uint64 `protobuf:"fixed64,7,rep,packed,name=task_hashes,json=taskHashes,proto3" json:"task_hashes,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	TaskHashes []uint64 `protobuf:"fixed64,7,rep,packed,name=task_hashes,json=taskHashes,proto3" json:"task_hashes,omitempty"`
+	// accepts_patches allows incremental updates to omit unchanged settings and list elements; see ListPatch.
+	AcceptsPatches bool `protobuf:"varint,8,opt,name=accepts_patches,json=acceptsPatches,proto3" json:"accepts_patches,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *Register) Reset() {
@@ -823,6 +825,13 @@ func (x *Register) GetTaskHashes() []uint64 {
 		return x.TaskHashes
 	}
 	return nil
+}
+
+func (x *Register) GetAcceptsPatches() bool {
+	if x != nil {
+		return x.AcceptsPatches
+	}
+	return false
 }
 
 // Registered accepts the session.
@@ -1304,7 +1313,7 @@ type Assignments struct {
 	Ports []*MeshPort `protobuf:"bytes,8,rep,name=ports,proto3" json:"ports,omitempty"`
 	// gone_ports are the removed ports. Only protocol and published are set.
 	GonePorts []*MeshPort `protobuf:"bytes,9,rep,name=gone_ports,json=gonePorts,proto3" json:"gone_ports,omitempty"`
-	// settings are always set.
+	// settings are always set, unless they are unchanged in an incremental update and the node accepts patches.
 	Settings *Settings `protobuf:"bytes,10,opt,name=settings,proto3" json:"settings,omitempty"`
 	// low_water_mark is the highest index that all live nodes have acknowledged. A task that should stop gets
 	// no new connections once low_water_mark >= desired_index.
@@ -1495,6 +1504,194 @@ func (x *Assignments) GetKeptTasks() []string {
 	return nil
 }
 
+// ListPatch completes a list of a mesh entry. If the field X_patch is set, the list X has only the new and changed
+// elements. The others come from the base, which is the same list in the node's current version of the entry. A full
+// set has no patches.
+type ListPatch struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// base_length is the number of elements in the base.
+	BaseLength uint32 `protobuf:"varint,1,opt,name=base_length,json=baseLength,proto3" json:"base_length,omitempty"`
+	// kept are the ranges to insert into the sent list, in order.
+	Kept          []*KeptRange   `protobuf:"bytes,2,rep,name=kept,proto3" json:"kept,omitempty"`
+	Nested        []*NestedPatch `protobuf:"bytes,3,rep,name=nested,proto3" json:"nested,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListPatch) Reset() {
+	*x = ListPatch{}
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[21]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListPatch) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListPatch) ProtoMessage() {}
+
+func (x *ListPatch) ProtoReflect() protoreflect.Message {
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[21]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListPatch.ProtoReflect.Descriptor instead.
+func (*ListPatch) Descriptor() ([]byte, []int) {
+	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{21}
+}
+
+func (x *ListPatch) GetBaseLength() uint32 {
+	if x != nil {
+		return x.BaseLength
+	}
+	return 0
+}
+
+func (x *ListPatch) GetKept() []*KeptRange {
+	if x != nil {
+		return x.Kept
+	}
+	return nil
+}
+
+func (x *ListPatch) GetNested() []*NestedPatch {
+	if x != nil {
+		return x.Nested
+	}
+	return nil
+}
+
+// KeptRange selects the elements of the base from start up to, but not including, end.
+type KeptRange struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Start uint32                 `protobuf:"varint,1,opt,name=start,proto3" json:"start,omitempty"`
+	End   uint32                 `protobuf:"varint,2,opt,name=end,proto3" json:"end,omitempty"`
+	// position is the number of sent elements that precede the range.
+	Position      uint32 `protobuf:"varint,3,opt,name=position,proto3" json:"position,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *KeptRange) Reset() {
+	*x = KeptRange{}
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[22]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *KeptRange) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*KeptRange) ProtoMessage() {}
+
+func (x *KeptRange) ProtoReflect() protoreflect.Message {
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[22]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use KeptRange.ProtoReflect.Descriptor instead.
+func (*KeptRange) Descriptor() ([]byte, []int) {
+	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{22}
+}
+
+func (x *KeptRange) GetStart() uint32 {
+	if x != nil {
+		return x.Start
+	}
+	return 0
+}
+
+func (x *KeptRange) GetEnd() uint32 {
+	if x != nil {
+		return x.End
+	}
+	return 0
+}
+
+func (x *KeptRange) GetPosition() uint32 {
+	if x != nil {
+		return x.Position
+	}
+	return 0
+}
+
+// NestedPatch completes the inner list of the sent element at index, from the base's element at base_index.
+type NestedPatch struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Index         uint32                 `protobuf:"varint,1,opt,name=index,proto3" json:"index,omitempty"`
+	BaseIndex     uint32                 `protobuf:"varint,2,opt,name=base_index,json=baseIndex,proto3" json:"base_index,omitempty"`
+	Patch         *ListPatch             `protobuf:"bytes,3,opt,name=patch,proto3" json:"patch,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *NestedPatch) Reset() {
+	*x = NestedPatch{}
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[23]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *NestedPatch) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*NestedPatch) ProtoMessage() {}
+
+func (x *NestedPatch) ProtoReflect() protoreflect.Message {
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[23]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use NestedPatch.ProtoReflect.Descriptor instead.
+func (*NestedPatch) Descriptor() ([]byte, []int) {
+	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{23}
+}
+
+func (x *NestedPatch) GetIndex() uint32 {
+	if x != nil {
+		return x.Index
+	}
+	return 0
+}
+
+func (x *NestedPatch) GetBaseIndex() uint32 {
+	if x != nil {
+		return x.BaseIndex
+	}
+	return 0
+}
+
+func (x *NestedPatch) GetPatch() *ListPatch {
+	if x != nil {
+		return x.Patch
+	}
+	return nil
+}
+
 // MeshHost is a host name that the HTTP proxy serves.
 type MeshHost struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1506,14 +1703,16 @@ type MeshHost struct {
 	Certificate []byte `protobuf:"bytes,3,opt,name=certificate,proto3" json:"certificate,omitempty"`
 	// challenges are the pending ACME challenges: key authorizations by token. Each is valid for HTTP-01 and
 	// TLS-ALPN-01.
-	Challenges    map[string]string `protobuf:"bytes,4,rep,name=challenges,proto3" json:"challenges,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	Challenges map[string]string `protobuf:"bytes,4,rep,name=challenges,proto3" json:"challenges,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	// routes_patch has nested patches for MeshRoute.endpoints.
+	RoutesPatch   *ListPatch `protobuf:"bytes,5,opt,name=routes_patch,json=routesPatch,proto3" json:"routes_patch,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *MeshHost) Reset() {
 	*x = MeshHost{}
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[21]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1525,7 +1724,7 @@ func (x *MeshHost) String() string {
 func (*MeshHost) ProtoMessage() {}
 
 func (x *MeshHost) ProtoReflect() protoreflect.Message {
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[21]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1538,7 +1737,7 @@ func (x *MeshHost) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MeshHost.ProtoReflect.Descriptor instead.
 func (*MeshHost) Descriptor() ([]byte, []int) {
-	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{21}
+	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *MeshHost) GetName() string {
@@ -1569,6 +1768,13 @@ func (x *MeshHost) GetChallenges() map[string]string {
 	return nil
 }
 
+func (x *MeshHost) GetRoutesPatch() *ListPatch {
+	if x != nil {
+		return x.RoutesPatch
+	}
+	return nil
+}
+
 // MeshRoute is a route with the tasks that serve it.
 type MeshRoute struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1586,7 +1792,7 @@ type MeshRoute struct {
 
 func (x *MeshRoute) Reset() {
 	*x = MeshRoute{}
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[22]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1598,7 +1804,7 @@ func (x *MeshRoute) String() string {
 func (*MeshRoute) ProtoMessage() {}
 
 func (x *MeshRoute) ProtoReflect() protoreflect.Message {
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[22]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1611,7 +1817,7 @@ func (x *MeshRoute) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MeshRoute.ProtoReflect.Descriptor instead.
 func (*MeshRoute) Descriptor() ([]byte, []int) {
-	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{22}
+	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *MeshRoute) GetRoute() *v1.Route {
@@ -1665,7 +1871,7 @@ type ImageOrders struct {
 
 func (x *ImageOrders) Reset() {
 	*x = ImageOrders{}
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[23]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1677,7 +1883,7 @@ func (x *ImageOrders) String() string {
 func (*ImageOrders) ProtoMessage() {}
 
 func (x *ImageOrders) ProtoReflect() protoreflect.Message {
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[23]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1690,7 +1896,7 @@ func (x *ImageOrders) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageOrders.ProtoReflect.Descriptor instead.
 func (*ImageOrders) Descriptor() ([]byte, []int) {
-	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{23}
+	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *ImageOrders) GetFetch() []*ImageSource {
@@ -1730,7 +1936,7 @@ type ImagePrefetch struct {
 
 func (x *ImagePrefetch) Reset() {
 	*x = ImagePrefetch{}
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[24]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1742,7 +1948,7 @@ func (x *ImagePrefetch) String() string {
 func (*ImagePrefetch) ProtoMessage() {}
 
 func (x *ImagePrefetch) ProtoReflect() protoreflect.Message {
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[24]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1755,7 +1961,7 @@ func (x *ImagePrefetch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImagePrefetch.ProtoReflect.Descriptor instead.
 func (*ImagePrefetch) Descriptor() ([]byte, []int) {
-	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{24}
+	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *ImagePrefetch) GetImage() string {
@@ -1799,7 +2005,7 @@ type TaskAssignment struct {
 
 func (x *TaskAssignment) Reset() {
 	*x = TaskAssignment{}
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[25]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1811,7 +2017,7 @@ func (x *TaskAssignment) String() string {
 func (*TaskAssignment) ProtoMessage() {}
 
 func (x *TaskAssignment) ProtoReflect() protoreflect.Message {
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[25]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1824,7 +2030,7 @@ func (x *TaskAssignment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskAssignment.ProtoReflect.Descriptor instead.
 func (*TaskAssignment) Descriptor() ([]byte, []int) {
-	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{25}
+	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *TaskAssignment) GetTask() *v1.Task {
@@ -1863,14 +2069,16 @@ type Peer struct {
 	// blocks are the peer's own prefixes of the ingress network: an IPv4 /24 and an IPv6 /120. Only this peer's tasks
 	// have addresses in these blocks. The attachments field may omit such an address, unless the address serves a
 	// published port or a route.
-	Blocks        []string `protobuf:"bytes,11,rep,name=blocks,proto3" json:"blocks,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Blocks []string `protobuf:"bytes,11,rep,name=blocks,proto3" json:"blocks,omitempty"`
+	// attachments_patch has nested patches for Attachment.addresses.
+	AttachmentsPatch *ListPatch `protobuf:"bytes,12,opt,name=attachments_patch,json=attachmentsPatch,proto3" json:"attachments_patch,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *Peer) Reset() {
 	*x = Peer{}
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[26]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1882,7 +2090,7 @@ func (x *Peer) String() string {
 func (*Peer) ProtoMessage() {}
 
 func (x *Peer) ProtoReflect() protoreflect.Message {
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[26]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1895,7 +2103,7 @@ func (x *Peer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Peer.ProtoReflect.Descriptor instead.
 func (*Peer) Descriptor() ([]byte, []int) {
-	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{26}
+	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *Peer) GetId() string {
@@ -1975,6 +2183,13 @@ func (x *Peer) GetBlocks() []string {
 	return nil
 }
 
+func (x *Peer) GetAttachmentsPatch() *ListPatch {
+	if x != nil {
+		return x.AttachmentsPatch
+	}
+	return nil
+}
+
 // MeshPort is one published port with the tasks that serve it.
 type MeshPort struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
@@ -1989,14 +2204,15 @@ type MeshPort struct {
 	// and wakes the service.
 	OnDemand bool `protobuf:"varint,7,opt,name=on_demand,json=onDemand,proto3" json:"on_demand,omitempty"`
 	// sticky sends all connections of a client address to the same endpoint.
-	Sticky        bool `protobuf:"varint,8,opt,name=sticky,proto3" json:"sticky,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Sticky         bool       `protobuf:"varint,8,opt,name=sticky,proto3" json:"sticky,omitempty"`
+	EndpointsPatch *ListPatch `protobuf:"bytes,9,opt,name=endpoints_patch,json=endpointsPatch,proto3" json:"endpoints_patch,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *MeshPort) Reset() {
 	*x = MeshPort{}
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[27]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2008,7 +2224,7 @@ func (x *MeshPort) String() string {
 func (*MeshPort) ProtoMessage() {}
 
 func (x *MeshPort) ProtoReflect() protoreflect.Message {
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[27]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2021,7 +2237,7 @@ func (x *MeshPort) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MeshPort.ProtoReflect.Descriptor instead.
 func (*MeshPort) Descriptor() ([]byte, []int) {
-	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{27}
+	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *MeshPort) GetProtocol() v1.Port_Protocol {
@@ -2080,6 +2296,13 @@ func (x *MeshPort) GetSticky() bool {
 	return false
 }
 
+func (x *MeshPort) GetEndpointsPatch() *ListPatch {
+	if x != nil {
+		return x.EndpointsPatch
+	}
+	return nil
+}
+
 // MeshEndpoint is a task that accepts connections.
 type MeshEndpoint struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
@@ -2096,7 +2319,7 @@ type MeshEndpoint struct {
 
 func (x *MeshEndpoint) Reset() {
 	*x = MeshEndpoint{}
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[28]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2108,7 +2331,7 @@ func (x *MeshEndpoint) String() string {
 func (*MeshEndpoint) ProtoMessage() {}
 
 func (x *MeshEndpoint) ProtoReflect() protoreflect.Message {
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[28]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2121,7 +2344,7 @@ func (x *MeshEndpoint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MeshEndpoint.ProtoReflect.Descriptor instead.
 func (*MeshEndpoint) Descriptor() ([]byte, []int) {
-	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{28}
+	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *MeshEndpoint) GetTaskId() string {
@@ -2195,14 +2418,18 @@ type MeshService struct {
 	Isolated bool `protobuf:"varint,15,opt,name=isolated,proto3" json:"isolated,omitempty"`
 	// balancer is set if the entry is a balancer. service_id is then the balancer's ID and name is its full DNS name.
 	// The unready field then lists the selected non-terminal tasks that are not endpoints, and omits their addresses.
-	Balancer      *MeshBalancer `protobuf:"bytes,16,opt,name=balancer,proto3" json:"balancer,omitempty"`
+	Balancer       *MeshBalancer `protobuf:"bytes,16,opt,name=balancer,proto3" json:"balancer,omitempty"`
+	EndpointsPatch *ListPatch    `protobuf:"bytes,17,opt,name=endpoints_patch,json=endpointsPatch,proto3" json:"endpoints_patch,omitempty"`
+	UnreadyPatch   *ListPatch    `protobuf:"bytes,18,opt,name=unready_patch,json=unreadyPatch,proto3" json:"unready_patch,omitempty"`
+	// callers_patch has nested patches for MeshCaller.prefixes.
+	CallersPatch  *ListPatch `protobuf:"bytes,19,opt,name=callers_patch,json=callersPatch,proto3" json:"callers_patch,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *MeshService) Reset() {
 	*x = MeshService{}
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[29]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2214,7 +2441,7 @@ func (x *MeshService) String() string {
 func (*MeshService) ProtoMessage() {}
 
 func (x *MeshService) ProtoReflect() protoreflect.Message {
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[29]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2227,7 +2454,7 @@ func (x *MeshService) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MeshService.ProtoReflect.Descriptor instead.
 func (*MeshService) Descriptor() ([]byte, []int) {
-	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{29}
+	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *MeshService) GetServiceId() string {
@@ -2342,6 +2569,27 @@ func (x *MeshService) GetBalancer() *MeshBalancer {
 	return nil
 }
 
+func (x *MeshService) GetEndpointsPatch() *ListPatch {
+	if x != nil {
+		return x.EndpointsPatch
+	}
+	return nil
+}
+
+func (x *MeshService) GetUnreadyPatch() *ListPatch {
+	if x != nil {
+		return x.UnreadyPatch
+	}
+	return nil
+}
+
+func (x *MeshService) GetCallersPatch() *ListPatch {
+	if x != nil {
+		return x.CallersPatch
+	}
+	return nil
+}
+
 // MeshBalancer contains the settings that only a balancer has.
 type MeshBalancer struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -2356,7 +2604,7 @@ type MeshBalancer struct {
 
 func (x *MeshBalancer) Reset() {
 	*x = MeshBalancer{}
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[30]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2368,7 +2616,7 @@ func (x *MeshBalancer) String() string {
 func (*MeshBalancer) ProtoMessage() {}
 
 func (x *MeshBalancer) ProtoReflect() protoreflect.Message {
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[30]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2381,7 +2629,7 @@ func (x *MeshBalancer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MeshBalancer.ProtoReflect.Descriptor instead.
 func (*MeshBalancer) Descriptor() ([]byte, []int) {
-	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{30}
+	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *MeshBalancer) GetPorts() []*MeshBalancerPort {
@@ -2419,7 +2667,7 @@ type MeshBalancerPort struct {
 
 func (x *MeshBalancerPort) Reset() {
 	*x = MeshBalancerPort{}
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[31]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2431,7 +2679,7 @@ func (x *MeshBalancerPort) String() string {
 func (*MeshBalancerPort) ProtoMessage() {}
 
 func (x *MeshBalancerPort) ProtoReflect() protoreflect.Message {
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[31]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2444,7 +2692,7 @@ func (x *MeshBalancerPort) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MeshBalancerPort.ProtoReflect.Descriptor instead.
 func (*MeshBalancerPort) Descriptor() ([]byte, []int) {
-	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{31}
+	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *MeshBalancerPort) GetName() string {
@@ -2491,7 +2739,7 @@ type MeshCaller struct {
 
 func (x *MeshCaller) Reset() {
 	*x = MeshCaller{}
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[32]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2503,7 +2751,7 @@ func (x *MeshCaller) String() string {
 func (*MeshCaller) ProtoMessage() {}
 
 func (x *MeshCaller) ProtoReflect() protoreflect.Message {
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[32]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2516,7 +2764,7 @@ func (x *MeshCaller) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MeshCaller.ProtoReflect.Descriptor instead.
 func (*MeshCaller) Descriptor() ([]byte, []int) {
-	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{32}
+	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *MeshCaller) GetPrefixes() []string {
@@ -2569,7 +2817,7 @@ type ServiceEndpoint struct {
 
 func (x *ServiceEndpoint) Reset() {
 	*x = ServiceEndpoint{}
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[33]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2581,7 +2829,7 @@ func (x *ServiceEndpoint) String() string {
 func (*ServiceEndpoint) ProtoMessage() {}
 
 func (x *ServiceEndpoint) ProtoReflect() protoreflect.Message {
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[33]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2594,7 +2842,7 @@ func (x *ServiceEndpoint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ServiceEndpoint.ProtoReflect.Descriptor instead.
 func (*ServiceEndpoint) Descriptor() ([]byte, []int) {
-	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{33}
+	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *ServiceEndpoint) GetTaskId() string {
@@ -2657,7 +2905,7 @@ type ServicePort struct {
 
 func (x *ServicePort) Reset() {
 	*x = ServicePort{}
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[34]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2669,7 +2917,7 @@ func (x *ServicePort) String() string {
 func (*ServicePort) ProtoMessage() {}
 
 func (x *ServicePort) ProtoReflect() protoreflect.Message {
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[34]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2682,7 +2930,7 @@ func (x *ServicePort) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ServicePort.ProtoReflect.Descriptor instead.
 func (*ServicePort) Descriptor() ([]byte, []int) {
-	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{34}
+	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *ServicePort) GetProtocol() v1.Port_Protocol {
@@ -2720,7 +2968,7 @@ type Network struct {
 
 func (x *Network) Reset() {
 	*x = Network{}
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[35]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2732,7 +2980,7 @@ func (x *Network) String() string {
 func (*Network) ProtoMessage() {}
 
 func (x *Network) ProtoReflect() protoreflect.Message {
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[35]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2745,7 +2993,7 @@ func (x *Network) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Network.ProtoReflect.Descriptor instead.
 func (*Network) Descriptor() ([]byte, []int) {
-	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{35}
+	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *Network) GetId() string {
@@ -2836,7 +3084,7 @@ type Settings struct {
 
 func (x *Settings) Reset() {
 	*x = Settings{}
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[36]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2848,7 +3096,7 @@ func (x *Settings) String() string {
 func (*Settings) ProtoMessage() {}
 
 func (x *Settings) ProtoReflect() protoreflect.Message {
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[36]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2861,7 +3109,7 @@ func (x *Settings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Settings.ProtoReflect.Descriptor instead.
 func (*Settings) Descriptor() ([]byte, []int) {
-	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{36}
+	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *Settings) GetSelfIndex() uint32 {
@@ -3001,7 +3249,7 @@ type ImageSource struct {
 
 func (x *ImageSource) Reset() {
 	*x = ImageSource{}
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[37]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3013,7 +3261,7 @@ func (x *ImageSource) String() string {
 func (*ImageSource) ProtoMessage() {}
 
 func (x *ImageSource) ProtoReflect() protoreflect.Message {
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[37]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3026,7 +3274,7 @@ func (x *ImageSource) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageSource.ProtoReflect.Descriptor instead.
 func (*ImageSource) Descriptor() ([]byte, []int) {
-	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{37}
+	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *ImageSource) GetImage() string {
@@ -3071,7 +3319,7 @@ type LogSubscription struct {
 
 func (x *LogSubscription) Reset() {
 	*x = LogSubscription{}
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[38]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3083,7 +3331,7 @@ func (x *LogSubscription) String() string {
 func (*LogSubscription) ProtoMessage() {}
 
 func (x *LogSubscription) ProtoReflect() protoreflect.Message {
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[38]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3096,7 +3344,7 @@ func (x *LogSubscription) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogSubscription.ProtoReflect.Descriptor instead.
 func (*LogSubscription) Descriptor() ([]byte, []int) {
-	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{38}
+	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *LogSubscription) GetId() string {
@@ -3171,7 +3419,7 @@ const file_dispatch_v1_dispatch_proto_rawDesc = "" +
 	"\brecorded\x18\x04 \x01(\v2\x1d.dispatch.v1.StatusesRecordedH\x00R\brecorded\x126\n" +
 	"\theartbeat\x18\x05 \x01(\v2\x16.dispatch.v1.HeartbeatH\x00R\theartbeat\x122\n" +
 	"\x04logs\x18\x06 \x01(\v2\x1c.dispatch.v1.LogSubscriptionH\x00R\x04logsB\x06\n" +
-	"\x04kind\"\xa4\x02\n" +
+	"\x04kind\"\xcd\x02\n" +
 	"\bRegister\x12C\n" +
 	"\vdescription\x18\x01 \x01(\v2\x1b.cluster.v1.NodeDescriptionB\x04\xe0\xf3\x18\x01R\vdescription\x12-\n" +
 	"\x06images\x18\x02 \x03(\v2\x15.cluster.v1.NodeImageR\x06images\x12\x1a\n" +
@@ -3181,7 +3429,8 @@ const file_dispatch_v1_dispatch_proto_rawDesc = "" +
 	"\vmesh_digest\x18\x06 \x01(\fR\n" +
 	"meshDigest\x12\x1f\n" +
 	"\vtask_hashes\x18\a \x03(\x06R\n" +
-	"taskHashes\"q\n" +
+	"taskHashes\x12'\n" +
+	"\x0faccepts_patches\x18\b \x01(\bR\x0eacceptsPatches\"q\n" +
 	"\n" +
 	"Registered\x12\x1d\n" +
 	"\n" +
@@ -3233,14 +3482,29 @@ const file_dispatch_v1_dispatch_proto_rawDesc = "" +
 	"meshDigest\x12\x1b\n" +
 	"\tmesh_base\x18\x17 \x01(\fR\bmeshBase\x12\x1d\n" +
 	"\n" +
-	"kept_tasks\x18\x18 \x03(\tR\tkeptTasks\"\xfb\x01\n" +
+	"kept_tasks\x18\x18 \x03(\tR\tkeptTasks\"\x8a\x01\n" +
+	"\tListPatch\x12\x1f\n" +
+	"\vbase_length\x18\x01 \x01(\rR\n" +
+	"baseLength\x12*\n" +
+	"\x04kept\x18\x02 \x03(\v2\x16.dispatch.v1.KeptRangeR\x04kept\x120\n" +
+	"\x06nested\x18\x03 \x03(\v2\x18.dispatch.v1.NestedPatchR\x06nested\"O\n" +
+	"\tKeptRange\x12\x14\n" +
+	"\x05start\x18\x01 \x01(\rR\x05start\x12\x10\n" +
+	"\x03end\x18\x02 \x01(\rR\x03end\x12\x1a\n" +
+	"\bposition\x18\x03 \x01(\rR\bposition\"p\n" +
+	"\vNestedPatch\x12\x14\n" +
+	"\x05index\x18\x01 \x01(\rR\x05index\x12\x1d\n" +
+	"\n" +
+	"base_index\x18\x02 \x01(\rR\tbaseIndex\x12,\n" +
+	"\x05patch\x18\x03 \x01(\v2\x16.dispatch.v1.ListPatchR\x05patch\"\xb6\x02\n" +
 	"\bMeshHost\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12.\n" +
 	"\x06routes\x18\x02 \x03(\v2\x16.dispatch.v1.MeshRouteR\x06routes\x12%\n" +
 	"\vcertificate\x18\x03 \x01(\fB\x03\x80\x01\x01R\vcertificate\x12E\n" +
 	"\n" +
 	"challenges\x18\x04 \x03(\v2%.dispatch.v1.MeshHost.ChallengesEntryR\n" +
-	"challenges\x1a=\n" +
+	"challenges\x129\n" +
+	"\froutes_patch\x18\x05 \x01(\v2\x16.dispatch.v1.ListPatchR\vroutesPatch\x1a=\n" +
 	"\x0fChallengesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xbd\x01\n" +
@@ -3262,7 +3526,7 @@ const file_dispatch_v1_dispatch_proto_rawDesc = "" +
 	"\x06source\x18\x04 \x01(\v2\x18.dispatch.v1.ImageSourceR\x06source\"j\n" +
 	"\x0eTaskAssignment\x12$\n" +
 	"\x04task\x18\x01 \x01(\v2\x10.cluster.v1.TaskR\x04task\x122\n" +
-	"\asources\x18\x02 \x03(\v2\x18.dispatch.v1.ImageSourceR\asources\"\xd4\x02\n" +
+	"\asources\x18\x02 \x03(\v2\x18.dispatch.v1.ImageSourceR\asources\"\x99\x03\n" +
 	"\x04Peer\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\rR\x05index\x12\x1b\n" +
@@ -3276,7 +3540,8 @@ const file_dispatch_v1_dispatch_proto_rawDesc = "" +
 	"\rwireguard_key\x18\t \x01(\fR\fwireguardKey\x12\x14\n" +
 	"\x05found\x18\n" +
 	" \x03(\tR\x05found\x12\x16\n" +
-	"\x06blocks\x18\v \x03(\tR\x06blocks\"\x9b\x02\n" +
+	"\x06blocks\x18\v \x03(\tR\x06blocks\x12C\n" +
+	"\x11attachments_patch\x18\f \x01(\v2\x16.dispatch.v1.ListPatchR\x10attachmentsPatch\"\xdc\x02\n" +
 	"\bMeshPort\x125\n" +
 	"\bprotocol\x18\x01 \x01(\x0e2\x19.cluster.v1.Port.ProtocolR\bprotocol\x12\x1c\n" +
 	"\tpublished\x18\x02 \x01(\rR\tpublished\x127\n" +
@@ -3286,13 +3551,14 @@ const file_dispatch_v1_dispatch_proto_rawDesc = "" +
 	"\ahost_ip\x18\x05 \x01(\tR\x06hostIp\x12\x14\n" +
 	"\x05allow\x18\x06 \x03(\tR\x05allow\x12\x1b\n" +
 	"\ton_demand\x18\a \x01(\bR\bonDemand\x12\x16\n" +
-	"\x06sticky\x18\b \x01(\bR\x06sticky\"\xa1\x01\n" +
+	"\x06sticky\x18\b \x01(\bR\x06sticky\x12?\n" +
+	"\x0fendpoints_patch\x18\t \x01(\v2\x16.dispatch.v1.ListPatchR\x0eendpointsPatch\"\xa1\x01\n" +
 	"\fMeshEndpoint\x12\x17\n" +
 	"\atask_id\x18\x01 \x01(\tR\x06taskId\x12\x1c\n" +
 	"\taddresses\x18\x02 \x03(\tR\taddresses\x12\x16\n" +
 	"\x06target\x18\x03 \x01(\rR\x06target\x12\x17\n" +
 	"\anode_id\x18\x04 \x01(\tR\x06nodeId\x12)\n" +
-	"\x10ignore_readiness\x18\x05 \x01(\bR\x0fignoreReadiness\"\xb8\x04\n" +
+	"\x10ignore_readiness\x18\x05 \x01(\bR\x0fignoreReadiness\"\xf3\x05\n" +
 	"\vMeshService\x12\x1d\n" +
 	"\n" +
 	"service_id\x18\x01 \x01(\tR\tserviceId\x12\x1d\n" +
@@ -3312,7 +3578,10 @@ const file_dispatch_v1_dispatch_proto_rawDesc = "" +
 	"\x05stack\x18\r \x01(\tR\x05stack\x126\n" +
 	"\aunready\x18\x0e \x03(\v2\x1c.dispatch.v1.ServiceEndpointR\aunready\x12\x1a\n" +
 	"\bisolated\x18\x0f \x01(\bR\bisolated\x125\n" +
-	"\bbalancer\x18\x10 \x01(\v2\x19.dispatch.v1.MeshBalancerR\bbalancer\"\x80\x01\n" +
+	"\bbalancer\x18\x10 \x01(\v2\x19.dispatch.v1.MeshBalancerR\bbalancer\x12?\n" +
+	"\x0fendpoints_patch\x18\x11 \x01(\v2\x16.dispatch.v1.ListPatchR\x0eendpointsPatch\x12;\n" +
+	"\runready_patch\x18\x12 \x01(\v2\x16.dispatch.v1.ListPatchR\funreadyPatch\x12;\n" +
+	"\rcallers_patch\x18\x13 \x01(\v2\x16.dispatch.v1.ListPatchR\fcallersPatch\"\x80\x01\n" +
 	"\fMeshBalancer\x123\n" +
 	"\x05ports\x18\x01 \x03(\v2\x1d.dispatch.v1.MeshBalancerPortR\x05ports\x12\x16\n" +
 	"\x06sticky\x18\x02 \x01(\bR\x06sticky\x12#\n" +
@@ -3404,7 +3673,7 @@ func file_dispatch_v1_dispatch_proto_rawDescGZIP() []byte {
 }
 
 var (
-	file_dispatch_v1_dispatch_proto_msgTypes = make([]protoimpl.MessageInfo, 41)
+	file_dispatch_v1_dispatch_proto_msgTypes = make([]protoimpl.MessageInfo, 44)
 	file_dispatch_v1_dispatch_proto_goTypes  = []any{
 		(*FetchFileRequest)(nil),       // 0: dispatch.v1.FetchFileRequest
 		(*FetchFileResponse)(nil),      // 1: dispatch.v1.FetchFileResponse
@@ -3427,39 +3696,42 @@ var (
 		(*ReportImages)(nil),           // 18: dispatch.v1.ReportImages
 		(*ReportVolumes)(nil),          // 19: dispatch.v1.ReportVolumes
 		(*Assignments)(nil),            // 20: dispatch.v1.Assignments
-		(*MeshHost)(nil),               // 21: dispatch.v1.MeshHost
-		(*MeshRoute)(nil),              // 22: dispatch.v1.MeshRoute
-		(*ImageOrders)(nil),            // 23: dispatch.v1.ImageOrders
-		(*ImagePrefetch)(nil),          // 24: dispatch.v1.ImagePrefetch
-		(*TaskAssignment)(nil),         // 25: dispatch.v1.TaskAssignment
-		(*Peer)(nil),                   // 26: dispatch.v1.Peer
-		(*MeshPort)(nil),               // 27: dispatch.v1.MeshPort
-		(*MeshEndpoint)(nil),           // 28: dispatch.v1.MeshEndpoint
-		(*MeshService)(nil),            // 29: dispatch.v1.MeshService
-		(*MeshBalancer)(nil),           // 30: dispatch.v1.MeshBalancer
-		(*MeshBalancerPort)(nil),       // 31: dispatch.v1.MeshBalancerPort
-		(*MeshCaller)(nil),             // 32: dispatch.v1.MeshCaller
-		(*ServiceEndpoint)(nil),        // 33: dispatch.v1.ServiceEndpoint
-		(*ServicePort)(nil),            // 34: dispatch.v1.ServicePort
-		(*Network)(nil),                // 35: dispatch.v1.Network
-		(*Settings)(nil),               // 36: dispatch.v1.Settings
-		(*ImageSource)(nil),            // 37: dispatch.v1.ImageSource
-		(*LogSubscription)(nil),        // 38: dispatch.v1.LogSubscription
-		nil,                            // 39: dispatch.v1.MeshHost.ChallengesEntry
-		nil,                            // 40: dispatch.v1.Network.OptionsEntry
-		(*v1.NodeDescription)(nil),     // 41: cluster.v1.NodeDescription
-		(*v1.NodeImage)(nil),           // 42: cluster.v1.NodeImage
-		(*v1.NodeVolume)(nil),          // 43: cluster.v1.NodeVolume
-		(*durationpb.Duration)(nil),    // 44: google.protobuf.Duration
-		(*v1.TaskStatus)(nil),          // 45: cluster.v1.TaskStatus
-		(*v1.Route)(nil),               // 46: cluster.v1.Route
-		v1.ContainerSpec_Pull(0),       // 47: cluster.v1.ContainerSpec.Pull
-		(*v1.Task)(nil),                // 48: cluster.v1.Task
-		(*v1.Attachment)(nil),          // 49: cluster.v1.Attachment
-		v1.Port_Protocol(0),            // 50: cluster.v1.Port.Protocol
-		(*v1.Volume)(nil),              // 51: cluster.v1.Volume
-		(*v1.NodeEndpoint)(nil),        // 52: cluster.v1.NodeEndpoint
-		(*v11.LogOptions)(nil),         // 53: logs.v1.LogOptions
+		(*ListPatch)(nil),              // 21: dispatch.v1.ListPatch
+		(*KeptRange)(nil),              // 22: dispatch.v1.KeptRange
+		(*NestedPatch)(nil),            // 23: dispatch.v1.NestedPatch
+		(*MeshHost)(nil),               // 24: dispatch.v1.MeshHost
+		(*MeshRoute)(nil),              // 25: dispatch.v1.MeshRoute
+		(*ImageOrders)(nil),            // 26: dispatch.v1.ImageOrders
+		(*ImagePrefetch)(nil),          // 27: dispatch.v1.ImagePrefetch
+		(*TaskAssignment)(nil),         // 28: dispatch.v1.TaskAssignment
+		(*Peer)(nil),                   // 29: dispatch.v1.Peer
+		(*MeshPort)(nil),               // 30: dispatch.v1.MeshPort
+		(*MeshEndpoint)(nil),           // 31: dispatch.v1.MeshEndpoint
+		(*MeshService)(nil),            // 32: dispatch.v1.MeshService
+		(*MeshBalancer)(nil),           // 33: dispatch.v1.MeshBalancer
+		(*MeshBalancerPort)(nil),       // 34: dispatch.v1.MeshBalancerPort
+		(*MeshCaller)(nil),             // 35: dispatch.v1.MeshCaller
+		(*ServiceEndpoint)(nil),        // 36: dispatch.v1.ServiceEndpoint
+		(*ServicePort)(nil),            // 37: dispatch.v1.ServicePort
+		(*Network)(nil),                // 38: dispatch.v1.Network
+		(*Settings)(nil),               // 39: dispatch.v1.Settings
+		(*ImageSource)(nil),            // 40: dispatch.v1.ImageSource
+		(*LogSubscription)(nil),        // 41: dispatch.v1.LogSubscription
+		nil,                            // 42: dispatch.v1.MeshHost.ChallengesEntry
+		nil,                            // 43: dispatch.v1.Network.OptionsEntry
+		(*v1.NodeDescription)(nil),     // 44: cluster.v1.NodeDescription
+		(*v1.NodeImage)(nil),           // 45: cluster.v1.NodeImage
+		(*v1.NodeVolume)(nil),          // 46: cluster.v1.NodeVolume
+		(*durationpb.Duration)(nil),    // 47: google.protobuf.Duration
+		(*v1.TaskStatus)(nil),          // 48: cluster.v1.TaskStatus
+		(*v1.Route)(nil),               // 49: cluster.v1.Route
+		v1.ContainerSpec_Pull(0),       // 50: cluster.v1.ContainerSpec.Pull
+		(*v1.Task)(nil),                // 51: cluster.v1.Task
+		(*v1.Attachment)(nil),          // 52: cluster.v1.Attachment
+		v1.Port_Protocol(0),            // 53: cluster.v1.Port.Protocol
+		(*v1.Volume)(nil),              // 54: cluster.v1.Volume
+		(*v1.NodeEndpoint)(nil),        // 55: cluster.v1.NodeEndpoint
+		(*v11.LogOptions)(nil),         // 56: logs.v1.LogOptions
 	}
 )
 
@@ -3471,73 +3743,82 @@ var file_dispatch_v1_dispatch_proto_depIdxs = []int32{
 	15, // 4: dispatch.v1.SessionRequest.statuses:type_name -> dispatch.v1.ReportStatuses
 	18, // 5: dispatch.v1.SessionRequest.images:type_name -> dispatch.v1.ReportImages
 	13, // 6: dispatch.v1.SessionRequest.goodbye:type_name -> dispatch.v1.Goodbye
-	41, // 7: dispatch.v1.SessionRequest.description:type_name -> cluster.v1.NodeDescription
+	44, // 7: dispatch.v1.SessionRequest.description:type_name -> cluster.v1.NodeDescription
 	19, // 8: dispatch.v1.SessionRequest.volumes:type_name -> dispatch.v1.ReportVolumes
 	10, // 9: dispatch.v1.SessionResponse.registered:type_name -> dispatch.v1.Registered
 	11, // 10: dispatch.v1.SessionResponse.redirect:type_name -> dispatch.v1.Redirect
 	20, // 11: dispatch.v1.SessionResponse.assignments:type_name -> dispatch.v1.Assignments
 	17, // 12: dispatch.v1.SessionResponse.recorded:type_name -> dispatch.v1.StatusesRecorded
 	12, // 13: dispatch.v1.SessionResponse.heartbeat:type_name -> dispatch.v1.Heartbeat
-	38, // 14: dispatch.v1.SessionResponse.logs:type_name -> dispatch.v1.LogSubscription
-	41, // 15: dispatch.v1.Register.description:type_name -> cluster.v1.NodeDescription
-	42, // 16: dispatch.v1.Register.images:type_name -> cluster.v1.NodeImage
-	43, // 17: dispatch.v1.Register.volumes:type_name -> cluster.v1.NodeVolume
-	44, // 18: dispatch.v1.Registered.heartbeat_period:type_name -> google.protobuf.Duration
+	41, // 14: dispatch.v1.SessionResponse.logs:type_name -> dispatch.v1.LogSubscription
+	44, // 15: dispatch.v1.Register.description:type_name -> cluster.v1.NodeDescription
+	45, // 16: dispatch.v1.Register.images:type_name -> cluster.v1.NodeImage
+	46, // 17: dispatch.v1.Register.volumes:type_name -> cluster.v1.NodeVolume
+	47, // 18: dispatch.v1.Registered.heartbeat_period:type_name -> google.protobuf.Duration
 	16, // 19: dispatch.v1.ReportStatuses.reports:type_name -> dispatch.v1.TaskReport
-	45, // 20: dispatch.v1.TaskReport.status:type_name -> cluster.v1.TaskStatus
-	42, // 21: dispatch.v1.ReportImages.images:type_name -> cluster.v1.NodeImage
-	43, // 22: dispatch.v1.ReportVolumes.volumes:type_name -> cluster.v1.NodeVolume
-	25, // 23: dispatch.v1.Assignments.tasks:type_name -> dispatch.v1.TaskAssignment
-	26, // 24: dispatch.v1.Assignments.peers:type_name -> dispatch.v1.Peer
-	27, // 25: dispatch.v1.Assignments.ports:type_name -> dispatch.v1.MeshPort
-	27, // 26: dispatch.v1.Assignments.gone_ports:type_name -> dispatch.v1.MeshPort
-	36, // 27: dispatch.v1.Assignments.settings:type_name -> dispatch.v1.Settings
-	23, // 28: dispatch.v1.Assignments.image_orders:type_name -> dispatch.v1.ImageOrders
-	29, // 29: dispatch.v1.Assignments.services:type_name -> dispatch.v1.MeshService
-	29, // 30: dispatch.v1.Assignments.gone_services:type_name -> dispatch.v1.MeshService
-	21, // 31: dispatch.v1.Assignments.hosts:type_name -> dispatch.v1.MeshHost
-	22, // 32: dispatch.v1.MeshHost.routes:type_name -> dispatch.v1.MeshRoute
-	39, // 33: dispatch.v1.MeshHost.challenges:type_name -> dispatch.v1.MeshHost.ChallengesEntry
-	46, // 34: dispatch.v1.MeshRoute.route:type_name -> cluster.v1.Route
-	28, // 35: dispatch.v1.MeshRoute.endpoints:type_name -> dispatch.v1.MeshEndpoint
-	37, // 36: dispatch.v1.ImageOrders.fetch:type_name -> dispatch.v1.ImageSource
-	24, // 37: dispatch.v1.ImageOrders.prefetch:type_name -> dispatch.v1.ImagePrefetch
-	47, // 38: dispatch.v1.ImagePrefetch.pull:type_name -> cluster.v1.ContainerSpec.Pull
-	37, // 39: dispatch.v1.ImagePrefetch.source:type_name -> dispatch.v1.ImageSource
-	48, // 40: dispatch.v1.TaskAssignment.task:type_name -> cluster.v1.Task
-	37, // 41: dispatch.v1.TaskAssignment.sources:type_name -> dispatch.v1.ImageSource
-	49, // 42: dispatch.v1.Peer.attachments:type_name -> cluster.v1.Attachment
-	50, // 43: dispatch.v1.MeshPort.protocol:type_name -> cluster.v1.Port.Protocol
-	28, // 44: dispatch.v1.MeshPort.endpoints:type_name -> dispatch.v1.MeshEndpoint
-	33, // 45: dispatch.v1.MeshService.endpoints:type_name -> dispatch.v1.ServiceEndpoint
-	34, // 46: dispatch.v1.MeshService.ports:type_name -> dispatch.v1.ServicePort
-	32, // 47: dispatch.v1.MeshService.callers:type_name -> dispatch.v1.MeshCaller
-	33, // 48: dispatch.v1.MeshService.unready:type_name -> dispatch.v1.ServiceEndpoint
-	30, // 49: dispatch.v1.MeshService.balancer:type_name -> dispatch.v1.MeshBalancer
-	31, // 50: dispatch.v1.MeshBalancer.ports:type_name -> dispatch.v1.MeshBalancerPort
-	50, // 51: dispatch.v1.MeshBalancerPort.protocol:type_name -> cluster.v1.Port.Protocol
-	50, // 52: dispatch.v1.MeshCaller.protocol:type_name -> cluster.v1.Port.Protocol
-	50, // 53: dispatch.v1.ServicePort.protocol:type_name -> cluster.v1.Port.Protocol
-	40, // 54: dispatch.v1.Network.options:type_name -> dispatch.v1.Network.OptionsEntry
-	35, // 55: dispatch.v1.Settings.networks:type_name -> dispatch.v1.Network
-	44, // 56: dispatch.v1.Settings.heartbeat_period:type_name -> google.protobuf.Duration
-	44, // 57: dispatch.v1.Settings.reconnect_window:type_name -> google.protobuf.Duration
-	51, // 58: dispatch.v1.Settings.volumes:type_name -> cluster.v1.Volume
-	52, // 59: dispatch.v1.Settings.endpoints:type_name -> cluster.v1.NodeEndpoint
-	53, // 60: dispatch.v1.LogSubscription.options:type_name -> logs.v1.LogOptions
-	7,  // 61: dispatch.v1.DispatcherService.Session:input_type -> dispatch.v1.SessionRequest
-	2,  // 62: dispatch.v1.InventoryService.FindImageUsers:input_type -> dispatch.v1.FindImageUsersRequest
-	4,  // 63: dispatch.v1.InventoryService.FindVolumeData:input_type -> dispatch.v1.FindVolumeDataRequest
-	0,  // 64: dispatch.v1.InventoryService.FetchFile:input_type -> dispatch.v1.FetchFileRequest
-	8,  // 65: dispatch.v1.DispatcherService.Session:output_type -> dispatch.v1.SessionResponse
-	3,  // 66: dispatch.v1.InventoryService.FindImageUsers:output_type -> dispatch.v1.FindImageUsersResponse
-	5,  // 67: dispatch.v1.InventoryService.FindVolumeData:output_type -> dispatch.v1.FindVolumeDataResponse
-	1,  // 68: dispatch.v1.InventoryService.FetchFile:output_type -> dispatch.v1.FetchFileResponse
-	65, // [65:69] is the sub-list for method output_type
-	61, // [61:65] is the sub-list for method input_type
-	61, // [61:61] is the sub-list for extension type_name
-	61, // [61:61] is the sub-list for extension extendee
-	0,  // [0:61] is the sub-list for field type_name
+	48, // 20: dispatch.v1.TaskReport.status:type_name -> cluster.v1.TaskStatus
+	45, // 21: dispatch.v1.ReportImages.images:type_name -> cluster.v1.NodeImage
+	46, // 22: dispatch.v1.ReportVolumes.volumes:type_name -> cluster.v1.NodeVolume
+	28, // 23: dispatch.v1.Assignments.tasks:type_name -> dispatch.v1.TaskAssignment
+	29, // 24: dispatch.v1.Assignments.peers:type_name -> dispatch.v1.Peer
+	30, // 25: dispatch.v1.Assignments.ports:type_name -> dispatch.v1.MeshPort
+	30, // 26: dispatch.v1.Assignments.gone_ports:type_name -> dispatch.v1.MeshPort
+	39, // 27: dispatch.v1.Assignments.settings:type_name -> dispatch.v1.Settings
+	26, // 28: dispatch.v1.Assignments.image_orders:type_name -> dispatch.v1.ImageOrders
+	32, // 29: dispatch.v1.Assignments.services:type_name -> dispatch.v1.MeshService
+	32, // 30: dispatch.v1.Assignments.gone_services:type_name -> dispatch.v1.MeshService
+	24, // 31: dispatch.v1.Assignments.hosts:type_name -> dispatch.v1.MeshHost
+	22, // 32: dispatch.v1.ListPatch.kept:type_name -> dispatch.v1.KeptRange
+	23, // 33: dispatch.v1.ListPatch.nested:type_name -> dispatch.v1.NestedPatch
+	21, // 34: dispatch.v1.NestedPatch.patch:type_name -> dispatch.v1.ListPatch
+	25, // 35: dispatch.v1.MeshHost.routes:type_name -> dispatch.v1.MeshRoute
+	42, // 36: dispatch.v1.MeshHost.challenges:type_name -> dispatch.v1.MeshHost.ChallengesEntry
+	21, // 37: dispatch.v1.MeshHost.routes_patch:type_name -> dispatch.v1.ListPatch
+	49, // 38: dispatch.v1.MeshRoute.route:type_name -> cluster.v1.Route
+	31, // 39: dispatch.v1.MeshRoute.endpoints:type_name -> dispatch.v1.MeshEndpoint
+	40, // 40: dispatch.v1.ImageOrders.fetch:type_name -> dispatch.v1.ImageSource
+	27, // 41: dispatch.v1.ImageOrders.prefetch:type_name -> dispatch.v1.ImagePrefetch
+	50, // 42: dispatch.v1.ImagePrefetch.pull:type_name -> cluster.v1.ContainerSpec.Pull
+	40, // 43: dispatch.v1.ImagePrefetch.source:type_name -> dispatch.v1.ImageSource
+	51, // 44: dispatch.v1.TaskAssignment.task:type_name -> cluster.v1.Task
+	40, // 45: dispatch.v1.TaskAssignment.sources:type_name -> dispatch.v1.ImageSource
+	52, // 46: dispatch.v1.Peer.attachments:type_name -> cluster.v1.Attachment
+	21, // 47: dispatch.v1.Peer.attachments_patch:type_name -> dispatch.v1.ListPatch
+	53, // 48: dispatch.v1.MeshPort.protocol:type_name -> cluster.v1.Port.Protocol
+	31, // 49: dispatch.v1.MeshPort.endpoints:type_name -> dispatch.v1.MeshEndpoint
+	21, // 50: dispatch.v1.MeshPort.endpoints_patch:type_name -> dispatch.v1.ListPatch
+	36, // 51: dispatch.v1.MeshService.endpoints:type_name -> dispatch.v1.ServiceEndpoint
+	37, // 52: dispatch.v1.MeshService.ports:type_name -> dispatch.v1.ServicePort
+	35, // 53: dispatch.v1.MeshService.callers:type_name -> dispatch.v1.MeshCaller
+	36, // 54: dispatch.v1.MeshService.unready:type_name -> dispatch.v1.ServiceEndpoint
+	33, // 55: dispatch.v1.MeshService.balancer:type_name -> dispatch.v1.MeshBalancer
+	21, // 56: dispatch.v1.MeshService.endpoints_patch:type_name -> dispatch.v1.ListPatch
+	21, // 57: dispatch.v1.MeshService.unready_patch:type_name -> dispatch.v1.ListPatch
+	21, // 58: dispatch.v1.MeshService.callers_patch:type_name -> dispatch.v1.ListPatch
+	34, // 59: dispatch.v1.MeshBalancer.ports:type_name -> dispatch.v1.MeshBalancerPort
+	53, // 60: dispatch.v1.MeshBalancerPort.protocol:type_name -> cluster.v1.Port.Protocol
+	53, // 61: dispatch.v1.MeshCaller.protocol:type_name -> cluster.v1.Port.Protocol
+	53, // 62: dispatch.v1.ServicePort.protocol:type_name -> cluster.v1.Port.Protocol
+	43, // 63: dispatch.v1.Network.options:type_name -> dispatch.v1.Network.OptionsEntry
+	38, // 64: dispatch.v1.Settings.networks:type_name -> dispatch.v1.Network
+	47, // 65: dispatch.v1.Settings.heartbeat_period:type_name -> google.protobuf.Duration
+	47, // 66: dispatch.v1.Settings.reconnect_window:type_name -> google.protobuf.Duration
+	54, // 67: dispatch.v1.Settings.volumes:type_name -> cluster.v1.Volume
+	55, // 68: dispatch.v1.Settings.endpoints:type_name -> cluster.v1.NodeEndpoint
+	56, // 69: dispatch.v1.LogSubscription.options:type_name -> logs.v1.LogOptions
+	7,  // 70: dispatch.v1.DispatcherService.Session:input_type -> dispatch.v1.SessionRequest
+	2,  // 71: dispatch.v1.InventoryService.FindImageUsers:input_type -> dispatch.v1.FindImageUsersRequest
+	4,  // 72: dispatch.v1.InventoryService.FindVolumeData:input_type -> dispatch.v1.FindVolumeDataRequest
+	0,  // 73: dispatch.v1.InventoryService.FetchFile:input_type -> dispatch.v1.FetchFileRequest
+	8,  // 74: dispatch.v1.DispatcherService.Session:output_type -> dispatch.v1.SessionResponse
+	3,  // 75: dispatch.v1.InventoryService.FindImageUsers:output_type -> dispatch.v1.FindImageUsersResponse
+	5,  // 76: dispatch.v1.InventoryService.FindVolumeData:output_type -> dispatch.v1.FindVolumeDataResponse
+	1,  // 77: dispatch.v1.InventoryService.FetchFile:output_type -> dispatch.v1.FetchFileResponse
+	74, // [74:78] is the sub-list for method output_type
+	70, // [70:74] is the sub-list for method input_type
+	70, // [70:70] is the sub-list for extension type_name
+	70, // [70:70] is the sub-list for extension extendee
+	0,  // [0:70] is the sub-list for field type_name
 }
 
 func init() { file_dispatch_v1_dispatch_proto_init() }
@@ -3569,7 +3850,7 @@ func file_dispatch_v1_dispatch_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_dispatch_v1_dispatch_proto_rawDesc), len(file_dispatch_v1_dispatch_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   41,
+			NumMessages:   44,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

@@ -47,7 +47,7 @@ func (r *sessionTable) raiseLowWaterMark() {
 		s.due.lowWater = s.due.lowWater || isDue
 		s.mu.Unlock()
 		if isDue {
-			s.wake.Notify()
+			s.update.Notify()
 		}
 	}
 }

@@ -21,7 +21,7 @@ func (t *term) send(str stream, s *session, done <-chan error) error {
 		return err
 	}
 	var base *plan.Set // the last set sent to the node
-	s.wake.Notify()
+	s.update.Notify()
 	for {
 		select {
 		case <-t.done:
@@ -31,11 +31,11 @@ func (t *term) send(str stream, s *session, done <-chan error) error {
 		case <-s.kicked:
 			return fmt.Errorf("session of node %s was replaced or its lease expired: %w", s.nodeID, errdefs.ErrUnavailable)
 		case <-s.wake:
+			err = s.sendOutbox(str)
+		case <-s.update:
+			base, err = t.sendAssignments(str, s, base)
 		}
-		if err := s.sendOutbox(str); err != nil {
-			return err
-		}
-		if base, err = t.sendAssignments(str, s, base); err != nil {
+		if err != nil {
 			return err
 		}
 	}

@@ -57,6 +57,7 @@ func (s *Server) Lead(ctx context.Context) error {
 	t := newTerm(ctx, s.cfg)
 
 	g.Go(func() error { return t.planLoop(ctx, changes) })
+	g.Go(func() error { return t.broadcastLoop(ctx) })
 	g.Go(func() error { return t.lowWaterLoop(ctx) })
 	g.Go(func() error { return t.leaseLoop(ctx) })
 	g.Go(func() error { return t.statusLoop(ctx) })

@@ -28,7 +28,9 @@ type session struct {
 	by     daemon
 	kicked chan struct{}
 	kick   func()
-	wake   wait.Signal
+	// wake signals a message in the outbox. update signals due assignments. If a heartbeat triggered both, nodes
+	// would be updated outside their group of the broadcast and share fewer deltas.
+	wake, update wait.Signal
 	// activity is signaled on every message from the node.
 	activity wait.Signal
 	// format is the state format that the cluster had just before the node registered.
@@ -70,7 +72,7 @@ func newSession(nodeID string, by daemon) *session {
 	kicked := make(chan struct{})
 	return &session{
 		nodeID: nodeID, by: by, kicked: kicked, kick: sync.OnceFunc(func() { close(kicked) }),
-		wake: wait.NewSignal(), activity: wait.NewSignal(), due: dueChecks{tasks: true, shared: true},
+		wake: wait.NewSignal(), update: wait.NewSignal(), activity: wait.NewSignal(), due: dueChecks{tasks: true, shared: true},
 	}
 }
 

@@ -1,6 +1,7 @@
 package dispatcher
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"sync"
@@ -55,6 +56,13 @@ func (r *sessionTable) len() int {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return len(r.byNode)
+}
+
+// sorted returns all sessions, ordered by node ID.
+func (r *sessionTable) sorted() []*session {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return slices.SortedFunc(maps.Values(r.byNode), func(a, b *session) int { return cmp.Compare(a.nodeID, b.nodeID) })
 }
 
 // acceptPatches reports whether all connected nodes accept patches.
@@ -189,9 +197,9 @@ func (r *sessionTable) tick(now time.Time) time.Duration {
 	return r.leases.Tick(now)
 }
 
-// spread marks and returns the sessions that a plan step affects, and updates the leases. st is the state that the
-// plan was built from.
-func (r *sessionTable) spread(s plan.Step, st *state.State) (affected []*session) {
+// spread marks the sessions that a plan step affects, and updates the leases. It returns the sessions whose own tasks may
+// have changed. st is the state that the plan was built from.
+func (r *sessionTable) spread(s plan.Step, st *state.State) (owners []*session) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.planned = s.Index()
@@ -210,7 +218,9 @@ func (r *sessionTable) spread(s plan.Step, st *state.State) (affected []*session
 		sess.due.tasks = sess.due.tasks || own
 		sess.due.shared = sess.due.shared || s.All
 		sess.mu.Unlock()
-		affected = append(affected, sess)
+		if own {
+			owners = append(owners, sess)
+		}
 	}
 	for id := range s.Nodes {
 		if n, _ := st.Node(id); lifecycle.Connected(n) {
@@ -220,7 +230,7 @@ func (r *sessionTable) spread(s plan.Step, st *state.State) (affected []*session
 	for _, id := range s.Lost {
 		r.expel(id)
 	}
-	return affected
+	return owners
 }
 
 // expired returns the nodes to mark down, how long they were silent, and the earliest time at which another lease can

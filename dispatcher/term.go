@@ -9,6 +9,7 @@ import (
 
 	"github.com/muster/muster/dispatcher/lease"
 	"github.com/muster/muster/dispatcher/plan"
+	"github.com/muster/muster/internal/wait"
 )
 
 // longElection is the time without a leader that counts as an outage. With the default raft timeouts, an election is
@@ -28,6 +29,10 @@ type term struct {
 	nodes    *sessionTable
 	encoders encoderLimit
 
+	// broadcastDue wakes broadcastLoop. broadcastBytes is the size of the mesh changes since its last round started.
+	broadcastDue   wait.Signal
+	broadcastBytes atomic.Int64
+
 	// sessions counts the goroutines of sessions. None is added after the term is closed.
 	sessions sync.WaitGroup
 	mu       sync.Mutex
@@ -38,7 +43,7 @@ type term struct {
 func newTerm(ctx context.Context, cfg Config) *term {
 	ctx, stop := context.WithCancel(ctx)
 	st := cfg.Store.State()
-	t := &term{cfg: cfg, log: cfg.Log, done: ctx.Done(), stop: stop, statuses: newStatusQueue(), encoders: newEncoderLimit()}
+	t := &term{cfg: cfg, log: cfg.Log, done: ctx.Done(), stop: stop, statuses: newStatusQueue(), encoders: newEncoderLimit(), broadcastDue: wait.NewSignal()}
 	t.plan.Store(plan.First(st, st.Index))
 	now := time.Now() // the leases start after the plan, which takes a while in a large cluster
 	leases := lease.New(st.Nodes(), t.plan.Load().HeartbeatPeriod(), now)

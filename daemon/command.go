@@ -48,10 +48,10 @@ SIGTERM stops the daemon. Containers keep running, and the next daemon adopts th
 			if _, err := cfg.kubeAddress(); err != nil {
 				return err
 			}
-			if _, err := cfg.crunPath(cmd.Context()); err != nil {
-				return err
-			}
 			if validate {
+				if _, err := cfg.crunPath(cmd.Context()); err != nil {
+					return err
+				}
 				fmt.Fprint(cmd.OutOrStdout(), program.Validated(version))
 				return nil
 			}

@@ -25,6 +25,9 @@ import (
 
 // Run runs the daemon until ctx is done or an essential component fails. Containers keep running.
 func Run(ctx context.Context, cfg Config, version string, installed program.Installed) (err error) {
+	if cfg.OCIRuntime, err = cfg.crunPath(ctx); err != nil {
+		return err
+	}
 	state, err := lockDir("state", cfg.StateDir, 0o700)
 	if err != nil {
 		return err

@@ -24,11 +24,11 @@ func (c *Config) crunPath(ctx context.Context) (string, error) {
 	return path, nil
 }
 
-// initCrun tests and selects crun, if it is configured.
-func (r *runtime) initCrun(ctx context.Context) error {
-	path, err := r.cfg.crunPath(ctx)
-	if err != nil || path == "" {
-		return err
+// initCrun tests and selects crun, if it is configured. [Run] has replaced the option with the result of crunPath.
+func (r *runtime) initCrun(ctx context.Context) (err error) {
+	path := r.cfg.OCIRuntime
+	if path == "" {
+		return nil
 	}
 	r.crun, err = crun.SelfTest(ctx, crun.Config{
 		Path: path, Dir: filepath.Join(r.cfg.RunDir, "selftest"), Cgroup: cgroup.Parent(r.cfg.CgroupParent), AppArmorProfile: r.appArmor,

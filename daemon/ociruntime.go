@@ -31,7 +31,8 @@ func (r *runtime) initCrun(ctx context.Context) (err error) {
 		return nil
 	}
 	r.crun, err = crun.SelfTest(ctx, crun.Config{
-		Path: path, Dir: filepath.Join(r.cfg.RunDir, "selftest"), Cgroup: cgroup.Parent(r.cfg.CgroupParent), AppArmorProfile: r.appArmor,
+		Path: path, Wrapper: filepath.Join(r.cfg.StateDir, "crun"), Dir: filepath.Join(r.cfg.RunDir, "selftest"),
+		Cgroup: cgroup.Parent(r.cfg.CgroupParent), AppArmorProfile: r.appArmor,
 	})
 	if err != nil {
 		return fmt.Errorf("--oci-runtime: %w: install a crun that supports this host, or use runc", err)

@@ -26,6 +26,7 @@ const (
 
 // Runtime is a crun that has passed [SelfTest]. The zero value leaves every container to runc.
 type Runtime struct {
+	// path is the path of the wrapper.
 	path string
 	// mountSetattr is false if the kernel lacks mount_setattr(2), or crun was built with older kernel headers.
 	mountSetattr bool
@@ -87,7 +88,7 @@ func AdaptLimits(s *specs.Spec, limits *specs.LinuxResources) {
 // IsAdapted reports whether [Runtime.Adapt] has rewritten an OCI spec.
 func IsAdapted(s *specs.Spec) bool { return s.Annotations[adaptedAnnotation] != "" }
 
-// Binary returns the path of crun if it should run the container, and "" for runc.
+// Binary returns the path of crun's wrapper if crun should run the container, and "" for runc.
 func (r Runtime) Binary(s *specs.Spec) string {
 	if !IsAdapted(s) {
 		return ""

@@ -31,6 +31,8 @@ const (
 type Config struct {
 	// Path is the result of [Find].
 	Path string
+	// Wrapper is the path for a script that calls crun. The script must outlive the containers that crun runs.
+	Wrapper string
 	// Dir is created for the test and removed afterward.
 	Dir string
 	// Cgroup and AppArmorProfile are the node's settings for containers.
@@ -38,16 +40,19 @@ type Config struct {
 	AppArmorProfile string
 }
 
-// SelfTest runs the probe command of the current binary in a container. A version check would not be enough, because
-// support for seccomp, systemd and the host's cgroups depends on how crun was built.
+// SelfTest writes the wrapper, and runs the probe command of the current binary in a container. A version check would
+// not be enough, because support for seccomp, systemd and the host's cgroups depends on how crun was built.
 func SelfTest(ctx context.Context, cfg Config) (Runtime, error) {
+	if err := cfg.writeWrapper(); err != nil {
+		return Runtime{}, fmt.Errorf("write the wrapper of crun: %w", err)
+	}
 	if cfg.runProbe(ctx, recursiveReadOnly) == nil {
-		return Runtime{path: cfg.Path, mountSetattr: true}, nil
+		return Runtime{path: cfg.Wrapper, mountSetattr: true}, nil
 	}
 	if err := cfg.runProbe(ctx, "ro"); err != nil {
 		return Runtime{}, fmt.Errorf("%s failed the self-test: %w", cfg.Path, err)
 	}
-	return Runtime{path: cfg.Path}, nil
+	return Runtime{path: cfg.Wrapper}, nil
 }
 
 // runProbe runs the probe, whose binary is mounted with the given option.
@@ -91,7 +96,7 @@ func (c Config) spec(ctx context.Context, mountOption string) (*specs.Spec, erro
 		return nil, fmt.Errorf("build seccomp profile: %w", err)
 	}
 	c.Cgroup.Place(s, testID, cgroup.Stop{Signal: syscall.SIGKILL})
-	Runtime{path: c.Path, mountSetattr: true}.Adapt(s, false)
+	Runtime{path: c.Wrapper, mountSetattr: true}.Adapt(s, false)
 	return s, nil
 }
 
@@ -112,7 +117,7 @@ func (c Config) run(ctx context.Context, args ...string) (string, error) {
 	if c.Cgroup.IsSlice() {
 		flags = append(flags, "--systemd-cgroup")
 	}
-	cmd := exec.CommandContext(ctx, c.Path, append(flags, args...)...)
+	cmd := exec.CommandContext(ctx, c.Wrapper, append(flags, args...)...)
 	cmd.WaitDelay = commandTimeout // the container inherits the output pipe
 	raw, err := cmd.CombinedOutput()
 	output := strings.Join(strings.Fields(string(raw)), " ")

@@ -32,6 +32,12 @@ func TestCrun(t *testing.T) {
 		s.run(t, `muster exec web nope || echo $?; muster exec web /etc || echo $?`, `^muster: "nope": executable file not found in \$PATH\n127\n.*\n126\n$`)
 		s.run(t, `for c in nope /etc/passwd; do muster run --rm busybox $c 2>/dev/null || echo $?; done`, `^127\n126\n$`)
 	})
+	t.Run("OOM score of commands and health checks", func(t *testing.T) {
+		s.run(t, `muster run -d --name scored --oom-score-adj 300 -e 'DECOY="oomScoreAdj":7' --health-interval 100ms \
+				--health-cmd 'cat /proc/self/oom_score_adj >>/checks' busybox sleep 1000 >/dev/null
+			muster exec scored sh -c 'cat /proc/self/oom_score_adj; until [ -s /checks ]; do sleep 0.1; done; head -n 1 /checks'
+			muster rm -f scored >/dev/null`, `^300\n300\n$`)
+	})
 	t.Run("own seccomp profile", func(t *testing.T) {
 		s.run(t, `for errno in 28 30; do
 			echo '{"defaultAction": "SCMP_ACT_ALLOW", "syscalls": [{"names": ["mkdir", "mkdirat"], "action": "SCMP_ACT_ERRNO", "errnoRet": '$errno'}]}' >profile
@@ -70,7 +76,7 @@ func expectRuncContainers(t *testing.T, n *nodes.Node, want int) {
 // TestCrunSelfTest starts a daemon with programs that cannot replace runc.
 func TestCrunSelfTest(t *testing.T) {
 	t.Parallel()
-	program := filepath.Join(t.TempDir(), "crun")
+	program := filepath.Join(t.TempDir(), "ann's crun") // the wrapper must quote the path
 	n := nodes.Build(t, nodes.Config{Nodes: 1, Crun: true, Flags: []string{"--oci-runtime", program}}).Nodes[0]
 	editSpec := func(edit string) string {
 		return `[ "$3" != run ] || sed -i '` + edit + `' "$5/config.json"; exec "$MUSTER_OCI_RUNTIME" "$@"`

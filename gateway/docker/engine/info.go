@@ -44,6 +44,10 @@ func (h handlers) info(ctx context.Context, c *rest.Call) error {
 		return err
 	}
 	info := machineInfo(hostInfo)
+	if h.crun != "" {
+		info.DefaultRuntime = "crun"
+		info.Runtimes["crun"] = system.RuntimeWithStatus{Runtime: system.Runtime{Path: h.crun}}
+	}
 	info.ID, info.Swarm = cmp.Or(status.GetNodeId(), info.Name), docker.SwarmOf(status).Info
 	if info.Swarm.ControlAvailable {
 		info.Swarm.Cluster = &swarm.ClusterInfo{ID: status.GetClusterId()}

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/muster/muster/integration/dockercli"
 	"github.com/muster/muster/integration/nodes"
 	"github.com/muster/muster/integration/nodes/fleet"
 	"github.com/muster/muster/integration/nodes/kubectl"
@@ -27,6 +28,7 @@ func TestCrun(t *testing.T) {
 		muster run -d --name first busybox sleep 1000`, ``)
 	k.Must("wait", "--for=condition=Ready", "pod/app", kubeTimeout)
 	expectRuncContainers(t, n, 0)
+	expectDefaultRuntime(t, n, "crun")
 
 	t.Run("commands that cannot run", func(t *testing.T) {
 		s.run(t, `muster exec web nope || echo $?; muster exec web /etc || echo $?`, `^muster: "nope": executable file not found in \$PATH\n127\n.*\n126\n$`)
@@ -58,11 +60,21 @@ func TestCrun(t *testing.T) {
 	k.await("^"+secret, "exec", "app", "--", "sh", "-c", "echo $PASSWORD")
 	s.run(t, `muster exec web true; muster pause first; muster unpause first; muster restart -t 0 first`, ``)
 	expectRuncContainers(t, n, 1)
+	expectDefaultRuntime(t, n, "runc")
 
 	n.Restart()
 	k.await(`app +1/1 +Running +0 `, "get", "pods")
 	s.run(t, `muster exec first true; muster restart -t 0 first; muster exec first grep Seccomp: /proc/1/status /proc/self/status`, `\t2\n.*\t2\n$`)
 	expectRuncContainers(t, n, 0)
+}
+
+func expectDefaultRuntime(t *testing.T, n *nodes.Node, want string) {
+	t.Helper()
+	docker := dockercli.New(t, filepath.Join(n.RunDir(), "docker.sock"))
+	got := docker.Run(t, dockercli.Program(t), "info", "--format", "{{.DefaultRuntime}}")
+	if got != want+"\n" {
+		t.Errorf("docker info shows the runtime %q, want %s", got, want)
+	}
 }
 
 // expectRuncContainers counts the containers that have a state file of runc.

@@ -50,11 +50,14 @@ func Find(ctx context.Context, name string) (string, error) {
 	return filepath.Abs(path)
 }
 
+// Enabled reports whether the node uses crun.
+func (r Runtime) Enabled() bool { return r.path != "" }
+
 // Adapt rewrites a complete OCI spec for crun, unless the container needs runc. runc can still run the result. custom
 // is true if the container's owner supplied the seccomp profile or any annotations.
 func (r Runtime) Adapt(s *specs.Spec, custom bool) {
 	delete(s.Annotations, adaptedAnnotation)
-	if r.path == "" || custom || len(s.Linux.UIDMappings) > 0 {
+	if !r.Enabled() || custom || len(s.Linux.UIDMappings) > 0 {
 		return
 	}
 	mounts, ok := r.adaptMounts(s.Mounts)

@@ -72,11 +72,12 @@ const notExecuted = 255
 // unexecutable returns the reason why a task's binary cannot be executed, or "" if nothing is wrong with
 // it. It inspects the binary only if the task's runtime reports a failed exec with this exit code.
 func unexecutable(ctx context.Context, x *Executor, taskID string, code int32) (reason string) {
-	if code != notExecuted && code != crun.NotExecuted {
+	crunCode := code == crun.NotExecuted && x.cfg.Crun.Enabled()
+	if code != notExecuted && !crunCode {
 		return ""
 	}
 	spec, err := storedSpec(ctx, x, taskID)
-	if err != nil || code == crun.NotExecuted && !crun.IsAdapted(spec) {
+	if err != nil || crunCode && !crun.IsAdapted(spec) {
 		return ""
 	}
 	layers, err := x.snapshots().Mounts(ctx, rootKey(taskID))

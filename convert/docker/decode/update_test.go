@@ -230,3 +230,16 @@ func TestUpdateDoesNotStoreTheDefaultMonitor(t *testing.T) {
 	sent.UpdateConfig.Monitor = spec.DefaultMonitor
 	wantEqual(t, durationpb.New(spec.DefaultMonitor), update(t, svc, sent, latest).GetSpec().GetUpdate().GetMonitor())
 }
+
+func TestUpdateSetsTheDefaultMonitorInASpecThatMusterWrote(t *testing.T) {
+	svc := dockertest.Everything()
+	svc.Spec.Update, svc.Spec.Rollback = &clusterpb.UpdateConfig{Canary: 1}, new(clusterpb.UpdateConfig)
+	if got := read(t, svc, true).UpdateConfig.Monitor; got != spec.DefaultMonitor {
+		t.Errorf("inspect shows the period %v, want the default", got)
+	}
+	sent := read(t, svc, false)
+	sent.UpdateConfig.Monitor, sent.RollbackConfig.Monitor = spec.DefaultMonitor, spec.DefaultMonitor
+	got := update(t, svc, sent, latest).GetSpec()
+	wantEqual(t, durationpb.New(spec.DefaultMonitor), got.GetUpdate().GetMonitor())
+	wantEqual(t, durationpb.New(spec.DefaultMonitor), got.GetRollback().GetMonitor())
+}

@@ -127,7 +127,7 @@ func (k *imageManager) fetch(ctx context.Context, orders []*dispatchpb.ImageSour
 	next = gcPeriod
 	wanted := make(map[digest.Digest]retry)
 	for _, o := range orders {
-		source := Source{Digest: digest.Digest(o.GetDigest()), Addrs: o.GetAddrs(), Loaded: o.GetLoaded()}
+		source := SourceOf(o)
 		r := k.retries[source.Digest]
 		if left := time.Until(r.at); left > 0 {
 			wanted[source.Digest] = r

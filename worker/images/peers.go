@@ -38,6 +38,18 @@ type Source struct {
 	Pull clusterpb.ContainerSpec_Pull
 }
 
+// sourceMessage is an API message that lists the nodes with an image.
+type sourceMessage interface {
+	GetDigest() string
+	GetAddrs() []string
+	GetLoaded() bool
+}
+
+// SourceOf converts an API message, such as an ImageSource, to a Source with the default pull policy.
+func SourceOf(m sourceMessage) Source {
+	return Source{Digest: digest.Digest(m.GetDigest()), Addrs: m.GetAddrs(), Loaded: m.GetLoaded()}
+}
+
 // Fetcher reads content from other nodes.
 type Fetcher interface {
 	// FetchBlob returns the content starting at offset, and the blob's total size. It returns

@@ -6,8 +6,6 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/opencontainers/go-digest"
-
 	"github.com/muster/muster/internal/wait"
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
 )
@@ -67,8 +65,8 @@ func (p *prefetcher) fetchNext(ctx context.Context) {
 	if o == nil {
 		return
 	}
-	from := o.GetSource()
-	source := Source{Digest: digest.Digest(from.GetDigest()), Addrs: from.GetAddrs(), Loaded: from.GetLoaded(), Pull: o.GetPull()}
+	source := SourceOf(o.GetSource())
+	source.Pull = o.GetPull()
 	if _, err := p.ensure(ctx, o.GetImage(), source, o.GetRegistryAuth(), func(Progress) {}); err != nil && ctx.Err() == nil {
 		p.log.WarnContext(ctx, "cannot prefetch the image of a rollout", "image", o.GetImage(), "err", err)
 	}

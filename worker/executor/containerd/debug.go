@@ -13,7 +13,6 @@ import (
 	"github.com/containerd/containerd/v2/core/mount"
 	"github.com/containerd/containerd/v2/core/snapshots"
 	"github.com/containerd/typeurl/v2"
-	"github.com/opencontainers/go-digest"
 	"github.com/opencontainers/runtime-spec/specs-go"
 
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -36,8 +35,7 @@ func (in containerAccess) debug(ctx context.Context, sessionID string, start *in
 	}
 	defer target.Close()
 	debugImage, cmd := start.GetDebug().GetImage(), start.GetDebug().GetCommand()
-	from := images.Source{Digest: digest.Digest(debugImage.GetDigest()), Addrs: debugImage.GetAddrs(), Loaded: debugImage.GetLoaded()}
-	img, err := in.x.cfg.Images.Ensure(ctx, debugImage.GetReference(), from, start.GetDebug().GetRegistryAuth(),
+	img, err := in.x.cfg.Images.Ensure(ctx, debugImage.GetReference(), images.SourceOf(debugImage), start.GetDebug().GetRegistryAuth(),
 		func(p images.Progress) { progress(describe(p)) })
 	if err != nil {
 		return nil, err

@@ -13,7 +13,6 @@ import (
 	"github.com/containerd/containerd/v2/core/snapshots"
 	"github.com/containerd/errdefs"
 	"github.com/containerd/typeurl/v2"
-	"github.com/opencontainers/go-digest"
 	"github.com/opencontainers/runtime-spec/specs-go"
 	"golang.org/x/sync/errgroup"
 
@@ -100,7 +99,7 @@ func (x *Executor) ensureImage(ctx context.Context, r executor.Request, written 
 func source(sources []*dispatchpb.ImageSource, name string) images.Source {
 	for _, s := range sources {
 		if s.GetImage() == name {
-			return images.Source{Digest: digest.Digest(s.GetDigest()), Addrs: s.GetAddrs(), Loaded: s.GetLoaded()}
+			return images.SourceOf(s)
 		}
 	}
 	return images.Source{}

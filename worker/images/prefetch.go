@@ -42,7 +42,9 @@ func (p *prefetcher) order(orders []*dispatchpb.ImagePrefetch) {
 		}
 	}
 	p.orders, p.started = orders, kept
-	p.due.Notify()
+	if len(orders) > len(kept) {
+		p.due.Notify()
+	}
 }
 
 // run carries out orders until ctx is done, and then clears them.

@@ -7,9 +7,9 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
-	"sync"
 
 	"github.com/muster/muster/internal/atomicfile"
+	"github.com/muster/muster/internal/keylock"
 )
 
 // directory is a destination on this host. It is created if it is missing.
@@ -60,49 +60,25 @@ func unlessMissing(err error) error {
 
 // directoryQueue runs one operation at a time in each directory, because an operation may hang forever.
 // A dead mount therefore blocks only one thread, however often the operation is retried.
-type directoryQueue struct {
-	mu   sync.Mutex
-	busy map[string]chan struct{} // closed when the directory is free again
-}
+type directoryQueue struct{ busy keylock.Locks }
 
 // run calls f and waits for it to return. The timeout is the same as for a request that sends size
 // bytes. After a timeout, f continues in the background.
 func (t *directoryQueue) run(ctx context.Context, dir string, size int, f func() error) error {
 	ctx, cancel := withTimeout(ctx, "directory "+dir, size)
 	defer cancel()
-	for ctx.Err() == nil {
-		result := make(chan error, 1)
-		select {
-		case <-ctx.Done():
-		case <-t.start(dir, func() { result <- f() }):
-			// The result channel is empty if an earlier operation was still running, because f was then not started.
-			if len(result) > 0 {
-				return <-result
-			}
-		}
+	if err := t.busy.Lock(ctx, dir); err != nil {
+		return err
 	}
-	return context.Cause(ctx)
-}
-
-// start starts f unless the directory is busy. It returns a channel that is closed once the
-// directory is free.
-func (t *directoryQueue) start(dir string, f func()) <-chan struct{} {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if free, busy := t.busy[dir]; busy {
-		return free
-	}
-	if t.busy == nil {
-		t.busy = make(map[string]chan struct{})
-	}
-	free := make(chan struct{})
-	t.busy[dir] = free
+	result := make(chan error, 1)
 	go func() {
-		f()
-		t.mu.Lock()
-		defer t.mu.Unlock()
-		delete(t.busy, dir)
-		close(free)
+		defer t.busy.Unlock(dir)
+		result <- f()
 	}()
-	return free
+	select {
+	case err := <-result:
+		return err
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
 }

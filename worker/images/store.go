@@ -14,6 +14,7 @@ import (
 	"github.com/moby/locker"
 	"github.com/opencontainers/go-digest"
 
+	"github.com/muster/muster/internal/keylock"
 	"github.com/muster/muster/internal/registryhosts"
 	"github.com/muster/muster/internal/wait"
 	"github.com/muster/muster/proto/image"
@@ -94,7 +95,8 @@ type Store struct {
 	registries   registryhosts.Client
 	recordLocks  locker.Locker
 	holds        holds
-	layerLocks   layerLocks
+	// layerLocks lets only one transfer at a time download or unpack a layer. The others then find the result.
+	layerLocks keylock.Locks
 
 	mu sync.Mutex
 	// repairs is the result of [Repairs].

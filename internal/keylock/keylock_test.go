@@ -1,4 +1,4 @@
-package images
+package keylock
 
 import (
 	"context"
@@ -7,9 +7,9 @@ import (
 	"testing/synctest"
 )
 
-func TestLayerLockAdmitsOneWaiterAndCanBeCanceled(t *testing.T) {
+func TestLockAdmitsOneWaiterAndCanBeCanceled(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var locks layerLocks
+		var locks Locks
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
 		if err := errors.Join(locks.Lock(ctx, "a"), locks.Lock(ctx, "b")); err != nil {

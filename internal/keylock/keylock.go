@@ -1,21 +1,22 @@
-package images
+// Package keylock provides a mutex per key, for callers that must be able to cancel the wait. moby/locker takes no
+// context, and containerd's kmutex is an internal package.
+package keylock
 
 import (
 	"context"
 	"sync"
 )
 
-// layerLocks lets only one transfer at a time download or unpack a layer. The others then find the result. It
-// implements containerd's unpack.KeyedLocker. The zero value is ready to use.
-type layerLocks struct {
+// Locks is a set of mutexes. It implements containerd's unpack.KeyedLocker. The zero value is ready to use.
+type Locks struct {
 	mu sync.Mutex
 	// locked has a channel for each locked key, which Unlock closes.
 	locked map[string]chan struct{}
 }
 
 // Lock waits until it has locked the key or ctx is done.
-func (l *layerLocks) Lock(ctx context.Context, key string) error {
-	for {
+func (l *Locks) Lock(ctx context.Context, key string) error {
+	for ctx.Err() == nil {
 		unlocked, ok := l.tryLock(key)
 		if ok {
 			return nil
@@ -23,12 +24,12 @@ func (l *layerLocks) Lock(ctx context.Context, key string) error {
 		select {
 		case <-unlocked:
 		case <-ctx.Done():
-			return context.Cause(ctx)
 		}
 	}
+	return context.Cause(ctx)
 }
 
-func (l *layerLocks) tryLock(key string) (unlocked <-chan struct{}, ok bool) {
+func (l *Locks) tryLock(key string) (unlocked <-chan struct{}, ok bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if current := l.locked[key]; current != nil {
@@ -42,7 +43,7 @@ func (l *layerLocks) tryLock(key string) (unlocked <-chan struct{}, ok bool) {
 }
 
 // Unlock releases a locked key.
-func (l *layerLocks) Unlock(key string) {
+func (l *Locks) Unlock(key string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	close(l.locked[key])

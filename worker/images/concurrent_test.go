@@ -1,6 +1,7 @@
 package images_test
 
 import (
+	"context"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -8,8 +9,10 @@ import (
 	"strconv"
 	"sync"
 	"testing"
+	"time"
 
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
 	"github.com/muster/muster/proto/image"
 	"github.com/muster/muster/worker/images"
 )
@@ -59,6 +62,31 @@ func TestConcurrentTransfersUnpackEachLayerOnce(t *testing.T) {
 		if n, layers := must(strconv.Atoi(dir.Name())), len(must(img.Layers())); n > layers {
 			t.Errorf("found snapshot number %d, but the image has %d layers", n, layers)
 		}
+	}
+}
+
+// No registry has a built image, so the order names the node that built it.
+func TestPrefetchOfABuiltImage(t *testing.T) {
+	builder := store(t, nil)
+	dgst := load(t, builder, "web:1", sample(t))
+	s := store(t, func(c *images.Config) { c.Fetcher = peerFetcher(dial(t, builder)) })
+	name := "web:1@" + dgst
+	var running sync.WaitGroup
+	defer running.Wait()
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	running.Go(func() { _ = s.Run(ctx) })
+	s.Order(&dispatchpb.ImageOrders{Keep: []string{dgst}, Prefetch: []*dispatchpb.ImagePrefetch{{
+		Image: name, Pull: clusterpb.ContainerSpec_PULL_NEVER,
+		Source: &dispatchpb.ImageSource{Digest: dgst, Addrs: []string{"a:1"}, Loaded: true},
+	}}})
+	select {
+	case <-s.Changed():
+	case <-ctx.Done():
+		t.Fatal("the image did not arrive")
+	}
+	if _, err := s.Ensure(ctx, name, images.Source{Pull: clusterpb.ContainerSpec_PULL_NEVER}, "", quiet); err != nil {
+		t.Errorf("a task without a source: %v", err)
 	}
 }
 

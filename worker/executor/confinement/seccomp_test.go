@@ -21,3 +21,13 @@ func TestExpandRanges(t *testing.T) {
 		t.Errorf("got %+v, want %+v", got, want)
 	}
 }
+
+func TestDefaultFilterHasNoShortRange(t *testing.T) {
+	filter, err := defaultFilter(&specs.Spec{Process: &specs.Process{Capabilities: new(specs.LinuxCapabilities)}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if !reflect.DeepEqual(filter.Syscalls, expandRanges(filter.Syscalls)) {
+		t.Error("the default filter has a range that is not expanded")
+	}
+}

@@ -44,6 +44,11 @@ func BenchmarkIdleNode(b *testing.B) {
 		b.ReportMetric(wakeups[name], name+"-wakeups/s")
 		b.ReportMetric(pss[name], name+"-PSS-MB")
 	}
+	for _, name := range []string{"leader-swarm", "leader-muster"} {
+		if dockerOn(b, hosts[name], "node", "inspect", "--format", "{{.ManagerStatus.Leader}}", "self") != "true" {
+			b.Fatalf("%s has lost its leadership, so the ratios would compare different roles", name)
+		}
+	}
 	for role := range roles {
 		b.ReportMetric(pss[role+"-muster"]/pss[role+"-swarm"], role+"-PSS-muster/swarm")
 		b.ReportMetric(wakeups[role+"-muster"]/wakeups[role+"-swarm"], role+"-wakeups-muster/swarm")

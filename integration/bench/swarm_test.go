@@ -37,9 +37,11 @@ func BenchmarkSwarm(b *testing.B) {
 }
 
 // noMonitor removes the fixed waits from a command. Swarm would replace a period of zero with its default.
+// Docker's CLI still polls every 200 ms, and once more after the service has converged.
 const noMonitor = "--update-monitor=1ms"
 
-// updateTen is a rolling update with default settings.
+// updateTen is a rolling update with default settings. muster's pace depends on the published port, which shows that a
+// task is ready.
 func (c engineCluster) updateTen(b *testing.B, measure stopwatch) {
 	b.Helper()
 	c.create(b, 10)

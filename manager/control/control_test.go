@@ -266,3 +266,32 @@ func TestLongTurnYieldsToOtherControllers(t *testing.T) {
 		}
 	})
 }
+
+func TestTurnsGrowWhileABacklogRemains(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const keys = "abcdefghijklmnopqrstu"
+		var order strings.Builder
+		slow := &control.Controller{
+			Keys: func(*state.State) []string { return strings.Split(keys, "") },
+			Plan: func(_ *state.State, key string, now time.Time) ([]*raftpb.Change, time.Duration) {
+				order.WriteString(key)
+				time.Sleep(3 * time.Second)
+				return nil, now.Truncate(time.Hour).Add(time.Hour).Sub(now) // the same backlog, at the next full hour
+			},
+		}
+		separator := &control.Controller{
+			Keys: func(*state.State) []string { return []string{" "} },
+			Plan: func(_ *state.State, key string, _ time.Time) ([]*raftpb.Change, time.Duration) {
+				order.WriteString(key)
+				return nil, time.Second
+			},
+		}
+		if err := run(t, controltest.NewStore(), func() { time.Sleep(90 * time.Minute) }, slow, separator); err != nil {
+			t.Fatal(err)
+		}
+		const turns = "ab cdef ghijklm nopqrst u"
+		if got := strings.Join(strings.Fields(order.String()), " "); got != turns+" "+turns {
+			t.Errorf("the turns were %q, want %q twice", got, turns)
+		}
+	})
+}

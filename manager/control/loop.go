@@ -21,9 +21,11 @@ const (
 	maxChanges = 1000
 	maxBytes   = 1 << 20
 
-	// maxTurn is the time after which a controller stops planning and yields. After the loss of many nodes, the
-	// first replacements are placed while the rest are still being created.
-	maxTurn = 5 * time.Second
+	// A controller stops planning and yields after minTurn. After the loss of many nodes, the first replacements are
+	// therefore placed while the rest are still being created. While a backlog remains, the limit doubles up to maxTurn,
+	// because each round costs a message to every node, however few tasks it carries.
+	minTurn = 5 * time.Second
+	maxTurn = 20 * time.Second
 
 	minRetry = 100 * time.Millisecond
 	maxRetry = 10 * time.Second
@@ -47,6 +49,8 @@ type loop struct {
 	// rejected holds the keys that were part of a rejected command. They are proposed individually, so that one bad key
 	// cannot block the other keys for long.
 	rejected map[string]bool
+	// exceeded is the time limit of the last turn if that turn left keys unplanned, and 0 otherwise.
+	exceeded time.Duration
 }
 
 func newLoop(c *Controller, store Store, log *slog.Logger) *loop {
@@ -56,16 +60,20 @@ func newLoop(c *Controller, store Store, log *slog.Logger) *loop {
 	}
 }
 
-// turn plans the due keys and proposes the resulting changes. After maxTurn, it leaves the other keys for the next turn.
+// turn plans the due keys and proposes the resulting changes. At its time limit, it leaves the other keys for the next
+// turn.
 func (l *loop) turn(ctx context.Context) error {
 	batch := new(batch)
 	state := l.store.State()
 	due := l.workQueue.take(time.Now())
 	l.backlog.Store(int64(max(len(due), len(l.retry))))
 	defer func() { l.backlog.Store(int64(max(len(l.workQueue.ready), len(l.retry)))) }()
-	deadline := time.Now().Add(maxTurn)
+	limit := wait.Double(l.exceeded, minTurn, maxTurn)
+	l.exceeded = 0
+	deadline := time.Now().Add(limit)
 	for _, key := range due {
 		if time.Now().After(deadline) {
+			l.exceeded = limit
 			l.workQueue.add(key, time.Time{})
 			continue
 		}

@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"io"
 
-	"google.golang.org/protobuf/encoding/protodelim"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
@@ -54,6 +53,7 @@ func WriteSnapshotWithEvents(to io.Writer, s *State, events *eventspb.Journal) e
 // snapshotWriter keeps the first error.
 type snapshotWriter struct {
 	to    *bufio.Writer
+	buf   []byte // reused, so that a snapshot does not leave its own size in garbage
 	items uint64
 	err   error
 }
@@ -63,8 +63,13 @@ func (w *snapshotWriter) write(m proto.Message) {
 		return
 	}
 	// Deterministic, so that replicas can be compared by their snapshots.
-	opts := protodelim.MarshalOptions{MarshalOptions: proto.MarshalOptions{Deterministic: true}}
-	_, w.err = opts.MarshalTo(w.to, m)
+	w.buf, w.err = proto.MarshalOptions{Deterministic: true}.MarshalAppend(w.buf[:0], m)
+	if w.err != nil {
+		return
+	}
+	size := binary.AppendUvarint(w.to.AvailableBuffer(), uint64(len(w.buf)))
+	_, _ = w.to.Write(size) // the next write returns the same error
+	_, w.err = w.to.Write(w.buf)
 }
 
 // ReadSnapshot is the inverse of WriteSnapshot.

@@ -41,12 +41,7 @@ func taskKind() *kind[*clusterpb.Task] {
 				}
 				return []string{t.GetNodeId()}
 			},
-			taskByAddress: func(t *clusterpb.Task) []string {
-				if lifecycle.Ended(t.GetStatus().GetState()) {
-					return nil
-				}
-				return network.Addresses(t.GetAttachments())
-			},
+			taskByAddress: taskAddressIndex,
 			taskByNetwork: attachmentIndex,
 			taskByFile:    taskFileIndex,
 			taskUnassigned: func(t *clusterpb.Task) []string {
@@ -146,7 +141,37 @@ func waitingIndex(t *clusterpb.Task) []string {
 }
 
 // Addresses yields the distinct addresses of all unfinished tasks, in lexical order.
-func (s *State) Addresses() iter.Seq[string] { return objectsOf(s).tasks.values(taskByAddress) }
+func (s *State) Addresses() iter.Seq[string] {
+	var all []string
+	for t := range s.Tasks() {
+		all = append(all, heldAddresses(t)...)
+	}
+	slices.Sort(all)
+	return slices.Values(slices.Compact(all))
+}
+
+func heldAddresses(t *clusterpb.Task) []string {
+	if lifecycle.Ended(t.GetStatus().GetState()) {
+		return nil
+	}
+	return network.Addresses(t.GetAttachments())
+}
+
+func taskAddressIndex(t *clusterpb.Task) (keys []string) {
+	for _, addr := range heldAddresses(t) {
+		keys = append(keys, taskAddressKey(addr))
+	}
+	return keys
+}
+
+// taskAddressKey returns the index value of a task's address. An IPv4 address is packed to fit in an item's prefix. As
+// text, all addresses of a subnet would have the same prefix, and every comparison would miss the cache.
+func taskAddressKey(text string) string {
+	if addr, err := netip.ParseAddr(text); err == nil && addr.Is4() {
+		return "\x00" + string(addr.AsSlice())
+	}
+	return text
+}
 
 // CreateTask adds a task. Its state defaults to NEW.
 func CreateTask(t *clusterpb.Task) *raftpb.Change {
@@ -289,7 +314,7 @@ func (tx *tx) claimAddress(t *clusterpb.Task, text string) (string, error) {
 		return "", reject(invalid, "task %s: %q is not an IP address", t.GetId(), text)
 	}
 	text = addr.String()
-	for other := range tx.tasks.with(taskByAddress, text) {
+	for other := range tx.tasks.with(taskByAddress, taskAddressKey(text)) {
 		return "", reject(conflict, "address %s is in use by task %s", text, other.GetId())
 	}
 	for svc := range tx.services.with(serviceByAddress, addressKey(addr)) {

@@ -109,7 +109,7 @@ func (o *objects) checkRequestedAddress(n *clusterpb.Network, text string) error
 	if b, ok := balancerWith(o, balancerByAddress, text); ok {
 		return reject(alreadyExists, "address %s of network %s is in use by Kubernetes Service %s", addr, n.GetSpec().GetName(), balancerName(b.GetSpec()))
 	}
-	for t := range o.tasks.with(taskByAddress, text) {
+	for t := range o.tasks.with(taskByAddress, taskAddressKey(text)) {
 		return reject(alreadyExists, "address %s of network %s is that of a task of service %s; "+
 			"tasks are given none that is outside of the network's --ip-range", addr, n.GetSpec().GetName(), t.GetServiceName())
 	}
@@ -140,7 +140,7 @@ func chooseVirtual(tx *tx, n *clusterpb.Network) (*clusterpb.Attachment, error) 
 
 // AddressUsed reports whether a service, a balancer, an unfinished task or a standalone container has the address.
 func (o *objects) AddressUsed(addr string) bool {
-	if o.tasks.has(taskByAddress, addr) || o.nodes.has(nodeByEndpoint, addr) || o.balancers.has(balancerByAddress, addr) {
+	if o.tasks.has(taskByAddress, taskAddressKey(addr)) || o.nodes.has(nodeByEndpoint, addr) || o.balancers.has(balancerByAddress, addr) {
 		return true
 	}
 	a, err := netip.ParseAddr(addr)

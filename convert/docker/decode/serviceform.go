@@ -136,12 +136,10 @@ func asSent(shown swarm.ServiceSpec, r *clusterpb.SpecRecord) swarm.ServiceSpec 
 	return shown
 }
 
-// omitDefaults clears the monitor periods in the shown spec if r does not set them, as in Docker. Otherwise an update
-// that sets the default period, which changes the pace, would look like an unchanged spec. If an Engine API client
-// wrote r, an unset restart delay is cleared too.
-func omitDefaults(shown *swarm.ServiceSpec, r *clusterpb.SpecRecord) {
-	written := r.GetSpec()
-	if p := shown.TaskTemplate.RestartPolicy; p != nil && r.GetDockerForm() != nil && written.GetTask().GetRestart().GetDelay() == nil {
+// omitDefaults clears the restart delay and the monitor periods in the shown spec if the written spec does not set
+// them. Docker does not fill in their defaults either.
+func omitDefaults(shown *swarm.ServiceSpec, written *clusterpb.ServiceSpec) {
+	if p := shown.TaskTemplate.RestartPolicy; p != nil && written.GetTask().GetRestart().GetDelay() == nil {
 		p.Delay = nil
 	}
 	if u := shown.UpdateConfig; u != nil && written.GetUpdate().GetMonitor() == nil {

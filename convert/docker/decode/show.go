@@ -91,11 +91,11 @@ func showSpec(r *clusterpb.SpecRecord) swarm.ServiceSpec {
 // clientSpec returns the spec that an Engine API client reads. s is the result of converting r to Docker's format.
 func clientSpec(s docker.ServiceSpec, r *clusterpb.SpecRecord, defaults bool) swarm.ServiceSpec {
 	out := plainSpec(s, r.GetSpec(), defaults)
-	if !defaults {
-		omitDefaults(&out, r)
-	}
 	if r.GetDockerForm() == nil {
 		return out
+	}
+	if !defaults {
+		omitDefaults(&out, r.GetSpec())
 	}
 	return asSent(out, r)
 }

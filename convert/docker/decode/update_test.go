@@ -231,15 +231,12 @@ func TestUpdateDoesNotStoreTheDefaultMonitor(t *testing.T) {
 	wantEqual(t, durationpb.New(spec.DefaultMonitor), update(t, svc, sent, latest).GetSpec().GetUpdate().GetMonitor())
 }
 
-func TestUpdateSetsTheDefaultMonitorInASpecThatMusterWrote(t *testing.T) {
+// Docker also lists the default period for a service that was created with an --update-* or --rollback-* flag.
+func TestSpecThatMusterWroteShowsTheDefaultMonitor(t *testing.T) {
 	svc := dockertest.Everything()
-	svc.Spec.Update, svc.Spec.Rollback = &clusterpb.UpdateConfig{Canary: 1}, new(clusterpb.UpdateConfig)
-	if got := read(t, svc, true).UpdateConfig.Monitor; got != spec.DefaultMonitor {
-		t.Errorf("inspect shows the period %v, want the default", got)
+	svc.Spec.Update.Monitor, svc.Spec.Rollback = nil, new(clusterpb.UpdateConfig)
+	got := read(t, svc, false)
+	if got.UpdateConfig.Monitor != spec.DefaultMonitor || got.RollbackConfig.Monitor != spec.DefaultMonitor {
+		t.Errorf("got %+v and %+v, want the default period", got.UpdateConfig, got.RollbackConfig)
 	}
-	sent := read(t, svc, false)
-	sent.UpdateConfig.Monitor, sent.RollbackConfig.Monitor = spec.DefaultMonitor, spec.DefaultMonitor
-	got := update(t, svc, sent, latest).GetSpec()
-	wantEqual(t, durationpb.New(spec.DefaultMonitor), got.GetUpdate().GetMonitor())
-	wantEqual(t, durationpb.New(spec.DefaultMonitor), got.GetRollback().GetMonitor())
 }

@@ -25,13 +25,17 @@ func (c *Config) crunPath(ctx context.Context) (string, error) {
 }
 
 // initCrun tests and selects crun, if it is configured. [Run] has replaced the option with the result of crunPath.
-func (r *runtime) initCrun(ctx context.Context) (err error) {
+func (r *runtime) initCrun(ctx context.Context) error {
 	path := r.cfg.OCIRuntime
 	if path == "" {
 		return nil
 	}
+	wrapper, err := crun.WriteWrapper(r.cfg.StateDir, path)
+	if err != nil {
+		return fmt.Errorf("--oci-runtime: install the script that calls crun: %w", err)
+	}
 	r.crun, err = crun.SelfTest(ctx, crun.Config{
-		Path: path, Wrapper: filepath.Join(r.cfg.StateDir, "crun"), Dir: filepath.Join(r.cfg.RunDir, "selftest"),
+		Path: path, Wrapper: wrapper, Dir: filepath.Join(r.cfg.RunDir, "selftest"),
 		Cgroup: cgroup.Parent(r.cfg.CgroupParent), AppArmorProfile: r.appArmor,
 	})
 	if err != nil {

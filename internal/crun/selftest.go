@@ -31,7 +31,7 @@ const (
 type Config struct {
 	// Path is the result of [Find].
 	Path string
-	// Wrapper is the path for a script that calls crun. The script must outlive the containers that crun runs.
+	// Wrapper is the result of [WriteWrapper].
 	Wrapper string
 	// Dir is created for the test and removed afterward.
 	Dir string
@@ -40,12 +40,9 @@ type Config struct {
 	AppArmorProfile string
 }
 
-// SelfTest writes the wrapper, and runs the probe command of the current binary in a container. A version check would
-// not be enough, because support for seccomp, systemd and the host's cgroups depends on how crun was built.
+// SelfTest runs the probe command of the current binary in a container. A version check would not be enough, because
+// support for seccomp, systemd and the host's cgroups depends on how crun was built.
 func SelfTest(ctx context.Context, cfg Config) (Runtime, error) {
-	if err := cfg.writeWrapper(); err != nil {
-		return Runtime{}, fmt.Errorf("write the wrapper of crun: %w", err)
-	}
 	if cfg.runProbe(ctx, recursiveReadOnly) == nil {
 		return Runtime{path: cfg.Wrapper, mountSetattr: true}, nil
 	}

@@ -68,6 +68,24 @@ func TestCrun(t *testing.T) {
 	expectRuncContainers(t, n, 0)
 }
 
+// TestContainerKeepsItsCrun selects another crun, whose exec command fails, while a container runs.
+func TestContainerKeepsItsCrun(t *testing.T) {
+	t.Parallel()
+	f := fleet.Make(nodes.Build(t, nodes.Config{Nodes: 1, Crun: true}), t, 1)
+	n := f.Nodes[0]
+	f.Load(pack.Busybox("busybox:latest"), n)
+	s := accessScenario{f, n, n}
+	s.run(t, `muster run -d --name first busybox sleep 1000`, ``)
+
+	other := filepath.Join(t.TempDir(), "crun")
+	script := "#!/bin/sh\n" + `case "$*" in *--process*) exit 1; esac; exec "$MUSTER_OCI_RUNTIME" "$@"`
+	if err := os.WriteFile(other, []byte(script), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	n.Restart("--oci-runtime", other)
+	s.run(t, `until muster container exec first true; do sleep 0.2; done`, ``)
+}
+
 func expectDefaultRuntime(t *testing.T, n *nodes.Node, want string) {
 	t.Helper()
 	docker := dockercli.New(t, filepath.Join(n.RunDir(), "docker.sock"))

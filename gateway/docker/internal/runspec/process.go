@@ -91,7 +91,8 @@ func convertProcess(c *converter) {
 	c.spec.StdinOnce, c.spec.DomainName = config.StdinOnce, config.Domainname
 
 	c.rejectIf(max(h.ConsoleSize[0], h.ConsoleSize[1]) > math.MaxUint16, "ConsoleSize: the height and the width must be 0 to %d", math.MaxUint16)
-	c.rejectIf(h.Runtime != defaultRuntime && h.Runtime != "io.containerd.runc.v2", "unknown or invalid runtime name: %s", h.Runtime)
+	c.rejectIf(h.Runtime != defaultRuntime && h.Runtime != "io.containerd.runc.v2",
+		"unknown or invalid runtime name: %s: omit it, because the daemon's --oci-runtime selects the runtime", h.Runtime)
 	c.rejectIf(len(h.StorageOpt) > 0, "StorageOpt is not supported: the overlayfs snapshotter has no options; use a volume or a tmpfs to limit disk usage")
 	c.rejectIf(h.Umask != nil && *h.Umask > 0o777, "invalid Umask: use 0 to 0777")
 	_, unnamed := h.Annotations[""]

@@ -56,7 +56,7 @@ func (c *Config) dockerSocket() string { return filepath.Join(c.RunDir, "docker.
 // a client of the daemon's socket.
 func newDockerAPI(cfg Config, sock *socket, log *slog.Logger) (dockerapi.Server, error) {
 	server := dockerapi.Server{
-		Socket: sock, Log: log.With("part", "dockerapi"), Crun: cfg.OCIRuntime,
+		Socket: sock, Log: log.With("part", "dockerapi"),
 		Dial: func(ctx context.Context) (net.Conn, error) {
 			return new(net.Dialer).DialContext(ctx, "unix", cfg.Socket())
 		},

@@ -21,15 +21,13 @@ import (
 
 // Routes returns every operation of the API, including the unsupported ones. The handlers call the daemon
 // over conn, which comes from client.NewConn.
-func Routes(conn grpc.ClientConnInterface) []rest.Route { return routesWithCrun(conn, "") }
-
-func routesWithCrun(conn grpc.ClientConnInterface, path string) []rest.Route {
+func Routes(conn grpc.ClientConnInterface) []rest.Route {
 	return withIntents(slices.Concat(
 		services.Routes(conn),
 		files.Routes(conn),
 		networks.Routes(conn),
 		volumes.Routes(conn),
-		engine.RoutesWithCrun(conn, path),
+		engine.Routes(conn),
 		cluster.Routes(conn),
 		containers.Routes(conn),
 		images.Routes(conn),

@@ -38,8 +38,6 @@ type Server struct {
 	Remote net.Listener
 	TLS    TLS
 	Log    *slog.Logger
-	// Crun is the path of crun, if it is the node's runtime.
-	Crun string
 }
 
 // Run serves until ctx is done. It then aborts in-flight calls and closes the listeners.
@@ -48,7 +46,7 @@ func (s Server) Run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	handler := rest.Handler{Routes: routesWithCrun(conn, s.Crun), Log: s.Log}
+	handler := rest.Handler{Routes: Routes(conn), Log: s.Log}
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error { return s.serve(ctx, quota.Listener(s.Socket, maxConnections, maxConnections), handler) })
 	if s.Remote != nil {

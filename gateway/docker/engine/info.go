@@ -44,9 +44,9 @@ func (h handlers) info(ctx context.Context, c *rest.Call) error {
 		return err
 	}
 	info := machineInfo(hostInfo)
-	if h.crun != "" {
+	if path := hostInfo.GetCrunPath(); path != "" {
 		info.DefaultRuntime = "crun"
-		info.Runtimes["crun"] = system.RuntimeWithStatus{Runtime: system.Runtime{Path: h.crun}}
+		info.Runtimes["crun"] = system.RuntimeWithStatus{Runtime: system.Runtime{Path: path}}
 	}
 	info.ID, info.Swarm = cmp.Or(status.GetNodeId(), info.Name), docker.SwarmOf(status).Info
 	if info.Swarm.ControlAvailable {

@@ -16,15 +16,11 @@ import (
 type handlers struct {
 	conn  grpc.ClientConnInterface
 	local nodepb.LocalServiceClient
-	crun  string
 }
 
 // Routes returns the operations on the daemon.
-func Routes(conn grpc.ClientConnInterface) []rest.Route { return RoutesWithCrun(conn, "") }
-
-// RoutesWithCrun is like [Routes], but reports the crun at path as the default runtime, unless path is "".
-func RoutesWithCrun(conn grpc.ClientConnInterface, path string) []rest.Route {
-	h := handlers{conn, nodepb.NewLocalServiceClient(conn), path}
+func Routes(conn grpc.ClientConnInterface) []rest.Route {
+	h := handlers{conn, nodepb.NewLocalServiceClient(conn)}
 	return slices.Concat(
 		[]rest.Route{
 			{Pattern: "GET /_ping", Handle: h.ping},

@@ -1092,8 +1092,10 @@ type DescribeMachineResponse struct {
 	SystemdCgroups bool `protobuf:"varint,5,opt,name=systemd_cgroups,json=systemdCgroups,proto3" json:"systemd_cgroups,omitempty"`
 	// apparmor_profile is the default AppArmor profile of containers. It is empty if the node has none.
 	ApparmorProfile string `protobuf:"bytes,6,opt,name=apparmor_profile,json=apparmorProfile,proto3" json:"apparmor_profile,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// crun_path is the path of crun. It is empty if the node uses the bundled runc.
+	CrunPath      string `protobuf:"bytes,7,opt,name=crun_path,json=crunPath,proto3" json:"crun_path,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *DescribeMachineResponse) Reset() {
@@ -1164,6 +1166,13 @@ func (x *DescribeMachineResponse) GetSystemdCgroups() bool {
 func (x *DescribeMachineResponse) GetApparmorProfile() string {
 	if x != nil {
 		return x.ApparmorProfile
+	}
+	return ""
+}
+
+func (x *DescribeMachineResponse) GetCrunPath() string {
+	if x != nil {
+		return x.CrunPath
 	}
 	return ""
 }
@@ -1650,14 +1659,15 @@ const file_node_v1_local_proto_rawDesc = "" +
 	"\x1bCreateDashboardLinkResponse\x12\x10\n" +
 	"\x03url\x18\x01 \x01(\tR\x03url\x12 \n" +
 	"\vfingerprint\x18\x02 \x01(\tR\vfingerprint\"\x18\n" +
-	"\x16DescribeMachineRequest\"\x9b\x02\n" +
+	"\x16DescribeMachineRequest\"\xb8\x02\n" +
 	"\x17DescribeMachineResponse\x12=\n" +
 	"\vdescription\x18\x01 \x01(\v2\x1b.cluster.v1.NodeDescriptionR\vdescription\x12)\n" +
 	"\x10operating_system\x18\x02 \x01(\tR\x0foperatingSystem\x12\x1b\n" +
 	"\tstate_dir\x18\x03 \x01(\tR\bstateDir\x12%\n" +
 	"\x0ecgroup_version\x18\x04 \x01(\rR\rcgroupVersion\x12'\n" +
 	"\x0fsystemd_cgroups\x18\x05 \x01(\bR\x0esystemdCgroups\x12)\n" +
-	"\x10apparmor_profile\x18\x06 \x01(\tR\x0fapparmorProfile\"[\n" +
+	"\x10apparmor_profile\x18\x06 \x01(\tR\x0fapparmorProfile\x12\x1b\n" +
+	"\tcrun_path\x18\a \x01(\tR\bcrunPath\"[\n" +
 	"\x13ResolveImageRequest\x12\x1a\n" +
 	"\x05image\x18\x01 \x01(\tB\x04\xe0\xf3\x18\x01R\x05image\x12(\n" +
 	"\rregistry_auth\x18\x02 \x01(\tB\x03\x80\x01\x01R\fregistryAuth\"G\n" +

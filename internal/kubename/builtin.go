@@ -52,12 +52,6 @@ func BuiltinServices() []Service {
 	}}
 }
 
-// NamespaceOf returns the namespace of the workload whose service has the given name.
-func NamespaceOf(service string) string {
-	namespace, _, _ := strings.Cut(service, "_")
-	return namespace
-}
-
 // DerivedUID returns the UID of an object that is not stored: a UUID that depends only on parts.
 func DerivedUID(parts ...string) string {
 	sum := sha256.Sum256([]byte(strings.Join(parts, "/")))

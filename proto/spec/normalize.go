@@ -10,6 +10,7 @@ import (
 
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/file"
+	"github.com/muster/muster/proto/format"
 	"github.com/muster/muster/proto/image"
 	"github.com/muster/muster/proto/pod"
 	"github.com/muster/muster/proto/port"
@@ -56,6 +57,11 @@ func sortedPorts(ports []*clusterpb.Port) []*clusterpb.Port {
 
 // normalize returns a normalized copy of a spec with all defaults explicit. It is never nil.
 func normalize(t *clusterpb.TaskSpec, images []*clusterpb.ResolvedImage) *clusterpb.TaskSpec {
+	// Upgrading a cluster adds the newer fields to the specs of stored pods, which must keep running. Any real change of
+	// those fields also changes the label with the hash of the pod template.
+	if pod.IsKubernetes(t) {
+		t = format.Strip(&clusterpb.Cluster{Format: format.Third}, t)
+	}
 	t = proto.CloneOf(t)
 	if t == nil {
 		t = &clusterpb.TaskSpec{}

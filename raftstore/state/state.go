@@ -112,6 +112,8 @@ func shallowTask(t *clusterpb.Task) *clusterpb.Task {
 		Desired: t.GetDesired(), DesiredIndex: t.GetDesiredIndex(), DesiredAt: t.GetDesiredAt(), DesiredReason: t.GetDesiredReason(),
 		StartAfter: t.GetStartAfter(), Predecessor: t.GetPredecessor(), Hold: t.GetHold(), MoveTo: t.GetMoveTo(), PreemptedBy: t.GetPreemptedBy(),
 		Attempt: t.GetAttempt(), Restarted: t.GetRestarted(), Status: t.GetStatus(), Canary: t.GetCanary(), RunningAt: t.GetRunningAt(), Blocked: t.GetBlocked(),
+		CrashedAt: t.GetCrashedAt(), RecoveredAt: t.GetRecoveredAt(), CrashStreak: t.GetCrashStreak(),
+		Metadata: t.GetMetadata(), AssignedAt: t.GetAssignedAt(), StopGrace: t.GetStopGrace(),
 	}
 	c.ProtoReflect().SetUnknown(t.ProtoReflect().GetUnknown())
 	return c
@@ -122,7 +124,7 @@ func shallowStatus(s *clusterpb.TaskStatus) *clusterpb.TaskStatus {
 	c := &clusterpb.TaskStatus{
 		State: s.GetState(), At: s.GetAt(), AppliedAt: s.GetAppliedAt(), Message: s.GetMessage(), Err: s.GetErr(), Containers: s.GetContainers(),
 		HostPorts: s.GetHostPorts(), Health: s.GetHealth(), Unready: s.GetUnready(), Paused: s.GetPaused(), Failure: s.GetFailure(),
-		Reason: s.GetReason(),
+		Reason: s.GetReason(), Restarted: s.GetRestarted(),
 	}
 	c.ProtoReflect().SetUnknown(s.ProtoReflect().GetUnknown())
 	return c

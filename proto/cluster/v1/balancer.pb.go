@@ -11,6 +11,7 @@ import (
 	sync "sync"
 	unsafe "unsafe"
 
+	_ "github.com/muster/muster/proto/call/v1"
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	timestamppb "google.golang.org/protobuf/types/known/timestamppb"
@@ -132,8 +133,10 @@ type BalancerSpec struct {
 	// include_unready also selects the tasks that have an address but are not ready.
 	IncludeUnready bool `protobuf:"varint,8,opt,name=include_unready,json=includeUnready,proto3" json:"include_unready,omitempty"`
 	// sticky sends all connections of a client address to the same task.
-	Sticky        bool     `protobuf:"varint,9,opt,name=sticky,proto3" json:"sticky,omitempty"`
-	Routes        []*Route `protobuf:"bytes,10,rep,name=routes,proto3" json:"routes,omitempty"`
+	Sticky bool     `protobuf:"varint,9,opt,name=sticky,proto3" json:"sticky,omitempty"`
+	Routes []*Route `protobuf:"bytes,10,rep,name=routes,proto3" json:"routes,omitempty"`
+	// addresses are the endpoints of a balancer that has no selector.
+	Addresses     []*BalancerAddress `protobuf:"bytes,20,rep,name=addresses,proto3" json:"addresses,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -238,6 +241,77 @@ func (x *BalancerSpec) GetRoutes() []*Route {
 	return nil
 }
 
+func (x *BalancerSpec) GetAddresses() []*BalancerAddress {
+	if x != nil {
+		return x.Addresses
+	}
+	return nil
+}
+
+// BalancerAddress is an endpoint that is given by its IP address. Published ports and routes reach an address in the
+// balancer's network only while a task of the balancer's stack has it. Addresses in other cluster networks are ignored.
+type BalancerAddress struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Ip    string                 `protobuf:"bytes,1,opt,name=ip,proto3" json:"ip,omitempty"`
+	// hostname is the endpoint's name under the balancer's domain. It may be empty.
+	Hostname string `protobuf:"bytes,2,opt,name=hostname,proto3" json:"hostname,omitempty"`
+	// targets has the endpoint's port for each of BalancerSpec.ports, or 0 if the endpoint does not serve that port.
+	Targets       []uint32 `protobuf:"varint,3,rep,packed,name=targets,proto3" json:"targets,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *BalancerAddress) Reset() {
+	*x = BalancerAddress{}
+	mi := &file_cluster_v1_balancer_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *BalancerAddress) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*BalancerAddress) ProtoMessage() {}
+
+func (x *BalancerAddress) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_v1_balancer_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use BalancerAddress.ProtoReflect.Descriptor instead.
+func (*BalancerAddress) Descriptor() ([]byte, []int) {
+	return file_cluster_v1_balancer_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *BalancerAddress) GetIp() string {
+	if x != nil {
+		return x.Ip
+	}
+	return ""
+}
+
+func (x *BalancerAddress) GetHostname() string {
+	if x != nil {
+		return x.Hostname
+	}
+	return ""
+}
+
+func (x *BalancerAddress) GetTargets() []uint32 {
+	if x != nil {
+		return x.Targets
+	}
+	return nil
+}
+
 // BalancerPort is a port of a balancer's VIP and the task port that it maps to.
 type BalancerPort struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -258,7 +332,7 @@ type BalancerPort struct {
 
 func (x *BalancerPort) Reset() {
 	*x = BalancerPort{}
-	mi := &file_cluster_v1_balancer_proto_msgTypes[2]
+	mi := &file_cluster_v1_balancer_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -270,7 +344,7 @@ func (x *BalancerPort) String() string {
 func (*BalancerPort) ProtoMessage() {}
 
 func (x *BalancerPort) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_balancer_proto_msgTypes[2]
+	mi := &file_cluster_v1_balancer_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -283,7 +357,7 @@ func (x *BalancerPort) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BalancerPort.ProtoReflect.Descriptor instead.
 func (*BalancerPort) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_balancer_proto_rawDescGZIP(), []int{2}
+	return file_cluster_v1_balancer_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *BalancerPort) GetName() string {
@@ -343,7 +417,7 @@ type PublishedPort struct {
 
 func (x *PublishedPort) Reset() {
 	*x = PublishedPort{}
-	mi := &file_cluster_v1_balancer_proto_msgTypes[3]
+	mi := &file_cluster_v1_balancer_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -355,7 +429,7 @@ func (x *PublishedPort) String() string {
 func (*PublishedPort) ProtoMessage() {}
 
 func (x *PublishedPort) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_balancer_proto_msgTypes[3]
+	mi := &file_cluster_v1_balancer_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -368,7 +442,7 @@ func (x *PublishedPort) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PublishedPort.ProtoReflect.Descriptor instead.
 func (*PublishedPort) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_balancer_proto_rawDescGZIP(), []int{3}
+	return file_cluster_v1_balancer_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *PublishedPort) GetPort() uint32 {
@@ -397,7 +471,7 @@ var File_cluster_v1_balancer_proto protoreflect.FileDescriptor
 const file_cluster_v1_balancer_proto_rawDesc = "" +
 	"\n" +
 	"\x19cluster/v1/balancer.proto\x12\n" +
-	"cluster.v1\x1a\x18cluster/v1/network.proto\x1a\x16cluster/v1/route.proto\x1a\x19cluster/v1/selector.proto\x1a\x18cluster/v1/service.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xff\x01\n" +
+	"cluster.v1\x1a\x13call/v1/since.proto\x1a\x18cluster/v1/network.proto\x1a\x16cluster/v1/route.proto\x1a\x19cluster/v1/selector.proto\x1a\x18cluster/v1/service.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xff\x01\n" +
 	"\bBalancer\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\x04R\aversion\x129\n" +
@@ -405,7 +479,7 @@ const file_cluster_v1_balancer_proto_rawDesc = "" +
 	"created_at\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\tcreatedAt\x12,\n" +
 	"\x04spec\x18\x04 \x01(\v2\x18.cluster.v1.BalancerSpecR\x04spec\x120\n" +
 	"\avirtual\x18\x05 \x01(\v2\x16.cluster.v1.AttachmentR\avirtual\x12.\n" +
-	"\x05ports\x18\x06 \x03(\v2\x18.cluster.v1.BalancerPortR\x05ports\"\xe1\x02\n" +
+	"\x05ports\x18\x06 \x03(\v2\x18.cluster.v1.BalancerPortR\x05ports\"\xa2\x03\n" +
 	"\fBalancerSpec\x12\x14\n" +
 	"\x05stack\x18\x01 \x01(\tR\x05stack\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x18\n" +
@@ -417,7 +491,12 @@ const file_cluster_v1_balancer_proto_rawDesc = "" +
 	"\x0finclude_unready\x18\b \x01(\bR\x0eincludeUnready\x12\x16\n" +
 	"\x06sticky\x18\t \x01(\bR\x06sticky\x12)\n" +
 	"\x06routes\x18\n" +
-	" \x03(\v2\x11.cluster.v1.RouteR\x06routes\"\xdf\x01\n" +
+	" \x03(\v2\x11.cluster.v1.RouteR\x06routes\x12?\n" +
+	"\taddresses\x18\x14 \x03(\v2\x1b.cluster.v1.BalancerAddressB\x04\xe0\xf9\x18\x04R\taddresses\"W\n" +
+	"\x0fBalancerAddress\x12\x0e\n" +
+	"\x02ip\x18\x01 \x01(\tR\x02ip\x12\x1a\n" +
+	"\bhostname\x18\x02 \x01(\tR\bhostname\x12\x18\n" +
+	"\atargets\x18\x03 \x03(\rR\atargets\"\xdf\x01\n" +
 	"\fBalancerPort\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x125\n" +
 	"\bprotocol\x18\x02 \x01(\x0e2\x19.cluster.v1.Port.ProtocolR\bprotocol\x12\x12\n" +
@@ -447,35 +526,37 @@ func file_cluster_v1_balancer_proto_rawDescGZIP() []byte {
 }
 
 var (
-	file_cluster_v1_balancer_proto_msgTypes = make([]protoimpl.MessageInfo, 4)
+	file_cluster_v1_balancer_proto_msgTypes = make([]protoimpl.MessageInfo, 5)
 	file_cluster_v1_balancer_proto_goTypes  = []any{
 		(*Balancer)(nil),              // 0: cluster.v1.Balancer
 		(*BalancerSpec)(nil),          // 1: cluster.v1.BalancerSpec
-		(*BalancerPort)(nil),          // 2: cluster.v1.BalancerPort
-		(*PublishedPort)(nil),         // 3: cluster.v1.PublishedPort
-		(*timestamppb.Timestamp)(nil), // 4: google.protobuf.Timestamp
-		(*Attachment)(nil),            // 5: cluster.v1.Attachment
-		(*Selector)(nil),              // 6: cluster.v1.Selector
-		(*Route)(nil),                 // 7: cluster.v1.Route
-		Port_Protocol(0),              // 8: cluster.v1.Port.Protocol
+		(*BalancerAddress)(nil),       // 2: cluster.v1.BalancerAddress
+		(*BalancerPort)(nil),          // 3: cluster.v1.BalancerPort
+		(*PublishedPort)(nil),         // 4: cluster.v1.PublishedPort
+		(*timestamppb.Timestamp)(nil), // 5: google.protobuf.Timestamp
+		(*Attachment)(nil),            // 6: cluster.v1.Attachment
+		(*Selector)(nil),              // 7: cluster.v1.Selector
+		(*Route)(nil),                 // 8: cluster.v1.Route
+		Port_Protocol(0),              // 9: cluster.v1.Port.Protocol
 	}
 )
 
 var file_cluster_v1_balancer_proto_depIdxs = []int32{
-	4, // 0: cluster.v1.Balancer.created_at:type_name -> google.protobuf.Timestamp
-	1, // 1: cluster.v1.Balancer.spec:type_name -> cluster.v1.BalancerSpec
-	5, // 2: cluster.v1.Balancer.virtual:type_name -> cluster.v1.Attachment
-	2, // 3: cluster.v1.Balancer.ports:type_name -> cluster.v1.BalancerPort
-	6, // 4: cluster.v1.BalancerSpec.selector:type_name -> cluster.v1.Selector
-	2, // 5: cluster.v1.BalancerSpec.ports:type_name -> cluster.v1.BalancerPort
-	7, // 6: cluster.v1.BalancerSpec.routes:type_name -> cluster.v1.Route
-	8, // 7: cluster.v1.BalancerPort.protocol:type_name -> cluster.v1.Port.Protocol
-	3, // 8: cluster.v1.BalancerPort.published:type_name -> cluster.v1.PublishedPort
-	9, // [9:9] is the sub-list for method output_type
-	9, // [9:9] is the sub-list for method input_type
-	9, // [9:9] is the sub-list for extension type_name
-	9, // [9:9] is the sub-list for extension extendee
-	0, // [0:9] is the sub-list for field type_name
+	5,  // 0: cluster.v1.Balancer.created_at:type_name -> google.protobuf.Timestamp
+	1,  // 1: cluster.v1.Balancer.spec:type_name -> cluster.v1.BalancerSpec
+	6,  // 2: cluster.v1.Balancer.virtual:type_name -> cluster.v1.Attachment
+	3,  // 3: cluster.v1.Balancer.ports:type_name -> cluster.v1.BalancerPort
+	7,  // 4: cluster.v1.BalancerSpec.selector:type_name -> cluster.v1.Selector
+	3,  // 5: cluster.v1.BalancerSpec.ports:type_name -> cluster.v1.BalancerPort
+	8,  // 6: cluster.v1.BalancerSpec.routes:type_name -> cluster.v1.Route
+	2,  // 7: cluster.v1.BalancerSpec.addresses:type_name -> cluster.v1.BalancerAddress
+	9,  // 8: cluster.v1.BalancerPort.protocol:type_name -> cluster.v1.Port.Protocol
+	4,  // 9: cluster.v1.BalancerPort.published:type_name -> cluster.v1.PublishedPort
+	10, // [10:10] is the sub-list for method output_type
+	10, // [10:10] is the sub-list for method input_type
+	10, // [10:10] is the sub-list for extension type_name
+	10, // [10:10] is the sub-list for extension extendee
+	0,  // [0:10] is the sub-list for field type_name
 }
 
 func init() { file_cluster_v1_balancer_proto_init() }
@@ -493,7 +574,7 @@ func file_cluster_v1_balancer_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_cluster_v1_balancer_proto_rawDesc), len(file_cluster_v1_balancer_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   4,
+			NumMessages:   5,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -726,7 +726,9 @@ type ClusterSecrets struct {
 	// Set by the state machine.
 	GossipRotationsDue uint32 `protobuf:"varint,7,opt,name=gossip_rotations_due,json=gossipRotationsDue,proto3" json:"gossip_rotations_due,omitempty"`
 	// route_keys is unset until a route needs a certificate.
-	RouteKeys     *RouteKeys `protobuf:"bytes,90,opt,name=route_keys,json=routeKeys,proto3" json:"route_keys,omitempty"`
+	RouteKeys *RouteKeys `protobuf:"bytes,90,opt,name=route_keys,json=routeKeys,proto3" json:"route_keys,omitempty"`
+	// token_keys is unset until a pod needs a service account token.
+	TokenKeys     *TokenKeys `protobuf:"bytes,95,opt,name=token_keys,json=tokenKeys,proto3" json:"token_keys,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -831,6 +833,13 @@ func (x *ClusterSecrets) GetRouteKeys() *RouteKeys {
 	return nil
 }
 
+func (x *ClusterSecrets) GetTokenKeys() *TokenKeys {
+	if x != nil {
+		return x.TokenKeys
+	}
+	return nil
+}
+
 // RouteKeys are the PEM keys that the cluster uses to issue or order certificates for HTTP routes.
 type RouteKeys struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -890,6 +899,77 @@ func (x *RouteKeys) GetCaKey() []byte {
 func (x *RouteKeys) GetAccountKey() []byte {
 	if x != nil {
 		return x.AccountKey
+	}
+	return nil
+}
+
+// TokenKeys are the private keys of service account tokens, in SEC 1 DER format.
+type TokenKeys struct {
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Current []byte                 `protobuf:"bytes,1,opt,name=current,proto3" json:"current,omitempty"`
+	// root_digest identifies the root CA at the creation of the current key. A new root gets a new key.
+	RootDigest []byte `protobuf:"bytes,2,opt,name=root_digest,json=rootDigest,proto3" json:"root_digest,omitempty"`
+	// previous is the key that current replaced. Its tokens are valid until previous_until.
+	Previous      []byte                 `protobuf:"bytes,3,opt,name=previous,proto3" json:"previous,omitempty"`
+	PreviousUntil *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=previous_until,json=previousUntil,proto3" json:"previous_until,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TokenKeys) Reset() {
+	*x = TokenKeys{}
+	mi := &file_cluster_v1_cluster_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TokenKeys) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TokenKeys) ProtoMessage() {}
+
+func (x *TokenKeys) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_v1_cluster_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TokenKeys.ProtoReflect.Descriptor instead.
+func (*TokenKeys) Descriptor() ([]byte, []int) {
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *TokenKeys) GetCurrent() []byte {
+	if x != nil {
+		return x.Current
+	}
+	return nil
+}
+
+func (x *TokenKeys) GetRootDigest() []byte {
+	if x != nil {
+		return x.RootDigest
+	}
+	return nil
+}
+
+func (x *TokenKeys) GetPrevious() []byte {
+	if x != nil {
+		return x.Previous
+	}
+	return nil
+}
+
+func (x *TokenKeys) GetPreviousUntil() *timestamppb.Timestamp {
+	if x != nil {
+		return x.PreviousUntil
 	}
 	return nil
 }
@@ -969,7 +1049,7 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\vRemovedNode\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x129\n" +
 	"\n" +
-	"expires_at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\texpiresAt\"\xd5\x03\n" +
+	"expires_at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\texpiresAt\"\x91\x04\n" +
 	"\x0eClusterSecrets\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\x04R\aversion\x12#\n" +
 	"\vroot_ca_key\x18\x02 \x01(\fB\x03\x80\x01\x01R\trootCaKey\x120\n" +
@@ -983,12 +1063,20 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\x0egossip_keys_at\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\fgossipKeysAt\x120\n" +
 	"\x14gossip_rotations_due\x18\a \x01(\rR\x12gossipRotationsDue\x12:\n" +
 	"\n" +
-	"route_keys\x18Z \x01(\v2\x15.cluster.v1.RouteKeysB\x04\xe0\xf9\x18\x03R\trouteKeys\"]\n" +
+	"route_keys\x18Z \x01(\v2\x15.cluster.v1.RouteKeysB\x04\xe0\xf9\x18\x03R\trouteKeys\x12:\n" +
+	"\n" +
+	"token_keys\x18_ \x01(\v2\x15.cluster.v1.TokenKeysB\x04\xe0\xf9\x18\x04R\ttokenKeys\"]\n" +
 	"\tRouteKeys\x12\x0e\n" +
 	"\x02ca\x18\x01 \x01(\fR\x02ca\x12\x1a\n" +
 	"\x06ca_key\x18\x02 \x01(\fB\x03\x80\x01\x01R\x05caKey\x12$\n" +
 	"\vaccount_key\x18\x03 \x01(\fB\x03\x80\x01\x01R\n" +
-	"accountKeyB\x9c\x01\n" +
+	"accountKey\"\xaf\x01\n" +
+	"\tTokenKeys\x12\x1d\n" +
+	"\acurrent\x18\x01 \x01(\fB\x03\x80\x01\x01R\acurrent\x12\x1f\n" +
+	"\vroot_digest\x18\x02 \x01(\fR\n" +
+	"rootDigest\x12\x1f\n" +
+	"\bprevious\x18\x03 \x01(\fB\x03\x80\x01\x01R\bprevious\x12A\n" +
+	"\x0eprevious_until\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\rpreviousUntilB\x9c\x01\n" +
 	"\x0ecom.cluster.v1B\fClusterProtoP\x01Z3github.com/muster/muster/proto/cluster/v1;clusterv1\xa2\x02\x03CXX\xaa\x02\n" +
 	"Cluster.V1\xca\x02\n" +
 	"Cluster\\V1\xe2\x02\x16Cluster\\V1\\GPBMetadata\xea\x02\vCluster::V1b\x06proto3"
@@ -1006,7 +1094,7 @@ func file_cluster_v1_cluster_proto_rawDescGZIP() []byte {
 }
 
 var (
-	file_cluster_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 11)
+	file_cluster_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 12)
 	file_cluster_v1_cluster_proto_goTypes  = []any{
 		(*Cluster)(nil),               // 0: cluster.v1.Cluster
 		(*RootRotation)(nil),          // 1: cluster.v1.RootRotation
@@ -1017,43 +1105,46 @@ var (
 		(*RemovedNode)(nil),           // 6: cluster.v1.RemovedNode
 		(*ClusterSecrets)(nil),        // 7: cluster.v1.ClusterSecrets
 		(*RouteKeys)(nil),             // 8: cluster.v1.RouteKeys
-		nil,                           // 9: cluster.v1.ExternalCA.OptionsEntry
-		nil,                           // 10: cluster.v1.ClusterSpec.LabelsEntry
-		(*timestamppb.Timestamp)(nil), // 11: google.protobuf.Timestamp
-		(*BackupSchedule)(nil),        // 12: cluster.v1.BackupSchedule
-		(*Recovery)(nil),              // 13: cluster.v1.Recovery
-		(*durationpb.Duration)(nil),   // 14: google.protobuf.Duration
-		(*OIDC)(nil),                  // 15: cluster.v1.OIDC
+		(*TokenKeys)(nil),             // 9: cluster.v1.TokenKeys
+		nil,                           // 10: cluster.v1.ExternalCA.OptionsEntry
+		nil,                           // 11: cluster.v1.ClusterSpec.LabelsEntry
+		(*timestamppb.Timestamp)(nil), // 12: google.protobuf.Timestamp
+		(*BackupSchedule)(nil),        // 13: cluster.v1.BackupSchedule
+		(*Recovery)(nil),              // 14: cluster.v1.Recovery
+		(*durationpb.Duration)(nil),   // 15: google.protobuf.Duration
+		(*OIDC)(nil),                  // 16: cluster.v1.OIDC
 	}
 )
 
 var file_cluster_v1_cluster_proto_depIdxs = []int32{
-	11, // 0: cluster.v1.Cluster.created_at:type_name -> google.protobuf.Timestamp
-	11, // 1: cluster.v1.Cluster.updated_at:type_name -> google.protobuf.Timestamp
+	12, // 0: cluster.v1.Cluster.created_at:type_name -> google.protobuf.Timestamp
+	12, // 1: cluster.v1.Cluster.updated_at:type_name -> google.protobuf.Timestamp
 	4,  // 2: cluster.v1.Cluster.spec:type_name -> cluster.v1.ClusterSpec
 	1,  // 3: cluster.v1.Cluster.root_rotation:type_name -> cluster.v1.RootRotation
-	12, // 4: cluster.v1.Cluster.backups:type_name -> cluster.v1.BackupSchedule
-	13, // 5: cluster.v1.Cluster.recovery:type_name -> cluster.v1.Recovery
-	11, // 6: cluster.v1.Cluster.spent_id_tokens:type_name -> google.protobuf.Timestamp
+	13, // 4: cluster.v1.Cluster.backups:type_name -> cluster.v1.BackupSchedule
+	14, // 5: cluster.v1.Cluster.recovery:type_name -> cluster.v1.Recovery
+	12, // 6: cluster.v1.Cluster.spent_id_tokens:type_name -> google.protobuf.Timestamp
 	6,  // 7: cluster.v1.Cluster.removed_nodes:type_name -> cluster.v1.RemovedNode
-	14, // 8: cluster.v1.Cluster.longest_cert_expiry:type_name -> google.protobuf.Duration
+	15, // 8: cluster.v1.Cluster.longest_cert_expiry:type_name -> google.protobuf.Duration
 	3,  // 9: cluster.v1.Cluster.addr_pools:type_name -> cluster.v1.AddrPool
-	9,  // 10: cluster.v1.ExternalCA.options:type_name -> cluster.v1.ExternalCA.OptionsEntry
-	14, // 11: cluster.v1.ClusterSpec.heartbeat_period:type_name -> google.protobuf.Duration
-	14, // 12: cluster.v1.ClusterSpec.cert_expiry:type_name -> google.protobuf.Duration
+	10, // 10: cluster.v1.ExternalCA.options:type_name -> cluster.v1.ExternalCA.OptionsEntry
+	15, // 11: cluster.v1.ClusterSpec.heartbeat_period:type_name -> google.protobuf.Duration
+	15, // 12: cluster.v1.ClusterSpec.cert_expiry:type_name -> google.protobuf.Duration
 	2,  // 13: cluster.v1.ClusterSpec.external_cas:type_name -> cluster.v1.ExternalCA
-	15, // 14: cluster.v1.ClusterSpec.oidc:type_name -> cluster.v1.OIDC
-	14, // 15: cluster.v1.ClusterSpec.dead_manager_timeout:type_name -> google.protobuf.Duration
-	10, // 16: cluster.v1.ClusterSpec.labels:type_name -> cluster.v1.ClusterSpec.LabelsEntry
+	16, // 14: cluster.v1.ClusterSpec.oidc:type_name -> cluster.v1.OIDC
+	15, // 15: cluster.v1.ClusterSpec.dead_manager_timeout:type_name -> google.protobuf.Duration
+	11, // 16: cluster.v1.ClusterSpec.labels:type_name -> cluster.v1.ClusterSpec.LabelsEntry
 	5,  // 17: cluster.v1.ClusterSpec.acme:type_name -> cluster.v1.ACME
-	11, // 18: cluster.v1.RemovedNode.expires_at:type_name -> google.protobuf.Timestamp
-	11, // 19: cluster.v1.ClusterSecrets.gossip_keys_at:type_name -> google.protobuf.Timestamp
+	12, // 18: cluster.v1.RemovedNode.expires_at:type_name -> google.protobuf.Timestamp
+	12, // 19: cluster.v1.ClusterSecrets.gossip_keys_at:type_name -> google.protobuf.Timestamp
 	8,  // 20: cluster.v1.ClusterSecrets.route_keys:type_name -> cluster.v1.RouteKeys
-	21, // [21:21] is the sub-list for method output_type
-	21, // [21:21] is the sub-list for method input_type
-	21, // [21:21] is the sub-list for extension type_name
-	21, // [21:21] is the sub-list for extension extendee
-	0,  // [0:21] is the sub-list for field type_name
+	9,  // 21: cluster.v1.ClusterSecrets.token_keys:type_name -> cluster.v1.TokenKeys
+	12, // 22: cluster.v1.TokenKeys.previous_until:type_name -> google.protobuf.Timestamp
+	23, // [23:23] is the sub-list for method output_type
+	23, // [23:23] is the sub-list for method input_type
+	23, // [23:23] is the sub-list for extension type_name
+	23, // [23:23] is the sub-list for extension extendee
+	0,  // [0:23] is the sub-list for field type_name
 }
 
 func init() { file_cluster_v1_cluster_proto_init() }
@@ -1070,7 +1161,7 @@ func file_cluster_v1_cluster_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_cluster_v1_cluster_proto_rawDesc), len(file_cluster_v1_cluster_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   11,
+			NumMessages:   12,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -42,7 +42,10 @@ type Document struct {
 	Content []byte `protobuf:"bytes,6,opt,name=content,proto3" json:"content,omitempty"`
 	// images are set if the document is a revision of a workload. They are the images that the revision last ran, keyed
 	// by service name. An image that nodes pull by name has no pinned reference. Set by the leader.
-	Images        map[string]*ResolvedImages `protobuf:"bytes,7,rep,name=images,proto3" json:"images,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	Images map[string]*ResolvedImages `protobuf:"bytes,7,rep,name=images,proto3" json:"images,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	// author is set if the document is a Kubernetes role or binding. A binding without an author grants nothing. Set by
+	// the leader.
+	Author        *Author `protobuf:"bytes,20,opt,name=author,proto3" json:"author,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -126,12 +129,74 @@ func (x *Document) GetImages() map[string]*ResolvedImages {
 	return nil
 }
 
+func (x *Document) GetAuthor() *Author {
+	if x != nil {
+		return x.Author
+	}
+	return nil
+}
+
+// Author records the rights that the writer of a role or binding held in its namespace, or else in the whole cluster.
+type Author struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// role is the highest role of a user. It is unset for a service account.
+	Role Role `protobuf:"varint,1,opt,name=role,proto3,enum=cluster.v1.Role" json:"role,omitempty"`
+	// rules are the rights of a service account, as a JSON list of Kubernetes' PolicyRules.
+	Rules         []byte `protobuf:"bytes,2,opt,name=rules,proto3" json:"rules,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Author) Reset() {
+	*x = Author{}
+	mi := &file_cluster_v1_document_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Author) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Author) ProtoMessage() {}
+
+func (x *Author) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_v1_document_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Author.ProtoReflect.Descriptor instead.
+func (*Author) Descriptor() ([]byte, []int) {
+	return file_cluster_v1_document_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *Author) GetRole() Role {
+	if x != nil {
+		return x.Role
+	}
+	return Role_ROLE_UNSPECIFIED
+}
+
+func (x *Author) GetRules() []byte {
+	if x != nil {
+		return x.Rules
+	}
+	return nil
+}
+
 var File_cluster_v1_document_proto protoreflect.FileDescriptor
 
 const file_cluster_v1_document_proto_rawDesc = "" +
 	"\n" +
 	"\x19cluster/v1/document.proto\x12\n" +
-	"cluster.v1\x1a\x13call/v1/since.proto\x1a\x16cluster/v1/stack.proto\"\xb0\x02\n" +
+	"cluster.v1\x1a\x13call/v1/since.proto\x1a\x16cluster/v1/stack.proto\x1a\x15cluster/v1/user.proto\"\xe2\x02\n" +
 	"\bDocument\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\x04R\aversion\x12\x14\n" +
@@ -139,10 +204,14 @@ const file_cluster_v1_document_proto_rawDesc = "" +
 	"\bresource\x18\x04 \x01(\tR\bresource\x12\x12\n" +
 	"\x04name\x18\x05 \x01(\tR\x04name\x12\x1d\n" +
 	"\acontent\x18\x06 \x01(\fB\x03\x80\x01\x01R\acontent\x12>\n" +
-	"\x06images\x18\a \x03(\v2 .cluster.v1.Document.ImagesEntryB\x04\xe0\xf9\x18\x04R\x06images\x1aU\n" +
+	"\x06images\x18\a \x03(\v2 .cluster.v1.Document.ImagesEntryB\x04\xe0\xf9\x18\x04R\x06images\x120\n" +
+	"\x06author\x18\x14 \x01(\v2\x12.cluster.v1.AuthorB\x04\xe0\xf9\x18\x04R\x06author\x1aU\n" +
 	"\vImagesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x120\n" +
-	"\x05value\x18\x02 \x01(\v2\x1a.cluster.v1.ResolvedImagesR\x05value:\x028\x01B\x9d\x01\n" +
+	"\x05value\x18\x02 \x01(\v2\x1a.cluster.v1.ResolvedImagesR\x05value:\x028\x01\"D\n" +
+	"\x06Author\x12$\n" +
+	"\x04role\x18\x01 \x01(\x0e2\x10.cluster.v1.RoleR\x04role\x12\x14\n" +
+	"\x05rules\x18\x02 \x01(\fR\x05rulesB\x9d\x01\n" +
 	"\x0ecom.cluster.v1B\rDocumentProtoP\x01Z3github.com/muster/muster/proto/cluster/v1;clusterv1\xa2\x02\x03CXX\xaa\x02\n" +
 	"Cluster.V1\xca\x02\n" +
 	"Cluster\\V1\xe2\x02\x16Cluster\\V1\\GPBMetadata\xea\x02\vCluster::V1b\x06proto3"
@@ -160,22 +229,26 @@ func file_cluster_v1_document_proto_rawDescGZIP() []byte {
 }
 
 var (
-	file_cluster_v1_document_proto_msgTypes = make([]protoimpl.MessageInfo, 2)
+	file_cluster_v1_document_proto_msgTypes = make([]protoimpl.MessageInfo, 3)
 	file_cluster_v1_document_proto_goTypes  = []any{
 		(*Document)(nil),       // 0: cluster.v1.Document
-		nil,                    // 1: cluster.v1.Document.ImagesEntry
-		(*ResolvedImages)(nil), // 2: cluster.v1.ResolvedImages
+		(*Author)(nil),         // 1: cluster.v1.Author
+		nil,                    // 2: cluster.v1.Document.ImagesEntry
+		Role(0),                // 3: cluster.v1.Role
+		(*ResolvedImages)(nil), // 4: cluster.v1.ResolvedImages
 	}
 )
 
 var file_cluster_v1_document_proto_depIdxs = []int32{
-	1, // 0: cluster.v1.Document.images:type_name -> cluster.v1.Document.ImagesEntry
-	2, // 1: cluster.v1.Document.ImagesEntry.value:type_name -> cluster.v1.ResolvedImages
-	2, // [2:2] is the sub-list for method output_type
-	2, // [2:2] is the sub-list for method input_type
-	2, // [2:2] is the sub-list for extension type_name
-	2, // [2:2] is the sub-list for extension extendee
-	0, // [0:2] is the sub-list for field type_name
+	2, // 0: cluster.v1.Document.images:type_name -> cluster.v1.Document.ImagesEntry
+	1, // 1: cluster.v1.Document.author:type_name -> cluster.v1.Author
+	3, // 2: cluster.v1.Author.role:type_name -> cluster.v1.Role
+	4, // 3: cluster.v1.Document.ImagesEntry.value:type_name -> cluster.v1.ResolvedImages
+	4, // [4:4] is the sub-list for method output_type
+	4, // [4:4] is the sub-list for method input_type
+	4, // [4:4] is the sub-list for extension type_name
+	4, // [4:4] is the sub-list for extension extendee
+	0, // [0:4] is the sub-list for field type_name
 }
 
 func init() { file_cluster_v1_document_proto_init() }
@@ -184,13 +257,14 @@ func file_cluster_v1_document_proto_init() {
 		return
 	}
 	file_cluster_v1_stack_proto_init()
+	file_cluster_v1_user_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_cluster_v1_document_proto_rawDesc), len(file_cluster_v1_document_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   2,
+			NumMessages:   3,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

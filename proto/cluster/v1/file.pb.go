@@ -76,6 +76,67 @@ func (FileKind) EnumDescriptor() ([]byte, []int) {
 	return file_cluster_v1_file_proto_rawDescGZIP(), []int{0}
 }
 
+// Kind is the origin of the value.
+type PodField_Kind int32
+
+const (
+	PodField_KIND_UNSPECIFIED PodField_Kind = 0
+	// LABELS and ANNOTATIONS: the content has those of the pod template, and Task.metadata replaces them if it is set.
+	PodField_KIND_LABELS      PodField_Kind = 1
+	PodField_KIND_ANNOTATIONS PodField_Kind = 2
+	// NODE_CPU, NODE_MEMORY and NODE_STORAGE: the node's capacity, which is the default of a limit.
+	PodField_KIND_NODE_CPU     PodField_Kind = 3
+	PodField_KIND_NODE_MEMORY  PodField_Kind = 4
+	PodField_KIND_NODE_STORAGE PodField_Kind = 5
+)
+
+// Enum value maps for PodField_Kind.
+var (
+	PodField_Kind_name = map[int32]string{
+		0: "KIND_UNSPECIFIED",
+		1: "KIND_LABELS",
+		2: "KIND_ANNOTATIONS",
+		3: "KIND_NODE_CPU",
+		4: "KIND_NODE_MEMORY",
+		5: "KIND_NODE_STORAGE",
+	}
+	PodField_Kind_value = map[string]int32{
+		"KIND_UNSPECIFIED":  0,
+		"KIND_LABELS":       1,
+		"KIND_ANNOTATIONS":  2,
+		"KIND_NODE_CPU":     3,
+		"KIND_NODE_MEMORY":  4,
+		"KIND_NODE_STORAGE": 5,
+	}
+)
+
+func (x PodField_Kind) Enum() *PodField_Kind {
+	p := new(PodField_Kind)
+	*p = x
+	return p
+}
+
+func (x PodField_Kind) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (PodField_Kind) Descriptor() protoreflect.EnumDescriptor {
+	return file_cluster_v1_file_proto_enumTypes[1].Descriptor()
+}
+
+func (PodField_Kind) Type() protoreflect.EnumType {
+	return &file_cluster_v1_file_proto_enumTypes[1]
+}
+
+func (x PodField_Kind) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use PodField_Kind.Descriptor instead.
+func (PodField_Kind) EnumDescriptor() ([]byte, []int) {
+	return file_cluster_v1_file_proto_rawDescGZIP(), []int{3, 0}
+}
+
 // File is a secret or a config, which services mount as a file in their containers. The content is stored
 // separately, in FileContent, so that a File is safe to display.
 type File struct {
@@ -180,7 +241,9 @@ type FileSpec struct {
 	Driver string `protobuf:"bytes,5,opt,name=driver,proto3" json:"driver,omitempty"`
 	// tree marks a config whose content is an archive of a directory or of one file. Containers see the unpacked
 	// content. Package proto/configtree defines the format.
-	Tree          bool `protobuf:"varint,6,opt,name=tree,proto3" json:"tree,omitempty"`
+	Tree bool `protobuf:"varint,6,opt,name=tree,proto3" json:"tree,omitempty"`
+	// live passes new content to existing tasks instead of replacing them. Only the files of Kubernetes pods have it.
+	Live          *LiveFile `protobuf:"bytes,7,opt,name=live,proto3" json:"live,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -257,6 +320,150 @@ func (x *FileSpec) GetTree() bool {
 	return false
 }
 
+func (x *FileSpec) GetLive() *LiveFile {
+	if x != nil {
+		return x.Live
+	}
+	return nil
+}
+
+// LiveFile describes a secret or config whose content changes during a task's life.
+type LiveFile struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// source identifies the definition from which the content was generated. A task gets only revisions with the source
+	// that it started with, so the pods of an earlier template never see the files of a later one.
+	Source string `protobuf:"bytes,1,opt,name=source,proto3" json:"source,omitempty"`
+	// at_start delays new content until the container starts again. Otherwise the content must be a directory tree, and
+	// it changes in the running container.
+	AtStart       bool        `protobuf:"varint,2,opt,name=at_start,json=atStart,proto3" json:"at_start,omitempty"`
+	Fields        []*PodField `protobuf:"bytes,3,rep,name=fields,proto3" json:"fields,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LiveFile) Reset() {
+	*x = LiveFile{}
+	mi := &file_cluster_v1_file_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LiveFile) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LiveFile) ProtoMessage() {}
+
+func (x *LiveFile) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_v1_file_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LiveFile.ProtoReflect.Descriptor instead.
+func (*LiveFile) Descriptor() ([]byte, []int) {
+	return file_cluster_v1_file_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *LiveFile) GetSource() string {
+	if x != nil {
+		return x.Source
+	}
+	return ""
+}
+
+func (x *LiveFile) GetAtStart() bool {
+	if x != nil {
+		return x.AtStart
+	}
+	return false
+}
+
+func (x *LiveFile) GetFields() []*PodField {
+	if x != nil {
+		return x.Fields
+	}
+	return nil
+}
+
+// PodField is a value of Kubernetes' downward API that the task's node completes.
+type PodField struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// name is a path in a tree, or a variable of an environment file.
+	Name string        `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Kind PodField_Kind `protobuf:"varint,2,opt,name=kind,proto3,enum=cluster.v1.PodField_Kind" json:"kind,omitempty"`
+	// key selects one label or annotation. Without it, the value lists all of them as KEY="VALUE" lines.
+	Key string `protobuf:"bytes,3,opt,name=key,proto3" json:"key,omitempty"`
+	// divisor is the unit of a capacity, in billionths of a CPU or in bytes. The quotient is rounded up.
+	Divisor       int64 `protobuf:"varint,4,opt,name=divisor,proto3" json:"divisor,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PodField) Reset() {
+	*x = PodField{}
+	mi := &file_cluster_v1_file_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PodField) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PodField) ProtoMessage() {}
+
+func (x *PodField) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_v1_file_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PodField.ProtoReflect.Descriptor instead.
+func (*PodField) Descriptor() ([]byte, []int) {
+	return file_cluster_v1_file_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *PodField) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *PodField) GetKind() PodField_Kind {
+	if x != nil {
+		return x.Kind
+	}
+	return PodField_KIND_UNSPECIFIED
+}
+
+func (x *PodField) GetKey() string {
+	if x != nil {
+		return x.Key
+	}
+	return ""
+}
+
+func (x *PodField) GetDivisor() int64 {
+	if x != nil {
+		return x.Divisor
+	}
+	return 0
+}
+
 // FileReference mounts a secret or config in a container.
 type FileReference struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -273,14 +480,16 @@ type FileReference struct {
 	Mode *uint32 `protobuf:"varint,6,opt,name=mode,proto3,oneof" json:"mode,omitempty"`
 	// env reads the content as environment variables instead of mounting it: KEY=VALUE entries, each terminated by
 	// a NUL byte. Entries of ContainerSpec.env override them.
-	Env           bool `protobuf:"varint,7,opt,name=env,proto3" json:"env,omitempty"`
+	Env bool `protobuf:"varint,7,opt,name=env,proto3" json:"env,omitempty"`
+	// account_files are the files of a tree that the node provides and keeps current.
+	AccountFiles  []*AccountFile `protobuf:"bytes,20,rep,name=account_files,json=accountFiles,proto3" json:"account_files,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *FileReference) Reset() {
 	*x = FileReference{}
-	mi := &file_cluster_v1_file_proto_msgTypes[2]
+	mi := &file_cluster_v1_file_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -292,7 +501,7 @@ func (x *FileReference) String() string {
 func (*FileReference) ProtoMessage() {}
 
 func (x *FileReference) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_file_proto_msgTypes[2]
+	mi := &file_cluster_v1_file_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -305,7 +514,7 @@ func (x *FileReference) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FileReference.ProtoReflect.Descriptor instead.
 func (*FileReference) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_file_proto_rawDescGZIP(), []int{2}
+	return file_cluster_v1_file_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *FileReference) GetKind() FileKind {
@@ -357,6 +566,13 @@ func (x *FileReference) GetEnv() bool {
 	return false
 }
 
+func (x *FileReference) GetAccountFiles() []*AccountFile {
+	if x != nil {
+		return x.AccountFiles
+	}
+	return nil
+}
+
 // ResolvedFile identifies the revision of a secret or config that tasks use.
 type ResolvedFile struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
@@ -364,17 +580,18 @@ type ResolvedFile struct {
 	Name     string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
 	FileId   string                 `protobuf:"bytes,3,opt,name=file_id,json=fileId,proto3" json:"file_id,omitempty"`
 	Revision uint64                 `protobuf:"varint,4,opt,name=revision,proto3" json:"revision,omitempty"`
-	// template, driver and tree are as in FileSpec.
-	Template      bool   `protobuf:"varint,5,opt,name=template,proto3" json:"template,omitempty"`
-	Driver        string `protobuf:"bytes,6,opt,name=driver,proto3" json:"driver,omitempty"`
-	Tree          bool   `protobuf:"varint,7,opt,name=tree,proto3" json:"tree,omitempty"`
+	// template, driver, tree and live are as in FileSpec.
+	Template      bool      `protobuf:"varint,5,opt,name=template,proto3" json:"template,omitempty"`
+	Driver        string    `protobuf:"bytes,6,opt,name=driver,proto3" json:"driver,omitempty"`
+	Tree          bool      `protobuf:"varint,7,opt,name=tree,proto3" json:"tree,omitempty"`
+	Live          *LiveFile `protobuf:"bytes,8,opt,name=live,proto3" json:"live,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ResolvedFile) Reset() {
 	*x = ResolvedFile{}
-	mi := &file_cluster_v1_file_proto_msgTypes[3]
+	mi := &file_cluster_v1_file_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -386,7 +603,7 @@ func (x *ResolvedFile) String() string {
 func (*ResolvedFile) ProtoMessage() {}
 
 func (x *ResolvedFile) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_file_proto_msgTypes[3]
+	mi := &file_cluster_v1_file_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -399,7 +616,7 @@ func (x *ResolvedFile) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResolvedFile.ProtoReflect.Descriptor instead.
 func (*ResolvedFile) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_file_proto_rawDescGZIP(), []int{3}
+	return file_cluster_v1_file_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *ResolvedFile) GetKind() FileKind {
@@ -451,6 +668,13 @@ func (x *ResolvedFile) GetTree() bool {
 	return false
 }
 
+func (x *ResolvedFile) GetLive() *LiveFile {
+	if x != nil {
+		return x.Live
+	}
+	return nil
+}
+
 // FileRevision is one version of the content of a secret or config.
 type FileRevision struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -463,7 +687,7 @@ type FileRevision struct {
 
 func (x *FileRevision) Reset() {
 	*x = FileRevision{}
-	mi := &file_cluster_v1_file_proto_msgTypes[4]
+	mi := &file_cluster_v1_file_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -475,7 +699,7 @@ func (x *FileRevision) String() string {
 func (*FileRevision) ProtoMessage() {}
 
 func (x *FileRevision) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_file_proto_msgTypes[4]
+	mi := &file_cluster_v1_file_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -488,7 +712,7 @@ func (x *FileRevision) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FileRevision.ProtoReflect.Descriptor instead.
 func (*FileRevision) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_file_proto_rawDescGZIP(), []int{4}
+	return file_cluster_v1_file_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *FileRevision) GetNumber() uint64 {
@@ -517,7 +741,7 @@ type FileContent struct {
 
 func (x *FileContent) Reset() {
 	*x = FileContent{}
-	mi := &file_cluster_v1_file_proto_msgTypes[5]
+	mi := &file_cluster_v1_file_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -529,7 +753,7 @@ func (x *FileContent) String() string {
 func (*FileContent) ProtoMessage() {}
 
 func (x *FileContent) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_file_proto_msgTypes[5]
+	mi := &file_cluster_v1_file_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -542,7 +766,7 @@ func (x *FileContent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FileContent.ProtoReflect.Descriptor instead.
 func (*FileContent) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_file_proto_rawDescGZIP(), []int{5}
+	return file_cluster_v1_file_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *FileContent) GetId() string {
@@ -559,6 +783,123 @@ func (x *FileContent) GetContent() []byte {
 	return nil
 }
 
+// AccountFile is a token of the task's service account, or the cluster's root certificates.
+type AccountFile struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// path is relative to the tree. It is "." if the tree is a single file.
+	Path string `protobuf:"bytes,1,opt,name=path,proto3" json:"path,omitempty"`
+	Mode uint32 `protobuf:"varint,2,opt,name=mode,proto3" json:"mode,omitempty"`
+	// token is unset for the root certificates.
+	Token         *TokenSpec `protobuf:"bytes,3,opt,name=token,proto3" json:"token,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AccountFile) Reset() {
+	*x = AccountFile{}
+	mi := &file_cluster_v1_file_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AccountFile) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AccountFile) ProtoMessage() {}
+
+func (x *AccountFile) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_v1_file_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AccountFile.ProtoReflect.Descriptor instead.
+func (*AccountFile) Descriptor() ([]byte, []int) {
+	return file_cluster_v1_file_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *AccountFile) GetPath() string {
+	if x != nil {
+		return x.Path
+	}
+	return ""
+}
+
+func (x *AccountFile) GetMode() uint32 {
+	if x != nil {
+		return x.Mode
+	}
+	return 0
+}
+
+func (x *AccountFile) GetToken() *TokenSpec {
+	if x != nil {
+		return x.Token
+	}
+	return nil
+}
+
+// TokenSpec describes a service account token.
+type TokenSpec struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// audience is the intended recipient. The default is the Kubernetes API.
+	Audience          string `protobuf:"bytes,1,opt,name=audience,proto3" json:"audience,omitempty"`
+	ExpirationSeconds int64  `protobuf:"varint,2,opt,name=expiration_seconds,json=expirationSeconds,proto3" json:"expiration_seconds,omitempty"`
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
+}
+
+func (x *TokenSpec) Reset() {
+	*x = TokenSpec{}
+	mi := &file_cluster_v1_file_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TokenSpec) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TokenSpec) ProtoMessage() {}
+
+func (x *TokenSpec) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_v1_file_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TokenSpec.ProtoReflect.Descriptor instead.
+func (*TokenSpec) Descriptor() ([]byte, []int) {
+	return file_cluster_v1_file_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *TokenSpec) GetAudience() string {
+	if x != nil {
+		return x.Audience
+	}
+	return ""
+}
+
+func (x *TokenSpec) GetExpirationSeconds() int64 {
+	if x != nil {
+		return x.ExpirationSeconds
+	}
+	return 0
+}
+
 var File_cluster_v1_file_proto protoreflect.FileDescriptor
 
 const file_cluster_v1_file_proto_rawDesc = "" +
@@ -573,17 +914,34 @@ const file_cluster_v1_file_proto_rawDesc = "" +
 	"\n" +
 	"updated_at\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\tupdatedAt\x12(\n" +
 	"\x04spec\x18\x05 \x01(\v2\x14.cluster.v1.FileSpecR\x04spec\x126\n" +
-	"\trevisions\x18\x06 \x03(\v2\x18.cluster.v1.FileRevisionR\trevisions\"\x85\x02\n" +
+	"\trevisions\x18\x06 \x03(\v2\x18.cluster.v1.FileRevisionR\trevisions\"\xb5\x02\n" +
 	"\bFileSpec\x12(\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x14.cluster.v1.FileKindR\x04kind\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x128\n" +
 	"\x06labels\x18\x03 \x03(\v2 .cluster.v1.FileSpec.LabelsEntryR\x06labels\x12\x1a\n" +
 	"\btemplate\x18\x04 \x01(\bR\btemplate\x12\x16\n" +
 	"\x06driver\x18\x05 \x01(\tR\x06driver\x12\x12\n" +
-	"\x04tree\x18\x06 \x01(\bR\x04tree\x1a9\n" +
+	"\x04tree\x18\x06 \x01(\bR\x04tree\x12.\n" +
+	"\x04live\x18\a \x01(\v2\x14.cluster.v1.LiveFileB\x04\xe0\xf9\x18\x04R\x04live\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xc3\x01\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"k\n" +
+	"\bLiveFile\x12\x16\n" +
+	"\x06source\x18\x01 \x01(\tR\x06source\x12\x19\n" +
+	"\bat_start\x18\x02 \x01(\bR\aatStart\x12,\n" +
+	"\x06fields\x18\x03 \x03(\v2\x14.cluster.v1.PodFieldR\x06fields\"\xff\x01\n" +
+	"\bPodField\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12-\n" +
+	"\x04kind\x18\x02 \x01(\x0e2\x19.cluster.v1.PodField.KindR\x04kind\x12\x10\n" +
+	"\x03key\x18\x03 \x01(\tR\x03key\x12\x18\n" +
+	"\adivisor\x18\x04 \x01(\x03R\adivisor\"\x83\x01\n" +
+	"\x04Kind\x12\x14\n" +
+	"\x10KIND_UNSPECIFIED\x10\x00\x12\x0f\n" +
+	"\vKIND_LABELS\x10\x01\x12\x14\n" +
+	"\x10KIND_ANNOTATIONS\x10\x02\x12\x11\n" +
+	"\rKIND_NODE_CPU\x10\x03\x12\x14\n" +
+	"\x10KIND_NODE_MEMORY\x10\x04\x12\x15\n" +
+	"\x11KIND_NODE_STORAGE\x10\x05\"\x87\x02\n" +
 	"\rFileReference\x12(\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x14.cluster.v1.FileKindR\x04kind\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x16\n" +
@@ -591,8 +949,9 @@ const file_cluster_v1_file_proto_rawDesc = "" +
 	"\x03uid\x18\x04 \x01(\rR\x03uid\x12\x10\n" +
 	"\x03gid\x18\x05 \x01(\rR\x03gid\x12\x17\n" +
 	"\x04mode\x18\x06 \x01(\rH\x00R\x04mode\x88\x01\x01\x12\x16\n" +
-	"\x03env\x18\a \x01(\bB\x04\xe0\xf9\x18\x03R\x03envB\a\n" +
-	"\x05_mode\"\xc9\x01\n" +
+	"\x03env\x18\a \x01(\bB\x04\xe0\xf9\x18\x03R\x03env\x12B\n" +
+	"\raccount_files\x18\x14 \x03(\v2\x17.cluster.v1.AccountFileB\x04\xe0\xf9\x18\x04R\faccountFilesB\a\n" +
+	"\x05_mode\"\xf9\x01\n" +
 	"\fResolvedFile\x12(\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x14.cluster.v1.FileKindR\x04kind\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x17\n" +
@@ -600,14 +959,22 @@ const file_cluster_v1_file_proto_rawDesc = "" +
 	"\brevision\x18\x04 \x01(\x04R\brevision\x12\x1a\n" +
 	"\btemplate\x18\x05 \x01(\bR\btemplate\x12\x16\n" +
 	"\x06driver\x18\x06 \x01(\tR\x06driver\x12\x12\n" +
-	"\x04tree\x18\a \x01(\bR\x04tree\"a\n" +
+	"\x04tree\x18\a \x01(\bR\x04tree\x12.\n" +
+	"\x04live\x18\b \x01(\v2\x14.cluster.v1.LiveFileB\x04\xe0\xf9\x18\x04R\x04live\"a\n" +
 	"\fFileRevision\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x129\n" +
 	"\n" +
 	"created_at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\tcreatedAt\"<\n" +
 	"\vFileContent\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1d\n" +
-	"\acontent\x18\x02 \x01(\fB\x03\x80\x01\x01R\acontent*Q\n" +
+	"\acontent\x18\x02 \x01(\fB\x03\x80\x01\x01R\acontent\"b\n" +
+	"\vAccountFile\x12\x12\n" +
+	"\x04path\x18\x01 \x01(\tR\x04path\x12\x12\n" +
+	"\x04mode\x18\x02 \x01(\rR\x04mode\x12+\n" +
+	"\x05token\x18\x03 \x01(\v2\x15.cluster.v1.TokenSpecR\x05token\"V\n" +
+	"\tTokenSpec\x12\x1a\n" +
+	"\baudience\x18\x01 \x01(\tR\baudience\x12-\n" +
+	"\x12expiration_seconds\x18\x02 \x01(\x03R\x11expirationSeconds*Q\n" +
 	"\bFileKind\x12\x19\n" +
 	"\x15FILE_KIND_UNSPECIFIED\x10\x00\x12\x14\n" +
 	"\x10FILE_KIND_SECRET\x10\x01\x12\x14\n" +
@@ -629,36 +996,47 @@ func file_cluster_v1_file_proto_rawDescGZIP() []byte {
 }
 
 var (
-	file_cluster_v1_file_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-	file_cluster_v1_file_proto_msgTypes  = make([]protoimpl.MessageInfo, 7)
+	file_cluster_v1_file_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
+	file_cluster_v1_file_proto_msgTypes  = make([]protoimpl.MessageInfo, 11)
 	file_cluster_v1_file_proto_goTypes   = []any{
 		FileKind(0),                   // 0: cluster.v1.FileKind
-		(*File)(nil),                  // 1: cluster.v1.File
-		(*FileSpec)(nil),              // 2: cluster.v1.FileSpec
-		(*FileReference)(nil),         // 3: cluster.v1.FileReference
-		(*ResolvedFile)(nil),          // 4: cluster.v1.ResolvedFile
-		(*FileRevision)(nil),          // 5: cluster.v1.FileRevision
-		(*FileContent)(nil),           // 6: cluster.v1.FileContent
-		nil,                           // 7: cluster.v1.FileSpec.LabelsEntry
-		(*timestamppb.Timestamp)(nil), // 8: google.protobuf.Timestamp
+		PodField_Kind(0),              // 1: cluster.v1.PodField.Kind
+		(*File)(nil),                  // 2: cluster.v1.File
+		(*FileSpec)(nil),              // 3: cluster.v1.FileSpec
+		(*LiveFile)(nil),              // 4: cluster.v1.LiveFile
+		(*PodField)(nil),              // 5: cluster.v1.PodField
+		(*FileReference)(nil),         // 6: cluster.v1.FileReference
+		(*ResolvedFile)(nil),          // 7: cluster.v1.ResolvedFile
+		(*FileRevision)(nil),          // 8: cluster.v1.FileRevision
+		(*FileContent)(nil),           // 9: cluster.v1.FileContent
+		(*AccountFile)(nil),           // 10: cluster.v1.AccountFile
+		(*TokenSpec)(nil),             // 11: cluster.v1.TokenSpec
+		nil,                           // 12: cluster.v1.FileSpec.LabelsEntry
+		(*timestamppb.Timestamp)(nil), // 13: google.protobuf.Timestamp
 	}
 )
 
 var file_cluster_v1_file_proto_depIdxs = []int32{
-	8, // 0: cluster.v1.File.created_at:type_name -> google.protobuf.Timestamp
-	8, // 1: cluster.v1.File.updated_at:type_name -> google.protobuf.Timestamp
-	2, // 2: cluster.v1.File.spec:type_name -> cluster.v1.FileSpec
-	5, // 3: cluster.v1.File.revisions:type_name -> cluster.v1.FileRevision
-	0, // 4: cluster.v1.FileSpec.kind:type_name -> cluster.v1.FileKind
-	7, // 5: cluster.v1.FileSpec.labels:type_name -> cluster.v1.FileSpec.LabelsEntry
-	0, // 6: cluster.v1.FileReference.kind:type_name -> cluster.v1.FileKind
-	0, // 7: cluster.v1.ResolvedFile.kind:type_name -> cluster.v1.FileKind
-	8, // 8: cluster.v1.FileRevision.created_at:type_name -> google.protobuf.Timestamp
-	9, // [9:9] is the sub-list for method output_type
-	9, // [9:9] is the sub-list for method input_type
-	9, // [9:9] is the sub-list for extension type_name
-	9, // [9:9] is the sub-list for extension extendee
-	0, // [0:9] is the sub-list for field type_name
+	13, // 0: cluster.v1.File.created_at:type_name -> google.protobuf.Timestamp
+	13, // 1: cluster.v1.File.updated_at:type_name -> google.protobuf.Timestamp
+	3,  // 2: cluster.v1.File.spec:type_name -> cluster.v1.FileSpec
+	8,  // 3: cluster.v1.File.revisions:type_name -> cluster.v1.FileRevision
+	0,  // 4: cluster.v1.FileSpec.kind:type_name -> cluster.v1.FileKind
+	12, // 5: cluster.v1.FileSpec.labels:type_name -> cluster.v1.FileSpec.LabelsEntry
+	4,  // 6: cluster.v1.FileSpec.live:type_name -> cluster.v1.LiveFile
+	5,  // 7: cluster.v1.LiveFile.fields:type_name -> cluster.v1.PodField
+	1,  // 8: cluster.v1.PodField.kind:type_name -> cluster.v1.PodField.Kind
+	0,  // 9: cluster.v1.FileReference.kind:type_name -> cluster.v1.FileKind
+	10, // 10: cluster.v1.FileReference.account_files:type_name -> cluster.v1.AccountFile
+	0,  // 11: cluster.v1.ResolvedFile.kind:type_name -> cluster.v1.FileKind
+	4,  // 12: cluster.v1.ResolvedFile.live:type_name -> cluster.v1.LiveFile
+	13, // 13: cluster.v1.FileRevision.created_at:type_name -> google.protobuf.Timestamp
+	11, // 14: cluster.v1.AccountFile.token:type_name -> cluster.v1.TokenSpec
+	15, // [15:15] is the sub-list for method output_type
+	15, // [15:15] is the sub-list for method input_type
+	15, // [15:15] is the sub-list for extension type_name
+	15, // [15:15] is the sub-list for extension extendee
+	0,  // [0:15] is the sub-list for field type_name
 }
 
 func init() { file_cluster_v1_file_proto_init() }
@@ -666,14 +1044,14 @@ func file_cluster_v1_file_proto_init() {
 	if File_cluster_v1_file_proto != nil {
 		return
 	}
-	file_cluster_v1_file_proto_msgTypes[2].OneofWrappers = []any{}
+	file_cluster_v1_file_proto_msgTypes[4].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_cluster_v1_file_proto_rawDesc), len(file_cluster_v1_file_proto_rawDesc)),
-			NumEnums:      1,
-			NumMessages:   7,
+			NumEnums:      2,
+			NumMessages:   11,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -131,6 +131,58 @@ func (JobPolicy_Missed) EnumDescriptor() ([]byte, []int) {
 	return file_cluster_v1_job_proto_rawDescGZIP(), []int{0, 1}
 }
 
+type FailureRule_Action int32
+
+const (
+	FailureRule_ACTION_UNSPECIFIED FailureRule_Action = 0 // the failure counts toward the limits
+	FailureRule_ACTION_IGNORE      FailureRule_Action = 1
+	FailureRule_ACTION_FAIL_SLOT   FailureRule_Action = 2
+	FailureRule_ACTION_FAIL_RUN    FailureRule_Action = 3
+)
+
+// Enum value maps for FailureRule_Action.
+var (
+	FailureRule_Action_name = map[int32]string{
+		0: "ACTION_UNSPECIFIED",
+		1: "ACTION_IGNORE",
+		2: "ACTION_FAIL_SLOT",
+		3: "ACTION_FAIL_RUN",
+	}
+	FailureRule_Action_value = map[string]int32{
+		"ACTION_UNSPECIFIED": 0,
+		"ACTION_IGNORE":      1,
+		"ACTION_FAIL_SLOT":   2,
+		"ACTION_FAIL_RUN":    3,
+	}
+)
+
+func (x FailureRule_Action) Enum() *FailureRule_Action {
+	p := new(FailureRule_Action)
+	*p = x
+	return p
+}
+
+func (x FailureRule_Action) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (FailureRule_Action) Descriptor() protoreflect.EnumDescriptor {
+	return file_cluster_v1_job_proto_enumTypes[2].Descriptor()
+}
+
+func (FailureRule_Action) Type() protoreflect.EnumType {
+	return &file_cluster_v1_job_proto_enumTypes[2]
+}
+
+func (x FailureRule_Action) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use FailureRule_Action.Descriptor instead.
+func (FailureRule_Action) EnumDescriptor() ([]byte, []int) {
+	return file_cluster_v1_job_proto_rawDescGZIP(), []int{2, 0}
+}
+
 type JobRun_Trigger int32
 
 const (
@@ -171,11 +223,11 @@ func (x JobRun_Trigger) String() string {
 }
 
 func (JobRun_Trigger) Descriptor() protoreflect.EnumDescriptor {
-	return file_cluster_v1_job_proto_enumTypes[2].Descriptor()
+	return file_cluster_v1_job_proto_enumTypes[3].Descriptor()
 }
 
 func (JobRun_Trigger) Type() protoreflect.EnumType {
-	return &file_cluster_v1_job_proto_enumTypes[2]
+	return &file_cluster_v1_job_proto_enumTypes[3]
 }
 
 func (x JobRun_Trigger) Number() protoreflect.EnumNumber {
@@ -184,7 +236,7 @@ func (x JobRun_Trigger) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use JobRun_Trigger.Descriptor instead.
 func (JobRun_Trigger) EnumDescriptor() ([]byte, []int) {
-	return file_cluster_v1_job_proto_rawDescGZIP(), []int{2, 0}
+	return file_cluster_v1_job_proto_rawDescGZIP(), []int{5, 0}
 }
 
 type JobRun_State int32
@@ -231,11 +283,11 @@ func (x JobRun_State) String() string {
 }
 
 func (JobRun_State) Descriptor() protoreflect.EnumDescriptor {
-	return file_cluster_v1_job_proto_enumTypes[3].Descriptor()
+	return file_cluster_v1_job_proto_enumTypes[4].Descriptor()
 }
 
 func (JobRun_State) Type() protoreflect.EnumType {
-	return &file_cluster_v1_job_proto_enumTypes[3]
+	return &file_cluster_v1_job_proto_enumTypes[4]
 }
 
 func (x JobRun_State) Number() protoreflect.EnumNumber {
@@ -244,7 +296,63 @@ func (x JobRun_State) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use JobRun_State.Descriptor instead.
 func (JobRun_State) EnumDescriptor() ([]byte, []int) {
-	return file_cluster_v1_job_proto_rawDescGZIP(), []int{2, 1}
+	return file_cluster_v1_job_proto_rawDescGZIP(), []int{5, 1}
+}
+
+// Rule identifies a field of JobRules.
+type JobRun_Rule int32
+
+const (
+	JobRun_RULE_UNSPECIFIED      JobRun_Rule = 0
+	JobRun_RULE_MAX_FAILURES     JobRun_Rule = 1
+	JobRun_RULE_MAX_FAILED_SLOTS JobRun_Rule = 2
+	JobRun_RULE_ON_FAILURE       JobRun_Rule = 3
+	JobRun_RULE_SUCCESS          JobRun_Rule = 4
+)
+
+// Enum value maps for JobRun_Rule.
+var (
+	JobRun_Rule_name = map[int32]string{
+		0: "RULE_UNSPECIFIED",
+		1: "RULE_MAX_FAILURES",
+		2: "RULE_MAX_FAILED_SLOTS",
+		3: "RULE_ON_FAILURE",
+		4: "RULE_SUCCESS",
+	}
+	JobRun_Rule_value = map[string]int32{
+		"RULE_UNSPECIFIED":      0,
+		"RULE_MAX_FAILURES":     1,
+		"RULE_MAX_FAILED_SLOTS": 2,
+		"RULE_ON_FAILURE":       3,
+		"RULE_SUCCESS":          4,
+	}
+)
+
+func (x JobRun_Rule) Enum() *JobRun_Rule {
+	p := new(JobRun_Rule)
+	*p = x
+	return p
+}
+
+func (x JobRun_Rule) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (JobRun_Rule) Descriptor() protoreflect.EnumDescriptor {
+	return file_cluster_v1_job_proto_enumTypes[5].Descriptor()
+}
+
+func (JobRun_Rule) Type() protoreflect.EnumType {
+	return &file_cluster_v1_job_proto_enumTypes[5]
+}
+
+func (x JobRun_Rule) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use JobRun_Rule.Descriptor instead.
+func (JobRun_Rule) EnumDescriptor() ([]byte, []int) {
+	return file_cluster_v1_job_proto_rawDescGZIP(), []int{5, 2}
 }
 
 // JobPolicy specifies when a job runs and how long its runs are retained.
@@ -263,7 +371,9 @@ type JobPolicy struct {
 	// together with its last run.
 	Ttl *durationpb.Duration `protobuf:"bytes,6,opt,name=ttl,proto3" json:"ttl,omitempty"`
 	// run_timeout is how long a run may take before it is stopped and fails. 0 means no limit.
-	RunTimeout    *durationpb.Duration `protobuf:"bytes,7,opt,name=run_timeout,json=runTimeout,proto3" json:"run_timeout,omitempty"`
+	RunTimeout *durationpb.Duration `protobuf:"bytes,7,opt,name=run_timeout,json=runTimeout,proto3" json:"run_timeout,omitempty"`
+	// rules are set for a Kubernetes Job. A run that has ended is then never reopened.
+	Rules         *JobRules `protobuf:"bytes,8,opt,name=rules,proto3" json:"rules,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -347,6 +457,221 @@ func (x *JobPolicy) GetRunTimeout() *durationpb.Duration {
 	return nil
 }
 
+func (x *JobPolicy) GetRules() *JobRules {
+	if x != nil {
+		return x.Rules
+	}
+	return nil
+}
+
+// JobRules end a run before all of its slots have finished.
+type JobRules struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// max_failures is the number of failures that a run survives, in all slots together.
+	MaxFailures uint32 `protobuf:"varint,1,opt,name=max_failures,json=maxFailures,proto3" json:"max_failures,omitempty"`
+	// max_failed_slots is the number of slots that may fail permanently before the run is stopped. Unset means no limit.
+	MaxFailedSlots *uint32 `protobuf:"varint,2,opt,name=max_failed_slots,json=maxFailedSlots,proto3,oneof" json:"max_failed_slots,omitempty"`
+	// on_failure classifies failed tasks. The first matching rule applies.
+	OnFailure []*FailureRule `protobuf:"bytes,3,rep,name=on_failure,json=onFailure,proto3" json:"on_failure,omitempty"`
+	// success completes the run as soon as one rule is met.
+	Success       []*SuccessRule `protobuf:"bytes,4,rep,name=success,proto3" json:"success,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *JobRules) Reset() {
+	*x = JobRules{}
+	mi := &file_cluster_v1_job_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *JobRules) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*JobRules) ProtoMessage() {}
+
+func (x *JobRules) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_v1_job_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use JobRules.ProtoReflect.Descriptor instead.
+func (*JobRules) Descriptor() ([]byte, []int) {
+	return file_cluster_v1_job_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *JobRules) GetMaxFailures() uint32 {
+	if x != nil {
+		return x.MaxFailures
+	}
+	return 0
+}
+
+func (x *JobRules) GetMaxFailedSlots() uint32 {
+	if x != nil && x.MaxFailedSlots != nil {
+		return *x.MaxFailedSlots
+	}
+	return 0
+}
+
+func (x *JobRules) GetOnFailure() []*FailureRule {
+	if x != nil {
+		return x.OnFailure
+	}
+	return nil
+}
+
+func (x *JobRules) GetSuccess() []*SuccessRule {
+	if x != nil {
+		return x.Success
+	}
+	return nil
+}
+
+// FailureRule is a rule of a Job's podFailurePolicy.
+type FailureRule struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Action FailureRule_Action     `protobuf:"varint,1,opt,name=action,proto3,enum=cluster.v1.FailureRule_Action" json:"action,omitempty"`
+	// disruption matches a task that was evicted, preempted or lost with its node.
+	Disruption bool `protobuf:"varint,2,opt,name=disruption,proto3" json:"disruption,omitempty"`
+	// exit_codes match a container that exited with one of them. If other_codes is set, all other codes except 0 match.
+	ExitCodes  []int32 `protobuf:"varint,3,rep,packed,name=exit_codes,json=exitCodes,proto3" json:"exit_codes,omitempty"`
+	OtherCodes bool    `protobuf:"varint,4,opt,name=other_codes,json=otherCodes,proto3" json:"other_codes,omitempty"`
+	// container restricts exit_codes to one container, by its index in TaskStatus.containers.
+	Container     *uint32 `protobuf:"varint,5,opt,name=container,proto3,oneof" json:"container,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FailureRule) Reset() {
+	*x = FailureRule{}
+	mi := &file_cluster_v1_job_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FailureRule) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FailureRule) ProtoMessage() {}
+
+func (x *FailureRule) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_v1_job_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FailureRule.ProtoReflect.Descriptor instead.
+func (*FailureRule) Descriptor() ([]byte, []int) {
+	return file_cluster_v1_job_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *FailureRule) GetAction() FailureRule_Action {
+	if x != nil {
+		return x.Action
+	}
+	return FailureRule_ACTION_UNSPECIFIED
+}
+
+func (x *FailureRule) GetDisruption() bool {
+	if x != nil {
+		return x.Disruption
+	}
+	return false
+}
+
+func (x *FailureRule) GetExitCodes() []int32 {
+	if x != nil {
+		return x.ExitCodes
+	}
+	return nil
+}
+
+func (x *FailureRule) GetOtherCodes() bool {
+	if x != nil {
+		return x.OtherCodes
+	}
+	return false
+}
+
+func (x *FailureRule) GetContainer() uint32 {
+	if x != nil && x.Container != nil {
+		return *x.Container
+	}
+	return 0
+}
+
+// SuccessRule is a rule of a Job's successPolicy.
+type SuccessRule struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// slots are the slots that count. Empty means all.
+	Slots []*SuccessRule_Range `protobuf:"bytes,1,rep,name=slots,proto3" json:"slots,omitempty"`
+	// count is the number of these slots that must complete.
+	Count         uint32 `protobuf:"varint,2,opt,name=count,proto3" json:"count,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SuccessRule) Reset() {
+	*x = SuccessRule{}
+	mi := &file_cluster_v1_job_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SuccessRule) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SuccessRule) ProtoMessage() {}
+
+func (x *SuccessRule) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_v1_job_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SuccessRule.ProtoReflect.Descriptor instead.
+func (*SuccessRule) Descriptor() ([]byte, []int) {
+	return file_cluster_v1_job_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *SuccessRule) GetSlots() []*SuccessRule_Range {
+	if x != nil {
+		return x.Slots
+	}
+	return nil
+}
+
+func (x *SuccessRule) GetCount() uint32 {
+	if x != nil {
+		return x.Count
+	}
+	return 0
+}
+
 // JobStatus is the replicated record of a job's runs and of the progress of its schedule. A new leader resumes from
 // this record.
 type JobStatus struct {
@@ -373,7 +698,7 @@ type JobStatus struct {
 
 func (x *JobStatus) Reset() {
 	*x = JobStatus{}
-	mi := &file_cluster_v1_job_proto_msgTypes[1]
+	mi := &file_cluster_v1_job_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -385,7 +710,7 @@ func (x *JobStatus) String() string {
 func (*JobStatus) ProtoMessage() {}
 
 func (x *JobStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_job_proto_msgTypes[1]
+	mi := &file_cluster_v1_job_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -398,7 +723,7 @@ func (x *JobStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobStatus.ProtoReflect.Descriptor instead.
 func (*JobStatus) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_job_proto_rawDescGZIP(), []int{1}
+	return file_cluster_v1_job_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *JobStatus) GetVersion() uint64 {
@@ -478,13 +803,15 @@ type JobRun struct {
 	ResumedAt *timestamppb.Timestamp `protobuf:"bytes,9,opt,name=resumed_at,json=resumedAt,proto3" json:"resumed_at,omitempty"`
 	// timed_out_after is the run timeout that the run exceeded, if any.
 	TimedOutAfter *durationpb.Duration `protobuf:"bytes,10,opt,name=timed_out_after,json=timedOutAfter,proto3" json:"timed_out_after,omitempty"`
+	// ended_by is the rule that ended the run, if any.
+	EndedBy       JobRun_Rule `protobuf:"varint,11,opt,name=ended_by,json=endedBy,proto3,enum=cluster.v1.JobRun_Rule" json:"ended_by,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *JobRun) Reset() {
 	*x = JobRun{}
-	mi := &file_cluster_v1_job_proto_msgTypes[2]
+	mi := &file_cluster_v1_job_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -496,7 +823,7 @@ func (x *JobRun) String() string {
 func (*JobRun) ProtoMessage() {}
 
 func (x *JobRun) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_job_proto_msgTypes[2]
+	mi := &file_cluster_v1_job_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -509,7 +836,7 @@ func (x *JobRun) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobRun.ProtoReflect.Descriptor instead.
 func (*JobRun) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_job_proto_rawDescGZIP(), []int{2}
+	return file_cluster_v1_job_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *JobRun) GetNumber() uint64 {
@@ -582,12 +909,72 @@ func (x *JobRun) GetTimedOutAfter() *durationpb.Duration {
 	return nil
 }
 
+func (x *JobRun) GetEndedBy() JobRun_Rule {
+	if x != nil {
+		return x.EndedBy
+	}
+	return JobRun_RULE_UNSPECIFIED
+}
+
+// Range includes both slots.
+type SuccessRule_Range struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	First         uint32                 `protobuf:"varint,1,opt,name=first,proto3" json:"first,omitempty"`
+	Last          uint32                 `protobuf:"varint,2,opt,name=last,proto3" json:"last,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SuccessRule_Range) Reset() {
+	*x = SuccessRule_Range{}
+	mi := &file_cluster_v1_job_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SuccessRule_Range) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SuccessRule_Range) ProtoMessage() {}
+
+func (x *SuccessRule_Range) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_v1_job_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SuccessRule_Range.ProtoReflect.Descriptor instead.
+func (*SuccessRule_Range) Descriptor() ([]byte, []int) {
+	return file_cluster_v1_job_proto_rawDescGZIP(), []int{3, 0}
+}
+
+func (x *SuccessRule_Range) GetFirst() uint32 {
+	if x != nil {
+		return x.First
+	}
+	return 0
+}
+
+func (x *SuccessRule_Range) GetLast() uint32 {
+	if x != nil {
+		return x.Last
+	}
+	return 0
+}
+
 var File_cluster_v1_job_proto protoreflect.FileDescriptor
 
 const file_cluster_v1_job_proto_rawDesc = "" +
 	"\n" +
 	"\x14cluster/v1/job.proto\x12\n" +
-	"cluster.v1\x1a\x13call/v1/since.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xde\x03\n" +
+	"cluster.v1\x1a\x13call/v1/since.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x90\x04\n" +
 	"\tJobPolicy\x12\x1a\n" +
 	"\bschedule\x18\x01 \x01(\tR\bschedule\x12\x1b\n" +
 	"\ttime_zone\x18\x02 \x01(\tR\btimeZone\x127\n" +
@@ -596,7 +983,8 @@ const file_cluster_v1_job_proto_rawDesc = "" +
 	"\ahistory\x18\x05 \x01(\rR\ahistory\x12+\n" +
 	"\x03ttl\x18\x06 \x01(\v2\x19.google.protobuf.DurationR\x03ttl\x12@\n" +
 	"\vrun_timeout\x18\a \x01(\v2\x19.google.protobuf.DurationB\x04\xe0\xf9\x18\x03R\n" +
-	"runTimeout\"\\\n" +
+	"runTimeout\x120\n" +
+	"\x05rules\x18\b \x01(\v2\x14.cluster.v1.JobRulesB\x04\xe0\xf9\x18\x04R\x05rules\"\\\n" +
 	"\aOverlap\x12\x17\n" +
 	"\x13OVERLAP_UNSPECIFIED\x10\x00\x12\x10\n" +
 	"\fOVERLAP_SKIP\x10\x01\x12\x11\n" +
@@ -605,7 +993,37 @@ const file_cluster_v1_job_proto_rawDesc = "" +
 	"\x06Missed\x12\x16\n" +
 	"\x12MISSED_UNSPECIFIED\x10\x00\x12\x0f\n" +
 	"\vMISSED_ONCE\x10\x01\x12\x0f\n" +
-	"\vMISSED_SKIP\x10\x02\"\xea\x02\n" +
+	"\vMISSED_SKIP\x10\x02\"\xdc\x01\n" +
+	"\bJobRules\x12!\n" +
+	"\fmax_failures\x18\x01 \x01(\rR\vmaxFailures\x12-\n" +
+	"\x10max_failed_slots\x18\x02 \x01(\rH\x00R\x0emaxFailedSlots\x88\x01\x01\x126\n" +
+	"\n" +
+	"on_failure\x18\x03 \x03(\v2\x17.cluster.v1.FailureRuleR\tonFailure\x121\n" +
+	"\asuccess\x18\x04 \x03(\v2\x17.cluster.v1.SuccessRuleR\asuccessB\x13\n" +
+	"\x11_max_failed_slots\"\xb6\x02\n" +
+	"\vFailureRule\x126\n" +
+	"\x06action\x18\x01 \x01(\x0e2\x1e.cluster.v1.FailureRule.ActionR\x06action\x12\x1e\n" +
+	"\n" +
+	"disruption\x18\x02 \x01(\bR\n" +
+	"disruption\x12\x1d\n" +
+	"\n" +
+	"exit_codes\x18\x03 \x03(\x05R\texitCodes\x12\x1f\n" +
+	"\vother_codes\x18\x04 \x01(\bR\n" +
+	"otherCodes\x12!\n" +
+	"\tcontainer\x18\x05 \x01(\rH\x00R\tcontainer\x88\x01\x01\"^\n" +
+	"\x06Action\x12\x16\n" +
+	"\x12ACTION_UNSPECIFIED\x10\x00\x12\x11\n" +
+	"\rACTION_IGNORE\x10\x01\x12\x14\n" +
+	"\x10ACTION_FAIL_SLOT\x10\x02\x12\x13\n" +
+	"\x0fACTION_FAIL_RUN\x10\x03B\f\n" +
+	"\n" +
+	"_container\"\x8b\x01\n" +
+	"\vSuccessRule\x123\n" +
+	"\x05slots\x18\x01 \x03(\v2\x1d.cluster.v1.SuccessRule.RangeR\x05slots\x12\x14\n" +
+	"\x05count\x18\x02 \x01(\rR\x05count\x1a1\n" +
+	"\x05Range\x12\x14\n" +
+	"\x05first\x18\x01 \x01(\rR\x05first\x12\x12\n" +
+	"\x04last\x18\x02 \x01(\rR\x04last\"\xea\x02\n" +
 	"\tJobStatus\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\x04R\aversion\x12&\n" +
 	"\x04runs\x18\x02 \x03(\v2\x12.cluster.v1.JobRunR\x04runs\x12(\n" +
@@ -617,7 +1035,7 @@ const file_cluster_v1_job_proto_rawDesc = "" +
 	"\anext_at\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\x06nextAt\x129\n" +
 	"\n" +
 	"skipped_at\x18\a \x01(\v2\x1a.google.protobuf.TimestampR\tskippedAt\x12%\n" +
-	"\x0eskipped_reason\x18\b \x01(\tR\rskippedReason\"\xea\x05\n" +
+	"\x0eskipped_reason\x18\b \x01(\tR\rskippedReason\"\x9b\a\n" +
 	"\x06JobRun\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x124\n" +
 	"\atrigger\x18\x02 \x01(\x0e2\x1a.cluster.v1.JobRun.TriggerR\atrigger\x12.\n" +
@@ -632,7 +1050,8 @@ const file_cluster_v1_job_proto_rawDesc = "" +
 	"\n" +
 	"resumed_at\x18\t \x01(\v2\x1a.google.protobuf.TimestampB\x04\xe0\xf9\x18\x03R\tresumedAt\x12G\n" +
 	"\x0ftimed_out_after\x18\n" +
-	" \x01(\v2\x19.google.protobuf.DurationB\x04\xe0\xf9\x18\x03R\rtimedOutAfter\"t\n" +
+	" \x01(\v2\x19.google.protobuf.DurationB\x04\xe0\xf9\x18\x03R\rtimedOutAfter\x128\n" +
+	"\bended_by\x18\v \x01(\x0e2\x17.cluster.v1.JobRun.RuleB\x04\xe0\xf9\x18\x04R\aendedBy\"t\n" +
 	"\aTrigger\x12\x17\n" +
 	"\x13TRIGGER_UNSPECIFIED\x10\x00\x12\x12\n" +
 	"\x0eTRIGGER_CREATE\x10\x01\x12\x12\n" +
@@ -645,7 +1064,13 @@ const file_cluster_v1_job_proto_rawDesc = "" +
 	"\rSTATE_RUNNING\x10\x02\x12\x13\n" +
 	"\x0fSTATE_COMPLETED\x10\x03\x12\x10\n" +
 	"\fSTATE_FAILED\x10\x04\x12\x12\n" +
-	"\x0eSTATE_REPLACED\x10\x05B\x98\x01\n" +
+	"\x0eSTATE_REPLACED\x10\x05\"u\n" +
+	"\x04Rule\x12\x14\n" +
+	"\x10RULE_UNSPECIFIED\x10\x00\x12\x15\n" +
+	"\x11RULE_MAX_FAILURES\x10\x01\x12\x19\n" +
+	"\x15RULE_MAX_FAILED_SLOTS\x10\x02\x12\x13\n" +
+	"\x0fRULE_ON_FAILURE\x10\x03\x12\x10\n" +
+	"\fRULE_SUCCESS\x10\x04B\x98\x01\n" +
 	"\x0ecom.cluster.v1B\bJobProtoP\x01Z3github.com/muster/muster/proto/cluster/v1;clusterv1\xa2\x02\x03CXX\xaa\x02\n" +
 	"Cluster.V1\xca\x02\n" +
 	"Cluster\\V1\xe2\x02\x16Cluster\\V1\\GPBMetadata\xea\x02\vCluster::V1b\x06proto3"
@@ -663,43 +1088,55 @@ func file_cluster_v1_job_proto_rawDescGZIP() []byte {
 }
 
 var (
-	file_cluster_v1_job_proto_enumTypes = make([]protoimpl.EnumInfo, 4)
-	file_cluster_v1_job_proto_msgTypes  = make([]protoimpl.MessageInfo, 3)
+	file_cluster_v1_job_proto_enumTypes = make([]protoimpl.EnumInfo, 6)
+	file_cluster_v1_job_proto_msgTypes  = make([]protoimpl.MessageInfo, 7)
 	file_cluster_v1_job_proto_goTypes   = []any{
 		JobPolicy_Overlap(0),          // 0: cluster.v1.JobPolicy.Overlap
 		JobPolicy_Missed(0),           // 1: cluster.v1.JobPolicy.Missed
-		JobRun_Trigger(0),             // 2: cluster.v1.JobRun.Trigger
-		JobRun_State(0),               // 3: cluster.v1.JobRun.State
-		(*JobPolicy)(nil),             // 4: cluster.v1.JobPolicy
-		(*JobStatus)(nil),             // 5: cluster.v1.JobStatus
-		(*JobRun)(nil),                // 6: cluster.v1.JobRun
-		(*durationpb.Duration)(nil),   // 7: google.protobuf.Duration
-		(*timestamppb.Timestamp)(nil), // 8: google.protobuf.Timestamp
+		FailureRule_Action(0),         // 2: cluster.v1.FailureRule.Action
+		JobRun_Trigger(0),             // 3: cluster.v1.JobRun.Trigger
+		JobRun_State(0),               // 4: cluster.v1.JobRun.State
+		JobRun_Rule(0),                // 5: cluster.v1.JobRun.Rule
+		(*JobPolicy)(nil),             // 6: cluster.v1.JobPolicy
+		(*JobRules)(nil),              // 7: cluster.v1.JobRules
+		(*FailureRule)(nil),           // 8: cluster.v1.FailureRule
+		(*SuccessRule)(nil),           // 9: cluster.v1.SuccessRule
+		(*JobStatus)(nil),             // 10: cluster.v1.JobStatus
+		(*JobRun)(nil),                // 11: cluster.v1.JobRun
+		(*SuccessRule_Range)(nil),     // 12: cluster.v1.SuccessRule.Range
+		(*durationpb.Duration)(nil),   // 13: google.protobuf.Duration
+		(*timestamppb.Timestamp)(nil), // 14: google.protobuf.Timestamp
 	}
 )
 
 var file_cluster_v1_job_proto_depIdxs = []int32{
 	0,  // 0: cluster.v1.JobPolicy.overlap:type_name -> cluster.v1.JobPolicy.Overlap
 	1,  // 1: cluster.v1.JobPolicy.missed:type_name -> cluster.v1.JobPolicy.Missed
-	7,  // 2: cluster.v1.JobPolicy.ttl:type_name -> google.protobuf.Duration
-	7,  // 3: cluster.v1.JobPolicy.run_timeout:type_name -> google.protobuf.Duration
-	6,  // 4: cluster.v1.JobStatus.runs:type_name -> cluster.v1.JobRun
-	6,  // 5: cluster.v1.JobStatus.queue:type_name -> cluster.v1.JobRun
-	8,  // 6: cluster.v1.JobStatus.checked_at:type_name -> google.protobuf.Timestamp
-	8,  // 7: cluster.v1.JobStatus.next_at:type_name -> google.protobuf.Timestamp
-	8,  // 8: cluster.v1.JobStatus.skipped_at:type_name -> google.protobuf.Timestamp
-	2,  // 9: cluster.v1.JobRun.trigger:type_name -> cluster.v1.JobRun.Trigger
-	3,  // 10: cluster.v1.JobRun.state:type_name -> cluster.v1.JobRun.State
-	8,  // 11: cluster.v1.JobRun.scheduled_at:type_name -> google.protobuf.Timestamp
-	8,  // 12: cluster.v1.JobRun.started_at:type_name -> google.protobuf.Timestamp
-	8,  // 13: cluster.v1.JobRun.ended_at:type_name -> google.protobuf.Timestamp
-	8,  // 14: cluster.v1.JobRun.resumed_at:type_name -> google.protobuf.Timestamp
-	7,  // 15: cluster.v1.JobRun.timed_out_after:type_name -> google.protobuf.Duration
-	16, // [16:16] is the sub-list for method output_type
-	16, // [16:16] is the sub-list for method input_type
-	16, // [16:16] is the sub-list for extension type_name
-	16, // [16:16] is the sub-list for extension extendee
-	0,  // [0:16] is the sub-list for field type_name
+	13, // 2: cluster.v1.JobPolicy.ttl:type_name -> google.protobuf.Duration
+	13, // 3: cluster.v1.JobPolicy.run_timeout:type_name -> google.protobuf.Duration
+	7,  // 4: cluster.v1.JobPolicy.rules:type_name -> cluster.v1.JobRules
+	8,  // 5: cluster.v1.JobRules.on_failure:type_name -> cluster.v1.FailureRule
+	9,  // 6: cluster.v1.JobRules.success:type_name -> cluster.v1.SuccessRule
+	2,  // 7: cluster.v1.FailureRule.action:type_name -> cluster.v1.FailureRule.Action
+	12, // 8: cluster.v1.SuccessRule.slots:type_name -> cluster.v1.SuccessRule.Range
+	11, // 9: cluster.v1.JobStatus.runs:type_name -> cluster.v1.JobRun
+	11, // 10: cluster.v1.JobStatus.queue:type_name -> cluster.v1.JobRun
+	14, // 11: cluster.v1.JobStatus.checked_at:type_name -> google.protobuf.Timestamp
+	14, // 12: cluster.v1.JobStatus.next_at:type_name -> google.protobuf.Timestamp
+	14, // 13: cluster.v1.JobStatus.skipped_at:type_name -> google.protobuf.Timestamp
+	3,  // 14: cluster.v1.JobRun.trigger:type_name -> cluster.v1.JobRun.Trigger
+	4,  // 15: cluster.v1.JobRun.state:type_name -> cluster.v1.JobRun.State
+	14, // 16: cluster.v1.JobRun.scheduled_at:type_name -> google.protobuf.Timestamp
+	14, // 17: cluster.v1.JobRun.started_at:type_name -> google.protobuf.Timestamp
+	14, // 18: cluster.v1.JobRun.ended_at:type_name -> google.protobuf.Timestamp
+	14, // 19: cluster.v1.JobRun.resumed_at:type_name -> google.protobuf.Timestamp
+	13, // 20: cluster.v1.JobRun.timed_out_after:type_name -> google.protobuf.Duration
+	5,  // 21: cluster.v1.JobRun.ended_by:type_name -> cluster.v1.JobRun.Rule
+	22, // [22:22] is the sub-list for method output_type
+	22, // [22:22] is the sub-list for method input_type
+	22, // [22:22] is the sub-list for extension type_name
+	22, // [22:22] is the sub-list for extension extendee
+	0,  // [0:22] is the sub-list for field type_name
 }
 
 func init() { file_cluster_v1_job_proto_init() }
@@ -707,13 +1144,15 @@ func file_cluster_v1_job_proto_init() {
 	if File_cluster_v1_job_proto != nil {
 		return
 	}
+	file_cluster_v1_job_proto_msgTypes[1].OneofWrappers = []any{}
+	file_cluster_v1_job_proto_msgTypes[2].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_cluster_v1_job_proto_rawDesc), len(file_cluster_v1_job_proto_rawDesc)),
-			NumEnums:      4,
-			NumMessages:   3,
+			NumEnums:      6,
+			NumMessages:   7,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

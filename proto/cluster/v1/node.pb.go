@@ -215,7 +215,9 @@ type Node struct {
 	// volumes are the volumes on the node, ordered by name.
 	Volumes []*NodeVolume `protobuf:"bytes,13,rep,name=volumes,proto3" json:"volumes,omitempty"`
 	// endpoints connect the node's standalone containers to networks of the cluster.
-	Endpoints     []*NodeEndpoint `protobuf:"bytes,14,rep,name=endpoints,proto3" json:"endpoints,omitempty"`
+	Endpoints []*NodeEndpoint `protobuf:"bytes,14,rep,name=endpoints,proto3" json:"endpoints,omitempty"`
+	// tainted_at maps the key of each no-execute taint to the time when it was added. Set by the state machine.
+	TaintedAt     map[string]*timestamppb.Timestamp `protobuf:"bytes,20,rep,name=tainted_at,json=taintedAt,proto3" json:"tainted_at,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -344,6 +346,13 @@ func (x *Node) GetVolumes() []*NodeVolume {
 func (x *Node) GetEndpoints() []*NodeEndpoint {
 	if x != nil {
 		return x.Endpoints
+	}
+	return nil
+}
+
+func (x *Node) GetTaintedAt() map[string]*timestamppb.Timestamp {
+	if x != nil {
+		return x.TaintedAt
 	}
 	return nil
 }
@@ -1028,7 +1037,7 @@ var File_cluster_v1_node_proto protoreflect.FileDescriptor
 const file_cluster_v1_node_proto_rawDesc = "" +
 	"\n" +
 	"\x15cluster/v1/node.proto\x12\n" +
-	"cluster.v1\x1a\x13call/v1/since.proto\x1a\x18cluster/v1/service.proto\x1a\x17cluster/v1/volume.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xd1\x04\n" +
+	"cluster.v1\x1a\x13call/v1/since.proto\x1a\x18cluster/v1/service.proto\x1a\x17cluster/v1/volume.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xf1\x05\n" +
 	"\x04Node\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\x04R\aversion\x129\n" +
@@ -1046,7 +1055,12 @@ const file_cluster_v1_node_proto_rawDesc = "" +
 	"\traft_addr\x18\v \x01(\tR\braftAddr\x12\x14\n" +
 	"\x05found\x18\f \x03(\tR\x05found\x120\n" +
 	"\avolumes\x18\r \x03(\v2\x16.cluster.v1.NodeVolumeR\avolumes\x12<\n" +
-	"\tendpoints\x18\x0e \x03(\v2\x18.cluster.v1.NodeEndpointB\x04\xe0\xf9\x18\x03R\tendpoints\"\x94\x01\n" +
+	"\tendpoints\x18\x0e \x03(\v2\x18.cluster.v1.NodeEndpointB\x04\xe0\xf9\x18\x03R\tendpoints\x12D\n" +
+	"\n" +
+	"tainted_at\x18\x14 \x03(\v2\x1f.cluster.v1.Node.TaintedAtEntryB\x04\xe0\xf9\x18\x04R\ttaintedAt\x1aX\n" +
+	"\x0eTaintedAtEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x120\n" +
+	"\x05value\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x05value:\x028\x01\"\x94\x01\n" +
 	"\fNodeEndpoint\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12!\n" +
 	"\fcontainer_id\x18\x02 \x01(\tR\vcontainerId\x12\x1d\n" +
@@ -1150,7 +1164,7 @@ func file_cluster_v1_node_proto_rawDescGZIP() []byte {
 
 var (
 	file_cluster_v1_node_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-	file_cluster_v1_node_proto_msgTypes  = make([]protoimpl.MessageInfo, 9)
+	file_cluster_v1_node_proto_msgTypes  = make([]protoimpl.MessageInfo, 10)
 	file_cluster_v1_node_proto_goTypes   = []any{
 		NodeRole(0),                   // 0: cluster.v1.NodeRole
 		NodeSpec_Availability(0),      // 1: cluster.v1.NodeSpec.Availability
@@ -1162,40 +1176,43 @@ var (
 		(*NodeStatus)(nil),            // 7: cluster.v1.NodeStatus
 		(*NodeImage)(nil),             // 8: cluster.v1.NodeImage
 		(*ImageTag)(nil),              // 9: cluster.v1.ImageTag
-		nil,                           // 10: cluster.v1.NodeSpec.LabelsEntry
-		nil,                           // 11: cluster.v1.NodeDescription.LabelsEntry
-		(*timestamppb.Timestamp)(nil), // 12: google.protobuf.Timestamp
-		(*NodeVolume)(nil),            // 13: cluster.v1.NodeVolume
-		(*Platform)(nil),              // 14: cluster.v1.Platform
-		(*Resources)(nil),             // 15: cluster.v1.Resources
+		nil,                           // 10: cluster.v1.Node.TaintedAtEntry
+		nil,                           // 11: cluster.v1.NodeSpec.LabelsEntry
+		nil,                           // 12: cluster.v1.NodeDescription.LabelsEntry
+		(*timestamppb.Timestamp)(nil), // 13: google.protobuf.Timestamp
+		(*NodeVolume)(nil),            // 14: cluster.v1.NodeVolume
+		(*Platform)(nil),              // 15: cluster.v1.Platform
+		(*Resources)(nil),             // 16: cluster.v1.Resources
 	}
 )
 
 var file_cluster_v1_node_proto_depIdxs = []int32{
-	12, // 0: cluster.v1.Node.created_at:type_name -> google.protobuf.Timestamp
-	12, // 1: cluster.v1.Node.updated_at:type_name -> google.protobuf.Timestamp
+	13, // 0: cluster.v1.Node.created_at:type_name -> google.protobuf.Timestamp
+	13, // 1: cluster.v1.Node.updated_at:type_name -> google.protobuf.Timestamp
 	5,  // 2: cluster.v1.Node.spec:type_name -> cluster.v1.NodeSpec
 	0,  // 3: cluster.v1.Node.role:type_name -> cluster.v1.NodeRole
 	6,  // 4: cluster.v1.Node.description:type_name -> cluster.v1.NodeDescription
 	7,  // 5: cluster.v1.Node.status:type_name -> cluster.v1.NodeStatus
 	8,  // 6: cluster.v1.Node.images:type_name -> cluster.v1.NodeImage
-	13, // 7: cluster.v1.Node.volumes:type_name -> cluster.v1.NodeVolume
+	14, // 7: cluster.v1.Node.volumes:type_name -> cluster.v1.NodeVolume
 	4,  // 8: cluster.v1.Node.endpoints:type_name -> cluster.v1.NodeEndpoint
-	10, // 9: cluster.v1.NodeSpec.labels:type_name -> cluster.v1.NodeSpec.LabelsEntry
-	1,  // 10: cluster.v1.NodeSpec.availability:type_name -> cluster.v1.NodeSpec.Availability
-	0,  // 11: cluster.v1.NodeSpec.role:type_name -> cluster.v1.NodeRole
-	14, // 12: cluster.v1.NodeDescription.platform:type_name -> cluster.v1.Platform
-	15, // 13: cluster.v1.NodeDescription.resources:type_name -> cluster.v1.Resources
-	11, // 14: cluster.v1.NodeDescription.labels:type_name -> cluster.v1.NodeDescription.LabelsEntry
-	2,  // 15: cluster.v1.NodeStatus.state:type_name -> cluster.v1.NodeStatus.State
-	12, // 16: cluster.v1.NodeStatus.since:type_name -> google.protobuf.Timestamp
-	14, // 17: cluster.v1.NodeImage.platforms:type_name -> cluster.v1.Platform
-	8,  // 18: cluster.v1.ImageTag.image:type_name -> cluster.v1.NodeImage
-	19, // [19:19] is the sub-list for method output_type
-	19, // [19:19] is the sub-list for method input_type
-	19, // [19:19] is the sub-list for extension type_name
-	19, // [19:19] is the sub-list for extension extendee
-	0,  // [0:19] is the sub-list for field type_name
+	10, // 9: cluster.v1.Node.tainted_at:type_name -> cluster.v1.Node.TaintedAtEntry
+	11, // 10: cluster.v1.NodeSpec.labels:type_name -> cluster.v1.NodeSpec.LabelsEntry
+	1,  // 11: cluster.v1.NodeSpec.availability:type_name -> cluster.v1.NodeSpec.Availability
+	0,  // 12: cluster.v1.NodeSpec.role:type_name -> cluster.v1.NodeRole
+	15, // 13: cluster.v1.NodeDescription.platform:type_name -> cluster.v1.Platform
+	16, // 14: cluster.v1.NodeDescription.resources:type_name -> cluster.v1.Resources
+	12, // 15: cluster.v1.NodeDescription.labels:type_name -> cluster.v1.NodeDescription.LabelsEntry
+	2,  // 16: cluster.v1.NodeStatus.state:type_name -> cluster.v1.NodeStatus.State
+	13, // 17: cluster.v1.NodeStatus.since:type_name -> google.protobuf.Timestamp
+	15, // 18: cluster.v1.NodeImage.platforms:type_name -> cluster.v1.Platform
+	8,  // 19: cluster.v1.ImageTag.image:type_name -> cluster.v1.NodeImage
+	13, // 20: cluster.v1.Node.TaintedAtEntry.value:type_name -> google.protobuf.Timestamp
+	21, // [21:21] is the sub-list for method output_type
+	21, // [21:21] is the sub-list for method input_type
+	21, // [21:21] is the sub-list for extension type_name
+	21, // [21:21] is the sub-list for extension extendee
+	0,  // [0:21] is the sub-list for field type_name
 }
 
 func init() { file_cluster_v1_node_proto_init() }
@@ -1211,7 +1228,7 @@ func file_cluster_v1_node_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_cluster_v1_node_proto_rawDesc), len(file_cluster_v1_node_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   9,
+			NumMessages:   10,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -454,7 +454,7 @@ func (x RestartPolicy_Condition) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use RestartPolicy_Condition.Descriptor instead.
 func (RestartPolicy_Condition) EnumDescriptor() ([]byte, []int) {
-	return file_cluster_v1_service_proto_rawDescGZIP(), []int{22, 0}
+	return file_cluster_v1_service_proto_rawDescGZIP(), []int{24, 0}
 }
 
 type Port_Protocol int32
@@ -506,7 +506,7 @@ func (x Port_Protocol) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Port_Protocol.Descriptor instead.
 func (Port_Protocol) EnumDescriptor() ([]byte, []int) {
-	return file_cluster_v1_service_proto_rawDescGZIP(), []int{27, 0}
+	return file_cluster_v1_service_proto_rawDescGZIP(), []int{30, 0}
 }
 
 type Port_Mode int32
@@ -557,7 +557,7 @@ func (x Port_Mode) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Port_Mode.Descriptor instead.
 func (Port_Mode) EnumDescriptor() ([]byte, []int) {
-	return file_cluster_v1_service_proto_rawDescGZIP(), []int{27, 1}
+	return file_cluster_v1_service_proto_rawDescGZIP(), []int{30, 1}
 }
 
 type UpdateConfig_FailureAction int32
@@ -614,7 +614,7 @@ func (x UpdateConfig_FailureAction) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use UpdateConfig_FailureAction.Descriptor instead.
 func (UpdateConfig_FailureAction) EnumDescriptor() ([]byte, []int) {
-	return file_cluster_v1_service_proto_rawDescGZIP(), []int{28, 0}
+	return file_cluster_v1_service_proto_rawDescGZIP(), []int{31, 0}
 }
 
 type UpdateConfig_Order int32
@@ -663,7 +663,7 @@ func (x UpdateConfig_Order) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use UpdateConfig_Order.Descriptor instead.
 func (UpdateConfig_Order) EnumDescriptor() ([]byte, []int) {
-	return file_cluster_v1_service_proto_rawDescGZIP(), []int{28, 1}
+	return file_cluster_v1_service_proto_rawDescGZIP(), []int{31, 1}
 }
 
 type UpdateConfig_Promote int32
@@ -712,7 +712,7 @@ func (x UpdateConfig_Promote) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use UpdateConfig_Promote.Descriptor instead.
 func (UpdateConfig_Promote) EnumDescriptor() ([]byte, []int) {
-	return file_cluster_v1_service_proto_rawDescGZIP(), []int{28, 2}
+	return file_cluster_v1_service_proto_rawDescGZIP(), []int{31, 2}
 }
 
 type UpdateStatus_State int32
@@ -777,7 +777,7 @@ func (x UpdateStatus_State) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use UpdateStatus_State.Descriptor instead.
 func (UpdateStatus_State) EnumDescriptor() ([]byte, []int) {
-	return file_cluster_v1_service_proto_rawDescGZIP(), []int{29, 0}
+	return file_cluster_v1_service_proto_rawDescGZIP(), []int{32, 0}
 }
 
 // Service is a user-defined workload: a task template and a number of replicas.
@@ -1247,8 +1247,13 @@ type ServiceSpec struct {
 	Isolated bool `protobuf:"varint,72,opt,name=isolated,proto3" json:"isolated,omitempty"`
 	// blocked is the reason why new tasks must not be scheduled, such as a missing ConfigMap. Changing this field
 	// does not replace tasks.
-	Blocked       string                `protobuf:"bytes,73,opt,name=blocked,proto3" json:"blocked,omitempty"`
-	SlotOrder     ServiceSpec_SlotOrder `protobuf:"varint,74,opt,name=slot_order,json=slotOrder,proto3,enum=cluster.v1.ServiceSpec_SlotOrder" json:"slot_order,omitempty"`
+	Blocked   string                `protobuf:"bytes,73,opt,name=blocked,proto3" json:"blocked,omitempty"`
+	SlotOrder ServiceSpec_SlotOrder `protobuf:"varint,74,opt,name=slot_order,json=slotOrder,proto3,enum=cluster.v1.ServiceSpec_SlotOrder" json:"slot_order,omitempty"`
+	// orphaned keeps the existing tasks, but no slot is added or updated, and a task that was requested to stop is not
+	// replaced. It is set while Kubernetes pods outlive their workload.
+	Orphaned bool `protobuf:"varint,90,opt,name=orphaned,proto3" json:"orphaned,omitempty"`
+	// task_policies, unless empty, replace isolated and allow_from for the tasks that have Task.metadata.
+	TaskPolicies  []*TaskPolicy `protobuf:"bytes,91,rep,name=task_policies,json=taskPolicies,proto3" json:"task_policies,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1443,6 +1448,20 @@ func (x *ServiceSpec) GetSlotOrder() ServiceSpec_SlotOrder {
 		return x.SlotOrder
 	}
 	return ServiceSpec_SLOT_ORDER_UNSPECIFIED
+}
+
+func (x *ServiceSpec) GetOrphaned() bool {
+	if x != nil {
+		return x.Orphaned
+	}
+	return false
+}
+
+func (x *ServiceSpec) GetTaskPolicies() []*TaskPolicy {
+	if x != nil {
+		return x.TaskPolicies
+	}
+	return nil
 }
 
 type isServiceSpec_Mode interface {
@@ -1822,14 +1841,25 @@ type TaskSpec struct {
 	Labels map[string]string `protobuf:"bytes,70,rep,name=labels,proto3" json:"labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	// named_ports are the ports to which a balancer (a Kubernetes Service) can refer by name.
 	NamedPorts []*NamedPort `protobuf:"bytes,71,rep,name=named_ports,json=namedPorts,proto3" json:"named_ports,omitempty"`
+	// unnamed_ports are the other ports that a task in the host's network declares. A balancer reaches such a task only
+	// on these ports and on named_ports.
+	UnnamedPorts []*NamedPort `protobuf:"bytes,95,rep,name=unnamed_ports,json=unnamedPorts,proto3" json:"unnamed_ports,omitempty"`
 	// subdomain is the name of a headless balancer of the same stack. If that balancer selects the task,
 	// HOSTNAME.SUBDOMAIN resolves to the task under the balancer's domain.
 	Subdomain string `protobuf:"bytes,72,opt,name=subdomain,proto3" json:"subdomain,omitempty"`
 	// fs_group is a supplementary group of all containers. It gets ownership of, and write access to, the task's
 	// writable volumes and pod mounts.
-	FsGroup       *uint32 `protobuf:"varint,73,opt,name=fs_group,json=fsGroup,proto3,oneof" json:"fs_group,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	FsGroup *uint32 `protobuf:"varint,73,opt,name=fs_group,json=fsGroup,proto3,oneof" json:"fs_group,omitempty"`
+	// service_account is the task's identity in the Kubernetes API. Only that API sets it.
+	ServiceAccount *ServiceAccount `protobuf:"bytes,90,opt,name=service_account,json=serviceAccount,proto3" json:"service_account,omitempty"`
+	// service_links gives each container variables with the addresses of the stack's balancers.
+	ServiceLinks bool `protobuf:"varint,91,opt,name=service_links,json=serviceLinks,proto3" json:"service_links,omitempty"`
+	// share_processes puts all containers into one PID namespace.
+	ShareProcesses bool `protobuf:"varint,85,opt,name=share_processes,json=shareProcesses,proto3" json:"share_processes,omitempty"`
+	// active_deadline is how long a Kubernetes pod may be on its node before it is stopped and fails. 0 means no limit.
+	ActiveDeadline *durationpb.Duration `protobuf:"bytes,120,opt,name=active_deadline,json=activeDeadline,proto3" json:"active_deadline,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *TaskSpec) Reset() {
@@ -1995,6 +2025,13 @@ func (x *TaskSpec) GetNamedPorts() []*NamedPort {
 	return nil
 }
 
+func (x *TaskSpec) GetUnnamedPorts() []*NamedPort {
+	if x != nil {
+		return x.UnnamedPorts
+	}
+	return nil
+}
+
 func (x *TaskSpec) GetSubdomain() string {
 	if x != nil {
 		return x.Subdomain
@@ -2007,6 +2044,34 @@ func (x *TaskSpec) GetFsGroup() uint32 {
 		return *x.FsGroup
 	}
 	return 0
+}
+
+func (x *TaskSpec) GetServiceAccount() *ServiceAccount {
+	if x != nil {
+		return x.ServiceAccount
+	}
+	return nil
+}
+
+func (x *TaskSpec) GetServiceLinks() bool {
+	if x != nil {
+		return x.ServiceLinks
+	}
+	return false
+}
+
+func (x *TaskSpec) GetShareProcesses() bool {
+	if x != nil {
+		return x.ShareProcesses
+	}
+	return false
+}
+
+func (x *TaskSpec) GetActiveDeadline() *durationpb.Duration {
+	if x != nil {
+		return x.ActiveDeadline
+	}
+	return nil
 }
 
 // NamedPort is a port on which a task listens.
@@ -2219,9 +2284,11 @@ type ContainerSpec struct {
 	// non_root rejects the task if the process would run as UID 0.
 	NonRoot bool `protobuf:"varint,75,opt,name=non_root,json=nonRoot,proto3" json:"non_root,omitempty"`
 	// pull applies to an image that is not pinned to a digest.
-	Pull          ContainerSpec_Pull `protobuf:"varint,76,opt,name=pull,proto3,enum=cluster.v1.ContainerSpec_Pull" json:"pull,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Pull ContainerSpec_Pull `protobuf:"varint,76,opt,name=pull,proto3,enum=cluster.v1.ContainerSpec_Pull" json:"pull,omitempty"`
+	// termination_log is a file in which the process can explain its exit.
+	TerminationLog *TerminationLog `protobuf:"bytes,77,opt,name=termination_log,json=terminationLog,proto3" json:"termination_log,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *ContainerSpec) Reset() {
@@ -2548,19 +2615,83 @@ func (x *ContainerSpec) GetPull() ContainerSpec_Pull {
 	return ContainerSpec_PULL_UNSPECIFIED
 }
 
+func (x *ContainerSpec) GetTerminationLog() *TerminationLog {
+	if x != nil {
+		return x.TerminationLog
+	}
+	return nil
+}
+
+// TerminationLog is the source of ContainerStatus.termination_message.
+type TerminationLog struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// path is the absolute path of the file in the container.
+	Path string `protobuf:"bytes,1,opt,name=path,proto3" json:"path,omitempty"`
+	// fall_back_to_logs uses the end of the container's log if the process fails and the file is empty.
+	FallBackToLogs bool `protobuf:"varint,2,opt,name=fall_back_to_logs,json=fallBackToLogs,proto3" json:"fall_back_to_logs,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
+}
+
+func (x *TerminationLog) Reset() {
+	*x = TerminationLog{}
+	mi := &file_cluster_v1_service_proto_msgTypes[14]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TerminationLog) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TerminationLog) ProtoMessage() {}
+
+func (x *TerminationLog) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_v1_service_proto_msgTypes[14]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TerminationLog.ProtoReflect.Descriptor instead.
+func (*TerminationLog) Descriptor() ([]byte, []int) {
+	return file_cluster_v1_service_proto_rawDescGZIP(), []int{14}
+}
+
+func (x *TerminationLog) GetPath() string {
+	if x != nil {
+		return x.Path
+	}
+	return ""
+}
+
+func (x *TerminationLog) GetFallBackToLogs() bool {
+	if x != nil {
+		return x.FallBackToLogs
+	}
+	return false
+}
+
 // Hook is an action at a point in a container's life. Exactly one field is set.
 type Hook struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// action is run once. Only the fields that describe the test or request are used.
-	Action        *HealthCheck         `protobuf:"bytes,1,opt,name=action,proto3" json:"action,omitempty"`
-	Sleep         *durationpb.Duration `protobuf:"bytes,2,opt,name=sleep,proto3" json:"sleep,omitempty"`
+	Action *HealthCheck         `protobuf:"bytes,1,opt,name=action,proto3" json:"action,omitempty"`
+	Sleep  *durationpb.Duration `protobuf:"bytes,2,opt,name=sleep,proto3" json:"sleep,omitempty"`
+	// commands run in the container, one after another. The first failure ends the hook.
+	Commands      []*HookCommand `protobuf:"bytes,3,rep,name=commands,proto3" json:"commands,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Hook) Reset() {
 	*x = Hook{}
-	mi := &file_cluster_v1_service_proto_msgTypes[14]
+	mi := &file_cluster_v1_service_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2572,7 +2703,7 @@ func (x *Hook) String() string {
 func (*Hook) ProtoMessage() {}
 
 func (x *Hook) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_service_proto_msgTypes[14]
+	mi := &file_cluster_v1_service_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2585,7 +2716,7 @@ func (x *Hook) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Hook.ProtoReflect.Descriptor instead.
 func (*Hook) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_service_proto_rawDescGZIP(), []int{14}
+	return file_cluster_v1_service_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Hook) GetAction() *HealthCheck {
@@ -2600,6 +2731,94 @@ func (x *Hook) GetSleep() *durationpb.Duration {
 		return x.Sleep
 	}
 	return nil
+}
+
+func (x *Hook) GetCommands() []*HookCommand {
+	if x != nil {
+		return x.Commands
+	}
+	return nil
+}
+
+// HookCommand is one command of a hook.
+type HookCommand struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// command is the binary and its arguments.
+	Command []string `protobuf:"bytes,1,rep,name=command,proto3" json:"command,omitempty"`
+	// user and dir default to the container's user and working directory.
+	User string `protobuf:"bytes,2,opt,name=user,proto3" json:"user,omitempty"`
+	Dir  string `protobuf:"bytes,3,opt,name=dir,proto3" json:"dir,omitempty"`
+	// env are NAME=VALUE entries that are added to the container's environment.
+	Env []string `protobuf:"bytes,4,rep,name=env,proto3" json:"env,omitempty"`
+	// privileged gives the command all capabilities.
+	Privileged    bool `protobuf:"varint,5,opt,name=privileged,proto3" json:"privileged,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *HookCommand) Reset() {
+	*x = HookCommand{}
+	mi := &file_cluster_v1_service_proto_msgTypes[16]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *HookCommand) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*HookCommand) ProtoMessage() {}
+
+func (x *HookCommand) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_v1_service_proto_msgTypes[16]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use HookCommand.ProtoReflect.Descriptor instead.
+func (*HookCommand) Descriptor() ([]byte, []int) {
+	return file_cluster_v1_service_proto_rawDescGZIP(), []int{16}
+}
+
+func (x *HookCommand) GetCommand() []string {
+	if x != nil {
+		return x.Command
+	}
+	return nil
+}
+
+func (x *HookCommand) GetUser() string {
+	if x != nil {
+		return x.User
+	}
+	return ""
+}
+
+func (x *HookCommand) GetDir() string {
+	if x != nil {
+		return x.Dir
+	}
+	return ""
+}
+
+func (x *HookCommand) GetEnv() []string {
+	if x != nil {
+		return x.Env
+	}
+	return nil
+}
+
+func (x *HookCommand) GetPrivileged() bool {
+	if x != nil {
+		return x.Privileged
+	}
+	return false
 }
 
 // Device is a host device exposed to a container.
@@ -2618,7 +2837,7 @@ type Device struct {
 
 func (x *Device) Reset() {
 	*x = Device{}
-	mi := &file_cluster_v1_service_proto_msgTypes[15]
+	mi := &file_cluster_v1_service_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2630,7 +2849,7 @@ func (x *Device) String() string {
 func (*Device) ProtoMessage() {}
 
 func (x *Device) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_service_proto_msgTypes[15]
+	mi := &file_cluster_v1_service_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2643,7 +2862,7 @@ func (x *Device) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Device.ProtoReflect.Descriptor instead.
 func (*Device) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_service_proto_rawDescGZIP(), []int{15}
+	return file_cluster_v1_service_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Device) GetPath() string {
@@ -2679,7 +2898,7 @@ type DNSConfig struct {
 
 func (x *DNSConfig) Reset() {
 	*x = DNSConfig{}
-	mi := &file_cluster_v1_service_proto_msgTypes[16]
+	mi := &file_cluster_v1_service_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2691,7 +2910,7 @@ func (x *DNSConfig) String() string {
 func (*DNSConfig) ProtoMessage() {}
 
 func (x *DNSConfig) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_service_proto_msgTypes[16]
+	mi := &file_cluster_v1_service_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2704,7 +2923,7 @@ func (x *DNSConfig) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DNSConfig.ProtoReflect.Descriptor instead.
 func (*DNSConfig) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_service_proto_rawDescGZIP(), []int{16}
+	return file_cluster_v1_service_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *DNSConfig) GetServers() []string {
@@ -2740,7 +2959,7 @@ type Ulimit struct {
 
 func (x *Ulimit) Reset() {
 	*x = Ulimit{}
-	mi := &file_cluster_v1_service_proto_msgTypes[17]
+	mi := &file_cluster_v1_service_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2752,7 +2971,7 @@ func (x *Ulimit) String() string {
 func (*Ulimit) ProtoMessage() {}
 
 func (x *Ulimit) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_service_proto_msgTypes[17]
+	mi := &file_cluster_v1_service_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2765,7 +2984,7 @@ func (x *Ulimit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Ulimit.ProtoReflect.Descriptor instead.
 func (*Ulimit) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_service_proto_rawDescGZIP(), []int{17}
+	return file_cluster_v1_service_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Ulimit) GetName() string {
@@ -2817,14 +3036,16 @@ type HealthCheck struct {
 	// headers are "NAME: VALUE" lines for the http request.
 	Headers []string `protobuf:"bytes,24,rep,name=headers,proto3" json:"headers,omitempty"`
 	// grpc is PORT[/SERVICE], a server of the gRPC health checking protocol.
-	Grpc          string `protobuf:"bytes,25,opt,name=grpc,proto3" json:"grpc,omitempty"`
+	Grpc string `protobuf:"bytes,25,opt,name=grpc,proto3" json:"grpc,omitempty"`
+	// host is an IP address that replaces the task's in an http or tcp check. The connection starts in the task's network.
+	Host          string `protobuf:"bytes,40,opt,name=host,proto3" json:"host,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *HealthCheck) Reset() {
 	*x = HealthCheck{}
-	mi := &file_cluster_v1_service_proto_msgTypes[18]
+	mi := &file_cluster_v1_service_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2836,7 +3057,7 @@ func (x *HealthCheck) String() string {
 func (*HealthCheck) ProtoMessage() {}
 
 func (x *HealthCheck) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_service_proto_msgTypes[18]
+	mi := &file_cluster_v1_service_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2849,7 +3070,7 @@ func (x *HealthCheck) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HealthCheck.ProtoReflect.Descriptor instead.
 func (*HealthCheck) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_service_proto_rawDescGZIP(), []int{18}
+	return file_cluster_v1_service_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *HealthCheck) GetTest() []string {
@@ -2950,6 +3171,13 @@ func (x *HealthCheck) GetGrpc() string {
 	return ""
 }
 
+func (x *HealthCheck) GetHost() string {
+	if x != nil {
+		return x.Host
+	}
+	return ""
+}
+
 // Resources are resource quantities. A limit of 0 means unlimited. A reservation of 0 reserves nothing.
 type Resources struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -2981,7 +3209,7 @@ type Resources struct {
 
 func (x *Resources) Reset() {
 	*x = Resources{}
-	mi := &file_cluster_v1_service_proto_msgTypes[19]
+	mi := &file_cluster_v1_service_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2993,7 +3221,7 @@ func (x *Resources) String() string {
 func (*Resources) ProtoMessage() {}
 
 func (x *Resources) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_service_proto_msgTypes[19]
+	mi := &file_cluster_v1_service_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3006,7 +3234,7 @@ func (x *Resources) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Resources.ProtoReflect.Descriptor instead.
 func (*Resources) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_service_proto_rawDescGZIP(), []int{19}
+	return file_cluster_v1_service_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Resources) GetNanoCpus() int64 {
@@ -3109,7 +3337,7 @@ type BlockLimit struct {
 
 func (x *BlockLimit) Reset() {
 	*x = BlockLimit{}
-	mi := &file_cluster_v1_service_proto_msgTypes[20]
+	mi := &file_cluster_v1_service_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3121,7 +3349,7 @@ func (x *BlockLimit) String() string {
 func (*BlockLimit) ProtoMessage() {}
 
 func (x *BlockLimit) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_service_proto_msgTypes[20]
+	mi := &file_cluster_v1_service_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3134,7 +3362,7 @@ func (x *BlockLimit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BlockLimit.ProtoReflect.Descriptor instead.
 func (*BlockLimit) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_service_proto_rawDescGZIP(), []int{20}
+	return file_cluster_v1_service_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *BlockLimit) GetPath() string {
@@ -3188,7 +3416,7 @@ type GenericResource struct {
 
 func (x *GenericResource) Reset() {
 	*x = GenericResource{}
-	mi := &file_cluster_v1_service_proto_msgTypes[21]
+	mi := &file_cluster_v1_service_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3200,7 +3428,7 @@ func (x *GenericResource) String() string {
 func (*GenericResource) ProtoMessage() {}
 
 func (x *GenericResource) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_service_proto_msgTypes[21]
+	mi := &file_cluster_v1_service_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3213,7 +3441,7 @@ func (x *GenericResource) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GenericResource.ProtoReflect.Descriptor instead.
 func (*GenericResource) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_service_proto_rawDescGZIP(), []int{21}
+	return file_cluster_v1_service_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *GenericResource) GetKind() string {
@@ -3250,14 +3478,17 @@ type RestartPolicy struct {
 	// max_attempts limits the restarts per slot and spec version. 0 means unlimited.
 	MaxAttempts uint32 `protobuf:"varint,4,opt,name=max_attempts,json=maxAttempts,proto3" json:"max_attempts,omitempty"`
 	// window is the period in which restarts count toward max_attempts. 0 means unlimited.
-	Window        *durationpb.Duration `protobuf:"bytes,5,opt,name=window,proto3" json:"window,omitempty"`
+	Window *durationpb.Duration `protobuf:"bytes,5,opt,name=window,proto3" json:"window,omitempty"`
+	// in_place makes the node restart only the container that failed, within the same task. Kubernetes pods always
+	// restart this way, but those of a Job only if it is set.
+	InPlace       bool `protobuf:"varint,6,opt,name=in_place,json=inPlace,proto3" json:"in_place,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *RestartPolicy) Reset() {
 	*x = RestartPolicy{}
-	mi := &file_cluster_v1_service_proto_msgTypes[22]
+	mi := &file_cluster_v1_service_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3269,7 +3500,7 @@ func (x *RestartPolicy) String() string {
 func (*RestartPolicy) ProtoMessage() {}
 
 func (x *RestartPolicy) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_service_proto_msgTypes[22]
+	mi := &file_cluster_v1_service_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3282,7 +3513,7 @@ func (x *RestartPolicy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestartPolicy.ProtoReflect.Descriptor instead.
 func (*RestartPolicy) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_service_proto_rawDescGZIP(), []int{22}
+	return file_cluster_v1_service_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *RestartPolicy) GetCondition() RestartPolicy_Condition {
@@ -3320,6 +3551,13 @@ func (x *RestartPolicy) GetWindow() *durationpb.Duration {
 	return nil
 }
 
+func (x *RestartPolicy) GetInPlace() bool {
+	if x != nil {
+		return x.InPlace
+	}
+	return false
+}
+
 // Placement constrains the nodes that tasks run on, and spreads tasks over them.
 type Placement struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -3339,13 +3577,15 @@ type Placement struct {
 	NodeSelectors  []*Selector         `protobuf:"bytes,10,rep,name=node_selectors,json=nodeSelectors,proto3" json:"node_selectors,omitempty"`
 	PreferredNodes []*WeightedSelector `protobuf:"bytes,11,rep,name=preferred_nodes,json=preferredNodes,proto3" json:"preferred_nodes,omitempty"`
 	TaskAffinities []*TaskAffinity     `protobuf:"bytes,12,rep,name=task_affinities,json=taskAffinities,proto3" json:"task_affinities,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// stays specify how long a Kubernetes pod remains on a node that is unreachable or has a no-execute taint.
+	Stays         []*Stay `protobuf:"bytes,20,rep,name=stays,proto3" json:"stays,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Placement) Reset() {
 	*x = Placement{}
-	mi := &file_cluster_v1_service_proto_msgTypes[23]
+	mi := &file_cluster_v1_service_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3357,7 +3597,7 @@ func (x *Placement) String() string {
 func (*Placement) ProtoMessage() {}
 
 func (x *Placement) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_service_proto_msgTypes[23]
+	mi := &file_cluster_v1_service_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3370,7 +3610,7 @@ func (x *Placement) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Placement.ProtoReflect.Descriptor instead.
 func (*Placement) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_service_proto_rawDescGZIP(), []int{23}
+	return file_cluster_v1_service_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *Placement) GetConstraints() []string {
@@ -3429,6 +3669,68 @@ func (x *Placement) GetTaskAffinities() []*TaskAffinity {
 	return nil
 }
 
+func (x *Placement) GetStays() []*Stay {
+	if x != nil {
+		return x.Stays
+	}
+	return nil
+}
+
+// Stay is a pod's toleration of no-execute taints. For each taint, the first matching entry applies.
+type Stay struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// toleration is an entry of Placement.tolerations.
+	Toleration string `protobuf:"bytes,1,opt,name=toleration,proto3" json:"toleration,omitempty"`
+	// limit is the time until the pod is evicted. Unset means no limit.
+	Limit         *durationpb.Duration `protobuf:"bytes,2,opt,name=limit,proto3" json:"limit,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Stay) Reset() {
+	*x = Stay{}
+	mi := &file_cluster_v1_service_proto_msgTypes[26]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Stay) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Stay) ProtoMessage() {}
+
+func (x *Stay) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_v1_service_proto_msgTypes[26]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Stay.ProtoReflect.Descriptor instead.
+func (*Stay) Descriptor() ([]byte, []int) {
+	return file_cluster_v1_service_proto_rawDescGZIP(), []int{26}
+}
+
+func (x *Stay) GetToleration() string {
+	if x != nil {
+		return x.Toleration
+	}
+	return ""
+}
+
+func (x *Stay) GetLimit() *durationpb.Duration {
+	if x != nil {
+		return x.Limit
+	}
+	return nil
+}
+
 // WeightedSelector is a preference for the nodes that match a selector.
 type WeightedSelector struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
@@ -3441,7 +3743,7 @@ type WeightedSelector struct {
 
 func (x *WeightedSelector) Reset() {
 	*x = WeightedSelector{}
-	mi := &file_cluster_v1_service_proto_msgTypes[24]
+	mi := &file_cluster_v1_service_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3453,7 +3755,7 @@ func (x *WeightedSelector) String() string {
 func (*WeightedSelector) ProtoMessage() {}
 
 func (x *WeightedSelector) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_service_proto_msgTypes[24]
+	mi := &file_cluster_v1_service_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3466,7 +3768,7 @@ func (x *WeightedSelector) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WeightedSelector.ProtoReflect.Descriptor instead.
 func (*WeightedSelector) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_service_proto_rawDescGZIP(), []int{24}
+	return file_cluster_v1_service_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *WeightedSelector) GetSelector() *Selector {
@@ -3499,7 +3801,7 @@ type TaskAffinity struct {
 
 func (x *TaskAffinity) Reset() {
 	*x = TaskAffinity{}
-	mi := &file_cluster_v1_service_proto_msgTypes[25]
+	mi := &file_cluster_v1_service_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3511,7 +3813,7 @@ func (x *TaskAffinity) String() string {
 func (*TaskAffinity) ProtoMessage() {}
 
 func (x *TaskAffinity) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_service_proto_msgTypes[25]
+	mi := &file_cluster_v1_service_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3524,7 +3826,7 @@ func (x *TaskAffinity) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskAffinity.ProtoReflect.Descriptor instead.
 func (*TaskAffinity) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_service_proto_rawDescGZIP(), []int{25}
+	return file_cluster_v1_service_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *TaskAffinity) GetTasks() *TaskSelector {
@@ -3566,7 +3868,7 @@ type Platform struct {
 
 func (x *Platform) Reset() {
 	*x = Platform{}
-	mi := &file_cluster_v1_service_proto_msgTypes[26]
+	mi := &file_cluster_v1_service_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3578,7 +3880,7 @@ func (x *Platform) String() string {
 func (*Platform) ProtoMessage() {}
 
 func (x *Platform) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_service_proto_msgTypes[26]
+	mi := &file_cluster_v1_service_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3591,7 +3893,7 @@ func (x *Platform) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Platform.ProtoReflect.Descriptor instead.
 func (*Platform) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_service_proto_rawDescGZIP(), []int{26}
+	return file_cluster_v1_service_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *Platform) GetOs() string {
@@ -3630,7 +3932,7 @@ type Port struct {
 
 func (x *Port) Reset() {
 	*x = Port{}
-	mi := &file_cluster_v1_service_proto_msgTypes[27]
+	mi := &file_cluster_v1_service_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3642,7 +3944,7 @@ func (x *Port) String() string {
 func (*Port) ProtoMessage() {}
 
 func (x *Port) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_service_proto_msgTypes[27]
+	mi := &file_cluster_v1_service_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3655,7 +3957,7 @@ func (x *Port) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Port.ProtoReflect.Descriptor instead.
 func (*Port) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_service_proto_rawDescGZIP(), []int{27}
+	return file_cluster_v1_service_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *Port) GetProtocol() Port_Protocol {
@@ -3720,15 +4022,20 @@ type UpdateConfig struct {
 	// progress_deadline is how long a slot may take to reach RUNNING. The default is 10 min.
 	ProgressDeadline *durationpb.Duration `protobuf:"bytes,7,opt,name=progress_deadline,json=progressDeadline,proto3" json:"progress_deadline,omitempty"`
 	// canary is the number of new replicas that first run alongside the old ones.
-	Canary        uint32               `protobuf:"varint,8,opt,name=canary,proto3" json:"canary,omitempty"`
-	Promote       UpdateConfig_Promote `protobuf:"varint,9,opt,name=promote,proto3,enum=cluster.v1.UpdateConfig_Promote" json:"promote,omitempty"`
+	Canary  uint32               `protobuf:"varint,8,opt,name=canary,proto3" json:"canary,omitempty"`
+	Promote UpdateConfig_Promote `protobuf:"varint,9,opt,name=promote,proto3,enum=cluster.v1.UpdateConfig_Promote" json:"promote,omitempty"`
+	// partition is the highest slot of an ordered service that the rollout leaves out. The new tasks of such a slot
+	// get the last spec that was fully rolled out. The rollout stays in progress while any slot is out of date.
+	Partition uint32 `protobuf:"varint,90,opt,name=partition,proto3" json:"partition,omitempty"`
+	// on_delete makes the rollout replace no task. A slot gets the new spec after its task was requested to stop.
+	OnDelete      bool `protobuf:"varint,91,opt,name=on_delete,json=onDelete,proto3" json:"on_delete,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *UpdateConfig) Reset() {
 	*x = UpdateConfig{}
-	mi := &file_cluster_v1_service_proto_msgTypes[28]
+	mi := &file_cluster_v1_service_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3740,7 +4047,7 @@ func (x *UpdateConfig) String() string {
 func (*UpdateConfig) ProtoMessage() {}
 
 func (x *UpdateConfig) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_service_proto_msgTypes[28]
+	mi := &file_cluster_v1_service_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3753,7 +4060,7 @@ func (x *UpdateConfig) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateConfig.ProtoReflect.Descriptor instead.
 func (*UpdateConfig) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_service_proto_rawDescGZIP(), []int{28}
+	return file_cluster_v1_service_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *UpdateConfig) GetParallelism() uint32 {
@@ -3819,6 +4126,20 @@ func (x *UpdateConfig) GetPromote() UpdateConfig_Promote {
 	return UpdateConfig_PROMOTE_UNSPECIFIED
 }
 
+func (x *UpdateConfig) GetPartition() uint32 {
+	if x != nil {
+		return x.Partition
+	}
+	return 0
+}
+
+func (x *UpdateConfig) GetOnDelete() bool {
+	if x != nil {
+		return x.OnDelete
+	}
+	return false
+}
+
 // UpdateStatus is the replicated progress of a rollout. A new leader resumes from this status.
 type UpdateStatus struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
@@ -3849,7 +4170,7 @@ type UpdateStatus struct {
 
 func (x *UpdateStatus) Reset() {
 	*x = UpdateStatus{}
-	mi := &file_cluster_v1_service_proto_msgTypes[29]
+	mi := &file_cluster_v1_service_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3861,7 +4182,7 @@ func (x *UpdateStatus) String() string {
 func (*UpdateStatus) ProtoMessage() {}
 
 func (x *UpdateStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_service_proto_msgTypes[29]
+	mi := &file_cluster_v1_service_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3874,7 +4195,7 @@ func (x *UpdateStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateStatus.ProtoReflect.Descriptor instead.
 func (*UpdateStatus) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_service_proto_rawDescGZIP(), []int{29}
+	return file_cluster_v1_service_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *UpdateStatus) GetState() UpdateStatus_State {
@@ -3978,7 +4299,7 @@ type RebalanceStatus struct {
 
 func (x *RebalanceStatus) Reset() {
 	*x = RebalanceStatus{}
-	mi := &file_cluster_v1_service_proto_msgTypes[30]
+	mi := &file_cluster_v1_service_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3990,7 +4311,7 @@ func (x *RebalanceStatus) String() string {
 func (*RebalanceStatus) ProtoMessage() {}
 
 func (x *RebalanceStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_service_proto_msgTypes[30]
+	mi := &file_cluster_v1_service_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4003,7 +4324,7 @@ func (x *RebalanceStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RebalanceStatus.ProtoReflect.Descriptor instead.
 func (*RebalanceStatus) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_service_proto_rawDescGZIP(), []int{30}
+	return file_cluster_v1_service_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *RebalanceStatus) GetVersion() uint64 {
@@ -4078,7 +4399,7 @@ type SlotUpdate struct {
 
 func (x *SlotUpdate) Reset() {
 	*x = SlotUpdate{}
-	mi := &file_cluster_v1_service_proto_msgTypes[31]
+	mi := &file_cluster_v1_service_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4090,7 +4411,7 @@ func (x *SlotUpdate) String() string {
 func (*SlotUpdate) ProtoMessage() {}
 
 func (x *SlotUpdate) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_service_proto_msgTypes[31]
+	mi := &file_cluster_v1_service_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4103,7 +4424,7 @@ func (x *SlotUpdate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SlotUpdate.ProtoReflect.Descriptor instead.
 func (*SlotUpdate) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_service_proto_rawDescGZIP(), []int{31}
+	return file_cluster_v1_service_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *SlotUpdate) GetSlot() uint32 {
@@ -4160,6 +4481,140 @@ func (x *SlotUpdate) GetErr() string {
 		return x.Err
 	}
 	return ""
+}
+
+// ServiceAccount is the Kubernetes ServiceAccount that a pod runs as.
+type ServiceAccount struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// name is the name of the account. Its namespace is the service's stack.
+	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// automount mounts a token, the root certificates and the namespace at Kubernetes' well-known path.
+	Automount bool `protobuf:"varint,2,opt,name=automount,proto3" json:"automount,omitempty"`
+	// pod_name and pod_uid identify the pod in its tokens. They may contain templates.
+	PodName string `protobuf:"bytes,3,opt,name=pod_name,json=podName,proto3" json:"pod_name,omitempty"`
+	PodUid  string `protobuf:"bytes,4,opt,name=pod_uid,json=podUid,proto3" json:"pod_uid,omitempty"`
+	// namespace repeats the service's stack for the task's node. Managers do not rely on it.
+	Namespace     string `protobuf:"bytes,5,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ServiceAccount) Reset() {
+	*x = ServiceAccount{}
+	mi := &file_cluster_v1_service_proto_msgTypes[35]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ServiceAccount) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ServiceAccount) ProtoMessage() {}
+
+func (x *ServiceAccount) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_v1_service_proto_msgTypes[35]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ServiceAccount.ProtoReflect.Descriptor instead.
+func (*ServiceAccount) Descriptor() ([]byte, []int) {
+	return file_cluster_v1_service_proto_rawDescGZIP(), []int{35}
+}
+
+func (x *ServiceAccount) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *ServiceAccount) GetAutomount() bool {
+	if x != nil {
+		return x.Automount
+	}
+	return false
+}
+
+func (x *ServiceAccount) GetPodName() string {
+	if x != nil {
+		return x.PodName
+	}
+	return ""
+}
+
+func (x *ServiceAccount) GetPodUid() string {
+	if x != nil {
+		return x.PodUid
+	}
+	return ""
+}
+
+func (x *ServiceAccount) GetNamespace() string {
+	if x != nil {
+		return x.Namespace
+	}
+	return ""
+}
+
+// TaskPolicy isolates the tasks that it selects. A client may connect to a task if any of the task's policies allows it.
+type TaskPolicy struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Tasks         *Selector              `protobuf:"bytes,1,opt,name=tasks,proto3" json:"tasks,omitempty"`
+	AllowFrom     []*Caller              `protobuf:"bytes,2,rep,name=allow_from,json=allowFrom,proto3" json:"allow_from,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TaskPolicy) Reset() {
+	*x = TaskPolicy{}
+	mi := &file_cluster_v1_service_proto_msgTypes[36]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TaskPolicy) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TaskPolicy) ProtoMessage() {}
+
+func (x *TaskPolicy) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_v1_service_proto_msgTypes[36]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TaskPolicy.ProtoReflect.Descriptor instead.
+func (*TaskPolicy) Descriptor() ([]byte, []int) {
+	return file_cluster_v1_service_proto_rawDescGZIP(), []int{36}
+}
+
+func (x *TaskPolicy) GetTasks() *Selector {
+	if x != nil {
+		return x.Tasks
+	}
+	return nil
+}
+
+func (x *TaskPolicy) GetAllowFrom() []*Caller {
+	if x != nil {
+		return x.AllowFrom
+	}
+	return nil
 }
 
 var File_cluster_v1_service_proto protoreflect.FileDescriptor
@@ -4219,7 +4674,7 @@ const file_cluster_v1_service_proto_rawDesc = "" +
 	"\x1aOUTCOME_ROLLBACK_COMPLETED\x10\x02\x12\x17\n" +
 	"\x13OUTCOME_INTERRUPTED\x10\x03\x12\x17\n" +
 	"\x13OUTCOME_ROLLED_BACK\x10\x04\x12\x12\n" +
-	"\x0eOUTCOME_FAILED\x10\x05\"\x97\v\n" +
+	"\x0eOUTCOME_FAILED\x10\x05\"\xfc\v\n" +
 	"\vServiceSpec\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12;\n" +
 	"\x06labels\x18\x02 \x03(\v2#.cluster.v1.ServiceSpec.LabelsEntryR\x06labels\x12(\n" +
@@ -4249,7 +4704,9 @@ const file_cluster_v1_service_proto_rawDesc = "" +
 	"\bisolated\x18H \x01(\bB\x04\xe0\xf9\x18\x03R\bisolated\x12\x1e\n" +
 	"\ablocked\x18I \x01(\tB\x04\xe0\xf9\x18\x03R\ablocked\x12F\n" +
 	"\n" +
-	"slot_order\x18J \x01(\x0e2!.cluster.v1.ServiceSpec.SlotOrderB\x04\xe0\xf9\x18\x03R\tslotOrder\x1a9\n" +
+	"slot_order\x18J \x01(\x0e2!.cluster.v1.ServiceSpec.SlotOrderB\x04\xe0\xf9\x18\x03R\tslotOrder\x12 \n" +
+	"\borphaned\x18Z \x01(\bB\x04\xe0\xf9\x18\x04R\borphaned\x12A\n" +
+	"\rtask_policies\x18[ \x03(\v2\x16.cluster.v1.TaskPolicyB\x04\xe0\xf9\x18\x04R\ftaskPolicies\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a=\n" +
@@ -4288,7 +4745,7 @@ const file_cluster_v1_service_proto_rawDesc = "" +
 	"\x11ReplicatedJobMode\x12 \n" +
 	"\vcompletions\x18\x01 \x01(\rR\vcompletions\x12%\n" +
 	"\x0emax_concurrent\x18\x02 \x01(\rR\rmaxConcurrent\"\x0f\n" +
-	"\rGlobalJobMode\"\xd1\b\n" +
+	"\rGlobalJobMode\"\x82\v\n" +
 	"\bTaskSpec\x129\n" +
 	"\n" +
 	"containers\x18\x01 \x03(\v2\x19.cluster.v1.ContainerSpecR\n" +
@@ -4312,9 +4769,14 @@ const file_cluster_v1_service_proto_rawDesc = "" +
 	"\tshm_bytes\x18\x19 \x01(\x03R\bshmBytes\x12>\n" +
 	"\x06labels\x18F \x03(\v2 .cluster.v1.TaskSpec.LabelsEntryB\x04\xe0\xf9\x18\x03R\x06labels\x12<\n" +
 	"\vnamed_ports\x18G \x03(\v2\x15.cluster.v1.NamedPortB\x04\xe0\xf9\x18\x03R\n" +
-	"namedPorts\x12\"\n" +
+	"namedPorts\x12@\n" +
+	"\runnamed_ports\x18_ \x03(\v2\x15.cluster.v1.NamedPortB\x04\xe0\xf9\x18\x04R\funnamedPorts\x12\"\n" +
 	"\tsubdomain\x18H \x01(\tB\x04\xe0\xf9\x18\x03R\tsubdomain\x12$\n" +
-	"\bfs_group\x18I \x01(\rB\x04\xe0\xf9\x18\x03H\x00R\afsGroup\x88\x01\x01\x1a:\n" +
+	"\bfs_group\x18I \x01(\rB\x04\xe0\xf9\x18\x03H\x00R\afsGroup\x88\x01\x01\x12I\n" +
+	"\x0fservice_account\x18Z \x01(\v2\x1a.cluster.v1.ServiceAccountB\x04\xe0\xf9\x18\x04R\x0eserviceAccount\x12)\n" +
+	"\rservice_links\x18[ \x01(\bB\x04\xe0\xf9\x18\x04R\fserviceLinks\x12-\n" +
+	"\x0fshare_processes\x18U \x01(\bB\x04\xe0\xf9\x18\x04R\x0eshareProcesses\x12H\n" +
+	"\x0factive_deadline\x18x \x01(\v2\x19.google.protobuf.DurationB\x04\xe0\xf9\x18\x04R\x0eactiveDeadline\x1a:\n" +
 	"\fSysctlsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a9\n" +
@@ -4335,7 +4797,7 @@ const file_cluster_v1_service_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a>\n" +
 	"\x10CredentialsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x84\x0e\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xcf\x0e\n" +
 	"\rContainerSpec\x122\n" +
 	"\x04role\x18< \x01(\x0e2\x1e.cluster.v1.ContainerSpec.RoleR\x04role\x12\x12\n" +
 	"\x04name\x18= \x01(\tR\x04name\x12-\n" +
@@ -4386,7 +4848,8 @@ const file_cluster_v1_service_proto_rawDesc = "" +
 	"post_start\x18I \x01(\v2\x10.cluster.v1.HookB\x04\xe0\xf9\x18\x03R\tpostStart\x121\n" +
 	"\bpre_stop\x18J \x01(\v2\x10.cluster.v1.HookB\x04\xe0\xf9\x18\x03R\apreStop\x12\x1f\n" +
 	"\bnon_root\x18K \x01(\bB\x04\xe0\xf9\x18\x03R\anonRoot\x128\n" +
-	"\x04pull\x18L \x01(\x0e2\x1e.cluster.v1.ContainerSpec.PullB\x04\xe0\xf9\x18\x03R\x04pull\x1a9\n" +
+	"\x04pull\x18L \x01(\x0e2\x1e.cluster.v1.ContainerSpec.PullB\x04\xe0\xf9\x18\x03R\x04pull\x12I\n" +
+	"\x0ftermination_log\x18M \x01(\v2\x1a.cluster.v1.TerminationLogB\x04\xe0\xf9\x18\x04R\x0eterminationLog\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"=\n" +
@@ -4399,10 +4862,22 @@ const file_cluster_v1_service_proto_rawDesc = "" +
 	"\vPULL_ALWAYS\x10\x01\x12\x0e\n" +
 	"\n" +
 	"PULL_NEVER\x10\x02B\a\n" +
-	"\x05_init\"h\n" +
+	"\x05_init\"O\n" +
+	"\x0eTerminationLog\x12\x12\n" +
+	"\x04path\x18\x01 \x01(\tR\x04path\x12)\n" +
+	"\x11fall_back_to_logs\x18\x02 \x01(\bR\x0efallBackToLogs\"\xa3\x01\n" +
 	"\x04Hook\x12/\n" +
 	"\x06action\x18\x01 \x01(\v2\x17.cluster.v1.HealthCheckR\x06action\x12/\n" +
-	"\x05sleep\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\x05sleep\"V\n" +
+	"\x05sleep\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\x05sleep\x129\n" +
+	"\bcommands\x18\x03 \x03(\v2\x17.cluster.v1.HookCommandB\x04\xe0\xf9\x18\x04R\bcommands\"\x7f\n" +
+	"\vHookCommand\x12\x18\n" +
+	"\acommand\x18\x01 \x03(\tR\acommand\x12\x12\n" +
+	"\x04user\x18\x02 \x01(\tR\x04user\x12\x10\n" +
+	"\x03dir\x18\x03 \x01(\tR\x03dir\x12\x10\n" +
+	"\x03env\x18\x04 \x03(\tR\x03env\x12\x1e\n" +
+	"\n" +
+	"privileged\x18\x05 \x01(\bR\n" +
+	"privileged\"V\n" +
 	"\x06Device\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12\x16\n" +
 	"\x06target\x18\x02 \x01(\tR\x06target\x12 \n" +
@@ -4414,7 +4889,7 @@ const file_cluster_v1_service_proto_rawDesc = "" +
 	"\x06Ulimit\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04soft\x18\x02 \x01(\x03R\x04soft\x12\x12\n" +
-	"\x04hard\x18\x03 \x01(\x03R\x04hard\"\xba\x04\n" +
+	"\x04hard\x18\x03 \x01(\x03R\x04hard\"\xd4\x04\n" +
 	"\vHealthCheck\x12\x12\n" +
 	"\x04test\x18\x01 \x03(\tR\x04test\x12\x12\n" +
 	"\x04http\x18\x02 \x01(\tR\x04http\x12\x10\n" +
@@ -4429,7 +4904,8 @@ const file_cluster_v1_service_proto_rawDesc = "" +
 	"\tsuccesses\x18\x16 \x01(\rB\x04\xe0\xf9\x18\x03R\tsuccesses\x12\x1a\n" +
 	"\x05https\x18\x17 \x01(\bB\x04\xe0\xf9\x18\x03R\x05https\x12\x1e\n" +
 	"\aheaders\x18\x18 \x03(\tB\x04\xe0\xf9\x18\x03R\aheaders\x12\x18\n" +
-	"\x04grpc\x18\x19 \x01(\tB\x04\xe0\xf9\x18\x03R\x04grpc\"\xc7\x03\n" +
+	"\x04grpc\x18\x19 \x01(\tB\x04\xe0\xf9\x18\x03R\x04grpc\x12\x18\n" +
+	"\x04host\x18( \x01(\tB\x04\xe0\xf9\x18\x04R\x04host\"\xc7\x03\n" +
 	"\tResources\x12\x1b\n" +
 	"\tnano_cpus\x18\x01 \x01(\x03R\bnanoCpus\x12!\n" +
 	"\fmemory_bytes\x18\x02 \x01(\x03R\vmemoryBytes\x12\x12\n" +
@@ -4462,18 +4938,19 @@ const file_cluster_v1_service_proto_rawDesc = "" +
 	"\x0fGenericResource\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x16\n" +
 	"\x06amount\x18\x02 \x01(\x03R\x06amount\x12\x14\n" +
-	"\x05names\x18\x03 \x03(\tR\x05names\"\xfa\x02\n" +
+	"\x05names\x18\x03 \x03(\tR\x05names\"\x9b\x03\n" +
 	"\rRestartPolicy\x12A\n" +
 	"\tcondition\x18\x01 \x01(\x0e2#.cluster.v1.RestartPolicy.ConditionR\tcondition\x12/\n" +
 	"\x05delay\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\x05delay\x126\n" +
 	"\tmax_delay\x18\x03 \x01(\v2\x19.google.protobuf.DurationR\bmaxDelay\x12!\n" +
 	"\fmax_attempts\x18\x04 \x01(\rR\vmaxAttempts\x121\n" +
-	"\x06window\x18\x05 \x01(\v2\x19.google.protobuf.DurationR\x06window\"g\n" +
+	"\x06window\x18\x05 \x01(\v2\x19.google.protobuf.DurationR\x06window\x12\x1f\n" +
+	"\bin_place\x18\x06 \x01(\bB\x04\xe0\xf9\x18\x04R\ainPlace\"g\n" +
 	"\tCondition\x12\x19\n" +
 	"\x15CONDITION_UNSPECIFIED\x10\x00\x12\x12\n" +
 	"\x0eCONDITION_NONE\x10\x01\x12\x18\n" +
 	"\x14CONDITION_ON_FAILURE\x10\x02\x12\x11\n" +
-	"\rCONDITION_ANY\x10\x03\"\x82\x03\n" +
+	"\rCONDITION_ANY\x10\x03\"\xb0\x03\n" +
 	"\tPlacement\x12 \n" +
 	"\vconstraints\x18\x01 \x03(\tR\vconstraints\x12\x16\n" +
 	"\x06spread\x18\x02 \x03(\tR\x06spread\x12 \n" +
@@ -4486,7 +4963,13 @@ const file_cluster_v1_service_proto_rawDesc = "" +
 	"\x0enode_selectors\x18\n" +
 	" \x03(\v2\x14.cluster.v1.SelectorB\x04\xe0\xf9\x18\x03R\rnodeSelectors\x12K\n" +
 	"\x0fpreferred_nodes\x18\v \x03(\v2\x1c.cluster.v1.WeightedSelectorB\x04\xe0\xf9\x18\x03R\x0epreferredNodes\x12G\n" +
-	"\x0ftask_affinities\x18\f \x03(\v2\x18.cluster.v1.TaskAffinityB\x04\xe0\xf9\x18\x03R\x0etaskAffinities\"\\\n" +
+	"\x0ftask_affinities\x18\f \x03(\v2\x18.cluster.v1.TaskAffinityB\x04\xe0\xf9\x18\x03R\x0etaskAffinities\x12,\n" +
+	"\x05stays\x18\x14 \x03(\v2\x10.cluster.v1.StayB\x04\xe0\xf9\x18\x04R\x05stays\"W\n" +
+	"\x04Stay\x12\x1e\n" +
+	"\n" +
+	"toleration\x18\x01 \x01(\tR\n" +
+	"toleration\x12/\n" +
+	"\x05limit\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\x05limit\"\\\n" +
 	"\x10WeightedSelector\x120\n" +
 	"\bselector\x18\x01 \x01(\v2\x14.cluster.v1.SelectorR\bselector\x12\x16\n" +
 	"\x06weight\x18\x02 \x01(\rR\x06weight\"\x86\x01\n" +
@@ -4513,7 +4996,7 @@ const file_cluster_v1_service_proto_rawDesc = "" +
 	"\x04Mode\x12\x14\n" +
 	"\x10MODE_UNSPECIFIED\x10\x00\x12\x10\n" +
 	"\fMODE_INGRESS\x10\x01\x12\r\n" +
-	"\tMODE_HOST\x10\x02\"\xb4\x06\n" +
+	"\tMODE_HOST\x10\x02\"\xfb\x06\n" +
 	"\fUpdateConfig\x12%\n" +
 	"\vparallelism\x18\x01 \x01(\rH\x00R\vparallelism\x88\x01\x01\x12/\n" +
 	"\x05delay\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\x05delay\x12M\n" +
@@ -4523,7 +5006,9 @@ const file_cluster_v1_service_proto_rawDesc = "" +
 	"\x05order\x18\x06 \x01(\x0e2\x1e.cluster.v1.UpdateConfig.OrderR\x05order\x12F\n" +
 	"\x11progress_deadline\x18\a \x01(\v2\x19.google.protobuf.DurationR\x10progressDeadline\x12\x16\n" +
 	"\x06canary\x18\b \x01(\rR\x06canary\x12:\n" +
-	"\apromote\x18\t \x01(\x0e2 .cluster.v1.UpdateConfig.PromoteR\apromote\"\xa2\x01\n" +
+	"\apromote\x18\t \x01(\x0e2 .cluster.v1.UpdateConfig.PromoteR\apromote\x12\"\n" +
+	"\tpartition\x18Z \x01(\rB\x04\xe0\xf9\x18\x04R\tpartition\x12!\n" +
+	"\ton_delete\x18[ \x01(\bB\x04\xe0\xf9\x18\x04R\bonDelete\"\xa2\x01\n" +
 	"\rFailureAction\x12\x1e\n" +
 	"\x1aFAILURE_ACTION_UNSPECIFIED\x10\x00\x12\x18\n" +
 	"\x14FAILURE_ACTION_PAUSE\x10\x01\x12\x1b\n" +
@@ -4583,7 +5068,18 @@ const file_cluster_v1_service_proto_rawDesc = "" +
 	"\adone_at\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\x06doneAt\x12\x16\n" +
 	"\x06failed\x18\x05 \x01(\bR\x06failed\x12\x17\n" +
 	"\atask_id\x18\x06 \x01(\tR\x06taskId\x12\x10\n" +
-	"\x03err\x18\a \x01(\tR\x03err*}\n" +
+	"\x03err\x18\a \x01(\tR\x03err\"\x94\x01\n" +
+	"\x0eServiceAccount\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1c\n" +
+	"\tautomount\x18\x02 \x01(\bR\tautomount\x12\x19\n" +
+	"\bpod_name\x18\x03 \x01(\tR\apodName\x12\x17\n" +
+	"\apod_uid\x18\x04 \x01(\tR\x06podUid\x12\x1c\n" +
+	"\tnamespace\x18\x05 \x01(\tR\tnamespace\"k\n" +
+	"\n" +
+	"TaskPolicy\x12*\n" +
+	"\x05tasks\x18\x01 \x01(\v2\x14.cluster.v1.SelectorR\x05tasks\x121\n" +
+	"\n" +
+	"allow_from\x18\x02 \x03(\v2\x12.cluster.v1.CallerR\tallowFrom*}\n" +
 	"\rNamespaceMode\x12\x1e\n" +
 	"\x1aNAMESPACE_MODE_UNSPECIFIED\x10\x00\x12\x1a\n" +
 	"\x16NAMESPACE_MODE_PRIVATE\x10\x01\x12\x17\n" +
@@ -4607,7 +5103,7 @@ func file_cluster_v1_service_proto_rawDescGZIP() []byte {
 
 var (
 	file_cluster_v1_service_proto_enumTypes = make([]protoimpl.EnumInfo, 14)
-	file_cluster_v1_service_proto_msgTypes  = make([]protoimpl.MessageInfo, 39)
+	file_cluster_v1_service_proto_msgTypes  = make([]protoimpl.MessageInfo, 44)
 	file_cluster_v1_service_proto_goTypes   = []any{
 		NamespaceMode(0),              // 0: cluster.v1.NamespaceMode
 		SpecRecord_Outcome(0),         // 1: cluster.v1.SpecRecord.Outcome
@@ -4637,164 +5133,179 @@ var (
 		(*NamedPort)(nil),             // 25: cluster.v1.NamedPort
 		(*LogDriver)(nil),             // 26: cluster.v1.LogDriver
 		(*ContainerSpec)(nil),         // 27: cluster.v1.ContainerSpec
-		(*Hook)(nil),                  // 28: cluster.v1.Hook
-		(*Device)(nil),                // 29: cluster.v1.Device
-		(*DNSConfig)(nil),             // 30: cluster.v1.DNSConfig
-		(*Ulimit)(nil),                // 31: cluster.v1.Ulimit
-		(*HealthCheck)(nil),           // 32: cluster.v1.HealthCheck
-		(*Resources)(nil),             // 33: cluster.v1.Resources
-		(*BlockLimit)(nil),            // 34: cluster.v1.BlockLimit
-		(*GenericResource)(nil),       // 35: cluster.v1.GenericResource
-		(*RestartPolicy)(nil),         // 36: cluster.v1.RestartPolicy
-		(*Placement)(nil),             // 37: cluster.v1.Placement
-		(*WeightedSelector)(nil),      // 38: cluster.v1.WeightedSelector
-		(*TaskAffinity)(nil),          // 39: cluster.v1.TaskAffinity
-		(*Platform)(nil),              // 40: cluster.v1.Platform
-		(*Port)(nil),                  // 41: cluster.v1.Port
-		(*UpdateConfig)(nil),          // 42: cluster.v1.UpdateConfig
-		(*UpdateStatus)(nil),          // 43: cluster.v1.UpdateStatus
-		(*RebalanceStatus)(nil),       // 44: cluster.v1.RebalanceStatus
-		(*SlotUpdate)(nil),            // 45: cluster.v1.SlotUpdate
-		nil,                           // 46: cluster.v1.ServiceSpec.LabelsEntry
-		nil,                           // 47: cluster.v1.ServiceSpec.TaskLabelsEntry
-		nil,                           // 48: cluster.v1.TaskSpec.SysctlsEntry
-		nil,                           // 49: cluster.v1.TaskSpec.LabelsEntry
-		nil,                           // 50: cluster.v1.LogDriver.OptionsEntry
-		nil,                           // 51: cluster.v1.LogDriver.CredentialsEntry
-		nil,                           // 52: cluster.v1.ContainerSpec.LabelsEntry
-		(*timestamppb.Timestamp)(nil), // 53: google.protobuf.Timestamp
-		(*Attachment)(nil),            // 54: cluster.v1.Attachment
-		(*ResolvedFile)(nil),          // 55: cluster.v1.ResolvedFile
-		(*JobStatus)(nil),             // 56: cluster.v1.JobStatus
-		(*Autoscale)(nil),             // 57: cluster.v1.Autoscale
-		(*DockerForm)(nil),            // 58: cluster.v1.DockerForm
-		(*JobPolicy)(nil),             // 59: cluster.v1.JobPolicy
-		(*Route)(nil),                 // 60: cluster.v1.Route
-		(*TaskSelector)(nil),          // 61: cluster.v1.TaskSelector
-		(*AttachmentSpec)(nil),        // 62: cluster.v1.AttachmentSpec
-		(*durationpb.Duration)(nil),   // 63: google.protobuf.Duration
-		(*FileReference)(nil),         // 64: cluster.v1.FileReference
-		(*Mount)(nil),                 // 65: cluster.v1.Mount
-		(*Selector)(nil),              // 66: cluster.v1.Selector
+		(*TerminationLog)(nil),        // 28: cluster.v1.TerminationLog
+		(*Hook)(nil),                  // 29: cluster.v1.Hook
+		(*HookCommand)(nil),           // 30: cluster.v1.HookCommand
+		(*Device)(nil),                // 31: cluster.v1.Device
+		(*DNSConfig)(nil),             // 32: cluster.v1.DNSConfig
+		(*Ulimit)(nil),                // 33: cluster.v1.Ulimit
+		(*HealthCheck)(nil),           // 34: cluster.v1.HealthCheck
+		(*Resources)(nil),             // 35: cluster.v1.Resources
+		(*BlockLimit)(nil),            // 36: cluster.v1.BlockLimit
+		(*GenericResource)(nil),       // 37: cluster.v1.GenericResource
+		(*RestartPolicy)(nil),         // 38: cluster.v1.RestartPolicy
+		(*Placement)(nil),             // 39: cluster.v1.Placement
+		(*Stay)(nil),                  // 40: cluster.v1.Stay
+		(*WeightedSelector)(nil),      // 41: cluster.v1.WeightedSelector
+		(*TaskAffinity)(nil),          // 42: cluster.v1.TaskAffinity
+		(*Platform)(nil),              // 43: cluster.v1.Platform
+		(*Port)(nil),                  // 44: cluster.v1.Port
+		(*UpdateConfig)(nil),          // 45: cluster.v1.UpdateConfig
+		(*UpdateStatus)(nil),          // 46: cluster.v1.UpdateStatus
+		(*RebalanceStatus)(nil),       // 47: cluster.v1.RebalanceStatus
+		(*SlotUpdate)(nil),            // 48: cluster.v1.SlotUpdate
+		(*ServiceAccount)(nil),        // 49: cluster.v1.ServiceAccount
+		(*TaskPolicy)(nil),            // 50: cluster.v1.TaskPolicy
+		nil,                           // 51: cluster.v1.ServiceSpec.LabelsEntry
+		nil,                           // 52: cluster.v1.ServiceSpec.TaskLabelsEntry
+		nil,                           // 53: cluster.v1.TaskSpec.SysctlsEntry
+		nil,                           // 54: cluster.v1.TaskSpec.LabelsEntry
+		nil,                           // 55: cluster.v1.LogDriver.OptionsEntry
+		nil,                           // 56: cluster.v1.LogDriver.CredentialsEntry
+		nil,                           // 57: cluster.v1.ContainerSpec.LabelsEntry
+		(*timestamppb.Timestamp)(nil), // 58: google.protobuf.Timestamp
+		(*Attachment)(nil),            // 59: cluster.v1.Attachment
+		(*ResolvedFile)(nil),          // 60: cluster.v1.ResolvedFile
+		(*JobStatus)(nil),             // 61: cluster.v1.JobStatus
+		(*Autoscale)(nil),             // 62: cluster.v1.Autoscale
+		(*DockerForm)(nil),            // 63: cluster.v1.DockerForm
+		(*JobPolicy)(nil),             // 64: cluster.v1.JobPolicy
+		(*Route)(nil),                 // 65: cluster.v1.Route
+		(*TaskSelector)(nil),          // 66: cluster.v1.TaskSelector
+		(*AttachmentSpec)(nil),        // 67: cluster.v1.AttachmentSpec
+		(*durationpb.Duration)(nil),   // 68: google.protobuf.Duration
+		(*FileReference)(nil),         // 69: cluster.v1.FileReference
+		(*Mount)(nil),                 // 70: cluster.v1.Mount
+		(*Selector)(nil),              // 71: cluster.v1.Selector
 	}
 )
 
 var file_cluster_v1_service_proto_depIdxs = []int32{
-	53,  // 0: cluster.v1.Service.created_at:type_name -> google.protobuf.Timestamp
-	53,  // 1: cluster.v1.Service.updated_at:type_name -> google.protobuf.Timestamp
+	58,  // 0: cluster.v1.Service.created_at:type_name -> google.protobuf.Timestamp
+	58,  // 1: cluster.v1.Service.updated_at:type_name -> google.protobuf.Timestamp
 	17,  // 2: cluster.v1.Service.spec:type_name -> cluster.v1.ServiceSpec
-	41,  // 3: cluster.v1.Service.ports:type_name -> cluster.v1.Port
-	43,  // 4: cluster.v1.Service.update:type_name -> cluster.v1.UpdateStatus
-	44,  // 5: cluster.v1.Service.rebalance:type_name -> cluster.v1.RebalanceStatus
+	44,  // 3: cluster.v1.Service.ports:type_name -> cluster.v1.Port
+	46,  // 4: cluster.v1.Service.update:type_name -> cluster.v1.UpdateStatus
+	47,  // 5: cluster.v1.Service.rebalance:type_name -> cluster.v1.RebalanceStatus
 	16,  // 6: cluster.v1.Service.history:type_name -> cluster.v1.SpecRecord
 	15,  // 7: cluster.v1.Service.images:type_name -> cluster.v1.ResolvedImage
-	54,  // 8: cluster.v1.Service.virtual:type_name -> cluster.v1.Attachment
-	55,  // 9: cluster.v1.Service.files:type_name -> cluster.v1.ResolvedFile
-	56,  // 10: cluster.v1.Service.job:type_name -> cluster.v1.JobStatus
-	57,  // 11: cluster.v1.Service.autoscale:type_name -> cluster.v1.Autoscale
-	58,  // 12: cluster.v1.Service.docker_form:type_name -> cluster.v1.DockerForm
-	40,  // 13: cluster.v1.ResolvedImage.platforms:type_name -> cluster.v1.Platform
+	59,  // 8: cluster.v1.Service.virtual:type_name -> cluster.v1.Attachment
+	60,  // 9: cluster.v1.Service.files:type_name -> cluster.v1.ResolvedFile
+	61,  // 10: cluster.v1.Service.job:type_name -> cluster.v1.JobStatus
+	62,  // 11: cluster.v1.Service.autoscale:type_name -> cluster.v1.Autoscale
+	63,  // 12: cluster.v1.Service.docker_form:type_name -> cluster.v1.DockerForm
+	43,  // 13: cluster.v1.ResolvedImage.platforms:type_name -> cluster.v1.Platform
 	17,  // 14: cluster.v1.SpecRecord.spec:type_name -> cluster.v1.ServiceSpec
-	53,  // 15: cluster.v1.SpecRecord.created_at:type_name -> google.protobuf.Timestamp
+	58,  // 15: cluster.v1.SpecRecord.created_at:type_name -> google.protobuf.Timestamp
 	1,   // 16: cluster.v1.SpecRecord.outcome:type_name -> cluster.v1.SpecRecord.Outcome
 	15,  // 17: cluster.v1.SpecRecord.images:type_name -> cluster.v1.ResolvedImage
-	41,  // 18: cluster.v1.SpecRecord.ports:type_name -> cluster.v1.Port
-	55,  // 19: cluster.v1.SpecRecord.files:type_name -> cluster.v1.ResolvedFile
-	58,  // 20: cluster.v1.SpecRecord.docker_form:type_name -> cluster.v1.DockerForm
-	46,  // 21: cluster.v1.ServiceSpec.labels:type_name -> cluster.v1.ServiceSpec.LabelsEntry
+	44,  // 18: cluster.v1.SpecRecord.ports:type_name -> cluster.v1.Port
+	60,  // 19: cluster.v1.SpecRecord.files:type_name -> cluster.v1.ResolvedFile
+	63,  // 20: cluster.v1.SpecRecord.docker_form:type_name -> cluster.v1.DockerForm
+	51,  // 21: cluster.v1.ServiceSpec.labels:type_name -> cluster.v1.ServiceSpec.LabelsEntry
 	24,  // 22: cluster.v1.ServiceSpec.task:type_name -> cluster.v1.TaskSpec
 	20,  // 23: cluster.v1.ServiceSpec.replicated:type_name -> cluster.v1.ReplicatedMode
 	21,  // 24: cluster.v1.ServiceSpec.global:type_name -> cluster.v1.GlobalMode
 	22,  // 25: cluster.v1.ServiceSpec.replicated_job:type_name -> cluster.v1.ReplicatedJobMode
 	23,  // 26: cluster.v1.ServiceSpec.global_job:type_name -> cluster.v1.GlobalJobMode
-	42,  // 27: cluster.v1.ServiceSpec.update:type_name -> cluster.v1.UpdateConfig
-	42,  // 28: cluster.v1.ServiceSpec.rollback:type_name -> cluster.v1.UpdateConfig
-	41,  // 29: cluster.v1.ServiceSpec.ports:type_name -> cluster.v1.Port
+	45,  // 27: cluster.v1.ServiceSpec.update:type_name -> cluster.v1.UpdateConfig
+	45,  // 28: cluster.v1.ServiceSpec.rollback:type_name -> cluster.v1.UpdateConfig
+	44,  // 29: cluster.v1.ServiceSpec.ports:type_name -> cluster.v1.Port
 	2,   // 30: cluster.v1.ServiceSpec.endpoint_mode:type_name -> cluster.v1.ServiceSpec.EndpointMode
 	19,  // 31: cluster.v1.ServiceSpec.allow_from:type_name -> cluster.v1.Caller
-	59,  // 32: cluster.v1.ServiceSpec.job:type_name -> cluster.v1.JobPolicy
+	64,  // 32: cluster.v1.ServiceSpec.job:type_name -> cluster.v1.JobPolicy
 	18,  // 33: cluster.v1.ServiceSpec.depends_on:type_name -> cluster.v1.Dependency
-	60,  // 34: cluster.v1.ServiceSpec.routes:type_name -> cluster.v1.Route
-	47,  // 35: cluster.v1.ServiceSpec.task_labels:type_name -> cluster.v1.ServiceSpec.TaskLabelsEntry
+	65,  // 34: cluster.v1.ServiceSpec.routes:type_name -> cluster.v1.Route
+	52,  // 35: cluster.v1.ServiceSpec.task_labels:type_name -> cluster.v1.ServiceSpec.TaskLabelsEntry
 	3,   // 36: cluster.v1.ServiceSpec.slot_order:type_name -> cluster.v1.ServiceSpec.SlotOrder
-	4,   // 37: cluster.v1.Dependency.condition:type_name -> cluster.v1.Dependency.Condition
-	8,   // 38: cluster.v1.Caller.protocol:type_name -> cluster.v1.Port.Protocol
-	61,  // 39: cluster.v1.Caller.tasks:type_name -> cluster.v1.TaskSelector
-	27,  // 40: cluster.v1.TaskSpec.containers:type_name -> cluster.v1.ContainerSpec
-	33,  // 41: cluster.v1.TaskSpec.limits:type_name -> cluster.v1.Resources
-	33,  // 42: cluster.v1.TaskSpec.reservations:type_name -> cluster.v1.Resources
-	36,  // 43: cluster.v1.TaskSpec.restart:type_name -> cluster.v1.RestartPolicy
-	37,  // 44: cluster.v1.TaskSpec.placement:type_name -> cluster.v1.Placement
-	30,  // 45: cluster.v1.TaskSpec.dns:type_name -> cluster.v1.DNSConfig
-	48,  // 46: cluster.v1.TaskSpec.sysctls:type_name -> cluster.v1.TaskSpec.SysctlsEntry
-	62,  // 47: cluster.v1.TaskSpec.networks:type_name -> cluster.v1.AttachmentSpec
-	26,  // 48: cluster.v1.TaskSpec.log:type_name -> cluster.v1.LogDriver
-	0,   // 49: cluster.v1.TaskSpec.pid:type_name -> cluster.v1.NamespaceMode
-	0,   // 50: cluster.v1.TaskSpec.ipc:type_name -> cluster.v1.NamespaceMode
-	0,   // 51: cluster.v1.TaskSpec.uts:type_name -> cluster.v1.NamespaceMode
-	0,   // 52: cluster.v1.TaskSpec.cgroupns:type_name -> cluster.v1.NamespaceMode
-	49,  // 53: cluster.v1.TaskSpec.labels:type_name -> cluster.v1.TaskSpec.LabelsEntry
-	25,  // 54: cluster.v1.TaskSpec.named_ports:type_name -> cluster.v1.NamedPort
-	8,   // 55: cluster.v1.NamedPort.protocol:type_name -> cluster.v1.Port.Protocol
-	50,  // 56: cluster.v1.LogDriver.options:type_name -> cluster.v1.LogDriver.OptionsEntry
-	51,  // 57: cluster.v1.LogDriver.credentials:type_name -> cluster.v1.LogDriver.CredentialsEntry
-	5,   // 58: cluster.v1.ContainerSpec.role:type_name -> cluster.v1.ContainerSpec.Role
-	33,  // 59: cluster.v1.ContainerSpec.limits:type_name -> cluster.v1.Resources
-	33,  // 60: cluster.v1.ContainerSpec.reservations:type_name -> cluster.v1.Resources
-	52,  // 61: cluster.v1.ContainerSpec.labels:type_name -> cluster.v1.ContainerSpec.LabelsEntry
-	63,  // 62: cluster.v1.ContainerSpec.stop_grace_period:type_name -> google.protobuf.Duration
-	63,  // 63: cluster.v1.ContainerSpec.drain_timeout:type_name -> google.protobuf.Duration
-	32,  // 64: cluster.v1.ContainerSpec.health:type_name -> cluster.v1.HealthCheck
-	32,  // 65: cluster.v1.ContainerSpec.readiness:type_name -> cluster.v1.HealthCheck
-	31,  // 66: cluster.v1.ContainerSpec.ulimits:type_name -> cluster.v1.Ulimit
-	64,  // 67: cluster.v1.ContainerSpec.files:type_name -> cluster.v1.FileReference
-	65,  // 68: cluster.v1.ContainerSpec.mounts:type_name -> cluster.v1.Mount
-	29,  // 69: cluster.v1.ContainerSpec.devices:type_name -> cluster.v1.Device
-	32,  // 70: cluster.v1.ContainerSpec.startup:type_name -> cluster.v1.HealthCheck
-	28,  // 71: cluster.v1.ContainerSpec.post_start:type_name -> cluster.v1.Hook
-	28,  // 72: cluster.v1.ContainerSpec.pre_stop:type_name -> cluster.v1.Hook
-	6,   // 73: cluster.v1.ContainerSpec.pull:type_name -> cluster.v1.ContainerSpec.Pull
-	32,  // 74: cluster.v1.Hook.action:type_name -> cluster.v1.HealthCheck
-	63,  // 75: cluster.v1.Hook.sleep:type_name -> google.protobuf.Duration
-	63,  // 76: cluster.v1.HealthCheck.interval:type_name -> google.protobuf.Duration
-	63,  // 77: cluster.v1.HealthCheck.timeout:type_name -> google.protobuf.Duration
-	63,  // 78: cluster.v1.HealthCheck.start_period:type_name -> google.protobuf.Duration
-	63,  // 79: cluster.v1.HealthCheck.start_interval:type_name -> google.protobuf.Duration
-	63,  // 80: cluster.v1.HealthCheck.initial_delay:type_name -> google.protobuf.Duration
-	34,  // 81: cluster.v1.Resources.blocks:type_name -> cluster.v1.BlockLimit
-	35,  // 82: cluster.v1.Resources.generic:type_name -> cluster.v1.GenericResource
-	7,   // 83: cluster.v1.RestartPolicy.condition:type_name -> cluster.v1.RestartPolicy.Condition
-	63,  // 84: cluster.v1.RestartPolicy.delay:type_name -> google.protobuf.Duration
-	63,  // 85: cluster.v1.RestartPolicy.max_delay:type_name -> google.protobuf.Duration
-	63,  // 86: cluster.v1.RestartPolicy.window:type_name -> google.protobuf.Duration
-	66,  // 87: cluster.v1.Placement.node_selectors:type_name -> cluster.v1.Selector
-	38,  // 88: cluster.v1.Placement.preferred_nodes:type_name -> cluster.v1.WeightedSelector
-	39,  // 89: cluster.v1.Placement.task_affinities:type_name -> cluster.v1.TaskAffinity
-	66,  // 90: cluster.v1.WeightedSelector.selector:type_name -> cluster.v1.Selector
-	61,  // 91: cluster.v1.TaskAffinity.tasks:type_name -> cluster.v1.TaskSelector
-	8,   // 92: cluster.v1.Port.protocol:type_name -> cluster.v1.Port.Protocol
-	9,   // 93: cluster.v1.Port.mode:type_name -> cluster.v1.Port.Mode
-	63,  // 94: cluster.v1.UpdateConfig.delay:type_name -> google.protobuf.Duration
-	10,  // 95: cluster.v1.UpdateConfig.failure_action:type_name -> cluster.v1.UpdateConfig.FailureAction
-	63,  // 96: cluster.v1.UpdateConfig.monitor:type_name -> google.protobuf.Duration
-	11,  // 97: cluster.v1.UpdateConfig.order:type_name -> cluster.v1.UpdateConfig.Order
-	63,  // 98: cluster.v1.UpdateConfig.progress_deadline:type_name -> google.protobuf.Duration
-	12,  // 99: cluster.v1.UpdateConfig.promote:type_name -> cluster.v1.UpdateConfig.Promote
-	13,  // 100: cluster.v1.UpdateStatus.state:type_name -> cluster.v1.UpdateStatus.State
-	53,  // 101: cluster.v1.UpdateStatus.started_at:type_name -> google.protobuf.Timestamp
-	53,  // 102: cluster.v1.UpdateStatus.completed_at:type_name -> google.protobuf.Timestamp
-	45,  // 103: cluster.v1.UpdateStatus.progress:type_name -> cluster.v1.SlotUpdate
-	13,  // 104: cluster.v1.UpdateStatus.paused_from:type_name -> cluster.v1.UpdateStatus.State
-	53,  // 105: cluster.v1.UpdateStatus.resumed_at:type_name -> google.protobuf.Timestamp
-	53,  // 106: cluster.v1.RebalanceStatus.ended_at:type_name -> google.protobuf.Timestamp
-	53,  // 107: cluster.v1.SlotUpdate.started_at:type_name -> google.protobuf.Timestamp
-	53,  // 108: cluster.v1.SlotUpdate.running_at:type_name -> google.protobuf.Timestamp
-	53,  // 109: cluster.v1.SlotUpdate.done_at:type_name -> google.protobuf.Timestamp
-	110, // [110:110] is the sub-list for method output_type
-	110, // [110:110] is the sub-list for method input_type
-	110, // [110:110] is the sub-list for extension type_name
-	110, // [110:110] is the sub-list for extension extendee
-	0,   // [0:110] is the sub-list for field type_name
+	50,  // 37: cluster.v1.ServiceSpec.task_policies:type_name -> cluster.v1.TaskPolicy
+	4,   // 38: cluster.v1.Dependency.condition:type_name -> cluster.v1.Dependency.Condition
+	8,   // 39: cluster.v1.Caller.protocol:type_name -> cluster.v1.Port.Protocol
+	66,  // 40: cluster.v1.Caller.tasks:type_name -> cluster.v1.TaskSelector
+	27,  // 41: cluster.v1.TaskSpec.containers:type_name -> cluster.v1.ContainerSpec
+	35,  // 42: cluster.v1.TaskSpec.limits:type_name -> cluster.v1.Resources
+	35,  // 43: cluster.v1.TaskSpec.reservations:type_name -> cluster.v1.Resources
+	38,  // 44: cluster.v1.TaskSpec.restart:type_name -> cluster.v1.RestartPolicy
+	39,  // 45: cluster.v1.TaskSpec.placement:type_name -> cluster.v1.Placement
+	32,  // 46: cluster.v1.TaskSpec.dns:type_name -> cluster.v1.DNSConfig
+	53,  // 47: cluster.v1.TaskSpec.sysctls:type_name -> cluster.v1.TaskSpec.SysctlsEntry
+	67,  // 48: cluster.v1.TaskSpec.networks:type_name -> cluster.v1.AttachmentSpec
+	26,  // 49: cluster.v1.TaskSpec.log:type_name -> cluster.v1.LogDriver
+	0,   // 50: cluster.v1.TaskSpec.pid:type_name -> cluster.v1.NamespaceMode
+	0,   // 51: cluster.v1.TaskSpec.ipc:type_name -> cluster.v1.NamespaceMode
+	0,   // 52: cluster.v1.TaskSpec.uts:type_name -> cluster.v1.NamespaceMode
+	0,   // 53: cluster.v1.TaskSpec.cgroupns:type_name -> cluster.v1.NamespaceMode
+	54,  // 54: cluster.v1.TaskSpec.labels:type_name -> cluster.v1.TaskSpec.LabelsEntry
+	25,  // 55: cluster.v1.TaskSpec.named_ports:type_name -> cluster.v1.NamedPort
+	25,  // 56: cluster.v1.TaskSpec.unnamed_ports:type_name -> cluster.v1.NamedPort
+	49,  // 57: cluster.v1.TaskSpec.service_account:type_name -> cluster.v1.ServiceAccount
+	68,  // 58: cluster.v1.TaskSpec.active_deadline:type_name -> google.protobuf.Duration
+	8,   // 59: cluster.v1.NamedPort.protocol:type_name -> cluster.v1.Port.Protocol
+	55,  // 60: cluster.v1.LogDriver.options:type_name -> cluster.v1.LogDriver.OptionsEntry
+	56,  // 61: cluster.v1.LogDriver.credentials:type_name -> cluster.v1.LogDriver.CredentialsEntry
+	5,   // 62: cluster.v1.ContainerSpec.role:type_name -> cluster.v1.ContainerSpec.Role
+	35,  // 63: cluster.v1.ContainerSpec.limits:type_name -> cluster.v1.Resources
+	35,  // 64: cluster.v1.ContainerSpec.reservations:type_name -> cluster.v1.Resources
+	57,  // 65: cluster.v1.ContainerSpec.labels:type_name -> cluster.v1.ContainerSpec.LabelsEntry
+	68,  // 66: cluster.v1.ContainerSpec.stop_grace_period:type_name -> google.protobuf.Duration
+	68,  // 67: cluster.v1.ContainerSpec.drain_timeout:type_name -> google.protobuf.Duration
+	34,  // 68: cluster.v1.ContainerSpec.health:type_name -> cluster.v1.HealthCheck
+	34,  // 69: cluster.v1.ContainerSpec.readiness:type_name -> cluster.v1.HealthCheck
+	33,  // 70: cluster.v1.ContainerSpec.ulimits:type_name -> cluster.v1.Ulimit
+	69,  // 71: cluster.v1.ContainerSpec.files:type_name -> cluster.v1.FileReference
+	70,  // 72: cluster.v1.ContainerSpec.mounts:type_name -> cluster.v1.Mount
+	31,  // 73: cluster.v1.ContainerSpec.devices:type_name -> cluster.v1.Device
+	34,  // 74: cluster.v1.ContainerSpec.startup:type_name -> cluster.v1.HealthCheck
+	29,  // 75: cluster.v1.ContainerSpec.post_start:type_name -> cluster.v1.Hook
+	29,  // 76: cluster.v1.ContainerSpec.pre_stop:type_name -> cluster.v1.Hook
+	6,   // 77: cluster.v1.ContainerSpec.pull:type_name -> cluster.v1.ContainerSpec.Pull
+	28,  // 78: cluster.v1.ContainerSpec.termination_log:type_name -> cluster.v1.TerminationLog
+	34,  // 79: cluster.v1.Hook.action:type_name -> cluster.v1.HealthCheck
+	68,  // 80: cluster.v1.Hook.sleep:type_name -> google.protobuf.Duration
+	30,  // 81: cluster.v1.Hook.commands:type_name -> cluster.v1.HookCommand
+	68,  // 82: cluster.v1.HealthCheck.interval:type_name -> google.protobuf.Duration
+	68,  // 83: cluster.v1.HealthCheck.timeout:type_name -> google.protobuf.Duration
+	68,  // 84: cluster.v1.HealthCheck.start_period:type_name -> google.protobuf.Duration
+	68,  // 85: cluster.v1.HealthCheck.start_interval:type_name -> google.protobuf.Duration
+	68,  // 86: cluster.v1.HealthCheck.initial_delay:type_name -> google.protobuf.Duration
+	36,  // 87: cluster.v1.Resources.blocks:type_name -> cluster.v1.BlockLimit
+	37,  // 88: cluster.v1.Resources.generic:type_name -> cluster.v1.GenericResource
+	7,   // 89: cluster.v1.RestartPolicy.condition:type_name -> cluster.v1.RestartPolicy.Condition
+	68,  // 90: cluster.v1.RestartPolicy.delay:type_name -> google.protobuf.Duration
+	68,  // 91: cluster.v1.RestartPolicy.max_delay:type_name -> google.protobuf.Duration
+	68,  // 92: cluster.v1.RestartPolicy.window:type_name -> google.protobuf.Duration
+	71,  // 93: cluster.v1.Placement.node_selectors:type_name -> cluster.v1.Selector
+	41,  // 94: cluster.v1.Placement.preferred_nodes:type_name -> cluster.v1.WeightedSelector
+	42,  // 95: cluster.v1.Placement.task_affinities:type_name -> cluster.v1.TaskAffinity
+	40,  // 96: cluster.v1.Placement.stays:type_name -> cluster.v1.Stay
+	68,  // 97: cluster.v1.Stay.limit:type_name -> google.protobuf.Duration
+	71,  // 98: cluster.v1.WeightedSelector.selector:type_name -> cluster.v1.Selector
+	66,  // 99: cluster.v1.TaskAffinity.tasks:type_name -> cluster.v1.TaskSelector
+	8,   // 100: cluster.v1.Port.protocol:type_name -> cluster.v1.Port.Protocol
+	9,   // 101: cluster.v1.Port.mode:type_name -> cluster.v1.Port.Mode
+	68,  // 102: cluster.v1.UpdateConfig.delay:type_name -> google.protobuf.Duration
+	10,  // 103: cluster.v1.UpdateConfig.failure_action:type_name -> cluster.v1.UpdateConfig.FailureAction
+	68,  // 104: cluster.v1.UpdateConfig.monitor:type_name -> google.protobuf.Duration
+	11,  // 105: cluster.v1.UpdateConfig.order:type_name -> cluster.v1.UpdateConfig.Order
+	68,  // 106: cluster.v1.UpdateConfig.progress_deadline:type_name -> google.protobuf.Duration
+	12,  // 107: cluster.v1.UpdateConfig.promote:type_name -> cluster.v1.UpdateConfig.Promote
+	13,  // 108: cluster.v1.UpdateStatus.state:type_name -> cluster.v1.UpdateStatus.State
+	58,  // 109: cluster.v1.UpdateStatus.started_at:type_name -> google.protobuf.Timestamp
+	58,  // 110: cluster.v1.UpdateStatus.completed_at:type_name -> google.protobuf.Timestamp
+	48,  // 111: cluster.v1.UpdateStatus.progress:type_name -> cluster.v1.SlotUpdate
+	13,  // 112: cluster.v1.UpdateStatus.paused_from:type_name -> cluster.v1.UpdateStatus.State
+	58,  // 113: cluster.v1.UpdateStatus.resumed_at:type_name -> google.protobuf.Timestamp
+	58,  // 114: cluster.v1.RebalanceStatus.ended_at:type_name -> google.protobuf.Timestamp
+	58,  // 115: cluster.v1.SlotUpdate.started_at:type_name -> google.protobuf.Timestamp
+	58,  // 116: cluster.v1.SlotUpdate.running_at:type_name -> google.protobuf.Timestamp
+	58,  // 117: cluster.v1.SlotUpdate.done_at:type_name -> google.protobuf.Timestamp
+	71,  // 118: cluster.v1.TaskPolicy.tasks:type_name -> cluster.v1.Selector
+	19,  // 119: cluster.v1.TaskPolicy.allow_from:type_name -> cluster.v1.Caller
+	120, // [120:120] is the sub-list for method output_type
+	120, // [120:120] is the sub-list for method input_type
+	120, // [120:120] is the sub-list for extension type_name
+	120, // [120:120] is the sub-list for extension extendee
+	0,   // [0:120] is the sub-list for field type_name
 }
 
 func init() { file_cluster_v1_service_proto_init() }
@@ -4818,15 +5329,15 @@ func file_cluster_v1_service_proto_init() {
 	}
 	file_cluster_v1_service_proto_msgTypes[10].OneofWrappers = []any{}
 	file_cluster_v1_service_proto_msgTypes[13].OneofWrappers = []any{}
-	file_cluster_v1_service_proto_msgTypes[19].OneofWrappers = []any{}
-	file_cluster_v1_service_proto_msgTypes[28].OneofWrappers = []any{}
+	file_cluster_v1_service_proto_msgTypes[21].OneofWrappers = []any{}
+	file_cluster_v1_service_proto_msgTypes[31].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_cluster_v1_service_proto_rawDesc), len(file_cluster_v1_service_proto_rawDesc)),
 			NumEnums:      14,
-			NumMessages:   39,
+			NumMessages:   44,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

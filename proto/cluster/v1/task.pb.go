@@ -14,6 +14,7 @@ import (
 	_ "github.com/muster/muster/proto/call/v1"
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
+	durationpb "google.golang.org/protobuf/types/known/durationpb"
 	timestamppb "google.golang.org/protobuf/types/known/timestamppb"
 )
 
@@ -184,7 +185,7 @@ func (x TaskStatus_Failure) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use TaskStatus_Failure.Descriptor instead.
 func (TaskStatus_Failure) EnumDescriptor() ([]byte, []int) {
-	return file_cluster_v1_task_proto_rawDescGZIP(), []int{1, 0}
+	return file_cluster_v1_task_proto_rawDescGZIP(), []int{2, 0}
 }
 
 // Reason identifies some values of err more precisely than the failure field does.
@@ -236,7 +237,7 @@ func (x TaskStatus_Reason) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use TaskStatus_Reason.Descriptor instead.
 func (TaskStatus_Reason) EnumDescriptor() ([]byte, []int) {
-	return file_cluster_v1_task_proto_rawDescGZIP(), []int{1, 1}
+	return file_cluster_v1_task_proto_rawDescGZIP(), []int{2, 1}
 }
 
 type ContainerStatus_State int32
@@ -294,7 +295,7 @@ func (x ContainerStatus_State) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use ContainerStatus_State.Descriptor instead.
 func (ContainerStatus_State) EnumDescriptor() ([]byte, []int) {
-	return file_cluster_v1_task_proto_rawDescGZIP(), []int{2, 0}
+	return file_cluster_v1_task_proto_rawDescGZIP(), []int{3, 0}
 }
 
 type HealthStatus_State int32
@@ -346,7 +347,7 @@ func (x HealthStatus_State) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use HealthStatus_State.Descriptor instead.
 func (HealthStatus_State) EnumDescriptor() ([]byte, []int) {
-	return file_cluster_v1_task_proto_rawDescGZIP(), []int{3, 0}
+	return file_cluster_v1_task_proto_rawDescGZIP(), []int{5, 0}
 }
 
 // Task is one attempt to run one slot of a service on one node. A task in a terminal state never runs again;
@@ -376,7 +377,7 @@ type Task struct {
 	SpecVersion uint64 `protobuf:"varint,9,opt,name=spec_version,json=specVersion,proto3" json:"spec_version,omitempty"`
 	// images are the resolved images of spec at task creation.
 	Images []*ResolvedImage `protobuf:"bytes,23,rep,name=images,proto3" json:"images,omitempty"`
-	// files are the revisions of the spec's secrets and configs that the task uses.
+	// files are the revisions of the spec's secrets and configs that the task uses. Only those with FileSpec.live change.
 	Files []*ResolvedFile `protobuf:"bytes,27,rep,name=files,proto3" json:"files,omitempty"`
 	// restarts is Service.restarts at creation.
 	Restarts uint64 `protobuf:"varint,24,opt,name=restarts,proto3" json:"restarts,omitempty"`
@@ -422,13 +423,26 @@ type Task struct {
 	// ran. The state machine sets it once. The task's uptime is measured from this time, and is used for backoff and
 	// update monitoring.
 	RunningAt *timestamppb.Timestamp `protobuf:"bytes,21,opt,name=running_at,json=runningAt,proto3" json:"running_at,omitempty"`
+	// crashed_at is when the latest exit that causes a restart in place was observed. recovered_at is when the task was
+	// next observed RUNNING and ready, and is unset until then. The state machine sets both, by the leader's clock.
+	// After such an exit, the task's uptime is measured from recovered_at.
+	CrashedAt   *timestamppb.Timestamp `protobuf:"bytes,85,opt,name=crashed_at,json=crashedAt,proto3" json:"crashed_at,omitempty"`
+	RecoveredAt *timestamppb.Timestamp `protobuf:"bytes,86,opt,name=recovered_at,json=recoveredAt,proto3" json:"recovered_at,omitempty"`
+	// crash_streak counts those exits since the task last stayed up for ten minutes.
+	CrashStreak uint32 `protobuf:"varint,87,opt,name=crash_streak,json=crashStreak,proto3" json:"crash_streak,omitempty"`
 	// desired_reason explains the desired state: why the task is being stopped, or why a replacement is waiting
 	// in READY. It comes from SetDesired.reason or is set at creation.
 	DesiredReason string `protobuf:"bytes,22,opt,name=desired_reason,json=desiredReason,proto3" json:"desired_reason,omitempty"`
 	// blocked is true if the task was created while ServiceSpec.blocked was set. Its spec, secrets and configs may be
 	// incomplete. Once the block is cleared, the task is therefore scheduled only if its spec, secrets and configs
 	// still match the service's.
-	Blocked       bool `protobuf:"varint,70,opt,name=blocked,proto3" json:"blocked,omitempty"`
+	Blocked bool `protobuf:"varint,70,opt,name=blocked,proto3" json:"blocked,omitempty"`
+	// metadata is set once a user has edited the labels or annotations of the task's Kubernetes pod.
+	Metadata *TaskMetadata `protobuf:"bytes,95,opt,name=metadata,proto3" json:"metadata,omitempty"`
+	// assigned_at is when a Kubernetes pod got its node. Set by the state machine.
+	AssignedAt *timestamppb.Timestamp `protobuf:"bytes,120,opt,name=assigned_at,json=assignedAt,proto3" json:"assigned_at,omitempty"`
+	// stop_grace replaces the stop grace periods of all containers. It is set by the deletion of a Kubernetes pod.
+	StopGrace     *durationpb.Duration `protobuf:"bytes,130,opt,name=stop_grace,json=stopGrace,proto3" json:"stop_grace,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -680,6 +694,27 @@ func (x *Task) GetRunningAt() *timestamppb.Timestamp {
 	return nil
 }
 
+func (x *Task) GetCrashedAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.CrashedAt
+	}
+	return nil
+}
+
+func (x *Task) GetRecoveredAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.RecoveredAt
+	}
+	return nil
+}
+
+func (x *Task) GetCrashStreak() uint32 {
+	if x != nil {
+		return x.CrashStreak
+	}
+	return 0
+}
+
 func (x *Task) GetDesiredReason() string {
 	if x != nil {
 		return x.DesiredReason
@@ -692,6 +727,99 @@ func (x *Task) GetBlocked() bool {
 		return x.Blocked
 	}
 	return false
+}
+
+func (x *Task) GetMetadata() *TaskMetadata {
+	if x != nil {
+		return x.Metadata
+	}
+	return nil
+}
+
+func (x *Task) GetAssignedAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.AssignedAt
+	}
+	return nil
+}
+
+func (x *Task) GetStopGrace() *durationpb.Duration {
+	if x != nil {
+		return x.StopGrace
+	}
+	return nil
+}
+
+// TaskMetadata contains all labels and annotations of a workload's pod. They replace those of the pod's template, and
+// TaskSpec.labels. The values contain no templates.
+type TaskMetadata struct {
+	state       protoimpl.MessageState `protogen:"open.v1"`
+	Labels      map[string]string      `protobuf:"bytes,1,rep,name=labels,proto3" json:"labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	Annotations map[string]string      `protobuf:"bytes,2,rep,name=annotations,proto3" json:"annotations,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	// managed_fields is the pod's metadata.managedFields, as JSON.
+	ManagedFields []byte `protobuf:"bytes,3,opt,name=managed_fields,json=managedFields,proto3" json:"managed_fields,omitempty"`
+	// version is the log index of the last change. Set by the state machine.
+	Version       uint64 `protobuf:"varint,4,opt,name=version,proto3" json:"version,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TaskMetadata) Reset() {
+	*x = TaskMetadata{}
+	mi := &file_cluster_v1_task_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TaskMetadata) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TaskMetadata) ProtoMessage() {}
+
+func (x *TaskMetadata) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_v1_task_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TaskMetadata.ProtoReflect.Descriptor instead.
+func (*TaskMetadata) Descriptor() ([]byte, []int) {
+	return file_cluster_v1_task_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *TaskMetadata) GetLabels() map[string]string {
+	if x != nil {
+		return x.Labels
+	}
+	return nil
+}
+
+func (x *TaskMetadata) GetAnnotations() map[string]string {
+	if x != nil {
+		return x.Annotations
+	}
+	return nil
+}
+
+func (x *TaskMetadata) GetManagedFields() []byte {
+	if x != nil {
+		return x.ManagedFields
+	}
+	return nil
+}
+
+func (x *TaskMetadata) GetVersion() uint64 {
+	if x != nil {
+		return x.Version
+	}
+	return 0
 }
 
 // TaskStatus is the observed status of a task. The task's worker writes it. Managers write it before a worker
@@ -721,15 +849,17 @@ type TaskStatus struct {
 	// paused is true if a user has frozen the task's processes. Its checks do not run while it is paused.
 	Paused bool `protobuf:"varint,31,opt,name=paused,proto3" json:"paused,omitempty"`
 	// failure is the machine-readable classification of err.
-	Failure       TaskStatus_Failure `protobuf:"varint,30,opt,name=failure,proto3,enum=cluster.v1.TaskStatus_Failure" json:"failure,omitempty"`
-	Reason        TaskStatus_Reason  `protobuf:"varint,70,opt,name=reason,proto3,enum=cluster.v1.TaskStatus_Reason" json:"reason,omitempty"`
+	Failure TaskStatus_Failure `protobuf:"varint,30,opt,name=failure,proto3,enum=cluster.v1.TaskStatus_Failure" json:"failure,omitempty"`
+	Reason  TaskStatus_Reason  `protobuf:"varint,70,opt,name=reason,proto3,enum=cluster.v1.TaskStatus_Reason" json:"reason,omitempty"`
+	// restarted continues Task.restarted with the restarts in place, and replaces it unless it is 0.
+	Restarted     uint32 `protobuf:"varint,75,opt,name=restarted,proto3" json:"restarted,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *TaskStatus) Reset() {
 	*x = TaskStatus{}
-	mi := &file_cluster_v1_task_proto_msgTypes[1]
+	mi := &file_cluster_v1_task_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -741,7 +871,7 @@ func (x *TaskStatus) String() string {
 func (*TaskStatus) ProtoMessage() {}
 
 func (x *TaskStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_task_proto_msgTypes[1]
+	mi := &file_cluster_v1_task_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -754,7 +884,7 @@ func (x *TaskStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskStatus.ProtoReflect.Descriptor instead.
 func (*TaskStatus) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_task_proto_rawDescGZIP(), []int{1}
+	return file_cluster_v1_task_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *TaskStatus) GetState() TaskState {
@@ -841,6 +971,13 @@ func (x *TaskStatus) GetReason() TaskStatus_Reason {
 	return TaskStatus_REASON_UNSPECIFIED
 }
 
+func (x *TaskStatus) GetRestarted() uint32 {
+	if x != nil {
+		return x.Restarted
+	}
+	return 0
+}
+
 // ContainerStatus describes one container of a task and its process.
 type ContainerStatus struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -861,14 +998,28 @@ type ContainerStatus struct {
 	Health    *HealthStatus `protobuf:"bytes,9,opt,name=health,proto3" json:"health,omitempty"`
 	Readiness *HealthStatus `protobuf:"bytes,10,opt,name=readiness,proto3" json:"readiness,omitempty"`
 	// listening is true if the container became RUNNING because the node found it listening on its ports.
-	Listening     bool `protobuf:"varint,11,opt,name=listening,proto3" json:"listening,omitempty"`
+	Listening bool `protobuf:"varint,11,opt,name=listening,proto3" json:"listening,omitempty"`
+	// restarts is the number of times that the node has started the container again within this task.
+	Restarts uint32 `protobuf:"varint,12,opt,name=restarts,proto3" json:"restarts,omitempty"`
+	// restart_at is set while the container waits for a restart in place, and is the end of its backoff by the node's
+	// clock. The container's state is then UNSPECIFIED. The task keeps its state, and is unready if it is RUNNING.
+	RestartAt *timestamppb.Timestamp `protobuf:"bytes,13,opt,name=restart_at,json=restartAt,proto3" json:"restart_at,omitempty"`
+	// last_exit is the exit that caused the latest restart in place, including one that is still waiting.
+	LastExit *ContainerExit `protobuf:"bytes,14,opt,name=last_exit,json=lastExit,proto3" json:"last_exit,omitempty"`
+	// termination_message is read from ContainerSpec.termination_log after the process has exited. It is at most 4 KiB.
+	TerminationMessage string `protobuf:"bytes,15,opt,name=termination_message,json=terminationMessage,proto3" json:"termination_message,omitempty"`
+	// attempt continues Task.attempt for this container's restarts in place, and determines their backoff.
+	Attempt uint32 `protobuf:"varint,20,opt,name=attempt,proto3" json:"attempt,omitempty"`
+	// stop_reason describes a failure that does not end the task yet. Either the node is stopping only this container,
+	// or the container has exited and the other containers of its Kubernetes pod are still running.
+	StopReason    string `protobuf:"bytes,21,opt,name=stop_reason,json=stopReason,proto3" json:"stop_reason,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ContainerStatus) Reset() {
 	*x = ContainerStatus{}
-	mi := &file_cluster_v1_task_proto_msgTypes[2]
+	mi := &file_cluster_v1_task_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -880,7 +1031,7 @@ func (x *ContainerStatus) String() string {
 func (*ContainerStatus) ProtoMessage() {}
 
 func (x *ContainerStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_task_proto_msgTypes[2]
+	mi := &file_cluster_v1_task_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -893,7 +1044,7 @@ func (x *ContainerStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ContainerStatus.ProtoReflect.Descriptor instead.
 func (*ContainerStatus) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_task_proto_rawDescGZIP(), []int{2}
+	return file_cluster_v1_task_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *ContainerStatus) GetId() string {
@@ -973,6 +1124,153 @@ func (x *ContainerStatus) GetListening() bool {
 	return false
 }
 
+func (x *ContainerStatus) GetRestarts() uint32 {
+	if x != nil {
+		return x.Restarts
+	}
+	return 0
+}
+
+func (x *ContainerStatus) GetRestartAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.RestartAt
+	}
+	return nil
+}
+
+func (x *ContainerStatus) GetLastExit() *ContainerExit {
+	if x != nil {
+		return x.LastExit
+	}
+	return nil
+}
+
+func (x *ContainerStatus) GetTerminationMessage() string {
+	if x != nil {
+		return x.TerminationMessage
+	}
+	return ""
+}
+
+func (x *ContainerStatus) GetAttempt() uint32 {
+	if x != nil {
+		return x.Attempt
+	}
+	return 0
+}
+
+func (x *ContainerStatus) GetStopReason() string {
+	if x != nil {
+		return x.StopReason
+	}
+	return ""
+}
+
+// ContainerExit describes an earlier process of a container. Its fields are as in ContainerStatus.
+type ContainerExit struct {
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	ExitCode  int32                  `protobuf:"varint,1,opt,name=exit_code,json=exitCode,proto3" json:"exit_code,omitempty"`
+	OomKilled bool                   `protobuf:"varint,2,opt,name=oom_killed,json=oomKilled,proto3" json:"oom_killed,omitempty"`
+	// started_at is unset if the process could not be started.
+	StartedAt  *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=started_at,json=startedAt,proto3" json:"started_at,omitempty"`
+	FinishedAt *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=finished_at,json=finishedAt,proto3" json:"finished_at,omitempty"`
+	// err describes the exit, such as "exit status 1" or a failed liveness check.
+	Err                string `protobuf:"bytes,5,opt,name=err,proto3" json:"err,omitempty"`
+	TerminationMessage string `protobuf:"bytes,6,opt,name=termination_message,json=terminationMessage,proto3" json:"termination_message,omitempty"`
+	// failure is the machine-readable classification of err.
+	Failure TaskStatus_Failure `protobuf:"varint,10,opt,name=failure,proto3,enum=cluster.v1.TaskStatus_Failure" json:"failure,omitempty"`
+	// unhealthy is true if the node stopped the process because its liveness or startup check failed.
+	Unhealthy     bool `protobuf:"varint,11,opt,name=unhealthy,proto3" json:"unhealthy,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ContainerExit) Reset() {
+	*x = ContainerExit{}
+	mi := &file_cluster_v1_task_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ContainerExit) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ContainerExit) ProtoMessage() {}
+
+func (x *ContainerExit) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_v1_task_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ContainerExit.ProtoReflect.Descriptor instead.
+func (*ContainerExit) Descriptor() ([]byte, []int) {
+	return file_cluster_v1_task_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *ContainerExit) GetExitCode() int32 {
+	if x != nil {
+		return x.ExitCode
+	}
+	return 0
+}
+
+func (x *ContainerExit) GetOomKilled() bool {
+	if x != nil {
+		return x.OomKilled
+	}
+	return false
+}
+
+func (x *ContainerExit) GetStartedAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.StartedAt
+	}
+	return nil
+}
+
+func (x *ContainerExit) GetFinishedAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.FinishedAt
+	}
+	return nil
+}
+
+func (x *ContainerExit) GetErr() string {
+	if x != nil {
+		return x.Err
+	}
+	return ""
+}
+
+func (x *ContainerExit) GetTerminationMessage() string {
+	if x != nil {
+		return x.TerminationMessage
+	}
+	return ""
+}
+
+func (x *ContainerExit) GetFailure() TaskStatus_Failure {
+	if x != nil {
+		return x.Failure
+	}
+	return TaskStatus_FAILURE_UNSPECIFIED
+}
+
+func (x *ContainerExit) GetUnhealthy() bool {
+	if x != nil {
+		return x.Unhealthy
+	}
+	return false
+}
+
 // HealthStatus is the outcome of the last health checks.
 type HealthStatus struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -987,7 +1285,7 @@ type HealthStatus struct {
 
 func (x *HealthStatus) Reset() {
 	*x = HealthStatus{}
-	mi := &file_cluster_v1_task_proto_msgTypes[3]
+	mi := &file_cluster_v1_task_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -999,7 +1297,7 @@ func (x *HealthStatus) String() string {
 func (*HealthStatus) ProtoMessage() {}
 
 func (x *HealthStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_task_proto_msgTypes[3]
+	mi := &file_cluster_v1_task_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1012,7 +1310,7 @@ func (x *HealthStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HealthStatus.ProtoReflect.Descriptor instead.
 func (*HealthStatus) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_task_proto_rawDescGZIP(), []int{3}
+	return file_cluster_v1_task_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *HealthStatus) GetState() HealthStatus_State {
@@ -1051,7 +1349,7 @@ type HealthResult struct {
 
 func (x *HealthResult) Reset() {
 	*x = HealthResult{}
-	mi := &file_cluster_v1_task_proto_msgTypes[4]
+	mi := &file_cluster_v1_task_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1063,7 +1361,7 @@ func (x *HealthResult) String() string {
 func (*HealthResult) ProtoMessage() {}
 
 func (x *HealthResult) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_task_proto_msgTypes[4]
+	mi := &file_cluster_v1_task_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1076,7 +1374,7 @@ func (x *HealthResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HealthResult.ProtoReflect.Descriptor instead.
 func (*HealthResult) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_task_proto_rawDescGZIP(), []int{4}
+	return file_cluster_v1_task_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *HealthResult) GetStart() *timestamppb.Timestamp {
@@ -1112,8 +1410,7 @@ var File_cluster_v1_task_proto protoreflect.FileDescriptor
 const file_cluster_v1_task_proto_rawDesc = "" +
 	"\n" +
 	"\x15cluster/v1/task.proto\x12\n" +
-	"cluster.v1\x1a\x13call/v1/since.proto\x1a\x15cluster/v1/file.proto\x1a\x18cluster/v1/network.proto\x1a\x18cluster/v1/service.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xc3\n" +
-	"\n" +
+	"cluster.v1\x1a\x13call/v1/since.proto\x1a\x15cluster/v1/file.proto\x1a\x18cluster/v1/network.proto\x1a\x18cluster/v1/service.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xb2\r\n" +
 	"\x04Task\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\x04R\aversion\x129\n" +
@@ -1152,12 +1449,32 @@ const file_cluster_v1_task_proto_rawDesc = "" +
 	"\x06status\x18\x13 \x01(\v2\x16.cluster.v1.TaskStatusR\x06status\x12\x16\n" +
 	"\x06canary\x18\x14 \x01(\bR\x06canary\x129\n" +
 	"\n" +
-	"running_at\x18\x15 \x01(\v2\x1a.google.protobuf.TimestampR\trunningAt\x12%\n" +
+	"running_at\x18\x15 \x01(\v2\x1a.google.protobuf.TimestampR\trunningAt\x12?\n" +
+	"\n" +
+	"crashed_at\x18U \x01(\v2\x1a.google.protobuf.TimestampB\x04\xe0\xf9\x18\x04R\tcrashedAt\x12C\n" +
+	"\frecovered_at\x18V \x01(\v2\x1a.google.protobuf.TimestampB\x04\xe0\xf9\x18\x04R\vrecoveredAt\x12'\n" +
+	"\fcrash_streak\x18W \x01(\rB\x04\xe0\xf9\x18\x04R\vcrashStreak\x12%\n" +
 	"\x0edesired_reason\x18\x16 \x01(\tR\rdesiredReason\x12\x1e\n" +
-	"\ablocked\x18F \x01(\bB\x04\xe0\xf9\x18\x03R\ablocked\x1a@\n" +
+	"\ablocked\x18F \x01(\bB\x04\xe0\xf9\x18\x03R\ablocked\x12:\n" +
+	"\bmetadata\x18_ \x01(\v2\x18.cluster.v1.TaskMetadataB\x04\xe0\xf9\x18\x04R\bmetadata\x12A\n" +
+	"\vassigned_at\x18x \x01(\v2\x1a.google.protobuf.TimestampB\x04\xe0\xf9\x18\x04R\n" +
+	"assignedAt\x12?\n" +
+	"\n" +
+	"stop_grace\x18\x82\x01 \x01(\v2\x19.google.protobuf.DurationB\x04\xe0\xf9\x18\x04R\tstopGrace\x1a@\n" +
 	"\x12ServiceLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x99\x06\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xd5\x02\n" +
+	"\fTaskMetadata\x12<\n" +
+	"\x06labels\x18\x01 \x03(\v2$.cluster.v1.TaskMetadata.LabelsEntryR\x06labels\x12K\n" +
+	"\vannotations\x18\x02 \x03(\v2).cluster.v1.TaskMetadata.AnnotationsEntryR\vannotations\x12%\n" +
+	"\x0emanaged_fields\x18\x03 \x01(\fR\rmanagedFields\x12\x18\n" +
+	"\aversion\x18\x04 \x01(\x04R\aversion\x1a9\n" +
+	"\vLabelsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a>\n" +
+	"\x10AnnotationsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xbd\x06\n" +
 	"\n" +
 	"TaskStatus\x12+\n" +
 	"\x05state\x18\x01 \x01(\x0e2\x15.cluster.v1.TaskStateR\x05state\x12*\n" +
@@ -1175,7 +1492,8 @@ const file_cluster_v1_task_proto_rawDesc = "" +
 	"\aunready\x18\x14 \x01(\bR\aunready\x12\x16\n" +
 	"\x06paused\x18\x1f \x01(\bR\x06paused\x128\n" +
 	"\afailure\x18\x1e \x01(\x0e2\x1e.cluster.v1.TaskStatus.FailureR\afailure\x12;\n" +
-	"\x06reason\x18F \x01(\x0e2\x1d.cluster.v1.TaskStatus.ReasonB\x04\xe0\xf9\x18\x03R\x06reason\"\xa9\x01\n" +
+	"\x06reason\x18F \x01(\x0e2\x1d.cluster.v1.TaskStatus.ReasonB\x04\xe0\xf9\x18\x03R\x06reason\x12\"\n" +
+	"\trestarted\x18K \x01(\rB\x04\xe0\xf9\x18\x04R\trestarted\"\xa9\x01\n" +
 	"\aFailure\x12\x17\n" +
 	"\x13FAILURE_UNSPECIFIED\x10\x00\x12\x1b\n" +
 	"\x17FAILURE_IMAGE_NOT_FOUND\x10\x01\x12\x1b\n" +
@@ -1186,7 +1504,7 @@ const file_cluster_v1_task_proto_rawDesc = "" +
 	"\x06Reason\x12\x16\n" +
 	"\x12REASON_UNSPECIFIED\x10\x00\x12\x1b\n" +
 	"\x17REASON_NO_SUITABLE_NODE\x10\x01\x12\x17\n" +
-	"\x13REASON_RATE_LIMITED\x10\x02\"\xac\x04\n" +
+	"\x13REASON_RATE_LIMITED\x10\x02\"\xcb\x06\n" +
 	"\x0fContainerStatus\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x10\n" +
 	"\x03pid\x18\x02 \x01(\rR\x03pid\x12\x1b\n" +
@@ -1202,13 +1520,34 @@ const file_cluster_v1_task_proto_rawDesc = "" +
 	"\x06health\x18\t \x01(\v2\x18.cluster.v1.HealthStatusR\x06health\x126\n" +
 	"\treadiness\x18\n" +
 	" \x01(\v2\x18.cluster.v1.HealthStatusR\treadiness\x12\"\n" +
-	"\tlistening\x18\v \x01(\bB\x04\xe0\xf9\x18\x04R\tlistening\"j\n" +
+	"\tlistening\x18\v \x01(\bB\x04\xe0\xf9\x18\x04R\tlistening\x12 \n" +
+	"\brestarts\x18\f \x01(\rB\x04\xe0\xf9\x18\x04R\brestarts\x12?\n" +
+	"\n" +
+	"restart_at\x18\r \x01(\v2\x1a.google.protobuf.TimestampB\x04\xe0\xf9\x18\x04R\trestartAt\x12<\n" +
+	"\tlast_exit\x18\x0e \x01(\v2\x19.cluster.v1.ContainerExitB\x04\xe0\xf9\x18\x04R\blastExit\x125\n" +
+	"\x13termination_message\x18\x0f \x01(\tB\x04\xe0\xf9\x18\x04R\x12terminationMessage\x12\x1e\n" +
+	"\aattempt\x18\x14 \x01(\rB\x04\xe0\xf9\x18\x04R\aattempt\x12%\n" +
+	"\vstop_reason\x18\x15 \x01(\tB\x04\xe0\xf9\x18\x04R\n" +
+	"stopReason\"j\n" +
 	"\x05State\x12\x15\n" +
 	"\x11STATE_UNSPECIFIED\x10\x00\x12\x12\n" +
 	"\x0eSTATE_STARTING\x10\x01\x12\x11\n" +
 	"\rSTATE_RUNNING\x10\x02\x12\x10\n" +
 	"\fSTATE_EXITED\x10\x03\x12\x11\n" +
-	"\rSTATE_STOPPED\x10\x04\"\xf3\x01\n" +
+	"\rSTATE_STOPPED\x10\x04\"\xde\x02\n" +
+	"\rContainerExit\x12\x1b\n" +
+	"\texit_code\x18\x01 \x01(\x05R\bexitCode\x12\x1d\n" +
+	"\n" +
+	"oom_killed\x18\x02 \x01(\bR\toomKilled\x129\n" +
+	"\n" +
+	"started_at\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\tstartedAt\x12;\n" +
+	"\vfinished_at\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\n" +
+	"finishedAt\x12\x10\n" +
+	"\x03err\x18\x05 \x01(\tR\x03err\x12/\n" +
+	"\x13termination_message\x18\x06 \x01(\tR\x12terminationMessage\x128\n" +
+	"\afailure\x18\n" +
+	" \x01(\x0e2\x1e.cluster.v1.TaskStatus.FailureR\afailure\x12\x1c\n" +
+	"\tunhealthy\x18\v \x01(\bR\tunhealthy\"\xf3\x01\n" +
 	"\fHealthStatus\x124\n" +
 	"\x05state\x18\x01 \x01(\x0e2\x1e.cluster.v1.HealthStatus.StateR\x05state\x12%\n" +
 	"\x0efailing_streak\x18\x02 \x01(\rR\rfailingStreak\x12*\n" +
@@ -1258,7 +1597,7 @@ func file_cluster_v1_task_proto_rawDescGZIP() []byte {
 
 var (
 	file_cluster_v1_task_proto_enumTypes = make([]protoimpl.EnumInfo, 5)
-	file_cluster_v1_task_proto_msgTypes  = make([]protoimpl.MessageInfo, 6)
+	file_cluster_v1_task_proto_msgTypes  = make([]protoimpl.MessageInfo, 10)
 	file_cluster_v1_task_proto_goTypes   = []any{
 		TaskState(0),                  // 0: cluster.v1.TaskState
 		TaskStatus_Failure(0),         // 1: cluster.v1.TaskStatus.Failure
@@ -1266,57 +1605,74 @@ var (
 		ContainerStatus_State(0),      // 3: cluster.v1.ContainerStatus.State
 		HealthStatus_State(0),         // 4: cluster.v1.HealthStatus.State
 		(*Task)(nil),                  // 5: cluster.v1.Task
-		(*TaskStatus)(nil),            // 6: cluster.v1.TaskStatus
-		(*ContainerStatus)(nil),       // 7: cluster.v1.ContainerStatus
-		(*HealthStatus)(nil),          // 8: cluster.v1.HealthStatus
-		(*HealthResult)(nil),          // 9: cluster.v1.HealthResult
-		nil,                           // 10: cluster.v1.Task.ServiceLabelsEntry
-		(*timestamppb.Timestamp)(nil), // 11: google.protobuf.Timestamp
-		(*TaskSpec)(nil),              // 12: cluster.v1.TaskSpec
-		(*ResolvedImage)(nil),         // 13: cluster.v1.ResolvedImage
-		(*ResolvedFile)(nil),          // 14: cluster.v1.ResolvedFile
-		(*Port)(nil),                  // 15: cluster.v1.Port
-		(*Attachment)(nil),            // 16: cluster.v1.Attachment
-		(*GenericResource)(nil),       // 17: cluster.v1.GenericResource
+		(*TaskMetadata)(nil),          // 6: cluster.v1.TaskMetadata
+		(*TaskStatus)(nil),            // 7: cluster.v1.TaskStatus
+		(*ContainerStatus)(nil),       // 8: cluster.v1.ContainerStatus
+		(*ContainerExit)(nil),         // 9: cluster.v1.ContainerExit
+		(*HealthStatus)(nil),          // 10: cluster.v1.HealthStatus
+		(*HealthResult)(nil),          // 11: cluster.v1.HealthResult
+		nil,                           // 12: cluster.v1.Task.ServiceLabelsEntry
+		nil,                           // 13: cluster.v1.TaskMetadata.LabelsEntry
+		nil,                           // 14: cluster.v1.TaskMetadata.AnnotationsEntry
+		(*timestamppb.Timestamp)(nil), // 15: google.protobuf.Timestamp
+		(*TaskSpec)(nil),              // 16: cluster.v1.TaskSpec
+		(*ResolvedImage)(nil),         // 17: cluster.v1.ResolvedImage
+		(*ResolvedFile)(nil),          // 18: cluster.v1.ResolvedFile
+		(*Port)(nil),                  // 19: cluster.v1.Port
+		(*Attachment)(nil),            // 20: cluster.v1.Attachment
+		(*GenericResource)(nil),       // 21: cluster.v1.GenericResource
+		(*durationpb.Duration)(nil),   // 22: google.protobuf.Duration
 	}
 )
 
 var file_cluster_v1_task_proto_depIdxs = []int32{
-	11, // 0: cluster.v1.Task.created_at:type_name -> google.protobuf.Timestamp
-	10, // 1: cluster.v1.Task.service_labels:type_name -> cluster.v1.Task.ServiceLabelsEntry
-	12, // 2: cluster.v1.Task.spec:type_name -> cluster.v1.TaskSpec
-	13, // 3: cluster.v1.Task.images:type_name -> cluster.v1.ResolvedImage
-	14, // 4: cluster.v1.Task.files:type_name -> cluster.v1.ResolvedFile
-	15, // 5: cluster.v1.Task.ports:type_name -> cluster.v1.Port
-	16, // 6: cluster.v1.Task.attachments:type_name -> cluster.v1.Attachment
-	17, // 7: cluster.v1.Task.generic:type_name -> cluster.v1.GenericResource
+	15, // 0: cluster.v1.Task.created_at:type_name -> google.protobuf.Timestamp
+	12, // 1: cluster.v1.Task.service_labels:type_name -> cluster.v1.Task.ServiceLabelsEntry
+	16, // 2: cluster.v1.Task.spec:type_name -> cluster.v1.TaskSpec
+	17, // 3: cluster.v1.Task.images:type_name -> cluster.v1.ResolvedImage
+	18, // 4: cluster.v1.Task.files:type_name -> cluster.v1.ResolvedFile
+	19, // 5: cluster.v1.Task.ports:type_name -> cluster.v1.Port
+	20, // 6: cluster.v1.Task.attachments:type_name -> cluster.v1.Attachment
+	21, // 7: cluster.v1.Task.generic:type_name -> cluster.v1.GenericResource
 	0,  // 8: cluster.v1.Task.desired:type_name -> cluster.v1.TaskState
-	11, // 9: cluster.v1.Task.desired_at:type_name -> google.protobuf.Timestamp
-	11, // 10: cluster.v1.Task.start_after:type_name -> google.protobuf.Timestamp
-	6,  // 11: cluster.v1.Task.status:type_name -> cluster.v1.TaskStatus
-	11, // 12: cluster.v1.Task.running_at:type_name -> google.protobuf.Timestamp
-	0,  // 13: cluster.v1.TaskStatus.state:type_name -> cluster.v1.TaskState
-	11, // 14: cluster.v1.TaskStatus.at:type_name -> google.protobuf.Timestamp
-	11, // 15: cluster.v1.TaskStatus.applied_at:type_name -> google.protobuf.Timestamp
-	7,  // 16: cluster.v1.TaskStatus.containers:type_name -> cluster.v1.ContainerStatus
-	15, // 17: cluster.v1.TaskStatus.host_ports:type_name -> cluster.v1.Port
-	8,  // 18: cluster.v1.TaskStatus.health:type_name -> cluster.v1.HealthStatus
-	1,  // 19: cluster.v1.TaskStatus.failure:type_name -> cluster.v1.TaskStatus.Failure
-	2,  // 20: cluster.v1.TaskStatus.reason:type_name -> cluster.v1.TaskStatus.Reason
-	3,  // 21: cluster.v1.ContainerStatus.state:type_name -> cluster.v1.ContainerStatus.State
-	11, // 22: cluster.v1.ContainerStatus.started_at:type_name -> google.protobuf.Timestamp
-	11, // 23: cluster.v1.ContainerStatus.finished_at:type_name -> google.protobuf.Timestamp
-	8,  // 24: cluster.v1.ContainerStatus.health:type_name -> cluster.v1.HealthStatus
-	8,  // 25: cluster.v1.ContainerStatus.readiness:type_name -> cluster.v1.HealthStatus
-	4,  // 26: cluster.v1.HealthStatus.state:type_name -> cluster.v1.HealthStatus.State
-	9,  // 27: cluster.v1.HealthStatus.log:type_name -> cluster.v1.HealthResult
-	11, // 28: cluster.v1.HealthResult.start:type_name -> google.protobuf.Timestamp
-	11, // 29: cluster.v1.HealthResult.end:type_name -> google.protobuf.Timestamp
-	30, // [30:30] is the sub-list for method output_type
-	30, // [30:30] is the sub-list for method input_type
-	30, // [30:30] is the sub-list for extension type_name
-	30, // [30:30] is the sub-list for extension extendee
-	0,  // [0:30] is the sub-list for field type_name
+	15, // 9: cluster.v1.Task.desired_at:type_name -> google.protobuf.Timestamp
+	15, // 10: cluster.v1.Task.start_after:type_name -> google.protobuf.Timestamp
+	7,  // 11: cluster.v1.Task.status:type_name -> cluster.v1.TaskStatus
+	15, // 12: cluster.v1.Task.running_at:type_name -> google.protobuf.Timestamp
+	15, // 13: cluster.v1.Task.crashed_at:type_name -> google.protobuf.Timestamp
+	15, // 14: cluster.v1.Task.recovered_at:type_name -> google.protobuf.Timestamp
+	6,  // 15: cluster.v1.Task.metadata:type_name -> cluster.v1.TaskMetadata
+	15, // 16: cluster.v1.Task.assigned_at:type_name -> google.protobuf.Timestamp
+	22, // 17: cluster.v1.Task.stop_grace:type_name -> google.protobuf.Duration
+	13, // 18: cluster.v1.TaskMetadata.labels:type_name -> cluster.v1.TaskMetadata.LabelsEntry
+	14, // 19: cluster.v1.TaskMetadata.annotations:type_name -> cluster.v1.TaskMetadata.AnnotationsEntry
+	0,  // 20: cluster.v1.TaskStatus.state:type_name -> cluster.v1.TaskState
+	15, // 21: cluster.v1.TaskStatus.at:type_name -> google.protobuf.Timestamp
+	15, // 22: cluster.v1.TaskStatus.applied_at:type_name -> google.protobuf.Timestamp
+	8,  // 23: cluster.v1.TaskStatus.containers:type_name -> cluster.v1.ContainerStatus
+	19, // 24: cluster.v1.TaskStatus.host_ports:type_name -> cluster.v1.Port
+	10, // 25: cluster.v1.TaskStatus.health:type_name -> cluster.v1.HealthStatus
+	1,  // 26: cluster.v1.TaskStatus.failure:type_name -> cluster.v1.TaskStatus.Failure
+	2,  // 27: cluster.v1.TaskStatus.reason:type_name -> cluster.v1.TaskStatus.Reason
+	3,  // 28: cluster.v1.ContainerStatus.state:type_name -> cluster.v1.ContainerStatus.State
+	15, // 29: cluster.v1.ContainerStatus.started_at:type_name -> google.protobuf.Timestamp
+	15, // 30: cluster.v1.ContainerStatus.finished_at:type_name -> google.protobuf.Timestamp
+	10, // 31: cluster.v1.ContainerStatus.health:type_name -> cluster.v1.HealthStatus
+	10, // 32: cluster.v1.ContainerStatus.readiness:type_name -> cluster.v1.HealthStatus
+	15, // 33: cluster.v1.ContainerStatus.restart_at:type_name -> google.protobuf.Timestamp
+	9,  // 34: cluster.v1.ContainerStatus.last_exit:type_name -> cluster.v1.ContainerExit
+	15, // 35: cluster.v1.ContainerExit.started_at:type_name -> google.protobuf.Timestamp
+	15, // 36: cluster.v1.ContainerExit.finished_at:type_name -> google.protobuf.Timestamp
+	1,  // 37: cluster.v1.ContainerExit.failure:type_name -> cluster.v1.TaskStatus.Failure
+	4,  // 38: cluster.v1.HealthStatus.state:type_name -> cluster.v1.HealthStatus.State
+	11, // 39: cluster.v1.HealthStatus.log:type_name -> cluster.v1.HealthResult
+	15, // 40: cluster.v1.HealthResult.start:type_name -> google.protobuf.Timestamp
+	15, // 41: cluster.v1.HealthResult.end:type_name -> google.protobuf.Timestamp
+	42, // [42:42] is the sub-list for method output_type
+	42, // [42:42] is the sub-list for method input_type
+	42, // [42:42] is the sub-list for extension type_name
+	42, // [42:42] is the sub-list for extension extendee
+	0,  // [0:42] is the sub-list for field type_name
 }
 
 func init() { file_cluster_v1_task_proto_init() }
@@ -1333,7 +1689,7 @@ func file_cluster_v1_task_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_cluster_v1_task_proto_rawDesc), len(file_cluster_v1_task_proto_rawDesc)),
 			NumEnums:      5,
-			NumMessages:   6,
+			NumMessages:   10,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -15,6 +15,7 @@ import (
 	v1 "github.com/muster/muster/proto/cluster/v1"
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
+	durationpb "google.golang.org/protobuf/types/known/durationpb"
 )
 
 const (
@@ -359,7 +360,13 @@ func (x *RestartTaskResponse) GetServiceId() string {
 type StopTaskRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// task is a task ID.
-	Task          string `protobuf:"bytes,1,opt,name=task,proto3" json:"task,omitempty"`
+	Task string `protobuf:"bytes,1,opt,name=task,proto3" json:"task,omitempty"`
+	// force declares that a task on a down node no longer runs, so that a StatefulSet can replace it.
+	Force bool `protobuf:"varint,10,opt,name=force,proto3" json:"force,omitempty"`
+	// eviction marks the stop as a disruption, which a Job's failure rules can match.
+	Eviction bool `protobuf:"varint,11,opt,name=eviction,proto3" json:"eviction,omitempty"`
+	// grace replaces the stop grace periods of the task's containers. A later request can only shorten it.
+	Grace         *durationpb.Duration `protobuf:"bytes,30,opt,name=grace,proto3" json:"grace,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -399,6 +406,27 @@ func (x *StopTaskRequest) GetTask() string {
 		return x.Task
 	}
 	return ""
+}
+
+func (x *StopTaskRequest) GetForce() bool {
+	if x != nil {
+		return x.Force
+	}
+	return false
+}
+
+func (x *StopTaskRequest) GetEviction() bool {
+	if x != nil {
+		return x.Eviction
+	}
+	return false
+}
+
+func (x *StopTaskRequest) GetGrace() *durationpb.Duration {
+	if x != nil {
+		return x.Grace
+	}
+	return nil
 }
 
 type StopTaskResponse struct {
@@ -442,7 +470,7 @@ var File_control_v1_task_proto protoreflect.FileDescriptor
 const file_control_v1_task_proto_rawDesc = "" +
 	"\n" +
 	"\x15control/v1/task.proto\x12\n" +
-	"control.v1\x1a\x12call/v1/call.proto\x1a\x15cluster/v1/task.proto\"\x8c\x02\n" +
+	"control.v1\x1a\x12call/v1/call.proto\x1a\x15cluster/v1/task.proto\x1a\x1egoogle/protobuf/duration.proto\"\x8c\x02\n" +
 	"\x10ListTasksRequest\x12%\n" +
 	"\vservice_ids\x18\x01 \x03(\tB\x04\xe0\xf3\x18\x01R\n" +
 	"serviceIds\x12\x1f\n" +
@@ -465,9 +493,13 @@ const file_control_v1_task_proto_rawDesc = "" +
 	"\x04task\x18\x01 \x01(\tB\x04\xe0\xf3\x18\x01R\x04task\"4\n" +
 	"\x13RestartTaskResponse\x12\x1d\n" +
 	"\n" +
-	"service_id\x18\x01 \x01(\tR\tserviceId\"+\n" +
+	"service_id\x18\x01 \x01(\tR\tserviceId\"\x8e\x01\n" +
 	"\x0fStopTaskRequest\x12\x18\n" +
-	"\x04task\x18\x01 \x01(\tB\x04\xe0\xf3\x18\x01R\x04task\"\x12\n" +
+	"\x04task\x18\x01 \x01(\tB\x04\xe0\xf3\x18\x01R\x04task\x12\x14\n" +
+	"\x05force\x18\n" +
+	" \x01(\bR\x05force\x12\x1a\n" +
+	"\beviction\x18\v \x01(\bR\beviction\x12/\n" +
+	"\x05grace\x18\x1e \x01(\v2\x19.google.protobuf.DurationR\x05grace\"\x12\n" +
 	"\x10StopTaskResponse2\xc0\x03\n" +
 	"\vTaskService\x12m\n" +
 	"\tListTasks\x12\x1c.control.v1.ListTasksRequest\x1a\x1d.control.v1.ListTasksResponse\"#\xc8\xf3\x18\x01\xd0\xf3\x18\x01\xda\xf3\x18\x03\x03\x04\x05\xe2\xf4\x18\fread service\xb0\xf5\x18\x01\x12p\n" +
@@ -503,26 +535,28 @@ var (
 		(*StopTaskResponse)(nil),    // 7: control.v1.StopTaskResponse
 		v1.TaskState(0),             // 8: cluster.v1.TaskState
 		(*v1.Task)(nil),             // 9: cluster.v1.Task
+		(*durationpb.Duration)(nil), // 10: google.protobuf.Duration
 	}
 )
 
 var file_control_v1_task_proto_depIdxs = []int32{
-	8, // 0: control.v1.ListTasksRequest.desired:type_name -> cluster.v1.TaskState
-	9, // 1: control.v1.ListTasksResponse.tasks:type_name -> cluster.v1.Task
-	9, // 2: control.v1.GetTaskResponse.task:type_name -> cluster.v1.Task
-	0, // 3: control.v1.TaskService.ListTasks:input_type -> control.v1.ListTasksRequest
-	4, // 4: control.v1.TaskService.RestartTask:input_type -> control.v1.RestartTaskRequest
-	6, // 5: control.v1.TaskService.StopTask:input_type -> control.v1.StopTaskRequest
-	2, // 6: control.v1.TaskService.GetTask:input_type -> control.v1.GetTaskRequest
-	1, // 7: control.v1.TaskService.ListTasks:output_type -> control.v1.ListTasksResponse
-	5, // 8: control.v1.TaskService.RestartTask:output_type -> control.v1.RestartTaskResponse
-	7, // 9: control.v1.TaskService.StopTask:output_type -> control.v1.StopTaskResponse
-	3, // 10: control.v1.TaskService.GetTask:output_type -> control.v1.GetTaskResponse
-	7, // [7:11] is the sub-list for method output_type
-	3, // [3:7] is the sub-list for method input_type
-	3, // [3:3] is the sub-list for extension type_name
-	3, // [3:3] is the sub-list for extension extendee
-	0, // [0:3] is the sub-list for field type_name
+	8,  // 0: control.v1.ListTasksRequest.desired:type_name -> cluster.v1.TaskState
+	9,  // 1: control.v1.ListTasksResponse.tasks:type_name -> cluster.v1.Task
+	9,  // 2: control.v1.GetTaskResponse.task:type_name -> cluster.v1.Task
+	10, // 3: control.v1.StopTaskRequest.grace:type_name -> google.protobuf.Duration
+	0,  // 4: control.v1.TaskService.ListTasks:input_type -> control.v1.ListTasksRequest
+	4,  // 5: control.v1.TaskService.RestartTask:input_type -> control.v1.RestartTaskRequest
+	6,  // 6: control.v1.TaskService.StopTask:input_type -> control.v1.StopTaskRequest
+	2,  // 7: control.v1.TaskService.GetTask:input_type -> control.v1.GetTaskRequest
+	1,  // 8: control.v1.TaskService.ListTasks:output_type -> control.v1.ListTasksResponse
+	5,  // 9: control.v1.TaskService.RestartTask:output_type -> control.v1.RestartTaskResponse
+	7,  // 10: control.v1.TaskService.StopTask:output_type -> control.v1.StopTaskResponse
+	3,  // 11: control.v1.TaskService.GetTask:output_type -> control.v1.GetTaskResponse
+	8,  // [8:12] is the sub-list for method output_type
+	4,  // [4:8] is the sub-list for method input_type
+	4,  // [4:4] is the sub-list for extension type_name
+	4,  // [4:4] is the sub-list for extension extendee
+	0,  // [0:4] is the sub-list for field type_name
 }
 
 func init() { file_control_v1_task_proto_init() }

@@ -2422,7 +2422,9 @@ type MeshService struct {
 	EndpointsPatch *ListPatch    `protobuf:"bytes,17,opt,name=endpoints_patch,json=endpointsPatch,proto3" json:"endpoints_patch,omitempty"`
 	UnreadyPatch   *ListPatch    `protobuf:"bytes,18,opt,name=unready_patch,json=unreadyPatch,proto3" json:"unready_patch,omitempty"`
 	// callers_patch has nested patches for MeshCaller.prefixes.
-	CallersPatch  *ListPatch `protobuf:"bytes,19,opt,name=callers_patch,json=callersPatch,proto3" json:"callers_patch,omitempty"`
+	CallersPatch *ListPatch `protobuf:"bytes,19,opt,name=callers_patch,json=callersPatch,proto3" json:"callers_patch,omitempty"`
+	// task_policies replace guarded, isolated and callers for some tasks.
+	TaskPolicies  []*MeshTaskPolicy `protobuf:"bytes,30,rep,name=task_policies,json=taskPolicies,proto3" json:"task_policies,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2590,6 +2592,74 @@ func (x *MeshService) GetCallersPatch() *ListPatch {
 	return nil
 }
 
+func (x *MeshService) GetTaskPolicies() []*MeshTaskPolicy {
+	if x != nil {
+		return x.TaskPolicies
+	}
+	return nil
+}
+
+// MeshTaskPolicy is the network policy of the listed tasks. If they are not isolated, every client may connect.
+type MeshTaskPolicy struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	TaskIds       []string               `protobuf:"bytes,1,rep,name=task_ids,json=taskIds,proto3" json:"task_ids,omitempty"`
+	Isolated      bool                   `protobuf:"varint,2,opt,name=isolated,proto3" json:"isolated,omitempty"`
+	Callers       []*MeshCaller          `protobuf:"bytes,3,rep,name=callers,proto3" json:"callers,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *MeshTaskPolicy) Reset() {
+	*x = MeshTaskPolicy{}
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[33]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *MeshTaskPolicy) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*MeshTaskPolicy) ProtoMessage() {}
+
+func (x *MeshTaskPolicy) ProtoReflect() protoreflect.Message {
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[33]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use MeshTaskPolicy.ProtoReflect.Descriptor instead.
+func (*MeshTaskPolicy) Descriptor() ([]byte, []int) {
+	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{33}
+}
+
+func (x *MeshTaskPolicy) GetTaskIds() []string {
+	if x != nil {
+		return x.TaskIds
+	}
+	return nil
+}
+
+func (x *MeshTaskPolicy) GetIsolated() bool {
+	if x != nil {
+		return x.Isolated
+	}
+	return false
+}
+
+func (x *MeshTaskPolicy) GetCallers() []*MeshCaller {
+	if x != nil {
+		return x.Callers
+	}
+	return nil
+}
+
 // MeshBalancer contains the settings that only a balancer has.
 type MeshBalancer struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -2604,7 +2674,7 @@ type MeshBalancer struct {
 
 func (x *MeshBalancer) Reset() {
 	*x = MeshBalancer{}
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[33]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2616,7 +2686,7 @@ func (x *MeshBalancer) String() string {
 func (*MeshBalancer) ProtoMessage() {}
 
 func (x *MeshBalancer) ProtoReflect() protoreflect.Message {
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[33]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2629,7 +2699,7 @@ func (x *MeshBalancer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MeshBalancer.ProtoReflect.Descriptor instead.
 func (*MeshBalancer) Descriptor() ([]byte, []int) {
-	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{33}
+	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *MeshBalancer) GetPorts() []*MeshBalancerPort {
@@ -2667,7 +2737,7 @@ type MeshBalancerPort struct {
 
 func (x *MeshBalancerPort) Reset() {
 	*x = MeshBalancerPort{}
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[34]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2679,7 +2749,7 @@ func (x *MeshBalancerPort) String() string {
 func (*MeshBalancerPort) ProtoMessage() {}
 
 func (x *MeshBalancerPort) ProtoReflect() protoreflect.Message {
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[34]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2692,7 +2762,7 @@ func (x *MeshBalancerPort) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MeshBalancerPort.ProtoReflect.Descriptor instead.
 func (*MeshBalancerPort) Descriptor() ([]byte, []int) {
-	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{34}
+	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *MeshBalancerPort) GetName() string {
@@ -2739,7 +2809,7 @@ type MeshCaller struct {
 
 func (x *MeshCaller) Reset() {
 	*x = MeshCaller{}
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[35]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2751,7 +2821,7 @@ func (x *MeshCaller) String() string {
 func (*MeshCaller) ProtoMessage() {}
 
 func (x *MeshCaller) ProtoReflect() protoreflect.Message {
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[35]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2764,7 +2834,7 @@ func (x *MeshCaller) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MeshCaller.ProtoReflect.Descriptor instead.
 func (*MeshCaller) Descriptor() ([]byte, []int) {
-	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{35}
+	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *MeshCaller) GetPrefixes() []string {
@@ -2811,13 +2881,16 @@ type ServiceEndpoint struct {
 	Targets []uint32 `protobuf:"varint,6,rep,packed,name=targets,proto3" json:"targets,omitempty"`
 	// ignore_readiness is as in MeshEndpoint.
 	IgnoreReadiness bool `protobuf:"varint,7,opt,name=ignore_readiness,json=ignoreReadiness,proto3" json:"ignore_readiness,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// outside is true if a balancer's endpoint has the address of a node or of an external host. Nodes masquerade the
+	// connections to its targets, and a node with that address opens them to tasks. task_id and node_id may be empty.
+	Outside       bool `protobuf:"varint,20,opt,name=outside,proto3" json:"outside,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ServiceEndpoint) Reset() {
 	*x = ServiceEndpoint{}
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[36]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2829,7 +2902,7 @@ func (x *ServiceEndpoint) String() string {
 func (*ServiceEndpoint) ProtoMessage() {}
 
 func (x *ServiceEndpoint) ProtoReflect() protoreflect.Message {
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[36]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2842,7 +2915,7 @@ func (x *ServiceEndpoint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ServiceEndpoint.ProtoReflect.Descriptor instead.
 func (*ServiceEndpoint) Descriptor() ([]byte, []int) {
-	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{36}
+	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *ServiceEndpoint) GetTaskId() string {
@@ -2894,6 +2967,13 @@ func (x *ServiceEndpoint) GetIgnoreReadiness() bool {
 	return false
 }
 
+func (x *ServiceEndpoint) GetOutside() bool {
+	if x != nil {
+		return x.Outside
+	}
+	return false
+}
+
 // ServicePort is a port on which a service's tasks listen.
 type ServicePort struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -2905,7 +2985,7 @@ type ServicePort struct {
 
 func (x *ServicePort) Reset() {
 	*x = ServicePort{}
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[37]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2917,7 +2997,7 @@ func (x *ServicePort) String() string {
 func (*ServicePort) ProtoMessage() {}
 
 func (x *ServicePort) ProtoReflect() protoreflect.Message {
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[37]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2930,7 +3010,7 @@ func (x *ServicePort) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ServicePort.ProtoReflect.Descriptor instead.
 func (*ServicePort) Descriptor() ([]byte, []int) {
-	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{37}
+	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *ServicePort) GetProtocol() v1.Port_Protocol {
@@ -2968,7 +3048,7 @@ type Network struct {
 
 func (x *Network) Reset() {
 	*x = Network{}
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[38]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2980,7 +3060,7 @@ func (x *Network) String() string {
 func (*Network) ProtoMessage() {}
 
 func (x *Network) ProtoReflect() protoreflect.Message {
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[38]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2993,7 +3073,7 @@ func (x *Network) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Network.ProtoReflect.Descriptor instead.
 func (*Network) Descriptor() ([]byte, []int) {
-	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{38}
+	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *Network) GetId() string {
@@ -3077,14 +3157,16 @@ type Settings struct {
 	// epoch is the epoch of the cluster's last recovery, or 0 if there was none.
 	Epoch uint64 `protobuf:"varint,82,opt,name=epoch,proto3" json:"epoch,omitempty"`
 	// endpoints are the endpoints of this node's standalone containers, without their names.
-	Endpoints     []*v1.NodeEndpoint `protobuf:"bytes,90,rep,name=endpoints,proto3" json:"endpoints,omitempty"`
+	Endpoints []*v1.NodeEndpoint `protobuf:"bytes,90,rep,name=endpoints,proto3" json:"endpoints,omitempty"`
+	// kube_managers are the control addresses of the managers that serve the Kubernetes API and are not down.
+	KubeManagers  []string `protobuf:"bytes,95,rep,name=kube_managers,json=kubeManagers,proto3" json:"kube_managers,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Settings) Reset() {
 	*x = Settings{}
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[39]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3096,7 +3178,7 @@ func (x *Settings) String() string {
 func (*Settings) ProtoMessage() {}
 
 func (x *Settings) ProtoReflect() protoreflect.Message {
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[39]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3109,7 +3191,7 @@ func (x *Settings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Settings.ProtoReflect.Descriptor instead.
 func (*Settings) Descriptor() ([]byte, []int) {
-	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{39}
+	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *Settings) GetSelfIndex() uint32 {
@@ -3231,6 +3313,13 @@ func (x *Settings) GetEndpoints() []*v1.NodeEndpoint {
 	return nil
 }
 
+func (x *Settings) GetKubeManagers() []string {
+	if x != nil {
+		return x.KubeManagers
+	}
+	return nil
+}
+
 // ImageSource lists the other nodes that store an image.
 type ImageSource struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -3242,14 +3331,17 @@ type ImageSource struct {
 	// addrs are control addresses, HOST:PORT.
 	Addrs []string `protobuf:"bytes,3,rep,name=addrs,proto3" json:"addrs,omitempty"`
 	// loaded is true if the image came from an archive instead of a registry.
-	Loaded        bool `protobuf:"varint,4,opt,name=loaded,proto3" json:"loaded,omitempty"`
+	Loaded bool `protobuf:"varint,4,opt,name=loaded,proto3" json:"loaded,omitempty"`
+	// registry_auth replaces the login in the task's spec. It is set if the service's login has changed since the task
+	// was created.
+	RegistryAuth  string `protobuf:"bytes,5,opt,name=registry_auth,json=registryAuth,proto3" json:"registry_auth,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ImageSource) Reset() {
 	*x = ImageSource{}
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[40]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3261,7 +3353,7 @@ func (x *ImageSource) String() string {
 func (*ImageSource) ProtoMessage() {}
 
 func (x *ImageSource) ProtoReflect() protoreflect.Message {
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[40]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3274,7 +3366,7 @@ func (x *ImageSource) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageSource.ProtoReflect.Descriptor instead.
 func (*ImageSource) Descriptor() ([]byte, []int) {
-	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{40}
+	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *ImageSource) GetImage() string {
@@ -3305,6 +3397,13 @@ func (x *ImageSource) GetLoaded() bool {
 	return false
 }
 
+func (x *ImageSource) GetRegistryAuth() string {
+	if x != nil {
+		return x.RegistryAuth
+	}
+	return ""
+}
+
 // LogSubscription requests that the worker publish the logs of its tasks.
 type LogSubscription struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -3319,7 +3418,7 @@ type LogSubscription struct {
 
 func (x *LogSubscription) Reset() {
 	*x = LogSubscription{}
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[41]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3331,7 +3430,7 @@ func (x *LogSubscription) String() string {
 func (*LogSubscription) ProtoMessage() {}
 
 func (x *LogSubscription) ProtoReflect() protoreflect.Message {
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[41]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3344,7 +3443,7 @@ func (x *LogSubscription) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogSubscription.ProtoReflect.Descriptor instead.
 func (*LogSubscription) Descriptor() ([]byte, []int) {
-	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{41}
+	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *LogSubscription) GetId() string {
@@ -3558,7 +3657,7 @@ const file_dispatch_v1_dispatch_proto_rawDesc = "" +
 	"\taddresses\x18\x02 \x03(\tR\taddresses\x12\x16\n" +
 	"\x06target\x18\x03 \x01(\rR\x06target\x12\x17\n" +
 	"\anode_id\x18\x04 \x01(\tR\x06nodeId\x12)\n" +
-	"\x10ignore_readiness\x18\x05 \x01(\bR\x0fignoreReadiness\"\xf3\x05\n" +
+	"\x10ignore_readiness\x18\x05 \x01(\bR\x0fignoreReadiness\"\xb5\x06\n" +
 	"\vMeshService\x12\x1d\n" +
 	"\n" +
 	"service_id\x18\x01 \x01(\tR\tserviceId\x12\x1d\n" +
@@ -3581,7 +3680,12 @@ const file_dispatch_v1_dispatch_proto_rawDesc = "" +
 	"\bbalancer\x18\x10 \x01(\v2\x19.dispatch.v1.MeshBalancerR\bbalancer\x12?\n" +
 	"\x0fendpoints_patch\x18\x11 \x01(\v2\x16.dispatch.v1.ListPatchR\x0eendpointsPatch\x12;\n" +
 	"\runready_patch\x18\x12 \x01(\v2\x16.dispatch.v1.ListPatchR\funreadyPatch\x12;\n" +
-	"\rcallers_patch\x18\x13 \x01(\v2\x16.dispatch.v1.ListPatchR\fcallersPatch\"\x80\x01\n" +
+	"\rcallers_patch\x18\x13 \x01(\v2\x16.dispatch.v1.ListPatchR\fcallersPatch\x12@\n" +
+	"\rtask_policies\x18\x1e \x03(\v2\x1b.dispatch.v1.MeshTaskPolicyR\ftaskPolicies\"z\n" +
+	"\x0eMeshTaskPolicy\x12\x19\n" +
+	"\btask_ids\x18\x01 \x03(\tR\ataskIds\x12\x1a\n" +
+	"\bisolated\x18\x02 \x01(\bR\bisolated\x121\n" +
+	"\acallers\x18\x03 \x03(\v2\x17.dispatch.v1.MeshCallerR\acallers\"\x80\x01\n" +
 	"\fMeshBalancer\x123\n" +
 	"\x05ports\x18\x01 \x03(\v2\x1d.dispatch.v1.MeshBalancerPortR\x05ports\x12\x16\n" +
 	"\x06sticky\x18\x02 \x01(\bR\x06sticky\x12#\n" +
@@ -3596,7 +3700,7 @@ const file_dispatch_v1_dispatch_proto_rawDesc = "" +
 	"\bprefixes\x18\x01 \x03(\tR\bprefixes\x12\x12\n" +
 	"\x04port\x18\x02 \x01(\rR\x04port\x125\n" +
 	"\bprotocol\x18\x03 \x01(\x0e2\x19.cluster.v1.Port.ProtocolR\bprotocol\x12\x19\n" +
-	"\bend_port\x18\x04 \x01(\rR\aendPort\"\xd6\x01\n" +
+	"\bend_port\x18\x04 \x01(\rR\aendPort\"\xf0\x01\n" +
 	"\x0fServiceEndpoint\x12\x17\n" +
 	"\atask_id\x18\x01 \x01(\tR\x06taskId\x12\x17\n" +
 	"\anode_id\x18\x02 \x01(\tR\x06nodeId\x12\x12\n" +
@@ -3604,7 +3708,8 @@ const file_dispatch_v1_dispatch_proto_rawDesc = "" +
 	"\taddresses\x18\x04 \x03(\tR\taddresses\x12\x1a\n" +
 	"\bhostname\x18\x05 \x01(\tR\bhostname\x12\x18\n" +
 	"\atargets\x18\x06 \x03(\rR\atargets\x12)\n" +
-	"\x10ignore_readiness\x18\a \x01(\bR\x0fignoreReadiness\"\\\n" +
+	"\x10ignore_readiness\x18\a \x01(\bR\x0fignoreReadiness\x12\x18\n" +
+	"\aoutside\x18\x14 \x01(\bR\aoutside\"\\\n" +
 	"\vServicePort\x125\n" +
 	"\bprotocol\x18\x01 \x01(\x0e2\x19.cluster.v1.Port.ProtocolR\bprotocol\x12\x16\n" +
 	"\x06target\x18\x02 \x01(\rR\x06target\"\x90\x02\n" +
@@ -3618,7 +3723,7 @@ const file_dispatch_v1_dispatch_proto_rawDesc = "" +
 	"\tencrypted\x18\a \x01(\bR\tencrypted\x1a:\n" +
 	"\fOptionsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x9e\x05\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xc3\x05\n" +
 	"\bSettings\x12\x1d\n" +
 	"\n" +
 	"self_index\x18\x01 \x01(\rR\tselfIndex\x120\n" +
@@ -3641,12 +3746,14 @@ const file_dispatch_v1_dispatch_proto_rawDesc = "" +
 	"managerIds\x12\x1b\n" +
 	"\tvoter_ids\x18Q \x03(\tR\bvoterIds\x12\x14\n" +
 	"\x05epoch\x18R \x01(\x04R\x05epoch\x126\n" +
-	"\tendpoints\x18Z \x03(\v2\x18.cluster.v1.NodeEndpointR\tendpoints\"i\n" +
+	"\tendpoints\x18Z \x03(\v2\x18.cluster.v1.NodeEndpointR\tendpoints\x12#\n" +
+	"\rkube_managers\x18_ \x03(\tR\fkubeManagers\"\x93\x01\n" +
 	"\vImageSource\x12\x14\n" +
 	"\x05image\x18\x01 \x01(\tR\x05image\x12\x16\n" +
 	"\x06digest\x18\x02 \x01(\tR\x06digest\x12\x14\n" +
 	"\x05addrs\x18\x03 \x03(\tR\x05addrs\x12\x16\n" +
-	"\x06loaded\x18\x04 \x01(\bR\x06loaded\"\x81\x01\n" +
+	"\x06loaded\x18\x04 \x01(\bR\x06loaded\x12(\n" +
+	"\rregistry_auth\x18\x05 \x01(\tB\x03\x80\x01\x01R\fregistryAuth\"\x81\x01\n" +
 	"\x0fLogSubscription\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
 	"\x05close\x18\x02 \x01(\bR\x05close\x12\x19\n" +
@@ -3673,7 +3780,7 @@ func file_dispatch_v1_dispatch_proto_rawDescGZIP() []byte {
 }
 
 var (
-	file_dispatch_v1_dispatch_proto_msgTypes = make([]protoimpl.MessageInfo, 44)
+	file_dispatch_v1_dispatch_proto_msgTypes = make([]protoimpl.MessageInfo, 45)
 	file_dispatch_v1_dispatch_proto_goTypes  = []any{
 		(*FetchFileRequest)(nil),       // 0: dispatch.v1.FetchFileRequest
 		(*FetchFileResponse)(nil),      // 1: dispatch.v1.FetchFileResponse
@@ -3708,30 +3815,31 @@ var (
 		(*MeshPort)(nil),               // 30: dispatch.v1.MeshPort
 		(*MeshEndpoint)(nil),           // 31: dispatch.v1.MeshEndpoint
 		(*MeshService)(nil),            // 32: dispatch.v1.MeshService
-		(*MeshBalancer)(nil),           // 33: dispatch.v1.MeshBalancer
-		(*MeshBalancerPort)(nil),       // 34: dispatch.v1.MeshBalancerPort
-		(*MeshCaller)(nil),             // 35: dispatch.v1.MeshCaller
-		(*ServiceEndpoint)(nil),        // 36: dispatch.v1.ServiceEndpoint
-		(*ServicePort)(nil),            // 37: dispatch.v1.ServicePort
-		(*Network)(nil),                // 38: dispatch.v1.Network
-		(*Settings)(nil),               // 39: dispatch.v1.Settings
-		(*ImageSource)(nil),            // 40: dispatch.v1.ImageSource
-		(*LogSubscription)(nil),        // 41: dispatch.v1.LogSubscription
-		nil,                            // 42: dispatch.v1.MeshHost.ChallengesEntry
-		nil,                            // 43: dispatch.v1.Network.OptionsEntry
-		(*v1.NodeDescription)(nil),     // 44: cluster.v1.NodeDescription
-		(*v1.NodeImage)(nil),           // 45: cluster.v1.NodeImage
-		(*v1.NodeVolume)(nil),          // 46: cluster.v1.NodeVolume
-		(*durationpb.Duration)(nil),    // 47: google.protobuf.Duration
-		(*v1.TaskStatus)(nil),          // 48: cluster.v1.TaskStatus
-		(*v1.Route)(nil),               // 49: cluster.v1.Route
-		v1.ContainerSpec_Pull(0),       // 50: cluster.v1.ContainerSpec.Pull
-		(*v1.Task)(nil),                // 51: cluster.v1.Task
-		(*v1.Attachment)(nil),          // 52: cluster.v1.Attachment
-		v1.Port_Protocol(0),            // 53: cluster.v1.Port.Protocol
-		(*v1.Volume)(nil),              // 54: cluster.v1.Volume
-		(*v1.NodeEndpoint)(nil),        // 55: cluster.v1.NodeEndpoint
-		(*v11.LogOptions)(nil),         // 56: logs.v1.LogOptions
+		(*MeshTaskPolicy)(nil),         // 33: dispatch.v1.MeshTaskPolicy
+		(*MeshBalancer)(nil),           // 34: dispatch.v1.MeshBalancer
+		(*MeshBalancerPort)(nil),       // 35: dispatch.v1.MeshBalancerPort
+		(*MeshCaller)(nil),             // 36: dispatch.v1.MeshCaller
+		(*ServiceEndpoint)(nil),        // 37: dispatch.v1.ServiceEndpoint
+		(*ServicePort)(nil),            // 38: dispatch.v1.ServicePort
+		(*Network)(nil),                // 39: dispatch.v1.Network
+		(*Settings)(nil),               // 40: dispatch.v1.Settings
+		(*ImageSource)(nil),            // 41: dispatch.v1.ImageSource
+		(*LogSubscription)(nil),        // 42: dispatch.v1.LogSubscription
+		nil,                            // 43: dispatch.v1.MeshHost.ChallengesEntry
+		nil,                            // 44: dispatch.v1.Network.OptionsEntry
+		(*v1.NodeDescription)(nil),     // 45: cluster.v1.NodeDescription
+		(*v1.NodeImage)(nil),           // 46: cluster.v1.NodeImage
+		(*v1.NodeVolume)(nil),          // 47: cluster.v1.NodeVolume
+		(*durationpb.Duration)(nil),    // 48: google.protobuf.Duration
+		(*v1.TaskStatus)(nil),          // 49: cluster.v1.TaskStatus
+		(*v1.Route)(nil),               // 50: cluster.v1.Route
+		v1.ContainerSpec_Pull(0),       // 51: cluster.v1.ContainerSpec.Pull
+		(*v1.Task)(nil),                // 52: cluster.v1.Task
+		(*v1.Attachment)(nil),          // 53: cluster.v1.Attachment
+		v1.Port_Protocol(0),            // 54: cluster.v1.Port.Protocol
+		(*v1.Volume)(nil),              // 55: cluster.v1.Volume
+		(*v1.NodeEndpoint)(nil),        // 56: cluster.v1.NodeEndpoint
+		(*v11.LogOptions)(nil),         // 57: logs.v1.LogOptions
 	}
 )
 
@@ -3743,27 +3851,27 @@ var file_dispatch_v1_dispatch_proto_depIdxs = []int32{
 	15, // 4: dispatch.v1.SessionRequest.statuses:type_name -> dispatch.v1.ReportStatuses
 	18, // 5: dispatch.v1.SessionRequest.images:type_name -> dispatch.v1.ReportImages
 	13, // 6: dispatch.v1.SessionRequest.goodbye:type_name -> dispatch.v1.Goodbye
-	44, // 7: dispatch.v1.SessionRequest.description:type_name -> cluster.v1.NodeDescription
+	45, // 7: dispatch.v1.SessionRequest.description:type_name -> cluster.v1.NodeDescription
 	19, // 8: dispatch.v1.SessionRequest.volumes:type_name -> dispatch.v1.ReportVolumes
 	10, // 9: dispatch.v1.SessionResponse.registered:type_name -> dispatch.v1.Registered
 	11, // 10: dispatch.v1.SessionResponse.redirect:type_name -> dispatch.v1.Redirect
 	20, // 11: dispatch.v1.SessionResponse.assignments:type_name -> dispatch.v1.Assignments
 	17, // 12: dispatch.v1.SessionResponse.recorded:type_name -> dispatch.v1.StatusesRecorded
 	12, // 13: dispatch.v1.SessionResponse.heartbeat:type_name -> dispatch.v1.Heartbeat
-	41, // 14: dispatch.v1.SessionResponse.logs:type_name -> dispatch.v1.LogSubscription
-	44, // 15: dispatch.v1.Register.description:type_name -> cluster.v1.NodeDescription
-	45, // 16: dispatch.v1.Register.images:type_name -> cluster.v1.NodeImage
-	46, // 17: dispatch.v1.Register.volumes:type_name -> cluster.v1.NodeVolume
-	47, // 18: dispatch.v1.Registered.heartbeat_period:type_name -> google.protobuf.Duration
+	42, // 14: dispatch.v1.SessionResponse.logs:type_name -> dispatch.v1.LogSubscription
+	45, // 15: dispatch.v1.Register.description:type_name -> cluster.v1.NodeDescription
+	46, // 16: dispatch.v1.Register.images:type_name -> cluster.v1.NodeImage
+	47, // 17: dispatch.v1.Register.volumes:type_name -> cluster.v1.NodeVolume
+	48, // 18: dispatch.v1.Registered.heartbeat_period:type_name -> google.protobuf.Duration
 	16, // 19: dispatch.v1.ReportStatuses.reports:type_name -> dispatch.v1.TaskReport
-	48, // 20: dispatch.v1.TaskReport.status:type_name -> cluster.v1.TaskStatus
-	45, // 21: dispatch.v1.ReportImages.images:type_name -> cluster.v1.NodeImage
-	46, // 22: dispatch.v1.ReportVolumes.volumes:type_name -> cluster.v1.NodeVolume
+	49, // 20: dispatch.v1.TaskReport.status:type_name -> cluster.v1.TaskStatus
+	46, // 21: dispatch.v1.ReportImages.images:type_name -> cluster.v1.NodeImage
+	47, // 22: dispatch.v1.ReportVolumes.volumes:type_name -> cluster.v1.NodeVolume
 	28, // 23: dispatch.v1.Assignments.tasks:type_name -> dispatch.v1.TaskAssignment
 	29, // 24: dispatch.v1.Assignments.peers:type_name -> dispatch.v1.Peer
 	30, // 25: dispatch.v1.Assignments.ports:type_name -> dispatch.v1.MeshPort
 	30, // 26: dispatch.v1.Assignments.gone_ports:type_name -> dispatch.v1.MeshPort
-	39, // 27: dispatch.v1.Assignments.settings:type_name -> dispatch.v1.Settings
+	40, // 27: dispatch.v1.Assignments.settings:type_name -> dispatch.v1.Settings
 	26, // 28: dispatch.v1.Assignments.image_orders:type_name -> dispatch.v1.ImageOrders
 	32, // 29: dispatch.v1.Assignments.services:type_name -> dispatch.v1.MeshService
 	32, // 30: dispatch.v1.Assignments.gone_services:type_name -> dispatch.v1.MeshService
@@ -3772,53 +3880,55 @@ var file_dispatch_v1_dispatch_proto_depIdxs = []int32{
 	23, // 33: dispatch.v1.ListPatch.nested:type_name -> dispatch.v1.NestedPatch
 	21, // 34: dispatch.v1.NestedPatch.patch:type_name -> dispatch.v1.ListPatch
 	25, // 35: dispatch.v1.MeshHost.routes:type_name -> dispatch.v1.MeshRoute
-	42, // 36: dispatch.v1.MeshHost.challenges:type_name -> dispatch.v1.MeshHost.ChallengesEntry
+	43, // 36: dispatch.v1.MeshHost.challenges:type_name -> dispatch.v1.MeshHost.ChallengesEntry
 	21, // 37: dispatch.v1.MeshHost.routes_patch:type_name -> dispatch.v1.ListPatch
-	49, // 38: dispatch.v1.MeshRoute.route:type_name -> cluster.v1.Route
+	50, // 38: dispatch.v1.MeshRoute.route:type_name -> cluster.v1.Route
 	31, // 39: dispatch.v1.MeshRoute.endpoints:type_name -> dispatch.v1.MeshEndpoint
-	40, // 40: dispatch.v1.ImageOrders.fetch:type_name -> dispatch.v1.ImageSource
+	41, // 40: dispatch.v1.ImageOrders.fetch:type_name -> dispatch.v1.ImageSource
 	27, // 41: dispatch.v1.ImageOrders.prefetch:type_name -> dispatch.v1.ImagePrefetch
-	50, // 42: dispatch.v1.ImagePrefetch.pull:type_name -> cluster.v1.ContainerSpec.Pull
-	40, // 43: dispatch.v1.ImagePrefetch.source:type_name -> dispatch.v1.ImageSource
-	51, // 44: dispatch.v1.TaskAssignment.task:type_name -> cluster.v1.Task
-	40, // 45: dispatch.v1.TaskAssignment.sources:type_name -> dispatch.v1.ImageSource
-	52, // 46: dispatch.v1.Peer.attachments:type_name -> cluster.v1.Attachment
+	51, // 42: dispatch.v1.ImagePrefetch.pull:type_name -> cluster.v1.ContainerSpec.Pull
+	41, // 43: dispatch.v1.ImagePrefetch.source:type_name -> dispatch.v1.ImageSource
+	52, // 44: dispatch.v1.TaskAssignment.task:type_name -> cluster.v1.Task
+	41, // 45: dispatch.v1.TaskAssignment.sources:type_name -> dispatch.v1.ImageSource
+	53, // 46: dispatch.v1.Peer.attachments:type_name -> cluster.v1.Attachment
 	21, // 47: dispatch.v1.Peer.attachments_patch:type_name -> dispatch.v1.ListPatch
-	53, // 48: dispatch.v1.MeshPort.protocol:type_name -> cluster.v1.Port.Protocol
+	54, // 48: dispatch.v1.MeshPort.protocol:type_name -> cluster.v1.Port.Protocol
 	31, // 49: dispatch.v1.MeshPort.endpoints:type_name -> dispatch.v1.MeshEndpoint
 	21, // 50: dispatch.v1.MeshPort.endpoints_patch:type_name -> dispatch.v1.ListPatch
-	36, // 51: dispatch.v1.MeshService.endpoints:type_name -> dispatch.v1.ServiceEndpoint
-	37, // 52: dispatch.v1.MeshService.ports:type_name -> dispatch.v1.ServicePort
-	35, // 53: dispatch.v1.MeshService.callers:type_name -> dispatch.v1.MeshCaller
-	36, // 54: dispatch.v1.MeshService.unready:type_name -> dispatch.v1.ServiceEndpoint
-	33, // 55: dispatch.v1.MeshService.balancer:type_name -> dispatch.v1.MeshBalancer
+	37, // 51: dispatch.v1.MeshService.endpoints:type_name -> dispatch.v1.ServiceEndpoint
+	38, // 52: dispatch.v1.MeshService.ports:type_name -> dispatch.v1.ServicePort
+	36, // 53: dispatch.v1.MeshService.callers:type_name -> dispatch.v1.MeshCaller
+	37, // 54: dispatch.v1.MeshService.unready:type_name -> dispatch.v1.ServiceEndpoint
+	34, // 55: dispatch.v1.MeshService.balancer:type_name -> dispatch.v1.MeshBalancer
 	21, // 56: dispatch.v1.MeshService.endpoints_patch:type_name -> dispatch.v1.ListPatch
 	21, // 57: dispatch.v1.MeshService.unready_patch:type_name -> dispatch.v1.ListPatch
 	21, // 58: dispatch.v1.MeshService.callers_patch:type_name -> dispatch.v1.ListPatch
-	34, // 59: dispatch.v1.MeshBalancer.ports:type_name -> dispatch.v1.MeshBalancerPort
-	53, // 60: dispatch.v1.MeshBalancerPort.protocol:type_name -> cluster.v1.Port.Protocol
-	53, // 61: dispatch.v1.MeshCaller.protocol:type_name -> cluster.v1.Port.Protocol
-	53, // 62: dispatch.v1.ServicePort.protocol:type_name -> cluster.v1.Port.Protocol
-	43, // 63: dispatch.v1.Network.options:type_name -> dispatch.v1.Network.OptionsEntry
-	38, // 64: dispatch.v1.Settings.networks:type_name -> dispatch.v1.Network
-	47, // 65: dispatch.v1.Settings.heartbeat_period:type_name -> google.protobuf.Duration
-	47, // 66: dispatch.v1.Settings.reconnect_window:type_name -> google.protobuf.Duration
-	54, // 67: dispatch.v1.Settings.volumes:type_name -> cluster.v1.Volume
-	55, // 68: dispatch.v1.Settings.endpoints:type_name -> cluster.v1.NodeEndpoint
-	56, // 69: dispatch.v1.LogSubscription.options:type_name -> logs.v1.LogOptions
-	7,  // 70: dispatch.v1.DispatcherService.Session:input_type -> dispatch.v1.SessionRequest
-	2,  // 71: dispatch.v1.InventoryService.FindImageUsers:input_type -> dispatch.v1.FindImageUsersRequest
-	4,  // 72: dispatch.v1.InventoryService.FindVolumeData:input_type -> dispatch.v1.FindVolumeDataRequest
-	0,  // 73: dispatch.v1.InventoryService.FetchFile:input_type -> dispatch.v1.FetchFileRequest
-	8,  // 74: dispatch.v1.DispatcherService.Session:output_type -> dispatch.v1.SessionResponse
-	3,  // 75: dispatch.v1.InventoryService.FindImageUsers:output_type -> dispatch.v1.FindImageUsersResponse
-	5,  // 76: dispatch.v1.InventoryService.FindVolumeData:output_type -> dispatch.v1.FindVolumeDataResponse
-	1,  // 77: dispatch.v1.InventoryService.FetchFile:output_type -> dispatch.v1.FetchFileResponse
-	74, // [74:78] is the sub-list for method output_type
-	70, // [70:74] is the sub-list for method input_type
-	70, // [70:70] is the sub-list for extension type_name
-	70, // [70:70] is the sub-list for extension extendee
-	0,  // [0:70] is the sub-list for field type_name
+	33, // 59: dispatch.v1.MeshService.task_policies:type_name -> dispatch.v1.MeshTaskPolicy
+	36, // 60: dispatch.v1.MeshTaskPolicy.callers:type_name -> dispatch.v1.MeshCaller
+	35, // 61: dispatch.v1.MeshBalancer.ports:type_name -> dispatch.v1.MeshBalancerPort
+	54, // 62: dispatch.v1.MeshBalancerPort.protocol:type_name -> cluster.v1.Port.Protocol
+	54, // 63: dispatch.v1.MeshCaller.protocol:type_name -> cluster.v1.Port.Protocol
+	54, // 64: dispatch.v1.ServicePort.protocol:type_name -> cluster.v1.Port.Protocol
+	44, // 65: dispatch.v1.Network.options:type_name -> dispatch.v1.Network.OptionsEntry
+	39, // 66: dispatch.v1.Settings.networks:type_name -> dispatch.v1.Network
+	48, // 67: dispatch.v1.Settings.heartbeat_period:type_name -> google.protobuf.Duration
+	48, // 68: dispatch.v1.Settings.reconnect_window:type_name -> google.protobuf.Duration
+	55, // 69: dispatch.v1.Settings.volumes:type_name -> cluster.v1.Volume
+	56, // 70: dispatch.v1.Settings.endpoints:type_name -> cluster.v1.NodeEndpoint
+	57, // 71: dispatch.v1.LogSubscription.options:type_name -> logs.v1.LogOptions
+	7,  // 72: dispatch.v1.DispatcherService.Session:input_type -> dispatch.v1.SessionRequest
+	2,  // 73: dispatch.v1.InventoryService.FindImageUsers:input_type -> dispatch.v1.FindImageUsersRequest
+	4,  // 74: dispatch.v1.InventoryService.FindVolumeData:input_type -> dispatch.v1.FindVolumeDataRequest
+	0,  // 75: dispatch.v1.InventoryService.FetchFile:input_type -> dispatch.v1.FetchFileRequest
+	8,  // 76: dispatch.v1.DispatcherService.Session:output_type -> dispatch.v1.SessionResponse
+	3,  // 77: dispatch.v1.InventoryService.FindImageUsers:output_type -> dispatch.v1.FindImageUsersResponse
+	5,  // 78: dispatch.v1.InventoryService.FindVolumeData:output_type -> dispatch.v1.FindVolumeDataResponse
+	1,  // 79: dispatch.v1.InventoryService.FetchFile:output_type -> dispatch.v1.FetchFileResponse
+	76, // [76:80] is the sub-list for method output_type
+	72, // [72:76] is the sub-list for method input_type
+	72, // [72:72] is the sub-list for extension type_name
+	72, // [72:72] is the sub-list for extension extendee
+	0,  // [0:72] is the sub-list for field type_name
 }
 
 func init() { file_dispatch_v1_dispatch_proto_init() }
@@ -3850,7 +3960,7 @@ func file_dispatch_v1_dispatch_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_dispatch_v1_dispatch_proto_rawDesc), len(file_dispatch_v1_dispatch_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   44,
+			NumMessages:   45,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

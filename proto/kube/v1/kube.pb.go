@@ -15,6 +15,7 @@ import (
 	v1 "github.com/muster/muster/proto/cluster/v1"
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
+	durationpb "google.golang.org/protobuf/types/known/durationpb"
 )
 
 const (
@@ -23,6 +24,69 @@ const (
 	// Verify that runtime/protoimpl is sufficiently up-to-date.
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
+
+type WriteVolatileRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// document has the version that it replaces, or 0 if it is new. If it has no content, it is deleted.
+	Document *v1.Document `protobuf:"bytes,1,opt,name=document,proto3" json:"document,omitempty"`
+	// needs_namespace is set unless the namespace is built in. The write conflicts with the namespace's deletion.
+	NeedsNamespace bool `protobuf:"varint,2,opt,name=needs_namespace,json=needsNamespace,proto3" json:"needs_namespace,omitempty"`
+	// dry_run returns the same error as the write, and changes nothing.
+	DryRun        bool `protobuf:"varint,3,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *WriteVolatileRequest) Reset() {
+	*x = WriteVolatileRequest{}
+	mi := &file_kube_v1_kube_proto_msgTypes[0]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *WriteVolatileRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*WriteVolatileRequest) ProtoMessage() {}
+
+func (x *WriteVolatileRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_kube_v1_kube_proto_msgTypes[0]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use WriteVolatileRequest.ProtoReflect.Descriptor instead.
+func (*WriteVolatileRequest) Descriptor() ([]byte, []int) {
+	return file_kube_v1_kube_proto_rawDescGZIP(), []int{0}
+}
+
+func (x *WriteVolatileRequest) GetDocument() *v1.Document {
+	if x != nil {
+		return x.Document
+	}
+	return nil
+}
+
+func (x *WriteVolatileRequest) GetNeedsNamespace() bool {
+	if x != nil {
+		return x.NeedsNamespace
+	}
+	return false
+}
+
+func (x *WriteVolatileRequest) GetDryRun() bool {
+	if x != nil {
+		return x.DryRun
+	}
+	return false
+}
 
 type WriteDocumentsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -53,14 +117,21 @@ type WriteDocumentsRequest struct {
 	// revisions maps the name of a service in objects to the document of its current revision, as RESOURCE/NAME.
 	Revisions map[string]string `protobuf:"bytes,20,rep,name=revisions,proto3" json:"revisions,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	// undo gives those services the images that their revisions last ran, instead of resolving the names again.
-	Undo          bool `protobuf:"varint,21,opt,name=undo,proto3" json:"undo,omitempty"`
+	Undo bool `protobuf:"varint,21,opt,name=undo,proto3" json:"undo,omitempty"`
+	// task_metadata replaces the metadata of tasks of the stack, by task ID.
+	TaskMetadata map[string]*v1.TaskMetadata `protobuf:"bytes,40,rep,name=task_metadata,json=taskMetadata,proto3" json:"task_metadata,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	// endpoint_addresses are the IP addresses of an Endpoints or EndpointSlice whose destinations the request changes.
+	// Only an admin may list an address outside the network of the pods.
+	EndpointAddresses []string `protobuf:"bytes,41,rep,name=endpoint_addresses,json=endpointAddresses,proto3" json:"endpoint_addresses,omitempty"`
+	// stop_grace is the grace period for the tasks of the removed services. By default, their specs determine it.
+	StopGrace     *durationpb.Duration `protobuf:"bytes,50,opt,name=stop_grace,json=stopGrace,proto3" json:"stop_grace,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *WriteDocumentsRequest) Reset() {
 	*x = WriteDocumentsRequest{}
-	mi := &file_kube_v1_kube_proto_msgTypes[0]
+	mi := &file_kube_v1_kube_proto_msgTypes[1]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -72,7 +143,7 @@ func (x *WriteDocumentsRequest) String() string {
 func (*WriteDocumentsRequest) ProtoMessage() {}
 
 func (x *WriteDocumentsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_kube_v1_kube_proto_msgTypes[0]
+	mi := &file_kube_v1_kube_proto_msgTypes[1]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -85,7 +156,7 @@ func (x *WriteDocumentsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WriteDocumentsRequest.ProtoReflect.Descriptor instead.
 func (*WriteDocumentsRequest) Descriptor() ([]byte, []int) {
-	return file_kube_v1_kube_proto_rawDescGZIP(), []int{0}
+	return file_kube_v1_kube_proto_rawDescGZIP(), []int{1}
 }
 
 func (x *WriteDocumentsRequest) GetStack() string {
@@ -172,6 +243,27 @@ func (x *WriteDocumentsRequest) GetUndo() bool {
 	return false
 }
 
+func (x *WriteDocumentsRequest) GetTaskMetadata() map[string]*v1.TaskMetadata {
+	if x != nil {
+		return x.TaskMetadata
+	}
+	return nil
+}
+
+func (x *WriteDocumentsRequest) GetEndpointAddresses() []string {
+	if x != nil {
+		return x.EndpointAddresses
+	}
+	return nil
+}
+
+func (x *WriteDocumentsRequest) GetStopGrace() *durationpb.Duration {
+	if x != nil {
+		return x.StopGrace
+	}
+	return nil
+}
+
 type WriteDocumentsResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// index is the log index of the write. It is 0 in a dry run.
@@ -185,7 +277,7 @@ type WriteDocumentsResponse struct {
 
 func (x *WriteDocumentsResponse) Reset() {
 	*x = WriteDocumentsResponse{}
-	mi := &file_kube_v1_kube_proto_msgTypes[1]
+	mi := &file_kube_v1_kube_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -197,7 +289,7 @@ func (x *WriteDocumentsResponse) String() string {
 func (*WriteDocumentsResponse) ProtoMessage() {}
 
 func (x *WriteDocumentsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_kube_v1_kube_proto_msgTypes[1]
+	mi := &file_kube_v1_kube_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -210,7 +302,7 @@ func (x *WriteDocumentsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WriteDocumentsResponse.ProtoReflect.Descriptor instead.
 func (*WriteDocumentsResponse) Descriptor() ([]byte, []int) {
-	return file_kube_v1_kube_proto_rawDescGZIP(), []int{1}
+	return file_kube_v1_kube_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *WriteDocumentsResponse) GetIndex() uint64 {
@@ -242,14 +334,16 @@ type AuthorizeRequest struct {
 	Resource string `protobuf:"bytes,2,opt,name=resource,proto3" json:"resource,omitempty"`
 	Name     string `protobuf:"bytes,3,opt,name=name,proto3" json:"name,omitempty"`
 	// shared marks a read that is allowed for every role and scope, such as a list of nodes or namespaces.
-	Shared        bool `protobuf:"varint,4,opt,name=shared,proto3" json:"shared,omitempty"`
+	Shared bool `protobuf:"varint,4,opt,name=shared,proto3" json:"shared,omitempty"`
+	// action is set if the caller is a service account. The account's bindings must allow it.
+	Action        *Action `protobuf:"bytes,5,opt,name=action,proto3" json:"action,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *AuthorizeRequest) Reset() {
 	*x = AuthorizeRequest{}
-	mi := &file_kube_v1_kube_proto_msgTypes[2]
+	mi := &file_kube_v1_kube_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -261,7 +355,7 @@ func (x *AuthorizeRequest) String() string {
 func (*AuthorizeRequest) ProtoMessage() {}
 
 func (x *AuthorizeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_kube_v1_kube_proto_msgTypes[2]
+	mi := &file_kube_v1_kube_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -274,7 +368,7 @@ func (x *AuthorizeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuthorizeRequest.ProtoReflect.Descriptor instead.
 func (*AuthorizeRequest) Descriptor() ([]byte, []int) {
-	return file_kube_v1_kube_proto_rawDescGZIP(), []int{2}
+	return file_kube_v1_kube_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *AuthorizeRequest) GetStack() string {
@@ -305,6 +399,101 @@ func (x *AuthorizeRequest) GetShared() bool {
 	return false
 }
 
+func (x *AuthorizeRequest) GetAction() *Action {
+	if x != nil {
+		return x.Action
+	}
+	return nil
+}
+
+// Action is a request to the Kubernetes API, in the terms of its roles.
+type Action struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Verb  string                 `protobuf:"bytes,1,opt,name=verb,proto3" json:"verb,omitempty"`
+	Group string                 `protobuf:"bytes,2,opt,name=group,proto3" json:"group,omitempty"`
+	// resource is RESOURCE or RESOURCE/SUBRESOURCE.
+	Resource string `protobuf:"bytes,3,opt,name=resource,proto3" json:"resource,omitempty"`
+	// namespace is empty for all namespaces, and for an object without a namespace.
+	Namespace string `protobuf:"bytes,4,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	Name      string `protobuf:"bytes,5,opt,name=name,proto3" json:"name,omitempty"`
+	// path is set, with only the verb, if the request is not for a resource.
+	Path          string `protobuf:"bytes,6,opt,name=path,proto3" json:"path,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Action) Reset() {
+	*x = Action{}
+	mi := &file_kube_v1_kube_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Action) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Action) ProtoMessage() {}
+
+func (x *Action) ProtoReflect() protoreflect.Message {
+	mi := &file_kube_v1_kube_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Action.ProtoReflect.Descriptor instead.
+func (*Action) Descriptor() ([]byte, []int) {
+	return file_kube_v1_kube_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *Action) GetVerb() string {
+	if x != nil {
+		return x.Verb
+	}
+	return ""
+}
+
+func (x *Action) GetGroup() string {
+	if x != nil {
+		return x.Group
+	}
+	return ""
+}
+
+func (x *Action) GetResource() string {
+	if x != nil {
+		return x.Resource
+	}
+	return ""
+}
+
+func (x *Action) GetNamespace() string {
+	if x != nil {
+		return x.Namespace
+	}
+	return ""
+}
+
+func (x *Action) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *Action) GetPath() string {
+	if x != nil {
+		return x.Path
+	}
+	return ""
+}
+
 type AuthorizeResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// index is the leader's log index. A copy of the state at this index contains every acknowledged write.
@@ -319,7 +508,7 @@ type AuthorizeResponse struct {
 
 func (x *AuthorizeResponse) Reset() {
 	*x = AuthorizeResponse{}
-	mi := &file_kube_v1_kube_proto_msgTypes[3]
+	mi := &file_kube_v1_kube_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -331,7 +520,7 @@ func (x *AuthorizeResponse) String() string {
 func (*AuthorizeResponse) ProtoMessage() {}
 
 func (x *AuthorizeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_kube_v1_kube_proto_msgTypes[3]
+	mi := &file_kube_v1_kube_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -344,7 +533,7 @@ func (x *AuthorizeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuthorizeResponse.ProtoReflect.Descriptor instead.
 func (*AuthorizeResponse) Descriptor() ([]byte, []int) {
-	return file_kube_v1_kube_proto_rawDescGZIP(), []int{3}
+	return file_kube_v1_kube_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *AuthorizeResponse) GetIndex() uint64 {
@@ -376,7 +565,7 @@ type FollowDocumentsRequest struct {
 
 func (x *FollowDocumentsRequest) Reset() {
 	*x = FollowDocumentsRequest{}
-	mi := &file_kube_v1_kube_proto_msgTypes[4]
+	mi := &file_kube_v1_kube_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -388,7 +577,7 @@ func (x *FollowDocumentsRequest) String() string {
 func (*FollowDocumentsRequest) ProtoMessage() {}
 
 func (x *FollowDocumentsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_kube_v1_kube_proto_msgTypes[4]
+	mi := &file_kube_v1_kube_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -401,7 +590,7 @@ func (x *FollowDocumentsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FollowDocumentsRequest.ProtoReflect.Descriptor instead.
 func (*FollowDocumentsRequest) Descriptor() ([]byte, []int) {
-	return file_kube_v1_kube_proto_rawDescGZIP(), []int{4}
+	return file_kube_v1_kube_proto_rawDescGZIP(), []int{6}
 }
 
 // FollowDocumentsResponse is a part of a batch of changes. The first batch contains all objects.
@@ -430,14 +619,16 @@ type FollowDocumentsResponse struct {
 	// users_changed is true if a user, role or credential has changed. Open watches must then be authorized again.
 	UsersChanged bool `protobuf:"varint,14,opt,name=users_changed,json=usersChanged,proto3" json:"users_changed,omitempty"`
 	// format is the cluster's state format. It is set only in the last part of a batch.
-	Format        uint32 `protobuf:"varint,15,opt,name=format,proto3" json:"format,omitempty"`
+	Format uint32 `protobuf:"varint,15,opt,name=format,proto3" json:"format,omitempty"`
+	// root_ca contains the trusted root certificates as PEM. It is set in the first batch, and when they change.
+	RootCa        []byte `protobuf:"bytes,30,opt,name=root_ca,json=rootCa,proto3" json:"root_ca,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *FollowDocumentsResponse) Reset() {
 	*x = FollowDocumentsResponse{}
-	mi := &file_kube_v1_kube_proto_msgTypes[5]
+	mi := &file_kube_v1_kube_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -449,7 +640,7 @@ func (x *FollowDocumentsResponse) String() string {
 func (*FollowDocumentsResponse) ProtoMessage() {}
 
 func (x *FollowDocumentsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_kube_v1_kube_proto_msgTypes[5]
+	mi := &file_kube_v1_kube_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -462,7 +653,7 @@ func (x *FollowDocumentsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FollowDocumentsResponse.ProtoReflect.Descriptor instead.
 func (*FollowDocumentsResponse) Descriptor() ([]byte, []int) {
-	return file_kube_v1_kube_proto_rawDescGZIP(), []int{5}
+	return file_kube_v1_kube_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *FollowDocumentsResponse) GetIndex() uint64 {
@@ -570,11 +761,22 @@ func (x *FollowDocumentsResponse) GetFormat() uint32 {
 	return 0
 }
 
+func (x *FollowDocumentsResponse) GetRootCa() []byte {
+	if x != nil {
+		return x.RootCa
+	}
+	return nil
+}
+
 var File_kube_v1_kube_proto protoreflect.FileDescriptor
 
 const file_kube_v1_kube_proto_rawDesc = "" +
 	"\n" +
-	"\x12kube/v1/kube.proto\x12\akube.v1\x1a\x13call/v1/audit.proto\x1a\x12call/v1/call.proto\x1a\x19cluster/v1/balancer.proto\x1a\x19cluster/v1/document.proto\x1a\x15cluster/v1/node.proto\x1a\x18cluster/v1/service.proto\x1a\x16cluster/v1/stack.proto\x1a\x15cluster/v1/task.proto\x1a\x17cluster/v1/volume.proto\"\x9a\x04\n" +
+	"\x12kube/v1/kube.proto\x12\akube.v1\x1a\x13call/v1/audit.proto\x1a\x12call/v1/call.proto\x1a\x19cluster/v1/balancer.proto\x1a\x19cluster/v1/document.proto\x1a\x15cluster/v1/node.proto\x1a\x18cluster/v1/service.proto\x1a\x16cluster/v1/stack.proto\x1a\x15cluster/v1/task.proto\x1a\x17cluster/v1/volume.proto\x1a\x1egoogle/protobuf/duration.proto\"\x8a\x01\n" +
+	"\x14WriteVolatileRequest\x120\n" +
+	"\bdocument\x18\x01 \x01(\v2\x14.cluster.v1.DocumentR\bdocument\x12'\n" +
+	"\x0fneeds_namespace\x18\x02 \x01(\bR\x0eneedsNamespace\x12\x17\n" +
+	"\adry_run\x18\x03 \x01(\bR\x06dryRun\"\xb5\x06\n" +
 	"\x15WriteDocumentsRequest\x12\x14\n" +
 	"\x05stack\x18\x01 \x01(\tR\x05stack\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\x04R\x05index\x12&\n" +
@@ -588,25 +790,40 @@ const file_kube_v1_kube_proto_rawDesc = "" +
 	"\adry_run\x18\n" +
 	" \x01(\bR\x06dryRun\x12K\n" +
 	"\trevisions\x18\x14 \x03(\v2-.kube.v1.WriteDocumentsRequest.RevisionsEntryR\trevisions\x12\x12\n" +
-	"\x04undo\x18\x15 \x01(\bR\x04undo\x1a<\n" +
+	"\x04undo\x18\x15 \x01(\bR\x04undo\x12U\n" +
+	"\rtask_metadata\x18( \x03(\v20.kube.v1.WriteDocumentsRequest.TaskMetadataEntryR\ftaskMetadata\x12-\n" +
+	"\x12endpoint_addresses\x18) \x03(\tR\x11endpointAddresses\x128\n" +
+	"\n" +
+	"stop_grace\x182 \x01(\v2\x19.google.protobuf.DurationR\tstopGrace\x1a<\n" +
 	"\x0eRevisionsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"~\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1aY\n" +
+	"\x11TaskMetadataEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12.\n" +
+	"\x05value\x18\x02 \x01(\v2\x18.cluster.v1.TaskMetadataR\x05value:\x028\x01\"~\n" +
 	"\x16WriteDocumentsResponse\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x1a\n" +
 	"\bwarnings\x18\x02 \x03(\tR\bwarnings\x122\n" +
-	"\tbalancers\x18\x03 \x03(\v2\x14.cluster.v1.BalancerR\tbalancers\"p\n" +
+	"\tbalancers\x18\x03 \x03(\v2\x14.cluster.v1.BalancerR\tbalancers\"\x99\x01\n" +
 	"\x10AuthorizeRequest\x12\x14\n" +
 	"\x05stack\x18\x01 \x01(\tR\x05stack\x12\x1a\n" +
 	"\bresource\x18\x02 \x01(\tR\bresource\x12\x12\n" +
 	"\x04name\x18\x03 \x01(\tR\x04name\x12\x16\n" +
-	"\x06shared\x18\x04 \x01(\bR\x06shared\"`\n" +
+	"\x06shared\x18\x04 \x01(\bR\x06shared\x12'\n" +
+	"\x06action\x18\x05 \x01(\v2\x0f.kube.v1.ActionR\x06action\"\x94\x01\n" +
+	"\x06Action\x12\x12\n" +
+	"\x04verb\x18\x01 \x01(\tR\x04verb\x12\x14\n" +
+	"\x05group\x18\x02 \x01(\tR\x05group\x12\x1a\n" +
+	"\bresource\x18\x03 \x01(\tR\bresource\x12\x1c\n" +
+	"\tnamespace\x18\x04 \x01(\tR\tnamespace\x12\x12\n" +
+	"\x04name\x18\x05 \x01(\tR\x04name\x12\x12\n" +
+	"\x04path\x18\x06 \x01(\tR\x04path\"`\n" +
 	"\x11AuthorizeResponse\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x1d\n" +
 	"\n" +
 	"all_stacks\x18\x02 \x01(\bR\tallStacks\x12\x16\n" +
 	"\x06stacks\x18\x03 \x03(\tR\x06stacks\"\x18\n" +
-	"\x16FollowDocumentsRequest\"\xd7\x04\n" +
+	"\x16FollowDocumentsRequest\"\xf0\x04\n" +
 	"\x17FollowDocumentsResponse\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x122\n" +
 	"\tdocuments\x18\x02 \x03(\v2\x14.cluster.v1.DocumentR\tdocuments\x12/\n" +
@@ -625,13 +842,16 @@ const file_kube_v1_kube_proto_rawDesc = "" +
 	"gone_nodes\x18\f \x03(\tR\tgoneNodes\x12!\n" +
 	"\fgone_volumes\x18\r \x03(\tR\vgoneVolumes\x12#\n" +
 	"\rusers_changed\x18\x0e \x01(\bR\fusersChanged\x12\x16\n" +
-	"\x06format\x18\x0f \x01(\rR\x06format2\xbc\x03\n" +
+	"\x06format\x18\x0f \x01(\rR\x06format\x12\x17\n" +
+	"\aroot_ca\x18\x1e \x01(\fR\x06rootCa2\xbc\x03\n" +
 	"\vKubeService\x12p\n" +
 	"\x0eWriteDocuments\x12\x1e.kube.v1.WriteDocumentsRequest\x1a\x1f.kube.v1.WriteDocumentsResponse\"\x1d\xc8\xf3\x18\x02\xd0\xf3\x18\x01\xda\xf3\x18\x01\x04\xe2\xf4\x18\fdeploy stack\x12c\n" +
 	"\rAuthorizeRead\x12\x19.kube.v1.AuthorizeRequest\x1a\x1a.kube.v1.AuthorizeResponse\"\x1b\xc8\xf3\x18\x01\xd0\xf3\x18\x01\xda\xf3\x18\x01\x04\xe2\xf4\x18\n" +
 	"read stack\x12o\n" +
 	"\x13AuthorizeSecretRead\x12\x19.kube.v1.AuthorizeRequest\x1a\x1a.kube.v1.AuthorizeResponse\"!\xc8\xf3\x18\x01\xd0\xf3\x18\x01\xda\xf3\x18\x01\x04\xe2\xf4\x18\fdeploy stack\x80\xf6\x18\x01\x12e\n" +
-	"\x0fFollowDocuments\x12\x1f.kube.v1.FollowDocumentsRequest\x1a .kube.v1.FollowDocumentsResponse\"\r\xc8\xf3\x18\x01\xd0\xf3\x18\x02\xda\xf3\x18\x01\x040\x01B\x84\x01\n" +
+	"\x0fFollowDocuments\x12\x1f.kube.v1.FollowDocumentsRequest\x1a .kube.v1.FollowDocumentsResponse\"\r\xc8\xf3\x18\x01\xd0\xf3\x18\x02\xda\xf3\x18\x01\x040\x012\x85\x01\n" +
+	"\x0fVolatileService\x12r\n" +
+	"\rWriteVolatile\x12\x1d.kube.v1.WriteVolatileRequest\x1a\x1f.kube.v1.WriteDocumentsResponse\"!\xc8\xf3\x18\x02\xd0\xf3\x18\x01\xda\xf3\x18\x01\x04\xe2\xf4\x18\fdeploy stack\x80\xf6\x18\x00B\x84\x01\n" +
 	"\vcom.kube.v1B\tKubeProtoP\x01Z-github.com/muster/muster/proto/kube/v1;kubev1\xa2\x02\x03KXX\xaa\x02\aKube.V1\xca\x02\aKube\\V1\xe2\x02\x13Kube\\V1\\GPBMetadata\xea\x02\bKube::V1b\x06proto3"
 
 var (
@@ -647,54 +867,66 @@ func file_kube_v1_kube_proto_rawDescGZIP() []byte {
 }
 
 var (
-	file_kube_v1_kube_proto_msgTypes = make([]protoimpl.MessageInfo, 7)
+	file_kube_v1_kube_proto_msgTypes = make([]protoimpl.MessageInfo, 10)
 	file_kube_v1_kube_proto_goTypes  = []any{
-		(*WriteDocumentsRequest)(nil),   // 0: kube.v1.WriteDocumentsRequest
-		(*WriteDocumentsResponse)(nil),  // 1: kube.v1.WriteDocumentsResponse
-		(*AuthorizeRequest)(nil),        // 2: kube.v1.AuthorizeRequest
-		(*AuthorizeResponse)(nil),       // 3: kube.v1.AuthorizeResponse
-		(*FollowDocumentsRequest)(nil),  // 4: kube.v1.FollowDocumentsRequest
-		(*FollowDocumentsResponse)(nil), // 5: kube.v1.FollowDocumentsResponse
-		nil,                             // 6: kube.v1.WriteDocumentsRequest.RevisionsEntry
-		(*v1.Document)(nil),             // 7: cluster.v1.Document
-		(*v1.ObjectSet)(nil),            // 8: cluster.v1.ObjectSet
-		(*v1.BalancerSpec)(nil),         // 9: cluster.v1.BalancerSpec
-		(*v1.ObjectRef)(nil),            // 10: cluster.v1.ObjectRef
-		(*v1.Balancer)(nil),             // 11: cluster.v1.Balancer
-		(*v1.Service)(nil),              // 12: cluster.v1.Service
-		(*v1.Task)(nil),                 // 13: cluster.v1.Task
-		(*v1.Node)(nil),                 // 14: cluster.v1.Node
-		(*v1.Volume)(nil),               // 15: cluster.v1.Volume
+		(*WriteVolatileRequest)(nil),    // 0: kube.v1.WriteVolatileRequest
+		(*WriteDocumentsRequest)(nil),   // 1: kube.v1.WriteDocumentsRequest
+		(*WriteDocumentsResponse)(nil),  // 2: kube.v1.WriteDocumentsResponse
+		(*AuthorizeRequest)(nil),        // 3: kube.v1.AuthorizeRequest
+		(*Action)(nil),                  // 4: kube.v1.Action
+		(*AuthorizeResponse)(nil),       // 5: kube.v1.AuthorizeResponse
+		(*FollowDocumentsRequest)(nil),  // 6: kube.v1.FollowDocumentsRequest
+		(*FollowDocumentsResponse)(nil), // 7: kube.v1.FollowDocumentsResponse
+		nil,                             // 8: kube.v1.WriteDocumentsRequest.RevisionsEntry
+		nil,                             // 9: kube.v1.WriteDocumentsRequest.TaskMetadataEntry
+		(*v1.Document)(nil),             // 10: cluster.v1.Document
+		(*v1.ObjectSet)(nil),            // 11: cluster.v1.ObjectSet
+		(*v1.BalancerSpec)(nil),         // 12: cluster.v1.BalancerSpec
+		(*v1.ObjectRef)(nil),            // 13: cluster.v1.ObjectRef
+		(*durationpb.Duration)(nil),     // 14: google.protobuf.Duration
+		(*v1.Balancer)(nil),             // 15: cluster.v1.Balancer
+		(*v1.Service)(nil),              // 16: cluster.v1.Service
+		(*v1.Task)(nil),                 // 17: cluster.v1.Task
+		(*v1.Node)(nil),                 // 18: cluster.v1.Node
+		(*v1.Volume)(nil),               // 19: cluster.v1.Volume
+		(*v1.TaskMetadata)(nil),         // 20: cluster.v1.TaskMetadata
 	}
 )
 
 var file_kube_v1_kube_proto_depIdxs = []int32{
-	7,  // 0: kube.v1.WriteDocumentsRequest.put:type_name -> cluster.v1.Document
-	7,  // 1: kube.v1.WriteDocumentsRequest.delete:type_name -> cluster.v1.Document
-	8,  // 2: kube.v1.WriteDocumentsRequest.objects:type_name -> cluster.v1.ObjectSet
-	9,  // 3: kube.v1.WriteDocumentsRequest.balancers:type_name -> cluster.v1.BalancerSpec
-	10, // 4: kube.v1.WriteDocumentsRequest.remove:type_name -> cluster.v1.ObjectRef
-	6,  // 5: kube.v1.WriteDocumentsRequest.revisions:type_name -> kube.v1.WriteDocumentsRequest.RevisionsEntry
-	11, // 6: kube.v1.WriteDocumentsResponse.balancers:type_name -> cluster.v1.Balancer
-	7,  // 7: kube.v1.FollowDocumentsResponse.documents:type_name -> cluster.v1.Document
-	12, // 8: kube.v1.FollowDocumentsResponse.services:type_name -> cluster.v1.Service
-	13, // 9: kube.v1.FollowDocumentsResponse.tasks:type_name -> cluster.v1.Task
-	11, // 10: kube.v1.FollowDocumentsResponse.balancers:type_name -> cluster.v1.Balancer
-	14, // 11: kube.v1.FollowDocumentsResponse.nodes:type_name -> cluster.v1.Node
-	15, // 12: kube.v1.FollowDocumentsResponse.volumes:type_name -> cluster.v1.Volume
-	0,  // 13: kube.v1.KubeService.WriteDocuments:input_type -> kube.v1.WriteDocumentsRequest
-	2,  // 14: kube.v1.KubeService.AuthorizeRead:input_type -> kube.v1.AuthorizeRequest
-	2,  // 15: kube.v1.KubeService.AuthorizeSecretRead:input_type -> kube.v1.AuthorizeRequest
-	4,  // 16: kube.v1.KubeService.FollowDocuments:input_type -> kube.v1.FollowDocumentsRequest
-	1,  // 17: kube.v1.KubeService.WriteDocuments:output_type -> kube.v1.WriteDocumentsResponse
-	3,  // 18: kube.v1.KubeService.AuthorizeRead:output_type -> kube.v1.AuthorizeResponse
-	3,  // 19: kube.v1.KubeService.AuthorizeSecretRead:output_type -> kube.v1.AuthorizeResponse
-	5,  // 20: kube.v1.KubeService.FollowDocuments:output_type -> kube.v1.FollowDocumentsResponse
-	17, // [17:21] is the sub-list for method output_type
-	13, // [13:17] is the sub-list for method input_type
-	13, // [13:13] is the sub-list for extension type_name
-	13, // [13:13] is the sub-list for extension extendee
-	0,  // [0:13] is the sub-list for field type_name
+	10, // 0: kube.v1.WriteVolatileRequest.document:type_name -> cluster.v1.Document
+	10, // 1: kube.v1.WriteDocumentsRequest.put:type_name -> cluster.v1.Document
+	10, // 2: kube.v1.WriteDocumentsRequest.delete:type_name -> cluster.v1.Document
+	11, // 3: kube.v1.WriteDocumentsRequest.objects:type_name -> cluster.v1.ObjectSet
+	12, // 4: kube.v1.WriteDocumentsRequest.balancers:type_name -> cluster.v1.BalancerSpec
+	13, // 5: kube.v1.WriteDocumentsRequest.remove:type_name -> cluster.v1.ObjectRef
+	8,  // 6: kube.v1.WriteDocumentsRequest.revisions:type_name -> kube.v1.WriteDocumentsRequest.RevisionsEntry
+	9,  // 7: kube.v1.WriteDocumentsRequest.task_metadata:type_name -> kube.v1.WriteDocumentsRequest.TaskMetadataEntry
+	14, // 8: kube.v1.WriteDocumentsRequest.stop_grace:type_name -> google.protobuf.Duration
+	15, // 9: kube.v1.WriteDocumentsResponse.balancers:type_name -> cluster.v1.Balancer
+	4,  // 10: kube.v1.AuthorizeRequest.action:type_name -> kube.v1.Action
+	10, // 11: kube.v1.FollowDocumentsResponse.documents:type_name -> cluster.v1.Document
+	16, // 12: kube.v1.FollowDocumentsResponse.services:type_name -> cluster.v1.Service
+	17, // 13: kube.v1.FollowDocumentsResponse.tasks:type_name -> cluster.v1.Task
+	15, // 14: kube.v1.FollowDocumentsResponse.balancers:type_name -> cluster.v1.Balancer
+	18, // 15: kube.v1.FollowDocumentsResponse.nodes:type_name -> cluster.v1.Node
+	19, // 16: kube.v1.FollowDocumentsResponse.volumes:type_name -> cluster.v1.Volume
+	20, // 17: kube.v1.WriteDocumentsRequest.TaskMetadataEntry.value:type_name -> cluster.v1.TaskMetadata
+	1,  // 18: kube.v1.KubeService.WriteDocuments:input_type -> kube.v1.WriteDocumentsRequest
+	3,  // 19: kube.v1.KubeService.AuthorizeRead:input_type -> kube.v1.AuthorizeRequest
+	3,  // 20: kube.v1.KubeService.AuthorizeSecretRead:input_type -> kube.v1.AuthorizeRequest
+	6,  // 21: kube.v1.KubeService.FollowDocuments:input_type -> kube.v1.FollowDocumentsRequest
+	0,  // 22: kube.v1.VolatileService.WriteVolatile:input_type -> kube.v1.WriteVolatileRequest
+	2,  // 23: kube.v1.KubeService.WriteDocuments:output_type -> kube.v1.WriteDocumentsResponse
+	5,  // 24: kube.v1.KubeService.AuthorizeRead:output_type -> kube.v1.AuthorizeResponse
+	5,  // 25: kube.v1.KubeService.AuthorizeSecretRead:output_type -> kube.v1.AuthorizeResponse
+	7,  // 26: kube.v1.KubeService.FollowDocuments:output_type -> kube.v1.FollowDocumentsResponse
+	2,  // 27: kube.v1.VolatileService.WriteVolatile:output_type -> kube.v1.WriteDocumentsResponse
+	23, // [23:28] is the sub-list for method output_type
+	18, // [18:23] is the sub-list for method input_type
+	18, // [18:18] is the sub-list for extension type_name
+	18, // [18:18] is the sub-list for extension extendee
+	0,  // [0:18] is the sub-list for field type_name
 }
 
 func init() { file_kube_v1_kube_proto_init() }
@@ -708,9 +940,9 @@ func file_kube_v1_kube_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_kube_v1_kube_proto_rawDesc), len(file_kube_v1_kube_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   7,
+			NumMessages:   10,
 			NumExtensions: 0,
-			NumServices:   1,
+			NumServices:   2,
 		},
 		GoTypes:           file_kube_v1_kube_proto_goTypes,
 		DependencyIndexes: file_kube_v1_kube_proto_depIdxs,

@@ -263,3 +263,113 @@ var KubeService_ServiceDesc = grpc.ServiceDesc{
 	},
 	Metadata: "kube/v1/kube.proto",
 }
+
+const (
+	VolatileService_WriteVolatile_FullMethodName = "/kube.v1.VolatileService/WriteVolatile"
+)
+
+// VolatileServiceClient is the client API for VolatileService service.
+//
+// For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
+//
+// VolatileService stores Leases and Events, which change often and translate to nothing. It has the same callers as
+// KubeService.
+type VolatileServiceClient interface {
+	// WriteVolatile writes one document. It conflicts only with other writes of that document.
+	WriteVolatile(ctx context.Context, in *WriteVolatileRequest, opts ...grpc.CallOption) (*WriteDocumentsResponse, error)
+}
+
+type volatileServiceClient struct {
+	cc grpc.ClientConnInterface
+}
+
+func NewVolatileServiceClient(cc grpc.ClientConnInterface) VolatileServiceClient {
+	return &volatileServiceClient{cc}
+}
+
+func (c *volatileServiceClient) WriteVolatile(ctx context.Context, in *WriteVolatileRequest, opts ...grpc.CallOption) (*WriteDocumentsResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(WriteDocumentsResponse)
+	err := c.cc.Invoke(ctx, VolatileService_WriteVolatile_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+// VolatileServiceServer is the server API for VolatileService service.
+// All implementations must embed UnimplementedVolatileServiceServer
+// for forward compatibility.
+//
+// VolatileService stores Leases and Events, which change often and translate to nothing. It has the same callers as
+// KubeService.
+type VolatileServiceServer interface {
+	// WriteVolatile writes one document. It conflicts only with other writes of that document.
+	WriteVolatile(context.Context, *WriteVolatileRequest) (*WriteDocumentsResponse, error)
+	mustEmbedUnimplementedVolatileServiceServer()
+}
+
+// UnimplementedVolatileServiceServer must be embedded to have
+// forward compatible implementations.
+//
+// NOTE: this should be embedded by value instead of pointer to avoid a nil
+// pointer dereference when methods are called.
+type UnimplementedVolatileServiceServer struct{}
+
+func (UnimplementedVolatileServiceServer) WriteVolatile(context.Context, *WriteVolatileRequest) (*WriteDocumentsResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method WriteVolatile not implemented")
+}
+func (UnimplementedVolatileServiceServer) mustEmbedUnimplementedVolatileServiceServer() {}
+func (UnimplementedVolatileServiceServer) testEmbeddedByValue()                         {}
+
+// UnsafeVolatileServiceServer may be embedded to opt out of forward compatibility for this service.
+// Use of this interface is not recommended, as added methods to VolatileServiceServer will
+// result in compilation errors.
+type UnsafeVolatileServiceServer interface {
+	mustEmbedUnimplementedVolatileServiceServer()
+}
+
+func RegisterVolatileServiceServer(s grpc.ServiceRegistrar, srv VolatileServiceServer) {
+	// If the following call panics, it indicates UnimplementedVolatileServiceServer was
+	// embedded by pointer and is nil.  This will cause panics if an
+	// unimplemented method is ever invoked, so we test this at initialization
+	// time to prevent it from happening at runtime later due to I/O.
+	if t, ok := srv.(interface{ testEmbeddedByValue() }); ok {
+		t.testEmbeddedByValue()
+	}
+	s.RegisterService(&VolatileService_ServiceDesc, srv)
+}
+
+func _VolatileService_WriteVolatile_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(WriteVolatileRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(VolatileServiceServer).WriteVolatile(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: VolatileService_WriteVolatile_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(VolatileServiceServer).WriteVolatile(ctx, req.(*WriteVolatileRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+// VolatileService_ServiceDesc is the grpc.ServiceDesc for VolatileService service.
+// It's only intended for direct use with grpc.RegisterService,
+// and not to be introspected or modified (even as a copy)
+var VolatileService_ServiceDesc = grpc.ServiceDesc{
+	ServiceName: "kube.v1.VolatileService",
+	HandlerType: (*VolatileServiceServer)(nil),
+	Methods: []grpc.MethodDesc{
+		{
+			MethodName: "WriteVolatile",
+			Handler:    _VolatileService_WriteVolatile_Handler,
+		},
+	},
+	Streams:  []grpc.StreamDesc{},
+	Metadata: "kube/v1/kube.proto",
+}

@@ -91,7 +91,9 @@ type LogOptions struct {
 	// matching lines. Empty selects all lines.
 	Grep string `protobuf:"bytes,6,opt,name=grep,proto3" json:"grep,omitempty"`
 	// details requests the attrs of each message.
-	Details       bool `protobuf:"varint,7,opt,name=details,proto3" json:"details,omitempty"`
+	Details bool `protobuf:"varint,7,opt,name=details,proto3" json:"details,omitempty"`
+	// one_process ends follow mode when the current process of each container has exited, even if it restarts in place.
+	OneProcess    bool `protobuf:"varint,8,opt,name=one_process,json=oneProcess,proto3" json:"one_process,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -171,6 +173,13 @@ func (x *LogOptions) GetGrep() string {
 func (x *LogOptions) GetDetails() bool {
 	if x != nil {
 		return x.Details
+	}
+	return false
+}
+
+func (x *LogOptions) GetOneProcess() bool {
+	if x != nil {
+		return x.OneProcess
 	}
 	return false
 }
@@ -389,7 +398,7 @@ var File_logs_v1_logs_proto protoreflect.FileDescriptor
 
 const file_logs_v1_logs_proto_rawDesc = "" +
 	"\n" +
-	"\x12logs/v1/logs.proto\x12\alogs.v1\x1a\x12call/v1/call.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xe8\x01\n" +
+	"\x12logs/v1/logs.proto\x12\alogs.v1\x1a\x12call/v1/call.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x89\x02\n" +
 	"\n" +
 	"LogOptions\x12\x16\n" +
 	"\x06follow\x18\x01 \x01(\bR\x06follow\x12\x12\n" +
@@ -398,7 +407,9 @@ const file_logs_v1_logs_proto_rawDesc = "" +
 	"\x05until\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\x05until\x12\x1c\n" +
 	"\tcontainer\x18\x05 \x01(\tR\tcontainer\x12\x12\n" +
 	"\x04grep\x18\x06 \x01(\tR\x04grep\x12\x18\n" +
-	"\adetails\x18\a \x01(\bR\adetails\"\xa7\x03\n" +
+	"\adetails\x18\a \x01(\bR\adetails\x12\x1f\n" +
+	"\vone_process\x18\b \x01(\bR\n" +
+	"oneProcess\"\xa7\x03\n" +
 	"\n" +
 	"LogMessage\x12\x17\n" +
 	"\atask_id\x18\x01 \x01(\tR\x06taskId\x12\x1d\n" +

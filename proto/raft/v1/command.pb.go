@@ -16,6 +16,7 @@ import (
 	v1 "github.com/muster/muster/proto/events/v1"
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
+	durationpb "google.golang.org/protobuf/types/known/durationpb"
 	timestamppb "google.golang.org/protobuf/types/known/timestamppb"
 )
 
@@ -133,6 +134,7 @@ type Change struct {
 	//	*Change_RaiseFormat
 	//	*Change_RotateJoinSecret
 	//	*Change_RotateGossipKeys
+	//	*Change_PutTokenKeys
 	//	*Change_StartRootRotation
 	//	*Change_FinishRootRotation
 	//	*Change_PutNode
@@ -175,6 +177,7 @@ type Change struct {
 	//	*Change_SetCertificate
 	//	*Change_ChangeStack
 	//	*Change_SweepStack
+	//	*Change_WriteVolatile
 	//	*Change_Note
 	Kind          isChange_Kind `protobuf_oneof:"kind"`
 	unknownFields protoimpl.UnknownFields
@@ -258,6 +261,15 @@ func (x *Change) GetRotateGossipKeys() *RotateGossipKeys {
 	if x != nil {
 		if x, ok := x.Kind.(*Change_RotateGossipKeys); ok {
 			return x.RotateGossipKeys
+		}
+	}
+	return nil
+}
+
+func (x *Change) GetPutTokenKeys() *PutTokenKeys {
+	if x != nil {
+		if x, ok := x.Kind.(*Change_PutTokenKeys); ok {
+			return x.PutTokenKeys
 		}
 	}
 	return nil
@@ -641,6 +653,15 @@ func (x *Change) GetSweepStack() *SweepStack {
 	return nil
 }
 
+func (x *Change) GetWriteVolatile() *WriteVolatile {
+	if x != nil {
+		if x, ok := x.Kind.(*Change_WriteVolatile); ok {
+			return x.WriteVolatile
+		}
+	}
+	return nil
+}
+
 func (x *Change) GetNote() *v1.Note {
 	if x != nil {
 		if x, ok := x.Kind.(*Change_Note); ok {
@@ -672,6 +693,10 @@ type Change_RotateJoinSecret struct {
 
 type Change_RotateGossipKeys struct {
 	RotateGossipKeys *RotateGossipKeys `protobuf:"bytes,4,opt,name=rotate_gossip_keys,json=rotateGossipKeys,proto3,oneof"`
+}
+
+type Change_PutTokenKeys struct {
+	PutTokenKeys *PutTokenKeys `protobuf:"bytes,240,opt,name=put_token_keys,json=putTokenKeys,proto3,oneof"`
 }
 
 type Change_StartRootRotation struct {
@@ -842,6 +867,10 @@ type Change_SweepStack struct {
 	SweepStack *SweepStack `protobuf:"bytes,29,opt,name=sweep_stack,json=sweepStack,proto3,oneof"`
 }
 
+type Change_WriteVolatile struct {
+	WriteVolatile *WriteVolatile `protobuf:"bytes,260,opt,name=write_volatile,json=writeVolatile,proto3,oneof"`
+}
+
 type Change_Note struct {
 	// note records an event and changes no object.
 	Note *v1.Note `protobuf:"bytes,40,opt,name=note,proto3,oneof"`
@@ -856,6 +885,8 @@ func (*Change_RaiseFormat) isChange_Kind() {}
 func (*Change_RotateJoinSecret) isChange_Kind() {}
 
 func (*Change_RotateGossipKeys) isChange_Kind() {}
+
+func (*Change_PutTokenKeys) isChange_Kind() {}
 
 func (*Change_StartRootRotation) isChange_Kind() {}
 
@@ -940,6 +971,8 @@ func (*Change_SetCertificate) isChange_Kind() {}
 func (*Change_ChangeStack) isChange_Kind() {}
 
 func (*Change_SweepStack) isChange_Kind() {}
+
+func (*Change_WriteVolatile) isChange_Kind() {}
 
 func (*Change_Note) isChange_Kind() {}
 
@@ -1188,6 +1221,59 @@ func (x *PutClusterSpec) GetUnlockKey() string {
 	return ""
 }
 
+// PutTokenKeys replaces the keys of service account tokens at the given version of the secrets.
+type PutTokenKeys struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Version       uint64                 `protobuf:"varint,1,opt,name=version,proto3" json:"version,omitempty"`
+	Keys          *v12.TokenKeys         `protobuf:"bytes,2,opt,name=keys,proto3" json:"keys,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PutTokenKeys) Reset() {
+	*x = PutTokenKeys{}
+	mi := &file_raft_v1_command_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PutTokenKeys) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PutTokenKeys) ProtoMessage() {}
+
+func (x *PutTokenKeys) ProtoReflect() protoreflect.Message {
+	mi := &file_raft_v1_command_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PutTokenKeys.ProtoReflect.Descriptor instead.
+func (*PutTokenKeys) Descriptor() ([]byte, []int) {
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *PutTokenKeys) GetVersion() uint64 {
+	if x != nil {
+		return x.Version
+	}
+	return 0
+}
+
+func (x *PutTokenKeys) GetKeys() *v12.TokenKeys {
+	if x != nil {
+		return x.Keys
+	}
+	return nil
+}
+
 // RotateJoinSecret replaces the join secret of a role.
 type RotateJoinSecret struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1199,7 +1285,7 @@ type RotateJoinSecret struct {
 
 func (x *RotateJoinSecret) Reset() {
 	*x = RotateJoinSecret{}
-	mi := &file_raft_v1_command_proto_msgTypes[5]
+	mi := &file_raft_v1_command_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1211,7 +1297,7 @@ func (x *RotateJoinSecret) String() string {
 func (*RotateJoinSecret) ProtoMessage() {}
 
 func (x *RotateJoinSecret) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[5]
+	mi := &file_raft_v1_command_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1224,7 +1310,7 @@ func (x *RotateJoinSecret) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateJoinSecret.ProtoReflect.Descriptor instead.
 func (*RotateJoinSecret) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{5}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *RotateJoinSecret) GetRole() v12.NodeRole {
@@ -1253,7 +1339,7 @@ type RotateGossipKeys struct {
 
 func (x *RotateGossipKeys) Reset() {
 	*x = RotateGossipKeys{}
-	mi := &file_raft_v1_command_proto_msgTypes[6]
+	mi := &file_raft_v1_command_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1265,7 +1351,7 @@ func (x *RotateGossipKeys) String() string {
 func (*RotateGossipKeys) ProtoMessage() {}
 
 func (x *RotateGossipKeys) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[6]
+	mi := &file_raft_v1_command_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1278,7 +1364,7 @@ func (x *RotateGossipKeys) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateGossipKeys.ProtoReflect.Descriptor instead.
 func (*RotateGossipKeys) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{6}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *RotateGossipKeys) GetVersion() uint64 {
@@ -1310,7 +1396,7 @@ type StartRootRotation struct {
 
 func (x *StartRootRotation) Reset() {
 	*x = StartRootRotation{}
-	mi := &file_raft_v1_command_proto_msgTypes[7]
+	mi := &file_raft_v1_command_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1322,7 +1408,7 @@ func (x *StartRootRotation) String() string {
 func (*StartRootRotation) ProtoMessage() {}
 
 func (x *StartRootRotation) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[7]
+	mi := &file_raft_v1_command_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1335,7 +1421,7 @@ func (x *StartRootRotation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartRootRotation.ProtoReflect.Descriptor instead.
 func (*StartRootRotation) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{7}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *StartRootRotation) GetVersion() uint64 {
@@ -1378,7 +1464,7 @@ type FinishRootRotation struct {
 
 func (x *FinishRootRotation) Reset() {
 	*x = FinishRootRotation{}
-	mi := &file_raft_v1_command_proto_msgTypes[8]
+	mi := &file_raft_v1_command_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1390,7 +1476,7 @@ func (x *FinishRootRotation) String() string {
 func (*FinishRootRotation) ProtoMessage() {}
 
 func (x *FinishRootRotation) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[8]
+	mi := &file_raft_v1_command_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1403,7 +1489,7 @@ func (x *FinishRootRotation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishRootRotation.ProtoReflect.Descriptor instead.
 func (*FinishRootRotation) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{8}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *FinishRootRotation) GetWorkerSecret() string {
@@ -1435,7 +1521,7 @@ type CreateNetwork struct {
 
 func (x *CreateNetwork) Reset() {
 	*x = CreateNetwork{}
-	mi := &file_raft_v1_command_proto_msgTypes[9]
+	mi := &file_raft_v1_command_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1447,7 +1533,7 @@ func (x *CreateNetwork) String() string {
 func (*CreateNetwork) ProtoMessage() {}
 
 func (x *CreateNetwork) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[9]
+	mi := &file_raft_v1_command_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1460,7 +1546,7 @@ func (x *CreateNetwork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateNetwork.ProtoReflect.Descriptor instead.
 func (*CreateNetwork) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{9}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *CreateNetwork) GetId() string {
@@ -1502,7 +1588,7 @@ type DeleteNetwork struct {
 
 func (x *DeleteNetwork) Reset() {
 	*x = DeleteNetwork{}
-	mi := &file_raft_v1_command_proto_msgTypes[10]
+	mi := &file_raft_v1_command_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1514,7 +1600,7 @@ func (x *DeleteNetwork) String() string {
 func (*DeleteNetwork) ProtoMessage() {}
 
 func (x *DeleteNetwork) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[10]
+	mi := &file_raft_v1_command_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1527,7 +1613,7 @@ func (x *DeleteNetwork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteNetwork.ProtoReflect.Descriptor instead.
 func (*DeleteNetwork) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{10}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *DeleteNetwork) GetId() string {
@@ -1554,7 +1640,7 @@ type PutFile struct {
 
 func (x *PutFile) Reset() {
 	*x = PutFile{}
-	mi := &file_raft_v1_command_proto_msgTypes[11]
+	mi := &file_raft_v1_command_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1566,7 +1652,7 @@ func (x *PutFile) String() string {
 func (*PutFile) ProtoMessage() {}
 
 func (x *PutFile) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[11]
+	mi := &file_raft_v1_command_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1579,7 +1665,7 @@ func (x *PutFile) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutFile.ProtoReflect.Descriptor instead.
 func (*PutFile) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{11}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *PutFile) GetId() string {
@@ -1628,7 +1714,7 @@ type DeleteFile struct {
 
 func (x *DeleteFile) Reset() {
 	*x = DeleteFile{}
-	mi := &file_raft_v1_command_proto_msgTypes[12]
+	mi := &file_raft_v1_command_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1640,7 +1726,7 @@ func (x *DeleteFile) String() string {
 func (*DeleteFile) ProtoMessage() {}
 
 func (x *DeleteFile) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[12]
+	mi := &file_raft_v1_command_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1653,7 +1739,7 @@ func (x *DeleteFile) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteFile.ProtoReflect.Descriptor instead.
 func (*DeleteFile) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{12}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *DeleteFile) GetId() string {
@@ -1675,7 +1761,7 @@ type PutUser struct {
 
 func (x *PutUser) Reset() {
 	*x = PutUser{}
-	mi := &file_raft_v1_command_proto_msgTypes[13]
+	mi := &file_raft_v1_command_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1687,7 +1773,7 @@ func (x *PutUser) String() string {
 func (*PutUser) ProtoMessage() {}
 
 func (x *PutUser) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[13]
+	mi := &file_raft_v1_command_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1700,7 +1786,7 @@ func (x *PutUser) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutUser.ProtoReflect.Descriptor instead.
 func (*PutUser) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{13}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *PutUser) GetUser() *v12.User {
@@ -1720,7 +1806,7 @@ type DeleteUser struct {
 
 func (x *DeleteUser) Reset() {
 	*x = DeleteUser{}
-	mi := &file_raft_v1_command_proto_msgTypes[14]
+	mi := &file_raft_v1_command_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1732,7 +1818,7 @@ func (x *DeleteUser) String() string {
 func (*DeleteUser) ProtoMessage() {}
 
 func (x *DeleteUser) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[14]
+	mi := &file_raft_v1_command_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1745,7 +1831,7 @@ func (x *DeleteUser) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteUser.ProtoReflect.Descriptor instead.
 func (*DeleteUser) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{14}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *DeleteUser) GetName() string {
@@ -1766,7 +1852,7 @@ type PutBackupSpec struct {
 
 func (x *PutBackupSpec) Reset() {
 	*x = PutBackupSpec{}
-	mi := &file_raft_v1_command_proto_msgTypes[15]
+	mi := &file_raft_v1_command_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1778,7 +1864,7 @@ func (x *PutBackupSpec) String() string {
 func (*PutBackupSpec) ProtoMessage() {}
 
 func (x *PutBackupSpec) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[15]
+	mi := &file_raft_v1_command_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1791,7 +1877,7 @@ func (x *PutBackupSpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutBackupSpec.ProtoReflect.Descriptor instead.
 func (*PutBackupSpec) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{15}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *PutBackupSpec) GetSpec() *v12.BackupSpec {
@@ -1812,7 +1898,7 @@ type RecordBackup struct {
 
 func (x *RecordBackup) Reset() {
 	*x = RecordBackup{}
-	mi := &file_raft_v1_command_proto_msgTypes[16]
+	mi := &file_raft_v1_command_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1824,7 +1910,7 @@ func (x *RecordBackup) String() string {
 func (*RecordBackup) ProtoMessage() {}
 
 func (x *RecordBackup) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[16]
+	mi := &file_raft_v1_command_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1837,7 +1923,7 @@ func (x *RecordBackup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordBackup.ProtoReflect.Descriptor instead.
 func (*RecordBackup) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{16}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *RecordBackup) GetVersion() uint64 {
@@ -1864,7 +1950,7 @@ type CreateRouteKeys struct {
 
 func (x *CreateRouteKeys) Reset() {
 	*x = CreateRouteKeys{}
-	mi := &file_raft_v1_command_proto_msgTypes[17]
+	mi := &file_raft_v1_command_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1876,7 +1962,7 @@ func (x *CreateRouteKeys) String() string {
 func (*CreateRouteKeys) ProtoMessage() {}
 
 func (x *CreateRouteKeys) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[17]
+	mi := &file_raft_v1_command_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1889,7 +1975,7 @@ func (x *CreateRouteKeys) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateRouteKeys.ProtoReflect.Descriptor instead.
 func (*CreateRouteKeys) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{17}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *CreateRouteKeys) GetKeys() *v12.RouteKeys {
@@ -1912,7 +1998,7 @@ type SetCertificate struct {
 
 func (x *SetCertificate) Reset() {
 	*x = SetCertificate{}
-	mi := &file_raft_v1_command_proto_msgTypes[18]
+	mi := &file_raft_v1_command_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1924,7 +2010,7 @@ func (x *SetCertificate) String() string {
 func (*SetCertificate) ProtoMessage() {}
 
 func (x *SetCertificate) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[18]
+	mi := &file_raft_v1_command_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1937,7 +2023,7 @@ func (x *SetCertificate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetCertificate.ProtoReflect.Descriptor instead.
 func (*SetCertificate) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{18}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *SetCertificate) GetHost() string {
@@ -1978,7 +2064,7 @@ type SetRecovery struct {
 
 func (x *SetRecovery) Reset() {
 	*x = SetRecovery{}
-	mi := &file_raft_v1_command_proto_msgTypes[19]
+	mi := &file_raft_v1_command_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1990,7 +2076,7 @@ func (x *SetRecovery) String() string {
 func (*SetRecovery) ProtoMessage() {}
 
 func (x *SetRecovery) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[19]
+	mi := &file_raft_v1_command_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2003,7 +2089,7 @@ func (x *SetRecovery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetRecovery.ProtoReflect.Descriptor instead.
 func (*SetRecovery) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{19}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *SetRecovery) GetRecovery() *v12.Recovery {
@@ -2023,7 +2109,7 @@ type CancelVolumeOrders struct {
 
 func (x *CancelVolumeOrders) Reset() {
 	*x = CancelVolumeOrders{}
-	mi := &file_raft_v1_command_proto_msgTypes[20]
+	mi := &file_raft_v1_command_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2035,7 +2121,7 @@ func (x *CancelVolumeOrders) String() string {
 func (*CancelVolumeOrders) ProtoMessage() {}
 
 func (x *CancelVolumeOrders) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[20]
+	mi := &file_raft_v1_command_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2048,7 +2134,7 @@ func (x *CancelVolumeOrders) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelVolumeOrders.ProtoReflect.Descriptor instead.
 func (*CancelVolumeOrders) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{20}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{21}
 }
 
 // CreateVolume defines how nodes create a volume. It is rejected if the name is in use.
@@ -2063,7 +2149,7 @@ type CreateVolume struct {
 
 func (x *CreateVolume) Reset() {
 	*x = CreateVolume{}
-	mi := &file_raft_v1_command_proto_msgTypes[21]
+	mi := &file_raft_v1_command_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2075,7 +2161,7 @@ func (x *CreateVolume) String() string {
 func (*CreateVolume) ProtoMessage() {}
 
 func (x *CreateVolume) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[21]
+	mi := &file_raft_v1_command_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2088,7 +2174,7 @@ func (x *CreateVolume) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateVolume.ProtoReflect.Descriptor instead.
 func (*CreateVolume) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{21}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *CreateVolume) GetSpec() *v12.VolumeSpec {
@@ -2126,7 +2212,7 @@ type UpdateVolume struct {
 
 func (x *UpdateVolume) Reset() {
 	*x = UpdateVolume{}
-	mi := &file_raft_v1_command_proto_msgTypes[22]
+	mi := &file_raft_v1_command_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2138,7 +2224,7 @@ func (x *UpdateVolume) String() string {
 func (*UpdateVolume) ProtoMessage() {}
 
 func (x *UpdateVolume) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[22]
+	mi := &file_raft_v1_command_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2151,7 +2237,7 @@ func (x *UpdateVolume) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateVolume.ProtoReflect.Descriptor instead.
 func (*UpdateVolume) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{22}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *UpdateVolume) GetName() string {
@@ -2194,7 +2280,7 @@ type StartVolumeMove struct {
 
 func (x *StartVolumeMove) Reset() {
 	*x = StartVolumeMove{}
-	mi := &file_raft_v1_command_proto_msgTypes[23]
+	mi := &file_raft_v1_command_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2206,7 +2292,7 @@ func (x *StartVolumeMove) String() string {
 func (*StartVolumeMove) ProtoMessage() {}
 
 func (x *StartVolumeMove) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[23]
+	mi := &file_raft_v1_command_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2219,7 +2305,7 @@ func (x *StartVolumeMove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartVolumeMove.ProtoReflect.Descriptor instead.
 func (*StartVolumeMove) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{23}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *StartVolumeMove) GetNames() []string {
@@ -2250,7 +2336,7 @@ type AdvanceVolumeMove struct {
 
 func (x *AdvanceVolumeMove) Reset() {
 	*x = AdvanceVolumeMove{}
-	mi := &file_raft_v1_command_proto_msgTypes[24]
+	mi := &file_raft_v1_command_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2262,7 +2348,7 @@ func (x *AdvanceVolumeMove) String() string {
 func (*AdvanceVolumeMove) ProtoMessage() {}
 
 func (x *AdvanceVolumeMove) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[24]
+	mi := &file_raft_v1_command_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2275,7 +2361,7 @@ func (x *AdvanceVolumeMove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AdvanceVolumeMove.ProtoReflect.Descriptor instead.
 func (*AdvanceVolumeMove) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{24}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *AdvanceVolumeMove) GetId() string {
@@ -2318,7 +2404,7 @@ type ChooseVolumeCopy struct {
 
 func (x *ChooseVolumeCopy) Reset() {
 	*x = ChooseVolumeCopy{}
-	mi := &file_raft_v1_command_proto_msgTypes[25]
+	mi := &file_raft_v1_command_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2330,7 +2416,7 @@ func (x *ChooseVolumeCopy) String() string {
 func (*ChooseVolumeCopy) ProtoMessage() {}
 
 func (x *ChooseVolumeCopy) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[25]
+	mi := &file_raft_v1_command_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2343,7 +2429,7 @@ func (x *ChooseVolumeCopy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChooseVolumeCopy.ProtoReflect.Descriptor instead.
 func (*ChooseVolumeCopy) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{25}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *ChooseVolumeCopy) GetName() string {
@@ -2371,7 +2457,7 @@ type RemoveVolume struct {
 
 func (x *RemoveVolume) Reset() {
 	*x = RemoveVolume{}
-	mi := &file_raft_v1_command_proto_msgTypes[26]
+	mi := &file_raft_v1_command_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2383,7 +2469,7 @@ func (x *RemoveVolume) String() string {
 func (*RemoveVolume) ProtoMessage() {}
 
 func (x *RemoveVolume) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[26]
+	mi := &file_raft_v1_command_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2396,7 +2482,7 @@ func (x *RemoveVolume) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveVolume.ProtoReflect.Descriptor instead.
 func (*RemoveVolume) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{26}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *RemoveVolume) GetName() string {
@@ -2421,7 +2507,7 @@ type PutNode struct {
 
 func (x *PutNode) Reset() {
 	*x = PutNode{}
-	mi := &file_raft_v1_command_proto_msgTypes[27]
+	mi := &file_raft_v1_command_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2433,7 +2519,7 @@ func (x *PutNode) String() string {
 func (*PutNode) ProtoMessage() {}
 
 func (x *PutNode) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[27]
+	mi := &file_raft_v1_command_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2446,7 +2532,7 @@ func (x *PutNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutNode.ProtoReflect.Descriptor instead.
 func (*PutNode) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{27}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *PutNode) GetId() string {
@@ -2501,7 +2587,7 @@ type ObserveNode struct {
 
 func (x *ObserveNode) Reset() {
 	*x = ObserveNode{}
-	mi := &file_raft_v1_command_proto_msgTypes[28]
+	mi := &file_raft_v1_command_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2513,7 +2599,7 @@ func (x *ObserveNode) String() string {
 func (*ObserveNode) ProtoMessage() {}
 
 func (x *ObserveNode) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[28]
+	mi := &file_raft_v1_command_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2526,7 +2612,7 @@ func (x *ObserveNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ObserveNode.ProtoReflect.Descriptor instead.
 func (*ObserveNode) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{28}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *ObserveNode) GetId() string {
@@ -2588,7 +2674,7 @@ type NodeAddresses struct {
 
 func (x *NodeAddresses) Reset() {
 	*x = NodeAddresses{}
-	mi := &file_raft_v1_command_proto_msgTypes[29]
+	mi := &file_raft_v1_command_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2600,7 +2686,7 @@ func (x *NodeAddresses) String() string {
 func (*NodeAddresses) ProtoMessage() {}
 
 func (x *NodeAddresses) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[29]
+	mi := &file_raft_v1_command_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2613,7 +2699,7 @@ func (x *NodeAddresses) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeAddresses.ProtoReflect.Descriptor instead.
 func (*NodeAddresses) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{29}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *NodeAddresses) GetAddresses() []string {
@@ -2633,7 +2719,7 @@ type NodeImages struct {
 
 func (x *NodeImages) Reset() {
 	*x = NodeImages{}
-	mi := &file_raft_v1_command_proto_msgTypes[30]
+	mi := &file_raft_v1_command_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2645,7 +2731,7 @@ func (x *NodeImages) String() string {
 func (*NodeImages) ProtoMessage() {}
 
 func (x *NodeImages) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[30]
+	mi := &file_raft_v1_command_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2658,7 +2744,7 @@ func (x *NodeImages) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeImages.ProtoReflect.Descriptor instead.
 func (*NodeImages) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{30}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *NodeImages) GetImages() []*v12.NodeImage {
@@ -2678,7 +2764,7 @@ type NodeVolumes struct {
 
 func (x *NodeVolumes) Reset() {
 	*x = NodeVolumes{}
-	mi := &file_raft_v1_command_proto_msgTypes[31]
+	mi := &file_raft_v1_command_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2690,7 +2776,7 @@ func (x *NodeVolumes) String() string {
 func (*NodeVolumes) ProtoMessage() {}
 
 func (x *NodeVolumes) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[31]
+	mi := &file_raft_v1_command_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2703,7 +2789,7 @@ func (x *NodeVolumes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeVolumes.ProtoReflect.Descriptor instead.
 func (*NodeVolumes) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{31}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *NodeVolumes) GetVolumes() []*v12.NodeVolume {
@@ -2725,7 +2811,7 @@ type DeleteNode struct {
 
 func (x *DeleteNode) Reset() {
 	*x = DeleteNode{}
-	mi := &file_raft_v1_command_proto_msgTypes[32]
+	mi := &file_raft_v1_command_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2737,7 +2823,7 @@ func (x *DeleteNode) String() string {
 func (*DeleteNode) ProtoMessage() {}
 
 func (x *DeleteNode) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[32]
+	mi := &file_raft_v1_command_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2750,7 +2836,7 @@ func (x *DeleteNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteNode.ProtoReflect.Descriptor instead.
 func (*DeleteNode) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{32}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *DeleteNode) GetId() string {
@@ -2796,7 +2882,7 @@ type PutService struct {
 
 func (x *PutService) Reset() {
 	*x = PutService{}
-	mi := &file_raft_v1_command_proto_msgTypes[33]
+	mi := &file_raft_v1_command_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2808,7 +2894,7 @@ func (x *PutService) String() string {
 func (*PutService) ProtoMessage() {}
 
 func (x *PutService) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[33]
+	mi := &file_raft_v1_command_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2821,7 +2907,7 @@ func (x *PutService) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutService.ProtoReflect.Descriptor instead.
 func (*PutService) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{33}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *PutService) GetId() string {
@@ -2907,7 +2993,7 @@ type DeleteService struct {
 
 func (x *DeleteService) Reset() {
 	*x = DeleteService{}
-	mi := &file_raft_v1_command_proto_msgTypes[34]
+	mi := &file_raft_v1_command_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2919,7 +3005,7 @@ func (x *DeleteService) String() string {
 func (*DeleteService) ProtoMessage() {}
 
 func (x *DeleteService) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[34]
+	mi := &file_raft_v1_command_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2932,7 +3018,7 @@ func (x *DeleteService) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteService.ProtoReflect.Descriptor instead.
 func (*DeleteService) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{34}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *DeleteService) GetId() string {
@@ -2961,7 +3047,7 @@ type PauseService struct {
 
 func (x *PauseService) Reset() {
 	*x = PauseService{}
-	mi := &file_raft_v1_command_proto_msgTypes[35]
+	mi := &file_raft_v1_command_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2973,7 +3059,7 @@ func (x *PauseService) String() string {
 func (*PauseService) ProtoMessage() {}
 
 func (x *PauseService) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[35]
+	mi := &file_raft_v1_command_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2986,7 +3072,7 @@ func (x *PauseService) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseService.ProtoReflect.Descriptor instead.
 func (*PauseService) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{35}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *PauseService) GetId() string {
@@ -3026,7 +3112,7 @@ type AutoscaleService struct {
 
 func (x *AutoscaleService) Reset() {
 	*x = AutoscaleService{}
-	mi := &file_raft_v1_command_proto_msgTypes[36]
+	mi := &file_raft_v1_command_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3038,7 +3124,7 @@ func (x *AutoscaleService) String() string {
 func (*AutoscaleService) ProtoMessage() {}
 
 func (x *AutoscaleService) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[36]
+	mi := &file_raft_v1_command_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3051,7 +3137,7 @@ func (x *AutoscaleService) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AutoscaleService.ProtoReflect.Descriptor instead.
 func (*AutoscaleService) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{36}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *AutoscaleService) GetId() string {
@@ -3101,7 +3187,7 @@ type SetJobStatus struct {
 
 func (x *SetJobStatus) Reset() {
 	*x = SetJobStatus{}
-	mi := &file_raft_v1_command_proto_msgTypes[37]
+	mi := &file_raft_v1_command_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3113,7 +3199,7 @@ func (x *SetJobStatus) String() string {
 func (*SetJobStatus) ProtoMessage() {}
 
 func (x *SetJobStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[37]
+	mi := &file_raft_v1_command_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3126,7 +3212,7 @@ func (x *SetJobStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetJobStatus.ProtoReflect.Descriptor instead.
 func (*SetJobStatus) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{37}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *SetJobStatus) GetServiceId() string {
@@ -3169,7 +3255,7 @@ type SetUpdateStatus struct {
 
 func (x *SetUpdateStatus) Reset() {
 	*x = SetUpdateStatus{}
-	mi := &file_raft_v1_command_proto_msgTypes[38]
+	mi := &file_raft_v1_command_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3181,7 +3267,7 @@ func (x *SetUpdateStatus) String() string {
 func (*SetUpdateStatus) ProtoMessage() {}
 
 func (x *SetUpdateStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[38]
+	mi := &file_raft_v1_command_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3194,7 +3280,7 @@ func (x *SetUpdateStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetUpdateStatus.ProtoReflect.Descriptor instead.
 func (*SetUpdateStatus) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{38}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *SetUpdateStatus) GetServiceId() string {
@@ -3265,7 +3351,7 @@ type SetRebalanceStatus struct {
 
 func (x *SetRebalanceStatus) Reset() {
 	*x = SetRebalanceStatus{}
-	mi := &file_raft_v1_command_proto_msgTypes[39]
+	mi := &file_raft_v1_command_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3277,7 +3363,7 @@ func (x *SetRebalanceStatus) String() string {
 func (*SetRebalanceStatus) ProtoMessage() {}
 
 func (x *SetRebalanceStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[39]
+	mi := &file_raft_v1_command_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3290,7 +3376,7 @@ func (x *SetRebalanceStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetRebalanceStatus.ProtoReflect.Descriptor instead.
 func (*SetRebalanceStatus) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{39}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *SetRebalanceStatus) GetServiceId() string {
@@ -3339,14 +3425,18 @@ type ChangeStack struct {
 	Paused map[string]bool `protobuf:"bytes,24,rep,name=paused,proto3" json:"paused,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
 	// successors maps a volume's name to the definition that replaces the volume once its removal is complete
 	// (Volume.successor). A value without a spec clears the successor.
-	Successors    map[string]*CreateVolume `protobuf:"bytes,25,rep,name=successors,proto3" json:"successors,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	Successors map[string]*CreateVolume `protobuf:"bytes,25,rep,name=successors,proto3" json:"successors,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	// task_metadata replaces Task.metadata, by task ID. The change fails with a conflict if the stack has no such task.
+	TaskMetadata map[string]*v12.TaskMetadata `protobuf:"bytes,40,rep,name=task_metadata,json=taskMetadata,proto3" json:"task_metadata,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	// stop_grace is as in SetDesired, for the tasks of the services that this change removes.
+	StopGrace     *durationpb.Duration `protobuf:"bytes,50,opt,name=stop_grace,json=stopGrace,proto3" json:"stop_grace,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ChangeStack) Reset() {
 	*x = ChangeStack{}
-	mi := &file_raft_v1_command_proto_msgTypes[40]
+	mi := &file_raft_v1_command_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3358,7 +3448,7 @@ func (x *ChangeStack) String() string {
 func (*ChangeStack) ProtoMessage() {}
 
 func (x *ChangeStack) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[40]
+	mi := &file_raft_v1_command_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3371,7 +3461,7 @@ func (x *ChangeStack) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeStack.ProtoReflect.Descriptor instead.
 func (*ChangeStack) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{40}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *ChangeStack) GetName() string {
@@ -3493,6 +3583,84 @@ func (x *ChangeStack) GetSuccessors() map[string]*CreateVolume {
 	return nil
 }
 
+func (x *ChangeStack) GetTaskMetadata() map[string]*v12.TaskMetadata {
+	if x != nil {
+		return x.TaskMetadata
+	}
+	return nil
+}
+
+func (x *ChangeStack) GetStopGrace() *durationpb.Duration {
+	if x != nil {
+		return x.StopGrace
+	}
+	return nil
+}
+
+// WriteVolatile writes a Kubernetes Lease or Event. It leaves the stack's documents_version unchanged.
+type WriteVolatile struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// document has the version that it replaces, or 0 if it is new. If it has no content, it is deleted.
+	Document *v12.Document `protobuf:"bytes,1,opt,name=document,proto3" json:"document,omitempty"`
+	// needs_namespace makes the change fail with a conflict if the stack has no Namespace document.
+	NeedsNamespace bool `protobuf:"varint,2,opt,name=needs_namespace,json=needsNamespace,proto3" json:"needs_namespace,omitempty"`
+	// keep limits the stack's documents of this resource. The least recently written ones are deleted. 0 means no limit.
+	Keep          uint32 `protobuf:"varint,3,opt,name=keep,proto3" json:"keep,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *WriteVolatile) Reset() {
+	*x = WriteVolatile{}
+	mi := &file_raft_v1_command_proto_msgTypes[42]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *WriteVolatile) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*WriteVolatile) ProtoMessage() {}
+
+func (x *WriteVolatile) ProtoReflect() protoreflect.Message {
+	mi := &file_raft_v1_command_proto_msgTypes[42]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use WriteVolatile.ProtoReflect.Descriptor instead.
+func (*WriteVolatile) Descriptor() ([]byte, []int) {
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{42}
+}
+
+func (x *WriteVolatile) GetDocument() *v12.Document {
+	if x != nil {
+		return x.Document
+	}
+	return nil
+}
+
+func (x *WriteVolatile) GetNeedsNamespace() bool {
+	if x != nil {
+		return x.NeedsNamespace
+	}
+	return false
+}
+
+func (x *WriteVolatile) GetKeep() uint32 {
+	if x != nil {
+		return x.Keep
+	}
+	return 0
+}
+
 // PutBalancer creates or replaces a balancer. An existing balancer keeps its VIP and published ports, and the state
 // machine allocates any that are missing. The change is rejected if a published port belongs to another object.
 type PutBalancer struct {
@@ -3505,7 +3673,7 @@ type PutBalancer struct {
 
 func (x *PutBalancer) Reset() {
 	*x = PutBalancer{}
-	mi := &file_raft_v1_command_proto_msgTypes[41]
+	mi := &file_raft_v1_command_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3517,7 +3685,7 @@ func (x *PutBalancer) String() string {
 func (*PutBalancer) ProtoMessage() {}
 
 func (x *PutBalancer) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[41]
+	mi := &file_raft_v1_command_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3530,7 +3698,7 @@ func (x *PutBalancer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutBalancer.ProtoReflect.Descriptor instead.
 func (*PutBalancer) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{41}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *PutBalancer) GetId() string {
@@ -3558,7 +3726,7 @@ type SweepStack struct {
 
 func (x *SweepStack) Reset() {
 	*x = SweepStack{}
-	mi := &file_raft_v1_command_proto_msgTypes[42]
+	mi := &file_raft_v1_command_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3570,7 +3738,7 @@ func (x *SweepStack) String() string {
 func (*SweepStack) ProtoMessage() {}
 
 func (x *SweepStack) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[42]
+	mi := &file_raft_v1_command_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3583,7 +3751,7 @@ func (x *SweepStack) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SweepStack.ProtoReflect.Descriptor instead.
 func (*SweepStack) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{42}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *SweepStack) GetName() string {
@@ -3603,7 +3771,7 @@ type CreateTask struct {
 
 func (x *CreateTask) Reset() {
 	*x = CreateTask{}
-	mi := &file_raft_v1_command_proto_msgTypes[43]
+	mi := &file_raft_v1_command_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3615,7 +3783,7 @@ func (x *CreateTask) String() string {
 func (*CreateTask) ProtoMessage() {}
 
 func (x *CreateTask) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[43]
+	mi := &file_raft_v1_command_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3628,7 +3796,7 @@ func (x *CreateTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateTask.ProtoReflect.Descriptor instead.
 func (*CreateTask) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{43}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *CreateTask) GetTask() *v12.Task {
@@ -3654,7 +3822,7 @@ type AssignTask struct {
 
 func (x *AssignTask) Reset() {
 	*x = AssignTask{}
-	mi := &file_raft_v1_command_proto_msgTypes[44]
+	mi := &file_raft_v1_command_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3666,7 +3834,7 @@ func (x *AssignTask) String() string {
 func (*AssignTask) ProtoMessage() {}
 
 func (x *AssignTask) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[44]
+	mi := &file_raft_v1_command_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3679,7 +3847,7 @@ func (x *AssignTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AssignTask.ProtoReflect.Descriptor instead.
 func (*AssignTask) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{44}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *AssignTask) GetId() string {
@@ -3724,7 +3892,7 @@ type ConnectTask struct {
 
 func (x *ConnectTask) Reset() {
 	*x = ConnectTask{}
-	mi := &file_raft_v1_command_proto_msgTypes[45]
+	mi := &file_raft_v1_command_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3736,7 +3904,7 @@ func (x *ConnectTask) String() string {
 func (*ConnectTask) ProtoMessage() {}
 
 func (x *ConnectTask) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[45]
+	mi := &file_raft_v1_command_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3749,7 +3917,7 @@ func (x *ConnectTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConnectTask.ProtoReflect.Descriptor instead.
 func (*ConnectTask) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{45}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *ConnectTask) GetId() string {
@@ -3791,7 +3959,7 @@ type DisconnectTask struct {
 
 func (x *DisconnectTask) Reset() {
 	*x = DisconnectTask{}
-	mi := &file_raft_v1_command_proto_msgTypes[46]
+	mi := &file_raft_v1_command_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3803,7 +3971,7 @@ func (x *DisconnectTask) String() string {
 func (*DisconnectTask) ProtoMessage() {}
 
 func (x *DisconnectTask) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[46]
+	mi := &file_raft_v1_command_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3816,7 +3984,7 @@ func (x *DisconnectTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DisconnectTask.ProtoReflect.Descriptor instead.
 func (*DisconnectTask) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{46}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *DisconnectTask) GetId() string {
@@ -3845,7 +4013,7 @@ type PutEndpoint struct {
 
 func (x *PutEndpoint) Reset() {
 	*x = PutEndpoint{}
-	mi := &file_raft_v1_command_proto_msgTypes[47]
+	mi := &file_raft_v1_command_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3857,7 +4025,7 @@ func (x *PutEndpoint) String() string {
 func (*PutEndpoint) ProtoMessage() {}
 
 func (x *PutEndpoint) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[47]
+	mi := &file_raft_v1_command_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3870,7 +4038,7 @@ func (x *PutEndpoint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutEndpoint.ProtoReflect.Descriptor instead.
 func (*PutEndpoint) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{47}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *PutEndpoint) GetNodeId() string {
@@ -3898,7 +4066,7 @@ type DeleteEndpoint struct {
 
 func (x *DeleteEndpoint) Reset() {
 	*x = DeleteEndpoint{}
-	mi := &file_raft_v1_command_proto_msgTypes[48]
+	mi := &file_raft_v1_command_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3910,7 +4078,7 @@ func (x *DeleteEndpoint) String() string {
 func (*DeleteEndpoint) ProtoMessage() {}
 
 func (x *DeleteEndpoint) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[48]
+	mi := &file_raft_v1_command_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3923,7 +4091,7 @@ func (x *DeleteEndpoint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteEndpoint.ProtoReflect.Descriptor instead.
 func (*DeleteEndpoint) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{48}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *DeleteEndpoint) GetNodeId() string {
@@ -3949,14 +4117,16 @@ type SetDesired struct {
 	// reason replaces Task.desired_reason.
 	Reason string `protobuf:"bytes,3,opt,name=reason,proto3" json:"reason,omitempty"`
 	// preempted_by becomes Task.preempted_by.
-	PreemptedBy   string `protobuf:"bytes,4,opt,name=preempted_by,json=preemptedBy,proto3" json:"preempted_by,omitempty"`
+	PreemptedBy string `protobuf:"bytes,4,opt,name=preempted_by,json=preemptedBy,proto3" json:"preempted_by,omitempty"`
+	// stop_grace becomes Task.stop_grace. If the task is already stopping, it can only shorten the grace period.
+	StopGrace     *durationpb.Duration `protobuf:"bytes,30,opt,name=stop_grace,json=stopGrace,proto3" json:"stop_grace,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *SetDesired) Reset() {
 	*x = SetDesired{}
-	mi := &file_raft_v1_command_proto_msgTypes[49]
+	mi := &file_raft_v1_command_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3968,7 +4138,7 @@ func (x *SetDesired) String() string {
 func (*SetDesired) ProtoMessage() {}
 
 func (x *SetDesired) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[49]
+	mi := &file_raft_v1_command_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3981,7 +4151,7 @@ func (x *SetDesired) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetDesired.ProtoReflect.Descriptor instead.
 func (*SetDesired) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{49}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *SetDesired) GetId() string {
@@ -4012,6 +4182,13 @@ func (x *SetDesired) GetPreemptedBy() string {
 	return ""
 }
 
+func (x *SetDesired) GetStopGrace() *durationpb.Duration {
+	if x != nil {
+		return x.StopGrace
+	}
+	return nil
+}
+
 // ObserveTask records the observed status of a task. The change is skipped if the new status is behind the recorded
 // status.
 type ObserveTask struct {
@@ -4024,7 +4201,7 @@ type ObserveTask struct {
 
 func (x *ObserveTask) Reset() {
 	*x = ObserveTask{}
-	mi := &file_raft_v1_command_proto_msgTypes[50]
+	mi := &file_raft_v1_command_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4036,7 +4213,7 @@ func (x *ObserveTask) String() string {
 func (*ObserveTask) ProtoMessage() {}
 
 func (x *ObserveTask) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[50]
+	mi := &file_raft_v1_command_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4049,7 +4226,7 @@ func (x *ObserveTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ObserveTask.ProtoReflect.Descriptor instead.
 func (*ObserveTask) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{50}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *ObserveTask) GetId() string {
@@ -4076,7 +4253,7 @@ type DeleteTask struct {
 
 func (x *DeleteTask) Reset() {
 	*x = DeleteTask{}
-	mi := &file_raft_v1_command_proto_msgTypes[51]
+	mi := &file_raft_v1_command_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4088,7 +4265,7 @@ func (x *DeleteTask) String() string {
 func (*DeleteTask) ProtoMessage() {}
 
 func (x *DeleteTask) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[51]
+	mi := &file_raft_v1_command_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4101,7 +4278,7 @@ func (x *DeleteTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteTask.ProtoReflect.Descriptor instead.
 func (*DeleteTask) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{51}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *DeleteTask) GetId() string {
@@ -4121,7 +4298,7 @@ type SetClock struct {
 
 func (x *SetClock) Reset() {
 	*x = SetClock{}
-	mi := &file_raft_v1_command_proto_msgTypes[52]
+	mi := &file_raft_v1_command_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4133,7 +4310,7 @@ func (x *SetClock) String() string {
 func (*SetClock) ProtoMessage() {}
 
 func (x *SetClock) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[52]
+	mi := &file_raft_v1_command_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4146,14 +4323,14 @@ func (x *SetClock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetClock.ProtoReflect.Descriptor instead.
 func (*SetClock) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{52}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{54}
 }
 
 var File_raft_v1_command_proto protoreflect.FileDescriptor
 
 const file_raft_v1_command_proto_rawDesc = "" +
 	"\n" +
-	"\x15raft/v1/command.proto\x12\araft.v1\x1a\x13call/v1/audit.proto\x1a\x13call/v1/since.proto\x1a\x1acluster/v1/autoscale.proto\x1a\x17cluster/v1/backup.proto\x1a\x19cluster/v1/balancer.proto\x1a\x18cluster/v1/cluster.proto\x1a\x17cluster/v1/docker.proto\x1a\x19cluster/v1/document.proto\x1a\x15cluster/v1/file.proto\x1a\x15cluster/v1/host.proto\x1a\x14cluster/v1/job.proto\x1a\x18cluster/v1/network.proto\x1a\x15cluster/v1/node.proto\x1a\x18cluster/v1/service.proto\x1a\x16cluster/v1/stack.proto\x1a\x15cluster/v1/task.proto\x1a\x15cluster/v1/user.proto\x1a\x17cluster/v1/volume.proto\x1a\x16events/v1/events.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x8a\x02\n" +
+	"\x15raft/v1/command.proto\x12\araft.v1\x1a\x13call/v1/audit.proto\x1a\x13call/v1/since.proto\x1a\x1acluster/v1/autoscale.proto\x1a\x17cluster/v1/backup.proto\x1a\x19cluster/v1/balancer.proto\x1a\x18cluster/v1/cluster.proto\x1a\x17cluster/v1/docker.proto\x1a\x19cluster/v1/document.proto\x1a\x15cluster/v1/file.proto\x1a\x15cluster/v1/host.proto\x1a\x14cluster/v1/job.proto\x1a\x18cluster/v1/network.proto\x1a\x15cluster/v1/node.proto\x1a\x18cluster/v1/service.proto\x1a\x16cluster/v1/stack.proto\x1a\x15cluster/v1/task.proto\x1a\x15cluster/v1/user.proto\x1a\x17cluster/v1/volume.proto\x1a\x16events/v1/events.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x8a\x02\n" +
 	"\aCommand\x12;\n" +
 	"\vproposed_at\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\n" +
 	"proposedAt\x12)\n" +
@@ -4164,13 +4341,14 @@ const file_raft_v1_command_proto_rawDesc = "" +
 	"request_of\x18\x04 \x01(\tR\trequestOf\x12)\n" +
 	"\x06origin\x18\x05 \x01(\v2\x11.events.v1.OriginR\x06origin\x12.\n" +
 	"\x04call\x18\n" +
-	" \x01(\v2\x14.call.v1.AttributionB\x04\xe0\xf9\x18\x02R\x04call\"\xc6\x18\n" +
+	" \x01(\v2\x14.call.v1.AttributionB\x04\xe0\xf9\x18\x02R\x04call\"\xd4\x19\n" +
 	"\x06Change\x12?\n" +
 	"\x0ecreate_cluster\x18\x01 \x01(\v2\x16.raft.v1.CreateClusterH\x00R\rcreateCluster\x12C\n" +
 	"\x10put_cluster_spec\x18\x02 \x01(\v2\x17.raft.v1.PutClusterSpecH\x00R\x0eputClusterSpec\x12?\n" +
 	"\fraise_format\x18d \x01(\v2\x14.raft.v1.RaiseFormatB\x04\xe0\xf9\x18\x02H\x00R\vraiseFormat\x12I\n" +
 	"\x12rotate_join_secret\x18\x03 \x01(\v2\x19.raft.v1.RotateJoinSecretH\x00R\x10rotateJoinSecret\x12I\n" +
-	"\x12rotate_gossip_keys\x18\x04 \x01(\v2\x19.raft.v1.RotateGossipKeysH\x00R\x10rotateGossipKeys\x12R\n" +
+	"\x12rotate_gossip_keys\x18\x04 \x01(\v2\x19.raft.v1.RotateGossipKeysH\x00R\x10rotateGossipKeys\x12D\n" +
+	"\x0eput_token_keys\x18\xf0\x01 \x01(\v2\x15.raft.v1.PutTokenKeysB\x04\xe0\xf9\x18\x04H\x00R\fputTokenKeys\x12R\n" +
 	"\x13start_root_rotation\x18K \x01(\v2\x1a.raft.v1.StartRootRotationB\x04\xe0\xf9\x18\x02H\x00R\x11startRootRotation\x12U\n" +
 	"\x14finish_root_rotation\x18L \x01(\v2\x1b.raft.v1.FinishRootRotationB\x04\xe0\xf9\x18\x02H\x00R\x12finishRootRotation\x12-\n" +
 	"\bput_node\x18\x05 \x01(\v2\x10.raft.v1.PutNodeH\x00R\aputNode\x129\n" +
@@ -4222,7 +4400,8 @@ const file_raft_v1_command_proto_rawDesc = "" +
 	"\x0fset_certificate\x18\xd3\x01 \x01(\v2\x17.raft.v1.SetCertificateB\x04\xe0\xf9\x18\x03H\x00R\x0esetCertificate\x129\n" +
 	"\fchange_stack\x18\x1c \x01(\v2\x14.raft.v1.ChangeStackH\x00R\vchangeStack\x126\n" +
 	"\vsweep_stack\x18\x1d \x01(\v2\x13.raft.v1.SweepStackH\x00R\n" +
-	"sweepStack\x12%\n" +
+	"sweepStack\x12F\n" +
+	"\x0ewrite_volatile\x18\x84\x02 \x01(\v2\x16.raft.v1.WriteVolatileB\x04\xe0\xf9\x18\x04H\x00R\rwriteVolatile\x12%\n" +
 	"\x04note\x18( \x01(\v2\x0f.events.v1.NoteH\x00R\x04noteB\x06\n" +
 	"\x04kind\"\xa7\x03\n" +
 	"\rCreateCluster\x12\x0e\n" +
@@ -4247,7 +4426,10 @@ const file_raft_v1_command_proto_rawDesc = "" +
 	"\aversion\x18\x01 \x01(\x04R\aversion\x12+\n" +
 	"\x04spec\x18\x02 \x01(\v2\x17.cluster.v1.ClusterSpecR\x04spec\x12&\n" +
 	"\n" +
-	"unlock_key\x18\x1e \x01(\tB\a\xe0\xf9\x18\x02\x80\x01\x01R\tunlockKey\"Y\n" +
+	"unlock_key\x18\x1e \x01(\tB\a\xe0\xf9\x18\x02\x80\x01\x01R\tunlockKey\"S\n" +
+	"\fPutTokenKeys\x12\x18\n" +
+	"\aversion\x18\x01 \x01(\x04R\aversion\x12)\n" +
+	"\x04keys\x18\x02 \x01(\v2\x15.cluster.v1.TokenKeysR\x04keys\"Y\n" +
 	"\x10RotateJoinSecret\x12(\n" +
 	"\x04role\x18\x01 \x01(\x0e2\x14.cluster.v1.NodeRoleR\x04role\x12\x1b\n" +
 	"\x06secret\x18\x02 \x01(\tB\x03\x80\x01\x01R\x06secret\"E\n" +
@@ -4395,7 +4577,8 @@ const file_raft_v1_command_proto_rawDesc = "" +
 	"\x12SetRebalanceStatus\x12\x1d\n" +
 	"\n" +
 	"service_id\x18\x01 \x01(\tR\tserviceId\x123\n" +
-	"\x06status\x18\x02 \x01(\v2\x1b.cluster.v1.RebalanceStatusR\x06status\"\xd9\b\n" +
+	"\x06status\x18\x02 \x01(\v2\x1b.cluster.v1.RebalanceStatusR\x06status\"\xc7\n" +
+	"\n" +
 	"\vChangeStack\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\x04R\aversion\x127\n" +
@@ -4417,7 +4600,10 @@ const file_raft_v1_command_proto_rawDesc = "" +
 	"\x06paused\x18\x18 \x03(\v2 .raft.v1.ChangeStack.PausedEntryB\x04\xe0\xf9\x18\x03R\x06paused\x12J\n" +
 	"\n" +
 	"successors\x18\x19 \x03(\v2$.raft.v1.ChangeStack.SuccessorsEntryB\x04\xe0\xf9\x18\x03R\n" +
-	"successors\x1aX\n" +
+	"successors\x12Q\n" +
+	"\rtask_metadata\x18( \x03(\v2&.raft.v1.ChangeStack.TaskMetadataEntryB\x04\xe0\xf9\x18\x04R\ftaskMetadata\x12>\n" +
+	"\n" +
+	"stop_grace\x182 \x01(\v2\x19.google.protobuf.DurationB\x04\xe0\xf9\x18\x04R\tstopGrace\x1aX\n" +
 	"\rPoliciesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x121\n" +
 	"\x05value\x18\x02 \x01(\v2\x1b.cluster.v1.AutoscalePolicyR\x05value:\x028\x01\x1a9\n" +
@@ -4426,8 +4612,15 @@ const file_raft_v1_command_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\bR\x05value:\x028\x01\x1aT\n" +
 	"\x0fSuccessorsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12+\n" +
-	"\x05value\x18\x02 \x01(\v2\x15.raft.v1.CreateVolumeR\x05value:\x028\x01B\x12\n" +
-	"\x10_documents_index\"K\n" +
+	"\x05value\x18\x02 \x01(\v2\x15.raft.v1.CreateVolumeR\x05value:\x028\x01\x1aY\n" +
+	"\x11TaskMetadataEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12.\n" +
+	"\x05value\x18\x02 \x01(\v2\x18.cluster.v1.TaskMetadataR\x05value:\x028\x01B\x12\n" +
+	"\x10_documents_index\"~\n" +
+	"\rWriteVolatile\x120\n" +
+	"\bdocument\x18\x01 \x01(\v2\x14.cluster.v1.DocumentR\bdocument\x12'\n" +
+	"\x0fneeds_namespace\x18\x02 \x01(\bR\x0eneedsNamespace\x12\x12\n" +
+	"\x04keep\x18\x03 \x01(\rR\x04keep\"K\n" +
 	"\vPutBalancer\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12,\n" +
 	"\x04spec\x18\x02 \x01(\v2\x18.cluster.v1.BalancerSpecR\x04spec\" \n" +
@@ -4459,13 +4652,15 @@ const file_raft_v1_command_proto_rawDesc = "" +
 	"\bendpoint\x18\x02 \x01(\v2\x18.cluster.v1.NodeEndpointR\bendpoint\"9\n" +
 	"\x0eDeleteEndpoint\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x12\x0e\n" +
-	"\x02id\x18\x02 \x01(\tR\x02id\"\x88\x01\n" +
+	"\x02id\x18\x02 \x01(\tR\x02id\"\xc8\x01\n" +
 	"\n" +
 	"SetDesired\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12/\n" +
 	"\adesired\x18\x02 \x01(\x0e2\x15.cluster.v1.TaskStateR\adesired\x12\x16\n" +
 	"\x06reason\x18\x03 \x01(\tR\x06reason\x12!\n" +
-	"\fpreempted_by\x18\x04 \x01(\tR\vpreemptedBy\"M\n" +
+	"\fpreempted_by\x18\x04 \x01(\tR\vpreemptedBy\x12>\n" +
+	"\n" +
+	"stop_grace\x18\x1e \x01(\v2\x19.google.protobuf.DurationB\x04\xe0\xf9\x18\x04R\tstopGrace\"M\n" +
 	"\vObserveTask\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12.\n" +
 	"\x06status\x18\x02 \x01(\v2\x16.cluster.v1.TaskStatusR\x06status\"\x1c\n" +
@@ -4489,239 +4684,253 @@ func file_raft_v1_command_proto_rawDescGZIP() []byte {
 }
 
 var (
-	file_raft_v1_command_proto_msgTypes = make([]protoimpl.MessageInfo, 57)
+	file_raft_v1_command_proto_msgTypes = make([]protoimpl.MessageInfo, 60)
 	file_raft_v1_command_proto_goTypes  = []any{
 		(*Command)(nil),                  // 0: raft.v1.Command
 		(*Change)(nil),                   // 1: raft.v1.Change
 		(*CreateCluster)(nil),            // 2: raft.v1.CreateCluster
 		(*RaiseFormat)(nil),              // 3: raft.v1.RaiseFormat
 		(*PutClusterSpec)(nil),           // 4: raft.v1.PutClusterSpec
-		(*RotateJoinSecret)(nil),         // 5: raft.v1.RotateJoinSecret
-		(*RotateGossipKeys)(nil),         // 6: raft.v1.RotateGossipKeys
-		(*StartRootRotation)(nil),        // 7: raft.v1.StartRootRotation
-		(*FinishRootRotation)(nil),       // 8: raft.v1.FinishRootRotation
-		(*CreateNetwork)(nil),            // 9: raft.v1.CreateNetwork
-		(*DeleteNetwork)(nil),            // 10: raft.v1.DeleteNetwork
-		(*PutFile)(nil),                  // 11: raft.v1.PutFile
-		(*DeleteFile)(nil),               // 12: raft.v1.DeleteFile
-		(*PutUser)(nil),                  // 13: raft.v1.PutUser
-		(*DeleteUser)(nil),               // 14: raft.v1.DeleteUser
-		(*PutBackupSpec)(nil),            // 15: raft.v1.PutBackupSpec
-		(*RecordBackup)(nil),             // 16: raft.v1.RecordBackup
-		(*CreateRouteKeys)(nil),          // 17: raft.v1.CreateRouteKeys
-		(*SetCertificate)(nil),           // 18: raft.v1.SetCertificate
-		(*SetRecovery)(nil),              // 19: raft.v1.SetRecovery
-		(*CancelVolumeOrders)(nil),       // 20: raft.v1.CancelVolumeOrders
-		(*CreateVolume)(nil),             // 21: raft.v1.CreateVolume
-		(*UpdateVolume)(nil),             // 22: raft.v1.UpdateVolume
-		(*StartVolumeMove)(nil),          // 23: raft.v1.StartVolumeMove
-		(*AdvanceVolumeMove)(nil),        // 24: raft.v1.AdvanceVolumeMove
-		(*ChooseVolumeCopy)(nil),         // 25: raft.v1.ChooseVolumeCopy
-		(*RemoveVolume)(nil),             // 26: raft.v1.RemoveVolume
-		(*PutNode)(nil),                  // 27: raft.v1.PutNode
-		(*ObserveNode)(nil),              // 28: raft.v1.ObserveNode
-		(*NodeAddresses)(nil),            // 29: raft.v1.NodeAddresses
-		(*NodeImages)(nil),               // 30: raft.v1.NodeImages
-		(*NodeVolumes)(nil),              // 31: raft.v1.NodeVolumes
-		(*DeleteNode)(nil),               // 32: raft.v1.DeleteNode
-		(*PutService)(nil),               // 33: raft.v1.PutService
-		(*DeleteService)(nil),            // 34: raft.v1.DeleteService
-		(*PauseService)(nil),             // 35: raft.v1.PauseService
-		(*AutoscaleService)(nil),         // 36: raft.v1.AutoscaleService
-		(*SetJobStatus)(nil),             // 37: raft.v1.SetJobStatus
-		(*SetUpdateStatus)(nil),          // 38: raft.v1.SetUpdateStatus
-		(*SetRebalanceStatus)(nil),       // 39: raft.v1.SetRebalanceStatus
-		(*ChangeStack)(nil),              // 40: raft.v1.ChangeStack
-		(*PutBalancer)(nil),              // 41: raft.v1.PutBalancer
-		(*SweepStack)(nil),               // 42: raft.v1.SweepStack
-		(*CreateTask)(nil),               // 43: raft.v1.CreateTask
-		(*AssignTask)(nil),               // 44: raft.v1.AssignTask
-		(*ConnectTask)(nil),              // 45: raft.v1.ConnectTask
-		(*DisconnectTask)(nil),           // 46: raft.v1.DisconnectTask
-		(*PutEndpoint)(nil),              // 47: raft.v1.PutEndpoint
-		(*DeleteEndpoint)(nil),           // 48: raft.v1.DeleteEndpoint
-		(*SetDesired)(nil),               // 49: raft.v1.SetDesired
-		(*ObserveTask)(nil),              // 50: raft.v1.ObserveTask
-		(*DeleteTask)(nil),               // 51: raft.v1.DeleteTask
-		(*SetClock)(nil),                 // 52: raft.v1.SetClock
-		nil,                              // 53: raft.v1.UpdateVolume.LabelsEntry
-		nil,                              // 54: raft.v1.ChangeStack.PoliciesEntry
-		nil,                              // 55: raft.v1.ChangeStack.PausedEntry
-		nil,                              // 56: raft.v1.ChangeStack.SuccessorsEntry
-		(*timestamppb.Timestamp)(nil),    // 57: google.protobuf.Timestamp
-		(*v1.Origin)(nil),                // 58: events.v1.Origin
-		(*v11.Attribution)(nil),          // 59: call.v1.Attribution
-		(*v1.Note)(nil),                  // 60: events.v1.Note
-		(*v12.ClusterSpec)(nil),          // 61: cluster.v1.ClusterSpec
-		(*v12.AddrPool)(nil),             // 62: cluster.v1.AddrPool
-		v12.NodeRole(0),                  // 63: cluster.v1.NodeRole
-		(*v12.RootRotation)(nil),         // 64: cluster.v1.RootRotation
-		(*v12.NetworkSpec)(nil),          // 65: cluster.v1.NetworkSpec
-		(*v12.DockerForm)(nil),           // 66: cluster.v1.DockerForm
-		(*v12.FileSpec)(nil),             // 67: cluster.v1.FileSpec
-		(*v12.User)(nil),                 // 68: cluster.v1.User
-		(*v12.BackupSpec)(nil),           // 69: cluster.v1.BackupSpec
-		(*v12.BackupAttempt)(nil),        // 70: cluster.v1.BackupAttempt
-		(*v12.RouteKeys)(nil),            // 71: cluster.v1.RouteKeys
-		(*v12.Certificate)(nil),          // 72: cluster.v1.Certificate
-		(*v12.CertificateOrder)(nil),     // 73: cluster.v1.CertificateOrder
-		(*v12.Recovery)(nil),             // 74: cluster.v1.Recovery
-		(*v12.VolumeSpec)(nil),           // 75: cluster.v1.VolumeSpec
-		(*v12.VolumePolicy)(nil),         // 76: cluster.v1.VolumePolicy
-		v12.VolumePolicy_Availability(0), // 77: cluster.v1.VolumePolicy.Availability
-		(*v12.VolumeMove)(nil),           // 78: cluster.v1.VolumeMove
-		v12.VolumeMove_Phase(0),          // 79: cluster.v1.VolumeMove.Phase
-		(*v12.NodeSpec)(nil),             // 80: cluster.v1.NodeSpec
-		(*v12.NodeDescription)(nil),      // 81: cluster.v1.NodeDescription
-		(*v12.NodeStatus)(nil),           // 82: cluster.v1.NodeStatus
-		(*v12.NodeImage)(nil),            // 83: cluster.v1.NodeImage
-		(*v12.NodeVolume)(nil),           // 84: cluster.v1.NodeVolume
-		(*v12.ServiceSpec)(nil),          // 85: cluster.v1.ServiceSpec
-		(*v12.Port)(nil),                 // 86: cluster.v1.Port
-		(*v12.ResolvedImage)(nil),        // 87: cluster.v1.ResolvedImage
-		(*v12.ResolvedFile)(nil),         // 88: cluster.v1.ResolvedFile
-		(*v12.AutoscalePolicy)(nil),      // 89: cluster.v1.AutoscalePolicy
-		(*v12.JobStatus)(nil),            // 90: cluster.v1.JobStatus
-		(*v12.UpdateStatus)(nil),         // 91: cluster.v1.UpdateStatus
-		(*v12.RebalanceStatus)(nil),      // 92: cluster.v1.RebalanceStatus
-		(*v12.StackRevision)(nil),        // 93: cluster.v1.StackRevision
-		(*v12.ObjectRef)(nil),            // 94: cluster.v1.ObjectRef
-		(*v12.Document)(nil),             // 95: cluster.v1.Document
-		(*v12.BalancerSpec)(nil),         // 96: cluster.v1.BalancerSpec
-		(*v12.Task)(nil),                 // 97: cluster.v1.Task
-		(*v12.Attachment)(nil),           // 98: cluster.v1.Attachment
-		(*v12.GenericResource)(nil),      // 99: cluster.v1.GenericResource
-		(*v12.NodeEndpoint)(nil),         // 100: cluster.v1.NodeEndpoint
-		v12.TaskState(0),                 // 101: cluster.v1.TaskState
-		(*v12.TaskStatus)(nil),           // 102: cluster.v1.TaskStatus
+		(*PutTokenKeys)(nil),             // 5: raft.v1.PutTokenKeys
+		(*RotateJoinSecret)(nil),         // 6: raft.v1.RotateJoinSecret
+		(*RotateGossipKeys)(nil),         // 7: raft.v1.RotateGossipKeys
+		(*StartRootRotation)(nil),        // 8: raft.v1.StartRootRotation
+		(*FinishRootRotation)(nil),       // 9: raft.v1.FinishRootRotation
+		(*CreateNetwork)(nil),            // 10: raft.v1.CreateNetwork
+		(*DeleteNetwork)(nil),            // 11: raft.v1.DeleteNetwork
+		(*PutFile)(nil),                  // 12: raft.v1.PutFile
+		(*DeleteFile)(nil),               // 13: raft.v1.DeleteFile
+		(*PutUser)(nil),                  // 14: raft.v1.PutUser
+		(*DeleteUser)(nil),               // 15: raft.v1.DeleteUser
+		(*PutBackupSpec)(nil),            // 16: raft.v1.PutBackupSpec
+		(*RecordBackup)(nil),             // 17: raft.v1.RecordBackup
+		(*CreateRouteKeys)(nil),          // 18: raft.v1.CreateRouteKeys
+		(*SetCertificate)(nil),           // 19: raft.v1.SetCertificate
+		(*SetRecovery)(nil),              // 20: raft.v1.SetRecovery
+		(*CancelVolumeOrders)(nil),       // 21: raft.v1.CancelVolumeOrders
+		(*CreateVolume)(nil),             // 22: raft.v1.CreateVolume
+		(*UpdateVolume)(nil),             // 23: raft.v1.UpdateVolume
+		(*StartVolumeMove)(nil),          // 24: raft.v1.StartVolumeMove
+		(*AdvanceVolumeMove)(nil),        // 25: raft.v1.AdvanceVolumeMove
+		(*ChooseVolumeCopy)(nil),         // 26: raft.v1.ChooseVolumeCopy
+		(*RemoveVolume)(nil),             // 27: raft.v1.RemoveVolume
+		(*PutNode)(nil),                  // 28: raft.v1.PutNode
+		(*ObserveNode)(nil),              // 29: raft.v1.ObserveNode
+		(*NodeAddresses)(nil),            // 30: raft.v1.NodeAddresses
+		(*NodeImages)(nil),               // 31: raft.v1.NodeImages
+		(*NodeVolumes)(nil),              // 32: raft.v1.NodeVolumes
+		(*DeleteNode)(nil),               // 33: raft.v1.DeleteNode
+		(*PutService)(nil),               // 34: raft.v1.PutService
+		(*DeleteService)(nil),            // 35: raft.v1.DeleteService
+		(*PauseService)(nil),             // 36: raft.v1.PauseService
+		(*AutoscaleService)(nil),         // 37: raft.v1.AutoscaleService
+		(*SetJobStatus)(nil),             // 38: raft.v1.SetJobStatus
+		(*SetUpdateStatus)(nil),          // 39: raft.v1.SetUpdateStatus
+		(*SetRebalanceStatus)(nil),       // 40: raft.v1.SetRebalanceStatus
+		(*ChangeStack)(nil),              // 41: raft.v1.ChangeStack
+		(*WriteVolatile)(nil),            // 42: raft.v1.WriteVolatile
+		(*PutBalancer)(nil),              // 43: raft.v1.PutBalancer
+		(*SweepStack)(nil),               // 44: raft.v1.SweepStack
+		(*CreateTask)(nil),               // 45: raft.v1.CreateTask
+		(*AssignTask)(nil),               // 46: raft.v1.AssignTask
+		(*ConnectTask)(nil),              // 47: raft.v1.ConnectTask
+		(*DisconnectTask)(nil),           // 48: raft.v1.DisconnectTask
+		(*PutEndpoint)(nil),              // 49: raft.v1.PutEndpoint
+		(*DeleteEndpoint)(nil),           // 50: raft.v1.DeleteEndpoint
+		(*SetDesired)(nil),               // 51: raft.v1.SetDesired
+		(*ObserveTask)(nil),              // 52: raft.v1.ObserveTask
+		(*DeleteTask)(nil),               // 53: raft.v1.DeleteTask
+		(*SetClock)(nil),                 // 54: raft.v1.SetClock
+		nil,                              // 55: raft.v1.UpdateVolume.LabelsEntry
+		nil,                              // 56: raft.v1.ChangeStack.PoliciesEntry
+		nil,                              // 57: raft.v1.ChangeStack.PausedEntry
+		nil,                              // 58: raft.v1.ChangeStack.SuccessorsEntry
+		nil,                              // 59: raft.v1.ChangeStack.TaskMetadataEntry
+		(*timestamppb.Timestamp)(nil),    // 60: google.protobuf.Timestamp
+		(*v1.Origin)(nil),                // 61: events.v1.Origin
+		(*v11.Attribution)(nil),          // 62: call.v1.Attribution
+		(*v1.Note)(nil),                  // 63: events.v1.Note
+		(*v12.ClusterSpec)(nil),          // 64: cluster.v1.ClusterSpec
+		(*v12.AddrPool)(nil),             // 65: cluster.v1.AddrPool
+		(*v12.TokenKeys)(nil),            // 66: cluster.v1.TokenKeys
+		v12.NodeRole(0),                  // 67: cluster.v1.NodeRole
+		(*v12.RootRotation)(nil),         // 68: cluster.v1.RootRotation
+		(*v12.NetworkSpec)(nil),          // 69: cluster.v1.NetworkSpec
+		(*v12.DockerForm)(nil),           // 70: cluster.v1.DockerForm
+		(*v12.FileSpec)(nil),             // 71: cluster.v1.FileSpec
+		(*v12.User)(nil),                 // 72: cluster.v1.User
+		(*v12.BackupSpec)(nil),           // 73: cluster.v1.BackupSpec
+		(*v12.BackupAttempt)(nil),        // 74: cluster.v1.BackupAttempt
+		(*v12.RouteKeys)(nil),            // 75: cluster.v1.RouteKeys
+		(*v12.Certificate)(nil),          // 76: cluster.v1.Certificate
+		(*v12.CertificateOrder)(nil),     // 77: cluster.v1.CertificateOrder
+		(*v12.Recovery)(nil),             // 78: cluster.v1.Recovery
+		(*v12.VolumeSpec)(nil),           // 79: cluster.v1.VolumeSpec
+		(*v12.VolumePolicy)(nil),         // 80: cluster.v1.VolumePolicy
+		v12.VolumePolicy_Availability(0), // 81: cluster.v1.VolumePolicy.Availability
+		(*v12.VolumeMove)(nil),           // 82: cluster.v1.VolumeMove
+		v12.VolumeMove_Phase(0),          // 83: cluster.v1.VolumeMove.Phase
+		(*v12.NodeSpec)(nil),             // 84: cluster.v1.NodeSpec
+		(*v12.NodeDescription)(nil),      // 85: cluster.v1.NodeDescription
+		(*v12.NodeStatus)(nil),           // 86: cluster.v1.NodeStatus
+		(*v12.NodeImage)(nil),            // 87: cluster.v1.NodeImage
+		(*v12.NodeVolume)(nil),           // 88: cluster.v1.NodeVolume
+		(*v12.ServiceSpec)(nil),          // 89: cluster.v1.ServiceSpec
+		(*v12.Port)(nil),                 // 90: cluster.v1.Port
+		(*v12.ResolvedImage)(nil),        // 91: cluster.v1.ResolvedImage
+		(*v12.ResolvedFile)(nil),         // 92: cluster.v1.ResolvedFile
+		(*v12.AutoscalePolicy)(nil),      // 93: cluster.v1.AutoscalePolicy
+		(*v12.JobStatus)(nil),            // 94: cluster.v1.JobStatus
+		(*v12.UpdateStatus)(nil),         // 95: cluster.v1.UpdateStatus
+		(*v12.RebalanceStatus)(nil),      // 96: cluster.v1.RebalanceStatus
+		(*v12.StackRevision)(nil),        // 97: cluster.v1.StackRevision
+		(*v12.ObjectRef)(nil),            // 98: cluster.v1.ObjectRef
+		(*v12.Document)(nil),             // 99: cluster.v1.Document
+		(*durationpb.Duration)(nil),      // 100: google.protobuf.Duration
+		(*v12.BalancerSpec)(nil),         // 101: cluster.v1.BalancerSpec
+		(*v12.Task)(nil),                 // 102: cluster.v1.Task
+		(*v12.Attachment)(nil),           // 103: cluster.v1.Attachment
+		(*v12.GenericResource)(nil),      // 104: cluster.v1.GenericResource
+		(*v12.NodeEndpoint)(nil),         // 105: cluster.v1.NodeEndpoint
+		v12.TaskState(0),                 // 106: cluster.v1.TaskState
+		(*v12.TaskStatus)(nil),           // 107: cluster.v1.TaskStatus
+		(*v12.TaskMetadata)(nil),         // 108: cluster.v1.TaskMetadata
 	}
 )
 
 var file_raft_v1_command_proto_depIdxs = []int32{
-	57,  // 0: raft.v1.Command.proposed_at:type_name -> google.protobuf.Timestamp
+	60,  // 0: raft.v1.Command.proposed_at:type_name -> google.protobuf.Timestamp
 	1,   // 1: raft.v1.Command.changes:type_name -> raft.v1.Change
-	58,  // 2: raft.v1.Command.origin:type_name -> events.v1.Origin
-	59,  // 3: raft.v1.Command.call:type_name -> call.v1.Attribution
+	61,  // 2: raft.v1.Command.origin:type_name -> events.v1.Origin
+	62,  // 3: raft.v1.Command.call:type_name -> call.v1.Attribution
 	2,   // 4: raft.v1.Change.create_cluster:type_name -> raft.v1.CreateCluster
 	4,   // 5: raft.v1.Change.put_cluster_spec:type_name -> raft.v1.PutClusterSpec
 	3,   // 6: raft.v1.Change.raise_format:type_name -> raft.v1.RaiseFormat
-	5,   // 7: raft.v1.Change.rotate_join_secret:type_name -> raft.v1.RotateJoinSecret
-	6,   // 8: raft.v1.Change.rotate_gossip_keys:type_name -> raft.v1.RotateGossipKeys
-	7,   // 9: raft.v1.Change.start_root_rotation:type_name -> raft.v1.StartRootRotation
-	8,   // 10: raft.v1.Change.finish_root_rotation:type_name -> raft.v1.FinishRootRotation
-	27,  // 11: raft.v1.Change.put_node:type_name -> raft.v1.PutNode
-	28,  // 12: raft.v1.Change.observe_node:type_name -> raft.v1.ObserveNode
-	32,  // 13: raft.v1.Change.delete_node:type_name -> raft.v1.DeleteNode
-	33,  // 14: raft.v1.Change.put_service:type_name -> raft.v1.PutService
-	34,  // 15: raft.v1.Change.delete_service:type_name -> raft.v1.DeleteService
-	38,  // 16: raft.v1.Change.set_update_status:type_name -> raft.v1.SetUpdateStatus
-	39,  // 17: raft.v1.Change.set_rebalance_status:type_name -> raft.v1.SetRebalanceStatus
-	37,  // 18: raft.v1.Change.set_job_status:type_name -> raft.v1.SetJobStatus
-	35,  // 19: raft.v1.Change.pause_service:type_name -> raft.v1.PauseService
-	36,  // 20: raft.v1.Change.autoscale_service:type_name -> raft.v1.AutoscaleService
-	43,  // 21: raft.v1.Change.create_task:type_name -> raft.v1.CreateTask
-	44,  // 22: raft.v1.Change.assign_task:type_name -> raft.v1.AssignTask
-	49,  // 23: raft.v1.Change.set_desired:type_name -> raft.v1.SetDesired
-	50,  // 24: raft.v1.Change.observe_task:type_name -> raft.v1.ObserveTask
-	51,  // 25: raft.v1.Change.delete_task:type_name -> raft.v1.DeleteTask
-	9,   // 26: raft.v1.Change.create_network:type_name -> raft.v1.CreateNetwork
-	52,  // 27: raft.v1.Change.set_clock:type_name -> raft.v1.SetClock
-	10,  // 28: raft.v1.Change.delete_network:type_name -> raft.v1.DeleteNetwork
-	11,  // 29: raft.v1.Change.put_file:type_name -> raft.v1.PutFile
-	12,  // 30: raft.v1.Change.delete_file:type_name -> raft.v1.DeleteFile
-	13,  // 31: raft.v1.Change.put_user:type_name -> raft.v1.PutUser
-	14,  // 32: raft.v1.Change.delete_user:type_name -> raft.v1.DeleteUser
-	45,  // 33: raft.v1.Change.connect_task:type_name -> raft.v1.ConnectTask
-	46,  // 34: raft.v1.Change.disconnect_task:type_name -> raft.v1.DisconnectTask
-	15,  // 35: raft.v1.Change.put_backup_spec:type_name -> raft.v1.PutBackupSpec
-	16,  // 36: raft.v1.Change.record_backup:type_name -> raft.v1.RecordBackup
-	19,  // 37: raft.v1.Change.set_recovery:type_name -> raft.v1.SetRecovery
-	20,  // 38: raft.v1.Change.cancel_volume_orders:type_name -> raft.v1.CancelVolumeOrders
-	21,  // 39: raft.v1.Change.create_volume:type_name -> raft.v1.CreateVolume
-	26,  // 40: raft.v1.Change.remove_volume:type_name -> raft.v1.RemoveVolume
-	22,  // 41: raft.v1.Change.update_volume:type_name -> raft.v1.UpdateVolume
-	23,  // 42: raft.v1.Change.start_volume_move:type_name -> raft.v1.StartVolumeMove
-	24,  // 43: raft.v1.Change.advance_volume_move:type_name -> raft.v1.AdvanceVolumeMove
-	25,  // 44: raft.v1.Change.choose_volume_copy:type_name -> raft.v1.ChooseVolumeCopy
-	47,  // 45: raft.v1.Change.put_endpoint:type_name -> raft.v1.PutEndpoint
-	48,  // 46: raft.v1.Change.delete_endpoint:type_name -> raft.v1.DeleteEndpoint
-	17,  // 47: raft.v1.Change.create_route_keys:type_name -> raft.v1.CreateRouteKeys
-	18,  // 48: raft.v1.Change.set_certificate:type_name -> raft.v1.SetCertificate
-	40,  // 49: raft.v1.Change.change_stack:type_name -> raft.v1.ChangeStack
-	42,  // 50: raft.v1.Change.sweep_stack:type_name -> raft.v1.SweepStack
-	60,  // 51: raft.v1.Change.note:type_name -> events.v1.Note
-	61,  // 52: raft.v1.CreateCluster.spec:type_name -> cluster.v1.ClusterSpec
-	62,  // 53: raft.v1.CreateCluster.addr_pools:type_name -> cluster.v1.AddrPool
-	61,  // 54: raft.v1.PutClusterSpec.spec:type_name -> cluster.v1.ClusterSpec
-	63,  // 55: raft.v1.RotateJoinSecret.role:type_name -> cluster.v1.NodeRole
-	61,  // 56: raft.v1.StartRootRotation.spec:type_name -> cluster.v1.ClusterSpec
-	64,  // 57: raft.v1.StartRootRotation.rotation:type_name -> cluster.v1.RootRotation
-	65,  // 58: raft.v1.CreateNetwork.spec:type_name -> cluster.v1.NetworkSpec
-	66,  // 59: raft.v1.CreateNetwork.docker_form:type_name -> cluster.v1.DockerForm
-	67,  // 60: raft.v1.PutFile.spec:type_name -> cluster.v1.FileSpec
-	68,  // 61: raft.v1.PutUser.user:type_name -> cluster.v1.User
-	69,  // 62: raft.v1.PutBackupSpec.spec:type_name -> cluster.v1.BackupSpec
-	70,  // 63: raft.v1.RecordBackup.attempt:type_name -> cluster.v1.BackupAttempt
-	71,  // 64: raft.v1.CreateRouteKeys.keys:type_name -> cluster.v1.RouteKeys
-	72,  // 65: raft.v1.SetCertificate.certificate:type_name -> cluster.v1.Certificate
-	73,  // 66: raft.v1.SetCertificate.order:type_name -> cluster.v1.CertificateOrder
-	74,  // 67: raft.v1.SetRecovery.recovery:type_name -> cluster.v1.Recovery
-	75,  // 68: raft.v1.CreateVolume.spec:type_name -> cluster.v1.VolumeSpec
-	76,  // 69: raft.v1.CreateVolume.policy:type_name -> cluster.v1.VolumePolicy
-	66,  // 70: raft.v1.CreateVolume.docker_form:type_name -> cluster.v1.DockerForm
-	53,  // 71: raft.v1.UpdateVolume.labels:type_name -> raft.v1.UpdateVolume.LabelsEntry
-	77,  // 72: raft.v1.UpdateVolume.availability:type_name -> cluster.v1.VolumePolicy.Availability
-	78,  // 73: raft.v1.StartVolumeMove.move:type_name -> cluster.v1.VolumeMove
-	79,  // 74: raft.v1.AdvanceVolumeMove.from:type_name -> cluster.v1.VolumeMove.Phase
-	79,  // 75: raft.v1.AdvanceVolumeMove.to:type_name -> cluster.v1.VolumeMove.Phase
-	80,  // 76: raft.v1.PutNode.spec:type_name -> cluster.v1.NodeSpec
-	63,  // 77: raft.v1.PutNode.role:type_name -> cluster.v1.NodeRole
-	81,  // 78: raft.v1.ObserveNode.description:type_name -> cluster.v1.NodeDescription
-	82,  // 79: raft.v1.ObserveNode.status:type_name -> cluster.v1.NodeStatus
-	30,  // 80: raft.v1.ObserveNode.images:type_name -> raft.v1.NodeImages
-	29,  // 81: raft.v1.ObserveNode.found:type_name -> raft.v1.NodeAddresses
-	31,  // 82: raft.v1.ObserveNode.volumes:type_name -> raft.v1.NodeVolumes
-	83,  // 83: raft.v1.NodeImages.images:type_name -> cluster.v1.NodeImage
-	84,  // 84: raft.v1.NodeVolumes.volumes:type_name -> cluster.v1.NodeVolume
-	57,  // 85: raft.v1.DeleteNode.expires_at:type_name -> google.protobuf.Timestamp
-	85,  // 86: raft.v1.PutService.spec:type_name -> cluster.v1.ServiceSpec
-	86,  // 87: raft.v1.PutService.ports:type_name -> cluster.v1.Port
-	87,  // 88: raft.v1.PutService.images:type_name -> cluster.v1.ResolvedImage
-	88,  // 89: raft.v1.PutService.files:type_name -> cluster.v1.ResolvedFile
-	66,  // 90: raft.v1.PutService.docker_form:type_name -> cluster.v1.DockerForm
-	89,  // 91: raft.v1.AutoscaleService.policy:type_name -> cluster.v1.AutoscalePolicy
-	90,  // 92: raft.v1.SetJobStatus.status:type_name -> cluster.v1.JobStatus
-	91,  // 93: raft.v1.SetUpdateStatus.status:type_name -> cluster.v1.UpdateStatus
-	85,  // 94: raft.v1.SetUpdateStatus.spec:type_name -> cluster.v1.ServiceSpec
-	87,  // 95: raft.v1.SetUpdateStatus.images:type_name -> cluster.v1.ResolvedImage
-	88,  // 96: raft.v1.SetUpdateStatus.files:type_name -> cluster.v1.ResolvedFile
-	92,  // 97: raft.v1.SetRebalanceStatus.status:type_name -> cluster.v1.RebalanceStatus
-	93,  // 98: raft.v1.ChangeStack.revisions:type_name -> cluster.v1.StackRevision
-	94,  // 99: raft.v1.ChangeStack.retired:type_name -> cluster.v1.ObjectRef
-	9,   // 100: raft.v1.ChangeStack.networks:type_name -> raft.v1.CreateNetwork
-	11,  // 101: raft.v1.ChangeStack.files:type_name -> raft.v1.PutFile
-	21,  // 102: raft.v1.ChangeStack.new_volumes:type_name -> raft.v1.CreateVolume
-	22,  // 103: raft.v1.ChangeStack.volumes:type_name -> raft.v1.UpdateVolume
-	33,  // 104: raft.v1.ChangeStack.services:type_name -> raft.v1.PutService
-	54,  // 105: raft.v1.ChangeStack.policies:type_name -> raft.v1.ChangeStack.PoliciesEntry
-	95,  // 106: raft.v1.ChangeStack.documents:type_name -> cluster.v1.Document
-	41,  // 107: raft.v1.ChangeStack.balancers:type_name -> raft.v1.PutBalancer
-	55,  // 108: raft.v1.ChangeStack.paused:type_name -> raft.v1.ChangeStack.PausedEntry
-	56,  // 109: raft.v1.ChangeStack.successors:type_name -> raft.v1.ChangeStack.SuccessorsEntry
-	96,  // 110: raft.v1.PutBalancer.spec:type_name -> cluster.v1.BalancerSpec
-	97,  // 111: raft.v1.CreateTask.task:type_name -> cluster.v1.Task
-	98,  // 112: raft.v1.AssignTask.attachments:type_name -> cluster.v1.Attachment
-	99,  // 113: raft.v1.AssignTask.generic:type_name -> cluster.v1.GenericResource
-	100, // 114: raft.v1.PutEndpoint.endpoint:type_name -> cluster.v1.NodeEndpoint
-	101, // 115: raft.v1.SetDesired.desired:type_name -> cluster.v1.TaskState
-	102, // 116: raft.v1.ObserveTask.status:type_name -> cluster.v1.TaskStatus
-	89,  // 117: raft.v1.ChangeStack.PoliciesEntry.value:type_name -> cluster.v1.AutoscalePolicy
-	21,  // 118: raft.v1.ChangeStack.SuccessorsEntry.value:type_name -> raft.v1.CreateVolume
-	119, // [119:119] is the sub-list for method output_type
-	119, // [119:119] is the sub-list for method input_type
-	119, // [119:119] is the sub-list for extension type_name
-	119, // [119:119] is the sub-list for extension extendee
-	0,   // [0:119] is the sub-list for field type_name
+	6,   // 7: raft.v1.Change.rotate_join_secret:type_name -> raft.v1.RotateJoinSecret
+	7,   // 8: raft.v1.Change.rotate_gossip_keys:type_name -> raft.v1.RotateGossipKeys
+	5,   // 9: raft.v1.Change.put_token_keys:type_name -> raft.v1.PutTokenKeys
+	8,   // 10: raft.v1.Change.start_root_rotation:type_name -> raft.v1.StartRootRotation
+	9,   // 11: raft.v1.Change.finish_root_rotation:type_name -> raft.v1.FinishRootRotation
+	28,  // 12: raft.v1.Change.put_node:type_name -> raft.v1.PutNode
+	29,  // 13: raft.v1.Change.observe_node:type_name -> raft.v1.ObserveNode
+	33,  // 14: raft.v1.Change.delete_node:type_name -> raft.v1.DeleteNode
+	34,  // 15: raft.v1.Change.put_service:type_name -> raft.v1.PutService
+	35,  // 16: raft.v1.Change.delete_service:type_name -> raft.v1.DeleteService
+	39,  // 17: raft.v1.Change.set_update_status:type_name -> raft.v1.SetUpdateStatus
+	40,  // 18: raft.v1.Change.set_rebalance_status:type_name -> raft.v1.SetRebalanceStatus
+	38,  // 19: raft.v1.Change.set_job_status:type_name -> raft.v1.SetJobStatus
+	36,  // 20: raft.v1.Change.pause_service:type_name -> raft.v1.PauseService
+	37,  // 21: raft.v1.Change.autoscale_service:type_name -> raft.v1.AutoscaleService
+	45,  // 22: raft.v1.Change.create_task:type_name -> raft.v1.CreateTask
+	46,  // 23: raft.v1.Change.assign_task:type_name -> raft.v1.AssignTask
+	51,  // 24: raft.v1.Change.set_desired:type_name -> raft.v1.SetDesired
+	52,  // 25: raft.v1.Change.observe_task:type_name -> raft.v1.ObserveTask
+	53,  // 26: raft.v1.Change.delete_task:type_name -> raft.v1.DeleteTask
+	10,  // 27: raft.v1.Change.create_network:type_name -> raft.v1.CreateNetwork
+	54,  // 28: raft.v1.Change.set_clock:type_name -> raft.v1.SetClock
+	11,  // 29: raft.v1.Change.delete_network:type_name -> raft.v1.DeleteNetwork
+	12,  // 30: raft.v1.Change.put_file:type_name -> raft.v1.PutFile
+	13,  // 31: raft.v1.Change.delete_file:type_name -> raft.v1.DeleteFile
+	14,  // 32: raft.v1.Change.put_user:type_name -> raft.v1.PutUser
+	15,  // 33: raft.v1.Change.delete_user:type_name -> raft.v1.DeleteUser
+	47,  // 34: raft.v1.Change.connect_task:type_name -> raft.v1.ConnectTask
+	48,  // 35: raft.v1.Change.disconnect_task:type_name -> raft.v1.DisconnectTask
+	16,  // 36: raft.v1.Change.put_backup_spec:type_name -> raft.v1.PutBackupSpec
+	17,  // 37: raft.v1.Change.record_backup:type_name -> raft.v1.RecordBackup
+	20,  // 38: raft.v1.Change.set_recovery:type_name -> raft.v1.SetRecovery
+	21,  // 39: raft.v1.Change.cancel_volume_orders:type_name -> raft.v1.CancelVolumeOrders
+	22,  // 40: raft.v1.Change.create_volume:type_name -> raft.v1.CreateVolume
+	27,  // 41: raft.v1.Change.remove_volume:type_name -> raft.v1.RemoveVolume
+	23,  // 42: raft.v1.Change.update_volume:type_name -> raft.v1.UpdateVolume
+	24,  // 43: raft.v1.Change.start_volume_move:type_name -> raft.v1.StartVolumeMove
+	25,  // 44: raft.v1.Change.advance_volume_move:type_name -> raft.v1.AdvanceVolumeMove
+	26,  // 45: raft.v1.Change.choose_volume_copy:type_name -> raft.v1.ChooseVolumeCopy
+	49,  // 46: raft.v1.Change.put_endpoint:type_name -> raft.v1.PutEndpoint
+	50,  // 47: raft.v1.Change.delete_endpoint:type_name -> raft.v1.DeleteEndpoint
+	18,  // 48: raft.v1.Change.create_route_keys:type_name -> raft.v1.CreateRouteKeys
+	19,  // 49: raft.v1.Change.set_certificate:type_name -> raft.v1.SetCertificate
+	41,  // 50: raft.v1.Change.change_stack:type_name -> raft.v1.ChangeStack
+	44,  // 51: raft.v1.Change.sweep_stack:type_name -> raft.v1.SweepStack
+	42,  // 52: raft.v1.Change.write_volatile:type_name -> raft.v1.WriteVolatile
+	63,  // 53: raft.v1.Change.note:type_name -> events.v1.Note
+	64,  // 54: raft.v1.CreateCluster.spec:type_name -> cluster.v1.ClusterSpec
+	65,  // 55: raft.v1.CreateCluster.addr_pools:type_name -> cluster.v1.AddrPool
+	64,  // 56: raft.v1.PutClusterSpec.spec:type_name -> cluster.v1.ClusterSpec
+	66,  // 57: raft.v1.PutTokenKeys.keys:type_name -> cluster.v1.TokenKeys
+	67,  // 58: raft.v1.RotateJoinSecret.role:type_name -> cluster.v1.NodeRole
+	64,  // 59: raft.v1.StartRootRotation.spec:type_name -> cluster.v1.ClusterSpec
+	68,  // 60: raft.v1.StartRootRotation.rotation:type_name -> cluster.v1.RootRotation
+	69,  // 61: raft.v1.CreateNetwork.spec:type_name -> cluster.v1.NetworkSpec
+	70,  // 62: raft.v1.CreateNetwork.docker_form:type_name -> cluster.v1.DockerForm
+	71,  // 63: raft.v1.PutFile.spec:type_name -> cluster.v1.FileSpec
+	72,  // 64: raft.v1.PutUser.user:type_name -> cluster.v1.User
+	73,  // 65: raft.v1.PutBackupSpec.spec:type_name -> cluster.v1.BackupSpec
+	74,  // 66: raft.v1.RecordBackup.attempt:type_name -> cluster.v1.BackupAttempt
+	75,  // 67: raft.v1.CreateRouteKeys.keys:type_name -> cluster.v1.RouteKeys
+	76,  // 68: raft.v1.SetCertificate.certificate:type_name -> cluster.v1.Certificate
+	77,  // 69: raft.v1.SetCertificate.order:type_name -> cluster.v1.CertificateOrder
+	78,  // 70: raft.v1.SetRecovery.recovery:type_name -> cluster.v1.Recovery
+	79,  // 71: raft.v1.CreateVolume.spec:type_name -> cluster.v1.VolumeSpec
+	80,  // 72: raft.v1.CreateVolume.policy:type_name -> cluster.v1.VolumePolicy
+	70,  // 73: raft.v1.CreateVolume.docker_form:type_name -> cluster.v1.DockerForm
+	55,  // 74: raft.v1.UpdateVolume.labels:type_name -> raft.v1.UpdateVolume.LabelsEntry
+	81,  // 75: raft.v1.UpdateVolume.availability:type_name -> cluster.v1.VolumePolicy.Availability
+	82,  // 76: raft.v1.StartVolumeMove.move:type_name -> cluster.v1.VolumeMove
+	83,  // 77: raft.v1.AdvanceVolumeMove.from:type_name -> cluster.v1.VolumeMove.Phase
+	83,  // 78: raft.v1.AdvanceVolumeMove.to:type_name -> cluster.v1.VolumeMove.Phase
+	84,  // 79: raft.v1.PutNode.spec:type_name -> cluster.v1.NodeSpec
+	67,  // 80: raft.v1.PutNode.role:type_name -> cluster.v1.NodeRole
+	85,  // 81: raft.v1.ObserveNode.description:type_name -> cluster.v1.NodeDescription
+	86,  // 82: raft.v1.ObserveNode.status:type_name -> cluster.v1.NodeStatus
+	31,  // 83: raft.v1.ObserveNode.images:type_name -> raft.v1.NodeImages
+	30,  // 84: raft.v1.ObserveNode.found:type_name -> raft.v1.NodeAddresses
+	32,  // 85: raft.v1.ObserveNode.volumes:type_name -> raft.v1.NodeVolumes
+	87,  // 86: raft.v1.NodeImages.images:type_name -> cluster.v1.NodeImage
+	88,  // 87: raft.v1.NodeVolumes.volumes:type_name -> cluster.v1.NodeVolume
+	60,  // 88: raft.v1.DeleteNode.expires_at:type_name -> google.protobuf.Timestamp
+	89,  // 89: raft.v1.PutService.spec:type_name -> cluster.v1.ServiceSpec
+	90,  // 90: raft.v1.PutService.ports:type_name -> cluster.v1.Port
+	91,  // 91: raft.v1.PutService.images:type_name -> cluster.v1.ResolvedImage
+	92,  // 92: raft.v1.PutService.files:type_name -> cluster.v1.ResolvedFile
+	70,  // 93: raft.v1.PutService.docker_form:type_name -> cluster.v1.DockerForm
+	93,  // 94: raft.v1.AutoscaleService.policy:type_name -> cluster.v1.AutoscalePolicy
+	94,  // 95: raft.v1.SetJobStatus.status:type_name -> cluster.v1.JobStatus
+	95,  // 96: raft.v1.SetUpdateStatus.status:type_name -> cluster.v1.UpdateStatus
+	89,  // 97: raft.v1.SetUpdateStatus.spec:type_name -> cluster.v1.ServiceSpec
+	91,  // 98: raft.v1.SetUpdateStatus.images:type_name -> cluster.v1.ResolvedImage
+	92,  // 99: raft.v1.SetUpdateStatus.files:type_name -> cluster.v1.ResolvedFile
+	96,  // 100: raft.v1.SetRebalanceStatus.status:type_name -> cluster.v1.RebalanceStatus
+	97,  // 101: raft.v1.ChangeStack.revisions:type_name -> cluster.v1.StackRevision
+	98,  // 102: raft.v1.ChangeStack.retired:type_name -> cluster.v1.ObjectRef
+	10,  // 103: raft.v1.ChangeStack.networks:type_name -> raft.v1.CreateNetwork
+	12,  // 104: raft.v1.ChangeStack.files:type_name -> raft.v1.PutFile
+	22,  // 105: raft.v1.ChangeStack.new_volumes:type_name -> raft.v1.CreateVolume
+	23,  // 106: raft.v1.ChangeStack.volumes:type_name -> raft.v1.UpdateVolume
+	34,  // 107: raft.v1.ChangeStack.services:type_name -> raft.v1.PutService
+	56,  // 108: raft.v1.ChangeStack.policies:type_name -> raft.v1.ChangeStack.PoliciesEntry
+	99,  // 109: raft.v1.ChangeStack.documents:type_name -> cluster.v1.Document
+	43,  // 110: raft.v1.ChangeStack.balancers:type_name -> raft.v1.PutBalancer
+	57,  // 111: raft.v1.ChangeStack.paused:type_name -> raft.v1.ChangeStack.PausedEntry
+	58,  // 112: raft.v1.ChangeStack.successors:type_name -> raft.v1.ChangeStack.SuccessorsEntry
+	59,  // 113: raft.v1.ChangeStack.task_metadata:type_name -> raft.v1.ChangeStack.TaskMetadataEntry
+	100, // 114: raft.v1.ChangeStack.stop_grace:type_name -> google.protobuf.Duration
+	99,  // 115: raft.v1.WriteVolatile.document:type_name -> cluster.v1.Document
+	101, // 116: raft.v1.PutBalancer.spec:type_name -> cluster.v1.BalancerSpec
+	102, // 117: raft.v1.CreateTask.task:type_name -> cluster.v1.Task
+	103, // 118: raft.v1.AssignTask.attachments:type_name -> cluster.v1.Attachment
+	104, // 119: raft.v1.AssignTask.generic:type_name -> cluster.v1.GenericResource
+	105, // 120: raft.v1.PutEndpoint.endpoint:type_name -> cluster.v1.NodeEndpoint
+	106, // 121: raft.v1.SetDesired.desired:type_name -> cluster.v1.TaskState
+	100, // 122: raft.v1.SetDesired.stop_grace:type_name -> google.protobuf.Duration
+	107, // 123: raft.v1.ObserveTask.status:type_name -> cluster.v1.TaskStatus
+	93,  // 124: raft.v1.ChangeStack.PoliciesEntry.value:type_name -> cluster.v1.AutoscalePolicy
+	22,  // 125: raft.v1.ChangeStack.SuccessorsEntry.value:type_name -> raft.v1.CreateVolume
+	108, // 126: raft.v1.ChangeStack.TaskMetadataEntry.value:type_name -> cluster.v1.TaskMetadata
+	127, // [127:127] is the sub-list for method output_type
+	127, // [127:127] is the sub-list for method input_type
+	127, // [127:127] is the sub-list for extension type_name
+	127, // [127:127] is the sub-list for extension extendee
+	0,   // [0:127] is the sub-list for field type_name
 }
 
 func init() { file_raft_v1_command_proto_init() }
@@ -4735,6 +4944,7 @@ func file_raft_v1_command_proto_init() {
 		(*Change_RaiseFormat)(nil),
 		(*Change_RotateJoinSecret)(nil),
 		(*Change_RotateGossipKeys)(nil),
+		(*Change_PutTokenKeys)(nil),
 		(*Change_StartRootRotation)(nil),
 		(*Change_FinishRootRotation)(nil),
 		(*Change_PutNode)(nil),
@@ -4777,16 +4987,17 @@ func file_raft_v1_command_proto_init() {
 		(*Change_SetCertificate)(nil),
 		(*Change_ChangeStack)(nil),
 		(*Change_SweepStack)(nil),
+		(*Change_WriteVolatile)(nil),
 		(*Change_Note)(nil),
 	}
-	file_raft_v1_command_proto_msgTypes[40].OneofWrappers = []any{}
+	file_raft_v1_command_proto_msgTypes[41].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_raft_v1_command_proto_rawDesc), len(file_raft_v1_command_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   57,
+			NumMessages:   60,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -47,7 +47,7 @@ func (p *pod) events() []kinds.Object {
 		l.add(corev1.EventTypeWarning, "FailedMount", "", timeOf(s.GetAppliedAt()), s.GetErr())
 	}
 	for _, t := range []*clusterpb.Task{p.Task, p.Previous} {
-		if s := t.GetStatus(); lifecycle.IsFailure(s.GetState()) {
+		if s := t.GetStatus(); lifecycle.IsFailure(s.GetState()) || isRetried(s) {
 			l.add(corev1.EventTypeWarning, "Failed", "", timeOf(s.GetAppliedAt()), "Error: "+s.GetErr())
 			break
 		}
@@ -64,11 +64,15 @@ func (l *eventList) addContainer(name, image string) {
 	if started(p.Task, i) {
 		l.add(corev1.EventTypeNormal, "Started", name, timeOf(status.GetStartedAt(), p.Task.GetCreatedAt()), "Started container "+name)
 	}
+	if exit := status.GetLastExit(); exit != nil {
+		l.add(corev1.EventTypeWarning, "Failed", name, timeOf(exit.GetFinishedAt()), "Error: "+exit.GetErr())
+	}
 	switch {
 	case state.Running != nil && p.terminating:
 		l.add(corev1.EventTypeNormal, "Killing", name, timeOf(p.Task.GetDesiredAt(), p.Task.GetCreatedAt()), "Stopping container "+name)
 	case state.Waiting != nil && state.Waiting.Reason == reasonCrashLoop:
-		l.add(corev1.EventTypeWarning, "BackOff", name, p.changedAt(), "Back-off restarting failed container "+name+" in pod "+p.Name)
+		at := timeOf(status.GetLastExit().GetFinishedAt(), p.Task.GetStatus().GetAppliedAt(), p.Task.GetCreatedAt())
+		l.add(corev1.EventTypeWarning, "BackOff", name, at, "Back-off restarting failed container "+name+" in pod "+p.Name)
 	case state.Waiting != nil && state.Waiting.Reason == reasonPullBackOff:
 		l.add(corev1.EventTypeWarning, "BackOff", name, p.changedAt(), fmt.Sprintf("Back-off pulling image %q", image))
 	}
@@ -100,7 +104,7 @@ func (l *eventList) add(eventType, reason, container string, at metav1.Time, mes
 		FirstTimestamp: at, LastTimestamp: at, Count: 1,
 	}
 	if reason == "BackOff" {
-		e.Count = int32(cmp.Or(p.Task.GetAttempt(), 1))
+		e.Count = int32(cmp.Or(p.Task.GetAttempt(), 1) + taskpod.StatusAt(p.Task.GetStatus(), p.ContainerIndex(container)).GetRestarts())
 	}
 	if i := p.ContainerIndex(container); i > 0 && i <= len(p.Spec.InitContainers) {
 		e.InvolvedObject.FieldPath = "spec.initContainers{" + container + "}"

@@ -30,6 +30,8 @@ type Pod struct {
 	Task *clusterpb.Task
 	// Previous is the exited task that Task restarts, or nil.
 	Previous *clusterpb.Task
+	// Format is the cluster's state format. Only [State.Pod] sets it.
+	Format uint32
 }
 
 // ContainerIndex returns the index in the task's spec and status of the container with the given name, or -1. The order

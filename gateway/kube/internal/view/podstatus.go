@@ -2,7 +2,6 @@ package view
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 	"strings"
 
@@ -14,13 +13,15 @@ import (
 	taskpod "github.com/muster/muster/proto/pod"
 )
 
-// These reasons for a waiting container are also used in other files.
+// These reasons for the state of a container are also used in other files.
 const (
 	reasonInitializing = "PodInitializing"
 	reasonCrashLoop    = "CrashLoopBackOff"
 	reasonPullBackOff  = "ImagePullBackOff"
 	reasonConfigError  = "CreateContainerConfigError"
 	reasonCompleted    = "Completed"
+	reasonStartError   = "StartError"
+	reasonUnknown      = "ContainerStatusUnknown"
 )
 
 // Kubernetes' exit codes for a process that could not be started, and for one whose status is unknown.
@@ -65,7 +66,7 @@ func (p Pod) phase() corev1.PodPhase {
 		return corev1.PodSucceeded
 	case p.finished():
 		return corev1.PodFailed
-	case started(p.Task, 0) || started(p.Previous, 0) || p.Task.GetStatus().GetState() == lifecycle.Running:
+	case p.hasRun(0) || p.Task.GetStatus().GetState() == lifecycle.Running:
 		return corev1.PodRunning
 	}
 	return corev1.PodPending
@@ -88,7 +89,7 @@ func (p *pod) conditions(s *corev1.PodStatus) []corev1.PodCondition {
 		return []corev1.PodCondition{scheduled}
 	}
 	initialized := corev1.PodCondition{Type: corev1.PodInitialized, Status: corev1.ConditionTrue, LastTransitionTime: created}
-	if len(p.Spec.InitContainers) > 0 && !started(t, 0) && !started(p.Previous, 0) {
+	if len(p.Spec.InitContainers) > 0 && !p.hasRun(0) {
 		initialized.Status, initialized.Reason = corev1.ConditionFalse, "ContainersNotInitialized"
 	}
 	ready := corev1.PodCondition{Type: corev1.PodReady, Status: conditionStatus(p.ready), LastTransitionTime: changed}
@@ -143,15 +144,13 @@ func (p *pod) containerStatuses(containers []corev1.Container) []corev1.Containe
 			s.State.Waiting = &corev1.ContainerStateWaiting{Reason: reasonConfigError, Message: p.blocked}
 		}
 		status := taskpod.StatusAt(p.Task.GetStatus(), i)
-		if started(p.Task, i) {
+		if started(p.Task, i) || status.GetLastExit() != nil {
 			s.Image = cmp.Or(taskpod.At(p.Task.GetSpec(), i).GetImage(), c.Image)
 			s.ContainerID, s.ImageID = containerURL(status), taskpod.Pinned(p.Task.GetImages(), s.Image)
 		}
 		s.Started = new(s.State.Running != nil && (status.GetState() == clusterpb.ContainerStatus_STATE_RUNNING || c.StartupProbe == nil))
 		s.Ready = p.containerReady(c, status, s.State)
-		if s.LastTerminationState.Terminated = terminated(p.Previous, i); s.LastTerminationState.Terminated != nil {
-			s.RestartCount = int32(p.Task.GetRestarted())
-		}
+		s.LastTerminationState.Terminated, s.RestartCount = p.lastState(i)
 		list[n] = s
 	}
 	return list
@@ -162,7 +161,7 @@ func (p *pod) containerReady(c *corev1.Container, status *clusterpb.ContainerSta
 	if isInit && !isSidecar(c) { // an init container is ready only once it has completed
 		return state.Terminated != nil && state.Terminated.ExitCode == 0
 	}
-	if state.Terminated != nil {
+	if state.Terminated != nil || taskpod.AwaitsRestart(status) {
 		return false
 	}
 	passes := c.ReadinessProbe == nil || status.GetReadiness().GetState() == clusterpb.HealthStatus_STATE_HEALTHY
@@ -196,22 +195,31 @@ func (p Pod) containerState(i int) corev1.ContainerState {
 func terminated(t *clusterpb.Task, i int) *corev1.ContainerStateTerminated {
 	s, taskEnded := taskpod.StatusAt(t.GetStatus(), i), lifecycle.Ended(t.GetStatus().GetState())
 	exit := &corev1.ContainerStateTerminated{
-		ExitCode: s.GetExitCode(), Reason: "Error", ContainerID: containerURL(s),
-		StartedAt: timeOf(s.GetStartedAt()), FinishedAt: timeOf(s.GetFinishedAt(), t.GetStatus().GetAppliedAt()),
+		ExitCode: s.GetExitCode(), Reason: exitedReason(s.GetExitCode(), s.GetOomKilled()), Message: s.GetTerminationMessage(),
+		ContainerID: containerURL(s), StartedAt: timeOf(s.GetStartedAt()), FinishedAt: timeOf(s.GetFinishedAt(), t.GetStatus().GetAppliedAt()),
 	}
 	switch {
 	case taskEnded && !started(t, i) && failedToStart(t, i):
-		exit.ExitCode, exit.Reason, exit.Message = exitStartError, "StartError", t.GetStatus().GetErr()
+		exit.ExitCode, exit.Reason, exit.Message = exitStartError, reasonStartError, t.GetStatus().GetErr()
+	case taskEnded && !started(t, i) && s.GetLastExit() != nil:
+		return lastExit(s)
 	case !started(t, i), !taskpod.Ended(s) && !taskEnded:
 		return nil
 	case !taskpod.Ended(s) || s.GetExitCode() < 0:
-		exit.ExitCode, exit.Reason, exit.Message = exitUnknown, "ContainerStatusUnknown", t.GetStatus().GetErr()
-	case s.GetOomKilled():
-		exit.Reason = "OOMKilled"
-	case s.GetExitCode() == 0:
-		exit.Reason = reasonCompleted
+		exit.ExitCode, exit.Reason, exit.Message = exitUnknown, reasonUnknown, t.GetStatus().GetErr()
 	}
 	return exit
+}
+
+// exitedReason returns the reason of a process whose exit code is known.
+func exitedReason(code int32, oomKilled bool) string {
+	switch {
+	case oomKilled:
+		return "OOMKilled"
+	case code == 0:
+		return reasonCompleted
+	}
+	return "Error"
 }
 
 // failedToStart reports whether the command of an exited task's container i could not be executed.
@@ -223,38 +231,28 @@ func failedToStart(t *clusterpb.Task, i int) bool {
 	return i == max(failedIndex, 0)
 }
 
-// backingOff reports whether the task waits for its restart delay.
-func (p Pod) backingOff() bool { return p.Previous != nil && p.Task.GetDesired() < lifecycle.Running }
-
 // waiting returns the reason why the task's container i has not started.
 func (p Pod) waiting(i int) *corev1.ContainerStateWaiting {
 	failed, retrying := p.Task.GetStatus(), false
 	if p.backingOff() {
 		failed, retrying = p.Previous.GetStatus(), true
 	}
-	switch {
-	case isPullFailure(failed) && retrying:
+	retriedByNode := isRetried(failed)
+	switch own := taskpod.StatusAt(p.Task.GetStatus(), i); {
+	case taskpod.AwaitsRestart(own) && !retriedByNode:
+		return p.crashLoop(own.GetRestartAt().AsTime().Sub(own.GetLastExit().GetFinishedAt().AsTime()))
+	case isPullFailure(failed) && (retrying || retriedByNode):
 		return &corev1.ContainerStateWaiting{Reason: reasonPullBackOff, Message: failed.GetErr()}
 	case isPullFailure(failed):
 		return &corev1.ContainerStateWaiting{Reason: "ErrImagePull", Message: failed.GetErr()}
 	case retrying && p.causedRestart(i):
-		delay := timeOf(p.Task.GetStartAfter()).Sub(timeOf(failed.GetAppliedAt()).Time)
-		return &corev1.ContainerStateWaiting{
-			Reason: reasonCrashLoop, Message: fmt.Sprintf("back-off %s restarting failed container in pod %s", max(delay, 0), p.Name),
-		}
-	case lifecycle.IsFailure(failed.GetState()) && !slices.ContainsFunc(failed.GetContainers(), taskpod.Ended):
+		return p.crashLoop(timeOf(p.Task.GetStartAfter()).Sub(timeOf(failed.GetAppliedAt()).Time))
+	case retriedByNode, lifecycle.IsFailure(failed.GetState()) && !slices.ContainsFunc(failed.GetContainers(), taskpod.Ended):
 		return &corev1.ContainerStateWaiting{Reason: "CreateContainerError", Message: failed.GetErr()}
 	case len(p.Spec.InitContainers) > 0:
 		return &corev1.ContainerStateWaiting{Reason: reasonInitializing}
 	}
 	return &corev1.ContainerStateWaiting{Reason: "ContainerCreating"}
-}
-
-// causedRestart reports whether container i terminated in the previous task. An init container counts only if it failed
-// and the main container never started.
-func (p Pod) causedRestart(i int) bool {
-	exit := terminated(p.Previous, i)
-	return exit != nil && (i == 0 || i > len(p.Spec.InitContainers) || exit.ExitCode != 0 && !started(p.Previous, 0))
 }
 
 func isPullFailure(s *clusterpb.TaskStatus) bool {

@@ -191,7 +191,9 @@ func (s *State) Pod(namespace, name string) (Pod, bool) {
 	for _, w := range s.workloads.in(namespace) {
 		for p := range w.pods() {
 			if p.Name == name && !w.isDeleted(p) {
-				return p.Pod, true
+				found := p.Pod
+				found.Format = s.Format
+				return found, true
 			}
 		}
 	}

@@ -23,15 +23,9 @@ import (
 
 func podRow(p *corev1.Pod, age elapsed) metav1.TableRow {
 	total, ready := len(p.Spec.Containers), 0
-	var restarts elapsed
-	for i, s := range slices.Concat(p.Status.InitContainerStatuses, p.Status.ContainerStatuses) {
+	for _, s := range slices.Concat(p.Status.InitContainerStatuses, p.Status.ContainerStatuses) {
 		if s.Ready && s.State.Running != nil {
 			ready++
-		}
-		// All containers of a pod restart together, so their counts are not added up.
-		if exit := s.LastTerminationState.Terminated; exit != nil && (s.RestartCount > restarts.restarts || i == len(p.Spec.InitContainers)) {
-			restarts = since(exit.FinishedAt)
-			restarts.restarts = s.RestartCount
 		}
 	}
 	for i := range p.Spec.InitContainers {
@@ -42,13 +36,32 @@ func podRow(p *corev1.Pod, age elapsed) metav1.TableRow {
 	row := metav1.TableRow{Cells: cells{
 		p.Name, ratio(int32(ready), int32(total)), podReason(p), "0", age, cmp.Or(p.Status.PodIP, none), cmp.Or(p.Spec.NodeName, none), none, none,
 	}}
-	if restarts.restarts > 0 {
+	if restarts := restartsCell(p); restarts.restarts > 0 {
 		row.Cells[3] = restarts
 	}
 	if p.Status.Phase == corev1.PodSucceeded || p.Status.Phase == corev1.PodFailed {
 		row.Conditions = []metav1.TableRowCondition{{Type: metav1.RowCompleted, Status: metav1.ConditionTrue, Reason: string(p.Status.Phase)}}
 	}
 	return row
+}
+
+// restartsCell returns the sum of the containers' restarts and the time of the latest. Init containers count only while
+// the pod is pending.
+func restartsCell(p *corev1.Pod) elapsed {
+	var sum int32
+	var latest metav1.Time
+	for i, s := range slices.Concat(p.Status.InitContainerStatuses, p.Status.ContainerStatuses) {
+		if i < len(p.Status.InitContainerStatuses) && !isSidecar(&p.Spec.InitContainers[i]) && p.Status.Phase != corev1.PodPending {
+			continue
+		}
+		sum += s.RestartCount
+		if exit := s.LastTerminationState.Terminated; exit != nil && latest.Before(&exit.FinishedAt) {
+			latest = exit.FinishedAt
+		}
+	}
+	cell := since(latest)
+	cell.restarts = sum
+	return cell
 }
 
 // podReason returns the Status cell of a pod.

@@ -2,6 +2,7 @@ package streams
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"math"
 	"net/http"
@@ -17,7 +18,9 @@ import (
 	"github.com/muster/muster/gateway/kube/internal/view"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
+	"github.com/muster/muster/proto/format"
 	logspb "github.com/muster/muster/proto/logs/v1"
+	"github.com/muster/muster/proto/pod"
 )
 
 // timestampFormat is RFC 3339 with a fixed number of digits.
@@ -36,7 +39,8 @@ func (h *Handler) Log(w http.ResponseWriter, r *http.Request, namespace, name st
 	if err != nil {
 		return err
 	}
-	task, err := logTask(p, container, flag(query, "previous"))
+	previous := flag(query, "previous")
+	task, err := logTask(p, container, previous)
 	if err != nil {
 		return err
 	}
@@ -46,7 +50,9 @@ func (h *Handler) Log(w http.ResponseWriter, r *http.Request, namespace, name st
 		return nil
 	}
 	options.Container = names.Container(p.Spec, container)
-	options.Follow = options.GetFollow() && p.ContainerState(container).Running != nil && task == p.Task
+	options.Follow = options.GetFollow() && p.ContainerState(container).Running != nil && !previous
+	options.OneProcess = p.Format >= format.Fourth // an older leader rejects the field
+	selectProcess(options, pod.StatusAt(task.GetStatus(), p.ContainerIndex(container)), previous && task == p.Task)
 	request := &controlpb.SubscribeLogsRequest{TaskIds: []string{task.GetId()}, Options: options}
 	err = client.FollowLogs(r.Context(), controlpb.NewLogServiceClient(h.conn), request, nil, out.write, nil)
 	switch {
@@ -99,6 +105,8 @@ func logTask(p view.Pod, container string, previous bool) (*clusterpb.Task, erro
 	ranBefore := view.Pod{Spec: p.Spec, Task: p.Previous}.ContainerState(container).Terminated != nil
 	waiting := p.ContainerState(container).Waiting
 	switch {
+	case pod.StatusAt(p.Task.GetStatus(), p.ContainerIndex(container)).GetLastExit() != nil:
+		return p.Task, nil
 	case ranBefore && (previous || waiting != nil):
 		return p.Previous, nil
 	case previous:
@@ -109,6 +117,26 @@ func logTask(p view.Pod, container string, previous bool) (*clusterpb.Task, erro
 		return nil, badRequest("container %q in pod %q is waiting to start: %s", container, p.Name, waiting.Reason)
 	}
 	return p.Task, nil
+}
+
+// selectProcess narrows the options to the current or the previous process of a container that has restarted in place.
+// All of its processes write to one log.
+func selectProcess(options *logspb.LogOptions, c *clusterpb.ContainerStatus, previous bool) {
+	last := c.GetLastExit()
+	if last == nil {
+		return
+	}
+	start := cmp.Or(last.GetStartedAt(), last.GetFinishedAt())
+	switch {
+	case c.GetState() == pod.Waiting: // the previous process is also the latest
+	case previous:
+		options.Until = c.GetStartedAt()
+	default:
+		start = c.GetStartedAt()
+	}
+	if start.AsTime().After(options.GetSince().AsTime()) {
+		options.Since = start
+	}
 }
 
 // logWriter writes log messages as plain text.

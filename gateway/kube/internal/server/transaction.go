@@ -21,6 +21,7 @@ import (
 	"github.com/muster/muster/gateway/kube/internal/view"
 	"github.com/muster/muster/internal/wait"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/format"
 	kubepb "github.com/muster/muster/proto/kube/v1"
 )
 
@@ -119,7 +120,11 @@ func (t *transaction) commit(ctx context.Context, write translate.Write) (*cache
 	var errs field.ErrorList
 	write.Now, write.Submitted, write.ReplacesTemplate = time.Now(), t.submitted, t.replacesTemplate
 	// The state may be newer than t.index. If the namespace has changed in between, the leader reports a conflict.
-	t.server.cache.Read(func(state cache.Snapshot) { plan, errs = translate.Plan(state.State, write) })
+	t.server.cache.Read(func(state cache.Snapshot) {
+		plan, errs = translate.Plan(state.State, write)
+		// The janitor adds the newer fields once the cluster's upgrade is finalized.
+		plan.Request = format.Strip(&clusterpb.Cluster{Format: max(state.Format, format.Third)}, plan.Request)
+	})
 	if len(errs) > 0 {
 		return nil, invalid(write.Object, errs)
 	}

@@ -76,6 +76,8 @@ func (c *cluster) reasonNotToDrain(ctx context.Context, n *clusterpb.Node) (stri
 			return "", err
 		case spec.IsJob(s):
 			return pod.ShortName(t) + " is a running job", nil
+		case pod.IsKubernetes(t.GetSpec()): // an eviction would end the pod and erase its emptyDir volumes
+			return pod.ShortName(t) + " is a Kubernetes pod", nil
 		case hasLocalVolume(t):
 			return pod.ShortName(t) + " has a volume on this node", nil
 		}

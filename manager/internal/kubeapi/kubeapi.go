@@ -6,6 +6,9 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/containerd/errdefs"
+
+	"github.com/muster/muster/internal/kubename"
 	"github.com/muster/muster/manager/api/once"
 	"github.com/muster/muster/manager/api/service"
 	"github.com/muster/muster/manager/api/stack/plan"
@@ -45,13 +48,27 @@ func (s *Server) WriteDocuments(ctx context.Context, r *kubepb.WriteDocumentsReq
 		return resp, err
 	}
 	if !r.GetDryRun() {
-		return once.Write[*kubepb.WriteDocumentsResponse]{Decide: decide, Answer: respond}.Do(ctx, s.Store)
+		return once.Write[*kubepb.WriteDocumentsResponse]{Decide: decide, Answer: respond}.Do(ctx, firstWriteStore{s.Store})
 	}
 	after, err := once.DryRun(ctx, s.Store.State(), decide)
 	if err != nil {
 		return nil, err
 	}
 	return respond(after, "0")
+}
+
+// firstWriteStore reports a lost race to create the pods' network as a conflict, so that the write is planned again.
+// The state machine cannot do that, because managers of different releases must store the same outcome.
+type firstWriteStore struct{ once.Store }
+
+// ProposeRequest implements [once.Store].
+func (s firstWriteStore) ProposeRequest(ctx context.Context, r state.Request, changes ...*raftpb.Change) (string, error) {
+	result, err := s.Store.ProposeRequest(ctx, r, changes...)
+	_, exists := s.State().NetworkByName(kubename.Network)
+	if exists && errdefs.IsAlreadyExists(err) && len(changes[0].GetChangeStack().GetNetworks()) > 0 {
+		return "", errdefs.ErrConflict.WithMessage(err.Error())
+	}
+	return result, err
 }
 
 // AuthorizeRead returns the leader's index. Package authz has checked the request, and filters the response.

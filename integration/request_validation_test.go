@@ -123,6 +123,8 @@ var optional = map[string]string{
 
 	"AuthorizeRequest.stack":          "all namespaces",
 	"AuthorizeRequest.resource":       "none in the audit record",
+	"AuthorizeRequest.action":         "the caller is a user",
+	"WriteVolatileRequest.document":   "rejected like a document of another resource",
 	"AuthorizeRequest.name":           "a list",
 	"WriteDocumentsRequest.revisions": "no service has revisions",
 	"WriteDocumentsRequest.stack":     "documents without a namespace",

@@ -159,6 +159,7 @@ func TestDryRunsFailLikeRealCalls(t *testing.T) {
 		},
 		"RebalanceService": {`service:"a_lent"`, `service:"none"`},
 		"FinalizeUpgrade":  {""},
+		"WriteVolatile":    {`document{stack:"a" resource:"leases" name:"l" version:1}`},
 		"WriteDocuments":   {`stack:"a" index:1000000`, `stack:"b" index:1000000`},
 	}
 	// Only root calls these methods, on the local socket. Their dry runs report a rejection in the preview; see
@@ -201,6 +202,7 @@ func TestDryRunsFailLikeRealCalls(t *testing.T) {
 		socket := dialSocket(c, c.Leader()) // users cannot call WriteDocuments directly
 		defer socket.Close()
 		compare(socket, "WriteDocuments", rejected["WriteDocuments"][0])
+		compare(socket, "WriteVolatile", rejected["WriteVolatile"][0])
 		var large strings.Builder
 		for i := range 16 {
 			fmt.Fprintf(&large, `env:"A%d=%s" `, i, strings.Repeat("x", 100<<10))

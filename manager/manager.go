@@ -153,6 +153,7 @@ func (m *Manager) register(s grpc.ServiceRegistrar) {
 	capb.RegisterCAServiceServer(s, ca.NewService(caState{m.cfg.Store}, m.cfg.ExternalCA, m.cfg.Log.With("part", "ca")))
 	dispatchpb.RegisterInventoryServiceServer(s, &dispatcher.Inventory{Store: m.cfg.Store, Driver: secretdriver.In(m.cfg.PluginDir).Get})
 	dispatchpb.RegisterEndpointServiceServer(s, &network.Endpoints{Store: m.cfg.Store})
+	kubepb.RegisterVolatileServiceServer(s, &kubeapi.VolatileServer{Store: m.cfg.Store})
 	kubepb.RegisterKubeServiceServer(s, &kubeapi.Server{Store: m.cfg.Store, Images: m.cfg.Images})
 	memberpb.RegisterMemberServiceServer(s, &membership.Server{Store: m.cfg.Store, Dial: m.cfg.Connect, Nodes: users, Lock: m.roles.Lock})
 	oidcpb.RegisterLoginServiceServer(s, login.NewServer(m.cfg.Store, m.cfg.Connect, m.cfg.Log.With("part", "login")))

@@ -63,7 +63,7 @@ func (f documentFeed) FollowDocuments(_ *kubepb.FollowDocumentsRequest, out grpc
 func (m controlPort) peer(ctx context.Context) (call.Principal, error) {
 	p, err := m.holder.Peer(ctx)
 	method, _ := grpc.Method(ctx)
-	if err != nil || p.Kind != call.Person || !strings.HasPrefix(method, "/"+kubepb.KubeService_ServiceDesc.ServiceName+"/") {
+	if err != nil || p.Kind != call.Person || !strings.HasPrefix(method, "/kube.v1.") {
 		return p, err
 	}
 	// Authenticate before denying the call, so that the audit record names the user.

@@ -74,7 +74,9 @@ func (p *Plan) dirtyOf(refs map[state.Ref]struct{}, now View) dirtySet {
 		case state.KindNode:
 			d.node(ref.ID, p, now)
 		case state.KindStack, state.KindDocument:
-			d.imageUsers[revisionKey(ref.Kind, ref.ID)], d.settings = struct{}{}, true
+			if doc, _ := state.Document(stateOf(now), ref.ID); !state.IsVolatile(doc) {
+				d.imageUsers[revisionKey(ref.Kind, ref.ID)], d.settings = struct{}{}, true
+			}
 		case state.KindHost:
 			d.hosts = append(d.hosts, ref.ID)
 		case state.KindFile:

@@ -144,6 +144,8 @@ func (tx *tx) apply(c *raftpb.Change) error { //nolint:funlen // one case per ki
 		return setJobStatus(tx, k.SetJobStatus)
 	case *raftpb.Change_ChangeStack:
 		return changeStack(tx, k.ChangeStack)
+	case *raftpb.Change_WriteVolatile:
+		return writeVolatile(tx, k.WriteVolatile)
 	case *raftpb.Change_SweepStack:
 		sweepStack(tx, k.SweepStack.GetName())
 		return nil

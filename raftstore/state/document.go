@@ -12,7 +12,10 @@ import (
 	"github.com/muster/muster/proto/volume"
 )
 
-const documentByStack = 0
+const (
+	documentByStack = iota
+	documentByResource
+)
 
 // KindDocument is the kind of documents. A document is a stored Kubernetes object.
 const KindDocument Kind = "document"
@@ -27,7 +30,8 @@ func documentKind() *kind[*clusterpb.Document] {
 		name: KindDocument,
 		key:  (*clusterpb.Document).GetId,
 		indexes: []func(*clusterpb.Document) []string{
-			documentByStack: func(d *clusterpb.Document) []string { return []string{d.GetStack()} },
+			documentByStack:    func(d *clusterpb.Document) []string { return []string{d.GetStack()} },
+			documentByResource: func(d *clusterpb.Document) []string { return []string{d.GetResource()} },
 		},
 		item: func(d *clusterpb.Document) *raftpb.SnapshotItem {
 			return &raftpb.SnapshotItem{Kind: &raftpb.SnapshotItem_Document{Document: d}}
@@ -52,6 +56,11 @@ func Document(s *State, id string) (*clusterpb.Document, bool) {
 // Documents yields the documents of a stack. Their content may be confidential.
 func Documents(s *State, stackName string) iter.Seq[*clusterpb.Document] {
 	return objectsOf(s).documents.with(documentByStack, stackName)
+}
+
+// DocumentsOf yields the documents of a resource in all stacks. Their content may be confidential.
+func DocumentsOf(s *State, resource string) iter.Seq[*clusterpb.Document] {
+	return objectsOf(s).documents.with(documentByResource, resource)
 }
 
 // HasDocument reports whether a stack has the document RESOURCE/NAME.
@@ -94,6 +103,9 @@ func changeDocuments(tx *tx, c *raftpb.ChangeStack) error {
 		if d, ok := tx.documents.get(id); ok && id != watermarkID && d.GetStack() == c.GetName() {
 			remove(tx, &tx.documents, d)
 		}
+	}
+	if slices.Contains(c.GetDeletedDocuments(), namespaceID(c.GetName())) {
+		trimDocuments(tx, c.GetName(), 0, IsVolatile) // they may be newer than documents_index
 	}
 	for _, d := range c.GetDocuments() {
 		if d.GetResource() == "" || d.GetName() == "" {

@@ -133,6 +133,10 @@ func onlyScales(old, next *clusterpb.ServiceSpec) bool {
 func (d diff) task(taskID string) error {
 	object := func(t *clusterpb.Task) access.Object { return taskObject(d.before.st, t) }
 	old, next, err := checkVersions(d, access.UpdateService, (*state.State).Task, taskID, object)
+	// New content can reach a running task, which may have privileges that its service no longer has.
+	if old != nil && next != nil && !slices.EqualFunc(old.GetFiles(), next.GetFiles(), equal) {
+		err = cmp.Or(err, d.before.adminOnly(object(old), unheldPrivilege(d.before, object(old), old.GetSpec())))
+	}
 	return cmp.Or(err, checkEach(next.GetAttachments(), func(a *clusterpb.Attachment) error {
 		if contains(old.GetAttachments(), a) {
 			return nil

@@ -23,7 +23,7 @@ import (
 // gains the tasks' privileges, secrets, configs and volumes. The "was" argument is the current spec, or nil. Networks
 // that are already in the current spec are not checked again, so that an admin can share a network with the service.
 func (s *Scope) checkCode(o access.Object, was, next *clusterpb.TaskSpec) error {
-	if err := s.adminOnly(o, cmp.Or(privilege(s.st, o.Name, was), privilege(s.st, o.Name, next))); err != nil {
+	if err := s.adminOnly(o, cmp.Or(unheldPrivilege(s, o, was), unheldPrivilege(s, o, next))); err != nil {
 		return err
 	}
 	return cmp.Or(
@@ -44,7 +44,7 @@ func (s *Scope) checkCode(o access.Object, was, next *clusterpb.TaskSpec) error 
 // user could make the rollout fail on purpose, and the automatic rollback is not subject to
 // authorization.
 func (s *Scope) checkFallback(svc *clusterpb.Service) error {
-	if required := privilege(s.st, svc.GetSpec().GetName(), claims.Fallback(svc)); required != "" {
+	if required := unheldPrivilege(s, serviceObject(svc), claims.Fallback(svc)); required != "" {
 		return s.adminOnly(serviceObject(svc), required+" in the spec that a failed update rolls back to")
 	}
 	return nil
@@ -111,7 +111,7 @@ func (s *Scope) newVolume(v *clusterpb.VolumeSpec) error {
 func (s *Scope) checkSharing(pattern string) error {
 	return checkEach(mounters(s.st, pattern), func(m mounter) error {
 		name := m.service.GetSpec().GetName()
-		if privilege(s.st, name, m.task) == "" {
+		if unheldPrivilege(s, serviceObject(m.service), m.task) == "" {
 			return nil
 		}
 		return access.CheckAdmin(s.user, fmt.Sprintf("sharing volume %s with the privileged service %s", text.Quote(pattern), name))

@@ -15,6 +15,7 @@ import (
 
 	"github.com/muster/muster/dispatcher/mtls"
 	"github.com/muster/muster/manager/api/once"
+	"github.com/muster/muster/manager/internal/accounts"
 	"github.com/muster/muster/proto/access"
 	"github.com/muster/muster/proto/call"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -69,13 +70,15 @@ func (g Guard) Valid(credentialID string) error {
 }
 
 func owner(st *state.State, credentialID string) (*clusterpb.User, error) {
-	u := state.UsersOf(st).Owner(credentialID)
-	return u, access.CheckCredential(u, credentialID, time.Now())
+	return accounts.Caller(st, credentialID, time.Now())
 }
 
 // awaitCredential reports whether the state contains a credential, waiting up to catchUpTimeout for
 // it.
 func awaitCredential(ctx context.Context, store *raftstore.Store, credentialID string) bool {
+	if _, isPod := store.State().Task(credentialID); isPod {
+		return true
+	}
 	changes := store.SubscribeTo(func(r state.Ref) bool { return r.Kind == state.KindUser })
 	defer changes.Close()
 	ctx, cancel := context.WithTimeout(ctx, catchUpTimeout)

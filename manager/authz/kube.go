@@ -8,11 +8,13 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/muster/muster/internal/kubename"
+	"github.com/muster/muster/internal/kuberbac"
 	"github.com/muster/muster/internal/text"
 	"github.com/muster/muster/proto/access"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	kubepb "github.com/muster/muster/proto/kube/v1"
 	raftpb "github.com/muster/muster/proto/raft/v1"
+	"github.com/muster/muster/proto/stack"
 	"github.com/muster/muster/raftstore/state"
 )
 
@@ -20,12 +22,17 @@ import (
 func kubeRequest(s *Scope, p access.Permission, request proto.Message) error {
 	switch r := request.(type) {
 	case *kubepb.AuthorizeRequest:
+		if r.GetAction() != nil && p == access.ReadStack {
+			return checkAction(s, r.GetAction())
+		}
 		if r.GetShared() && p == access.ReadStack {
 			return nil // the response is filtered
 		}
 		return checkNamespace(s, p, r.GetStack())
+	case *kubepb.WriteVolatileRequest:
+		return checkNamespace(s, p, r.GetDocument().GetStack())
 	case *kubepb.WriteDocumentsRequest:
-		return cmp.Or(checkNamespace(s, p, r.GetStack()), checkSources(s, r), checkStorage(s, r), checkEach(r.GetObjects().GetVolumes(), func(v *clusterpb.DeclaredVolume) error {
+		return cmp.Or(checkNamespace(s, p, r.GetStack()), checkSources(s, r), checkReserved(s, r), checkEach(r.GetObjects().GetVolumes(), func(v *clusterpb.DeclaredVolume) error {
 			return ifExists(s.volume(p, v.GetSpec().GetName()))
 		}))
 	}
@@ -43,13 +50,20 @@ func checkSources(s *Scope, r *kubepb.WriteDocumentsRequest) error {
 		return nil
 	}
 	return checkEach(r.GetObjects().GetServices(), func(d *clusterpb.DeclaredService) error {
-		return s.adminOnly(serviceObject(asService(d)), privilege(s.st, d.GetSpec().GetName(), d.GetSpec().GetTask()))
+		o := serviceObject(asService(d))
+		// The declared spec does not have its stack label yet.
+		o.Labels = map[string]string{stack.Label: r.GetStack()}
+		return s.adminOnly(o, unheldPrivilege(s, o, d.GetSpec().GetTask()))
 	})
 }
 
-// checkStorage reserves PersistentVolumes and StorageClasses for admins, because they expose the directories of nodes.
-func checkStorage(s *Scope, r *kubepb.WriteDocumentsRequest) error {
+// checkReserved reserves PersistentVolumes and StorageClasses for admins, because they expose the directories of nodes.
+// It also reserves the built-in ClusterRoles, which the bindings of all namespaces rely on.
+func checkReserved(s *Scope, r *kubepb.WriteDocumentsRequest) error {
 	return checkEach(slices.Concat(r.GetPut(), r.GetDelete()), func(d *clusterpb.Document) error {
+		if kuberbac.IsBuiltIn(d) {
+			return access.CheckAdmin(s.user, "a change of a built-in ClusterRole")
+		}
 		if !kubename.DefinesStorage(d.GetResource()) {
 			return nil
 		}

@@ -7,6 +7,7 @@ import (
 	"github.com/containerd/errdefs"
 
 	"github.com/muster/muster/manager/authz"
+	"github.com/muster/muster/manager/internal/accounts"
 	"github.com/muster/muster/proto/access"
 	accesspb "github.com/muster/muster/proto/access/v1"
 	"github.com/muster/muster/proto/call"
@@ -20,8 +21,8 @@ func (s *Server) WhoAmI(ctx context.Context, _ *accesspb.WhoAmIRequest) (*access
 	if p.Kind != call.Person {
 		return &accesspb.WhoAmIResponse{}, nil
 	}
-	u := caller(ctx, s.Store.State())
-	return &accesspb.WhoAmIResponse{User: u, Credential: access.Credential(u, p.CredentialID)}, access.CheckCredential(u, p.CredentialID, time.Now())
+	u, err := accounts.Caller(s.Store.State(), p.CredentialID, time.Now())
+	return &accesspb.WhoAmIResponse{User: u, Credential: access.Credential(u, p.CredentialID)}, err
 }
 
 // CheckAccess reports whether a user has a permission.

@@ -10,11 +10,14 @@ import (
 
 	"github.com/muster/muster/internal/kubename"
 	"github.com/muster/muster/internal/kubepod"
+	"github.com/muster/muster/manager/internal/accounts"
 	"github.com/muster/muster/proto/access"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/event"
+	kubepb "github.com/muster/muster/proto/kube/v1"
 	raftpb "github.com/muster/muster/proto/raft/v1"
 	"github.com/muster/muster/proto/spec"
+	"github.com/muster/muster/proto/stack"
 	"github.com/muster/muster/raftstore/state"
 )
 
@@ -79,5 +82,14 @@ func (l lookup) gainsPrivilege(svc *clusterpb.Service, name string) bool {
 			return Overlap(v.GetName(), name) && access.VolumePrivilege(v) == "" && access.TaskPrivilege(t) == ""
 		})
 	})
-	return mounts && slices.ContainsFunc(Users(l.st), mayUpdate)
+	return mounts && (slices.ContainsFunc(Users(l.st), mayUpdate) || accountMayWrite(l.st, svc))
+}
+
+// accountMayWrite reports whether a binding lets a service account write the workload of a service.
+func accountMayWrite(st *state.State, svc *clusterpb.Service) bool {
+	resource, name, _ := strings.Cut(kubename.Owner(svc.GetSpec().GetLabels()), "/")
+	group := map[string]string{"deployments": "apps", "statefulsets": "apps", "daemonsets": "apps", "jobs": "batch", "cronjobs": "batch"}[resource]
+	return slices.ContainsFunc([]string{"create", "update", "patch"}, func(verb string) bool {
+		return accounts.Policy(st).AllowsAnyone(&kubepb.Action{Verb: verb, Group: group, Resource: resource, Namespace: stack.Of(svc.GetSpec()), Name: name})
+	})
 }

@@ -36,6 +36,11 @@ func (s *Server) WriteDocuments(ctx context.Context, r *kubepb.WriteDocumentsReq
 		if err == nil && r.GetUndo() {
 			err = service.CheckRollback(ctx, s.Images, st, change.GetChangeStack().GetServices()...)
 		}
+		if err != nil {
+			return nil, err
+		}
+		warnings, err := endorse(ctx, st, change.GetChangeStack())
+		resp.Warnings = append(resp.Warnings, warnings...)
 		return change, err
 	})
 	respond := func(st *state.State, index string) (_ *kubepb.WriteDocumentsResponse, err error) {

@@ -116,8 +116,8 @@ var incidental = []struct {
 	{regexp.MustCompile(`(nodePort: )3\d{4}`), "${1}PORT"},
 	// kube-apiserver prints a rejected struct as one of its internal Go types.
 	{regexp.MustCompile(`(Invalid value: )\{.*\}: `), "${1}STRUCT: "},
-	// muster warns about ServiceAccounts and RBAC objects.
-	{regexp.MustCompile(`(?m)^Warning: a \w+ is stored but grants nothing.*\n`), ""},
+	// muster warns about users in bindings.
+	{regexp.MustCompile(`(?m)^Warning: \S+ ignored: bindings apply only to service accounts.*\n`), ""},
 	// muster appends the cause to these two messages.
 	{regexp.MustCompile(`(already allocated|error in our request): .*`), "$1"},
 }

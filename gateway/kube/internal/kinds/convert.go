@@ -7,6 +7,7 @@ import (
 	autoscalingv1 "k8s.io/api/autoscaling/v1"
 	autoscalingv2 "k8s.io/api/autoscaling/v2"
 	corev1 "k8s.io/api/core/v1"
+	eventsv1 "k8s.io/api/events/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/muster/muster/gateway/kube/internal/kinds/defaults"
@@ -32,6 +33,10 @@ func Convert(obj Object, r Resource) Object {
 		obj = autoscalerToV2(o)
 	case *autoscalingv2.HorizontalPodAutoscaler:
 		obj = autoscalerToV1(o)
+	case *eventsv1.Event:
+		obj = eventToCore(o)
+	case *corev1.Event:
+		obj = eventFromCore(o)
 	}
 	obj.GetObjectKind().SetGroupVersionKind(r.GroupVersionKind)
 	return obj

@@ -23,7 +23,7 @@ type Object interface {
 // Resource is one version of a served resource. Its slices are shared and must not be modified.
 type Resource struct {
 	schema.GroupVersionKind
-	// Plural is the name in URLs and documents, such as "deployments". It is unique across API groups.
+	// Plural is the name in URLs and documents, such as "deployments". Resources with the same name share objects.
 	Plural     string
 	ShortNames []string
 	Categories []string
@@ -73,7 +73,7 @@ func (r Resource) New() Object {
 }
 
 // Stored returns r in the API version in which its objects are stored. The result differs from r only for
-// autoscaling/v1.
+// autoscaling/v1 and events.k8s.io/v1.
 func (r Resource) Stored() Resource {
 	stored, _ := ByPlural(r.Plural)
 	return stored

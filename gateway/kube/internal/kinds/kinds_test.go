@@ -106,7 +106,7 @@ func TestUnserved(t *testing.T) {
 		"v2 persistentvolumes":                                          "use kind PersistentVolume with apiVersion v1",
 		"apiregistration.k8s.io/v1 APIService":                          "extension API servers",
 		"gateway.networking.k8s.io/v1 Gateway":                          "is a custom resource",
-		"coordination.k8s.io/v1 Lease":                                  "not among the Kubernetes resources",
+		"node.k8s.io/v1 RuntimeClass":                                   "not among the Kubernetes resources",
 		"v1 ReplicationController":                                      "use a Deployment",
 		"v1 replicationcontrollers":                                     "use a Deployment",
 		"v1 LimitRange":                                                 "not among the Kubernetes resources",

@@ -7,8 +7,10 @@ import (
 	autoscalingv1 "k8s.io/api/autoscaling/v1"
 	autoscalingv2 "k8s.io/api/autoscaling/v2"
 	batchv1 "k8s.io/api/batch/v1"
+	coordinationv1 "k8s.io/api/coordination/v1"
 	corev1 "k8s.io/api/core/v1"
 	discoveryv1 "k8s.io/api/discovery/v1"
+	eventsv1 "k8s.io/api/events/v1"
 	networkingv1 "k8s.io/api/networking/v1"
 	policyv1 "k8s.io/api/policy/v1"
 	rbacv1 "k8s.io/api/rbac/v1"
@@ -29,6 +31,7 @@ const (
 	PersistentVolumes        = "persistentvolumes"
 	ServiceAccounts          = "serviceaccounts"
 	Events                   = "events"
+	Leases                   = "leases"
 	Deployments              = "deployments"
 	StatefulSets             = "statefulsets"
 	DaemonSets               = "daemonsets"
@@ -69,7 +72,7 @@ var table = []Resource{
 	entry[corev1.PersistentVolumeClaim](corev1.SchemeGroupVersion, PersistentVolumeClaims, "pvc", 0, "status"),
 	entry[corev1.PersistentVolume](corev1.SchemeGroupVersion, PersistentVolumes, "pv", clusterScoped, "status"),
 	entry[corev1.ServiceAccount](corev1.SchemeGroupVersion, ServiceAccounts, "sa", 0),
-	entry[corev1.Event](corev1.SchemeGroupVersion, Events, "ev", readOnly),
+	entry[corev1.Event](corev1.SchemeGroupVersion, Events, "ev", 0),
 	entry[appsv1.Deployment](appsv1.SchemeGroupVersion, Deployments, "deploy", inAll, "status", "scale"),
 	entry[appsv1.StatefulSet](appsv1.SchemeGroupVersion, StatefulSets, "sts", inAll, "status", "scale"),
 	entry[appsv1.DaemonSet](appsv1.SchemeGroupVersion, DaemonSets, "ds", inAll, "status"),
@@ -87,6 +90,8 @@ var table = []Resource{
 	entry[rbacv1.RoleBinding](rbacv1.SchemeGroupVersion, RoleBindings, "", 0),
 	entry[rbacv1.ClusterRole](rbacv1.SchemeGroupVersion, ClusterRoles, "", clusterScoped),
 	entry[rbacv1.ClusterRoleBinding](rbacv1.SchemeGroupVersion, ClusterRoleBindings, "", clusterScoped),
+	entry[coordinationv1.Lease](coordinationv1.SchemeGroupVersion, Leases, "", 0),
+	entry[eventsv1.Event](eventsv1.SchemeGroupVersion, Events, "ev", 0),
 	entry[storagev1.StorageClass](storagev1.SchemeGroupVersion, StorageClasses, "sc", clusterScoped),
 	entry[discoveryv1.EndpointSlice](discoveryv1.SchemeGroupVersion, EndpointSlices, "", readOnly),
 }

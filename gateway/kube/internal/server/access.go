@@ -98,6 +98,9 @@ func checkAccess(user *clusterpb.User, r apiResource, subresource, verb, stack s
 
 // review serves the reviews that describe the caller.
 func (s *Server) review(ctx context.Context, r *request) error {
+	if a, ok := r.reviewedAccount(); ok || r.resource.Plural == subjectReviews {
+		return accountReview{s, r, a}.serve(ctx)
+	}
 	caller, err := s.whoAmI(ctx)
 	if err != nil {
 		return err

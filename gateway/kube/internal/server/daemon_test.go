@@ -47,10 +47,13 @@ type fakeDaemon struct {
 	beforeWrite func() error
 	// other serves the calls that Invoke does not implement. It runs while mu is held.
 	other func(request proto.Message) error
+	// documents are the stored documents, by ID.
+	documents map[string]*clusterpb.Document
 }
 
 // commit appends a log entry. The caller holds mu, or no request is in progress.
 func (d *fakeDaemon) commit(batch *kubepb.FollowDocumentsResponse) {
+	d.remember(batch)
 	d.index++
 	batch.Index, batch.Format = d.index, d.format
 	d.batches <- proto.CloneOf(batch)
@@ -86,6 +89,9 @@ func (d *fakeDaemon) Invoke(ctx context.Context, method string, args, reply any,
 	if credential == "" {
 		credential = "admin"
 	}
+	if credential == podCredential {
+		credential = "operator"
+	}
 	grant, err := access.ParseGrant(credential)
 	if err != nil || credential == d.revoked {
 		return errdefs.ErrUnauthenticated
@@ -98,6 +104,9 @@ func (d *fakeDaemon) Invoke(ctx context.Context, method string, args, reply any,
 	case *kubepb.AuthorizeRequest:
 		granted := reply.(*kubepb.AuthorizeResponse)
 		granted.Index, granted.AllStacks, granted.Stacks = d.index, grant.GetStack() == "", []string{grant.GetStack()}
+		if r.GetAction() != nil {
+			return d.checkAction(r.GetAction())
+		}
 		if !r.GetShared() {
 			return access.CheckObject(user, access.Permission(rule.Permission), access.Stack(r.GetStack()))
 		}
@@ -111,6 +120,8 @@ func (d *fakeDaemon) Invoke(ctx context.Context, method string, args, reply any,
 			}
 		}
 		return d.write(r, reply.(*kubepb.WriteDocumentsResponse))
+	case *kubepb.WriteVolatileRequest:
+		return d.writeVolatile(r, reply.(*kubepb.WriteDocumentsResponse))
 	case *controlpb.StopTaskRequest:
 		if err := access.CheckObject(user, access.DeployStack, access.Stack("default")); err != nil {
 			return err
@@ -146,6 +157,7 @@ func (d *fakeDaemon) write(r *kubepb.WriteDocumentsRequest, reply *kubepb.WriteD
 	}
 	for _, doc := range r.GetPut() {
 		doc.Id, doc.Stack, doc.Version = id(doc), r.GetStack(), reply.GetIndex()
+		d.endorse(doc)
 	}
 	for _, doc := range r.GetDelete() {
 		batch.GoneDocuments = append(batch.GoneDocuments, id(doc))
@@ -221,6 +233,9 @@ func (c apiClient) send(line, body string) *httptest.ResponseRecorder {
 	r, w := httptest.NewRequestWithContext(c.t.Context(), method, target, strings.NewReader(body)), httptest.NewRecorder()
 	r.Header = c.header.Clone()
 	r.Header.Set(kubename.UserHeader, "alice")
+	if c.grant == podCredential {
+		r.Header.Set(kubename.UserHeader, podAccount.String())
+	}
 	r.Header.Set(kubename.CredentialHeader, c.grant)
 	if method == http.MethodPatch && r.Header.Get("Content-Type") == "" {
 		r.Header.Set("Content-Type", "application/merge-patch+json")

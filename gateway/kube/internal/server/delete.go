@@ -87,7 +87,7 @@ func (s *Server) deleteCollection(ctx context.Context, r *request) error {
 	for _, entry := range entries {
 		key := r.key()
 		_, key.Name = entry.Name()
-		if err := s.newDeletion(key, options, r.warn).execute(ctx); err != nil && !apierrors.IsNotFound(err) {
+		if err := s.newDeletion(key, options, r.warn).execute(ctx); err != nil && !apierrors.IsNotFound(err) && !apierrors.IsMethodNotSupported(err) {
 			return err
 		}
 	}
@@ -154,6 +154,8 @@ func (d *deletion) check() error {
 		return invalidOptions("DeleteOptions", field.ErrorList{field.Forbidden(field.NewPath("propagationPolicy"), "pods cannot outlive their workload in muster")})
 	case d.key.Resource == kinds.Namespaces:
 		return d.checkNamespaceContent()
+	case d.key.Resource == kinds.ClusterRoles && d.stored == nil:
+		return newStatus(http.StatusMethodNotAllowed, metav1.StatusReasonMethodNotAllowed, "a built-in ClusterRole cannot be deleted")
 	case d.key.Resource == kinds.Pods && d.options.GracePeriodSeconds != nil:
 		d.warn("gracePeriodSeconds has no effect: the pod's terminationGracePeriodSeconds applies")
 	}

@@ -49,7 +49,7 @@ func newEncoder(r *request) (*encoder, error) {
 			continue
 		}
 		e := &encoder{resource: r.resource, as: as, metaVersion: metav1.GroupName + "/" + params["v"]}
-		e.convert = r.resource.only == nil && r.resource.Version != r.resource.Stored().Version
+		e.convert = r.resource.only == nil && r.resource.GroupVersion() != r.resource.Stored().GroupVersion()
 		e.objectStart, e.metadataStart = typeStart(r.resource.GroupVersion().String(), r.resource.Kind), typeStart(e.metaVersion, asMetadata)
 		e.include = metav1.IncludeObjectPolicy(r.URL.Query().Get("includeObject"))
 		if errs := metavalidation.ValidateTableOptions(&metav1.TableOptions{IncludeObject: e.include}); as == asTable && len(errs) > 0 {

@@ -37,6 +37,7 @@ func (s janitor) run(ctx context.Context) {
 		case <-ticks:
 		}
 		s.deleteUnused(ctx)
+		s.expireEvents(ctx)
 		for _, job := range s.expiredJobs() {
 			key := view.Key{Resource: kinds.Jobs, Namespace: job.Namespace, Name: job.Name}
 			options := &metav1.DeleteOptions{Preconditions: &metav1.Preconditions{UID: &job.UID, ResourceVersion: &job.ResourceVersion}}

@@ -147,6 +147,8 @@ func listObjects[T kinds.Object](c *cache.Cache, namespace string) ([]T, error) 
 }
 
 func (s *Server) serveStream(ctx context.Context, r *request) error {
+	ctx, cancel := s.untilRevoked(ctx, r)
+	defer cancel()
 	serve := s.streams.Log
 	switch r.subresource {
 	case "exec":

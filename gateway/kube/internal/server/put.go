@@ -15,6 +15,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	metavalidation "k8s.io/apimachinery/pkg/apis/meta/v1/validation"
 	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/apimachinery/pkg/util/validation/field"
 
 	"github.com/muster/muster/gateway/kube/internal/cache"
 	"github.com/muster/muster/gateway/kube/internal/kinds"
@@ -117,6 +118,9 @@ func (e *edit) write(ctx context.Context, t *transaction) error {
 		if err != nil {
 			return err
 		}
+		if err := e.authorizeEffects(ctx, t, obj); err != nil {
+			return err
+		}
 		if t.live != nil && r.verb != verbCreate {
 			code = http.StatusOK
 			result, err = t.update(ctx, obj)
@@ -191,7 +195,7 @@ func (t *transaction) create(ctx context.Context, obj kinds.Object) (*cache.Entr
 	if errs := kinds.Validate(obj, nil); len(errs) > 0 {
 		return nil, invalid(obj, errs)
 	}
-	t.key.Name = obj.GetName()
+	t.key.Name, t.written = obj.GetName(), 0
 	switch exists := t.server.cache.Get(t.key) != nil; {
 	case obj.GetResourceVersion() != "" && obj.GetResourceVersion() != "0":
 		return nil, apierrors.NewBadRequest("resourceVersion should not be set on objects to be created")
@@ -233,6 +237,8 @@ func (t *transaction) update(ctx context.Context, obj kinds.Object) (*cache.Entr
 			errors.New("muster computes this object from the workload that owns it; change the workload's template instead"))
 	case obj.GetUID() != "" && obj.GetUID() != t.live.GetUID():
 		return nil, t.conflict("Precondition failed: UID in precondition: %s, UID in object meta: %s", obj.GetUID(), t.live.GetUID())
+	case version == 0 && t.key.Resource == kinds.Leases:
+		return nil, invalid(obj, field.ErrorList{field.Invalid(field.NewPath("metadata", "resourceVersion"), 0, "must be specified for an update")})
 	case version != 0 && !t.isCurrent(version):
 		return nil, t.conflict("the object has been modified; please apply your changes to the latest version and try again")
 	}

@@ -7,6 +7,7 @@ import (
 	"sort"
 	"strings"
 
+	eventsv1 "k8s.io/api/events/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/apis/meta/internalversion"
 	listvalidation "k8s.io/apimachinery/pkg/apis/meta/internalversion/validation"
@@ -62,6 +63,9 @@ func parseSelection(r *request) (*selection, error) {
 	}
 	if r.name != "" {
 		sel.FieldSelector = fields.OneTermEqualSelector("metadata.name", r.name)
+	}
+	if r.resource.Group == eventsv1.GroupName && sel.FieldSelector != nil {
+		sel.FieldSelector, _ = sel.FieldSelector.Transform(coreEventField) // coreEventField never fails
 	}
 	sel.query, err = cache.NewQuery(r.resource.Stored(), r.namespace, sel.LabelSelector, sel.FieldSelector)
 	return &sel, err

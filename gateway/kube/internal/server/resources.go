@@ -29,6 +29,7 @@ type apiResource struct {
 //nolint:gochecknoglobals // a constant table that every request searches
 var resources = slices.Concat(storedResources(), []apiResource{
 	virtual(authorizationGroup+"/v1", "SelfSubjectAccessReview", "selfsubjectaccessreviews", false, verbCreate),
+	virtual(authorizationGroup+"/v1", "SubjectAccessReview", subjectReviews, false, verbCreate),
 	virtual(authorizationGroup+"/v1", "SelfSubjectRulesReview", "selfsubjectrulesreviews", false, verbCreate),
 	virtual(authenticationGroup+"/v1", "SelfSubjectReview", "selfsubjectreviews", false, verbCreate),
 	virtual(metricsGroup+"/v1beta1", "NodeMetrics", kinds.Nodes, false, verbGet, verbList),
@@ -42,6 +43,8 @@ var resources = slices.Concat(storedResources(), []apiResource{
 	rejected("admissionregistration.k8s.io/v1", "ValidatingWebhookConfiguration", "validatingwebhookconfigurations", false),
 	rejected("apiextensions.k8s.io/v1", "CustomResourceDefinition", "customresourcedefinitions", false, "crd", "crds"),
 	rejected("apiregistration.k8s.io/v1", "APIService", "apiservices", false),
+	rejected("certificates.k8s.io/v1", "CertificateSigningRequest", "certificatesigningrequests", false, "csr"),
+	rejected("storage.k8s.io/v1", "VolumeAttachment", "volumeattachments", false),
 	rejected("scheduling.k8s.io/v1", "PriorityClass", "priorityclasses", false, "pc"),
 })
 

@@ -3,8 +3,8 @@
 package server
 
 import (
+	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"hash/maphash"
 	"log/slog"
@@ -15,7 +15,6 @@ import (
 
 	"google.golang.org/grpc"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
-	"k8s.io/apimachinery/pkg/runtime/schema"
 
 	"github.com/muster/muster/gateway/kube/internal/cache"
 	"github.com/muster/muster/gateway/kube/internal/kinds"
@@ -101,24 +100,31 @@ func (s *Server) route(w http.ResponseWriter, r *http.Request) error {
 	if credential == "" {
 		return apierrors.NewUnauthorized("Unauthorized")
 	}
-	for name := range r.Header {
-		if strings.HasPrefix(name, "Impersonate-") {
-			return apierrors.NewForbidden(schema.GroupResource{}, "", errors.New(`impersonation is not supported; use "muster auth can-i --as"`))
-		}
-	}
-	if strings.HasPrefix(path, "/openapi/") {
-		s.openAPI.ServeHTTP(w, r)
-		return nil
-	}
+	ctx := call.AsPerson(r.Context(), credential, r.Header.Get(kubename.AddrHeader))
 	version, rest, ok := splitPath(path)
 	if !ok || len(rest) == 0 {
-		return serveDiscovery(w, r, path)
+		return s.servePath(ctx, &request{Request: r, w: w}, path)
 	}
 	req, err := parseRequest(w, r, version, rest)
 	if err != nil {
 		return err
 	}
-	return req.explain(s.admit(call.AsPerson(r.Context(), credential, r.Header.Get(kubename.AddrHeader)), req))
+	if err := req.checkImpersonation(); err != nil {
+		return err
+	}
+	return req.explain(s.admit(ctx, req))
+}
+
+// servePath serves the paths that are not resources.
+func (s *Server) servePath(ctx context.Context, r *request, path string) error {
+	if err := cmp.Or(r.checkImpersonation(), s.authorizePath(ctx, r)); err != nil {
+		return err
+	}
+	if strings.HasPrefix(path, "/openapi/") {
+		s.openAPI.ServeHTTP(r.w, r.Request)
+		return nil
+	}
+	return serveDiscovery(r.w, r.Request, path)
 }
 
 func (s *Server) serveHealth(w http.ResponseWriter, path string) error {
@@ -155,6 +161,9 @@ func (s *Server) admit(ctx context.Context, r *request) error {
 		conn := http.NewResponseController(r.w)
 		_ = conn.SetReadDeadline(time.Now().Add(requestTimeout))
 		_ = conn.SetWriteDeadline(time.Now().Add(requestTimeout + queueTimeout))
+	}
+	if err := s.authorizeAccount(ctx, r, r.action()); err != nil {
+		return err
 	}
 	return s.dispatch(ctx, r)
 }

@@ -20,6 +20,7 @@ import (
 	"github.com/muster/muster/gateway/kube/internal/kinds"
 	"github.com/muster/muster/internal/errtext"
 	"github.com/muster/muster/proto/call"
+	kubepb "github.com/muster/muster/proto/kube/v1"
 )
 
 func newStatus(code int32, reason metav1.StatusReason, message string) *apierrors.StatusError {
@@ -86,15 +87,21 @@ func (r *request) explain(err error) error {
 	if !errdefs.IsPermissionDenied(err) {
 		return err
 	}
-	resource, place := r.resource.Plural, "at the cluster scope"
-	if r.subresource != "" {
-		resource += "/" + r.subresource
+	action := r.action()
+	action.Namespace = r.namespace
+	return apierrors.NewForbidden(r.resource.GroupResource(), r.name, fmt.Errorf("%s: %s", describeDenial(r.user(), action), errtext.Line(err)))
+}
+
+// describeDenial returns kube-apiserver's message for a missing permission.
+func describeDenial(user string, a *kubepb.Action) string {
+	if a.GetPath() != "" {
+		return fmt.Sprintf("User %q cannot %s path %q", user, a.GetVerb(), a.GetPath())
 	}
-	if r.namespace != "" {
-		place = fmt.Sprintf("in the namespace %q", r.namespace)
+	place := "at the cluster scope"
+	if a.GetNamespace() != "" {
+		place = fmt.Sprintf("in the namespace %q", a.GetNamespace())
 	}
-	return apierrors.NewForbidden(r.resource.GroupResource(), r.name, fmt.Errorf("User %q cannot %s resource %q in API group %q %s: %s", //nolint:staticcheck // Kubernetes' wording
-		r.user(), r.verb, resource, r.resource.Group, place, errtext.Line(err)))
+	return fmt.Sprintf("User %q cannot %s resource %q in API group %q %s", user, a.GetVerb(), a.GetResource(), a.GetGroup(), place)
 }
 
 var portInMessage = regexp.MustCompile(`\bport (\d+)`)

@@ -60,11 +60,13 @@ type transaction struct {
 // run calls attempt with the object's current state. It retries while the leader reports that the state was outdated,
 // up to maxAttempts attempts in total.
 func (t *transaction) run(ctx context.Context, attempt func() error) error {
-	unlock, err := t.server.lockStack(ctx, t.stack())
-	if err != nil {
-		return err
+	if !t.isVolatile() {
+		unlock, err := t.server.lockStack(ctx, t.stack())
+		if err != nil {
+			return err
+		}
+		defer unlock()
 	}
-	defer unlock()
 	delays := wait.Jittered(time.Millisecond, 100*time.Millisecond)
 	for attempts := 1; ; attempts++ {
 		if err := t.read(); err != nil {
@@ -113,6 +115,9 @@ func (t *transaction) isCurrent(v cache.Version) bool {
 
 // commit translates a write and sends it to the leader. Except for a deletion, it returns the object as users read it.
 func (t *transaction) commit(ctx context.Context, write translate.Write) (*cache.Entry, error) {
+	if t.isVolatile() {
+		return t.commitVolatile(ctx, write)
+	}
 	if err := cmp.Or(t.checkStorage(write.Object), t.checkPausedTemplate(ctx, write)); err != nil {
 		return nil, err
 	}

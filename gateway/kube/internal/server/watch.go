@@ -11,6 +11,7 @@ import (
 
 	"github.com/muster/muster/gateway/kube/internal/cache"
 	"github.com/muster/muster/gateway/kube/internal/kinds"
+	kubepb "github.com/muster/muster/proto/kube/v1"
 )
 
 const (
@@ -101,10 +102,11 @@ func (s *Server) initialEvents(sel *selection) (events []cache.Event, from cache
 func (w *watcher) follow(ctx context.Context, position *cache.Watch) error {
 	ticker := time.NewTicker(checkInterval)
 	defer ticker.Stop()
+	action := w.request.action()
 	for {
 		update, err := position.Next()
 		if err == nil {
-			err = w.reauthorize(ctx, update)
+			err = w.reauthorize(ctx, update, action)
 		}
 		if err == nil && len(update.Events) > 0 {
 			err = w.send(update.Events)
@@ -129,8 +131,13 @@ func (w *watcher) follow(ctx context.Context, position *cache.Watch) error {
 	}
 }
 
-// reauthorize repeats the authorization if a user has changed, or if a new namespace may be in the caller's scope.
-func (w *watcher) reauthorize(ctx context.Context, update cache.Update) error {
+// reauthorize repeats the authorization if a user has changed, or if a new namespace may be in the caller's scope. It
+// always checks the action of a pod.
+func (w *watcher) reauthorize(ctx context.Context, update cache.Update, action *kubepb.Action) (err error) {
+	w.server.cache.Read(func(state cache.Snapshot) { err = w.request.checkRevocation(state, action) })
+	if err != nil {
+		return err
+	}
 	namespaces := w.request.resource.Plural == kinds.Namespaces && w.visible != nil && len(update.Events) > 0
 	if update.UserChanges == w.userChanges && !namespaces {
 		return nil

@@ -149,10 +149,10 @@ func (p *planner) checkObject(obj, old kinds.Object) {
 	switch obj := obj.(type) {
 	case *corev1.Namespace:
 		p.report.Check(field.NewPath("metadata", "name"), stack.ValidateName(obj.Name))
-	case *corev1.ServiceAccount:
-		p.report.Warnings = append(p.report.Warnings, "a ServiceAccount is stored but grants nothing: pods get no token, and only its imagePullSecrets apply")
-	case *rbacv1.Role, *rbacv1.RoleBinding, *rbacv1.ClusterRole, *rbacv1.ClusterRoleBinding:
-		p.report.Warnings = append(p.report.Warnings, "a "+kinds.Of(obj).Kind+` is stored but grants nothing: use muster's roles ("muster user")`)
+	case *rbacv1.RoleBinding:
+		checkSubjects(obj.Subjects, &p.report)
+	case *rbacv1.ClusterRoleBinding:
+		checkSubjects(obj.Subjects, &p.report)
 	case *corev1.Secret:
 		if obj.Type == corev1.SecretTypeServiceAccountToken {
 			p.report.Warn(field.NewPath("type"), "no token is added to the Secret: muster has no service account tokens")

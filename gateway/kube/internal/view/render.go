@@ -31,6 +31,7 @@ const (
 	endpointsUnit                 // key: a Service's Endpoints
 	nodeUnit                      // id: a Node
 	builtinUnit                   // the objects that exist without a document
+	rolesUnit                     // the built-in ClusterRoles
 )
 
 // unit is a group of objects that are rendered together.
@@ -96,6 +97,8 @@ func (s *State) render(u unit) []kinds.Object {
 		}
 	case builtinUnit:
 		return s.renderBuiltins()
+	case rolesUnit:
+		return renderBuiltInRoles(s)
 	}
 	return nil
 }
@@ -107,6 +110,7 @@ func (s *State) renderDocument(key Key) []kinds.Object {
 		return nil
 	}
 	list := []kinds.Object{s.Preview(stored, nil)}
+	completeRBAC(s, key, list[0])
 	switch obj := stored.(type) {
 	case *batchv1.CronJob:
 		list = append(list, jobRenderer{w}.renderRuns(obj)...)

@@ -14,6 +14,7 @@ import (
 	utiljson "k8s.io/apimachinery/pkg/util/json"
 
 	"github.com/muster/muster/gateway/kube/internal/kinds"
+	"github.com/muster/muster/internal/kuberbac"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	kubepb "github.com/muster/muster/proto/kube/v1"
 	"github.com/muster/muster/proto/lifecycle"
@@ -63,6 +64,10 @@ type document struct {
 type State struct {
 	// Format is the cluster's state format.
 	Format uint32
+	// Policy contains the rights of service accounts.
+	Policy *kuberbac.Policy
+	// policyDocuments are the roles and bindings, by ID.
+	policyDocuments map[string]*clusterpb.Document
 
 	documents map[string]map[Key]document // by stack
 	workloads workloads
@@ -79,6 +84,8 @@ type State struct {
 // New returns an empty State.
 func New() *State {
 	return &State{
+		Policy: kuberbac.New(nil), policyDocuments: make(map[string]*clusterpb.Document),
+
 		documents:     make(map[string]map[Key]document),
 		pausedVolumes: make(map[string]bool),
 		workloads:     newWorkloads(),
@@ -102,6 +109,7 @@ func (s *State) Apply(part *kubepb.FollowDocumentsResponse) ([]Change, error) {
 	for _, p := range s.parts {
 		errs = append(errs, b.apply(p))
 	}
+	b.updatePolicy(part.GetFormat())
 	s.parts = nil
 	s.Format = part.GetFormat()
 	b.propagate()

@@ -32,6 +32,7 @@ func columns(resource string) string {
 		kinds.EndpointSlices:           "AddressType,Ports,Endpoints,Age",
 		kinds.ConfigMaps:               "Data,Age",
 		kinds.Secrets:                  "Type,Data,Age",
+		kinds.Leases:                   "Holder,Age",
 		kinds.ServiceAccounts:          "Age",
 		kinds.PersistentVolumeClaims:   "Status,Volume,Capacity,Access Modes,StorageClass,VolumeAttributesClass,Age,+VolumeMode",
 		kinds.PersistentVolumes:        "Capacity,Access Modes,Reclaim Policy,Status,Claim,StorageClass,VolumeAttributesClass,Reason,Age,+VolumeMode",

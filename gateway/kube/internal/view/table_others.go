@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 
+	coordinationv1 "k8s.io/api/coordination/v1"
 	corev1 "k8s.io/api/core/v1"
 	discoveryv1 "k8s.io/api/discovery/v1"
 	networkingv1 "k8s.io/api/networking/v1"
@@ -168,6 +169,8 @@ func clusterCells(obj kinds.Object, age elapsed) cells {
 		return nodeCells(o, age)
 	case *corev1.ServiceAccount:
 		return cells{age}
+	case *coordinationv1.Lease:
+		return cells{*cmp.Or(o.Spec.HolderIdentity, new("")), age}
 	case *rbacv1.RoleBinding:
 		return bindingCells(o.RoleRef, o.Subjects, age)
 	case *rbacv1.ClusterRoleBinding:
@@ -220,9 +223,14 @@ func bindingCells(role rbacv1.RoleRef, subjects []rbacv1.Subject, age elapsed) c
 }
 
 func eventCells(e *corev1.Event) cells {
-	source := strings.TrimSuffix(e.Source.Component+", "+e.Source.Host, ", ")
+	source := strings.TrimSuffix(cmp.Or(e.Source.Component, e.ReportingController)+", "+cmp.Or(e.Source.Host, e.ReportingInstance), ", ")
+	first := cmp.Or(e.FirstTimestamp, metav1.Time(e.EventTime))
+	last, count := cmp.Or(e.LastTimestamp, first), max(e.Count, 1)
+	if e.Series != nil {
+		last, count = metav1.Time(e.Series.LastObservedTime), e.Series.Count
+	}
 	return cells{
-		since(e.LastTimestamp), e.Type, e.Reason, strings.ToLower(e.InvolvedObject.Kind) + "/" + e.InvolvedObject.Name,
-		e.InvolvedObject.FieldPath, source, e.Message, since(e.FirstTimestamp), int64(e.Count), e.Name,
+		since(last), e.Type, e.Reason, strings.ToLower(e.InvolvedObject.Kind) + "/" + e.InvolvedObject.Name,
+		e.InvolvedObject.FieldPath, source, e.Message, since(first), int64(count), e.Name,
 	}
 }

@@ -80,7 +80,7 @@ func TestSchemas(t *testing.T) {
 	kubetest.Match(t, "v3", json.RawMessage(v3Body), `components: {schemas: {
   io.k8s.apimachinery.pkg.util.intstr.IntOrString: {oneOf: [{type: integer}, {type: string}]},
   io.k8s.api.core.v1.Pod: {properties: {spec: {allOf: [{}]}}}}},
-  paths: {'/api/v1/namespaces/{namespace}/events/{name}': {patch: null},
+  paths: {'/api/v1/nodes/{name}': {patch: null},
     '/api/v1/namespaces/{name}': {patch: {requestBody: {}, parameters: [{name: dryRun, required: null, schema: {}}, {}, {}, {}, {}]}}}`)
 	kubetest.Equal(t, "v3 has descriptions", bytes.Contains(v3Body, []byte("Pod is a collection of containers")), true)
 }

@@ -42,6 +42,7 @@ func Update(obj, old metav1.Object, namespaced bool) field.ErrorList {
 
 func object(r *report, obj metav1.Object, namespaced bool) {
 	r.add(apivalidation.ValidateObjectMetaAccessor(obj, namespaced, nameFormat(obj), field.NewPath("metadata"))...)
+	volatile(r, obj)
 	spec := field.NewPath("spec")
 	switch o := obj.(type) {
 	case *corev1.Pod:
@@ -93,7 +94,7 @@ func nameFormat(obj metav1.Object) apivalidation.ValidateNameFunc {
 		return apivalidation.NameIsDNSLabel
 	case *corev1.Service:
 		return apivalidation.NameIsDNS1035Label
-	case *rbacv1.Role, *rbacv1.ClusterRole, *rbacv1.RoleBinding, *rbacv1.ClusterRoleBinding:
+	case *rbacv1.Role, *rbacv1.ClusterRole, *rbacv1.RoleBinding, *rbacv1.ClusterRoleBinding, *corev1.Event:
 		return func(name string, _ bool) []string { return content.IsPathSegmentName(name) }
 	}
 	return apivalidation.NameIsDNSSubdomain

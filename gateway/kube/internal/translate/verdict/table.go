@@ -6,6 +6,7 @@ import (
 	appsv1 "k8s.io/api/apps/v1"
 	autoscalingv2 "k8s.io/api/autoscaling/v2"
 	batchv1 "k8s.io/api/batch/v1"
+	coordinationv1 "k8s.io/api/coordination/v1"
 	corev1 "k8s.io/api/core/v1"
 	networkingv1 "k8s.io/api/networking/v1"
 	policyv1 "k8s.io/api/policy/v1"
@@ -30,6 +31,11 @@ func common() []section {
 		of[corev1.LocalObjectReference](support("name")),
 		object[corev1.Namespace](),
 		of[corev1.NamespaceSpec](support("finalizers")),
+		object[coordinationv1.Lease](accept("spec")),
+		object[corev1.Event](
+			accept("involvedObject related type reason action message source reportingComponent reportingInstance"),
+			accept("eventTime series firstTimestamp lastTimestamp count"),
+		),
 		object[rbacv1.Role](accept("rules")),
 		object[rbacv1.ClusterRole](accept("rules aggregationRule")),
 		object[rbacv1.RoleBinding](accept("subjects roleRef")),

@@ -10,6 +10,7 @@ import (
 	"github.com/muster/muster/internal/taskhash"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
+	"github.com/muster/muster/proto/file"
 	"github.com/muster/muster/proto/lifecycle"
 )
 
@@ -109,7 +110,7 @@ func (s *Set) assignments(tasks []*clusterpb.Task) (list []*dispatchpb.TaskAssig
 // A status change counts as a difference only if the managers have marked the task as orphaned. taskhash.Of must cover
 // the same fields.
 func sameAssignment(a, b *clusterpb.Task) bool {
-	return a == b || (a.GetDesired() == b.GetDesired() && a.GetDesiredIndex() == b.GetDesiredIndex() &&
+	return a == b || (a.GetDesired() == b.GetDesired() && a.GetDesiredIndex() == b.GetDesiredIndex() && file.Same(a.GetFiles(), b.GetFiles()) &&
 		sameAttachments(a.GetAttachments(), b.GetAttachments()) && isOrphaned(a) == isOrphaned(b))
 }
 

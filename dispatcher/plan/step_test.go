@@ -190,6 +190,7 @@ func TestResumeKeepsUnchangedTasks(t *testing.T) {
 		"alias":         func(t *clusterpb.Task) { t.Attachments[0].Aliases = []string{"x"} },
 		"state":         func(t *clusterpb.Task) { t.Status.State = lifecycle.Failed },
 		"readiness":     func(t *clusterpb.Task) { t.Status.Unready = true },
+		"live file":     func(t *clusterpb.Task) { t.Files = []*clusterpb.ResolvedFile{{Live: &clusterpb.LiveFile{}}} },
 		"pause":         func(t *clusterpb.Task) { t.Status.Paused = true },
 	} {
 		own := proto.CloneOf(stored)

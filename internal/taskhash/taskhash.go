@@ -10,7 +10,7 @@ import (
 	"github.com/muster/muster/proto/lifecycle"
 )
 
-// Of hashes the fields whose change causes a new assignment: the desired state and the attachments. From the status, it
+// Of hashes the fields whose change causes a new assignment: desired state, files and attachments. From the status, it
 // hashes the state, the readiness and whether the task is paused. Of returns false for a task that has not started yet,
 // because such a task's assignment also lists the sources of its images, which the hash does not cover.
 func Of(t *clusterpb.Task, status *clusterpb.TaskStatus) (hash uint64, ok bool) {
@@ -22,6 +22,11 @@ func Of(t *clusterpb.Task, status *clusterpb.TaskStatus) (hash uint64, ok bool) 
 		b = binary.AppendUvarint(b, n)
 	}
 	b = strconv.AppendBool(strconv.AppendBool(b, status.GetUnready()), status.GetPaused())
+	for _, f := range t.GetFiles() {
+		if f.GetLive() != nil { // the other revisions never change
+			b = binary.AppendUvarint(b, f.GetRevision())
+		}
+	}
 	for _, a := range t.GetAttachments() {
 		b = append(append(b, '\n'), a.GetNetworkId()...)
 		for _, addr := range a.GetAddresses() {

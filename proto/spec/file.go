@@ -60,6 +60,8 @@ func ValidateFile(f *clusterpb.FileSpec, content []byte) error {
 		most = maxGeneratedFile
 	}
 	switch {
+	case f.GetLive() != nil && !generated:
+		return invalid("%s cannot be live: only the files of Kubernetes pods can", file.Name(f))
 	case f.GetTree() && f.GetDriver() != "":
 		return invalid("%s is a tree: it cannot have a driver", file.Name(f))
 	case f.GetDriver() != "":

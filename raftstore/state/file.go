@@ -155,6 +155,7 @@ func ResolveFile(f *clusterpb.File) *clusterpb.ResolvedFile {
 	return &clusterpb.ResolvedFile{
 		Kind: f.GetSpec().GetKind(), Name: f.GetSpec().GetName(), FileId: f.GetId(),
 		Revision: file.Present(f).GetNumber(), Template: f.GetSpec().GetTemplate(), Driver: f.GetSpec().GetDriver(), Tree: f.GetSpec().GetTree(),
+		Live: f.GetSpec().GetLive(),
 	}
 }
 
@@ -253,6 +254,9 @@ func propagateFiles(tx *tx, changed []*clusterpb.File, noRoll bool) error {
 		if err != nil {
 			return err
 		}
+	}
+	for _, f := range changed {
+		propagateLiveFile(tx, f)
 	}
 	return nil
 }

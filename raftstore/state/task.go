@@ -221,6 +221,7 @@ func (tx *tx) createTask(c *raftpb.CreateTask) error {
 	if err := tx.attach(t, next.GetAttachments()); err != nil {
 		return err
 	}
+	t.Files = followedFiles(tx, t) // the template may be an earlier task or an entry of the history
 	tx.shareSpec(t)
 	now := tx.stamp
 	if t.GetCreatedAt() == nil {

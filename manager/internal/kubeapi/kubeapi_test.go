@@ -90,6 +90,17 @@ func TestNewContentRollsUnlessNoRoll(t *testing.T) {
 	}
 }
 
+func TestLiveContentNeverRolls(t *testing.T) {
+	f := newFixture(t)
+	f.Commit(&raftpb.Change{Kind: &raftpb.Change_RaiseFormat{RaiseFormat: &raftpb.RaiseFormat{Format: format.Fourth}}})
+	service := web("replicated{replicas:1}", `files{kind:FILE_KIND_SECRET name:"shop_env"}`, "")
+	first := f.write("objects{" + secret("1") + service + "}")
+	next := f.write("objects{" + strings.Replace(secret("1"), "spec{", `spec{live{source:"a"} `, 1) + service + "}")
+	if next.GetSpecVersion() != first.GetSpecVersion() || next.GetFiles()[0].GetLive().GetSource() != "a" {
+		t.Errorf("the service is %v, want the live revision and no rollout", next)
+	}
+}
+
 func TestAutoscalingKeepsReplicasAndCausesNoConflict(t *testing.T) {
 	f := newFixture(t)
 	const policy = "autoscale{min:1 max:9 connections:5}"

@@ -41,7 +41,7 @@ func (d *Dates) OutOfDate(t *clusterpb.Task) bool {
 		return false
 	}
 	// Tasks with the same spec_version may still use different revisions of the secrets and configs.
-	if t.GetCanary() || !file.Same(t.GetFiles(), d.svc.GetFiles()) {
+	if t.GetCanary() || !sameFiles(t, d.svc) {
 		return true
 	}
 	diff, ok := d.known[t.GetSpecVersion()]
@@ -59,6 +59,13 @@ func (d *Dates) OutOfDate(t *clusterpb.Task) bool {
 	n, ok := d.nodes(t.GetNodeId())
 	placement := d.svc.GetSpec().GetTask().GetPlacement()
 	return !ok || !Fits(placement, d.svc.GetImages(), n) || len(evictingTaints(n, placement)) > 0
+}
+
+// sameFiles reports whether a task has its service's secrets and configs. Any revision of a live file will do.
+func sameFiles(t *clusterpb.Task, svc *clusterpb.Service) bool {
+	return len(t.GetFiles()) == len(svc.GetFiles()) && !slices.ContainsFunc(svc.GetFiles(), func(f *clusterpb.ResolvedFile) bool {
+		return f.GetLive() == nil && !file.Has(t.GetFiles(), f.GetFileId(), f.GetRevision())
+	})
 }
 
 func compare(t *clusterpb.Task, svc *clusterpb.Service) difference {

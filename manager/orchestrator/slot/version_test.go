@@ -84,6 +84,17 @@ func TestOutOfDateChecksEachTasksNode(t *testing.T) {
 	}
 }
 
+func TestLiveFileNeverOutdatesATask(t *testing.T) {
+	for _, live := range []*clusterpb.LiveFile{nil, {}} {
+		svc, task := web(nil, 0), ofVersion(2)
+		svc.Files = []*clusterpb.ResolvedFile{{FileId: "f", Revision: 2, Live: live}}
+		task.SpecVersion, task.Files = 1, []*clusterpb.ResolvedFile{{FileId: "f", Revision: 1}}
+		if got := NewDates(svc, nil).OutOfDate(task); got != (live == nil) {
+			t.Errorf("live is %t, and out of date is %t", live != nil, got)
+		}
+	}
+}
+
 func TestHostPorts(t *testing.T) {
 	host, ingress := clusterpb.Port_MODE_HOST, clusterpb.Port_MODE_INGRESS
 	tests := map[string]struct {

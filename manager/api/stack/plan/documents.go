@@ -242,7 +242,7 @@ func (p partial) planOwnedFile(want *clusterpb.DeclaredFile) error {
 	}
 	p.cancelRemoval(k)
 	for _, put := range p.change.GetFiles()[planned:] {
-		put.NoRoll = slices.Contains(p.write.GetNoRoll(), k.name)
+		put.NoRoll = put.GetSpec().GetLive() != nil || slices.Contains(p.write.GetNoRoll(), k.name)
 	}
 	return nil
 }

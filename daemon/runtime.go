@@ -97,6 +97,7 @@ func newRuntime(ctx context.Context, cfg Config, sock, dockerSock *socket, peers
 		return nil, err
 	}
 	r.files = files.New(filepath.Join(cfg.RunDir, "secrets"), fetch)
+	r.files.StateDir = cfg.StateDir
 	r.names = newFeed(cfg, log.With("part", "names"))
 	r.children = r.newChildren()
 	address := cfg.Containerd

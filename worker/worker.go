@@ -41,6 +41,7 @@ type Worker struct {
 	reports     *report.Queue
 
 	due     wait.Signal // the session may have something to send
+	files   wait.Signal // the live files of a task may be out of date
 	routing latch       // see Routing
 	session latch       // see AwaitSession
 
@@ -65,7 +66,7 @@ func New(cfg Config) (*Worker, error) {
 	}
 	w := &Worker{
 		cfg: cfg, instance: newInstance(), disconnectedAt: time.Now(),
-		due: wait.NewSignal(), routing: newLatch(), session: newLatch(), desired: restoreDesired(saved),
+		due: wait.NewSignal(), files: wait.NewSignal(), routing: newLatch(), session: newLatch(), desired: restoreDesired(saved),
 	}
 	w.dnsSync = newDNSSync(cfg.Names, cfg.Log, w.due.Notify)
 	w.mesh = newMesh(cfg.Plane, w.dnsSync)
@@ -106,6 +107,7 @@ func (w *Worker) newTasks(saved *state.Saved) *tasks {
 			Changed: func() {
 				w.mesh.due.Notify()
 				w.writers.notify()
+				w.files.Notify()
 			},
 		},
 		onRemoved: w.deleteState,
@@ -165,6 +167,10 @@ func (w *Worker) Run(ctx context.Context) error {
 	g.Go(func() error { return w.mesh.run(ctx, w.refresh) })
 	w.tasks.run(ctx, g)
 	g.Go(func() error { return w.writers.watchStrays(ctx) })
+	if x, ok := w.cfg.Executor.(fileRefresher); ok {
+		l := &liveFiles{executor: x, tasks: w.tasks.snapshots, changed: w.files, nodeIP: w.dataAddr, log: w.cfg.Log}
+		g.Go(func() error { return l.run(ctx) })
+	}
 	g.Go(func() error { return w.sweeper.run(ctx) })
 	g.Go(func() error { return w.images.run(ctx) })
 	g.Go(func() error { return w.images.runStore(ctx) })

@@ -30,6 +30,9 @@ type Fetch func(ctx context.Context, r *dispatchpb.FetchFileRequest) (*dispatchp
 // Store manages the secrets and configs of a node's tasks. Its methods may be called concurrently
 // for different tasks, but calls for one task must be serialized.
 type Store struct {
+	// StateDir is on the file system whose size is the node's ephemeral storage. The default is "/".
+	StateDir string
+
 	dir   string
 	fetch Fetch
 
@@ -61,22 +64,29 @@ func (s *Store) link(taskID string, n int) string { return s.at(taskID, n) + ".c
 // ones from the managers. It returns Unavailable if no manager responds.
 func (s *Store) Fetch(ctx context.Context, t *clusterpb.Task) error {
 	for n, ref := range pod.Main(t.GetSpec()).GetFiles() {
-		if err := s.acquire(ctx, pod.TaskID(t.GetId()), file.Resolved(t.GetFiles(), ref), s.link(t.GetId(), n)); err != nil {
+		var err error
+		if resolvedAt(t, n).GetLive() != nil {
+			err = s.fetchLive(ctx, t, n)
+		} else {
+			err = s.acquire(ctx, t, n, s.linkContent)
+		}
+		if err != nil {
 			return fmt.Errorf("get %s %s: %w", file.Word(ref.GetKind()), ref.GetName(), err)
 		}
 	}
 	return nil
 }
 
-// acquire links the content of a revision at the given path, fetching it if necessary. Content from a secret driver is
+// acquire links the content of a task's nth secret or config, fetching it if necessary. Content from a secret driver is
 // specific to one task.
-func (s *Store) acquire(ctx context.Context, taskID string, r *clusterpb.ResolvedFile, at string) error {
+func (s *Store) acquire(ctx context.Context, t *clusterpb.Task, n int, linkContent func(name, at string, got *dispatchpb.FetchFileResponse) error) error {
+	taskID, r, at := pod.TaskID(t.GetId()), resolvedAt(t, n), s.link(t.GetId(), n)
 	name := fmt.Sprintf("%s.%d", r.GetFileId(), r.GetRevision())
 	request := &dispatchpb.FetchFileRequest{FileId: r.GetFileId(), Revision: r.GetRevision()}
 	if r.GetDriver() != "" {
 		name, request.TaskId = name+"."+taskID, taskID
 	}
-	err := s.linkContent(name, at, nil)
+	err := linkContent(name, at, nil)
 	if !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
@@ -93,7 +103,7 @@ func (s *Store) acquire(ctx context.Context, taskID string, r *clusterpb.Resolve
 			return result.Err
 		}
 		got, _ := result.Val.(*dispatchpb.FetchFileResponse)
-		return s.linkContent(name, at, got)
+		return linkContent(name, at, got)
 	}
 }
 
@@ -103,11 +113,7 @@ func (s *Store) acquire(ctx context.Context, taskID string, r *clusterpb.Resolve
 func (s *Store) linkContent(name, at string, got *dispatchpb.FetchFileResponse) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	content := filepath.Join(s.contents(), name)
-	_, err := os.Stat(content)
-	if errors.Is(err, fs.ErrNotExist) && got != nil {
-		err = s.put(content, got.GetContent())
-	}
+	content, err := s.ensureContent(name, got)
 	if err != nil {
 		return err
 	}
@@ -115,6 +121,16 @@ func (s *Store) linkContent(name, at string, got *dispatchpb.FetchFileResponse) 
 		return err
 	}
 	return link(content, at)
+}
+
+// ensureContent returns the path of the named content, after storing it from the response if necessary.
+func (s *Store) ensureContent(name string, got *dispatchpb.FetchFileResponse) (string, error) {
+	content := filepath.Join(s.contents(), name)
+	_, err := os.Stat(content)
+	if errors.Is(err, fs.ErrNotExist) && got != nil {
+		err = s.put(content, got.GetContent())
+	}
+	return content, err
 }
 
 // put writes content to path.
@@ -154,6 +170,8 @@ func write(path string, content []byte, ref *clusterpb.FileReference) error {
 // Make creates the files that a task's container sees and returns their read-only bind mounts.
 // Fetch must have been called, and the templates in t's spec must already be expanded.
 func (s *Store) Make(t *clusterpb.Task, node template.Node) (mounts []specs.Mount, err error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	refs := pod.Main(t.GetSpec()).GetFiles()
 	for n, ref := range refs {
 		if ref.GetEnv() {
@@ -186,7 +204,7 @@ func (s *Store) make(t *clusterpb.Task, node template.Node, n int) error {
 	case err != nil:
 		return err
 	case resolved.GetTree():
-		return unpack(content, s.at(t.GetId(), n), configtree.Access{
+		return s.makeTree(t, n, content, configtree.Access{
 			UID: int(ref.GetUid()), GID: int(ref.GetGid()), Mode: fs.FileMode(file.Mode(ref)), GroupReadable: group != nil,
 		})
 	}
@@ -196,7 +214,7 @@ func (s *Store) make(t *clusterpb.Task, node template.Node, n int) error {
 // content returns the content of a task's nth secret or config, with its templates expanded.
 func (s *Store) content(t *clusterpb.Task, node template.Node, n int) ([]byte, error) {
 	read := func(n int) ([]byte, error) { return os.ReadFile(s.link(t.GetId(), n)) }
-	if file.Resolved(t.GetFiles(), pod.Main(t.GetSpec()).GetFiles()[n]).GetTemplate() {
+	if resolvedAt(t, n).GetTemplate() {
 		return spec.FillFile(t, node, n, read)
 	}
 	return read(n)
@@ -219,6 +237,9 @@ func (s *Store) Environment(t *clusterpb.Task, node template.Node) (env []string
 			}
 			env = append(env, entry)
 		}
+		if env, err = s.completeEnv(t, resolvedAt(t, n).GetLive().GetFields(), env); err != nil {
+			return nil, err
+		}
 	}
 	return env, nil
 }
@@ -230,6 +251,11 @@ func (s *Store) Release(taskID string) error {
 	if err := os.RemoveAll(s.Dir(taskID)); err != nil {
 		return err
 	}
+	return s.removeUnused()
+}
+
+// removeUnused removes the contents that no task links to, and unmounts the tmpfs if none is left.
+func (s *Store) removeUnused() error {
 	contents, err := os.ReadDir(s.contents())
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err

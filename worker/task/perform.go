@@ -109,8 +109,8 @@ func prepareContainer(ctx context.Context, c *Controller, t *clusterpb.Task, i i
 		nodeIP = c.cfg.NodeIP()
 	}
 	err := retryUnavailable(ctx, runtimeTimeout, func(ctx context.Context) error {
-		// Read the image sources on each attempt, because the managers may have sent new ones.
-		err := c.cfg.Executor.Prepare(ctx, executor.Request{Task: pod.Narrow(t, i), Sources: c.imageSources(), NodeIP: nodeIP}, c.progress)
+		// Read the files and image sources on each attempt, because the managers may have sent new ones.
+		err := c.cfg.Executor.Prepare(ctx, executor.Request{Task: pod.Narrow(c.Snapshot().Task, i), Sources: c.imageSources(), NodeIP: nodeIP}, c.progress)
 		if throttleDelay(err) > 0 && c.observed() == lifecycle.Preparing {
 			c.report(lifecycle.Preparing, func(s *clusterpb.TaskStatus) { s.Message = "waiting to pull again: " + err.Error() })
 		}

@@ -1,6 +1,7 @@
 package containerd
 
 import (
+	"context"
 	"errors"
 	"slices"
 	"strings"
@@ -14,6 +15,13 @@ import (
 	"github.com/muster/muster/worker/images"
 	"github.com/muster/muster/worker/internal/withhold"
 )
+
+// RefreshFiles updates the live secrets and configs of a container. It may run concurrently with all other methods.
+func (x *Executor) RefreshFiles(ctx context.Context, r executor.Request) error {
+	node := x.node
+	node.IP = r.NodeIP
+	return x.cfg.Files.Refresh(ctx, r.Task, node)
+}
 
 // withholdSecrets moves the arguments and variables that may derive from a secret out of the OCI spec, to the tmpfs of
 // the task's secrets.

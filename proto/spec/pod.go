@@ -35,6 +35,8 @@ func validatePod(t *clusterpb.TaskSpec) error {
 	switch {
 	case main.GetConcurrent():
 		return invalid("the main container cannot be concurrent: only a sidecar can")
+	case t.GetShareProcesses() && t.GetPid() == clusterpb.NamespaceMode_NAMESPACE_MODE_HOST:
+		return invalid("the containers cannot use both a shared PID namespace and the host's")
 	case t.GetFsGroup() > math.MaxInt32:
 		return invalid("file system group %d: use 0 to %d", t.GetFsGroup(), math.MaxInt32)
 	case t.GetUserns() && t.GetFsGroup() >= UsernsIDs:

@@ -42,6 +42,8 @@ func TestValidatePodFields(t *testing.T) {
 		{container: `mounts{target:"/a" pod{name:"a" subpath:"../b"}}`, want: "does not escape"},
 		{container: `mounts{target:"/a" pod{name:"a"}} mounts{target:"/b" pod{name:"a" memory:true}}`, want: "the same memory and size"},
 		{task: `containers{image:"a" name:"a" role:ROLE_INIT pre_stop{sleep{}}}`, want: "runs to completion"},
+		{task: `share_processes:true pid:NAMESPACE_MODE_HOST`, want: "shared PID namespace"},
+		{container: `termination_log{path:"/a/../b"}`, want: "termination log"},
 		{task: `fs_group:4294967295`, want: "file system group"},
 		{task: `labels{key:"a" value:"{{.Task.Nope}}"}`, want: "task label a"},
 		{task: `named_ports{name:"http"}`, want: "use 1 to 65535"},

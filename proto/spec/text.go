@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"maps"
 	"net/netip"
+	"path"
 	"slices"
 	"strings"
 
@@ -139,6 +140,9 @@ func validateRuntimeSettings(c *clusterpb.ContainerSpec) error {
 	}
 	if err := validateUlimits(c.GetUlimits()); err != nil {
 		return err
+	}
+	if at := c.GetTerminationLog().GetPath(); c.GetTerminationLog() != nil && (at == "/" || at != path.Join("/", at)) {
+		return invalid("termination log %s: use the clean, absolute path of a file", text.Quote(at))
 	}
 	if s := c.GetStopSignal(); s != "" {
 		if _, err := Signal(s); err != nil {

@@ -74,6 +74,8 @@ type Exit struct {
 	OOMKilled bool
 	// Reason is why the binary could not be executed, or "" if it was executed.
 	Reason string
+	// Message is from the container's termination log, if it has one.
+	Message string
 }
 
 // Found is a task that exists on this node.

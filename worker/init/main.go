@@ -2,7 +2,8 @@
 
 // Command muster-init is PID 1 in containers whose service requests an init (service create
 // --init). It runs the service's command, forwards signals to it, reaps all processes that exit in
-// the container, and exits with the command's status.
+// the container, and exits with the command's status. Under the name /pause, it runs no command, and
+// is PID 1 of a pod whose containers share their processes.
 //
 // It is a separate binary rather than a muster subcommand because it runs in every such container.
 // It is a twentieth of muster's size, so it uses less of the task's resource limits.
@@ -19,6 +20,10 @@ import (
 
 func main() {
 	runtime.GOMAXPROCS(1) // threads count against the task's PID limit
+	if os.Args[0] == "/pause" {
+		pause()
+		return
+	}
 	os.Exit(run(os.Args[1:]))
 }
 

@@ -180,7 +180,7 @@ func statusOf(s *clusterpb.TaskStatus, i int) *clusterpb.ContainerStatus {
 func recordExit(c *clusterpb.ContainerStatus, state clusterpb.ContainerStatus_State, cause error) {
 	c.State, c.Pid, c.FinishedAt, c.ExitCode = state, 0, timestamppb.Now(), -1
 	if exit, ok := errors.AsType[exitError](cause); ok {
-		c.ExitCode, c.OomKilled = exit.Code, exit.OOMKilled
+		c.ExitCode, c.OomKilled, c.TerminationMessage = exit.Code, exit.OOMKilled, exit.Message
 	}
 }
 

@@ -22,6 +22,7 @@ import (
 
 	"github.com/muster/muster/internal/cgroup"
 	"github.com/muster/muster/internal/crun"
+	"github.com/muster/muster/internal/keylock"
 	"github.com/muster/muster/proto/id"
 	"github.com/muster/muster/proto/pod"
 	"github.com/muster/muster/proto/template"
@@ -114,6 +115,8 @@ type Executor struct {
 	preparing, starting, releasing slots
 	// ranges allocates ID ranges for user namespaces.
 	ranges userns.Pool
+	// sandboxes serializes the changes to each pod's sandbox.
+	sandboxes keylock.Locks
 
 	mu    sync.Mutex
 	users map[userKey]specs.User

@@ -23,10 +23,15 @@ const (
 	resolvFile   = "/etc/resolv.conf"
 )
 
-// writeFiles writes a task's hostname, hosts and resolv.conf files and returns their bind mounts.
-// All containers of the task share them.
+// writeFiles writes a container's termination log and its task's hostname, hosts and resolv.conf files, and returns
+// their bind mounts.
 func (x *Executor) writeFiles(t *clusterpb.Task) ([]specs.Mount, error) {
-	return writeEtc(x.taskDir(pod.TaskID(t.GetId())), t, taskResolvConf(t, x.cfg.NameServer.String(), readFile(resolvFile)))
+	etc, err := writeEtc(x.taskDir(pod.TaskID(t.GetId())), t, taskResolvConf(t, x.cfg.NameServer.String(), readFile(resolvFile)))
+	if err != nil {
+		return nil, err
+	}
+	termination, err := createTerminationLog(x, t)
+	return append(etc, termination...), err
 }
 
 func writeEtc(dir string, t *clusterpb.Task, resolv string) ([]specs.Mount, error) {

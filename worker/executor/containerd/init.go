@@ -17,9 +17,11 @@ func (r specInputs) addInit(s *specs.Spec) error {
 	if r.init == "" {
 		return fmt.Errorf("the container requests an init process, but this node has no muster-init next to its containerd or muster binary: %w", errdefs.ErrInvalidArgument)
 	}
-	s.Mounts = append(s.Mounts, specs.Mount{
-		Destination: initPath, Type: "bind", Source: r.init, Options: []string{"bind", "rprivate", "ro", "nosuid", "nodev"},
-	})
+	s.Mounts = append(s.Mounts, initMount(r.init, initPath))
 	s.Process.Args = slices.Concat([]string{initPath, "--"}, s.Process.Args)
 	return nil
+}
+
+func initMount(binary, at string) specs.Mount {
+	return specs.Mount{Destination: at, Type: "bind", Source: binary, Options: []string{"bind", "rprivate", "ro", "nosuid", "nodev"}}
 }

@@ -88,14 +88,14 @@ func (h host) cgroupCreatedAt(group string) (at time.Time) {
 }
 
 // orphanPid returns the main PID of a task that containerd lost, or 0 if the task is not running. The main
-// process is PID 1 of the task's PID namespace. If the task uses the host's PID namespace, the main process
-// is the oldest session leader.
+// process is PID 1 of the task's PID namespace. If the task uses the host's or its pod's PID namespace, the main
+// process is the oldest session leader.
 func orphanPid(x *Executor, taskID string) (pid uint32) {
 	paths, err := x.host.directories(x.cgroup(taskID))
 	if err != nil || len(paths) == 0 {
 		return 0
 	}
-	oldest := uint64(math.MaxUint64)
+	oldest, shared := uint64(math.MaxUint64), exists(sandboxOf(x, taskID).pid())
 	for _, dir := range cgroupTree(paths[0]) {
 		for line := range strings.Lines(readFile(filepath.Join(dir, "cgroup.procs"))) {
 			n, err := strconv.ParseUint(strings.TrimSpace(line), 10, 32)
@@ -106,7 +106,7 @@ func orphanPid(x *Executor, taskID string) (pid uint32) {
 			if first && oldest == math.MaxUint64 {
 				pid = uint32(n)
 			}
-			if session, start := parseSessionAndStart(readFile(fmt.Sprintf("/proc/%d/stat", n))); onNode && session == n && start < oldest {
+			if session, start := parseSessionAndStart(readFile(fmt.Sprintf("/proc/%d/stat", n))); (onNode || shared) && session == n && start < oldest {
 				pid, oldest = uint32(n), start
 			}
 		}

@@ -218,6 +218,9 @@ func (x *Executor) spec(ctx context.Context, t *clusterpb.Task, node template.No
 	in := specInputs{task: t, image: img, user: user, netns: netns, files: slices.Concat(etc, secrets), mounts: mounts}
 	return x.assemble(ctx, in, resolved, func(ociSpec *specs.Spec) error {
 		users.Apply(ociSpec, unmapped(resolved))
+		if err := joinSandbox(ctx, x, t, users, ociSpec); err != nil {
+			return err
+		}
 		return users.Check(ociSpec)
 	})
 }

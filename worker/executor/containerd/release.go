@@ -45,6 +45,9 @@ func (x *Executor) Release(ctx context.Context, taskID string) error {
 		return fmt.Errorf("remove root file system: %w", err)
 	}
 	if pod.TaskID(taskID) == taskID { // the main container
+		if err := releaseSandbox(ctx, x, taskID); err != nil {
+			return err
+		}
 		if err := x.cfg.Network.Detach(ctx, taskID); err != nil {
 			return fmt.Errorf("detach network: %w", err)
 		}
@@ -100,6 +103,7 @@ func deleteProcess(ctx context.Context, x *Executor, taskID string) error {
 			return fmt.Errorf("wait for the process to exit: %w", err)
 		}
 	}
+	killLeftovers(ctx, x, taskID) // they would keep the output open, which blocks the delete
 	// Do not let ctx cancel the delete. containerd drops its record of a task before the shim has exited. If a daemon
 	// shutdown canceled the delete at that point, the shim would keep running untracked.
 	detached, cancel := context.WithTimeout(context.WithoutCancel(ctx), deleteTimeout)

@@ -57,6 +57,9 @@ func (x *Executor) createTask(ctx context.Context, t *clusterpb.Task) error {
 	if err := endOrphans(x, t.GetId()); err != nil {
 		return err
 	}
+	if err := ensurePause(ctx, x, t); err != nil {
+		return fmt.Errorf("create the pod's PID namespace: %w", err)
+	}
 	mounts, err := x.snapshots().Mounts(ctx, rootKey(t.GetId()))
 	if err != nil {
 		return fmt.Errorf("find root file system: %w", err)

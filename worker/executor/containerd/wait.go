@@ -3,6 +3,8 @@ package containerd
 import (
 	"context"
 	"fmt"
+	"path/filepath"
+	"syscall"
 	"time"
 
 	"github.com/containerd/containerd/api/services/tasks/v1"
@@ -32,12 +34,16 @@ func (x *Executor) Wait(ctx context.Context, taskID string) (executor.Exit, erro
 	for {
 		resp, err := x.tasks().Wait(ctx, &tasks.WaitRequest{ContainerID: taskID})
 		if err == nil {
+			if !x.cfg.Standalone { // the ID of a standalone container may already belong to its next run
+				killLeftovers(ctx, x, taskID)
+			}
 			exit := executor.Exit{
 				Code: int32(resp.GetExitStatus()),
 				// If only a child process was OOM-killed, the task does not count as OOM-killed.
 				OOMKilled: resp.GetExitStatus() == killed && oomKilled(x, taskID),
 			}
 			exit.Reason = unexecutable(ctx, x, taskID, exit.Code)
+			exit.Message = terminationMessage(ctx, x, taskID, exit.Code)
 			return exit, nil
 		}
 		if ctx.Err() != nil {
@@ -53,7 +59,7 @@ func (x *Executor) Wait(ctx context.Context, taskID string) (executor.Exit, erro
 			}
 		}
 		if code, ok := process.exitCode(); ok && errdefs.IsNotFound(err) {
-			return executor.Exit{Code: code}, nil
+			return executor.Exit{Code: code, Message: terminationMessage(ctx, x, taskID, code)}, nil
 		}
 		if errdefs.IsNotFound(err) {
 			return executor.Exit{}, fmt.Errorf("process of task %s: %w", taskID, errdefs.ErrNotFound)
@@ -62,6 +68,18 @@ func (x *Executor) Wait(ctx context.Context, taskID string) (executor.Exit, erro
 		if !wait.Sleep(ctx, waitRetryDelay) {
 			return executor.Exit{}, context.Cause(ctx)
 		}
+	}
+}
+
+// killLeftovers kills the processes that have outlived a container's main process, as they can in a shared PID
+// namespace. The shim omits this step if the main process exits before its start call has returned.
+func killLeftovers(ctx context.Context, x *Executor, id string) {
+	paths, _ := x.host.directories(x.cgroup(id))
+	if len(paths) == 0 || readFile(filepath.Join(paths[0], "cgroup.procs")) == "" {
+		return
+	}
+	if _, err := x.tasks().Kill(ctx, &tasks.KillRequest{ContainerID: id, Signal: uint32(syscall.SIGKILL), All: true}); err != nil {
+		x.cfg.Log.DebugContext(ctx, "cannot kill the remaining processes", "container", id, "err", err)
 	}
 }
 

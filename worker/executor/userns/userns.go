@@ -31,7 +31,7 @@ const (
 	firstID, endID = 0x7000_0000, 0x7ffe_0000
 
 	// Files in a task's directory. The range is a symlink because symlinks are created atomically.
-	rangeLink, namespaceFile = "userns-root", "userns"
+	rangeLink, namespaceFile, ipcFile = "userns-root", "userns", "userns-ipc"
 )
 
 // Namespace is the user namespace of a task.
@@ -40,6 +40,9 @@ type Namespace struct {
 	Root uint32
 	path string
 }
+
+// IPC returns the path of an IPC namespace that the user namespace owns.
+func (ns *Namespace) IPC() string { return filepath.Join(filepath.Dir(ns.path), ipcFile) }
 
 // Pool allocates ID ranges. The zero value is ready to use.
 type Pool struct{ mu sync.Mutex }
@@ -64,10 +67,10 @@ func (p *Pool) Ensure(dir string, adopt func(netns string) error) (*Namespace, e
 		if err := adopt(fmt.Sprintf("/proc/%d/ns/net", pid)); err != nil {
 			return err
 		}
-		if err := os.WriteFile(ns.path, nil, 0o600); err != nil {
+		if err := pin(pid, "ipc", ns.IPC()); err != nil {
 			return err
 		}
-		return unix.Mount(fmt.Sprintf("/proc/%d/ns/user", pid), ns.path, "", unix.MS_BIND, "") // last, because this mount marks the namespace as complete
+		return pin(pid, "user", ns.path) // last, because this mount marks the namespace as complete
 	})
 	if err != nil {
 		return nil, fmt.Errorf("create user namespace: %w", err)
@@ -75,7 +78,18 @@ func (p *Pool) Ensure(dir string, adopt func(netns string) error) (*Namespace, e
 	return ns, nil
 }
 
-// withProcess starts a child process in new user and network namespaces, and calls f with its PID. The multithreaded
+// pin mounts a namespace of a process at path, in place of any that an interrupted call has left there.
+func pin(pid int, kind, path string) error {
+	if err := unpin(path); err != nil {
+		return err
+	}
+	if err := os.WriteFile(path, nil, 0o600); err != nil {
+		return err
+	}
+	return unix.Mount(fmt.Sprintf("/proc/%d/ns/%s", pid, kind), path, "", unix.MS_BIND, "")
+}
+
+// withProcess starts a child in new user, network and IPC namespaces, and calls f with its PID. The multithreaded
 // daemon cannot create these namespaces for itself. The child is traced, so it stops before its first instruction.
 // containerd's helper is not used, because it makes the task's root the owner of the namespace. With that owner, runc
 // cannot set ulimits on a node without CAP_SYS_RESOURCE.
@@ -84,7 +98,7 @@ func withProcess(root uint32, f func(pid int) error) error {
 	defer runtime.UnlockOSThread()
 	ids := []syscall.SysProcIDMap{{HostID: int(root), Size: size}}
 	p, err := os.StartProcess("/proc/self/exe", []string{"muster-userns"}, &os.ProcAttr{Sys: &syscall.SysProcAttr{
-		Cloneflags: unix.CLONE_NEWUSER | unix.CLONE_NEWNET, UidMappings: ids, GidMappings: ids, GidMappingsEnableSetgroups: true,
+		Cloneflags: unix.CLONE_NEWUSER | unix.CLONE_NEWNET | unix.CLONE_NEWIPC, UidMappings: ids, GidMappings: ids, GidMappingsEnableSetgroups: true,
 		Ptrace: true, Pdeathsig: unix.SIGKILL,
 	}})
 	if err != nil {
@@ -149,7 +163,11 @@ func Root(dir string) (uint32, error) {
 
 // Release unmounts a task's namespace, if it has one, so that dir can be removed.
 func Release(dir string) error {
-	err := unix.Unmount(filepath.Join(dir, namespaceFile), unix.MNT_DETACH)
+	return errors.Join(unpin(filepath.Join(dir, namespaceFile)), unpin(filepath.Join(dir, ipcFile)))
+}
+
+func unpin(path string) error {
+	err := unix.Unmount(path, unix.MNT_DETACH)
 	if err != nil && !errors.Is(err, unix.ENOENT) && !errors.Is(err, unix.EINVAL) {
 		return fmt.Errorf("release user namespace: %w", err)
 	}

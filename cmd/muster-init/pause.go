@@ -1,0 +1,23 @@
+package main
+
+import (
+	"errors"
+	"os"
+	"os/signal"
+	"syscall"
+	"time"
+)
+
+// pause keeps a pod's PID namespace alive. Its exit kills the pod, so after SIGTERM, as in a shutdown of the host, it
+// waits until it is the last process.
+func pause() {
+	signal.Ignore() // with SIGCHLD ignored, the kernel reaps the orphans
+	terminated := make(chan os.Signal, 1)
+	signal.Notify(terminated, syscall.SIGTERM)
+	<-terminated
+	for range time.Tick(100 * time.Millisecond) {
+		if errors.Is(syscall.Kill(-1, 0), syscall.ESRCH) {
+			return
+		}
+	}
+}

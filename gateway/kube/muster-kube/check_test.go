@@ -22,7 +22,7 @@ func TestCheck(t *testing.T) {
 	}
 	t.Chdir(t.TempDir())
 	for name, content := range map[string]string{
-		"m/a.yaml": string(windows), "m/README.md": "text", "m/sub/b.yml": strings.Replace(pod, "FIELD", "shareProcessNamespace: true", 1), "empty/c.yaml": "# nothing",
+		"m/a.yaml": string(windows), "m/README.md": "text", "m/sub/b.yml": strings.Replace(pod, "FIELD", "runtimeClassName: kata", 1), "empty/c.yaml": "# nothing",
 	} {
 		if err := os.MkdirAll(filepath.Dir(name), 0o755); err != nil {
 			t.Fatal(err)
@@ -38,7 +38,7 @@ func TestCheck(t *testing.T) {
 		want   string
 	}{
 		{"-f m", 0, warned + "1 accepted (1 with warnings), 0 rejected\n"},
-		{"-R -f m", 1, warned + "m/sub/b.yml:1: Pod/web: rejected\n  error: spec.shareProcessNamespace: Forbidden: not supported: "},
+		{"-R -f m", 1, warned + "m/sub/b.yml:1: Pod/web: rejected\n  error: spec.runtimeClassName: Forbidden: not supported: "},
 		{"-f - -n shop", 0, "-:1: Pod/web: ok\n"},
 		{"-f m/a.yaml", 0, warned},
 		{"-f m empty", 2, "muster: specify each file or directory with -f"},

@@ -95,7 +95,7 @@ func TestContainers(t *testing.T) {
 		got = append(got, fmt.Sprint(c.GetName()[:5], " ", c.GetRole(), " ", c.GetConcurrent(), " ", c.GetUser()))
 	}
 	kubetest.Equal(t, "containers", strings.Join(got, ", "), "setup ROLE_INIT false 4:2, proxy ROLE_SIDECAR false 1:2, main- ROLE_SIDECAR true 1:2")
-	kubetest.EqualProto(t, "container", pod.Main(task), `image: "a" pull: PULL_ALWAYS expand: true env: "U=me" user: "1:2" non_root: true no_new_privileges: true
+	kubetest.EqualProto(t, "container", pod.Main(task), `image: "a" pull: PULL_ALWAYS expand: true termination_log {path: "/dev/termination-log"} env: "U=me" user: "1:2" non_root: true no_new_privileges: true
 		cap_add: "CAP_NET_ADMIN" cap_drop: ["ALL", "CAP_KILL"] stop_grace_period {seconds: 5} pre_stop {sleep {seconds: 3}}
 		health {test: ["CMD", "ping", "me", "$(X)", "$"] assume_healthy: true initial_delay {} interval {seconds: 10} timeout {seconds: 1} retries: 3}
 		readiness {http: "81/ok?a%20b" https: true headers: "Host: h" successes: 2 initial_delay {seconds: 4} interval {seconds: 10} timeout {seconds: 1} retries: 3}`)

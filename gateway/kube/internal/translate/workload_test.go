@@ -24,7 +24,7 @@ func TestDeploymentBecomesOneService(t *testing.T) {
 		task_labels {key: "namespace:kubernetes.io/metadata.name" value: "shop"}
 		update {parallelism: 1 order: ORDER_START_FIRST failure_action: FAILURE_ACTION_WAIT progress_deadline {seconds: 600}}
 		task {
-			containers {image: "nginx:1" expand: true stop_grace_period {seconds: 30} health {test: "NONE"}}
+			containers {image: "nginx:1" expand: true termination_log {path: "/dev/termination-log"} stop_grace_period {seconds: 30} health {test: "NONE"}}
 			limits {} reservations {} placement {} networks {network: "kubernetes"}
 			restart {condition: CONDITION_ANY delay {seconds: 1} max_delay {seconds: 300}}
 			hostname: "web-HASH-{{.Task.ShortID}}" named_ports {name: "http" protocol: PROTOCOL_TCP port: 80}
@@ -223,8 +223,8 @@ func TestRejectedAndIgnoredFields(t *testing.T) {
 	}
 	const pod = "spec.template.spec."
 	for manifest, want := range map[string]string{
-		deployment("shareProcessNamespace: true, ", ""):                                                   "error " + pod + "shareProcessNamespace",
-		deployment("shareProcessNamespace: false, securityContext: {seLinuxOptions: {}}, ", ""):           "",
+		deployment("setHostnameAsFQDN: true, ", ""):                                                       "error " + pod + "setHostnameAsFQDN",
+		deployment("setHostnameAsFQDN: false, securityContext: {seLinuxOptions: {}}, ", ""):               "",
 		deployment("priorityClassName: high, ", ""):                                                       "warning " + pod + "priorityClassName",
 		deployment("volumes: [{name: v, csi: {driver: d}}], ", ""):                                        "error " + pod + "volumes[0].csi",
 		deployment("", "livenessProbe: {tcpSocket: {port: http}}"):                                        "error " + pod + "containers[0].livenessProbe.tcpSocket.port",

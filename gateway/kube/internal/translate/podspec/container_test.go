@@ -87,7 +87,7 @@ func TestContainerFindings(t *testing.T) {
 		{"resources: {limits: {memory: 4194303}}", "resources.limits[memory] Forbidden"},
 		{"resources: {requests: {ephemeral-storage: 1, hugepages-2Mi: 2Mi}}", "resources.requests[ephemeral-storage] Warning, resources.requests[hugepages-2Mi] Forbidden"},
 		{"lifecycle: {preStop: {httpGet: {port: http}}}", "lifecycle.preStop.httpGet.port Forbidden"},
-		{variable("resourceFieldRef: {resource: limits.cpu}"), "env[0].valueFrom.resourceFieldRef Warning"},
+		{variable("resourceFieldRef: {resource: limits.cpu}"), ""},
 		{variable("resourceFieldRef: {resource: limits.cpu, containerName: b}"), "env[0].valueFrom.resourceFieldRef.containerName Forbidden"},
 		{expression + variable("fieldRef: {fieldPath: metadata.namespace}"), ""},
 		{expression + variable("fieldRef: {fieldPath: metadata.name}"), "volumeMounts[0].subPathExpr Forbidden"},

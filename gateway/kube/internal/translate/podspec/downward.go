@@ -14,6 +14,7 @@ import (
 
 	"github.com/muster/muster/gateway/kube/internal/kinds"
 	"github.com/muster/muster/gateway/kube/internal/translate/names"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/template"
 )
 
@@ -21,11 +22,13 @@ import (
 type value struct {
 	text    string
 	perTask bool
+	// onNode is set if the task's node may replace the text. It has no name.
+	onNode *clusterpb.PodField
 }
 
 // generated returns the value for a text that this translation has built. Only such a text can be a template; text from
 // users is always literal.
-func generated(text string) value { return value{text, template.Has(text)} }
+func generated(text string) value { return value{text: text, perTask: template.Has(text)} }
 
 // template returns a template that expands to v.
 func (v value) template() string {
@@ -71,7 +74,7 @@ func expand(s string, lookup func(name string) (string, bool)) string {
 // field returns a field of the pod, for the downward API.
 func (b *builder) field(ref *corev1.ObjectFieldSelector, path *field.Path) value {
 	if name, key, ok := strings.Cut(strings.TrimSuffix(ref.FieldPath, "']"), "['"); ok {
-		return b.metadata(name)[key]
+		return b.metadataField(name, key)
 	}
 	switch ref.FieldPath {
 	case "metadata.name":
@@ -84,7 +87,7 @@ func (b *builder) field(ref *corev1.ObjectFieldSelector, path *field.Path) value
 		}
 		return generated("{{.Task.ID}}")
 	case "metadata.labels", "metadata.annotations":
-		return formatMap(b.metadata(ref.FieldPath))
+		return b.metadataField(ref.FieldPath, "")
 	case "spec.nodeName":
 		return generated("{{.Node.Hostname}}")
 	case "spec.serviceAccountName":
@@ -99,6 +102,20 @@ func (b *builder) field(ref *corev1.ObjectFieldSelector, path *field.Path) value
 	}
 	b.report.Reject(path.Child("fieldPath"), "%q is not a field of the downward API", ref.FieldPath)
 	return value{}
+}
+
+// metadataField returns one of the pod's labels or annotations, or all of them if key is empty.
+func (b *builder) metadataField(name, key string) value {
+	all := b.metadata(name)
+	v := all[key]
+	if key == "" {
+		v = formatMap(all)
+	}
+	v.onNode = &clusterpb.PodField{Kind: clusterpb.PodField_KIND_ANNOTATIONS, Key: key}
+	if name == "metadata.labels" {
+		v.onNode.Kind = clusterpb.PodField_KIND_LABELS
+	}
+	return v
 }
 
 // metadata returns the pod's "metadata.labels" or "metadata.annotations".
@@ -135,11 +152,11 @@ func formatMap(values map[string]value) value {
 		}
 		lines = append(lines, line)
 	}
-	return value{strings.Join(lines, "\n"), perTask}
+	return value{text: strings.Join(lines, "\n"), perTask: perTask}
 }
 
-// resourceField returns a request or limit, for the downward API. It returns false if the limit is not set. In that
-// case, Kubernetes reports the node's capacity.
+// resourceField returns a request or limit, for the downward API. It returns false for a limit that defaults to the
+// node's capacity, which only the node can fill in.
 func (b *builder) resourceField(ref *corev1.ResourceFieldSelector, own *corev1.Container, path *field.Path) (value, bool) {
 	all := slices.Concat(b.spec.Containers, b.spec.InitContainers)
 	i := slices.IndexFunc(all, func(c corev1.Container) bool { return c.Name == cmp.Or(ref.ContainerName, own.Name) })
@@ -151,11 +168,16 @@ func (b *builder) resourceField(ref *corev1.ResourceFieldSelector, own *corev1.C
 	name := corev1.ResourceName(text)
 	amount := Amount(name, requests(&all[i])[name])
 	if kind == "limits" {
-		if amount = Amount(name, all[i].Resources.Limits[name]); amount == 0 {
-			b.report.Warn(path, "has no value, because container %s has no %s limit", all[i].Name, name)
-			return value{}, false
-		}
+		amount = Amount(name, all[i].Resources.Limits[name])
 	}
 	divisor := cmp.Or(Amount(name, ref.Divisor), Amount(name, *resource.NewQuantity(1, resource.DecimalSI)))
+	capacity, hasDefault := map[string]clusterpb.PodField_Kind{
+		"limits.cpu":               clusterpb.PodField_KIND_NODE_CPU,
+		"limits.memory":            clusterpb.PodField_KIND_NODE_MEMORY,
+		"limits.ephemeral-storage": clusterpb.PodField_KIND_NODE_STORAGE,
+	}[ref.Resource]
+	if amount == 0 && hasDefault {
+		return value{onNode: &clusterpb.PodField{Kind: capacity, Divisor: divisor}}, false
+	}
 	return value{text: strconv.FormatInt((amount+divisor-1)/divisor, 10)}, true
 }

@@ -50,6 +50,21 @@ func TestVariables(t *testing.T) {
 	}
 }
 
+func TestMissingOptionalSourceKeepsTheEarlierValue(t *testing.T) {
+	const missing = "{name: A, valueFrom: {configMapKeyRef: {name: none, key: a, optional: true}}}"
+	for _, c := range (cases{
+		{"{name: A, value: default}", "config A=default"},
+		{"{name: A, value: default}, " + missing, "config A=default"},
+		{"{name: B, value: b}, {name: A, value: '$(B) $$(B)'}", "B=b config A=b $(B)"},
+		{"{name: A, valueFrom: {configMapKeyRef: {name: web, key: a}}}", "config A=one"},
+		{"{name: A, valueFrom: {fieldRef: {fieldPath: status.podIP}}}", "config A={{.Task.IP}}"},
+	}) {
+		p := accept(t, workload(t, kubetest.Container("env: ["+c.fields+", "+missing+"]")))
+		kubetest.Equal(t, c.fields, environment(p), c.want)
+		kubetest.Equal(t, "template", p.Files[0].GetSpec().GetTemplate(), strings.Contains(c.want, "{{"))
+	}
+}
+
 func TestDownwardAPI(t *testing.T) {
 	for _, tt := range []struct{ resource, fields, path, want string }{
 		{kinds.StatefulSets, "", "metadata.name", "A=web-{{.Task.Ordinal}}"},

@@ -1,6 +1,7 @@
 package podspec
 
 import (
+	"cmp"
 	"maps"
 	"path"
 	"slices"
@@ -14,7 +15,6 @@ import (
 	"github.com/muster/muster/gateway/kube/internal/translate/objects"
 	"github.com/muster/muster/internal/kubename"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
-	"github.com/muster/muster/proto/template"
 )
 
 func (b *builder) addMounts(out *clusterpb.ContainerSpec, c *corev1.Container, containerPath *field.Path) {
@@ -43,6 +43,13 @@ func (b *builder) addMounts(out *clusterpb.ContainerSpec, c *corev1.Container, c
 			t.addMountPoint(target, isFile[target])
 		}
 		out.Files = append(out.Files, b.declareTree(t, c.Name))
+	}
+}
+
+func terminationLog(c *corev1.Container) *clusterpb.TerminationLog {
+	return &clusterpb.TerminationLog{
+		Path:           path.Join("/", cmp.Or(c.TerminationMessagePath, corev1.TerminationMessagePathDefault)),
+		FallBackToLogs: c.TerminationMessagePolicy == corev1.TerminationMessageFallbackToLogsOnError,
 	}
 }
 
@@ -80,7 +87,7 @@ func (b *builder) subPath(m corev1.VolumeMount, c *corev1.Container, at *field.P
 	if strings.Contains(text, "$(") {
 		b.report.Reject(at, "can refer only to env entries that have a value or a fieldRef")
 	}
-	return value{text, template.Has(text)}
+	return generated(text)
 }
 
 func (b *builder) setSource(out *clusterpb.Mount, m corev1.VolumeMount, v corev1.VolumeSource, subPath string, at *field.Path) {
@@ -152,6 +159,9 @@ func (b *builder) bind(m corev1.VolumeMount, v *corev1.HostPathVolumeSource, sub
 	t := hostPathType(v)
 	if t == corev1.HostPathFileOrCreate {
 		b.report.Warn(at.Child("type"), "the file is not created: it must exist on the node")
+	}
+	if slices.Contains([]string{"/var/log", "/var/log/pods", "/var/log/containers"}, path.Join(v.Path, subPath)) {
+		b.report.Warn(at.Child("path"), "%s/%s will find no container logs in /var/log/pods or /var/log/containers: to collect them, use a log driver", b.Resource, b.Name)
 	}
 	bind := &clusterpb.BindMount{
 		Source:       path.Join(escape(v.Path), subPath),

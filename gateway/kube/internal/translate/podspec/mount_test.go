@@ -109,3 +109,9 @@ func TestNestedMountsGetMountPoints(t *testing.T) {
 		kubetest.Equal(t, kind, tree(t, p), "config a:644=one "+want+":444= bin:644=x")
 	}
 }
+
+func TestTerminationLog(t *testing.T) {
+	checkContainer(t, "", cases{
+		{"terminationMessagePath: tmp//why, terminationMessagePolicy: FallbackToLogsOnError", `termination_log {path: "/tmp/why" fall_back_to_logs: true}`},
+	})
+}

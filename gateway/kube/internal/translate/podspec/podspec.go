@@ -57,7 +57,7 @@ type Pod struct {
 	// Files are the pod's secrets and configs. If the source of an existing secret or config is missing, that file is
 	// omitted here and so keeps its content.
 	Files []*clusterpb.DeclaredFile
-	// NoRoll names the files whose new content must reach only new tasks.
+	// NoRoll names the files whose new content must not start a rollout, even while the cluster has no live files.
 	NoRoll []string
 	// Blocked is the reason why no pod can start, such as a missing ConfigMap.
 	Blocked string
@@ -136,6 +136,7 @@ func (b *builder) container(c *corev1.Container, role clusterpb.ContainerSpec_Ro
 	b.security.addSecurity(out, c, path.Child("securityContext"))
 	b.addEnv(out, c, path)
 	b.addMounts(out, c, path)
+	out.TerminationLog = terminationLog(c)
 	if role != clusterpb.ContainerSpec_ROLE_INIT {
 		probeBuilder{b.report}.addProbes(out, c, path)
 		b.addPorts(c)

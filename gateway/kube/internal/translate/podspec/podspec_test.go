@@ -79,7 +79,7 @@ func TestMinimalPod(t *testing.T) {
 	w.Resource = kinds.Pods
 	w.Name = strings.Repeat("a", 62) + ".b"
 	kubetest.EqualProto(t, "task", accept(t, w).Task, `hostname: "`+strings.Repeat("a", 62)+`"
-		containers {image: "nginx:1" expand: true stop_grace_period {seconds: 30} health {test: "NONE"}}
+		containers {image: "nginx:1" expand: true stop_grace_period {seconds: 30} health {test: "NONE"} termination_log {path: "/dev/termination-log"}}
 		limits {} reservations {} placement {} networks {network: "kubernetes"}
 		dns {search: ["shop.svc.cluster.local", "svc.cluster.local", "cluster.local"] options: "ndots:5"}`)
 }
@@ -90,6 +90,7 @@ func TestPodSettings(t *testing.T) {
 		{"hostAliases: [{ip: 192.0.2.1, hostnames: [a, b]}]", `hosts: ["192.0.2.1 a", "192.0.2.1 b"]`},
 		{"hostNetwork: true, subdomain: b", `networks {network: "host"} uts: NAMESPACE_MODE_HOST dns {}`},
 		{"hostPID: true, hostUsers: true", "pid: NAMESPACE_MODE_HOST"},
+		{"shareProcessNamespace: true", "share_processes: true"},
 		{"hostIPC: true", "ipc: NAMESPACE_MODE_HOST"},
 		{"hostUsers: false, securityContext: {fsGroup: 0}", "userns: true fs_group: 0"},
 		{"securityContext: {sysctls: [{name: net/eth0.1/a, value: b}]}", `sysctls {key: "net.eth0/1.a" value: "b"}`},
@@ -129,6 +130,8 @@ func TestPodFindings(t *testing.T) {
 		{mounted + "volumes: [{name: v, emptyDir: {sizeLimit: 1Gi}}]", "volumes[0].emptyDir.sizeLimit Warning"},
 		{mounted + "volumes: [{name: v, hostPath: {path: /a, type: File}}]", ""},
 		{mounted + "volumes: [{name: v, hostPath: {path: /a, type: FileOrCreate}}]", "volumes[0].hostPath.type Warning"},
+		{mounted + "volumes: [{name: v, hostPath: {path: /var/log/pods/}}]", "volumes[0].hostPath.path Warning"},
+		{mounted + "volumes: [{name: v, hostPath: {path: /var/log/nginx}}]", ""},
 		{kubetest.Nest(term, ""), term + ".labelSelector Forbidden"},
 		{kubetest.Nest(term, "labelSelector: {}, matchLabelKeys: [index]"), term + " Forbidden"},
 		{kubetest.Nest(term, "labelSelector: {}, namespaces: [a], namespaceSelector: {}"), term + ".namespaces Forbidden"},

@@ -41,7 +41,7 @@ func asProjected(v corev1.VolumeSource) *corev1.ProjectedVolumeSource {
 type tree struct {
 	sourceSummary
 	target string
-	// partial is set for a subPath, which Kubernetes does not update in running pods.
+	// partial is set for a subPath, which Kubernetes does not update in running containers.
 	partial bool
 	// perTask is set if any file of the volume is a template.
 	perTask bool
@@ -57,6 +57,7 @@ type treeFile struct {
 
 func (b *builder) project(v *corev1.ProjectedVolumeSource, c *corev1.Container, at *field.Path) *tree {
 	t := &tree{sourceSummary: sourceSummary{binary: true}, files: make(map[string]treeFile), path: at}
+	dependOn(&t.sourceSummary, v)
 	add := func(name string, content value, mode *int32) {
 		t.files[path.Clean(name)] = treeFile{content, *cmp.Or(mode, v.DefaultMode, new(corev1.ProjectedVolumeSourceDefaultMode))}
 		t.perTask = t.perTask || content.perTask
@@ -92,6 +93,7 @@ func (t *tree) narrow(subPath string) {
 	if subPath = path.Clean(subPath); subPath == "." {
 		return
 	}
+	dependOn(&t.sourceSummary, subPath)
 	all := t.files
 	t.files, t.partial = make(map[string]treeFile), true
 	for name, f := range all {
@@ -113,6 +115,7 @@ func (t *tree) addMountPoint(target string, isFile bool) {
 	if !ok {
 		return
 	}
+	dependOn(&t.sourceSummary, name)
 	maps.DeleteFunc(t.files, func(other string, _ treeFile) bool { return strings.HasPrefix(other+"/", name+"/") })
 	if !isFile {
 		// A placeholder file creates the directory. The other mount hides this file.
@@ -126,6 +129,7 @@ func (b *builder) declareTree(t *tree, container string) *clusterpb.FileReferenc
 	var files []configtree.File
 	for _, name := range slices.Sorted(maps.Keys(t.files)) {
 		f := t.files[name]
+		t.setField(name, f.value)
 		if t.perTask {
 			f.text = f.template()
 		}
@@ -134,7 +138,8 @@ func (b *builder) declareTree(t *tree, container string) *clusterpb.FileReferenc
 	content, err := configtree.Build(files)
 	b.report.Check(t.path, err)
 	name := names.File(b.service, "vol", container, t.target, strconv.FormatBool(t.perTask))
-	ref := b.declare(&t.sourceSummary, &clusterpb.FileSpec{Name: name, Tree: true, Template: t.perTask}, content, t.path)
+	f := &clusterpb.FileSpec{Name: name, Tree: true, Template: t.perTask, Live: b.live(&t.sourceSummary, t.partial || t.isFile())}
+	ref := b.declare(&t.sourceSummary, f, content, t.path)
 	ref.Target = t.target
 	if t.partial {
 		b.out.NoRoll = append(b.out.NoRoll, name)

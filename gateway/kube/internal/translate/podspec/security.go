@@ -32,6 +32,7 @@ func (b securityBuilder) addPodSecurity(t *clusterpb.TaskSpec) {
 	if b.spec.HostIPC {
 		t.Ipc = clusterpb.NamespaceMode_NAMESPACE_MODE_HOST
 	}
+	t.ShareProcesses = isTrue(b.spec.ShareProcessNamespace)
 	t.Userns = b.spec.HostUsers != nil && !*b.spec.HostUsers
 	if group := b.podContext().FSGroup; group != nil {
 		t.FsGroup = new(uint32(*group))

@@ -2,9 +2,11 @@ package podspec
 
 import (
 	"cmp"
+	"encoding/json"
 	"fmt"
 	"slices"
 
+	"google.golang.org/protobuf/proto"
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/util/validation/field"
 
@@ -65,6 +67,35 @@ type sourceSummary struct {
 	missing string
 	// binary is set if the binaryData of ConfigMaps is included. Environment variables cannot read binaryData.
 	binary bool
+	// definition lists the parts of the pod template on which the content depends.
+	definition []string
+	// fields are the values that the node completes.
+	fields []*clusterpb.PodField
+}
+
+// dependOn adds a part of the pod template to a file's definition.
+func dependOn[T any](m *sourceSummary, part T) {
+	text, _ := json.Marshal(part) // cannot fail for a decoded object
+	m.definition = append(m.definition, string(text))
+}
+
+// setField records whether the node completes the variable or file with that name.
+func (m *sourceSummary) setField(name string, v value) {
+	m.fields = slices.DeleteFunc(m.fields, func(f *clusterpb.PodField) bool { return f.GetName() == name })
+	if v.onNode != nil {
+		f := proto.CloneOf(v.onNode)
+		f.Name = name
+		m.fields = append(m.fields, f)
+	}
+}
+
+// live returns the settings with which existing pods get a file's new content.
+func (b *builder) live(m *sourceSummary, atStart bool) *clusterpb.LiveFile {
+	definition := m.definition
+	if b.Resource == kinds.Pods { // it has only one template, but its labels and annotations change
+		definition = []string{string(b.UID)}
+	}
+	return &clusterpb.LiveFile{Source: names.Hash(definition...), AtStart: atStart, Fields: m.fields}
 }
 
 func (m *sourceSummary) fail(format string, args ...any) {

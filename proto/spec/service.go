@@ -61,6 +61,7 @@ func ValidateService(s *clusterpb.ServiceSpec) error {
 		validateConfinement(s.GetTask()),
 		validateShares(s.GetTask().GetLimits(), s.GetTask().GetReservations()),
 		validatePlacement(s.GetName(), s.GetTask().GetPlacement()),
+		validatePodLimits(s),
 		validateSelectors(s.GetTask().GetPlacement()),
 		validateIdentity(s),
 		validateSlotOrder(s),

@@ -50,6 +50,7 @@ func jobAfterPut(tx *tx, old, svc *clusterpb.Service, rollback bool) *clusterpb.
 	case job.IsScheduled(svc.GetSpec()) && !restarted:
 	case old.GetSpec() == nil:
 		job.Begin(status, &clusterpb.JobRun{Trigger: clusterpb.JobRun_TRIGGER_CREATE}, tx.now)
+	case svc.GetSpec().GetJob().GetRules() != nil && !restarted: // no edit repeats a Kubernetes Job
 	case svc.GetSpecVersion() != old.GetSpecVersion():
 		job.Begin(status, &clusterpb.JobRun{Trigger: clusterpb.JobRun_TRIGGER_UPDATE}, tx.now)
 	case job.IsOpen(svc) && spec.Replicas(svc.GetSpec()) != spec.Replicas(old.GetSpec()):

@@ -3,6 +3,7 @@ package state
 import (
 	"cmp"
 	"iter"
+	"maps"
 	"strconv"
 	"time"
 
@@ -10,6 +11,8 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/constraint"
+	"github.com/muster/muster/proto/format"
 	"github.com/muster/muster/proto/lifecycle"
 	raftpb "github.com/muster/muster/proto/raft/v1"
 	"github.com/muster/muster/proto/spec"
@@ -51,6 +54,10 @@ func nodeKind() *kind[*clusterpb.Node] {
 			if n.GetStatus() != nil {
 				n.Status = shallow(n.GetStatus())
 				shiftBack(by, &n.Status.Since)
+			}
+			n.TaintedAt = maps.Clone(n.GetTaintedAt())
+			for key, at := range n.GetTaintedAt() {
+				n.TaintedAt[key] = timestamppb.New(at.AsTime().Add(-by))
 			}
 			return n
 		},
@@ -120,6 +127,7 @@ func (tx *tx) putNode(p *raftpb.PutNode) error {
 	}
 	n := shallow(old)
 	n.Spec, n.Role, n.RaftAddr = p.GetSpec(), p.GetRole(), p.GetRaftAddr()
+	n.TaintedAt = tx.taintTimes(n)
 	n.Version = tx.index
 	n.UpdatedAt = timestamppb.New(tx.now)
 	set(tx, &tx.nodes, n)
@@ -127,6 +135,19 @@ func (tx *tx) putNode(p *raftpb.PutNode) error {
 		adoptImageTags(tx, n)
 	}
 	return nil
+}
+
+// taintTimes returns Node.tainted_at for a node whose spec has been replaced.
+func (tx *tx) taintTimes(n *clusterpb.Node) map[string]*timestamppb.Timestamp {
+	evicting := constraint.Expelling(constraint.Taints(n), nil)
+	if len(evicting) == 0 || format.Of(tx.cluster.one()) < format.Fourth {
+		return nil
+	}
+	times := make(map[string]*timestamppb.Timestamp)
+	for _, taint := range evicting {
+		times[taint.Key] = cmp.Or(n.GetTaintedAt()[taint.Key], tx.stamp)
+	}
+	return times
 }
 
 // newNode returns a new node with its initial fields.

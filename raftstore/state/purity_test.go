@@ -16,6 +16,7 @@ func TestImportsArePure(t *testing.T) {
 		"github.com/google/btree",
 		"github.com/muster/muster/internal/protocopy",
 		"github.com/muster/muster/proto/cluster/v1",
+		"github.com/muster/muster/proto/constraint",
 		"github.com/muster/muster/proto/dependency",
 		"github.com/muster/muster/proto/events/v1",
 		"github.com/muster/muster/proto/file",

@@ -10,8 +10,10 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/format"
 	"github.com/muster/muster/proto/lifecycle"
 	"github.com/muster/muster/proto/network"
+	"github.com/muster/muster/proto/pod"
 	raftpb "github.com/muster/muster/proto/raft/v1"
 )
 
@@ -76,7 +78,7 @@ func taskKind() *kind[*clusterpb.Task] {
 // comes from its node's clock and stays unchanged.
 func shiftTaskTimes(old *clusterpb.Task, by time.Duration) *clusterpb.Task {
 	t := shallowTask(old)
-	shiftBack(by, &t.CreatedAt, &t.DesiredAt, &t.StartAfter, &t.RunningAt)
+	shiftBack(by, &t.CreatedAt, &t.AssignedAt, &t.DesiredAt, &t.StartAfter, &t.RunningAt)
 	if t.GetStatus() == nil {
 		return t
 	}
@@ -282,6 +284,9 @@ func (tx *tx) assignTask(a *raftpb.AssignTask) error {
 	t.NodeId, t.Generic = n.GetId(), a.GetGeneric()
 	now := tx.stamp
 	t.Status = &clusterpb.TaskStatus{State: lifecycle.Assigned, At: now, AppliedAt: now}
+	if pod.IsKubernetes(t.GetSpec()) && format.Of(tx.cluster.one()) >= format.Fourth {
+		t.AssignedAt = now
+	}
 	tx.setTask(t)
 	return nil
 }

@@ -9,7 +9,9 @@ import (
 )
 
 // Deleted reports whether a user deleted or evicted a task's pod.
-func Deleted(t *clusterpb.Task) bool { return t.GetDesiredReason() == lifecycle.StoppedByUser }
+func Deleted(t *clusterpb.Task) bool {
+	return t.GetDesiredReason() == lifecycle.StoppedByUser || t.GetDesiredReason() == EvictedByUser
+}
 
 // Continues reports whether a task continues the pod of its predecessor, as after a crash or a reboot. It does not if
 // that pod was deleted or has another template, whose hash is a label. predecessor is nil if it was pruned. The task

@@ -40,7 +40,7 @@ func (s *Scope) Change(p access.Permission, change *raftpb.Change) error {
 		return err
 	}
 	// Stopping or deleting a task starts a new task in the same slot, so authorize that start too.
-	if t, ok := s.st.Task(cmp.Or(change.GetSetDesired().GetId(), change.GetDeleteTask().GetId())); ok {
+	if t, ok := s.st.Task(cmp.Or(change.GetSetDesired().GetId(), change.GetDeleteTask().GetId(), change.GetObserveTask().GetId())); ok {
 		svc, _ := s.st.Service(t.GetServiceId())
 		return cmp.Or(d.task(t.GetId()), s.checkStart(svc))
 	}

@@ -1,6 +1,7 @@
 package scheduler
 
 import (
+	"github.com/muster/muster/internal/kubepod"
 	"github.com/muster/muster/manager/orchestrator/slot"
 	"github.com/muster/muster/proto/constraint"
 	"github.com/muster/muster/proto/device"
@@ -66,8 +67,8 @@ func (g *group) first(h *host, filters ...filter) reason {
 }
 
 // ready checks that the node is connected and accepts new tasks.
-func ready(_ *group, h *host) reason {
-	if !lifecycle.TakesTasks(h.node) {
+func ready(g *group, h *host) reason {
+	if !lifecycle.Well(h.node) || !kubepod.Admits(h.node, g.spec, g.global || g.resumes) {
 		return notReady
 	}
 	return ""
@@ -114,7 +115,7 @@ func constraints(g *group, h *host) reason {
 
 // selectors checks that the node matches one of the node selectors.
 func selectors(g *group, h *host) reason {
-	if !constraint.Selected(g.spec.GetPlacement(), h.node) {
+	if !g.resumes && !constraint.Selected(g.spec.GetPlacement(), h.node) {
 		return notSelected
 	}
 	return ""
@@ -122,13 +123,16 @@ func selectors(g *group, h *host) reason {
 
 // neighbors checks the required task affinities.
 func neighbors(g *group, h *host) reason {
+	if g.resumes {
+		return ""
+	}
 	cause, _ := g.neighborhood.check(h.node)
 	return cause
 }
 
 // taints checks that the service tolerates all of the node's taints.
 func taints(g *group, h *host) reason {
-	if len(constraint.Repelling(h.taints, g.tolerated)) > 0 {
+	if !g.resumes && len(constraint.Repelling(h.taints, g.tolerated)) > 0 {
 		return tainted
 	}
 	return ""

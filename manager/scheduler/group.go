@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/muster/muster/internal/kubepod"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/constraint"
 	"github.com/muster/muster/proto/lifecycle"
@@ -31,6 +32,9 @@ type group struct {
 	maxPerNode  int                 // 0 is no limit
 	volumes     []*clusterpb.Volume // volumes with a required or preferred topology
 	superseded  []string            // IDs of the nodes with a superseded copy of a volume
+	// global is set for a global service. resumes is set for a bare Pod that was scheduled before, and to which the
+	// placement rules therefore no longer apply.
+	global, resumes bool
 
 	copies   map[*host]int // the service's tasks that should run; shared by its groups; set by newCluster
 	failures map[*host]int // recent failures of this spec
@@ -90,6 +94,8 @@ func pendingGroups(s *state.State) []*group {
 		if g == nil {
 			g = newGroup(t)
 			g.priority = priorityOf(s, t)
+			svc, _ := s.Service(t.GetServiceId())
+			g.resumes = t.GetMoveTo() != "" && kubepod.IsBare(svc)
 			byKey[k], g.volumes, g.superseded = g, volumes, superseded
 			groups = append(groups, g)
 		}
@@ -129,7 +135,7 @@ func newGroup(t *clusterpb.Task) *group {
 		tolerated:  constraint.Tolerations(t.GetSpec().GetPlacement()),
 		maxPerNode: int(t.GetSpec().GetPlacement().GetMaxPerNode()),
 		failures:   make(map[*host]int), rejections: make(map[reason]int),
-		neighborhood: newNeighborhood(t),
+		neighborhood: newNeighborhood(t), global: t.GetSlotNodeId() != "",
 	}
 	for _, p := range t.GetPorts() {
 		if port.IsFixedOnHost(p) {

@@ -178,7 +178,7 @@ func (b *balance) count(s *nodeLoad, copies int) {
 // destination returns the node that a rebalance chose for the task. A move never preempts, so if the task does not
 // fit there, the second result is the reason why the task must wait. Both results are empty if the task may run
 // anywhere. That is the case if it is not part of a move, or if it does not fit on the chosen node and its predecessor
-// has stopped or is being stopped.
+// has stopped or is being stopped. A bare Pod always waits for its node.
 func (g *group) destination(t *clusterpb.Task, c *cluster) (h *host, waits pendingReason) {
 	if t.GetMoveTo() == "" {
 		return nil, pendingReason{}
@@ -187,10 +187,10 @@ func (g *group) destination(t *clusterpb.Task, c *cluster) (h *host, waits pendi
 	if h = c.byID[t.GetMoveTo()]; h != nil {
 		cause = g.rejectionReason(h)
 	}
-	if cause == "" {
+	if cause == "" || g.resumes && g.inherit(t, c) != nil {
 		return h, pendingReason{}
 	}
-	if old, ok := c.task(t.GetPredecessor()); ok && lifecycle.Wanted(old) {
+	if old, ok := c.task(t.GetPredecessor()); g.resumes || ok && lifecycle.Wanted(old) {
 		return nil, g.explain(map[reason]int{cause: 1})
 	}
 	return nil, pendingReason{}

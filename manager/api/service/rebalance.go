@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/muster/muster/internal/kubepod"
 	"github.com/muster/muster/manager/api/once"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
@@ -45,6 +46,9 @@ func (s *Server) planRebalance(st *state.State, ref string) (*controlpb.Rebalanc
 	}
 	if err := rollout.CheckRebalance(svc); err != nil {
 		return nil, err
+	}
+	if kubepod.IsBare(svc) { // a Pod never leaves its node
+		return &controlpb.RebalanceServiceResponse{Service: svc}, nil
 	}
 	return &controlpb.RebalanceServiceResponse{Service: svc, Plan: s.Moves(st, svc, maxMoves, time.Now())}, nil
 }

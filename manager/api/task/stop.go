@@ -5,7 +5,9 @@ import (
 	"fmt"
 
 	"github.com/containerd/errdefs"
+	"google.golang.org/protobuf/proto"
 
+	"github.com/muster/muster/internal/kubepod"
 	"github.com/muster/muster/manager/api/lookup"
 	"github.com/muster/muster/manager/api/once"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -26,7 +28,9 @@ func (s *Server) StopTask(ctx context.Context, r *controlpb.StopTaskRequest) (*c
 		case err != nil:
 			return nil, err
 		case !lifecycle.Ended(t.GetStatus().GetState()):
-			return state.SetDesired(t.GetId(), lifecycle.Shutdown, lifecycle.StoppedByUser), nil
+			return stop(st, t, r), nil
+		case isBarePod(st, t):
+			return nil, fmt.Errorf("task %s records the result of a Pod: delete the Pod instead: %w", pod.ShortName(t), errdefs.ErrFailedPrecondition)
 		case isResultOfOpenRun(st, t):
 			return nil, fmt.Errorf("task %s records a result of a job that is still running: delete it after the run has ended: %w",
 				pod.ShortName(t), errdefs.ErrFailedPrecondition)
@@ -37,6 +41,24 @@ func (s *Server) StopTask(ctx context.Context, r *controlpb.StopTaskRequest) (*c
 		return nil, err
 	}
 	return &controlpb.StopTaskResponse{}, nil
+}
+
+// stop returns the change that stops a task that has not ended.
+func stop(st *state.State, t *clusterpb.Task, r *controlpb.StopTaskRequest) *raftpb.Change {
+	switch n, _ := st.Node(t.GetNodeId()); {
+	case r.GetForce() && lifecycle.Down(n): // if the node returns, it stops its orphaned tasks
+		status := proto.CloneOf(t.GetStatus())
+		status.State, status.Message, status.Err = lifecycle.Orphaned, "", "deleted by force while its node was down"
+		return state.ObserveTask(t.GetId(), status)
+	case r.GetEviction():
+		return state.SetDesired(t.GetId(), lifecycle.Shutdown, kubepod.EvictedByUser)
+	}
+	return state.SetDesired(t.GetId(), lifecycle.Shutdown, lifecycle.StoppedByUser)
+}
+
+func isBarePod(st *state.State, t *clusterpb.Task) bool {
+	svc, _ := st.Service(t.GetServiceId())
+	return kubepod.IsBare(svc)
 }
 
 // isResultOfOpenRun reports whether deleting an ended task would make its slot run again.

@@ -11,6 +11,7 @@ import (
 	"github.com/containerd/errdefs"
 	durationpb "google.golang.org/protobuf/types/known/durationpb"
 
+	"github.com/muster/muster/internal/kubepod"
 	"github.com/muster/muster/manager/api/lookup"
 	"github.com/muster/muster/manager/api/once"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -119,6 +120,11 @@ func (m *move) checkHolder(v *controlpb.VolumeView) error {
 
 // checkServices rejects a move if a task that uses the volumes could not run on the target node.
 func (s *Server) checkServices(m *move) error {
+	for t := range m.state.TasksOn(m.source.GetId()) {
+		if svc, _ := m.state.Service(t.GetServiceId()); kubepod.IsBare(svc) && lifecycle.Wanted(t) && slices.ContainsFunc(spec.VolumesOf(t, m.source), m.has) {
+			return precondition("service %s is a bare Pod, which cannot follow its volume to another node: delete the Pod first", t.GetServiceName())
+		}
+	}
 	for svc := range m.state.Services() {
 		concerned := false
 		for t := range spec.NextTasks(svc, m.state.TasksOf(svc.GetId()), m.state.Nodes()) {

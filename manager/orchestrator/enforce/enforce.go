@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/muster/muster/internal/kubepod"
 	"github.com/muster/muster/manager/control"
 	"github.com/muster/muster/manager/orchestrator/slot"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -125,11 +126,12 @@ func missingGenericResources(tasks, evicted []*clusterpb.Task, have *clusterpb.R
 	return gone
 }
 
-// evict stops a task and replaces it immediately, unless its slot has another task that should run.
+// evict stops a task and replaces it immediately, unless its slot has another task that should run. Package fill
+// decides whether a bare Pod or a Job runs again.
 func (e enforcer) evict(t *clusterpb.Task, svc *clusterpb.Service, reason string) []*raftpb.Change {
 	changes := []*raftpb.Change{slot.Desire(t, lifecycle.Shutdown, reason)}
 	s, ok := e.slot(svc.GetId(), t.GetSlot())
-	if !ok || len(s.Wanted()) > 1 {
+	if !ok || len(s.Wanted()) > 1 || kubepod.IsBare(svc) || kubepod.IsJob(svc) {
 		return changes
 	}
 	next := slot.TemplateFor(svc, s).Successor(e.id(), s, t, e.now)

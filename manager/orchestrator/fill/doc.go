@@ -6,6 +6,9 @@
 // this package is the replacement of outdated tasks. Package update handles that replacement, and may temporarily
 // keep two tasks in a slot.
 //
+// Kubernetes pods follow their own rules, which package kubepod defines: they wait for a down node, a bare Pod is never
+// moved, and a Job counts every lost pod as a failure.
+//
 // The reconciler runs in one group with the other orchestrators that create tasks (see control.Run), so that two
 // orchestrators never fill the same slot based on the same state.
 package fill

@@ -26,7 +26,7 @@ func Controller(id func() string) *control.Controller {
 			}
 			p := planner{svc: svc, nodes: s, dates: slot.NewDates(svc, s.Node), id: id, now: now}
 			tasks := slices.Collect(s.TasksOf(key))
-			return p.plan(tasks), p.nextGraceEnd(tasks, s.Task)
+			return p.plan(tasks), sooner(p.nextGraceEnd(tasks, s.Task), p.nextPodTimer(tasks))
 		},
 	}
 }
@@ -46,6 +46,8 @@ func (p planner) plan(tasks []*clusterpb.Task) (changes []*raftpb.Change) {
 	for _, t := range tasks {
 		if lifecycle.Wanted(t) && slot.Obsolete(p.svc, t) {
 			changes = append(changes, slot.Desire(t, lifecycle.Remove, "it was created while its service was blocked"))
+		} else if reason := p.reasonToEvict(t); reason != "" {
+			changes = append(changes, slot.Desire(t, lifecycle.Shutdown, reason))
 		}
 	}
 	if len(changes) > 0 {

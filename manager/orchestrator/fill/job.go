@@ -16,6 +16,9 @@ import (
 // restart policy then retries each slot until it finishes. Tasks left from an earlier run are stopped first.
 func (p planner) run(tasks []*clusterpb.Task, slots []slot.Slot, missing []slot.New) (changes []*raftpb.Change) {
 	open := job.IsOpen(p.svc)
+	if open && slot.EndedBy(p.svc, slices.Values(tasks)) != clusterpb.JobRun_RULE_UNSPECIFIED {
+		return nil // stopping tasks now could change the outcome before package runs has recorded it
+	}
 	var waiting []slot.Slot
 	for _, s := range slots {
 		switch {

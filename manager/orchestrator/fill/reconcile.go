@@ -4,10 +4,12 @@ import (
 	"cmp"
 	"slices"
 
+	"github.com/muster/muster/internal/kubepod"
 	"github.com/muster/muster/manager/orchestrator/restart"
 	"github.com/muster/muster/manager/orchestrator/slot"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/lifecycle"
+	"github.com/muster/muster/proto/pod"
 	raftpb "github.com/muster/muster/proto/raft/v1"
 	"github.com/muster/muster/proto/spec"
 	"github.com/muster/muster/raftstore/state"
@@ -22,6 +24,8 @@ func (p planner) reconcileSlot(s slot.Slot) (changes []*raftpb.Change) {
 	var placed, leaving, stranded []*clusterpb.Task
 	for _, t := range s.Wanted() {
 		switch lost := slot.Lost(t, p.nodes.Node); {
+		case p.waitsForNode(t):
+			placed = append(placed, t)
 		case p.isStranded(t):
 			stranded = append(stranded, t)
 		case lost != "":
@@ -80,8 +84,8 @@ func planUnavailableNode(s slot.Slot, n *clusterpb.Node) (changes []*raftpb.Chan
 		switch {
 		case reason != "":
 			changes = append(changes, slot.Desire(t, lifecycle.Shutdown, reason))
-		case lifecycle.Down(n) && !lifecycle.Serving(t) && !lifecycle.Unready(t):
-			changes = append(changes, slot.Desire(t, lifecycle.Shutdown, "its node is down"))
+		case lifecycle.Down(n) && !lifecycle.Serving(t) && !lifecycle.Unready(t) && !pod.IsKubernetes(t.GetSpec()):
+			changes = append(changes, slot.Desire(t, lifecycle.Shutdown, kubepod.NodeDown))
 		}
 	}
 	return changes
@@ -165,6 +169,12 @@ func (p planner) stopLeaving(leaving, placed []*clusterpb.Task) (changes []*raft
 // own, not after the loss of a node.
 func (p planner) refill(s slot.Slot, leaving, stranded []*clusterpb.Task) []*raftpb.Change {
 	next, last := slot.TemplateFor(p.svc, s), s.Newest()
+	switch {
+	case kubepod.IsJob(p.svc):
+		return p.retryJobPod(s)
+	case kubepod.IsBare(p.svc) && kubepod.Terminated(last):
+		return nil
+	}
 	changes := p.stopLeaving(leaving, nil)
 	if old := p.incumbent(leaving, stranded); old != nil {
 		t := next.Successor(p.id(), s, last, p.now)
@@ -186,5 +196,5 @@ func (p planner) refill(s slot.Slot, leaving, stranded []*clusterpb.Task) []*raf
 
 // mayOverlap reports whether a replacement may start before the old task has stopped.
 func (p planner) mayOverlap(old *clusterpb.Task) bool {
-	return (lifecycle.Serving(old) || lifecycle.Unready(old) || old.GetDesiredReason() == lifecycle.StoppedByUser) && slot.Overlaps(p.svc)
+	return (lifecycle.Serving(old) || lifecycle.Unready(old) || kubepod.Deleted(old)) && slot.Overlaps(p.svc)
 }

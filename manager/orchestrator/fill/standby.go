@@ -82,10 +82,16 @@ func (p planner) nextGraceEnd(tasks []*clusterpb.Task, lookup func(id string) (*
 			continue
 		}
 		if old, ok := lookup(t.GetPredecessor()); ok && slot.StandsBy(t, old) {
-			if left := p.graceLeft(old); left > 0 && (again == 0 || left < again) {
-				again = left
-			}
+			again = sooner(again, p.graceLeft(old))
 		}
+	}
+	return again
+}
+
+// sooner returns the shorter of two delays. It ignores a delay that is not positive.
+func sooner(again, left time.Duration) time.Duration {
+	if left > 0 && (again == 0 || left < again) {
+		return left
 	}
 	return again
 }

@@ -6,11 +6,13 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/muster/muster/internal/kubepod"
 	"github.com/muster/muster/manager/control"
 	"github.com/muster/muster/manager/orchestrator/slot"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/job"
 	"github.com/muster/muster/proto/lifecycle"
+	"github.com/muster/muster/proto/pod"
 	raftpb "github.com/muster/muster/proto/raft/v1"
 	"github.com/muster/muster/proto/spec"
 	"github.com/muster/muster/raftstore/state"
@@ -30,8 +32,12 @@ func Controller() *control.Controller {
 			var again time.Duration
 			var changes []*raftpb.Change
 			history := false
+			svc, exists := s.Service(id)
 			for t := range s.TasksOf(id) {
 				history = history || lifecycle.Ended(t.GetStatus().GetState())
+				if exists && r.awaitsNode(t) {
+					continue
+				}
 				change, wait := r.finalize(t)
 				if change != nil {
 					changes = append(changes, change)
@@ -43,7 +49,6 @@ func Controller() *control.Controller {
 			if !history {
 				return changes, again
 			}
-			svc, _ := s.Service(id)
 			for _, sl := range slot.Group(s.TasksOf(id)) {
 				changes = append(changes, r.pruneHistory(sl, svc.GetJob())...)
 			}
@@ -79,6 +84,15 @@ type reaper struct {
 	limit int
 	nodes slot.Nodes
 	now   time.Time
+}
+
+// awaitsNode reports whether a pod's task must be kept for as long as its node is down.
+func (r reaper) awaitsNode(t *clusterpb.Task) bool {
+	if !pod.IsKubernetes(t.GetSpec()) {
+		return false
+	}
+	n, _ := r.nodes(t.GetNodeId())
+	return lifecycle.Down(n) && lifecycle.Wanted(t) || kubepod.HoldsIdentity(t, n)
 }
 
 // finalize handles a task whose status will never be reported by a node. It returns the change that deletes the task or

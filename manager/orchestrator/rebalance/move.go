@@ -71,7 +71,7 @@ func (p planner) replace(old *clusterpb.Task, nodeID string) []*raftpb.Change {
 		return p.end("the task is already being replaced")
 	}
 	t := slot.Current(p.svc).Successor(p.id(), s, old, p.now)
-	t.MoveTo, p.status.TaskId = nodeID, t.GetId()
+	t.MoveTo, p.status.TaskId = cmp.Or(t.GetMoveTo(), nodeID), t.GetId()
 	// Write the rebalance status first, so that a partial commit never leaves an unmonitored task.
 	if slot.Overlaps(p.svc) && (!p.isRestart() || mayShareNode(p.svc)) {
 		return append(p.record(), state.CreateTask(t))

@@ -58,13 +58,17 @@ func (p *planner) updateCurrentRun(s *state.State) (busy bool) {
 		return false
 	}
 	slots, to := slot.ProgressOf(p.svc, s.TasksOf(p.svc.GetId()), s), job.Completed
+	run := job.Current(p.status)
+	run.EndedBy = slot.EndedBy(p.svc, s.TasksOf(p.svc.GetId()))
 	switch {
+	case run.GetEndedBy() == clusterpb.JobRun_RULE_SUCCESS:
+	case run.GetEndedBy() != clusterpb.JobRun_RULE_UNSPECIFIED:
+		to = job.Failed
 	case slots.Active+slots.Unreachable > 0:
 		to = job.Running
 	case slots.Failed > 0:
 		to = job.Failed
 	}
-	run := job.Current(p.status)
 	if to != job.Running {
 		job.SetState(run, to, p.now)
 		return false

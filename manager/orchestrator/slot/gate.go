@@ -3,9 +3,12 @@ package slot
 import (
 	"fmt"
 	"iter"
+	"slices"
 
+	"github.com/muster/muster/internal/kubepod"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/file"
+	"github.com/muster/muster/proto/lifecycle"
 	"github.com/muster/muster/proto/rollout"
 	"github.com/muster/muster/proto/spec"
 )
@@ -36,18 +39,25 @@ func Obsolete(svc *clusterpb.Service, t *clusterpb.Task) bool {
 // In a service that is being recreated, an up-to-date task waits for all outdated tasks. The scheduler applies these
 // rules, so that they cover the tasks of every orchestrator.
 func Exclusion(svc *clusterpb.Service, tasks iter.Seq[*clusterpb.Task], nodes Nodes) func(*clusterpb.Task) string {
-	ordered, recreates := spec.IsOrdered(svc.GetSpec()), isRecreated(svc)
+	ordered, recreates := spec.IsOrdered(svc.GetSpec()) || kubepod.IsBare(svc), isRecreated(svc)
 	if !ordered && !recreates {
 		return func(*clusterpb.Task) string { return "" }
 	}
 	dates, outdated, running := NewDates(svc, nodes), false, make(map[uint32][]string)
-	for t := range tasks {
+	all, unreachable := slices.Collect(tasks), make(map[uint32]string)
+	for _, t := range all {
+		if n, _ := nodes(t.GetNodeId()); kubepod.HoldsIdentity(t, n) && !kubepod.Superseded(t, all) {
+			unreachable[t.GetSlot()] = lifecycle.NodeName(n)
+		}
 		if !Stopped(t, nodes) {
 			outdated = outdated || recreates && dates.OutOfDate(t)
 			running[t.GetSlot()] = append(running[t.GetSlot()], t.GetId())
 		}
 	}
 	return func(t *clusterpb.Task) string {
+		if node := unreachable[t.GetSlot()]; node != "" {
+			return fmt.Sprintf("the previous pod may still run on node %s, which is down: remove the node, or delete the pod with --force", node)
+		}
 		if outdated && !dates.OutOfDate(t) {
 			return "waiting for the tasks of the previous spec to stop"
 		}

@@ -3,6 +3,7 @@ package slot
 import (
 	"slices"
 
+	"github.com/muster/muster/internal/kubepod"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/constraint"
 	"github.com/muster/muster/proto/device"
@@ -70,10 +71,10 @@ func (t Template) Suits(n *clusterpb.Node) bool {
 
 // Rests reports whether the node is temporarily unavailable to the service, so that none of the service's tasks should
 // be started or replaced there. That is the case if the node is down, paused, draining, shutting down, or has a taint
-// that the service does not tolerate.
+// that the service does not tolerate. A DaemonSet tolerates a paused node.
 func Rests(svc *clusterpb.Service, n *clusterpb.Node) bool {
 	repelling := constraint.Repelling(constraint.Taints(n), constraint.Tolerations(svc.GetSpec().GetTask().GetPlacement()))
-	return lifecycle.Down(n) || !lifecycle.Active(n) || Emptied(n) != "" || len(repelling) > 0
+	return lifecycle.Down(n) || !kubepod.Admits(n, svc.GetSpec().GetTask(), true) || Emptied(n) != "" || len(repelling) > 0
 }
 
 // Within returns the slots that a rollout can change now. It omits the slots of nodes that take no
@@ -82,6 +83,9 @@ func Within(svc *clusterpb.Service, slots []Slot, nodes Nodes) []Slot {
 	// Omit the slots above the replica count. In an ordered service, they may still be waiting for their turn to stop.
 	if spec.IsOrdered(svc.GetSpec()) {
 		return slices.DeleteFunc(slices.Clone(slots), func(s Slot) bool { return s.Number > spec.Replicas(svc.GetSpec()) })
+	}
+	if kubepod.IsBare(svc) { // a Pod that has ended never runs again
+		return slices.DeleteFunc(slices.Clone(slots), func(s Slot) bool { return len(s.Wanted()) == 0 })
 	}
 	if !spec.IsGlobal(svc.GetSpec()) {
 		return slots

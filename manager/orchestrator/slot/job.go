@@ -1,9 +1,11 @@
 package slot
 
 import (
+	"iter"
 	"math"
 	"slices"
 
+	"github.com/muster/muster/internal/kubepod"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/job"
 	"github.com/muster/muster/proto/lifecycle"
@@ -24,6 +26,27 @@ func (s Slot) Completed(svc *clusterpb.Service) bool {
 	})
 }
 
+// failed reports whether the newest task of a job's slot has failed and gets no replacement.
+func (s Slot) failed(svc *clusterpb.Service) bool {
+	if kubepod.IsJob(svc) {
+		return kubepod.AttemptOf(svc, s.Newest()).Final
+	}
+	return lifecycle.GivenUp(s.Newest())
+}
+
+// EndedBy returns the rule of a Kubernetes Job that ends its current run, if any.
+func EndedBy(svc *clusterpb.Service, tasks iter.Seq[*clusterpb.Task]) clusterpb.JobRun_Rule {
+	rules := svc.GetSpec().GetJob().GetRules()
+	if rules == nil {
+		return clusterpb.JobRun_RULE_UNSPECIFIED
+	}
+	var tally kubepod.Tally
+	for _, s := range Group(tasks) {
+		tally.Add(svc, job.Current(svc.GetJob()).GetNumber(), s.Tasks)
+	}
+	return tally.EndedBy(rules)
+}
+
 // Room returns how many more slots the run may start now. Slots that wait for a restart count as in
 // progress.
 func Room(svc *clusterpb.Service, slots []Slot) int {
@@ -32,7 +55,7 @@ func Room(svc *clusterpb.Service, slots []Slot) int {
 		return math.MaxInt
 	}
 	for _, s := range slots {
-		if s.Begun(svc) && !s.Completed(svc) && !lifecycle.GivenUp(s.Newest()) {
+		if s.Begun(svc) && !s.Completed(svc) && !s.failed(svc) {
 			limit--
 		}
 	}

@@ -3,6 +3,7 @@ package slot
 import (
 	"cmp"
 
+	"github.com/muster/muster/internal/kubepod"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/constraint"
 	"github.com/muster/muster/proto/lifecycle"
@@ -25,7 +26,7 @@ func Lost(t *clusterpb.Task, nodes Nodes) string {
 	case !ok:
 		return "its node was removed"
 	case lifecycle.Down(n):
-		return "its node is down"
+		return kubepod.NodeDown
 	}
 	return ""
 }
@@ -66,7 +67,7 @@ func Expelled(t *clusterpb.Task, svc *clusterpb.Service, nodes Nodes) string {
 	if len(expelled) == 0 {
 		return ""
 	}
-	return "its node has the taint " + expelled[0].String()
+	return kubepod.Tainted + expelled[0].String()
 }
 
 // Misplaced returns why the task has to leave a node whose labels or role have changed, or "" if it may stay. The
@@ -136,7 +137,7 @@ func Stopped(t *clusterpb.Task, nodes Nodes) bool {
 // both tasks are on the same node, the predecessor must have exited. It is not enough that the node is down, because
 // the node may return with its containers still running.
 func MayFollow(t, old *clusterpb.Task, nodes Nodes) bool {
-	if StandsBy(t, old) {
+	if n, _ := nodes(old.GetNodeId()); StandsBy(t, old) || kubepod.HoldsIdentity(old, n) {
 		return false
 	}
 	if at := cmp.Or(t.GetNodeId(), t.GetSlotNodeId()); at != "" && at == old.GetNodeId() {

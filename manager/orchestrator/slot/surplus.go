@@ -8,7 +8,7 @@ import (
 // surplus picks the slots to remove. The "keep" argument is the number of slots that remain. The function uses Swarm's
 // order: first the slots that are not serving or are waiting for a replacement, then the slots on the node that has the
 // most serving slots of the service, then the slots with the highest numbers.
-func surplus(slots []Slot, keep uint32) (gone []Slot) {
+func surplus(slots []Slot, keep uint32, nodes Nodes) (gone []Slot) {
 	excess := len(slots) - int(keep)
 	if excess <= 0 {
 		return nil
@@ -16,7 +16,7 @@ func surplus(slots []Slot, keep uint32) (gone []Slot) {
 	var idle []Slot
 	perNode := make(map[string][]Slot) // each list is ordered by slot number
 	for _, s := range slots {
-		if t := s.Serving(); t != nil && !StandsBy(s.Newest(), t) {
+		if t := s.Serving(); t != nil && Lost(t, nodes) == "" && !StandsBy(s.Newest(), t) {
 			perNode[t.GetNodeId()] = append(perNode[t.GetNodeId()], s)
 		} else {
 			idle = append(idle, s)

@@ -30,7 +30,7 @@ func ProgressOf(svc *clusterpb.Service, tasks iter.Seq[*clusterpb.Task], nodes C
 		switch {
 		case s.Completed(svc):
 			p.Completed++
-		case s.Begun(svc) && lifecycle.GivenUp(last):
+		case s.Begun(svc) && s.failed(svc):
 			p.Failed++
 		case !isNode || !Rests(svc, n):
 			p.Active++

@@ -1,10 +1,12 @@
 package slot
 
 import (
+	"cmp"
 	"time"
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/muster/muster/internal/kubepod"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/job"
 	"github.com/muster/muster/proto/lifecycle"
@@ -30,6 +32,9 @@ type Template struct {
 	Run uint64
 	// Blocked is set if the service's new tasks must not be scheduled (ServiceSpec.blocked).
 	Blocked bool
+
+	// bare is set for a bare Pod, whose tasks all run on one node.
+	bare bool
 }
 
 // Current returns the template of the service's current spec.
@@ -38,7 +43,7 @@ func Current(svc *clusterpb.Service) Template {
 		ServiceID: svc.GetId(), ServiceName: svc.GetSpec().GetName(),
 		Spec: svc.GetSpec().GetTask(), SpecVersion: svc.GetSpecVersion(),
 		Images: svc.GetImages(), Files: svc.GetFiles(), Restarts: svc.GetRestarts(), Ports: svc.GetPorts(),
-		Blocked: svc.GetSpec().GetBlocked() != "",
+		Blocked: svc.GetSpec().GetBlocked() != "", bare: kubepod.IsBare(svc),
 	}
 	if run := job.Current(svc.GetJob()); run != nil {
 		t.Run, t.Spec = run.GetNumber(), spec.WithArgs(t.Spec, run.GetArgs())
@@ -72,6 +77,9 @@ func (t Template) Task(id string, s Slot, now time.Time) *clusterpb.Task {
 func (t Template) Successor(id string, s Slot, old *clusterpb.Task, now time.Time) *clusterpb.Task {
 	next := t.Task(id, s, now)
 	next.Predecessor, next.Restarted = old.GetId(), t.Restarted(old, now)
+	if t.bare {
+		next.MoveTo = cmp.Or(old.GetNodeId(), old.GetMoveTo())
+	}
 	return next
 }
 

@@ -3,6 +3,7 @@ package slot
 import (
 	"slices"
 
+	"github.com/muster/muster/internal/kubepod"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/file"
 	"github.com/muster/muster/proto/port"
@@ -39,6 +40,9 @@ func NewDates(svc *clusterpb.Service, nodes Nodes) *Dates {
 func (d *Dates) OutOfDate(t *clusterpb.Task) bool {
 	if t.GetSpecVersion() == d.svc.GetSpecVersion() {
 		return false
+	}
+	if kubepod.IsBare(d.svc) && t.GetNodeId() != "" { // only a new image or a requested restart interrupts a Pod
+		return t.GetRestarts() != d.svc.GetRestarts() || !kubepod.SameImages(t.GetSpec(), d.svc.GetSpec().GetTask())
 	}
 	// Tasks with the same spec_version may still use different revisions of the secrets and configs.
 	if t.GetCanary() || !sameFiles(t, d.svc) {

@@ -5,6 +5,7 @@ import (
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/muster/muster/internal/kubepod"
 	"github.com/muster/muster/manager/orchestrator/restart"
 	"github.com/muster/muster/manager/orchestrator/slot"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -95,7 +96,7 @@ func (p *planner) startFirst() bool {
 // shutDown returns the changes that stop outdated tasks.
 func shutDown(tasks []*clusterpb.Task) (changes []*raftpb.Change) {
 	for _, t := range tasks {
-		changes = append(changes, slot.Desire(t, lifecycle.Shutdown, "out of date"))
+		changes = append(changes, slot.Desire(t, lifecycle.Shutdown, kubepod.OutOfDate))
 	}
 	return changes
 }

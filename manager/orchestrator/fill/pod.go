@@ -1,0 +1,100 @@
+package fill
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/muster/muster/internal/kubepod"
+	"github.com/muster/muster/internal/wait"
+	"github.com/muster/muster/manager/orchestrator/slot"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/lifecycle"
+	"github.com/muster/muster/proto/pod"
+	raftpb "github.com/muster/muster/proto/raft/v1"
+	"github.com/muster/muster/proto/rollout"
+	"github.com/muster/muster/proto/spec"
+	"github.com/muster/muster/raftstore/state"
+)
+
+// reasonToEvict returns why a Kubernetes pod must stop now, whether or not it gets a replacement, or "".
+func (p planner) reasonToEvict(t *clusterpb.Task) string {
+	if !pod.IsKubernetes(t.GetSpec()) || !lifecycle.Wanted(t) {
+		return ""
+	}
+	if at, reason := p.expiry(t); reason != "" && !at.After(p.now) {
+		return reason
+	}
+	if !kubepod.IsBare(p.svc) && !kubepod.IsJob(p.svc) {
+		return ""
+	}
+	id := cmp.Or(t.GetNodeId(), t.GetMoveTo())
+	if _, exists := p.nodes.Node(id); id != "" && !exists {
+		return "its node was removed"
+	}
+	return p.reasonToLeave(t)
+}
+
+func (p planner) expiry(t *clusterpb.Task) (at time.Time, reason string) {
+	if n, ok := p.nodes.Node(t.GetNodeId()); ok && lifecycle.Wanted(t) {
+		return kubepod.Expiry(p.svc, t, n)
+	}
+	return at, ""
+}
+
+// waitsForNode reports whether a pod keeps its slot although its node is down. A Deployment's new pod does not while
+// the rollout depends on it.
+func (p planner) waitsForNode(t *clusterpb.Task) bool {
+	if n, _ := p.nodes.Node(t.GetNodeId()); !lifecycle.Down(n) || !pod.IsKubernetes(t.GetSpec()) || p.reasonToLeave(t) != "" {
+		return false
+	}
+	if kubepod.IsBare(p.svc) || spec.IsOrdered(p.svc.GetSpec()) || rollout.IsOver(p.svc.GetUpdate().GetState()) {
+		return true
+	}
+	progress := rollout.Progress(p.svc.GetUpdate(), t.GetSlot())
+	return progress == nil || progress.GetDoneAt() != nil || p.dates.OutOfDate(t)
+}
+
+// retryJobPod refills a slot of a Kubernetes Job. The next pod is created only when it may start, because losing a
+// waiting pod would count as another failure.
+func (p planner) retryJobPod(s slot.Slot) []*raftpb.Change {
+	last := s.Newest()
+	attempt := kubepod.AttemptOf(p.svc, last)
+	if attempt.Final {
+		return finish(s, "")
+	}
+	undecided := kubepod.Terminated(last) && !attempt.Failed
+	if undecided || p.backoffLeft(last) > 0 || s.LastToStop(p.nodes.Node) != nil {
+		return nil
+	}
+	t := slot.Current(p.svc).Successor(p.id(), s, last, p.now)
+	t.Restarted = attempt.Failures
+	if attempt.Failed {
+		t.Attempt = last.GetAttempt() + 1
+	}
+	return []*raftpb.Change{state.CreateTask(t)}
+}
+
+// backoffLeft returns the time until a Job's pod may be replaced. It is not positive if there is no delay.
+func (p planner) backoffLeft(t *clusterpb.Task) time.Duration {
+	if !kubepod.IsJob(p.svc) || !kubepod.AttemptOf(p.svc, t).Failed {
+		return 0
+	}
+	policy := t.GetSpec().GetRestart()
+	failedAt := slices.MaxFunc([]time.Time{slot.EndedAt(t), t.GetDesiredAt().AsTime()}, time.Time.Compare)
+	return failedAt.Add(wait.Delay(spec.RestartDelay(policy), spec.RestartMaxDelay(policy), t.GetAttempt()+1)).Sub(p.now)
+}
+
+// nextPodTimer returns the delay until a pod expires or a Job's backoff ends, or 0.
+func (p planner) nextPodTimer(tasks []*clusterpb.Task) (again time.Duration) {
+	if !pod.IsKubernetes(p.svc.GetSpec().GetTask()) {
+		return 0
+	}
+	for _, t := range tasks {
+		if at, reason := p.expiry(t); reason != "" {
+			again = sooner(again, at.Sub(p.now))
+		}
+		again = sooner(again, p.backoffLeft(t))
+	}
+	return again
+}

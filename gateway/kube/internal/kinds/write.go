@@ -96,6 +96,11 @@ func prepareUpdate(obj, old Object) {
 	switch was := old.(type) {
 	case *corev1.Namespace:
 		part(obj, "Spec").Set(reflect.ValueOf(was.Spec))
+	case *corev1.Pod:
+		// A manifest omits the default tolerations that the Pod is shown with, and tolerations cannot be removed.
+		if pod, ok := obj.(*corev1.Pod); ok && len(was.Spec.Tolerations) > 0 {
+			pod.Spec.Tolerations = PodTolerations(Pods, pod.Spec.Tolerations)
+		}
 	case *corev1.Service:
 		if service, ok := obj.(*corev1.Service); ok {
 			prepareServiceUpdate(&service.Spec, &was.Spec)

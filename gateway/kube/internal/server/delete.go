@@ -157,7 +157,9 @@ func (d *deletion) check() error {
 	case d.key.Resource == kinds.ClusterRoles && d.stored == nil:
 		return newStatus(http.StatusMethodNotAllowed, metav1.StatusReasonMethodNotAllowed, "a built-in ClusterRole cannot be deleted")
 	case d.key.Resource == kinds.Pods && d.options.GracePeriodSeconds != nil:
-		d.warn("gracePeriodSeconds has no effect: the pod's terminationGracePeriodSeconds applies")
+		if pod, _ := (podSource{d.server.cache}).Pod(d.key.Namespace, d.key.Name); !d.stopRequest(pod.Task).GetForce() {
+			d.warn("gracePeriodSeconds has no effect: the pod's terminationGracePeriodSeconds applies")
+		}
 	}
 	if d.eviction {
 		return d.checkBudgets()

@@ -38,6 +38,7 @@ func (s janitor) run(ctx context.Context) {
 		}
 		s.deleteUnused(ctx)
 		s.expireEvents(ctx)
+		s.deleteEvicted(ctx)
 		for _, job := range s.expiredJobs() {
 			key := view.Key{Resource: kinds.Jobs, Namespace: job.Namespace, Name: job.Name}
 			options := &metav1.DeleteOptions{Preconditions: &metav1.Preconditions{UID: &job.UID, ResourceVersion: &job.ResourceVersion}}
@@ -75,6 +76,15 @@ func (s janitor) commitDue(ctx context.Context) {
 		tried[t.key] = true
 		_, err := t.commit(ctx, due[i])
 		s.report(ctx, "update "+t.key.Resource, t.key, err)
+	}
+}
+
+func (s janitor) deleteEvicted(ctx context.Context) {
+	var pods []kinds.Object
+	s.cache.Read(func(state cache.Snapshot) { pods = state.EvictedPods() })
+	for _, pod := range pods {
+		options := metav1.NewPreconditionDeleteOptions(string(pod.GetUID()))
+		s.report(ctx, "delete an evicted pod", keyOf(pod), s.newDeletion(keyOf(pod), options, func(...string) {}).execute(ctx))
 	}
 }
 

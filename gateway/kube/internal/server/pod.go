@@ -22,17 +22,20 @@ import (
 	"github.com/muster/muster/gateway/kube/internal/translate"
 	"github.com/muster/muster/gateway/kube/internal/translate/names"
 	"github.com/muster/muster/gateway/kube/internal/view"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
+	"github.com/muster/muster/proto/format"
 	"github.com/muster/muster/proto/lifecycle"
 )
 
 // stopPod deletes a pod of a workload. The workload replaces the pod, unless the pod has finished.
 func (d *deletion) stopPod(ctx context.Context) error {
 	pod, ok := podSource{d.server.cache}.Pod(d.key.Namespace, d.key.Name)
+	stop := d.stopRequest(pod.Task)
 	switch {
 	case !ok:
 		return d.notFound()
-	case d.dryRun || d.live.GetDeletionTimestamp() != nil:
+	case d.dryRun || d.live.GetDeletionTimestamp() != nil && !stop.GetForce():
 		return d.server.checkWrite(ctx, d.resource, d.stack())
 	}
 	if owner := metav1.GetControllerOf(d.live); owner != nil && owner.Kind == "Job" && lifecycle.Ended(pod.Task.GetStatus().GetState()) {
@@ -46,12 +49,37 @@ func (d *deletion) stopPod(ctx context.Context) error {
 			return err
 		}
 	}
-	if _, err := controlpb.NewTaskServiceClient(d.server.daemon).StopTask(ctx, &controlpb.StopTaskRequest{Task: pod.Task.GetId()}); err != nil {
+	if _, err := controlpb.NewTaskServiceClient(d.server.daemon).StopTask(ctx, stop); err != nil {
 		return err
 	}
 	// Wait for the cache, because the next eviction must see the reduced disruption budget.
 	_, err := d.server.catchUp(ctx)
 	return err
+}
+
+// stopRequest sets the optional fields only where they have an effect, because an older leader rejects them.
+func (d *deletion) stopRequest(t *clusterpb.Task) *controlpb.StopTaskRequest {
+	r := &controlpb.StopTaskRequest{Task: t.GetId()}
+	immediate := d.options.GracePeriodSeconds != nil && *d.options.GracePeriodSeconds == 0
+	d.server.cache.Read(func(state cache.Snapshot) {
+		r.Force = immediate && state.IsUnreachable(t.GetNodeId())
+		r.Eviction = d.eviction && t.GetRun() > 0 && state.Format >= format.Fourth
+	})
+	return r
+}
+
+// checkEndingField rejects a limit of a pod or a Job that would be dropped during an upgrade.
+func (t *transaction) checkEndingField(obj kinds.Object) error {
+	name := translate.EndingField(obj)
+	if name == "" {
+		return nil
+	}
+	var cluster clusterpb.Cluster
+	t.server.cache.Read(func(state cache.Snapshot) { cluster.Format = state.Format })
+	if err := format.Require(&cluster, format.Fourth, name); err != nil {
+		return invalidTranslation(obj, err)
+	}
+	return nil
 }
 
 // removeRun deletes a Job of a CronJob.

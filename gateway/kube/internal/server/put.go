@@ -293,6 +293,9 @@ func (t *transaction) document(obj kinds.Object) kinds.Object {
 	if pod, ok := obj.(*corev1.Pod); ok {
 		if stored, ok := t.stored.(*corev1.Pod); ok {
 			pod.Spec.NodeName = stored.Spec.NodeName
+			if equality.Semantic.DeepEqual(pod.Spec.Tolerations, kinds.PodTolerations(kinds.Pods, stored.Spec.Tolerations)) {
+				pod.Spec.Tolerations = stored.Spec.Tolerations // the defaults are only shown
+			}
 		}
 	}
 	if claim, ok := obj.(*corev1.PersistentVolumeClaim); ok {

@@ -38,7 +38,7 @@ func TestFindingsOfSingleObjects(t *testing.T) {
 	checkWrites(t, "", writes{
 		{kinds.Namespaces, "metadata: {name: " + strings.Repeat("a", 62) + "}", "metadata.name: Forbidden"},
 		{kinds.ReplicaSets, "", "cannot be written"},
-		{kinds.Pods, "spec: {tolerations: [{key: a, effect: NoExecute, tolerationSeconds: 0}]}", "tolerationSeconds: ignored"},
+		{kinds.Pods, "spec: {tolerations: [{key: a, effect: NoExecute, tolerationSeconds: 0}]}", ""},
 		{kinds.ServiceAccounts, "", ""},
 		{kinds.RoleBindings, "subjects: [{kind: User, name: ann}]", "only to service accounts"},
 		{kinds.RoleBindings, "subjects: [{kind: Group, name: 'muster:inactive-until-applied-again'}]", "grants nothing"},

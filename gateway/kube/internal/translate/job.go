@@ -4,6 +4,7 @@ import (
 	"strings"
 
 	batchv1 "k8s.io/api/batch/v1"
+	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/util/validation/field"
 
 	"github.com/muster/muster/gateway/kube/internal/translate/podspec"
@@ -36,9 +37,10 @@ func setJob(s *clusterpb.ServiceSpec, job *batchv1.JobSpec) {
 		s.Task.Restart = &clusterpb.RestartPolicy{
 			Condition: clusterpb.RestartPolicy_CONDITION_ON_FAILURE, MaxAttempts: uint32(retries),
 			Delay: podspec.Seconds(retrySeconds), MaxDelay: podspec.Seconds(maxRetrySeconds),
+			InPlace: job.Template.Spec.RestartPolicy == corev1.RestartPolicyOnFailure,
 		}
 	}
-	s.Job = &clusterpb.JobPolicy{}
+	s.Job = &clusterpb.JobPolicy{Rules: jobRules(job)}
 	if deadline := job.ActiveDeadlineSeconds; deadline != nil {
 		s.Job.RunTimeout = podspec.Seconds(max(*deadline, 1))
 	}

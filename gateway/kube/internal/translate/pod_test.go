@@ -111,7 +111,7 @@ func TestPlacement(t *testing.T) {
       {matchExpressions: [{key: node-role.kubernetes.io/control-plane, operator: DoesNotExist}]}, {matchExpressions: [{key: disk, operator: Exists}]}]}},
     podAntiAffinity: {requiredDuringSchedulingIgnoredDuringExecution: [{topologyKey: kubernetes.io/hostname, labelSelector: {}, matchLabelKeys: [app]}]}}`)))
 	const linux = `requirements {key: "node.platform.os" operator: OPERATOR_IN values: "linux"}`
-	kubetest.EqualProto(t, "placement", s.GetTask().GetPlacement(), `tolerations: ["*", "gpu=yes:no-schedule"] spread: "node.labels.zone"
+	kubetest.EqualProto(t, "placement", s.GetTask().GetPlacement(), `tolerations: ["*", "gpu=yes:no-schedule"] stays {toleration: "*"} spread: "node.labels.zone"
 		node_selectors {requirements {key: "node.role" operator: OPERATOR_NOT_IN values: "manager"} `+linux+`}
 		node_selectors {requirements {key: "node.labels.disk" operator: OPERATOR_EXISTS} `+linux+`}
 		task_affinities {anti: true topology: "node.hostname" tasks {stack: "shop" labels {requirements {key: "app" operator: OPERATOR_IN values: "web"}}}}`)

@@ -108,6 +108,7 @@ func (p *planner) setMode(s *clusterpb.ServiceSpec, w workload, r *verdict.Repor
 		setJob(s, &obj.Spec)
 		if w.Live != nil && w.Live.GetRestart().GetMaxAttempts() != s.GetTask().GetRestart().GetMaxAttempts() {
 			s.Task.Restart = w.Live.GetRestart() // keep the old policy, because a new one would run the Job again
+			s.Job.Rules.MaxFailures = w.Live.GetRestart().GetMaxAttempts()
 			r.Warn(field.NewPath("spec", "backoffLimit"), "ignored: the Job keeps the limit that it was created with")
 		}
 		return isTrue(obj.Spec.Suspend) || valueOr(obj.Spec.Parallelism, 1) == 0

@@ -136,7 +136,7 @@ func TestJobs(t *testing.T) {
 	r := c.put(object("batch/v1", "Job", "import", "spec: {"+job("completions: 5, parallelism: 2, completionMode: Indexed, activeDeadlineSeconds: 60, suspend: true", nginx(""))+"}"))
 	s := service(t, r)
 	kubetest.EqualProto(t, "replicatedJob", s.GetReplicatedJob(), "completions: 5 max_concurrent: 2")
-	kubetest.EqualProto(t, "job", s.GetJob(), "run_timeout {seconds: 60}")
+	kubetest.EqualProto(t, "job", s.GetJob(), "run_timeout {seconds: 60} rules {max_failures: 6}")
 	kubetest.EqualProto(t, "restart", s.GetTask().GetRestart(), "condition: CONDITION_ON_FAILURE max_attempts: 6 delay {seconds: 10} max_delay {seconds: 360}")
 	kubetest.Equal(t, "paused", fmt.Sprint(r.GetPaused()), "[shop_import_job]")
 	kubetest.Equal(t, "env", fmt.Sprint(s.GetTask().GetContainers()[0].GetEnv()), "[JOB_COMPLETION_INDEX={{.Task.Ordinal}}]")
@@ -146,9 +146,9 @@ func TestJobs(t *testing.T) {
 		return service(t, c.put(object("batch/v1", "CronJob", "nightly", "spec: {schedule: '0 2 ? * *', jobTemplate: {spec: {"+job("backoffLimit: 0", nginx(""))+"}}, "+fields+"}")))
 	}
 	s = cron("timeZone: Europe/Berlin, concurrencyPolicy: Forbid, startingDeadlineSeconds: 30")
-	kubetest.EqualProto(t, "job", s.GetJob(), `schedule: "0 2 * * *" time_zone: "Europe/Berlin" overlap: OVERLAP_SKIP missed: MISSED_SKIP history: 4`)
+	kubetest.EqualProto(t, "job", s.GetJob(), `schedule: "0 2 * * *" time_zone: "Europe/Berlin" overlap: OVERLAP_SKIP missed: MISSED_SKIP history: 4 rules {}`)
 	kubetest.EqualProto(t, "restart", s.GetTask().GetRestart(), "condition: CONDITION_NONE")
-	kubetest.EqualProto(t, "job", cron("suspend: true").GetJob(), `schedule: "@manual" overlap: OVERLAP_QUEUE history: 4`)
+	kubetest.EqualProto(t, "job", cron("suspend: true").GetJob(), `schedule: "@manual" overlap: OVERLAP_QUEUE history: 4 rules {}`)
 }
 
 // Each case writes an object, and then makes a change that must not restart or rerun its pods.

@@ -207,7 +207,7 @@ func (w appsRenderer) completeDaemonSet(d *appsv1.DaemonSet, all *nodes) {
 	}
 	// These fields count nodes. A node with an old and a new pod counts once. The node counts as updated once its old
 	// pod is stopped.
-	expected := all.eligible(w.service.GetSpec().GetTask().GetPlacement())
+	expected := all.eligible(w.service.GetSpec().GetTask())
 	for number, s := range w.slots {
 		c := (&workload{service: w.service, slots: w.slots[number : number+1]}).count("", d.Spec.MinReadySeconds)
 		if c.replicas == 0 {

@@ -134,7 +134,7 @@ func (b *batch) setNode(id string, n *clusterpb.Node) {
 	}
 	b.nodesChanged = true
 	b.dirty[unit{kind: nodeUnit, id: id}] = true
-	if old == nil || n == nil || lifecycle.Down(old) != lifecycle.Down(n) || nodeIP(old) != nodeIP(n) {
+	if old == nil || n == nil || lifecycle.Down(old) || lifecycle.Down(n) || nodeIP(old) != nodeIP(n) {
 		b.movedNodes = append(b.movedNodes, id)
 	}
 }

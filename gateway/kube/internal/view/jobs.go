@@ -13,6 +13,7 @@ import (
 
 	"github.com/muster/muster/gateway/kube/internal/kinds"
 	"github.com/muster/muster/gateway/kube/internal/translate/names"
+	"github.com/muster/muster/internal/kubepod"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/job"
 	"github.com/muster/muster/proto/lifecycle"
@@ -46,7 +47,7 @@ func (w jobRenderer) completeJob(j *batchv1.Job) {
 
 // runStatus returns the status of the Job j, computed from its run. run is nil before the job has started.
 func (w jobRenderer) runStatus(j *batchv1.Job, run *clusterpb.JobRun) batchv1.JobStatus {
-	s := w.countRun(run.GetNumber(), ptr.Deref(j.Spec.CompletionMode, "") == batchv1.IndexedCompletion)
+	s := w.countRun(run.GetNumber(), &j.Spec)
 	suspended := w.key.Resource == kinds.Jobs && ptr.Deref(j.Spec.Suspend, false)
 	if run.GetStartedAt() != nil && !suspended {
 		s.StartTime = new(timeOf(run.GetStartedAt()))
@@ -59,58 +60,87 @@ func (w jobRenderer) runStatus(j *batchv1.Job, run *clusterpb.JobRun) batchv1.Jo
 			})
 		}
 	}
+	reason, message := runOutcome(run, &j.Spec)
+	// A Job that a rule has ended is finished only once its remaining pods have stopped.
+	stopping := run.GetEndedBy() != clusterpb.JobRun_RULE_UNSPECIFIED && s.Active+*s.Terminating > 0
 	switch state := run.GetState(); {
-	case state == clusterpb.JobRun_STATE_COMPLETED:
+	case state == job.Completed && stopping:
+		add(reason, message, batchv1.JobSuccessCriteriaMet)
+	case state == job.Completed:
 		s.CompletionTime = &at
-		add(batchv1.JobReasonCompletionsReached, "Reached expected number of succeeded pods", batchv1.JobSuccessCriteriaMet, batchv1.JobComplete)
+		add(reason, message, batchv1.JobSuccessCriteriaMet, batchv1.JobComplete)
+	case stopping:
+		add(reason, message, batchv1.JobFailureTarget)
 	case job.TimedOut(run):
-		add(batchv1.JobReasonDeadlineExceeded, "Job was active longer than specified deadline", batchv1.JobFailureTarget, batchv1.JobFailed)
-	case state == clusterpb.JobRun_STATE_FAILED:
+		add(reason, message, batchv1.JobFailureTarget, batchv1.JobFailed)
+	case state == job.Failed:
 		s.Failed = max(s.Failed, 1)
-		add(batchv1.JobReasonBackoffLimitExceeded, "Job has reached the specified backoff limit", batchv1.JobFailureTarget, batchv1.JobFailed)
+		add(reason, message, batchv1.JobFailureTarget, batchv1.JobFailed)
 	case suspended:
 		add("JobSuspended", "Job suspended", batchv1.JobSuspended)
 	}
 	return s
 }
 
-// countRun counts the pods of a run.
-func (w jobRenderer) countRun(number uint64, indexed bool) batchv1.JobStatus {
-	s := batchv1.JobStatus{Ready: new(int32(0)), Terminating: new(int32(0))}
-	var completed []int
-	for slot := range w.slots {
-		var failed int32
-		for _, p := range w.slots[slot].pods {
-			if p.Task.GetRun() != number {
-				continue
-			}
-			state := p.Task.GetStatus().GetState()
-			switch {
-			case state == lifecycle.Complete:
-				s.Succeeded++
-				completed = append(completed, slot-1)
-			case p.terminating:
-				*s.Terminating++
-			case p.active():
-				s.Active++
-			}
-			if p.serving() {
-				*s.Ready++
-			}
-			// The count includes the failed tasks that the history no longer contains.
-			if p.Spec.RestartPolicy == corev1.RestartPolicyNever {
-				failed = max(failed, int32(p.Task.GetRestarted()))
-				if lifecycle.IsFailure(state) {
-					failed = max(failed, int32(p.Task.GetRestarted())+1)
-				}
-			}
-		}
-		s.Failed += failed
+// runOutcome returns the reason and the message of a run that has completed or failed.
+func runOutcome(run *clusterpb.JobRun, spec *batchv1.JobSpec) (reason, message string) {
+	switch rule := run.GetEndedBy(); {
+	case rule == clusterpb.JobRun_RULE_SUCCESS:
+		return batchv1.JobReasonSuccessPolicy, "Matched a rule of the success policy"
+	case run.GetState() == job.Completed:
+		return batchv1.JobReasonCompletionsReached, "Reached expected number of succeeded pods"
+	case job.TimedOut(run):
+		return batchv1.JobReasonDeadlineExceeded, "Job was active longer than specified deadline"
+	case rule == clusterpb.JobRun_RULE_ON_FAILURE:
+		return batchv1.JobReasonPodFailurePolicy, "A pod failed and matched a FailJob rule"
+	case rule == clusterpb.JobRun_RULE_MAX_FAILED_SLOTS:
+		return batchv1.JobReasonMaxFailedIndexesExceeded, "Job has exceeded the specified maximal number of failed indexes"
+	case rule == clusterpb.JobRun_RULE_UNSPECIFIED && spec.BackoffLimitPerIndex != nil:
+		return batchv1.JobReasonFailedIndexes, "Job has failed indexes"
 	}
-	if indexed {
-		s.CompletedIndexes = intervals(completed)
+	return batchv1.JobReasonBackoffLimitExceeded, "Job has reached the specified backoff limit"
+}
+
+// countRun counts the pods of a run.
+func (w jobRenderer) countRun(number uint64, spec *batchv1.JobSpec) batchv1.JobStatus {
+	var tally kubepod.Tally
+	for _, s := range w.slots {
+		tally.Add(w.service, number, s.tasks)
+	}
+	s := batchv1.JobStatus{Ready: new(int32(0)), Terminating: new(int32(0)), Succeeded: int32(len(tally.Completed))}
+	// Before state format 4, a new task stands for a restart of an OnFailure pod.
+	if spec.Template.Spec.RestartPolicy == corev1.RestartPolicyNever || w.service.GetSpec().GetJob().GetRules() != nil {
+		s.Failed = int32(tally.Failures)
+	}
+	for p := range w.pods() {
+		switch {
+		case p.Task.GetRun() != number:
+			continue
+		case p.terminating:
+			*s.Terminating++
+		case p.active():
+			s.Active++
+		}
+		if p.serving() {
+			*s.Ready++
+		}
+	}
+	if ptr.Deref(spec.CompletionMode, "") == batchv1.IndexedCompletion {
+		s.CompletedIndexes = indexesOf(tally.Completed)
+	}
+	if spec.BackoffLimitPerIndex != nil {
+		s.FailedIndexes = new(indexesOf(tally.Failed))
 	}
 	return s
+}
+
+// indexesOf formats the completion indexes of ascending slots.
+func indexesOf(slots []uint32) string {
+	indexes := make([]int, len(slots))
+	for i, number := range slots {
+		indexes[i] = int(number) - 1
+	}
+	return intervals(indexes)
 }
 
 // intervals formats ascending numbers as in "0,1,3-5". A range has at least three numbers.

@@ -15,6 +15,7 @@ import (
 
 	"github.com/muster/muster/gateway/kube/internal/translate/names"
 	"github.com/muster/muster/internal/diskspace"
+	"github.com/muster/muster/internal/kubepod"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/constraint"
 	"github.com/muster/muster/proto/id"
@@ -77,13 +78,14 @@ func (ns *nodes) collectAddresses() bool {
 	return changed
 }
 
-// eligible returns the IDs of the nodes on which a global service with placement p gets a task. A DaemonSet expects a
+// eligible returns the IDs of the nodes on which a global service with that spec gets a task. A DaemonSet expects a
 // pod on each of these nodes, so it is not reported as rolled out before the orchestrator has created its tasks.
-func (ns *nodes) eligible(p *clusterpb.Placement) map[string]bool {
+func (ns *nodes) eligible(task *clusterpb.TaskSpec) map[string]bool {
+	p := task.GetPlacement()
 	constraints, _ := constraint.ParseAll(p.GetConstraints()) // validated when they were written
 	found := make(map[string]bool)
 	for nodeID, n := range ns.byID {
-		if lifecycle.TakesTasks(n) && constraint.MatchAll(constraints, n) && constraint.Selected(p, n) &&
+		if lifecycle.Well(n) && kubepod.Admits(n, task, true) && constraint.MatchAll(constraints, n) && constraint.Selected(p, n) &&
 			len(constraint.Repelling(constraint.Taints(n), constraint.Tolerations(p))) == 0 {
 			found[nodeID] = true
 		}
@@ -126,7 +128,23 @@ func renderNode(n *clusterpb.Node, name string) *corev1.Node {
 		}
 		out.Spec.Taints = append(out.Spec.Taints, corev1.Taint{Key: t.Key, Value: t.Value, Effect: effect})
 	}
+	out.Spec.Taints = append(out.Spec.Taints, computedTaints(n)...)
 	return out
+}
+
+// computedTaints returns the taints that reflect a node's state, unless a user has stored a taint with the same key.
+func computedTaints(n *clusterpb.Node) (list []corev1.Taint) {
+	if !lifecycle.Active(n) {
+		list = append(list, corev1.Taint{Key: corev1.TaintNodeUnschedulable, Effect: corev1.TaintEffectNoSchedule})
+	}
+	if lifecycle.Down(n) {
+		for _, effect := range []corev1.TaintEffect{corev1.TaintEffectNoSchedule, corev1.TaintEffectNoExecute} {
+			list = append(list, corev1.Taint{Key: corev1.TaintNodeUnreachable, Effect: effect, TimeAdded: new(nodeReady(n).LastTransitionTime)})
+		}
+	}
+	return slices.DeleteFunc(list, func(t corev1.Taint) bool {
+		return slices.ContainsFunc(constraint.Taints(n), func(stored constraint.Taint) bool { return stored.Key == t.Key })
+	})
 }
 
 func nodeReady(n *clusterpb.Node) corev1.NodeCondition {
@@ -176,6 +194,10 @@ func NodeSpec(n *clusterpb.Node, edited *corev1.Node) (*clusterpb.NodeSpec, fiel
 	spec.Taints = nil
 	effects := map[corev1.TaintEffect]string{corev1.TaintEffectNoSchedule: constraint.NoSchedule, corev1.TaintEffectNoExecute: constraint.NoExecute}
 	for i, t := range edited.Spec.Taints {
+		// The node may have returned since the client read the taint unreachable.
+		if slices.Contains(computedTaints(n), t) || t.Key == corev1.TaintNodeUnreachable && t.TimeAdded != nil {
+			continue
+		}
 		if effects[t.Effect] == "" {
 			errs = append(errs, field.NotSupported(field.NewPath("spec", "taints").Index(i).Child("effect"), t.Effect, slices.Sorted(maps.Keys(effects))))
 		}

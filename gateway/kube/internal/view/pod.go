@@ -14,6 +14,7 @@ import (
 
 	"github.com/muster/muster/gateway/kube/internal/kinds"
 	"github.com/muster/muster/gateway/kube/internal/translate/names"
+	"github.com/muster/muster/internal/kubepod"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/job"
 	"github.com/muster/muster/proto/lifecycle"
@@ -115,6 +116,8 @@ func (w *workload) visibleTasks(tasks []*clusterpb.Task, all *nodes) (visible []
 		switch {
 		case !w.deleted && t.GetServiceId() != w.service.GetId() && w.key.Resource == kinds.Pods:
 			// Hide the task, because it belongs to a deleted Pod of the same name.
+		case w.outlastsStop(t, tasks, all):
+			visible = append(visible, t)
 		case lifecycle.Ended(state):
 			if current && lifecycle.EndedByItself(state) && (!replaced || keepsFailed) && !stoppedOnRequest(t) && !w.expired(t.GetRun()) {
 				visible = append(visible, t)
@@ -164,7 +167,7 @@ func (w *workload) newPod(t, previous *clusterpb.Task, all *nodes) *pod {
 		status.GetHealth().GetState() != clusterpb.HealthStatus_STATE_UNHEALTHY
 	p.terminating = w.deleted || t.GetServiceId() != w.service.GetId() || t.GetDesired() > lifecycle.Running && !lifecycle.Ended(status.GetState())
 	if w.key.Resource == kinds.Pods {
-		p.uid, p.ready, p.terminating = w.owner.GetUID(), p.ready && t.GetDesired() <= lifecycle.Running, w.deleted
+		p.uid, p.ready, p.terminating = w.owner.GetUID(), p.ready && t.GetDesired() <= lifecycle.Running, w.deleted || kubepod.Evicted(t)
 	}
 	p.Labels = w.podLabels(p)
 	return p
@@ -233,6 +236,8 @@ func (w *workload) renderPod(p *pod) *corev1.Pod {
 			out.OwnerReferences = controlledBy(jobRenderer{w}.runJob(owner, run))
 		}
 	}
+	out.Spec.Tolerations = kinds.PodTolerations(w.key.Resource, out.Spec.Tolerations)
+	p.explainTermination(&out.Status)
 	if p.node != "" {
 		out.Spec.NodeName = p.node
 	}

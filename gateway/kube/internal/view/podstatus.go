@@ -8,6 +8,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/muster/muster/internal/kubepod"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/lifecycle"
 	taskpod "github.com/muster/muster/proto/pod"
@@ -54,7 +55,7 @@ func (p Pod) finished() bool {
 	switch {
 	case !lifecycle.Ended(state):
 		return false
-	case p.Spec.RestartPolicy == corev1.RestartPolicyNever, lifecycle.GivenUp(p.Task):
+	case p.Spec.RestartPolicy == corev1.RestartPolicyNever, lifecycle.GivenUp(p.Task), kubepod.Terminated(p.Task):
 		return true
 	}
 	return p.Spec.RestartPolicy == corev1.RestartPolicyOnFailure && state == lifecycle.Complete

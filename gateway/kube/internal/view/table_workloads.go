@@ -69,6 +69,9 @@ func podReason(p *corev1.Pod) string {
 	if p.DeletionTimestamp != nil && p.Status.Phase != corev1.PodSucceeded && p.Status.Phase != corev1.PodFailed {
 		return "Terminating"
 	}
+	if p.Status.Reason != "" {
+		return p.Status.Reason
+	}
 	if p.Status.Phase == corev1.PodPending || len(p.Status.ContainerStatuses) > 0 && p.Status.ContainerStatuses[0].ContainerID == "" &&
 		p.Status.ContainerStatuses[0].LastTerminationState.Terminated == nil {
 		if reason := initReason(p); reason != "" {

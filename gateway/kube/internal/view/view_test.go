@@ -199,6 +199,7 @@ func TestNodeSpecInvertsTheRendering(t *testing.T) {
 	edited.Spec.Taints = []corev1.Taint{{Key: "gpu", Value: "yes", Effect: corev1.TaintEffectNoExecute}}
 	spec, errs := NodeSpec(n, edited)
 	n.Spec = spec
+	edited.Spec.Taints = append(edited.Spec.Taints, corev1.Taint{Key: corev1.TaintNodeUnschedulable, Effect: corev1.TaintEffectNoSchedule})
 	if got := renderNode(n, "node1"); len(errs) > 0 || len(spec.GetLabels()) != 1 || got.String() != edited.String() {
 		t.Errorf("got %v, %v, want %v", got, errs, edited)
 	}

@@ -48,6 +48,7 @@ func jobSpec(r *report, path *field.Path, spec *batchv1.JobSpec) {
 		r.require(spec.Completions != nil, path.Child("completions"), "when completion mode is Indexed")
 	}
 	optionalOneOf(r, path.Child("podReplacementPolicy"), spec.PodReplacementPolicy, batchv1.Failed, batchv1.TerminatingOrFailed)
+	jobPolicies(r, path, spec)
 	podTemplate(r, path.Child("template"), &spec.Template)
 	r.require(spec.Template.Spec.RestartPolicy != corev1.RestartPolicyAlways, path.Child("template", "spec", "restartPolicy"),
 		`valid values: "OnFailure", "Never"`)

@@ -150,3 +150,24 @@ func TestAutoscalerMetrics(t *testing.T) {
 		{cpu("type: Utilization, averageUtilization: 1, averageValue: 1"), "resource.target.averageValue Forbidden"},
 	})
 }
+
+func TestJobPolicies(t *testing.T) {
+	const indexed = "completionMode: Indexed, completions: 4, "
+	success := func(rule string) string { return indexed + "successPolicy: {rules: [{" + rule + "}]}" }
+	check(t, kinds.Jobs, "spec", cases{
+		{success("succeededIndexes: '0,2-3', succeededCount: 3"), ""},
+		{success("succeededIndexes: '0,2-3', succeededCount: 4"), "successPolicy.rules[0].succeededCount Invalid"},
+		{success("succeededIndexes: '2,1'"), "successPolicy.rules[0].succeededIndexes Invalid"},
+		{success("succeededIndexes: '0-4'"), "successPolicy.rules[0].succeededIndexes Invalid"},
+		{success(""), "successPolicy.rules[0] Required"},
+		{"successPolicy: {rules: [{succeededCount: 1}]}", "successPolicy Invalid"},
+		{indexed + "maxFailedIndexes: 5", "maxFailedIndexes Invalid, backoffLimitPerIndex Required"},
+	})
+	check(t, kinds.Jobs, "spec.podFailurePolicy", cases{
+		{"rules: [{action: Ignore}]", "rules[0] Invalid"},
+		{
+			"rules: [{action: FailIndex, onExitCodes: {operator: In, values: [0], containerName: none}}]",
+			"rules[0].action Invalid, rules[0].onExitCodes.values Invalid, rules[0].onExitCodes.containerName Invalid",
+		},
+	})
+}

@@ -25,7 +25,8 @@ type placementBuilder struct {
 }
 
 func (b placementBuilder) placement() *clusterpb.Placement {
-	p := &clusterpb.Placement{Tolerations: tolerations(b.spec.Tolerations)}
+	p := &clusterpb.Placement{}
+	b.addTolerations(p)
 	affinity, path := cmp.Or(b.spec.Affinity, &corev1.Affinity{}), b.Path.Child("affinity")
 	b.addNodeAffinity(p, cmp.Or(affinity.NodeAffinity, &corev1.NodeAffinity{}))
 	if a := affinity.PodAffinity; a != nil {
@@ -45,15 +46,22 @@ func (b placementBuilder) placement() *clusterpb.Placement {
 	return p
 }
 
-func tolerations(list []corev1.Toleration) (out []string) {
+func (b placementBuilder) addTolerations(p *clusterpb.Placement) {
 	effects := map[corev1.TaintEffect]string{"": "", corev1.TaintEffectNoSchedule: constraint.NoSchedule, corev1.TaintEffectNoExecute: constraint.NoExecute}
-	for _, t := range list {
+	for _, t := range b.spec.Tolerations {
 		// Skip tolerations of PreferNoSchedule, because no node can have a taint with that effect.
-		if effect, ok := effects[t.Effect]; ok {
-			out = append(out, constraint.Toleration{Key: cmp.Or(t.Key, "*"), Value: t.Value, Effect: effect}.String())
+		effect, ok := effects[t.Effect]
+		if !ok {
+			continue
+		}
+		text := constraint.Toleration{Key: cmp.Or(t.Key, "*"), Value: t.Value, Effect: effect}.String()
+		p.Tolerations = append(p.Tolerations, text)
+		if t.TolerationSeconds != nil {
+			p.Stays = append(p.Stays, &clusterpb.Stay{Toleration: text, Limit: Seconds(*t.TolerationSeconds)})
+		} else if effect != constraint.NoSchedule {
+			p.Stays = append(p.Stays, &clusterpb.Stay{Toleration: text})
 		}
 	}
-	return out
 }
 
 func (b placementBuilder) addNodeAffinity(p *clusterpb.Placement, a *corev1.NodeAffinity) {

@@ -81,6 +81,9 @@ func Translate(w Workload, set *objects.Set, r *verdict.Report) Pod {
 	placement := placementBuilder{Workload: w, spec: b.spec, namespace: set.Namespace, report: r}.placement()
 	t := &clusterpb.TaskSpec{Placement: placement, Dns: b.dns(), Subdomain: cmp.Or(w.Subdomain, b.spec.Subdomain)}
 	b.out.Task = t
+	if seconds := b.spec.ActiveDeadlineSeconds; seconds != nil {
+		t.ActiveDeadline = Seconds(*seconds)
+	}
 	// Keep a bare Pod's labels out of the task spec, because they can change while the Pod runs.
 	if w.Resource != kinds.Pods {
 		t.Labels = w.Labels

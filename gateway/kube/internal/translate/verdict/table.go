@@ -72,12 +72,20 @@ func jobs() []section {
 		of[batchv1.JobSpec](
 			support("parallelism completions activeDeadlineSeconds backoffLimitPerIndex selector manualSelector template"),
 			support("ttlSecondsAfterFinished completionMode suspend podReplacementPolicy"),
-			limit("backoffLimit", "applies to each completion separately"),
-			reject("podFailurePolicy maxFailedIndexes", "use backoffLimit"),
-			reject("successPolicy", "all completions must succeed"),
+			support("podFailurePolicy maxFailedIndexes successPolicy"),
+			limit("backoffLimit", "cannot be changed"),
 			reject("managedBy", "muster has no external controllers").unless("kubernetes.io/job-controller"),
 			reject("scheduling", "pods are scheduled one by one"),
 		),
+		of[batchv1.PodFailurePolicy](support("rules")),
+		of[batchv1.PodFailurePolicyRule](support("action onExitCodes onPodConditions")),
+		of[batchv1.PodFailurePolicyOnExitCodesRequirement](support("containerName operator values")),
+		of[batchv1.PodFailurePolicyOnPodConditionsPattern](
+			reject("type", "use DisruptionTarget").unless("DisruptionTarget"),
+			reject("status", "use True").unless("True"),
+		),
+		of[batchv1.SuccessPolicy](support("rules")),
+		of[batchv1.SuccessPolicyRule](support("succeededIndexes succeededCount")),
 		object[batchv1.CronJob](),
 		of[batchv1.CronJobSpec](
 			support("schedule timeZone suspend jobTemplate"),

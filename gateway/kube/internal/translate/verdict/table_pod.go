@@ -29,8 +29,8 @@ func pods() []section {
 			ignore("preemptionPolicy", "all pods have the same priority").unless("PreemptLowerPriority"),
 			ignore("overhead", "only the containers' requests are reserved"),
 			ignore("readinessGates", "only probes determine readiness"),
-			reject("activeDeadlineSeconds", "use the activeDeadlineSeconds of a Job"),
 			support("shareProcessNamespace"),
+			support("activeDeadlineSeconds"),
 			reject("ephemeralContainers", "use kubectl exec"),
 			reject("runtimeClassName", "each node selects its runtime"),
 			reject("setHostnameAsFQDN hostnameOverride", "use hostname and subdomain"),
@@ -135,8 +135,7 @@ func scheduling() []section {
 			limit("namespaces namespaceSelector", "cannot be combined"),
 		),
 		of[corev1.Toleration](
-			support("key value effect"),
-			ignore("tolerationSeconds", "the taint is tolerated without a time limit"),
+			support("key value effect tolerationSeconds"),
 			reject("operator", "use Equal or Exists").unless("Equal", "Exists"),
 		),
 		of[corev1.TopologySpreadConstraint](

@@ -139,6 +139,11 @@ func (r *runtime) Exposed(ctx context.Context, taskID string) ([]uint16, error) 
 	return r.fake.Exposed(ctx, taskID)
 }
 
+// RunHook implements executor.HookRunner.
+func (r *runtime) RunHook(ctx context.Context, taskID string, c *clusterpb.HookCommand) (int32, string, error) {
+	return r.Exec(ctx, taskID, c.GetCommand())
+}
+
 // Exec implements executor.Prober.
 func (r *runtime) Exec(ctx context.Context, taskID string, argv []string) (int32, string, error) {
 	if err := r.alive(ctx); err != nil {

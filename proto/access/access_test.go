@@ -159,6 +159,17 @@ func TestDefaultAppArmorProfileIsNotAPrivilege(t *testing.T) {
 	}
 }
 
+func TestPrivilegedHooksAreForAdmins(t *testing.T) {
+	for _, privileged := range []bool{false, true} {
+		hook := &clusterpb.Hook{Commands: []*clusterpb.HookCommand{{User: "root"}, {Privileged: privileged}}}
+		for _, c := range []*clusterpb.ContainerSpec{{PostStart: hook}, {PreStop: hook}} {
+			if got := containerPrivilege(c); (got != "") != privileged {
+				t.Errorf("%v: %q", c, got)
+			}
+		}
+	}
+}
+
 // A new spec field must be reviewed, so that deployers are not allowed to set it by accident.
 func TestSpecFieldsAreReviewedForPrivilege(t *testing.T) {
 	for m, reviewed := range map[proto.Message]string{

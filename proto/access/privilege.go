@@ -44,6 +44,8 @@ func containerPrivilege(c *clusterpb.ContainerSpec) string {
 	switch {
 	case c.GetPrivileged():
 		return "a privileged container"
+	case slices.ContainsFunc(spec.HookCommands(c), (*clusterpb.HookCommand).GetPrivileged):
+		return "a privileged hook"
 	case len(c.GetDevices())+len(c.GetDeviceRules()) > 0:
 		return "a device"
 	case c.GetSeccomp() != "" || cmp.Or(c.GetApparmor(), spec.DefaultAppArmor) != spec.DefaultAppArmor || c.GetOpenPaths():

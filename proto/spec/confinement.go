@@ -118,7 +118,11 @@ func validateUserns(t *clusterpb.TaskSpec) error {
 // highestID returns the highest numeric user or group ID in a container's spec, for its process, tmpfs
 // mounts, secrets and configs. Names are skipped, because only the image can resolve them.
 func highestID(c *clusterpb.ContainerSpec) (highest uint32) {
-	for _, name := range slices.Concat(strings.Split(c.GetUser(), ":"), c.GetGroups()) {
+	names := slices.Concat(strings.Split(c.GetUser(), ":"), c.GetGroups())
+	for _, command := range HookCommands(c) {
+		names = append(names, strings.Split(command.GetUser(), ":")...)
+	}
+	for _, name := range names {
 		if id, err := strconv.ParseUint(name, 10, 32); err == nil {
 			highest = max(highest, uint32(id))
 		}

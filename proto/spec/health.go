@@ -76,16 +76,9 @@ func validateChecks(c *clusterpb.ContainerSpec) error {
 // validateOwnCheck validates a check that inherits nothing from the image.
 func validateOwnCheck(field string, h *clusterpb.HealthCheck) error {
 	if h != nil && !Checks(h) {
-		return invalid("the %s check has nothing to check: specify a command, http or tcp", field)
+		return invalid("the %s check has nothing to check: specify a command, http, tcp or grpc", field)
 	}
 	return validateCheck(field, h)
-}
-
-func validateHook(field string, h *clusterpb.Hook) error {
-	if h != nil && (h.GetAction() == nil) == (h.GetSleep() == nil) {
-		return invalid("the %s hook needs either an action or a time to sleep", field)
-	}
-	return cmp.Or(validateOwnCheck(field, h.GetAction()), validateDurations(field+" ", longest, namedDuration{"sleep", h.GetSleep()}))
 }
 
 // validateCheck validates any kind of check, or the action of a hook. The first argument names the check in errors.
@@ -111,7 +104,7 @@ func validateCheck(field string, h *clusterpb.HealthCheck) error {
 		}
 	}
 	if kinds > 1 {
-		return invalid("a container can have only one %s check: a command, http or tcp", field)
+		return invalid("a container can have only one %s check: a command, http, tcp or grpc", field)
 	}
 	if h.GetTcp() > port.Max {
 		return invalid("%s tcp port %d: use 1 to 65535", field, h.GetTcp())

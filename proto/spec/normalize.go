@@ -103,7 +103,7 @@ func normalize(t *clusterpb.TaskSpec, images []*clusterpb.ResolvedImage) *cluste
 	normalizeConfinement(t)
 	r := t.GetRestart()
 	t.Restart = &clusterpb.RestartPolicy{
-		Condition: cmp.Or(r.GetCondition(), clusterpb.RestartPolicy_CONDITION_ANY), MaxAttempts: r.GetMaxAttempts(),
+		Condition: cmp.Or(r.GetCondition(), clusterpb.RestartPolicy_CONDITION_ANY), MaxAttempts: r.GetMaxAttempts(), InPlace: r.GetInPlace(),
 		Delay: durationpb.New(RestartDelay(r)), MaxDelay: durationpb.New(RestartMaxDelay(r)), Window: durationpb.New(r.GetWindow().AsDuration()),
 	}
 	return t

@@ -96,13 +96,8 @@ func validateContainer(c *clusterpb.ContainerSpec) error {
 	if _, err := image.Parse(c.GetImage()); err != nil {
 		return err
 	}
-	for _, e := range c.GetEnv() {
-		if name, _, ok := strings.Cut(e, "="); !ok || name == "" {
-			return invalid("environment %q: use NAME=VALUE", e)
-		}
-	}
-	if d := c.GetDir(); d != "" && !strings.HasPrefix(d, "/") {
-		return invalid("working directory %q: use an absolute path", d)
+	if err := validateProcess(c.GetEnv(), c.GetDir()); err != nil {
+		return err
 	}
 	if err := validateDurations("", 24*time.Hour, namedDuration{"stop grace period", c.GetStopGracePeriod()}, namedDuration{"drain timeout", c.GetDrainTimeout()}); err != nil {
 		return err
@@ -116,6 +111,19 @@ func validateContainer(c *clusterpb.ContainerSpec) error {
 		if check != nil {
 			return check
 		}
+	}
+	return nil
+}
+
+// validateProcess validates the environment and the working directory of a process.
+func validateProcess(env []string, dir string) error {
+	for _, e := range env {
+		if name, _, ok := strings.Cut(e, "="); !ok || name == "" {
+			return invalid("environment %q: use NAME=VALUE", e)
+		}
+	}
+	if dir != "" && !strings.HasPrefix(dir, "/") {
+		return invalid("working directory %q: use an absolute path", dir)
 	}
 	return nil
 }

@@ -43,7 +43,7 @@ func isFreeText(fd protoreflect.FieldDescriptor) bool {
 	switch fd.FullName() {
 	case "cluster.v1.ContainerSpec.env", "cluster.v1.ContainerSpec.command", "cluster.v1.ContainerSpec.args",
 		"cluster.v1.HealthCheck.test", "cluster.v1.ContainerSpec.labels", "cluster.v1.ServiceSpec.labels", "cluster.v1.NetworkSpec.labels",
-		"cluster.v1.FileSpec.labels", "cluster.v1.VolumeSpec.labels":
+		"cluster.v1.FileSpec.labels", "cluster.v1.VolumeSpec.labels", "cluster.v1.HookCommand.command", "cluster.v1.HookCommand.env":
 		return true
 	case "cluster.v1.LogDriver.credentials": // proto/logdriver validates these, and its errors do not quote them
 		return true
@@ -127,10 +127,8 @@ func validateHostSettings(t *clusterpb.TaskSpec) error {
 
 // validateRuntimeSettings validates the container settings that the runtime interprets.
 func validateRuntimeSettings(c *clusterpb.ContainerSpec) error {
-	if u := c.GetUser(); u != "" && !groupOnly.MatchString(u) {
-		if err := validatePattern("user", account, maxDomain, "NAME or UID, optionally followed by :GROUP or :GID", u); err != nil {
-			return err
-		}
+	if err := validateProcessUser(c.GetUser()); err != nil {
+		return err
 	}
 	if err := validatePattern("group", account, maxDomain, "a name or a number", c.GetGroups()...); err != nil {
 		return err
@@ -150,4 +148,11 @@ func validateRuntimeSettings(c *clusterpb.ContainerSpec) error {
 		}
 	}
 	return nil
+}
+
+func validateProcessUser(user string) error {
+	if user == "" || groupOnly.MatchString(user) {
+		return nil
+	}
+	return validatePattern("user", account, maxDomain, "NAME or UID, optionally followed by :GROUP or :GID", user)
 }

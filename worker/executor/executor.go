@@ -99,6 +99,12 @@ type Prober interface {
 	Exec(ctx context.Context, taskID string, argv []string) (status int32, output string, err error)
 }
 
+// HookRunner is an optional interface for running the commands of hooks.
+type HookRunner interface {
+	// RunHook is like Prober.Exec, but applies the command's user, directory, environment and privileges.
+	RunHook(ctx context.Context, taskID string, c *clusterpb.HookCommand) (status int32, output string, err error)
+}
+
 // Network gives tasks their network namespaces; ingress implements it.
 type Network interface {
 	// Attach creates the namespace with these attachments and returns its path.

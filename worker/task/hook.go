@@ -2,6 +2,8 @@ package task
 
 import (
 	"context"
+	"fmt"
+	"strings"
 	"time"
 
 	"github.com/muster/muster/internal/text"
@@ -86,6 +88,29 @@ func runHook(ctx context.Context, run executor.Executor, t *clusterpb.Task, i in
 	if h.GetAction() != nil {
 		return newChecker(run, t, i, h.GetAction()).RunHook(ctx)
 	}
+	for n, command := range h.GetCommands() {
+		if err := runCommand(ctx, run, pod.ContainerID(t.GetId(), pod.At(t.GetSpec(), i).GetName()), command); err != nil {
+			return fmt.Errorf("command %d: %w", n+1, err)
+		}
+	}
 	wait.Sleep(ctx, h.GetSleep().AsDuration())
 	return context.Cause(ctx)
+}
+
+// runCommand runs one command of a hook in a container. It waits for the runtime if that is unavailable.
+func runCommand(ctx context.Context, run executor.Executor, id string, command *clusterpb.HookCommand) error {
+	runner, ok := run.(executor.HookRunner)
+	if !ok {
+		return errNoExec
+	}
+	return retryUnavailable(ctx, forever, func(ctx context.Context) error {
+		status, output, err := runner.RunHook(ctx, id, command)
+		switch output = strings.Join(strings.Fields(output), " "); {
+		case err != nil || status == 0:
+			return err
+		case output == "":
+			return fmt.Errorf("exit status %d", status)
+		}
+		return fmt.Errorf("exit status %d: %s", status, output)
+	})
 }

@@ -56,6 +56,19 @@ func TestProbesAndHooks(t *testing.T) {
 	}
 }
 
+func TestHookEndsAtItsFirstFailedCommand(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newPodNode(t)
+		n.fake.Script("web", behaviour{Failing: "b", Output: "no\nway"})
+		n.run(n.fake, taskOf(t, lifecycle.Running, `post_start{commands{command:"a"} commands{command:"b"} commands{command:"c"}}`, ""), assigned)
+		defer n.stop()
+		time.Sleep(time.Minute)
+		if got, ran := n.last().GetErr(), len(n.calls("Exec")); got != "post-start hook: command 2: exit status 1: no way" || ran != 2 {
+			t.Errorf("got %q after %d commands", got, ran)
+		}
+	})
+}
+
 func TestStopTiming(t *testing.T) {
 	const sidecar = `containers{image:"web" name:"b" role:ROLE_SIDECAR stop_grace_period{seconds:10} `
 	for _, tt := range []struct {

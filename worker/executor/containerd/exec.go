@@ -15,7 +15,9 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/opencontainers/runtime-spec/specs-go"
 
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/id"
+	insidepb "github.com/muster/muster/proto/inside/v1"
 )
 
 // maxOutput is how much health check output is kept: 4 KiB, as in Docker.
@@ -26,8 +28,29 @@ const maxOutput = 4096
 // started.
 func (x *Executor) Exec(ctx context.Context, taskID string, argv []string) (int32, string, error) {
 	ctx = x.inNamespace(ctx)
+	spec, err := x.execSpec(ctx, taskID, argv)
+	if err != nil {
+		return -1, "", err
+	}
+	return awaitCheck(ctx, x, taskID, spec)
+}
+
+// RunHook implements executor.HookRunner.
+func (x *Executor) RunHook(ctx context.Context, taskID string, c *clusterpb.HookCommand) (int32, string, error) {
+	ctx = x.inNamespace(ctx)
+	spec, err := containerAccess{x}.commandSpec(ctx, taskID, &insidepb.Command{
+		Args: c.GetCommand(), Env: c.GetEnv(), User: c.GetUser(), Dir: c.GetDir(), Privileged: c.GetPrivileged(),
+	})
+	if err != nil {
+		return -1, "", err
+	}
+	return awaitCheck(ctx, x, taskID, spec)
+}
+
+// awaitCheck calls runCheck, and returns at most endTimeout after ctx is done.
+func awaitCheck(ctx context.Context, x *Executor, taskID string, spec *specs.Process) (int32, string, error) {
 	done := make(chan outcome, 1)
-	go func() { done <- runCheck(ctx, x, taskID, argv) }()
+	go func() { done <- runCheck(ctx, x, taskID, spec) }()
 	select {
 	case o := <-done:
 		return o.code, o.output, o.err
@@ -51,11 +74,7 @@ type outcome struct {
 func failed(err error) outcome { return outcome{code: -1, err: err} }
 
 // runCheck runs the process until it exits or ctx is done, then deletes it.
-func runCheck(ctx context.Context, x *Executor, taskID string, argv []string) outcome {
-	spec, err := x.execSpec(ctx, taskID, argv)
-	if err != nil {
-		return failed(err)
-	}
+func runCheck(ctx context.Context, x *Executor, taskID string, spec *specs.Process) outcome {
 	c, err := x.cfg.Client.LoadContainer(ctx, taskID)
 	if err != nil {
 		return failed(fmt.Errorf("find the container: %w", err))

@@ -64,3 +64,8 @@ func (f *Fake) Exec(ctx context.Context, taskID string, argv []string) (int32, s
 	}
 	return 0, cmp.Or(b.Output, "healthy"), nil
 }
+
+// RunHook implements executor.HookRunner. The command behaves like a check.
+func (f *Fake) RunHook(ctx context.Context, taskID string, c *clusterpb.HookCommand) (int32, string, error) {
+	return f.Exec(ctx, taskID, c.GetCommand())
+}

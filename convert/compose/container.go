@@ -32,6 +32,8 @@ func setContainer(p *project, c *clusterpb.ContainerSpec, v value) {
 	set(&c.StopGracePeriod, v.Get("stop_grace_period"), flags.Duration)
 	c.Health = readCheck(v.Get("healthcheck"), v.Get(extension, "healthcheck"))
 	c.Readiness = readCheck(v.Get(extension, "readiness"))
+	c.Startup = readCheck(v.Get(extension, "startup"))
+	c.PostStart, c.PreStop = readLifecycleHook(p, v, "post_start"), readLifecycleHook(p, v, "pre_stop")
 	setEnvironment(p, c, v)
 	setLabels(p, c, v)
 	setSecurity(p, c, v)
@@ -48,7 +50,7 @@ func readWords(v value) []string {
 	return get(v, flags.Words)
 }
 
-// readCheck merges the mappings that describe one health or readiness check.
+// readCheck merges the mappings that describe one check.
 func readCheck(parts ...value) *clusterpb.HealthCheck {
 	h := decode(&clusterpb.HealthCheck{}, parts...)
 	for _, v := range parts {

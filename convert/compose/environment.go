@@ -17,14 +17,7 @@ import (
 
 // setEnvironment merges the env_file and environment keys of v into the variables of c, and sorts them.
 func setEnvironment(p *project, c *clusterpb.ContainerSpec, v value) {
-	written := make(types.Mapping)
-	for _, pair := range v.Get("environment").Pairs() {
-		if pair.IsSet() {
-			written[pair.Key()] = pair.Verbatim()
-		} else if s, ok := p.LookupEnv(pair.Key()); ok {
-			written[pair.Key()] = s
-		}
-	}
+	written := readVariables(p, v)
 	env := types.NewMapping(c.GetEnv())
 	// Add the variables of the "environment" key now, because env files may refer to them.
 	maps.Copy(env, written)
@@ -44,6 +37,19 @@ func setEnvironment(p *project, c *clusterpb.ContainerSpec, v value) {
 		maps.Copy(env, written)
 	}
 	c.Env = slices.Sorted(slices.Values(env.Values()))
+}
+
+// readVariables reads the environment key of v.
+func readVariables(p *project, v value) types.Mapping {
+	written := make(types.Mapping)
+	for _, pair := range v.Get("environment").Pairs() {
+		if pair.IsSet() {
+			written[pair.Key()] = pair.Verbatim()
+		} else if s, ok := p.LookupEnv(pair.Key()); ok {
+			written[pair.Key()] = s
+		}
+	}
+	return written
 }
 
 func readEnvFile(p *project, v value, earlier types.Mapping) (map[string]string, error) {

@@ -19,7 +19,7 @@ import (
 // container returns the keys that a service and a pre_start step have in common. It also returns x,
 // the x-muster mapping, which is already nested in the first result.
 func (e *exporter) container(c *clusterpb.ContainerSpec, limits *clusterpb.Resources) (out, x mapping) {
-	x = mapping{"readiness": encode(c.GetReadiness()), "cpuset_mems": limits.GetCpusetMems()}
+	x = mapping{"readiness": encode(c.GetReadiness()), "startup": encode(c.GetStartup()), "cpuset_mems": limits.GetCpusetMems()}
 	out = mapping{
 		"image": c.GetImage(), "entrypoint": c.GetCommand(), "command": c.GetArgs(), "working_dir": c.GetDir(),
 		"environment": map[string]string(types.NewMapping(c.GetEnv())), "labels": userLabels(c.GetLabels()),
@@ -41,6 +41,7 @@ func (e *exporter) hook(c *clusterpb.ContainerSpec) mapping {
 		"per_replica": isInit, "cpus": cores(limits), "pids_limit": limits.GetPids(),
 		"mem_limit": size(limits.GetMemoryBytes()), "mem_reservation": size(reserved.GetMemoryBytes()),
 	})
+	maps.Copy(x, exportLifecycleHooks(c))
 	maps.Copy(x, mapping{
 		"name": c.GetName(), "sidecar": !isInit, "inherit": valueIf(isInit, false), "healthcheck": encode(c.GetHealth()),
 		"tty": c.GetTty(), "stdin_open": c.GetStdin(), "cpu_reservation": cores(reserved),

@@ -26,7 +26,7 @@ func (e *exporter) service(declared *clusterpb.DeclaredService) mapping {
 	health := encode(main.GetHealth())
 	maps.Copy(x, mapping{
 		"name":              valueIf(s.GetName() != e.prefix+key, s.GetName()),
-		"healthcheck":       health.cut("http", "tcp"),
+		"healthcheck":       health.cut("http", "tcp", "grpc"),
 		"drain_timeout":     main.GetDrainTimeout(),
 		"priority":          s.GetPriority(),
 		"preemption_budget": s.PreemptionBudget,
@@ -37,6 +37,7 @@ func (e *exporter) service(declared *clusterpb.DeclaredService) mapping {
 		"allow_from":        each(s.GetAllowFrom(), func(c *clusterpb.Caller) string { return e.caller(s, c) }),
 	})
 	maps.Copy(out, exportTask(t))
+	maps.Copy(out, exportLifecycleHooks(main))
 	maps.Copy(out, mapping{
 		"tty": main.GetTty(), "stdin_open": main.GetStdin(), "healthcheck": health, "deploy": e.deploy(s, x),
 		"ports": each(s.GetPorts(), exportPort), "pre_start": each(t.GetContainers()[1:], e.hook),
@@ -59,7 +60,7 @@ func (e *exporter) deploy(s *clusterpb.ServiceSpec, x mapping) mapping {
 	rollback.cut("canary", "promote") // a rollback has no canaries
 	x["update_config"] = update.cut("progress_deadline", "canary", "promote")
 	x["rollback_config"] = rollback.cut("progress_deadline")
-	x["restart_policy"] = restart.cut("max_delay")
+	x["restart_policy"] = restart.cut("max_delay", "in_place")
 	x["placement"] = mapping{
 		"tolerations": placement.GetTolerations(),
 		"affinities":  each(placement.GetAffinities(), func(a string) string { return renameAffinity(a, e.serviceKey) }),

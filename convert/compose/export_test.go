@@ -55,8 +55,9 @@ func byName[S interface{ GetName() string }, T interface{ GetSpec() S }](list []
 var kubernetesOnly = map[protoreflect.Name]string{
 	"ServiceSpec":   "task_labels isolated blocked slot_order",
 	"TaskSpec":      "labels named_ports subdomain fs_group",
-	"ContainerSpec": "concurrent expand startup post_start pre_stop non_root pull",
-	"HealthCheck":   "initial_delay assume_healthy successes https headers grpc",
+	"ContainerSpec": "concurrent expand non_root pull",
+	"HealthCheck":   "initial_delay assume_healthy successes https headers",
+	"Hook":          "action sleep",
 	"Placement":     "node_selectors preferred_nodes task_affinities",
 	"Caller":        "tasks end_port",
 	"FileReference": "env",

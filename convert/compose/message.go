@@ -55,6 +55,8 @@ func decodeField(f protoreflect.FieldDescriptor, empty protoreflect.Value, v val
 		return empty
 	case protoreflect.EnumNumber:
 		return protoreflect.ValueOf(get(v, enumKind(f.Enum())))
+	case bool:
+		return protoreflect.ValueOf(get(v, flags.Bool))
 	case uint32:
 		return protoreflect.ValueOf(parse(v, flags.Count, v.Text()))
 	case int64:

@@ -21,6 +21,8 @@ type ContainerSpec struct {
 	Healthcheck  *Healthcheck      `json:",omitempty"`
 	Readiness    *Healthcheck      `json:",omitempty"`
 	Startup      *Healthcheck      `json:",omitempty"`
+	PostStart    []HookCommand     `json:",omitempty"`
+	PreStop      []HookCommand     `json:",omitempty"`
 	Secrets      []SecretReference `json:",omitempty"`
 	Configs      []ConfigReference `json:",omitempty"`
 }
@@ -48,11 +50,20 @@ type Healthcheck struct {
 	container.HealthConfig
 	HTTP string `json:",omitempty"`
 	TCP  uint32 `json:",omitempty"`
+	GRPC string `json:",omitempty"`
 	// Only the probes of Kubernetes pods have the remaining fields.
-	GRPC         string        `json:",omitempty"`
 	HTTPS        bool          `json:",omitempty"`
 	InitialDelay time.Duration `json:",omitempty"`
 	Successes    uint32        `json:",omitempty"`
+}
+
+// HookCommand is a command that runs in a container after its start or before its stop.
+type HookCommand struct {
+	Command    []string
+	User       string   `json:",omitempty"`
+	Dir        string   `json:",omitempty"`
+	Env        []string `json:",omitempty"`
+	Privileged bool     `json:",omitempty"`
 }
 
 // containerSpec converts the main container of a task. Docker's type also includes the settings
@@ -92,6 +103,8 @@ func containerSpec(t *clusterpb.TaskSpec, images []*clusterpb.ResolvedImage, fil
 		Healthcheck:  healthcheck(c.GetHealth()),
 		Readiness:    healthcheck(spec.Readiness(c)),
 		Startup:      healthcheck(c.GetStartup()),
+		PostStart:    hookCommands(c.GetPostStart()),
+		PreStop:      hookCommands(c.GetPreStop()),
 		Secrets:      secrets(c.GetFiles(), files),
 		Configs:      configs(c.GetFiles(), files),
 	}
@@ -148,6 +161,13 @@ func healthcheck(h *clusterpb.HealthCheck) *Healthcheck {
 		TCP:  h.GetTcp(),
 		GRPC: h.GetGrpc(), HTTPS: h.GetHttps(), InitialDelay: h.GetInitialDelay().AsDuration(), Successes: h.GetSuccesses(),
 	}
+}
+
+func hookCommands(h *clusterpb.Hook) (out []HookCommand) {
+	for _, c := range h.GetCommands() {
+		out = append(out, HookCommand{Command: c.GetCommand(), User: c.GetUser(), Dir: c.GetDir(), Env: c.GetEnv(), Privileged: c.GetPrivileged()})
+	}
+	return out
 }
 
 func dnsConfig(d *clusterpb.DNSConfig) *swarm.DNSConfig {

@@ -39,6 +39,8 @@ type Placement struct {
 type RestartPolicy struct {
 	swarm.RestartPolicy
 	MaxDelay *time.Duration `json:",omitempty"`
+	// InPlace is true if the node restarts only the container that has exited, within the same task.
+	InPlace bool `json:",omitempty"`
 }
 
 func taskSpec(t *clusterpb.TaskSpec, images []*clusterpb.ResolvedImage, files []*clusterpb.ResolvedFile, restarts uint64) TaskSpec {
@@ -71,7 +73,7 @@ func restartPolicy(r *clusterpb.RestartPolicy) *RestartPolicy {
 			MaxAttempts: &attempts,
 			Window:      duration(r.GetWindow()),
 		},
-		MaxDelay: &maxDelay,
+		MaxDelay: &maxDelay, InPlace: r.GetInPlace(),
 	}
 }
 

@@ -36,8 +36,8 @@ func ForCreate(fs *pflag.FlagSet, lookup flags.Lookup) *Edits {
 }
 
 // ForUpdate defines the flags of "service update" on fs. They are mostly the same as for ForCreate, but each list has
-// an -add and an -rm flag. ForUpdate also adds --image, --args and --no-readiness-check, and omits --mode and
-// --env-file.
+// an -add and an -rm flag. ForUpdate also adds --image, --args and the flags that remove a check or hook, and omits
+// --mode and --env-file.
 func ForUpdate(fs *pflag.FlagSet, lookup flags.Lookup) *Edits {
 	return newEdits(fs, lookup, true)
 }
@@ -61,6 +61,8 @@ func newEdits(fs *pflag.FlagSet, lookup flags.Lookup, update bool) *Edits {
 		{"log", e.logs},
 		{"health check", e.health},
 		{"readiness check", func() { readiness(e) }},
+		{"startup check", func() { startup(e) }},
+		{"hook", func() { hooks(e) }},
 		{"pod", func() { auxContainers(e) }},
 		{"placement", e.placement},
 		{"job", func() { jobs(e) }},
@@ -109,7 +111,10 @@ func (e *Edits) Check() error {
 			return errtext.Invalidf("--max-concurrent can only be used with --mode replicated-job")
 		}
 	}
-	return cmp.Or(checkFlags(e.fs, "health", "no-healthcheck"), checkFlags(e.fs, "readiness", "no-readiness-check"))
+	return cmp.Or(
+		checkFlags(e.fs, "health", "no-healthcheck"), checkFlags(e.fs, "readiness", "no-readiness-check"), checkFlags(e.fs, "startup", "no-startup-check"),
+		checkNotRemoved(e.fs, "post-start", "no-post-start"), checkNotRemoved(e.fs, "pre-stop", "no-pre-stop"),
+	)
 }
 
 // scalarFlag defines a flag with a single value.
@@ -138,6 +143,26 @@ func (e *Edits) toggle(name, short, usage string, set func(*Spec, bool)) {
 	e.grouped(flags.Switch(e.fs, name, short, usage, func(b bool) {
 		e.set = append(e.set, func(s *Spec) { set(s, b) })
 	}))
+}
+
+// removalFlag defines a flag of "service update" that unsets a part of the spec.
+func removalFlag[T any](e *Edits, name, usage string, field func(*Spec) **T) {
+	if !e.update {
+		return
+	}
+	e.toggle(name, "", usage, func(s *Spec, on bool) {
+		if on {
+			*field(s) = nil
+		}
+	})
+}
+
+// checkNotRemoved rejects a flag whose setting is removed by the flag named "off".
+func checkNotRemoved(fs *pflag.FlagSet, name, off string) error {
+	if fs.Changed(name) && fs.Changed(off) && fs.Lookup(off).Value.String() != "false" {
+		return errtext.Invalidf("--%s and --%s cannot be used together", off, name)
+	}
+	return nil
 }
 
 // list holds the names and help texts of a list's flags: NAME for create, NAME-add and NAME-rm for update. Only

@@ -39,6 +39,8 @@ func (e *Edits) restart() {
 		func(s *Spec, n uint32) { restartOf(s).MaxAttempts = n })
 	scalarFlag(e, "restart-window", "", "window in which restarts are counted; 0 is unlimited", flags.Duration,
 		func(s *Spec, d *durationpb.Duration) { restartOf(s).Window = d })
+	e.toggle("restart-in-place", "", "restart only the container that has exited, in the same task and on the same node",
+		func(s *Spec, on bool) { restartOf(s).InPlace = on })
 }
 
 // placement defines the flags that control where tasks may run.

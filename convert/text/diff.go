@@ -100,6 +100,8 @@ func list(v reflect.Value) string {
 			texts[i] = fmt.Sprintf("%q", e)
 		case docker.Container:
 			texts[i] = e.Name
+		case docker.HookCommand:
+			texts[i] = hookText(e)
 		case docker.PortConfig:
 			texts[i] = portText(e)
 		case docker.NetworkAttachment:

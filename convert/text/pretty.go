@@ -229,6 +229,9 @@ func (p layout) restart(r *docker.RestartPolicy) {
 	p.optionalDuration("Max delay", r.MaxDelay)
 	number(p, "Max attempts", *r.MaxAttempts)
 	p.optionalDuration("Window", r.Window)
+	if r.InPlace {
+		p.line(1, "In place", true)
+	}
 }
 
 func (p layout) container(c docker.ContainerSpec) {
@@ -251,6 +254,12 @@ func (p layout) container(c docker.ContainerSpec) {
 	}
 	if c.ReadOnly {
 		p.line(1, "Read-only", true)
+	}
+	for _, command := range c.PostStart {
+		p.line(1, "Post-start", hookText(command))
+	}
+	for _, command := range c.PreStop {
+		p.line(1, "Pre-stop", hookText(command))
 	}
 	p.line(1, "Stop signal", c.StopSignal)
 	p.optionalDuration("Stop grace period", c.StopGracePeriod)

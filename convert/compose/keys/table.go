@@ -25,6 +25,7 @@ const (
 	noMAC        = "networks are routed, so other hosts never see the address; remove it"
 	oneInterface = "a task has one interface for all its networks; remove it"
 	checkTimes   = "interval,timeout,retries,start_period,start_interval"
+	hookKeys     = "{post_start,pre_stop}.[].{command,user,privileged,working_dir,environment}"
 )
 
 func topLevel() []Row {
@@ -50,8 +51,9 @@ func containers() []Row {
 		works("cpu_shares cpuset mem_swappiness oom_kill_disable", ""),
 		works("memswap_limit", "memory plus swap; the default is no swap"),
 		works("blkio_config.weight blkio_config.device_{read,write}_{bps,iops}.[].{path,rate}", ""),
-		works("x-muster.healthcheck.{http,tcp}", "same as --health-http and --health-tcp"),
-		works("x-muster.readiness.{test,http,tcp,"+checkTimes+"}", "a failing check stops traffic but does not restart the task"),
+		works("x-muster.healthcheck.{http,tcp,grpc}", "same as --health-http, --health-tcp and --health-grpc"),
+		works("x-muster.readiness.{test,http,tcp,grpc,"+checkTimes+"}", "a failing check stops traffic but does not restart the task"),
+		works("x-muster.startup.{test,http,tcp,grpc,"+checkTimes+"}", "must pass once before the other checks begin"),
 		works("x-muster.cpuset_mems", "same as the service flags"),
 		works("x-muster.seccomp", "an inline JSON profile"),
 		ignored("annotations", "muster does not use OCI annotations; use labels"),
@@ -110,7 +112,7 @@ func workloads() []Row {
 		works("x-muster.name", "replaces the name STACK_SERVICE"),
 		works("x-muster.{allow_from,depends_on}", "same syntax as --allow-from and --depends-on; entries may name objects outside the stack"),
 		works("x-muster.{priority,preemption_budget,drain_timeout} x-muster.placement.{tolerations,affinities}", "same as the service flags"),
-		works("x-muster.restart_policy.max_delay", "same as the service flags"),
+		works("x-muster.restart_policy.{max_delay,in_place}", "same as the service flags"),
 		works("x-muster.job.{schedule,time_zone,overlap,missed,run_timeout,history,ttl} x-muster.max_concurrent", "same as the service flags"),
 		accepted("expose ports.[].{name,app_protocol}", "they only document ports"),
 		ignoredExcept("depends_on.*.restart", "false", "services are updated independently; use muster stack restart"),
@@ -131,6 +133,7 @@ func services() []Row {
 		works("deploy.resources.limits.{cpus,memory,pids} deploy.resources.reservations.{cpus,memory}", ""),
 		works("deploy.resources.reservations.generic_resources.[].discrete_resource_spec.{kind,value}", ""),
 		works("deploy.resources.reservations.devices.[].{count,device_ids,driver,capabilities}", "GPUs, or any device with the cdi driver"),
+		works(hookKeys, "[hooks](../guides/pods.md#hooks) that run in every task"),
 		works("container_name", "an alias in the service's networks"),
 		works("links", "adds a dependency; also adds an alias in the services' shared networks"),
 		works("x-muster.{update,rollback}_config.progress_deadline x-muster.update_config.{canary,promote}", "same as the service flags"),
@@ -139,8 +142,6 @@ func services() []Row {
 		accepted("attach develop", "they affect only compose up and compose watch"),
 		ignored("external_links", "service discovery works per network; join an external network, and use the service's own name"),
 		rejected("deploy.resources.reservations.devices.[].options", noGPUOptions),
-		rejected("post_start", "stacks do not support this hook; use pre_start, or a job with depends_on"),
-		rejected("pre_stop", "stacks do not support this hook; use stop_signal and x-muster.drain_timeout"),
 		rejected("provider", "there are no provider plugins; create the resource first and pass its address in environment"),
 	}
 }
@@ -150,6 +151,7 @@ func jobs() []Row {
 		works("triggers.schedule.[].{cron,timezone,concurrency,missed_fires}", "at most one schedule per job"),
 		works("x-muster.restart_policy.{condition,delay,max_attempts,window}", "a failed run is retried only if the restart condition allows it"),
 		works("x-muster.placement.constraints", "same as deploy.placement.constraints"),
+		works("x-muster."+hookKeys, "same as for a service"),
 		rejectedExcept("triggers.manual", "true", "an operator can run any job; remove it"),
 	}
 }
@@ -161,6 +163,7 @@ func hooks() []Row {
 		works("x-muster.sidecar", "true keeps the step running alongside the main container"),
 		works("x-muster.inherit", "true inherits the service's settings; the default is true, except for sidecars"),
 		works("x-muster.healthcheck.{test,"+checkTimes+"} x-muster.{tty,stdin_open,cpu_reservation}", "same as for a service"),
+		works("x-muster."+hookKeys, "same as for a service; sidecars only"),
 		rejected("hostname dns dns_opt dns_search extra_hosts sysctls shm_size logging network_mode networks pid ipc uts cgroup userns_mode platform",
 			"all containers of a task share this setting; set it on the service"),
 	}

@@ -113,7 +113,7 @@ func mergeSpec(old, read, sent *clusterpb.ServiceSpec) *clusterpb.ServiceSpec {
 	merge(out.ProtoReflect(), read.ProtoReflect(), sent.ProtoReflect())
 
 	if h := main.GetHealth(); len(h.GetTest()) > 0 {
-		h.Http, h.Tcp = "", 0 // the test command replaces these checks: a container has only one kind of check
+		h.Http, h.Tcp, h.Grpc = "", 0, "" // the test command replaces these checks: a container has only one kind of check
 	}
 	// The merge function replaces a changed list entirely. List items thereby lose the settings that the client
 	// cannot see, so restore those settings.

@@ -73,9 +73,13 @@ container/disks:
       device_read_iops: [{path: /dev/sda, rate: 30}]
       device_write_iops: [{path: /dev/sda, rate: 40}]
 container/http checks:
-  app: {x-muster: {healthcheck: {http: 80/live}, readiness: {http: 80/ready}}}
+  app: {x-muster: {healthcheck: {http: 80/live}, readiness: {http: 80/ready}, startup: {http: 80/up}}}
 container/tcp checks:
-  app: {x-muster: {healthcheck: {tcp: 80}, readiness: {tcp: 81}}}
+  app: {x-muster: {healthcheck: {tcp: 80}, readiness: {tcp: 81}, startup: {tcp: 82}}}
+container/grpc checks:
+  app: {x-muster: {healthcheck: {grpc: 90}, readiness: {grpc: 90/shop.Cart}, startup: {grpc: 91}}}
+container/startup:
+  app: {x-muster: {startup: {test: up, interval: 1s, timeout: 2s, retries: 3, start_period: 4s, start_interval: 5s}}}
 container/readiness:
   app: {x-muster: {readiness: {test: ready, interval: 1s, timeout: 2s, retries: 3, start_period: 4s, start_interval: 5s}}}
 container/binds:
@@ -147,7 +151,7 @@ workload/extension:
       priority: -5
       preemption_budget: 0
       drain_timeout: 0s
-      restart_policy: {max_delay: 1m}
+      restart_policy: {max_delay: 1m, in_place: true}
       placement: {tolerations: [gpu], affinities: ["service==db,weight=3"]}
   services: {db: {image: db}}
 workload/routes:
@@ -220,6 +224,26 @@ steps:
       - {command: migrate, environment: [B=3], tmpfs: "/b:ro", per_replica: true}
       - {image: fetch, per_replica: true, x-muster: {name: fetch, inherit: false}}
       - {image: agent, per_replica: true, x-muster: {sidecar: true}}
+hooks:
+  app:
+    post_start:
+      - {command: chown -R app "/my data", user: root, privileged: true, working_dir: /srv, environment: [B=2, A=1]}
+      - {command: [sh, -c, "warm\nannounce $$HOSTNAME"]}
+    pre_stop: [{command: leave, user: "1:1", privileged: true, working_dir: /, environment: {A: b}}]
+    pre_start:
+      - {command: migrate}
+      - image: proxy
+        x-muster:
+          sidecar: true
+          post_start: [{command: a, user: b, privileged: true, working_dir: /c, environment: {D: e}}]
+          pre_stop: [{command: f, user: g, privileged: true, working_dir: /h, environment: {I: j}}]
+  jobs:
+    report:
+      image: report
+      triggers: {manual: true}
+      x-muster:
+        post_start: [{command: a, user: b, privileged: true, working_dir: /c, environment: {D: e}}]
+        pre_stop: [{command: f, user: g, privileged: true, working_dir: /h, environment: {I: j}}]
 sidecar:
   app:
     pre_start:

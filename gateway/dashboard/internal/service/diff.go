@@ -1,6 +1,7 @@
 package service
 
 import (
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -110,17 +111,31 @@ func hide(c change) change {
 func splitEnv(r *clusterpb.SpecRecord) (docker.ServiceSpec, map[string]string) {
 	svc := &clusterpb.Service{Spec: proto.CloneOf(r.GetSpec()), Images: r.GetImages(), Restarts: r.GetRestarts(), Files: r.GetFiles()}
 	env := make(map[string]string)
-	for i, c := range svc.GetSpec().GetTask().GetContainers() {
-		prefix := "Env."
-		if i > 0 {
-			prefix = "Containers." + c.GetName() + ".Env."
+	for prefix, variables := range environments(svc.GetSpec().GetTask()) {
+		for _, variable := range *variables {
+			env[prefix+"Env."+variableName(variable)] = variable
 		}
-		for _, variable := range c.GetEnv() {
-			env[prefix+variableName(variable)] = variable
-		}
-		c.Env = nil
+		*variables = nil
 	}
 	return docker.ServiceOf(svc).Spec, env
+}
+
+// environments returns the variables of each container and hook command, by the prefix of their field names.
+func environments(t *clusterpb.TaskSpec) map[string]*[]string {
+	all := make(map[string]*[]string)
+	for i, c := range t.GetContainers() {
+		prefix := ""
+		if i > 0 {
+			prefix = "Containers." + c.GetName() + "."
+		}
+		all[prefix] = &c.Env
+		for name, hook := range map[string]*clusterpb.Hook{"PostStart": c.GetPostStart(), "PreStop": c.GetPreStop()} {
+			for n, command := range hook.GetCommands() {
+				all[fmt.Sprintf("%s%s.%d.", prefix, name, n+1)] = &command.Env
+			}
+		}
+	}
+	return all
 }
 
 func variableName(variable string) string {

@@ -34,10 +34,10 @@ func loadSpec(_ context.Context, r *ui.Request, s *ui.Subject) (any, error) {
 	if r.Link == session.Viewer {
 		conceal(svc.GetSpec().ProtoReflect())
 	}
-	for _, c := range svc.GetSpec().GetTask().GetContainers() {
-		for i, variable := range c.GetEnv() {
+	for _, variables := range environments(svc.GetSpec().GetTask()) {
+		for i, variable := range *variables {
 			if !r.Verified {
-				c.Env[i] = variableName(variable) + "=…"
+				(*variables)[i] = variableName(variable) + "=…"
 			}
 		}
 	}

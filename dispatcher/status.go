@@ -31,6 +31,9 @@ const (
 	// maxStatus is the maximum size of a task status in bytes. Each of the task's ports raises the
 	// limit by maxStatusPort.
 	maxStatus, maxStatusPort = 64 << 10, 32
+	// maxStatusContainer raises the limit for each container. It allows for the termination messages and errors of the
+	// current and the previous process.
+	maxStatusContainer = 12 << 10
 )
 
 // statusQueue collects worker reports while the previous batch is being committed. Under load,
@@ -224,16 +227,16 @@ func advancesStatus(t *clusterpb.Task, nodeID string, status *clusterpb.TaskStat
 	return t.GetNodeId() == nodeID && lifecycle.Reportable(status.GetState()) && lifecycle.Advances(t.GetStatus().GetState(), status.GetState())
 }
 
-// limitStatusSize returns status if it is within the size limit. Otherwise it returns only the state and the
-// time, with an error message. The limit exists because managers keep the status for as long as they
+// limitStatusSize returns status if it is within the size limit. Otherwise it returns only the state, the readiness
+// and the time, with an error message. The limit exists because managers keep the status for as long as they
 // keep the task.
 func limitStatusSize(t *clusterpb.Task, status *clusterpb.TaskStatus) *clusterpb.TaskStatus {
-	size, limit := proto.Size(status), maxStatus+maxStatusPort*len(t.GetPorts())
+	size, limit := proto.Size(status), maxStatus+maxStatusPort*len(t.GetPorts())+maxStatusContainer*len(t.GetSpec().GetContainers())
 	if size <= limit {
 		return status
 	}
 	return &clusterpb.TaskStatus{
-		State: status.GetState(), At: status.GetAt(),
+		State: status.GetState(), At: status.GetAt(), Unready: status.GetUnready(),
 		Err: fmt.Sprintf("its node reported a status of %d KiB, but the limit is %d KiB", size>>10, limit>>10),
 	}
 }

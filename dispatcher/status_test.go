@@ -122,3 +122,16 @@ func TestBatches(t *testing.T) {
 		})
 	}
 }
+
+func TestStatusLimitAllowsForRestartsInPlace(t *testing.T) {
+	message := strings.Repeat("x", 4<<10)
+	c := &clusterpb.ContainerStatus{TerminationMessage: message, LastExit: &clusterpb.ContainerExit{TerminationMessage: message}}
+	status := &clusterpb.TaskStatus{Unready: true, Containers: slices.Repeat([]*clusterpb.ContainerStatus{c}, 16)}
+	task := &clusterpb.Task{Spec: &clusterpb.TaskSpec{Containers: make([]*clusterpb.ContainerSpec, 16)}}
+	if got := limitStatusSize(task, status); got != status {
+		t.Errorf("the status of a large pod became %v", got)
+	}
+	if got := limitStatusSize(&clusterpb.Task{}, status); got == status || !got.GetUnready() {
+		t.Error("an oversized status must be reduced, and stay unready")
+	}
+}

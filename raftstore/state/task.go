@@ -78,7 +78,7 @@ func taskKind() *kind[*clusterpb.Task] {
 // comes from its node's clock and stays unchanged.
 func shiftTaskTimes(old *clusterpb.Task, by time.Duration) *clusterpb.Task {
 	t := shallowTask(old)
-	shiftBack(by, &t.CreatedAt, &t.AssignedAt, &t.DesiredAt, &t.StartAfter, &t.RunningAt)
+	shiftBack(by, &t.CreatedAt, &t.AssignedAt, &t.DesiredAt, &t.StartAfter, &t.RunningAt, &t.CrashedAt, &t.RecoveredAt)
 	if t.GetStatus() == nil {
 		return t
 	}
@@ -383,6 +383,7 @@ func (tx *tx) observeTask(o *raftpb.ObserveTask) error {
 	if next.GetState() == lifecycle.Running && t.GetRunningAt() == nil {
 		t.RunningAt = tx.stamp
 	}
+	recordCrashes(t, old, tx.stamp)
 	tx.setTask(t)
 	return nil
 }

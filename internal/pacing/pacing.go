@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/muster/muster/internal/inplace"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/lifecycle"
 	"github.com/muster/muster/proto/pod"
@@ -36,7 +37,7 @@ func Of(svc *clusterpb.Service, tasks []*clusterpb.Task) Pace {
 	for _, t := range tasks {
 		switch {
 		case t.GetSpecVersion() != svc.GetSpecVersion():
-		case t.GetAttempt() > 0 || lifecycle.EndedByItself(t.GetStatus().GetState()):
+		case t.GetAttempt() > 0 || inplace.LastFailure(t) != nil || lifecycle.EndedByItself(t.GetStatus().GetState()):
 			return Pace{} // the failure action "wait" and a resume leave no failed slot in the status
 		case lifecycle.Serving(t) && showsReadiness(t):
 			p.ready[t.GetSlot()] = true

@@ -5,6 +5,7 @@ package probation
 import (
 	"time"
 
+	"github.com/muster/muster/internal/inplace"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/lifecycle"
 )
@@ -29,14 +30,18 @@ type Exits struct {
 	Exited *clusterpb.Task
 }
 
-// Applies reports whether a task was created by a restart and is young enough to be part of a crash loop.
+// Applies reports whether a task has been restarted, in place or as a new task, and is young enough to be part of a crash
+// loop.
 func Applies(t *clusterpb.Task, now time.Time) bool {
-	return t.GetAttempt() > 0 && lifecycle.Wanted(t) && lifecycle.Uptime(t, now) < Max
+	return (t.GetAttempt() > 0 || inplace.LastFailure(t) != nil) && lifecycle.Wanted(t) && lifecycle.Uptime(t, now) < Max
 }
 
 // Check returns the exits that precede t, and whether t has run long enough since. lookup finds a task in the history.
 // Task.attempt alone reveals only fast crash loops, because the restart policy resets it after a run of a few seconds.
 func Check(t *clusterpb.Task, lookup func(id string) (*clusterpb.Task, bool), now time.Time) (e Exits, recovered bool) {
+	if failed := inplace.LastFailure(t); failed != nil {
+		return checkInPlace(t, failed, now)
+	}
 	for next := t; next.GetAttempt() > 0; {
 		before, ok := lookup(next.GetPredecessor())
 		if !ok || !lifecycle.EndedByItself(before.GetStatus().GetState()) {
@@ -54,6 +59,27 @@ func Check(t *clusterpb.Task, lookup func(id string) (*clusterpb.Task, bool), no
 		next = before
 	}
 	return e, lifecycle.Uptime(t, now) >= e.period(t, now)
+}
+
+// checkInPlace is [Check] for a task with a failure from [inplace.LastFailure].
+func checkInPlace(t, failed *clusterpb.Task, now time.Time) (e Exits, recovered bool) {
+	e = Exits{Count: int(failed.GetAttempt()) + 1, Exited: failed}
+	return e, lifecycle.Uptime(t, now) >= e.period(t, now)
+}
+
+// Failure returns t if it has failed. Otherwise it returns the result of [inplace.LastFailure], or nil if t has recovered
+// or completed since.
+func Failure(t *clusterpb.Task, now time.Time) *clusterpb.Task {
+	state := t.GetStatus().GetState()
+	if lifecycle.IsFailure(state) {
+		return t
+	}
+	if failed := inplace.LastFailure(t); failed != nil && state != lifecycle.Complete {
+		if _, recovered := checkInPlace(t, failed, now); !recovered {
+			return failed
+		}
+	}
+	return nil
 }
 
 // period returns how long t must run to count as recovered. In a crash loop, that is twice as long as its predecessor.

@@ -15,6 +15,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/muster/muster/internal/metric"
+	"github.com/muster/muster/internal/servicetest"
 	"github.com/muster/muster/manager/control"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/format"
@@ -75,6 +76,11 @@ func TestLeaderCountsTaskTransitions(t *testing.T) {
 		step(state.SetDesired("t", lifecycle.Shutdown, ""))
 		scrape(t, e, "scheduling_delay_seconds_sum 2", "start_delay_seconds_sum 4",
 			`service_task_failures_total{service="web"} 1`, `service_oom_failures_total{service="web"} 1`)
+
+		step(state.CreateTask(&clusterpb.Task{Id: "u", ServiceId: "s", Slot: 1, Desired: lifecycle.Running}))
+		step(state.ObserveTask("u", servicetest.Crashed(lifecycle.Running, 2)))
+		step(state.ObserveTask("u", servicetest.Restarted(2)))
+		scrape(t, e, `service_task_failures_total{service="web"} 3`, `service_oom_failures_total{service="web"} 1`)
 
 		step(state.DeleteService("s"))
 		if text := scrape(t, e, "services 0"); strings.Contains(text, "web") || e.progress.failuresOf("s") != (failures{}) {

@@ -58,7 +58,7 @@ func (e *Exporter) collectServices(out metric.Out, st *state.State) {
 		running  = out.Gauge("muster_service_running_tasks", `Running tasks, as "service ls" counts them.`, "service")
 		isJob    = out.Gauge("muster_service_is_job", "Whether the service is a job.", "service")
 		paused   = out.Gauge("muster_service_rollout_paused", "Whether an update or rollback is paused.", "service")
-		failures = out.Counter("muster_service_task_failures_total", "Tasks that failed or were rejected.", "service")
+		failures = out.Counter("muster_service_task_failures_total", "Tasks that failed or were rejected, and restarts in place.", "service")
 		killed   = out.Counter("muster_service_oom_failures_total", "Tasks that failed because they ran out of memory.", "service")
 	)
 	services := slices.Collect(st.Services())

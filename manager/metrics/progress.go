@@ -8,8 +8,10 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/muster/muster/internal/inplace"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/lifecycle"
+	"github.com/muster/muster/proto/pod"
 	"github.com/muster/muster/raftstore/state"
 )
 
@@ -82,17 +84,32 @@ func (p *progress) count(was, is *clusterpb.Task) {
 	if was.GetRunningAt() == nil && is.GetRunningAt() != nil {
 		p.starting.Observe(age(is.GetRunningAt()))
 	}
-	if lifecycle.IsFailure(was.GetStatus().GetState()) || !lifecycle.IsFailure(is.GetStatus().GetState()) {
+	added := newFailures(was.GetStatus(), is.GetStatus())
+	if added.all == 0 {
 		return
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	f := p.failures[is.GetServiceId()]
-	f.all++
-	if slices.ContainsFunc(is.GetStatus().GetContainers(), (*clusterpb.ContainerStatus).GetOomKilled) {
-		f.oom++
+	p.failures[is.GetServiceId()] = failures{f.all + added.all, f.oom + added.oom}
+}
+
+// newFailures counts the restarts in place and the failure of a task between two of its statuses.
+func newFailures(was, is *clusterpb.TaskStatus) (f failures) {
+	for i, c := range is.GetContainers() {
+		exits := inplace.NewExits(pod.StatusAt(was, i), c)
+		f.all += float64(exits)
+		if exits > 0 && c.GetLastExit().GetOomKilled() {
+			f.oom++
+		}
 	}
-	p.failures[is.GetServiceId()] = f
+	if !lifecycle.IsFailure(was.GetState()) && lifecycle.IsFailure(is.GetState()) {
+		f.all++
+		if slices.ContainsFunc(is.GetContainers(), (*clusterpb.ContainerStatus).GetOomKilled) {
+			f.oom++
+		}
+	}
+	return f
 }
 
 // prune deletes the failure counts of a removed service.

@@ -88,7 +88,9 @@ func isMet(d *clusterpb.Dependency, svc *clusterpb.Service, c Cluster) bool {
 
 // hasExited reports whether the task's main container was started and exited on its own.
 func hasExited(t *clusterpb.Task) bool {
-	return lifecycle.EndedByItself(t.GetStatus().GetState()) && (t.GetRunningAt() != nil || pod.Ended(pod.MainStatus(t.GetStatus())))
+	main := pod.MainStatus(t.GetStatus())
+	return lifecycle.Wanted(t) && main.GetLastExit().GetStartedAt() != nil ||
+		lifecycle.EndedByItself(t.GetStatus().GetState()) && (t.GetRunningAt() != nil || pod.Ended(main))
 }
 
 func hasNoReplicas(svc *clusterpb.Service) bool {

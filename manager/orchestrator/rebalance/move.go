@@ -8,6 +8,7 @@ import (
 
 	timestamppb "google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/muster/muster/internal/inplace"
 	"github.com/muster/muster/manager/orchestrator/slot"
 	"github.com/muster/muster/manager/scheduler"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -120,13 +121,15 @@ func (p planner) watch(t *clusterpb.Task) (changes []*raftpb.Change, again time.
 // checkNewTask returns the remaining monitor time of the new task, or the reason why it failed.
 func (p planner) checkNewTask(t *clusterpb.Task) (wait time.Duration, failure string) {
 	cfg := p.svc.GetSpec().GetUpdate()
-	switch {
+	switch retried := inplace.LastFailure(t); {
 	case t.GetSpecVersion() != p.svc.GetSpecVersion():
 		return 0, reasonServiceUpdated
 	case lifecycle.EndedByItself(t.GetStatus().GetState()), slot.Unplaceable(t):
 		return 0, slot.Cause(t)
 	case !lifecycle.Wanted(t):
 		return 0, cmp.Or(t.GetDesiredReason(), slot.Cause(t))
+	case retried != nil:
+		return 0, slot.Cause(retried)
 	case lifecycle.Unready(t):
 		return 0, cmp.Or(t.GetStatus().GetMessage(), "not ready")
 	}

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/muster/muster/internal/servicetest"
 	"github.com/muster/muster/manager/control/controltest"
 	"github.com/muster/muster/manager/orchestrator/fill"
 	"github.com/muster/muster/manager/orchestrator/restart"
@@ -110,6 +111,7 @@ func TestFailedMoveLeavesTheOldTask(t *testing.T) {
 	for want, harm := range map[string]func(scene){
 		"exit status 1":            func(s scene) { s.pass(time.Second); s.Observe(s.mover(), lifecycle.Failed) },
 		"not ready: busy":          func(s scene) { s.pass(time.Second); s.Unready(s.mover()) },
+		"exit status 3":            func(s scene) { s.Apply(state.ObserveTask(s.mover().GetId(), servicetest.Restarted(1))) },
 		"no such image":            func(s scene) { s.Observe(s.mover(), lifecycle.Rejected) },
 		"its node is down":         func(s scene) { s.settle(); s.SetNode("b", clusterpb.NodeStatus_STATE_DOWN) },
 		"is not ready after 10m0s": func(s scene) { s.settle(); s.Now = s.Now.Add(time.Hour) },

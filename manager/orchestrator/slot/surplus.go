@@ -3,24 +3,30 @@ package slot
 import (
 	"cmp"
 	"slices"
+
+	"github.com/muster/muster/proto/pod"
 )
 
 // surplus picks the slots to remove. The "keep" argument is the number of slots that remain. The function uses Swarm's
 // order: first the slots that are not serving or are waiting for a replacement, then the slots on the node that has the
-// most serving slots of the service, then the slots with the highest numbers.
+// most serving slots of the service, then the slots with the highest numbers. As in Kubernetes, more restarts in place
+// take precedence over a higher number.
 func surplus(slots []Slot, keep uint32, nodes Nodes) (gone []Slot) {
 	excess := len(slots) - int(keep)
 	if excess <= 0 {
 		return nil
 	}
 	var idle []Slot
-	perNode := make(map[string][]Slot) // each list is ordered by slot number
+	perNode := make(map[string][]Slot)
 	for _, s := range slots {
 		if t := s.Serving(); t != nil && Lost(t, nodes) == "" && !StandsBy(s.Newest(), t) {
 			perNode[t.GetNodeId()] = append(perNode[t.GetNodeId()], s)
 		} else {
 			idle = append(idle, s)
 		}
+	}
+	for _, on := range perNode {
+		slices.SortFunc(on, compareExpendable)
 	}
 	slices.Reverse(idle)
 	gone = append(gone, idle[:min(excess, len(idle))]...)
@@ -41,7 +47,12 @@ func surplus(slots []Slot, keep uint32, nodes Nodes) (gone []Slot) {
 	return gone
 }
 
-// hasMoreSlots reports whether node a serves more slots than node b. The highest slot number breaks a tie.
+// hasMoreSlots reports whether node a serves more slots than node b. The most expendable slot breaks a tie.
 func hasMoreSlots(a, b []Slot) bool {
-	return cmp.Or(cmp.Compare(len(a), len(b)), cmp.Compare(a[len(a)-1].Number, b[len(b)-1].Number)) > 0
+	return cmp.Or(cmp.Compare(len(a), len(b)), compareExpendable(a[len(a)-1], b[len(b)-1])) > 0
+}
+
+// compareExpendable orders serving slots so that the first one to remove comes last.
+func compareExpendable(a, b Slot) int {
+	return cmp.Or(cmp.Compare(pod.Restarts(a.Serving().GetStatus()), pod.Restarts(b.Serving().GetStatus())), cmp.Compare(a.Number, b.Number))
 }

@@ -69,11 +69,7 @@ func (p *planner) replace(s slot.Slot) []*raftpb.Change {
 		return nil // the slot already has an up-to-date task
 	}
 	next := slot.Current(p.svc)
-	live := withoutLost(old, p.nodes.Node)
-	kept := longestServing(live)
-	if i := slices.IndexFunc(live, lifecycle.Unready); kept == nil && i >= 0 {
-		kept = live[i] // keep an unready task: it may recover long before the new task serves
-	}
+	kept := mostProven(withoutLost(old, p.nodes.Node))
 	t := next.Successor(p.id(), s, s.Newest(), p.now)
 	t.DesiredReason = priorObstacle(p.svc, s, p.nodes.Node)
 	if p.inCanaryPhase() || kept != nil && p.startFirst() {
@@ -142,11 +138,17 @@ func (p *planner) canTakeOver(s slot.Slot, t *clusterpb.Task) bool {
 	return t.GetStatus().GetHealth().GetState() != clusterpb.HealthStatus_STATE_UNHEALTHY
 }
 
-// longestServing returns the task that has served for the longest time, or nil. A slot can have two serving tasks if a
-// rollout was superseded during a slot's monitor period.
-func longestServing(tasks []*clusterpb.Task) (found *clusterpb.Task) {
-	for _, t := range tasks {
-		if lifecycle.Serving(t) && (found == nil || runningSince(t).Before(runningSince(found))) {
+// mostProven returns the task to keep while its replacement starts, or nil. A slot can have two running tasks if a rollout
+// was superseded. The result is the task that has served for the longest time, or else the oldest unready task, which may
+// recover long before the new task serves. A newer task that has crashed never displaces an older one, because it may
+// only be between two crashes. The tasks must be ordered newest first.
+func mostProven(tasks []*clusterpb.Task) (found *clusterpb.Task) {
+	for _, t := range slices.Backward(tasks) {
+		switch {
+		case found == nil && (lifecycle.Serving(t) || lifecycle.Unready(t)):
+			found = t
+		case !lifecycle.Serving(t) || t.GetCrashedAt() != nil:
+		case !lifecycle.Serving(found) || runningSince(t).Before(runningSince(found)):
 			found = t
 		}
 	}

@@ -1,12 +1,14 @@
 package update
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/muster/muster/internal/inplace"
 	"github.com/muster/muster/manager/orchestrator/slot"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/lifecycle"
@@ -95,10 +97,13 @@ func checkOverdue(p *planner, e *clusterpb.SlotUpdate, s slot.Slot) {
 // tasks with the new spec count. A task that is lost with its node is not a failure.
 func (p *planner) failure(e *clusterpb.SlotUpdate, s slot.Slot) (*clusterpb.Task, string) {
 	for _, t := range slices.Backward(s.Tasks) {
-		switch {
+		switch retried := inplace.LastFailure(t); {
 		case t.GetSpecVersion() != p.svc.GetSpecVersion():
 		case lifecycle.EndedByItself(t.GetStatus().GetState()) && p.exitedWhileMonitored(e, t):
 			return t, slot.Cause(t)
+		case retried != nil && p.exitedWhileMonitored(e, retried):
+			return t, slot.Cause(retried)
+		case lifecycle.Recovering(t): // a resume has accepted the exit, so only the next one counts
 		case lifecycle.Serving(t) && t.GetStatus().GetHealth().GetState() == clusterpb.HealthStatus_STATE_UNHEALTHY:
 			return t, "unhealthy"
 		case lifecycle.Unready(t) && slot.Uptime(t, p.now) < spec.Monitor(p.cfg):
@@ -174,6 +179,9 @@ func describeStuck(t *clusterpb.Task) string {
 	if t == nil {
 		return "it has no task to run"
 	}
+	if lifecycle.Recovering(t) {
+		return "restarting: " + slot.Cause(inplace.LastFailure(t))
+	}
 	text := lifecycle.Name(t.GetStatus().GetState())
 	for _, more := range []string{t.GetStatus().GetErr(), t.GetStatus().GetMessage()} {
 		if more != "" {
@@ -183,12 +191,9 @@ func describeStuck(t *clusterpb.Task) string {
 	return text
 }
 
-// runningSince returns when a serving task was first observed running.
+// runningSince returns when a serving task was first observed running, or ready again after a restart in place.
 func runningSince(t *clusterpb.Task) time.Time {
-	if t.GetRunningAt() != nil {
-		return t.GetRunningAt().AsTime()
-	}
-	return t.GetStatus().GetAppliedAt().AsTime()
+	return cmp.Or(t.GetRecoveredAt(), t.GetRunningAt(), t.GetStatus().GetAppliedAt()).AsTime()
 }
 
 func latest(times ...time.Time) time.Time {

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/muster/muster/manager/orchestrator/slot"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -102,6 +103,8 @@ func (c *chain) addCheck(stage string, h *clusterpb.HealthStatus) {
 	case h == nil:
 	case h.GetFailingStreak() > 0:
 		c.addf(stage, true, "fails, %d in a row%s", h.GetFailingStreak(), lastResult(h))
+	case failing(h):
+		c.addf(stage, true, "fails%s", lastResult(h))
 	case h.GetState() == clusterpb.HealthStatus_STATE_HEALTHY:
 		c.addf(stage, false, "passes")
 	default:
@@ -120,6 +123,8 @@ func (c *Case) followRestarts(f taskDiagnosis) {
 		later = t
 	}
 	switch wait := f.task.GetStartAfter().AsTime().Sub(c.now); {
+	case f.task != f.witness && f.task.GetId() == f.witness.GetId():
+		c.chain.addf("restarts", false, "its node retries in place%s", retryStatus(f.task, c.now))
 	case f.task != f.witness && wait > 0:
 		c.chain.addf("restarts", false, "the next attempt starts in %s", formatDuration(wait))
 	case f.task != f.witness:
@@ -127,6 +132,18 @@ func (c *Case) followRestarts(f taskDiagnosis) {
 	case lifecycle.GivenUp(f.task) && f.task.GetDesiredReason() != "":
 		c.chain.addf("restarts", false, "%s", f.task.GetDesiredReason())
 	}
+}
+
+// retryStatus returns a suffix that describes the current attempt of a task that restarts in place.
+func retryStatus(t *clusterpb.Task, now time.Time) string {
+	exit, i := pod.LastExit(t.GetStatus())
+	switch s := pod.StatusAt(t.GetStatus(), i); {
+	case pod.AwaitsRestart(s):
+		return " after a delay of " + formatDuration(s.GetRestartAt().AsTime().Sub(exit.GetFinishedAt().AsTime()))
+	case lifecycle.Serving(t):
+		return "; the next attempt has been running for " + formatDuration(slot.Uptime(t, now))
+	}
+	return detail(t.GetStatus().GetMessage())
 }
 
 // listensOn returns the TCP ports on which a task currently receives traffic.

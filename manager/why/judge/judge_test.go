@@ -12,6 +12,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/muster/muster/internal/probation"
+	"github.com/muster/muster/internal/servicetest"
 	"github.com/muster/muster/manager/control/controltest"
 	"github.com/muster/muster/manager/orchestrator/slot"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -102,6 +103,15 @@ func (s *scene) crash(after ...time.Duration) {
 	}
 }
 
+// restart runs one task that is restarted in place once per duration, and then serves for that duration.
+func (s *scene) restart(uptimes ...time.Duration) {
+	s.run(time.Hour)
+	for i, d := range uptimes {
+		s.Apply(state.ObserveTask(s.last.GetId(), servicetest.Restarted(uint32(i+1))))
+		s.Now = s.Now.Add(d)
+	}
+}
+
 const (
 	allWell = "ok: web has 1/1 tasks running"
 	minute  = time.Minute
@@ -122,6 +132,16 @@ func TestService(t *testing.T) {
 		"recovered from a crash loop": {func(s *scene) { s.crash(minute, minute); s.run(2 * minute) }, allWell},
 		"rare crashes":                {func(s *scene) { s.crash(time.Hour, time.Hour); s.run(minute) }, allWell},
 		"not ready":                   {func(s *scene) { s.run(0); s.Unready(s.last) }, "not ready: web.1 on b gets no connections: not ready: busy"},
+		"restarted in place":          {func(s *scene) { s.restart(time.Second) }, "exited: web.1 on b: exit status 3 after 1m0s"},
+		"crash loop in place":         {func(s *scene) { s.restart(minute, minute) }, "crash loop: web.1 on b: exit status 3 after 1m0s (attempt 2)"},
+		"recovered in place":          {func(s *scene) { s.restart(minute, 2*minute) }, allWell},
+		"rare restarts in place":      {func(s *scene) { s.restart(time.Hour, minute) }, allWell},
+		"crash loop while starting": {
+			func(s *scene) { s.place(servicetest.Crashed(lifecycle.Starting, 4)) }, "crash loop: web.1 on b: exit status 3 after 1m0s (attempt 4)",
+		},
+		"pull is retried in place": {func(s *scene) {
+			s.place(&clusterpb.TaskStatus{State: lifecycle.Preparing, Err: "no such image", Failure: clusterpb.TaskStatus_FAILURE_IMAGE_NOT_FOUND})
+		}, "image missing: web.1 on b: no such image"},
 		"a sidecar is killed": {func(s *scene) {
 			s.Put("web", func(spec *clusterpb.ServiceSpec) {
 				spec.Task.Containers = append(spec.Task.Containers, &clusterpb.ContainerSpec{Name: "proxy", Role: pod.Sidecar})

@@ -1,6 +1,7 @@
 package judge
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/muster/muster/internal/probation"
@@ -41,6 +42,7 @@ func (c *Case) failedAlike(specVersion uint64) bool {
 		return false
 	}
 	last := slices.MinFunc(old, lifecycle.NewestFirst)
+	last = cmp.Or(probation.Failure(last, c.now), last)
 	if !lifecycle.EndedByItself(last.GetStatus().GetState()) || lifecycle.Asked(last) {
 		earlier := attemptsBefore(c.state, last)
 		if _, recovered := probation.Check(last, c.state.Task, c.now); recovered || len(earlier) == 0 {

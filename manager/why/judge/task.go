@@ -39,7 +39,7 @@ type taskDiagnosis struct {
 	finding
 
 	task *clusterpb.Task
-	// witness is the task that shows the cause: the task itself or its failed predecessor.
+	// witness is the task that shows the cause: the task itself, its last failure in place, or its failed predecessor.
 	witness *clusterpb.Task
 	// rejections are the scheduler's rejections of nodes, if the task is unplaced.
 	rejections []*controlpb.NodeVerdict
@@ -49,7 +49,7 @@ func diagnoseTask(st *state.State, t *clusterpb.Task, now time.Time) taskDiagnos
 	status, name := t.GetStatus(), taskName(st, t)
 	f := taskDiagnosis{task: t, witness: t, finding: finding{node: state.NodeName(st, t.GetNodeId())}}
 	_, recovered := probation.Check(t, st.Task, now)
-	switch earlier := attemptsBefore(st, t); {
+	switch earlier, retried := attemptsBefore(st, t), probation.Failure(t, now); {
 	case lifecycle.EndedByItself(status.GetState()) && !lifecycle.Asked(t):
 		f.finding = diagnoseExit(st, t)
 	case !lifecycle.Wanted(t):
@@ -60,6 +60,8 @@ func diagnoseTask(st *state.State, t *clusterpb.Task, now time.Time) taskDiagnos
 		f.cause, f.text = whypb.Cause_CAUSE_VOLUME_UNAVAILABLE, name+" is "+status.GetMessage()
 	case status.GetState() == lifecycle.Ready && status.GetMessage() != "": // the task's node delays the start
 		f.cause, f.text = whypb.Cause_CAUSE_STARTING, name+" is "+stateOf(t, now)
+	case retried != nil:
+		f.finding, f.witness = diagnoseExit(st, retried), retried
 	case len(earlier) > 0 && !recovered:
 		f.finding, f.witness = diagnoseExit(st, earlier[0]), earlier[0]
 	case t.GetAttempt() > 1 && !recovered:
@@ -116,7 +118,7 @@ func attemptsBefore(st *state.State, t *clusterpb.Task) (earlier []*clusterpb.Ta
 
 // diagnoseExit diagnoses a task that exited on its own.
 func diagnoseExit(st *state.State, t *clusterpb.Task) finding {
-	inARow := 1 + max(int(t.GetAttempt()), len(attemptsBefore(st, t)))
+	inARow := 1 + max(int(t.GetAttempt()), len(attemptsBefore(st, t)), int(t.GetCrashStreak()))
 	f := finding{cause: causeOfEnd(t, inARow), text: taskName(st, t), node: state.NodeName(st, t.GetNodeId()), rateLimited: isRateLimited(t)}
 	switch f.cause {
 	case whypb.Cause_CAUSE_OUT_OF_MEMORY:

@@ -11,6 +11,7 @@ import (
 	"google.golang.org/protobuf/encoding/prototext"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/muster/muster/internal/servicetest"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/event"
 	eventspb "github.com/muster/muster/proto/events/v1"
@@ -62,6 +63,9 @@ func TestEvents(t *testing.T) {
 	expect("launch; health_status: healthy; start map[launched:true]", observe(&status{State: lifecycle.Running, Health: &clusterpb.HealthStatus{State: clusterpb.HealthStatus_STATE_HEALTHY}}))
 	expect("readiness: unready busy", observe(&status{State: lifecycle.Running, Unready: true, Message: "busy"}))
 	expect("readiness: ready", observe(&status{State: lifecycle.Running}))
+	expect("launch; exit map[exitCode:3 restart:1] exit status 3; readiness: unready", observe(servicetest.Crashed(lifecycle.Running, 1)))
+	expect("launch; readiness: ready", observe(servicetest.Restarted(1)))
+	expect("exit map[exitCode:3 restart:3] exit status 3; launch", observe(servicetest.Restarted(3)))
 	expect("oom; die map[exitCode:137 state:failed] out of memory", observe(&status{
 		State: lifecycle.Failed, Err: "out of memory",
 		Containers: []*clusterpb.ContainerStatus{{State: clusterpb.ContainerStatus_STATE_EXITED, ExitCode: 137, OomKilled: true}},

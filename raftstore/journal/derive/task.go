@@ -5,6 +5,7 @@ import (
 	"maps"
 	"strings"
 
+	"github.com/muster/muster/internal/inplace"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/event"
 	"github.com/muster/muster/proto/id"
@@ -67,7 +68,7 @@ func exitReason(t *clusterpb.Task) string {
 // hasStarted reports whether the task's main process runs or has run. Older nodes report no start time.
 func hasStarted(t *clusterpb.Task) bool {
 	main := pod.MainStatus(t.GetStatus())
-	return main.GetStartedAt() != nil || main.GetPid() != 0 || t.GetRunningAt() != nil
+	return main.GetStartedAt() != nil || main.GetPid() != 0 || t.GetRunningAt() != nil || main.GetLastExit().GetStartedAt() != nil
 }
 
 // isLaunch reports whether the main process has just started and needs a "launch" event. Normally the task's "start"
@@ -96,7 +97,7 @@ func statusEvents(d *diff, s subject, before, t *clusterpb.Task) {
 		}
 		d.add(s, event.Die, exitReason(t), a)
 	case now.GetState() == lifecycle.Running:
-		if entered && (hasStarted(before) || isLaunch(before, t)) {
+		if entered && (hasStarted(before) || isLaunch(before, t) || pod.MainStatus(now).GetLastExit() != nil) {
 			d.add(s, "start", "", attributes{"launched": "true"})
 		} else if entered {
 			d.add(s, "start", "", nil)
@@ -111,15 +112,20 @@ func statusEvents(d *diff, s subject, before, t *clusterpb.Task) {
 	}
 }
 
-// containerEvents adds the events of a task's processes. The exit of the main process is the task's "die" event.
+// containerEvents adds the events of a task's processes. The last exit of the main process is the task's "die" event.
 func containerEvents(d *diff, s subject, old, now *clusterpb.Task) {
 	for _, i := range pod.StartOrder(now.GetSpec()) {
 		c, was, is := pod.At(now.GetSpec(), i), pod.StatusAt(old.GetStatus(), i), pod.StatusAt(now.GetStatus(), i)
+		if pod.AwaitsRestart(was) && is.GetRestarts() == was.GetRestarts() {
+			continue // its last exit already has an event, even if the task's stop has made that exit final
+		}
 		var a attributes
 		if s.image = c.GetImage(); pod.Several(now.GetSpec()) {
 			a = attributes{"container": pod.ContainerName(c)}
 		}
-		if i == 0 && isLaunch(old, now) || i > 0 && was.GetStartedAt() == nil && is.GetStartedAt() != nil {
+		if is.GetLastExit() != nil {
+			restartEvents(d, s, a, was, is)
+		} else if i == 0 && isLaunch(old, now) || i > 0 && was.GetStartedAt() == nil && is.GetStartedAt() != nil {
 			d.add(s, event.Launch, "", a)
 		}
 		health := pod.Health(now.GetStatus(), i).GetState()
@@ -132,6 +138,30 @@ func containerEvents(d *diff, s subject, old, now *clusterpb.Task) {
 		if i > 0 && is.GetStartedAt() != nil && pod.Ended(is) && !pod.Ended(was) {
 			d.add(s, "exit", is.GetErr(), attributes{"container": c.GetName(), event.ExitCode: number(is.GetExitCode())})
 		}
+	}
+}
+
+// restartEvents adds the exits and launches of a container that restarts in place. If the report covers several exits,
+// only the last one has an event.
+func restartEvents(d *diff, s subject, container attributes, was, is *clusterpb.ContainerStatus) {
+	if exit := is.GetLastExit(); inplace.NewExits(was, is) > 0 {
+		a := attributes{"restart": number(inplace.NewExits(nil, is))}
+		maps.Copy(a, container)
+		if exit.GetStartedAt() == nil {
+			a["launched"] = "false"
+		} else {
+			a[event.ExitCode] = number(exit.GetExitCode())
+			if was.GetState() == pod.Waiting {
+				d.add(s, event.Launch, "", container)
+			}
+		}
+		if exit.GetOomKilled() && !was.GetOomKilled() {
+			d.add(s, "oom", "", container)
+		}
+		d.add(s, "exit", exit.GetErr(), a)
+	}
+	if is.GetState() != pod.Waiting && is.GetStartedAt() != nil && is.GetRestarts() > was.GetRestarts() {
+		d.add(s, event.Launch, "", container)
 	}
 }
 

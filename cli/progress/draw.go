@@ -155,11 +155,11 @@ func (p *plainDrawer) draw(r converge.Report) {
 		key := fmt.Sprint(s.Name, s.Canary)
 		// Percentage progress would flood a log, so a slot is printed only when its state or error
 		// changes.
-		now := fmt.Sprint(s.TaskID, s.State, s.Done)
+		now := fmt.Sprint(s.TaskID, s.State, s.Done, s.Restarts)
 		if s.State <= lifecycle.Pending || lifecycle.Ended(s.State) {
 			now += s.Reason
 		}
-		if p.slots[key] == now || len(r.Slots) > maxLines && !lifecycle.Ended(s.State) && s.State != lifecycle.Pending {
+		if p.slots[key] == now || len(r.Slots) > maxLines && !lifecycle.Ended(s.State) && s.State != lifecycle.Pending && s.Restarts == 0 {
 			continue
 		}
 		p.slots[key] = now

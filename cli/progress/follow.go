@@ -88,8 +88,8 @@ type follower struct {
 	phase  clusterpb.UpdateStatus_State
 	best   int       // the highest progress in this phase
 	bestAt time.Time // when that progress was reached
-	// earlier holds the IDs of the tasks that had failed to start before the wait began.
-	earlier map[string]bool
+	// earlier holds the attempts that had failed to start before the wait began.
+	earlier map[attempt]bool
 	// unplacedAt is when a task was first seen with no suitable node. placementTimeout limits how long the task may
 	// stay unplaced; 0 means no limit.
 	unplacedAt       time.Time

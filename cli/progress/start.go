@@ -9,6 +9,7 @@ import (
 
 	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/client/converge"
+	"github.com/muster/muster/internal/inplace"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/lifecycle"
 	"github.com/muster/muster/proto/pod"
@@ -25,6 +26,14 @@ const placementTimeout = 30 * time.Second
 // ErrCannotStart ends the wait for a service whose tasks repeatedly fail before their process starts.
 var ErrCannotStart = errors.New("its tasks cannot start")
 
+// attempt identifies one start of a task's containers.
+type attempt struct {
+	taskID   string
+	restarts uint32
+}
+
+func attemptOf(t *clusterpb.Task) attempt { return attempt{t.GetId(), pod.Restarts(t.GetStatus())} }
+
 // checkStarts returns [ErrCannotStart] if a slot is not going to start without the user's help. A process that starts
 // and exits does not count, because it may be waiting for another service. The check is skipped during a rollout, which
 // has its own failure action. It is also skipped if the number of restarts is limited, because the wait ends anyway
@@ -39,16 +48,19 @@ func (f *follower) checkStarts() error {
 	}
 	// Ignore failures from before the wait, because the user may have fixed their cause since.
 	if f.earlier == nil {
-		f.earlier = make(map[string]bool)
+		f.earlier = make(map[attempt]bool)
 		for _, t := range f.seen.GetTasks() {
-			f.earlier[t.GetId()] = failedToStart(t)
+			f.earlier[attemptOf(t)] = failedToStart(t) || failedToStart(inplace.LastFailure(t))
 		}
 	}
 	if rollout.TakesSlots(f.report.Phase) || svc.GetSpec().GetTask().GetRestart().GetMaxAttempts() > 0 {
 		return nil
 	}
 	for _, slot := range slices.Sorted(maps.Keys(bySlot)) {
-		if t := unrecoverableStart(bySlot[slot]); t != nil && !f.earlier[t.GetId()] {
+		if t := unrecoverableStart(bySlot[slot]); t != nil && !f.earlier[attemptOf(t)] {
+			if lifecycle.Wanted(t) {
+				t = inplace.LastFailure(t)
+			}
 			return fmt.Errorf("service %s: %w on node %s: %s; the cluster keeps retrying", f.name, ErrCannotStart,
 				command.Printable(f.nodeName(t.GetNodeId())), command.Printable(t.GetStatus().GetErr()))
 		}
@@ -59,9 +71,14 @@ func (f *follower) checkStarts() error {
 // unrecoverableStart returns the slot's newest task that failed to start, or nil if a retry may still succeed. It
 // returns the task only if two conditions hold. At least maxFailedStarts tasks have failed in a row, and the newest
 // task failed on the same node as one of the earlier tasks. The scheduler retries a node only after it has tried the
-// other nodes, so a repeated node means that no other node is left to try.
+// other nodes, so a repeated node means that no other node is left to try. A task that restarts in place never
+// changes its node.
 func unrecoverableStart(slot []*clusterpb.Task) *clusterpb.Task {
 	slices.SortFunc(slot, lifecycle.NewestFirst)
+	if t := slot[0]; lifecycle.Wanted(t) && t.GetCrashStreak() >= maxFailedStarts &&
+		slices.ContainsFunc(t.GetStatus().GetContainers(), pod.AwaitsRestart) && failedToStart(inplace.LastFailure(t)) {
+		return t
+	}
 	var failed []*clusterpb.Task
 	for _, t := range slot {
 		if failedToStart(t) {

@@ -11,6 +11,7 @@ import (
 	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/internal/servicetest"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/lifecycle"
 )
 
 func TestFollowEndsIfTasksCannotStart(t *testing.T) {
@@ -63,4 +64,25 @@ func TestQuietWaitShowsTheCauseWhenInterrupted(t *testing.T) {
 			t.Errorf("got %v, %q", err, s.err.String())
 		}
 	})
+}
+
+func TestFailedStartsInPlaceEndTheWait(t *testing.T) {
+	for _, tt := range []struct {
+		before, after uint32
+		ran, ends     bool
+	}{{1, 2, false, false}, {1, 3, false, true}, {5, 5, false, false}, {5, 6, false, true}, {1, 9, true, false}} {
+		tasks := servicetest.ParseTasks(t, "1:starting@1")
+		f := follower{seen: servicetest.Routed(servicetest.Service(1, 1, clusterpb.UpdateStatus_STATE_UNSPECIFIED), tasks)}
+		var err error
+		for _, n := range []uint32{tt.before, tt.after} {
+			tasks[0].Status, tasks[0].CrashStreak = servicetest.Crashed(lifecycle.Starting, n), n
+			if !tt.ran {
+				tasks[0].Status.Containers[0].LastExit.StartedAt = nil
+			}
+			err = f.checkStarts()
+		}
+		if errors.Is(err, ErrCannotStart) != tt.ends {
+			t.Errorf("%+v: got %v", tt, err)
+		}
+	}
 }

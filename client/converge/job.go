@@ -47,7 +47,7 @@ func evaluateJob(goal Goal, v *controlpb.FollowServiceResponse, now time.Time) R
 	case run.GetState() == job.Failed && len(failed) == 0: // the failed slots have since been removed
 		r.Verdict, r.Message = Flawed, fmt.Sprintf("run %d failed", goal.Run)
 	case run.GetState() == job.Failed:
-		r.Verdict, r.Failure = Ended, failure(svc, failed)
+		r.Verdict, r.Failure = Ended, failure(svc, failed, now)
 	}
 	if r.Verdict == Waiting && svc.GetPausedToZero() && svc.GetVersion() >= goal.Version {
 		r.Verdict, r.Message = Flawed, fmt.Sprintf("it is paused, and run %d has not finished", goal.Run)
@@ -89,7 +89,7 @@ func reportRun(run []*clusterpb.Task, now time.Time) (r Report, failed []*cluste
 			r.Running++
 		}
 		r.Slots = append(r.Slots, Slot{
-			Name: id.Short(pod.Slot(t)), TaskID: t.GetId(), NodeID: t.GetNodeId(), State: t.GetStatus().GetState(),
+			Name: id.Short(pod.Slot(t)), TaskID: t.GetId(), NodeID: t.GetNodeId(), State: t.GetStatus().GetState(), Restarts: pod.Restarts(t.GetStatus()),
 			Reason: reason(t, lastFailure(tasks, t), now), Done: completed >= 0 || lifecycle.GivenUp(t), Unplaced: isUnplaced(t, now),
 		})
 	}

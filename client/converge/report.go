@@ -72,6 +72,8 @@ type Slot struct {
 	State          clusterpb.TaskState
 	// Reason explains why the task is not running yet, or describes the task's current activity.
 	Reason string
+	// Restarts is the number of the task's restarts in place.
+	Restarts uint32
 	// Done is set if the slot needs no more waiting.
 	Done bool
 	// Before is set if a task from before the change is serving in the slot.

@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/muster/muster/internal/inplace"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/id"
 	"github.com/muster/muster/proto/lifecycle"
@@ -43,7 +44,7 @@ func slots(svc *clusterpb.Service, tasks []*clusterpb.Task, current func(*cluste
 	for _, t := range canaries {
 		list = append(list, Slot{
 			Name: id.Short(pod.Slot(t)), Canary: true, TaskID: t.GetId(), NodeID: t.GetNodeId(),
-			State: t.GetStatus().GetState(), Reason: reason(t, nil, now),
+			State: t.GetStatus().GetState(), Reason: reason(t, nil, now), Restarts: pod.Restarts(t.GetStatus()),
 			Done: lifecycle.Serving(t), Unplaced: isUnplaced(t, now),
 		})
 	}
@@ -103,7 +104,7 @@ func slot(number uint32, tasks []*clusterpb.Task, current func(*clusterpb.Task) 
 	t := slices.MinFunc(tasks, func(a, b *clusterpb.Task) int { return compareRelevance(a, b, current) })
 	s := Slot{
 		Name: id.Short(pod.Slot(t)), TaskID: t.GetId(), NodeID: t.GetNodeId(), State: t.GetStatus().GetState(),
-		Reason: reason(t, lastFailure(tasks, t), now),
+		Reason: reason(t, lastFailure(tasks, t), now), Restarts: pod.Restarts(t.GetStatus()),
 		Before: slices.ContainsFunc(tasks, func(t *clusterpb.Task) bool { return lifecycle.Serving(t) && !current(t) }),
 	}
 	switch {
@@ -161,6 +162,9 @@ func isUnplaced(t *clusterpb.Task, now time.Time) bool {
 // reason explains why t is not running, or describes t's current activity. If an earlier task of the slot failed,
 // the text includes the cause.
 func reason(t, died *clusterpb.Task, now time.Time) string {
+	if lifecycle.Recovering(t) && lifecycle.Wanted(t) {
+		return "restarting in place: " + inplace.LastFailure(t).GetStatus().GetErr()
+	}
 	status := t.GetStatus()
 	text := cmp.Or(status.GetErr(), status.GetMessage())
 	if wait := t.GetStartAfter().AsTime().Sub(now); t.GetStartAfter() != nil && wait > 0 && status.GetState() <= lifecycle.Ready {

@@ -1,11 +1,13 @@
 package converge
 
 import (
+	"fmt"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
 
+	"github.com/muster/muster/internal/probation"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/file"
@@ -46,7 +48,7 @@ const RouteLimit = 5 * time.Second
 type Tracker struct {
 	goal Goal
 
-	// running holds the IDs of the tasks in the last view, if every slot was running. since is when
+	// running holds the IDs and restart counts of the tasks in the last view, if every slot was running. since is when
 	// that set of tasks was first seen.
 	running string
 	since   time.Time
@@ -78,7 +80,7 @@ func (t *Tracker) Look(v *controlpb.FollowServiceResponse, now time.Time) Report
 		Global:  svc.GetSpec().GetGlobal() != nil,
 		Phase:   svc.GetUpdate().GetState(),
 		Message: svc.GetUpdate().GetMessage(),
-		Failure: failure(svc, tasks),
+		Failure: failure(svc, tasks, now),
 	}
 	if r.Global {
 		// Also count the slots on nodes that have a task but should no longer run this service.
@@ -94,7 +96,7 @@ func (t *Tracker) Look(v *controlpb.FollowServiceResponse, now time.Time) Report
 		}
 		if s.Done {
 			done++
-			ids = append(ids, s.TaskID)
+			ids = append(ids, fmt.Sprintf("%s/%d", s.TaskID, s.Restarts))
 			gaveUp = gaveUp || s.State > lifecycle.Running
 		}
 		switch {
@@ -210,7 +212,7 @@ func rolloutProgress(svc *clusterpb.Service, r Report) int {
 
 // failure finds the task that explains a stalled rollout: the last failure that the rollout
 // counted, or else the last task that failed.
-func failure(svc *clusterpb.Service, tasks []*clusterpb.Task) (f Failure) {
+func failure(svc *clusterpb.Service, tasks []*clusterpb.Task, now time.Time) (f Failure) {
 	var at time.Time
 	for _, s := range svc.GetUpdate().GetProgress() {
 		done := s.GetDoneAt().AsTime()
@@ -231,8 +233,8 @@ func failure(svc *clusterpb.Service, tasks []*clusterpb.Task) (f Failure) {
 	}
 	var last *clusterpb.Task
 	for _, t := range tasks {
-		if lifecycle.IsFailure(t.GetStatus().GetState()) && (last == nil || lifecycle.NewestFirst(t, last) < 0) {
-			last = t
+		if failed := probation.Failure(t, now); failed != nil && (last == nil || lifecycle.NewestFirst(t, last) < 0) {
+			last = failed
 		}
 	}
 	if last == nil {

@@ -45,7 +45,7 @@ type Pod struct {
 // ContainerState is the last observed state of a container.
 type ContainerState struct {
 	Name string
-	// State is waiting, starting, running, exited or stopped. In a task that has ended it
+	// State is waiting, starting, running, restarting, exited or stopped. In a task that has ended it
 	// may also be "not started", or "unknown" if the node was lost.
 	State string
 	// Ready is true if the container is running and passes its readiness check, if it has one.
@@ -58,6 +58,9 @@ type ContainerState struct {
 	Error           string     `json:",omitempty"`
 	StartedAt       *time.Time `json:",omitempty"`
 	FinishedAt      *time.Time `json:",omitempty"`
+	// RestartCount is the number of restarts in place. LastError is the cause of the latest one.
+	RestartCount uint32 `json:",omitempty"`
+	LastError    string `json:",omitempty"`
 }
 
 // PodsOf returns a Pod for each task that should be running and for the newest task of each slot,
@@ -89,6 +92,7 @@ func containerState(t *clusterpb.Task, i int) ContainerState {
 		Name: pod.ContainerName(c), State: cmp.Or(word[string](s.GetState(), "STATE_"), "waiting"),
 		Health: word[string](pod.Health(t.GetStatus(), i).GetState(), "STATE_"),
 		PID:    s.GetPid(), OOMKilled: s.GetOomKilled(), Error: s.GetErr(), StartedAt: at(s.GetStartedAt()), FinishedAt: at(s.GetFinishedAt()),
+		RestartCount: s.GetRestarts(), LastError: s.GetLastExit().GetErr(),
 	}
 	if log := s.GetReadiness().GetLog(); len(log) > 0 {
 		out.ReadinessOutput = log[len(log)-1].GetOutput()
@@ -96,9 +100,11 @@ func containerState(t *clusterpb.Task, i int) ContainerState {
 	switch {
 	case pod.Ended(s):
 		out.ExitCode = new(s.GetExitCode())
+	case pod.AwaitsRestart(s) && !lifecycle.Ended(t.GetStatus().GetState()):
+		out.State, out.ExitCode, out.OOMKilled = "restarting", new(s.GetLastExit().GetExitCode()), s.GetLastExit().GetOomKilled()
 	case !lifecycle.Ended(t.GetStatus().GetState()):
 		out.Ready = s.GetState() == pod.Running && pod.Ready(c, s)
-	case s.GetState() == pod.Waiting:
+	case s.GetState() == pod.Waiting && s.GetLastExit() == nil:
 		out.State = "not started"
 	default:
 		out.State = "unknown"

@@ -3,13 +3,16 @@ package human
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/docker/go-units"
 
+	"github.com/muster/muster/internal/inplace"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/lifecycle"
+	"github.com/muster/muster/proto/pod"
 )
 
 // CompareTasks orders tasks by service and slot, the newest of a slot first.
@@ -31,6 +34,8 @@ func TaskState(t *clusterpb.Task, now time.Time) string {
 	}
 	s := Title(lifecycle.Name(status.GetState()))
 	switch running := status.GetState() == lifecycle.Running; {
+	case !lifecycle.Ended(status.GetState()) && slices.ContainsFunc(status.GetContainers(), pod.AwaitsRestart):
+		s += " (restarting)"
 	case status.GetHealth().GetState() == clusterpb.HealthStatus_STATE_UNHEALTHY:
 		s += " (unhealthy)"
 	case running && status.GetPaused():
@@ -40,6 +45,11 @@ func TaskState(t *clusterpb.Task, now time.Time) string {
 	}
 	if ago := Ago(at, now); ago != "" {
 		s += " " + ago
+	}
+	if n := pod.Restarts(status); n == 1 {
+		s += ", 1 restart"
+	} else if n > 1 {
+		s += fmt.Sprintf(", %d restarts", n)
 	}
 	if wait := t.GetStartAfter().AsTime().Sub(now); t.GetStartAfter() != nil && wait > 0 && status.GetState() <= lifecycle.Ready {
 		s += fmt.Sprintf(", restarts in %s", strings.ToLower(units.HumanDuration(wait)))
@@ -53,6 +63,9 @@ func TaskError(t *clusterpb.Task) string {
 	text := t.GetStatus().GetErr()
 	if t.GetStatus().GetUnready() && !t.GetStatus().GetPaused() {
 		text = cmp.Or(t.GetStatus().GetMessage(), text)
+	}
+	if lifecycle.Recovering(t) && t.GetStatus().GetState() != lifecycle.Complete {
+		text = cmp.Or(text, inplace.LastFailure(t).GetStatus().GetErr())
 	}
 	text = strings.Join(strings.Fields(text), " ")
 	// DesiredReason is omitted for a task that should still run. In that case DesiredReason only records that the

@@ -53,6 +53,7 @@ func TestStatusText(t *testing.T) {
 		"Up 5 seconds (Paused)":           `containers { state: STATE_RUNNING } paused: true`,
 		"Up 5 seconds (health: starting)": `containers { state: STATE_STARTING } health { state: STATE_STARTING }`,
 		"Exited (3) 2 seconds ago":        `containers { state: STATE_EXITED exit_code: 3 finished_at { seconds: 3 } }`,
+		"Restarting (3) 2 seconds ago":    `containers { restart_at {} last_exit { exit_code: 3 started_at {} finished_at { seconds: 3 } } }`,
 		"Dead":                            `containers { state: STATE_RUNNING } state: TASK_STATE_ORPHANED`,
 	} {
 		v := example(t)

@@ -10,6 +10,7 @@ import (
 	dockernetwork "github.com/moby/moby/api/types/network"
 
 	"github.com/muster/muster/gateway/docker/rest"
+	"github.com/muster/muster/internal/inplace"
 	"github.com/muster/muster/internal/text"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/id"
@@ -44,10 +45,19 @@ func (k taskKind) labels() map[string]string {
 	return all
 }
 
-func (k taskKind) status() *clusterpb.ContainerStatus { return pod.MainStatus(k.GetTask().GetStatus()) }
+// status describes the previous process while the container waits for a restart, as in Docker.
+func (k taskKind) status() *clusterpb.ContainerStatus {
+	s := pod.MainStatus(k.GetTask().GetStatus())
+	if pod.AwaitsRestart(s) {
+		return inplace.Exited(s)
+	}
+	return s
+}
 
 func (k taskKind) state() container.ContainerState {
 	switch task := k.GetTask().GetStatus(); {
+	case pod.AwaitsRestart(pod.MainStatus(task)) && !lifecycle.Ended(task.GetState()):
+		return container.StateRestarting
 	case pod.Ended(k.status()):
 		return container.StateExited
 	case lifecycle.Ended(task.GetState()): // the exit status is unknown
@@ -115,6 +125,7 @@ func (k taskKind) publishedPorts() (list []container.PortSummary) {
 }
 
 func (k taskKind) addDetails(d *details) {
+	d.RestartCount = int(pod.MainStatus(k.GetTask().GetStatus()).GetRestarts())
 	if !k.isMain() {
 		return
 	}

@@ -52,11 +52,11 @@ func translate(e *eventspb.Event, nodeID string) (dockerEvent, bool) {
 }
 
 // concernsOnlyTask reports whether an event changed the task's state but not its container's state. There are two
-// cases: the task became Running after its process had already started, or the task ended without ever starting its
+// cases: the task became Running after its process had already started, or an attempt ended without ever starting the
 // process.
 func concernsOnlyTask(e *eventspb.Event) bool {
 	launched := e.GetAttributes()["launched"]
-	return e.GetType() == event.Task && (e.GetAction() == "start" && launched == "true" || e.GetAction() == event.Die && launched == "false")
+	return e.GetType() == event.Task && (e.GetAction() == "start" && launched == "true" || launched == "false")
 }
 
 // dockerAction returns Docker's name and scope for an action, or "" if Docker has no such event.
@@ -94,7 +94,7 @@ func containerAction(action string) string {
 		return event.Create
 	case event.Launch:
 		return "start"
-	case "exit": // of a sidecar or an init container
+	case "exit": // of a sidecar or an init container, or before a restart in place
 		return event.Die
 	case "start", "restart", "health_status", "oom", event.Kill, event.Pause, event.Unpause, event.Die, event.Destroy,
 		event.Attach, event.Detach, event.ExecStart, event.ExecDetach, event.ExecDie, event.ArchivePath, event.ExtractToDir, event.Top:

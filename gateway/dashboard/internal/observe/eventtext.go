@@ -52,6 +52,10 @@ func failureOf(e *eventspb.Event) string {
 		if !isByUser(e) {
 			return map[string]string{"paused": "rollout paused", "rollback_paused": "rollback paused", "rollback_started": "rolled back automatically"}[a["updatestate.new"]]
 		}
+	case "exit":
+		if a["restart"] != "" {
+			return "exited, restarting"
+		}
 	case "oom":
 		return "out of memory"
 	case "health_status: unhealthy":

@@ -73,8 +73,8 @@ func RowOf(v *controlpb.ServiceView, tasks ...*clusterpb.Task) Row {
 		if c := crashes[t.GetId()]; c.Count > row.crash.Count {
 			row.crash = c
 		}
-		if lifecycle.IsFailure(t.GetStatus().GetState()) && (row.failed == nil || lifecycle.NewestFirst(t, row.failed) < 0) {
-			row.failed = t
+		if failed := probation.Failure(t, now); failed != nil && (row.failed == nil || lifecycle.NewestFirst(t, row.failed) < 0) {
+			row.failed = failed
 		}
 	}
 	if t := row.failed; t != nil && t.GetSpecVersion() == svc.GetSpecVersion() && t.GetRun() == job.Current(svc.GetJob()).GetNumber() {

@@ -4,19 +4,10 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/muster/muster/internal/wait"
+	"github.com/muster/muster/internal/restartdelay"
 	"github.com/muster/muster/manager/orchestrator/slot"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/lifecycle"
-	"github.com/muster/muster/proto/spec"
-)
-
-const (
-	// minUptime is the minimum time that a task has to stay up for the backoff to reset.
-	minUptime = 10 * time.Second
-	// minBackoff is the base of the backoff when the delay is 0. The first consecutive restart is
-	// then immediate, but later restarts are delayed.
-	minBackoff = 100 * time.Millisecond
 )
 
 // Decision is the restart policy's result for a slot whose newest task exited on its own.
@@ -51,10 +42,10 @@ func Decide(next slot.Template, s slot.Slot) Decision {
 		return Decision{Reason: fmt.Sprintf("%s (not restarted: used up all %d restart attempts)", slot.Cause(last), allowed)}
 	}
 	attempt := uint32(1)
-	if last.GetSpecVersion() == next.SpecVersion && !stayedUp(policy, last) {
+	if last.GetSpecVersion() == next.SpecVersion && !restartdelay.Resets(policy, last.GetAttempt(), slot.Uptime(last, slot.EndedAt(last))) {
 		attempt = last.GetAttempt() + 1
 	}
-	delay := backoff(policy, attempt)
+	delay := restartdelay.Of(policy, attempt)
 	return Decision{
 		Again:   true,
 		After:   slot.EndedAt(last).Add(delay),
@@ -67,23 +58,6 @@ func Decide(next slot.Template, s slot.Slot) Decision {
 func AfterSuccess(policy *clusterpb.RestartPolicy) bool {
 	c := policy.GetCondition()
 	return c != clusterpb.RestartPolicy_CONDITION_NONE && c != clusterpb.RestartPolicy_CONDITION_ON_FAILURE
-}
-
-// stayedUp reports whether the task ran for longer than both minUptime and the restart delay that preceded the task.
-func stayedUp(policy *clusterpb.RestartPolicy, t *clusterpb.Task) bool {
-	return slot.Uptime(t, slot.EndedAt(t)) > max(minUptime, backoff(policy, t.GetAttempt()))
-}
-
-// backoff returns the delay before the given consecutive restart attempt.
-func backoff(policy *clusterpb.RestartPolicy, attempt uint32) time.Duration {
-	delay, limit := max(0, spec.RestartDelay(policy)), spec.RestartMaxDelay(policy)
-	switch attempt {
-	case 0:
-		return 0
-	case 1:
-		return delay
-	}
-	return wait.Delay(max(delay, minBackoff), limit, attempt)
 }
 
 // describe returns the cause of the task's exit, followed by the restart action. The cause comes first

@@ -27,8 +27,9 @@ type runtime struct {
 }
 
 var (
-	_ executor.Executor = (*runtime)(nil)
-	_ executor.Prober   = (*runtime)(nil)
+	_ executor.Executor  = (*runtime)(nil)
+	_ executor.Restarter = (*runtime)(nil)
+	_ executor.Prober    = (*runtime)(nil)
 )
 
 // alive returns nil if the daemon has not been killed. Otherwise it blocks until ctx is done, and
@@ -102,6 +103,22 @@ func (r *runtime) Release(ctx context.Context, taskID string) error {
 		return err
 	}
 	return r.volumes.Release(taskID, nil)
+}
+
+// Reset implements executor.Restarter.
+func (r *runtime) Reset(ctx context.Context, taskID string) error {
+	if err := r.alive(ctx); err != nil {
+		return err
+	}
+	return r.fake.Reset(ctx, taskID)
+}
+
+// Rebooted implements executor.Restarter.
+func (r *runtime) Rebooted(ctx context.Context, ids []string) (bool, error) {
+	if err := r.alive(ctx); err != nil {
+		return false, err
+	}
+	return r.fake.Rebooted(ctx, ids)
 }
 
 // Remove implements executor.Executor.

@@ -30,7 +30,7 @@ type Executor interface {
 	Prepare(ctx context.Context, r Request, progress func(message string)) error
 
 	// Start runs the process of a prepared container, unless it was started before, and returns its
-	// status.
+	// status. If the status has a start time, that time precedes all output of the process.
 	Start(ctx context.Context, t *clusterpb.Task) (*clusterpb.ContainerStatus, error)
 
 	// Wait blocks until the container's process has exited and returns its exit status. It survives a
@@ -103,6 +103,16 @@ type Prober interface {
 type HookRunner interface {
 	// RunHook is like Prober.Exec, but applies the command's user, directory, environment and privileges.
 	RunHook(ctx context.Context, taskID string, c *clusterpb.HookCommand) (status int32, output string, err error)
+}
+
+// Restarter is an optional interface for starting a container again within its task.
+type Restarter interface {
+	// Reset deletes a container's process and writable layer, so that Prepare and Start create new ones. The container
+	// keeps its network, volumes, secrets and logs.
+	Reset(ctx context.Context, taskID string) error
+	// Rebooted reports whether the node has rebooted since the last call of Start for a task. It takes the IDs of all
+	// of the task's containers.
+	Rebooted(ctx context.Context, ids []string) (bool, error)
 }
 
 // Network gives tasks their network namespaces; ingress implements it.

@@ -44,7 +44,11 @@ func writeEtc(dir string, t *clusterpb.Task, resolv string) ([]specs.Mount, erro
 		{resolvFile, resolv},
 	}
 	for _, f := range files {
-		if err := os.WriteFile(filepath.Join(dir, filepath.Base(f.at)), []byte(f.content), 0o644); err != nil {
+		path := filepath.Join(dir, filepath.Base(f.at))
+		if old, err := os.ReadFile(path); err == nil && string(old) == f.content {
+			continue // a running container of the task must not see a truncated file
+		}
+		if err := os.WriteFile(path, []byte(f.content), 0o644); err != nil {
 			return nil, fmt.Errorf("write %s of the container: %w", f.at, err)
 		}
 	}

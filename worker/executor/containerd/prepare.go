@@ -89,20 +89,20 @@ func (x *Executor) Prepare(ctx context.Context, r executor.Request, progress fun
 // appears in the task's spec.
 func (x *Executor) ensureImage(ctx context.Context, r executor.Request, written string, progress func(string)) (*images.Image, error) {
 	name, auth := spec.ImageToPull(r.Task.GetImages(), written), spec.ImageLogin(pod.Main(r.Task.GetSpec()), written)
-	from := source(r.Sources, pod.Pinned(r.Task.GetImages(), written))
+	listed := source(r.Sources, pod.Pinned(r.Task.GetImages(), written))
+	from := images.SourceOf(listed)
 	from.Pull = pod.Main(r.Task.GetSpec()).GetPull()
-	return x.cfg.Images.Ensure(ctx, name, from, auth, func(p images.Progress) { progress(describe(p)) })
+	return x.cfg.Images.Ensure(ctx, name, from, cmp.Or(listed.GetRegistryAuth(), auth), func(p images.Progress) { progress(describe(p)) })
 }
 
-// source returns where an image can be fetched from, or the zero Source if no other node is known
-// to have it.
-func source(sources []*dispatchpb.ImageSource, name string) images.Source {
+// source returns the entry for an image, or nil.
+func source(sources []*dispatchpb.ImageSource, name string) *dispatchpb.ImageSource {
 	for _, s := range sources {
 		if s.GetImage() == name {
-			return images.SourceOf(s)
+			return s
 		}
 	}
-	return images.Source{}
+	return nil
 }
 
 // describe returns a short progress message for an image pull.

@@ -33,16 +33,11 @@ func (x *Executor) Release(ctx context.Context, taskID string) error {
 	}
 	defer release()
 	ctx = x.inNamespace(ctx)
-	if err := x.deleteTask(ctx, taskID); err != nil {
+	if err := x.deleteContainer(ctx, taskID); err != nil {
 		return err
 	}
-	err = withRetry(ctx, func() error { return x.containers().Delete(ctx, taskID) })
-	if err != nil && !errdefs.IsNotFound(err) {
-		return fmt.Errorf("delete container: %w", err)
-	}
-	err = withRetry(ctx, func() error { return x.snapshots().Remove(ctx, rootKey(taskID)) })
-	if err != nil && !errdefs.IsNotFound(err) {
-		return fmt.Errorf("remove root file system: %w", err)
+	if err := os.RemoveAll(x.bootMarker(taskID)); err != nil {
+		return fmt.Errorf("remove boot marker: %w", err)
 	}
 	if pod.TaskID(taskID) == taskID { // the main container
 		if err := releaseSandbox(ctx, x, taskID); err != nil {
@@ -76,6 +71,22 @@ func (x *Executor) Release(ctx context.Context, taskID string) error {
 	}
 	if err := os.RemoveAll(x.taskDir(taskID)); err != nil {
 		return fmt.Errorf("remove files of the container: %w", err)
+	}
+	return nil
+}
+
+// deleteContainer deletes the process, the container record and the root file system.
+func (x *Executor) deleteContainer(ctx context.Context, taskID string) error {
+	if err := x.deleteTask(ctx, taskID); err != nil {
+		return err
+	}
+	err := withRetry(ctx, func() error { return x.containers().Delete(ctx, taskID) })
+	if err != nil && !errdefs.IsNotFound(err) {
+		return fmt.Errorf("delete container: %w", err)
+	}
+	err = withRetry(ctx, func() error { return x.snapshots().Remove(ctx, rootKey(taskID)) })
+	if err != nil && !errdefs.IsNotFound(err) {
+		return fmt.Errorf("remove root file system: %w", err)
 	}
 	return nil
 }

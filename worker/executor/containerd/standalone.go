@@ -242,11 +242,7 @@ func (s *Standalone) Reap(ctx context.Context, id string) error {
 	if err := x.deleteTask(ctx, id); err != nil {
 		return err
 	}
-	draining, cancel := context.WithTimeout(ctx, drainTimeout)
-	defer cancel()
-	if err := tasklog.AwaitDrained(draining, x.cfg.RunDir, id); err != nil {
-		x.cfg.Log.WarnContext(ctx, "the last output of the container may be delayed", "container", id, "err", err)
-	}
+	x.awaitOutput(ctx, id)
 	return errors.Join(tasklog.RemovePipes(x.cfg.RunDir, id), unmountShm(x.taskDir(id)))
 }
 

@@ -15,6 +15,7 @@ import (
 	taskpb "github.com/containerd/containerd/api/types/task"
 	"github.com/containerd/errdefs"
 	"golang.org/x/sys/unix"
+	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/muster/muster/internal/crun"
 	"github.com/muster/muster/internal/lazyregexp"
@@ -37,6 +38,7 @@ func (x *Executor) Start(ctx context.Context, t *clusterpb.Task) (*clusterpb.Con
 	}
 	defer release()
 	ctx = x.inNamespace(ctx)
+	x.markBoot(ctx, t.GetId())
 	err = withRetry(ctx, func() error { return x.createTask(ctx, t) })
 	if err != nil && !errdefs.IsAlreadyExists(err) {
 		return nil, fmt.Errorf("create process: %w", shortenError(err))
@@ -120,9 +122,10 @@ func runcRoot(x *Executor) string { return filepath.Join(x.cfg.RunDir, "runc") }
 
 // run starts the process that createTask created, unless it was already started.
 func (x *Executor) run(ctx context.Context, taskID string) (*clusterpb.ContainerStatus, error) {
+	startedAt := timestamppb.Now()
 	resp, err := x.tasks().Start(ctx, &tasks.StartRequest{ContainerID: taskID})
 	if err == nil {
-		return &clusterpb.ContainerStatus{Id: taskID, Pid: resp.GetPid()}, nil
+		return &clusterpb.ContainerStatus{Id: taskID, Pid: resp.GetPid(), StartedAt: startedAt}, nil
 	}
 	p, errGet := x.process(ctx, taskID)
 	if errGet != nil || p.GetStatus() == taskpb.Status_CREATED || p.GetPid() == 0 {

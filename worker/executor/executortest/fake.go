@@ -28,6 +28,7 @@ type Fake struct {
 	mu         sync.Mutex
 	behaviours map[string]Behaviour
 	tasks      map[string]*process
+	started    map[string]bool // the tasks that were started since the last reboot
 	calls      []Call
 	lastPid    uint32
 }
@@ -59,7 +60,7 @@ type process struct {
 
 // New returns an empty runtime.
 func New() *Fake {
-	return &Fake{behaviours: make(map[string]Behaviour), tasks: make(map[string]*process)}
+	return &Fake{behaviours: make(map[string]Behaviour), tasks: make(map[string]*process), started: make(map[string]bool)}
 }
 
 // Script sets the behavior of future tasks of an image. The image name must be written as in the tasks' spec. Tasks
@@ -98,6 +99,21 @@ func (f *Fake) Reboot() {
 		p.end(executor.Exit{Code: killedCode})
 		p.released = true
 	}
+	clear(f.started)
+}
+
+// Rebooted implements executor.Restarter.
+func (f *Fake) Rebooted(_ context.Context, ids []string) (bool, error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return !f.started[pod.TaskID(ids[0])], nil
+}
+
+// Reset implements executor.Restarter.
+func (f *Fake) Reset(_ context.Context, taskID string) error {
+	f.record("Reset", taskID)
+	f.release(taskID)
+	return nil
 }
 
 // Sources returns the image sources that the task was prepared with.
@@ -179,6 +195,7 @@ func (f *Fake) Start(ctx context.Context, t *clusterpb.Task) (*clusterpb.Contain
 		return nil, err
 	}
 	f.mu.Lock()
+	f.started[pod.TaskID(t.GetId())] = true
 	b, started := p.behaviour, p.pid != 0
 	f.mu.Unlock()
 	if !started {
@@ -263,13 +280,17 @@ func (f *Fake) Kill(_ context.Context, taskID string) error {
 // Release implements executor.Executor.
 func (f *Fake) Release(_ context.Context, taskID string) error {
 	f.record("Release", taskID)
+	f.release(taskID)
+	return nil
+}
+
+func (f *Fake) release(taskID string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if p, ok := f.tasks[taskID]; ok {
 		p.end(executor.Exit{Code: killedCode})
 		p.released = true
 	}
-	return nil
 }
 
 // Remove implements executor.Executor.

@@ -139,7 +139,13 @@ func movesAddresses(b, t *clusterpb.Task) bool {
 func (d *dirtySet) service(id string, before, now View) {
 	d.services[id], d.clients[id], d.imageUsers[id] = struct{}{}, struct{}{}, struct{}{}
 	b, _ := before.Service(id)
-	if s, _ := now.Service(id); len(b.GetSpec().GetRoutes()) == 0 && len(s.GetSpec().GetRoutes()) > 0 {
+	s, _ := now.Service(id)
+	if !slices.EqualFunc(b.GetSpec().GetTask().GetContainers(), s.GetSpec().GetTask().GetContainers(), sameLogin) {
+		for t := range now.TasksOf(id) {
+			d.nodes[t.GetNodeId()] = struct{}{}
+		}
+	}
+	if len(b.GetSpec().GetRoutes()) == 0 && len(s.GetSpec().GetRoutes()) > 0 {
 		for t := range now.TasksOf(id) { // the first route exposes the service's tasks
 			d.peers[t.GetNodeId()] = struct{}{}
 		}

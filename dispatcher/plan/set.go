@@ -98,6 +98,11 @@ func (p *Plan) set(old *Set, tasks *ownTasks) *Set {
 	if len(tasks.unsettled) > 0 {
 		s.sources = p.sources.of(s.nodeID, tasks.unsettled)
 	}
+	for _, t := range tasks.unsettled {
+		if svc, ok := p.view.Service(t.GetServiceId()); ok && isUnprepared(t) {
+			s.sources[t.GetId()] = withNewLogins(s.sources[t.GetId()], t, svc)
+		}
+	}
 	return s
 }
 

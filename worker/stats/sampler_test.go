@@ -184,6 +184,18 @@ func TestAPodIsTheSumOfItsContainers(t *testing.T) {
 	})
 }
 
+func TestCountersSurviveARestartInPlace(t *testing.T) {
+	onMachine(t, func(m *machine) {
+		a := m.start("a", "web")
+		time.Sleep(3 * time.Second)
+		m.wantLatest(&statspb.Sample{CpuNanos: 3e9, MemoryBytes: 100, SentBytes: 7})
+
+		a.Status.Containers = []*clusterpb.ContainerStatus{{State: pod.Running, Restarts: 1, LastExit: &clusterpb.ContainerExit{OomKilled: true}}}
+		time.Sleep(time.Second)
+		m.wantLatest(&statspb.Sample{CpuNanos: 3e9 + 4e9, MemoryBytes: 100, SentBytes: 7, OomKills: 1})
+	})
+}
+
 func TestFinishedTasksAreLimitedByCountAndAge(t *testing.T) {
 	onMachine(t, func(m *machine) {
 		m.start("0 first", "job")

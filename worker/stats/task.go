@@ -3,6 +3,7 @@ package stats
 import (
 	"errors"
 	"io/fs"
+	"slices"
 	"time"
 
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -18,6 +19,10 @@ type task struct {
 	// parts are the last measurements of each container, by index, and of the network. Exited
 	// containers keep their entries, so that counters never decrease.
 	parts map[int]*statspb.Sample
+	// restarts is the number of restarts of each container at its last measurement.
+	restarts map[int]uint32
+	// earlier sums the counters of the processes that a restart has replaced.
+	earlier point
 	// series is nil until a container was measured.
 	series *series
 	// logged is true once a measurement failure has been logged.
@@ -28,7 +33,7 @@ type task struct {
 const networkPart = -1
 
 func newTask(cfg Config, t *clusterpb.Task) *task {
-	return &task{parts: make(map[int]*statspb.Sample), about: &statspb.TaskStats{
+	return &task{parts: make(map[int]*statspb.Sample), restarts: make(map[int]uint32), about: &statspb.TaskStats{
 		TaskId: t.GetId(), ServiceId: t.GetServiceId(), ServiceName: t.GetServiceName(), Slot: t.GetSlot(), SlotNodeId: t.GetSlotNodeId(),
 		NodeId: t.GetNodeId(), NodeName: cfg.NodeName, NodeMemoryBytes: cfg.Meter.NodeMemory(),
 		LimitNanoCpus:    limit(t.GetSpec(), (*clusterpb.Resources).GetNanoCpus),
@@ -52,7 +57,7 @@ func limit(spec *clusterpb.TaskSpec, amount func(*clusterpb.Resources) int64) (s
 	return sum
 }
 
-// measure adds a point if any container is running. A part that cannot be read keeps its last
+// measure adds a point if any container is running or restarting. A part that cannot be read keeps its last
 // values. A part that has just disappeared is not an error.
 func (t *task) measure(m Meter, of *clusterpb.Task, status *clusterpb.TaskStatus, at time.Duration) error {
 	var errs []error
@@ -65,8 +70,11 @@ func (t *task) measure(m Meter, of *clusterpb.Task, status *clusterpb.TaskStatus
 	}
 	var running *clusterpb.ContainerStatus
 	for i, c := range status.GetContainers() {
+		if pod.AwaitsRestart(c) || c.GetRestarts() != t.restarts[i] {
+			t.recordRestart(i, c)
+		}
 		if pod.Ended(c) {
-			t.recordExit(i, c)
+			t.recordExit(i, c.GetOomKilled())
 		} else if c.GetState() != pod.Waiting {
 			sample, err := m.Container(of, i)
 			if keep(i, sample, err); err == nil {
@@ -74,11 +82,11 @@ func (t *task) measure(m Meter, of *clusterpb.Task, status *clusterpb.TaskStatus
 			}
 		}
 	}
-	if running != nil {
-		if network.Instead(of.GetSpec()) == "" {
-			sample, err := m.Network(of, running.GetPid())
-			keep(networkPart, sample, err)
-		}
+	if running != nil && network.Instead(of.GetSpec()) == "" {
+		sample, err := m.Network(of, running.GetPid())
+		keep(networkPart, sample, err)
+	}
+	if running != nil || t.series != nil && slices.ContainsFunc(status.GetContainers(), pod.AwaitsRestart) {
 		t.record(at)
 	}
 	return errors.Join(errs...)
@@ -86,22 +94,35 @@ func (t *task) measure(m Meter, of *clusterpb.Task, status *clusterpb.TaskStatus
 
 // recordExit records that a container has exited. The container's cgroup is removed on exit, so an OOM kill
 // is visible only in the container's status.
-func (t *task) recordExit(part int, c *clusterpb.ContainerStatus) {
+func (t *task) recordExit(part int, oomKilled bool) {
 	last := t.parts[part]
 	if last == nil {
 		return
 	}
 	last.MemoryBytes, last.Pids = 0, 0
-	if c.GetOomKilled() {
+	if oomKilled {
 		last.OomKills = max(last.GetOomKills(), 1)
 	}
+}
+
+// recordRestart keeps the counters of a container's previous process, because its new cgroup counts from zero.
+func (t *task) recordRestart(part int, c *clusterpb.ContainerStatus) {
+	t.restarts[part] = c.GetRestarts()
+	if t.parts[part] == nil {
+		return
+	}
+	t.recordExit(part, c.GetLastExit().GetOomKilled())
+	for i, n := range numbers(t.parts[part]) {
+		t.earlier.values[i] += *n
+	}
+	delete(t.parts, part)
 }
 
 // end adds the last point. status is nil if the node no longer has the task.
 func (t *task) end(status *clusterpb.TaskStatus, at time.Duration) {
 	for part := range t.parts {
 		if part != networkPart {
-			t.recordExit(part, pod.StatusAt(status, part))
+			t.recordExit(part, pod.StatusAt(status, part).GetOomKilled())
 		}
 	}
 	t.record(at)
@@ -110,7 +131,7 @@ func (t *task) end(status *clusterpb.TaskStatus, at time.Duration) {
 
 // record adds the sum of the parts to the series.
 func (t *task) record(at time.Duration) {
-	sum := point{at: at}
+	sum := point{at: at, values: t.earlier.values}
 	for _, part := range t.parts {
 		for i, n := range numbers(part) {
 			sum.values[i] += *n

@@ -235,7 +235,7 @@ func (p *logPublisher) read(ctx context.Context, of containerLog, opts *logspb.L
 	if p.logs == nil {
 		return errNoLogs
 	}
-	return p.logs.Read(ctx, pod.ContainerID(of.taskID, of.name), opts, func(m *logspb.LogMessage) error {
+	return p.readAcrossRestarts(ctx, of, opts, func(m *logspb.LogMessage) error {
 		if len(m.GetData()) == 0 {
 			source.Searching()
 			searching.Notify()

@@ -100,10 +100,11 @@ func (s *subscription) drain(send sender) error {
 }
 
 // logsEnded reports whether the tasks have already written every line that the client requested. That is the case if
-// follow mode is off, if the "until" time has passed, or if no task is running or will run.
+// follow mode is off, if the "until" time has passed, if the followed processes have exited, or if no
+// task is running or will run.
 func (s *subscription) logsEnded(st *state.State, now time.Time) bool {
 	o := s.req.GetOptions()
-	if !o.GetFollow() || o.GetUntil() != nil && now.After(o.GetUntil().AsTime()) {
+	if !o.GetFollow() || o.GetUntil() != nil && now.After(o.GetUntil().AsTime()) || o.GetOneProcess() && s.streamsEnded() {
 		return true
 	}
 	for _, id := range s.req.GetServiceIds() {
@@ -152,14 +153,16 @@ func isActive(st *state.State, id string) bool {
 // completely. The "since" argument is the time at which the tasks stopped writing logs. In follow mode the wait for the
 // nodes is limited, because the log of a task that never started has no end, and a disconnected node sends nothing.
 func (s *subscription) finished(now, since time.Time) bool {
+	return s.streamsEnded() || s.req.GetOptions().GetFollow() && now.Sub(since) >= drainTimeout && s.merge.Quiet(now, drainTimeout)
+}
+
+// streamsEnded reports whether every node has responded completely.
+func (s *subscription) streamsEnded() bool {
 	s.mu.Lock()
 	left := 0
 	for _, a := range s.requests {
 		left += len(a.first) + len(a.later)
 	}
 	s.mu.Unlock()
-	if left == 0 && s.merge.Done() {
-		return true
-	}
-	return s.req.GetOptions().GetFollow() && now.Sub(since) >= drainTimeout && s.merge.Quiet(now, drainTimeout)
+	return left == 0 && s.merge.Done()
 }

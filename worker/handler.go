@@ -13,6 +13,7 @@ import (
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
 	"github.com/muster/muster/proto/id"
 	"github.com/muster/muster/proto/lifecycle"
+	"github.com/muster/muster/proto/pod"
 )
 
 // handler adapts the worker to its session with a manager.
@@ -54,6 +55,7 @@ func (h *handler) Connected(ctx context.Context, conn grpc.ClientConnInterface) 
 			h.disconnectedAt = time.Now()
 		}
 	})
+	h.assigned.Store(false)
 	h.session.set()
 	h.reports.Resend()
 	h.logs.connected(ctx, conn)
@@ -148,6 +150,7 @@ func (h *handler) Assignments(a *dispatchpb.Assignments) error {
 	h.tasks.applyAssignments(a.GetTasks(), gone, next.ports, next.ownPorts(h.cfg.Own))
 	if a.GetFull() {
 		h.requeueStatuses(sent)
+		h.assigned.Store(true)
 		h.sweeper.due.Notify()
 	}
 	(*Worker)(h).forwardSettings(next)
@@ -170,12 +173,12 @@ func (h *handler) requeueStatuses(assigned []*dispatchpb.TaskAssignment) {
 }
 
 // isNewerStatus reports whether a node's own status of a task is newer than the managers' status.
-// Comparing states is not enough: readiness and a pod's progress can change within one state.
+// Comparing states is not enough: readiness, restarts and a pod's progress can change within one state.
 func isNewerStatus(own, known *clusterpb.TaskStatus) bool {
 	if own.GetState() != known.GetState() {
 		return own.GetState() > known.GetState()
 	}
-	return own.GetUnready() != known.GetUnready() || own.GetPaused() != known.GetPaused() ||
+	return own.GetUnready() != known.GetUnready() || own.GetPaused() != known.GetPaused() || pod.Restarts(own) > pod.Restarts(known) ||
 		own.GetState() == lifecycle.Starting && own.GetMessage() != known.GetMessage()
 }
 

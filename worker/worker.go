@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -15,6 +16,8 @@ import (
 	"github.com/muster/muster/internal/wait"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
+	stateformat "github.com/muster/muster/proto/format"
+	"github.com/muster/muster/worker/executor"
 	"github.com/muster/muster/worker/report"
 	"github.com/muster/muster/worker/runconfig"
 	"github.com/muster/muster/worker/state"
@@ -44,6 +47,8 @@ type Worker struct {
 	files   wait.Signal // the live files of a task may be out of date
 	routing latch       // see Routing
 	session latch       // see AwaitSession
+	// assigned is set once the controllers have the full assignment set of the latest session.
+	assigned atomic.Bool
 
 	mu      sync.Mutex
 	desired *desiredState
@@ -95,10 +100,14 @@ func New(cfg Config) (*Worker, error) {
 
 // newTasks restores the tasks that an earlier run of the daemon saved.
 func (w *Worker) newTasks(saved *state.Saved) *tasks {
+	restarter, _ := w.cfg.Executor.(executor.Restarter)
 	t := &tasks{
 		cfg: task.Config{
 			Executor: w.cfg.Executor, Freezer: w.cfg.Freezer, Mesh: w.mesh, Log: w.cfg.Log,
 			Save: w.cfg.State.SaveStatus, Report: w.reports.Put,
+			Restarter: restarter, ReachesLeader: w.reachesLeader, SharesStorage: w.writers.sharesStorage,
+			RestartsEnabled: func() bool { return w.currentDesired().settings.GetFormat() >= stateformat.Fourth },
+
 			Admit:   w.writers.admit,
 			Nodes:   func() int { return len(w.currentDesired().peers) + 1 },
 			NodeIP:  func() string { return w.dataAddr },

@@ -163,6 +163,11 @@ func (g *writerGate) writesTo(t *clusterpb.Task, w writable.Mount) bool {
 	return slices.ContainsFunc(list, w.Overlaps)
 }
 
+// sharesStorage implements task.Config.SharesStorage.
+func (g *writerGate) sharesStorage(t *clusterpb.Task) bool {
+	return slices.ContainsFunc(writable.Of(writable.Containers(t, g.node), g.locate), writable.Mount.IsShared)
+}
+
 // resolve finds and caches the storage of a task.
 func (g *writerGate) resolve(t *clusterpb.Task) []writable.Mount {
 	list := writable.Of(writable.Containers(t, g.node), g.locate)

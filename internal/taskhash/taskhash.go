@@ -8,10 +8,11 @@ import (
 
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/lifecycle"
+	"github.com/muster/muster/proto/pod"
 )
 
 // Of hashes the fields whose change causes a new assignment: desired state, files and attachments. From the status, it
-// hashes the state, the readiness and whether the task is paused. Of returns false for a task that has not started yet,
+// hashes the state, the readiness, the restarts and the pause. Of returns false for a task that has not started yet,
 // because such a task's assignment also lists the sources of its images, which the hash does not cover.
 func Of(t *clusterpb.Task, status *clusterpb.TaskStatus) (hash uint64, ok bool) {
 	if status.GetState() < lifecycle.Running {
@@ -26,6 +27,9 @@ func Of(t *clusterpb.Task, status *clusterpb.TaskStatus) (hash uint64, ok bool) 
 		if f.GetLive() != nil { // the other revisions never change
 			b = binary.AppendUvarint(b, f.GetRevision())
 		}
+	}
+	if n := pod.Restarts(status); n > 0 { // otherwise the hash is the same as in earlier releases
+		b = binary.AppendUvarint(b, uint64(n))
 	}
 	for _, a := range t.GetAttachments() {
 		b = append(append(b, '\n'), a.GetNetworkId()...)

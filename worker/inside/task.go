@@ -44,6 +44,8 @@ func (k taskKind) running(containerID string) (container, error) {
 		switch status := pod.StatusAt(t.GetStatus(), i); {
 		case c.id != containerID:
 			continue
+		case pod.AwaitsRestart(status):
+			return c, fmt.Errorf("%s has exited and is waiting for its restart: %w", c, errdefs.ErrFailedPrecondition)
 		case status.GetState() == pod.Waiting:
 			return c, fmt.Errorf("%s has not started: %w", c, errdefs.ErrFailedPrecondition)
 		case pod.Ended(status):

@@ -152,6 +152,13 @@ func (q *Queue) Resend() {
 	q.flush()
 }
 
+// Has reports whether a status of the task is not recorded yet.
+func (q *Queue) Has(taskID string) bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return q.entries[taskID] != nil
+}
+
 // Len returns how many statuses are not recorded.
 func (q *Queue) Len() int {
 	q.mu.Lock()

@@ -44,7 +44,8 @@ func (w *watcher) startChecks(ctx context.Context, i int) {
 		w.wg.Go(func() { w.check(ctx, i, readiness, status.GetReadiness().GetState() == passing, w.handleReadiness) })
 	}
 	if liveness != nil {
-		w.wg.Go(func() { w.check(ctx, i, liveness, status.GetState() == pod.Running, w.handleLiveness) })
+		take := func(i int, h *clusterpb.HealthStatus) { w.handleLiveness(ctx, i, h) }
+		w.wg.Go(func() { w.check(ctx, i, liveness, status.GetState() == pod.Running, take) })
 	}
 	switch {
 	case liveness != nil && !liveness.GetAssumeHealthy(), status.GetState() == pod.Running:
@@ -101,7 +102,7 @@ func (w *watcher) check(ctx context.Context, i int, check *clusterpb.HealthCheck
 }
 
 // handleLiveness acts on the outcome of a liveness check.
-func (w *watcher) handleLiveness(i int, h *clusterpb.HealthStatus) {
+func (w *watcher) handleLiveness(ctx context.Context, i int, h *clusterpb.HealthStatus) {
 	if hasCompleted(w, i) {
 		return
 	}
@@ -116,7 +117,7 @@ func (w *watcher) handleLiveness(i int, h *clusterpb.HealthStatus) {
 		}
 	})
 	if h.GetState() == failing {
-		w.conclude(i, attributeError(w.of.GetSpec(), i, unhealthyError{output: lastOutput(h)}), nil)
+		w.handleFailure(ctx, i, unhealthyError{output: lastOutput(h)})
 	}
 }
 

@@ -58,7 +58,16 @@ type Config struct {
 	Nodes func() int
 	// NodeIP returns the node's data path address, for templates. It may be nil.
 	NodeIP func() string
-	Log    *slog.Logger
+	// Restarter restarts containers in place. If it is nil, none is restarted, and the next three fields are unused.
+	Restarter executor.Restarter
+	// RestartsEnabled reports whether the cluster can record restarts in place.
+	RestartsEnabled func() bool
+	// ReachesLeader reports whether a leader with a quorum responds, and this node has applied its assignments. It may
+	// take several seconds.
+	ReachesLeader func(ctx context.Context, taskID string) bool
+	// SharesStorage reports whether a task writes to storage that other nodes may also have mounted.
+	SharesStorage func(t *clusterpb.Task) bool
+	Log           *slog.Logger
 }
 
 // Controller drives the lifecycle of one task.
@@ -82,6 +91,7 @@ type Controller struct {
 	sources []*dispatchpb.ImageSource
 	// leaving is true once this node's mesh must send no new connections to the task.
 	leaving      bool
+	detached     bool // a reboot has removed the network namespace
 	released     bool
 	lastProgress time.Time // last progress report, for rate limiting
 
@@ -156,8 +166,8 @@ func (c *Controller) Snapshot() Snapshot {
 		Task: c.task, Status: c.status,
 		Serving: state == lifecycle.Running && c.task.GetDesired() <= lifecycle.Running && !c.leaving && !c.discarded() &&
 			!c.status.GetUnready() && c.status.GetHealth().GetState() != clusterpb.HealthStatus_STATE_UNHEALTHY,
-		Attached: state >= lifecycle.Ready && !c.released && len(c.task.GetAttachments()) > 0,
-		Stopping: !c.released && (c.stopping() || c.leaving || lifecycle.Ended(state) || recordedCause(c.status) != nil),
+		Attached: state >= lifecycle.Ready && !c.released && !c.detached && len(c.task.GetAttachments()) > 0,
+		Stopping: !c.released && (c.stopping() || c.leaving || lifecycle.Ended(state) || recordedCause(c.task.GetSpec(), c.status) != nil),
 		Released: c.released,
 	}
 }
@@ -186,7 +196,7 @@ func (c *Controller) discarded() bool {
 func (c *Controller) Run(ctx context.Context) {
 	ctx, cancel := context.WithCancel(ctx)
 	now := c.Snapshot()
-	c.processes, c.cause = newProcesses(c.cfg.Executor, now.Task), recordedCause(now.Status)
+	c.processes, c.cause = newProcesses(c.cfg.Executor, now.Task), recordedCause(now.Task.GetSpec(), now.Status)
 	defer func() {
 		cancel()
 		for _, p := range c.processes {
@@ -201,7 +211,7 @@ func (c *Controller) Run(ctx context.Context) {
 		case note:
 			c.report(next, nil)
 		case prepare:
-			c.advance(ctx, next, nil, c.prepare(ctx, t))
+			c.advance(ctx, next, nil, prepareWithRetry(ctx, c))
 		case start:
 			edit, err := startFirstContainer(ctx, c, t)
 			c.advance(ctx, next, edit, err)
@@ -292,7 +302,8 @@ func (c *Controller) report(state clusterpb.TaskState, edit func(*clusterpb.Task
 		next = &clusterpb.TaskStatus{}
 	}
 	if next.GetState() != state {
-		next.Message, next.Err = "", ""
+		next.Message = ""
+		clearError(next)
 	}
 	next.State, next.At, next.AppliedAt = state, timestamppb.Now(), nil
 	if edit != nil {
@@ -304,10 +315,25 @@ func (c *Controller) report(state clusterpb.TaskState, edit func(*clusterpb.Task
 
 	c.log.Debug("task state changed", "to", lifecycle.Name(state), "err", next.GetErr())
 	if !c.discarded() {
-		if err := c.statusSaver.saveNewest(); err != nil {
-			c.log.Warn("cannot persist task status: a restarted daemon may load an older status", "err", err)
-		}
+		c.save()
 		c.cfg.Report(c.id, next)
 	}
 	c.cfg.Changed()
+}
+
+// save stores the status on this node.
+func (c *Controller) save() {
+	if err := c.statusSaver.saveNewest(); err != nil {
+		c.log.Warn("cannot persist task status: a restarted daemon may load an older status", "err", err)
+	}
+}
+
+func (c *Controller) setDetached(detached bool) {
+	c.mu.Lock()
+	changed := c.detached != detached
+	c.detached = detached
+	c.mu.Unlock()
+	if changed {
+		c.cfg.Changed()
+	}
 }

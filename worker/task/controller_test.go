@@ -7,6 +7,7 @@ import (
 	"net/netip"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -28,6 +29,9 @@ type node struct {
 	t    *testing.T
 	fake *executortest.Fake
 	size int // of the cluster
+
+	oldFormat, sharedStorage bool
+	leaderless               atomic.Bool
 
 	mu            sync.Mutex
 	reports       []*clusterpb.TaskStatus
@@ -98,7 +102,10 @@ func (n *node) run(exec executor.Executor, task *clusterpb.Task, status *cluster
 	n.ctl = New(Config{
 		Executor: exec, Mesh: n, Changed: func() {}, Log: slog.New(slog.DiscardHandler),
 		Freezer: executortest.Inside{Fake: n.fake}, Nodes: func() int { return n.size },
-		HostPorts: func(t *clusterpb.Task) ([]*clusterpb.Port, error) { return t.GetPorts(), nil },
+		Restarter: n.fake, RestartsEnabled: func() bool { return !n.oldFormat },
+		ReachesLeader: func(context.Context, string) bool { return !n.leaderless.Load() },
+		SharesStorage: func(*clusterpb.Task) bool { return n.sharedStorage },
+		HostPorts:     func(t *clusterpb.Task) ([]*clusterpb.Port, error) { return t.GetPorts(), nil },
 		Save: func(_ string, st *clusterpb.TaskStatus) error {
 			n.mu.Lock()
 			defer n.mu.Unlock()

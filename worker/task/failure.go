@@ -57,3 +57,19 @@ func reasonOf(cause error) clusterpb.TaskStatus_Reason {
 	}
 	return clusterpb.TaskStatus_REASON_UNSPECIFIED
 }
+
+// isPullFailure reports whether an image could not be pulled.
+func isPullFailure(err error) bool {
+	kind := failureOf(err)
+	return kind == clusterpb.TaskStatus_FAILURE_IMAGE_NOT_FOUND || kind == clusterpb.TaskStatus_FAILURE_REGISTRY_DENIED ||
+		kind == clusterpb.TaskStatus_FAILURE_REGISTRY_UNAVAILABLE
+}
+
+// setError records why a task does not run.
+func setError(s *clusterpb.TaskStatus, cause error) {
+	s.Err, s.Failure, s.Reason = cause.Error(), failureOf(cause), reasonOf(cause)
+}
+
+func clearError(s *clusterpb.TaskStatus) {
+	s.Err, s.Failure, s.Reason = "", clusterpb.TaskStatus_FAILURE_UNSPECIFIED, clusterpb.TaskStatus_REASON_UNSPECIFIED
+}

@@ -29,7 +29,7 @@ func startUp(ctx context.Context, w *watcher, i int) {
 			cause := containerError{reason: "post-start hook: " + text.Clean(err.Error(), briefOutput)}
 			w.post(ctx, func() {
 				if !w.processes[i].gone() { // if the process has exited, report the exit instead
-					w.conclude(i, attributeError(w.of.GetSpec(), i, cause), nil)
+					w.handleFailure(ctx, i, cause)
 				}
 			})
 			return
@@ -59,7 +59,7 @@ func awaitStartup(ctx context.Context, w *watcher, i int) (passed bool) {
 			stop()
 			return
 		}
-		w.post(ctx, func() { w.handleLiveness(i, outcome) })
+		w.post(ctx, func() { w.handleLiveness(ctx, i, outcome) })
 	})
 	return passed
 }

@@ -107,12 +107,12 @@ func thawToStop(ctx context.Context, c *Controller) {
 	}
 }
 
-// eachRunning calls f for all containers that have not exited, and returns the first error.
+// eachRunning calls f for all containers that have a process, and returns the first error.
 func eachRunning(ctx context.Context, c *Controller, f func(ctx context.Context, id string) error) (err error) {
 	ctx, cancel := context.WithTimeout(ctx, freezeTimeout)
 	defer cancel()
 	for i, p := range c.processes {
-		if !pod.Ended(pod.StatusAt(c.Snapshot().Status, i)) {
+		if hasProcess(pod.StatusAt(c.Snapshot().Status, i)) {
 			err = cmp.Or(err, f(ctx, p.id))
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/containerd/errdefs"
+	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/muster/muster/internal/wait"
@@ -74,6 +75,9 @@ func retryUnavailable(ctx context.Context, timeout time.Duration, f func(ctx con
 // throttleDelay returns the delay before the next pull if err reports a registry's rate limit or Retry-After. For any
 // other error, it returns 0.
 func throttleDelay(err error) time.Duration {
+	if part, ok := errors.AsType[containerError](err); ok {
+		return part.throttle
+	}
 	rejection, ok := errors.AsType[*image.Refusal](err)
 	if !ok || rejection.RetryAfter == 0 && rejection.StatusCode != http.StatusTooManyRequests {
 		return 0
@@ -110,7 +114,10 @@ func prepareContainer(ctx context.Context, c *Controller, t *clusterpb.Task, i i
 	}
 	err := retryUnavailable(ctx, runtimeTimeout, func(ctx context.Context) error {
 		// Read the files and image sources on each attempt, because the managers may have sent new ones.
-		err := c.cfg.Executor.Prepare(ctx, executor.Request{Task: pod.Narrow(c.Snapshot().Task, i), Sources: c.imageSources(), NodeIP: nodeIP}, c.progress)
+		err := c.cfg.Executor.Prepare(ctx, executor.Request{Task: narrowToPrepare(c.Snapshot(), i), Sources: c.imageSources(), NodeIP: nodeIP}, c.progress)
+		if err != nil && isPullFailure(err) && retriesPreparation(c.cfg, t) {
+			return flatten("", err) // the caller reports the failure before it retries
+		}
 		if throttleDelay(err) > 0 && c.observed() == lifecycle.Preparing {
 			c.report(lifecycle.Preparing, func(s *clusterpb.TaskStatus) { s.Message = "waiting to pull again: " + err.Error() })
 		}
@@ -120,6 +127,17 @@ func prepareContainer(ctx context.Context, c *Controller, t *clusterpb.Task, i i
 		return attributeError(t.GetSpec(), i, err)
 	}
 	return nil
+}
+
+// narrowToPrepare returns the task with only container i. A restart uses the node's copy of the image, so that it does
+// not wait for a registry.
+func narrowToPrepare(now Snapshot, i int) *clusterpb.Task {
+	one := pod.Narrow(now.Task, i)
+	if pod.Restarts(now.Status) > 0 && pod.Main(one.GetSpec()).GetPull() == clusterpb.ContainerSpec_PULL_ALWAYS {
+		one = proto.CloneOf(one)
+		pod.Main(one.GetSpec()).Pull = clusterpb.ContainerSpec_PULL_UNSPECIFIED
+	}
+	return one
 }
 
 func (c *Controller) imageSources() []*dispatchpb.ImageSource {
@@ -141,7 +159,8 @@ func (c *Controller) progress(message string) {
 	}
 }
 
-// startFirstContainer waits until the node admits the task, and starts its first container.
+// startFirstContainer waits until the node admits the task, and starts its first container. The edit is nil if the
+// task survives a failed start.
 func startFirstContainer(ctx context.Context, c *Controller, t *clusterpb.Task) (edit func(*clusterpb.TaskStatus), err error) {
 	if c.cfg.Admit != nil {
 		wanted, cancel := cancelOnClose(ctx, c.unwanted)
@@ -153,12 +172,20 @@ func startFirstContainer(ctx context.Context, c *Controller, t *clusterpb.Task) 
 			return nil, err
 		}
 	}
-	return c.start(ctx, t, pod.StartOrder(t.GetSpec())[0])
+	first, w := pod.StartOrder(t.GetSpec())[0], watcher{Controller: c, of: t}
+	edit, err = c.start(ctx, t, first)
+	if isStartError(err) && ctx.Err() == nil && !c.stopping() && w.survivesFailedStart(ctx, first, err) {
+		err = nil
+	}
+	return edit, err
 }
 
 // start starts the process of container i, unless the task should stop. It returns the status edit
 // to report with the new state.
 func (c *Controller) start(ctx context.Context, t *clusterpb.Task, i int) (edit func(*clusterpb.TaskStatus), err error) {
+	if err := resetContainer(ctx, c, i); err != nil {
+		return nil, err
+	}
 	if !c.prepared {
 		// The task was prepared before the daemon restarted, and a host reboot may have undone the preparation.
 		if err := c.prepare(ctx, t); err != nil {
@@ -171,11 +198,12 @@ func (c *Controller) start(ctx context.Context, t *clusterpb.Task, i int) (edit 
 	}
 	wanted, cancel := cancelOnClose(ctx, c.unwanted)
 	defer cancel()
-	if isPreparedLate(t.GetSpec(), i) {
+	if isPreparedLate(t.GetSpec(), i) || pod.AwaitsRestart(pod.StatusAt(c.Snapshot().Status, i)) {
 		if err := prepareContainer(wanted, c, t, i); err != nil {
 			return nil, err
 		}
 	}
+	c.setDetached(false)
 	if len(t.GetAttachments()) > 0 {
 		c.cfg.Mesh.Known(wanted, c.id) // many applications exit if their first DNS lookup fails
 	}
@@ -189,7 +217,10 @@ func (c *Controller) start(ctx context.Context, t *clusterpb.Task, i int) (edit 
 	}
 	return func(s *clusterpb.TaskStatus) {
 		own := statusOf(s, i)
-		own.Id, own.Pid, own.State, own.StartedAt = started.GetId(), started.GetPid(), pod.Starting, timestamppb.Now()
+		own.Id, own.Pid, own.State = started.GetId(), started.GetPid(), pod.Starting
+		own.StartedAt = cmp.Or(started.GetStartedAt(), own.GetStartedAt(), timestamppb.Now())
+		countRestart(own)
+		clearError(s)
 		if pod.At(t.GetSpec(), i).GetRole() == pod.Init {
 			own.State = pod.Running // it has no check to pass
 		}
@@ -245,8 +276,9 @@ func (c *Controller) end(ctx context.Context, t *clusterpb.Task, next clusterpb.
 	}
 	c.report(next, func(s *clusterpb.TaskStatus) {
 		s.Unready, s.Paused = false, false
+		cancelRestarts(s)
 		if c.cause != nil && next != lifecycle.Shutdown {
-			s.Err, s.Failure, s.Reason = c.cause.Error(), failureOf(c.cause), reasonOf(c.cause)
+			setError(s, c.cause)
 		}
 	})
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"slices"
+	"strings"
 
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
@@ -32,14 +33,19 @@ func firstBlocking(t *clusterpb.TaskSpec, s *clusterpb.TaskStatus) (i int, ok bo
 }
 
 // nextToStart returns the container that may start now, if any. A concurrent sidecar blocks the later containers only
-// until its process has started.
-func nextToStart(t *clusterpb.TaskSpec, s *clusterpb.TaskStatus) (i int, ok bool) {
+// until its process has started. A restart waits for a sidecar only if that sidecar was lost, as in a reboot.
+func nextToStart(t *clusterpb.TaskSpec, s *clusterpb.TaskStatus, isDelayed func(i int) bool) (i int, ok bool) {
+	blocked := false
 	for _, i := range pod.StartOrder(t) {
-		switch c, state := pod.At(t, i), pod.StatusAt(s, i).GetState(); {
-		case state == pod.Waiting:
-			return i, true
-		case c.GetRole() == pod.Init && state < pod.Exited, !c.GetConcurrent() && state < pod.Running:
+		c, own := pod.At(t, i), pod.StatusAt(s, i)
+		lost := own.GetLastExit().GetStartedAt() != nil && own.GetLastExit().GetExitCode() < 0
+		switch state := own.GetState(); {
+		case state == pod.Waiting && !isDelayed(i) && (!blocked || pod.AwaitsRestart(own)):
+			return i, !s.GetPaused()
+		case c.GetRole() == pod.Init && state < pod.Exited, !c.GetConcurrent() && state < pod.Running && lost:
 			return 0, false
+		case !c.GetConcurrent() && state < pod.Running:
+			blocked = true
 		}
 	}
 	return 0, false
@@ -68,10 +74,10 @@ func isWork(t *clusterpb.TaskSpec, i int) bool {
 		(i == 0 || pod.At(t, i).GetConcurrent())
 }
 
-// hasConcurrentWork reports whether a concurrent sidecar has yet to exit.
-func hasConcurrentWork(t *clusterpb.TaskSpec, s *clusterpb.TaskStatus) bool {
-	for i, c := range t.GetContainers() {
-		if c.GetConcurrent() && !pod.Ended(pod.StatusAt(s, i)) {
+// hasOtherWork reports whether a container other than i has yet to complete (see isWork).
+func hasOtherWork(t *clusterpb.TaskSpec, s *clusterpb.TaskStatus, i int) bool {
+	for other := range t.GetContainers() {
+		if other != i && isWork(t, other) && !pod.Ended(pod.StatusAt(s, other)) {
 			return true
 		}
 	}
@@ -92,11 +98,20 @@ func isPreparedLate(t *clusterpb.TaskSpec, i int) bool {
 // unreadyReason reports whether anything prevents a task from accepting connections, and returns a
 // message that explains it.
 func unreadyReason(t *clusterpb.TaskSpec, s *clusterpb.TaskStatus) (message string, found bool) {
-	if cause := recordedCause(s); cause != nil {
+	if cause := recordedCause(t, s); cause != nil {
 		return "stopping: " + cmp.Or(cause.Error(), "the main container has completed"), true
 	}
 	if s.GetPaused() {
 		return "paused", true
+	}
+	for i, c := range s.GetContainers() {
+		reason := c.GetStopReason()
+		if pod.AwaitsRestart(c) {
+			reason = c.GetLastExit().GetErr() + " (restarts in place)"
+		}
+		if reason != "" {
+			return attributeError(t, i, errors.New(reason)).Error(), true
+		}
 	}
 	if i, ok := firstBlocking(t, s); ok {
 		if i == 0 {
@@ -150,19 +165,24 @@ func attributeError(t *clusterpb.TaskSpec, i int, err error) error {
 	if i == 0 {
 		return err
 	}
-	return containerError{pod.Describe(pod.At(t, i)) + ": " + err.Error(), failureOf(err), reasonOf(err)}
+	return flatten(pod.Describe(pod.At(t, i))+": ", err)
+}
+
+// unattributed returns the text of err without the name that attributeError has added.
+func unattributed(t *clusterpb.TaskSpec, i int, err error) error {
+	return errors.New(strings.TrimPrefix(err.Error(), pod.Describe(pod.At(t, i))+": "))
 }
 
 // recordedCause returns the saved reason why a pod has started to shut down on its own, or nil. The
 // shutdown makes other containers exit. Without the saved reason, a restarted daemon would mistake one of
 // those exits for the cause.
-func recordedCause(s *clusterpb.TaskStatus) error {
+func recordedCause(t *clusterpb.TaskSpec, s *clusterpb.TaskStatus) error {
 	for _, c := range s.GetContainers() {
 		if reason := c.GetErr(); reason != "" {
 			return containerError{reason: reason}
 		}
 	}
-	if pod.MainStatus(s).GetState() == pod.Exited {
+	if pod.MainStatus(s).GetState() == pod.Exited && !hasOtherWork(t, s, 0) {
 		return exitError{}
 	}
 	return nil
@@ -187,7 +207,8 @@ func recordExit(c *clusterpb.ContainerStatus, state clusterpb.ContainerStatus_St
 // withContainerState adds the container's state to a status from an older muster version, which stored only the task's
 // state. The state of the task's only container is derived from the task's state.
 func withContainerState(t *clusterpb.TaskSpec, s *clusterpb.TaskStatus) *clusterpb.TaskStatus {
-	if pod.Several(t) || pod.MainStatus(s).GetState() != pod.Waiting || s.GetState() < lifecycle.Starting || lifecycle.Ended(s.GetState()) {
+	if pod.Several(t) || pod.MainStatus(s).GetState() != pod.Waiting || pod.AwaitsRestart(pod.MainStatus(s)) ||
+		s.GetState() < lifecycle.Starting || lifecycle.Ended(s.GetState()) {
 		return s
 	}
 	s = proto.CloneOf(s)

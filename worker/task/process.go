@@ -23,13 +23,23 @@ type process struct {
 	// done is closed once the process has exited and cause is set.
 	done  chan struct{}
 	cause error
+
+	// The remaining fields delay the start, and are owned by the controller's goroutine. due is set once the delay
+	// is over.
+	due                bool
+	failedPreparations uint32
+	retryAt            time.Time
+}
+
+func newProcess(exec executor.Executor, id string) *process {
+	return &process{exec: exec, id: id, done: make(chan struct{})}
 }
 
 // newProcesses returns a process for each container of a task, in the order of the spec.
 func newProcesses(exec executor.Executor, t *clusterpb.Task) []*process {
 	all := make([]*process, len(pod.StartOrder(t.GetSpec())))
 	for i := range all {
-		all[i] = &process{exec: exec, id: pod.ContainerID(t.GetId(), pod.At(t.GetSpec(), i).GetName()), done: make(chan struct{})}
+		all[i] = newProcess(exec, pod.ContainerID(t.GetId(), pod.At(t.GetSpec(), i).GetName()))
 	}
 	return all
 }
@@ -63,7 +73,7 @@ func (p *process) wait(ctx context.Context) {
 	}
 }
 
-// join waits for the goroutine started by follow. The context passed to follow must be done.
+// join waits for the goroutine started by follow. The process must have exited, or follow's context must be done.
 func (p *process) join() { p.wg.Wait() }
 
 // errGone is the cause when a process is gone and left no exit status.

@@ -3,6 +3,7 @@ package task
 import (
 	"errors"
 	"fmt"
+	"time"
 
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/lifecycle"
@@ -62,6 +63,13 @@ type containerError struct {
 	reason string
 	kind   clusterpb.TaskStatus_Failure
 	code   clusterpb.TaskStatus_Reason
+	// throttle is the throttleDelay of the original error.
+	throttle time.Duration
+}
+
+// flatten keeps the text and the classification of err, but not its type.
+func flatten(prefix string, err error) containerError {
+	return containerError{prefix + err.Error(), failureOf(err), reasonOf(err), throttleDelay(err)}
 }
 
 func (e containerError) Error() string { return e.reason }
@@ -70,6 +78,8 @@ func (e containerError) Error() string { return e.reason }
 type startError struct{ error }
 
 func (e startError) Unwrap() error { return e.error }
+
+func isStartError(err error) bool { return errors.As(err, new(startError)) }
 
 // step returns a task's next action, and the state to report once that action is done. Its inputs are the
 // desired state, the last observed state, and the cause: an exit or failure since that state was observed,

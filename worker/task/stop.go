@@ -35,7 +35,7 @@ const (
 // task's resources afterward.
 func (c *Controller) stop(ctx context.Context, t *clusterpb.Task, act action, next clusterpb.TaskState) {
 	c.processes[0].follow(ctx)
-	c.leave()
+	c.setLeaving(true)
 	thawToStop(ctx, c)
 	if isReachable(c.cfg, t) && c.observed() == lifecycle.Running && !c.discarded() {
 		c.drain(ctx, t, act)
@@ -51,10 +51,10 @@ func isReachable(cfg Config, t *clusterpb.Task) bool {
 
 func hasDNSName(t *clusterpb.Task) bool { return len(network.Own(t.GetAttachments())) > 0 }
 
-// leave removes the task from this node's mesh immediately, without waiting for the managers.
-func (c *Controller) leave() {
+// setLeaving removes the task from this node's mesh immediately, without waiting for the managers, or undoes that.
+func (c *Controller) setLeaving(leaving bool) {
 	c.mu.Lock()
-	c.leaving = true
+	c.leaving = leaving
 	c.mu.Unlock()
 	c.cfg.Changed()
 }

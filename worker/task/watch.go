@@ -5,29 +5,47 @@ import (
 	"sync"
 	"time"
 
+	"github.com/muster/muster/internal/wait"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/lifecycle"
 	"github.com/muster/muster/proto/pod"
 )
 
-// mainExitGracePeriod is how long the main container may take to complete after a sidecar has exited. A job may stop
-// its sidecars just before its main container exits. A restarted daemon may also observe the two exits in either order.
-const mainExitGracePeriod = time.Second
+// phase determines which goroutines monitor a container.
+type phase int
+
+const (
+	// idle: the container is waiting for its turn to start, or has ended for good.
+	idle phase = iota
+	// delayed: the container is waiting for the end of a backoff.
+	delayed
+	// live: the container has a process.
+	live
+	// condemned: the container has a process that must stop.
+	condemned
+)
+
+// monitor is the set of goroutines for one phase of one process.
+type monitor struct {
+	phase   phase
+	process *process
+	cancel  context.CancelFunc
+}
 
 // watcher monitors the containers of a task. Its goroutines only wait and run checks; the
 // controller's goroutine acts on the results.
 type watcher struct {
 	*Controller
-	of     *clusterpb.Task
-	events chan func()
-	wg     sync.WaitGroup
+	of       *clusterpb.Task
+	events   chan func()
+	monitors map[int]monitor // by container
+	wg       sync.WaitGroup
 }
 
 // watch starts the containers in order and monitors them. It returns when the task exits or fails, is
 // requested to stop, or has been paused or unpaused.
 func (c *Controller) watch(ctx context.Context, t *clusterpb.Task) {
-	w := &watcher{Controller: c, of: t, events: make(chan func())}
-	w.refreeze(ctx)
+	w := &watcher{Controller: c, of: t, events: make(chan func()), monitors: make(map[int]monitor)}
 	if r := w.run(ctx); r != nil {
 		r.done <- w.setPaused(ctx, r.paused)
 	}
@@ -39,19 +57,17 @@ func (w *watcher) run(ctx context.Context) *pauseRequest {
 	defer w.wg.Wait()
 	watching, cancel := cancelOnClose(ctx, c.unwanted)
 	defer cancel()
-	follow := func(i int) {
-		if s := pod.StatusAt(c.Snapshot().Status, i); s.GetState() != pod.Waiting && !pod.Ended(s) && c.cause == nil {
-			c.processes[i].follow(ctx) // outlives the watch, because stop also waits for the exit
-			w.observe(watching, i)
+	w.recoverFromReboot(watching)
+	w.refreeze(ctx)
+	for {
+		for i := range c.processes {
+			w.updateMonitor(ctx, watching, i)
 		}
-	}
-	for i := range c.processes {
-		follow(i)
-	}
-	for c.cause == nil && watching.Err() == nil && !c.stopping() {
-		if i, ok := nextToStart(t.GetSpec(), c.Snapshot().Status); ok {
+		if c.cause != nil || watching.Err() != nil || c.stopping() {
+			return nil
+		}
+		if i, ok := nextToStart(t.GetSpec(), c.Snapshot().Status, func(i int) bool { return w.phaseOf(i) == delayed }); ok {
 			w.launch(watching, i)
-			follow(i)
 			continue
 		}
 		select {
@@ -62,97 +78,98 @@ func (w *watcher) run(ctx context.Context) *pauseRequest {
 			return &r
 		}
 	}
-	return nil
 }
 
-// post runs handle on the controller's goroutine.
+func (w *watcher) phaseOf(i int) phase {
+	switch s, p := pod.StatusAt(w.Snapshot().Status, i), w.processes[i]; {
+	case hasProcess(s) && s.GetStopReason() != "":
+		return condemned
+	case hasProcess(s):
+		return live
+	case !p.due && (pod.AwaitsRestart(s) || p.failedPreparations > 0):
+		return delayed
+	}
+	return idle
+}
+
+// updateMonitor replaces the goroutines of container i if its phase or process has changed. They end with the context
+// "watching". The wait for the exit ends only with ctx, because the task's stop also needs it.
+func (w *watcher) updateMonitor(ctx, watching context.Context, i int) {
+	old, now, p := w.monitors[i], w.phaseOf(i), w.processes[i]
+	if w.cause != nil || old.phase == now && old.process == p {
+		return
+	}
+	if old.cancel != nil {
+		old.cancel()
+	}
+	during, cancel := context.WithCancel(watching)
+	w.monitors[i] = monitor{now, p, cancel}
+	switch now {
+	case idle:
+	case delayed:
+		resumed, retryAt := !w.prepared, p.retryAt
+		w.wg.Go(func() {
+			wait.Sleep(during, time.Until(retryAt))
+			w.awaitRestart(during, i, resumed)
+			w.post(during, func() { p.due = true })
+		})
+	case live:
+		p.follow(ctx)
+		w.wg.Go(func() { w.awaitExit(during, i, p) })
+		if pod.At(w.of.GetSpec(), i).GetRole() != pod.Init && !w.Snapshot().Status.GetPaused() {
+			startUp(during, w, i)
+		}
+	case condemned:
+		p.follow(ctx)
+		w.wg.Go(func() {
+			w.stopFailed(during, i, p)
+			w.awaitExit(during, i, p)
+		})
+	}
+}
+
+// post runs handle on the controller's goroutine, unless ctx is done by then. A canceled operation has no result.
 func (w *watcher) post(ctx context.Context, handle func()) {
-	if ctx.Err() != nil {
-		return // a canceled operation has no result
+	unlessCanceled := func() {
+		if ctx.Err() == nil {
+			handle()
+		}
 	}
 	select {
-	case w.events <- handle:
+	case w.events <- unlessCanceled:
 	case <-ctx.Done():
 	}
 }
 
 // launch starts container i.
 func (w *watcher) launch(ctx context.Context, i int) {
-	switch edit, err := w.start(ctx, w.of, i); {
+	t, observed := w.order() // the files of the assignment may have changed since the watch began
+	edit, err := w.start(ctx, t, i)
+	switch p := w.processes[i]; {
 	case err == nil:
-		w.report(lifecycle.Starting, edit)
-	case ctx.Err() == nil && !w.stopping():
+		w.report(observed, edit)
+	case ctx.Err() != nil || w.stopping():
+	case !isStartError(err) && retriesPreparation(w.cfg, t):
+		p.failedPreparations++
+		p.due = false
+		p.retryAt = time.Now().Add(reportRetry(w.Controller, err, p.failedPreparations))
+	case !w.survivesFailedStart(ctx, i, err):
 		w.conclude(i, err, nil)
 	}
 }
 
-// observe waits for container i to exit and runs its checks.
-func (w *watcher) observe(ctx context.Context, i int) {
-	w.wg.Go(func() {
-		select {
-		case <-w.processes[i].done:
-			w.post(ctx, func() { w.handleExit(ctx, i) })
-		case <-ctx.Done():
-		}
-	})
-	if pod.At(w.of.GetSpec(), i).GetRole() != pod.Init && !w.Snapshot().Status.GetPaused() {
-		startUp(ctx, w, i)
+// awaitExit handles the exit of p, which is the process of container i.
+func (w *watcher) awaitExit(ctx context.Context, i int, p *process) {
+	select {
+	case <-p.done:
+		w.post(ctx, func() { w.handleExit(ctx, i) })
+	case <-ctx.Done():
 	}
-}
-
-// handleExit handles the exit of container i's process.
-func (w *watcher) handleExit(ctx context.Context, i int) {
-	if hasCompleted(w, i) {
-		if i > 0 {
-			w.update(func(s *clusterpb.TaskStatus) { recordExit(statusOf(s, i), pod.Exited, w.processes[i].cause) })
-		}
-		// The main container's exit ends the task, so it is recorded last.
-		if !hasCompleted(w, 0) || hasConcurrentWork(w.of.GetSpec(), w.Snapshot().Status) {
-			return
-		}
-		i = 0
-	}
-	if main := w.processes[0]; i > 0 && pod.MainStatus(w.Snapshot().Status).GetState() != pod.Waiting {
-		w.leave()
-		if !isWork(w.of.GetSpec(), i) && main.waitFor(ctx, mainExitGracePeriod) && succeeded(main.cause) {
-			i = 0
-		} else if ctx.Err() != nil {
-			return
-		}
-	}
-	exitErr := w.processes[i].cause
-	edit := func(s *clusterpb.TaskStatus) { recordExit(statusOf(s, i), pod.Exited, exitErr) }
-	if cause := exitCause(w.of.GetSpec(), i, exitErr); cause != nil {
-		w.conclude(i, cause, edit)
-	} else {
-		w.update(edit)
-	}
-}
-
-// hasCompleted reports whether container i is required to complete (see isWork) and has exited with status 0.
-func hasCompleted(w *watcher, i int) bool {
-	return isWork(w.of.GetSpec(), i) && w.processes[i].gone() && succeeded(w.processes[i].cause)
-}
-
-// conclude ends the watch because container i has exited or failed. edit may be nil. A pod takes time to
-// stop, so the cause is saved and reported first. A single-container task skips that write.
-func (w *watcher) conclude(i int, cause error, edit func(*clusterpb.TaskStatus)) {
-	w.cause = cause
-	write := w.amend
-	if pod.Several(w.of.GetSpec()) {
-		write = w.update
-	}
-	write(func(s *clusterpb.TaskStatus) {
-		if edit != nil {
-			edit(s)
-		}
-		statusOf(s, i).Err = cause.Error()
-	})
 }
 
 // update reports a change to container statuses, together with the resulting task status.
 func (w *watcher) update(edit func(*clusterpb.TaskStatus)) {
-	w.report(w.observed(), func(s *clusterpb.TaskStatus) {
+	w.report(max(w.observed(), lifecycle.Starting), func(s *clusterpb.TaskStatus) {
 		edit(s)
 		summarize(w.of.GetSpec(), s)
 	})

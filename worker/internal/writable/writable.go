@@ -13,6 +13,7 @@ import (
 	"time"
 
 	continuity "github.com/containerd/continuity/fs"
+	"golang.org/x/sys/unix"
 
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/pod"
@@ -39,6 +40,28 @@ type Mount struct {
 	// info identifies the directory itself, in case the host has mounted it at several paths. It may be
 	// nil.
 	info os.FileInfo
+	// local is set if the storage is known to belong to this node alone.
+	local bool
+}
+
+// IsShared reports whether other nodes may be able to write to the same files.
+func (w Mount) IsShared() bool { return !w.local }
+
+// isSharedPath reports whether an element of Mount.Paths is an export, a block device, or a path on a network or cluster
+// file system.
+func isSharedPath(p string) bool {
+	if !path.IsAbs(p) {
+		return !strings.HasPrefix(p, "volume:")
+	}
+	var stat unix.Statfs_t
+	if err := unix.Statfs(p, &stat); err != nil {
+		return !os.IsNotExist(err)
+	}
+	const gfs2, gpfs, lustre = 0x01161970, 0x47504653, 0x0bd00bd0
+	return slices.Contains([]uint32{
+		unix.NFS_SUPER_MAGIC, unix.CIFS_SUPER_MAGIC, unix.SMB2_SUPER_MAGIC, unix.CEPH_SUPER_MAGIC, unix.FUSE_SUPER_MAGIC,
+		unix.V9FS_MAGIC, unix.AFS_FS_MAGIC, unix.AFS_SUPER_MAGIC, unix.OCFS2_SUPER_MAGIC, gfs2, gpfs, lustre,
+	}, uint32(stat.Type))
 }
 
 // Overlaps reports whether the two mounts have files in common.
@@ -173,6 +196,7 @@ func devicePath(options map[string]string) string {
 // character devices, which store no data.
 func followLinks(written []Mount) (list []Mount) {
 	for _, w := range written {
+		w.local = !slices.ContainsFunc(w.Paths, isSharedPath)
 		aliases := slices.Clone(w.Paths)
 		for _, p := range w.Paths {
 			if !path.IsAbs(p) {

@@ -1,0 +1,114 @@
+package stories
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/muster/muster/integration/nodes"
+	"github.com/muster/muster/integration/nodes/fleet"
+	"github.com/muster/muster/integration/nodes/kubectl"
+	"github.com/muster/muster/integration/pack"
+)
+
+// restartingPod serves a page from its emptyDir. Each start of a container adds its initial to the page. The server also
+// adds "dirty" if it finds the root file system of an earlier process.
+const restartingPod = `
+{apiVersion: v1, kind: Secret, metadata: {name: app}, stringData: {LETTER: a}}
+---
+{apiVersion: v1, kind: Service, metadata: {name: app}, spec: {type: NodePort, selector: {app: app}, ports: [{port: 81, nodePort: 30081}]}}
+---
+apiVersion: apps/v1
+kind: Deployment
+metadata: {name: app}
+spec:
+  selector: {matchLabels: {app: app}}
+  template:
+    metadata: {labels: {app: app}}
+    spec:
+      nodeSelector: {kubernetes.io/hostname: node2}
+      terminationGracePeriodSeconds: 0
+      volumes: [{name: d, emptyDir: {}}]
+      initContainers:
+      - {name: init, image: "busybox:latest", volumeMounts: [{name: d, mountPath: /d}], command: [sh, -c, 'printf i >>/d/index.html']}
+      containers:
+      - name: app
+        image: busybox:latest
+        envFrom: [{secretRef: {name: app}}]
+        volumeMounts: [{name: d, mountPath: /d}]
+        command: [sh, -c, 'cd /d; (mkdir /once || printf dirty; printf $LETTER) >>index.html; cat index.html; echo; exec httpd -f -p 81']
+      - {name: second, image: "busybox:latest", command: [sleep, "4000000"]}
+`
+
+// TestNodeRestartsContainers kills containers in situations in which the managers could not replace them.
+func TestNodeRestartsContainers(t *testing.T) {
+	t.Parallel()
+	c := fleet.Start(t, 2, 1, kubectl.Flag)
+	manager, worker := c.Nodes[0], c.Nodes[1]
+	c.Load(pack.Busybox("busybox:latest"), manager)
+	k := &kube{Client: kubectl.New(t, manager), t: t, c: c}
+	serves := func(port int, want string) {
+		t.Helper()
+		nodes.Eventually(t, "the page "+want, fleet.Converge, func() error {
+			got, err := c.Clients[0].Get(fmt.Sprintf("http://%s:%d/", worker.Addr, port))
+			if err == nil && got != want {
+				return fmt.Errorf("got %q", got)
+			}
+			return err
+		})
+	}
+	kill := func(command string) {
+		t.Helper()
+		for _, pid := range c.PIDs(command)[worker.Name] {
+			_ = unix.Kill(pid, unix.SIGKILL) // a child that served a request may be gone
+		}
+	}
+	k.Apply(restartingPod)
+	manager.MustMuster("service", "create", "--name", "web", "--constraint", "node.hostname==node2", "--publish", "8082:82", "--restart-delay", "0s",
+		"--mount", "type=volume,target=/d", "busybox:latest", "sh", "-c", "cd /d; printf w >>index.html; exec httpd -f -p 82")
+	k.Must("rollout", "status", "deployment/app", kubeTimeout)
+	name := k.Must("get", "pods", "-o", "jsonpath={.items[0].metadata.name}")
+	address := k.Must("get", "pod", name, "-o", "jsonpath={.status.podIP}")
+	restarts := func(want string) {
+		t.Helper()
+		k.await("^"+address+" true true "+want+"$", "get", "pod", name, "-o",
+			"jsonpath={.status.podIP} {.status.containerStatuses[*].ready} {.status.containerStatuses[*].restartCount}")
+	}
+
+	t.Log("on a cordoned node")
+	k.Must("cordon", worker.Name)
+	service := strings.TrimSpace(manager.MustMuster("stack", "services", "--quiet", "default"))
+	follower := openConsole(t, manager, "service", "logs", "--follow", "--raw", service)
+	follower.expect("ia")
+	kill("httpd -f -p 81")
+	serves(30081, "iaa")
+	follower.expect("iaa")
+	restarts("1 0")
+	k.expect(`^iaa\n$`, "logs", name, "-c", "app")
+	k.expect(`^ia\n$`, "logs", name, "-c", "app", "--previous")
+	k.Must("uncordon", worker.Name)
+
+	t.Log("during a stuck rollout, together with containerd")
+	k.Must("patch", "deployment/app", "-p", `{"spec":{"template":{"spec":{"containers":[{"name":"app","image":"absent:1","imagePullPolicy":"Never"}]}}}}`)
+	k.await(`ErrImage|ImagePullBackOff`, "get", "pods")
+	worker.KillContainerd()
+	kill("sleep 4000000")
+	restarts("1 1")
+
+	t.Log("without a manager")
+	manager.Stop()
+	kill("httpd -f -p 8")
+	serves(30081, "iaaa")
+	serves(8082, "ww")
+	manager.Start()
+	restarts("2 1")
+
+	t.Log("after a power failure")
+	worker.Kill()
+	worker.Start()
+	serves(30081, "iaaaia")
+	restarts("3 2")
+	k.await(`^iaaaia$`, "exec", name, "-c", "app", "--", "wget", "-qO-", "http://app:81/")
+}

@@ -158,7 +158,10 @@ func exitCause(t *clusterpb.TaskSpec, i int, cause error) error {
 }
 
 // succeeded reports whether a process has exited with status 0.
-func succeeded(cause error) bool { return errors.Is(cause, exitError{}) }
+func succeeded(cause error) bool {
+	exit, ok := errors.AsType[exitError](cause)
+	return ok && exit.Code == 0 && !exit.OOMKilled
+}
 
 // attributeError adds the name of container i to err, if that container is an init container or a sidecar.
 func attributeError(t *clusterpb.TaskSpec, i int, err error) error {

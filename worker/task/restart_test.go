@@ -57,7 +57,7 @@ func (n *node) launch(t *clusterpb.Task) {
 }
 
 func (n *node) exit(id string, code int32) {
-	n.fake.End(id, executor.Exit{Code: code})
+	n.fake.End(id, executor.Exit{Code: code, Message: "a termination message"})
 	synctest.Wait()
 }
 

@@ -129,7 +129,7 @@ func stepAfterCause(observed clusterpb.TaskState, cause error) (action, clusterp
 	switch {
 	case errors.As(cause, &healthErr), errors.As(cause, &part) && observed >= lifecycle.Starting:
 		return evict, lifecycle.Failed
-	case errors.As(cause, &exit) && exit.Code == 0 && !exit.OOMKilled:
+	case succeeded(cause):
 		return clean, lifecycle.Complete
 	case errors.As(cause, &exit), errors.As(cause, &late), observed >= lifecycle.Starting:
 		return clean, lifecycle.Failed

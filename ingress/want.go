@@ -34,6 +34,8 @@ type (
 	Endpoint = desired.Endpoint
 	// Listener is a port on which a process listens.
 	Listener = desired.Listener
+	// Target is the address and port of a server.
+	Target = desired.Target
 	// Guard is the network policy for local tasks in one network. It exists only if access is
 	// restricted.
 	Guard = desired.Guard

@@ -1,6 +1,7 @@
 package worker
 
 import (
+	"cmp"
 	"net/netip"
 	"slices"
 
@@ -22,6 +23,32 @@ func virtualPorts(s *dispatchpb.MeshService) (ports []ingress.VirtualPort) {
 		ports = append(ports, v)
 	}
 	return ports
+}
+
+// outsideTargets returns the ports of a balancer's endpoints on nodes and external hosts.
+func outsideTargets(s *dispatchpb.MeshService) (list []ingress.Target) {
+	for _, e := range s.GetEndpoints() {
+		if !e.GetOutside() {
+			continue
+		}
+		for _, addr := range parseAddrs(e.GetAddresses()) {
+			for i, p := range s.GetBalancer().GetPorts() {
+				if target := targetOf(e, i); target != 0 {
+					list = append(list, ingress.Target{Protocol: port.IPProtocol(p.GetProtocol()), At: netip.AddrPortFrom(addr, target)})
+				}
+			}
+		}
+	}
+	return list
+}
+
+// outsideOf returns the outside targets of all balancers, sorted.
+func outsideOf(h *desiredState) (list []ingress.Target) {
+	for _, s := range h.balancers.All() {
+		list = append(list, s.outside...)
+	}
+	slices.SortFunc(list, func(a, b ingress.Target) int { return cmp.Or(a.At.Compare(b.At), cmp.Compare(a.Protocol, b.Protocol)) })
+	return list
 }
 
 // targetOf returns the endpoint's port for the i-th port of its balancer, or 0 if it has none.

@@ -21,13 +21,15 @@ type service struct {
 	callers []ingress.Caller // the allow list, if access is restricted
 	// members are the tasks that a balancer selects, by node ID.
 	members map[string][]*dispatchpb.ServiceEndpoint
+	// outside are a balancer's endpoints on nodes and external hosts.
+	outside []ingress.Target
 }
 
 func newService(s *dispatchpb.MeshService) *service {
 	k := ingress.Service{Network: s.GetNetworkId(), Virtual: parseAddrs(slices.Concat(s.GetVirtual(), s.GetFormer()))}
 	if b := s.GetBalancer(); b != nil {
 		k.Ports, k.Sticky = virtualPorts(s), b.GetSticky()
-		return &service{MeshService: s, kernel: k, members: membersByNode(s)}
+		return &service{MeshService: s, kernel: k, members: membersByNode(s), outside: outsideTargets(s)}
 	}
 	if s.GetOnDemand() {
 		k.OnDemand = s.GetServiceId()

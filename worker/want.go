@@ -63,6 +63,7 @@ func wantOf(h *desiredState, tasks map[string]task.Snapshot, nodeID, dataAddr st
 	w.Ports = append(meshPorts(h, tasks, nodeID), hostPorts(tasks)...)
 	w.Services = withVirtual(h.virtual, servingNow(h, tasks, nodeID))
 	w.Guards = guards(h, tasks)
+	w.Outside = outsideOf(h)
 	return w
 }
 

@@ -40,16 +40,20 @@ func forward(f family, n Names) []Rule {
 	})
 }
 
-// protectHost blocks tasks from the node itself. Tasks can reach only the node's HTTP proxy and published ports.
+// protectHost blocks tasks from the node itself. Tasks can reach only the node's HTTP proxy, its published ports, and
+// the endpoints of balancers that have one of its addresses.
+//
 // Traffic to published ports is translated earlier and never reaches this chain. Tasks on other nodes are also rejected
 // here, because only this node has the list of ports that it publishes. Local tasks with host access are left to the
 // host's own rules.
 func protectHost(f family, n Names) []Rule {
 	isNew, ofTasks := ctAny(expr.CtKeySTATE, ctNew), []expr.Any{f.addr(false, 0), in(Subnets, false)}
 	return slices.Concat(allowProxy(f, n, iif(n.Tasks)), []Rule{
+		rule(f.nft, "accept task to endpoint on host", iif(n.Tasks), isNew, f.toOutside(), verdict(expr.VerdictAccept)),
 		rule(f.nft, "reject task to host", iif(n.Tasks), isNew, ifgroup(expr.MetaKeyIIFGROUP, expr.CmpOpNeq, n.HostAccessGroup), f.prohibit()),
 		rule(f.nft, "drop task source from wrong node", n.fromNodes(), isNew, ofTasks, f.foreignSource(), counter(), verdict(expr.VerdictDrop)),
 	}, allowProxy(f, n, n.fromNodes()), []Rule{
+		rule(f.nft, "accept task to endpoint on host", n.fromNodes(), isNew, f.toOutside(), verdict(expr.VerdictAccept)),
 		rule(f.nft, "reject task to host", n.fromNodes(), isNew, ofTasks, f.prohibit()),
 	})
 }

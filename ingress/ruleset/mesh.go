@@ -86,6 +86,9 @@ const (
 	Itself           = "itself"            // task address . the same address → its service's VIP
 )
 
+// outsideTargets is the set of address . protocol . port of the endpoints on nodes and external hosts.
+const outsideTargets = "outside_targets"
+
 // New returns a mesh table with empty sets. No packet traverses it until [Table.Hook] is called.
 func New(fam nftables.TableFamily) *Table {
 	t := &Table{ID: ID{Family: fam, Name: Mesh}, Chains: make(map[string]*Chain), Sets: make(map[string]*Set)}
@@ -139,6 +142,7 @@ func (t *Table) addSets(f family) {
 		{Name: Callers, KeyType: caller, Concatenation: true, Interval: true},
 		{Name: Confined, KeyType: f.addrType},
 		{Name: Targets, KeyType: target, Concatenation: true},
+		{Name: outsideTargets, KeyType: target, Concatenation: true},
 		{Name: Homes, KeyType: home, Concatenation: true},
 		{Name: Blocks, KeyType: home, Concatenation: true},
 		{Name: Machines, KeyType: f.addrType, IsMap: true, DataType: nftables.TypeMark},
@@ -317,6 +321,7 @@ func outbound(f family, n Names) []Rule {
 			match(expr.CmpOpEq, native(n.MarkTag)),
 			f.addr(false, 0), in(Subnets, false),
 		}, masquerade()),
+		rule(f.nft, "masquerade to outside endpoint", ctAny(expr.CtKeySTATUS, ctDNAT), f.toOutside(), masquerade()),
 		rule(f.nft, "masquerade task egress", oifNot(n.Tasks), n.notToNodes(),
 			[]expr.Any{f.addr(false, 0), in(Subnets, false)}, masquerade()))
 }

@@ -41,3 +41,11 @@ func publishVirtualPorts(f family, n Names) []Rule {
 		rule(f.nft, "drop untranslated packet during update", iif(n.Tasks), f.target(), firstSlot, inMap(VirtualTargets), counter(), verdict(expr.VerdictDrop)),
 	}
 }
+
+// PutOutside adds an endpoint that has the address of a node or of an external host. Translated connections to it are
+// masqueraded, because its replies would not return through this node. If this node has the address, tasks may connect.
+func PutOutside(t *Table, proto byte, at netip.AddrPort) {
+	t.put(outsideTargets, string(at.Addr().AsSlice())+portKey(proto, at.Port()), "")
+}
+
+func (f family) toOutside() []expr.Any { return append(f.target(), in(outsideTargets, false)) }

@@ -40,6 +40,7 @@ func ChangeOf(prev, next *Want) (c change, ok bool) {
 		}
 	}
 	c.Old.Guards, c.New.Guards = prev.Guards, next.Guards
+	c.Old.Outside, c.New.Outside = prev.Outside, next.Outside
 	removed, added := trimCommon(prev.Tasks, next.Tasks, Task.equal)
 	moved, local := addrsOfTasks(removed, added), addrsOfTasks(prev.Tasks, next.Tasks)
 	c.Old.Ports, c.New.Ports = differingPorts(prev.Ports, next.Ports, local, moved)
@@ -87,6 +88,7 @@ func (t Task) equal(o Task) bool {
 func (w *Want) base() *Want {
 	b := *w
 	b.Nodes, b.Tasks, b.Guards, b.Ports, b.Services, b.Index = nil, nil, nil, nil, sharded.Map[Service]{}, 0
+	b.Outside = nil
 	return &b
 }
 

@@ -33,6 +33,8 @@ type Want struct {
 	Services sharded.Map[Service]
 	// Guards are the network policies of local tasks, including tasks that are not attached yet.
 	Guards []Guard
+	// Outside are the endpoints that have the address of a node or of an external host, in any order.
+	Outside []Target
 	// Proxy is true if the HTTP proxy runs on this node. Tasks may then connect to the node's ports 80 and 443.
 	Proxy bool
 	// Port is the UDP port of VXLAN, the same on all nodes; Config.Port if zero.
@@ -48,6 +50,12 @@ type Want struct {
 type Listener struct {
 	Protocol byte // unix.IPPROTO_TCP or IPPROTO_UDP
 	Port     uint16
+}
+
+// Target is the address and port of a server.
+type Target struct {
+	Protocol byte
+	At       netip.AddrPort
 }
 
 // Node is a node of the cluster as the data plane sees it.

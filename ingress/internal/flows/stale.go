@@ -79,6 +79,7 @@ type classifier struct {
 	local   map[netip.Addr]bool
 	ports   map[desired.PortKey]desired.Port
 	guards  map[netip.Addr]desired.Guard
+	outside set.Set[desired.Target]
 	// before is the previous state, or nil if it is unknown. Both states may be partial Wants from
 	// desired.ChangeOf. Anything that they omit is then unchanged.
 	before *classifier
@@ -88,7 +89,7 @@ func newClassifier(w *desired.Want, local map[netip.Addr]bool) *classifier {
 	s := &classifier{
 		subnets: desired.AllSubnets(w), tasks: make(map[netip.Addr]bool), local: local,
 		endpoints: make(map[desired.PortKey]map[netip.AddrPort]bool), virtual: make(map[netip.Addr]map[netip.Addr]bool),
-		ports: make(map[desired.PortKey]desired.Port), guards: desired.PoliciesByAddr(w), targets: udpTargets(w),
+		ports: make(map[desired.PortKey]desired.Port), guards: desired.PoliciesByAddr(w), targets: udpTargets(w), outside: set.Of(w.Outside),
 	}
 	for _, p := range w.Ports {
 		s.ports[desired.KeyOf(p)] = p
@@ -273,7 +274,7 @@ func (s *classifier) isStale(f *conntrack.Flow) bool {
 		return false
 	case s.isGone(server):
 		return true
-	case s.local[called] && called != server && s.isTaskAddr(server) && !desired.PortAllows(s.ports[port], f.Client, called):
+	case s.local[called] && called != server && s.isBalanced(f) && !desired.PortAllows(s.ports[port], f.Client, called):
 		return true
 	case s.isDenied(f):
 		return true
@@ -282,11 +283,18 @@ func (s *classifier) isStale(f *conntrack.Flow) bool {
 	case s.local[called] && called == server:
 		return len(s.endpoints[port]) > 0
 	case s.local[called]:
-		return (s.before == nil || s.before.endpoints[port] != nil) && s.isTaskAddr(server) && !s.endpoints[port][f.Server]
+		return (s.before == nil || s.before.endpoints[port] != nil) && s.isBalanced(f) && !s.endpoints[port][f.Server]
 	default: // a flow through a VIP; called != server excludes direct connections to a task
 		return (s.before == nil || s.before.virtual[called] != nil) && called != server && s.isTaskAddr(called) &&
 			!s.virtual[called][server] && !s.targets[f.Called][f.Server]
 	}
+}
+
+// isBalanced reports whether the flow's server is a task or an outside endpoint. Other flows were translated by
+// third-party rules.
+func (s *classifier) isBalanced(f *conntrack.Flow) bool {
+	to := desired.Target{Protocol: f.Protocol, At: f.Server}
+	return s.isTaskAddr(f.Server.Addr()) || s.outside.Has(to) || s.before != nil && s.before.outside.Has(to)
 }
 
 // isDenied reports whether the destination task's network policy denies the flow's client. The node itself is always

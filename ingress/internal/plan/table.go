@@ -42,6 +42,11 @@ func planTable(t *ruleset.Table, w *desired.Want, f Facts) *ruleset.Table {
 	for _, g := range w.Guards {
 		r.putPolicy(g)
 	}
+	for _, to := range w.Outside {
+		if to.At.Addr().Is6() == r.v6 {
+			ruleset.PutOutside(r.Table, to.Protocol, to.At)
+		}
+	}
 	waiting := HeldDestinations(w)
 	r.putPorts(w, waiting)
 	r.putVirtual(w, waiting)

@@ -2,7 +2,9 @@ package server
 
 import (
 	"context"
+	"crypto/sha256"
 	"crypto/tls"
+	"encoding/hex"
 	"net"
 	"net/http"
 	"net/netip"
@@ -51,7 +53,13 @@ func newBackend(key backendKey) *backend {
 }
 
 // pin returns the value of the sticky cookie that selects this backend. It is the same on every node.
-func (b *backend) pin() string { return id.Short(b.task) }
+func (b *backend) pin() string {
+	if b.task == "" { // a server outside the cluster
+		sum := sha256.Sum256([]byte(b.authority))
+		return id.Short(hex.EncodeToString(sum[:]))
+	}
+	return id.Short(b.task)
+}
 
 // suspect reports whether a connection attempt has failed recently.
 func (b *backend) suspect() bool {

@@ -10,6 +10,7 @@ import (
 	"github.com/muster/muster/internal/sharded"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
+	"github.com/muster/muster/proto/network"
 	"github.com/muster/muster/proto/port"
 	"github.com/muster/muster/worker/task"
 )
@@ -112,6 +113,9 @@ func followProxy(ctx context.Context, p Proxy, changed func()) error {
 
 // awaitedPorts returns the TCP ports on which a task receives traffic from routes and from the VIPs of balancers.
 func awaitedPorts(h *desiredState, t *clusterpb.Task) []uint16 {
+	if network.Instead(t.GetSpec()) == network.Host {
+		return nil // only the listeners in a task's own namespace can be checked
+	}
 	ports := balancedPortsOn(h, t.GetNodeId())[t.GetId()].virtual
 	for _, l := range h.routed[t.GetId()] {
 		ports = append(ports, l.Port)

@@ -1,45 +1,17 @@
 package plan
 
 import (
-	"cmp"
 	"iter"
 	"slices"
-	"strings"
 
 	"github.com/muster/muster/internal/kubename"
+	"github.com/muster/muster/internal/kubepod"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
 	"github.com/muster/muster/proto/lifecycle"
-	"github.com/muster/muster/proto/network"
 	"github.com/muster/muster/proto/port"
-	"github.com/muster/muster/proto/spec"
 	"github.com/muster/muster/raftstore/state"
 )
-
-// member is an unfinished task that matches a balancer's selector and has an address in the balancer's network.
-type member struct {
-	task      *clusterpb.Task
-	node      *clusterpb.Node
-	addresses []string
-	// endpoint is true if the task may receive new connections.
-	endpoint bool
-}
-
-// membersOf returns the members of a balancer, ordered by task ID.
-func membersOf(v View, b *clusterpb.Balancer) (members []member) {
-	in, _ := v.NetworkByName(b.GetSpec().GetNetwork())
-	for svc, t := range stackTasks(v, b.GetSpec().GetStack()) {
-		addresses := network.In(t.GetAttachments(), in.GetId()).GetAddresses()
-		if len(addresses) == 0 || !spec.BalancerSelects(b.GetSpec(), svc.GetSpec(), t) {
-			continue
-		}
-		n, _ := v.Node(t.GetNodeId())
-		unready := b.GetSpec().GetIncludeUnready() && t.GetDesired() == lifecycle.Running && isAlive(t, n)
-		members = append(members, member{t, n, addresses, unready || isServing(svc, t, n)})
-	}
-	slices.SortFunc(members, func(a, b member) int { return cmp.Compare(a.task.GetId(), b.task.GetId()) })
-	return members
-}
 
 // stackTasks yields the unfinished tasks of a stack's services, or of all services if the name is empty.
 func stackTasks(v View, name string) iter.Seq2[*clusterpb.Service, *clusterpb.Task] {
@@ -76,31 +48,26 @@ func balancerEntries(v View, id string) []*dispatchpb.MeshService {
 		})
 	}
 	for _, m := range membersOf(v, b) {
-		e := &dispatchpb.ServiceEndpoint{TaskId: m.task.GetId(), NodeId: m.task.GetNodeId()}
-		for _, p := range b.GetPorts() {
-			e.Targets = append(e.GetTargets(), spec.BalancerTarget(p, m.task.GetSpec()))
-		}
+		e := &dispatchpb.ServiceEndpoint{TaskId: m.task.GetId(), NodeId: m.task.GetNodeId(), Targets: m.targets}
 		if !m.endpoint {
 			s.Unready = append(s.GetUnready(), e)
 			continue
 		}
-		e.Addresses, e.IgnoreReadiness = m.addresses, b.GetSpec().GetIncludeUnready()
-		if m.task.GetSpec().GetSubdomain() == b.GetSpec().GetName() {
-			e.Hostname = strings.ToLower(spec.Hostname(m.task, m.node))
-		}
+		e.Addresses, e.Hostname, e.Outside, e.IgnoreReadiness = m.addresses, m.hostname, m.outside, m.ignoreReadiness
 		s.Endpoints = append(s.GetEndpoints(), e)
 	}
 	return []*dispatchpb.MeshService{s}
 }
 
-// balancerEndpoints returns the tasks that accept connections for a balancer's port, with their ingress addresses.
+// balancerEndpoints returns the members that published ports and routes use for a balancer's port.
 func balancerEndpoints(v View, b *clusterpb.Balancer, p *clusterpb.BalancerPort) (endpoints []*dispatchpb.MeshEndpoint) {
+	i := slices.Index(b.GetPorts(), p)
 	for _, m := range membersOf(v, b) {
-		addresses, target := network.Answering(m.task.GetAttachments()), spec.BalancerTarget(p, m.task.GetSpec())
+		addresses, target := m.published(), m.targets[i]
 		if m.endpoint && len(addresses) > 0 && target != 0 {
 			endpoints = append(endpoints, &dispatchpb.MeshEndpoint{
 				TaskId: m.task.GetId(), NodeId: m.task.GetNodeId(), Addresses: addresses, Target: target,
-				IgnoreReadiness: b.GetSpec().GetIncludeUnready(),
+				IgnoreReadiness: m.ignoreReadiness,
 			})
 		}
 	}
@@ -116,11 +83,34 @@ func balancerClaims(v View, id string) (claims []claim) {
 		}
 		endpoints := balancerEndpoints(v, b, p)
 		for _, pub := range p.GetPublished() {
-			claims = append(claims, claim{declared: true, port: &dispatchpb.MeshPort{
+			meshed := &dispatchpb.MeshPort{
 				Protocol: port.Protocol(p), Published: pub.GetPort(), ServiceId: id, Allow: pub.GetAllow(),
 				Endpoints: endpoints, Sticky: b.GetSpec().GetSticky(),
-			}})
+			}
+			if listensOnNode(v, endpoints, pub.GetPort()) {
+				// Nodes would forward connections to each other forever. Leave the port to the endpoints, unless that
+				// would lift its restriction.
+				if len(pub.GetAllow()) == 0 {
+					continue
+				}
+				meshed.Endpoints = nil
+			}
+			claims = append(claims, claim{declared: true, port: meshed})
 		}
 	}
 	return claims
+}
+
+// listensOnNode reports whether one of the endpoints is the given port of a node.
+func listensOnNode(v View, endpoints []*dispatchpb.MeshEndpoint, number uint32) bool {
+	return slices.ContainsFunc(endpoints, func(e *dispatchpb.MeshEndpoint) bool {
+		if e.GetTarget() != number {
+			return false
+		}
+		hasAddress := func(n *clusterpb.Node) bool { return slices.Contains(e.GetAddresses(), kubepod.HostIP(n)) }
+		if n, ok := v.Node(e.GetNodeId()); ok {
+			return hasAddress(n)
+		}
+		return slices.ContainsFunc(slices.Collect(v.Nodes()), hasAddress)
+	})
 }

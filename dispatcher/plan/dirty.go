@@ -6,6 +6,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/muster/muster/internal/kubepod"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/lifecycle"
 	"github.com/muster/muster/proto/stack"
@@ -71,6 +72,8 @@ func (p *Plan) dirtyOf(refs map[state.Ref]struct{}, now View) dirtySet {
 			d.service(ref.ID, before, now)
 		case state.KindBalancer:
 			d.services[ref.ID] = struct{}{}
+		case state.KindNetwork:
+			d.network(ref.ID, before, now)
 		case state.KindNode:
 			d.node(ref.ID, p, now)
 		case state.KindStack, state.KindDocument:
@@ -152,6 +155,21 @@ func (d *dirtySet) service(id string, before, now View) {
 	}
 }
 
+// network marks the parts of the plan that a network change affects. Its subnets determine which addresses are outside
+// the cluster.
+func (d *dirtySet) network(id string, before, now View) {
+	d.settings = true
+	old, _ := before.Network(id)
+	if n, _ := now.Network(id); slices.Equal(old.GetSubnets(), n.GetSubnets()) {
+		return
+	}
+	for b := range state.Balancers(stateOf(now)) {
+		if len(b.GetSpec().GetAddresses()) > 0 {
+			d.services[b.GetId()] = struct{}{}
+		}
+	}
+}
+
 // node marks the parts of the plan that a node change affects. The most common changes, such as a pulled image or a new
 // status with the same node state, affect few other nodes.
 func (d *dirtySet) node(id string, p *Plan, now View) {
@@ -171,7 +189,7 @@ func (d *dirtySet) node(id string, p *Plan, now View) {
 	if !slices.Equal(b.GetEndpoints(), n.GetEndpoints()) || len(n.GetEndpoints()) > 0 && lifecycle.Down(b) != lifecycle.Down(n) {
 		d.services[id] = struct{}{}
 	}
-	if (b == nil) != (n == nil) || lifecycle.Down(b) != lifecycle.Down(n) {
+	if (b == nil) != (n == nil) || lifecycle.Down(b) != lifecycle.Down(n) || kubepod.HostIP(b) != kubepod.HostIP(n) {
 		for _, v := range []View{before, now} {
 			for t := range v.TasksOn(id) {
 				if p.isInMesh(v, t) {

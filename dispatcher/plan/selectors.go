@@ -32,7 +32,9 @@ func (d *dirtySet) markSelecting(before, now View) {
 
 func (d *dirtySet) markBalancers(v View, svc *clusterpb.Service) {
 	for b := range state.StackBalancers(stateOf(v), stack.Of(svc.GetSpec())) {
-		d.markIfAny(b.GetId(), v, svc, func(t *clusterpb.Task) bool { return spec.BalancerSelects(b.GetSpec(), svc.GetSpec(), t) })
+		d.markIfAny(b.GetId(), v, svc, func(t *clusterpb.Task) bool {
+			return len(b.GetSpec().GetAddresses()) > 0 || spec.BalancerSelects(b.GetSpec(), svc.GetSpec(), t)
+		})
 	}
 }
 

@@ -2,6 +2,8 @@ package spec
 
 import (
 	"fmt"
+	"net/netip"
+	"slices"
 
 	"github.com/muster/muster/internal/lazyregexp"
 	"github.com/muster/muster/internal/selector"
@@ -14,6 +16,9 @@ import (
 
 // maxBalancerPorts limits the ports of a balancer, which implements a Kubernetes Service.
 const maxBalancerPorts = 256
+
+// maxBalancerAddresses limits the endpoints that a balancer lists.
+const maxBalancerAddresses = 1000
 
 var (
 	dnsLabel = lazyregexp.New(`^[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?$`)
@@ -32,6 +37,7 @@ func ValidateBalancer(b *clusterpb.BalancerSpec) error {
 		selector.Validate(b.GetSelector()),
 		validateBalancerKind(b),
 		validateBalancerPorts(b),
+		validateBalancerAddresses(b),
 		ValidateRoutes(b.GetRoutes()),
 	} {
 		if err != nil {
@@ -109,4 +115,19 @@ func validateBalancerPort(p *clusterpb.BalancerPort) error {
 		return nil
 	}
 	return validateDNSLabel("name", p.GetName())
+}
+
+func validateBalancerAddresses(b *clusterpb.BalancerSpec) error {
+	if n := len(b.GetAddresses()); n > maxBalancerAddresses {
+		return invalid("%d addresses: at most %d are allowed", n, maxBalancerAddresses)
+	}
+	for _, a := range b.GetAddresses() {
+		if addr, err := netip.ParseAddr(a.GetIp()); err != nil || !addr.IsGlobalUnicast() {
+			return invalid("address %s: use a unicast IP address that is neither loopback nor link-local", text.Quote(a.GetIp()))
+		}
+		if len(a.GetTargets()) != len(b.GetPorts()) || slices.ContainsFunc(a.GetTargets(), func(n uint32) bool { return n > port.Max }) {
+			return invalid("address %s: give each port a target from 0 to %d", a.GetIp(), port.Max)
+		}
+	}
+	return nil
 }

@@ -1,8 +1,11 @@
 package spec
 
 import (
+	"slices"
+
 	"github.com/muster/muster/internal/selector"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/network"
 	"github.com/muster/muster/proto/port"
 	"github.com/muster/muster/proto/stack"
 	"github.com/muster/muster/proto/template"
@@ -38,14 +41,16 @@ func hasLabels(by *clusterpb.Selector, s *clusterpb.ServiceSpec, t *clusterpb.Ta
 }
 
 // BalancerTarget returns the port of a task to which a balancer's port is translated. It returns 0 if the target is a
-// name that the task does not define for that protocol.
+// name that the task does not define for that protocol. A task in the host's network must also declare a numbered
+// target, because the balancer could otherwise expose any port of the node.
 func BalancerTarget(p *clusterpb.BalancerPort, t *clusterpb.TaskSpec) uint32 {
-	if p.GetTarget() != 0 {
+	if p.GetTarget() != 0 && network.Instead(t) != network.Host {
 		return p.GetTarget()
 	}
-	for _, named := range t.GetNamedPorts() {
-		if named.GetName() == p.GetTargetName() && port.Protocol(named) == port.Protocol(p) {
-			return named.GetPort()
+	for _, declared := range slices.Concat(t.GetNamedPorts(), t.GetUnnamedPorts()) {
+		matches := declared.GetPort() == p.GetTarget() || p.GetTarget() == 0 && declared.GetName() == p.GetTargetName()
+		if matches && port.Protocol(declared) == port.Protocol(p) {
+			return declared.GetPort()
 		}
 	}
 	return 0

@@ -69,7 +69,9 @@ func (s *Service) answerBalancer(q dns.Question, prefix []string) Answer {
 		ports = slices.DeleteFunc(slices.Clone(s.Ports), func(p Port) bool { return prefix[0] != "_"+p.Name || prefix[1] != "_"+p.Protocol })
 	}
 	if len(all) > 0 && q.Qtype != dns.TypeSRV {
-		return addresses(q, all)
+		a := addresses(q, all)
+		a.Records = dns.Dedup(a.Records, nil) // endpoints with different ports can share an address
+		return a
 	}
 	srv := s.balancerSRV(q.Name, ports)
 	switch {

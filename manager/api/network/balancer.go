@@ -58,6 +58,7 @@ func (p *place) addNodePort(st *state.State, from *clusterpb.Task, to port.Key) 
 
 // addSelected records the tasks that a balancer selects as the backends of one of its ports.
 func (p *place) addSelected(st *state.State, b *clusterpb.Balancer, bp *clusterpb.BalancerPort) {
+	p.listed = len(b.GetSpec().GetAddresses()) > 0
 	for _, svc := range state.StackServices(st, b.GetSpec().GetStack()) {
 		selects := func(t *clusterpb.Task) bool { return spec.BalancerSelects(b.GetSpec(), svc.GetSpec(), t) }
 		if !slices.ContainsFunc(slices.Collect(st.TasksOf(svc.GetId())), selects) {

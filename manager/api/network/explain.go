@@ -188,12 +188,12 @@ func (t *traceResult) explainBlocked(s dialResult) string {
 			return fmt.Sprintf("%s uses %s only for published ports: connect to those at any node's address, or to %s by name in a shared network", s.name, s.addr, s.name)
 		case !s.shared:
 			return fmt.Sprintf("%s is not in network %s: connect it with \"muster service update --network-add %s %s\"", t.task, s.network, s.network, t.service)
-		case len(s.backends) == 0:
+		case len(s.backends) == 0 && !s.listed:
 			return explainNoBackends(s.name, s.place)
 		}
 		return s.denial
 	case published:
-		if len(s.backends) == 0 {
+		if len(s.backends) == 0 && !s.listed {
 			return explainNoBackends(s.publisher, s.place)
 		}
 		return s.denial

@@ -52,6 +52,8 @@ type place struct {
 	// tasks accept no connections.
 	backends []backend
 	idle     []string
+	// listed is set if a balancer lists addresses instead of selecting tasks, and so has no known backends.
+	listed bool
 }
 
 // backend is a task at the destination of a connection.

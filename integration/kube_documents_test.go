@@ -83,6 +83,11 @@ func TestKubeDocuments(t *testing.T) {
 		socket.expect(ci, kubeWrite("blog", `delete{resource:"namespaces" name:"blog"}`), outOfScope)
 		socket.expect(ci, kubeWrite("", `put{resource:"clusterroles" name:"x"}`), "without a scope")
 		socket.expect(ci, kubeWrite("shop", fmt.Sprintf(balancer, 22)), needsAdmin)
+		const endpoints = `put{resource:"endpoints" name:"db"} endpoint_addresses:%q`
+		attachments := c.Tasks("shop_web")[0].GetAttachments()
+		socket.expect(ci, kubeWrite("shop", fmt.Sprintf(endpoints, "192.0.2.1")), needsAdmin)
+		socket.expect(ci, kubeWrite("shop", fmt.Sprintf(endpoints, attachments[0].GetAddresses()[0])), needsAdmin)
+		socket.expect(ci, kubeWrite("shop", fmt.Sprintf(endpoints, attachments[1].GetAddresses()[0])), succeeds)
 		unscoped := call.AsPerson(ctx, addUser(ctx, c, "ops", "deployer").ID(), "")
 		socket.expect(unscoped, kubeWrite("", `put{resource:"persistentvolumes" name:"x"}`), needsAdmin)
 		socket.expect(ci, `AuthorizeRead shared:true`, succeeds, "shop", "!blog|default|all_stacks")

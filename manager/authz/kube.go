@@ -8,6 +8,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/muster/muster/internal/kubename"
+	"github.com/muster/muster/internal/kubepod"
 	"github.com/muster/muster/internal/kuberbac"
 	"github.com/muster/muster/internal/text"
 	"github.com/muster/muster/proto/access"
@@ -32,7 +33,7 @@ func kubeRequest(s *Scope, p access.Permission, request proto.Message) error {
 	case *kubepb.WriteVolatileRequest:
 		return checkNamespace(s, p, r.GetDocument().GetStack())
 	case *kubepb.WriteDocumentsRequest:
-		return cmp.Or(checkNamespace(s, p, r.GetStack()), checkSources(s, r), checkReserved(s, r), checkEach(r.GetObjects().GetVolumes(), func(v *clusterpb.DeclaredVolume) error {
+		return cmp.Or(checkNamespace(s, p, r.GetStack()), checkSources(s, r), checkReserved(s, r), checkEndpoints(s, r), checkEach(r.GetObjects().GetVolumes(), func(v *clusterpb.DeclaredVolume) error {
 			return ifExists(s.volume(p, v.GetSpec().GetName()))
 		}))
 	}
@@ -68,6 +69,18 @@ func checkReserved(s *Scope, r *kubepb.WriteDocumentsRequest) error {
 			return nil
 		}
 		return access.CheckAdmin(s.user, "a change of "+d.GetResource())
+	})
+}
+
+// checkEndpoints reserves the addresses outside the pods' network for admins. Nodes connect to such an address on behalf
+// of a client, and can reach more than a pod can, such as their own ports and standalone containers.
+func checkEndpoints(s *Scope, r *kubepb.WriteDocumentsRequest) error {
+	pods, _ := s.st.NetworkByName(kubename.Network)
+	return checkEach(r.GetEndpointAddresses(), func(ip string) error {
+		if isPodNetwork(pods) && kubepod.InNetwork(pods, ip) {
+			return nil
+		}
+		return access.CheckAdmin(s.user, fmt.Sprintf("the endpoint %s outside the pods' network", text.Quote(ip)))
 	})
 }
 

@@ -36,6 +36,7 @@ var minimal = map[string]string{
 	kinds.Jobs:                     job,
 	kinds.CronJobs:                 "spec: {schedule: '0 2 * * *', jobTemplate: {" + job + "}}",
 	kinds.Services:                 "spec: {selector: {app: web}, ports: [{port: 80}]}",
+	kinds.EndpointSlices:           "addressType: IPv4",
 	kinds.Ingresses:                "spec: {defaultBackend: {service: {name: web, port: {number: 80}}}}",
 	kinds.PersistentVolumeClaims:   "spec: {" + ClaimSpec + "}",
 	kinds.PersistentVolumes:        "spec: {accessModes: [ReadWriteOnce], capacity: {storage: 1Gi}, hostPath: {path: /srv}}",

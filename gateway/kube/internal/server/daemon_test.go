@@ -43,6 +43,8 @@ type fakeDaemon struct {
 	revoked string
 	format  uint32
 	volumes map[string]*clusterpb.DeclaredVolume
+	// last is the last committed write.
+	last *kubepb.WriteDocumentsRequest
 	// beforeWrite runs once, before the next write. Its error fails the write.
 	beforeWrite func() error
 	// other serves the calls that Invoke does not implement. It runs while mu is held.
@@ -150,6 +152,7 @@ func (d *fakeDaemon) write(r *kubepb.WriteDocumentsRequest, reply *kubepb.WriteD
 	if r.GetDryRun() {
 		return nil
 	}
+	d.last = r
 	reply.Index = d.index + 1
 	batch := &kubepb.FollowDocumentsResponse{Documents: r.GetPut()}
 	id := func(doc *clusterpb.Document) string {

@@ -24,9 +24,14 @@ func (t *transaction) checkStorage(obj kinds.Object) error {
 	if t.live != nil && t.stored == nil {
 		return apierrors.NewForbidden(t.resource.GroupResource(), t.key.Name, errors.New("the built-in class is read-only"))
 	}
+	return t.requireFourthFormat(obj, "a "+kinds.Of(obj).Kind)
+}
+
+// requireFourthFormat rejects a write of obj until the upgrade from release eb4b120e is finalized.
+func (t *transaction) requireFourthFormat(obj kinds.Object, feature string) error {
 	var cluster clusterpb.Cluster
 	t.server.cache.Read(func(state cache.Snapshot) { cluster.Format = state.Format })
-	if err := format.Require(&cluster, format.Fourth, "a "+kinds.Of(obj).Kind); err != nil {
+	if err := format.Require(&cluster, format.Fourth, feature); err != nil {
 		return invalidTranslation(obj, err)
 	}
 	return nil

@@ -71,11 +71,27 @@ func changedBalancers(before, after *network.Routing, written kinds.Object) (cha
 	return slices.Compact(changed)
 }
 
+// updateAddresses declares the balancers that the write of an Endpoints or EndpointSlice affects. Either old or next may
+// be nil.
+func (p *planner) updateAddresses(old, next kinds.Object) {
+	p.request.EndpointAddresses = network.WrittenAddresses(next, old)
+	for _, name := range slices.Compact([]string{network.ServiceOf(old), network.ServiceOf(next)}) {
+		switch svc := objects.Get[*corev1.Service](p.objects, name); {
+		case svc == nil:
+		case network.TakesAddresses(svc):
+			updateBalancer(p, name, network.Route(p.objects).Routes[name])
+		case name == network.ServiceOf(next):
+			p.report.Warn(field.NewPath("metadata"), "the addresses get no traffic: the Service %s has a selector or an external name", name)
+		}
+	}
+}
+
 // updateBalancer declares a balancer, or removes it if it has neither a Service nor routes.
 func updateBalancer(p *planner, name string, routes []*clusterpb.Route) {
 	b := network.Placeholder(p.objects.Namespace, name, routes)
 	if svc := objects.Get[*corev1.Service](p.objects, name); svc != nil {
 		b = network.Balancer(svc, routes)
+		b.Addresses = network.Addresses(p.objects, svc)
 	} else if len(routes) == 0 {
 		p.remove(clusterpb.ObjectRef_KIND_BALANCER, name)
 		return

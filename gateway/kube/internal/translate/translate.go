@@ -140,6 +140,7 @@ func (p *planner) put(obj kinds.Object) kinds.Object {
 		p.putWorkload(w)
 	}
 	p.updateDependents(old, obj)
+	p.updateAddresses(old, obj)
 	p.updateBalancers(routing, obj)
 	return obj
 }
@@ -192,7 +193,11 @@ func (p *planner) delete(obj kinds.Object) {
 	if w, ok := asWorkload(old); ok {
 		p.discardGenerated(w)
 	}
+	if e := objects.Get[*network.Endpoints](p.objects, obj.GetName()); e != nil && kinds.Of(obj).Plural == kinds.Services {
+		p.discard(e)
+	}
 	p.updateDependents(old, nil)
+	p.updateAddresses(old, nil)
 	p.updateBalancers(routing, obj)
 }
 

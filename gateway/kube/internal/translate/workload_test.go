@@ -236,7 +236,7 @@ func TestRejectedAndIgnoredFields(t *testing.T) {
 		workload("StatefulSet", "", nginx("")):                                                            "",
 		object("v1", "Pod", "p", "spec: {"+nginx("")+"}"):                                                 "",
 		object("v1", "Service", "s", "spec: {selector: {a: b}, clusterIP: 10.0.0.9, ports: [{port: 1}]}"): "error spec.clusterIP",
-		object("v1", "Service", "s", "spec: {ports: [{port: 1}]}"):                                        "warning spec.selector",
+		object("v1", "Service", "s", "spec: {ports: [{port: 1}]}"):                                        "",
 		policy("podSelector: {}, policyTypes: [Egress]"):                                                  "error spec.policyTypes",
 		policy("podSelector: {}, policyTypes: [Egress], egress: [{}]"):                                    "",
 		policy("podSelector: {matchLabels: {apps.kubernetes.io/pod-index: '0'}}"):                         "error spec.podSelector",

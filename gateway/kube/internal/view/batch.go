@@ -185,6 +185,8 @@ func (b *batch) propagate() {
 		switch key.Resource {
 		case kinds.Services:
 			b.markService(key)
+		case kinds.Endpoints:
+			b.dirty[unit{kind: endpointsUnit, key: Key{kinds.Services, key.Namespace, key.Name}}] = true
 		case kinds.PersistentVolumeClaims:
 			b.markVolumesOf(key)
 		case kinds.Namespaces:

@@ -14,6 +14,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/intstr"
 
 	"github.com/muster/muster/gateway/kube/internal/kinds"
+	"github.com/muster/muster/gateway/kube/internal/translate/network"
 	"github.com/muster/muster/proto/lifecycle"
 )
 
@@ -211,8 +212,9 @@ func newSlice(svc *corev1.Service, id ...string) *discoveryv1.EndpointSlice {
 //nolint:staticcheck // Endpoints is deprecated, but clients still read it
 func (s *State) renderEndpoints(key Key) []kinds.Object {
 	svc, ok := s.stored(key).(*corev1.Service)
+	written, _ := s.stored(Key{kinds.Endpoints, key.Namespace, key.Name}).(*corev1.Endpoints)
 	if !ok || !hasEndpoints(svc) {
-		return nil
+		return renderWritten(written, svc)
 	}
 	var groups []portGroup
 	for _, w := range s.workloads.in(key.Namespace) {
@@ -221,6 +223,9 @@ func (s *State) renderEndpoints(key Key) []kinds.Object {
 	e := &corev1.Endpoints{ObjectMeta: metav1.ObjectMeta{
 		Name: svc.Name, Namespace: svc.Namespace, UID: derivedUID(kinds.Endpoints, string(svc.UID)), CreationTimestamp: svc.CreationTimestamp, Labels: svc.Labels,
 	}}
+	if written != nil {
+		e.ObjectMeta = written.ObjectMeta
+	}
 	if len(groups) == 0 {
 		return []kinds.Object{e, newSlice(svc)}
 	}
@@ -239,4 +244,21 @@ func (s *State) renderEndpoints(key Key) []kinds.Object {
 		}
 	}
 	return []kinds.Object{e}
+}
+
+// renderWritten returns a user's Endpoints, and the EndpointSlices that mirror it. Both arguments may be nil.
+func renderWritten(e *network.Endpoints, svc *corev1.Service) []kinds.Object {
+	if e == nil {
+		return nil
+	}
+	list := []kinds.Object{shallowCopy(e)}
+	if svc == nil || !network.TakesAddresses(svc) {
+		return list
+	}
+	for i, slice := range network.Slices(e) {
+		slice.ObjectMeta = newSlice(svc, string(e.UID), strconv.Itoa(i)).ObjectMeta
+		slice.OwnerReferences = controlledBy(e)
+		list = append(list, &slice)
+	}
+	return list
 }

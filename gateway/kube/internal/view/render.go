@@ -109,6 +109,9 @@ func (s *State) renderDocument(key Key) []kinds.Object {
 		// A bare Pod is rendered with its slot instead, because the pod remains after its document is deleted.
 		return nil
 	}
+	if key.Resource == kinds.Endpoints {
+		return nil // see renderEndpoints
+	}
 	list := []kinds.Object{s.Preview(stored, nil)}
 	completeRBAC(s, key, list[0])
 	switch obj := stored.(type) {

@@ -8,6 +8,7 @@ import (
 	autoscalingv2 "k8s.io/api/autoscaling/v2"
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
+	discoveryv1 "k8s.io/api/discovery/v1"
 	networkingv1 "k8s.io/api/networking/v1"
 	rbacv1 "k8s.io/api/rbac/v1"
 	storagev1 "k8s.io/api/storage/v1"
@@ -26,6 +27,12 @@ func Set(obj runtime.Object) {
 		pod(&o.Spec)
 	case *corev1.Service:
 		service(&o.Spec)
+	case *corev1.Endpoints: //nolint:staticcheck // deprecated, but clients still write it
+		for _, subset := range o.Subsets {
+			endpointPorts(subset.Ports)
+		}
+	case *discoveryv1.EndpointSlice:
+		slicePorts(o.Ports)
 	case *corev1.Secret:
 		secret(o)
 	case *corev1.PersistentVolumeClaim:

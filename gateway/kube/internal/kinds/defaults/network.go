@@ -2,6 +2,7 @@ package defaults
 
 import (
 	corev1 "k8s.io/api/core/v1"
+	discoveryv1 "k8s.io/api/discovery/v1"
 	networkingv1 "k8s.io/api/networking/v1"
 	"k8s.io/apimachinery/pkg/util/intstr"
 )
@@ -32,6 +33,19 @@ func service(spec *corev1.ServiceSpec) {
 	}
 	if spec.Type == corev1.ServiceTypeLoadBalancer {
 		pointer(&spec.AllocateLoadBalancerNodePorts, true)
+	}
+}
+
+func endpointPorts(ports []corev1.EndpointPort) {
+	for i := range ports {
+		value(&ports[i].Protocol, corev1.ProtocolTCP)
+	}
+}
+
+func slicePorts(ports []discoveryv1.EndpointPort) {
+	for i := range ports {
+		pointer(&ports[i].Name, "")
+		pointer(&ports[i].Protocol, corev1.ProtocolTCP)
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	appsv1 "k8s.io/api/apps/v1"
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
+	discoveryv1 "k8s.io/api/discovery/v1"
 	rbacv1 "k8s.io/api/rbac/v1"
 	"k8s.io/apimachinery/pkg/api/equality"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -23,6 +24,8 @@ func changes(r *report, obj, old metav1.Object) {
 	case *corev1.Service:
 		now, was := o.Spec.ClusterIP, like(o, old).Spec.ClusterIP
 		invalidIf(r, now != "" && was != "" && now != was, spec.Child("clusterIPs").Index(0), o.Spec.ClusterIPs, "may not change once set")
+	case *discoveryv1.EndpointSlice:
+		immutable(r, field.NewPath("addressType"), o.AddressType, like(o, old).AddressType)
 	case *corev1.ConfigMap:
 		if was := like(o, old); isTrue(was.Immutable) {
 			r.forbidIf(!isTrue(o.Immutable), field.NewPath("immutable"), frozen)

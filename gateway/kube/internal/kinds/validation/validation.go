@@ -8,6 +8,7 @@ import (
 	autoscalingv2 "k8s.io/api/autoscaling/v2"
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
+	discoveryv1 "k8s.io/api/discovery/v1"
 	networkingv1 "k8s.io/api/networking/v1"
 	policyv1 "k8s.io/api/policy/v1"
 	rbacv1 "k8s.io/api/rbac/v1"
@@ -49,6 +50,10 @@ func object(r *report, obj metav1.Object, namespaced bool) {
 		pod(r, spec, &o.Spec)
 	case *corev1.Service:
 		service(r, spec, &o.Spec)
+	case *corev1.Endpoints: //nolint:staticcheck // deprecated, but clients still write it
+		endpoints(r, o)
+	case *discoveryv1.EndpointSlice:
+		endpointSlice(r, o)
 	case *corev1.ConfigMap:
 		configMap(r, o)
 	case *corev1.Secret:

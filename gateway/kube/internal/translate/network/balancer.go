@@ -26,9 +26,6 @@ func CheckService(svc, old *corev1.Service, r *verdict.Report) {
 	if ip := svc.Spec.ClusterIP; allocates && ip != "" && ip != corev1.ClusterIPNone {
 		r.Reject(field.NewPath("spec", "clusterIP"), "an address cannot be chosen: remove clusterIP and clusterIPs, and use the Service's DNS name")
 	}
-	if len(svc.Spec.Selector) == 0 && svc.Spec.Type != corev1.ServiceTypeExternalName {
-		r.Warn(field.NewPath("spec", "selector"), "is empty, so the Service has no endpoints; for a server outside the cluster, use type ExternalName")
-	}
 	if _, ok := prefixes(sourceRanges(svc)); !ok {
 		r.Reject(field.NewPath("spec", "loadBalancerSourceRanges"), "use prefixes such as 192.0.2.0/24")
 	}

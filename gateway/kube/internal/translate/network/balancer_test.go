@@ -46,7 +46,7 @@ func TestCheckService(t *testing.T) {
 		{nil, "clusterIP: 10.0.0.1", "clusterIP Forbidden"},
 		{service(t, ""), "clusterIP: 10.0.0.1", ""},
 		{service(t, "type: ExternalName"), "clusterIP: 10.0.0.1", "clusterIP Forbidden"},
-		{nil, "selector: null", "selector Warning"},
+		{nil, "selector: null", ""},
 		{nil, "selector: null, type: ExternalName", ""},
 		{nil, "loadBalancerSourceRanges: [all]", "loadBalancerSourceRanges Forbidden"},
 	} {

@@ -155,7 +155,7 @@ func (b *builder) addNetwork(t *clusterpb.TaskSpec) {
 	}
 	if b.spec.HostNetwork {
 		t.Networks, t.Uts, t.Subdomain = []*clusterpb.AttachmentSpec{{Network: network.Host}}, clusterpb.NamespaceMode_NAMESPACE_MODE_HOST, ""
-		b.report.Warn(b.Path.Child("hostNetwork"), "the pods are not endpoints of Services, and cannot resolve or reach Services")
+		b.report.Warn(b.Path.Child("hostNetwork"), "the pods cannot resolve or reach Services, and Services reach only their declared ports")
 		return
 	}
 	t.Networks = []*clusterpb.AttachmentSpec{{Network: kubename.Network}}
@@ -174,6 +174,8 @@ func (b *builder) addPorts(c *corev1.Container) {
 		// If containers share a port name, the first one wins, as in Kubernetes.
 		if p.Name != "" && !slices.ContainsFunc(t.GetNamedPorts(), func(n *clusterpb.NamedPort) bool { return n.GetName() == p.Name }) {
 			t.NamedPorts = append(t.NamedPorts, &clusterpb.NamedPort{Name: p.Name, Protocol: protocol, Port: uint32(p.ContainerPort)})
+		} else if b.spec.HostNetwork {
+			t.UnnamedPorts = append(t.UnnamedPorts, &clusterpb.NamedPort{Protocol: protocol, Port: uint32(p.ContainerPort)})
 		}
 		if p.HostPort != 0 && !b.spec.HostNetwork {
 			b.out.Ports = append(b.out.Ports, &clusterpb.Port{

@@ -8,6 +8,7 @@ import (
 	batchv1 "k8s.io/api/batch/v1"
 	coordinationv1 "k8s.io/api/coordination/v1"
 	corev1 "k8s.io/api/core/v1"
+	discoveryv1 "k8s.io/api/discovery/v1"
 	networkingv1 "k8s.io/api/networking/v1"
 	policyv1 "k8s.io/api/policy/v1"
 	rbacv1 "k8s.io/api/rbac/v1"
@@ -149,8 +150,7 @@ func networking() []section {
 		object[corev1.Service](),
 		of[corev1.ServiceSpec](
 			support("ports type sessionAffinity sessionAffinityConfig externalName publishNotReadyAddresses"),
-			support("allocateLoadBalancerNodePorts"),
-			limit("selector", "without a selector, a Service has no endpoints"),
+			support("selector allocateLoadBalancerNodePorts"),
 			limit("clusterIP clusterIPs", "you cannot choose the address"),
 			limit("loadBalancerSourceRanges", "also restricts the node port"),
 			limit("externalTrafficPolicy", "every node serves the port and preserves the client's address"),
@@ -164,6 +164,8 @@ func networking() []section {
 		of[corev1.ServicePort](support("name protocol appProtocol port targetPort nodePort")),
 		of[corev1.SessionAffinityConfig](support("clientIP")),
 		of[corev1.ClientIPConfig](ignore("timeoutSeconds", "the affinity does not expire").unless("10800")),
+		object[corev1.Endpoints](accept("subsets")), //nolint:staticcheck // deprecated, but clients still write it
+		object[discoveryv1.EndpointSlice](accept("endpoints ports"), reject("addressType", "use a Service of type ExternalName").unless("IPv4", "IPv6")),
 		object[networkingv1.NetworkPolicy](support("spec")),
 		of[networkingv1.NetworkPolicySpec](
 			support("ingress egress"),

@@ -19,7 +19,7 @@ func pods() []section {
 			support("volumes initContainers containers restartPolicy terminationGracePeriodSeconds dnsPolicy dnsConfig"),
 			support("nodeSelector nodeName hostPID hostIPC hostUsers securityContext imagePullSecrets hostname subdomain"),
 			support("affinity tolerations hostAliases topologySpreadConstraints os"),
-			limit("hostNetwork", "the pod cannot back a Service or connect to one"),
+			limit("hostNetwork", "the pod cannot connect to a Service, and a Service reaches only its declared ports"),
 			limit("serviceAccountName serviceAccount", "used only for the account's imagePullSecrets"),
 			ignore("automountServiceAccountToken", noToken),
 			limit("enableServiceLinks", "pods never get variables for Services; use their DNS names"),

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/muster/muster/internal/kubepod"
 	"github.com/muster/muster/proto/autoscale"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/rollout"
@@ -38,7 +39,7 @@ func decide(svc *clusterpb.Service, c choice, before history, now time.Time) (ch
 		c = c.withReplicas(max(current, lowest), "held back by the up window of %s", up)
 		step := cmp.Or(p.GetUpStep(), max(current, minUpStep))
 		c = c.withReplicas(current+min(c.replicas-current, step), "at most %d more at a time", step)
-	case !rollout.IsOver(svc.GetUpdate().GetState()):
+	case !rollout.IsOver(svc.GetUpdate().GetState()) && !kubepod.RolloutSkips(svc.GetSpec(), 1):
 		c = c.withReplicas(current, "no replica is removed until the rollout is over")
 	default:
 		_, highest := h.span(now.Add(-down))

@@ -111,6 +111,10 @@ func checkOrdinaryService(st *state.State, old, next *clusterpb.ServiceSpec) err
 	if len(next.GetTaskLabels()) > 0 {
 		return fmt.Errorf("service %s: only the Kubernetes API sets task_labels: %w", next.GetName(), errdefs.ErrInvalidArgument)
 	}
+	skips := func(u *clusterpb.UpdateConfig) bool { return u.GetOnDelete() || u.GetPartition() > 0 }
+	if skips(next.GetUpdate()) || skips(next.GetRollback()) || next.GetOrphaned() || len(next.GetTaskPolicies()) > 0 {
+		return fmt.Errorf("service %s: only the Kubernetes API sets partition, on_delete, orphaned and task_policies: %w", next.GetName(), errdefs.ErrInvalidArgument)
+	}
 	err := checkLabels(next)
 	for _, m := range pod.Mounts(next.GetTask()) {
 		err = cmp.Or(err, checkLabels(m.GetVolume().GetVolume()))

@@ -1,6 +1,7 @@
 package slot
 
 import (
+	"github.com/muster/muster/internal/kubepod"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/rollout"
 	"github.com/muster/muster/proto/spec"
@@ -14,6 +15,9 @@ import (
 // service's current spec here.) During a rollback, a slot with no serving task gets the rollback's
 // target spec, which is known to work.
 func TemplateFor(svc *clusterpb.Service, s Slot) Template {
+	if kubepod.RolloutSkips(svc.GetSpec(), s.Number) {
+		return templateForSkipped(svc, s)
+	}
 	state := svc.GetUpdate().GetState()
 	if rollout.IsOver(state) || rollout.HasBegun(svc, s.Number) && !rollout.IsAtCanaries(svc) {
 		return Current(svc)
@@ -40,8 +44,23 @@ func TemplateFor(svc *clusterpb.Service, s Slot) Template {
 // without slots gets the new spec, because the rollout has nothing to replace. Second, an ordered service gets the new
 // spec, because its rollout would begin with the new slots anyway.
 func TemplateForNew(svc *clusterpb.Service, slots []Slot) Template {
+	if svc.GetSpec().GetUpdate().GetOnDelete() {
+		return Current(svc)
+	}
 	state := svc.GetUpdate().GetState()
 	if rollout.IsOver(state) || rollout.IsRollback(state) || (len(slots) == 0 || spec.IsOrdered(svc.GetSpec())) && !rollout.IsHeld(svc) {
+		return Current(svc)
+	}
+	return lastGoodTemplate(svc)
+}
+
+// templateForSkipped returns the template for a slot that rollouts skip, which may have no tasks. A pod keeps its spec
+// until it is deleted. The next pod gets the current spec or, within the partition, the last fully rolled out spec.
+func templateForSkipped(svc *clusterpb.Service, s Slot) Template {
+	switch {
+	case len(s.Tasks) > 0 && !kubepod.Deleted(s.Newest()):
+		return templateOf(svc, s.Newest())
+	case svc.GetSpec().GetUpdate().GetOnDelete() || rollout.IsOver(svc.GetUpdate().GetState()):
 		return Current(svc)
 	}
 	return lastGoodTemplate(svc)

@@ -22,10 +22,11 @@ import (
 // is unproven and may be rolled back.
 func differByNode(svc *clusterpb.Service, slots []Slot, nodes Cluster) (gone []Slot, missing []New) {
 	now := Current(svc)
+	final := rollout.IsOver(svc.GetUpdate().GetState()) || svc.GetSpec().GetUpdate().GetOnDelete()
 	has := make(map[string]bool, len(slots))
 	for _, s := range slots {
 		has[s.Node] = true
-		if n, ok := nodes.Node(s.Node); !ok || !now.Suits(n) && (rollout.IsOver(svc.GetUpdate().GetState()) || !s.suits(n)) {
+		if n, ok := nodes.Node(s.Node); !ok || !now.Suits(n) && (final || !s.suits(n)) {
 			gone = append(gone, s)
 		}
 	}

@@ -3,6 +3,7 @@ package slot
 import (
 	"slices"
 
+	"github.com/muster/muster/internal/kubepod"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/lifecycle"
 	"github.com/muster/muster/proto/spec"
@@ -22,8 +23,12 @@ func differInOrder(svc *clusterpb.Service, slots []Slot) (gone []Slot, missing [
 	}
 	next := TemplateForNew(svc, slots)
 	for n := uint32(1); n <= replicas; n++ {
-		if !taken[n] {
-			missing = append(missing, New{Slot{Number: n}, next})
+		switch s := (Slot{Number: n}); {
+		case taken[n]:
+		case kubepod.RolloutSkips(svc.GetSpec(), n):
+			missing = append(missing, New{s, templateForSkipped(svc, s)})
+		default:
+			missing = append(missing, New{s, next})
 		}
 	}
 	return gone, missing

@@ -71,7 +71,7 @@ func (p *planner) isFinished() bool {
 		}
 		return e.GetDoneAt() == nil
 	}
-	if slices.ContainsFunc(p.status.GetProgress(), unfinished) || len(p.waiting()) > 0 {
+	if slices.ContainsFunc(p.status.GetProgress(), unfinished) || len(p.waiting()) > 0 || slices.ContainsFunc(p.all, p.awaitsUser) {
 		return false
 	}
 	if _, missing := slot.Differ(p.svc, p.all, p.nodes); len(missing) > 0 {

@@ -3,6 +3,7 @@ package update
 import (
 	"slices"
 
+	"github.com/muster/muster/internal/kubepod"
 	"github.com/muster/muster/manager/orchestrator/restart"
 	"github.com/muster/muster/manager/orchestrator/slot"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -41,6 +42,15 @@ func (p *planner) dirty(s slot.Slot) bool {
 		return p.givenUp(s) && p.dates.OutOfDate(own.Newest())
 	}
 	return len(p.outdated(s)) > 0
+}
+
+// skips reports whether the rollout leaves the slot alone, for example because of a partition.
+func (p *planner) skips(s slot.Slot) bool { return kubepod.RolloutSkips(p.svc.GetSpec(), s.Number) }
+
+// awaitsUser reports whether a skipped slot keeps the rollout from completing. Completion would make the new spec the
+// last fully rolled out spec, which the slots within a partition get.
+func (p *planner) awaitsUser(s slot.Slot) bool {
+	return p.skips(s) && (p.dirty(s) || s.Node == "" && s.Serving() == nil)
 }
 
 // givenUp reports whether the slot's last task will not be restarted. Canaries are ignored, because they

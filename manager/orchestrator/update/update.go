@@ -106,6 +106,7 @@ func newPlanner(svc *clusterpb.Service, tasks []*clusterpb.Task, nodes slot.Clus
 		all: all, slots: withoutUnhealthy(slot.Within(svc, all, nodes.Node), svc.GetUpdate(), nodes.Node), dates: slot.NewDates(svc, nodes.Node),
 		status: proto.CloneOf(svc.GetUpdate()), reportDelay: nodeReportPeriods * spec.DefaultHeartbeatPeriod,
 	}
+	p.slots = slices.DeleteFunc(slices.Clone(p.slots), p.skips)
 	for _, e := range p.status.GetProgress() {
 		if e.GetErr() != "" {
 			p.reasons++
@@ -161,6 +162,11 @@ func (p *planner) countSlots() {
 	}
 	for _, s := range p.slots {
 		if p.dirty(s) {
+			p.status.Slots++
+		}
+	}
+	for _, s := range p.all {
+		if p.skips(s) && p.dirty(s) {
 			p.status.Slots++
 		}
 	}

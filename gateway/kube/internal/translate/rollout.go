@@ -8,7 +8,9 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/util/intstr"
 
+	"github.com/muster/muster/gateway/kube/internal/kinds"
 	"github.com/muster/muster/gateway/kube/internal/translate/podspec"
+	"github.com/muster/muster/internal/kubepod"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/network"
 	"github.com/muster/muster/proto/pod"
@@ -86,6 +88,8 @@ func setStatefulSet(s *clusterpb.ServiceSpec, set *appsv1.StatefulSet) {
 	spec.SetReplicas(s, replicas)
 	rolling := cmp.Or(set.Spec.UpdateStrategy.RollingUpdate, &appsv1.RollingUpdateStatefulSetStrategy{})
 	s.Update = updateConfig(s, set.Spec.MinReadySeconds, max(scale(rolling.MaxUnavailable, replicas, false), 1))
+	s.Update.Partition = uint32(valueOr(rolling.Partition, 0))
+	s.Update.OnDelete = set.Spec.UpdateStrategy.Type == appsv1.OnDeleteStatefulSetStrategyType
 	s.SlotOrder = clusterpb.ServiceSpec_SLOT_ORDER_SEQUENTIAL
 	if set.Spec.PodManagementPolicy == appsv1.ParallelPodManagement {
 		s.SlotOrder = clusterpb.ServiceSpec_SLOT_ORDER_PARALLEL
@@ -94,6 +98,11 @@ func setStatefulSet(s *clusterpb.ServiceSpec, set *appsv1.StatefulSet) {
 
 func setDaemonSet(s *clusterpb.ServiceSpec, set *appsv1.DaemonSet) {
 	s.Mode = &clusterpb.ServiceSpec_Global{Global: &clusterpb.GlobalMode{}}
+	if set.Spec.UpdateStrategy.Type == appsv1.OnDeleteDaemonSetStrategyType {
+		s.Update = updateConfig(s, set.Spec.MinReadySeconds, 1)
+		s.Update.OnDelete = true
+		return
+	}
 	rolling := cmp.Or(set.Spec.UpdateStrategy.RollingUpdate, &appsv1.RollingUpdateDaemonSet{})
 	// A DaemonSet is not translated again when nodes join or leave, so a percentage is resolved as if the cluster had
 	// one node.
@@ -107,4 +116,16 @@ func setDaemonSet(s *clusterpb.ServiceSpec, set *appsv1.DaemonSet) {
 	}
 	s.Update = updateConfig(s, set.Spec.MinReadySeconds, parallelism)
 	s.Update.Order = order
+}
+
+// SkipsPods reports whether obj has an update strategy that leaves out some of its pods.
+func SkipsPods(obj kinds.Object) bool {
+	var s clusterpb.ServiceSpec
+	switch obj := obj.(type) {
+	case *appsv1.StatefulSet:
+		setStatefulSet(&s, obj)
+	case *appsv1.DaemonSet:
+		setDaemonSet(&s, obj)
+	}
+	return kubepod.RolloutSkips(&s, 1)
 }

@@ -12,6 +12,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/intstr"
 	"k8s.io/utils/ptr"
 
+	"github.com/muster/muster/internal/kubepod"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/rollout"
 )
@@ -44,7 +45,8 @@ func (w *workload) count(hash string, minReadySeconds int32) (c counts) {
 		c.everRan = c.everRan || p.Task.GetRunningAt() != nil || p.Previous.GetRunningAt() != nil
 		// During a rollout, compare the spec version too. New content of a mounted ConfigMap or Secret starts a rollout
 		// without a new revision.
-		updated := hashOf(p.Task.GetSpec()) == current && (!rolling || p.Task.GetSpecVersion() == w.service.GetSpecVersion())
+		skipped := kubepod.RolloutSkips(w.service.GetSpec(), p.Task.GetSlot())
+		updated := hashOf(p.Task.GetSpec()) == current && (!rolling || skipped || p.Task.GetSpecVersion() == w.service.GetSpecVersion())
 		if updated {
 			c.updated++
 		}

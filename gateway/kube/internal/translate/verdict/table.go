@@ -45,7 +45,6 @@ func common() []section {
 }
 
 func workloads() []section {
-	const onDelete = "use RollingUpdate"
 	return []section{
 		object[appsv1.Deployment](),
 		of[appsv1.DeploymentSpec](support("replicas selector template strategy minReadySeconds revisionHistoryLimit paused progressDeadlineSeconds")),
@@ -56,13 +55,13 @@ func workloads() []section {
 			support("replicas selector template volumeClaimTemplates serviceName podManagementPolicy updateStrategy"),
 			support("revisionHistoryLimit minReadySeconds persistentVolumeClaimRetentionPolicy ordinals"),
 		),
-		of[appsv1.StatefulSetUpdateStrategy](support("rollingUpdate"), reject("type", onDelete).unless("RollingUpdate")),
-		of[appsv1.RollingUpdateStatefulSetStrategy](support("maxUnavailable"), reject("partition", "a rollout updates all pods").unless("0")),
+		of[appsv1.StatefulSetUpdateStrategy](support("type rollingUpdate")),
+		of[appsv1.RollingUpdateStatefulSetStrategy](support("maxUnavailable partition")),
 		of[appsv1.StatefulSetPersistentVolumeClaimRetentionPolicy](support("whenDeleted whenScaled")),
 		of[appsv1.StatefulSetOrdinals](reject("start", "ordinals start at 0")),
 		object[appsv1.DaemonSet](),
 		of[appsv1.DaemonSetSpec](support("selector template updateStrategy minReadySeconds revisionHistoryLimit")),
-		of[appsv1.DaemonSetUpdateStrategy](support("rollingUpdate"), reject("type", onDelete).unless("RollingUpdate")),
+		of[appsv1.DaemonSetUpdateStrategy](support("type rollingUpdate")),
 		of[appsv1.RollingUpdateDaemonSet](limit("maxSurge maxUnavailable", "any percentage below 100 means one node at a time")),
 	}
 }

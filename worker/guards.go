@@ -42,7 +42,7 @@ func guardsOf(h *desiredState, t *clusterpb.Task) (list []ingress.Guard) {
 	var outside []ingress.Caller
 	for _, a := range network.Own(t.GetAttachments()) {
 		s := h.services.Get(state.ServiceKey(&dispatchpb.MeshService{ServiceId: t.GetServiceId(), NetworkId: a.GetNetworkId()}))
-		switch {
+		switch s = s.policyOf(t.GetId()); {
 		case s == nil: // allow no callers, because the service was removed and its allow list is unknown
 			list = append(list, ingress.Guard{Tasks: parseAddrs(a.GetAddresses())})
 		case s.GetIsolated():
@@ -62,6 +62,19 @@ func guardsOf(h *desiredState, t *clusterpb.Task) (list []ingress.Guard) {
 		outside = append(outside, ingress.Caller{From: ingress.TunnelPrefixes(), To: to})
 	}
 	return append(list, isolate(network.Answering(t.GetAttachments()), outside))
+}
+
+// policyOf returns an entry with the network policy of one of the service's tasks. s may be nil.
+func (s *service) policyOf(taskID string) *service {
+	if s == nil {
+		return nil
+	}
+	for _, p := range s.GetTaskPolicies() {
+		if slices.Contains(p.GetTaskIds(), taskID) {
+			return newService(&dispatchpb.MeshService{Isolated: p.GetIsolated(), Callers: p.GetCallers()})
+		}
+	}
+	return s
 }
 
 // isolate returns a policy for a task's addresses that allows the callers and the task itself.

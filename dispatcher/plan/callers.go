@@ -5,6 +5,7 @@ import (
 	"net/netip"
 	"slices"
 
+	"github.com/muster/muster/internal/kubepod"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
 	"github.com/muster/muster/proto/network"
@@ -31,6 +32,33 @@ func setAllowedCallers(v View, svc *clusterpb.Service, s *dispatchpb.MeshService
 	for _, c := range svc.GetSpec().GetAllowFrom() {
 		add(prefixesOf(v, svc, c, n), c)
 	}
+}
+
+// taskPolicies returns the policies, in one network, of the tasks whose own labels determine their policy. Tasks with
+// the same policy share an entry.
+func taskPolicies(v View, svc *clusterpb.Service, networkID string) (list []*dispatchpb.MeshTaskPolicy) {
+	if len(svc.GetSpec().GetTaskPolicies()) == 0 {
+		return nil
+	}
+	var specs []*clusterpb.ServiceSpec // parallel to list
+	for t, in := range activeAttachments(v, svc.GetId()) {
+		own := kubepod.WithPolicyOf(svc.GetSpec(), t)
+		if own == svc.GetSpec() || in.GetNetworkId() != networkID {
+			continue
+		}
+		i := slices.IndexFunc(specs, func(s *clusterpb.ServiceSpec) bool {
+			return s.GetIsolated() == own.GetIsolated() && slices.Equal(s.GetAllowFrom(), own.GetAllowFrom())
+		})
+		if i < 0 {
+			entry := &dispatchpb.MeshService{NetworkId: networkID}
+			setAllowedCallers(v, &clusterpb.Service{Id: svc.GetId(), Spec: own}, entry)
+			i = len(list)
+			specs = append(specs, own)
+			list = append(list, &dispatchpb.MeshTaskPolicy{Isolated: entry.GetIsolated(), Callers: entry.GetCallers()})
+		}
+		list[i].TaskIds = append(list[i].TaskIds, t.GetId())
+	}
+	return list
 }
 
 // prefixesOf returns the source prefixes in network n for c, which is an entry in the allow list of svc.

@@ -112,6 +112,9 @@ func (d *dirtySet) task(ref state.Ref, p *Plan, now View) {
 	if svc, _ := now.Service(ref.Owner); !hasCurrentImages(svc, either) {
 		d.imageUsers[ref.Owner] = struct{}{}
 	}
+	if b.GetMetadata().GetVersion() != t.GetMetadata().GetVersion() {
+		d.clients[ref.Owner] = struct{}{}
+	}
 	if !movesAddresses(b, t) {
 		return
 	}

@@ -4,6 +4,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/muster/muster/internal/kubepod"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/lifecycle"
 	"github.com/muster/muster/proto/spec"
@@ -42,7 +43,7 @@ func (d *dirtySet) markPolicies(v View, client *clusterpb.Service) {
 	// Allow-list entries that use a selector are indexed under the empty service name.
 	for guarded := range v.ServicesCalledBy("") {
 		d.markIfAny(guarded.GetId(), v, client, func(t *clusterpb.Task) bool {
-			return slices.ContainsFunc(guarded.GetSpec().GetAllowFrom(), func(c *clusterpb.Caller) bool {
+			return slices.ContainsFunc(kubepod.Callers(guarded.GetSpec()), func(c *clusterpb.Caller) bool {
 				return spec.Selects(c.GetTasks(), client.GetSpec(), t)
 			})
 		})

@@ -99,6 +99,7 @@ func servicesOf(v View, id string) []*dispatchpb.MeshService {
 	}
 	for _, s := range found {
 		setAllowedCallers(v, svc, s)
+		s.TaskPolicies = taskPolicies(v, svc, s.GetNetworkId())
 	}
 	return slices.SortedFunc(maps.Values(found), compareServices)
 }

@@ -134,7 +134,7 @@ func (d diff) task(taskID string) error {
 	object := func(t *clusterpb.Task) access.Object { return taskObject(d.before.st, t) }
 	old, next, err := checkVersions(d, access.UpdateService, (*state.State).Task, taskID, object)
 	// New content can reach a running task, which may have privileges that its service no longer has.
-	if old != nil && next != nil && !slices.EqualFunc(old.GetFiles(), next.GetFiles(), equal) {
+	if old != nil && next != nil && getsNewContent(old, next) {
 		err = cmp.Or(err, d.before.adminOnly(object(old), unheldPrivilege(d.before, object(old), old.GetSpec())))
 	}
 	return cmp.Or(err, checkEach(next.GetAttachments(), func(a *clusterpb.Attachment) error {
@@ -143,6 +143,13 @@ func (d diff) task(taskID string) error {
 		}
 		return cmp.Or(d.after.network(access.UseNetwork, a.GetNetworkId()), d.before.container(access.ExecService, taskID))
 	}))
+}
+
+// getsNewContent reports whether a change reaches a task's files, which may show its pod's labels and annotations.
+func getsNewContent(old, next *clusterpb.Task) bool {
+	showsPod := func(f *clusterpb.ResolvedFile) bool { return len(f.GetLive().GetFields()) > 0 }
+	return !slices.EqualFunc(old.GetFiles(), next.GetFiles(), equal) ||
+		!equal(old.GetMetadata(), next.GetMetadata()) && slices.ContainsFunc(next.GetFiles(), showsPod)
 }
 
 func (d diff) file(fileID string) error {

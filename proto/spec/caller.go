@@ -202,5 +202,11 @@ func validateCallers(s *clusterpb.ServiceSpec) error {
 		}
 		seen[written] = true
 	}
+	for _, p := range s.GetTaskPolicies() {
+		alone := &clusterpb.ServiceSpec{Task: s.GetTask(), Isolated: true, AllowFrom: p.GetAllowFrom()}
+		if err := cmp.Or(selector.Validate(p.GetTasks()), validateCallers(alone)); err != nil {
+			return err
+		}
+	}
 	return nil
 }

@@ -17,6 +17,10 @@ func taskLabel(s *clusterpb.ServiceSpec, t *clusterpb.Task, key string) (string,
 	if value, ok := s.GetTaskLabels()[key]; ok {
 		return value, true
 	}
+	if edited := t.GetMetadata(); edited != nil {
+		value, ok := edited.GetLabels()[key]
+		return value, ok
+	}
 	value, ok := t.GetSpec().GetLabels()[key]
 	if !template.Has(value) {
 		return value, ok

@@ -78,6 +78,9 @@ func Hostname(t *clusterpb.Task, n *clusterpb.Node) string {
 // precedence. s and n may be nil. A label whose template fails is omitted. The result must not be modified.
 func TaskLabels(s *clusterpb.ServiceSpec, t *clusterpb.Task, n *clusterpb.Node) map[string]string {
 	own := t.GetSpec().GetLabels()
+	if edited := t.GetMetadata(); edited != nil {
+		own = edited.GetLabels()
+	}
 	if len(own) == 0 {
 		return s.GetTaskLabels()
 	}

@@ -9,6 +9,7 @@ import (
 
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	raftpb "github.com/muster/muster/proto/raft/v1"
+	"github.com/muster/muster/proto/stack"
 	"github.com/muster/muster/proto/volume"
 )
 
@@ -118,6 +119,9 @@ func changeDocuments(tx *tx, c *raftpb.ChangeStack) error {
 	if err := setSuccessors(tx, c.GetSuccessors()); err != nil {
 		return err
 	}
+	if err := setTaskMetadata(tx, c); err != nil {
+		return err
+	}
 	if c.GetName() == "" {
 		raiseWatermark(tx)
 		tx.changed = true
@@ -125,6 +129,20 @@ func changeDocuments(tx *tx, c *raftpb.ChangeStack) error {
 		return err
 	}
 	tx.resultID = strconv.FormatUint(tx.index, 10)
+	return nil
+}
+
+func setTaskMetadata(tx *tx, c *raftpb.ChangeStack) error {
+	for _, id := range slices.Sorted(maps.Keys(c.GetTaskMetadata())) {
+		old, _ := tx.tasks.get(id)
+		if svc, ok := tx.services.get(old.GetServiceId()); !ok || c.GetName() == "" || stack.Of(svc.GetSpec()) != c.GetName() {
+			return reject(conflict, "namespace %q has no task %s", c.GetName(), id)
+		}
+		t := shallowTask(old)
+		t.Metadata = shallow(c.GetTaskMetadata()[id])
+		t.Metadata.Version = tx.index
+		tx.setTask(t)
+	}
 	return nil
 }
 

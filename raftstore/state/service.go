@@ -119,6 +119,9 @@ func (o *objects) GlobalServices() iter.Seq[*clusterpb.Service] {
 
 // callerIndex returns the distinct callers in the service's allow list.
 func callerIndex(s *clusterpb.Service) (keys []string) {
+	if len(s.GetSpec().GetTaskPolicies()) > 0 {
+		keys = []string{""} // the key of the entries that select tasks by label
+	}
 	for _, c := range s.GetSpec().GetAllowFrom() {
 		if key := nameKey(c.GetFrom()); !slices.Contains(keys, key) {
 			keys = append(keys, key)

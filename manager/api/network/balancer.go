@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/muster/muster/internal/kubepod"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/network"
 	"github.com/muster/muster/proto/port"
@@ -31,7 +32,7 @@ func (p *place) addBalancer(st *state.State, b *clusterpb.Balancer, n *clusterpb
 	for _, target := range p.backends {
 		t, _ := st.Task(target.taskID)
 		if svc, ok := st.Service(t.GetServiceId()); ok && t.GetId() != from.GetId() {
-			p.denial = cmp.Or(p.denial, denialReason(st, svc, n, from, port.Key{Protocol: to.Protocol, Number: target.port}))
+			p.denial = cmp.Or(p.denial, denialReason(st, kubepod.WithPolicyOf(svc.GetSpec(), t), n, from, port.Key{Protocol: to.Protocol, Number: target.port}))
 		}
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/muster/muster/internal/kubepod"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/id"
 	"github.com/muster/muster/proto/lifecycle"
@@ -92,14 +93,14 @@ func placeIn(st *state.State, n *clusterpb.Network, from *clusterpb.Task, addr n
 		if slices.Contains(network.In(t.GetAttachments(), n.GetId()).GetAddresses(), addr.String()) {
 			p.kind, p.name, p.backends = task, pod.ShortName(t), []backend{backendOf(st, t, to.Number)}
 			if svc, ok := st.Service(t.GetServiceId()); ok {
-				p.denial = denialReason(st, svc, n, from, to)
+				p.denial = denialReason(st, kubepod.WithPolicyOf(svc.GetSpec(), t), n, from, to)
 			}
 			return p
 		}
 	}
 	for svc := range st.Services() {
 		if slices.Contains(network.In(svc.GetVirtual(), n.GetId()).GetAddresses(), addr.String()) {
-			p.kind, p.name, p.denial = service, svc.GetSpec().GetName(), denialReason(st, svc, n, from, to)
+			p.kind, p.name, p.denial = service, svc.GetSpec().GetName(), denialReason(st, svc.GetSpec(), n, from, to)
 			p.addBackends(st, svc, func(t *clusterpb.Task) uint32 {
 				if network.In(t.GetAttachments(), n.GetId()) == nil {
 					return 0
@@ -119,15 +120,15 @@ func placeIn(st *state.State, n *clusterpb.Network, from *clusterpb.Task, addr n
 
 // denialReason returns why a service rejects connections from a task in a network, or "" if it allows
 // them.
-func denialReason(st *state.State, svc *clusterpb.Service, n *clusterpb.Network, from *clusterpb.Task, to port.Key) string {
-	name, by := svc.GetSpec().GetName(), from.GetServiceName()
-	if spec.Admits(svc.GetSpec(), n.GetSpec(), by, network.In(from.GetAttachments(), n.GetId()).GetAddresses(), to) {
+func denialReason(st *state.State, s *clusterpb.ServiceSpec, n *clusterpb.Network, from *clusterpb.Task, to port.Key) string {
+	name, by := s.GetName(), from.GetServiceName()
+	if spec.Admits(s, n.GetSpec(), by, network.In(from.GetAttachments(), n.GetId()).GetAddresses(), to) {
 		return ""
 	}
 	switch client, _ := st.Service(from.GetServiceId()); {
-	case spec.AdmitsTask(svc.GetSpec(), client.GetSpec(), from, to):
+	case spec.AdmitsTask(s, client.GetSpec(), from, to):
 		return ""
-	case svc.GetSpec().GetIsolated():
+	case s.GetIsolated():
 		return fmt.Sprintf("the network policy of service %s does not allow %s to connect to port %s", name, by, to)
 	}
 	return fmt.Sprintf("service %s does not allow %s to connect to port %s: allow it with \"muster service update --allow-from-add %s %s\"", name, by, to, by, name)

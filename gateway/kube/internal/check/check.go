@@ -63,6 +63,9 @@ func (c *Cluster) Services(namespace string) []*clusterpb.Service {
 	return slices.Collect(maps.Values(c.services[namespace]))
 }
 
+// Tasks returns nil, because the cluster runs nothing.
+func (*Cluster) Tasks(string) []*clusterpb.Task { return nil }
+
 // NodeWith returns "", because the cluster has no nodes.
 func (*Cluster) NodeWith(_, _ string) string { return "" }
 

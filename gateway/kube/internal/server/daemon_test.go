@@ -170,6 +170,10 @@ func (d *fakeDaemon) write(r *kubepb.WriteDocumentsRequest, reply *kubepb.WriteD
 		d.services[name] = &clusterpb.Service{Id: name, Spec: s.GetSpec(), Job: d.services[name].GetJob()}
 		batch.Services = append(batch.Services, d.services[name])
 	}
+	for task, metadata := range r.GetTaskMetadata() {
+		d.tasks[task].Metadata, metadata.Version = metadata, reply.GetIndex()
+		batch.Tasks = append(batch.Tasks, d.tasks[task])
+	}
 	for _, v := range r.GetObjects().GetVolumes() {
 		d.volumes[v.GetSpec().GetName()] = v
 	}

@@ -232,7 +232,7 @@ func (t *transaction) update(ctx context.Context, obj kinds.Object) (*cache.Entr
 	switch {
 	case err != nil:
 		return nil, err
-	case t.isComputed():
+	case t.isComputed() && t.task == nil:
 		return nil, apierrors.NewForbidden(t.resource.GroupResource(), t.key.Name,
 			errors.New("muster computes this object from the workload that owns it; change the workload's template instead"))
 	case obj.GetUID() != "" && obj.GetUID() != t.live.GetUID():
@@ -247,6 +247,9 @@ func (t *transaction) update(ctx context.Context, obj kinds.Object) (*cache.Entr
 	}
 	obj.SetResourceVersion(t.live.GetResourceVersion())
 	kinds.Prepare(obj, t.live)
+	if t.task != nil {
+		return t.updatePod(ctx, obj)
+	}
 	if errs := kinds.Validate(obj, t.live); len(errs) > 0 {
 		return nil, invalid(obj, errs)
 	}

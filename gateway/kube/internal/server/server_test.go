@@ -282,7 +282,7 @@ func TestEvictionRespectsBudget(t *testing.T) {
 			c.expect("POST "+pods+"/"+name+"/eviction", fmt.Sprintf(`{"metadata":{"name":%q}}`, name), code)
 		}
 		last := pods + "/" + list.Items[1].Name
-		c.expect("PATCH "+last, `{"metadata":{"labels":{"x":"y"}}}`, 403, "template")
+		c.expect("PATCH "+last, `{"spec":{"hostname":"x"}}`, 403, "template")
 		c.expect("DELETE "+last, "", 200)
 		c.expect("GET "+last, "", 200, "deletionTimestamp")
 	})

@@ -51,6 +51,8 @@ type transaction struct {
 	written uint64
 	// node is set if the object is a Node.
 	node *clusterpb.Node
+	// task is set if the object is a workload's pod.
+	task *clusterpb.Task
 	// finalized is set if an update has deleted the object by removing its last finalizer.
 	finalized bool
 	// sent is set once an attempt has been sent to the leader.
@@ -91,6 +93,10 @@ func (t *transaction) read() (err error) {
 		if t.key.Resource == kinds.Nodes {
 			t.node = state.Node(t.key.Name)
 			t.written = t.node.GetVersion()
+		}
+		if t.task = nil; t.key.Resource == kinds.Pods && t.stored == nil {
+			pod, _ := state.Pod(t.key.Namespace, t.key.Name)
+			t.task, t.written = pod.Task, pod.Task.GetMetadata().GetVersion()
 		}
 	})
 	if t.live = nil; t.entry != nil {

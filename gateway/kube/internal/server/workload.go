@@ -1,12 +1,49 @@
 package server
 
-import "github.com/muster/muster/gateway/kube/internal/translate"
+import (
+	"context"
+	"errors"
+
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	apivalidation "k8s.io/apimachinery/pkg/api/validation"
+	"k8s.io/apimachinery/pkg/util/validation/field"
+
+	"github.com/muster/muster/gateway/kube/internal/cache"
+	"github.com/muster/muster/gateway/kube/internal/kinds"
+	"github.com/muster/muster/gateway/kube/internal/translate"
+)
 
 // checkWorkload rejects the writes of workloads and their pods that release eb4b120e cannot store.
 func (t *transaction) checkWorkload(write translate.Write) error {
 	switch {
+	case write.Task != nil:
+		return t.requireFourthFormat(write.Object, "editing a workload's pod")
 	case translate.SkipsPods(write.Object):
 		return t.requireFourthFormat(write.Object, "OnDelete or a partition")
 	}
 	return nil
+}
+
+// updatePod changes the labels and annotations of a workload's pod. edited has been prepared.
+func (t *transaction) updatePod(ctx context.Context, edited kinds.Object) (*cache.Entry, error) {
+	next := kinds.Copy(t.live)
+	next.SetLabels(edited.GetLabels())
+	next.SetAnnotations(edited.GetAnnotations())
+	next.SetManagedFields(edited.GetManagedFields())
+	// A rendered pod lacks the defaults that apply to pods but not to templates.
+	allowed := kinds.Copy(next)
+	kinds.Default(allowed)
+	allowed.SetGeneration(edited.GetGeneration())
+	if !isSame(edited, allowed) {
+		return nil, apierrors.NewForbidden(t.resource.GroupResource(), t.key.Name,
+			errors.New("only the labels and annotations of a workload's pod can change; change the workload's template instead"))
+	}
+	if errs := apivalidation.ValidateObjectMetaAccessor(next, true, apivalidation.NameIsDNSSubdomain, field.NewPath("metadata")); len(errs) > 0 {
+		return nil, invalid(next, errs)
+	}
+	if isSame(next, t.live) {
+		return t.entry, t.server.checkWrite(ctx, t.resource, t.stack())
+	}
+	next.SetResourceVersion("")
+	return t.commit(ctx, translate.Write{Object: next, Task: t.task})
 }

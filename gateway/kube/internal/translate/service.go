@@ -63,6 +63,7 @@ func (p *planner) declareService(w workload, written bool, r *verdict.Report) {
 	if !w.Template.Spec.HostNetwork { // network policies do not apply to such pods in Kubernetes either
 		s.Isolated, s.AllowFrom = network.Policy(p.objects, w.Labels, s.GetTask().GetNamedPorts())
 	}
+	s.TaskPolicies = p.taskPolicies(w, s.GetTask())
 	s.PreemptionBudget = preemptionBudget(p.objects, w, s)
 	declared := &clusterpb.DeclaredService{Spec: s, Autoscale: p.autoscalePolicy(w, s)}
 	if len(r.Errors) == 0 {

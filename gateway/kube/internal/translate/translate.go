@@ -34,6 +34,8 @@ type State interface {
 	List(resource string) []kinds.Object
 	// Services returns the services of the namespace's workloads, in any order.
 	Services(namespace string) []*clusterpb.Service
+	// Tasks returns the tasks of the service with that name, in any order.
+	Tasks(service string) []*clusterpb.Task
 	// NodeWith returns the hostname of the node that last used a host directory as the named volume, or "".
 	NodeWith(volume, directory string) string
 }
@@ -45,6 +47,8 @@ type Write struct {
 	Object kinds.Object
 	// Delete deletes the object and its dependents instead of storing it.
 	Delete bool
+	// Task is set if Object is a workload's pod. The write stores only its labels and annotations, in this task.
+	Task *clusterpb.Task
 	// ReplacesTemplate is set for a patch that replaces the entire pod template. If the result is the template of an
 	// existing revision, the write is an undo.
 	ReplacesTemplate bool
@@ -82,7 +86,7 @@ func Plan(s State, w Write) (Result, field.ErrorList) {
 	p := &planner{
 		now: w.Now, submitted: w.Submitted, replacesTemplate: w.ReplacesTemplate, request: &kubepb.WriteDocumentsRequest{Stack: namespace},
 		objects: objects.New(namespace, s.Objects(namespace)), services: make(map[string]*clusterpb.Service),
-		storage: sync.OnceValue(func() *binding.Inventory { return binding.New(s.List) }),
+		storage: sync.OnceValue(func() *binding.Inventory { return binding.New(s.List) }), tasks: s.Tasks,
 	}
 	for _, svc := range s.Services(namespace) {
 		p.services[svc.GetSpec().GetName()] = svc
@@ -91,6 +95,9 @@ func Plan(s State, w Write) (Result, field.ErrorList) {
 	switch {
 	case w.Delete:
 		p.delete(w.Object)
+	case w.Task != nil:
+		p.editPod(w.Object, w.Task)
+		result.Object = w.Object
 	case w.apply != nil:
 		w.apply(p, w.Object)
 		result.Object = w.Object
@@ -114,6 +121,7 @@ type planner struct {
 	// services are the existing services, by name.
 	services map[string]*clusterpb.Service
 	request  *kubepb.WriteDocumentsRequest
+	tasks    func(service string) []*clusterpb.Task
 	// storage returns the storage objects of all namespaces, as they were before the write.
 	storage func() *binding.Inventory
 	// report collects the errors and warnings about the written object.

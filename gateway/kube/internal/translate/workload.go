@@ -13,6 +13,7 @@ import (
 
 	"github.com/muster/muster/gateway/kube/internal/kinds"
 	"github.com/muster/muster/gateway/kube/internal/translate/names"
+	"github.com/muster/muster/gateway/kube/internal/translate/network"
 	"github.com/muster/muster/gateway/kube/internal/translate/objects"
 	"github.com/muster/muster/gateway/kube/internal/translate/podspec"
 	"github.com/muster/muster/gateway/kube/internal/translate/verdict"
@@ -24,6 +25,8 @@ type workload struct {
 	object kinds.Object
 	// revision is the hash of Template, for the kinds that keep revisions.
 	revision string
+	// edited has the labels of each pod whose metadata a user has edited.
+	edited []map[string]string
 }
 
 // asWorkload returns a workload whose pods have only the labels of its template. [planner.resolve] completes it.
@@ -89,6 +92,7 @@ func (p *planner) resolve(w workload) workload {
 		}
 	}
 	w.Labels = merge(w.Template.Labels, added)
+	w.edited = p.editedLabels(w)
 	return w
 }
 
@@ -130,7 +134,7 @@ func dependency(set *objects.Set, obj, other kinds.Object) func(workload) bool {
 		resource := kinds.Of(obj).Plural
 		return func(w workload) bool { return podspec.Uses(&w.Template.Spec, set, resource, obj.GetName()) }
 	case *networkingv1.NetworkPolicy:
-		return func(w workload) bool { return objects.Matches(&obj.Spec.PodSelector, w.Labels) }
+		return func(w workload) bool { return network.Selects(obj, w.Labels) || network.Selects(obj, w.edited...) }
 	case *policyv1.PodDisruptionBudget:
 		return func(w workload) bool { return objects.Matches(obj.Spec.Selector, w.Labels) }
 	case *autoscalingv2.HorizontalPodAutoscaler:

@@ -1,6 +1,7 @@
 package view
 
 import (
+	"encoding/json"
 	"maps"
 	"slices"
 	"time"
@@ -176,6 +177,9 @@ func (w *workload) newPod(t, previous *clusterpb.Task, all *nodes) *pod {
 // podLabels returns the template's labels plus the labels that Kubernetes' controllers would add. The added labels are
 // copied from the task.
 func (w *workload) podLabels(p *pod) map[string]string {
+	if edited := p.Task.GetMetadata(); edited != nil {
+		return edited.GetLabels()
+	}
 	labels := p.revision.template.Labels
 	if w.key.Resource == kinds.Pods {
 		return labels
@@ -238,6 +242,10 @@ func (w *workload) renderPod(p *pod) *corev1.Pod {
 	}
 	out.Spec.Tolerations = kinds.PodTolerations(w.key.Resource, out.Spec.Tolerations)
 	p.explainTermination(&out.Status)
+	if edited := p.Task.GetMetadata(); edited != nil {
+		out.Annotations = edited.GetAnnotations()
+		_ = json.Unmarshal(edited.GetManagedFields(), &out.ManagedFields) // the pod is valid without them
+	}
 	if p.node != "" {
 		out.Spec.NodeName = p.node
 	}

@@ -167,6 +167,16 @@ func (s *State) Services(namespace string) (list []*clusterpb.Service) {
 	return list
 }
 
+// Tasks returns the tasks of the service with that name.
+func (s *State) Tasks(service string) (list []*clusterpb.Task) {
+	if w := s.workloads.byName[service]; w != nil {
+		for _, in := range w.slots {
+			list = append(list, in.tasks...)
+		}
+	}
+	return list
+}
+
 // Balancer returns the balancer of a Service, or nil.
 func (s *State) Balancer(namespace, name string) *clusterpb.Balancer {
 	return s.balancers[Key{kinds.Services, namespace, name}]

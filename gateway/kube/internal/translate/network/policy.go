@@ -43,6 +43,38 @@ const everyIPv4, everyIPv6 = "0.0.0.0/0", "::/0"
 // Policy returns whether a NetworkPolicy isolates the pods with these labels and named ports, and the clients that
 // may then connect to them.
 func Policy(set *objects.Set, labels map[string]string, named []*clusterpb.NamedPort) (isolated bool, callers []*clusterpb.Caller) {
+	policies := selecting(set, labels)
+	return len(policies) > 0, allowList(policies, set.Namespace, named)
+}
+
+// TaskPolicies returns the policies for a workload's edited pods, given their labels and those of the template. It
+// returns nil if the same NetworkPolicies select all of them.
+func TaskPolicies(set *objects.Set, template map[string]string, edited []map[string]string, named []*clusterpb.NamedPort) (list []*clusterpb.TaskPolicy) {
+	differs := func(labels map[string]string) bool { return !slices.Equal(selecting(set, labels), selecting(set, template)) }
+	if !slices.ContainsFunc(edited, differs) {
+		return nil
+	}
+	for _, policy := range selecting(set, append(slices.Clip(edited), template)...) {
+		list = append(list, &clusterpb.TaskPolicy{
+			Tasks: names.Selector(&policy.Spec.PodSelector, nil), AllowFrom: allowList([]*networkingv1.NetworkPolicy{policy}, set.Namespace, named),
+		})
+	}
+	return list
+}
+
+// Selects reports whether a NetworkPolicy selects one of the pods, which are given by their labels.
+func Selects(policy *networkingv1.NetworkPolicy, pods ...map[string]string) bool {
+	return slices.ContainsFunc(pods, func(labels map[string]string) bool { return objects.Matches(&policy.Spec.PodSelector, labels) })
+}
+
+// selecting returns the NetworkPolicies that isolate one of the pods.
+func selecting(set *objects.Set, pods ...map[string]string) []*networkingv1.NetworkPolicy {
+	return objects.Select(set, func(policy *networkingv1.NetworkPolicy) bool {
+		return slices.Contains(policy.Spec.PolicyTypes, networkingv1.PolicyTypeIngress) && Selects(policy, pods...)
+	})
+}
+
+func allowList(policies []*networkingv1.NetworkPolicy, namespace string, named []*clusterpb.NamedPort) (callers []*clusterpb.Caller) {
 	seen := make(map[string]bool)
 	add := func(client, ports *clusterpb.Caller) {
 		c := &clusterpb.Caller{From: client.GetFrom(), Tasks: client.GetTasks(), Protocol: ports.GetProtocol(), Port: ports.GetPort(), EndPort: ports.GetEndPort()}
@@ -51,24 +83,20 @@ func Policy(set *objects.Set, labels map[string]string, named []*clusterpb.Named
 			seen[string(key)], callers = true, append(callers, c)
 		}
 	}
-	for _, policy := range objects.List[*networkingv1.NetworkPolicy](set) {
-		if !slices.Contains(policy.Spec.PolicyTypes, networkingv1.PolicyTypeIngress) || !objects.Matches(&policy.Spec.PodSelector, labels) {
-			continue
-		}
-		isolated = true
+	for _, policy := range policies {
 		for _, rule := range policy.Spec.Ingress {
 			ranges := portRanges(rule.Ports, named)
-			for _, client := range clients(rule.From, set.Namespace) {
+			for _, client := range clients(rule.From, namespace) {
 				for _, ports := range ranges {
 					if len(callers) > maxCallers {
-						return true, callers
+						return callers
 					}
 					add(client, ports)
 				}
 			}
 		}
 	}
-	return isolated, callers
+	return callers
 }
 
 // maxCallers limits the combinations of a rule's clients and ports. It is higher than the limit of a service's allow

@@ -168,7 +168,7 @@ func networking() []section {
 		object[networkingv1.NetworkPolicy](support("spec")),
 		of[networkingv1.NetworkPolicySpec](
 			support("ingress egress"),
-			limit("podSelector", "cannot use a label that differs between the pods of a workload"),
+			limit("podSelector", "cannot use the labels that contain a pod's name or index"),
 			limit("policyTypes", "if Egress is listed, muster rejects the NetworkPolicy unless an egress rule allows all traffic"),
 		),
 		of[networkingv1.NetworkPolicyIngressRule](support("ports from")),

@@ -54,6 +54,9 @@ func (p planner) plan(tasks []*clusterpb.Task) (changes []*raftpb.Change) {
 		return changes // the next plan refills the slots
 	}
 	slots := slot.Group(slices.Values(tasks))
+	if p.svc.GetSpec().GetOrphaned() && !p.svc.GetPausedToZero() {
+		return p.keepOrphans(slots)
+	}
 	gone, missing := slot.Differ(p.svc, slots, p.nodes)
 	left := make(map[uint32]bool, len(gone))
 	for _, s := range gone {

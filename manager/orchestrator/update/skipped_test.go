@@ -3,6 +3,7 @@ package update_test
 import (
 	"testing"
 
+	"github.com/muster/muster/manager/control/controltest"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/lifecycle"
 	"github.com/muster/muster/proto/rollout"
@@ -20,7 +21,7 @@ func (s *scenario) deletePod(slot uint32) {
 
 func (s *scenario) failAll() {
 	for t := range s.State.Tasks() {
-		s.Apply(state.ObserveTask(t.GetId(), &clusterpb.TaskStatus{State: lifecycle.Failed}))
+		s.Observe(t, lifecycle.Failed)
 	}
 }
 
@@ -43,33 +44,30 @@ func TestPartition(t *testing.T) {
 	s.expectLive("1:v1 2:v1 3:v1 4:v2")
 	s.image("v3")
 	for range rollout.MaxHistory {
-		s.edit(partition(3))
-		s.edit(partition(2))
+		s.Put("web", partition(3))
+		s.Put("web", partition(2))
 	}
 	s.deletePod(1)
 	s.expectLive("1:v1 2:v1 3:v3 4:v3")
 
 	t.Log("a higher partition reverts only the pods that are deleted")
-	s.edit(partition(9))
+	s.Put("web", partition(9))
 	s.deletePod(3)
 	s.expectLive("1:v1 2:v1 3:v1 4:v3")
 	s.failAll()
 	s.expectLive("1:v1 2:v1 3:v1 4:v3")
 	s.expectOver(false)
 
-	s.edit(partition(0))
+	s.Put("web", partition(0))
 	s.expectLive("1:v3 2:v3 3:v3 4:v3")
 	s.expectOver(true)
-	s.edit(partition(2))
+	s.Put("web", partition(2))
 	s.deletePod(1)
 	s.expectLive("1:v3 2:v3 3:v3 4:v3")
 }
 
 func TestOnDelete(t *testing.T) {
-	onEachNode := func(s *clusterpb.ServiceSpec) {
-		s.Mode = &clusterpb.ServiceSpec_Global{Global: &clusterpb.GlobalMode{}}
-	}
-	for _, mode := range []func(*clusterpb.ServiceSpec){sequential, onEachNode} {
+	for _, mode := range []func(*clusterpb.ServiceSpec){sequential, controltest.Global} {
 		s := start(t, 3, waitConfig(clusterpb.UpdateConfig_ORDER_STOP_FIRST, 1), mode, func(s *clusterpb.ServiceSpec) { s.Update.OnDelete = true })
 		s.image("v2")
 		s.failAll()
@@ -84,7 +82,19 @@ func TestOnDelete(t *testing.T) {
 
 		s.image("v3")
 		s.expectLive("1:v2 2:v2 3:v2")
-		s.edit(func(s *clusterpb.ServiceSpec) { s.Update.OnDelete = false })
+		s.Put("web", func(s *clusterpb.ServiceSpec) { s.Update.OnDelete = false })
 		s.expectLive("1:v3 2:v3 3:v3")
 	}
+}
+
+func TestOrphanedService(t *testing.T) {
+	s := start(t, 3, waitConfig(clusterpb.UpdateConfig_ORDER_STOP_FIRST, 1), sequential)
+	s.image("v2")
+	s.Put("web", func(s *clusterpb.ServiceSpec) { s.Orphaned = true })
+	s.deletePod(2)
+	s.expectLive("1:v1 3:v1")
+	s.failAll()
+	s.expectLive("1:v1 3:v1")
+	s.Put("web", func(s *clusterpb.ServiceSpec) { s.Orphaned = false })
+	s.expectLive("1:v2 2:v2 3:v2")
 }

@@ -124,13 +124,16 @@ func (d *deletion) attempt(ctx context.Context) (err error) {
 	case d.isComputed():
 		return d.removeRun(ctx)
 	case !d.finalizing:
-		_, err = d.commit(ctx, translate.Write{Object: d.live, Delete: true})
+		_, err = d.commit(ctx, translate.Write{Object: d.live, Delete: true, Orphan: d.orphansPods()})
 	case d.stored.GetDeletionTimestamp() != nil:
 		err = d.server.checkWrite(ctx, d.resource, d.stack())
 	default:
 		obj := kinds.Copy(d.live)
 		obj.SetDeletionTimestamp(new(metav1.Now()))
 		obj.SetDeletionGracePeriodSeconds(new(int64))
+		if d.orphansPods() { // record the policy for the write that removes the last finalizer
+			obj.SetFinalizers(append(pendingFinalizers(obj), metav1.FinalizerOrphanDependents))
+		}
 		if user != "" {
 			d.warn(fmt.Sprintf("%s %q is in use, and stays Terminating until %s is deleted", d.resource.Kind, d.key.Name, user))
 		} else {
@@ -148,10 +151,9 @@ func (d *deletion) check() error {
 	if err := d.checkPreconditions(); err != nil {
 		return err
 	}
-	workloads := []string{kinds.Deployments, kinds.StatefulSets, kinds.DaemonSets, kinds.Jobs, kinds.CronJobs}
 	switch {
-	case d.policy() == metav1.DeletePropagationOrphan && slices.Contains(workloads, d.key.Resource):
-		return invalidOptions("DeleteOptions", field.ErrorList{field.Forbidden(field.NewPath("propagationPolicy"), "pods cannot outlive their workload in muster")})
+	case d.policy() == metav1.DeletePropagationOrphan && (d.key.Resource == kinds.Jobs || d.key.Resource == kinds.CronJobs):
+		return invalidOptions("DeleteOptions", field.ErrorList{field.Forbidden(field.NewPath("propagationPolicy"), "pods cannot outlive their Job or CronJob in muster")})
 	case d.key.Resource == kinds.Namespaces:
 		return d.checkNamespaceContent()
 	case d.key.Resource == kinds.ClusterRoles && d.stored == nil:

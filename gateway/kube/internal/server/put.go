@@ -257,7 +257,8 @@ func (t *transaction) update(ctx context.Context, obj kinds.Object) (*cache.Entr
 	case isSame(obj, t.live):
 		return t.entry, t.server.checkWrite(ctx, t.resource, t.stack())
 	case obj.GetDeletionTimestamp() != nil && len(pendingFinalizers(obj)) == 0 && t.user() == "":
-		if _, err := t.commit(ctx, translate.Write{Object: obj, Delete: true}); err != nil {
+		orphan := (&deletion{transaction: *t, options: &metav1.DeleteOptions{}}).orphansPods()
+		if _, err := t.commit(ctx, translate.Write{Object: obj, Delete: true, Orphan: orphan}); err != nil {
 			return nil, err
 		}
 		t.finalized = !t.dryRun

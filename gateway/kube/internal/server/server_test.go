@@ -67,7 +67,6 @@ func TestRejectedRequestsChangeNothing(t *testing.T) {
 			{"PATCH " + deployments + "/web/scale", `{"spec":{"replicas":-1}}`, 422, "spec.replicas"},
 			{"PATCH " + deployments + "/web/status", `{}`, 405, "read-only"},
 			{"DELETE " + configMaps + "/a", `{"preconditions":{"uid":"x"}}`, 409, "UID in the precondition"},
-			{"DELETE " + deployments + "/web?propagationPolicy=Orphan", "", 422, "cannot outlive"},
 			{"DELETE /api/v1/namespaces/default", "", 403, "may not be deleted"},
 			{"GET " + configMaps + "?fieldSelector=data.k=1", "", 400, "field label not supported"},
 			{"GET " + configMaps + "?continue=x", "", 400, "continue"},

@@ -3,9 +3,11 @@ package server
 import (
 	"context"
 	"errors"
+	"slices"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	apivalidation "k8s.io/apimachinery/pkg/api/validation"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/validation/field"
 
 	"github.com/muster/muster/gateway/kube/internal/cache"
@@ -16,6 +18,8 @@ import (
 // checkWorkload rejects the writes of workloads and their pods that release eb4b120e cannot store.
 func (t *transaction) checkWorkload(write translate.Write) error {
 	switch {
+	case write.Orphan:
+		return t.requireFourthFormat(write.Object, "orphaning pods")
 	case write.Task != nil:
 		return t.requireFourthFormat(write.Object, "editing a workload's pod")
 	case translate.SkipsPods(write.Object):
@@ -46,4 +50,9 @@ func (t *transaction) updatePod(ctx context.Context, edited kinds.Object) (*cach
 	}
 	next.SetResourceVersion("")
 	return t.commit(ctx, translate.Write{Object: next, Task: t.task})
+}
+
+// orphansPods reports whether the object is a workload whose pods must keep running.
+func (d *deletion) orphansPods() bool {
+	return d.policy() == metav1.DeletePropagationOrphan && slices.Contains(kinds.Orphanable(), d.key.Resource)
 }

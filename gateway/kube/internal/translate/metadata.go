@@ -37,7 +37,7 @@ func (p *planner) editPod(pod kinds.Object, t *clusterpb.Task) {
 		p.report.Reject(path, "the pod's workload has been deleted")
 		return
 	}
-	if selector := selectorOf(w, t); !objects.Matches(selector, pod.GetLabels()) {
+	if selector := selectorOf(w, t); !kinds.IsOrphaned(w.object) && !objects.Matches(selector, pod.GetLabels()) {
 		p.report.Reject(path.Child("labels"), "a pod cannot leave %s/%s, so its labels must match %s: "+
 			"to take a pod out of a Service, let the Service select an additional label", w.Resource, w.Name, metav1.FormatLabelSelector(selector))
 	}

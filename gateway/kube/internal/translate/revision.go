@@ -176,7 +176,7 @@ func (p *planner) discardGenerated(w workload) {
 	for _, revision := range owned[*appsv1.ControllerRevision](p.objects, w.object) {
 		p.discard(revision)
 	}
-	if set, ok := w.object.(*appsv1.StatefulSet); ok && retention(set).WhenDeleted == appsv1.DeletePersistentVolumeClaimRetentionPolicyType {
+	if set, ok := w.object.(*appsv1.StatefulSet); ok && !kinds.IsOrphaned(set) && retention(set).WhenDeleted == appsv1.DeletePersistentVolumeClaimRetentionPolicyType {
 		discardOwnClaims(p, set)
 	}
 }

@@ -8,6 +8,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/util/validation/field"
 
+	"github.com/muster/muster/gateway/kube/internal/kinds"
 	"github.com/muster/muster/gateway/kube/internal/translate/names"
 	"github.com/muster/muster/gateway/kube/internal/translate/network"
 	"github.com/muster/muster/gateway/kube/internal/translate/objects"
@@ -49,7 +50,7 @@ func (p *planner) declareService(w workload, written bool, r *verdict.Report) {
 	pod := podspec.Translate(w.Workload, p.objects, r)
 	s := &clusterpb.ServiceSpec{
 		Name: w.service(), Labels: names.Labels(p.objects.Namespace, w.Resource, w.Name), EndpointMode: clusterpb.ServiceSpec_ENDPOINT_MODE_DNSRR,
-		Task: pod.Task, Ports: pod.Ports, Blocked: pod.Blocked, TaskLabels: namespaceLabels(p.objects),
+		Task: pod.Task, Ports: pod.Ports, Blocked: pod.Blocked, TaskLabels: namespaceLabels(p.objects), Orphaned: kinds.IsOrphaned(w.object),
 	}
 	s.Task.Restart = restartPolicy(w.Template.Spec.RestartPolicy)
 	paused := p.setMode(s, w, r)
@@ -69,7 +70,7 @@ func (p *planner) declareService(w workload, written bool, r *verdict.Report) {
 	if len(r.Errors) == 0 {
 		r.Check(w.Path, validate(declared))
 	}
-	if set, ok := w.object.(*appsv1.StatefulSet); ok {
+	if set, ok := w.object.(*appsv1.StatefulSet); ok && !s.GetOrphaned() {
 		p.updateClaims(set, s.GetTask(), max(spec.Replicas(s), declared.GetAutoscale().GetMax()), r)
 	}
 	p.declared().Services = append(p.declared().Services, declared)

@@ -4,6 +4,7 @@ package translate
 
 import (
 	"encoding/json"
+	"slices"
 	"sync"
 	"time"
 
@@ -47,6 +48,8 @@ type Write struct {
 	Object kinds.Object
 	// Delete deletes the object and its dependents instead of storing it.
 	Delete bool
+	// Orphan makes the deletion of a workload keep its pods.
+	Orphan bool
 	// Task is set if Object is a workload's pod. The write stores only its labels and annotations, in this task.
 	Task *clusterpb.Task
 	// ReplacesTemplate is set for a patch that replaces the entire pod template. If the result is the template of an
@@ -63,7 +66,7 @@ type Write struct {
 
 // Due returns the writes that the state requires although no user requests them. Each is planned from s, so call Due
 // again after one of them has been committed.
-func Due(s State) []Write { return append(unsafeRollouts(s), bindings(s)...) }
+func Due(s State) []Write { return slices.Concat(unsafeRollouts(s), bindings(s), emptyOrphans(s)) }
 
 // Result is a planned write.
 type Result struct {
@@ -93,6 +96,8 @@ func Plan(s State, w Write) (Result, field.ErrorList) {
 	}
 	var result Result
 	switch {
+	case w.Orphan:
+		p.orphan(w.Object)
 	case w.Delete:
 		p.delete(w.Object)
 	case w.Task != nil:
@@ -135,6 +140,9 @@ func (p *planner) put(obj kinds.Object) kinds.Object {
 	p.checkObject(obj, old)
 	if len(p.report.Errors) > 0 {
 		return nil
+	}
+	if kinds.IsOrphaned(old) {
+		p.adopt(old, obj)
 	}
 	if d, ok := obj.(*appsv1.Deployment); ok {
 		obj = p.reviseDeployment(d)
@@ -216,12 +224,21 @@ func (p *planner) store(obj kinds.Object) {
 		p.report.Errors = append(p.report.Errors, field.InternalError(nil, err))
 	}
 	p.objects.Put(obj)
+	p.cancelPut(obj)
 	p.request.Put = append(p.request.Put, &clusterpb.Document{Resource: kinds.Of(obj).Plural, Name: obj.GetName(), Content: content})
+}
+
+// cancelPut takes an earlier version of a document out of the request.
+func (p *planner) cancelPut(obj kinds.Object) {
+	p.request.Put = slices.DeleteFunc(p.request.Put, func(d *clusterpb.Document) bool {
+		return d.GetName() == obj.GetName() && d.GetResource() == kinds.Of(obj).Plural
+	})
 }
 
 // discard removes a document and the muster objects that it translates to.
 func (p *planner) discard(obj kinds.Object) {
 	p.objects.Delete(obj)
+	p.cancelPut(obj)
 	p.request.Delete = append(p.request.Delete, &clusterpb.Document{Resource: kinds.Of(obj).Plural, Name: obj.GetName()})
 	switch obj.(type) {
 	case *corev1.Service:

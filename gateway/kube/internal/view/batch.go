@@ -235,7 +235,7 @@ func (b *batch) refresh(w *workload) {
 		}
 		b.mark(w.key)
 		for _, r := range w.revisions {
-			if r.key.Resource == kinds.ReplicaSets {
+			if r.key.Resource == kinds.ReplicaSets || kinds.IsOrphaned(w.owner) {
 				b.mark(r.key)
 			}
 		}

@@ -246,6 +246,9 @@ func (w *workload) renderPod(p *pod) *corev1.Pod {
 		out.Annotations = edited.GetAnnotations()
 		_ = json.Unmarshal(edited.GetManagedFields(), &out.ManagedFields) // the pod is valid without them
 	}
+	if kinds.IsOrphaned(w.owner) && w.key.Resource != kinds.Deployments {
+		out.OwnerReferences = nil
+	}
 	if p.node != "" {
 		out.Spec.NodeName = p.node
 	}

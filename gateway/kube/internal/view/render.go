@@ -105,7 +105,7 @@ func (s *State) render(u unit) []kinds.Object {
 
 func (s *State) renderDocument(key Key) []kinds.Object {
 	stored, w := s.stored(key), s.workloads.of(key)
-	if stored == nil || key.Resource == kinds.Pods && w != nil {
+	if stored == nil || kinds.IsOrphaned(stored) || key.Resource == kinds.Pods && w != nil {
 		// A bare Pod is rendered with its slot instead, because the pod remains after its document is deleted.
 		return nil
 	}
@@ -114,6 +114,9 @@ func (s *State) renderDocument(key Key) []kinds.Object {
 	}
 	list := []kinds.Object{s.Preview(stored, nil)}
 	completeRBAC(s, key, list[0])
+	if owner, ok := ownerOf(key, stored); ok && kinds.IsOrphaned(s.stored(owner)) {
+		list[0].SetOwnerReferences(nil)
+	}
 	switch obj := stored.(type) {
 	case *batchv1.CronJob:
 		list = append(list, jobRenderer{w}.renderRuns(obj)...)

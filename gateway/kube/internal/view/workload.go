@@ -245,6 +245,9 @@ func (w *workload) load(owner kinds.Object, documents map[Key]document) {
 		w.markAll()
 		return
 	}
+	if kinds.IsOrphaned(owner) || w.owner != nil && w.owner.GetUID() != owner.GetUID() {
+		w.markAll() // the pods lose or change their owner
+	}
 	w.owner, w.revisions = owner, revisionsOf(w.key, documents)
 	w.template = &revision{template: templateOf(owner), owners: controlledBy(owner)}
 	if w.key.Resource == kinds.Pods {

@@ -1,0 +1,98 @@
+package server
+
+import (
+	"maps"
+	"slices"
+	"testing"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/muster/muster/gateway/kube/internal/kinds"
+	"github.com/muster/muster/gateway/kube/internal/kubetest"
+	"github.com/muster/muster/proto/format"
+	kubepb "github.com/muster/muster/proto/kube/v1"
+)
+
+const (
+	appsPath  = "/apis/apps/v1/namespaces/default/"
+	orphanWeb = "/web?propagationPolicy=Orphan"
+)
+
+func TestOrphanAndAdopt(t *testing.T) {
+	for _, tt := range []struct{ resource, service, revisions string }{
+		{kinds.StatefulSets, "default_web_sts", kinds.ControllerRevisions},
+		{kinds.DaemonSets, "default_web_ds", kinds.ControllerRevisions},
+		{kinds.Deployments, "default_web", kinds.ReplicaSets},
+	} {
+		run(t, func(c apiClient) {
+			path := appsPath + tt.resource
+			create := func() string {
+				return string(decode[metav1.PartialObjectMetadata](t, c.expect("POST "+path, kubetest.Manifest(t, tt.resource), 201)).UID)
+			}
+			expectService := func(orphaned bool) {
+				time.Sleep(2 * janitorInterval)
+				c.change(func(d *fakeDaemon) {
+					s := d.services[tt.service].GetSpec()
+					for _, task := range d.tasks {
+						if s.GetOrphaned() != orphaned || len(d.last.GetRemove()) > 0 || !proto.Equal(task.GetSpec(), s.GetTask()) {
+							t.Errorf("%s: the last write is %v", tt.resource, d.last)
+						}
+					}
+				})
+			}
+			first := create()
+			c.change(func(d *fakeDaemon) { d.start(tt.service, 1) })
+			c.expect("DELETE "+path+orphanWeb, "", 200)
+			expectService(true)
+			c.expect("GET "+path+"/web", "", 404)
+			c.expect("GET "+pods, "", 200, "Running", "!deletionTimestamp", "!"+first)
+			c.expect("GET "+appsPath+tt.revisions, "", 200, "web-", "!ownerReferences")
+
+			second := create()
+			expectService(false)
+			c.expect("GET "+pods, "", 200, "ownerReferences", "!deletionTimestamp", "!"+first)
+			c.expect("GET "+appsPath+tt.revisions, "", 200, second, "!"+first)
+		})
+	}
+}
+
+func TestOrphanedSetEndsWithItsPodsAndKeepsClaims(t *testing.T) {
+	run(t, func(c apiClient) {
+		c.startSet("metadata: {finalizers: [example.com/a]}, spec: {persistentVolumeClaimRetentionPolicy: {whenDeleted: Delete}, " +
+			"volumeClaimTemplates: [{metadata: {name: data}, spec: {" + kubetest.ClaimSpec + "}}]}")
+		c.expectAll(exchanges{
+			{"DELETE " + setsPath + orphanWeb, "", 200, "deletionTimestamp"},
+			{"PATCH " + setsPath + "/web", `{"metadata":{"finalizers":null}}`, 200, ""},
+			{"GET " + setsPath + "/web", "", 404, ""},
+			{"PATCH " + firstPod, `{"metadata":{"labels":{"app":"other"}}}`, 200, "!deletionTimestamp"},
+		})
+		c.commit(&kubepb.FollowDocumentsResponse{GoneTasks: slices.Collect(maps.Keys(c.daemon.tasks))})
+		time.Sleep(2 * janitorInterval)
+		c.expect("GET "+appsPath+kinds.ControllerRevisions, "", 200, "!web-")
+		c.expect("GET /api/v1/namespaces/default/persistentvolumeclaims/data-web-0", "", 200, "!deletionTimestamp")
+	})
+}
+
+func TestJobCannotBeOrphaned(t *testing.T) {
+	run(t, func(c apiClient) {
+		const path = "/apis/batch/v1/namespaces/default/jobs"
+		c.expect("POST "+path, kubetest.Manifest(t, kinds.Jobs), 201)
+		c.expect("DELETE "+path+orphanWeb, "", 422, "cannot outlive")
+	})
+}
+
+func TestWritesThatWaitForTheUpgrade(t *testing.T) {
+	run(t, func(c apiClient) {
+		c.change(func(d *fakeDaemon) { d.format = format.Third })
+		c.startSet()
+		c.expectAll(exchanges{
+			{"PATCH " + setsPath + "/web", `{"spec":{"updateStrategy":{"type":"OnDelete","rollingUpdate":null}}}`, 422, "format"},
+			{"PATCH " + setsPath + "/web", `{"spec":{"updateStrategy":{"rollingUpdate":{"partition":1}}}}`, 422, "format"},
+			{"PATCH " + firstPod, `{"metadata":{"labels":{"a":"b"}}}`, 422, "format"},
+			{"DELETE " + setsPath + orphanWeb, "", 422, "format"},
+			{"POST " + endpointsPath, `{"metadata":{"name":"db"}}`, 422, "format"},
+		})
+	})
+}

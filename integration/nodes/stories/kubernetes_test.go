@@ -42,6 +42,8 @@ func runKubernetesSteps(t *testing.T, c *fleet.Fleet) {
 		{"claim in use", (*kube).claimInUse},
 		{"persistent volumes", (*kube).persistentVolumes},
 		{"storage access", (*kube).storageAccess},
+		{"operated set", (*kube).operatedSet},
+		{"outside endpoints", (*kube).outsideEndpoints},
 		{"drain", (*kube).drainSingle},
 		{"leader", (*kube).leaderDies},
 	} {

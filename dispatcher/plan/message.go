@@ -111,7 +111,7 @@ func (s *Set) assignments(tasks []*clusterpb.Task) (list []*dispatchpb.TaskAssig
 // the same fields.
 func sameAssignment(a, b *clusterpb.Task) bool {
 	return a == b || (a.GetDesired() == b.GetDesired() && a.GetDesiredIndex() == b.GetDesiredIndex() && file.Same(a.GetFiles(), b.GetFiles()) &&
-		sameAttachments(a.GetAttachments(), b.GetAttachments()) && isOrphaned(a) == isOrphaned(b))
+		sameAttachments(a.GetAttachments(), b.GetAttachments()) && isOrphaned(a) == isOrphaned(b) && a.GetMetadata().GetVersion() == b.GetMetadata().GetVersion())
 }
 
 func sameAttachments(a, b []*clusterpb.Attachment) bool {

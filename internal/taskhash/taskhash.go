@@ -11,9 +11,9 @@ import (
 	"github.com/muster/muster/proto/pod"
 )
 
-// Of hashes the fields whose change causes a new assignment: desired state, files and attachments. From the status, it
-// hashes the state, the readiness, the restarts and the pause. Of returns false for a task that has not started yet,
-// because such a task's assignment also lists the sources of its images, which the hash does not cover.
+// Of hashes the fields whose change causes a new assignment: desired state, files, metadata and attachments. From the
+// status, it hashes the state, the readiness, the restarts and the pause. Of returns false for a task that has not
+// started yet, because its assignment also lists the sources of its images, which the hash does not cover.
 func Of(t *clusterpb.Task, status *clusterpb.TaskStatus) (hash uint64, ok bool) {
 	if status.GetState() < lifecycle.Running {
 		return 0, false
@@ -30,6 +30,9 @@ func Of(t *clusterpb.Task, status *clusterpb.TaskStatus) (hash uint64, ok bool) 
 	}
 	if n := pod.Restarts(status); n > 0 { // otherwise the hash is the same as in earlier releases
 		b = binary.AppendUvarint(b, uint64(n))
+	}
+	if m := t.GetMetadata(); m != nil {
+		b = binary.AppendUvarint(append(b, 'm'), m.GetVersion())
 	}
 	for _, a := range t.GetAttachments() {
 		b = append(append(b, '\n'), a.GetNetworkId()...)

@@ -21,6 +21,7 @@ func (k *kube) operatedSet() {
 	k.Must(in("label", "pod", "db-1", "role=primary")...)
 	k.await(`^db-0`, fetch...)
 	k.awaitPage(":30210/", `^db-1 first first`)
+	k.await(`role="primary"`, in("exec", "db-1", "--", "cat", "/pod/labels")...)
 
 	k.t.Log("a pod below the partition returns with its own files, and without its labels")
 	k.Must(in("patch", "statefulset", "db", "-p", `{"spec":{"template":{"spec":{"volumes":[{"name":"config","configMap":{"name":"second"}}],

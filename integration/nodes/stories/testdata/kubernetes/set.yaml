@@ -41,8 +41,10 @@ spec:
           command: [sh, -c, "echo $HOSTNAME $file `cat /config/file` >/data/index.html; exec httpd -f -h /data"]
           envFrom: [{configMapRef: {name: first}}]
           readinessProbe: {tcpSocket: {port: 80}, periodSeconds: 1}
-          volumeMounts: [{name: config, mountPath: /config}, {name: data, mountPath: /data}]
-      volumes: [{name: config, configMap: {name: first}}]
+          volumeMounts: [{name: config, mountPath: /config}, {name: data, mountPath: /data}, {name: pod, mountPath: /pod}]
+      volumes:
+        - {name: config, configMap: {name: first}}
+        - {name: pod, downwardAPI: {items: [{path: labels, fieldRef: {fieldPath: metadata.labels}}]}}
   volumeClaimTemplates:
     - metadata: {name: data}
       spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Gi}}}

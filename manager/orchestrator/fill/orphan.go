@@ -11,7 +11,7 @@ import (
 func (p planner) keepOrphans(slots []slot.Slot) (changes []*raftpb.Change) {
 	for _, s := range slots {
 		switch _, hasNode := p.nodes.Node(s.Node); {
-		case len(s.Wanted()) == 0 && kubepod.Deleted(s.Newest()), s.Node != "" && !hasNode:
+		case len(s.Wanted()) == 0 && kubepod.Gone(s.Newest()), s.Node != "" && !hasNode:
 			changes = append(changes, removeAll(s.Tasks, "its pod has no workload")...)
 		case !p.isSteady(s):
 			changes = append(changes, retire(s, p.reconcileSlot(s))...)

@@ -58,7 +58,7 @@ func TemplateForNew(svc *clusterpb.Service, slots []Slot) Template {
 // until it is deleted. The next pod gets the current spec or, within the partition, the last fully rolled out spec.
 func templateForSkipped(svc *clusterpb.Service, s Slot) Template {
 	switch {
-	case len(s.Tasks) > 0 && !kubepod.Deleted(s.Newest()):
+	case len(s.Tasks) > 0 && !kubepod.Gone(s.Newest()):
 		return templateOf(svc, s.Newest())
 	case svc.GetSpec().GetUpdate().GetOnDelete() || rollout.IsOver(svc.GetUpdate().GetState()):
 		return Current(svc)

@@ -74,12 +74,7 @@ func (t *transaction) checkEndingField(obj kinds.Object) error {
 	if name == "" {
 		return nil
 	}
-	var cluster clusterpb.Cluster
-	t.server.cache.Read(func(state cache.Snapshot) { cluster.Format = state.Format })
-	if err := format.Require(&cluster, format.Fourth, name); err != nil {
-		return invalidTranslation(obj, err)
-	}
-	return nil
+	return t.requireFourthFormat(obj, name)
 }
 
 // removeRun deletes a Job of a CronJob.

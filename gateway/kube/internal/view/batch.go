@@ -8,6 +8,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/muster/muster/gateway/kube/internal/kinds"
+	"github.com/muster/muster/internal/kubepod"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	kubepb "github.com/muster/muster/proto/kube/v1"
 	"github.com/muster/muster/proto/lifecycle"
@@ -134,7 +135,7 @@ func (b *batch) setNode(id string, n *clusterpb.Node) {
 	}
 	b.nodesChanged = true
 	b.dirty[unit{kind: nodeUnit, id: id}] = true
-	if old == nil || n == nil || lifecycle.Down(old) || lifecycle.Down(n) || nodeIP(old) != nodeIP(n) {
+	if old == nil || n == nil || lifecycle.Down(old) || lifecycle.Down(n) || kubepod.HostIP(old) != kubepod.HostIP(n) {
 		b.movedNodes = append(b.movedNodes, id)
 	}
 }

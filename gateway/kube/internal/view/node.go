@@ -3,7 +3,6 @@ package view
 import (
 	"cmp"
 	"maps"
-	"net/netip"
 	"slices"
 	"strings"
 
@@ -69,7 +68,7 @@ func (ns *nodes) assignNames() (renamed []string) {
 func (ns *nodes) collectAddresses() bool {
 	var addresses []string
 	for _, n := range ns.oldestFirst() {
-		if address := nodeIP(n); address != "" && !lifecycle.Down(n) && len(addresses) < maxIngressAddresses {
+		if address := kubepod.HostIP(n); address != "" && !lifecycle.Down(n) && len(addresses) < maxIngressAddresses {
 			addresses = append(addresses, address)
 		}
 	}
@@ -93,13 +92,6 @@ func (ns *nodes) eligible(task *clusterpb.TaskSpec) map[string]bool {
 	return found
 }
 
-func nodeIP(n *clusterpb.Node) string {
-	if control, err := netip.ParseAddrPort(n.GetDescription().GetControlAddr()); err == nil {
-		return control.Addr().String()
-	}
-	return n.GetDescription().GetDataAddr()
-}
-
 func renderNode(n *clusterpb.Node, name string) *corev1.Node {
 	d := n.GetDescription()
 	capacity := corev1.ResourceList{
@@ -114,7 +106,7 @@ func renderNode(n *clusterpb.Node, name string) *corev1.Node {
 		Spec:       corev1.NodeSpec{ProviderID: "muster://" + n.GetId(), Unschedulable: !lifecycle.Active(n)},
 		Status: corev1.NodeStatus{
 			Capacity: capacity, Allocatable: capacity, Conditions: []corev1.NodeCondition{nodeReady(n), diskPressure(n)},
-			Addresses: []corev1.NodeAddress{{Type: corev1.NodeInternalIP, Address: nodeIP(n)}, {Type: corev1.NodeHostName, Address: d.GetHostname()}},
+			Addresses: []corev1.NodeAddress{{Type: corev1.NodeInternalIP, Address: kubepod.HostIP(n)}, {Type: corev1.NodeHostName, Address: d.GetHostname()}},
 			NodeInfo: corev1.NodeSystemInfo{
 				MachineID: n.GetId(), KernelVersion: d.GetKernel(), ContainerRuntimeVersion: "containerd://" + d.GetContainerdVersion(),
 				KubeletVersion: "muster-" + d.GetVersion(), OperatingSystem: d.GetPlatform().GetOs(), Architecture: d.GetPlatform().GetArchitecture(),

@@ -161,7 +161,7 @@ func (w *workload) newPod(t, previous *clusterpb.Task, all *nodes) *pod {
 	p := &pod{
 		Pod:      Pod{Namespace: w.key.Namespace, Name: names.Pod(w.key.Resource, w.key.Name, t), Spec: &r.template.Spec, Task: t, Previous: previous},
 		revision: r, uid: types.UID(t.GetId()),
-		node: all.names[t.GetNodeId()], hostIP: nodeIP(n), blocked: w.service.GetSpec().GetBlocked(),
+		node: all.names[t.GetNodeId()], hostIP: kubepod.HostIP(n), blocked: w.service.GetSpec().GetBlocked(),
 	}
 	status := t.GetStatus()
 	p.ready = status.GetState() == lifecycle.Running && !status.GetUnready() && all.isUp(t.GetNodeId()) &&

@@ -1,6 +1,7 @@
 package slot
 
 import (
+	"cmp"
 	"time"
 
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -16,7 +17,7 @@ func (t Template) Restarted(old *clusterpb.Task, now time.Time) uint32 {
 	if old.GetSpecVersion() != t.SpecVersion || window > 0 && Uptime(old, now) >= window {
 		return 0
 	}
-	return old.GetRestarted()
+	return cmp.Or(old.GetStatus().GetRestarted(), old.GetRestarted())
 }
 
 // Uptime returns how long a task ran or, if it is still running, how long it has run so far.

@@ -10,6 +10,7 @@ import (
 
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/lifecycle"
+	"github.com/muster/muster/proto/pod"
 	"github.com/muster/muster/worker/executor"
 )
 
@@ -65,6 +66,21 @@ func TestHookEndsAtItsFirstFailedCommand(t *testing.T) {
 		time.Sleep(time.Minute)
 		if got, ran := n.last().GetErr(), len(n.calls("Exec")); got != "post-start hook: command 2: exit status 1: no way" || ran != 2 {
 			t.Errorf("got %q after %d commands", got, ran)
+		}
+	})
+}
+
+func TestLastExitIsClassified(t *testing.T) {
+	onNode(t, "startup check, then command", func(n *node) {
+		n.fake.Script("web", behaviour{Failing: "up"})
+		n.launch(taskOf(t, lifecycle.Running, `startup{test:["CMD","up"]}`, `restart{in_place:true}`))
+		time.Sleep(25 * time.Second)
+		if exit, _ := pod.LastExit(n.last()); !exit.GetUnhealthy() {
+			t.Errorf("got %v, want an unhealthy exit", exit)
+		}
+		n.exit(n.fake.Running()[0], executor.ExitNotFound)
+		if exit, _ := pod.LastExit(n.last()); exit.GetUnhealthy() || exit.GetFailure() != clusterpb.TaskStatus_FAILURE_COMMAND {
+			t.Errorf("got %v, want a wrong command", exit)
 		}
 	})
 }

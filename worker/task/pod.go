@@ -173,7 +173,7 @@ func attributeError(t *clusterpb.TaskSpec, i int, err error) error {
 
 // unattributed returns the text of err without the name that attributeError has added.
 func unattributed(t *clusterpb.TaskSpec, i int, err error) error {
-	return errors.New(strings.TrimPrefix(err.Error(), pod.Describe(pod.At(t, i))+": "))
+	return containerError{reason: strings.TrimPrefix(err.Error(), pod.Describe(pod.At(t, i))+": "), kind: failureOf(err)}
 }
 
 // recordedCause returns the saved reason why a pod has started to shut down on its own, or nil. The

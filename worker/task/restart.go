@@ -19,6 +19,7 @@ import (
 type restart struct {
 	// reason describes the exit.
 	reason string
+	kind   clusterpb.TaskStatus_Failure
 	delay  time.Duration
 	// attempt and restarted are the new values of the status fields with these names.
 	attempt, restarted uint32
@@ -32,7 +33,7 @@ func planRestart(t *clusterpb.Task, s *clusterpb.TaskStatus, i int, cause error,
 	if own.GetState() == pod.Running {
 		uptime = now.Sub(own.GetStartedAt().AsTime())
 	}
-	r = restart{reason: cmp.Or(cause.Error(), "exit status 0"), attempt: 1, restarted: s.GetRestarted()}
+	r = restart{reason: cmp.Or(cause.Error(), "exit status 0"), kind: failureOf(cause), attempt: 1, restarted: s.GetRestarted()}
 	if last := cmp.Or(own.GetAttempt(), t.GetAttempt()); !restartdelay.Resets(policy, last, uptime) {
 		r.attempt = last + 1
 	}
@@ -79,6 +80,7 @@ func (r restart) record(s *clusterpb.TaskStatus, i int) {
 		LastExit: &clusterpb.ContainerExit{
 			ExitCode: own.GetExitCode(), OomKilled: own.GetOomKilled(), StartedAt: own.GetStartedAt(), FinishedAt: own.GetFinishedAt(),
 			Err: text.Clean(r.reason, briefOutput), TerminationMessage: own.GetTerminationMessage(),
+			Failure: r.kind, Unhealthy: pod.Health(s, i).GetState() == failing,
 		},
 	}
 	s.Restarted = r.restarted

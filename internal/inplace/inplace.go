@@ -3,6 +3,8 @@
 package inplace
 
 import (
+	"strings"
+
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/muster/muster/internal/protocopy"
@@ -71,7 +73,8 @@ func Exited(c *clusterpb.ContainerStatus) *clusterpb.ContainerStatus {
 		s.State = pod.Exited
 	}
 	if exit.GetUnhealthy() {
-		s.Health = &clusterpb.HealthStatus{State: clusterpb.HealthStatus_STATE_UNHEALTHY, Log: []*clusterpb.HealthResult{{Output: exit.GetErr()}}}
+		output := strings.TrimPrefix(exit.GetErr(), "unhealthy: ")
+		s.Health = &clusterpb.HealthStatus{State: clusterpb.HealthStatus_STATE_UNHEALTHY, Log: []*clusterpb.HealthResult{{Output: output}}}
 	}
 	return s
 }

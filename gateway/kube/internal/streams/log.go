@@ -2,7 +2,6 @@ package streams
 
 import (
 	"bytes"
-	"cmp"
 	"errors"
 	"math"
 	"net/http"
@@ -16,6 +15,7 @@ import (
 	"github.com/muster/muster/client"
 	"github.com/muster/muster/gateway/kube/internal/translate/names"
 	"github.com/muster/muster/gateway/kube/internal/view"
+	"github.com/muster/muster/internal/inplace"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/format"
@@ -53,7 +53,7 @@ func (h *Handler) Log(w http.ResponseWriter, r *http.Request, namespace, name st
 	options.Follow = options.GetFollow() && p.ContainerState(container).Running != nil && !previous
 	options.OneProcess = true
 	options.OneProcess = p.Format >= format.Fourth // an older leader rejects the field
-	selectProcess(options, pod.StatusAt(task.GetStatus(), p.ContainerIndex(container)), previous && task == p.Task)
+	inplace.SelectProcess(options, pod.StatusAt(task.GetStatus(), p.ContainerIndex(container)), previous && task == p.Task)
 	request := &controlpb.SubscribeLogsRequest{TaskIds: []string{task.GetId()}, Options: options}
 	err = client.FollowLogs(r.Context(), controlpb.NewLogServiceClient(h.conn), request, nil, out.write, nil)
 	switch {
@@ -118,26 +118,6 @@ func logTask(p view.Pod, container string, previous bool) (*clusterpb.Task, erro
 		return nil, badRequest("container %q in pod %q is waiting to start: %s", container, p.Name, waiting.Reason)
 	}
 	return p.Task, nil
-}
-
-// selectProcess narrows the options to the current or the previous process of a container that has restarted in place.
-// All of its processes write to one log.
-func selectProcess(options *logspb.LogOptions, c *clusterpb.ContainerStatus, previous bool) {
-	last := c.GetLastExit()
-	if last == nil {
-		return
-	}
-	start := cmp.Or(last.GetStartedAt(), last.GetFinishedAt())
-	switch {
-	case c.GetState() == pod.Waiting: // the previous process is also the latest
-	case previous:
-		options.Until = c.GetStartedAt()
-	default:
-		start = c.GetStartedAt()
-	}
-	if start.AsTime().After(options.GetSince().AsTime()) {
-		options.Since = start
-	}
 }
 
 // logWriter writes log messages as plain text.

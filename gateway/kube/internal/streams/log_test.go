@@ -74,28 +74,6 @@ func TestLogTask(t *testing.T) {
 	}
 }
 
-func TestSelectProcess(t *testing.T) {
-	at := func(seconds int64) *timestamppb.Timestamp { return &timestamppb.Timestamp{Seconds: seconds} }
-	last := &clusterpb.ContainerExit{StartedAt: at(10), FinishedAt: at(15)}
-	running := &clusterpb.ContainerStatus{State: clusterpb.ContainerStatus_STATE_RUNNING, StartedAt: at(20), LastExit: last}
-	for name, tt := range map[string]struct {
-		status   *clusterpb.ContainerStatus
-		previous bool
-		since    int64
-		want     [2]int64
-	}{
-		"never restarted": {status: &clusterpb.ContainerStatus{StartedAt: at(20)}},
-		"current":         {status: running, since: 5, want: [2]int64{20}},
-		"recent lines":    {status: running, since: 25, want: [2]int64{25}},
-		"previous":        {status: running, previous: true, want: [2]int64{10, 20}},
-		"backing off":     {status: &clusterpb.ContainerStatus{LastExit: last}, want: [2]int64{10}},
-	} {
-		options := &logspb.LogOptions{Since: at(tt.since)}
-		selectProcess(options, tt.status, tt.previous)
-		kubetest.Equal(t, name, [2]int64{options.GetSince().GetSeconds(), options.GetUntil().GetSeconds()}, tt.want)
-	}
-}
-
 // SubscribeLogs sends two lines, and a warning with the second one.
 func (n *fakeNodes) SubscribeLogs(r *controlpb.SubscribeLogsRequest, stream controlpb.LogService_SubscribeLogsServer) error {
 	n.requests <- r

@@ -5,6 +5,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/muster/muster/internal/inplace"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	containerspb "github.com/muster/muster/proto/containers/v1"
 	"github.com/muster/muster/proto/lifecycle"
@@ -49,7 +50,7 @@ func (c container) name() string { return c.kind.name(c) }
 
 func (c container) image() string { return pod.Pinned(c.task.GetImages(), c.spec().GetImage()) }
 
-func (c container) started() bool { return c.status().GetState() != pod.Waiting }
+func (c container) started() bool { return inplace.HasStarted(c.status()) }
 
 func (c container) ended() bool {
 	return pod.Ended(c.status()) || lifecycle.Ended(c.observed.GetState())

@@ -14,6 +14,7 @@ import (
 	containerspb "github.com/muster/muster/proto/containers/v1"
 	logspb "github.com/muster/muster/proto/logs/v1"
 	"github.com/muster/muster/proto/network"
+	"github.com/muster/muster/proto/pod"
 	"github.com/muster/muster/proto/spec"
 	statspb "github.com/muster/muster/proto/stats/v1"
 )
@@ -56,7 +57,7 @@ func (s *Server) MeasureContainer(_ context.Context, r *containerspb.MeasureCont
 // measure samples a container's resource usage. Like the meter, it returns fs.ErrNotExist for a container
 // without a process.
 func (s *Server) measure(c container) (*statspb.Sample, error) {
-	if !c.started() || c.ended() {
+	if c.status().GetState() == pod.Waiting || c.ended() {
 		return nil, fs.ErrNotExist
 	}
 	sample, err := s.Meter.Container(c.task, c.index)

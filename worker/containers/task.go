@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/muster/muster/internal/inplace"
 	"github.com/muster/muster/internal/wait"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	containerspb "github.com/muster/muster/proto/containers/v1"
@@ -68,7 +69,12 @@ func (k taskKind) readLog(ctx context.Context, c container, opts *logspb.LogOpti
 }
 
 func (k taskKind) wait(ctx context.Context, c container, removed bool) (*clusterpb.ContainerStatus, error) {
+	restarts := c.status().GetRestarts()
 	for !c.ended() || removed && k.server.Controllers()[c.task.GetId()] != nil {
+		// A restart in place does not prolong the wait. After a kill, the process may exit before the wait begins.
+		if !removed && (pod.AwaitsRestart(c.status()) || c.status().GetRestarts() > restarts) {
+			return inplace.Exited(c.status()), nil
+		}
 		if !wait.Sleep(ctx, waitPeriod) {
 			return nil, ctx.Err()
 		}

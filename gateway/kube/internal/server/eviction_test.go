@@ -11,6 +11,7 @@ import (
 	"github.com/muster/muster/gateway/kube/internal/kubetest"
 	"github.com/muster/muster/gateway/kube/internal/translate/names"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/format"
 	kubepb "github.com/muster/muster/proto/kube/v1"
 	"github.com/muster/muster/proto/lifecycle"
 )
@@ -116,4 +117,18 @@ func TestDrainReplacesASolePodFirst(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestPodDeadlineNeedsFormat4(t *testing.T) {
+	run(t, func(c apiClient) {
+		c.change(func(d *fakeDaemon) { d.format = format.Third })
+		c.expect("POST "+pods, kubetest.Manifest(c.t, kinds.Pods, "spec: {activeDeadlineSeconds: 5}"), 422, "needs state format 4")
+	})
+}
+
+func TestNewImageOfABarePodWarnsOfItsEmptyDir(t *testing.T) {
+	run(t, func(c apiClient) {
+		c.create(pods, kubetest.Manifest(c.t, kinds.Pods, "spec: {volumes: [{name: d, emptyDir: {}}]}"))
+		expectWarning(c.t, c.expect("PATCH "+pods+"/web", `{"spec":{"containers":[{"name":"app","image":"nginx:2"}]}}`, 200), "emptyDir")
+	})
 }

@@ -43,6 +43,7 @@ var limitRows = map[string]string{
 	"Entries in a service's allow list":                    "count(proto/spec.maxCallers)",
 	"NetworkPolicy (peer, port) combinations per workload": "count(proto/spec.maxIsolatedCallers)",
 	"Ports of a Kubernetes Service":                        "count(proto/spec.maxBalancerPorts)",
+	"Addresses of a Service without a selector":            "count(proto/spec.maxBalancerAddresses)",
 	"Claims of a StatefulSet":                              "count(gateway/kube/internal/translate.maxClaims)",
 	"StatefulSet name":                                     "size(gateway/kube/internal/translate.maxStatefulSetName)",
 	"Requirements per label selector":                      "count(internal/selector.maxRequirements)",

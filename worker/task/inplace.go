@@ -53,7 +53,7 @@ func (w *watcher) scheduleRestart(ctx context.Context, i int, cause error, edit 
 	}
 	w.log.Info("restarting a container in place", "container", w.processes[i].id, "in", r.delay, "reason", r.reason)
 	w.processes[i].join()
-	w.processes[i] = newProcess(w.cfg.Executor, w.processes[i].id)
+	w.processes[i] = newProcess(w.cfg.Executor, w.processes[i].id, w.processes[i].maxMessage)
 	w.update(func(s *clusterpb.TaskStatus) {
 		edit(s)
 		statusOf(s, i).FinishedAt = timestamppb.New(exitedAt)

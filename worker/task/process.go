@@ -3,6 +3,7 @@ package task
 import (
 	"context"
 	"errors"
+	"strings"
 	"sync"
 	"time"
 
@@ -14,10 +15,16 @@ import (
 	"github.com/muster/muster/worker/executor"
 )
 
+// maxMessages limits the termination messages of all containers of a task, in bytes. The kubelet has the same limit.
+const maxMessages = 12 << 10
+
 // process tracks the exit of a container's process for a controller.
 type process struct {
 	exec executor.Executor
 	id   string
+	// maxMessage is the container's share of maxMessages.
+	maxMessage int
+
 	once sync.Once
 	wg   sync.WaitGroup
 	// done is closed once the process has exited and cause is set.
@@ -31,15 +38,15 @@ type process struct {
 	retryAt            time.Time
 }
 
-func newProcess(exec executor.Executor, id string) *process {
-	return &process{exec: exec, id: id, done: make(chan struct{})}
+func newProcess(exec executor.Executor, id string, maxMessage int) *process {
+	return &process{exec: exec, id: id, maxMessage: maxMessage, done: make(chan struct{})}
 }
 
 // newProcesses returns a process for each container of a task, in the order of the spec.
 func newProcesses(exec executor.Executor, t *clusterpb.Task) []*process {
 	all := make([]*process, len(pod.StartOrder(t.GetSpec())))
 	for i := range all {
-		all[i] = newProcess(exec, pod.ContainerID(t.GetId(), pod.At(t.GetSpec(), i).GetName()))
+		all[i] = newProcess(exec, pod.ContainerID(t.GetId(), pod.At(t.GetSpec(), i).GetName()), maxMessages/len(all))
 	}
 	return all
 }
@@ -59,6 +66,7 @@ func (p *process) wait(ctx context.Context) {
 		case ctx.Err() != nil:
 			return
 		case err == nil:
+			exit.Message = strings.ToValidUTF8(exit.Message[:min(len(exit.Message), p.maxMessage)], "")
 			p.cause = exitError{exit}
 		case errdefs.IsNotFound(err):
 			p.cause = errGone

@@ -343,3 +343,14 @@ func TestPodRetriesItsPull(t *testing.T) {
 		wantFailure(n, clusterpb.TaskStatus_FAILURE_UNSPECIFIED)
 	})
 }
+
+func TestContainersShareTheLimitOfTerminationMessages(t *testing.T) {
+	onNode(t, "four containers", func(n *node) {
+		n.launch(kubePod(always))
+		n.fake.End("t1", executor.Exit{Code: 1, Message: "x" + strings.Repeat("é", 2000)})
+		synctest.Wait()
+		if got := pod.MainStatus(n.last()).GetLastExit().GetTerminationMessage(); len(got) != 3071 {
+			n.t.Errorf("the message has %d bytes, want the whole characters of the first 3072", len(got))
+		}
+	})
+}

@@ -90,6 +90,7 @@ func TestWritesThatWaitForTheUpgrade(t *testing.T) {
 		c.expectAll(exchanges{
 			{"PATCH " + setsPath + "/web", `{"spec":{"updateStrategy":{"type":"OnDelete","rollingUpdate":null}}}`, 422, "format"},
 			{"PATCH " + setsPath + "/web", `{"spec":{"updateStrategy":{"rollingUpdate":{"partition":1}}}}`, 422, "format"},
+			{"PATCH " + setsPath + "/web", `{"spec":{"template":{"spec":{"shareProcessNamespace":true}}}}`, 422, "format"},
 			{"PATCH " + firstPod, `{"metadata":{"labels":{"a":"b"}}}`, 422, "format"},
 			{"DELETE " + setsPath + orphanWeb, "", 422, "format"},
 			{"POST " + endpointsPath, `{"metadata":{"name":"db"}}`, 422, "format"},

@@ -24,6 +24,8 @@ func (t *transaction) checkWorkload(write translate.Write) error {
 		return t.requireFourthFormat(write.Object, "editing a workload's pod")
 	case translate.SkipsPods(write.Object):
 		return t.requireFourthFormat(write.Object, "OnDelete or a partition")
+	case translate.SharesProcesses(write.Object):
+		return t.requireFourthFormat(write.Object, "shareProcessNamespace")
 	}
 	return nil
 }

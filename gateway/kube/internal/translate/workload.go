@@ -53,6 +53,12 @@ func asWorkload(obj kinds.Object) (workload, bool) {
 	return w, true
 }
 
+// SharesProcesses reports whether obj is a workload whose pods set shareProcessNamespace.
+func SharesProcesses(obj kinds.Object) bool {
+	w, ok := asWorkload(obj)
+	return ok && isTrue(w.Template.Spec.ShareProcessNamespace)
+}
+
 func (w workload) service() string { return names.Service(w.object.GetNamespace(), w.Resource, w.Name) }
 
 // resolve selects the template that the pods run, and adds the labels and names that the workload's controller

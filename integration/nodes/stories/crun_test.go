@@ -66,6 +66,11 @@ func TestCrun(t *testing.T) {
 	k.await(`app +1/1 +Running +0 `, "get", "pods")
 	s.run(t, `muster exec first true; muster restart -t 0 first; muster exec first grep Seccomp: /proc/1/status /proc/self/status`, `\t2\n.*\t2\n$`)
 	expectRuncContainers(t, n, 0)
+
+	k.shareNamespaces("crun", true)
+	expectRuncContainers(t, n, 0)
+	openRunDir(t, n)
+	k.shareNamespaces("mapped", false)
 }
 
 // TestContainerKeepsItsCrun selects another crun, whose exec command fails, while a container runs.

@@ -35,6 +35,7 @@ func runKubernetesSteps(t *testing.T, c *fleet.Fleet) {
 		{"pod", (*kube).barePod},
 		{"streams", (*kube).streams},
 		{"failing pods", (*kube).failingPods},
+		{"live files", (*kube).liveFiles},
 		{"three tiers", (*kube).threeTiers},
 		{"helm", (*kube).helm},
 		{"k9s", (*kube).k9s},

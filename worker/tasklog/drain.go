@@ -7,8 +7,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// AwaitDrained waits until the logger has stored all output of a process. The process must have exited, and its shim
-// must be deleted. AwaitDrained returns immediately if no logger reads the pipes.
+// AwaitDrained waits until the logger has stored all output of a process. The process must have exited, and so must
+// its children. AwaitDrained returns immediately if no logger reads the pipes.
 func AwaitDrained(ctx context.Context, runDir, taskID string) error {
 	drained := make(chan struct{})
 	go func() {

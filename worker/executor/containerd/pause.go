@@ -45,7 +45,7 @@ func ensurePause(ctx context.Context, x *Executor, t *clusterpb.Task) error {
 	if err := removePause(ctx, x, taskID); err != nil {
 		return err
 	}
-	if err := s.createFile(s.pid()); err != nil { // first, because releaseSandbox checks for this file
+	if err := s.createFile(s.pid()); err != nil { // first, because removePause checks for this file
 		return err
 	}
 	if err := createPause(ctx, x, id, t); err != nil {
@@ -89,17 +89,14 @@ func createPause(ctx context.Context, x *Executor, id string, of *clusterpb.Task
 	return createProcess(ctx, x, &tasks.CreateTaskRequest{ContainerID: id, Rootfs: []*types.Mount{root}})
 }
 
-// removePause removes the pause container. The kernel then kills all processes in its PID namespace.
+// removePause removes the pause container, if any. The kernel then kills all processes in its PID namespace.
 func removePause(ctx context.Context, x *Executor, taskID string) error {
-	if err := mount.UnmountAll(sandboxOf(x, taskID).pid(), unix.MNT_DETACH); err != nil {
+	namespace := sandboxOf(x, taskID).pid()
+	if !exists(namespace) {
+		return nil
+	}
+	if err := mount.UnmountAll(namespace, unix.MNT_DETACH); err != nil {
 		return fmt.Errorf("release the pod's PID namespace: %w", err)
 	}
-	if err := x.deleteTask(ctx, taskID+pauseSuffix); err != nil {
-		return err
-	}
-	err := withRetry(ctx, func() error { return x.containers().Delete(ctx, taskID+pauseSuffix) })
-	if err != nil && !errdefs.IsNotFound(err) {
-		return fmt.Errorf("delete the pause container: %w", err)
-	}
-	return nil
+	return x.deleteContainer(ctx, taskID+pauseSuffix)
 }

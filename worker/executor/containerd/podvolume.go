@@ -73,7 +73,7 @@ func mountMemory(dir string, size int64) error {
 	return nil
 }
 
-// unmountPodVolumes unmounts a task's in-memory pod volumes.
+// unmountPodVolumes unmounts a task's in-memory pod volumes and the mounts of its sandbox.
 func unmountPodVolumes(taskDir string) error {
 	entries, _ := os.ReadDir(filepath.Join(taskDir, podVolumesDir)) // most tasks have none
 	for _, e := range entries {

@@ -40,7 +40,7 @@ func (x *Executor) Release(ctx context.Context, taskID string) error {
 		return fmt.Errorf("remove boot marker: %w", err)
 	}
 	if pod.TaskID(taskID) == taskID { // the main container
-		if err := releaseSandbox(ctx, x, taskID); err != nil {
+		if err := removePause(ctx, x, taskID); err != nil {
 			return err
 		}
 		if err := x.cfg.Network.Detach(ctx, taskID); err != nil {

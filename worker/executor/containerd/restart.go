@@ -30,7 +30,7 @@ func (x *Executor) Reset(ctx context.Context, id string) error {
 	return nil
 }
 
-// awaitOutput waits until the output of a deleted process is stored, so that it precedes the next process's output.
+// awaitOutput waits until the output of an exited process is stored, so that it precedes the next process's output.
 func (x *Executor) awaitOutput(ctx context.Context, id string) {
 	draining, cancel := context.WithTimeout(ctx, drainTimeout)
 	defer cancel()

@@ -21,16 +21,17 @@ import (
 const defaultShmBytes = 64 << 20
 
 // sandbox is the directory with the namespaces and the shared memory of a pod. They are mounts, so they outlive the
-// pod's containers and the daemon. The directory's mode keeps host users away from the files that anyone may write.
+// pod's containers and the daemon. It is also the directory of the pod volumes, whose names have no dot: host users
+// cannot enter it, and Release unmounts its entries, even after a downgrade.
 type sandbox string
 
 func sandboxOf(x *Executor, containerID string) sandbox {
-	return sandbox(filepath.Join(x.taskDir(pod.TaskID(containerID)), "sandbox"))
+	return sandbox(filepath.Join(x.taskDir(pod.TaskID(containerID)), podVolumesDir))
 }
 
-func (s sandbox) ipc() string { return filepath.Join(string(s), "ipc") }
-func (s sandbox) pid() string { return filepath.Join(string(s), "pid") }
-func (s sandbox) shm() string { return filepath.Join(string(s), "shm") }
+func (s sandbox) ipc() string { return filepath.Join(string(s), ".ipc") }
+func (s sandbox) pid() string { return filepath.Join(string(s), ".pid") }
+func (s sandbox) shm() string { return filepath.Join(string(s), ".shm") }
 
 // joinSandbox makes a container use its pod's namespaces and shared memory, except where it uses the host's. Call it
 // after [userns.Namespace.Apply], because older kernels cannot idmap the shared memory.
@@ -65,22 +66,28 @@ func joinSandbox(ctx context.Context, x *Executor, t *clusterpb.Task, users *use
 // ensureIPC returns the path of the pod's IPC namespace.
 func (s sandbox) ensureIPC(users *userns.Namespace) (string, error) {
 	switch {
-	case users != nil && isNamespace(users.IPC()):
-		return users.IPC(), nil
-	case users != nil: // an earlier release created the user namespace
-		return "", nil
 	case isNamespace(s.ipc()):
 		return s.ipc(), nil
-	}
-	if err := s.createFile(s.ipc()); err != nil {
-		return "", err
+	case users != nil: // an earlier release created the user namespace, without an IPC namespace
+		return "", nil
 	}
 	return s.ipc(), thread.Disposable(func() error {
 		if err := unix.Unshare(unix.CLONE_NEWIPC); err != nil {
 			return err
 		}
-		return unix.Mount("/proc/thread-self/ns/ipc", s.ipc(), "", unix.MS_BIND, "")
+		return s.pinIPC("/proc/thread-self/ns/ipc")
 	})
+}
+
+// pinIPC makes the IPC namespace at source the pod's. It replaces any that an interrupted preparation has left.
+func (s sandbox) pinIPC(source string) error {
+	if err := mount.UnmountAll(s.ipc(), unix.MNT_DETACH); err != nil {
+		return err
+	}
+	if err := s.createFile(s.ipc()); err != nil {
+		return err
+	}
+	return unix.Mount(source, s.ipc(), "", unix.MS_BIND, "")
 }
 
 func (s sandbox) ensureShm(users *userns.Namespace, size int64) error {
@@ -108,20 +115,4 @@ func (s sandbox) createFile(path string) error {
 func isNamespace(path string) bool {
 	var stat unix.Statfs_t
 	return unix.Statfs(path, &stat) == nil && stat.Type == unix.NSFS_MAGIC
-}
-
-// releaseSandbox frees the sandbox of a task, if it has one, so that the task's directory can be removed.
-func releaseSandbox(ctx context.Context, x *Executor, taskID string) error {
-	s := sandboxOf(x, taskID)
-	if exists(s.pid()) {
-		if err := removePause(ctx, x, taskID); err != nil {
-			return err
-		}
-	}
-	for _, path := range []string{s.ipc(), s.shm()} {
-		if err := mount.UnmountAll(path, unix.MNT_DETACH); err != nil {
-			return fmt.Errorf("unmount %s: %w", path, err)
-		}
-	}
-	return nil
 }

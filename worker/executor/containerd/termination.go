@@ -17,12 +17,8 @@ import (
 	"github.com/muster/muster/worker/tasklog"
 )
 
-const (
-	// These are the kubelet's limits for a message from the file and from the log.
-	maxMessageBytes, maxLogMessageBytes, maxLogMessageLines = 4096, 2048, 80
-	// lastOutputTimeout limits the wait for the logger to store the last output of a process.
-	lastOutputTimeout = 2 * time.Second
-)
+// These are the kubelet's limits for a message from the file and from the log.
+const maxMessageBytes, maxLogMessageBytes, maxLogMessageLines = 4096, 2048, 80
 
 func (s sandbox) terminationLog(id string) string { return filepath.Join(string(s), id+".message") }
 
@@ -76,9 +72,7 @@ func readTail(path string, limit int64) []byte {
 }
 
 func lastOutput(ctx context.Context, x *Executor, id string, since time.Time) (tail []byte) {
-	draining, cancel := context.WithTimeout(ctx, lastOutputTimeout)
-	defer cancel()
-	_ = tasklog.AwaitDrained(draining, x.cfg.RunDir, id) // an incomplete message is better than none
+	x.awaitOutput(ctx, id)
 	reader := tasklog.Reader{StateDir: x.cfg.StateDir}
 	_ = reader.Read(ctx, id, &logspb.LogOptions{Tail: maxLogMessageLines, Since: timestamppb.New(since)}, func(m *logspb.LogMessage) error {
 		tail = append(tail, m.GetData()...)

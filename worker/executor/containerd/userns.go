@@ -3,6 +3,7 @@ package containerd
 import (
 	"context"
 	"fmt"
+	"path/filepath"
 	"slices"
 
 	"github.com/containerd/errdefs"
@@ -47,6 +48,11 @@ func userNamespace(ctx context.Context, x *Executor, t *clusterpb.Task) (*userns
 		return nil, fmt.Errorf("the service requests a user namespace, but this node cannot idmap images: use Linux 5.19 or later: %w", errdefs.ErrInvalidArgument)
 	}
 	return x.ranges.Ensure(x.taskDir(taskID), func(netns string) error {
+		if s := sandboxOf(x, taskID); pod.IsKubernetes(t.GetSpec()) {
+			if err := s.pinIPC(filepath.Join(filepath.Dir(netns), "ipc")); err != nil {
+				return err
+			}
+		}
 		if network.Instead(t.GetSpec()) != "" {
 			return nil
 		}

@@ -31,7 +31,7 @@ const (
 	firstID, endID = 0x7000_0000, 0x7ffe_0000
 
 	// Files in a task's directory. The range is a symlink because symlinks are created atomically.
-	rangeLink, namespaceFile, ipcFile = "userns-root", "userns", "userns-ipc"
+	rangeLink, namespaceFile = "userns-root", "userns"
 )
 
 // Namespace is the user namespace of a task.
@@ -41,16 +41,14 @@ type Namespace struct {
 	path string
 }
 
-// IPC returns the path of an IPC namespace that the user namespace owns.
-func (ns *Namespace) IPC() string { return filepath.Join(filepath.Dir(ns.path), ipcFile) }
-
 // Pool allocates ID ranges. The zero value is ready to use.
 type Pool struct{ mu sync.Mutex }
 
 // Ensure returns the namespace of the task whose directory is dir. All task directories must have the same parent. If
 // the namespace has to be created, Ensure calls adopt with the path of a new network namespace. That path is valid only
 // during the call. Ensure creates both namespaces together, so that the user namespace owns the network namespace.
-// Otherwise the container could not mount /sys or set sysctls.
+// Otherwise the container could not mount /sys or set sysctls. The file "ipc" next to that path is a new IPC namespace
+// with the same owner.
 func (p *Pool) Ensure(dir string, adopt func(netns string) error) (*Namespace, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -67,26 +65,15 @@ func (p *Pool) Ensure(dir string, adopt func(netns string) error) (*Namespace, e
 		if err := adopt(fmt.Sprintf("/proc/%d/ns/net", pid)); err != nil {
 			return err
 		}
-		if err := pin(pid, "ipc", ns.IPC()); err != nil {
+		if err := os.WriteFile(ns.path, nil, 0o600); err != nil {
 			return err
 		}
-		return pin(pid, "user", ns.path) // last, because this mount marks the namespace as complete
+		return unix.Mount(fmt.Sprintf("/proc/%d/ns/user", pid), ns.path, "", unix.MS_BIND, "") // last, because this mount marks the namespace as complete
 	})
 	if err != nil {
 		return nil, fmt.Errorf("create user namespace: %w", err)
 	}
 	return ns, nil
-}
-
-// pin mounts a namespace of a process at path, in place of any that an interrupted call has left there.
-func pin(pid int, kind, path string) error {
-	if err := unpin(path); err != nil {
-		return err
-	}
-	if err := os.WriteFile(path, nil, 0o600); err != nil {
-		return err
-	}
-	return unix.Mount(fmt.Sprintf("/proc/%d/ns/%s", pid, kind), path, "", unix.MS_BIND, "")
 }
 
 // withProcess starts a child in new user, network and IPC namespaces, and calls f with its PID. The multithreaded
@@ -163,11 +150,7 @@ func Root(dir string) (uint32, error) {
 
 // Release unmounts a task's namespace, if it has one, so that dir can be removed.
 func Release(dir string) error {
-	return errors.Join(unpin(filepath.Join(dir, namespaceFile)), unpin(filepath.Join(dir, ipcFile)))
-}
-
-func unpin(path string) error {
-	err := unix.Unmount(path, unix.MNT_DETACH)
+	err := unix.Unmount(filepath.Join(dir, namespaceFile), unix.MNT_DETACH)
 	if err != nil && !errors.Is(err, unix.ENOENT) && !errors.Is(err, unix.EINVAL) {
 		return fmt.Errorf("release user namespace: %w", err)
 	}

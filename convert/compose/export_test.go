@@ -54,8 +54,9 @@ func byName[S interface{ GetName() string }, T interface{ GetSpec() S }](list []
 // kubernetesOnly lists the fields that only the Kubernetes API sets, by message.
 var kubernetesOnly = map[protoreflect.Name]string{
 	"ServiceSpec":   "task_labels isolated blocked slot_order",
-	"TaskSpec":      "labels named_ports subdomain fs_group",
-	"ContainerSpec": "concurrent expand non_root pull",
+	"TaskSpec":      "labels named_ports subdomain fs_group share_processes",
+	"ContainerSpec": "concurrent expand non_root pull termination_log",
+	"FileSpec":      "live",
 	"HealthCheck":   "initial_delay assume_healthy successes https headers",
 	"Hook":          "action sleep",
 	"Placement":     "node_selectors preferred_nodes task_affinities",

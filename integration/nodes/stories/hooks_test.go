@@ -8,7 +8,7 @@ func TestHooksOfComposeAndStacks(t *testing.T) {
 	rack := newDockerRack(t)
 	rack.Start()
 	runScript(t, rack.client, `
-		cd "$DIR"
+		cd `+t.TempDir()+`
 		echo "$PASSWORD" | docker login -u $LOGIN --password-stdin $REGISTRY
 		muster swarm init --advertise-addr $MANAGER_ADDR
 		cat >compose.yaml <<'END'

@@ -53,15 +53,17 @@ func byName[S interface{ GetName() string }, T interface{ GetSpec() S }](list []
 
 // kubernetesOnly lists the fields that only the Kubernetes API sets, by message.
 var kubernetesOnly = map[protoreflect.Name]string{
-	"ServiceSpec":   "task_labels isolated blocked slot_order",
-	"TaskSpec":      "labels named_ports subdomain fs_group share_processes",
+	"ServiceSpec":   "task_labels isolated blocked slot_order orphaned task_policies",
+	"TaskSpec":      "labels named_ports subdomain fs_group unnamed_ports service_account service_links share_processes active_deadline",
 	"ContainerSpec": "concurrent expand non_root pull termination_log",
-	"FileSpec":      "live",
-	"HealthCheck":   "initial_delay assume_healthy successes https headers",
+	"HealthCheck":   "initial_delay assume_healthy successes https headers host",
 	"Hook":          "action sleep",
-	"Placement":     "node_selectors preferred_nodes task_affinities",
+	"Placement":     "node_selectors preferred_nodes task_affinities stays",
+	"UpdateConfig":  "partition on_delete",
+	"JobPolicy":     "rules",
+	"FileSpec":      "live",
 	"Caller":        "tasks end_port",
-	"FileReference": "env",
+	"FileReference": "env account_files",
 	"VolumeMount":   "create_subpath",
 	"VolumePolicy":  "node_selectors",
 	"PodMount":      "subpath memory size_bytes",

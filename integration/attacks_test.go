@@ -154,5 +154,5 @@ func TestAttacks(t *testing.T) {
 // attacker with a stolen certificate could abuse it, and document the risk in docs/concepts/security.md.
 var openToWorkers = []string{
 	"DeleteEndpoint", "Drain", "FetchBlob", "FetchFile", "FetchVolume", "FindImageUsers", "FindNetwork", "FindVolumeData", "GetRootCA", "Introduce",
-	"IssueNodeCertificate", "Leave", "PublishLogs", "PutEndpoint", "ReportEvents", "Session", "WakeServices", "WatchEvents",
+	"IssueNodeCertificate", "IssueToken", "Leave", "PublishLogs", "PutEndpoint", "ReportEvents", "Session", "WakeServices", "WatchEvents",
 }

@@ -47,6 +47,8 @@ var optional = map[string]string{
 	"ChooseVolumeCopyRequest.node":          "no copy: the request has empty set",
 	"ApplyRequest.external_volumes":         "only those that services mount as external",
 	"CreateFileRequest.content":             "the secret has a driver",
+	"ReviewTokenRequest.audiences":          "the Kubernetes API",
+	"ReviewTokenRequest.token":              "an invalid token",
 	"FetchFileRequest.task_id":              "the cluster keeps the content",
 	"CreateVolumeRequest.policy":            "no restrictions",
 	"MoveVolumesRequest.max_downtime":       "10 minutes",

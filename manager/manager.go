@@ -30,6 +30,7 @@ import (
 	"github.com/muster/muster/manager/forward"
 	"github.com/muster/muster/manager/internal/kubeapi"
 	"github.com/muster/muster/manager/internal/routes"
+	"github.com/muster/muster/manager/internal/tokens"
 	"github.com/muster/muster/manager/logbroker"
 	"github.com/muster/muster/manager/login"
 	"github.com/muster/muster/manager/membership"
@@ -154,6 +155,7 @@ func (m *Manager) register(s grpc.ServiceRegistrar) {
 	dispatchpb.RegisterInventoryServiceServer(s, &dispatcher.Inventory{Store: m.cfg.Store, Driver: secretdriver.In(m.cfg.PluginDir).Get})
 	dispatchpb.RegisterEndpointServiceServer(s, &network.Endpoints{Store: m.cfg.Store})
 	kubepb.RegisterVolatileServiceServer(s, &kubeapi.VolatileServer{Store: m.cfg.Store})
+	kubepb.RegisterTokenServiceServer(s, tokens.Server{Store: m.cfg.Store})
 	kubepb.RegisterKubeServiceServer(s, &kubeapi.Server{Store: m.cfg.Store, Images: m.cfg.Images})
 	memberpb.RegisterMemberServiceServer(s, &membership.Server{Store: m.cfg.Store, Dial: m.cfg.Connect, Nodes: users, Lock: m.roles.Lock})
 	oidcpb.RegisterLoginServiceServer(s, login.NewServer(m.cfg.Store, m.cfg.Connect, m.cfg.Log.With("part", "login")))
@@ -163,6 +165,12 @@ func (m *Manager) register(s grpc.ServiceRegistrar) {
 // FollowDocuments serves the FollowDocuments RPC from a manager's own store, until ctx is done.
 func FollowDocuments(ctx context.Context, store *raftstore.Store, send func(*kubepb.FollowDocumentsResponse) error) error {
 	return kubeapi.Follow(ctx, store, send)
+}
+
+// AuthenticatePod verifies a service account token against a manager's own store. The function recheck returns an error
+// once the token's pod or account is gone.
+func AuthenticatePod(ctx context.Context, store *raftstore.Store, token string) (p call.Principal, recheck func() error, err error) {
+	return tokens.Authenticate(ctx, store, token)
 }
 
 // preview wraps the orchestrators' preview for the API, which does not import them.

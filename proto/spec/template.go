@@ -73,6 +73,11 @@ func Hostname(t *clusterpb.Task, n *clusterpb.Node) string {
 	return name
 }
 
+// ExpandText expands the templates in s for a task on node n.
+func ExpandText(s string, t *clusterpb.Task, n *clusterpb.Node) (string, error) {
+	return template.New(valuesOf(t, nodeValues(n))).Expand(s)
+}
+
 // TaskLabels returns the labels by which selectors match a task of service s on node n. These are the labels in the
 // task's spec, with their templates expanded, plus the service's task labels. The service's task labels take
 // precedence. s and n may be nil. A label whose template fails is omitted. The result must not be modified.

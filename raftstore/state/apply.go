@@ -82,6 +82,8 @@ func (tx *tx) apply(c *raftpb.Change) error { //nolint:funlen // one case per ki
 		return tx.putClusterSpec(k.PutClusterSpec)
 	case *raftpb.Change_RotateJoinSecret:
 		return tx.rotateJoinSecret(k.RotateJoinSecret)
+	case *raftpb.Change_PutTokenKeys:
+		return putTokenKeys(tx, k.PutTokenKeys)
 	case *raftpb.Change_RotateGossipKeys:
 		return tx.rotateGossipKeys(k.RotateGossipKeys)
 	case *raftpb.Change_StartRootRotation:

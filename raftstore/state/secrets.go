@@ -80,6 +80,25 @@ func (tx *tx) rotateGossipKeys(r *raftpb.RotateGossipKeys) error {
 	return nil
 }
 
+// PutTokenKeys replaces the keys of service account tokens at the given version of the secrets.
+func PutTokenKeys(version uint64, keys *clusterpb.TokenKeys) *raftpb.Change {
+	return &raftpb.Change{Kind: &raftpb.Change_PutTokenKeys{PutTokenKeys: &raftpb.PutTokenKeys{Version: version, Keys: keys}}}
+}
+
+func putTokenKeys(tx *tx, p *raftpb.PutTokenKeys) error {
+	old := tx.secrets.one()
+	if old == nil {
+		return noCluster()
+	}
+	if err := checkVersion("the set of secrets", old.GetVersion(), p.GetVersion()); err != nil {
+		return err
+	}
+	next := shallow(old)
+	next.TokenKeys = p.GetKeys()
+	tx.setSecrets(next)
+	return nil
+}
+
 // setUnlockKey ensures that an unlock key exists if and only if the cluster's spec enables
 // autolock. It uses the given key, or else the existing one.
 func setUnlockKey(tx *tx, given string) error {

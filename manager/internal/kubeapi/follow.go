@@ -1,6 +1,7 @@
 package kubeapi
 
 import (
+	"bytes"
 	"context"
 	"maps"
 	"slices"
@@ -14,6 +15,7 @@ import (
 	"github.com/muster/muster/proto/format"
 	kubepb "github.com/muster/muster/proto/kube/v1"
 	"github.com/muster/muster/proto/page"
+	"github.com/muster/muster/proto/rootca"
 	"github.com/muster/muster/raftstore"
 	"github.com/muster/muster/raftstore/state"
 )
@@ -77,6 +79,9 @@ func (f *follower) sendBatch(st *state.State, refs []state.Ref) error {
 			return err
 		}
 		m, f.size = new(kubepb.FollowDocumentsResponse), page.Size{}
+	}
+	if roots := rootca.Trusted(st.Cluster()); !bytes.Equal(roots, rootca.Trusted(f.sent.Cluster())) {
+		m.RootCa = roots
 	}
 	m.Format = format.Of(st.Cluster())
 	m.Index, f.sent = st.Index, st

@@ -83,7 +83,7 @@ func (s *Server) AuthorizeRead(ctx context.Context, r *kubepb.AuthorizeRequest) 
 	if !r.GetShared() || !authz.IsRestricted(ctx) {
 		return resp, nil
 	}
-	resp.Stacks = []string{"default"} // this namespace exists even if it is not stored
+	resp.Stacks = kubename.BuiltinNamespaces()
 	for record := range state.Stacks(st) {
 		if record.GetDocumentsVersion() != 0 {
 			resp.Stacks = append(resp.Stacks, record.GetId())

@@ -11,6 +11,7 @@ import (
 	"github.com/containerd/errdefs"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/muster/muster/internal/accountfiles"
 	"github.com/muster/muster/internal/kubename"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/file"
@@ -114,6 +115,9 @@ func checkOrdinaryService(st *state.State, old, next *clusterpb.ServiceSpec) err
 	skips := func(u *clusterpb.UpdateConfig) bool { return u.GetOnDelete() || u.GetPartition() > 0 }
 	if skips(next.GetUpdate()) || skips(next.GetRollback()) || next.GetOrphaned() || len(next.GetTaskPolicies()) > 0 {
 		return fmt.Errorf("service %s: only the Kubernetes API sets partition, on_delete, orphaned and task_policies: %w", next.GetName(), errdefs.ErrInvalidArgument)
+	}
+	if t := next.GetTask(); t.GetServiceAccount() != nil || t.GetServiceLinks() || len(accountfiles.All(t)) > 0 {
+		return fmt.Errorf("service %s: only the Kubernetes API sets service_account, service_links and account_files: %w", next.GetName(), errdefs.ErrInvalidArgument)
 	}
 	err := checkLabels(next)
 	for _, m := range pod.Mounts(next.GetTask()) {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net/netip"
 	"os"
 
 	"github.com/google/nftables"
@@ -13,6 +14,8 @@ import (
 	"github.com/mdlayher/netlink"
 	"github.com/mdlayher/netlink/nlenc"
 	"golang.org/x/sys/unix"
+
+	"github.com/muster/muster/internal/kubename"
 )
 
 // redirectTable is the nftables table in each task's network namespace. It redirects queries for 127.0.0.11:53 to our
@@ -22,6 +25,23 @@ import (
 // Without the table, the resolver would have to bind port 53. Most DNS servers bind port 53 on all addresses, so they
 // could then not run as tasks.
 const redirectTable = "muster_dns"
+
+// redirection maps the port that clients use to the port that is bound, on one loopback address.
+type redirection struct {
+	protocol      byte
+	addr          netip.Addr
+	public, bound uint16
+}
+
+// redirections returns the entries of the table. The daemon's relay to the Kubernetes API has the same problem with port
+// 443, and a second table would delay the start of each pod.
+func redirections() []redirection {
+	return []redirection{
+		{unix.IPPROTO_UDP, Address, queryPort, listenPort},
+		{unix.IPPROTO_TCP, Address, queryPort, listenPort},
+		{unix.IPPROTO_TCP, netip.MustParseAddr(kubename.APIAddress), kubename.APIPort, kubename.RelayPort},
+	}
+}
 
 // loopback is the index of the loopback device of each network namespace.
 const loopback = 1
@@ -62,9 +82,9 @@ func redirectByNAT(c *nftables.Conn, t *nftables.Table) {
 		Table: t, Name: "asked", Type: nftables.ChainTypeNAT,
 		Hooknum: nftables.ChainHookOutput, Priority: nftables.ChainPriorityNATDest,
 	})
-	for _, protocol := range []byte{unix.IPPROTO_UDP, unix.IPPROTO_TCP} {
-		c.AddRule(&nftables.Rule{Table: t, Chain: queries, Exprs: append(matchPort(protocol, destinationOffset, 2, queryPort),
-			&expr.Immediate{Register: 1, Data: binary.BigEndian.AppendUint16(nil, listenPort)},
+	for _, r := range redirections() {
+		c.AddRule(&nftables.Rule{Table: t, Chain: queries, Exprs: append(r.matchPort(destinationOffset, 2, r.public),
+			&expr.Immediate{Register: 1, Data: binary.BigEndian.AppendUint16(nil, r.bound)},
 			&expr.NAT{Type: expr.NATTypeDestNAT, Family: unix.NFPROTO_IPV4, RegProtoMin: 1},
 		)})
 	}
@@ -83,13 +103,13 @@ func redirectByRewriting(c *nftables.Conn, t *nftables.Table) {
 		Table: t, Name: "answered", Type: nftables.ChainTypeFilter,
 		Hooknum: nftables.ChainHookOutput, Priority: nftables.ChainPriorityRaw,
 	})
-	for _, protocol := range []byte{unix.IPPROTO_UDP, unix.IPPROTO_TCP} {
+	for _, r := range redirections() {
 		onLoopback := []expr.Any{
 			&expr.Meta{Key: expr.MetaKeyIIF, Register: 1},
 			&expr.Cmp{Op: expr.CmpOpEq, Register: 1, Data: binaryutil.NativeEndian.PutUint32(loopback)},
 		}
-		c.AddRule(&nftables.Rule{Table: t, Chain: queries, Exprs: append(onLoopback, rewrite(protocol, destinationOffset, 2, queryPort, listenPort)...)})
-		c.AddRule(&nftables.Rule{Table: t, Chain: replies, Exprs: rewrite(protocol, sourceOffset, 0, listenPort, queryPort)})
+		c.AddRule(&nftables.Rule{Table: t, Chain: queries, Exprs: append(onLoopback, r.rewrite(destinationOffset, 2, r.public, r.bound)...)})
+		c.AddRule(&nftables.Rule{Table: t, Chain: replies, Exprs: r.rewrite(sourceOffset, 0, r.bound, r.public)})
 	}
 }
 
@@ -134,15 +154,15 @@ func hasRedirectTable() (bool, error) {
 	return false, nil
 }
 
-// rewrite changes a port number in packets from or to the resolver's address. addr is the offset of
+// rewrite changes a port number in packets from or to r's address. addr is the offset of
 // that address in the network header, and port is the offset of the port number in the transport
 // header.
-func rewrite(protocol byte, addr, port uint32, from, to uint16) []expr.Any {
+func (r redirection) rewrite(addr, port uint32, from, to uint16) []expr.Any {
 	checksum := uint32(6) // offset of the UDP checksum
-	if protocol == unix.IPPROTO_TCP {
+	if r.protocol == unix.IPPROTO_TCP {
 		checksum = 16
 	}
-	return append(matchPort(protocol, addr, port, from),
+	return append(r.matchPort(addr, port, from),
 		&expr.Immediate{Register: 1, Data: binary.BigEndian.AppendUint16(nil, to)},
 		&expr.Payload{
 			OperationType: expr.PayloadWrite, SourceRegister: 1, Base: expr.PayloadBaseTransportHeader, Offset: port, Len: 2,
@@ -151,14 +171,14 @@ func rewrite(protocol byte, addr, port uint32, from, to uint16) []expr.Any {
 	)
 }
 
-// matchPort matches packets with the resolver's address and the given port number. addr and port
+// matchPort matches packets with r's address and the given port number. addr and port
 // are offsets, as in rewrite.
-func matchPort(protocol byte, addr, port uint32, number uint16) []expr.Any {
+func (r redirection) matchPort(addr, port uint32, number uint16) []expr.Any {
 	return []expr.Any{
 		&expr.Payload{DestRegister: 1, Base: expr.PayloadBaseNetworkHeader, Offset: addr, Len: 4},
-		&expr.Cmp{Op: expr.CmpOpEq, Register: 1, Data: listenAddr[:]},
+		&expr.Cmp{Op: expr.CmpOpEq, Register: 1, Data: r.addr.AsSlice()},
 		&expr.Meta{Key: expr.MetaKeyL4PROTO, Register: 1},
-		&expr.Cmp{Op: expr.CmpOpEq, Register: 1, Data: []byte{protocol}},
+		&expr.Cmp{Op: expr.CmpOpEq, Register: 1, Data: []byte{r.protocol}},
 		&expr.Payload{DestRegister: 1, Base: expr.PayloadBaseTransportHeader, Offset: port, Len: 2},
 		&expr.Cmp{Op: expr.CmpOpEq, Register: 1, Data: binary.BigEndian.AppendUint16(nil, number)},
 	}

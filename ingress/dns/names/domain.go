@@ -46,8 +46,24 @@ func (t *Table) balancer(c *Client, name string) *Service {
 			}
 		}
 	}
+	if c.Pod {
+		return builtinServices[name]
+	}
 	return nil
 }
+
+// builtinServices are the Services that every pod can resolve, by name.
+var builtinServices = func() map[string]*Service { //nolint:gochecknoglobals // never modified
+	all := make(map[string]*Service)
+	for _, b := range kubename.BuiltinServices() {
+		s := &Service{Key: Key{Name: kubename.Host(b.Namespace, b.Name)}, Balancer: true, Virtual: []netip.Addr{netip.MustParseAddr(b.Address)}}
+		for _, p := range b.Ports {
+			s.Ports = append(s.Ports, Port{Name: p.Name, Protocol: p.Protocol, Port: p.Number})
+		}
+		all[s.Name] = s
+	}
+	return all
+}()
 
 // answerBalancer answers a question about a name in the balancer's domain. That name is the labels in prefix, followed
 // by the balancer's name.

@@ -92,6 +92,9 @@ type Config struct {
 	// Renewed returns a channel that is closed when the node's credentials next change. The node description must then
 	// be refreshed, because it includes the root certificates of the credentials. Renewed may be nil.
 	Renewed func() <-chan struct{}
+	// RelayKube connects the network namespaces at the given paths to the managers that serve the Kubernetes API. The empty
+	// path is the host's namespace. RelayKube needs Names, and may be nil.
+	RelayKube func(namespaces map[string]bool, managers []string)
 	// Heard is called with the cluster's settings and the other nodes: at startup with the stored values, and whenever
 	// managers send new values. It must not block. It may be nil.
 	Heard func(settings *dispatchpb.Settings, peers []*dispatchpb.Peer)

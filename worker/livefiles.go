@@ -14,6 +14,9 @@ import (
 	"github.com/muster/muster/worker/task"
 )
 
+// renewalPeriod is the interval at which all tasks are updated, so that their service account tokens are renewed.
+const renewalPeriod = 30 * time.Second
+
 // fileRefresher is an executor that can update the live files of a container at any time.
 type fileRefresher interface {
 	RefreshFiles(ctx context.Context, r executor.Request) error
@@ -26,13 +29,20 @@ type liveFiles struct {
 	changed  wait.Signal
 	nodeIP   string
 	log      *slog.Logger
+	// renewed is [Config.Renewed]. New credentials may have new root certificates.
+	renewed func() <-chan struct{}
 	// synced holds each task as it was at its last successful update.
 	synced map[string]task.Snapshot
 }
 
 func (l *liveFiles) run(ctx context.Context) error {
 	b := wait.Jittered(200*time.Millisecond, 30*time.Second)
+	renewals := time.Tick(renewalPeriod)
 	for {
+		var renewed <-chan struct{}
+		if l.renewed != nil {
+			renewed = l.renewed()
+		}
 		var retry <-chan time.Time
 		if l.sync(ctx) {
 			b.Reset()
@@ -44,6 +54,10 @@ func (l *liveFiles) run(ctx context.Context) error {
 			return nil
 		case <-l.changed:
 		case <-retry:
+		case <-renewed:
+			l.synced = nil
+		case <-renewals:
+			l.synced = nil
 		}
 	}
 }
@@ -54,7 +68,7 @@ func (l *liveFiles) sync(ctx context.Context) (ok bool) {
 	before := l.synced
 	l.synced, ok = make(map[string]task.Snapshot), true
 	for id, s := range l.tasks() {
-		if s.Released || !slices.ContainsFunc(s.Task.GetFiles(), func(f *clusterpb.ResolvedFile) bool { return f.GetLive() != nil }) {
+		if s.Released || !hasLiveFiles(s.Task) {
 			continue
 		}
 		var err error
@@ -71,4 +85,9 @@ func (l *liveFiles) sync(ctx context.Context) (ok bool) {
 		}
 	}
 	return ok
+}
+
+func hasLiveFiles(t *clusterpb.Task) bool {
+	return t.GetSpec().GetServiceAccount().GetAutomount() ||
+		slices.ContainsFunc(t.GetFiles(), func(f *clusterpb.ResolvedFile) bool { return f.GetLive() != nil })
 }

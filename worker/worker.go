@@ -113,6 +113,7 @@ func (w *Worker) newTasks(saved *state.Saved) *tasks {
 			NodeIP:  func() string { return w.dataAddr },
 			Routed:  func(taskID string) bool { return len(w.currentDesired().routed[taskID]) > 0 },
 			Targets: func(t *clusterpb.Task) []uint16 { return awaitedPorts(w.currentDesired(), t) },
+			Links:   func(t *clusterpb.Task) []string { return serviceLinks(w.currentDesired(), t.GetSpec()) },
 			Changed: func() {
 				w.mesh.due.Notify()
 				w.writers.notify()
@@ -170,6 +171,9 @@ func (w *Worker) Run(ctx context.Context) error {
 	node.IP = w.dataAddr
 	w.writers.resume(node)
 	w.forwardSettings(w.currentDesired())
+	if w.cfg.RelayKube != nil {
+		defer w.cfg.RelayKube(nil, nil)
+	}
 
 	g, ctx := errgroup.WithContext(ctx)
 	// Start the mesh first: tasks that are already running must not drop out of the mesh.
@@ -177,7 +181,7 @@ func (w *Worker) Run(ctx context.Context) error {
 	w.tasks.run(ctx, g)
 	g.Go(func() error { return w.writers.watchStrays(ctx) })
 	if x, ok := w.cfg.Executor.(fileRefresher); ok {
-		l := &liveFiles{executor: x, tasks: w.tasks.snapshots, changed: w.files, nodeIP: w.dataAddr, log: w.cfg.Log}
+		l := &liveFiles{executor: x, tasks: w.tasks.snapshots, changed: w.files, renewed: w.cfg.Renewed, nodeIP: w.dataAddr, log: w.cfg.Log}
 		g.Go(func() error { return l.run(ctx) })
 	}
 	g.Go(func() error { return w.sweeper.run(ctx) })
@@ -263,6 +267,10 @@ func (w *Worker) refresh() *ingress.Want {
 	// omits a task that an older Want had.
 	snapshots := w.tasks.snapshots()
 	h := w.currentDesired()
+	// A task waits for the resolver before it starts, so the relay comes first.
+	if w.cfg.RelayKube != nil {
+		w.cfg.RelayKube(podNamespaces(snapshots, w.cfg.Names.Netns), h.settings.GetKubeManagers())
+	}
 	if w.cfg.Names != nil {
 		if d := directoryOf(h, snapshots, w.cfg.NodeID, w.dataAddr, w.cfg.Names.Netns); d != nil {
 			w.dnsSync.send(d, w.pendingVIPs.withhold(d, h.index, w.kernelIndex()))

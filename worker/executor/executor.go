@@ -66,6 +66,8 @@ type Request struct {
 	Sources []*dispatchpb.ImageSource
 	// NodeIP is the node's data path address, for templates.
 	NodeIP string
+	// Links are KEY=VALUE entries with the addresses of Services. The container's own variables override them.
+	Links []string
 }
 
 // Exit describes how a process exited.

@@ -22,6 +22,7 @@ import (
 // Refresh updates the live files of a container, and fetches the content that its next start needs. It does nothing
 // before Fetch or after Release, and may run concurrently with all other methods.
 func (s *Store) Refresh(ctx context.Context, t *clusterpb.Task, node template.Node) (failed error) {
+	failed = account{s, t}.renew(ctx)
 	for n, ref := range pod.Main(t.GetSpec()).GetFiles() {
 		if resolvedAt(t, n).GetLive() == nil {
 			continue
@@ -101,11 +102,15 @@ func (s *Store) relinkContent(name, at string, got *dispatchpb.FetchFileResponse
 
 // makeTree creates or updates the tree that is a container's nth secret or config.
 func (s *Store) makeTree(t *clusterpb.Task, n int, archive []byte, access configtree.Access) error {
+	archive, err := account{s, t}.fill(archive, pod.Main(t.GetSpec()).GetFiles()[n].GetAccountFiles())
+	if err != nil {
+		return err
+	}
 	at, live := s.at(t.GetId(), n), resolvedAt(t, n).GetLive()
 	if live == nil {
 		return unpack(archive, at, access)
 	}
-	archive, err := s.completeTree(t, live.GetFields(), archive)
+	archive, err = s.completeTree(t, live.GetFields(), archive)
 	if err != nil {
 		return err
 	}

@@ -30,6 +30,9 @@ type Fetch func(ctx context.Context, r *dispatchpb.FetchFileRequest) (*dispatchp
 // Store manages the secrets and configs of a node's tasks. Its methods may be called concurrently
 // for different tasks, but calls for one task must be serialized.
 type Store struct {
+	// Accounts must be set before the store serves a pod.
+	Accounts Accounts
+
 	// StateDir is on the file system whose size is the node's ephemeral storage. The default is "/".
 	StateDir string
 
@@ -74,7 +77,7 @@ func (s *Store) Fetch(ctx context.Context, t *clusterpb.Task) error {
 			return fmt.Errorf("get %s %s: %w", file.Word(ref.GetKind()), ref.GetName(), err)
 		}
 	}
-	return nil
+	return account{s, t}.fetchTokens(ctx)
 }
 
 // acquire links the content of a task's nth secret or config, fetching it if necessary. Content from a secret driver is
@@ -180,13 +183,20 @@ func (s *Store) Make(t *clusterpb.Task, node template.Node) (mounts []specs.Moun
 		if err := s.make(t, node, n); err != nil {
 			return nil, fmt.Errorf("create the file for %s %s: %w", file.Word(ref.GetKind()), ref.GetName(), err)
 		}
-		mounts = append(mounts, specs.Mount{
-			Destination: file.Path(ref), Type: "bind", Source: s.at(t.GetId(), n),
-			// As in Docker, do not set noexec, because a config can be an executable script.
-			Options: []string{"rbind", "rprivate", "ro", "nosuid", "nodev"},
-		})
+		mounts = append(mounts, bind(s.at(t.GetId(), n), file.Path(ref)))
+	}
+	if a := (account{s, t}); a.isAutomatic() {
+		if err := a.publish(); err != nil {
+			return nil, fmt.Errorf("create the files of the service account: %w", err)
+		}
+		mounts = append(mounts, bind(a.automaticDir(), accountPath))
 	}
 	return mounts, nil
+}
+
+func bind(source, destination string) specs.Mount {
+	// As in Docker, do not set noexec, because a config can be an executable script.
+	return specs.Mount{Destination: destination, Type: "bind", Source: source, Options: []string{"rbind", "rprivate", "ro", "nosuid", "nodev"}}
 }
 
 func (s *Store) make(t *clusterpb.Task, node template.Node, n int) error {

@@ -52,6 +52,8 @@ type Config struct {
 	// Admit blocks until the task may start its first container, or ctx is done. If the delay is noticeable, Admit
 	// passes the reason to the "waiting" callback. If Admit is nil, every task is admitted.
 	Admit func(ctx context.Context, t *clusterpb.Task, waiting func(reason string)) error
+	// Links returns the value for [executor.Request.Links]. It may be nil.
+	Links func(t *clusterpb.Task) []string
 	// Routed reports whether the HTTP proxy may have connections to a task. It may be nil.
 	Routed func(taskID string) bool
 	// Nodes returns the number of nodes in the mesh. It may be nil.

@@ -112,9 +112,13 @@ func prepareContainer(ctx context.Context, c *Controller, t *clusterpb.Task, i i
 	if c.cfg.NodeIP != nil {
 		nodeIP = c.cfg.NodeIP()
 	}
+	var links []string
+	if c.cfg.Links != nil {
+		links = c.cfg.Links(t)
+	}
 	err := retryUnavailable(ctx, runtimeTimeout, func(ctx context.Context) error {
 		// Read the files and image sources on each attempt, because the managers may have sent new ones.
-		err := c.cfg.Executor.Prepare(ctx, executor.Request{Task: narrowToPrepare(c.Snapshot(), i), Sources: c.imageSources(), NodeIP: nodeIP}, c.progress)
+		err := c.cfg.Executor.Prepare(ctx, executor.Request{Task: narrowToPrepare(c.Snapshot(), i), Sources: c.imageSources(), NodeIP: nodeIP, Links: links}, c.progress)
 		if err != nil && isPullFailure(err) && retriesPreparation(c.cfg, t) {
 			return flatten("", err) // the caller reports the failure before it retries
 		}

@@ -73,14 +73,14 @@ func (x *Executor) Prepare(ctx context.Context, r executor.Request, progress fun
 		return err
 	}
 	defer release()
-	err = x.create(ctx, t, node, img, mounts)
+	err = x.create(ctx, r, node, img, mounts)
 	if errdefs.IsNotFound(err) {
 		// Evict the image from the image store's cache, because its snapshot was removed directly in containerd.
 		x.cfg.Images.Forget(img)
 		if img, err = x.ensureImage(ctx, r, pod.Main(t.GetSpec()).GetImage(), progress); err != nil {
 			return err
 		}
-		err = x.create(ctx, t, node, img, mounts)
+		err = x.create(ctx, r, node, img, mounts)
 	}
 	return err
 }
@@ -118,7 +118,8 @@ func describe(p images.Progress) string {
 }
 
 // create creates the namespaces, snapshot, files and container. Each step is idempotent.
-func (x *Executor) create(ctx context.Context, t *clusterpb.Task, node template.Node, img *images.Image, mounts []resolvedMount) error {
+func (x *Executor) create(ctx context.Context, r executor.Request, node template.Node, img *images.Image, mounts []resolvedMount) error {
+	t := r.Task
 	users, err := userNamespace(ctx, x, t)
 	if err != nil {
 		return err
@@ -130,7 +131,7 @@ func (x *Executor) create(ctx context.Context, t *clusterpb.Task, node template.
 	if err := cmp.Or(err, snapshot.Wait()); err != nil {
 		return err
 	}
-	ociSpec, err := x.spec(ctx, t, node, img, users, netns, mounts)
+	ociSpec, err := x.spec(ctx, r, node, img, users, netns, mounts)
 	if err != nil {
 		return err
 	}
@@ -178,8 +179,8 @@ func (x *Executor) snapshot(ctx context.Context, key, parent string, opts []snap
 	return nil
 }
 
-func (x *Executor) spec(ctx context.Context, t *clusterpb.Task, node template.Node, img *images.Image, users *userns.Namespace, netns string, resolved []resolvedMount) (*specs.Spec, error) {
-	t, err := runconfig.WithMachineHostname(t)
+func (x *Executor) spec(ctx context.Context, r executor.Request, node template.Node, img *images.Image, users *userns.Namespace, netns string, resolved []resolvedMount) (*specs.Spec, error) {
+	t, err := runconfig.WithMachineHostname(r.Task)
 	if err != nil {
 		return nil, err
 	}
@@ -212,7 +213,7 @@ func (x *Executor) spec(ctx context.Context, t *clusterpb.Task, node template.No
 	if err != nil {
 		return nil, err
 	}
-	if t, err = runconfig.WithVariables(t, env); err != nil {
+	if t, err = runconfig.WithVariables(t, slices.Concat(r.Links, env)); err != nil {
 		return nil, err
 	}
 	in := specInputs{task: t, image: img, user: user, netns: netns, files: slices.Concat(etc, secrets), mounts: mounts}

@@ -87,6 +87,7 @@ func runParts(ctx context.Context, cfg Config, version string, installed program
 	self := &local{ImageServiceServer: &r.imageService, version: version, runtime: r, dashboard: web.server}
 	n = newNode(cfg, installed, self, exporter, log)
 	self.Node = n
+	r.files.Accounts = node.Accounts{Node: n}
 	r.connectImages(n)
 	kube, err := serveKube(cfg, n, log)
 	if err != nil {

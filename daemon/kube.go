@@ -8,8 +8,11 @@ import (
 	"net/netip"
 	"path/filepath"
 
+	"github.com/containerd/errdefs"
+
 	"github.com/muster/muster/daemon/internal/kubefront"
 	"github.com/muster/muster/daemon/node"
+	"github.com/muster/muster/manager"
 	"github.com/muster/muster/manager/authz"
 	"github.com/muster/muster/proto/call"
 )
@@ -46,9 +49,17 @@ func serveKube(cfg Config, n *node.Node, log *slog.Logger) (run func(context.Con
 	}
 	return kubefront.Server{
 		Listener: listener, Binary: binary, RunDir: filepath.Join(cfg.RunDir, "kube"), DaemonSocket: cfg.Socket(),
-		Certificate: func() *tls.Certificate { return node.Certificate(n) },
+		Relayed:     node.RelayedListeners(n),
+		Certificate: func(ctx context.Context, name string) *tls.Certificate { return node.KubeCertificate(ctx, n, name) },
 		IsManager:   func() bool { return n.Store() != nil },
 		Users:       authz.Guard{Store: n.Store},
+		AuthenticatePod: func(ctx context.Context, token string) (call.Principal, func() error, error) {
+			store := n.Store()
+			if store == nil {
+				return call.Principal{}, nil, errdefs.ErrUnavailable.WithMessage("the manager is stopping")
+			}
+			return manager.AuthenticatePod(ctx, store, token)
+		},
 		Refused: func(ctx context.Context, principal call.Principal, server, reason string) {
 			node.Refuse(ctx, n, principal, server, reason)
 		},

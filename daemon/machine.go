@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 
 	"github.com/muster/muster/daemon/address"
+	"github.com/muster/muster/daemon/internal/kuberelay"
 	"github.com/muster/muster/daemon/node"
 	"github.com/muster/muster/ingress"
 	"github.com/muster/muster/ingress/dns"
@@ -58,6 +59,8 @@ func (r *runtime) machine(applied, named func(index uint64)) (*node.Machine, err
 		MeshSyncs: func() histogram.Counts { return ingress.SyncTimes(plane) },
 		DNSStats:  names.Stats,
 		DiskUsage: r.diskWatch.Usage,
+
+		ListenForPods: kuberelay.Listen,
 		LostLogLines: func() uint64 {
 			lines, _ := tasklog.Lost(r.cfg.RunDir)
 			return lines

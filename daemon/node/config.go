@@ -169,6 +169,8 @@ type Machine struct {
 	Conflicts func(ports []ingress.Port) ([]string, error)
 	// Names is the tasks' DNS resolver; nil if they have none.
 	Names Names
+	// ListenForPods opens the socket of the Service "kubernetes" in a network namespace; may be nil. It needs Names.
+	ListenForPods func(netns string) (net.Listener, error)
 	// Proxy is the HTTP proxy; nil if the node serves no routes.
 	Proxy Proxy
 	// Images is the image store; nil if the node offers no images to other nodes.

@@ -67,7 +67,8 @@ type member struct {
 	stats *stats.Sampler
 	guard *stateGuard
 
-	recoveryPeer *recoveryPeer
+	recoveryPeer    *recoveryPeer
+	kubeCertificate kubeCertificate
 
 	listener *listen.Listener
 	targets  *forward.Inside // serves the calls that target this node
@@ -215,6 +216,7 @@ func (m *member) run(ctx context.Context) error {
 	calls, server := m.listener.For(listen.ProtocolGRPC), controlPort{m}.server(nodeLimits(m.isManager())) //nolint:contextcheck // each call has its own context
 	anonListener, anonServer := m.listener.ForStrangers(), controlPort{m}.server(unauthenticatedLimits())  //nolint:contextcheck // each call has its own context
 	known, users := m.listener.ForUsers(controlPort{m}.users()), controlPort{m}.server(userLimits())       //nolint:contextcheck // each call has its own context
+	podAccess{m}.accept(inner)
 	base.Go(func() error { return m.listener.Run(inner) })
 	if m.manager != nil {
 		base.Go(func() error { return m.listener.Watch(inner, controlPort{m}.checkPeer) })

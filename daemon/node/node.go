@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net"
 	"time"
 
 	"github.com/containerd/errdefs"
@@ -33,6 +34,7 @@ type Node struct {
 	audit *auditlog.Recorder
 	// standalone serves the calls for standalone containers. It is set before resumed is closed, and may stay nil.
 	standalone *forward.Inside
+	relayed    chan net.Listener // see RelayedListeners
 
 	// changing holds a token during any membership change, such as a bootstrap, join, leave, move or role change.
 	changing chan struct{}
@@ -58,7 +60,7 @@ func New(cfg Config) *Node {
 	n := &Node{
 		cfg: cfg, log: cfg.Log, peers: &connect.Peers{Dial: cfg.Network.Dial},
 		changing: make(chan struct{}, 1), resumed: make(chan struct{}), failed: make(chan error, 1),
-		roleChanged: wait.NewSignal(), superseded: wait.NewSignal(),
+		roleChanged: wait.NewSignal(), superseded: wait.NewSignal(), relayed: make(chan net.Listener),
 	}
 	n.audit = newRecorder(n)
 	return n

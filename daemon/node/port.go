@@ -10,6 +10,7 @@ import (
 	"google.golang.org/grpc/keepalive"
 
 	"github.com/muster/muster/daemon/connect"
+	"github.com/muster/muster/daemon/internal/kuberelay"
 	"github.com/muster/muster/daemon/internal/legacy"
 	"github.com/muster/muster/dispatcher/listen"
 	"github.com/muster/muster/dispatcher/mtls"
@@ -73,6 +74,9 @@ func (m controlPort) tlsSettings() mtls.Server {
 	protocols := map[string]call.Callers{listen.ProtocolGRPC: call.Anyone | call.Person}
 	if m.isManager() {
 		protocols[listen.ProtocolRaft] = call.Manager
+	}
+	if podAccess(m).isServed() {
+		protocols[kuberelay.Protocol] = call.Worker | call.Manager
 	}
 	return mtls.Server{Credentials: m.holder.Current, Protocols: protocols, Standing: m.roleFuncFor}
 }

@@ -8,6 +8,7 @@ import (
 
 	"google.golang.org/grpc"
 
+	"github.com/muster/muster/daemon/internal/kuberelay"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
 	"github.com/muster/muster/proto/port"
@@ -58,6 +59,9 @@ func (m *member) newWorker(db *state.DB) (*worker.Worker, error) {
 	}
 	for _, number := range m.node.cfg.HTTPPorts {
 		cfg.Own = append(cfg.Own, port.TCP(number))
+	}
+	if m.machine.ListenForPods != nil {
+		cfg.RelayKube = kuberelay.New(m.machine.ListenForPods, podAccess{m}.dial, m.log.With("part", "kube")).Set
 	}
 	if m.manager != nil {
 		cfg.Local = m.settings.Advertise.String()

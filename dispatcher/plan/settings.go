@@ -9,6 +9,7 @@ import (
 	"github.com/muster/muster/internal/protocopy"
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
 	"github.com/muster/muster/proto/format"
+	"github.com/muster/muster/proto/lifecycle"
 	"github.com/muster/muster/proto/network"
 	"github.com/muster/muster/proto/role"
 	"github.com/muster/muster/proto/rootca"
@@ -63,6 +64,9 @@ func settingsOf(v View) *dispatchpb.Settings {
 		}
 		if n.GetDescription().GetControlAddr() != "" {
 			s.Managers = append(s.Managers, n.GetDescription().GetControlAddr())
+		}
+		if n.GetDescription().GetKubeAddr() != "" && !lifecycle.Down(n) {
+			s.KubeManagers = append(s.KubeManagers, n.GetDescription().GetControlAddr())
 		}
 	}
 	slices.Sort(s.GetManagers())

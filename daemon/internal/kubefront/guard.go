@@ -38,7 +38,7 @@ func (s Server) guard(next http.Handler) http.HandlerFunc {
 			next.ServeHTTP(w, r)
 			return
 		}
-		caller, err := s.authenticate(r)
+		caller, recheck, err := s.authenticate(r)
 		switch {
 		case errdefs.IsUnavailable(err):
 			unavailable(w, errtext.Line(err))
@@ -53,7 +53,7 @@ func (s Server) guard(next http.Handler) http.HandlerFunc {
 		defer cancel()
 		go func() {
 			defer cancel()
-			for wait.Sleep(ctx, recheckPeriod) && s.Users.Valid(caller.CredentialID) == nil {
+			for wait.Sleep(ctx, recheckPeriod) && recheck() == nil {
 			}
 		}()
 		next.ServeHTTP(w, r.WithContext(ctx))
@@ -67,23 +67,35 @@ func isAnonymousProbe(r *http.Request) bool {
 }
 
 // authenticate identifies the caller by a user's certificate or else by a token. If it rejects the caller, it returns
-// the caller's identity together with the error.
-func (s Server) authenticate(r *http.Request) (call.Principal, error) {
+// the caller's identity together with the error. The function recheck returns an error once the credential is revoked.
+func (s Server) authenticate(r *http.Request) (caller call.Principal, recheck func() error, err error) {
 	credentialID, ok := mtls.UserKey(*r.TLS)
 	if !ok {
 		anonymous := call.Principal{Kind: call.Anonymous, Addr: r.RemoteAddr}
 		scheme, secret, _ := strings.Cut(r.Header.Get("Authorization"), " ")
 		if !strings.EqualFold(scheme, "Bearer") {
-			return anonymous, errdefs.ErrUnauthenticated.WithMessage(`a user's token or certificate is required: run "muster kube config"`)
+			return anonymous, nil, errdefs.ErrUnauthenticated.WithMessage(`a user's token or certificate is required: run "muster kube config"`)
 		}
-		token, err := userkey.ParseToken(strings.TrimSpace(secret))
+		secret = strings.TrimSpace(secret)
+		if isJWT(secret) {
+			if caller, recheck, err = s.AuthenticatePod(r.Context(), secret); err != nil {
+				return anonymous, nil, err
+			}
+			caller.Addr = r.RemoteAddr
+			return caller, recheck, nil
+		}
+		token, err := userkey.ParseToken(secret)
 		if err != nil {
-			return anonymous, err
+			return anonymous, nil, err
 		}
 		credentialID = token.ID()
 	}
-	return s.Users.Authenticate(r.Context(), call.Principal{Kind: call.Person, CredentialID: credentialID, Addr: r.RemoteAddr})
+	caller, err = s.Users.Authenticate(r.Context(), call.Principal{Kind: call.Person, CredentialID: credentialID, Addr: r.RemoteAddr})
+	return caller, func() error { return s.Users.Valid(credentialID) }, err
 }
+
+// isJWT distinguishes a pod's token from a user's, which has no dots.
+func isJWT(token string) bool { return strings.Count(token, ".") == 2 }
 
 // newProxy returns the handler that forwards requests, including upgrades to WebSocket and SPDY. If a response has no
 // Content-Length, as with a watch, the handler flushes after each write.

@@ -1,5 +1,5 @@
-// Package kubefront is the daemon's part of the Kubernetes API. It terminates TLS, authenticates users, and proxies
-// their requests to the helper program muster-kube, which it runs while the node is a manager.
+// Package kubefront is the daemon's part of the Kubernetes API. It terminates TLS, authenticates users and pods, and
+// proxies their requests to the helper program muster-kube, which it runs while the node is a manager.
 package kubefront
 
 import (
@@ -25,6 +25,7 @@ import (
 // Limits on the daemon resources that clients can use.
 const (
 	maxConnections, maxConnectionsPerAddr = 4096, 512
+	maxRelayed, maxRelayedPerNode         = 16384, 2048
 	maxHeader                             = 256 << 10 // includes the command of an exec
 	headerTimeout, idleTimeout            = 10 * time.Second, 5 * time.Minute
 	// pingPeriod is the idle time after which an HTTP/2 connection is probed, so that a dead client's watches end.
@@ -42,13 +43,17 @@ type Users interface {
 // Server is the Kubernetes API of one node.
 type Server struct {
 	Listener net.Listener
+	// Relayed delivers the listeners for the connections of pods.
+	Relayed <-chan net.Listener
 	// Binary is the path of muster-kube. RunDir is a private directory for its socket.
 	Binary, RunDir string
 	DaemonSocket   string
-	// Certificate returns the node's certificate, or nil.
-	Certificate func() *tls.Certificate
+	// Certificate returns the certificate for a server name, or nil.
+	Certificate func(ctx context.Context, serverName string) *tls.Certificate
 	IsManager   func() bool
 	Users       Users
+	// AuthenticatePod verifies a service account token. The function recheck is like [Users.Valid].
+	AuthenticatePod func(ctx context.Context, token string) (p call.Principal, recheck func() error, err error)
 	// Refused records rejected credentials. It may be nil.
 	Refused audit.Refuser
 	Log     *slog.Logger
@@ -85,8 +90,8 @@ func (s Server) serve(ctx context.Context, dial func(context.Context) (net.Conn,
 		HTTP2: &http.HTTP2Config{SendPingTimeout: pingPeriod},
 		TLSConfig: &tls.Config{
 			MinVersion: tls.VersionTLS13, SessionTicketsDisabled: true, ClientAuth: tls.RequestClientCert,
-			GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) {
-				if c := s.Certificate(); c != nil {
+			GetCertificate: func(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
+				if c := s.Certificate(ctx, hello.ServerName); c != nil {
 					return c, nil
 				}
 				return nil, errors.New("this node has no certificate: it is not part of a cluster")
@@ -94,8 +99,20 @@ func (s Server) serve(ctx context.Context, dial func(context.Context) (net.Conn,
 		},
 	}
 	defer context.AfterFunc(ctx, func() { _ = server.Close() })()
+	go s.serveRelayed(ctx, server)
 	if err := server.ServeTLS(quota.Listener(s.Listener, maxConnections, maxConnectionsPerAddr), "", ""); ctx.Err() == nil {
 		return fmt.Errorf("serve the Kubernetes API on %s: %w", s.Listener.Addr(), err)
 	}
 	return nil
+}
+
+func (s Server) serveRelayed(ctx context.Context, server *http.Server) {
+	for {
+		select {
+		case l := <-s.Relayed:
+			_ = server.ServeTLS(quota.Listener(l, maxRelayed, maxRelayedPerNode), "", "") // returns when the manager stops
+		case <-ctx.Done():
+			return
+		}
+	}
 }

@@ -93,6 +93,9 @@ func TestKubeDifferential(t *testing.T) {
 		wg.Go(func() { want = reference.Run(stdin, args...) })
 		got := muster.Run(stdin, args...)
 		wg.Wait()
+		if command == "create namespace shop -o json" { // the reference has no controller to publish its root CA
+			reference.Must("--namespace=shop", "create", "configmap", "kube-root-ca.crt", "--from-literal=ca.crt=root")
+		}
 		if fails != (want.Exit != 0) {
 			t.Errorf("kubectl %s on kube-apiserver: unexpected exit status %d\n%s", command, want.Exit, want.Stderr)
 		}

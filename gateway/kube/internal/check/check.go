@@ -69,6 +69,9 @@ func (*Cluster) Tasks(string) []*clusterpb.Task { return nil }
 // NodeWith returns "", because the cluster has no nodes.
 func (*Cluster) NodeWith(_, _ string) string { return "" }
 
+// RootCA returns "", because the cluster has no certificates.
+func (*Cluster) RootCA() string { return "" }
+
 // Apply checks the objects of a file in UTF-8, and keeps those that are accepted. namespace applies to the objects
 // that specify none.
 func (c *Cluster) Apply(data []byte, namespace string) (findings []Finding) {

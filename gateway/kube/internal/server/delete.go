@@ -20,6 +20,7 @@ import (
 	"github.com/muster/muster/gateway/kube/internal/translate"
 	"github.com/muster/muster/gateway/kube/internal/translate/names"
 	"github.com/muster/muster/gateway/kube/internal/view"
+	"github.com/muster/muster/internal/kubename"
 )
 
 // deletion is a request to delete an object.
@@ -119,6 +120,8 @@ func (d *deletion) attempt(ctx context.Context) (err error) {
 	user := d.user()
 	d.finalizing = user != "" || d.stored != nil && len(pendingFinalizers(d.stored)) > 0
 	switch {
+	case d.isProvided():
+		return d.keepProvided(ctx)
 	case d.isComputed() && d.key.Resource == kinds.Pods:
 		return d.stopPod(ctx)
 	case d.isComputed():
@@ -187,7 +190,7 @@ func (d *deletion) checkPreconditions() error {
 
 // checkNamespaceContent rejects the deletion of a namespace whose objects cannot all be deleted in one write.
 func (t *transaction) checkNamespaceContent() (err error) {
-	if t.key.Name == metav1.NamespaceDefault {
+	if slices.Contains(kubename.BuiltinNamespaces(), t.key.Name) {
 		return apierrors.NewForbidden(t.resource.GroupResource(), t.key.Name, errors.New("this namespace may not be deleted"))
 	}
 	t.server.cache.Read(func(state cache.Snapshot) {

@@ -242,6 +242,9 @@ func (t *transaction) update(ctx context.Context, obj kinds.Object) (*cache.Entr
 	case version != 0 && !t.isCurrent(version):
 		return nil, t.conflict("the object has been modified; please apply your changes to the latest version and try again")
 	}
+	if t.isProvided() && t.key.Resource != kinds.ServiceAccounts {
+		return t.entry, t.skipProvided(ctx)
+	}
 	if node, ok := obj.(*corev1.Node); ok {
 		return t.updateNode(ctx, node)
 	}

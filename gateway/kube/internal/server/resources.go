@@ -32,6 +32,7 @@ var resources = slices.Concat(storedResources(), []apiResource{
 	virtual(authorizationGroup+"/v1", "SubjectAccessReview", subjectReviews, false, verbCreate),
 	virtual(authorizationGroup+"/v1", "SelfSubjectRulesReview", "selfsubjectrulesreviews", false, verbCreate),
 	virtual(authenticationGroup+"/v1", "SelfSubjectReview", "selfsubjectreviews", false, verbCreate),
+	virtual(authenticationGroup+"/v1", "TokenReview", tokenReviews, false, verbCreate),
 	virtual(metricsGroup+"/v1beta1", "NodeMetrics", kinds.Nodes, false, verbGet, verbList),
 	virtual(metricsGroup+"/v1beta1", "PodMetrics", kinds.Pods, true, verbGet, verbList),
 	rejected("v1", "LimitRange", "limitranges", true, "limits"),

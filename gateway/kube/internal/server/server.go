@@ -170,6 +170,8 @@ func (s *Server) admit(ctx context.Context, r *request) error {
 
 func (s *Server) dispatch(ctx context.Context, r *request) error {
 	switch {
+	case r.resource.Plural == tokenReviews:
+		return s.reviewToken(r) //nolint:contextcheck // ctx carries the caller's identity
 	case r.resource.Group == authorizationGroup || r.resource.Group == authenticationGroup:
 		return s.review(ctx, r)
 	case r.verb == verbWatch:

@@ -39,6 +39,8 @@ type State interface {
 	Tasks(service string) []*clusterpb.Task
 	// NodeWith returns the hostname of the node that last used a host directory as the named volume, or "".
 	NodeWith(volume, directory string) string
+	// RootCA returns the cluster's root certificates as PEM.
+	RootCA() string
 }
 
 // Write is a change of one object.
@@ -91,6 +93,7 @@ func Plan(s State, w Write) (Result, field.ErrorList) {
 		objects: objects.New(namespace, s.Objects(namespace)), services: make(map[string]*clusterpb.Service),
 		storage: sync.OnceValue(func() *binding.Inventory { return binding.New(s.List) }), tasks: s.Tasks,
 	}
+	p.objects.RootCA = s.RootCA()
 	for _, svc := range s.Services(namespace) {
 		p.services[svc.GetSpec().GetName()] = svc
 	}
@@ -172,7 +175,7 @@ func (p *planner) checkObject(obj, old kinds.Object) {
 		checkSubjects(obj.Subjects, &p.report)
 	case *corev1.Secret:
 		if obj.Type == corev1.SecretTypeServiceAccountToken {
-			p.report.Warn(field.NewPath("type"), "no token is added to the Secret: muster has no service account tokens")
+			p.report.Warn(field.NewPath("type"), "no token is added to the Secret: only pods get service account tokens")
 		}
 	case *corev1.PersistentVolume:
 		was, _ := old.(*corev1.PersistentVolume)

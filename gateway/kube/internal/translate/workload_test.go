@@ -29,6 +29,8 @@ func TestDeploymentBecomesOneService(t *testing.T) {
 			restart {condition: CONDITION_ANY delay {seconds: 1} max_delay {seconds: 300}}
 			hostname: "web-HASH-{{.Task.ShortID}}" named_ports {name: "http" protocol: PROTOCOL_TCP port: 80}
 			dns {search: ["shop.svc.cluster.local", "svc.cluster.local", "cluster.local"] options: "ndots:5"}
+			service_account {name: "default" namespace: "shop" automount: true pod_name: "web-HASH-{{.Task.ShortID}}" pod_uid: "{{.Task.ID}}"}
+			service_links: true
 			labels {key: "app" value: "web"} labels {key: "pod-template-hash" value: "HASH"}
 		}`, "HASH", strings.TrimPrefix(c.names(kinds.ReplicaSets)[0], "web-")))
 	kubetest.Equal(t, "warnings", len(c.last.Warnings), 0)

@@ -53,6 +53,7 @@ func (b *batch) apply(p *kubepb.FollowDocumentsResponse) error {
 	}
 	b.applyBalancers(p)
 	b.applyVolumes(p)
+	b.setRootCA(p.GetRootCa())
 	for _, id := range p.GetGoneNodes() {
 		b.setNode(id, nil)
 	}
@@ -192,7 +193,8 @@ func (b *batch) propagate() {
 			b.markVolumesOf(key)
 		case kinds.Namespaces:
 			b.dirty[unit{kind: builtinUnit}] = true
-		case kinds.ServiceAccounts:
+		}
+		if IsProvided(key) {
 			b.dirty[unit{kind: builtinUnit}] = true
 			b.mark(Key{Resource: kinds.Namespaces, Name: key.Namespace})
 		}

@@ -14,6 +14,7 @@ import (
 	"github.com/muster/muster/gateway/kube/internal/kinds"
 	"github.com/muster/muster/gateway/kube/internal/translate/binding"
 	"github.com/muster/muster/gateway/kube/internal/translate/names"
+	"github.com/muster/muster/internal/kubename"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
@@ -43,9 +44,12 @@ func (s *State) renderBuiltins() []kinds.Object {
 			Spec:       networkingv1.IngressClassSpec{Controller: "muster/proxy"},
 		},
 	}
-	if s.stored(Key{Resource: kinds.Namespaces, Name: metav1.NamespaceDefault}) == nil {
+	for _, name := range kubename.BuiltinNamespaces() {
+		if s.stored(Key{Resource: kinds.Namespaces, Name: name}) != nil {
+			continue
+		}
 		namespace := &corev1.Namespace{
-			ObjectMeta: meta(kinds.Namespaces, metav1.NamespaceDefault, nil),
+			ObjectMeta: meta(kinds.Namespaces, name, nil),
 			Spec:       corev1.NamespaceSpec{Finalizers: []corev1.FinalizerName{corev1.FinalizerKubernetes}},
 			Status:     corev1.NamespaceStatus{Phase: corev1.NamespaceActive},
 		}
@@ -53,16 +57,6 @@ func (s *State) renderBuiltins() []kinds.Object {
 		list = append(append(list, namespace), s.namespaceObjects(namespace)...)
 	}
 	return list
-}
-
-// namespaceObjects returns the objects that every namespace has, unless a document replaces them.
-func (s *State) namespaceObjects(n *corev1.Namespace) []kinds.Object {
-	if s.stored(Key{kinds.ServiceAccounts, n.Name, defaultAccount}) != nil {
-		return nil
-	}
-	return []kinds.Object{&corev1.ServiceAccount{ObjectMeta: metav1.ObjectMeta{
-		Name: defaultAccount, Namespace: n.Name, UID: derivedUID(kinds.ServiceAccounts, string(n.UID)), CreationTimestamp: n.CreationTimestamp,
-	}}}
 }
 
 // completeClaim reports a claim as bound, because its volume is declared in the same log entry. A claim for a

@@ -1,11 +1,8 @@
 package view
 
 import (
-	"crypto/sha256"
-	"fmt"
 	"reflect"
 	"slices"
-	"strings"
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 	appsv1 "k8s.io/api/apps/v1"
@@ -18,6 +15,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/muster/muster/gateway/kube/internal/kinds"
+	"github.com/muster/muster/internal/kubename"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
@@ -192,11 +190,7 @@ func shallowCopy(obj kinds.Object) kinds.Object {
 }
 
 // derivedUID returns the UID of a computed object: a UUID that depends only on parts.
-func derivedUID(parts ...string) types.UID {
-	sum := sha256.Sum256([]byte(strings.Join(parts, "/")))
-	sum[6], sum[8] = sum[6]&0x0f|0x80, sum[8]&0x3f|0x80
-	return types.UID(fmt.Sprintf("%x-%x-%x-%x-%x", sum[:4], sum[4:6], sum[6:8], sum[8:10], sum[10:16]))
-}
+func derivedUID(parts ...string) types.UID { return types.UID(kubename.DerivedUID(parts...)) }
 
 // timeOf returns the first of the timestamps that is set, in the resolution of the API, or the zero time.
 func timeOf(candidates ...*timestamppb.Timestamp) metav1.Time {

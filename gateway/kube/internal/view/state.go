@@ -75,6 +75,7 @@ type State struct {
 	nodes     nodes
 	// pausedVolumes is keyed by name. The volume of a deleted claim is paused until its pod has stopped.
 	pausedVolumes map[string]bool
+	rootCA        string
 
 	parts   []*kubepb.FollowDocumentsResponse
 	dirty   map[unit]bool

@@ -51,7 +51,7 @@ func (w *world) apply(u *update) []Change {
 	for _, c := range changes {
 		if c.Object == nil {
 			delete(w.objects, c.Key)
-		} else {
+		} else if c.Key.Namespace == "shop" || !IsProvided(c.Key) { // the built-in Services are not part of a scene
 			w.objects[c.Key] = c.Object
 		}
 	}

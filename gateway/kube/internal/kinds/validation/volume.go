@@ -71,6 +71,10 @@ func projected(r *report, path *field.Path, v *corev1.ProjectedVolumeSource) {
 			files = downwardFiles(r, at.Child("downwardAPI"), source.DownwardAPI.Items)
 		case source.ServiceAccountToken != nil:
 			required(r, at.Child("serviceAccountToken", "path"), source.ServiceAccountToken.Path, filePath)
+			if seconds, at := source.ServiceAccountToken.ExpirationSeconds, at.Child("serviceAccountToken", "expirationSeconds"); seconds != nil {
+				invalidIf(r, *seconds < 600, at, *seconds, "may not specify a duration less than 10 minutes")
+				invalidIf(r, *seconds > 1<<32, at, *seconds, "may not specify a duration larger than 2^32 seconds")
+			}
 		}
 		for _, file := range files {
 			invalidIf(r, seen.Has(file), path, file, "conflicting duplicate paths")

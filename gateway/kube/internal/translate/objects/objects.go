@@ -16,7 +16,9 @@ import (
 // Set contains the objects of one namespace. The objects are shared and must not be modified.
 type Set struct {
 	Namespace string
-	byType    map[reflect.Type]map[string]kinds.Object
+	// RootCA is the content of the ConfigMap kube-root-ca.crt, which is not stored.
+	RootCA string
+	byType map[reflect.Type]map[string]kinds.Object
 }
 
 // New returns a set of the objects.

@@ -89,6 +89,7 @@ func Translate(w Workload, set *objects.Set, r *verdict.Report) Pod {
 		t.Labels = w.Labels
 	}
 	b.addNetwork(t)
+	b.addAccount(t)
 	b.security.addPodSecurity(t)
 	b.addContainers(t)
 	return b.out

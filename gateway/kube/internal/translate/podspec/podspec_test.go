@@ -81,6 +81,7 @@ func TestMinimalPod(t *testing.T) {
 	kubetest.EqualProto(t, "task", accept(t, w).Task, `hostname: "`+strings.Repeat("a", 62)+`"
 		containers {image: "nginx:1" expand: true stop_grace_period {seconds: 30} health {test: "NONE"} termination_log {path: "/dev/termination-log"}}
 		limits {} reservations {} placement {} networks {network: "kubernetes"}
+		service_links: true service_account {name: "default" namespace: "shop" automount: true pod_name: "`+w.Name+`" pod_uid: "uid"}
 		dns {search: ["shop.svc.cluster.local", "svc.cluster.local", "cluster.local"] options: "ndots:5"}`)
 }
 

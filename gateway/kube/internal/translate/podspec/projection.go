@@ -53,13 +53,16 @@ type tree struct {
 type treeFile struct {
 	value
 	mode int32
+	// fromNode is set if the pod's node provides the content: the token, or else the root certificates.
+	fromNode bool
+	token    *clusterpb.TokenSpec
 }
 
 func (b *builder) project(v *corev1.ProjectedVolumeSource, c *corev1.Container, at *field.Path) *tree {
 	t := &tree{sourceSummary: sourceSummary{binary: true}, files: make(map[string]treeFile), path: at}
 	dependOn(&t.sourceSummary, v)
 	add := func(name string, content value, mode *int32) {
-		t.files[path.Clean(name)] = treeFile{content, *cmp.Or(mode, v.DefaultMode, new(corev1.ProjectedVolumeSourceDefaultMode))}
+		t.files[path.Clean(name)] = treeFile{value: content, mode: *cmp.Or(mode, v.DefaultMode, new(corev1.ProjectedVolumeSourceDefaultMode))}
 		t.perTask = t.perTask || content.perTask
 	}
 	for _, p := range v.Sources {
@@ -85,6 +88,7 @@ func (b *builder) project(v *corev1.ProjectedVolumeSource, c *corev1.Container, 
 			}
 		}
 	}
+	b.projectAccount(t, v)
 	return t
 }
 
@@ -140,7 +144,7 @@ func (b *builder) declareTree(t *tree, container string) *clusterpb.FileReferenc
 	name := names.File(b.service, "vol", container, t.target, strconv.FormatBool(t.perTask))
 	f := &clusterpb.FileSpec{Name: name, Tree: true, Template: t.perTask, Live: b.live(&t.sourceSummary, t.partial || t.isFile())}
 	ref := b.declare(&t.sourceSummary, f, content, t.path)
-	ref.Target = t.target
+	ref.Target, ref.AccountFiles = t.target, t.accountFiles()
 	if t.partial {
 		b.out.NoRoll = append(b.out.NoRoll, name)
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/muster/muster/gateway/kube/internal/kinds"
 	"github.com/muster/muster/gateway/kube/internal/translate/names"
 	"github.com/muster/muster/gateway/kube/internal/translate/objects"
+	"github.com/muster/muster/internal/kubename"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/file"
 	"github.com/muster/muster/proto/spec"
@@ -113,6 +114,9 @@ func (m *sourceSummary) key(s source, data map[string][]byte, key string) ([]byt
 
 // read returns the data of a source, or nil if it does not exist.
 func (b *builder) read(m *sourceSummary, s source) map[string][]byte {
+	if b.isRootCA(s) {
+		return map[string][]byte{kubename.RootCAKey: []byte(b.objects.RootCA)}
+	}
 	if s.resource == kinds.Secrets {
 		m.secret = true
 		if secret := objects.Get[*corev1.Secret](b.objects, s.name); secret != nil {

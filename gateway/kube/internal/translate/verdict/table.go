@@ -101,7 +101,7 @@ func data() []section {
 	return []section{
 		object[corev1.ConfigMap](support("immutable data binaryData")),
 		object[corev1.Secret](support("immutable data stringData"), limit("type", "muster never generates service account tokens")),
-		object[corev1.ServiceAccount](accept("secrets automountServiceAccountToken"), support("imagePullSecrets")),
+		object[corev1.ServiceAccount](accept("secrets"), support("imagePullSecrets automountServiceAccountToken")),
 		object[corev1.PersistentVolumeClaim](),
 		of[corev1.PersistentVolumeClaimSpec](
 			support("resources"),

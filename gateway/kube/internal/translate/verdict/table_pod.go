@@ -3,7 +3,6 @@ package verdict
 import corev1 "k8s.io/api/core/v1"
 
 const (
-	noToken     = "pods get no token for the Kubernetes API" //nolint:gosec // not a credential
 	noSELinux   = "containers get no SELinux label"
 	onlyLinux   = "all nodes run Linux"
 	noClaims    = "request an extended resource, such as nvidia.com/gpu"
@@ -20,9 +19,7 @@ func pods() []section {
 			support("nodeSelector nodeName hostPID hostIPC hostUsers securityContext imagePullSecrets hostname subdomain"),
 			support("affinity tolerations hostAliases topologySpreadConstraints os"),
 			limit("hostNetwork", "the pod cannot connect to a Service, and a Service reaches only its declared ports"),
-			limit("serviceAccountName serviceAccount", "used only for the account's imagePullSecrets"),
-			ignore("automountServiceAccountToken", noToken),
-			limit("enableServiceLinks", "pods never get variables for Services; use their DNS names"),
+			support("serviceAccountName serviceAccount automountServiceAccountToken enableServiceLinks"),
 			ignore("schedulerName", "muster has one scheduler").unless("default-scheduler"),
 			ignore("priorityClassName", "all pods have the same priority"),
 			ignore("priority", "all pods have the same priority").unless("0"),
@@ -174,13 +171,13 @@ func volumes() []section {
 		of[corev1.DownwardAPIVolumeSource](support("items defaultMode"), reject("defaultUser", useFSGroup)),
 		of[corev1.ProjectedVolumeSource](support("sources defaultMode"), reject("defaultUser", useFSGroup)),
 		of[corev1.VolumeProjection](
-			support("secret configMap downwardAPI"),
-			reject("serviceAccountToken", noToken+"; mount a kubeconfig from a Secret"),
+			support("secret configMap downwardAPI serviceAccountToken"),
 			reject("clusterTrustBundle podCertificate", "use a ConfigMap or a Secret"),
 		),
 		of[corev1.SecretProjection](support("name items optional")),
 		of[corev1.ConfigMapProjection](support("name items optional")),
 		of[corev1.DownwardAPIProjection](support("items")),
+		of[corev1.ServiceAccountTokenProjection](support("audience expirationSeconds path"), reject("user", useFSGroup)),
 		of[corev1.KeyToPath](support("key path mode"), reject("user", useFSGroup)),
 		of[corev1.DownwardAPIVolumeFile](support("path fieldRef resourceFieldRef mode"), reject("user", useFSGroup)),
 		of[corev1.PersistentVolumeClaimVolumeSource](support("claimName readOnly")),

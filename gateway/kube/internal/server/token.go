@@ -1,0 +1,66 @@
+package server
+
+import (
+	"context"
+	"net/http"
+
+	authenticationv1 "k8s.io/api/authentication/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"k8s.io/apimachinery/pkg/util/validation/field"
+
+	"github.com/muster/muster/gateway/kube/internal/translate/podspec"
+	"github.com/muster/muster/internal/kuberbac"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/format"
+	kubepb "github.com/muster/muster/proto/kube/v1"
+)
+
+const tokenReviews = "tokenreviews"
+
+// reviewToken serves a TokenReview of a pod's token. It calls the leader as root: the bindings of a service account have
+// been checked, and the result reveals nothing to a user that the token itself does not contain.
+func (s *Server) reviewToken(r *request) error {
+	var review authenticationv1.TokenReview
+	if err := r.decode(&review, r.resource.GroupVersionKind); err != nil {
+		return err
+	}
+	if review.Spec.Token == "" {
+		return apierrors.NewBadRequest("token is required for TokenReview in authentication")
+	}
+	ctx, cancel := context.WithTimeout(r.Context(), requestTimeout)
+	defer cancel()
+	owner, err := kubepb.NewTokenServiceClient(s.daemon).ReviewToken(ctx, &kubepb.ReviewTokenRequest{Token: review.Spec.Token, Audiences: review.Spec.Audiences})
+	if err != nil {
+		return err
+	}
+	review.Status = authenticationv1.TokenReviewStatus{Authenticated: owner.GetError() == "", Error: owner.GetError(), Audiences: owner.GetAudiences()}
+	if review.Status.Authenticated {
+		const extra = "authentication.kubernetes.io/"
+		a := kuberbac.Account{Namespace: owner.GetNamespace(), Name: owner.GetAccountName()}
+		review.Status.User = authenticationv1.UserInfo{
+			Username: a.String(), UID: owner.GetAccountUid(), Groups: a.Groups(),
+			Extra: map[string]authenticationv1.ExtraValue{
+				extra + "pod-name": {owner.GetPodName()}, extra + "pod-uid": {owner.GetPodUid()}, extra + "node-name": {owner.GetNodeName()},
+			},
+		}
+	}
+	return writeJSON(r.w, http.StatusCreated, &review)
+}
+
+// checkProjectedTokens rejects a serviceAccountToken projection during an upgrade, because its file would stay empty.
+func checkProjectedTokens(stateFormat uint32, r *kubepb.WriteDocumentsRequest) field.ErrorList {
+	tooOld := format.Require(&clusterpb.Cluster{Format: stateFormat}, format.Fourth, "a serviceAccountToken projection")
+	if tooOld == nil {
+		return nil
+	}
+	for _, svc := range r.GetObjects().GetServices() {
+		for _, ref := range podspec.Files(svc.GetSpec().GetTask()) {
+			for _, f := range ref.GetAccountFiles() {
+				if f.GetToken() != nil {
+					return field.ErrorList{field.Forbidden(field.NewPath("spec"), tooOld.Error())}
+				}
+			}
+		}
+	}
+	return nil
+}

@@ -223,8 +223,13 @@ root-test: main-scenarios other-scenarios short-soak ## Run all tests on real no
 main-scenarios: setup build
 	$(ON_REAL_NODES) -run '^TestSmoke' ./integration/nodes/stories
 
-other-scenarios: setup-tests build $(PACKERS) $(TOOLS)/testcontainers
+other-scenarios: setup-tests build $(PACKERS) $(TOOLS)/testcontainers $(TOOLS)/controller
 	$(PACKAGES) scenarios | xargs $(ON_REAL_NODES) -skip '^TestSmoke'
+
+# A client-go program for pods. Most of the library is never called, so it is compiled without optimization.
+.PHONY: $(TOOLS)/controller
+$(TOOLS)/controller:
+	go build -C integration/nodes/stories/testdata/controller -gcflags='k8s.io/client-go/...=-N -l -dwarf=false' -ldflags '-s -w' -o $(abspath $@)/controller
 
 # A module of its own, so that muster does not depend on testcontainers-go.
 .PHONY: $(TOOLS)/testcontainers
@@ -259,7 +264,7 @@ handover: setup-tests build ## Hand a database's volume from each interface to e
 
 # integration/FAULTS.md describes these suites. The unit tests include twenty schedules.
 .PHONY: test-faults
-test-faults: fault-schedules setup-tests build $(PACKERS) $(TOOLS)/testcontainers $(TOOLS)/nfpm ## Run the fault suite at length: the schedules, then all scenarios including the long ones, and the soak.
+test-faults: fault-schedules setup-tests build $(PACKERS) $(TOOLS)/testcontainers $(TOOLS)/controller $(TOOLS)/nfpm ## Run the fault suite at length: the schedules, then all scenarios including the long ones, and the soak.
 	MUSTER_LONG=1 MUSTER_SOAK=$(or $(DURATION),15m) MUSTER_SEED=$(SEED) \
 		go test -vet=off -count=1 -p 1 -parallel 3 -timeout 48h ./integration ./integration/nodes/stories ./integration/nodes/soak
 

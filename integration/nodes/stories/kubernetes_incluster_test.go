@@ -1,0 +1,100 @@
+package stories
+
+import (
+	"errors"
+	"fmt"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/muster/muster/integration/needs"
+	"github.com/muster/muster/integration/nodes"
+	"github.com/muster/muster/integration/nodes/fleet"
+	"github.com/muster/muster/integration/nodes/kubectl"
+	"github.com/muster/muster/integration/pack"
+)
+
+// TestKubernetesFromPods runs a client-go program on a worker, and on the host network of a manager without the API.
+func TestKubernetesFromPods(t *testing.T) {
+	t.Parallel()
+	const program = "tools/controller/controller"
+	image, err := pack.Executable(pack.DefaultCache(), "controller:1", filepath.Join(needs.Runtime(t, program), program))
+	if err != nil {
+		t.Fatal(err)
+	}
+	c := fleet.Start(t, 4, 3)
+	c.LoadFile(image, c.Nodes[2:]...)
+	c.Load(pack.Busybox("busybox:latest"), c.Nodes[3])
+	k := &kube{t: t, c: c}
+	k.serveFrom(c.Nodes[1], "127.0.0.1:6443")
+	k.Must("apply", "-f", "testdata/kubernetes/controller.yaml")
+
+	t.Log("the program lists, watches and leads, and is denied what its Role lacks")
+	k.runController("first", "nodeName: node4")
+	k.await(`leading`, "logs", "first")
+	k.await(`(?s)secrets: Forbidden.*system:serviceaccount:default:controller.*LISTED first`, "logs", "first")
+	k.runController("second", "nodeName: node3, hostNetwork: true")
+	k.await(`leader: first`, "logs", "second")
+	k.await(`(ADDED|MODIFIED) second`, "logs", "first")
+	k.tokenLifetime()
+
+	t.Log("the pods move to another manager, whose certificate covers its address and the Service")
+	k.serveFrom(c.Nodes[0], ":6443")
+	for _, name := range []string{c.Nodes[0].Addr.String(), "kubernetes.default.svc"} {
+		k.await(`kube-system`, "get", "namespaces", "--tls-server-name", name)
+	}
+	c.Nodes[1].Kill()
+	k.await(`created|exists`, "run", "later", "--image=busybox:latest", `--overrides={"spec":{"nodeSelector":{"no":"node"}}}`)
+	k.await(`(ADDED|LISTED) later`, "logs", "first")
+
+	t.Log("an open watch ends with its account")
+	k.Must("delete", "serviceaccount", "controller")
+	k.await(`pods: Unauthorized`, "logs", "first")
+}
+
+// serveFrom enables the API on a manager, and points the client to it.
+func (k *kube) serveFrom(manager *nodes.Node, addr string) {
+	manager.Restart("--kube-addr=" + addr)
+	const server = "--server=https://127.0.0.1:6443"
+	nodes.Eventually(k.t, "the restarted manager", fleet.Converge, func() error {
+		if r := manager.Muster("kube", "config", server); r.Exit != 0 {
+			return errors.New(r.Stderr)
+		}
+		return nil
+	})
+	k.Client = kubectl.New(k.t, manager, server)
+}
+
+func (k *kube) runController(name, fields string) {
+	k.Apply(fmt.Sprintf(`
+apiVersion: v1
+kind: Pod
+metadata: {name: %s}
+spec: {serviceAccountName: controller, containers: [{name: a, image: "controller:1", args: [%[1]s]}], %s}`, name, fields))
+}
+
+// tokenLifetime follows the variables, names and tokens of the pod "shell" through a CA rotation, until it is deleted.
+func (k *kube) tokenLifetime() {
+	const dir = "/var/run/secrets/kubernetes.io/serviceaccount/"
+	shell := func(script string) []string { return []string{"exec", "shell", "--", "sh", "-c", script} }
+	k.await(`^db:5432 127.0.0.12:443 default\n`, shell("echo $DB $KUBERNETES_SERVICE_HOST:$KUBERNETES_SERVICE_PORT $(cat "+dir+"namespace)")...)
+	k.expect(`127\.0\.0\.12`, shell("nslookup kubernetes.default.svc.cluster.local kube-dns.kube-system.svc.cluster.local")...)
+	token, forVault := k.Must(shell("cat "+dir+"token")...), k.Must(shell("cat /vault/token")...)
+	k.await(`its audience is "vault"`, "get", "--raw", "/api", "--token", forVault)
+	review := fmt.Sprintf("apiVersion: authentication.k8s.io/v1\nkind: TokenReview\nspec: {token: %s, audiences: [vault]}", forVault)
+	if got, want := k.Pipe(review, "create", "-f", "-", "-o", "jsonpath={.status.user.uid}"), k.Must("get", "sa", "default", "-o", "jsonpath={.metadata.uid}"); got != want {
+		k.t.Errorf("the token belongs to the account with the UID %q, want %q", got, want)
+	}
+
+	k.c.Nodes[0].MustMuster("swarm", "ca", "--rotate")
+	root := regexp.QuoteMeta(strings.TrimSpace(k.c.Nodes[0].MustMuster("swarm", "ca")))
+	k.await(`^(`+root+`\n){2}$`, shell("cat /vault/ca.crt "+dir+"ca.crt")...)
+	renewed := k.Must(shell("cat " + dir + "token")...)
+	if renewed == token {
+		k.t.Error("the token was not replaced")
+	}
+	k.await(`system:serviceaccount:default:default`, "auth", "whoami", "--token", renewed)
+	k.Must("delete", "pod", "shell")
+	k.await(`pod shell has ended`, "get", "--raw", "/api", "--token", renewed)
+}

@@ -8,9 +8,9 @@ import (
 )
 
 const (
-	// electionTimeout is how long a node is without a session before it acts without a leader. It covers an election
-	// and the start of a daemon.
-	electionTimeout = 5 * time.Second
+	// electionTimeout is how long a node is without a session before it acts without a leader. Before the daemon's
+	// first session, bootTimeout applies instead, because the network and the managers may still be starting.
+	electionTimeout, bootTimeout = 5 * time.Second, 15 * time.Second
 	// recordTimeout limits the wait for a leader that keeps the session open but commits nothing.
 	recordTimeout = 15 * time.Second
 )
@@ -22,9 +22,18 @@ func (w *Worker) reachesLeader(ctx context.Context, taskID string) bool {
 	defer cancel()
 	w.reports.Restate(taskID, w.tasks.snapshot(taskID).Status)
 	for delays := wait.Exact(time.Millisecond, 100*time.Millisecond); w.reports.Has(taskID) || !w.assigned.Load(); {
-		if w.DisconnectedFor() >= electionTimeout || !wait.Sleep(ctx, delays.Next()) {
+		if w.isLeaderless() || !wait.Sleep(ctx, delays.Next()) {
 			return false
 		}
 	}
 	return true
+}
+
+func (w *Worker) isLeaderless() bool {
+	select {
+	case <-w.session.closed:
+		return w.DisconnectedFor() >= electionTimeout
+	default:
+		return w.DisconnectedFor() >= bootTimeout
+	}
 }

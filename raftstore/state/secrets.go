@@ -23,6 +23,10 @@ func secretsKind() *kind[*clusterpb.ClusterSecrets] {
 		shiftTimes: func(old *clusterpb.ClusterSecrets, by time.Duration) *clusterpb.ClusterSecrets {
 			s := shallow(old)
 			shiftBack(by, &s.GossipKeysAt)
+			if keys := old.GetTokenKeys(); keys != nil {
+				s.TokenKeys = shallow(keys)
+				shiftBack(by, &s.TokenKeys.PreviousUntil)
+			}
 			return s
 		},
 	}

@@ -91,6 +91,7 @@ func TestWritesThatWaitForTheUpgrade(t *testing.T) {
 			{"PATCH " + setsPath + "/web", `{"spec":{"updateStrategy":{"type":"OnDelete","rollingUpdate":null}}}`, 422, "format"},
 			{"PATCH " + setsPath + "/web", `{"spec":{"updateStrategy":{"rollingUpdate":{"partition":1}}}}`, 422, "format"},
 			{"PATCH " + setsPath + "/web", `{"spec":{"template":{"spec":{"shareProcessNamespace":true}}}}`, 422, "format"},
+			{"PATCH " + setsPath + "/web", `{"spec":{"template":{"spec":{"volumes":[{"name":"a","projected":{"sources":[{"serviceAccountToken":{"path":"a"}}]}}]}}}}`, 422, "format"},
 			{"PATCH " + firstPod, `{"metadata":{"labels":{"a":"b"}}}`, 422, "format"},
 			{"DELETE " + setsPath + orphanWeb, "", 422, "format"},
 			{"POST " + endpointsPath, `{"metadata":{"name":"db"}}`, 422, "format"},

@@ -6,12 +6,8 @@ import (
 
 	authenticationv1 "k8s.io/api/authentication/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
-	"k8s.io/apimachinery/pkg/util/validation/field"
 
-	"github.com/muster/muster/gateway/kube/internal/translate/podspec"
 	"github.com/muster/muster/internal/kuberbac"
-	clusterpb "github.com/muster/muster/proto/cluster/v1"
-	"github.com/muster/muster/proto/format"
 	kubepb "github.com/muster/muster/proto/kube/v1"
 )
 
@@ -45,22 +41,4 @@ func (s *Server) reviewToken(r *request) error {
 		}
 	}
 	return writeJSON(r.w, http.StatusCreated, &review)
-}
-
-// checkProjectedTokens rejects a serviceAccountToken projection during an upgrade, because its file would stay empty.
-func checkProjectedTokens(stateFormat uint32, r *kubepb.WriteDocumentsRequest) field.ErrorList {
-	tooOld := format.Require(&clusterpb.Cluster{Format: stateFormat}, format.Fourth, "a serviceAccountToken projection")
-	if tooOld == nil {
-		return nil
-	}
-	for _, svc := range r.GetObjects().GetServices() {
-		for _, ref := range podspec.Files(svc.GetSpec().GetTask()) {
-			for _, f := range ref.GetAccountFiles() {
-				if f.GetToken() != nil {
-					return field.ErrorList{field.Forbidden(field.NewPath("spec"), tooOld.Error())}
-				}
-			}
-		}
-	}
-	return nil
 }

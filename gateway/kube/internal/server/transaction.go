@@ -133,7 +133,6 @@ func (t *transaction) commit(ctx context.Context, write translate.Write) (*cache
 	// The state may be newer than t.index. If the namespace has changed in between, the leader reports a conflict.
 	t.server.cache.Read(func(state cache.Snapshot) {
 		plan, errs = translate.Plan(state.State, write)
-		errs = append(errs, checkProjectedTokens(state.Format, plan.Request)...)
 		// The janitor adds the newer fields once the cluster's upgrade is finalized.
 		plan.Request = format.Strip(&clusterpb.Cluster{Format: max(state.Format, format.Third)}, plan.Request)
 	})

@@ -26,6 +26,8 @@ func (t *transaction) checkWorkload(write translate.Write) error {
 		return t.requireFourthFormat(write.Object, "OnDelete or a partition")
 	case translate.SharesProcesses(write.Object):
 		return t.requireFourthFormat(write.Object, "shareProcessNamespace")
+	case translate.ProjectsToken(write.Object):
+		return t.requireFourthFormat(write.Object, "a serviceAccountToken projection")
 	}
 	return nil
 }

@@ -2,6 +2,7 @@ package translate
 
 import (
 	"maps"
+	"slices"
 
 	appsv1 "k8s.io/api/apps/v1"
 	autoscalingv2 "k8s.io/api/autoscaling/v2"
@@ -57,6 +58,15 @@ func asWorkload(obj kinds.Object) (workload, bool) {
 func SharesProcesses(obj kinds.Object) bool {
 	w, ok := asWorkload(obj)
 	return ok && isTrue(w.Template.Spec.ShareProcessNamespace)
+}
+
+// ProjectsToken reports whether obj is a workload with a serviceAccountToken projection.
+func ProjectsToken(obj kinds.Object) bool {
+	isToken := func(p corev1.VolumeProjection) bool { return p.ServiceAccountToken != nil }
+	w, ok := asWorkload(obj)
+	return ok && slices.ContainsFunc(w.Template.Spec.Volumes, func(v corev1.Volume) bool {
+		return v.Projected != nil && slices.ContainsFunc(v.Projected.Sources, isToken)
+	})
 }
 
 func (w workload) service() string { return names.Service(w.object.GetNamespace(), w.Resource, w.Name) }

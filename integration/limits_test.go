@@ -131,6 +131,10 @@ var limitRows = map[string]string{
 	"Concurrent Kubernetes API requests per manager": "count(gateway/kube/internal/server.maxReads) reads, count(gateway/kube/internal/server.maxWrites) writes, count(gateway/kube/internal/server.maxStreams) watches and streams",
 	"Changes kept for Kubernetes watches":            "size(gateway/kube/internal/cache.historyBytes), or size(gateway/kube/internal/cache.burstBytes) if under duration(gateway/kube/internal/cache.burstAge) old",
 
+	"Concurrent reads and writes per service account and manager": "count(gateway/kube/internal/server.maxPerAccount)",
+	"Kubernetes Lease or Event":                                   "size(manager/internal/kubeapi.maxVolatile)",
+	"Written Kubernetes Events per namespace":                     "count(manager/internal/kubeapi.maxEvents)",
+
 	"Audit records per page":                      "count(gateway/dashboard/internal/admin.recordsPerPage)",
 	"Audit records shown with the same timestamp": "count(gateway/dashboard/internal/admin.maxTies)",
 	"Compose file in the editor":                  "size(gateway/dashboard/internal/stack.maxFile), count(convert/compose/model.maxDocuments) YAML documents",

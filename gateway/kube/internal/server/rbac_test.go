@@ -2,12 +2,17 @@ package server
 
 import (
 	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptest"
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/containerd/errdefs"
 
+	"github.com/muster/muster/internal/kubename"
 	"github.com/muster/muster/internal/kuberbac"
 	"github.com/muster/muster/proto/access"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -183,5 +188,30 @@ func TestReviewsOfAccounts(t *testing.T) {
 		impersonator.expect("GET "+configMaps, "", 403, "impersonation")
 		impersonator.as(podCredential).expect("POST "+accessReviews, "{}", 403, "impersonation")
 		impersonator.as("viewer,stack=shop").expect("POST "+accessReviews, "spec: {"+list+"}", 403)
+	})
+}
+
+func TestStalledPodLeavesRoomForOthers(t *testing.T) {
+	run(t, func(c apiClient) {
+		body, sender := io.Pipe()
+		defer sender.Close()
+		for range maxWrites {
+			r := httptest.NewRequestWithContext(c.t.Context(), http.MethodPost, "/apis/authentication.k8s.io/v1/selfsubjectreviews", body)
+			r.Header.Set(kubename.UserHeader, podAccount.String())
+			r.Header.Set(kubename.CredentialHeader, podCredential)
+			go c.server.ServeHTTP(httptest.NewRecorder(), r)
+		}
+		synctest.Wait()
+		c.createMap("a", "")
+	})
+}
+
+func TestInformersOfUnsupportedKindsSync(t *testing.T) {
+	run(t, func(c apiClient) {
+		c = c.with("Accept", "application/vnd.kubernetes.protobuf, */*")
+		for _, path := range []string{"/apis/certificates.k8s.io/v1/certificatesigningrequests", "/apis/storage.k8s.io/v1/volumeattachments", "/api/v1/limitranges"} {
+			c.expect("GET "+path+"?resourceVersion=0&limit=500", "", 200, `"items":[]`)
+			c.expect("GET "+path+"?watch=1&sendInitialEvents=true&resourceVersionMatch=NotOlderThan&allowWatchBookmarks=true", "", 200, "initial-events-end")
+		}
 	})
 }

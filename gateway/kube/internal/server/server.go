@@ -33,6 +33,8 @@ const (
 	maxReads   = 128
 	maxWrites  = 32
 	maxStreams = 2000
+	// maxPerAccount limits the concurrent reads and writes of a service account, so that one pod cannot fill a class.
+	maxPerAccount = 8
 	// queueTimeout is how long a request waits for its class to have capacity.
 	queueTimeout = 10 * time.Second
 	// requestTimeout limits every request other than a stream, and each write to a watch.
@@ -52,7 +54,9 @@ type Server struct {
 	// stackLocks serialize the writes of a namespace, which would otherwise conflict with each other. A namespace's
 	// lock is selected by the hash of the namespace's name.
 	stackLocks [64]semaphore
-	seed       maphash.Seed
+	// accountSlots enforce maxPerAccount. They are selected by the hash of the account's name.
+	accountSlots [256]semaphore
+	seed         maphash.Seed
 	// wakeJanitor makes the janitor bind claims before its next pass.
 	wakeJanitor wait.Signal
 }
@@ -67,6 +71,9 @@ func New(daemon grpc.ClientConnInterface, log *slog.Logger) *Server {
 	s.streams = streams.New(daemon, podSource{s.cache})
 	for i := range s.stackLocks {
 		s.stackLocks[i] = make(semaphore, 1)
+	}
+	for i := range s.accountSlots {
+		s.accountSlots[i] = make(semaphore, maxPerAccount)
 	}
 	return s
 }
@@ -149,10 +156,16 @@ func (s *Server) admit(ctx context.Context, r *request) error {
 	}
 	queued, cancel := context.WithTimeout(ctx, queueTimeout)
 	defer cancel()
-	if class.acquire(queued) != nil {
-		return apierrors.NewTooManyRequests("Too many requests, please try again later.", 1)
+	limits := []semaphore{class}
+	if _, isPod := r.account(); isPod && class != s.longRunning {
+		limits = []semaphore{s.accountSlots[maphash.String(s.seed, r.user())%uint64(len(s.accountSlots))], class}
 	}
-	defer class.release()
+	for _, limit := range limits {
+		if limit.acquire(queued) != nil {
+			return apierrors.NewTooManyRequests("Too many requests, please try again later.", 1)
+		}
+		defer limit.release()
+	}
 	if class != s.longRunning {
 		ctx, cancel = context.WithTimeout(ctx, requestTimeout)
 		defer cancel()

@@ -15,6 +15,7 @@ import (
 	"github.com/muster/muster/gateway/kube/internal/kinds"
 	"github.com/muster/muster/gateway/kube/internal/translate"
 	"github.com/muster/muster/gateway/kube/internal/view"
+	"github.com/muster/muster/proto/format"
 )
 
 // janitorInterval is the time between searches for due writes.
@@ -61,13 +62,19 @@ func keyOf(obj kinds.Object) view.Key {
 	return view.Key{Resource: kinds.Of(obj).Plural, Namespace: obj.GetNamespace(), Name: obj.GetName()}
 }
 
-// commitDue commits the writes of [translate.Due]. It tries each object once, so that a failure delays no other object.
+// commitDue commits the writes of [translate.Due] and [translate.Outdated]. It tries each object once, so that a failure
+// delays no other object.
 func (s janitor) commitDue(ctx context.Context) {
 	tried := make(map[view.Key]bool)
 	for {
 		t := &transaction{server: s.Server, warn: func(...string) {}}
 		var due []translate.Write
-		s.cache.Read(func(state cache.Snapshot) { t.index, due = state.Index, translate.Due(state.State) })
+		s.cache.Read(func(state cache.Snapshot) {
+			t.index, due = state.Index, translate.Due(state.State)
+			if state.Format >= format.Fourth {
+				due = append(due, translate.Outdated(state.State)...)
+			}
+		})
 		i := slices.IndexFunc(due, func(w translate.Write) bool { return !tried[keyOf(w.Object)] })
 		if i < 0 {
 			return

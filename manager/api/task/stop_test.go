@@ -5,10 +5,12 @@ import (
 
 	"github.com/containerd/errdefs"
 
+	"github.com/muster/muster/internal/kubename"
 	"github.com/muster/muster/manager/api/apitest"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/lifecycle"
+	raftpb "github.com/muster/muster/proto/raft/v1"
 	"github.com/muster/muster/raftstore/state"
 )
 
@@ -28,5 +30,16 @@ func TestStopTask(t *testing.T) {
 	}
 	if err := stop("r3"); !errdefs.IsNotFound(err) {
 		t.Errorf("a deleted task: %v", err)
+	}
+}
+
+func TestStopTaskKeepsTheResultOfABarePod(t *testing.T) {
+	store, s := serve(t)
+	svc, _ := store.State().Service("db")
+	bare := &clusterpb.ServiceSpec{Name: "db", Task: svc.GetSpec().GetTask(), Labels: map[string]string{kubename.OwnerLabel: "pods/db"}}
+	store.Commit(state.PutService(&raftpb.PutService{Id: "db", Version: svc.GetVersion(), Spec: bare}),
+		state.ObserveTask("db1", &clusterpb.TaskStatus{State: lifecycle.Complete}))
+	if _, err := s.StopTask(apitest.Request(t, "r"), &controlpb.StopTaskRequest{Task: "db1"}); !errdefs.IsFailedPrecondition(err) {
+		t.Errorf("got %v, want a failed precondition", err)
 	}
 }

@@ -35,21 +35,21 @@ import (
 // the order, except that the clock must come first.
 func controllers() []*control.Controller {
 	return []*control.Controller{
-		clock.Controller(),                    // sets the clock back if the previous leader's clock was ahead
-		runs.Controller(),                     // starts and finishes job runs
-		fill.Controller(id.New),               // fills the slots of services
-		update.Controller(id.New, time.Now()), // updates outdated slots
-		restart.Controller(),                  // starts replacements when they are due
-		enforce.Controller(id.New),            // moves tasks off nodes that have lost resources
-		rebalance.Controller(id.New),          // moves tasks to less loaded nodes
-		volumes.Controller(),                  // moves volumes; stops the tasks of moving or draining volumes
-		scheduler.Controller(),                // places tasks and assigns their addresses
-		reaper.Controller(),                   // deletes old task history
-		stacks.Controller(),                   // removes objects that stacks no longer need
-		membership.Controller(time.Now()),     // removes nodes that joined and never connected
-		login.Controller(),                    // deletes expired logins
-		gossipkeys.Controller(),               // rotates the gossip keys
-		ca.Controller(),                       // finishes a rotation of the root certificate
+		clock.Controller(),                       // sets the clock back if the previous leader's clock was ahead
+		runs.Controller(),                        // starts and finishes job runs
+		fill.ControllerSince(id.New, time.Now()), // fills the slots of services
+		update.Controller(id.New, time.Now()),    // updates outdated slots
+		restart.Controller(),                     // starts replacements when they are due
+		enforce.Controller(id.New),               // moves tasks off nodes that have lost resources
+		rebalance.Controller(id.New),             // moves tasks to less loaded nodes
+		volumes.Controller(),                     // moves volumes; stops the tasks of moving or draining volumes
+		scheduler.Controller(),                   // places tasks and assigns their addresses
+		reaper.Controller(),                      // deletes old task history
+		stacks.Controller(),                      // removes objects that stacks no longer need
+		membership.Controller(time.Now()),        // removes nodes that joined and never connected
+		login.Controller(),                       // deletes expired logins
+		gossipkeys.Controller(),                  // rotates the gossip keys
+		ca.Controller(),                          // finishes a rotation of the root certificate
 	}
 }
 

@@ -124,9 +124,11 @@ func sameSources(a, b []*dispatchpb.ImageSource) bool {
 	return slices.EqualFunc(a, b, func(a, b *dispatchpb.ImageSource) bool { return a == b || proto.Equal(a, b) })
 }
 
-// isUnprepared reports whether t still needs its image.
+// isUnprepared reports whether t still needs its image. A pod can get a new image later, along with a new DesiredIndex.
+// It needs that image until it serves again.
 func isUnprepared(t *clusterpb.Task) bool {
-	return lifecycle.Wanted(t) && t.GetStatus().GetState() < lifecycle.Ready
+	mayPull := pod.IsKubernetes(t.GetSpec()) && (t.GetDesiredIndex() == t.GetVersion() || !lifecycle.Serving(t))
+	return lifecycle.Wanted(t) && (t.GetStatus().GetState() < lifecycle.Ready || mayPull)
 }
 
 // lookup returns other nodes that store the image ref, or nil.

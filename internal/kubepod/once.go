@@ -15,11 +15,15 @@ import (
 const (
 	EvictedByUser    = "evicted by a user"
 	NodeDown         = "its node is down"
+	NodeStopping     = "its node is shutting down"
 	Tainted          = "its node has the taint " // followed by the taint
 	DeadlineExceeded = "it exceeded its active deadline"
 	Paused           = "its service is paused"
 	OutOfDate        = "out of date"
 )
+
+// ImageChanged is the reason for a restart in place that gives a container its new image. It is stored in statuses.
+const ImageChanged = "its image has changed"
 
 // IsBare reports whether a service runs a Pod that belongs to no workload.
 func IsBare(svc *clusterpb.Service) bool {
@@ -44,6 +48,8 @@ func Terminated(t *clusterpb.Task) bool {
 		return false
 	case t.GetDesiredReason() == Paused, t.GetDesiredReason() == OutOfDate:
 		return false
+	case t.GetDesiredReason() == NodeStopping && t.GetSpec().GetRestart().GetCondition() == clusterpb.RestartPolicy_CONDITION_ANY:
+		return false // a Pod that always restarts returns with its host
 	case lifecycle.EndedByItself(state):
 		return lifecycle.Asked(t)
 	}

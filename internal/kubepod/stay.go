@@ -16,6 +16,9 @@ import (
 // DefaultStay is how long a pod without a matching toleration remains on a down node.
 const DefaultStay = 300 * time.Second
 
+// minStay paces the replacement of pods that tolerate a taint for 0 s, which may be scheduled to the tainted node again.
+const minStay = time.Second
+
 const (
 	taintUnreachable   = "node.kubernetes.io/unreachable"
 	taintUnschedulable = "node.kubernetes.io/unschedulable"
@@ -46,6 +49,9 @@ func Expiry(svc *clusterpb.Service, t *clusterpb.Task, n *clusterpb.Node) (at ti
 		if since := n.GetTaintedAt()[taint.Key]; since != nil {
 			apply(since, stayFor(spec, taint).GetLimit(), Tainted+taint.String())
 		}
+	}
+	if earliest := arrived.AsTime().Add(minStay); reason != "" && at.Before(earliest) {
+		at = earliest
 	}
 	if lifecycle.Down(n) && t.GetSlotNodeId() == "" {
 		stay := stayFor(spec, constraint.Taint{Key: taintUnreachable, Effect: constraint.NoExecute})

@@ -205,6 +205,7 @@ func (tx *tx) putService(p *raftpb.PutService) error {
 		svc.Update.Version = tx.index
 	}
 	set(tx, &tx.services, svc)
+	propagateImages(tx, svc)
 	return nil
 }
 

@@ -14,7 +14,10 @@ import (
 )
 
 // Controller returns the orchestrator. Its keys are services; id generates task IDs.
-func Controller(id func() string) *control.Controller {
+func Controller(id func() string) *control.Controller { return ControllerSince(id, time.Time{}) }
+
+// ControllerSince is like Controller, for a leader that was elected at the given time.
+func ControllerSince(id func() string, elected time.Time) *control.Controller {
 	return &control.Controller{
 		Name:   "fill",
 		Keys:   control.ServiceKeys,
@@ -24,7 +27,7 @@ func Controller(id func() string) *control.Controller {
 			if !ok {
 				return removeAll(slices.Collect(s.TasksOf(key)), "its service was removed"), 0
 			}
-			p := planner{svc: svc, nodes: s, dates: slot.NewDates(svc, s.Node), id: id, now: now}
+			p := planner{svc: svc, nodes: s, dates: slot.NewDates(svc, s.Node), id: id, now: now, elected: elected}
 			tasks := slices.Collect(s.TasksOf(key))
 			return p.plan(tasks), sooner(p.nextGraceEnd(tasks, s.Task), p.nextPodTimer(tasks))
 		},
@@ -37,7 +40,8 @@ type planner struct {
 	nodes slot.Cluster
 	dates *slot.Dates
 	id    func() string
-	now   time.Time
+
+	now, elected time.Time
 }
 
 // plan returns the changes that give the service its desired slots, each with one task that should

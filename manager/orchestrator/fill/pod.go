@@ -17,6 +17,10 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
+// reconnectGrace is how long a new leader waits before it evicts the pods of a node that was already down. The node may
+// have returned while there was no leader to record that.
+const reconnectGrace = time.Minute
+
 // reasonToEvict returns why a Kubernetes pod must stop now, whether or not it gets a replacement, or "".
 func (p planner) reasonToEvict(t *clusterpb.Task) string {
 	if !pod.IsKubernetes(t.GetSpec()) || !lifecycle.Wanted(t) {
@@ -36,10 +40,15 @@ func (p planner) reasonToEvict(t *clusterpb.Task) string {
 }
 
 func (p planner) expiry(t *clusterpb.Task) (at time.Time, reason string) {
-	if n, ok := p.nodes.Node(t.GetNodeId()); ok && lifecycle.Wanted(t) {
-		return kubepod.Expiry(p.svc, t, n)
+	n, ok := p.nodes.Node(t.GetNodeId())
+	if !ok || !lifecycle.Wanted(t) {
+		return at, ""
 	}
-	return at, ""
+	at, reason = kubepod.Expiry(p.svc, t, n)
+	if earliest := p.elected.Add(reconnectGrace); reason == kubepod.NodeDown && n.GetStatus().GetSince().AsTime().Before(p.elected) && at.Before(earliest) {
+		at = earliest
+	}
+	return at, reason
 }
 
 // waitsForNode reports whether a pod keeps its slot although its node is down. A Deployment's new pod does not while

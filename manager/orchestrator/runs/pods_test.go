@@ -50,13 +50,19 @@ type pods struct {
 	t *testing.T
 	// started lists the tasks that have run.
 	started []*clusterpb.Task
+	elected time.Time
 }
 
 func newPods(t *testing.T, parts ...string) *pods {
 	t.Helper()
+	return newPodsAt(t, format.Newest, parts...)
+}
+
+func newPodsAt(t *testing.T, stateFormat uint32, parts ...string) *pods {
+	t.Helper()
 	w := &pods{World: controltest.New(t), t: t}
 	w.Apply(state.CreateCluster(&raftpb.CreateCluster{
-		Id: "c", Format: format.Newest, Spec: &clusterpb.ClusterSpec{}, RootCa: []byte("ca"), RootCaKey: []byte("key"), WorkerSecret: "w", ManagerSecret: "m",
+		Id: "c", Format: stateFormat, Spec: &clusterpb.ClusterSpec{}, RootCa: []byte("ca"), RootCaKey: []byte("key"), WorkerSecret: "w", ManagerSecret: "m",
 	}))
 	w.AddNode("a", func(n *clusterpb.Node) { n.Spec.Labels = map[string]string{"disk": "ssd"} })
 	w.edit(parts...)
@@ -84,7 +90,7 @@ func (w *pods) pass(d time.Duration) {
 	w.t.Helper()
 	for end := w.Now.Add(d); ; {
 		before := w.Changes
-		w.Settle(fill.Controller(w.ID), update.Controller(w.ID, time.Time{}), enforce.Controller(w.ID), Controller(),
+		w.Settle(fill.ControllerSince(w.ID, w.elected), update.Controller(w.ID, time.Time{}), enforce.Controller(w.ID), Controller(),
 			restart.Controller(), scheduler.Controller(), reaper.Controller())
 		for t := range w.State.Tasks() {
 			if next := controltest.Next(t, w.State.Node); next != t.GetStatus().GetState() {
@@ -350,5 +356,18 @@ func TestJobRules(t *testing.T) {
 			w.expect(time.Hour, tt.pods)
 			w.expectRun(tt.state, tt.rule)
 		})
+	}
+}
+
+func TestBarePodKeepsItsTaskForANewImage(t *testing.T) {
+	for stateFormat, want := range map[uint32]string{format.Third: "a A", format.Fourth: "A"} {
+		w := newPodsAt(t, stateFormat, barePod)
+		w.setImage()
+		w.expect(time.Hour, want)
+		w.expectRolledOut()
+		task, _ := w.State.Task(w.started[0].GetId())
+		if updated := task.GetSpec().GetContainers()[0].GetImage() == "v2"; updated != (stateFormat == format.Fourth) {
+			t.Errorf("at format %d, the first task is %v", stateFormat, task)
+		}
 	}
 }

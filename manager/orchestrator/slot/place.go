@@ -45,7 +45,7 @@ func Drained(t *clusterpb.Task, nodes Nodes) string {
 func Emptied(n *clusterpb.Node) string {
 	switch {
 	case n.GetDescription().GetStopping():
-		return "its node is shutting down"
+		return kubepod.NodeStopping
 	case n.GetSpec().GetAvailability() == clusterpb.NodeSpec_AVAILABILITY_DRAIN:
 		return "its node is being drained"
 	}

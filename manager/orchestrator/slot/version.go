@@ -41,7 +41,7 @@ func (d *Dates) OutOfDate(t *clusterpb.Task) bool {
 	if t.GetSpecVersion() == d.svc.GetSpecVersion() {
 		return false
 	}
-	if kubepod.IsBare(d.svc) && t.GetNodeId() != "" { // only a new image or a requested restart interrupts a Pod
+	if kubepod.IsBare(d.svc) && t.GetNodeId() != "" { // from format 4 on, the task already has the new images
 		return t.GetRestarts() != d.svc.GetRestarts() || !kubepod.SameImages(t.GetSpec(), d.svc.GetSpec().GetTask())
 	}
 	// Tasks with the same spec_version may still use different revisions of the secrets and configs.

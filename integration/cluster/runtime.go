@@ -113,6 +113,14 @@ func (r *runtime) Reset(ctx context.Context, taskID string) error {
 	return r.fake.Reset(ctx, taskID)
 }
 
+// Image implements executor.Restarter.
+func (r *runtime) Image(ctx context.Context, taskID string) (string, error) {
+	if err := r.alive(ctx); err != nil {
+		return "", err
+	}
+	return r.fake.Image(ctx, taskID)
+}
+
 // Rebooted implements executor.Restarter.
 func (r *runtime) Rebooted(ctx context.Context, ids []string) (bool, error) {
 	if err := r.alive(ctx); err != nil {

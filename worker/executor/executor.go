@@ -112,6 +112,9 @@ type Restarter interface {
 	// Reset deletes a container's process and writable layer, so that Prepare and Start create new ones. The container
 	// keeps its network, volumes, secrets and logs.
 	Reset(ctx context.Context, taskID string) error
+	// Image returns the image that the spec named when the container was created, or "" if an earlier release created
+	// it. It returns NotFound if there is no container.
+	Image(ctx context.Context, taskID string) (string, error)
 	// Rebooted reports whether the node has rebooted since the last call of Start for a task. It takes the IDs of all
 	// of the task's containers.
 	Rebooted(ctx context.Context, ids []string) (bool, error)

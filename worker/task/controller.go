@@ -77,6 +77,8 @@ type Controller struct {
 	cfg Config
 	log *slog.Logger
 	id  string
+	// initial is the spec when this daemon first saw the task. Only its images can change.
+	initial *clusterpb.TaskSpec
 
 	// unwanted is closed once the task should stop. gone is closed once the managers no longer have the
 	// task. ordered is signaled when the assignment changes.
@@ -109,7 +111,7 @@ type Controller struct {
 func New(cfg Config, a *dispatchpb.TaskAssignment, status *clusterpb.TaskStatus) *Controller {
 	t := a.GetTask()
 	c := &Controller{
-		cfg: cfg, id: t.GetId(), task: t, sources: a.GetSources(), status: withContainerState(t.GetSpec(), status),
+		cfg: cfg, id: t.GetId(), initial: t.GetSpec(), task: t, sources: a.GetSources(), status: withContainerState(t.GetSpec(), status),
 		log:     cfg.Log.With("task", t.GetId(), "service", t.GetServiceName()),
 		ordered: wait.NewSignal(), unwanted: make(chan struct{}), gone: make(chan struct{}),
 		pauses: make(chan pauseRequest),

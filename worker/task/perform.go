@@ -14,6 +14,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/muster/muster/internal/kubepod"
 	"github.com/muster/muster/internal/wait"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
@@ -86,7 +87,7 @@ func throttleDelay(err error) time.Duration {
 }
 
 // prepare creates the containers, except for containers that must be created just before they start (see
-// isPreparedLate). It is canceled if the task should stop.
+// prepareToStart). It is canceled if the task should stop.
 func (c *Controller) prepare(ctx context.Context, t *clusterpb.Task) error {
 	ctx, cancel := cancelOnClose(ctx, c.unwanted)
 	defer cancel()
@@ -96,7 +97,7 @@ func (c *Controller) prepare(ctx context.Context, t *clusterpb.Task) error {
 		}
 	}
 	for i := range c.processes {
-		if isPreparedLate(t.GetSpec(), i) {
+		if isPreparedLate(t.GetSpec(), i) || pod.AwaitsRestart(pod.StatusAt(c.Snapshot().Status, i)) {
 			continue
 		}
 		if err := prepareContainer(ctx, c, t, i); err != nil {
@@ -134,10 +135,11 @@ func prepareContainer(ctx context.Context, c *Controller, t *clusterpb.Task, i i
 }
 
 // narrowToPrepare returns the task with only container i. A restart uses the node's copy of the image, so that it does
-// not wait for a registry.
+// not wait for a registry, unless the image is new.
 func narrowToPrepare(now Snapshot, i int) *clusterpb.Task {
 	one := pod.Narrow(now.Task, i)
-	if pod.Restarts(now.Status) > 0 && pod.Main(one.GetSpec()).GetPull() == clusterpb.ContainerSpec_PULL_ALWAYS {
+	isNew := pod.StatusAt(now.Status, i).GetLastExit().GetErr() == kubepod.ImageChanged
+	if pod.Restarts(now.Status) > 0 && !isNew && pod.Main(one.GetSpec()).GetPull() == clusterpb.ContainerSpec_PULL_ALWAYS {
 		one = proto.CloneOf(one)
 		pod.Main(one.GetSpec()).Pull = clusterpb.ContainerSpec_PULL_UNSPECIFIED
 	}
@@ -178,7 +180,10 @@ func startFirstContainer(ctx context.Context, c *Controller, t *clusterpb.Task) 
 	}
 	first, w := pod.StartOrder(t.GetSpec())[0], watcher{Controller: c, of: t}
 	edit, err = c.start(ctx, t, first)
-	if isStartError(err) && ctx.Err() == nil && !c.stopping() && w.survivesFailedStart(ctx, first, err) {
+	if err == nil || ctx.Err() != nil || c.stopping() {
+		return edit, err
+	}
+	if isPullFailure(err) && w.retriesLater(first, err) || isStartError(err) && w.survivesFailedStart(ctx, first, err) {
 		err = nil
 	}
 	return edit, err
@@ -202,10 +207,8 @@ func (c *Controller) start(ctx context.Context, t *clusterpb.Task, i int) (edit 
 	}
 	wanted, cancel := cancelOnClose(ctx, c.unwanted)
 	defer cancel()
-	if isPreparedLate(t.GetSpec(), i) || pod.AwaitsRestart(pod.StatusAt(c.Snapshot().Status, i)) {
-		if err := prepareContainer(wanted, c, t, i); err != nil {
-			return nil, err
-		}
+	if err := prepareToStart(wanted, c, t, i); err != nil {
+		return nil, err
 	}
 	c.setDetached(false)
 	if len(t.GetAttachments()) > 0 {

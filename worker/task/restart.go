@@ -7,6 +7,7 @@ import (
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/muster/muster/internal/kubepod"
 	"github.com/muster/muster/internal/restartdelay"
 	"github.com/muster/muster/internal/text"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -29,6 +30,9 @@ type restart struct {
 // status before the exit.
 func planRestart(t *clusterpb.Task, s *clusterpb.TaskStatus, i int, cause error, now time.Time) (r restart, ok bool) {
 	policy, own := t.GetSpec().GetRestart(), pod.StatusAt(s, i)
+	if own.GetStopReason() == kubepod.ImageChanged { // as in Kubernetes, regardless of the policy
+		return restart{reason: kubepod.ImageChanged, restarted: s.GetRestarted()}, true
+	}
 	var uptime time.Duration
 	if own.GetState() == pod.Running {
 		uptime = now.Sub(own.GetStartedAt().AsTime())

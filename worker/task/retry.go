@@ -37,6 +37,18 @@ func prepareWithRetry(ctx context.Context, c *Controller) error {
 	}
 }
 
+// retriesLater reports whether err is a failure to prepare container i that is retried. If so, it sets the delay.
+func (w *watcher) retriesLater(i int, err error) bool {
+	if isStartError(err) || !retriesPreparation(w.cfg, w.of) {
+		return false
+	}
+	p := w.processes[i]
+	p.failedPreparations++
+	p.due = false
+	p.retryAt = time.Now().Add(reportRetry(w.Controller, err, p.failedPreparations))
+	return true
+}
+
 // reportRetry reports a failed attempt to prepare a container, and returns the delay until the next one.
 func reportRetry(c *Controller, err error, attempt uint32) time.Duration {
 	c.report(c.observed(), func(s *clusterpb.TaskStatus) {

@@ -59,6 +59,7 @@ func (w *watcher) run(ctx context.Context) *pauseRequest {
 	defer cancel()
 	w.recoverFromReboot(watching)
 	w.refreeze(ctx)
+	applied := w.followImages(watching, t.GetSpec())
 	for {
 		for i := range c.processes {
 			w.updateMonitor(ctx, watching, i)
@@ -74,6 +75,8 @@ func (w *watcher) run(ctx context.Context) *pauseRequest {
 		case <-watching.Done():
 		case handle := <-w.events:
 			handle()
+		case <-c.ordered:
+			applied = w.followImages(watching, applied)
 		case r := <-c.pauses:
 			return &r
 		}
@@ -145,14 +148,11 @@ func (w *watcher) post(ctx context.Context, handle func()) {
 func (w *watcher) launch(ctx context.Context, i int) {
 	t, observed := w.order() // the files of the assignment may have changed since the watch began
 	edit, err := w.start(ctx, t, i)
-	switch p := w.processes[i]; {
+	switch {
 	case err == nil:
 		w.report(observed, edit)
 	case ctx.Err() != nil || w.stopping():
-	case !isStartError(err) && retriesPreparation(w.cfg, t):
-		p.failedPreparations++
-		p.due = false
-		p.retryAt = time.Now().Add(reportRetry(w.Controller, err, p.failedPreparations))
+	case w.retriesLater(i, err):
 	case !w.survivesFailedStart(ctx, i, err):
 		w.conclude(i, err, nil)
 	}

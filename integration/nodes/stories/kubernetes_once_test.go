@@ -50,3 +50,49 @@ func TestPodsRunOnce(t *testing.T) {
 	k.await(`^db-0 +1/1.*\npatient +1/1 +Running +0 .*\s*$`, "get", "pods", "--no-headers")
 	k.await(`^kept`, "exec", "patient", "--", "ls", "/d")
 }
+
+// editedPod records each start of its init container and its main container in an emptyDir.
+const editedPod = `
+apiVersion: v1
+kind: Pod
+metadata: {name: app}
+spec:
+  nodeName: node2
+  restartPolicy: Never
+  terminationGracePeriodSeconds: 0
+  volumes: [{name: d, emptyDir: {}}]
+  initContainers:
+  - {name: init, image: "busybox:1", volumeMounts: [{name: d, mountPath: /d}], command: [sh, -c, 'printf i >>/d/starts']}
+  containers:
+  - {name: app, image: "absent:1", imagePullPolicy: Never, volumeMounts: [{name: d, mountPath: /d}], command: [sh, -c, 'printf a >>/d/starts; exec sleep 3600']}
+  - {name: second, image: "busybox:1", command: [sleep, "3600"]}`
+
+// TestSetImageOfABarePod uses images that only the other node has.
+func TestSetImageOfABarePod(t *testing.T) {
+	t.Parallel()
+	c := fleet.Start(t, 2, 1, kubectl.Flag)
+	for _, name := range []string{"busybox:1", "busybox:2", "busybox:3"} {
+		c.Load(pack.Busybox(name), c.Nodes[0])
+	}
+	k := &kube{Client: kubectl.New(t, c.Nodes[0]), t: t, c: c}
+	k.Apply(editedPod)
+	k.await(`ErrImage|ImagePullBackOff`, "get", "pods")
+	address := k.Must("get", "pod", "app", "-o", "jsonpath={.status.podIP}")
+	expect := func(restarts, starts string) {
+		t.Helper()
+		k.await("^"+address+" true true "+restarts+"$", "get", "pod", "app", "-o",
+			"jsonpath={.status.podIP} {.status.containerStatuses[*].ready} {.status.containerStatuses[*].restartCount}")
+		k.await("^"+starts+"$", "exec", "app", "-c", "app", "--", "cat", "/d/starts")
+	}
+	k.Must("set", "image", "pod/app", "app=busybox:1")
+	expect("0 0", "ia")
+	k.Must("set", "image", "pod/app", "app=busybox:2", "init=busybox:2")
+	expect("1 0", "iaa")
+
+	c.Nodes[1].Stop()
+	k.Must("set", "image", "pod/app", "app=absent:2")
+	c.Nodes[1].Start()
+	k.await(`ErrImage|ImagePullBackOff`, "get", "pods")
+	k.Must("set", "image", "pod/app", "app=busybox:3")
+	expect("2 0", "iaaa")
+}

@@ -44,6 +44,7 @@ const (
 	taskLabel       = "io.muster.task"
 	serviceLabel    = "io.muster.service"
 	nodeLabel       = "io.muster.node"
+	imageLabel      = "io.muster.image" // as written in the spec
 	stopSignalLabel = "io.muster.stop-signal"
 	standaloneLabel = "io.muster.standalone"
 )

@@ -124,6 +124,12 @@ func (x *Executor) create(ctx context.Context, r executor.Request, node template
 	if err != nil {
 		return err
 	}
+	// A failed attempt may have left a snapshot, and the image may have changed since.
+	if left, err := x.snapshots().Stat(ctx, t.GetId()); err == nil && left.Parent != img.ChainID {
+		if err := x.deleteContainer(ctx, t.GetId()); err != nil {
+			return err
+		}
+	}
 	// The snapshot waits for the disk, so attach the network in the meantime.
 	var snapshot errgroup.Group
 	snapshot.Go(func() error { return x.snapshot(ctx, t.GetId(), img.ChainID, users.SnapshotOpts()) })
@@ -245,6 +251,7 @@ func (x *Executor) labels(t *clusterpb.Task, img *images.Image) map[string]strin
 		taskLabel:       pod.TaskID(t.GetId()),
 		serviceLabel:    t.GetServiceName(),
 		nodeLabel:       x.cfg.NodeName,
+		imageLabel:      pod.Main(t.GetSpec()).GetImage(),
 		stopSignalLabel: stop,
 		exposedLabel:    exposed(img.Config.ExposedPorts),
 	})

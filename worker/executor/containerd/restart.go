@@ -30,6 +30,16 @@ func (x *Executor) Reset(ctx context.Context, id string) error {
 	return nil
 }
 
+// Image implements executor.Restarter.
+func (x *Executor) Image(ctx context.Context, id string) (image string, err error) {
+	err = withRetry(ctx, func() error {
+		record, err := x.containers().Get(x.inNamespace(ctx), id)
+		image = record.Labels[imageLabel]
+		return err
+	})
+	return image, err
+}
+
 // awaitOutput waits until the output of an exited process is stored, so that it precedes the next process's output.
 func (x *Executor) awaitOutput(ctx context.Context, id string) {
 	draining, cancel := context.WithTimeout(ctx, drainTimeout)

@@ -48,6 +48,7 @@ type Call struct {
 
 // process is a task on the node.
 type process struct {
+	image     string
 	behaviour Behaviour
 	sources   []*dispatchpb.ImageSource // as passed to Prepare
 	pid       uint32                    // 0 before Start
@@ -116,6 +117,15 @@ func (f *Fake) Reset(_ context.Context, taskID string) error {
 	return nil
 }
 
+// Image implements executor.Restarter.
+func (f *Fake) Image(_ context.Context, taskID string) (string, error) {
+	p, err := f.process(taskID)
+	if err != nil {
+		return "", err
+	}
+	return p.image, nil
+}
+
 // Sources returns the image sources that the task was prepared with.
 func (f *Fake) Sources(taskID string) []*dispatchpb.ImageSource {
 	f.mu.Lock()
@@ -182,7 +192,7 @@ func (f *Fake) Prepare(ctx context.Context, r executor.Request, progress func(st
 	if p, ok := f.tasks[t.GetId()]; ok && !p.released {
 		return nil
 	}
-	f.tasks[t.GetId()] = &process{behaviour: b, sources: r.Sources, done: make(chan struct{})}
+	f.tasks[t.GetId()] = &process{image: image, behaviour: b, sources: r.Sources, done: make(chan struct{})}
 	return nil
 }
 

@@ -126,9 +126,11 @@ func TestPodDeadlineNeedsFormat4(t *testing.T) {
 	})
 }
 
-func TestNewImageOfABarePodWarnsOfItsEmptyDir(t *testing.T) {
+func TestNewImageOfAPodWithEmptyDirNeedsFormat4(t *testing.T) {
 	run(t, func(c apiClient) {
 		c.create(pods, kubetest.Manifest(c.t, kinds.Pods, "spec: {volumes: [{name: d, emptyDir: {}}]}"))
-		expectWarning(c.t, c.expect("PATCH "+pods+"/web", `{"spec":{"containers":[{"name":"app","image":"nginx:2"}]}}`, 200), "emptyDir")
+		c.expect("PATCH "+pods+"/web", `{"spec":{"containers":[{"name":"app","image":"nginx:2"}]}}`, 200)
+		c.change(func(d *fakeDaemon) { d.format = format.Third })
+		c.expect("PATCH "+pods+"/web", `{"spec":{"containers":[{"name":"app","image":"nginx:3"}]}}`, 422, "needs state format 4")
 	})
 }

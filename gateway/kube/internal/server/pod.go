@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -75,6 +76,21 @@ func (t *transaction) checkEndingField(obj kinds.Object) error {
 		return nil
 	}
 	return t.requireFourthFormat(obj, name)
+}
+
+// checkNewImage rejects a new image that would cost a Pod its emptyDir, because nothing restarts in place during an
+// upgrade.
+func (t *transaction) checkNewImage(obj kinds.Object) error {
+	pod, isPod := obj.(*corev1.Pod)
+	old, exists := t.stored.(*corev1.Pod)
+	if !isPod || !exists || !slices.ContainsFunc(pod.Spec.Volumes, func(v corev1.Volume) bool { return v.EmptyDir != nil }) {
+		return nil
+	}
+	same := func(a, b corev1.Container) bool { return a.Image == b.Image }
+	if slices.EqualFunc(old.Spec.Containers, pod.Spec.Containers, same) && slices.EqualFunc(old.Spec.InitContainers, pod.Spec.InitContainers, same) {
+		return nil
+	}
+	return t.requireFourthFormat(obj, "changing the image of a Pod with an emptyDir")
 }
 
 // removeRun deletes a Job of a CronJob.

@@ -124,7 +124,8 @@ func (t *transaction) commit(ctx context.Context, write translate.Write) (*cache
 	if t.isVolatile() {
 		return t.commitVolatile(ctx, write)
 	}
-	if err := cmp.Or(t.checkStorage(write.Object), t.checkEndpoints(write.Object), t.checkWorkload(write), t.checkEndingField(write.Object), t.checkPausedTemplate(ctx, write)); err != nil {
+	if err := cmp.Or(t.checkStorage(write.Object), t.checkEndpoints(write.Object), t.checkWorkload(write),
+		t.checkEndingField(write.Object), t.checkNewImage(write.Object), t.checkPausedTemplate(ctx, write)); err != nil {
 		return nil, err
 	}
 	var plan translate.Result

@@ -14,7 +14,6 @@ import (
 	"github.com/muster/muster/gateway/kube/internal/translate/objects"
 	"github.com/muster/muster/gateway/kube/internal/translate/podspec"
 	"github.com/muster/muster/gateway/kube/internal/translate/verdict"
-	"github.com/muster/muster/internal/kubepod"
 	"github.com/muster/muster/proto/autoscale"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/file"
@@ -119,9 +118,6 @@ func (p *planner) setMode(s *clusterpb.ServiceSpec, w workload, r *verdict.Repor
 		setCronJob(s, obj, r)
 		return valueOr(obj.Spec.JobTemplate.Spec.Parallelism, 1) == 0 || isTrue(obj.Spec.JobTemplate.Spec.Suspend)
 	case *corev1.Pod:
-		if w.Live != nil && !kubepod.SameImages(w.Live, s.GetTask()) && slices.ContainsFunc(obj.Spec.Volumes, func(v corev1.Volume) bool { return v.EmptyDir != nil }) {
-			r.Warn(w.Path.Child("containers"), "a new image restarts a running Pod with empty emptyDir volumes")
-		}
 		spec.SetReplicas(s, 1)
 		s.TaskLabels, s.Update = merge(obj.Labels, s.GetTaskLabels()), updateConfig(s, 0, 1)
 	}

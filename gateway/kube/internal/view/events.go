@@ -10,6 +10,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/muster/muster/gateway/kube/internal/kinds"
+	"github.com/muster/muster/internal/kubepod"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/lifecycle"
 	taskpod "github.com/muster/muster/proto/pod"
@@ -64,7 +65,9 @@ func (l *eventList) addContainer(name, image string) {
 	if started(p.Task, i) {
 		l.add(corev1.EventTypeNormal, "Started", name, timeOf(status.GetStartedAt(), p.Task.GetCreatedAt()), "Started container "+name)
 	}
-	if exit := status.GetLastExit(); exit != nil {
+	if exit := status.GetLastExit(); exit.GetErr() == kubepod.ImageChanged {
+		l.add(corev1.EventTypeNormal, "Killing", name, timeOf(exit.GetFinishedAt()), "Container "+name+" definition changed, will be restarted")
+	} else if exit != nil {
 		l.add(corev1.EventTypeWarning, "Failed", name, timeOf(exit.GetFinishedAt()), "Error: "+exit.GetErr())
 	}
 	switch {

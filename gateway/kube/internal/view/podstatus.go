@@ -240,7 +240,7 @@ func (p Pod) waiting(i int) *corev1.ContainerStateWaiting {
 	}
 	retriedByNode := isRetried(failed)
 	switch own := taskpod.StatusAt(p.Task.GetStatus(), i); {
-	case taskpod.AwaitsRestart(own) && !retriedByNode:
+	case taskpod.AwaitsRestart(own) && !retriedByNode && own.GetLastExit().GetErr() != kubepod.ImageChanged:
 		return p.crashLoop(own.GetRestartAt().AsTime().Sub(own.GetLastExit().GetFinishedAt().AsTime()))
 	case isPullFailure(failed) && (retrying || retriedByNode):
 		return &corev1.ContainerStateWaiting{Reason: reasonPullBackOff, Message: failed.GetErr()}

@@ -111,7 +111,7 @@ func (w *watcher) concludeWork(edit func(*clusterpb.TaskStatus)) {
 }
 
 // conclude ends the watch because container i has exited or failed. edit may be nil. A pod takes time to
-// stop, so the cause is saved and reported first. A single-container task skips that write.
+// stop, so the cause is saved and reported first. A single-container task skips that report.
 func (w *watcher) conclude(i int, cause error, edit func(*clusterpb.TaskStatus)) {
 	w.cause = cause
 	write := w.amend
@@ -124,4 +124,7 @@ func (w *watcher) conclude(i int, cause error, edit func(*clusterpb.TaskStatus))
 		}
 		statusOf(s, i).Err = cause.Error()
 	})
+	if edit == nil { // the next daemon must not mistake the result of the stop for a completion
+		w.save()
+	}
 }

@@ -24,6 +24,19 @@ func taskOf(t *testing.T, desired clusterpb.TaskState, main, rest string) *clust
 	return task
 }
 
+func TestFailedCheckOutlastsTheDaemon(t *testing.T) {
+	onNode(t, "although the process exits with status 0", func(n *node) {
+		task := taskOf(n.t, lifecycle.Running, `startup{test:["CMD","probe"] interval{seconds:1} retries:1}`, "")
+		n.fake.Script("web", behaviour{HealthyAfter: time.Hour, StopDelay: 8 * time.Second})
+		n.launch(task)
+		time.Sleep(5 * time.Second)
+		n.stop()
+		time.Sleep(time.Minute)
+		n.run(n.fake, task, n.saved)
+		n.after(time.Minute, "failed [] 0")
+	})
+}
+
 // TestProbesAndHooks runs a task whose commands succeed from 20 s to 60 s after its start. The daemon restarts at 10 s.
 func TestProbesAndHooks(t *testing.T) {
 	const probe = `test:["CMD","probe"] initial_delay{} interval{seconds:5} `
@@ -42,6 +55,7 @@ func TestProbesAndHooks(t *testing.T) {
 				n.run(n.fake, task, assigned)
 				after := func(d time.Duration) string {
 					time.Sleep(d)
+					synctest.Wait()
 					return lifecycle.Name(n.last().GetState())
 				}
 				after(10 * time.Second)

@@ -82,27 +82,32 @@ func createSubpath(dir, subpath string) error {
 }
 
 // mountSubpath bind-mounts a subpath of root on the given mount point, and returns that mount point. Symlinks created
-// by a container cannot escape root, even if they change concurrently.
+// by a container cannot escape root, even if they change concurrently. An existing mount is kept, unless another file
+// has replaced the subpath.
 func mountSubpath(root, subpath, at string) (string, error) {
-	if mounted, err := isMounted(at); mounted || err != nil {
-		return at, err
-	}
-	dir, err := os.OpenFile(root, unix.O_PATH|unix.O_DIRECTORY, 0)
+	mounted, err := isMounted(at)
 	if err != nil {
 		return "", err
 	}
-	defer dir.Close()
-	fd, err := unix.Openat2(int(dir.Fd()), subpath, &unix.OpenHow{
-		Flags: unix.O_PATH | unix.O_CLOEXEC, Resolve: unix.RESOLVE_IN_ROOT | unix.RESOLVE_NO_MAGICLINKS,
-	})
-	if err != nil {
-		return "", fmt.Errorf("subpath %s: %w", subpath, err)
+	found, err := openSubpath(root, subpath)
+	if mounted && errors.Is(err, fs.ErrNotExist) {
+		return at, nil
 	}
-	found := os.NewFile(uintptr(fd), subpath)
+	if err != nil {
+		return "", err
+	}
 	defer found.Close()
 	info, err := found.Stat()
 	if err != nil {
 		return "", err
+	}
+	if mounted {
+		if old, err := os.Stat(at); err == nil && os.SameFile(old, info) {
+			return at, nil
+		}
+		if err := unmount(at); err != nil {
+			return "", err
+		}
 	}
 	// Recreate the mount point with the source's type. A directory can be mounted only on a directory, and a file only
 	// on a file.
@@ -117,10 +122,25 @@ func mountSubpath(root, subpath, at string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	if err := unix.Mount(fmt.Sprintf("/proc/self/fd/%d", fd), at, "", unix.MS_BIND|unix.MS_REC, ""); err != nil {
+	if err := unix.Mount(fmt.Sprintf("/proc/self/fd/%d", found.Fd()), at, "", unix.MS_BIND|unix.MS_REC, ""); err != nil {
 		return "", fmt.Errorf("mount subpath %s: %w", subpath, err)
 	}
 	return at, nil
+}
+
+func openSubpath(root, subpath string) (*os.File, error) {
+	dir, err := os.OpenFile(root, unix.O_PATH|unix.O_DIRECTORY, 0)
+	if err != nil {
+		return nil, err
+	}
+	defer dir.Close()
+	fd, err := unix.Openat2(int(dir.Fd()), subpath, &unix.OpenHow{
+		Flags: unix.O_PATH | unix.O_CLOEXEC, Resolve: unix.RESOLVE_IN_ROOT | unix.RESOLVE_NO_MAGICLINKS,
+	})
+	if err != nil {
+		return nil, fmt.Errorf("subpath %s: %w", subpath, err)
+	}
+	return os.NewFile(uintptr(fd), subpath), nil
 }
 
 func (linux) Mount(ctx context.Context, options map[string]string, at string) error {

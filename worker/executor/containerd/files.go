@@ -45,7 +45,8 @@ func writeEtc(dir string, t *clusterpb.Task, resolv string) ([]specs.Mount, erro
 	}
 	for _, f := range files {
 		path := filepath.Join(dir, filepath.Base(f.at))
-		if old, err := os.ReadFile(path); err == nil && string(old) == f.content {
+		// Limit the read, because a container can make the file arbitrarily large.
+		if exists(path) && string(readTail(path, int64(len(f.content))+1)) == f.content {
 			continue // a running container of the task must not see a truncated file
 		}
 		if err := os.WriteFile(path, []byte(f.content), 0o644); err != nil {

@@ -95,3 +95,16 @@ func TestTerminationMessage(t *testing.T) {
 		}
 	}
 }
+
+func TestTerminationLogInsideReadOnlyHostPath(t *testing.T) {
+	n := startNode(t)
+	n.busybox(t, box)
+	one := task(box, "echo started", func(s *clusterpb.TaskSpec) {
+		c := pod.Main(s)
+		c.TerminationLog = &clusterpb.TerminationLog{Path: "/host/why"}
+		c.Mounts = []*clusterpb.Mount{{Target: "/host", ReadOnly: true, Source: &clusterpb.Mount_Bind{Bind: &clusterpb.BindMount{Source: t.TempDir()}}}}
+	})
+	if got := n.output(t, one); got != "started\n" {
+		t.Errorf("got %q", got)
+	}
+}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -14,6 +15,7 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	logspb "github.com/muster/muster/proto/logs/v1"
 	"github.com/muster/muster/proto/pod"
+	"github.com/muster/muster/proto/spec"
 	"github.com/muster/muster/worker/tasklog"
 )
 
@@ -26,7 +28,7 @@ func (s sandbox) terminationLog(id string) string { return filepath.Join(string(
 func (s sandbox) logFallback(id string) string { return filepath.Join(string(s), id+".fallback") }
 
 // createTerminationLog creates an empty termination log that any user of the container can write, and returns its
-// mount. It returns no mount if the container has no termination log.
+// mount. It returns no mount if the container has no termination log, or if its path is in a read-only host directory.
 func createTerminationLog(x *Executor, t *clusterpb.Task) ([]specs.Mount, error) {
 	want, s := pod.Main(t.GetSpec()).GetTerminationLog(), sandboxOf(x, t.GetId())
 	if want == nil {
@@ -42,6 +44,11 @@ func createTerminationLog(x *Executor, t *clusterpb.Task) ([]specs.Mount, error)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("create the termination log: %w", err)
+	}
+	if slices.ContainsFunc(pod.Main(t.GetSpec()).GetMounts(), func(m *clusterpb.Mount) bool {
+		return m.GetBind() != nil && m.GetReadOnly() && spec.Covers([]*clusterpb.Mount{m}, want.GetPath())
+	}) {
+		return nil, nil
 	}
 	return []specs.Mount{{Destination: want.GetPath(), Type: "bind", Source: path, Options: []string{"rbind", "rprivate", "rw"}}}, nil
 }

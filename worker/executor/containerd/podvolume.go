@@ -2,6 +2,7 @@ package containerd
 
 import (
 	"context"
+	"crypto/sha256"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -25,8 +26,8 @@ func podMount(ctx context.Context, x *Executor, t *clusterpb.Task, n int, m *clu
 	if err == nil && m.GetMemory() {
 		err = mountMemory(dir, m.GetSizeBytes())
 	}
-	if group := t.GetSpec().FsGroup; err == nil && group != nil {
-		err = volumes.ShareWithGroup(ctx, dir, *group)
+	if err == nil && t.GetSpec().FsGroup != nil {
+		err = shareOnce(ctx, x, t, dir)
 	}
 	if err != nil || m.GetSubpath() == "" {
 		return dir, err
@@ -87,17 +88,36 @@ func unmountPodVolumes(taskDir string) error {
 // shareVolumes makes a container's writable volumes accessible to the task's file system group (fsGroup). As in
 // Kubernetes, it skips data that the node does not own, such as data on a file server, but not a local
 // PersistentVolume.
-func shareVolumes(ctx context.Context, store *volumes.Store, t *clusterpb.TaskSpec, list []resolvedMount) error {
+func shareVolumes(ctx context.Context, x *Executor, t *clusterpb.Task, list []resolvedMount) error {
+	store := x.cfg.Volumes
 	for _, m := range list {
-		if t.FsGroup == nil || m.GetVolume() == nil || m.GetReadOnly() {
+		if t.GetSpec().FsGroup == nil || m.GetVolume() == nil || m.GetReadOnly() {
 			continue
 		}
 		if _, stored := volumes.Locate(store, m.GetVolume().GetVolume()); volumes.IsForeign(store, m.at) && stored.GetLabels()[kubename.LocalLabel] == "" {
 			continue
 		}
-		if err := volumes.ShareWithGroup(ctx, m.at, t.GetFsGroup()); err != nil {
+		if err := shareOnce(ctx, x, t, m.at); err != nil {
 			return fmt.Errorf("%s: %w", m.name(), err)
 		}
 	}
 	return nil
+}
+
+// shareOnce applies a task's fsGroup to dir once per boot. The containers may restrict the permissions afterward, and a
+// restart must not undo that.
+func shareOnce(ctx context.Context, x *Executor, t *clusterpb.Task, dir string) error {
+	marker := filepath.Join(groupMarkers(x, pod.TaskID(t.GetId())), fmt.Sprintf("%x", sha256.Sum256([]byte(dir))))
+	if exists(marker) {
+		return nil
+	}
+	if err := volumes.ShareWithGroup(ctx, dir, t.GetSpec().GetFsGroup()); err != nil {
+		return err
+	}
+	return os.MkdirAll(marker, 0o700)
+}
+
+// groupMarkers returns the directory with a task's markers for shareOnce.
+func groupMarkers(x *Executor, taskID string) string {
+	return filepath.Join(x.cfg.RunDir, "fsgroup", taskID)
 }

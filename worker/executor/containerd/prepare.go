@@ -197,7 +197,7 @@ func (x *Executor) spec(ctx context.Context, r executor.Request, node template.N
 	if resolved, err = withImageVolumes(ctx, x, t.GetId(), resolved, img); err != nil {
 		return nil, err
 	}
-	if err := shareVolumes(ctx, x.cfg.Volumes, t.GetSpec(), resolved); err != nil {
+	if err := shareVolumes(ctx, x, t, resolved); err != nil {
 		return nil, err
 	}
 	mounts, err := mountsOf(resolved, x.host, x.cfg.StateDir)

@@ -36,8 +36,10 @@ func (x *Executor) Release(ctx context.Context, taskID string) error {
 	if err := x.deleteContainer(ctx, taskID); err != nil {
 		return err
 	}
-	if err := os.RemoveAll(x.bootMarker(taskID)); err != nil {
-		return fmt.Errorf("remove boot marker: %w", err)
+	for _, dir := range []string{x.bootMarker(taskID), groupMarkers(x, taskID)} {
+		if err := os.RemoveAll(dir); err != nil {
+			return fmt.Errorf("remove markers: %w", err)
+		}
 	}
 	if pod.TaskID(taskID) == taskID { // the main container
 		if err := removePause(ctx, x, taskID); err != nil {

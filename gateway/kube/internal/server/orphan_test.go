@@ -98,3 +98,19 @@ func TestWritesThatWaitForTheUpgrade(t *testing.T) {
 		})
 	})
 }
+
+func TestAdoptionKeepsClaimsWithoutPods(t *testing.T) {
+	run(t, func(c apiClient) {
+		const (
+			claim = "GET /api/v1/namespaces/default/persistentvolumeclaims/data-web-"
+			set   = "spec: {persistentVolumeClaimRetentionPolicy: {whenScaled: Delete}, " +
+				"volumeClaimTemplates: [{metadata: {name: data}, spec: {" + kubetest.ClaimSpec + "}}]}"
+		)
+		c.startSet(set, "spec: {replicas: 3}")
+		c.change(func(d *fakeDaemon) { d.start("default_web_sts", 2) })
+		c.expect("DELETE "+setsPath+orphanWeb, "", 200)
+		c.expect("POST "+setsPath, kubetest.Manifest(t, kinds.StatefulSets, set, "spec: {replicas: 1}"), 201)
+		c.expect(claim+"1", "", 404)
+		c.expect(claim+"2", "", 200, "!deletionTimestamp")
+	})
+}

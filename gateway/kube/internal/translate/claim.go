@@ -152,7 +152,9 @@ func (p *planner) updateClaims(set *appsv1.StatefulSet, task *clusterpb.TaskSpec
 	}
 	if retention(set).WhenScaled == appsv1.DeletePersistentVolumeClaimRetentionPolicyType {
 		before := maxPods(p, set)
-		p.discardClaims(set, func(ordinal uint32, _ *corev1.PersistentVolumeClaim) bool { return pods <= ordinal && ordinal < before })
+		p.discardClaims(set, func(ordinal uint32, _ *corev1.PersistentVolumeClaim) bool {
+			return pods <= ordinal && ordinal < before && !isDeletedOrphan(p, set, ordinal)
+		})
 	}
 }
 

@@ -1,9 +1,14 @@
 package translate
 
 import (
+	"slices"
+
+	appsv1 "k8s.io/api/apps/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/muster/muster/gateway/kube/internal/kinds"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/lifecycle"
 )
 
 // orphan deletes a workload but not its pods. Its document stays, so that NetworkPolicies, ConfigMaps and Secrets still
@@ -31,6 +36,13 @@ func (p *planner) adopt(old, next kinds.Object) {
 			p.store(revision)
 		}
 	}
+}
+
+// isDeletedOrphan reports whether a StatefulSet is adopting pods, and the pod with that ordinal is no longer among them.
+func isDeletedOrphan(p *planner, set *appsv1.StatefulSet, ordinal uint32) bool {
+	w, _ := asWorkload(set)
+	isPod := func(t *clusterpb.Task) bool { return t.GetSlot() == ordinal+1 && lifecycle.Wanted(t) }
+	return p.services[w.service()].GetSpec().GetOrphaned() && !slices.ContainsFunc(p.tasks(w.service()), isPod)
 }
 
 // emptyOrphans returns the deletion of each orphaned workload whose last pod is gone.

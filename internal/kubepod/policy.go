@@ -1,6 +1,7 @@
 package kubepod
 
 import (
+	"maps"
 	"slices"
 
 	"github.com/muster/muster/internal/protocopy"
@@ -9,15 +10,21 @@ import (
 )
 
 // WithPolicyOf returns a service's spec with the network policy of one of its tasks. It returns s itself unless the
-// task's own labels determine that policy.
+// task's own labels determine that policy: they were edited, or come from an earlier template that the task may keep.
 func WithPolicyOf(s *clusterpb.ServiceSpec, t *clusterpb.Task) *clusterpb.ServiceSpec {
-	if t.GetMetadata() == nil || len(s.GetTaskPolicies()) == 0 {
+	if len(s.GetTaskPolicies()) == 0 {
+		return s
+	}
+	labels := t.GetSpec().GetLabels()
+	if edited := t.GetMetadata(); edited != nil {
+		labels = edited.GetLabels()
+	} else if !RolloutSkips(s, 1) || maps.Equal(labels, s.GetTask().GetLabels()) {
 		return s
 	}
 	own := protocopy.Shallow(s)
 	own.Isolated, own.AllowFrom = false, nil
 	for _, p := range s.GetTaskPolicies() {
-		if selector.Matches(p.GetTasks(), t.GetMetadata().GetLabels()) {
+		if selector.Matches(p.GetTasks(), labels) {
 			own.Isolated = true
 			own.AllowFrom = append(own.AllowFrom, p.GetAllowFrom()...)
 		}

@@ -5,6 +5,7 @@ import (
 
 	"github.com/muster/muster/gateway/kube/internal/kinds"
 	"github.com/muster/muster/gateway/kube/internal/kubetest"
+	"github.com/muster/muster/internal/kubepod"
 )
 
 const (
@@ -65,5 +66,23 @@ func TestPoliciesFollowPodLabels(t *testing.T) {
 				kubetest.Equal(t, step.line+step.body, len(d.services["default_web_sts"].GetSpec().GetTaskPolicies()), step.want)
 			})
 		}
+	})
+}
+
+func TestPoliciesFollowPodsOfEarlierTemplates(t *testing.T) {
+	run(t, func(c apiClient) {
+		c.startSet("spec: {updateStrategy: {type: OnDelete}, template: {metadata: {labels: {version: a}}}}")
+		c.expect("POST /apis/networking.k8s.io/v1/namespaces/default/networkpolicies",
+			`{"metadata":{"name":"p"},"spec":{"podSelector":{"matchLabels":{"version":"a"}}}}`, 201)
+		for _, version := range []string{"b", "c"} {
+			c.expect("PATCH "+setsPath+"/web", `{"spec":{"template":{"metadata":{"labels":{"version":"`+version+`"}}}}}`, 200)
+		}
+		c.change(func(d *fakeDaemon) {
+			d.start("default_web_sts", 2)
+			for _, task := range d.tasks {
+				isolated := kubepod.WithPolicyOf(d.services["default_web_sts"].GetSpec(), task).GetIsolated()
+				kubetest.Equal(t, "isolation of "+task.GetId(), isolated, task.GetSlot() == 1)
+			}
+		})
 	})
 }

@@ -3,6 +3,7 @@ package translate
 import (
 	"cmp"
 	"encoding/json"
+	"maps"
 	"slices"
 
 	"google.golang.org/protobuf/proto"
@@ -90,9 +91,22 @@ func (p *planner) editedLabels(w workload) (list []map[string]string) {
 	return list
 }
 
+// retainedLabels returns the labels of the templates that a workload's pods may keep indefinitely. Ended tasks count,
+// because their successors can have the same template.
+func retainedLabels(w workload, tasks []*clusterpb.Task) []map[string]string {
+	if w.Live == nil || !SkipsPods(w.object) && !kinds.IsOrphaned(w.object) {
+		return nil
+	}
+	list := []map[string]string{w.Live.GetLabels()}
+	for _, t := range tasks {
+		list = append(list, t.GetSpec().GetLabels())
+	}
+	return slices.CompactFunc(list, maps.Equal)
+}
+
 func (p *planner) taskPolicies(w workload, t *clusterpb.TaskSpec) []*clusterpb.TaskPolicy {
 	if w.Template.Spec.HostNetwork {
 		return nil
 	}
-	return network.TaskPolicies(p.objects, w.Labels, w.edited, t.GetNamedPorts())
+	return network.TaskPolicies(p.objects, w.Labels, w.otherLabels, t.GetNamedPorts())
 }

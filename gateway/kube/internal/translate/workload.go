@@ -26,8 +26,8 @@ type workload struct {
 	object kinds.Object
 	// revision is the hash of Template, for the kinds that keep revisions.
 	revision string
-	// edited has the labels of each pod whose metadata a user has edited.
-	edited []map[string]string
+	// otherLabels has the labels of the pods that were edited or may keep an earlier template.
+	otherLabels []map[string]string
 }
 
 // asWorkload returns a workload whose pods have only the labels of its template. [planner.resolve] completes it.
@@ -108,7 +108,7 @@ func (p *planner) resolve(w workload) workload {
 		}
 	}
 	w.Labels = merge(w.Template.Labels, added)
-	w.edited = p.editedLabels(w)
+	w.otherLabels = append(p.editedLabels(w), retainedLabels(w, p.tasks(w.service()))...)
 	return w
 }
 
@@ -150,7 +150,7 @@ func dependency(set *objects.Set, obj, other kinds.Object) func(workload) bool {
 		resource := kinds.Of(obj).Plural
 		return func(w workload) bool { return podspec.Uses(&w.Template.Spec, set, resource, obj.GetName()) }
 	case *networkingv1.NetworkPolicy:
-		return func(w workload) bool { return network.Selects(obj, w.Labels) || network.Selects(obj, w.edited...) }
+		return func(w workload) bool { return network.Selects(obj, w.Labels) || network.Selects(obj, w.otherLabels...) }
 	case *policyv1.PodDisruptionBudget:
 		return func(w workload) bool { return objects.Matches(obj.Spec.Selector, w.Labels) }
 	case *autoscalingv2.HorizontalPodAutoscaler:

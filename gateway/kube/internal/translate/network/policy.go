@@ -47,14 +47,16 @@ func Policy(set *objects.Set, labels map[string]string, named []*clusterpb.Named
 	return len(policies) > 0, allowList(policies, set.Namespace, named)
 }
 
-// TaskPolicies returns the policies for a workload's edited pods, given their labels and those of the template. It
+// TaskPolicies returns the policies for some pods of a workload, given their labels and those of the template. It
 // returns nil if the same NetworkPolicies select all of them.
-func TaskPolicies(set *objects.Set, template map[string]string, edited []map[string]string, named []*clusterpb.NamedPort) (list []*clusterpb.TaskPolicy) {
-	differs := func(labels map[string]string) bool { return !slices.Equal(selecting(set, labels), selecting(set, template)) }
-	if !slices.ContainsFunc(edited, differs) {
+func TaskPolicies(set *objects.Set, template map[string]string, pods []map[string]string, named []*clusterpb.NamedPort) (list []*clusterpb.TaskPolicy) {
+	differs := func(labels map[string]string) bool {
+		return !slices.Equal(selecting(set, labels), selecting(set, template))
+	}
+	if !slices.ContainsFunc(pods, differs) {
 		return nil
 	}
-	for _, policy := range selecting(set, append(slices.Clip(edited), template)...) {
+	for _, policy := range selecting(set, append(slices.Clip(pods), template)...) {
 		list = append(list, &clusterpb.TaskPolicy{
 			Tasks: names.Selector(&policy.Spec.PodSelector, nil), AllowFrom: allowList([]*networkingv1.NetworkPolicy{policy}, set.Namespace, named),
 		})

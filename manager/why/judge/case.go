@@ -73,6 +73,8 @@ type finding struct {
 	// rateLimited is set if a registry rejected a request because of its rate limit. That case has
 	// its own title and remedies.
 	rateLimited bool
+	// skipsPods is set for a rollout that does not complete by itself. That case has its own remedy.
+	skipsPods bool
 }
 
 func (f finding) summary() string {

@@ -27,6 +27,9 @@ const (
 func remedies(f finding, service, noRollback string) (lines []string) {
 	names := strings.NewReplacer("{service}", cmp.Or(service, "SERVICE"), "{node}", cmp.Or(f.node, "NODE"))
 	advice := causes[f.cause].remedies
+	if f.skipsPods && f.cause == whypb.Cause_CAUSE_ROLLING_OUT {
+		advice = []string{"To update the remaining pods, delete them (OnDelete), lower the partition, or create the deleted workload again."}
+	}
 	if f.rateLimited {
 		advice = []string{"Wait until the limit is reset, or use a registry mirror.", logIn}
 	}

@@ -245,6 +245,17 @@ func TestRollbackIsAdvisedOnlyIfItCanHelp(t *testing.T) {
 	}
 }
 
+func TestWaitingIsNotAdvisedWithOnDelete(t *testing.T) {
+	s := newScene(t)
+	s.run(minute)
+	svc := proto.CloneOf(s.Service("web"))
+	svc.Spec.Update = &clusterpb.UpdateConfig{OnDelete: true}
+	svc.Update = &clusterpb.UpdateStatus{State: clusterpb.UpdateStatus_STATE_UPDATING}
+	if got := Service(s.State, svc, s.Now).Answer(s.Evidence).GetRemedies(); !strings.Contains(got[0], "delete them") {
+		t.Errorf("the remedies are %q", got)
+	}
+}
+
 func TestNode(t *testing.T) {
 	const ready = "ok: b is ready"
 	tests := map[string]struct {

@@ -147,9 +147,10 @@ func (c *Case) rollout() []finding {
 		cause = whypb.Cause_CAUSE_ROLLING_OUT
 	}
 	text := cmp.Or(u.GetMessage(), rollout.Name(u.GetState())) + detail(u.GetBlocked()) + detail(rollout.Overdue(u))
-	if kubepod.RolloutSkips(c.service.GetSpec(), 1) {
+	skips := kubepod.RolloutSkips(c.service.GetSpec(), 1)
+	if skips {
 		text += detail("some pods keep their spec because of OnDelete, a partition or a deleted workload")
 	}
 	c.chain.addf("rollout", rollout.IsPaused(u.GetState()), "started %s ago; %s", formatDuration(c.now.Sub(u.GetStartedAt().AsTime())), text)
-	return []finding{{cause: cause, text: c.service.GetSpec().GetName() + detail(text)}}
+	return []finding{{cause: cause, text: c.service.GetSpec().GetName() + detail(text), skipsPods: skips}}
 }

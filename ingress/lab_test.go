@@ -42,6 +42,7 @@ type lab struct {
 	networks []Network
 	// services holds the services with VIPs.
 	services []Service
+	outside  []Target
 	v6       bool // the underlay is IPv6
 	// timeout is the timeout for an expected response. Shorten it when no response is expected.
 	timeout time.Duration
@@ -145,7 +146,7 @@ func (l *lab) run(name string, args ...string) string {
 func (l *lab) want(i int) *Want {
 	w := &Want{
 		Self: l.nodes[i].Node, Tasks: l.nodes[i].tasks, Ports: l.ports, Services: desiredtest.Services(l.services...), Index: 1,
-		Networks: l.networks, EncryptedPort: wireguardtest.Port, Guards: l.nodes[i].guards,
+		Networks: l.networks, EncryptedPort: wireguardtest.Port, Guards: l.nodes[i].guards, Outside: l.outside,
 	}
 	for j, n := range l.nodes {
 		if j == i {
@@ -226,13 +227,18 @@ func (l *lab) serve(netns, name string) {
 
 func (l *lab) serveOn(netns, name string, port int) {
 	l.t.Helper()
+	l.serveAt(netns, name, fmt.Sprint(":", port))
+}
+
+func (l *lab) serveAt(netns, name, address string) {
+	l.t.Helper()
 	var tcp net.Listener
 	var udp net.PacketConn
 	err := namespace.In(netns, func() (err error) {
-		if tcp, err = net.Listen("tcp", fmt.Sprint(":", port)); err != nil {
+		if tcp, err = net.Listen("tcp", address); err != nil {
 			return err
 		}
-		udp, err = net.ListenPacket("udp", fmt.Sprint(":", port))
+		udp, err = net.ListenPacket("udp", address)
 		return err
 	})
 	if err != nil {

@@ -1,6 +1,7 @@
 package ingress
 
 import (
+	"net"
 	"net/netip"
 	"strings"
 	"testing"
@@ -168,4 +169,48 @@ func TestPolicyWithPortRanges(t *testing.T) {
 	if got, err := l.request(c); !strings.HasPrefix(got, "db saw ") {
 		t.Errorf("a connection that is still allowed: %q, %v", got, err)
 	}
+}
+
+// TestOutsideEndpoints connects to an external host and to the ports of nodes, through a VIP and a published port.
+func TestOutsideEndpoints(t *testing.T) {
+	l := newLab(t, 2, false)
+	l.apply()
+	from, vip := l.netnsOf(l.task(0, "client", "front")), l.service(250)[0]
+	callers := map[string]netip.AddrPort{from: netip.AddrPortFrom(vip, 8111), l.client: netip.AddrPortFrom(l.nodes[0].Underlay, 8111)}
+	flows := make(map[string]net.Conn)
+	for _, server := range []struct {
+		name, netns string
+		host        int
+	}{{"external", l.client, 1}, {"local", l.nodes[0].netns, 101}, {"remote", l.nodes[1].netns, 102}} {
+		at := netip.AddrPortFrom(l.addr4(server.host), 81)
+		l.serveAt(server.netns, server.name, at.String()) // a wildcard UDP socket would answer local tasks from another address
+		l.balanceOutside(at)
+		for ns, to := range callers {
+			if got := l.get(ns, "tcp", to.String()); !strings.HasPrefix(got, server.name) {
+				t.Errorf("tcp to %s: %q, want %s", to, got, server.name)
+			}
+			if flows[ns] == nil { // an open flow must move to the next server
+				c, err := l.dial(ns, "udp", to.String())
+				if err != nil {
+					t.Fatal(err)
+				}
+				flows[ns] = c
+			}
+			if got, err := l.request(flows[ns]); !strings.HasPrefix(got, server.name) {
+				t.Errorf("udp to %s: %q, %v, want %s", to, got, err, server.name)
+			}
+		}
+	}
+}
+
+// balanceOutside makes a server the only endpoint of port 8111, on the nodes and on the first service's VIP.
+func (l *lab) balanceOutside(at netip.AddrPort) {
+	l.ports, l.outside, l.services[0].Ports = nil, nil, nil
+	endpoints := []Endpoint{{Addr4: at}}
+	for _, protocol := range []byte{unix.IPPROTO_TCP, unix.IPPROTO_UDP} {
+		l.ports = append(l.ports, Port{Protocol: protocol, Published: 8111, Endpoints: endpoints})
+		l.outside = append(l.outside, Target{Protocol: protocol, At: at})
+		l.services[0].Ports = append(l.services[0].Ports, VirtualPort{Listener: Listener{Protocol: protocol, Port: 8111}, Endpoints: endpoints})
+	}
+	l.apply()
 }

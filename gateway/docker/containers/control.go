@@ -15,6 +15,7 @@ import (
 	"github.com/muster/muster/client"
 	"github.com/muster/muster/gateway/docker/rest"
 	"github.com/muster/muster/internal/text"
+	"github.com/muster/muster/internal/wait"
 	containerspb "github.com/muster/muster/proto/containers/v1"
 	insidepb "github.com/muster/muster/proto/inside/v1"
 	"github.com/muster/muster/proto/pod"
@@ -24,6 +25,8 @@ import (
 
 // killTimeout limits the wait for a killed container to exit.
 const killTimeout = 30 * time.Second
+
+const exitPollPeriod = 100 * time.Millisecond
 
 func start(_ context.Context, c *rest.Call, v view) error {
 	if v.running() {
@@ -93,12 +96,34 @@ func (a api) terminate(ctx context.Context, v view, signal string, timeout time.
 	if err == nil || errdefs.IsFailedPrecondition(err) { // the container may already be exiting
 		ctx, cancel := context.WithTimeout(ctx, timeout)
 		defer cancel()
-		_, err = a.containers.WaitContainer(ctx, &containerspb.WaitContainerRequest{ContainerId: v.id()})
+		err = a.awaitExit(ctx, v)
 	}
 	if errdefs.IsNotFound(err) {
 		return nil
 	}
 	return err
+}
+
+// awaitExit waits until the process that v describes has exited. It polls a container that restarts in place, because
+// WaitContainer would wait for the next process if that has already started.
+func (a api) awaitExit(ctx context.Context, v view) error {
+	if !pod.RestartsInPlace(v.GetTask().GetSpec()) {
+		_, err := a.containers.WaitContainer(ctx, &containerspb.WaitContainerRequest{ContainerId: v.id()})
+		return err
+	}
+	before := pod.MainStatus(v.GetTask().GetStatus()).GetRestarts()
+	for {
+		r, err := a.containers.GetContainer(ctx, &containerspb.GetContainerRequest{ContainerId: v.id()})
+		if err != nil {
+			return err
+		}
+		if now := viewOf(r.GetContainer()); !now.running() || pod.Restarts(now.GetTask().GetStatus()) > before {
+			return nil
+		}
+		if !wait.Sleep(ctx, exitPollPeriod) {
+			return ctx.Err()
+		}
+	}
 }
 
 // restart requests that the managers replace the task. The old task is stopped according to its service's stop
@@ -150,8 +175,8 @@ func waitCondition(c *rest.Call) (standalonepb.AwaitContainerRequest_Condition, 
 	}
 }
 
-// wait serves a container wait. It treats the condition "next-exit" as "not-running", because a task's
-// container exits only once.
+// wait serves a container wait. It treats the condition "next-exit" as "not-running", so a container that waits for
+// its restart in place reports its last exit.
 func (a api) wait(ctx context.Context, c *rest.Call, v view) error {
 	condition, err := waitCondition(c)
 	if err != nil {

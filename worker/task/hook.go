@@ -46,13 +46,18 @@ func startUp(ctx context.Context, w *watcher, i int) {
 // awaitStartup repeats the startup check of container i, and reports whether it has passed. Its failures are handled
 // like failures of the liveness check: they appear in the same status field, and can fail the task.
 func awaitStartup(ctx context.Context, w *watcher, i int) (passed bool) {
-	check := spec.Startup(pod.At(w.of.GetSpec(), i))
+	c := pod.At(w.of.GetSpec(), i)
+	check := spec.Startup(c)
 	if check == nil {
 		return true
 	}
 	checking, stop := context.WithCancel(ctx)
 	defer stop()
-	tracker := health.NewTracker(check, pod.StatusAt(w.Snapshot().Status, i).GetStartedAt().AsTime())
+	start := pod.StatusAt(w.Snapshot().Status, i).GetStartedAt().AsTime()
+	if c.GetPostStart() != nil { // the hook's duration counts toward the initial delay, but must not use up the retries
+		start = start.Add(max(0, time.Since(start)-check.GetInitialDelay().AsDuration()))
+	}
+	tracker := health.NewTracker(check, start)
 	newChecker(w.cfg.Executor, w.of, i, check).Run(checking, tracker, func(tr *health.Tracker) {
 		outcome := tr.Status()
 		if passed = outcome.GetState() == passing; passed {

@@ -46,6 +46,7 @@ func TestProbesAndHooks(t *testing.T) {
 		"startup runs only once":   {`startup{` + probe + `retries:5}`, "starting", "running", ""},
 		"liveness assumes health":  {`health{` + probe + `retries:5 assume_healthy:true}`, "running", "running", "unhealthy: unhealthy"},
 		"post-start delays checks": {`post_start{sleep{seconds:12}}`, "starting", "running", ""},
+		"startup follows the hook": {`post_start{sleep{seconds:7}} startup{` + probe + `retries:1}`, "starting", "running", ""},
 		"post-start fails":         {`post_start{action{test:["CMD","hook"]}}`, "failed", "failed", "post-start hook: exit status 1: unhealthy"},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -164,7 +164,7 @@ func causeOfEnd(t *clusterpb.Task, inARow int) whypb.Cause {
 		return whypb.Cause_CAUSE_OUT_OF_MEMORY
 	case failing(pod.Health(status, i)):
 		return whypb.Cause_CAUSE_UNHEALTHY
-	case !started(t):
+	case !started(t), strings.Contains(status.GetErr(), "post-start hook: "):
 		return whypb.Cause_CAUSE_CANNOT_START
 	case lifetime(t) < immediateExit && !ofJob && pod.At(t.GetSpec(), i).GetRole() != pod.Init:
 		return whypb.Cause_CAUSE_EXITS_AT_ONCE

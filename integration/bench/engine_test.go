@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/muster/muster/integration/dockercli"
+	"github.com/muster/muster/integration/internal/peer"
 	"github.com/muster/muster/integration/nodes"
 	"github.com/muster/muster/integration/nodes/fleet"
 	"github.com/muster/muster/integration/pack"
@@ -93,7 +94,7 @@ func (c engineCluster) load(b *testing.B, images ...pack.Image) {
 	b.Helper()
 	for _, image := range images {
 		for _, host := range c.Nodes {
-			dockerOn(b, host, "load", "-i", archiveOf(b, image))
+			dockerOn(b, host, "load", "-i", peer.Archive(b, image))
 		}
 	}
 }

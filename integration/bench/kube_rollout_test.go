@@ -1,13 +1,12 @@
 package bench
 
 import (
-	_ "embed"
 	"fmt"
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
+	"github.com/muster/muster/integration/internal/peer"
 	"github.com/muster/muster/integration/needs"
 	"github.com/muster/muster/integration/nodes"
 	"github.com/muster/muster/integration/nodes/fleet"
@@ -36,31 +35,11 @@ type kubeNode struct {
 	kubeconfig string
 }
 
-//go:embed testdata/kubernetes.sh
-var kubernetesScript string
-
 // startKubernetes starts a control plane and a kubelet, and loads the images.
 func startKubernetes(b *testing.B, images ...pack.Image) kubeNode {
 	b.Helper()
-	pause := pack.Busybox(noRegistry + "pause:1")
-	pause.Config.Cmd = []string{"sleep", "365d"}
 	c := newEngineCluster(b, "kubernetes", nodes.Config{Nodes: 1})
-	host, debian := c.Nodes[0], needs.Cached(b, "debian13")
-	socket := filepath.Join(host.RunDir(), "containerd.sock")
-	startPeer(b, host, socket, kubernetesScript, "ADDR="+host.Addr.String(), "CNI="+debian+"/usr/lib/cni", "PAUSE="+pause.Name,
-		"PATH="+needs.Cached(b, "kube-server/bin")+":"+needs.Cached(b, "kube-clients/bin")+":"+peerPath(b))
-	for _, image := range append(images, pause) {
-		_, err := host.Output(b.Context(), debian+"/usr/bin/ctr", "--address", socket, "--namespace", "k8s.io", "images", "import", archiveOf(b, image))
-		if err != nil {
-			b.Fatal(err)
-		}
-	}
-	k := kubeNode{c, filepath.Join(host.StateDir(), "kubeconfig")}
-	nodes.Eventually(b, "Kubernetes to accept pods", 3*time.Minute, func() error {
-		_, err := k.kubectl(b, "get", "node/peer", "serviceaccount/default")
-		return err
-	})
-	return k
+	return kubeNode{c, peer.Kubernetes(b, c.Nodes[0], "", images...).Config}
 }
 
 func (k kubeNode) kubectl(b *testing.B, args ...string) (string, error) {

@@ -1,17 +1,13 @@
 package bench
 
 import (
-	"context"
-	"fmt"
-	"net"
 	"os"
 	"path/filepath"
-	"slices"
 	"testing"
-	"time"
 
 	"github.com/muster/muster/integration/checkout"
 	"github.com/muster/muster/integration/dockercli"
+	"github.com/muster/muster/integration/internal/peer"
 	"github.com/muster/muster/integration/needs"
 	"github.com/muster/muster/integration/nodes"
 	"github.com/muster/muster/integration/pack"
@@ -40,32 +36,6 @@ func newHostPair(b *testing.B) hostPair {
 
 func (h hostPair) muster() string { return filepath.Join(h.bin, "muster") }
 
-// startPeer runs a script on a host, and waits until the socket accepts connections. $STATE, $RUN
-// and $CGROUP hold that host's state directory, run directory and cgroup. The script gets an empty /run.
-// Otherwise its daemons would find or replace the sockets of an installed Docker or containerd.
-func startPeer(b *testing.B, host *nodes.Node, socket, script string, env ...string) {
-	b.Helper()
-	log, err := os.OpenFile(host.LogFile(), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
-	if err != nil {
-		b.Fatal(err)
-	}
-	defer log.Close()
-	cmd := host.Command(context.Background(), "unshare", "--mount", "sh", "-euc", "mount -t tmpfs tmpfs /run\n"+script)
-	cmd.Env = slices.Concat(env, []string{"STATE=" + host.StateDir(), "RUN=" + host.RunDir(), "CGROUP=" + host.Cgroup()})
-	cmd.Stdout, cmd.Stderr = log, log
-	if err := cmd.Start(); err != nil {
-		b.Fatal(err)
-	}
-	go func() { _ = cmd.Wait() }() // returns when the rack kills the process
-	nodes.Eventually(b, "a daemon to listen on "+socket, time.Minute, func() error {
-		conn, err := net.Dial("unix", socket)
-		if err != nil {
-			return fmt.Errorf("%w; log tail:\n%s", err, host.LogTail(20))
-		}
-		return conn.Close()
-	})
-}
-
 // dockerdScript passes its own configuration files. Otherwise the daemons would read the host's files, and
 // write to /opt.
 const dockerdScript = `
@@ -88,14 +58,7 @@ func debianDocker(b *testing.B) string {
 // startDockerdOn starts Debian's dockerd with its default networking.
 func startDockerdOn(b *testing.B, host *nodes.Node) {
 	b.Helper()
-	startPeer(b, host, engineSocket(host), dockerdScript, "PATH="+peerPath(b))
-}
-
-// peerPath is a search path with Debian 13's dockerd, containerd and shim. It has muster's runc, so that both sides of
-// a comparison use the same OCI runtime.
-func peerPath(b *testing.B) string {
-	b.Helper()
-	return fmt.Sprintf("%[1]s/usr/sbin:%[1]s/usr/bin:%s:%s", needs.Cached(b, "debian13"), binDir(), os.Getenv("PATH"))
+	peer.Start(b, host, engineSocket(host), dockerdScript, "PATH="+peer.Path(b))
 }
 
 // binDir is the output directory of "make build".
@@ -122,22 +85,13 @@ const buildkitdScript = `
 func (h hostPair) startBuildkitd(b *testing.B) (buildctl string, buildkitd dockercli.Client) {
 	b.Helper()
 	root, socket := needs.Cached(b, "buildkit"), h.peer.RunDir()+"/buildkitd.sock"
-	startPeer(b, h.peer, socket, buildkitdScript, "PATH="+root+":"+h.bin+":"+os.Getenv("PATH"))
+	peer.Start(b, h.peer, socket, buildkitdScript, "PATH="+root+":"+h.bin+":"+os.Getenv("PATH"))
 	return root + "/buildctl", h.client.With("BUILDKIT_HOST=unix://" + socket)
 }
 
 func busyboxArchive(b *testing.B) string {
 	b.Helper()
-	return archiveOf(b, pack.Busybox("busybox:latest"))
-}
-
-func archiveOf(b *testing.B, image pack.Image) string {
-	b.Helper()
-	path, err := pack.Debian(b.Context(), pack.DefaultCache(), image)
-	if err != nil {
-		b.Fatal(err)
-	}
-	return path
+	return peer.Archive(b, pack.Busybox("busybox:latest"))
 }
 
 func writeFiles(b *testing.B, dir string, files map[string]string) {

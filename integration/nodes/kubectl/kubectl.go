@@ -40,12 +40,13 @@ type Client struct {
 // responds. The client runs in that manager's network namespace.
 func New(t testing.TB, manager *nodes.Node, args ...string) *Client {
 	t.Helper()
-	c := newClient(t, &manager.Namespace, manager.MustMuster(append([]string{"kube", "config"}, args...)...))
+	c := FromConfig(t, &manager.Namespace, manager.MustMuster(append([]string{"kube", "config"}, args...)...))
 	c.await("/version")
 	return c
 }
 
-func newClient(t testing.TB, from *nodes.Namespace, config string) *Client {
+// FromConfig returns a client that uses the given contents of a kubeconfig.
+func FromConfig(t testing.TB, from *nodes.Namespace, config string) *Client {
 	t.Helper()
 	c := &Client{From: from, t: t, bin: needs.Cached(t, "kube-clients/bin"), home: t.TempDir()}
 	c.Config = filepath.Join(c.home, "kubeconfig")

@@ -42,7 +42,7 @@ func Reference(t testing.TB, host *nodes.Client) (*Client, []int) {
 			// Disable the plugins that depend on controllers, or add settings that have no meaning in muster.
 			"--disable-admission-plugins=ServiceAccount,DefaultTolerationSeconds,Priority,StorageObjectInUseProtection"),
 	}
-	c := newClient(t, &host.Namespace, fmt.Sprintf(referenceConfig, token))
+	c := FromConfig(t, &host.Namespace, fmt.Sprintf(referenceConfig, token))
 	c.await("/readyz")
 	return c, pids
 }

@@ -1,6 +1,6 @@
-# Runs a Kubernetes cluster of one node, without kube-proxy and DNS. startPeer provides the network and mount
+# Runs a Kubernetes cluster of one node, without kube-proxy and DNS. Start provides the network and mount
 # namespaces, $STATE and $CGROUP. $ADDR is the node's address, $CNI is the directory of the CNI plugins, and $PAUSE is
-# the sandbox image. Settings that are not listed keep their defaults.
+# the sandbox image. $KUBELET has more lines for kubelet.yaml. Settings that are not listed keep their defaults.
 cd "$STATE"
 
 # The kubelet writes to these directories and kernel settings, which belong to the host.
@@ -26,6 +26,8 @@ fi
 token=$(openssl rand -hex 32)
 echo "$token,admin,admin,system:masters" >users.csv
 openssl ecparam -genkey -name prime256v1 -noout -out accounts.key
+# The API server presents this certificate to the kubelet, for logs and exec.
+openssl req -x509 -key accounts.key -subj /O=system:masters/CN=apiserver -out client.crt
 cat >kubeconfig <<END
 apiVersion: v1
 kind: Config
@@ -57,6 +59,7 @@ cat >kubelet.yaml <<END
 apiVersion: kubelet.config.k8s.io/v1beta1
 kind: KubeletConfiguration
 containerRuntimeEndpoint: unix://$RUN/containerd.sock
+authentication: {x509: {clientCAFile: $STATE/client.crt}}
 cgroupRoot: $CGROUP
 volumePluginDir: $STATE/volume-plugins
 # muster's containers have a seccomp filter too.
@@ -68,17 +71,20 @@ failSwapOn: false
 evictionHard: {memory.available: 100Mi}
 imageGCHighThresholdPercent: 100
 resolvConf: ""
+$KUBELET
 END
 
 etcd --data-dir etcd --listen-client-urls http://127.0.0.1:2379 --advertise-client-urls http://127.0.0.1:2379 &
 kube-apiserver --advertise-address "$ADDR" --cert-dir pki --etcd-servers http://127.0.0.1:2379 \
   --authorization-mode Node,RBAC --token-auth-file users.csv --service-cluster-ip-range 10.96.0.0/16 \
+  --kubelet-client-certificate client.crt --kubelet-client-key accounts.key --kubelet-preferred-address-types InternalIP \
   --service-account-issuer https://kubernetes.default.svc \
   --service-account-key-file accounts.key --service-account-signing-key-file accounts.key &
 containerd --config containerd.toml --root "$STATE/containerd" --address "$RUN/containerd.sock" &
 until kubectl --kubeconfig kubeconfig get --raw /readyz; do sleep 1; done
 
-kube-scheduler --kubeconfig kubeconfig &
-kube-controller-manager --kubeconfig kubeconfig --root-ca-file pki/apiserver.crt \
+# On a busy host, an elected leader can miss a renewal and exit.
+kube-scheduler --kubeconfig kubeconfig --leader-elect=false &
+kube-controller-manager --kubeconfig kubeconfig --leader-elect=false --root-ca-file pki/apiserver.crt \
   --service-account-private-key-file accounts.key --flex-volume-plugin-dir volume-plugins &
 exec kubelet --kubeconfig kubeconfig --config kubelet.yaml --root-dir "$STATE/kubelet" --hostname-override peer --node-ip "$ADDR"

@@ -115,6 +115,32 @@ func TestSequentialSlots(t *testing.T) {
 	}
 }
 
+func TestSequentialScaleDownWaitsForUnreadySlots(t *testing.T) {
+	for _, tt := range []struct {
+		unready  []uint32
+		replicas uint32
+		want     string
+	}{
+		{[]uint32{1}, 1, "1:v1 2:v1 3:v1"},
+		{[]uint32{2}, 1, "1:v1"},
+		{[]uint32{3}, 1, "1:v1"},
+		{[]uint32{1, 2}, 0, "1:v1 2:v1"},
+	} {
+		s := start(t, 3, waitConfig(clusterpb.UpdateConfig_ORDER_UNSPECIFIED, 1), sequential)
+		for task := range s.State.Tasks() {
+			if slices.Contains(tt.unready, task.GetSlot()) {
+				s.Apply(state.ObserveTask(task.GetId(), &clusterpb.TaskStatus{State: lifecycle.Running, Unready: true}))
+			}
+		}
+		s.scale(tt.replicas)
+		s.expectLive(tt.want)
+		if tt.replicas > 0 {
+			s.image("v2") // repairs the remaining slot
+			s.expectLive("1:v2")
+		}
+	}
+}
+
 func TestBlockedSpecNeverRuns(t *testing.T) {
 	s := start(t, 0, waitConfig(clusterpb.UpdateConfig_ORDER_START_FIRST, 1))
 	set := func(image, blocked string) {

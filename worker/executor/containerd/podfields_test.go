@@ -54,8 +54,8 @@ web-0
 /data 2775 2000
 /data/tree/sub 755 2000
 /data/tree/sub/name 540 2000
-/mem 2777 2000
-/part 2777 2000
+/mem 3777 2000
+/part 3777 2000
 tmpfs
 tmpfs
 x

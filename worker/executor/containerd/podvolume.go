@@ -24,7 +24,7 @@ const podVolumesDir = "volumes"
 func podMount(ctx context.Context, x *Executor, t *clusterpb.Task, n int, m *clusterpb.PodMount) (string, error) {
 	dir, err := podVolume(x.taskDir(pod.TaskID(t.GetId())), m.GetName())
 	if err == nil && m.GetMemory() {
-		err = mountMemory(dir, m.GetSizeBytes())
+		err = mountMemory(dir, m.GetSizeBytes(), pod.IsKubernetes(t.GetSpec()))
 	}
 	if err == nil && t.GetSpec().FsGroup != nil {
 		err = shareOnce(ctx, x, t, dir)
@@ -60,11 +60,14 @@ func podVolume(taskDir, name string) (string, error) {
 
 // mountMemory mounts a tmpfs on a pod volume, unless a tmpfs is already mounted there. A size of 0 selects half of the
 // node's memory.
-func mountMemory(dir string, size int64) error {
+func mountMemory(dir string, size int64, sticky bool) error {
 	if mounted, err := mountinfo.Mounted(dir); mounted || err != nil {
 		return err
 	}
 	options := "mode=0777"
+	if sticky {
+		options = "mode=1777"
+	}
 	if size > 0 {
 		options += fmt.Sprintf(",size=%d", size)
 	}

@@ -126,10 +126,13 @@ func validateCheck(field string, h *clusterpb.HealthCheck) error {
 // headerLine matches an HTTP header whose name is a token (RFC 9110, 5.6.2).
 var headerLine = lazyregexp.New("^[-!#$%&'*+.^_`|~0-9A-Za-z]+:")
 
-// validateRequest validates the options of an HTTP check.
+// validateRequest validates the options of an HTTP or TCP check.
 func validateRequest(field string, h *clusterpb.HealthCheck) error {
 	if h.GetHttp() == "" && (h.GetHttps() || len(h.GetHeaders()) > 0) {
 		return invalid("the %s check has https or headers, but is not an http check", field)
+	}
+	if host := h.GetHost(); host != "" && (net.ParseIP(host) == nil || h.GetHttp() == "" && h.GetTcp() == 0) {
+		return invalid("%s host %s: use an IP address, in an http or tcp check", field, text.Quote(host))
 	}
 	for i, line := range h.GetHeaders() {
 		if !headerLine.MatchString(line) {

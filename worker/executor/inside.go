@@ -3,6 +3,7 @@ package executor
 import (
 	"context"
 	"io"
+	"net"
 	"syscall"
 
 	"github.com/muster/muster/internal/archive"
@@ -35,6 +36,12 @@ type Inside interface {
 	Dial(ctx context.Context, id, addr string) (Conn, error)
 	// Processes lists the container's processes.
 	Processes(ctx context.Context, id string) (*insidepb.ListProcessesResponse, error)
+}
+
+// Dialer is an optional interface of an Executor, for checks and hooks that name a host.
+type Dialer interface {
+	// Dial opens a TCP connection to IP:PORT from the network namespace of a running container.
+	Dial(ctx context.Context, id, addr string) (*net.TCPConn, error)
 }
 
 // Conn is a connection that can be half-closed.

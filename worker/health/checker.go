@@ -27,6 +27,8 @@ const unknown = -1
 // maxHeader limits the size of a response header, in bytes. The rest of the response is not read.
 const maxHeader = 256 << 10
 
+const maxRedirects = 10
+
 // Exec runs argv inside the task's container.
 type Exec func(ctx context.Context, taskID string, argv []string) (status int32, output string, err error)
 
@@ -38,8 +40,10 @@ type Checker struct {
 	// Addresses are the task's addresses. HTTP and TCP checks use the first address.
 	Addresses []string
 	Exec      Exec
-	// Dial replaces net.Dialer in tests; nil uses the real network.
+	// Dial replaces net.Dialer if it is not nil.
 	Dial func(ctx context.Context, network, addr string) (net.Conn, error)
+	// FollowRedirects follows HTTP redirects to the same address, as the kubelet does.
+	FollowRedirects bool
 
 	// anyStatus accepts every HTTP response.
 	anyStatus bool
@@ -169,9 +173,7 @@ func (c *Checker) http(ctx context.Context, target string) (int32, string, error
 			DialContext: c.dial, DisableKeepAlives: true, MaxResponseHeaderBytes: maxHeader,
 			TLSClientConfig: &tls.Config{InsecureSkipVerify: true}, //nolint:gosec // no certificate names the task's address
 		},
-		// Do not follow redirects. The redirect itself counts as the response, because its target does not reflect the
-		// task's health.
-		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
+		CheckRedirect: c.checkRedirect,
 	}
 	resp, err := client.Do(req)
 	if err != nil {
@@ -182,6 +184,17 @@ func (c *Checker) http(ctx context.Context, target string) (int32, string, error
 		return 1, fmt.Sprintf("GET %s: %s", at.RequestURI(), resp.Status), nil
 	}
 	return 0, resp.Status, nil
+}
+
+// checkRedirect makes a redirect that is not followed count as the response.
+func (c *Checker) checkRedirect(next *http.Request, via []*http.Request) error {
+	switch {
+	case !c.FollowRedirects || next.URL.Hostname() != via[0].URL.Hostname():
+		return http.ErrUseLastResponse
+	case len(via) >= maxRedirects:
+		return fmt.Errorf("stopped after %d redirects", maxRedirects)
+	}
+	return nil
 }
 
 // tcp tries to connect to a port of the task.

@@ -184,6 +184,23 @@ func TestCheckerWaitsForTheRuntime(t *testing.T) {
 	})
 }
 
+func TestFollowRedirects(t *testing.T) {
+	mux := http.NewServeMux()
+	mux.HandleFunc("/ok", func(http.ResponseWriter, *http.Request) {})
+	for from, to := range map[string]string{"/good": "/ok", "/bad": "/absent", "/loop": "/loop", "/foreign": "http://127.0.0.2:1/"} {
+		mux.Handle(from, http.RedirectHandler(to, http.StatusFound))
+	}
+	srv := httptest.NewServer(mux)
+	defer srv.Close()
+	host, port, _ := net.SplitHostPort(srv.Listener.Addr().String())
+	for path, want := range map[string]int32{"/good": 0, "/bad": 1, "/loop": 1, "/foreign": 0} {
+		c := &Checker{Check: &clusterpb.HealthCheck{Http: port + path}, Addresses: []string{host}, FollowRedirects: true}
+		if code, output, err := c.perform(t.Context()); code != want || err != nil {
+			t.Errorf("%s: exit code %d (%s, %v), want %d", path, code, output, err, want)
+		}
+	}
+}
+
 // TestNetworkChecks calls a real server on loopback.
 func TestNetworkChecks(t *testing.T) {
 	srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"net"
 	"strings"
 
 	"google.golang.org/protobuf/proto"
@@ -160,12 +161,24 @@ func lastOutput(h *clusterpb.HealthStatus) string {
 
 // newChecker returns the checker for a check or hook of container i.
 func newChecker(run executor.Executor, t *clusterpb.Task, i int, check *clusterpb.HealthCheck) *health.Checker {
-	return &health.Checker{
+	c := &health.Checker{
 		TaskID: pod.ContainerID(t.GetId(), pod.At(t.GetSpec(), i).GetName()), Check: check, Addresses: checkAddresses(t),
 		Exec: func(ctx context.Context, id string, argv []string) (int32, string, error) {
 			return execCheck(ctx, run, id, argv)
 		},
+		FollowRedirects: pod.IsKubernetes(t.GetSpec()),
 	}
+	if host := check.GetHost(); host != "" {
+		// Connect from the container, so that the check reaches nothing that the task cannot reach.
+		c.Addresses = []string{host}
+		c.Dial = func(ctx context.Context, _, addr string) (net.Conn, error) {
+			if dialer, ok := run.(executor.Dialer); ok {
+				return dialer.Dial(ctx, c.TaskID, addr)
+			}
+			return nil, errNoExec
+		}
+	}
+	return c
 }
 
 // execCheck runs a check's command. If the runtime is unavailable, execCheck waits for the runtime within the check's

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"os"
 	"path/filepath"
 	"syscall"
@@ -171,7 +172,12 @@ func (in containerAccess) Root(ctx context.Context, id string) (archive.Root, er
 
 // Dial implements executor.Inside.
 func (in containerAccess) Dial(ctx context.Context, id, addr string) (executor.Conn, error) {
-	c, err := in.enter(ctx, id)
+	return in.x.Dial(ctx, id, addr)
+}
+
+// Dial implements executor.Dialer.
+func (x *Executor) Dial(ctx context.Context, id, addr string) (*net.TCPConn, error) {
+	c, err := containerAccess{x}.enter(ctx, id)
 	if err != nil {
 		return nil, err
 	}

@@ -2,6 +2,7 @@ package podspec
 
 import (
 	"cmp"
+	"net"
 	"slices"
 	"strconv"
 	"strings"
@@ -75,11 +76,13 @@ func (b probeBuilder) action(h corev1.ProbeHandler, c *corev1.Container, path *f
 	case h.HTTPGet != nil:
 		number := b.port(h.HTTPGet.Port, c, path.Child("httpGet", "port"))
 		out.Http = strconv.Itoa(int(number)) + "/" + strings.ReplaceAll(strings.TrimPrefix(h.HTTPGet.Path, "/"), " ", "%20")
+		out.Host = b.host(h.HTTPGet.Host, path.Child("httpGet", "host"))
 		out.Https = h.HTTPGet.Scheme == corev1.URISchemeHTTPS
 		for _, header := range h.HTTPGet.HTTPHeaders {
 			out.Headers = append(out.Headers, header.Name+": "+header.Value)
 		}
 	case h.TCPSocket != nil:
+		out.Host = b.host(h.TCPSocket.Host, path.Child("tcpSocket", "host"))
 		out.Tcp = uint32(b.port(h.TCPSocket.Port, c, path.Child("tcpSocket", "port")))
 	case h.GRPC != nil:
 		out.Grpc = strconv.Itoa(int(h.GRPC.Port))
@@ -88,6 +91,17 @@ func (b probeBuilder) action(h corev1.ProbeHandler, c *corev1.Container, path *f
 		}
 	}
 	return out
+}
+
+// host returns the address that replaces the pod's, or "". Manifests use localhost for a pod with hostNetwork.
+func (b probeBuilder) host(host string, path *field.Path) string {
+	if host == "" || host == "localhost" || host == "127.0.0.1" {
+		return ""
+	}
+	if net.ParseIP(host) == nil {
+		b.report.Reject(path, "not supported: use an IP address, or a Host header")
+	}
+	return host
 }
 
 func (b probeBuilder) port(p intstr.IntOrString, c *corev1.Container, path *field.Path) int32 {

@@ -3,11 +3,11 @@ package verdict
 import corev1 "k8s.io/api/core/v1"
 
 const (
-	noSELinux   = "containers get no SELinux label"
-	onlyLinux   = "all nodes run Linux"
-	noClaims    = "request an extended resource, such as nvidia.com/gpu"
-	useFSGroup  = "root owns the files; use fsGroup or the mode"
-	localProbes = "the request goes to the pod's address"
+	noSELinux  = "containers get no SELinux label"
+	onlyLinux  = "all nodes run Linux"
+	noClaims   = "request an extended resource, such as nvidia.com/gpu"
+	useFSGroup = "root owns the files; use fsGroup or the mode"
+	probeHost  = "an IP address, which is contacted from the pod's network; localhost means the pod"
 )
 
 func pods() []section {
@@ -78,11 +78,11 @@ func containers() []section {
 		of[corev1.ExecAction](support("command")),
 		of[corev1.HTTPGetAction](
 			support("path port scheme httpHeaders"),
-			reject("host", localProbes+"; use a Host header").unless("localhost", "127.0.0.1"),
+			limit("host", probeHost),
 			reject("protocol", "use HTTP1 or a grpc probe").unless("HTTP1"),
 		),
 		of[corev1.HTTPHeader](support("name value")),
-		of[corev1.TCPSocketAction](support("port"), reject("host", localProbes).unless("localhost", "127.0.0.1")),
+		of[corev1.TCPSocketAction](support("port"), limit("host", probeHost)),
 		of[corev1.GRPCAction](support("port service"), reject("mode", "use a tcpSocket probe").unless("Plaintext")),
 		of[corev1.Lifecycle](support("postStart preStop stopSignal")),
 		of[corev1.LifecycleHandler](support("exec httpGet tcpSocket sleep")),

@@ -65,7 +65,7 @@ func generate[T kinds.Object](p *planner, obj T, owner kinds.Object, name string
 
 // revise makes the revision with that name the newest one of its owner, and deletes the revisions beyond the history
 // limit. It returns the revision to store and its number. If the revision does not exist, it calls create.
-func revise[T kinds.Object](p *planner, w workload, name string, limit *int32, create func() T) (revision T, number int64) {
+func revise[T kinds.Object](p *planner, w workload, name string, create func() T) (revision T, number int64) {
 	old := owned[T](p.objects, w.object)
 	number = 1
 	unchanged := len(old) > 0 && old[len(old)-1].GetName() == name
@@ -82,7 +82,7 @@ func revise[T kinds.Object](p *planner, w workload, name string, limit *int32, c
 		revision = generate(p, create(), w.object, name)
 		revision.SetOwnerReferences([]metav1.OwnerReference{*metav1.NewControllerRef(w.object, kinds.Of(w.object).GroupVersionKind)})
 	}
-	keep := int(valueOr(limit, defaultHistoryLimit))
+	keep := historyLimit(w.object)
 	// As in Kubernetes, the limit does not apply until a rollout completes. After several failed updates, the pods that
 	// still serve belong to one of the oldest revisions.
 	if !rollout.IsOver(p.services[w.service()].GetUpdate().GetState()) {
@@ -90,9 +90,7 @@ func revise[T kinds.Object](p *planner, w workload, name string, limit *int32, c
 	} else if !unchanged {
 		keep = max(keep, 1)
 	}
-	for _, r := range old[:max(len(old)-keep, 0)] {
-		p.discard(r)
-	}
+	discardOldest(p, old, keep)
 	// "kubectl rollout history" reads the change cause from these annotations, and "undo" restores them.
 	annotations := merge(revision.GetAnnotations(), w.object.GetAnnotations())
 	maps.DeleteFunc(annotations, func(key, _ string) bool {
@@ -108,7 +106,7 @@ func (p *planner) reviseDeployment(d *appsv1.Deployment) *appsv1.Deployment {
 	w, _ := asWorkload(d)
 	if !d.Spec.Paused {
 		hash := templateHash(w.Resource, w.Template)
-		set, number := revise(p, w, names.Revision(d.Name, hash), d.Spec.RevisionHistoryLimit, func() *appsv1.ReplicaSet {
+		set, number := revise(p, w, names.Revision(d.Name, hash), func() *appsv1.ReplicaSet {
 			label := map[string]string{appsv1.DefaultDeploymentUniqueLabelKey: hash}
 			set := &appsv1.ReplicaSet{Spec: appsv1.ReplicaSetSpec{Replicas: new(int32(0)), Selector: d.Spec.Selector.DeepCopy(), Template: *w.Template}}
 			set.Generation, set.Labels = 1, merge(w.Labels, label)
@@ -126,8 +124,8 @@ func (p *planner) reviseDeployment(d *appsv1.Deployment) *appsv1.Deployment {
 }
 
 // reviseController stores the ControllerRevision of a StatefulSet's or DaemonSet's template.
-func (p *planner) reviseController(w workload, limit *int32) {
-	revision, number := revise(p, w, names.Revision(w.Name, w.revision), limit, func() *appsv1.ControllerRevision {
+func (p *planner) reviseController(w workload) {
+	revision, number := revise(p, w, names.Revision(w.Name, w.revision), func() *appsv1.ControllerRevision {
 		patch, err := templatePatch(w.Template)
 		if err != nil {
 			p.report.Errors = append(p.report.Errors, field.InternalError(w.Path, err))

@@ -26,9 +26,9 @@ func (p *planner) putWorkload(w workload) {
 	switch obj := w.object.(type) {
 	case *appsv1.StatefulSet:
 		checkStatefulSet(obj, &p.report)
-		p.reviseController(w, obj.Spec.RevisionHistoryLimit)
+		p.reviseController(w)
 	case *appsv1.DaemonSet:
-		p.reviseController(w, obj.Spec.RevisionHistoryLimit)
+		p.reviseController(w)
 	case *appsv1.Deployment:
 		if obj.Spec.Paused {
 			// Check the new template now, so that it is not rejected later, when the rollout resumes.

@@ -68,7 +68,9 @@ type Write struct {
 
 // Due returns the writes that the state requires although no user requests them. Each is planned from s, so call Due
 // again after one of them has been committed.
-func Due(s State) []Write { return slices.Concat(unsafeRollouts(s), bindings(s), emptyOrphans(s)) }
+func Due(s State) []Write {
+	return slices.Concat(unsafeRollouts(s), bindings(s), emptyOrphans(s), longHistories(s))
+}
 
 // Result is a planned write.
 type Result struct {

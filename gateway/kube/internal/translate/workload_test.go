@@ -10,6 +10,7 @@ import (
 
 	"github.com/muster/muster/gateway/kube/internal/kinds"
 	"github.com/muster/muster/gateway/kube/internal/kubetest"
+	"github.com/muster/muster/gateway/kube/internal/translate"
 	"github.com/muster/muster/gateway/kube/internal/translate/names"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/spec"
@@ -81,6 +82,26 @@ func TestRevisionsFollowTheTemplate(t *testing.T) {
 		kubetest.Equal(t, fmt.Sprint(step), fmt.Sprint(revision, running, len(c.names(kinds.ReplicaSets))), fmt.Sprint(step.revision, step.running, step.sets))
 	}
 	kubetest.Equal(t, "a Deployment that is created paused", fmt.Sprint(newCluster(t).put(workload("Deployment", "paused: true", nginx(""))).GetPaused()), "[shop_web]")
+}
+
+func TestCompletedRolloutTrimsTheHistory(t *testing.T) {
+	for kind, revisions := range map[string]string{"Deployment": kinds.ReplicaSets, "StatefulSet": kinds.ControllerRevisions, "DaemonSet": kinds.ControllerRevisions} {
+		c := newCluster(t)
+		c.put(workload(kind, "revisionHistoryLimit: 0", nginx("args: [a]")))
+		old := c.names(revisions)[0]
+		c.put(workload(kind, "revisionHistoryLimit: 0", nginx("args: [b]")))
+		for state, want := range map[clusterpb.UpdateStatus_State]string{clusterpb.UpdateStatus_STATE_UPDATING: "", clusterpb.UpdateStatus_STATE_COMPLETED: old} {
+			c.Services("shop")[0].Update = &clusterpb.UpdateStatus{State: state}
+			var deleted []string
+			for _, write := range translate.Due(c) {
+				plan, _ := translate.Plan(c, write)
+				for _, d := range plan.Request.GetDelete() {
+					deleted = append(deleted, d.GetName())
+				}
+			}
+			kubetest.Equal(t, fmt.Sprint(kind, " ", state), fmt.Sprint(deleted), "["+want+"]")
+		}
+	}
 }
 
 func TestFailedUpdatesKeepTheWorkingRevision(t *testing.T) {

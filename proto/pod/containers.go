@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"crypto/sha256"
 	"encoding/hex"
+	"slices"
 	"strings"
 
 	"google.golang.org/protobuf/proto"
@@ -43,10 +44,14 @@ func Describe(c *clusterpb.ContainerSpec) string {
 }
 
 // StartOrder returns the indexes of a task's containers in start order. This is the order of the spec,
-// except that the main container starts last. Containers stop in reverse order.
+// except that the main container starts last, or in a Kubernetes pod before the concurrent sidecars. Containers stop in
+// reverse order.
 func StartOrder(t *clusterpb.TaskSpec) (order []int) {
 	for i := 1; i < len(t.GetContainers()); i++ {
 		order = append(order, i)
+	}
+	if at := slices.IndexFunc(order, func(i int) bool { return At(t, i).GetConcurrent() }); at >= 0 && IsKubernetes(t) {
+		return slices.Insert(order, at, 0)
 	}
 	return append(order, 0)
 }

@@ -34,6 +34,7 @@ func startUp(ctx context.Context, w *watcher, i int) {
 			})
 			return
 		}
+		w.post(ctx, func() { w.processes[i].hookDone = true })
 		if awaitStartup(ctx, w, i) {
 			w.post(ctx, func() {
 				w.amend(func(s *clusterpb.TaskStatus) { setHealth(s, i, nil) })
@@ -41,6 +42,10 @@ func startUp(ctx context.Context, w *watcher, i int) {
 			})
 		}
 	})
+}
+
+func (w *watcher) isInHook(i int) bool {
+	return pod.At(w.of.GetSpec(), i).GetPostStart() != nil && !w.processes[i].hookDone
 }
 
 // awaitStartup repeats the startup check of container i, and reports whether it has passed. Its failures are handled

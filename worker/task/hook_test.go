@@ -164,3 +164,21 @@ func TestSubpathIsResolvedAfterInitContainers(t *testing.T) {
 		}
 	})
 }
+
+// A container waits for the hooks of earlier containers, but not for their checks.
+func TestKubernetesContainersStartInOrder(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const slow = ` post_start{sleep{seconds:10}} startup{test:["CMD","x"] retries:1000} `
+		const other = `containers{image:"web" role:ROLE_SIDECAR concurrent:true `
+		n := newPodNode(t)
+		n.fake.Script("web", behaviour{HealthyAfter: time.Hour})
+		n.run(n.fake, taskOf(t, lifecycle.Running, "expand:true"+slow, other+slow+`name:"b"} `+other+`name:"c"}`), assigned)
+		defer n.stop()
+		for _, want := range []string{"main", "main b", "main b c"} {
+			time.Sleep(9 * time.Second)
+			if got := strings.Join(n.calls("Start"), " "); got != want {
+				t.Errorf("started %q, want %q", got, want)
+			}
+		}
+	})
+}

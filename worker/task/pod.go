@@ -32,9 +32,10 @@ func firstBlocking(t *clusterpb.TaskSpec, s *clusterpb.TaskStatus) (i int, ok bo
 	return 0, false
 }
 
-// nextToStart returns the container that may start now, if any. A concurrent sidecar blocks the later containers only
-// until its process has started. A restart waits for a sidecar only if that sidecar was lost, as in a reboot.
-func nextToStart(t *clusterpb.TaskSpec, s *clusterpb.TaskStatus, isDelayed func(i int) bool) (i int, ok bool) {
+// nextToStart returns the container that may start now, if any. The main container and a concurrent sidecar block the
+// later containers only during their post-start hooks. A restart waits for a sidecar only if that sidecar was lost, as
+// in a reboot.
+func nextToStart(t *clusterpb.TaskSpec, s *clusterpb.TaskStatus, isDelayed, isInHook func(i int) bool) (i int, ok bool) {
 	blocked := false
 	for _, i := range pod.StartOrder(t) {
 		c, own := pod.At(t, i), pod.StatusAt(s, i)
@@ -42,9 +43,11 @@ func nextToStart(t *clusterpb.TaskSpec, s *clusterpb.TaskStatus, isDelayed func(
 		switch state := own.GetState(); {
 		case state == pod.Waiting && !isDelayed(i) && (!blocked || pod.AwaitsRestart(own)):
 			return i, !s.GetPaused()
-		case c.GetRole() == pod.Init && state < pod.Exited, !c.GetConcurrent() && state < pod.Running && lost:
+		case i == 0 || c.GetConcurrent():
+			blocked = blocked || state == pod.Starting && own.GetStopReason() == "" && isInHook(i)
+		case c.GetRole() == pod.Init && state < pod.Exited, state < pod.Running && lost:
 			return 0, false
-		case !c.GetConcurrent() && state < pod.Running:
+		case state < pod.Running:
 			blocked = true
 		}
 	}

@@ -30,6 +30,8 @@ type process struct {
 	// done is closed once the process has exited and cause is set.
 	done  chan struct{}
 	cause error
+	// hookDone is set once the post-start hook has succeeded. It is owned by the controller's goroutine.
+	hookDone bool
 
 	// The remaining fields delay the start, and are owned by the controller's goroutine. due is set once the delay
 	// is over.

@@ -264,7 +264,7 @@ func TestRestartSurvivesTheDaemon(t *testing.T) {
 
 func TestPodStartsOverAfterAReboot(t *testing.T) {
 	for condition, tt := range map[clusterpb.RestartPolicy_Condition]struct{ want, starts string }{
-		always:    {"serving [t1 t1.proxy t1.second] 1101", "proxy setup second main"},
+		always:    {"serving [t1 t1.proxy t1.second] 1101", "proxy setup main second"},
 		onFailure: {"serving [t1.proxy t1.second] 0101", "proxy setup second"},
 		never:     {"failed [] 0000", ""},
 	} {

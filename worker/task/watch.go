@@ -67,7 +67,7 @@ func (w *watcher) run(ctx context.Context) *pauseRequest {
 		if c.cause != nil || watching.Err() != nil || c.stopping() {
 			return nil
 		}
-		if i, ok := nextToStart(t.GetSpec(), c.Snapshot().Status, func(i int) bool { return w.phaseOf(i) == delayed }); ok {
+		if i, ok := nextToStart(t.GetSpec(), c.Snapshot().Status, func(i int) bool { return w.phaseOf(i) == delayed }, w.isInHook); ok {
 			w.launch(watching, i)
 			continue
 		}

@@ -67,7 +67,8 @@ func (p Pod) phase() corev1.PodPhase {
 		return corev1.PodSucceeded
 	case p.finished():
 		return corev1.PodFailed
-	case p.hasRun(0) || p.Task.GetStatus().GetState() == lifecycle.Running:
+	case !slices.ContainsFunc(p.Spec.Containers, func(c corev1.Container) bool { return !p.hasRun(p.ContainerIndex(c.Name)) }),
+		p.Task.GetStatus().GetState() == lifecycle.Running:
 		return corev1.PodRunning
 	}
 	return corev1.PodPending

@@ -95,8 +95,8 @@ func Translate(w Workload, set *objects.Set, r *verdict.Report) Pod {
 	return b.out
 }
 
-// addContainers adds the pod's containers, with the first regular container as the main container. A main container
-// starts last, so the other regular containers become concurrent sidecars.
+// addContainers adds the pod's containers, with the first regular container as the main container. The
+// other regular containers become concurrent sidecars.
 func (b *builder) addContainers(t *clusterpb.TaskSpec) {
 	var rest []*clusterpb.ContainerSpec
 	for i := range b.spec.InitContainers {

@@ -82,3 +82,6 @@ func Admits(n *clusterpb.Node, spec *clusterpb.TaskSpec, bound bool) bool {
 	}
 	return bound || tolerates(constraint.Taint{Key: taintUnschedulable, Effect: constraint.NoSchedule}, constraint.Tolerations(spec.GetPlacement())...)
 }
+
+// MaxGrace is the longest grace period that the deletion of a pod can request.
+const MaxGrace = 24 * time.Hour

@@ -206,6 +206,7 @@ func putResources(tx *tx, c *raftpb.ChangeStack) (files []*clusterpb.File, err e
 func putServices(tx *tx, c *raftpb.ChangeStack) error {
 	for _, ref := range c.GetRetired() {
 		if svc, ok := tx.services.get(ref.GetId()); ok && ref.GetKind() == stack.Service {
+			removeWithGrace(tx, svc.GetId(), c.GetStopGrace())
 			remove(tx, &tx.services, svc)
 		}
 	}

@@ -348,12 +348,18 @@ func (tx *tx) setDesired(d *raftpb.SetDesired) error {
 }
 
 func (tx *tx) raise(old *clusterpb.Task, d *raftpb.SetDesired) {
-	if !lifecycle.Raises(old.GetDesired(), d.GetDesired()) {
+	raises, newGrace := lifecycle.Raises(old.GetDesired(), d.GetDesired()), acceptsGrace(old, d.GetStopGrace())
+	if !raises && !newGrace {
 		return
 	}
 	t := shallowTask(old)
-	t.Desired, t.DesiredReason, t.PreemptedBy = d.GetDesired(), d.GetReason(), d.GetPreemptedBy()
-	t.DesiredIndex, t.DesiredAt = tx.index, tx.stamp
+	t.DesiredIndex = tx.index // a new index sends the task to its node again
+	if raises {
+		t.Desired, t.DesiredReason, t.PreemptedBy, t.DesiredAt = d.GetDesired(), d.GetReason(), d.GetPreemptedBy(), tx.stamp
+	}
+	if newGrace {
+		t.StopGrace = d.GetStopGrace()
+	}
 	tx.setTask(t)
 }
 

@@ -85,6 +85,9 @@ type Controller struct {
 	unwanted, gone       chan struct{}
 	setUnwanted, setGone func()
 	ordered              wait.Signal
+	// overdue is closed once a requested grace period has passed.
+	overdue    chan struct{}
+	setOverdue func()
 	// pauses carries pause and unpause requests. Only the watcher receives from it.
 	pauses chan pauseRequest
 
@@ -114,11 +117,12 @@ func New(cfg Config, a *dispatchpb.TaskAssignment, status *clusterpb.TaskStatus)
 		cfg: cfg, id: t.GetId(), initial: t.GetSpec(), task: t, sources: a.GetSources(), status: withContainerState(t.GetSpec(), status),
 		log:     cfg.Log.With("task", t.GetId(), "service", t.GetServiceName()),
 		ordered: wait.NewSignal(), unwanted: make(chan struct{}), gone: make(chan struct{}),
-		pauses: make(chan pauseRequest),
+		pauses: make(chan pauseRequest), overdue: make(chan struct{}),
 	}
 	c.statusSaver = newStatusSaver(func(s *clusterpb.TaskStatus) error { return cfg.Save(c.id, s) },
 		func() *clusterpb.TaskStatus { return c.Snapshot().Status })
 	c.setUnwanted = sync.OnceFunc(func() { close(c.unwanted) })
+	c.setOverdue = sync.OnceFunc(func() { close(c.overdue) })
 	c.setGone = sync.OnceFunc(func() { close(c.gone) })
 	if t.GetDesired() >= lifecycle.Shutdown {
 		c.setUnwanted()
@@ -129,6 +133,7 @@ func New(cfg Config, a *dispatchpb.TaskAssignment, status *clusterpb.TaskStatus)
 // Order updates the task's assignment, including its desired state.
 func (c *Controller) Order(a *dispatchpb.TaskAssignment) {
 	c.mu.Lock()
+	limitStop(c, c.task, a.GetTask())
 	c.task, c.sources = a.GetTask(), a.GetSources()
 	c.mu.Unlock()
 	if a.GetTask().GetDesired() >= lifecycle.Shutdown {

@@ -78,14 +78,16 @@ func awaitStartup(ctx context.Context, w *watcher, i int) (passed bool) {
 // A failure of the hook does not affect the stop.
 func preStop(ctx context.Context, c *Controller, t *clusterpb.Task, i int) (grace time.Duration) {
 	container, p := pod.At(t.GetSpec(), i), c.processes[i]
-	grace = spec.StopGracePeriod(container)
+	grace = gracePeriod(t, i)
 	if container.GetPreStop() == nil || grace == 0 || p.gone() || pod.StatusAt(c.Snapshot().Status, i).GetState() == pod.Waiting {
 		return grace
 	}
 	deadline := time.Now().Add(grace)
 	alive, stop := cancelOnClose(ctx, p.done)
 	defer stop()
-	limited, cancel := context.WithDeadline(alive, deadline)
+	inTime, release := cancelOnClose(alive, c.overdue)
+	defer release()
+	limited, cancel := context.WithDeadline(inTime, deadline)
 	defer cancel()
 	if err := runHook(limited, c.cfg.Executor, t, i, container.GetPreStop()); err != nil && alive.Err() == nil {
 		c.log.Warn("pre-stop hook failed", "container", pod.ContainerName(container), "err", text.Clean(err.Error(), briefOutput))

@@ -89,7 +89,7 @@ func (w *watcher) stopFailed(ctx context.Context, i int, p *process) {
 		w.awaitIdle(ctx, w.of, min(unhealthyDrainTimeout, spec.DrainTimeout(pod.Main(w.of.GetSpec()))))
 	}
 	grace := preStop(ctx, w.Controller, w.of, i)
-	w.retryUntilDone(ctx, "stop", func(ctx context.Context) error { return p.terminate(ctx, pod.Narrow(w.of, i), grace) })
+	w.retryUntilDone(ctx, "stop", func(ctx context.Context) error { return p.terminate(ctx, pod.Narrow(w.of, i), grace, w.overdue) })
 }
 
 // resetContainer discards the previous process and writable layer of container i, once for each restart. A saved start

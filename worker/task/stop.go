@@ -66,6 +66,8 @@ func (c *Controller) drain(ctx context.Context, t *clusterpb.Task, act action) {
 	defer cancel()
 	ctx, stop := cancelOnClose(ctx, c.gone)
 	defer stop()
+	ctx, release := cancelOnClose(ctx, c.overdue)
+	defer release()
 
 	limit := spec.DrainTimeout(pod.Main(t.GetSpec()))
 	if act == evict {
@@ -130,22 +132,24 @@ func (c *Controller) stopContainer(ctx context.Context, t *clusterpb.Task, i int
 	p := c.processes[i]
 	p.follow(ctx)
 	grace := preStop(ctx, c, t, i)
-	c.retryUntilDone(ctx, "stop", func(ctx context.Context) error { return p.terminate(ctx, pod.Narrow(t, i), grace) })
+	c.retryUntilDone(ctx, "stop", func(ctx context.Context) error { return p.terminate(ctx, pod.Narrow(t, i), grace, c.overdue) })
 	if p.gone() && known.GetState() != pod.Waiting {
 		c.amend(func(s *clusterpb.TaskStatus) { recordExit(statusOf(s, i), pod.Stopped, p.cause) })
 	}
 }
 
 // terminate sends the stop signal and kills the process if it does not exit within the grace period. t must be the
-// result of pod.Narrow.
-func (p *process) terminate(ctx context.Context, t *clusterpb.Task, grace time.Duration) error {
+// result of pod.Narrow. Closing overdue shortens the period.
+func (p *process) terminate(ctx context.Context, t *clusterpb.Task, grace time.Duration, overdue <-chan struct{}) error {
 	if p.gone() || ctx.Err() != nil {
 		return nil //nolint:nilerr // the next daemon stops the process
 	}
 	if err := p.exec.Signal(ctx, t); err != nil {
 		return err
 	}
-	if p.waitFor(ctx, grace) || ctx.Err() != nil {
+	inTime, cancel := cancelOnClose(ctx, overdue)
+	defer cancel()
+	if least := min(grace, spec.GraceAfterHook); p.waitFor(ctx, least) || p.waitFor(inTime, grace-least) || ctx.Err() != nil {
 		return nil //nolint:nilerr // the next daemon gives the process its grace period
 	}
 	if err := p.exec.Kill(ctx, p.id); err != nil {

@@ -22,6 +22,9 @@ import (
 // StopTask requests that a task stop. The replica reconciler then refills the task's slot. If the task has already
 // ended, StopTask deletes it.
 func (s *Server) StopTask(ctx context.Context, r *controlpb.StopTaskRequest) (*controlpb.StopTaskResponse, error) {
+	if grace := r.GetGrace().AsDuration(); grace < 0 || grace > kubepod.MaxGrace {
+		return nil, fmt.Errorf("grace period %s: use 0s to %gh: %w", grace, kubepod.MaxGrace.Hours(), errdefs.ErrInvalidArgument)
+	}
 	_, err := once.Write[string]{Answer: once.ID, Decide: func(st *state.State) (*raftpb.Change, error) {
 		t, err := lookup.Task(st, r.GetTask())
 		switch {
@@ -45,15 +48,18 @@ func (s *Server) StopTask(ctx context.Context, r *controlpb.StopTaskRequest) (*c
 
 // stop returns the change that stops a task that has not ended.
 func stop(st *state.State, t *clusterpb.Task, r *controlpb.StopTaskRequest) *raftpb.Change {
-	switch n, _ := st.Node(t.GetNodeId()); {
-	case r.GetForce() && lifecycle.Down(n): // if the node returns, it stops its orphaned tasks
+	if n, _ := st.Node(t.GetNodeId()); r.GetForce() && lifecycle.Down(n) { // if the node returns, it stops its orphaned tasks
 		status := proto.CloneOf(t.GetStatus())
 		status.State, status.Message, status.Err = lifecycle.Orphaned, "", "deleted by force while its node was down"
 		return state.ObserveTask(t.GetId(), status)
-	case r.GetEviction():
-		return state.SetDesired(t.GetId(), lifecycle.Shutdown, kubepod.EvictedByUser)
 	}
-	return state.SetDesired(t.GetId(), lifecycle.Shutdown, lifecycle.StoppedByUser)
+	reason := lifecycle.StoppedByUser
+	if r.GetEviction() {
+		reason = kubepod.EvictedByUser
+	}
+	change := state.SetDesired(t.GetId(), lifecycle.Shutdown, reason)
+	change.GetSetDesired().StopGrace = r.GetGrace()
+	return change
 }
 
 func isBarePod(st *state.State, t *clusterpb.Task) bool {

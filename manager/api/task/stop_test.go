@@ -1,9 +1,11 @@
 package task_test
 
 import (
+	"fmt"
 	"testing"
 
 	"github.com/containerd/errdefs"
+	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/muster/muster/internal/kubename"
 	"github.com/muster/muster/manager/api/apitest"
@@ -41,5 +43,18 @@ func TestStopTaskKeepsTheResultOfABarePod(t *testing.T) {
 		state.ObserveTask("db1", &clusterpb.TaskStatus{State: lifecycle.Complete}))
 	if _, err := s.StopTask(apitest.Request(t, "r"), &controlpb.StopTaskRequest{Task: "db1"}); !errdefs.IsFailedPrecondition(err) {
 		t.Errorf("got %v, want a failed precondition", err)
+	}
+}
+
+func TestStopTaskWithGracePeriod(t *testing.T) {
+	store, s := serve(t)
+	for seconds, valid := range map[int64]bool{-1: false, 5: true, 1 << 20: false} {
+		_, err := s.StopTask(apitest.Request(t, fmt.Sprint("r", seconds)), &controlpb.StopTaskRequest{Task: "web1", Grace: &durationpb.Duration{Seconds: seconds}})
+		if errdefs.IsInvalidArgument(err) == valid {
+			t.Errorf("%d s: %v", seconds, err)
+		}
+	}
+	if task, _ := store.State().Task("web1"); task.GetStopGrace().GetSeconds() != 5 {
+		t.Errorf("got %v, want a grace period of 5 s", task)
 	}
 }

@@ -129,6 +129,7 @@ func (d *fakeDaemon) Invoke(ctx context.Context, method string, args, reply any,
 			return err
 		}
 		d.tasks[r.GetTask()].Desired = lifecycle.Shutdown
+		d.tasks[r.GetTask()].StopGrace = r.GetGrace()
 		d.commit(&kubepb.FollowDocumentsResponse{Tasks: []*clusterpb.Task{d.tasks[r.GetTask()]}})
 	default:
 		return d.other(args.(proto.Message))

@@ -162,8 +162,8 @@ func (d *deletion) check() error {
 	case d.key.Resource == kinds.ClusterRoles && d.stored == nil:
 		return newStatus(http.StatusMethodNotAllowed, metav1.StatusReasonMethodNotAllowed, "a built-in ClusterRole cannot be deleted")
 	case d.key.Resource == kinds.Pods && d.options.GracePeriodSeconds != nil:
-		if pod, _ := (podSource{d.server.cache}).Pod(d.key.Namespace, d.key.Name); !d.stopRequest(pod.Task).GetForce() {
-			d.warn("gracePeriodSeconds has no effect: the pod's terminationGracePeriodSeconds applies")
+		if err := d.requestGrace(*d.options.GracePeriodSeconds); err != nil {
+			return err
 		}
 	}
 	if d.eviction {

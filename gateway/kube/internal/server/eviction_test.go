@@ -40,6 +40,15 @@ func TestEvictionRequests(t *testing.T) {
 		c.evict(name, "?dryRun=Some", 422)
 		c.evict(name, "?dryRun=All", 201)
 		kubetest.Equal(c.t, "desired state", task.GetDesired(), lifecycle.Running)
+		c.expect("DELETE "+pods+"/"+name, "gracePeriodSeconds: 100000", 400, "at most 86400")
+		for _, seconds := range []string{"7", "0"} {
+			expectWarning(c.t, c.expect("DELETE "+pods+"/"+name, "gracePeriodSeconds: "+seconds, 200), "")
+			c.expect("GET "+pods+"/"+name, "", 200, `"deletionGracePeriodSeconds":`+seconds)
+		}
+		c.change(func(d *fakeDaemon) {
+			d.format = format.Third
+			d.commit(&kubepb.FollowDocumentsResponse{})
+		})
 		expectWarning(c.t, c.expect("DELETE "+pods+"/"+name, "gracePeriodSeconds: 0", 200), "has no effect")
 	})
 }

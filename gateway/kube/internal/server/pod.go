@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"strings"
 
+	"google.golang.org/protobuf/types/known/durationpb"
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 	policyv1 "k8s.io/api/policy/v1"
@@ -23,6 +24,7 @@ import (
 	"github.com/muster/muster/gateway/kube/internal/translate"
 	"github.com/muster/muster/gateway/kube/internal/translate/names"
 	"github.com/muster/muster/gateway/kube/internal/view"
+	"github.com/muster/muster/internal/kubepod"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/format"
@@ -36,7 +38,7 @@ func (d *deletion) stopPod(ctx context.Context) error {
 	switch {
 	case !ok:
 		return d.notFound()
-	case d.dryRun || d.live.GetDeletionTimestamp() != nil && !stop.GetForce():
+	case d.dryRun || d.live.GetDeletionTimestamp() != nil && !stop.GetForce() && (d.grace == nil || pod.Task == nil):
 		return d.server.checkWrite(ctx, d.resource, d.stack())
 	}
 	if owner := metav1.GetControllerOf(d.live); owner != nil && owner.Kind == "Job" && lifecycle.Ended(pod.Task.GetStatus().GetState()) {
@@ -58,9 +60,28 @@ func (d *deletion) stopPod(ctx context.Context) error {
 	return err
 }
 
+// requestGrace replaces the pod's terminationGracePeriodSeconds for this deletion.
+func (d *deletion) requestGrace(seconds int64) error {
+	if limit := int64(kubepod.MaxGrace.Seconds()); seconds > limit {
+		return apierrors.NewBadRequest(fmt.Sprintf("gracePeriodSeconds %d: use at most %d", seconds, limit))
+	}
+	if seconds < 0 {
+		seconds = 1 // as in Kubernetes
+	}
+	d.server.cache.Read(func(state cache.Snapshot) {
+		if state.Format >= format.Fourth {
+			d.grace = &durationpb.Duration{Seconds: seconds}
+		}
+	})
+	if d.grace == nil {
+		d.warn("gracePeriodSeconds has no effect on a running pod until the cluster's upgrade is finalized")
+	}
+	return nil
+}
+
 // stopRequest sets the optional fields only where they have an effect, because an older leader rejects them.
 func (d *deletion) stopRequest(t *clusterpb.Task) *controlpb.StopTaskRequest {
-	r := &controlpb.StopTaskRequest{Task: t.GetId()}
+	r := &controlpb.StopTaskRequest{Task: t.GetId(), Grace: d.grace}
 	immediate := d.options.GracePeriodSeconds != nil && *d.options.GracePeriodSeconds == 0
 	d.server.cache.Read(func(state cache.Snapshot) {
 		r.Force = immediate && state.IsUnreachable(t.GetNodeId())

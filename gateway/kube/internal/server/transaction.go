@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/containerd/errdefs"
+	"google.golang.org/protobuf/types/known/durationpb"
 	appsv1 "k8s.io/api/apps/v1"
 	"k8s.io/apimachinery/pkg/api/equality"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
@@ -39,6 +40,8 @@ type transaction struct {
 	submitted []byte
 	// replacesTemplate is the value for [translate.Write.ReplacesTemplate].
 	replacesTemplate bool
+	// grace is the grace period that the deletion of a pod requests, or nil.
+	grace *durationpb.Duration
 
 	index uint64
 	// entry and live are the object as users read it. live is a private copy, in the API version that documents store.
@@ -140,6 +143,7 @@ func (t *transaction) commit(ctx context.Context, write translate.Write) (*cache
 	if len(errs) > 0 {
 		return nil, invalid(write.Object, errs)
 	}
+	plan.Request.StopGrace = t.grace
 	plan.Request.Index, plan.Request.DryRun, t.sent = t.index, t.dryRun, true
 	written, err := t.send(ctx, plan.Request)
 	if isRejection(err) {

@@ -254,6 +254,9 @@ func (w *workload) renderPod(p *pod) *corev1.Pod {
 	}
 	if p.terminating {
 		grace := ptr.Deref(p.Spec.TerminationGracePeriodSeconds, corev1.DefaultTerminationGracePeriodSeconds)
+		if requested := p.Task.GetStopGrace(); requested != nil {
+			grace = requested.GetSeconds()
+		}
 		deadline := timeOf(p.Task.GetDesiredAt(), p.Task.GetCreatedAt()).Add(time.Duration(grace) * time.Second)
 		out.DeletionTimestamp, out.DeletionGracePeriodSeconds = &metav1.Time{Time: deadline}, &grace
 	}

@@ -56,7 +56,7 @@ func Documents(st *state.State, stored StoredImages, r *kubepb.WriteDocumentsReq
 		change: &raftpb.ChangeStack{
 			Name: r.GetStack(), Version: record.GetVersion(), DocumentsIndex: new(r.GetIndex()), Retired: slices.Clone(record.GetRetired()),
 			Policies: make(map[string]*clusterpb.AutoscalePolicy), Paused: make(map[string]bool), Successors: make(map[string]*raftpb.CreateVolume),
-			TaskMetadata: r.GetTaskMetadata(),
+			TaskMetadata: r.GetTaskMetadata(), StopGrace: r.GetStopGrace(),
 		},
 	}}
 	err = cmp.Or(format.Require(st.Cluster(), format.Third, "the Kubernetes API"), state.CheckDocuments(st, r.GetStack(), r.GetIndex()), p.planDocuments())

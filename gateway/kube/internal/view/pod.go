@@ -227,6 +227,9 @@ func (w *workload) renderPod(p *pod) *corev1.Pod {
 			Name: p.Name, Namespace: p.Namespace, UID: p.uid, Generation: 1, CreationTimestamp: timeOf(p.Task.GetCreatedAt()),
 			Labels: p.Labels, Annotations: p.revision.template.Annotations, OwnerReferences: p.revision.owners,
 		}
+		if index, ok := p.Labels[batchv1.JobCompletionIndexAnnotation]; ok {
+			out.Annotations = withEntries(out.Annotations, batchv1.JobCompletionIndexAnnotation, index)
+		}
 		if p.revision == w.template {
 			out.Spec.Containers = p.withTaskImages(out.Spec.Containers)
 		}

@@ -114,3 +114,16 @@ func TestAdoptionKeepsClaimsWithoutPods(t *testing.T) {
 		c.expect(claim+"2", "", 200, "!deletionTimestamp")
 	})
 }
+
+func TestProbeOfAnotherHost(t *testing.T) {
+	run(t, func(c apiClient) {
+		pod := func(host string) string {
+			return "metadata: {generateName: a}\nspec: {containers: [{name: a, image: a, livenessProbe: {tcpSocket: {port: 80, host: " + host + "}}}]}"
+		}
+		c.expect("POST "+pods, pod("db.test"), 422, "use an IP address")
+		c.expect("POST "+pods, pod("192.0.2.1"), 201)
+		c.change(func(d *fakeDaemon) { d.format = format.Third })
+		c.expect("POST "+pods, pod("localhost"), 201)
+		c.expect("POST "+pods, pod("192.0.2.1"), 422, "format")
+	})
+}

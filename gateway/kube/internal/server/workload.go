@@ -20,6 +20,8 @@ func (t *transaction) checkWorkload(write translate.Write) error {
 	switch {
 	case write.Orphan:
 		return t.requireFourthFormat(write.Object, "orphaning pods")
+	case translate.ProbesOtherHost(write.Object):
+		return t.requireFourthFormat(write.Object, "the host of a probe or hook")
 	case write.Task != nil:
 		return t.requireFourthFormat(write.Object, "editing a workload's pod")
 	case translate.SkipsPods(write.Object):

@@ -162,3 +162,9 @@ func dependency(set *objects.Set, obj, other kinds.Object) func(workload) bool {
 	}
 	return nil
 }
+
+// ProbesOtherHost reports whether obj is a workload with a probe or hook that names a host other than the pod.
+func ProbesOtherHost(obj kinds.Object) bool {
+	w, ok := asWorkload(obj)
+	return ok && slices.ContainsFunc(slices.Concat(w.Template.Spec.InitContainers, w.Template.Spec.Containers), podspec.ProbesOtherHost)
+}

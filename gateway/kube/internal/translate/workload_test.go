@@ -255,7 +255,7 @@ func TestRejectedAndIgnoredFields(t *testing.T) {
 		deployment("", "resources: {limits: {memory: 128m}}"):                                             "error " + pod + "containers[0].resources.limits[memory]",
 		deployment("", "resources: {limits: {cpu: 1e30}}"):                                                "error spec.template.spec",
 		deployment("", "securityContext: {capabilities: {add: [FLY]}}"):                                   "error " + pod + "containers[0].securityContext.capabilities.add[0]",
-		workload("StatefulSet", "ordinals: {start: 1}", nginx("")): "error spec.ordinals.start",
+		workload("StatefulSet", "ordinals: {start: 1}", nginx("")):                                        "error spec.ordinals.start",
 		workload("StatefulSet", "", nginx("")):                                                            "",
 		object("v1", "Pod", "p", "spec: {"+nginx("")+"}"):                                                 "",
 		object("v1", "Service", "s", "spec: {selector: {a: b}, clusterIP: 10.0.0.9, ports: [{port: 1}]}"): "error spec.clusterIP",

@@ -93,9 +93,9 @@ func (b probeBuilder) action(h corev1.ProbeHandler, c *corev1.Container, path *f
 	return out
 }
 
-// host returns the address that replaces the pod's, or "". Manifests use localhost for a pod with hostNetwork.
+// host returns the address that replaces the pod's, or "".
 func (b probeBuilder) host(host string, path *field.Path) string {
-	if host == "" || host == "localhost" || host == "127.0.0.1" {
+	if isOwnHost(host) {
 		return ""
 	}
 	if net.ParseIP(host) == nil {
@@ -115,4 +115,18 @@ func (b probeBuilder) port(p intstr.IntOrString, c *corev1.Container, path *fiel
 	}
 	b.report.Reject(path, "container %s has no port named %q: add it to ports, or use a number", c.Name, p.StrVal)
 	return 0
+}
+
+// isOwnHost reports whether a probe's host means the pod. Manifests use localhost for a pod with hostNetwork.
+func isOwnHost(host string) bool { return host == "" || host == "localhost" || host == "127.0.0.1" }
+
+// ProbesOtherHost reports whether a probe or hook of the container names a host other than the pod.
+func ProbesOtherHost(c corev1.Container) bool {
+	other := func(get *corev1.HTTPGetAction, tcp *corev1.TCPSocketAction) bool {
+		return get != nil && !isOwnHost(get.Host) || tcp != nil && !isOwnHost(tcp.Host)
+	}
+	probe := func(p *corev1.Probe) bool { return p != nil && other(p.HTTPGet, p.TCPSocket) }
+	hook := func(h *corev1.LifecycleHandler) bool { return h != nil && other(h.HTTPGet, h.TCPSocket) }
+	hooks := cmp.Or(c.Lifecycle, &corev1.Lifecycle{})
+	return probe(c.LivenessProbe) || probe(c.ReadinessProbe) || probe(c.StartupProbe) || hook(hooks.PostStart) || hook(hooks.PreStop)
 }

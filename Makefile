@@ -93,7 +93,7 @@ setup-tests: setup ## Install the additional packages that "check" needs.
 	@tools/setup-clients
 
 .PHONY: setup-bench
-setup-bench: setup-tests ## Also unpack dockerd and build stock BuildKit, which the benchmarks compare muster with.
+setup-bench: setup-tests ## Also fetch Caddy and build stock BuildKit, which the benchmarks compare muster with.
 	@tools/setup-clients --bench
 
 .PHONY: setup-vm
@@ -261,6 +261,11 @@ soak: setup-tests build ## Inject random faults into five real nodes for DURATIO
 .PHONY: handover
 handover: setup-tests build ## Hand a database's volume from each interface to each other one, while clients commit rows.
 	MUSTER_LONG=1 $(ON_REAL_NODES) -v -run TestHandover ./integration/nodes/soak
+
+# "make check" runs the cases that are marked as short.
+.PHONY: kube-diff
+kube-diff: setup-tests build ## Run the same manifests and actions on muster and on a real Kubernetes node, and compare the results.
+	MUSTER_LONG=1 $(ON_REAL_NODES) -v ./integration/nodes/kubediff
 
 # integration/FAULTS.md describes these suites. The unit tests include twenty schedules.
 .PHONY: test-faults

@@ -91,12 +91,15 @@ func (a account) fetchTokens(ctx context.Context) error {
 
 // request returns a new storedToken, encoded.
 func (a account) request(ctx context.Context, want *clusterpb.TokenSpec) (content []byte, err error) {
-	lifetime := time.Duration(want.GetExpirationSeconds()) * time.Second
-	stored := storedToken{RenewAt: time.Now().Add(min(lifetime/5*4, maxTokenAge)), Roots: a.Accounts.Roots()}
+	stored := storedToken{RenewAt: time.Now().Add(renewalAge(want)), Roots: a.Accounts.Roots()}
 	if stored.Token, err = a.Accounts.Token(ctx, &kubepb.IssueTokenRequest{TaskId: pod.TaskID(a.task.GetId()), Spec: want}); err != nil {
 		return nil, err
 	}
 	return json.Marshal(stored)
+}
+
+func renewalAge(want *clusterpb.TokenSpec) time.Duration {
+	return min(time.Duration(want.GetExpirationSeconds())*time.Second/5*4, maxTokenAge)
 }
 
 func readToken(path string) (stored storedToken, err error) {
@@ -125,7 +128,9 @@ func (a account) renew(ctx context.Context) error {
 func (a account) renewToken(ctx context.Context, want *clusterpb.TokenSpec) error {
 	at := a.tokenLink(want)
 	stored, err := readToken(at)
-	if errors.Is(err, fs.ErrNotExist) || time.Now().Before(stored.RenewAt) && bytes.Equal(stored.Roots, a.Accounts.Roots()) {
+	// If more time is left than a new token has, the clock was set back, and the token is not valid yet.
+	left := time.Until(stored.RenewAt)
+	if errors.Is(err, fs.ErrNotExist) || left > 0 && left <= renewalAge(want) && bytes.Equal(stored.Roots, a.Accounts.Roots()) {
 		return nil
 	}
 	content, err := a.request(ctx, want)

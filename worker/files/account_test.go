@@ -108,6 +108,17 @@ func TestTokensChangeInTheRunningContainer(t *testing.T) {
 	})
 }
 
+func TestTokenIsRenewedAfterTheClockIsSetBack(t *testing.T) {
+	s, leader := accountStore(t)
+	task := taskWithFiles("t1", 1)
+	mountAccount(t, s, task)
+	synctest.Test(t, func(t *testing.T) { // its clock starts in 2000
+		if err := s.Refresh(t.Context(), task, template.Node{}); err != nil || leader.issued[""] != 2 {
+			t.Errorf("got %v after %d tokens, want 2", err, leader.issued[""])
+		}
+	})
+}
+
 func TestOwnMountsTakePrecedenceOverTheToken(t *testing.T) {
 	s, _ := accountStore(t)
 	for mount, want := range map[*clusterpb.Mount]int{

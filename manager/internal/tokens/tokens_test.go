@@ -160,6 +160,16 @@ func TestValidity(t *testing.T) {
 	}
 }
 
+func TestTokenThatIsNewerThanARestoredBackup(t *testing.T) {
+	c := newCluster(t)
+	c.token(forAPI)
+	restored := *c
+	c.putAccount("first")
+	if _, _, err := Authenticate(t.Context(), &restored, c.token(forAPI)); err != nil {
+		t.Error(err)
+	}
+}
+
 func TestAuthenticate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)

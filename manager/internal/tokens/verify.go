@@ -33,13 +33,18 @@ func Authenticate(ctx context.Context, store Replica, text string) (p call.Princ
 	}
 	ctx, cancel := context.WithTimeout(ctx, catchUpTimeout)
 	defer cancel()
-	for delays := wait.Exact(time.Millisecond, 100*time.Millisecond); !store.IsLeader() && store.State().Index < t.Index; {
+	for delays := wait.Exact(time.Millisecond, 100*time.Millisecond); ; {
+		st := store.State()
+		// A valid token needs no wait. Its index can be far ahead after a backup was restored.
+		if err = t.verify(st, nil, time.Now()); err == nil {
+			break
+		}
+		if store.IsLeader() || st.Index >= t.Index {
+			return p, nil, err
+		}
 		if !wait.Sleep(ctx, delays.Next()) {
 			return p, nil, errdefs.ErrUnavailable.WithMessage("the token is newer than this manager's state")
 		}
-	}
-	if err := t.verify(store.State(), nil, time.Now()); err != nil {
-		return p, nil, err
 	}
 	p = call.Principal{Kind: call.Person, User: t.Subject, CredentialID: t.TaskID}
 	return p, func() error { return t.checkOwner(store.State()) }, nil

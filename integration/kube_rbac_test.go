@@ -72,6 +72,39 @@ func TestKubeAccountRights(t *testing.T) {
 	})
 }
 
+func TestKubeBindingDoesNotPromoteAnotherUsersWorkload(t *testing.T) {
+	cluster.Run(t, cluster.Config{Managers: 1}, func(ctx context.Context, c *cluster.Cluster) {
+		socket := dialSocket(c, c.Leader())
+		defer socket.Close()
+		const (
+			document = `{resource:"deployments" name:"web"}`
+			refused  = "was written by a user who does not hold"
+		)
+		bind := func(role string) string {
+			return kubeWrite("", fmt.Sprintf(`put{resource:"clusterrolebindings" name:%q content:'{"roleRef":{"name":%[1]q},`+
+				`"subjects":[{"kind":"ServiceAccount","namespace":"shop","name":"app"}]}'}`, role))
+		}
+		deploy := kubeWrite("shop", "put"+document+accountWorkload("web", ""))
+		remove := kubeWrite("shop", "delete"+document+` remove{kind:KIND_SERVICE name:"shop_web"}`)
+		dev := call.AsPerson(ctx, addUser(ctx, c, "dev", "deployer,stack=shop").ID(), "")
+		ci := call.AsPerson(ctx, addUser(ctx, c, "ci", "deployer").ID(), "")
+
+		socket.expect(dev, deploy, succeeds)
+		socket.expect(ctx, bind("view"), refused)
+		socket.expect(ctx, bind("later"), succeeds)
+		socket.expect(ctx, kubeWrite("", `put{resource:"clusterroles" name:"later" content:'{"rules":[{"verbs":["get"],"apiGroups":[""],"resources":["secrets"]}]}'}`), refused)
+		socket.expect(ctx, kubeWrite("shop", "put"+document+accountWorkload("web", `env:"A=b"`)), succeeds)
+		socket.expect(ctx, bind("view"), refused)
+
+		c.T().Log("an author who holds the rights is no obstacle, and scaling does not make a user an author")
+		socket.expect(ctx, remove, succeeds)
+		socket.expect(ci, deploy, succeeds)
+		socket.expect(dev, strings.Replace(deploy, "replicas:1", "replicas:2", 1), succeeds)
+		socket.expect(ctx, bind("view"), succeeds, "gains these rights")
+		socket.expect(ctx, bind("cluster-admin"), refused)
+	})
+}
+
 func TestKubeLeasesBypassTheNamespaceAndTheAuditLog(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 1}, func(ctx context.Context, c *cluster.Cluster) {
 		socket := dialSocket(c, c.Leader())

@@ -23,13 +23,17 @@ func (p *Policy) rightsOf(u *clusterpb.User, namespace string) rights {
 	if a, ok := AccountOf(u); ok {
 		return rights{namespace: namespace, rules: p.Rules(a, namespace)}
 	}
-	held := rights{namespace: namespace, isUser: true}
+	return rights{namespace: namespace, isUser: true, role: RoleIn(u, namespace)}
+}
+
+// RoleIn returns the highest role that u has in a namespace, or everywhere if the namespace is empty.
+func RoleIn(u *clusterpb.User, namespace string) (role clusterpb.Role) {
 	for _, permission := range []access.Permission{access.ReadStack, access.DeployStack, access.UpdateNode, access.ManageUser} {
 		if access.AllowsAll(u, permission) || namespace != "" && access.Allows(u, permission, access.Stack(namespace)) {
-			held.role = permission.Role()
+			role = permission.Role()
 		}
 	}
-	return held
+	return role
 }
 
 func authorRights(o object) rights {

@@ -23,7 +23,7 @@ func TestKubeRights(t *testing.T) {
 	n.MustMuster("user", "create", "--role", "deployer,stack=default", "ci")
 	admin, ci := &kube{Client: kubectl.New(t, n), t: t, c: c}, kubectl.New(t, n, "--user", "ci")
 	ci.Must("create", "configmap", "settings")
-	ci.Apply(`
+	const manifest = `
 apiVersion: v1
 kind: Pod
 metadata: {name: app}
@@ -35,7 +35,12 @@ spec:
     command: [sh, -c, "trap '' TERM; echo started; sleep 999"]
     volumeMounts: [{name: settings, mountPath: /settings}]
   volumes: [{name: settings, configMap: {name: settings}}]
-`)
+`
+	ci.Apply(strings.Replace(manifest, "600", "1", 1))
+	bindView := []string{"create", "clusterrolebinding", "view", "--clusterrole=view", "--serviceaccount=default:default"}
+	failsWith(t, admin.Run("", bindView...), "pods/app in namespace default was written by a user who does not hold")
+	admin.Must("delete", "pod", "app")
+	admin.Apply(manifest)
 	ci.Must("wait", "--for=condition=Ready", "pod/app", kubeTimeout)
 	token := "--token=" + strings.TrimSpace(ci.Must("exec", "app", "--", "cat", "/var/run/secrets/kubernetes.io/serviceaccount/token"))
 	failsWith(t, admin.Run("", token, "logs", "app"), `"system:serviceaccount:default:default" cannot get resource "pods"`)
@@ -46,7 +51,7 @@ spec:
 	admin.expect("patched", token, "patch", "configmap", "settings", "-p", `{"data":{"A":"1"}}`)
 	failsWith(t, admin.Run("", token, "run", "root", "--image=busybox:latest", "--privileged"), "needs the role admin")
 
-	admin.Must("create", "clusterrolebinding", "view", "--clusterrole=view", "--serviceaccount=default:default")
+	admin.Must(bindView...)
 	for _, line := range []string{"exec app -- true", "run other --image=busybox:latest", `patch configmap settings -p {"data":{"A":"2"}}`} {
 		failsWith(t, ci.Run("", strings.Fields(line)...), "rights that the user does not hold")
 	}
@@ -58,6 +63,10 @@ spec:
 	ops.Must("delete", "pod", "app", "--wait=false")
 	admin.expect("Terminating", token, "get", "pods")
 	failsWith(t, ops.Run("", "exec", "app", "--", "true"), "rights that the user does not hold")
+	admin.Must("delete", "clusterrolebinding", "all", "view")
+	if r := admin.Run("", bindView...); !strings.Contains(r.Stderr, "gains these rights") {
+		t.Errorf("no warning about the terminating pod: %+v", r)
+	}
 }
 
 // TestUpgradeNeedsBindingsAppliedAgain stores bindings with a release that did not check their authors.

@@ -2,11 +2,9 @@ package kubeapi
 
 import (
 	"context"
-	"fmt"
 	"slices"
 	"time"
 
-	"github.com/muster/muster/internal/kubename"
 	"github.com/muster/muster/internal/kuberbac"
 	"github.com/muster/muster/manager/internal/accounts"
 	"github.com/muster/muster/manager/internal/claims"
@@ -19,19 +17,24 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// endorse checks the roles and bindings of a change, and records the caller as their author.
+// endorse records the caller as the author of a change's workloads, roles and bindings, and checks what they grant.
 func endorse(ctx context.Context, st *state.State, c *raftpb.ChangeStack) (warnings []string, err error) {
-	if !slices.ContainsFunc(c.GetDocuments(), func(d *clusterpb.Document) bool { return slices.Contains(kuberbac.Resources(), d.GetResource()) }) {
-		return nil, nil
-	}
+	grants := slices.ContainsFunc(c.GetDocuments(), func(d *clusterpb.Document) bool { return slices.Contains(kuberbac.Resources(), d.GetResource()) })
 	if format.Of(st.Cluster()) < format.Fourth {
-		return []string{"roles and bindings grant nothing until the cluster's upgrade is complete: apply them again then"}, nil
+		if grants {
+			warnings = []string{"roles and bindings grant nothing until the cluster's upgrade is complete: apply them again then"}
+		}
+		return warnings, nil
 	}
 	author := &clusterpb.User{Grants: []*clusterpb.Grant{{Role: access.Admin}}}
 	if caller := call.From(ctx); caller.Kind == call.Person {
 		if author, err = accounts.Caller(st, caller.CredentialID, time.Now()); err != nil {
 			return nil, err
 		}
+	}
+	recordWorkloadAuthors(st, c, kuberbac.RoleIn(author, ""))
+	if !grants {
+		return nil, nil
 	}
 	before := accounts.Policy(st)
 	for _, d := range c.GetDocuments() {
@@ -49,23 +52,6 @@ func endorse(ctx context.Context, st *state.State, c *raftpb.ChangeStack) (warni
 			warnings = append(warnings, name+" grants only the rules that its author held: to grant all rules, delete it and create it again")
 		}
 	}
-	return append(warnings, promotedWorkloads(st, author, before, after)...), nil
-}
-
-// promotedWorkloads warns about the workloads that gain rights beyond those of a user who could change them until now.
-func promotedWorkloads(st *state.State, author *clusterpb.User, before, after *kuberbac.Policy) (warnings []string) {
-	users := claims.Users(st)
-	for svc := range st.Services() {
-		a, isPod := accounts.Of(st, svc.GetSpec().GetName(), svc.GetSpec().GetLabels(), svc.GetSpec().GetTask())
-		if !isPod || !access.Allows(author, access.ReadStack, access.Stack(a.Namespace)) {
-			continue
-		}
-		if slices.ContainsFunc(users, func(u *clusterpb.User) bool {
-			return access.Allows(u, access.DeployStack, access.Stack(a.Namespace)) && !after.MayUse(u, a) && before.MayUse(u, a)
-		}) {
-			warnings = append(warnings, fmt.Sprintf("%s in namespace %s gains these rights, and a user who does not hold them may have written it: "+
-				"review it, and replace its pods", kubename.Owner(svc.GetSpec().GetLabels()), a.Namespace))
-		}
-	}
-	return warnings
+	promoted, err := promotion{st, claims.Users(st), before, after}.check(author)
+	return append(warnings, promoted...), err
 }

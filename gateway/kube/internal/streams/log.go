@@ -51,7 +51,6 @@ func (h *Handler) Log(w http.ResponseWriter, r *http.Request, namespace, name st
 	}
 	options.Container = names.Container(p.Spec, container)
 	options.Follow = options.GetFollow() && p.ContainerState(container).Running != nil && !previous
-	options.OneProcess = true
 	options.OneProcess = p.Format >= format.Fourth // an older leader rejects the field
 	inplace.SelectProcess(options, pod.StatusAt(task.GetStatus(), p.ContainerIndex(container)), previous && task == p.Task)
 	request := &controlpb.SubscribeLogsRequest{TaskIds: []string{task.GetId()}, Options: options}

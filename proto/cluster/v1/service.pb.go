@@ -1252,7 +1252,7 @@ type ServiceSpec struct {
 	// orphaned keeps the existing tasks, but no slot is added or updated, and a task that was requested to stop is not
 	// replaced. It is set while Kubernetes pods outlive their workload.
 	Orphaned bool `protobuf:"varint,90,opt,name=orphaned,proto3" json:"orphaned,omitempty"`
-	// task_policies, unless empty, replace isolated and allow_from for the tasks that have Task.metadata.
+	// task_policies, unless empty, replace isolated and allow_from for tasks with Task.metadata or an earlier template.
 	TaskPolicies  []*TaskPolicy `protobuf:"bytes,91,rep,name=task_policies,json=taskPolicies,proto3" json:"task_policies,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

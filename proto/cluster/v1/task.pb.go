@@ -371,7 +371,7 @@ type Task struct {
 	SlotNodeId string `protobuf:"bytes,30,opt,name=slot_node_id,json=slotNodeId,proto3" json:"slot_node_id,omitempty"`
 	// node_id is set once, on assignment.
 	NodeId string `protobuf:"bytes,7,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
-	// spec is the service's task spec at task creation. It is immutable.
+	// spec is the service's task spec at task creation. Only the images of a bare Kubernetes Pod can change.
 	Spec *TaskSpec `protobuf:"bytes,8,opt,name=spec,proto3" json:"spec,omitempty"`
 	// spec_version is Service.spec_version at task creation. The task is out of date if the two differ.
 	SpecVersion uint64 `protobuf:"varint,9,opt,name=spec_version,json=specVersion,proto3" json:"spec_version,omitempty"`

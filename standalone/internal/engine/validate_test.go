@@ -51,9 +51,9 @@ func TestValidateRejects(t *testing.T) {
 // TestEveryFieldIsClassified fails for a new field of a task's spec until the field is supported or listed here.
 func TestEveryFieldIsClassified(t *testing.T) {
 	servicesOnly := map[protoreflect.Name]string{
-		"TaskSpec":      "restart placement networks userns labels named_ports subdomain fs_group service_account service_links",
-		"ContainerSpec": "role name limits reservations drain_timeout readiness files concurrent expand startup post_start pre_stop non_root pull",
-		"HealthCheck":   "assume_healthy",
+		"TaskSpec":      "restart placement networks userns labels named_ports subdomain fs_group service_account service_links unnamed_ports share_processes active_deadline",
+		"ContainerSpec": "role name limits reservations drain_timeout readiness files concurrent expand startup post_start pre_stop non_root pull termination_log",
+		"HealthCheck":   "assume_healthy host",
 		"Resources":     "generic",
 		"Mount":         "pod",
 	}

@@ -11,11 +11,14 @@ const (
 	// it inside the network namespaces of its pods.
 	APIAddress = "127.0.0.12"
 	// APIPort is the port of that Service. It is redirected to RelayPort, so that a pod can bind APIPort itself.
+	APIPort = 443
 	// RelayPort is outside Linux's ephemeral port range.
-	APIPort, RelayPort = 443, 61443
+	RelayPort = 61443
 
-	// RootCAConfigMap is the ConfigMap in every namespace whose key RootCAKey has the cluster's root certificates.
-	RootCAConfigMap, RootCAKey = "kube-root-ca.crt", "ca.crt"
+	// RootCAConfigMap is the ConfigMap in every namespace that has the cluster's root certificates.
+	RootCAConfigMap = "kube-root-ca.crt"
+	// RootCAKey is the key of the certificates in that ConfigMap.
+	RootCAKey = "ca.crt"
 )
 
 // BuiltinNamespaces returns the namespaces that exist even if they are not stored.

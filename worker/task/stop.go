@@ -142,7 +142,7 @@ func (c *Controller) stopContainer(ctx context.Context, t *clusterpb.Task, i int
 // result of pod.Narrow. Closing overdue shortens the period.
 func (p *process) terminate(ctx context.Context, t *clusterpb.Task, grace time.Duration, overdue <-chan struct{}) error {
 	if p.gone() || ctx.Err() != nil {
-		return nil //nolint:nilerr // the next daemon stops the process
+		return nil // the next daemon stops the process
 	}
 	if err := p.exec.Signal(ctx, t); err != nil {
 		return err
@@ -150,7 +150,7 @@ func (p *process) terminate(ctx context.Context, t *clusterpb.Task, grace time.D
 	inTime, cancel := cancelOnClose(ctx, overdue)
 	defer cancel()
 	if least := min(grace, spec.GraceAfterHook); p.waitFor(ctx, least) || p.waitFor(inTime, grace-least) || ctx.Err() != nil {
-		return nil //nolint:nilerr // the next daemon gives the process its grace period
+		return nil // the next daemon gives the process its grace period
 	}
 	if err := p.exec.Kill(ctx, p.id); err != nil {
 		return err

@@ -112,8 +112,8 @@ func (t *transaction) notFound() error {
 	return apierrors.NewNotFound(t.resource.GroupResource(), t.key.Name)
 }
 
-func (t *transaction) conflict(format string, args ...any) error {
-	return apierrors.NewConflict(t.resource.GroupResource(), t.key.Name, fmt.Errorf(format, args...))
+func (t *transaction) conflict(message string, args ...any) error {
+	return apierrors.NewConflict(t.resource.GroupResource(), t.key.Name, fmt.Errorf(message, args...))
 }
 
 // isCurrent reports whether the object has not been written since a version. Versions are not compared for equality,

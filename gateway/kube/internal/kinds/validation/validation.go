@@ -44,6 +44,7 @@ func Update(obj, old metav1.Object, namespaced bool) field.ErrorList {
 func object(r *report, obj metav1.Object, namespaced bool) {
 	r.add(apivalidation.ValidateObjectMetaAccessor(obj, namespaced, nameFormat(obj), field.NewPath("metadata"))...)
 	volatile(r, obj)
+	roleOrBinding(r, obj, namespaced)
 	spec := field.NewPath("spec")
 	switch o := obj.(type) {
 	case *corev1.Pod:
@@ -82,6 +83,11 @@ func object(r *report, obj metav1.Object, namespaced bool) {
 		networkPolicy(r, spec, &o.Spec)
 	case *networkingv1.Ingress:
 		ingress(r, spec, &o.Spec)
+	}
+}
+
+func roleOrBinding(r *report, obj metav1.Object, namespaced bool) {
+	switch o := obj.(type) {
 	case *rbacv1.Role:
 		rules(r, o.Rules, namespaced)
 	case *rbacv1.ClusterRole:

@@ -44,13 +44,9 @@ func (p *planner) dirty(s slot.Slot) bool {
 	return len(p.outdated(s)) > 0
 }
 
-// skips reports whether the rollout leaves the slot alone, for example because of a partition.
-func (p *planner) skips(s slot.Slot) bool { return kubepod.RolloutSkips(p.svc.GetSpec(), s.Number) }
-
-// awaitsUser reports whether a skipped slot keeps the rollout from completing. Completion would make the new spec the
-// last fully rolled out spec, which the slots within a partition get.
-func (p *planner) awaitsUser(s slot.Slot) bool {
-	return p.skips(s) && (p.dirty(s) || s.Node == "" && s.Serving() == nil)
+// isSkipped reports whether the rollout leaves the slot alone, for example because of a partition.
+func isSkipped(svc *clusterpb.Service, s slot.Slot) bool {
+	return kubepod.RolloutSkips(svc.GetSpec(), s.Number)
 }
 
 // givenUp reports whether the slot's last task will not be restarted. Canaries are ignored, because they

@@ -106,7 +106,7 @@ func newPlanner(svc *clusterpb.Service, tasks []*clusterpb.Task, nodes slot.Clus
 		all: all, slots: withoutUnhealthy(slot.Within(svc, all, nodes.Node), svc.GetUpdate(), nodes.Node), dates: slot.NewDates(svc, nodes.Node),
 		status: proto.CloneOf(svc.GetUpdate()), reportDelay: nodeReportPeriods * spec.DefaultHeartbeatPeriod,
 	}
-	p.slots = slices.DeleteFunc(slices.Clone(p.slots), p.skips)
+	p.slots = slices.DeleteFunc(slices.Clone(p.slots), func(s slot.Slot) bool { return isSkipped(p.svc, s) })
 	for _, e := range p.status.GetProgress() {
 		if e.GetErr() != "" {
 			p.reasons++
@@ -166,7 +166,7 @@ func (p *planner) countSlots() {
 		}
 	}
 	for _, s := range p.all {
-		if p.skips(s) && p.dirty(s) {
+		if isSkipped(p.svc, s) && p.dirty(s) {
 			p.status.Slots++
 		}
 	}

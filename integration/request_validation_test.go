@@ -99,6 +99,10 @@ var optional = map[string]string{
 	"SetBackupScheduleRequest.spec":         "the schedule is removed",
 	"SetAutoscaleRequest.policy":            "autoscaling is switched off",
 
+	"StopTaskRequest.grace":                     "the grace periods of the task's spec",
+	"WriteDocumentsRequest.stop_grace":          "the grace periods of the tasks' specs",
+	"WriteDocumentsRequest.task_metadata":       "no pod is edited",
+	"WriteDocumentsRequest.endpoint_addresses":  "no hand-written endpoint changes",
 	"GetImageRequest.platform":                  "the node's",
 	"PullImageRequest.platform":                 "the node's",
 	"PushImageRequest.platform":                 "all that the node has",

@@ -174,9 +174,10 @@ func TestPrivilegedHooksAreForAdmins(t *testing.T) {
 func TestSpecFieldsAreReviewedForPrivilege(t *testing.T) {
 	for m, reviewed := range map[proto.Message]string{
 		&clusterpb.ServiceSpec{}: `name labels task replicated global replicated_job global_job update rollback ports priority
-			preemption_budget endpoint_mode allow_from job depends_on routes task_labels isolated blocked slot_order`,
+			preemption_budget endpoint_mode allow_from job depends_on routes task_labels isolated blocked slot_order orphaned task_policies`,
 		&clusterpb.TaskSpec{}: `containers limits reservations restart placement hostname hosts dns sysctls networks log pid ipc uts
-			cgroupns userns shm_bytes labels named_ports subdomain fs_group service_account service_links share_processes`,
+			cgroupns userns shm_bytes labels named_ports subdomain fs_group service_account service_links share_processes
+			unnamed_ports active_deadline`,
 		&clusterpb.ContainerSpec{}: `role name limits reservations image command args env dir user groups labels tty read_only
 			stop_signal stop_grace_period drain_timeout health readiness cap_add cap_drop ulimits oom_score_adj
 			registry_auth init files mounts stdin privileged no_new_privileges seccomp apparmor open_paths

@@ -27,7 +27,7 @@ CLIENT_HELPERS := ./muster-container ./muster-compose
 PACKERS := $(TOOLS)/manual $(TOOLS)/sbom
 
 # The modules that are formatted, linted and tested. Those in tools/ only pin versions.
-MODULES := . cmd/helpers cmd/runtime gateway/kube integration/nodes/stories/testdata/testcontainers
+MODULES := . cmd/helpers cmd/runtime gateway/kube integration/nodes/stories/testdata/testcontainers integration/nodes/stories/testdata/controller
 # $(call in_each_module,COMMAND) stops at the first failure.
 in_each_module = for module in $(MODULES); do (cd $$module; $(1)); done
 
@@ -226,10 +226,10 @@ main-scenarios: setup build
 other-scenarios: setup-tests build $(PACKERS) $(TOOLS)/testcontainers $(TOOLS)/controller
 	$(PACKAGES) scenarios | xargs $(ON_REAL_NODES) -skip '^TestSmoke'
 
-# A client-go program for pods. Most of the library is never called, so it is compiled without optimization.
+# A client-go program for pods. It is a module of its own, so that muster does not depend on the library.
 .PHONY: $(TOOLS)/controller
 $(TOOLS)/controller:
-	go build -C integration/nodes/stories/testdata/controller -gcflags='k8s.io/client-go/...=-N -l -dwarf=false' -ldflags '-s -w' -o $(abspath $@)/controller
+	go build -C integration/nodes/stories/testdata/controller -ldflags '-s -w' -o $(abspath $@)/controller
 
 # A module of its own, so that muster does not depend on testcontainers-go.
 .PHONY: $(TOOLS)/testcontainers

@@ -67,13 +67,20 @@ func checkPodOrder(t *testing.T, c *cluster.Cluster) {
 	}
 }
 
+// restartWasCanceled reports whether the task ended while a container waited for its restart. The container then shows
+// its last exit, which may predate a reboot and the init container's second run.
+func restartWasCanceled(c *clusterpb.ContainerStatus) bool {
+	return pod.Ended(c) && c.GetLastExit() != nil && c.GetFinishedAt().AsTime().Equal(c.GetLastExit().GetFinishedAt().AsTime())
+}
+
+// podOrderViolation allows a sidecar to restart in place beside its main container, as it does without a leader.
 func podOrderViolation(t *clusterpb.Task) string {
 	main, setup, proxy := pod.StatusAt(t.GetStatus(), 0), pod.StatusAt(t.GetStatus(), 1), pod.StatusAt(t.GetStatus(), 2)
 	switch {
 	case !pod.Several(t.GetSpec()):
-	case proxy.GetState() != pod.Waiting && (setup.GetState() != pod.Exited || setup.GetExitCode() != 0):
+	case proxy.GetState() != pod.Waiting && !restartWasCanceled(proxy) && (setup.GetState() != pod.Exited || setup.GetExitCode() != 0):
 		return "the sidecar started before the init container had completed"
-	case main.GetState() != pod.Waiting && proxy.GetState() < pod.Running:
+	case main.GetState() != pod.Waiting && proxy.GetState() < pod.Running && proxy.GetLastExit() == nil:
 		return "the main container started before the sidecar"
 	case proxy.GetState() == pod.Stopped && proxy.GetFinishedAt().AsTime().Before(main.GetFinishedAt().AsTime()):
 		return "the sidecar was stopped before the main container"

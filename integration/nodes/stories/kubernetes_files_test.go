@@ -55,7 +55,7 @@ spec:
   - {name: app, image: "busybox:latest", command: [sleep, "1000"]}
 `, name, hostUsers))
 	k.Must("wait", "--for=condition=Ready", "pod/"+name, kubeTimeout)
-	k.expect(`^pause sleep /dev/shm/a /dev/mqueue/b\n$`, "exec", name, "-c", "app", "--", "sh", "-c",
+	k.await(`^pause sleep /dev/shm/a /dev/mqueue/b\n$`, "exec", name, "-c", "app", "--", "sh", "-c",
 		`echo $(ps -o comm | grep -xE 'pause|tail|sleep') /dev/shm/* /dev/mqueue/*`)
 	k.expect(`^done\n$`, "get", "pod", name, "-o", "jsonpath={.status.initContainerStatuses[0].state.terminated.message}")
 }

@@ -90,10 +90,14 @@ func (k *kube) tokenLifetime() {
 	k.c.Nodes[0].MustMuster("swarm", "ca", "--rotate")
 	root := regexp.QuoteMeta(strings.TrimSpace(k.c.Nodes[0].MustMuster("swarm", "ca")))
 	k.await(`^(`+root+`\n){2}$`, shell("cat /vault/ca.crt "+dir+"ca.crt")...)
-	renewed := k.Must(shell("cat " + dir + "token")...)
-	if renewed == token {
-		k.t.Error("the token was not replaced")
-	}
+	var renewed string
+	nodes.Eventually(k.t, "a new token", fleet.Converge, func() error {
+		r := k.Run("", shell("cat "+dir+"token")...)
+		if renewed = r.Stdout; r.Exit != 0 || renewed == token {
+			return fmt.Errorf("the token was not replaced: %s", r.Stderr)
+		}
+		return nil
+	})
 	k.await(`system:serviceaccount:default:default`, "auth", "whoami", "--token", renewed)
 	k.Must("delete", "pod", "shell")
 	k.await(`pod shell has ended`, "get", "--raw", "/api", "--token", renewed)

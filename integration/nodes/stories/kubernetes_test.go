@@ -140,7 +140,7 @@ func (k *kube) failingPods() {
 		`--overrides={"spec":{"containers":[{"name":"blocked","envFrom":[{"configMapRef":{"name":"late"}}]}]}}`)
 	k.await(`(?s)absent +0/1 +(ErrImagePull|ImagePullBackOff).*blocked +0/1 +CreateContainerConfigError.*crash +0/1 +CrashLoopBackOff +\d+ \(`,
 		"-n", "failing", "get", "pods")
-	k.expect(`^goodbye\n$`, "-n", "failing", "logs", "--previous", "crash")
+	k.await(`^goodbye\n$`, "-n", "failing", "logs", "--previous", "crash")
 	k.expect(`^3$`, "-n", "failing", "get", "pod", "crash", "-o", "jsonpath={.status.containerStatuses[0].lastState.terminated.exitCode}")
 	k.Must("-n", "failing", "create", "configmap", "late", "--from-literal=A=b")
 	k.Must("-n", "failing", "wait", "--for=condition=Ready", "pod/blocked", kubeTimeout)

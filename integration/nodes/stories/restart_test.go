@@ -84,6 +84,7 @@ func TestNodeRestartsContainers(t *testing.T) {
 	follower.expect("ia")
 	oneProcess := k.console("kubectl", "logs", "--follow", name, "-c", "app")
 	oneProcess.expect("ia")
+	serves(30081, "ia")
 	kill("httpd -f -p 81")
 	serves(30081, "iaa")
 	follower.expect("iaa")
@@ -101,6 +102,8 @@ func TestNodeRestartsContainers(t *testing.T) {
 	restarts("1 1")
 
 	t.Log("without a manager")
+	serves(30081, "iaa") // only a manager can return the pod to the worker's mesh
+	serves(8082, "w")
 	manager.Stop()
 	kill("httpd -f -p 8")
 	serves(30081, "iaaa")

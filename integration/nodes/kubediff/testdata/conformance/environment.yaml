@@ -49,7 +49,7 @@
       - {name: B, valueFrom: {fieldRef: {fieldPath: metadata.namespace}}}
       - {name: C, valueFrom: {fieldRef: {fieldPath: status.podIP}}}
   steps: |
-    await pod/app status.phase=Running
+    await pod/app status.phase=Running status.podIP!=
     await-log app idle
     let IP pod/app status.podIP
     logs app

@@ -60,9 +60,7 @@ func TestPauseContainer(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if left := processes(n.dir); len(left) > 0 {
-		t.Errorf("the released pod has processes: %q", left)
-	}
+	eventually(t, "the shims of the released pod to exit", func() bool { return len(processes(n.dir)) == 0 })
 }
 
 func TestTerminationMessage(t *testing.T) {

@@ -15,9 +15,20 @@ const (
 	recordTimeout = 15 * time.Second
 )
 
-// reachesLeader implements task.Config.ReachesLeader. An open session proves nothing, because it takes seconds to
-// notice a dead leader or a lost quorum. The leader therefore has to commit the task's status once more.
+// reachesLeader implements task.Config.ReachesLeader. A daemon that the managers have only ever rejected keeps waiting
+// instead of acting alone. It may run on a clone of a live node, whose tasks must not start a second time.
 func (w *Worker) reachesLeader(ctx context.Context, taskID string) bool {
+	for !w.commitsStatus(ctx, taskID) {
+		if w.hadSession() || w.Refusal() == nil || !wait.Sleep(ctx, time.Second) {
+			return false
+		}
+	}
+	return true
+}
+
+// commitsStatus reports whether a leader commits the task's status once more. An open session proves nothing, because
+// it takes seconds to notice a dead leader or a lost quorum.
+func (w *Worker) commitsStatus(ctx context.Context, taskID string) bool {
 	ctx, cancel := context.WithTimeout(ctx, recordTimeout)
 	defer cancel()
 	w.reports.Restate(taskID, w.tasks.snapshot(taskID).Status)
@@ -30,10 +41,17 @@ func (w *Worker) reachesLeader(ctx context.Context, taskID string) bool {
 }
 
 func (w *Worker) isLeaderless() bool {
+	if w.hadSession() {
+		return w.DisconnectedFor() >= electionTimeout
+	}
+	return w.DisconnectedFor() >= bootTimeout
+}
+
+func (w *Worker) hadSession() bool {
 	select {
 	case <-w.session.closed:
-		return w.DisconnectedFor() >= electionTimeout
+		return true
 	default:
-		return w.DisconnectedFor() >= bootTimeout
+		return false
 	}
 }

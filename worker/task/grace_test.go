@@ -47,3 +47,19 @@ func TestRequestedGracePeriod(t *testing.T) {
 		})
 	}
 }
+
+func TestDrainLeavesHalfOfARequestedGracePeriod(t *testing.T) {
+	onNode(t, "with an open connection", func(n *node) {
+		n.raise(10)
+		n.setConnections(1)
+		n.launch(taskOf(n.t, lifecycle.Running, "", ""))
+		time.Sleep(time.Minute)
+		deleted, started := taskOf(n.t, lifecycle.Shutdown, "", ""), time.Now()
+		deleted.StopGrace = durationpb.New(6 * time.Second)
+		n.order(deleted)
+		time.Sleep(time.Minute)
+		if took := n.last().GetAt().AsTime().Sub(started); took != 3*time.Second {
+			n.t.Errorf("the process was signaled after %s, want 3s", took)
+		}
+	})
+}

@@ -68,6 +68,11 @@ func (c *Controller) drain(ctx context.Context, t *clusterpb.Task, act action) {
 	defer stop()
 	ctx, release := cancelOnClose(ctx, c.overdue)
 	defer release()
+	if t.GetStopGrace() != nil { // this period includes the drain, so leave half of it for the hook and the process
+		var expire context.CancelFunc
+		ctx, expire = context.WithTimeout(ctx, gracePeriod(t, 0)/2)
+		defer expire()
+	}
 
 	limit := spec.DrainTimeout(pod.Main(t.GetSpec()))
 	if act == evict {

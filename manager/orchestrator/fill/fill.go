@@ -67,7 +67,10 @@ func (p planner) plan(tasks []*clusterpb.Task) (changes []*raftpb.Change) {
 		left[s.Number] = true
 	}
 	if !p.svc.GetPausedToZero() {
-		gone, missing = slot.Due(p.svc, tasks, gone, missing, p.nodes.Node)
+		surplus := gone
+		if gone, missing = slot.Due(p.svc, tasks, surplus, missing, p.nodes.Node); len(gone) == 0 {
+			gone = p.mustLeave(surplus)
+		}
 	}
 	for _, s := range gone {
 		reason := "its service was scaled down"
@@ -92,6 +95,11 @@ func (p planner) plan(tasks []*clusterpb.Task) (changes []*raftpb.Change) {
 		changes = append(changes, state.CreateTask(s.From.Task(p.id(), s.Slot, p.now)))
 	}
 	return changes
+}
+
+// mustLeave returns the surplus slots that cannot wait for their turn, for example because their node is drained.
+func (p planner) mustLeave(surplus []slot.Slot) []slot.Slot {
+	return slices.DeleteFunc(surplus, func(s slot.Slot) bool { return reasonToLeave(s.Newest(), p.svc, p.nodes.Node) == "" })
 }
 
 // isSteady is a cheap test for the common case: the slot's newest task may stay where it is, and all other tasks are

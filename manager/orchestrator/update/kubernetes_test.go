@@ -141,6 +141,19 @@ func TestSequentialScaleDownWaitsForUnreadySlots(t *testing.T) {
 	}
 }
 
+func TestDrainRemovesSlotsThatAwaitTheirScaleDown(t *testing.T) {
+	s := start(t, 3, waitConfig(clusterpb.UpdateConfig_ORDER_UNSPECIFIED, 1), sequential)
+	for task := range s.State.Tasks() {
+		s.Apply(state.ObserveTask(task.GetId(), &clusterpb.TaskStatus{State: lifecycle.Running, Unready: true}))
+	}
+	s.scale(0)
+	s.expectLive("1:v1 2:v1 3:v1")
+	for n := range s.State.Nodes() {
+		s.drain(n.GetId())
+	}
+	s.expectLive("")
+}
+
 func TestBlockedSpecNeverRuns(t *testing.T) {
 	s := start(t, 0, waitConfig(clusterpb.UpdateConfig_ORDER_START_FIRST, 1))
 	set := func(image, blocked string) {

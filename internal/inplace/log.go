@@ -21,13 +21,12 @@ func SelectProcess(options *logspb.LogOptions, c *clusterpb.ContainerStatus, pre
 		return
 	}
 	start := cmp.Or(last.GetStartedAt(), last.GetFinishedAt())
-	switch {
-	case c.GetState() == pod.Waiting: // the previous process is also the latest
+	switch next := cmp.Or(c.GetStartedAt(), c.GetRestartAt()); {
 	case previous:
-		if options.GetUntil() == nil || c.GetStartedAt().AsTime().Before(options.GetUntil().AsTime()) {
-			options.Until = c.GetStartedAt()
+		if next != nil && (options.GetUntil() == nil || next.AsTime().Before(options.GetUntil().AsTime())) {
+			options.Until = next
 		}
-	default:
+	case c.GetState() != pod.Waiting: // otherwise the previous process is also the latest
 		start = c.GetStartedAt()
 	}
 	if start.AsTime().After(options.GetSince().AsTime()) {

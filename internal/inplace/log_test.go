@@ -19,11 +19,12 @@ func TestSelectProcess(t *testing.T) {
 		since    int64
 		want     [2]int64
 	}{
-		"never restarted": {status: &clusterpb.ContainerStatus{StartedAt: at(20)}},
-		"current":         {status: running, since: 5, want: [2]int64{20}},
-		"recent lines":    {status: running, since: 25, want: [2]int64{25}},
-		"previous":        {status: running, previous: true, want: [2]int64{10, 20}},
-		"backing off":     {status: &clusterpb.ContainerStatus{LastExit: last}, want: [2]int64{10}},
+		"never restarted":  {status: &clusterpb.ContainerStatus{StartedAt: at(20)}},
+		"current":          {status: running, since: 5, want: [2]int64{20}},
+		"recent lines":     {status: running, since: 25, want: [2]int64{25}},
+		"previous":         {status: running, previous: true, want: [2]int64{10, 20}},
+		"about to restart": {status: &clusterpb.ContainerStatus{LastExit: last, RestartAt: at(19)}, previous: true, want: [2]int64{10, 19}},
+		"backing off":      {status: &clusterpb.ContainerStatus{LastExit: last}, want: [2]int64{10}},
 	} {
 		options := &logspb.LogOptions{Since: at(tt.since)}
 		SelectProcess(options, tt.status, tt.previous)

@@ -100,7 +100,7 @@ func jobs() []section {
 func data() []section {
 	return []section{
 		object[corev1.ConfigMap](support("immutable data binaryData")),
-		object[corev1.Secret](support("immutable data stringData"), limit("type", "muster never generates service account tokens")),
+		object[corev1.Secret](support("immutable data stringData"), limit("type", "muster adds no service account token to a Secret")),
 		object[corev1.ServiceAccount](accept("secrets"), support("imagePullSecrets automountServiceAccountToken")),
 		object[corev1.PersistentVolumeClaim](),
 		of[corev1.PersistentVolumeClaimSpec](

@@ -57,7 +57,7 @@ func containers() []section {
 		of[corev1.EnvVar](support("name value valueFrom")),
 		of[corev1.EnvVarSource](
 			support("fieldRef configMapKeyRef secretKeyRef"),
-			limit("resourceFieldRef", "if the referenced limit is not set, the variable is omitted"),
+			limit("resourceFieldRef", "if the referenced limit is not set, the value is the node's capacity"),
 			reject("fileKeyRef", "read the file in the container's command"),
 		),
 		of[corev1.EnvFromSource](support("prefix configMapRef secretRef")),

@@ -40,7 +40,7 @@ func Reference(t testing.TB, host *nodes.Client) (*Client, []int) {
 			"--token-auth-file", tokens, "--allow-privileged", "--service-account-issuer=https://kubernetes.default.svc",
 			"--service-account-key-file", key, "--service-account-signing-key-file", key,
 			// Disable the plugins that depend on controllers, or add settings that have no meaning in muster.
-			"--disable-admission-plugins=ServiceAccount,DefaultTolerationSeconds,Priority,StorageObjectInUseProtection"),
+			"--disable-admission-plugins=ServiceAccount,Priority,StorageObjectInUseProtection"),
 	}
 	c := FromConfig(t, &host.Namespace, fmt.Sprintf(referenceConfig, token))
 	c.await("/readyz")

@@ -118,7 +118,11 @@ func Apply(changes Changes, want *Table) error {
 	if err != nil {
 		return err
 	}
-	if err := c.Flush(); err != nil {
+	err = c.Flush()
+	if errors.Is(err, unix.EMSGSIZE) || errors.Is(err, unix.ENOBUFS) {
+		return fmt.Errorf("commit nftables changes: %w: if the node is a system container, set net.core.wmem_max and net.core.rmem_max to %d on its host", err, socketBuffer)
+	}
+	if err != nil {
 		return fmt.Errorf("commit %d nftables changes: %w", changes.Len(), err)
 	}
 	return nil
@@ -148,20 +152,10 @@ func open() (*nftables.Conn, error) {
 	return c, nil
 }
 
-// bigBuffers forces the socket's buffers beyond the system's limit. That needs CAP_NET_ADMIN, which nftables requires
-// anyway.
+// bigBuffers enlarges the socket's buffers. Exceeding the system's limits needs CAP_NET_ADMIN in the initial user
+// namespace. Elsewhere, the library falls back to those limits.
 func bigBuffers(c *netlink.Conn) error {
-	raw, err := c.SyscallConn()
-	if err != nil {
-		return err
-	}
-	var set error
-	err = raw.Control(func(fd uintptr) {
-		set = errors.Join(
-			unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_SNDBUFFORCE, socketBuffer),
-			unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_RCVBUFFORCE, socketBuffer))
-	})
-	return errors.Join(err, set)
+	return errors.Join(c.SetWriteBuffer(socketBuffer), c.SetReadBuffer(socketBuffer))
 }
 
 // writer queues messages of one transaction.

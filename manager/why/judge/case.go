@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	causes "github.com/muster/muster/internal/finding"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/lifecycle"
 	whypb "github.com/muster/muster/proto/why/v1"
@@ -81,12 +82,12 @@ func (f finding) summary() string {
 	if f.rateLimited {
 		return "registry rate limit: " + f.text
 	}
-	return causes[f.cause].title + ": " + f.text
+	return causes.Explain(f.cause).Title + ": " + f.text
 }
 
 // worstFirst orders findings by their verdicts.
 func worstFirst(a, b finding) int {
-	return cmp.Compare(causes[b.cause].verdict, causes[a.cause].verdict)
+	return cmp.Compare(causes.Explain(b.cause).Verdict, causes.Explain(a.cause).Verdict)
 }
 
 // chain is the list of evidence in a response.
@@ -183,11 +184,11 @@ func buildResponse(findings []finding, steps chain, service, noRollback string) 
 	slices.SortStableFunc(findings, worstFirst)
 	first := findings[0]
 	resp := &whypb.WhyResponse{
-		Verdict: causes[first.cause].verdict, Cause: first.cause, Summary: oneLine(first.summary()), Chain: steps, Remedies: remedies(first, service, noRollback),
+		Verdict: causes.Explain(first.cause).Verdict, Cause: first.cause, Summary: oneLine(first.summary()), Chain: steps, Remedies: remedies(first, service, noRollback),
 	}
 	named := map[whypb.Cause]bool{first.cause: true}
 	for _, f := range findings {
-		if !named[f.cause] && causes[f.cause].verdict == broken && len(resp.GetAlso()) < maxListed {
+		if !named[f.cause] && causes.Explain(f.cause).Verdict == broken && len(resp.GetAlso()) < maxListed {
 			resp.Also, named[f.cause] = append(resp.Also, oneLine(f.summary())), true
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	causes "github.com/muster/muster/internal/finding"
 	"github.com/muster/muster/manager/orchestrator/slot"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/id"
@@ -42,7 +43,7 @@ func (c *Case) followUnplaced(f taskDiagnosis) {
 	t := f.task
 	c.waitsForVolume = f.cause == whypb.Cause_CAUSE_VOLUME_ELSEWHERE || f.cause == whypb.Cause_CAUSE_VOLUME_UNAVAILABLE
 	if t.GetStatus().GetState() == lifecycle.Pending {
-		c.chain.addf("scheduler", causes[f.cause].verdict == broken, "%s is %s", taskName(c.state, t), stateOf(t, c.now))
+		c.chain.addf("scheduler", causes.Explain(f.cause).Verdict == broken, "%s is %s", taskName(c.state, t), stateOf(t, c.now))
 	}
 	if old, _ := c.state.Task(t.GetPredecessor()); old.GetDesiredReason() != "" {
 		c.chain.addf("scheduler", false, "it replaces %s: %s", taskName(c.state, old), old.GetDesiredReason())
@@ -80,7 +81,7 @@ func (c *Case) followStart(t *clusterpb.Task, cause whypb.Cause) {
 		return
 	}
 	if lifecycle.Ended(status.GetState()) {
-		c.chain.addf("state", causes[cause].verdict == broken, "ended %s ago%s: %s", formatDuration(c.now.Sub(slot.EndedAt(t))), lifetimeSuffix(t), slot.Cause(t))
+		c.chain.addf("state", causes.Explain(cause).Verdict == broken, "ended %s ago%s: %s", formatDuration(c.now.Sub(slot.EndedAt(t))), lifetimeSuffix(t), slot.Cause(t))
 	} else {
 		c.chain.addf("state", false, "%s", stateOf(t, c.now))
 	}

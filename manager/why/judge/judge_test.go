@@ -11,6 +11,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	causes "github.com/muster/muster/internal/finding"
 	"github.com/muster/muster/internal/probation"
 	"github.com/muster/muster/internal/servicetest"
 	"github.com/muster/muster/manager/control/controltest"
@@ -308,10 +309,10 @@ func TestEveryCauseIsExplained(t *testing.T) {
 		t.Fatal(err)
 	}
 	for number, name := range whypb.Cause_name {
-		c := causes[whypb.Cause(number)]
-		word := strings.ToLower(strings.ReplaceAll(strings.TrimPrefix(name, "CAUSE_"), "_", "-"))
-		if number != 0 && (c.title == "" || c.verdict != verdictOK && len(c.remedies) == 0 || !strings.Contains(string(page), "`"+word+"`")) {
-			t.Errorf("%s needs a title and a remedy in causes.go, and a row in docs/guides/troubleshooting.md", name)
+		c := causes.Explain(whypb.Cause(number))
+		word := causes.Code(whypb.Cause(number))
+		if number != 0 && (c.Title == "" || c.Verdict != verdictOK && len(c.Remedies) == 0 || !strings.Contains(string(page), "`"+word+"`")) {
+			t.Errorf("%s needs a title and a remedy in internal/finding, and a row in docs/guides/troubleshooting.md", name)
 		}
 	}
 }

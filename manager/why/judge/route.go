@@ -1,6 +1,7 @@
 package judge
 
 import (
+	causes "github.com/muster/muster/internal/finding"
 	"github.com/muster/muster/manager/internal/routes"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	whypb "github.com/muster/muster/proto/why/v1"
@@ -23,7 +24,7 @@ func diagnoseRoutes(c *Case) (found []finding) {
 		}
 		text := h.GetId() + detail(s.GetMessage())
 		if found = append(found, finding{cause: cause, text: text}); len(found) <= maxListed {
-			c.chain.addf("route", causes[cause].verdict == broken, "%s", text)
+			c.chain.addf("route", causes.Explain(cause).Verdict == broken, "%s", text)
 		}
 	}
 	return found

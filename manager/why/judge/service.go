@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	causes "github.com/muster/muster/internal/finding"
 	"github.com/muster/muster/internal/kubepod"
 	"github.com/muster/muster/manager/orchestrator/slot"
 	"github.com/muster/muster/proto/autoscale"
@@ -42,7 +43,7 @@ func Service(st *state.State, svc *clusterpb.Service, now time.Time) *Case {
 		}
 		if i == 0 && f.cause == whypb.Cause_CAUSE_DISK_FULL { // before the rollout, because a rollback frees no space
 			c.findings = slices.Insert(c.findings, 0, f.finding)
-		} else if causes[f.cause].verdict != verdictOK {
+		} else if causes.Explain(f.cause).Verdict != verdictOK {
 			c.findings = append(c.findings, f.finding)
 		}
 		if lifecycle.Wanted(f.task) {

@@ -255,7 +255,11 @@ type IssueNodeCertificateResponse struct {
 	// now is the current time on the issuer.
 	Now *timestamppb.Timestamp `protobuf:"bytes,7,opt,name=now,proto3" json:"now,omitempty"`
 	// format is the cluster's state format; 0 means 1.
-	Format        uint32 `protobuf:"varint,8,opt,name=format,proto3" json:"format,omitempty"`
+	Format uint32 `protobuf:"varint,8,opt,name=format,proto3" json:"format,omitempty"`
+	// caller_addr is the source IP address of the request, as a manager received it.
+	CallerAddr string `protobuf:"bytes,9,opt,name=caller_addr,json=callerAddr,proto3" json:"caller_addr,omitempty"`
+	// data_path is unset if the leader's version is too old to report it.
+	DataPath      *DataPath `protobuf:"bytes,10,opt,name=data_path,json=dataPath,proto3" json:"data_path,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -346,6 +350,84 @@ func (x *IssueNodeCertificateResponse) GetFormat() uint32 {
 	return 0
 }
 
+func (x *IssueNodeCertificateResponse) GetCallerAddr() string {
+	if x != nil {
+		return x.CallerAddr
+	}
+	return ""
+}
+
+func (x *IssueNodeCertificateResponse) GetDataPath() *DataPath {
+	if x != nil {
+		return x.DataPath
+	}
+	return nil
+}
+
+// DataPath describes the tunnels between the nodes of a cluster.
+type DataPath struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// port is the UDP port of VXLAN.
+	Port uint32 `protobuf:"varint,1,opt,name=port,proto3" json:"port,omitempty"`
+	// encrypted is true if all traffic between nodes uses WireGuard.
+	Encrypted bool `protobuf:"varint,2,opt,name=encrypted,proto3" json:"encrypted,omitempty"`
+	// leader_addr is the IP address of the leader's tunnel endpoint. All nodes must use its address family.
+	LeaderAddr    string `protobuf:"bytes,3,opt,name=leader_addr,json=leaderAddr,proto3" json:"leader_addr,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DataPath) Reset() {
+	*x = DataPath{}
+	mi := &file_ca_v1_ca_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DataPath) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DataPath) ProtoMessage() {}
+
+func (x *DataPath) ProtoReflect() protoreflect.Message {
+	mi := &file_ca_v1_ca_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DataPath.ProtoReflect.Descriptor instead.
+func (*DataPath) Descriptor() ([]byte, []int) {
+	return file_ca_v1_ca_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *DataPath) GetPort() uint32 {
+	if x != nil {
+		return x.Port
+	}
+	return 0
+}
+
+func (x *DataPath) GetEncrypted() bool {
+	if x != nil {
+		return x.Encrypted
+	}
+	return false
+}
+
+func (x *DataPath) GetLeaderAddr() string {
+	if x != nil {
+		return x.LeaderAddr
+	}
+	return ""
+}
+
 var File_ca_v1_ca_proto protoreflect.FileDescriptor
 
 const file_ca_v1_ca_proto_rawDesc = "" +
@@ -363,7 +445,7 @@ const file_ca_v1_ca_proto_rawDesc = "" +
 	"\x06former\x18\x03 \x01(\v2\x15.ca.v1.FormerIdentityR\x06former\"W\n" +
 	"\x0eFormerIdentity\x12'\n" +
 	"\x0fcertificate_pem\x18\x01 \x01(\fR\x0ecertificatePem\x12\x1c\n" +
-	"\tsignature\x18\x02 \x01(\fR\tsignature\"\xa4\x02\n" +
+	"\tsignature\x18\x02 \x01(\fR\tsignature\"\xf3\x02\n" +
 	"\x1cIssueNodeCertificateResponse\x12'\n" +
 	"\x0fcertificate_pem\x18\x01 \x01(\fR\x0ecertificatePem\x12\x19\n" +
 	"\broot_pem\x18\x02 \x01(\fR\arootPem\x12\x17\n" +
@@ -373,7 +455,16 @@ const file_ca_v1_ca_proto_rawDesc = "" +
 	"\x04role\x18\x05 \x01(\x0e2\x14.cluster.v1.NodeRoleR\x04role\x12\x18\n" +
 	"\asubnets\x18\x06 \x03(\tR\asubnets\x12,\n" +
 	"\x03now\x18\a \x01(\v2\x1a.google.protobuf.TimestampR\x03now\x12\x16\n" +
-	"\x06format\x18\b \x01(\rR\x06format2\xe0\x01\n" +
+	"\x06format\x18\b \x01(\rR\x06format\x12\x1f\n" +
+	"\vcaller_addr\x18\t \x01(\tR\n" +
+	"callerAddr\x12,\n" +
+	"\tdata_path\x18\n" +
+	" \x01(\v2\x0f.ca.v1.DataPathR\bdataPath\"]\n" +
+	"\bDataPath\x12\x12\n" +
+	"\x04port\x18\x01 \x01(\rR\x04port\x12\x1c\n" +
+	"\tencrypted\x18\x02 \x01(\bR\tencrypted\x12\x1f\n" +
+	"\vleader_addr\x18\x03 \x01(\tR\n" +
+	"leaderAddr2\xe0\x01\n" +
 	"\tCAService\x12`\n" +
 	"\tGetRootCA\x12\x17.ca.v1.GetRootCARequest\x1a\x18.ca.v1.GetRootCAResponse\" \xc8\xf3\x18\x01\xd0\xf3\x18\x01\xda\xf3\x18\x04\x01\x02\x03\x04\xe2\xf4\x18\fread cluster\x12q\n" +
 	"\x14IssueNodeCertificate\x12\".ca.v1.IssueNodeCertificateRequest\x1a#.ca.v1.IssueNodeCertificateResponse\"\x10\xc8\xf3\x18\x02\xd0\xf3\x18\x01\xda\xf3\x18\x04\x01\x02\x03\x04Bt\n" +
@@ -392,32 +483,34 @@ func file_ca_v1_ca_proto_rawDescGZIP() []byte {
 }
 
 var (
-	file_ca_v1_ca_proto_msgTypes = make([]protoimpl.MessageInfo, 5)
+	file_ca_v1_ca_proto_msgTypes = make([]protoimpl.MessageInfo, 6)
 	file_ca_v1_ca_proto_goTypes  = []any{
 		(*GetRootCARequest)(nil),             // 0: ca.v1.GetRootCARequest
 		(*GetRootCAResponse)(nil),            // 1: ca.v1.GetRootCAResponse
 		(*IssueNodeCertificateRequest)(nil),  // 2: ca.v1.IssueNodeCertificateRequest
 		(*FormerIdentity)(nil),               // 3: ca.v1.FormerIdentity
 		(*IssueNodeCertificateResponse)(nil), // 4: ca.v1.IssueNodeCertificateResponse
-		(*timestamppb.Timestamp)(nil),        // 5: google.protobuf.Timestamp
-		v1.NodeRole(0),                       // 6: cluster.v1.NodeRole
+		(*DataPath)(nil),                     // 5: ca.v1.DataPath
+		(*timestamppb.Timestamp)(nil),        // 6: google.protobuf.Timestamp
+		v1.NodeRole(0),                       // 7: cluster.v1.NodeRole
 	}
 )
 
 var file_ca_v1_ca_proto_depIdxs = []int32{
-	5, // 0: ca.v1.GetRootCAResponse.now:type_name -> google.protobuf.Timestamp
+	6, // 0: ca.v1.GetRootCAResponse.now:type_name -> google.protobuf.Timestamp
 	3, // 1: ca.v1.IssueNodeCertificateRequest.former:type_name -> ca.v1.FormerIdentity
-	6, // 2: ca.v1.IssueNodeCertificateResponse.role:type_name -> cluster.v1.NodeRole
-	5, // 3: ca.v1.IssueNodeCertificateResponse.now:type_name -> google.protobuf.Timestamp
-	0, // 4: ca.v1.CAService.GetRootCA:input_type -> ca.v1.GetRootCARequest
-	2, // 5: ca.v1.CAService.IssueNodeCertificate:input_type -> ca.v1.IssueNodeCertificateRequest
-	1, // 6: ca.v1.CAService.GetRootCA:output_type -> ca.v1.GetRootCAResponse
-	4, // 7: ca.v1.CAService.IssueNodeCertificate:output_type -> ca.v1.IssueNodeCertificateResponse
-	6, // [6:8] is the sub-list for method output_type
-	4, // [4:6] is the sub-list for method input_type
-	4, // [4:4] is the sub-list for extension type_name
-	4, // [4:4] is the sub-list for extension extendee
-	0, // [0:4] is the sub-list for field type_name
+	7, // 2: ca.v1.IssueNodeCertificateResponse.role:type_name -> cluster.v1.NodeRole
+	6, // 3: ca.v1.IssueNodeCertificateResponse.now:type_name -> google.protobuf.Timestamp
+	5, // 4: ca.v1.IssueNodeCertificateResponse.data_path:type_name -> ca.v1.DataPath
+	0, // 5: ca.v1.CAService.GetRootCA:input_type -> ca.v1.GetRootCARequest
+	2, // 6: ca.v1.CAService.IssueNodeCertificate:input_type -> ca.v1.IssueNodeCertificateRequest
+	1, // 7: ca.v1.CAService.GetRootCA:output_type -> ca.v1.GetRootCAResponse
+	4, // 8: ca.v1.CAService.IssueNodeCertificate:output_type -> ca.v1.IssueNodeCertificateResponse
+	7, // [7:9] is the sub-list for method output_type
+	5, // [5:7] is the sub-list for method input_type
+	5, // [5:5] is the sub-list for extension type_name
+	5, // [5:5] is the sub-list for extension extendee
+	0, // [0:5] is the sub-list for field type_name
 }
 
 func init() { file_ca_v1_ca_proto_init() }
@@ -431,7 +524,7 @@ func file_ca_v1_ca_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_ca_v1_ca_proto_rawDesc), len(file_ca_v1_ca_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   5,
+			NumMessages:   6,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

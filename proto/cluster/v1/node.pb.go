@@ -547,12 +547,17 @@ type NodeDescription struct {
 	Troubles []string `protobuf:"bytes,12,rep,name=troubles,proto3" json:"troubles,omitempty"`
 	// warnings are node conditions under which the node still works, fully or mostly.
 	Warnings []string `protobuf:"bytes,13,rep,name=warnings,proto3" json:"warnings,omitempty"`
+	// findings are the node's problems. troubles and warnings contain the same problems as text.
+	Findings []*Finding `protobuf:"bytes,100,rep,name=findings,proto3" json:"findings,omitempty"`
 	// stopping is true while the host shuts down. Its tasks move to other nodes, and tasks that cannot run
 	// elsewhere are stopped.
 	Stopping bool `protobuf:"varint,14,opt,name=stopping,proto3" json:"stopping,omitempty"`
 	// networks are the host networks: at most 64 prefixes in which the host has addresses. They are never
 	// allocated to tasks.
 	Networks []string `protobuf:"bytes,15,rep,name=networks,proto3" json:"networks,omitempty"`
+	// routes are at most 128 prefixes that the host reaches outside of its networks: the destinations of its routes,
+	// its gateways and its name servers. Automatic subnet allocation avoids them.
+	Routes []string `protobuf:"bytes,160,rep,name=routes,proto3" json:"routes,omitempty"`
 	// mtu is the MTU, in bytes, between the node's tasks and tasks on other nodes. It is 0 if unknown.
 	Mtu uint32 `protobuf:"varint,16,opt,name=mtu,proto3" json:"mtu,omitempty"`
 	// encrypted_mtu is the equivalent of mtu for encrypted traffic.
@@ -572,9 +577,11 @@ type NodeDescription struct {
 	// kube_addr is the listen address of the Kubernetes API, IP:PORT. It is empty if the API is disabled.
 	KubeAddr string `protobuf:"bytes,95,opt,name=kube_addr,json=kubeAddr,proto3" json:"kube_addr,omitempty"`
 	// routes_blocks is true if the daemon routes the address blocks of its peers. Older versions ignore the blocks.
-	RoutesBlocks  bool `protobuf:"varint,96,opt,name=routes_blocks,json=routesBlocks,proto3" json:"routes_blocks,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	RoutesBlocks bool `protobuf:"varint,96,opt,name=routes_blocks,json=routesBlocks,proto3" json:"routes_blocks,omitempty"`
+	// reflects_probes is true if the node's kernel returns the probes with which its peers monitor each tunnel.
+	ReflectsProbes bool `protobuf:"varint,145,opt,name=reflects_probes,json=reflectsProbes,proto3" json:"reflects_probes,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *NodeDescription) Reset() {
@@ -705,6 +712,13 @@ func (x *NodeDescription) GetWarnings() []string {
 	return nil
 }
 
+func (x *NodeDescription) GetFindings() []*Finding {
+	if x != nil {
+		return x.Findings
+	}
+	return nil
+}
+
 func (x *NodeDescription) GetStopping() bool {
 	if x != nil {
 		return x.Stopping
@@ -715,6 +729,13 @@ func (x *NodeDescription) GetStopping() bool {
 func (x *NodeDescription) GetNetworks() []string {
 	if x != nil {
 		return x.Networks
+	}
+	return nil
+}
+
+func (x *NodeDescription) GetRoutes() []string {
+	if x != nil {
+		return x.Routes
 	}
 	return nil
 }
@@ -771,6 +792,13 @@ func (x *NodeDescription) GetKubeAddr() string {
 func (x *NodeDescription) GetRoutesBlocks() bool {
 	if x != nil {
 		return x.RoutesBlocks
+	}
+	return false
+}
+
+func (x *NodeDescription) GetReflectsProbes() bool {
+	if x != nil {
+		return x.ReflectsProbes
 	}
 	return false
 }
@@ -1037,7 +1065,7 @@ var File_cluster_v1_node_proto protoreflect.FileDescriptor
 const file_cluster_v1_node_proto_rawDesc = "" +
 	"\n" +
 	"\x15cluster/v1/node.proto\x12\n" +
-	"cluster.v1\x1a\x13call/v1/since.proto\x1a\x18cluster/v1/service.proto\x1a\x17cluster/v1/volume.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xf1\x05\n" +
+	"cluster.v1\x1a\x13call/v1/since.proto\x1a\x18cluster/v1/finding.proto\x1a\x18cluster/v1/service.proto\x1a\x17cluster/v1/volume.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xf1\x05\n" +
 	"\x04Node\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\x04R\aversion\x129\n" +
@@ -1081,7 +1109,7 @@ const file_cluster_v1_node_proto_rawDesc = "" +
 	"\x18AVAILABILITY_UNSPECIFIED\x10\x00\x12\x17\n" +
 	"\x13AVAILABILITY_ACTIVE\x10\x01\x12\x16\n" +
 	"\x12AVAILABILITY_PAUSE\x10\x02\x12\x16\n" +
-	"\x12AVAILABILITY_DRAIN\x10\x03\"\x97\a\n" +
+	"\x12AVAILABILITY_DRAIN\x10\x03\"\x9d\b\n" +
 	"\x0fNodeDescription\x12\x1a\n" +
 	"\bhostname\x18\x01 \x01(\tR\bhostname\x120\n" +
 	"\bplatform\x18\x02 \x01(\v2\x14.cluster.v1.PlatformR\bplatform\x123\n" +
@@ -1098,9 +1126,11 @@ const file_cluster_v1_node_proto_rawDesc = "" +
 	"\rtrusted_roots\x18\x19 \x01(\fB\x04\xe0\xf9\x18\x02R\ftrustedRoots\x12\x1c\n" +
 	"\taddresses\x18\v \x03(\tR\taddresses\x12\x1a\n" +
 	"\btroubles\x18\f \x03(\tR\btroubles\x12\x1a\n" +
-	"\bwarnings\x18\r \x03(\tR\bwarnings\x12\x1a\n" +
+	"\bwarnings\x18\r \x03(\tR\bwarnings\x125\n" +
+	"\bfindings\x18d \x03(\v2\x13.cluster.v1.FindingB\x04\xe0\xf9\x18\x04R\bfindings\x12\x1a\n" +
 	"\bstopping\x18\x0e \x01(\bR\bstopping\x12\x1a\n" +
-	"\bnetworks\x18\x0f \x03(\tR\bnetworks\x12\x10\n" +
+	"\bnetworks\x18\x0f \x03(\tR\bnetworks\x12\x1d\n" +
+	"\x06routes\x18\xa0\x01 \x03(\tB\x04\xe0\xf9\x18\x04R\x06routes\x12\x10\n" +
 	"\x03mtu\x18\x10 \x01(\rR\x03mtu\x12#\n" +
 	"\rencrypted_mtu\x18\x12 \x01(\rR\fencryptedMtu\x12#\n" +
 	"\rwireguard_key\x18\x11 \x01(\fR\fwireguardKey\x12\x18\n" +
@@ -1109,7 +1139,8 @@ const file_cluster_v1_node_proto_rawDesc = "" +
 	"http_ports\x18F \x03(\rR\thttpPorts\x12'\n" +
 	"\fruns_manager\x18P \x01(\bB\x04\xe0\xf9\x18\x02R\vrunsManager\x12!\n" +
 	"\tkube_addr\x18_ \x01(\tB\x04\xe0\xf9\x18\x03R\bkubeAddr\x12)\n" +
-	"\rroutes_blocks\x18` \x01(\bB\x04\xe0\xf9\x18\x03R\froutesBlocks\x1a9\n" +
+	"\rroutes_blocks\x18` \x01(\bB\x04\xe0\xf9\x18\x03R\froutesBlocks\x12.\n" +
+	"\x0freflects_probes\x18\x91\x01 \x01(\bB\x04\xe0\xf9\x18\x04R\x0ereflectsProbes\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xba\x02\n" +
@@ -1183,6 +1214,7 @@ var (
 		(*NodeVolume)(nil),            // 14: cluster.v1.NodeVolume
 		(*Platform)(nil),              // 15: cluster.v1.Platform
 		(*Resources)(nil),             // 16: cluster.v1.Resources
+		(*Finding)(nil),               // 17: cluster.v1.Finding
 	}
 )
 
@@ -1203,16 +1235,17 @@ var file_cluster_v1_node_proto_depIdxs = []int32{
 	15, // 13: cluster.v1.NodeDescription.platform:type_name -> cluster.v1.Platform
 	16, // 14: cluster.v1.NodeDescription.resources:type_name -> cluster.v1.Resources
 	12, // 15: cluster.v1.NodeDescription.labels:type_name -> cluster.v1.NodeDescription.LabelsEntry
-	2,  // 16: cluster.v1.NodeStatus.state:type_name -> cluster.v1.NodeStatus.State
-	13, // 17: cluster.v1.NodeStatus.since:type_name -> google.protobuf.Timestamp
-	15, // 18: cluster.v1.NodeImage.platforms:type_name -> cluster.v1.Platform
-	8,  // 19: cluster.v1.ImageTag.image:type_name -> cluster.v1.NodeImage
-	13, // 20: cluster.v1.Node.TaintedAtEntry.value:type_name -> google.protobuf.Timestamp
-	21, // [21:21] is the sub-list for method output_type
-	21, // [21:21] is the sub-list for method input_type
-	21, // [21:21] is the sub-list for extension type_name
-	21, // [21:21] is the sub-list for extension extendee
-	0,  // [0:21] is the sub-list for field type_name
+	17, // 16: cluster.v1.NodeDescription.findings:type_name -> cluster.v1.Finding
+	2,  // 17: cluster.v1.NodeStatus.state:type_name -> cluster.v1.NodeStatus.State
+	13, // 18: cluster.v1.NodeStatus.since:type_name -> google.protobuf.Timestamp
+	15, // 19: cluster.v1.NodeImage.platforms:type_name -> cluster.v1.Platform
+	8,  // 20: cluster.v1.ImageTag.image:type_name -> cluster.v1.NodeImage
+	13, // 21: cluster.v1.Node.TaintedAtEntry.value:type_name -> google.protobuf.Timestamp
+	22, // [22:22] is the sub-list for method output_type
+	22, // [22:22] is the sub-list for method input_type
+	22, // [22:22] is the sub-list for extension type_name
+	22, // [22:22] is the sub-list for extension extendee
+	0,  // [0:22] is the sub-list for field type_name
 }
 
 func init() { file_cluster_v1_node_proto_init() }
@@ -1220,6 +1253,7 @@ func file_cluster_v1_node_proto_init() {
 	if File_cluster_v1_node_proto != nil {
 		return
 	}
+	file_cluster_v1_finding_proto_init()
 	file_cluster_v1_service_proto_init()
 	file_cluster_v1_volume_proto_init()
 	type x struct{}

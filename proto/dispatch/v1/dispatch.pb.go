@@ -2072,8 +2072,13 @@ type Peer struct {
 	Blocks []string `protobuf:"bytes,11,rep,name=blocks,proto3" json:"blocks,omitempty"`
 	// attachments_patch has nested patches for Attachment.addresses.
 	AttachmentsPatch *ListPatch `protobuf:"bytes,12,opt,name=attachments_patch,json=attachmentsPatch,proto3" json:"attachments_patch,omitempty"`
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	// reflects_probes is as in the peer's NodeDescription.
+	ReflectsProbes bool `protobuf:"varint,13,opt,name=reflects_probes,json=reflectsProbes,proto3" json:"reflects_probes,omitempty"`
+	// nat_addr is the IP address to which a router translates the peer's address. It is empty if there is no sign of
+	// NAT, or if data_addr is that address. It is used only for diagnosis.
+	NatAddr       string `protobuf:"bytes,14,opt,name=nat_addr,json=natAddr,proto3" json:"nat_addr,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Peer) Reset() {
@@ -2188,6 +2193,20 @@ func (x *Peer) GetAttachmentsPatch() *ListPatch {
 		return x.AttachmentsPatch
 	}
 	return nil
+}
+
+func (x *Peer) GetReflectsProbes() bool {
+	if x != nil {
+		return x.ReflectsProbes
+	}
+	return false
+}
+
+func (x *Peer) GetNatAddr() string {
+	if x != nil {
+		return x.NatAddr
+	}
+	return ""
 }
 
 // MeshPort is one published port with the tasks that serve it.
@@ -3159,7 +3178,9 @@ type Settings struct {
 	// endpoints are the endpoints of this node's standalone containers, without their names.
 	Endpoints []*v1.NodeEndpoint `protobuf:"bytes,90,rep,name=endpoints,proto3" json:"endpoints,omitempty"`
 	// kube_managers are the control addresses of the managers that serve the Kubernetes API and are not down.
-	KubeManagers  []string `protobuf:"bytes,95,rep,name=kube_managers,json=kubeManagers,proto3" json:"kube_managers,omitempty"`
+	KubeManagers []string `protobuf:"bytes,95,rep,name=kube_managers,json=kubeManagers,proto3" json:"kube_managers,omitempty"`
+	// self_nat_addr is this node's Peer.nat_addr.
+	SelfNatAddr   string `protobuf:"bytes,145,opt,name=self_nat_addr,json=selfNatAddr,proto3" json:"self_nat_addr,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3318,6 +3339,13 @@ func (x *Settings) GetKubeManagers() []string {
 		return x.KubeManagers
 	}
 	return nil
+}
+
+func (x *Settings) GetSelfNatAddr() string {
+	if x != nil {
+		return x.SelfNatAddr
+	}
+	return ""
 }
 
 // ImageSource lists the other nodes that store an image.
@@ -3625,7 +3653,7 @@ const file_dispatch_v1_dispatch_proto_rawDesc = "" +
 	"\x06source\x18\x04 \x01(\v2\x18.dispatch.v1.ImageSourceR\x06source\"j\n" +
 	"\x0eTaskAssignment\x12$\n" +
 	"\x04task\x18\x01 \x01(\v2\x10.cluster.v1.TaskR\x04task\x122\n" +
-	"\asources\x18\x02 \x03(\v2\x18.dispatch.v1.ImageSourceR\asources\"\x99\x03\n" +
+	"\asources\x18\x02 \x03(\v2\x18.dispatch.v1.ImageSourceR\asources\"\xdd\x03\n" +
 	"\x04Peer\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\rR\x05index\x12\x1b\n" +
@@ -3640,7 +3668,9 @@ const file_dispatch_v1_dispatch_proto_rawDesc = "" +
 	"\x05found\x18\n" +
 	" \x03(\tR\x05found\x12\x16\n" +
 	"\x06blocks\x18\v \x03(\tR\x06blocks\x12C\n" +
-	"\x11attachments_patch\x18\f \x01(\v2\x16.dispatch.v1.ListPatchR\x10attachmentsPatch\"\xdc\x02\n" +
+	"\x11attachments_patch\x18\f \x01(\v2\x16.dispatch.v1.ListPatchR\x10attachmentsPatch\x12'\n" +
+	"\x0freflects_probes\x18\r \x01(\bR\x0ereflectsProbes\x12\x19\n" +
+	"\bnat_addr\x18\x0e \x01(\tR\anatAddr\"\xdc\x02\n" +
 	"\bMeshPort\x125\n" +
 	"\bprotocol\x18\x01 \x01(\x0e2\x19.cluster.v1.Port.ProtocolR\bprotocol\x12\x1c\n" +
 	"\tpublished\x18\x02 \x01(\rR\tpublished\x127\n" +
@@ -3723,7 +3753,7 @@ const file_dispatch_v1_dispatch_proto_rawDesc = "" +
 	"\tencrypted\x18\a \x01(\bR\tencrypted\x1a:\n" +
 	"\fOptionsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xc3\x05\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xe8\x05\n" +
 	"\bSettings\x12\x1d\n" +
 	"\n" +
 	"self_index\x18\x01 \x01(\rR\tselfIndex\x120\n" +
@@ -3747,7 +3777,8 @@ const file_dispatch_v1_dispatch_proto_rawDesc = "" +
 	"\tvoter_ids\x18Q \x03(\tR\bvoterIds\x12\x14\n" +
 	"\x05epoch\x18R \x01(\x04R\x05epoch\x126\n" +
 	"\tendpoints\x18Z \x03(\v2\x18.cluster.v1.NodeEndpointR\tendpoints\x12#\n" +
-	"\rkube_managers\x18_ \x03(\tR\fkubeManagers\"\x93\x01\n" +
+	"\rkube_managers\x18_ \x03(\tR\fkubeManagers\x12#\n" +
+	"\rself_nat_addr\x18\x91\x01 \x01(\tR\vselfNatAddr\"\x93\x01\n" +
 	"\vImageSource\x12\x14\n" +
 	"\x05image\x18\x01 \x01(\tR\x05image\x12\x16\n" +
 	"\x06digest\x18\x02 \x01(\tR\x06digest\x12\x14\n" +

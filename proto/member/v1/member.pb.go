@@ -114,6 +114,87 @@ func (*AddManagerResponse) Descriptor() ([]byte, []int) {
 	return file_member_v1_member_proto_rawDescGZIP(), []int{1}
 }
 
+type DialBackRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// addr is the caller's control address, IP:PORT.
+	Addr          string `protobuf:"bytes,1,opt,name=addr,proto3" json:"addr,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DialBackRequest) Reset() {
+	*x = DialBackRequest{}
+	mi := &file_member_v1_member_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DialBackRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DialBackRequest) ProtoMessage() {}
+
+func (x *DialBackRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_member_v1_member_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DialBackRequest.ProtoReflect.Descriptor instead.
+func (*DialBackRequest) Descriptor() ([]byte, []int) {
+	return file_member_v1_member_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *DialBackRequest) GetAddr() string {
+	if x != nil {
+		return x.Addr
+	}
+	return ""
+}
+
+type DialBackResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DialBackResponse) Reset() {
+	*x = DialBackResponse{}
+	mi := &file_member_v1_member_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DialBackResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DialBackResponse) ProtoMessage() {}
+
+func (x *DialBackResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_member_v1_member_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DialBackResponse.ProtoReflect.Descriptor instead.
+func (*DialBackResponse) Descriptor() ([]byte, []int) {
+	return file_member_v1_member_proto_rawDescGZIP(), []int{3}
+}
+
 type IntroduceRequest struct {
 	state         protoimpl.MessageState   `protogen:"open.v1"`
 	Availability  v1.NodeSpec_Availability `protobuf:"varint,1,opt,name=availability,proto3,enum=cluster.v1.NodeSpec_Availability" json:"availability,omitempty"`
@@ -123,7 +204,7 @@ type IntroduceRequest struct {
 
 func (x *IntroduceRequest) Reset() {
 	*x = IntroduceRequest{}
-	mi := &file_member_v1_member_proto_msgTypes[2]
+	mi := &file_member_v1_member_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -135,7 +216,7 @@ func (x *IntroduceRequest) String() string {
 func (*IntroduceRequest) ProtoMessage() {}
 
 func (x *IntroduceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_member_v1_member_proto_msgTypes[2]
+	mi := &file_member_v1_member_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -148,7 +229,7 @@ func (x *IntroduceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IntroduceRequest.ProtoReflect.Descriptor instead.
 func (*IntroduceRequest) Descriptor() ([]byte, []int) {
-	return file_member_v1_member_proto_rawDescGZIP(), []int{2}
+	return file_member_v1_member_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *IntroduceRequest) GetAvailability() v1.NodeSpec_Availability {
@@ -166,7 +247,7 @@ type IntroduceResponse struct {
 
 func (x *IntroduceResponse) Reset() {
 	*x = IntroduceResponse{}
-	mi := &file_member_v1_member_proto_msgTypes[3]
+	mi := &file_member_v1_member_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -178,7 +259,7 @@ func (x *IntroduceResponse) String() string {
 func (*IntroduceResponse) ProtoMessage() {}
 
 func (x *IntroduceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_member_v1_member_proto_msgTypes[3]
+	mi := &file_member_v1_member_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -191,7 +272,7 @@ func (x *IntroduceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IntroduceResponse.ProtoReflect.Descriptor instead.
 func (*IntroduceResponse) Descriptor() ([]byte, []int) {
-	return file_member_v1_member_proto_rawDescGZIP(), []int{3}
+	return file_member_v1_member_proto_rawDescGZIP(), []int{5}
 }
 
 type DrainRequest struct {
@@ -202,7 +283,7 @@ type DrainRequest struct {
 
 func (x *DrainRequest) Reset() {
 	*x = DrainRequest{}
-	mi := &file_member_v1_member_proto_msgTypes[4]
+	mi := &file_member_v1_member_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -214,7 +295,7 @@ func (x *DrainRequest) String() string {
 func (*DrainRequest) ProtoMessage() {}
 
 func (x *DrainRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_member_v1_member_proto_msgTypes[4]
+	mi := &file_member_v1_member_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -227,7 +308,7 @@ func (x *DrainRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainRequest.ProtoReflect.Descriptor instead.
 func (*DrainRequest) Descriptor() ([]byte, []int) {
-	return file_member_v1_member_proto_rawDescGZIP(), []int{4}
+	return file_member_v1_member_proto_rawDescGZIP(), []int{6}
 }
 
 type DrainResponse struct {
@@ -240,7 +321,7 @@ type DrainResponse struct {
 
 func (x *DrainResponse) Reset() {
 	*x = DrainResponse{}
-	mi := &file_member_v1_member_proto_msgTypes[5]
+	mi := &file_member_v1_member_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -252,7 +333,7 @@ func (x *DrainResponse) String() string {
 func (*DrainResponse) ProtoMessage() {}
 
 func (x *DrainResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_member_v1_member_proto_msgTypes[5]
+	mi := &file_member_v1_member_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -265,7 +346,7 @@ func (x *DrainResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainResponse.ProtoReflect.Descriptor instead.
 func (*DrainResponse) Descriptor() ([]byte, []int) {
-	return file_member_v1_member_proto_rawDescGZIP(), []int{5}
+	return file_member_v1_member_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *DrainResponse) GetTasks() uint32 {
@@ -283,7 +364,7 @@ type LeaveRequest struct {
 
 func (x *LeaveRequest) Reset() {
 	*x = LeaveRequest{}
-	mi := &file_member_v1_member_proto_msgTypes[6]
+	mi := &file_member_v1_member_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -295,7 +376,7 @@ func (x *LeaveRequest) String() string {
 func (*LeaveRequest) ProtoMessage() {}
 
 func (x *LeaveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_member_v1_member_proto_msgTypes[6]
+	mi := &file_member_v1_member_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -308,7 +389,7 @@ func (x *LeaveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveRequest.ProtoReflect.Descriptor instead.
 func (*LeaveRequest) Descriptor() ([]byte, []int) {
-	return file_member_v1_member_proto_rawDescGZIP(), []int{6}
+	return file_member_v1_member_proto_rawDescGZIP(), []int{8}
 }
 
 type LeaveResponse struct {
@@ -319,7 +400,7 @@ type LeaveResponse struct {
 
 func (x *LeaveResponse) Reset() {
 	*x = LeaveResponse{}
-	mi := &file_member_v1_member_proto_msgTypes[7]
+	mi := &file_member_v1_member_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -331,7 +412,7 @@ func (x *LeaveResponse) String() string {
 func (*LeaveResponse) ProtoMessage() {}
 
 func (x *LeaveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_member_v1_member_proto_msgTypes[7]
+	mi := &file_member_v1_member_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -344,7 +425,7 @@ func (x *LeaveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveResponse.ProtoReflect.Descriptor instead.
 func (*LeaveResponse) Descriptor() ([]byte, []int) {
-	return file_member_v1_member_proto_rawDescGZIP(), []int{7}
+	return file_member_v1_member_proto_rawDescGZIP(), []int{9}
 }
 
 var File_member_v1_member_proto protoreflect.FileDescriptor
@@ -356,7 +437,10 @@ const file_member_v1_member_proto_rawDesc = "" +
 	"\x04addr\x18\x01 \x01(\tB\x04\xe0\xf3\x18\x01R\x04addr\x12\x1d\n" +
 	"\n" +
 	"max_format\x18d \x01(\rR\tmaxFormat\"\x14\n" +
-	"\x12AddManagerResponse\"Y\n" +
+	"\x12AddManagerResponse\"+\n" +
+	"\x0fDialBackRequest\x12\x18\n" +
+	"\x04addr\x18\x01 \x01(\tB\x04\xe0\xf3\x18\x01R\x04addr\"\x12\n" +
+	"\x10DialBackResponse\"Y\n" +
 	"\x10IntroduceRequest\x12E\n" +
 	"\favailability\x18\x01 \x01(\x0e2!.cluster.v1.NodeSpec.AvailabilityR\favailability\"\x13\n" +
 	"\x11IntroduceResponse\"\x0e\n" +
@@ -364,10 +448,11 @@ const file_member_v1_member_proto_rawDesc = "" +
 	"\rDrainResponse\x12\x14\n" +
 	"\x05tasks\x18\x01 \x01(\rR\x05tasks\"\x0e\n" +
 	"\fLeaveRequest\"\x0f\n" +
-	"\rLeaveResponse2\xdd\x02\n" +
+	"\rLeaveResponse2\xb2\x03\n" +
 	"\rMemberService\x12X\n" +
 	"\n" +
-	"AddManager\x12\x1c.member.v1.AddManagerRequest\x1a\x1d.member.v1.AddManagerResponse\"\r\xc8\xf3\x18\x02\xd0\xf3\x18\x01\xda\xf3\x18\x01\x03\x12Z\n" +
+	"AddManager\x12\x1c.member.v1.AddManagerRequest\x1a\x1d.member.v1.AddManagerResponse\"\r\xc8\xf3\x18\x02\xd0\xf3\x18\x01\xda\xf3\x18\x01\x03\x12S\n" +
+	"\bDialBack\x12\x1a.member.v1.DialBackRequest\x1a\x1b.member.v1.DialBackResponse\"\x0e\xc8\xf3\x18\x01\xd0\xf3\x18\x01\xda\xf3\x18\x02\x02\x03\x12Z\n" +
 	"\tIntroduce\x12\x1b.member.v1.IntroduceRequest\x1a\x1c.member.v1.IntroduceResponse\"\x12\xc8\xf3\x18\x02\xd0\xf3\x18\x01\xda\xf3\x18\x02\x02\x03\x80\xf6\x18\x00\x12J\n" +
 	"\x05Drain\x12\x17.member.v1.DrainRequest\x1a\x18.member.v1.DrainResponse\"\x0e\xc8\xf3\x18\x02\xd0\xf3\x18\x01\xda\xf3\x18\x02\x02\x03\x12J\n" +
 	"\x05Leave\x12\x17.member.v1.LeaveRequest\x1a\x18.member.v1.LeaveResponse\"\x0e\xc8\xf3\x18\x02\xd0\xf3\x18\x01\xda\xf3\x18\x02\x02\x03B\x94\x01\n" +
@@ -387,35 +472,39 @@ func file_member_v1_member_proto_rawDescGZIP() []byte {
 }
 
 var (
-	file_member_v1_member_proto_msgTypes = make([]protoimpl.MessageInfo, 8)
+	file_member_v1_member_proto_msgTypes = make([]protoimpl.MessageInfo, 10)
 	file_member_v1_member_proto_goTypes  = []any{
 		(*AddManagerRequest)(nil),   // 0: member.v1.AddManagerRequest
 		(*AddManagerResponse)(nil),  // 1: member.v1.AddManagerResponse
-		(*IntroduceRequest)(nil),    // 2: member.v1.IntroduceRequest
-		(*IntroduceResponse)(nil),   // 3: member.v1.IntroduceResponse
-		(*DrainRequest)(nil),        // 4: member.v1.DrainRequest
-		(*DrainResponse)(nil),       // 5: member.v1.DrainResponse
-		(*LeaveRequest)(nil),        // 6: member.v1.LeaveRequest
-		(*LeaveResponse)(nil),       // 7: member.v1.LeaveResponse
-		v1.NodeSpec_Availability(0), // 8: cluster.v1.NodeSpec.Availability
+		(*DialBackRequest)(nil),     // 2: member.v1.DialBackRequest
+		(*DialBackResponse)(nil),    // 3: member.v1.DialBackResponse
+		(*IntroduceRequest)(nil),    // 4: member.v1.IntroduceRequest
+		(*IntroduceResponse)(nil),   // 5: member.v1.IntroduceResponse
+		(*DrainRequest)(nil),        // 6: member.v1.DrainRequest
+		(*DrainResponse)(nil),       // 7: member.v1.DrainResponse
+		(*LeaveRequest)(nil),        // 8: member.v1.LeaveRequest
+		(*LeaveResponse)(nil),       // 9: member.v1.LeaveResponse
+		v1.NodeSpec_Availability(0), // 10: cluster.v1.NodeSpec.Availability
 	}
 )
 
 var file_member_v1_member_proto_depIdxs = []int32{
-	8, // 0: member.v1.IntroduceRequest.availability:type_name -> cluster.v1.NodeSpec.Availability
-	0, // 1: member.v1.MemberService.AddManager:input_type -> member.v1.AddManagerRequest
-	2, // 2: member.v1.MemberService.Introduce:input_type -> member.v1.IntroduceRequest
-	4, // 3: member.v1.MemberService.Drain:input_type -> member.v1.DrainRequest
-	6, // 4: member.v1.MemberService.Leave:input_type -> member.v1.LeaveRequest
-	1, // 5: member.v1.MemberService.AddManager:output_type -> member.v1.AddManagerResponse
-	3, // 6: member.v1.MemberService.Introduce:output_type -> member.v1.IntroduceResponse
-	5, // 7: member.v1.MemberService.Drain:output_type -> member.v1.DrainResponse
-	7, // 8: member.v1.MemberService.Leave:output_type -> member.v1.LeaveResponse
-	5, // [5:9] is the sub-list for method output_type
-	1, // [1:5] is the sub-list for method input_type
-	1, // [1:1] is the sub-list for extension type_name
-	1, // [1:1] is the sub-list for extension extendee
-	0, // [0:1] is the sub-list for field type_name
+	10, // 0: member.v1.IntroduceRequest.availability:type_name -> cluster.v1.NodeSpec.Availability
+	0,  // 1: member.v1.MemberService.AddManager:input_type -> member.v1.AddManagerRequest
+	2,  // 2: member.v1.MemberService.DialBack:input_type -> member.v1.DialBackRequest
+	4,  // 3: member.v1.MemberService.Introduce:input_type -> member.v1.IntroduceRequest
+	6,  // 4: member.v1.MemberService.Drain:input_type -> member.v1.DrainRequest
+	8,  // 5: member.v1.MemberService.Leave:input_type -> member.v1.LeaveRequest
+	1,  // 6: member.v1.MemberService.AddManager:output_type -> member.v1.AddManagerResponse
+	3,  // 7: member.v1.MemberService.DialBack:output_type -> member.v1.DialBackResponse
+	5,  // 8: member.v1.MemberService.Introduce:output_type -> member.v1.IntroduceResponse
+	7,  // 9: member.v1.MemberService.Drain:output_type -> member.v1.DrainResponse
+	9,  // 10: member.v1.MemberService.Leave:output_type -> member.v1.LeaveResponse
+	6,  // [6:11] is the sub-list for method output_type
+	1,  // [1:6] is the sub-list for method input_type
+	1,  // [1:1] is the sub-list for extension type_name
+	1,  // [1:1] is the sub-list for extension extendee
+	0,  // [0:1] is the sub-list for field type_name
 }
 
 func init() { file_member_v1_member_proto_init() }
@@ -429,7 +518,7 @@ func file_member_v1_member_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_member_v1_member_proto_rawDesc), len(file_member_v1_member_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   8,
+			NumMessages:   10,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

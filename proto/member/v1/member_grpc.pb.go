@@ -21,6 +21,7 @@ const _ = grpc.SupportPackageIsVersion9
 
 const (
 	MemberService_AddManager_FullMethodName = "/member.v1.MemberService/AddManager"
+	MemberService_DialBack_FullMethodName   = "/member.v1.MemberService/DialBack"
 	MemberService_Introduce_FullMethodName  = "/member.v1.MemberService/Introduce"
 	MemberService_Drain_FullMethodName      = "/member.v1.MemberService/Drain"
 	MemberService_Leave_FullMethodName      = "/member.v1.MemberService/Leave"
@@ -35,6 +36,9 @@ const (
 type MemberServiceClient interface {
 	// AddManager adds the calling manager as a raft voter.
 	AddManager(ctx context.Context, in *AddManagerRequest, opts ...grpc.CallOption) (*AddManagerResponse, error)
+	// DialBack tests that the leader reaches the calling node, which is about to join, at an address. It returns
+	// FailedPrecondition unless the node presents its certificate there.
+	DialBack(ctx context.Context, in *DialBackRequest, opts ...grpc.CallOption) (*DialBackResponse, error)
 	// Introduce sets the initial availability of the calling node.
 	Introduce(ctx context.Context, in *IntroduceRequest, opts ...grpc.CallOption) (*IntroduceResponse, error)
 	// Drain requests that the calling node's tasks move to other nodes. It is rejected under the same conditions as
@@ -57,6 +61,16 @@ func (c *memberServiceClient) AddManager(ctx context.Context, in *AddManagerRequ
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(AddManagerResponse)
 	err := c.cc.Invoke(ctx, MemberService_AddManager_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *memberServiceClient) DialBack(ctx context.Context, in *DialBackRequest, opts ...grpc.CallOption) (*DialBackResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(DialBackResponse)
+	err := c.cc.Invoke(ctx, MemberService_DialBack_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -102,6 +116,9 @@ func (c *memberServiceClient) Leave(ctx context.Context, in *LeaveRequest, opts 
 type MemberServiceServer interface {
 	// AddManager adds the calling manager as a raft voter.
 	AddManager(context.Context, *AddManagerRequest) (*AddManagerResponse, error)
+	// DialBack tests that the leader reaches the calling node, which is about to join, at an address. It returns
+	// FailedPrecondition unless the node presents its certificate there.
+	DialBack(context.Context, *DialBackRequest) (*DialBackResponse, error)
 	// Introduce sets the initial availability of the calling node.
 	Introduce(context.Context, *IntroduceRequest) (*IntroduceResponse, error)
 	// Drain requests that the calling node's tasks move to other nodes. It is rejected under the same conditions as
@@ -122,6 +139,10 @@ type UnimplementedMemberServiceServer struct{}
 
 func (UnimplementedMemberServiceServer) AddManager(context.Context, *AddManagerRequest) (*AddManagerResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method AddManager not implemented")
+}
+
+func (UnimplementedMemberServiceServer) DialBack(context.Context, *DialBackRequest) (*DialBackResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method DialBack not implemented")
 }
 
 func (UnimplementedMemberServiceServer) Introduce(context.Context, *IntroduceRequest) (*IntroduceResponse, error) {
@@ -170,6 +191,24 @@ func _MemberService_AddManager_Handler(srv interface{}, ctx context.Context, dec
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(MemberServiceServer).AddManager(ctx, req.(*AddManagerRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _MemberService_DialBack_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(DialBackRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(MemberServiceServer).DialBack(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: MemberService_DialBack_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(MemberServiceServer).DialBack(ctx, req.(*DialBackRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -238,6 +277,10 @@ var MemberService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "AddManager",
 			Handler:    _MemberService_AddManager_Handler,
+		},
+		{
+			MethodName: "DialBack",
+			Handler:    _MemberService_DialBack_Handler,
 		},
 		{
 			MethodName: "Introduce",

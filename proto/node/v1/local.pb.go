@@ -136,8 +136,10 @@ type GetStatusResponse struct {
 	ContainerdPid int32 `protobuf:"varint,10,opt,name=containerd_pid,json=containerdPid,proto3" json:"containerd_pid,omitempty"`
 	// data_path_encrypted is true if all traffic between the cluster's nodes is encrypted.
 	DataPathEncrypted bool `protobuf:"varint,11,opt,name=data_path_encrypted,json=dataPathEncrypted,proto3" json:"data_path_encrypted,omitempty"`
-	// warnings report a nearly full disk and damaged files in the state directory, with or without a cluster.
-	Warnings      []string `protobuf:"bytes,12,rep,name=warnings,proto3" json:"warnings,omitempty"`
+	// warnings are the causes of the findings.
+	Warnings []string `protobuf:"bytes,12,rep,name=warnings,proto3" json:"warnings,omitempty"`
+	// findings are this node's problems, with or without a cluster.
+	Findings      []*v1.Finding `protobuf:"bytes,13,rep,name=findings,proto3" json:"findings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -252,6 +254,13 @@ func (x *GetStatusResponse) GetDataPathEncrypted() bool {
 func (x *GetStatusResponse) GetWarnings() []string {
 	if x != nil {
 		return x.Warnings
+	}
+	return nil
+}
+
+func (x *GetStatusResponse) GetFindings() []*v1.Finding {
+	if x != nil {
+		return x.Findings
 	}
 	return nil
 }
@@ -385,7 +394,9 @@ type InitClusterResponse struct {
 	WorkerToken  string                 `protobuf:"bytes,2,opt,name=worker_token,json=workerToken,proto3" json:"worker_token,omitempty"`
 	ManagerToken string                 `protobuf:"bytes,3,opt,name=manager_token,json=managerToken,proto3" json:"manager_token,omitempty"`
 	// control_addr is the address that other nodes join, HOST:PORT.
-	ControlAddr   string `protobuf:"bytes,4,opt,name=control_addr,json=controlAddr,proto3" json:"control_addr,omitempty"`
+	ControlAddr string `protobuf:"bytes,4,opt,name=control_addr,json=controlAddr,proto3" json:"control_addr,omitempty"`
+	// warnings are the problems that did not prevent the creation of the cluster, one line each.
+	Warnings      []string `protobuf:"bytes,5,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -448,6 +459,13 @@ func (x *InitClusterResponse) GetControlAddr() string {
 	return ""
 }
 
+func (x *InitClusterResponse) GetWarnings() []string {
+	if x != nil {
+		return x.Warnings
+	}
+	return nil
+}
+
 type JoinClusterRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// remote_addr is the address of a manager, HOST[:PORT].
@@ -457,6 +475,8 @@ type JoinClusterRequest struct {
 	ListenAddr    string                   `protobuf:"bytes,4,opt,name=listen_addr,json=listenAddr,proto3" json:"listen_addr,omitempty"`
 	DataPathAddr  string                   `protobuf:"bytes,5,opt,name=data_path_addr,json=dataPathAddr,proto3" json:"data_path_addr,omitempty"`
 	Availability  v1.NodeSpec_Availability `protobuf:"varint,6,opt,name=availability,proto3,enum=cluster.v1.NodeSpec_Availability" json:"availability,omitempty"`
+	// skip_path_check joins without testing that traffic passes between this node and the managers.
+	SkipPathCheck bool `protobuf:"varint,7,opt,name=skip_path_check,json=skipPathCheck,proto3" json:"skip_path_check,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -533,10 +553,19 @@ func (x *JoinClusterRequest) GetAvailability() v1.NodeSpec_Availability {
 	return v1.NodeSpec_Availability(0)
 }
 
+func (x *JoinClusterRequest) GetSkipPathCheck() bool {
+	if x != nil {
+		return x.SkipPathCheck
+	}
+	return false
+}
+
 type JoinClusterResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	NodeId        string                 `protobuf:"bytes,1,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
-	Role          v1.NodeRole            `protobuf:"varint,2,opt,name=role,proto3,enum=cluster.v1.NodeRole" json:"role,omitempty"`
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	NodeId string                 `protobuf:"bytes,1,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
+	Role   v1.NodeRole            `protobuf:"varint,2,opt,name=role,proto3,enum=cluster.v1.NodeRole" json:"role,omitempty"`
+	// warnings are the problems that did not prevent the join, one line each.
+	Warnings      []string `protobuf:"bytes,3,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -583,6 +612,13 @@ func (x *JoinClusterResponse) GetRole() v1.NodeRole {
 		return x.Role
 	}
 	return v1.NodeRole(0)
+}
+
+func (x *JoinClusterResponse) GetWarnings() []string {
+	if x != nil {
+		return x.Warnings
+	}
+	return nil
 }
 
 type UnlockRequest struct {
@@ -1093,9 +1129,12 @@ type DescribeMachineResponse struct {
 	// apparmor_profile is the default AppArmor profile of containers. It is empty if the node has none.
 	ApparmorProfile string `protobuf:"bytes,6,opt,name=apparmor_profile,json=apparmorProfile,proto3" json:"apparmor_profile,omitempty"`
 	// crun_path is the path of crun. It is empty if the node uses the bundled runc.
-	CrunPath      string `protobuf:"bytes,7,opt,name=crun_path,json=crunPath,proto3" json:"crun_path,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	CrunPath string `protobuf:"bytes,7,opt,name=crun_path,json=crunPath,proto3" json:"crun_path,omitempty"`
+	// missing_features lists the means of confining a container that the kernel does not provide: the cgroup controllers
+	// "memory", "cpu", "cpuset", "pids" and "io", and "swap", "cpu-quota" and "seccomp".
+	MissingFeatures []string `protobuf:"bytes,8,rep,name=missing_features,json=missingFeatures,proto3" json:"missing_features,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *DescribeMachineResponse) Reset() {
@@ -1175,6 +1214,13 @@ func (x *DescribeMachineResponse) GetCrunPath() string {
 		return x.CrunPath
 	}
 	return ""
+}
+
+func (x *DescribeMachineResponse) GetMissingFeatures() []string {
+	if x != nil {
+		return x.MissingFeatures
+	}
+	return nil
 }
 
 type ResolveImageRequest struct {
@@ -1402,7 +1448,11 @@ type DiagnoseResponse struct {
 	Findings []string `protobuf:"bytes,4,rep,name=findings,proto3" json:"findings,omitempty"`
 	// commands are shell command lines that fix the findings when root runs them on the node. Some findings have no
 	// command.
-	Commands      []string `protobuf:"bytes,5,rep,name=commands,proto3" json:"commands,omitempty"`
+	Commands []string `protobuf:"bytes,5,rep,name=commands,proto3" json:"commands,omitempty"`
+	// details has one entry for each line of findings.
+	Details []*v1.Finding `protobuf:"bytes,6,rep,name=details,proto3" json:"details,omitempty"`
+	// notes are facts that an operator should check, one line each. They are not problems.
+	Notes         []string `protobuf:"bytes,7,rep,name=notes,proto3" json:"notes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1468,6 +1518,20 @@ func (x *DiagnoseResponse) GetFindings() []string {
 func (x *DiagnoseResponse) GetCommands() []string {
 	if x != nil {
 		return x.Commands
+	}
+	return nil
+}
+
+func (x *DiagnoseResponse) GetDetails() []*v1.Finding {
+	if x != nil {
+		return x.Details
+	}
+	return nil
+}
+
+func (x *DiagnoseResponse) GetNotes() []string {
+	if x != nil {
+		return x.Notes
 	}
 	return nil
 }
@@ -1582,8 +1646,8 @@ var File_node_v1_local_proto protoreflect.FileDescriptor
 
 const file_node_v1_local_proto_rawDesc = "" +
 	"\n" +
-	"\x13node/v1/local.proto\x12\anode.v1\x1a\x12call/v1/call.proto\x1a\x18cluster/v1/cluster.proto\x1a\x15cluster/v1/node.proto\x1a\x18cluster/v1/service.proto\"\x12\n" +
-	"\x10GetStatusRequest\"\xb0\x04\n" +
+	"\x13node/v1/local.proto\x12\anode.v1\x1a\x12call/v1/call.proto\x1a\x18cluster/v1/cluster.proto\x1a\x18cluster/v1/finding.proto\x1a\x15cluster/v1/node.proto\x1a\x18cluster/v1/service.proto\"\x12\n" +
+	"\x10GetStatusRequest\"\xe1\x04\n" +
 	"\x11GetStatusResponse\x126\n" +
 	"\x05state\x18\x01 \x01(\x0e2 .node.v1.GetStatusResponse.StateR\x05state\x12\x10\n" +
 	"\x03err\x18\x02 \x01(\tR\x03err\x12\x17\n" +
@@ -1598,7 +1662,8 @@ const file_node_v1_local_proto_rawDesc = "" +
 	"\x0econtainerd_pid\x18\n" +
 	" \x01(\x05R\rcontainerdPid\x12.\n" +
 	"\x13data_path_encrypted\x18\v \x01(\bR\x11dataPathEncrypted\x12\x1a\n" +
-	"\bwarnings\x18\f \x03(\tR\bwarnings\"z\n" +
+	"\bwarnings\x18\f \x03(\tR\bwarnings\x12/\n" +
+	"\bfindings\x18\r \x03(\v2\x13.cluster.v1.FindingR\bfindings\"z\n" +
 	"\x05State\x12\x15\n" +
 	"\x11STATE_UNSPECIFIED\x10\x00\x12\x12\n" +
 	"\x0eSTATE_INACTIVE\x10\x01\x12\x11\n" +
@@ -1618,12 +1683,13 @@ const file_node_v1_local_proto_rawDesc = "" +
 	"\x11force_new_cluster\x18\b \x01(\bR\x0fforceNewCluster\x12@\n" +
 	"\x1ddefault_addr_pool_mask_length\x18\t \x01(\rR\x19defaultAddrPoolMaskLength\x12*\n" +
 	"\x11encrypt_data_path\x18\n" +
-	" \x01(\bR\x0fencryptDataPath\"\x99\x01\n" +
+	" \x01(\bR\x0fencryptDataPath\"\xb5\x01\n" +
 	"\x13InitClusterResponse\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x12!\n" +
 	"\fworker_token\x18\x02 \x01(\tR\vworkerToken\x12#\n" +
 	"\rmanager_token\x18\x03 \x01(\tR\fmanagerToken\x12!\n" +
-	"\fcontrol_addr\x18\x04 \x01(\tR\vcontrolAddr\"\x8c\x02\n" +
+	"\fcontrol_addr\x18\x04 \x01(\tR\vcontrolAddr\x12\x1a\n" +
+	"\bwarnings\x18\x05 \x03(\tR\bwarnings\"\xb4\x02\n" +
 	"\x12JoinClusterRequest\x12%\n" +
 	"\vremote_addr\x18\x01 \x01(\tB\x04\xe0\xf3\x18\x01R\n" +
 	"remoteAddr\x12\x1a\n" +
@@ -1632,10 +1698,12 @@ const file_node_v1_local_proto_rawDesc = "" +
 	"\vlisten_addr\x18\x04 \x01(\tR\n" +
 	"listenAddr\x12$\n" +
 	"\x0edata_path_addr\x18\x05 \x01(\tR\fdataPathAddr\x12E\n" +
-	"\favailability\x18\x06 \x01(\x0e2!.cluster.v1.NodeSpec.AvailabilityR\favailability\"X\n" +
+	"\favailability\x18\x06 \x01(\x0e2!.cluster.v1.NodeSpec.AvailabilityR\favailability\x12&\n" +
+	"\x0fskip_path_check\x18\a \x01(\bR\rskipPathCheck\"t\n" +
 	"\x13JoinClusterResponse\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x12(\n" +
-	"\x04role\x18\x02 \x01(\x0e2\x14.cluster.v1.NodeRoleR\x04role\"*\n" +
+	"\x04role\x18\x02 \x01(\x0e2\x14.cluster.v1.NodeRoleR\x04role\x12\x1a\n" +
+	"\bwarnings\x18\x03 \x03(\tR\bwarnings\"*\n" +
 	"\rUnlockRequest\x12\x19\n" +
 	"\x03key\x18\x01 \x01(\tB\a\xe0\xf3\x18\x01\x80\x01\x01R\x03key\"\x10\n" +
 	"\x0eUnlockResponse\"\xa0\x01\n" +
@@ -1659,7 +1727,7 @@ const file_node_v1_local_proto_rawDesc = "" +
 	"\x1bCreateDashboardLinkResponse\x12\x10\n" +
 	"\x03url\x18\x01 \x01(\tR\x03url\x12 \n" +
 	"\vfingerprint\x18\x02 \x01(\tR\vfingerprint\"\x18\n" +
-	"\x16DescribeMachineRequest\"\xb8\x02\n" +
+	"\x16DescribeMachineRequest\"\xe3\x02\n" +
 	"\x17DescribeMachineResponse\x12=\n" +
 	"\vdescription\x18\x01 \x01(\v2\x1b.cluster.v1.NodeDescriptionR\vdescription\x12)\n" +
 	"\x10operating_system\x18\x02 \x01(\tR\x0foperatingSystem\x12\x1b\n" +
@@ -1667,7 +1735,8 @@ const file_node_v1_local_proto_rawDesc = "" +
 	"\x0ecgroup_version\x18\x04 \x01(\rR\rcgroupVersion\x12'\n" +
 	"\x0fsystemd_cgroups\x18\x05 \x01(\bR\x0esystemdCgroups\x12)\n" +
 	"\x10apparmor_profile\x18\x06 \x01(\tR\x0fapparmorProfile\x12\x1b\n" +
-	"\tcrun_path\x18\a \x01(\tR\bcrunPath\"[\n" +
+	"\tcrun_path\x18\a \x01(\tR\bcrunPath\x12)\n" +
+	"\x10missing_features\x18\b \x03(\tR\x0fmissingFeatures\"[\n" +
 	"\x13ResolveImageRequest\x12\x1a\n" +
 	"\x05image\x18\x01 \x01(\tB\x04\xe0\xf3\x18\x01R\x05image\x12(\n" +
 	"\rregistry_auth\x18\x02 \x01(\tB\x03\x80\x01\x01R\fregistryAuth\"G\n" +
@@ -1676,13 +1745,15 @@ const file_node_v1_local_proto_rawDesc = "" +
 	"\x11CheckLoginRequest\x12,\n" +
 	"\rregistry_auth\x18\x01 \x01(\tB\a\xe0\xf3\x18\x01\x80\x01\x01R\fregistryAuth\"\x14\n" +
 	"\x12CheckLoginResponse\"\x11\n" +
-	"\x0fDiagnoseRequest\"\xab\x01\n" +
+	"\x0fDiagnoseRequest\"\xf0\x01\n" +
 	"\x10DiagnoseResponse\x12 \n" +
 	"\vdifferences\x18\x01 \x03(\tR\vdifferences\x12#\n" +
 	"\rapplied_index\x18\x02 \x01(\x04R\fappliedIndex\x12\x18\n" +
 	"\arepairs\x18\x03 \x01(\x04R\arepairs\x12\x1a\n" +
 	"\bfindings\x18\x04 \x03(\tR\bfindings\x12\x1a\n" +
-	"\bcommands\x18\x05 \x03(\tR\bcommands\"H\n" +
+	"\bcommands\x18\x05 \x03(\tR\bcommands\x12-\n" +
+	"\adetails\x18\x06 \x03(\v2\x13.cluster.v1.FindingR\adetails\x12\x14\n" +
+	"\x05notes\x18\a \x03(\tR\x05notes\"H\n" +
 	"\x10FetchBlobRequest\x12\x1c\n" +
 	"\x06digest\x18\x01 \x01(\tB\x04\xe0\xf3\x18\x01R\x06digest\x12\x16\n" +
 	"\x06offset\x18\x02 \x01(\x03R\x06offset\"F\n" +
@@ -1753,53 +1824,56 @@ var (
 		(*FetchBlobRequest)(nil),            // 25: node.v1.FetchBlobRequest
 		(*FetchBlobResponse)(nil),           // 26: node.v1.FetchBlobResponse
 		v1.NodeRole(0),                      // 27: cluster.v1.NodeRole
-		v1.NodeSpec_Availability(0),         // 28: cluster.v1.NodeSpec.Availability
-		(*v1.ClusterSpec)(nil),              // 29: cluster.v1.ClusterSpec
-		(*v1.NodeDescription)(nil),          // 30: cluster.v1.NodeDescription
-		(*v1.ResolvedImage)(nil),            // 31: cluster.v1.ResolvedImage
+		(*v1.Finding)(nil),                  // 28: cluster.v1.Finding
+		v1.NodeSpec_Availability(0),         // 29: cluster.v1.NodeSpec.Availability
+		(*v1.ClusterSpec)(nil),              // 30: cluster.v1.ClusterSpec
+		(*v1.NodeDescription)(nil),          // 31: cluster.v1.NodeDescription
+		(*v1.ResolvedImage)(nil),            // 32: cluster.v1.ResolvedImage
 	}
 )
 
 var file_node_v1_local_proto_depIdxs = []int32{
 	0,  // 0: node.v1.GetStatusResponse.state:type_name -> node.v1.GetStatusResponse.State
 	27, // 1: node.v1.GetStatusResponse.role:type_name -> cluster.v1.NodeRole
-	28, // 2: node.v1.InitClusterRequest.availability:type_name -> cluster.v1.NodeSpec.Availability
-	29, // 3: node.v1.InitClusterRequest.spec:type_name -> cluster.v1.ClusterSpec
-	28, // 4: node.v1.JoinClusterRequest.availability:type_name -> cluster.v1.NodeSpec.Availability
-	27, // 5: node.v1.JoinClusterResponse.role:type_name -> cluster.v1.NodeRole
-	30, // 6: node.v1.DescribeMachineResponse.description:type_name -> cluster.v1.NodeDescription
-	31, // 7: node.v1.ResolveImageResponse.image:type_name -> cluster.v1.ResolvedImage
-	1,  // 8: node.v1.LocalService.GetStatus:input_type -> node.v1.GetStatusRequest
-	3,  // 9: node.v1.LocalService.InitCluster:input_type -> node.v1.InitClusterRequest
-	5,  // 10: node.v1.LocalService.JoinCluster:input_type -> node.v1.JoinClusterRequest
-	7,  // 11: node.v1.LocalService.Unlock:input_type -> node.v1.UnlockRequest
-	9,  // 12: node.v1.LocalService.MoveNode:input_type -> node.v1.MoveNodeRequest
-	11, // 13: node.v1.LocalService.LeaveCluster:input_type -> node.v1.LeaveClusterRequest
-	13, // 14: node.v1.LocalService.PreviewLeave:input_type -> node.v1.PreviewLeaveRequest
-	23, // 15: node.v1.LocalService.Diagnose:input_type -> node.v1.DiagnoseRequest
-	15, // 16: node.v1.LocalService.CreateDashboardLink:input_type -> node.v1.CreateDashboardLinkRequest
-	17, // 17: node.v1.LocalService.DescribeMachine:input_type -> node.v1.DescribeMachineRequest
-	19, // 18: node.v1.LocalService.ResolveImage:input_type -> node.v1.ResolveImageRequest
-	21, // 19: node.v1.LocalService.CheckLogin:input_type -> node.v1.CheckLoginRequest
-	25, // 20: node.v1.PeerService.FetchBlob:input_type -> node.v1.FetchBlobRequest
-	2,  // 21: node.v1.LocalService.GetStatus:output_type -> node.v1.GetStatusResponse
-	4,  // 22: node.v1.LocalService.InitCluster:output_type -> node.v1.InitClusterResponse
-	6,  // 23: node.v1.LocalService.JoinCluster:output_type -> node.v1.JoinClusterResponse
-	8,  // 24: node.v1.LocalService.Unlock:output_type -> node.v1.UnlockResponse
-	10, // 25: node.v1.LocalService.MoveNode:output_type -> node.v1.MoveNodeResponse
-	12, // 26: node.v1.LocalService.LeaveCluster:output_type -> node.v1.LeaveClusterResponse
-	14, // 27: node.v1.LocalService.PreviewLeave:output_type -> node.v1.PreviewLeaveResponse
-	24, // 28: node.v1.LocalService.Diagnose:output_type -> node.v1.DiagnoseResponse
-	16, // 29: node.v1.LocalService.CreateDashboardLink:output_type -> node.v1.CreateDashboardLinkResponse
-	18, // 30: node.v1.LocalService.DescribeMachine:output_type -> node.v1.DescribeMachineResponse
-	20, // 31: node.v1.LocalService.ResolveImage:output_type -> node.v1.ResolveImageResponse
-	22, // 32: node.v1.LocalService.CheckLogin:output_type -> node.v1.CheckLoginResponse
-	26, // 33: node.v1.PeerService.FetchBlob:output_type -> node.v1.FetchBlobResponse
-	21, // [21:34] is the sub-list for method output_type
-	8,  // [8:21] is the sub-list for method input_type
-	8,  // [8:8] is the sub-list for extension type_name
-	8,  // [8:8] is the sub-list for extension extendee
-	0,  // [0:8] is the sub-list for field type_name
+	28, // 2: node.v1.GetStatusResponse.findings:type_name -> cluster.v1.Finding
+	29, // 3: node.v1.InitClusterRequest.availability:type_name -> cluster.v1.NodeSpec.Availability
+	30, // 4: node.v1.InitClusterRequest.spec:type_name -> cluster.v1.ClusterSpec
+	29, // 5: node.v1.JoinClusterRequest.availability:type_name -> cluster.v1.NodeSpec.Availability
+	27, // 6: node.v1.JoinClusterResponse.role:type_name -> cluster.v1.NodeRole
+	31, // 7: node.v1.DescribeMachineResponse.description:type_name -> cluster.v1.NodeDescription
+	32, // 8: node.v1.ResolveImageResponse.image:type_name -> cluster.v1.ResolvedImage
+	28, // 9: node.v1.DiagnoseResponse.details:type_name -> cluster.v1.Finding
+	1,  // 10: node.v1.LocalService.GetStatus:input_type -> node.v1.GetStatusRequest
+	3,  // 11: node.v1.LocalService.InitCluster:input_type -> node.v1.InitClusterRequest
+	5,  // 12: node.v1.LocalService.JoinCluster:input_type -> node.v1.JoinClusterRequest
+	7,  // 13: node.v1.LocalService.Unlock:input_type -> node.v1.UnlockRequest
+	9,  // 14: node.v1.LocalService.MoveNode:input_type -> node.v1.MoveNodeRequest
+	11, // 15: node.v1.LocalService.LeaveCluster:input_type -> node.v1.LeaveClusterRequest
+	13, // 16: node.v1.LocalService.PreviewLeave:input_type -> node.v1.PreviewLeaveRequest
+	23, // 17: node.v1.LocalService.Diagnose:input_type -> node.v1.DiagnoseRequest
+	15, // 18: node.v1.LocalService.CreateDashboardLink:input_type -> node.v1.CreateDashboardLinkRequest
+	17, // 19: node.v1.LocalService.DescribeMachine:input_type -> node.v1.DescribeMachineRequest
+	19, // 20: node.v1.LocalService.ResolveImage:input_type -> node.v1.ResolveImageRequest
+	21, // 21: node.v1.LocalService.CheckLogin:input_type -> node.v1.CheckLoginRequest
+	25, // 22: node.v1.PeerService.FetchBlob:input_type -> node.v1.FetchBlobRequest
+	2,  // 23: node.v1.LocalService.GetStatus:output_type -> node.v1.GetStatusResponse
+	4,  // 24: node.v1.LocalService.InitCluster:output_type -> node.v1.InitClusterResponse
+	6,  // 25: node.v1.LocalService.JoinCluster:output_type -> node.v1.JoinClusterResponse
+	8,  // 26: node.v1.LocalService.Unlock:output_type -> node.v1.UnlockResponse
+	10, // 27: node.v1.LocalService.MoveNode:output_type -> node.v1.MoveNodeResponse
+	12, // 28: node.v1.LocalService.LeaveCluster:output_type -> node.v1.LeaveClusterResponse
+	14, // 29: node.v1.LocalService.PreviewLeave:output_type -> node.v1.PreviewLeaveResponse
+	24, // 30: node.v1.LocalService.Diagnose:output_type -> node.v1.DiagnoseResponse
+	16, // 31: node.v1.LocalService.CreateDashboardLink:output_type -> node.v1.CreateDashboardLinkResponse
+	18, // 32: node.v1.LocalService.DescribeMachine:output_type -> node.v1.DescribeMachineResponse
+	20, // 33: node.v1.LocalService.ResolveImage:output_type -> node.v1.ResolveImageResponse
+	22, // 34: node.v1.LocalService.CheckLogin:output_type -> node.v1.CheckLoginResponse
+	26, // 35: node.v1.PeerService.FetchBlob:output_type -> node.v1.FetchBlobResponse
+	23, // [23:36] is the sub-list for method output_type
+	10, // [10:23] is the sub-list for method input_type
+	10, // [10:10] is the sub-list for extension type_name
+	10, // [10:10] is the sub-list for extension extendee
+	0,  // [0:10] is the sub-list for field type_name
 }
 
 func init() { file_node_v1_local_proto_init() }

@@ -14,6 +14,7 @@ import (
 	unsafe "unsafe"
 
 	_ "github.com/muster/muster/proto/call/v1"
+	v1 "github.com/muster/muster/proto/cluster/v1"
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	durationpb "google.golang.org/protobuf/types/known/durationpb"
@@ -44,6 +45,11 @@ const (
 	Problem_CHECK_WORKER      Problem_Check = 10
 	Problem_CHECK_BACKUP      Problem_Check = 11
 	Problem_CHECK_ACCESS      Problem_Check = 12
+	// The remaining checks do not concern the managers' ability to work, so they do not block an upgrade.
+	Problem_CHECK_NODE    Problem_Check = 13
+	Problem_CHECK_NETWORK Problem_Check = 14
+	Problem_CHECK_ROUTE   Problem_Check = 15
+	Problem_CHECK_SERVICE Problem_Check = 16
 )
 
 // Enum value maps for Problem_Check.
@@ -62,6 +68,10 @@ var (
 		10: "CHECK_WORKER",
 		11: "CHECK_BACKUP",
 		12: "CHECK_ACCESS",
+		13: "CHECK_NODE",
+		14: "CHECK_NETWORK",
+		15: "CHECK_ROUTE",
+		16: "CHECK_SERVICE",
 	}
 	Problem_Check_value = map[string]int32{
 		"CHECK_UNSPECIFIED": 0,
@@ -77,6 +87,10 @@ var (
 		"CHECK_WORKER":      10,
 		"CHECK_BACKUP":      11,
 		"CHECK_ACCESS":      12,
+		"CHECK_NODE":        13,
+		"CHECK_NETWORK":     14,
+		"CHECK_ROUTE":       15,
+		"CHECK_SERVICE":     16,
 	}
 )
 
@@ -570,7 +584,10 @@ type Problem struct {
 	// node_id is empty if the problem does not concern a single node.
 	NodeId string `protobuf:"bytes,3,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
 	// message is one line that describes the problem and its remedy.
-	Message       string `protobuf:"bytes,4,opt,name=message,proto3" json:"message,omitempty"`
+	Message string `protobuf:"bytes,4,opt,name=message,proto3" json:"message,omitempty"`
+	// finding is the problem's entry in the list of findings. It is unset for a summary of several findings, and for a
+	// change in progress.
+	Finding       *v1.Finding `protobuf:"bytes,5,opt,name=finding,proto3" json:"finding,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -633,11 +650,18 @@ func (x *Problem) GetMessage() string {
 	return ""
 }
 
+func (x *Problem) GetFinding() *v1.Finding {
+	if x != nil {
+		return x.Finding
+	}
+	return nil
+}
+
 var File_quorum_v1_quorum_proto protoreflect.FileDescriptor
 
 const file_quorum_v1_quorum_proto_rawDesc = "" +
 	"\n" +
-	"\x16quorum/v1/quorum.proto\x12\tquorum.v1\x1a\x12call/v1/call.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"?\n" +
+	"\x16quorum/v1/quorum.proto\x12\tquorum.v1\x1a\x12call/v1/call.proto\x1a\x18cluster/v1/finding.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"?\n" +
 	"\x19TransferLeadershipRequest\x12\x0e\n" +
 	"\x02to\x18\x01 \x01(\tR\x02to\x12\x12\n" +
 	"\x04from\x18\x02 \x01(\tR\x04from\"U\n" +
@@ -673,12 +697,13 @@ const file_quorum_v1_quorum_proto_rawDesc = "" +
 	"\tlog_bytes\x18\x04 \x01(\x04R\blogBytes\x12<\n" +
 	"\fdisk_latency\x18\x05 \x01(\v2\x19.google.protobuf.DurationR\vdiskLatency\x12\x1d\n" +
 	"\n" +
-	"disk_error\x18\x06 \x01(\tR\tdiskError\"\xfb\x02\n" +
+	"disk_error\x18\x06 \x01(\tR\tdiskError\"\xf1\x03\n" +
 	"\aProblem\x12.\n" +
 	"\x05check\x18\x01 \x01(\x0e2\x18.quorum.v1.Problem.CheckR\x05check\x12\x18\n" +
 	"\awarning\x18\x02 \x01(\bR\awarning\x12\x17\n" +
 	"\anode_id\x18\x03 \x01(\tR\x06nodeId\x12\x18\n" +
-	"\amessage\x18\x04 \x01(\tR\amessage\"\xf2\x01\n" +
+	"\amessage\x18\x04 \x01(\tR\amessage\x12-\n" +
+	"\afinding\x18\x05 \x01(\v2\x13.cluster.v1.FindingR\afinding\"\xb9\x02\n" +
 	"\x05Check\x12\x15\n" +
 	"\x11CHECK_UNSPECIFIED\x10\x00\x12\x10\n" +
 	"\fCHECK_QUORUM\x10\x01\x12\x11\n" +
@@ -695,7 +720,12 @@ const file_quorum_v1_quorum_proto_rawDesc = "" +
 	"\fCHECK_WORKER\x10\n" +
 	"\x12\x10\n" +
 	"\fCHECK_BACKUP\x10\v\x12\x10\n" +
-	"\fCHECK_ACCESS\x10\f2\x96\x01\n" +
+	"\fCHECK_ACCESS\x10\f\x12\x0e\n" +
+	"\n" +
+	"CHECK_NODE\x10\r\x12\x11\n" +
+	"\rCHECK_NETWORK\x10\x0e\x12\x0f\n" +
+	"\vCHECK_ROUTE\x10\x0f\x12\x11\n" +
+	"\rCHECK_SERVICE\x10\x102\x96\x01\n" +
 	"\rLeaderService\x12\x84\x01\n" +
 	"\x12TransferLeadership\x12$.quorum.v1.TransferLeadershipRequest\x1a%.quorum.v1.TransferLeadershipResponse\"!\xc8\xf3\x18\x02\xd0\xf3\x18\x01\xda\xf3\x18\x02\x03\x04\xe2\xf4\x18\x0foperate cluster2w\n" +
 	"\rHealthService\x12f\n" +
@@ -729,26 +759,28 @@ var (
 		(*Problem)(nil),                    // 7: quorum.v1.Problem
 		(*timestamppb.Timestamp)(nil),      // 8: google.protobuf.Timestamp
 		(*durationpb.Duration)(nil),        // 9: google.protobuf.Duration
+		(*v1.Finding)(nil),                 // 10: cluster.v1.Finding
 	}
 )
 
 var file_quorum_v1_quorum_proto_depIdxs = []int32{
-	5, // 0: quorum.v1.GetHealthResponse.managers:type_name -> quorum.v1.Manager
-	7, // 1: quorum.v1.GetHealthResponse.problems:type_name -> quorum.v1.Problem
-	6, // 2: quorum.v1.Manager.replica:type_name -> quorum.v1.Replica
-	8, // 3: quorum.v1.Manager.certificate_expires_at:type_name -> google.protobuf.Timestamp
-	9, // 4: quorum.v1.Manager.clock_skew:type_name -> google.protobuf.Duration
-	9, // 5: quorum.v1.Replica.disk_latency:type_name -> google.protobuf.Duration
-	0, // 6: quorum.v1.Problem.check:type_name -> quorum.v1.Problem.Check
-	1, // 7: quorum.v1.LeaderService.TransferLeadership:input_type -> quorum.v1.TransferLeadershipRequest
-	3, // 8: quorum.v1.HealthService.GetHealth:input_type -> quorum.v1.GetHealthRequest
-	2, // 9: quorum.v1.LeaderService.TransferLeadership:output_type -> quorum.v1.TransferLeadershipResponse
-	4, // 10: quorum.v1.HealthService.GetHealth:output_type -> quorum.v1.GetHealthResponse
-	9, // [9:11] is the sub-list for method output_type
-	7, // [7:9] is the sub-list for method input_type
-	7, // [7:7] is the sub-list for extension type_name
-	7, // [7:7] is the sub-list for extension extendee
-	0, // [0:7] is the sub-list for field type_name
+	5,  // 0: quorum.v1.GetHealthResponse.managers:type_name -> quorum.v1.Manager
+	7,  // 1: quorum.v1.GetHealthResponse.problems:type_name -> quorum.v1.Problem
+	6,  // 2: quorum.v1.Manager.replica:type_name -> quorum.v1.Replica
+	8,  // 3: quorum.v1.Manager.certificate_expires_at:type_name -> google.protobuf.Timestamp
+	9,  // 4: quorum.v1.Manager.clock_skew:type_name -> google.protobuf.Duration
+	9,  // 5: quorum.v1.Replica.disk_latency:type_name -> google.protobuf.Duration
+	0,  // 6: quorum.v1.Problem.check:type_name -> quorum.v1.Problem.Check
+	10, // 7: quorum.v1.Problem.finding:type_name -> cluster.v1.Finding
+	1,  // 8: quorum.v1.LeaderService.TransferLeadership:input_type -> quorum.v1.TransferLeadershipRequest
+	3,  // 9: quorum.v1.HealthService.GetHealth:input_type -> quorum.v1.GetHealthRequest
+	2,  // 10: quorum.v1.LeaderService.TransferLeadership:output_type -> quorum.v1.TransferLeadershipResponse
+	4,  // 11: quorum.v1.HealthService.GetHealth:output_type -> quorum.v1.GetHealthResponse
+	10, // [10:12] is the sub-list for method output_type
+	8,  // [8:10] is the sub-list for method input_type
+	8,  // [8:8] is the sub-list for extension type_name
+	8,  // [8:8] is the sub-list for extension extendee
+	0,  // [0:8] is the sub-list for field type_name
 }
 
 func init() { file_quorum_v1_quorum_proto_init() }

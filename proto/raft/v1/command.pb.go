@@ -178,6 +178,10 @@ type Change struct {
 	//	*Change_ChangeStack
 	//	*Change_SweepStack
 	//	*Change_WriteVolatile
+	//	*Change_CreateReceiver
+	//	*Change_DeleteReceiver
+	//	*Change_QueueNotifications
+	//	*Change_RecordDelivery
 	//	*Change_Note
 	Kind          isChange_Kind `protobuf_oneof:"kind"`
 	unknownFields protoimpl.UnknownFields
@@ -662,6 +666,42 @@ func (x *Change) GetWriteVolatile() *WriteVolatile {
 	return nil
 }
 
+func (x *Change) GetCreateReceiver() *CreateReceiver {
+	if x != nil {
+		if x, ok := x.Kind.(*Change_CreateReceiver); ok {
+			return x.CreateReceiver
+		}
+	}
+	return nil
+}
+
+func (x *Change) GetDeleteReceiver() *DeleteReceiver {
+	if x != nil {
+		if x, ok := x.Kind.(*Change_DeleteReceiver); ok {
+			return x.DeleteReceiver
+		}
+	}
+	return nil
+}
+
+func (x *Change) GetQueueNotifications() *QueueNotifications {
+	if x != nil {
+		if x, ok := x.Kind.(*Change_QueueNotifications); ok {
+			return x.QueueNotifications
+		}
+	}
+	return nil
+}
+
+func (x *Change) GetRecordDelivery() *RecordDelivery {
+	if x != nil {
+		if x, ok := x.Kind.(*Change_RecordDelivery); ok {
+			return x.RecordDelivery
+		}
+	}
+	return nil
+}
+
 func (x *Change) GetNote() *v1.Note {
 	if x != nil {
 		if x, ok := x.Kind.(*Change_Note); ok {
@@ -871,6 +911,22 @@ type Change_WriteVolatile struct {
 	WriteVolatile *WriteVolatile `protobuf:"bytes,260,opt,name=write_volatile,json=writeVolatile,proto3,oneof"`
 }
 
+type Change_CreateReceiver struct {
+	CreateReceiver *CreateReceiver `protobuf:"bytes,270,opt,name=create_receiver,json=createReceiver,proto3,oneof"`
+}
+
+type Change_DeleteReceiver struct {
+	DeleteReceiver *DeleteReceiver `protobuf:"bytes,271,opt,name=delete_receiver,json=deleteReceiver,proto3,oneof"`
+}
+
+type Change_QueueNotifications struct {
+	QueueNotifications *QueueNotifications `protobuf:"bytes,272,opt,name=queue_notifications,json=queueNotifications,proto3,oneof"`
+}
+
+type Change_RecordDelivery struct {
+	RecordDelivery *RecordDelivery `protobuf:"bytes,273,opt,name=record_delivery,json=recordDelivery,proto3,oneof"`
+}
+
 type Change_Note struct {
 	// note records an event and changes no object.
 	Note *v1.Note `protobuf:"bytes,40,opt,name=note,proto3,oneof"`
@@ -973,6 +1029,14 @@ func (*Change_ChangeStack) isChange_Kind() {}
 func (*Change_SweepStack) isChange_Kind() {}
 
 func (*Change_WriteVolatile) isChange_Kind() {}
+
+func (*Change_CreateReceiver) isChange_Kind() {}
+
+func (*Change_DeleteReceiver) isChange_Kind() {}
+
+func (*Change_QueueNotifications) isChange_Kind() {}
+
+func (*Change_RecordDelivery) isChange_Kind() {}
 
 func (*Change_Note) isChange_Kind() {}
 
@@ -4326,11 +4390,250 @@ func (*SetClock) Descriptor() ([]byte, []int) {
 	return file_raft_v1_command_proto_rawDescGZIP(), []int{54}
 }
 
+// CreateReceiver adds a receiver of notifications. It is rejected if the name is in use.
+type CreateReceiver struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Spec          *v12.ReceiverSpec      `protobuf:"bytes,1,opt,name=spec,proto3" json:"spec,omitempty"`
+	Url           string                 `protobuf:"bytes,2,opt,name=url,proto3" json:"url,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CreateReceiver) Reset() {
+	*x = CreateReceiver{}
+	mi := &file_raft_v1_command_proto_msgTypes[55]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CreateReceiver) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CreateReceiver) ProtoMessage() {}
+
+func (x *CreateReceiver) ProtoReflect() protoreflect.Message {
+	mi := &file_raft_v1_command_proto_msgTypes[55]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CreateReceiver.ProtoReflect.Descriptor instead.
+func (*CreateReceiver) Descriptor() ([]byte, []int) {
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{55}
+}
+
+func (x *CreateReceiver) GetSpec() *v12.ReceiverSpec {
+	if x != nil {
+		return x.Spec
+	}
+	return nil
+}
+
+func (x *CreateReceiver) GetUrl() string {
+	if x != nil {
+		return x.Url
+	}
+	return ""
+}
+
+// DeleteReceiver removes a receiver.
+type DeleteReceiver struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DeleteReceiver) Reset() {
+	*x = DeleteReceiver{}
+	mi := &file_raft_v1_command_proto_msgTypes[56]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DeleteReceiver) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DeleteReceiver) ProtoMessage() {}
+
+func (x *DeleteReceiver) ProtoReflect() protoreflect.Message {
+	mi := &file_raft_v1_command_proto_msgTypes[56]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DeleteReceiver.ProtoReflect.Descriptor instead.
+func (*DeleteReceiver) Descriptor() ([]byte, []int) {
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{56}
+}
+
+func (x *DeleteReceiver) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+// QueueNotifications appends to a receiver's queue. It skips the end of a finding that is not open, and the start of
+// an open finding unless the severity has risen.
+type QueueNotifications struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Receiver      string                 `protobuf:"bytes,1,opt,name=receiver,proto3" json:"receiver,omitempty"`
+	Notifications []*v12.Notification    `protobuf:"bytes,2,rep,name=notifications,proto3" json:"notifications,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *QueueNotifications) Reset() {
+	*x = QueueNotifications{}
+	mi := &file_raft_v1_command_proto_msgTypes[57]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *QueueNotifications) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*QueueNotifications) ProtoMessage() {}
+
+func (x *QueueNotifications) ProtoReflect() protoreflect.Message {
+	mi := &file_raft_v1_command_proto_msgTypes[57]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use QueueNotifications.ProtoReflect.Descriptor instead.
+func (*QueueNotifications) Descriptor() ([]byte, []int) {
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{57}
+}
+
+func (x *QueueNotifications) GetReceiver() string {
+	if x != nil {
+		return x.Receiver
+	}
+	return ""
+}
+
+func (x *QueueNotifications) GetNotifications() []*v12.Notification {
+	if x != nil {
+		return x.Notifications
+	}
+	return nil
+}
+
+// RecordDelivery records an attempt to send a message. It is skipped unless the receiver has the given version.
+type RecordDelivery struct {
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Receiver string                 `protobuf:"bytes,1,opt,name=receiver,proto3" json:"receiver,omitempty"`
+	Version  uint64                 `protobuf:"varint,2,opt,name=version,proto3" json:"version,omitempty"`
+	// delivered is the next value of Receiver.delivered, if it is greater than the current one.
+	Delivered uint64 `protobuf:"varint,3,opt,name=delivered,proto3" json:"delivered,omitempty"`
+	Heartbeat bool   `protobuf:"varint,4,opt,name=heartbeat,proto3" json:"heartbeat,omitempty"`
+	// err is set if the attempt failed. delivered and heartbeat then have no effect.
+	Err           string               `protobuf:"bytes,5,opt,name=err,proto3" json:"err,omitempty"`
+	RetryAfter    *durationpb.Duration `protobuf:"bytes,6,opt,name=retry_after,json=retryAfter,proto3" json:"retry_after,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RecordDelivery) Reset() {
+	*x = RecordDelivery{}
+	mi := &file_raft_v1_command_proto_msgTypes[58]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RecordDelivery) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RecordDelivery) ProtoMessage() {}
+
+func (x *RecordDelivery) ProtoReflect() protoreflect.Message {
+	mi := &file_raft_v1_command_proto_msgTypes[58]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RecordDelivery.ProtoReflect.Descriptor instead.
+func (*RecordDelivery) Descriptor() ([]byte, []int) {
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{58}
+}
+
+func (x *RecordDelivery) GetReceiver() string {
+	if x != nil {
+		return x.Receiver
+	}
+	return ""
+}
+
+func (x *RecordDelivery) GetVersion() uint64 {
+	if x != nil {
+		return x.Version
+	}
+	return 0
+}
+
+func (x *RecordDelivery) GetDelivered() uint64 {
+	if x != nil {
+		return x.Delivered
+	}
+	return 0
+}
+
+func (x *RecordDelivery) GetHeartbeat() bool {
+	if x != nil {
+		return x.Heartbeat
+	}
+	return false
+}
+
+func (x *RecordDelivery) GetErr() string {
+	if x != nil {
+		return x.Err
+	}
+	return ""
+}
+
+func (x *RecordDelivery) GetRetryAfter() *durationpb.Duration {
+	if x != nil {
+		return x.RetryAfter
+	}
+	return nil
+}
+
 var File_raft_v1_command_proto protoreflect.FileDescriptor
 
 const file_raft_v1_command_proto_rawDesc = "" +
 	"\n" +
-	"\x15raft/v1/command.proto\x12\araft.v1\x1a\x13call/v1/audit.proto\x1a\x13call/v1/since.proto\x1a\x1acluster/v1/autoscale.proto\x1a\x17cluster/v1/backup.proto\x1a\x19cluster/v1/balancer.proto\x1a\x18cluster/v1/cluster.proto\x1a\x17cluster/v1/docker.proto\x1a\x19cluster/v1/document.proto\x1a\x15cluster/v1/file.proto\x1a\x15cluster/v1/host.proto\x1a\x14cluster/v1/job.proto\x1a\x18cluster/v1/network.proto\x1a\x15cluster/v1/node.proto\x1a\x18cluster/v1/service.proto\x1a\x16cluster/v1/stack.proto\x1a\x15cluster/v1/task.proto\x1a\x15cluster/v1/user.proto\x1a\x17cluster/v1/volume.proto\x1a\x16events/v1/events.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x8a\x02\n" +
+	"\x15raft/v1/command.proto\x12\araft.v1\x1a\x13call/v1/audit.proto\x1a\x13call/v1/since.proto\x1a\x1acluster/v1/autoscale.proto\x1a\x17cluster/v1/backup.proto\x1a\x19cluster/v1/balancer.proto\x1a\x18cluster/v1/cluster.proto\x1a\x17cluster/v1/docker.proto\x1a\x19cluster/v1/document.proto\x1a\x15cluster/v1/file.proto\x1a\x15cluster/v1/host.proto\x1a\x14cluster/v1/job.proto\x1a\x18cluster/v1/network.proto\x1a\x15cluster/v1/node.proto\x1a\x19cluster/v1/receiver.proto\x1a\x18cluster/v1/service.proto\x1a\x16cluster/v1/stack.proto\x1a\x15cluster/v1/task.proto\x1a\x15cluster/v1/user.proto\x1a\x17cluster/v1/volume.proto\x1a\x16events/v1/events.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x8a\x02\n" +
 	"\aCommand\x12;\n" +
 	"\vproposed_at\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\n" +
 	"proposedAt\x12)\n" +
@@ -4341,7 +4644,7 @@ const file_raft_v1_command_proto_rawDesc = "" +
 	"request_of\x18\x04 \x01(\tR\trequestOf\x12)\n" +
 	"\x06origin\x18\x05 \x01(\v2\x11.events.v1.OriginR\x06origin\x12.\n" +
 	"\x04call\x18\n" +
-	" \x01(\v2\x14.call.v1.AttributionB\x04\xe0\xf9\x18\x02R\x04call\"\xd4\x19\n" +
+	" \x01(\v2\x14.call.v1.AttributionB\x04\xe0\xf9\x18\x02R\x04call\"\x8c\x1c\n" +
 	"\x06Change\x12?\n" +
 	"\x0ecreate_cluster\x18\x01 \x01(\v2\x16.raft.v1.CreateClusterH\x00R\rcreateCluster\x12C\n" +
 	"\x10put_cluster_spec\x18\x02 \x01(\v2\x17.raft.v1.PutClusterSpecH\x00R\x0eputClusterSpec\x12?\n" +
@@ -4401,7 +4704,11 @@ const file_raft_v1_command_proto_rawDesc = "" +
 	"\fchange_stack\x18\x1c \x01(\v2\x14.raft.v1.ChangeStackH\x00R\vchangeStack\x126\n" +
 	"\vsweep_stack\x18\x1d \x01(\v2\x13.raft.v1.SweepStackH\x00R\n" +
 	"sweepStack\x12F\n" +
-	"\x0ewrite_volatile\x18\x84\x02 \x01(\v2\x16.raft.v1.WriteVolatileB\x04\xe0\xf9\x18\x04H\x00R\rwriteVolatile\x12%\n" +
+	"\x0ewrite_volatile\x18\x84\x02 \x01(\v2\x16.raft.v1.WriteVolatileB\x04\xe0\xf9\x18\x04H\x00R\rwriteVolatile\x12I\n" +
+	"\x0fcreate_receiver\x18\x8e\x02 \x01(\v2\x17.raft.v1.CreateReceiverB\x04\xe0\xf9\x18\x04H\x00R\x0ecreateReceiver\x12I\n" +
+	"\x0fdelete_receiver\x18\x8f\x02 \x01(\v2\x17.raft.v1.DeleteReceiverB\x04\xe0\xf9\x18\x04H\x00R\x0edeleteReceiver\x12U\n" +
+	"\x13queue_notifications\x18\x90\x02 \x01(\v2\x1b.raft.v1.QueueNotificationsB\x04\xe0\xf9\x18\x04H\x00R\x12queueNotifications\x12I\n" +
+	"\x0frecord_delivery\x18\x91\x02 \x01(\v2\x17.raft.v1.RecordDeliveryB\x04\xe0\xf9\x18\x04H\x00R\x0erecordDelivery\x12%\n" +
 	"\x04note\x18( \x01(\v2\x0f.events.v1.NoteH\x00R\x04noteB\x06\n" +
 	"\x04kind\"\xa7\x03\n" +
 	"\rCreateCluster\x12\x0e\n" +
@@ -4668,7 +4975,23 @@ const file_raft_v1_command_proto_rawDesc = "" +
 	"DeleteTask\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\"\n" +
 	"\n" +
-	"\bSetClockB\x87\x01\n" +
+	"\bSetClock\"U\n" +
+	"\x0eCreateReceiver\x12,\n" +
+	"\x04spec\x18\x01 \x01(\v2\x18.cluster.v1.ReceiverSpecR\x04spec\x12\x15\n" +
+	"\x03url\x18\x02 \x01(\tB\x03\x80\x01\x01R\x03url\"$\n" +
+	"\x0eDeleteReceiver\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\"p\n" +
+	"\x12QueueNotifications\x12\x1a\n" +
+	"\breceiver\x18\x01 \x01(\tR\breceiver\x12>\n" +
+	"\rnotifications\x18\x02 \x03(\v2\x18.cluster.v1.NotificationR\rnotifications\"\xd0\x01\n" +
+	"\x0eRecordDelivery\x12\x1a\n" +
+	"\breceiver\x18\x01 \x01(\tR\breceiver\x12\x18\n" +
+	"\aversion\x18\x02 \x01(\x04R\aversion\x12\x1c\n" +
+	"\tdelivered\x18\x03 \x01(\x04R\tdelivered\x12\x1c\n" +
+	"\theartbeat\x18\x04 \x01(\bR\theartbeat\x12\x10\n" +
+	"\x03err\x18\x05 \x01(\tR\x03err\x12:\n" +
+	"\vretry_after\x18\x06 \x01(\v2\x19.google.protobuf.DurationR\n" +
+	"retryAfterB\x87\x01\n" +
 	"\vcom.raft.v1B\fCommandProtoP\x01Z-github.com/muster/muster/proto/raft/v1;raftv1\xa2\x02\x03RXX\xaa\x02\aRaft.V1\xca\x02\aRaft\\V1\xe2\x02\x13Raft\\V1\\GPBMetadata\xea\x02\bRaft::V1b\x06proto3"
 
 var (
@@ -4684,7 +5007,7 @@ func file_raft_v1_command_proto_rawDescGZIP() []byte {
 }
 
 var (
-	file_raft_v1_command_proto_msgTypes = make([]protoimpl.MessageInfo, 60)
+	file_raft_v1_command_proto_msgTypes = make([]protoimpl.MessageInfo, 64)
 	file_raft_v1_command_proto_goTypes  = []any{
 		(*Command)(nil),                  // 0: raft.v1.Command
 		(*Change)(nil),                   // 1: raft.v1.Change
@@ -4741,68 +5064,74 @@ var (
 		(*ObserveTask)(nil),              // 52: raft.v1.ObserveTask
 		(*DeleteTask)(nil),               // 53: raft.v1.DeleteTask
 		(*SetClock)(nil),                 // 54: raft.v1.SetClock
-		nil,                              // 55: raft.v1.UpdateVolume.LabelsEntry
-		nil,                              // 56: raft.v1.ChangeStack.PoliciesEntry
-		nil,                              // 57: raft.v1.ChangeStack.PausedEntry
-		nil,                              // 58: raft.v1.ChangeStack.SuccessorsEntry
-		nil,                              // 59: raft.v1.ChangeStack.TaskMetadataEntry
-		(*timestamppb.Timestamp)(nil),    // 60: google.protobuf.Timestamp
-		(*v1.Origin)(nil),                // 61: events.v1.Origin
-		(*v11.Attribution)(nil),          // 62: call.v1.Attribution
-		(*v1.Note)(nil),                  // 63: events.v1.Note
-		(*v12.ClusterSpec)(nil),          // 64: cluster.v1.ClusterSpec
-		(*v12.AddrPool)(nil),             // 65: cluster.v1.AddrPool
-		(*v12.TokenKeys)(nil),            // 66: cluster.v1.TokenKeys
-		v12.NodeRole(0),                  // 67: cluster.v1.NodeRole
-		(*v12.RootRotation)(nil),         // 68: cluster.v1.RootRotation
-		(*v12.NetworkSpec)(nil),          // 69: cluster.v1.NetworkSpec
-		(*v12.DockerForm)(nil),           // 70: cluster.v1.DockerForm
-		(*v12.FileSpec)(nil),             // 71: cluster.v1.FileSpec
-		(*v12.User)(nil),                 // 72: cluster.v1.User
-		(*v12.BackupSpec)(nil),           // 73: cluster.v1.BackupSpec
-		(*v12.BackupAttempt)(nil),        // 74: cluster.v1.BackupAttempt
-		(*v12.RouteKeys)(nil),            // 75: cluster.v1.RouteKeys
-		(*v12.Certificate)(nil),          // 76: cluster.v1.Certificate
-		(*v12.CertificateOrder)(nil),     // 77: cluster.v1.CertificateOrder
-		(*v12.Recovery)(nil),             // 78: cluster.v1.Recovery
-		(*v12.VolumeSpec)(nil),           // 79: cluster.v1.VolumeSpec
-		(*v12.VolumePolicy)(nil),         // 80: cluster.v1.VolumePolicy
-		v12.VolumePolicy_Availability(0), // 81: cluster.v1.VolumePolicy.Availability
-		(*v12.VolumeMove)(nil),           // 82: cluster.v1.VolumeMove
-		v12.VolumeMove_Phase(0),          // 83: cluster.v1.VolumeMove.Phase
-		(*v12.NodeSpec)(nil),             // 84: cluster.v1.NodeSpec
-		(*v12.NodeDescription)(nil),      // 85: cluster.v1.NodeDescription
-		(*v12.NodeStatus)(nil),           // 86: cluster.v1.NodeStatus
-		(*v12.NodeImage)(nil),            // 87: cluster.v1.NodeImage
-		(*v12.NodeVolume)(nil),           // 88: cluster.v1.NodeVolume
-		(*v12.ServiceSpec)(nil),          // 89: cluster.v1.ServiceSpec
-		(*v12.Port)(nil),                 // 90: cluster.v1.Port
-		(*v12.ResolvedImage)(nil),        // 91: cluster.v1.ResolvedImage
-		(*v12.ResolvedFile)(nil),         // 92: cluster.v1.ResolvedFile
-		(*v12.AutoscalePolicy)(nil),      // 93: cluster.v1.AutoscalePolicy
-		(*v12.JobStatus)(nil),            // 94: cluster.v1.JobStatus
-		(*v12.UpdateStatus)(nil),         // 95: cluster.v1.UpdateStatus
-		(*v12.RebalanceStatus)(nil),      // 96: cluster.v1.RebalanceStatus
-		(*v12.StackRevision)(nil),        // 97: cluster.v1.StackRevision
-		(*v12.ObjectRef)(nil),            // 98: cluster.v1.ObjectRef
-		(*v12.Document)(nil),             // 99: cluster.v1.Document
-		(*durationpb.Duration)(nil),      // 100: google.protobuf.Duration
-		(*v12.BalancerSpec)(nil),         // 101: cluster.v1.BalancerSpec
-		(*v12.Task)(nil),                 // 102: cluster.v1.Task
-		(*v12.Attachment)(nil),           // 103: cluster.v1.Attachment
-		(*v12.GenericResource)(nil),      // 104: cluster.v1.GenericResource
-		(*v12.NodeEndpoint)(nil),         // 105: cluster.v1.NodeEndpoint
-		v12.TaskState(0),                 // 106: cluster.v1.TaskState
-		(*v12.TaskStatus)(nil),           // 107: cluster.v1.TaskStatus
-		(*v12.TaskMetadata)(nil),         // 108: cluster.v1.TaskMetadata
+		(*CreateReceiver)(nil),           // 55: raft.v1.CreateReceiver
+		(*DeleteReceiver)(nil),           // 56: raft.v1.DeleteReceiver
+		(*QueueNotifications)(nil),       // 57: raft.v1.QueueNotifications
+		(*RecordDelivery)(nil),           // 58: raft.v1.RecordDelivery
+		nil,                              // 59: raft.v1.UpdateVolume.LabelsEntry
+		nil,                              // 60: raft.v1.ChangeStack.PoliciesEntry
+		nil,                              // 61: raft.v1.ChangeStack.PausedEntry
+		nil,                              // 62: raft.v1.ChangeStack.SuccessorsEntry
+		nil,                              // 63: raft.v1.ChangeStack.TaskMetadataEntry
+		(*timestamppb.Timestamp)(nil),    // 64: google.protobuf.Timestamp
+		(*v1.Origin)(nil),                // 65: events.v1.Origin
+		(*v11.Attribution)(nil),          // 66: call.v1.Attribution
+		(*v1.Note)(nil),                  // 67: events.v1.Note
+		(*v12.ClusterSpec)(nil),          // 68: cluster.v1.ClusterSpec
+		(*v12.AddrPool)(nil),             // 69: cluster.v1.AddrPool
+		(*v12.TokenKeys)(nil),            // 70: cluster.v1.TokenKeys
+		v12.NodeRole(0),                  // 71: cluster.v1.NodeRole
+		(*v12.RootRotation)(nil),         // 72: cluster.v1.RootRotation
+		(*v12.NetworkSpec)(nil),          // 73: cluster.v1.NetworkSpec
+		(*v12.DockerForm)(nil),           // 74: cluster.v1.DockerForm
+		(*v12.FileSpec)(nil),             // 75: cluster.v1.FileSpec
+		(*v12.User)(nil),                 // 76: cluster.v1.User
+		(*v12.BackupSpec)(nil),           // 77: cluster.v1.BackupSpec
+		(*v12.BackupAttempt)(nil),        // 78: cluster.v1.BackupAttempt
+		(*v12.RouteKeys)(nil),            // 79: cluster.v1.RouteKeys
+		(*v12.Certificate)(nil),          // 80: cluster.v1.Certificate
+		(*v12.CertificateOrder)(nil),     // 81: cluster.v1.CertificateOrder
+		(*v12.Recovery)(nil),             // 82: cluster.v1.Recovery
+		(*v12.VolumeSpec)(nil),           // 83: cluster.v1.VolumeSpec
+		(*v12.VolumePolicy)(nil),         // 84: cluster.v1.VolumePolicy
+		v12.VolumePolicy_Availability(0), // 85: cluster.v1.VolumePolicy.Availability
+		(*v12.VolumeMove)(nil),           // 86: cluster.v1.VolumeMove
+		v12.VolumeMove_Phase(0),          // 87: cluster.v1.VolumeMove.Phase
+		(*v12.NodeSpec)(nil),             // 88: cluster.v1.NodeSpec
+		(*v12.NodeDescription)(nil),      // 89: cluster.v1.NodeDescription
+		(*v12.NodeStatus)(nil),           // 90: cluster.v1.NodeStatus
+		(*v12.NodeImage)(nil),            // 91: cluster.v1.NodeImage
+		(*v12.NodeVolume)(nil),           // 92: cluster.v1.NodeVolume
+		(*v12.ServiceSpec)(nil),          // 93: cluster.v1.ServiceSpec
+		(*v12.Port)(nil),                 // 94: cluster.v1.Port
+		(*v12.ResolvedImage)(nil),        // 95: cluster.v1.ResolvedImage
+		(*v12.ResolvedFile)(nil),         // 96: cluster.v1.ResolvedFile
+		(*v12.AutoscalePolicy)(nil),      // 97: cluster.v1.AutoscalePolicy
+		(*v12.JobStatus)(nil),            // 98: cluster.v1.JobStatus
+		(*v12.UpdateStatus)(nil),         // 99: cluster.v1.UpdateStatus
+		(*v12.RebalanceStatus)(nil),      // 100: cluster.v1.RebalanceStatus
+		(*v12.StackRevision)(nil),        // 101: cluster.v1.StackRevision
+		(*v12.ObjectRef)(nil),            // 102: cluster.v1.ObjectRef
+		(*v12.Document)(nil),             // 103: cluster.v1.Document
+		(*durationpb.Duration)(nil),      // 104: google.protobuf.Duration
+		(*v12.BalancerSpec)(nil),         // 105: cluster.v1.BalancerSpec
+		(*v12.Task)(nil),                 // 106: cluster.v1.Task
+		(*v12.Attachment)(nil),           // 107: cluster.v1.Attachment
+		(*v12.GenericResource)(nil),      // 108: cluster.v1.GenericResource
+		(*v12.NodeEndpoint)(nil),         // 109: cluster.v1.NodeEndpoint
+		v12.TaskState(0),                 // 110: cluster.v1.TaskState
+		(*v12.TaskStatus)(nil),           // 111: cluster.v1.TaskStatus
+		(*v12.ReceiverSpec)(nil),         // 112: cluster.v1.ReceiverSpec
+		(*v12.Notification)(nil),         // 113: cluster.v1.Notification
+		(*v12.TaskMetadata)(nil),         // 114: cluster.v1.TaskMetadata
 	}
 )
 
 var file_raft_v1_command_proto_depIdxs = []int32{
-	60,  // 0: raft.v1.Command.proposed_at:type_name -> google.protobuf.Timestamp
+	64,  // 0: raft.v1.Command.proposed_at:type_name -> google.protobuf.Timestamp
 	1,   // 1: raft.v1.Command.changes:type_name -> raft.v1.Change
-	61,  // 2: raft.v1.Command.origin:type_name -> events.v1.Origin
-	62,  // 3: raft.v1.Command.call:type_name -> call.v1.Attribution
+	65,  // 2: raft.v1.Command.origin:type_name -> events.v1.Origin
+	66,  // 3: raft.v1.Command.call:type_name -> call.v1.Attribution
 	2,   // 4: raft.v1.Change.create_cluster:type_name -> raft.v1.CreateCluster
 	4,   // 5: raft.v1.Change.put_cluster_spec:type_name -> raft.v1.PutClusterSpec
 	3,   // 6: raft.v1.Change.raise_format:type_name -> raft.v1.RaiseFormat
@@ -4852,85 +5181,92 @@ var file_raft_v1_command_proto_depIdxs = []int32{
 	41,  // 50: raft.v1.Change.change_stack:type_name -> raft.v1.ChangeStack
 	44,  // 51: raft.v1.Change.sweep_stack:type_name -> raft.v1.SweepStack
 	42,  // 52: raft.v1.Change.write_volatile:type_name -> raft.v1.WriteVolatile
-	63,  // 53: raft.v1.Change.note:type_name -> events.v1.Note
-	64,  // 54: raft.v1.CreateCluster.spec:type_name -> cluster.v1.ClusterSpec
-	65,  // 55: raft.v1.CreateCluster.addr_pools:type_name -> cluster.v1.AddrPool
-	64,  // 56: raft.v1.PutClusterSpec.spec:type_name -> cluster.v1.ClusterSpec
-	66,  // 57: raft.v1.PutTokenKeys.keys:type_name -> cluster.v1.TokenKeys
-	67,  // 58: raft.v1.RotateJoinSecret.role:type_name -> cluster.v1.NodeRole
-	64,  // 59: raft.v1.StartRootRotation.spec:type_name -> cluster.v1.ClusterSpec
-	68,  // 60: raft.v1.StartRootRotation.rotation:type_name -> cluster.v1.RootRotation
-	69,  // 61: raft.v1.CreateNetwork.spec:type_name -> cluster.v1.NetworkSpec
-	70,  // 62: raft.v1.CreateNetwork.docker_form:type_name -> cluster.v1.DockerForm
-	71,  // 63: raft.v1.PutFile.spec:type_name -> cluster.v1.FileSpec
-	72,  // 64: raft.v1.PutUser.user:type_name -> cluster.v1.User
-	73,  // 65: raft.v1.PutBackupSpec.spec:type_name -> cluster.v1.BackupSpec
-	74,  // 66: raft.v1.RecordBackup.attempt:type_name -> cluster.v1.BackupAttempt
-	75,  // 67: raft.v1.CreateRouteKeys.keys:type_name -> cluster.v1.RouteKeys
-	76,  // 68: raft.v1.SetCertificate.certificate:type_name -> cluster.v1.Certificate
-	77,  // 69: raft.v1.SetCertificate.order:type_name -> cluster.v1.CertificateOrder
-	78,  // 70: raft.v1.SetRecovery.recovery:type_name -> cluster.v1.Recovery
-	79,  // 71: raft.v1.CreateVolume.spec:type_name -> cluster.v1.VolumeSpec
-	80,  // 72: raft.v1.CreateVolume.policy:type_name -> cluster.v1.VolumePolicy
-	70,  // 73: raft.v1.CreateVolume.docker_form:type_name -> cluster.v1.DockerForm
-	55,  // 74: raft.v1.UpdateVolume.labels:type_name -> raft.v1.UpdateVolume.LabelsEntry
-	81,  // 75: raft.v1.UpdateVolume.availability:type_name -> cluster.v1.VolumePolicy.Availability
-	82,  // 76: raft.v1.StartVolumeMove.move:type_name -> cluster.v1.VolumeMove
-	83,  // 77: raft.v1.AdvanceVolumeMove.from:type_name -> cluster.v1.VolumeMove.Phase
-	83,  // 78: raft.v1.AdvanceVolumeMove.to:type_name -> cluster.v1.VolumeMove.Phase
-	84,  // 79: raft.v1.PutNode.spec:type_name -> cluster.v1.NodeSpec
-	67,  // 80: raft.v1.PutNode.role:type_name -> cluster.v1.NodeRole
-	85,  // 81: raft.v1.ObserveNode.description:type_name -> cluster.v1.NodeDescription
-	86,  // 82: raft.v1.ObserveNode.status:type_name -> cluster.v1.NodeStatus
-	31,  // 83: raft.v1.ObserveNode.images:type_name -> raft.v1.NodeImages
-	30,  // 84: raft.v1.ObserveNode.found:type_name -> raft.v1.NodeAddresses
-	32,  // 85: raft.v1.ObserveNode.volumes:type_name -> raft.v1.NodeVolumes
-	87,  // 86: raft.v1.NodeImages.images:type_name -> cluster.v1.NodeImage
-	88,  // 87: raft.v1.NodeVolumes.volumes:type_name -> cluster.v1.NodeVolume
-	60,  // 88: raft.v1.DeleteNode.expires_at:type_name -> google.protobuf.Timestamp
-	89,  // 89: raft.v1.PutService.spec:type_name -> cluster.v1.ServiceSpec
-	90,  // 90: raft.v1.PutService.ports:type_name -> cluster.v1.Port
-	91,  // 91: raft.v1.PutService.images:type_name -> cluster.v1.ResolvedImage
-	92,  // 92: raft.v1.PutService.files:type_name -> cluster.v1.ResolvedFile
-	70,  // 93: raft.v1.PutService.docker_form:type_name -> cluster.v1.DockerForm
-	93,  // 94: raft.v1.AutoscaleService.policy:type_name -> cluster.v1.AutoscalePolicy
-	94,  // 95: raft.v1.SetJobStatus.status:type_name -> cluster.v1.JobStatus
-	95,  // 96: raft.v1.SetUpdateStatus.status:type_name -> cluster.v1.UpdateStatus
-	89,  // 97: raft.v1.SetUpdateStatus.spec:type_name -> cluster.v1.ServiceSpec
-	91,  // 98: raft.v1.SetUpdateStatus.images:type_name -> cluster.v1.ResolvedImage
-	92,  // 99: raft.v1.SetUpdateStatus.files:type_name -> cluster.v1.ResolvedFile
-	96,  // 100: raft.v1.SetRebalanceStatus.status:type_name -> cluster.v1.RebalanceStatus
-	97,  // 101: raft.v1.ChangeStack.revisions:type_name -> cluster.v1.StackRevision
-	98,  // 102: raft.v1.ChangeStack.retired:type_name -> cluster.v1.ObjectRef
-	10,  // 103: raft.v1.ChangeStack.networks:type_name -> raft.v1.CreateNetwork
-	12,  // 104: raft.v1.ChangeStack.files:type_name -> raft.v1.PutFile
-	22,  // 105: raft.v1.ChangeStack.new_volumes:type_name -> raft.v1.CreateVolume
-	23,  // 106: raft.v1.ChangeStack.volumes:type_name -> raft.v1.UpdateVolume
-	34,  // 107: raft.v1.ChangeStack.services:type_name -> raft.v1.PutService
-	56,  // 108: raft.v1.ChangeStack.policies:type_name -> raft.v1.ChangeStack.PoliciesEntry
-	99,  // 109: raft.v1.ChangeStack.documents:type_name -> cluster.v1.Document
-	43,  // 110: raft.v1.ChangeStack.balancers:type_name -> raft.v1.PutBalancer
-	57,  // 111: raft.v1.ChangeStack.paused:type_name -> raft.v1.ChangeStack.PausedEntry
-	58,  // 112: raft.v1.ChangeStack.successors:type_name -> raft.v1.ChangeStack.SuccessorsEntry
-	59,  // 113: raft.v1.ChangeStack.task_metadata:type_name -> raft.v1.ChangeStack.TaskMetadataEntry
-	100, // 114: raft.v1.ChangeStack.stop_grace:type_name -> google.protobuf.Duration
-	99,  // 115: raft.v1.WriteVolatile.document:type_name -> cluster.v1.Document
-	101, // 116: raft.v1.PutBalancer.spec:type_name -> cluster.v1.BalancerSpec
-	102, // 117: raft.v1.CreateTask.task:type_name -> cluster.v1.Task
-	103, // 118: raft.v1.AssignTask.attachments:type_name -> cluster.v1.Attachment
-	104, // 119: raft.v1.AssignTask.generic:type_name -> cluster.v1.GenericResource
-	105, // 120: raft.v1.PutEndpoint.endpoint:type_name -> cluster.v1.NodeEndpoint
-	106, // 121: raft.v1.SetDesired.desired:type_name -> cluster.v1.TaskState
-	100, // 122: raft.v1.SetDesired.stop_grace:type_name -> google.protobuf.Duration
-	107, // 123: raft.v1.ObserveTask.status:type_name -> cluster.v1.TaskStatus
-	93,  // 124: raft.v1.ChangeStack.PoliciesEntry.value:type_name -> cluster.v1.AutoscalePolicy
-	22,  // 125: raft.v1.ChangeStack.SuccessorsEntry.value:type_name -> raft.v1.CreateVolume
-	108, // 126: raft.v1.ChangeStack.TaskMetadataEntry.value:type_name -> cluster.v1.TaskMetadata
-	127, // [127:127] is the sub-list for method output_type
-	127, // [127:127] is the sub-list for method input_type
-	127, // [127:127] is the sub-list for extension type_name
-	127, // [127:127] is the sub-list for extension extendee
-	0,   // [0:127] is the sub-list for field type_name
+	55,  // 53: raft.v1.Change.create_receiver:type_name -> raft.v1.CreateReceiver
+	56,  // 54: raft.v1.Change.delete_receiver:type_name -> raft.v1.DeleteReceiver
+	57,  // 55: raft.v1.Change.queue_notifications:type_name -> raft.v1.QueueNotifications
+	58,  // 56: raft.v1.Change.record_delivery:type_name -> raft.v1.RecordDelivery
+	67,  // 57: raft.v1.Change.note:type_name -> events.v1.Note
+	68,  // 58: raft.v1.CreateCluster.spec:type_name -> cluster.v1.ClusterSpec
+	69,  // 59: raft.v1.CreateCluster.addr_pools:type_name -> cluster.v1.AddrPool
+	68,  // 60: raft.v1.PutClusterSpec.spec:type_name -> cluster.v1.ClusterSpec
+	70,  // 61: raft.v1.PutTokenKeys.keys:type_name -> cluster.v1.TokenKeys
+	71,  // 62: raft.v1.RotateJoinSecret.role:type_name -> cluster.v1.NodeRole
+	68,  // 63: raft.v1.StartRootRotation.spec:type_name -> cluster.v1.ClusterSpec
+	72,  // 64: raft.v1.StartRootRotation.rotation:type_name -> cluster.v1.RootRotation
+	73,  // 65: raft.v1.CreateNetwork.spec:type_name -> cluster.v1.NetworkSpec
+	74,  // 66: raft.v1.CreateNetwork.docker_form:type_name -> cluster.v1.DockerForm
+	75,  // 67: raft.v1.PutFile.spec:type_name -> cluster.v1.FileSpec
+	76,  // 68: raft.v1.PutUser.user:type_name -> cluster.v1.User
+	77,  // 69: raft.v1.PutBackupSpec.spec:type_name -> cluster.v1.BackupSpec
+	78,  // 70: raft.v1.RecordBackup.attempt:type_name -> cluster.v1.BackupAttempt
+	79,  // 71: raft.v1.CreateRouteKeys.keys:type_name -> cluster.v1.RouteKeys
+	80,  // 72: raft.v1.SetCertificate.certificate:type_name -> cluster.v1.Certificate
+	81,  // 73: raft.v1.SetCertificate.order:type_name -> cluster.v1.CertificateOrder
+	82,  // 74: raft.v1.SetRecovery.recovery:type_name -> cluster.v1.Recovery
+	83,  // 75: raft.v1.CreateVolume.spec:type_name -> cluster.v1.VolumeSpec
+	84,  // 76: raft.v1.CreateVolume.policy:type_name -> cluster.v1.VolumePolicy
+	74,  // 77: raft.v1.CreateVolume.docker_form:type_name -> cluster.v1.DockerForm
+	59,  // 78: raft.v1.UpdateVolume.labels:type_name -> raft.v1.UpdateVolume.LabelsEntry
+	85,  // 79: raft.v1.UpdateVolume.availability:type_name -> cluster.v1.VolumePolicy.Availability
+	86,  // 80: raft.v1.StartVolumeMove.move:type_name -> cluster.v1.VolumeMove
+	87,  // 81: raft.v1.AdvanceVolumeMove.from:type_name -> cluster.v1.VolumeMove.Phase
+	87,  // 82: raft.v1.AdvanceVolumeMove.to:type_name -> cluster.v1.VolumeMove.Phase
+	88,  // 83: raft.v1.PutNode.spec:type_name -> cluster.v1.NodeSpec
+	71,  // 84: raft.v1.PutNode.role:type_name -> cluster.v1.NodeRole
+	89,  // 85: raft.v1.ObserveNode.description:type_name -> cluster.v1.NodeDescription
+	90,  // 86: raft.v1.ObserveNode.status:type_name -> cluster.v1.NodeStatus
+	31,  // 87: raft.v1.ObserveNode.images:type_name -> raft.v1.NodeImages
+	30,  // 88: raft.v1.ObserveNode.found:type_name -> raft.v1.NodeAddresses
+	32,  // 89: raft.v1.ObserveNode.volumes:type_name -> raft.v1.NodeVolumes
+	91,  // 90: raft.v1.NodeImages.images:type_name -> cluster.v1.NodeImage
+	92,  // 91: raft.v1.NodeVolumes.volumes:type_name -> cluster.v1.NodeVolume
+	64,  // 92: raft.v1.DeleteNode.expires_at:type_name -> google.protobuf.Timestamp
+	93,  // 93: raft.v1.PutService.spec:type_name -> cluster.v1.ServiceSpec
+	94,  // 94: raft.v1.PutService.ports:type_name -> cluster.v1.Port
+	95,  // 95: raft.v1.PutService.images:type_name -> cluster.v1.ResolvedImage
+	96,  // 96: raft.v1.PutService.files:type_name -> cluster.v1.ResolvedFile
+	74,  // 97: raft.v1.PutService.docker_form:type_name -> cluster.v1.DockerForm
+	97,  // 98: raft.v1.AutoscaleService.policy:type_name -> cluster.v1.AutoscalePolicy
+	98,  // 99: raft.v1.SetJobStatus.status:type_name -> cluster.v1.JobStatus
+	99,  // 100: raft.v1.SetUpdateStatus.status:type_name -> cluster.v1.UpdateStatus
+	93,  // 101: raft.v1.SetUpdateStatus.spec:type_name -> cluster.v1.ServiceSpec
+	95,  // 102: raft.v1.SetUpdateStatus.images:type_name -> cluster.v1.ResolvedImage
+	96,  // 103: raft.v1.SetUpdateStatus.files:type_name -> cluster.v1.ResolvedFile
+	100, // 104: raft.v1.SetRebalanceStatus.status:type_name -> cluster.v1.RebalanceStatus
+	101, // 105: raft.v1.ChangeStack.revisions:type_name -> cluster.v1.StackRevision
+	102, // 106: raft.v1.ChangeStack.retired:type_name -> cluster.v1.ObjectRef
+	10,  // 107: raft.v1.ChangeStack.networks:type_name -> raft.v1.CreateNetwork
+	12,  // 108: raft.v1.ChangeStack.files:type_name -> raft.v1.PutFile
+	22,  // 109: raft.v1.ChangeStack.new_volumes:type_name -> raft.v1.CreateVolume
+	23,  // 110: raft.v1.ChangeStack.volumes:type_name -> raft.v1.UpdateVolume
+	34,  // 111: raft.v1.ChangeStack.services:type_name -> raft.v1.PutService
+	60,  // 112: raft.v1.ChangeStack.policies:type_name -> raft.v1.ChangeStack.PoliciesEntry
+	103, // 113: raft.v1.ChangeStack.documents:type_name -> cluster.v1.Document
+	43,  // 114: raft.v1.ChangeStack.balancers:type_name -> raft.v1.PutBalancer
+	61,  // 115: raft.v1.ChangeStack.paused:type_name -> raft.v1.ChangeStack.PausedEntry
+	62,  // 116: raft.v1.ChangeStack.successors:type_name -> raft.v1.ChangeStack.SuccessorsEntry
+	63,  // 117: raft.v1.ChangeStack.task_metadata:type_name -> raft.v1.ChangeStack.TaskMetadataEntry
+	104, // 118: raft.v1.ChangeStack.stop_grace:type_name -> google.protobuf.Duration
+	103, // 119: raft.v1.WriteVolatile.document:type_name -> cluster.v1.Document
+	105, // 120: raft.v1.PutBalancer.spec:type_name -> cluster.v1.BalancerSpec
+	106, // 121: raft.v1.CreateTask.task:type_name -> cluster.v1.Task
+	107, // 122: raft.v1.AssignTask.attachments:type_name -> cluster.v1.Attachment
+	108, // 123: raft.v1.AssignTask.generic:type_name -> cluster.v1.GenericResource
+	109, // 124: raft.v1.PutEndpoint.endpoint:type_name -> cluster.v1.NodeEndpoint
+	110, // 125: raft.v1.SetDesired.desired:type_name -> cluster.v1.TaskState
+	104, // 126: raft.v1.SetDesired.stop_grace:type_name -> google.protobuf.Duration
+	111, // 127: raft.v1.ObserveTask.status:type_name -> cluster.v1.TaskStatus
+	112, // 128: raft.v1.CreateReceiver.spec:type_name -> cluster.v1.ReceiverSpec
+	113, // 129: raft.v1.QueueNotifications.notifications:type_name -> cluster.v1.Notification
+	104, // 130: raft.v1.RecordDelivery.retry_after:type_name -> google.protobuf.Duration
+	97,  // 131: raft.v1.ChangeStack.PoliciesEntry.value:type_name -> cluster.v1.AutoscalePolicy
+	22,  // 132: raft.v1.ChangeStack.SuccessorsEntry.value:type_name -> raft.v1.CreateVolume
+	114, // 133: raft.v1.ChangeStack.TaskMetadataEntry.value:type_name -> cluster.v1.TaskMetadata
+	134, // [134:134] is the sub-list for method output_type
+	134, // [134:134] is the sub-list for method input_type
+	134, // [134:134] is the sub-list for extension type_name
+	134, // [134:134] is the sub-list for extension extendee
+	0,   // [0:134] is the sub-list for field type_name
 }
 
 func init() { file_raft_v1_command_proto_init() }
@@ -4988,6 +5324,10 @@ func file_raft_v1_command_proto_init() {
 		(*Change_ChangeStack)(nil),
 		(*Change_SweepStack)(nil),
 		(*Change_WriteVolatile)(nil),
+		(*Change_CreateReceiver)(nil),
+		(*Change_DeleteReceiver)(nil),
+		(*Change_QueueNotifications)(nil),
+		(*Change_RecordDelivery)(nil),
 		(*Change_Note)(nil),
 	}
 	file_raft_v1_command_proto_msgTypes[41].OneofWrappers = []any{}
@@ -4997,7 +5337,7 @@ func file_raft_v1_command_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_raft_v1_command_proto_rawDesc), len(file_raft_v1_command_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   60,
+			NumMessages:   64,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -697,6 +697,87 @@ func (*RemoveBridgeResponse) Descriptor() ([]byte, []int) {
 	return file_standalone_v1_bridge_proto_rawDescGZIP(), []int{11}
 }
 
+type CheckBridgesRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CheckBridgesRequest) Reset() {
+	*x = CheckBridgesRequest{}
+	mi := &file_standalone_v1_bridge_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CheckBridgesRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CheckBridgesRequest) ProtoMessage() {}
+
+func (x *CheckBridgesRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_standalone_v1_bridge_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CheckBridgesRequest.ProtoReflect.Descriptor instead.
+func (*CheckBridgesRequest) Descriptor() ([]byte, []int) {
+	return file_standalone_v1_bridge_proto_rawDescGZIP(), []int{12}
+}
+
+type CheckBridgesResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// warnings describe the node's findings that break bridge networks, with their remedies.
+	Warnings      []string `protobuf:"bytes,1,rep,name=warnings,proto3" json:"warnings,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CheckBridgesResponse) Reset() {
+	*x = CheckBridgesResponse{}
+	mi := &file_standalone_v1_bridge_proto_msgTypes[13]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CheckBridgesResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CheckBridgesResponse) ProtoMessage() {}
+
+func (x *CheckBridgesResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_standalone_v1_bridge_proto_msgTypes[13]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CheckBridgesResponse.ProtoReflect.Descriptor instead.
+func (*CheckBridgesResponse) Descriptor() ([]byte, []int) {
+	return file_standalone_v1_bridge_proto_rawDescGZIP(), []int{13}
+}
+
+func (x *CheckBridgesResponse) GetWarnings() []string {
+	if x != nil {
+		return x.Warnings
+	}
+	return nil
+}
+
 type LeaseNamespaceRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// network is the name or ID of a network to use instead of the default bridge.
@@ -707,7 +788,7 @@ type LeaseNamespaceRequest struct {
 
 func (x *LeaseNamespaceRequest) Reset() {
 	*x = LeaseNamespaceRequest{}
-	mi := &file_standalone_v1_bridge_proto_msgTypes[12]
+	mi := &file_standalone_v1_bridge_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -719,7 +800,7 @@ func (x *LeaseNamespaceRequest) String() string {
 func (*LeaseNamespaceRequest) ProtoMessage() {}
 
 func (x *LeaseNamespaceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_standalone_v1_bridge_proto_msgTypes[12]
+	mi := &file_standalone_v1_bridge_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -732,7 +813,7 @@ func (x *LeaseNamespaceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaseNamespaceRequest.ProtoReflect.Descriptor instead.
 func (*LeaseNamespaceRequest) Descriptor() ([]byte, []int) {
-	return file_standalone_v1_bridge_proto_rawDescGZIP(), []int{12}
+	return file_standalone_v1_bridge_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *LeaseNamespaceRequest) GetNetwork() string {
@@ -752,7 +833,7 @@ type LeaseNamespaceResponse struct {
 
 func (x *LeaseNamespaceResponse) Reset() {
 	*x = LeaseNamespaceResponse{}
-	mi := &file_standalone_v1_bridge_proto_msgTypes[13]
+	mi := &file_standalone_v1_bridge_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -764,7 +845,7 @@ func (x *LeaseNamespaceResponse) String() string {
 func (*LeaseNamespaceResponse) ProtoMessage() {}
 
 func (x *LeaseNamespaceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_standalone_v1_bridge_proto_msgTypes[13]
+	mi := &file_standalone_v1_bridge_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -777,7 +858,7 @@ func (x *LeaseNamespaceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaseNamespaceResponse.ProtoReflect.Descriptor instead.
 func (*LeaseNamespaceResponse) Descriptor() ([]byte, []int) {
-	return file_standalone_v1_bridge_proto_rawDescGZIP(), []int{13}
+	return file_standalone_v1_bridge_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *LeaseNamespaceResponse) GetNetns() string {
@@ -848,16 +929,20 @@ const file_standalone_v1_bridge_proto_rawDesc = "" +
 	"\x06bridge\x18\x01 \x01(\v2\x15.standalone.v1.BridgeR\x06bridge\"3\n" +
 	"\x13RemoveBridgeRequest\x12\x1c\n" +
 	"\x06bridge\x18\x01 \x01(\tB\x04\xe0\xf3\x18\x01R\x06bridge\"\x16\n" +
-	"\x14RemoveBridgeResponse\"1\n" +
+	"\x14RemoveBridgeResponse\"\x15\n" +
+	"\x13CheckBridgesRequest\"2\n" +
+	"\x14CheckBridgesResponse\x12\x1a\n" +
+	"\bwarnings\x18\x01 \x03(\tR\bwarnings\"1\n" +
 	"\x15LeaseNamespaceRequest\x12\x18\n" +
 	"\anetwork\x18\x01 \x01(\tR\anetwork\".\n" +
 	"\x16LeaseNamespaceResponse\x12\x14\n" +
-	"\x05netns\x18\x01 \x01(\tR\x05netns2\xf3\x04\n" +
+	"\x05netns\x18\x01 \x01(\tR\x05netns2\xdb\x05\n" +
 	"\rBridgeService\x12z\n" +
 	"\fCreateBridge\x12\".standalone.v1.CreateBridgeRequest\x1a#.standalone.v1.CreateBridgeResponse\"!\xc8\xf3\x18\x02\xd0\xf3\x18\x02\xda\xf3\x18\x01\x04\xe2\xf4\x18\x10manage container\x12\x7f\n" +
 	"\vListBridges\x12!.standalone.v1.ListBridgesRequest\x1a\".standalone.v1.ListBridgesResponse\")\xc8\xf3\x18\x01\xd0\xf3\x18\x02\xda\xf3\x18\x01\x04\xe2\xf4\x18\x10manage container\x80\xf6\x18\x00\x88\xf6\x18\x01\x12y\n" +
 	"\tGetBridge\x12\x1f.standalone.v1.GetBridgeRequest\x1a .standalone.v1.GetBridgeResponse\")\xc8\xf3\x18\x01\xd0\xf3\x18\x02\xda\xf3\x18\x01\x04\xe2\xf4\x18\x10manage container\x80\xf6\x18\x00\x88\xf6\x18\x01\x12z\n" +
-	"\fRemoveBridge\x12\".standalone.v1.RemoveBridgeRequest\x1a#.standalone.v1.RemoveBridgeResponse\"!\xc8\xf3\x18\x02\xd0\xf3\x18\x02\xda\xf3\x18\x01\x04\xe2\xf4\x18\x10manage container\x12n\n" +
+	"\fRemoveBridge\x12\".standalone.v1.RemoveBridgeRequest\x1a#.standalone.v1.RemoveBridgeResponse\"!\xc8\xf3\x18\x02\xd0\xf3\x18\x02\xda\xf3\x18\x01\x04\xe2\xf4\x18\x10manage container\x12f\n" +
+	"\fCheckBridges\x12\".standalone.v1.CheckBridgesRequest\x1a#.standalone.v1.CheckBridgesResponse\"\r\xc8\xf3\x18\x01\xd0\xf3\x18\x02\xda\xf3\x18\x01\x04\x12n\n" +
 	"\x0eLeaseNamespace\x12$.standalone.v1.LeaseNamespaceRequest\x1a%.standalone.v1.LeaseNamespaceResponse\"\r\xc8\xf3\x18\x02\xd0\xf3\x18\x02\xda\xf3\x18\x01\x040\x01B\xb0\x01\n" +
 	"\x11com.standalone.v1B\vBridgeProtoP\x01Z9github.com/muster/muster/proto/standalone/v1;standalonev1\xa2\x02\x03SXX\xaa\x02\rStandalone.V1\xca\x02\rStandalone\\V1\xe2\x02\x19Standalone\\V1\\GPBMetadata\xea\x02\x0eStandalone::V1b\x06proto3"
 
@@ -874,7 +959,7 @@ func file_standalone_v1_bridge_proto_rawDescGZIP() []byte {
 }
 
 var (
-	file_standalone_v1_bridge_proto_msgTypes = make([]protoimpl.MessageInfo, 18)
+	file_standalone_v1_bridge_proto_msgTypes = make([]protoimpl.MessageInfo, 20)
 	file_standalone_v1_bridge_proto_goTypes  = []any{
 		(*Bridge)(nil),                 // 0: standalone.v1.Bridge
 		(*BridgeSpec)(nil),             // 1: standalone.v1.BridgeSpec
@@ -888,28 +973,30 @@ var (
 		(*GetBridgeResponse)(nil),      // 9: standalone.v1.GetBridgeResponse
 		(*RemoveBridgeRequest)(nil),    // 10: standalone.v1.RemoveBridgeRequest
 		(*RemoveBridgeResponse)(nil),   // 11: standalone.v1.RemoveBridgeResponse
-		(*LeaseNamespaceRequest)(nil),  // 12: standalone.v1.LeaseNamespaceRequest
-		(*LeaseNamespaceResponse)(nil), // 13: standalone.v1.LeaseNamespaceResponse
-		nil,                            // 14: standalone.v1.BridgeSpec.LabelsEntry
-		nil,                            // 15: standalone.v1.BridgeSpec.OptionsEntry
-		nil,                            // 16: standalone.v1.BridgeSpec.IpamOptionsEntry
-		nil,                            // 17: standalone.v1.Subnet.ReservedEntry
-		(*timestamppb.Timestamp)(nil),  // 18: google.protobuf.Timestamp
-		(*Endpoint)(nil),               // 19: standalone.v1.Endpoint
+		(*CheckBridgesRequest)(nil),    // 12: standalone.v1.CheckBridgesRequest
+		(*CheckBridgesResponse)(nil),   // 13: standalone.v1.CheckBridgesResponse
+		(*LeaseNamespaceRequest)(nil),  // 14: standalone.v1.LeaseNamespaceRequest
+		(*LeaseNamespaceResponse)(nil), // 15: standalone.v1.LeaseNamespaceResponse
+		nil,                            // 16: standalone.v1.BridgeSpec.LabelsEntry
+		nil,                            // 17: standalone.v1.BridgeSpec.OptionsEntry
+		nil,                            // 18: standalone.v1.BridgeSpec.IpamOptionsEntry
+		nil,                            // 19: standalone.v1.Subnet.ReservedEntry
+		(*timestamppb.Timestamp)(nil),  // 20: google.protobuf.Timestamp
+		(*Endpoint)(nil),               // 21: standalone.v1.Endpoint
 	}
 )
 
 var file_standalone_v1_bridge_proto_depIdxs = []int32{
-	18, // 0: standalone.v1.Bridge.created_at:type_name -> google.protobuf.Timestamp
+	20, // 0: standalone.v1.Bridge.created_at:type_name -> google.protobuf.Timestamp
 	1,  // 1: standalone.v1.Bridge.spec:type_name -> standalone.v1.BridgeSpec
 	2,  // 2: standalone.v1.Bridge.subnets:type_name -> standalone.v1.Subnet
 	3,  // 3: standalone.v1.Bridge.members:type_name -> standalone.v1.Member
-	14, // 4: standalone.v1.BridgeSpec.labels:type_name -> standalone.v1.BridgeSpec.LabelsEntry
+	16, // 4: standalone.v1.BridgeSpec.labels:type_name -> standalone.v1.BridgeSpec.LabelsEntry
 	2,  // 5: standalone.v1.BridgeSpec.subnets:type_name -> standalone.v1.Subnet
-	15, // 6: standalone.v1.BridgeSpec.options:type_name -> standalone.v1.BridgeSpec.OptionsEntry
-	16, // 7: standalone.v1.BridgeSpec.ipam_options:type_name -> standalone.v1.BridgeSpec.IpamOptionsEntry
-	17, // 8: standalone.v1.Subnet.reserved:type_name -> standalone.v1.Subnet.ReservedEntry
-	19, // 9: standalone.v1.Member.endpoint:type_name -> standalone.v1.Endpoint
+	17, // 6: standalone.v1.BridgeSpec.options:type_name -> standalone.v1.BridgeSpec.OptionsEntry
+	18, // 7: standalone.v1.BridgeSpec.ipam_options:type_name -> standalone.v1.BridgeSpec.IpamOptionsEntry
+	19, // 8: standalone.v1.Subnet.reserved:type_name -> standalone.v1.Subnet.ReservedEntry
+	21, // 9: standalone.v1.Member.endpoint:type_name -> standalone.v1.Endpoint
 	1,  // 10: standalone.v1.CreateBridgeRequest.spec:type_name -> standalone.v1.BridgeSpec
 	0,  // 11: standalone.v1.CreateBridgeResponse.bridge:type_name -> standalone.v1.Bridge
 	0,  // 12: standalone.v1.ListBridgesResponse.bridges:type_name -> standalone.v1.Bridge
@@ -918,14 +1005,16 @@ var file_standalone_v1_bridge_proto_depIdxs = []int32{
 	6,  // 15: standalone.v1.BridgeService.ListBridges:input_type -> standalone.v1.ListBridgesRequest
 	8,  // 16: standalone.v1.BridgeService.GetBridge:input_type -> standalone.v1.GetBridgeRequest
 	10, // 17: standalone.v1.BridgeService.RemoveBridge:input_type -> standalone.v1.RemoveBridgeRequest
-	12, // 18: standalone.v1.BridgeService.LeaseNamespace:input_type -> standalone.v1.LeaseNamespaceRequest
-	5,  // 19: standalone.v1.BridgeService.CreateBridge:output_type -> standalone.v1.CreateBridgeResponse
-	7,  // 20: standalone.v1.BridgeService.ListBridges:output_type -> standalone.v1.ListBridgesResponse
-	9,  // 21: standalone.v1.BridgeService.GetBridge:output_type -> standalone.v1.GetBridgeResponse
-	11, // 22: standalone.v1.BridgeService.RemoveBridge:output_type -> standalone.v1.RemoveBridgeResponse
-	13, // 23: standalone.v1.BridgeService.LeaseNamespace:output_type -> standalone.v1.LeaseNamespaceResponse
-	19, // [19:24] is the sub-list for method output_type
-	14, // [14:19] is the sub-list for method input_type
+	12, // 18: standalone.v1.BridgeService.CheckBridges:input_type -> standalone.v1.CheckBridgesRequest
+	14, // 19: standalone.v1.BridgeService.LeaseNamespace:input_type -> standalone.v1.LeaseNamespaceRequest
+	5,  // 20: standalone.v1.BridgeService.CreateBridge:output_type -> standalone.v1.CreateBridgeResponse
+	7,  // 21: standalone.v1.BridgeService.ListBridges:output_type -> standalone.v1.ListBridgesResponse
+	9,  // 22: standalone.v1.BridgeService.GetBridge:output_type -> standalone.v1.GetBridgeResponse
+	11, // 23: standalone.v1.BridgeService.RemoveBridge:output_type -> standalone.v1.RemoveBridgeResponse
+	13, // 24: standalone.v1.BridgeService.CheckBridges:output_type -> standalone.v1.CheckBridgesResponse
+	15, // 25: standalone.v1.BridgeService.LeaseNamespace:output_type -> standalone.v1.LeaseNamespaceResponse
+	20, // [20:26] is the sub-list for method output_type
+	14, // [14:20] is the sub-list for method input_type
 	14, // [14:14] is the sub-list for extension type_name
 	14, // [14:14] is the sub-list for extension extendee
 	0,  // [0:14] is the sub-list for field type_name
@@ -944,7 +1033,7 @@ func file_standalone_v1_bridge_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_standalone_v1_bridge_proto_rawDesc), len(file_standalone_v1_bridge_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   18,
+			NumMessages:   20,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

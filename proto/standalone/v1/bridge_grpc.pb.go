@@ -24,6 +24,7 @@ const (
 	BridgeService_ListBridges_FullMethodName    = "/standalone.v1.BridgeService/ListBridges"
 	BridgeService_GetBridge_FullMethodName      = "/standalone.v1.BridgeService/GetBridge"
 	BridgeService_RemoveBridge_FullMethodName   = "/standalone.v1.BridgeService/RemoveBridge"
+	BridgeService_CheckBridges_FullMethodName   = "/standalone.v1.BridgeService/CheckBridges"
 	BridgeService_LeaseNamespace_FullMethodName = "/standalone.v1.BridgeService/LeaseNamespace"
 )
 
@@ -43,6 +44,8 @@ type BridgeServiceClient interface {
 	// RemoveBridge removes a network. It returns FailedPrecondition if a running container is connected to the
 	// network.
 	RemoveBridge(ctx context.Context, in *RemoveBridgeRequest, opts ...grpc.CallOption) (*RemoveBridgeResponse, error)
+	// CheckBridges tests whether containers in bridge networks can send and receive traffic.
+	CheckBridges(ctx context.Context, in *CheckBridgesRequest, opts ...grpc.CallOption) (*CheckBridgesResponse, error)
 	// LeaseNamespace creates a network namespace on the default bridge, with DNS at 127.0.0.11, and keeps it until the
 	// call ends. The builder runs RUN instructions in such namespaces.
 	LeaseNamespace(ctx context.Context, in *LeaseNamespaceRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[LeaseNamespaceResponse], error)
@@ -96,6 +99,16 @@ func (c *bridgeServiceClient) RemoveBridge(ctx context.Context, in *RemoveBridge
 	return out, nil
 }
 
+func (c *bridgeServiceClient) CheckBridges(ctx context.Context, in *CheckBridgesRequest, opts ...grpc.CallOption) (*CheckBridgesResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(CheckBridgesResponse)
+	err := c.cc.Invoke(ctx, BridgeService_CheckBridges_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *bridgeServiceClient) LeaseNamespace(ctx context.Context, in *LeaseNamespaceRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[LeaseNamespaceResponse], error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	stream, err := c.cc.NewStream(ctx, &BridgeService_ServiceDesc.Streams[0], BridgeService_LeaseNamespace_FullMethodName, cOpts...)
@@ -131,6 +144,8 @@ type BridgeServiceServer interface {
 	// RemoveBridge removes a network. It returns FailedPrecondition if a running container is connected to the
 	// network.
 	RemoveBridge(context.Context, *RemoveBridgeRequest) (*RemoveBridgeResponse, error)
+	// CheckBridges tests whether containers in bridge networks can send and receive traffic.
+	CheckBridges(context.Context, *CheckBridgesRequest) (*CheckBridgesResponse, error)
 	// LeaseNamespace creates a network namespace on the default bridge, with DNS at 127.0.0.11, and keeps it until the
 	// call ends. The builder runs RUN instructions in such namespaces.
 	LeaseNamespace(*LeaseNamespaceRequest, grpc.ServerStreamingServer[LeaseNamespaceResponse]) error
@@ -158,6 +173,10 @@ func (UnimplementedBridgeServiceServer) GetBridge(context.Context, *GetBridgeReq
 
 func (UnimplementedBridgeServiceServer) RemoveBridge(context.Context, *RemoveBridgeRequest) (*RemoveBridgeResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method RemoveBridge not implemented")
+}
+
+func (UnimplementedBridgeServiceServer) CheckBridges(context.Context, *CheckBridgesRequest) (*CheckBridgesResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method CheckBridges not implemented")
 }
 
 func (UnimplementedBridgeServiceServer) LeaseNamespace(*LeaseNamespaceRequest, grpc.ServerStreamingServer[LeaseNamespaceResponse]) error {
@@ -256,6 +275,24 @@ func _BridgeService_RemoveBridge_Handler(srv interface{}, ctx context.Context, d
 	return interceptor(ctx, in, info, handler)
 }
 
+func _BridgeService_CheckBridges_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(CheckBridgesRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(BridgeServiceServer).CheckBridges(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: BridgeService_CheckBridges_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(BridgeServiceServer).CheckBridges(ctx, req.(*CheckBridgesRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _BridgeService_LeaseNamespace_Handler(srv interface{}, stream grpc.ServerStream) error {
 	m := new(LeaseNamespaceRequest)
 	if err := stream.RecvMsg(m); err != nil {
@@ -289,6 +326,10 @@ var BridgeService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "RemoveBridge",
 			Handler:    _BridgeService_RemoveBridge_Handler,
+		},
+		{
+			MethodName: "CheckBridges",
+			Handler:    _BridgeService_CheckBridges_Handler,
 		},
 	},
 	Streams: []grpc.StreamDesc{

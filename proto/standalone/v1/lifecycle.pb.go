@@ -225,7 +225,9 @@ func (x *StartContainerRequest) GetContainerId() string {
 type StartContainerResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// unchanged is set if the container was already running.
-	Unchanged     bool `protobuf:"varint,1,opt,name=unchanged,proto3" json:"unchanged,omitempty"`
+	Unchanged bool `protobuf:"varint,1,opt,name=unchanged,proto3" json:"unchanged,omitempty"`
+	// warnings describe the node's findings that break the container.
+	Warnings      []string `protobuf:"bytes,2,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -265,6 +267,13 @@ func (x *StartContainerResponse) GetUnchanged() bool {
 		return x.Unchanged
 	}
 	return false
+}
+
+func (x *StartContainerResponse) GetWarnings() []string {
+	if x != nil {
+		return x.Warnings
+	}
+	return nil
 }
 
 // StopOptions override a container's stop signal and grace period.
@@ -1104,9 +1113,10 @@ const file_standalone_v1_lifecycle_proto_rawDesc = "" +
 	"\fcontainer_id\x18\x01 \x01(\tR\vcontainerId\x12\x1a\n" +
 	"\bwarnings\x18\x02 \x03(\tR\bwarnings\"@\n" +
 	"\x15StartContainerRequest\x12'\n" +
-	"\fcontainer_id\x18\x01 \x01(\tB\x04\xe0\xf3\x18\x01R\vcontainerId\"6\n" +
+	"\fcontainer_id\x18\x01 \x01(\tB\x04\xe0\xf3\x18\x01R\vcontainerId\"R\n" +
 	"\x16StartContainerResponse\x12\x1c\n" +
-	"\tunchanged\x18\x01 \x01(\bR\tunchanged\"Z\n" +
+	"\tunchanged\x18\x01 \x01(\bR\tunchanged\x12\x1a\n" +
+	"\bwarnings\x18\x02 \x03(\tR\bwarnings\"Z\n" +
 	"\vStopOptions\x12\x16\n" +
 	"\x06signal\x18\x01 \x01(\tR\x06signal\x123\n" +
 	"\atimeout\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\atimeout\"u\n" +

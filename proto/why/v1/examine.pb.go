@@ -117,8 +117,10 @@ type ExamineResponse struct {
 	// conflicting_ports are the requested published ports that intercept the traffic of a process on the host,
 	// such as "5353/udp".
 	ConflictingPorts []string `protobuf:"bytes,10,rep,name=conflicting_ports,json=conflictingPorts,proto3" json:"conflicting_ports,omitempty"`
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	// ipv4_only_ports are the requested ports on which the task accepts IPv4 but not IPv6 connections.
+	Ipv4OnlyPorts []uint32 `protobuf:"varint,145,rep,packed,name=ipv4_only_ports,json=ipv4OnlyPorts,proto3" json:"ipv4_only_ports,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ExamineResponse) Reset() {
@@ -221,6 +223,13 @@ func (x *ExamineResponse) GetConflictingPorts() []string {
 	return nil
 }
 
+func (x *ExamineResponse) GetIpv4OnlyPorts() []uint32 {
+	if x != nil {
+		return x.Ipv4OnlyPorts
+	}
+	return nil
+}
+
 // Finding is one problem that a node has detected.
 type Finding struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -231,7 +240,10 @@ type Finding struct {
 	// ports are the ports that the problem concerns, such as "4789/udp".
 	Ports []string `protobuf:"bytes,4,rep,name=ports,proto3" json:"ports,omitempty"`
 	// commands are shell command lines that fix the problem when root runs them on the node. There may be none.
-	Commands      []string `protobuf:"bytes,5,rep,name=commands,proto3" json:"commands,omitempty"`
+	Commands []string `protobuf:"bytes,5,rep,name=commands,proto3" json:"commands,omitempty"`
+	// incidental is true if the problem does not explain the failure of a service, for example because it affects only
+	// standalone containers.
+	Incidental    bool `protobuf:"varint,6,opt,name=incidental,proto3" json:"incidental,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -301,6 +313,13 @@ func (x *Finding) GetCommands() []string {
 	return nil
 }
 
+func (x *Finding) GetIncidental() bool {
+	if x != nil {
+		return x.Incidental
+	}
+	return false
+}
+
 var File_why_v1_examine_proto protoreflect.FileDescriptor
 
 const file_why_v1_examine_proto_rawDesc = "" +
@@ -310,7 +329,7 @@ const file_why_v1_examine_proto_rawDesc = "" +
 	"\x05probe\x18\x01 \x01(\bR\x05probe\x12!\n" +
 	"\fcontainer_id\x18\x02 \x01(\tR\vcontainerId\x12\x14\n" +
 	"\x05ports\x18\x03 \x03(\rR\x05ports\x12.\n" +
-	"\tpublished\x18\x04 \x03(\v2\x10.cluster.v1.PortR\tpublished\"\xea\x03\n" +
+	"\tpublished\x18\x04 \x03(\v2\x10.cluster.v1.PortR\tpublished\"\x93\x04\n" +
 	"\x0fExamineResponse\x12;\n" +
 	"\vreceived_at\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\n" +
 	"receivedAt\x12;\n" +
@@ -327,13 +346,17 @@ const file_why_v1_examine_proto_rawDesc = "" +
 	"incomplete\x12,\n" +
 	"\areplica\x18\t \x01(\v2\x12.quorum.v1.ReplicaR\areplica\x12+\n" +
 	"\x11conflicting_ports\x18\n" +
-	" \x03(\tR\x10conflictingPorts\"\x8d\x01\n" +
+	" \x03(\tR\x10conflictingPorts\x12'\n" +
+	"\x0fipv4_only_ports\x18\x91\x01 \x03(\rR\ripv4OnlyPorts\"\xad\x01\n" +
 	"\aFinding\x12#\n" +
 	"\x05cause\x18\x01 \x01(\x0e2\r.why.v1.CauseR\x05cause\x12\x12\n" +
 	"\x04text\x18\x02 \x01(\tR\x04text\x12\x17\n" +
 	"\apeer_id\x18\x03 \x01(\tR\x06peerId\x12\x14\n" +
 	"\x05ports\x18\x04 \x03(\tR\x05ports\x12\x1a\n" +
-	"\bcommands\x18\x05 \x03(\tR\bcommands2[\n" +
+	"\bcommands\x18\x05 \x03(\tR\bcommands\x12\x1e\n" +
+	"\n" +
+	"incidental\x18\x06 \x01(\bR\n" +
+	"incidental2[\n" +
 	"\x0eExamineService\x12I\n" +
 	"\aExamine\x12\x16.why.v1.ExamineRequest\x1a\x17.why.v1.ExamineResponse\"\r\xc8\xf3\x18\x01\xd0\xf3\x18\x03\xda\xf3\x18\x01\x03B\x80\x01\n" +
 	"\n" +

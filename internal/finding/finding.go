@@ -1,0 +1,47 @@
+// Package finding contains the rules that the sources and the views of findings share.
+package finding
+
+import (
+	"strings"
+
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	whypb "github.com/muster/muster/proto/why/v1"
+)
+
+// The severities.
+const (
+	SeverityWarning = clusterpb.Finding_SEVERITY_WARNING
+	SeverityError   = clusterpb.Finding_SEVERITY_ERROR
+)
+
+// Error is a check's failure with the details of its finding. Unset fields take the defaults of the check and the
+// cause.
+type Error struct {
+	Cause    whypb.Cause
+	Severity clusterpb.Finding_Severity
+	// Text must not change while the problem lasts, because each change is a raft write.
+	Text string
+	// The remaining fields are those of [clusterpb.Finding].
+	Key      string
+	Remedy   string
+	Commands []string
+	PeerID   string
+}
+
+// Error returns the text.
+func (e *Error) Error() string { return e.Text }
+
+// Code returns the code of a cause, such as "forward-drop".
+func Code(c whypb.Cause) string {
+	return strings.ToLower(strings.ReplaceAll(strings.TrimPrefix(c.String(), "CAUSE_"), "_", "-"))
+}
+
+// CauseOf is the inverse of [Code]. It returns zero for a code that only a newer version defines.
+func CauseOf(code string) whypb.Cause {
+	return whypb.Cause(whypb.Cause_value["CAUSE_"+strings.ToUpper(strings.ReplaceAll(code, "-", "_"))])
+}
+
+// ID returns the identity of a finding, which is constant from its start to its end.
+func ID(f *clusterpb.Finding) string {
+	return f.GetCode() + "/" + f.GetSubject().GetId() + "/" + f.GetKey()
+}

@@ -5,9 +5,14 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"time"
 
+	"github.com/containerd/errdefs"
+	"golang.org/x/sys/unix"
+
 	"github.com/muster/muster/ingress"
+	"github.com/muster/muster/internal/finding"
 	"github.com/muster/muster/proto/port"
 	whypb "github.com/muster/muster/proto/why/v1"
 	"github.com/muster/muster/worker/executor/containerd"
@@ -15,39 +20,78 @@ import (
 	"github.com/muster/muster/worker/trouble"
 )
 
-// conflictPeriod is how often the node reads third-party routes and checks for tasks that
-// containerd has lost.
-const conflictPeriod = time.Minute
+// scanPeriod is how often the node reads the host's routes, firewalls and CDI specs. With the probe that confirms a
+// failure, a problem is reported within 15 s.
+const scanPeriod = 10 * time.Second
 
-// firewallPeriod is how often the node checks whether the host's firewalls have changed.
-const firewallPeriod = 15 * time.Second
+// lostPeriod is how often the node checks for tasks that containerd has lost. The check calls every shim.
+const lostPeriod = time.Minute
 
 // listenerPeriod is how often published ports are compared with the node's listening sockets. The check runs twice
 // within a rollout's default monitor period, so a conflict is already listed when "service create" returns.
 const listenerPeriod = 2 * time.Second
 
-// checks returns the node's health checks.
-func (r *runtime) checks(plane *ingress.Plane, names resolverFeed, routes *routeProxy, x *containerd.Executor, logs *logship.Shipper) []trouble.Check {
-	hostNets := ingress.Neighbourhood{Plane: plane}
-	return append(storageChecks(r), []trouble.Check{
+// hostChecks returns the checks that run with or without a cluster.
+func (r *runtime) hostChecks() []trouble.Check {
+	return slices.Concat(storageChecks(r), []trouble.Check{
 		{Name: "containerd", Look: r.checkContainerd, Cause: whypb.Cause_CAUSE_CONTAINERD_HUNG},
-		{Name: "state directory", Look: r.checkWritable},
-		{Name: "run directory", Look: r.sock.condition},
-		{Name: "data plane", Look: func(context.Context) error { return plane.Trouble() }},
-		{Name: "DNS", Look: names.Trouble},
-		{Name: "network", Look: hostNets.Overlapping, Period: conflictPeriod},
-		{Name: "route", Look: hostNets.Covering, Period: conflictPeriod, Warning: true},
-		{Name: "excluded networks", Look: hostNets.LeftOut, Warning: true},
-		{Name: "encrypted networks", Look: func(context.Context) error { return ingress.Unencrypted(plane) }, Warning: true},
-		{Name: "HTTP proxy", Look: routes.Trouble, Warning: true},
-		{Name: "scale to zero", Look: func(context.Context) error { return ingress.HoldTrouble(plane) }, Warning: true},
-		{Name: port.ConflictCheck, Look: plane.Shadowed, Period: listenerPeriod, Warning: true},
-		{Name: "tasks", Look: func(ctx context.Context) error { return containerd.Lost(ctx, x, conflictPeriod) }, Period: conflictPeriod, Warning: true},
-		{Name: "log drivers", Look: logs.Trouble, Warning: true},
-		{Name: "CDI specs", Look: r.cfg.catalog().Check, Period: conflictPeriod, Warning: true},
-		{Name: "firewall", Look: plane.Obstructed, Period: firewallPeriod, Warning: true},
-		{Name: "bridge firewall", Look: r.standalone.CheckFirewall, Period: firewallPeriod, Warning: true},
-	}...)
+		{Name: "state directory", Look: r.checkWritable, Cause: whypb.Cause_CAUSE_STATE_UNWRITABLE},
+		{Name: "run directory", Look: r.sock.condition, Cause: whypb.Cause_CAUSE_SOCKET_LOST},
+		scan(incidental("CDI specs", r.cfg.catalog().Check, whypb.Cause_CAUSE_CDI_SPEC_INVALID)),
+	}, r.standalone.Checks(r.member.Load))
+}
+
+// memberChecks returns the checks that run while the node is in a cluster.
+func memberChecks(plane *ingress.Plane, names resolverFeed, routes *routeProxy, x *containerd.Executor, logs *logship.Shipper) []trouble.Check {
+	hostNets := ingress.Neighbourhood{Plane: plane}
+	lost := incidental("tasks", func(ctx context.Context) error { return checkLost(ctx, x) }, whypb.Cause_CAUSE_TASKS_UNTRACKED)
+	lost.Period = lostPeriod
+	return []trouble.Check{
+		{Name: "data plane", Look: func(context.Context) error { return plane.Trouble() }, Cause: whypb.Cause_CAUSE_DATA_PLANE_FAILED},
+		{Name: "DNS", Look: names.Trouble, Cause: whypb.Cause_CAUSE_DNS_FAILED},
+		{Name: "network", Look: hostNets.Overlapping, Period: scanPeriod, Cause: whypb.Cause_CAUSE_SUBNET_CONFLICT},
+		scan(incidental("route", hostNets.Covering, whypb.Cause_CAUSE_SUBNET_OVERLAP)),
+		incidental("excluded networks", hostNets.LeftOut, whypb.Cause_CAUSE_SUBNET_OVERLAP),
+		outage("encrypted networks", func(context.Context) error { return ingress.Unencrypted(plane) }, whypb.Cause_CAUSE_ENCRYPTION_FAILED),
+		outage("HTTP proxy", routes.Trouble, whypb.Cause_CAUSE_PROXY_FAILED),
+		outage("scale to zero", func(context.Context) error { return ingress.HoldTrouble(plane) }, whypb.Cause_CAUSE_WAKE_FAILED),
+		{Name: port.ConflictCheck, Look: plane.Shadowed, Period: listenerPeriod, Warning: true, Before: trouble.Doctor},
+		lost,
+		incidental("log drivers", logs.Trouble, whypb.Cause_CAUSE_LOG_DELIVERY_FAILED),
+		scan(trouble.Check{Name: "firewall", Look: plane.Obstructed, Warning: true}),
+	}
+}
+
+// incidental returns a check for a problem that does not keep services from working.
+func incidental(name string, look func(context.Context) error, cause whypb.Cause) trouble.Check {
+	return trouble.Check{Name: name, Look: look, Cause: cause, Warning: true, Incidental: true}
+}
+
+// outage returns a check for a feature that fails while the node can still run tasks.
+func outage(name string, look func(context.Context) error, cause whypb.Cause) trouble.Check {
+	return trouble.Check{Name: name, Look: look, Cause: cause, Warning: true, Severity: finding.SeverityError}
+}
+
+// scan schedules a check that reads the host's configuration.
+func scan(c trouble.Check) trouble.Check {
+	c.Period, c.Before = scanPeriod, trouble.Doctor
+	return c
+}
+
+// bridgeWarnings describes the findings that break the traffic of bridge networks.
+func (r *runtime) bridgeWarnings(ctx context.Context) (warnings []string) {
+	for _, f := range trouble.Findings("", r.cfg.Name, r.troubles.Recheck(ctx, trouble.Bridge)) {
+		warnings = append(warnings, finding.Line(f))
+	}
+	return warnings
+}
+
+// checkLost checks for tasks that containerd has lost. Another check reports a containerd that does not respond.
+func checkLost(ctx context.Context, x *containerd.Executor) error {
+	if err := containerd.Lost(ctx, x, lostPeriod); ctx.Err() == nil && !errdefs.IsUnavailable(err) {
+		return err
+	}
+	return nil
 }
 
 // checkContainerd checks that containerd responds, unless a damaged database keeps it from starting.
@@ -64,6 +108,9 @@ func (r *runtime) checkContainerd(ctx context.Context) error {
 // checkWritable checks that the state directory is writable. The error omits the random name of the probe, because
 // every change of its text is a raft write.
 func (r *runtime) checkWritable(context.Context) error {
+	if !r.member.Load() && unix.Access(r.cfg.StateDir, unix.W_OK) == nil {
+		return nil // an idle host's disk may sleep, and no scheduler depends on the result
+	}
 	err := writeProbe(r.cfg.StateDir)
 	if failed, ok := errors.AsType[*os.PathError](err); ok {
 		return fmt.Errorf("cannot write to %s: %w", r.cfg.StateDir, failed.Err)

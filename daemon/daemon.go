@@ -21,6 +21,7 @@ import (
 	nodepb "github.com/muster/muster/proto/node/v1"
 	"github.com/muster/muster/raftstore"
 	"github.com/muster/muster/worker/images"
+	"github.com/muster/muster/worker/trouble"
 )
 
 // Run runs the daemon until ctx is done or an essential component fails. Containers keep running.
@@ -103,6 +104,7 @@ func runParts(ctx context.Context, cfg Config, version string, installed program
 // newNode assembles the cluster components on top of the runtime of self.
 func newNode(cfg Config, installed program.Installed, self *local, exporter *metrics.Server, log *slog.Logger) *node.Node {
 	r := self.runtime
+	r.troubles = trouble.New(log.With("part", "trouble"), r.hostChecks()...)
 	return node.New(node.Config{
 		Name: cfg.Name, Version: self.version, Installed: installed, Labels: cfg.labels(), Generic: cfg.generic(), StateDir: cfg.StateDir,
 		Network:      tcp{},
@@ -110,6 +112,7 @@ func newNode(cfg Config, installed program.Installed, self *local, exporter *met
 		GossipPort:   cfg.GossipPort,
 		Gossip:       func(c gossip.Config) (node.Gossip, error) { return gossip.New(c) },
 		Machine:      r.machine,
+		Troubles:     r.troubles,
 		Metrics:      exporter,
 		HTTPPorts:    cfg.httpPorts(),
 		KubeAddr:     cfg.advertisedKubeAddr(),

@@ -3,11 +3,11 @@ package daemon
 import (
 	"context"
 	"path/filepath"
-	"slices"
 	"time"
 
 	"github.com/muster/muster/internal/diskspace"
 	"github.com/muster/muster/internal/diskwatch"
+	"github.com/muster/muster/internal/finding"
 	whypb "github.com/muster/muster/proto/why/v1"
 	"github.com/muster/muster/worker/images"
 	"github.com/muster/muster/worker/tasklog"
@@ -37,24 +37,21 @@ func newDiskWatch(r *runtime) *diskwatch.Watch {
 	return diskwatch.New(cfg)
 }
 
-// storageChecks returns the checks that also apply outside a cluster. They only read results from memory.
-func storageChecks(r *runtime) []trouble.Check {
-	checks := []trouble.Check{
-		{Name: diskspace.Check, Look: r.diskWatch.Pressure, Period: pressurePeriod, Warning: true, Cause: whypb.Cause_CAUSE_DISK_PRESSURE},
+// storageChecks returns the checks of the state directory that only read results from memory.
+func storageChecks(r *runtime) (checks []trouble.Check) {
+	if r.managed != nil {
+		checks = append(checks, trouble.Check{Name: "containerd", Look: r.managed.Damage, Cause: whypb.Cause_CAUSE_CONTAINERD_DAMAGED, Before: trouble.Status})
 	}
-	checks = append(checks, r.standalone.StorageChecks()...)
-	if r.managed == nil {
-		return checks
-	}
-	return slices.Insert(checks, 0, trouble.Check{Name: "containerd", Look: r.managed.Damage, Cause: whypb.Cause_CAUSE_CONTAINERD_DAMAGED})
+	return append(checks, trouble.Check{
+		Name: diskspace.Check, Look: r.checkSpace, Period: pressurePeriod, Warning: true, Cause: whypb.Cause_CAUSE_DISK_PRESSURE, Before: trouble.Status,
+	})
 }
 
-// storageWarnings returns the current failures of the storageChecks.
-func storageWarnings(ctx context.Context, r *runtime) (warnings []string) {
-	for _, c := range storageChecks(r) {
-		if err := c.Look(ctx); err != nil {
-			warnings = append(warnings, trouble.Failure{Check: c, Err: err}.String())
-		}
+// checkSpace reports a nearly full disk. A full disk gets the same code as a failed write, so both are one finding.
+func (r *runtime) checkSpace(ctx context.Context) error {
+	err, u := r.diskWatch.Pressure(ctx), r.diskWatch.Usage()
+	if err != nil && (u.Size > 0 && u.Available == 0 || u.Inodes > 0 && u.FreeInodes == 0) {
+		return &finding.Error{Cause: whypb.Cause_CAUSE_DISK_FULL, Severity: finding.SeverityError, Text: err.Error()}
 	}
-	return warnings
+	return err
 }

@@ -2,7 +2,6 @@ package daemon
 
 import (
 	"context"
-	"slices"
 
 	"github.com/containerd/platforms"
 
@@ -10,7 +9,6 @@ import (
 	"github.com/muster/muster/gateway/dashboard"
 	"github.com/muster/muster/internal/cgroup"
 	"github.com/muster/muster/manager/resolver"
-	"github.com/muster/muster/proto/call"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/image"
@@ -34,7 +32,6 @@ var _ nodepb.LocalServiceServer = (*local)(nil)
 func (l *local) GetStatus(ctx context.Context, r *nodepb.GetStatusRequest) (*nodepb.GetStatusResponse, error) {
 	resp, err := l.Local.GetStatus(ctx, r)
 	resp.ContainerdVersion, resp.ContainerdPid = l.runtime.version(ctx), int32(l.runtime.pid())
-	resp.Warnings = storageWarnings(ctx, l.runtime)
 	return resp, err
 }
 
@@ -50,32 +47,10 @@ func (l *local) DescribeMachine(ctx context.Context, _ *nodepb.DescribeMachineRe
 	}, err
 }
 
-// Diagnose diagnoses the node and its bridge networks. Outside a cluster, it diagnoses only those and the disk. Bridge
-// findings are kept separate from the data plane's findings. Otherwise "service why" would report bridge findings as
-// service faults.
+// Diagnose diagnoses the node. It sends new test packets through the bridge networks.
 func (l *local) Diagnose(ctx context.Context, r *nodepb.DiagnoseRequest) (*nodepb.DiagnoseResponse, error) {
-	resp, err := l.Local.Diagnose(ctx, r)
-	host := l.runtime.standalone
-	noCluster := call.ReasonOf(err) == call.ReasonNoCluster
-	if !noCluster && (err != nil || !host.BridgesInUse()) {
-		return resp, err
-	}
-	findings := host.DiagnoseBridges()
-	if noCluster {
-		resp = &nodepb.DiagnoseResponse{Findings: storageWarnings(ctx, l.runtime)}
-		if len(findings)+len(resp.GetFindings()) == 0 && !host.BridgesInUse() {
-			return nil, err
-		}
-	}
-	for _, f := range findings {
-		resp.Findings = append(resp.Findings, f.Text)
-		for _, c := range f.Commands {
-			if !slices.Contains(resp.Commands, c) {
-				resp.Commands = append(resp.Commands, c)
-			}
-		}
-	}
-	return resp, nil
+	l.runtime.standalone.ExpireFirewallProbe()
+	return l.Local.Diagnose(ctx, r)
 }
 
 // CheckLogin verifies credentials against their registry.

@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"strconv"
+	"sync/atomic"
 	"time"
 
 	"github.com/containerd/containerd/v2/client"
@@ -30,6 +31,7 @@ import (
 	"github.com/muster/muster/worker/logship"
 	"github.com/muster/muster/worker/supervise"
 	"github.com/muster/muster/worker/tasklog"
+	"github.com/muster/muster/worker/trouble"
 	"github.com/muster/muster/worker/volumes"
 )
 
@@ -63,6 +65,9 @@ type runtime struct {
 	events       nodeevents.Log
 	names        *dnsfeed.Feed
 	standalone   *standalone.Host
+	// troubles has the node's findings. member is true while the node runs as a member of a cluster.
+	troubles *trouble.Watch
+	member   atomic.Bool
 	// executor and logs serve only the standalone containers. Each cluster membership has its own executor and log
 	// shipper for its tasks.
 	executor *containerd.Executor
@@ -199,6 +204,8 @@ func (r *runtime) runMember(ctx context.Context, logs *logship.Shipper, routes *
 	if err != nil {
 		return err
 	}
+	r.member.Store(true)
+	defer r.member.Store(false)
 	g, running := errgroup.WithContext(ctx)
 	g.Go(func() error { return logs.Run(running) })
 	g.Go(func() error { return r.encryption.run(running) })

@@ -41,7 +41,8 @@ func (r *runtime) initStandalone(ctx context.Context) (err error) {
 		CallManagers: func(ctx context.Context, do func(context.Context, dispatchpb.EndpointServiceClient) error) error {
 			return r.callEndpoints(ctx, do) // set once the node exists
 		},
-		Log: r.log,
+		BridgeWarnings: r.bridgeWarnings,
+		Log:            r.log,
 	})
 	return err
 }

@@ -37,3 +37,33 @@ func TestNewNodeFieldsRequireStateFormat(t *testing.T) {
 		}
 	})
 }
+
+// TestNodeFindings checks that findings are stored from format 4 on, and always name the node that sent them.
+func TestNodeFindings(t *testing.T) {
+	for stateFormat, want := range map[uint32]int{format.Third: 0, format.Fourth: 1} {
+		run(t, func(c *cluster) {
+			describe := func(cause string) *clusterpb.NodeDescription {
+				return &clusterpb.NodeDescription{Hostname: "one", Warnings: []string{cause}, Findings: []*clusterpb.Finding{
+					{Code: "gossip-failed", Cause: cause, Subject: &clusterpb.FindingSubject{Id: "n2"}},
+				}}
+			}
+			expect := func(cause string) {
+				var n *clusterpb.Node
+				c.until("the warning", func() bool {
+					n, _ = c.store.State().Node("n1")
+					return n.GetStatus().GetMessage() == cause
+				})
+				if got := n.GetDescription().GetFindings(); len(got) != want || want > 0 && got[0].GetSubject().GetId() != "n1" {
+					c.t.Errorf("findings in format %d = %v, want %d about n1", stateFormat, got, want)
+				}
+			}
+			c.propose(addNode("n1"))
+			c.propose(state.RaiseFormat(stateFormat, nil))
+			w := c.openSession("n1", "m1")
+			w.send(&dispatchpb.SessionRequest{Kind: &dispatchpb.SessionRequest_Register{Register: &dispatchpb.Register{Description: describe("first")}}})
+			expect("first")
+			w.send(&dispatchpb.SessionRequest{Kind: &dispatchpb.SessionRequest_Description{Description: describe("second")}})
+			expect("second")
+		})
+	}
+}

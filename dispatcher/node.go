@@ -10,6 +10,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/muster/muster/dispatcher/lease"
+	"github.com/muster/muster/internal/finding"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	raftpb "github.com/muster/muster/proto/raft/v1"
 	"github.com/muster/muster/raftstore/state"
@@ -30,6 +31,13 @@ func connected(d *clusterpb.NodeDescription, by daemon, now time.Time) *clusterp
 		s.State, s.Message = clusterpb.NodeStatus_STATE_UNWELL, joinMessages(slices.Concat(d.GetTroubles(), d.GetWarnings()))
 	}
 	return s
+}
+
+// sanitizeFindings limits the findings in a node's description. A node can report only about itself.
+func sanitizeFindings(nodeID string, d *clusterpb.NodeDescription) {
+	if len(d.GetFindings()) > 0 {
+		d.Findings = finding.OfNode(nodeID, d.GetHostname(), d.GetFindings())
+	}
 }
 
 // joinMessages joins the first three texts into a single line, and appends the number of omitted texts.

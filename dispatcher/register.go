@@ -22,6 +22,7 @@ func (t *term) register(ctx context.Context, nodeID string, reg *dispatchpb.Regi
 	if !ok {
 		return fmt.Errorf("node %s is not part of the cluster: %w", nodeID, errdefs.ErrPermissionDenied)
 	}
+	sanitizeFindings(nodeID, reg.GetDescription())
 	update := registered(n, format.Strip(st.Cluster(), reg), by, time.Now()) // compare only the fields that are stored
 	if update == nil {
 		return nil // a reconnect without changes needs no log entry

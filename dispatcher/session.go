@@ -269,6 +269,7 @@ func (t *term) describe(s *session, d *clusterpb.NodeDescription) {
 		s.kick() // the node gets the error when it registers again
 		return
 	}
+	sanitizeFindings(s.nodeID, d)
 	if n, ok := t.cfg.Store.State().Node(s.nodeID); ok {
 		t.statuses.putNode(descriptionUpdate(n, d, time.Now()))
 	}

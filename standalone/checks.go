@@ -2,28 +2,49 @@ package standalone
 
 import (
 	"context"
+	"time"
 
-	"github.com/muster/muster/ingress"
+	whypb "github.com/muster/muster/proto/why/v1"
 	"github.com/muster/muster/standalone/internal/bridge"
 	"github.com/muster/muster/standalone/internal/engine"
 	"github.com/muster/muster/worker/trouble"
 )
 
-// StorageChecks returns the checks that report damaged records of containers and networks. They do no I/O.
-func (h *Host) StorageChecks() []trouble.Check {
+const (
+	// firewallPeriod is how often the host's firewalls are read.
+	firewallPeriod = 10 * time.Second
+	// requestLifetime is how long a cluster member keeps testing a new bridge after a command has requested one.
+	requestLifetime = time.Minute
+)
+
+// Checks returns the checks of the containers and networks. inCluster reports whether the node is a member of a
+// cluster. A member's firewall may block bridge networks as long as nothing uses them.
+func (h *Host) Checks(inCluster func() bool) []trouble.Check {
+	records := func(name string, damage func(context.Context) error) trouble.Check {
+		return trouble.Check{Name: name, Look: damage, Cause: whypb.Cause_CAUSE_RECORD_DAMAGED, Warning: true, Incidental: true, Before: trouble.Status}
+	}
+	firewall := func(context.Context) error {
+		requested := h.bridgeRequested.Load()
+		if !inCluster() || h.bridges.Prober.InUse() || requested != nil && time.Since(*requested) < requestLifetime {
+			return h.bridges.Prober.Obstructed()
+		}
+		return nil
+	}
 	return []trouble.Check{
-		{Name: "standalone containers", Look: func(context.Context) error { return engine.Damage(h.engine) }, Warning: true},
-		{Name: "bridge networks", Look: func(context.Context) error { return bridge.Damage(h.bridges) }, Warning: true},
+		records("standalone containers", func(context.Context) error { return engine.Damage(h.engine) }),
+		records("bridge networks", func(context.Context) error { return bridge.Damage(h.bridges) }),
+		{Name: "bridge firewall", Look: firewall, Period: firewallPeriod, Warning: true, Incidental: true, Before: trouble.Bridge},
 	}
 }
 
-// CheckFirewall returns an [*ingress.Finding] if a host firewall drops the traffic of running containers. It is meant
-// for polling: it sends test packets only after a firewall or the set of bridges has changed.
-func (h *Host) CheckFirewall(ctx context.Context) error { return h.bridges.Prober.Obstructed(ctx) }
+// ExpireFirewallProbe makes the next check send test packets, even if no firewall has changed.
+func (h *Host) ExpireFirewallProbe() { h.bridges.Prober.Expire() }
 
-// BridgesInUse reports whether a container runs in a bridge network with external access.
-func (h *Host) BridgesInUse() bool { return h.bridges.Prober.InUse() }
-
-// DiagnoseBridges sends test packets through the bridges that are in use. If there are none, it tests whether a new
-// bridge would work.
-func (h *Host) DiagnoseBridges() []ingress.Finding { return h.bridges.Prober.Diagnose() }
+// bridgeWarnings returns the warnings for a command that is about to use a bridge network.
+func (h *Host) bridgeWarnings(ctx context.Context) []string {
+	if h.cfg.BridgeWarnings == nil {
+		return nil
+	}
+	h.bridgeRequested.Store(new(time.Now()))
+	return h.cfg.BridgeWarnings(ctx)
+}

@@ -6,6 +6,8 @@ import (
 	"context"
 	"log/slog"
 	"path/filepath"
+	"sync/atomic"
+	"time"
 
 	"github.com/containerd/containerd/v2/client"
 	"golang.org/x/sync/errgroup"
@@ -49,6 +51,8 @@ type Config struct {
 	Events *nodeevents.Log
 	// ImageWarnings returns the warnings about the use of a local image. It may be nil.
 	ImageWarnings func(name string) []string
+	// BridgeWarnings describes the node's findings that break bridge networks. It may be nil.
+	BridgeWarnings func(context.Context) []string
 	// Demand keeps the logger and the DNS resolver running until release is called.
 	Demand func(ctx context.Context) (release func(), err error)
 	// CallManagers calls do with a connection to the cluster's managers. It fails outside a cluster.
@@ -63,6 +67,8 @@ type Host struct {
 	bridges    *bridge.Manager
 	containers containerio.Containers
 	cluster    cluster
+	// bridgeRequested is when a command last needed a bridge network.
+	bridgeRequested atomic.Pointer[time.Time]
 }
 
 // New loads the stored containers and networks, and registers the containers as users of cfg.Volumes. Call it before
@@ -84,7 +90,8 @@ func New(ctx context.Context, cfg Config) (*Host, error) {
 		Demand:   cfg.Demand,
 		Log:      cfg.Log.With("part", "containers"),
 
-		ImageWarnings: cfg.ImageWarnings,
+		ImageWarnings:  cfg.ImageWarnings,
+		BridgeWarnings: h.bridgeWarnings,
 	})
 	if err != nil {
 		return nil, err

@@ -21,7 +21,7 @@ import (
 func (h *Host) Register(s grpc.ServiceRegistrar) {
 	standalonepb.RegisterLifecycleServiceServer(s, engine.Server{Engine: h.engine})
 	standalonepb.RegisterRootFSServiceServer(s, containerio.RootFS{Containers: h.containers, Images: h.cfg.Images})
-	standalonepb.RegisterBridgeServiceServer(s, bridgeService{bridge.NewService(h.bridges), h.cfg.Demand})
+	standalonepb.RegisterBridgeServiceServer(s, bridgeService{bridge.NewService(h.bridges), h.cfg.Demand, h.bridgeWarnings})
 	standalonepb.RegisterStorageServiceServer(s, storage.Server{Disk: diskusage.Server{
 		Images: h.cfg.Images, Volumes: h.cfg.Volumes, BuildCache: h.cfg.BuildCache, Standalone: h, StateDir: h.cfg.StateDir,
 	}})
@@ -41,7 +41,13 @@ func (h *Host) NewServers() (*containers.Server, *inside.Server) {
 // running, but a leased namespace has no container.
 type bridgeService struct {
 	*bridge.Service
-	demand func(context.Context) (release func(), err error)
+	demand   func(context.Context) (release func(), err error)
+	warnings func(context.Context) []string
+}
+
+// CheckBridges implements BridgeService.
+func (s bridgeService) CheckBridges(ctx context.Context, _ *standalonepb.CheckBridgesRequest) (*standalonepb.CheckBridgesResponse, error) {
+	return &standalonepb.CheckBridgesResponse{Warnings: s.warnings(ctx)}, nil
 }
 
 // LeaseNamespace implements BridgeService.

@@ -6,8 +6,10 @@ import (
 	"github.com/muster/muster/dispatcher/mtls"
 	"github.com/muster/muster/ingress/dns"
 	"github.com/muster/muster/internal/diskspace"
+	"github.com/muster/muster/internal/finding"
 	"github.com/muster/muster/internal/histogram"
 	"github.com/muster/muster/internal/metric"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	statspb "github.com/muster/muster/proto/stats/v1"
 )
 
@@ -33,6 +35,8 @@ type Figures struct {
 	// Troubles counts the node conditions that keep the node from working. Warnings counts all other
 	// problems.
 	Troubles, Warnings int
+	// Findings are the node's own findings.
+	Findings []*clusterpb.Finding
 	// Disk is the file system of the state directory. DiskPressure is set while a disk is nearly full.
 	Disk         diskspace.Usage
 	DiskPressure bool
@@ -74,11 +78,23 @@ func (m *Member) collect(out metric.Out) {
 	queries.Set(float64(f.DNS.Refused), "refused")
 	out.Histogram("muster_dns_forward_duration_seconds", "Time to answer a query for a name outside the cluster.", f.DNS.Upstream)
 
+	collectFindings(out, f.Findings)
 	collectDisk(out, f)
 	collectRoutes(out, f.Routes)
 	collectTasks(out, f.Tasks)
 	if m.Manager != nil {
 		m.Manager.Collect(out)
+	}
+}
+
+func collectFindings(out metric.Out, findings []*clusterpb.Finding) {
+	counts := make(map[[2]string]float64)
+	for _, f := range findings {
+		counts[[2]string{f.GetCode(), finding.SeverityName(f)}]++
+	}
+	gauge := out.Gauge("muster_node_finding", "Current findings of this node.", "code", "severity")
+	for labels, n := range counts {
+		gauge.Set(n, labels[:]...)
 	}
 }
 

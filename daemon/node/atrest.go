@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -56,10 +55,6 @@ func newStateGuard(m *member, workerState keystore.Resealer) *stateGuard {
 func (g *stateGuard) register(s grpc.ServiceRegistrar) {
 	replicapb.RegisterLockServiceServer(s, &g.keeper)
 	replicapb.RegisterDigestServiceServer(s, &g.watcher)
-}
-
-func (g *stateGuard) warnings() []string {
-	return slices.Concat(g.keeper.Warnings(), g.watcher.Warnings())
 }
 
 // run monitors the state until ctx is done.
@@ -170,7 +165,7 @@ func (h *haltState) err() error {
 // reject returns the halt reason, unless the call in ctx is needed to inspect or recover the node.
 func (h *haltState) reject(ctx context.Context) error {
 	switch method, _ := grpc.Method(ctx); method {
-	case nodepb.LocalService_GetStatus_FullMethodName, nodepb.LocalService_DescribeMachine_FullMethodName,
+	case nodepb.LocalService_GetStatus_FullMethodName, nodepb.LocalService_DescribeMachine_FullMethodName, nodepb.LocalService_Diagnose_FullMethodName,
 		nodepb.LocalService_Unlock_FullMethodName, nodepb.LocalService_LeaveCluster_FullMethodName, nodepb.LocalService_PreviewLeave_FullMethodName,
 		backuppb.StaleBackupService_CreateStaleBackup_FullMethodName:
 		return nil

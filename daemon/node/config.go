@@ -70,6 +70,9 @@ type Config struct {
 	// data plane must call "applied" with the index of each [ingress.Want] that it has programmed in the kernel. The
 	// DNS resolver must call "named" with the index of each update that it serves.
 	Machine func(applied, named func(index uint64)) (*Machine, error)
+	// Troubles has the checks that need no cluster. The node runs it, and attaches the checks of each membership. It
+	// may be nil.
+	Troubles *trouble.Watch
 	// Content serves content to other nodes.
 	Content nodepb.PeerServiceServer
 	// Services registers the services that need no cluster, on the socket and on the control port; may be nil.
@@ -191,7 +194,7 @@ type Machine struct {
 	Disk diskusage.Server
 	// Logs are the logs of the node's tasks; nil when it keeps none.
 	Logs worker.Logs
-	// Troubles detects conditions that keep the host from working.
+	// Troubles has the checks of these components.
 	Troubles *trouble.Watch
 	// Describe returns the node description: the given values plus details of the host.
 	Describe func(ctx context.Context, given describe.Given) (*clusterpb.NodeDescription, error)

@@ -1,12 +1,14 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
 	"strings"
 	"sync"
+	"syscall"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -29,8 +31,9 @@ type gossiper struct {
 	settings *dispatchpb.Settings
 	seeds    []string
 	running  Gossip
-	// broken is the error that currently keeps this node from gossiping.
-	broken error
+	// started is when running was set, and broken is the error that stopped the previous attempt.
+	started time.Time
+	broken  error
 }
 
 func newGossiper(m *member) *gossiper {
@@ -110,6 +113,7 @@ func (g *gossiper) probe() (findings []*whypb.Finding) {
 	for _, b := range running.Probe() {
 		f := &whypb.Finding{Text: fmt.Sprintf("node %s does not respond to gossip over %s: port %d is blocked between this node and that one, or its daemon is not running",
 			b.Addr.Addr(), strings.ToUpper(strings.Join(b.Protocols, " and ")), b.Addr.Port())}
+		f.Cause, f.Incidental = whypb.Cause_CAUSE_GOSSIP_BLOCKED, true
 		for _, protocol := range b.Protocols {
 			f.Commands = append(f.Commands, ingress.OpenPort(b.Addr.Addr(), protocol, g.member.node.cfg.GossipPort)...)
 		}
@@ -119,7 +123,10 @@ func (g *gossiper) probe() (findings []*whypb.Finding) {
 }
 
 // gossipRetry is the maximum backoff before this node restarts gossip.
-const gossipRetry = time.Minute
+const gossipRetry = 6 * time.Second
+
+// gossipStartup is how long a new attempt must run before the previous failure ends.
+const gossipStartup = time.Second
 
 // run waits for the first keys, then gossips until ctx is done. A gossip failure does not affect
 // the rest of the node, because gossip is only a hint.
@@ -138,7 +145,6 @@ func (g *gossiper) run(ctx context.Context) error {
 			continue
 		}
 		start := time.Now()
-		g.setState(nil, nil)
 		err := g.gossip(ctx, s)
 		if ctx.Err() != nil {
 			return nil //nolint:nilerr // cancellation is not an error
@@ -146,10 +152,8 @@ func (g *gossiper) run(ctx context.Context) error {
 		if time.Since(start) > gossipRetry {
 			retry.Reset()
 		}
-		pause := retry.Next()
 		g.setState(nil, err)
-		g.member.log.WarnContext(ctx, "gossip failed: will retry", "in", pause, "err", err)
-		again = time.After(pause)
+		again = time.After(retry.Next())
 	}
 }
 
@@ -157,17 +161,20 @@ func (g *gossiper) run(ctx context.Context) error {
 func (g *gossiper) setState(running Gossip, broken error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.running, g.broken = running, broken
+	g.running, g.started, g.broken = running, time.Now(), cmp.Or(broken, g.broken)
 }
 
-// warnings returns the reason why this node is not gossiping, if any.
-func (g *gossiper) warnings() []string {
+// check returns the reason why this node is not gossiping, if any.
+func (g *gossiper) check(context.Context) error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.broken == nil {
+	switch {
+	case g.broken == nil, g.running != nil && time.Since(g.started) >= gossipStartup:
 		return nil
+	case strings.Contains(g.broken.Error(), syscall.EADDRINUSE.Error()): // memberlist does not wrap the error
+		return fmt.Errorf("%w: free the port, or start the daemon with another --gossip-port", g.broken)
 	}
-	return []string{"gossip: " + g.broken.Error()}
+	return g.broken
 }
 
 func (g *gossiper) gossip(ctx context.Context, s *dispatchpb.Settings) error {

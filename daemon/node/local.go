@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"net"
-	"slices"
 	"strings"
 
 	"github.com/containerd/errdefs"
@@ -25,6 +24,7 @@ import (
 	nodepb "github.com/muster/muster/proto/node/v1"
 	recoverypb "github.com/muster/muster/proto/recovery/v1"
 	"github.com/muster/muster/raftstore/state"
+	"github.com/muster/muster/worker/trouble"
 )
 
 // Answers groups the services that a node itself serves to local clients.
@@ -144,6 +144,10 @@ func (l *Local) GetStatus(ctx context.Context, _ *nodepb.GetStatusRequest) (*nod
 		Version: l.Node.cfg.Version,
 	}
 	m, err := l.Node.member.Await(ctx)
+	resp.Findings = findingsOf(l.Node, failuresOf(ctx, l.Node, trouble.Status))
+	for _, f := range resp.GetFindings() {
+		resp.Warnings = append(resp.Warnings, f.GetCause())
+	}
 	if haltErr := l.Node.halted.err(); haltErr != nil {
 		resp.State, resp.Err = nodepb.GetStatusResponse_STATE_ERROR, haltErr.Error()
 		if call.IsLocked(haltErr) {
@@ -167,11 +171,13 @@ func (l *Local) GetStatus(ctx context.Context, _ *nodepb.GetStatusRequest) (*nod
 
 // InitCluster makes this node the first manager of a new cluster.
 func (l *Local) InitCluster(ctx context.Context, r *nodepb.InitClusterRequest) (*nodepb.InitClusterResponse, error) {
+	defer l.Node.cfg.Troubles.Recheck(ctx, trouble.Any) // the client prints the findings next
 	return l.Node.bootstrap(ctx, r)
 }
 
 // JoinCluster joins this node to a cluster.
 func (l *Local) JoinCluster(ctx context.Context, r *nodepb.JoinClusterRequest) (*nodepb.JoinClusterResponse, error) {
+	defer l.Node.cfg.Troubles.Recheck(ctx, trouble.Any) // the client prints the findings next
 	return l.Node.join(ctx, r)
 }
 
@@ -198,27 +204,4 @@ func (l *Local) ResolveImage(ctx context.Context, r *nodepb.ResolveImageRequest)
 		return nil, fmt.Errorf("image %q: %s: %w", r.GetImage(), found.RegistryErr.Error(), errdefs.ErrFailedPrecondition)
 	}
 	return &nodepb.ResolveImageResponse{Image: found.Image}, err
-}
-
-// Diagnose compares the kernel with the desired state.
-func (l *Local) Diagnose(ctx context.Context, _ *nodepb.DiagnoseRequest) (*nodepb.DiagnoseResponse, error) {
-	m := l.Node.member.Load()
-	if m == nil {
-		return nil, call.WithReason(fmt.Errorf("this node is in no cluster: there is nothing to compare: %w", errdefs.ErrFailedPrecondition), call.ReasonNoCluster)
-	}
-	plane := m.machine.Plane
-	differences, findings, err := diagnosisServer(m).Diagnose(ctx)
-	if err != nil {
-		return nil, err
-	}
-	resp := &nodepb.DiagnoseResponse{Differences: differences, AppliedIndex: plane.Index(), Repairs: plane.Repairs()}
-	for _, f := range append(findings, m.gossip.probe()...) {
-		resp.Findings = append(resp.Findings, f.GetText())
-		for _, c := range f.GetCommands() {
-			if !slices.Contains(resp.Commands, c) {
-				resp.Commands = append(resp.Commands, c)
-			}
-		}
-	}
-	return resp, nil
 }

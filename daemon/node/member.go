@@ -228,7 +228,7 @@ func (m *member) run(ctx context.Context) error {
 	g.Go(func() error { return m.inside.Run(gctx) })
 	g.Go(func() error { return m.guard.run(gctx) })
 	g.Go(func() error { return m.machine.Run(gctx) })
-	g.Go(func() error { return m.machine.Troubles.Run(gctx) })
+	g.Go(func() error { return m.node.cfg.Troubles.Attach(gctx, m.machine.Troubles, memberChecks(m)) })
 	g.Go(func() error { return m.machine.Plane.Run(gctx) })
 	if m.node.cfg.KeepStats {
 		g.Go(func() error { return m.stats.Run(gctx) })
@@ -338,18 +338,20 @@ func (m *member) condition() error { return m.holder.Current().Check(time.Now())
 func metricsSource(m *member) metrics.Member {
 	e := metrics.Member{Name: m.node.cfg.Name, Version: m.node.cfg.Version, Credentials: m.holder.Current}
 	e.Figures = func() metrics.Figures {
-		conditions, warnings := m.machine.Troubles.Now()
+		failures := m.node.cfg.Troubles.Failures()
+		conditions, warnings := trouble.Texts(failures)
 		f := metrics.Figures{
-			Troubles: len(conditions), Warnings: len(warnings) + len(m.gossip.warnings()), Unrecorded: m.worker.Unrecorded(),
+			Troubles: len(conditions), Warnings: len(warnings), Unrecorded: m.worker.Unrecorded(),
 			MeshIndex: m.machine.Plane.Index(), MeshRepairs: m.machine.Plane.Repairs(), MeshSyncs: m.machine.MeshSyncs(),
 			DNS: m.machine.DNSStats(), Tasks: m.stats.Running(),
+			Findings: findingsOf(m.node, slices.Concat(failures, m.node.isolation.Failures())),
 		}
 		if m.machine.Proxy != nil {
 			f.Routes = m.machine.Proxy.Stats()
 		}
 		if m.machine.DiskUsage != nil {
 			f.Disk = m.machine.DiskUsage()
-			f.DiskPressure = slices.ContainsFunc(m.machine.Troubles.Failures(), func(c trouble.Failure) bool { return c.Name == diskspace.Check })
+			f.DiskPressure = slices.ContainsFunc(failures, func(c trouble.Failure) bool { return c.Name == diskspace.Check })
 		}
 		if m.machine.LostLogLines != nil {
 			f.LostLogLines = m.machine.LostLogLines()

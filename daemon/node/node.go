@@ -24,6 +24,7 @@ import (
 	"github.com/muster/muster/proto/call"
 	nodepb "github.com/muster/muster/proto/node/v1"
 	"github.com/muster/muster/raftstore"
+	"github.com/muster/muster/worker/trouble"
 )
 
 // Node is one node, which may or may not be in a cluster.
@@ -32,6 +33,8 @@ type Node struct {
 	log   *slog.Logger
 	peers *connect.Peers
 	audit *auditlog.Recorder
+	// isolation has the findings that only this node shows; cfg.Troubles has the others.
+	isolation *trouble.Watch
 	// standalone serves the calls for standalone containers. It is set before resumed is closed, and may stay nil.
 	standalone *forward.Inside
 	relayed    chan net.Listener // see RelayedListeners
@@ -57,12 +60,14 @@ type Node struct {
 // New returns a node that does nothing until it is run.
 func New(cfg Config) *Node {
 	cfg.keys = keystore.New(cfg.identityDir())
+	cfg.Troubles = cmp.Or(cfg.Troubles, trouble.New(cfg.Log))
 	n := &Node{
 		cfg: cfg, log: cfg.Log, peers: &connect.Peers{Dial: cfg.Network.Dial},
 		changing: make(chan struct{}, 1), resumed: make(chan struct{}), failed: make(chan error, 1),
 		roleChanged: wait.NewSignal(), superseded: wait.NewSignal(), relayed: make(chan net.Listener),
 	}
 	n.audit = newRecorder(n)
+	n.isolation = newIsolationWatch(n)
 	return n
 }
 
@@ -79,6 +84,7 @@ func (n *Node) Run(ctx context.Context) (err error) {
 	if err := n.resume(ctx); err != nil {
 		return err
 	}
+	defer startChecks(ctx, n)()
 	close(n.resumed)
 	addresses, check := addressWatch{node: n}, time.NewTimer(addressPeriod)
 	defer check.Stop()

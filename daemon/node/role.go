@@ -26,7 +26,7 @@ type roleFollower struct {
 	changed  wait.Signal // signaled when the managers or voters in the settings change
 	settings atomic.Pointer[dispatchpb.Settings]
 	// voteErr is the error from the last request to become a voter.
-	voteErr atomic.Pointer[string]
+	voteErr atomic.Pointer[error]
 }
 
 func newRoleFollower(m *member) *roleFollower {
@@ -74,7 +74,7 @@ func (f *roleFollower) requestMissing(ctx context.Context) bool {
 	case m.store != nil && m.isManager() && (len(m.store.Members()) == 0 || known && !slices.Contains(settings.GetVoterIds(), self)):
 		if err := m.requestVoterRole(ctx, m.otherManagers); err != nil && ctx.Err() == nil {
 			m.log.WarnContext(ctx, "this manager is not a voter yet: will retry", "err", err)
-			f.voteErr.Store(new(err.Error()))
+			f.voteErr.Store(&err)
 		}
 	default:
 		f.voteErr.Store(nil)
@@ -83,10 +83,10 @@ func (f *roleFollower) requestMissing(ctx context.Context) bool {
 	return true
 }
 
-// warnings returns the reason why this manager is not a voter, if any.
-func (f *roleFollower) warnings() []string {
+// check returns the reason why this manager is not a voter, if any.
+func (f *roleFollower) check(context.Context) error {
 	if voteErr := f.voteErr.Load(); voteErr != nil {
-		return []string{*voteErr}
+		return *voteErr
 	}
 	return nil
 }

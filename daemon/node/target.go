@@ -108,7 +108,8 @@ func registerWhy(s grpc.ServiceRegistrar, m *member, nodes why.Nodes) {
 // diagnosisServer returns the server that diagnoses this node.
 func diagnosisServer(m *member) *examine.Server {
 	s := &examine.Server{
-		Plane: m.machine.Plane, Names: m.machine.Names, Logs: m.machine.Logs, Failures: m.machine.Troubles.Failures, Conflicts: m.machine.Conflicts,
+		Plane: m.machine.Plane, Names: m.machine.Names, Logs: m.machine.Logs, Conflicts: m.machine.Conflicts,
+		Failures: m.node.cfg.Troubles.Failures, Recheck: m.node.cfg.Troubles.Recheck,
 		Expires: func() time.Time { return m.holder.Current().NotAfter() },
 		LeaderIndex: func() uint64 {
 			if m.store == nil || !m.store.IsLeader() {

@@ -3,7 +3,6 @@ package node
 import (
 	"context"
 	"net"
-	"slices"
 	"strconv"
 
 	"google.golang.org/grpc"
@@ -15,6 +14,7 @@ import (
 	"github.com/muster/muster/worker"
 	"github.com/muster/muster/worker/describe"
 	"github.com/muster/muster/worker/state"
+	"github.com/muster/muster/worker/trouble"
 	"github.com/muster/muster/worker/volumes"
 )
 
@@ -43,7 +43,7 @@ func (m *member) newWorker(db *state.DB) (*worker.Worker, error) {
 			port.UDP(port.Wireguard),
 		},
 		Describe: m.describe,
-		Troubles: m.machine.Troubles.Changed(),
+		Troubles: m.node.cfg.Troubles.Changed(),
 		Renewed:  m.holder.Renewed,
 		Heard: func(s *dispatchpb.Settings, peers []*dispatchpb.Peer) {
 			m.gossip.update(s, peers)
@@ -85,8 +85,9 @@ func (m *member) describe(ctx context.Context) (*clusterpb.NodeDescription, erro
 	}
 	d.HttpPorts, d.KubeAddr = cfg.HTTPPorts, cfg.KubeAddr
 	d.TrustedRoots = m.holder.Current().RootPEM
-	d.Troubles, d.Warnings = m.machine.Troubles.Now()
-	d.Warnings = slices.Concat(d.Warnings, m.gossip.warnings(), m.roles.warnings(), m.guard.warnings())
+	failures := cfg.Troubles.Failures()
+	d.Findings = trouble.Findings(m.identity().NodeID, cfg.Name, failures)
+	d.Troubles, d.Warnings = trouble.Texts(failures)
 	d.RunsManager = m.manager != nil
 	return d, nil
 }

@@ -62,6 +62,8 @@ type Server struct {
 	Conflicts func(ports []ingress.Port) ([]string, error)
 	// Failures returns the checks of the node that keep failing.
 	Failures func() []trouble.Failure
+	// Recheck updates the result of Failures, as [trouble.Watch.Recheck] does; may be nil.
+	Recheck func(context.Context, trouble.Occasion) []trouble.Failure
 	// Expires returns when the node's certificate expires.
 	Expires func() time.Time
 	// LeaderIndex returns the index of the node's state if the node is the leader, and 0 otherwise.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"syscall"
 	"testing"
 	"testing/synctest"
@@ -64,14 +65,28 @@ func TestWithTroubles(t *testing.T) {
 		{Check: trouble.Check{Name: "state"}, Err: fmt.Errorf("write: %w", syscall.ENOSPC)},
 		{Check: trouble.Check{Name: "names"}, Err: errors.New("no resolver")},
 		{Check: trouble.Check{Name: "route", Warning: true}, Err: errors.New("covered")},
-		{Check: trouble.Check{Name: "firewall", Warning: true}, Err: &ingress.Finding{Text: "mended since"}},
-	}, []*whypb.Finding{{Text: "no resolver"}, {Cause: whypb.Cause_CAUSE_TUNNEL_CLOSED, Text: "closed"}}) {
+		{Check: trouble.Check{Name: "firewall", Warning: true}, Err: &ingress.Finding{Fault: ingress.ForwardDropped, Text: "drops"}},
+	}, []*whypb.Finding{{Text: "no resolver"}, {Text: "drops"}, {Cause: whypb.Cause_CAUSE_TUNNEL_CLOSED, Text: "closed"}}) {
 		got = append(got, f.GetCause().String()+" "+f.GetText())
 	}
 	if diff := cmp.Diff([]string{
 		"CAUSE_CONTAINERD_HUNG containerd: silent", "CAUSE_DISK_FULL state: write: no space left on device",
-		"CAUSE_NODE_UNWELL names: no resolver", "CAUSE_NODE_WARNING route: covered", "CAUSE_TUNNEL_CLOSED closed",
+		"CAUSE_NODE_UNWELL names: no resolver", "CAUSE_NODE_WARNING route: covered", "CAUSE_FORWARD_DROP drops", "CAUSE_TUNNEL_CLOSED closed",
 	}, got); diff != "" {
 		t.Errorf("-want +got\n%s", diff)
+	}
+}
+
+func TestProbeEndsRepairedFailures(t *testing.T) {
+	k := make(stuckKernel)
+	close(k)
+	var fault error = &ingress.Finding{Fault: ingress.ForwardDropped, Text: "drops"}
+	w := trouble.New(slog.New(slog.DiscardHandler), trouble.Check{Before: trouble.Doctor, Look: func(context.Context) error { return fault }})
+	s := &Server{Plane: k, Failures: w.Failures, Recheck: w.Recheck}
+	for _, want := range []int{1, 0} {
+		if _, got, err := s.Diagnose(t.Context()); err != nil || len(got) != want {
+			t.Errorf("got %v, %v; want %d findings", got, err, want)
+		}
+		fault = nil
 	}
 }

@@ -1,172 +1,143 @@
 package trouble
 
 import (
+	"cmp"
 	"context"
-	"fmt"
 	"log/slog"
+	"slices"
 	"sync"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/muster/muster/internal/wait"
-	whypb "github.com/muster/muster/proto/why/v1"
 )
-
-const (
-	// Period is the default interval between the probes of a check.
-	Period = 5 * time.Second
-	// Timeout limits one probe.
-	Timeout = 3 * time.Second
-	// grace is the extra time after a timeout in which a probe can still return its own, more specific error.
-	grace = 500 * time.Millisecond
-	// failureThreshold is how many consecutive probes must fail before a condition is
-	// reported. A single failure is treated as transient.
-	failureThreshold = 2
-)
-
-// Check probes one dependency of the node.
-type Check struct {
-	// Name identifies the dependency, such as "containerd".
-	Name string
-	// Look probes the dependency and returns an error if it is unhealthy. No new probe starts while
-	// one hangs.
-	Look func(ctx context.Context) error
-	// Period is the probe interval; the package constant Period if zero.
-	Period time.Duration
-	// Warning is true if the node keeps working despite a failure, possibly degraded.
-	Warning bool
-	// Cause is how "node why" classifies a failure. It is unset if there is no specific cause.
-	Cause whypb.Cause
-}
 
 // Watch runs checks. The zero value has no checks; use New to create a Watch with checks.
 type Watch struct {
 	log     *slog.Logger
-	checks  []Check
+	own     []*monitor
 	changed wait.Signal
 
-	mu    sync.Mutex
-	found []finding // indexed like checks
-}
-
-// finding is the latest result of a check.
-type finding struct {
-	inARow int // consecutive failures
-	err    error
+	mu       sync.Mutex
+	attached []*monitor
 }
 
 // New returns a watch that does nothing until Run is called.
 func New(log *slog.Logger, checks ...Check) *Watch {
-	return &Watch{log: log, checks: checks, changed: wait.NewSignal(), found: make([]finding, len(checks))}
+	w := &Watch{log: log, changed: wait.NewSignal()}
+	for _, c := range checks {
+		w.own = append(w.own, &monitor{Check: c, busy: make(chan struct{}, 1)})
+	}
+	return w
 }
 
 // Run runs the checks until ctx is done.
 func (w *Watch) Run(ctx context.Context) error {
-	var wg sync.WaitGroup
-	for i := range w.checks {
-		wg.Go(func() { w.run(ctx, i) })
-	}
-	wg.Wait()
-	<-ctx.Done()
+	w.runAll(ctx, w.own)
 	return nil
 }
 
-// Failure is a check that keeps failing, with its last error.
-type Failure struct {
-	Check
-	Err error
+// Attach runs the checks of other watches as checks of w, until ctx is done. Their failures end then. Calls must not
+// overlap, and the other watches must not run.
+func (w *Watch) Attach(ctx context.Context, others ...*Watch) error {
+	var monitors []*monitor
+	for _, other := range others {
+		monitors = append(monitors, other.own...)
+	}
+	w.setAttached(monitors)
+	defer w.setAttached(nil)
+	w.runAll(ctx, monitors)
+	return nil
 }
 
-// String returns a human-readable one-line description.
-func (f Failure) String() string { return fmt.Sprintf("%s: %v", f.Name, f.Err) }
+func (w *Watch) setAttached(monitors []*monitor) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.attached = monitors
+}
 
-// Failures returns the checks that keep failing, in their order.
+// Recheck probes the checks for an occasion now, and returns their failures. A failure with a specific cause is
+// reported without a second probe. Other failures are left to the periodic probes.
+func (w *Watch) Recheck(ctx context.Context, o Occasion) []Failure {
+	w.mu.Lock()
+	monitors := slices.Concat(w.own, w.attached)
+	w.mu.Unlock()
+	var wg sync.WaitGroup
+	for _, m := range monitors {
+		if m.Before&o == 0 {
+			continue
+		}
+		wg.Go(func() {
+			if err := m.probe(ctx); err == nil || (Failure{Check: m.Check, Err: err}).conclusive() {
+				w.record(ctx, m, err, true)
+			}
+		})
+	}
+	wg.Wait()
+	return slices.DeleteFunc(w.Failures(), func(f Failure) bool { return f.Before&o == 0 || !f.conclusive() })
+}
+
+// Failures returns the confirmed failures, in the order of their checks.
 func (w *Watch) Failures() (list []Failure) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	for i, f := range w.found {
-		if f.inARow >= failureThreshold {
-			list = append(list, Failure{w.checks[i], f.err})
-		}
+	for _, m := range slices.Concat(w.own, w.attached) {
+		list = append(list, m.reported()...)
 	}
 	return list
 }
 
-// Now returns the current failures in check order. The first result lists the failures that keep the node
-// from working, and the second lists the warnings.
-func (w *Watch) Now() (conditions, warnings []string) {
-	for _, f := range w.Failures() {
-		if f.Warning {
-			warnings = append(warnings, f.String())
-		} else {
-			conditions = append(conditions, f.String())
-		}
-	}
-	return conditions, warnings
-}
+// Now returns the [Texts] of the current failures.
+func (w *Watch) Now() (conditions, warnings []string) { return Texts(w.Failures()) }
 
-// Changed returns a channel that signals that the result of Now may have changed. It supports a
-// single reader.
+// Changed returns a channel that signals that the failures may have changed. It supports a single reader.
 func (w *Watch) Changed() <-chan struct{} { return w.changed }
 
-func (w *Watch) run(ctx context.Context, i int) {
-	c := w.checks[i]
-	period := c.Period
-	if period == 0 {
-		period = Period
+func (w *Watch) runAll(ctx context.Context, monitors []*monitor) {
+	var wg sync.WaitGroup
+	for _, m := range monitors {
+		wg.Go(func() { w.run(ctx, m) })
 	}
-	var hanging chan error // result of a probe that has not returned
-	for {
-		next := time.After(period)
-		if hanging == nil || len(hanging) > 0 { // a late result is stale and was counted as a timeout
-			hanging = make(chan error, 1)
-			go probe(ctx, c, hanging)
+	wg.Wait()
+	<-ctx.Done()
+}
+
+func (w *Watch) run(ctx context.Context, m *monitor) {
+	for failed := false; ctx.Err() == nil; {
+		start, period := time.Now(), cmp.Or(m.Period, Period)
+		err := m.probe(ctx)
+		w.record(ctx, m, err, false)
+		if err != nil && !failed {
+			period = min(period, Period)
 		}
-		timeout := time.NewTimer(Timeout + grace)
-		select {
-		case err := <-hanging:
-			hanging = nil
-			w.record(ctx, i, err)
-		case <-timeout.C:
-			w.record(ctx, i, fmt.Errorf("has not responded for %s", Timeout))
-		case <-ctx.Done():
-		}
-		timeout.Stop()
-		select {
-		case <-next:
-		case <-ctx.Done():
-			return
-		}
+		failed = err != nil
+		wait.Sleep(ctx, period-time.Since(start))
 	}
 }
 
-// probe runs one probe. It needs its own goroutine, because a hung disk or kernel call cannot be
-// canceled.
-func probe(ctx context.Context, c Check, done chan<- error) {
-	ctx, cancel := context.WithTimeout(ctx, Timeout)
-	defer cancel()
-	done <- c.Look(ctx)
-}
-
-// record stores a probe's result and signals if the reported condition changes.
-func (w *Watch) record(ctx context.Context, i int, err error) {
+// record stores a probe's result, and signals if the reported failures change. A single failure is treated as
+// transient unless it is conclusive.
+func (w *Watch) record(ctx context.Context, m *monitor, err error, conclusive bool) {
 	if ctx.Err() != nil {
-		return // canceled by shutdown
+		return // the probe was aborted
 	}
 	w.mu.Lock()
-	before := w.found[i]
-	now := finding{err: err}
-	if err != nil {
-		now.inARow = before.inARow + 1
-	}
-	w.found[i] = now
+	before := m.reported()
+	m.update(err, conclusive)
+	now := m.reported()
 	w.mu.Unlock()
-	switch wasFailing, isFailing := before.inARow >= failureThreshold, now.inARow >= failureThreshold; {
-	case wasFailing && !isFailing:
-		w.log.InfoContext(ctx, "node condition cleared", "what", w.checks[i].Name)
-	case isFailing && !wasFailing:
-		w.log.WarnContext(ctx, "node condition detected", "what", w.checks[i].Name, "err", err)
-	case !isFailing || before.err.Error() == err.Error():
-		return
+	for _, f := range before {
+		if !slices.ContainsFunc(now, f.continues) {
+			w.log.InfoContext(ctx, "node condition cleared", "what", f.Name, "code", f.Finding().GetCode())
+		}
 	}
-	w.changed.Notify()
+	for _, f := range now {
+		if !slices.ContainsFunc(before, f.continues) {
+			w.log.WarnContext(ctx, "node condition detected", "what", f.Name, "err", f.Err, "code", f.Finding().GetCode())
+		}
+	}
+	if !slices.EqualFunc(before, now, func(a, b Failure) bool { return proto.Equal(a.Finding(), b.Finding()) }) {
+		w.changed.Notify()
+	}
 }

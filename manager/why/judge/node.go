@@ -120,6 +120,9 @@ func (c *Case) concerns(r role, f *whypb.Finding) bool {
 	if r == subject {
 		return true
 	}
+	if f.GetIncidental() {
+		return false
+	}
 	ports := c.service.GetPorts()
 	crossesNodes := slices.ContainsFunc(ports, port.IsMeshed) || len(c.service.GetSpec().GetTask().GetNetworks()) > 0
 	switch f.GetCause() {

@@ -127,9 +127,6 @@ func (m *Manager) Run(ctx context.Context) error {
 			due = nil
 			continue
 		}
-		if due != nil { // skip the first pass, so that the first container has time to start
-			m.Prober.warn(ctx)
-		}
 		due = time.After(verifyPeriod)
 	}
 }

@@ -1,10 +1,12 @@
 package bridge
 
 import (
+	"errors"
 	"os/exec"
 	"strings"
 	"testing"
 
+	"github.com/muster/muster/ingress"
 	standalonepb "github.com/muster/muster/proto/standalone/v1"
 )
 
@@ -13,11 +15,11 @@ func TestFirewallIsDiagnosed(t *testing.T) {
 	inLab(t, func(l *lab) {
 		diagnose := func(want string) (commands []string) {
 			l.Helper()
-			got := l.m.Prober.Diagnose()
-			if len(got) != 1 || !strings.Contains(got[0].Text, want) {
+			got, ok := errors.AsType[*ingress.Finding](l.m.Prober.Obstructed())
+			if !ok || !strings.Contains(got.Text, want) {
 				l.Fatalf("findings: %v, want %q", got, want)
 			}
-			return got[0].Commands
+			return got.Commands
 		}
 		l.run(onHost, "nft add table inet host", "nft add chain inet host fw { type filter hook forward priority 0; policy drop; }",
 			"nft add rule inet host fw meta l4proto icmp accept")
@@ -25,7 +27,7 @@ func TestFirewallIsDiagnosed(t *testing.T) {
 		l.create(&standalonepb.BridgeSpec{Name: "named", Options: map[string]string{optionDevice: "br-named"}, Ipv6: true})
 		web := l.start(container("web", nil, "named"))
 		commands := diagnose("from clients to br-named, from br-named to external hosts (TCP and UDP over IPv4 and IPv6)")
-		if l.m.Prober.Obstructed(l.Context()) == nil {
+		if l.m.Prober.Obstructed() == nil {
 			l.Error("the periodic check finds nothing")
 		}
 		if out, err := exec.Command("sh", "-ec", strings.Join(commands, "\n")).CombinedOutput(); err != nil {
@@ -33,7 +35,7 @@ func TestFirewallIsDiagnosed(t *testing.T) {
 		}
 		l.serve(l.peer, ":80", "peer")
 		l.expect(call{"after the commands", netnsOf(web), "tcp", peerAddr + ":80", "peer " + hostAddr})
-		if err := l.m.Prober.Obstructed(l.Context()); err != nil {
+		if err := l.m.Prober.Obstructed(); err != nil {
 			l.Errorf("after %s: %v", commands, err)
 		}
 	})

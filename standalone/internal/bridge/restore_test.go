@@ -4,7 +4,6 @@ import (
 	"log/slog"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/muster/muster/ingress/dns/names"
 	standalonepb "github.com/muster/muster/proto/standalone/v1"
@@ -35,23 +34,12 @@ func TestRestoreKeepsWhatRunningContainersUse(t *testing.T) {
 	})
 }
 
-func TestFirewallTroubleIsLoggedOnceForEachOccurrence(t *testing.T) {
+func TestRepairIsLoggedOnce(t *testing.T) {
 	inLab(t, func(l *lab) {
 		l.attach(container("web", nil, "bridge"))
 		l.stop() // the test runs the periodic checks itself
 		var logged strings.Builder
 		l.m.cfg.Log = slog.New(slog.NewTextHandler(&logged, nil))
-		l.run(onHost, "nft add table inet host")
-		for _, step := range []struct {
-			policy   string
-			warnings int
-		}{{"drop", 1}, {"drop", 1}, {"accept", 1}, {"drop", 2}} {
-			l.run(onHost, "nft add chain inet host fw { type filter hook forward priority 0; policy "+step.policy+"; }")
-			l.m.Prober.checked = time.Time{}
-			l.m.Prober.warn(l.Context())
-			expectEqual(t, "warnings after "+step.policy, strings.Count(logged.String(), "level=WARN"), step.warnings)
-		}
-
 		l.run(onHost, "nft flush ruleset")
 		l.m.maintain(idleTimeout)
 		l.m.maintain(idleTimeout)

@@ -37,6 +37,7 @@ func (e *Engine) create(ctx context.Context, name string, s *standalonepb.Spec) 
 		warnings = append(warnings, e.cfg.ImageWarnings(pod.Main(s.GetTask()).GetImage())...)
 	}
 	warnings = append(warnings, e.cfg.Users.Warnings(ctx, Task(r.state))...)
+	warnings = append(warnings, networkWarnings(ctx, e, s)...)
 	if r.state.Name, err = e.reserveName(r.state.GetId(), name); err != nil {
 		return "", nil, err
 	}
@@ -131,6 +132,14 @@ func checkEndpoints(ctx context.Context, e *Engine, endpoints []*standalonepb.En
 		}
 	}
 	return nil
+}
+
+// networkWarnings describes the node's findings that break a container's networks.
+func networkWarnings(ctx context.Context, e *Engine, s *standalonepb.Spec) []string {
+	if e.cfg.BridgeWarnings == nil || s.GetNetworkMode() != ownNetwork {
+		return nil
+	}
+	return e.cfg.BridgeWarnings(ctx)
 }
 
 // warningsOf returns the warnings about a new container's settings.

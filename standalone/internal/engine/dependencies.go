@@ -29,7 +29,9 @@ type Config struct {
 	Demand func(ctx context.Context) (release func(), err error)
 	// ImageWarnings returns the warnings about the use of a local image; may be nil.
 	ImageWarnings func(name string) []string
-	Log           *slog.Logger
+	// BridgeWarnings describes the node's findings that break bridge networks; may be nil.
+	BridgeWarnings func(context.Context) []string
+	Log            *slog.Logger
 }
 
 // Runtime runs containers. [containerd.Standalone] implements it and documents its methods.

@@ -28,8 +28,9 @@ func (s Server) StartContainer(ctx context.Context, r *standalonepb.StartContain
 	if err != nil {
 		return nil, err
 	}
+	warnings := networkWarnings(ctx, s.Engine, c.get().GetSpec())
 	unchanged, err := c.start(ctx)
-	return &standalonepb.StartContainerResponse{Unchanged: unchanged}, err
+	return &standalonepb.StartContainerResponse{Unchanged: unchanged, Warnings: warnings}, err
 }
 
 // StopContainer implements LifecycleService.

@@ -1,0 +1,137 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/muster/muster/internal/finding"
+	"github.com/muster/muster/proto/call"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	nodepb "github.com/muster/muster/proto/node/v1"
+	whypb "github.com/muster/muster/proto/why/v1"
+	"github.com/muster/muster/worker/trouble"
+)
+
+// disconnectedLimit is how long a node may be without a session before that is a finding. An election takes less.
+const disconnectedLimit = 10 * time.Second
+
+// startChecks starts the checks that run with or without a membership.
+func startChecks(ctx context.Context, n *Node) (stop func()) {
+	ctx, cancel := context.WithCancel(ctx)
+	var running sync.WaitGroup
+	for _, w := range []*trouble.Watch{n.cfg.Troubles, n.isolation} {
+		running.Go(func() { _ = w.Run(ctx) }) // it never fails
+	}
+	return func() {
+		cancel()
+		running.Wait()
+	}
+}
+
+// memberChecks returns the checks of a member's cluster components.
+func memberChecks(m *member) *trouble.Watch {
+	check := func(name string, cause whypb.Cause, look func(context.Context) error) trouble.Check {
+		return trouble.Check{Name: name, Look: look, Cause: cause, Warning: true, Incidental: true, Before: trouble.Doctor}
+	}
+	return trouble.New(m.log,
+		check("gossip", whypb.Cause_CAUSE_GOSSIP_FAILED, m.gossip.check),
+		check("promotion", whypb.Cause_CAUSE_PROMOTION_FAILED, m.roles.check),
+		check("keys", whypb.Cause_CAUSE_REKEY_FAILED, failOn(m.guard.keeper.Warnings)),
+		check("raft", whypb.Cause_CAUSE_STATE_DIVERGED, failOn(m.guard.watcher.Warnings)),
+	)
+}
+
+// failOn returns a probe that fails while there are warnings.
+func failOn(warnings func() []string) func(context.Context) error {
+	return func(context.Context) error {
+		if list := warnings(); len(list) > 0 {
+			return errors.New(strings.Join(list, "; "))
+		}
+		return nil
+	}
+}
+
+// newIsolationWatch detects that the node is cut off from its cluster. The result is not sent to the managers, because
+// it would arrive only when it is outdated.
+func newIsolationWatch(n *Node) *trouble.Watch {
+	return trouble.New(n.log, trouble.Check{Name: "cluster", Before: trouble.Status, Look: func(context.Context) error {
+		if cause, err := checkMembership(n); err != nil {
+			return &finding.Error{Cause: cause, Text: err.Error()}
+		}
+		return nil
+	}})
+}
+
+func checkMembership(n *Node) (whypb.Cause, error) {
+	m, halt := n.member.Load(), n.halted.err()
+	switch {
+	case call.IsLocked(halt):
+		return whypb.Cause_CAUSE_NODE_LOCKED, halt
+	case halt != nil:
+		return whypb.Cause_CAUSE_NODE_EXCLUDED, halt
+	case m == nil:
+		return 0, nil
+	case m.condition() != nil:
+		return whypb.Cause_CAUSE_CERTIFICATE_EXPIRED, m.condition()
+	case m.worker.Refusal() != nil:
+		return whypb.Cause_CAUSE_NODE_EXCLUDED, m.worker.Refusal()
+	case m.worker.DisconnectedFor() < disconnectedLimit:
+		return 0, nil
+	case m.store != nil:
+		if leader, _ := m.store.Leader(); leader == "" {
+			return whypb.Cause_CAUSE_NO_QUORUM, errors.New("this manager has no leader")
+		}
+	}
+	return whypb.Cause_CAUSE_NODE_DISCONNECTED, fmt.Errorf("this node has no session with a manager (%s)", formatAddrs(m.managers()))
+}
+
+// failuresOf returns all of the node's failures, after it has repeated the checks for an occasion.
+func failuresOf(ctx context.Context, n *Node, o trouble.Occasion) []trouble.Failure {
+	n.cfg.Troubles.Recheck(ctx, o)
+	return slices.Concat(n.cfg.Troubles.Failures(), n.isolation.Recheck(ctx, trouble.Status))
+}
+
+func findingsOf(n *Node, failures []trouble.Failure) []*clusterpb.Finding {
+	var nodeID string
+	if m := n.member.Load(); m != nil {
+		nodeID = m.identity().NodeID
+	}
+	return trouble.Findings(nodeID, n.cfg.Name, failures)
+}
+
+// Diagnose returns the node's findings. On a member, it also compares the kernel with the desired state, and runs the
+// probes that cost too much to run all the time.
+func (l *Local) Diagnose(ctx context.Context, _ *nodepb.DiagnoseRequest) (resp *nodepb.DiagnoseResponse, err error) {
+	resp = &nodepb.DiagnoseResponse{}
+	var probed []*whypb.Finding
+	if m := l.Node.member.Load(); m != nil {
+		if resp.Differences, probed, err = diagnosisServer(m).Diagnose(ctx); err != nil {
+			return nil, err
+		}
+		probed = append(probed, m.gossip.probe()...)
+		resp.AppliedIndex, resp.Repairs = m.machine.Plane.Index(), m.machine.Plane.Repairs()
+	}
+	failures := failuresOf(ctx, l.Node, trouble.Any)
+	for _, p := range probed {
+		if !slices.ContainsFunc(failures, func(f trouble.Failure) bool { return f.Covers(p) }) {
+			failures = append(failures, trouble.Failure{Check: trouble.Check{Warning: p.GetIncidental()}, Since: time.Now(), Err: &finding.Error{
+				Cause: p.GetCause(), Text: p.GetText(), Key: p.GetText(), Commands: p.GetCommands(), PeerID: p.GetPeerId(),
+			}})
+		}
+	}
+	resp.Details = findingsOf(l.Node, failures)
+	for _, f := range resp.GetDetails() {
+		resp.Findings = append(resp.Findings, f.GetCause())
+		for _, c := range f.GetCommands() {
+			if !slices.Contains(resp.GetCommands(), c) {
+				resp.Commands = append(resp.Commands, c)
+			}
+		}
+	}
+	return resp, nil
+}

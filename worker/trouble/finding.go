@@ -1,0 +1,146 @@
+package trouble
+
+import (
+	"cmp"
+	"errors"
+	"strings"
+	"syscall"
+	"time"
+
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/muster/muster/ingress"
+	"github.com/muster/muster/internal/finding"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	whypb "github.com/muster/muster/proto/why/v1"
+)
+
+// maxFailures limits the failures of one check, because they are stored in the node's description.
+const maxFailures = 16
+
+// Failure is one problem that a check keeps detecting, with its last error.
+type Failure struct {
+	Check
+	Err error
+	// Since is the time of the first probe that detected the problem.
+	Since time.Time
+}
+
+// String returns a human-readable one-line description.
+func (f Failure) String() string {
+	if f.Name == "" {
+		return f.Err.Error()
+	}
+	return f.Name + ": " + f.Err.Error()
+}
+
+// Finding returns the failure as a finding without a subject. [Findings] completes it.
+func (f Failure) Finding() *clusterpb.Finding {
+	d := f.classify()
+	return &clusterpb.Finding{
+		Code: finding.Code(d.Cause), Key: d.Key, Severity: d.Severity, Cause: f.String(), Remedy: d.Remedy, Commands: d.Commands,
+		PeerId: d.PeerID, StartedAt: timestamppb.New(f.Since),
+	}
+}
+
+// Covers reports whether the result of a one-time probe is the same problem as f.
+func (f Failure) Covers(probed *whypb.Finding) bool {
+	d := f.classify()
+	return strings.HasSuffix(f.String(), probed.GetText()) || d.PeerID != "" && d.PeerID == probed.GetPeerId() && d.Cause == probed.GetCause()
+}
+
+// Findings returns the failures as the findings of a node. nodeID is empty outside a cluster.
+func Findings(nodeID, name string, failures []Failure) []*clusterpb.Finding {
+	var list []*clusterpb.Finding
+	for _, f := range failures {
+		list = append(list, f.Finding())
+	}
+	return finding.OfNode(nodeID, name, list)
+}
+
+// Texts describes the failures that keep the node from working, and the warnings.
+func Texts(failures []Failure) (conditions, warnings []string) {
+	for _, f := range failures {
+		if f.Warning {
+			warnings = append(warnings, f.String())
+		} else {
+			conditions = append(conditions, f.String())
+		}
+	}
+	return conditions, warnings
+}
+
+// classify returns the details of the error, completed with the defaults of the check.
+func (f Failure) classify() finding.Error {
+	d, detailed := detailsOf(f.Err)
+	switch {
+	case detailed:
+		d.Key = cmp.Or(d.Key, d.PeerID)
+	case f.Warning && errors.Is(f.Err, errHung): // a timeout is not evidence of the check's cause
+		d = finding.Error{Cause: whypb.Cause_CAUSE_NODE_WARNING, Severity: finding.SeverityWarning, Key: f.Name}
+	case !f.Warning && (errors.Is(f.Err, syscall.ENOSPC) || errors.Is(f.Err, syscall.EDQUOT)):
+		d.Cause = whypb.Cause_CAUSE_DISK_FULL
+	default:
+		d.Key = f.Name
+	}
+	cause, severity := whypb.Cause_CAUSE_NODE_UNWELL, finding.SeverityError
+	if f.Warning {
+		cause, severity = whypb.Cause_CAUSE_NODE_WARNING, finding.SeverityWarning
+	}
+	d.Cause, d.Severity = cmp.Or(d.Cause, f.Cause, cause), cmp.Or(d.Severity, f.Severity, severity)
+	return d
+}
+
+// conclusive reports whether the probe detected a specific problem, rather than failing itself.
+func (f Failure) conclusive() bool {
+	return !errors.Is(f.Err, errHung) && f.classify().Cause != whypb.Cause_CAUSE_NODE_WARNING
+}
+
+// continues reports whether two failures of a check are the same problem.
+func (f Failure) continues(other Failure) bool {
+	a, b := f.classify(), other.classify()
+	return a.Cause == b.Cause && a.Key == b.Key
+}
+
+// split returns the separate problems in an error. Joined errors without details are one problem.
+func split(err error) (errs []error) {
+	if err == nil {
+		return nil
+	}
+	joined, ok := err.(interface{ Unwrap() []error })
+	if _, detailed := detailsOf(err); !ok || !detailed {
+		return []error{err}
+	}
+	for _, part := range joined.Unwrap() {
+		errs = append(errs, split(part)...)
+	}
+	return errs
+}
+
+func detailsOf(err error) (d finding.Error, ok bool) {
+	if e, ok := errors.AsType[*finding.Error](err); ok {
+		return *e, true
+	}
+	f, ok := errors.AsType[*ingress.Finding](err)
+	if ok {
+		d.Cause, d.Severity = faults(f.Fault)
+		d.PeerID, d.Commands = f.NodeID, f.Commands
+	}
+	return d, ok
+}
+
+// faults classifies the faults of the data plane. A zero result selects the default of the check.
+func faults(f ingress.Fault) (whypb.Cause, clusterpb.Finding_Severity) {
+	switch f {
+	case ingress.TunnelSilent:
+		return whypb.Cause_CAUSE_TUNNEL_CLOSED, finding.SeverityError
+	case ingress.PathNarrow:
+		return whypb.Cause_CAUSE_MTU_TOO_LARGE, finding.SeverityError
+	case ingress.ForwardDropped:
+		return whypb.Cause_CAUSE_FORWARD_DROP, finding.SeverityError
+	case ingress.PortShadowed:
+		return whypb.Cause_CAUSE_PORT_TAKEN, finding.SeverityWarning
+	case ingress.OtherFault:
+	}
+	return 0, 0
+}

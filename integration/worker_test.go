@@ -304,7 +304,7 @@ func TestRemovedServiceLeavesNothing(t *testing.T) {
 
 // TestGossipPortTaken checks that the node still works, and reports the error until gossip starts.
 func TestGossipPortTaken(t *testing.T) {
-	cluster.Run(t, cluster.Config{Managers: 1, Workers: 1}, func(_ context.Context, c *cluster.Cluster) {
+	cluster.Run(t, cluster.Config{Managers: 1, Workers: 1}, func(ctx context.Context, c *cluster.Cluster) {
 		w1 := c.Nodes["w1"]
 		c.Crash(w1)
 		w1.GossipPortTaken.Store(true)
@@ -316,7 +316,33 @@ func TestGossipPortTaken(t *testing.T) {
 		c.Eventually("the node to report the gossip error", func() bool { return strings.Contains(message(), "gossip: listen for gossip: address already in use") })
 		c.CreateService("web", 2)
 		c.Eventually("two tasks", func() bool { return len(c.Serving("web")) == 2 })
+		doctor := w1.Muster(ctx, "node", "doctor")
+		if doctor.Status != 1 || !strings.Contains(doctor.Out, message()+"\n  warning [gossip-failed] since") || !strings.Contains(message(), "--gossip-port") {
+			t.Errorf("node doctor: %+v, want %q and the flag", doctor, message())
+		}
+		time.Sleep(5 * time.Minute)
+		if later := w1.Muster(ctx, "node", "doctor"); strings.Split(later.Out, "applied")[0] != strings.Split(doctor.Out, "applied")[0] {
+			t.Errorf("retries changed the finding from %q to %q", doctor.Out, later.Out)
+		}
 		w1.GossipPortTaken.Store(false)
-		c.Within(2*time.Minute, "the node to clear its status message", func() bool { return message() == "" })
+		c.Within(16*time.Second, "the node to clear its status message", func() bool { return message() == "" })
+	})
+}
+
+// TestDoctorReportsIsolation checks the findings that a node cannot send to the managers.
+func TestDoctorReportsIsolation(t *testing.T) {
+	cluster.Run(t, cluster.Config{Managers: 2, Workers: 1}, func(ctx context.Context, c *cluster.Cluster) {
+		codes := map[string]string{"m1": "[no-quorum]", "w1": "[node-disconnected]"}
+		c.Crash(c.Nodes["m2"])
+		time.Sleep(15 * time.Second)
+		for name, code := range codes {
+			if r := c.Nodes[name].Muster(ctx, "node", "doctor"); r.Status != 1 || !strings.Contains(r.Out, code) {
+				t.Errorf("node doctor on %s: %+v, want %s", name, r, code)
+			}
+		}
+		c.Restart(c.Nodes["m2"])
+		for name := range codes {
+			c.Eventually("the finding to end", func() bool { return c.Nodes[name].Muster(ctx, "node", "doctor").Status == 0 })
+		}
 	})
 }

@@ -3,13 +3,14 @@ package node
 import (
 	"context"
 	"fmt"
-	"slices"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/cli/render"
+	"github.com/muster/muster/internal/finding"
 	nodepb "github.com/muster/muster/proto/node/v1"
 )
 
@@ -18,10 +19,10 @@ func newDoctorCommand(env *command.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "doctor [OPTIONS]",
 		Short: "Diagnose problems with this node and its network",
-		Long: "Compare the network state in this node's kernel with the desired state and list the differences that " +
+		Long: "List this node's findings with their remedies. Compare the network state in this node's kernel with the desired state and list the differences that " +
 			"persist after one second. The daemon repairs differences automatically, so a persistent difference is a fault. The command also probes other nodes and their tasks through " +
 			"the tunnel, including with full-size packets. It tests gossip and DNS resolution in this node's tasks. It detects host firewalls that drop the traffic of tasks or " +
-			"bridge networks, and prints the commands that allow it. Outside a cluster, it tests only bridge networks and the state directory. " +
+			"bridge networks, and prints the commands that allow it. Outside a cluster, it tests only the host and bridge networks. " +
 			"The exit status is 1 if a problem is found.",
 		Args: command.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -58,21 +59,28 @@ func runDoctor(ctx context.Context, env *command.Env, format string) error {
 }
 
 func showDiagnosis(env *command.Env, r *nodepb.DiagnoseResponse, format string) error {
-	lines := slices.Concat(r.GetDifferences(), r.GetFindings())
 	if format != "" {
 		return render.Inspect(env.Out, format, []any{diagnosis{
 			Differences: append([]string{}, r.GetDifferences()...), Findings: append([]string{}, r.GetFindings()...), // empty lists are [] in JSON
 			AppliedIndex: r.GetAppliedIndex(), Repairs: r.GetRepairs(), Commands: r.GetCommands(),
 		}})
 	}
-	for _, line := range lines {
+	for _, line := range r.GetDifferences() {
 		fmt.Fprintln(env.Out, line)
+	}
+	for i, line := range r.GetFindings() {
+		fmt.Fprintln(env.Out, line)
+		if i < len(r.GetDetails()) { // an older daemon sends no details
+			f := r.GetDetails()[i]
+			fmt.Fprintf(env.Out, "  %s [%s] since %s\n  %s\n",
+				finding.SeverityName(f), f.GetCode(), f.GetStartedAt().AsTime().Format(time.RFC3339), f.GetRemedy())
+		}
 	}
 	fmt.Fprintf(env.Out, "applied index %d, repairs so far %d\n", r.GetAppliedIndex(), r.GetRepairs())
 	if commands := r.GetCommands(); len(commands) > 0 {
 		fmt.Fprintf(env.Out, "\nTo fix this node, run as root:\n  %s\n", strings.Join(commands, "\n  "))
 	}
-	if len(lines) == 0 {
+	if len(r.GetDifferences())+len(r.GetFindings()) == 0 {
 		fmt.Fprintln(env.Out, "No problems found.")
 	}
 	return nil

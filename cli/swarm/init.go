@@ -70,6 +70,7 @@ func runInit(ctx context.Context, env *command.Env, opts *initOptions) error {
 	if err != nil {
 		return err
 	}
+	defer command.WarnFindings(ctx, env, local)
 	if opts.request.GetForceNewCluster() {
 		fmt.Fprintf(env.Out, "The cluster continues with node %s as its only manager.\n%s\n", r.GetNodeId(), afterRecoveryMessage)
 	} else {

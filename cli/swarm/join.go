@@ -57,5 +57,6 @@ func runJoin(ctx context.Context, env *command.Env, r *nodepb.JoinClusterRequest
 		role = "manager"
 	}
 	fmt.Fprintf(env.Out, "This node joined the cluster as a %s: %s\n", role, resp.GetNodeId())
+	command.WarnFindings(ctx, env, local)
 	return nil
 }

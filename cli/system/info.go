@@ -11,6 +11,7 @@ import (
 	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/cli/render"
 	"github.com/muster/muster/convert/docker"
+	"github.com/muster/muster/internal/finding"
 	nodepb "github.com/muster/muster/proto/node/v1"
 )
 
@@ -70,8 +71,8 @@ func runInfo(ctx context.Context, env *command.Env, format string) error {
 		return render.Inspect(env.Out, format, []any{i})
 	}
 	i.write(env.Out)
-	for _, warning := range i.Warnings {
-		env.Warn(warning)
+	for _, warning := range finding.Warnings(s) {
+		env.Warn(command.Printable(warning))
 	}
 	return nil
 }

@@ -18,6 +18,7 @@ import (
 
 	"github.com/muster/muster/internal/apparmor"
 	"github.com/muster/muster/internal/buildconfig"
+	standalonepb "github.com/muster/muster/proto/standalone/v1"
 )
 
 // runcScript is a wrapper that passes the state directory and other flags to runc. BuildKit's executor has no options
@@ -27,12 +28,12 @@ const runcScript = "#!/bin/sh\nexec \"$MUSTER_RUNC\" --root \"$MUSTER_RUNC_ROOT\
 // newExecutor returns an executor that calls runc directly, as Docker's executor does. If the steps ran through
 // containerd, containerd would store each step's environment on disk, including the secrets that are mounted as
 // variables.
-func newExecutor(cfg buildconfig.Config, opt base.WorkerOpt) (executor.Executor, error) {
+func newExecutor(cfg buildconfig.Config, opt base.WorkerOpt, bridges standalonepb.BridgeServiceClient) (executor.Executor, error) {
 	if err := errors.Join(os.Setenv("MUSTER_RUNC", cfg.Runc), os.Setenv("MUSTER_RUNC_ROOT", cfg.RuncRoot)); err != nil {
 		return nil, err
 	}
 	cgroupfs, err := newRunc(cfg, opt, filepath.Join(cfg.StateDir, "runc"), "", cfg.CgroupParent)
-	e := stepExecutor{Executor: cgroupfs, cgroupfs: cgroupfs, restricted: cfg.Restricted, profile: cfg.AppArmorProfile}
+	e := stepExecutor{Executor: cgroupfs, cgroupfs: cgroupfs, bridges: bridges, restricted: cfg.Restricted, profile: cfg.AppArmorProfile}
 	if err == nil && !filepath.IsAbs(cfg.CgroupParent) {
 		// BuildKit appends the step's ID, and runc creates the scope build-ID.scope.
 		e.Executor, err = newRunc(cfg, opt, filepath.Join(cfg.StateDir, "runc-systemd"), "--systemd-cgroup ", cfg.CgroupParent+":build:")
@@ -64,6 +65,7 @@ type stepExecutor struct {
 	// cgroupfs runs the steps of a build that sets --cgroup-parent. The flag's value is always a path, so these steps
 	// need runc's cgroupfs driver even if the daemon's cgroup parent is a systemd slice.
 	cgroupfs   executor.Executor
+	bridges    standalonepb.BridgeServiceClient
 	restricted bool
 	profile    string
 }
@@ -83,11 +85,23 @@ func (e stepExecutor) Run(ctx context.Context, id string, root executor.Mount, m
 	if err := apparmor.Ensure(e.profile); err != nil {
 		return nil, err
 	}
+	e.warnOfNetwork(ctx, process)
 	runc := e.Executor
 	if process.Meta.CgroupParent != "" {
 		runc = e.cgroupfs
 	}
 	return runc.Run(context.WithValue(ctx, networkKey{}, network), id, root, mounts, process, started)
+}
+
+// warnOfNetwork writes the findings that break a step's network to the step's output.
+func (e stepExecutor) warnOfNetwork(ctx context.Context, process executor.ProcessInfo) {
+	if process.Meta.NetMode != pb.NetMode_UNSET || process.Stderr == nil {
+		return
+	}
+	checked, _ := e.bridges.CheckBridges(ctx, &standalonepb.CheckBridgesRequest{}) // the step may work anyway
+	for _, warning := range checked.GetWarnings() {
+		_, _ = fmt.Fprintln(process.Stderr, "WARNING:", warning)
+	}
 }
 
 // raisesPriority reports whether a ulimit lets a step starve the daemon of CPU. BuildKit ignores the case of a ulimit's

@@ -62,7 +62,7 @@ func newWorker(ctx context.Context, cfg buildconfig.Config, daemon grpc.ClientCo
 	if opt.ResourceMonitor, err = resources.NewMonitor(); err != nil {
 		return nil, err
 	}
-	if opt.Executor, err = newExecutor(cfg, opt); err != nil {
+	if opt.Executor, err = newExecutor(cfg, opt, standalonepb.NewBridgeServiceClient(daemon)); err != nil {
 		return nil, err
 	}
 	n := node{builds: standalonepb.NewBuildServiceClient(daemon), builder: cfg.Name}

@@ -58,6 +58,7 @@ func (l lifecycleAPI) start(ctx context.Context, c *rest.Call, containerID strin
 		return rest.Unsupportedf("muster does not support checkpoints")
 	}
 	r, err := l.node.StartContainer(context.WithoutCancel(ctx), &standalonepb.StartContainerRequest{ContainerId: containerID})
+	c.Warn(r.GetWarnings())
 	return changed(c, r.GetUnchanged(), err)
 }
 

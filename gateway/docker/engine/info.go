@@ -22,6 +22,7 @@ import (
 	"github.com/muster/muster/gateway/docker/images"
 	"github.com/muster/muster/gateway/docker/rest"
 	"github.com/muster/muster/internal/errtext"
+	"github.com/muster/muster/internal/finding"
 	"github.com/muster/muster/internal/offline"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
@@ -58,7 +59,7 @@ func (h handlers) info(ctx context.Context, c *rest.Call) error {
 	if err := h.addCounts(ctx, &info); err != nil {
 		info.Warnings = []string{"WARNING: containers and images are not counted: " + errtext.Line(err)}
 	}
-	for _, warning := range status.GetWarnings() {
+	for _, warning := range finding.Warnings(status) {
 		info.Warnings = append(info.Warnings, "WARNING: "+warning)
 	}
 	return c.JSON(http.StatusOK, info)

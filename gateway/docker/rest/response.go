@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"io"
 	"net/http"
+	"strconv"
 	"time"
 )
 
@@ -11,6 +12,13 @@ const jsonType = "application/json"
 
 // Header returns the response headers, which can be set until the response starts.
 func (c *Call) Header() http.Header { return c.w.Header() }
+
+// Warn adds Warning headers (RFC 7234), for a response whose body has no field for warnings.
+func (c *Call) Warn(warnings []string) {
+	for _, warning := range warnings {
+		c.w.Header().Add("Warning", "299 - "+strconv.Quote(warning))
+	}
+}
 
 // Status responds without a body. It returns nil, so that a handler can end with "return c.Status(...)".
 func (c *Call) Status(status int) error {

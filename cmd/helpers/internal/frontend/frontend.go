@@ -14,6 +14,7 @@ import (
 	"github.com/docker/cli/cli/command"
 	"github.com/docker/cli/cli/debug"
 	"github.com/docker/cli/cli/flags"
+	"github.com/moby/moby/client"
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 	"go.opentelemetry.io/otel"
@@ -65,7 +66,7 @@ func connect(ctx context.Context) (*command.DockerCli, error) {
 	if host == "" {
 		return nil, errors.New("this is a helper program; use the muster command instead")
 	}
-	docker, err := command.NewDockerCli(command.WithBaseContext(ctx))
+	docker, err := command.NewDockerCli(command.WithBaseContext(ctx), command.WithAPIClientOptions(client.WithHTTPResponseHook(printStartWarnings(os.Stderr))))
 	if err != nil {
 		return nil, err
 	}

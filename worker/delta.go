@@ -18,7 +18,7 @@ func (d *directory) since(earlier *directory) *names.Update {
 	}
 	networks, goneNetworks := changes(earlier.networks, d.networks, equalMessages)
 	for _, n := range networks {
-		u.Networks = append(u.Networks, names.Network{ID: n.GetId(), Subnets: parsePrefixes(n.GetSubnets())})
+		u.Networks = append(u.Networks, names.Network{ID: n.GetId(), Name: n.GetName(), Subnets: parsePrefixes(n.GetSubnets())})
 	}
 	u.GoneNetworks = goneNetworks
 	u.Clients, u.GoneClients = changes(earlier.clients, d.clients, func(a, b names.Client) bool { return reflect.DeepEqual(a, b) })

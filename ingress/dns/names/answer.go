@@ -82,10 +82,35 @@ const (
 	ports                // _PORT._PROTOCOL.NAME
 )
 
-// resolve resolves a name. The precedence, highest first, is: a service's name or alias, a service's task and SRV
+// resolve resolves a name that may end in the name of one of the client's networks. The literal name takes precedence,
+// unless only a container has it.
+func (t *Table) resolve(c *Client, name string) (resolution, bool) {
+	literal, found := t.resolveLiteral(c, name)
+	if hasService(literal.services) {
+		return literal, true
+	}
+	for i, id := range c.Networks {
+		n := t.networks[id]
+		if n == nil || n.Name == "" {
+			continue
+		}
+		short, qualified := strings.CutSuffix(name, "."+normalizeName(n.Name))
+		if !qualified {
+			continue
+		}
+		narrowed := *c
+		narrowed.Networks = c.Networks[i : i+1]
+		if m, ok := t.resolveLiteral(&narrowed, short); ok {
+			return m, true
+		}
+	}
+	return literal, found
+}
+
+// resolveLiteral resolves a name. The precedence, highest first, is: a service's name or alias, a service's task and SRV
 // names, a task's hostname, a container's name. As an exception, a hostname in the client's stack takes precedence over
 // other stacks' aliases.
-func (t *Table) resolve(c *Client, name string) (resolution, bool) {
+func (t *Table) resolveLiteral(c *Client, name string) (resolution, bool) {
 	exact := t.find(c, name)
 	if !hasService(exact) {
 		if m, ok := t.resolveDotted(c, name); ok && (exact == nil || hasService(m.services)) {

@@ -23,8 +23,8 @@ func exampleUpdate() *Update {
 	return &Update{
 		Whole: true,
 		Networks: []Network{
-			{ID: "front", Subnets: []netip.Prefix{netip.MustParsePrefix("10.1.0.0/24"), netip.MustParsePrefix("fd01::/64")}},
-			{ID: "back", Subnets: []netip.Prefix{netip.MustParsePrefix("10.2.0.0/24")}},
+			{ID: "front", Name: "Front", Subnets: []netip.Prefix{netip.MustParsePrefix("10.1.0.0/24"), netip.MustParsePrefix("fd01::/64")}},
+			{ID: "back", Name: "back.end", Subnets: []netip.Prefix{netip.MustParsePrefix("10.2.0.0/24")}},
 		},
 		Services: []Service{
 			{
@@ -104,6 +104,14 @@ func TestAnswer(t *testing.T) {
 		{"f", "3.web. A", "nxdomain"},
 		{"f", "node-b.cache. A", "A 10.1.0.22/0"},
 		{"f", "cache.NODE-B. A", "A 10.1.0.22/0"},
+		{"fb", "web.front. A", "A 10.1.0.2/1"},
+		{"fb", "web.back.end. A", "A 10.2.0.3/1"},
+		{"fb", "www.FRONT. A", "A 10.1.0.2/1"},
+		{"fb", "tasks.web.back.end. A", "A 10.2.0.12/0"},
+		{"fb", "web.2.front. A", "A 10.1.0.12/0"},
+		{"fb", "db.front. A", "others"},
+		{"f", "db.back.end. A", "others"},
+		{"f", "web.front.front. A", "others"},
 		// An external domain may contain a service's name.
 		{"f", "web.com. A", "others"},
 		{"f", "www.cache. A", "others"},

@@ -39,6 +39,8 @@ type Network struct {
 	// Subnets are the network's subnets. Reverse lookups in them are answered locally and never
 	// forwarded.
 	Subnets []netip.Prefix `json:"subnets,omitempty"`
+	// Name, if set, is an optional last part of the names in the network, as in SERVICE.NETWORK.
+	Name string `json:"name,omitempty"`
 }
 
 // Key identifies a service in a network.

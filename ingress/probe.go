@@ -122,6 +122,10 @@ func (p *BridgeProbe) Obstructed(bridges []Bridge) error { return p.forwarding.B
 // Forget makes the next call of Obstructed send test packets, even if no rule has changed.
 func (p *BridgeProbe) Forget() { p.forwarding.Forget() }
 
+// Diverted reports the routes and routing rules of other programs that take the traffic of tasks, or of the bridges'
+// containers. It uses the network namespace of the calling thread.
+func Diverted(bridges []Bridge) error { return probe.Diverted(bridges) }
+
 // OpenPort returns the shell command lines that make the host's firewalls accept traffic from an address to a port.
 // It returns none if no firewall drops input by default. protocol is "tcp" or "udp".
 func OpenPort(from netip.Addr, protocol string, port uint16) []string {

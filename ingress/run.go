@@ -115,9 +115,14 @@ func needsResync(ctx context.Context, p *Plane) bool {
 	return others || p.known == nil || slices.ContainsFunc(deletions, func(l watch.Deletion) bool { return isDesired(p, l) })
 }
 
-// isDesired reports whether the deleted entry is part of the desired state.
+// isDesired reports whether the deleted or overwritten entry may be part of the desired state.
 func isDesired(p *Plane, l watch.Deletion) bool {
-	if l.Link == "" && p.known.HasRoute(l.Route) {
+	switch {
+	case l.Neighbor.IP.IsValid():
+		return !p.known.HasEntry(l.Neighbor.IP, l.Neighbor.MAC)
+	case l.Replaced:
+		return !p.known.HasRoute(l.Route) && p.known.Selects(l.Route)
+	case l.Link == "" && p.known.HasRoute(l.Route):
 		return true
 	}
 	return slices.ContainsFunc(p.knownWant.Tasks, func(t Task) bool {

@@ -123,12 +123,33 @@ func TestWatchIgnoresOwnChanges(t *testing.T) {
 	if len(lost) == 0 || others || slices.ContainsFunc(lost, func(l watch.Deletion) bool { return isDesired(p, l) }) {
 		t.Errorf("after our own changes: external changes %t, deletions %v", others, lost)
 	}
-	for _, harm := range []string{"ip link del " + reserved.TaskLink("a"), "ip route del 10.1.0.11", "ip -6 route del fd88::11"} {
+	l.in(l.nodes[0].netns, "sh", "-ec", "ip route add default via 10.77.0.1; ip route replace default via 10.77.0.2")
+	if lost, others := noticed(); others || slices.ContainsFunc(lost, func(l watch.Deletion) bool { return isDesired(p, l) }) {
+		t.Errorf("after a change of the host's own route: external changes %t, deletions %v", others, lost)
+	}
+	for _, harm := range append(replacements, "ip link del "+reserved.TaskLink("a"), "ip route del 10.1.0.11", "ip -6 route del fd88::11") {
 		l.in(l.nodes[0].netns, "sh", "-c", harm)
 		if lost, _ := noticed(); !slices.ContainsFunc(lost, func(l watch.Deletion) bool { return isDesired(p, l) }) {
 			t.Errorf("after %q: deletions %v include no desired object", harm, lost)
 		}
+		l.applyNode(0, true)
+		if drift := l.diff(0); len(drift) > 0 {
+			t.Errorf("after %q and a resync: %q", harm, drift)
+		}
+		noticed()
 	}
+}
+
+// replacements overwrite entries. The kernel reports no deletion for them.
+var replacements = []string{
+	"ip route replace blackhole 10.88.0.10/32",
+	"ip route replace 10.88.0.11 via 10.77.0.1",
+	"ip route replace prohibit 169.254.128.2",
+	"ip route replace default dev e0 table 47890002",
+	"ip -6 route replace unreachable fd88::10",
+	"ip -6 route replace blackhole fd88::11",
+	"ip neigh replace 169.254.128.2 lladdr 02:00:00:00:00:01 dev mu0",
+	"bridge fdb replace 02:6d:75:00:00:02 dev mu0 dst 10.77.0.1",
 }
 
 // runPlane runs the plane until the test ends.

@@ -42,6 +42,19 @@ func Outermost(list []netip.Prefix) (disjoint []netip.Prefix) {
 	return disjoint
 }
 
+// Merge returns the fewest prefixes that cover exactly the same addresses. The list must be in the form that Outermost
+// returns.
+func Merge(list []netip.Prefix) (merged []netip.Prefix) {
+	parent := func(p netip.Prefix) netip.Prefix { return netip.PrefixFrom(p.Addr(), p.Bits()-1).Masked() }
+	for _, p := range list {
+		for len(merged) > 0 && parent(merged[len(merged)-1]) == parent(p) {
+			merged, p = merged[:len(merged)-1], parent(p)
+		}
+		merged = append(merged, p)
+	}
+	return merged
+}
+
 // Contains reports whether an address is in one of the prefixes, which must be in the form that
 // Outermost returns.
 func Contains(subnets []netip.Prefix, a netip.Addr) bool {

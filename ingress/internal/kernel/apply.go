@@ -64,12 +64,7 @@ func (k *Handle) applyRouting(on Links, have, want *netstate.State) error {
 			}
 			return nil
 		}),
-		TryAll(want.Rules.Minus(have.Rules), func(p netstate.Rule) error {
-			if err := k.Netlink.RuleAdd(p.Netlink()); err != nil && !errors.Is(err, unix.EEXIST) {
-				return fmt.Errorf("add routing rule %s: %w", p, err)
-			}
-			return nil
-		}),
+		TryAll(want.Rules.Minus(have.Rules), k.addRule),
 	)
 }
 
@@ -87,9 +82,7 @@ func applyTables(name string, want *netstate.State, tables netstate.TableChanges
 // entries that are already gone.
 func (k *Handle) deleteStale(on Links, have, want *netstate.State) error {
 	return errors.Join(
-		TryAll(have.Rules.Minus(want.Rules), func(p netstate.Rule) error {
-			return DeleteError("routing rule", p, k.Netlink.RuleDel(p.Netlink()))
-		}),
+		TryAll(have.Rules.Minus(want.Rules), k.deleteRule),
 		TryAll(staleRoutes(have, want), func(r netstate.Route) error {
 			return DeleteError("route", r, k.Netlink.RouteDel(r.Netlink(on[r.Dev])))
 		}),

@@ -149,28 +149,3 @@ func (k *Handle) readRoutes(s *netstate.State, on Links) error {
 	}
 	return nil
 }
-
-func (k *Handle) readRules(s *netstate.State) error {
-	for _, family := range k.families() {
-		list, err := RetryDump(func() ([]netlink.Rule, error) { return k.Netlink.RuleListFiltered(family, nil, 0) })
-		if err != nil {
-			return fmt.Errorf("list routing rules: %w", err)
-		}
-		for _, r := range list {
-			if r.Protocol != reserved.RouteProtocol {
-				continue
-			}
-			p := netstate.Rule{V6: family == unix.AF_INET6, Priority: r.Priority, Invert: r.Invert, Mark: r.Mark}
-			if r.Mask != nil {
-				p.Mask = *r.Mask
-			}
-			if r.Goto > 0 {
-				p.GoTo = r.Goto
-			} else if r.Table > 0 {
-				p.Table = uint32(r.Table)
-			}
-			s.Rules.Add(p)
-		}
-	}
-	return nil
-}

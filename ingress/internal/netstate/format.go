@@ -43,6 +43,8 @@ func (p Rule) String() string {
 		not = "not "
 	}
 	switch {
+	case p.To.IsValid():
+		return fmt.Sprintf("%s priority %d to %s table %d", fam, p.Priority, p.To, p.Table)
 	case p.Table != 0:
 		return fmt.Sprintf("%s priority %d %smark %#x/%#x table %d", fam, p.Priority, not, p.Mark, p.Mask, p.Table)
 	case p.GoTo != 0:

@@ -51,6 +51,9 @@ func (p Rule) Netlink() *netlink.Rule {
 	if p.V6 {
 		r.Family = unix.AF_INET6
 	}
+	if p.To.IsValid() {
+		r.Dst = cidr.IPNet(p.To)
+	}
 	if p.Mask != 0 {
 		r.Mark, r.Mask, r.Invert = p.Mark, &p.Mask, p.Invert
 	}

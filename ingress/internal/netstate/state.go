@@ -8,6 +8,7 @@ import (
 	"net/netip"
 
 	"github.com/google/nftables"
+	"golang.org/x/sys/unix"
 
 	"github.com/muster/muster/ingress/internal/reserved"
 	"github.com/muster/muster/ingress/internal/set"
@@ -78,8 +79,15 @@ type Rule struct {
 	Invert   bool // for packets without the mark
 	Mark     uint32
 	Mask     uint32
-	Table    uint32 // look routes up in this table
-	GoTo     int    // or jump to the rule with this priority; both may be unset
+	To       netip.Prefix // all destinations if not valid
+	Table    uint32       // look routes up in this table
+	GoTo     int          // or jump to the rule with this priority; both may be unset
+}
+
+// MainRule returns a rule that looks up a prefix in the main table. Without it, a VPN's table with a wider route would
+// take the traffic, because the kernel consults the main table last.
+func MainRule(priority int, to netip.Prefix) Rule {
+	return Rule{V6: to.Addr().Is6(), Priority: priority, To: to.Masked(), Table: unix.RT_TABLE_MAIN}
 }
 
 // New returns an empty state.
@@ -115,6 +123,26 @@ func (s *State) HasRoute(r Route) bool {
 	}
 	r.Dev = ""
 	return s.Routes.Has(r)
+}
+
+// HasEntry reports whether an address is bound to a MAC on any device, as a neighbor or in the forwarding database.
+func (s *State) HasEntry(a netip.Addr, mac reserved.MAC) bool {
+	for dev := range s.Devices {
+		if s.Neighbors.Has(Neighbor{dev, a, mac}) || s.FDB.Has(FDBEntry{dev, mac, a}) {
+			return true
+		}
+	}
+	return false
+}
+
+// Selects reports whether a routing rule directs traffic to a route's table and to all of its destinations.
+func (s *State) Selects(r Route) bool {
+	for rule := range s.Rules {
+		if rule.Table == r.Table && (!rule.To.IsValid() || rule.To.Bits() <= r.Dst.Bits() && rule.To.Overlaps(r.Dst)) {
+			return true
+		}
+	}
+	return false
 }
 
 // TableFamilies returns the nftables families in use.

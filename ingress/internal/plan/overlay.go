@@ -93,6 +93,9 @@ func (o Overlay) plan(s *netstate.State, w *desired.Want, f Facts) {
 			s.Addrs.Add(netstate.Addr{Dev: o.Name, Addr: cidr.Host(t)})
 		}
 	}
+	if o.encrypted {
+		s.Rules.Add(netstate.MainRule(reserved.SubnetPriority, netip.PrefixFrom(o.vtep(w.Self), reserved.WireguardBits)))
+	}
 	networks := desired.NetworksByID(w.Networks)
 	for _, n := range w.Nodes {
 		if !o.encrypted || n.Key != (wireguard.Key{}) {
@@ -121,6 +124,8 @@ func (o Overlay) mtuTo(n desired.Node, a netip.Addr) int {
 func (o Overlay) planNode(s *netstate.State, n desired.Node, networks map[string]desired.Network) {
 	m := reserved.NodeMAC(n.Index)
 	s.FDB.Add(netstate.FDBEntry{Dev: o.Name, MAC: m, To: o.vtep(n)})
+	// Claim only the part of the tunnel range that is in use, because clouds use other parts.
+	s.Rules.Add(netstate.MainRule(reserved.SubnetPriority, netip.PrefixFrom(reserved.Tunnel4(n.Index), 24)))
 	tunnels := o.Tunnels(n.Index)
 	for _, t := range tunnels {
 		s.Neighbors.Add(netstate.Neighbor{Dev: o.Name, IP: t, MAC: m})

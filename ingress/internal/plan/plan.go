@@ -5,6 +5,7 @@ package plan
 import (
 	"golang.org/x/sys/unix"
 
+	"github.com/muster/muster/ingress/internal/cidr"
 	"github.com/muster/muster/ingress/internal/desired"
 	"github.com/muster/muster/ingress/internal/netstate"
 	"github.com/muster/muster/ingress/internal/reserved"
@@ -82,7 +83,12 @@ func planRouting(s *netstate.State, w *desired.Want, f Facts) {
 		}
 		s.Rules.Add(netstate.Rule{V6: v6, Priority: reserved.RulePriority, Invert: true, Mark: reserved.MarkTag, Mask: reserved.MarkTagMask, GoTo: reserved.RulePriority + 2})
 		s.Rules.Add(netstate.Rule{V6: v6, Priority: reserved.RulePriority + 2})
-		for _, p := range desired.Subnets(w, v6) {
+		subnets := desired.Subnets(w, v6)
+		// Merge the subnets, because each routed packet traverses the rules one by one.
+		for _, p := range append(cidr.Merge(subnets), reserved.OwnRange(v6)) {
+			s.Rules.Add(netstate.MainRule(reserved.SubnetPriority, p))
+		}
+		for _, p := range subnets {
 			s.Routes.Add(netstate.Route{Dst: p, Table: unix.RT_TABLE_MAIN})
 		}
 	}

@@ -40,6 +40,8 @@ const (
 	MarkAll           = 0xffff_ffff     //
 	tableBase         = 47_890_000      // + node index: the table that routes via that node
 	RulePriority      = 4789            // priority of the rules that select these tables
+	SubnetPriority    = 4792            // priority of the rules that look up the cluster's addresses in the main table
+	BridgePriority    = 4793            // likewise, for bridge networks
 	UnreachableMetric = uint32(1) << 30 // metric of the routes that reject addresses without a task
 )
 
@@ -140,6 +142,14 @@ const EncryptedOverhead = 60
 // TunnelRanges are the ranges of Tunnel4, Tunnel6 and Wireguard4.
 func TunnelRanges() []netip.Prefix {
 	return []netip.Prefix{netip.PrefixFrom(Tunnel4(0), 17).Masked(), netip.PrefixFrom(Tunnel6(0), 64), netip.PrefixFrom(Wireguard4(0), WireguardBits)}
+}
+
+// OwnRange returns the prefix that contains the addresses of the firewall probe and, for IPv6, of the tunnels.
+func OwnRange(v6 bool) netip.Prefix {
+	if v6 {
+		return netip.PrefixFrom(Tunnel6(0), 62)
+	}
+	return netip.PrefixFrom(Gateway4(), 28).Masked()
 }
 
 // MinMTU6 is the minimum MTU of a device with IPv6, in bytes (RFC 8200, section 5). The kernel

@@ -76,10 +76,14 @@ func (w *Watcher) Changed() <-chan struct{} { return w.noticed }
 // SetOverlays sets the VXLAN devices to watch.
 func (w *Watcher) SetOverlays(on kernel.Links) { w.overlays.Store(&on) }
 
-// Deletion is an entry of ours that was deleted, possibly by us.
+// Deletion is an entry that was deleted or overwritten, possibly by us. Only one of Route, Link and Neighbor is set.
 type Deletion struct {
-	Route netstate.Route // set if Link is empty
-	Link  string         // a task's veth
+	Route netstate.Route
+	// Replaced is set if Route has overwritten another route. The kernel does not report the old route.
+	Replaced bool
+	Link     string // a task's veth
+	// Neighbor is a new neighbor or forwarding entry of an overlay, without the device.
+	Neighbor netstate.Neighbor
 }
 
 // maxDeletions is the maximum number of deletions that are tracked individually. For more deletions, a full resync is
@@ -216,9 +220,28 @@ func (w *Watcher) isRelevantRoute(m netlink.Message) bool {
 			w.recordDeletion(Deletion{Route: r.Route})
 		}
 		return !ok
-	case unix.RTM_DELNEIGH:
-		// Ignore the neighbor entries of other devices, which change constantly.
-		return len(m.Data) >= 8 && w.isOverlay(binary.NativeEndian.Uint32(m.Data[4:])) // ndm_ifindex
+	case unix.RTM_NEWROUTE:
+		if r, ok := kernel.ParseRoute(m.Data); ok && m.Header.Flags&netlink.Replace != 0 {
+			w.recordDeletion(Deletion{Route: r.Route, Replaced: true})
+		}
+	case unix.RTM_DELNEIGH, unix.RTM_NEWNEIGH:
+		return w.isRelevantNeighbor(m)
+	}
+	return false
+}
+
+// isRelevantNeighbor is the part of isRelevantRoute for neighbor and forwarding entries. It ignores the entries of
+// other devices than the overlays, which change constantly.
+func (w *Watcher) isRelevantNeighbor(m netlink.Message) bool {
+	if len(m.Data) < 8 || !w.isOverlay(binary.NativeEndian.Uint32(m.Data[4:])) { // ndm_ifindex
+		return false
+	}
+	if m.Header.Type == unix.RTM_DELNEIGH {
+		return true
+	}
+	a, ok := netip.AddrFromSlice(kernel.Attribute(m.Data, unix.SizeofNdMsg, unix.NDA_DST))
+	if mac := kernel.Attribute(m.Data, unix.SizeofNdMsg, unix.NDA_LLADDR); ok && len(mac) == len(reserved.MAC{}) {
+		w.recordDeletion(Deletion{Neighbor: netstate.Neighbor{IP: a, MAC: reserved.MAC(mac)}})
 	}
 	return false
 }

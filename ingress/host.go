@@ -11,6 +11,7 @@ import (
 	"github.com/muster/muster/ingress/internal/desired"
 	"github.com/muster/muster/ingress/internal/hostnet"
 	"github.com/muster/muster/ingress/internal/kernel"
+	"github.com/muster/muster/ingress/internal/probe"
 	"github.com/muster/muster/ingress/internal/reserved"
 )
 
@@ -62,6 +63,15 @@ func findOverlapping(p *Plane, k *kernel.Handle, w *Want) (map[string]error, err
 		return nil, err
 	}
 	return hostnet.Excluded(w, slices.Concat(w.Tasks, p.tasks.All()), hostNets), nil
+}
+
+// exemptFromDocker exempts the data plane's devices from Docker's FORWARD policy. A failure must not block changes to
+// the data plane. The firewall probe reports it if traffic is lost.
+func exemptFromDocker(p *Plane) {
+	err := p.forwarding.Docker.Set(reserved.TaskChain, probe.TaskDevices())
+	if failedBefore := p.notExempt.Swap(err != nil); err != nil && !failedBefore {
+		p.log.Warn("cannot add the rules for tasks to Docker's firewall", "err", err)
+	}
 }
 
 // Neighbourhood checks the host's own networks for overlaps with the cluster's networks.

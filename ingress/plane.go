@@ -21,6 +21,7 @@ import (
 	"github.com/muster/muster/ingress/internal/pathmtu"
 	"github.com/muster/muster/ingress/internal/plan"
 	"github.com/muster/muster/ingress/internal/probe"
+	"github.com/muster/muster/ingress/internal/reserved"
 	"github.com/muster/muster/ingress/internal/tasknet"
 	"github.com/muster/muster/ingress/internal/watch"
 	"github.com/muster/muster/ingress/wireguard"
@@ -69,6 +70,7 @@ type Plane struct {
 	want       atomic.Pointer[Want]
 	repairs    atomic.Uint64
 	lostRules  atomic.Bool           // another program has deleted routing rules
+	notExempt  atomic.Bool           // the last exemptFromDocker failed
 	index      atomic.Uint64         // index of the last applied Want
 	failure    atomic.Pointer[error] // error of the last apply
 	spent      atomic.Int64          // CPU time spent on reconciling the kernel, in ns
@@ -178,7 +180,12 @@ func (p *Plane) Remove(ctx context.Context) error {
 	}
 	defer release()
 	p.known = nil
-	return errors.Join(p.in(func(k *kernel.Handle) error { return k.Remove() }), p.encryption.Remove())
+	return errors.Join(p.in(func(k *kernel.Handle) error {
+		if err := p.forwarding.Docker.Set(reserved.TaskChain, nil); err != nil {
+			p.log.WarnContext(ctx, "cannot remove the rules for tasks from Docker's firewall", "err", err)
+		}
+		return k.Remove()
+	}), p.encryption.Remove())
 }
 
 // Unencrypted returns an error if networks require encryption and this node cannot provide it. Other nodes then cannot

@@ -207,6 +207,9 @@ func (p *Plane) applyKernel(ctx context.Context, k *kernel.Handle, w *Want, full
 	}
 	on, err := k.Apply(s.have, s.want, s.tables)
 	if on != nil {
+		if s.oldWant == nil && err == nil {
+			exemptFromDocker(p)
+		}
 		p.watcher.SetOverlays(on)
 		p.mtu.Store(int64(s.want.Devices[Overlay].MTU))
 		p.readyOnce.Do(func() { close(p.ready) })

@@ -56,7 +56,7 @@ func (p *Plane) Diff(ctx context.Context) ([]string, error) {
 	return lines, err
 }
 
-// verify reports whether the kernel matches the desired state. It repairs nothing and costs a third of a full resync.
+// verify reports whether the kernel matches the desired state. It repairs no drift and costs a third of a full resync.
 // The full resync, which identifies and repairs drift, is needed only if something may differ. verify compares one part
 // at a time, so a concurrent change waits only until the current part has been compared.
 func verify(ctx context.Context, p *Plane) bool {
@@ -122,7 +122,7 @@ func runMeasured(p *Plane, f func(*kernel.Handle) bool) (is bool) {
 }
 
 // verifyHost checks everything except nftables: the host's properties, devices, addresses, routes,
-// rules, sysctls and task attachments.
+// rules, sysctls and task attachments. It also updates the exemption from Docker's policy, which is not in the plan.
 func verifyHost(known *netstate.State, p *Plane, k *kernel.Handle) bool {
 	out, err := findOverlapping(p, k, p.want.Load())
 	if err != nil || !maps.EqualFunc(out, p.tasks.ExcludedNetworks(), func(a, b error) bool { return a.Error() == b.Error() }) {
@@ -131,6 +131,7 @@ func verifyHost(known *netstate.State, p *Plane, k *kernel.Handle) bool {
 	if f, err := p.facts(k, p.knownWant); err != nil || f != p.knownFacts {
 		return false
 	}
+	exemptFromDocker(p)
 	return k.Matches(known) && verifyTasks(p, k)
 }
 

@@ -1,5 +1,5 @@
 // Package hostfw reads the rules of third-party firewalls, from nftables and from iptables-legacy, and
-// builds the commands that make them allow muster's traffic.
+// builds the commands that make them allow muster's traffic. It edits only the rules of Docker's firewall.
 package hostfw
 
 import (
@@ -45,6 +45,8 @@ type Chain struct {
 	// Drops is set if the chain drops the packets that no rule accepts.
 	Drops   bool
 	Manager Manager
+	// hasDocker is set for the FORWARD chain of a table with Docker's chains, whichever program manages it.
+	hasDocker bool
 }
 
 // Ruleset is a snapshot of the third-party firewalls.
@@ -87,8 +89,13 @@ func (c Chain) familyName() string {
 	return map[nftables.TableFamily]string{nftables.TableFamilyIPv4: "ip", nftables.TableFamilyIPv6: "ip6", nftables.TableFamilyINet: "inet"}[c.Family]
 }
 
-// managerOf identifies a base chain's manager. The has callback reports whether the chain's table contains a chain with
-// the given name.
+// identify records the programs that use a base chain. The has callback reports whether the chain's table contains a
+// chain with the given name.
+func (c *Chain) identify(has func(chain string) bool) {
+	c.Manager = managerOf(*c, has)
+	c.hasDocker = c.Manager != Nft && c.Hook == Forward && has(dockerUser)
+}
+
 func managerOf(c Chain, has func(chain string) bool) Manager {
 	switch {
 	case c.Table == "firewalld" || has("FORWARD_ZONES"): // firewalld with its nftables or iptables backend
@@ -100,7 +107,7 @@ func managerOf(c Chain, has func(chain string) bool) Manager {
 	// present, ufw is preferred, because ufw's rules survive a reboot.
 	case has("ufw-user-forward") || has("ufw6-user-forward"):
 		return UFW
-	case has("DOCKER-USER") && c.Hook == Forward:
+	case has(dockerUser) && c.Hook == Forward:
 		return Docker
 	}
 	return Iptables

@@ -75,7 +75,7 @@ func (f legacyFamily) chains(c Chain, hooks []Hook, info, entries []byte) (found
 		first, policy := word(info, infoHookEntry+4*hook), word(info, infoUnderflow+4*hook)
 		target := policy + int(binary.NativeEndian.Uint16(entries[policy+f.target:]))
 		c.Hook, c.Name, c.Drops = Hook(hook), name, word(entries, target+targetVerdict) == verdictDrop
-		c.Manager = managerOf(c, func(chain string) bool { return bytes.Contains(entries, []byte("\x00"+chain+"\x00")) })
+		c.identify(func(chain string) bool { return bytes.Contains(entries, []byte("\x00"+chain+"\x00")) })
 		if c.Drops || first != policy {
 			found = append(found, c)
 		}

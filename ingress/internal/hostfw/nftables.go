@@ -34,7 +34,7 @@ func readNftables(hooks []Hook, digest io.Writer) (found []Chain, err error) {
 			digestDeviceSets(conn, nc.Table, digest)
 		}
 		c := Chain{Family: nc.Table.Family, Table: nc.Table.Name, Name: nc.Name, Hook: Hook(*nc.Hooknum), Priority: int32(*nc.Priority)}
-		c.Manager = managerOf(c, func(name string) bool {
+		c.identify(func(name string) bool {
 			return slices.ContainsFunc(all, func(other *nftables.Chain) bool { return *other.Table == *nc.Table && other.Name == name })
 		})
 		if rules[*nc.Table][nc.Name] > 0 || nc.Policy != nil && *nc.Policy == nftables.ChainPolicyDrop {

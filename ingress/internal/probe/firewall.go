@@ -22,6 +22,9 @@ import (
 // adds log entries from udev, network managers and the kernel. A probe's result is therefore reused until the firewalls
 // or the paths change. The zero value is ready to use.
 type Forwarding struct {
+	// Docker is repaired before each check, so that a check reports only what the daemon cannot fix.
+	Docker hostfw.Exemption
+
 	mu      sync.Mutex // held during a probe
 	subject string     // the firewalls and paths of the last probe
 	result  error
@@ -41,7 +44,7 @@ func (f *Forwarding) Forget() {
 // tests a temporary device that is named like a bridge.
 func (f *Forwarding) Bridges(bridges []Bridge) error {
 	return kernel.In("", func(k *kernel.Handle) error {
-		return f.check(k, bridgeRig(), bridgePaths(bridges), forwardingDevices(bridges))
+		return f.check(k, bridgeRig(), bridgePaths(bridges), bridges)
 	})
 }
 
@@ -56,15 +59,16 @@ func (p Prober) Firewall() error {
 		if p.hasIPv6(k) {
 			paths = append(paths, taskPaths(p.Want, vni, port, true)...)
 		}
-		return p.Forwarding.check(k, taskRig(), paths, forwardingDevices(nil))
+		return p.Forwarding.check(k, taskRig(), paths, nil)
 	})
 }
 
 func (p Prober) hasIPv6(k *kernel.Handle) bool { return k.IPv6 && p.MTU() >= reserved.MinMTU6 }
 
-func (f *Forwarding) check(k *kernel.Handle, r rig, paths []path, devices []string) error {
+func (f *Forwarding) check(k *kernel.Handle, r rig, paths []path, bridges []Bridge) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
+	_ = f.Docker.Repair() // the probe reports the consequence of a failure
 	rules, err := hostfw.Read(hostfw.Prerouting, hostfw.Forward)
 	if err != nil || len(rules.Chains) == 0 {
 		return err
@@ -77,17 +81,30 @@ func (f *Forwarding) check(k *kernel.Handle, r rig, paths []path, devices []stri
 	if subject == f.subject && (f.delay == 0 || time.Now().Before(f.retryAt)) {
 		return f.result
 	}
-	losses, err := r.trace(k, paths, rules.Chains)
+	trace := r.trace
+	if r == bridgeRig() && len(bridges) == 0 {
+		trace = r.traceExempted
+	}
+	losses, err := trace(k, paths, rules.Chains)
 	if f.subject = subject; err != nil {
 		f.delay = wait.Double(f.delay, time.Second, time.Hour)
 		f.result, f.retryAt = fmt.Errorf("probe the firewall: %w", err), time.Now().Add(f.delay)
 		return f.result
 	}
-	f.result, f.delay = describeLosses(losses, devices), 0
+	f.result, f.delay = describeLosses(losses, append(TaskDevices(), BridgeDevices(bridges)...)), 0
 	if after, _ := hostfw.Read(hostfw.Prerouting, hostfw.Forward); after.Digest != rules.Digest {
 		f.subject = "" // probe again next time: the ruleset may have been only partly loaded during this probe
 	}
 	return f.result
+}
+
+// traceExempted is like trace, with the exemption from Docker's policy that a new bridge would get.
+func (r rig) traceExempted(k *kernel.Handle, paths []path, chains []hostfw.Chain) ([]loss, error) {
+	var e hostfw.Exemption
+	// Ignore failures. They would also affect a real bridge, and show up as losses.
+	_ = e.Set(reserved.ProbeChain, []string{r.inner})
+	defer func() { _ = e.Set(reserved.ProbeChain, nil) }()
+	return r.trace(k, paths, chains)
 }
 
 // describeLosses returns a [*Finding], or nil if there are no losses.

@@ -119,10 +119,15 @@ func bridgePaths(bridges []Bridge) (paths []path) {
 	return paths
 }
 
-// forwardingDevices returns the names of the devices whose traffic a firewall must forward in both directions. A + in a
-// name is a wildcard.
-func forwardingDevices(bridges []Bridge) []string {
-	devices := []string{reserved.Overlay, reserved.EncryptedOverlay, reserved.TaskLinkPrefix + "+", defaultBridge, bridgePrefix + "+"}
+// TaskDevices returns the names of the data plane's devices whose traffic a firewall must forward in both directions. A
+// + in a name is a wildcard.
+func TaskDevices() []string {
+	return []string{reserved.Overlay, reserved.EncryptedOverlay, reserved.TaskLinkPrefix + "+"}
+}
+
+// BridgeDevices is like TaskDevices for bridge networks.
+func BridgeDevices(bridges []Bridge) []string {
+	devices := []string{defaultBridge, bridgePrefix + "+"}
 	for _, b := range bridges {
 		if !strings.HasPrefix(b.Device, bridgePrefix) && !slices.Contains(devices, b.Device) {
 			devices = append(devices, b.Device)

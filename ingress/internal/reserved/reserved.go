@@ -45,6 +45,13 @@ const (
 	UnreachableMetric = uint32(1) << 30 // metric of the routes that reject addresses without a task
 )
 
+// The iptables chains that exempt devices from Docker's FORWARD policy.
+const (
+	TaskChain   = "MUSTER-TASKS"
+	BridgeChain = "MUSTER-BRIDGES"
+	ProbeChain  = "MUSTER-PROBE"
+)
+
 // MAC is a comparable MAC address.
 type MAC [6]byte
 

@@ -15,10 +15,8 @@ import (
 	"github.com/muster/muster/ingress/ruleset"
 )
 
-// planTable returns the nftables table of an address family, or nil if no network has that family.
-func planTable(family nftables.TableFamily, networks []*network, sandboxes map[string]*sandbox) *ruleset.Table {
-	v6 := family == nftables.TableFamilyIPv6
-	var bridges []ruleset.Bridge
+// planBridges returns the networks' bridges in one address family.
+func planBridges(networks []*network, v6 bool) (bridges []ruleset.Bridge) {
 	for _, n := range networks {
 		for _, s := range n.subnets {
 			if s.gateway.Is6() == v6 {
@@ -26,6 +24,13 @@ func planTable(family nftables.TableFamily, networks []*network, sandboxes map[s
 			}
 		}
 	}
+	return bridges
+}
+
+// planTable returns the nftables table of an address family, or nil if no network has that family.
+func planTable(family nftables.TableFamily, networks []*network, sandboxes map[string]*sandbox) *ruleset.Table {
+	v6 := family == nftables.TableFamilyIPv6
+	bridges := planBridges(networks, v6)
 	if len(bridges) == 0 {
 		return nil
 	}

@@ -62,6 +62,7 @@ type Manager struct {
 
 	cfg       Config
 	firewalls []*firewall
+	admission admission
 	changed   wait.Signal
 	// restored is closed once the sandboxes of the previous daemon are known.
 	restored     chan struct{}
@@ -135,6 +136,8 @@ func (m *Manager) Run(ctx context.Context) error {
 // must be called again, because a bridge still exists or a step failed.
 func (m *Manager) maintain(idle time.Duration) (again bool) {
 	active, err := m.removeIdle(idle)
+	m.admit(active)
+	err = errors.Join(err, m.restoreRoutes())
 	for _, f := range m.firewalls {
 		repaired, verifyErr := f.verify()
 		if err = errors.Join(err, verifyErr); repaired {
@@ -216,6 +219,7 @@ func (m *Manager) HostGateway() (netip.Addr, error) {
 
 // syncRules applies the rules for the current networks and sandboxes. m.mu must not be held.
 func (m *Manager) syncRules() (err error) {
+	m.admit(false)
 	for _, f := range m.firewalls {
 		if syncErr := f.sync(); syncErr != nil {
 			err = errors.Join(err, fmt.Errorf("program the rules of the bridge networks: %w", syncErr))

@@ -37,6 +37,7 @@ func (m *Manager) Restore(ctx context.Context, running []*standalonepb.Container
 	err := m.removeStrays()
 	m.sendNames()
 	m.mu.Unlock()
+	m.admit(true)
 	for _, f := range m.firewalls {
 		err = errors.Join(err, f.adopt())
 	}

@@ -24,6 +24,7 @@ import (
 	"github.com/muster/muster/ingress/internal/reserved"
 	"github.com/muster/muster/ingress/internal/tasknet"
 	"github.com/muster/muster/ingress/internal/watch"
+	"github.com/muster/muster/ingress/ruleset"
 	"github.com/muster/muster/ingress/wireguard"
 	"github.com/muster/muster/internal/histogram"
 	"github.com/muster/muster/internal/wait"
@@ -74,6 +75,7 @@ type Plane struct {
 	index      atomic.Uint64         // index of the last applied Want
 	failure    atomic.Pointer[error] // error of the last apply
 	spent      atomic.Int64          // CPU time spent on reconciling the kernel, in ns
+	perimeter  atomic.Pointer[ruleset.Perimeter]
 	syncs      histogram.Histogram
 
 	ready     chan struct{} // closed when the overlay first exists

@@ -193,6 +193,11 @@ func (p *Plane) applyKernel(ctx context.Context, k *kernel.Handle, w *Want, full
 	if w, err = excludeOverlapping(p, k, w, full); err != nil {
 		return nil, err
 	}
+	if full || p.known == nil {
+		if err := updatePerimeter(p, k); err != nil {
+			return nil, err
+		}
+	}
 	f, err := p.facts(k, w)
 	if err != nil {
 		return nil, err
@@ -273,6 +278,7 @@ func (p *Plane) facts(k *kernel.Handle, w *Want) (plan.Facts, error) {
 	f := plan.Facts{
 		Underlay: dev.Name, MTU: dev.MTU, IPv6: k.IPv6, Zones: !p.noZones, StrictRPFilter: filter == "1",
 		NoPickup: unknown == nil && loose == "0", Proxy: w.Proxy, VNI: p.cfg.VNI, Port: desired.VXLANPort(w, p.cfg.Port),
+		Perimeter: p.perimeter.Load(),
 	}
 	f.IPv6 = plan.HasIPv6(w, f)
 	k.IPv6 = f.IPv6

@@ -128,6 +128,9 @@ func verifyHost(known *netstate.State, p *Plane, k *kernel.Handle) bool {
 	if err != nil || !maps.EqualFunc(out, p.tasks.ExcludedNetworks(), func(a, b error) bool { return a.Error() == b.Error() }) {
 		return false
 	}
+	if updatePerimeter(p, k) != nil {
+		return false
+	}
 	if f, err := p.facts(k, p.knownWant); err != nil || f != p.knownFacts {
 		return false
 	}

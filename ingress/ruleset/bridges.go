@@ -57,6 +57,7 @@ func NewBridges(fam nftables.TableFamily, bridges []Bridge, forwards []Forward) 
 			IsMap: true, DataType: nftables.MustConcatSetType(f.addrType, nftables.TypeInetService),
 		}}
 	}
+	t.Sets[shielded] = &Set{Spec: shieldedSet(f), Elements: make(map[Element]string)}
 	for _, p := range forwards {
 		if key := portKey(p.Protocol, p.Host.Port()); p.Host.Addr().IsUnspecified() {
 			t.put(anyAddress, key, endpointBytes(p.Target))
@@ -73,7 +74,7 @@ func NewBridges(fam nftables.TableFamily, bridges []Bridge, forwards []Forward) 
 	if fam == nftables.TableFamilyIPv4 {
 		hook("guard", nftables.ChainTypeFilter, nftables.ChainHookPrerouting, nftables.ChainPriorityRaw, guardLoopback(f))
 	}
-	hook("publish", nftables.ChainTypeNAT, nftables.ChainHookPrerouting, afterMesh, publishContainers(f, f.notToLoopback()))
+	hook("publish", nftables.ChainTypeNAT, nftables.ChainHookPrerouting, afterMesh, append([]Rule{dropShielded(f)}, publishContainers(f, f.notToLoopback())...))
 	hook("publish_local", nftables.ChainTypeNAT, nftables.ChainHookOutput, afterMesh, publishContainers(f, notLoopback(f)))
 	hook("forward", nftables.ChainTypeFilter, nftables.ChainHookForward, nftables.ChainPriorityFilter, forwardBridges(f, bridges))
 	hook("outbound", nftables.ChainTypeNAT, nftables.ChainHookPostrouting, nftables.ChainPriorityNATSource, outboundBridges(f, bridges))

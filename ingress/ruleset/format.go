@@ -69,6 +69,8 @@ func decodePart(b []byte, typ string) string {
 		return fmt.Sprint(binary.BigEndian.Uint16(b))
 	case nftables.TypeMark.Name:
 		return fmt.Sprintf("%#x", binary.NativeEndian.Uint32(b))
+	case nftables.TypeIFIndex.Name:
+		return fmt.Sprint(binary.NativeEndian.Uint32(b))
 	case nftables.TypeEtherAddr.Name:
 		return net.HardwareAddr(b).String()
 	case nftables.TypeIPAddr.Name, nftables.TypeIP6Addr.Name:

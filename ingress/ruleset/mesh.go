@@ -27,6 +27,8 @@ type Names struct {
 	// of frames inside WireGuard. Both have 24 bits.
 	VNI, EncryptedVNI uint32
 	VXLANPort         uint16
+	// Underlay, if valid, is the only local address that accepts unencrypted frames.
+	Underlay netip.Addr
 	// NoPickup is true if conntrack classifies a mid-stream packet of an untracked connection as
 	// invalid instead of new (net.netfilter.nf_conntrack_tcp_loose is 0).
 	NoPickup bool
@@ -147,6 +149,7 @@ func (t *Table) addSets(f family) {
 		{Name: Blocks, KeyType: home, Concatenation: true},
 		{Name: Machines, KeyType: f.addrType, IsMap: true, DataType: nftables.TypeMark},
 		{Name: Origin, KeyType: nftables.TypeEtherAddr, IsMap: true, DataType: nftables.TypeMark},
+		shieldedSet(f),
 		{Name: Peers, KeyType: f.addrType},
 		{Name: Subnets, KeyType: f.addrType, Interval: true},
 		{Name: Encrypted, KeyType: f.addrType, Interval: true},
@@ -168,14 +171,10 @@ func (t *Table) addSets(f family) {
 // task subnets, traffic from that network still passes this check. Nested VXLAN frames are dropped, because they could
 // name any node as the sender.
 func antiSpoofing(f family, n Names) []Rule {
-	noReturnRoute := []expr.Any{
-		&expr.Fib{Register: reg(0), FlagSADDR: true, FlagIIF: true, ResultOIF: true},
-		match(expr.CmpOpEq, native(0)),
-	}
 	rules := append(dropFramesFromBridges(f, n),
-		rule(f.nft, "drop spoofed source from task", iif(n.Tasks), noReturnRoute, counter(), verdict(expr.VerdictDrop)),
+		rule(f.nft, "drop spoofed source from task", iif(n.Tasks), noReturnRoute(), counter(), verdict(expr.VerdictDrop)),
 		rule(f.nft, "drop task source from outside", n.notFromNodes(), iifNot(n.Tasks), []expr.Any{f.addr(false, 0), in(Subnets, false)},
-			noReturnRoute, counter(), verdict(expr.VerdictDrop)),
+			noReturnRoute(), counter(), verdict(expr.VerdictDrop)),
 		rule(f.nft, "drop nested VXLAN", n.fromNodes(), toPort(n.VXLANPort), toLocal(), counter(), verdict(expr.VerdictDrop)),
 		rule(f.nft, "do not track VXLAN", toPort(n.VXLANPort), toLocal(),
 			[]expr.Any{f.addr(false, 0), in(Peers, false), &expr.Notrack{}}),
@@ -201,8 +200,8 @@ func untracked(f family, n Names) []Rule {
 }
 
 func publish(f family, n Names) []Rule {
-	ports := rule(f.nft, "published ports", toLocal(), port(), []expr.Any{jumpTo(Ports)})
-	return slices.Concat([]Rule{ports}, publishVirtualPorts(f, n), publishVirtual(f, n), rejectUnassigned(f, n))
+	ports := rule(f.nft, "published ports", f.notToLoopback(), toLocal(), port(), []expr.Any{jumpTo(Ports)})
+	return slices.Concat([]Rule{dropShielded(f), ports}, publishVirtualPorts(f, n), publishVirtual(f, n), rejectUnassigned(f, n))
 }
 
 // rejectUnassigned rejects packets from tasks to an unassigned cluster address. The kernel's routes would also report
@@ -240,6 +239,7 @@ func input(f family, n Names) []Rule {
 		rules = append(rules, rule(f.nft, "drop VXLAN with spoofed source MAC", framesOf(n, vni), f.wrongSourceMAC(),
 			counter(), verdict(expr.VerdictDrop)))
 	}
+	rules = append(rules, dropStrayFrames(f, n)...)
 	rules = append(rules, rejectNoEndpoint(f, ctAny(expr.CtKeySTATE, ctNew), port(), []expr.Any{in(Empty, false)})...)
 	return append(rules, protectHost(f, n)...)
 }

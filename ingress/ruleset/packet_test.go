@@ -146,6 +146,8 @@ func (m *evaluator) meta(e *expr.Meta) {
 		m.store(e.Register, append([]byte(m.p.in), make([]byte, unix.IFNAMSIZ-len(m.p.in))...))
 	case e.Key == expr.MetaKeyOIFNAME:
 		m.store(e.Register, append([]byte(m.p.out), make([]byte, unix.IFNAMSIZ-len(m.p.out))...))
+	case e.Key == expr.MetaKeyIIF:
+		m.store(e.Register, native(1))
 	case e.Key == expr.MetaKeyIIFGROUP:
 		m.store(e.Register, native(groupOf(m.p.in)))
 	case e.Key == expr.MetaKeyOIFGROUP:

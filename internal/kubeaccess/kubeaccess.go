@@ -10,6 +10,8 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
+
+	"github.com/muster/muster/internal/cidr"
 )
 
 // Waiver is the annotation that lists the settings to ignore, separated by commas.
@@ -68,7 +70,7 @@ func (o *object) networkRestrictions(resource string) (list []Setting) {
 	if class := o.Spec.LoadBalancerClass; class != "" {
 		list = append(list, Setting{"spec.loadBalancerClass", class})
 	}
-	if addr, err := netip.ParseAddr(o.Spec.LoadBalancerIP); err == nil && o.isLoadBalancer() && !isPublic(addr) {
+	if addr, err := netip.ParseAddr(o.Spec.LoadBalancerIP); err == nil && o.isLoadBalancer() && !cidr.IsPublic(addr) {
 		list = append(list, Setting{"spec.loadBalancerIP", o.Spec.LoadBalancerIP})
 	}
 	isSafe := o.isSafeOnIngress
@@ -94,11 +96,6 @@ func Remedy(resource string, s Setting) string {
 }
 
 func (o *object) isLoadBalancer() bool { return o.Spec.Type == "LoadBalancer" }
-
-func isPublic(addr netip.Addr) bool {
-	shared := netip.MustParsePrefix("100.64.0.0/10") // RFC 6598, used by VPNs
-	return addr.IsGlobalUnicast() && !addr.IsPrivate() && !shared.Contains(addr)
-}
 
 // isHTTPSOnly reports whether muster redirects the plain HTTP requests for every host of an Ingress.
 func (o *object) isHTTPSOnly() bool {

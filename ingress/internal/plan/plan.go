@@ -30,6 +30,8 @@ type Facts struct {
 	Proxy bool
 	VNI   int
 	Port  int
+	// Perimeter may be nil. It is a pointer so that Facts are comparable, and is replaced only if it changes.
+	Perimeter *ruleset.Perimeter
 }
 
 // Build returns the desired kernel state. The Want must be valid.
@@ -99,6 +101,7 @@ func names(w *desired.Want, f Facts) ruleset.Names {
 		Overlay: reserved.Overlay, OverlayGroup: reserved.OverlayGroup, Tasks: reserved.TaskLinkPrefix + "*", Wireguard: wireguard.Device,
 		MarkTag: reserved.MarkTag, MarkTagMask: reserved.MarkTagMask, HostAccessGroup: reserved.HostAccessGroup,
 		VNI: uint32(f.VNI), EncryptedVNI: uint32(encryptedVNI(f)), VXLANPort: uint16(f.Port), NoPickup: f.NoPickup, Proxy: f.Proxy,
+		Underlay: w.Self.Underlay.Unmap(),
 	}
 	if desired.AllEncrypted(w.Networks) { // there is only one device, and its encrypted frames use the first VNI
 		n.VNI, n.EncryptedVNI = n.EncryptedVNI, n.VNI

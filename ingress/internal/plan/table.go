@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/google/nftables"
+	"golang.org/x/sys/unix"
 
 	"github.com/muster/muster/ingress/hold"
 	"github.com/muster/muster/ingress/internal/cidr"
@@ -50,7 +51,22 @@ func planTable(t *ruleset.Table, w *desired.Want, f Facts) *ruleset.Table {
 	waiting := HeldDestinations(w)
 	r.putPorts(w, waiting)
 	r.putVirtual(w, waiting)
+	if f.Perimeter != nil {
+		r.putShields(w, f)
+	}
 	return r.Table
+}
+
+// putShields closes the VXLAN port and the ports that are bound to a private address on the external devices.
+func (r *tableBuilder) putShields(w *desired.Want, f Facts) {
+	if a := w.Self.Underlay.Unmap(); a.Is6() == r.v6 {
+		f.Perimeter.Shield(r.Table, unix.IPPROTO_UDP, netip.AddrPortFrom(a, uint16(f.Port)))
+	}
+	for _, p := range w.Ports {
+		if p.At.IsSingleIP() && p.At.Addr().Is6() == r.v6 && desired.IsPublished(p) && !desired.IsOwnPort(w, p) {
+			f.Perimeter.Shield(r.Table, p.Protocol, netip.AddrPortFrom(p.At.Addr(), p.Published))
+		}
+	}
 }
 
 // tableBuilder is a table that is being filled.

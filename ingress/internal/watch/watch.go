@@ -200,6 +200,9 @@ func (w *Watcher) isRelevantRoute(m netlink.Message) bool {
 	case unix.RTM_DELADDR: // ignore gateway addresses, which are deleted with every task device
 		a, ok := netip.AddrFromSlice(kernel.Attribute(m.Data, unix.SizeofIfAddrmsg, unix.IFA_ADDRESS))
 		return !ok || a != reserved.Gateway4() && a != reserved.Gateway6()
+	case unix.RTM_NEWADDR: // a floating address changes the perimeter; ignore IPv6 addresses that routers refresh
+		a, _ := netip.AddrFromSlice(kernel.Attribute(m.Data, unix.SizeofIfAddrmsg, unix.IFA_ADDRESS))
+		return a.IsGlobalUnicast() && (a.Is4() || m.Data[2]&unix.IFA_F_PERMANENT != 0) // ifa_flags
 	case unix.RTM_DELLINK, unix.RTM_NEWLINK:
 		switch name := linkName(m.Data); {
 		case name == wireguard.Device:

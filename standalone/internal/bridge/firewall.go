@@ -28,7 +28,7 @@ func planBridges(networks []*network, v6 bool) (bridges []ruleset.Bridge) {
 }
 
 // planTable returns the nftables table of an address family, or nil if no network has that family.
-func planTable(family nftables.TableFamily, networks []*network, sandboxes map[string]*sandbox) *ruleset.Table {
+func planTable(family nftables.TableFamily, networks []*network, sandboxes map[string]*sandbox, perimeter ruleset.Perimeter) *ruleset.Table {
 	v6 := family == nftables.TableFamilyIPv6
 	bridges := planBridges(networks, v6)
 	if len(bridges) == 0 {
@@ -46,7 +46,11 @@ func planTable(family nftables.TableFamily, networks []*network, sandboxes map[s
 			}
 		}
 	}
-	return ruleset.NewBridges(family, bridges, forwards)
+	t := ruleset.NewBridges(family, bridges, forwards)
+	for _, f := range forwards {
+		perimeter.Shield(t, f.Protocol, f.Host)
+	}
+	return t
 }
 
 // firewall keeps the nftables table of one family equal to a plan.

@@ -42,6 +42,22 @@ func (m *Manager) admit(verify bool) {
 	a.bridges, a.failed = bridges, err != nil
 }
 
+// updatePerimeter reads the host's devices if a port is published on the address of one of them.
+func (m *Manager) updatePerimeter() error {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, s := range m.sandboxes {
+		if slices.ContainsFunc(s.ports, func(b *binding) bool { return b.hostIP.IsGlobalUnicast() }) {
+			perimeter, err := ingress.HostPerimeter()
+			if err == nil {
+				m.perimeter = perimeter
+			}
+			return err
+		}
+	}
+	return nil
+}
+
 // restoreRoutes restores the routes to the bridges if another program has deleted or replaced them.
 func (m *Manager) restoreRoutes() (err error) {
 	m.mu.Lock()

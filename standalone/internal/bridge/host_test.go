@@ -25,10 +25,25 @@ func TestForeignRouting(t *testing.T) {
 		if err := l.m.Diverted(); err == nil || !strings.Contains(err.Error(), "route to "+addrOf(web)) {
 			l.Errorf("with a shadowing route: %v", err)
 		}
-		l.must(l.m.Detach(l.Context(), web))
+		l.must(l.m.Detach(l.Context(), web.GetId()))
 		l.stop()
 		if rules := l.run(onHost, "ip rule") + l.run(onHost, "ip -6 rule"); strings.Contains(rules, "4793") {
 			l.Errorf("rules remain:\n%s", rules)
 		}
+	})
+}
+
+// TestPrivatePort connects to a private address from the neighbor, whose link has public addresses.
+func TestPrivatePort(t *testing.T) {
+	inLab(t, func(l *lab) {
+		l.run(onHost, "ip link add lan0 up type bridge", "ip addr add 10.9.0.1/24 dev lan0", "ip addr add 10.8.0.1/32 dev lo")
+		l.start(container("web", ports{
+			{HostIp: "10.9.0.1", Published: 81, Target: 80}, {HostIp: "10.8.0.1", Published: 82, Target: 80}, {Published: 83, Target: 80},
+		}, "bridge"))
+		l.expect(
+			call{"a private address", l.peer, "tcp", "10.9.0.1:81", ""},
+			call{"a local client", onHost, "tcp", "10.9.0.1:81", "web 10.9.0.1"},
+			call{"an address on loopback", l.peer, "tcp", "10.8.0.1:82", "web " + peerAddr},
+			call{"all addresses", l.peer, "tcp", "10.9.0.1:83", "web " + peerAddr})
 	})
 }

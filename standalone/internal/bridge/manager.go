@@ -77,6 +77,7 @@ type Manager struct {
 	// pending holds the sandboxes that are being configured or removed. Their addresses are reserved.
 	pending   map[string]*sandbox
 	ports     portTable
+	perimeter ruleset.Perimeter
 	directory *directory // as last sent to the resolver
 }
 
@@ -94,7 +95,7 @@ func New(cfg Config) (*Manager, error) {
 		m.firewalls = append(m.firewalls, &firewall{id: ruleset.ID{Family: family, Name: ruleset.Bridges}, plan: func() *ruleset.Table {
 			m.mu.Lock()
 			defer m.mu.Unlock()
-			return planTable(family, m.activeNetworks(), m.sandboxes)
+			return planTable(family, m.activeNetworks(), m.sandboxes, m.perimeter)
 		}})
 	}
 	m.Connector = &Connector{m: m, cluster: cfg.Overlays, changed: wait.NewSignal()}
@@ -137,7 +138,7 @@ func (m *Manager) Run(ctx context.Context) error {
 func (m *Manager) maintain(idle time.Duration) (again bool) {
 	active, err := m.removeIdle(idle)
 	m.admit(active)
-	err = errors.Join(err, m.restoreRoutes())
+	err = errors.Join(err, m.restoreRoutes(), m.updatePerimeter())
 	for _, f := range m.firewalls {
 		repaired, verifyErr := f.verify()
 		if err = errors.Join(err, verifyErr); repaired {
@@ -220,6 +221,7 @@ func (m *Manager) HostGateway() (netip.Addr, error) {
 // syncRules applies the rules for the current networks and sandboxes. m.mu must not be held.
 func (m *Manager) syncRules() (err error) {
 	m.admit(false)
+	err = m.updatePerimeter()
 	for _, f := range m.firewalls {
 		if syncErr := f.sync(); syncErr != nil {
 			err = errors.Join(err, fmt.Errorf("program the rules of the bridge networks: %w", syncErr))

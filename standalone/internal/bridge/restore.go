@@ -38,6 +38,7 @@ func (m *Manager) Restore(ctx context.Context, running []*standalonepb.Container
 	m.sendNames()
 	m.mu.Unlock()
 	m.admit(true)
+	err = errors.Join(err, m.updatePerimeter())
 	for _, f := range m.firewalls {
 		err = errors.Join(err, f.adopt())
 	}

@@ -36,16 +36,6 @@ func newHostPair(b *testing.B) hostPair {
 
 func (h hostPair) muster() string { return filepath.Join(h.bin, "muster") }
 
-// dockerdScript passes its own configuration files. Otherwise the daemons would read the host's files, and
-// write to /opt.
-const dockerdScript = `
-	printf '%s\n' 'version = 2' 'disabled_plugins = ["io.containerd.grpc.v1.cri", "io.containerd.internal.v1.opt"]' >$RUN/containerd.toml
-	echo '{}' >$RUN/daemon.json
-	containerd --config $RUN/containerd.toml --address $RUN/containerd.sock --root $STATE/containerd --state $RUN/containerd &
-	exec dockerd --config-file $RUN/daemon.json --host unix://$RUN/docker.sock --containerd $RUN/containerd.sock \
-		--data-root $STATE/docker --exec-root $RUN/docker --pidfile $RUN/docker.pid \
-		--exec-opt native.cgroupdriver=cgroupfs --cgroup-parent $CGROUP`
-
 // engineSocket is where muster or dockerd serves the Engine API on a host.
 func engineSocket(host *nodes.Node) string { return filepath.Join(host.RunDir(), "docker.sock") }
 
@@ -58,7 +48,7 @@ func debianDocker(b *testing.B) string {
 // startDockerdOn starts Debian's dockerd with its default networking.
 func startDockerdOn(b *testing.B, host *nodes.Node) {
 	b.Helper()
-	peer.Start(b, host, engineSocket(host), dockerdScript, "PATH="+peer.Path(b))
+	peer.Dockerd(b, host, engineSocket(host), "{}")
 }
 
 // binDir is the output directory of "make build".

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/muster/muster/internal/finding"
 	whypb "github.com/muster/muster/proto/why/v1"
 	"github.com/muster/muster/standalone/internal/bridge"
 	"github.com/muster/muster/standalone/internal/engine"
@@ -11,7 +12,7 @@ import (
 )
 
 const (
-	// firewallPeriod is how often the host's firewalls are read.
+	// firewallPeriod is how often the host's firewalls and routes are read.
 	firewallPeriod = 10 * time.Second
 	// requestLifetime is how long a cluster member keeps testing a new bridge after a command has requested one.
 	requestLifetime = time.Minute
@@ -34,6 +35,10 @@ func (h *Host) Checks(inCluster func() bool) []trouble.Check {
 		records("standalone containers", func(context.Context) error { return engine.Damage(h.engine) }),
 		records("bridge networks", func(context.Context) error { return bridge.Damage(h.bridges) }),
 		{Name: "bridge firewall", Look: firewall, Period: firewallPeriod, Warning: true, Incidental: true, Before: trouble.Bridge},
+		{
+			Name: "routing", Look: h.bridges.Diverted, Period: firewallPeriod, Warning: true,
+			Cause: whypb.Cause_CAUSE_ROUTE_DIVERTED, Severity: finding.SeverityError, Before: trouble.Bridge,
+		},
 	}
 }
 

@@ -1,6 +1,7 @@
 package bridge
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"net"
@@ -92,7 +93,7 @@ func restoreRoute(link netlink.Link, s subnet) error {
 }
 
 // Diverted is [ingress.Diverted] for the node's tasks and containers.
-func (m *Manager) Diverted() error {
+func (m *Manager) Diverted(context.Context) error {
 	var bridges []ingress.Bridge
 	m.mu.Lock()
 	for _, n := range m.activeNetworks() {

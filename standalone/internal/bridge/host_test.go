@@ -20,9 +20,9 @@ func TestForeignRouting(t *testing.T) {
 				return err == nil && conn.Close() == nil
 			})
 		}
-		l.must(l.m.Diverted())
+		l.must(l.m.Diverted(l.Context()))
 		l.run(onHost, "ip route add blackhole "+addrOf(web))
-		if err := l.m.Diverted(); err == nil || !strings.Contains(err.Error(), "route to "+addrOf(web)) {
+		if err := l.m.Diverted(l.Context()); err == nil || !strings.Contains(err.Error(), "route to "+addrOf(web)) {
 			l.Errorf("with a shadowing route: %v", err)
 		}
 		l.must(l.m.Detach(l.Context(), web.GetId()))

@@ -298,9 +298,8 @@ var causes = map[whypb.Cause]Explanation{
 		runDoctor,
 	}},
 	whypb.Cause_CAUSE_FORWARD_DROP: {"FORWARD drop", broken, []string{
-		"Allow forwarding from and to the devices mu0, mu1 and mt* in the firewall of {node}. " +
-			"The node doctor prints the commands.",
-		runDoctor,
+		"Allow forwarding from and to the devices mu0, mu1, mt*, muster0 and mb-* in the firewall of {node}.",
+		"To print the commands, on {node}: muster node doctor",
 	}},
 	whypb.Cause_CAUSE_TUNNEL_CLOSED: {"tunnel port closed", broken, []string{
 		"Open the port between the nodes, in both directions and for packets of any state, in security groups too.",

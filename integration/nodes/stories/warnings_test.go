@@ -35,7 +35,7 @@ func TestCommandsPrintFindings(t *testing.T) {
 		{"init", `warns 1 muster swarm init`},
 		{"remedy", `
 			fails 'error ?forward-drop? since' muster node doctor
-			muster node doctor --format '{{join .Commands "\n"}}' | host sh -e
+			muster node doctor --format '{{range .Commands}}{{println .}}{{end}}' | host sh -e
 			muster node doctor
 			warns 0 muster start old
 			warns 0 muster info`},

@@ -262,6 +262,10 @@ soak: setup-tests build ## Inject random faults into five real nodes for DURATIO
 handover: setup-tests build ## Hand a database's volume from each interface to each other one, while clients commit rows.
 	MUSTER_LONG=1 $(ON_REAL_NODES) -v -run TestHandover ./integration/nodes/soak
 
+.PHONY: topologies
+topologies: setup-tests build ## Run clusters behind NAT, over narrow and slow paths, and on IPv6, in network namespaces.
+	MUSTER_LONG=1 $(ON_REAL_NODES) -v -run TestTopology ./integration/nodes/stories
+
 # "make check" runs the cases that are marked as short.
 .PHONY: kube-diff
 kube-diff: setup-tests build ## Run the same manifests and actions on muster and on a real Kubernetes node, and compare the results.

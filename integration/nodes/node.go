@@ -40,9 +40,10 @@ type Node struct {
 	// Disk holds the node's state directory; see Config.Disk.
 	Disk *Disk
 
-	rack *Rack
-	port port
-	base Inventory
+	rack   *Rack
+	number int
+	port   port
+	base   Inventory
 	// program is the binary that the daemon runs instead of the rack's muster; see SkewClock.
 	program string
 	// flags are the flags of the last Restart.
@@ -56,7 +57,7 @@ func (r *Rack) newNode(i int) *Node {
 		Name:      fmt.Sprintf("node%d", i),
 		Addr:      r.addr(i), Addr6: r.addr6(i),
 		Dir:  filepath.Join(r.Dir, short),
-		rack: r, port: port{r.wire, short},
+		rack: r, number: i, port: port{r.wire, short},
 	}
 	n.Disk = &Disk{image: filepath.Join(n.Dir, "disk.img"), point: n.StateDir()}
 	return n
@@ -107,7 +108,7 @@ func (n *Node) checkListening() error {
 
 // boot sets up the node's kernel state as it is before anything is started.
 func (n *Node) boot() error {
-	if err := n.port.connect(n.Namespace, prefix(n.Addr), prefix(n.Addr6)); err != nil {
+	if err := n.connect(); err != nil {
 		return err
 	}
 	for _, dir := range []string{n.StateDir(), n.RunDir()} {

@@ -72,7 +72,7 @@ func (n *Node) destroy() error {
 		_, del := output(exec.Command("ip", "netns", "del", n.Namespace.Name))
 		errs = append(errs, del)
 	}
-	return errors.Join(append(errs, os.RemoveAll(n.RunDir()))...)
+	return errors.Join(append(errs, RouterOf(n).destroy(), os.RemoveAll(n.RunDir()))...)
 }
 
 // Isolate cuts the node off from everything, silently, as a broken switch does.

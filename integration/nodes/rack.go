@@ -49,6 +49,10 @@ type Config struct {
 	// Crun makes the nodes run containers with crun. It excludes Disk. On a host with hybrid cgroups, the nodes and the
 	// test then share only the mounts that exist when the first node starts.
 	Crun bool
+	// Public makes the switch stand in for the internet, with addresses in 203.0.113.0/24 and 2001:db8::/64.
+	Public bool
+	// Sites puts nodes behind routers. The key is the node's number, 1 to 25.
+	Sites map[int]Site
 }
 
 // Rack is a switch with nodes and clients.
@@ -223,7 +227,7 @@ func (r *Rack) assemble() error {
 		}
 	}
 	for _, c := range r.Clients {
-		if err := c.port.connect(c.Namespace, prefix(c.Addr), prefix(c.Addr6)); err != nil {
+		if err := r.connect(c.port, c.Namespace, c.Addr, c.Addr6); err != nil {
 			return err
 		}
 	}
@@ -297,10 +301,16 @@ func (n *Namespace) destroy() error {
 const clientHost = 100
 
 func (r *Rack) addr(host int) netip.Addr {
+	if r.config.Public {
+		return netip.AddrFrom4([4]byte{203, 0, 113, byte(host)})
+	}
 	return netip.AddrFrom4([4]byte{10, 77, byte(r.claim.number), byte(host)})
 }
 
 func (r *Rack) addr6(host int) netip.Addr {
+	if r.config.Public {
+		return netip.AddrFrom16([16]byte{0x20, 0x01, 0x0d, 0xb8, 15: byte(host)})
+	}
 	return netip.AddrFrom16([16]byte{0: 0xfd, 1: 0x77, 7: byte(r.claim.number), 15: byte(host)})
 }
 

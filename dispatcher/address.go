@@ -42,6 +42,15 @@ func (t *term) checkDescription(nodeID string, d *clusterpb.NodeDescription) err
 	return err
 }
 
+// assignTunneledAddr completes the control address of a worker with no inbound port. The address depends on the node's
+// index, which a new node has not received yet.
+func assignTunneledAddr(st *state.State, nodeID string, d *clusterpb.NodeDescription) {
+	if n, ok := st.Node(nodeID); ok && nodeaddr.IsTunneled(d.GetControlAddr()) {
+		port := netip.MustParseAddrPort(d.GetControlAddr()).Port()
+		d.ControlAddr = netip.AddrPortFrom(nodeaddr.WireGuard(n.GetIndex()), port).String()
+	}
+}
+
 // checkDescriptionLimits rejects a description that exceeds a limit. A real daemon stays within these limits.
 func checkDescriptionLimits(d *clusterpb.NodeDescription) error {
 	if n := proto.Size(d); n > maxDescription {
@@ -60,6 +69,9 @@ func checkDataPathAddr(st *state.State, nodeID string, d *clusterpb.NodeDescript
 	}
 	a, _ := netip.ParseAddr(addr) // a parse error gives the zero value, which the check rejects
 	nodes := state.DataPathConflicts(st, d)
+	if nodeaddr.IsTunneled(d.GetControlAddr()) {
+		nodes = state.DataPathConflicts(st, nil) // a private address need not be unique
+	}
 	if nodeaddr.CheckShared(a) != nil {
 		nodes = st.Nodes() // such an address conflicts with every other node
 	}

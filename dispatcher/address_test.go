@@ -3,6 +3,7 @@ package dispatcher_test
 import (
 	"bytes"
 	"context"
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -67,6 +68,25 @@ func TestDataPathAddressValidation(t *testing.T) {
 			})
 		}
 	}
+}
+
+// A worker with no inbound port may share its private address, and cannot choose its address inside WireGuard.
+func TestWorkerWithNoInboundPort(t *testing.T) {
+	run(t, func(c *cluster) {
+		c.propose(addNode("n1"), addNode("n2"), at("n2", "two", "192.168.1.10", clusterpb.NodeStatus_STATE_UNWELL))
+		w := c.openSession("n1", "m1")
+		description := &clusterpb.NodeDescription{Hostname: "n1", DataAddr: "192.168.1.10", ControlAddr: "240.109.0.99:5"}
+		w.send(&dispatchpb.SessionRequest{Kind: &dispatchpb.SessionRequest_Register{Register: &dispatchpb.Register{Description: description}}})
+		select {
+		case err := <-w.live(context.Background()):
+			t.Errorf("the node was rejected: %v", err)
+		case <-time.After(2 * time.Second):
+		}
+		n, _ := c.store.State().Node("n1")
+		if got, want := n.GetDescription().GetControlAddr(), fmt.Sprintf("240.109.0.%d:5", n.GetIndex()); got != want {
+			t.Errorf("control address %q, want %q", got, want)
+		}
+	})
 }
 
 // at returns a change that sets a node's address and state.

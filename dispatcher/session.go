@@ -110,6 +110,7 @@ func (t *term) serve(str stream, nodeID string) error {
 		t.nodes.reject(nodeID)
 		return err
 	}
+	assignTunneledAddr(t.cfg.Store.State(), nodeID, reg.GetDescription())
 	s := newSession(nodeID, by)
 	s.format, s.meshDigest, s.taskHashes = format.Of(t.cfg.Store.State().Cluster()), reg.GetMeshDigest(), reg.GetTaskHashes()
 	s.acceptsPatches = reg.GetAcceptsPatches()
@@ -270,6 +271,7 @@ func (t *term) describe(s *session, d *clusterpb.NodeDescription) {
 		return
 	}
 	sanitizeFindings(s.nodeID, d)
+	assignTunneledAddr(t.cfg.Store.State(), s.nodeID, d)
 	if n, ok := t.cfg.Store.State().Node(s.nodeID); ok {
 		t.statuses.putNode(descriptionUpdate(n, d, time.Now()))
 	}

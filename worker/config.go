@@ -86,6 +86,8 @@ type Config struct {
 	Own []port.Key
 	// Describe returns the description that the node reports. DataAddr must be set.
 	Describe func(ctx context.Context) (*clusterpb.NodeDescription, error)
+	// PrivateAddr is the local IP address of the tunnel endpoint if 1:1 NAT translates it to DataAddr, or else "".
+	PrivateAddr string
 	// Troubles signals that the node conditions from Describe may have changed. It is nil if they
 	// never change.
 	Troubles <-chan struct{}

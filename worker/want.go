@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/muster/muster/ingress"
+	"github.com/muster/muster/internal/nodeaddr"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
 	"github.com/muster/muster/proto/network"
@@ -77,7 +78,7 @@ type peer struct {
 func newPeer(p *dispatchpb.Peer) *peer {
 	n := ingress.Node{
 		ID: p.GetId(), Index: p.GetIndex(), Underlay: parseAddr(p.GetDataAddr()), Addrs: parseAddrs(p.GetAddresses()), Found: parseAddrs(p.GetFound()),
-		Attachments: Attachments(p.GetAttachments()), Blocks: parsePrefixes(p.GetBlocks()),
+		Attachments: Attachments(p.GetAttachments()), Blocks: parsePrefixes(p.GetBlocks()), NoInbound: nodeaddr.IsTunneled(p.GetControlAddr()),
 	}
 	copy(n.Key[:], p.GetWireguardKey())
 	return &peer{p, n}

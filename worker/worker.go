@@ -13,6 +13,7 @@ import (
 
 	"github.com/muster/muster/dispatcher/agent"
 	"github.com/muster/muster/ingress"
+	"github.com/muster/muster/internal/nodeaddr"
 	"github.com/muster/muster/internal/wait"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
@@ -29,6 +30,8 @@ type Worker struct {
 	cfg      Config
 	instance string // ID of this run of the daemon; see dispatchpb.Register
 	dataAddr string
+	// noInbound is ingress.Node.NoInbound of this node.
+	noInbound bool
 
 	tasks       *tasks
 	writers     *writerGate
@@ -167,6 +170,7 @@ func (w *Worker) Run(ctx context.Context) error {
 		return fmt.Errorf("describe the node: %w", err)
 	}
 	w.dataAddr = desc.GetDataAddr()
+	w.noInbound = nodeaddr.IsTunneled(desc.GetControlAddr())
 	node := runconfig.Node(desc.GetHostname())
 	node.IP = w.dataAddr
 	w.writers.resume(node)
@@ -271,16 +275,21 @@ func (w *Worker) refresh() *ingress.Want {
 	if w.cfg.RelayKube != nil {
 		w.cfg.RelayKube(podNamespaces(snapshots, w.cfg.Names.Netns), h.settings.GetKubeManagers())
 	}
+	local := cmp.Or(w.cfg.PrivateAddr, w.dataAddr)
 	if w.cfg.Names != nil {
-		if d := directoryOf(h, snapshots, w.cfg.NodeID, w.dataAddr, w.cfg.Names.Netns); d != nil {
+		if d := directoryOf(h, snapshots, w.cfg.NodeID, local, w.cfg.Names.Netns); d != nil {
 			w.dnsSync.send(d, w.pendingVIPs.withhold(d, h.index, w.kernelIndex()))
 		}
 	}
 	if w.cfg.Proxy != nil {
 		w.cfg.Proxy.Set(h.hosts, notServing(h, snapshots), h.index)
 	}
-	want := wantOf(h, snapshots, w.cfg.NodeID, w.dataAddr, w.cfg.Own...)
+	want := wantOf(h, snapshots, w.cfg.NodeID, local, w.cfg.Own...)
 	if want != nil {
+		want.Self.NoInbound = w.noInbound
+		if local != w.dataAddr {
+			want.Self.Public = parseAddr(w.dataAddr)
+		}
 		w.lostPeers.retain(want, h, w.mesh.due.Notify)
 	}
 	return want

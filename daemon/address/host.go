@@ -21,11 +21,13 @@ type Host struct {
 	Interfaces map[string][]netip.Addr
 	// Near lists the networks that the host reaches without muster.
 	Near []ingress.Nearby
+
+	source func(to netip.Addr) netip.Addr // see routeSource; nil if the host has no routes
 }
 
 // ThisHost reads the addresses of this network namespace.
 func ThisHost() (Host, error) {
-	h := Host{Interfaces: make(map[string][]netip.Addr)}
+	h := Host{Interfaces: make(map[string][]netip.Addr), source: routeSource}
 	ifs, err := net.Interfaces()
 	if err != nil {
 		return h, fmt.Errorf("list network interfaces: %w", err)
@@ -227,6 +229,9 @@ func (h Host) Resolve(advertise, listen, dataPath string) (s Settings, err error
 	if s.Listen, err = h.listening(listen); err != nil {
 		return s, fmt.Errorf("--listen-addr: %w", err)
 	}
+	if advertise == "" && h.isForeign(dataPath) {
+		advertise = dataPath
+	}
 	// By default, advertise the listen address, because the node is reachable only at that address.
 	if advertise == "" && h.has(s.Listen.Addr()) {
 		advertise = s.ListenHost()
@@ -238,37 +243,13 @@ func (h Host) Resolve(advertise, listen, dataPath string) (s Settings, err error
 		// Listen on the advertised port, which may not be the default.
 		s.Listen = netip.AddrPortFrom(s.Listen.Addr(), s.Advertise.Port())
 	}
-	s.DataPath, err = h.dataPathAddress(s.Advertise.Addr(), dataPath)
+	s.DataPath, s.PublicDataPath, err = h.dataPathAddresses(s, dataPath)
 	return s, err
 }
 
 // CheckShared returns an InvalidArgument if the settings only work in a single-node cluster.
 func (s Settings) CheckShared() error {
 	return invalidAddress(s.DataPath, nodeaddr.CheckShared(s.DataPath))
-}
-
-// dataPathAddress returns the source address for traffic between tasks. It must belong to this host,
-// whereas the advertised address may be a router's.
-func (h Host) dataPathAddress(advertised netip.Addr, dataPath string) (netip.Addr, error) {
-	if dataPath == "" {
-		if !h.has(advertised) {
-			return netip.Addr{}, fmt.Errorf(
-				"--advertise-addr %s is not assigned to an interface of this host: correct it or, if other nodes reach this host at that address, specify a local address with --data-path-addr: %w",
-				advertised, errdefs.ErrInvalidArgument)
-		}
-		return advertised, nil
-	}
-	addr, err := h.lookup(dataPath)
-	if err == nil {
-		err = invalidAddress(addr, nodeaddr.Check(addr))
-	}
-	if err != nil {
-		return addr, fmt.Errorf("--data-path-addr: %w", err)
-	}
-	if !h.has(addr) {
-		return addr, fmt.Errorf("--data-path-addr %s is not assigned to an interface of this host: %w", addr, errdefs.ErrInvalidArgument)
-	}
-	return addr, nil
 }
 
 // WithPort adds the default control port to a manager's HOST[:PORT] if it has none.

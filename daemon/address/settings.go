@@ -21,8 +21,12 @@ type Settings struct {
 	Listen netip.AddrPort `json:"listen"`
 	// Advertise is the address at which other nodes reach the control port.
 	Advertise netip.AddrPort `json:"advertise"`
-	// DataPath is the address of the tunnel endpoint.
+	// DataPath is the local address of the tunnel endpoint.
 	DataPath netip.Addr `json:"data_path"`
+	// PublicDataPath is the address that 1:1 NAT translates DataPath to. It is zero without NAT.
+	PublicDataPath netip.Addr `json:"public_data_path,omitzero"`
+	// NoInbound marks a worker that other nodes reach only inside the WireGuard tunnels that it opens.
+	NoInbound bool `json:"no_inbound,omitempty"`
 	// Managers are the control addresses known when the node joined.
 	Managers []string `json:"managers,omitempty"`
 	// Copy marks this host as a copy of the node. It is set once another host has authenticated as this

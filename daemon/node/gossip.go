@@ -129,7 +129,7 @@ const gossipRetry = 6 * time.Second
 const gossipStartup = time.Second
 
 // run waits for the first keys, then gossips until ctx is done. A gossip failure does not affect
-// the rest of the node, because gossip is only a hint.
+// the rest of the node, because gossip is only a hint. A node with no inbound port does not gossip.
 func (g *gossiper) run(ctx context.Context) error {
 	retry := wait.Jittered(500*time.Millisecond, gossipRetry)
 	var again <-chan time.Time
@@ -141,7 +141,7 @@ func (g *gossiper) run(ctx context.Context) error {
 		case <-again:
 		}
 		s, _ := g.last()
-		if len(s.GetGossipKeys()) == 0 {
+		if len(s.GetGossipKeys()) == 0 || g.member.settings.NoInbound {
 			continue
 		}
 		start := time.Now()

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net"
 	"os"
 	"path/filepath"
 	"slices"
@@ -85,7 +86,10 @@ func (n *Node) startMember(ctx context.Context, s address.Settings, credentials 
 	m := &member{node: n, log: n.log, settings: s, holder: &mtls.Holder{}, renew: wait.NewSignal(), done: make(chan error, 1)}
 	m.holder.Set(credentials)
 	m.wanted = mtls.NewWanted()
-	m.connect = connect.Connector{Dial: n.cfg.Network.Dial, Credentials: m.holder.Current, Renewed: m.holder.Renewed, LinkSlack: n.cfg.linkSlack()}
+	dial := func(ctx context.Context, addr string) (net.Conn, error) {
+		return n.cfg.Network.Dial(ctx, s.DialAddr(addr))
+	}
+	m.connect = connect.Connector{Dial: dial, Credentials: m.holder.Current, Renewed: m.holder.Renewed, LinkSlack: n.cfg.linkSlack()}
 	m.fence = legacy.Fence{Active: legacy.IsMigrated(n.cfg.StateDir), Connect: m.connect.Node, Log: n.log}
 	n.peers.Use(m.holder)
 	port, err := n.cfg.Network.Listen(s.Listen.String())
@@ -163,7 +167,7 @@ func (m *member) assembleManager(ctx context.Context) error {
 		Store:   m.store,
 		Dial:    m.connect.Forwarding,
 		Node:    m.connect.Node,
-		Connect: m.node.cfg.Network.Dial, LinkSlack: m.node.cfg.linkSlack(),
+		Connect: m.connect.Dial, LinkSlack: m.node.cfg.linkSlack(),
 		Images: m.node.cfg.Images,
 		Gossip: m.gossip.view,
 		Log:    m.log,

@@ -76,6 +76,7 @@ func settingsAfterMove(m *member, r *nodepb.MoveNodeRequest) (next address.Setti
 	if next, err = h.Resolve(r.GetAdvertiseAddr(), listen, r.GetDataPathAddr()); err != nil {
 		return next, err
 	}
+	next.NoInbound = m.settings.NoInbound && !next.PublicDataPath.IsValid() && next.ListenHost() == ""
 	own := m.settings.Advertise.String()
 	next.Managers = slices.DeleteFunc(slices.Clone(m.managers()), func(a string) bool { return a == own })
 	if remote := r.GetRemoteAddr(); remote != "" {

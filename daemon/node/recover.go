@@ -107,7 +107,7 @@ func recoveredSettings(ctx context.Context, m *member, req *recoverypb.RecoverRe
 	}
 	to := &nodepb.MoveNodeRequest{AdvertiseAddr: req.GetAdvertiseAddr(), ListenAddr: req.GetListenAddr(), DataPathAddr: req.GetDataPathAddr()}
 	if to.GetAdvertiseAddr() == "" && !h.Lost(m.settings) {
-		to.AdvertiseAddr, to.DataPathAddr = m.settings.Advertise.String(), cmp.Or(to.GetDataPathAddr(), m.settings.DataPath.String())
+		to.AdvertiseAddr, to.DataPathAddr = m.settings.Advertise.String(), cmp.Or(to.GetDataPathAddr(), m.settings.AdvertisedDataPath().String())
 		if to.GetListenAddr() != "" { // omit the port, so that the new listen port is advertised
 			to.AdvertiseAddr = m.settings.Advertise.Addr().String()
 		}
@@ -158,7 +158,7 @@ func (r recoverer) write(ctx context.Context, c recovery.Case, from *state.State
 }
 
 func recoveryCase(self string, s address.Settings) recovery.Case {
-	return recovery.Case{Self: self, Addr: s.Advertise.String(), DataAddr: s.DataPath.String(), Now: time.Now()}
+	return recovery.Case{Self: self, Addr: s.Advertise.String(), DataAddr: s.AdvertisedDataPath().String(), Now: time.Now()}
 }
 
 // recoveryOptions holds the options that both request types share.

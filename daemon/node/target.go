@@ -31,7 +31,7 @@ import (
 // its own socket or through a manager.
 func registerTargets(s grpc.ServiceRegistrar, m *member) {
 	nodes := why.Nodes{
-		Self: m.identity().NodeID, Local: diagnosisServer(m), Client: m.connect.Node, Dial: m.node.cfg.Network.Dial, Credentials: m.holder.Current,
+		Self: m.identity().NodeID, Local: diagnosisServer(m), Client: m.connect.Node, Dial: m.connect.Dial, Credentials: m.holder.Current,
 	}
 	insidepb.RegisterFinderServiceServer(s, finderServer(m, nodes))
 	insidepb.RegisterInsideServiceServer(s, m.inside)

@@ -3,11 +3,13 @@ package node
 import (
 	"context"
 	"net"
+	"net/netip"
 	"strconv"
 
 	"google.golang.org/grpc"
 
 	"github.com/muster/muster/daemon/internal/kuberelay"
+	"github.com/muster/muster/internal/nodeaddr"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
 	"github.com/muster/muster/proto/port"
@@ -53,6 +55,9 @@ func (m *member) newWorker(db *state.DB) (*worker.Worker, error) {
 		},
 		Log: m.log.With("part", "worker"),
 	}
+	if m.settings.PublicDataPath.IsValid() {
+		cfg.PrivateAddr = m.settings.DataPath.String()
+	}
 	cfg.VolumeUsers = m.machine.Volumes.Users
 	cfg.LocateVolume = func(want *clusterpb.VolumeSpec) (string, *clusterpb.VolumeSpec) {
 		return volumes.Locate(m.machine.Volumes, want)
@@ -82,6 +87,15 @@ func (m *member) describe(ctx context.Context) (*clusterpb.NodeDescription, erro
 	})
 	if err != nil {
 		return nil, err
+	}
+	if public := m.settings.PublicDataPath; public.IsValid() {
+		const maxOthers = 15 // a description has at most 16 addresses
+		d.Addresses = append([]string{d.GetDataAddr()}, d.GetAddresses()[:min(len(d.GetAddresses()), maxOthers)]...)
+		d.DataAddr = public.String()
+	}
+	if m.settings.NoInbound { // the leader fills in the index
+		d.ControlAddr = netip.AddrPortFrom(nodeaddr.WireGuard(0), m.settings.Listen.Port()).String()
+		d.GossipAddr = ""
 	}
 	d.HttpPorts, d.KubeAddr = cfg.HTTPPorts, cfg.KubeAddr
 	d.TrustedRoots = m.holder.Current().RootPEM

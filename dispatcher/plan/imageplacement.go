@@ -144,7 +144,8 @@ func spread(v View, digest string, s *imageInventory, orders map[string]*dispatc
 		}
 	}
 	slices.SortFunc(able, func(a, b *clusterpb.Node) int {
-		return cmp.Or(cmp.Compare(distance(digest, a.GetId()), distance(digest, b.GetId())), cmp.Compare(a.GetId(), b.GetId()))
+		return cmp.Or(tunneledLast(a.GetDescription().GetControlAddr(), b.GetDescription().GetControlAddr()),
+			cmp.Compare(distance(digest, a.GetId()), distance(digest, b.GetId())), cmp.Compare(a.GetId(), b.GetId()))
 	})
 	ref.Digest = ""
 	for _, node := range able[:min(len(able), copies-len(s.holders))] {
@@ -162,6 +163,7 @@ func (s *imageInventory) addrs() (addrs []string) {
 			addrs = append(addrs, addr)
 		}
 	}
+	slices.SortStableFunc(addrs, tunneledLast)
 	return addrs
 }
 

@@ -9,6 +9,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/muster/muster/internal/nodeaddr"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
 	"github.com/muster/muster/proto/image"
@@ -142,12 +143,25 @@ func (s *sources) lookup(nodeID, ref string) *dispatchpb.ImageSource {
 	for i, h := range others {
 		others[i].distance = distance(nodeID, h.nodeID)
 	}
-	slices.SortFunc(others, func(a, b holder) int { return cmp.Compare(a.distance, b.distance) })
+	slices.SortFunc(others, func(a, b holder) int {
+		return cmp.Or(tunneledLast(a.addr, b.addr), cmp.Compare(a.distance, b.distance))
+	})
 	src := &dispatchpb.ImageSource{Image: ref, Digest: others[0].digest, Loaded: slices.ContainsFunc(found.loaded, func(id string) bool { return id != nodeID })}
 	for _, h := range others[:min(len(others), maxSources)] {
 		src.Addrs = append(src.Addrs, h.addr)
 	}
 	return src
+}
+
+// tunneledLast orders control addresses so that workers with no inbound port come last: not every node reaches them.
+func tunneledLast(a, b string) int {
+	switch last := nodeaddr.IsTunneled(a); {
+	case last == nodeaddr.IsTunneled(b):
+		return 0
+	case last:
+		return 1
+	}
+	return -1
 }
 
 func (s *sources) holdersOf(ref string) holders {

@@ -29,6 +29,8 @@ type Names struct {
 	VXLANPort         uint16
 	// Underlay, if valid, is the only local address that accepts unencrypted frames.
 	Underlay netip.Addr
+	// Public is the address that 1:1 NAT translates to Underlay. It is zero without NAT.
+	Public netip.Addr
 	// NoPickup is true if conntrack classifies a mid-stream packet of an untracked connection as
 	// invalid instead of new (net.netfilter.nf_conntrack_tcp_loose is 0).
 	NoPickup bool
@@ -201,7 +203,7 @@ func untracked(f family, n Names) []Rule {
 
 func publish(f family, n Names) []Rule {
 	ports := rule(f.nft, "published ports", f.notToLoopback(), toLocal(), port(), []expr.Any{jumpTo(Ports)})
-	return slices.Concat([]Rule{dropShielded(f), ports}, publishVirtualPorts(f, n), publishVirtual(f, n), rejectUnassigned(f, n))
+	return slices.Concat([]Rule{dropShielded(f), ports}, translatePublic(f, n), publishVirtualPorts(f, n), publishVirtual(f, n), rejectUnassigned(f, n))
 }
 
 // rejectUnassigned rejects packets from tasks to an unassigned cluster address. The kernel's routes would also report

@@ -29,7 +29,8 @@ func (m handshakeState) isDue(now time.Time) bool {
 //
 // The first handshake is lost if the peer has not added this node yet. It is also lost if both nodes initiate
 // simultaneously, because both then wait for a response. Such a collision is common, since both nodes often receive the
-// update together. To keep the retries from colliding too, only the node with the lower key retries.
+// update together. To keep the retries from colliding too, only the node with the lower key retries, unless only
+// the other node can open the tunnel.
 func retryHandshakes(self Key, have []wgtypes.Peer, want map[Key]Peer, attempts map[Key]handshakeState, now time.Time) (list []wgtypes.PeerConfig, next map[Key]handshakeState, more bool) {
 	current := make(map[Key]wgtypes.Peer, len(have))
 	for _, p := range have {
@@ -43,7 +44,8 @@ func retryHandshakes(self Key, have []wgtypes.Peer, want map[Key]Peer, attempts 
 			m = handshakeState{since: now, lastAttempt: now}
 		}
 		isNew, responded := now.Sub(m.since) < builtinHandshakeRetry, p.LastHandshakeTime.Unix() > 0
-		if isNew && !responded && bytes.Compare(self[:], key[:]) < 0 {
+		initiates := w.Outbound || !w.Inbound && bytes.Compare(self[:], key[:]) < 0
+		if isNew && !responded && initiates {
 			more = true
 			if m.isDue(now) { // re-adding a peer triggers an immediate handshake
 				list = append(list, wgtypes.PeerConfig{PublicKey: key, Remove: true}, w.config(key))

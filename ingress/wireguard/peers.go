@@ -30,12 +30,27 @@ type Peer struct {
 	Endpoint netip.AddrPort
 	// Addr is the peer's tunnel address, its only allowed source address.
 	Addr netip.Addr
+	// Inbound is set if only the peer can open the tunnel. The endpoint that the device learns is then never replaced.
+	Inbound bool
+	// Outbound is set if only this node can open the tunnel.
+	Outbound bool
 }
 
 // keepalive is the interval between keepalives to an otherwise idle peer. Keepalives keep firewalls on the path open.
 // The first keepalive is sent immediately, so a restarted node negotiates new keys with all peers. The peers would
 // otherwise take 15 s to detect that the node has lost the old keys.
 const keepalive = 25 * time.Second
+
+// outboundKeepalive replaces keepalive for an Outbound peer. If this node's router gets a new address, the peer cannot
+// reach this node until the next packet.
+const outboundKeepalive = 5 * time.Second
+
+func (p Peer) keepalive() time.Duration {
+	if p.Outbound {
+		return outboundKeepalive
+	}
+	return keepalive
+}
 
 // changes returns the updates that turn a device's current peers into the desired peers. Unchanged peers lose no
 // packets. The "configured" argument holds the peers as they were last configured. That argument is needed because the
@@ -49,9 +64,9 @@ func changes(have []wgtypes.Peer, want, configured map[Key]Peer) (list []wgtypes
 		switch {
 		case !ok:
 			list = append(list, wgtypes.PeerConfig{PublicKey: p.PublicKey, Remove: true})
-		case !isOnly(p.AllowedIPs, w.Addr) || p.Endpoint == nil || p.PersistentKeepaliveInterval != keepalive:
+		case !isOnly(p.AllowedIPs, w.Addr) || p.Endpoint == nil || p.PersistentKeepaliveInterval != w.keepalive():
 			list = append(list, w.config(p.PublicKey))
-		case configured[p.PublicKey] != w:
+		case configured[p.PublicKey] != w && !w.Inbound:
 			list = append(list, wgtypes.PeerConfig{PublicKey: p.PublicKey, UpdateOnly: true, Endpoint: net.UDPAddrFromAddrPort(w.Endpoint)})
 		}
 	}
@@ -81,7 +96,7 @@ func removalsFirst(cfg wgtypes.Config) (steps []wgtypes.Config) {
 }
 
 func (p Peer) config(key Key) wgtypes.PeerConfig {
-	every := keepalive
+	every := p.keepalive()
 	return wgtypes.PeerConfig{
 		PublicKey: key, Endpoint: net.UDPAddrFromAddrPort(p.Endpoint), PersistentKeepaliveInterval: &every,
 		ReplaceAllowedIPs: true, AllowedIPs: []net.IPNet{host(p.Addr)},

@@ -75,6 +75,9 @@ func TestChanges(t *testing.T) {
 			nil,
 			[]wgtypes.PeerConfig{{PublicKey: a, UpdateOnly: true, Endpoint: net.UDPAddrFromAddrPort(one.Endpoint)}},
 		},
+		"daemon restart keeps the endpoint of a peer behind NAT": {
+			[]wgtypes.Peer{devicePeer(a, "198.51.100.1:9", "240.109.0.1/32")}, map[Key]Peer{a: {Endpoint: one.Endpoint, Addr: one.Addr, Inbound: true}}, nil, nil,
+		},
 		"a node with a new key": {
 			[]wgtypes.Peer{devicePeer(a, "192.0.2.1:7947", "240.109.0.1/32")},
 			map[Key]Peer{b: one},

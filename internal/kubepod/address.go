@@ -4,12 +4,13 @@ import (
 	"net/netip"
 	"slices"
 
+	"github.com/muster/muster/internal/nodeaddr"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
 // HostIP returns a node's internal address, which is also the address of its pods with hostNetwork. n may be nil.
 func HostIP(n *clusterpb.Node) string {
-	if control, err := netip.ParseAddrPort(n.GetDescription().GetControlAddr()); err == nil {
+	if control, err := netip.ParseAddrPort(n.GetDescription().GetControlAddr()); err == nil && !nodeaddr.IsTunneled(control.String()) {
 		return control.Addr().String()
 	}
 	return n.GetDescription().GetDataAddr()

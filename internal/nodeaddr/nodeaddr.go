@@ -35,7 +35,7 @@ func CheckShared(a netip.Addr) error {
 }
 
 // CheckAmong returns an error if a node cannot register with a data-path address in a cluster of
-// these nodes. Nodes that are down are ignored.
+// these nodes. Nodes that are down are ignored. The private address of a worker with no inbound port may be reused.
 func CheckAmong(nodes iter.Seq[*clusterpb.Node], nodeID string, a netip.Addr) error {
 	if err := Check(a); err != nil {
 		return err
@@ -48,7 +48,7 @@ func CheckAmong(nodes iter.Seq[*clusterpb.Node], nodeID string, a netip.Addr) er
 		if err := cmp.Or(CheckShared(a), admitsOthers(n)); err != nil {
 			return err
 		}
-		if other == a.Unmap() && lifecycle.Connected(n) {
+		if other == a.Unmap() && lifecycle.Connected(n) && !IsTunneled(n.GetDescription().GetControlAddr()) {
 			return fmt.Errorf("node %s (%s) already uses it and is connected; change the address of one of them", n.GetId(), n.GetDescription().GetHostname())
 		}
 	}

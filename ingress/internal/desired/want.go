@@ -66,6 +66,11 @@ type Node struct {
 	Index uint32
 	// Underlay is the address that VXLAN frames are sent to. It has the same address family on all nodes of a cluster.
 	Underlay netip.Addr
+	// Public is set only for Want.Self behind 1:1 NAT. Other nodes send frames to it, which arrive for Underlay.
+	Public netip.Addr
+	// NoInbound is set if the node is reachable only through the WireGuard tunnels that it opens. Its Underlay is
+	// meaningful only in its own network, and may equal another node's.
+	NoInbound bool
 	// Addrs are the node's additional addresses, if known. They identify hairpin connections, in which a
 	// client on this node reaches a task on the same node through another node. Such a connection is
 	// masqueraded if its source is in Addrs or is Underlay.

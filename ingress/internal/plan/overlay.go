@@ -173,7 +173,10 @@ func WireGuard(w *desired.Want, f Facts) *wireguard.Want {
 	}
 	for _, n := range w.Nodes {
 		if n.Key != (wireguard.Key{}) {
-			want.Peers[n.Key] = wireguard.Peer{Endpoint: netip.AddrPortFrom(n.Underlay.Unmap(), w.EncryptedPort), Addr: reserved.Wireguard4(n.Index)}
+			want.Peers[n.Key] = wireguard.Peer{
+				Endpoint: netip.AddrPortFrom(n.Underlay.Unmap(), w.EncryptedPort), Addr: reserved.Wireguard4(n.Index),
+				Inbound: n.NoInbound && !w.Self.NoInbound, Outbound: w.Self.NoInbound && !n.NoInbound,
+			}
 		}
 	}
 	return want

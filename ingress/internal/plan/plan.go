@@ -101,7 +101,7 @@ func names(w *desired.Want, f Facts) ruleset.Names {
 		Overlay: reserved.Overlay, OverlayGroup: reserved.OverlayGroup, Tasks: reserved.TaskLinkPrefix + "*", Wireguard: wireguard.Device,
 		MarkTag: reserved.MarkTag, MarkTagMask: reserved.MarkTagMask, HostAccessGroup: reserved.HostAccessGroup,
 		VNI: uint32(f.VNI), EncryptedVNI: uint32(encryptedVNI(f)), VXLANPort: uint16(f.Port), NoPickup: f.NoPickup, Proxy: f.Proxy,
-		Underlay: w.Self.Underlay.Unmap(),
+		Underlay: w.Self.Underlay.Unmap(), Public: w.Self.Public,
 	}
 	if desired.AllEncrypted(w.Networks) { // there is only one device, and its encrypted frames use the first VNI
 		n.VNI, n.EncryptedVNI = n.EncryptedVNI, n.VNI

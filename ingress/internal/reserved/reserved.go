@@ -13,6 +13,7 @@ import (
 	"strings"
 
 	"github.com/muster/muster/ingress/wireguard"
+	"github.com/muster/muster/internal/nodeaddr"
 )
 
 // The names and numbers that the data plane reserves in the kernel. Nothing else on the node may
@@ -99,13 +100,11 @@ func EncryptedTunnel6(index uint32) netip.Addr {
 }
 
 // WireguardBits is the prefix length of the nodes' address range inside WireGuard.
-const WireguardBits = 17
+const WireguardBits = nodeaddr.WireGuardBits
 
 // Wireguard4 returns a node's address inside WireGuard, in 240.109.0.0/17. No external host uses
 // this range, and one route reaches all nodes.
-func Wireguard4(index uint32) netip.Addr {
-	return netip.AddrFrom4([4]byte{240, 109, byte(index >> 8), byte(index)})
-}
+func Wireguard4(index uint32) netip.Addr { return nodeaddr.WireGuard(index) }
 
 // IsDevice reports whether a device has one of the names that the data plane reserves.
 func IsDevice(dev string) bool {

@@ -8,6 +8,7 @@ import (
 	"github.com/containerd/errdefs"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/muster/muster/internal/nodeaddr"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/format"
 	"github.com/muster/muster/proto/lifecycle"
@@ -26,6 +27,9 @@ func withRole(c *clusterpb.Cluster, n *clusterpb.Node, requested *clusterpb.Node
 	}
 	if requested.GetRole() == role.Manager && n.GetRole() == role.Worker && lifecycle.Down(n) {
 		return nil, fmt.Errorf("node %s is down: promote it when it is back, or choose another: %w", n.GetDescription().GetHostname(), errdefs.ErrFailedPrecondition)
+	}
+	if requested.GetRole() == role.Manager && nodeaddr.IsTunneled(n.GetDescription().GetControlAddr()) {
+		return nil, fmt.Errorf("node %s has no inbound port, which a manager needs: choose another node: %w", lifecycle.NodeName(n), errdefs.ErrFailedPrecondition)
 	}
 	return requested, format.Require(c, format.Second, "changing the role of a node")
 }

@@ -20,6 +20,7 @@ contents:
   - {src: root/etc/NetworkManager/conf.d/*, dst: /usr/lib/NetworkManager/conf.d/}
   - {src: root/etc/firewalld/services/*, dst: /usr/lib/firewalld/services/}
   - {src: root/etc/ufw/applications.d/muster, dst: /etc/ufw/applications.d/muster, type: config|noreplace}
+  - {src: root/etc/needrestart/conf.d/muster.conf, dst: /etc/needrestart/conf.d/muster.conf, type: config|noreplace}
   - {src: root/share/doc/muster, dst: /usr/share/doc/muster, type: tree}
   - {src: root/share/man/man1/*, dst: /usr/share/man/man1/}
   - {src: root/share/bash-completion/completions/muster, dst: /usr/share/bash-completion/completions/}

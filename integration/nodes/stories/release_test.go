@@ -246,6 +246,7 @@ func (m *bootedMachine) checkInstalled(prefix string) {
 			grep -q "^==== .*$part " doc/muster/THIRD-PARTY-LICENSES
 		done
 		test -f /etc/ufw/applications.d/muster
+		perl -e 'do "/etc/needrestart/conf.d/muster.conf"; %rc = %{$nrconf{override_rc}}; exit !grep { "muster.service" =~ $_ && !$rc{$_} } keys %rc'
 		for file in firewalld/services/muster.xml systemd/network/05-muster.network {sysctl.d,systemd/networkd.conf.d,NetworkManager/conf.d}/60-muster.conf; do
 			test -f /etc/$file -o -f /usr/lib/$file
 		done

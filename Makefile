@@ -76,15 +76,19 @@ $(BIN)/containerd-shim-runc-v2: $(RUNTIME_MODULE)
 
 # Static, so that it starts quickly and runs where libseccomp is not installed. Its build id would depend on
 # where the C libraries are.
-$(BIN)/runc: $(RUNTIME_MODULE) | setup
+$(BIN)/runc: $(RUNTIME_MODULE) tools/with-libseccomp | setup-build
 	rm -f $@
-	cd cmd/runtime && CGO_ENABLED=1 go build -tags 'seccomp runc_nocriu urfave_cli_no_docs osusergo netgo' \
+	cd cmd/runtime && CGO_ENABLED=1 ../../tools/with-libseccomp go build -tags 'seccomp runc_nocriu urfave_cli_no_docs osusergo netgo' \
 		-ldflags '-s -w -buildid= -linkmode external -extldflags -static' \
 		-o $(CURDIR)/$@ github.com/opencontainers/runc
 	@touch $@
 
+.PHONY: setup-build
+setup-build:
+	@tools/setup --build
+
 .PHONY: setup
-setup: ## Install the system packages that building, running and the demo need.
+setup: setup-build ## Install the system packages that building, "test" and the demo need.
 	@tools/setup
 
 .PHONY: setup-tests
@@ -346,7 +350,7 @@ CC_amd64 := x86_64-linux-gnu-gcc
 CC_arm64 := aarch64-linux-gnu-gcc
 
 .PHONY: release
-release: $(ARCHES:%=programs-%) clients $(PACKERS) $(TOOLS)/nfpm ## Build tarballs, .deb and .rpm packages, SBOMs and checksums for ARCHES (amd64 arm64), and archives of CLIENTS, into dist/.
+release: setup $(ARCHES:%=programs-%) clients $(PACKERS) $(TOOLS)/nfpm ## Build tarballs, .deb and .rpm packages, SBOMs and checksums for ARCHES (amd64 arm64), and archives of CLIENTS, into dist/.
 	rm -rf dist
 	tools/release/pack $(VERSION) dist $(foreach target,$(ARCHES) $(CLIENTS),$(target)=bin/$(target))
 
@@ -362,8 +366,7 @@ $(CLIENTS:%=client-%): client-%:
 
 .PHONY: $(ARCHES:%=programs-%)
 $(ARCHES:%=programs-%): programs-%:
-	$(if $(filter $*,$(NATIVE)),,tools/setup --cross $* && tools/release/setup-cross $* .cache/$* && \
-		GOARCH=$* CC=$(CC_$*) CPATH=$(CURDIR)/.cache/$* CGO_LDFLAGS=-L$(CURDIR)/.cache/$*) $(MAKE) build BIN=bin/$*
+	$(if $(filter $*,$(NATIVE)),,tools/setup --cross $* && GOARCH=$* CC=$(CC_$*)) $(MAKE) build BIN=bin/$*
 
 .PHONY: audit
 audit: ## Check every module for known vulnerabilities, and list newer patch releases. Needs the internet.

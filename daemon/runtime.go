@@ -92,7 +92,7 @@ func newRuntime(ctx context.Context, cfg Config, sock, dockerSock *socket, peers
 	if r.key, err = wireguard.LoadKey(filepath.Join(cfg.RunDir, "wireguard", "key")); err != nil {
 		return nil, err
 	}
-	if r.appArmor, err = apparmor.LoadDefault(); err != nil {
+	if r.appArmor, err = apparmor.LoadDefault(ctx); err != nil {
 		log.WarnContext(ctx, "containers run without the default AppArmor profile", "err", err)
 	}
 	if err := r.initCrun(ctx); err != nil {

@@ -2,9 +2,11 @@
 package apparmor
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"os"
+	"os/exec"
 	"strings"
 
 	"github.com/containerd/containerd/v2/contrib/apparmor"
@@ -12,8 +14,8 @@ import (
 	"github.com/containerd/errdefs"
 )
 
-// Default is the name of the default profile, which has the same rules as Docker's default profile. The name
-// differs, so that loading this profile does not replace Docker's profile on the same host.
+// Default is the name of the default profile, which extends containerd's version of Docker's default profile. The
+// name differs, so that loading this profile does not replace Docker's profile on the same host.
 const Default = "muster-default"
 
 // kernel is the AppArmor interface of a host.
@@ -22,42 +24,68 @@ type kernel struct {
 	sys string
 	// canLoad is false if the host has no apparmor_parser or is itself a container.
 	canLoad func() bool
-	load    func(name string) error
+	load    func(context.Context) error
 }
 
-func hostKernel() kernel { return kernel{"/sys", host.HostSupports, apparmor.LoadDefaultProfile} }
+func hostKernel() kernel { return kernel{"/sys", host.HostSupports, load} }
 
-// LoadDefault loads the default profile and returns its name. It returns "" if the kernel has no AppArmor. An error
-// means that the kernel has AppArmor, but containers cannot use the profile.
-func LoadDefault() (name string, err error) { return hostKernel().loadDefault() }
+// LoadDefault loads the default profile and returns its name, or "" if containers cannot use it. It replaces the
+// profile of an earlier version, also for running containers. If only that fails, it returns the name and an error.
+// A kernel without AppArmor is not an error.
+func LoadDefault(ctx context.Context) (name string, err error) { return hostKernel().loadDefault(ctx) }
 
-func (k kernel) loadDefault() (string, error) {
+func (k kernel) loadDefault(ctx context.Context) (string, error) {
 	if enabled, _ := os.ReadFile(k.sys + "/module/apparmor/parameters/enabled"); !strings.HasPrefix(string(enabled), "Y") {
 		return "", nil
 	}
 	if !k.canLoad() {
 		return "", errors.New("/sbin/apparmor_parser is not installed, or the daemon runs in a container")
 	}
-	if err := k.load(Default); err != nil {
+	err := k.load(ctx)
+	if loaded, _ := k.isLoaded(Default); err != nil && !loaded {
 		return "", err
 	}
-	return Default, nil
+	return Default, err
 }
 
 // Ensure returns an error unless a process can be started with the named profile. It reloads the default profile if
 // that profile is missing, for example after aa-remove-unknown. It returns nil for an empty name.
-func Ensure(name string) error { return hostKernel().ensure(name) }
+func Ensure(ctx context.Context, name string) error { return hostKernel().ensure(ctx, name) }
 
-func (k kernel) ensure(name string) error {
-	switch name {
-	case "":
+func (k kernel) ensure(ctx context.Context, name string) error {
+	if name == "" {
 		return nil
-	case Default:
-		return k.load(name)
 	}
-	loaded, err := os.ReadFile(k.sys + "/kernel/security/apparmor/profiles")
-	if err != nil || strings.Contains("\n"+string(loaded), "\n"+name+" (") {
+	if loaded, err := k.isLoaded(name); err != nil || loaded {
 		return nil //nolint:nilerr // if the list is unreadable, leave the check to runc
 	}
+	if name == Default {
+		return k.load(ctx)
+	}
 	return fmt.Errorf("this node has not loaded the AppArmor profile %s: %w", name, errdefs.ErrInvalidArgument)
+}
+
+func (k kernel) isLoaded(name string) (bool, error) {
+	list, err := os.ReadFile(k.sys + "/kernel/security/apparmor/profiles")
+	return strings.Contains("\n"+string(list), "\n"+name+" ("), err
+}
+
+// stackedPeer matches every label that includes the default profile. With
+// kernel.apparmor_restrict_unprivileged_unconfined, the process of an exec gets the profile stacked on "unconfined".
+// That part becomes the host's profile for each path that the process executes, as in "busybox//&muster-default".
+const stackedPeer = `peer="{**//&,}` + Default + `{//&**,}"`
+
+// load loads the default profile, or replaces it.
+func load(ctx context.Context) error {
+	profile, err := apparmor.DumpDefaultProfile(Default)
+	if err != nil {
+		return fmt.Errorf("generate the AppArmor profile: %w", err)
+	}
+	unclosed := strings.TrimSuffix(strings.TrimSpace(profile), "}")
+	parser := exec.CommandContext(ctx, "apparmor_parser", "--replace", "--skip-cache")
+	parser.Stdin = strings.NewReader(unclosed + "  signal " + stackedPeer + ",\n  ptrace " + stackedPeer + ",\n}\n")
+	if out, err := parser.CombinedOutput(); err != nil {
+		return fmt.Errorf("load the AppArmor profile: %w: %q", err, out)
+	}
+	return nil
 }

@@ -1,6 +1,7 @@
 package apparmor
 
 import (
+	"context"
 	"errors"
 	"os"
 	"path/filepath"
@@ -33,8 +34,8 @@ func TestLoadDefault(t *testing.T) {
 		"no parser":    {"Y\n", false, nil, "", "apparmor_parser is not installed"},
 		"parser fails": {"Y\n", true, errors.New("permission denied"), "", "permission denied"},
 	} {
-		k := kernel{sysfs(t, "module/apparmor/parameters/enabled", tt.enabled), func() bool { return tt.parser }, func(string) error { return tt.load }}
-		got, err := k.loadDefault()
+		k := kernel{sysfs(t, "module/apparmor/parameters/enabled", tt.enabled), func() bool { return tt.parser }, func(context.Context) error { return tt.load }}
+		got, err := k.loadDefault(t.Context())
 		if got != tt.want || (err != nil) != (tt.wantErr != "") || err != nil && !strings.Contains(err.Error(), tt.wantErr) {
 			t.Errorf("%s: %q, %v", name, got, err)
 		}
@@ -45,14 +46,40 @@ func TestEnsure(t *testing.T) {
 	loaded := ""
 	k := kernel{
 		sys:  sysfs(t, "kernel/security/apparmor/profiles", "web-server (enforce)\n/usr/bin/man (complain)\n"),
-		load: func(name string) error { loaded += name; return nil },
+		load: func(context.Context) error { loaded += Default; return nil },
 	}
 	for name, ok := range map[string]bool{"": true, Default: true, "web-server": true, "/usr/bin/man": true, "web": false, "server": false} {
-		if err := k.ensure(name); (err == nil) != ok || !ok && (!errdefs.IsInvalidArgument(err) || !strings.Contains(err.Error(), "profile "+name)) {
+		if err := k.ensure(t.Context(), name); (err == nil) != ok || !ok && (!errdefs.IsInvalidArgument(err) || !strings.Contains(err.Error(), "profile "+name)) {
 			t.Errorf("%q: %v", name, err)
 		}
 	}
 	if loaded != Default {
 		t.Errorf("loaded %q, want only the default profile", loaded)
+	}
+}
+
+// The profile of an earlier version is replaced at startup. It stays in use if the parser fails.
+func TestLoadedProfileIsReplaced(t *testing.T) {
+	k := hostKernel()
+	k.canLoad = func() bool { return true }
+	k.sys = sysfs(t, "module/apparmor/parameters/enabled", "Y")
+	parser := filepath.Join(k.sys, "apparmor_parser")
+	errList := os.CopyFS(k.sys, os.DirFS(sysfs(t, "kernel/security/apparmor/profiles", Default+" (enforce)\n")))
+	errParser := os.WriteFile(parser, []byte("#!/bin/sh\necho \"$@\"; /bin/cat; exit 1"), 0o755)
+	if err := errors.Join(errList, errParser); err != nil {
+		t.Fatal(err)
+	}
+	t.Setenv("PATH", k.sys)
+	name, err := k.loadDefault(t.Context())
+	if name != Default || err == nil {
+		t.Fatalf("got %q, %v", name, err)
+	}
+	for _, want := range []string{"--replace", "deny network alg,", "{**//&,}muster-default"} {
+		if !strings.Contains(err.Error(), want) {
+			t.Errorf("the parser did not receive %q: %v", want, err)
+		}
+	}
+	if err := k.ensure(t.Context(), Default); err != nil {
+		t.Errorf("a container's start ran the parser: %v", err)
 	}
 }

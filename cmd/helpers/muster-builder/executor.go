@@ -82,7 +82,7 @@ func (e stepExecutor) Run(ctx context.Context, id string, root executor.Mount, m
 	case e.restricted && slices.ContainsFunc(process.Meta.Ulimit, raisesPriority):
 		return nil, errNeedsAdmin("a ulimit for rtprio or nice")
 	}
-	if err := apparmor.Ensure(e.profile); err != nil {
+	if err := apparmor.Ensure(ctx, e.profile); err != nil {
 		return nil, err
 	}
 	e.warnOfNetwork(ctx, process)

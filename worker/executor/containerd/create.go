@@ -27,7 +27,7 @@ func createProcess(ctx context.Context, x *Executor, req *tasks.CreateTaskReques
 	if err != nil {
 		return err
 	}
-	if err := apparmor.Ensure(ociSpec.Process.ApparmorProfile); err != nil {
+	if err := apparmor.Ensure(ctx, ociSpec.Process.ApparmorProfile); err != nil {
 		return err
 	}
 	// The container's root user must own the pipes. Otherwise it could not open /dev/stdout in a user namespace.

@@ -141,7 +141,7 @@ func (x *Executor) create(ctx context.Context, r executor.Request, node template
 	if err != nil {
 		return err
 	}
-	if err := apparmor.Ensure(ociSpec.Process.ApparmorProfile); err != nil { // a failure here rejects the task
+	if err := apparmor.Ensure(ctx, ociSpec.Process.ApparmorProfile); err != nil { // a failure here rejects the task
 		return err
 	}
 	if err := withholdSecrets(x, t, img, ociSpec); err != nil {

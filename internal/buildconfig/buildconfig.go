@@ -1,7 +1,10 @@
 // Package buildconfig is the contract between the daemon and the muster-builder process that the daemon starts.
 package buildconfig
 
-import "path/filepath"
+import (
+	"path/filepath"
+	"time"
+)
 
 // Ready is the line that the builder writes to standard output once it accepts connections.
 const Ready = "ready\n"
@@ -27,6 +30,8 @@ type Config struct {
 	AppArmorProfile string
 	// HostsDir holds registry settings in containerd's hosts.toml format.
 	HostsDir string
+	// RegistryStall is how long a request to a registry may transfer no data, or 0 for the default.
+	RegistryStall time.Duration
 	// CacheBytes is the size above which the least recently used cache records are removed.
 	CacheBytes int64
 	// DiskReserve is the daemon's --disk-reserve in bytes, or 0 for the default.

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/containerd/containerd/v2/core/content"
+	"github.com/containerd/containerd/v2/core/remotes"
 	"github.com/opencontainers/go-digest"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 	"google.golang.org/grpc/test/bufconn"
@@ -33,6 +34,12 @@ var layer = ocispec.Descriptor{MediaType: ocispec.MediaTypeImageLayer, Digest: d
 
 // network serves origin.test and its mirror in memory. A host without a handler drops all packets.
 func network(t *testing.T, mirror, origin http.HandlerFunc) (open func() *Registry) {
+	t.Helper()
+	client, certs := newClient(t, mirror, origin)
+	return func() *Registry { return client.Open(t.Context(), certs, "origin.test", credential.Login{}) }
+}
+
+func newClient(t *testing.T, mirror, origin http.HandlerFunc) (_ *Client, certsDir string) {
 	t.Helper()
 	// Loopback addresses bypass any proxy in the environment.
 	ports := make(map[string]*bufconn.Listener)
@@ -56,7 +63,7 @@ func network(t *testing.T, mirror, origin http.HandlerFunc) (open func() *Regist
 		<-ctx.Done()
 		return nil, os.ErrDeadlineExceeded
 	}}
-	return func() *Registry { return client.Open(t.Context(), certs, "origin.test", credential.Login{}) }
+	return client, certs
 }
 
 func serve(w http.ResponseWriter, _ *http.Request) {
@@ -110,7 +117,9 @@ func resolve(ctx context.Context, r *Registry) error {
 	return err
 }
 
-func fetch(ctx context.Context, r *Registry) error {
+func fetch(ctx context.Context, r *Registry) error { return fetchFrom(ctx, r) }
+
+func fetchFrom(ctx context.Context, r remotes.Resolver) error {
 	fetcher, err := r.Fetcher(ctx, app)
 	if err != nil {
 		return err

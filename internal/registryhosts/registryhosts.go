@@ -1,5 +1,5 @@
 // Package registryhosts configures containerd's registry client with a user's login, and applies the same timeouts,
-// mirror fallback and rate limit handling to lookups, pulls and pushes.
+// mirror fallback and rate limit handling to lookups, pulls, pushes and builds.
 package registryhosts
 
 import (
@@ -19,6 +19,10 @@ import (
 const (
 	// ResponseTimeout is how long each host may take to resolve a name. It equals containerd's timeout for a response.
 	ResponseTimeout = 30 * time.Second
+	// DefaultStall is the time without data after which a pull or a push fails. The time is long because caches fetch
+	// or scan a layer before they respond, and registries verify an uploaded layer. containerd's CRI plugin has the
+	// same default.
+	DefaultStall = 5 * time.Minute
 	// connectTimeout limits the name lookup and the TCP handshake. It allows for one unresponsive DNS server.
 	connectTimeout = 10 * time.Second
 	// mirrorConnectTimeout replaces connectTimeout if another host can be tried.

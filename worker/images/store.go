@@ -39,11 +39,6 @@ const peerAuthor = "another node"
 // defaultStall is the default of Config.Stall.
 const defaultStall = 10 * time.Second
 
-// defaultRegistryStall is the time without data after which a pull or a push fails. The time is long because
-// caches fetch or scan a layer before they respond, and registries verify an uploaded layer. containerd's CRI
-// plugin has the same default.
-const defaultRegistryStall = 5 * time.Minute
-
 // maxTransfers is how many images are fetched concurrently; the others wait.
 const maxTransfers = 4
 
@@ -115,7 +110,7 @@ func New(cfg Config) *Store {
 	if cfg.CertsDir == "" {
 		cfg.CertsDir = "/etc/muster/certs.d"
 	}
-	cfg.RegistryStall = cmp.Or(cfg.RegistryStall, cfg.Stall, defaultRegistryStall)
+	cfg.RegistryStall = cmp.Or(cfg.RegistryStall, cfg.Stall, registryhosts.DefaultStall)
 	cfg.Stall = cmp.Or(cfg.Stall, defaultStall)
 	if cfg.Log == nil {
 		cfg.Log = slog.New(slog.DiscardHandler)

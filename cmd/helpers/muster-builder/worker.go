@@ -6,7 +6,6 @@ import (
 	"net/netip"
 	"runtime/debug"
 
-	"github.com/containerd/containerd/v2/core/remotes/docker/config"
 	"github.com/moby/buildkit/client"
 	"github.com/moby/buildkit/executor/resources"
 	"github.com/moby/buildkit/exporter"
@@ -20,6 +19,7 @@ import (
 
 	"github.com/muster/muster/internal/buildconfig"
 	"github.com/muster/muster/internal/diskspace"
+	"github.com/muster/muster/internal/registryhosts"
 	standalonepb "github.com/muster/muster/proto/standalone/v1"
 )
 
@@ -68,7 +68,7 @@ func newWorker(ctx context.Context, cfg buildconfig.Config, daemon grpc.ClientCo
 	n := node{builds: standalonepb.NewBuildServiceClient(daemon), builder: cfg.Name}
 	opt.ImageStore = imageView{Store: opt.ImageStore, node: n, restricted: cfg.Restricted}
 	opt.LeaseManager = leases
-	opt.RegistryHosts = config.ConfigureHosts(ctx, config.HostOptions{HostDir: config.HostDirFromRoot(cfg.HostsDir)})
+	opt.RegistryHosts = new(registryhosts.Client).FixedHosts(ctx, cfg.HostsDir, cfg.RegistryStall)
 	disk, err := diskspace.Measure(cfg.StateDir)
 	if err != nil {
 		return nil, err

@@ -9,7 +9,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/containerd/containerd/v2/pkg/cap"
+	"github.com/moby/sys/userns"
 	"golang.org/x/sys/unix"
 
 	"github.com/muster/muster/worker/executor/confinement"
@@ -33,44 +33,30 @@ type host struct {
 	files uint64
 	// oomFloor is the lowest oom_score_adj that can be set on this host.
 	oomFloor int
-}
-
-// oomFloor returns -1000 if this process may lower its oom_score_adj, and the current value otherwise. Lowering the
-// value requires CAP_SYS_RESOURCE, which some containers do not have.
-func oomFloor() int {
-	const capSysResource = 24 // linux/capability.h
-	for line := range strings.Lines(readFile("/proc/self/status")) {
-		if hex, ok := strings.CutPrefix(line, "CapEff:"); ok {
-			effective, err := strconv.ParseUint(strings.TrimSpace(hex), 16, 64)
-			if err == nil && effective&(1<<capSysResource) != 0 {
-				return -1000
-			}
-		}
-	}
-	own, err := strconv.Atoi(strings.TrimSpace(readFile("/proc/self/oom_score_adj")))
-	if err != nil {
-		return 0
-	}
-	return own
+	// nested is true if the daemon runs in a user namespace, as in an unprivileged LXC container.
+	nested bool
 }
 
 // inspectHost detects the features and limits of the host.
 func inspectHost() host {
-	return host{
-		Machine: confinement.Inspect(), cores: runtime.NumCPU(), cgroups: cgroupRoot, files: openFiles(), oomFloor: oomFloor(),
+	h := host{
+		Machine: confinement.Inspect(), cores: runtime.NumCPU(), cgroups: cgroupRoot, files: defaultFiles, oomFloor: -1000,
 		recursive: !errors.Is(unix.MountSetattr(-1, "", 0, new(unix.MountAttr)), unix.ENOSYS),
+		nested:    userns.RunningInUserNS(),
 	}
-}
-
-// openFiles returns Docker's open file limit, capped at the host's maximum. A process without
-// CAP_SYS_RESOURCE cannot raise its hard limit.
-func openFiles() uint64 {
+	if limit, err := strconv.ParseUint(strings.TrimSpace(readFile("/proc/sys/fs/nr_open")), 10, 64); err == nil {
+		h.files = min(h.files, limit)
+	}
+	// Raising a hard limit and lowering oom_score_adj both need this capability in the initial user namespace.
+	if !h.nested && slices.Contains(h.Caps, "CAP_SYS_RESOURCE") {
+		return h
+	}
 	var own unix.Rlimit
-	caps, err := cap.Current()
-	if err != nil || slices.Contains(caps, "CAP_SYS_RESOURCE") || unix.Getrlimit(unix.RLIMIT_NOFILE, &own) != nil {
-		return defaultFiles
+	if unix.Getrlimit(unix.RLIMIT_NOFILE, &own) == nil {
+		h.files = min(h.files, own.Max)
 	}
-	return min(defaultFiles, own.Max)
+	h.oomFloor, _ = strconv.Atoi(strings.TrimSpace(readFile("/proc/self/oom_score_adj")))
+	return h
 }
 
 func exists(path string) bool {

@@ -14,7 +14,7 @@ import (
 func TestHostNetwork(t *testing.T) {
 	s := &specs.Spec{Linux: &specs.Linux{
 		Namespaces: []specs.LinuxNamespace{{Type: specs.PIDNamespace}, {Type: specs.NetworkNamespace}},
-		Sysctl:     sysctls(map[string]string{"kernel.shm_rmid_forced": "1"}),
+		Sysctl:     host{}.sysctls(map[string]string{"kernel.shm_rmid_forced": "1"}),
 	}}
 	shareNetwork(s)
 	if len(s.Linux.Namespaces) != 1 || len(s.Linux.Sysctl) != 1 || s.Linux.Sysctl["kernel.shm_rmid_forced"] != "1" {

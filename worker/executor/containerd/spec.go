@@ -59,7 +59,7 @@ func (r specInputs) spec(ctx context.Context) (*specs.Spec, error) {
 		return nil, fmt.Errorf("build OCI spec: %w", err)
 	}
 	s.Root.Readonly = c.GetReadOnly()
-	s.Linux.Sysctl = sysctls(r.task.GetSpec().GetSysctls())
+	s.Linux.Sysctl = r.host.sysctls(r.task.GetSpec().GetSysctls())
 	if network.Instead(r.task.GetSpec()) == network.Host {
 		shareNetwork(s)
 	}
@@ -106,10 +106,10 @@ func (r specInputs) process(s *specs.Spec) (err error) {
 
 // sysctls merges the spec's sysctls over Docker's defaults, which let any user in the container
 // bind low ports and send pings.
-func sysctls(own map[string]string) map[string]string {
-	all := map[string]string{
-		"net.ipv4.ip_unprivileged_port_start": "0",
-		"net.ipv4.ping_group_range":           "0 2147483647",
+func (h host) sysctls(own map[string]string) map[string]string {
+	all := map[string]string{"net.ipv4.ip_unprivileged_port_start": "0"}
+	if !h.nested { // the kernel rejects a range with unmapped groups
+		all["net.ipv4.ping_group_range"] = "0 2147483647"
 	}
 	maps.Copy(all, own)
 	return all

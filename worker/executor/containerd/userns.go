@@ -35,6 +35,9 @@ func userNamespace(ctx context.Context, x *Executor, t *clusterpb.Task) (*userns
 	if !t.GetSpec().GetUserns() {
 		return nil, nil //nolint:nilnil // nil is the host's namespace
 	}
+	if x.host.nested {
+		return nil, fmt.Errorf("the service requests a user namespace, but this node is an unprivileged container, which cannot idmap images: %w", errdefs.ErrInvalidArgument)
+	}
 	taskID := pod.TaskID(t.GetId())
 	var can []string
 	err := withRetry(ctx, func() (err error) {

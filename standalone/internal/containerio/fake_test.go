@@ -29,7 +29,7 @@ func (*fakeRuntime) Image(context.Context, string, string) (*images.Image, error
 	return new(images.Image), nil
 }
 
-func (*fakeRuntime) Discard(*clusterpb.Resources) []string                      { return nil }
+func (*fakeRuntime) CheckLimits(context.Context, *standalonepb.Spec) []string   { return nil }
 func (*fakeRuntime) Create(context.Context, containerd.Container) error         { return nil }
 func (*fakeRuntime) Load(context.Context, containerd.Container) (uint32, error) { return 7, nil }
 func (*fakeRuntime) Run(context.Context, string) (uint32, error)                { return 7, nil }

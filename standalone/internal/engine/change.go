@@ -115,7 +115,7 @@ func update(ctx context.Context, c *container, from *standalonepb.Spec) (warning
 	if err := validate(to); err != nil {
 		return nil, err
 	}
-	warnings = c.e.cfg.Runtime.Discard(to.GetTask().GetLimits())
+	warnings = c.e.cfg.Runtime.CheckLimits(ctx, to)
 	err = commit(ctx, c, s, func(ctx context.Context, c *container, s *standalonepb.Container) error {
 		return c.e.cfg.Runtime.Update(ctx, describe(s, c.image))
 	})

@@ -32,7 +32,7 @@ func (e *Engine) create(ctx context.Context, name string, s *standalonepb.Spec) 
 	if err != nil {
 		return "", nil, err
 	}
-	warnings = append(e.cfg.Runtime.Discard(r.state.GetSpec().GetTask().GetLimits()), warningsOf(r)...)
+	warnings = append(e.cfg.Runtime.CheckLimits(ctx, r.state.GetSpec()), warningsOf(r)...)
 	if e.cfg.ImageWarnings != nil {
 		warnings = append(warnings, e.cfg.ImageWarnings(pod.Main(s.GetTask()).GetImage())...)
 	}

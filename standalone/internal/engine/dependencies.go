@@ -38,7 +38,7 @@ type Config struct {
 type Runtime interface {
 	executor.Freezer
 	Image(ctx context.Context, name, platform string) (*images.Image, error)
-	Discard(limits *clusterpb.Resources) (warnings []string)
+	CheckLimits(ctx context.Context, spec *standalonepb.Spec) (warnings []string)
 	Create(ctx context.Context, c containerd.Container) error
 	Load(ctx context.Context, c containerd.Container) (pid uint32, err error)
 	Run(ctx context.Context, id string) (pid uint32, err error)

@@ -164,10 +164,10 @@ func (r fakeRuntime) Thaw(_ context.Context, id string) error {
 func (r fakeRuntime) Update(context.Context, containerd.Container) error {
 	return r.set("Update", "", false)
 }
-func (fakeRuntime) WriteFiles(containerd.Container) error { return nil }
-func (fakeRuntime) Discard(*clusterpb.Resources) []string { return nil }
-func (fakeRuntime) Adopt(string, *standalonepb.Runtime)   {}
-func (fakeRuntime) RemoveLogs(func(string) bool) error    { return nil }
+func (fakeRuntime) WriteFiles(containerd.Container) error                    { return nil }
+func (fakeRuntime) CheckLimits(context.Context, *standalonepb.Spec) []string { return nil }
+func (fakeRuntime) Adopt(string, *standalonepb.Runtime)                      {}
+func (fakeRuntime) RemoveLogs(func(string) bool) error                       { return nil }
 
 type fakeNetworks struct{ *host }
 

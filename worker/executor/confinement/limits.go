@@ -7,6 +7,7 @@ import (
 	"github.com/opencontainers/runtime-spec/specs-go"
 	"golang.org/x/sys/unix"
 
+	"github.com/muster/muster/internal/kernelfeature"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/spec"
 )
@@ -51,7 +52,7 @@ func memory(l *clusterpb.Resources, m Machine) (*specs.LinuxMemory, error) {
 		out.Limit = &bytes
 	}
 	switch {
-	case bytes == 0 || !m.Swap && swap <= 0:
+	case bytes == 0 || !m.Swap && swap <= 0 || m.Missing.Includes(kernelfeature.Memory):
 	case !m.Swap:
 		return nil, errUnsupported("the container sets a swap limit, which this node's kernel does not support")
 	case swap < 0:
@@ -70,7 +71,7 @@ func protectMemory(memory *specs.LinuxMemory, reserved int64, m Machine) {
 	if memory.Limit != nil {
 		reserved = min(reserved, *memory.Limit)
 	}
-	if m.Unified && reserved > 0 {
+	if m.Unified && reserved > 0 && !m.Missing.Includes(kernelfeature.Memory) {
 		memory.Reservation = &reserved
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/containerd/containerd/v2/pkg/cap"
 	"github.com/containerd/errdefs"
 
+	"github.com/muster/muster/internal/kernelfeature"
 	"github.com/muster/muster/proto/spec"
 )
 
@@ -20,6 +21,8 @@ const cgroupRoot = "/sys/fs/cgroup"
 type Machine struct {
 	// Unified is true if the host uses cgroups v2.
 	Unified bool
+	// Missing lists the cgroup controllers that the host does not have.
+	Missing kernelfeature.Missing
 	// Swap is true if swap usage can be limited.
 	Swap bool
 	// Seccomp is true if the kernel can filter system calls.
@@ -44,6 +47,7 @@ func Inspect() Machine {
 	}
 	m := Machine{
 		Caps:     caps,
+		Missing:  kernelfeature.Detect(),
 		Unified:  cgroups.Mode() == cgroups.Unified,
 		Seccomp:  exists("/proc/sys/kernel/seccomp/actions_avail"),
 		AppArmor: strings.HasPrefix(read("/sys/module/apparmor/parameters/enabled"), "Y"),

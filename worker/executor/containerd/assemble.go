@@ -28,6 +28,10 @@ func (x *Executor) assemble(ctx context.Context, in specInputs, resolved []resol
 	if err := adjust(ociSpec); err != nil {
 		return nil, err
 	}
+	// The owner of a standalone container got a warning from CheckLimits.
+	if needed := x.host.Missing.Drop(ociSpec.Linux.Resources); len(needed) > 0 && !x.cfg.Standalone {
+		return nil, fmt.Errorf("%s. %s, or remove the limit: %w", needed[0].Problem(), needed[0].Remedy(), errdefs.ErrInvalidArgument)
+	}
 	if err := x.cfg.Devices.Inject(ctx, ociSpec, in.task); err != nil {
 		return nil, err
 	}

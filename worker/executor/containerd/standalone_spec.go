@@ -11,8 +11,10 @@ import (
 
 	"github.com/opencontainers/runtime-spec/specs-go"
 
+	"github.com/muster/muster/internal/kernelfeature"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/pod"
+	"github.com/muster/muster/proto/spec"
 	standalonepb "github.com/muster/muster/proto/standalone/v1"
 	"github.com/muster/muster/worker/executor/confinement"
 	"github.com/muster/muster/worker/runconfig"
@@ -158,19 +160,41 @@ func applyLimits(l *specs.LinuxResources, c Container) error {
 	return confinement.WeighDevices(l, r.GetBlkioDeviceWeights())
 }
 
-// updatedLimits returns the resource limits for an update. runc keeps any limit that an update omits, so an unset PID
-// limit or CPU quota is sent as -1 (unlimited).
-func updatedLimits(ctx context.Context, c Container, hostInfo confinement.Machine) (*specs.LinuxResources, error) {
+// requestedLimits returns a container's resource limits, including those that need a missing cgroup controller.
+func requestedLimits(ctx context.Context, c Container, hostInfo confinement.Machine) (*specs.LinuxResources, error) {
 	t := c.Task.GetSpec()
 	ociSpec := &specs.Spec{Process: &specs.Process{}, Linux: &specs.Linux{Resources: &specs.LinuxResources{}}}
-	only := &clusterpb.TaskSpec{Containers: []*clusterpb.ContainerSpec{{}}, Limits: t.GetLimits(), Reservations: t.GetReservations()}
+	only := &clusterpb.TaskSpec{Containers: []*clusterpb.ContainerSpec{{Seccomp: spec.Unconfined}}, Limits: t.GetLimits(), Reservations: t.GetReservations()}
 	if err := confinement.Apply(ctx, ociSpec, only, hostInfo); err != nil {
 		return nil, err
 	}
-	l := ociSpec.Linux.Resources
+	return ociSpec.Linux.Resources, applyLimits(ociSpec.Linux.Resources, c)
+}
+
+// updatedLimits returns the resource limits for an update. runc keeps any limit that an update omits, so an unset PID
+// limit or CPU quota is sent as -1 (unlimited).
+func updatedLimits(ctx context.Context, c Container, hostInfo confinement.Machine) (*specs.LinuxResources, error) {
+	l, err := requestedLimits(ctx, c, hostInfo)
+	if err != nil {
+		return nil, err
+	}
 	l.Devices, l.Pids = nil, cmp.Or(l.Pids, &specs.LinuxPids{Limit: new(int64(-1))})
 	l.CPU.Quota = cmp.Or(l.CPU.Quota, new(int64(-1)))
-	return l, applyLimits(l, c)
+	hostInfo.Missing.Drop(l)
+	return l, nil
+}
+
+// CheckLimits calls Discard, and adds a warning for each limit that needs a missing cgroup controller. Such a limit
+// stays in the spec, so that it applies once the host has the controller.
+func (s *Standalone) CheckLimits(ctx context.Context, of *standalonepb.Spec) (warnings []string) {
+	warnings = s.Discard(of.GetTask().GetLimits())
+	c := Container{Task: &clusterpb.Task{Spec: of.GetTask()}, Runtime: of.GetRuntime()}
+	if l, err := requestedLimits(ctx, c, s.x.host.Machine); err == nil { // the start reports an error
+		for _, controller := range s.x.host.Missing.Drop(l) {
+			warnings = append(warnings, controller.Warning())
+		}
+	}
+	return warnings
 }
 
 // Discard clears the limits that the host does not support, and returns a warning for each. As in Docker, a standalone
@@ -183,7 +207,7 @@ func (s *Standalone) Discard(l *clusterpb.Resources) (warnings []string) {
 	if m.Unified && l != nil && l.Swappiness != nil {
 		l.Swappiness, warnings = nil, append(warnings, "Memory swappiness cannot be set with cgroup v2. Memory swappiness discarded.")
 	}
-	if !m.Swap && l.GetSwapBytes() > 0 {
+	if !m.Swap && !m.Missing.Includes(kernelfeature.Memory) && l.GetSwapBytes() > 0 {
 		l.SwapBytes, warnings = 0, append(warnings, "The kernel does not support swap limits. Memory limited without swap.")
 	}
 	return warnings

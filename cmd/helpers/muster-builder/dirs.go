@@ -28,6 +28,21 @@ func bundlesDir(cfg buildconfig.Config) string { return filepath.Join(cfg.RunDir
 // contextsDir holds the build contexts that clients uploaded as archives.
 func contextsDir(cfg buildconfig.Config) string { return filepath.Join(cfg.StateDir, "contexts") }
 
+// mountScriptDir returns a directory for executable files, because the state and run directories may be mounted noexec.
+// It is a detached tmpfs, which ends with this process.
+func mountScriptDir(cfg buildconfig.Config) (string, error) {
+	point := filepath.Join(cfg.RunDir, "scripts")
+	if err := os.Mkdir(point, 0o700); err != nil {
+		return "", err
+	}
+	if err := unix.Mount("tmpfs", point, "tmpfs", unix.MS_NOSUID|unix.MS_NODEV, "mode=700"); err != nil {
+		return "", err
+	}
+	fd, errOpen := unix.Open(point, unix.O_PATH|unix.O_CLOEXEC, 0)
+	errDetach := unix.Unmount(point, unix.MNT_DETACH)
+	return fmt.Sprintf("/proc/%d/fd/%d", os.Getpid(), fd), errors.Join(errOpen, errDetach)
+}
+
 // prepareDirs locks the state directory, removes the leftovers of a killed builder, and creates the other directories.
 func prepareDirs(ctx context.Context, cfg buildconfig.Config) (lock *os.File, err error) {
 	if err := os.MkdirAll(cfg.StateDir, 0o700); err != nil {

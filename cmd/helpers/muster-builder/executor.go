@@ -18,6 +18,7 @@ import (
 
 	"github.com/muster/muster/internal/apparmor"
 	"github.com/muster/muster/internal/buildconfig"
+	"github.com/muster/muster/internal/kernelfeature"
 	standalonepb "github.com/muster/muster/proto/standalone/v1"
 )
 
@@ -32,23 +33,23 @@ func newExecutor(cfg buildconfig.Config, opt base.WorkerOpt, bridges standalonep
 	if err := errors.Join(os.Setenv("MUSTER_RUNC", cfg.Runc), os.Setenv("MUSTER_RUNC_ROOT", cfg.RuncRoot)); err != nil {
 		return nil, err
 	}
-	cgroupfs, err := newRunc(cfg, opt, filepath.Join(cfg.StateDir, "runc"), "", cfg.CgroupParent)
-	e := stepExecutor{Executor: cgroupfs, cgroupfs: cgroupfs, bridges: bridges, restricted: cfg.Restricted, profile: cfg.AppArmorProfile}
+	scripts, err := mountScriptDir(cfg)
+	if err != nil {
+		return nil, fmt.Errorf("mount a tmpfs for runc's wrapper: %w", err)
+	}
+	cgroupfs, err := newRunc(cfg, opt, filepath.Join(scripts, "runc"), "", cfg.CgroupParent)
+	e := stepExecutor{Executor: cgroupfs, cgroupfs: cgroupfs, bridges: bridges, restricted: cfg.Restricted, profile: cfg.AppArmorProfile, missing: kernelfeature.Detect()}
 	if err == nil && !filepath.IsAbs(cfg.CgroupParent) {
 		// BuildKit appends the step's ID, and runc creates the scope build-ID.scope.
-		e.Executor, err = newRunc(cfg, opt, filepath.Join(cfg.StateDir, "runc-systemd"), "--systemd-cgroup ", cfg.CgroupParent+":build:")
+		e.Executor, err = newRunc(cfg, opt, filepath.Join(scripts, "runc-systemd"), "--systemd-cgroup ", cfg.CgroupParent+":build:")
 	}
 	return e, err
 }
 
 // newRunc returns an executor that calls runc with the given flags, through a wrapper script that newRunc writes.
 func newRunc(cfg buildconfig.Config, opt base.WorkerOpt, script, flags, cgroupParent string) (executor.Executor, error) {
-	content := fmt.Sprintf(runcScript, flags)
-	// Write the script only if it has changed, because the builder must be able to start and prune on a full disk.
-	if old, _ := os.ReadFile(script); string(old) != content {
-		if err := os.WriteFile(script, []byte(content), 0o700); err != nil {
-			return nil, err
-		}
+	if err := os.WriteFile(script, fmt.Appendf(nil, runcScript, flags), 0o700); err != nil {
+		return nil, err
 	}
 	return runcexecutor.New(runcexecutor.Opt{
 		Root: bundlesDir(cfg), CommandCandidates: []string{script}, DefaultCgroupParent: cgroupParent,
@@ -68,6 +69,7 @@ type stepExecutor struct {
 	bridges    standalonepb.BridgeServiceClient
 	restricted bool
 	profile    string
+	missing    kernelfeature.Missing
 }
 
 // Run implements executor.Executor.
@@ -86,6 +88,14 @@ func (e stepExecutor) Run(ctx context.Context, id string, root executor.Mount, m
 		return nil, err
 	}
 	e.warnOfNetwork(ctx, process)
+	for _, controller := range e.missing {
+		if limits := withoutLimits(process.Meta.LinuxResources, controller.Name); !limits.EqualVT(process.Meta.LinuxResources) {
+			process.Meta.LinuxResources = limits
+			if process.Stderr != nil {
+				_, _ = fmt.Fprintln(process.Stderr, "WARNING:", controller.Warning())
+			}
+		}
+	}
 	runc := e.Executor
 	if process.Meta.CgroupParent != "" {
 		runc = e.cgroupfs
@@ -102,6 +112,25 @@ func (e stepExecutor) warnOfNetwork(ctx context.Context, process executor.Proces
 	for _, warning := range checked.GetWarnings() {
 		_, _ = fmt.Fprintln(process.Stderr, "WARNING:", warning)
 	}
+}
+
+// withoutLimits returns a copy of a step's limits without those that need the given cgroup controller.
+func withoutLimits(all *pb.LinuxResources, controller string) *pb.LinuxResources {
+	if all == nil {
+		return nil
+	}
+	l := all.CloneVT()
+	switch controller {
+	case kernelfeature.Memory:
+		l.Memory, l.MemorySwap = 0, 0
+	case kernelfeature.CPU:
+		l.CpuShares = 0
+	case kernelfeature.CPUQuota:
+		l.CpuPeriod, l.CpuQuota = 0, 0
+	case kernelfeature.CPUSet:
+		l.CpusetCpus, l.CpusetMems = "", ""
+	}
+	return l
 }
 
 // raisesPriority reports whether a ulimit lets a step starve the daemon of CPU. BuildKit ignores the case of a ulimit's

@@ -3,6 +3,7 @@ package ingress
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net/netip"
 	"runtime"
 	"slices"
@@ -19,6 +20,7 @@ import (
 	"github.com/muster/muster/ingress/internal/reserved"
 	"github.com/muster/muster/ingress/internal/watch"
 	"github.com/muster/muster/ingress/ruleset"
+	"github.com/muster/muster/internal/kernelnet"
 	"github.com/muster/muster/internal/sysctl"
 	"github.com/muster/muster/internal/wait"
 )
@@ -269,6 +271,9 @@ func stepTo(ctx context.Context, p *Plane, k *kernel.Handle, w *Want, f plan.Fac
 }
 
 func (p *Plane) facts(k *kernel.Handle, w *Want) (plan.Facts, error) {
+	if missing := kernelnet.MissingForIPv6(); len(missing) > 0 && w.Self.Underlay.Unmap().Is6() {
+		return plan.Facts{}, fmt.Errorf("the data path uses IPv6, but the kernel is missing CONFIG_%s", missing[0].Option)
+	}
 	dev, err := k.Underlay(w.Self.Underlay)
 	if err != nil {
 		return plan.Facts{}, err

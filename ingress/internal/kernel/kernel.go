@@ -17,6 +17,7 @@ import (
 	"github.com/muster/muster/ingress/internal/cidr"
 	"github.com/muster/muster/ingress/internal/reserved"
 	"github.com/muster/muster/ingress/namespace"
+	"github.com/muster/muster/internal/kernelnet"
 )
 
 // Handle reads and writes the network state of the calling thread's network namespace.
@@ -34,7 +35,7 @@ func Open() (*Handle, error) {
 		return nil, fmt.Errorf("open netlink: %w", err)
 	}
 	_, err = os.Stat("/proc/sys/net/ipv6")
-	return &Handle{Netlink: nl, IPv6: err == nil}, nil
+	return &Handle{Netlink: nl, IPv6: err == nil && len(kernelnet.MissingForIPv6()) == 0}, nil
 }
 
 // Close releases the netlink socket.

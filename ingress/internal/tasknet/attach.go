@@ -21,6 +21,7 @@ import (
 	"github.com/muster/muster/ingress/internal/kernel"
 	"github.com/muster/muster/ingress/internal/netstate"
 	"github.com/muster/muster/ingress/internal/reserved"
+	"github.com/muster/muster/internal/kernelnet"
 	"github.com/muster/muster/internal/sysctl"
 )
 
@@ -311,6 +312,9 @@ func hostEndSysctls(name string, ipv6 bool) []sysctl.Setting {
 	if ipv6 {
 		list = append(list, sysctl.Setting{Path: v6 + "disable_ipv6", Value: "0"}, sysctl.Setting{Path: v6 + "addr_gen_mode", Value: "1"},
 			sysctl.Setting{Path: v6 + "accept_ra", Value: "0"}, sysctl.Setting{Path: v6 + "forwarding", Value: "1"})
+	} else if _, err := sysctl.Read(v6 + "disable_ipv6"); err == nil && len(kernelnet.MissingForIPv6()) > 0 {
+		// No table would filter the task's IPv6 packets.
+		list = append(list, sysctl.Setting{Path: v6 + "disable_ipv6", Value: "1"})
 	}
 	return list
 }

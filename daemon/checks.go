@@ -11,6 +11,7 @@ import (
 	"github.com/containerd/errdefs"
 	"golang.org/x/sys/unix"
 
+	"github.com/muster/muster/daemon/internal/hostcheck"
 	"github.com/muster/muster/ingress"
 	"github.com/muster/muster/internal/finding"
 	"github.com/muster/muster/proto/port"
@@ -33,7 +34,7 @@ const listenerPeriod = 2 * time.Second
 
 // hostChecks returns the checks that run with or without a cluster.
 func (r *runtime) hostChecks() []trouble.Check {
-	return slices.Concat(storageChecks(r), []trouble.Check{
+	return slices.Concat(storageChecks(r), r.host.Checks(), []trouble.Check{
 		{Name: "containerd", Look: r.checkContainerd, Cause: whypb.Cause_CAUSE_CONTAINERD_HUNG},
 		{Name: "state directory", Look: r.checkWritable, Cause: whypb.Cause_CAUSE_STATE_UNWRITABLE},
 		{Name: "run directory", Look: r.sock.condition, Cause: whypb.Cause_CAUSE_SOCKET_LOST},
@@ -42,12 +43,12 @@ func (r *runtime) hostChecks() []trouble.Check {
 }
 
 // memberChecks returns the checks that run while the node is in a cluster.
-func memberChecks(plane *ingress.Plane, names resolverFeed, routes *routeProxy, x *containerd.Executor, logs *logship.Shipper) []trouble.Check {
+func memberChecks(host *hostcheck.Host, plane *ingress.Plane, names resolverFeed, routes *routeProxy, x *containerd.Executor, logs *logship.Shipper) []trouble.Check {
 	hostNets := ingress.Neighbourhood{Plane: plane}
 	lost := incidental("tasks", func(ctx context.Context) error { return checkLost(ctx, x) }, whypb.Cause_CAUSE_TASKS_UNTRACKED)
 	lost.Period = lostPeriod
 	return []trouble.Check{
-		{Name: "data plane", Look: func(context.Context) error { return plane.Trouble() }, Cause: whypb.Cause_CAUSE_DATA_PLANE_FAILED},
+		{Name: "data plane", Look: host.UnlessUnsupported(plane.Trouble), Cause: whypb.Cause_CAUSE_DATA_PLANE_FAILED},
 		{Name: "DNS", Look: names.Trouble, Cause: whypb.Cause_CAUSE_DNS_FAILED},
 		{Name: "network", Look: hostNets.Overlapping, Period: scanPeriod, Cause: whypb.Cause_CAUSE_SUBNET_CONFLICT},
 		scan(incidental("route", hostNets.Covering, whypb.Cause_CAUSE_SUBNET_OVERLAP)),

@@ -44,6 +44,7 @@ func (l *local) DescribeMachine(ctx context.Context, _ *nodepb.DescribeMachineRe
 	return &nodepb.DescribeMachineResponse{
 		Description: d, OperatingSystem: describe.OperatingSystem(), StateDir: cfg.StateDir, CgroupVersion: describe.CgroupVersion(),
 		SystemdCgroups: cgroup.Parent(cfg.CgroupParent).IsSlice(), ApparmorProfile: l.runtime.appArmor, CrunPath: cfg.OCIRuntime,
+		MissingFeatures: l.runtime.host.MissingFeatures(),
 	}, err
 }
 

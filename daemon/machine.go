@@ -51,7 +51,7 @@ func (r *runtime) machine(applied, named func(index uint64)) (*node.Machine, err
 		Logs:     logs,
 		Disk:     r.disk(),
 		Describe: r.describe,
-		Troubles: trouble.New(r.log, memberChecks(plane, names, routes, x, logs)...),
+		Troubles: trouble.New(r.log, memberChecks(r.host, plane, names, routes, x, logs)...),
 		Run:      func(ctx context.Context) error { return r.runMember(ctx, logs, routes) },
 		Release:  func(ctx context.Context) error { return errors.Join(routes.process.stop(ctx), r.release(ctx, x, logs)) },
 

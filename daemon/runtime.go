@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/muster/muster/daemon/internal/builder"
+	"github.com/muster/muster/daemon/internal/hostcheck"
 	"github.com/muster/muster/daemon/internal/imageservice"
 	"github.com/muster/muster/daemon/node"
 	"github.com/muster/muster/ingress/dns/dnsfeed"
@@ -47,6 +48,7 @@ type runtime struct {
 	cfg  Config
 	log  *slog.Logger
 	sock *socket
+	host *hostcheck.Host
 	// appArmor is the default AppArmor profile of containers, or "" if the host has none.
 	appArmor string
 	crun     crun.Runtime
@@ -89,11 +91,14 @@ type runtime struct {
 func newRuntime(ctx context.Context, cfg Config, sock, dockerSock *socket, peers images.Fetcher, fetch files.Fetch, log *slog.Logger) (*runtime, error) {
 	r := &runtime{cfg: cfg, log: log, sock: sock, dockerSock: dockerSock, fetch: fetch, encryption: newEncryption(cfg, log)}
 	var err error
+	if r.host, err = hostcheck.New(cfg.containerdDir(), r.member.Load); err != nil {
+		return nil, err
+	}
 	if r.key, err = wireguard.LoadKey(filepath.Join(cfg.RunDir, "wireguard", "key")); err != nil {
 		return nil, err
 	}
 	if r.appArmor, err = apparmor.LoadDefault(ctx); err != nil {
-		log.WarnContext(ctx, "containers run without the default AppArmor profile", "err", err)
+		log.WarnContext(ctx, "cannot load the default AppArmor profile", "containers_confined", r.appArmor != "", "err", err)
 	}
 	if err := r.initCrun(ctx); err != nil {
 		return nil, err
@@ -113,7 +118,7 @@ func newRuntime(ctx context.Context, cfg Config, sock, dockerSock *socket, peers
 		}
 		r.managed, err = containerd.NewManaged(containerd.ManagedConfig{
 			BinDir:   dir,
-			StateDir: filepath.Join(cfg.StateDir, "containerd"),
+			StateDir: cfg.containerdDir(),
 			RunDir:   filepath.Join(cfg.RunDir, "containerd"),
 			Log:      log,
 		})
@@ -135,6 +140,14 @@ func newRuntime(ctx context.Context, cfg Config, sock, dockerSock *socket, peers
 	r.builder = r.newBuilder()
 	r.diskWatch = newDiskWatch(r)
 	return r, r.initStandalone(ctx)
+}
+
+// containerdDir returns the state directory of the managed containerd, or "" if containerd is external.
+func (c *Config) containerdDir() string {
+	if c.Containerd != "" {
+		return ""
+	}
+	return filepath.Join(c.StateDir, "containerd")
 }
 
 // newLogger creates the child process that writes the logs of all tasks. The logger is a subcommand of this binary, so
@@ -176,6 +189,7 @@ func (r *runtime) run(ctx context.Context) error {
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error { return r.runContainerd(last) })
 	g.Go(func() error { return r.logs.Run(ctx) })
+	g.Go(func() error { return r.host.Run(ctx) })
 	g.Go(func() error { return r.diskWatch.Run(ctx) })
 	g.Go(func() error {
 		defer stop()

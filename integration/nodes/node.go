@@ -78,8 +78,8 @@ func (n *Node) LogFile() string { return filepath.Join(n.Dir, "daemon.log") }
 // Cgroup returns the parent cgroup of the node's containers.
 func (n *Node) Cgroup() string { return n.rack.cgroup() + "/" + filepath.Base(n.Dir) }
 
-// daemonCommand is the command line of the node's daemon.
-func (n *Node) daemonCommand() []string {
+// DaemonCommand is the default of Config.Command.
+func DaemonCommand(n *Node) []string {
 	command := []string{filepath.Join(n.rack.config.Bin, "muster"), "daemon"}
 	if n.program != "" {
 		command = []string{n.program, "daemon", "--bin-dir", n.rack.config.Bin}

@@ -165,7 +165,7 @@ func newRack(t T, config Config, c *claim) *Rack {
 		config.Bin = filepath.Join(checkout.Dir(), "bin")
 	}
 	if config.Command == nil {
-		config.Command = (*Node).daemonCommand
+		config.Command = DaemonCommand
 	}
 	if config.Ready == nil {
 		config.Ready = (*Node).checkListening

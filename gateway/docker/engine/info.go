@@ -23,6 +23,7 @@ import (
 	"github.com/muster/muster/gateway/docker/rest"
 	"github.com/muster/muster/internal/errtext"
 	"github.com/muster/muster/internal/finding"
+	"github.com/muster/muster/internal/kernelfeature"
 	"github.com/muster/muster/internal/offline"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
@@ -72,7 +73,11 @@ func machineInfo(hostInfo *nodepb.DescribeMachineResponse) system.Info {
 		labels = append(labels, key+"="+value)
 	}
 	slices.Sort(labels)
-	driver, security := "cgroupfs", []string{"name=seccomp,profile=builtin", "name=cgroupns"}
+	has := func(feature string) bool { return !slices.Contains(hostInfo.GetMissingFeatures(), feature) }
+	driver, security := "cgroupfs", []string{"name=cgroupns"}
+	if has(kernelfeature.Seccomp) {
+		security = slices.Insert(security, 0, "name=seccomp,profile=builtin")
+	}
 	if hostInfo.GetSystemdCgroups() {
 		driver = "systemd"
 	}
@@ -84,7 +89,11 @@ func machineInfo(hostInfo *nodepb.DescribeMachineResponse) system.Info {
 		OperatingSystem: hostInfo.GetOperatingSystem(), OSType: d.Platform.OS, Architecture: d.Platform.Architecture, KernelVersion: d.Kernel,
 		NCPU: int(d.Resources.NanoCPUs / 1e9), MemTotal: d.Resources.MemoryBytes, GenericResources: d.Resources.GenericResources,
 		SecurityOptions: security,
-		CgroupDriver:    driver, CgroupVersion: fmt.Sprint(hostInfo.GetCgroupVersion()), OomKillDisable: hostInfo.GetCgroupVersion() == 1,
+		CgroupDriver:    driver, CgroupVersion: fmt.Sprint(hostInfo.GetCgroupVersion()),
+		MemoryLimit: has(kernelfeature.Memory), SwapLimit: has(kernelfeature.Swap), PidsLimit: has(kernelfeature.PIDs),
+		CPUCfsPeriod: has(kernelfeature.CPUQuota), CPUCfsQuota: has(kernelfeature.CPUQuota),
+		CPUShares: has(kernelfeature.CPU), CPUSet: has(kernelfeature.CPUSet),
+		OomKillDisable:   has(kernelfeature.Memory) && hostInfo.GetCgroupVersion() == 1,
 		ContainerdCommit: system.Commit{ID: d.Engine.ContainerdVersion},
 		SystemTime:       time.Now().Format(time.RFC3339Nano), NGoroutines: runtime.NumGoroutine(),
 
@@ -92,7 +101,6 @@ func machineInfo(hostInfo *nodepb.DescribeMachineResponse) system.Info {
 		Driver: "overlayfs", DriverStatus: [][2]string{{"driver-type", "io.containerd.snapshotter.v1"}},
 		Plugins:       system.PluginsInfo{Volume: []string{"local"}, Network: []string{"bridge", "host", "null", "overlay"}, Log: logdriver.Names()},
 		LoggingDriver: logdriver.Name(nil), LiveRestoreEnabled: true, IPv4Forwarding: true,
-		MemoryLimit: true, SwapLimit: true, CPUCfsPeriod: true, CPUCfsQuota: true, CPUShares: true, CPUSet: true, PidsLimit: true,
 		DefaultRuntime: "runc", Runtimes: map[string]system.RuntimeWithStatus{"runc": {Runtime: system.Runtime{Path: "runc"}}},
 		IndexServerAddress: credential.HubAddress, RegistryConfig: new(registry.ServiceConfig),
 	}

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/containerd/errdefs"
+	"google.golang.org/protobuf/types/known/timestamppb"
 
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
@@ -122,5 +123,21 @@ func TestListRoutesInPages(t *testing.T) {
 	})
 	if got := strings.Join(names, ", "); err != nil || got != "a/, a/ (exact), a/z, a-b/, a.org/" {
 		t.Errorf("got %s, %v", got, err)
+	}
+}
+
+func TestExpiryOutranksFailedRenewal(t *testing.T) {
+	st := storetest.State(t, newCluster("https://ca.test"))
+	h := &clusterpb.Host{
+		Routes:      []*clusterpb.HostRoute{{Route: &clusterpb.Route{Host: "a.org"}}},
+		Certificate: &clusterpb.Certificate{Directory: "https://ca.test", NotAfter: timestamppb.New(storetest.Start())},
+		Order:       &clusterpb.CertificateOrder{Failures: 9, Err: "refused"},
+	}
+	for after, want := range map[time.Duration]controlpb.CertificateStatus_State{
+		-time.Hour: controlpb.CertificateStatus_STATE_FAILED, time.Hour: controlpb.CertificateStatus_STATE_EXPIRED,
+	} {
+		if s := Status(st, h, storetest.Start().Add(after)); s.GetState() != want || !strings.HasSuffix(s.GetMessage(), "refused") {
+			t.Errorf("after %s: %v", after, s)
+		}
 	}
 }

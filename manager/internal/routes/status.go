@@ -4,6 +4,7 @@ import (
 	"crypto/x509"
 	"encoding/pem"
 	"fmt"
+	"strings"
 	"time"
 
 	"google.golang.org/protobuf/types/known/timestamppb"
@@ -27,8 +28,9 @@ func Status(st *state.State, h *clusterpb.Host, now time.Time) *controlpb.Certif
 	} else {
 		s = issuedStatus(h, Directory(st, h), now)
 	}
-	if end := s.GetNotAfter().AsTime(); s.GetState() == controlpb.CertificateStatus_STATE_VALID && now.After(end) {
-		s.State, s.Message = controlpb.CertificateStatus_STATE_EXPIRED, "the certificate expired at "+end.Format(time.RFC3339)
+	if end := s.GetNotAfter(); end != nil && now.After(end.AsTime()) && s.GetState() != controlpb.CertificateStatus_STATE_INVALID {
+		s.State = controlpb.CertificateStatus_STATE_EXPIRED
+		s.Message = strings.TrimSuffix("the certificate expired at "+end.AsTime().Format(time.RFC3339)+"; "+s.GetMessage(), "; ")
 	}
 	return s
 }

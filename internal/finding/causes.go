@@ -171,7 +171,8 @@ var causes = map[whypb.Cause]Explanation{
 		"List the affected objects: kubectl get events --all-namespaces",
 	}},
 	whypb.Cause_CAUSE_OVERLAY_UNENCRYPTED: {"overlay unencrypted", broken, []string{
-		"Recreate the networks with muster network create --opt encrypted, or use private addresses for --data-path-addr.",
+		"Unpublish all ports, encrypt the data path, and publish them again:",
+		"muster network rm ingress && muster network create --ingress --opt encrypted ingress",
 	}},
 	whypb.Cause_CAUSE_NO_QUORUM: {"no quorum", broken, []string{
 		"Check another manager too: this one may be the one that is cut off.",

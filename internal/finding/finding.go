@@ -2,6 +2,7 @@
 package finding
 
 import (
+	"slices"
 	"strings"
 
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -13,6 +14,9 @@ const (
 	SeverityWarning = clusterpb.Finding_SEVERITY_WARNING
 	SeverityError   = clusterpb.Finding_SEVERITY_ERROR
 )
+
+// KeyDown is the key of the finding of a node that is down. Its code is the reason.
+const KeyDown = "down"
 
 // Error is a check's failure with the details of its finding. Unset fields take the defaults of the check and the
 // cause.
@@ -44,4 +48,20 @@ func CauseOf(code string) whypb.Cause {
 // ID returns the identity of a finding, which is constant from its start to its end.
 func ID(f *clusterpb.Finding) string {
 	return f.GetCode() + "/" + f.GetSubject().GetId() + "/" + f.GetKey()
+}
+
+// KindName returns the kind of a finding's subject, such as "node".
+func KindName(f *clusterpb.Finding) string {
+	return strings.ToLower(strings.TrimPrefix(f.GetSubject().GetKind().String(), "KIND_"))
+}
+
+// JoinRemedies joins remedies into one line. A semicolon ends a command that more text follows.
+func JoinRemedies(remedies []string) string {
+	remedies = slices.Clone(remedies)
+	for i := range len(remedies) - 1 {
+		if !strings.HasSuffix(remedies[i], ".") && !strings.HasSuffix(remedies[i], ":") {
+			remedies[i] += ";"
+		}
+	}
+	return strings.Join(remedies, " ")
 }

@@ -71,7 +71,7 @@ func merge(f, reported *clusterpb.Finding) {
 }
 
 func nodeRemedy(f *clusterpb.Finding) string {
-	return strings.ReplaceAll(strings.Join(Explain(CauseOf(f.GetCode())).Remedies, " "), "{node}", f.GetSubject().GetName())
+	return strings.ReplaceAll(JoinRemedies(Explain(CauseOf(f.GetCode())).Remedies), "{node}", f.GetSubject().GetName())
 }
 
 func oneLine(s string, limit int) string {

@@ -76,6 +76,15 @@ func (m *Manager) Survey(ctx context.Context) (*state.State, judge.Evidence, err
 	return st, e, ctx.Err()
 }
 
+// Examine queries nodes without probing their networks, and returns their reports by ID.
+func (m *Manager) Examine(ctx context.Context, nodeIDs []string) map[string]judge.Report {
+	questions := make(map[string]*whypb.ExamineRequest)
+	for _, id := range nodeIDs {
+		questions[id] = &whypb.ExamineRequest{}
+	}
+	return m.queryAll(ctx, m.Store.State(), questions)
+}
+
 // begin returns this manager's state and evidence, before any node is examined.
 func (m *Manager) begin(ctx context.Context) (*state.State, judge.Evidence, error) {
 	m.CatchUp(ctx)

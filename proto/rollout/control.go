@@ -14,6 +14,8 @@ import (
 // The transitions in this file are requested by the user. Each returns the next status of the
 // service's rollout, or errdefs.ErrFailedPrecondition with the reason.
 
+const pausedByUser = "paused by the user"
+
 // Pause pauses a rollout that is in progress.
 func Pause(svc *clusterpb.Service) (*clusterpb.UpdateStatus, error) {
 	switch state := svc.GetUpdate().GetState(); {
@@ -22,7 +24,7 @@ func Pause(svc *clusterpb.Service) (*clusterpb.UpdateStatus, error) {
 	case !IsUnderWay(state):
 		return nil, errPrecondition("no rollout is in progress to pause")
 	}
-	return pause(svc.GetUpdate(), "paused by the user"), nil
+	return pause(svc.GetUpdate(), pausedByUser), nil
 }
 
 // Resume returns the rollout to the state it was paused in. If failed slots caused the pause, those slots are

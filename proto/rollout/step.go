@@ -105,6 +105,11 @@ func rollbackCause(u *clusterpb.UpdateStatus) string {
 	return causeSeparator + reason
 }
 
+// HasFailed reports whether a rollout was paused or rolled back because of failures, rather than by a user.
+func HasFailed(u *clusterpb.UpdateStatus) bool {
+	return rollbackCause(u) != "" || IsPaused(u.GetState()) && u.GetMessage() != pausedByUser
+}
+
 // TurnBack returns the status of a rollback that replaces the failed rollout u. The status carries the
 // version of u, so that it is stored only if u has not changed meanwhile.
 func TurnBack(u *clusterpb.UpdateStatus, reason string, now time.Time) *clusterpb.UpdateStatus {

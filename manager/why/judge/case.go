@@ -40,6 +40,8 @@ type Case struct {
 	followed *clusterpb.Task
 	// waitsForVolume is set if a volume keeps the followed task from being placed.
 	waitsForVolume bool
+	// listed are the nodes' entries in the list of findings.
+	listed []*clusterpb.Finding
 	// service is nil in a case about a node.
 	service *clusterpb.Service
 }

@@ -31,6 +31,7 @@ func depth(cause whypb.Cause) int {
 		whypb.Cause_CAUSE_NODE_UNWELL,
 		whypb.Cause_CAUSE_NODE_DISCONNECTED, // the faults up to here disable a node
 		whypb.Cause_CAUSE_FORWARD_DROP,
+		whypb.Cause_CAUSE_ENCRYPTION_FAILED,
 		whypb.Cause_CAUSE_ROUTE_DIVERTED,
 		whypb.Cause_CAUSE_TUNNEL_CLOSED,
 		whypb.Cause_CAUSE_MTU_TOO_LARGE,
@@ -41,7 +42,6 @@ func depth(cause whypb.Cause) int {
 		whypb.Cause_CAUSE_DISK_PRESSURE,
 		whypb.Cause_CAUSE_KERNEL_FEATURE_MISSING,
 		whypb.Cause_CAUSE_SUBNET_OVERLAP,
-		whypb.Cause_CAUSE_ENCRYPTION_FAILED,
 		whypb.Cause_CAUSE_PROXY_FAILED,
 		whypb.Cause_CAUSE_WAKE_FAILED,
 		whypb.Cause_CAUSE_TASKS_UNTRACKED,
@@ -110,7 +110,7 @@ func summarize(st *state.State, node string, found []*whypb.Finding) (faults []f
 		f.peers = slices.Compact(f.peers)
 		switch cause {
 		case whypb.Cause_CAUSE_TUNNEL_CLOSED:
-			f.text = fmt.Sprintf("%s gets no response on %s from %s", node, list(alike[0].GetPorts()), list(f.peers))
+			f.text = fmt.Sprintf("%s gets no response on %s from %s", node, cmp.Or(list(alike[0].GetPorts()), "its tunnel"), list(f.peers))
 		case whypb.Cause_CAUSE_MTU_TOO_LARGE:
 			f.text = fmt.Sprintf("%s loses full-size packets sent to %s", node, list(f.peers))
 		case whypb.Cause_CAUSE_FORWARD_DROP:

@@ -54,9 +54,15 @@ func (c *Case) followUnplaced(f taskDiagnosis) {
 	if more := len(f.rejections) - maxListed; more > 0 {
 		c.chain.addf("scheduler", true, "and %d more nodes", more)
 	}
+	c.involve(f.awaitedNode(), suspect)
+}
+
+// awaitedNode returns the ID of the node that an unplaced task waits for, or "".
+func (f taskDiagnosis) awaitedNode() string {
 	if len(f.rejections) > 0 && (f.cause == whypb.Cause_CAUSE_NO_NODE_AVAILABLE || f.cause == whypb.Cause_CAUSE_VOLUME_ELSEWHERE) {
-		c.involve(f.rejections[0].GetNodeId(), suspect)
+		return f.rejections[0].GetNodeId()
 	}
+	return ""
 }
 
 func (c *Case) followStart(t *clusterpb.Task, cause whypb.Cause) {

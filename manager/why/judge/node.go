@@ -54,6 +54,7 @@ func statusOf(n *clusterpb.Node, now time.Time) string {
 func (c *Case) diagnoseNodes(e Evidence, steps *chain) (deeper, others []finding) {
 	var all []fault
 	var healthy []string
+	c.listed = NodeFindings(c.state)
 	for _, p := range c.involvedNodes {
 		name, report := state.NodeName(c.state, p.node.GetId()), e.Reports[p.node.GetId()]
 		found := c.findingsOf(p, e)
@@ -93,6 +94,13 @@ func (c *Case) findingsOf(p involvedNode, e Evidence) []*whypb.Finding {
 	// A missing response is not a fault if the node is connected and is not the node being diagnosed. A node can run
 	// tasks without accepting calls.
 	found := ownFindings(report.Answer)
+	for _, f := range c.listed {
+		// Add the listed faults that the response cannot contain: there is none, or only a peer has the evidence.
+		known := slices.ContainsFunc(found, func(own *whypb.Finding) bool { return own.GetCause() == nodeCause(f) })
+		if f.GetSubject().GetId() == p.node.GetId() && BreaksTraffic(f) && !known && (report.Answer == nil || !hasReported(p.node, f)) {
+			found = append(found, asReport(f))
+		}
+	}
 	if !lifecycle.Well(p.node) && !slices.ContainsFunc(found, func(f *whypb.Finding) bool { return disables(f.GetCause()) }) {
 		cause := whypb.Cause_CAUSE_NODE_UNWELL
 		if !lifecycle.Connected(p.node) {
@@ -124,7 +132,7 @@ func (c *Case) concerns(r role, f *whypb.Finding) bool {
 		return false
 	}
 	ports := c.service.GetPorts()
-	crossesNodes := slices.ContainsFunc(ports, port.IsMeshed) || len(c.service.GetSpec().GetTask().GetNetworks()) > 0
+	crossesNodes := c.isPublished() || len(c.service.GetSpec().GetTask().GetNetworks()) > 0
 	switch f.GetCause() {
 	case whypb.Cause_CAUSE_NODE_WARNING:
 		return false

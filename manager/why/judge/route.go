@@ -1,31 +1,70 @@
 package judge
 
 import (
+	"time"
+
+	"google.golang.org/protobuf/types/known/timestamppb"
+
 	causes "github.com/muster/muster/internal/finding"
 	"github.com/muster/muster/manager/internal/routes"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	whypb "github.com/muster/muster/proto/why/v1"
 	"github.com/muster/muster/raftstore/state"
 )
 
+// secretNotice is the advance warning for the expiry of a certificate in a secret, which muster cannot renew.
+const secretNotice = 14 * 24 * time.Hour
+
 // diagnoseRoutes checks the hosts in the service's routes, and reports each host whose certificate is missing, invalid
 // or not renewed.
 func diagnoseRoutes(c *Case) (found []finding) {
 	for h := range state.HostsOf(c.state, c.service.GetId()) {
-		cause, s := whypb.Cause_CAUSE_ROUTE_CERTIFICATE_INVALID, routes.Status(c.state, h, c.now)
-		switch s.GetState() {
-		case controlpb.CertificateStatus_STATE_UNSPECIFIED, controlpb.CertificateStatus_STATE_VALID:
+		f, _ := diagnoseHost(c.state, h, c.now)
+		if f.cause == whypb.Cause_CAUSE_NONE {
 			continue
-		case controlpb.CertificateStatus_STATE_PENDING:
-			cause = whypb.Cause_CAUSE_ROUTE_CERTIFICATE_PENDING
-		case controlpb.CertificateStatus_STATE_FAILED:
-			cause = whypb.Cause_CAUSE_ROUTE_ORDER_FAILED
-		case controlpb.CertificateStatus_STATE_EXPIRED, controlpb.CertificateStatus_STATE_INVALID:
 		}
-		text := h.GetId() + detail(s.GetMessage())
-		if found = append(found, finding{cause: cause, text: text}); len(found) <= maxListed {
-			c.chain.addf("route", causes.Explain(cause).Verdict == broken, "%s", text)
+		if found = append(found, f); len(found) <= maxListed {
+			c.chain.addf("route", causes.Explain(f.cause).Verdict == broken, "%s", f.text)
 		}
+	}
+	return found
+}
+
+// diagnoseHost diagnoses a host's certificate. The expiry is nil if the host has none.
+func diagnoseHost(st *state.State, h *clusterpb.Host, now time.Time) (f finding, expiry *timestamppb.Timestamp) {
+	s := routes.Status(st, h, now)
+	f = finding{cause: whypb.Cause_CAUSE_NONE, text: h.GetId() + detail(s.GetMessage())}
+	switch end := s.GetNotAfter().AsTime(); {
+	case s == nil:
+	case routes.Directory(st, h) != "" && h.GetOrder().GetFailures() > 0: // also the cause of an expiry
+		f.cause = whypb.Cause_CAUSE_ROUTE_ORDER_FAILED
+	case s.GetState() == controlpb.CertificateStatus_STATE_PENDING:
+		f.cause = whypb.Cause_CAUSE_ROUTE_CERTIFICATE_PENDING
+	case s.GetState() != controlpb.CertificateStatus_STATE_VALID:
+		f.cause = whypb.Cause_CAUSE_ROUTE_CERTIFICATE_INVALID
+	case state.Secured(h).GetSecret() != "" && end.Sub(now) < secretNotice:
+		f.cause = whypb.Cause_CAUSE_ROUTE_CERTIFICATE_EXPIRING
+		f.text += ": the certificate in secret " + state.Secured(h).GetSecret() + " expires at " + end.Format(time.RFC3339)
+	}
+	return f, s.GetNotAfter()
+}
+
+// RouteFindings returns a finding for each host whose certificate is unusable or at risk. A failed renewal is a warning
+// while the old certificate is valid.
+func RouteFindings(st *state.State, now time.Time) (found []*clusterpb.Finding) {
+	for h := range st.Hosts() {
+		f, expiry := diagnoseHost(st, h, now)
+		if f.cause == whypb.Cause_CAUSE_NONE || f.cause == whypb.Cause_CAUSE_ROUTE_CERTIFICATE_PENDING {
+			continue
+		}
+		e := NewFinding(&clusterpb.FindingSubject{Kind: clusterpb.FindingSubject_KIND_ROUTE, Id: h.GetId(), Name: h.GetId()}, f.cause, f.text)
+		if now.After(expiry.AsTime()) {
+			e.StartedAt = expiry
+		} else if f.cause == whypb.Cause_CAUSE_ROUTE_ORDER_FAILED {
+			e.Severity = causes.SeverityWarning
+		}
+		found = append(found, e)
 	}
 	return found
 }

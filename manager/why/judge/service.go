@@ -13,7 +13,6 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/job"
 	"github.com/muster/muster/proto/lifecycle"
-	"github.com/muster/muster/proto/port"
 	"github.com/muster/muster/proto/rollout"
 	"github.com/muster/muster/proto/spec"
 	whypb "github.com/muster/muster/proto/why/v1"
@@ -51,7 +50,7 @@ func Service(st *state.State, svc *clusterpb.Service, now time.Time) *Case {
 		}
 	}
 	c.findings = slices.Concat(c.findings, runFindings, diagnoseRoutes(c), []finding{countFinding})
-	if slices.ContainsFunc(svc.GetPorts(), port.IsMeshed) || len(svc.GetSpec().GetRoutes()) > 0 {
+	if c.isPublished() {
 		for n := range st.Nodes() {
 			if lifecycle.Connected(n) {
 				c.involve(n.GetId(), entry)
@@ -65,10 +64,7 @@ func Service(st *state.State, svc *clusterpb.Service, now time.Time) *Case {
 func (c *Case) diagnoseTasks(slots []slot.Slot) (diagnoses []taskDiagnosis) {
 	unplaced := make(map[string]bool)
 	for _, s := range slots {
-		t := s.Newest()
-		if wanted := s.Wanted(); len(wanted) > 0 {
-			t = wanted[0]
-		}
+		t := currentTask(s)
 		// Diagnose only one pending task per reason, for up to maxListed reasons. The scheduler reads the whole state
 		// to explain each task, and thousands may be pending.
 		if reason := t.GetStatus().GetErr(); t.GetStatus().GetState() == lifecycle.Pending {
@@ -89,6 +85,14 @@ func (c *Case) diagnoseTasks(slots []slot.Slot) (diagnoses []taskDiagnosis) {
 	}
 	slices.SortStableFunc(diagnoses, func(a, b taskDiagnosis) int { return worstFirst(a.finding, b.finding) })
 	return diagnoses
+}
+
+// currentTask returns the task that represents a slot.
+func currentTask(s slot.Slot) *clusterpb.Task {
+	if wanted := s.Wanted(); len(wanted) > 0 {
+		return wanted[0]
+	}
+	return s.Newest()
 }
 
 // holdsSlot reports whether the task still occupies its slot, whether or not the task is running.

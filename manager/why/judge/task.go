@@ -118,7 +118,7 @@ func attemptsBefore(st *state.State, t *clusterpb.Task) (earlier []*clusterpb.Ta
 
 // diagnoseExit diagnoses a task that exited on its own.
 func diagnoseExit(st *state.State, t *clusterpb.Task) finding {
-	inARow := 1 + max(int(t.GetAttempt()), len(attemptsBefore(st, t)), int(t.GetCrashStreak()))
+	inARow := exitsInARow(st, t)
 	f := finding{cause: causeOfEnd(t, inARow), text: taskName(st, t), node: state.NodeName(st, t.GetNodeId()), rateLimited: isRateLimited(t)}
 	switch f.cause {
 	case whypb.Cause_CAUSE_OUT_OF_MEMORY:
@@ -132,6 +132,11 @@ func diagnoseExit(st *state.State, t *clusterpb.Task) finding {
 		f.text += fmt.Sprintf(" (attempt %d)", inARow)
 	}
 	return f
+}
+
+// exitsInARow returns the number of consecutive exits that end with the exit of t.
+func exitsInARow(st *state.State, t *clusterpb.Task) int {
+	return 1 + max(int(t.GetAttempt()), len(attemptsBefore(st, t)), int(t.GetCrashStreak()))
 }
 
 // isRateLimited reports whether a task failed because of a registry's rate limit.

@@ -1,0 +1,92 @@
+package judge
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	causes "github.com/muster/muster/internal/finding"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/lifecycle"
+	raftpb "github.com/muster/muster/proto/raft/v1"
+	"github.com/muster/muster/raftstore/state"
+)
+
+// reports stores a node's errors, each given as CODE or CODE>PEER. A trailing "!" adds a command.
+func (s *scene) reports(node string, findings ...string) {
+	d := &clusterpb.NodeDescription{Hostname: node}
+	for _, text := range findings {
+		code, peer, _ := strings.Cut(strings.TrimSuffix(text, "!"), ">")
+		f := &clusterpb.Finding{Subject: NodeSubject(s.State, node), Code: code, PeerId: peer, Key: peer, Severity: causes.SeverityError, Cause: "broken"}
+		if strings.HasSuffix(text, "!") {
+			f.Commands = []string{"fix-" + node}
+		}
+		d.Findings = append(d.Findings, f)
+	}
+	s.Apply(state.ObserveNode(&raftpb.ObserveNode{Id: node, Description: d}))
+}
+
+func TestList(t *testing.T) {
+	const second = time.Second
+	nodesIn := func(s *scene, to clusterpb.NodeStatus_State) {
+		for _, id := range s.Voters {
+			s.SetNode(id, to)
+		}
+	}
+	for name, tt := range map[string]struct {
+		want  string
+		stage func(*scene)
+	}{
+		"healthy":             {"", func(s *scene) { s.run(minute) }},
+		"one crash":           {"", func(s *scene) { s.crash(5 * second); s.run(second) }},
+		"rare crashes":        {"", func(s *scene) { s.crash(time.Hour, time.Hour); s.run(second) }},
+		"crash loop":          {"crash-loop web", func(s *scene) { s.crash(5*second, 5*second); s.run(second) }},
+		"between attempts":    {"crash-loop web", func(s *scene) { s.crash(5*second, 5*second); s.create() }},
+		"recovered":           {"", func(s *scene) { s.crash(5*second, 5*second); s.run(minute) }},
+		"one restart":         {"", func(s *scene) { s.restart(second) }},
+		"crash loop in place": {"crash-loop web", func(s *scene) { s.restart(5*second, 5*second, second) }},
+		"slow scheduler":      {"", func(s *scene) { s.create(); s.Now = s.Now.Add(time.Hour) }},
+		"pull retried in place": {"image-missing web", func(s *scene) {
+			s.place(&clusterpb.TaskStatus{State: lifecycle.Preparing, Err: "no image", Failure: clusterpb.TaskStatus_FAILURE_IMAGE_NOT_FOUND})
+			s.Now = s.Now.Add(shortGrace)
+		}},
+		"waiting for a down node": {"", func(s *scene) { nodesIn(s, clusterpb.NodeStatus_STATE_DOWN); s.create(); s.Now = s.Now.Add(minute) }},
+		"one silent peer":         {"tunnel-closed a", func(s *scene) { s.reports("b", "tunnel-closed>a!"); s.reports("c", "tunnel-closed>a") }},
+		"one end of a path":       {"tunnel-closed b", func(s *scene) { s.reports("a", "tunnel-closed>b") }},
+		"both ends of a path":     {"tunnel-closed b", func(s *scene) { s.reports("a", "tunnel-closed>b"); s.reports("b", "tunnel-closed>a") }},
+		"the end with a remedy":   {"tunnel-closed a fix-a", func(s *scene) { s.reports("a", "tunnel-closed>b!"); s.reports("b", "network-fault>a") }},
+		"a local cause":           {"data-plane-failed a", func(s *scene) { s.reports("a", "data-plane-failed"); s.reports("b", "tunnel-closed>a") }},
+		"unrelated faults":        {"disk-full a tunnel-closed b", func(s *scene) { s.reports("a", "disk-full", "tunnel-closed>b") }},
+		"a full disk":             {"disk-full a", func(s *scene) { s.reports("a", "disk-pressure", "disk-full") }},
+		"a newer node":            {"from-the-future a", func(s *scene) { s.reports("a", "from-the-future") }},
+		"a down node": {"", func(s *scene) {
+			s.reports("a", "disk-full")
+			s.reports("b", "tunnel-closed>a")
+			s.SetNode("a", clusterpb.NodeStatus_STATE_DOWN)
+		}},
+		"an older node": {"disk-pressure a node-warning a", func(s *scene) {
+			s.Apply(state.ObserveNode(&raftpb.ObserveNode{Id: "a", Description: &clusterpb.NodeDescription{Warnings: []string{"disk pressure: low", "other"}}}))
+		}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newScene(t)
+			tt.stage(s)
+			var got []string
+			for _, f := range append(NodeFindings(s.State), ServiceFindings(s.State, s.Now)...) {
+				got = append(append(got, f.GetCode(), f.GetSubject().GetName()), f.GetCommands()...)
+			}
+			if strings.Join(got, " ") != tt.want {
+				t.Errorf("got %q, want %q", got, tt.want)
+			}
+		})
+	}
+}
+
+func TestWhyIncludesTheReportsOfPeers(t *testing.T) {
+	s := newScene(t)
+	s.reports("a", "tunnel-closed>b")
+	n, _ := s.State.Node("b")
+	if got := Node(s.State, n, s.Now).Answer(s.Evidence); got.GetCause() != closed {
+		t.Errorf("got %v", got)
+	}
+}

@@ -1,0 +1,173 @@
+package judge
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/muster/muster/internal/diskspace"
+	causes "github.com/muster/muster/internal/finding"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/constraint"
+	"github.com/muster/muster/proto/lifecycle"
+	"github.com/muster/muster/proto/port"
+	whypb "github.com/muster/muster/proto/why/v1"
+	"github.com/muster/muster/raftstore/state"
+)
+
+// NodeSubject returns the subject of a node's findings.
+func NodeSubject(st *state.State, nodeID string) *clusterpb.FindingSubject {
+	return &clusterpb.FindingSubject{Kind: clusterpb.FindingSubject_KIND_NODE, Id: nodeID, Name: state.NodeName(st, nodeID)}
+}
+
+// Outage returns the finding of a node that is down. The report is the zero value if the node was not examined.
+func Outage(st *state.State, n *clusterpb.Node, r Report, now time.Time) *clusterpb.Finding {
+	cause, text := whypb.Cause_CAUSE_NODE_UNREACHABLE, "it is down"+detail(n.GetStatus().GetMessage())
+	if r.Answer != nil || r.Failure != nil {
+		c := Case{state: st, now: now}
+		f := summarize(st, "", c.findingsOf(involvedNode{n, subject}, Evidence{Reports: map[string]Report{n.GetId(): r}}))[0]
+		if cause = f.cause; cause != whypb.Cause_CAUSE_NODE_DISCONNECTED {
+			text += "; " + f.firstText
+		}
+	}
+	f := NewFinding(NodeSubject(st, n.GetId()), cause, text)
+	f.Key, f.StartedAt = causes.KeyDown, n.GetStatus().GetSince()
+	return f
+}
+
+// NodeFindings returns the findings that the connected nodes report, with effects folded into their causes.
+func NodeFindings(st *state.State) (found []*clusterpb.Finding) {
+	var paths []*clusterpb.Finding
+	for n := range st.Nodes() {
+		if !isPresent(n) {
+			continue
+		}
+		for _, f := range withoutDiskEffects(reportedBy(st, n)) {
+			if f.GetPeerId() == "" {
+				found = append(found, f)
+			} else if peer, _ := st.Node(f.GetPeerId()); isPresent(peer) {
+				paths = append(paths, f)
+			}
+		}
+	}
+	return append(found, foldPaths(st, unexplained(paths, found))...)
+}
+
+func isPresent(n *clusterpb.Node) bool {
+	return lifecycle.Connected(n) && !n.GetDescription().GetStopping()
+}
+
+// hasReported reports whether a listed finding comes from its subject n, rather than from the peers of n.
+func hasReported(n *clusterpb.Node, f *clusterpb.Finding) bool {
+	return f.GetPeerId() == "" || slices.ContainsFunc(n.GetDescription().GetFindings(), func(own *clusterpb.Finding) bool { return own.GetCode() == f.GetCode() })
+}
+
+// reportedBy returns copies of a node's findings. If only texts are stored, it derives findings from those.
+func reportedBy(st *state.State, n *clusterpb.Node) (found []*clusterpb.Finding) {
+	d := n.GetDescription()
+	for _, f := range d.GetFindings() {
+		found = append(found, proto.CloneOf(f))
+	}
+	if len(found) > 0 {
+		return found
+	}
+	troubles := d.GetTroubles()
+	if len(troubles) == 0 && !lifecycle.Well(n) { // the leader has set the status
+		troubles = []string{n.GetStatus().GetMessage()}
+	}
+	for i, text := range slices.Concat(troubles, d.GetWarnings()) {
+		disabling := i < len(troubles)
+		f := NewFinding(NodeSubject(st, n.GetId()), classify(text, disabling), text)
+		f.Key, _, _ = strings.Cut(text, ": ")
+		if disabling {
+			f.StartedAt = n.GetStatus().GetSince()
+		} else if !BreaksTraffic(f) {
+			f.Severity = causes.SeverityWarning
+		}
+		found = append(found, f)
+	}
+	return found
+}
+
+// withoutDiskEffects removes the findings of one node that its full disk explains.
+func withoutDiskEffects(found []*clusterpb.Finding) []*clusterpb.Finding {
+	isFull := slices.ContainsFunc(found, func(f *clusterpb.Finding) bool { return nodeCause(f) == whypb.Cause_CAUSE_DISK_FULL })
+	return slices.DeleteFunc(found, func(f *clusterpb.Finding) bool {
+		return isFull && (nodeCause(f) == whypb.Cause_CAUSE_DISK_PRESSURE || nodeCause(f) == whypb.Cause_CAUSE_CONTAINERD_HUNG)
+	})
+}
+
+// classify returns the cause of a node condition that is stored only as text, by an older node or in state format 3.
+func classify(text string, disabling bool) whypb.Cause {
+	switch check, _, _ := strings.Cut(text, ": "); {
+	case disabling && strings.Contains(text, "no space left on device"):
+		return whypb.Cause_CAUSE_DISK_FULL
+	case disabling && check == "containerd" && strings.Contains(text, "not respond"):
+		return whypb.Cause_CAUSE_CONTAINERD_HUNG
+	case check == "data plane":
+		return whypb.Cause_CAUSE_DATA_PLANE_FAILED
+	case disabling:
+		return whypb.Cause_CAUSE_NODE_UNWELL
+	case check == diskspace.Check:
+		return whypb.Cause_CAUSE_DISK_PRESSURE
+	case check == "firewall", check == "data path":
+		return whypb.Cause_CAUSE_NETWORK_FAULT
+	}
+	return whypb.Cause_CAUSE_NODE_WARNING
+}
+
+// BreaksTraffic reports whether a finding is an error in a node's data path.
+func BreaksTraffic(f *clusterpb.Finding) bool {
+	if f.GetSeverity() != causes.SeverityError || f.GetKey() == causes.KeyDown {
+		return false
+	}
+	switch cause := nodeCause(f); cause {
+	case whypb.Cause_CAUSE_SUBNET_CONFLICT, whypb.Cause_CAUSE_DATA_PLANE_FAILED, whypb.Cause_CAUSE_DNS_FAILED,
+		whypb.Cause_CAUSE_PROXY_FAILED, whypb.Cause_CAUSE_WAKE_FAILED:
+		return true
+	case whypb.Cause_CAUSE_CLOCK_SKEW, whypb.Cause_CAUSE_NOT_LISTENING:
+		return false
+	default:
+		return f.GetPeerId() != "" || !disables(cause) && depth(cause) <= depth(whypb.Cause_CAUSE_NETWORK_FAULT)
+	}
+}
+
+// Warnings describes the findings that will break the traffic of services, for the response to a write.
+func Warnings(st *state.State, services ...*clusterpb.Service) (lines []string) {
+	for _, f := range NodeFindings(st) {
+		breaks := func(svc *clusterpb.Service) bool {
+			n, _ := st.Node(f.GetSubject().GetId())
+			constraints, _ := constraint.ParseAll(svc.GetSpec().GetTask().GetPlacement().GetConstraints()) // validated with the spec
+			c := Case{service: svc}
+			involved := c.isPublished() || lifecycle.TakesTasks(n) && constraint.MatchAll(constraints, n)
+			return involved && c.concerns(host, asReport(f))
+		}
+		if len(lines) < maxListed && BreaksTraffic(f) && slices.ContainsFunc(services, breaks) {
+			// The node's own text is omitted, because it may name the tasks of other teams.
+			lines = append(lines, "node "+f.GetSubject().GetName()+" has a fault that breaks the traffic of tasks: "+
+				cmp.Or(causes.Explain(causes.CauseOf(f.GetCode())).Title, "unknown")+" ("+f.GetCode()+`); for the remedy, run "muster findings"`)
+		}
+	}
+	return lines
+}
+
+// isPublished reports whether clients reach the service through every node.
+func (c *Case) isPublished() bool {
+	return slices.ContainsFunc(c.service.GetPorts(), port.IsMeshed) || len(c.service.GetSpec().GetRoutes()) > 0
+}
+
+// asReport converts an entry of the list to the form in which an examined node reports it.
+func asReport(f *clusterpb.Finding) *whypb.Finding {
+	return &whypb.Finding{Cause: nodeCause(f), Text: f.GetCause(), PeerId: f.GetPeerId()}
+}
+
+// nodeCause returns the cause of a node's finding. The result has a depth, even if the node has a newer version.
+func nodeCause(f *clusterpb.Finding) whypb.Cause {
+	if cause := causes.CauseOf(f.GetCode()); depth(cause) >= 0 {
+		return cause
+	}
+	return whypb.Cause_CAUSE_NODE_WARNING
+}

@@ -28,6 +28,7 @@ import (
 	"github.com/muster/muster/manager/ca"
 	"github.com/muster/muster/manager/control"
 	"github.com/muster/muster/manager/forward"
+	"github.com/muster/muster/manager/internal/findings"
 	"github.com/muster/muster/manager/internal/kubeapi"
 	"github.com/muster/muster/manager/internal/routes"
 	"github.com/muster/muster/manager/internal/tokens"
@@ -40,6 +41,7 @@ import (
 	"github.com/muster/muster/manager/scheduler"
 	"github.com/muster/muster/manager/secretdriver"
 	"github.com/muster/muster/manager/upgrade"
+	"github.com/muster/muster/manager/why/judge"
 	backuppb "github.com/muster/muster/proto/backup/v1"
 	capb "github.com/muster/muster/proto/ca/v1"
 	"github.com/muster/muster/proto/call"
@@ -54,6 +56,7 @@ import (
 	quorumpb "github.com/muster/muster/proto/quorum/v1"
 	systempb "github.com/muster/muster/proto/system/v1"
 	upgradepb "github.com/muster/muster/proto/upgrade/v1"
+	whypb "github.com/muster/muster/proto/why/v1"
 	"github.com/muster/muster/raftstore"
 	"github.com/muster/muster/raftstore/state"
 )
@@ -81,6 +84,8 @@ type Config struct {
 	Hostname, Version string
 	// PluginDir holds the sockets of secret drivers.
 	PluginDir string
+	// Diagnoser queries nodes for the list of findings. If it is nil, the list has only the findings in the state.
+	Diagnoser findings.Nodes
 	// Gossip returns each node's membership gossip status, by node ID.
 	Gossip func() map[string]string
 	Log    *slog.Logger
@@ -93,6 +98,7 @@ type Manager struct {
 	broker     *logbroker.Broker
 	autoscaler *autoscale.Autoscaler
 	backups    *backups.Scheduler
+	findings   *findings.Server
 	roles      *membership.Reconciler
 	inside     *forward.Inside // the leader-only services
 	director   director
@@ -117,6 +123,7 @@ func New(cfg Config) (*Manager, error) {
 	m.backups = backups.New(backups.Config{
 		Store: cfg.Store, Connect: cfg.Connect, Hostname: cfg.Hostname, Version: cfg.Version, Log: cfg.Log.With("part", "backups"),
 	})
+	m.findings = findings.New(cfg.Store.State, cfg.Diagnoser)
 	m.roles = &membership.Reconciler{Store: cfg.Store, Lock: membership.NewLock(), Log: cfg.Log.With("part", "roles")}
 	var err error
 	if m.inside, err = forward.NewInside(m.register, m.Standing, authz.Guard{Store: func() *raftstore.Store { return cfg.Store }}); err != nil {
@@ -137,7 +144,7 @@ func (m *Manager) register(s grpc.ServiceRegistrar) {
 	users := api.New(api.Config{
 		ExternalCA: m.cfg.ExternalCA,
 		Store:      m.cfg.Store, Members: m.cfg.Store, Images: m.cfg.Images, Gossip: m.cfg.Gossip,
-		Preview: preview, Explain: scheduler.Explain, Moves: scheduler.Moves, Tally: tally, OutOfDate: outOfDate,
+		Preview: preview, Explain: scheduler.Explain, Moves: scheduler.Moves, Tally: tally, OutOfDate: outOfDate, Findings: judge.Warnings,
 		LowWaterMark: m.dispatcher.LowWaterMark, Node: m.cfg.Node, Objections: scheduler.Objections, Autoscaling: m.autoscaler.Status,
 	})
 	users.Register(s)
@@ -156,7 +163,7 @@ func (m *Manager) register(s grpc.ServiceRegistrar) {
 	dispatchpb.RegisterEndpointServiceServer(s, &network.Endpoints{Store: m.cfg.Store})
 	kubepb.RegisterVolatileServiceServer(s, &kubeapi.VolatileServer{Store: m.cfg.Store})
 	kubepb.RegisterTokenServiceServer(s, tokens.Server{Store: m.cfg.Store})
-	kubepb.RegisterKubeServiceServer(s, &kubeapi.Server{Store: m.cfg.Store, Images: m.cfg.Images})
+	kubepb.RegisterKubeServiceServer(s, &kubeapi.Server{Store: m.cfg.Store, Images: m.cfg.Images, Findings: judge.Warnings})
 	memberpb.RegisterMemberServiceServer(s, &membership.Server{Store: m.cfg.Store, Dial: m.cfg.Connect, Nodes: users, Lock: m.roles.Lock})
 	oidcpb.RegisterLoginServiceServer(s, login.NewServer(m.cfg.Store, m.cfg.Connect, m.cfg.Log.With("part", "login")))
 	quorumpb.RegisterLeaderServiceServer(s, &node.LeaderServer{Store: m.cfg.Store})
@@ -210,13 +217,19 @@ func (m *Manager) Reads(ctx context.Context, caller call.Principal) grpc.ClientC
 
 // Metrics returns a new exporter of this manager's metrics.
 func (m *Manager) Metrics() *metrics.Exporter {
-	return metrics.New(metrics.Config{Store: m.cfg.Store, Dispatcher: m.dispatcher.Load, Tally: tally, Controllers: func() []*control.Controller {
+	return metrics.New(metrics.Config{Store: m.cfg.Store, Dispatcher: m.dispatcher.Load, Tally: tally, Findings: m.findings.Quick, Controllers: func() []*control.Controller {
 		if running := m.running.Load(); running != nil {
 			return *running
 		}
 		return nil
 	}})
 }
+
+// Findings returns the server of the cluster's findings, which needs no leader.
+func (m *Manager) Findings() whypb.FindingServiceServer { return m.findings }
+
+// Health returns the server of the cluster's health, which needs no leader.
+func (m *Manager) Health() quorumpb.HealthServiceServer { return m.findings }
 
 // Suspect passes on a hint from gossip that a node is not responding.
 func (m *Manager) Suspect(nodeID string) { m.dispatcher.Suspect(nodeID) }
@@ -226,6 +239,7 @@ func (m *Manager) Run(ctx context.Context) error {
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error { return m.cfg.Store.Run(ctx) })
 	g.Go(func() error { return m.inside.Run(ctx) })
+	g.Go(func() error { return m.findings.Run(ctx) })
 	g.Go(func() error { return m.director.run(ctx) })
 	g.Go(func() error { //nolint:contextcheck // each term has its own context
 		for term := range m.cfg.Store.Leadership() {

@@ -44,11 +44,12 @@ func (c *cluster) node(ctx context.Context, name string) (*clusterpb.Node, error
 	return r.GetNode().GetNode(), err
 }
 
-// checkManagers returns the report of "swarm health", or its first non-warning problem as an error.
+// checkManagers returns the report of "swarm health", or the first error of the managers. Faults of the data path
+// and of routes do not count: they do not make a restart unsafe, and the upgrade may be their fix.
 func (c *cluster) checkManagers(ctx context.Context) (*quorumpb.GetHealthResponse, error) {
 	h, err := c.health.GetHealth(ctx, &quorumpb.GetHealthRequest{})
 	for _, p := range h.GetProblems() {
-		if !p.GetWarning() {
+		if !p.GetWarning() && p.GetCheck() < quorumpb.Problem_CHECK_NODE {
 			return nil, fmt.Errorf("the cluster is not healthy: %s", p.GetMessage())
 		}
 	}

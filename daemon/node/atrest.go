@@ -23,6 +23,7 @@ import (
 	nodepb "github.com/muster/muster/proto/node/v1"
 	recoverypb "github.com/muster/muster/proto/recovery/v1"
 	replicapb "github.com/muster/muster/proto/replica/v1"
+	whypb "github.com/muster/muster/proto/why/v1"
 	"github.com/muster/muster/raftstore/state"
 )
 
@@ -167,7 +168,7 @@ func (h *haltState) reject(ctx context.Context) error {
 	switch method, _ := grpc.Method(ctx); method {
 	case nodepb.LocalService_GetStatus_FullMethodName, nodepb.LocalService_DescribeMachine_FullMethodName, nodepb.LocalService_Diagnose_FullMethodName,
 		nodepb.LocalService_Unlock_FullMethodName, nodepb.LocalService_LeaveCluster_FullMethodName, nodepb.LocalService_PreviewLeave_FullMethodName,
-		backuppb.StaleBackupService_CreateStaleBackup_FullMethodName:
+		backuppb.StaleBackupService_CreateStaleBackup_FullMethodName, whypb.FindingService_ListFindings_FullMethodName:
 		return nil
 	case recoverypb.RecoveryService_Recover_FullMethodName:
 		// Add a warning, because the remedy that err suggests could destroy the last copy of the state.

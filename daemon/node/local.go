@@ -23,6 +23,7 @@ import (
 	controlpb "github.com/muster/muster/proto/control/v1"
 	nodepb "github.com/muster/muster/proto/node/v1"
 	recoverypb "github.com/muster/muster/proto/recovery/v1"
+	whypb "github.com/muster/muster/proto/why/v1"
 	"github.com/muster/muster/raftstore/state"
 	"github.com/muster/muster/worker/trouble"
 )
@@ -55,6 +56,7 @@ func (n *Node) ServeLocal(ctx context.Context, l net.Listener, s Answers) error 
 	nodepb.RegisterLocalServiceServer(server, s)
 	controlpb.RegisterImageServiceServer(server, s)
 	recoverypb.RegisterRecoveryServiceServer(server, recoverer{node: n})
+	whypb.RegisterFindingServiceServer(server, findingServer{node: n, local: s})
 	registerDocumentFeed(server, n)
 	if n.cfg.Services != nil {
 		n.cfg.Services(server)

@@ -27,6 +27,7 @@ import (
 	"github.com/muster/muster/manager/ca"
 	"github.com/muster/muster/manager/forward"
 	"github.com/muster/muster/manager/founding"
+	"github.com/muster/muster/manager/why"
 	"github.com/muster/muster/proto/call"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/format"
@@ -172,6 +173,7 @@ func (m *member) assembleManager(ctx context.Context) error {
 		Gossip: m.gossip.view,
 		Log:    m.log,
 
+		Diagnoser:  &why.Manager{Store: m.store, Nodes: nodeClient(m)},
 		Hostname:   m.node.cfg.Name,
 		Version:    m.node.cfg.Version,
 		PluginDir:  m.node.cfg.PluginDir,

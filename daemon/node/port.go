@@ -24,6 +24,7 @@ import (
 	nodepb "github.com/muster/muster/proto/node/v1"
 	recoverypb "github.com/muster/muster/proto/recovery/v1"
 	systempb "github.com/muster/muster/proto/system/v1"
+	whypb "github.com/muster/muster/proto/why/v1"
 	"github.com/muster/muster/raftstore"
 	"github.com/muster/muster/raftstore/state"
 	"github.com/muster/muster/worker/volumes"
@@ -200,6 +201,7 @@ func (m controlPort) server(limits []grpc.ServerOption) *grpc.Server {
 	if m.manager != nil {
 		m.manager.Register(s)
 		m.guard.register(s)
+		whypb.RegisterFindingServiceServer(s, m.manager.Findings())
 	}
 	return s
 }

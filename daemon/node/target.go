@@ -30,9 +30,7 @@ import (
 // registerTargets registers the services for calls that target this node, whether they arrive on
 // its own socket or through a manager.
 func registerTargets(s grpc.ServiceRegistrar, m *member) {
-	nodes := why.Nodes{
-		Self: m.identity().NodeID, Local: diagnosisServer(m), Client: m.connect.Node, Dial: m.connect.Dial, Credentials: m.holder.Current,
-	}
+	nodes := nodeClient(m)
 	insidepb.RegisterFinderServiceServer(s, finderServer(m, nodes))
 	insidepb.RegisterInsideServiceServer(s, m.inside)
 	upgradepb.RegisterProgramServiceServer(s, programServer(m))
@@ -92,13 +90,19 @@ func containerServer(m *member) *containers.Server {
 	return s
 }
 
+// nodeClient returns the client that examines this node and others.
+func nodeClient(m *member) why.Nodes {
+	return why.Nodes{
+		Self: m.identity().NodeID, Local: diagnosisServer(m), Client: m.connect.Node, Dial: m.connect.Dial, Credentials: m.holder.Current,
+	}
+}
+
 // registerWhy registers the services behind the "why" commands and "swarm health".
 func registerWhy(s grpc.ServiceRegistrar, m *member, nodes why.Nodes) {
 	whypb.RegisterExamineServiceServer(s, nodes.Local)
 	if m.store != nil {
-		diagnoser := &why.Manager{Store: m.store, Nodes: nodes}
-		whypb.RegisterWhyServiceServer(s, diagnoser)
-		quorumpb.RegisterHealthServiceServer(s, &health.Server{Survey: diagnoser.Survey})
+		whypb.RegisterWhyServiceServer(s, &why.Manager{Store: m.store, Nodes: nodes})
+		quorumpb.RegisterHealthServiceServer(s, m.manager.Health())
 	} else {
 		whypb.RegisterWhyServiceServer(s, &why.Worker{Name: m.node.cfg.Name, Nodes: nodes, Managers: m.managers})
 		quorumpb.RegisterHealthServiceServer(s, &health.Worker{Managers: m.managers})

@@ -58,6 +58,8 @@ type Config struct {
 	Objections func(st *state.State, svc *clusterpb.Service, n *clusterpb.Node, now time.Time) []string
 	// OutOfDate returns a predicate that reports whether a rollout of svc would replace a task.
 	OutOfDate func(st *state.State, svc *clusterpb.Service) func(*clusterpb.Task) bool
+	// Findings warns of the findings that will break a service.
+	Findings service.FindingCheck
 	// Autoscaling returns the autoscaler's latest evaluation of a service, or nil.
 	Autoscaling func(*clusterpb.Service) *autoscalepb.Status
 	// Node opens a connection to the control port of a node.
@@ -88,7 +90,7 @@ func New(c Config) *API {
 		node:    &node.Server{Store: c.Store, Members: c.Members, Gossip: c.Gossip},
 		service: &service.Server{
 			Store: c.Store, Images: c.Images, Preview: c.Preview, Explain: c.Explain, Moves: c.Moves, Tally: c.Tally, LowWaterMark: c.LowWaterMark,
-			Listeners: service.ListenerCheck{Node: c.Node},
+			Listeners: service.ListenerCheck{Node: c.Node}, Findings: c.Findings,
 		},
 		task:   &task.Server{Store: c.Store, OutOfDate: c.OutOfDate},
 		user:   &user.Server{Store: c.Store},
@@ -96,7 +98,7 @@ func New(c Config) *API {
 
 		autoscale: &autoscale.Server{Store: c.Store, Status: c.Autoscaling},
 	}
-	a.stack = &stack.Server{Store: c.Store, Images: c.Images, Preview: c.Preview, View: a.service.View, Listeners: a.service.Listeners}
+	a.stack = &stack.Server{Store: c.Store, Images: c.Images, Preview: c.Preview, View: a.service.View, Listeners: a.service.Listeners, Findings: c.Findings}
 	return a
 }
 

@@ -17,6 +17,7 @@ import (
 	quorumpb "github.com/muster/muster/proto/quorum/v1"
 	statspb "github.com/muster/muster/proto/stats/v1"
 	systempb "github.com/muster/muster/proto/system/v1"
+	whypb "github.com/muster/muster/proto/why/v1"
 )
 
 // Response filters a response: it removes the objects, names and addresses that the user may not read. It may also
@@ -77,7 +78,9 @@ func (s *Scope) filterObjects(response any) error {
 	case *controlpb.GetNodeResponse:
 		f.nodeView(r.GetNode())
 	case *quorumpb.GetHealthResponse:
-		keep(&r.Problems, func(p *quorumpb.Problem) bool { return p.GetCheck() != quorumpb.Problem_CHECK_ACCESS || !f.scoped() })
+		keep(&r.Problems, f.canReadProblem)
+	case *whypb.ListFindingsResponse:
+		keep(&r.Findings, f.canReadFinding)
 	case *statspb.ListStatsResponse:
 		keep(&r.Tasks, func(t *statspb.TaskStats) bool { return f.canReadService(t.GetServiceId()) })
 	case *containerspb.ListContainersResponse:

@@ -2,10 +2,12 @@ package health
 
 import (
 	"fmt"
+	"strings"
 
 	"github.com/muster/muster/internal/kubeaccess"
 	"github.com/muster/muster/internal/text"
 	quorumpb "github.com/muster/muster/proto/quorum/v1"
+	whypb "github.com/muster/muster/proto/why/v1"
 	"github.com/muster/muster/raftstore/state"
 )
 
@@ -22,7 +24,8 @@ func (a *assessment) checkAccess() {
 		}
 	}
 	for _, message := range messages[:min(len(messages), maxReported)] {
-		a.warnf(check, "", "%s", message)
+		setting, _, _ := strings.Cut(message, ", which")
+		a.warnf(check, "", "%s", message).list(whypb.Cause_CAUSE_RESTRICTION_UNENFORCED, setting)
 	}
 	if more := len(messages) - maxReported; more > 0 {
 		a.warnf(check, "", `%d more restrictions are not enforced: see "kubectl get events --all-namespaces"`, more)

@@ -7,8 +7,11 @@ import (
 	"slices"
 	"time"
 
+	"github.com/muster/muster/internal/finding"
 	"github.com/muster/muster/manager/why/judge"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	quorumpb "github.com/muster/muster/proto/quorum/v1"
+	whypb "github.com/muster/muster/proto/why/v1"
 	"github.com/muster/muster/raftstore"
 	"github.com/muster/muster/raftstore/state"
 )
@@ -52,25 +55,58 @@ func Assess(st *state.State, e judge.Evidence, now time.Time) *quorumpb.GetHealt
 	a.checkWorkerDisks()
 	a.checkBackups()
 	a.checkAccess()
+	a.checkOverlay()
 	h.Healthy, h.Problems = len(a.failures) == 0, slices.Concat(a.failures, a.warnings)
 	return h
 }
 
 // failf records a problem that makes the cluster unhealthy. nodeID may be empty.
-func (a *assessment) failf(check quorumpb.Problem_Check, nodeID, format string, args ...any) {
-	a.failures = append(a.failures, &quorumpb.Problem{Check: check, NodeId: nodeID, Message: a.about(nodeID) + fmt.Sprintf(format, args...)})
+func (a *assessment) failf(check quorumpb.Problem_Check, nodeID, format string, args ...any) problem {
+	p := a.newProblem(check, nodeID, fmt.Sprintf(format, args...))
+	a.failures = append(a.failures, p.Problem)
+	return p
 }
 
 // warnf records a problem that does not make the cluster unhealthy.
-func (a *assessment) warnf(check quorumpb.Problem_Check, nodeID, format string, args ...any) {
-	a.warnings = append(a.warnings, &quorumpb.Problem{Check: check, NodeId: nodeID, Message: a.about(nodeID) + fmt.Sprintf(format, args...), Warning: true})
+func (a *assessment) warnf(check quorumpb.Problem_Check, nodeID, format string, args ...any) problem {
+	p := a.newProblem(check, nodeID, fmt.Sprintf(format, args...))
+	p.Warning = true
+	a.warnings = append(a.warnings, p.Problem)
+	return p
 }
 
-func (a *assessment) about(nodeID string) string {
-	if nodeID == "" {
-		return ""
+// problem is a recorded problem, with the parts of its finding.
+type problem struct {
+	*quorumpb.Problem
+
+	subject *clusterpb.FindingSubject
+	text    string
+}
+
+func (a *assessment) newProblem(check quorumpb.Problem_Check, nodeID, text string) problem {
+	p := problem{
+		Problem: &quorumpb.Problem{Check: check, NodeId: nodeID, Message: text}, text: text,
+		subject: &clusterpb.FindingSubject{Kind: clusterpb.FindingSubject_KIND_CLUSTER, Id: a.state.Cluster().GetId(), Name: "cluster"},
 	}
-	return a.name(nodeID) + ": "
+	if nodeID != "" {
+		p.subject, p.Message = judge.NodeSubject(a.state, nodeID), a.name(nodeID)+": "+text
+	}
+	return p
+}
+
+// list makes the problem a finding. A change in progress is not listed, nor is a summary of the nodes' own findings.
+func (p problem) list(cause whypb.Cause, key string) {
+	p.Finding = judge.NewFinding(p.subject, cause, p.text)
+	p.Finding.Key = key
+	if p.GetWarning() {
+		p.Finding.Severity = finding.SeverityWarning
+	}
+}
+
+// isNew reports whether a node has just joined, so that more may follow.
+func (a *assessment) isNew(nodeID string) bool {
+	n, _ := a.state.Node(nodeID)
+	return a.now.Sub(n.GetCreatedAt().AsTime()) < roleGrace
 }
 
 func (a *assessment) name(nodeID string) string {

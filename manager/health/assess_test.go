@@ -121,6 +121,12 @@ func TestAssess(t *testing.T) {
 		{"the nodes run different versions: 0.9, 1.0", true, 1, func(s *scene) { s.seen["w"].Description.Version = "0.9" }},
 		{"the last upgrade is not finalized", true, 1, func(s *scene) { s.cluster.Format = 0 }},
 		{"workers are not ready: w;", true, 1, func(s *scene) { s.seen["w"].Status.State = clusterpb.NodeStatus_STATE_DOWN }},
+		{"the overlay is not encrypted, and uses the public addresses of b, w:", true, 1, func(s *scene) {
+			s.seen["b"].Description.DataAddr, s.seen["w"].Description.DataAddr = "203.0.113.7", "2001:db8::7"
+		}},
+		{"", true, 1, func(s *scene) {
+			s.seen["b"].Description.DataAddr, s.seen["w"].Description.DataAddr = "100.64.0.7", "fd00::7"
+		}},
 		{"auto-promote is on, but no ready worker", true, 1, func(s *scene) { s.cluster.Spec.AutoPromote = true }},
 	} {
 		s := newScene()

@@ -5,6 +5,7 @@ import (
 
 	"github.com/muster/muster/proto/backup"
 	quorumpb "github.com/muster/muster/proto/quorum/v1"
+	whypb "github.com/muster/muster/proto/why/v1"
 )
 
 // checkBackups checks the backup schedule, if there is one. A failure that a retry may still fix is
@@ -26,9 +27,11 @@ func (a *assessment) checkBackups() {
 		if overdue {
 			report = a.failf
 		}
-		report(check, "", "scheduled backups to %s fail on %s (%s): %s", to, failure.GetHostname(), last, failure.GetErr())
+		p := report(check, "", "scheduled backups to %s fail on %s (%s): %s", to, failure.GetHostname(), last, failure.GetErr())
+		p.list(whypb.Cause_CAUSE_BACKUP_FAILED, "")
+		p.Finding.StartedAt = failure.GetAt()
 	case overdue:
-		a.failf(check, "", "the scheduled backup to %s is overdue: %s", to, last)
+		a.failf(check, "", "the scheduled backup to %s is overdue: %s", to, last).list(whypb.Cause_CAUSE_BACKUP_FAILED, "")
 	case b != nil && b.GetLastSuccess() == nil:
 		a.warnf(check, "", "the first scheduled backup to %s has not finished yet", to)
 	}

@@ -34,18 +34,23 @@ func (a *assessment) checkQuorum(h *quorumpb.GetHealthResponse, working uint32) 
 	switch {
 	case working < h.GetQuorum():
 		a.failf(check, "", "no quorum: %s finds %d of %d managers working, but needs %d; %s",
-			a.name(a.evidence.Self), working, h.GetVoters(), h.GetQuorum(), a.quorumRemedy())
+			a.name(a.evidence.Self), working, h.GetVoters(), h.GetQuorum(), a.quorumRemedy()).list(whypb.Cause_CAUSE_NO_QUORUM, "")
 	case a.leader == "":
-		a.failf(check, "", "%d of %d managers work, but there is no leader: check that they can reach each other; %s", working, h.GetVoters(), timeoutRemedy)
+		a.failf(check, "", "%d of %d managers work, but there is no leader: check that they can reach each other; %s", working, h.GetVoters(), timeoutRemedy).
+			list(whypb.Cause_CAUSE_NO_QUORUM, "")
 	default:
 		h.FailureTolerance = working - h.GetQuorum()
 	}
 	if n := a.evidence.RecentElections; n > maxElections {
-		a.warnf(check, "", "the managers started %d elections in the last 10 minutes: %s", n, timeoutRemedy)
+		a.warnf(check, "", "the managers started %d elections in the last 10 minutes: %s", n, timeoutRemedy).
+			list(whypb.Cause_CAUSE_QUORUM_AT_RISK, "elections")
 	}
 	if h.GetVoters()%2 == 0 {
-		a.warnf(check, "", "%d managers tolerate no more failures than %d would: promote or demote a node",
+		p := a.warnf(check, "", "%d managers tolerate no more failures than %d would: promote or demote a node",
 			h.GetVoters(), h.GetVoters()-1)
+		if !slices.ContainsFunc(a.evidence.Voters, a.isNew) {
+			p.list(whypb.Cause_CAUSE_QUORUM_AT_RISK, "even")
+		}
 	}
 }
 
@@ -74,11 +79,11 @@ func (a *assessment) checkRoot() {
 	const expires = `the root certificate is valid only until %s: run "muster swarm ca --rotate"`
 	switch root, err := x509.ParseCertificate(block.Bytes); {
 	case err != nil:
-		a.failf(check, "", "the root certificate cannot be read: %v", err)
+		a.failf(check, "", "the root certificate cannot be read: %v", err).list(whypb.Cause_CAUSE_CERTIFICATE_REFUSED, "")
 	case root.NotAfter.Sub(a.now) < rootFailure:
-		a.failf(check, "", expires, root.NotAfter.Format(time.DateOnly))
+		a.failf(check, "", expires, root.NotAfter.Format(time.DateOnly)).list(whypb.Cause_CAUSE_CERTIFICATE_EXPIRING, "")
 	case root.NotAfter.Sub(a.now) < rootWarning:
-		a.warnf(check, "", expires, root.NotAfter.Format(time.DateOnly))
+		a.warnf(check, "", expires, root.NotAfter.Format(time.DateOnly)).list(whypb.Cause_CAUSE_CERTIFICATE_EXPIRING, "")
 	}
 }
 
@@ -110,15 +115,18 @@ func (a *assessment) checkNodes() {
 		spare = spare || role.Spare(n)
 	}
 	if len(versions) > 1 {
-		a.warnf(quorumpb.Problem_CHECK_VERSION, "", "the nodes run different versions: %s", text.List(slices.Sorted(maps.Keys(versions)), maxNamed))
+		a.warnf(quorumpb.Problem_CHECK_VERSION, "", "the nodes run different versions: %s", text.List(slices.Sorted(maps.Keys(versions)), maxNamed)).
+			list(whypb.Cause_CAUSE_MIXED_VERSIONS, "")
 	} else if c := a.state.Cluster(); c != nil && format.Of(c) < format.Newest {
-		a.warnf(quorumpb.Problem_CHECK_VERSION, "", `the last upgrade is not finalized: run "muster swarm upgrade --finalize"`)
+		a.warnf(quorumpb.Problem_CHECK_VERSION, "", `the last upgrade is not finalized: run "muster swarm upgrade --finalize"`).
+			list(whypb.Cause_CAUSE_MIXED_VERSIONS, "")
 	}
 	if len(unhealthy) > 0 {
 		slices.Sort(unhealthy)
 		a.warnf(quorumpb.Problem_CHECK_WORKER, "", `workers are not ready: %s; see "muster node why"`, text.List(unhealthy, maxNamed))
 	}
 	if a.state.Cluster().GetSpec().GetAutoPromote() && !spare {
-		a.warnf(quorumpb.Problem_CHECK_QUORUM, "", "auto-promote is on, but no ready worker has the label %s=%s", role.SpareLabel, role.SpareValue)
+		a.warnf(quorumpb.Problem_CHECK_QUORUM, "", "auto-promote is on, but no ready worker has the label %s=%s", role.SpareLabel, role.SpareValue).
+			list(whypb.Cause_CAUSE_QUORUM_AT_RISK, "spare")
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/muster/muster/internal/diskspace"
+	"github.com/muster/muster/internal/finding"
 	"github.com/muster/muster/manager/why/judge"
 	"github.com/muster/muster/proto/lifecycle"
 	quorumpb "github.com/muster/muster/proto/quorum/v1"
@@ -28,6 +29,8 @@ const (
 	// slowDisk is the disk write latency at which users start to notice delays, because a command waits for several
 	// writes.
 	slowDisk = 100 * time.Millisecond
+	// roleGrace is how long a change of the managers may take before it is a finding.
+	roleGrace = time.Minute
 	// certificateNotice is the longest advance warning for the expiry of a node's certificate.
 	certificateNotice = 7 * day
 )
@@ -64,11 +67,15 @@ func (a *assessment) checkManager(m *quorumpb.Manager) {
 	n, _ := a.state.Node(id)
 	report := a.evidence.Reports[id]
 	if !m.GetReachable() {
-		a.failf(quorumpb.Problem_CHECK_MANAGER, id, "%s; %s", report.Failure.GetText(), a.remedy(m, report.Failure.GetCause()))
+		a.failf(quorumpb.Problem_CHECK_MANAGER, id, "%s; %s", report.Failure.GetText(), a.remedy(m, report.Failure.GetCause())).
+			list(report.Failure.GetCause(), finding.KeyDown)
 		return
 	}
 	if pending := role.Pending(n); pending != "" {
-		a.failf(quorumpb.Problem_CHECK_ROLE, id, "its role change is not complete: %s", pending)
+		p := a.failf(quorumpb.Problem_CHECK_ROLE, id, "its role change is not complete: %s", pending)
+		if a.now.Sub(n.GetUpdatedAt().AsTime()) >= roleGrace {
+			p.list(whypb.Cause_CAUSE_ROLE_CHANGE_STUCK, "")
+		}
 	}
 	switch message := n.GetStatus().GetMessage(); {
 	case message == "":
@@ -80,13 +87,14 @@ func (a *assessment) checkManager(m *quorumpb.Manager) {
 		a.warnf(quorumpb.Problem_CHECK_MANAGER, id, "%s", message)
 	}
 	if skew := judge.ClockFinding(report, a.evidence.Reports); skew != nil {
-		a.failf(quorumpb.Problem_CHECK_CLOCK, id, "%s: check its time synchronization", skew.GetText())
+		a.failf(quorumpb.Problem_CHECK_CLOCK, id, "%s: check its time synchronization", skew.GetText()).list(whypb.Cause_CAUSE_CLOCK_SKEW, "")
 	}
 	// A certificate is normally renewed before it reaches the last fifth of its lifetime, so report a certificate only
 	// in the last tenth, and no earlier than certificateNotice before it expires.
 	notice := min(certificateNotice, spec.CertExpiry(a.state.Cluster().GetSpec())/10)
 	if end := m.GetCertificateExpiresAt().AsTime(); end.Sub(a.now) < notice {
-		a.failf(quorumpb.Problem_CHECK_CERTIFICATE, id, "its certificate is valid only until %s and has not been renewed: see its log", end.Format(time.RFC3339))
+		a.failf(quorumpb.Problem_CHECK_CERTIFICATE, id, "its certificate is valid only until %s and has not been renewed: see its log", end.Format(time.RFC3339)).
+			list(whypb.Cause_CAUSE_CERTIFICATE_EXPIRING, "")
 	}
 	a.checkReplica(m)
 }
@@ -114,17 +122,21 @@ func (a *assessment) checkReplica(m *quorumpb.Manager) {
 	id, r := m.GetId(), m.GetReplica()
 	switch latency := r.GetDiskLatency().AsDuration(); {
 	case r.GetDiskError() != "":
-		a.failf(quorumpb.Problem_CHECK_DISK, id, "it cannot write its log: %s", r.GetDiskError())
+		a.failf(quorumpb.Problem_CHECK_DISK, id, "it cannot write its log: %s", r.GetDiskError()).list(whypb.Cause_CAUSE_MANAGER_DISK, "")
 	case latency > slowDisk:
-		a.warnf(quorumpb.Problem_CHECK_DISK, id, "a write to its log takes %s: give the state directory a faster disk", latency.Round(time.Millisecond))
+		a.warnf(quorumpb.Problem_CHECK_DISK, id, "a write to its log takes %s: give the state directory a faster disk", latency.Round(time.Millisecond)).
+			list(whypb.Cause_CAUSE_MANAGER_DISK, "")
 	}
 	switch {
 	case a.isPartitioned(m):
-		a.failf(quorumpb.Problem_CHECK_LAG, id, "it does not follow the leader: check that %s reaches %s", a.name(a.leader), m.GetAddr())
+		a.failf(quorumpb.Problem_CHECK_LAG, id, "it does not follow the leader: check that %s reaches %s", a.name(a.leader), m.GetAddr()).
+			list(whypb.Cause_CAUSE_MANAGER_LAGGING, "")
 	case m.GetVoter() && m.GetLag() > maxLag:
-		a.failf(quorumpb.Problem_CHECK_LAG, id, "it is %d entries behind the leader: if that does not shrink, check its disk and network", m.GetLag())
+		a.failf(quorumpb.Problem_CHECK_LAG, id, "it is %d entries behind the leader: if that does not shrink, check its disk and network", m.GetLag()).
+			list(whypb.Cause_CAUSE_MANAGER_LAGGING, "")
 	}
 	if r.GetLogBytes() > maxLogBytes {
-		a.warnf(quorumpb.Problem_CHECK_LOG, id, "its raft log has grown to %d MiB: see its daemon's log for snapshots that fail", r.GetLogBytes()>>20)
+		a.warnf(quorumpb.Problem_CHECK_LOG, id, "its raft log has grown to %d MiB: see its daemon's log for snapshots that fail", r.GetLogBytes()>>20).
+			list(whypb.Cause_CAUSE_MANAGER_DISK, "size")
 	}
 }

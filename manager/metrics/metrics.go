@@ -6,6 +6,8 @@
 package metrics
 
 import (
+	"context"
+
 	"github.com/muster/muster/internal/metric"
 	"github.com/muster/muster/manager/control"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -13,7 +15,7 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// Config holds the sources of the metrics. All fields are required.
+// Config holds the sources of the metrics. All fields except Findings are required.
 type Config struct {
 	Store *raftstore.Store
 	// Dispatcher returns the number of sessions and of queued statuses.
@@ -22,6 +24,8 @@ type Config struct {
 	Controllers func() []*control.Controller
 	// Tally returns how many tasks of a service should run, and how many have completed.
 	Tally func(*state.State, *clusterpb.Service) (desired, completed uint32)
+	// Findings returns the cluster's findings within a fraction of a second.
+	Findings func(context.Context) []*clusterpb.Finding
 }
 
 // Exporter exports the metrics of one manager.
@@ -47,6 +51,9 @@ func (e *Exporter) Collect(out metric.Out) {
 	collectRoutes(out, st)
 	e.collectServices(out, st)
 	e.collectQueues(out)
+	if e.cfg.Findings != nil {
+		collectFindings(out, e.cfg.Findings(context.Background()))
+	}
 	out <- e.progress.scheduling
 	out <- e.progress.starting
 }

@@ -37,6 +37,6 @@ func (s *Server) CreateService(ctx context.Context, r *controlpb.CreateServiceRe
 	}
 	st := s.Store.State()
 	all := slices.Concat(unresolved, Warnings(st, nil, svc), s.Listeners.Warnings(ctx, st, NewPorts(nil, svc)),
-		volume.ContainerWarnings(ctx, st, s.Listeners.Node, svc))
+		volume.ContainerWarnings(ctx, st, s.Listeners.Node, svc), s.Findings.Warnings(st, svc))
 	return &controlpb.CreateServiceResponse{Service: svc, Warnings: all}, nil
 }

@@ -30,6 +30,8 @@ type Server struct {
 
 	Store  Store
 	Images Images
+	// Findings warns of the findings that will break a service.
+	Findings FindingCheck
 	// Listeners checks newly published ports against the processes on the nodes.
 	Listeners ListenerCheck
 	// Preview returns the orchestrators' planned action for each slot if svc were updated to next.

@@ -54,3 +54,14 @@ func monitorWarnings(s *clusterpb.ServiceSpec, h *clusterpb.HealthCheck) (warnin
 	}
 	return warnings
 }
+
+// FindingCheck describes the findings that will break services.
+type FindingCheck func(st *state.State, services ...*clusterpb.Service) []string
+
+// Warnings runs the check. A nil check finds nothing.
+func (c FindingCheck) Warnings(st *state.State, services ...*clusterpb.Service) []string {
+	if c == nil || len(services) == 0 {
+		return nil
+	}
+	return c(st, services...)
+}

@@ -30,6 +30,8 @@ type Server struct {
 
 	Store  once.Store
 	Images service.Images
+	// Findings warns of the findings that will break a service.
+	Findings service.FindingCheck
 	// Listeners checks newly published ports against the processes on the nodes.
 	Listeners service.ListenerCheck
 	// Preview returns the orchestrators' planned action for each slot if svc were updated to next.

@@ -130,6 +130,7 @@ func (s *Server) write(ctx context.Context, name string, onlyPlan bool, decide f
 		}
 		p.Report.Warnings = append(p.Report.GetWarnings(), s.Listeners.Warnings(ctx, st, ports)...)
 		p.Report.Warnings = append(p.Report.GetWarnings(), volume.ContainerWarnings(ctx, st, s.Listeners.Node, state.StackServices(p.After, name)...)...)
+		p.Report.Warnings = append(p.Report.GetWarnings(), s.Findings.Warnings(st, state.StackServices(p.After, name)...)...)
 		return s.preview(st, p), nil
 	}
 	return once.Write[*controlpb.StackPlan]{
@@ -143,6 +144,7 @@ func (s *Server) write(ctx context.Context, name string, onlyPlan bool, decide f
 				report.Warnings = append(report.GetWarnings(), s.Listeners.Warnings(ctx, st, ports)...)
 			}
 			report.Warnings = append(report.GetWarnings(), volume.ContainerWarnings(ctx, st, s.Listeners.Node, state.StackServices(st, name)...)...)
+			report.Warnings = append(report.GetWarnings(), s.Findings.Warnings(st, state.StackServices(st, name)...)...)
 			return report, err
 		},
 	}.Do(ctx, s.Store)

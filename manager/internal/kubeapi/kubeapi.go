@@ -25,6 +25,8 @@ type Server struct {
 
 	Store  once.Store
 	Images service.Images
+	// Findings warns of the findings that will break a service.
+	Findings service.FindingCheck
 }
 
 // WriteDocuments changes documents (stored Kubernetes objects) and the muster objects that they translate to. All
@@ -48,6 +50,9 @@ func (s *Server) WriteDocuments(ctx context.Context, r *kubepb.WriteDocumentsReq
 			if b, ok := state.BalancerByName(st, r.GetStack(), want.GetName()); ok {
 				resp.Balancers = append(resp.Balancers, b)
 			}
+		}
+		if len(r.GetObjects().GetServices())+len(r.GetBalancers()) > 0 {
+			resp.Warnings = append(resp.Warnings, s.Findings.Warnings(st, state.StackServices(st, r.GetStack())...)...)
 		}
 		resp.Index, err = strconv.ParseUint(index, 10, 64)
 		return resp, err

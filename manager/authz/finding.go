@@ -1,0 +1,46 @@
+package authz
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/muster/muster/internal/finding"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	quorumpb "github.com/muster/muster/proto/quorum/v1"
+	whypb "github.com/muster/muster/proto/why/v1"
+)
+
+func (f filter) canReadProblem(p *quorumpb.Problem) bool {
+	return !f.scoped() || p.GetCheck() != quorumpb.Problem_CHECK_ACCESS && f.canReadFinding(p.GetFinding())
+}
+
+func (f filter) canReadFinding(found *clusterpb.Finding) bool {
+	if !f.scoped() {
+		return true
+	}
+	switch subject := found.GetSubject(); subject.GetKind() {
+	case clusterpb.FindingSubject_KIND_SERVICE:
+		return f.canReadService(subject.GetId())
+	case clusterpb.FindingSubject_KIND_ROUTE:
+		h, _ := f.st.Host(subject.GetId())
+		return slices.ContainsFunc(h.GetRoutes(), func(r *clusterpb.HostRoute) bool { return f.canRead(routeOwner(f.st, r)) })
+	default:
+		cause := finding.CauseOf(found.GetCode())
+		return cause != whypb.Cause_CAUSE_RESTRICTION_UNENFORCED && cause != whypb.Cause_CAUSE_RECEIVER_FAILING
+	}
+}
+
+// summarizeFinding removes the free text from a node's finding, for the same reason as [summarize].
+func summarizeFinding(f *clusterpb.Finding) {
+	if f.GetSubject().GetKind() == clusterpb.FindingSubject_KIND_NODE {
+		f.Cause, f.Remedy, f.Key, f.Commands = summarize(f.GetCause()), "Contact an administrator.", "", nil
+	}
+}
+
+// summarizeProblem summarizes the node's finding that a problem's message consists of. The messages of the managers'
+// check quote only a node's status, which [filter.nodeWarnings] covers.
+func summarizeProblem(p *quorumpb.Problem) {
+	if name, text, _ := strings.Cut(p.GetMessage(), ": "); p.GetNodeId() != "" && p.GetCheck() >= quorumpb.Problem_CHECK_NODE {
+		p.Message = name + ": " + summarize(text)
+	}
+}

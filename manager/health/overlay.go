@@ -1,0 +1,39 @@
+package health
+
+import (
+	"net/netip"
+	"slices"
+
+	"github.com/muster/muster/internal/text"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/network"
+	quorumpb "github.com/muster/muster/proto/quorum/v1"
+	whypb "github.com/muster/muster/proto/why/v1"
+)
+
+// checkOverlay reports overlay traffic that crosses public networks in plain text.
+func (a *assessment) checkOverlay() {
+	if ingress, _ := a.state.Network(network.Ingress); ingress.GetEncrypted() { // it encrypts all other networks too
+		return
+	}
+	var public []string
+	nodes := slices.Collect(a.state.Nodes())
+	for _, n := range nodes {
+		if hasPublicTunnel(n) {
+			public = append(public, a.name(n.GetId()))
+		}
+	}
+	if len(public) > 0 && len(nodes) > 1 {
+		slices.Sort(public)
+		a.warnf(quorumpb.Problem_CHECK_NETWORK, "", "the overlay is not encrypted, and uses the public addresses of %s: others can read and forge its traffic",
+			text.List(public, maxNamed)).list(whypb.Cause_CAUSE_OVERLAY_UNENCRYPTED, "")
+	}
+}
+
+func hasPublicTunnel(n *clusterpb.Node) bool {
+	addr, _ := netip.ParseAddr(n.GetDescription().GetDataAddr()) // the zero address is not global
+	// The shared address space of RFC 6598, which Tailscale uses, the benchmarking range, and the demo cluster's LAN.
+	unrouted := []string{"100.64.0.0/10", "198.18.0.0/15", "192.0.2.0/24"}
+	return addr.IsGlobalUnicast() && !addr.IsPrivate() &&
+		!slices.ContainsFunc(unrouted, func(p string) bool { return netip.MustParsePrefix(p).Contains(addr) })
+}

@@ -1,0 +1,90 @@
+package findings
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/muster/muster/internal/finding"
+	"github.com/muster/muster/manager/why/judge"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/lifecycle"
+	whypb "github.com/muster/muster/proto/why/v1"
+	"github.com/muster/muster/raftstore/state"
+)
+
+// list holds the findings at one time, and the inputs from which they were derived.
+type list struct {
+	state  *state.State
+	survey *survey
+	at     time.Time
+	cost   time.Duration
+
+	findings []*clusterpb.Finding
+}
+
+// next returns the list that follows l.
+func (l list) next(st *state.State, v *survey, now time.Time) list {
+	found := derive(st, v, now)
+	slices.SortStableFunc(found, func(a, b *clusterpb.Finding) int {
+		return cmp.Or(
+			cmp.Compare(b.GetSeverity(), a.GetSeverity()), cmp.Compare(a.GetSubject().GetKind(), b.GetSubject().GetKind()),
+			cmp.Compare(a.GetSubject().GetName(), b.GetSubject().GetName()),
+		)
+	})
+	earlier := byID(l.findings)
+	for _, f := range found {
+		// The state forgets the first exits of a crash loop, so an earlier list has the better start time. After a long
+		// gap, however, that list may describe a previous occurrence.
+		if f.GetStartedAt() == nil || now.Sub(l.at) < maxAge {
+			f.StartedAt = cmp.Or(earlier[finding.ID(f)].GetStartedAt(), f.GetStartedAt(), timestamppb.New(now))
+		}
+	}
+	return list{state: st, survey: v, at: now, findings: found}
+}
+
+// derive returns the findings of all sources.
+func derive(st *state.State, v *survey, now time.Time) []*clusterpb.Finding {
+	if v.lacksQuorum() { // the state may be stale
+		return v.findings()
+	}
+	nodes := judge.NodeFindings(st)
+	for n := range st.Nodes() {
+		if lifecycle.Down(n) {
+			nodes = append(nodes, judge.Outage(st, n, v.outages[outageOf(n)].report, now))
+		}
+	}
+	reported := byID(nodes)
+	managers := slices.DeleteFunc(v.findings(), func(f *clusterpb.Finding) bool {
+		// A manager that is down or unwell has a finding with the cause. One that restarts, or has just done so, needs none.
+		n, _ := st.Node(f.GetSubject().GetId())
+		return reported[finding.ID(f)] != nil ||
+			f.GetSubject().GetKind() == clusterpb.FindingSubject_KIND_NODE && (!lifecycle.Well(n) || n.GetStatus().GetSince().AsTime().After(v.started))
+	})
+	return slices.Concat(nodes, managers, judge.ServiceFindings(st, now), judge.RouteFindings(st, now))
+}
+
+// findings returns copies of the findings of the managers' health check.
+func (v *survey) findings() (found []*clusterpb.Finding) {
+	for _, p := range v.health.GetProblems() {
+		if f := p.GetFinding(); f != nil {
+			found = append(found, proto.CloneOf(f))
+		}
+	}
+	return found
+}
+
+func (v *survey) lacksQuorum() bool {
+	return slices.ContainsFunc(v.findings(), func(f *clusterpb.Finding) bool { return finding.CauseOf(f.GetCode()) == whypb.Cause_CAUSE_NO_QUORUM })
+}
+
+func byID(found []*clusterpb.Finding) map[string]*clusterpb.Finding {
+	index := make(map[string]*clusterpb.Finding, len(found))
+	for _, f := range found {
+		index[finding.ID(f)] = f
+	}
+	return index
+}

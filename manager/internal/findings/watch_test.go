@@ -1,0 +1,116 @@
+package findings
+
+import (
+	"context"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/muster/muster/manager/control/controltest"
+	"github.com/muster/muster/manager/why/judge"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	quorumpb "github.com/muster/muster/proto/quorum/v1"
+	raftpb "github.com/muster/muster/proto/raft/v1"
+	whypb "github.com/muster/muster/proto/why/v1"
+	"github.com/muster/muster/raftstore/state"
+)
+
+// scene is a cluster with the manager m and the worker w.
+type scene struct {
+	*controltest.World
+
+	watcher  *Watcher
+	surveys  int
+	logBytes uint64
+	failure  whypb.Cause
+}
+
+func (s *scene) Survey(context.Context) (*state.State, judge.Evidence, error) {
+	s.surveys++
+	return s.State, judge.Evidence{Self: "m", Voters: []string{"m"}, Reports: map[string]judge.Report{"m": {Answer: &whypb.ExamineResponse{
+		LeaderIndex: 1, CertificateExpiresAt: timestamppb.New(time.Now().AddDate(1, 0, 0)), Replica: &quorumpb.Replica{LeaderId: "m", LogBytes: s.logBytes},
+	}, Sent: time.Unix(0, 0), Received: time.Unix(0, 0)}}}, nil
+}
+
+func (s *scene) Examine(context.Context, []string) map[string]judge.Report {
+	return map[string]judge.Report{"w": {Failure: &whypb.Finding{Cause: s.failure}}}
+}
+
+func (s *scene) observe(node string, to clusterpb.NodeStatus_State, instance string, warnings ...string) {
+	s.Apply(state.ObserveNode(&raftpb.ObserveNode{
+		Id: node, Description: &clusterpb.NodeDescription{Warnings: warnings}, Status: &clusterpb.NodeStatus{State: to, Instance: instance, Since: timestamppb.Now()},
+	}))
+}
+
+// expect polls after a delay, and compares the codes.
+func (s *scene) expect(t *testing.T, after time.Duration, want string) Snapshot {
+	t.Helper()
+	time.Sleep(after)
+	snapshot := s.watcher.Poll(t.Context())
+	var codes []string
+	for _, f := range snapshot.Findings {
+		codes = append(codes, f.GetCode())
+	}
+	if strings.Join(codes, " ") != want {
+		t.Fatalf("got %v, want %q", snapshot.Findings, want)
+	}
+	return snapshot
+}
+
+const ready, down = clusterpb.NodeStatus_STATE_READY, clusterpb.NodeStatus_STATE_DOWN
+
+func runScene(t *testing.T, f func(*testing.T, *scene)) {
+	t.Helper()
+	synctest.Test(t, func(t *testing.T) {
+		s := &scene{World: controltest.New(t), failure: whypb.Cause_CAUSE_DAEMON_STOPPED}
+		for _, id := range []string{"m", "w"} {
+			s.AddNode(id)
+			s.observe(id, ready, "first")
+		}
+		server := New(func() *state.State { return s.State }, s)
+		go func() { _ = server.Run(t.Context()) }()
+		s.watcher = server.Watch()
+		f(t, s)
+	})
+}
+
+func TestSurveysRunOnDemandAndNeedConfirmation(t *testing.T) {
+	runScene(t, func(t *testing.T, s *scene) {
+		t.Helper()
+		s.logBytes = 1 << 40
+		s.expect(t, time.Hour, "")
+		s.expect(t, time.Second, "")
+		s.expect(t, surveyPeriod, "manager-disk")
+		if s.surveys != 2 {
+			t.Errorf("%d surveys, want 2", s.surveys)
+		}
+	})
+}
+
+func TestMissingEvidenceEndsNothing(t *testing.T) {
+	runScene(t, func(t *testing.T, s *scene) {
+		t.Helper()
+		if !s.expect(t, 0, "").Unknown(&clusterpb.Finding{}) {
+			t.Error("a finding has ended at the start of the term")
+		}
+		s.observe("w", ready, "first", "disk pressure: low")
+		pressure := s.expect(t, warmUp, "disk-pressure").Findings[0]
+		s.observe("w", down, "")
+		if !s.expect(t, 0, "").Unknown(pressure) {
+			t.Error("a finding has ended because its node is down")
+		}
+		outage := s.expect(t, surveyPeriod, "daemon-stopped").Findings[0]
+		s.failure = whypb.Cause_CAUSE_NODE_UNREACHABLE
+		s.expect(t, outagePeriod, "daemon-stopped")
+		s.observe("w", ready, "second")
+		if got := s.expect(t, time.Second, ""); got.Unknown(outage) || !got.Unknown(pressure) {
+			t.Error("a restart must end the outage, and nothing else")
+		}
+		if s.expect(t, warmUp, "").Unknown(pressure) {
+			t.Error("the finding never ends")
+		}
+	})
+}

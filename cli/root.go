@@ -18,6 +18,7 @@ import (
 	"github.com/muster/muster/cli/image"
 	"github.com/muster/muster/cli/inside"
 	"github.com/muster/muster/cli/internal/delegate"
+	"github.com/muster/muster/cli/internal/findings"
 	"github.com/muster/muster/cli/internal/kube"
 	"github.com/muster/muster/cli/internal/route"
 	"github.com/muster/muster/cli/logs"
@@ -46,7 +47,7 @@ func Root(env *command.Env, more ...*cobra.Command) *cobra.Command {
 		system.New(env), system.NewEventsCommand(env), system.NewInfoCommand(env), newVersionCommand(env),
 		stack.New(env), stats.New(env), audit.NewCommand(env),
 		user.New(env), user.NewRole(env), user.NewToken(env), auth.New(env), contextcmd.New(env),
-		dashboard.NewCommand(env), kube.New(env),
+		dashboard.NewCommand(env), kube.New(env), findings.NewCommand(env),
 	)
 	root.AddCommand(slices.Concat(inside.Commands(env), imageShortcuts(env), delegate.Commands(env), more)...)
 	root.Version = env.Version

@@ -235,19 +235,22 @@ func TestScopedUsersDoNotSeeOtherTeams(t *testing.T) {
 		c.Eventually("the preemption", func() bool {
 			return len(c.Serving("billing")) == 1 && slices.ContainsFunc(c.Tasks("a_web"), lifecycle.Wanted)
 		})
+		runOnM1(ctx, c, "swarm update --acme-directory https://ca.test",
+			"service create -d --name billing2 --constraint node.hostname==none --route host=billing.org,port=80"+b+"nginx")
 		warning := "service billing: dial tcp 198.51.100.7:514: connection refused"
 		c.Leader().Warning.Store(&warning)
 		time.Sleep(20 * time.Second)
 
-		for _, line := range []string{"ListNodes", `GetNode node:"m1"`, "GetHealth", "ListTasks", "WatchEvents no_follow:true"} {
+		for _, line := range []string{"ListNodes", `GetNode node:"m1"`, "GetHealth", "ListFindings", "ListTasks", "WatchEvents no_follow:true"} {
 			viewer.expect(ctx, line, "billing")
 			ci.expect(ctx, line, succeeds, `!billing|198\.51`)
 		}
+		ci.expect(ctx, "ListFindings", "no-capacity", "node-warning", "!no-node-fits|route-order")
 		ci.expect(ctx, "ListNodes", "log drivers")
 		ci.expect(ctx, "ListTasks", "preempted by")
 		ci.expect(ctx, `Why kind:KIND_SERVICE name:"a_web"`, succeeds, `!billing|198\.51`)
 		v := visitor.New(c).SignIn("user-token=" + token.Secret())
-		for _, page := range []string{"/", "/nodes", "/nodes/m1", "/events", "/services/a_web"} {
+		for _, page := range []string{"/", "/nodes", "/nodes/m1", "/health", "/events", "/services/a_web"} {
 			v.Expect("GET "+page, 200, `!billing|198\.51`)
 		}
 

@@ -4,10 +4,12 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/spf13/cobra"
 
 	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/cli/internal/findings"
 	"github.com/muster/muster/cli/noun"
 	"github.com/muster/muster/cli/render"
 	"github.com/muster/muster/client"
@@ -20,6 +22,12 @@ import (
 
 func newListCommand(env *command.Env) *cobra.Command {
 	self := ""
+	cmd := &cobra.Command{
+		Use:     "ls [OPTIONS]",
+		Aliases: []string{"list"},
+		Short:   "List nodes",
+		Args:    command.NoArgs,
+	}
 	return noun.List[controlpb.NodeServiceClient, *controlpb.NodeView]{
 		Connect: command.Client(env, controlpb.NewNodeServiceClient),
 		Table:   listTable,
@@ -35,14 +43,13 @@ func newListCommand(env *command.Env) *cobra.Command {
 		Compare: func(a, b *controlpb.NodeView) int {
 			return cmp.Or(cmp.Compare(hostname(a.GetNode()), hostname(b.GetNode())), cmp.Compare(a.GetNode().GetId(), b.GetNode().GetId()))
 		},
-		Notes: statusMessages,
-		Rows:  noun.Each(func(v *controlpb.NodeView) render.Row { return listRow(v, self) }),
-	}.Command(env, &cobra.Command{
-		Use:     "ls [OPTIONS]",
-		Aliases: []string{"list"},
-		Short:   "List nodes",
-		Args:    command.NoArgs,
-	})
+		Notes: func(nodes []*controlpb.NodeView) []string {
+			return append(statusMessages(nodes), findings.Summary(cmd.Context(), env, func(f *clusterpb.Finding) bool {
+				return slices.ContainsFunc(nodes, func(v *controlpb.NodeView) bool { return v.GetNode().GetId() == f.GetSubject().GetId() })
+			})...)
+		},
+		Rows: noun.Each(func(v *controlpb.NodeView) render.Row { return listRow(v, self) }),
+	}.Command(env, cmd)
 }
 
 // statusMessages returns each node's status message. A message explains why the node is not ready, or

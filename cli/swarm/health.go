@@ -21,8 +21,8 @@ func newHealthCommand(env *command.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:        "health [OPTIONS]",
 		SuggestFor: []string{"status"},
-		Short:      "Check the managers and their quorum",
-		Long: "Check the raft log, disk, certificate, clock and version of every manager, and report any problems. The command works without a leader. " +
+		Short:      "Check the managers, the data path and the certificates",
+		Long: "Check the raft log, disk, certificate, clock and version of every manager, and report the cluster's findings. The command works without a leader. " +
 			"The exit status is 1 if the cluster is unhealthy; warnings do not count.",
 		Args: command.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -73,6 +73,9 @@ func writeHealth(w io.Writer, r healthreport.Report) error {
 	fmt.Fprintf(w, "\n%s\n", healthreport.Quorum(r))
 	for _, p := range r.Problems {
 		fmt.Fprintf(w, "%s: %s\n", p.Severity, command.Printable(p.Message))
+		if p.Code != "" {
+			fmt.Fprintf(w, "  [%s] %s\n", command.Printable(p.Code), command.Printable(p.Remedy))
+		}
 	}
 	if r.Healthy {
 		fmt.Fprintln(w, "The cluster is healthy.")

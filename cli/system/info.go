@@ -4,14 +4,17 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/cli/internal/findings"
 	"github.com/muster/muster/cli/render"
 	"github.com/muster/muster/convert/docker"
 	"github.com/muster/muster/internal/finding"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	nodepb "github.com/muster/muster/proto/node/v1"
 )
 
@@ -73,6 +76,14 @@ func runInfo(ctx context.Context, env *command.Env, format string) error {
 	i.write(env.Out)
 	for _, warning := range finding.Warnings(s) {
 		env.Warn(command.Printable(warning))
+	}
+	if !i.Swarm.ControlAvailable {
+		return nil
+	}
+	for _, line := range findings.Summary(ctx, env, func(f *clusterpb.Finding) bool {
+		return !slices.ContainsFunc(s.GetFindings(), func(own *clusterpb.Finding) bool { return finding.ID(own) == finding.ID(f) })
+	}) {
+		env.Warn(line)
 	}
 	return nil
 }

@@ -73,6 +73,36 @@ groups:
           summary: "The certificate of {{ $labels.instance }} was not renewed in time"
           description: "Check that the node can reach a manager and that its clock is correct."
 
+      - alert: MusterRouteCertificateExpired
+        expr: max without (instance) (muster_route_certificate_expiry_timestamp_seconds > 0) < time()
+        labels: {severity: critical}
+        annotations:
+          summary: "The certificate of {{ $labels.host }} has expired"
+          description: "Clients reject it. Run: muster findings"
+
+      - alert: MusterRouteCertificateExpiring
+        expr: max without (instance) (muster_finding{code="route-certificate-expiring"}) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "The certificate of {{ $labels.subject }} expires within 14 days"
+          description: "It is stored in a secret, so muster cannot renew it. Run: muster secret update SECRET FILE"
+
+      - alert: MusterRouteCertificateOrderFailing
+        expr: max without (instance) (muster_route_certificate_order_failures) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "The certificate of {{ $labels.host }} cannot be ordered or renewed"
+          description: "Run: muster findings"
+
+      - alert: MusterFinding
+        expr: max without (instance) (muster_finding{severity="error"}) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.subject }} has the finding {{ $labels.code }}"
+          description: "For the cause and the remedy, run: muster findings"
+
       - alert: MusterServiceDegraded
         expr: max without (instance) (muster_service_running_tasks < muster_service_desired_tasks unless muster_service_is_job == 1)
         for: 10m

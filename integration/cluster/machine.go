@@ -58,6 +58,9 @@ func (l *daemonRun) machine(applied, named func(index uint64)) (*node.Machine, e
 }
 
 func (l *daemonRun) checkLogDrivers(context.Context) error {
+	if fault := l.of.Fault.Load(); fault != nil {
+		return fault
+	}
 	if warning := l.of.Warning.Load(); warning != nil {
 		return errors.New(*warning)
 	}

@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/muster/muster/daemon/node"
+	"github.com/muster/muster/internal/finding"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/resource"
 	"github.com/muster/muster/proto/role"
@@ -45,6 +46,8 @@ type Node struct {
 	GossipPortTaken atomic.Bool
 	// Warning is the problem that the node's log drivers report; nil for none.
 	Warning atomic.Pointer[string]
+	// Fault is like Warning, with the details of a finding.
+	Fault atomic.Pointer[finding.Error]
 
 	diskDelay  atomic.Int64 // a time.Duration
 	cluster    *Cluster

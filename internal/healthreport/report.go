@@ -31,7 +31,12 @@ type Manager struct {
 }
 
 // Problem is one finding. Severity is "error" or "warning", and Check is a lower-case name such as "quorum".
-type Problem struct{ Severity, Check, NodeID, Message string }
+type Problem struct {
+	Severity, Check, NodeID, Message string
+	// The remaining fields are set if the problem is in the list of findings.
+	Code, Subject, Remedy string   `json:",omitempty"`
+	Commands              []string `json:",omitempty"`
+}
 
 // Of converts the response of a health check.
 func Of(h *quorumpb.GetHealthResponse) Report {
@@ -54,6 +59,8 @@ func Of(h *quorumpb.GetHealthResponse) Report {
 	}
 	for _, p := range h.GetProblems() {
 		one := Problem{Severity: "error", Check: strings.ToLower(strings.TrimPrefix(p.GetCheck().String(), "CHECK_")), NodeID: p.GetNodeId(), Message: p.GetMessage()}
+		f := p.GetFinding()
+		one.Code, one.Subject, one.Remedy, one.Commands = f.GetCode(), f.GetSubject().GetName(), f.GetRemedy(), f.GetCommands()
 		if p.GetWarning() {
 			one.Severity = "warning"
 		}

@@ -5,6 +5,10 @@ tests:
     interval: 1m
     input_series:
       - {series: 'muster_raft_has_leader', values: 1x30}
+      - {series: 'muster_route_certificate_expiry_timestamp_seconds{host="valid"}', values: 2600x30}
+      - {series: 'muster_route_certificate_expiry_timestamp_seconds{host="pending"}', values: 0x30}
+      - {series: 'muster_route_certificate_order_failures', values: 0x20 1x9}
+      - {series: 'muster_finding{code="rolled-back",severity="warning"}', values: 1x30}
       - {series: 'muster_raft_member_reachable', values: 1x30}
       - {series: 'muster_raft_term', values: 2x20 9x9}
       - {series: 'muster_backup_overdue', values: 0x27 1x2}
@@ -37,6 +41,10 @@ tests:
     interval: 1m
     input_series:
       - {series: 'muster_raft_has_leader', values: 0x30}
+      - {series: 'muster_route_certificate_expiry_timestamp_seconds', values: 600x30}
+      - {series: 'muster_route_certificate_order_failures', values: 3x30}
+      - {series: 'muster_finding{code="route-certificate-expiring",severity="warning"}', values: 1x30}
+      - {series: 'muster_finding{code="tunnel-closed",severity="error"}', values: 1x30}
       - {series: 'muster_raft_member_reachable', values: 0x30}
       - {series: 'muster_raft_term', values: 2+1x30}
       - {series: 'muster_backup_overdue', values: 1x30}
@@ -82,3 +90,7 @@ tests:
           - {labels: '{alertname="MusterCPUThrottled"}', value: 1}
           - {labels: '{alertname="MusterMeshDrifting"}', value: 1}
           - {labels: '{alertname="MusterDNSFailing"}', value: 1}
+          - {labels: '{alertname="MusterRouteCertificateExpired"}', value: 1}
+          - {labels: '{alertname="MusterRouteCertificateExpiring"}', value: 1}
+          - {labels: '{alertname="MusterRouteCertificateOrderFailing"}', value: 1}
+          - {labels: '{alertname="MusterFinding"}', value: 1}

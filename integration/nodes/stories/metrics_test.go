@@ -87,7 +87,8 @@ func TestStatsAndMetrics(t *testing.T) {
 			`muster_route_certificate_expiry_timestamp_seconds{host="busy.test"} > time()`)
 	})
 	t.Run("an alert fires", func(t *testing.T) {
-		p.await(t, `ALERTS{alertname="MusterOutOfMemory",alertstate="firing",service="greedy"}`)
+		p.await(t, `ALERTS{alertname="MusterOutOfMemory",alertstate="firing",service="greedy"}`,
+			`muster_finding{code="out-of-memory",severity="error",kind="service",subject="greedy"} == 1`)
 	})
 	t.Run("promtool accepts the metrics", func(t *testing.T) {
 		lintMetrics(t, manager)

@@ -29,6 +29,9 @@ type Finding struct {
 	Severity ui.Status
 	// Message describes the problem and its remedy.
 	Message string
+	// Code, Remedy and Commands are set if the problem is in the list of findings.
+	Code, Remedy string
+	Commands     []string
 	// Details links to the page that has more information, if one exists.
 	Details ui.Link
 }
@@ -81,10 +84,15 @@ func (c healthResult) findings(r *ui.Request) (all []Finding) {
 	backups := ui.Link{Text: "Backups", Path: "/backups"}
 	for _, p := range c.report.Problems {
 		f := Finding{Severity: ui.Status{Text: p.Severity, Tone: toneOf(p)}, Message: human.Printable(p.Message)}
+		f.Code, f.Remedy, f.Commands = p.Code, human.Printable(p.Remedy), p.Commands
 		switch {
 		case c.cluster == nil: // add no link, because the linked pages need a quorum
 		case p.NodeID != "":
 			f.Details = ui.Link{Text: "Diagnose", Path: "/nodes/" + p.NodeID + "/why"}
+		case p.Check == "service":
+			f.Details = ui.Link{Text: "Service", Path: "/services/" + p.Subject}
+		case p.Check == "route":
+			f.Details = ui.Link{Text: "Routes", Path: "/routes"}
 		case p.Check == "backup":
 			f.Details = backups
 		case p.Check == "worker":
@@ -100,7 +108,7 @@ func (c healthResult) findings(r *ui.Request) (all []Finding) {
 	reported := slices.ContainsFunc(c.report.Problems, func(p healthreport.Problem) bool { return p.Check == "backup" })
 	if c.cluster != nil && !reported && r.Allows("POST", "/backups/run") {
 		if _, warning := backupStatus(c.cluster, time.Now()); warning != "" {
-			all = append(all, Finding{ui.Status{Text: "warning", Tone: ui.Warn}, warning, backups})
+			all = append(all, Finding{Severity: ui.Status{Text: "warning", Tone: ui.Warn}, Message: warning, Details: backups})
 		}
 	}
 	return all

@@ -3,10 +3,12 @@ package admin
 import (
 	"context"
 	"maps"
+	"slices"
 	"sync"
 	"time"
 
 	"github.com/muster/muster/gateway/dashboard/internal/ui"
+	"github.com/muster/muster/internal/healthreport"
 	"github.com/muster/muster/proto/access"
 )
 
@@ -80,6 +82,10 @@ func (m *Monitor) refresh(ctx context.Context, r *ui.Request) (c *cachedCheck, f
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), checkTimeout)
 		defer cancel()
 		result, _ = checkHealth(ctx, conn) // the health page shows the error
+		// The overview has its own sections for services and nodes.
+		result.report.Problems = slices.DeleteFunc(result.report.Problems, func(p healthreport.Problem) bool {
+			return p.Check == "service" || p.Check == "node"
+		})
 	})
 	return c, first
 }

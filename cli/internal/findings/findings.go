@@ -1,0 +1,110 @@
+// Package findings implements "muster findings", and the summary of findings that other commands print.
+package findings
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/cli/noun"
+	"github.com/muster/muster/cli/render"
+	"github.com/muster/muster/convert/human"
+	"github.com/muster/muster/internal/finding"
+	"github.com/muster/muster/internal/text"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	whypb "github.com/muster/muster/proto/why/v1"
+)
+
+// NewCommand returns "muster findings".
+func NewCommand(env *command.Env) *cobra.Command {
+	var format string
+	cmd := &cobra.Command{
+		Use:        "findings [OPTIONS]",
+		SuggestFor: []string{"problems", "alerts"},
+		Short:      "List current problems with their causes and remedies",
+		Long: "List current problems with their causes and remedies. A manager lists the findings of the whole cluster, even without a quorum. " +
+			"Any other node lists its own.",
+		Args: command.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error { return run(cmd.Context(), env, format) },
+	}
+	cmd.Flags().StringVar(&format, "format", "", `output format: table, "table TEMPLATE", json, raw or a Go template`)
+	return cmd
+}
+
+func run(ctx context.Context, env *command.Env, format string) error {
+	if err := table.Check(format); err != nil {
+		return err
+	}
+	r, err := list(ctx, env, &whypb.ListFindingsRequest{})
+	if err != nil {
+		return err
+	}
+	if err := table.Write(env.Out, format, noun.Each(row)(r.GetFindings())); err != nil || format != "" {
+		return err
+	}
+	for _, f := range r.GetFindings() {
+		fmt.Fprintf(env.Out, "\n%s: %s\n", label(f), command.Printable(f.GetRemedy()))
+		for _, line := range f.GetCommands() {
+			fmt.Fprintf(env.Out, "  %s\n", command.Printable(line))
+		}
+	}
+	if r.GetNodeOnly() {
+		fmt.Fprintln(env.Err, "This node is not a manager, so the list covers only this node.")
+	}
+	return nil
+}
+
+func list(ctx context.Context, env *command.Env, r *whypb.ListFindingsRequest) (*whypb.ListFindingsResponse, error) {
+	conn, err := env.Control()
+	if err != nil {
+		return nil, err
+	}
+	return whypb.NewFindingServiceClient(conn).ListFindings(ctx, r)
+}
+
+var table = render.Table{
+	{Field: "Severity", Header: "SEVERITY"},
+	{Field: "Code", Header: "CODE"},
+	{Field: "Kind", Header: "KIND"},
+	{Field: "Subject", Header: "SUBJECT"},
+	{Field: "StartedAt", Header: "STARTED"},
+	{Field: "Cause", Header: "CAUSE"},
+	{Field: "Remedy", Header: "REMEDY", Hidden: true},
+	{Field: "Commands", Header: "COMMANDS", Hidden: true},
+	{Field: "ID", Header: "ID", Hidden: true},
+}
+
+func row(f *clusterpb.Finding) render.Row {
+	return render.Row{
+		"ID": finding.ID(f), "Severity": finding.SeverityName(f), "Code": f.GetCode(), "Kind": finding.KindName(f), "Subject": f.GetSubject().GetName(),
+		"StartedAt": render.Cell{Value: f.GetStartedAt().AsTime().Format(time.RFC3339), Shown: human.Ago(f.GetStartedAt(), time.Now())},
+		"Cause":     f.GetCause(), "Remedy": f.GetRemedy(), "Commands": append([]string{}, f.GetCommands()...),
+	}
+}
+
+func label(f *clusterpb.Finding) string {
+	return command.Printable(f.GetCode() + " (" + f.GetSubject().GetName() + ")")
+}
+
+// Summary returns a line that names the selected findings of the cluster. It returns no line if there are none, or if
+// the daemon cannot list them.
+func Summary(ctx context.Context, env *command.Env, selects func(*clusterpb.Finding) bool) []string {
+	const maxNamed, timeout = 10, 2 * time.Second
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	r, _ := list(ctx, env, &whypb.ListFindingsRequest{Quick: true})
+	var labels []string
+	for _, f := range r.GetFindings() {
+		if selects(f) {
+			labels = append(labels, label(f))
+		}
+	}
+	if len(labels) == 0 || r.GetNodeOnly() {
+		return nil
+	}
+	return []string{"findings: " + text.List(slices.Compact(labels), maxNamed) + `; for causes and remedies, run "muster findings"`}
+}

@@ -1,0 +1,158 @@
+package integration_test
+
+import (
+	"context"
+	"crypto/ed25519"
+	"crypto/rand"
+	"crypto/x509"
+	"encoding/pem"
+	"errors"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/muster/muster/integration/cluster"
+	"github.com/muster/muster/internal/finding"
+	whypb "github.com/muster/muster/proto/why/v1"
+	"github.com/muster/muster/worker/executor"
+	"github.com/muster/muster/worker/executor/executortest"
+)
+
+// findings returns the findings as CODE:SUBJECT, separated by spaces.
+func (o operator) findings() string {
+	got := o.Nodes["m1"].Muster(o.T().Context(), "findings", "--format", "{{.Code}}:{{.Subject}}")
+	return strings.Join(strings.Fields(got.Out+got.Err), " ")
+}
+
+// keepFindings checks that the list does not change for a while.
+func (o operator) keepFindings(d time.Duration, want string) {
+	o.T().Helper()
+	for end := time.Now().Add(d); time.Now().Before(end); time.Sleep(time.Second) {
+		if got := o.findings(); got != want {
+			o.T().Fatalf("findings: %q, want %q", got, want)
+		}
+	}
+}
+
+func (o operator) awaitFindings(want string) {
+	o.T().Helper()
+	for end := time.Now().Add(25 * time.Second); o.findings() != want && time.Now().Before(end); {
+		time.Sleep(time.Second)
+	}
+	o.keepFindings(10*time.Second, want)
+}
+
+func TestViewsAgreeOnServiceFindings(t *testing.T) {
+	const create, update = "service create -d --name app ", "service update -d app "
+	for code, tt := range map[string]struct{ stage, fix string }{
+		"crash-loop":     {create + "crasher", update + "--image nginx"},
+		"no-node-fits":   {create + "--mode global --constraint node.labels.a==b nginx", "node update --label-add a=b m1"},
+		"exited":         {create + "--mode replicated-job --restart-condition none crasher", update + "--image finisher"},
+		"rollout-paused": {"service create -q --name app nginx;" + update + "--image crasher", "service rollback -d app"},
+		"rolled-back":    {"service create -q --name app --update-failure-action rollback nginx;" + update + "--image crasher", update + "--force"},
+	} {
+		t.Run(code, func(t *testing.T) {
+			cluster.Run(t, cluster.Config{Managers: 1, Mixed: true}, func(ctx context.Context, c *cluster.Cluster) {
+				o, m1 := operator{c}, c.Nodes["m1"]
+				c.Script("crasher", executortest.Behaviour{ExitAfter: 2 * time.Second, Exit: executor.Exit{Code: 1}})
+				c.Script("finisher", executortest.Behaviour{ExitAfter: time.Second})
+				runOnM1(ctx, c, strings.Split(tt.stage, ";")...)
+				o.awaitFindings(code + ":app")
+				o.keepFindings(2*time.Minute, code+":app")
+				o.run(m1, "swarm health", 0, "["+code+"]")
+				o.run(m1, "info", 0, code+" (app)")
+				if got := m1.Muster(ctx, "service", "why", "app", "--format", "{{.Cause}}"); got.Out != code+"\n" {
+					t.Errorf("service why: %+v", got)
+				}
+				runOnM1(ctx, c, tt.fix)
+				o.awaitFindings("")
+			})
+		})
+	}
+}
+
+func TestPlannedChangesAreNotFindings(t *testing.T) {
+	cluster.Run(t, cluster.Config{Managers: 3, Workers: 1, Mixed: true}, func(ctx context.Context, c *cluster.Cluster) {
+		o := operator{c}
+		c.Script("slow", executortest.Behaviour{StopDelay: 15 * time.Second})
+		runOnM1(ctx, c, "service create -q --name web --replicas 4 --stop-grace-period 1m -p mode=host,published=81,target=80 slow")
+		for _, line := range []string{"service update -d --force web", "service pause web", "service rollback -d web", "swarm leader transfer m2"} {
+			runOnM1(ctx, c, line)
+			o.keepFindings(20*time.Second, "")
+		}
+		for _, name := range []string{"w1", "m3"} {
+			c.StopGracefully(c.Nodes[name])
+			o.keepFindings(10*time.Second, "")
+			c.Restart(c.Nodes[name])
+			o.keepFindings(10*time.Second, "")
+		}
+	})
+}
+
+func TestDownNodeIsOneFinding(t *testing.T) {
+	cluster.Run(t, cluster.Config{Managers: 3, Workers: 1}, func(ctx context.Context, c *cluster.Cluster) {
+		o, m1 := operator{c}, c.Nodes["m1"]
+		runOnM1(ctx, c, "service create -q --name pinned --constraint node.hostname==w1 nginx")
+		c.Crash(c.Nodes["w1"])
+		c.PowerOff(c.Nodes["m3"])
+		time.Sleep(time.Minute)
+		o.awaitFindings("node-unreachable:m3 daemon-stopped:w1")
+		o.run(m1, "node ls", 0, "findings: node-unreachable (m3), daemon-stopped (w1);")
+		o.run(m1, "service why pinned --format {{.Cause}}", 6, "daemon-stopped")
+		started := m1.Muster(ctx, "findings", "--format", "{{.StartedAt}}").Out
+		runOnM1(ctx, c, "swarm leader transfer m2")
+		o.run(c.Nodes["m2"], "findings --format {{.StartedAt}}", 0, started)
+		c.PowerOff(c.Nodes["m2"])
+		o.awaitFindings("no-quorum:cluster node-unreachable:m2 node-unreachable:m3")
+	})
+}
+
+func TestBrokenDataPathIsUnhealthy(t *testing.T) {
+	cluster.Run(t, cluster.Config{Managers: 1, Workers: 2}, func(ctx context.Context, c *cluster.Cluster) {
+		o, m1, w2 := operator{c}, c.Nodes["m1"], c.Nodes["w2"]
+		silent := &finding.Error{Cause: whypb.Cause_CAUSE_TUNNEL_CLOSED, Severity: finding.SeverityError, Text: "w1 is silent", PeerID: c.Nodes["w1"].ID}
+		m1.Fault.Store(silent)
+		w2.Fault.Store(silent)
+		o.awaitFindings("tunnel-closed:w1")
+		o.run(m1, "swarm health", 1, "[tunnel-closed]")
+		o.run(m1, "node why w1 --format {{.Cause}}", 6, "tunnel-closed")
+		o.run(w2, "findings", 0, "w1 is silent")
+		o.run(m1, "service create -d --name web -p 8080:80 nginx", 0, "(tunnel-closed)")
+		o.run(m1, "service update -d --force web", 0, "(tunnel-closed)")
+		o.runWithInput("m1", "services: {web: {image: nginx}}", "stack deploy -d -c - shop", 0, "tunnel-closed")
+		if got := m1.Muster(ctx, "service", "create", "-d", "nginx"); strings.Contains(got.Err, "tunnel-closed") {
+			t.Errorf("a service without networks got a warning: %s", got.Err)
+		}
+		o.run(m1, "swarm upgrade", 0, "")
+		m1.Fault.Store(nil)
+		w2.Fault.Store(nil)
+		o.awaitFindings("")
+		o.run(m1, "swarm health", 0, "")
+	})
+}
+
+func TestRouteCertificatesAffectHealth(t *testing.T) {
+	cluster.Run(t, cluster.Config{Managers: 1, Mixed: true}, func(ctx context.Context, c *cluster.Cluster) {
+		o, m1 := operator{c}, c.Nodes["m1"]
+		pair := func(lifetime time.Duration) string {
+			public, private, _ := ed25519.GenerateKey(nil)
+			template := &x509.Certificate{DNSNames: []string{"a.org"}, NotAfter: time.Now().Add(lifetime)}
+			der, err := x509.CreateCertificate(rand.Reader, template, template, public, private)
+			key, keyErr := x509.MarshalPKCS8PrivateKey(private)
+			if err := errors.Join(err, keyErr); err != nil {
+				c.T().Fatal(err)
+			}
+			return string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})) + string(pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: key}))
+		}
+		o.runWithInput("m1", pair(time.Minute), "secret create pair -", 0, "")
+		runOnM1(ctx, c, "service create -q --name a --route host=a.org,port=80,tls=pair nginx")
+		o.run(m1, "swarm health", 0, "[route-certificate-expiring]")
+		time.Sleep(time.Minute)
+		o.run(m1, "swarm health", 1, "error: a.org: the certificate expired")
+		o.runWithInput("m1", pair(1000*time.Hour), "secret update pair -", 0, "")
+		o.awaitFindings("")
+		runOnM1(ctx, c, "swarm update --acme-directory https://ca.test", "service create -q --name b --route host=b.org,port=80 nginx") // the fake network has no CA
+		time.Sleep(time.Minute)
+		o.run(m1, "swarm health", 1, "[route-order-failed]")
+	})
+}

@@ -107,6 +107,16 @@ func (tx *tx) apply(c *raftpb.Change) error { //nolint:funlen // one case per ki
 	case *raftpb.Change_RecordBackup:
 		recordBackup(tx, k.RecordBackup)
 		return nil
+	case *raftpb.Change_CreateReceiver:
+		return createReceiver(tx, k.CreateReceiver)
+	case *raftpb.Change_DeleteReceiver:
+		return deleteReceiver(tx, k.DeleteReceiver.GetName())
+	case *raftpb.Change_QueueNotifications:
+		queueNotifications(tx, k.QueueNotifications)
+		return nil
+	case *raftpb.Change_RecordDelivery:
+		recordDelivery(tx, k.RecordDelivery)
+		return nil
 	case *raftpb.Change_CreateVolume:
 		return createVolume(tx, k.CreateVolume)
 	case *raftpb.Change_UpdateVolume:

@@ -19,6 +19,7 @@ var unshiftedTimes = []string{
 	"cluster.created_at", "cluster.updated_at", "cluster.recovery.at",
 	"cluster.removed_nodes.expires_at", // fixed by the certificate
 	"balancer.created_at",
+	"receiver.status.last_success_at", "receiver.status.failing_since", "receiver.queue.finding.started_at", "receiver.queue.ended_at",
 	"host.certificate.not_before", "host.certificate.not_after", // fixed by the certificate
 	"network.created_at", "network.updated_at",
 	"file.created_at", "file.updated_at", "file.revisions.created_at",

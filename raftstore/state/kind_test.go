@@ -9,6 +9,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	raftpb "github.com/muster/muster/proto/raft/v1"
 )
 
@@ -31,6 +32,9 @@ func itemOf(field protoreflect.FieldDescriptor) *raftpb.SnapshotItem {
 		}
 	}
 	item.ProtoReflect().Set(field, object)
+	if r := item.GetReceiver(); r != nil {
+		r.Spec = &clusterpb.ReceiverSpec{Name: "x"}
+	}
 	return item
 }
 

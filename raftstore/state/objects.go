@@ -27,6 +27,7 @@ type objects struct {
 
 	documents table[*clusterpb.Document]
 	imageTags table[*clusterpb.ImageTag]
+	receivers table[*clusterpb.Receiver]
 }
 
 // database is the content of a State or of a command in progress.
@@ -89,10 +90,11 @@ func newObjects() objects {
 
 		documents: newTable(documentKind()),
 		imageTags: newTable(imageTagKind()),
+		receivers: newTable(receiverKind()),
 	}
 }
 
 // tables lists every table in snapshot order. A table comes after the tables that it refers to.
 func (o *objects) tables() []anyTable {
-	return []anyTable{&o.cluster, &o.secrets, &o.networks, &o.files, &o.contents, &o.volumes, &o.nodes, &o.imageTags, &o.services, &o.balancers, &o.hosts, &o.stacks, &o.documents, &o.tasks, &o.users, &o.requests}
+	return []anyTable{&o.cluster, &o.secrets, &o.networks, &o.files, &o.contents, &o.volumes, &o.nodes, &o.imageTags, &o.services, &o.balancers, &o.hosts, &o.stacks, &o.documents, &o.tasks, &o.users, &o.receivers, &o.requests}
 }

@@ -135,6 +135,8 @@ func (d *diff) object(key object) *auditpb.Object {
 	case state.KindNode:
 		describeBy(d, o, (*state.State).Node, "spec role raft_addr")
 		o.Name = d.nodeName(key.id)
+	case state.KindReceiver:
+		describeBy(d, o, state.Receiver, "spec")
 	case state.KindService:
 		o.Name = describeBy(d, o, (*state.State).Service, serviceFields(d, key.id)).GetSpec().GetName()
 	case state.KindStack:

@@ -20,6 +20,7 @@ import (
 	"github.com/muster/muster/cli/internal/delegate"
 	"github.com/muster/muster/cli/internal/findings"
 	"github.com/muster/muster/cli/internal/kube"
+	"github.com/muster/muster/cli/internal/notify"
 	"github.com/muster/muster/cli/internal/route"
 	"github.com/muster/muster/cli/logs"
 	"github.com/muster/muster/cli/network"
@@ -45,7 +46,7 @@ func Root(env *command.Env, more ...*cobra.Command) *cobra.Command {
 		swarm.New(env), node.New(env), service.New(env), network.New(env), route.New(env), file.NewSecret(env), file.NewConfig(env), volume.New(env), images,
 		logs.NewCommand(env), taskcmd.NewCommand(env), taskcmd.NewWaitCommand(env), newInspectCommand(env),
 		system.New(env), system.NewEventsCommand(env), system.NewInfoCommand(env), newVersionCommand(env),
-		stack.New(env), stats.New(env), audit.NewCommand(env),
+		stack.New(env), stats.New(env), audit.NewCommand(env), notify.New(env),
 		user.New(env), user.NewRole(env), user.NewToken(env), auth.New(env), contextcmd.New(env),
 		dashboard.NewCommand(env), kube.New(env), findings.NewCommand(env),
 	)

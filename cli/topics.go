@@ -13,7 +13,7 @@ import (
 
 // topics groups the top-level commands in the help. The last topic gets the commands that are not listed.
 var topics = []struct{ title, commands string }{
-	{"Cluster commands", "config kube network node route secret service stack swarm task volume"},
+	{"Cluster commands", "config kube network node notify route secret service stack swarm task volume"},
 	{"Container commands", "commit compose container create diff export port prune ps rename rm run start stop update"},
 	{"Commands for tasks and containers", "attach cp debug exec inspect kill logs pause port-forward restart stats top unpause wait"},
 	{"Image commands", "build builder history image images import load login logout pull push rmi save search tag"},

@@ -30,6 +30,7 @@ import (
 	"github.com/muster/muster/manager/forward"
 	"github.com/muster/muster/manager/internal/findings"
 	"github.com/muster/muster/manager/internal/kubeapi"
+	"github.com/muster/muster/manager/internal/notify"
 	"github.com/muster/muster/manager/internal/routes"
 	"github.com/muster/muster/manager/internal/tokens"
 	"github.com/muster/muster/manager/logbroker"
@@ -72,7 +73,7 @@ type Config struct {
 	// It must not wait for the connection to be established.
 	Node func(id, addr string) (*grpc.ClientConn, error)
 	// Connect opens a raw connection to HOST:PORT. The leader uses it to check that a new manager is
-	// reachable, and to contact Prometheus, S3 servers, ACME directories and identity providers.
+	// reachable, and to contact Prometheus, S3 servers, ACME directories, identity providers and receivers.
 	Connect func(ctx context.Context, addr string) (net.Conn, error)
 	// LinkSlack extends the time in which a quorum must confirm the leader for a call, for slow links.
 	LinkSlack time.Duration
@@ -99,6 +100,7 @@ type Manager struct {
 	autoscaler *autoscale.Autoscaler
 	backups    *backups.Scheduler
 	findings   *findings.Server
+	notifier   *notify.Notifier
 	roles      *membership.Reconciler
 	inside     *forward.Inside // the leader-only services
 	director   director
@@ -124,6 +126,7 @@ func New(cfg Config) (*Manager, error) {
 		Store: cfg.Store, Connect: cfg.Connect, Hostname: cfg.Hostname, Version: cfg.Version, Log: cfg.Log.With("part", "backups"),
 	})
 	m.findings = findings.New(cfg.Store.State, cfg.Diagnoser)
+	m.notifier = notify.New(notify.Config{Store: cfg.Store, Connect: cfg.Connect, Log: cfg.Log.With("part", "notify")})
 	m.roles = &membership.Reconciler{Store: cfg.Store, Lock: membership.NewLock(), Log: cfg.Log.With("part", "roles")}
 	var err error
 	if m.inside, err = forward.NewInside(m.register, m.Standing, authz.Guard{Store: func() *raftstore.Store { return cfg.Store }}); err != nil {
@@ -148,6 +151,7 @@ func (m *Manager) register(s grpc.ServiceRegistrar) {
 		LowWaterMark: m.dispatcher.LowWaterMark, Node: m.cfg.Node, Objections: scheduler.Objections, Autoscaling: m.autoscaler.Status,
 	})
 	users.Register(s)
+	controlpb.RegisterReceiverServiceServer(s, m.notifier)
 	controlpb.RegisterRouteServiceServer(s, &routes.Server{State: m.cfg.Store.State})
 	eventspb.RegisterEventServiceServer(s, &events.Server{Store: m.cfg.Store, Journal: m.cfg.Store.Events})
 	systempb.RegisterSystemServiceServer(s, &system.Server{Store: m.cfg.Store, Node: m.cfg.Node, NamedImages: namedImages})

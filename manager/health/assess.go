@@ -86,7 +86,7 @@ type problem struct {
 func (a *assessment) newProblem(check quorumpb.Problem_Check, nodeID, text string) problem {
 	p := problem{
 		Problem: &quorumpb.Problem{Check: check, NodeId: nodeID, Message: text}, text: text,
-		subject: &clusterpb.FindingSubject{Kind: clusterpb.FindingSubject_KIND_CLUSTER, Id: a.state.Cluster().GetId(), Name: "cluster"},
+		subject: judge.ClusterSubject(a.state),
 	}
 	if nodeID != "" {
 		p.subject, p.Message = judge.NodeSubject(a.state, nodeID), a.name(nodeID)+": "+text

@@ -18,6 +18,11 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
+// ClusterSubject returns the subject of the findings about the cluster itself.
+func ClusterSubject(st *state.State) *clusterpb.FindingSubject {
+	return &clusterpb.FindingSubject{Kind: clusterpb.FindingSubject_KIND_CLUSTER, Id: st.Cluster().GetId(), Name: "cluster"}
+}
+
 // NodeSubject returns the subject of a node's findings.
 func NodeSubject(st *state.State, nodeID string) *clusterpb.FindingSubject {
 	return &clusterpb.FindingSubject{Kind: clusterpb.FindingSubject_KIND_NODE, Id: nodeID, Name: state.NodeName(st, nodeID)}

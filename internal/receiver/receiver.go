@@ -1,0 +1,75 @@
+// Package receiver contains the rules for the receivers of notifications. No error quotes its input, because a URL is
+// a secret, and a name may be a misplaced URL.
+package receiver
+
+import (
+	"cmp"
+	"net/url"
+	"strconv"
+	"strings"
+	"time"
+	"unicode"
+	"unicode/utf8"
+
+	"github.com/muster/muster/internal/errtext"
+	"github.com/muster/muster/internal/lazyregexp"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+)
+
+const (
+	// MaxURL is the length limit of a URL, in bytes.
+	MaxURL = 4096
+	// minHeartbeat limits the rate of raft writes, because each heartbeat is one.
+	minHeartbeat = 5 * time.Second
+)
+
+var validName = lazyregexp.New(`^[a-zA-Z0-9][-_.a-zA-Z0-9]{0,62}$`)
+
+// Validate rejects an invalid receiver.
+func Validate(spec *clusterpb.ReceiverSpec, rawURL string) error {
+	if h := spec.GetHeartbeat(); h != nil && h.AsDuration() < minHeartbeat {
+		return errtext.Invalidf("the heartbeat interval must be at least %s", minHeartbeat)
+	}
+	return cmp.Or(ValidateName(spec.GetName()), validateURL(rawURL, Format(spec, rawURL)))
+}
+
+// ValidateName rejects an invalid name.
+func ValidateName(name string) error {
+	if !validName.MatchString(name) {
+		return errtext.Invalidf("a receiver's name must be 1 to 63 letters, digits, hyphens, underscores and dots, starting with a letter or digit")
+	}
+	return nil
+}
+
+func validateURL(raw string, format clusterpb.ReceiverSpec_Format) error {
+	switch u, err := url.Parse(raw); {
+	case len(raw) > MaxURL:
+		return errtext.Invalidf("the URL is longer than %d bytes", MaxURL)
+	case !utf8.ValidString(raw) || strings.ContainsFunc(raw, func(r rune) bool { return r == ' ' || !unicode.IsPrint(r) }):
+		return errtext.Invalidf("the URL must be one line of text without spaces")
+	case err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Hostname() == "" || !isPort(cmp.Or(u.Port(), "80")):
+		return errtext.Invalidf("the URL must have the form http[s]://[USER:PASSWORD@]HOST[:PORT][/PATH], with special characters percent-encoded")
+	case format == clusterpb.ReceiverSpec_FORMAT_NTFY && strings.Trim(u.Path, "/") == "":
+		return errtext.Invalidf("an ntfy URL must end with the topic, as in https://ntfy.sh/TOPIC")
+	}
+	return nil
+}
+
+func isPort(s string) bool {
+	n, err := strconv.ParseUint(s, 10, 16)
+	return err == nil && n > 0
+}
+
+// Format returns the format of a receiver's messages.
+func Format(spec *clusterpb.ReceiverSpec, rawURL string) clusterpb.ReceiverSpec_Format {
+	var byHost clusterpb.ReceiverSpec_Format
+	if u, err := url.Parse(rawURL); err == nil {
+		switch strings.ToLower(u.Hostname()) {
+		case "hooks.slack.com":
+			byHost = clusterpb.ReceiverSpec_FORMAT_SLACK
+		case "ntfy.sh":
+			byHost = clusterpb.ReceiverSpec_FORMAT_NTFY
+		}
+	}
+	return cmp.Or(spec.GetFormat(), byHost, clusterpb.ReceiverSpec_FORMAT_JSON)
+}

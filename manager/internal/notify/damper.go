@@ -1,0 +1,68 @@
+package notify
+
+import (
+	"crypto/sha256"
+	"encoding/hex"
+	"time"
+
+	"github.com/muster/muster/internal/finding"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+)
+
+const (
+	// startHold is how long a finding must be present to start.
+	startHold = 2 * time.Second
+	// A finding must be absent for minEndHold to end. Each time it starts again within flapWindow, that time grows by
+	// holdFactor, up to maxEndHold.
+	minEndHold = 4 * time.Second
+	maxEndHold = 15 * time.Minute
+	holdFactor = 4
+	flapWindow = 30 * time.Minute
+)
+
+// damper turns samples of the list of findings into starts and ends. Its keys are Notification.finding_id.
+type damper map[string]*history
+
+type history struct {
+	finding *clusterpb.Finding
+	// present is the last sample, which has been the same since changedAt. active is its damped value.
+	present, active bool
+	changedAt       time.Time
+	endHold         time.Duration
+}
+
+func (d damper) observe(findings []*clusterpb.Finding, now time.Time) {
+	present := make(map[string]bool, len(findings))
+	for _, f := range findings {
+		sum := sha256.Sum256([]byte(finding.ID(f)))
+		id := hex.EncodeToString(sum[:8])
+		present[id] = true
+		if d[id] == nil {
+			d[id] = new(history)
+		}
+		d[id].finding = f
+	}
+	for id, h := range d {
+		if h.present != present[id] {
+			h.present, h.changedAt = present[id], now
+		}
+		switch unchanged := now.Sub(h.changedAt); {
+		case h.present && !h.active && unchanged >= startHold:
+			h.active = true
+			h.endHold = min(max(h.endHold*holdFactor, minEndHold), maxEndHold)
+		case !h.present && unchanged >= flapWindow:
+			delete(d, id)
+		case !h.present && unchanged >= h.endHold:
+			h.active = false
+		}
+	}
+}
+
+// ended reports whether a finding has ended, and when.
+func (d damper) ended(id string, now time.Time) (time.Time, bool) {
+	h, ok := d[id]
+	if !ok {
+		return now, true
+	}
+	return h.changedAt, !h.present && now.Sub(h.changedAt) >= max(h.endHold, minEndHold)
+}

@@ -1,0 +1,82 @@
+package notify
+
+import (
+	"context"
+	"time"
+
+	"golang.org/x/time/rate"
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	"github.com/muster/muster/internal/wait"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	raftpb "github.com/muster/muster/proto/raft/v1"
+	"github.com/muster/muster/raftstore/state"
+)
+
+const (
+	// A receiver gets messageBurst messages about findings, and then one per messageInterval.
+	messageBurst    = 20
+	messageInterval = 30 * time.Second
+	// maxBatch is the number of notifications per message. Web frameworks often reject bodies over 100 kB.
+	maxBatch = 25
+
+	minRetry      = time.Second
+	maxRetry      = time.Minute
+	maxRetryAfter = time.Hour
+)
+
+// deliver sends the messages of one receiver in order, until the receiver is removed or ctx is done. It sends at most
+// one message per second, which is Slack's limit.
+func (n *Notifier) deliver(ctx context.Context, name string, version uint64) {
+	limiter := rate.NewLimiter(rate.Every(messageInterval), messageBurst)
+	for wait.Sleep(ctx, time.Second) {
+		r, _ := state.Receiver(n.cfg.Store.State(), name)
+		if r.GetVersion() != version {
+			return
+		}
+		m, due := nextMessage(r, limiter.Tokens() >= 1, time.Now())
+		if !due {
+			continue
+		}
+		retryAfter, err := n.send(ctx, r, m)
+		switch {
+		case ctx.Err() != nil:
+			return
+		case err == nil && m.kind == kindFindings:
+			limiter.Reserve()
+		case err != nil && err.Error() != r.GetStatus().GetErr():
+			n.cfg.Log.WarnContext(ctx, "cannot deliver a notification", "receiver", name, "err", err)
+		}
+		// Without the record, the message would be sent again.
+		for n.cfg.Store.Propose(ctx, record(r, m, retryAfter, err)) != nil {
+			if !wait.Sleep(ctx, minRetry) {
+				return
+			}
+		}
+	}
+}
+
+func nextMessage(r *clusterpb.Receiver, withinRate bool, now time.Time) (m message, due bool) {
+	switch status, queue, interval := r.GetStatus(), r.GetQueue(), r.GetSpec().GetHeartbeat(); {
+	case now.Before(status.GetRetryAt().AsTime()):
+		return message{}, false
+	case len(queue) > 0 && withinRate:
+		return message{kind: kindFindings, notifications: queue[:min(len(queue), maxBatch)]}, true
+	default:
+		return message{kind: kindHeartbeat}, interval != nil && now.Sub(status.GetLastHeartbeatAt().AsTime()) >= interval.AsDuration()
+	}
+}
+
+// record returns the change that records the result of sending m.
+func record(r *clusterpb.Receiver, m message, retryAfter time.Duration, err error) *raftpb.Change {
+	d := &raftpb.RecordDelivery{
+		Receiver: r.GetSpec().GetName(), Version: r.GetVersion(),
+		Delivered: r.GetDelivered() + uint64(len(m.notifications)), Heartbeat: m.kind == kindHeartbeat,
+	}
+	if err != nil {
+		backoff := wait.Delay(minRetry, maxRetry, r.GetStatus().GetFailures()+1)
+		d.Err = err.Error()
+		d.RetryAfter = durationpb.New(max(backoff, min(retryAfter, maxRetryAfter)))
+	}
+	return state.RecordDelivery(d)
+}

@@ -1,0 +1,89 @@
+// Package notify sends the start and the end of each finding to HTTP receivers. See DESIGN.md.
+package notify
+
+import (
+	"context"
+	"log/slog"
+	"net"
+	"net/http"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/muster/muster/internal/wait"
+	"github.com/muster/muster/manager/internal/findings"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	controlpb "github.com/muster/muster/proto/control/v1"
+	"github.com/muster/muster/raftstore"
+	"github.com/muster/muster/raftstore/state"
+)
+
+const pollInterval = time.Second
+
+// Config holds the dependencies of a Notifier.
+type Config struct {
+	Store *raftstore.Store
+	// Connect opens a connection to HOST:PORT of a receiver or its proxy.
+	Connect func(ctx context.Context, addr string) (net.Conn, error)
+	Log     *slog.Logger
+}
+
+// Notifier delivers notifications and serves the ReceiverService, both on the leader.
+type Notifier struct {
+	controlpb.UnimplementedReceiverServiceServer
+	cfg       Config
+	transport http.RoundTripper
+}
+
+// New returns a Notifier.
+func New(cfg Config) *Notifier {
+	return &Notifier{cfg: cfg, transport: &http.Transport{
+		Proxy: http.ProxyFromEnvironment, DisableKeepAlives: true, MaxResponseHeaderBytes: 64 << 10, TLSHandshakeTimeout: sendTimeout,
+		DialContext: func(ctx context.Context, _, addr string) (net.Conn, error) { return cfg.Connect(ctx, addr) },
+	}}
+}
+
+// Lead queues and delivers notifications until the term ends, and then returns nil.
+func (n *Notifier) Lead(term context.Context, poll func(context.Context) findings.Snapshot) error {
+	changes := n.cfg.Store.SubscribeTo(func(r state.Ref) bool { return r.Kind == state.KindReceiver })
+	defer changes.Close()
+	var senders sync.WaitGroup
+	defer senders.Wait()
+	damping := make(damper)
+	var started uint64 // the receivers that were created up to this log index have a sender
+	for term.Err() == nil {
+		changes.Take()
+		st := n.cfg.Store.State()
+		receivers := slices.Collect(state.Receivers(st))
+		if len(receivers) == 0 {
+			select {
+			case <-term.Done():
+			case <-changes.C:
+			}
+			continue
+		}
+		for _, r := range receivers {
+			if r.GetVersion() > started {
+				senders.Go(func() { n.deliver(term, r.GetSpec().GetName(), r.GetVersion()) })
+			}
+		}
+		started = st.Index
+		n.enqueue(term, receivers, damping, poll(term))
+		wait.Sleep(term, pollInterval)
+	}
+	return nil
+}
+
+func (n *Notifier) enqueue(ctx context.Context, receivers []*clusterpb.Receiver, d damper, current findings.Snapshot) {
+	now := time.Now()
+	d.observe(current.Findings, now)
+	for _, r := range receivers {
+		name, list := r.GetSpec().GetName(), plan(r, d, current.Unknown, now)
+		if len(list) == 0 {
+			continue
+		}
+		if err := n.cfg.Store.Propose(ctx, state.QueueNotifications(name, list...)); err != nil && ctx.Err() == nil {
+			n.cfg.Log.WarnContext(ctx, "cannot queue notifications", "receiver", name, "err", err)
+		}
+	}
+}

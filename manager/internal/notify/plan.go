@@ -1,0 +1,70 @@
+package notify
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+	"time"
+
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/muster/muster/internal/text"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+)
+
+// These limits keep a full queue within one command, and a receiver within one snapshot item.
+const (
+	maxQueue = 200
+	maxOpen  = 2000
+	maxName  = 255
+	maxText  = 1000
+)
+
+// plan returns the notifications that bring a receiver up to date, as far as they fit into its queue. Starts come
+// before ends, and errors before warnings.
+func plan(r *clusterpb.Receiver, d damper, unknown func(*clusterpb.Finding) bool, now time.Time) []*clusterpb.Notification {
+	var starts, ends []*clusterpb.Notification
+	for id, h := range d {
+		if h.active && h.present && h.finding.GetSeverity() > r.GetOpen()[id].GetSeverity() {
+			starts = append(starts, &clusterpb.Notification{FindingId: id, Finding: h.finding})
+		}
+	}
+	for id, f := range r.GetOpen() {
+		if at, ended := d.ended(id, now); ended && !unknown(f) {
+			ends = append(ends, &clusterpb.Notification{FindingId: id, Finding: f, EndedAt: timestamppb.New(at)})
+		}
+	}
+	free := maxQueue - len(r.GetQueue())
+	starts = mostSevere(starts, min(free, maxOpen-len(r.GetOpen())))
+	for _, n := range starts {
+		n.Finding = truncate(n.GetFinding(), now)
+	}
+	return append(starts, mostSevere(ends, free-len(starts))...)
+}
+
+func mostSevere(list []*clusterpb.Notification, limit int) []*clusterpb.Notification {
+	slices.SortFunc(list, func(a, b *clusterpb.Notification) int {
+		return cmp.Or(
+			cmp.Compare(b.GetFinding().GetSeverity(), a.GetFinding().GetSeverity()),
+			cmp.Compare(a.GetFinding().GetSubject().GetName(), b.GetFinding().GetSubject().GetName()),
+			cmp.Compare(a.GetFindingId(), b.GetFindingId()),
+		)
+	})
+	return list[:min(len(list), max(limit, 0))]
+}
+
+// truncate returns a copy of f in which each text is one line of limited length.
+func truncate(f *clusterpb.Finding, now time.Time) *clusterpb.Finding {
+	line := func(s string, limit int) string { return text.Clean(text.Printable(s), limit) }
+	s := f.GetSubject()
+	short := &clusterpb.Finding{
+		Code: line(f.GetCode(), maxName), Severity: f.GetSeverity(), StartedAt: cmp.Or(f.GetStartedAt(), timestamppb.New(now)),
+		Subject: &clusterpb.FindingSubject{Kind: s.GetKind(), Id: line(s.GetId(), maxName), Name: line(s.GetName(), maxName)},
+		Cause:   line(f.GetCause(), maxText), Remedy: line(f.GetRemedy(), maxText), Key: line(f.GetKey(), maxName), PeerId: line(f.GetPeerId(), maxName),
+	}
+	// A truncated command could do harm, so commands are sent completely or not at all.
+	if all := strings.Join(f.GetCommands(), " "); all == line(all, maxText) {
+		short.Commands = f.GetCommands()
+	}
+	return short
+}

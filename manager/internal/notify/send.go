@@ -1,0 +1,70 @@
+package notify
+
+import (
+	"bytes"
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"net"
+	"net/http"
+	"os"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/muster/muster/internal/receiver"
+	"github.com/muster/muster/internal/retryafter"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+)
+
+const sendTimeout = 10 * time.Second
+
+// send posts one message. Its error contains neither the URL nor text from the response, which may repeat the URL.
+func (n *Notifier) send(ctx context.Context, r *clusterpb.Receiver, m message) (retryAfter time.Duration, _ error) {
+	m.clusterID, m.open = n.cfg.Store.State().Cluster().GetId(), len(r.GetOpen())
+	header, body, err := encode(m, receiver.Format(r.GetSpec(), r.GetUrl()))
+	if err != nil {
+		return 0, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, sendTimeout)
+	defer cancel()
+	request, err := http.NewRequestWithContext(ctx, http.MethodPost, r.GetUrl(), bytes.NewReader(body))
+	if err != nil {
+		return 0, redact(err)
+	}
+	request.Header = header
+	request.Header.Set("User-Agent", "muster")
+	client := http.Client{Transport: n.transport, CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
+	response, err := client.Do(request)
+	if err != nil {
+		return 0, redact(err)
+	}
+	defer response.Body.Close()
+	status := strings.TrimSpace(fmt.Sprintf("HTTP %d %s", response.StatusCode, http.StatusText(response.StatusCode)))
+	switch response.StatusCode / 100 {
+	case 2:
+		return 0, nil
+	case 3:
+		status += " (redirects are not followed)"
+	}
+	return retryafter.Of(response.Header), errors.New(status)
+}
+
+// redact replaces a request's error with a fixed text. Even the host name can be the secret part of a URL.
+func redact(err error) error {
+	var errno syscall.Errno
+	switch {
+	case errors.As(err, new(*net.DNSError)):
+		return errors.New("the host name cannot be resolved")
+	case os.IsTimeout(err):
+		return fmt.Errorf("no response within %s", sendTimeout)
+	case errors.As(err, new(*tls.CertificateVerificationError)):
+		return errors.New("the TLS certificate is untrusted, expired or for another host")
+	case errors.Is(err, http.ErrSchemeMismatch):
+		return errors.New("the server does not use TLS")
+	case errors.As(err, &errno):
+		return errno
+	}
+	return errors.New("the connection failed without a valid HTTP response")
+}

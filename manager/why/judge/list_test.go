@@ -64,8 +64,10 @@ func TestList(t *testing.T) {
 			s.reports("b", "tunnel-closed>a")
 			s.SetNode("a", clusterpb.NodeStatus_STATE_DOWN)
 		}},
-		"an older node": {"disk-pressure a node-warning a", func(s *scene) {
-			s.Apply(state.ObserveNode(&raftpb.ObserveNode{Id: "a", Description: &clusterpb.NodeDescription{Warnings: []string{"disk pressure: low", "other"}}}))
+		"an older node": {"disk-pressure a network-fault a node-warning a", func(s *scene) {
+			s.Apply(state.ObserveNode(&raftpb.ObserveNode{Id: "a", Description: &clusterpb.NodeDescription{Warnings: []string{
+				"disk pressure: low", "tunnel: b is silent", "firewall: has not responded for 3s",
+			}}}))
 		}},
 	} {
 		t.Run(name, func(t *testing.T) {

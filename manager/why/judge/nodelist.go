@@ -114,11 +114,17 @@ func classify(text string, disabling bool) whypb.Cause {
 		return whypb.Cause_CAUSE_CONTAINERD_HUNG
 	case check == "data plane":
 		return whypb.Cause_CAUSE_DATA_PLANE_FAILED
+	case check == "DNS":
+		return whypb.Cause_CAUSE_DNS_FAILED
+	case check == "network":
+		return whypb.Cause_CAUSE_SUBNET_CONFLICT
 	case disabling:
 		return whypb.Cause_CAUSE_NODE_UNWELL
+	case strings.HasPrefix(text, check+": has not responded"): // the check has timed out
 	case check == diskspace.Check:
 		return whypb.Cause_CAUSE_DISK_PRESSURE
-	case check == "firewall", check == "data path":
+	case check == "tunnel" && strings.Contains(text, "path MTU"): // tasks adapt to a small path MTU
+	case slices.Contains([]string{"firewall", "tunnel", "routing", "encrypted networks", "HTTP proxy"}, check):
 		return whypb.Cause_CAUSE_NETWORK_FAULT
 	}
 	return whypb.Cause_CAUSE_NODE_WARNING

@@ -156,3 +156,16 @@ func TestRouteCertificatesAffectHealth(t *testing.T) {
 		o.run(m1, "swarm health", 1, "[route-order-failed]")
 	})
 }
+
+func TestEncryptionEndsTheOverlayFinding(t *testing.T) {
+	cluster.Run(t, cluster.Config{Managers: 1, Workers: 1}, func(ctx context.Context, c *cluster.Cluster) {
+		o, w1 := operator{c}, c.Nodes["w1"]
+		c.StopGracefully(w1)
+		w1.DataAddr = "203.0.113.7"
+		c.Restart(w1)
+		o.awaitFindings("overlay-unencrypted:cluster")
+		o.runWithInput("m1", "y", "network rm ingress", 0, "")
+		runOnM1(ctx, c, "network create --ingress --opt encrypted ingress")
+		o.awaitFindings("")
+	})
+}

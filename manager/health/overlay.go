@@ -4,6 +4,7 @@ import (
 	"net/netip"
 	"slices"
 
+	"github.com/muster/muster/internal/cidr"
 	"github.com/muster/muster/internal/text"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/network"
@@ -31,9 +32,7 @@ func (a *assessment) checkOverlay() {
 }
 
 func hasPublicTunnel(n *clusterpb.Node) bool {
-	addr, _ := netip.ParseAddr(n.GetDescription().GetDataAddr()) // the zero address is not global
-	// The shared address space of RFC 6598, which Tailscale uses, the benchmarking range, and the demo cluster's LAN.
-	unrouted := []string{"100.64.0.0/10", "198.18.0.0/15", "192.0.2.0/24"}
-	return addr.IsGlobalUnicast() && !addr.IsPrivate() &&
-		!slices.ContainsFunc(unrouted, func(p string) bool { return netip.MustParsePrefix(p).Contains(addr) })
+	addr, _ := netip.ParseAddr(n.GetDescription().GetDataAddr()) // the zero address is not public
+	demoLAN := netip.MustParsePrefix("192.0.2.0/24")             // never routed on the internet (RFC 5737)
+	return cidr.IsPublic(addr) && !demoLAN.Contains(addr)
 }

@@ -41,7 +41,7 @@ func Serve(ctx context.Context, name string, port uint16, log *slog.Logger) erro
 	if err != nil {
 		return fmt.Errorf("create device %s: %w", Device, err)
 	}
-	dev := device.NewDevice(packets, conn.NewDefaultBind(), &device.Logger{
+	dev := device.NewDevice(packets, fragmentingBind{conn.NewDefaultBind()}, &device.Logger{
 		Verbosef: keepOneHandshakeWorker,
 		Errorf: func(format string, args ...any) {
 			log.WarnContext(ctx, "device error", "err", fmt.Sprintf(format, args...))

@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"net"
 	"os"
+	"syscall"
 
 	"golang.org/x/sync/errgroup"
 
@@ -167,5 +168,14 @@ func (tcp) Listen(addr string) (net.Listener, error) { return net.Listen("tcp", 
 
 // Dial implements node.Network.
 func (tcp) Dial(ctx context.Context, addr string) (net.Conn, error) {
-	return new(net.Dialer).DialContext(ctx, "tcp", addr)
+	return (&net.Dialer{Control: limitSegments}).DialContext(ctx, "tcp", addr)
+}
+
+// limitSegments makes both ends of a connection send packets of at most 1280 bytes. A node then stays in contact, and
+// can report the problem, on a path that silently drops larger packets.
+func limitSegments(_, _ string, conn syscall.RawConn) error {
+	const maxSegment = 1280 - 40 - 20
+	return conn.Control(func(fd uintptr) {
+		_ = syscall.SetsockoptInt(int(fd), syscall.IPPROTO_TCP, syscall.TCP_MAXSEG, maxSegment) // most paths work without it
+	})
 }

@@ -93,12 +93,13 @@ type Plane struct {
 
 	connections *census.Census[int]
 	forwarding  probe.Forwarding
+	monitor     *Monitor
 	holder      *hold.Holder
 	tasks       *tasknet.Registry
 
 	mu       sync.Mutex
-	nextSet  chan struct{}      // closed by the next Set
-	pathMTUs map[netip.Addr]int // path MTUs below the device MTU, by the node's underlay address
+	nextSet  chan struct{}  // closed by the next Set
+	pathMTUs pathmtu.Limits // replaced, never modified
 }
 
 // New returns a data plane that does nothing until it is run.
@@ -123,6 +124,7 @@ func New(cfg Config) *Plane {
 	cfg.Encryption.Netns, cfg.Encryption.Log = cfg.Netns, cfg.Log
 	p.encryption = wireguard.New(cfg.Encryption)
 	p.watcher = watch.New(cfg.Netns, cfg.Log, p.encryption.Look)
+	p.monitor = &Monitor{plane: p, changed: wait.NewSignal(), probed: wait.NewSignal()}
 	p.holder = hold.New(hold.Config{Netns: cfg.Netns, Wake: cfg.Wake, Log: cfg.Log})
 	p.connections = census.New(func(addrs []netip.Addr) (map[netip.Addr]int, time.Duration, error) {
 		return flows.CountConnections(cfg.Netns, addrs)

@@ -38,6 +38,14 @@ const (
 	ForwardDropped = probe.ForwardDropped
 	// PortShadowed is a published port that the host itself listens on.
 	PortShadowed = probe.PortShadowed
+	// BehindNAT is a tunnel that fails because of address translation.
+	BehindNAT = probe.BehindNAT
+	// FamilyMismatch is a node whose data-path address is in the other address family.
+	FamilyMismatch = probe.FamilyMismatch
+	// PeerUnreachable is a node that responds neither through a tunnel nor outside it.
+	PeerUnreachable = probe.PeerUnreachable
+	// NotListening is a task that listens on a published port, but not in the address family of its clients.
+	NotListening = probe.NotListening
 )
 
 // Probe tests the paths that requests take and lists the problems in human-readable form. It finds
@@ -60,7 +68,7 @@ func (p *Plane) Probe(ctx context.Context) []Finding {
 func (p *Plane) prober(w *Want) probe.Prober {
 	return probe.Prober{
 		Netns: p.cfg.Netns, Want: w, Port: p.cfg.Port, VNI: p.cfg.VNI, Forwarding: &p.forwarding, SilentPeers: p.encryption.Silent,
-		MTU: func() int { return int(p.mtu.Load()) },
+		MTU: func() int { return int(p.mtu.Load()) }, Limits: pathLimits(p),
 	}
 }
 
@@ -90,12 +98,29 @@ func (t Trace) Ways(ctx context.Context, nodeIDs []string) (lines []string) {
 	if w == nil {
 		return []string{"the data plane of this node has not received its desired state yet"}
 	}
-	some := *w
-	some.Nodes = slices.DeleteFunc(slices.Clone(w.Nodes), func(n Node) bool { return !slices.Contains(nodeIDs, n.ID) })
-	for _, f := range t.Plane.prober(&some).Paths(ctx) {
+	for _, f := range t.Plane.prober(withNodes(w, nodeIDs)).Paths(ctx) {
 		lines = append(lines, f.Text)
 	}
 	return lines
+}
+
+// Tunnels returns no findings if at least one of the nodes responds through the tunnel that carries published ports.
+// Otherwise it returns the cause for each node, within 4 s. It returns Unavailable while there is no such tunnel.
+func (t Trace) Tunnels(ctx context.Context, nodeIDs []string) ([]Finding, error) {
+	w := t.Plane.want.Load()
+	if w == nil {
+		return nil, probe.ErrNoTunnel
+	}
+	return t.Plane.prober(withNodes(w, nodeIDs)).AnyTunnel(ctx)
+}
+
+// withNodes returns the Want with only the given peers.
+func withNodes(w *Want, nodeIDs []string) *Want {
+	isOther := func(n Node) bool { return !slices.Contains(nodeIDs, n.ID) }
+	some := *w
+	some.Nodes = slices.DeleteFunc(slices.Clone(w.Nodes), isOther)
+	some.OtherFamily = slices.DeleteFunc(slices.Clone(w.OtherFamily), isOther)
+	return &some
 }
 
 // Obstructed reports the third-party rules that drop the packets this node forwards, or returns
@@ -178,6 +203,12 @@ func (p *Plane) Silent(_ context.Context, taskID string, ports []uint16) (silent
 		}
 	}
 	return silent, nil
+}
+
+// IPv4Only reports whether a task accepts IPv4 but not IPv6 connections on a TCP port.
+func (p *Plane) IPv4Only(taskID string, port uint16) bool {
+	v4, v6, err := listeners.Families(p.cfg.netns(taskID), Listener{Protocol: unix.IPPROTO_TCP, Port: port})
+	return err == nil && v4 && !v6
 }
 
 // Listening returns the addresses on which the task listens on a TCP or UDP port. The unspecified

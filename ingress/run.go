@@ -101,7 +101,8 @@ func startLoops(ctx context.Context, p *Plane) (join func()) {
 	wg.Go(func() { p.encryption.Run(ctx) })
 	wg.Go(func() { p.holder.Run(ctx) })
 	wg.Go(func() { sweepFlows(ctx, p) })
-	wg.Go(func() { discoverPathMTUs(ctx, p) })
+	wg.Go(func() { p.monitor.ping(ctx) })
+	wg.Go(func() { p.monitor.survey(ctx) })
 	return wg.Wait
 }
 

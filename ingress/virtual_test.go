@@ -13,7 +13,7 @@ import (
 
 	"github.com/muster/muster/ingress/echo"
 	"github.com/muster/muster/ingress/internal/desired/desiredtest"
-	"github.com/muster/muster/ingress/internal/pathmtu"
+	"github.com/muster/muster/ingress/internal/tunnel"
 	"github.com/muster/muster/ingress/namespace"
 )
 
@@ -81,7 +81,7 @@ func TestVirtualAddresses(t *testing.T) {
 			}
 		}
 		err := namespace.In(l.netnsOf(client), func() error {
-			_, err := echo.Answered(t.Context(), []echo.Request{{To: virtual, Size: pathmtu.SmallEcho}})
+			_, err := echo.Answered(t.Context(), []echo.Request{{To: virtual, Size: tunnel.SmallEcho}})
 			return err
 		})
 		if err != nil {

@@ -2,14 +2,13 @@
 package echo
 
 import (
+	"cmp"
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"math/rand/v2"
 	"net"
 	"net/netip"
-	"os"
 	"slices"
 	"syscall"
 	"time"
@@ -34,6 +33,8 @@ type Request struct {
 	// Either may be zero.
 	From   netip.Addr
 	Device int
+	// Via, if set, is the address whose route an IPv4 request takes instead of the route to To. It requires From.
+	Via netip.Addr
 	// Mark is the firewall mark that selects the route, through policy routing.
 	Mark uint32
 	// Size is the IP packet size in bytes. The packet is not fragmented locally.
@@ -44,11 +45,21 @@ type Request struct {
 // requests must have the same address family. An echo reply counts as a response. A "host unreachable" error also
 // counts, because it proves the round trip too. A node's kernel sends that error if no task has the address.
 func Answered(ctx context.Context, echoes []Request) ([]bool, error) {
-	got := make([]bool, len(echoes))
-	if len(echoes) == 0 {
+	probes := make([][]Request, len(echoes))
+	for i, e := range echoes {
+		probes[i] = slices.Repeat([]Request{e}, maxAttempts)
+	}
+	return Try(ctx, probes)
+}
+
+// Try is like [Answered], but each probe lists its attempts, which are sent 400 ms apart until one gets a response. All
+// probes must have the same number of attempts, at least one. If From equals To, the request's return is a response.
+func Try(ctx context.Context, probes [][]Request) ([]bool, error) {
+	got := make([]bool, len(probes))
+	if len(probes) == 0 {
 		return got, nil
 	}
-	fam := familyOf(echoes[0].To)
+	fam := familyOf(probes[0][0].To)
 	packets, err := new(net.ListenConfig).ListenPacket(ctx, fam.network, fam.any)
 	if err != nil {
 		return nil, fmt.Errorf("open ICMP socket: %w", err)
@@ -60,16 +71,21 @@ func Answered(ctx context.Context, echoes []Request) ([]bool, error) {
 		return nil, fmt.Errorf("open ICMP socket: got a %T", packets)
 	}
 	id := rand.IntN(1 << 16) //nolint:gosec // identifies our replies, not security-sensitive
-	for range maxAttempts {
-		for i, e := range echoes {
+	responses, err := fam.listen(id)
+	if err != nil {
+		return nil, err
+	}
+	defer func() { _ = unix.Close(responses) }()
+	for attempt := range probes[0] {
+		for i, p := range probes {
 			if got[i] {
 				continue
 			}
-			if err := fam.send(conn, e, id, i); err != nil {
+			if err := fam.send(conn, p[attempt], id, i); err != nil {
 				return nil, err
 			}
 		}
-		if err := fam.collect(conn, id, got); err != nil {
+		if err := fam.collect(ctx, responses, id, got); err != nil {
 			return nil, err
 		}
 		if !slices.Contains(got, false) {
@@ -86,45 +102,66 @@ type family struct {
 	noHost                 int // ICMP code for an unreachable route
 	request                icmp.Type
 	level, option, noSplit int // socket option: do not fragment, do not cache the path MTU
+	ownHeader              int // socket option: the caller writes the IP header
+	etherType              uint16
+	protocolOffset         uint32 // in the IP header
 }
 
 func familyOf(to netip.Addr) family {
 	if to.Is4() {
 		return family{
 			"ip4:icmp", "0.0.0.0", unix.IPPROTO_ICMP, ipv4.HeaderLen, 1,
-			ipv4.ICMPTypeEcho, unix.IPPROTO_IP, unix.IP_MTU_DISCOVER, unix.IP_PMTUDISC_PROBE,
+			ipv4.ICMPTypeEcho, unix.IPPROTO_IP, unix.IP_MTU_DISCOVER, unix.IP_PMTUDISC_PROBE, unix.IP_HDRINCL, unix.ETH_P_IP, 9,
 		}
 	}
 	return family{
 		"ip6:ipv6-icmp", "::", unix.IPPROTO_ICMPV6, ipv6.HeaderLen, 0,
-		ipv6.ICMPTypeEchoRequest, unix.IPPROTO_IPV6, unix.IPV6_MTU_DISCOVER, unix.IPV6_PMTUDISC_PROBE,
+		ipv6.ICMPTypeEchoRequest, unix.IPPROTO_IPV6, unix.IPV6_MTU_DISCOVER, unix.IPV6_PMTUDISC_PROBE, unix.IPV6_HDRINCL, unix.ETH_P_IPV6, 6,
 	}
 }
 
-const icmpHeader = 8 // size of the echo header in bytes
+const (
+	icmpHeader = 8 // size of the echo header in bytes
+	idOffset   = 4 // of the ID in that header
+)
+
+// marshal returns the ICMP message. It adds the IP header if the kernel would write another destination.
+func (f family) marshal(e Request, id, seq int) ([]byte, error) {
+	data := make([]byte, max(0, e.Size-f.header-icmpHeader))
+	msg, err := (&icmp.Message{Type: f.request, Body: &icmp.Echo{ID: id, Seq: seq, Data: data}}).Marshal(nil)
+	if err != nil || !e.Via.IsValid() {
+		return msg, err
+	}
+	header, err := (&ipv4.Header{Len: f.header, Flags: ipv4.DontFragment, TTL: 64, Protocol: f.protocol, Src: e.From.AsSlice(), Dst: e.To.AsSlice()}).Marshal()
+	return append(header, msg...), err
+}
 
 func (f family) send(conn *net.IPConn, e Request, id, seq int) error {
 	raw, err := conn.SyscallConn()
 	if err != nil {
 		return fmt.Errorf("set up ICMP socket: %w", err)
 	}
+	hasHeader := 0
+	if e.Via.IsValid() {
+		hasHeader = 1
+	}
 	var failed error
 	err = raw.Control(func(fd uintptr) {
 		failed = errors.Join(
 			unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_MARK, int(e.Mark)),
 			unix.SetsockoptInt(int(fd), f.level, f.option, f.noSplit),
+			unix.SetsockoptInt(int(fd), f.level, f.ownHeader, hasHeader),
 		)
 	})
 	if err := errors.Join(err, failed); err != nil {
 		return fmt.Errorf("set up ICMP socket: %w", err)
 	}
-	data := make([]byte, max(0, e.Size-f.header-icmpHeader))
-	msg, err := (&icmp.Message{Type: f.request, Body: &icmp.Echo{ID: id, Seq: seq, Data: data}}).Marshal(nil)
+	msg, err := f.marshal(e, id, seq)
 	if err != nil {
 		return fmt.Errorf("build echo request: %w", err)
 	}
 	control := &ipv4.ControlMessage{Src: e.From.AsSlice(), IfIndex: e.Device}
-	_, _, err = conn.WriteMsgIP(msg, control.Marshal(), &net.IPAddr{IP: e.To.AsSlice()})
+	_, _, err = conn.WriteMsgIP(msg, control.Marshal(), &net.IPAddr{IP: cmp.Or(e.Via, e.To).AsSlice()})
 	if isUnroutable(err) {
 		return nil // a missing route is a probe result, not an error
 	}
@@ -137,51 +174,4 @@ func isUnroutable(err error) bool {
 	return errors.As(err, &errno) && slices.Contains([]syscall.Errno{
 		unix.EHOSTUNREACH, unix.ENETUNREACH, unix.EMSGSIZE, unix.EPERM, unix.ENOBUFS, unix.EINVAL, unix.EACCES, unix.EADDRNOTAVAIL,
 	}, errno)
-}
-
-// collect records responses until all have arrived or the timeout expires.
-func (f family) collect(conn net.PacketConn, id int, got []bool) error {
-	if err := conn.SetReadDeadline(time.Now().Add(attemptTimeout)); err != nil {
-		return fmt.Errorf("set up ICMP socket: %w", err)
-	}
-	buf := make([]byte, 64<<10)
-	for slices.Contains(got, false) {
-		n, _, err := conn.ReadFrom(buf)
-		if errors.Is(err, os.ErrDeadlineExceeded) {
-			return nil
-		}
-		if err != nil {
-			return fmt.Errorf("read ICMP: %w", err)
-		}
-		if i, ok := f.parseReply(buf[:n], id); ok && i < len(got) {
-			got[i] = true
-		}
-	}
-	return nil
-}
-
-// parseReply returns the sequence number of the echo request that a message responds to. ok is false unless that
-// request has the given id.
-func (f family) parseReply(b []byte, id int) (seq int, ok bool) {
-	msg, err := icmp.ParseMessage(f.protocol, b)
-	if err != nil {
-		return 0, false
-	}
-	switch body := msg.Body.(type) {
-	case *icmp.Echo:
-		isReply := msg.Type == ipv4.ICMPTypeEchoReply || msg.Type == ipv6.ICMPTypeEchoReply
-		return body.Seq, isReply && body.ID == id
-	case *icmp.DstUnreach:
-		if msg.Code != f.noHost {
-			return 0, false // other codes come from a firewall, and do not count as a response
-		}
-		// The body quotes our request: the IP header, then type, code, checksum, ID and sequence
-		// number.
-		if len(body.Data) < f.header+icmpHeader {
-			return 0, false
-		}
-		own := body.Data[f.header:]
-		return int(binary.BigEndian.Uint16(own[6:])), int(binary.BigEndian.Uint16(own[4:])) == id
-	}
-	return 0, false
 }

@@ -15,7 +15,7 @@ import (
 func forward(f family, n Names) []Rule {
 	accept, drop := verdict(expr.VerdictAccept), verdict(expr.VerdictDrop)
 	outside := slices.Concat(iifNot(n.Tasks), n.notFromNodes())
-	return slices.Concat([]Rule{
+	return slices.Concat(clampMSS(f, n), []Rule{
 		// Drop VXLAN frames from tasks. Such a frame would leave with the node's address, which other nodes trust.
 		rule(f.nft, "drop VXLAN from tasks", toPort(n.VXLANPort), iif(n.Tasks), counter(), drop),
 		rule(f.nft, "drop reply from wrong node", ctDirection(ctReply), n.fromNodes(), ctAny(expr.CtKeySTATE, ctEstablished),
@@ -35,6 +35,7 @@ func forward(f family, n Names) []Rule {
 		rule(f.nft, "accept same network", iif(n.Tasks), f.pair(), []expr.Any{in(Together, false)}, accept),
 		rule(f.nft, "accept same network", n.fromNodes(), f.pair(), []expr.Any{in(Together, false)}, accept),
 		rule(f.nft, "accept task to remote node", iif(n.Tasks), n.toNodes(), []expr.Any{f.addr(true, 0)}, inMap(Machines), accept),
+	}, reflectProbes(f, n), []Rule{
 		rule(f.nft, "isolate networks", iif(n.Tasks), f.prohibit()),
 		rule(f.nft, "isolate networks", n.fromNodes(), counter(), drop),
 	})

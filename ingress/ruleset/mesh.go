@@ -36,6 +36,10 @@ type Names struct {
 	NoPickup bool
 	// Proxy is true if tasks may connect to the node's HTTP proxy.
 	Proxy bool
+	// Probes are the ranges of the nodes' IPv4 addresses on the two overlays.
+	Probes [2]netip.Prefix
+	// MSS6 limits the TCP segments of IPv6 connections between nodes, in bytes. 0 means no limit.
+	MSS6 uint16
 }
 
 // fromNodes and toNodes match packets that enter and leave through the VXLAN devices.
@@ -190,7 +194,7 @@ func antiSpoofing(f family, n Names) []Rule {
 			rule(f.nft, "drop loopback destination from "+sender, f.inPrefix(true, loopback4()), from, counter(), verdict(expr.VerdictDrop)),
 			rule(f.nft, "drop loopback source from "+sender, f.inPrefix(false, loopback4()), from, counter(), verdict(expr.VerdictDrop)))
 	}
-	return rules
+	return append(rules, dropReflected(f, n))
 }
 
 // untracked exempts outgoing VXLAN frames from connection tracking; antiSpoofing does the same for incoming frames.

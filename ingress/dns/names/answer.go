@@ -235,9 +235,12 @@ func (m resolution) answer(q dns.Question) Answer {
 		}
 	case service, tasks:
 		for _, s := range m.serving() {
-			if m.kind == service && len(s.Virtual) > 0 {
+			switch {
+			case m.kind == service && len(s.Virtual) > 0:
 				all = append(all, addrList{addrs: s.Virtual, ttl: ttl})
-			} else {
+			case m.kind == service && len(s.Preferred) > 0:
+				all = append(all, m.addrsOf(s.Preferred)...)
+			default:
 				all = append(all, m.addrsOf(s.Endpoints)...)
 			}
 		}

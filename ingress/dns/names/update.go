@@ -70,6 +70,9 @@ type Service struct {
 	Virtual []netip.Addr `json:"virtual,omitempty"`
 	// Endpoints are the tasks that currently accept traffic.
 	Endpoints []Endpoint `json:"endpoints,omitempty"`
+	// Preferred, if set, are the endpoints that the service's own name resolves to, because this node cannot reach the
+	// others.
+	Preferred []Endpoint `json:"preferred,omitempty"`
 	// Unready are the other tasks that should run. Only all.tasks.NAME and the names of individual tasks resolve to
 	// them. An entry without addresses reserves its hostname.
 	Unready []Endpoint `json:"unready,omitempty"`

@@ -88,7 +88,7 @@ func (t Task) equal(o Task) bool {
 func (w *Want) base() *Want {
 	b := *w
 	b.Nodes, b.Tasks, b.Guards, b.Ports, b.Services, b.Index = nil, nil, nil, nil, sharded.Map[Service]{}, 0
-	b.Outside = nil
+	b.Outside, b.OtherFamily = nil, nil
 	return &b
 }
 

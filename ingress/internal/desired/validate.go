@@ -20,6 +20,9 @@ func DropInvalidNodes(w *Want) (*Want, []error) {
 	for _, n := range w.Nodes {
 		if err := w.validateNode(n); err != nil {
 			bad = append(bad, err)
+			if n.Underlay.IsValid() && n.Underlay.Unmap().Is4() != w.Self.Underlay.Unmap().Is4() {
+				s.OtherFamily = append(s.OtherFamily, n)
+			}
 			continue
 		}
 		if other, ok := seen[n.Index]; ok {

@@ -18,6 +18,9 @@ type Want struct {
 	// Nodes are the other nodes, except those that are down. Nodes without tasks are included,
 	// because clients connect through them.
 	Nodes []Node
+	// OtherFamily are the nodes whose Underlay is not in this node's address family. The Plane moves them here from
+	// Nodes, and programs nothing for them.
+	OtherFamily []Node
 	// Tasks are the tasks on this node that have a network namespace.
 	Tasks []Task
 	// Ports are all published ports of the cluster, those without an endpoint included.
@@ -85,6 +88,15 @@ type Node struct {
 	// PathMTU is the largest packet that reaches the node over the Overlay device, in bytes, or 0 if the path supports
 	// the device's MTU. The Plane measures the path MTU and overwrites this field.
 	PathMTU int
+	// EncryptedPathMTU is like PathMTU, for the EncryptedOverlay device.
+	EncryptedPathMTU int
+	// Legacy is true if the node may run a version that does not reflect probes. Its tunnels are not monitored.
+	Legacy bool
+	// Name, ControlPort and NAT are optional, and used only for diagnosis. NAT is the address to which a router
+	// translates the node's address, unless that is Underlay.
+	Name        string
+	ControlPort uint16
+	NAT         netip.Addr
 	// Attachments are the attachments of the node's tasks.
 	Attachments []Attachment
 	// Blocks are prefixes of 256 ingress addresses that belong to the node. Attachments may omit an address in a block

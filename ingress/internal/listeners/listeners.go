@@ -33,6 +33,19 @@ func List(protocol uint8) (all []netip.AddrPort, err error) {
 	return all, err
 }
 
+// Families reports the address families in which a TCP or UDP port of a network namespace accepts external clients.
+func Families(netns string, l desired.Listener) (v4, v6 bool, err error) {
+	err = namespace.In(netns, func() error {
+		return eachListener(l.Protocol, func(at netip.AddrPort, v6Only bool) {
+			if a := at.Addr().Unmap(); at.Port() == l.Port && !a.IsLoopback() {
+				v4 = v4 || a.Is4() || a.IsUnspecified() && !v6Only
+				v6 = v6 || a.Is6()
+			}
+		})
+	})
+	return v4, v6, err
+}
+
 // eachListener calls do for each listening socket. v6Only is the socket's IPV6_V6ONLY option.
 func eachListener(protocol uint8, do func(at netip.AddrPort, v6Only bool)) error {
 	state := tcpListen

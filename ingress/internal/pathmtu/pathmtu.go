@@ -3,194 +3,138 @@
 package pathmtu
 
 import (
+	"cmp"
 	"context"
-	"net/netip"
+	"maps"
 	"slices"
-	"time"
 
 	"github.com/muster/muster/ingress/echo"
 	"github.com/muster/muster/ingress/internal/desired"
 	"github.com/muster/muster/ingress/internal/reserved"
-	"github.com/muster/muster/ingress/namespace"
+	"github.com/muster/muster/ingress/internal/tunnel"
 )
 
-// SmallEcho is the size of a packet that every path carries, in bytes.
-const SmallEcho = 100
+// Limit describes the packet sizes that a path carries, in bytes. It is zero if the path supports the overlay's MTU.
+type Limit struct {
+	// MTU is the largest packet that arrives without fragmentation.
+	MTU int
+	// Lost is the overlay's MTU if packets of that size are lost, and 0 if they arrive in fragments.
+	Lost int
+}
 
-// maxSurveyInterval limits the interval between surveys of a node. In a small cluster, the interval doubles after each
-// survey.
-const maxSurveyInterval = 5 * time.Minute
+// Limits holds the limits of paths.
+type Limits map[tunnel.Key]Limit
 
-// The interval's growth factor increases by one for every nodesPerStep nodes. Every node surveys every other node, so
-// the cluster's total cost is quadratic.
-const nodesPerStep = 16
-
-// Apply returns the Want with the discovered path MTUs, which are keyed by underlay address.
-func Apply(w *desired.Want, mtus map[netip.Addr]int) *desired.Want {
+// Apply returns the Want with the discovered path MTUs.
+func Apply(w *desired.Want, limits Limits) *desired.Want {
 	next := *w
 	next.Nodes = slices.Clone(w.Nodes)
-	for i, n := range next.Nodes {
-		next.Nodes[i].PathMTU = mtus[n.Underlay]
+	for i := range next.Nodes {
+		n := &next.Nodes[i]
+		n.PathMTU = limits[tunnel.KeyOf(n, reserved.Overlay)].MTU
+		n.EncryptedPathMTU = limits[tunnel.KeyOf(n, reserved.EncryptedOverlay)].MTU
 	}
 	return &next
 }
 
-// Schedule records when each node was first seen and when its path is surveyed next, by
-// underlay address.
-type Schedule map[netip.Addr]struct{ since, next time.Time }
-
-// Due returns the nodes that are due for a survey, and deletes the entries of removed nodes.
-func (s *Schedule) Due(nodes []desired.Node, now time.Time) (due []desired.Node) {
-	next, factor := make(Schedule, len(nodes)), time.Duration(1+len(nodes)/nodesPerStep)
-	for _, n := range nodes {
-		turn, known := (*s)[n.Underlay]
-		if !known {
-			turn.since = now
+// Update merges a survey's results into the previous limits, and returns the non-zero limits of all paths. A path
+// without a result keeps its limit.
+func (l Limits) Update(found Limits, all []tunnel.Path) Limits {
+	next := make(Limits)
+	for _, p := range all {
+		if limit, ok := l[p.Key]; ok {
+			next[p.Key] = limit
 		}
-		if !now.Before(turn.next) {
-			due, turn.next = append(due, n), now.Add(min(factor*min(now.Sub(turn.since), maxSurveyInterval), maxSurveyInterval))
-		}
-		next[n.Underlay] = turn
 	}
-	*s = next
-	return due
+	maps.Copy(next, found)
+	maps.DeleteFunc(next, func(_ tunnel.Key, limit Limit) bool { return limit == Limit{} })
+	return next
 }
 
-// Result classifies nodes by the packet sizes that their tunnel carries.
-type Result struct {
-	Silent, Narrow, Wide []desired.Node
-	// MTUs is the result of findLargestPacket for each node with a reduced path MTU.
-	MTUs []int
-}
-
-// Survey probes nodes with small packets and with packets of mtu bytes.
-func Survey(ctx context.Context, netns string, w *desired.Want, nodes []desired.Node, mtu int) (s Result, err error) {
-	err = namespace.In(netns, func() error {
-		small, err := ping(ctx, w, nodes, SmallEcho)
-		if err != nil {
-			return err
+// Survey returns the limits of the paths that respond. If a path still has its limit from before, one round of probes
+// confirms it.
+func Survey(ctx context.Context, netns string, w *desired.Want, paths []tunnel.Path, before Limits) (Limits, error) {
+	found := make(Limits)
+	err := tunnel.In(netns, paths, func(o tunnel.Overlays) error {
+		searches := make([]search, len(paths))
+		for i, p := range paths {
+			searches[i] = newSearch(o[p.Device].MTU, before[p.Key])
+			stop := queryRouters(p, searches[i].full)
+			defer stop()
 		}
-		reachable := filter(nodes, small)
-		full, err := ping(ctx, w, reachable, mtu)
-		if err != nil {
-			return err
+		for slices.ContainsFunc(searches, func(s search) bool { return len(s.sizes) > 0 }) {
+			var probes [][]echo.Request
+			for i, s := range searches {
+				for _, size := range s.sizes {
+					probes = append(probes, o.Attempts(w, paths[i], size))
+				}
+			}
+			got, err := echo.Try(ctx, probes)
+			if err != nil {
+				return err
+			}
+			for i, s := range searches {
+				searches[i] = s.next(got[:len(s.sizes)])
+				got = got[len(s.sizes):]
+			}
 		}
-		s = Result{Silent: filter(nodes, invert(small)), Narrow: filter(reachable, invert(full)), Wide: filter(reachable, full)}
-		s.MTUs, err = findLargestPacket(ctx, s.Narrow, mtu)
-		return err
+		for i, s := range searches {
+			if s.largest > 0 {
+				found[paths[i].Key] = s.limit(reportedMTU(paths[i], s.full))
+			}
+		}
+		return nil
 	})
-	return s, err
+	return found, err
 }
 
-// Update merges the survey's results into the previous path MTUs, and returns the reduced path MTUs of all nodes. A
-// node that did not respond keeps its previous value.
-func (s Result) Update(before map[netip.Addr]int, all []desired.Node) map[netip.Addr]int {
-	mtus := make(map[netip.Addr]int)
-	for _, n := range all {
-		if mtu, ok := before[n.Underlay]; ok {
-			mtus[n.Underlay] = mtu
-		}
-	}
-	for _, n := range s.Wide {
-		delete(mtus, n.Underlay)
-	}
-	for i, n := range s.Narrow {
-		if s.MTUs[i] > 0 {
-			mtus[n.Underlay] = s.MTUs[i]
-		}
-	}
-	return mtus
+// search finds the largest packet that a path carries. Each round repeats the largest size that has arrived and the
+// full size, so that a short outage is not taken for a limit.
+type search struct {
+	full    int   // the overlay's MTU
+	largest int   // the largest size that arrived in the last round, or 0
+	sizes   []int // the ascending sizes of the next round; empty at the end
+	rounds  int
 }
 
-// findLargestPacket returns, for each node, the largest packet size in bytes that gets an echo reply from the node
-// itself. It tries only sizes below size. It returns 0 if there is no reply, for example because the node's firewall
-// drops its input.
-func findLargestPacket(ctx context.Context, nodes []desired.Node, size int) ([]int, error) {
-	const parts = 16 // divisions of the remaining range in each round
-	most, less, step := make([]int, len(nodes)), slices.Repeat([]int{size}, len(nodes)), make([]int, len(nodes))
-	for {
-		var echoes []echo.Request
-		var of []int // node index of each echo request
-		for i, n := range nodes {
-			step[i] = max(1, (less[i]-most[i])/parts)
-			for s := most[i] + step[i]; s < less[i]; s += step[i] {
-				echoes, of = append(echoes, echo.Request{To: reserved.Tunnel4(n.Index), Size: s}), append(of, i)
-			}
-		}
-		if len(echoes) == 0 {
-			return most, nil
-		}
-		got, err := echo.Answered(ctx, echoes)
-		if err != nil {
-			return nil, err
-		}
-		for j, i := range of {
-			if got[j] {
-				most[i] = max(most[i], echoes[j].Size)
-			}
-		}
-		for i := range nodes {
-			if less[i] = min(less[i], most[i]+step[i]); most[i] == 0 {
-				less[i] = 0 // no replies
-			}
-		}
+func newSearch(full int, before Limit) search {
+	if before.Lost == full {
+		return search{full: full, sizes: []int{tunnel.SmallEcho, before.MTU, before.MTU + 1, full}}
 	}
+	return search{full: full, sizes: []int{tunnel.SmallEcho, full}}
 }
 
-// filter returns each nodes[i] for which yes[i] is true.
-func filter(nodes []desired.Node, yes []bool) (list []desired.Node) {
-	for i, n := range nodes {
-		if yes[i] {
-			list = append(list, n)
+// next returns the search after a round. arrived is indexed like s.sizes.
+func (s search) next(arrived []bool) search {
+	const parts, maxRounds = 40, 6 // two divisions suffice for Ethernet
+	if len(s.sizes) == 0 {
+		return s
+	}
+	next, lost := search{full: s.full, rounds: s.rounds + 1}, 0
+	for i, size := range s.sizes {
+		if arrived[i] {
+			next.largest, lost = size, 0
+		} else {
+			lost = cmp.Or(lost, size)
 		}
 	}
-	return list
+	if next.largest == 0 || lost <= next.largest+1 || next.rounds == maxRounds {
+		return next
+	}
+	for size := next.largest; size < lost; size += (lost - next.largest + parts - 1) / parts {
+		next.sizes = append(next.sizes, size)
+	}
+	next.sizes = slices.Compact(append(next.sizes, lost, s.full))
+	return next
 }
 
-func invert(list []bool) []bool {
-	inverse := make([]bool, len(list))
-	for i, v := range list {
-		inverse[i] = !v
+// limit combines the result with the MTU that routers have reported.
+func (s search) limit(reported int) Limit {
+	switch {
+	case s.largest < s.full:
+		return Limit{MTU: min(s.largest, reported), Lost: s.full}
+	case reported < s.full:
+		return Limit{MTU: reported}
 	}
-	return inverse
-}
-
-// ping reports for each node whether it replies to packets of size bytes. Nodes that do not reply are probed again at
-// an address that no task has. Such a node's kernel returns an ICMP unreachable error over the same path, even if the
-// node's firewall drops input. The second probe is only a fallback, because kernels rate-limit these errors.
-func ping(ctx context.Context, w *desired.Want, nodes []desired.Node, size int) ([]bool, error) {
-	var echoes []echo.Request
-	for _, n := range nodes {
-		echoes = append(echoes, echo.Request{To: reserved.Tunnel4(n.Index), Size: size})
-	}
-	carry, err := echo.Answered(ctx, echoes)
-	to, ok := unusedAddr(w)
-	if err != nil || !ok || !slices.Contains(carry, false) {
-		return carry, err
-	}
-	var again []echo.Request
-	var which []int
-	for i, n := range nodes {
-		if !carry[i] {
-			again, which = append(again, echo.Request{To: to, Mark: reserved.NodeMark(n.Index), Size: size}), append(which, i)
-		}
-	}
-	late, err := echo.Answered(ctx, again)
-	for i, ok := range late {
-		carry[which[i]] = ok
-	}
-	return carry, err
-}
-
-// unusedAddr returns the last address of the cluster's lowest IPv4 subnet. That address is never assigned to a task.
-func unusedAddr(w *desired.Want) (netip.Addr, bool) {
-	list := desired.Subnets(w, false)
-	if len(list) == 0 {
-		return netip.Addr{}, false
-	}
-	a := list[0].Addr().As4()
-	for bit := list[0].Bits(); bit < 32; bit++ {
-		a[bit/8] |= 0x80 >> (bit % 8)
-	}
-	return netip.AddrFrom4(a), true
+	return Limit{}
 }

@@ -2,50 +2,67 @@ package pathmtu
 
 import (
 	"fmt"
-	"net/netip"
-	"slices"
+	"maps"
 	"testing"
 	"time"
 
-	"github.com/muster/muster/ingress/internal/desired"
-	"github.com/muster/muster/ingress/internal/desired/desiredtest"
+	"github.com/muster/muster/ingress/internal/tunnel"
 )
 
-func TestSurveysBackOff(t *testing.T) {
+func somePaths(n int) (paths []tunnel.Path) {
+	for i := range n {
+		paths = append(paths, tunnel.Path{Key: tunnel.Key{NodeID: fmt.Sprint(i)}})
+	}
+	return paths
+}
+
+func TestSurveysTakeTurns(t *testing.T) {
 	var schedule Schedule
-	var got []int
-	for second := range 1200 {
-		if len(schedule.Due(desiredtest.Example().Nodes, time.Unix(int64(second), 0))) > 0 {
-			got = append(got, second)
+	got := make(map[int]string)
+	for second := range 11 {
+		for _, p := range schedule.Due(somePaths(6+second/7), time.Unix(int64(second), 0)) {
+			got[second] += p.NodeID
 		}
 	}
-	if want := []int{0, 1, 2, 4, 8, 16, 32, 64, 128, 256, 512, 812, 1112}; !slices.Equal(got, want) {
-		t.Errorf("path MTU probes were due after %v s, want %v", got, want)
+	if want := map[int]string{0: "012345", 5: "0123", 7: "6", 10: "4501"}; !maps.Equal(got, want) {
+		t.Errorf("surveys by second: %v, want %v", got, want)
 	}
 }
 
 func TestSurveyUpdatesMTUs(t *testing.T) {
-	var nodes []desired.Node
-	before := map[netip.Addr]int{addr("192.0.2.99"): 1300} // of a node that is gone
-	for i := range 5 {
-		nodes = append(nodes, desired.Node{Underlay: addr(fmt.Sprint("192.0.2.", i))})
-		before[nodes[i].Underlay] = 1300
-	}
-	found := Result{Wide: nodes[:1], Silent: nodes[1:2], Narrow: nodes[2:4], MTUs: []int{1400, 0}}
-	if got, want := fmt.Sprint(found.Update(before, nodes)), "map[192.0.2.1:1300 192.0.2.2:1400 192.0.2.3:1300 192.0.2.4:1300]"; got != want {
-		t.Errorf("%s, want %s", got, want)
+	paths := somePaths(4)
+	wide, silent, narrow, gone := paths[0].Key, paths[1].Key, paths[2].Key, paths[3].Key
+	before := Limits{wide: {MTU: 1300}, silent: {MTU: 1300}, narrow: {MTU: 1300}, gone: {MTU: 1300}}
+	got := before.Update(Limits{wide: {}, narrow: {MTU: 1400}}, paths[:3])
+	if want := (Limits{silent: {MTU: 1300}, narrow: {MTU: 1400}}); !maps.Equal(got, want) {
+		t.Errorf("%v, want %v", got, want)
 	}
 }
 
-func TestUnusedAddr(t *testing.T) {
-	for subnet, want := range map[string]string{"10.88.0.0/16": "10.88.255.255", "10.0.0.128/30": "10.0.0.131", "10.1.2.3/32": "10.1.2.3"} {
-		if got, ok := unusedAddr(&desired.Want{Networks: desiredtest.Networks(subnet, "fd88::/64")}); !ok || got.String() != want {
-			t.Errorf("unusedAddr(%s) = %s, want %s", subnet, got, want)
+func TestSearch(t *testing.T) {
+	for name, tt := range map[string]struct {
+		before Limit
+		mtus   []int // of the path, in each expected round
+		want   int
+	}{
+		"wide":               {Limit{}, []int{1450}, 1450},
+		"narrow":             {Limit{}, []int{1230, 1230, 1230}, 1230},
+		"one byte less":      {Limit{}, []int{1449, 1449, 1449}, 1449},
+		"unchanged":          {Limit{1230, 1450}, []int{1230}, 1230},
+		"wider":              {Limit{1230, 1450}, []int{1370, 1370, 1370}, 1370},
+		"large packets lost": {Limit{}, []int{100, 1450}, 1450},
+		"outage starts":      {Limit{}, []int{100, 0}, 0},
+	} {
+		s := newSearch(1450, tt.before)
+		for _, mtu := range tt.mtus {
+			var arrived []bool
+			for _, size := range s.sizes {
+				arrived = append(arrived, size <= mtu)
+			}
+			s = s.next(arrived)
+		}
+		if s.largest != tt.want || len(s.sizes) > 0 {
+			t.Errorf("%s: %+v, want the result %d", name, s, tt.want)
 		}
 	}
-	if got, ok := unusedAddr(&desired.Want{}); ok {
-		t.Errorf("unusedAddr without a network = %s, want none", got)
-	}
 }
-
-func addr(s string) netip.Addr { return netip.MustParseAddr(s) }

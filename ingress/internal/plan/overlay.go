@@ -92,6 +92,8 @@ func (o Overlay) plan(s *netstate.State, w *desired.Want, f Facts) {
 		for _, t := range o.Tunnels(w.Self.Index) {
 			s.Addrs.Add(netstate.Addr{Dev: o.Name, Addr: cidr.Host(t)})
 		}
+	} else {
+		s.Addrs.Add(netstate.Addr{Dev: o.Name, Addr: cidr.Host(reserved.OverlayAddr(o.Name, w.Self.Index))})
 	}
 	if o.encrypted {
 		s.Rules.Add(netstate.MainRule(reserved.SubnetPriority, netip.PrefixFrom(o.vtep(w.Self), reserved.WireguardBits)))
@@ -104,15 +106,40 @@ func (o Overlay) plan(s *netstate.State, w *desired.Want, f Facts) {
 	}
 }
 
+// pathMTU returns the largest packet that reaches a node, in bytes, or 0 if the path supports the device's MTU.
+func (o Overlay) pathMTU(n desired.Node) int {
+	switch {
+	case o.carriesPorts():
+		return n.PathMTU
+	case n.EncryptedPathMTU == 0 && n.PathMTU > 0: // not measured
+		return n.PathMTU - reserved.EncryptedOverhead
+	}
+	return n.EncryptedPathMTU
+}
+
+// mss6 returns the TCP segment size that fits the narrowest path, or 0 if all paths carry IPv6's minimum MTU.
+func mss6(w *desired.Want, f Facts) uint16 {
+	const headers = 40 + 20
+	least := reserved.MinMTU6
+	for _, o := range overlays(w, f) {
+		for _, n := range w.Nodes {
+			if mtu := o.pathMTU(n); mtu > 0 {
+				least = min(least, max(mtu, reserved.MinMTU4))
+			}
+		}
+	}
+	if least == reserved.MinMTU6 {
+		return 0
+	}
+	return uint16(least - headers)
+}
+
 // mtuTo returns the MTU, in bytes, of a route to an address behind another node. It returns 0 if
 // the path supports the device's MTU.
 func (o Overlay) mtuTo(n desired.Node, a netip.Addr) int {
-	if n.PathMTU == 0 {
+	mtu, least := o.pathMTU(n), reserved.MinMTU4
+	if mtu == 0 {
 		return 0
-	}
-	mtu, least := n.PathMTU, reserved.MinMTU4
-	if !o.carriesPorts() {
-		mtu -= reserved.EncryptedOverhead
 	}
 	if a.Is6() {
 		least = reserved.MinMTU6
@@ -125,8 +152,9 @@ func (o Overlay) planNode(s *netstate.State, n desired.Node, networks map[string
 	m := reserved.NodeMAC(n.Index)
 	s.FDB.Add(netstate.FDBEntry{Dev: o.Name, MAC: m, To: o.vtep(n)})
 	// Claim only the part of the tunnel range that is in use, because clouds use other parts.
-	s.Rules.Add(netstate.MainRule(reserved.SubnetPriority, netip.PrefixFrom(reserved.Tunnel4(n.Index), 24)))
+	s.Rules.Add(netstate.MainRule(reserved.SubnetPriority, netip.PrefixFrom(reserved.OverlayAddr(o.Name, n.Index), 24)))
 	tunnels := o.Tunnels(n.Index)
+	s.Routes.Add(netstate.Route{Dev: o.Name, Dst: cidr.Host(reserved.OverlayAddr(o.Name, n.Index)), Via: tunnels[0], Table: unix.RT_TABLE_MAIN})
 	for _, t := range tunnels {
 		s.Neighbors.Add(netstate.Neighbor{Dev: o.Name, IP: t, MAC: m})
 		if !o.carriesPorts() {

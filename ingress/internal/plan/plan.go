@@ -3,6 +3,8 @@
 package plan
 
 import (
+	"net/netip"
+
 	"golang.org/x/sys/unix"
 
 	"github.com/muster/muster/ingress/internal/cidr"
@@ -102,6 +104,7 @@ func names(w *desired.Want, f Facts) ruleset.Names {
 		MarkTag: reserved.MarkTag, MarkTagMask: reserved.MarkTagMask, HostAccessGroup: reserved.HostAccessGroup,
 		VNI: uint32(f.VNI), EncryptedVNI: uint32(encryptedVNI(f)), VXLANPort: uint16(f.Port), NoPickup: f.NoPickup, Proxy: f.Proxy,
 		Underlay: w.Self.Underlay.Unmap(), Public: w.Self.Public,
+		Probes: [2]netip.Prefix{reserved.OverlayRange(reserved.Overlay), reserved.OverlayRange(reserved.EncryptedOverlay)}, MSS6: mss6(w, f),
 	}
 	if desired.AllEncrypted(w.Networks) { // there is only one device, and its encrypted frames use the first VNI
 		n.VNI, n.EncryptedVNI = n.EncryptedVNI, n.VNI

@@ -17,6 +17,14 @@ const (
 	ForwardDropped
 	// PortShadowed is a published port that the host itself listens on.
 	PortShadowed
+	// BehindNAT is a tunnel that fails because of address translation.
+	BehindNAT
+	// FamilyMismatch is a node whose data-path address is in the other address family.
+	FamilyMismatch
+	// PeerUnreachable is a node that responds neither through a tunnel nor outside it.
+	PeerUnreachable
+	// NotListening is a task that listens on a published port, but not in the address family of its clients.
+	NotListening
 )
 
 // Finding is one problem with a node's network.

@@ -3,11 +3,9 @@
 package probe
 
 import (
+	"cmp"
 	"context"
-	"errors"
 	"fmt"
-	"net"
-	"net/netip"
 	"slices"
 	"strings"
 	"sync"
@@ -23,6 +21,7 @@ import (
 	"github.com/muster/muster/ingress/internal/listeners"
 	"github.com/muster/muster/ingress/internal/pathmtu"
 	"github.com/muster/muster/ingress/internal/reserved"
+	"github.com/muster/muster/ingress/internal/tunnel"
 	"github.com/muster/muster/ingress/namespace"
 	"github.com/muster/muster/ingress/wireguard"
 	"github.com/muster/muster/internal/sysctl"
@@ -50,6 +49,8 @@ type Prober struct {
 	VNI int
 	// MTU returns the MTU of the overlay, or 0 if it does not exist yet.
 	MTU func() int
+	// Limits are the last results of the path MTU surveys.
+	Limits pathmtu.Limits
 	// SilentPeers returns the WireGuard peers that do not respond.
 	SilentPeers func() []wireguard.Key
 	// Forwarding holds the node's last firewall probe.
@@ -77,7 +78,9 @@ func (p Prober) Paths(ctx context.Context) []Finding {
 }
 
 // describeNode formats a node with the address that operators recognize.
-func describeNode(n desired.Node) string { return fmt.Sprintf("%s (%s)", n.Underlay.Unmap(), n.ID) }
+func describeNode(n desired.Node) string {
+	return fmt.Sprintf("%s (%s)", n.Underlay.Unmap(), cmp.Or(n.Name, n.ID))
+}
 
 // tasks connects to one published task of each node, in each address family.
 func (p Prober) tasks(ctx context.Context) (findings []Finding, err error) {
@@ -94,9 +97,9 @@ func (p Prober) tasks(ctx context.Context) (findings []Finding, err error) {
 			continue
 		}
 		g.Go(func() error {
-			to, err := e.Addr4, p.dial(ctx, e.Addr4)
+			to, err := e.Addr4, tunnel.Dial(ctx, p.Netns, e.Addr4, dialTimeout)
 			if err == nil && ipv6 && e.Addr6.IsValid() && p.peerHasIPv6(ctx, n) {
-				to, err = e.Addr6, p.dial(ctx, e.Addr6)
+				to, err = e.Addr6, tunnel.Dial(ctx, p.Netns, e.Addr6, dialTimeout)
 			}
 			if err != nil {
 				mu.Lock()
@@ -118,7 +121,7 @@ func (p Prober) tasks(ctx context.Context) (findings []Finding, err error) {
 func (p Prober) peerHasIPv6(ctx context.Context, n desired.Node) bool {
 	var got []bool
 	err := namespace.In(p.Netns, func() (err error) {
-		got, err = echo.Answered(ctx, []echo.Request{{To: reserved.Tunnel6(n.Index), Size: pathmtu.SmallEcho}})
+		got, err = echo.Answered(ctx, []echo.Request{{To: reserved.Tunnel6(n.Index), Size: tunnel.SmallEcho}})
 		return err
 	})
 	return err == nil && got[0]
@@ -135,20 +138,6 @@ func endpointOn(w *desired.Want, n desired.Node) (e desired.Endpoint, published 
 		}
 	}
 	return desired.Endpoint{}, 0, false
-}
-
-// dial connects from this node. A refused connection counts as a response.
-func (p Prober) dial(ctx context.Context, to netip.AddrPort) error {
-	return namespace.In(p.Netns, func() error {
-		conn, err := (&net.Dialer{Timeout: dialTimeout}).DialContext(ctx, "tcp", to.String())
-		if errors.Is(err, unix.ECONNREFUSED) {
-			return nil
-		}
-		if err != nil {
-			return err
-		}
-		return conn.Close()
-	})
 }
 
 // devices checks the devices on which client traffic may arrive.

@@ -1,127 +1,155 @@
 package probe
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net/netip"
 	"slices"
 
+	"github.com/containerd/errdefs"
 	"golang.org/x/sys/unix"
 
-	"github.com/muster/muster/ingress/echo"
 	"github.com/muster/muster/ingress/internal/cidr"
 	"github.com/muster/muster/ingress/internal/desired"
-	"github.com/muster/muster/ingress/internal/kernel"
 	"github.com/muster/muster/ingress/internal/pathmtu"
 	"github.com/muster/muster/ingress/internal/reserved"
+	"github.com/muster/muster/ingress/internal/tunnel"
 	"github.com/muster/muster/ingress/wireguard"
 )
 
-// tunnels probes each node through the tunnel. The echo requests travel in VXLAN frames, like all traffic between nodes.
-func (p Prober) tunnels(ctx context.Context) (findings []Finding, err error) {
-	w, mtu := p.Want, p.MTU()
-	if mtu == 0 {
+// tunnels probes all tunnels with small and full-size packets.
+func (p Prober) tunnels(ctx context.Context) ([]Finding, error) {
+	if p.MTU() == 0 {
 		return nil, nil // there is no tunnel yet
 	}
-	found, err := pathmtu.Survey(ctx, p.Netns, w, w.Nodes, mtu)
+	working, silent, err := p.ping(ctx, tunnel.Paths(p.Want, p.Port))
 	if err != nil {
 		return nil, err
 	}
-	for _, n := range found.Silent {
-		if !desired.AllEncrypted(w.Networks) {
-			text := fmt.Sprintf("node %s does not respond through the tunnel: UDP port %d is blocked between %s and that node, or is open only for conntrack state NEW (tunnel packets are UNTRACKED), or its data plane does not work",
-				describeNode(n), desired.VXLANPort(w, p.Port), w.Self.Underlay.Unmap())
-			findings = append(findings, p.tunnelFinding(n, uint16(desired.VXLANPort(w, p.Port)), text))
-		} else if p.hasSession(n) { // Prober.encrypted reports the nodes without a session
-			findings = append(findings, p.encryptedFinding(n))
-		}
-	}
-	for i, n := range found.Narrow {
-		lower := "lower"
-		if found.MTUs[i] > 0 {
-			lower = fmt.Sprintf("%d at most", found.MTUs[i]+reserved.Overhead(w.Self.Underlay))
-		}
-		text := fmt.Sprintf("node %s responds through the tunnel, but not to packets of %d bytes: the path MTU is below the %d bytes of this node's device, so the device's MTU must be %s",
-			describeNode(n), mtu, mtu+reserved.Overhead(w.Self.Underlay), lower)
-		findings = append(findings, Finding{Fault: PathNarrow, Text: text, NodeID: n.ID})
-	}
-	return findings, nil
+	limits, err := pathmtu.Survey(ctx, p.Netns, p.Want, working, p.Limits)
+	return p.Explain(tunnel.Examine(ctx, p.Netns, silent), working, limits), err
 }
 
-// encrypted reports the nodes that encrypted traffic does not reach.
-func (p Prober) encrypted(ctx context.Context) (findings []Finding, err error) {
+// AnyTunnel returns no findings if the main overlay reaches at least one node. Otherwise it returns the cause for each.
+func (p Prober) AnyTunnel(ctx context.Context) ([]Finding, error) {
+	paths := slices.DeleteFunc(tunnel.Paths(p.Want, p.Port), func(t tunnel.Path) bool { return t.Device != reserved.Overlay })
+	if len(paths) == 0 || p.MTU() == 0 {
+		return nil, ErrNoTunnel
+	}
+	working, silent, err := p.ping(ctx, paths)
+	if err != nil || len(working) > 0 {
+		return nil, err
+	}
+	return p.Explain(tunnel.Examine(ctx, p.Netns, silent), nil, nil), nil
+}
+
+// ErrNoTunnel means that there is nothing to probe yet.
+var ErrNoTunnel = fmt.Errorf("the data plane has no tunnel to these nodes yet: %w", errdefs.ErrUnavailable)
+
+func (p Prober) ping(ctx context.Context, paths []tunnel.Path) (working, silent []tunnel.Path, err error) {
+	answered, err := tunnel.Ping(ctx, p.Netns, p.Want, paths)
+	for i, ok := range answered {
+		if ok {
+			working = append(working, paths[i])
+		} else {
+			silent = append(silent, paths[i])
+		}
+	}
+	return working, silent, err
+}
+
+// Explain returns the causes of the outages, followed by the working paths that lose full-size packets. A node has one
+// finding, unless the ports of both of its tunnels are closed.
+func (p Prober) Explain(outages []tunnel.Outage, working []tunnel.Path, limits pathmtu.Limits) (findings []Finding) {
+	explained := make(map[string]Fault)
+	for _, o := range outages {
+		if fault, ok := explained[o.NodeID]; !ok || fault == TunnelSilent {
+			f := p.outageFinding(o)
+			findings = append(findings, f)
+			explained[o.NodeID] = f.Fault
+		}
+	}
+	for _, t := range working {
+		l := limits[t.Key]
+		if _, ok := explained[t.NodeID]; ok || l.Lost == 0 {
+			continue
+		}
+		text := fmt.Sprintf("node %s responds through the tunnel, but not to packets of %d bytes: the path MTU is below the %d bytes of this node's device, so the device's MTU must be %d at most",
+			describeNode(*t.Node), l.Lost, l.Lost+t.Overhead(), l.MTU+t.Overhead())
+		findings = append(findings, Finding{Fault: PathNarrow, Text: text, NodeID: t.NodeID})
+		explained[t.NodeID] = PathNarrow
+	}
+	return findings
+}
+
+func (p Prober) outageFinding(o tunnel.Outage) Finding {
+	frames, kind := uint16(desired.VXLANPort(p.Want, p.Port)), "tunnel"
+	if o.Encrypted {
+		kind = "encrypted tunnel"
+	}
+	fault, reason := causeOf(p.Want.Self, o, frames)
+	f := Finding{
+		Fault: fault, Text: fmt.Sprintf("node %s does not respond through the %s: %s", describeNode(*o.Node), kind, reason),
+		NodeID: o.NodeID, Ports: []string{desired.PortKey{Protocol: unix.IPPROTO_UDP, Port: o.Port}.String()},
+	}
+	if fault != TunnelSilent {
+		return f
+	}
+	from := o.Underlay
+	if o.Node.NAT.IsValid() && o.HostSilent {
+		from = o.Node.NAT
+	}
+	f.Commands = OpenPort(p.Netns, cidr.Host(from), "udp", o.Port)
+	if o.Encrypted {
+		f.Commands = append(f.Commands, OpenPort(p.Netns, netip.PrefixFrom(reserved.Wireguard4(0), reserved.WireguardBits), "udp", frames)...)
+	}
+	return f
+}
+
+// causeOf returns the most likely cause of an outage. frames is the UDP port of VXLAN.
+func causeOf(self desired.Node, o tunnel.Outage, frames uint16) (fault Fault, reason string) {
+	own, peer := cmp.Or(self.Public, self.Underlay.Unmap()), o.Node
+	selfHidden, peerHidden := self.NAT.IsValid() || self.NoInbound, peer.NAT.IsValid() || peer.NoInbound
+	if selfHidden && peerHidden && !o.HostSilent && o.Underlay != own { // they share a private network
+		selfHidden, peerHidden = false, false
+	}
+	// WireGuard passes NAT at one end.
+	natMatters := !o.Encrypted || selfHidden && peerHidden
+	const translated = "%s node is behind NAT: its data-path address is %s, but other hosts see it as %s"
+	switch {
+	case own.Is4() != o.Underlay.Is4():
+		return FamilyMismatch, fmt.Sprintf("this node's data-path address %s is in the other address family, and a tunnel cannot connect IPv4 and IPv6", own)
+	case natMatters && peerHidden && self.NoInbound && peer.NoInbound:
+		return PeerUnreachable, "both nodes are behind NAT without an inbound port, so neither can reach the other"
+	case natMatters && peerHidden && !peer.NoInbound && o.HostSilent:
+		return BehindNAT, fmt.Sprintf(translated, "that", o.Underlay, peer.NAT)
+	case natMatters && selfHidden && !self.NoInbound:
+		return BehindNAT, fmt.Sprintf(translated, "this", own, self.NAT)
+	case o.HostSilent && !peerHidden:
+		return PeerUnreachable, fmt.Sprintf("neither UDP port %d nor TCP port %d responds, so there is no route from %s to that address, or a firewall drops everything",
+			o.Port, peer.ControlPort, own)
+	case o.Encrypted:
+		return TunnelSilent, fmt.Sprintf("UDP port %d is blocked between %s and that node, or one of them blocks UDP port %d on the device %s",
+			o.Port, own, frames, wireguard.Device)
+	}
+	return TunnelSilent, fmt.Sprintf("UDP port %d is blocked between %s and that node, or is open only for conntrack state NEW (tunnel packets are UNTRACKED), or its data plane does not work",
+		o.Port, own)
+}
+
+// encrypted reports the nodes whose encrypted tunnel cannot be probed, but is known to be broken.
+func (p Prober) encrypted(context.Context) (findings []Finding, err error) {
 	if !slices.ContainsFunc(p.Want.Networks, func(n desired.Network) bool { return n.Encrypted }) {
 		return nil, nil
 	}
-	var connected []desired.Node
 	for _, n := range p.Want.Nodes {
 		switch {
 		case n.Key == (wireguard.Key{}):
 			findings = append(findings, Finding{NodeID: n.ID, Text: fmt.Sprintf("node %s has no WireGuard key: no traffic is sent to it on encrypted networks", describeNode(n))})
-		case p.hasSession(n):
-			connected = append(connected, n)
-		default:
-			text := fmt.Sprintf("node %s does not respond over WireGuard: UDP port %d is blocked between %s and that node, or it cannot encrypt, which \"muster node ls\" would show",
-				describeNode(n), p.Want.EncryptedPort, p.Want.Self.Underlay.Unmap())
-			findings = append(findings, p.tunnelFinding(n, p.Want.EncryptedPort, text))
+		case n.Legacy && !desired.AllEncrypted(p.Want.Networks) && slices.Contains(p.SilentPeers(), n.Key):
+			path := tunnel.Path{Key: tunnel.KeyOf(&n, reserved.EncryptedOverlay), Node: &n, Encrypted: true, Port: p.Want.EncryptedPort}
+			findings = append(findings, p.outageFinding(tunnel.Outage{Path: path}))
 		}
 	}
-	silent, err := p.silentOnEncryptedOverlay(ctx, connected)
-	for _, n := range silent {
-		findings = append(findings, p.encryptedFinding(n))
-	}
-	return findings, err
-}
-
-// hasSession reports whether the node has a WireGuard key, and its handshake is not overdue.
-func (p Prober) hasSession(n desired.Node) bool {
-	return n.Key != (wireguard.Key{}) && !slices.Contains(p.SilentPeers(), n.Key)
-}
-
-// silentOnEncryptedOverlay returns the nodes that reply to an echo request on the first overlay, but not on the second
-// (encrypted) overlay. A handshake alone does not show that a node accepts the frames inside WireGuard. Both replies
-// return over the first overlay. This probe therefore cannot detect that this node itself blocks incoming encrypted
-// frames. The probes of the other nodes detect that case.
-func (p Prober) silentOnEncryptedOverlay(ctx context.Context, nodes []desired.Node) (silent []desired.Node, err error) {
-	err = kernel.In(p.Netns, func(k *kernel.Handle) error {
-		overlay, _ := k.Netlink.LinkByName(reserved.EncryptedOverlay)
-		// Skip the probe if there is no second overlay. Either all networks are encrypted and use the first overlay, or
-		// the drift check reports the missing device.
-		if overlay == nil {
-			return nil
-		}
-		var echoes []echo.Request
-		for _, n := range nodes {
-			plain := echo.Request{To: reserved.Tunnel4(n.Index), From: reserved.Tunnel4(p.Want.Self.Index), Size: pathmtu.SmallEcho}
-			encrypted := plain
-			encrypted.Device = overlay.Attrs().Index
-			echoes = append(echoes, plain, encrypted)
-		}
-		got, err := echo.Answered(ctx, echoes)
-		for i := range len(got) / 2 {
-			if got[2*i] && !got[2*i+1] {
-				silent = append(silent, nodes[i])
-			}
-		}
-		return err
-	})
-	return silent, err
-}
-
-// tunnelFinding returns the finding that a node does not respond on a UDP port.
-func (p Prober) tunnelFinding(n desired.Node, port uint16, text string) Finding {
-	return Finding{
-		Fault: TunnelSilent, Text: text, NodeID: n.ID, Ports: []string{desired.PortKey{Protocol: unix.IPPROTO_UDP, Port: port}.String()},
-		Commands: OpenPort(p.Netns, cidr.Host(n.Underlay.Unmap()), "udp", port),
-	}
-}
-
-// encryptedFinding returns the finding that a node does not respond to the frames inside WireGuard.
-func (p Prober) encryptedFinding(n desired.Node) Finding {
-	frames := uint16(desired.VXLANPort(p.Want, p.Port))
-	f := p.tunnelFinding(n, p.Want.EncryptedPort, fmt.Sprintf(
-		"node %s does not respond through the encrypted tunnel: UDP port %d is blocked between %s and that node, or one of them blocks UDP port %d on the device %s",
-		describeNode(n), p.Want.EncryptedPort, p.Want.Self.Underlay.Unmap(), frames, wireguard.Device))
-	f.Commands = append(f.Commands, OpenPort(p.Netns, netip.PrefixFrom(reserved.Wireguard4(0), reserved.WireguardBits), "udp", frames)...)
-	return f
+	return findings, nil
 }

@@ -106,6 +106,18 @@ const WireguardBits = nodeaddr.WireGuardBits
 // this range, and one route reaches all nodes.
 func Wireguard4(index uint32) netip.Addr { return nodeaddr.WireGuard(index) }
 
+// OverlayAddr returns a node's IPv4 address on an overlay. Only probes use the addresses on the encrypted overlay, which
+// are in 240.109.128.0/17. Replies to them return through that overlay.
+func OverlayAddr(device string, index uint32) netip.Addr {
+	if device == EncryptedOverlay {
+		return Wireguard4(1<<15 | index)
+	}
+	return Tunnel4(index)
+}
+
+// OverlayRange returns the range of OverlayAddr.
+func OverlayRange(device string) netip.Prefix { return netip.PrefixFrom(OverlayAddr(device, 0), 17) }
+
 // IsDevice reports whether a device has one of the names that the data plane reserves.
 func IsDevice(dev string) bool {
 	return dev == Overlay || dev == EncryptedOverlay || dev == wireguard.Device || strings.HasPrefix(dev, TaskLinkPrefix)

@@ -57,6 +57,8 @@ func memberChecks(host *hostcheck.Host, plane *ingress.Plane, names resolverFeed
 		outage("HTTP proxy", routes.Trouble, whypb.Cause_CAUSE_PROXY_FAILED),
 		outage("scale to zero", func(context.Context) error { return ingress.HoldTrouble(plane) }, whypb.Cause_CAUSE_WAKE_FAILED),
 		{Name: port.ConflictCheck, Look: plane.Shadowed, Period: listenerPeriod, Warning: true, Before: trouble.Doctor},
+		{Name: "tunnel", Look: ingress.MonitorOf(plane).Trouble, Period: time.Second, Warning: true},
+		scan(trouble.Check{Name: "listeners", Look: ingress.MonitorOf(plane).Listeners, Warning: true}),
 		lost,
 		incidental("log drivers", logs.Trouble, whypb.Cause_CAUSE_LOG_DELIVERY_FAILED),
 		scan(trouble.Check{Name: "firewall", Look: plane.Obstructed, Warning: true}),

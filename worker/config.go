@@ -54,6 +54,8 @@ type Config struct {
 	// State is the node's persistent state. The caller closes it after Run.
 	State *state.DB
 	Plane Plane
+	// Paths is nil if all nodes count as reachable.
+	Paths Paths
 	// Names is the DNS resolver. If it is nil, tasks have no resolver.
 	Names Names
 	// Proxy is the HTTP proxy. If it is nil, the node serves no routes.

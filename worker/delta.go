@@ -27,9 +27,9 @@ func (d *directory) since(earlier *directory) *names.Update {
 		// Remove the old record if the service is gone or has a new name. The name changes when a standalone container
 		// is renamed.
 		if before != nil && (now == nil || now.GetName() != before.GetName()) {
-			u.GoneServices = append(u.GoneServices, serviceKeyOf(before))
+			u.GoneServices = append(u.GoneServices, serviceKeyOf(before.MeshService))
 		}
-		if now != nil && (before == nil || !equalMessages(before, now)) {
+		if now != nil && (before == nil || !equalMessages(before.MeshService, now.MeshService) || !maps.Equal(before.avoided, now.avoided)) {
 			u.Services = append(u.Services, resolverService(now))
 		}
 	}

@@ -138,6 +138,11 @@ func (h *desiredState) applyServices(changed, gone []*dispatchpb.MeshService) {
 	for i, s := range gone {
 		remove[i] = state.ServiceKey(s)
 	}
+	h.putServices(put, remove)
+}
+
+// putServices stores and removes services by state.ServiceKey.
+func (h *desiredState) putServices(put map[string]*service, remove []string) {
 	h.services, h.virtual = h.services.With(put, remove...), withVirtual(h.virtual, put).With(nil, remove...)
 	h.balancers = withBalancers(h.balancers, put).With(nil, remove...)
 }

@@ -115,7 +115,7 @@ func (d *directory) needs(s *service) bool { return d.used[s.GetNetworkId()] || 
 
 // service returns the version of a service to give to the resolver, or nil if the resolver does not need
 // the service.
-func (d *directory) service(key string) *dispatchpb.MeshService {
+func (d *directory) service(key string) *service {
 	s := d.services.Get(key)
 	if s == nil || !d.needs(s) {
 		return nil
@@ -123,17 +123,20 @@ func (d *directory) service(key string) *dispatchpb.MeshService {
 	if fewer := d.serving[key]; fewer != nil {
 		s = fewer
 	}
-	return s.MeshService
+	return s
 }
 
 // resolverService converts a service to the resolver's format.
-func resolverService(s *dispatchpb.MeshService) names.Service {
+func resolverService(s *service) names.Service {
 	if s.GetBalancer() != nil {
-		return resolverBalancer(s)
+		return resolverBalancer(s.MeshService)
 	}
-	n := names.Service{Key: serviceKeyOf(s), Aliases: s.GetAliases(), Stack: s.GetStack(), Virtual: parseAddrs(s.GetVirtual())}
+	n := names.Service{Key: serviceKeyOf(s.MeshService), Aliases: s.GetAliases(), Stack: s.GetStack(), Virtual: parseAddrs(s.GetVirtual())}
 	n.Container = id.IsStandalone(s.GetServiceId())
 	n.Endpoints, n.Unready = resolverEndpoints(s.GetEndpoints()), resolverEndpoints(s.GetUnready())
+	if len(s.avoided) > 0 && len(n.Virtual) == 0 {
+		n.Preferred = resolverEndpoints(reachable(s.GetEndpoints(), s.avoided))
+	}
 	for _, p := range s.GetPorts() {
 		n.Ports = append(n.Ports, names.Port{Protocol: port.ProtocolName(p.GetProtocol()), Port: uint16(p.GetTarget())})
 	}

@@ -197,7 +197,7 @@ func TestNamesOfUnreadyTasks(t *testing.T) {
 
 func TestStandaloneContainersAreMarked(t *testing.T) {
 	for serviceID, want := range map[string]bool{"s1": false, strings.Repeat("a", 64): true} {
-		if got := resolverService(&dispatchpb.MeshService{ServiceId: serviceID}).Container; got != want {
+		if got := resolverService(newService(&dispatchpb.MeshService{ServiceId: serviceID})).Container; got != want {
 			t.Errorf("%s is a container: %t, want %t", serviceID, got, want)
 		}
 	}

@@ -98,8 +98,8 @@ func notServing(h *desiredState, tasks map[string]task.Snapshot) (ids []string) 
 	return ids
 }
 
-// followProxy acknowledges indexes as the proxy applies them, until ctx is done.
-func followProxy(ctx context.Context, p Proxy, changed func()) error {
+// followChanges calls changed after each change of p, until ctx is done. p may be nil.
+func followChanges(ctx context.Context, p interface{ Changed() <-chan struct{} }, changed func()) error {
 	for p != nil {
 		select {
 		case <-ctx.Done():

@@ -23,6 +23,8 @@ type service struct {
 	members map[string][]*dispatchpb.ServiceEndpoint
 	// outside are a balancer's endpoints on nodes and external hosts.
 	outside []ingress.Target
+	// avoided are the IDs of the nodes that load balancing avoids; see steering.
+	avoided map[string]bool
 }
 
 func newService(s *dispatchpb.MeshService) *service {
@@ -68,7 +70,7 @@ func (s *service) serving(tasks map[string]task.Snapshot, nodeID string) *servic
 			e.Addresses = nil
 		}
 	}
-	return newService(now)
+	return newService(now).avoiding(s.avoided)
 }
 
 // servingNow finds the local endpoints that currently accept no new connections, and returns their services with those

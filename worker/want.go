@@ -30,6 +30,7 @@ func wantOf(h *desiredState, tasks map[string]task.Snapshot, nodeID, dataAddr st
 
 		EncryptedPort: port.Wireguard,
 	}
+	w.Self.NAT = parseAddr(h.settings.GetSelfNatAddr())
 	for _, key := range h.ownPorts(own) {
 		w.Own = append(w.Own, ingress.Listener{Protocol: port.IPProtocol(key.Protocol), Port: uint16(key.Number)})
 	}
@@ -80,6 +81,8 @@ func newPeer(p *dispatchpb.Peer) *peer {
 		ID: p.GetId(), Index: p.GetIndex(), Underlay: parseAddr(p.GetDataAddr()), Addrs: parseAddrs(p.GetAddresses()), Found: parseAddrs(p.GetFound()),
 		Attachments: Attachments(p.GetAttachments()), Blocks: parsePrefixes(p.GetBlocks()), NoInbound: nodeaddr.IsTunneled(p.GetControlAddr()),
 	}
+	control, _ := netip.ParseAddrPort(p.GetControlAddr()) // the port is optional
+	n.Name, n.ControlPort, n.NAT, n.Legacy = p.GetHostname(), control.Port(), parseAddr(p.GetNatAddr()), !p.GetReflectsProbes()
 	copy(n.Key[:], p.GetWireguardKey())
 	return &peer{p, n}
 }

@@ -39,6 +39,7 @@ type Worker struct {
 	dnsSync     *dnsSync
 	pendingVIPs pendingVIPs
 	lostPeers   lostPeers
+	steering    steering
 	images      *imageReporter
 	volumes     *volumeReporter
 	describer   *describer
@@ -194,7 +195,8 @@ func (w *Worker) Run(ctx context.Context) error {
 	g.Go(func() error { return w.volumes.run(ctx) })
 	g.Go(func() error { return w.describer.run(ctx) })
 	g.Go(func() error { return w.logs.run(ctx) })
-	g.Go(func() error { return followProxy(ctx, w.cfg.Proxy, w.due.Notify) })
+	g.Go(func() error { return followChanges(ctx, w.cfg.Proxy, w.due.Notify) })
+	g.Go(func() error { return followChanges(ctx, w.cfg.Paths, w.mesh.due.Notify) })
 	g.Go(func() error {
 		return agent.Run(ctx, agent.Config{
 			Managers: w.managers, Local: w.cfg.Local, Dial: w.cfg.Dial, Handler: (*handler)(w), Log: w.cfg.Log,
@@ -271,6 +273,9 @@ func (w *Worker) refresh() *ingress.Want {
 	// omits a task that an older Want had.
 	snapshots := w.tasks.snapshots()
 	h := w.currentDesired()
+	if w.cfg.Paths != nil {
+		h = w.steering.apply(h, w.cfg.Paths.Unreachable())
+	}
 	// A task waits for the resolver before it starts, so the relay comes first.
 	if w.cfg.RelayKube != nil {
 		w.cfg.RelayKube(podNamespaces(snapshots, w.cfg.Names.Netns), h.settings.GetKubeManagers())

@@ -168,6 +168,8 @@ type Machine struct {
 	Trace examine.Trace
 	// Traffic measures the traffic to task addresses, as [traffic.Meter.Measure] does.
 	Traffic func(ctx context.Context, addrs []netip.Addr) (map[netip.Addr]traffic.Traffic, error)
+	// Paths monitors the tunnels; may be nil.
+	Paths worker.Paths
 	// Conflicts checks ports against the node's listening sockets, as [ingress.Conflicts] does; may be nil.
 	Conflicts func(ports []ingress.Port) ([]string, error)
 	// Names is the tasks' DNS resolver; nil if they have none.

@@ -28,6 +28,7 @@ func (m *member) newWorker(db *state.DB) (*worker.Worker, error) {
 		Freezer:  m.machine.Inside,
 		State:    db,
 		Plane:    m.machine.Plane,
+		Paths:    m.machine.Paths,
 		Names:    m.machine.Names,
 		Proxy:    m.machine.Proxy,
 		Images:   m.machine.Images,

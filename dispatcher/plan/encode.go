@@ -99,7 +99,7 @@ func (r response) MarshalParts() ([][]byte, error) {
 	parts, meshErr := r.delta.partsFor(r.set.nodeID)
 	settings, settingsErr := r.set.shared.encoded()
 	if s := a.GetSettings(); s != nil {
-		a.Settings = &dispatchpb.Settings{SelfIndex: s.GetSelfIndex(), Endpoints: s.GetEndpoints()}
+		a.Settings = &dispatchpb.Settings{SelfIndex: s.GetSelfIndex(), Endpoints: s.GetEndpoints(), SelfNatAddr: s.GetSelfNatAddr()}
 		parts = append(parts, settings)
 	}
 	own, ownErr := proto.Marshal(a)

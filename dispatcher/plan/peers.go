@@ -53,6 +53,9 @@ func (m *mesh) peerOf(v View, b blocks, id string) *dispatchpb.Peer {
 		WireguardKey: n.GetDescription().GetWireguardKey(),
 		Found:        n.GetFound(),
 		Blocks:       b.of(n),
+
+		ReflectsProbes: n.GetDescription().GetReflectsProbes(),
+		NatAddr:        natAddrOf(n),
 	}
 	// A task stays listed when its service's last route is removed. Otherwise nodes would drop the task's open
 	// connections.

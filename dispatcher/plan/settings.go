@@ -81,5 +81,6 @@ func (p *Plan) settingsFor(nodeID string) *dispatchpb.Settings {
 	}
 	own := protocopy.Shallow(p.settings.Settings)
 	own.SelfIndex, own.Endpoints = n.GetIndex(), withoutNames(n.GetEndpoints())
+	own.SelfNatAddr = natAddrOf(n)
 	return own
 }

@@ -174,8 +174,12 @@ func (s *Server) silentPorts(ctx context.Context, r *whypb.ExamineRequest, resp 
 		return nil
 	}
 	var ports []uint16
+	families, ok := s.Plane.(interface{ IPv4Only(string, uint16) bool })
 	for _, p := range r.GetPorts() {
 		ports = append(ports, uint16(p))
+		if ok && families.IPv4Only(pod.TaskID(r.GetContainerId()), uint16(p)) {
+			resp.Ipv4OnlyPorts = append(resp.Ipv4OnlyPorts, p)
+		}
 	}
 	silent, err := s.Plane.Silent(ctx, pod.TaskID(r.GetContainerId()), ports)
 	for _, p := range silent {

@@ -135,7 +135,15 @@ func faults(f ingress.Fault) (whypb.Cause, clusterpb.Finding_Severity) {
 	case ingress.TunnelSilent:
 		return whypb.Cause_CAUSE_TUNNEL_CLOSED, finding.SeverityError
 	case ingress.PathNarrow:
-		return whypb.Cause_CAUSE_MTU_TOO_LARGE, finding.SeverityError
+		return whypb.Cause_CAUSE_MTU_TOO_LARGE, finding.SeverityWarning // tasks adapt their packet size
+	case ingress.BehindNAT:
+		return whypb.Cause_CAUSE_BEHIND_NAT, finding.SeverityError
+	case ingress.FamilyMismatch:
+		return whypb.Cause_CAUSE_ADDRESS_FAMILY, finding.SeverityError
+	case ingress.PeerUnreachable:
+		return whypb.Cause_CAUSE_PEER_UNREACHABLE, finding.SeverityError
+	case ingress.NotListening:
+		return whypb.Cause_CAUSE_NOT_LISTENING, finding.SeverityError
 	case ingress.ForwardDropped:
 		return whypb.Cause_CAUSE_FORWARD_DROP, finding.SeverityError
 	case ingress.PortShadowed:

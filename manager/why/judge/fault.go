@@ -33,10 +33,14 @@ func depth(cause whypb.Cause) int {
 		whypb.Cause_CAUSE_FORWARD_DROP,
 		whypb.Cause_CAUSE_ENCRYPTION_FAILED,
 		whypb.Cause_CAUSE_ROUTE_DIVERTED,
+		whypb.Cause_CAUSE_ADDRESS_FAMILY,
+		whypb.Cause_CAUSE_BEHIND_NAT,
 		whypb.Cause_CAUSE_TUNNEL_CLOSED,
+		whypb.Cause_CAUSE_PEER_UNREACHABLE,
 		whypb.Cause_CAUSE_MTU_TOO_LARGE,
 		whypb.Cause_CAUSE_CLOCK_SKEW,
 		whypb.Cause_CAUSE_PORT_TAKEN,
+		whypb.Cause_CAUSE_NOT_LISTENING,
 		whypb.Cause_CAUSE_MESH_DRIFT,
 		whypb.Cause_CAUSE_NETWORK_FAULT,
 		whypb.Cause_CAUSE_DISK_PRESSURE,
@@ -61,6 +65,11 @@ func disables(cause whypb.Cause) bool {
 	return depth(cause) <= depth(whypb.Cause_CAUSE_NODE_DISCONNECTED)
 }
 
+// cutsOff reports whether a fault stops all traffic in the tunnel to a peer.
+func cutsOff(cause whypb.Cause) bool {
+	return depth(whypb.Cause_CAUSE_ADDRESS_FAMILY) <= depth(cause) && depth(cause) <= depth(whypb.Cause_CAUSE_PEER_UNREACHABLE)
+}
+
 // fault aggregates one node's findings with the same cause.
 type fault struct {
 	finding
@@ -78,7 +87,7 @@ func ownFindings(a *whypb.ExamineResponse) (found []*whypb.Finding) {
 		if cutOff[f.GetPeerId()] {
 			continue
 		}
-		cutOff[f.GetPeerId()] = f.GetCause() == whypb.Cause_CAUSE_TUNNEL_CLOSED
+		cutOff[f.GetPeerId()] = cutsOff(f.GetCause())
 		if depth(f.GetCause()) < 0 { // from a newer version, or not a node fault
 			f = &whypb.Finding{Cause: whypb.Cause_CAUSE_NODE_WARNING, Text: f.GetText()}
 		}

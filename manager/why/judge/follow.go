@@ -169,6 +169,9 @@ func listensOn(t *clusterpb.Task) (ports []uint32) {
 
 // listeners checks that the task being diagnosed listens on the ports that receive traffic.
 func (c *Case) listeners(report *whypb.ExamineResponse, steps *chain) []finding {
+	for _, p := range report.GetIpv4OnlyPorts() {
+		steps.addf("mesh", false, "the task listens on %s only with IPv4, so IPv6 clients are refused", port.TCP(p))
+	}
 	if len(report.GetSilentPorts()) == 0 {
 		return nil
 	}

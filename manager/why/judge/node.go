@@ -138,9 +138,10 @@ func (c *Case) concerns(r role, f *whypb.Finding) bool {
 		return false
 	case whypb.Cause_CAUSE_FORWARD_DROP:
 		return true
-	case whypb.Cause_CAUSE_TUNNEL_CLOSED, whypb.Cause_CAUSE_MTU_TOO_LARGE, whypb.Cause_CAUSE_MESH_DRIFT:
+	case whypb.Cause_CAUSE_TUNNEL_CLOSED, whypb.Cause_CAUSE_MTU_TOO_LARGE, whypb.Cause_CAUSE_MESH_DRIFT,
+		whypb.Cause_CAUSE_ADDRESS_FAMILY, whypb.Cause_CAUSE_BEHIND_NAT, whypb.Cause_CAUSE_PEER_UNREACHABLE:
 		return crossesNodes
-	case whypb.Cause_CAUSE_PORT_TAKEN, whypb.Cause_CAUSE_NETWORK_FAULT:
+	case whypb.Cause_CAUSE_PORT_TAKEN, whypb.Cause_CAUSE_NETWORK_FAULT, whypb.Cause_CAUSE_NOT_LISTENING:
 		return len(f.GetPorts()) == 0 && crossesNodes ||
 			slices.ContainsFunc(ports, func(p *clusterpb.Port) bool { return slices.Contains(f.GetPorts(), port.Of(p).String()) })
 	default:

@@ -13,9 +13,9 @@ import (
 // container networks (51820, 51821, 51871).
 const Wireguard = 7947
 
-// maxHTTPPorts limits the HTTP ports that a node may report: one for the dashboard and one for metrics.
-// Otherwise a node could report arbitrary ports and prevent services from publishing them.
-const maxHTTPPorts = 2
+// maxHTTPPorts limits the HTTP ports that a node may report: the dashboard, the Engine API, metrics and the
+// Kubernetes API. Otherwise a node could report arbitrary ports and prevent services from publishing them.
+const maxHTTPPorts = 4
 
 // OfNode returns the ports that the node reports listening on for the cluster, sorted and without
 // duplicates. Values that are not an address with a port are ignored.

@@ -125,6 +125,13 @@ func (r *runtime) describe(ctx context.Context, given describe.Given) (*clusterp
 	for _, n := range networks {
 		given.Networks = append(given.Networks, n.String())
 	}
+	host, err := ingress.HostSurroundings()
+	if err != nil {
+		return nil, err
+	}
+	for _, p := range host.Routes() {
+		given.Routes = append(given.Routes, p.String())
+	}
 	// An error is ignored here, because it is reported as a node condition.
 	if plain, encrypted, err := ingress.TaskMTU(underlay); err == nil {
 		given.MTU, given.EncryptedMTU = uint32(max(0, plain)), uint32(max(0, encrypted))

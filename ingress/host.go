@@ -7,6 +7,7 @@ import (
 	"net/netip"
 	"reflect"
 	"slices"
+	"strings"
 
 	"github.com/muster/muster/ingress/internal/desired"
 	"github.com/muster/muster/ingress/internal/hostnet"
@@ -21,12 +22,29 @@ type Nearby = hostnet.Network
 // NearbyNetworks lists the networks of the host's addresses and routes, excluding default routes and the data plane's
 // own networks. NearbyNetworks uses the network namespace of the calling thread.
 func NearbyNetworks() ([]Nearby, error) {
+	s, err := HostSurroundings()
+	return s.Networks, err
+}
+
+// WidestRoute is the shortest prefix length for which a route counts as a network.
+const WidestRoute = hostnet.WidestRoute
+
+// Surroundings are the networks, gateways and name servers of a host.
+type Surroundings = hostnet.Surroundings
+
+// HostSurroundings reads the surroundings of the calling thread's network namespace.
+func HostSurroundings() (Surroundings, error) {
 	k, err := kernel.Open()
 	if err != nil {
-		return nil, err
+		return Surroundings{}, err
 	}
 	defer k.Close()
-	return hostnet.List(k)
+	return hostnet.Survey(k)
+}
+
+// IsTunnel reports whether a device is one of the data plane's VXLAN or WireGuard devices.
+func IsTunnel(device string) bool {
+	return reserved.IsDevice(device) && !strings.HasPrefix(device, reserved.TaskLinkPrefix)
 }
 
 // IsBridge reports whether a device belongs to one of the node's bridge networks.

@@ -44,8 +44,7 @@ type Request struct {
 	Availability clusterpb.NodeSpec_Availability
 	// InUse lists the networks of the first manager's host. Task addresses must not be allocated from them.
 	InUse []netip.Prefix
-	// Routed lists the networks that the host has routes to. The allocation avoids these networks too, but only if a
-	// free subnet remains, because a route may be much wider than the network behind it.
+	// Routed lists the networks that the host has routes to; see ipam.FreeSubnetBeside.
 	Routed []netip.Prefix
 }
 

@@ -3,7 +3,6 @@ package founding
 import (
 	"fmt"
 	"net/netip"
-	"slices"
 
 	"github.com/containerd/errdefs"
 
@@ -27,10 +26,7 @@ func dataPathPort(n uint32) (uint32, error) {
 func ingressSubnets(v4, v6 []*clusterpb.AddrPool, inUse, routed []netip.Prefix) ([]string, error) {
 	var subnets []string
 	for _, pools := range [][]*clusterpb.AddrPool{ipam.ForIngress(v4), v6} {
-		subnet, err := ipam.FreeSubnet(pools, nil, slices.Concat(inUse, routed))
-		if errdefs.IsResourceExhausted(err) {
-			subnet, err = ipam.FreeSubnet(pools, nil, inUse)
-		}
+		subnet, err := ipam.FreeSubnetBeside(pools, nil, inUse, routed)
 		if err != nil {
 			return nil, fmt.Errorf("--default-addr-pool: %w", err)
 		}

@@ -30,6 +30,8 @@ type Given struct {
 	Addresses []string
 	// Networks are the prefixes in which the host has addresses.
 	Networks []string
+	// Routes has the same format as NodeDescription.Routes.
+	Routes []string
 	// MTU is the largest packet size in bytes between this node's tasks and other nodes' tasks.
 	// EncryptedMTU is the same for encrypted networks.
 	MTU, EncryptedMTU uint32
@@ -65,7 +67,7 @@ func Node(g Given) (*clusterpb.NodeDescription, error) {
 		},
 		Version: g.Version, ContainerdVersion: g.ContainerdVersion, Labels: g.Labels,
 		ControlAddr: g.ControlAddr, DataAddr: g.DataAddr, GossipAddr: g.GossipAddr,
-		Kernel: kernel, Addresses: g.Addresses, Networks: g.Networks, Mtu: g.MTU, EncryptedMtu: g.EncryptedMTU,
+		Kernel: kernel, Addresses: g.Addresses, Networks: g.Networks, Routes: g.Routes, Mtu: g.MTU, EncryptedMtu: g.EncryptedMTU,
 		WireguardKey: g.WireguardKey, Devices: g.Devices, RoutesBlocks: true, ReflectsProbes: true,
 	}, nil
 }

@@ -71,7 +71,7 @@ func New(cfg Config) *Forwarder {
 		}
 	}
 	if cfg.Resolv == "" {
-		cfg.Resolv, cfg.Resolved = "/etc/resolv.conf", "/run/systemd/resolve/resolv.conf"
+		cfg.Resolv, cfg.Resolved = hostResolv, hostResolved
 	}
 	if cfg.Log == nil {
 		cfg.Log = slog.New(slog.DiscardHandler)

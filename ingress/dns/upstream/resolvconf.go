@@ -12,6 +12,14 @@ import (
 // recheckInterval is the maximum age of the cached list of the node's servers.
 const recheckInterval = time.Second
 
+// The host's resolv.conf, and the list of systemd-resolved's upstream servers.
+const hostResolv, hostResolved = "/etc/resolv.conf", "/run/systemd/resolve/resolv.conf"
+
+// HostServers returns the host's name servers, including those behind systemd-resolved's stub.
+func HostServers() []netip.AddrPort {
+	return parse(content(hostResolv) + "\n" + content(hostResolved))
+}
+
 // resolvConf caches the node's servers.
 type resolvConf struct {
 	path, resolved string

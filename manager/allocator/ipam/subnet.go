@@ -38,6 +38,23 @@ func FreeSubnet(pools []*clusterpb.AddrPool, taken, avoid []netip.Prefix) (netip
 		describe(pools), countWithin(all, taken), countWithin(all, avoid), errdefs.ErrResourceExhausted)
 }
 
+// FreeSubnetBeside is like [FreeSubnet], and also avoids the destinations of the hosts' routes. If that leaves no
+// subnet, it ignores the routes that are wider than a subnet, because such a route may be much wider than the network
+// behind it. It never ignores a narrower route, because a node rejects a subnet that contains one.
+func FreeSubnetBeside(pools []*clusterpb.AddrPool, taken, avoid, routes []netip.Prefix) (netip.Prefix, error) {
+	subnet, err := FreeSubnet(pools, taken, slices.Concat(avoid, routes))
+	if !errdefs.IsResourceExhausted(err) {
+		return subnet, err
+	}
+	for i, pool := range pools {
+		narrow := slices.DeleteFunc(slices.Clone(routes), func(p netip.Prefix) bool { return p.Bits() < int(pool.GetSubnetBits()) })
+		if subnet, err := FreeSubnet(pools[i:i+1], taken, slices.Concat(avoid, narrow)); err == nil {
+			return subnet, nil
+		}
+	}
+	return subnet, err
+}
+
 // ingressBits is the prefix length of the ingress network, enough for 65,533 tasks.
 const ingressBits = 16
 

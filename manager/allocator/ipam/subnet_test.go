@@ -116,3 +116,10 @@ func BenchmarkFreeSubnet(b *testing.B) {
 		}
 	}
 }
+
+func TestWideRouteDoesNotHideANarrowOne(t *testing.T) {
+	routes := []netip.Prefix{netip.MustParsePrefix("10.0.0.0/8"), netip.MustParsePrefix("10.128.0.1/32")}
+	if subnet, err := FreeSubnetBeside(pools(24, "10.128.0.0/9"), nil, nil, routes); err != nil || subnet.String() != "10.128.1.0/24" {
+		t.Errorf("FreeSubnetBeside = %s, %v; want 10.128.1.0/24", subnet, err)
+	}
+}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/containerd/errdefs"
 
+	"github.com/muster/muster/internal/cidr"
 	"github.com/muster/muster/internal/kubename"
 	"github.com/muster/muster/manager/allocator/ipam"
 	"github.com/muster/muster/manager/api/lookup"
@@ -123,7 +124,7 @@ func subnetsFor(st *state.State, next *clusterpb.Network) (subnets []string, err
 		if subnet.IsValid() {
 			err = u.check(subnet)
 		} else {
-			subnet, err = ipam.FreeSubnet(family.pools, u.networks(), u.hosts())
+			subnet, err = ipam.FreeSubnetBeside(family.pools, u.networks(), u.hosts(), u.routes)
 		}
 		if err != nil {
 			return nil, fmt.Errorf("network %s: %w", n.GetName(), err)
@@ -144,7 +145,11 @@ func requestedSubnet(n *clusterpb.NetworkSpec, is4 bool) netip.Prefix {
 }
 
 // uses lists the prefixes in use, each with its owner.
-type uses struct{ ofNetworks, ofHosts []use }
+type uses struct {
+	ofNetworks, ofHosts []use
+	// routes are the destinations of the nodes' routes. Only automatic allocation avoids them.
+	routes []netip.Prefix
+}
 
 type use struct {
 	prefix netip.Prefix
@@ -163,6 +168,7 @@ func usesOf(st *state.State, exceptID string) (u uses) {
 	}
 	for n := range st.Nodes() {
 		u.ofHosts = append(u.ofHosts, usedBy(n)...)
+		u.routes = append(u.routes, cidr.ParseAll(n.GetDescription().GetRoutes())...)
 	}
 	return u
 }
@@ -187,12 +193,8 @@ func usedBy(n *clusterpb.Node) (list []use) {
 }
 
 // hostPrefixes returns the host networks of a node, plus the node's addresses that are outside of those networks.
-func hostPrefixes(d *clusterpb.NodeDescription) (list []netip.Prefix) {
-	for _, text := range d.GetNetworks() {
-		if p, err := netip.ParsePrefix(text); err == nil {
-			list = append(list, p)
-		}
-	}
+func hostPrefixes(d *clusterpb.NodeDescription) []netip.Prefix {
+	list := cidr.ParseAll(d.GetNetworks())
 	for _, text := range append([]string{d.GetDataAddr()}, d.GetAddresses()...) {
 		a, err := netip.ParseAddr(text)
 		if err == nil && !slices.ContainsFunc(list, func(p netip.Prefix) bool { return p.Contains(a) }) {

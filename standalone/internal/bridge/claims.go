@@ -9,10 +9,6 @@ import (
 	"github.com/muster/muster/ingress"
 )
 
-// widestRoute is the shortest prefix length for which a route counts as a network. Routes with a shorter prefix are
-// ignored, because VPNs use routes such as 128.0.0.0/1 in place of the default route.
-const widestRoute = 8
-
 // claim is an address range that is in use.
 type claim struct {
 	prefix netip.Prefix
@@ -20,13 +16,20 @@ type claim struct {
 	// routed marks a network behind a router. Automatic allocation avoids such a network, but a user may specify a
 	// subnet inside it.
 	routed bool
+	// advisory marks a range that only automatic allocation avoids. A user may specify a subnet that contains the
+	// host's name server, to run that server in a container.
+	advisory bool
 }
 
-// hostClaims returns the networks of the host's addresses and routes, which include Docker's bridges.
+// hostClaims returns the networks of the host's addresses and routes, which include Docker's bridges, and
+// its gateways and name servers.
 func hostClaims() (claims []claim, err error) {
-	hostNets, err := ingress.NearbyNetworks()
-	for _, n := range hostNets {
-		if n.Prefix.Bits() >= widestRoute {
+	host, err := ingress.HostSurroundings()
+	for _, p := range host.Implied() {
+		claims = append(claims, claim{prefix: p, advisory: true})
+	}
+	for _, n := range host.Networks {
+		if n.Prefix.Bits() >= ingress.WidestRoute {
 			claims = append(claims, claim{prefix: n.Prefix, owner: "the host's device " + n.Device, routed: !n.Own})
 		}
 	}
@@ -56,7 +59,7 @@ func foreignClaims(cluster *ingress.Want, self string) ([]claim, error) {
 func checkOverlap(n *network, claims []claim) (err error) {
 	for _, s := range n.subnets {
 		for _, c := range claims {
-			if c.prefix.Overlaps(s.prefix) && (!c.routed || c.prefix.Bits() >= s.prefix.Bits()) {
+			if !c.advisory && c.prefix.Overlaps(s.prefix) && (!c.routed || c.prefix.Bits() >= s.prefix.Bits()) {
 				err = fmt.Errorf("subnet %s of network %s overlaps with %s of %s: use another subnet: %w",
 					s.prefix, n.name, c.prefix, c.owner, errdefs.ErrFailedPrecondition)
 			}

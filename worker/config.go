@@ -62,6 +62,8 @@ type Config struct {
 	Proxy Proxy
 	// Images is the image store. If it is nil, the node offers no images to other nodes.
 	Images Images
+	// Provisional keeps the node's images and volumes out of the cluster until [Worker.Confirm].
+	Provisional bool
 	// Volumes is the volume store. If it is nil, the node reports no volumes.
 	Volumes Volumes
 	// LocateVolume returns the directory of a named volume and the spec that it was created with. If LocateVolume is

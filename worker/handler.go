@@ -33,10 +33,15 @@ func (h *handler) Register(ctx context.Context) (*dispatchpb.Register, error) {
 	}
 	epoch, _ := (*Worker)(h).recovery()
 	desired := (*Worker)(h).currentDesired()
-	return &dispatchpb.Register{
-		Description: desc, Images: h.images.atRegistration(ctx), Volumes: volumes, Instance: h.instance, Epoch: epoch,
+	reg := &dispatchpb.Register{
+		Description: desc, Instance: h.instance, Epoch: epoch,
 		MeshDigest: desired.meshDigest, TaskHashes: desired.taskHashes(h.tasks.snapshots()), AcceptsPatches: true,
-	}, nil
+	}
+	if !h.inventory.provisional.Load() {
+		reg.Images, reg.Volumes = h.images.atRegistration(ctx), volumes
+		h.inventory.sent.Store(true)
+	}
+	return reg, nil
 }
 
 // newInstance returns an ID for one run of the daemon.
@@ -57,6 +62,9 @@ func (h *handler) Connected(ctx context.Context, conn grpc.ClientConnInterface) 
 	})
 	h.assigned.Store(false)
 	h.session.set()
+	if h.inventory.sent.Load() {
+		h.inventory.open.set()
+	}
 	h.reports.Resend()
 	h.logs.connected(ctx, conn)
 }
@@ -146,7 +154,9 @@ func (h *handler) Assignments(a *dispatchpb.Assignments) error {
 	h.desired = next
 	h.mu.Unlock()
 	h.mesh.lowWater.raise(a.GetLowWaterMark())
-	h.volumes.order(a.GetSettings())
+	if h.inventory.isOpen() {
+		h.volumes.order(a.GetSettings())
+	}
 	h.tasks.applyAssignments(a.GetTasks(), gone, next.ports, next.ownPorts(h.cfg.Own))
 	if a.GetFull() {
 		h.requeueStatuses(sent)
@@ -154,7 +164,9 @@ func (h *handler) Assignments(a *dispatchpb.Assignments) error {
 		h.sweeper.due.Notify()
 	}
 	(*Worker)(h).forwardSettings(next)
-	h.images.order(a.GetImageOrders())
+	if h.inventory.isOpen() {
+		h.images.order(a.GetImageOrders())
+	}
 	h.mesh.due.Notify()
 	return nil
 }

@@ -42,6 +42,7 @@ type Worker struct {
 	steering    steering
 	images      *imageReporter
 	volumes     *volumeReporter
+	inventory   *inventoryGate
 	describer   *describer
 	logs        *logPublisher
 	sweeper     *sweeper
@@ -87,6 +88,7 @@ func New(cfg Config) (*Worker, error) {
 	w.images = &imageReporter{images: cfg.Images, log: cfg.Log, changed: w.due.Notify}
 	w.volumes = &volumeReporter{volumes: cfg.Volumes, log: cfg.Log, changed: w.due.Notify, relist: wait.NewSignal()}
 	w.volumes.order(w.desired.settings)
+	w.inventory = newInventoryGate(cfg.Provisional)
 	w.describer = &describer{describe: cfg.Describe, conditionsChanged: cfg.Troubles, renewed: cfg.Renewed, log: cfg.Log, changed: w.due.Notify, stopping: newLatch()}
 	w.writers = newWriterGate(cfg, func() map[string]task.Snapshot { return w.tasks.snapshots() })
 	w.tasks = w.newTasks(saved)
@@ -190,9 +192,9 @@ func (w *Worker) Run(ctx context.Context) error {
 		g.Go(func() error { return l.run(ctx) })
 	}
 	g.Go(func() error { return w.sweeper.run(ctx) })
-	g.Go(func() error { return w.images.run(ctx) })
-	g.Go(func() error { return w.images.runStore(ctx) })
-	g.Go(func() error { return w.volumes.run(ctx) })
+	g.Go(func() error { return w.inventory.whenOpen(ctx, w.images.run) })
+	g.Go(func() error { return w.inventory.whenOpen(ctx, w.images.runStore) })
+	g.Go(func() error { return w.inventory.whenOpen(ctx, w.volumes.run) })
 	g.Go(func() error { return w.describer.run(ctx) })
 	g.Go(func() error { return w.logs.run(ctx) })
 	g.Go(func() error { return followChanges(ctx, w.cfg.Proxy, w.due.Notify) })
@@ -201,7 +203,7 @@ func (w *Worker) Run(ctx context.Context) error {
 		return agent.Run(ctx, agent.Config{
 			Managers: w.managers, Local: w.cfg.Local, Dial: w.cfg.Dial, Handler: (*handler)(w), Log: w.cfg.Log,
 			Superseded: w.cfg.Announced, Refused: (*handler)(w).recordRejection, Failed: (*handler)(w).failed,
-			Registered: w.currentDesired().settings != nil, LinkSlack: w.cfg.LinkSlack,
+			Registered: w.currentDesired().settings != nil, LinkSlack: w.cfg.LinkSlack, Reregister: w.inventory.reregister,
 		})
 	})
 	return g.Wait()

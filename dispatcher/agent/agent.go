@@ -49,6 +49,8 @@ type Config struct {
 	// Superseded is signaled when the managers have been replaced. The agent then closes its session
 	// and immediately tries the addresses from Managers. It may be nil.
 	Superseded <-chan struct{}
+	// Reregister is signaled to replace the session with a new one immediately. It may be nil.
+	Reregister <-chan struct{}
 	// Refused is called with the error whenever a manager denies this node a session, for example
 	// because the node was removed. It may be nil.
 	Refused func(error)

@@ -29,7 +29,10 @@ type finder struct {
 	lastLogged map[string]string // the last reason logged, by manager
 }
 
-var errNoManager = errors.New("no known manager address")
+var (
+	errNoManager  = errors.New("no known manager address")
+	errReregister = errors.New("the node registers again")
+)
 
 // round tries each manager once until one accepts the session, and returns when that session ends.
 // ok reports whether a manager accepted. err is the result of the session, or of the last attempt.
@@ -63,6 +66,10 @@ func (f *finder) follow(ctx context.Context, a Attempt[*managerStream], settled 
 				clear(f.lastLogged)
 				settled()
 			})
+			if errors.Is(err, errReregister) {
+				a.Conn, a.Err = dial(ctx, f.cfg, a.Addr, f.idle.take(a.Addr))
+				continue
+			}
 			f.stagger(ctx, c.settings)
 		}
 		f.recordFailure(ctx, a.Addr, err)
@@ -76,7 +83,7 @@ func (f *finder) follow(ctx context.Context, a Attempt[*managerStream], settled 
 		if f.redirected != nil {
 			f.redirected()
 		}
-		if r.leader == "" || r.leader == a.Addr || attempts == maxRedirects || ctx.Err() != nil {
+		if r.leader == "" || r.leader == a.Addr || attempts >= maxRedirects || ctx.Err() != nil {
 			return ok, err
 		}
 		a.Addr = r.leader

@@ -46,6 +46,8 @@ func (c *connection) runSession(ctx context.Context, out *sender, in <-chan *dis
 			return fmt.Errorf("session with manager %s: %w", c.addr, err)
 		case <-c.cfg.Superseded:
 			return fmt.Errorf("manager %s may predate a cluster recovery: %w", c.addr, errdefs.ErrUnavailable)
+		case <-c.cfg.Reregister:
+			return errReregister
 		case err := <-behind.failed:
 			return fmt.Errorf("apply assignments of manager %s: %w", c.addr, err)
 		case <-c.cfg.Handler.Due():

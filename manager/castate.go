@@ -8,6 +8,7 @@ import (
 
 	"github.com/muster/muster/internal/nodeaddr"
 	"github.com/muster/muster/manager/ca"
+	capb "github.com/muster/muster/proto/ca/v1"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/network"
 	raftpb "github.com/muster/muster/proto/raft/v1"
@@ -21,7 +22,14 @@ type caState struct{ store *raftstore.Store }
 var _ ca.State = caState{}
 
 // Cluster implements ca.State.
-func (s caState) Cluster() (ca.Cluster, bool) { return clusterOf(s.store.State()) }
+func (s caState) Cluster() (ca.Cluster, bool) {
+	st := s.store.State()
+	c, ok := clusterOf(st)
+	ingress, _ := st.Network(network.Ingress)
+	self, _ := st.Node(s.store.ID())
+	c.DataPath = &capb.DataPath{Port: st.Cluster().GetDataPathPort(), Encrypted: ingress.GetEncrypted(), LeaderAddr: self.GetDescription().GetDataAddr()}
+	return c, ok
+}
 
 func clusterOf(st *state.State) (ca.Cluster, bool) {
 	c, secrets := st.Cluster(), st.Secrets()

@@ -29,6 +29,8 @@ type Cluster struct {
 	Authority
 	// Subnets lists the subnets of all task networks.
 	Subnets []string
+	// DataPath describes the tunnels to joining nodes; may be nil.
+	DataPath *capb.DataPath
 }
 
 // State is the part of the replicated state that the service uses.
@@ -103,6 +105,8 @@ func (s *Service) IssueNodeCertificate(ctx context.Context, req *capb.IssueNodeC
 		ClusterId:      c.cluster.GetId(),
 		Role:           role,
 		Subnets:        c.Subnets,
+		DataPath:       c.DataPath,
+		CallerAddr:     call.Host(call.From(ctx).Addr),
 		Format:         format.Of(c.cluster),
 	}, nil
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/containerd/errdefs"
+	"google.golang.org/grpc"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/muster/muster/proto/call"
@@ -47,6 +48,8 @@ type Server struct {
 	Lock Lock
 	// Dial connects to HOST:PORT of a node, to check that this manager can reach it.
 	Dial func(ctx context.Context, addr string) (net.Conn, error)
+	// Node opens a connection that only the node with the given ID can accept.
+	Node func(id, addr string) (*grpc.ClientConn, error)
 }
 
 var _ memberpb.MemberServiceServer = (*Server)(nil)
@@ -101,25 +104,19 @@ func mayVote(n *clusterpb.Node) error {
 	return nil
 }
 
-// reachTimeout limits the time for connecting to a new manager.
-const reachTimeout = 5 * time.Second
-
 // checkReachable rejects an address that this manager cannot connect to.
 func (s *Server) checkReachable(ctx context.Context, addr string) error {
 	host, _, err := net.SplitHostPort(addr)
 	if err != nil || host == "" {
 		return fmt.Errorf("manager address %q: use HOST:PORT: %w", addr, errdefs.ErrInvalidArgument)
 	}
-	ctx, cancel := context.WithTimeout(ctx, reachTimeout)
-	defer cancel()
-	conn, err := s.Dial(ctx, addr)
-	if err != nil {
+	if err := s.connect(ctx, addr); err != nil {
 		// Do not wrap err. A wrapped timeout would determine the gRPC status code, and the caller
 		// would just retry.
 		return errdefs.ErrFailedPrecondition.WithMessage(fmt.Sprintf(
 			"the leader cannot reach the new manager at %s (%v): check --advertise-addr and the firewall", addr, err))
 	}
-	return conn.Close()
+	return nil
 }
 
 // Drain drains the calling node and returns the number of its tasks that still run. Drain fails in the same cases as

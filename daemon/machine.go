@@ -44,6 +44,7 @@ func (r *runtime) machine(applied, named func(index uint64)) (*node.Machine, err
 		Executor: x,
 		Inside:   containerd.Inside(x),
 		Trace:    ingress.Trace{Plane: plane},
+		Tunnels:  ingress.Trace{Plane: plane}.Tunnels,
 		Traffic:  traffic.NewMeter(ingress.TaskLinkPrefix).Measure,
 		Images:   r.images,
 		Meter:    meter.New(r.cfg.CgroupParent),

@@ -31,6 +31,7 @@ func newJoinCommand(env *command.Env) *cobra.Command {
 	flags.Var(fs, "data-path-addr", "", "address or interface for data path traffic (default the advertise address)", dataPathAddr(), flags.Into(&r.DataPathAddr))
 	flags.Default(flags.Var(fs, "availability", "", "node availability: active, pause or drain", flags.Availability, flags.Into(&r.Availability)), "active")
 	command.CompleteFlag(cmd, "availability", flags.Availabilities()...)
+	flags.On(fs, &r.SkipPathCheck, "skip-path-check", "", "join even if no traffic passes between this node and the managers")
 	return cmd
 }
 
@@ -51,6 +52,9 @@ func runJoin(ctx context.Context, env *command.Env, r *nodepb.JoinClusterRequest
 	resp, err := local.JoinCluster(ctx, r)
 	if err != nil {
 		return err
+	}
+	for _, warning := range resp.GetWarnings() {
+		env.Warn(warning)
 	}
 	role := "worker"
 	if resp.GetRole() == clusterpb.NodeRole_NODE_ROLE_MANAGER {

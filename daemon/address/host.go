@@ -21,13 +21,21 @@ type Host struct {
 	Interfaces map[string][]netip.Addr
 	// Near lists the networks that the host reaches without muster.
 	Near []ingress.Nearby
+	// Servers are the host's gateways and name servers.
+	Servers []netip.Addr
 
 	source func(to netip.Addr) netip.Addr // see routeSource; nil if the host has no routes
+	// kernel is true if the host was read from this network namespace, whose UDP ports can be tested.
+	kernel bool
+	// tunnels is true if the devices of a data plane exist.
+	tunnels bool
+	// preferred is the default address; see [Host.Toward].
+	preferred netip.Addr
 }
 
 // ThisHost reads the addresses of this network namespace.
 func ThisHost() (Host, error) {
-	h := Host{Interfaces: make(map[string][]netip.Addr), source: routeSource}
+	h := Host{Interfaces: make(map[string][]netip.Addr), source: routeSource, kernel: true}
 	ifs, err := net.Interfaces()
 	if err != nil {
 		return h, fmt.Errorf("list network interfaces: %w", err)
@@ -35,6 +43,10 @@ func ThisHost() (Host, error) {
 	for _, i := range ifs {
 		// Skip the bridges of standalone containers, because each exists only while it has containers.
 		if ingress.IsBridge(i.Name) {
+			continue
+		}
+		if ingress.IsTunnel(i.Name) {
+			h.tunnels = true
 			continue
 		}
 		// Skip the veths of tasks to save time: each call of Addrs lists the addresses of all devices.
@@ -51,39 +63,13 @@ func ThisHost() (Host, error) {
 			}
 		}
 	}
-	h.Near, err = ingress.NearbyNetworks()
+	around, err := ingress.HostSurroundings()
+	h.Near, h.Servers = around.Networks, around.Servers
 	return h, err
 }
 
-// InUse returns the networks that the host is attached to and the networks that it has routes to.
-func (h Host) InUse() (own, routed []netip.Prefix) {
-	for _, n := range h.Near {
-		if n.Own {
-			own = append(own, n.Prefix)
-		} else {
-			routed = append(routed, n.Prefix)
-		}
-	}
-	return own, routed
-}
-
-// MustBeApart returns an error if a cluster's task subnets overlap the host's networks.
-func (h Host) MustBeApart(subnets []string) error {
-	var tasks []netip.Prefix
-	for _, s := range subnets {
-		if p, err := netip.ParsePrefix(s); err == nil {
-			tasks = append(tasks, p)
-		}
-	}
-	if conflicts, _ := ingress.Overlaps(tasks, h.Near); conflicts != nil {
-		return fmt.Errorf("%w: %w", conflicts, errdefs.ErrFailedPrecondition)
-	}
-	return nil
-}
-
-// advertised resolves IP|INTERFACE[:PORT]. An empty string selects the host's only address that
-// other nodes could reach. If there are several, the error lists them, as in Docker. port is the
-// default port.
+// advertised resolves IP|INTERFACE[:PORT]. An empty string selects the host's default address. port is the default
+// port.
 func (h Host) advertised(s string, port uint16) (netip.AddrPort, error) {
 	if s == "" {
 		addr, err := h.onlyAddress()
@@ -151,6 +137,9 @@ func (h Host) lookup(name string) (netip.Addr, error) {
 	if !ok {
 		return netip.Addr{}, fmt.Errorf("address %q is neither an IP address nor an interface of this host: %w", name, errdefs.ErrInvalidArgument)
 	}
+	if slices.Contains(addrs, h.preferred) {
+		return h.preferred, nil
+	}
 	for _, usable := range []func(netip.Addr) bool{isReachable, netip.Addr.IsLoopback} {
 		if i := slices.IndexFunc(addrs, usable); i >= 0 {
 			return addrs[i], nil
@@ -191,34 +180,6 @@ func (h Host) Successor(s Settings) (netip.Addr, bool) {
 		return netip.Addr{}, false
 	}
 	return found[0], true
-}
-
-// onlyAddress returns the host's only address that other nodes could reach, preferring IPv4.
-func (h Host) onlyAddress() (netip.Addr, error) {
-	var v4, all []netip.Addr
-	for _, addrs := range h.Interfaces {
-		for _, a := range addrs {
-			if !isReachable(a) {
-				continue
-			}
-			all = append(all, a)
-			if a.Is4() {
-				v4 = append(v4, a)
-			}
-		}
-	}
-	candidates := all
-	if len(v4) > 0 {
-		candidates = v4
-	}
-	switch len(candidates) {
-	case 0:
-		return netip.Addr{}, fmt.Errorf("this host has no routable address: specify one with --advertise-addr, or 127.0.0.1 for a single-node cluster: %w", errdefs.ErrFailedPrecondition)
-	case 1:
-		return candidates[0], nil
-	}
-	slices.SortFunc(candidates, netip.Addr.Compare)
-	return netip.Addr{}, fmt.Errorf("this host has several addresses (%v): specify the one to advertise with --advertise-addr: %w", candidates, errdefs.ErrFailedPrecondition)
 }
 
 // isReachable reports whether an address may be selected for a node automatically.

@@ -3,14 +3,12 @@ package address
 import (
 	"cmp"
 	"fmt"
-	"net"
 	"net/netip"
 	"slices"
 
 	"github.com/containerd/errdefs"
 
 	"github.com/muster/muster/internal/nodeaddr"
-	"github.com/muster/muster/proto/spec"
 )
 
 // AdvertisedDataPath returns the address to which other nodes send tunnel traffic.
@@ -69,15 +67,4 @@ func (h Host) behindNAT(public, listen netip.Addr) netip.Addr {
 		return listen
 	}
 	return source
-}
-
-// routeSource returns the source address of the route to an address, or the zero value. It sends no packet.
-func routeSource(to netip.Addr) netip.Addr {
-	conn, err := net.DialUDP("udp", nil, net.UDPAddrFromAddrPort(netip.AddrPortFrom(to, spec.DefaultControlPort)))
-	if err != nil {
-		return netip.Addr{}
-	}
-	defer conn.Close()
-	source, _ := netip.ParseAddrPort(conn.LocalAddr().String())
-	return source.Addr()
 }

@@ -31,26 +31,30 @@ func (n *Node) bootstrap(ctx context.Context, r *nodepb.InitClusterRequest) (*no
 	}
 	own, routed := h.InUse()
 	f, err := founding.New(ctx, founding.Request{
-		Spec: r.GetSpec(), AddrPools: r.GetDefaultAddrPools(), SubnetBits: r.GetDefaultAddrPoolMaskLength(), DataPathPort: r.GetDataPathPort(),
+		Spec: r.GetSpec(), AddrPools: h.AddrPools(r.GetDefaultAddrPools()), SubnetBits: r.GetDefaultAddrPoolMaskLength(), DataPathPort: r.GetDataPathPort(),
 		EncryptDataPath: r.GetEncryptDataPath(),
 		ControlAddr:     s.Advertise.String(), Availability: r.GetAvailability(), InUse: own, Routed: routed,
 	})
 	if err != nil {
 		return nil, err
 	}
+	warnings, err := h.CheckPorts(n.cfg.Network.Listen, s, address.Ports{Gossip: n.cfg.GossipPort, DataPath: f.Cluster.GetDataPathPort(), Encrypted: r.GetEncryptDataPath()})
+	if err != nil {
+		return nil, err
+	}
 	if err := n.become(ctx, s, f.Credentials, origin{founding: f, format: f.Cluster.GetFormat(), unlockKey: f.UnlockKey()}); err != nil {
 		return nil, err
 	}
-	return initResponse(s, f.Node.GetId(), f.Cluster.GetRootCa(), f.Cluster)
+	return initResponse(s, f.Node.GetId(), f.Cluster.GetRootCa(), f.Cluster, warnings...)
 }
 
 // initResponse returns the response with the tokens and address that other nodes use to join.
-func initResponse(s address.Settings, nodeID string, rootCA []byte, secrets founding.Secrets) (*nodepb.InitClusterResponse, error) {
+func initResponse(s address.Settings, nodeID string, rootCA []byte, secrets founding.Secrets, warnings ...string) (*nodepb.InitClusterResponse, error) {
 	worker, manager, err := founding.Tokens(rootCA, secrets)
 	if err != nil {
 		return nil, err
 	}
 	return &nodepb.InitClusterResponse{
-		NodeId: nodeID, WorkerToken: worker, ManagerToken: manager, ControlAddr: s.Advertise.String(),
+		NodeId: nodeID, WorkerToken: worker, ManagerToken: manager, ControlAddr: s.Advertise.String(), Warnings: warnings,
 	}, nil
 }

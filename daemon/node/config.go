@@ -166,6 +166,8 @@ type Machine struct {
 	Inside executor.Inside
 	// Trace traces the connections of the node's tasks.
 	Trace examine.Trace
+	// Tunnels tests the tunnels to other nodes, as [ingress.Trace.Tunnels] does; may be nil.
+	Tunnels func(ctx context.Context, nodeIDs []string) ([]ingress.Finding, error)
 	// Traffic measures the traffic to task addresses, as [traffic.Meter.Measure] does.
 	Traffic func(ctx context.Context, addrs []netip.Addr) (map[netip.Addr]traffic.Traffic, error)
 	// Paths monitors the tunnels; may be nil.

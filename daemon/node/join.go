@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -9,10 +10,28 @@ import (
 
 	"github.com/muster/muster/daemon/address"
 	"github.com/muster/muster/dispatcher/mtls"
+	capb "github.com/muster/muster/proto/ca/v1"
+	"github.com/muster/muster/proto/call"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	controlpb "github.com/muster/muster/proto/control/v1"
+	"github.com/muster/muster/proto/format"
 	memberpb "github.com/muster/muster/proto/member/v1"
 	nodepb "github.com/muster/muster/proto/node/v1"
+	"github.com/muster/muster/proto/role"
 )
+
+// joinStepTimeout limits each step of a join that waits for the managers. It is long enough for an election.
+const joinStepTimeout = 45 * time.Second
+
+// joiner is one attempt to join a cluster. See manager/membership/DESIGN.md.
+type joiner struct {
+	candidate
+	request  *nodepb.JoinClusterRequest
+	host     address.Host
+	settings address.Settings
+	cluster  *capb.IssueNodeCertificateResponse
+	warnings []string
+}
 
 // join joins this node to a cluster with a join token.
 func (n *Node) join(ctx context.Context, r *nodepb.JoinClusterRequest) (*nodepb.JoinClusterResponse, error) {
@@ -27,72 +46,98 @@ func (n *Node) join(ctx context.Context, r *nodepb.JoinClusterRequest) (*nodepb.
 	if err := n.checkNotMember(); err != nil {
 		return nil, err
 	}
-	h, err := n.cfg.Network.Host()
-	if err != nil {
+	j := &joiner{candidate: candidate{node: n, from: origin{manager: address.WithPort(r.GetRemoteAddr())}}, request: r}
+	if err := j.requestCertificate(ctx); err != nil {
 		return nil, err
 	}
-	s, err := h.Resolve(r.GetAdvertiseAddr(), r.GetListenAddr(), r.GetDataPathAddr())
-	if err == nil {
-		err = s.CheckShared()
-	}
-	if err != nil {
-		return nil, err
-	}
-	remote := address.WithPort(r.GetRemoteAddr())
-	s.Managers = []string{remote}
-	// Detect a port conflict before the cluster registers this node.
-	if err := checkPortFree(n.cfg.Network, s); err != nil {
-		return nil, err
-	}
-	credentials, resp, err := mtls.Join(ctx, remote, r.GetToken(), grpc.WithContextDialer(n.cfg.Network.Dial))
-	if err != nil {
-		return nil, err
-	}
-	if err = h.MustBeApart(resp.GetSubnets()); err == nil {
-		err = n.become(ctx, s, credentials, origin{format: resp.GetFormat()})
-	}
-	if err != nil {
-		n.undoJoin(ctx, remote, credentials)
-		return nil, err
-	}
-	id := credentials.Identity
-	if a := r.GetAvailability(); a != clusterpb.NodeSpec_AVAILABILITY_UNSPECIFIED && a != clusterpb.NodeSpec_AVAILABILITY_ACTIVE {
-		if err := n.sendAvailability(ctx, a); err != nil {
-			return nil, fmt.Errorf("this node has joined, but its availability is not set (%w): use \"muster node update --availability\" on a manager", err)
+	for _, step := range []func(context.Context) error{j.enroll, j.checkHost, j.checkControlPath, j.register, j.checkDataPath, j.finish} {
+		if err := step(ctx); err != nil {
+			return nil, errors.Join(err, j.undo(ctx))
 		}
 	}
-	return &nodepb.JoinClusterResponse{NodeId: id.NodeID, Role: id.Role}, nil
-}
-
-// checkPortFree checks that the control port is free.
-func checkPortFree(network Network, s address.Settings) error {
-	port, err := network.Listen(s.Listen.String())
-	if err != nil {
-		return s.ExplainListen(err)
+	if err := j.activate(context.WithoutCancel(ctx)); err != nil {
+		return nil, fmt.Errorf("this node has joined, but its availability is not set (%w): use \"muster node update --availability\" on a manager", err)
 	}
-	return port.Close()
+	j.member.awaitRouting(ctx)
+	id := j.credentials.Identity
+	return &nodepb.JoinClusterResponse{NodeId: id.NodeID, Role: id.Role, Warnings: j.warnings}, nil
 }
 
-// undoJoin removes this node from the cluster after it was issued a certificate but failed to become a
-// member.
-func (n *Node) undoJoin(ctx context.Context, manager string, credentials *mtls.Credentials) {
-	ctx = context.WithoutCancel(ctx)
-	err := connectAs(n, credentials).Forget(ctx, func() []string { return []string{manager} })
-	if err != nil {
-		n.log.WarnContext(ctx, "the cluster still lists this node, which did not join: remove it with muster node rm",
-			"id", credentials.Identity.NodeID, "err", err)
-	}
-}
-
-// availabilityTimeout limits the request that reports the availability to the managers.
-const availabilityTimeout = 10 * time.Second
-
-// sendAvailability sends this node's initial availability to the managers.
-func (n *Node) sendAvailability(ctx context.Context, a clusterpb.NodeSpec_Availability) error {
-	ctx, cancel := context.WithTimeout(ctx, availabilityTimeout)
-	defer cancel()
-	return n.member.Load().callManager(ctx, func(ctx context.Context, conn *grpc.ClientConn) error {
-		_, err := memberpb.NewMemberServiceClient(conn).Introduce(ctx, &memberpb.IntroduceRequest{Availability: a})
+// requestCertificate validates the addresses, and then adds the node to the cluster's node list.
+func (j *joiner) requestCertificate(ctx context.Context) (err error) {
+	network := j.node.cfg.Network
+	if j.host, err = network.Host(); err != nil {
 		return err
+	}
+	if err := j.resolveToward(ctx, j.from.manager); err != nil {
+		return err
+	}
+	if err := j.checkPorts(); err != nil {
+		return err
+	}
+	j.credentials, j.cluster, err = mtls.Join(ctx, j.from.manager, j.request.GetToken(), grpc.WithContextDialer(network.Dial))
+	return j.host.ExplainUnreachable(err)
+}
+
+// enroll drains the node, so that it gets no task while the join can still fail, and saves its credentials. A
+// paused node would get the pods of DaemonSets.
+func (j *joiner) enroll(ctx context.Context) error {
+	j.from.format = j.cluster.GetFormat()
+	err := j.call(ctx, func(ctx context.Context, conn *grpc.ClientConn) error {
+		if j.credentials.Identity.Role == role.Manager && j.from.format >= format.Second {
+			unlock, err := controlpb.NewClusterServiceClient(conn).GetUnlockKey(ctx, &controlpb.GetUnlockKeyRequest{})
+			if err != nil {
+				return err
+			}
+			j.from.unlockKey = unlock.GetKey()
+		}
+		return introduce(ctx, conn, clusterpb.NodeSpec_AVAILABILITY_DRAIN)
 	})
+	if err != nil {
+		return fmt.Errorf("join via %s: %w", j.from.manager, err)
+	}
+	return j.prepare()
+}
+
+func (j *joiner) register(ctx context.Context) error {
+	j.settings.Managers = []string{j.from.manager}
+	return j.start(ctx, j.settings)
+}
+
+// finish makes the membership permanent. A manager becomes a voter only now, because the quorum must not depend on a
+// node whose join may be undone.
+func (j *joiner) finish(ctx context.Context) error {
+	if err := context.Cause(ctx); err != nil {
+		return err
+	}
+	if m := j.member; m.store != nil {
+		if err := m.requestVoterRole(context.WithoutCancel(ctx), m.otherManagers); err != nil {
+			return err
+		}
+	}
+	return j.commit()
+}
+
+// activate reports the node's images and volumes, and then sets the requested availability.
+func (j *joiner) activate(ctx context.Context) error {
+	ctx, cancel := context.WithTimeoutCause(ctx, joinStepTimeout, call.ErrNoLeader())
+	defer cancel()
+	if err := j.member.worker.Confirm(ctx); err != nil {
+		return err
+	}
+	return j.call(ctx, func(ctx context.Context, conn *grpc.ClientConn) error {
+		return introduce(ctx, conn, j.request.GetAvailability())
+	})
+}
+
+// call sends a call to a manager.
+func (j *joiner) call(ctx context.Context, do func(context.Context, *grpc.ClientConn) error) error {
+	ctx, cancel := context.WithTimeout(ctx, joinStepTimeout)
+	defer cancel()
+	return j.connector().AskAny(ctx, j.managers, do)
+}
+
+func introduce(ctx context.Context, conn *grpc.ClientConn, a clusterpb.NodeSpec_Availability) error {
+	_, err := memberpb.NewMemberServiceClient(conn).Introduce(ctx, &memberpb.IntroduceRequest{Availability: a})
+	return err
 }

@@ -55,6 +55,7 @@ type member struct {
 	wanted   *mtls.Wanted
 	connect  connect.Connector
 	fence    legacy.Fence
+	joining  bool // a join started this member
 
 	store   *raftstore.Store // nil on workers
 	manager *manager.Manager // nil on workers
@@ -81,11 +82,12 @@ type member struct {
 	done     chan error
 }
 
-// startMember starts this node as a member. If f is not nil, startMember bootstraps a new cluster, and the node is the
+// startMember starts this node as a member. With from.founding, it bootstraps a new cluster, and the node is the
 // leader on return. ctx applies only to startup: the member runs until stop is called.
-func (n *Node) startMember(ctx context.Context, s address.Settings, credentials *mtls.Credentials, f *founding.Founding) (*member, error) {
+func (n *Node) startMember(ctx context.Context, s address.Settings, credentials *mtls.Credentials, from origin) (*member, error) {
 	m := &member{node: n, log: n.log, settings: s, holder: &mtls.Holder{}, renew: wait.NewSignal(), done: make(chan error, 1)}
 	m.holder.Set(credentials)
+	m.joining = from.manager != ""
 	m.wanted = mtls.NewWanted()
 	dial := func(ctx context.Context, addr string) (net.Conn, error) {
 		return n.cfg.Network.Dial(ctx, s.DialAddr(addr))
@@ -112,8 +114,8 @@ func (n *Node) startMember(ctx context.Context, s address.Settings, credentials 
 			n.failed <- fmt.Errorf("this node can no longer be a member: %w", err)
 		}
 	}()
-	if f != nil {
-		if err := m.bootstrap(ctx, f); err != nil {
+	if from.founding != nil {
+		if err := m.bootstrap(ctx, from.founding); err != nil {
 			return nil, errors.Join(err, m.stop())
 		}
 	}

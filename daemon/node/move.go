@@ -90,7 +90,7 @@ func settingsAfterMove(m *member, r *nodepb.MoveNodeRequest) (next address.Setti
 
 // startAtNewAddress starts the member at its new address and registers that address with the cluster.
 func startAtNewAddress(ctx context.Context, n *Node, s address.Settings, credentials *mtls.Credentials) (*member, error) {
-	m, err := n.startMember(ctx, s, credentials, nil)
+	m, err := n.startMember(ctx, s, credentials, origin{})
 	if err != nil {
 		return nil, err
 	}

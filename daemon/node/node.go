@@ -15,11 +15,9 @@ import (
 	"github.com/muster/muster/daemon/auditlog"
 	"github.com/muster/muster/daemon/connect"
 	"github.com/muster/muster/daemon/keystore"
-	"github.com/muster/muster/dispatcher/mtls"
 	"github.com/muster/muster/internal/wait"
 	"github.com/muster/muster/manager/divergence"
 	"github.com/muster/muster/manager/forward"
-	"github.com/muster/muster/manager/founding"
 	"github.com/muster/muster/manager/recovery"
 	"github.com/muster/muster/proto/call"
 	nodepb "github.com/muster/muster/proto/node/v1"
@@ -162,11 +160,19 @@ func (n *Node) resume(ctx context.Context) error {
 // load starts the member stored in the state directory, if there is one.
 func (n *Node) load(ctx context.Context, unlockKey string) error {
 	credentials, err := n.cfg.keys.Load(unlockKey)
+	if manager, ok := n.cfg.unfinished(); ok {
+		c := candidate{node: n, credentials: credentials, from: origin{manager: manager}, started: true}
+		n.log.WarnContext(ctx, "undoing an interrupted init, join or restore")
+		if err := c.undo(ctx); err != nil {
+			n.log.WarnContext(ctx, "cannot undo all of its changes", "err", err)
+		}
+		return nil
+	}
 	if errdefs.IsNotFound(err) {
 		if err := n.cfg.checkNoOrphanedState(); err != nil {
 			return err
 		}
-		// Discard the leftovers of an interrupted bootstrap, join or restore.
+		// Discard the leftovers of an interrupted leave.
 		return n.cfg.wipe()
 	}
 	notice, noticeErr := recovery.ReadNotice(n.cfg.StateDir)
@@ -183,74 +189,11 @@ func (n *Node) load(ctx context.Context, unlockKey string) error {
 	if err := rejectCopy(ctx, n, s, credentials); err != nil {
 		return err
 	}
-	m, err := n.startMember(ctx, s, credentials, nil)
+	m, err := n.startMember(ctx, s, credentials, origin{})
 	if err != nil {
 		return n.cfg.keys.Explain(err)
 	}
 	n.member.Store(m)
-	return nil
-}
-
-// origin is the source of a new member's state. If neither founding nor restore is set, the state
-// comes from other managers.
-type origin struct {
-	// format is the state format of the cluster.
-	format   uint32
-	founding *founding.Founding
-	// restore writes the raft directory.
-	restore func() error
-	// unlockKey locks the node's keys from the start, unless it is empty.
-	unlockKey string
-}
-
-// become makes the node a member with new credentials. The credentials are saved last, because a node without them is
-// not a member. On error the function leaves no state behind.
-func (n *Node) become(ctx context.Context, s address.Settings, credentials *mtls.Credentials, from origin) (err error) {
-	if err := n.cfg.wipe(); err != nil {
-		return err
-	}
-	var m *member
-	defer func() {
-		if err == nil {
-			return
-		}
-		if m != nil {
-			err = errors.Join(err, m.stop())
-		}
-		err = errors.Join(err, n.cfg.wipe())
-	}()
-	if err := n.cfg.prepare(from); err != nil {
-		return err
-	}
-	// The member outlives the request that starts it.
-	if m, err = n.startMember(context.WithoutCancel(ctx), s, credentials, from.founding); err != nil {
-		return err
-	}
-	// Wait for registration before a new manager becomes a voter. The quorum must not depend on a node
-	// whose state may be wiped again.
-	if from.restore == nil {
-		if err := m.awaitRegistration(context.WithoutCancel(ctx)); err != nil {
-			return err
-		}
-	}
-	if m.store != nil && from.founding == nil && from.restore == nil {
-		if err := m.requestVoterRole(context.WithoutCancel(ctx), m.otherManagers); err != nil {
-			return err
-		}
-	}
-	if err := s.Save(n.cfg.StateDir); err != nil {
-		return err
-	}
-	if err := n.cfg.keys.SaveCredentials(m.holder.Current()); err != nil {
-		return err
-	}
-	if err := n.cfg.unmarkUnfinished(); err != nil {
-		return err
-	}
-	n.member.Store(m)
-	if from.restore == nil { // do not wait after a restore, because there is no leader yet
-		m.awaitRouting(ctx)
-	}
 	return nil
 }
 

@@ -86,7 +86,7 @@ func (r recoverer) recover(ctx context.Context, req *recoverypb.RecoverRequest) 
 		if err := r.rewrite(ctx, c, m.settings, s); err != nil {
 			return nil, err
 		}
-		return n.startMember(ctx, s, m.holder.Current(), nil)
+		return n.startMember(ctx, s, m.holder.Current(), origin{})
 	})
 	if err != nil {
 		return nil, err
@@ -358,4 +358,13 @@ func (r recoverer) restoredSettings(st *state.State, opts *recoverypb.RestoreOpt
 		subnets = append(subnets, network.Subnets(n)...)
 	}
 	return s, cmp.Or(h.MustBeApart(subnets), checkPortFree(r.node.cfg.Network, s))
+}
+
+// checkPortFree checks that the control port is free.
+func checkPortFree(network Network, s address.Settings) error {
+	port, err := network.Listen(s.Listen.String())
+	if err != nil {
+		return s.ExplainListen(err)
+	}
+	return port.Close()
 }

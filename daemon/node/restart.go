@@ -41,7 +41,7 @@ func (s *membership) Await(ctx context.Context) (*member, error) {
 
 // startAgain starts a member with the settings and the latest credentials of m, which has stopped.
 func (m *member) startAgain(ctx context.Context) (*member, error) {
-	return m.node.startMember(ctx, m.settings, m.holder.Current(), nil)
+	return m.node.startMember(ctx, m.settings, m.holder.Current(), origin{})
 }
 
 // restart stops m and replaces it with the member that the callback "next" starts. The callback may change the state

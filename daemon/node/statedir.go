@@ -32,8 +32,16 @@ func (c *Config) raft(nodeID string) raftstore.Config {
 }
 
 // unfinishedFile returns the path of a marker file. The marker is created before a new member has any
-// state, and removed once the member has its credentials.
+// state, and removed once the member's settings are saved. During a join, it contains the manager's address.
 func (c *Config) unfinishedFile() string { return filepath.Join(c.StateDir, "unfinished") }
+
+// unfinished reports whether the previous daemon exited during a bootstrap, join or restore, and returns the content of
+// the marker.
+func (c *Config) unfinished() (manager string, ok bool) {
+	marker, err := os.ReadFile(c.unfinishedFile())
+	_, settingsErr := os.Stat(filepath.Join(c.StateDir, address.SettingsFile))
+	return string(marker), err == nil && errors.Is(settingsErr, os.ErrNotExist)
+}
 
 func (c *Config) unmarkUnfinished() error { return os.RemoveAll(c.unfinishedFile()) }
 
@@ -45,7 +53,7 @@ func (c *Config) prepare(from origin) error {
 			return err
 		}
 	}
-	if err := atomicfile.Write(c.unfinishedFile(), nil); err != nil || from.restore == nil {
+	if err := atomicfile.Write(c.unfinishedFile(), []byte(from.manager)); err != nil || from.restore == nil {
 		return err
 	}
 	return from.restore()

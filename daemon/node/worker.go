@@ -59,6 +59,7 @@ func (m *member) newWorker(db *state.DB) (*worker.Worker, error) {
 	if m.settings.PublicDataPath.IsValid() {
 		cfg.PrivateAddr = m.settings.DataPath.String()
 	}
+	cfg.Provisional = m.joining
 	cfg.VolumeUsers = m.machine.Volumes.Users
 	cfg.LocateVolume = func(want *clusterpb.VolumeSpec) (string, *clusterpb.VolumeSpec) {
 		return volumes.Locate(m.machine.Volumes, want)

@@ -1,0 +1,51 @@
+package connect
+
+import (
+	"cmp"
+	"context"
+	"net"
+	"sync"
+	"time"
+
+	"github.com/containerd/errdefs"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/credentials"
+
+	"github.com/muster/muster/dispatcher/agent"
+	"github.com/muster/muster/dispatcher/listen"
+	"github.com/muster/muster/dispatcher/mtls"
+	"github.com/muster/muster/proto/call"
+	memberpb "github.com/muster/muster/proto/member/v1"
+)
+
+// handshakeTimeout limits how long a silent client can delay the end of DialBack.
+const handshakeTimeout = 15 * time.Second
+
+// DialBack returns the first of the addresses at which the leader reaches this joining node. Each address has a head
+// start over the next. It serves only the TLS handshake on the control port, and then closes that port.
+// FailedPrecondition means that the leader reached none of the addresses.
+func (c Connector) DialBack(ctx context.Context, manager string, port net.Listener, addrs []string) (reached string, err error) {
+	identity := mtls.Server{Credentials: c.Credentials, Protocols: map[string]call.Callers{listen.ProtocolGRPC: call.Manager}}
+	server := grpc.NewServer(grpc.Creds(credentials.NewTLS(identity.TLS())), grpc.ConnectionTimeout(handshakeTimeout))
+	var serving sync.WaitGroup
+	serving.Go(func() { _ = server.Serve(port) }) // a failure makes the node unreachable, which is the result
+	defer serving.Wait()
+	defer server.Stop()
+	test := func(ctx context.Context, addr string) (struct{}, error) {
+		return struct{}{}, c.AskAny(ctx, func() []string { return []string{manager} }, func(ctx context.Context, conn *grpc.ClientConn) error {
+			_, err := memberpb.NewMemberServiceClient(conn).DialBack(ctx, &memberpb.DialBackRequest{Addr: addr})
+			return err
+		})
+	}
+	for a := range agent.Beside(ctx, addrs, test, func(struct{}) {}) {
+		switch {
+		case a.Err == nil:
+			return a.Addr, nil
+		case errdefs.IsNotImplemented(a.Err) || errdefs.IsPermissionDenied(a.Err): // an older manager rejects the method
+			return addrs[0], nil
+		case a.Addr == addrs[0]:
+			err = a.Err
+		}
+	}
+	return "", cmp.Or(err, context.Cause(ctx))
+}

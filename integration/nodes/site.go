@@ -58,7 +58,9 @@ func (n *Node) connect() error {
 	if err := n.rack.connect(n.port, *router, outside, n.rack.addr6(routerHost+n.number)); err != nil {
 		return err
 	}
-	script := strings.NewReplacer("NODE", n.Namespace.Name, "MTU", site.routeMTU()).Replace(site.script(n, outside))
+	// The router reboots with its node. It keeps its MAC address, which its neighbors have cached.
+	script := fmt.Sprintf("ip link set eth0 address 02:00:00:00:01:%02x\n", n.number)
+	script += strings.NewReplacer("NODE", n.Namespace.Name, "MTU", site.routeMTU()).Replace(site.script(n, outside))
 	_, err := router.Output(context.Background(), "sh", "-ec", script)
 	return err
 }

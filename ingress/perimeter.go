@@ -27,9 +27,12 @@ func hostDevices() (devices hostnet.Devices, err error) {
 }
 
 // ExternalDevices describes the devices that have a public address or a default route, and are outside the network of
-// the data-path address. The result has the form "eth0 (203.0.113.5)", and is empty if there are none.
+// a private data-path address. The result has the form "eth0 (203.0.113.5)", and is empty if there are none.
 func ExternalDevices(underlay netip.Addr) (string, error) {
 	devices, err := hostDevices()
+	if len(devices.Perimeter()[underlay]) == 0 {
+		return "", err
+	}
 	var list []string
 	for _, d := range devices.Outside(underlay) {
 		if len(d.Addrs) > 0 {

@@ -37,7 +37,7 @@ func newDoctorCommand(env *command.Env) *cobra.Command {
 type diagnosis struct {
 	Differences, Findings []string
 	AppliedIndex, Repairs uint64
-	Commands              []string `json:",omitempty"`
+	Commands, Notes       []string `json:",omitempty"`
 }
 
 func runDoctor(ctx context.Context, env *command.Env, format string) error {
@@ -62,7 +62,7 @@ func showDiagnosis(env *command.Env, r *nodepb.DiagnoseResponse, format string) 
 	if format != "" {
 		return render.Inspect(env.Out, format, []any{diagnosis{
 			Differences: append([]string{}, r.GetDifferences()...), Findings: append([]string{}, r.GetFindings()...), // empty lists are [] in JSON
-			AppliedIndex: r.GetAppliedIndex(), Repairs: r.GetRepairs(), Commands: r.GetCommands(),
+			AppliedIndex: r.GetAppliedIndex(), Repairs: r.GetRepairs(), Commands: r.GetCommands(), Notes: r.GetNotes(),
 		}})
 	}
 	for _, line := range r.GetDifferences() {
@@ -75,6 +75,9 @@ func showDiagnosis(env *command.Env, r *nodepb.DiagnoseResponse, format string) 
 			fmt.Fprintf(env.Out, "  %s [%s] since %s\n  %s\n",
 				finding.SeverityName(f), f.GetCode(), f.GetStartedAt().AsTime().Format(time.RFC3339), f.GetRemedy())
 		}
+	}
+	for _, note := range r.GetNotes() {
+		fmt.Fprintln(env.Out, "Note:", note)
 	}
 	fmt.Fprintf(env.Out, "applied index %d, repairs so far %d\n", r.GetAppliedIndex(), r.GetRepairs())
 	if commands := r.GetCommands(); len(commands) > 0 {

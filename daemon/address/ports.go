@@ -61,7 +61,7 @@ func (h Host) CheckPorts(listen func(addr string) (net.Listener, error), s Setti
 	for _, socket := range open {
 		errs = append(errs, socket.Close())
 	}
-	return warnings, errors.Join(errs...)
+	return append(warnings, s.Exposure(p.Gossip)...), errors.Join(errs...)
 }
 
 func portError(use string, cause error, remedy string) error {

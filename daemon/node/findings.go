@@ -114,6 +114,7 @@ func (l *Local) Diagnose(ctx context.Context, _ *nodepb.DiagnoseRequest) (resp *
 			return nil, err
 		}
 		probed = append(probed, m.gossip.probe()...)
+		resp.Notes = m.settings.Exposure(l.Node.cfg.GossipPort)
 		resp.AppliedIndex, resp.Repairs = m.machine.Plane.Index(), m.machine.Plane.Repairs()
 	}
 	failures := failuresOf(ctx, l.Node, trouble.Any)

@@ -50,8 +50,8 @@ func memberChecks(host *hostcheck.Host, plane *ingress.Plane, names resolverFeed
 	return []trouble.Check{
 		{Name: "data plane", Look: host.UnlessUnsupported(plane.Trouble), Cause: whypb.Cause_CAUSE_DATA_PLANE_FAILED},
 		{Name: "DNS", Look: names.Trouble, Cause: whypb.Cause_CAUSE_DNS_FAILED},
-		{Name: "network", Look: hostNets.Overlapping, Period: scanPeriod, Cause: whypb.Cause_CAUSE_SUBNET_CONFLICT},
-		scan(incidental("route", hostNets.Covering, whypb.Cause_CAUSE_SUBNET_OVERLAP)),
+		{Name: "network", Look: overlaps(hostNets.Overlapping, whypb.Cause_CAUSE_SUBNET_CONFLICT), Period: scanPeriod},
+		scan(trouble.Check{Name: "route", Look: overlaps(hostNets.Covering, whypb.Cause_CAUSE_SUBNET_OVERLAP), Warning: true, Incidental: true}),
 		incidental("excluded networks", hostNets.LeftOut, whypb.Cause_CAUSE_SUBNET_OVERLAP),
 		outage("encrypted networks", func(context.Context) error { return ingress.Unencrypted(plane) }, whypb.Cause_CAUSE_ENCRYPTION_FAILED),
 		outage("HTTP proxy", routes.Trouble, whypb.Cause_CAUSE_PROXY_FAILED),
@@ -79,6 +79,17 @@ func outage(name string, look func(context.Context) error, cause whypb.Cause) tr
 func scan(c trouble.Check) trouble.Check {
 	c.Period, c.Before = scanPeriod, trouble.Doctor
 	return c
+}
+
+// overlaps gives a cause to the overlaps that look detects, but not to its own failures.
+func overlaps(look func(context.Context) error, cause whypb.Cause) func(context.Context) error {
+	return func(ctx context.Context) error {
+		err := look(ctx)
+		if found, ok := errors.AsType[*ingress.Finding](err); ok {
+			return &finding.Error{Cause: cause, Text: found.Text}
+		}
+		return err
+	}
 }
 
 // bridgeWarnings describes the findings that break the traffic of bridge networks.

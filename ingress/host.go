@@ -1,6 +1,7 @@
 package ingress
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"maps"
@@ -98,7 +99,7 @@ type Neighbourhood struct{ Plane *Plane }
 // Overlapping reports the host networks that overlap cluster networks; see [Overlaps].
 func (n Neighbourhood) Overlapping(context.Context) error {
 	conflicts, _, err := n.overlaps()
-	return errors.Join(err, conflicts)
+	return cmp.Or(err, asFinding(conflicts))
 }
 
 // LeftOut reports the cluster networks that this node does not program because they overlap host
@@ -117,7 +118,15 @@ func (n Neighbourhood) LeftOut(context.Context) error {
 // Covering reports the host routes that cover a smaller cluster network; see [Overlaps].
 func (n Neighbourhood) Covering(context.Context) error {
 	_, wider, err := n.overlaps()
-	return errors.Join(err, wider)
+	return cmp.Or(err, asFinding(wider))
+}
+
+// asFinding distinguishes overlaps from a failure to read the host's networks.
+func asFinding(overlaps error) error {
+	if overlaps == nil {
+		return nil
+	}
+	return &Finding{Text: overlaps.Error()}
 }
 
 func (n Neighbourhood) overlaps() (conflicts, wider, err error) {

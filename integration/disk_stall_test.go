@@ -25,6 +25,7 @@ func TestFollowerWhoseDiskHangs(t *testing.T) {
 			time.Sleep(2 * time.Second)
 			o.runWithInput(n.Name, "", "swarm health", 1, follower.Name+".*it cannot write its log: this manager's disk has not completed a write")
 		}
+		o.runWithInput(follower.Name, "", "node doctor", 1, "manager-disk")
 		time.Sleep(time.Minute)
 		o.run(follower, "network create late", 0, "")
 		o.runWithInput(leader.Name, "", "swarm health --format {{.FailureTolerance}}", 1, `^0\n`)

@@ -38,6 +38,8 @@ type diagnosis struct {
 	Differences, Findings []string
 	AppliedIndex, Repairs uint64
 	Commands, Notes       []string `json:",omitempty"`
+	// Codes and Remedies have one entry for each finding.
+	Codes, Remedies []string `json:",omitempty"`
 }
 
 func runDoctor(ctx context.Context, env *command.Env, format string) error {
@@ -60,10 +62,14 @@ func runDoctor(ctx context.Context, env *command.Env, format string) error {
 
 func showDiagnosis(env *command.Env, r *nodepb.DiagnoseResponse, format string) error {
 	if format != "" {
-		return render.Inspect(env.Out, format, []any{diagnosis{
+		d := diagnosis{
 			Differences: append([]string{}, r.GetDifferences()...), Findings: append([]string{}, r.GetFindings()...), // empty lists are [] in JSON
 			AppliedIndex: r.GetAppliedIndex(), Repairs: r.GetRepairs(), Commands: r.GetCommands(), Notes: r.GetNotes(),
-		}})
+		}
+		for _, f := range r.GetDetails() {
+			d.Codes, d.Remedies = append(d.Codes, f.GetCode()), append(d.Remedies, f.GetRemedy())
+		}
+		return render.Inspect(env.Out, format, []any{d})
 	}
 	for _, line := range r.GetDifferences() {
 		fmt.Fprintln(env.Out, line)

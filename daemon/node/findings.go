@@ -104,17 +104,35 @@ func findingsOf(n *Node, failures []trouble.Failure) []*clusterpb.Finding {
 	return trouble.Findings(nodeID, n.cfg.Name, failures)
 }
 
+// surveyedFindings returns the findings about a manager that come from the survey of all managers. The other findings
+// about it in the cluster's list are older copies of its own.
+func surveyedFindings(ctx context.Context, m *member) []*clusterpb.Finding {
+	if m.manager == nil {
+		return nil
+	}
+	surveyed := []whypb.Cause{
+		whypb.Cause_CAUSE_CLOCK_SKEW, whypb.Cause_CAUSE_CERTIFICATE_EXPIRING, whypb.Cause_CAUSE_MANAGER_DISK,
+		whypb.Cause_CAUSE_MANAGER_LAGGING, whypb.Cause_CAUSE_ROLE_CHANGE_STUCK,
+	}
+	r, _ := m.manager.Findings().ListFindings(ctx, &whypb.ListFindingsRequest{Quick: true}) // a quick list never fails
+	return slices.DeleteFunc(r.GetFindings(), func(f *clusterpb.Finding) bool {
+		return f.GetSubject().GetId() != m.identity().NodeID || !slices.Contains(surveyed, finding.CauseOf(f.GetCode()))
+	})
+}
+
 // Diagnose returns the node's findings. On a member, it also compares the kernel with the desired state, and runs the
 // probes that cost too much to run all the time.
 func (l *Local) Diagnose(ctx context.Context, _ *nodepb.DiagnoseRequest) (resp *nodepb.DiagnoseResponse, err error) {
 	resp = &nodepb.DiagnoseResponse{}
 	var probed []*whypb.Finding
+	var surveyed []*clusterpb.Finding
 	if m := l.Node.member.Load(); m != nil {
 		if resp.Differences, probed, err = diagnosisServer(m).Diagnose(ctx); err != nil {
 			return nil, err
 		}
 		probed = append(probed, m.gossip.probe()...)
 		resp.Notes = m.settings.Exposure(l.Node.cfg.GossipPort)
+		surveyed = surveyedFindings(ctx, m)
 		resp.AppliedIndex, resp.Repairs = m.machine.Plane.Index(), m.machine.Plane.Repairs()
 	}
 	failures := failuresOf(ctx, l.Node, trouble.Any)
@@ -125,7 +143,7 @@ func (l *Local) Diagnose(ctx context.Context, _ *nodepb.DiagnoseRequest) (resp *
 			}})
 		}
 	}
-	resp.Details = findingsOf(l.Node, failures)
+	resp.Details = append(findingsOf(l.Node, failures), surveyed...)
 	for _, f := range resp.GetDetails() {
 		resp.Findings = append(resp.Findings, f.GetCause())
 		for _, c := range f.GetCommands() {

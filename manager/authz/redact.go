@@ -12,6 +12,7 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	eventspb "github.com/muster/muster/proto/events/v1"
 	"github.com/muster/muster/proto/lifecycle"
+	nodepb "github.com/muster/muster/proto/node/v1"
 	quorumpb "github.com/muster/muster/proto/quorum/v1"
 )
 
@@ -55,6 +56,10 @@ func (f filter) redact(response proto.Message) {
 		switch m := m.Interface().(type) {
 		case *clusterpb.Node:
 			summarizeNode(m)
+		case *nodepb.GetStatusResponse:
+			for i, warning := range m.GetWarnings() {
+				m.Warnings[i] = summarize(warning)
+			}
 		case *clusterpb.Finding:
 			summarizeFinding(m)
 		case *quorumpb.Problem:

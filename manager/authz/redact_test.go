@@ -9,6 +9,7 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/event"
+	nodepb "github.com/muster/muster/proto/node/v1"
 	quorumpb "github.com/muster/muster/proto/quorum/v1"
 	raftpb "github.com/muster/muster/proto/raft/v1"
 	whypb "github.com/muster/muster/proto/why/v1"
@@ -74,5 +75,14 @@ func TestScopedUserSeesNoExposedObjects(t *testing.T) {
 		if err := s.Response(h); err != nil || len(h.GetProblems()) != want {
 			t.Errorf("scope %q: %v, %v; want %d problems", scope, h, err, want)
 		}
+	}
+}
+
+// A node's status has a warning before the state does.
+func TestStatusWarningsAreSummarized(t *testing.T) {
+	s := NewScope(apitest.New(t).State(), parse(t, new(clusterpb.User), `name:"alice" grants{role:ROLE_VIEWER stack:"shop"}`))
+	r := &nodepb.GetStatusResponse{Warnings: []string{"log drivers: dial 198.51.100.7:514"}}
+	if err := s.Response(r); err != nil || r.GetWarnings()[0] != "log drivers: "+withheld {
+		t.Errorf("got %v, %v; want only the name of the check", r, err)
 	}
 }

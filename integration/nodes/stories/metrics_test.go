@@ -86,6 +86,15 @@ func TestStatsAndMetrics(t *testing.T) {
 		p.await(t, `muster_route_requests_total{host="busy.test",service="busy",code="3xx"} > 0`,
 			`muster_route_certificate_expiry_timestamp_seconds{host="busy.test"} > time()`)
 	})
+	l, err := worker.Listen(t.Context(), ":9099")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer l.Close()
+	t.Run("a worker exports its findings", func(t *testing.T) {
+		manager.MustMuster("service", "create", "-d", "--replicas", "0", "-p", "9099:80", "busybox")
+		p.await(t, `muster_node_finding{code="port-taken",severity="warning"} == 1`)
+	})
 	t.Run("an alert fires", func(t *testing.T) {
 		p.await(t, `ALERTS{alertname="MusterOutOfMemory",alertstate="firing",service="greedy"}`,
 			`muster_finding{code="out-of-memory",severity="error",kind="service",subject="greedy"} == 1`)

@@ -35,6 +35,7 @@ func TestCommandsPrintFindings(t *testing.T) {
 		{"init", `warns 1 muster swarm init`},
 		{"remedy", `
 			fails 'error ?forward-drop? since' muster node doctor
+			fails '"Codes":?"forward-drop"?,' muster node doctor --format json
 			muster node doctor --format '{{range .Commands}}{{println .}}{{end}}' | host sh -e
 			muster node doctor
 			warns 0 muster start old

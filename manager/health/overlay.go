@@ -33,6 +33,6 @@ func (a *assessment) checkOverlay() {
 
 func hasPublicTunnel(n *clusterpb.Node) bool {
 	addr, _ := netip.ParseAddr(n.GetDescription().GetDataAddr()) // the zero address is not public
-	demoLAN := netip.MustParsePrefix("192.0.2.0/24")             // never routed on the internet (RFC 5737)
-	return cidr.IsPublic(addr) && !demoLAN.Contains(addr)
+	testNet := netip.MustParsePrefix("192.0.2.0/24")             // never routed (RFC 5737), and the LAN of the in-process cluster
+	return cidr.IsPublic(addr) && !testNet.Contains(addr)
 }

@@ -41,6 +41,13 @@ func TestStatsAndMetrics(t *testing.T) {
 	manager.MustMuster("service", "create", "-d", "--name", "greedy", "--constraint", "node.role==manager", "--restart-delay", "1s",
 		"--limit-memory", "20m", "busybox", "dd", "if=/dev/zero", "of=/dev/null", "bs=100M", "count=1")
 
+	// A host process on the published port gives the worker a finding.
+	shadowed, err := worker.Listen(t.Context(), ":8080")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer shadowed.Close()
+
 	t.Run("stats", func(t *testing.T) {
 		nodes.Eventually(t, "a download", fleet.Converge, func() error {
 			_, err := c.Clients[0].Get(fmt.Sprintf("http://%s:8080/mb", manager.Addr))
@@ -97,7 +104,8 @@ func TestStatsAndMetrics(t *testing.T) {
 	})
 	t.Run("an alert fires", func(t *testing.T) {
 		p.await(t, `ALERTS{alertname="MusterOutOfMemory",alertstate="firing",service="greedy"}`,
-			`muster_finding{code="out-of-memory",severity="error",kind="service",subject="greedy"} == 1`)
+			`muster_finding{code="out-of-memory",severity="error",kind="service",subject="greedy"} == 1`,
+			`muster_finding{code="port-taken",subject="node2"} and on (code) muster_node_finding`)
 	})
 	t.Run("promtool accepts the metrics", func(t *testing.T) {
 		lintMetrics(t, manager)

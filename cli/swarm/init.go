@@ -37,7 +37,7 @@ func newInitCommand(env *command.Env) *cobra.Command {
 	flags.Var(fs, "data-path-addr", "", "address or interface for data path traffic (default the advertise address)", dataPathAddr(), flags.Into(&r.DataPathAddr))
 	flags.Default(flags.Var(fs, "data-path-port", "", "UDP port for data path traffic, the same on all nodes", dataPathPort(), flags.Into(&r.DataPathPort)), "4789")
 	flags.On(fs, &r.EncryptDataPath, "encrypt-data-path", "", "encrypt traffic between nodes, for published ports and all networks")
-	pool := flags.Var(fs, "default-addr-pool", "", "address pool in CIDR format from which subnets are allocated; another default applies if this host uses the range", addrPools(), func(list []string) {
+	pool := flags.Var(fs, "default-addr-pool", "", "address pool in CIDR format from which subnets are allocated", addrPools(), func(list []string) {
 		r.DefaultAddrPools = append(r.DefaultAddrPools, list...)
 	})
 	flags.Default(pool, spec.DefaultAddrPool)

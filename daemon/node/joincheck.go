@@ -147,6 +147,7 @@ func (j *joiner) checkDataPath(ctx context.Context) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, joinStepTimeout)
 	defer cancel()
+	j.member.awaitRouting(ctx) // a packet that is sent too early costs a retransmission timeout
 	for rounds := 0; ; {
 		found, err := test(ctx, j.managerIDs())
 		if err == nil && len(found) == 0 {

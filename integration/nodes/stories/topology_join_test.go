@@ -13,6 +13,7 @@ import (
 	"github.com/muster/muster/integration/nodes"
 	"github.com/muster/muster/integration/nodes/fleet"
 	"github.com/muster/muster/integration/pack"
+	"github.com/muster/muster/integration/releases"
 )
 
 // joinLab is a rack whose second node joins the cluster of the first.
@@ -166,8 +167,8 @@ func TestTopologyGoogleCloud(t *testing.T) {
 		long         bool
 	}{
 		"two regions":  {addrs: []string{"10.132.0.2", "10.128.0.2"}},
-		"first region": {addrs: []string{"10.128.15.200", "10.128.1.2"}, long: true},
-		"fixed pool":   {addrs: []string{"10.128.15.200", "10.128.1.2"}, flags: []string{"--default-addr-pool", "10.128.0.0/9"}},
+		"first region": {addrs: []string{"10.128.15.200", "10.128.1.2"}},
+		"fixed pool":   {addrs: []string{"10.128.15.200", "10.128.1.2"}, flags: []string{"--default-addr-pool", "10.128.0.0/9"}, long: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			if tt.long {
@@ -214,4 +215,12 @@ func TestJoinWhileAManagerIsDown(t *testing.T) {
 	l.Join(l.Nodes[3], "manager")
 	l.Nodes[3].Kill()
 	l.Join(l.joiner, "worker")
+}
+
+func TestJoinThePreviousRelease(t *testing.T) {
+	needs.Long(t)
+	t.Parallel()
+	rack := nodes.New(t, 3)
+	rack.Install(releases.Binary(t, releases.Newest(t).Commit), rack.Nodes[0])
+	fleet.Make(rack, t, 2)
 }

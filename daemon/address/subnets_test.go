@@ -43,3 +43,15 @@ func TestSubnetMustNotContainANameServer(t *testing.T) {
 		t.Errorf("MustBeApart = %v, want an error that names the server", err)
 	}
 }
+
+func TestNearbyNetworksExcludeLoopbackAndDefaultRoutes(t *testing.T) {
+	near, err := ingress.NearbyNetworks()
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, n := range near {
+		if n.Prefix.Bits() == 0 || n.Prefix.Addr().IsLoopback() {
+			t.Errorf("the host's networks include %s", n)
+		}
+	}
+}

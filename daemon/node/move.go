@@ -73,7 +73,11 @@ func settingsAfterMove(m *member, r *nodepb.MoveNodeRequest) (next address.Setti
 	if listen == "" {
 		listen = m.settings.Listen.String()
 	}
-	if next, err = h.Resolve(r.GetAdvertiseAddr(), listen, r.GetDataPathAddr()); err != nil {
+	advertise := r.GetAdvertiseAddr()
+	if advertise == "" && r.GetDataPathAddr() == "" && m.settings.Advertise.Addr() == m.settings.PublicDataPath {
+		advertise = m.settings.PublicDataPath.String() // the host's interfaces do not reveal it
+	}
+	if next, err = h.Resolve(advertise, listen, r.GetDataPathAddr()); err != nil {
 		return next, err
 	}
 	next.NoInbound = m.settings.NoInbound && !next.PublicDataPath.IsValid() && next.ListenHost() == ""

@@ -90,7 +90,7 @@ func pair(t *testing.T) [2]*end {
 		other := ends[1-i]
 		e.want = wireguard.Want{
 			Addr: netip.PrefixFrom(e.addr, 17), MTU: 1440, Port: wireguardtest.Port,
-			Peers: map[wireguard.Key]wireguard.Peer{other.cfg.Key.PublicKey(): {netip.MustParseAddrPort(fmt.Sprintf("192.0.2.%d:%d", 2-i, wireguardtest.Port)), other.addr}},
+			Peers: map[wireguard.Key]wireguard.Peer{other.cfg.Key.PublicKey(): {Endpoint: netip.MustParseAddrPort(fmt.Sprintf("192.0.2.%d:%d", 2-i, wireguardtest.Port)), Addr: other.addr}},
 		}
 		want := e.want
 		e.Set(&want)

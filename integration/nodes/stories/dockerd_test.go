@@ -97,6 +97,7 @@ func TestNextToDockerd(t *testing.T) {
 
 	node.Kill()
 	node.Start()
+	hostShell(t, &client.Namespace, "ip neigh flush all") // the node has a new MAC address
 	awaitPorts()
 	startDockerd()
 	awaitPorts()

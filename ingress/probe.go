@@ -44,7 +44,7 @@ const (
 	FamilyMismatch = probe.FamilyMismatch
 	// PeerUnreachable is a node that responds neither through a tunnel nor outside it.
 	PeerUnreachable = probe.PeerUnreachable
-	// NotListening is a task that listens on a published port, but not in the address family of its clients.
+	// NotListening is a task that listens on a published port, but on localhost or in the wrong address family.
 	NotListening = probe.NotListening
 )
 

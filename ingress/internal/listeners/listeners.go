@@ -46,6 +46,17 @@ func Families(netns string, l desired.Listener) (v4, v6 bool, err error) {
 	return v4, v6, err
 }
 
+// OnLocalhost reports whether a socket of a network namespace listens on a port of 127.0.0.1 or ::1.
+func OnLocalhost(netns string, l desired.Listener) (found bool, err error) {
+	err = namespace.In(netns, func() error {
+		return eachListener(l.Protocol, func(at netip.AddrPort, _ bool) {
+			a := at.Addr().Unmap()
+			found = found || at.Port() == l.Port && (a == netip.AddrFrom4([4]byte{127, 0, 0, 1}) || a == netip.IPv6Loopback())
+		})
+	})
+	return found, err
+}
+
 // eachListener calls do for each listening socket. v6Only is the socket's IPV6_V6ONLY option.
 func eachListener(protocol uint8, do func(at netip.AddrPort, v6Only bool)) error {
 	state := tcpListen

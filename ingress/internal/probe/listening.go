@@ -14,7 +14,7 @@ import (
 	"github.com/muster/muster/ingress/internal/listeners"
 )
 
-// Listening detects local tasks that listen on a published port, but not in the address family of its clients. It
+// Listening detects local tasks that listen on a published port, but on localhost or in the wrong address family. It
 // examines a task's port only until the task listens correctly. The zero value is ready to use.
 type Listening struct {
 	mu      sync.Mutex
@@ -46,6 +46,10 @@ func (l *Listening) Check(w *desired.Want, netns func(taskID string) string) err
 			reasons[published] = fmt.Sprintf("%s refuses IPv6 clients, because a task listens only on IPv4: it must listen on [::]:%d", published, t.Port)
 		case v6:
 			reasons[published] = fmt.Sprintf("%s refuses IPv4 clients, because a task listens only on IPv6: it must listen on 0.0.0.0:%d", published, t.Port)
+		default:
+			if local, _ := listeners.OnLocalhost(netns(t.taskID), t.Listener); local {
+				reasons[published] = fmt.Sprintf("%s refuses clients, because a task listens on %s only on localhost", published, desired.PortKey(t.Listener))
+			}
 		}
 	}
 	l.correct = correct

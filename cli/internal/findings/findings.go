@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -82,7 +83,7 @@ func row(f *clusterpb.Finding) render.Row {
 	return render.Row{
 		"ID": finding.ID(f), "Severity": finding.SeverityName(f), "Code": f.GetCode(), "Kind": finding.KindName(f), "Subject": f.GetSubject().GetName(),
 		"StartedAt": render.Cell{Value: f.GetStartedAt().AsTime().Format(time.RFC3339), Shown: human.Ago(f.GetStartedAt(), time.Now())},
-		"Cause":     f.GetCause(), "Remedy": f.GetRemedy(), "Commands": append([]string{}, f.GetCommands()...),
+		"Cause":     f.GetCause(), "Remedy": f.GetRemedy(), "Commands": strings.Join(f.GetCommands(), "\n"),
 	}
 }
 

@@ -166,6 +166,7 @@ var causes = map[whypb.Cause]Explanation{
 	}},
 	whypb.Cause_CAUSE_BACKUP_FAILED: {"backup failed", broken, []string{
 		"Check the destination and the time of the next attempt: muster swarm backup schedule show",
+		"After the repair, store a backup: muster swarm backup schedule run",
 	}},
 	whypb.Cause_CAUSE_RESTRICTION_UNENFORCED: {"restriction not enforced", broken, []string{
 		"List the affected objects: kubectl get events --all-namespaces",

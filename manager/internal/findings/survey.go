@@ -14,6 +14,7 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/lifecycle"
 	quorumpb "github.com/muster/muster/proto/quorum/v1"
+	"github.com/muster/muster/raftstore/state"
 )
 
 const (
@@ -31,6 +32,8 @@ type survey struct {
 	health  *quorumpb.GetHealthResponse
 	// outages has an entry for each node that was down.
 	outages map[outageID]outage
+	// clocks has an entry for each connected worker, by ID.
+	clocks map[string]clockCheck
 }
 
 // outageID identifies one period in which a node is down.
@@ -93,7 +96,7 @@ func (s *Server) latestSurvey() *survey {
 	return s.survey
 }
 
-// runSurvey queries the managers and the down nodes.
+// runSurvey queries the managers, the down nodes and some workers.
 func (s *Server) runSurvey(ctx context.Context) (_ *survey, err error) {
 	v := &survey{started: time.Now()}
 	if s.nodes == nil {
@@ -101,7 +104,12 @@ func (s *Server) runSurvey(ctx context.Context) (_ *survey, err error) {
 	}
 	var wg sync.WaitGroup
 	wg.Go(func() { v.outages = s.examineOutages(ctx) })
-	v.health, err = (&health.Server{Survey: s.nodes.Survey}).GetHealth(ctx, &quorumpb.GetHealthRequest{})
+	checker := &health.Server{Survey: func(ctx context.Context) (*state.State, judge.Evidence, error) {
+		st, e, err := s.nodes.Survey(ctx)
+		v.clocks = s.checkClocks(ctx, e)
+		return st, e, err
+	}}
+	v.health, err = checker.GetHealth(ctx, &quorumpb.GetHealthRequest{})
 	wg.Wait()
 	if err := cmp.Or(err, ctx.Err()); err != nil { // after a cancellation, every node looks unreachable
 		return nil, err

@@ -1,0 +1,72 @@
+package findings
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/muster/muster/manager/why/judge"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/lifecycle"
+	"github.com/muster/muster/proto/role"
+	whypb "github.com/muster/muster/proto/why/v1"
+)
+
+const (
+	// maxClocks is the number of workers with a correct clock, and also with a skewed one, that a survey checks.
+	maxClocks = 4
+	// clockTimeout keeps an unresponsive worker from delaying the survey.
+	clockTimeout = time.Second
+)
+
+// clockCheck is the latest check of a worker's clock. skew is nil if the clock is correct.
+type clockCheck struct {
+	at   time.Time
+	skew *clusterpb.Finding
+}
+
+// checkClocks compares the clocks of the least recently checked workers with those of the managers.
+func (s *Server) checkClocks(ctx context.Context, managers judge.Evidence) map[string]clockCheck {
+	st, known, clocks := s.state(), s.latestSurvey().clocks, make(map[string]clockCheck)
+	if managers.Reports[managers.Self].Answer == nil {
+		return known
+	}
+	bySkew := make(map[bool][]string)
+	for n := range st.Nodes() {
+		if id := n.GetId(); lifecycle.Connected(n) && n.GetRole() != role.Manager && role.Desired(n) != role.Manager {
+			clocks[id] = known[id]
+			skewed := known[id].skew != nil
+			bySkew[skewed] = append(bySkew[skewed], id)
+		}
+	}
+	var due []string
+	for _, ids := range bySkew {
+		slices.SortFunc(ids, func(a, b string) int { return known[a].at.Compare(known[b].at) })
+		due = append(due, ids[:min(len(ids), maxClocks)]...)
+	}
+	ctx, cancel := context.WithTimeout(ctx, clockTimeout)
+	defer cancel()
+	reports := s.nodes.Examine(ctx, due)
+	for _, id := range due {
+		check := clockCheck{at: time.Now()}
+		if f := judge.ClockFinding(reports[id], managers.Reports); f != nil {
+			check.skew = judge.NewFinding(judge.NodeSubject(st, id), whypb.Cause_CAUSE_CLOCK_SKEW, f.GetText())
+		} else if reports[id].Answer == nil {
+			check.skew = known[id].skew
+		}
+		clocks[id] = check
+	}
+	return clocks
+}
+
+// skews returns copies of the findings about the workers' clocks.
+func (v *survey) skews() (found []*clusterpb.Finding) {
+	for _, c := range v.clocks {
+		if c.skew != nil {
+			found = append(found, proto.CloneOf(c.skew))
+		}
+	}
+	return found
+}

@@ -270,6 +270,11 @@ handover: setup-tests build ## Hand a database's volume from each interface to e
 topologies: setup-tests build ## Run clusters behind NAT, over narrow and slow paths, and on IPv6, in network namespaces.
 	MUSTER_LONG=1 $(ON_REAL_NODES) -v -run TestTopology ./integration/nodes/stories
 
+# "make check" runs two of the breakages.
+.PHONY: breakages
+breakages: setup-tests build ## Break real clusters in many ways, and check each view, notification and remedy.
+	MUSTER_LONG=1 $(ON_REAL_NODES) -parallel 4 -v -run '^TestBreakages$$' ./integration/nodes/stories
+
 # "make check" runs the cases that are marked as short.
 .PHONY: kube-diff
 kube-diff: setup-tests build ## Run the same manifests and actions on muster and on a real Kubernetes node, and compare the results.

@@ -49,11 +49,18 @@ func (d Dialer) TLS(roots *x509.CertPool) Dialer {
 
 // SelfSigned returns a certificate for a host name followed by its key, as PEM. It adds the certificate to roots.
 func SelfSigned(name string, roots *x509.CertPool) ([]byte, error) {
+	pair, err := SelfSignedBetween(name, time.Now().Add(-time.Minute), time.Now().Add(24*time.Hour))
+	roots.AppendCertsFromPEM(pair)
+	return pair, err
+}
+
+// SelfSignedBetween returns a certificate with the given validity period and its key, in PEM.
+func SelfSignedBetween(name string, notBefore, notAfter time.Time) ([]byte, error) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
 		return nil, err
 	}
-	template := &x509.Certificate{DNSNames: []string{name}, NotBefore: time.Now().Add(-time.Minute), NotAfter: time.Now().Add(24 * time.Hour)}
+	template := &x509.Certificate{DNSNames: []string{name}, NotBefore: notBefore, NotAfter: notAfter}
 	template.Subject.CommonName = rand.Text()
 	der, err := x509.CreateCertificate(rand.Reader, template, template, key.Public(), key)
 	if err != nil {
@@ -61,6 +68,5 @@ func SelfSigned(name string, roots *x509.CertPool) ([]byte, error) {
 	}
 	private, err := x509.MarshalPKCS8PrivateKey(key)
 	certificate := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})
-	roots.AppendCertsFromPEM(certificate)
 	return append(certificate, pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: private})...), err
 }

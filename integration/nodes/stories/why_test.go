@@ -45,70 +45,22 @@ func TestWhy(t *testing.T) {
 	c := fleet.Make(nodes.Build(t, nodes.Config{Nodes: 5, Disk: 96 << 20, Flags: []string{"--registry-dir", certs}}), t, 3)
 	n1, n2, n3, n4, n5 := c.Nodes[0], c.Nodes[1], c.Nodes[2], c.Nodes[3], c.Nodes[4]
 	c.Load(pack.Busybox("busybox:latest"), n1)
-	private, empty := c.Clients[0].Addr.String()+":5000", c.Clients[0].Addr.String()+":5001"
-	serveRegistry(t, c.Clients[0], private)
-	serveEmptyRegistry(t, c.Clients[0], empty)
-	configureRegistryHost(t, certs, private, private, "")
-	configureRegistryHost(t, certs, empty, empty, "")
 
-	// sh runs a script on a node. In the script, "create" and "update" are the service subcommands.
 	sh := func(on *nodes.Node, script string) func() error {
-		return func() error {
-			_, err := on.Output(t.Context(), "sh", "-ec", fmt.Sprintf(`
-				muster() { %s/bin/muster --host unix://%s "$@"; }
-				create() { muster service create --quiet --stop-signal KILL --name "$@"; }
-				update() { muster service update --quiet --detach "$@"; }
-				%s`, checkout.Dir(), on.Socket(), script))
-			return err
-		}
+		return func() error { return runOn(t.Context(), on, script) }
 	}
-	service := func(name, script, first, then string) breakage {
-		s := strings.ToLower(strings.ReplaceAll(name, " ", "-"))
-		return breakage{name, sh(n1, "s="+s+"; "+script), sh(n1, "muster service rm "+s), "service why " + s, first, then}
+	var services []breakage
+	for _, f := range serviceFaults(t, c.Clients[0], certs) {
+		services = append(services, breakage{f.code, sh(n1, "s="+f.code+"; "+f.script), sh(n1, "muster service rm "+f.code), "service why " + f.code, f.first, f.then})
 	}
 	firewall := func(chain string) func() error { return sh(n4, "nft 'table ip fw { chain "+chain+"; }'") }
 	noFirewall := sh(n4, "nft delete table ip fw")
 	containerd := func(s unix.Signal) func() error {
-		return func() error {
-			p, err := n3.Process("containerd")
-			if err != nil {
-				return err
-			}
-			return unix.Kill(p.PID, s)
-		}
+		return func() error { return signalContainerd(n3, s) }
 	}
 	fill, free := keepFull(t, n4.Disk)
 
-	rounds := [][]breakage{{
-		service("no capacity", `create $s -d --reserve-memory 100TiB busybox sleep 1d`,
-			`^no capacity: .*100TiB of memory wanted`, `insufficient memory on 5 nodes`),
-		service("constraint that fits none", `create $s -d --constraint node.labels.zone==moon busybox sleep 1d`,
-			`^no node fits: .*node.labels.zone==moon`, `--constraint-rm`),
-		service("image missing", `create $s -d --no-resolve-image `+empty+`/app:1`,
-			`^image missing: .*/app:1`, `! image .*does not have it`),
-		service("registry refuses", `create $s -d --no-resolve-image `+private+`/app:1`,
-			`^registry access denied: .*login`, `update --with-registry-auth`),
-		service("wrong command", `create $s -d busybox no-such-program`,
-			`^wrong command: .*no-such-program`, `! start`),
-		service("exits at once", `create $s -d busybox sh -c 'echo no config; exit 3'`,
-			`^exits immediately: .*exit status 3`, `Last lines:\n  no config\n`),
-		service("crash loop", `create $s -d --restart-delay 100ms busybox sh -c 'sleep 3; echo panic >&2; exit 2'`,
-			`^crash loop: .*exit status 2`, `(?s)restarts .*: the same.*Last lines:\n  panic\n`),
-		service("OOM", `create $s -d --limit-memory 16MiB busybox dd if=/dev/zero of=/dev/null bs=256M`,
-			`^out of memory: .*limit is 16MiB`, `--limit-memory`),
-		service("unhealthy", `create $s -d --health-cmd 'echo no database; false' --health-interval 500ms --health-retries 1 busybox sleep 1d`,
-			`^unhealthy: .*no database`, `! health`),
-		service("port taken", `create $s -d --replicas 2 --constraint node.hostname==node2 -p mode=host,published=8112,target=80 busybox httpd -f`,
-			`^port taken: .*node2: port 8112/tcp`, `another port`),
-		service("volume elsewhere", `create $s --constraint node.hostname==node2 --mount source=data,target=/data busybox sleep 1d
-			for try in $(seq 300); do muster volume ls | grep -q 'data .*node2' && break; sleep 0.1; done
-			update --constraint-rm node.hostname==node2 --constraint-add node.hostname==node3 $s`,
-			`^volume elsewhere: .*volume data is on node node2`, `volume move`),
-		service("rollout paused", `create $s busybox sleep 1d; update --args false $s`,
-			`^rollout paused: .*exit status 1`, `service rollback`),
-		service("listens on localhost", `create $s -d -p 8113:80 --health-cmd true --health-interval 1s busybox httpd -f -p 127.0.0.1:80`,
-			`^not listening: .*80/tcp`, `0\.0\.0\.0`),
-	}, {{
+	rounds := [][]breakage{services, {{
 		"FORWARD drop", firewall("FORWARD { type filter hook forward priority 0; policy drop; }"), noFirewall,
 		"service why web", `^FORWARD drop: node4 `, `chain FORWARD of table ip fw`,
 	}}, {{
@@ -167,6 +119,95 @@ func TestWhy(t *testing.T) {
 	}
 }
 
+// serviceFault is a script that creates the broken service $s. first and then are as in [breakage].
+type serviceFault struct{ code, script, first, then string }
+
+// serviceFaults returns the faults, and starts their registries on host. certs is the nodes' --registry-dir.
+func serviceFaults(t *testing.T, host *nodes.Client, certs string) []serviceFault {
+	t.Helper()
+	private, empty := host.Addr.String()+":5000", host.Addr.String()+":5001"
+	serveRegistry(t, host, private)
+	serveEmptyRegistry(t, host, empty)
+	configureRegistryHost(t, certs, private, private, "")
+	configureRegistryHost(t, certs, empty, empty, "")
+
+	return []serviceFault{
+		{
+			"no-capacity", `create $s -d --reserve-memory 100TiB busybox sleep 1d`,
+			`^no capacity: .*100TiB of memory wanted`, `insufficient memory on 5 nodes`,
+		},
+		{
+			"no-node-fits", `create $s -d --constraint node.labels.zone==moon busybox sleep 1d`,
+			`^no node fits: .*node.labels.zone==moon`, `--constraint-rm`,
+		},
+		{
+			"image-missing", `create $s -d --no-resolve-image ` + empty + `/app:1`,
+			`^image missing: .*/app:1`, `! image .*does not have it`,
+		},
+		{
+			"registry-refuses", `create $s -d --no-resolve-image ` + private + `/app:1`,
+			`^registry access denied: .*login`, `update --with-registry-auth`,
+		},
+		{
+			"wrong-command", `create $s -d busybox no-such-program`,
+			`^wrong command: .*no-such-program`, `! start`,
+		},
+		{
+			"exits-at-once", `create $s -d busybox sh -c 'echo no config; exit 3'`,
+			`^exits immediately: .*exit status 3`, `Last lines:\n  no config\n`,
+		},
+		{
+			"crash-loop", `create $s -d --restart-delay 100ms busybox sh -c 'sleep 3; echo panic >&2; exit 2'`,
+			`^crash loop: .*exit status 2`, `(?s)restarts .*: the same.*Last lines:\n  panic\n`,
+		},
+		{
+			"out-of-memory", `create $s -d --limit-memory 16MiB busybox dd if=/dev/zero of=/dev/null bs=256M`,
+			`^out of memory: .*limit is 16MiB`, `--limit-memory`,
+		},
+		{
+			"unhealthy", `create $s -d --health-cmd 'echo no database; false' --health-interval 500ms --health-retries 1 busybox sleep 1d`,
+			`^unhealthy: .*no database`, `! health`,
+		},
+		{
+			"port-taken", `create $s -d --replicas 2 --constraint node.hostname==node2 -p mode=host,published=8112,target=80 busybox httpd -f`,
+			`^port taken: .*node2: port 8112/tcp`, `another port`,
+		},
+		{
+			"volume-elsewhere", `create $s --constraint node.hostname==node2 --mount source=data,target=/data busybox sleep 1d
+			for try in $(seq 300); do muster volume ls | grep -q 'data .*node2' && break; sleep 0.1; done
+			update --constraint-rm node.hostname==node2 --constraint-add node.hostname==node3 $s`,
+			`^volume elsewhere: .*volume data is on node node2`, `volume move`,
+		},
+		{
+			"rollout-paused", `create $s busybox sleep 1d; update --args false $s`,
+			`^rollout paused: .*exit status 1`, `service rollback`,
+		},
+		{
+			"not-listening", `create $s -d -p 8113:80 --health-cmd true --health-interval 1s busybox httpd -f -p 127.0.0.1:80`,
+			`^not listening: .*80/tcp`, `0\.0\.0\.0`,
+		},
+	}
+}
+
+// runOn runs a script on a node. In the script, "create" and "update" are the service subcommands.
+func runOn(ctx context.Context, n *nodes.Node, script string) error {
+	_, err := n.Output(ctx, "sh", "-ec", fmt.Sprintf(`
+		muster() { %s/bin/muster --host unix://%s "$@"; }
+		create() { muster service create --quiet --stop-signal KILL --name "$@"; }
+		update() { muster service update --quiet --detach "$@"; }
+		cd %s
+		%s`, checkout.Dir(), n.Socket(), n.Dir, script))
+	return err
+}
+
+func signalContainerd(n *nodes.Node, s unix.Signal) error {
+	p, err := n.Process("containerd")
+	if err != nil {
+		return err
+	}
+	return unix.Kill(p.PID, s)
+}
+
 // awaitWhy runs the command on a node until the output is as expected.
 func awaitWhy(t *testing.T, on *nodes.Node, exit int, b breakage) {
 	t.Helper()
@@ -219,7 +260,7 @@ func serveEmptyRegistry(t *testing.T, host *nodes.Client, addr string) {
 // certificate for less than an hour, so expireCertificate re-signs the node's certificate with an earlier
 // expiry, using the root key on a manager's disk.
 func expireCertificate(n, manager *nodes.Node) error {
-	n.Stop()
+	n.KillDaemon()
 	defer n.Start()
 	dir := filepath.Join(n.StateDir(), "identity")
 	credentials, err := mtls.Load(dir)

@@ -43,12 +43,16 @@ func ValidateName(name string) error {
 
 func validateURL(raw string, format clusterpb.ReceiverSpec_Format) error {
 	switch u, err := url.Parse(raw); {
+	case raw == "":
+		return errtext.Invalidf("the URL is empty")
 	case len(raw) > MaxURL:
 		return errtext.Invalidf("the URL is longer than %d bytes", MaxURL)
 	case !utf8.ValidString(raw) || strings.ContainsFunc(raw, func(r rune) bool { return r == ' ' || !unicode.IsPrint(r) }):
 		return errtext.Invalidf("the URL must be one line of text without spaces")
 	case err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Hostname() == "" || !isPort(cmp.Or(u.Port(), "80")):
 		return errtext.Invalidf("the URL must have the form http[s]://[USER:PASSWORD@]HOST[:PORT][/PATH], with special characters percent-encoded")
+	case strings.Contains(raw, "#"):
+		return errtext.Invalidf(`the part of the URL after "#" would not be sent: remove it, or write "#" as %%23`)
 	case format == clusterpb.ReceiverSpec_FORMAT_NTFY && strings.Trim(u.Path, "/") == "":
 		return errtext.Invalidf("an ntfy URL must end with the topic, as in https://ntfy.sh/TOPIC")
 	}

@@ -2,6 +2,7 @@ package standalone
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"github.com/muster/muster/internal/finding"
@@ -31,14 +32,18 @@ func (h *Host) Checks(inCluster func() bool) []trouble.Check {
 		}
 		return nil
 	}
+	routing := func(ctx context.Context) error {
+		err := h.bridges.Diverted(ctx)
+		if found, ok := errors.AsType[*finding.Error](err); ok { // any other error is a failure of the probe
+			found.Cause, found.Severity = whypb.Cause_CAUSE_ROUTE_DIVERTED, finding.SeverityError
+		}
+		return err
+	}
 	return []trouble.Check{
 		records("standalone containers", func(context.Context) error { return engine.Damage(h.engine) }),
 		records("bridge networks", func(context.Context) error { return bridge.Damage(h.bridges) }),
 		{Name: "bridge firewall", Look: firewall, Period: firewallPeriod, Warning: true, Incidental: true, Before: trouble.Bridge},
-		{
-			Name: "routing", Look: h.bridges.Diverted, Period: firewallPeriod, Warning: true,
-			Cause: whypb.Cause_CAUSE_ROUTE_DIVERTED, Severity: finding.SeverityError, Before: trouble.Bridge,
-		},
+		{Name: "routing", Look: routing, Period: firewallPeriod, Warning: true, Before: trouble.Bridge},
 	}
 }
 

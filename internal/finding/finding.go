@@ -18,6 +18,9 @@ const (
 // KeyDown is the key of the finding of a node that is down. Its code is the reason.
 const KeyDown = "down"
 
+// KeyPaths is the key of the finding that combines the broken paths of a node.
+const KeyPaths = "paths"
+
 // Error is a check's failure with the details of its finding. Unset fields take the defaults of the check and the
 // cause.
 type Error struct {

@@ -209,7 +209,7 @@ func (l *serviceLister) persists(f taskDiagnosis) bool {
 	case f.cause == whypb.Cause_CAUSE_CRASH_LOOP:
 		return true
 	case !lifecycle.Ended(status):
-		return l.lasted(f.task.GetCreatedAt(), longGrace)
+		return l.lasted(cmp.Or(f.task.GetStatus().GetAppliedAt(), f.task.GetCreatedAt()), longGrace)
 	case status == lifecycle.Rejected && f.task.GetId() == f.witness.GetId() && l.lasted(f.task.GetCreatedAt(), shortGrace):
 		return true // the node retries in place
 	}

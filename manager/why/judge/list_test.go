@@ -9,6 +9,7 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/lifecycle"
 	raftpb "github.com/muster/muster/proto/raft/v1"
+	whypb "github.com/muster/muster/proto/why/v1"
 	"github.com/muster/muster/raftstore/state"
 )
 
@@ -24,6 +25,14 @@ func (s *scene) reports(node string, findings ...string) {
 		d.Findings = append(d.Findings, f)
 	}
 	s.Apply(state.ObserveNode(&raftpb.ObserveNode{Id: node, Description: d}))
+}
+
+// startUnready starts a task that is not ready, once its image is pulled.
+func (s *scene) startUnready(pull, uptime time.Duration) {
+	s.place(&clusterpb.TaskStatus{State: lifecycle.Preparing})
+	s.Now = s.Now.Add(pull)
+	s.Apply(state.ObserveTask(s.last.GetId(), &clusterpb.TaskStatus{State: lifecycle.Running, Unready: true}))
+	s.Now = s.Now.Add(uptime)
 }
 
 func TestList(t *testing.T) {
@@ -64,6 +73,12 @@ func TestList(t *testing.T) {
 			s.reports("b", "tunnel-closed>a")
 			s.SetNode("a", clusterpb.NodeStatus_STATE_DOWN)
 		}},
+		"not ready after a slow pull": {"", func(s *scene) { s.startUnready(time.Hour, second) }},
+		"never ready":                 {"not-ready web", func(s *scene) { s.startUnready(second, longGrace) }},
+		"unwell without a reported reason": {"port-taken a node-unwell a", func(s *scene) {
+			s.reports("a", "port-taken")
+			s.SetNode("a", clusterpb.NodeStatus_STATE_UNWELL)
+		}},
 		"an older node": {"disk-pressure a network-fault a node-warning a", func(s *scene) {
 			s.Apply(state.ObserveNode(&raftpb.ObserveNode{Id: "a", Description: &clusterpb.NodeDescription{Warnings: []string{
 				"disk pressure: low", "tunnel: b is silent", "firewall: has not responded for 3s",
@@ -89,6 +104,18 @@ func TestWhyIncludesTheReportsOfPeers(t *testing.T) {
 	s.reports("a", "tunnel-closed>b")
 	n, _ := s.State.Node("b")
 	if got := Node(s.State, n, s.Now).Answer(s.Evidence); got.GetCause() != closed {
+		t.Errorf("got %v", got)
+	}
+}
+
+func TestOutageOfANodeThatOnlyBlamesALostPeer(t *testing.T) {
+	s := newScene(t)
+	s.SetNode("a", clusterpb.NodeStatus_STATE_DOWN)
+	n, _ := s.State.Node("a")
+	r := Report{Sent: time.Unix(0, 0), Received: time.Unix(0, 0), Answer: &whypb.ExamineResponse{
+		Findings: []*whypb.Finding{{Cause: whypb.Cause_CAUSE_NODE_UNWELL, PeerId: "b"}},
+	}}
+	if got := Outage(s.State, n, r, s.Now); got.GetCode() != "node-disconnected" {
 		t.Errorf("got %v", got)
 	}
 }

@@ -33,9 +33,10 @@ func Outage(st *state.State, n *clusterpb.Node, r Report, now time.Time) *cluste
 	cause, text := whypb.Cause_CAUSE_NODE_UNREACHABLE, "it is down"+detail(n.GetStatus().GetMessage())
 	if r.Answer != nil || r.Failure != nil {
 		c := Case{state: st, now: now}
-		f := summarize(st, "", c.findingsOf(involvedNode{n, subject}, Evidence{Reports: map[string]Report{n.GetId(): r}}))[0]
-		if cause = f.cause; cause != whypb.Cause_CAUSE_NODE_DISCONNECTED {
-			text += "; " + f.firstText
+		faults := summarize(st, "", c.findingsOf(involvedNode{n, subject}, Evidence{Reports: map[string]Report{n.GetId(): r}}))
+		cause = whypb.Cause_CAUSE_NODE_DISCONNECTED
+		if len(faults) > 0 && faults[0].cause != cause {
+			cause, text = faults[0].cause, text+"; "+faults[0].firstText
 		}
 	}
 	f := NewFinding(NodeSubject(st, n.GetId()), cause, text)
@@ -76,14 +77,14 @@ func reportedBy(st *state.State, n *clusterpb.Node) (found []*clusterpb.Finding)
 	for _, f := range d.GetFindings() {
 		found = append(found, proto.CloneOf(f))
 	}
-	if len(found) > 0 {
-		return found
+	var troubles, warnings []string
+	if len(found) == 0 {
+		troubles, warnings = d.GetTroubles(), d.GetWarnings()
 	}
-	troubles := d.GetTroubles()
-	if len(troubles) == 0 && !lifecycle.Well(n) { // the leader has set the status
+	if len(d.GetTroubles()) == 0 && !lifecycle.Well(n) { // the leader has set the status
 		troubles = []string{n.GetStatus().GetMessage()}
 	}
-	for i, text := range slices.Concat(troubles, d.GetWarnings()) {
+	for i, text := range slices.Concat(troubles, warnings) {
 		disabling := i < len(troubles)
 		f := NewFinding(NodeSubject(st, n.GetId()), classify(text, disabling), text)
 		f.Key, _, _ = strings.Cut(text, ": ")

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 
+	causes "github.com/muster/muster/internal/finding"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	whypb "github.com/muster/muster/proto/why/v1"
 	"github.com/muster/muster/raftstore/state"
@@ -110,6 +111,6 @@ func mergeReports(st *state.State, nodeID string, reports []*clusterpb.Finding) 
 	if len(peers) > 1 {
 		merged.Cause += " (affects the paths to " + list(slices.Sorted(maps.Keys(peers))) + ")"
 	}
-	merged.Key, merged.Commands = "paths", commands
+	merged.Key, merged.Commands = causes.KeyPaths, commands
 	return merged
 }

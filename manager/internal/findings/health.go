@@ -27,7 +27,7 @@ func withFindings(managers *quorumpb.GetHealthResponse, found []*clusterpb.Findi
 		added := problemOf(f)
 		// The managers' check already quotes a manager's status message.
 		i := slices.IndexFunc(own, func(p *quorumpb.Problem) bool {
-			return p.GetFinding() == nil && p.GetNodeId() == added.GetNodeId() && strings.Contains(p.GetMessage(), f.GetCause())
+			return p.GetFinding() == nil && p.GetNodeId() == added.GetNodeId() && quotes(p, f)
 		})
 		switch {
 		case i < 0:
@@ -42,6 +42,11 @@ func withFindings(managers *quorumpb.GetHealthResponse, found []*clusterpb.Findi
 	warnings := slices.DeleteFunc(h.GetProblems(), func(p *quorumpb.Problem) bool { return !p.GetWarning() })
 	h.Healthy, h.Problems = len(failures) == 0, slices.Concat(failures, warnings)
 	return h
+}
+
+// quotes reports whether a problem's message contains all parts of a finding's cause, in any order.
+func quotes(p *quorumpb.Problem, f *clusterpb.Finding) bool {
+	return !slices.ContainsFunc(strings.Split(f.GetCause(), "; "), func(part string) bool { return !strings.Contains(p.GetMessage(), part) })
 }
 
 // problemOf rates a finding for the cluster as a whole. The cluster works around a failed worker, and a failing service

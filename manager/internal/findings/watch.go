@@ -2,14 +2,12 @@ package findings
 
 import (
 	"context"
+	"slices"
 	"time"
-
-	"google.golang.org/protobuf/proto"
 
 	"github.com/muster/muster/internal/finding"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/lifecycle"
-	whypb "github.com/muster/muster/proto/why/v1"
 )
 
 // warmUp is how long nodes take to report their findings to a new leader, or after a restart of their daemon.
@@ -20,8 +18,6 @@ const warmUp = 20 * time.Second
 type Watcher struct {
 	server  *Server
 	created time.Time
-	// codes maps each current incident to the code with which it started.
-	codes map[string]string
 	// instances maps a node's ID to the daemon process that was running when the node was last part of a finding.
 	instances map[string]string
 }
@@ -46,7 +42,7 @@ func (w *Watcher) Poll(ctx context.Context) Snapshot {
 		return Snapshot{Unknown: func(*clusterpb.Finding) bool { return true }}
 	}
 	var confirmed []*clusterpb.Finding
-	surveyed, codes := byID(l.survey.findings()), make(map[string]string)
+	surveyed, listed := byID(l.survey.findings()), byID(l.findings)
 	for _, f := range l.findings {
 		n, _ := l.state.Node(f.GetSubject().GetId())
 		if _, examined := l.survey.outages[outageOf(n)]; lifecycle.Down(n) && !examined {
@@ -55,29 +51,24 @@ func (w *Watcher) Poll(ctx context.Context) Snapshot {
 		if surveyed[finding.ID(f)] != nil && !l.survey.started.After(f.GetStartedAt().AsTime()) {
 			continue // one survey may have met an election or a stalled host
 		}
-		if code, ok := w.codes[incident(f)]; ok && code != f.GetCode() {
-			f = proto.CloneOf(f)
-			f.Code = code
+		if l.mayBeRecovering(f) {
+			continue
 		}
-		codes[incident(f)] = f.GetCode()
 		confirmed = append(confirmed, f)
 		for _, end := range l.nodesOf(f) {
 			w.instances[end.GetId()] = end.GetStatus().GetInstance()
 		}
 	}
-	w.codes = codes
-	return Snapshot{Findings: confirmed, Unknown: func(f *clusterpb.Finding) bool { return w.isUnknown(l, f) }}
+	return Snapshot{Findings: confirmed, Unknown: func(f *clusterpb.Finding) bool { return listed[finding.ID(f)] != nil || w.isUnknown(l, f) }}
 }
 
-// incident is like [finding.ID], but equates the codes between which one problem alternates. A down host refuses
-// connections while it boots, and the lifetime of a crashing process varies.
-func incident(f *clusterpb.Finding) string {
-	switch cause := finding.CauseOf(f.GetCode()); {
-	case f.GetKey() == finding.KeyDown, cause == whypb.Cause_CAUSE_CRASH_LOOP, cause == whypb.Cause_CAUSE_EXITS_AT_ONCE, cause == whypb.Cause_CAUSE_EXITED:
-		return f.GetSubject().GetId() + "/" + f.GetKey()
-	default:
-		return finding.ID(f)
-	}
+// mayBeRecovering reports whether f is a broken path that predates the recent return of one of its ends. The other end
+// needs several probes to notice the return.
+func (l list) mayBeRecovering(f *clusterpb.Finding) bool {
+	return f.GetKey() == finding.KeyPaths && slices.ContainsFunc(l.nodesOf(f), func(n *clusterpb.Node) bool {
+		since := n.GetStatus().GetSince().AsTime()
+		return f.GetStartedAt().AsTime().Before(since) && time.Since(since) < warmUp
+	})
 }
 
 func (w *Watcher) isUnknown(l list, f *clusterpb.Finding) bool {

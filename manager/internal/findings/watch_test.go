@@ -104,13 +104,31 @@ func TestMissingEvidenceEndsNothing(t *testing.T) {
 		}
 		outage := s.expect(t, surveyPeriod, "daemon-stopped").Findings[0]
 		s.failure = whypb.Cause_CAUSE_NODE_UNREACHABLE
-		s.expect(t, outagePeriod, "daemon-stopped")
+		s.expect(t, outagePeriod, "node-unreachable")
 		s.observe("w", ready, "second")
 		if got := s.expect(t, time.Second, ""); got.Unknown(outage) || !got.Unknown(pressure) {
 			t.Error("a restart must end the outage, and nothing else")
 		}
 		if s.expect(t, warmUp, "").Unknown(pressure) {
 			t.Error("the finding never ends")
+		}
+	})
+}
+
+func TestPathToAReturningNodeGetsTimeToRecover(t *testing.T) {
+	runScene(t, func(t *testing.T, s *scene) {
+		t.Helper()
+		s.observe("w", clusterpb.NodeStatus_STATE_DISCONNECTED, "")
+		s.Apply(state.ObserveNode(&raftpb.ObserveNode{Id: "m", Description: &clusterpb.NodeDescription{Findings: []*clusterpb.Finding{
+			{Code: "tunnel-closed", Subject: judge.NodeSubject(s.State, "m"), PeerId: "w", StartedAt: timestamppb.Now()},
+		}}}))
+		s.expect(t, time.Minute, "")
+		s.observe("w", ready, "second")
+		s.expect(t, time.Second, "")
+		path := s.expect(t, warmUp, "tunnel-closed").Findings[0]
+		s.observe("w", ready, "second")
+		if !s.expect(t, time.Second, "").Unknown(path) {
+			t.Error("a new session has ended the finding")
 		}
 	})
 }

@@ -31,7 +31,7 @@ type history struct {
 	endHold         time.Duration
 }
 
-func (d damper) observe(findings []*clusterpb.Finding, now time.Time) {
+func (d damper) observe(findings []*clusterpb.Finding, unknown func(*clusterpb.Finding) bool, now time.Time) {
 	present := make(map[string]bool, len(findings))
 	for _, f := range findings {
 		sum := sha256.Sum256([]byte(finding.ID(f)))
@@ -52,7 +52,7 @@ func (d damper) observe(findings []*clusterpb.Finding, now time.Time) {
 			h.endHold = min(max(h.endHold*holdFactor, minEndHold), maxEndHold)
 		case !h.present && unchanged >= flapWindow:
 			delete(d, id)
-		case !h.present && unchanged >= h.endHold:
+		case !h.present && h.active && unchanged >= h.endHold && !unknown(h.finding):
 			h.active = false
 		}
 	}

@@ -2,6 +2,8 @@ package notify
 
 import (
 	"context"
+	"errors"
+	"net/http"
 	"time"
 
 	"golang.org/x/time/rate"
@@ -29,12 +31,16 @@ const (
 // one message per second, which is Slack's limit.
 func (n *Notifier) deliver(ctx context.Context, name string, version uint64) {
 	limiter := rate.NewLimiter(rate.Every(messageInterval), messageBurst)
+	batch := maxBatch
 	for wait.Sleep(ctx, time.Second) {
 		r, _ := state.Receiver(n.cfg.Store.State(), name)
 		if r.GetVersion() != version {
 			return
 		}
-		m, due := nextMessage(r, limiter.Tokens() >= 1, time.Now())
+		if len(r.GetQueue()) == 0 {
+			batch = maxBatch
+		}
+		m, due := nextMessage(r, batch, limiter.Tokens() >= 1, time.Now())
 		if !due {
 			continue
 		}
@@ -47,6 +53,10 @@ func (n *Notifier) deliver(ctx context.Context, name string, version uint64) {
 		case err != nil && err.Error() != r.GetStatus().GetErr():
 			n.cfg.Log.WarnContext(ctx, "cannot deliver a notification", "receiver", name, "err", err)
 		}
+		// Chat servers also reject a text that is too long with status 400.
+		if errors.Is(err, statusError(http.StatusRequestEntityTooLarge)) || errors.Is(err, statusError(http.StatusBadRequest)) {
+			batch = max(1, len(m.notifications)/2)
+		}
 		// Without the record, the message would be sent again.
 		for n.cfg.Store.Propose(ctx, record(r, m, retryAfter, err)) != nil {
 			if !wait.Sleep(ctx, minRetry) {
@@ -56,12 +66,12 @@ func (n *Notifier) deliver(ctx context.Context, name string, version uint64) {
 	}
 }
 
-func nextMessage(r *clusterpb.Receiver, withinRate bool, now time.Time) (m message, due bool) {
+func nextMessage(r *clusterpb.Receiver, batch int, withinRate bool, now time.Time) (m message, due bool) {
 	switch status, queue, interval := r.GetStatus(), r.GetQueue(), r.GetSpec().GetHeartbeat(); {
 	case now.Before(status.GetRetryAt().AsTime()):
 		return message{}, false
 	case len(queue) > 0 && withinRate:
-		return message{kind: kindFindings, notifications: queue[:min(len(queue), maxBatch)]}, true
+		return message{kind: kindFindings, notifications: queue[:min(len(queue), batch)]}, true
 	default:
 		return message{kind: kindHeartbeat}, interval != nil && now.Sub(status.GetLastHeartbeatAt().AsTime()) >= interval.AsDuration()
 	}

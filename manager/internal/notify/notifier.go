@@ -76,7 +76,7 @@ func (n *Notifier) Lead(term context.Context, poll func(context.Context) finding
 
 func (n *Notifier) enqueue(ctx context.Context, receivers []*clusterpb.Receiver, d damper, current findings.Snapshot) {
 	now := time.Now()
-	d.observe(current.Findings, now)
+	d.observe(withAnnouncedCodes(current.Findings, receivers), current.Unknown, now)
 	for _, r := range receivers {
 		name, list := r.GetSpec().GetName(), plan(r, d, current.Unknown, now)
 		if len(list) == 0 {

@@ -36,6 +36,7 @@ type fixture struct {
 	unknown         bool
 	status          int
 	retryAfter      string
+	maxFindings     int // per message, if set
 	polls, requests int
 	received        []string
 }
@@ -98,6 +99,9 @@ func (f *fixture) RoundTrip(r *http.Request) (*http.Response, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.requests++
+	if f.maxFindings > 0 && len(m.Findings) > f.maxFindings {
+		return &http.Response{StatusCode: http.StatusRequestEntityTooLarge, Body: http.NoBody}, nil
+	}
 	if f.status == 0 {
 		for _, n := range m.Findings {
 			f.received = append(f.received, n.Status+" "+n.Code)
@@ -176,6 +180,44 @@ func TestNewLeaderLosesAndRepeatsNothing(t *testing.T) {
 		f.unknown = false
 		f.pass(time.Minute, "lasts!")
 		f.expect("ended ends")
+	})
+}
+
+func TestIncidentKeepsItsCode(t *testing.T) {
+	withFixture(t, func(f *fixture) {
+		f.pass(time.Minute, "exits-at-once")
+		f.pass(time.Second)
+		f.pass(time.Minute, "crash-loop")
+		f.resign()
+		f.lead()
+		f.pass(time.Minute, "crash-loop")
+		f.expect("started exits-at-once")
+		f.pass(time.Minute)
+		f.pass(time.Minute, "crash-loop")
+		f.expect("ended exits-at-once", "started crash-loop")
+	})
+}
+
+func TestOversizedMessageIsSplit(t *testing.T) {
+	withFixture(t, func(f *fixture) {
+		f.maxFindings = 2
+		f.pass(time.Minute, "a", "b", "c", "d", "e", "f", "g")
+		if len(f.received) != 7 {
+			f.Errorf("received %q", f.received)
+		}
+	})
+}
+
+func TestUnknownFindingDoesNotFlap(t *testing.T) {
+	withFixture(t, func(f *fixture) {
+		f.unknown = true
+		for range 5 { // restarts of the node's daemon
+			f.pass(time.Minute)
+			f.pass(time.Minute, "a")
+		}
+		f.unknown = false
+		f.pass(7 * time.Second)
+		f.expect("started a", "ended a")
 	})
 }
 

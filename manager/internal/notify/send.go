@@ -41,14 +41,21 @@ func (n *Notifier) send(ctx context.Context, r *clusterpb.Receiver, m message) (
 		return 0, redact(err)
 	}
 	defer response.Body.Close()
-	status := strings.TrimSpace(fmt.Sprintf("HTTP %d %s", response.StatusCode, http.StatusText(response.StatusCode)))
-	switch response.StatusCode / 100 {
-	case 2:
+	if response.StatusCode/100 == 2 {
 		return 0, nil
-	case 3:
+	}
+	return retryafter.Of(response.Header), statusError(response.StatusCode)
+}
+
+// statusError is the HTTP status with which a receiver has rejected a message.
+type statusError int
+
+func (e statusError) Error() string {
+	status := strings.TrimSpace(fmt.Sprintf("HTTP %d %s", int(e), http.StatusText(int(e))))
+	if e/100 == 3 {
 		status += " (redirects are not followed)"
 	}
-	return retryafter.Of(response.Header), errors.New(status)
+	return status
 }
 
 // redact replaces a request's error with a fixed text. Even the host name can be the secret part of a URL.

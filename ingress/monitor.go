@@ -30,9 +30,9 @@ type Unreachable struct {
 
 // Monitor provides the results of the probes that a running Plane sends through its tunnels.
 type Monitor struct {
-	plane   *Plane
-	changed wait.Signal
-	probed  wait.Signal // a round of probes has ended
+	plane     *Plane
+	changed   wait.Signal
+	probed    wait.Signal // a round of probes has ended
 	listening probe.Listening
 
 	mu          sync.Mutex

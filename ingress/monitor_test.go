@@ -50,10 +50,15 @@ func TestPeerInOtherFamily(t *testing.T) {
 	l := newLab(t, 2, false)
 	l.nodes[1].Underlay = l.addr6(102)
 	l.apply()
-	for i, n := range l.nodes {
+	// The second probe of a node is still running when its kernel gives up on ARP, and reports that to itself.
+	for _, i := range []int{0, 0, 1} {
+		n := l.nodes[i]
 		got, err := Trace{n.plane}.Tunnels(t.Context(), []string{l.nodes[1-i].ID})
 		if err != nil || len(got) != 1 || got[0].Fault != FamilyMismatch {
 			t.Errorf("findings of %s: %v, %v, want the address family", n.ID, got, err)
+		}
+		if drift := l.diff(i); len(drift) > 0 {
+			t.Error(drift)
 		}
 	}
 }

@@ -83,14 +83,15 @@ func (f family) parseReply(packet []byte, id int) (seq int, ok bool) {
 	if err != nil {
 		return 0, false
 	}
+	fromSelf := f.header == ipv4.HeaderLen && bytes.Equal(packet[12:16], packet[16:20]) // source and destination
 	switch body := msg.Body.(type) {
 	case *icmp.Echo:
 		isReply := msg.Type == ipv4.ICMPTypeEchoReply || msg.Type == ipv6.ICMPTypeEchoReply
-		isReflected := msg.Type == ipv4.ICMPTypeEcho && bytes.Equal(packet[12:16], packet[16:20]) // source and destination
+		isReflected := msg.Type == ipv4.ICMPTypeEcho && fromSelf
 		return body.Seq, (isReply || isReflected) && body.ID == id
 	case *icmp.DstUnreach:
-		if msg.Code != f.noHost {
-			return 0, false // other codes come from a firewall, and do not count as a response
+		if msg.Code != f.noHost || fromSelf {
+			return 0, false // a firewall or this host has rejected the request
 		}
 		// The body quotes our request: the IP header, then type, code, checksum, ID and sequence number.
 		if len(body.Data) < f.header+icmpHeader {

@@ -3,9 +3,11 @@ package pathmtu
 import (
 	"fmt"
 	"maps"
+	"net/netip"
 	"testing"
 	"time"
 
+	"github.com/muster/muster/ingress/internal/desired"
 	"github.com/muster/muster/ingress/internal/tunnel"
 )
 
@@ -63,6 +65,16 @@ func TestSearch(t *testing.T) {
 		}
 		if s.largest != tt.want || len(s.sizes) > 0 {
 			t.Errorf("%s: %+v, want the result %d", name, s, tt.want)
+		}
+	}
+}
+
+func TestRouteToAddressBehindNATIsIgnored(t *testing.T) {
+	const full = 1 << 17 // more than loopback carries
+	for _, noInbound := range []bool{false, true} {
+		p := tunnel.Path{Key: tunnel.Key{Underlay: netip.MustParseAddr("127.0.0.1")}, Node: &desired.Node{NoInbound: noInbound}, Port: 9}
+		if got := reportedMTU(p, full); (got == full) != noInbound {
+			t.Errorf("NoInbound %t: MTU %d of %d", noInbound, got, full)
 		}
 	}
 }

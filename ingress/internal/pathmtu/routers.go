@@ -23,7 +23,7 @@ const (
 func queryRouters(p tunnel.Path, size int) (stop func()) {
 	conn, err := dial(p)
 	if err != nil {
-		return func() {} // there is no route, so the survey finds nothing
+		return func() {} // there is no route, and thus no router
 	}
 	_, _ = conn.Write(make([]byte, size+p.Overhead()-headers(p)))
 	return func() { _ = conn.Close() }
@@ -59,6 +59,9 @@ func kernelMTU(p tunnel.Path) (mtu int, err error) {
 }
 
 func dial(p tunnel.Path) (*net.UDPConn, error) {
+	if p.Node.NoInbound { // its address is private, and may belong to an unrelated host in this node's network
+		return nil, unix.EHOSTUNREACH
+	}
 	return net.DialUDP("udp", nil, net.UDPAddrFromAddrPort(netip.AddrPortFrom(p.Underlay, p.Port)))
 }
 

@@ -14,10 +14,17 @@ const dockerUser = "DOCKER-USER"
 var (
 	// dockerBridgeRule matches the rules that Docker has for each ordinary and internal network.
 	dockerBridgeRule = lazyregexp.New(`^-A (?:\S+ -o ([\w.-]+) -j DOCKER|DOCKER-(?:ISOLATION-STAGE-1|INTERNAL) ! -[si] \S+ -o ([\w.-]+) -j DROP)$`)
-	// lateRule matches the rules that need the exemption at the end of FORWARD. A conditional return would skip an
-	// exemption in DOCKER-USER, and such an exemption would skip a restriction in FORWARD.
-	lateRule = lazyregexp.New(`^-A (?:DOCKER-USER .+ -j RETURN|FORWARD .*-j (?:DROP|REJECT.*))$`)
+	// conditionalReturn matches the rules with which the administrator leaves some packets to Docker.
+	conditionalReturn = lazyregexp.New(`^-A DOCKER-USER .+ -j RETURN$`)
+	// skippable matches the rules that cannot restrict muster's traffic.
+	skippable = lazyregexp.New(` -j (?:ACCEPT|DOCKER\S*|MUSTER-\S+)$`)
 )
+
+// needsLateJump reports whether a rule needs the exemption at the end of FORWARD. A conditional return would skip an
+// exemption in DOCKER-USER, and such an exemption would skip a restriction in FORWARD or in a chain that it calls.
+func needsLateJump(rule string) bool {
+	return conditionalReturn().MatchString(rule) || strings.HasPrefix(rule, "-A FORWARD ") && !skippable().MatchString(rule)
+}
 
 // planExemption returns the input of iptables-restore that brings a chain and the jump to it up to date. listing is the
 // filter table as printed by iptables --list-rules. bridges are Docker's devices, in addition to those in the listing.
@@ -37,7 +44,7 @@ func planExemption(listing []string, chain string, devices, bridges []string) (e
 		return append(edits, "-F "+chain, "-X "+chain)
 	}
 	parent := dockerUser
-	if slices.ContainsFunc(listing, lateRule().MatchString) {
+	if slices.ContainsFunc(listing, needsLateJump) {
 		parent = "FORWARD"
 	}
 	// The jump must follow all rules of the administrator. Older versions of Docker end their chain with a return.

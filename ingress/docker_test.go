@@ -1,6 +1,7 @@
 package ingress
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 
@@ -31,7 +32,8 @@ func TestDockerPolicy(t *testing.T) {
 				{"$ipt -I DOCKER-USER -j MUSTER-TASKS; $ipt -F MUSTER-TASKS", "-i wan -j DROP\n" + jump},
 				{"$ipt -N DOCKER; $ipt -A FORWARD -o named -j DOCKER", "-o named -j RETURN\n-A MUSTER-TASKS -i mu0"},
 				{"$ipt -I DOCKER-USER -i e0 -j RETURN", "-j DOCKER\n-A FORWARD -j MUSTER-TASKS"},
-				{"$ipt -F DOCKER-USER; $ipt -A FORWARD -i wan -j DROP", "-j DROP\n-A FORWARD -j MUSTER-TASKS"},
+				{"$ipt -F DOCKER-USER; $ipt -N bans; $ipt -A FORWARD -j bans", "-j bans\n-A FORWARD -j MUSTER-TASKS"},
+				{"$ipt -D FORWARD -j bans; $ipt -A FORWARD -i wan -j DROP", "-j DROP\n-A FORWARD -j MUSTER-TASKS"},
 				{"ip link show br-lan || ip link add br-lan type bridge", "-j MUSTER-TASKS\n-A MUSTER-TASKS -i docker0"},
 			} {
 				run(step.change)
@@ -53,5 +55,17 @@ func TestDockerPolicy(t *testing.T) {
 				t.Errorf("after Remove (%v):\n%s", err, run("$ipt -S"))
 			}
 		})
+	}
+}
+
+// TestUnchangedFirewallIsNotRead counts allocations, of which listing a chain needs several.
+func TestUnchangedFirewallIsNotRead(t *testing.T) {
+	const chains = 5000
+	l := newLab(t, 1, false)
+	l.apply()
+	n := l.nodes[0]
+	l.in(n.netns, "sh", "-ec", fmt.Sprintf("{ echo add table inet host; seq -f 'add chain inet host c%%g' %d; } | nft -f -", chains))
+	if got := testing.AllocsPerRun(5, func() { _ = n.plane.Obstructed(t.Context()) }); got > chains {
+		t.Errorf("a repeated check makes %.0f allocations with %d chains", got, chains)
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/muster/muster/ingress/internal/cidr"
+	"github.com/muster/muster/ingress/internal/hostfw"
 	"github.com/muster/muster/ingress/internal/kernel"
 	"github.com/muster/muster/ingress/internal/listeners"
 	"github.com/muster/muster/ingress/internal/probe"
@@ -154,7 +155,7 @@ func Diverted(bridges []Bridge) error { return probe.Diverted(bridges) }
 // OpenPort returns the shell command lines that make the host's firewalls accept traffic from an address to a port.
 // It returns none if no firewall drops input by default. protocol is "tcp" or "udp".
 func OpenPort(from netip.Addr, protocol string, port uint16) []string {
-	return probe.OpenPort("", cidr.Host(from.Unmap()), protocol, port)
+	return probe.OpenPort(new(hostfw.Reader), "", cidr.Host(from.Unmap()), protocol, port)
 }
 
 // Shadowed reports the published ports that this host also uses, or returns nil. If the node uses the port

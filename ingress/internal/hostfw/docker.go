@@ -17,6 +17,7 @@ var editing sync.Mutex //nolint:gochecknoglobals // guards a resource of the hos
 // the calling thread. The zero value exempts nothing.
 type Exemption struct {
 	mu      sync.Mutex
+	reader  Reader
 	chain   string
 	devices []string
 	settled string // the inputs of the last pass that changed nothing
@@ -38,7 +39,7 @@ func (e *Exemption) Repair() error {
 	if e.chain == "" {
 		return nil
 	}
-	rules, err := Read(Forward)
+	rules, err := e.reader.Read(Forward)
 	chains := slices.DeleteFunc(rules.Chains, func(c Chain) bool { return !c.hasDocker })
 	if len(chains) == 0 {
 		return err

@@ -4,7 +4,6 @@ package hostfw
 
 import (
 	"crypto/sha256"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -54,18 +53,6 @@ type Ruleset struct {
 	Chains []Chain
 	// Digest changes with the rules of the chains' tables, but not with their counters.
 	Digest [sha256.Size]byte
-}
-
-// Read lists the third-party filter chains at the given hooks, omitting chains that have neither a rule nor a drop
-// policy. It operates in the network namespace of the calling thread.
-func Read(hooks ...Hook) (r Ruleset, err error) {
-	digest := sha256.New()
-	modern, err := readNftables(hooks, digest)
-	legacy, legacyErr := readLegacy(hooks, digest)
-	r.Chains = slices.Concat(modern, legacy)
-	fmt.Fprintf(digest, "%#v", r.Chains)
-	digest.Sum(r.Digest[:0])
-	return r, errors.Join(err, legacyErr)
 }
 
 // Sees reports whether packets of the address family traverse the chain.

@@ -24,6 +24,7 @@ import (
 type Forwarding struct {
 	// Docker is repaired before each check, so that a check reports only what the daemon cannot fix.
 	Docker hostfw.Exemption
+	reader hostfw.Reader
 
 	mu      sync.Mutex // held during a probe
 	subject string     // the firewalls and paths of the last probe
@@ -69,7 +70,7 @@ func (f *Forwarding) check(k *kernel.Handle, r rig, paths []path, bridges []Brid
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	_ = f.Docker.Repair() // the probe reports the consequence of a failure
-	rules, err := hostfw.Read(hostfw.Prerouting, hostfw.Forward)
+	rules, err := f.reader.Read(hostfw.Prerouting, hostfw.Forward)
 	if err != nil || len(rules.Chains) == 0 {
 		return err
 	}
@@ -92,7 +93,7 @@ func (f *Forwarding) check(k *kernel.Handle, r rig, paths []path, bridges []Brid
 		return f.result
 	}
 	f.result, f.delay = describeLosses(losses, append(TaskDevices(), BridgeDevices(bridges)...)), 0
-	if after, _ := hostfw.Read(hostfw.Prerouting, hostfw.Forward); after.Digest != rules.Digest {
+	if after, _ := f.reader.Read(hostfw.Prerouting, hostfw.Forward); after.Digest != rules.Digest {
 		f.subject = "" // probe again next time: the ruleset may have been only partly loaded during this probe
 	}
 	return f.result
@@ -135,9 +136,9 @@ func appendNew(list []string, s string) []string {
 
 // OpenPort returns the commands that make this node's firewalls accept traffic from a prefix to a port. It returns none
 // if no firewall drops input by default, or if the rules cannot be read. protocol is "tcp" or "udp".
-func OpenPort(netns string, from netip.Prefix, protocol string, port uint16) (commands []string) {
+func OpenPort(firewalls *hostfw.Reader, netns string, from netip.Prefix, protocol string, port uint16) (commands []string) {
 	_ = namespace.In(netns, func() error {
-		rules, err := hostfw.Read(hostfw.Input)
+		rules, err := firewalls.Read(hostfw.Input)
 		for _, c := range rules.Chains {
 			if c.Drops && c.Sees(from.Addr().Is6()) {
 				commands = appendNew(commands, c.AllowPort(from, protocol, port))

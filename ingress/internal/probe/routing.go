@@ -53,7 +53,10 @@ func Diverted(bridges []Bridge) error {
 }
 
 func lookups(k *kernel.Handle, bridges []Bridge) (all []lookup, err error) {
-	routes, err := kernel.ListRoutes(k)
+	var routes []kernel.ListedRoute
+	if overlay, _ := k.Netlink.LinkByName(reserved.Overlay); overlay != nil { // without a cluster, no route is ours
+		routes, err = kernel.ListRoutes(k)
+	}
 	for _, r := range routes {
 		switch {
 		case r.Protocol != reserved.RouteProtocol || r.Kind != unix.RTN_UNICAST:

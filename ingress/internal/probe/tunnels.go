@@ -100,9 +100,9 @@ func (p Prober) outageFinding(o tunnel.Outage) Finding {
 	if o.Node.NAT.IsValid() && o.HostSilent {
 		from = o.Node.NAT
 	}
-	f.Commands = OpenPort(p.Netns, cidr.Host(from), "udp", o.Port)
+	f.Commands = OpenPort(&p.Forwarding.reader, p.Netns, cidr.Host(from), "udp", o.Port)
 	if o.Encrypted {
-		f.Commands = append(f.Commands, OpenPort(p.Netns, netip.PrefixFrom(reserved.Wireguard4(0), reserved.WireguardBits), "udp", frames)...)
+		f.Commands = append(f.Commands, OpenPort(&p.Forwarding.reader, p.Netns, netip.PrefixFrom(reserved.Wireguard4(0), reserved.WireguardBits), "udp", frames)...)
 	}
 	return f
 }

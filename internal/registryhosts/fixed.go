@@ -39,6 +39,21 @@ type fixedTransport struct {
 
 // RoundTrip implements [http.RoundTripper].
 func (t *fixedTransport) RoundTrip(request *http.Request) (*http.Response, error) {
+	response, err := t.sendUnlessDemoted(request)
+	if err != nil && isLookup(request) && request.Context().Err() == nil && !t.registry.isOrigin(t.host) {
+		// containerd reports this error only if all hosts fail, and prefers it to the registry's rejection of a login.
+		err = fmt.Errorf(`%w, and no other host provided the image: check its name and your login for %s ("muster image pull" shows the registry's error)`,
+			err, t.registry.name)
+	}
+	return response, err
+}
+
+// isLookup reports whether a request resolves the name of an image.
+func isLookup(request *http.Request) bool {
+	return request.Method == http.MethodHead && strings.Contains(request.URL.Path, "/manifests/")
+}
+
+func (t *fixedTransport) sendUnlessDemoted(request *http.Request) (*http.Response, error) {
 	r := t.registry
 	// Check the URL's host, because BuildKit requests every host's tokens through the first host's transport.
 	if request.URL.Host == t.host && request.Body == nil && !r.isOrigin(t.host) && r.client.isDemoted(t.host) {
@@ -56,7 +71,7 @@ func (t *fixedTransport) RoundTrip(request *http.Request) (*http.Response, error
 
 func (t *fixedTransport) send(request *http.Request) (*http.Response, error) {
 	timeout := t.stall
-	if request.Method == http.MethodHead && strings.Contains(request.URL.Path, "/manifests/") {
+	if isLookup(request) {
 		timeout = min(timeout, t.registry.Timeout)
 	}
 	ctx, cancel := context.WithCancelCause(request.Context())

@@ -37,6 +37,7 @@ func TestFixedHosts(t *testing.T) {
 		"unreachable mirror": {nil, serve, mirrorConnectTimeout, ok},
 		"silent mirror":      {after(time.Hour, serve), serve, ResponseTimeout, ok},
 		"only the mirror":    {once(after(time.Hour, serve), serve), nil, ResponseTimeout + connectTimeout, ok},
+		"rejected login":     {nil, reject(http.StatusUnauthorized, ""), mirrorConnectTimeout, "login for origin.test"},
 		"stalled layer":      {http.NotFound, layers(headerOnly), 2 * DefaultStall, "no response within 5m"},
 	} {
 		t.Run(name, func(t *testing.T) {

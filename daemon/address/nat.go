@@ -8,6 +8,7 @@ import (
 
 	"github.com/containerd/errdefs"
 
+	"github.com/muster/muster/internal/cidr"
 	"github.com/muster/muster/internal/nodeaddr"
 )
 
@@ -24,6 +25,25 @@ func (s Settings) DialAddr(addr string) string {
 		return s.Listen.String()
 	}
 	return netip.AddrPortFrom(s.DataPath, s.Listen.Port()).String()
+}
+
+// WithoutInbound returns the settings for a worker that is unreachable at its advertised address. They have only its
+// local address, so that the node detects and follows a change of that address.
+func (s Settings) WithoutInbound() Settings {
+	s.Advertise = netip.AddrPortFrom(s.DataPath, s.Listen.Port())
+	s.PublicDataPath = netip.Addr{}
+	s.NoInbound = true
+	return s
+}
+
+// CheckNAT returns an InvalidArgument if the advertised address is more likely a mistake than 1:1 NAT, which usually
+// translates a private address to a public one. dataPath is the value of --data-path-addr, which overrides the check.
+func (s Settings) CheckNAT(dataPath string) error {
+	if dataPath != "" || !s.PublicDataPath.IsValid() || cidr.IsPublic(s.PublicDataPath) && !cidr.IsPublic(s.DataPath) {
+		return nil
+	}
+	return errdefs.ErrInvalidArgument.WithMessage(fmt.Sprintf("--advertise-addr %s is not assigned to an interface of this host: "+
+		"correct it or, if a router translates it to %s, also specify it with --data-path-addr", s.PublicDataPath, s.DataPath))
 }
 
 // isForeign reports whether a flag's value is a valid node address that this host does not have.

@@ -21,8 +21,8 @@ import (
 // handshakeTimeout limits how long a silent client can delay the end of DialBack.
 const handshakeTimeout = 15 * time.Second
 
-// DialBack returns the first of the addresses at which the leader reaches this joining node. Each address has a head
-// start over the next. It serves only the TLS handshake on the control port, and then closes that port.
+// DialBack returns the first of one or two addresses at which the leader reaches this joining node, or "" if the
+// manager is too old for the test. It serves only the TLS handshake on the control port, and then closes that port.
 // FailedPrecondition means that the leader reached none of the addresses.
 func (c Connector) DialBack(ctx context.Context, manager string, port net.Listener, addrs []string) (reached string, err error) {
 	identity := mtls.Server{Credentials: c.Credentials, Protocols: map[string]call.Callers{listen.ProtocolGRPC: call.Manager}}
@@ -39,13 +39,18 @@ func (c Connector) DialBack(ctx context.Context, manager string, port net.Listen
 	}
 	for a := range agent.Beside(ctx, addrs, test, func(struct{}) {}) {
 		switch {
-		case a.Err == nil:
+		case errdefs.IsNotImplemented(a.Err) || errdefs.IsPermissionDenied(a.Err):
+			return "", nil
+		case a.Err == nil && a.Addr == addrs[0]:
 			return a.Addr, nil
-		case errdefs.IsNotImplemented(a.Err) || errdefs.IsPermissionDenied(a.Err): // an older manager rejects the method
-			return addrs[0], nil
+		case a.Err == nil:
+			reached = a.Addr
 		case a.Addr == addrs[0]:
 			err = a.Err
 		}
+	}
+	if reached != "" {
+		return reached, nil
 	}
 	return "", cmp.Or(err, context.Cause(ctx))
 }

@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"fmt"
 
 	"github.com/muster/muster/daemon/address"
 	"github.com/muster/muster/manager/founding"
@@ -41,6 +42,10 @@ func (n *Node) bootstrap(ctx context.Context, r *nodepb.InitClusterRequest) (*no
 	warnings, err := h.CheckPorts(n.cfg.Network.Listen, s, address.Ports{Gossip: n.cfg.GossipPort, DataPath: f.Cluster.GetDataPathPort(), Encrypted: r.GetEncryptDataPath()})
 	if err != nil {
 		return nil, err
+	}
+	if s.CheckNAT(r.GetDataPathAddr()) != nil {
+		warnings = append(warnings, fmt.Sprintf(`%s is not assigned to an interface of this host: unless a router translates it to %s, `+
+			`correct it with "muster swarm move --advertise-addr IP"`, s.PublicDataPath, s.DataPath))
 	}
 	if err := n.become(ctx, s, f.Credentials, origin{founding: f, format: f.Cluster.GetFormat(), unlockKey: f.UnlockKey()}); err != nil {
 		return nil, err

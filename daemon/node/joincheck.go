@@ -15,6 +15,7 @@ import (
 	"github.com/muster/muster/daemon/address"
 	"github.com/muster/muster/dispatcher/mtls"
 	"github.com/muster/muster/ingress"
+	"github.com/muster/muster/internal/cidr"
 	"github.com/muster/muster/internal/wait"
 	"github.com/muster/muster/proto/port"
 	"github.com/muster/muster/proto/role"
@@ -75,16 +76,28 @@ func (j *joiner) publicAddr() (netip.Addr, bool) {
 	return a, j.host.IsTranslated(a) && a.Is4() == j.settings.DataPath.Is4()
 }
 
-// checkControlPath tests that the leader reaches the node's control port. Unless the user has chosen an address, a node
-// behind NAT falls back to its public address.
+// controlAddrs returns the addresses that the node could advertise, best first. Unless the user has chosen an address,
+// they include the public address of a node behind NAT.
+func (j *joiner) controlAddrs() []string {
+	own := j.settings.Advertise
+	public, ok := j.publicAddr()
+	if !ok || j.request.GetAdvertiseAddr() != "" || public == own.Addr() {
+		return []string{own.String()}
+	}
+	translated := netip.AddrPortFrom(public, own.Port())
+	if cidr.IsPublic(j.leaderAddr()) {
+		// The leader may reach the private address too, but its tunnel receives this node's packets from the public one.
+		return []string{translated.String(), own.String()}
+	}
+	return []string{own.String(), translated.String()}
+}
+
+// checkControlPath tests that the leader reaches the node's control port, and selects the address to advertise.
 func (j *joiner) checkControlPath(ctx context.Context) error {
 	if j.cluster.GetDataPath() == nil { // the leader is too old for the test
 		return nil
 	}
-	addrs := []string{j.settings.Advertise.String()}
-	if public, ok := j.publicAddr(); ok && j.request.GetAdvertiseAddr() == "" {
-		addrs = append(addrs, netip.AddrPortFrom(public, j.settings.Advertise.Port()).String())
-	}
+	addrs := j.controlAddrs()
 	listener, err := j.node.cfg.Network.Listen(j.settings.Listen.String())
 	if err != nil {
 		return j.settings.ExplainListen(err)
@@ -93,7 +106,7 @@ func (j *joiner) checkControlPath(ctx context.Context) error {
 	defer cancel()
 	reached, err := j.connector().DialBack(ctx, j.from.manager, listener, addrs)
 	switch {
-	case err == nil && reached != addrs[0]:
+	case reached != "" && reached != j.settings.Advertise.String():
 		j.warnings = append(j.warnings, "this node is behind NAT and advertises its public address, "+reached)
 		j.settings, err = j.host.Resolve(reached, j.request.GetListenAddr(), j.request.GetDataPathAddr())
 		return err
@@ -103,7 +116,7 @@ func (j *joiner) checkControlPath(ctx context.Context) error {
 	problem := fmt.Sprintf("the leader cannot reach the new %s at %s (%v)", mtls.RoleName(j.credentials.Identity.Role), strings.Join(addrs, " or "), err)
 	switch {
 	case j.cluster.GetDataPath().GetEncrypted() && j.credentials.Identity.Role == role.Worker && j.settings.ListenHost() == "":
-		j.settings.NoInbound = true
+		j.settings = j.settings.WithoutInbound()
 		j.warnings = append(j.warnings, problem+": other nodes reach it only through the encrypted tunnel, and it cannot become a manager")
 	case j.request.GetSkipPathCheck():
 		j.warnings = append(j.warnings, problem)

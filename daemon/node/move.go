@@ -80,6 +80,9 @@ func settingsAfterMove(m *member, r *nodepb.MoveNodeRequest) (next address.Setti
 	if next, err = h.Resolve(advertise, listen, r.GetDataPathAddr()); err != nil {
 		return next, err
 	}
+	if err := next.CheckNAT(r.GetDataPathAddr()); err != nil && next.PublicDataPath != m.settings.PublicDataPath {
+		return next, err
+	}
 	next.NoInbound = m.settings.NoInbound && !next.PublicDataPath.IsValid() && next.ListenHost() == ""
 	own := m.settings.Advertise.String()
 	next.Managers = slices.DeleteFunc(slices.Clone(m.managers()), func(a string) bool { return a == own })

@@ -146,6 +146,30 @@ func TestTopologyTwoProviders(t *testing.T) {
 	s.CheckTopology(first.Addr, second.Addr)
 }
 
+// A node that shares a private network with the leader still advertises its public address if the leader does.
+func TestTopologySameProvider(t *testing.T) {
+	t.Parallel()
+	l := startJoinLab(t, nodes.Config{Public: true, Sites: map[int]nodes.Site{2: cloudSite}})
+	hostShell(t, &l.manager.Namespace, "ip route add 172.31.0.0/20 via "+l.joiner.Addr.String())
+	l.manager.MustMuster("swarm", "init")
+	if res := l.joiner.Muster(l.command("worker")...); res.Exit != 0 || !strings.Contains(res.Stderr, "public address, "+l.joiner.Addr.String()) {
+		t.Errorf("join: %+v", res)
+	}
+}
+
+// A move keeps a worker without an inbound port reachable, and does not take a mistyped address for NAT.
+func TestTopologyMove(t *testing.T) {
+	t.Parallel()
+	l := startJoinLab(t, nodes.Config{Public: true, Sites: map[int]nodes.Site{2: homeSite}})
+	l.manager.MustMuster("swarm", "init", "--encrypt-data-path")
+	l.joiner.MustMuster(l.command("worker", "--advertise-addr", l.joiner.Addr.String())...)
+	if out := l.joiner.MustMuster("swarm", "move"); !strings.Contains(out, "192.168.1.10") {
+		t.Errorf("the worker advertises an address at which it is unreachable: %s", out)
+	}
+	expectRejected(t, l.joiner, []string{"swarm", "move", "--advertise-addr", "192.168.11.10"}, "not assigned", "--data-path-addr")
+	expectRejected(t, l.manager, []string{"swarm", "move", "--advertise-addr", "198.51.100.1"}, "not assigned", "--data-path-addr")
+}
+
 // Workers in two homes cannot reach each other. That is reported, and their clients do not hang.
 func TestTopologyTwoHomes(t *testing.T) {
 	needs.Long(t)

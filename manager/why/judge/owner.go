@@ -3,6 +3,7 @@ package judge
 import (
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/muster/muster/internal/kubename"
 	"github.com/muster/muster/internal/lazyregexp"
@@ -10,8 +11,8 @@ import (
 	"github.com/muster/muster/proto/stack"
 )
 
-// changesSpec matches the commands that are rejected for a service that belongs to a Kubernetes object.
-var changesSpec = lazyregexp.New(`muster service (update|rollback|autoscale|rm)\b`)
+// changesSpec matches the commands and flags that cannot change a service that belongs to a Kubernetes object.
+var changesSpec = lazyregexp.New(`muster service (update|rollback|autoscale|rm)\b|--mode\b`)
 
 // forOwner adapts the remedies for a service that belongs to a Kubernetes object. It replaces each remedy that would
 // change the service's spec.
@@ -21,5 +22,9 @@ func forOwner(remedies []string, svc *clusterpb.Service) []string {
 		return remedies
 	}
 	edit := fmt.Sprintf("Correct the manifest and apply it again, or run kubectl edit --namespace %s %s", stack.Of(svc.GetSpec()), owner)
+	if strings.HasPrefix(owner, "jobs/") || strings.HasPrefix(owner, "pods/") {
+		// Most fields of their containers are immutable.
+		edit = fmt.Sprintf("Correct the manifest, and apply it again after kubectl delete --namespace %s %s", stack.Of(svc.GetSpec()), owner)
+	}
 	return append(slices.DeleteFunc(remedies, changesSpec.MatchString), oneLine(edit))
 }

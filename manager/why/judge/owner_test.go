@@ -21,3 +21,14 @@ func TestRemediesOfAKubernetesWorkloadUseKubectl(t *testing.T) {
 		t.Errorf("a Deployment got %q", got)
 	}
 }
+
+func TestRemediesRecreateJobsAndPods(t *testing.T) {
+	t.Parallel()
+	for _, owner := range []string{"jobs/migrate", "pods/shell"} {
+		svc := &clusterpb.Service{Spec: &clusterpb.ServiceSpec{Labels: map[string]string{kubename.OwnerLabel: owner}}}
+		got := forOwner([]string{"Use a job: --mode replicated-job"}, svc)
+		if len(got) != 1 || !strings.Contains(got[0], "kubectl delete") {
+			t.Errorf("remedies for %s = %q, want only kubectl delete", owner, got)
+		}
+	}
+}

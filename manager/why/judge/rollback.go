@@ -20,7 +20,7 @@ func (c *Case) insteadOfRollback() string {
 		return "It was already rolled back. Choose another spec (muster service history {service}), " +
 			"and roll back to it: muster service rollback --to N {service}"
 	case err != nil:
-		return "It has no earlier spec to roll back to. Correct it: muster service update {service}"
+		return "It has no earlier spec to roll back to. Correct it: muster service update OPTIONS {service}"
 	case c.failedAlike(target.GetSpecVersion()):
 		return "A rollback will not help: its tasks failed in the same way before the update. See: muster service ps {service}"
 	}

@@ -54,15 +54,15 @@ func helperBinary(cfg Config, name string) (string, error) {
 	return filepath.Abs(path)
 }
 
-// binaryDirs returns the directories to search for the binaries that are built with muster: the
-// directory of the muster binary, and the install location.
+// binaryDirs returns the directories to search for the binaries that are built with muster. The install location
+// comes first, because the directory of an installed muster, such as /usr/bin, may contain Docker's containerd and runc.
 func binaryDirs() ([]string, error) {
 	self, err := os.Executable()
 	if err != nil {
 		return nil, fmt.Errorf("locate the muster binary: %w", err)
 	}
 	exeDir := filepath.Dir(self)
-	return []string{exeDir, filepath.Join(exeDir, "..", "lib", "muster")}, nil
+	return []string{filepath.Join(exeDir, "..", "lib", "muster"), exeDir}, nil
 }
 
 // findBinary returns the path of a binary in one of dirs or in PATH, or "" if it is not found.

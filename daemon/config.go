@@ -44,8 +44,8 @@ type Config struct {
 	Name string
 	// Containerd is the socket of an external containerd. If empty, the daemon runs its own.
 	Containerd string
-	// BinDir holds containerd, its shim and runc. If empty, they are searched for next to muster, in
-	// ../lib/muster and in PATH.
+	// BinDir holds containerd, its shim and runc. If empty, they are searched for in ../lib/muster,
+	// next to muster and in PATH.
 	BinDir string
 	// OCIRuntime is the name or path of an installed crun. "runc" or "" selects the bundled runtime.
 	OCIRuntime string
@@ -103,7 +103,7 @@ func (c *Config) AddFlags(set *pflag.FlagSet) {
 	set.StringVar(&c.RunDir, "run-dir", "/run/muster", "directory for sockets and pipes")
 	set.StringVar(&c.Name, "name", "", "name of this node (default the hostname)")
 	set.StringVar(&c.Containerd, "containerd", "", "socket of an external containerd to use instead of the bundled one")
-	set.StringVar(&c.BinDir, "bin-dir", "", "directory with containerd, its shim and runc (default next to muster, ../lib/muster, then PATH)")
+	set.StringVar(&c.BinDir, "bin-dir", "", "directory with containerd, its shim and runc (default ../lib/muster, next to muster, then PATH)")
 	set.StringVar(&c.OCIRuntime, "oci-runtime", bundledRuntime, "runtime for new containers: runc, or the name or path of an installed crun")
 	set.StringVar(&c.CgroupParent, "cgroup-parent", "", "parent cgroup or systemd slice for all containers (default muster.slice with systemd and cgroup v2, otherwise /muster)")
 	set.StringVar(&c.HostsDir, "registry-dir", "/etc/muster/certs.d", "directory with registry settings, REGISTRY/hosts.toml")

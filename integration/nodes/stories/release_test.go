@@ -58,6 +58,7 @@ func TestInstallScript(t *testing.T) {
 	dist, _ := packRelease(t, "")
 	t.Run("under systemd", func(t *testing.T) {
 		m := bootSystemd(t, dist)
+		m.must("install -D /bin/false /usr/local/bin/containerd") // another installation's, next to muster
 		m.must(installBlock(t, "With the install script"))
 		m.checkInstalled("/usr/local")
 		m.follow("guides/configure.md", "TestInstallScript")

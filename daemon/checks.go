@@ -113,10 +113,16 @@ func (r *runtime) checkContainerd(ctx context.Context) error {
 	if r.managed != nil && r.managed.Damage(ctx) != nil {
 		return nil //nolint:nilerr // reported by its own check
 	}
-	if _, err := r.client.Version(ctx); err != nil {
-		return fmt.Errorf("is not responding at %s: %w", r.address, err)
+	_, err := r.client.Version(ctx)
+	if err == nil {
+		return nil
 	}
-	return nil
+	if r.managed != nil {
+		if message := r.managed.ExitMessage(); message != "" {
+			err = fmt.Errorf("it last exited with: %s", message)
+		}
+	}
+	return fmt.Errorf("is not responding at %s: %w", r.address, err)
 }
 
 // checkWritable checks that the state directory is writable. The error omits the random name of the probe, because

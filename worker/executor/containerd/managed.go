@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -66,7 +67,7 @@ func NewManaged(cfg ManagedConfig) (*Managed, error) {
 		// containerd's memory use by a fifth, and costs no CPU time while containerd is idle.
 		Env:    []string{"PATH=" + cfg.BinDir + ":" + os.Getenv("PATH"), "GOGC=50"},
 		RunDir: cfg.RunDir, StateDir: cfg.StateDir, Sockets: []string{m.Address(), m.ttrpcAddress()},
-		LogFile: filepath.Join(cfg.StateDir, "containerd.log"),
+		LogFile: m.logFile(),
 		Log:     cfg.Log,
 	})
 	return m, nil
@@ -80,6 +81,18 @@ func (m *Managed) root() string { return filepath.Join(m.cfg.StateDir, "root") }
 
 // ttrpcAddress returns the path of the socket to which shims send task events.
 func (m *Managed) ttrpcAddress() string { return m.Address() + ".ttrpc" }
+
+func (m *Managed) logFile() string { return filepath.Join(m.cfg.StateDir, "containerd.log") }
+
+// ExitMessage returns the error that containerd printed when it exited, or "" if its log ends with anything else.
+func (m *Managed) ExitMessage() string {
+	const maxBytes = 1024
+	tail := strings.TrimSpace(string(readTail(m.logFile(), maxBytes)))
+	if message, ok := strings.CutPrefix(tail[strings.LastIndexByte(tail, '\n')+1:], "containerd: "); ok {
+		return message
+	}
+	return ""
+}
 
 // Pid returns containerd's PID, or 0 if it is not running.
 func (m *Managed) Pid() int { return m.child.Pid() }

@@ -103,7 +103,7 @@ setup-bench: setup-tests ## Also fetch Caddy and build stock BuildKit, which the
 .PHONY: setup-vm
 setup-vm: ## Install QEMU, and build the Debian guest of "test-vm" into .cache.
 	@tools/setup --vm
-	@tools/setup-vm
+	@tools/setup-vm bookworm amd64 ufw firewalld
 	@[ "$${MUSTER_LONG:-}" != 1 ] || tools/unpack-debian13 .cache/debian13-crun crun libc6 libyajl2
 
 .PHONY: clean
@@ -243,12 +243,30 @@ $(TOOLS)/testcontainers:
 short-soak: setup-tests build
 	$(ON_REAL_NODES) ./integration/nodes/soak
 
+IN_GUEST := go test -vet=off -count=1 -timeout 90m -v ./integration/nodes/vm
+
 .PHONY: test-vm test-vm-short
 test-vm: export MUSTER_LONG := 1
 test-vm: test-vm-short ## Install the .deb in an emulated Debian guest, and test it with systemd, ufw, firewalld and a second node. Needs root.
 
 test-vm-short: setup-vm build $(PACKERS) $(TOOLS)/nfpm ## Run the part of "test-vm" that needs only the guest and ufw.
-	go test -vet=off -count=1 -timeout 60m -v ./integration/nodes/vm
+	$(IN_GUEST) -run TestDebianHost
+
+.PHONY: test-debian13 test-arm64 test-wine
+test-debian13: setup-tests build $(PACKERS) $(TOOLS)/nfpm ## Run the main job in a Debian 13 guest that also runs Docker. Needs root.
+	@tools/setup --vm
+	@tools/setup-vm trixie amd64 docker.io needrestart
+	$(IN_GUEST) -run TestDebian13Host
+
+test-arm64: build programs-arm64 $(PACKERS) $(TOOLS)/nfpm ## Run the main job in an arm64 guest. Registers qemu-aarch64 with binfmt_misc. Needs root.
+	@tools/setup --vm-arm64
+	@arch-test arm64 >/dev/null || update-binfmts --enable qemu-aarch64
+	@tools/setup-vm trixie arm64 busybox-static
+	$(IN_GUEST) -run TestARM64Host
+
+test-wine: build client-windows-amd64 ## Run the Windows client under Wine against a real node. Needs root.
+	@tools/setup --wine
+	$(IN_GUEST) -run TestWindowsClient
 
 # "make test" runs the short form, with fewer requests.
 .PHONY: zero
@@ -265,6 +283,10 @@ soak: setup-tests build ## Inject random faults into five real nodes for DURATIO
 .PHONY: handover
 handover: setup-tests build ## Hand a database's volume from each interface to each other one, while clients commit rows.
 	MUSTER_LONG=1 $(ON_REAL_NODES) -v -run TestHandover ./integration/nodes/soak
+
+.PHONY: no-false-findings
+no-false-findings: setup build ## Check that a healthy cluster under load has no finding for 30 minutes.
+	MUSTER_LONG=1 $(ON_REAL_NODES) -v -run TestNoFalseFindings ./integration/nodes/stories
 
 .PHONY: topologies
 topologies: setup-tests build ## Run clusters behind NAT, over narrow and slow paths, and on IPv6, in network namespaces.

@@ -18,9 +18,28 @@ import (
 // timeout limits each command and each wait. It allows for a guest that gets a fraction of a core.
 const timeout = 6 * time.Minute
 
+// platform is a guest that tools/setup-vm has built.
+type platform struct {
+	suite, arch string
+	// bin is the directory of the programs for arch.
+	bin string
+}
+
+// emulator returns the start of QEMU's command line, and the device of the serial console.
+func (p platform) emulator() (command []string, console string) {
+	if p.arch == "arm64" {
+		return []string{"qemu-system-aarch64", "-machine", "virt", "-cpu", "cortex-a72"}, "ttyAMA0" // a Raspberry Pi 4's CPU
+	}
+	// Emulating AVX is slower than running without it.
+	return []string{"qemu-system-x86_64", "-cpu", "qemu64,+aes,+pclmulqdq,+ssse3,+sse4.1,+sse4.2,+popcnt"}, "ttyS0"
+}
+
 // guest is the running virtual machine.
 type guest struct {
+	platform
 	t *testing.T
+	// kernelArgs are added to the kernel command line at the next boot.
+	kernelArgs string
 	// host provides the guest's addresses, directory and switch port.
 	host   *nodes.Node
 	client *nodes.Client
@@ -29,9 +48,9 @@ type guest struct {
 }
 
 // boot starts a fresh guest that has the contents of dist in its working directory. The rack's teardown kills it.
-func boot(t *testing.T, rack *nodes.Rack, dist string) *guest {
+func boot(t *testing.T, rack *nodes.Rack, p platform, dist string) *guest {
 	t.Helper()
-	g := &guest{t: t, host: rack.Spare[0], client: rack.Clients[0], cache: needs.Cached(t, "vm")}
+	g := &guest{platform: p, t: t, host: rack.Spare[0], client: rack.Clients[0], cache: needs.Cached(t, "vm-"+p.suite+"-"+p.arch)}
 	_, err := g.host.Output(t.Context(), "bash", "-ec", `cp --sparse=always "$0/disk" "$1"; mkfs.ext4 -q -d "$2" "$1/dist" 512M
 		ip addr flush dev eth0; ip link add br0 type bridge; ip tuntap add tap0 mode tap
 		for port in eth0 tap0; do ip link set $port master br0 up; done; ip link set br0 up`, g.cache, g.host.Dir, dist)
@@ -40,7 +59,7 @@ func boot(t *testing.T, rack *nodes.Rack, dist string) *guest {
 	}
 	t.Cleanup(func() {
 		if t.Failed() {
-			journal, err := g.run("journalctl --no-pager --no-hostname --lines 300")
+			journal, err := g.run("journalctl --no-pager --no-hostname --lines 300; tail /var/lib/muster/containerd/containerd.log")
 			t.Logf("--- console ---\n%s\n--- journal (%v) ---\n%s", g.console(), err, journal)
 		}
 	})
@@ -52,16 +71,17 @@ func boot(t *testing.T, rack *nodes.Rack, dist string) *guest {
 // twice as long.
 func (g *guest) powerOn() {
 	g.t.Helper()
-	qemu := g.host.Command(context.WithoutCancel(g.t.Context()), "qemu-system-x86_64",
+	command, console := g.emulator()
+	command = append(command,
 		"-accel", "tcg", "-smp", "1", "-m", "2048", "-nodefaults", "-no-reboot", "-display", "none", "-serial", "file:"+g.file("console"),
-		"-cpu", "qemu64,+aes,+pclmulqdq,+ssse3,+sse4.1,+sse4.2,+popcnt", // no AVX: emulating it is slower
 		"-kernel", filepath.Join(g.cache, "kernel"), "-append", fmt.Sprintf(
-			"root=/dev/nvme0n1 rootwait rw console=ttyS0 quiet mitigations=off cryptomgr.notests net.ifnames=0 "+
-				"systemd.default_timeout_start_sec=%.0f ip=%s::%s:24::eth0:none:%[3]s ip=[%s]:::64::eth0:none",
-			timeout.Seconds(), g.host.Addr, g.client.Addr, g.host.Addr6),
+			"root=/dev/nvme0n1 rootwait rw console=%s %s quiet mitigations=off cryptomgr.notests net.ifnames=0 "+
+				"systemd.default_timeout_start_sec=%.0f ip=%s::%s:24::eth0:none:%[5]s ip=[%s]:::64::eth0:none",
+			console, g.kernelArgs, timeout.Seconds(), g.host.Addr, g.client.Addr, g.host.Addr6),
 		"-drive", "if=none,id=root,format=raw,cache=unsafe,file="+g.file("disk"), "-device", "nvme,drive=root,serial=root",
 		"-drive", "if=virtio,format=raw,readonly=on,file="+g.file("dist"), "-device", "virtio-rng-pci",
 		"-netdev", "tap,id=lan,ifname=tap0,script=no,downscript=no", "-device", "virtio-net-pci,netdev=lan,romfile=")
+	qemu := g.host.Command(context.WithoutCancel(g.t.Context()), command[0], command[1:]...)
 	qemu.Stderr = os.Stderr
 	if err := qemu.Start(); err != nil {
 		g.t.Fatal(err)

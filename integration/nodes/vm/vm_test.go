@@ -33,16 +33,13 @@ type scenario struct {
 
 // TestDebianHost follows the install page and the README. Each step builds on the previous ones.
 func TestDebianHost(t *testing.T) {
-	s := start(t)
-	for _, step := range []struct {
-		name string
-		run  func()
-		long bool
-	}{
+	s := start(t, platform{"bookworm", "amd64", "bin"})
+	s.follow(t, []step{
 		{"install", s.install, false},
 		{"ufw", s.enableUFW, false},
 		{"build and run", s.buildAndRun, false},
 		{"service", s.createService, false},
+		{"closed port", s.checkClusterPortIsClosed, false},
 		{"limits and confinement", s.checkConfinement, false},
 		{"daemon restart", s.restartDaemon, false},
 		{"networkd restart", s.restartNetworkd, true},
@@ -51,12 +48,25 @@ func TestDebianHost(t *testing.T) {
 		{"names", s.resolveNames, true},
 		{"idle journal", s.awaitIdleJournal, true},
 		{"second node", s.joinSecondNode, true},
+		{"encrypted network", s.encryptNetwork, true},
 		{"firewalld", s.switchToFirewalld, true},
 		{"reboot", s.rebootRunning, false},
 		{"reboot without the daemon", s.rebootStopped, true},
 		{"failed start", s.failToStart, true},
 		{"removal", s.removePackage, true},
-	} {
+	})
+}
+
+type step struct {
+	name string
+	run  func()
+	long bool
+}
+
+// follow runs steps until one fails.
+func (s *scenario) follow(t *testing.T, steps []step) {
+	t.Helper()
+	for _, step := range steps {
 		passed := t.Run(step.name, func(t *testing.T) {
 			if step.long {
 				needs.Long(t)
@@ -70,27 +80,27 @@ func TestDebianHost(t *testing.T) {
 	}
 }
 
-func start(t *testing.T) *scenario {
+func start(t *testing.T, p platform) *scenario {
 	t.Helper()
 	if runtime.GOARCH != "amd64" {
-		t.Skip("the guest is amd64")
+		t.Skip("needs an amd64 host")
 	}
 	needs.Runtime(t, "muster", "muster-builder", "muster-container", "tools/manual", "tools/sbom", "tools/nfpm")
-	needs.Cached(t, "vm")
+	needs.Cached(t, "vm-"+p.suite+"-"+p.arch)
 	dist := t.TempDir()
-	release := exec.Command("sh", "-ec", `PACKAGES=deb GZIP_LEVEL=1 SOURCE_DATE_EPOCH=1700000000 tools/release/pack 1.2.0 "$0" amd64=bin; rm "$0"/*.tar.gz
-		[ ! -d .cache/debian13-crun ] || cp -a .cache/debian13-crun "$0"`, dist)
+	release := exec.Command("sh", "-ec", `PACKAGES=deb GZIP_LEVEL=1 SOURCE_DATE_EPOCH=1700000000 tools/release/pack 1.2.0 "$0" "$1"; rm "$0"/*.tar.gz
+		[ ! -d .cache/debian13-crun ] || cp -a .cache/debian13-crun "$0"`, dist, p.arch+"="+p.bin)
 	release.Dir = checkout.Dir()
 	if out, err := release.CombinedOutput(); err != nil {
 		t.Fatalf("pack: %v\n%s", err, out)
 	}
 	rack := nodes.Build(t, nodes.Config{Nodes: 1, Spare: 1})
-	return &scenario{outside: serveOutside(t, rack.Clients[0]), second: rack.Nodes[0], guest: boot(t, rack, dist)}
+	return &scenario{outside: serveOutside(t, rack.Clients[0]), second: rack.Nodes[0], guest: boot(t, rack, p, dist)}
 }
 
 func (s *scenario) install() {
 	s.t.Logf("Linux %s", s.must("uname -r"))
-	s.must(manual.Commands(s.t, installPage, "On Debian and Ubuntu"))
+	s.must(strings.ReplaceAll(manual.Commands(s.t, installPage, "On Debian and Ubuntu"), "amd64", s.arch))
 }
 
 // configureFirewall runs a firewall section of the install page. The commands are idempotent. They are retried, because
@@ -126,6 +136,11 @@ func (s *scenario) awaitServed(port uint16, addrs ...netip.Addr) {
 }
 
 func (s *scenario) loadBusybox() {
+	if s.arch != runtime.GOARCH {
+		s.must(`cd $(mktemp -d); install -D /usr/bin/busybox bin/busybox; chroot . /bin/busybox --install -s /bin
+			tar -c . | muster image import - busybox:latest`)
+		return
+	}
 	busybox, err := pack.Debian(s.t.Context(), pack.DefaultCache(), pack.Busybox("busybox:latest"))
 	if err != nil {
 		s.t.Fatal(err)
@@ -146,7 +161,6 @@ func (s *scenario) createService() {
 	s.muster("service create -q -p %d:80 --update-monitor 0s --stop-grace-period 50s %s "+
 		"--limit-memory 64M --reserve-memory 32M --limit-cpu 0.5 --limit-pids 50 web:1.0", servicePort, s.reportsStop("task", "USR2"))
 	s.awaitServed(servicePort, s.host.Addr, s.host.Addr6)
-	s.checkClusterPortIsClosed()
 	s.awaitHealthy()
 }
 
@@ -233,6 +247,10 @@ func (s *scenario) joinSecondNode() {
 	s.second.Start()
 	s.second.MustMuster("swarm", "join", "--token", s.muster("swarm join-token -q worker"),
 		"--advertise-addr", s.second.Addr.String(), s.host.Addr.String()+":2377")
+	s.awaitServed(servicePort, s.second.Addr)
+}
+
+func (s *scenario) encryptNetwork() {
 	s.muster("network create --opt encrypted safe")
 	s.muster("service create -q --mode global --network safe -p %d:80 --update-monitor 0s --name everywhere busybox:latest "+
 		"httpd -f -h /etc", encryptedPort)

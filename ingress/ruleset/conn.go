@@ -102,6 +102,14 @@ func Apply(changes Changes, want *Table) error {
 	if changes.Rebuild != "" && want.Name == Zones {
 		return rebuildEncoded(want, changes.Create)
 	}
+	err := writer{}.commit(changes, want)
+	if errors.Is(err, unix.EOPNOTSUPP) {
+		return writer{noXFRM: true}.commit(changes, want)
+	}
+	return err
+}
+
+func (w writer) commit(changes Changes, want *Table) error {
 	c, err := open()
 	if err != nil {
 		return err
@@ -109,7 +117,7 @@ func Apply(changes Changes, want *Table) error {
 	// Close in the background. Closing blocks until the kernel has freed the deleted objects, which takes an RCU grace
 	// period of about 10 ms. The change is already in effect during that wait.
 	defer func() { go c.CloseLasting() }() //nolint:errcheck // nothing is buffered
-	w := writer{c, &nftables.Table{Name: want.Name, Family: want.Family}}
+	w.c, w.t = c, &nftables.Table{Name: want.Name, Family: want.Family}
 	if changes.Rebuild != "" {
 		err = w.rebuild(want, changes.Create)
 	} else {
@@ -162,6 +170,8 @@ func bigBuffers(c *netlink.Conn) error {
 type writer struct {
 	c *nftables.Conn
 	t *nftables.Table
+	// noXFRM selects the rules for a kernel without IPsec.
+	noXFRM bool
 }
 
 func (w writer) rebuild(want *Table, create bool) error {
@@ -247,6 +257,9 @@ func (w writer) addChains(want *Table, names []string) error {
 			exprs, err := supportedExprs(r)
 			if err != nil {
 				return fmt.Errorf("chain %s: %w", name, err)
+			}
+			if w.noXFRM {
+				exprs = withoutSecpath(exprs)
 			}
 			w.c.AddRule(&nftables.Rule{
 				Table: w.t, Chain: chains[name], Exprs: exprs,

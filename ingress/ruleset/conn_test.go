@@ -29,7 +29,7 @@ func messagesFor(t *testing.T, have, want *Table) (messages []string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	w := writer{c, &nftables.Table{Name: want.Name, Family: want.Family}}
+	w := writer{c: c, t: &nftables.Table{Name: want.Name, Family: want.Family}}
 	if changes := Diff(have, want); changes.Rebuild != "" {
 		err = w.rebuild(want, changes.Create)
 	} else {

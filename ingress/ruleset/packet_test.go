@@ -24,6 +24,7 @@ type packet struct {
 	local    bool   // the destination is the node itself
 	flags    byte   // TCP flags
 	forged   bool   // the source fails the reverse path check
+	secpath  byte   // 1 after IPsec
 
 	// The packet's connection.
 	state, status uint32
@@ -152,6 +153,8 @@ func (m *evaluator) meta(e *expr.Meta) {
 		m.store(e.Register, native(groupOf(m.p.in)))
 	case e.Key == expr.MetaKeyOIFGROUP:
 		m.store(e.Register, native(groupOf(m.p.out)))
+	case e.Key == metaSecpath:
+		m.store(e.Register, []byte{m.p.secpath})
 	case e.Key == expr.MetaKeyL4PROTO:
 		m.store(e.Register, []byte{m.p.proto})
 	default:

@@ -2,6 +2,7 @@ package ruleset
 
 import (
 	"net/netip"
+	"slices"
 
 	"github.com/google/nftables"
 	"github.com/google/nftables/binaryutil"
@@ -29,8 +30,25 @@ func (p Perimeter) Shield(t *Table, proto byte, at netip.AddrPort) {
 	}
 }
 
+// metaSecpath is NFT_META_SECPATH, which is 1 for a packet that IPsec has authenticated.
+const metaSecpath expr.MetaKey = 25
+
+// isShielded exempts IPsec. A policy-based tunnel has no device, so its packets arrive on the external one.
 func (f family) isShielded() []expr.Any {
-	return append(f.target(), &expr.Meta{Key: expr.MetaKeyIIF, Register: reg(f.portReg + 2)}, in(shielded, false))
+	return append(f.target(), &expr.Meta{Key: expr.MetaKeyIIF, Register: reg(f.portReg + 2)}, in(shielded, false),
+		&expr.Meta{Key: metaSecpath, Register: reg(0)}, match(expr.CmpOpNeq, []byte{1}))
+}
+
+// withoutSecpath adapts a rule to a kernel without CONFIG_XFRM. It loads the protocol instead, which is never 1 (ICMP)
+// for a port. The rule thus keeps its outline.
+func withoutSecpath(exprs []expr.Any) []expr.Any {
+	exprs = slices.Clone(exprs)
+	for i, e := range exprs {
+		if m, ok := e.(*expr.Meta); ok && m.Key == metaSecpath {
+			exprs[i] = &expr.Meta{Key: expr.MetaKeyL4PROTO, Register: m.Register}
+		}
+	}
+	return exprs
 }
 
 func dropShielded(f family) Rule {

@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"slices"
 	"strings"
@@ -25,6 +26,10 @@ import (
 
 // retryPeriod is how often a failed test is repeated, so that a finding ends when a module is installed.
 const retryPeriod = 5 * time.Second
+
+// optionalPeriod replaces retryPeriod for optional features until one of their modules is loaded. Many hosts never get
+// them, and each test creates a network namespace and runs modprobe.
+const optionalPeriod = time.Hour
 
 // Host holds the results of the tests.
 type Host struct {
@@ -54,21 +59,36 @@ func New(snapshotDir string, isMember func() bool) (*Host, error) {
 // Run tests the host, and repeats the failed tests until they pass or ctx is done. The checks do not run the tests,
 // because loading modules can exceed a check's timeout.
 func (h *Host) Run(ctx context.Context) error {
+	h.run(ctx, kernelnet.Missing, os.DirFS("/sys/module"))
+	return nil
+}
+
+func (h *Host) run(ctx context.Context, test func([]kernelnet.Feature) []kernelnet.Feature, modules fs.FS) {
 	ipv6 := kernelnet.MissingForIPv6()
-	missing := kernelnet.Missing(kernelnet.Features())
+	missing := test(kernelnet.Features())
+	testedAt, loaded := time.Now(), 0
 	errOverlay := checkOverlay(h.snapshotDir)
 	h.latest.Store(&result{slices.Concat(missing, ipv6), errOverlay})
 	close(h.tested)
 	for (len(missing) > 0 || errOverlay != nil) && wait.Sleep(ctx, retryPeriod) {
-		if len(missing) > 0 {
-			missing = kernelnet.Missing(missing)
+		if len(missing) > 0 && (countLoaded(modules, missing) != loaded || h.required(ctx) != nil || time.Since(testedAt) >= optionalPeriod) {
+			missing = test(missing)
+			testedAt, loaded = time.Now(), countLoaded(modules, missing)
 		}
 		if errOverlay != nil {
 			errOverlay = checkOverlay(h.snapshotDir)
 		}
 		h.latest.Store(&result{slices.Concat(missing, ipv6), errOverlay})
 	}
-	return nil
+}
+
+func countLoaded(modules fs.FS, features []kernelnet.Feature) (n int) {
+	for _, f := range features {
+		if _, err := fs.Stat(modules, f.Module); err == nil {
+			n++
+		}
+	}
+	return n
 }
 
 // await returns the latest result, which is empty if ctx is done before the first tests are.

@@ -1,10 +1,14 @@
 package hostcheck
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"strings"
 	"testing"
+	"testing/fstest"
+	"testing/synctest"
+	"time"
 
 	"github.com/muster/muster/internal/kernelnet"
 	"github.com/muster/muster/worker/executor/confinement"
@@ -38,5 +42,30 @@ func TestMissingNetworkFeatures(t *testing.T) {
 		if want := strings.Replace(tt.want, ":", " do not work, because the kernel is missing", 1); got.String() != want {
 			t.Errorf("without %q: got %q, want %q", tt.modules, &got, want)
 		}
+	}
+}
+
+func TestOptionalFeaturesAreRarelyRetested(t *testing.T) {
+	for name, tt := range map[string]struct {
+		member  bool
+		modules fstest.MapFS
+		want    int
+	}{
+		"required":      {true, nil, 11},
+		"optional":      {false, nil, 1},
+		"module loaded": {false, fstest.MapFS{"vxlan": {}}, 2},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			ctx, cancel := context.WithTimeout(t.Context(), 10*retryPeriod+time.Second)
+			defer cancel()
+			h, tests := &Host{isMember: func() bool { return tt.member }, tested: make(chan struct{})}, 0
+			h.run(ctx, func([]kernelnet.Feature) []kernelnet.Feature {
+				tests++
+				return []kernelnet.Feature{{Module: "vxlan", Use: kernelnet.ClusterNetworks}}
+			}, tt.modules)
+			if tests != tt.want {
+				t.Errorf("%s: %d tests, want %d", name, tests, tt.want)
+			}
+		})
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"golang.org/x/time/rate"
+	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/muster/muster/internal/wait"
@@ -44,7 +45,7 @@ func (n *Notifier) deliver(ctx context.Context, name string, version uint64) {
 		if !due {
 			continue
 		}
-		retryAfter, err := n.send(ctx, r, m)
+		retryAfter, err := n.sendOrAbridge(ctx, r, m)
 		switch {
 		case ctx.Err() != nil:
 			return
@@ -53,8 +54,7 @@ func (n *Notifier) deliver(ctx context.Context, name string, version uint64) {
 		case err != nil && err.Error() != r.GetStatus().GetErr():
 			n.cfg.Log.WarnContext(ctx, "cannot deliver a notification", "receiver", name, "err", err)
 		}
-		// Chat servers also reject a text that is too long with status 400.
-		if errors.Is(err, statusError(http.StatusRequestEntityTooLarge)) || errors.Is(err, statusError(http.StatusBadRequest)) {
+		if rejectsContent(err) {
 			batch = max(1, len(m.notifications)/2)
 		}
 		// Without the record, the message would be sent again.
@@ -64,6 +64,25 @@ func (n *Notifier) deliver(ctx context.Context, name string, version uint64) {
 			}
 		}
 	}
+}
+
+// sendOrAbridge sends a message. If the receiver rejects a single notification, it sends that again without its free
+// text, so that it does not block the queue. Dropping it would hide a receiver that rejects everything.
+func (n *Notifier) sendOrAbridge(ctx context.Context, r *clusterpb.Receiver, m message) (time.Duration, error) {
+	retryAfter, err := n.send(ctx, r, m)
+	if !rejectsContent(err) || len(m.notifications) != 1 || r.GetStatus().GetFailures() == 0 || !wait.Sleep(ctx, time.Second) {
+		return retryAfter, err
+	}
+	short := proto.CloneOf(m.notifications[0])
+	f := short.GetFinding()
+	f.Cause, f.Remedy, f.Commands = "the receiver rejected the details", "Run muster findings", nil
+	m.notifications = []*clusterpb.Notification{short}
+	return n.send(ctx, r, m)
+}
+
+// rejectsContent includes status 400, with which chat servers reject a text that is too long.
+func rejectsContent(err error) bool {
+	return errors.Is(err, statusError(http.StatusRequestEntityTooLarge)) || errors.Is(err, statusError(http.StatusBadRequest))
 }
 
 func nextMessage(r *clusterpb.Receiver, batch int, withinRate bool, now time.Time) (m message, due bool) {

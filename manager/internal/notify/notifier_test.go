@@ -102,6 +102,11 @@ func (f *fixture) RoundTrip(r *http.Request) (*http.Response, error) {
 	if f.maxFindings > 0 && len(m.Findings) > f.maxFindings {
 		return &http.Response{StatusCode: http.StatusRequestEntityTooLarge, Body: http.NoBody}, nil
 	}
+	for _, n := range m.Findings {
+		if n.Cause == "unacceptable" {
+			return &http.Response{StatusCode: http.StatusBadRequest, Body: http.NoBody}, nil
+		}
+	}
 	if f.status == 0 {
 		for _, n := range m.Findings {
 			f.received = append(f.received, n.Status+" "+n.Code)
@@ -118,7 +123,7 @@ func (f *fixture) pass(d time.Duration, codes ...string) {
 		if strings.HasSuffix(code, "!") {
 			severity = finding.SeverityError
 		}
-		f.current = append(f.current, &clusterpb.Finding{Code: strings.TrimSuffix(code, "!"), Severity: severity})
+		f.current = append(f.current, &clusterpb.Finding{Code: strings.TrimSuffix(code, "!"), Severity: severity, Cause: code})
 	}
 	f.mu.Unlock()
 	defer f.mu.Lock()
@@ -205,6 +210,19 @@ func TestOversizedMessageIsSplit(t *testing.T) {
 		if len(f.received) != 7 {
 			f.Errorf("received %q", f.received)
 		}
+	})
+}
+
+func TestRejectedNotificationDoesNotBlockTheQueue(t *testing.T) {
+	withFixture(t, func(f *fixture) {
+		f.pass(time.Minute, "unacceptable")
+		f.pass(time.Minute, "unacceptable", "z")
+		f.expect("started unacceptable", "started z")
+		f.status = http.StatusBadRequest
+		f.pass(10*time.Minute, "unacceptable")
+		f.status = 0
+		f.pass(2 * time.Minute)
+		f.expect("ended z", "ended unacceptable")
 	})
 }
 

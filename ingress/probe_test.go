@@ -34,19 +34,19 @@ func TestProbe(t *testing.T) {
 	}{
 		"4789 closed on the other node": {
 			n2.netns, "nft add table ip fw; nft add chain ip fw in '{ type filter hook input priority -5; }'; nft add rule ip fw in udp dport 4789 drop", "nft delete table ip fw",
-			[]string{"node 10.77.0.102 (n2) does not respond through the tunnel: UDP port 4789", "task 10.88.0.11 of node 10.77.0.102 (n2), published at 8001/tcp"},
+			[]string{"node 10.77.0.102 (n2) does not respond through the tunnel: UDP port 4789"},
 		},
 		"4789 closed on this node": {
 			n1.netns, "nft add table inet fw; nft add chain inet fw in '{ type filter hook input priority 0; policy drop; }'; nft add rule inet fw in ct state established,related accept", "nft delete table inet fw",
-			[]string{"(n2) does not respond through the tunnel", "(n3) does not respond through the tunnel", "task 10.88.0.11", "task 10.88.0.12"},
+			[]string{"(n2) does not respond through the tunnel", "(n3) does not respond through the tunnel"},
 		},
 		"4789 open on this node for new flows only": {
 			n1.netns, "nft add table inet fw; nft add chain inet fw in '{ type filter hook input priority 0; policy drop; }'; nft add rule inet fw in ct state established,related accept; nft add rule inet fw in udp dport 4789 ct state new accept", "nft delete table inet fw",
-			[]string{"(n2) does not respond through the tunnel", "(n3) does not respond through the tunnel", "task 10.88.0.11", "task 10.88.0.12"},
+			[]string{"(n2) does not respond through the tunnel", "(n3) does not respond through the tunnel"},
 		},
 		"4789 open on the other node for new flows only": {
 			n2.netns, "nft add table inet fw; nft add chain inet fw in '{ type filter hook input priority 0; policy drop; }'; nft add rule inet fw in ct state established,related accept; nft add rule inet fw in udp dport 4789 ct state new accept", "nft delete table inet fw",
-			[]string{"node 10.77.0.102 (n2) does not respond through the tunnel: UDP port 4789 is blocked between 10.77.0.101 and that node, or is open only for conntrack state NEW", "task 10.88.0.11"},
+			[]string{"node 10.77.0.102 (n2) does not respond through the tunnel: UDP port 4789 is blocked between 10.77.0.101 and that node, or is open only for conntrack state NEW"},
 		},
 		"4789 open for new and untracked flows": {
 			n1.netns, "nft add table inet fw; nft add chain inet fw in '{ type filter hook input priority 0; policy drop; }'; nft add rule inet fw in ct state established,related accept; nft add rule inet fw in udp dport 4789 ct state new,untracked accept", "nft delete table inet fw", nil,

@@ -67,7 +67,7 @@ func showDiagnosis(env *command.Env, r *nodepb.DiagnoseResponse, format string) 
 			AppliedIndex: r.GetAppliedIndex(), Repairs: r.GetRepairs(), Commands: r.GetCommands(), Notes: r.GetNotes(),
 		}
 		for _, f := range r.GetDetails() {
-			d.Codes, d.Remedies = append(d.Codes, f.GetCode()), append(d.Remedies, f.GetRemedy())
+			d.Codes, d.Remedies = append(d.Codes, f.GetCode()), append(d.Remedies, finding.RemedyInDoctor(f))
 		}
 		return render.Inspect(env.Out, format, []any{d})
 	}
@@ -78,8 +78,10 @@ func showDiagnosis(env *command.Env, r *nodepb.DiagnoseResponse, format string) 
 		fmt.Fprintln(env.Out, line)
 		if i < len(r.GetDetails()) { // an older daemon sends no details
 			f := r.GetDetails()[i]
-			fmt.Fprintf(env.Out, "  %s [%s] since %s\n  %s\n",
-				finding.SeverityName(f), f.GetCode(), f.GetStartedAt().AsTime().Format(time.RFC3339), f.GetRemedy())
+			fmt.Fprintf(env.Out, "  %s [%s] since %s\n", finding.SeverityName(f), f.GetCode(), f.GetStartedAt().AsTime().Format(time.RFC3339))
+			if remedy := finding.RemedyInDoctor(f); remedy != "" {
+				fmt.Fprintf(env.Out, "  %s\n", remedy)
+			}
 		}
 	}
 	for _, note := range r.GetNotes() {

@@ -7,10 +7,12 @@ const (
 	waiting   = whypb.Verdict_VERDICT_WAITING
 	broken    = whypb.Verdict_VERDICT_BROKEN
 
-	readLogs  = "Read its logs: muster service logs {service}"
-	runDoctor = "See all findings, on {node}: muster node doctor"
-	freeSpace = "Free space on {node}, for example with muster image prune --all. The node recovers automatically."
-	findUsage = "List the containers, volumes, logs and images that use the space: muster system df --verbose"
+	readLogs      = "Read its logs: muster service logs {service}"
+	runDoctor     = "See all findings, on {node}: muster node doctor"
+	printCommands = "To print the commands, on {node}: muster node doctor"
+	removeNode    = "If it is permanently lost: muster node rm --force {node}"
+	freeSpace     = "Free space on {node}, for example with muster image prune --all. The node recovers automatically."
+	findUsage     = "List the containers, volumes, logs and images that use the space: muster system df --verbose"
 )
 
 // The remedies that "why" adds or replaces, depending on the evidence.
@@ -193,7 +195,7 @@ var causes = map[whypb.Cause]Explanation{
 	}},
 	whypb.Cause_CAUSE_NODE_UNREACHABLE: {"node unreachable", broken, []string{
 		"Check power, network and firewall of {node}. If you can log in there: muster node why self",
-		"If it is permanently lost: muster node rm --force {node}",
+		removeNode,
 	}},
 	whypb.Cause_CAUSE_NODE_DISCONNECTED: {"node disconnected", broken, []string{
 		"Check that {node} may connect to the control port of every manager; see its log for details: journalctl -u muster",
@@ -301,7 +303,7 @@ var causes = map[whypb.Cause]Explanation{
 	}},
 	whypb.Cause_CAUSE_FORWARD_DROP: {"FORWARD drop", broken, []string{
 		"Allow forwarding from and to the devices mu0, mu1, mt*, muster0 and mb-* in the firewall of {node}.",
-		"To print the commands, on {node}: muster node doctor",
+		printCommands,
 	}},
 	whypb.Cause_CAUSE_TUNNEL_CLOSED: {"tunnel port closed", broken, []string{
 		"Open the port between the nodes, in both directions and for packets of any state, in security groups too.",

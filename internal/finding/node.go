@@ -70,10 +70,6 @@ func merge(f, reported *clusterpb.Finding) {
 	}
 }
 
-func nodeRemedy(f *clusterpb.Finding) string {
-	return strings.ReplaceAll(JoinRemedies(Explain(CauseOf(f.GetCode())).Remedies), "{node}", f.GetSubject().GetName())
-}
-
 func oneLine(s string, limit int) string {
 	lines := strings.FieldsFunc(strings.ReplaceAll(s, "\t", " "), func(r rune) bool { return r == '\n' || r == '\r' })
 	return text.Clean(strings.Join(lines, "; "), limit)

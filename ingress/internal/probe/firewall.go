@@ -122,7 +122,7 @@ func describeLosses(losses []loss, devices []string) error {
 			chains, commands = appendNew(chains, c.String()), appendNew(commands, c.AllowDevices(devices))
 		}
 	}
-	text := fmt.Sprintf("%s drops traffic that this node forwards: allow traffic %s (%s over %s); \"muster node doctor\" prints the commands",
+	text := fmt.Sprintf("%s drops traffic that this node forwards: allow traffic %s (%s over %s)",
 		strings.Join(chains, " or "), strings.Join(paths, ", "), strings.Join(protocols, " and "), strings.Join(families, " and "))
 	return &Finding{Fault: ForwardDropped, Text: text, Commands: commands}
 }

@@ -59,7 +59,8 @@ type Prober struct {
 
 // Run runs all probes and returns at most maxFindings findings, followed by a count of the rest.
 func (p Prober) Run(ctx context.Context) (findings []Finding) {
-	for _, check := range []func(context.Context) ([]Finding, error){p.tunnels, p.encrypted, p.tasks, p.devices} {
+	tasks := func(ctx context.Context) ([]Finding, error) { return p.tasks(ctx, findings) }
+	for _, check := range []func(context.Context) ([]Finding, error){p.tunnels, p.encrypted, tasks, p.devices} {
 		found, err := check(ctx)
 		findings = appendError(append(findings, found...), err)
 	}
@@ -82,8 +83,9 @@ func describeNode(n desired.Node) string {
 	return fmt.Sprintf("%s (%s)", n.Underlay.Unmap(), cmp.Or(n.Name, n.ID))
 }
 
-// tasks connects to one published task of each node, in each address family.
-func (p Prober) tasks(ctx context.Context) (findings []Finding, err error) {
+// tasks connects to one published task of each node, in each address family. It skips the nodes whose tunnel is
+// known to be down, because their tasks cannot respond.
+func (p Prober) tasks(ctx context.Context, tunnels []Finding) (findings []Finding, err error) {
 	ipv6 := false
 	if err := kernel.In(p.Netns, func(k *kernel.Handle) error { ipv6 = p.hasIPv6(k); return nil }); err != nil {
 		return nil, err
@@ -93,7 +95,8 @@ func (p Prober) tasks(ctx context.Context) (findings []Finding, err error) {
 	g.SetLimit(maxConcurrentDials)
 	for _, n := range p.Want.Nodes {
 		e, published, ok := endpointOn(p.Want, n)
-		if !ok {
+		isOutage := func(f Finding) bool { return f.NodeID == n.ID && f.Fault != PathNarrow && f.Fault != OtherFault }
+		if !ok || slices.ContainsFunc(tunnels, isOutage) {
 			continue
 		}
 		g.Go(func() error {

@@ -1,0 +1,36 @@
+package finding
+
+import (
+	"slices"
+	"strings"
+
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	whypb "github.com/muster/muster/proto/why/v1"
+)
+
+// nodeRemedy returns the standard remedy of a node's finding, without the omitted lines.
+func nodeRemedy(f *clusterpb.Finding, omit ...string) string {
+	lines := slices.DeleteFunc(slices.Clone(Explain(CauseOf(f.GetCode())).Remedies), func(line string) bool { return slices.Contains(omit, line) })
+	return strings.ReplaceAll(JoinRemedies(lines), "{node}", f.GetSubject().GetName())
+}
+
+// RemedyInDoctor returns a finding's remedy without the advice to run "node doctor". The result may be empty.
+func RemedyInDoctor(f *clusterpb.Finding) string {
+	if f.GetRemedy() != nodeRemedy(f) {
+		return f.GetRemedy()
+	}
+	return nodeRemedy(f, runDoctor, printCommands)
+}
+
+// RemedyWithoutQuorum returns the remedy of a finding of the managers' check, without the commands that need a quorum.
+func RemedyWithoutQuorum(f *clusterpb.Finding) string {
+	switch CauseOf(f.GetCode()) {
+	case whypb.Cause_CAUSE_NODE_UNREACHABLE:
+		return nodeRemedy(f, removeNode)
+	case whypb.Cause_CAUSE_NO_QUORUM, whypb.Cause_CAUSE_DAEMON_STOPPED, whypb.Cause_CAUSE_CLOCK_SKEW, whypb.Cause_CAUSE_MANAGER_DISK,
+		whypb.Cause_CAUSE_MANAGER_LAGGING, whypb.Cause_CAUSE_CERTIFICATE_EXPIRED, whypb.Cause_CAUSE_CERTIFICATE_REFUSED:
+		return f.GetRemedy() // it helps to restore the quorum
+	default:
+		return "Restore the quorum first."
+	}
+}

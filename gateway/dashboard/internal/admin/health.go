@@ -32,6 +32,8 @@ type Finding struct {
 	// Code, Remedy and Commands are set if the problem is in the list of findings.
 	Code, Remedy string
 	Commands     []string
+	// NodeID is set for the problem of a node.
+	NodeID string
 	// Details links to the page that has more information, if one exists.
 	Details ui.Link
 }
@@ -83,7 +85,7 @@ func checkHealth(ctx context.Context, conn grpc.ClientConnInterface) (healthResu
 func (c healthResult) findings(r *ui.Request) (all []Finding) {
 	backups := ui.Link{Text: "Backups", Path: "/backups"}
 	for _, p := range c.report.Problems {
-		f := Finding{Severity: ui.Status{Text: p.Severity, Tone: toneOf(p)}, Message: human.Printable(p.Message)}
+		f := Finding{Severity: ui.Status{Text: p.Severity, Tone: toneOf(p)}, Message: human.Printable(p.Message), NodeID: p.NodeID}
 		f.Code, f.Remedy, f.Commands = p.Code, human.Printable(p.Remedy), p.Commands
 		switch {
 		case c.cluster == nil: // add no link, because the linked pages need a quorum

@@ -3,9 +3,11 @@ package node
 import (
 	"cmp"
 	"slices"
+	"strings"
 
 	"github.com/muster/muster/convert/human"
 	"github.com/muster/muster/gateway/dashboard/internal/ui"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/lifecycle"
 )
@@ -64,6 +66,20 @@ func WarningsOf(nodes []Row) Warnings {
 	rows := groupConditions(nodes)
 	shown := ui.First(maxWarnings, rows)
 	return Warnings{Rows: shown, More: len(rows) - len(shown)}
+}
+
+// WarningsExcept is like [WarningsOf], but omits the findings that the page already shows for their node or its peer.
+func WarningsExcept(nodes []Row, shown func(nodeID, code string) bool) Warnings {
+	nodes = slices.Clone(nodes)
+	for i := range nodes {
+		n := nodes[i].View.GetNode()
+		nodes[i].conditions = slices.DeleteFunc(slices.Clone(nodes[i].conditions), func(c condition) bool {
+			return slices.ContainsFunc(n.GetDescription().GetFindings(), func(f *clusterpb.Finding) bool {
+				return strings.Contains(f.GetCause(), c.Text) && (shown(n.GetId(), f.GetCode()) || shown(f.GetPeerId(), f.GetCode()))
+			})
+		})
+	}
+	return WarningsOf(nodes)
 }
 
 func groupConditions(nodes []Row) (rows []warningRow) {

@@ -2,6 +2,7 @@ package overview
 
 import (
 	"context"
+	"slices"
 
 	"github.com/containerd/errdefs"
 
@@ -45,6 +46,8 @@ type overview struct {
 	Total             node.Total
 	Nodes             []node.Row
 	Events            []observe.EventRow
+	// NodesTroubled is set if a node has a problem, whether Health or Warnings shows it.
+	NodesTroubled bool
 	// The page is shown even if these parts have failed to load.
 	StacksErr, EventsErr error
 	// EventsPending is set if the search for events was too slow for the first paint.
@@ -66,7 +69,7 @@ func (c *count) add(healthy bool) {
 
 func loadOverview(ctx context.Context, r *ui.Request, s *ui.Subject, health *admin.Monitor) (any, error) {
 	allNodes := node.Rows(s)
-	o := &overview{Warnings: node.WarningsOf(allNodes), Nodes: ui.First(overviewRows, allNodes)}
+	o := &overview{NodesTroubled: len(node.WarningsOf(allNodes).Rows) > 0, Nodes: ui.First(overviewRows, allNodes)}
 	var tasks []*clusterpb.Task
 	var tasksErr error
 	var listing ui.Group
@@ -80,6 +83,7 @@ func loadOverview(ctx context.Context, r *ui.Request, s *ui.Subject, health *adm
 		listing.Wait()
 		return tasks, tasksErr
 	}
+	defer func() { o.Warnings = node.WarningsExcept(allNodes, o.showsError) }() // after all parts have loaded
 	var parts ui.Group
 	defer parts.Wait()
 	parts.Go(func() {
@@ -105,6 +109,10 @@ func loadOverview(ctx context.Context, r *ui.Request, s *ui.Subject, health *adm
 	o.Counts, o.Problems = counts(allServices, s.Nodes), service.Problems(ctx, r, allServices)
 	o.Failing, o.Services = ui.First(overviewRows, allServices[:o.FailingCount]), ui.First(overviewRows, allServices[o.FailingCount:])
 	return o, nil
+}
+
+func (o *overview) showsError(nodeID, code string) bool {
+	return slices.ContainsFunc(o.Health, func(f admin.Finding) bool { return f.NodeID == nodeID && f.Code == code && f.Severity.Tone == ui.Bad })
 }
 
 func (o *overview) addEvents(ctx context.Context, r *ui.Request, s *ui.Subject) {

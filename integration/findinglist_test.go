@@ -98,6 +98,7 @@ func TestDownNodeIsOneFinding(t *testing.T) {
 		time.Sleep(time.Minute)
 		o.awaitFindings("node-unreachable:m3 daemon-stopped:w1")
 		o.run(m1, "node ls", 0, "findings: node-unreachable (m3), daemon-stopped (w1);")
+		o.run(m1, "findings --format {{.Cause}}", 0, "without a running task: pinned")
 		o.run(m1, "service why pinned --format {{.Cause}}", 6, "daemon-stopped")
 		started := m1.Muster(ctx, "findings", "--format", "{{.StartedAt}}").Out
 		runOnM1(ctx, c, "swarm leader transfer m2")

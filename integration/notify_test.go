@@ -63,6 +63,7 @@ func TestNotificationsOutlastTheLeaderAndAFailingReceiver(t *testing.T) {
 		o.runWithInput("m1", "", "notify ls", 0, `failing +2 +HTTP 502`)
 		o.run(m1, "notify test ops", 1, "HTTP 502")
 		o.run(m1, "swarm health", 0, "receiver-failing")
+		o.runWithInput("m1", "", "findings --format {{.Remedy}}", 0, "notify test [a-z]")
 		c.TransferLeadership(ctx)
 		time.Sleep(time.Minute)
 		hook.broken.Store(false)

@@ -49,7 +49,11 @@ func (l list) next(st *state.State, v *survey, now time.Time) list {
 // derive returns the findings of all sources.
 func derive(st *state.State, v *survey, now time.Time) []*clusterpb.Finding {
 	if v.lacksQuorum() { // the state may be stale
-		return v.findings()
+		found := v.findings()
+		for _, f := range found {
+			f.Remedy = finding.RemedyWithoutQuorum(f)
+		}
+		return found
 	}
 	nodes := judge.NodeFindings(st)
 	for n := range st.Nodes() {
@@ -57,6 +61,7 @@ func derive(st *state.State, v *survey, now time.Time) []*clusterpb.Finding {
 			nodes = append(nodes, judge.Outage(st, n, v.outages[outageOf(n)].report, now))
 		}
 	}
+	judge.NameStranded(st, nodes, now)
 	reported := byID(nodes)
 	managers := slices.DeleteFunc(v.findings(), func(f *clusterpb.Finding) bool {
 		// A manager that is down or unwell has a finding with the cause. One that restarts, or has just done so, needs none.

@@ -1,6 +1,8 @@
 package findings
 
 import (
+	"strings"
+
 	"github.com/muster/muster/manager/why/judge"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	whypb "github.com/muster/muster/proto/why/v1"
@@ -14,6 +16,7 @@ func receiverFindings(st *state.State) (found []*clusterpb.Finding) {
 		if name, status := r.GetSpec().GetName(), r.GetStatus(); status.GetFailures() >= minFailures {
 			f := judge.NewFinding(judge.ClusterSubject(st), whypb.Cause_CAUSE_RECEIVER_FAILING, "cannot notify receiver "+name+": "+status.GetErr())
 			f.Key, f.StartedAt = name, status.GetFailingSince()
+			f.Remedy = strings.Replace(f.GetRemedy(), "NAME", name, 1)
 			found = append(found, f)
 		}
 	}

@@ -69,7 +69,7 @@ func (s *Server) GetHealth(ctx context.Context, _ *quorumpb.GetHealthRequest) (*
 	if err != nil {
 		return nil, err
 	}
-	return withFindings(v.health, s.list(v).findings), nil
+	return withFindings(s.list(v)), nil
 }
 
 // list returns the current list. It reuses the last one for a multiple of the time that it took to build, which limits

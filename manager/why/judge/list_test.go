@@ -119,3 +119,31 @@ func TestOutageOfANodeThatOnlyBlamesALostPeer(t *testing.T) {
 		t.Errorf("got %v", got)
 	}
 }
+
+func TestOutageNamesStrandedServices(t *testing.T) {
+	for name, tt := range map[string]struct {
+		constraint    string
+		runsOnB, want bool
+	}{
+		"pinned":        {"node.id==a", false, true},
+		"still running": {"node.id==a", true, false},
+		"can move":      {"node.id!=c", false, false},
+		"fits nowhere":  {"node.id==z", false, false},
+	} {
+		s := newScene(t)
+		s.Put("web", func(spec *clusterpb.ServiceSpec) {
+			spec.Task.Placement = &clusterpb.Placement{Constraints: []string{tt.constraint}}
+		})
+		if tt.runsOnB {
+			s.run(minute)
+		}
+		s.SetNode("a", clusterpb.NodeStatus_STATE_DOWN)
+		s.create()
+		n, _ := s.State.Node("a")
+		f := Outage(s.State, n, Report{}, s.Now)
+		NameStranded(s.State, []*clusterpb.Finding{f}, s.Now)
+		if strings.HasSuffix(f.GetCause(), ": web") != tt.want {
+			t.Errorf("%s: got %q", name, f.GetCause())
+		}
+	}
+}

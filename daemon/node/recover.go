@@ -361,8 +361,8 @@ func (r recoverer) restoredSettings(st *state.State, opts *recoverypb.RestoreOpt
 }
 
 // checkPortFree checks that the control port is free.
-func checkPortFree(network Network, s address.Settings) error {
-	port, err := network.Listen(s.Listen.String())
+func checkPortFree(host Network, s address.Settings) error {
+	port, err := host.Listen(s.Listen.String())
 	if err != nil {
 		return s.ExplainListen(err)
 	}

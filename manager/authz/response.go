@@ -43,10 +43,7 @@ func (s *Scope) filterObjects(response any) error {
 	f := filter{s}
 	switch r := response.(type) {
 	case *controlpb.ListServicesResponse:
-		keep(&r.Services, func(v *controlpb.ServiceView) bool { return f.canRead(serviceObject(v.GetService())) })
-		if f.scoped() {
-			r.StateEtag = "" // with an ETag, caches would share the filtered list with other users
-		}
+		filterServices(f, r)
 	case *controlpb.ListTasksResponse:
 		keep(&r.Tasks, f.canReadTask)
 	case *controlpb.ListRoutesResponse:
@@ -94,6 +91,13 @@ func (s *Scope) filterObjects(response any) error {
 		}
 	}
 	return nil
+}
+
+func filterServices(f filter, r *controlpb.ListServicesResponse) {
+	keep(&r.Services, func(v *controlpb.ServiceView) bool { return f.canRead(serviceObject(v.GetService())) })
+	if f.scoped() {
+		r.StateEtag = "" // with an ETag, caches would share the filtered list with other users
+	}
 }
 
 func filterNetworkUsers(f filter, r *controlpb.GetNetworkResponse) {

@@ -24,7 +24,7 @@ func checkOverlay(dir string) error {
 			Text: "containers cannot start, because the kernel is missing CONFIG_OVERLAY_FS",
 		}
 	} else if err != nil {
-		return nil //nolint:nilerr // see above
+		return nil
 	}
 	defer unix.Close(overlay)
 	if dir == "" {

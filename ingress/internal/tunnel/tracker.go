@@ -81,7 +81,7 @@ func (s *state) group() string {
 // Record stores the results of the current round. answered is indexed like probed.
 func (t *Tracker) Record(probed []Path, answered []bool, examined []Outage) {
 	for i, p := range probed {
-		t.states[p.Key].record(answered[i])
+		t.states[p.Key].record(answered[i]) //nolint:gosec // both slices have the same length
 	}
 	for _, o := range examined {
 		if s := t.states[o.Key]; s.lost > 0 { // the cause of a path that is recovering must not change

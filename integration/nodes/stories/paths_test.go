@@ -127,7 +127,7 @@ func TestTopologyWithSmallMTU(t *testing.T) {
 			fleet.Make(c.Rack, t, 1)
 			c.CheckTopology(first.Addr, first.Addr6)
 			c.Eventually("routes that avoid fragments", fleet.Converge, func() error {
-				routes, err := first.Namespace.Output(t.Context(), "ip", "route")
+				routes, err := first.Output(t.Context(), "ip", "route")
 				for _, mtu := range []int{tt.mtu - 50, (tt.mtu-60)&^15 - 50} {
 					if !strings.Contains(routes, fmt.Sprint("mtu ", mtu)) {
 						return fmt.Errorf("no route has the MTU %d: %s", mtu, routes)

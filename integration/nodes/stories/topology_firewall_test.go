@@ -14,7 +14,7 @@ import (
 )
 
 // pairUp forms a cluster of two nodes at the given addresses, and returns the warnings of init and join.
-func pairUp(f *fleet.Fleet, t *testing.T, first, second netip.Addr) (warnings string) {
+func pairUp(t *testing.T, f *fleet.Fleet, first, second netip.Addr) (warnings string) {
 	t.Helper()
 	f.Start()
 	created := f.Nodes[0].Muster("swarm", "init", "--advertise-addr", first.String())
@@ -47,7 +47,7 @@ func TestTopologyGuideFirewall(t *testing.T) {
 	for _, n := range f.Nodes {
 		hostShell(t, &n.Namespace, "nft -f - <<'END'"+rules+"END")
 	}
-	pairUp(f, t, a.Addr6, b.Addr6)
+	pairUp(t, f, a.Addr6, b.Addr6)
 	f.CheckTopology(a.Addr, b.Addr6)
 	for _, addr := range []netip.Addr{a.Addr, a.Addr6} {
 		expectClosed(t, &f.Clients[0].Namespace, addr, 2377)
@@ -70,7 +70,7 @@ func TestTopologyPrivateLink(t *testing.T) {
 		hostShell(t, &n.Namespace, fmt.Sprintf(`ip addr add 192.168.7.%d/24 dev eth1; ip link set eth1 up; ip rule add priority 5270 lookup 52
 			for r in 'blackhole default' 'throw 192.168.7.0/24' 'throw 203.0.113.0/24'; do ip route add $r table 52; done`, i+1))
 	}
-	notices := pairUp(f, t, private, private.Next()) + a.Muster("node", "doctor").Stdout
+	notices := pairUp(t, f, private, private.Next()) + a.Muster("node", "doctor").Stdout
 	if strings.Count(notices, "also open on eth0 (203.0.113.") != 3 || !strings.Contains(notices, "2377/tcp") {
 		t.Errorf("init, join and doctor must list the open ports:\n%s", notices)
 	}

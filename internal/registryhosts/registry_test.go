@@ -46,6 +46,8 @@ func newClient(t *testing.T, mirror, origin http.HandlerFunc) (_ *Client, certsD
 	for addr, handler := range map[string]http.HandlerFunc{"127.0.0.2:80": mirror, "127.0.0.1:80": origin} {
 		if handler != nil {
 			port, server := bufconn.Listen(1<<16), &http.Server{Handler: handler, ReadHeaderTimeout: time.Hour}
+			// bufconn applies a past deadline asynchronously, which could cancel the next request on a connection.
+			server.SetKeepAlivesEnabled(false)
 			ports[addr] = port
 			go server.Serve(port) //nolint:errcheck // Serve returns an error after Close
 			t.Cleanup(func() { _ = server.Close() })

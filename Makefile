@@ -264,9 +264,16 @@ test-arm64: build programs-arm64 $(PACKERS) $(TOOLS)/nfpm ## Run the main job in
 	@tools/setup-vm trixie arm64 busybox-static
 	$(IN_GUEST) -run TestARM64Host
 
-test-wine: build client-windows-amd64 ## Run the Windows client under Wine against a real node. Needs root.
-	@tools/setup --wine
+test-wine: setup build client-windows-amd64 .cache/wine ## Run the Windows client under Wine against a real node. Needs root.
 	$(IN_GUEST) -run TestWindowsClient
+
+# Debian 12's Wine cannot run Go programs, because it has no bcryptprimitives.dll.
+.cache/wine:
+	@tools/setup --wine
+	rm -rf $@.part
+	mmdebstrap --quiet --variant=essential --dpkgopt=force-unsafe-io --format=directory --aptopt='APT::Sandbox::User "root"' \
+		--include=wine,wine64 trixie $@.part
+	mv $@.part $@
 
 # "make test" runs the short form, with fewer requests.
 .PHONY: zero

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -16,8 +17,9 @@ import (
 // TestWindowsClient takes a project with CRLF files, in a directory whose name has a space, from build to deployment.
 func TestWindowsClient(t *testing.T) {
 	const program = "windows-amd64/muster.exe"
-	needs.Programs(t, "wine")
 	exe := filepath.Join(needs.Runtime(t, program), program)
+	// Wine comes with the libraries of its own distribution.
+	wine := []string{"--mount", "sh", "-ec", `mount --bind "$0" /usr; exec /usr/lib/wine/wine64 "$@"`, needs.Cached(t, "wine/usr"), exe}
 	prefix := t.TempDir()
 	c := fleet.Start(t, 1, 1, "--kube-addr=:6443")
 	c.Load(pack.Busybox("busybox:latest"), c.Nodes...)
@@ -36,7 +38,7 @@ func TestWindowsClient(t *testing.T) {
 
 	for _, step := range windowsSteps() {
 		ctx, cancel := context.WithTimeout(t.Context(), timeout)
-		cmd := client.Command(ctx, "wine", append([]string{exe}, strings.Fields(step.args)...)...)
+		cmd := client.Command(ctx, "unshare", slices.Concat(wine, strings.Fields(step.args))...)
 		cmd.Dir, cmd.Stdin = project, strings.NewReader("from stdin")
 		cmd.Env = []string{"PATH=" + os.Getenv("PATH"), "WINEPREFIX=" + prefix, "WINEDEBUG=-all", "WINEDLLOVERRIDES=mscoree,mshtml="}
 		r, err := node.Run(cmd)

@@ -7,8 +7,6 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
-	"os"
-	"path/filepath"
 	"sync"
 	"time"
 
@@ -20,24 +18,20 @@ import (
 // gateway serves the Engine API to one helper. It uses the command's own connection, so the helper has the
 // user's permissions.
 type gateway struct {
-	socket string
+	host   string
+	remove func() // removes the socket
 	server *http.Server
 	cancel context.CancelFunc
 }
 
-// serveGateway listens in a directory that only this user can enter. The gateway outlives ctx, because an
+// serveGateway listens on a socket that only this user can open. The gateway outlives ctx, because an
 // interrupted helper still has containers to stop.
 func serveGateway(ctx context.Context, env *command.Env) (*gateway, error) {
-	dir, err := os.MkdirTemp("", "muster-")
+	listener, host, remove, err := listenPrivately(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("create a socket for the helper program: %w", err)
 	}
-	g := &gateway{socket: filepath.Join(dir, "api.sock")}
-	listener, err := new(net.ListenConfig).Listen(ctx, "unix", g.socket)
-	if err != nil {
-		_ = os.Remove(dir)
-		return nil, fmt.Errorf("create a socket for the helper program: %w", err)
-	}
+	g := &gateway{host: host, remove: remove}
 	ctx, g.cancel = context.WithCancel(context.WithoutCancel(ctx))
 	// Connect to the daemon only on the first request, because help, "logout" and "compose config" must work without a
 	// daemon.
@@ -53,7 +47,7 @@ func serveGateway(ctx context.Context, env *command.Env) (*gateway, error) {
 func (g *gateway) close() {
 	g.cancel()
 	_ = g.server.Close()
-	_ = os.RemoveAll(filepath.Dir(g.socket))
+	g.remove()
 }
 
 // engineAPI connects to the daemon. If that fails, the handler returns the reason for every request.

@@ -66,18 +66,18 @@ func (p Program) Run(ctx context.Context, env *command.Env, streams Streams, arg
 	if err != nil {
 		return err
 	}
-	socket := daemonSocket(ctx, env)
-	if socket == "" {
+	host := daemonHost(ctx, env)
+	if host == "" {
 		gateway, err := serveGateway(ctx, env)
 		if err != nil {
 			return err
 		}
 		defer gateway.close()
-		socket = gateway.socket
+		host = gateway.host
 	}
 	// A signal cancels ctx, but the helper handles signals itself.
 	cmd := exec.CommandContext(context.WithoutCancel(ctx), path, args...)
-	cmd.Env, cmd.Dir = environ(env, socket), env.Dir
+	cmd.Env, cmd.Dir = environ(env, host), env.Dir
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = streams.In, streams.Out, streams.Err
 	err = runWithSignals(ctx, env, cmd)
 	if exit, ok := errors.AsType[*exec.ExitError](err); ok {
@@ -94,8 +94,8 @@ func (p Program) handOver(ctx context.Context, env *command.Env, args ...string)
 		out = wrapped.Writer // the helper needs the terminal itself, not a pipe
 	}
 	if path, err := p.find(); err == nil && env.Notify != nil {
-		if socket := daemonSocket(ctx, env); socket != "" {
-			if err := replaceProcess(path, args, environ(env, socket)); !errors.Is(err, errors.ErrUnsupported) {
+		if host := daemonHost(ctx, env); host != "" {
+			if err := replaceProcess(path, args, environ(env, host)); !errors.Is(err, errors.ErrUnsupported) {
 				return fmt.Errorf("run %s: %w", path, err)
 			}
 		}
@@ -103,14 +103,14 @@ func (p Program) handOver(ctx context.Context, env *command.Env, args ...string)
 	return p.Run(ctx, env, Streams{env.In, out, env.Err}, args...)
 }
 
-func environ(env *command.Env, socket string) []string {
+func environ(env *command.Env, host string) []string {
 	others := slices.DeleteFunc(slices.Clone(env.Environ), func(entry string) bool { return strings.HasPrefix(entry, hostVar+"=") })
-	return append(others, hostVar+"=unix://"+socket)
+	return append(others, hostVar+"="+host)
 }
 
-// daemonSocket returns the Engine API socket of the selected daemon, or "" if the daemon is remote or this
+// daemonHost returns the Engine API address of the selected daemon, or "" if the daemon is remote or this
 // user cannot connect to the socket.
-func daemonSocket(ctx context.Context, env *command.Env) string {
+func daemonHost(ctx context.Context, env *command.Env) string {
 	selected, err := env.Selected()
 	if err != nil || env.Dial != nil || selected.Hosts[0].Scheme != endpoint.Unix {
 		return ""
@@ -130,7 +130,7 @@ func daemonSocket(ctx context.Context, env *command.Env) string {
 		}
 		_ = conn.Close()
 	}
-	return socket
+	return "unix://" + socket
 }
 
 // runWithSignals runs cmd and relays this process's signals to it. If env cannot receive signals (Notify is nil),

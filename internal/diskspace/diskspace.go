@@ -3,10 +3,7 @@ package diskspace
 
 import (
 	"cmp"
-	"io/fs"
 	"strings"
-
-	"golang.org/x/sys/unix"
 
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
@@ -28,24 +25,6 @@ type Usage struct {
 	// Withheld is the number of free bytes that are not available, such as the blocks that are reserved for root.
 	Withheld           int64
 	Inodes, FreeInodes int64
-}
-
-// Measure returns the usage of the file system that contains path.
-func Measure(path string) (Usage, error) {
-	var st unix.Statfs_t
-	if err := unix.Statfs(path, &st); err != nil {
-		return Usage{}, &fs.PathError{Op: "statfs", Path: path, Err: err}
-	}
-	return usageOf(&st), nil
-}
-
-func usageOf(st *unix.Statfs_t) Usage {
-	bytes := func(blocks uint64) int64 { return int64(blocks * uint64(st.Frsize)) } // Bsize is only the preferred I/O size
-	u := Usage{Size: bytes(st.Blocks - st.Bfree + st.Bavail), Available: bytes(st.Bavail), Withheld: bytes(st.Bfree - st.Bavail)}
-	if inodes := int64(st.Files); inodes > 0 && st.Ffree <= st.Files { // CephFS has no limit, and reports -1 free inodes
-		u.Inodes, u.FreeInodes = inodes, int64(st.Ffree)
-	}
-	return u
 }
 
 // Reserve returns the number of available bytes below which the disk is nearly full. If configured is 0, it returns

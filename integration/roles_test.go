@@ -196,7 +196,7 @@ func TestPromotionOfAnUnreachableNode(t *testing.T) {
 		o, m1, m2, i1 := operator{c}, c.Nodes["m1"], c.Nodes["m2"], c.Nodes["i1"]
 		present, err1 := m1.Credentials()
 		former, err2 := m2.Credentials()
-		joined := i1.Join(ctx, &nodepb.JoinClusterRequest{Token: c.Tokens.Worker, AdvertiseAddr: elsewhere.String(), DataPathAddr: "eth0"})
+		joined := i1.Join(ctx, &nodepb.JoinClusterRequest{Token: c.Tokens.Worker, AdvertiseAddr: elsewhere.String(), DataPathAddr: "eth0", SkipPathCheck: true})
 		if err := errors.Join(err1, err2, joined); err != nil {
 			t.Fatal(err)
 		}

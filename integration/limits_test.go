@@ -64,6 +64,8 @@ var limitRows = map[string]string{
 	"One write, such as a service spec or stack deploy":    "size(raftstore/state.MaxCommand)",
 	"One Kubernetes write, including each workload's copy of a Secret or ConfigMap": "size(raftstore/state.MaxDocumentCommand)",
 
+	"Receivers of notifications": "count(raftstore/state.maxReceivers), each with count(manager/internal/notify.maxQueue) queued notifications and count(manager/internal/notify.maxOpen) open findings",
+
 	"Routes":                               "count(proto/spec.MaxRoutes) per service, and as many per host name",
 	"Hosts with a route or a certificate":  "count(proto/spec.MaxHosts)",
 	"Path of a route":                      "size(proto/spec.maxRoutePath)",

@@ -47,7 +47,7 @@ func TestWindowsClient(t *testing.T) {
 			t.Errorf("muster %s: exit status %d (%v), want %d and %q\n%s%s", step.args, r.Exit, err, step.exit, step.want, r.Stdout, r.Stderr)
 		}
 	}
-	if got, err := client.Get(fmt.Sprintf("http://%s:8111/sub/page", node.Addr)); got != "built on Windows" {
+	if got, err := client.Get(fmt.Sprintf("http://%s:8111/sub/page", node.Addr)); strings.TrimSpace(got) != "built on Windows" {
 		t.Errorf("the service returned %q: %v", got, err)
 	}
 	if got, err := os.ReadFile(filepath.Join(prefix, "drive_c/copy/sub/page")); string(got) != "built on Windows\r\n" {

@@ -26,6 +26,6 @@ func AdmitBridges(p *BridgeProbe, bridges []ruleset.Bridge) error {
 		devices = probe.BridgeDevices(named)
 	}
 	return kernel.In("", func(k *kernel.Handle) error {
-		return errors.Join(k.SetBridgeRules(rules), p.forwarding.Docker.Set(reserved.BridgeChain, devices))
+		return errors.Join(k.SetBridgeRules(rules), p.forwarding().Docker.Set(reserved.BridgeChain, devices))
 	})
 }

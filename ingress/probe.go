@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"sync"
 
 	"github.com/containerd/errdefs"
 	"golang.org/x/sys/unix"
@@ -139,14 +140,22 @@ type Bridge = probe.Bridge
 
 // BridgeProbe detects third-party rules that drop the traffic of bridge networks, in the process's network namespace.
 // The zero value is ready to use.
-type BridgeProbe struct{ forwarding probe.Forwarding }
+type BridgeProbe struct {
+	once  sync.Once
+	state *probe.Forwarding // a pointer keeps BridgeProbe comparable, as it was released
+}
+
+func (p *BridgeProbe) forwarding() *probe.Forwarding {
+	p.once.Do(func() { p.state = new(probe.Forwarding) })
+	return p.state
+}
 
 // Obstructed is like [Plane.Obstructed] for the bridges. If there are no bridges, it tests whether a new bridge would
 // work.
-func (p *BridgeProbe) Obstructed(bridges []Bridge) error { return p.forwarding.Bridges(bridges) }
+func (p *BridgeProbe) Obstructed(bridges []Bridge) error { return p.forwarding().Bridges(bridges) }
 
 // Forget makes the next call of Obstructed send test packets, even if no rule has changed.
-func (p *BridgeProbe) Forget() { p.forwarding.Forget() }
+func (p *BridgeProbe) Forget() { p.forwarding().Forget() }
 
 // Diverted reports the routes and routing rules of other programs that take the traffic of tasks, or of the bridges'
 // containers. It uses the network namespace of the calling thread.

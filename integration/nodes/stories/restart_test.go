@@ -113,6 +113,7 @@ func TestNodeRestartsContainers(t *testing.T) {
 
 	t.Log("after a power failure")
 	worker.Kill()
+	k.await(`NotReady`, "get", "node", worker.Name)
 	worker.Start()
 	serves(30081, "iaaaia")
 	restarts("3 2")

@@ -10,6 +10,7 @@ import (
 	"github.com/muster/muster/manager/orchestrator/slot"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/lifecycle"
+	"github.com/muster/muster/proto/pod"
 	raftpb "github.com/muster/muster/proto/raft/v1"
 	"github.com/muster/muster/proto/rollout"
 	"github.com/muster/muster/proto/spec"
@@ -70,6 +71,9 @@ func (p *planner) replace(s slot.Slot) []*raftpb.Change {
 	}
 	next := slot.Current(p.svc)
 	kept := mostProven(withoutLost(old, p.nodes.Node))
+	if kept == nil && pod.IsKubernetes(p.svc.GetSpec().GetTask()) {
+		kept = mostProven(old) // a pod waits for its down node, which may return before the new pod works
+	}
 	t := next.Successor(p.id(), s, s.Newest(), p.now)
 	t.DesiredReason = priorObstacle(p.svc, s, p.nodes.Node)
 	if p.inCanaryPhase() || kept != nil && p.startFirst() {

@@ -54,6 +54,7 @@ func (r *imageReporter) storedImages(ctx context.Context) ([]*clusterpb.NodeImag
 	defer r.mu.Unlock()
 	if err == nil {
 		r.known = list
+		err = ctx.Err() // sizes and platforms are missing after a timeout, so the list must be read again
 	}
 	return r.known, err
 }

@@ -156,3 +156,20 @@ func TestImageOrders(t *testing.T) {
 	}
 	(&imageReporter{}).order(o) // a node without a store
 }
+
+// lateStore returns a list without sizes when its time is up, as the real store does.
+type lateStore struct{ Images }
+
+func (lateStore) Held(ctx context.Context) ([]*clusterpb.NodeImage, error) {
+	<-ctx.Done()
+	return []*clusterpb.NodeImage{{Name: "web"}}, nil
+}
+
+func TestIncompleteImageListIsReadAgain(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := &imageReporter{images: lateStore{}, log: slog.New(slog.DiscardHandler)}
+		if list, due := r.atRegistration(t.Context()), r.takeDue(); len(list) != 1 || !due {
+			t.Errorf("registered with %v, and will list again: %t; want the image, and true", list, due)
+		}
+	})
+}

@@ -52,6 +52,8 @@ func TestCertificates(t *testing.T) {
 	})
 
 	t.Run("rotations", func(t *testing.T) {
+		const connected = "connected to the cluster"
+		sessions := strings.Count(worker.LogTail(1000), connected) // a join opens more than one
 		own, second := newCFSSL(t, "own", `{"algo":"rsa","size":2048}`), newCFSSL(t, "second", `{"algo":"ecdsa","size":384}`)
 		for _, flags := range [][]string{
 			{"--ca-cert", own.path("ca.pem"), "--ca-key", own.path("ca-key.pem")},
@@ -71,7 +73,7 @@ func TestCertificates(t *testing.T) {
 				t.Errorf("%q: curl with the first root: %v", flags, err)
 			}
 		}
-		if log := worker.LogTail(1000); strings.Count(log, "connected to the cluster") != 1 {
+		if log := worker.LogTail(1000); sessions == 0 || strings.Count(log, connected) != sessions {
 			t.Errorf("the worker has lost its session:\n%s", log)
 		}
 		if found := grepDisk(t, manager, map[string]string{"key": "PRIVATE KEY"}); !slices.Equal(found, []string{"key in node.pem"}) {

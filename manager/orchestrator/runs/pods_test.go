@@ -286,6 +286,14 @@ func TestUnreachablePodsDelayNoChange(t *testing.T) {
 	w.expectRolledOut()
 }
 
+func TestStuckRolloutKeepsUnreachablePod(t *testing.T) {
+	w := newPods(t, deployment)
+	w.disconnect()
+	w.edit(`task {placement {constraints: "node.labels.disk==none"}}`)
+	w.reconnect()
+	w.expect(time.Hour, "A")
+}
+
 func TestDaemonSetToleratesCordonAndOutage(t *testing.T) {
 	w := newPods(t, daemonSet)
 	w.cordon()

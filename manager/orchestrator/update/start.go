@@ -121,10 +121,16 @@ func (p *planner) stopReplacedTasks() {
 			continue
 		}
 		old := p.outdated(s)
-		if len(old) > 0 && p.canTakeOver(s, t) {
+		if len(old) > 0 && (p.replacesUnreachablePods(t, old) || p.canTakeOver(s, t)) {
 			p.changes = append(p.changes, shutDown(old)...)
 		}
 	}
+}
+
+// replacesUnreachablePods reports whether t has never crashed, and the old pods are all on down nodes. Such pods are no
+// fallback during the monitor period.
+func (p *planner) replacesUnreachablePods(t *clusterpb.Task, old []*clusterpb.Task) bool {
+	return pod.IsKubernetes(t.GetSpec()) && t.GetCrashedAt() == nil && len(withoutLost(old, p.nodes.Node)) == 0
 }
 
 // canTakeOver reports whether the slot is released, or its serving task has passed the monitor period. The previous

@@ -191,19 +191,19 @@ unit-arm64: ## Run the unit tests for arm64 under qemu-user.
 	@tools/setup --qemu-user
 	GOARCH=arm64 $(MAKE) --no-print-directory unit UNIT_FLAGS='-exec qemu-aarch64 -timeout 2h'
 
+# The race detector does not depend on parallel execution. With several threads, it crashes when two timers of a fake
+# clock fire at once: https://go.dev/issue/78156.
 WITH_RACE := env CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 MUSTER_TEST_SEED=$${MUSTER_TEST_SEED:-$$RANDOM} \
-	$(GO_TEST) -race $(QUICK_RACE) -shuffle=on -timeout 80m -skip '^TestBulk'
+	$(GO_TEST) -race $(QUICK_RACE) -cpu 1 -shuffle=on -timeout 80m -skip '^TestBulk'
 
 .PHONY: race race-cluster race-packages race-compile
 race: race-cluster race-packages ## Run the unit tests of concurrent code with the race detector, in random order.
 
-# The scenarios of the in-process cluster run on a fake clock, where goroutines mostly take turns. More threads would
-# spend their time waking each other. The race detector does not depend on parallel execution.
-# "make unit" runs all of these scenarios, so "make check" repeats only one of SHARDS shards with the race detector.
+# "make unit" runs all scenarios of the in-process cluster, so "make check" repeats only one of SHARDS shards.
 SHARDS ?= 1
 IN_PROCESS := ./integration ./integration/dashboard
 race-cluster:
-	tests=$$(tools/test-shard $(SHARDS) $(IN_PROCESS)); $(WITH_RACE) -cpu 1 -run "$$tests" $(IN_PROCESS)
+	tests=$$(tools/test-shard $(SHARDS) $(IN_PROCESS)); $(WITH_RACE) -run "$$tests" $(IN_PROCESS)
 
 # This includes the tests of single packages against the kernel or containerd.
 race-packages: setup-tests $(RUNTIME)

@@ -323,6 +323,167 @@ func (x *RunBackupScheduleResponse) GetDestination() string {
 	return ""
 }
 
+type ListUnprotectedRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListUnprotectedRequest) Reset() {
+	*x = ListUnprotectedRequest{}
+	mi := &file_backup_v1_backup_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListUnprotectedRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListUnprotectedRequest) ProtoMessage() {}
+
+func (x *ListUnprotectedRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_backup_v1_backup_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListUnprotectedRequest.ProtoReflect.Descriptor instead.
+func (*ListUnprotectedRequest) Descriptor() ([]byte, []int) {
+	return file_backup_v1_backup_proto_rawDescGZIP(), []int{7}
+}
+
+type ListUnprotectedResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Items []*UnprotectedItem     `protobuf:"bytes,1,rep,name=items,proto3" json:"items,omitempty"`
+	// omitted counts the items that exceed the size limit of the list.
+	Omitted       uint32 `protobuf:"varint,2,opt,name=omitted,proto3" json:"omitted,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListUnprotectedResponse) Reset() {
+	*x = ListUnprotectedResponse{}
+	mi := &file_backup_v1_backup_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListUnprotectedResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListUnprotectedResponse) ProtoMessage() {}
+
+func (x *ListUnprotectedResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_backup_v1_backup_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListUnprotectedResponse.ProtoReflect.Descriptor instead.
+func (*ListUnprotectedResponse) Descriptor() ([]byte, []int) {
+	return file_backup_v1_backup_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *ListUnprotectedResponse) GetItems() []*UnprotectedItem {
+	if x != nil {
+		return x.Items
+	}
+	return nil
+}
+
+func (x *ListUnprotectedResponse) GetOmitted() uint32 {
+	if x != nil {
+		return x.Omitted
+	}
+	return 0
+}
+
+// UnprotectedItem is data that is in no backup.
+type UnprotectedItem struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// kind is "image", "volume" or "bind mount".
+	Kind string `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"`
+	// name is the image's reference, the volume's name or the path on the host.
+	Name string `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
+	// services are the sorted names of the services that use the item.
+	Services      []string `protobuf:"bytes,3,rep,name=services,proto3" json:"services,omitempty"`
+	Reason        string   `protobuf:"bytes,4,opt,name=reason,proto3" json:"reason,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *UnprotectedItem) Reset() {
+	*x = UnprotectedItem{}
+	mi := &file_backup_v1_backup_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *UnprotectedItem) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*UnprotectedItem) ProtoMessage() {}
+
+func (x *UnprotectedItem) ProtoReflect() protoreflect.Message {
+	mi := &file_backup_v1_backup_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use UnprotectedItem.ProtoReflect.Descriptor instead.
+func (*UnprotectedItem) Descriptor() ([]byte, []int) {
+	return file_backup_v1_backup_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *UnprotectedItem) GetKind() string {
+	if x != nil {
+		return x.Kind
+	}
+	return ""
+}
+
+func (x *UnprotectedItem) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *UnprotectedItem) GetServices() []string {
+	if x != nil {
+		return x.Services
+	}
+	return nil
+}
+
+func (x *UnprotectedItem) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
 type ListBackupsRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -331,7 +492,7 @@ type ListBackupsRequest struct {
 
 func (x *ListBackupsRequest) Reset() {
 	*x = ListBackupsRequest{}
-	mi := &file_backup_v1_backup_proto_msgTypes[7]
+	mi := &file_backup_v1_backup_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -343,7 +504,7 @@ func (x *ListBackupsRequest) String() string {
 func (*ListBackupsRequest) ProtoMessage() {}
 
 func (x *ListBackupsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_backup_v1_backup_proto_msgTypes[7]
+	mi := &file_backup_v1_backup_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -356,7 +517,7 @@ func (x *ListBackupsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListBackupsRequest.ProtoReflect.Descriptor instead.
 func (*ListBackupsRequest) Descriptor() ([]byte, []int) {
-	return file_backup_v1_backup_proto_rawDescGZIP(), []int{7}
+	return file_backup_v1_backup_proto_rawDescGZIP(), []int{10}
 }
 
 type ListBackupsResponse struct {
@@ -369,7 +530,7 @@ type ListBackupsResponse struct {
 
 func (x *ListBackupsResponse) Reset() {
 	*x = ListBackupsResponse{}
-	mi := &file_backup_v1_backup_proto_msgTypes[8]
+	mi := &file_backup_v1_backup_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -381,7 +542,7 @@ func (x *ListBackupsResponse) String() string {
 func (*ListBackupsResponse) ProtoMessage() {}
 
 func (x *ListBackupsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_backup_v1_backup_proto_msgTypes[8]
+	mi := &file_backup_v1_backup_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -394,7 +555,7 @@ func (x *ListBackupsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListBackupsResponse.ProtoReflect.Descriptor instead.
 func (*ListBackupsResponse) Descriptor() ([]byte, []int) {
-	return file_backup_v1_backup_proto_rawDescGZIP(), []int{8}
+	return file_backup_v1_backup_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *ListBackupsResponse) GetFiles() []*File {
@@ -416,7 +577,7 @@ type File struct {
 
 func (x *File) Reset() {
 	*x = File{}
-	mi := &file_backup_v1_backup_proto_msgTypes[9]
+	mi := &file_backup_v1_backup_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -428,7 +589,7 @@ func (x *File) String() string {
 func (*File) ProtoMessage() {}
 
 func (x *File) ProtoReflect() protoreflect.Message {
-	mi := &file_backup_v1_backup_proto_msgTypes[9]
+	mi := &file_backup_v1_backup_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -441,7 +602,7 @@ func (x *File) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use File.ProtoReflect.Descriptor instead.
 func (*File) Descriptor() ([]byte, []int) {
-	return file_backup_v1_backup_proto_rawDescGZIP(), []int{9}
+	return file_backup_v1_backup_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *File) GetName() string {
@@ -474,18 +635,28 @@ const file_backup_v1_backup_proto_rawDesc = "" +
 	"\x18RunBackupScheduleRequest\"r\n" +
 	"\x19RunBackupScheduleResponse\x123\n" +
 	"\aattempt\x18\x01 \x01(\v2\x19.cluster.v1.BackupAttemptR\aattempt\x12 \n" +
-	"\vdestination\x18\x02 \x01(\tR\vdestination\"\x14\n" +
+	"\vdestination\x18\x02 \x01(\tR\vdestination\"\x18\n" +
+	"\x16ListUnprotectedRequest\"e\n" +
+	"\x17ListUnprotectedResponse\x120\n" +
+	"\x05items\x18\x01 \x03(\v2\x1a.backup.v1.UnprotectedItemR\x05items\x12\x18\n" +
+	"\aomitted\x18\x02 \x01(\rR\aomitted\"m\n" +
+	"\x0fUnprotectedItem\x12\x12\n" +
+	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x12\n" +
+	"\x04name\x18\x02 \x01(\tR\x04name\x12\x1a\n" +
+	"\bservices\x18\x03 \x03(\tR\bservices\x12\x16\n" +
+	"\x06reason\x18\x04 \x01(\tR\x06reason\"\x14\n" +
 	"\x12ListBackupsRequest\"<\n" +
 	"\x13ListBackupsResponse\x12%\n" +
 	"\x05files\x18\x01 \x03(\v2\x0f.backup.v1.FileR\x05files\"9\n" +
 	"\x04File\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1d\n" +
 	"\n" +
-	"size_bytes\x18\x02 \x01(\x03R\tsizeBytes2\xed\x03\n" +
+	"size_bytes\x18\x02 \x01(\x03R\tsizeBytes2\xe9\x04\n" +
 	"\rBackupService\x12d\n" +
 	"\fCreateBackup\x12\x1e.backup.v1.CreateBackupRequest\x1a\x10.backup.v1.Chunk\" \xc8\xf3\x18\x01\xd0\xf3\x18\x01\xda\xf3\x18\x02\x03\x04\xe2\xf4\x18\x0emanage cluster0\x01\x12\x80\x01\n" +
 	"\x11SetBackupSchedule\x12#.backup.v1.SetBackupScheduleRequest\x1a$.backup.v1.SetBackupScheduleResponse\" \xc8\xf3\x18\x02\xd0\xf3\x18\x01\xda\xf3\x18\x02\x03\x04\xe2\xf4\x18\x0emanage cluster\x12\x80\x01\n" +
-	"\x11RunBackupSchedule\x12#.backup.v1.RunBackupScheduleRequest\x1a$.backup.v1.RunBackupScheduleResponse\" \xc8\xf3\x18\x02\xd0\xf3\x18\x01\xda\xf3\x18\x02\x03\x04\xe2\xf4\x18\x0emanage cluster\x12p\n" +
+	"\x11RunBackupSchedule\x12#.backup.v1.RunBackupScheduleRequest\x1a$.backup.v1.RunBackupScheduleResponse\" \xc8\xf3\x18\x02\xd0\xf3\x18\x01\xda\xf3\x18\x02\x03\x04\xe2\xf4\x18\x0emanage cluster\x12z\n" +
+	"\x0fListUnprotected\x12!.backup.v1.ListUnprotectedRequest\x1a\".backup.v1.ListUnprotectedResponse\" \xc8\xf3\x18\x01\xd0\xf3\x18\x01\xda\xf3\x18\x02\x03\x04\xe2\xf4\x18\x0emanage cluster\x12p\n" +
 	"\vListBackups\x12\x1d.backup.v1.ListBackupsRequest\x1a\x1e.backup.v1.ListBackupsResponse\" \xc8\xf3\x18\x01\xd0\xf3\x18\x01\xda\xf3\x18\x02\x03\x04\xe2\xf4\x18\x0emanage cluster0\x012q\n" +
 	"\x12StaleBackupService\x12[\n" +
 	"\x11CreateStaleBackup\x12#.backup.v1.CreateStaleBackupRequest\x1a\x10.backup.v1.Chunk\"\r\xc8\xf3\x18\x01\xd0\xf3\x18\x02\xda\xf3\x18\x01\x040\x01B\x94\x01\n" +
@@ -505,7 +676,7 @@ func file_backup_v1_backup_proto_rawDescGZIP() []byte {
 }
 
 var (
-	file_backup_v1_backup_proto_msgTypes = make([]protoimpl.MessageInfo, 10)
+	file_backup_v1_backup_proto_msgTypes = make([]protoimpl.MessageInfo, 13)
 	file_backup_v1_backup_proto_goTypes  = []any{
 		(*Chunk)(nil),                     // 0: backup.v1.Chunk
 		(*CreateBackupRequest)(nil),       // 1: backup.v1.CreateBackupRequest
@@ -514,35 +685,41 @@ var (
 		(*SetBackupScheduleResponse)(nil), // 4: backup.v1.SetBackupScheduleResponse
 		(*RunBackupScheduleRequest)(nil),  // 5: backup.v1.RunBackupScheduleRequest
 		(*RunBackupScheduleResponse)(nil), // 6: backup.v1.RunBackupScheduleResponse
-		(*ListBackupsRequest)(nil),        // 7: backup.v1.ListBackupsRequest
-		(*ListBackupsResponse)(nil),       // 8: backup.v1.ListBackupsResponse
-		(*File)(nil),                      // 9: backup.v1.File
-		(*v1.BackupSpec)(nil),             // 10: cluster.v1.BackupSpec
-		(*v1.BackupSchedule)(nil),         // 11: cluster.v1.BackupSchedule
-		(*v1.BackupAttempt)(nil),          // 12: cluster.v1.BackupAttempt
+		(*ListUnprotectedRequest)(nil),    // 7: backup.v1.ListUnprotectedRequest
+		(*ListUnprotectedResponse)(nil),   // 8: backup.v1.ListUnprotectedResponse
+		(*UnprotectedItem)(nil),           // 9: backup.v1.UnprotectedItem
+		(*ListBackupsRequest)(nil),        // 10: backup.v1.ListBackupsRequest
+		(*ListBackupsResponse)(nil),       // 11: backup.v1.ListBackupsResponse
+		(*File)(nil),                      // 12: backup.v1.File
+		(*v1.BackupSpec)(nil),             // 13: cluster.v1.BackupSpec
+		(*v1.BackupSchedule)(nil),         // 14: cluster.v1.BackupSchedule
+		(*v1.BackupAttempt)(nil),          // 15: cluster.v1.BackupAttempt
 	}
 )
 
 var file_backup_v1_backup_proto_depIdxs = []int32{
-	10, // 0: backup.v1.SetBackupScheduleRequest.spec:type_name -> cluster.v1.BackupSpec
-	11, // 1: backup.v1.SetBackupScheduleResponse.schedule:type_name -> cluster.v1.BackupSchedule
-	12, // 2: backup.v1.RunBackupScheduleResponse.attempt:type_name -> cluster.v1.BackupAttempt
-	9,  // 3: backup.v1.ListBackupsResponse.files:type_name -> backup.v1.File
-	1,  // 4: backup.v1.BackupService.CreateBackup:input_type -> backup.v1.CreateBackupRequest
-	3,  // 5: backup.v1.BackupService.SetBackupSchedule:input_type -> backup.v1.SetBackupScheduleRequest
-	5,  // 6: backup.v1.BackupService.RunBackupSchedule:input_type -> backup.v1.RunBackupScheduleRequest
-	7,  // 7: backup.v1.BackupService.ListBackups:input_type -> backup.v1.ListBackupsRequest
-	2,  // 8: backup.v1.StaleBackupService.CreateStaleBackup:input_type -> backup.v1.CreateStaleBackupRequest
-	0,  // 9: backup.v1.BackupService.CreateBackup:output_type -> backup.v1.Chunk
-	4,  // 10: backup.v1.BackupService.SetBackupSchedule:output_type -> backup.v1.SetBackupScheduleResponse
-	6,  // 11: backup.v1.BackupService.RunBackupSchedule:output_type -> backup.v1.RunBackupScheduleResponse
-	8,  // 12: backup.v1.BackupService.ListBackups:output_type -> backup.v1.ListBackupsResponse
-	0,  // 13: backup.v1.StaleBackupService.CreateStaleBackup:output_type -> backup.v1.Chunk
-	9,  // [9:14] is the sub-list for method output_type
-	4,  // [4:9] is the sub-list for method input_type
-	4,  // [4:4] is the sub-list for extension type_name
-	4,  // [4:4] is the sub-list for extension extendee
-	0,  // [0:4] is the sub-list for field type_name
+	13, // 0: backup.v1.SetBackupScheduleRequest.spec:type_name -> cluster.v1.BackupSpec
+	14, // 1: backup.v1.SetBackupScheduleResponse.schedule:type_name -> cluster.v1.BackupSchedule
+	15, // 2: backup.v1.RunBackupScheduleResponse.attempt:type_name -> cluster.v1.BackupAttempt
+	9,  // 3: backup.v1.ListUnprotectedResponse.items:type_name -> backup.v1.UnprotectedItem
+	12, // 4: backup.v1.ListBackupsResponse.files:type_name -> backup.v1.File
+	1,  // 5: backup.v1.BackupService.CreateBackup:input_type -> backup.v1.CreateBackupRequest
+	3,  // 6: backup.v1.BackupService.SetBackupSchedule:input_type -> backup.v1.SetBackupScheduleRequest
+	5,  // 7: backup.v1.BackupService.RunBackupSchedule:input_type -> backup.v1.RunBackupScheduleRequest
+	7,  // 8: backup.v1.BackupService.ListUnprotected:input_type -> backup.v1.ListUnprotectedRequest
+	10, // 9: backup.v1.BackupService.ListBackups:input_type -> backup.v1.ListBackupsRequest
+	2,  // 10: backup.v1.StaleBackupService.CreateStaleBackup:input_type -> backup.v1.CreateStaleBackupRequest
+	0,  // 11: backup.v1.BackupService.CreateBackup:output_type -> backup.v1.Chunk
+	4,  // 12: backup.v1.BackupService.SetBackupSchedule:output_type -> backup.v1.SetBackupScheduleResponse
+	6,  // 13: backup.v1.BackupService.RunBackupSchedule:output_type -> backup.v1.RunBackupScheduleResponse
+	8,  // 14: backup.v1.BackupService.ListUnprotected:output_type -> backup.v1.ListUnprotectedResponse
+	11, // 15: backup.v1.BackupService.ListBackups:output_type -> backup.v1.ListBackupsResponse
+	0,  // 16: backup.v1.StaleBackupService.CreateStaleBackup:output_type -> backup.v1.Chunk
+	11, // [11:17] is the sub-list for method output_type
+	5,  // [5:11] is the sub-list for method input_type
+	5,  // [5:5] is the sub-list for extension type_name
+	5,  // [5:5] is the sub-list for extension extendee
+	0,  // [0:5] is the sub-list for field type_name
 }
 
 func init() { file_backup_v1_backup_proto_init() }
@@ -556,7 +733,7 @@ func file_backup_v1_backup_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_backup_v1_backup_proto_rawDesc), len(file_backup_v1_backup_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   10,
+			NumMessages:   13,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

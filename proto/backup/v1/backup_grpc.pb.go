@@ -27,6 +27,7 @@ const (
 	BackupService_CreateBackup_FullMethodName      = "/backup.v1.BackupService/CreateBackup"
 	BackupService_SetBackupSchedule_FullMethodName = "/backup.v1.BackupService/SetBackupSchedule"
 	BackupService_RunBackupSchedule_FullMethodName = "/backup.v1.BackupService/RunBackupSchedule"
+	BackupService_ListUnprotected_FullMethodName   = "/backup.v1.BackupService/ListUnprotected"
 	BackupService_ListBackups_FullMethodName       = "/backup.v1.BackupService/ListBackups"
 )
 
@@ -45,6 +46,8 @@ type BackupServiceClient interface {
 	// It returns NotFound without a schedule, and FailedPrecondition if the destination fails. A retried call
 	// may store a second file.
 	RunBackupSchedule(ctx context.Context, in *RunBackupScheduleRequest, opts ...grpc.CallOption) (*RunBackupScheduleResponse, error)
+	// ListUnprotected lists the data that the loss of all nodes would destroy. It needs no schedule.
+	ListUnprotected(ctx context.Context, in *ListUnprotectedRequest, opts ...grpc.CallOption) (*ListUnprotectedResponse, error)
 	// ListBackups lists this cluster's backups at the schedule's destination. Its errors are those of
 	// RunBackupSchedule.
 	ListBackups(ctx context.Context, in *ListBackupsRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ListBackupsResponse], error)
@@ -97,6 +100,16 @@ func (c *backupServiceClient) RunBackupSchedule(ctx context.Context, in *RunBack
 	return out, nil
 }
 
+func (c *backupServiceClient) ListUnprotected(ctx context.Context, in *ListUnprotectedRequest, opts ...grpc.CallOption) (*ListUnprotectedResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ListUnprotectedResponse)
+	err := c.cc.Invoke(ctx, BackupService_ListUnprotected_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *backupServiceClient) ListBackups(ctx context.Context, in *ListBackupsRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ListBackupsResponse], error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	stream, err := c.cc.NewStream(ctx, &BackupService_ServiceDesc.Streams[1], BackupService_ListBackups_FullMethodName, cOpts...)
@@ -131,6 +144,8 @@ type BackupServiceServer interface {
 	// It returns NotFound without a schedule, and FailedPrecondition if the destination fails. A retried call
 	// may store a second file.
 	RunBackupSchedule(context.Context, *RunBackupScheduleRequest) (*RunBackupScheduleResponse, error)
+	// ListUnprotected lists the data that the loss of all nodes would destroy. It needs no schedule.
+	ListUnprotected(context.Context, *ListUnprotectedRequest) (*ListUnprotectedResponse, error)
 	// ListBackups lists this cluster's backups at the schedule's destination. Its errors are those of
 	// RunBackupSchedule.
 	ListBackups(*ListBackupsRequest, grpc.ServerStreamingServer[ListBackupsResponse]) error
@@ -154,6 +169,10 @@ func (UnimplementedBackupServiceServer) SetBackupSchedule(context.Context, *SetB
 
 func (UnimplementedBackupServiceServer) RunBackupSchedule(context.Context, *RunBackupScheduleRequest) (*RunBackupScheduleResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method RunBackupSchedule not implemented")
+}
+
+func (UnimplementedBackupServiceServer) ListUnprotected(context.Context, *ListUnprotectedRequest) (*ListUnprotectedResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ListUnprotected not implemented")
 }
 
 func (UnimplementedBackupServiceServer) ListBackups(*ListBackupsRequest, grpc.ServerStreamingServer[ListBackupsResponse]) error {
@@ -227,6 +246,24 @@ func _BackupService_RunBackupSchedule_Handler(srv interface{}, ctx context.Conte
 	return interceptor(ctx, in, info, handler)
 }
 
+func _BackupService_ListUnprotected_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ListUnprotectedRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(BackupServiceServer).ListUnprotected(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: BackupService_ListUnprotected_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(BackupServiceServer).ListUnprotected(ctx, req.(*ListUnprotectedRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _BackupService_ListBackups_Handler(srv interface{}, stream grpc.ServerStream) error {
 	m := new(ListBackupsRequest)
 	if err := stream.RecvMsg(m); err != nil {
@@ -252,6 +289,10 @@ var BackupService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "RunBackupSchedule",
 			Handler:    _BackupService_RunBackupSchedule_Handler,
+		},
+		{
+			MethodName: "ListUnprotected",
+			Handler:    _BackupService_ListUnprotected_Handler,
 		},
 	},
 	Streams: []grpc.StreamDesc{

@@ -124,8 +124,10 @@ type BackupSpec struct {
 	S3Secret string `protobuf:"bytes,8,opt,name=s3_secret,json=s3Secret,proto3" json:"s3_secret,omitempty"`
 	// s3_virtual_hosted puts the bucket name into the hostname of s3_endpoint instead of the path.
 	S3VirtualHosted bool `protobuf:"varint,9,opt,name=s3_virtual_hosted,json=s3VirtualHosted,proto3" json:"s3_virtual_hosted,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// volumes also backs up the images that are in no registry, and every volume that has no backup setting of its own.
+	Volumes       bool `protobuf:"varint,10,opt,name=volumes,proto3" json:"volumes,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *BackupSpec) Reset() {
@@ -221,6 +223,13 @@ func (x *BackupSpec) GetS3VirtualHosted() bool {
 	return false
 }
 
+func (x *BackupSpec) GetVolumes() bool {
+	if x != nil {
+		return x.Volumes
+	}
+	return false
+}
+
 // BackupAttempt is the outcome of one scheduled backup.
 type BackupAttempt struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -232,7 +241,9 @@ type BackupAttempt struct {
 	Name      string `protobuf:"bytes,3,opt,name=name,proto3" json:"name,omitempty"`
 	SizeBytes int64  `protobuf:"varint,4,opt,name=size_bytes,json=sizeBytes,proto3" json:"size_bytes,omitempty"`
 	// err is the reason for a failure. It is empty on success.
-	Err           string `protobuf:"bytes,5,opt,name=err,proto3" json:"err,omitempty"`
+	Err string `protobuf:"bytes,5,opt,name=err,proto3" json:"err,omitempty"`
+	// interim is true for a backup that does not count toward retention, because the next backup replaces it.
+	Interim       bool `protobuf:"varint,6,opt,name=interim,proto3" json:"interim,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -300,6 +311,13 @@ func (x *BackupAttempt) GetErr() string {
 		return x.Err
 	}
 	return ""
+}
+
+func (x *BackupAttempt) GetInterim() bool {
+	if x != nil {
+		return x.Interim
+	}
+	return false
 }
 
 // Recovery describes the cluster's most recent recovery, either from a backup or from one manager after a
@@ -447,7 +465,7 @@ const file_cluster_v1_backup_proto_rawDesc = "" +
 	"\x04spec\x18\x02 \x01(\v2\x16.cluster.v1.BackupSpecR\x04spec\x12<\n" +
 	"\flast_success\x18\x03 \x01(\v2\x19.cluster.v1.BackupAttemptR\vlastSuccess\x12<\n" +
 	"\flast_failure\x18\x04 \x01(\v2\x19.cluster.v1.BackupAttemptR\vlastFailure\x12\x1a\n" +
-	"\bfailures\x18\x05 \x01(\rR\bfailures\"\xa8\x02\n" +
+	"\bfailures\x18\x05 \x01(\rR\bfailures\"\xc8\x02\n" +
 	"\n" +
 	"BackupSpec\x12\x1a\n" +
 	"\bschedule\x18\x01 \x01(\tR\bschedule\x12\x1b\n" +
@@ -461,14 +479,17 @@ const file_cluster_v1_backup_proto_rawDesc = "" +
 	"s3Endpoint\x12\x1b\n" +
 	"\ts3_region\x18\a \x01(\tR\bs3Region\x12\x1b\n" +
 	"\ts3_secret\x18\b \x01(\tR\bs3Secret\x120\n" +
-	"\x11s3_virtual_hosted\x18\t \x01(\bB\x04\xe0\xf9\x18\x03R\x0fs3VirtualHosted\"\x9c\x01\n" +
+	"\x11s3_virtual_hosted\x18\t \x01(\bB\x04\xe0\xf9\x18\x03R\x0fs3VirtualHosted\x12\x1e\n" +
+	"\avolumes\x18\n" +
+	" \x01(\bB\x04\xe0\xf9\x18\x04R\avolumes\"\xbc\x01\n" +
 	"\rBackupAttempt\x12*\n" +
 	"\x02at\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x02at\x12\x1a\n" +
 	"\bhostname\x18\x02 \x01(\tR\bhostname\x12\x12\n" +
 	"\x04name\x18\x03 \x01(\tR\x04name\x12\x1d\n" +
 	"\n" +
 	"size_bytes\x18\x04 \x01(\x03R\tsizeBytes\x12\x10\n" +
-	"\x03err\x18\x05 \x01(\tR\x03err\"~\n" +
+	"\x03err\x18\x05 \x01(\tR\x03err\x12\x1e\n" +
+	"\ainterim\x18\x06 \x01(\bB\x04\xe0\xf9\x18\x04R\ainterim\"~\n" +
 	"\bRecovery\x12\x14\n" +
 	"\x05epoch\x18\x01 \x01(\x04R\x05epoch\x12*\n" +
 	"\x02at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x02at\x120\n" +

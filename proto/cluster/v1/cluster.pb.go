@@ -728,7 +728,11 @@ type ClusterSecrets struct {
 	// route_keys is unset until a route needs a certificate.
 	RouteKeys *RouteKeys `protobuf:"bytes,90,opt,name=route_keys,json=routeKeys,proto3" json:"route_keys,omitempty"`
 	// token_keys is unset until a pod needs a service account token.
-	TokenKeys     *TokenKeys `protobuf:"bytes,95,opt,name=token_keys,json=tokenKeys,proto3" json:"token_keys,omitempty"`
+	TokenKeys *TokenKeys `protobuf:"bytes,95,opt,name=token_keys,json=tokenKeys,proto3" json:"token_keys,omitempty"`
+	// backup_key is the key from which the passwords of the volume and image backups are derived. It never changes.
+	BackupKey []byte `protobuf:"bytes,96,opt,name=backup_key,json=backupKey,proto3" json:"backup_key,omitempty"`
+	// data_restore is set from the restore of a cluster until its volumes and images are restored.
+	DataRestore   *DataRestore `protobuf:"bytes,110,opt,name=data_restore,json=dataRestore,proto3" json:"data_restore,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -840,6 +844,93 @@ func (x *ClusterSecrets) GetTokenKeys() *TokenKeys {
 	return nil
 }
 
+func (x *ClusterSecrets) GetBackupKey() []byte {
+	if x != nil {
+		return x.BackupKey
+	}
+	return nil
+}
+
+func (x *ClusterSecrets) GetDataRestore() *DataRestore {
+	if x != nil {
+		return x.DataRestore
+	}
+	return nil
+}
+
+// DataRestore is the part of a cluster's restore that belongs to no volume.
+type DataRestore struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// origin is the location that the cluster's backup was read from, if any. Only its destination and S3 server are set.
+	Origin *BackupSpec `protobuf:"bytes,1,opt,name=origin,proto3" json:"origin,omitempty"`
+	// origin_key is the access key for origin, in the format of BackupSpec.s3_secret.
+	OriginKey []byte `protobuf:"bytes,2,opt,name=origin_key,json=originKey,proto3" json:"origin_key,omitempty"`
+	// images have yet to be restored. Tasks that use them wait.
+	Images []*NodeImage `protobuf:"bytes,3,rep,name=images,proto3" json:"images,omitempty"`
+	// images_err is the error of the last attempt to restore the images.
+	ImagesErr     string `protobuf:"bytes,4,opt,name=images_err,json=imagesErr,proto3" json:"images_err,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DataRestore) Reset() {
+	*x = DataRestore{}
+	mi := &file_cluster_v1_cluster_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DataRestore) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DataRestore) ProtoMessage() {}
+
+func (x *DataRestore) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_v1_cluster_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DataRestore.ProtoReflect.Descriptor instead.
+func (*DataRestore) Descriptor() ([]byte, []int) {
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *DataRestore) GetOrigin() *BackupSpec {
+	if x != nil {
+		return x.Origin
+	}
+	return nil
+}
+
+func (x *DataRestore) GetOriginKey() []byte {
+	if x != nil {
+		return x.OriginKey
+	}
+	return nil
+}
+
+func (x *DataRestore) GetImages() []*NodeImage {
+	if x != nil {
+		return x.Images
+	}
+	return nil
+}
+
+func (x *DataRestore) GetImagesErr() string {
+	if x != nil {
+		return x.ImagesErr
+	}
+	return ""
+}
+
 // RouteKeys are the PEM keys that the cluster uses to issue or order certificates for HTTP routes.
 type RouteKeys struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -854,7 +945,7 @@ type RouteKeys struct {
 
 func (x *RouteKeys) Reset() {
 	*x = RouteKeys{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[8]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -866,7 +957,7 @@ func (x *RouteKeys) String() string {
 func (*RouteKeys) ProtoMessage() {}
 
 func (x *RouteKeys) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[8]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -879,7 +970,7 @@ func (x *RouteKeys) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RouteKeys.ProtoReflect.Descriptor instead.
 func (*RouteKeys) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{8}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *RouteKeys) GetCa() []byte {
@@ -918,7 +1009,7 @@ type TokenKeys struct {
 
 func (x *TokenKeys) Reset() {
 	*x = TokenKeys{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[9]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -930,7 +1021,7 @@ func (x *TokenKeys) String() string {
 func (*TokenKeys) ProtoMessage() {}
 
 func (x *TokenKeys) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[9]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -943,7 +1034,7 @@ func (x *TokenKeys) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TokenKeys.ProtoReflect.Descriptor instead.
 func (*TokenKeys) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{9}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *TokenKeys) GetCurrent() []byte {
@@ -979,7 +1070,7 @@ var File_cluster_v1_cluster_proto protoreflect.FileDescriptor
 const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\n" +
 	"\x18cluster/v1/cluster.proto\x12\n" +
-	"cluster.v1\x1a\x13call/v1/since.proto\x1a\x17cluster/v1/backup.proto\x1a\x15cluster/v1/oidc.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xc5\x06\n" +
+	"cluster.v1\x1a\x13call/v1/since.proto\x1a\x17cluster/v1/backup.proto\x1a\x15cluster/v1/node.proto\x1a\x15cluster/v1/oidc.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xc5\x06\n" +
 	"\aCluster\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\x04R\aversion\x12\x1c\n" +
@@ -1049,7 +1140,7 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\vRemovedNode\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x129\n" +
 	"\n" +
-	"expires_at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\texpiresAt\"\x91\x04\n" +
+	"expires_at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\texpiresAt\"\xfb\x04\n" +
 	"\x0eClusterSecrets\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\x04R\aversion\x12#\n" +
 	"\vroot_ca_key\x18\x02 \x01(\fB\x03\x80\x01\x01R\trootCaKey\x120\n" +
@@ -1065,7 +1156,17 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\n" +
 	"route_keys\x18Z \x01(\v2\x15.cluster.v1.RouteKeysB\x04\xe0\xf9\x18\x03R\trouteKeys\x12:\n" +
 	"\n" +
-	"token_keys\x18_ \x01(\v2\x15.cluster.v1.TokenKeysB\x04\xe0\xf9\x18\x04R\ttokenKeys\"]\n" +
+	"token_keys\x18_ \x01(\v2\x15.cluster.v1.TokenKeysB\x04\xe0\xf9\x18\x04R\ttokenKeys\x12&\n" +
+	"\n" +
+	"backup_key\x18` \x01(\fB\a\xe0\xf9\x18\x04\x80\x01\x01R\tbackupKey\x12@\n" +
+	"\fdata_restore\x18n \x01(\v2\x17.cluster.v1.DataRestoreB\x04\xe0\xf9\x18\x04R\vdataRestore\"\xaf\x01\n" +
+	"\vDataRestore\x12.\n" +
+	"\x06origin\x18\x01 \x01(\v2\x16.cluster.v1.BackupSpecR\x06origin\x12\"\n" +
+	"\n" +
+	"origin_key\x18\x02 \x01(\fB\x03\x80\x01\x01R\toriginKey\x12-\n" +
+	"\x06images\x18\x03 \x03(\v2\x15.cluster.v1.NodeImageR\x06images\x12\x1d\n" +
+	"\n" +
+	"images_err\x18\x04 \x01(\tR\timagesErr\"]\n" +
 	"\tRouteKeys\x12\x0e\n" +
 	"\x02ca\x18\x01 \x01(\fR\x02ca\x12\x1a\n" +
 	"\x06ca_key\x18\x02 \x01(\fB\x03\x80\x01\x01R\x05caKey\x12$\n" +
@@ -1094,7 +1195,7 @@ func file_cluster_v1_cluster_proto_rawDescGZIP() []byte {
 }
 
 var (
-	file_cluster_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 12)
+	file_cluster_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 13)
 	file_cluster_v1_cluster_proto_goTypes  = []any{
 		(*Cluster)(nil),               // 0: cluster.v1.Cluster
 		(*RootRotation)(nil),          // 1: cluster.v1.RootRotation
@@ -1104,47 +1205,53 @@ var (
 		(*ACME)(nil),                  // 5: cluster.v1.ACME
 		(*RemovedNode)(nil),           // 6: cluster.v1.RemovedNode
 		(*ClusterSecrets)(nil),        // 7: cluster.v1.ClusterSecrets
-		(*RouteKeys)(nil),             // 8: cluster.v1.RouteKeys
-		(*TokenKeys)(nil),             // 9: cluster.v1.TokenKeys
-		nil,                           // 10: cluster.v1.ExternalCA.OptionsEntry
-		nil,                           // 11: cluster.v1.ClusterSpec.LabelsEntry
-		(*timestamppb.Timestamp)(nil), // 12: google.protobuf.Timestamp
-		(*BackupSchedule)(nil),        // 13: cluster.v1.BackupSchedule
-		(*Recovery)(nil),              // 14: cluster.v1.Recovery
-		(*durationpb.Duration)(nil),   // 15: google.protobuf.Duration
-		(*OIDC)(nil),                  // 16: cluster.v1.OIDC
+		(*DataRestore)(nil),           // 8: cluster.v1.DataRestore
+		(*RouteKeys)(nil),             // 9: cluster.v1.RouteKeys
+		(*TokenKeys)(nil),             // 10: cluster.v1.TokenKeys
+		nil,                           // 11: cluster.v1.ExternalCA.OptionsEntry
+		nil,                           // 12: cluster.v1.ClusterSpec.LabelsEntry
+		(*timestamppb.Timestamp)(nil), // 13: google.protobuf.Timestamp
+		(*BackupSchedule)(nil),        // 14: cluster.v1.BackupSchedule
+		(*Recovery)(nil),              // 15: cluster.v1.Recovery
+		(*durationpb.Duration)(nil),   // 16: google.protobuf.Duration
+		(*OIDC)(nil),                  // 17: cluster.v1.OIDC
+		(*BackupSpec)(nil),            // 18: cluster.v1.BackupSpec
+		(*NodeImage)(nil),             // 19: cluster.v1.NodeImage
 	}
 )
 
 var file_cluster_v1_cluster_proto_depIdxs = []int32{
-	12, // 0: cluster.v1.Cluster.created_at:type_name -> google.protobuf.Timestamp
-	12, // 1: cluster.v1.Cluster.updated_at:type_name -> google.protobuf.Timestamp
+	13, // 0: cluster.v1.Cluster.created_at:type_name -> google.protobuf.Timestamp
+	13, // 1: cluster.v1.Cluster.updated_at:type_name -> google.protobuf.Timestamp
 	4,  // 2: cluster.v1.Cluster.spec:type_name -> cluster.v1.ClusterSpec
 	1,  // 3: cluster.v1.Cluster.root_rotation:type_name -> cluster.v1.RootRotation
-	13, // 4: cluster.v1.Cluster.backups:type_name -> cluster.v1.BackupSchedule
-	14, // 5: cluster.v1.Cluster.recovery:type_name -> cluster.v1.Recovery
-	12, // 6: cluster.v1.Cluster.spent_id_tokens:type_name -> google.protobuf.Timestamp
+	14, // 4: cluster.v1.Cluster.backups:type_name -> cluster.v1.BackupSchedule
+	15, // 5: cluster.v1.Cluster.recovery:type_name -> cluster.v1.Recovery
+	13, // 6: cluster.v1.Cluster.spent_id_tokens:type_name -> google.protobuf.Timestamp
 	6,  // 7: cluster.v1.Cluster.removed_nodes:type_name -> cluster.v1.RemovedNode
-	15, // 8: cluster.v1.Cluster.longest_cert_expiry:type_name -> google.protobuf.Duration
+	16, // 8: cluster.v1.Cluster.longest_cert_expiry:type_name -> google.protobuf.Duration
 	3,  // 9: cluster.v1.Cluster.addr_pools:type_name -> cluster.v1.AddrPool
-	10, // 10: cluster.v1.ExternalCA.options:type_name -> cluster.v1.ExternalCA.OptionsEntry
-	15, // 11: cluster.v1.ClusterSpec.heartbeat_period:type_name -> google.protobuf.Duration
-	15, // 12: cluster.v1.ClusterSpec.cert_expiry:type_name -> google.protobuf.Duration
+	11, // 10: cluster.v1.ExternalCA.options:type_name -> cluster.v1.ExternalCA.OptionsEntry
+	16, // 11: cluster.v1.ClusterSpec.heartbeat_period:type_name -> google.protobuf.Duration
+	16, // 12: cluster.v1.ClusterSpec.cert_expiry:type_name -> google.protobuf.Duration
 	2,  // 13: cluster.v1.ClusterSpec.external_cas:type_name -> cluster.v1.ExternalCA
-	16, // 14: cluster.v1.ClusterSpec.oidc:type_name -> cluster.v1.OIDC
-	15, // 15: cluster.v1.ClusterSpec.dead_manager_timeout:type_name -> google.protobuf.Duration
-	11, // 16: cluster.v1.ClusterSpec.labels:type_name -> cluster.v1.ClusterSpec.LabelsEntry
+	17, // 14: cluster.v1.ClusterSpec.oidc:type_name -> cluster.v1.OIDC
+	16, // 15: cluster.v1.ClusterSpec.dead_manager_timeout:type_name -> google.protobuf.Duration
+	12, // 16: cluster.v1.ClusterSpec.labels:type_name -> cluster.v1.ClusterSpec.LabelsEntry
 	5,  // 17: cluster.v1.ClusterSpec.acme:type_name -> cluster.v1.ACME
-	12, // 18: cluster.v1.RemovedNode.expires_at:type_name -> google.protobuf.Timestamp
-	12, // 19: cluster.v1.ClusterSecrets.gossip_keys_at:type_name -> google.protobuf.Timestamp
-	8,  // 20: cluster.v1.ClusterSecrets.route_keys:type_name -> cluster.v1.RouteKeys
-	9,  // 21: cluster.v1.ClusterSecrets.token_keys:type_name -> cluster.v1.TokenKeys
-	12, // 22: cluster.v1.TokenKeys.previous_until:type_name -> google.protobuf.Timestamp
-	23, // [23:23] is the sub-list for method output_type
-	23, // [23:23] is the sub-list for method input_type
-	23, // [23:23] is the sub-list for extension type_name
-	23, // [23:23] is the sub-list for extension extendee
-	0,  // [0:23] is the sub-list for field type_name
+	13, // 18: cluster.v1.RemovedNode.expires_at:type_name -> google.protobuf.Timestamp
+	13, // 19: cluster.v1.ClusterSecrets.gossip_keys_at:type_name -> google.protobuf.Timestamp
+	9,  // 20: cluster.v1.ClusterSecrets.route_keys:type_name -> cluster.v1.RouteKeys
+	10, // 21: cluster.v1.ClusterSecrets.token_keys:type_name -> cluster.v1.TokenKeys
+	8,  // 22: cluster.v1.ClusterSecrets.data_restore:type_name -> cluster.v1.DataRestore
+	18, // 23: cluster.v1.DataRestore.origin:type_name -> cluster.v1.BackupSpec
+	19, // 24: cluster.v1.DataRestore.images:type_name -> cluster.v1.NodeImage
+	13, // 25: cluster.v1.TokenKeys.previous_until:type_name -> google.protobuf.Timestamp
+	26, // [26:26] is the sub-list for method output_type
+	26, // [26:26] is the sub-list for method input_type
+	26, // [26:26] is the sub-list for extension type_name
+	26, // [26:26] is the sub-list for extension extendee
+	0,  // [0:26] is the sub-list for field type_name
 }
 
 func init() { file_cluster_v1_cluster_proto_init() }
@@ -1153,6 +1260,7 @@ func file_cluster_v1_cluster_proto_init() {
 		return
 	}
 	file_cluster_v1_backup_proto_init()
+	file_cluster_v1_node_proto_init()
 	file_cluster_v1_oidc_proto_init()
 	file_cluster_v1_cluster_proto_msgTypes[4].OneofWrappers = []any{}
 	type x struct{}
@@ -1161,7 +1269,7 @@ func file_cluster_v1_cluster_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_cluster_v1_cluster_proto_rawDesc), len(file_cluster_v1_cluster_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   12,
+			NumMessages:   13,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -82,6 +82,7 @@ const (
 	FindingSubject_KIND_NODE        FindingSubject_Kind = 2
 	FindingSubject_KIND_SERVICE     FindingSubject_Kind = 3
 	FindingSubject_KIND_ROUTE       FindingSubject_Kind = 4
+	FindingSubject_KIND_VOLUME      FindingSubject_Kind = 5
 )
 
 // Enum value maps for FindingSubject_Kind.
@@ -92,6 +93,7 @@ var (
 		2: "KIND_NODE",
 		3: "KIND_SERVICE",
 		4: "KIND_ROUTE",
+		5: "KIND_VOLUME",
 	}
 	FindingSubject_Kind_value = map[string]int32{
 		"KIND_UNSPECIFIED": 0,
@@ -99,6 +101,7 @@ var (
 		"KIND_NODE":        2,
 		"KIND_SERVICE":     3,
 		"KIND_ROUTE":       4,
+		"KIND_VOLUME":      5,
 	}
 )
 
@@ -328,18 +331,19 @@ const file_cluster_v1_finding_proto_rawDesc = "" +
 	"\bSeverity\x12\x18\n" +
 	"\x14SEVERITY_UNSPECIFIED\x10\x00\x12\x14\n" +
 	"\x10SEVERITY_WARNING\x10\x01\x12\x12\n" +
-	"\x0eSEVERITY_ERROR\x10\x02\"\xca\x01\n" +
+	"\x0eSEVERITY_ERROR\x10\x02\"\xdb\x01\n" +
 	"\x0eFindingSubject\x123\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x1f.cluster.v1.FindingSubject.KindR\x04kind\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x12\x12\n" +
-	"\x04name\x18\x03 \x01(\tR\x04name\"_\n" +
+	"\x04name\x18\x03 \x01(\tR\x04name\"p\n" +
 	"\x04Kind\x12\x14\n" +
 	"\x10KIND_UNSPECIFIED\x10\x00\x12\x10\n" +
 	"\fKIND_CLUSTER\x10\x01\x12\r\n" +
 	"\tKIND_NODE\x10\x02\x12\x10\n" +
 	"\fKIND_SERVICE\x10\x03\x12\x0e\n" +
 	"\n" +
-	"KIND_ROUTE\x10\x04B\x9c\x01\n" +
+	"KIND_ROUTE\x10\x04\x12\x0f\n" +
+	"\vKIND_VOLUME\x10\x05B\x9c\x01\n" +
 	"\x0ecom.cluster.v1B\fFindingProtoP\x01Z3github.com/muster/muster/proto/cluster/v1;clusterv1\xa2\x02\x03CXX\xaa\x02\n" +
 	"Cluster.V1\xca\x02\n" +
 	"Cluster\\V1\xe2\x02\x16Cluster\\V1\\GPBMetadata\xea\x02\vCluster::V1b\x06proto3"

@@ -279,8 +279,12 @@ type Volume struct {
 	// move is the move in progress, or else the last move.
 	Move *VolumeMove `protobuf:"bytes,9,opt,name=move,proto3" json:"move,omitempty"`
 	// copies are the copies that are missing or superseded, oldest entry first.
-	Copies     []*VolumeCopy `protobuf:"bytes,10,rep,name=copies,proto3" json:"copies,omitempty"`
-	DockerForm *DockerForm   `protobuf:"bytes,41,opt,name=docker_form,json=dockerForm,proto3" json:"docker_form,omitempty"`
+	Copies []*VolumeCopy `protobuf:"bytes,10,rep,name=copies,proto3" json:"copies,omitempty"`
+	// restore is the restore in progress, or else the last restore.
+	Restore *VolumeRestore `protobuf:"bytes,12,opt,name=restore,proto3" json:"restore,omitempty"`
+	// standby is set while a node must keep a standby of the volume.
+	Standby    *VolumeStandby `protobuf:"bytes,13,opt,name=standby,proto3" json:"standby,omitempty"`
+	DockerForm *DockerForm    `protobuf:"bytes,41,opt,name=docker_form,json=dockerForm,proto3" json:"docker_form,omitempty"`
 	// successor replaces this record when the last copy of the removed volume is gone. Only the successor's spec and
 	// policy are set. A volume gets a successor when its Kubernetes claim is deleted and created again.
 	Successor     *Volume `protobuf:"bytes,42,opt,name=successor,proto3" json:"successor,omitempty"`
@@ -388,6 +392,20 @@ func (x *Volume) GetCopies() []*VolumeCopy {
 	return nil
 }
 
+func (x *Volume) GetRestore() *VolumeRestore {
+	if x != nil {
+		return x.Restore
+	}
+	return nil
+}
+
+func (x *Volume) GetStandby() *VolumeStandby {
+	if x != nil {
+		return x.Standby
+	}
+	return nil
+}
+
 func (x *Volume) GetDockerForm() *DockerForm {
 	if x != nil {
 		return x.DockerForm
@@ -416,7 +434,11 @@ type VolumeCopy struct {
 	// missing is true if the copy's node was removed or no longer reports it.
 	Missing bool `protobuf:"varint,5,opt,name=missing,proto3" json:"missing,omitempty"`
 	// superseded is true if a user chose another copy or an empty volume.
-	Superseded    bool `protobuf:"varint,6,opt,name=superseded,proto3" json:"superseded,omitempty"`
+	Superseded bool `protobuf:"varint,6,opt,name=superseded,proto3" json:"superseded,omitempty"`
+	// fenced is true if a failover superseded the copy. Nothing may write to it, not even a standalone container.
+	Fenced bool `protobuf:"varint,7,opt,name=fenced,proto3" json:"fenced,omitempty"`
+	// removed instructs the node to delete this superseded copy.
+	Removed       bool `protobuf:"varint,8,opt,name=removed,proto3" json:"removed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -489,6 +511,20 @@ func (x *VolumeCopy) GetMissing() bool {
 func (x *VolumeCopy) GetSuperseded() bool {
 	if x != nil {
 		return x.Superseded
+	}
+	return false
+}
+
+func (x *VolumeCopy) GetFenced() bool {
+	if x != nil {
+		return x.Fenced
+	}
+	return false
+}
+
+func (x *VolumeCopy) GetRemoved() bool {
+	if x != nil {
+		return x.Removed
 	}
 	return false
 }
@@ -672,7 +708,10 @@ type VolumeMove struct {
 	// max_downtime limits the combined duration of STOPPING and SYNCING.
 	MaxDowntime *durationpb.Duration `protobuf:"bytes,8,opt,name=max_downtime,json=maxDowntime,proto3" json:"max_downtime,omitempty"`
 	// err is the reason for FAILED.
-	Err           string `protobuf:"bytes,9,opt,name=err,proto3" json:"err,omitempty"`
+	Err string `protobuf:"bytes,9,opt,name=err,proto3" json:"err,omitempty"`
+	// failover is true if the target activates its standby instead of fetching the data. The source may be down or
+	// removed, and keeps its copy. A failover skips SYNCING and CLEANING.
+	Failover      bool `protobuf:"varint,10,opt,name=failover,proto3" json:"failover,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -770,7 +809,15 @@ func (x *VolumeMove) GetErr() string {
 	return ""
 }
 
-// VolumeTransfer is the progress of one volume on the target of a move.
+func (x *VolumeMove) GetFailover() bool {
+	if x != nil {
+		return x.Failover
+	}
+	return false
+}
+
+// VolumeTransfer is the progress of one volume on the target of a move, on either node of a failover, or on the node that
+// keeps its standby.
 type VolumeTransfer struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	MoveId string                 `protobuf:"bytes,1,opt,name=move_id,json=moveId,proto3" json:"move_id,omitempty"`
@@ -778,7 +825,10 @@ type VolumeTransfer struct {
 	Finished      VolumeMove_Phase `protobuf:"varint,2,opt,name=finished,proto3,enum=cluster.v1.VolumeMove_Phase" json:"finished,omitempty"`
 	ReceivedBytes int64            `protobuf:"varint,3,opt,name=received_bytes,json=receivedBytes,proto3" json:"received_bytes,omitempty"`
 	// err is the reason why the node cannot complete the current phase.
-	Err           string `protobuf:"bytes,4,opt,name=err,proto3" json:"err,omitempty"`
+	Err string `protobuf:"bytes,4,opt,name=err,proto3" json:"err,omitempty"`
+	// standby is set instead of move_id if the copy is a standby. received_bytes then refers to the round in progress, and
+	// err to the last attempt.
+	Standby       *StandbyRound `protobuf:"bytes,5,opt,name=standby,proto3" json:"standby,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -839,6 +889,13 @@ func (x *VolumeTransfer) GetErr() string {
 		return x.Err
 	}
 	return ""
+}
+
+func (x *VolumeTransfer) GetStandby() *StandbyRound {
+	if x != nil {
+		return x.Standby
+	}
+	return nil
 }
 
 // NodeVolume is a volume on a node.
@@ -992,7 +1049,7 @@ var File_cluster_v1_volume_proto protoreflect.FileDescriptor
 const file_cluster_v1_volume_proto_rawDesc = "" +
 	"\n" +
 	"\x17cluster/v1/volume.proto\x12\n" +
-	"cluster.v1\x1a\x13call/v1/since.proto\x1a\x17cluster/v1/docker.proto\x1a\x19cluster/v1/selector.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xf9\x04\n" +
+	"cluster.v1\x1a\x13call/v1/since.proto\x1a\x17cluster/v1/docker.proto\x1a\x18cluster/v1/restore.proto\x1a\x19cluster/v1/selector.proto\x1a\x18cluster/v1/standby.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xef\x05\n" +
 	"\x06Volume\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\x04R\aversion\x129\n" +
@@ -1007,13 +1064,15 @@ const file_cluster_v1_volume_proto_rawDesc = "" +
 	"secret_ids\x18\b \x03(\v2!.cluster.v1.Volume.SecretIdsEntryR\tsecretIds\x12*\n" +
 	"\x04move\x18\t \x01(\v2\x16.cluster.v1.VolumeMoveR\x04move\x124\n" +
 	"\x06copies\x18\n" +
-	" \x03(\v2\x16.cluster.v1.VolumeCopyB\x04\xe0\xf9\x18\x03R\x06copies\x12=\n" +
+	" \x03(\v2\x16.cluster.v1.VolumeCopyB\x04\xe0\xf9\x18\x03R\x06copies\x129\n" +
+	"\arestore\x18\f \x01(\v2\x19.cluster.v1.VolumeRestoreB\x04\xe0\xf9\x18\x04R\arestore\x129\n" +
+	"\astandby\x18\r \x01(\v2\x19.cluster.v1.VolumeStandbyB\x04\xe0\xf9\x18\x04R\astandby\x12=\n" +
 	"\vdocker_form\x18) \x01(\v2\x16.cluster.v1.DockerFormB\x04\xe0\xf9\x18\x03R\n" +
 	"dockerForm\x126\n" +
 	"\tsuccessor\x18* \x01(\v2\x12.cluster.v1.VolumeB\x04\xe0\xf9\x18\x03R\tsuccessor\x1a<\n" +
 	"\x0eSecretIdsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xeb\x01\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xa9\x02\n" +
 	"\n" +
 	"VolumeCopy\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x12\x1a\n" +
@@ -1024,7 +1083,9 @@ const file_cluster_v1_volume_proto_rawDesc = "" +
 	"\amissing\x18\x05 \x01(\bR\amissing\x12\x1e\n" +
 	"\n" +
 	"superseded\x18\x06 \x01(\bR\n" +
-	"superseded\"\xdc\x06\n" +
+	"superseded\x12\x1c\n" +
+	"\x06fenced\x18\a \x01(\bB\x04\xe0\xf9\x18\x04R\x06fenced\x12\x1e\n" +
+	"\aremoved\x18\b \x01(\bB\x04\xe0\xf9\x18\x04R\aremoved\"\xdc\x06\n" +
 	"\fVolumePolicy\x12I\n" +
 	"\favailability\x18\x01 \x01(\x0e2%.cluster.v1.VolumePolicy.AvailabilityR\favailability\x124\n" +
 	"\x05scope\x18\x02 \x01(\x0e2\x1e.cluster.v1.VolumePolicy.ScopeR\x05scope\x12:\n" +
@@ -1057,7 +1118,7 @@ const file_cluster_v1_volume_proto_rawDesc = "" +
 	"\x06labels\x18\x01 \x03(\v2 .cluster.v1.Topology.LabelsEntryR\x06labels\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x8d\x04\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xaf\x04\n" +
 	"\n" +
 	"VolumeMove\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
@@ -1071,7 +1132,9 @@ const file_cluster_v1_volume_proto_rawDesc = "" +
 	"\n" +
 	"stopped_at\x18\a \x01(\v2\x1a.google.protobuf.TimestampR\tstoppedAt\x12<\n" +
 	"\fmax_downtime\x18\b \x01(\v2\x19.google.protobuf.DurationR\vmaxDowntime\x12\x10\n" +
-	"\x03err\x18\t \x01(\tR\x03err\"\xa3\x01\n" +
+	"\x03err\x18\t \x01(\tR\x03err\x12 \n" +
+	"\bfailover\x18\n" +
+	" \x01(\bB\x04\xe0\xf9\x18\x04R\bfailover\"\xa3\x01\n" +
 	"\x05Phase\x12\x15\n" +
 	"\x11PHASE_UNSPECIFIED\x10\x00\x12\x11\n" +
 	"\rPHASE_COPYING\x10\x01\x12\x12\n" +
@@ -1081,12 +1144,13 @@ const file_cluster_v1_volume_proto_rawDesc = "" +
 	"\x0ePHASE_CLEANING\x10\x05\x12\x0e\n" +
 	"\n" +
 	"PHASE_DONE\x10\x06\x12\x10\n" +
-	"\fPHASE_FAILED\x10\a\"\x9c\x01\n" +
+	"\fPHASE_FAILED\x10\a\"\xd6\x01\n" +
 	"\x0eVolumeTransfer\x12\x17\n" +
 	"\amove_id\x18\x01 \x01(\tR\x06moveId\x128\n" +
 	"\bfinished\x18\x02 \x01(\x0e2\x1c.cluster.v1.VolumeMove.PhaseR\bfinished\x12%\n" +
 	"\x0ereceived_bytes\x18\x03 \x01(\x03R\rreceivedBytes\x12\x10\n" +
-	"\x03err\x18\x04 \x01(\tR\x03err\"\x86\x02\n" +
+	"\x03err\x18\x04 \x01(\tR\x03err\x128\n" +
+	"\astandby\x18\x05 \x01(\v2\x18.cluster.v1.StandbyRoundB\x04\xe0\xf9\x18\x04R\astandby\"\x86\x02\n" +
 	"\n" +
 	"NodeVolume\x12*\n" +
 	"\x04spec\x18\x01 \x01(\v2\x16.cluster.v1.VolumeSpecR\x04spec\x129\n" +
@@ -1146,9 +1210,12 @@ var (
 		nil,                           // 15: cluster.v1.VolumeSpec.LabelsEntry
 		nil,                           // 16: cluster.v1.VolumeSpec.OptionsEntry
 		(*timestamppb.Timestamp)(nil), // 17: google.protobuf.Timestamp
-		(*DockerForm)(nil),            // 18: cluster.v1.DockerForm
-		(*Selector)(nil),              // 19: cluster.v1.Selector
-		(*durationpb.Duration)(nil),   // 20: google.protobuf.Duration
+		(*VolumeRestore)(nil),         // 18: cluster.v1.VolumeRestore
+		(*VolumeStandby)(nil),         // 19: cluster.v1.VolumeStandby
+		(*DockerForm)(nil),            // 20: cluster.v1.DockerForm
+		(*Selector)(nil),              // 21: cluster.v1.Selector
+		(*durationpb.Duration)(nil),   // 22: google.protobuf.Duration
+		(*StandbyRound)(nil),          // 23: cluster.v1.StandbyRound
 	}
 )
 
@@ -1160,34 +1227,37 @@ var file_cluster_v1_volume_proto_depIdxs = []int32{
 	12, // 4: cluster.v1.Volume.secret_ids:type_name -> cluster.v1.Volume.SecretIdsEntry
 	8,  // 5: cluster.v1.Volume.move:type_name -> cluster.v1.VolumeMove
 	5,  // 6: cluster.v1.Volume.copies:type_name -> cluster.v1.VolumeCopy
-	18, // 7: cluster.v1.Volume.docker_form:type_name -> cluster.v1.DockerForm
-	4,  // 8: cluster.v1.Volume.successor:type_name -> cluster.v1.Volume
-	17, // 9: cluster.v1.VolumeCopy.created_at:type_name -> google.protobuf.Timestamp
-	17, // 10: cluster.v1.VolumeCopy.used_at:type_name -> google.protobuf.Timestamp
-	0,  // 11: cluster.v1.VolumePolicy.availability:type_name -> cluster.v1.VolumePolicy.Availability
-	1,  // 12: cluster.v1.VolumePolicy.scope:type_name -> cluster.v1.VolumePolicy.Scope
-	2,  // 13: cluster.v1.VolumePolicy.sharing:type_name -> cluster.v1.VolumePolicy.Sharing
-	7,  // 14: cluster.v1.VolumePolicy.required:type_name -> cluster.v1.Topology
-	7,  // 15: cluster.v1.VolumePolicy.preferred:type_name -> cluster.v1.Topology
-	13, // 16: cluster.v1.VolumePolicy.secrets:type_name -> cluster.v1.VolumePolicy.SecretsEntry
-	19, // 17: cluster.v1.VolumePolicy.node_selectors:type_name -> cluster.v1.Selector
-	14, // 18: cluster.v1.Topology.labels:type_name -> cluster.v1.Topology.LabelsEntry
-	3,  // 19: cluster.v1.VolumeMove.phase:type_name -> cluster.v1.VolumeMove.Phase
-	17, // 20: cluster.v1.VolumeMove.started_at:type_name -> google.protobuf.Timestamp
-	17, // 21: cluster.v1.VolumeMove.stopped_at:type_name -> google.protobuf.Timestamp
-	20, // 22: cluster.v1.VolumeMove.max_downtime:type_name -> google.protobuf.Duration
-	3,  // 23: cluster.v1.VolumeTransfer.finished:type_name -> cluster.v1.VolumeMove.Phase
-	11, // 24: cluster.v1.NodeVolume.spec:type_name -> cluster.v1.VolumeSpec
-	17, // 25: cluster.v1.NodeVolume.created_at:type_name -> google.protobuf.Timestamp
-	17, // 26: cluster.v1.NodeVolume.used_at:type_name -> google.protobuf.Timestamp
-	9,  // 27: cluster.v1.NodeVolume.transfer:type_name -> cluster.v1.VolumeTransfer
-	15, // 28: cluster.v1.VolumeSpec.labels:type_name -> cluster.v1.VolumeSpec.LabelsEntry
-	16, // 29: cluster.v1.VolumeSpec.options:type_name -> cluster.v1.VolumeSpec.OptionsEntry
-	30, // [30:30] is the sub-list for method output_type
-	30, // [30:30] is the sub-list for method input_type
-	30, // [30:30] is the sub-list for extension type_name
-	30, // [30:30] is the sub-list for extension extendee
-	0,  // [0:30] is the sub-list for field type_name
+	18, // 7: cluster.v1.Volume.restore:type_name -> cluster.v1.VolumeRestore
+	19, // 8: cluster.v1.Volume.standby:type_name -> cluster.v1.VolumeStandby
+	20, // 9: cluster.v1.Volume.docker_form:type_name -> cluster.v1.DockerForm
+	4,  // 10: cluster.v1.Volume.successor:type_name -> cluster.v1.Volume
+	17, // 11: cluster.v1.VolumeCopy.created_at:type_name -> google.protobuf.Timestamp
+	17, // 12: cluster.v1.VolumeCopy.used_at:type_name -> google.protobuf.Timestamp
+	0,  // 13: cluster.v1.VolumePolicy.availability:type_name -> cluster.v1.VolumePolicy.Availability
+	1,  // 14: cluster.v1.VolumePolicy.scope:type_name -> cluster.v1.VolumePolicy.Scope
+	2,  // 15: cluster.v1.VolumePolicy.sharing:type_name -> cluster.v1.VolumePolicy.Sharing
+	7,  // 16: cluster.v1.VolumePolicy.required:type_name -> cluster.v1.Topology
+	7,  // 17: cluster.v1.VolumePolicy.preferred:type_name -> cluster.v1.Topology
+	13, // 18: cluster.v1.VolumePolicy.secrets:type_name -> cluster.v1.VolumePolicy.SecretsEntry
+	21, // 19: cluster.v1.VolumePolicy.node_selectors:type_name -> cluster.v1.Selector
+	14, // 20: cluster.v1.Topology.labels:type_name -> cluster.v1.Topology.LabelsEntry
+	3,  // 21: cluster.v1.VolumeMove.phase:type_name -> cluster.v1.VolumeMove.Phase
+	17, // 22: cluster.v1.VolumeMove.started_at:type_name -> google.protobuf.Timestamp
+	17, // 23: cluster.v1.VolumeMove.stopped_at:type_name -> google.protobuf.Timestamp
+	22, // 24: cluster.v1.VolumeMove.max_downtime:type_name -> google.protobuf.Duration
+	3,  // 25: cluster.v1.VolumeTransfer.finished:type_name -> cluster.v1.VolumeMove.Phase
+	23, // 26: cluster.v1.VolumeTransfer.standby:type_name -> cluster.v1.StandbyRound
+	11, // 27: cluster.v1.NodeVolume.spec:type_name -> cluster.v1.VolumeSpec
+	17, // 28: cluster.v1.NodeVolume.created_at:type_name -> google.protobuf.Timestamp
+	17, // 29: cluster.v1.NodeVolume.used_at:type_name -> google.protobuf.Timestamp
+	9,  // 30: cluster.v1.NodeVolume.transfer:type_name -> cluster.v1.VolumeTransfer
+	15, // 31: cluster.v1.VolumeSpec.labels:type_name -> cluster.v1.VolumeSpec.LabelsEntry
+	16, // 32: cluster.v1.VolumeSpec.options:type_name -> cluster.v1.VolumeSpec.OptionsEntry
+	33, // [33:33] is the sub-list for method output_type
+	33, // [33:33] is the sub-list for method input_type
+	33, // [33:33] is the sub-list for extension type_name
+	33, // [33:33] is the sub-list for extension extendee
+	0,  // [0:33] is the sub-list for field type_name
 }
 
 func init() { file_cluster_v1_volume_proto_init() }
@@ -1196,7 +1266,9 @@ func file_cluster_v1_volume_proto_init() {
 		return
 	}
 	file_cluster_v1_docker_proto_init()
+	file_cluster_v1_restore_proto_init()
 	file_cluster_v1_selector_proto_init()
+	file_cluster_v1_standby_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

@@ -13,6 +13,7 @@ import (
 
 	_ "github.com/muster/muster/proto/call/v1"
 	v1 "github.com/muster/muster/proto/cluster/v1"
+	v11 "github.com/muster/muster/proto/node/v1"
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	durationpb "google.golang.org/protobuf/types/known/durationpb"
@@ -156,8 +157,14 @@ type VolumeView struct {
 	Tasks uint32 `protobuf:"varint,8,opt,name=tasks,proto3" json:"tasks,omitempty"`
 	// kept_for_rollback is true if no service mounts the volume, but a rollback would need it. Only ListVolumes sets it.
 	KeptForRollback bool `protobuf:"varint,9,opt,name=kept_for_rollback,json=keptForRollback,proto3" json:"kept_for_rollback,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// protection is unset if no backup, standby or snapshot setting applies to the volume.
+	Protection *v1.VolumeProtection `protobuf:"bytes,10,opt,name=protection,proto3" json:"protection,omitempty"`
+	// backup has the results of the current copy's backups. If there are several copies, it describes the least protected.
+	Backup *v1.BackupStatus `protobuf:"bytes,20,opt,name=backup,proto3" json:"backup,omitempty"`
+	// standby is set if a node is ordered to keep a standby.
+	Standby       *StandbyView `protobuf:"bytes,11,opt,name=standby,proto3" json:"standby,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *VolumeView) Reset() {
@@ -253,6 +260,109 @@ func (x *VolumeView) GetKeptForRollback() bool {
 	return false
 }
 
+func (x *VolumeView) GetProtection() *v1.VolumeProtection {
+	if x != nil {
+		return x.Protection
+	}
+	return nil
+}
+
+func (x *VolumeView) GetBackup() *v1.BackupStatus {
+	if x != nil {
+		return x.Backup
+	}
+	return nil
+}
+
+func (x *VolumeView) GetStandby() *StandbyView {
+	if x != nil {
+		return x.Standby
+	}
+	return nil
+}
+
+// StandbyView is the status of a volume's standby.
+type StandbyView struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// hostname is the name of the standby's node.
+	Hostname string `protobuf:"bytes,1,opt,name=hostname,proto3" json:"hostname,omitempty"`
+	// round is unset until the first round is complete.
+	Round *v1.StandbyRound `protobuf:"bytes,2,opt,name=round,proto3" json:"round,omitempty"`
+	// received_bytes is the progress of the current round.
+	ReceivedBytes int64 `protobuf:"varint,3,opt,name=received_bytes,json=receivedBytes,proto3" json:"received_bytes,omitempty"`
+	// problem is the reason why the standby is not being refreshed.
+	Problem string `protobuf:"bytes,4,opt,name=problem,proto3" json:"problem,omitempty"`
+	// stale is true if a round is overdue.
+	Stale         bool `protobuf:"varint,5,opt,name=stale,proto3" json:"stale,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *StandbyView) Reset() {
+	*x = StandbyView{}
+	mi := &file_control_v1_volume_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *StandbyView) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StandbyView) ProtoMessage() {}
+
+func (x *StandbyView) ProtoReflect() protoreflect.Message {
+	mi := &file_control_v1_volume_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StandbyView.ProtoReflect.Descriptor instead.
+func (*StandbyView) Descriptor() ([]byte, []int) {
+	return file_control_v1_volume_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *StandbyView) GetHostname() string {
+	if x != nil {
+		return x.Hostname
+	}
+	return ""
+}
+
+func (x *StandbyView) GetRound() *v1.StandbyRound {
+	if x != nil {
+		return x.Round
+	}
+	return nil
+}
+
+func (x *StandbyView) GetReceivedBytes() int64 {
+	if x != nil {
+		return x.ReceivedBytes
+	}
+	return 0
+}
+
+func (x *StandbyView) GetProblem() string {
+	if x != nil {
+		return x.Problem
+	}
+	return ""
+}
+
+func (x *StandbyView) GetStale() bool {
+	if x != nil {
+		return x.Stale
+	}
+	return false
+}
+
 // VolumeHolder is a node that stores a volume.
 type VolumeHolder struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
@@ -267,7 +377,7 @@ type VolumeHolder struct {
 
 func (x *VolumeHolder) Reset() {
 	*x = VolumeHolder{}
-	mi := &file_control_v1_volume_proto_msgTypes[3]
+	mi := &file_control_v1_volume_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -279,7 +389,7 @@ func (x *VolumeHolder) String() string {
 func (*VolumeHolder) ProtoMessage() {}
 
 func (x *VolumeHolder) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_volume_proto_msgTypes[3]
+	mi := &file_control_v1_volume_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -292,7 +402,7 @@ func (x *VolumeHolder) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeHolder.ProtoReflect.Descriptor instead.
 func (*VolumeHolder) Descriptor() ([]byte, []int) {
-	return file_control_v1_volume_proto_rawDescGZIP(), []int{3}
+	return file_control_v1_volume_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *VolumeHolder) GetNodeId() string {
@@ -332,7 +442,7 @@ type GetVolumeRequest struct {
 
 func (x *GetVolumeRequest) Reset() {
 	*x = GetVolumeRequest{}
-	mi := &file_control_v1_volume_proto_msgTypes[4]
+	mi := &file_control_v1_volume_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -344,7 +454,7 @@ func (x *GetVolumeRequest) String() string {
 func (*GetVolumeRequest) ProtoMessage() {}
 
 func (x *GetVolumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_volume_proto_msgTypes[4]
+	mi := &file_control_v1_volume_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -357,7 +467,7 @@ func (x *GetVolumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetVolumeRequest.ProtoReflect.Descriptor instead.
 func (*GetVolumeRequest) Descriptor() ([]byte, []int) {
-	return file_control_v1_volume_proto_rawDescGZIP(), []int{4}
+	return file_control_v1_volume_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *GetVolumeRequest) GetName() string {
@@ -376,7 +486,7 @@ type GetVolumeResponse struct {
 
 func (x *GetVolumeResponse) Reset() {
 	*x = GetVolumeResponse{}
-	mi := &file_control_v1_volume_proto_msgTypes[5]
+	mi := &file_control_v1_volume_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -388,7 +498,7 @@ func (x *GetVolumeResponse) String() string {
 func (*GetVolumeResponse) ProtoMessage() {}
 
 func (x *GetVolumeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_volume_proto_msgTypes[5]
+	mi := &file_control_v1_volume_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -401,7 +511,7 @@ func (x *GetVolumeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetVolumeResponse.ProtoReflect.Descriptor instead.
 func (*GetVolumeResponse) Descriptor() ([]byte, []int) {
-	return file_control_v1_volume_proto_rawDescGZIP(), []int{5}
+	return file_control_v1_volume_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *GetVolumeResponse) GetVolume() *VolumeView {
@@ -423,7 +533,7 @@ type CreateVolumeRequest struct {
 
 func (x *CreateVolumeRequest) Reset() {
 	*x = CreateVolumeRequest{}
-	mi := &file_control_v1_volume_proto_msgTypes[6]
+	mi := &file_control_v1_volume_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -435,7 +545,7 @@ func (x *CreateVolumeRequest) String() string {
 func (*CreateVolumeRequest) ProtoMessage() {}
 
 func (x *CreateVolumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_volume_proto_msgTypes[6]
+	mi := &file_control_v1_volume_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -448,7 +558,7 @@ func (x *CreateVolumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateVolumeRequest.ProtoReflect.Descriptor instead.
 func (*CreateVolumeRequest) Descriptor() ([]byte, []int) {
-	return file_control_v1_volume_proto_rawDescGZIP(), []int{6}
+	return file_control_v1_volume_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *CreateVolumeRequest) GetSpec() *v1.VolumeSpec {
@@ -481,7 +591,7 @@ type CreateVolumeResponse struct {
 
 func (x *CreateVolumeResponse) Reset() {
 	*x = CreateVolumeResponse{}
-	mi := &file_control_v1_volume_proto_msgTypes[7]
+	mi := &file_control_v1_volume_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -493,7 +603,7 @@ func (x *CreateVolumeResponse) String() string {
 func (*CreateVolumeResponse) ProtoMessage() {}
 
 func (x *CreateVolumeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_volume_proto_msgTypes[7]
+	mi := &file_control_v1_volume_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -506,7 +616,7 @@ func (x *CreateVolumeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateVolumeResponse.ProtoReflect.Descriptor instead.
 func (*CreateVolumeResponse) Descriptor() ([]byte, []int) {
-	return file_control_v1_volume_proto_rawDescGZIP(), []int{7}
+	return file_control_v1_volume_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *CreateVolumeResponse) GetVolume() *VolumeView {
@@ -525,7 +635,7 @@ type RemoveVolumeRequest struct {
 
 func (x *RemoveVolumeRequest) Reset() {
 	*x = RemoveVolumeRequest{}
-	mi := &file_control_v1_volume_proto_msgTypes[8]
+	mi := &file_control_v1_volume_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -537,7 +647,7 @@ func (x *RemoveVolumeRequest) String() string {
 func (*RemoveVolumeRequest) ProtoMessage() {}
 
 func (x *RemoveVolumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_volume_proto_msgTypes[8]
+	mi := &file_control_v1_volume_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -550,7 +660,7 @@ func (x *RemoveVolumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveVolumeRequest.ProtoReflect.Descriptor instead.
 func (*RemoveVolumeRequest) Descriptor() ([]byte, []int) {
-	return file_control_v1_volume_proto_rawDescGZIP(), []int{8}
+	return file_control_v1_volume_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *RemoveVolumeRequest) GetName() string {
@@ -570,7 +680,7 @@ type RemoveVolumeResponse struct {
 
 func (x *RemoveVolumeResponse) Reset() {
 	*x = RemoveVolumeResponse{}
-	mi := &file_control_v1_volume_proto_msgTypes[9]
+	mi := &file_control_v1_volume_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -582,7 +692,7 @@ func (x *RemoveVolumeResponse) String() string {
 func (*RemoveVolumeResponse) ProtoMessage() {}
 
 func (x *RemoveVolumeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_volume_proto_msgTypes[9]
+	mi := &file_control_v1_volume_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -595,7 +705,7 @@ func (x *RemoveVolumeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveVolumeResponse.ProtoReflect.Descriptor instead.
 func (*RemoveVolumeResponse) Descriptor() ([]byte, []int) {
-	return file_control_v1_volume_proto_rawDescGZIP(), []int{9}
+	return file_control_v1_volume_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *RemoveVolumeResponse) GetDown() []string {
@@ -619,7 +729,7 @@ type UpdateVolumeRequest struct {
 
 func (x *UpdateVolumeRequest) Reset() {
 	*x = UpdateVolumeRequest{}
-	mi := &file_control_v1_volume_proto_msgTypes[10]
+	mi := &file_control_v1_volume_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -631,7 +741,7 @@ func (x *UpdateVolumeRequest) String() string {
 func (*UpdateVolumeRequest) ProtoMessage() {}
 
 func (x *UpdateVolumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_volume_proto_msgTypes[10]
+	mi := &file_control_v1_volume_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -644,7 +754,7 @@ func (x *UpdateVolumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateVolumeRequest.ProtoReflect.Descriptor instead.
 func (*UpdateVolumeRequest) Descriptor() ([]byte, []int) {
-	return file_control_v1_volume_proto_rawDescGZIP(), []int{10}
+	return file_control_v1_volume_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *UpdateVolumeRequest) GetName() string {
@@ -684,7 +794,7 @@ type UpdateVolumeResponse struct {
 
 func (x *UpdateVolumeResponse) Reset() {
 	*x = UpdateVolumeResponse{}
-	mi := &file_control_v1_volume_proto_msgTypes[11]
+	mi := &file_control_v1_volume_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -696,7 +806,7 @@ func (x *UpdateVolumeResponse) String() string {
 func (*UpdateVolumeResponse) ProtoMessage() {}
 
 func (x *UpdateVolumeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_volume_proto_msgTypes[11]
+	mi := &file_control_v1_volume_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -709,7 +819,7 @@ func (x *UpdateVolumeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateVolumeResponse.ProtoReflect.Descriptor instead.
 func (*UpdateVolumeResponse) Descriptor() ([]byte, []int) {
-	return file_control_v1_volume_proto_rawDescGZIP(), []int{11}
+	return file_control_v1_volume_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *UpdateVolumeResponse) GetVolume() *VolumeView {
@@ -734,7 +844,7 @@ type MoveVolumesRequest struct {
 
 func (x *MoveVolumesRequest) Reset() {
 	*x = MoveVolumesRequest{}
-	mi := &file_control_v1_volume_proto_msgTypes[12]
+	mi := &file_control_v1_volume_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -746,7 +856,7 @@ func (x *MoveVolumesRequest) String() string {
 func (*MoveVolumesRequest) ProtoMessage() {}
 
 func (x *MoveVolumesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_volume_proto_msgTypes[12]
+	mi := &file_control_v1_volume_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -759,7 +869,7 @@ func (x *MoveVolumesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveVolumesRequest.ProtoReflect.Descriptor instead.
 func (*MoveVolumesRequest) Descriptor() ([]byte, []int) {
-	return file_control_v1_volume_proto_rawDescGZIP(), []int{12}
+	return file_control_v1_volume_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *MoveVolumesRequest) GetNames() []string {
@@ -792,7 +902,7 @@ type MoveVolumesResponse struct {
 
 func (x *MoveVolumesResponse) Reset() {
 	*x = MoveVolumesResponse{}
-	mi := &file_control_v1_volume_proto_msgTypes[13]
+	mi := &file_control_v1_volume_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -804,7 +914,7 @@ func (x *MoveVolumesResponse) String() string {
 func (*MoveVolumesResponse) ProtoMessage() {}
 
 func (x *MoveVolumesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_volume_proto_msgTypes[13]
+	mi := &file_control_v1_volume_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -817,7 +927,7 @@ func (x *MoveVolumesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveVolumesResponse.ProtoReflect.Descriptor instead.
 func (*MoveVolumesResponse) Descriptor() ([]byte, []int) {
-	return file_control_v1_volume_proto_rawDescGZIP(), []int{13}
+	return file_control_v1_volume_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *MoveVolumesResponse) GetMoveId() string {
@@ -837,7 +947,7 @@ type CancelVolumeMoveRequest struct {
 
 func (x *CancelVolumeMoveRequest) Reset() {
 	*x = CancelVolumeMoveRequest{}
-	mi := &file_control_v1_volume_proto_msgTypes[14]
+	mi := &file_control_v1_volume_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -849,7 +959,7 @@ func (x *CancelVolumeMoveRequest) String() string {
 func (*CancelVolumeMoveRequest) ProtoMessage() {}
 
 func (x *CancelVolumeMoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_volume_proto_msgTypes[14]
+	mi := &file_control_v1_volume_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -862,7 +972,7 @@ func (x *CancelVolumeMoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelVolumeMoveRequest.ProtoReflect.Descriptor instead.
 func (*CancelVolumeMoveRequest) Descriptor() ([]byte, []int) {
-	return file_control_v1_volume_proto_rawDescGZIP(), []int{14}
+	return file_control_v1_volume_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *CancelVolumeMoveRequest) GetName() string {
@@ -880,7 +990,7 @@ type CancelVolumeMoveResponse struct {
 
 func (x *CancelVolumeMoveResponse) Reset() {
 	*x = CancelVolumeMoveResponse{}
-	mi := &file_control_v1_volume_proto_msgTypes[15]
+	mi := &file_control_v1_volume_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -892,7 +1002,7 @@ func (x *CancelVolumeMoveResponse) String() string {
 func (*CancelVolumeMoveResponse) ProtoMessage() {}
 
 func (x *CancelVolumeMoveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_volume_proto_msgTypes[15]
+	mi := &file_control_v1_volume_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -905,7 +1015,7 @@ func (x *CancelVolumeMoveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelVolumeMoveResponse.ProtoReflect.Descriptor instead.
 func (*CancelVolumeMoveResponse) Descriptor() ([]byte, []int) {
-	return file_control_v1_volume_proto_rawDescGZIP(), []int{15}
+	return file_control_v1_volume_proto_rawDescGZIP(), []int{16}
 }
 
 // ChooseVolumeCopyRequest must set either the "node" field or the "empty" field.
@@ -922,7 +1032,7 @@ type ChooseVolumeCopyRequest struct {
 
 func (x *ChooseVolumeCopyRequest) Reset() {
 	*x = ChooseVolumeCopyRequest{}
-	mi := &file_control_v1_volume_proto_msgTypes[16]
+	mi := &file_control_v1_volume_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -934,7 +1044,7 @@ func (x *ChooseVolumeCopyRequest) String() string {
 func (*ChooseVolumeCopyRequest) ProtoMessage() {}
 
 func (x *ChooseVolumeCopyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_volume_proto_msgTypes[16]
+	mi := &file_control_v1_volume_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -947,7 +1057,7 @@ func (x *ChooseVolumeCopyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChooseVolumeCopyRequest.ProtoReflect.Descriptor instead.
 func (*ChooseVolumeCopyRequest) Descriptor() ([]byte, []int) {
-	return file_control_v1_volume_proto_rawDescGZIP(), []int{16}
+	return file_control_v1_volume_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *ChooseVolumeCopyRequest) GetName() string {
@@ -980,7 +1090,7 @@ type ChooseVolumeCopyResponse struct {
 
 func (x *ChooseVolumeCopyResponse) Reset() {
 	*x = ChooseVolumeCopyResponse{}
-	mi := &file_control_v1_volume_proto_msgTypes[17]
+	mi := &file_control_v1_volume_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -992,7 +1102,7 @@ func (x *ChooseVolumeCopyResponse) String() string {
 func (*ChooseVolumeCopyResponse) ProtoMessage() {}
 
 func (x *ChooseVolumeCopyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_volume_proto_msgTypes[17]
+	mi := &file_control_v1_volume_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1005,7 +1115,7 @@ func (x *ChooseVolumeCopyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChooseVolumeCopyResponse.ProtoReflect.Descriptor instead.
 func (*ChooseVolumeCopyResponse) Descriptor() ([]byte, []int) {
-	return file_control_v1_volume_proto_rawDescGZIP(), []int{17}
+	return file_control_v1_volume_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *ChooseVolumeCopyResponse) GetVolume() *VolumeView {
@@ -1021,14 +1131,18 @@ type BackupVolumeRequest struct {
 	// node is required if several nodes have a volume with that name.
 	Node string `protobuf:"bytes,2,opt,name=node,proto3" json:"node,omitempty"`
 	// live allows tasks to use the volume during the backup.
-	Live          bool `protobuf:"varint,3,opt,name=live,proto3" json:"live,omitempty"`
+	Live bool `protobuf:"varint,3,opt,name=live,proto3" json:"live,omitempty"`
+	// snapshot reads from a temporary snapshot, so that tasks can use the volume during the backup.
+	Snapshot bool `protobuf:"varint,4,opt,name=snapshot,proto3" json:"snapshot,omitempty"`
+	// from_snapshot is the name or ID of an existing snapshot to read. It, snapshot and live exclude each other.
+	FromSnapshot  string `protobuf:"bytes,5,opt,name=from_snapshot,json=fromSnapshot,proto3" json:"from_snapshot,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *BackupVolumeRequest) Reset() {
 	*x = BackupVolumeRequest{}
-	mi := &file_control_v1_volume_proto_msgTypes[18]
+	mi := &file_control_v1_volume_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1040,7 +1154,7 @@ func (x *BackupVolumeRequest) String() string {
 func (*BackupVolumeRequest) ProtoMessage() {}
 
 func (x *BackupVolumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_volume_proto_msgTypes[18]
+	mi := &file_control_v1_volume_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1053,7 +1167,7 @@ func (x *BackupVolumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupVolumeRequest.ProtoReflect.Descriptor instead.
 func (*BackupVolumeRequest) Descriptor() ([]byte, []int) {
-	return file_control_v1_volume_proto_rawDescGZIP(), []int{18}
+	return file_control_v1_volume_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *BackupVolumeRequest) GetName() string {
@@ -1077,6 +1191,20 @@ func (x *BackupVolumeRequest) GetLive() bool {
 	return false
 }
 
+func (x *BackupVolumeRequest) GetSnapshot() bool {
+	if x != nil {
+		return x.Snapshot
+	}
+	return false
+}
+
+func (x *BackupVolumeRequest) GetFromSnapshot() string {
+	if x != nil {
+		return x.FromSnapshot
+	}
+	return ""
+}
+
 type BackupVolumeResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Data          []byte                 `protobuf:"bytes,1,opt,name=data,proto3" json:"data,omitempty"`
@@ -1086,7 +1214,7 @@ type BackupVolumeResponse struct {
 
 func (x *BackupVolumeResponse) Reset() {
 	*x = BackupVolumeResponse{}
-	mi := &file_control_v1_volume_proto_msgTypes[19]
+	mi := &file_control_v1_volume_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1098,7 +1226,7 @@ func (x *BackupVolumeResponse) String() string {
 func (*BackupVolumeResponse) ProtoMessage() {}
 
 func (x *BackupVolumeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_volume_proto_msgTypes[19]
+	mi := &file_control_v1_volume_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1111,7 +1239,7 @@ func (x *BackupVolumeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupVolumeResponse.ProtoReflect.Descriptor instead.
 func (*BackupVolumeResponse) Descriptor() ([]byte, []int) {
-	return file_control_v1_volume_proto_rawDescGZIP(), []int{19}
+	return file_control_v1_volume_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *BackupVolumeResponse) GetData() []byte {
@@ -1137,7 +1265,7 @@ type RestoreVolumeRequest struct {
 
 func (x *RestoreVolumeRequest) Reset() {
 	*x = RestoreVolumeRequest{}
-	mi := &file_control_v1_volume_proto_msgTypes[20]
+	mi := &file_control_v1_volume_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1149,7 +1277,7 @@ func (x *RestoreVolumeRequest) String() string {
 func (*RestoreVolumeRequest) ProtoMessage() {}
 
 func (x *RestoreVolumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_volume_proto_msgTypes[20]
+	mi := &file_control_v1_volume_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1162,7 +1290,7 @@ func (x *RestoreVolumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreVolumeRequest.ProtoReflect.Descriptor instead.
 func (*RestoreVolumeRequest) Descriptor() ([]byte, []int) {
-	return file_control_v1_volume_proto_rawDescGZIP(), []int{20}
+	return file_control_v1_volume_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *RestoreVolumeRequest) GetName() string {
@@ -1201,7 +1329,7 @@ type RestoreVolumeResponse struct {
 
 func (x *RestoreVolumeResponse) Reset() {
 	*x = RestoreVolumeResponse{}
-	mi := &file_control_v1_volume_proto_msgTypes[21]
+	mi := &file_control_v1_volume_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1213,7 +1341,7 @@ func (x *RestoreVolumeResponse) String() string {
 func (*RestoreVolumeResponse) ProtoMessage() {}
 
 func (x *RestoreVolumeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_volume_proto_msgTypes[21]
+	mi := &file_control_v1_volume_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1226,7 +1354,7 @@ func (x *RestoreVolumeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreVolumeResponse.ProtoReflect.Descriptor instead.
 func (*RestoreVolumeResponse) Descriptor() ([]byte, []int) {
-	return file_control_v1_volume_proto_rawDescGZIP(), []int{21}
+	return file_control_v1_volume_proto_rawDescGZIP(), []int{22}
 }
 
 var File_control_v1_volume_proto protoreflect.FileDescriptor
@@ -1234,14 +1362,14 @@ var File_control_v1_volume_proto protoreflect.FileDescriptor
 const file_control_v1_volume_proto_rawDesc = "" +
 	"\n" +
 	"\x17control/v1/volume.proto\x12\n" +
-	"control.v1\x1a\x12call/v1/call.proto\x1a\x17cluster/v1/docker.proto\x1a\x17cluster/v1/volume.proto\x1a\x1egoogle/protobuf/duration.proto\"P\n" +
+	"control.v1\x1a\x12call/v1/call.proto\x1a\x1acluster/v1/backupset.proto\x1a\x17cluster/v1/docker.proto\x1a\x1bcluster/v1/protection.proto\x1a\x18cluster/v1/standby.proto\x1a\x17cluster/v1/volume.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x16node/v1/snapshot.proto\"P\n" +
 	"\x12ListVolumesRequest\x12\x1b\n" +
 	"\tpage_size\x18\x01 \x01(\x05R\bpageSize\x12\x1d\n" +
 	"\n" +
 	"page_token\x18\x02 \x01(\tR\tpageToken\"o\n" +
 	"\x13ListVolumesResponse\x120\n" +
 	"\avolumes\x18\x01 \x03(\v2\x16.control.v1.VolumeViewR\avolumes\x12&\n" +
-	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"\xe7\x02\n" +
+	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"\x8a\x04\n" +
 	"\n" +
 	"VolumeView\x12*\n" +
 	"\x06volume\x18\x01 \x01(\v2\x12.cluster.v1.VolumeR\x06volume\x122\n" +
@@ -1254,7 +1382,19 @@ const file_control_v1_volume_proto_rawDesc = "" +
 	"\btransfer\x18\x06 \x01(\v2\x1a.cluster.v1.VolumeTransferR\btransfer\x12!\n" +
 	"\fmove_stalled\x18\a \x01(\bR\vmoveStalled\x12\x14\n" +
 	"\x05tasks\x18\b \x01(\rR\x05tasks\x12*\n" +
-	"\x11kept_for_rollback\x18\t \x01(\bR\x0fkeptForRollback\"\x87\x01\n" +
+	"\x11kept_for_rollback\x18\t \x01(\bR\x0fkeptForRollback\x12<\n" +
+	"\n" +
+	"protection\x18\n" +
+	" \x01(\v2\x1c.cluster.v1.VolumeProtectionR\n" +
+	"protection\x120\n" +
+	"\x06backup\x18\x14 \x01(\v2\x18.cluster.v1.BackupStatusR\x06backup\x121\n" +
+	"\astandby\x18\v \x01(\v2\x17.control.v1.StandbyViewR\astandby\"\xb0\x01\n" +
+	"\vStandbyView\x12\x1a\n" +
+	"\bhostname\x18\x01 \x01(\tR\bhostname\x12.\n" +
+	"\x05round\x18\x02 \x01(\v2\x18.cluster.v1.StandbyRoundR\x05round\x12%\n" +
+	"\x0ereceived_bytes\x18\x03 \x01(\x03R\rreceivedBytes\x12\x18\n" +
+	"\aproblem\x18\x04 \x01(\tR\aproblem\x12\x14\n" +
+	"\x05stale\x18\x05 \x01(\bR\x05stale\"\x87\x01\n" +
 	"\fVolumeHolder\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x12\x1a\n" +
 	"\bhostname\x18\x02 \x01(\tR\bhostname\x12\x12\n" +
@@ -1300,11 +1440,13 @@ const file_control_v1_volume_proto_rawDesc = "" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12\x14\n" +
 	"\x05empty\x18\x03 \x01(\bR\x05empty\"J\n" +
 	"\x18ChooseVolumeCopyResponse\x12.\n" +
-	"\x06volume\x18\x01 \x01(\v2\x16.control.v1.VolumeViewR\x06volume\"W\n" +
+	"\x06volume\x18\x01 \x01(\v2\x16.control.v1.VolumeViewR\x06volume\"\x98\x01\n" +
 	"\x13BackupVolumeRequest\x12\x18\n" +
 	"\x04name\x18\x01 \x01(\tB\x04\xe0\xf3\x18\x01R\x04name\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12\x12\n" +
-	"\x04live\x18\x03 \x01(\bR\x04live\"/\n" +
+	"\x04live\x18\x03 \x01(\bR\x04live\x12\x1a\n" +
+	"\bsnapshot\x18\x04 \x01(\bR\bsnapshot\x12#\n" +
+	"\rfrom_snapshot\x18\x05 \x01(\tR\ffromSnapshot\"/\n" +
 	"\x14BackupVolumeResponse\x12\x17\n" +
 	"\x04data\x18\x01 \x01(\fB\x03\x80\x01\x01R\x04data\"q\n" +
 	"\x14RestoreVolumeRequest\x12\x12\n" +
@@ -1312,7 +1454,7 @@ const file_control_v1_volume_proto_rawDesc = "" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12\x18\n" +
 	"\areplace\x18\x03 \x01(\bR\areplace\x12\x17\n" +
 	"\x04data\x18\x04 \x01(\fB\x03\x80\x01\x01R\x04data\"\x17\n" +
-	"\x15RestoreVolumeResponse2\x9f\t\n" +
+	"\x15RestoreVolumeResponse2\xaf\r\n" +
 	"\rVolumeService\x12q\n" +
 	"\vListVolumes\x12\x1e.control.v1.ListVolumesRequest\x1a\x1f.control.v1.ListVolumesResponse\"!\xc8\xf3\x18\x01\xd0\xf3\x18\x01\xda\xf3\x18\x02\x03\x04\xe2\xf4\x18\vread volume\xb0\xf5\x18\x01\x12k\n" +
 	"\tGetVolume\x12\x1c.control.v1.GetVolumeRequest\x1a\x1d.control.v1.GetVolumeResponse\"!\xc8\xf3\x18\x01\xd0\xf3\x18\x01\xda\xf3\x18\x02\x03\x04\xe2\xf4\x18\vread volume\xb0\xf5\x18\x01\x12r\n" +
@@ -1325,7 +1467,14 @@ const file_control_v1_volume_proto_rawDesc = "" +
 	"\fBackupVolume\x12\x1f.control.v1.BackupVolumeRequest\x1a .control.v1.BackupVolumeResponse\"\x1c\xc8\xf3\x18\x01\xd0\xf3\x18\x01\xda\xf3\x18\x02\x03\x04\xe2\xf4\x18\n" +
 	"use volume0\x01\x12t\n" +
 	"\rRestoreVolume\x12 .control.v1.RestoreVolumeRequest\x1a!.control.v1.RestoreVolumeResponse\"\x1c\xc8\xf3\x18\x02\xd0\xf3\x18\x01\xda\xf3\x18\x02\x03\x04\xe2\xf4\x18\n" +
-	"use volume(\x01B\x9b\x01\n" +
+	"use volume(\x01\x12\x81\x01\n" +
+	"\x14CreateVolumeSnapshot\x12$.node.v1.CreateVolumeSnapshotRequest\x1a%.node.v1.CreateVolumeSnapshotResponse\"\x1c\xc8\xf3\x18\x02\xd0\xf3\x18\x01\xda\xf3\x18\x02\x03\x04\xe2\xf4\x18\n" +
+	"use volume\x12\x7f\n" +
+	"\x13ListVolumeSnapshots\x12#.node.v1.ListVolumeSnapshotsRequest\x1a$.node.v1.ListVolumeSnapshotsResponse\"\x1d\xc8\xf3\x18\x01\xd0\xf3\x18\x01\xda\xf3\x18\x02\x03\x04\xe2\xf4\x18\vread volume\x12\x81\x01\n" +
+	"\x14RemoveVolumeSnapshot\x12$.node.v1.RemoveVolumeSnapshotRequest\x1a%.node.v1.RemoveVolumeSnapshotResponse\"\x1c\xc8\xf3\x18\x02\xd0\xf3\x18\x01\xda\xf3\x18\x02\x03\x04\xe2\xf4\x18\n" +
+	"use volume\x12\x84\x01\n" +
+	"\x15RestoreVolumeSnapshot\x12%.node.v1.RestoreVolumeSnapshotRequest\x1a&.node.v1.RestoreVolumeSnapshotResponse\"\x1c\xc8\xf3\x18\x02\xd0\xf3\x18\x01\xda\xf3\x18\x02\x03\x04\xe2\xf4\x18\n" +
+	"use volumeB\x9b\x01\n" +
 	"\x0ecom.control.v1B\vVolumeProtoP\x01Z3github.com/muster/muster/proto/control/v1;controlv1\xa2\x02\x03CXX\xaa\x02\n" +
 	"Control.V1\xca\x02\n" +
 	"Control\\V1\xe2\x02\x16Control\\V1\\GPBMetadata\xea\x02\vControl::V1b\x06proto3"
@@ -1343,83 +1492,107 @@ func file_control_v1_volume_proto_rawDescGZIP() []byte {
 }
 
 var (
-	file_control_v1_volume_proto_msgTypes = make([]protoimpl.MessageInfo, 23)
+	file_control_v1_volume_proto_msgTypes = make([]protoimpl.MessageInfo, 24)
 	file_control_v1_volume_proto_goTypes  = []any{
-		(*ListVolumesRequest)(nil),       // 0: control.v1.ListVolumesRequest
-		(*ListVolumesResponse)(nil),      // 1: control.v1.ListVolumesResponse
-		(*VolumeView)(nil),               // 2: control.v1.VolumeView
-		(*VolumeHolder)(nil),             // 3: control.v1.VolumeHolder
-		(*GetVolumeRequest)(nil),         // 4: control.v1.GetVolumeRequest
-		(*GetVolumeResponse)(nil),        // 5: control.v1.GetVolumeResponse
-		(*CreateVolumeRequest)(nil),      // 6: control.v1.CreateVolumeRequest
-		(*CreateVolumeResponse)(nil),     // 7: control.v1.CreateVolumeResponse
-		(*RemoveVolumeRequest)(nil),      // 8: control.v1.RemoveVolumeRequest
-		(*RemoveVolumeResponse)(nil),     // 9: control.v1.RemoveVolumeResponse
-		(*UpdateVolumeRequest)(nil),      // 10: control.v1.UpdateVolumeRequest
-		(*UpdateVolumeResponse)(nil),     // 11: control.v1.UpdateVolumeResponse
-		(*MoveVolumesRequest)(nil),       // 12: control.v1.MoveVolumesRequest
-		(*MoveVolumesResponse)(nil),      // 13: control.v1.MoveVolumesResponse
-		(*CancelVolumeMoveRequest)(nil),  // 14: control.v1.CancelVolumeMoveRequest
-		(*CancelVolumeMoveResponse)(nil), // 15: control.v1.CancelVolumeMoveResponse
-		(*ChooseVolumeCopyRequest)(nil),  // 16: control.v1.ChooseVolumeCopyRequest
-		(*ChooseVolumeCopyResponse)(nil), // 17: control.v1.ChooseVolumeCopyResponse
-		(*BackupVolumeRequest)(nil),      // 18: control.v1.BackupVolumeRequest
-		(*BackupVolumeResponse)(nil),     // 19: control.v1.BackupVolumeResponse
-		(*RestoreVolumeRequest)(nil),     // 20: control.v1.RestoreVolumeRequest
-		(*RestoreVolumeResponse)(nil),    // 21: control.v1.RestoreVolumeResponse
-		nil,                              // 22: control.v1.UpdateVolumeRequest.AddLabelsEntry
-		(*v1.Volume)(nil),                // 23: cluster.v1.Volume
-		(*v1.VolumeTransfer)(nil),        // 24: cluster.v1.VolumeTransfer
-		(*v1.NodeVolume)(nil),            // 25: cluster.v1.NodeVolume
-		(*v1.VolumeSpec)(nil),            // 26: cluster.v1.VolumeSpec
-		(*v1.VolumePolicy)(nil),          // 27: cluster.v1.VolumePolicy
-		(*v1.DockerForm)(nil),            // 28: cluster.v1.DockerForm
-		v1.VolumePolicy_Availability(0),  // 29: cluster.v1.VolumePolicy.Availability
-		(*durationpb.Duration)(nil),      // 30: google.protobuf.Duration
+		(*ListVolumesRequest)(nil),                // 0: control.v1.ListVolumesRequest
+		(*ListVolumesResponse)(nil),               // 1: control.v1.ListVolumesResponse
+		(*VolumeView)(nil),                        // 2: control.v1.VolumeView
+		(*StandbyView)(nil),                       // 3: control.v1.StandbyView
+		(*VolumeHolder)(nil),                      // 4: control.v1.VolumeHolder
+		(*GetVolumeRequest)(nil),                  // 5: control.v1.GetVolumeRequest
+		(*GetVolumeResponse)(nil),                 // 6: control.v1.GetVolumeResponse
+		(*CreateVolumeRequest)(nil),               // 7: control.v1.CreateVolumeRequest
+		(*CreateVolumeResponse)(nil),              // 8: control.v1.CreateVolumeResponse
+		(*RemoveVolumeRequest)(nil),               // 9: control.v1.RemoveVolumeRequest
+		(*RemoveVolumeResponse)(nil),              // 10: control.v1.RemoveVolumeResponse
+		(*UpdateVolumeRequest)(nil),               // 11: control.v1.UpdateVolumeRequest
+		(*UpdateVolumeResponse)(nil),              // 12: control.v1.UpdateVolumeResponse
+		(*MoveVolumesRequest)(nil),                // 13: control.v1.MoveVolumesRequest
+		(*MoveVolumesResponse)(nil),               // 14: control.v1.MoveVolumesResponse
+		(*CancelVolumeMoveRequest)(nil),           // 15: control.v1.CancelVolumeMoveRequest
+		(*CancelVolumeMoveResponse)(nil),          // 16: control.v1.CancelVolumeMoveResponse
+		(*ChooseVolumeCopyRequest)(nil),           // 17: control.v1.ChooseVolumeCopyRequest
+		(*ChooseVolumeCopyResponse)(nil),          // 18: control.v1.ChooseVolumeCopyResponse
+		(*BackupVolumeRequest)(nil),               // 19: control.v1.BackupVolumeRequest
+		(*BackupVolumeResponse)(nil),              // 20: control.v1.BackupVolumeResponse
+		(*RestoreVolumeRequest)(nil),              // 21: control.v1.RestoreVolumeRequest
+		(*RestoreVolumeResponse)(nil),             // 22: control.v1.RestoreVolumeResponse
+		nil,                                       // 23: control.v1.UpdateVolumeRequest.AddLabelsEntry
+		(*v1.Volume)(nil),                         // 24: cluster.v1.Volume
+		(*v1.VolumeTransfer)(nil),                 // 25: cluster.v1.VolumeTransfer
+		(*v1.VolumeProtection)(nil),               // 26: cluster.v1.VolumeProtection
+		(*v1.BackupStatus)(nil),                   // 27: cluster.v1.BackupStatus
+		(*v1.StandbyRound)(nil),                   // 28: cluster.v1.StandbyRound
+		(*v1.NodeVolume)(nil),                     // 29: cluster.v1.NodeVolume
+		(*v1.VolumeSpec)(nil),                     // 30: cluster.v1.VolumeSpec
+		(*v1.VolumePolicy)(nil),                   // 31: cluster.v1.VolumePolicy
+		(*v1.DockerForm)(nil),                     // 32: cluster.v1.DockerForm
+		v1.VolumePolicy_Availability(0),           // 33: cluster.v1.VolumePolicy.Availability
+		(*durationpb.Duration)(nil),               // 34: google.protobuf.Duration
+		(*v11.CreateVolumeSnapshotRequest)(nil),   // 35: node.v1.CreateVolumeSnapshotRequest
+		(*v11.ListVolumeSnapshotsRequest)(nil),    // 36: node.v1.ListVolumeSnapshotsRequest
+		(*v11.RemoveVolumeSnapshotRequest)(nil),   // 37: node.v1.RemoveVolumeSnapshotRequest
+		(*v11.RestoreVolumeSnapshotRequest)(nil),  // 38: node.v1.RestoreVolumeSnapshotRequest
+		(*v11.CreateVolumeSnapshotResponse)(nil),  // 39: node.v1.CreateVolumeSnapshotResponse
+		(*v11.ListVolumeSnapshotsResponse)(nil),   // 40: node.v1.ListVolumeSnapshotsResponse
+		(*v11.RemoveVolumeSnapshotResponse)(nil),  // 41: node.v1.RemoveVolumeSnapshotResponse
+		(*v11.RestoreVolumeSnapshotResponse)(nil), // 42: node.v1.RestoreVolumeSnapshotResponse
 	}
 )
 
 var file_control_v1_volume_proto_depIdxs = []int32{
 	2,  // 0: control.v1.ListVolumesResponse.volumes:type_name -> control.v1.VolumeView
-	23, // 1: control.v1.VolumeView.volume:type_name -> cluster.v1.Volume
-	3,  // 2: control.v1.VolumeView.holders:type_name -> control.v1.VolumeHolder
-	24, // 3: control.v1.VolumeView.transfer:type_name -> cluster.v1.VolumeTransfer
-	25, // 4: control.v1.VolumeHolder.volume:type_name -> cluster.v1.NodeVolume
-	2,  // 5: control.v1.GetVolumeResponse.volume:type_name -> control.v1.VolumeView
-	26, // 6: control.v1.CreateVolumeRequest.spec:type_name -> cluster.v1.VolumeSpec
-	27, // 7: control.v1.CreateVolumeRequest.policy:type_name -> cluster.v1.VolumePolicy
-	28, // 8: control.v1.CreateVolumeRequest.docker_form:type_name -> cluster.v1.DockerForm
-	2,  // 9: control.v1.CreateVolumeResponse.volume:type_name -> control.v1.VolumeView
-	29, // 10: control.v1.UpdateVolumeRequest.availability:type_name -> cluster.v1.VolumePolicy.Availability
-	22, // 11: control.v1.UpdateVolumeRequest.add_labels:type_name -> control.v1.UpdateVolumeRequest.AddLabelsEntry
-	2,  // 12: control.v1.UpdateVolumeResponse.volume:type_name -> control.v1.VolumeView
-	30, // 13: control.v1.MoveVolumesRequest.max_downtime:type_name -> google.protobuf.Duration
-	2,  // 14: control.v1.ChooseVolumeCopyResponse.volume:type_name -> control.v1.VolumeView
-	0,  // 15: control.v1.VolumeService.ListVolumes:input_type -> control.v1.ListVolumesRequest
-	4,  // 16: control.v1.VolumeService.GetVolume:input_type -> control.v1.GetVolumeRequest
-	6,  // 17: control.v1.VolumeService.CreateVolume:input_type -> control.v1.CreateVolumeRequest
-	8,  // 18: control.v1.VolumeService.RemoveVolume:input_type -> control.v1.RemoveVolumeRequest
-	10, // 19: control.v1.VolumeService.UpdateVolume:input_type -> control.v1.UpdateVolumeRequest
-	12, // 20: control.v1.VolumeService.MoveVolumes:input_type -> control.v1.MoveVolumesRequest
-	14, // 21: control.v1.VolumeService.CancelVolumeMove:input_type -> control.v1.CancelVolumeMoveRequest
-	16, // 22: control.v1.VolumeService.ChooseVolumeCopy:input_type -> control.v1.ChooseVolumeCopyRequest
-	18, // 23: control.v1.VolumeService.BackupVolume:input_type -> control.v1.BackupVolumeRequest
-	20, // 24: control.v1.VolumeService.RestoreVolume:input_type -> control.v1.RestoreVolumeRequest
-	1,  // 25: control.v1.VolumeService.ListVolumes:output_type -> control.v1.ListVolumesResponse
-	5,  // 26: control.v1.VolumeService.GetVolume:output_type -> control.v1.GetVolumeResponse
-	7,  // 27: control.v1.VolumeService.CreateVolume:output_type -> control.v1.CreateVolumeResponse
-	9,  // 28: control.v1.VolumeService.RemoveVolume:output_type -> control.v1.RemoveVolumeResponse
-	11, // 29: control.v1.VolumeService.UpdateVolume:output_type -> control.v1.UpdateVolumeResponse
-	13, // 30: control.v1.VolumeService.MoveVolumes:output_type -> control.v1.MoveVolumesResponse
-	15, // 31: control.v1.VolumeService.CancelVolumeMove:output_type -> control.v1.CancelVolumeMoveResponse
-	17, // 32: control.v1.VolumeService.ChooseVolumeCopy:output_type -> control.v1.ChooseVolumeCopyResponse
-	19, // 33: control.v1.VolumeService.BackupVolume:output_type -> control.v1.BackupVolumeResponse
-	21, // 34: control.v1.VolumeService.RestoreVolume:output_type -> control.v1.RestoreVolumeResponse
-	25, // [25:35] is the sub-list for method output_type
-	15, // [15:25] is the sub-list for method input_type
-	15, // [15:15] is the sub-list for extension type_name
-	15, // [15:15] is the sub-list for extension extendee
-	0,  // [0:15] is the sub-list for field type_name
+	24, // 1: control.v1.VolumeView.volume:type_name -> cluster.v1.Volume
+	4,  // 2: control.v1.VolumeView.holders:type_name -> control.v1.VolumeHolder
+	25, // 3: control.v1.VolumeView.transfer:type_name -> cluster.v1.VolumeTransfer
+	26, // 4: control.v1.VolumeView.protection:type_name -> cluster.v1.VolumeProtection
+	27, // 5: control.v1.VolumeView.backup:type_name -> cluster.v1.BackupStatus
+	3,  // 6: control.v1.VolumeView.standby:type_name -> control.v1.StandbyView
+	28, // 7: control.v1.StandbyView.round:type_name -> cluster.v1.StandbyRound
+	29, // 8: control.v1.VolumeHolder.volume:type_name -> cluster.v1.NodeVolume
+	2,  // 9: control.v1.GetVolumeResponse.volume:type_name -> control.v1.VolumeView
+	30, // 10: control.v1.CreateVolumeRequest.spec:type_name -> cluster.v1.VolumeSpec
+	31, // 11: control.v1.CreateVolumeRequest.policy:type_name -> cluster.v1.VolumePolicy
+	32, // 12: control.v1.CreateVolumeRequest.docker_form:type_name -> cluster.v1.DockerForm
+	2,  // 13: control.v1.CreateVolumeResponse.volume:type_name -> control.v1.VolumeView
+	33, // 14: control.v1.UpdateVolumeRequest.availability:type_name -> cluster.v1.VolumePolicy.Availability
+	23, // 15: control.v1.UpdateVolumeRequest.add_labels:type_name -> control.v1.UpdateVolumeRequest.AddLabelsEntry
+	2,  // 16: control.v1.UpdateVolumeResponse.volume:type_name -> control.v1.VolumeView
+	34, // 17: control.v1.MoveVolumesRequest.max_downtime:type_name -> google.protobuf.Duration
+	2,  // 18: control.v1.ChooseVolumeCopyResponse.volume:type_name -> control.v1.VolumeView
+	0,  // 19: control.v1.VolumeService.ListVolumes:input_type -> control.v1.ListVolumesRequest
+	5,  // 20: control.v1.VolumeService.GetVolume:input_type -> control.v1.GetVolumeRequest
+	7,  // 21: control.v1.VolumeService.CreateVolume:input_type -> control.v1.CreateVolumeRequest
+	9,  // 22: control.v1.VolumeService.RemoveVolume:input_type -> control.v1.RemoveVolumeRequest
+	11, // 23: control.v1.VolumeService.UpdateVolume:input_type -> control.v1.UpdateVolumeRequest
+	13, // 24: control.v1.VolumeService.MoveVolumes:input_type -> control.v1.MoveVolumesRequest
+	15, // 25: control.v1.VolumeService.CancelVolumeMove:input_type -> control.v1.CancelVolumeMoveRequest
+	17, // 26: control.v1.VolumeService.ChooseVolumeCopy:input_type -> control.v1.ChooseVolumeCopyRequest
+	19, // 27: control.v1.VolumeService.BackupVolume:input_type -> control.v1.BackupVolumeRequest
+	21, // 28: control.v1.VolumeService.RestoreVolume:input_type -> control.v1.RestoreVolumeRequest
+	35, // 29: control.v1.VolumeService.CreateVolumeSnapshot:input_type -> node.v1.CreateVolumeSnapshotRequest
+	36, // 30: control.v1.VolumeService.ListVolumeSnapshots:input_type -> node.v1.ListVolumeSnapshotsRequest
+	37, // 31: control.v1.VolumeService.RemoveVolumeSnapshot:input_type -> node.v1.RemoveVolumeSnapshotRequest
+	38, // 32: control.v1.VolumeService.RestoreVolumeSnapshot:input_type -> node.v1.RestoreVolumeSnapshotRequest
+	1,  // 33: control.v1.VolumeService.ListVolumes:output_type -> control.v1.ListVolumesResponse
+	6,  // 34: control.v1.VolumeService.GetVolume:output_type -> control.v1.GetVolumeResponse
+	8,  // 35: control.v1.VolumeService.CreateVolume:output_type -> control.v1.CreateVolumeResponse
+	10, // 36: control.v1.VolumeService.RemoveVolume:output_type -> control.v1.RemoveVolumeResponse
+	12, // 37: control.v1.VolumeService.UpdateVolume:output_type -> control.v1.UpdateVolumeResponse
+	14, // 38: control.v1.VolumeService.MoveVolumes:output_type -> control.v1.MoveVolumesResponse
+	16, // 39: control.v1.VolumeService.CancelVolumeMove:output_type -> control.v1.CancelVolumeMoveResponse
+	18, // 40: control.v1.VolumeService.ChooseVolumeCopy:output_type -> control.v1.ChooseVolumeCopyResponse
+	20, // 41: control.v1.VolumeService.BackupVolume:output_type -> control.v1.BackupVolumeResponse
+	22, // 42: control.v1.VolumeService.RestoreVolume:output_type -> control.v1.RestoreVolumeResponse
+	39, // 43: control.v1.VolumeService.CreateVolumeSnapshot:output_type -> node.v1.CreateVolumeSnapshotResponse
+	40, // 44: control.v1.VolumeService.ListVolumeSnapshots:output_type -> node.v1.ListVolumeSnapshotsResponse
+	41, // 45: control.v1.VolumeService.RemoveVolumeSnapshot:output_type -> node.v1.RemoveVolumeSnapshotResponse
+	42, // 46: control.v1.VolumeService.RestoreVolumeSnapshot:output_type -> node.v1.RestoreVolumeSnapshotResponse
+	33, // [33:47] is the sub-list for method output_type
+	19, // [19:33] is the sub-list for method input_type
+	19, // [19:19] is the sub-list for extension type_name
+	19, // [19:19] is the sub-list for extension extendee
+	0,  // [0:19] is the sub-list for field type_name
 }
 
 func init() { file_control_v1_volume_proto_init() }
@@ -1433,7 +1606,7 @@ func file_control_v1_volume_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_control_v1_volume_proto_rawDesc), len(file_control_v1_volume_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   23,
+			NumMessages:   24,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

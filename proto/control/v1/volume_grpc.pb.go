@@ -9,6 +9,7 @@ package controlv1
 import (
 	context "context"
 
+	v1 "github.com/muster/muster/proto/node/v1"
 	grpc "google.golang.org/grpc"
 	codes "google.golang.org/grpc/codes"
 	status "google.golang.org/grpc/status"
@@ -20,16 +21,20 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
-	VolumeService_ListVolumes_FullMethodName      = "/control.v1.VolumeService/ListVolumes"
-	VolumeService_GetVolume_FullMethodName        = "/control.v1.VolumeService/GetVolume"
-	VolumeService_CreateVolume_FullMethodName     = "/control.v1.VolumeService/CreateVolume"
-	VolumeService_RemoveVolume_FullMethodName     = "/control.v1.VolumeService/RemoveVolume"
-	VolumeService_UpdateVolume_FullMethodName     = "/control.v1.VolumeService/UpdateVolume"
-	VolumeService_MoveVolumes_FullMethodName      = "/control.v1.VolumeService/MoveVolumes"
-	VolumeService_CancelVolumeMove_FullMethodName = "/control.v1.VolumeService/CancelVolumeMove"
-	VolumeService_ChooseVolumeCopy_FullMethodName = "/control.v1.VolumeService/ChooseVolumeCopy"
-	VolumeService_BackupVolume_FullMethodName     = "/control.v1.VolumeService/BackupVolume"
-	VolumeService_RestoreVolume_FullMethodName    = "/control.v1.VolumeService/RestoreVolume"
+	VolumeService_ListVolumes_FullMethodName           = "/control.v1.VolumeService/ListVolumes"
+	VolumeService_GetVolume_FullMethodName             = "/control.v1.VolumeService/GetVolume"
+	VolumeService_CreateVolume_FullMethodName          = "/control.v1.VolumeService/CreateVolume"
+	VolumeService_RemoveVolume_FullMethodName          = "/control.v1.VolumeService/RemoveVolume"
+	VolumeService_UpdateVolume_FullMethodName          = "/control.v1.VolumeService/UpdateVolume"
+	VolumeService_MoveVolumes_FullMethodName           = "/control.v1.VolumeService/MoveVolumes"
+	VolumeService_CancelVolumeMove_FullMethodName      = "/control.v1.VolumeService/CancelVolumeMove"
+	VolumeService_ChooseVolumeCopy_FullMethodName      = "/control.v1.VolumeService/ChooseVolumeCopy"
+	VolumeService_BackupVolume_FullMethodName          = "/control.v1.VolumeService/BackupVolume"
+	VolumeService_RestoreVolume_FullMethodName         = "/control.v1.VolumeService/RestoreVolume"
+	VolumeService_CreateVolumeSnapshot_FullMethodName  = "/control.v1.VolumeService/CreateVolumeSnapshot"
+	VolumeService_ListVolumeSnapshots_FullMethodName   = "/control.v1.VolumeService/ListVolumeSnapshots"
+	VolumeService_RemoveVolumeSnapshot_FullMethodName  = "/control.v1.VolumeService/RemoveVolumeSnapshot"
+	VolumeService_RestoreVolumeSnapshot_FullMethodName = "/control.v1.VolumeService/RestoreVolumeSnapshot"
 )
 
 // VolumeServiceClient is the client API for VolumeService service.
@@ -57,6 +62,14 @@ type VolumeServiceClient interface {
 	BackupVolume(ctx context.Context, in *BackupVolumeRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[BackupVolumeResponse], error)
 	// RestoreVolume atomically replaces the content of a volume with a tar archive.
 	RestoreVolume(ctx context.Context, opts ...grpc.CallOption) (grpc.ClientStreamingClient[RestoreVolumeRequest, RestoreVolumeResponse], error)
+	// CreateVolumeSnapshot captures volumes while their writers are frozen.
+	CreateVolumeSnapshot(ctx context.Context, in *v1.CreateVolumeSnapshotRequest, opts ...grpc.CallOption) (*v1.CreateVolumeSnapshotResponse, error)
+	// ListVolumeSnapshots lists the snapshots of one volume or of all volumes.
+	ListVolumeSnapshots(ctx context.Context, in *v1.ListVolumeSnapshotsRequest, opts ...grpc.CallOption) (*v1.ListVolumeSnapshotsResponse, error)
+	// RemoveVolumeSnapshot deletes a snapshot.
+	RemoveVolumeSnapshot(ctx context.Context, in *v1.RemoveVolumeSnapshotRequest, opts ...grpc.CallOption) (*v1.RemoveVolumeSnapshotResponse, error)
+	// RestoreVolumeSnapshot replaces the content of volumes with a snapshot, or creates volumes from it.
+	RestoreVolumeSnapshot(ctx context.Context, in *v1.RestoreVolumeSnapshotRequest, opts ...grpc.CallOption) (*v1.RestoreVolumeSnapshotResponse, error)
 }
 
 type volumeServiceClient struct {
@@ -179,6 +192,46 @@ func (c *volumeServiceClient) RestoreVolume(ctx context.Context, opts ...grpc.Ca
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type VolumeService_RestoreVolumeClient = grpc.ClientStreamingClient[RestoreVolumeRequest, RestoreVolumeResponse]
 
+func (c *volumeServiceClient) CreateVolumeSnapshot(ctx context.Context, in *v1.CreateVolumeSnapshotRequest, opts ...grpc.CallOption) (*v1.CreateVolumeSnapshotResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(v1.CreateVolumeSnapshotResponse)
+	err := c.cc.Invoke(ctx, VolumeService_CreateVolumeSnapshot_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *volumeServiceClient) ListVolumeSnapshots(ctx context.Context, in *v1.ListVolumeSnapshotsRequest, opts ...grpc.CallOption) (*v1.ListVolumeSnapshotsResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(v1.ListVolumeSnapshotsResponse)
+	err := c.cc.Invoke(ctx, VolumeService_ListVolumeSnapshots_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *volumeServiceClient) RemoveVolumeSnapshot(ctx context.Context, in *v1.RemoveVolumeSnapshotRequest, opts ...grpc.CallOption) (*v1.RemoveVolumeSnapshotResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(v1.RemoveVolumeSnapshotResponse)
+	err := c.cc.Invoke(ctx, VolumeService_RemoveVolumeSnapshot_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *volumeServiceClient) RestoreVolumeSnapshot(ctx context.Context, in *v1.RestoreVolumeSnapshotRequest, opts ...grpc.CallOption) (*v1.RestoreVolumeSnapshotResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(v1.RestoreVolumeSnapshotResponse)
+	err := c.cc.Invoke(ctx, VolumeService_RestoreVolumeSnapshot_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // VolumeServiceServer is the server API for VolumeService service.
 // All implementations must embed UnimplementedVolumeServiceServer
 // for forward compatibility.
@@ -204,6 +257,14 @@ type VolumeServiceServer interface {
 	BackupVolume(*BackupVolumeRequest, grpc.ServerStreamingServer[BackupVolumeResponse]) error
 	// RestoreVolume atomically replaces the content of a volume with a tar archive.
 	RestoreVolume(grpc.ClientStreamingServer[RestoreVolumeRequest, RestoreVolumeResponse]) error
+	// CreateVolumeSnapshot captures volumes while their writers are frozen.
+	CreateVolumeSnapshot(context.Context, *v1.CreateVolumeSnapshotRequest) (*v1.CreateVolumeSnapshotResponse, error)
+	// ListVolumeSnapshots lists the snapshots of one volume or of all volumes.
+	ListVolumeSnapshots(context.Context, *v1.ListVolumeSnapshotsRequest) (*v1.ListVolumeSnapshotsResponse, error)
+	// RemoveVolumeSnapshot deletes a snapshot.
+	RemoveVolumeSnapshot(context.Context, *v1.RemoveVolumeSnapshotRequest) (*v1.RemoveVolumeSnapshotResponse, error)
+	// RestoreVolumeSnapshot replaces the content of volumes with a snapshot, or creates volumes from it.
+	RestoreVolumeSnapshot(context.Context, *v1.RestoreVolumeSnapshotRequest) (*v1.RestoreVolumeSnapshotResponse, error)
 	mustEmbedUnimplementedVolumeServiceServer()
 }
 
@@ -252,6 +313,22 @@ func (UnimplementedVolumeServiceServer) BackupVolume(*BackupVolumeRequest, grpc.
 
 func (UnimplementedVolumeServiceServer) RestoreVolume(grpc.ClientStreamingServer[RestoreVolumeRequest, RestoreVolumeResponse]) error {
 	return status.Error(codes.Unimplemented, "method RestoreVolume not implemented")
+}
+
+func (UnimplementedVolumeServiceServer) CreateVolumeSnapshot(context.Context, *v1.CreateVolumeSnapshotRequest) (*v1.CreateVolumeSnapshotResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method CreateVolumeSnapshot not implemented")
+}
+
+func (UnimplementedVolumeServiceServer) ListVolumeSnapshots(context.Context, *v1.ListVolumeSnapshotsRequest) (*v1.ListVolumeSnapshotsResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ListVolumeSnapshots not implemented")
+}
+
+func (UnimplementedVolumeServiceServer) RemoveVolumeSnapshot(context.Context, *v1.RemoveVolumeSnapshotRequest) (*v1.RemoveVolumeSnapshotResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method RemoveVolumeSnapshot not implemented")
+}
+
+func (UnimplementedVolumeServiceServer) RestoreVolumeSnapshot(context.Context, *v1.RestoreVolumeSnapshotRequest) (*v1.RestoreVolumeSnapshotResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method RestoreVolumeSnapshot not implemented")
 }
 func (UnimplementedVolumeServiceServer) mustEmbedUnimplementedVolumeServiceServer() {}
 func (UnimplementedVolumeServiceServer) testEmbeddedByValue()                       {}
@@ -436,6 +513,78 @@ func _VolumeService_RestoreVolume_Handler(srv interface{}, stream grpc.ServerStr
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type VolumeService_RestoreVolumeServer = grpc.ClientStreamingServer[RestoreVolumeRequest, RestoreVolumeResponse]
 
+func _VolumeService_CreateVolumeSnapshot_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(v1.CreateVolumeSnapshotRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(VolumeServiceServer).CreateVolumeSnapshot(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: VolumeService_CreateVolumeSnapshot_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(VolumeServiceServer).CreateVolumeSnapshot(ctx, req.(*v1.CreateVolumeSnapshotRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _VolumeService_ListVolumeSnapshots_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(v1.ListVolumeSnapshotsRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(VolumeServiceServer).ListVolumeSnapshots(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: VolumeService_ListVolumeSnapshots_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(VolumeServiceServer).ListVolumeSnapshots(ctx, req.(*v1.ListVolumeSnapshotsRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _VolumeService_RemoveVolumeSnapshot_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(v1.RemoveVolumeSnapshotRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(VolumeServiceServer).RemoveVolumeSnapshot(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: VolumeService_RemoveVolumeSnapshot_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(VolumeServiceServer).RemoveVolumeSnapshot(ctx, req.(*v1.RemoveVolumeSnapshotRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _VolumeService_RestoreVolumeSnapshot_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(v1.RestoreVolumeSnapshotRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(VolumeServiceServer).RestoreVolumeSnapshot(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: VolumeService_RestoreVolumeSnapshot_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(VolumeServiceServer).RestoreVolumeSnapshot(ctx, req.(*v1.RestoreVolumeSnapshotRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // VolumeService_ServiceDesc is the grpc.ServiceDesc for VolumeService service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -474,6 +623,22 @@ var VolumeService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "ChooseVolumeCopy",
 			Handler:    _VolumeService_ChooseVolumeCopy_Handler,
+		},
+		{
+			MethodName: "CreateVolumeSnapshot",
+			Handler:    _VolumeService_CreateVolumeSnapshot_Handler,
+		},
+		{
+			MethodName: "ListVolumeSnapshots",
+			Handler:    _VolumeService_ListVolumeSnapshots_Handler,
+		},
+		{
+			MethodName: "RemoveVolumeSnapshot",
+			Handler:    _VolumeService_RemoveVolumeSnapshot_Handler,
+		},
+		{
+			MethodName: "RestoreVolumeSnapshot",
+			Handler:    _VolumeService_RestoreVolumeSnapshot_Handler,
 		},
 	},
 	Streams: []grpc.StreamDesc{

@@ -15,6 +15,7 @@ import (
 	v1 "github.com/muster/muster/proto/cluster/v1"
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
+	durationpb "google.golang.org/protobuf/types/known/durationpb"
 )
 
 const (
@@ -83,7 +84,13 @@ type ExportVolumeRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	// live allows tasks to use the volume during the backup.
-	Live          bool `protobuf:"varint,2,opt,name=live,proto3" json:"live,omitempty"`
+	Live bool `protobuf:"varint,2,opt,name=live,proto3" json:"live,omitempty"`
+	// snapshot reads from a temporary snapshot, so that tasks can use the volume during the backup.
+	Snapshot bool `protobuf:"varint,3,opt,name=snapshot,proto3" json:"snapshot,omitempty"`
+	// from_snapshot is the name or ID of an existing snapshot to read. It, snapshot and live exclude each other.
+	FromSnapshot string `protobuf:"bytes,4,opt,name=from_snapshot,json=fromSnapshot,proto3" json:"from_snapshot,omitempty"`
+	// max_pause is as in CreateVolumeSnapshotRequest.
+	MaxPause      *durationpb.Duration `protobuf:"bytes,5,opt,name=max_pause,json=maxPause,proto3" json:"max_pause,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -130,6 +137,27 @@ func (x *ExportVolumeRequest) GetLive() bool {
 		return x.Live
 	}
 	return false
+}
+
+func (x *ExportVolumeRequest) GetSnapshot() bool {
+	if x != nil {
+		return x.Snapshot
+	}
+	return false
+}
+
+func (x *ExportVolumeRequest) GetFromSnapshot() string {
+	if x != nil {
+		return x.FromSnapshot
+	}
+	return ""
+}
+
+func (x *ExportVolumeRequest) GetMaxPause() *durationpb.Duration {
+	if x != nil {
+		return x.MaxPause
+	}
+	return nil
 }
 
 type ExportVolumeResponse struct {
@@ -277,10 +305,15 @@ func (*ImportVolumeResponse) Descriptor() ([]byte, []int) {
 }
 
 type FetchVolumeRequest struct {
-	state         protoimpl.MessageState  `protogen:"open.v1"`
-	Name          string                  `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	MoveId        string                  `protobuf:"bytes,2,opt,name=move_id,json=moveId,proto3" json:"move_id,omitempty"`
-	Pass          FetchVolumeRequest_Pass `protobuf:"varint,3,opt,name=pass,proto3,enum=node.v1.FetchVolumeRequest_Pass" json:"pass,omitempty"`
+	state  protoimpl.MessageState  `protogen:"open.v1"`
+	Name   string                  `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	MoveId string                  `protobuf:"bytes,2,opt,name=move_id,json=moveId,proto3" json:"move_id,omitempty"`
+	Pass   FetchVolumeRequest_Pass `protobuf:"varint,3,opt,name=pass,proto3,enum=node.v1.FetchVolumeRequest_Pass" json:"pass,omitempty"`
+	// changed_blocks requests the blocks that differ from base_version, instead of a tar archive. A BASE pass then
+	// includes the files that are being written. Older nodes ignore the field, and send an archive.
+	ChangedBlocks bool `protobuf:"varint,4,opt,name=changed_blocks,json=changedBlocks,proto3" json:"changed_blocks,omitempty"`
+	// base_version identifies the content that the caller has. If the node has no index of it, all blocks are sent.
+	BaseVersion   string `protobuf:"bytes,5,opt,name=base_version,json=baseVersion,proto3" json:"base_version,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -336,6 +369,20 @@ func (x *FetchVolumeRequest) GetPass() FetchVolumeRequest_Pass {
 	return FetchVolumeRequest_PASS_UNSPECIFIED
 }
 
+func (x *FetchVolumeRequest) GetChangedBlocks() bool {
+	if x != nil {
+		return x.ChangedBlocks
+	}
+	return false
+}
+
+func (x *FetchVolumeRequest) GetBaseVersion() string {
+	if x != nil {
+		return x.BaseVersion
+	}
+	return ""
+}
+
 type FetchVolumeResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Data          []byte                 `protobuf:"bytes,1,opt,name=data,proto3" json:"data,omitempty"`
@@ -384,21 +431,26 @@ var File_node_v1_volume_proto protoreflect.FileDescriptor
 
 const file_node_v1_volume_proto_rawDesc = "" +
 	"\n" +
-	"\x14node/v1/volume.proto\x12\anode.v1\x1a\x13call/v1/audit.proto\x1a\x12call/v1/call.proto\x1a\x17cluster/v1/volume.proto\"C\n" +
+	"\x14node/v1/volume.proto\x12\anode.v1\x1a\x13call/v1/audit.proto\x1a\x12call/v1/call.proto\x1a\x17cluster/v1/volume.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x16node/v1/snapshot.proto\"\xbc\x01\n" +
 	"\x13ExportVolumeRequest\x12\x18\n" +
 	"\x04name\x18\x01 \x01(\tB\x04\xe0\xf3\x18\x01R\x04name\x12\x12\n" +
-	"\x04live\x18\x02 \x01(\bR\x04live\"/\n" +
+	"\x04live\x18\x02 \x01(\bR\x04live\x12\x1a\n" +
+	"\bsnapshot\x18\x03 \x01(\bR\bsnapshot\x12#\n" +
+	"\rfrom_snapshot\x18\x04 \x01(\tR\ffromSnapshot\x126\n" +
+	"\tmax_pause\x18\x05 \x01(\v2\x19.google.protobuf.DurationR\bmaxPause\"/\n" +
 	"\x14ExportVolumeResponse\x12\x17\n" +
 	"\x04data\x18\x01 \x01(\fB\x03\x80\x01\x01R\x04data\"t\n" +
 	"\x13ImportVolumeRequest\x12*\n" +
 	"\x06volume\x18\x01 \x01(\v2\x12.cluster.v1.VolumeR\x06volume\x12\x18\n" +
 	"\areplace\x18\x02 \x01(\bR\areplace\x12\x17\n" +
 	"\x04data\x18\x03 \x01(\fB\x03\x80\x01\x01R\x04data\"\x16\n" +
-	"\x14ImportVolumeResponse\"\xd5\x01\n" +
+	"\x14ImportVolumeResponse\"\x9f\x02\n" +
 	"\x12FetchVolumeRequest\x12\x18\n" +
 	"\x04name\x18\x01 \x01(\tB\x04\xe0\xf3\x18\x01R\x04name\x12\x1d\n" +
 	"\amove_id\x18\x02 \x01(\tB\x04\xe0\xf3\x18\x01R\x06moveId\x12:\n" +
-	"\x04pass\x18\x03 \x01(\x0e2 .node.v1.FetchVolumeRequest.PassB\x04\xe0\xf3\x18\x01R\x04pass\"J\n" +
+	"\x04pass\x18\x03 \x01(\x0e2 .node.v1.FetchVolumeRequest.PassB\x04\xe0\xf3\x18\x01R\x04pass\x12%\n" +
+	"\x0echanged_blocks\x18\x04 \x01(\bR\rchangedBlocks\x12!\n" +
+	"\fbase_version\x18\x05 \x01(\tR\vbaseVersion\"J\n" +
 	"\x04Pass\x12\x14\n" +
 	"\x10PASS_UNSPECIFIED\x10\x00\x12\r\n" +
 	"\tPASS_BASE\x10\x01\x12\x0e\n" +
@@ -406,11 +458,15 @@ const file_node_v1_volume_proto_rawDesc = "" +
 	"PASS_DELTA\x10\x02\x12\r\n" +
 	"\tPASS_FULL\x10\x03\".\n" +
 	"\x13FetchVolumeResponse\x12\x17\n" +
-	"\x04data\x18\x01 \x01(\fB\x03\x80\x01\x01R\x04data2\xaf\x02\n" +
+	"\x04data\x18\x01 \x01(\fB\x03\x80\x01\x01R\x04data2\xff\x05\n" +
 	"\x11VolumeDataService\x12`\n" +
 	"\fExportVolume\x12\x1c.node.v1.ExportVolumeRequest\x1a\x1d.node.v1.ExportVolumeResponse\"\x11\xc8\xf3\x18\x01\xd0\xf3\x18\x02\xda\xf3\x18\x01\x03\x80\xf6\x18\x010\x01\x12\\\n" +
 	"\fImportVolume\x12\x1c.node.v1.ImportVolumeRequest\x1a\x1d.node.v1.ImportVolumeResponse\"\r\xc8\xf3\x18\x02\xd0\xf3\x18\x02\xda\xf3\x18\x01\x03(\x01\x12Z\n" +
-	"\vFetchVolume\x12\x1b.node.v1.FetchVolumeRequest\x1a\x1c.node.v1.FetchVolumeResponse\"\x0e\xc8\xf3\x18\x01\xd0\xf3\x18\x02\xda\xf3\x18\x02\x02\x030\x01B\x86\x01\n" +
+	"\vFetchVolume\x12\x1b.node.v1.FetchVolumeRequest\x1a\x1c.node.v1.FetchVolumeResponse\"\x0e\xc8\xf3\x18\x01\xd0\xf3\x18\x02\xda\xf3\x18\x02\x02\x030\x01\x12r\n" +
+	"\x14CreateVolumeSnapshot\x12$.node.v1.CreateVolumeSnapshotRequest\x1a%.node.v1.CreateVolumeSnapshotResponse\"\r\xc8\xf3\x18\x02\xd0\xf3\x18\x02\xda\xf3\x18\x01\x03\x12o\n" +
+	"\x13ListVolumeSnapshots\x12#.node.v1.ListVolumeSnapshotsRequest\x1a$.node.v1.ListVolumeSnapshotsResponse\"\r\xc8\xf3\x18\x01\xd0\xf3\x18\x02\xda\xf3\x18\x01\x03\x12r\n" +
+	"\x14RemoveVolumeSnapshot\x12$.node.v1.RemoveVolumeSnapshotRequest\x1a%.node.v1.RemoveVolumeSnapshotResponse\"\r\xc8\xf3\x18\x02\xd0\xf3\x18\x02\xda\xf3\x18\x01\x03\x12u\n" +
+	"\x15RestoreVolumeSnapshot\x12%.node.v1.RestoreVolumeSnapshotRequest\x1a&.node.v1.RestoreVolumeSnapshotResponse\"\r\xc8\xf3\x18\x02\xd0\xf3\x18\x02\xda\xf3\x18\x01\x03B\x86\x01\n" +
 	"\vcom.node.v1B\vVolumeProtoP\x01Z-github.com/muster/muster/proto/node/v1;nodev1\xa2\x02\x03NXX\xaa\x02\aNode.V1\xca\x02\aNode\\V1\xe2\x02\x13Node\\V1\\GPBMetadata\xea\x02\bNode::V1b\x06proto3"
 
 var (
@@ -429,31 +485,49 @@ var (
 	file_node_v1_volume_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
 	file_node_v1_volume_proto_msgTypes  = make([]protoimpl.MessageInfo, 6)
 	file_node_v1_volume_proto_goTypes   = []any{
-		FetchVolumeRequest_Pass(0),   // 0: node.v1.FetchVolumeRequest.Pass
-		(*ExportVolumeRequest)(nil),  // 1: node.v1.ExportVolumeRequest
-		(*ExportVolumeResponse)(nil), // 2: node.v1.ExportVolumeResponse
-		(*ImportVolumeRequest)(nil),  // 3: node.v1.ImportVolumeRequest
-		(*ImportVolumeResponse)(nil), // 4: node.v1.ImportVolumeResponse
-		(*FetchVolumeRequest)(nil),   // 5: node.v1.FetchVolumeRequest
-		(*FetchVolumeResponse)(nil),  // 6: node.v1.FetchVolumeResponse
-		(*v1.Volume)(nil),            // 7: cluster.v1.Volume
+		FetchVolumeRequest_Pass(0),            // 0: node.v1.FetchVolumeRequest.Pass
+		(*ExportVolumeRequest)(nil),           // 1: node.v1.ExportVolumeRequest
+		(*ExportVolumeResponse)(nil),          // 2: node.v1.ExportVolumeResponse
+		(*ImportVolumeRequest)(nil),           // 3: node.v1.ImportVolumeRequest
+		(*ImportVolumeResponse)(nil),          // 4: node.v1.ImportVolumeResponse
+		(*FetchVolumeRequest)(nil),            // 5: node.v1.FetchVolumeRequest
+		(*FetchVolumeResponse)(nil),           // 6: node.v1.FetchVolumeResponse
+		(*durationpb.Duration)(nil),           // 7: google.protobuf.Duration
+		(*v1.Volume)(nil),                     // 8: cluster.v1.Volume
+		(*CreateVolumeSnapshotRequest)(nil),   // 9: node.v1.CreateVolumeSnapshotRequest
+		(*ListVolumeSnapshotsRequest)(nil),    // 10: node.v1.ListVolumeSnapshotsRequest
+		(*RemoveVolumeSnapshotRequest)(nil),   // 11: node.v1.RemoveVolumeSnapshotRequest
+		(*RestoreVolumeSnapshotRequest)(nil),  // 12: node.v1.RestoreVolumeSnapshotRequest
+		(*CreateVolumeSnapshotResponse)(nil),  // 13: node.v1.CreateVolumeSnapshotResponse
+		(*ListVolumeSnapshotsResponse)(nil),   // 14: node.v1.ListVolumeSnapshotsResponse
+		(*RemoveVolumeSnapshotResponse)(nil),  // 15: node.v1.RemoveVolumeSnapshotResponse
+		(*RestoreVolumeSnapshotResponse)(nil), // 16: node.v1.RestoreVolumeSnapshotResponse
 	}
 )
 
 var file_node_v1_volume_proto_depIdxs = []int32{
-	7, // 0: node.v1.ImportVolumeRequest.volume:type_name -> cluster.v1.Volume
-	0, // 1: node.v1.FetchVolumeRequest.pass:type_name -> node.v1.FetchVolumeRequest.Pass
-	1, // 2: node.v1.VolumeDataService.ExportVolume:input_type -> node.v1.ExportVolumeRequest
-	3, // 3: node.v1.VolumeDataService.ImportVolume:input_type -> node.v1.ImportVolumeRequest
-	5, // 4: node.v1.VolumeDataService.FetchVolume:input_type -> node.v1.FetchVolumeRequest
-	2, // 5: node.v1.VolumeDataService.ExportVolume:output_type -> node.v1.ExportVolumeResponse
-	4, // 6: node.v1.VolumeDataService.ImportVolume:output_type -> node.v1.ImportVolumeResponse
-	6, // 7: node.v1.VolumeDataService.FetchVolume:output_type -> node.v1.FetchVolumeResponse
-	5, // [5:8] is the sub-list for method output_type
-	2, // [2:5] is the sub-list for method input_type
-	2, // [2:2] is the sub-list for extension type_name
-	2, // [2:2] is the sub-list for extension extendee
-	0, // [0:2] is the sub-list for field type_name
+	7,  // 0: node.v1.ExportVolumeRequest.max_pause:type_name -> google.protobuf.Duration
+	8,  // 1: node.v1.ImportVolumeRequest.volume:type_name -> cluster.v1.Volume
+	0,  // 2: node.v1.FetchVolumeRequest.pass:type_name -> node.v1.FetchVolumeRequest.Pass
+	1,  // 3: node.v1.VolumeDataService.ExportVolume:input_type -> node.v1.ExportVolumeRequest
+	3,  // 4: node.v1.VolumeDataService.ImportVolume:input_type -> node.v1.ImportVolumeRequest
+	5,  // 5: node.v1.VolumeDataService.FetchVolume:input_type -> node.v1.FetchVolumeRequest
+	9,  // 6: node.v1.VolumeDataService.CreateVolumeSnapshot:input_type -> node.v1.CreateVolumeSnapshotRequest
+	10, // 7: node.v1.VolumeDataService.ListVolumeSnapshots:input_type -> node.v1.ListVolumeSnapshotsRequest
+	11, // 8: node.v1.VolumeDataService.RemoveVolumeSnapshot:input_type -> node.v1.RemoveVolumeSnapshotRequest
+	12, // 9: node.v1.VolumeDataService.RestoreVolumeSnapshot:input_type -> node.v1.RestoreVolumeSnapshotRequest
+	2,  // 10: node.v1.VolumeDataService.ExportVolume:output_type -> node.v1.ExportVolumeResponse
+	4,  // 11: node.v1.VolumeDataService.ImportVolume:output_type -> node.v1.ImportVolumeResponse
+	6,  // 12: node.v1.VolumeDataService.FetchVolume:output_type -> node.v1.FetchVolumeResponse
+	13, // 13: node.v1.VolumeDataService.CreateVolumeSnapshot:output_type -> node.v1.CreateVolumeSnapshotResponse
+	14, // 14: node.v1.VolumeDataService.ListVolumeSnapshots:output_type -> node.v1.ListVolumeSnapshotsResponse
+	15, // 15: node.v1.VolumeDataService.RemoveVolumeSnapshot:output_type -> node.v1.RemoveVolumeSnapshotResponse
+	16, // 16: node.v1.VolumeDataService.RestoreVolumeSnapshot:output_type -> node.v1.RestoreVolumeSnapshotResponse
+	10, // [10:17] is the sub-list for method output_type
+	3,  // [3:10] is the sub-list for method input_type
+	3,  // [3:3] is the sub-list for extension type_name
+	3,  // [3:3] is the sub-list for extension extendee
+	0,  // [0:3] is the sub-list for field type_name
 }
 
 func init() { file_node_v1_volume_proto_init() }
@@ -461,6 +535,7 @@ func file_node_v1_volume_proto_init() {
 	if File_node_v1_volume_proto != nil {
 		return
 	}
+	file_node_v1_snapshot_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

@@ -20,9 +20,13 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
-	VolumeDataService_ExportVolume_FullMethodName = "/node.v1.VolumeDataService/ExportVolume"
-	VolumeDataService_ImportVolume_FullMethodName = "/node.v1.VolumeDataService/ImportVolume"
-	VolumeDataService_FetchVolume_FullMethodName  = "/node.v1.VolumeDataService/FetchVolume"
+	VolumeDataService_ExportVolume_FullMethodName          = "/node.v1.VolumeDataService/ExportVolume"
+	VolumeDataService_ImportVolume_FullMethodName          = "/node.v1.VolumeDataService/ImportVolume"
+	VolumeDataService_FetchVolume_FullMethodName           = "/node.v1.VolumeDataService/FetchVolume"
+	VolumeDataService_CreateVolumeSnapshot_FullMethodName  = "/node.v1.VolumeDataService/CreateVolumeSnapshot"
+	VolumeDataService_ListVolumeSnapshots_FullMethodName   = "/node.v1.VolumeDataService/ListVolumeSnapshots"
+	VolumeDataService_RemoveVolumeSnapshot_FullMethodName  = "/node.v1.VolumeDataService/RemoveVolumeSnapshot"
+	VolumeDataService_RestoreVolumeSnapshot_FullMethodName = "/node.v1.VolumeDataService/RestoreVolumeSnapshot"
 )
 
 // VolumeDataServiceClient is the client API for VolumeDataService service.
@@ -37,6 +41,14 @@ type VolumeDataServiceClient interface {
 	ImportVolume(ctx context.Context, opts ...grpc.CallOption) (grpc.ClientStreamingClient[ImportVolumeRequest, ImportVolumeResponse], error)
 	// FetchVolume streams one pass of a move. Only the target of that move may call it.
 	FetchVolume(ctx context.Context, in *FetchVolumeRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[FetchVolumeResponse], error)
+	// CreateVolumeSnapshot captures volumes while their writers are frozen.
+	CreateVolumeSnapshot(ctx context.Context, in *CreateVolumeSnapshotRequest, opts ...grpc.CallOption) (*CreateVolumeSnapshotResponse, error)
+	// ListVolumeSnapshots lists the snapshots of one volume or of all volumes.
+	ListVolumeSnapshots(ctx context.Context, in *ListVolumeSnapshotsRequest, opts ...grpc.CallOption) (*ListVolumeSnapshotsResponse, error)
+	// RemoveVolumeSnapshot deletes a snapshot.
+	RemoveVolumeSnapshot(ctx context.Context, in *RemoveVolumeSnapshotRequest, opts ...grpc.CallOption) (*RemoveVolumeSnapshotResponse, error)
+	// RestoreVolumeSnapshot replaces the content of volumes with a snapshot, or creates volumes from it.
+	RestoreVolumeSnapshot(ctx context.Context, in *RestoreVolumeSnapshotRequest, opts ...grpc.CallOption) (*RestoreVolumeSnapshotResponse, error)
 }
 
 type volumeDataServiceClient struct {
@@ -98,6 +110,46 @@ func (c *volumeDataServiceClient) FetchVolume(ctx context.Context, in *FetchVolu
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type VolumeDataService_FetchVolumeClient = grpc.ServerStreamingClient[FetchVolumeResponse]
 
+func (c *volumeDataServiceClient) CreateVolumeSnapshot(ctx context.Context, in *CreateVolumeSnapshotRequest, opts ...grpc.CallOption) (*CreateVolumeSnapshotResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(CreateVolumeSnapshotResponse)
+	err := c.cc.Invoke(ctx, VolumeDataService_CreateVolumeSnapshot_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *volumeDataServiceClient) ListVolumeSnapshots(ctx context.Context, in *ListVolumeSnapshotsRequest, opts ...grpc.CallOption) (*ListVolumeSnapshotsResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ListVolumeSnapshotsResponse)
+	err := c.cc.Invoke(ctx, VolumeDataService_ListVolumeSnapshots_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *volumeDataServiceClient) RemoveVolumeSnapshot(ctx context.Context, in *RemoveVolumeSnapshotRequest, opts ...grpc.CallOption) (*RemoveVolumeSnapshotResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(RemoveVolumeSnapshotResponse)
+	err := c.cc.Invoke(ctx, VolumeDataService_RemoveVolumeSnapshot_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *volumeDataServiceClient) RestoreVolumeSnapshot(ctx context.Context, in *RestoreVolumeSnapshotRequest, opts ...grpc.CallOption) (*RestoreVolumeSnapshotResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(RestoreVolumeSnapshotResponse)
+	err := c.cc.Invoke(ctx, VolumeDataService_RestoreVolumeSnapshot_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // VolumeDataServiceServer is the server API for VolumeDataService service.
 // All implementations must embed UnimplementedVolumeDataServiceServer
 // for forward compatibility.
@@ -110,6 +162,14 @@ type VolumeDataServiceServer interface {
 	ImportVolume(grpc.ClientStreamingServer[ImportVolumeRequest, ImportVolumeResponse]) error
 	// FetchVolume streams one pass of a move. Only the target of that move may call it.
 	FetchVolume(*FetchVolumeRequest, grpc.ServerStreamingServer[FetchVolumeResponse]) error
+	// CreateVolumeSnapshot captures volumes while their writers are frozen.
+	CreateVolumeSnapshot(context.Context, *CreateVolumeSnapshotRequest) (*CreateVolumeSnapshotResponse, error)
+	// ListVolumeSnapshots lists the snapshots of one volume or of all volumes.
+	ListVolumeSnapshots(context.Context, *ListVolumeSnapshotsRequest) (*ListVolumeSnapshotsResponse, error)
+	// RemoveVolumeSnapshot deletes a snapshot.
+	RemoveVolumeSnapshot(context.Context, *RemoveVolumeSnapshotRequest) (*RemoveVolumeSnapshotResponse, error)
+	// RestoreVolumeSnapshot replaces the content of volumes with a snapshot, or creates volumes from it.
+	RestoreVolumeSnapshot(context.Context, *RestoreVolumeSnapshotRequest) (*RestoreVolumeSnapshotResponse, error)
 	mustEmbedUnimplementedVolumeDataServiceServer()
 }
 
@@ -130,6 +190,22 @@ func (UnimplementedVolumeDataServiceServer) ImportVolume(grpc.ClientStreamingSer
 
 func (UnimplementedVolumeDataServiceServer) FetchVolume(*FetchVolumeRequest, grpc.ServerStreamingServer[FetchVolumeResponse]) error {
 	return status.Error(codes.Unimplemented, "method FetchVolume not implemented")
+}
+
+func (UnimplementedVolumeDataServiceServer) CreateVolumeSnapshot(context.Context, *CreateVolumeSnapshotRequest) (*CreateVolumeSnapshotResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method CreateVolumeSnapshot not implemented")
+}
+
+func (UnimplementedVolumeDataServiceServer) ListVolumeSnapshots(context.Context, *ListVolumeSnapshotsRequest) (*ListVolumeSnapshotsResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ListVolumeSnapshots not implemented")
+}
+
+func (UnimplementedVolumeDataServiceServer) RemoveVolumeSnapshot(context.Context, *RemoveVolumeSnapshotRequest) (*RemoveVolumeSnapshotResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method RemoveVolumeSnapshot not implemented")
+}
+
+func (UnimplementedVolumeDataServiceServer) RestoreVolumeSnapshot(context.Context, *RestoreVolumeSnapshotRequest) (*RestoreVolumeSnapshotResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method RestoreVolumeSnapshot not implemented")
 }
 func (UnimplementedVolumeDataServiceServer) mustEmbedUnimplementedVolumeDataServiceServer() {}
 func (UnimplementedVolumeDataServiceServer) testEmbeddedByValue()                           {}
@@ -181,13 +257,102 @@ func _VolumeDataService_FetchVolume_Handler(srv interface{}, stream grpc.ServerS
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type VolumeDataService_FetchVolumeServer = grpc.ServerStreamingServer[FetchVolumeResponse]
 
+func _VolumeDataService_CreateVolumeSnapshot_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(CreateVolumeSnapshotRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(VolumeDataServiceServer).CreateVolumeSnapshot(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: VolumeDataService_CreateVolumeSnapshot_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(VolumeDataServiceServer).CreateVolumeSnapshot(ctx, req.(*CreateVolumeSnapshotRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _VolumeDataService_ListVolumeSnapshots_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ListVolumeSnapshotsRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(VolumeDataServiceServer).ListVolumeSnapshots(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: VolumeDataService_ListVolumeSnapshots_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(VolumeDataServiceServer).ListVolumeSnapshots(ctx, req.(*ListVolumeSnapshotsRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _VolumeDataService_RemoveVolumeSnapshot_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(RemoveVolumeSnapshotRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(VolumeDataServiceServer).RemoveVolumeSnapshot(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: VolumeDataService_RemoveVolumeSnapshot_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(VolumeDataServiceServer).RemoveVolumeSnapshot(ctx, req.(*RemoveVolumeSnapshotRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _VolumeDataService_RestoreVolumeSnapshot_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(RestoreVolumeSnapshotRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(VolumeDataServiceServer).RestoreVolumeSnapshot(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: VolumeDataService_RestoreVolumeSnapshot_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(VolumeDataServiceServer).RestoreVolumeSnapshot(ctx, req.(*RestoreVolumeSnapshotRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // VolumeDataService_ServiceDesc is the grpc.ServiceDesc for VolumeDataService service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
 var VolumeDataService_ServiceDesc = grpc.ServiceDesc{
 	ServiceName: "node.v1.VolumeDataService",
 	HandlerType: (*VolumeDataServiceServer)(nil),
-	Methods:     []grpc.MethodDesc{},
+	Methods: []grpc.MethodDesc{
+		{
+			MethodName: "CreateVolumeSnapshot",
+			Handler:    _VolumeDataService_CreateVolumeSnapshot_Handler,
+		},
+		{
+			MethodName: "ListVolumeSnapshots",
+			Handler:    _VolumeDataService_ListVolumeSnapshots_Handler,
+		},
+		{
+			MethodName: "RemoveVolumeSnapshot",
+			Handler:    _VolumeDataService_RemoveVolumeSnapshot_Handler,
+		},
+		{
+			MethodName: "RestoreVolumeSnapshot",
+			Handler:    _VolumeDataService_RestoreVolumeSnapshot_Handler,
+		},
+	},
 	Streams: []grpc.StreamDesc{
 		{
 			StreamName:    "ExportVolume",

@@ -171,6 +171,10 @@ type Change struct {
 	//	*Change_StartVolumeMove
 	//	*Change_AdvanceVolumeMove
 	//	*Change_ChooseVolumeCopy
+	//	*Change_SetVolumeStatus
+	//	*Change_PutVolumeRestores
+	//	*Change_SetDataRestore
+	//	*Change_RemoveVolumeCopy
 	//	*Change_PutEndpoint
 	//	*Change_DeleteEndpoint
 	//	*Change_CreateRouteKeys
@@ -182,6 +186,8 @@ type Change struct {
 	//	*Change_DeleteReceiver
 	//	*Change_QueueNotifications
 	//	*Change_RecordDelivery
+	//	*Change_CreateBackupKey
+	//	*Change_PutBackupSet
 	//	*Change_Note
 	Kind          isChange_Kind `protobuf_oneof:"kind"`
 	unknownFields protoimpl.UnknownFields
@@ -603,6 +609,42 @@ func (x *Change) GetChooseVolumeCopy() *ChooseVolumeCopy {
 	return nil
 }
 
+func (x *Change) GetSetVolumeStatus() *SetVolumeStatus {
+	if x != nil {
+		if x, ok := x.Kind.(*Change_SetVolumeStatus); ok {
+			return x.SetVolumeStatus
+		}
+	}
+	return nil
+}
+
+func (x *Change) GetPutVolumeRestores() *PutVolumeRestores {
+	if x != nil {
+		if x, ok := x.Kind.(*Change_PutVolumeRestores); ok {
+			return x.PutVolumeRestores
+		}
+	}
+	return nil
+}
+
+func (x *Change) GetSetDataRestore() *SetDataRestore {
+	if x != nil {
+		if x, ok := x.Kind.(*Change_SetDataRestore); ok {
+			return x.SetDataRestore
+		}
+	}
+	return nil
+}
+
+func (x *Change) GetRemoveVolumeCopy() *RemoveVolumeCopy {
+	if x != nil {
+		if x, ok := x.Kind.(*Change_RemoveVolumeCopy); ok {
+			return x.RemoveVolumeCopy
+		}
+	}
+	return nil
+}
+
 func (x *Change) GetPutEndpoint() *PutEndpoint {
 	if x != nil {
 		if x, ok := x.Kind.(*Change_PutEndpoint); ok {
@@ -697,6 +739,24 @@ func (x *Change) GetRecordDelivery() *RecordDelivery {
 	if x != nil {
 		if x, ok := x.Kind.(*Change_RecordDelivery); ok {
 			return x.RecordDelivery
+		}
+	}
+	return nil
+}
+
+func (x *Change) GetCreateBackupKey() *CreateBackupKey {
+	if x != nil {
+		if x, ok := x.Kind.(*Change_CreateBackupKey); ok {
+			return x.CreateBackupKey
+		}
+	}
+	return nil
+}
+
+func (x *Change) GetPutBackupSet() *PutBackupSet {
+	if x != nil {
+		if x, ok := x.Kind.(*Change_PutBackupSet); ok {
+			return x.PutBackupSet
 		}
 	}
 	return nil
@@ -883,6 +943,22 @@ type Change_ChooseVolumeCopy struct {
 	ChooseVolumeCopy *ChooseVolumeCopy `protobuf:"bytes,180,opt,name=choose_volume_copy,json=chooseVolumeCopy,proto3,oneof"`
 }
 
+type Change_SetVolumeStatus struct {
+	SetVolumeStatus *SetVolumeStatus `protobuf:"bytes,280,opt,name=set_volume_status,json=setVolumeStatus,proto3,oneof"`
+}
+
+type Change_PutVolumeRestores struct {
+	PutVolumeRestores *PutVolumeRestores `protobuf:"bytes,310,opt,name=put_volume_restores,json=putVolumeRestores,proto3,oneof"`
+}
+
+type Change_SetDataRestore struct {
+	SetDataRestore *SetDataRestore `protobuf:"bytes,311,opt,name=set_data_restore,json=setDataRestore,proto3,oneof"`
+}
+
+type Change_RemoveVolumeCopy struct {
+	RemoveVolumeCopy *RemoveVolumeCopy `protobuf:"bytes,295,opt,name=remove_volume_copy,json=removeVolumeCopy,proto3,oneof"`
+}
+
 type Change_PutEndpoint struct {
 	PutEndpoint *PutEndpoint `protobuf:"bytes,190,opt,name=put_endpoint,json=putEndpoint,proto3,oneof"`
 }
@@ -925,6 +1001,14 @@ type Change_QueueNotifications struct {
 
 type Change_RecordDelivery struct {
 	RecordDelivery *RecordDelivery `protobuf:"bytes,273,opt,name=record_delivery,json=recordDelivery,proto3,oneof"`
+}
+
+type Change_CreateBackupKey struct {
+	CreateBackupKey *CreateBackupKey `protobuf:"bytes,350,opt,name=create_backup_key,json=createBackupKey,proto3,oneof"`
+}
+
+type Change_PutBackupSet struct {
+	PutBackupSet *PutBackupSet `protobuf:"bytes,351,opt,name=put_backup_set,json=putBackupSet,proto3,oneof"`
 }
 
 type Change_Note struct {
@@ -1016,6 +1100,14 @@ func (*Change_AdvanceVolumeMove) isChange_Kind() {}
 
 func (*Change_ChooseVolumeCopy) isChange_Kind() {}
 
+func (*Change_SetVolumeStatus) isChange_Kind() {}
+
+func (*Change_PutVolumeRestores) isChange_Kind() {}
+
+func (*Change_SetDataRestore) isChange_Kind() {}
+
+func (*Change_RemoveVolumeCopy) isChange_Kind() {}
+
 func (*Change_PutEndpoint) isChange_Kind() {}
 
 func (*Change_DeleteEndpoint) isChange_Kind() {}
@@ -1037,6 +1129,10 @@ func (*Change_DeleteReceiver) isChange_Kind() {}
 func (*Change_QueueNotifications) isChange_Kind() {}
 
 func (*Change_RecordDelivery) isChange_Kind() {}
+
+func (*Change_CreateBackupKey) isChange_Kind() {}
+
+func (*Change_PutBackupSet) isChange_Kind() {}
 
 func (*Change_Note) isChange_Kind() {}
 
@@ -2004,6 +2100,96 @@ func (x *RecordBackup) GetAttempt() *v12.BackupAttempt {
 	return nil
 }
 
+// CreateBackupKey stores ClusterSecrets.backup_key. It is skipped if the cluster has a key.
+type CreateBackupKey struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Key           []byte                 `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CreateBackupKey) Reset() {
+	*x = CreateBackupKey{}
+	mi := &file_raft_v1_command_proto_msgTypes[18]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CreateBackupKey) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CreateBackupKey) ProtoMessage() {}
+
+func (x *CreateBackupKey) ProtoReflect() protoreflect.Message {
+	mi := &file_raft_v1_command_proto_msgTypes[18]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CreateBackupKey.ProtoReflect.Descriptor instead.
+func (*CreateBackupKey) Descriptor() ([]byte, []int) {
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{18}
+}
+
+func (x *CreateBackupKey) GetKey() []byte {
+	if x != nil {
+		return x.Key
+	}
+	return nil
+}
+
+// PutBackupSet replaces the record that has the same name and version. A set without series is deleted.
+type PutBackupSet struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Set           *v12.BackupSet         `protobuf:"bytes,1,opt,name=set,proto3" json:"set,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PutBackupSet) Reset() {
+	*x = PutBackupSet{}
+	mi := &file_raft_v1_command_proto_msgTypes[19]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PutBackupSet) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PutBackupSet) ProtoMessage() {}
+
+func (x *PutBackupSet) ProtoReflect() protoreflect.Message {
+	mi := &file_raft_v1_command_proto_msgTypes[19]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PutBackupSet.ProtoReflect.Descriptor instead.
+func (*PutBackupSet) Descriptor() ([]byte, []int) {
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{19}
+}
+
+func (x *PutBackupSet) GetSet() *v12.BackupSet {
+	if x != nil {
+		return x.Set
+	}
+	return nil
+}
+
 // CreateRouteKeys stores the keys for the certificates of routes. It is skipped if the cluster has them already.
 type CreateRouteKeys struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -2014,7 +2200,7 @@ type CreateRouteKeys struct {
 
 func (x *CreateRouteKeys) Reset() {
 	*x = CreateRouteKeys{}
-	mi := &file_raft_v1_command_proto_msgTypes[18]
+	mi := &file_raft_v1_command_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2026,7 +2212,7 @@ func (x *CreateRouteKeys) String() string {
 func (*CreateRouteKeys) ProtoMessage() {}
 
 func (x *CreateRouteKeys) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[18]
+	mi := &file_raft_v1_command_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2039,7 +2225,7 @@ func (x *CreateRouteKeys) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateRouteKeys.ProtoReflect.Descriptor instead.
 func (*CreateRouteKeys) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{18}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *CreateRouteKeys) GetKeys() *v12.RouteKeys {
@@ -2062,7 +2248,7 @@ type SetCertificate struct {
 
 func (x *SetCertificate) Reset() {
 	*x = SetCertificate{}
-	mi := &file_raft_v1_command_proto_msgTypes[19]
+	mi := &file_raft_v1_command_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2074,7 +2260,7 @@ func (x *SetCertificate) String() string {
 func (*SetCertificate) ProtoMessage() {}
 
 func (x *SetCertificate) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[19]
+	mi := &file_raft_v1_command_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2087,7 +2273,7 @@ func (x *SetCertificate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetCertificate.ProtoReflect.Descriptor instead.
 func (*SetCertificate) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{19}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *SetCertificate) GetHost() string {
@@ -2128,7 +2314,7 @@ type SetRecovery struct {
 
 func (x *SetRecovery) Reset() {
 	*x = SetRecovery{}
-	mi := &file_raft_v1_command_proto_msgTypes[20]
+	mi := &file_raft_v1_command_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2140,7 +2326,7 @@ func (x *SetRecovery) String() string {
 func (*SetRecovery) ProtoMessage() {}
 
 func (x *SetRecovery) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[20]
+	mi := &file_raft_v1_command_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2153,7 +2339,7 @@ func (x *SetRecovery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetRecovery.ProtoReflect.Descriptor instead.
 func (*SetRecovery) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{20}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *SetRecovery) GetRecovery() *v12.Recovery {
@@ -2173,7 +2359,7 @@ type CancelVolumeOrders struct {
 
 func (x *CancelVolumeOrders) Reset() {
 	*x = CancelVolumeOrders{}
-	mi := &file_raft_v1_command_proto_msgTypes[21]
+	mi := &file_raft_v1_command_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2185,7 +2371,7 @@ func (x *CancelVolumeOrders) String() string {
 func (*CancelVolumeOrders) ProtoMessage() {}
 
 func (x *CancelVolumeOrders) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[21]
+	mi := &file_raft_v1_command_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2198,7 +2384,7 @@ func (x *CancelVolumeOrders) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelVolumeOrders.ProtoReflect.Descriptor instead.
 func (*CancelVolumeOrders) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{21}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{23}
 }
 
 // CreateVolume defines how nodes create a volume. It is rejected if the name is in use.
@@ -2213,7 +2399,7 @@ type CreateVolume struct {
 
 func (x *CreateVolume) Reset() {
 	*x = CreateVolume{}
-	mi := &file_raft_v1_command_proto_msgTypes[22]
+	mi := &file_raft_v1_command_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2225,7 +2411,7 @@ func (x *CreateVolume) String() string {
 func (*CreateVolume) ProtoMessage() {}
 
 func (x *CreateVolume) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[22]
+	mi := &file_raft_v1_command_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2238,7 +2424,7 @@ func (x *CreateVolume) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateVolume.ProtoReflect.Descriptor instead.
 func (*CreateVolume) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{22}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *CreateVolume) GetSpec() *v12.VolumeSpec {
@@ -2276,7 +2462,7 @@ type UpdateVolume struct {
 
 func (x *UpdateVolume) Reset() {
 	*x = UpdateVolume{}
-	mi := &file_raft_v1_command_proto_msgTypes[23]
+	mi := &file_raft_v1_command_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2288,7 +2474,7 @@ func (x *UpdateVolume) String() string {
 func (*UpdateVolume) ProtoMessage() {}
 
 func (x *UpdateVolume) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[23]
+	mi := &file_raft_v1_command_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2301,7 +2487,7 @@ func (x *UpdateVolume) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateVolume.ProtoReflect.Descriptor instead.
 func (*UpdateVolume) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{23}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *UpdateVolume) GetName() string {
@@ -2332,6 +2518,93 @@ func (x *UpdateVolume) GetAvailability() v12.VolumePolicy_Availability {
 	return v12.VolumePolicy_Availability(0)
 }
 
+// SetVolumeStatus replaces one of the fields of a volume's record that the managers maintain. It creates the record of
+// a volume that only nodes have reported.
+type SetVolumeStatus struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// version, if set, must be the version of the record, or 0 if there is no record.
+	Version *uint64 `protobuf:"varint,2,opt,name=version,proto3,oneof" json:"version,omitempty"`
+	// status is the new value of the Volume field with the same name. An empty message clears that field.
+	//
+	// Types that are valid to be assigned to Status:
+	//
+	//	*SetVolumeStatus_Standby
+	Status        isSetVolumeStatus_Status `protobuf_oneof:"status"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SetVolumeStatus) Reset() {
+	*x = SetVolumeStatus{}
+	mi := &file_raft_v1_command_proto_msgTypes[26]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SetVolumeStatus) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SetVolumeStatus) ProtoMessage() {}
+
+func (x *SetVolumeStatus) ProtoReflect() protoreflect.Message {
+	mi := &file_raft_v1_command_proto_msgTypes[26]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SetVolumeStatus.ProtoReflect.Descriptor instead.
+func (*SetVolumeStatus) Descriptor() ([]byte, []int) {
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{26}
+}
+
+func (x *SetVolumeStatus) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *SetVolumeStatus) GetVersion() uint64 {
+	if x != nil && x.Version != nil {
+		return *x.Version
+	}
+	return 0
+}
+
+func (x *SetVolumeStatus) GetStatus() isSetVolumeStatus_Status {
+	if x != nil {
+		return x.Status
+	}
+	return nil
+}
+
+func (x *SetVolumeStatus) GetStandby() *v12.VolumeStandby {
+	if x != nil {
+		if x, ok := x.Status.(*SetVolumeStatus_Standby); ok {
+			return x.Standby
+		}
+	}
+	return nil
+}
+
+type isSetVolumeStatus_Status interface {
+	isSetVolumeStatus_Status()
+}
+
+type SetVolumeStatus_Standby struct {
+	Standby *v12.VolumeStandby `protobuf:"bytes,5,opt,name=standby,proto3,oneof"`
+}
+
+func (*SetVolumeStatus_Standby) isSetVolumeStatus_Status() {}
+
 // StartVolumeMove starts a move. It is rejected unless the source is the only node with the volumes.
 type StartVolumeMove struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -2344,7 +2617,7 @@ type StartVolumeMove struct {
 
 func (x *StartVolumeMove) Reset() {
 	*x = StartVolumeMove{}
-	mi := &file_raft_v1_command_proto_msgTypes[24]
+	mi := &file_raft_v1_command_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2356,7 +2629,7 @@ func (x *StartVolumeMove) String() string {
 func (*StartVolumeMove) ProtoMessage() {}
 
 func (x *StartVolumeMove) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[24]
+	mi := &file_raft_v1_command_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2369,7 +2642,7 @@ func (x *StartVolumeMove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartVolumeMove.ProtoReflect.Descriptor instead.
 func (*StartVolumeMove) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{24}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *StartVolumeMove) GetNames() []string {
@@ -2400,7 +2673,7 @@ type AdvanceVolumeMove struct {
 
 func (x *AdvanceVolumeMove) Reset() {
 	*x = AdvanceVolumeMove{}
-	mi := &file_raft_v1_command_proto_msgTypes[25]
+	mi := &file_raft_v1_command_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2412,7 +2685,7 @@ func (x *AdvanceVolumeMove) String() string {
 func (*AdvanceVolumeMove) ProtoMessage() {}
 
 func (x *AdvanceVolumeMove) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[25]
+	mi := &file_raft_v1_command_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2425,7 +2698,7 @@ func (x *AdvanceVolumeMove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AdvanceVolumeMove.ProtoReflect.Descriptor instead.
 func (*AdvanceVolumeMove) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{25}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *AdvanceVolumeMove) GetId() string {
@@ -2456,6 +2729,96 @@ func (x *AdvanceVolumeMove) GetErr() string {
 	return ""
 }
 
+// PutVolumeRestores starts or advances the restores of volumes. A restore that is DONE supersedes the other copies.
+type PutVolumeRestores struct {
+	state         protoimpl.MessageState    `protogen:"open.v1"`
+	Items         []*PutVolumeRestores_Item `protobuf:"bytes,1,rep,name=items,proto3" json:"items,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PutVolumeRestores) Reset() {
+	*x = PutVolumeRestores{}
+	mi := &file_raft_v1_command_proto_msgTypes[29]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PutVolumeRestores) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PutVolumeRestores) ProtoMessage() {}
+
+func (x *PutVolumeRestores) ProtoReflect() protoreflect.Message {
+	mi := &file_raft_v1_command_proto_msgTypes[29]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PutVolumeRestores.ProtoReflect.Descriptor instead.
+func (*PutVolumeRestores) Descriptor() ([]byte, []int) {
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{29}
+}
+
+func (x *PutVolumeRestores) GetItems() []*PutVolumeRestores_Item {
+	if x != nil {
+		return x.Items
+	}
+	return nil
+}
+
+// SetDataRestore replaces ClusterSecrets.data_restore.
+type SetDataRestore struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Restore       *v12.DataRestore       `protobuf:"bytes,1,opt,name=restore,proto3" json:"restore,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SetDataRestore) Reset() {
+	*x = SetDataRestore{}
+	mi := &file_raft_v1_command_proto_msgTypes[30]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SetDataRestore) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SetDataRestore) ProtoMessage() {}
+
+func (x *SetDataRestore) ProtoReflect() protoreflect.Message {
+	mi := &file_raft_v1_command_proto_msgTypes[30]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SetDataRestore.ProtoReflect.Descriptor instead.
+func (*SetDataRestore) Descriptor() ([]byte, []int) {
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{30}
+}
+
+func (x *SetDataRestore) GetRestore() *v12.DataRestore {
+	if x != nil {
+		return x.Restore
+	}
+	return nil
+}
+
 // ChooseVolumeCopy supersedes all copies of a volume except one.
 type ChooseVolumeCopy struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -2468,7 +2831,7 @@ type ChooseVolumeCopy struct {
 
 func (x *ChooseVolumeCopy) Reset() {
 	*x = ChooseVolumeCopy{}
-	mi := &file_raft_v1_command_proto_msgTypes[26]
+	mi := &file_raft_v1_command_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2480,7 +2843,7 @@ func (x *ChooseVolumeCopy) String() string {
 func (*ChooseVolumeCopy) ProtoMessage() {}
 
 func (x *ChooseVolumeCopy) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[26]
+	mi := &file_raft_v1_command_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2493,7 +2856,7 @@ func (x *ChooseVolumeCopy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChooseVolumeCopy.ProtoReflect.Descriptor instead.
 func (*ChooseVolumeCopy) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{26}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *ChooseVolumeCopy) GetName() string {
@@ -2504,6 +2867,59 @@ func (x *ChooseVolumeCopy) GetName() string {
 }
 
 func (x *ChooseVolumeCopy) GetNodeId() string {
+	if x != nil {
+		return x.NodeId
+	}
+	return ""
+}
+
+// RemoveVolumeCopy instructs a node to delete its copy of a volume. It is rejected unless that copy is superseded.
+type RemoveVolumeCopy struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	NodeId        string                 `protobuf:"bytes,2,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RemoveVolumeCopy) Reset() {
+	*x = RemoveVolumeCopy{}
+	mi := &file_raft_v1_command_proto_msgTypes[32]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RemoveVolumeCopy) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RemoveVolumeCopy) ProtoMessage() {}
+
+func (x *RemoveVolumeCopy) ProtoReflect() protoreflect.Message {
+	mi := &file_raft_v1_command_proto_msgTypes[32]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RemoveVolumeCopy.ProtoReflect.Descriptor instead.
+func (*RemoveVolumeCopy) Descriptor() ([]byte, []int) {
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{32}
+}
+
+func (x *RemoveVolumeCopy) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *RemoveVolumeCopy) GetNodeId() string {
 	if x != nil {
 		return x.NodeId
 	}
@@ -2521,7 +2937,7 @@ type RemoveVolume struct {
 
 func (x *RemoveVolume) Reset() {
 	*x = RemoveVolume{}
-	mi := &file_raft_v1_command_proto_msgTypes[27]
+	mi := &file_raft_v1_command_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2533,7 +2949,7 @@ func (x *RemoveVolume) String() string {
 func (*RemoveVolume) ProtoMessage() {}
 
 func (x *RemoveVolume) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[27]
+	mi := &file_raft_v1_command_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2546,7 +2962,7 @@ func (x *RemoveVolume) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveVolume.ProtoReflect.Descriptor instead.
 func (*RemoveVolume) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{27}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *RemoveVolume) GetName() string {
@@ -2571,7 +2987,7 @@ type PutNode struct {
 
 func (x *PutNode) Reset() {
 	*x = PutNode{}
-	mi := &file_raft_v1_command_proto_msgTypes[28]
+	mi := &file_raft_v1_command_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2583,7 +2999,7 @@ func (x *PutNode) String() string {
 func (*PutNode) ProtoMessage() {}
 
 func (x *PutNode) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[28]
+	mi := &file_raft_v1_command_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2596,7 +3012,7 @@ func (x *PutNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutNode.ProtoReflect.Descriptor instead.
 func (*PutNode) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{28}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *PutNode) GetId() string {
@@ -2651,7 +3067,7 @@ type ObserveNode struct {
 
 func (x *ObserveNode) Reset() {
 	*x = ObserveNode{}
-	mi := &file_raft_v1_command_proto_msgTypes[29]
+	mi := &file_raft_v1_command_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2663,7 +3079,7 @@ func (x *ObserveNode) String() string {
 func (*ObserveNode) ProtoMessage() {}
 
 func (x *ObserveNode) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[29]
+	mi := &file_raft_v1_command_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2676,7 +3092,7 @@ func (x *ObserveNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ObserveNode.ProtoReflect.Descriptor instead.
 func (*ObserveNode) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{29}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *ObserveNode) GetId() string {
@@ -2738,7 +3154,7 @@ type NodeAddresses struct {
 
 func (x *NodeAddresses) Reset() {
 	*x = NodeAddresses{}
-	mi := &file_raft_v1_command_proto_msgTypes[30]
+	mi := &file_raft_v1_command_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2750,7 +3166,7 @@ func (x *NodeAddresses) String() string {
 func (*NodeAddresses) ProtoMessage() {}
 
 func (x *NodeAddresses) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[30]
+	mi := &file_raft_v1_command_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2763,7 +3179,7 @@ func (x *NodeAddresses) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeAddresses.ProtoReflect.Descriptor instead.
 func (*NodeAddresses) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{30}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *NodeAddresses) GetAddresses() []string {
@@ -2783,7 +3199,7 @@ type NodeImages struct {
 
 func (x *NodeImages) Reset() {
 	*x = NodeImages{}
-	mi := &file_raft_v1_command_proto_msgTypes[31]
+	mi := &file_raft_v1_command_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2795,7 +3211,7 @@ func (x *NodeImages) String() string {
 func (*NodeImages) ProtoMessage() {}
 
 func (x *NodeImages) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[31]
+	mi := &file_raft_v1_command_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2808,7 +3224,7 @@ func (x *NodeImages) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeImages.ProtoReflect.Descriptor instead.
 func (*NodeImages) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{31}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *NodeImages) GetImages() []*v12.NodeImage {
@@ -2828,7 +3244,7 @@ type NodeVolumes struct {
 
 func (x *NodeVolumes) Reset() {
 	*x = NodeVolumes{}
-	mi := &file_raft_v1_command_proto_msgTypes[32]
+	mi := &file_raft_v1_command_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2840,7 +3256,7 @@ func (x *NodeVolumes) String() string {
 func (*NodeVolumes) ProtoMessage() {}
 
 func (x *NodeVolumes) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[32]
+	mi := &file_raft_v1_command_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2853,7 +3269,7 @@ func (x *NodeVolumes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeVolumes.ProtoReflect.Descriptor instead.
 func (*NodeVolumes) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{32}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *NodeVolumes) GetVolumes() []*v12.NodeVolume {
@@ -2875,7 +3291,7 @@ type DeleteNode struct {
 
 func (x *DeleteNode) Reset() {
 	*x = DeleteNode{}
-	mi := &file_raft_v1_command_proto_msgTypes[33]
+	mi := &file_raft_v1_command_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2887,7 +3303,7 @@ func (x *DeleteNode) String() string {
 func (*DeleteNode) ProtoMessage() {}
 
 func (x *DeleteNode) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[33]
+	mi := &file_raft_v1_command_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2900,7 +3316,7 @@ func (x *DeleteNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteNode.ProtoReflect.Descriptor instead.
 func (*DeleteNode) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{33}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *DeleteNode) GetId() string {
@@ -2946,7 +3362,7 @@ type PutService struct {
 
 func (x *PutService) Reset() {
 	*x = PutService{}
-	mi := &file_raft_v1_command_proto_msgTypes[34]
+	mi := &file_raft_v1_command_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2958,7 +3374,7 @@ func (x *PutService) String() string {
 func (*PutService) ProtoMessage() {}
 
 func (x *PutService) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[34]
+	mi := &file_raft_v1_command_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2971,7 +3387,7 @@ func (x *PutService) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutService.ProtoReflect.Descriptor instead.
 func (*PutService) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{34}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *PutService) GetId() string {
@@ -3057,7 +3473,7 @@ type DeleteService struct {
 
 func (x *DeleteService) Reset() {
 	*x = DeleteService{}
-	mi := &file_raft_v1_command_proto_msgTypes[35]
+	mi := &file_raft_v1_command_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3069,7 +3485,7 @@ func (x *DeleteService) String() string {
 func (*DeleteService) ProtoMessage() {}
 
 func (x *DeleteService) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[35]
+	mi := &file_raft_v1_command_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3082,7 +3498,7 @@ func (x *DeleteService) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteService.ProtoReflect.Descriptor instead.
 func (*DeleteService) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{35}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *DeleteService) GetId() string {
@@ -3111,7 +3527,7 @@ type PauseService struct {
 
 func (x *PauseService) Reset() {
 	*x = PauseService{}
-	mi := &file_raft_v1_command_proto_msgTypes[36]
+	mi := &file_raft_v1_command_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3123,7 +3539,7 @@ func (x *PauseService) String() string {
 func (*PauseService) ProtoMessage() {}
 
 func (x *PauseService) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[36]
+	mi := &file_raft_v1_command_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3136,7 +3552,7 @@ func (x *PauseService) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseService.ProtoReflect.Descriptor instead.
 func (*PauseService) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{36}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *PauseService) GetId() string {
@@ -3176,7 +3592,7 @@ type AutoscaleService struct {
 
 func (x *AutoscaleService) Reset() {
 	*x = AutoscaleService{}
-	mi := &file_raft_v1_command_proto_msgTypes[37]
+	mi := &file_raft_v1_command_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3188,7 +3604,7 @@ func (x *AutoscaleService) String() string {
 func (*AutoscaleService) ProtoMessage() {}
 
 func (x *AutoscaleService) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[37]
+	mi := &file_raft_v1_command_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3201,7 +3617,7 @@ func (x *AutoscaleService) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AutoscaleService.ProtoReflect.Descriptor instead.
 func (*AutoscaleService) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{37}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *AutoscaleService) GetId() string {
@@ -3251,7 +3667,7 @@ type SetJobStatus struct {
 
 func (x *SetJobStatus) Reset() {
 	*x = SetJobStatus{}
-	mi := &file_raft_v1_command_proto_msgTypes[38]
+	mi := &file_raft_v1_command_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3263,7 +3679,7 @@ func (x *SetJobStatus) String() string {
 func (*SetJobStatus) ProtoMessage() {}
 
 func (x *SetJobStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[38]
+	mi := &file_raft_v1_command_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3276,7 +3692,7 @@ func (x *SetJobStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetJobStatus.ProtoReflect.Descriptor instead.
 func (*SetJobStatus) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{38}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *SetJobStatus) GetServiceId() string {
@@ -3319,7 +3735,7 @@ type SetUpdateStatus struct {
 
 func (x *SetUpdateStatus) Reset() {
 	*x = SetUpdateStatus{}
-	mi := &file_raft_v1_command_proto_msgTypes[39]
+	mi := &file_raft_v1_command_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3331,7 +3747,7 @@ func (x *SetUpdateStatus) String() string {
 func (*SetUpdateStatus) ProtoMessage() {}
 
 func (x *SetUpdateStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[39]
+	mi := &file_raft_v1_command_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3344,7 +3760,7 @@ func (x *SetUpdateStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetUpdateStatus.ProtoReflect.Descriptor instead.
 func (*SetUpdateStatus) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{39}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *SetUpdateStatus) GetServiceId() string {
@@ -3415,7 +3831,7 @@ type SetRebalanceStatus struct {
 
 func (x *SetRebalanceStatus) Reset() {
 	*x = SetRebalanceStatus{}
-	mi := &file_raft_v1_command_proto_msgTypes[40]
+	mi := &file_raft_v1_command_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3427,7 +3843,7 @@ func (x *SetRebalanceStatus) String() string {
 func (*SetRebalanceStatus) ProtoMessage() {}
 
 func (x *SetRebalanceStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[40]
+	mi := &file_raft_v1_command_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3440,7 +3856,7 @@ func (x *SetRebalanceStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetRebalanceStatus.ProtoReflect.Descriptor instead.
 func (*SetRebalanceStatus) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{40}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *SetRebalanceStatus) GetServiceId() string {
@@ -3500,7 +3916,7 @@ type ChangeStack struct {
 
 func (x *ChangeStack) Reset() {
 	*x = ChangeStack{}
-	mi := &file_raft_v1_command_proto_msgTypes[41]
+	mi := &file_raft_v1_command_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3512,7 +3928,7 @@ func (x *ChangeStack) String() string {
 func (*ChangeStack) ProtoMessage() {}
 
 func (x *ChangeStack) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[41]
+	mi := &file_raft_v1_command_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3525,7 +3941,7 @@ func (x *ChangeStack) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeStack.ProtoReflect.Descriptor instead.
 func (*ChangeStack) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{41}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *ChangeStack) GetName() string {
@@ -3676,7 +4092,7 @@ type WriteVolatile struct {
 
 func (x *WriteVolatile) Reset() {
 	*x = WriteVolatile{}
-	mi := &file_raft_v1_command_proto_msgTypes[42]
+	mi := &file_raft_v1_command_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3688,7 +4104,7 @@ func (x *WriteVolatile) String() string {
 func (*WriteVolatile) ProtoMessage() {}
 
 func (x *WriteVolatile) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[42]
+	mi := &file_raft_v1_command_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3701,7 +4117,7 @@ func (x *WriteVolatile) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WriteVolatile.ProtoReflect.Descriptor instead.
 func (*WriteVolatile) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{42}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *WriteVolatile) GetDocument() *v12.Document {
@@ -3737,7 +4153,7 @@ type PutBalancer struct {
 
 func (x *PutBalancer) Reset() {
 	*x = PutBalancer{}
-	mi := &file_raft_v1_command_proto_msgTypes[43]
+	mi := &file_raft_v1_command_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3749,7 +4165,7 @@ func (x *PutBalancer) String() string {
 func (*PutBalancer) ProtoMessage() {}
 
 func (x *PutBalancer) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[43]
+	mi := &file_raft_v1_command_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3762,7 +4178,7 @@ func (x *PutBalancer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutBalancer.ProtoReflect.Descriptor instead.
 func (*PutBalancer) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{43}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *PutBalancer) GetId() string {
@@ -3790,7 +4206,7 @@ type SweepStack struct {
 
 func (x *SweepStack) Reset() {
 	*x = SweepStack{}
-	mi := &file_raft_v1_command_proto_msgTypes[44]
+	mi := &file_raft_v1_command_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3802,7 +4218,7 @@ func (x *SweepStack) String() string {
 func (*SweepStack) ProtoMessage() {}
 
 func (x *SweepStack) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[44]
+	mi := &file_raft_v1_command_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3815,7 +4231,7 @@ func (x *SweepStack) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SweepStack.ProtoReflect.Descriptor instead.
 func (*SweepStack) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{44}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *SweepStack) GetName() string {
@@ -3835,7 +4251,7 @@ type CreateTask struct {
 
 func (x *CreateTask) Reset() {
 	*x = CreateTask{}
-	mi := &file_raft_v1_command_proto_msgTypes[45]
+	mi := &file_raft_v1_command_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3847,7 +4263,7 @@ func (x *CreateTask) String() string {
 func (*CreateTask) ProtoMessage() {}
 
 func (x *CreateTask) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[45]
+	mi := &file_raft_v1_command_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3860,7 +4276,7 @@ func (x *CreateTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateTask.ProtoReflect.Descriptor instead.
 func (*CreateTask) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{45}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *CreateTask) GetTask() *v12.Task {
@@ -3886,7 +4302,7 @@ type AssignTask struct {
 
 func (x *AssignTask) Reset() {
 	*x = AssignTask{}
-	mi := &file_raft_v1_command_proto_msgTypes[46]
+	mi := &file_raft_v1_command_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3898,7 +4314,7 @@ func (x *AssignTask) String() string {
 func (*AssignTask) ProtoMessage() {}
 
 func (x *AssignTask) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[46]
+	mi := &file_raft_v1_command_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3911,7 +4327,7 @@ func (x *AssignTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AssignTask.ProtoReflect.Descriptor instead.
 func (*AssignTask) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{46}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *AssignTask) GetId() string {
@@ -3956,7 +4372,7 @@ type ConnectTask struct {
 
 func (x *ConnectTask) Reset() {
 	*x = ConnectTask{}
-	mi := &file_raft_v1_command_proto_msgTypes[47]
+	mi := &file_raft_v1_command_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3968,7 +4384,7 @@ func (x *ConnectTask) String() string {
 func (*ConnectTask) ProtoMessage() {}
 
 func (x *ConnectTask) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[47]
+	mi := &file_raft_v1_command_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3981,7 +4397,7 @@ func (x *ConnectTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConnectTask.ProtoReflect.Descriptor instead.
 func (*ConnectTask) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{47}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *ConnectTask) GetId() string {
@@ -4023,7 +4439,7 @@ type DisconnectTask struct {
 
 func (x *DisconnectTask) Reset() {
 	*x = DisconnectTask{}
-	mi := &file_raft_v1_command_proto_msgTypes[48]
+	mi := &file_raft_v1_command_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4035,7 +4451,7 @@ func (x *DisconnectTask) String() string {
 func (*DisconnectTask) ProtoMessage() {}
 
 func (x *DisconnectTask) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[48]
+	mi := &file_raft_v1_command_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4048,7 +4464,7 @@ func (x *DisconnectTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DisconnectTask.ProtoReflect.Descriptor instead.
 func (*DisconnectTask) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{48}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *DisconnectTask) GetId() string {
@@ -4077,7 +4493,7 @@ type PutEndpoint struct {
 
 func (x *PutEndpoint) Reset() {
 	*x = PutEndpoint{}
-	mi := &file_raft_v1_command_proto_msgTypes[49]
+	mi := &file_raft_v1_command_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4089,7 +4505,7 @@ func (x *PutEndpoint) String() string {
 func (*PutEndpoint) ProtoMessage() {}
 
 func (x *PutEndpoint) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[49]
+	mi := &file_raft_v1_command_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4102,7 +4518,7 @@ func (x *PutEndpoint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutEndpoint.ProtoReflect.Descriptor instead.
 func (*PutEndpoint) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{49}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *PutEndpoint) GetNodeId() string {
@@ -4130,7 +4546,7 @@ type DeleteEndpoint struct {
 
 func (x *DeleteEndpoint) Reset() {
 	*x = DeleteEndpoint{}
-	mi := &file_raft_v1_command_proto_msgTypes[50]
+	mi := &file_raft_v1_command_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4142,7 +4558,7 @@ func (x *DeleteEndpoint) String() string {
 func (*DeleteEndpoint) ProtoMessage() {}
 
 func (x *DeleteEndpoint) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[50]
+	mi := &file_raft_v1_command_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4155,7 +4571,7 @@ func (x *DeleteEndpoint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteEndpoint.ProtoReflect.Descriptor instead.
 func (*DeleteEndpoint) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{50}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *DeleteEndpoint) GetNodeId() string {
@@ -4190,7 +4606,7 @@ type SetDesired struct {
 
 func (x *SetDesired) Reset() {
 	*x = SetDesired{}
-	mi := &file_raft_v1_command_proto_msgTypes[51]
+	mi := &file_raft_v1_command_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4202,7 +4618,7 @@ func (x *SetDesired) String() string {
 func (*SetDesired) ProtoMessage() {}
 
 func (x *SetDesired) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[51]
+	mi := &file_raft_v1_command_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4215,7 +4631,7 @@ func (x *SetDesired) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetDesired.ProtoReflect.Descriptor instead.
 func (*SetDesired) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{51}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *SetDesired) GetId() string {
@@ -4265,7 +4681,7 @@ type ObserveTask struct {
 
 func (x *ObserveTask) Reset() {
 	*x = ObserveTask{}
-	mi := &file_raft_v1_command_proto_msgTypes[52]
+	mi := &file_raft_v1_command_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4277,7 +4693,7 @@ func (x *ObserveTask) String() string {
 func (*ObserveTask) ProtoMessage() {}
 
 func (x *ObserveTask) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[52]
+	mi := &file_raft_v1_command_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4290,7 +4706,7 @@ func (x *ObserveTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ObserveTask.ProtoReflect.Descriptor instead.
 func (*ObserveTask) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{52}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *ObserveTask) GetId() string {
@@ -4317,7 +4733,7 @@ type DeleteTask struct {
 
 func (x *DeleteTask) Reset() {
 	*x = DeleteTask{}
-	mi := &file_raft_v1_command_proto_msgTypes[53]
+	mi := &file_raft_v1_command_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4329,7 +4745,7 @@ func (x *DeleteTask) String() string {
 func (*DeleteTask) ProtoMessage() {}
 
 func (x *DeleteTask) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[53]
+	mi := &file_raft_v1_command_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4342,7 +4758,7 @@ func (x *DeleteTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteTask.ProtoReflect.Descriptor instead.
 func (*DeleteTask) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{53}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *DeleteTask) GetId() string {
@@ -4362,7 +4778,7 @@ type SetClock struct {
 
 func (x *SetClock) Reset() {
 	*x = SetClock{}
-	mi := &file_raft_v1_command_proto_msgTypes[54]
+	mi := &file_raft_v1_command_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4374,7 +4790,7 @@ func (x *SetClock) String() string {
 func (*SetClock) ProtoMessage() {}
 
 func (x *SetClock) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[54]
+	mi := &file_raft_v1_command_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4387,7 +4803,7 @@ func (x *SetClock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetClock.ProtoReflect.Descriptor instead.
 func (*SetClock) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{54}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{60}
 }
 
 // CreateReceiver adds a receiver of notifications. It is rejected if the name is in use.
@@ -4401,7 +4817,7 @@ type CreateReceiver struct {
 
 func (x *CreateReceiver) Reset() {
 	*x = CreateReceiver{}
-	mi := &file_raft_v1_command_proto_msgTypes[55]
+	mi := &file_raft_v1_command_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4413,7 +4829,7 @@ func (x *CreateReceiver) String() string {
 func (*CreateReceiver) ProtoMessage() {}
 
 func (x *CreateReceiver) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[55]
+	mi := &file_raft_v1_command_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4426,7 +4842,7 @@ func (x *CreateReceiver) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateReceiver.ProtoReflect.Descriptor instead.
 func (*CreateReceiver) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{55}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *CreateReceiver) GetSpec() *v12.ReceiverSpec {
@@ -4453,7 +4869,7 @@ type DeleteReceiver struct {
 
 func (x *DeleteReceiver) Reset() {
 	*x = DeleteReceiver{}
-	mi := &file_raft_v1_command_proto_msgTypes[56]
+	mi := &file_raft_v1_command_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4465,7 +4881,7 @@ func (x *DeleteReceiver) String() string {
 func (*DeleteReceiver) ProtoMessage() {}
 
 func (x *DeleteReceiver) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[56]
+	mi := &file_raft_v1_command_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4478,7 +4894,7 @@ func (x *DeleteReceiver) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteReceiver.ProtoReflect.Descriptor instead.
 func (*DeleteReceiver) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{56}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *DeleteReceiver) GetName() string {
@@ -4500,7 +4916,7 @@ type QueueNotifications struct {
 
 func (x *QueueNotifications) Reset() {
 	*x = QueueNotifications{}
-	mi := &file_raft_v1_command_proto_msgTypes[57]
+	mi := &file_raft_v1_command_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4512,7 +4928,7 @@ func (x *QueueNotifications) String() string {
 func (*QueueNotifications) ProtoMessage() {}
 
 func (x *QueueNotifications) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[57]
+	mi := &file_raft_v1_command_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4525,7 +4941,7 @@ func (x *QueueNotifications) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueNotifications.ProtoReflect.Descriptor instead.
 func (*QueueNotifications) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{57}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *QueueNotifications) GetReceiver() string {
@@ -4559,7 +4975,7 @@ type RecordDelivery struct {
 
 func (x *RecordDelivery) Reset() {
 	*x = RecordDelivery{}
-	mi := &file_raft_v1_command_proto_msgTypes[58]
+	mi := &file_raft_v1_command_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4571,7 +4987,7 @@ func (x *RecordDelivery) String() string {
 func (*RecordDelivery) ProtoMessage() {}
 
 func (x *RecordDelivery) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[58]
+	mi := &file_raft_v1_command_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4584,7 +5000,7 @@ func (x *RecordDelivery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordDelivery.ProtoReflect.Descriptor instead.
 func (*RecordDelivery) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{58}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *RecordDelivery) GetReceiver() string {
@@ -4629,11 +5045,73 @@ func (x *RecordDelivery) GetRetryAfter() *durationpb.Duration {
 	return nil
 }
 
+type PutVolumeRestores_Item struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// spec names the volume. The volume is created from it if it does not exist.
+	Spec *v12.VolumeSpec `protobuf:"bytes,1,opt,name=spec,proto3" json:"spec,omitempty"`
+	// from must equal the volume's current restore.
+	From          *v12.VolumeRestore `protobuf:"bytes,2,opt,name=from,proto3" json:"from,omitempty"`
+	To            *v12.VolumeRestore `protobuf:"bytes,3,opt,name=to,proto3" json:"to,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PutVolumeRestores_Item) Reset() {
+	*x = PutVolumeRestores_Item{}
+	mi := &file_raft_v1_command_proto_msgTypes[66]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PutVolumeRestores_Item) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PutVolumeRestores_Item) ProtoMessage() {}
+
+func (x *PutVolumeRestores_Item) ProtoReflect() protoreflect.Message {
+	mi := &file_raft_v1_command_proto_msgTypes[66]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PutVolumeRestores_Item.ProtoReflect.Descriptor instead.
+func (*PutVolumeRestores_Item) Descriptor() ([]byte, []int) {
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{29, 0}
+}
+
+func (x *PutVolumeRestores_Item) GetSpec() *v12.VolumeSpec {
+	if x != nil {
+		return x.Spec
+	}
+	return nil
+}
+
+func (x *PutVolumeRestores_Item) GetFrom() *v12.VolumeRestore {
+	if x != nil {
+		return x.From
+	}
+	return nil
+}
+
+func (x *PutVolumeRestores_Item) GetTo() *v12.VolumeRestore {
+	if x != nil {
+		return x.To
+	}
+	return nil
+}
+
 var File_raft_v1_command_proto protoreflect.FileDescriptor
 
 const file_raft_v1_command_proto_rawDesc = "" +
 	"\n" +
-	"\x15raft/v1/command.proto\x12\araft.v1\x1a\x13call/v1/audit.proto\x1a\x13call/v1/since.proto\x1a\x1acluster/v1/autoscale.proto\x1a\x17cluster/v1/backup.proto\x1a\x19cluster/v1/balancer.proto\x1a\x18cluster/v1/cluster.proto\x1a\x17cluster/v1/docker.proto\x1a\x19cluster/v1/document.proto\x1a\x15cluster/v1/file.proto\x1a\x15cluster/v1/host.proto\x1a\x14cluster/v1/job.proto\x1a\x18cluster/v1/network.proto\x1a\x15cluster/v1/node.proto\x1a\x19cluster/v1/receiver.proto\x1a\x18cluster/v1/service.proto\x1a\x16cluster/v1/stack.proto\x1a\x15cluster/v1/task.proto\x1a\x15cluster/v1/user.proto\x1a\x17cluster/v1/volume.proto\x1a\x16events/v1/events.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x8a\x02\n" +
+	"\x15raft/v1/command.proto\x12\araft.v1\x1a\x13call/v1/audit.proto\x1a\x13call/v1/since.proto\x1a\x1acluster/v1/autoscale.proto\x1a\x17cluster/v1/backup.proto\x1a\x1acluster/v1/backupset.proto\x1a\x19cluster/v1/balancer.proto\x1a\x18cluster/v1/cluster.proto\x1a\x17cluster/v1/docker.proto\x1a\x19cluster/v1/document.proto\x1a\x15cluster/v1/file.proto\x1a\x15cluster/v1/host.proto\x1a\x14cluster/v1/job.proto\x1a\x18cluster/v1/network.proto\x1a\x15cluster/v1/node.proto\x1a\x19cluster/v1/receiver.proto\x1a\x18cluster/v1/restore.proto\x1a\x18cluster/v1/service.proto\x1a\x16cluster/v1/stack.proto\x1a\x18cluster/v1/standby.proto\x1a\x15cluster/v1/task.proto\x1a\x15cluster/v1/user.proto\x1a\x17cluster/v1/volume.proto\x1a\x16events/v1/events.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x8a\x02\n" +
 	"\aCommand\x12;\n" +
 	"\vproposed_at\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\n" +
 	"proposedAt\x12)\n" +
@@ -4644,7 +5122,7 @@ const file_raft_v1_command_proto_rawDesc = "" +
 	"request_of\x18\x04 \x01(\tR\trequestOf\x12)\n" +
 	"\x06origin\x18\x05 \x01(\v2\x11.events.v1.OriginR\x06origin\x12.\n" +
 	"\x04call\x18\n" +
-	" \x01(\v2\x14.call.v1.AttributionB\x04\xe0\xf9\x18\x02R\x04call\"\x8c\x1c\n" +
+	" \x01(\v2\x14.call.v1.AttributionB\x04\xe0\xf9\x18\x02R\x04call\"\xe3\x1f\n" +
 	"\x06Change\x12?\n" +
 	"\x0ecreate_cluster\x18\x01 \x01(\v2\x16.raft.v1.CreateClusterH\x00R\rcreateCluster\x12C\n" +
 	"\x10put_cluster_spec\x18\x02 \x01(\v2\x17.raft.v1.PutClusterSpecH\x00R\x0eputClusterSpec\x12?\n" +
@@ -4696,7 +5174,11 @@ const file_raft_v1_command_proto_rawDesc = "" +
 	"\rupdate_volume\x18\x19 \x01(\v2\x15.raft.v1.UpdateVolumeH\x00R\fupdateVolume\x12F\n" +
 	"\x11start_volume_move\x18\x1a \x01(\v2\x18.raft.v1.StartVolumeMoveH\x00R\x0fstartVolumeMove\x12L\n" +
 	"\x13advance_volume_move\x18\x1b \x01(\v2\x1a.raft.v1.AdvanceVolumeMoveH\x00R\x11advanceVolumeMove\x12P\n" +
-	"\x12choose_volume_copy\x18\xb4\x01 \x01(\v2\x19.raft.v1.ChooseVolumeCopyB\x04\xe0\xf9\x18\x03H\x00R\x10chooseVolumeCopy\x12@\n" +
+	"\x12choose_volume_copy\x18\xb4\x01 \x01(\v2\x19.raft.v1.ChooseVolumeCopyB\x04\xe0\xf9\x18\x03H\x00R\x10chooseVolumeCopy\x12M\n" +
+	"\x11set_volume_status\x18\x98\x02 \x01(\v2\x18.raft.v1.SetVolumeStatusB\x04\xe0\xf9\x18\x04H\x00R\x0fsetVolumeStatus\x12S\n" +
+	"\x13put_volume_restores\x18\xb6\x02 \x01(\v2\x1a.raft.v1.PutVolumeRestoresB\x04\xe0\xf9\x18\x04H\x00R\x11putVolumeRestores\x12J\n" +
+	"\x10set_data_restore\x18\xb7\x02 \x01(\v2\x17.raft.v1.SetDataRestoreB\x04\xe0\xf9\x18\x04H\x00R\x0esetDataRestore\x12P\n" +
+	"\x12remove_volume_copy\x18\xa7\x02 \x01(\v2\x19.raft.v1.RemoveVolumeCopyB\x04\xe0\xf9\x18\x04H\x00R\x10removeVolumeCopy\x12@\n" +
 	"\fput_endpoint\x18\xbe\x01 \x01(\v2\x14.raft.v1.PutEndpointB\x04\xe0\xf9\x18\x03H\x00R\vputEndpoint\x12I\n" +
 	"\x0fdelete_endpoint\x18\xbf\x01 \x01(\v2\x17.raft.v1.DeleteEndpointB\x04\xe0\xf9\x18\x03H\x00R\x0edeleteEndpoint\x12M\n" +
 	"\x11create_route_keys\x18\xd2\x01 \x01(\v2\x18.raft.v1.CreateRouteKeysB\x04\xe0\xf9\x18\x03H\x00R\x0fcreateRouteKeys\x12I\n" +
@@ -4708,7 +5190,9 @@ const file_raft_v1_command_proto_rawDesc = "" +
 	"\x0fcreate_receiver\x18\x8e\x02 \x01(\v2\x17.raft.v1.CreateReceiverB\x04\xe0\xf9\x18\x04H\x00R\x0ecreateReceiver\x12I\n" +
 	"\x0fdelete_receiver\x18\x8f\x02 \x01(\v2\x17.raft.v1.DeleteReceiverB\x04\xe0\xf9\x18\x04H\x00R\x0edeleteReceiver\x12U\n" +
 	"\x13queue_notifications\x18\x90\x02 \x01(\v2\x1b.raft.v1.QueueNotificationsB\x04\xe0\xf9\x18\x04H\x00R\x12queueNotifications\x12I\n" +
-	"\x0frecord_delivery\x18\x91\x02 \x01(\v2\x17.raft.v1.RecordDeliveryB\x04\xe0\xf9\x18\x04H\x00R\x0erecordDelivery\x12%\n" +
+	"\x0frecord_delivery\x18\x91\x02 \x01(\v2\x17.raft.v1.RecordDeliveryB\x04\xe0\xf9\x18\x04H\x00R\x0erecordDelivery\x12M\n" +
+	"\x11create_backup_key\x18\xde\x02 \x01(\v2\x18.raft.v1.CreateBackupKeyB\x04\xe0\xf9\x18\x04H\x00R\x0fcreateBackupKey\x12D\n" +
+	"\x0eput_backup_set\x18\xdf\x02 \x01(\v2\x15.raft.v1.PutBackupSetB\x04\xe0\xf9\x18\x04H\x00R\fputBackupSet\x12%\n" +
 	"\x04note\x18( \x01(\v2\x0f.events.v1.NoteH\x00R\x04noteB\x06\n" +
 	"\x04kind\"\xa7\x03\n" +
 	"\rCreateCluster\x12\x0e\n" +
@@ -4777,7 +5261,11 @@ const file_raft_v1_command_proto_rawDesc = "" +
 	"\x04spec\x18\x01 \x01(\v2\x16.cluster.v1.BackupSpecR\x04spec\"]\n" +
 	"\fRecordBackup\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\x04R\aversion\x123\n" +
-	"\aattempt\x18\x02 \x01(\v2\x19.cluster.v1.BackupAttemptR\aattempt\"<\n" +
+	"\aattempt\x18\x02 \x01(\v2\x19.cluster.v1.BackupAttemptR\aattempt\"(\n" +
+	"\x0fCreateBackupKey\x12\x15\n" +
+	"\x03key\x18\x01 \x01(\fB\x03\x80\x01\x01R\x03key\"7\n" +
+	"\fPutBackupSet\x12'\n" +
+	"\x03set\x18\x01 \x01(\v2\x15.cluster.v1.BackupSetR\x03set\"<\n" +
 	"\x0fCreateRouteKeys\x12)\n" +
 	"\x04keys\x18\x01 \x01(\v2\x15.cluster.v1.RouteKeysR\x04keys\"\xad\x01\n" +
 	"\x0eSetCertificate\x12\x12\n" +
@@ -4800,7 +5288,14 @@ const file_raft_v1_command_proto_rawDesc = "" +
 	"\favailability\x18\x04 \x01(\x0e2%.cluster.v1.VolumePolicy.AvailabilityR\favailability\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"S\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x91\x01\n" +
+	"\x0fSetVolumeStatus\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1d\n" +
+	"\aversion\x18\x02 \x01(\x04H\x01R\aversion\x88\x01\x01\x125\n" +
+	"\astandby\x18\x05 \x01(\v2\x19.cluster.v1.VolumeStandbyH\x00R\astandbyB\b\n" +
+	"\x06statusB\n" +
+	"\n" +
+	"\b_version\"S\n" +
 	"\x0fStartVolumeMove\x12\x14\n" +
 	"\x05names\x18\x01 \x03(\tR\x05names\x12*\n" +
 	"\x04move\x18\x02 \x01(\v2\x16.cluster.v1.VolumeMoveR\x04move\"\x95\x01\n" +
@@ -4808,8 +5303,19 @@ const file_raft_v1_command_proto_rawDesc = "" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x120\n" +
 	"\x04from\x18\x02 \x01(\x0e2\x1c.cluster.v1.VolumeMove.PhaseR\x04from\x12,\n" +
 	"\x02to\x18\x03 \x01(\x0e2\x1c.cluster.v1.VolumeMove.PhaseR\x02to\x12\x10\n" +
-	"\x03err\x18\x04 \x01(\tR\x03err\"?\n" +
+	"\x03err\x18\x04 \x01(\tR\x03err\"\xd9\x01\n" +
+	"\x11PutVolumeRestores\x125\n" +
+	"\x05items\x18\x01 \x03(\v2\x1f.raft.v1.PutVolumeRestores.ItemR\x05items\x1a\x8c\x01\n" +
+	"\x04Item\x12*\n" +
+	"\x04spec\x18\x01 \x01(\v2\x16.cluster.v1.VolumeSpecR\x04spec\x12-\n" +
+	"\x04from\x18\x02 \x01(\v2\x19.cluster.v1.VolumeRestoreR\x04from\x12)\n" +
+	"\x02to\x18\x03 \x01(\v2\x19.cluster.v1.VolumeRestoreR\x02to\"C\n" +
+	"\x0eSetDataRestore\x121\n" +
+	"\arestore\x18\x01 \x01(\v2\x17.cluster.v1.DataRestoreR\arestore\"?\n" +
 	"\x10ChooseVolumeCopy\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x17\n" +
+	"\anode_id\x18\x02 \x01(\tR\x06nodeId\"?\n" +
+	"\x10RemoveVolumeCopy\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x17\n" +
 	"\anode_id\x18\x02 \x01(\tR\x06nodeId\"\"\n" +
 	"\fRemoveVolume\x12\x12\n" +
@@ -5007,7 +5513,7 @@ func file_raft_v1_command_proto_rawDescGZIP() []byte {
 }
 
 var (
-	file_raft_v1_command_proto_msgTypes = make([]protoimpl.MessageInfo, 64)
+	file_raft_v1_command_proto_msgTypes = make([]protoimpl.MessageInfo, 71)
 	file_raft_v1_command_proto_goTypes  = []any{
 		(*Command)(nil),                  // 0: raft.v1.Command
 		(*Change)(nil),                   // 1: raft.v1.Change
@@ -5027,111 +5533,122 @@ var (
 		(*DeleteUser)(nil),               // 15: raft.v1.DeleteUser
 		(*PutBackupSpec)(nil),            // 16: raft.v1.PutBackupSpec
 		(*RecordBackup)(nil),             // 17: raft.v1.RecordBackup
-		(*CreateRouteKeys)(nil),          // 18: raft.v1.CreateRouteKeys
-		(*SetCertificate)(nil),           // 19: raft.v1.SetCertificate
-		(*SetRecovery)(nil),              // 20: raft.v1.SetRecovery
-		(*CancelVolumeOrders)(nil),       // 21: raft.v1.CancelVolumeOrders
-		(*CreateVolume)(nil),             // 22: raft.v1.CreateVolume
-		(*UpdateVolume)(nil),             // 23: raft.v1.UpdateVolume
-		(*StartVolumeMove)(nil),          // 24: raft.v1.StartVolumeMove
-		(*AdvanceVolumeMove)(nil),        // 25: raft.v1.AdvanceVolumeMove
-		(*ChooseVolumeCopy)(nil),         // 26: raft.v1.ChooseVolumeCopy
-		(*RemoveVolume)(nil),             // 27: raft.v1.RemoveVolume
-		(*PutNode)(nil),                  // 28: raft.v1.PutNode
-		(*ObserveNode)(nil),              // 29: raft.v1.ObserveNode
-		(*NodeAddresses)(nil),            // 30: raft.v1.NodeAddresses
-		(*NodeImages)(nil),               // 31: raft.v1.NodeImages
-		(*NodeVolumes)(nil),              // 32: raft.v1.NodeVolumes
-		(*DeleteNode)(nil),               // 33: raft.v1.DeleteNode
-		(*PutService)(nil),               // 34: raft.v1.PutService
-		(*DeleteService)(nil),            // 35: raft.v1.DeleteService
-		(*PauseService)(nil),             // 36: raft.v1.PauseService
-		(*AutoscaleService)(nil),         // 37: raft.v1.AutoscaleService
-		(*SetJobStatus)(nil),             // 38: raft.v1.SetJobStatus
-		(*SetUpdateStatus)(nil),          // 39: raft.v1.SetUpdateStatus
-		(*SetRebalanceStatus)(nil),       // 40: raft.v1.SetRebalanceStatus
-		(*ChangeStack)(nil),              // 41: raft.v1.ChangeStack
-		(*WriteVolatile)(nil),            // 42: raft.v1.WriteVolatile
-		(*PutBalancer)(nil),              // 43: raft.v1.PutBalancer
-		(*SweepStack)(nil),               // 44: raft.v1.SweepStack
-		(*CreateTask)(nil),               // 45: raft.v1.CreateTask
-		(*AssignTask)(nil),               // 46: raft.v1.AssignTask
-		(*ConnectTask)(nil),              // 47: raft.v1.ConnectTask
-		(*DisconnectTask)(nil),           // 48: raft.v1.DisconnectTask
-		(*PutEndpoint)(nil),              // 49: raft.v1.PutEndpoint
-		(*DeleteEndpoint)(nil),           // 50: raft.v1.DeleteEndpoint
-		(*SetDesired)(nil),               // 51: raft.v1.SetDesired
-		(*ObserveTask)(nil),              // 52: raft.v1.ObserveTask
-		(*DeleteTask)(nil),               // 53: raft.v1.DeleteTask
-		(*SetClock)(nil),                 // 54: raft.v1.SetClock
-		(*CreateReceiver)(nil),           // 55: raft.v1.CreateReceiver
-		(*DeleteReceiver)(nil),           // 56: raft.v1.DeleteReceiver
-		(*QueueNotifications)(nil),       // 57: raft.v1.QueueNotifications
-		(*RecordDelivery)(nil),           // 58: raft.v1.RecordDelivery
-		nil,                              // 59: raft.v1.UpdateVolume.LabelsEntry
-		nil,                              // 60: raft.v1.ChangeStack.PoliciesEntry
-		nil,                              // 61: raft.v1.ChangeStack.PausedEntry
-		nil,                              // 62: raft.v1.ChangeStack.SuccessorsEntry
-		nil,                              // 63: raft.v1.ChangeStack.TaskMetadataEntry
-		(*timestamppb.Timestamp)(nil),    // 64: google.protobuf.Timestamp
-		(*v1.Origin)(nil),                // 65: events.v1.Origin
-		(*v11.Attribution)(nil),          // 66: call.v1.Attribution
-		(*v1.Note)(nil),                  // 67: events.v1.Note
-		(*v12.ClusterSpec)(nil),          // 68: cluster.v1.ClusterSpec
-		(*v12.AddrPool)(nil),             // 69: cluster.v1.AddrPool
-		(*v12.TokenKeys)(nil),            // 70: cluster.v1.TokenKeys
-		v12.NodeRole(0),                  // 71: cluster.v1.NodeRole
-		(*v12.RootRotation)(nil),         // 72: cluster.v1.RootRotation
-		(*v12.NetworkSpec)(nil),          // 73: cluster.v1.NetworkSpec
-		(*v12.DockerForm)(nil),           // 74: cluster.v1.DockerForm
-		(*v12.FileSpec)(nil),             // 75: cluster.v1.FileSpec
-		(*v12.User)(nil),                 // 76: cluster.v1.User
-		(*v12.BackupSpec)(nil),           // 77: cluster.v1.BackupSpec
-		(*v12.BackupAttempt)(nil),        // 78: cluster.v1.BackupAttempt
-		(*v12.RouteKeys)(nil),            // 79: cluster.v1.RouteKeys
-		(*v12.Certificate)(nil),          // 80: cluster.v1.Certificate
-		(*v12.CertificateOrder)(nil),     // 81: cluster.v1.CertificateOrder
-		(*v12.Recovery)(nil),             // 82: cluster.v1.Recovery
-		(*v12.VolumeSpec)(nil),           // 83: cluster.v1.VolumeSpec
-		(*v12.VolumePolicy)(nil),         // 84: cluster.v1.VolumePolicy
-		v12.VolumePolicy_Availability(0), // 85: cluster.v1.VolumePolicy.Availability
-		(*v12.VolumeMove)(nil),           // 86: cluster.v1.VolumeMove
-		v12.VolumeMove_Phase(0),          // 87: cluster.v1.VolumeMove.Phase
-		(*v12.NodeSpec)(nil),             // 88: cluster.v1.NodeSpec
-		(*v12.NodeDescription)(nil),      // 89: cluster.v1.NodeDescription
-		(*v12.NodeStatus)(nil),           // 90: cluster.v1.NodeStatus
-		(*v12.NodeImage)(nil),            // 91: cluster.v1.NodeImage
-		(*v12.NodeVolume)(nil),           // 92: cluster.v1.NodeVolume
-		(*v12.ServiceSpec)(nil),          // 93: cluster.v1.ServiceSpec
-		(*v12.Port)(nil),                 // 94: cluster.v1.Port
-		(*v12.ResolvedImage)(nil),        // 95: cluster.v1.ResolvedImage
-		(*v12.ResolvedFile)(nil),         // 96: cluster.v1.ResolvedFile
-		(*v12.AutoscalePolicy)(nil),      // 97: cluster.v1.AutoscalePolicy
-		(*v12.JobStatus)(nil),            // 98: cluster.v1.JobStatus
-		(*v12.UpdateStatus)(nil),         // 99: cluster.v1.UpdateStatus
-		(*v12.RebalanceStatus)(nil),      // 100: cluster.v1.RebalanceStatus
-		(*v12.StackRevision)(nil),        // 101: cluster.v1.StackRevision
-		(*v12.ObjectRef)(nil),            // 102: cluster.v1.ObjectRef
-		(*v12.Document)(nil),             // 103: cluster.v1.Document
-		(*durationpb.Duration)(nil),      // 104: google.protobuf.Duration
-		(*v12.BalancerSpec)(nil),         // 105: cluster.v1.BalancerSpec
-		(*v12.Task)(nil),                 // 106: cluster.v1.Task
-		(*v12.Attachment)(nil),           // 107: cluster.v1.Attachment
-		(*v12.GenericResource)(nil),      // 108: cluster.v1.GenericResource
-		(*v12.NodeEndpoint)(nil),         // 109: cluster.v1.NodeEndpoint
-		v12.TaskState(0),                 // 110: cluster.v1.TaskState
-		(*v12.TaskStatus)(nil),           // 111: cluster.v1.TaskStatus
-		(*v12.ReceiverSpec)(nil),         // 112: cluster.v1.ReceiverSpec
-		(*v12.Notification)(nil),         // 113: cluster.v1.Notification
-		(*v12.TaskMetadata)(nil),         // 114: cluster.v1.TaskMetadata
+		(*CreateBackupKey)(nil),          // 18: raft.v1.CreateBackupKey
+		(*PutBackupSet)(nil),             // 19: raft.v1.PutBackupSet
+		(*CreateRouteKeys)(nil),          // 20: raft.v1.CreateRouteKeys
+		(*SetCertificate)(nil),           // 21: raft.v1.SetCertificate
+		(*SetRecovery)(nil),              // 22: raft.v1.SetRecovery
+		(*CancelVolumeOrders)(nil),       // 23: raft.v1.CancelVolumeOrders
+		(*CreateVolume)(nil),             // 24: raft.v1.CreateVolume
+		(*UpdateVolume)(nil),             // 25: raft.v1.UpdateVolume
+		(*SetVolumeStatus)(nil),          // 26: raft.v1.SetVolumeStatus
+		(*StartVolumeMove)(nil),          // 27: raft.v1.StartVolumeMove
+		(*AdvanceVolumeMove)(nil),        // 28: raft.v1.AdvanceVolumeMove
+		(*PutVolumeRestores)(nil),        // 29: raft.v1.PutVolumeRestores
+		(*SetDataRestore)(nil),           // 30: raft.v1.SetDataRestore
+		(*ChooseVolumeCopy)(nil),         // 31: raft.v1.ChooseVolumeCopy
+		(*RemoveVolumeCopy)(nil),         // 32: raft.v1.RemoveVolumeCopy
+		(*RemoveVolume)(nil),             // 33: raft.v1.RemoveVolume
+		(*PutNode)(nil),                  // 34: raft.v1.PutNode
+		(*ObserveNode)(nil),              // 35: raft.v1.ObserveNode
+		(*NodeAddresses)(nil),            // 36: raft.v1.NodeAddresses
+		(*NodeImages)(nil),               // 37: raft.v1.NodeImages
+		(*NodeVolumes)(nil),              // 38: raft.v1.NodeVolumes
+		(*DeleteNode)(nil),               // 39: raft.v1.DeleteNode
+		(*PutService)(nil),               // 40: raft.v1.PutService
+		(*DeleteService)(nil),            // 41: raft.v1.DeleteService
+		(*PauseService)(nil),             // 42: raft.v1.PauseService
+		(*AutoscaleService)(nil),         // 43: raft.v1.AutoscaleService
+		(*SetJobStatus)(nil),             // 44: raft.v1.SetJobStatus
+		(*SetUpdateStatus)(nil),          // 45: raft.v1.SetUpdateStatus
+		(*SetRebalanceStatus)(nil),       // 46: raft.v1.SetRebalanceStatus
+		(*ChangeStack)(nil),              // 47: raft.v1.ChangeStack
+		(*WriteVolatile)(nil),            // 48: raft.v1.WriteVolatile
+		(*PutBalancer)(nil),              // 49: raft.v1.PutBalancer
+		(*SweepStack)(nil),               // 50: raft.v1.SweepStack
+		(*CreateTask)(nil),               // 51: raft.v1.CreateTask
+		(*AssignTask)(nil),               // 52: raft.v1.AssignTask
+		(*ConnectTask)(nil),              // 53: raft.v1.ConnectTask
+		(*DisconnectTask)(nil),           // 54: raft.v1.DisconnectTask
+		(*PutEndpoint)(nil),              // 55: raft.v1.PutEndpoint
+		(*DeleteEndpoint)(nil),           // 56: raft.v1.DeleteEndpoint
+		(*SetDesired)(nil),               // 57: raft.v1.SetDesired
+		(*ObserveTask)(nil),              // 58: raft.v1.ObserveTask
+		(*DeleteTask)(nil),               // 59: raft.v1.DeleteTask
+		(*SetClock)(nil),                 // 60: raft.v1.SetClock
+		(*CreateReceiver)(nil),           // 61: raft.v1.CreateReceiver
+		(*DeleteReceiver)(nil),           // 62: raft.v1.DeleteReceiver
+		(*QueueNotifications)(nil),       // 63: raft.v1.QueueNotifications
+		(*RecordDelivery)(nil),           // 64: raft.v1.RecordDelivery
+		nil,                              // 65: raft.v1.UpdateVolume.LabelsEntry
+		(*PutVolumeRestores_Item)(nil),   // 66: raft.v1.PutVolumeRestores.Item
+		nil,                              // 67: raft.v1.ChangeStack.PoliciesEntry
+		nil,                              // 68: raft.v1.ChangeStack.PausedEntry
+		nil,                              // 69: raft.v1.ChangeStack.SuccessorsEntry
+		nil,                              // 70: raft.v1.ChangeStack.TaskMetadataEntry
+		(*timestamppb.Timestamp)(nil),    // 71: google.protobuf.Timestamp
+		(*v1.Origin)(nil),                // 72: events.v1.Origin
+		(*v11.Attribution)(nil),          // 73: call.v1.Attribution
+		(*v1.Note)(nil),                  // 74: events.v1.Note
+		(*v12.ClusterSpec)(nil),          // 75: cluster.v1.ClusterSpec
+		(*v12.AddrPool)(nil),             // 76: cluster.v1.AddrPool
+		(*v12.TokenKeys)(nil),            // 77: cluster.v1.TokenKeys
+		v12.NodeRole(0),                  // 78: cluster.v1.NodeRole
+		(*v12.RootRotation)(nil),         // 79: cluster.v1.RootRotation
+		(*v12.NetworkSpec)(nil),          // 80: cluster.v1.NetworkSpec
+		(*v12.DockerForm)(nil),           // 81: cluster.v1.DockerForm
+		(*v12.FileSpec)(nil),             // 82: cluster.v1.FileSpec
+		(*v12.User)(nil),                 // 83: cluster.v1.User
+		(*v12.BackupSpec)(nil),           // 84: cluster.v1.BackupSpec
+		(*v12.BackupAttempt)(nil),        // 85: cluster.v1.BackupAttempt
+		(*v12.BackupSet)(nil),            // 86: cluster.v1.BackupSet
+		(*v12.RouteKeys)(nil),            // 87: cluster.v1.RouteKeys
+		(*v12.Certificate)(nil),          // 88: cluster.v1.Certificate
+		(*v12.CertificateOrder)(nil),     // 89: cluster.v1.CertificateOrder
+		(*v12.Recovery)(nil),             // 90: cluster.v1.Recovery
+		(*v12.VolumeSpec)(nil),           // 91: cluster.v1.VolumeSpec
+		(*v12.VolumePolicy)(nil),         // 92: cluster.v1.VolumePolicy
+		v12.VolumePolicy_Availability(0), // 93: cluster.v1.VolumePolicy.Availability
+		(*v12.VolumeStandby)(nil),        // 94: cluster.v1.VolumeStandby
+		(*v12.VolumeMove)(nil),           // 95: cluster.v1.VolumeMove
+		v12.VolumeMove_Phase(0),          // 96: cluster.v1.VolumeMove.Phase
+		(*v12.DataRestore)(nil),          // 97: cluster.v1.DataRestore
+		(*v12.NodeSpec)(nil),             // 98: cluster.v1.NodeSpec
+		(*v12.NodeDescription)(nil),      // 99: cluster.v1.NodeDescription
+		(*v12.NodeStatus)(nil),           // 100: cluster.v1.NodeStatus
+		(*v12.NodeImage)(nil),            // 101: cluster.v1.NodeImage
+		(*v12.NodeVolume)(nil),           // 102: cluster.v1.NodeVolume
+		(*v12.ServiceSpec)(nil),          // 103: cluster.v1.ServiceSpec
+		(*v12.Port)(nil),                 // 104: cluster.v1.Port
+		(*v12.ResolvedImage)(nil),        // 105: cluster.v1.ResolvedImage
+		(*v12.ResolvedFile)(nil),         // 106: cluster.v1.ResolvedFile
+		(*v12.AutoscalePolicy)(nil),      // 107: cluster.v1.AutoscalePolicy
+		(*v12.JobStatus)(nil),            // 108: cluster.v1.JobStatus
+		(*v12.UpdateStatus)(nil),         // 109: cluster.v1.UpdateStatus
+		(*v12.RebalanceStatus)(nil),      // 110: cluster.v1.RebalanceStatus
+		(*v12.StackRevision)(nil),        // 111: cluster.v1.StackRevision
+		(*v12.ObjectRef)(nil),            // 112: cluster.v1.ObjectRef
+		(*v12.Document)(nil),             // 113: cluster.v1.Document
+		(*durationpb.Duration)(nil),      // 114: google.protobuf.Duration
+		(*v12.BalancerSpec)(nil),         // 115: cluster.v1.BalancerSpec
+		(*v12.Task)(nil),                 // 116: cluster.v1.Task
+		(*v12.Attachment)(nil),           // 117: cluster.v1.Attachment
+		(*v12.GenericResource)(nil),      // 118: cluster.v1.GenericResource
+		(*v12.NodeEndpoint)(nil),         // 119: cluster.v1.NodeEndpoint
+		v12.TaskState(0),                 // 120: cluster.v1.TaskState
+		(*v12.TaskStatus)(nil),           // 121: cluster.v1.TaskStatus
+		(*v12.ReceiverSpec)(nil),         // 122: cluster.v1.ReceiverSpec
+		(*v12.Notification)(nil),         // 123: cluster.v1.Notification
+		(*v12.VolumeRestore)(nil),        // 124: cluster.v1.VolumeRestore
+		(*v12.TaskMetadata)(nil),         // 125: cluster.v1.TaskMetadata
 	}
 )
 
 var file_raft_v1_command_proto_depIdxs = []int32{
-	64,  // 0: raft.v1.Command.proposed_at:type_name -> google.protobuf.Timestamp
+	71,  // 0: raft.v1.Command.proposed_at:type_name -> google.protobuf.Timestamp
 	1,   // 1: raft.v1.Command.changes:type_name -> raft.v1.Change
-	65,  // 2: raft.v1.Command.origin:type_name -> events.v1.Origin
-	66,  // 3: raft.v1.Command.call:type_name -> call.v1.Attribution
+	72,  // 2: raft.v1.Command.origin:type_name -> events.v1.Origin
+	73,  // 3: raft.v1.Command.call:type_name -> call.v1.Attribution
 	2,   // 4: raft.v1.Change.create_cluster:type_name -> raft.v1.CreateCluster
 	4,   // 5: raft.v1.Change.put_cluster_spec:type_name -> raft.v1.PutClusterSpec
 	3,   // 6: raft.v1.Change.raise_format:type_name -> raft.v1.RaiseFormat
@@ -5140,133 +5657,146 @@ var file_raft_v1_command_proto_depIdxs = []int32{
 	5,   // 9: raft.v1.Change.put_token_keys:type_name -> raft.v1.PutTokenKeys
 	8,   // 10: raft.v1.Change.start_root_rotation:type_name -> raft.v1.StartRootRotation
 	9,   // 11: raft.v1.Change.finish_root_rotation:type_name -> raft.v1.FinishRootRotation
-	28,  // 12: raft.v1.Change.put_node:type_name -> raft.v1.PutNode
-	29,  // 13: raft.v1.Change.observe_node:type_name -> raft.v1.ObserveNode
-	33,  // 14: raft.v1.Change.delete_node:type_name -> raft.v1.DeleteNode
-	34,  // 15: raft.v1.Change.put_service:type_name -> raft.v1.PutService
-	35,  // 16: raft.v1.Change.delete_service:type_name -> raft.v1.DeleteService
-	39,  // 17: raft.v1.Change.set_update_status:type_name -> raft.v1.SetUpdateStatus
-	40,  // 18: raft.v1.Change.set_rebalance_status:type_name -> raft.v1.SetRebalanceStatus
-	38,  // 19: raft.v1.Change.set_job_status:type_name -> raft.v1.SetJobStatus
-	36,  // 20: raft.v1.Change.pause_service:type_name -> raft.v1.PauseService
-	37,  // 21: raft.v1.Change.autoscale_service:type_name -> raft.v1.AutoscaleService
-	45,  // 22: raft.v1.Change.create_task:type_name -> raft.v1.CreateTask
-	46,  // 23: raft.v1.Change.assign_task:type_name -> raft.v1.AssignTask
-	51,  // 24: raft.v1.Change.set_desired:type_name -> raft.v1.SetDesired
-	52,  // 25: raft.v1.Change.observe_task:type_name -> raft.v1.ObserveTask
-	53,  // 26: raft.v1.Change.delete_task:type_name -> raft.v1.DeleteTask
+	34,  // 12: raft.v1.Change.put_node:type_name -> raft.v1.PutNode
+	35,  // 13: raft.v1.Change.observe_node:type_name -> raft.v1.ObserveNode
+	39,  // 14: raft.v1.Change.delete_node:type_name -> raft.v1.DeleteNode
+	40,  // 15: raft.v1.Change.put_service:type_name -> raft.v1.PutService
+	41,  // 16: raft.v1.Change.delete_service:type_name -> raft.v1.DeleteService
+	45,  // 17: raft.v1.Change.set_update_status:type_name -> raft.v1.SetUpdateStatus
+	46,  // 18: raft.v1.Change.set_rebalance_status:type_name -> raft.v1.SetRebalanceStatus
+	44,  // 19: raft.v1.Change.set_job_status:type_name -> raft.v1.SetJobStatus
+	42,  // 20: raft.v1.Change.pause_service:type_name -> raft.v1.PauseService
+	43,  // 21: raft.v1.Change.autoscale_service:type_name -> raft.v1.AutoscaleService
+	51,  // 22: raft.v1.Change.create_task:type_name -> raft.v1.CreateTask
+	52,  // 23: raft.v1.Change.assign_task:type_name -> raft.v1.AssignTask
+	57,  // 24: raft.v1.Change.set_desired:type_name -> raft.v1.SetDesired
+	58,  // 25: raft.v1.Change.observe_task:type_name -> raft.v1.ObserveTask
+	59,  // 26: raft.v1.Change.delete_task:type_name -> raft.v1.DeleteTask
 	10,  // 27: raft.v1.Change.create_network:type_name -> raft.v1.CreateNetwork
-	54,  // 28: raft.v1.Change.set_clock:type_name -> raft.v1.SetClock
+	60,  // 28: raft.v1.Change.set_clock:type_name -> raft.v1.SetClock
 	11,  // 29: raft.v1.Change.delete_network:type_name -> raft.v1.DeleteNetwork
 	12,  // 30: raft.v1.Change.put_file:type_name -> raft.v1.PutFile
 	13,  // 31: raft.v1.Change.delete_file:type_name -> raft.v1.DeleteFile
 	14,  // 32: raft.v1.Change.put_user:type_name -> raft.v1.PutUser
 	15,  // 33: raft.v1.Change.delete_user:type_name -> raft.v1.DeleteUser
-	47,  // 34: raft.v1.Change.connect_task:type_name -> raft.v1.ConnectTask
-	48,  // 35: raft.v1.Change.disconnect_task:type_name -> raft.v1.DisconnectTask
+	53,  // 34: raft.v1.Change.connect_task:type_name -> raft.v1.ConnectTask
+	54,  // 35: raft.v1.Change.disconnect_task:type_name -> raft.v1.DisconnectTask
 	16,  // 36: raft.v1.Change.put_backup_spec:type_name -> raft.v1.PutBackupSpec
 	17,  // 37: raft.v1.Change.record_backup:type_name -> raft.v1.RecordBackup
-	20,  // 38: raft.v1.Change.set_recovery:type_name -> raft.v1.SetRecovery
-	21,  // 39: raft.v1.Change.cancel_volume_orders:type_name -> raft.v1.CancelVolumeOrders
-	22,  // 40: raft.v1.Change.create_volume:type_name -> raft.v1.CreateVolume
-	27,  // 41: raft.v1.Change.remove_volume:type_name -> raft.v1.RemoveVolume
-	23,  // 42: raft.v1.Change.update_volume:type_name -> raft.v1.UpdateVolume
-	24,  // 43: raft.v1.Change.start_volume_move:type_name -> raft.v1.StartVolumeMove
-	25,  // 44: raft.v1.Change.advance_volume_move:type_name -> raft.v1.AdvanceVolumeMove
-	26,  // 45: raft.v1.Change.choose_volume_copy:type_name -> raft.v1.ChooseVolumeCopy
-	49,  // 46: raft.v1.Change.put_endpoint:type_name -> raft.v1.PutEndpoint
-	50,  // 47: raft.v1.Change.delete_endpoint:type_name -> raft.v1.DeleteEndpoint
-	18,  // 48: raft.v1.Change.create_route_keys:type_name -> raft.v1.CreateRouteKeys
-	19,  // 49: raft.v1.Change.set_certificate:type_name -> raft.v1.SetCertificate
-	41,  // 50: raft.v1.Change.change_stack:type_name -> raft.v1.ChangeStack
-	44,  // 51: raft.v1.Change.sweep_stack:type_name -> raft.v1.SweepStack
-	42,  // 52: raft.v1.Change.write_volatile:type_name -> raft.v1.WriteVolatile
-	55,  // 53: raft.v1.Change.create_receiver:type_name -> raft.v1.CreateReceiver
-	56,  // 54: raft.v1.Change.delete_receiver:type_name -> raft.v1.DeleteReceiver
-	57,  // 55: raft.v1.Change.queue_notifications:type_name -> raft.v1.QueueNotifications
-	58,  // 56: raft.v1.Change.record_delivery:type_name -> raft.v1.RecordDelivery
-	67,  // 57: raft.v1.Change.note:type_name -> events.v1.Note
-	68,  // 58: raft.v1.CreateCluster.spec:type_name -> cluster.v1.ClusterSpec
-	69,  // 59: raft.v1.CreateCluster.addr_pools:type_name -> cluster.v1.AddrPool
-	68,  // 60: raft.v1.PutClusterSpec.spec:type_name -> cluster.v1.ClusterSpec
-	70,  // 61: raft.v1.PutTokenKeys.keys:type_name -> cluster.v1.TokenKeys
-	71,  // 62: raft.v1.RotateJoinSecret.role:type_name -> cluster.v1.NodeRole
-	68,  // 63: raft.v1.StartRootRotation.spec:type_name -> cluster.v1.ClusterSpec
-	72,  // 64: raft.v1.StartRootRotation.rotation:type_name -> cluster.v1.RootRotation
-	73,  // 65: raft.v1.CreateNetwork.spec:type_name -> cluster.v1.NetworkSpec
-	74,  // 66: raft.v1.CreateNetwork.docker_form:type_name -> cluster.v1.DockerForm
-	75,  // 67: raft.v1.PutFile.spec:type_name -> cluster.v1.FileSpec
-	76,  // 68: raft.v1.PutUser.user:type_name -> cluster.v1.User
-	77,  // 69: raft.v1.PutBackupSpec.spec:type_name -> cluster.v1.BackupSpec
-	78,  // 70: raft.v1.RecordBackup.attempt:type_name -> cluster.v1.BackupAttempt
-	79,  // 71: raft.v1.CreateRouteKeys.keys:type_name -> cluster.v1.RouteKeys
-	80,  // 72: raft.v1.SetCertificate.certificate:type_name -> cluster.v1.Certificate
-	81,  // 73: raft.v1.SetCertificate.order:type_name -> cluster.v1.CertificateOrder
-	82,  // 74: raft.v1.SetRecovery.recovery:type_name -> cluster.v1.Recovery
-	83,  // 75: raft.v1.CreateVolume.spec:type_name -> cluster.v1.VolumeSpec
-	84,  // 76: raft.v1.CreateVolume.policy:type_name -> cluster.v1.VolumePolicy
-	74,  // 77: raft.v1.CreateVolume.docker_form:type_name -> cluster.v1.DockerForm
-	59,  // 78: raft.v1.UpdateVolume.labels:type_name -> raft.v1.UpdateVolume.LabelsEntry
-	85,  // 79: raft.v1.UpdateVolume.availability:type_name -> cluster.v1.VolumePolicy.Availability
-	86,  // 80: raft.v1.StartVolumeMove.move:type_name -> cluster.v1.VolumeMove
-	87,  // 81: raft.v1.AdvanceVolumeMove.from:type_name -> cluster.v1.VolumeMove.Phase
-	87,  // 82: raft.v1.AdvanceVolumeMove.to:type_name -> cluster.v1.VolumeMove.Phase
-	88,  // 83: raft.v1.PutNode.spec:type_name -> cluster.v1.NodeSpec
-	71,  // 84: raft.v1.PutNode.role:type_name -> cluster.v1.NodeRole
-	89,  // 85: raft.v1.ObserveNode.description:type_name -> cluster.v1.NodeDescription
-	90,  // 86: raft.v1.ObserveNode.status:type_name -> cluster.v1.NodeStatus
-	31,  // 87: raft.v1.ObserveNode.images:type_name -> raft.v1.NodeImages
-	30,  // 88: raft.v1.ObserveNode.found:type_name -> raft.v1.NodeAddresses
-	32,  // 89: raft.v1.ObserveNode.volumes:type_name -> raft.v1.NodeVolumes
-	91,  // 90: raft.v1.NodeImages.images:type_name -> cluster.v1.NodeImage
-	92,  // 91: raft.v1.NodeVolumes.volumes:type_name -> cluster.v1.NodeVolume
-	64,  // 92: raft.v1.DeleteNode.expires_at:type_name -> google.protobuf.Timestamp
-	93,  // 93: raft.v1.PutService.spec:type_name -> cluster.v1.ServiceSpec
-	94,  // 94: raft.v1.PutService.ports:type_name -> cluster.v1.Port
-	95,  // 95: raft.v1.PutService.images:type_name -> cluster.v1.ResolvedImage
-	96,  // 96: raft.v1.PutService.files:type_name -> cluster.v1.ResolvedFile
-	74,  // 97: raft.v1.PutService.docker_form:type_name -> cluster.v1.DockerForm
-	97,  // 98: raft.v1.AutoscaleService.policy:type_name -> cluster.v1.AutoscalePolicy
-	98,  // 99: raft.v1.SetJobStatus.status:type_name -> cluster.v1.JobStatus
-	99,  // 100: raft.v1.SetUpdateStatus.status:type_name -> cluster.v1.UpdateStatus
-	93,  // 101: raft.v1.SetUpdateStatus.spec:type_name -> cluster.v1.ServiceSpec
-	95,  // 102: raft.v1.SetUpdateStatus.images:type_name -> cluster.v1.ResolvedImage
-	96,  // 103: raft.v1.SetUpdateStatus.files:type_name -> cluster.v1.ResolvedFile
-	100, // 104: raft.v1.SetRebalanceStatus.status:type_name -> cluster.v1.RebalanceStatus
-	101, // 105: raft.v1.ChangeStack.revisions:type_name -> cluster.v1.StackRevision
-	102, // 106: raft.v1.ChangeStack.retired:type_name -> cluster.v1.ObjectRef
-	10,  // 107: raft.v1.ChangeStack.networks:type_name -> raft.v1.CreateNetwork
-	12,  // 108: raft.v1.ChangeStack.files:type_name -> raft.v1.PutFile
-	22,  // 109: raft.v1.ChangeStack.new_volumes:type_name -> raft.v1.CreateVolume
-	23,  // 110: raft.v1.ChangeStack.volumes:type_name -> raft.v1.UpdateVolume
-	34,  // 111: raft.v1.ChangeStack.services:type_name -> raft.v1.PutService
-	60,  // 112: raft.v1.ChangeStack.policies:type_name -> raft.v1.ChangeStack.PoliciesEntry
-	103, // 113: raft.v1.ChangeStack.documents:type_name -> cluster.v1.Document
-	43,  // 114: raft.v1.ChangeStack.balancers:type_name -> raft.v1.PutBalancer
-	61,  // 115: raft.v1.ChangeStack.paused:type_name -> raft.v1.ChangeStack.PausedEntry
-	62,  // 116: raft.v1.ChangeStack.successors:type_name -> raft.v1.ChangeStack.SuccessorsEntry
-	63,  // 117: raft.v1.ChangeStack.task_metadata:type_name -> raft.v1.ChangeStack.TaskMetadataEntry
-	104, // 118: raft.v1.ChangeStack.stop_grace:type_name -> google.protobuf.Duration
-	103, // 119: raft.v1.WriteVolatile.document:type_name -> cluster.v1.Document
-	105, // 120: raft.v1.PutBalancer.spec:type_name -> cluster.v1.BalancerSpec
-	106, // 121: raft.v1.CreateTask.task:type_name -> cluster.v1.Task
-	107, // 122: raft.v1.AssignTask.attachments:type_name -> cluster.v1.Attachment
-	108, // 123: raft.v1.AssignTask.generic:type_name -> cluster.v1.GenericResource
-	109, // 124: raft.v1.PutEndpoint.endpoint:type_name -> cluster.v1.NodeEndpoint
-	110, // 125: raft.v1.SetDesired.desired:type_name -> cluster.v1.TaskState
-	104, // 126: raft.v1.SetDesired.stop_grace:type_name -> google.protobuf.Duration
-	111, // 127: raft.v1.ObserveTask.status:type_name -> cluster.v1.TaskStatus
-	112, // 128: raft.v1.CreateReceiver.spec:type_name -> cluster.v1.ReceiverSpec
-	113, // 129: raft.v1.QueueNotifications.notifications:type_name -> cluster.v1.Notification
-	104, // 130: raft.v1.RecordDelivery.retry_after:type_name -> google.protobuf.Duration
-	97,  // 131: raft.v1.ChangeStack.PoliciesEntry.value:type_name -> cluster.v1.AutoscalePolicy
-	22,  // 132: raft.v1.ChangeStack.SuccessorsEntry.value:type_name -> raft.v1.CreateVolume
-	114, // 133: raft.v1.ChangeStack.TaskMetadataEntry.value:type_name -> cluster.v1.TaskMetadata
-	134, // [134:134] is the sub-list for method output_type
-	134, // [134:134] is the sub-list for method input_type
-	134, // [134:134] is the sub-list for extension type_name
-	134, // [134:134] is the sub-list for extension extendee
-	0,   // [0:134] is the sub-list for field type_name
+	22,  // 38: raft.v1.Change.set_recovery:type_name -> raft.v1.SetRecovery
+	23,  // 39: raft.v1.Change.cancel_volume_orders:type_name -> raft.v1.CancelVolumeOrders
+	24,  // 40: raft.v1.Change.create_volume:type_name -> raft.v1.CreateVolume
+	33,  // 41: raft.v1.Change.remove_volume:type_name -> raft.v1.RemoveVolume
+	25,  // 42: raft.v1.Change.update_volume:type_name -> raft.v1.UpdateVolume
+	27,  // 43: raft.v1.Change.start_volume_move:type_name -> raft.v1.StartVolumeMove
+	28,  // 44: raft.v1.Change.advance_volume_move:type_name -> raft.v1.AdvanceVolumeMove
+	31,  // 45: raft.v1.Change.choose_volume_copy:type_name -> raft.v1.ChooseVolumeCopy
+	26,  // 46: raft.v1.Change.set_volume_status:type_name -> raft.v1.SetVolumeStatus
+	29,  // 47: raft.v1.Change.put_volume_restores:type_name -> raft.v1.PutVolumeRestores
+	30,  // 48: raft.v1.Change.set_data_restore:type_name -> raft.v1.SetDataRestore
+	32,  // 49: raft.v1.Change.remove_volume_copy:type_name -> raft.v1.RemoveVolumeCopy
+	55,  // 50: raft.v1.Change.put_endpoint:type_name -> raft.v1.PutEndpoint
+	56,  // 51: raft.v1.Change.delete_endpoint:type_name -> raft.v1.DeleteEndpoint
+	20,  // 52: raft.v1.Change.create_route_keys:type_name -> raft.v1.CreateRouteKeys
+	21,  // 53: raft.v1.Change.set_certificate:type_name -> raft.v1.SetCertificate
+	47,  // 54: raft.v1.Change.change_stack:type_name -> raft.v1.ChangeStack
+	50,  // 55: raft.v1.Change.sweep_stack:type_name -> raft.v1.SweepStack
+	48,  // 56: raft.v1.Change.write_volatile:type_name -> raft.v1.WriteVolatile
+	61,  // 57: raft.v1.Change.create_receiver:type_name -> raft.v1.CreateReceiver
+	62,  // 58: raft.v1.Change.delete_receiver:type_name -> raft.v1.DeleteReceiver
+	63,  // 59: raft.v1.Change.queue_notifications:type_name -> raft.v1.QueueNotifications
+	64,  // 60: raft.v1.Change.record_delivery:type_name -> raft.v1.RecordDelivery
+	18,  // 61: raft.v1.Change.create_backup_key:type_name -> raft.v1.CreateBackupKey
+	19,  // 62: raft.v1.Change.put_backup_set:type_name -> raft.v1.PutBackupSet
+	74,  // 63: raft.v1.Change.note:type_name -> events.v1.Note
+	75,  // 64: raft.v1.CreateCluster.spec:type_name -> cluster.v1.ClusterSpec
+	76,  // 65: raft.v1.CreateCluster.addr_pools:type_name -> cluster.v1.AddrPool
+	75,  // 66: raft.v1.PutClusterSpec.spec:type_name -> cluster.v1.ClusterSpec
+	77,  // 67: raft.v1.PutTokenKeys.keys:type_name -> cluster.v1.TokenKeys
+	78,  // 68: raft.v1.RotateJoinSecret.role:type_name -> cluster.v1.NodeRole
+	75,  // 69: raft.v1.StartRootRotation.spec:type_name -> cluster.v1.ClusterSpec
+	79,  // 70: raft.v1.StartRootRotation.rotation:type_name -> cluster.v1.RootRotation
+	80,  // 71: raft.v1.CreateNetwork.spec:type_name -> cluster.v1.NetworkSpec
+	81,  // 72: raft.v1.CreateNetwork.docker_form:type_name -> cluster.v1.DockerForm
+	82,  // 73: raft.v1.PutFile.spec:type_name -> cluster.v1.FileSpec
+	83,  // 74: raft.v1.PutUser.user:type_name -> cluster.v1.User
+	84,  // 75: raft.v1.PutBackupSpec.spec:type_name -> cluster.v1.BackupSpec
+	85,  // 76: raft.v1.RecordBackup.attempt:type_name -> cluster.v1.BackupAttempt
+	86,  // 77: raft.v1.PutBackupSet.set:type_name -> cluster.v1.BackupSet
+	87,  // 78: raft.v1.CreateRouteKeys.keys:type_name -> cluster.v1.RouteKeys
+	88,  // 79: raft.v1.SetCertificate.certificate:type_name -> cluster.v1.Certificate
+	89,  // 80: raft.v1.SetCertificate.order:type_name -> cluster.v1.CertificateOrder
+	90,  // 81: raft.v1.SetRecovery.recovery:type_name -> cluster.v1.Recovery
+	91,  // 82: raft.v1.CreateVolume.spec:type_name -> cluster.v1.VolumeSpec
+	92,  // 83: raft.v1.CreateVolume.policy:type_name -> cluster.v1.VolumePolicy
+	81,  // 84: raft.v1.CreateVolume.docker_form:type_name -> cluster.v1.DockerForm
+	65,  // 85: raft.v1.UpdateVolume.labels:type_name -> raft.v1.UpdateVolume.LabelsEntry
+	93,  // 86: raft.v1.UpdateVolume.availability:type_name -> cluster.v1.VolumePolicy.Availability
+	94,  // 87: raft.v1.SetVolumeStatus.standby:type_name -> cluster.v1.VolumeStandby
+	95,  // 88: raft.v1.StartVolumeMove.move:type_name -> cluster.v1.VolumeMove
+	96,  // 89: raft.v1.AdvanceVolumeMove.from:type_name -> cluster.v1.VolumeMove.Phase
+	96,  // 90: raft.v1.AdvanceVolumeMove.to:type_name -> cluster.v1.VolumeMove.Phase
+	66,  // 91: raft.v1.PutVolumeRestores.items:type_name -> raft.v1.PutVolumeRestores.Item
+	97,  // 92: raft.v1.SetDataRestore.restore:type_name -> cluster.v1.DataRestore
+	98,  // 93: raft.v1.PutNode.spec:type_name -> cluster.v1.NodeSpec
+	78,  // 94: raft.v1.PutNode.role:type_name -> cluster.v1.NodeRole
+	99,  // 95: raft.v1.ObserveNode.description:type_name -> cluster.v1.NodeDescription
+	100, // 96: raft.v1.ObserveNode.status:type_name -> cluster.v1.NodeStatus
+	37,  // 97: raft.v1.ObserveNode.images:type_name -> raft.v1.NodeImages
+	36,  // 98: raft.v1.ObserveNode.found:type_name -> raft.v1.NodeAddresses
+	38,  // 99: raft.v1.ObserveNode.volumes:type_name -> raft.v1.NodeVolumes
+	101, // 100: raft.v1.NodeImages.images:type_name -> cluster.v1.NodeImage
+	102, // 101: raft.v1.NodeVolumes.volumes:type_name -> cluster.v1.NodeVolume
+	71,  // 102: raft.v1.DeleteNode.expires_at:type_name -> google.protobuf.Timestamp
+	103, // 103: raft.v1.PutService.spec:type_name -> cluster.v1.ServiceSpec
+	104, // 104: raft.v1.PutService.ports:type_name -> cluster.v1.Port
+	105, // 105: raft.v1.PutService.images:type_name -> cluster.v1.ResolvedImage
+	106, // 106: raft.v1.PutService.files:type_name -> cluster.v1.ResolvedFile
+	81,  // 107: raft.v1.PutService.docker_form:type_name -> cluster.v1.DockerForm
+	107, // 108: raft.v1.AutoscaleService.policy:type_name -> cluster.v1.AutoscalePolicy
+	108, // 109: raft.v1.SetJobStatus.status:type_name -> cluster.v1.JobStatus
+	109, // 110: raft.v1.SetUpdateStatus.status:type_name -> cluster.v1.UpdateStatus
+	103, // 111: raft.v1.SetUpdateStatus.spec:type_name -> cluster.v1.ServiceSpec
+	105, // 112: raft.v1.SetUpdateStatus.images:type_name -> cluster.v1.ResolvedImage
+	106, // 113: raft.v1.SetUpdateStatus.files:type_name -> cluster.v1.ResolvedFile
+	110, // 114: raft.v1.SetRebalanceStatus.status:type_name -> cluster.v1.RebalanceStatus
+	111, // 115: raft.v1.ChangeStack.revisions:type_name -> cluster.v1.StackRevision
+	112, // 116: raft.v1.ChangeStack.retired:type_name -> cluster.v1.ObjectRef
+	10,  // 117: raft.v1.ChangeStack.networks:type_name -> raft.v1.CreateNetwork
+	12,  // 118: raft.v1.ChangeStack.files:type_name -> raft.v1.PutFile
+	24,  // 119: raft.v1.ChangeStack.new_volumes:type_name -> raft.v1.CreateVolume
+	25,  // 120: raft.v1.ChangeStack.volumes:type_name -> raft.v1.UpdateVolume
+	40,  // 121: raft.v1.ChangeStack.services:type_name -> raft.v1.PutService
+	67,  // 122: raft.v1.ChangeStack.policies:type_name -> raft.v1.ChangeStack.PoliciesEntry
+	113, // 123: raft.v1.ChangeStack.documents:type_name -> cluster.v1.Document
+	49,  // 124: raft.v1.ChangeStack.balancers:type_name -> raft.v1.PutBalancer
+	68,  // 125: raft.v1.ChangeStack.paused:type_name -> raft.v1.ChangeStack.PausedEntry
+	69,  // 126: raft.v1.ChangeStack.successors:type_name -> raft.v1.ChangeStack.SuccessorsEntry
+	70,  // 127: raft.v1.ChangeStack.task_metadata:type_name -> raft.v1.ChangeStack.TaskMetadataEntry
+	114, // 128: raft.v1.ChangeStack.stop_grace:type_name -> google.protobuf.Duration
+	113, // 129: raft.v1.WriteVolatile.document:type_name -> cluster.v1.Document
+	115, // 130: raft.v1.PutBalancer.spec:type_name -> cluster.v1.BalancerSpec
+	116, // 131: raft.v1.CreateTask.task:type_name -> cluster.v1.Task
+	117, // 132: raft.v1.AssignTask.attachments:type_name -> cluster.v1.Attachment
+	118, // 133: raft.v1.AssignTask.generic:type_name -> cluster.v1.GenericResource
+	119, // 134: raft.v1.PutEndpoint.endpoint:type_name -> cluster.v1.NodeEndpoint
+	120, // 135: raft.v1.SetDesired.desired:type_name -> cluster.v1.TaskState
+	114, // 136: raft.v1.SetDesired.stop_grace:type_name -> google.protobuf.Duration
+	121, // 137: raft.v1.ObserveTask.status:type_name -> cluster.v1.TaskStatus
+	122, // 138: raft.v1.CreateReceiver.spec:type_name -> cluster.v1.ReceiverSpec
+	123, // 139: raft.v1.QueueNotifications.notifications:type_name -> cluster.v1.Notification
+	114, // 140: raft.v1.RecordDelivery.retry_after:type_name -> google.protobuf.Duration
+	91,  // 141: raft.v1.PutVolumeRestores.Item.spec:type_name -> cluster.v1.VolumeSpec
+	124, // 142: raft.v1.PutVolumeRestores.Item.from:type_name -> cluster.v1.VolumeRestore
+	124, // 143: raft.v1.PutVolumeRestores.Item.to:type_name -> cluster.v1.VolumeRestore
+	107, // 144: raft.v1.ChangeStack.PoliciesEntry.value:type_name -> cluster.v1.AutoscalePolicy
+	24,  // 145: raft.v1.ChangeStack.SuccessorsEntry.value:type_name -> raft.v1.CreateVolume
+	125, // 146: raft.v1.ChangeStack.TaskMetadataEntry.value:type_name -> cluster.v1.TaskMetadata
+	147, // [147:147] is the sub-list for method output_type
+	147, // [147:147] is the sub-list for method input_type
+	147, // [147:147] is the sub-list for extension type_name
+	147, // [147:147] is the sub-list for extension extendee
+	0,   // [0:147] is the sub-list for field type_name
 }
 
 func init() { file_raft_v1_command_proto_init() }
@@ -5317,6 +5847,10 @@ func file_raft_v1_command_proto_init() {
 		(*Change_StartVolumeMove)(nil),
 		(*Change_AdvanceVolumeMove)(nil),
 		(*Change_ChooseVolumeCopy)(nil),
+		(*Change_SetVolumeStatus)(nil),
+		(*Change_PutVolumeRestores)(nil),
+		(*Change_SetDataRestore)(nil),
+		(*Change_RemoveVolumeCopy)(nil),
 		(*Change_PutEndpoint)(nil),
 		(*Change_DeleteEndpoint)(nil),
 		(*Change_CreateRouteKeys)(nil),
@@ -5328,16 +5862,21 @@ func file_raft_v1_command_proto_init() {
 		(*Change_DeleteReceiver)(nil),
 		(*Change_QueueNotifications)(nil),
 		(*Change_RecordDelivery)(nil),
+		(*Change_CreateBackupKey)(nil),
+		(*Change_PutBackupSet)(nil),
 		(*Change_Note)(nil),
 	}
-	file_raft_v1_command_proto_msgTypes[41].OneofWrappers = []any{}
+	file_raft_v1_command_proto_msgTypes[26].OneofWrappers = []any{
+		(*SetVolumeStatus_Standby)(nil),
+	}
+	file_raft_v1_command_proto_msgTypes[47].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_raft_v1_command_proto_rawDesc), len(file_raft_v1_command_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   64,
+			NumMessages:   71,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -229,7 +229,12 @@ type RestoreOptions struct {
 	Isolated bool `protobuf:"varint,6,opt,name=isolated,proto3" json:"isolated,omitempty"`
 	// availability is the availability of the new manager. It defaults to the availability of the node that had
 	// the same address, or to active if there was none.
-	Availability  v1.NodeSpec_Availability `protobuf:"varint,7,opt,name=availability,proto3,enum=cluster.v1.NodeSpec_Availability" json:"availability,omitempty"`
+	Availability v1.NodeSpec_Availability `protobuf:"varint,7,opt,name=availability,proto3,enum=cluster.v1.NodeSpec_Availability" json:"availability,omitempty"`
+	// remove_unreachable removes the nodes that do not respond, so that their volumes are restored from backups.
+	RemoveUnreachable bool `protobuf:"varint,8,opt,name=remove_unreachable,json=removeUnreachable,proto3" json:"remove_unreachable,omitempty"`
+	// origin and origin_key are as in cluster.v1.DataRestore.
+	Origin        *v1.BackupSpec `protobuf:"bytes,9,opt,name=origin,proto3" json:"origin,omitempty"`
+	OriginKey     []byte         `protobuf:"bytes,10,opt,name=origin_key,json=originKey,proto3" json:"origin_key,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -311,6 +316,27 @@ func (x *RestoreOptions) GetAvailability() v1.NodeSpec_Availability {
 		return x.Availability
 	}
 	return v1.NodeSpec_Availability(0)
+}
+
+func (x *RestoreOptions) GetRemoveUnreachable() bool {
+	if x != nil {
+		return x.RemoveUnreachable
+	}
+	return false
+}
+
+func (x *RestoreOptions) GetOrigin() *v1.BackupSpec {
+	if x != nil {
+		return x.Origin
+	}
+	return nil
+}
+
+func (x *RestoreOptions) GetOriginKey() []byte {
+	if x != nil {
+		return x.OriginKey
+	}
+	return nil
 }
 
 type RestoreResponse struct {
@@ -399,8 +425,14 @@ type Preview struct {
 	Refusal string `protobuf:"bytes,9,opt,name=refusal,proto3" json:"refusal,omitempty"`
 	// volume_warnings list the volumes on unreachable or removed nodes, and the services that use these volumes.
 	VolumeWarnings []string `protobuf:"bytes,10,rep,name=volume_warnings,json=volumeWarnings,proto3" json:"volume_warnings,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// restores describe the volumes and images that are restored from their backups.
+	Restores []string `protobuf:"bytes,11,rep,name=restores,proto3" json:"restores,omitempty"`
+	// unprotected describe the volumes and images of unreachable or removed nodes that have no recorded backup.
+	Unprotected []string `protobuf:"bytes,12,rep,name=unprotected,proto3" json:"unprotected,omitempty"`
+	// awaited_nodes are the IDs of the unreachable nodes whose volumes are restored only after these nodes are removed.
+	AwaitedNodes  []string `protobuf:"bytes,13,rep,name=awaited_nodes,json=awaitedNodes,proto3" json:"awaited_nodes,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Preview) Reset() {
@@ -499,6 +531,27 @@ func (x *Preview) GetRefusal() string {
 func (x *Preview) GetVolumeWarnings() []string {
 	if x != nil {
 		return x.VolumeWarnings
+	}
+	return nil
+}
+
+func (x *Preview) GetRestores() []string {
+	if x != nil {
+		return x.Restores
+	}
+	return nil
+}
+
+func (x *Preview) GetUnprotected() []string {
+	if x != nil {
+		return x.Unprotected
+	}
+	return nil
+}
+
+func (x *Preview) GetAwaitedNodes() []string {
+	if x != nil {
+		return x.AwaitedNodes
 	}
 	return nil
 }
@@ -952,7 +1005,7 @@ const file_recovery_v1_recovery_proto_rawDesc = "" +
 	"\anode_id\x18\x02 \x01(\tR\x06nodeId\"`\n" +
 	"\x0eRestoreRequest\x125\n" +
 	"\aoptions\x18\x01 \x01(\v2\x1b.recovery.v1.RestoreOptionsR\aoptions\x12\x17\n" +
-	"\x04data\x18\x02 \x01(\fB\x03\x80\x01\x01R\x04data\"\x90\x02\n" +
+	"\x04data\x18\x02 \x01(\fB\x03\x80\x01\x01R\x04data\"\x93\x03\n" +
 	"\x0eRestoreOptions\x12%\n" +
 	"\x0eadvertise_addr\x18\x01 \x01(\tR\radvertiseAddr\x12\x1f\n" +
 	"\vlisten_addr\x18\x02 \x01(\tR\n" +
@@ -961,11 +1014,16 @@ const file_recovery_v1_recovery_proto_rawDesc = "" +
 	"\adry_run\x18\x04 \x01(\bR\x06dryRun\x12\x14\n" +
 	"\x05force\x18\x05 \x01(\bR\x05force\x12\x1a\n" +
 	"\bisolated\x18\x06 \x01(\bR\bisolated\x12E\n" +
-	"\favailability\x18\a \x01(\x0e2!.cluster.v1.NodeSpec.AvailabilityR\favailability\"v\n" +
+	"\favailability\x18\a \x01(\x0e2!.cluster.v1.NodeSpec.AvailabilityR\favailability\x12-\n" +
+	"\x12remove_unreachable\x18\b \x01(\bR\x11removeUnreachable\x12.\n" +
+	"\x06origin\x18\t \x01(\v2\x16.cluster.v1.BackupSpecR\x06origin\x12\"\n" +
+	"\n" +
+	"origin_key\x18\n" +
+	" \x01(\fB\x03\x80\x01\x01R\toriginKey\"v\n" +
 	"\x0fRestoreResponse\x12.\n" +
 	"\apreview\x18\x01 \x01(\v2\x14.recovery.v1.PreviewR\apreview\x12\x17\n" +
 	"\anode_id\x18\x02 \x01(\tR\x06nodeId\x12\x1a\n" +
-	"\bautolock\x18\x03 \x01(\bR\bautolock\"\xe4\x03\n" +
+	"\bautolock\x18\x03 \x01(\bR\bautolock\"\xc7\x04\n" +
 	"\aPreview\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x129\n" +
@@ -979,7 +1037,10 @@ const file_recovery_v1_recovery_proto_rawDesc = "" +
 	"\rraises_format\x18\b \x01(\bR\fraisesFormat\x12\x18\n" +
 	"\arefusal\x18\t \x01(\tR\arefusal\x12'\n" +
 	"\x0fvolume_warnings\x18\n" +
-	" \x03(\tR\x0evolumeWarnings\x1a?\n" +
+	" \x03(\tR\x0evolumeWarnings\x12\x1a\n" +
+	"\brestores\x18\v \x03(\tR\brestores\x12 \n" +
+	"\vunprotected\x18\f \x03(\tR\vunprotected\x12#\n" +
+	"\rawaited_nodes\x18\r \x03(\tR\fawaitedNodes\x1a?\n" +
 	"\x11UnknownTasksEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\rR\x05value:\x028\x01\"\xa6\x01\n" +
@@ -1057,9 +1118,10 @@ var (
 		nil,                              // 13: recovery.v1.Preview.UnknownTasksEntry
 		nil,                              // 14: recovery.v1.ProbeResponse.TasksEntry
 		v1.NodeSpec_Availability(0),      // 15: cluster.v1.NodeSpec.Availability
-		(*timestamppb.Timestamp)(nil),    // 16: google.protobuf.Timestamp
-		(*v11.Event)(nil),                // 17: events.v1.Event
-		(*v1.FormerNode)(nil),            // 18: cluster.v1.FormerNode
+		(*v1.BackupSpec)(nil),            // 16: cluster.v1.BackupSpec
+		(*timestamppb.Timestamp)(nil),    // 17: google.protobuf.Timestamp
+		(*v11.Event)(nil),                // 18: events.v1.Event
+		(*v1.FormerNode)(nil),            // 19: cluster.v1.FormerNode
 	}
 )
 
@@ -1067,31 +1129,32 @@ var file_recovery_v1_recovery_proto_depIdxs = []int32{
 	5,  // 0: recovery.v1.RecoverResponse.preview:type_name -> recovery.v1.Preview
 	3,  // 1: recovery.v1.RestoreRequest.options:type_name -> recovery.v1.RestoreOptions
 	15, // 2: recovery.v1.RestoreOptions.availability:type_name -> cluster.v1.NodeSpec.Availability
-	5,  // 3: recovery.v1.RestoreResponse.preview:type_name -> recovery.v1.Preview
-	16, // 4: recovery.v1.Preview.last_write:type_name -> google.protobuf.Timestamp
-	6,  // 5: recovery.v1.Preview.nodes:type_name -> recovery.v1.NodeReport
-	17, // 6: recovery.v1.Preview.lost:type_name -> events.v1.Event
-	13, // 7: recovery.v1.Preview.unknown_tasks:type_name -> recovery.v1.Preview.UnknownTasksEntry
-	18, // 8: recovery.v1.NodeReport.node:type_name -> cluster.v1.FormerNode
-	18, // 9: recovery.v1.ProbeResponse.newer_nodes:type_name -> cluster.v1.FormerNode
-	14, // 10: recovery.v1.ProbeResponse.tasks:type_name -> recovery.v1.ProbeResponse.TasksEntry
-	17, // 11: recovery.v1.ListLoggedEventsResponse.events:type_name -> events.v1.Event
-	16, // 12: recovery.v1.AnnounceRequest.at:type_name -> google.protobuf.Timestamp
-	0,  // 13: recovery.v1.RecoveryService.Recover:input_type -> recovery.v1.RecoverRequest
-	2,  // 14: recovery.v1.RecoveryService.Restore:input_type -> recovery.v1.RestoreRequest
-	7,  // 15: recovery.v1.SurvivorService.Probe:input_type -> recovery.v1.ProbeRequest
-	9,  // 16: recovery.v1.SurvivorService.ListLoggedEvents:input_type -> recovery.v1.ListLoggedEventsRequest
-	11, // 17: recovery.v1.SurvivorService.Announce:input_type -> recovery.v1.AnnounceRequest
-	1,  // 18: recovery.v1.RecoveryService.Recover:output_type -> recovery.v1.RecoverResponse
-	4,  // 19: recovery.v1.RecoveryService.Restore:output_type -> recovery.v1.RestoreResponse
-	8,  // 20: recovery.v1.SurvivorService.Probe:output_type -> recovery.v1.ProbeResponse
-	10, // 21: recovery.v1.SurvivorService.ListLoggedEvents:output_type -> recovery.v1.ListLoggedEventsResponse
-	12, // 22: recovery.v1.SurvivorService.Announce:output_type -> recovery.v1.AnnounceResponse
-	18, // [18:23] is the sub-list for method output_type
-	13, // [13:18] is the sub-list for method input_type
-	13, // [13:13] is the sub-list for extension type_name
-	13, // [13:13] is the sub-list for extension extendee
-	0,  // [0:13] is the sub-list for field type_name
+	16, // 3: recovery.v1.RestoreOptions.origin:type_name -> cluster.v1.BackupSpec
+	5,  // 4: recovery.v1.RestoreResponse.preview:type_name -> recovery.v1.Preview
+	17, // 5: recovery.v1.Preview.last_write:type_name -> google.protobuf.Timestamp
+	6,  // 6: recovery.v1.Preview.nodes:type_name -> recovery.v1.NodeReport
+	18, // 7: recovery.v1.Preview.lost:type_name -> events.v1.Event
+	13, // 8: recovery.v1.Preview.unknown_tasks:type_name -> recovery.v1.Preview.UnknownTasksEntry
+	19, // 9: recovery.v1.NodeReport.node:type_name -> cluster.v1.FormerNode
+	19, // 10: recovery.v1.ProbeResponse.newer_nodes:type_name -> cluster.v1.FormerNode
+	14, // 11: recovery.v1.ProbeResponse.tasks:type_name -> recovery.v1.ProbeResponse.TasksEntry
+	18, // 12: recovery.v1.ListLoggedEventsResponse.events:type_name -> events.v1.Event
+	17, // 13: recovery.v1.AnnounceRequest.at:type_name -> google.protobuf.Timestamp
+	0,  // 14: recovery.v1.RecoveryService.Recover:input_type -> recovery.v1.RecoverRequest
+	2,  // 15: recovery.v1.RecoveryService.Restore:input_type -> recovery.v1.RestoreRequest
+	7,  // 16: recovery.v1.SurvivorService.Probe:input_type -> recovery.v1.ProbeRequest
+	9,  // 17: recovery.v1.SurvivorService.ListLoggedEvents:input_type -> recovery.v1.ListLoggedEventsRequest
+	11, // 18: recovery.v1.SurvivorService.Announce:input_type -> recovery.v1.AnnounceRequest
+	1,  // 19: recovery.v1.RecoveryService.Recover:output_type -> recovery.v1.RecoverResponse
+	4,  // 20: recovery.v1.RecoveryService.Restore:output_type -> recovery.v1.RestoreResponse
+	8,  // 21: recovery.v1.SurvivorService.Probe:output_type -> recovery.v1.ProbeResponse
+	10, // 22: recovery.v1.SurvivorService.ListLoggedEvents:output_type -> recovery.v1.ListLoggedEventsResponse
+	12, // 23: recovery.v1.SurvivorService.Announce:output_type -> recovery.v1.AnnounceResponse
+	19, // [19:24] is the sub-list for method output_type
+	14, // [14:19] is the sub-list for method input_type
+	14, // [14:14] is the sub-list for extension type_name
+	14, // [14:14] is the sub-list for extension extendee
+	0,  // [0:14] is the sub-list for field type_name
 }
 
 func init() { file_recovery_v1_recovery_proto_init() }

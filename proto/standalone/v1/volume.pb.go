@@ -465,7 +465,7 @@ var File_standalone_v1_volume_proto protoreflect.FileDescriptor
 
 const file_standalone_v1_volume_proto_rawDesc = "" +
 	"\n" +
-	"\x1astandalone/v1/volume.proto\x12\rstandalone.v1\x1a\x13call/v1/audit.proto\x1a\x12call/v1/call.proto\x1a\x17cluster/v1/volume.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x14node/v1/volume.proto\x1a\x16system/v1/system.proto\"\x88\x02\n" +
+	"\x1astandalone/v1/volume.proto\x12\rstandalone.v1\x1a\x13call/v1/audit.proto\x1a\x12call/v1/call.proto\x1a\x17cluster/v1/volume.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x16node/v1/snapshot.proto\x1a\x14node/v1/volume.proto\x1a\x16system/v1/system.proto\"\x88\x02\n" +
 	"\vLocalVolume\x12*\n" +
 	"\x04spec\x18\x01 \x01(\v2\x16.cluster.v1.VolumeSpecR\x04spec\x129\n" +
 	"\n" +
@@ -494,7 +494,7 @@ const file_standalone_v1_volume_proto_rawDesc = "" +
 	"\x06volume\x18\x01 \x01(\v2\x1a.standalone.v1.LocalVolumeR\x06volume\"4\n" +
 	"\x18RemoveLocalVolumeRequest\x12\x18\n" +
 	"\x04name\x18\x01 \x01(\tB\x04\xe0\xf3\x18\x01R\x04name\"\x1b\n" +
-	"\x19RemoveLocalVolumeResponse2\xab\a\n" +
+	"\x19RemoveLocalVolumeResponse2\xd3\v\n" +
 	"\x0eStorageService\x12\x8e\x01\n" +
 	"\x10ListLocalVolumes\x12&.standalone.v1.ListLocalVolumesRequest\x1a'.standalone.v1.ListLocalVolumesResponse\")\xc8\xf3\x18\x01\xd0\xf3\x18\x02\xda\xf3\x18\x01\x04\xe2\xf4\x18\x10manage container\x80\xf6\x18\x00\x88\xf6\x18\x01\x12\x89\x01\n" +
 	"\x0eGetLocalVolume\x12$.standalone.v1.GetLocalVolumeRequest\x1a%.standalone.v1.GetLocalVolumeResponse\"*\xc8\xf3\x18\x01\xd0\xf3\x18\x02\xda\xf3\x18\x02\x03\x04\xe2\xf4\x18\x10manage container\x80\xf6\x18\x00\x88\xf6\x18\x01\x12\x89\x01\n" +
@@ -502,7 +502,11 @@ const file_standalone_v1_volume_proto_rawDesc = "" +
 	"\x11RemoveLocalVolume\x12'.standalone.v1.RemoveLocalVolumeRequest\x1a(.standalone.v1.RemoveLocalVolumeResponse\"!\xc8\xf3\x18\x02\xd0\xf3\x18\x02\xda\xf3\x18\x01\x04\xe2\xf4\x18\x10manage container\x12t\n" +
 	"\fExportVolume\x12\x1c.node.v1.ExportVolumeRequest\x1a\x1d.node.v1.ExportVolumeResponse\"%\xc8\xf3\x18\x01\xd0\xf3\x18\x02\xda\xf3\x18\x01\x04\xe2\xf4\x18\x10manage container\x80\xf6\x18\x010\x01\x12p\n" +
 	"\fImportVolume\x12\x1c.node.v1.ImportVolumeRequest\x1a\x1d.node.v1.ImportVolumeResponse\"!\xc8\xf3\x18\x02\xd0\xf3\x18\x02\xda\xf3\x18\x01\x04\xe2\xf4\x18\x10manage container(\x01\x12|\n" +
-	"\fMeasureItems\x12\x1e.system.v1.MeasureItemsRequest\x1a\x1f.system.v1.MeasureItemsResponse\")\xc8\xf3\x18\x01\xd0\xf3\x18\x02\xda\xf3\x18\x01\x04\xe2\xf4\x18\x10manage container\x80\xf6\x18\x00\x88\xf6\x18\x010\x01B\xb0\x01\n" +
+	"\fMeasureItems\x12\x1e.system.v1.MeasureItemsRequest\x1a\x1f.system.v1.MeasureItemsResponse\")\xc8\xf3\x18\x01\xd0\xf3\x18\x02\xda\xf3\x18\x01\x04\xe2\xf4\x18\x10manage container\x80\xf6\x18\x00\x88\xf6\x18\x010\x01\x12\x86\x01\n" +
+	"\x14CreateVolumeSnapshot\x12$.node.v1.CreateVolumeSnapshotRequest\x1a%.node.v1.CreateVolumeSnapshotResponse\"!\xc8\xf3\x18\x02\xd0\xf3\x18\x02\xda\xf3\x18\x01\x04\xe2\xf4\x18\x10manage container\x12\x87\x01\n" +
+	"\x13ListVolumeSnapshots\x12#.node.v1.ListVolumeSnapshotsRequest\x1a$.node.v1.ListVolumeSnapshotsResponse\"%\xc8\xf3\x18\x01\xd0\xf3\x18\x02\xda\xf3\x18\x01\x04\xe2\xf4\x18\x10manage container\x80\xf6\x18\x00\x12\x86\x01\n" +
+	"\x14RemoveVolumeSnapshot\x12$.node.v1.RemoveVolumeSnapshotRequest\x1a%.node.v1.RemoveVolumeSnapshotResponse\"!\xc8\xf3\x18\x02\xd0\xf3\x18\x02\xda\xf3\x18\x01\x04\xe2\xf4\x18\x10manage container\x12\x89\x01\n" +
+	"\x15RestoreVolumeSnapshot\x12%.node.v1.RestoreVolumeSnapshotRequest\x1a&.node.v1.RestoreVolumeSnapshotResponse\"!\xc8\xf3\x18\x02\xd0\xf3\x18\x02\xda\xf3\x18\x01\x04\xe2\xf4\x18\x10manage containerB\xb0\x01\n" +
 	"\x11com.standalone.v1B\vVolumeProtoP\x01Z9github.com/muster/muster/proto/standalone/v1;standalonev1\xa2\x02\x03SXX\xaa\x02\rStandalone.V1\xca\x02\rStandalone\\V1\xe2\x02\x19Standalone\\V1\\GPBMetadata\xea\x02\x0eStandalone::V1b\x06proto3"
 
 var (
@@ -520,23 +524,31 @@ func file_standalone_v1_volume_proto_rawDescGZIP() []byte {
 var (
 	file_standalone_v1_volume_proto_msgTypes = make([]protoimpl.MessageInfo, 9)
 	file_standalone_v1_volume_proto_goTypes  = []any{
-		(*LocalVolume)(nil),               // 0: standalone.v1.LocalVolume
-		(*ListLocalVolumesRequest)(nil),   // 1: standalone.v1.ListLocalVolumesRequest
-		(*ListLocalVolumesResponse)(nil),  // 2: standalone.v1.ListLocalVolumesResponse
-		(*GetLocalVolumeRequest)(nil),     // 3: standalone.v1.GetLocalVolumeRequest
-		(*GetLocalVolumeResponse)(nil),    // 4: standalone.v1.GetLocalVolumeResponse
-		(*CreateLocalVolumeRequest)(nil),  // 5: standalone.v1.CreateLocalVolumeRequest
-		(*CreateLocalVolumeResponse)(nil), // 6: standalone.v1.CreateLocalVolumeResponse
-		(*RemoveLocalVolumeRequest)(nil),  // 7: standalone.v1.RemoveLocalVolumeRequest
-		(*RemoveLocalVolumeResponse)(nil), // 8: standalone.v1.RemoveLocalVolumeResponse
-		(*v1.VolumeSpec)(nil),             // 9: cluster.v1.VolumeSpec
-		(*timestamppb.Timestamp)(nil),     // 10: google.protobuf.Timestamp
-		(*v11.ExportVolumeRequest)(nil),   // 11: node.v1.ExportVolumeRequest
-		(*v11.ImportVolumeRequest)(nil),   // 12: node.v1.ImportVolumeRequest
-		(*v12.MeasureItemsRequest)(nil),   // 13: system.v1.MeasureItemsRequest
-		(*v11.ExportVolumeResponse)(nil),  // 14: node.v1.ExportVolumeResponse
-		(*v11.ImportVolumeResponse)(nil),  // 15: node.v1.ImportVolumeResponse
-		(*v12.MeasureItemsResponse)(nil),  // 16: system.v1.MeasureItemsResponse
+		(*LocalVolume)(nil),                       // 0: standalone.v1.LocalVolume
+		(*ListLocalVolumesRequest)(nil),           // 1: standalone.v1.ListLocalVolumesRequest
+		(*ListLocalVolumesResponse)(nil),          // 2: standalone.v1.ListLocalVolumesResponse
+		(*GetLocalVolumeRequest)(nil),             // 3: standalone.v1.GetLocalVolumeRequest
+		(*GetLocalVolumeResponse)(nil),            // 4: standalone.v1.GetLocalVolumeResponse
+		(*CreateLocalVolumeRequest)(nil),          // 5: standalone.v1.CreateLocalVolumeRequest
+		(*CreateLocalVolumeResponse)(nil),         // 6: standalone.v1.CreateLocalVolumeResponse
+		(*RemoveLocalVolumeRequest)(nil),          // 7: standalone.v1.RemoveLocalVolumeRequest
+		(*RemoveLocalVolumeResponse)(nil),         // 8: standalone.v1.RemoveLocalVolumeResponse
+		(*v1.VolumeSpec)(nil),                     // 9: cluster.v1.VolumeSpec
+		(*timestamppb.Timestamp)(nil),             // 10: google.protobuf.Timestamp
+		(*v11.ExportVolumeRequest)(nil),           // 11: node.v1.ExportVolumeRequest
+		(*v11.ImportVolumeRequest)(nil),           // 12: node.v1.ImportVolumeRequest
+		(*v12.MeasureItemsRequest)(nil),           // 13: system.v1.MeasureItemsRequest
+		(*v11.CreateVolumeSnapshotRequest)(nil),   // 14: node.v1.CreateVolumeSnapshotRequest
+		(*v11.ListVolumeSnapshotsRequest)(nil),    // 15: node.v1.ListVolumeSnapshotsRequest
+		(*v11.RemoveVolumeSnapshotRequest)(nil),   // 16: node.v1.RemoveVolumeSnapshotRequest
+		(*v11.RestoreVolumeSnapshotRequest)(nil),  // 17: node.v1.RestoreVolumeSnapshotRequest
+		(*v11.ExportVolumeResponse)(nil),          // 18: node.v1.ExportVolumeResponse
+		(*v11.ImportVolumeResponse)(nil),          // 19: node.v1.ImportVolumeResponse
+		(*v12.MeasureItemsResponse)(nil),          // 20: system.v1.MeasureItemsResponse
+		(*v11.CreateVolumeSnapshotResponse)(nil),  // 21: node.v1.CreateVolumeSnapshotResponse
+		(*v11.ListVolumeSnapshotsResponse)(nil),   // 22: node.v1.ListVolumeSnapshotsResponse
+		(*v11.RemoveVolumeSnapshotResponse)(nil),  // 23: node.v1.RemoveVolumeSnapshotResponse
+		(*v11.RestoreVolumeSnapshotResponse)(nil), // 24: node.v1.RestoreVolumeSnapshotResponse
 	}
 )
 
@@ -554,15 +566,23 @@ var file_standalone_v1_volume_proto_depIdxs = []int32{
 	11, // 10: standalone.v1.StorageService.ExportVolume:input_type -> node.v1.ExportVolumeRequest
 	12, // 11: standalone.v1.StorageService.ImportVolume:input_type -> node.v1.ImportVolumeRequest
 	13, // 12: standalone.v1.StorageService.MeasureItems:input_type -> system.v1.MeasureItemsRequest
-	2,  // 13: standalone.v1.StorageService.ListLocalVolumes:output_type -> standalone.v1.ListLocalVolumesResponse
-	4,  // 14: standalone.v1.StorageService.GetLocalVolume:output_type -> standalone.v1.GetLocalVolumeResponse
-	6,  // 15: standalone.v1.StorageService.CreateLocalVolume:output_type -> standalone.v1.CreateLocalVolumeResponse
-	8,  // 16: standalone.v1.StorageService.RemoveLocalVolume:output_type -> standalone.v1.RemoveLocalVolumeResponse
-	14, // 17: standalone.v1.StorageService.ExportVolume:output_type -> node.v1.ExportVolumeResponse
-	15, // 18: standalone.v1.StorageService.ImportVolume:output_type -> node.v1.ImportVolumeResponse
-	16, // 19: standalone.v1.StorageService.MeasureItems:output_type -> system.v1.MeasureItemsResponse
-	13, // [13:20] is the sub-list for method output_type
-	6,  // [6:13] is the sub-list for method input_type
+	14, // 13: standalone.v1.StorageService.CreateVolumeSnapshot:input_type -> node.v1.CreateVolumeSnapshotRequest
+	15, // 14: standalone.v1.StorageService.ListVolumeSnapshots:input_type -> node.v1.ListVolumeSnapshotsRequest
+	16, // 15: standalone.v1.StorageService.RemoveVolumeSnapshot:input_type -> node.v1.RemoveVolumeSnapshotRequest
+	17, // 16: standalone.v1.StorageService.RestoreVolumeSnapshot:input_type -> node.v1.RestoreVolumeSnapshotRequest
+	2,  // 17: standalone.v1.StorageService.ListLocalVolumes:output_type -> standalone.v1.ListLocalVolumesResponse
+	4,  // 18: standalone.v1.StorageService.GetLocalVolume:output_type -> standalone.v1.GetLocalVolumeResponse
+	6,  // 19: standalone.v1.StorageService.CreateLocalVolume:output_type -> standalone.v1.CreateLocalVolumeResponse
+	8,  // 20: standalone.v1.StorageService.RemoveLocalVolume:output_type -> standalone.v1.RemoveLocalVolumeResponse
+	18, // 21: standalone.v1.StorageService.ExportVolume:output_type -> node.v1.ExportVolumeResponse
+	19, // 22: standalone.v1.StorageService.ImportVolume:output_type -> node.v1.ImportVolumeResponse
+	20, // 23: standalone.v1.StorageService.MeasureItems:output_type -> system.v1.MeasureItemsResponse
+	21, // 24: standalone.v1.StorageService.CreateVolumeSnapshot:output_type -> node.v1.CreateVolumeSnapshotResponse
+	22, // 25: standalone.v1.StorageService.ListVolumeSnapshots:output_type -> node.v1.ListVolumeSnapshotsResponse
+	23, // 26: standalone.v1.StorageService.RemoveVolumeSnapshot:output_type -> node.v1.RemoveVolumeSnapshotResponse
+	24, // 27: standalone.v1.StorageService.RestoreVolumeSnapshot:output_type -> node.v1.RestoreVolumeSnapshotResponse
+	17, // [17:28] is the sub-list for method output_type
+	6,  // [6:17] is the sub-list for method input_type
 	6,  // [6:6] is the sub-list for extension type_name
 	6,  // [6:6] is the sub-list for extension extendee
 	0,  // [0:6] is the sub-list for field type_name

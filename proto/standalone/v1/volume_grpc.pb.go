@@ -22,13 +22,17 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
-	StorageService_ListLocalVolumes_FullMethodName  = "/standalone.v1.StorageService/ListLocalVolumes"
-	StorageService_GetLocalVolume_FullMethodName    = "/standalone.v1.StorageService/GetLocalVolume"
-	StorageService_CreateLocalVolume_FullMethodName = "/standalone.v1.StorageService/CreateLocalVolume"
-	StorageService_RemoveLocalVolume_FullMethodName = "/standalone.v1.StorageService/RemoveLocalVolume"
-	StorageService_ExportVolume_FullMethodName      = "/standalone.v1.StorageService/ExportVolume"
-	StorageService_ImportVolume_FullMethodName      = "/standalone.v1.StorageService/ImportVolume"
-	StorageService_MeasureItems_FullMethodName      = "/standalone.v1.StorageService/MeasureItems"
+	StorageService_ListLocalVolumes_FullMethodName      = "/standalone.v1.StorageService/ListLocalVolumes"
+	StorageService_GetLocalVolume_FullMethodName        = "/standalone.v1.StorageService/GetLocalVolume"
+	StorageService_CreateLocalVolume_FullMethodName     = "/standalone.v1.StorageService/CreateLocalVolume"
+	StorageService_RemoveLocalVolume_FullMethodName     = "/standalone.v1.StorageService/RemoveLocalVolume"
+	StorageService_ExportVolume_FullMethodName          = "/standalone.v1.StorageService/ExportVolume"
+	StorageService_ImportVolume_FullMethodName          = "/standalone.v1.StorageService/ImportVolume"
+	StorageService_MeasureItems_FullMethodName          = "/standalone.v1.StorageService/MeasureItems"
+	StorageService_CreateVolumeSnapshot_FullMethodName  = "/standalone.v1.StorageService/CreateVolumeSnapshot"
+	StorageService_ListVolumeSnapshots_FullMethodName   = "/standalone.v1.StorageService/ListVolumeSnapshots"
+	StorageService_RemoveVolumeSnapshot_FullMethodName  = "/standalone.v1.StorageService/RemoveVolumeSnapshot"
+	StorageService_RestoreVolumeSnapshot_FullMethodName = "/standalone.v1.StorageService/RestoreVolumeSnapshot"
 )
 
 // StorageServiceClient is the client API for StorageService service.
@@ -53,6 +57,14 @@ type StorageServiceClient interface {
 	ImportVolume(ctx context.Context, opts ...grpc.CallOption) (grpc.ClientStreamingClient[v1.ImportVolumeRequest, v1.ImportVolumeResponse], error)
 	// MeasureItems lists the images, containers, volumes or logs on the disk, with their sizes.
 	MeasureItems(ctx context.Context, in *v11.MeasureItemsRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[v11.MeasureItemsResponse], error)
+	// CreateVolumeSnapshot captures volumes while their writers are frozen.
+	CreateVolumeSnapshot(ctx context.Context, in *v1.CreateVolumeSnapshotRequest, opts ...grpc.CallOption) (*v1.CreateVolumeSnapshotResponse, error)
+	// ListVolumeSnapshots lists the snapshots of one volume or of all volumes.
+	ListVolumeSnapshots(ctx context.Context, in *v1.ListVolumeSnapshotsRequest, opts ...grpc.CallOption) (*v1.ListVolumeSnapshotsResponse, error)
+	// RemoveVolumeSnapshot deletes a snapshot.
+	RemoveVolumeSnapshot(ctx context.Context, in *v1.RemoveVolumeSnapshotRequest, opts ...grpc.CallOption) (*v1.RemoveVolumeSnapshotResponse, error)
+	// RestoreVolumeSnapshot replaces the content of volumes with a snapshot, or creates volumes from it.
+	RestoreVolumeSnapshot(ctx context.Context, in *v1.RestoreVolumeSnapshotRequest, opts ...grpc.CallOption) (*v1.RestoreVolumeSnapshotResponse, error)
 }
 
 type storageServiceClient struct {
@@ -154,6 +166,46 @@ func (c *storageServiceClient) MeasureItems(ctx context.Context, in *v11.Measure
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type StorageService_MeasureItemsClient = grpc.ServerStreamingClient[v11.MeasureItemsResponse]
 
+func (c *storageServiceClient) CreateVolumeSnapshot(ctx context.Context, in *v1.CreateVolumeSnapshotRequest, opts ...grpc.CallOption) (*v1.CreateVolumeSnapshotResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(v1.CreateVolumeSnapshotResponse)
+	err := c.cc.Invoke(ctx, StorageService_CreateVolumeSnapshot_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *storageServiceClient) ListVolumeSnapshots(ctx context.Context, in *v1.ListVolumeSnapshotsRequest, opts ...grpc.CallOption) (*v1.ListVolumeSnapshotsResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(v1.ListVolumeSnapshotsResponse)
+	err := c.cc.Invoke(ctx, StorageService_ListVolumeSnapshots_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *storageServiceClient) RemoveVolumeSnapshot(ctx context.Context, in *v1.RemoveVolumeSnapshotRequest, opts ...grpc.CallOption) (*v1.RemoveVolumeSnapshotResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(v1.RemoveVolumeSnapshotResponse)
+	err := c.cc.Invoke(ctx, StorageService_RemoveVolumeSnapshot_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *storageServiceClient) RestoreVolumeSnapshot(ctx context.Context, in *v1.RestoreVolumeSnapshotRequest, opts ...grpc.CallOption) (*v1.RestoreVolumeSnapshotResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(v1.RestoreVolumeSnapshotResponse)
+	err := c.cc.Invoke(ctx, StorageService_RestoreVolumeSnapshot_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // StorageServiceServer is the server API for StorageService service.
 // All implementations must embed UnimplementedStorageServiceServer
 // for forward compatibility.
@@ -176,6 +228,14 @@ type StorageServiceServer interface {
 	ImportVolume(grpc.ClientStreamingServer[v1.ImportVolumeRequest, v1.ImportVolumeResponse]) error
 	// MeasureItems lists the images, containers, volumes or logs on the disk, with their sizes.
 	MeasureItems(*v11.MeasureItemsRequest, grpc.ServerStreamingServer[v11.MeasureItemsResponse]) error
+	// CreateVolumeSnapshot captures volumes while their writers are frozen.
+	CreateVolumeSnapshot(context.Context, *v1.CreateVolumeSnapshotRequest) (*v1.CreateVolumeSnapshotResponse, error)
+	// ListVolumeSnapshots lists the snapshots of one volume or of all volumes.
+	ListVolumeSnapshots(context.Context, *v1.ListVolumeSnapshotsRequest) (*v1.ListVolumeSnapshotsResponse, error)
+	// RemoveVolumeSnapshot deletes a snapshot.
+	RemoveVolumeSnapshot(context.Context, *v1.RemoveVolumeSnapshotRequest) (*v1.RemoveVolumeSnapshotResponse, error)
+	// RestoreVolumeSnapshot replaces the content of volumes with a snapshot, or creates volumes from it.
+	RestoreVolumeSnapshot(context.Context, *v1.RestoreVolumeSnapshotRequest) (*v1.RestoreVolumeSnapshotResponse, error)
 	mustEmbedUnimplementedStorageServiceServer()
 }
 
@@ -212,6 +272,22 @@ func (UnimplementedStorageServiceServer) ImportVolume(grpc.ClientStreamingServer
 
 func (UnimplementedStorageServiceServer) MeasureItems(*v11.MeasureItemsRequest, grpc.ServerStreamingServer[v11.MeasureItemsResponse]) error {
 	return status.Error(codes.Unimplemented, "method MeasureItems not implemented")
+}
+
+func (UnimplementedStorageServiceServer) CreateVolumeSnapshot(context.Context, *v1.CreateVolumeSnapshotRequest) (*v1.CreateVolumeSnapshotResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method CreateVolumeSnapshot not implemented")
+}
+
+func (UnimplementedStorageServiceServer) ListVolumeSnapshots(context.Context, *v1.ListVolumeSnapshotsRequest) (*v1.ListVolumeSnapshotsResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ListVolumeSnapshots not implemented")
+}
+
+func (UnimplementedStorageServiceServer) RemoveVolumeSnapshot(context.Context, *v1.RemoveVolumeSnapshotRequest) (*v1.RemoveVolumeSnapshotResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method RemoveVolumeSnapshot not implemented")
+}
+
+func (UnimplementedStorageServiceServer) RestoreVolumeSnapshot(context.Context, *v1.RestoreVolumeSnapshotRequest) (*v1.RestoreVolumeSnapshotResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method RestoreVolumeSnapshot not implemented")
 }
 func (UnimplementedStorageServiceServer) mustEmbedUnimplementedStorageServiceServer() {}
 func (UnimplementedStorageServiceServer) testEmbeddedByValue()                        {}
@@ -335,6 +411,78 @@ func _StorageService_MeasureItems_Handler(srv interface{}, stream grpc.ServerStr
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type StorageService_MeasureItemsServer = grpc.ServerStreamingServer[v11.MeasureItemsResponse]
 
+func _StorageService_CreateVolumeSnapshot_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(v1.CreateVolumeSnapshotRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(StorageServiceServer).CreateVolumeSnapshot(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: StorageService_CreateVolumeSnapshot_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(StorageServiceServer).CreateVolumeSnapshot(ctx, req.(*v1.CreateVolumeSnapshotRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _StorageService_ListVolumeSnapshots_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(v1.ListVolumeSnapshotsRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(StorageServiceServer).ListVolumeSnapshots(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: StorageService_ListVolumeSnapshots_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(StorageServiceServer).ListVolumeSnapshots(ctx, req.(*v1.ListVolumeSnapshotsRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _StorageService_RemoveVolumeSnapshot_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(v1.RemoveVolumeSnapshotRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(StorageServiceServer).RemoveVolumeSnapshot(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: StorageService_RemoveVolumeSnapshot_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(StorageServiceServer).RemoveVolumeSnapshot(ctx, req.(*v1.RemoveVolumeSnapshotRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _StorageService_RestoreVolumeSnapshot_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(v1.RestoreVolumeSnapshotRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(StorageServiceServer).RestoreVolumeSnapshot(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: StorageService_RestoreVolumeSnapshot_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(StorageServiceServer).RestoreVolumeSnapshot(ctx, req.(*v1.RestoreVolumeSnapshotRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // StorageService_ServiceDesc is the grpc.ServiceDesc for StorageService service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -357,6 +505,22 @@ var StorageService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "RemoveLocalVolume",
 			Handler:    _StorageService_RemoveLocalVolume_Handler,
+		},
+		{
+			MethodName: "CreateVolumeSnapshot",
+			Handler:    _StorageService_CreateVolumeSnapshot_Handler,
+		},
+		{
+			MethodName: "ListVolumeSnapshots",
+			Handler:    _StorageService_ListVolumeSnapshots_Handler,
+		},
+		{
+			MethodName: "RemoveVolumeSnapshot",
+			Handler:    _StorageService_RemoveVolumeSnapshot_Handler,
+		},
+		{
+			MethodName: "RestoreVolumeSnapshot",
+			Handler:    _StorageService_RestoreVolumeSnapshot_Handler,
 		},
 	},
 	Streams: []grpc.StreamDesc{

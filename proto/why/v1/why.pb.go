@@ -229,15 +229,22 @@ const (
 	Cause_CAUSE_ADDRESS_FAMILY   Cause = 146
 	Cause_CAUSE_PEER_UNREACHABLE Cause = 147
 	// The cause is in the managers or the cluster's configuration.
-	Cause_CAUSE_QUORUM_AT_RISK         Cause = 120
-	Cause_CAUSE_ROLE_CHANGE_STUCK      Cause = 121
-	Cause_CAUSE_MANAGER_LAGGING        Cause = 122
-	Cause_CAUSE_MANAGER_DISK           Cause = 123
-	Cause_CAUSE_CERTIFICATE_EXPIRING   Cause = 124
-	Cause_CAUSE_MIXED_VERSIONS         Cause = 125
-	Cause_CAUSE_BACKUP_FAILED          Cause = 126
-	Cause_CAUSE_RESTRICTION_UNENFORCED Cause = 127
-	Cause_CAUSE_OVERLAY_UNENCRYPTED    Cause = 128
+	Cause_CAUSE_QUORUM_AT_RISK             Cause = 120
+	Cause_CAUSE_ROLE_CHANGE_STUCK          Cause = 121
+	Cause_CAUSE_MANAGER_LAGGING            Cause = 122
+	Cause_CAUSE_MANAGER_DISK               Cause = 123
+	Cause_CAUSE_CERTIFICATE_EXPIRING       Cause = 124
+	Cause_CAUSE_MIXED_VERSIONS             Cause = 125
+	Cause_CAUSE_BACKUP_FAILED              Cause = 126
+	Cause_CAUSE_RESTRICTION_UNENFORCED     Cause = 127
+	Cause_CAUSE_OVERLAY_UNENCRYPTED        Cause = 128
+	Cause_CAUSE_VOLUME_BACKUP_FAILED       Cause = 230
+	Cause_CAUSE_VOLUME_BACKUP_LATE         Cause = 231
+	Cause_CAUSE_BACKUP_CHECK_FAILED        Cause = 232
+	Cause_CAUSE_BACKUP_CLEANUP_FAILED      Cause = 233
+	Cause_CAUSE_RESTORE_FAILED             Cause = 190
+	Cause_CAUSE_VOLUME_PROTECTION_UNUSABLE Cause = 178
+	Cause_CAUSE_STANDBY_STALE              Cause = 197
 )
 
 // Enum value maps for Cause.
@@ -334,6 +341,13 @@ var (
 		126: "CAUSE_BACKUP_FAILED",
 		127: "CAUSE_RESTRICTION_UNENFORCED",
 		128: "CAUSE_OVERLAY_UNENCRYPTED",
+		230: "CAUSE_VOLUME_BACKUP_FAILED",
+		231: "CAUSE_VOLUME_BACKUP_LATE",
+		232: "CAUSE_BACKUP_CHECK_FAILED",
+		233: "CAUSE_BACKUP_CLEANUP_FAILED",
+		190: "CAUSE_RESTORE_FAILED",
+		178: "CAUSE_VOLUME_PROTECTION_UNUSABLE",
+		197: "CAUSE_STANDBY_STALE",
 	}
 	Cause_value = map[string]int32{
 		"CAUSE_UNSPECIFIED":                0,
@@ -427,6 +441,13 @@ var (
 		"CAUSE_BACKUP_FAILED":              126,
 		"CAUSE_RESTRICTION_UNENFORCED":     127,
 		"CAUSE_OVERLAY_UNENCRYPTED":        128,
+		"CAUSE_VOLUME_BACKUP_FAILED":       230,
+		"CAUSE_VOLUME_BACKUP_LATE":         231,
+		"CAUSE_BACKUP_CHECK_FAILED":        232,
+		"CAUSE_BACKUP_CLEANUP_FAILED":      233,
+		"CAUSE_RESTORE_FAILED":             190,
+		"CAUSE_VOLUME_PROTECTION_UNUSABLE": 178,
+		"CAUSE_STANDBY_STALE":              197,
 	}
 )
 
@@ -704,7 +725,7 @@ const file_why_v1_why_proto_rawDesc = "" +
 	"\n" +
 	"VERDICT_OK\x10\x01\x12\x13\n" +
 	"\x0fVERDICT_WAITING\x10\x02\x12\x12\n" +
-	"\x0eVERDICT_BROKEN\x10\x03*\xc8\x12\n" +
+	"\x0eVERDICT_BROKEN\x10\x03*\xa6\x14\n" +
 	"\x05Cause\x12\x15\n" +
 	"\x11CAUSE_UNSPECIFIED\x10\x00\x12\x0e\n" +
 	"\n" +
@@ -798,7 +819,14 @@ const file_why_v1_why_proto_rawDesc = "" +
 	"\x14CAUSE_MIXED_VERSIONS\x10}\x12\x17\n" +
 	"\x13CAUSE_BACKUP_FAILED\x10~\x12 \n" +
 	"\x1cCAUSE_RESTRICTION_UNENFORCED\x10\x7f\x12\x1e\n" +
-	"\x19CAUSE_OVERLAY_UNENCRYPTED\x10\x80\x012\\\n" +
+	"\x19CAUSE_OVERLAY_UNENCRYPTED\x10\x80\x01\x12\x1f\n" +
+	"\x1aCAUSE_VOLUME_BACKUP_FAILED\x10\xe6\x01\x12\x1d\n" +
+	"\x18CAUSE_VOLUME_BACKUP_LATE\x10\xe7\x01\x12\x1e\n" +
+	"\x19CAUSE_BACKUP_CHECK_FAILED\x10\xe8\x01\x12 \n" +
+	"\x1bCAUSE_BACKUP_CLEANUP_FAILED\x10\xe9\x01\x12\x19\n" +
+	"\x14CAUSE_RESTORE_FAILED\x10\xbe\x01\x12%\n" +
+	" CAUSE_VOLUME_PROTECTION_UNUSABLE\x10\xb2\x01\x12\x18\n" +
+	"\x13CAUSE_STANDBY_STALE\x10\xc5\x012\\\n" +
 	"\n" +
 	"WhyService\x12N\n" +
 	"\x03Why\x12\x12.why.v1.WhyRequest\x1a\x13.why.v1.WhyResponse\"\x1e\xc8\xf3\x18\x01\xd0\xf3\x18\x03\xda\xf3\x18\x02\x03\x04\xe2\xf4\x18\fread serviceB|\n" +

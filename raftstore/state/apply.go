@@ -127,6 +127,8 @@ func (tx *tx) apply(c *raftpb.Change) error { //nolint:funlen // one case per ki
 		return advanceVolumeMove(tx, k.AdvanceVolumeMove)
 	case *raftpb.Change_ChooseVolumeCopy:
 		return chooseVolumeCopy(tx, k.ChooseVolumeCopy)
+	case *raftpb.Change_SetVolumeStatus:
+		return setVolumeStatus(tx, k.SetVolumeStatus)
 	case *raftpb.Change_RemoveVolume:
 		return removeVolume(tx, k.RemoveVolume)
 	case *raftpb.Change_CancelVolumeOrders:

@@ -15,6 +15,7 @@ func TestImportsArePure(t *testing.T) {
 		"github.com/containerd/errdefs",
 		"github.com/google/btree",
 		"github.com/muster/muster/internal/kubepod",
+		"github.com/muster/muster/internal/protection",
 		"github.com/muster/muster/internal/protocopy",
 		"github.com/muster/muster/proto/cluster/v1",
 		"github.com/muster/muster/proto/constraint",

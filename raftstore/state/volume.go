@@ -10,8 +10,10 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/muster/muster/internal/protection"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/file"
+	"github.com/muster/muster/proto/format"
 	"github.com/muster/muster/proto/lifecycle"
 	raftpb "github.com/muster/muster/proto/raft/v1"
 	"github.com/muster/muster/proto/spec"
@@ -187,6 +189,12 @@ func editVolume(tx *tx, name string) (*clusterpb.Volume, error) {
 	if volume.IsExternal(nodeVolume.GetSpec()) {
 		nodeVolume.Spec.Options = nil
 	}
+	disagrees := func(n *clusterpb.Node) bool {
+		return standbyOf(volume.On(n, name).GetSpec()) != standbyOf(nodeVolume.GetSpec())
+	}
+	if format.Of(tx.cluster.one()) >= format.Fourth && slices.ContainsFunc(holders, disagrees) { // see mergeSettings
+		delete(nodeVolume.GetSpec().GetLabels(), protection.StandbyLabel)
+	}
 	return &clusterpb.Volume{Id: name, CreatedAt: nodeVolume.GetCreatedAt(), Spec: nodeVolume.GetSpec()}, nil
 }
 
@@ -200,6 +208,26 @@ func updateVolume(tx *tx, u *raftpb.UpdateVolume) error {
 	}
 	v.Policy = cmp.Or(v.GetPolicy(), new(clusterpb.VolumePolicy))
 	v.Spec.Labels, v.Policy.Availability = u.GetLabels(), u.GetAvailability()
+	putVolume(tx, v)
+	return nil
+}
+
+// SetVolumeStatus replaces a field of a volume's record that the managers maintain.
+func SetVolumeStatus(s *raftpb.SetVolumeStatus) *raftpb.Change {
+	return &raftpb.Change{Kind: &raftpb.Change_SetVolumeStatus{SetVolumeStatus: s}}
+}
+
+func setVolumeStatus(tx *tx, s *raftpb.SetVolumeStatus) error {
+	v, err := editVolume(tx, s.GetName())
+	if err != nil {
+		return err
+	}
+	if s.Version != nil && v.GetVersion() != s.GetVersion() {
+		return reject(conflict, "volume %s was changed meanwhile", s.GetName())
+	}
+	if v.Standby = s.GetStandby(); proto.Size(v.GetStandby()) == 0 {
+		v.Standby = nil
+	}
 	putVolume(tx, v)
 	return nil
 }
@@ -285,7 +313,7 @@ func markRemoved(tx *tx, name string) error {
 		return reject(precondition, "volume %s is being moved", name)
 	}
 	v := shallow(old)
-	v.Removed, v.Move, v.SecretIds, v.Copies = true, nil, nil, nil
+	v.Removed, v.Move, v.SecretIds, v.Copies, v.Standby = true, nil, nil, nil, nil
 	putVolume(tx, v)
 	pruneVolumeRecords(tx)
 	return nil

@@ -1,0 +1,146 @@
+package protection
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/containerd/errdefs"
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	"github.com/muster/muster/internal/duration"
+	"github.com/muster/muster/internal/lazyregexp"
+	"github.com/muster/muster/internal/text"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/schedule"
+	"github.com/muster/muster/proto/volume"
+)
+
+// DefaultInterval is the time between two rounds of a standby without IntervalLabel.
+const DefaultInterval = time.Minute
+
+// anonymousLabel marks a volume whose name was generated. Nodes do not report such a volume.
+const anonymousLabel = "com.docker.volume.anonymous"
+
+var nodeName = lazyregexp.New(`^\w[\w.-]{0,252}$`)
+
+// Parse returns the valid settings among a volume's labels, and an InvalidArgument error for the first invalid one.
+func Parse(labels map[string]string) (p *clusterpb.VolumeProtection, first error) {
+	p = &clusterpb.VolumeProtection{}
+	for _, key := range slices.Sorted(maps.Keys(Settings(labels))) {
+		if err := Set(p, key, labels[key]); err != nil && first == nil {
+			first = invalid("label " + text.Quote(key+"="+labels[key]) + ": " + err.Error())
+		}
+	}
+	return p, first
+}
+
+// Validate rejects settings that could not apply to the volume v in any cluster.
+func Validate(v *clusterpb.VolumeSpec, settings map[string]string) error {
+	_, anonymous := v.GetLabels()[anonymousLabel]
+	switch _, err := Parse(settings); {
+	case err != nil || !NeedsCluster(settings) && settings[MaxPauseLabel] == "":
+		return err
+	case v.GetName() == "" || anonymous:
+		return invalid("an anonymous volume has no backups, standby or snapshots: give it a name")
+	case volume.IsExternal(v):
+		return invalid("a volume that mounts a file server, device or host directory has no backups, standby or snapshots: protect the data at its source")
+	}
+	return nil
+}
+
+func invalid(message string) error { return errdefs.ErrInvalidArgument.WithMessage(message) }
+
+// Set parses one setting into p. Its error describes the allowed values.
+func Set(p *clusterpb.VolumeProtection, key, value string) (err error) {
+	switch key {
+	case BackupLabel:
+		if p.BackupOff = value == Off; !p.GetBackupOff() {
+			p.BackupSchedule, err = parseSchedule(value)
+		}
+	case KeepLabel:
+		p.Retention, err = parseRetention(value)
+	case StandbyLabel:
+		if !nodeName.MatchString(value) {
+			return errors.New("use a node's hostname or ID, or off")
+		}
+		if value != Off {
+			p.Standby = value
+		}
+	case IntervalLabel:
+		p.StandbyInterval, err = parseDuration(value, time.Second, 7*24*time.Hour, "1s to 7d, such as 5m")
+	case MaxPauseLabel:
+		p.MaxPause, err = parseDuration(value, time.Millisecond, time.Hour, "1ms to 1h, such as 10s")
+	default:
+		err = fmt.Errorf("unknown setting: use %s, %s, %s, %s or %s", BackupLabel, KeepLabel, StandbyLabel, IntervalLabel, MaxPauseLabel)
+	}
+	return err
+}
+
+func parseSchedule(value string) (string, error) {
+	if value = strings.Join(strings.Fields(value), " "); !strings.ContainsAny(value, "@ ") {
+		value = "@" + value
+	}
+	if _, err := schedule.Parse(value, ""); err != nil || value == schedule.Manual {
+		return "", errors.New(`use hourly, daily, weekly, monthly, a cron expression such as "30 2 * * *", "@every DURATION" or off`)
+	}
+	return value, nil
+}
+
+func parseDuration(value string, least, most time.Duration, allowed string) (*durationpb.Duration, error) {
+	d, err := duration.Parse(value)
+	if err != nil || d < least || d > most {
+		return nil, errors.New("use " + allowed)
+	}
+	return durationpb.New(d), nil
+}
+
+// keepAll is the value of KeepLabel that deletes no backup.
+const keepAll = "all"
+
+// rule is a field of a retention.
+type rule struct {
+	name  string
+	count *uint32
+}
+
+func rulesOf(r *clusterpb.BackupRetention) []rule {
+	return []rule{{"last", &r.Last}, {"hourly", &r.Hourly}, {"daily", &r.Daily}, {"weekly", &r.Weekly}, {"monthly", &r.Monthly}, {"yearly", &r.Yearly}}
+}
+
+func parseRetention(value string) (*clusterpb.BackupRetention, error) {
+	if value == keepAll {
+		return nil, nil //nolint:nilnil // a nil retention keeps all backups
+	}
+	r := &clusterpb.BackupRetention{}
+	rules := rulesOf(r)
+	for part := range strings.SplitSeq(value, ",") {
+		name, number, named := strings.Cut(strings.TrimSpace(part), "=")
+		if !named {
+			name, number = "last", name
+		}
+		i := slices.IndexFunc(rules, func(unset rule) bool { return unset.name == name && *unset.count == 0 })
+		n, err := strconv.ParseUint(number, 10, 16)
+		if i < 0 || err != nil || n == 0 {
+			return nil, errors.New("use a count from 1 to 65535, all, or a list of last, hourly, daily, weekly, monthly and yearly, such as daily=7,weekly=4")
+		}
+		*rules[i].count = uint32(n)
+	}
+	return r, nil
+}
+
+// FormatRetention returns the value of KeepLabel for a retention, which may be nil.
+func FormatRetention(r *clusterpb.BackupRetention) string {
+	var parts []string
+	for _, field := range rulesOf(cmp.Or(r, &clusterpb.BackupRetention{})) {
+		if *field.count > 0 {
+			parts = append(parts, fmt.Sprintf("%s=%d", field.name, *field.count))
+		}
+	}
+	return cmp.Or(strings.Join(parts, ","), keepAll)
+}

@@ -1,0 +1,177 @@
+package state
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	"github.com/muster/muster/internal/protection"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/format"
+	"github.com/muster/muster/proto/lifecycle"
+	"github.com/muster/muster/proto/pod"
+	"github.com/muster/muster/proto/spec"
+	"github.com/muster/muster/proto/volume"
+)
+
+// VolumeProtections returns the effective policies by volume name. It omits the volumes to which no setting applies.
+// It scans all services, nodes and volumes.
+func VolumeProtections(s *State) map[string]*clusterpb.VolumeProtection {
+	return protections(s, func(string) bool { return true })
+}
+
+// VolumeProtection returns one entry of [VolumeProtections], or nil.
+func VolumeProtection(s *State, name string) *clusterpb.VolumeProtection {
+	return protections(s, func(other string) bool { return other == name })[name]
+}
+
+func protections(s *State, selected func(name string) bool) map[string]*clusterpb.VolumeProtection {
+	all, mounts := make(map[string]*clusterpb.VolumeProtection), mountSettings(s)
+	for name, copies := range volumeSpecs(s, selected) {
+		record, _ := s.Volume(name)
+		settings, problems := mergeSettings(record, copies, mounts[name])
+		if record.GetRemoved() || len(settings)+len(problems) == 0 && !s.Cluster().GetBackups().GetSpec().GetVolumes() {
+			continue
+		}
+		v := record.GetSpec()
+		if !volume.IsExternal(v) && len(copies) > 0 { // a record may omit the options
+			v = copies[max(0, slices.IndexFunc(copies, func(c *clusterpb.VolumeSpec) bool { return !volume.IsExternal(c) }))]
+		}
+		p := ResolveProtection(s, v, settings)
+		if p.Problems = append(p.Problems, problems...); len(settings) > 0 || proto.Size(p) > 0 {
+			all[name] = p
+		}
+	}
+	return all
+}
+
+// volumeSpecs returns the specs that nodes report. It has an entry for each selected volume, even one without a copy.
+func volumeSpecs(s *State, selected func(name string) bool) map[string][]*clusterpb.VolumeSpec {
+	specs := make(map[string][]*clusterpb.VolumeSpec)
+	for v := range s.Volumes() {
+		if selected(v.GetId()) {
+			specs[v.GetId()] = nil
+		}
+	}
+	for n := range s.Nodes() {
+		for _, v := range n.GetVolumes() {
+			if name := v.GetSpec().GetName(); v.GetTransfer() == nil && selected(name) {
+				specs[name] = append(specs[name], v.GetSpec())
+			}
+		}
+	}
+	return specs
+}
+
+// mountSettings returns the settings of the services' current mounts, by expanded volume name.
+func mountSettings(s *State) map[string][]map[string]string {
+	all := make(map[string][]map[string]string)
+	for svc := range s.Services() {
+		for _, m := range pod.Mounts(svc.GetSpec().GetTask()) {
+			settings := protection.Settings(m.GetVolume().GetVolume().GetLabels())
+			if settings == nil {
+				continue
+			}
+			onlyMount := &clusterpb.TaskSpec{Containers: []*clusterpb.ContainerSpec{{Mounts: []*clusterpb.Mount{m}}}}
+			for t := range spec.NextTasks(svc, s.TasksOf(svc.GetId()), s.Nodes()) {
+				n, _ := s.Node(cmp.Or(t.GetNodeId(), t.GetSlotNodeId()))
+				t.Spec = onlyMount
+				for _, name := range spec.VolumesOf(t, n) {
+					all[name] = append(all[name], settings)
+				}
+			}
+		}
+	}
+	return all
+}
+
+// mergeSettings combines the settings of a volume and of its mounts. Without a record, the copies' labels apply.
+func mergeSettings(record *clusterpb.Volume, copies []*clusterpb.VolumeSpec, mounts []map[string]string) (settings map[string]string, problems []string) {
+	const conflict = `its %s have different values for %s: choose one with "muster volume update"`
+	own := record.GetSpec().GetLabels()
+	if record == nil {
+		for _, c := range copies {
+			own = protection.Settings(own, c.GetLabels())
+		}
+		// Otherwise any node could obtain a volume's data by reporting a copy that names the node as the standby.
+		if slices.ContainsFunc(copies, func(c *clusterpb.VolumeSpec) bool { return standbyOf(c) != standbyOf(copies[0]) }) {
+			delete(own, protection.StandbyLabel)
+			problems = append(problems, fmt.Sprintf(conflict, "copies", protection.StandbyLabel))
+		}
+	}
+	settings = protection.Settings(mounts...)
+	for _, key := range slices.Sorted(maps.Keys(settings)) {
+		if own[key] == "" && slices.ContainsFunc(mounts, func(m map[string]string) bool { return m[key] != "" && m[key] != settings[key] }) {
+			problems = append(problems, fmt.Sprintf(conflict, "mounts", key))
+		}
+	}
+	return protection.Settings(settings, own), problems
+}
+
+func standbyOf(v *clusterpb.VolumeSpec) string { return v.GetLabels()[protection.StandbyLabel] }
+
+// ResolveProtection returns the policy that the volume v has with the given settings.
+func ResolveProtection(s *State, v *clusterpb.VolumeSpec, settings map[string]string) *clusterpb.VolumeProtection {
+	p, _ := protection.Parse(settings)
+	err := protection.Validate(v, settings)
+	if err == nil && protection.NeedsCluster(settings) {
+		err = format.Require(s.Cluster(), format.Fourth, "a backup or standby of a volume")
+	}
+	if err != nil {
+		p.Problems = []string{err.Error()}
+	}
+	if volume.IsExternal(v) || format.Of(s.Cluster()) < format.Fourth {
+		return &clusterpb.VolumeProtection{BackupOff: p.GetBackupOff(), MaxPause: p.GetMaxPause(), Problems: p.GetProblems()}
+	}
+	resolveBackup(p, s.Cluster().GetBackups().GetSpec(), settings)
+	switch {
+	case p.GetStandby() != "":
+		resolveStandby(p, s)
+	case p.GetStandbyInterval() != nil && settings[protection.StandbyLabel] == "":
+		p.Problems = append(p.Problems, "it has a standby interval but no standby: set --standby (label muster.standby), or remove the interval")
+	}
+	return p
+}
+
+func resolveBackup(p *clusterpb.VolumeProtection, cluster *clusterpb.BackupSpec, settings map[string]string) {
+	if cluster.GetVolumes() && !p.GetBackupOff() {
+		p.BackupSchedule = cmp.Or(p.GetBackupSchedule(), cluster.GetSchedule())
+	}
+	switch _, ownRetention := settings[protection.KeepLabel]; {
+	case p.GetBackupSchedule() == "":
+		if ownRetention && !p.GetBackupOff() {
+			p.Problems = append(p.Problems, "it has a retention but no backups: set --backup (label muster.backup), or remove the retention")
+		}
+	case cluster == nil:
+		p.BackupSchedule = ""
+		p.Problems = append(p.Problems, `its backups have no destination: an admin must run "muster swarm backup schedule set"`)
+	case !ownRetention && cluster.GetKeep() > 0:
+		p.Retention = &clusterpb.BackupRetention{Last: cluster.GetKeep()}
+	}
+}
+
+func resolveStandby(p *clusterpb.VolumeProtection, s *State) {
+	p.StandbyInterval = cmp.Or(p.GetStandbyInterval(), durationpb.New(protection.DefaultInterval))
+	var matches []string
+	for n := range s.Nodes() {
+		if n.GetId() == p.GetStandby() {
+			matches = []string{n.GetId()}
+			break
+		}
+		if lifecycle.NodeName(n) == p.GetStandby() {
+			matches = append(matches, n.GetId())
+		}
+	}
+	switch len(matches) {
+	case 0:
+		p.Problems = append(p.Problems, fmt.Sprintf(`there is no node %s for its standby: use a hostname or a full ID from "muster node ls"`, p.GetStandby()))
+	case 1:
+		p.StandbyNodeId = matches[0]
+	default:
+		p.Problems = append(p.Problems, fmt.Sprintf("%d nodes are named %s: specify its standby by node ID", len(matches), p.GetStandby()))
+	}
+}

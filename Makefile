@@ -21,7 +21,7 @@ BIN := bin
 TOOLS := bin/tools
 RUNTIME := $(BIN)/containerd $(BIN)/containerd-shim-runc-v2 $(BIN)/runc $(BIN)/muster-init
 # The helper programs. The client runs CLIENT_HELPERS and muster-kube, and the daemon runs the others.
-HELPERS := $(patsubst cmd/helpers/%,$(BIN)/%,$(wildcard cmd/helpers/muster-*)) $(BIN)/muster-kube
+HELPERS := $(patsubst cmd/helpers/%,$(BIN)/%,$(wildcard cmd/helpers/muster-*)) $(BIN)/muster-kube $(BIN)/restic
 CLIENT_HELPERS := ./muster-container ./muster-compose
 # The tools that tools/release/pack runs.
 PACKERS := $(TOOLS)/manual $(TOOLS)/sbom
@@ -40,7 +40,7 @@ help: ## List the targets.
 # --- Build -----------------------------------------------------------------------------------------------------------
 
 .PHONY: build
-build: $(BIN)/muster $(RUNTIME) helpers ## Build muster, its helper programs and the container runtime it manages into bin/.
+build: $(BIN)/muster $(RUNTIME) helpers $(BIN)/restic ## Build muster, its helper programs and the container runtime it manages into bin/.
 
 # Go's build cache decides whether the binary is up to date, so the recipe always runs.
 .PHONY: $(BIN)/muster
@@ -60,6 +60,11 @@ HELPER_LDFLAGS = -s -w -X $(COMPOSE)/internal.Version=$(shell awk '$$1 == "$(COM
 helpers: ## Build only the helper programs for containers, builds and Compose.
 	go build -C cmd/helpers -ldflags '$(HELPER_LDFLAGS)' -o $(abspath $(BIN))/ ./muster-...
 	go build -C gateway/kube -ldflags '-s -w' -o $(abspath $(BIN))/ ./muster-kube
+
+# restic's own releases have the same tag, and also "selfupdate", which would let the program replace itself.
+$(BIN)/restic: tools/restic/go.mod tools/restic/go.sum
+	go build -C tools/restic -tags disable_grpc_modules -ldflags '-s -w' -o $(abspath $@) github.com/restic/restic/cmd/restic
+	@touch $@
 
 RUNTIME_MODULE := cmd/runtime/go.mod cmd/runtime/go.sum
 # A tag that changes the standard library, such as netgo, would compile the libraries that muster also uses again.
@@ -206,7 +211,7 @@ race-cluster:
 	tests=$$(tools/test-shard $(SHARDS) $(IN_PROCESS)); $(WITH_RACE) -run "$$tests" $(IN_PROCESS)
 
 # This includes the tests of single packages against the kernel or containerd.
-race-packages: setup-tests $(RUNTIME)
+race-packages: setup-tests $(RUNTIME) $(BIN)/restic
 	$(call in_each_module,$(PACKAGES) race | xargs -r $(WITH_RACE))
 
 # This fills Go's build cache for race-packages, without linking or running a test.

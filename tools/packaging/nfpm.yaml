@@ -7,7 +7,7 @@ maintainer: The muster authors
 license: Apache-2.0
 description: |-
   container orchestrator
-  The client and the daemon, with their own copies of containerd, runc, BuildKit and Compose.
+  The client and the daemon, with their own copies of containerd, runc, BuildKit, Compose and restic.
 recommends: [ca-certificates]
 # "type: tree" makes the rpm own the directories, so it is used only for directories that belong to muster.
 contents:

@@ -48,7 +48,7 @@ func installBlock(t *testing.T, heading string) string {
 // packRelease packs the programs in bin/, and returns the directory and its checksums.
 func packRelease(t *testing.T, packages string) (dir, sums string) {
 	t.Helper()
-	needs.Runtime(t, "muster", "muster-init", "muster-builder", "muster-compose", "muster-container", "muster-kube", "tools/manual", "tools/sbom")
+	needs.Runtime(t, "muster", "muster-init", "muster-builder", "muster-compose", "muster-container", "muster-kube", "restic", "tools/manual", "tools/sbom")
 	dir = t.TempDir()
 	return dir, mustRunAtRepoRoot(t, `SOURCE_DATE_EPOCH=1700000000 GZIP_LEVEL=1 PACKAGES=$1 tools/release/pack 1.2.0-rc.1 "$2" "$3=bin"`, packages, dir, runtime.GOARCH)
 }
@@ -242,7 +242,7 @@ func (m *bootedMachine) checkInstalled(prefix string) {
 	m.must(`cd ` + prefix + `/share
 		zgrep -q replicas man/man1/muster-service-create.1.gz
 		. bash-completion/completions/muster; complete -p muster
-		for part in containerd/v2 opencontainers/runc hashicorp/raft libseccomp-dev; do
+		for part in containerd/v2 opencontainers/runc restic/restic hashicorp/raft libseccomp-dev; do
 			grep -q "$part@" doc/muster/sbom.cdx.json
 			grep -q "^==== .*$part " doc/muster/THIRD-PARTY-LICENSES
 		done

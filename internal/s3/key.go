@@ -11,6 +11,12 @@ import (
 // Key is an access key.
 type Key struct{ credentials credentials.Credentials }
 
+// Environment returns the key as the variables that other S3 clients read.
+func (k Key) Environment() []string {
+	c := k.credentials
+	return []string{"AWS_ACCESS_KEY_ID=" + c.AccessKeyID, "AWS_SECRET_ACCESS_KEY=" + c.SecretAccessKey, "AWS_SESSION_TOKEN=" + c.SessionToken}
+}
+
 // ParseKey reads aws_access_key_id, aws_secret_access_key and optionally aws_session_token from NAME=VALUE lines; names
 // are case-insensitive. Other lines are ignored, so ParseKey accepts an AWS credentials file with one profile, or an
 // environment file. Errors never include a value.

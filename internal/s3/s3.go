@@ -99,19 +99,26 @@ func (b Bucket) List(ctx context.Context, prefix string) (objects []Object, err 
 
 func (b Bucket) region() string { return cmp.Or(b.Region, "us-east-1") }
 
-// url returns the URL of an object. A custom endpoint defaults to path-style addressing, which needs no
-// wildcard DNS record. Amazon prefers the bucket in the hostname, but Amazon's certificate does not cover
+// Resolved returns the bucket with the defaults filled in. A custom endpoint defaults to path-style addressing, which
+// needs no wildcard DNS record. Amazon prefers the bucket in the hostname, but Amazon's certificate does not cover
 // bucket names that contain a dot.
-func (b Bucket) url(key string) string {
-	switch {
-	case b.Endpoint != "" && b.VirtualHosted:
-		return strings.Replace(strings.TrimSuffix(b.Endpoint, "/"), "://", "://"+b.Name+".", 1) + "/" + key
-	case b.Endpoint != "":
-		return strings.TrimSuffix(b.Endpoint, "/") + "/" + b.Name + "/" + key
-	case strings.Contains(b.Name, "."):
-		return "https://s3." + b.region() + ".amazonaws.com/" + b.Name + "/" + key
+func (b Bucket) Resolved() Bucket {
+	b.Region = b.region()
+	b.Endpoint = strings.TrimSuffix(b.Endpoint, "/")
+	if b.Endpoint == "" {
+		b.Endpoint = "https://s3." + b.Region + ".amazonaws.com"
+		b.VirtualHosted = !strings.Contains(b.Name, ".")
 	}
-	return "https://" + b.Name + ".s3." + b.region() + ".amazonaws.com/" + key
+	return b
+}
+
+// url returns the URL of an object.
+func (b Bucket) url(key string) string {
+	b = b.Resolved()
+	if b.VirtualHosted {
+		return strings.Replace(b.Endpoint, "://", "://"+b.Name+".", 1) + "/" + key
+	}
+	return b.Endpoint + "/" + b.Name + "/" + key
 }
 
 // do sends a request and returns the body of a successful response.

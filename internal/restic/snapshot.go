@@ -1,0 +1,184 @@
+package restic
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"io/fs"
+	"net/url"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/containerd/errdefs"
+	"golang.org/x/sys/unix"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	nodepb "github.com/muster/muster/proto/node/v1"
+)
+
+const timeLayout = time.DateTime + ".999999999"
+
+// A tag of a snapshot is KEY=VALUE, with one of these keys.
+const (
+	contentsTag = "contents"
+	diskTag     = "disk"
+	captureTag  = "capture"
+	seriesTag   = "series"
+	groupTag    = "group"
+	volumeTag   = "volume"
+	labelTag    = "label"
+	optionTag   = "option"
+	digestTag   = "digest"
+	imageTag    = "image"
+)
+
+// contents counts the regular files and the directories of a tree, and the length of the files.
+type contents struct{ files, dirs, bytes int64 }
+
+func (c contents) String() string { return fmt.Sprintf("%d/%d/%d", c.files, c.dirs, c.bytes) }
+
+// measure returns the contents of dir, and the space that they occupy.
+func measure(ctx context.Context, dir string) (c contents, diskBytes int64, err error) {
+	err = filepath.WalkDir(dir, func(name string, entry fs.DirEntry, err error) error {
+		if err != nil {
+			return err
+		}
+		if entry.IsDir() {
+			c.dirs++
+		}
+		if entry.Type().IsRegular() {
+			var stat unix.Stat_t
+			if err := unix.Lstat(name, &stat); err != nil {
+				return &fs.PathError{Op: "lstat", Path: name, Err: err}
+			}
+			c.files++
+			c.bytes += stat.Size
+			diskBytes += stat.Blocks * 512 / max(1, int64(stat.Nlink))
+		}
+		return context.Cause(ctx)
+	})
+	return c, diskBytes, err
+}
+
+// summary is restic's account of the files that it has stored.
+type summary struct {
+	Files          int64 `json:"total_files_processed"`
+	Bytes          int64 `json:"total_bytes_processed"`
+	DirsNew        int64 `json:"dirs_new"`
+	DirsChanged    int64 `json:"dirs_changed"`
+	DirsUnmodified int64 `json:"dirs_unmodified"`
+	AddedBytes     int64 `json:"data_added_packed"`
+}
+
+func (s summary) contents() contents {
+	return contents{s.Files, s.DirsNew + s.DirsChanged + s.DirsUnmodified, s.Bytes}
+}
+
+// snapshot is an entry in the output of "restic snapshots".
+type snapshot struct {
+	ID       string    `json:"id"`
+	Time     time.Time `json:"time"`
+	Hostname string    `json:"hostname"`
+	Tags     []string  `json:"tags"`
+	Summary  summary   `json:"summary"`
+}
+
+// snapshots returns the readable snapshots, oldest first. One damaged snapshot must not block the restore of another.
+func (r *repository) snapshots(ctx context.Context) (all []snapshot, err error) {
+	if err := r.probe(ctx); err != nil {
+		return nil, err
+	}
+	names, err := r.list(ctx, snapshotsDir)
+	if err != nil {
+		return nil, err
+	}
+	err = r.run(ctx, command{
+		args:   []string{"snapshots", "--no-lock"},
+		stdout: func(out io.Reader) error { return json.NewDecoder(out).Decode(&all) },
+	})
+	if err != nil {
+		return nil, err
+	}
+	isSnapshot := func(name string) bool { return fileID.MatchString(filepath.Base(name)) }
+	if len(all) == 0 && slices.ContainsFunc(names, isSnapshot) {
+		return nil, fmt.Errorf("it is damaged: none of its backups can be read: %w", errdefs.ErrDataLoss)
+	}
+	slices.SortStableFunc(all, func(a, b snapshot) int { return a.Time.Compare(b.Time) })
+	return all, nil
+}
+
+// isManaged is false for a snapshot that a user has stored or repaired with restic. It is neither listed nor deleted.
+func (s snapshot) isManaged() bool {
+	return s.value(contentsTag) != "" && !slices.Contains(s.Tags, "repaired")
+}
+
+// isComplete reports whether restic has stored all files that the directory had.
+func (s snapshot) isComplete() bool {
+	return s.isManaged() && s.value(contentsTag) == s.Summary.contents().String()
+}
+
+// tagsOf returns the tags that describe a backup. Values are escaped, because restic splits a tag at commas.
+func tagsOf(b *nodepb.RepositoryBackup, c contents) (tags []string) {
+	add := func(key string, values ...string) {
+		for _, v := range values {
+			if v != "" {
+				tags = append(tags, key+"="+strings.ReplaceAll(url.PathEscape(v), "%2F", "/"))
+			}
+		}
+	}
+	add(volumeTag, b.GetVolumeSpec().GetName())
+	add(captureTag, b.GetCaptureId())
+	add(seriesTag, b.GetSeries())
+	add(groupTag, b.GetGroup()...)
+	add(imageTag, b.GetImageNames()...)
+	add(digestTag, b.GetImageDigest())
+	add(contentsTag, c.String())
+	add(diskTag, strconv.FormatInt(b.GetDiskBytes(), 10))
+	for name, v := range b.GetVolumeSpec().GetLabels() {
+		add(labelTag, name+"="+v)
+	}
+	for name, v := range b.GetVolumeSpec().GetOptions() {
+		add(optionTag, name+"="+v)
+	}
+	return tags
+}
+
+// backup is the inverse of tagsOf.
+func (s snapshot) backup() *nodepb.RepositoryBackup {
+	b := &nodepb.RepositoryBackup{
+		Id: s.ID, At: timestamppb.New(s.Time), Hostname: s.Hostname, SizeBytes: s.Summary.Bytes, AddedBytes: s.Summary.AddedBytes,
+		CaptureId: s.value(captureTag), Series: s.value(seriesTag), Group: s.values(groupTag),
+		ImageDigest: s.value(digestTag), ImageNames: s.values(imageTag),
+	}
+	b.DiskBytes, _ = strconv.ParseInt(s.value(diskTag), 10, 64) // 0 means unknown
+	if name := s.value(volumeTag); name != "" {
+		b.VolumeSpec = &clusterpb.VolumeSpec{Name: name, Labels: s.pairs(labelTag), Options: s.pairs(optionTag)}
+	}
+	return b
+}
+
+func (s snapshot) values(key string) (values []string) {
+	for _, tag := range s.Tags {
+		escaped, ok := strings.CutPrefix(tag, key+"=")
+		if v, err := url.PathUnescape(escaped); ok && err == nil {
+			values = append(values, strings.ToValidUTF8(v, ""))
+		}
+	}
+	return values
+}
+
+func (s snapshot) value(key string) string { return strings.Join(s.values(key), ",") }
+
+func (s snapshot) pairs(key string) map[string]string {
+	pairs := make(map[string]string)
+	for _, pair := range s.values(key) {
+		name, v, _ := strings.Cut(pair, "=")
+		pairs[name] = v
+	}
+	return pairs
+}

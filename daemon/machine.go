@@ -163,6 +163,7 @@ func (r *runtime) volumeStore() (*volumes.Store, error) {
 	}
 	store := volumes.New(dir)
 	store.Fetch, store.Publish = r.fetch, r.events.Publish
+	store.DiskReserve = r.cfg.DiskReserve
 	_, err := os.Stat(filepath.Join(r.cfg.StateDir, address.SettingsFile)) // exists only on a cluster member
 	volumes.Local{Store: store}.Resume(!errors.Is(err, os.ErrNotExist))
 	return store, nil

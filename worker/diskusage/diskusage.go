@@ -110,8 +110,12 @@ func (s Server) measureVolumes(ctx context.Context) (items []*systempb.Item, err
 	for _, v := range all {
 		item := &systempb.Item{Kind: systempb.Kind_KIND_VOLUME, Id: v.ID, Active: len(s.Volumes.Containers(v.ID)) > 0}
 		if v.Path != "" {
-			if item.SizeBytes, err = usage(ctx, v.Path); err != nil {
-				return nil, err
+			for _, dir := range []string{v.Path, v.Captures} {
+				size, err := usage(ctx, dir)
+				if err != nil {
+					return nil, err
+				}
+				item.SizeBytes += size
 			}
 		}
 		items = append(items, item)

@@ -53,6 +53,9 @@ func (r *Users) AdmitTask(ctx context.Context, t *clusterpb.Task, node template.
 func (r *Users) tryTask(task *user) (reason string, err error) {
 	r.store.mu.Lock()
 	defer r.store.mu.Unlock()
+	if reason := r.frozen(task); reason != "" {
+		return reason, nil
+	}
 	orders := r.store.orders
 	containers := slices.DeleteFunc(r.sorted(), func(u *user) bool { return !u.isContainer() })
 	for _, c := range containers {
@@ -69,6 +72,16 @@ func (r *Users) tryTask(task *user) (reason string, err error) {
 		}
 	}
 	return "", r.put(task)
+}
+
+// frozen returns the reason why a writer must wait for a capture, or "". The store must be locked.
+func (r *Users) frozen(u *user) string {
+	for _, name := range u.written() {
+		if r.store.locked[captureKey{name, forFreeze}] {
+			return "a snapshot of volume " + name + " is being taken"
+		}
+	}
+	return ""
 }
 
 // refusal is the reason why a container cannot start now.
@@ -116,6 +129,9 @@ func (r *Users) tryContainer(c *user, automatic bool) (refusal, error) {
 		return refusal{reason: "not restarted, because " + old.Displaced}, nil
 	default:
 		c.Joined = old.Joined
+	}
+	if reason := r.frozen(c); reason != "" {
+		return refusal{reason, handoverTimeout, true}, nil
 	}
 	if reason := forbidden(c, r.store.orders); reason != "" {
 		return refusal{reason, orderDelay, true}, nil

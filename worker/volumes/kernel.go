@@ -8,6 +8,8 @@ import (
 
 	"github.com/docker/go-units"
 	"golang.org/x/sys/unix"
+
+	"github.com/muster/muster/internal/diskspace"
 )
 
 // Kernel provides the host operations that a store needs beyond ordinary file access.
@@ -40,6 +42,20 @@ func checkFree(dir string, required int64) error {
 	}
 	if free := float64(disk.Bavail) * float64(disk.Bsize); free < float64(required) {
 		return fmt.Errorf("it requires %s, and the node's disk has %s free", units.BytesSize(float64(required)), units.BytesSize(free))
+	}
+	return nil
+}
+
+// checkSpace returns ENOSPC if the disk would be nearly full after need more bytes are written.
+func (s *Store) checkSpace(need int64) error {
+	switch disk, err := diskspace.Measure(s.dir); {
+	case err != nil:
+		return err
+	case disk.Size > 0 && disk.Available-need < disk.Reserve(s.DiskReserve):
+		return fmt.Errorf("the node's disk has %s free, and the copy would leave less than the %s of --disk-reserve: %w",
+			units.BytesSize(float64(disk.Available)), units.BytesSize(float64(disk.Reserve(s.DiskReserve))), unix.ENOSPC)
+	case disk.FreeInodes < disk.InodeReserve():
+		return fmt.Errorf("the node's disk has only %d free inodes: %w", disk.FreeInodes, unix.ENOSPC)
 	}
 	return nil
 }

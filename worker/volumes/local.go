@@ -112,6 +112,7 @@ func (l Local) Resume(member bool) {
 	if member {
 		l.Store.orders = make(map[string]*clusterpb.Volume)
 	}
+	l.Store.finishRenames()
 	go l.Store.sweep()
 }
 

@@ -13,6 +13,8 @@ type Location struct {
 	ID string
 	// Path is empty if the content is on a device or a server, not on this disk.
 	Path string
+	// Captures is the directory for the snapshots and staging copies of a named volume. It may not exist.
+	Captures string
 }
 
 // Locate returns the content directory of a named volume and the spec that the volume was created with. If the volume
@@ -31,7 +33,7 @@ func (s *Store) Locations() (list []Location, err error) {
 		if stored, err := v.spec(); err == nil && volume.IsExternal(stored) {
 			list = append(list, Location{ID: name})
 		} else if err == nil {
-			list = append(list, Location{ID: name, Path: v.data()})
+			list = append(list, Location{ID: name, Path: v.data(), Captures: filepath.Join(s.dir, capturesDir, name)})
 		}
 	}
 	stored, err := s.Held()

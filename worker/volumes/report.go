@@ -1,7 +1,6 @@
 package volumes
 
 import (
-	"crypto/rand"
 	"errors"
 	"io/fs"
 	"maps"
@@ -114,6 +113,10 @@ func isDueForRemoval(s *Store, name string) bool {
 // discard hides a volume by renaming it, and deletes it in the background. Its name may be reused
 // before the deletion finishes.
 func (s *Store) discard(v directory) error {
+	// Drop the snapshots first, so that a later volume with this name cannot inherit them.
+	if err := s.dropCaptures(filepath.Base(string(v)), forSnapshot, forBackup, forStandby); err != nil {
+		return err
+	}
 	stored, err := v.spec()
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
@@ -125,12 +128,7 @@ func (s *Store) discard(v directory) error {
 			return err
 		}
 	}
-	// Create no directory, because a removal must work on a full disk.
-	if err := os.Rename(string(v), filepath.Join(s.dir, goneDir+rand.Text())); err != nil {
-		return err
-	}
-	go s.sweep()
-	return syncPath(s.dir) // otherwise a power failure could restore a volume reported as removed
+	return s.trash(string(v))
 }
 
 // goneDir is the name prefix of discarded volumes. Earlier releases moved the volume to ownDir in such a directory.

@@ -19,6 +19,7 @@ import (
 	eventspb "github.com/muster/muster/proto/events/v1"
 	"github.com/muster/muster/proto/id"
 	"github.com/muster/muster/proto/volume"
+	"github.com/muster/muster/worker/volumes/internal/mirror"
 )
 
 // Store manages the volumes of a node. Its methods may be called concurrently for different tasks,
@@ -30,6 +31,10 @@ type Store struct {
 	Fetch Fetch
 	// FindData may be set before the first call.
 	FindData FindData
+	// Freezer may be set before the first capture. Without it, writers keep running.
+	Freezer Freezer
+	// DiskReserve is the number of free bytes that copies of volumes must leave. 0 selects the default.
+	DiskReserve int64
 	// Users records the tasks and containers that use the volumes.
 	Users *Users
 	// Containers returns the names of the standalone containers that reference a volume. It is called with the store
@@ -47,6 +52,9 @@ type Store struct {
 	mu     sync.Mutex                       // guards claims, and the unmounting and removal of unclaimed volumes
 	orders map[string]*clusterpb.Volume     // nil outside a cluster
 	listed map[string]*clusterpb.NodeVolume // the volumes with data that Held has returned, by name
+
+	locked  map[captureKey]bool // guarded by mu, like staging
+	staging map[captureKey]*mirror.Mirror
 }
 
 // Dir returns the directory of a daemon's store.
@@ -57,6 +65,7 @@ func New(dir string) *Store {
 	s := &Store{
 		Kernel: linux{}, Containers: func(string) []string { return nil }, Publish: func(*eventspb.Event) {},
 		dir: dir, drafts: draftDir + id.New(), changed: wait.NewSignal(), listed: make(map[string]*clusterpb.NodeVolume),
+		locked: make(map[captureKey]bool), staging: make(map[captureKey]*mirror.Mirror),
 	}
 	s.Users = loadUsers(s)
 	return s

@@ -48,6 +48,11 @@ func (u *user) isContainer() bool { return id.IsStandalone(u.id) }
 
 func (u *user) hasStorage() bool { return len(u.Volumes)+len(u.Writes) > 0 }
 
+// written returns the sorted names of the volumes that the user can write to.
+func (u *user) written() []string {
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(u.Volumes)), func(name string) bool { return !u.Volumes[name] })
+}
+
 func (u *user) String() string {
 	if u.isContainer() {
 		return "container " + u.Name

@@ -156,6 +156,18 @@ func (r *Users) writers(name string) (names []string) {
 	return names
 }
 
+// writerIDs returns the IDs of the tasks and containers that can write to one of the volumes, running or not.
+func (r *Users) writerIDs(names []string) (ids []string) {
+	r.store.mu.Lock()
+	defer r.store.mu.Unlock()
+	for _, u := range r.sorted() {
+		if slices.ContainsFunc(names, func(name string) bool { return u.Volumes[name] }) {
+			ids = append(ids, u.id)
+		}
+	}
+	return ids
+}
+
 // evict stops the containers that use a volume. The store must be locked.
 func (r *Users) evict(name string) {
 	for _, u := range r.byID {

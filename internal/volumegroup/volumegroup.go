@@ -1,0 +1,21 @@
+// Package volumegroup finds the volumes that must be captured at one instant because they share a writer.
+package volumegroup
+
+import "slices"
+
+// Groups maps the name of a volume to the sorted names of its group, which includes the volume.
+type Groups map[string][]string
+
+// Join merges the groups of the given volumes, and returns the result.
+func (g Groups) Join(names []string) []string {
+	group := slices.Clone(names)
+	for _, name := range names {
+		group = append(group, g[name]...)
+	}
+	slices.Sort(group)
+	group = slices.Clip(slices.Compact(group))
+	for _, name := range group {
+		g[name] = group
+	}
+	return group
+}

@@ -1,0 +1,215 @@
+package volumes
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io/fs"
+	"maps"
+	"os"
+	"slices"
+	"time"
+
+	"github.com/containerd/errdefs"
+
+	"github.com/muster/muster/internal/protection"
+	"github.com/muster/muster/internal/volumegroup"
+	"github.com/muster/muster/internal/wait"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/id"
+	"github.com/muster/muster/proto/spec"
+	"github.com/muster/muster/worker/volumes/internal/mirror"
+)
+
+const (
+	defaultMaxPause = 30 * time.Second
+	// Passes over live volumes are repeated up to maxPasses times, until one takes less than shortPass.
+	maxPasses = 6
+	shortPass = 50 * time.Millisecond
+	// lockPeriod is the interval at which a capture checks whether another one has ended.
+	lockPeriod = 20 * time.Millisecond
+)
+
+// purpose is the reason for a capture. It names a subdirectory of the volume's directory in capturesDir.
+type purpose string
+
+const (
+	forSnapshot purpose = "snapshots"
+	forBackup   purpose = "backup"
+	forStandby  purpose = "standby"
+	forFreeze   purpose = "freeze" // only a lock
+)
+
+// captureKey identifies a lock or a staging copy.
+type captureKey struct {
+	name    string
+	purpose purpose
+}
+
+// capture is a copy of volumes at one instant. See DESIGN.md.
+type capture struct {
+	ID    string
+	At    time.Time
+	Pause time.Duration
+	// Release must be called once, after the last use of the copies.
+	Release func()
+
+	copies map[string]*mirror.Mirror // by volume
+	stats  map[string]mirror.Stats
+}
+
+func newCapture() *capture {
+	return &capture{ID: id.New(), copies: make(map[string]*mirror.Mirror), stats: make(map[string]mirror.Stats)}
+}
+
+// Dir returns the directory with the content of a volume.
+func (c *capture) Dir(name string) string { return c.copies[name].Target }
+
+// catchUp copies the live volumes for as long as each pass is clearly shorter than the previous one.
+func (c *capture) catchUp(ctx context.Context) error {
+	var previous time.Duration
+	for i := range maxPasses {
+		start := time.Now()
+		for name, m := range c.copies {
+			if err := m.CatchUp(ctx); err != nil {
+				return fmt.Errorf("volume %s: %w", name, err)
+			}
+		}
+		took := time.Since(start)
+		if took < shortPass || i > 0 && took > previous*3/4 {
+			break
+		}
+		previous = took
+	}
+	return nil
+}
+
+func (c *capture) finish(ctx context.Context) (err error) {
+	c.At = time.Now()
+	for name, m := range c.copies {
+		if c.stats[name], err = m.Finish(ctx); err != nil {
+			return fmt.Errorf("volume %s: %w", name, err)
+		}
+	}
+	return nil
+}
+
+func (s *Store) newMirror(source, target directory) *mirror.Mirror {
+	return &mirror.Mirror{Source: source.data(), Target: target.data(), TrustChangeTimes: stampsMappedWrites(s.dir), CheckSpace: s.checkSpace}
+}
+
+// take brings the copies of a capture to one instant. If maxPause is 0, the volumes' labels or the default apply.
+func (s *Store) take(ctx context.Context, c *capture, maxPause time.Duration) error {
+	names := slices.Sorted(maps.Keys(c.copies))
+	before, err := s.statCapturable(names)
+	if err != nil {
+		return err
+	}
+	if err := c.catchUp(ctx); err != nil {
+		return err
+	}
+	if err := s.freeze(ctx, c, names, cmp.Or(maxPause, s.maxPause(names), defaultMaxPause)); err != nil {
+		return err
+	}
+	after, err := s.statCapturable(names)
+	if err == nil && !slices.EqualFunc(before, after, os.SameFile) {
+		return fmt.Errorf("a volume was replaced during the snapshot: %w", errdefs.ErrFailedPrecondition)
+	}
+	return err
+}
+
+// freeze runs the last pass, while no writer runs or starts.
+func (s *Store) freeze(ctx context.Context, c *capture, names []string, limit time.Duration) error {
+	unlock, err := s.lock(ctx, names, forFreeze)
+	if err != nil {
+		return err
+	}
+	defer unlock()
+	writers := s.Users.writerIDs(names)
+	if len(writers) == 0 || s.Freezer == nil {
+		return c.finish(ctx)
+	}
+	c.Pause, err = s.Freezer.Freeze(ctx, writers, limit, c.catchUp, c.finish)
+	return err
+}
+
+// maxPause returns the lowest limit in the labels of volumes, or 0.
+func (s *Store) maxPause(names []string) (limit time.Duration) {
+	for _, name := range names {
+		stored, _ := s.named(name).spec()
+		policy, _ := protection.Parse(cmp.Or(s.ordered(name).GetSpec(), stored).GetLabels()) // invalid labels set no limit
+		if d := policy.GetMaxPause().AsDuration(); d > 0 {
+			limit = min(cmp.Or(limit, d), d)
+		}
+	}
+	return limit
+}
+
+// statCapturable identifies the directories of volumes. It rejects a volume that is not on the node's disk.
+func (s *Store) statCapturable(names []string) (dirs []fs.FileInfo, err error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, name := range names {
+		if err := spec.ValidateVolume(&clusterpb.VolumeSpec{Name: name}); err != nil {
+			return nil, err
+		}
+		if err := (Server{Store: s}).check(name, true); err != nil {
+			return nil, err
+		}
+		info, err := os.Stat(string(s.named(name)))
+		if err != nil {
+			return nil, err
+		}
+		dirs = append(dirs, info)
+	}
+	return dirs, nil
+}
+
+// lock reserves volumes for a purpose. It takes all locks at once, so overlapping groups cannot deadlock.
+func (s *Store) lock(ctx context.Context, names []string, p purpose) (unlock func(), err error) {
+	for !s.tryLock(names, p) {
+		if !wait.Sleep(ctx, lockPeriod) {
+			return nil, context.Cause(ctx)
+		}
+	}
+	return func() {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		for _, name := range names {
+			delete(s.locked, captureKey{name, p})
+		}
+	}, nil
+}
+
+func (s *Store) tryLock(names []string, p purpose) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if slices.ContainsFunc(names, func(name string) bool { return s.locked[captureKey{name, p}] }) {
+		return false
+	}
+	for _, name := range names {
+		s.locked[captureKey{name, p}] = true
+	}
+	return true
+}
+
+// group returns the given volumes and all volumes on the disk that share a writer with them, sorted. A stopped container
+// counts unless one of its volumes has a running writer.
+func (s *Store) group(names ...string) []string {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	active := make(map[string]bool)
+	for _, u := range s.Users.byID {
+		for _, name := range u.written() {
+			active[name] = active[name] || u.running
+		}
+	}
+	groups := make(volumegroup.Groups)
+	for _, u := range s.Users.byID {
+		written := slices.DeleteFunc(u.written(), func(name string) bool { return Server{Store: s}.check(name, true) != nil })
+		if u.running || !slices.ContainsFunc(written, func(name string) bool { return active[name] }) {
+			groups.Join(written)
+		}
+	}
+	return groups.Join(names)
+}

@@ -1,8 +1,11 @@
 package plan
 
 import (
+	"cmp"
+	"maps"
 	"slices"
 
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/image"
 	"github.com/muster/muster/raftstore/state"
 )
@@ -89,4 +92,20 @@ func NamedImages(v View) map[string]bool {
 		}
 	}
 	return digests
+}
+
+// LocalImages returns the built and loaded images that services need, and that may therefore be in no registry. The
+// result has one entry per digest, ordered by name.
+func LocalImages(v View) []*clusterpb.NodeImage {
+	named, best := NamedImages(v), make(map[string]*clusterpb.NodeImage)
+	for node := range v.Nodes() {
+		for _, img := range node.GetImages() {
+			if other := best[img.GetDigest()]; img.GetLoaded() && named[img.GetDigest()] && (other == nil || isBetterName(img.GetName(), other.GetName())) {
+				best[img.GetDigest()] = img
+			}
+		}
+	}
+	return slices.SortedFunc(maps.Values(best), func(a, b *clusterpb.NodeImage) int {
+		return cmp.Or(cmp.Compare(a.GetName(), b.GetName()), cmp.Compare(a.GetDigest(), b.GetDigest()))
+	})
 }

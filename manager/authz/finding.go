@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/muster/muster/internal/finding"
+	"github.com/muster/muster/proto/access"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	quorumpb "github.com/muster/muster/proto/quorum/v1"
 	whypb "github.com/muster/muster/proto/why/v1"
@@ -21,6 +22,8 @@ func (f filter) canReadFinding(found *clusterpb.Finding) bool {
 	switch subject := found.GetSubject(); subject.GetKind() {
 	case clusterpb.FindingSubject_KIND_SERVICE:
 		return f.canReadService(subject.GetId())
+	case clusterpb.FindingSubject_KIND_VOLUME:
+		return f.volume(access.ReadVolume, subject.GetId()) == nil
 	case clusterpb.FindingSubject_KIND_ROUTE:
 		h, _ := f.st.Host(subject.GetId())
 		return slices.ContainsFunc(h.GetRoutes(), func(r *clusterpb.HostRoute) bool { return f.canRead(routeOwner(f.st, r)) })

@@ -107,6 +107,10 @@ func (tx *tx) apply(c *raftpb.Change) error { //nolint:funlen // one case per ki
 	case *raftpb.Change_RecordBackup:
 		recordBackup(tx, k.RecordBackup)
 		return nil
+	case *raftpb.Change_CreateBackupKey:
+		return createBackupKey(tx, k.CreateBackupKey.GetKey())
+	case *raftpb.Change_PutBackupSet:
+		return putBackupSet(tx, k.PutBackupSet.GetSet())
 	case *raftpb.Change_CreateReceiver:
 		return createReceiver(tx, k.CreateReceiver)
 	case *raftpb.Change_DeleteReceiver:

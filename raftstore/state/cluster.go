@@ -272,6 +272,9 @@ func putBackupSpec(tx *tx, next *clusterpb.BackupSpec) error {
 		c.Backups = &clusterpb.BackupSchedule{Version: tx.index, Spec: next}
 	}
 	set(tx, &tx.cluster, c)
+	if next != nil {
+		resetBackupSets(tx)
+	}
 	return nil
 }
 

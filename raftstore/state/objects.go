@@ -28,6 +28,8 @@ type objects struct {
 	documents table[*clusterpb.Document]
 	imageTags table[*clusterpb.ImageTag]
 	receivers table[*clusterpb.Receiver]
+
+	backupSets table[*clusterpb.BackupSet]
 }
 
 // database is the content of a State or of a command in progress.
@@ -91,10 +93,12 @@ func newObjects() objects {
 		documents: newTable(documentKind()),
 		imageTags: newTable(imageTagKind()),
 		receivers: newTable(receiverKind()),
+
+		backupSets: newTable(backupSetKind()),
 	}
 }
 
 // tables lists every table in snapshot order. A table comes after the tables that it refers to.
 func (o *objects) tables() []anyTable {
-	return []anyTable{&o.cluster, &o.secrets, &o.networks, &o.files, &o.contents, &o.volumes, &o.nodes, &o.imageTags, &o.services, &o.balancers, &o.hosts, &o.stacks, &o.documents, &o.tasks, &o.users, &o.receivers, &o.requests}
+	return []anyTable{&o.cluster, &o.secrets, &o.networks, &o.files, &o.contents, &o.volumes, &o.nodes, &o.imageTags, &o.services, &o.balancers, &o.hosts, &o.stacks, &o.documents, &o.tasks, &o.users, &o.receivers, &o.backupSets, &o.requests}
 }

@@ -267,6 +267,9 @@ func advanceVolumeMove(tx *tx, a *raftpb.AdvanceVolumeMove) error {
 		}
 		v := proto.CloneOf(old)
 		v.Move.Phase, v.Move.Err = a.GetTo(), a.GetErr()
+		if a.GetTo() == volume.Cleaning {
+			moveBackupSeries(tx, v)
+		}
 		if a.GetTo() == volume.Stopping {
 			v.Move.StoppedAt = timestamppb.New(tx.now)
 		}

@@ -86,6 +86,8 @@ func problemOf(f *clusterpb.Finding) *quorumpb.Problem {
 		}
 	case clusterpb.FindingSubject_KIND_ROUTE:
 		p.Check, p.Warning = quorumpb.Problem_CHECK_ROUTE, f.GetSeverity() != finding.SeverityError
+	case clusterpb.FindingSubject_KIND_VOLUME:
+		p.Check = quorumpb.Problem_CHECK_BACKUP
 	case clusterpb.FindingSubject_KIND_SERVICE:
 		p.Check = quorumpb.Problem_CHECK_SERVICE
 	default:

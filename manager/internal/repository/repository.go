@@ -1,0 +1,65 @@
+// Package repository derives the locations and passwords of the backup repositories from the cluster's backup key.
+// Stored backups depend on both derivations, so neither may change.
+package repository
+
+import (
+	"crypto/hkdf"
+	"crypto/sha256"
+	"encoding/hex"
+	"fmt"
+	"strings"
+
+	"github.com/containerd/errdefs"
+
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/format"
+	nodepb "github.com/muster/muster/proto/node/v1"
+	"github.com/muster/muster/proto/spec"
+	"github.com/muster/muster/raftstore/state"
+)
+
+// Check returns an error unless the cluster can have repositories at the destination.
+func Check(st *state.State, destination *clusterpb.BackupSpec) error {
+	if err := format.Require(st.Cluster(), format.Fourth, "a backup of volumes"); err != nil {
+		return err
+	}
+	if destination == nil {
+		return errdefs.ErrFailedPrecondition.WithMessage(`there is no backup destination: set one with "muster swarm backup schedule set"`)
+	}
+	return nil
+}
+
+// Of returns the repository of a volume, or of [state.ImageBackups], at a destination. The S3 key is empty if the state
+// does not have the destination's secret.
+func Of(st *state.State, destination *clusterpb.BackupSpec, name string) (*nodepb.Repository, error) {
+	dir := "images"
+	if name != state.ImageBackups {
+		if err := spec.ValidateVolume(&clusterpb.VolumeSpec{Name: name}); err != nil {
+			return nil, err
+		}
+		dir = "volumes/" + name
+	}
+	if err := Check(st, destination); err != nil {
+		return nil, err
+	}
+	key := st.Secrets().GetBackupKey()
+	if len(key) == 0 {
+		return nil, errdefs.ErrNotFound.WithMessage("the cluster has no backups of volumes or images yet")
+	}
+	password, err := hkdf.Expand(sha256.New, key, dir, sha256.Size)
+	if err != nil {
+		return nil, err
+	}
+	// A cluster that is restored from a backup without a key gets another key, and must not touch the old repositories.
+	keyID := sha256.Sum256(key)
+	s3Key, _ := state.BackupSecret(st, destination)
+	return &nodepb.Repository{
+		Spec: destination, Path: fmt.Sprintf("%s-%x/%s", st.Cluster().GetId(), keyID[:4], dir), Password: hex.EncodeToString(password), S3Key: s3Key,
+	}, nil
+}
+
+// PasswordFile returns the path of a repository's encrypted password, relative to the destination.
+func PasswordFile(r *nodepb.Repository) string {
+	root, dir, _ := strings.Cut(r.GetPath(), "/")
+	return root + "/keys/" + dir + "/password.age"
+}

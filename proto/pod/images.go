@@ -3,6 +3,7 @@ package pod
 import (
 	"iter"
 	"slices"
+	"strings"
 
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
@@ -31,6 +32,16 @@ func Resolved(resolved []*clusterpb.ResolvedImage, image string) *clusterpb.Reso
 		return nil
 	}
 	return resolved[at]
+}
+
+// ReferenceTo returns the name in a task's spec that is pinned to a node's image, or "".
+func ReferenceTo(i *clusterpb.NodeImage, t *clusterpb.TaskSpec, resolved []*clusterpb.ResolvedImage) string {
+	for name := range Images(t) {
+		if strings.HasSuffix(Pinned(resolved, name), "@"+i.GetDigest()) {
+			return name
+		}
+	}
+	return ""
 }
 
 // Pinned returns the reference that nodes pull for a spec's image: the reference with its digest,

@@ -27,6 +27,8 @@ func Evicts(v *clusterpb.Volume) string {
 	switch {
 	case Frozen(v.GetMove()):
 		return "is being moved"
+	case restoreEvicts(v):
+		return "is being restored"
 	case Availability(v) == Drain:
 		return "is drained"
 	}
@@ -41,7 +43,7 @@ func Unavailable(v *clusterpb.Volume) string {
 	case Availability(v) == Pause:
 		return "is paused"
 	}
-	return Evicts(v)
+	return cmp.Or(AwaitsRestore(v), Evicts(v))
 }
 
 // SingleNode reports whether all tasks that use a volume must be on one node.

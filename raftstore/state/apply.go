@@ -135,6 +135,10 @@ func (tx *tx) apply(c *raftpb.Change) error { //nolint:funlen // one case per ki
 		return setVolumeStatus(tx, k.SetVolumeStatus)
 	case *raftpb.Change_RemoveVolume:
 		return removeVolume(tx, k.RemoveVolume)
+	case *raftpb.Change_PutVolumeRestores:
+		return putVolumeRestores(tx, k.PutVolumeRestores)
+	case *raftpb.Change_SetDataRestore:
+		return setDataRestore(tx, k.SetDataRestore.GetRestore())
 	case *raftpb.Change_CancelVolumeOrders:
 		cancelVolumeOrders(tx)
 		return nil

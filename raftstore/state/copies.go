@@ -260,6 +260,12 @@ func chooseVolumeCopy(tx *tx, choice *raftpb.ChooseVolumeCopy) error {
 	if volume.Moving(v.GetMove()) {
 		return reject(precondition, "volume %s is being moved", name)
 	}
+	if err := checkNotRestoring(v); err != nil {
+		return err
+	}
+	if v.GetRestore().GetPhase() == volume.RestoreFailed { // the choice settles it
+		v.Restore.Phase = volume.RestoreCanceled
+	}
 	if n, _ := tx.nodes.get(choice.GetNodeId()); choice.GetNodeId() != "" && !volume.HasData(volume.On(n, name)) {
 		return reject(conflict, "volume %s was changed meanwhile", name)
 	}

@@ -243,6 +243,9 @@ func startVolumeMove(tx *tx, s *raftpb.StartVolumeMove) error {
 		if err != nil {
 			return err
 		}
+		if err := checkNotRestoring(v); err != nil {
+			return err
+		}
 		if source := soleVolumeHolder(&tx.objects, name); volume.Moving(v.GetMove()) || source == nil || source.GetId() != m.GetSource() {
 			return reject(conflict, "volume %s was changed meanwhile", name)
 		}
@@ -315,8 +318,11 @@ func markRemoved(tx *tx, name string) error {
 	if volume.Transferring(old.GetMove()) {
 		return reject(precondition, "volume %s is being moved", name)
 	}
+	if old.GetRestore().GetPhase() == volume.RestoreInstalling {
+		return reject(precondition, "volume %s is being restored", name)
+	}
 	v := shallow(old)
-	v.Removed, v.Move, v.SecretIds, v.Copies, v.Standby = true, nil, nil, nil, nil
+	v.Removed, v.Move, v.SecretIds, v.Copies, v.Standby, v.Restore = true, nil, nil, nil, nil, nil
 	putVolume(tx, v)
 	pruneVolumeRecords(tx)
 	return nil
@@ -376,6 +382,8 @@ func cancelVolumeOrders(tx *tx) {
 		switch {
 		case old.GetRemoved():
 			remove(tx, &tx.volumes, old)
+		case volume.Restoring(old):
+			revertRestore(tx, old)
 		case volume.Moving(old.GetMove()):
 			v := proto.CloneOf(old)
 			v.Move.Phase, v.Move.Err = volume.Failed, "the cluster was recovered"

@@ -128,6 +128,8 @@ func forbidden(container *user, orders map[string]*clusterpb.Volume) string {
 	for _, name := range slices.Sorted(maps.Keys(container.Volumes)) {
 		switch v := orders[name]; {
 		case v.GetRemoved(): // the node keeps the volume for as long as the container exists
+		case volume.AwaitsRestore(v) != "":
+			return fmt.Sprintf("volume %s %s", name, volume.AwaitsRestore(v))
 		case volume.Availability(v) != volume.Active:
 			return fmt.Sprintf(`volume %s %s: "muster volume update --availability active %[1]s" releases it`, name, volume.Unavailable(v))
 		case container.Volumes[name] && v.GetPolicy().GetSharing() == clusterpb.VolumePolicy_SHARING_READONLY:

@@ -29,6 +29,8 @@ func volumeEvents(d *diff, old, now *clusterpb.Volume) {
 		}
 	case move.GetId() != old.GetMove().GetId() || move.GetPhase() != old.GetMove().GetPhase():
 		d.add(s, "move: "+enumName(move.GetPhase()), move.GetErr(), attributes{"from": d.nodeName(move.GetSource()), "to": d.nodeName(move.GetTarget())})
+	case now.GetRestore().GetPhase() != old.GetRestore().GetPhase():
+		restoreEvents(d, s, old, now)
 	case !slices.EqualFunc(old.GetCopies(), now.GetCopies(), func(a, b *clusterpb.VolumeCopy) bool { return proto.Equal(a, b) }):
 		copyEvents(d, s, old, now)
 	case old == nil && len(state.VolumeHolders(d.before, s.id)) == 0:
@@ -41,6 +43,19 @@ func volumeEvents(d *diff, old, now *clusterpb.Volume) {
 		}
 		d.update(s, "", a)
 	}
+}
+
+// restoreEvents adds the events of a restore that has entered another phase.
+func restoreEvents(d *diff, s subject, old, now *clusterpb.Volume) {
+	r, a := now.GetRestore(), attributes{}
+	if old == nil && r.GetCreates() {
+		d.add(s, event.Create, "", nil)
+	}
+	if r.GetBackupId() != "" {
+		a["backup"], a["on"] = r.GetBackupId(), d.nodeName(r.GetNodeId())
+	}
+	d.add(s, "restore: "+enumName(r.GetPhase()), r.GetErr(), a)
+	copyEvents(d, s, old, now)
 }
 
 // copyEvents adds events for volume copies that went missing, reappeared or were superseded.

@@ -1,0 +1,106 @@
+package state
+
+import (
+	"slices"
+
+	"google.golang.org/protobuf/proto"
+
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	raftpb "github.com/muster/muster/proto/raft/v1"
+	"github.com/muster/muster/proto/volume"
+)
+
+// PutVolumeRestores starts or advances the restores of volumes. It fails with a conflict if one of them has changed.
+func PutVolumeRestores(items ...*raftpb.PutVolumeRestores_Item) *raftpb.Change {
+	return &raftpb.Change{Kind: &raftpb.Change_PutVolumeRestores{PutVolumeRestores: &raftpb.PutVolumeRestores{Items: items}}}
+}
+
+// SetDataRestore replaces the record of the restore of a cluster's data. r may be nil.
+func SetDataRestore(r *clusterpb.DataRestore) *raftpb.Change {
+	return &raftpb.Change{Kind: &raftpb.Change_SetDataRestore{SetDataRestore: &raftpb.SetDataRestore{Restore: r}}}
+}
+
+func setDataRestore(tx *tx, r *clusterpb.DataRestore) error {
+	old := tx.secrets.one()
+	if old == nil {
+		return noCluster()
+	}
+	next := shallow(old)
+	next.DataRestore = r
+	tx.setSecrets(next)
+	return nil
+}
+
+func putVolumeRestores(tx *tx, p *raftpb.PutVolumeRestores) error {
+	for _, item := range p.GetItems() {
+		if err := putVolumeRestore(tx, item); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func putVolumeRestore(tx *tx, item *raftpb.PutVolumeRestores_Item) error {
+	name, to := item.GetSpec().GetName(), item.GetTo()
+	if to.GetCreates() && item.GetFrom() == nil {
+		if err := createVolume(tx, &raftpb.CreateVolume{Spec: item.GetSpec()}); err != nil {
+			return err
+		}
+	}
+	v, err := editVolume(tx, name)
+	if err != nil {
+		return err
+	}
+	if !proto.Equal(v.GetRestore(), item.GetFrom()) {
+		return reject(conflict, "the restore of volume %s has changed meanwhile", name)
+	}
+	v.Restore = to
+	if volume.Restoring(v) && volume.Moving(v.GetMove()) {
+		return reject(precondition, "volume %s is being moved", name)
+	}
+	putVolume(tx, v)
+	switch {
+	case to.GetPhase() == volume.RestoreDone:
+		return chooseRestoredCopy(tx, v)
+	case to.GetPhase() == volume.RestoreCanceled && to.GetCreates() && !existsOnAnyNode(tx, name) && len(tx.VolumeUsers()[name]) == 0:
+		return markRemoved(tx, name)
+	}
+	return nil
+}
+
+// chooseRestoredCopy supersedes the other copies of a restored volume. If its services have a separate copy on each
+// node, only the missing copies are superseded.
+func chooseRestoredCopy(tx *tx, old *clusterpb.Volume) error {
+	name, nodeID := old.GetId(), old.GetRestore().GetNodeId()
+	n, _ := tx.nodes.get(nodeID)
+	if !perNodeVolumes(&tx.objects, n)[name] {
+		return chooseVolumeCopy(tx, &raftpb.ChooseVolumeCopy{Name: name, NodeId: nodeID})
+	}
+	v := proto.CloneOf(old)
+	v.Copies = slices.DeleteFunc(v.GetCopies(), presentOn(nodeID))
+	for _, c := range v.GetCopies() {
+		c.Superseded = true
+	}
+	putVolume(tx, v)
+	return nil
+}
+
+// checkNotRestoring rejects a change that would compete with a restore.
+func checkNotRestoring(v *clusterpb.Volume) error {
+	if volume.Restoring(v) {
+		return reject(precondition, `volume %s is being restored: wait, or run "muster volume backups restore --cancel %[1]s"`, v.GetId())
+	}
+	return nil
+}
+
+// revertRestore handles a restore that a recovered state lists as unfinished. The restore may have finished since, so
+// repeating it could delete newer data. An automatic restore starts over, because it never replaces data.
+func revertRestore(tx *tx, old *clusterpb.Volume) {
+	v := proto.CloneOf(old)
+	if r := v.GetRestore(); r.GetAutomatic() {
+		r.Phase = volume.RestorePending
+	} else {
+		r.Phase, r.Err, r.Obstacle = volume.RestoreCanceled, "the cluster was recovered", ""
+	}
+	putVolume(tx, v)
+}

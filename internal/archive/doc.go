@@ -13,7 +13,13 @@
 // that is in use, for "muster cp", and preserves less metadata. All three need Linux. [PackPortable] and
 // [UnpackPortable] are the local side of "muster cp" on other systems.
 //
+// # Sparse files
+//
+// [Write] and [WriteBase] omit holes, using GNU tar's sparse format 1.0. Every extraction turns blocks of zeros into holes.
+//
 // # Two passes
+//
+// A volume move normally sends changed blocks, and uses only [Describe] and [Assemble]. Archives are its fallback.
 //
 // A directory that is in use is copied in two passes. WriteBase sends the files that have not changed since a given
 // time. It names each file by the file's stamp: inode, change time and size. Once all writers have stopped, Write sends

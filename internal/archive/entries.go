@@ -12,6 +12,7 @@ import (
 	"os"
 	"path"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/muster/muster/internal/text"
@@ -21,8 +22,12 @@ var errTruncated = errors.New("the archive is truncated")
 
 var errLinkInPath = errors.New("its path contains a symbolic link, which a copy does not follow")
 
-// holeSize is the size of the all-zero blocks that become holes, so that sparse files stay sparse.
-const holeSize = 64 << 10
+const (
+	// holeSize is the size of the all-zero blocks that become holes, so that sparse files stay sparse.
+	holeSize = 4 << 10
+	// bufferSize is the amount of content that is read at a time.
+	bufferSize = 64 << 10
+)
 
 // UnpackOptions specify how far an archive is trusted.
 type UnpackOptions struct {
@@ -88,25 +93,38 @@ func (r eofAsError) Read(p []byte) (int, error) {
 }
 
 // writeSparse writes content to an empty file, leaving holes for all-zero blocks. buf must have
-// holeSize bytes.
+// bufferSize bytes.
 func writeSparse(ctx context.Context, f *os.File, size int64, content io.Reader, buf []byte) error {
-	for offset := int64(0); offset < size; offset += holeSize {
+	for offset := int64(0); offset < size; offset += bufferSize {
 		// A sparse entry can yield exabytes of zeros without any read from the archive, so check for cancellation here.
 		if err := ctx.Err(); err != nil {
 			return err
 		}
-		block := buf[:min(holeSize, size-offset)]
+		block := buf[:min(bufferSize, size-offset)]
 		if _, err := io.ReadFull(content, block); err != nil {
 			return err
 		}
-		if bytes.Count(block, []byte{0}) == len(block) {
-			continue
-		}
-		if _, err := f.WriteAt(block, offset); err != nil {
+		if err := writeNonzero(f, block, offset); err != nil {
 			return err
 		}
 	}
 	return f.Truncate(size)
+}
+
+// writeNonzero writes each run of blocks that are not all zeros.
+func writeNonzero(f *os.File, data []byte, offset int64) error {
+	start, end := 0, 0
+	for block := range slices.Chunk(data, holeSize) {
+		if bytes.Count(block, []byte{0}) == len(block) {
+			if _, err := f.WriteAt(data[start:end], offset+int64(start)); err != nil {
+				return err
+			}
+			start = end + len(block)
+		}
+		end += len(block)
+	}
+	_, err := f.WriteAt(data[start:], offset+int64(start))
+	return err
 }
 
 // entryError adds the entry's name to err and removes the node's own paths from the message.

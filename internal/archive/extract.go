@@ -37,7 +37,7 @@ const (
 // Nothing outside dir is modified. Entries are created only in directories that this call created,
 // and a directory is never replaced, so no path goes through a link.
 func Extract(ctx context.Context, r io.Reader, dir, base string) error {
-	x := &extractor{root: dir, base: base, dirs: map[string]*tar.Header{".": nil}, buf: make([]byte, holeSize)}
+	x := newExtractor(dir, base)
 	if err := eachEntry(r, func(h *tar.Header, content io.Reader) error { return x.add(ctx, h, content) }); err != nil {
 		return err
 	}
@@ -49,6 +49,10 @@ type extractor struct {
 	dirs       map[string]*tar.Header // directories created so far; nil for a directory without an archive entry
 	memory     int
 	buf        []byte
+}
+
+func newExtractor(dir, base string) *extractor {
+	return &extractor{root: dir, base: base, dirs: map[string]*tar.Header{".": nil}, buf: make([]byte, bufferSize)}
 }
 
 func (x *extractor) add(ctx context.Context, h *tar.Header, content io.Reader) error {
@@ -150,7 +154,27 @@ func (x *extractor) takeFromBase(stamp, at string) error {
 	if info, err := os.Lstat(from); err != nil || !info.Mode().IsRegular() {
 		return ErrNoBase
 	}
-	return unix.Link(from, at)
+	if err := unix.Link(from, at); err != nil {
+		return err
+	}
+	return x.clearXattrs(at)
+}
+
+// clearXattrs removes the extended attributes that an earlier extraction has left on a file of the base.
+func (x *extractor) clearXattrs(at string) error {
+	n, err := unix.Llistxattr(at, x.buf)
+	if errors.Is(err, unix.ENOTSUP) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	for name := range strings.SplitSeq(string(x.buf[:n]), "\x00") {
+		if name != "" && name != selinuxLabel {
+			_ = unix.Lremovexattr(at, name) // a security module may protect its own attributes
+		}
+	}
+	return nil
 }
 
 func (x *extractor) writeFile(ctx context.Context, at string, size int64, content io.Reader) error {

@@ -81,7 +81,7 @@ func UnpackPortable(ctx context.Context, in io.Reader, dir string, opts UnpackOp
 		return err
 	}
 	defer top.Close()
-	u := portableUnpacker{opts, top, make([]byte, holeSize)}
+	u := portableUnpacker{opts, top, make([]byte, bufferSize)}
 	return eachEntry(in, func(h *tar.Header, content io.Reader) error { return u.add(ctx, h, content) })
 }
 

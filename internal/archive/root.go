@@ -113,6 +113,7 @@ func (r Root) Pack(w io.Writer, path, name string, follow bool) error {
 		return errKernelFile
 	}
 	out := newWriter(w)
+	out.dense = true // Docker sends no sparse entries, so clients of the Engine API need not support them
 	err = walkFrom(fd, name, func(e *entry) error {
 		if e.kind() == unix.S_IFSOCK || isKernelFile(e.fd) {
 			return fs.SkipDir

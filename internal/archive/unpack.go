@@ -27,7 +27,7 @@ func (r Root) Unpack(ctx context.Context, in io.Reader, dir string, opts UnpackO
 	}
 	defer unix.Close(top)
 	opts.FollowLinks = opts.FollowLinks && path.Clean(dir) == "/"
-	u := &unpacker{UnpackOptions: opts, top: top, ids: r.IDs, buf: make([]byte, holeSize)}
+	u := &unpacker{UnpackOptions: opts, top: top, ids: r.IDs, buf: make([]byte, bufferSize)}
 	return r.IDs.asRoot(func() error {
 		err := eachEntry(in, func(h *tar.Header, content io.Reader) error { return u.add(ctx, h, content) })
 		return cmp.Or(err, u.leaveDirs("."))

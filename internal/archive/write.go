@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
 	"strings"
 	"time"
 
@@ -20,20 +21,8 @@ import (
 // have not changed since that time are written only as references to their copies in the WriteBase archive.
 func Write(w io.Writer, dir string, since time.Time) error {
 	out := newWriter(w)
-	return out.all(dir, func(e *entry) error {
-		if e.kind() == unix.S_IFSOCK {
-			return nil
-		}
-		h, err := out.header(e)
-		if err != nil {
-			return err
-		}
-		if h.PAXRecords, err = out.xattrs(e); err != nil {
-			return err
-		}
-		if first := out.earlierName(e); first != "" {
-			h.Typeflag, h.Linkname, h.Size = tar.TypeLink, first, 0
-		} else if e.unchangedSince(since) {
+	return out.eachHeader(dir, func(h *tar.Header, e *entry) error {
+		if h.Typeflag == tar.TypeReg && e.unchangedSince(since) {
 			h.PAXRecords[stampRecord], h.Size = out.stamp(e), 0
 		}
 		return out.put(h, e)
@@ -61,13 +50,16 @@ const maxXattr = 64 << 10
 
 type writer struct {
 	tar   *tar.Writer
+	out   *output
+	dense bool              // holes are written as zeros
 	names map[string]string // the first name seen for each hard-linked file, by stamp
 	boot  []byte
 	buf   []byte
 }
 
 func newWriter(w io.Writer) *writer {
-	return &writer{tar: tar.NewWriter(w), names: make(map[string]string), buf: make([]byte, maxXattr)}
+	out := &output{w}
+	return &writer{tar: tar.NewWriter(out), out: out, names: make(map[string]string), buf: make([]byte, maxXattr)}
 }
 
 // all visits every entry of dir. It writes the end marker only if every entry was written, so that a
@@ -82,6 +74,26 @@ func (w *writer) all(dir string, visit func(*entry) error) error {
 		return err
 	}
 	return w.tar.Close()
+}
+
+// eachHeader is like all, but skips sockets, and passes the complete header of each entry.
+func (w *writer) eachHeader(dir string, visit func(*tar.Header, *entry) error) error {
+	return w.all(dir, func(e *entry) error {
+		if e.kind() == unix.S_IFSOCK {
+			return nil
+		}
+		h, err := w.header(e)
+		if err != nil {
+			return err
+		}
+		if h.PAXRecords, err = w.xattrs(e); err != nil {
+			return err
+		}
+		if first := w.earlierName(e); first != "" {
+			h.Typeflag, h.Linkname, h.Size = tar.TypeLink, first, 0
+		}
+		return visit(h, e)
+	})
 }
 
 // stamp returns a string that identifies the content of a file. The stamp includes the boot ID and is valid
@@ -156,16 +168,34 @@ func (w *writer) xattrs(e *entry) (map[string]string, error) {
 // put writes a header and as much content as the header specifies. A file that has shrunk in the meantime is
 // padded, as in GNU tar.
 func (w *writer) put(h *tar.Header, e *entry) error {
-	if err := w.tar.WriteHeader(h); err != nil || h.Size == 0 {
-		return err
+	if h.Size == 0 {
+		return w.tar.WriteHeader(h)
 	}
 	f, err := os.Open(procFDPath(e.fd))
 	if err != nil {
 		return err
 	}
 	defer f.Close()
-	_, err = io.CopyBuffer(w.tar, io.LimitReader(io.MultiReader(f, zeros{}), h.Size), w.buf)
-	return err
+	complete := []extent{{0, h.Size}}
+	extents := complete
+	if !w.dense {
+		extents = sparseMap(Extents(f, h.Size), h.Size)
+	}
+	if slices.Equal(extents, complete) {
+		err = w.tar.WriteHeader(h)
+	} else {
+		err = w.startSparse(*h, e.stat.Ino, extents)
+	}
+	if err != nil {
+		return err
+	}
+	for _, x := range extents {
+		data := io.NewSectionReader(f, x.start, x.end-x.start)
+		if _, err := io.CopyBuffer(w.tar, io.LimitReader(io.MultiReader(data, zeros{}), data.Size()), w.buf); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 type zeros struct{}

@@ -29,6 +29,7 @@ type Agent struct {
 
 	mu        sync.Mutex
 	incoming  map[string]*clusterpb.Volume // volumes moving to this node, by name
+	sending   bool                         // a volume is moving from this node
 	transfers map[string]*transfer         // by name; only Run changes it
 }
 
@@ -74,6 +75,7 @@ func (a *Agent) Changed() <-chan struct{} { return a.store.Changed() }
 func (a *Agent) Order(list []*clusterpb.Volume) (err error) {
 	list = slices.Clone(list)
 	incoming := make(map[string]*clusterpb.Volume)
+	sending := false
 	for i, v := range list {
 		if len(v.GetCopies()) > 0 { // the store needs only this node's copies
 			list[i] = proto.CloneOf(v)
@@ -82,6 +84,8 @@ func (a *Agent) Order(list []*clusterpb.Volume) (err error) {
 		switch m := v.GetMove(); {
 		case m.GetTarget() == a.nodeID && volume.Transferring(m):
 			incoming[v.GetId()] = v
+		case m.GetSource() == a.nodeID && volume.Transferring(m):
+			sending = true
 		case m.GetSource() == a.nodeID && m.GetPhase() == volume.Cleaning:
 			list[i] = &clusterpb.Volume{Spec: v.GetSpec(), Removed: true}
 			err = errors.Join(err, a.releaseMoved(v))
@@ -90,10 +94,10 @@ func (a *Agent) Order(list []*clusterpb.Volume) (err error) {
 	err = errors.Join(err, a.store.Order(list))
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if a.incoming == nil || len(a.incoming)+len(incoming) > 0 {
+	if a.incoming == nil || a.sending || len(a.incoming)+len(incoming) > 0 {
 		a.wake.Notify()
 	}
-	a.incoming = incoming
+	a.incoming, a.sending = incoming, sending
 	return err
 }
 
@@ -122,7 +126,7 @@ func (a *Agent) Run(ctx context.Context) error {
 		incoming := a.incoming
 		a.mu.Unlock()
 		a.stopExcept(incoming)
-		if err := a.removeCopiesExcept(incoming); err != nil {
+		if err := errors.Join(a.removeCopiesExcept(incoming), removeMoveIndexes(a.store)); err != nil {
 			a.log.WarnContext(ctx, "cannot remove leftovers of a volume move", "err", err)
 		}
 		a.mu.Lock()

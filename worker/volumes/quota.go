@@ -78,6 +78,38 @@ func (linux) Limit(dir string, size int64) error {
 	return ioctl(f, iocFSSetXattr, &attr)
 }
 
+// joinQuota returns a function that moves a regular file into the project of dir, if dir has one. The kernel rejects
+// hard links between projects.
+func joinQuota(dir string) func(path string) error {
+	var project uint32
+	_ = withFSXattr(dir, func(_ *os.File, attr *fsxattr) error { // fails on a file system without projects
+		project = attr.project
+		return nil
+	})
+	return func(path string) error {
+		if project == 0 {
+			return nil
+		}
+		return withFSXattr(path, func(f *os.File, attr *fsxattr) error {
+			attr.project = project
+			return ioctl(f, iocFSSetXattr, attr)
+		})
+	}
+}
+
+func withFSXattr(path string, do func(*os.File, *fsxattr) error) error {
+	f, err := os.Open(path)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	var attr fsxattr
+	if err := ioctl(f, iocFSGetXattr, &attr); err != nil {
+		return err
+	}
+	return do(f, &attr)
+}
+
 // freeProject returns a project ID that no file uses. The search starts at the directory's inode
 // number, so concurrently created volumes get different IDs.
 func freeProject(dir *os.File) (uint32, error) {

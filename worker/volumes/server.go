@@ -82,12 +82,15 @@ func (s Server) FetchVolume(r *nodepb.FetchVolumeRequest, stream nodepb.VolumeDa
 	if containers := s.Store.Containers(r.GetName()); len(containers) > 0 {
 		return s.inUse(r.GetName(), containers)
 	}
+	send := func(data []byte) error { return stream.Send(&nodepb.FetchVolumeResponse{Data: data}) }
+	if r.GetChangedBlocks() {
+		return s.sendPass(stream.Context(), chunk.Writer(send), r, first)
+	}
 	var since time.Time
 	if r.GetPass() != nodepb.FetchVolumeRequest_PASS_FULL && stampsMappedWrites(s.Store.dir) {
 		// Double the margin, because the start time comes from the leader's clock, which may differ from this node's.
 		since = m.GetStartedAt().AsTime().Add(-2 * timeResolution)
 	}
-	send := func(data []byte) error { return stream.Send(&nodepb.FetchVolumeResponse{Data: data}) }
 	return chunk.Send(send, func(w io.Writer) error {
 		return s.read(r.GetName(), first, func(dir string) error {
 			if first {

@@ -22,12 +22,14 @@ import (
 	"github.com/muster/muster/proto/volume"
 )
 
-// A volume that moves to this node is assembled in incomingDir/MOVE/NAME. The data arrives in up to two passes: a full
-// copy, and then the changes since that copy. Each pass is extracted into the subdirectory partialDir, and renamed once
-// it is on disk. The first pass is renamed to baseDir, and the second pass is renamed to the volume's content
-// directory. A restarted daemon can therefore see which passes are done.
+// A volume that moves to this node is assembled in incomingDir/MOVE/NAME. The data arrives in passes: a full copy, and
+// then the changes since that copy. Changed blocks are applied to a replica in incomingDir/MOVE/replicasDir/NAME. A first
+// pass that arrives as an archive is extracted to the subdirectory baseDir. Both baseDir and the volume's content
+// directory are created as partialDir, and renamed once they are on disk. A restarted daemon can therefore see which
+// passes are done.
 const (
 	incomingDir = ".incoming"
+	replicasDir = ".replicas"
 	partialDir  = "partial"
 	baseDir     = "base"
 )
@@ -79,7 +81,7 @@ func (t *transfer) run(ctx context.Context) {
 		if ctx.Err() != nil {
 			return
 		}
-		if err == nil || try >= transferTries || errors.Is(err, unix.ENOSPC) || errors.Is(err, unix.EDQUOT) {
+		if err == nil || try >= transferTries || isDiskFull(err) {
 			t.conclude(err)
 		}
 		if err == nil {
@@ -129,12 +131,22 @@ func (t *transfer) work(ctx context.Context) error {
 	if err := t.prepare(); err != nil {
 		return err
 	}
+	if err := t.receive(ctx); err != nil || phase < volume.Switching {
+		return err
+	}
+	return s.install(t.dir, name, unix.RENAME_NOREPLACE)
+}
+
+func isDiskFull(err error) bool { return errors.Is(err, unix.ENOSPC) || errors.Is(err, unix.EDQUOT) }
+
+// receiveArchives performs the passes that are not done yet as tar archives, which contain changed files in full.
+func (t *transfer) receiveArchives(ctx context.Context, live bool) error {
 	base := filepath.Join(string(t.dir), baseDir)
-	if phase < volume.Syncing {
+	if live {
 		return t.fetch(ctx, nodepb.FetchVolumeRequest_PASS_BASE, base, "")
 	}
 	err := t.fetch(ctx, nodepb.FetchVolumeRequest_PASS_DELTA, t.dir.data(), base)
-	if err != nil && !errors.Is(err, archive.ErrNoBase) && !errors.Is(err, unix.ENOSPC) && !errors.Is(err, unix.EDQUOT) {
+	if err != nil && !errors.Is(err, archive.ErrNoBase) && !isDiskFull(err) {
 		return err
 	}
 	// The delta pass has either succeeded, or failed because the base was incomplete or the disk was full. Remove the
@@ -142,10 +154,7 @@ func (t *transfer) work(ctx context.Context) error {
 	if err := os.RemoveAll(base); err != nil {
 		return err
 	}
-	if err := t.fetch(ctx, nodepb.FetchVolumeRequest_PASS_FULL, t.dir.data(), ""); err != nil || phase < volume.Switching {
-		return err
-	}
-	return s.install(t.dir, name, unix.RENAME_NOREPLACE)
+	return t.fetch(ctx, nodepb.FetchVolumeRequest_PASS_FULL, t.dir.data(), "")
 }
 
 // discardEmpty removes an empty and unused standalone volume, so that it does not block a move to this node.
@@ -177,29 +186,43 @@ func (t *transfer) prepare() error {
 // fetch receives one pass and extracts it to the directory in the parameter "into", unless that directory
 // already exists.
 func (t *transfer) fetch(ctx context.Context, pass nodepb.FetchVolumeRequest_Pass, into, base string) error {
+	return t.assemble(into, func(dir string) error {
+		return t.request(ctx, &nodepb.FetchVolumeRequest{Pass: pass}, func(r io.Reader) error { return archive.Extract(ctx, r, dir, base) })
+	})
+}
+
+// assemble atomically and durably creates a directory with the content that write produces, unless the directory exists.
+func (t *transfer) assemble(into string, write func(dir string) error) error {
 	if exists(into) {
 		return syncPath(string(t.dir))
 	}
-	partial, m := filepath.Join(string(t.dir), partialDir), t.volume.GetMove()
+	partial := filepath.Join(string(t.dir), partialDir)
 	if err := errors.Join(os.RemoveAll(partial), os.Mkdir(partial, 0o700)); err != nil {
 		return err
 	}
-	conn, err := t.agent.dial(m.GetSource(), m.GetSourceAddr())
-	if err != nil {
-		return err
-	}
-	defer conn.Close()
-	stream, err := nodepb.NewVolumeDataServiceClient(conn).FetchVolume(ctx, &nodepb.FetchVolumeRequest{Name: t.volume.GetId(), MoveId: m.GetId(), Pass: pass})
-	if err != nil {
-		return err
-	}
-	if err := archive.Extract(ctx, io.TeeReader(chunk.Receive(stream.Recv), t), partial, base); err != nil {
+	if err := write(partial); err != nil {
 		return err
 	}
 	if err := t.agent.store.Kernel.Sync(partial); err != nil {
 		return err
 	}
 	return errors.Join(os.Rename(partial, into), syncPath(string(t.dir)))
+}
+
+// request adds the volume and the move to r, sends it to the source, and calls read with the response.
+func (t *transfer) request(ctx context.Context, r *nodepb.FetchVolumeRequest, read func(io.Reader) error) error {
+	m := t.volume.GetMove()
+	conn, err := t.agent.dial(m.GetSource(), m.GetSourceAddr())
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
+	r.Name, r.MoveId = t.volume.GetId(), m.GetId()
+	stream, err := nodepb.NewVolumeDataServiceClient(conn).FetchVolume(ctx, r)
+	if err != nil {
+		return err
+	}
+	return read(io.TeeReader(chunk.Receive(stream.Recv), t))
 }
 
 func exists(name string) bool {

@@ -2,13 +2,17 @@ package volumes
 
 import (
 	"context"
+	"crypto/rand"
 	"log/slog"
 	"net"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"golang.org/x/sys/unix"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/test/bufconn"
@@ -35,11 +39,16 @@ func (s fromTarget) Context() context.Context {
 // serve starts the server of a store and returns a dial function for it.
 func serve(t *testing.T, s *Store) func(_, _ string) (*grpc.ClientConn, error) {
 	t.Helper()
+	return serveData(t, Server{Store: s})
+}
+
+func serveData(t *testing.T, s nodepb.VolumeDataServiceServer) func(_, _ string) (*grpc.ClientConn, error) {
+	t.Helper()
 	l := bufconn.Listen(1 << 16)
 	server := grpc.NewServer(grpc.StreamInterceptor(func(srv any, ss grpc.ServerStream, _ *grpc.StreamServerInfo, h grpc.StreamHandler) error {
 		return h(srv, fromTarget{ss})
 	}))
-	nodepb.RegisterVolumeDataServiceServer(server, Server{Store: s})
+	nodepb.RegisterVolumeDataServiceServer(server, s)
 	go func() { _ = server.Serve(l) }()
 	t.Cleanup(server.Stop)
 	return func(_, _ string) (*grpc.ClientConn, error) {
@@ -48,7 +57,75 @@ func serve(t *testing.T, s *Store) func(_, _ string) (*grpc.ClientConn, error) {
 	}
 }
 
-// TestTransfer checks that data from the first pass is not sent again in the second pass, during which the tasks are
+// releasedServer ignores the request for changed blocks, as older nodes do.
+type releasedServer struct{ Server }
+
+func (s releasedServer) FetchVolume(r *nodepb.FetchVolumeRequest, stream nodepb.VolumeDataService_FetchVolumeServer) error {
+	r.ChangedBlocks = false
+	return s.Server.FetchVolume(r, stream)
+}
+
+// startMove returns a function that performs one phase of a move of the volume "data" with new daemons, and returns the
+// number of bytes received.
+func startMove(t *testing.T, source, target *Store, server nodepb.VolumeDataServiceServer) func(clusterpb.VolumeMove_Phase) int {
+	t.Helper()
+	dial, started := serveData(t, server), timestamppb.Now()
+	return func(phase clusterpb.VolumeMove_Phase) int {
+		order := []*clusterpb.Volume{{
+			Id: "data", Spec: named("data").GetVolume(), Move: &clusterpb.VolumeMove{Id: "m", Target: "target", Phase: phase, StartedAt: started},
+		}}
+		a := NewAgent(target, "target", dial, slog.New(slog.DiscardHandler))
+		must(t, source.Order(order), a.Order(order))
+		ctx, stop := context.WithCancel(t.Context())
+		defer stop()
+		go func() { _ = a.Run(ctx) }()
+		synctest.Wait()
+		stored, err := a.Held()
+		report := volume.Transfer(order[0], &clusterpb.Node{Volumes: stored})
+		if err != nil || report.GetFinished() != phase {
+			t.Fatalf("%v: %v, %v", phase, stored, err)
+		}
+		return int(report.GetReceivedBytes())
+	}
+}
+
+// TestMoveSendsChangedBlocks checks that the downtime covers only the changed blocks of a file that is being written, and
+// that holes are never sent.
+func TestMoveSendsChangedBlocks(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		source, target := New(t.TempDir()), New(t.TempDir())
+		source.Kernel, target.Kernel = unsynced{}, unsynced{}
+		dir, received := acquireVolume(t, source, "a", 0, named("data")), startMove(t, source, target, Server{Store: source})
+		table := make([]byte, 1<<20)
+		rand.Read(table)
+		write(t, dir, "table", string(table))
+		write(t, dir, "sparse", "data")
+		must(t, os.Truncate(filepath.Join(dir, "sparse"), 40<<20))
+		first := received(volume.Copying)
+		rand.Read(table[8<<10 : 16<<10])
+		write(t, dir, "table", string(table))
+		release(t, source, "a")
+		if rest := received(volume.Stopping) + received(volume.Syncing) + received(volume.Switching); first > len(table)+4<<10 || rest > 9<<10 {
+			t.Errorf("received %d bytes before the downtime, and %d during it", first, rest)
+		}
+		var st unix.Stat_t
+		at := target.named("data").data()
+		must(t, unix.Stat(filepath.Join(at, "sparse"), &st))
+		if read(t, at, "table") != string(table) || st.Size != 40<<20 || st.Blocks > 128 || st.Nlink != 1 {
+			t.Errorf("the copy differs; the sparse file is %+v", st)
+		}
+		a := NewAgent(source, "source", nil, slog.New(slog.DiscardHandler))
+		must(t, a.Order(nil))
+		go func() { _ = a.Run(t.Context()) }()
+		synctest.Wait()
+		if exists(filepath.Join(source.dir, moveIndexDir, "data")) {
+			t.Error("the source keeps the index after the move")
+		}
+	})
+}
+
+// TestTransfer moves a volume from an older node.
+// It checks that data from the first pass is not sent again in the second pass, during which the tasks are
 // stopped. This holds even with a new daemon in each phase. If a wrong clock makes a late write look older than the
 // move, the transfer falls back to a full pass.
 func TestTransfer(t *testing.T) {
@@ -61,24 +138,8 @@ func TestTransfer(t *testing.T) {
 			time.Sleep(time.Until(now) + time.Hour) // so all files look older than the move
 			source, target := New(t.TempDir()), New(t.TempDir())
 			source.Kernel, target.Kernel = unsynced{}, unsynced{}
-			dir, dial, started := acquireVolume(t, source, "a", 0, named("data")), serve(t, source), timestamppb.Now()
-			received := func(phase clusterpb.VolumeMove_Phase) int {
-				order := []*clusterpb.Volume{{
-					Id: "data", Spec: named("data").GetVolume(), Move: &clusterpb.VolumeMove{Id: "m", Target: "target", Phase: phase, StartedAt: started},
-				}}
-				a := NewAgent(target, "target", dial, slog.New(slog.DiscardHandler))
-				must(t, source.Order(order), a.Order(order))
-				ctx, stop := context.WithCancel(t.Context())
-				defer stop()
-				go func() { _ = a.Run(ctx) }()
-				synctest.Wait()
-				stored, err := a.Held()
-				report := volume.Transfer(order[0], &clusterpb.Node{Volumes: stored})
-				if err != nil || report.GetFinished() != phase {
-					t.Fatalf("%v: %v, %v", phase, stored, err)
-				}
-				return int(report.GetReceivedBytes())
-			}
+			dir := acquireVolume(t, source, "a", 0, named("data"))
+			received := startMove(t, source, target, releasedServer{Server{Store: source}})
 			write(t, dir, "large", large)
 			first := received(volume.Copying)
 			write(t, dir, "late", hidden)

@@ -1,0 +1,81 @@
+package volumes
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"time"
+
+	"github.com/containerd/errdefs"
+	"golang.org/x/sys/unix"
+
+	nodepb "github.com/muster/muster/proto/node/v1"
+	"github.com/muster/muster/proto/volume"
+	"github.com/muster/muster/worker/volumes/internal/delta"
+)
+
+// These directories contain a subdirectory for each volume that the node sends, with the index of the blocks it has sent.
+const (
+	moveIndexDir    = ".move-index"
+	standbyIndexDir = ".standby-index"
+)
+
+func (s *Store) standbyIndex(name string) string { return filepath.Join(s.dir, standbyIndexDir, name) }
+
+// sendChanges writes the blocks of src.Dir that differ from the base version. live specifies that tasks may be writing
+// to the directory.
+func (s *Store) sendChanges(ctx context.Context, w io.Writer, src delta.Source, base string, live bool) error {
+	src.Sync = s.Kernel.Sync
+	if !live || stampsMappedWrites(src.Dir) {
+		src.Settled = time.Now().Add(-timeResolution)
+	}
+	// Sync first, so that all pages are clean. A write through mmap(2) changes a file's timestamp only if the page was
+	// clean.
+	if live {
+		if err := s.Kernel.Sync(src.Dir); err != nil {
+			return err
+		}
+	}
+	return src.Send(ctx, w, base)
+}
+
+// sendPass writes one pass of a move as changed blocks.
+func (s Server) sendPass(ctx context.Context, w io.Writer, r *nodepb.FetchVolumeRequest, live bool) error {
+	name := r.GetName()
+	err := s.read(name, live, func(dir string) error {
+		src := delta.Source{Dir: dir, Index: filepath.Join(s.Store.dir, moveIndexDir, name), Seed: s.Store.standbyIndex(name)}
+		return s.Store.sendChanges(ctx, w, src, r.GetBaseVersion(), live)
+	})
+	if isDiskFull(err) || errors.Is(err, unix.EROFS) {
+		return fmt.Errorf("the node cannot store the block index of volume %s: %w", name, errdefs.ErrResourceExhausted)
+	}
+	return err
+}
+
+// removeMoveIndexes removes the indexes of the moves that are over.
+func removeMoveIndexes(s *Store) error {
+	indexes, err := readDir(filepath.Join(s.dir, moveIndexDir))
+	for _, index := range indexes {
+		if !volume.Transferring(s.ordered(index.Name()).GetMove()) {
+			err = errors.Join(err, os.RemoveAll(filepath.Join(s.dir, moveIndexDir, index.Name())))
+		}
+	}
+	return err
+}
+
+// replica returns the replica in dir. The directory must be outside the volume's quota, because a round needs
+// additional space.
+func (s *Store) replica(dir string) delta.Replica {
+	return delta.Replica{Dir: dir, Sync: s.Kernel.Sync}
+}
+
+// checkout durably fills an empty volume with the content of a replica; see [delta.Replica.Checkout].
+func (s *Store) checkout(ctx context.Context, r delta.Replica, next directory) error {
+	if err := r.Checkout(ctx, next.data(), joinQuota(next.data())); err != nil {
+		return err
+	}
+	return s.Kernel.Sync(string(next))
+}

@@ -30,6 +30,9 @@ var intents = map[string]string{
 	"stack restart":    controlpb.StackService_RestartStack_FullMethodName,
 	"volume backup":    controlpb.VolumeService_BackupVolume_FullMethodName,
 	"volume restore":   controlpb.VolumeService_RestoreVolume_FullMethodName,
+
+	"volume snapshot restore": controlpb.VolumeService_RestoreVolumeSnapshot_FullMethodName,
+	"volume snapshot rm":      controlpb.VolumeService_RemoveVolumeSnapshot_FullMethodName,
 }
 
 // withIntent returns the context of cmd with the command's intent, if it has one. See [call.Intend].

@@ -11,6 +11,7 @@ import (
 	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/convert/flags"
 	"github.com/muster/muster/internal/chunk"
+	"github.com/muster/muster/internal/snapshots"
 	"github.com/muster/muster/proto/call"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	nodepb "github.com/muster/muster/proto/node/v1"
@@ -22,7 +23,7 @@ func newBackupCommand(env *command.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:               "backup [OPTIONS] VOLUME",
 		Short:             "Back up a volume to a tar archive",
-		Long:              "Back up the contents of a volume to a tar archive, with owners, modes, extended attributes and links. The volume must not be in use, unless --live is set.",
+		Long:              "Back up the contents of a volume to a tar archive, with owners, modes, extended attributes and links. Use --snapshot for a volume that is in use.",
 		Args:              command.ExactArgs(1),
 		ValidArgsFunction: command.Complete(env, 1, command.VolumeNames),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -34,6 +35,8 @@ func newBackupCommand(env *command.Env) *cobra.Command {
 	flags.Var(fs, "output", "o", "file to write (default standard output)", flags.Name, flags.Into(&output))
 	flags.Var(fs, "node", "", "node to read from, if several nodes have a volume with this name", flags.Name, flags.Into(&r.Node))
 	flags.On(fs, &r.Live, "live", "", "back up while the volume is in use; files that change during the backup may be inconsistent")
+	flags.On(fs, &r.Snapshot, "snapshot", "", "read from a temporary snapshot, so that the volume can stay in use")
+	flags.Var(fs, "from-snapshot", "", "read from this existing snapshot", flags.Name, flags.Into(&r.FromSnapshot))
 	command.CompleteFlagFrom(env, cmd, "node", command.NodeNames)
 	return cmd
 }
@@ -41,12 +44,23 @@ func newBackupCommand(env *command.Env) *cobra.Command {
 func backup(ctx context.Context, env *command.Env, r *controlpb.BackupVolumeRequest, w io.Writer) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
+	export := &nodepb.ExportVolumeRequest{Name: r.GetName(), Live: r.GetLive(), Snapshot: r.GetSnapshot(), FromSnapshot: r.GetFromSnapshot()}
+	if err := snapshots.ValidateExport(export); err != nil {
+		return err
+	}
+	if r.GetFromSnapshot() != "" { // an older daemon would ignore the field
+		v, err := findSnapshot(ctx, env, r.GetName(), r.GetNode(), r.GetFromSnapshot())
+		if err != nil {
+			return err
+		}
+		r.Node = v.GetNodeId()
+	}
 	conn, local, err := streamingConn(ctx, env, r.GetName(), r.GetNode())
 	if err != nil {
 		return err
 	}
 	if local {
-		stream, err := standalonepb.NewStorageServiceClient(conn).ExportVolume(ctx, &nodepb.ExportVolumeRequest{Name: r.GetName(), Live: r.GetLive()})
+		stream, err := standalonepb.NewStorageServiceClient(conn).ExportVolume(ctx, export)
 		if err == nil {
 			_, err = io.Copy(w, chunk.Receive(stream.Recv))
 		}

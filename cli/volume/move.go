@@ -58,6 +58,11 @@ func newMoveCommand(env *command.Env) *cobra.Command {
 }
 
 func move(ctx context.Context, env *command.Env, volumes controlpb.VolumeServiceClient, r *controlpb.MoveVolumesRequest, detach, quiet bool) error {
+	for _, name := range r.GetNames() {
+		if list, _ := listSnapshots(ctx, env, name, ""); len(list) > 0 { // MoveVolumes reports any error
+			env.Warn(fmt.Sprintf("the snapshots of volume %s do not move: they are deleted when the move completes", name))
+		}
+	}
 	resp, err := volumes.MoveVolumes(ctx, r)
 	if err != nil || detach {
 		return err

@@ -19,7 +19,7 @@ func newRemoveCommand(env *command.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:               "rm [OPTIONS] VOLUME [VOLUME...]",
 		Aliases:           []string{"remove"},
-		Short:             "Remove unused volumes and their data",
+		Short:             "Remove unused volumes with their data and snapshots",
 		Args:              command.MinArgs(1),
 		ValidArgsFunction: command.Complete(env, 0, command.VolumeNames),
 	}

@@ -20,6 +20,7 @@ func New(env *command.Env) *cobra.Command {
 		newPruneCommand(env),
 		newRemoveCommand(env),
 		newRestoreCommand(env),
+		newSnapshotCommand(env),
 		newUpdateCommand(env),
 	)
 }

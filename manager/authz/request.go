@@ -11,7 +11,6 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/muster/muster/manager/api/lookup"
-	volumeapi "github.com/muster/muster/manager/api/volume"
 	"github.com/muster/muster/proto/access"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	containerspb "github.com/muster/muster/proto/containers/v1"
@@ -33,7 +32,7 @@ func (s *Scope) Request(p access.Permission, request proto.Message) error {
 	if err := kubeRequest(s, p, request); !errors.Is(err, errUnknownRequest) {
 		return err
 	}
-	for _, check := range []func(access.Permission, proto.Message) error{s.serviceRequest, s.containerRequest, s.objectRequest} {
+	for _, check := range []func(access.Permission, proto.Message) error{s.serviceRequest, s.containerRequest, s.snapshotRequest, s.objectRequest} {
 		if err := check(p, request); !errors.Is(err, errUnknownRequest) {
 			return err
 		}
@@ -136,10 +135,7 @@ func (s *Scope) objectRequest(p access.Permission, request proto.Message) error 
 	case *controlpb.MoveVolumesRequest:
 		return checkEach(r.GetNames(), func(name string) error { return s.volume(p, name) })
 	case *controlpb.RestoreVolumeRequest:
-		if volumeapi.Named(s.st, r.GetName()) == nil {
-			return s.newVolume(&clusterpb.VolumeSpec{Name: r.GetName()})
-		}
-		return s.volume(p, r.GetName())
+		return s.restoredVolume(r.GetName())
 	case interface{ GetStack() string }:
 		return s.check(p, access.Stack(r.GetStack()))
 	case interface{ GetNetwork() string }:

@@ -14,6 +14,7 @@ import (
 	eventspb "github.com/muster/muster/proto/events/v1"
 	"github.com/muster/muster/proto/id"
 	kubepb "github.com/muster/muster/proto/kube/v1"
+	nodepb "github.com/muster/muster/proto/node/v1"
 	quorumpb "github.com/muster/muster/proto/quorum/v1"
 	statspb "github.com/muster/muster/proto/stats/v1"
 	systempb "github.com/muster/muster/proto/system/v1"
@@ -68,6 +69,8 @@ func (s *Scope) filterObjects(response any) error {
 		keep(&r.Volumes, func(v *controlpb.VolumeView) bool { return f.canRead(f.volumeView(v)) })
 	case interface{ GetVolume() *controlpb.VolumeView }:
 		return s.check(access.ReadVolume, f.volumeView(r.GetVolume()))
+	case *nodepb.ListVolumeSnapshotsResponse:
+		filterSnapshots(f, r)
 	case *controlpb.ListNodesResponse:
 		for _, v := range r.GetNodes() {
 			f.nodeView(v)

@@ -32,13 +32,16 @@ type Server struct {
 	Standalone bool
 }
 
-// ExportVolume streams a volume as an archive. Unless the request sets Live, it fails if a task used the volume at any
-// time during the call.
+// ExportVolume streams a volume as an archive. Unless the request sets Live or selects a snapshot, it fails if a task
+// used the volume at any time during the call.
 func (s Server) ExportVolume(r *nodepb.ExportVolumeRequest, stream nodepb.VolumeDataService_ExportVolumeServer) error {
+	send := func(data []byte) error { return stream.Send(&nodepb.ExportVolumeResponse{Data: data}) }
+	if r.GetSnapshot() || r.GetFromSnapshot() != "" {
+		return chunk.Send(send, func(w io.Writer) error { return s.exportSnapshot(stream.Context(), w, r) })
+	}
 	if !r.GetLive() {
 		s.awaitRelease(stream.Context(), r.GetName())
 	}
-	send := func(data []byte) error { return stream.Send(&nodepb.ExportVolumeResponse{Data: data}) }
 	return chunk.Send(send, func(w io.Writer) error {
 		return s.read(r.GetName(), r.GetLive(), func(dir string) error { return archive.Write(w, dir, time.Time{}) })
 	})

@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"sync"
 	"time"
@@ -299,8 +300,18 @@ func (s *Store) isClaimed(name string) bool { return claimed(s)[name] }
 
 // claimed returns the names of the volumes that tasks and containers use.
 func claimed(s *Store) map[string]bool {
-	names := make(map[string]bool)
 	tasks, _ := s.Tasks() // unreadable claims are ignored
+	return claimedBy(s, tasks)
+}
+
+// claimedByTasks is like claimed, but ignores standalone containers.
+func claimedByTasks(s *Store) map[string]bool {
+	tasks, _ := s.Tasks()
+	return claimedBy(s, slices.DeleteFunc(tasks, id.IsStandalone))
+}
+
+func claimedBy(s *Store, tasks []string) map[string]bool {
+	names := make(map[string]bool)
 	for _, taskID := range tasks {
 		mounts, _ := readDir(s.task(taskID))
 		for _, m := range mounts {

@@ -168,6 +168,16 @@ func (r *Users) writerIDs(names []string) (ids []string) {
 	return ids
 }
 
+// runningContainers returns the names of the running containers that mount a volume. The store must be locked.
+func (r *Users) runningContainers(name string) (names []string) {
+	for _, u := range r.sorted() {
+		if _, uses := u.Volumes[name]; uses && u.running && u.isContainer() {
+			names = append(names, u.Name)
+		}
+	}
+	return names
+}
+
 // evict stops the containers that use a volume. The store must be locked.
 func (r *Users) evict(name string) {
 	for _, u := range r.byID {

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/muster/muster/internal/chunk"
+	"github.com/muster/muster/internal/snapshots"
 	"github.com/muster/muster/manager/api/lookup"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
@@ -31,13 +32,20 @@ func (s *Server) BackupVolume(r *controlpb.BackupVolumeRequest, out controlpb.Vo
 	if err != nil {
 		return err
 	}
-	if !r.GetLive() {
-		if err := checkIdle(st, r.GetName(), n, ", or copy files that may be changing with --live"); err != nil {
-			return err
-		}
+	export := &nodepb.ExportVolumeRequest{Name: r.GetName(), Live: r.GetLive(), Snapshot: r.GetSnapshot(), FromSnapshot: r.GetFromSnapshot()}
+	switch {
+	case r.GetSnapshot():
+		export.MaxPause = maxPause(st, r.GetName())
+	case r.GetFromSnapshot() != "": // an older node would ignore the field
+		_, err = s.findSnapshot(out.Context(), n, r.GetName(), r.GetFromSnapshot())
+	case !r.GetLive():
+		err = checkIdle(st, r.GetName(), n, ", use --snapshot, or copy files that may be changing with --live")
+	}
+	if err := cmp.Or(snapshots.ValidateExport(export), err); err != nil {
+		return err
 	}
 	return s.onNode(n, func(node nodepb.VolumeDataServiceClient) error {
-		in, err := node.ExportVolume(out.Context(), &nodepb.ExportVolumeRequest{Name: r.GetName(), Live: r.GetLive()})
+		in, err := node.ExportVolume(out.Context(), export)
 		if err != nil {
 			return err
 		}

@@ -58,7 +58,7 @@ func (s *Server) RestoreVolume(in controlpb.VolumeService_RestoreVolumeServer) e
 	if err != nil {
 		return err
 	}
-	if err := s.awaitReport(in.Context(), n.GetId(), r.GetName()); err != nil {
+	if err := s.awaitReport(in.Context(), n.GetId(), r.GetName(), false); err != nil {
 		return err
 	}
 	if err := s.supersedeMissing(in.Context(), n.GetId(), r.GetName()); err != nil {
@@ -103,11 +103,11 @@ func restoreTarget(st *state.State, r *controlpb.RestoreVolumeRequest) (*cluster
 
 // awaitReport waits until the node's volume appears in the cluster state. A service created before
 // that point could start on another node, with an empty volume.
-func (s *Server) awaitReport(ctx context.Context, nodeID, name string) error {
+func (s *Server) awaitReport(ctx context.Context, nodeID, name string, standalone bool) error {
 	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
 	defer cancel()
 	for {
-		if n, _ := s.Store.State().Node(nodeID); volume.HasData(volume.On(n, name)) && !volume.On(n, name).GetStandalone() {
+		if n, _ := s.Store.State().Node(nodeID); volume.On(n, name).GetStandalone() == standalone && (standalone || volume.HasData(volume.On(n, name))) {
 			return nil
 		}
 		if !wait.Sleep(ctx, reportPeriod) {

@@ -63,6 +63,26 @@ func (s Server) ImportVolume(stream standalonepb.StorageService_ImportVolumeServ
 	return s.data().ImportVolume(stream)
 }
 
+// CreateVolumeSnapshot captures volumes.
+func (s Server) CreateVolumeSnapshot(ctx context.Context, r *nodepb.CreateVolumeSnapshotRequest) (*nodepb.CreateVolumeSnapshotResponse, error) {
+	return s.data().CreateVolumeSnapshot(ctx, r)
+}
+
+// ListVolumeSnapshots lists snapshots.
+func (s Server) ListVolumeSnapshots(ctx context.Context, r *nodepb.ListVolumeSnapshotsRequest) (*nodepb.ListVolumeSnapshotsResponse, error) {
+	return s.data().ListVolumeSnapshots(ctx, r)
+}
+
+// RemoveVolumeSnapshot deletes a snapshot.
+func (s Server) RemoveVolumeSnapshot(ctx context.Context, r *nodepb.RemoveVolumeSnapshotRequest) (*nodepb.RemoveVolumeSnapshotResponse, error) {
+	return s.data().RemoveVolumeSnapshot(ctx, r)
+}
+
+// RestoreVolumeSnapshot writes volumes from a snapshot.
+func (s Server) RestoreVolumeSnapshot(ctx context.Context, r *nodepb.RestoreVolumeSnapshotRequest) (*nodepb.RestoreVolumeSnapshotResponse, error) {
+	return s.data().RestoreVolumeSnapshot(ctx, r)
+}
+
 // MeasureItems lists the items of a kind, with their sizes.
 func (s Server) MeasureItems(r *systempb.MeasureItemsRequest, stream standalonepb.StorageService_MeasureItemsServer) error {
 	return s.Disk.MeasureItems(r, stream)

@@ -1,0 +1,179 @@
+package volume
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/containerd/errdefs"
+	"golang.org/x/sync/errgroup"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	"github.com/muster/muster/internal/snapshots"
+	"github.com/muster/muster/internal/volumegroup"
+	"github.com/muster/muster/manager/api/lookup"
+	"github.com/muster/muster/proto/call"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/lifecycle"
+	nodepb "github.com/muster/muster/proto/node/v1"
+	"github.com/muster/muster/raftstore/state"
+)
+
+// Each node has listTimeout to list its snapshots, and up to maxListings nodes are queried concurrently.
+const (
+	listTimeout = 10 * time.Second
+	maxListings = 32
+)
+
+// CreateVolumeSnapshot captures volumes on their node.
+func (s *Server) CreateVolumeSnapshot(ctx context.Context, r *nodepb.CreateVolumeSnapshotRequest) (resp *nodepb.CreateVolumeSnapshotResponse, err error) {
+	if err := snapshots.ValidateCreate(r); err != nil {
+		return nil, err
+	}
+	st := s.Store.State()
+	n, err := holderOf(st, r.GetVolumes(), r.GetNode())
+	if err != nil {
+		return nil, err
+	}
+	r = proto.CloneOf(r)
+	if !r.GetOnly() {
+		r.Volumes = volumegroup.Groups(state.VolumeGroups(st, n)).Join(r.GetVolumes())
+		r.Only = !isAdmin(ctx, st) // the node would add the volumes of standalone containers
+	}
+	if r.GetMaxPause() == nil {
+		r.MaxPause = maxPause(st, r.GetVolumes()...)
+	}
+	err = s.onNode(n, func(node nodepb.VolumeDataServiceClient) error {
+		resp, err = node.CreateVolumeSnapshot(call.WithRequestID(ctx, call.RequestID(ctx)), r)
+		return explainOldNode(err)
+	})
+	locate(resp.GetSnapshots(), n)
+	return resp, err
+}
+
+// maxPause returns the lowest limit in the policies of volumes, or nil.
+func maxPause(st *state.State, names ...string) (limit *durationpb.Duration) {
+	policies := state.VolumeProtections(st)
+	for _, name := range names {
+		if d := policies[name].GetMaxPause(); limit == nil || d != nil && d.AsDuration() < limit.AsDuration() {
+			limit = d
+		}
+	}
+	return limit
+}
+
+// holderOf is like nodeOf, for several volumes that must be on the same node.
+func holderOf(st *state.State, names []string, ref string) (n *clusterpb.Node, err error) {
+	for _, name := range names {
+		v, err := find(st, name)
+		if err != nil {
+			return nil, err
+		}
+		if len(v.GetHolders()) == 0 && ref == "" && checkCopyable(v) == nil {
+			return nil, precondition("no node has a copy of volume %s", name)
+		}
+		if n, err = nodeOf(st, v, ref); err != nil {
+			return nil, err
+		}
+		ref = n.GetId()
+	}
+	return n, nil
+}
+
+func explainOldNode(err error) error {
+	if errdefs.IsNotImplemented(err) {
+		return precondition("its release has no volume snapshots: upgrade the node")
+	}
+	return err
+}
+
+func locate(list []*nodepb.VolumeSnapshot, n *clusterpb.Node) {
+	for _, v := range list {
+		v.NodeId, v.Hostname = n.GetId(), lifecycle.NodeName(n)
+	}
+}
+
+// ListVolumeSnapshots queries the nodes that have the volume, or any volume.
+func (s *Server) ListVolumeSnapshots(ctx context.Context, r *nodepb.ListVolumeSnapshotsRequest) (*nodepb.ListVolumeSnapshotsResponse, error) {
+	nodes, err := nodesToList(s.Store.State(), r)
+	if err != nil {
+		return nil, err
+	}
+	var (
+		resp    nodepb.ListVolumeSnapshotsResponse
+		mu      sync.Mutex
+		queries errgroup.Group
+	)
+	queries.SetLimit(maxListings)
+	for _, n := range nodes {
+		queries.Go(func() error {
+			list, err := s.snapshotsOn(ctx, n, r.GetName())
+			mu.Lock()
+			defer mu.Unlock()
+			resp.Snapshots = append(resp.Snapshots, list...)
+			if err != nil {
+				resp.Unreachable = append(resp.Unreachable, lifecycle.NodeName(n))
+			}
+			return ctx.Err()
+		})
+	}
+	err = queries.Wait()
+	slices.SortStableFunc(resp.GetSnapshots(), snapshots.Compare)
+	slices.Sort(resp.GetUnreachable())
+	return &resp, err
+}
+
+func nodesToList(st *state.State, r *nodepb.ListVolumeSnapshotsRequest) ([]*clusterpb.Node, error) {
+	switch _, err := find(st, r.GetName()); {
+	case r.GetName() != "" && err != nil:
+		return nil, err
+	case r.GetNode() != "":
+		n, err := lookup.Node(st, r.GetNode())
+		return []*clusterpb.Node{n}, err
+	case r.GetName() != "":
+		return state.VolumeHolders(st, r.GetName()), nil
+	}
+	return slices.DeleteFunc(slices.Collect(st.Nodes()), func(n *clusterpb.Node) bool { return len(n.GetVolumes()) == 0 }), nil
+}
+
+func (s *Server) snapshotsOn(ctx context.Context, n *clusterpb.Node, name string) (list []*nodepb.VolumeSnapshot, err error) {
+	if lifecycle.Down(n) {
+		return nil, precondition("node %s is down", lifecycle.NodeName(n))
+	}
+	ctx, cancel := context.WithTimeout(ctx, listTimeout)
+	defer cancel()
+	err = s.onNode(n, func(node nodepb.VolumeDataServiceClient) error {
+		resp, err := node.ListVolumeSnapshots(ctx, &nodepb.ListVolumeSnapshotsRequest{Name: name})
+		if list = resp.GetSnapshots(); errdefs.IsNotImplemented(err) || errdefs.IsNotFound(err) {
+			return nil
+		}
+		return err
+	})
+	locate(list, n)
+	return list, err
+}
+
+func (s *Server) findSnapshot(ctx context.Context, n *clusterpb.Node, name, ref string) (*nodepb.VolumeSnapshot, error) {
+	list, err := s.snapshotsOn(ctx, n, name)
+	if err != nil {
+		return nil, err
+	}
+	return snapshots.Find(list, name, ref)
+}
+
+// RemoveVolumeSnapshot deletes a snapshot on its node.
+func (s *Server) RemoveVolumeSnapshot(ctx context.Context, r *nodepb.RemoveVolumeSnapshotRequest) (*nodepb.RemoveVolumeSnapshotResponse, error) {
+	if err := snapshots.ValidateVolumes(r.GetVolumes()); err != nil {
+		return nil, err
+	}
+	n, err := holderOf(s.Store.State(), r.GetVolumes(), r.GetNode())
+	if err != nil {
+		return nil, err
+	}
+	return &nodepb.RemoveVolumeSnapshotResponse{}, s.onNode(n, func(node nodepb.VolumeDataServiceClient) error {
+		_, err := node.RemoveVolumeSnapshot(ctx, r)
+		return explainOldNode(err)
+	})
+}

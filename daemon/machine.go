@@ -16,11 +16,13 @@ import (
 	"github.com/muster/muster/ingress/traffic"
 	"github.com/muster/muster/ingress/wireguard"
 	"github.com/muster/muster/internal/histogram"
+	"github.com/muster/muster/internal/restic"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/worker/describe"
 	"github.com/muster/muster/worker/diskusage"
 	"github.com/muster/muster/worker/executor"
 	"github.com/muster/muster/worker/executor/containerd"
+	"github.com/muster/muster/worker/images"
 	"github.com/muster/muster/worker/logship"
 	"github.com/muster/muster/worker/meter"
 	"github.com/muster/muster/worker/tasklog"
@@ -61,6 +63,9 @@ func (r *runtime) machine(applied, named func(index uint64)) (*node.Machine, err
 		MeshSyncs: func() histogram.Counts { return ingress.SyncTimes(plane) },
 		DNSStats:  names.Stats,
 		DiskUsage: r.diskWatch.Usage,
+
+		Repositories:  restic.New(filepath.Join(r.cfg.StateDir, "restic"), func() (string, error) { return helperBinary(r.cfg, "restic") }),
+		ImageArchives: images.Archives{Store: r.images},
 
 		ListenForPods: kuberelay.Listen,
 		LostLogLines: func() uint64 {

@@ -99,6 +99,15 @@ var optional = map[string]string{
 	"SetBackupScheduleRequest.spec":         "the schedule is removed",
 	"SetAutoscaleRequest.policy":            "autoscaling is switched off",
 
+	"BackUpImagesRequest.images":        "nothing to store",
+	"BackUpVolumesRequest.max_pause":    "the node's default",
+	"BackUpVolumesRequest.volumes":      "nothing to store",
+	"PruneRepositoryRequest.backup_ids": "only incomplete backups",
+	"RestoreImagesRequest.images":       "nothing to restore",
+	"RestoreVolumesRequest.restore_id":  "the node rejects the request",
+	"RestoreVolumesRequest.volumes":     "the node rejects the request",
+	"TrimBackupStagingRequest.keep":     "no volume",
+
 	"StopTaskRequest.grace":                     "the grace periods of the task's spec",
 	"WriteDocumentsRequest.stop_grace":          "the grace periods of the tasks' specs",
 	"WriteDocumentsRequest.task_metadata":       "no pod is edited",

@@ -9,6 +9,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/muster/muster/daemon/address"
+	"github.com/muster/muster/daemon/internal/repositoryservice"
 	"github.com/muster/muster/daemon/keystore"
 	"github.com/muster/muster/daemon/metrics"
 	"github.com/muster/muster/daemon/program"
@@ -18,6 +19,7 @@ import (
 	"github.com/muster/muster/ingress/traffic"
 	"github.com/muster/muster/internal/diskspace"
 	"github.com/muster/muster/internal/histogram"
+	"github.com/muster/muster/internal/restic"
 	"github.com/muster/muster/manager/api/service"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
@@ -194,6 +196,9 @@ type Machine struct {
 	DiskUsage func() diskspace.Usage
 	// Volumes stores the node's volumes, which outlive tasks.
 	Volumes *volumes.Store
+	// Repositories stores the backups of Volumes and ImageArchives; nil if the node takes none.
+	Repositories  restic.Engine
+	ImageArchives repositoryservice.Images
 	// Disk reports disk usage.
 	Disk diskusage.Server
 	// Logs are the logs of the node's tasks; nil when it keeps none.

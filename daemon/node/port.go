@@ -12,6 +12,7 @@ import (
 	"github.com/muster/muster/daemon/connect"
 	"github.com/muster/muster/daemon/internal/kuberelay"
 	"github.com/muster/muster/daemon/internal/legacy"
+	"github.com/muster/muster/daemon/internal/repositoryservice"
 	"github.com/muster/muster/dispatcher/listen"
 	"github.com/muster/muster/dispatcher/mtls"
 	"github.com/muster/muster/dispatcher/rpcerror"
@@ -189,6 +190,12 @@ func (m controlPort) server(limits []grpc.ServerOption) *grpc.Server {
 	nodepb.RegisterVolumeDataServiceServer(s, volumes.Server{Store: m.machine.Volumes})
 	systempb.RegisterDiskServiceServer(s, m.machine.Disk)
 	recoverypb.RegisterSurvivorServiceServer(s, m.recoveryPeer)
+	if m.machine.Repositories != nil {
+		nodepb.RegisterRepositoryServiceServer(s, repositoryservice.Server{
+			BackupServer: volumes.BackupServer{Store: m.machine.Volumes, Repositories: m.machine.Repositories, Hostname: m.node.cfg.Name},
+			Images:       m.machine.ImageArchives,
+		})
+	}
 	if m.node.cfg.ImageService != nil {
 		controlpb.RegisterImageServiceServer(s, m.node.cfg.ImageService)
 	}

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -13,6 +14,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/muster/muster/internal/restic/restictest"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	nodepb "github.com/muster/muster/proto/node/v1"
 	"github.com/muster/muster/proto/spec"
@@ -50,6 +52,8 @@ type Config struct {
 	RaftMultiplier uint
 	// KeepLogs records each daemon's log in Node.Log.
 	KeepLogs bool
+	// Repositories lets clusters share their backups of volumes and images; may be nil.
+	Repositories *restictest.Fake
 	// Seed seeds the harness's own random choices, such as the manager that a client uses.
 	Seed uint64
 }
@@ -72,6 +76,8 @@ type Cluster struct {
 	network *network
 	// Registry serves all images.
 	Registry *Registry
+	// Repositories has the backups of volumes and images.
+	Repositories *restictest.Fake
 	// Invariants checks the invariants when a test calls it.
 	Invariants *Invariants
 
@@ -121,7 +127,7 @@ func newCluster(t testing.TB, cfg Config, dir string) *Cluster {
 	t.Helper()
 	c := &Cluster{
 		Nodes: make(map[string]*Node), t: t, cfg: cfg, log: logger(t), network: newNetwork(), Registry: newRegistry(),
-		rand: rand.New(rand.NewPCG(cfg.Seed, 1)),
+		rand: rand.New(rand.NewPCG(cfg.Seed, 1)), Repositories: cmp.Or(cfg.Repositories, new(restictest.Fake)),
 	}
 	c.Invariants = newInvariants(c)
 	for i := range cfg.Managers {

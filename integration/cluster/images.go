@@ -192,6 +192,16 @@ func (s *imageStore) LoadImage(stream controlpb.ImageService_LoadImageServer) er
 	return stream.Send(&controlpb.LoadImageResponse{Progress: done})
 }
 
+// Export accepts any image, because the images of tasks are not in the store.
+func (*imageStore) Export(context.Context, []*clusterpb.NodeImage, io.Writer) error { return nil }
+
+func (s *imageStore) Import(_ context.Context, names []*clusterpb.NodeImage, _ io.Reader) error {
+	for _, i := range names {
+		s.put(i.GetName(), i.GetDigest())
+	}
+	return nil
+}
+
 // Registry is a fake registry that resolves each image to its own name until its tag is moved.
 // Images named mongo declare the volume /data/db. The registry private.example.com requires a
 // login, and public.example.com rejects any login.

@@ -54,6 +54,9 @@ func (l *daemonRun) machine(applied, named func(index uint64)) (*node.Machine, e
 		Troubles: trouble.New(slog.New(slog.DiscardHandler), trouble.Check{Name: "log drivers", Look: l.checkLogDrivers, Warning: true}),
 		Run:      untilDone,
 		Release:  func(context.Context) error { return nil },
+
+		Repositories:  n.cluster.Repositories,
+		ImageArchives: &l.images,
 	}, nil
 }
 

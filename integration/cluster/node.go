@@ -62,10 +62,11 @@ type Node struct {
 
 // daemonRun is one run of a node's daemon.
 type daemonRun struct {
-	of   *Node
-	host *host
-	node *node.Node
-	stop context.CancelFunc
+	images imageStore
+	of     *Node
+	host   *host
+	node   *node.Node
+	stop   context.CancelFunc
 	// stopRequested is true if a stop was requested; guarded by Cluster.mu.
 	stopRequested bool
 }
@@ -142,7 +143,7 @@ func (n *Node) start() error {
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error { return l.node.Run(ctx) })
 	g.Go(func() error {
-		return l.node.ServeLocal(ctx, socket, &localService{Local: node.Local{Node: l.node}, run: l})
+		return l.node.ServeLocal(ctx, socket, &localService{imageStore: &l.images, Local: node.Local{Node: l.node}, run: l})
 	})
 	g.Go(func() error { return engine.Run(ctx) })
 	go func() {
@@ -165,7 +166,7 @@ func (n *Node) start() error {
 
 // localService implements the requests from local users that a daemon handles itself.
 type localService struct {
-	imageStore
+	*imageStore
 	node.Local
 	run *daemonRun
 }

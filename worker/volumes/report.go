@@ -101,7 +101,7 @@ func (s *Store) Order(list []*clusterpb.Volume) (err error) {
 			err = errors.Join(err, s.discard(s.named(name)))
 		}
 	}
-	return err
+	return errors.Join(err, s.dropDownloads())
 }
 
 // isDueForRemoval reports whether the managers have removed a volume and the node does not need it: it is not a

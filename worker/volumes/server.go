@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/containerd/errdefs"
-	"golang.org/x/sys/unix"
 
 	"github.com/muster/muster/internal/archive"
 	"github.com/muster/muster/internal/chunk"
@@ -215,16 +214,24 @@ func (s Server) ImportVolume(stream nodepb.VolumeDataService_ImportVolumeServer)
 func (s Server) commit(next directory, name string, replace bool) error {
 	s.Store.mu.Lock()
 	defer s.Store.mu.Unlock()
+	if err := s.checkInstall(name, replace); err != nil {
+		return err
+	}
+	return s.Store.installAll(map[string]directory{name: next})
+}
+
+// checkInstall returns an error if a restored volume may not take a name. The store must be locked.
+func (s Server) checkInstall(name string, replace bool) error {
 	if v := s.Store.orders[name]; v.GetRemoved() || volume.Transferring(v.GetMove()) {
 		return fmt.Errorf("volume %s is being moved or removed: %w", name, errdefs.ErrFailedPrecondition)
 	}
 	switch err := s.check(name, false); {
 	case errdefs.IsNotFound(err):
-		return s.Store.install(next, name, unix.RENAME_NOREPLACE)
+		return nil
 	case err != nil:
 		return err
 	case !replace:
 		return fmt.Errorf("the node already has a volume %s: %w", name, errdefs.ErrAlreadyExists)
 	}
-	return s.Store.install(next, name, unix.RENAME_EXCHANGE)
+	return nil
 }

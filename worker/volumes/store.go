@@ -56,6 +56,8 @@ type Store struct {
 
 	locked  map[captureKey]bool // guarded by mu, like staging
 	staging map[captureKey]*mirror.Mirror
+
+	downloads map[string]download // by volume; guarded by mu
 }
 
 // Dir returns the directory of a daemon's store.
@@ -66,7 +68,7 @@ func New(dir string) *Store {
 	s := &Store{
 		Kernel: linux{}, Containers: func(string) []string { return nil }, Publish: func(*eventspb.Event) {},
 		dir: dir, drafts: draftDir + id.New(), changed: wait.NewSignal(), listed: make(map[string]*clusterpb.NodeVolume),
-		locked: make(map[captureKey]bool), staging: make(map[captureKey]*mirror.Mirror),
+		locked: make(map[captureKey]bool), staging: make(map[captureKey]*mirror.Mirror), downloads: make(map[string]download),
 	}
 	s.Users = loadUsers(s)
 	return s

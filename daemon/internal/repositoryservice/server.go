@@ -1,0 +1,37 @@
+// Package repositoryservice implements RepositoryService, which connects a node's volume and image stores to backup
+// repositories. See internal/restic/DESIGN.md.
+package repositoryservice
+
+import (
+	"context"
+
+	"github.com/muster/muster/internal/errtext"
+	nodepb "github.com/muster/muster/proto/node/v1"
+	"github.com/muster/muster/worker/volumes"
+)
+
+// Server implements RepositoryService.
+type Server struct {
+	volumes.BackupServer
+
+	Images Images
+}
+
+// ListRepository implements RepositoryService.
+func (s Server) ListRepository(ctx context.Context, r *nodepb.ListRepositoryRequest) (*nodepb.ListRepositoryResponse, error) {
+	backups, err := s.Repositories.List(ctx, r.GetRepository())
+	return &nodepb.ListRepositoryResponse{Backups: backups}, err
+}
+
+// PruneRepository implements RepositoryService.
+func (s Server) PruneRepository(ctx context.Context, r *nodepb.PruneRepositoryRequest) (*nodepb.PruneRepositoryResponse, error) {
+	return &nodepb.PruneRepositoryResponse{}, s.Repositories.Prune(ctx, r.GetRepository(), r.GetBackupIds())
+}
+
+// CheckRepository implements RepositoryService.
+func (s Server) CheckRepository(ctx context.Context, r *nodepb.CheckRepositoryRequest) (*nodepb.CheckRepositoryResponse, error) {
+	if r.GetReadPercent() > 100 {
+		return nil, errtext.Invalidf("read_percent %d: use 0 to 100", r.GetReadPercent())
+	}
+	return &nodepb.CheckRepositoryResponse{}, s.Repositories.Check(ctx, r.GetRepository(), r.GetReadPercent())
+}

@@ -51,6 +51,15 @@ func cgroupsBelow(cgroup string) ([]string, error) {
 	return dirs, nil
 }
 
+// thawCgroups thaws a cgroup and its descendants. With cgroup v1, a frozen process cannot be killed.
+func thawCgroups(cgroup string) error {
+	dirs, err := cgroupsBelow(cgroup)
+	for _, dir := range dirs {
+		_ = os.WriteFile(filepath.Join(dir, "freezer.state"), []byte("THAWED"), 0) // only one hierarchy has this file
+	}
+	return err
+}
+
 // removeCgroups removes a cgroup and its descendants, which must contain no processes.
 func removeCgroups(cgroup string) error {
 	// Retry, because a process that was just killed stays in its cgroup for a moment.

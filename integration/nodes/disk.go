@@ -21,7 +21,7 @@ import (
 // diskTimeout limits a disk command, which may first flush pending writes.
 const diskTimeout = 30 * time.Second
 
-// The ioctl EXT4_IOC_SHUTDOWN and its flag EXT4_GOING_FLAGS_NOLOGFLUSH, from <linux/ext4.h>.
+// The ioctl EXT4_IOC_SHUTDOWN and its flag EXT4_GOING_FLAGS_NOLOGFLUSH, from <linux/ext4.h>. XFS uses the same numbers.
 const (
 	ext4Shutdown   = 0x8004587d
 	ext4NoLogFlush = 2
@@ -32,6 +32,7 @@ const (
 type Disk struct {
 	image, point string
 	size         int64 // in bytes; 0 when the node has none
+	xfs          bool
 }
 
 // mount creates the disk if necessary and mounts it.
@@ -40,11 +41,19 @@ func (d *Disk) mount() error {
 		return nil
 	}
 	if _, err := os.Stat(d.image); errors.Is(err, fs.ErrNotExist) {
-		if err := diskCommand("mkfs.ext4", "-q", d.image, strconv.FormatInt(d.size>>10, 10)+"k"); err != nil {
+		if err := d.format(); err != nil {
 			return err
 		}
 	}
 	return diskCommand("mount", "-o", "loop", d.image, d.point)
+}
+
+func (d *Disk) format() error {
+	size := strconv.FormatInt(d.size>>10, 10) + "k"
+	if d.xfs {
+		return diskCommand("mkfs.xfs", "-q", "-d", "file,size="+size+",name="+d.image)
+	}
+	return diskCommand("mkfs.ext4", "-q", d.image, size)
 }
 
 // mounted reports whether the node has a disk and is powered on.
@@ -131,8 +140,8 @@ func (d *Disk) thawIfFrozen() error {
 	if is, err := d.mounted(); !is {
 		return err
 	}
-	// Ignore "Invalid argument", which means that the disk was not frozen.
-	if err := d.Thaw(); err != nil && !strings.Contains(err.Error(), "Invalid argument") {
+	// Ignore "Invalid argument", which means that the disk was not frozen. XFS cannot be opened after cutPower.
+	if err := d.Thaw(); err != nil && !strings.Contains(err.Error(), "Invalid argument") && !strings.Contains(err.Error(), "Input/output error") {
 		return err
 	}
 	return nil

@@ -51,7 +51,7 @@ func (n *Node) destroy() error {
 	if _, err := signalAll(n.Processes, unix.SIGKILL); err != nil {
 		return err
 	}
-	if err := n.Disk.thawIfFrozen(); err != nil {
+	if err := errors.Join(n.Disk.thawIfFrozen(), thawCgroups(n.Cgroup())); err != nil {
 		return err
 	}
 	err := killAll("the processes of "+n.Name, n.Processes)

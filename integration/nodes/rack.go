@@ -46,6 +46,8 @@ type Config struct {
 	// Disk is the size in bytes of each node's dedicated state disk; spare nodes have none. If 0,
 	// nodes share the host's disk.
 	Disk int64
+	// XFS formats the disks with XFS, which has reflinks, instead of ext4. Disk must then be at least 300 MiB.
+	XFS bool
 	// Crun makes the nodes run containers with crun. It excludes Disk. On a host with hybrid cgroups, the nodes and the
 	// test then share only the mounts that exist when the first node starts.
 	Crun bool
@@ -90,6 +92,9 @@ func Build(t T, config Config) *Rack {
 			needs.Missing(test, "cannot build a rack on this host: %s", reason)
 		}
 		t.Fatalf("cannot build a rack on this host: %s", reason)
+	}
+	if test, ok := t.(testing.TB); ok && config.XFS {
+		needs.Programs(test, "mkfs.xfs")
 	}
 	r, err := build(t, config)
 	if err != nil {
@@ -184,7 +189,7 @@ func newRack(t T, config Config, c *claim) *Rack {
 func (r *Rack) fill(nodes, clients int) {
 	for i := 1; i <= nodes; i++ {
 		n := r.newNode(i)
-		n.Disk.size = r.config.Disk
+		n.Disk.size, n.Disk.xfs = r.config.Disk, r.config.XFS
 		r.Nodes = append(r.Nodes, n)
 	}
 	for i := 1; i <= clients; i++ {

@@ -119,7 +119,7 @@ const postgresStart = `#!/bin/sh
 set -e
 PATH=$(echo /usr/lib/postgresql/*/bin):$PATH
 if [ ! -s "$PGDATA/PG_VERSION" ]; then
-  initdb --username=postgres --auth=trust --locale=C --encoding=UTF8 --no-instructions >/dev/null
+  initdb --username=postgres --auth=trust --locale=C --encoding=UTF8 --no-instructions $POSTGRES_INITDB_ARGS >/dev/null
   echo "host all all all trust" >>"$PGDATA/pg_hba.conf"
   sync "$PGDATA/pg_hba.conf"
 fi
@@ -146,6 +146,27 @@ func Postgres(ref string) Image {
 			StopSignal:   "SIGINT",
 			Volumes:      map[string]struct{}{data: {}},
 		},
+	}
+}
+
+const mariadbStart = `#!/bin/sh
+set -e
+[ -d /var/lib/mysql/mysql ] || mariadb-install-db --datadir=/var/lib/mysql --auth-root-authentication-method=normal --skip-name-resolve "$@"
+exec mariadbd --datadir=/var/lib/mysql "$@"
+`
+
+// MariaDB defines a MariaDB image with any tag. It has the database "test", and root needs no password on the Unix
+// socket. Arguments after the command are options of the server.
+func MariaDB(ref string) Image {
+	return Image{
+		Name:     ref,
+		Packages: []string{"mariadb-server-core", "mariadb-client-core", "dash", "busybox-static"},
+		Files: append(accounts("mysql"),
+			File{Path: "/var/lib/mysql", Mode: fs.ModeDir | 0o700, UID: 900, GID: 900},
+			File{Path: "/run/mysqld", Mode: fs.ModeDir | 0o755, UID: 900, GID: 900},
+			File{Path: "/usr/local/bin/start", Mode: 0o755, Content: mariadbStart},
+		),
+		Config: v1.Config{Cmd: []string{"start"}, Env: []string{binPath}, User: "mysql"},
 	}
 }
 

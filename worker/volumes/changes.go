@@ -69,7 +69,7 @@ func removeMoveIndexes(s *Store) error {
 // replica returns the replica in dir. The directory must be outside the volume's quota, because a round needs
 // additional space.
 func (s *Store) replica(dir string) delta.Replica {
-	return delta.Replica{Dir: dir, Sync: s.Kernel.Sync}
+	return delta.Replica{Dir: dir, Sync: s.Kernel.Sync, CheckSpace: s.checkSpace}
 }
 
 // checkout durably fills an empty volume with the content of a replica; see [delta.Replica.Checkout].

@@ -26,6 +26,7 @@ const (
 // release, or if a disk has no space for the index or the journal.
 func (t *transfer) receive(ctx context.Context) error {
 	r := t.agent.store.replica(filepath.Join(filepath.Dir(string(t.dir)), replicasDir, t.volume.GetId()))
+	r.CheckSpace = nil // a move may use the disk's reserve
 	live := t.volume.GetMove().GetPhase() < volume.Syncing
 	if !exists(filepath.Join(string(t.dir), baseDir)) && !exists(t.dir.data()) {
 		step := t.receiveFinalChanges

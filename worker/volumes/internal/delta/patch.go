@@ -103,7 +103,15 @@ func (p *patch) write(offset int64, data []byte) error {
 func (p *patch) flush() error {
 	run := p.run
 	p.run = p.run[:0]
-	if !p.existing || len(run) == 0 {
+	if len(run) == 0 {
+		return nil
+	}
+	if check := p.replica.CheckSpace; check != nil {
+		if err := check(int64(len(run))); err != nil {
+			return err
+		}
+	}
+	if !p.existing {
 		_, err := p.file.WriteAt(run, p.runStart)
 		return err
 	}

@@ -32,6 +32,8 @@ type Replica struct {
 	Dir string
 	// Sync flushes the file system that contains a directory.
 	Sync func(dir string) error
+	// CheckSpace is optional. It can fail a round before the given number of bytes is written.
+	CheckSpace func(bytes int64) error
 }
 
 func (r Replica) path(name string) string { return filepath.Join(r.Dir, name) }

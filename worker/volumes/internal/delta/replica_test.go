@@ -70,7 +70,7 @@ func TestInterruptedCommitIsCompleted(t *testing.T) {
 		must(t, err)
 		version, err := p.receive(p.send())
 		must(t, err)
-		if err := (Replica{p.replica.Dir, func(string) error { return unix.EIO }}).Commit(version); err == nil {
+		if err := (Replica{Dir: p.replica.Dir, Sync: func(string) error { return unix.EIO }}).Commit(version); err == nil {
 			t.Fatal("a commit succeeded without a sync")
 		}
 		if crash == "power" {
@@ -135,6 +135,16 @@ func TestFullDiskKeepsPreviousRound(t *testing.T) {
 		p.expect(before)
 	}
 	p.expect(p.tree())
+}
+
+func TestRoundRespectsDiskReserve(t *testing.T) {
+	p := newPair(t)
+	before := p.diverge()
+	p.replica.CheckSpace = func(int64) error { return unix.ENOSPC }
+	if _, err := p.receive(p.send()); !errors.Is(err, unix.ENOSPC) {
+		t.Errorf("got %v, want a full disk", err)
+	}
+	p.expect(before)
 }
 
 // frame turns operations into a stream.

@@ -154,7 +154,8 @@ func TestSeededTrees(t *testing.T) {
 		func() error { return writeAt(name(), size(), make([]byte, size())) },
 		func() error { return os.Truncate(name(), size()) },
 		func() error { return os.Mkdir(name(), 0o750) },
-		func() error { return os.RemoveAll(name()) },
+		func() error { return os.Remove(name()) },
+		func() error { return os.RemoveAll(p.at("a")) },
 		func() error { return os.Rename(name(), name()) },
 		func() error {
 			return unix.Renameat2(unix.AT_FDCWD, name(), unix.AT_FDCWD, name(), unix.RENAME_EXCHANGE)

@@ -78,6 +78,8 @@ type finding struct {
 	rateLimited bool
 	// skipsPods is set for a rollout that does not complete by itself. That case has its own remedy.
 	skipsPods bool
+	// image is set if a built or loaded image is lost. That case has its own remedies.
+	image imageLoss
 }
 
 func (f finding) summary() string {

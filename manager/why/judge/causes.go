@@ -25,6 +25,9 @@ func remedies(f finding, service, noRollback string) (lines []string) {
 	if f.rateLimited {
 		advice = []string{"Wait until the limit is reset, or use a registry mirror.", causes.LogIn}
 	}
+	if f.image != imageNotLost {
+		advice = f.image.remedies()
+	}
 	if suggestsDamage(f) {
 		advice = append(slices.Clip(advice), verifyImages)
 	}

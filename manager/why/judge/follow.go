@@ -68,7 +68,7 @@ func (f taskDiagnosis) awaitedNode() string {
 func (c *Case) followStart(t *clusterpb.Task, cause whypb.Cause) {
 	status, i := t.GetStatus(), culprit(t)
 	container := pod.At(t.GetSpec(), i)
-	if slices.Contains([]whypb.Cause{whypb.Cause_CAUSE_IMAGE_MISSING, whypb.Cause_CAUSE_REGISTRY_REFUSES, whypb.Cause_CAUSE_REGISTRY_UNREACHABLE}, cause) {
+	if isPullFailure(cause) {
 		c.chain.addf("image", true, "%s", status.GetErr())
 		return
 	}

@@ -22,6 +22,10 @@ func forOwner(remedies []string, svc *clusterpb.Service) []string {
 		return remedies
 	}
 	edit := fmt.Sprintf("Correct the manifest and apply it again, or run kubectl edit --namespace %s %s", stack.Of(svc.GetSpec()), owner)
+	resolves := slices.ContainsFunc(remedies, func(line string) bool { return strings.HasPrefix(line, resolveAgain) })
+	if resolves && !strings.HasPrefix(owner, "cronjobs/") && !strings.HasPrefix(owner, "replicasets/") {
+		edit = fmt.Sprintf("%skubectl rollout restart --namespace %s %s", resolveAgain, stack.Of(svc.GetSpec()), owner)
+	}
 	if strings.HasPrefix(owner, "jobs/") || strings.HasPrefix(owner, "pods/") {
 		// Most fields of their containers are immutable.
 		edit = fmt.Sprintf("Correct the manifest, and apply it again after kubectl delete --namespace %s %s", stack.Of(svc.GetSpec()), owner)

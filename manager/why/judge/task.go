@@ -131,7 +131,7 @@ func diagnoseExit(st *state.State, t *clusterpb.Task) finding {
 	if inARow > 1 && f.cause != whypb.Cause_CAUSE_COMPLETED {
 		f.text += fmt.Sprintf(" (attempt %d)", inARow)
 	}
-	return f
+	return explainLostImage(st, t, f)
 }
 
 // exitsInARow returns the number of consecutive exits that end with the exit of t.

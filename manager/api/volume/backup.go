@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/muster/muster/internal/chunk"
 	"github.com/muster/muster/internal/snapshots"
@@ -78,11 +79,29 @@ func nodeOf(st *state.State, v *controlpb.VolumeView, ref string) (*clusterpb.No
 		return nil, err
 	case volume.On(n, name) == nil && slices.ContainsFunc(holders, func(h *controlpb.VolumeHolder) bool { return isCurrent(v, h) }),
 		!volume.Allows(v.GetVolume().GetMove(), n.GetId()):
-		return nil, precondition("volume %s is on node %s, not on %s", name, holderNames(v), state.NodeName(st, n.GetId()))
+		return nil, precondition("volume %s is on node %s, not on %s%s", name, holderNames(v), state.NodeName(st, n.GetId()), lostHolderAdvice(v))
 	case lifecycle.Down(n):
-		return nil, precondition("volume %s: node %s is down", name, state.NodeName(st, n.GetId()))
+		return nil, precondition("volume %s: node %s is down%s", name, state.NodeName(st, n.GetId()), lostHolderAdvice(v))
 	}
 	return n, nil
+}
+
+// lostHolderAdvice returns the suffix of an error message if all nodes with a volume's data are down, or else "".
+func lostHolderAdvice(v *controlpb.VolumeView) string {
+	var down []string
+	for _, h := range v.GetHolders() {
+		switch {
+		case !isCurrent(v, h):
+		case h.GetDown():
+			down = append(down, h.GetHostname())
+		default:
+			return ""
+		}
+	}
+	if len(down) == 0 {
+		return ""
+	}
+	return fmt.Sprintf(`: if the data is permanently lost, run "muster node rm %s" and then restore the volume on another node with --node`, strings.Join(down, " "))
 }
 
 func isCurrent(v *controlpb.VolumeView, h *controlpb.VolumeHolder) bool {

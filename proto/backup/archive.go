@@ -49,9 +49,13 @@ type Manifest struct {
 	// Stale is set if no quorum confirmed the state, so acknowledged writes may be missing.
 	Stale   bool
 	Objects Counts
+	// Unprotected lists the data that had no backup at that time. It is nil if there was none, or if an
+	// earlier release took the backup.
+	Unprotected *Unprotected `json:",omitempty"`
 }
 
-// Counts is the number of objects of each kind in a backup.
+// Counts is the number of objects of each kind in a backup. Secrets and Configs include Kubernetes Secrets and
+// ConfigMaps.
 type Counts struct {
 	Nodes, Services, Tasks, Networks, Volumes, Secrets, Configs, Stacks, Users int
 }

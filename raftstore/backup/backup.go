@@ -8,6 +8,7 @@ import (
 
 	"github.com/containerd/errdefs"
 
+	"github.com/muster/muster/internal/kubename"
 	archive "github.com/muster/muster/proto/backup"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/format"
@@ -37,9 +38,21 @@ func manifestOf(s *state.State, o Origin) archive.Manifest {
 		Objects: archive.Counts{
 			Nodes: count(s.Nodes()), Services: count(s.Services()), Tasks: count(s.Tasks()),
 			Networks: count(s.Networks()), Volumes: count(s.Volumes()), Stacks: count(state.Stacks(s)), Users: count(state.UsersOf(s).All()),
-			Secrets: count(s.Files(clusterpb.FileKind_FILE_KIND_SECRET)), Configs: count(s.Files(clusterpb.FileKind_FILE_KIND_CONFIG)),
+			Secrets: countFiles(s, clusterpb.FileKind_FILE_KIND_SECRET, "secrets"), Configs: countFiles(s, clusterpb.FileKind_FILE_KIND_CONFIG, "configmaps"),
 		},
 	}
+}
+
+// countFiles counts secrets or configs together with the Kubernetes objects of the corresponding resource. It skips the
+// copies of those objects that workloads mount.
+func countFiles(s *state.State, kind clusterpb.FileKind, resource string) int {
+	n := count(state.DocumentsOf(s, resource))
+	for f := range s.Files(kind) {
+		if kubename.Owner(f.GetSpec().GetLabels()) == "" {
+			n++
+		}
+	}
+	return n
 }
 
 func count[T any](objects iter.Seq[T]) (n int) {

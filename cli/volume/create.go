@@ -15,6 +15,7 @@ import (
 	"github.com/muster/muster/client/catalog"
 	"github.com/muster/muster/convert/docker"
 	"github.com/muster/muster/convert/flags"
+	"github.com/muster/muster/internal/protection"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/id"
@@ -41,6 +42,7 @@ func newCreateCommand(env *command.Env) *cobra.Command {
 	flags.Repeatable(flags.Var(fs, "label", "", "volume label", flags.Label, put(&v.Labels)))
 	flags.Repeatable(flags.Var(fs, "opt", "o", "mount option as in mount(8): type=TYPE, device=DEVICE and o=OPTIONS; or size=BYTES to limit the size", flags.Pair, put(&v.Options)))
 	policyFlags(cmd, v, policy)
+	protectionFlags(cmd, &v.Labels, new([]string))
 	return cmd
 }
 
@@ -52,8 +54,15 @@ func runCreate(ctx context.Context, env *command.Env, v *clusterpb.VolumeSpec, p
 	if err != nil {
 		return err
 	}
-	if _, err := volumes.Create(ctx, &controlpb.CreateVolumeRequest{Spec: v, Policy: policy}); err != nil {
+	created, err := volumes.Create(ctx, &controlpb.CreateVolumeRequest{Spec: v, Policy: policy})
+	if err == nil && created.InCluster {
+		err = checkApplied(env, created.VolumeView, v.GetLabels())
+	}
+	if err != nil {
 		return err
+	}
+	if !created.InCluster && protection.NeedsCluster(v.GetLabels()) {
+		env.Warn(`no manager has checked the backup and standby settings yet: see "muster volume inspect --pretty ` + v.GetName() + `" on a manager`)
 	}
 	for _, secret := range slices.Compact(slices.Sorted(maps.Values(policy.GetSecrets()))) {
 		noun.WarnIfMounted(ctx, env, secret)

@@ -1,6 +1,7 @@
 package volume
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -17,6 +18,7 @@ import (
 	"github.com/muster/muster/client/catalog"
 	"github.com/muster/muster/convert/docker"
 	"github.com/muster/muster/convert/human"
+	"github.com/muster/muster/internal/protection"
 	"github.com/muster/muster/proto/volume"
 )
 
@@ -47,8 +49,34 @@ func inspector(env *command.Env) noun.Inspect[catalog.Volumes, catalog.Volume] {
 	}
 }
 
-func shape(v catalog.Volume) docker.Volume {
-	out := docker.VolumeOf(v.VolumeView)
+// details is the machine-readable form of a volume.
+type details struct {
+	docker.Volume
+	Protection protectionDetails `json:",omitzero"`
+}
+
+type protectionDetails struct {
+	BackupSchedule, BackupKeep, Standby string        `json:",omitempty"`
+	LastBackup, StandbyCapturedAt       time.Time     `json:",omitzero"`
+	StandbyInterval, MaxPause           time.Duration `json:",omitempty"`
+	Warnings                            []string      `json:",omitempty"`
+}
+
+func shape(v catalog.Volume) details {
+	p := v.GetProtection()
+	out := details{docker.VolumeOf(v.VolumeView), protectionDetails{
+		BackupSchedule: p.GetBackupSchedule(), Standby: cmp.Or(v.GetStandby().GetHostname(), p.GetStandby()),
+		StandbyInterval: p.GetStandbyInterval().AsDuration(), MaxPause: p.GetMaxPause().AsDuration(), Warnings: human.VolumeWarnings(v.VolumeView),
+	}}
+	if p.GetBackupSchedule() != "" {
+		out.Protection.BackupKeep = protection.FormatRetention(p.GetRetention())
+	}
+	if at := v.GetBackup().GetLastSuccess().GetAt(); at != nil {
+		out.Protection.LastBackup = at.AsTime()
+	}
+	if at := v.GetStandby().GetRound().GetCapturedAt(); at != nil {
+		out.Protection.StandbyCapturedAt = at.AsTime()
+	}
 	if out.Mountpoint = v.Local.GetMountpoint(); !v.InCluster {
 		out.ClusterVolume = nil
 	}
@@ -100,6 +128,12 @@ func pretty(w io.Writer, v catalog.Volume, now time.Time) {
 		line("Missing copy", fmt.Sprintf("last seen on %s, used %s", c.GetHostname(), human.Ago(c.GetUsedAt(), now)))
 	}
 	line("Move", human.VolumeMove(v.VolumeView))
+	for _, field := range human.VolumeProtection(v.VolumeView, now) {
+		line(field[0], field[1])
+	}
+	for _, warning := range human.VolumeWarnings(v.VolumeView) {
+		line("Warning", warning)
+	}
 	line("Services", strings.Join(v.GetServices(), " "))
 	line("Containers", strings.Join(v.Local.GetContainers(), " "))
 }

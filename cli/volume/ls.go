@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -22,16 +23,16 @@ import (
 )
 
 func newListCommand(env *command.Env) *cobra.Command {
-	var asCluster bool
+	var asCluster, withProtection bool
 	cmd := noun.List[catalog.Volumes, catalog.Volume]{
 		Connect: local.Client(env, catalog.NewVolumes),
-		Table:   func() render.Table { return table(asCluster) },
+		Table:   func() render.Table { return table(asCluster, withProtection) },
 		Filters: catalog.VolumeFilters(),
 		Find: func(ctx context.Context, volumes catalog.Volumes, _ []string, _ filter.Values) ([]catalog.Volume, error) {
 			return list(ctx, volumes)
 		},
 		Compare: func(a, b catalog.Volume) int { return cmp.Compare(a.Name(), b.Name()) },
-		Rows:    noun.Each(row),
+		Rows:    noun.Each(func(v catalog.Volume) render.Row { return row(v, env.Now()) }),
 	}.Command(env, &cobra.Command{
 		Use:     "ls [OPTIONS]",
 		Aliases: []string{"list"},
@@ -39,6 +40,7 @@ func newListCommand(env *command.Env) *cobra.Command {
 		Args:    command.NoArgs,
 	})
 	flags.On(cmd.Flags(), &asCluster, "cluster", "", "show group, availability and status, as Docker does for cluster volumes")
+	flags.On(cmd.Flags(), &withProtection, "protection", "", "show the age of the last backup and of the standby")
 	return cmd
 }
 
@@ -52,7 +54,7 @@ func list(ctx context.Context, volumes catalog.Volumes) ([]catalog.Volume, error
 
 func labels(v catalog.Volume) map[string]string { return v.GetVolume().GetSpec().GetLabels() }
 
-func table(asCluster bool) render.Table {
+func table(asCluster, withProtection bool) render.Table {
 	columns := render.Table{
 		{Field: "Driver", Header: "DRIVER"},
 		{Field: "Name", Header: "VOLUME NAME"},
@@ -66,6 +68,8 @@ func table(asCluster bool) render.Table {
 		{Field: "Status", Header: "STATUS", Hidden: !asCluster},
 		{Field: "Nodes", Header: "NODES", Hidden: asCluster},
 		{Field: "Services", Header: "SERVICES", Hidden: asCluster},
+		{Field: "LastBackup", Header: "LAST BACKUP", Hidden: !withProtection},
+		{Field: "Standby", Header: "STANDBY", Hidden: !withProtection},
 		{Field: "ID", Header: "ID", Hidden: true}, // the name, printed by --quiet
 		{Field: "Labels", Header: "LABELS", Hidden: true},
 		{Field: "Scope", Header: "SCOPE", Hidden: true},
@@ -73,7 +77,7 @@ func table(asCluster bool) render.Table {
 	})
 }
 
-func row(v catalog.Volume) render.Row {
+func row(v catalog.Volume, now time.Time) render.Row {
 	shown := docker.VolumeOf(v.VolumeView)
 	var nodes []string
 	for _, h := range v.GetHolders() {
@@ -102,6 +106,8 @@ func row(v catalog.Volume) render.Row {
 		"Name":         shown.Name,
 		"Nodes":        strings.Join(nodes, ", "),
 		"Services":     services,
+		"LastBackup":   human.VolumeBackup(v.VolumeView, now),
+		"Standby":      human.VolumeStandby(v.VolumeView, now),
 		"Group":        shown.ClusterVolume.Spec.Group,
 		"Availability": string(shown.ClusterVolume.Spec.Availability),
 		"Status":       status(v),

@@ -18,14 +18,15 @@ func newUpdateCommand(env *command.Env) *cobra.Command {
 	var detach bool
 	cmd := &cobra.Command{
 		Use:   "update [OPTIONS] VOLUME",
-		Short: "Update a volume's availability and labels",
-		Long: "Update a volume's availability and labels. New tasks cannot use a paused volume. " +
-			"Draining also stops the tasks that use the volume, and waits for them to stop; they start again when the volume is active.",
+		Short: "Update a volume's availability, labels, backups and standby",
+		Long: "Update a volume's availability, labels, backups and standby. New tasks cannot use a paused volume. " +
+			"Draining also stops the tasks that use the volume, and waits for them to stop; they start again when the volume is active.\n\n" +
+			`The backup, standby and pause options set labels and restart no task. The value "default" removes such a setting.`,
 		Args:              command.ExactArgs(1),
 		ValidArgsFunction: command.Complete(env, 1, command.VolumeNames),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if proto.Size(r) == 0 {
-				return command.Misusef("nothing to change: use --availability, --label-add or --label-rm")
+				return command.Misusef("nothing to change: use --availability, --backup, --standby, --label-add or --label-rm")
 			}
 			r.Name = args[0]
 			return runUpdate(cmd.Context(), env, r, detach)
@@ -33,6 +34,7 @@ func newUpdateCommand(env *command.Env) *cobra.Command {
 	}
 	fs := cmd.Flags()
 	availabilityFlag(cmd, &r.Availability)
+	protectionFlags(cmd, &r.AddLabels, &r.RemoveLabels)
 	flags.Repeatable(flags.Var(fs, "label-add", "", "add or replace a volume label", flags.Label, put(&r.AddLabels)))
 	flags.Repeatable(flags.Var(fs, "label-rm", "", "remove a volume label by its key", flags.Name, flags.Append(&r.RemoveLabels)))
 	flags.On(fs, &detach, "detach", "d", "do not wait for the tasks of a drained volume to stop")
@@ -44,7 +46,11 @@ func runUpdate(ctx context.Context, env *command.Env, r *controlpb.UpdateVolumeR
 	if err != nil {
 		return err
 	}
-	if _, err := volumes.UpdateVolume(ctx, r); err != nil {
+	updated, err := volumes.UpdateVolume(ctx, r)
+	if err != nil {
+		return err
+	}
+	if err := checkApplied(env, updated.GetVolume(), r.GetAddLabels()); err != nil {
 		return err
 	}
 	fmt.Fprintln(env.Out, r.GetName())

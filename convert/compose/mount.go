@@ -1,13 +1,16 @@
 package compose
 
 import (
+	"maps"
 	"path"
 	"slices"
 	"strings"
 
 	"github.com/muster/muster/convert/flags"
+	"github.com/muster/muster/internal/protection"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/spec"
+	"github.com/muster/muster/proto/template"
 )
 
 // addMounts adds the mounts of v to c.
@@ -83,6 +86,10 @@ func readVolumeMount(p *project, v value) *clusterpb.VolumeMount {
 	}
 	if source := v.Get("source"); source.Text() != "" {
 		m.Volume = readVolumeSpec(p, p.declaration("volumes", source.Text(), source))
+	}
+	if !template.Has(m.GetVolume().GetName()) {
+		// The declared volume has these settings. In the mount, a change to them would replace the tasks.
+		maps.DeleteFunc(m.GetVolume().GetLabels(), func(key, _ string) bool { return protection.IsSetting(key) })
 	}
 	putPairs(&m.Volume.Labels, options.Get("labels"))
 	putPairs(&m.Volume.Options, v.Get(extension, "driver_opts"))

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/muster/muster/internal/protection"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/pod"
 	"github.com/muster/muster/proto/spec"
@@ -40,7 +41,7 @@ func unmountedExternal(p *project, services []*clusterpb.DeclaredService) (names
 }
 
 func validateVolume(v *clusterpb.DeclaredVolume) error {
-	return cmp.Or(spec.ValidateVolume(v.GetSpec()), spec.ValidateVolumePolicy(v.GetSpec(), v.GetPolicy()))
+	return cmp.Or(spec.ValidateVolume(v.GetSpec()), spec.ValidateVolumePolicy(v.GetSpec(), v.GetPolicy()), protection.Validate(v.GetSpec(), v.GetSpec().GetLabels()))
 }
 
 func readVolume(p *project, v value) *clusterpb.DeclaredVolume {

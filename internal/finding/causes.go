@@ -163,6 +163,9 @@ var causes = map[whypb.Cause]Explanation{
 	whypb.Cause_CAUSE_CERTIFICATE_EXPIRING: {"certificate expiring", broken, []string{
 		"Check the clocks. To replace the root and all node certificates: muster swarm ca --rotate",
 	}},
+	whypb.Cause_CAUSE_VOLUME_PROTECTION_UNUSABLE: {"volume protection unusable", broken, []string{
+		"Correct or remove the setting; see which settings apply: muster volume inspect --pretty VOLUME",
+	}},
 	whypb.Cause_CAUSE_MIXED_VERSIONS: {"mixed versions", broken, []string{
 		"Install the same version on all nodes, and finish the upgrade: muster swarm upgrade",
 	}},

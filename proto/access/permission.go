@@ -34,6 +34,7 @@ const (
 	UseNetwork    Permission = "use network"
 	ReadVolume    Permission = "read volume"
 	UpdateVolume  Permission = "update volume"
+	MoveVolume    Permission = "move volume"
 	UseVolume     Permission = "use volume"
 	ReadImage     Permission = "read image"
 	WriteImage    Permission = "write image"
@@ -76,7 +77,7 @@ var policy = []struct { //nolint:gochecknoglobals // a constant
 		WriteImage,
 	}},
 	{Deployer, clusterWide, []Permission{"trace network"}},
-	{Operator, perObject, []Permission{"move volume"}},
+	{Operator, perObject, []Permission{MoveVolume}},
 	{Operator, clusterWide, []Permission{UpdateNode, "operate cluster", "prune system"}},
 	// "manage image" is admin-only because it applies to every image name, regardless of scope. A user with this
 	// permission could replace the image of a privileged service. ManageContainer is admin-only because a standalone

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/muster/muster/internal/kubename"
+	"github.com/muster/muster/internal/protection"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/volume"
 )
@@ -43,7 +44,8 @@ func creationSpec(want *clusterpb.VolumeSpec, order *clusterpb.Volume) *clusterp
 	if order != nil && !order.GetRemoved() && len(want.GetOptions()) == 0 {
 		return order.GetSpec()
 	}
-	return want
+	// The managers read a mount's backup and standby settings from the service. Stored here, they would override its updates.
+	return &clusterpb.VolumeSpec{Name: want.GetName(), Labels: protection.Replace(want.GetLabels(), nil), Options: want.GetOptions()}
 }
 
 // createVolume creates an empty volume, and calls finish before the volume becomes visible. It returns false and no

@@ -8,6 +8,7 @@ import (
 
 	"github.com/containerd/errdefs"
 
+	"github.com/muster/muster/internal/protection"
 	"github.com/muster/muster/internal/text"
 	"github.com/muster/muster/internal/wait"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -47,6 +48,9 @@ func (l Local) Ensure(ctx context.Context, want *clusterpb.VolumeSpec) (created 
 	if err != nil || exists(s.named(name).specFile()) {
 		return false, err
 	}
+	if err := l.checkProtection(want); err != nil {
+		return false, fmt.Errorf("volume %s: %w", name, err)
+	}
 	if order != nil && len(want.GetOptions()) == 0 {
 		want = order.GetSpec()
 	}
@@ -59,6 +63,19 @@ func (l Local) Ensure(ctx context.Context, want *clusterpb.VolumeSpec) (created 
 		l.publish(event.Create, want)
 	}
 	return true, nil
+}
+
+// checkProtection rejects invalid backup and standby settings, and those that no manager would receive.
+func (l Local) checkProtection(want *clusterpb.VolumeSpec) error {
+	if err := protection.Validate(want, want.GetLabels()); err != nil {
+		return err
+	}
+	l.Store.mu.Lock()
+	defer l.Store.mu.Unlock()
+	if l.Store.orders == nil && protection.NeedsCluster(want.GetLabels()) {
+		return fmt.Errorf(`scheduled backups and standbys need a cluster: run "muster swarm init", or set them to off: %w`, errdefs.ErrFailedPrecondition)
+	}
+	return nil
 }
 
 // Remove deletes a volume and its data, unless the volume is in use or the managers are responsible for it.

@@ -1,12 +1,14 @@
 package volumes
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
 	"slices"
 
 	"github.com/muster/muster/internal/errtext"
+	"github.com/muster/muster/internal/protection"
 	"github.com/muster/muster/internal/text"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
@@ -22,13 +24,28 @@ const maxNamedNodes = 5
 
 // Warnings returns the warnings about the volumes of a container that is about to be created.
 func (r *Users) Warnings(ctx context.Context, c *clusterpb.Task) []string {
-	warnings, u := remoteDataWarnings(ctx, r.store, c), containerUser(r.store, c)
+	warnings, u := append(remoteDataWarnings(ctx, r.store, c), protectionWarnings(r.store, c)...), containerUser(r.store, c)
 	r.store.mu.Lock()
 	defer r.store.mu.Unlock()
 	tasks := r.writingTasks(u)
 	for _, name := range slices.Sorted(maps.Keys(tasks)) {
 		if !u.Shared && !allowsWriters(r.store.orders[name]) {
 			warnings = append(warnings, fmt.Sprintf("%s also writes to volume %s: mount it read-only unless two writers are safe", tasks[name], name))
+		}
+	}
+	return warnings
+}
+
+// protectionWarnings reports the backup and standby settings of mounts whose volume exists with other labels.
+func protectionWarnings(s *Store, c *clusterpb.Task) (warnings []string) {
+	for _, m := range pod.Mounts(c.GetSpec()) {
+		want := m.GetVolume().GetVolume()
+		if protection.Settings(want.GetLabels()) == nil {
+			continue
+		}
+		v, err := Local{s}.Get(want.GetName())
+		if err == nil && len(protection.Changed(cmp.Or(s.ordered(want.GetName()).GetSpec(), v.GetSpec()).GetLabels(), want.GetLabels())) > 0 {
+			warnings = append(warnings, fmt.Sprintf(`volume %s exists and keeps its backup and standby settings: change them with "muster volume update"`, want.GetName()))
 		}
 	}
 	return warnings

@@ -22,6 +22,7 @@ import (
 	"github.com/muster/muster/gateway/docker/internal/form"
 	"github.com/muster/muster/gateway/docker/rest"
 	"github.com/muster/muster/internal/offline"
+	"github.com/muster/muster/internal/protection"
 	"github.com/muster/muster/internal/wait"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
@@ -74,7 +75,7 @@ func (a api) create(ctx context.Context, c *rest.Call) error {
 	}
 	v, err := a.volumes.Create(ctx, request)
 	if errdefs.IsAlreadyExists(err) { // not an error in Docker, and scripts rely on that
-		if v, err = a.get(ctx, body.Name); err == nil && v.InCluster && !v.Local.GetStandalone() && !satisfies(v.GetVolume(), request) {
+		if v, err = a.get(ctx, body.Name); err == nil && !satisfies(v, request) {
 			return rest.Errorf(http.StatusConflict, "volume %s already exists with different labels or options", body.Name)
 		}
 	}
@@ -84,8 +85,13 @@ func (a api) create(ctx context.Context, c *rest.Call) error {
 	return c.JSON(http.StatusCreated, v.Docker())
 }
 
-// satisfies reports whether v has every setting requested by r.
-func satisfies(v *clusterpb.Volume, r *controlpb.CreateVolumeRequest) bool {
+// satisfies reports whether a volume has every setting requested by r. As in Docker, a node's own volume may have other labels
+// and options, except for backup and standby settings.
+func satisfies(existing catalog.Volume, r *controlpb.CreateVolumeRequest) bool {
+	v := existing.GetVolume()
+	if !existing.InCluster || existing.Local.GetStandalone() {
+		return len(protection.Changed(v.GetSpec().GetLabels(), r.GetSpec().GetLabels())) == 0
+	}
 	merged := proto.CloneOf(v.GetSpec())
 	proto.Merge(merged, r.GetSpec())
 	return proto.Equal(merged, v.GetSpec()) && (proto.Size(r.GetPolicy()) == 0 || proto.Equal(r.GetPolicy(), v.GetPolicy()))

@@ -11,6 +11,7 @@ import (
 
 	"github.com/muster/muster/manager/internal/claims"
 	"github.com/muster/muster/manager/internal/kubeowned"
+	"github.com/muster/muster/manager/internal/protect"
 	"github.com/muster/muster/manager/internal/routes"
 	"github.com/muster/muster/proto/audit"
 	"github.com/muster/muster/proto/call"
@@ -115,9 +116,10 @@ func DryRun(ctx context.Context, s *state.State, decide func(*state.State) (*raf
 	return raftstore.DryRun(s, change)
 }
 
-// decideChecked calls decide and checks the resulting change against four rules. The caller must be
+// decideChecked calls decide and checks the resulting change against five rules. The caller must be
 // authorized for the change. The change must not bypass the Kubernetes API, and must not expose an object to another
-// team's service. Routes must be able to get their certificates. The last three rules also apply to root.
+// team's service. Routes must be able to get their certificates. The backup and standby settings of volumes must be
+// valid. The last four rules also apply to root.
 func decideChecked(ctx context.Context, s *state.State, decide func(*state.State) (*raftpb.Change, error)) (*raftpb.Change, error) {
 	change, err := decide(s)
 	if err != nil || change == nil {
@@ -128,7 +130,7 @@ func decideChecked(ctx context.Context, s *state.State, decide func(*state.State
 			return nil, err
 		}
 	}
-	return change, cmp.Or(kubeowned.Check(s, change), claims.Check(s, change), routes.Check(s, change))
+	return change, cmp.Or(kubeowned.Check(s, change), claims.Check(s, change), routes.Check(s, change), protect.Check(s, change))
 }
 
 // Check validates a change against the state from which it was computed.

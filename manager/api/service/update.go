@@ -12,6 +12,7 @@ import (
 	"github.com/muster/muster/manager/api/once"
 	"github.com/muster/muster/manager/api/volume"
 	"github.com/muster/muster/manager/authz"
+	"github.com/muster/muster/manager/internal/protect"
 	"github.com/muster/muster/proto/autoscale"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
@@ -46,6 +47,7 @@ func (s *Server) UpdateService(ctx context.Context, r *controlpb.UpdateServiceRe
 		return nil, err
 	}
 	resp.Warnings = slices.Concat(unresolved, resp.GetWarnings(), volumeWarnings(before, resp.GetService()), emptyCopyWarnings(s.Store.State(), before, resp.GetService()))
+	resp.Warnings = append(resp.Warnings, protect.ServiceWarnings(s.Store.State(), before.GetSpec(), resp.GetService().GetSpec())...)
 	resp.Warnings = append(resp.Warnings, aliasWarnings(s.Store.State(), before, resp.GetService())...)
 	resp.Warnings = append(resp.Warnings, s.Listeners.Warnings(ctx, s.Store.State(), NewPorts(before, resp.GetService()))...)
 	resp.Warnings = append(resp.Warnings, volume.ContainerWarnings(ctx, s.Store.State(), s.Listeners.Node, resp.GetService())...)

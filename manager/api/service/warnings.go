@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/muster/muster/manager/internal/protect"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/pod"
 	"github.com/muster/muster/proto/spec"
@@ -14,7 +15,8 @@ import (
 // Warnings returns the warnings for a service that was written to st. The "before" argument is the service's previous
 // version, or nil if the service is new.
 func Warnings(st *state.State, before, svc *clusterpb.Service) []string {
-	return slices.Concat(warnings(svc.GetSpec()), volumeWarnings(before, svc), emptyCopyWarnings(st, before, svc), dependencyWarnings(st, svc.GetSpec()), aliasWarnings(st, before, svc))
+	return slices.Concat(warnings(svc.GetSpec()), volumeWarnings(before, svc), emptyCopyWarnings(st, before, svc), dependencyWarnings(st, svc.GetSpec()), aliasWarnings(st, before, svc),
+		protect.ServiceWarnings(st, before.GetSpec(), svc.GetSpec()))
 }
 
 // warnings returns warnings about settings that are valid but may not work as intended.

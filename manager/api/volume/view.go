@@ -103,12 +103,12 @@ func findWithUsers(st *state.State, name string) (*controlpb.VolumeView, error) 
 	return usersOf(st)(v), nil
 }
 
-// usersOf scans all tasks and returns a function that adds a volume's services and tasks to its
-// view.
+// usersOf scans all tasks and returns a function that adds a volume's services, tasks and protection to
+// its view.
 func usersOf(st *state.State) func(*controlpb.VolumeView) *controlpb.VolumeView {
-	services, tasks := st.VolumeUsers(), state.VolumeTasks(st)
+	services, tasks, protections := st.VolumeUsers(), state.VolumeTasks(st), state.VolumeProtections(st)
 	return func(v *controlpb.VolumeView) *controlpb.VolumeView {
-		v.Services = services[v.GetVolume().GetId()]
+		v.Services, v.Protection = services[v.GetVolume().GetId()], protections[v.GetVolume().GetId()]
 		for _, t := range tasks[v.GetVolume().GetId()] {
 			if n, _ := st.Node(t.GetNodeId()); !lifecycle.Down(n) {
 				v.Tasks++

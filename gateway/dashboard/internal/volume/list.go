@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"time"
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
@@ -21,16 +22,16 @@ var list = ui.Content{Template: templates.Named("volumes"), Load: loadList, Refr
 const thisManager = "the connected manager"
 
 type row struct {
-	Volume          ui.Link
-	Status          ui.Status
-	Nodes, Services ui.Links
-	Limit           string
-	Created         *timestamppb.Timestamp
-	labels          []string
+	Volume                  ui.Link
+	Status, Backup, Standby ui.Status
+	Nodes, Services         ui.Links
+	Limit                   string
+	Created                 *timestamppb.Timestamp
+	labels                  []string
 }
 
 func (r row) Texts() []string {
-	return slices.Concat([]string{r.Volume.Text, r.Status.Text}, r.Nodes.Texts(), r.Services.Texts(), r.labels)
+	return slices.Concat([]string{r.Volume.Text, r.Status.Text, r.Backup.Text, r.Standby.Text}, r.Nodes.Texts(), r.Services.Texts(), r.labels)
 }
 
 func loadList(ctx context.Context, r *ui.Request, _ *ui.Subject) (any, error) {
@@ -43,11 +44,36 @@ func loadList(ctx context.Context, r *ui.Request, _ *ui.Subject) (any, error) {
 		spec := v.GetVolume().GetSpec()
 		rows = append(rows, row{
 			Volume: link(v.Name()), Status: status(v), Nodes: locations(v), Services: ui.ServiceLinks(v.GetServices()),
+			Backup: backupStatus(v), Standby: standbyStatus(v),
 			Limit: limit(v), Created: v.GetVolume().GetCreatedAt(), labels: human.Pairs(spec.GetLabels()),
 		})
 	}
 	slices.SortStableFunc(rows, func(a, b row) int { return cmp.Compare(min(a.Status.Tone, ui.Good), min(b.Status.Tone, ui.Good)) })
 	return ui.Search(r, rows), nil
+}
+
+func backupStatus(v catalog.Volume) ui.Status {
+	s := ui.Status{Text: human.VolumeBackup(v.VolumeView, time.Now()), Tone: ui.Good}
+	switch {
+	case v.GetProtection().GetBackupSchedule() == "":
+		s.Tone = ui.Idle
+	case v.GetBackup().GetFailures() > 0:
+		s.Tone = ui.Bad
+	case v.GetBackup().GetLastSuccess() == nil:
+		s.Tone = ui.Warn
+	}
+	return s
+}
+
+func standbyStatus(v catalog.Volume) ui.Status {
+	s := ui.Status{Text: human.VolumeStandby(v.VolumeView, time.Now()), Tone: ui.Good}
+	switch {
+	case v.GetStandby().GetStale():
+		s.Tone = ui.Bad
+	case v.GetStandby().GetRound() == nil:
+		s.Tone = ui.Warn
+	}
+	return s
 }
 
 func link(name string) ui.Link { return ui.LinkTo("volumes", name) }

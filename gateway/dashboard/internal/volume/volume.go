@@ -6,6 +6,7 @@ import (
 	"net/url"
 	"slices"
 	"strings"
+	"time"
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
@@ -37,6 +38,9 @@ func find(ctx context.Context, r *ui.Request) (s *ui.Subject, err error) {
 		ui.Plain("Scope", volume.Word(policy.GetScope())), ui.Plain("Sharing", volume.Word(policy.GetSharing())),
 		ui.Plain("Created", ui.Ago(v.GetVolume().GetCreatedAt())), ui.LabelsFact(spec.GetLabels()),
 	)
+	for _, field := range human.VolumeProtection(v.VolumeView, time.Now()) {
+		s.Facts = append(s.Facts, ui.Plain(field[0], field[1]))
+	}
 	if obstacle(v) == "" {
 		s.Actions = []ui.Action{{
 			Label: "Remove", Path: s.Path + "/remove", Field: "data", Value: dataOf(v), Confirm: confirmation(v), Destructive: true,
@@ -131,6 +135,7 @@ type details struct {
 	// Missing, HasCopy, Down and Diverged select the advice on the page.
 	Missing, HasCopy, Down, Diverged bool
 	Obstacle                         string
+	Warnings                         []string
 }
 
 type copyRow struct {
@@ -145,6 +150,7 @@ func loadCopies(_ context.Context, r *ui.Request, s *ui.Subject) (any, error) {
 	data := details{
 		Name: v.Name(), Copies: ui.Paginate(r, copyRows(v)), Services: ui.ServiceLinks(v.GetServices()), Obstacle: obstacle(v),
 		Missing: len(volume.Missing(v.GetVolume())) > 0, HasCopy: len(v.GetHolders()) > 0, Down: down > 0, Diverged: all > 1,
+		Warnings: human.VolumeWarnings(v.VolumeView),
 	}
 	switch m := v.GetVolume().GetMove(); {
 	case volume.Moving(m):

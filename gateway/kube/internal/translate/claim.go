@@ -2,6 +2,7 @@ package translate
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -18,6 +19,7 @@ import (
 	"github.com/muster/muster/gateway/kube/internal/translate/podspec"
 	"github.com/muster/muster/gateway/kube/internal/translate/verdict"
 	"github.com/muster/muster/internal/kubename"
+	"github.com/muster/muster/internal/protection"
 	"github.com/muster/muster/proto/autoscale"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/pod"
@@ -44,6 +46,8 @@ func putClaim(p *planner, claim *corev1.PersistentVolumeClaim) *corev1.Persisten
 		p.report.Reject(path, "volumeName and storageClassName cannot be added to a claim: create a new claim")
 	case binding.IsStatic(old):
 		claim.Status, claim.Spec.StorageClassName = old.Status, old.Spec.StorageClassName
+		changed := protection.Changed(protection.Settings(old.Labels, old.Annotations), protection.Settings(claim.Labels, claim.Annotations))
+		p.report.Check(field.NewPath("metadata"), protection.Validate(binding.Placeholder(claim).GetSpec(), changed))
 	default:
 		declareClaim(p, claim, false)
 	}
@@ -61,6 +65,7 @@ func declareClaim(p *planner, claim *corev1.PersistentVolumeClaim, static bool) 
 		claim.Status.Phase = corev1.ClaimPending
 		v = binding.Placeholder(claim)
 	}
+	maps.Copy(v.GetSpec().GetLabels(), protection.Settings(claim.Labels, claim.Annotations))
 	p.declared().Volumes = append(p.declared().Volumes, v)
 }
 
@@ -96,6 +101,10 @@ func withoutClass(claim *corev1.PersistentVolumeClaim) *corev1.PersistentVolumeC
 func checkStatefulSet(set *appsv1.StatefulSet, r *verdict.Report) {
 	if len(set.Name) > maxStatefulSetName {
 		r.Errors = append(r.Errors, field.TooLong(field.NewPath("metadata", "name"), set.Name, maxStatefulSetName))
+	}
+	for i, template := range set.Spec.VolumeClaimTemplates { // a StatefulSet without pods creates no claim
+		_, err := protection.Parse(protection.Settings(template.Labels, template.Annotations))
+		r.Check(field.NewPath("spec", "volumeClaimTemplates").Index(i).Child("metadata"), err)
 	}
 }
 

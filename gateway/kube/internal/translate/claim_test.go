@@ -1,11 +1,13 @@
 package translate_test
 
 import (
+	"fmt"
 	"testing"
 
 	"github.com/muster/muster/gateway/kube/internal/kinds"
 	"github.com/muster/muster/gateway/kube/internal/kubetest"
 	"github.com/muster/muster/gateway/kube/internal/translate"
+	"github.com/muster/muster/internal/protection"
 )
 
 func TestRetentionPolicyWaitsForOtherUsersOfAClaim(t *testing.T) {
@@ -31,4 +33,17 @@ func TestOnlyTheClaimThatAVolumeNamesWaitsForIt(t *testing.T) {
 		podFields("volumes: [{name: tmp}], "+nginx("volumeMounts: [{name: tmp, mountPath: /tmp}, {name: data, mountPath: /data}]")))
 	kubetest.Match(t, "first claim", c.stored(kinds.PersistentVolumeClaims, "data-web-0"), "status: {phase: null}")
 	kubetest.Match(t, "second claim", c.stored(kinds.PersistentVolumeClaims, "data-web-1"), "status: {phase: Pending}")
+}
+
+func TestClaimsPassProtectionSettingsToTheirVolumes(t *testing.T) {
+	c := newCluster(t)
+	settings := func() string {
+		return fmt.Sprint(protection.Settings(c.last.Request.GetObjects().GetVolumes()[0].GetSpec().GetLabels()))
+	}
+	const metadata = "metadata: {name: data, labels: {muster.standby: w2}, annotations: {muster.backup: 0 3 * * *}}"
+	const want = "map[muster.backup:0 3 * * * muster.standby:w2]"
+	c.put(kubetest.Manifest(t, kinds.PersistentVolumeClaims, metadata))
+	kubetest.Equal(t, "claim", settings(), want)
+	c.apply(kinds.StatefulSets, "volumeClaimTemplates: [{"+metadata+", spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Gi}}}}]")
+	kubetest.Equal(t, "template", settings(), want)
 }

@@ -273,8 +273,9 @@ func (p partial) planClaim(want *clusterpb.DeclaredVolume) error {
 		return fmt.Errorf(`%s already exists and is not the storage that the claim requests: rename the claim, or run "muster volume rm %s": %w`,
 			k, k.name, errdefs.ErrFailedPrecondition)
 	case stack.Of(live.GetSpec()) != "" && !volume.SingleNode(live):
-		// A StatefulSet's pod created the volume before its claim existed. Leave the volume unchanged, because a policy
-		// cannot be added to an existing volume.
+		// A StatefulSet's pod created the volume before its claim existed. Change only its protection, because a
+		// policy cannot be added to an existing volume.
+		planProtection(p.planner, p.list(k, live, stack.Keep), live, want)
 		return nil
 	}
 	if volume.Availability(live) == volume.Pause && !state.HasDocument(p.before, p.write.GetStack(), kubename.Owner(want.GetSpec().GetLabels())) {

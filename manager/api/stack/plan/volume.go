@@ -2,18 +2,25 @@ package plan
 
 import (
 	"cmp"
+	"encoding/json"
 	"fmt"
+	"strings"
 
 	"github.com/containerd/errdefs"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/muster/muster/internal/kubename"
+	"github.com/muster/muster/internal/protection"
 	volumeapi "github.com/muster/muster/manager/api/volume"
+	"github.com/muster/muster/manager/internal/protect"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/fields"
 	"github.com/muster/muster/proto/pod"
 	raftpb "github.com/muster/muster/proto/raft/v1"
 	"github.com/muster/muster/proto/stack"
 	"github.com/muster/muster/proto/volume"
+	"github.com/muster/muster/raftstore/state"
 )
 
 // planVolume creates a volume or changes its labels and availability. Any other change would
@@ -24,12 +31,14 @@ func (p *planner) planVolume(want *clusterpb.DeclaredVolume) error {
 	v := volumeapi.Named(p.before, k.name)
 	o := p.list(k, v, stack.Keep)
 	if v == nil || v.GetRemoved() {
+		p.warnings = append(p.warnings, protect.Warnings(p.before, want.GetSpec())...)
 		o.Action, o.Object.Id = stack.Create, k.name
 		p.change.NewVolumes = append(p.change.NewVolumes, &raftpb.CreateVolume{Spec: want.GetSpec(), Policy: want.GetPolicy()})
 		return nil
 	}
 	if stack.Of(v.GetSpec()) == "" { // for example, a volume that was restored from a backup
 		p.warn("%s already exists and belongs to no stack: it is used as is", k)
+		planProtection(p, o, v, want)
 		return nil
 	}
 	if err := checkOwner(k, stack.Of(v.GetSpec()), p.request.GetStack()); err != nil {
@@ -41,14 +50,54 @@ func (p *planner) planVolume(want *clusterpb.DeclaredVolume) error {
 			k, fieldNames(differs), errdefs.ErrFailedPrecondition)
 	}
 	base := cmp.Or(find(p.base.GetObjects().GetVolumes(), volumeKey, k), live)
-	next := reconcile(p, o, mutableFields(base, v), mutableFields(live, v), mutableFields(want, v))
-	if o.Fields = fields.Diff(mutableFields(live, v), next); len(o.GetFields()) > 0 {
+	from, to, manual := mutableFields(base, v), mutableFields(want, v), manualSettings(p, v, want)
+	for _, s := range []*clusterpb.VolumeSpec{from.GetSpec(), to.GetSpec()} {
+		s.Labels = protection.Replace(s.GetLabels(), protection.Settings(s.GetLabels(), manual))
+	}
+	updateVolume(p, o, v, reconcile(p, o, from, mutableFields(live, v), to))
+	return nil
+}
+
+// manualSettings returns the backup and standby settings of v that neither the previous nor the new declaration has.
+// They are not drift, so that a deploy never ends the backups that a user has enabled with "volume update".
+func manualSettings(p *planner, v *clusterpb.Volume, want *clusterpb.DeclaredVolume) map[string]string {
+	base := find(p.base.GetObjects().GetVolumes(), volumeKey, volumeKey(want.GetSpec()))
+	manual := protection.Settings(v.GetSpec().GetLabels())
+	for label := range protection.Settings(base.GetSpec().GetLabels(), storedClaimSettings(p, want), want.GetSpec().GetLabels()) {
+		delete(manual, label)
+	}
+	return manual
+}
+
+// storedClaimSettings returns the settings of a volume's PersistentVolumeClaim before the write, if it has a claim.
+func storedClaimSettings(p *planner, v *clusterpb.DeclaredVolume) map[string]string {
+	resource, name, _ := strings.Cut(kubename.Owner(v.GetSpec().GetLabels()), "/")
+	stored, _ := state.Document(p.before, state.DocumentID(p.request.GetStack(), &clusterpb.Document{Resource: resource, Name: name}))
+	var claim struct {
+		Metadata struct{ Labels, Annotations map[string]string }
+	}
+	if json.Unmarshal(stored.GetContent(), &claim) != nil {
+		return nil
+	}
+	return protection.Settings(claim.Metadata.Labels, claim.Metadata.Annotations)
+}
+
+// planProtection applies only the backup and standby settings of a declaration.
+func planProtection(p *planner, o *controlpb.PlannedObject, v *clusterpb.Volume, want *clusterpb.DeclaredVolume) {
+	next := mutableFields(&clusterpb.DeclaredVolume{}, v)
+	next.Spec.Labels = protection.Replace(v.GetSpec().GetLabels(), protection.Settings(manualSettings(p, v, want), want.GetSpec().GetLabels()))
+	updateVolume(p, o, v, next)
+}
+
+// updateVolume gives v the mutable fields of next.
+func updateVolume(p *planner, o *controlpb.PlannedObject, v *clusterpb.Volume, next *clusterpb.DeclaredVolume) {
+	p.warnings = append(p.warnings, protect.Warnings(p.before, &clusterpb.VolumeSpec{Name: v.GetId(), Labels: next.GetSpec().GetLabels()})...)
+	if o.Fields = fields.Diff(mutableFields(&clusterpb.DeclaredVolume{Spec: v.GetSpec()}, v), next); len(o.GetFields()) > 0 {
 		o.Action = stack.Change
 		p.change.Volumes = append(p.change.Volumes, &raftpb.UpdateVolume{
-			Name: k.name, Version: v.GetVersion(), Labels: next.GetSpec().GetLabels(), Availability: next.GetPolicy().GetAvailability(),
+			Name: v.GetId(), Version: v.GetVersion(), Labels: next.GetSpec().GetLabels(), Availability: next.GetPolicy().GetAvailability(),
 		})
 	}
-	return nil
 }
 
 // mutableFields returns the mutable fields of volume v. If the declaration omits the availability, the volume keeps its

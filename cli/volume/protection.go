@@ -1,0 +1,56 @@
+package volume
+
+import (
+	"errors"
+
+	"github.com/spf13/cobra"
+
+	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/convert/flags"
+	"github.com/muster/muster/internal/protection"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	controlpb "github.com/muster/muster/proto/control/v1"
+)
+
+// unset is the flag value that removes a setting.
+const unset = "default"
+
+// protectionFlags defines the flags for backups, standbys and snapshots. Each flag adds a label, or appends its key to
+// remove.
+func protectionFlags(cmd *cobra.Command, add *map[string]string, remove *[]string) {
+	for _, f := range []struct{ name, kind, label, usage string }{
+		{"backup", "schedule", protection.BackupLabel, "back up to the destination of the cluster's backups: hourly, daily, weekly, a cron expression, or off"},
+		{"backup-keep", "rules", protection.KeepLabel, "backups to keep: a count, all, or a list such as daily=7,weekly=4 (default: the cluster schedule's --keep)"},
+		{"standby", "node", protection.StandbyLabel, "node that keeps a copy for a failover, or off"},
+		{"standby-interval", "duration", protection.IntervalLabel, "time between two refreshes of the standby (default 1m)"},
+		{"max-pause", "duration", protection.MaxPauseLabel, "longest time that a snapshot, backup or standby may freeze the writers (default 30s)"},
+	} {
+		kind := flags.Kind[string]{Name: f.kind, Parse: func(value string) (string, error) {
+			if value == unset {
+				return value, nil
+			}
+			return value, protection.Set(&clusterpb.VolumeProtection{}, f.label, value)
+		}}
+		flags.Var(cmd.Flags(), f.name, "", f.usage, kind, func(value string) {
+			if value != unset {
+				put(add)([2]string{f.label, value})
+				return
+			}
+			delete(*add, f.label)
+			*remove = append(*remove, f.label)
+		})
+	}
+	command.CompleteFlag(cmd, "backup", "hourly", "daily", "weekly", "monthly", protection.Off, unset)
+}
+
+// checkApplied warns about a volume's settings without effect. It fails if the leader took the written settings for
+// ordinary labels.
+func checkApplied(env *command.Env, v *controlpb.VolumeView, written map[string]string) error {
+	if v.GetProtection() == nil && protection.NeedsCluster(written) {
+		return errors.New(`the labels are stored, but the leader's version has no volume backups or standbys: run "muster swarm upgrade"`)
+	}
+	for _, problem := range v.GetProtection().GetProblems() {
+		env.Warn("volume " + name(v) + ": " + problem)
+	}
+	return nil
+}

@@ -1,0 +1,100 @@
+package human
+
+import (
+	"cmp"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/muster/muster/internal/protection"
+	controlpb "github.com/muster/muster/proto/control/v1"
+	"github.com/muster/muster/proto/volume"
+)
+
+// VolumeBackup returns the age of a volume's last backup: "2 hours ago". It returns "" if the volume has neither a backup
+// nor a backup setting.
+func VolumeBackup(v *controlpb.VolumeView, now time.Time) string {
+	age := Ago(v.GetBackup().GetLastSuccess().GetAt(), now)
+	switch scheduled := v.GetProtection().GetBackupSchedule() != ""; {
+	case scheduled && v.GetBackup().GetFailures() > 0:
+		return cmp.Or(age, "none") + " (failing)"
+	case scheduled:
+		return cmp.Or(age, "none yet")
+	case age != "":
+		return age + " (not scheduled)"
+	case v.GetProtection().GetBackupOff():
+		return protection.Off
+	}
+	return ""
+}
+
+// VolumeStandby returns the node and the age of a volume's standby: "w2, 40 seconds ago". It returns "" if there is none.
+func VolumeStandby(v *controlpb.VolumeView, now time.Time) string {
+	s := v.GetStandby()
+	node := cmp.Or(s.GetHostname(), v.GetProtection().GetStandby())
+	if node == "" {
+		return ""
+	}
+	status := node + ", " + cmp.Or(Ago(s.GetRound().GetCapturedAt(), now), "no copy yet")
+	if s.GetStale() {
+		status += " (stale)"
+	}
+	return status
+}
+
+// VolumeProtection returns the titles and values that describe a volume's backups and standby. Values may be empty.
+func VolumeProtection(v *controlpb.VolumeView, now time.Time) [][2]string {
+	var backups, interval, transfer, pause string
+	p := v.GetProtection()
+	if p.GetBackupSchedule() != "" {
+		backups = strings.TrimPrefix(p.GetBackupSchedule(), "@") + ", keep " + protection.FormatRetention(p.GetRetention())
+	}
+	if d := v.GetVolume().GetStandby().GetInterval(); d != nil || p.GetStandby() != "" {
+		interval = cmp.Or(d, p.GetStandbyInterval()).AsDuration().String()
+	}
+	switch r := v.GetStandby().GetRound(); {
+	case v.GetStandby().GetReceivedBytes() > 0:
+		transfer = "running, " + Memory(v.GetStandby().GetReceivedBytes()) + " received"
+	case r != nil:
+		transfer = fmt.Sprintf("%s received, writers paused for %s", Memory(r.GetReceivedBytes()), r.GetPause().AsDuration().Round(time.Millisecond))
+	}
+	if p.GetMaxPause() != nil {
+		pause = p.GetMaxPause().AsDuration().String()
+	}
+	return [][2]string{
+		{"Backups", backups},
+		{"Last backup", VolumeBackup(v, now)},
+		{"Standby", VolumeStandby(v, now)},
+		{"Standby interval", interval},
+		{"Standby round", transfer},
+		{"Max pause", pause},
+		{"Restore", volumeRestore(v, now)},
+	}
+}
+
+func volumeRestore(v *controlpb.VolumeView, now time.Time) string {
+	r := v.GetVolume().GetRestore()
+	if r == nil {
+		return ""
+	}
+	status := volume.Word(r.GetPhase())
+	if r.GetCapturedAt() != nil {
+		status += ", with the data of " + Ago(r.GetCapturedAt(), now)
+	}
+	if r.GetErr() != "" {
+		status += ": " + Printable(r.GetErr())
+	}
+	return status
+}
+
+// VolumeWarnings returns the reasons why a volume's backups or standby do not work.
+func VolumeWarnings(v *controlpb.VolumeView) (warnings []string) {
+	warnings = append(warnings, v.GetProtection().GetProblems()...)
+	if b := v.GetBackup(); b.GetFailures() > 0 {
+		warnings = append(warnings, "the last backup failed: "+Printable(b.GetLastFailure().GetErr()))
+	}
+	if problem := v.GetStandby().GetProblem(); problem != "" {
+		warnings = append(warnings, "the standby is not being refreshed: "+Printable(problem))
+	}
+	return warnings
+}

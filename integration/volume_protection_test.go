@@ -1,0 +1,97 @@
+package integration_test
+
+import (
+	"path/filepath"
+	"testing"
+
+	"github.com/containerd/errdefs"
+
+	"github.com/muster/muster/integration/cluster"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/format"
+	"github.com/muster/muster/worker/volumes"
+)
+
+func TestStandbySettingIsAuthorizedLikeAMove(t *testing.T) {
+	withData(t, 1, func(o volumeOperator) {
+		ctx, a := o.T().Context(), stackLabel("a")
+		ci, ops := connectUser(ctx, o.Cluster, "ci", "deployer,stack=a"), connectUser(ctx, o.Cluster, "ops", "operator,stack=a")
+		defer ci.Close()
+		defer ops.Close()
+		const standby, denied = ` labels{key:"muster.standby" value:"w2"}`, "permission to move"
+		mount := `task{containers{image:"redis" mounts{target:"/d" volume{volume{name:"a_{{.Task.Slot}}" ` + a + standby + `}}}}}`
+		for _, write := range []string{
+			`CreateVolume spec{name:"a_data" ` + a + standby + `}`,
+			`UpdateVolume name:"a_data" add_labels{key:"muster.standby.interval" value:"1s"}`,
+			`Apply stack:"a" objects{volumes{spec{name:"a_logs"` + standby + `}}}`,
+			`CreateService spec{name:"a_db" ` + a + ` replicated{} ` + mount + `}`,
+		} {
+			ci.expect(ctx, write, denied)
+			ops.expect(ctx, write, succeeds)
+		}
+		ci.expect(ctx, `UpdateVolume name:"a_data" remove_labels:"muster.standby"`, denied)
+		ci.expect(ctx, `UpdateVolume name:"a_data" add_labels{key:"muster.backup" value:"off"}`, succeeds)
+		ci.expect(ctx, `UpdateService service:"a_db" spec{name:"a_db" `+a+` replicated{replicas:1} `+mount+`}`, succeeds)
+		o.do("volume create b_data")
+		ops.expect(ctx, `UpdateVolume name:"b_data" add_labels{key:"muster.standby" value:"w2"}`, "!"+succeeds)
+	})
+}
+
+func TestProtectionNeedsTheFourthFormat(t *testing.T) {
+	withData(t, 1, func(o volumeOperator) {
+		o.StopGracefully(o.Nodes["m1"])
+		cluster.FoundedWithFormat(o.Nodes["m1"], format.Third)
+		o.Restart(o.Nodes["m1"])
+		o.runWithInput("m1", "", "volume create --standby w1 data", 1, "needs state format 4")
+		o.runWithInput("m1", "", "service create -d --mount source=data,target=/d,volume-label=muster.backup=daily redis", 1, "needs state format 4")
+		o.do("volume create --backup off data")
+	})
+}
+
+func TestClaimChangesOnlyItsOwnSettings(t *testing.T) {
+	withData(t, 1, func(o volumeOperator) {
+		socket := dialSocket(o.Cluster, o.Leader())
+		defer socket.Close()
+		put := func(annotations, labels string) {
+			socket.expect(o.T().Context(), kubeWrite("shop", `put{resource:"persistentvolumeclaims" name:"db" content:'{"metadata":{"annotations":{`+annotations+`}}}'} `+
+				`objects{volumes{policy{scope:SCOPE_SINGLE} spec{name:"shop_db" labels{key:"muster.kube.owner" value:"persistentvolumeclaims/db"} `+labels+`}}}`), succeeds)
+		}
+		const show = "volume inspect -f {{.Protection.Standby}}/{{.Protection.MaxPause}} shop_db"
+		put(`"muster.standby":"w2"`, `labels{key:"muster.standby" value:"w2"}`)
+		o.do("volume update --max-pause 5s shop_db")
+		o.runWithInput("m1", "", show, 0, "^w2/5s")
+		put("", "")
+		o.runWithInput("m1", "", show, 0, "^/5s")
+	})
+}
+
+func TestSettingsOfStandaloneVolumes(t *testing.T) {
+	withData(t, 1, func(o volumeOperator) {
+		create := func(node, standby string) {
+			o.offline(node, func(s *volumes.Store) {
+				local, v := volumes.Local{Store: s}, &clusterpb.VolumeSpec{Name: "data", Labels: map[string]string{"muster.standby": standby}}
+				if _, err := local.Ensure(o.T().Context(), v); !errdefs.IsFailedPrecondition(err) {
+					o.T().Fatalf("without a cluster: %v", err)
+				}
+				local.Resume(true)
+				_, err := local.Ensure(o.T().Context(), v)
+				o.must(err)
+			})
+		}
+		create("w1", "w9")
+		o.runWithInput("m1", "", "findings", 0, "there is no node w9")
+		create("w2", "w2")
+		o.runWithInput("m1", "", "volume inspect -f [{{.Protection.Standby}}]{{.Protection.Warnings}} data", 0, `^\[\].its copies have different values`)
+	})
+}
+
+func TestBackupCountsKubernetesSecrets(t *testing.T) {
+	withData(t, 1, func(o volumeOperator) {
+		socket, key := dialSocket(o.Cluster, o.Leader()), filepath.Join(o.T().TempDir(), "key")
+		defer socket.Close()
+		socket.expect(o.T().Context(), kubeWrite("shop", `put{resource:"secrets" name:"a"} put{resource:"secrets" name:"b"} put{resource:"configmaps" name:"c"} `+
+			`objects{files{spec{kind:FILE_KIND_SECRET name:"shop_env" OWNED} content:"x"}}`), succeeds)
+		o.do("swarm backup keygen "+key, "swarm backup -R "+key+".pub "+key+".age")
+		o.runWithInput("m1", "", "swarm backup inspect --pretty -i "+key+" "+key+".age", 0, `Secrets:\s+2\nConfigs:\s+1\n`)
+	})
+}

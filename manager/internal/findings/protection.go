@@ -1,0 +1,23 @@
+package findings
+
+import (
+	"strings"
+
+	"github.com/muster/muster/manager/why/judge"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	whypb "github.com/muster/muster/proto/why/v1"
+	"github.com/muster/muster/raftstore/state"
+)
+
+// protectionFindings reports the volumes with a backup or standby setting that has no effect.
+func protectionFindings(st *state.State) (found []*clusterpb.Finding) {
+	for name, p := range state.VolumeProtections(st) {
+		if len(p.GetProblems()) > 0 {
+			subject := &clusterpb.FindingSubject{Kind: clusterpb.FindingSubject_KIND_VOLUME, Id: name, Name: name}
+			f := judge.NewFinding(subject, whypb.Cause_CAUSE_VOLUME_PROTECTION_UNUSABLE, strings.Join(p.GetProblems(), "; "))
+			f.Remedy = strings.ReplaceAll(f.GetRemedy(), "VOLUME", name)
+			found = append(found, f)
+		}
+	}
+	return found
+}

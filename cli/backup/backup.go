@@ -25,7 +25,7 @@ func New(env *command.Env) *cobra.Command {
 		Use:   "backup [OPTIONS] FILE",
 		Short: "Back up the cluster state to an encrypted file",
 		Long: "Back up the cluster state, including its CA, keys and secrets, to FILE, or to standard output if FILE is -. " +
-			"The cluster keeps running, and the backup contains every acknowledged write. Images and volume data are not included. " +
+			"The cluster keeps running, and the backup contains every acknowledged write. Images and volume data are not included; the command lists those that have no scheduled backup. " +
 			"The backup is encrypted in the age format, to public keys or with a passphrase. The command prompts for a passphrase if no option specifies either.",
 		Args:              command.FileOrCommand("create", "help", "restore", "rm", "show", "status", "verify"),
 		ValidArgsFunction: completeFiles,
@@ -72,5 +72,6 @@ func (o *options) run(ctx context.Context, env *command.Env, name string) error 
 	if name != backupfile.Stdio {
 		fmt.Fprintf(env.Out, "Saved cluster %s at log index %d in %s.\n", command.Printable(m.ClusterID), m.Index, name)
 	}
+	warnUnprotected(env, m.Unprotected)
 	return nil
 }

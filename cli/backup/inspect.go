@@ -73,7 +73,9 @@ func writeManifest(w io.Writer, m backup.Manifest, now time.Time) {
 	field("Tasks", o.Tasks)
 	field("Networks", o.Networks)
 	field("Volumes", o.Volumes)
+	field("Volume data", "not in this file")
 	field("Secrets", o.Secrets)
 	field("Configs", o.Configs)
 	field("Users", o.Users)
+	writeUnprotected(w, m.Unprotected)
 }

@@ -59,6 +59,7 @@ func newRunCommand(env *command.Env) *cobra.Command {
 			}
 			return err
 		},
+		PostRun: func(cmd *cobra.Command, _ []string) { warnUnprotected(env, listUnprotected(cmd.Context(), env)) },
 	}
 }
 
@@ -89,6 +90,7 @@ func newSetCommand(env *command.Env) *cobra.Command {
 			}
 			return runSet(cmd.Context(), env, spec, detach)
 		},
+		PostRun: func(cmd *cobra.Command, _ []string) { warnUnprotected(env, listUnprotected(cmd.Context(), env)) },
 	}
 	fs := cmd.Flags()
 	recipients.AddFlags(fs)

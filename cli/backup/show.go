@@ -41,9 +41,12 @@ func runShow(ctx context.Context, env *command.Env, format string) error {
 	case c.GetBackups() == nil:
 		return errdefs.ErrNotFound.WithMessage(`there is no backup schedule: create one with "muster swarm backup schedule set"`)
 	case format != "":
-		return render.Inspect(env.Out, format, []any{reportOf(c, env.Now())})
+		r := reportOf(c, env.Now())
+		r.Unprotected = listUnprotected(ctx, env)
+		return render.Inspect(env.Out, format, []any{r})
 	}
 	writeSchedule(env.Out, c, env.Now())
+	writeUnprotected(env.Out, listUnprotected(ctx, env))
 	return nil
 }
 
@@ -57,8 +60,9 @@ type report struct {
 	LastSuccess, LastFailure        *attempt
 	Failures                        uint32
 	Overdue                         bool
-	NextAttempt                     time.Time `json:",omitzero"`
-	Warning                         string    `json:",omitempty"`
+	NextAttempt                     time.Time           `json:",omitzero"`
+	Warning                         string              `json:",omitempty"`
+	Unprotected                     *backup.Unprotected `json:",omitempty"`
 }
 
 type attempt struct {

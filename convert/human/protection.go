@@ -77,12 +77,9 @@ func volumeRestore(v *controlpb.VolumeView, now time.Time) string {
 	if r == nil {
 		return ""
 	}
-	status := volume.Word(r.GetPhase())
+	status := Printable(volume.DescribeRestore(r))
 	if r.GetCapturedAt() != nil {
-		status += ", with the data of " + Ago(r.GetCapturedAt(), now)
-	}
-	if r.GetErr() != "" {
-		status += ": " + Printable(r.GetErr())
+		status += " (data captured " + Ago(r.GetCapturedAt(), now) + ")"
 	}
 	return status
 }

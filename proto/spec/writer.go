@@ -34,6 +34,16 @@ func HasWritableStorage(t *clusterpb.TaskSpec) bool {
 	})
 }
 
+// WritableBinds returns the host paths of the bind mounts in which a task can store data. Templates are not expanded.
+func WritableBinds(t *clusterpb.TaskSpec) (paths []string) {
+	for _, m := range pod.Mounts(t) {
+		if m.GetBind() != nil && !m.GetReadOnly() && storageName(m) != "" {
+			paths = append(paths, path.Clean(m.GetBind().GetSource()))
+		}
+	}
+	return paths
+}
+
 // storageName names the source of a mount if it stores data that outlives a task, else "".
 func storageName(m *clusterpb.Mount) string {
 	if b := m.GetBind(); b != nil && !isHostInterface(path.Clean(b.GetSource())) {

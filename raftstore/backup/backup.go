@@ -35,6 +35,7 @@ func manifestOf(s *state.State, o Origin) archive.Manifest {
 	return archive.Manifest{
 		ClusterID: s.Cluster().GetId(), Index: s.Index, StateFormat: format.Of(s.Cluster()),
 		CreatedAt: o.Time.UTC(), Hostname: o.Hostname, MusterVersion: o.MusterVersion, Stale: o.Stale,
+		Unprotected: archive.UnprotectedOf(Unprotected(s)),
 		Objects: archive.Counts{
 			Nodes: count(s.Nodes()), Services: count(s.Services()), Tasks: count(s.Tasks()),
 			Networks: count(s.Networks()), Volumes: count(s.Volumes()), Stacks: count(state.Stacks(s)), Users: count(state.UsersOf(s).All()),

@@ -6,10 +6,10 @@ import (
 	"maps"
 	"slices"
 
-	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/muster/muster/internal/protection"
+	"github.com/muster/muster/internal/volumegroup"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/format"
 	"github.com/muster/muster/proto/lifecycle"
@@ -21,45 +21,73 @@ import (
 // VolumeProtections returns the effective policies by volume name. It omits the volumes to which no setting applies.
 // It scans all services, nodes and volumes.
 func VolumeProtections(s *State) map[string]*clusterpb.VolumeProtection {
-	return protections(s, func(string) bool { return true })
-}
-
-// VolumeProtection returns one entry of [VolumeProtections], or nil.
-func VolumeProtection(s *State, name string) *clusterpb.VolumeProtection {
-	return protections(s, func(other string) bool { return other == name })[name]
-}
-
-func protections(s *State, selected func(name string) bool) map[string]*clusterpb.VolumeProtection {
-	all, mounts := make(map[string]*clusterpb.VolumeProtection), mountSettings(s)
-	for name, copies := range volumeSpecs(s, selected) {
+	specs, settings, conflicts := make(map[string]*clusterpb.VolumeSpec), make(map[string]map[string]string), make(map[string][]string)
+	mounts, cluster := mountSettings(s), s.Cluster().GetBackups().GetSpec()
+	for name, copies := range volumeSpecs(s) {
 		record, _ := s.Volume(name)
-		settings, problems := mergeSettings(record, copies, mounts[name])
-		if record.GetRemoved() || len(settings)+len(problems) == 0 && !s.Cluster().GetBackups().GetSpec().GetVolumes() {
+		if record.GetRemoved() {
 			continue
 		}
-		v := record.GetSpec()
-		if !volume.IsExternal(v) && len(copies) > 0 { // a record may omit the options
-			v = copies[max(0, slices.IndexFunc(copies, func(c *clusterpb.VolumeSpec) bool { return !volume.IsExternal(c) }))]
+		if specs[name] = record.GetSpec(); len(copies) > 0 { // a record may omit the options
+			specs[name] = copies[max(0, slices.IndexFunc(copies, func(c *clusterpb.VolumeSpec) bool { return !volume.IsExternal(c) }))]
 		}
-		p := ResolveProtection(s, v, settings)
-		if p.Problems = append(p.Problems, problems...); len(settings) > 0 || proto.Size(p) > 0 {
-			all[name] = p
+		if merged, problems := mergeSettings(record, copies, mounts[name]); len(merged)+len(problems) > 0 || cluster.GetVolumes() {
+			settings[name], conflicts[name] = merged, problems
 		}
+	}
+	if cluster != nil && !cluster.GetVolumes() && len(settings) > 0 {
+		inheritBackups(s, specs, settings)
+	}
+	all := make(map[string]*clusterpb.VolumeProtection, len(settings))
+	for name := range settings {
+		p := ResolveProtection(s, specs[name], settings[name])
+		p.Problems = append(p.Problems, conflicts[name]...)
+		all[name] = p
 	}
 	return all
 }
 
-// volumeSpecs returns the specs that nodes report. It has an entry for each selected volume, even one without a copy.
-func volumeSpecs(s *State, selected func(name string) bool) map[string][]*clusterpb.VolumeSpec {
+// VolumeProtection returns one entry of [VolumeProtections], or nil.
+func VolumeProtection(s *State, name string) *clusterpb.VolumeProtection {
+	return VolumeProtections(s)[name]
+}
+
+// inheritBackups extends a volume's backup settings to the volumes that the same tasks write, because a database's
+// files are useless without its log.
+func inheritBackups(s *State, specs map[string]*clusterpb.VolumeSpec, settings map[string]map[string]string) {
+	groups := make(volumegroup.Groups)
+	for svc := range s.Services() {
+		if len(pod.Mounts(svc.GetSpec().GetTask())) < 2 {
+			continue
+		}
+		for t := range spec.NextTasks(svc, s.TasksOf(svc.GetId()), s.Nodes()) {
+			n, _ := s.Node(cmp.Or(t.GetNodeId(), t.GetSlotNodeId()))
+			groups.Join(slices.DeleteFunc(spec.WritableVolumes(t, n), func(name string) bool { return specs[name] == nil || volume.IsExternal(specs[name]) }))
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(settings)) {
+		inherited := maps.Clone(settings[name])
+		maps.DeleteFunc(inherited, func(key, _ string) bool { return key != protection.BackupLabel && key != protection.KeepLabel })
+		if schedule := inherited[protection.BackupLabel]; schedule == "" || schedule == protection.Off {
+			continue
+		}
+		for _, other := range groups[name] {
+			if settings[other][protection.BackupLabel] == "" {
+				settings[other] = protection.Settings(inherited, settings[other])
+			}
+		}
+	}
+}
+
+// volumeSpecs returns the specs that nodes report. It has an entry for each volume, even one without a copy.
+func volumeSpecs(s *State) map[string][]*clusterpb.VolumeSpec {
 	specs := make(map[string][]*clusterpb.VolumeSpec)
 	for v := range s.Volumes() {
-		if selected(v.GetId()) {
-			specs[v.GetId()] = nil
-		}
+		specs[v.GetId()] = nil
 	}
 	for n := range s.Nodes() {
 		for _, v := range n.GetVolumes() {
-			if name := v.GetSpec().GetName(); v.GetTransfer() == nil && selected(name) {
+			if name := v.GetSpec().GetName(); v.GetTransfer() == nil {
 				specs[name] = append(specs[name], v.GetSpec())
 			}
 		}

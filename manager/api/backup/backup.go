@@ -47,6 +47,11 @@ func (s *Server) CreateBackup(_ *backuppb.CreateBackupRequest, out backuppb.Back
 	return s.Taker.send(out, s.Store.State(), false)
 }
 
+// ListUnprotected returns the data that has no backup.
+func (s *Server) ListUnprotected(context.Context, *backuppb.ListUnprotectedRequest) (*backuppb.ListUnprotectedResponse, error) {
+	return backup.Unprotected(s.Store.State()), nil
+}
+
 // StaleServer implements StaleBackupService.
 type StaleServer struct {
 	backuppb.UnimplementedStaleBackupServiceServer

@@ -52,11 +52,11 @@ func loadList(ctx context.Context, r *ui.Request, _ *ui.Subject) (any, error) {
 	return ui.Search(r, rows), nil
 }
 
+// backupStatus is never good, because only the findings report whether a backup is late.
 func backupStatus(v catalog.Volume) ui.Status {
-	s := ui.Status{Text: human.VolumeBackup(v.VolumeView, time.Now()), Tone: ui.Good}
+	s := ui.Status{Text: human.VolumeBackup(v.VolumeView, time.Now()), Tone: ui.Idle}
 	switch {
 	case v.GetProtection().GetBackupSchedule() == "":
-		s.Tone = ui.Idle
 	case v.GetBackup().GetFailures() > 0:
 		s.Tone = ui.Bad
 	case v.GetBackup().GetLastSuccess() == nil:

@@ -1,0 +1,50 @@
+package backup
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"slices"
+
+	"github.com/containerd/errdefs"
+
+	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/cli/render"
+	"github.com/muster/muster/internal/errtext"
+	"github.com/muster/muster/proto/backup"
+	backuppb "github.com/muster/muster/proto/backup/v1"
+)
+
+// listUnprotected returns the data that has no backup. It returns nil if the user or the leader's version cannot list it.
+func listUnprotected(ctx context.Context, env *command.Env) *backup.Unprotected {
+	var r *backuppb.ListUnprotectedResponse
+	client, err := command.Client(env, backuppb.NewBackupServiceClient)()
+	if err == nil {
+		r, err = client.ListUnprotected(ctx, &backuppb.ListUnprotectedRequest{})
+	}
+	if err != nil && !errdefs.IsPermissionDenied(err) && !errdefs.IsNotImplemented(err) {
+		env.Warn("cannot list the unprotected data: " + errtext.Line(err))
+	}
+	return backup.UnprotectedOf(r)
+}
+
+// warnUnprotected prints a list, which may be nil.
+func warnUnprotected(env *command.Env, u *backup.Unprotected) {
+	if u == nil {
+		return
+	}
+	env.Warn("this data is not protected by a backup:")
+	for _, line := range u.Lines() {
+		fmt.Fprintln(env.Err, "  "+line)
+	}
+	if slices.ContainsFunc(u.Items, func(i backup.UnprotectedItem) bool { return i.Kind != "bind mount" }) {
+		fmt.Fprintln(env.Err, `"muster swarm backup schedule set --volumes" backs up volumes and images.`)
+	}
+}
+
+// writeUnprotected adds a list, which may be nil, to the fields of a detail view.
+func writeUnprotected(w io.Writer, u *backup.Unprotected) {
+	for _, line := range u.Lines() {
+		render.Fields(w)("Unprotected", line)
+	}
+}

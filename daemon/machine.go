@@ -93,6 +93,7 @@ func (r *runtime) newExecutor(tasks executor.Network, logs *logship.Shipper) (*c
 		Images:       r.images,
 		Files:        r.files,
 		Volumes:      r.volumes,
+		Gate:         &r.gate,
 		Logs:         logs,
 		Devices:      r.cfg.catalog(),
 		Crun:         r.crun,

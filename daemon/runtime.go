@@ -23,6 +23,7 @@ import (
 	"github.com/muster/muster/internal/apparmor"
 	"github.com/muster/muster/internal/crun"
 	"github.com/muster/muster/internal/diskwatch"
+	"github.com/muster/muster/internal/freeze"
 	"github.com/muster/muster/internal/nodeevents"
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
 	"github.com/muster/muster/standalone"
@@ -61,6 +62,8 @@ type runtime struct {
 	images       *images.Store
 	imageService imageservice.Server
 	volumes      *volumes.Store
+	gate         freeze.Gate
+	freezer      *freeze.Freezer
 	files        *files.Store
 	builder      *builder.Service
 	diskWatch    *diskwatch.Watch
@@ -188,6 +191,7 @@ func (r *runtime) run(ctx context.Context) error {
 	last, stop := context.WithCancel(context.WithoutCancel(ctx))
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error { return r.runContainerd(last) })
+	go r.freezer.RunAbandonedHooks(ctx)
 	g.Go(func() error { return r.logs.Run(ctx) })
 	g.Go(func() error { return r.host.Run(ctx) })
 	g.Go(func() error { return r.diskWatch.Run(ctx) })

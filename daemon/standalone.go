@@ -7,8 +7,10 @@ import (
 	"github.com/muster/muster/daemon/internal/imageservice"
 	"github.com/muster/muster/daemon/node"
 	"github.com/muster/muster/ingress"
+	"github.com/muster/muster/internal/freeze"
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
 	"github.com/muster/muster/standalone"
+	"github.com/muster/muster/worker/executor/containerd"
 )
 
 // sandboxDir holds the network namespaces of standalone containers. It is separate from netnsDir, where the data
@@ -21,6 +23,11 @@ func (r *runtime) initStandalone(ctx context.Context) (err error) {
 	if r.executor, err = r.newExecutor(nil, r.logs); err != nil {
 		return err
 	}
+	r.freezer = &freeze.Freezer{
+		Runtime: containerd.Freezable(r.executor), Gate: &r.gate, Dir: filepath.Join(r.cfg.RunDir, "freeze"), Log: r.log.With("part", "freezer"),
+	}
+	r.freezer.ThawAbandoned()
+	r.volumes.Freezer = r.freezer
 	r.standalone, err = standalone.New(ctx, standalone.Config{
 		NodeName:      r.cfg.Name,
 		StateDir:      r.cfg.StateDir,

@@ -7,11 +7,12 @@ import (
 
 	"github.com/muster/muster/daemon"
 	"github.com/muster/muster/internal/crun"
+	"github.com/muster/muster/internal/freeze"
 )
 
 func daemonCommands() []*cobra.Command {
 	return []*cobra.Command{
 		daemon.NewCommand(version), daemon.NewLoggerCommand(), daemon.NewResolverCommand(), daemon.NewWireguardCommand(), daemon.NewProxyCommand(),
-		crun.NewProbeCommand(),
+		crun.NewProbeCommand(), freeze.NewGuardCommand(),
 	}
 }

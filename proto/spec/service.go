@@ -9,6 +9,7 @@ import (
 	"github.com/containerd/errdefs"
 
 	"github.com/muster/muster/internal/lazyregexp"
+	"github.com/muster/muster/internal/snapshothook"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/constraint"
 	"github.com/muster/muster/proto/image"
@@ -49,6 +50,7 @@ func ValidateService(s *clusterpb.ServiceSpec) error {
 	for _, check := range []error{
 		validateStrings(s),
 		validateLabels("service", s.GetLabels()),
+		snapshothook.RejectOnService(s.GetLabels()),
 		validatePod(s.GetTask()),
 		validateTemplates(s),
 		validateAttachments(s),
@@ -107,6 +109,7 @@ func validateContainer(c *clusterpb.ContainerSpec) error {
 	}
 	for _, check := range []error{
 		validateLabels("container", c.GetLabels()), validateRuntimeSettings(c), validateChecks(c), validateFiles(c.GetFiles()),
+		snapshothook.Validate(c.GetLabels()),
 	} {
 		if check != nil {
 			return check

@@ -17,6 +17,7 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 
+	"github.com/muster/muster/internal/freeze"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/spec"
 )
@@ -44,6 +45,8 @@ type Checker struct {
 	Dial func(ctx context.Context, network, addr string) (net.Conn, error)
 	// FollowRedirects follows HTTP redirects to the same address, as the kubelet does.
 	FollowRedirects bool
+	// Freezes measures the time for which snapshots freeze the task. It may be nil.
+	Freezes freeze.Meter
 
 	// anyStatus accepts every HTTP response.
 	anyStatus bool
@@ -54,11 +57,15 @@ type Checker struct {
 func (c *Checker) Run(ctx context.Context, t *Tracker, changed func(*Tracker)) {
 	timer := time.NewTimer(t.Wait(time.Now()))
 	defer timer.Stop()
+	start, frozen := t.start, freeze.Stopwatch(c.Freezes, c.TaskID)
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case <-timer.C:
+		}
+		if t.state == clusterpb.HealthStatus_STATE_STARTING {
+			t.start = start.Add(frozen()) // a freeze does not use up the start period
 		}
 		r, ok := c.runOnce(ctx)
 		if ctx.Err() != nil {
@@ -78,10 +85,11 @@ func (c *Checker) Run(ctx context.Context, t *Tracker, changed func(*Tracker)) {
 }
 
 // runOnce performs one check within its timeout. ok is false if the runtime was unavailable, because a runtime outage
-// does not reflect the task's health.
+// does not reflect the task's health. Nor does a failure during a freeze.
 func (c *Checker) runOnce(ctx context.Context) (r Result, ok bool) {
 	timeout := c.Check.GetTimeout().AsDuration()
-	ctx, cancel := context.WithTimeout(ctx, timeout)
+	frozen := freeze.Stopwatch(c.Freezes, c.TaskID)
+	ctx, cancel := freeze.WithTimeout(ctx, c.Freezes, c.TaskID, timeout)
 	defer cancel()
 	r.Start = time.Now()
 	code, output, err := c.perform(ctx)
@@ -94,6 +102,8 @@ func (c *Checker) runOnce(ctx context.Context) (r Result, ok bool) {
 		r.Output = output
 	case ctx.Err() != nil:
 		r.ExitCode, r.Output = unknown, fmt.Sprintf("health check exceeded timeout (%v)", timeout)
+	case frozen() > 0:
+		return r, false // the command may have a timeout of its own
 	case err != nil:
 		r.ExitCode, r.Output = unknown, err.Error()
 	default:

@@ -166,7 +166,7 @@ func newChecker(run executor.Executor, t *clusterpb.Task, i int, check *clusterp
 		Exec: func(ctx context.Context, id string, argv []string) (int32, string, error) {
 			return execCheck(ctx, run, id, argv)
 		},
-		FollowRedirects: pod.IsKubernetes(t.GetSpec()),
+		FollowRedirects: pod.IsKubernetes(t.GetSpec()), Freezes: freezesOf(run),
 	}
 	if host := check.GetHost(); host != "" {
 		// Connect from the container, so that the check reaches nothing that the task cannot reach.

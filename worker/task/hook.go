@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/muster/muster/internal/freeze"
 	"github.com/muster/muster/internal/text"
 	"github.com/muster/muster/internal/wait"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -82,17 +83,17 @@ func preStop(ctx context.Context, c *Controller, t *clusterpb.Task, i int) (grac
 	if container.GetPreStop() == nil || grace == 0 || p.gone() || pod.StatusAt(c.Snapshot().Status, i).GetState() == pod.Waiting {
 		return grace
 	}
-	deadline := time.Now().Add(grace)
+	deadline, frozen := time.Now().Add(grace), freeze.Stopwatch(freezesOf(p.exec), p.id)
 	alive, stop := cancelOnClose(ctx, p.done)
 	defer stop()
 	inTime, release := cancelOnClose(alive, c.overdue)
 	defer release()
-	limited, cancel := context.WithDeadline(inTime, deadline)
+	limited, cancel := freeze.WithTimeout(inTime, freezesOf(p.exec), p.id, grace)
 	defer cancel()
 	if err := runHook(limited, c.cfg.Executor, t, i, container.GetPreStop()); err != nil && alive.Err() == nil {
 		c.log.Warn("pre-stop hook failed", "container", pod.ContainerName(container), "err", text.Clean(err.Error(), briefOutput))
 	}
-	return max(time.Until(deadline), spec.GraceAfterHook)
+	return max(time.Until(deadline)+frozen(), spec.GraceAfterHook)
 }
 
 // runHook runs a hook of container i. The hook may be nil.

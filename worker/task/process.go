@@ -9,6 +9,7 @@ import (
 
 	"github.com/containerd/errdefs"
 
+	"github.com/muster/muster/internal/freeze"
 	"github.com/muster/muster/internal/wait"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/pod"
@@ -89,17 +90,22 @@ func (p *process) join() { p.wg.Wait() }
 // errGone is the cause when a process is gone and left no exit status.
 var errGone = errors.New("the process is gone and left no exit status: its shim was killed, or the host rebooted")
 
-// waitFor waits up to d for the process to exit.
+// waitFor waits up to d for the process to exit. Time for which a snapshot freezes the process does not count.
 func (p *process) waitFor(ctx context.Context, d time.Duration) (ended bool) {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
+	ctx, cancel := freeze.WithTimeout(ctx, freezesOf(p.exec), p.id, d)
+	defer cancel()
 	select {
 	case <-p.done:
 		return true
-	case <-timer.C:
 	case <-ctx.Done():
 	}
 	return false
+}
+
+// freezesOf returns nil if snapshots do not freeze an executor's containers.
+func freezesOf(run executor.Executor) freeze.Meter {
+	m, _ := run.(freeze.Meter)
+	return m
 }
 
 // gone reports whether the process is known to have exited.

@@ -7,6 +7,7 @@ import (
 	"net/netip"
 	"syscall"
 
+	"github.com/muster/muster/internal/freeze"
 	"github.com/muster/muster/internal/nodeevents"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	standalonepb "github.com/muster/muster/proto/standalone/v1"
@@ -37,6 +38,7 @@ type Config struct {
 // Runtime runs containers. [containerd.Standalone] implements it and documents its methods.
 type Runtime interface {
 	executor.Freezer
+	freeze.Meter
 	Image(ctx context.Context, name, platform string) (*images.Image, error)
 	CheckLimits(ctx context.Context, spec *standalonepb.Spec) (warnings []string)
 	Create(ctx context.Context, c containerd.Container) error

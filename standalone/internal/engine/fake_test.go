@@ -166,6 +166,7 @@ func (r fakeRuntime) Update(context.Context, containerd.Container) error {
 }
 func (fakeRuntime) WriteFiles(containerd.Container) error                    { return nil }
 func (fakeRuntime) CheckLimits(context.Context, *standalonepb.Spec) []string { return nil }
+func (fakeRuntime) FrozenFor(string) time.Duration                           { return 0 }
 func (fakeRuntime) Adopt(string, *standalonepb.Runtime)                      {}
 func (fakeRuntime) RemoveLogs(func(string) bool) error                       { return nil }
 

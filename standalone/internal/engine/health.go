@@ -33,7 +33,7 @@ func startChecks(ctx context.Context, c *container) {
 	if check == nil || s.GetState() != running {
 		return
 	}
-	checker := health.Checker{TaskID: c.id, Check: check, Exec: c.e.cfg.Runtime.Exec}
+	checker := health.Checker{TaskID: c.id, Check: check, Exec: c.e.cfg.Runtime.Exec, Freezes: c.e.cfg.Runtime}
 	for _, e := range s.GetNetwork().GetEndpoints() {
 		checker.Addresses = append(checker.Addresses, addresses(e)...)
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/containerd/errdefs"
 
+	"github.com/muster/muster/internal/freeze"
 	"github.com/muster/muster/proto/event"
 	"github.com/muster/muster/proto/pod"
 	"github.com/muster/muster/proto/spec"
@@ -127,7 +128,7 @@ func awaitStopped(ctx context.Context, c *container, v *version, timeout time.Du
 	grace := ctx
 	if timeout >= 0 {
 		var cancel context.CancelFunc
-		grace, cancel = context.WithTimeout(ctx, timeout)
+		grace, cancel = freeze.WithTimeout(ctx, c.e.cfg.Runtime, c.id, timeout)
 		defer cancel()
 	}
 	if _, err := v.await(grace, isExit); err != nil {

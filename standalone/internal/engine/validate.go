@@ -10,6 +10,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/muster/muster/internal/snapshothook"
 	"github.com/muster/muster/internal/text"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/network"
@@ -72,7 +73,7 @@ func asService(s *standalonepb.Spec) *clusterpb.ServiceSpec {
 	main := pod.Main(t)
 	// Skip the fields for which Docker accepts more than a service does: image IDs, unset variables, any label, an
 	// unlimited grace period, and "{{" as text.
-	main.Image, main.Env, main.Labels, main.StopGracePeriod = "image", nil, nil, nil
+	main.Image, main.Env, main.Labels, main.StopGracePeriod = "image", nil, snapshothook.Select(main.GetLabels()), nil
 	for _, m := range main.GetMounts() {
 		if v := m.GetVolume().GetVolume(); v != nil {
 			v.Labels = nil

@@ -32,7 +32,7 @@ func (x *Executor) Exec(ctx context.Context, taskID string, argv []string) (int3
 	if err != nil {
 		return -1, "", err
 	}
-	return awaitCheck(ctx, x, taskID, spec)
+	return awaitCheck(ctx, x, taskID, spec, &boundedBuffer{})
 }
 
 // RunHook implements executor.HookRunner.
@@ -44,13 +44,13 @@ func (x *Executor) RunHook(ctx context.Context, taskID string, c *clusterpb.Hook
 	if err != nil {
 		return -1, "", err
 	}
-	return awaitCheck(ctx, x, taskID, spec)
+	return awaitCheck(ctx, x, taskID, spec, &boundedBuffer{})
 }
 
 // awaitCheck calls runCheck, and returns at most endTimeout after ctx is done.
-func awaitCheck(ctx context.Context, x *Executor, taskID string, spec *specs.Process) (int32, string, error) {
+func awaitCheck(ctx context.Context, x *Executor, taskID string, spec *specs.Process, out *boundedBuffer) (int32, string, error) {
 	done := make(chan outcome, 1)
-	go func() { done <- runCheck(ctx, x, taskID, spec) }()
+	go func() { done <- runCheck(ctx, x, taskID, spec, out) }()
 	select {
 	case o := <-done:
 		return o.code, o.output, o.err
@@ -74,7 +74,7 @@ type outcome struct {
 func failed(err error) outcome { return outcome{code: -1, err: err} }
 
 // runCheck runs the process until it exits or ctx is done, then deletes it.
-func runCheck(ctx context.Context, x *Executor, taskID string, spec *specs.Process) outcome {
+func runCheck(ctx context.Context, x *Executor, taskID string, spec *specs.Process, out *boundedBuffer) outcome {
 	c, err := x.cfg.Client.LoadContainer(ctx, taskID)
 	if err != nil {
 		return failed(fmt.Errorf("find the container: %w", err))
@@ -83,7 +83,6 @@ func runCheck(ctx context.Context, x *Executor, taskID string, spec *specs.Proce
 	if err != nil {
 		return failed(fmt.Errorf("find the process: %w", err))
 	}
-	out := &boundedBuffer{}
 	detached, cancel := detachedContext(ctx)
 	defer cancel()
 	p, err := task.Exec(detached, id.New(), spec,
@@ -91,7 +90,7 @@ func runCheck(ctx context.Context, x *Executor, taskID string, spec *specs.Proce
 	if err != nil {
 		return failed(fmt.Errorf("create process: %w", shortenError(err)))
 	}
-	code, err := startAndWait(ctx, p)
+	code, err := startAndWait(ctx, x, taskID, p)
 	if err == nil {
 		awaitOutput(ctx, p)
 	}
@@ -146,7 +145,7 @@ func (x *Executor) execSpec(ctx context.Context, taskID string, argv []string) (
 
 // startAndWait starts the process and waits for it to exit. It subscribes to the exit first, because
 // the process may exit before Start returns.
-func startAndWait(ctx context.Context, p client.Process) (int32, error) {
+func startAndWait(ctx context.Context, x *Executor, taskID string, p client.Process) (int32, error) {
 	// Wait without ctx's deadline. containerd would enforce the deadline too, and end the wait just before
 	// ctx expires. The timeout would then be mistaken for a normal exit.
 	waiting, stop := context.WithCancel(context.WithoutCancel(ctx))
@@ -158,9 +157,15 @@ func startAndWait(ctx context.Context, p client.Process) (int32, error) {
 	if ctx.Err() != nil {
 		return -1, context.Cause(ctx)
 	}
+	leave, err := x.cfg.Gate.Enter(ctx, taskID)
+	if err != nil {
+		return -1, err
+	}
 	detached, cancel := detachedContext(ctx)
 	defer cancel()
-	if err := p.Start(detached); err != nil {
+	err = p.Start(detached)
+	leave()
+	if err != nil {
 		return -1, fmt.Errorf("start process: %w", shortenError(err))
 	}
 	select {
@@ -223,15 +228,21 @@ func deleteExec(ctx context.Context, p client.Process, log *slog.Logger) {
 	}
 }
 
-// boundedBuffer keeps the first bytes and drops the rest.
+// boundedBuffer keeps the first bytes, or the last bytes if tail is set, and drops the rest.
 type boundedBuffer struct {
-	mu  sync.Mutex
-	buf []byte
+	tail bool
+	mu   sync.Mutex
+	buf  []byte
 }
 
 func (b *boundedBuffer) Write(p []byte) (int, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
+	if b.tail {
+		b.buf = append(b.buf, p...)
+		b.buf = b.buf[max(0, len(b.buf)-maxOutput):]
+		return len(p), nil
+	}
 	remaining := maxOutput - len(b.buf)
 	b.buf = append(b.buf, p[:min(remaining, len(p))]...)
 	return len(p), nil

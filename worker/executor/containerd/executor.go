@@ -22,6 +22,7 @@ import (
 
 	"github.com/muster/muster/internal/cgroup"
 	"github.com/muster/muster/internal/crun"
+	"github.com/muster/muster/internal/freeze"
 	"github.com/muster/muster/internal/keylock"
 	"github.com/muster/muster/proto/id"
 	"github.com/muster/muster/proto/pod"
@@ -89,6 +90,8 @@ type Config struct {
 	Files *files.Store
 	// Volumes stores data that outlives tasks.
 	Volumes *volumes.Store
+	// Gate delays operations on containers that are frozen for a snapshot. A node's executors share it. It may be nil.
+	Gate *freeze.Gate
 	// Logs runs the log drivers.
 	Logs *logship.Shipper
 	// Devices is the catalog of CDI devices.
@@ -143,6 +146,9 @@ func New(cfg Config) (*Executor, error) {
 	if cfg.Log == nil {
 		cfg.Log = slog.New(slog.DiscardHandler)
 	}
+	if cfg.Gate == nil {
+		cfg.Gate = &freeze.Gate{}
+	}
 	if cfg.Standalone {
 		cfg.Network = noNetwork{}
 	}
@@ -196,7 +202,9 @@ func (x *Executor) inNamespace(ctx context.Context) context.Context {
 
 func (x *Executor) containers() containers.Store { return x.cfg.Client.ContainerService() }
 
-func (x *Executor) tasks() tasks.TasksClient { return x.cfg.Client.TaskService() }
+func (x *Executor) tasks() tasks.TasksClient {
+	return gatedTasks{x.cfg.Client.TaskService(), x.cfg.Gate}
+}
 
 func (x *Executor) snapshots() snapshots.Snapshotter {
 	return x.cfg.Client.SnapshotService(x.cfg.Snapshotter)

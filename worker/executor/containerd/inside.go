@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"os"
 	"path/filepath"
 	"syscall"
 
@@ -212,7 +211,7 @@ func (in containerAccess) Freeze(ctx context.Context, id string) error {
 func (in containerAccess) Thaw(ctx context.Context, id string) error {
 	p, err := in.x.process(ctx, id)
 	if errdefs.IsNotFound(err) {
-		return in.thawOrphan(id)
+		return in.thawOrphan(ctx, id)
 	}
 	if err == nil && p.GetStatus() == taskpb.Status_PAUSED {
 		_, err = in.x.tasks().Resume(ctx, &tasks.ResumeTaskRequest{ContainerID: id})
@@ -222,13 +221,11 @@ func (in containerAccess) Thaw(ctx context.Context, id string) error {
 
 // thawOrphan thaws a container that containerd has lost track of. With cgroups v1, a frozen
 // container cannot even be killed.
-func (in containerAccess) thawOrphan(id string) error {
-	path, thawed := filepath.Join(in.x.host.cgroups, "freezer", in.x.cgroup(id), "freezer.state"), "THAWED"
-	if in.x.host.Unified {
-		path, thawed = filepath.Join(in.x.host.cgroups, in.x.cgroup(id), "cgroup.freeze"), "0"
+func (in containerAccess) thawOrphan(ctx context.Context, id string) error {
+	leave, err := in.x.cfg.Gate.Enter(ctx, id)
+	if err != nil {
+		return err
 	}
-	if !exists(path) {
-		return nil
-	}
-	return os.WriteFile(path, []byte(thawed), 0)
+	defer leave()
+	return in.x.freezer(id).Thaw()
 }

@@ -74,6 +74,7 @@ func (x *Executor) Release(ctx context.Context, taskID string) error {
 	if err := os.RemoveAll(x.taskDir(taskID)); err != nil {
 		return fmt.Errorf("remove files of the container: %w", err)
 	}
+	x.cfg.Gate.Delete(taskID)
 	return nil
 }
 

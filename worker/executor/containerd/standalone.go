@@ -17,6 +17,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/muster/muster/internal/crun"
+	"github.com/muster/muster/internal/snapshothook"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/pod"
 	standalonepb "github.com/muster/muster/proto/standalone/v1"
@@ -112,7 +113,8 @@ func (s *Standalone) Create(ctx context.Context, c Container) error {
 	if err != nil {
 		return err
 	}
-	record := containers.Container{ID: id, Image: c.Image.Name, Labels: map[string]string{standaloneLabel: "true", nodeLabel: x.cfg.NodeName}}
+	record := containers.Container{ID: id, Image: c.Image.Name, Labels: snapshothook.Select(labels)}
+	record.Labels[standaloneLabel], record.Labels[nodeLabel] = "true", x.cfg.NodeName
 	// The full OCI spec is stored on each start. This initial spec has only the fields needed to access the container's
 	// files.
 	return x.createRecord(ctx, record, &specs.Spec{

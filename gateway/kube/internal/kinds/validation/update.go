@@ -1,6 +1,7 @@
 package validation
 
 import (
+	"maps"
 	"slices"
 
 	appsv1 "k8s.io/api/apps/v1"
@@ -11,6 +12,8 @@ import (
 	"k8s.io/apimachinery/pkg/api/equality"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/validation/field"
+
+	"github.com/muster/muster/internal/snapshothook"
 )
 
 const frozen = "field is immutable when `immutable` is set"
@@ -21,6 +24,8 @@ func changes(r *report, obj, old metav1.Object) {
 	switch o := obj.(type) {
 	case *corev1.Pod:
 		podChanges(r, spec, o.Spec.DeepCopy(), &like(o, old).Spec)
+		r.forbidIf(!maps.Equal(snapshothook.Select(o.Annotations), snapshothook.Select(old.GetAnnotations())), field.NewPath("metadata", "annotations"),
+			"pod updates may not change `"+snapshothook.Prefix+"*`: change the workload's template, or recreate the pod")
 	case *corev1.Service:
 		now, was := o.Spec.ClusterIP, like(o, old).Spec.ClusterIP
 		invalidIf(r, now != "" && was != "" && now != was, spec.Child("clusterIPs").Index(0), o.Spec.ClusterIPs, "may not change once set")

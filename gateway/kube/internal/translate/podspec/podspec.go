@@ -92,6 +92,7 @@ func Translate(w Workload, set *objects.Set, r *verdict.Report) Pod {
 	b.addAccount(t)
 	b.security.addPodSecurity(t)
 	b.addContainers(t)
+	b.checkHookContainer()
 	return b.out
 }
 
@@ -140,6 +141,7 @@ func (b *builder) container(c *corev1.Container, role clusterpb.ContainerSpec_Ro
 	b.security.addSecurity(out, c, path.Child("securityContext"))
 	b.addEnv(out, c, path)
 	b.addMounts(out, c, path)
+	out.Labels = b.snapshotLabels(c)
 	out.TerminationLog = terminationLog(c)
 	if role != clusterpb.ContainerSpec_ROLE_INIT {
 		probeBuilder{b.report}.addProbes(out, c, path)

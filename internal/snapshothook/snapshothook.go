@@ -1,0 +1,112 @@
+// Package snapshothook parses the container labels that control a snapshot of the container's volumes.
+package snapshothook
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/containerd/errdefs"
+)
+
+// The labels.
+const (
+	Prefix       = "muster.snapshot."
+	PreLabel     = Prefix + "pre"
+	PostLabel    = Prefix + "post"
+	TimeoutLabel = Prefix + "timeout"
+	FreezeLabel  = Prefix + "freeze"
+)
+
+const (
+	defaultTimeout = 10 * time.Minute
+	// maxValue keeps a hook below containerd's size limit for a label, in bytes.
+	maxValue = 4000
+)
+
+// Settings are the parsed labels of one container.
+type Settings struct {
+	// Pre and Post are command lines, or nil.
+	Pre, Post []string
+	// Timeout limits each of the commands.
+	Timeout time.Duration
+	Freeze  bool
+}
+
+// Select returns the labels that have Prefix. The result is never nil.
+func Select(labels map[string]string) map[string]string {
+	selected := make(map[string]string)
+	for key, value := range labels {
+		if strings.HasPrefix(key, Prefix) {
+			selected[key] = value
+		}
+	}
+	return selected
+}
+
+// Parse returns InvalidArgument for an invalid value, and for an unknown label that has Prefix.
+func Parse(labels map[string]string) (Settings, error) {
+	s := Settings{Timeout: defaultTimeout, Freeze: true}
+	for _, key := range slices.Sorted(maps.Keys(Select(labels))) {
+		if err := s.set(key, labels[key]); err != nil {
+			return Settings{}, fmt.Errorf("label %.100q: %w: %w", key+"="+labels[key], err, errdefs.ErrInvalidArgument)
+		}
+	}
+	return s, nil
+}
+
+// Validate returns the error of [Parse].
+func Validate(labels map[string]string) error {
+	_, err := Parse(labels)
+	return err
+}
+
+// RejectOnService returns InvalidArgument if a service's own labels have Prefix, because they do not reach its containers.
+func RejectOnService(labels map[string]string) error {
+	if len(Select(labels)) == 0 {
+		return nil
+	}
+	return fmt.Errorf("%s* are container labels: use --container-label, or labels instead of deploy.labels: %w", Prefix, errdefs.ErrInvalidArgument)
+}
+
+func (s *Settings) set(key, value string) (err error) {
+	if len(value) > maxValue {
+		return fmt.Errorf("use at most %d bytes", maxValue)
+	}
+	switch key {
+	case PreLabel:
+		s.Pre, err = parseCommand(value)
+	case PostLabel:
+		s.Post, err = parseCommand(value)
+	case TimeoutLabel:
+		if s.Timeout, err = time.ParseDuration(value); err != nil || s.Timeout <= 0 {
+			return errors.New("use a positive duration, such as 30s")
+		}
+	case FreezeLabel:
+		if value != "true" && value != "false" {
+			return errors.New("use true or false")
+		}
+		s.Freeze = value == "true"
+	default:
+		return fmt.Errorf("use %s, %s, %s or %s on a container", PreLabel, PostLabel, TimeoutLabel, FreezeLabel)
+	}
+	return err
+}
+
+// parseCommand follows a Dockerfile's RUN: a JSON array of strings is run directly, and any other text by a shell. An
+// empty value overrides an image's hook.
+func parseCommand(value string) (argv []string, err error) {
+	switch value = strings.TrimSpace(value); {
+	case value == "":
+		return nil, nil
+	case value[0] != '[' || json.Unmarshal([]byte(value), &argv) != nil:
+		return []string{"/bin/sh", "-c", value}, nil
+	case len(argv) == 0 || argv[0] == "":
+		return nil, errors.New("the array must start with a program")
+	}
+	return argv, nil
+}

@@ -33,6 +33,7 @@ import (
 	"github.com/muster/muster/manager/internal/notify"
 	"github.com/muster/muster/manager/internal/routes"
 	"github.com/muster/muster/manager/internal/tokens"
+	"github.com/muster/muster/manager/internal/volumebackups"
 	"github.com/muster/muster/manager/logbroker"
 	"github.com/muster/muster/manager/login"
 	"github.com/muster/muster/manager/membership"
@@ -94,16 +95,17 @@ type Config struct {
 
 // Manager is the control plane of one node.
 type Manager struct {
-	cfg        Config
-	dispatcher *dispatcher.Server
-	broker     *logbroker.Broker
-	autoscaler *autoscale.Autoscaler
-	backups    *backups.Scheduler
-	findings   *findings.Server
-	notifier   *notify.Notifier
-	roles      *membership.Reconciler
-	inside     *forward.Inside // the leader-only services
-	director   director
+	cfg           Config
+	dispatcher    *dispatcher.Server
+	broker        *logbroker.Broker
+	autoscaler    *autoscale.Autoscaler
+	backups       *backups.Scheduler
+	volumeBackups *volumebackups.Scheduler
+	findings      *findings.Server
+	notifier      *notify.Notifier
+	roles         *membership.Reconciler
+	inside        *forward.Inside // the leader-only services
+	director      director
 	// running holds the controllers of this manager's last term as the leader.
 	running atomic.Pointer[[]*control.Controller]
 }
@@ -124,6 +126,10 @@ func New(cfg Config) (*Manager, error) {
 	m.autoscaler = autoscale.New(autoscale.Config{Store: cfg.Store, Node: cfg.Node, Connect: cfg.Connect, Log: cfg.Log.With("part", "autoscale")})
 	m.backups = backups.New(backups.Config{
 		Store: cfg.Store, Connect: cfg.Connect, Hostname: cfg.Hostname, Version: cfg.Version, Log: cfg.Log.With("part", "backups"),
+		Prepare: func(ctx context.Context) error { return m.volumeBackups.Prepare(ctx) },
+	})
+	m.volumeBackups = volumebackups.New(volumebackups.Config{
+		Store: cfg.Store, Cluster: m.backups, Self: cfg.Store.ID(), Node: cfg.Node, Log: cfg.Log.With("part", "backups"),
 	})
 	m.findings = findings.New(cfg.Store.State, cfg.Diagnoser)
 	m.notifier = notify.New(notify.Config{Store: cfg.Store, Connect: cfg.Connect, Log: cfg.Log.With("part", "notify")})
@@ -160,6 +166,7 @@ func (m *Manager) register(s grpc.ServiceRegistrar) {
 		Store: m.cfg.Store, Taker: backup.Taker{Hostname: m.cfg.Hostname, Version: m.cfg.Version, Log: m.cfg.Log.With("part", "backups")},
 		Scheduler: m.backups,
 	})
+	backuppb.RegisterVolumeBackupServiceServer(s, m.volumeBackups)
 	controlpb.RegisterLogServiceServer(s, m.broker)
 	logspb.RegisterLogsServiceServer(s, m.broker)
 	capb.RegisterCAServiceServer(s, ca.NewService(caState{m.cfg.Store}, m.cfg.ExternalCA, m.cfg.Log.With("part", "ca")))

@@ -10,6 +10,7 @@ import (
 
 	"github.com/muster/muster/cli/backupfile"
 	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/cli/internal/backupprogress"
 	"github.com/muster/muster/cli/internal/backupstore"
 	"github.com/muster/muster/cli/noun"
 	"github.com/muster/muster/convert/flags"
@@ -18,6 +19,7 @@ import (
 	backuppb "github.com/muster/muster/proto/backup/v1"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
+	"github.com/muster/muster/proto/format"
 )
 
 const (
@@ -46,7 +48,7 @@ func newRunCommand(env *command.Env) *cobra.Command {
 		Use:        "run",
 		SuggestFor: []string{"now", "trigger"},
 		Short:      "Store a backup at the schedule's destination now",
-		Long:       "Store a backup at the schedule's destination now, and wait for it. The backup counts toward the schedule's --keep.",
+		Long:       "Back up the cluster, and the volumes and images that have scheduled backups, and wait for the results. The backups count toward retention.",
 		Args:       command.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			client, err := command.Client(env, backuppb.NewBackupServiceClient)()
@@ -54,13 +56,30 @@ func newRunCommand(env *command.Env) *cobra.Command {
 				return err
 			}
 			r, err := client.RunBackupSchedule(cmd.Context(), &backuppb.RunBackupScheduleRequest{})
-			if err == nil {
-				printStored(env, r.GetAttempt(), r.GetDestination())
+			if err != nil {
+				return err
 			}
-			return err
+			printStored(env, r.GetAttempt(), r.GetDestination())
+			return backUpVolumes(cmd.Context(), env, false)
 		},
 		PostRun: func(cmd *cobra.Command, _ []string) { warnUnprotected(env, listUnprotected(cmd.Context(), env)) },
 	}
+}
+
+// backUpVolumes backs up the volumes and images that have a schedule.
+func backUpVolumes(ctx context.Context, env *command.Env, dueOnly bool) error {
+	if c, err := getCluster(ctx, env); err != nil || format.Of(c) < format.Fourth {
+		return err
+	}
+	client, err := command.Client(env, backuppb.NewVolumeBackupServiceClient)()
+	if err != nil {
+		return err
+	}
+	stream, err := client.RunVolumeBackups(ctx, &backuppb.RunVolumeBackupsRequest{DueOnly: dueOnly})
+	if err != nil {
+		return err
+	}
+	return backupprogress.Follow(env, stream.Recv, false)
 }
 
 func printStored(env *command.Env, a *clusterpb.BackupAttempt, destination string) {
@@ -77,7 +96,7 @@ func newSetCommand(env *command.Env) *cobra.Command {
 		Use:   "set [OPTIONS] DESTINATION",
 		Short: "Create or replace the schedule, and take the first backup",
 		Long: "Schedule backups, which the leader stores at DESTINATION: an absolute directory path on the leader's host, or s3://BUCKET[/PREFIX]. " +
-			"They are encrypted to public keys, so the cluster cannot read them. " +
+			"They are encrypted to public keys, so the cluster cannot read them. For backups of volumes, all nodes must be able to reach DESTINATION. " +
 			"The first backup is taken immediately; if it fails, the exit status is 1 and the schedule stays in place.",
 		Args: command.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
@@ -99,6 +118,7 @@ func newSetCommand(env *command.Env) *cobra.Command {
 	flags.Default(flags.Var(fs, "keep", "", "number of backups to keep; older ones are deleted", flags.Count, flags.Into(&spec.Keep)), "all")
 	flags.Var(fs, "s3-secret", "", "secret that contains AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY", flags.Name, flags.Into(&spec.S3Secret))
 	backupstore.AddServerFlags(fs, spec)
+	flags.On(fs, &spec.Volumes, "volumes", "", "also back up all volumes, and the images that are in no registry")
 	flags.On(fs, &detach, "detach", "d", "do not wait for the first backup")
 	return cmd
 }
@@ -124,7 +144,7 @@ func runSet(ctx context.Context, env *command.Env, spec *clusterpb.BackupSpec, d
 	}
 	printStored(env, first, spec.GetDestination())
 	fmt.Fprintf(env.Out, "The next backup is due at %s.\n", inZone(spec, backup.NextAttempt(b)))
-	return nil
+	return backUpVolumes(ctx, env, true)
 }
 
 // awaitFirst returns the schedule once its first backup has succeeded or failed.

@@ -57,6 +57,7 @@ type report struct {
 	Keep                            uint32
 	S3Endpoint, S3Region, S3Secret  string `json:",omitempty"`
 	S3VirtualHosted                 bool   `json:",omitempty"`
+	Volumes                         bool   `json:",omitempty"`
 	LastSuccess, LastFailure        *attempt
 	Failures                        uint32
 	Overdue                         bool
@@ -78,7 +79,7 @@ func reportOf(c *clusterpb.Cluster, now time.Time) report {
 		Schedule: s.GetSchedule(), TimeZone: s.GetTimeZone(), Destination: s.GetDestination(), Recipients: s.GetRecipients(), Keep: s.GetKeep(),
 		S3Endpoint: s.GetS3Endpoint(), S3Region: s.GetS3Region(), S3Secret: s.GetS3Secret(), S3VirtualHosted: s.GetS3VirtualHosted(),
 		LastSuccess: attemptOf(b.GetLastSuccess()), LastFailure: attemptOf(b.GetLastFailure()), Failures: b.GetFailures(),
-		Overdue: backup.Overdue(b, now), NextAttempt: backup.NextAttemptIn(c).UTC(), Warning: backup.Outdated(c),
+		Overdue: backup.Overdue(b, now), NextAttempt: backup.NextAttemptIn(c).UTC(), Warning: backup.Outdated(c), Volumes: s.GetVolumes(),
 	}
 }
 
@@ -105,6 +106,9 @@ func writeSchedule(w io.Writer, c *clusterpb.Cluster, now time.Time) {
 		field("Keep", s.GetKeep())
 	} else {
 		field("Keep", "all")
+	}
+	if s.GetVolumes() {
+		field("Volumes", "all")
 	}
 	for _, key := range s.GetRecipients() {
 		field("Recipient", human.Ellipsis(key, 70)) // truncated, because a post-quantum key would fill the screen

@@ -12,6 +12,7 @@ import (
 func New(env *command.Env) *cobra.Command {
 	return command.Group("volume", "Manage volumes",
 		newBackupCommand(env),
+		newBackupsCommand(env),
 		newChooseCommand(env),
 		newCreateCommand(env),
 		newInspectCommand(env),

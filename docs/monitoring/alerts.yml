@@ -34,6 +34,14 @@ groups:
           summary: "A scheduled backup of the cluster is overdue"
           description: "Run: muster swarm backup schedule show"
 
+      - alert: MusterVolumeBackupAtRisk
+        expr: max without (instance) (muster_volume_backup_overdue + muster_volume_backup_check_failed) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The backups of {{ $labels.volume }} are overdue or have failed their check"
+          description: "Run: muster findings"
+
       - alert: MusterSlowDisk
         expr: histogram_quantile(0.99, rate(muster_raft_fsync_duration_seconds_bucket[5m])) > 0.25
         for: 10m

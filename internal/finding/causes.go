@@ -169,6 +169,19 @@ var causes = map[whypb.Cause]Explanation{
 	whypb.Cause_CAUSE_MIXED_VERSIONS: {"mixed versions", broken, []string{
 		"Install the same version on all nodes, and finish the upgrade: muster swarm upgrade",
 	}},
+	whypb.Cause_CAUSE_VOLUME_BACKUP_FAILED: {"volume backup failed", broken, []string{
+		"The leader keeps trying. After the repair, store a backup: muster volume backups create VOLUME",
+	}},
+	whypb.Cause_CAUSE_VOLUME_BACKUP_LATE: {"volume backup late", broken, []string{
+		"Store a backup, and follow its progress: muster volume backups create VOLUME",
+	}},
+	whypb.Cause_CAUSE_BACKUP_CHECK_FAILED: {"backup check failed", broken, []string{
+		"Repair a damaged repository with restic, or move it away and store a new backup. For its location: muster volume backups key VOLUME",
+		"Then repeat the check: muster volume backups check VOLUME",
+	}},
+	whypb.Cause_CAUSE_BACKUP_CLEANUP_FAILED: {"backup cleanup failed", broken, []string{
+		"The leader keeps trying. Check that all nodes can read and delete at the destination: muster swarm backup schedule show",
+	}},
 	whypb.Cause_CAUSE_BACKUP_FAILED: {"backup failed", broken, []string{
 		"Check the destination and the time of the next attempt: muster swarm backup schedule show",
 		"After the repair, store a backup: muster swarm backup schedule run",

@@ -2,12 +2,15 @@ package authz
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/containerd/errdefs"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/muster/muster/internal/text"
 	volumeapi "github.com/muster/muster/manager/api/volume"
 	"github.com/muster/muster/proto/access"
+	backuppb "github.com/muster/muster/proto/backup/v1"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/raftstore/state"
 )
@@ -35,4 +38,37 @@ func (s *Scope) backups(p access.Permission, name string) error {
 		}
 		return err
 	})
+}
+
+func (s *Scope) backupRequest(p access.Permission, request proto.Message) error {
+	switch r := request.(type) {
+	case *backuppb.ListVolumeBackupsRequest:
+		if r.GetName() == "" {
+			return nil // the response is filtered
+		}
+		return s.backups(p, r.GetName())
+	case *backuppb.CheckVolumeBackupsRequest:
+		return s.backups(p, r.GetName())
+	case *backuppb.CreateVolumeBackupRequest:
+		// A backup pauses the writers of the whole group, and expires older backups of each member.
+		if err := s.volume(p, r.GetName()); err != nil {
+			return err
+		}
+		for _, n := range state.VolumeHolders(s.st, r.GetName()) {
+			if checkEach(state.VolumeGroups(s.st, n)[r.GetName()], func(name string) error { return s.volume(p, name) }) != nil {
+				return fmt.Errorf("volume %s is backed up together with a volume that you may not use: %w", r.GetName(), errdefs.ErrPermissionDenied)
+			}
+		}
+		return nil
+	}
+	return errUnknownRequest
+}
+
+// volumeBackup filters the names in a backup, and reports whether the user may read it.
+func (f filter) volumeBackup(b *backuppb.VolumeBackup) bool {
+	hidden := func(name string) bool { return f.backups(access.ReadVolume, name) != nil }
+	if stored := b.GetBackup(); stored != nil {
+		stored.Group = slices.DeleteFunc(stored.GetGroup(), hidden)
+	}
+	return !hidden(b.GetName())
 }

@@ -32,7 +32,7 @@ func (s *Scope) Request(p access.Permission, request proto.Message) error {
 	if err := kubeRequest(s, p, request); !errors.Is(err, errUnknownRequest) {
 		return err
 	}
-	for _, check := range []func(access.Permission, proto.Message) error{s.serviceRequest, s.containerRequest, s.snapshotRequest, s.objectRequest} {
+	for _, check := range []func(access.Permission, proto.Message) error{s.serviceRequest, s.containerRequest, s.snapshotRequest, s.backupRequest, s.objectRequest} {
 		if err := check(p, request); !errors.Is(err, errUnknownRequest) {
 			return err
 		}

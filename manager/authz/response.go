@@ -7,6 +7,7 @@ import (
 
 	"github.com/muster/muster/proto/access"
 	accesspb "github.com/muster/muster/proto/access/v1"
+	backuppb "github.com/muster/muster/proto/backup/v1"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	containerspb "github.com/muster/muster/proto/containers/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
@@ -71,6 +72,8 @@ func (s *Scope) filterObjects(response any) error {
 		return s.check(access.ReadVolume, f.volumeView(r.GetVolume()))
 	case *nodepb.ListVolumeSnapshotsResponse:
 		filterSnapshots(f, r)
+	case *backuppb.ListVolumeBackupsResponse:
+		keep(&r.Backups, f.volumeBackup)
 	case *controlpb.ListNodesResponse:
 		for _, v := range r.GetNodes() {
 			f.nodeView(v)

@@ -40,7 +40,7 @@ func (d directory) list(ctx context.Context, prefix string) ([]file, error) {
 
 func (d directory) put(ctx context.Context, name string, data []byte) error {
 	return d.directoryQueue.run(ctx, d.path, len(data), func() error {
-		if err := os.MkdirAll(d.path, 0o700); err != nil {
+		if err := os.MkdirAll(filepath.Join(d.path, filepath.Dir(name)), 0o700); err != nil {
 			return err
 		}
 		return atomicfile.Write(filepath.Join(d.path, name), data)

@@ -68,6 +68,19 @@ func retentionCount(c *clusterpb.Cluster) uint32 {
 	return b.GetSpec().GetKeep()
 }
 
+// obsolete returns the expired files, and the interim backup that the latest one replaces.
+func obsolete(files []file, c *clusterpb.Cluster, latest string, why occasion) (names []string) {
+	keep := retentionCount(c)
+	if previous := c.GetBackups().GetLastSuccess(); keep > 0 && previous.GetInterim() && previous.GetName() != latest {
+		names = append(names, previous.GetName())
+		files = slices.DeleteFunc(slices.Clone(files), func(f file) bool { return f.name == previous.GetName() })
+	}
+	if why == interim {
+		return names
+	}
+	return append(names, expired(files, c.GetId(), latest, keep)...)
+}
+
 // expired returns the files to delete after the latest backup is stored, including temporary files left by a crash. The
 // "keep" argument is the number of backups to retain, including the latest; 0 retains all. A file can expire only if it
 // is older than the latest backup and does not have a higher index. Comparing times is not enough, because managers

@@ -25,7 +25,7 @@ func (s *Scheduler) Run(ctx context.Context) (*backuppb.RunBackupScheduleRespons
 	if b == nil {
 		return nil, errNoSchedule
 	}
-	stored, err := s.take(ctx, st, true)
+	stored, err := s.take(ctx, st, requested)
 	if err != nil {
 		return nil, s.destinationError(ctx, st, err)
 	}

@@ -40,7 +40,7 @@ type Store interface {
 	Propose(ctx context.Context, changes ...*raftpb.Change) error
 }
 
-// Config configures a Scheduler. All fields are required.
+// Config configures a Scheduler. All fields except Prepare are required.
 type Config struct {
 	Store Store
 	// Connect opens a connection to HOST:PORT of an S3 server or its proxy.
@@ -48,6 +48,8 @@ type Config struct {
 	// Hostname and Version identify this manager in backups.
 	Hostname, Version string
 	Log               *slog.Logger
+	// Prepare makes the changes to the state that a backup must include.
+	Prepare func(context.Context) error
 }
 
 // Scheduler takes backups while its manager is the leader.
@@ -128,7 +130,7 @@ func (s *Scheduler) attempt(ctx context.Context, version uint64) error {
 	if st.Cluster().GetBackups().GetVersion() != version {
 		return nil
 	}
-	stored, err := s.take(ctx, st, false)
+	stored, err := s.take(ctx, st, scheduled)
 	if ctx.Err() != nil {
 		return ctx.Err() // not a failure of the destination
 	}
@@ -141,7 +143,11 @@ func (s *Scheduler) begin(ctx context.Context) (*state.State, error) {
 		return nil, err
 	}
 	// Confirm leadership first. A deposed leader would store a state that is missing acknowledged writes.
-	if err := s.cfg.Store.VerifyLeader(ctx); err != nil {
+	err := s.cfg.Store.VerifyLeader(ctx)
+	if err == nil && s.cfg.Prepare != nil {
+		err = s.cfg.Prepare(ctx)
+	}
+	if err != nil {
 		s.turn.Release(1)
 		return nil, err
 	}

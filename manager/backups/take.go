@@ -12,10 +12,19 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// take ensures that the destination has a backup for the current due time, and then deletes old backups. If the
-// "always" argument is true, it stores a new backup even if one exists. If only the cleanup fails, take returns both
-// the file and the error.
-func (s *Scheduler) take(ctx context.Context, st *state.State, always bool) (file, error) {
+// occasion is the reason for a backup.
+type occasion int
+
+const (
+	// scheduled stores nothing if the destination has a backup for the current due time.
+	scheduled occasion = iota
+	requested
+	// interim is outside the retention: it expires no backup, and the next one replaces it.
+	interim
+)
+
+// take stores a backup, and then deletes old ones. If only the cleanup fails, it returns both the file and the error.
+func (s *Scheduler) take(ctx context.Context, st *state.State, why occasion) (file, error) {
 	clusterID, b, now := st.Cluster().GetId(), st.Cluster().GetBackups(), time.Now()
 	defer s.web.CloseIdleConnections()
 	to, err := s.destinationOf(st)
@@ -26,8 +35,10 @@ func (s *Scheduler) take(ctx context.Context, st *state.State, always bool) (fil
 	listed, listErr := to.list(ctx, prefixOf(clusterID))
 	lastFailure := file{b.GetLastFailure().GetName(), b.GetLastFailure().GetSizeBytes()}
 	stored, found := currentBackup(append(listed, lastFailure), st, now)
-	if !found || always {
-		data, err := s.encode(ctx, st, now)
+	if !found || why != scheduled {
+		data, err := encrypt(ctx, st, func(w io.Writer) error {
+			return backup.Write(w, st, backup.Origin{Time: now, Hostname: s.cfg.Hostname, MusterVersion: s.cfg.Version})
+		})
 		if err != nil {
 			return file{}, err
 		}
@@ -39,7 +50,7 @@ func (s *Scheduler) take(ctx context.Context, st *state.State, always bool) (fil
 	if listErr != nil && b.GetSpec().GetKeep() > 0 {
 		return stored, fmt.Errorf("the backup is stored, but the older ones cannot be listed: %w", listErr)
 	}
-	for _, name := range expired(listed, clusterID, stored.name, retentionCount(st.Cluster())) {
+	for _, name := range obsolete(listed, st.Cluster(), stored.name, why) {
 		if err := to.remove(ctx, name); err != nil {
 			return stored, fmt.Errorf("the backup is stored, but the older %s cannot be deleted: %w", name, err)
 		}
@@ -47,8 +58,8 @@ func (s *Scheduler) take(ctx context.Context, st *state.State, always bool) (fil
 	return stored, nil
 }
 
-// encode returns the encrypted file.
-func (s *Scheduler) encode(ctx context.Context, st *state.State, now time.Time) ([]byte, error) {
+// encrypt encrypts the output of write to the schedule's recipients.
+func encrypt(ctx context.Context, st *state.State, write func(io.Writer) error) ([]byte, error) {
 	recipients, err := archive.ParseRecipients(st.Cluster().GetBackups().GetSpec().GetRecipients())
 	if err != nil {
 		return nil, err
@@ -61,9 +72,7 @@ func (s *Scheduler) encode(ctx context.Context, st *state.State, now time.Time) 
 		}
 		return data.Write(p)
 	})
-	err = archive.Encrypt(until, recipients, func(w io.Writer) error {
-		return backup.Write(w, st, backup.Origin{Time: now, Hostname: s.cfg.Hostname, MusterVersion: s.cfg.Version})
-	})
+	err = archive.Encrypt(until, recipients, write)
 	return data.Bytes(), err
 }
 

@@ -48,6 +48,7 @@ func (e *Exporter) Collect(out metric.Out) {
 	collectNodes(out, st)
 	collectTasks(out, st)
 	collectBackups(out, st.Cluster().GetBackups())
+	collectVolumeBackups(out, st)
 	collectRoutes(out, st)
 	e.collectServices(out, st)
 	e.collectQueues(out)

@@ -64,10 +64,11 @@ func BackupSets(s *State) iter.Seq[*clusterpb.BackupSet] { return objectsOf(s).b
 func BackupSeriesOf(b *clusterpb.BackupSet, c *clusterpb.VolumeCopy) (found *clusterpb.BackupSeries) {
 	for _, series := range b.GetSeries() {
 		switch {
+		case series.GetNodeId() != c.GetNodeId() && series.GetHostname() != c.GetHostname():
 		case !proto.Equal(series.GetCreatedAt(), c.GetCreatedAt()):
 		case series.GetNodeId() == c.GetNodeId():
 			return series
-		case series.GetHostname() == c.GetHostname():
+		default:
 			found = series
 		}
 	}

@@ -18,6 +18,7 @@ import (
 var unshiftedTimes = []string{
 	"cluster.created_at", "cluster.updated_at", "cluster.recovery.at",
 	"cluster.removed_nodes.expires_at", // fixed by the certificate
+	"backup_set.series.created_at",     // identifies a copy
 	"balancer.created_at",
 	"receiver.status.last_success_at", "receiver.status.failing_since", "receiver.queue.finding.started_at", "receiver.queue.ended_at",
 	"host.certificate.not_before", "host.certificate.not_after", // fixed by the certificate

@@ -48,6 +48,8 @@ tests:
       - {series: 'muster_raft_member_reachable', values: 0x30}
       - {series: 'muster_raft_term', values: 2+1x30}
       - {series: 'muster_backup_overdue', values: 1x30}
+      - {series: 'muster_volume_backup_overdue', values: 0x30}
+      - {series: 'muster_volume_backup_check_failed', values: 1x30}
       - {series: 'muster_disk_pressure', values: 1x30}
       - {series: 'muster_raft_fsync_duration_seconds_bucket{le="0.128"}', values: 0+5x30}
       - {series: 'muster_raft_fsync_duration_seconds_bucket{le="0.512"}', values: 0+10x30}
@@ -77,6 +79,7 @@ tests:
           - {labels: '{alertname="MusterManagerUnreachable"}', value: 1}
           - {labels: '{alertname="MusterFrequentElections"}', value: 1}
           - {labels: '{alertname="MusterBackupOverdue"}', value: 1}
+          - {labels: '{alertname="MusterVolumeBackupAtRisk"}', value: 1}
           - {labels: '{alertname="MusterSlowDisk"}', value: 1}
           - {labels: '{alertname="MusterDiskNearlyFull"}', value: 1}
           - {labels: '{alertname="MusterScrapeFailing"}', value: 1}

@@ -64,6 +64,8 @@ func (s *Server) SetBackupSchedule(ctx context.Context, r *backuppb.SetBackupSch
 
 func check(st *state.State, spec *clusterpb.BackupSpec) error {
 	switch {
+	case spec.GetVolumes():
+		return cmp.Or(backup.ValidateSpec(spec), format.Require(st.Cluster(), format.Fourth, "a backup of volumes"), checkSecret(st, spec))
 	case spec != nil:
 		return cmp.Or(backup.ValidateSpec(spec), format.Require(st.Cluster(), format.Second, "a backup schedule"), checkSecret(st, spec))
 	case st.Cluster().GetBackups() == nil:

@@ -1,0 +1,75 @@
+// Package backupprogress displays the backups of volumes and images while they run.
+package backupprogress
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/convert/human"
+	backuppb "github.com/muster/muster/proto/backup/v1"
+	nodepb "github.com/muster/muster/proto/node/v1"
+)
+
+const (
+	// period is the minimum time between two progress lines about the same transfer.
+	period = 5 * time.Second
+	// idLength is the number of digits of a backup's ID that restic shows.
+	idLength = 8
+)
+
+// ShortID abbreviates a backup's ID.
+func ShortID(b *nodepb.RepositoryBackup) string { return b.GetId()[:min(idLength, len(b.GetId()))] }
+
+// Follow prints the progress of a stream to standard error and its results to standard output, and returns all
+// failures. With quiet, it prints only the IDs.
+func Follow[R interface {
+	GetUpdate() *backuppb.TransferUpdate
+}](env *command.Env, receive func() (R, error), quiet bool) error {
+	var failures []error
+	shown := make(map[string]time.Time)
+	for {
+		r, err := receive()
+		if errors.Is(err, io.EOF) {
+			return errors.Join(failures...)
+		}
+		if err != nil {
+			return errors.Join(append(failures, err)...)
+		}
+		u := r.GetUpdate()
+		switch name, result := subject(u), u.GetResult(); {
+		case result.GetErr() != "":
+			failures = append(failures, fmt.Errorf("cannot back up %s: %s", name, result.GetErr()))
+		case result != nil && quiet:
+			fmt.Fprintln(env.Out, ShortID(result.GetBackup()))
+		case result != nil:
+			fmt.Fprintln(env.Out, summary(u))
+		case !quiet && env.Now().Sub(shown[name]) >= period:
+			shown[name] = env.Now()
+			fmt.Fprintf(env.Err, "%s: %s of %s\n", name, human.Size(u.GetProgress().GetDoneBytes()), human.Size(u.GetProgress().GetTotalBytes()))
+		}
+	}
+}
+
+func subject(u *backuppb.TransferUpdate) string {
+	name := command.Printable(cmp.Or(u.GetResult().GetName(), u.GetProgress().GetName()))
+	if u.GetImage() {
+		return "image " + name
+	}
+	return "volume " + name
+}
+
+func summary(u *backuppb.TransferUpdate) string {
+	b := u.GetResult().GetBackup()
+	details := human.Size(b.GetSizeBytes())
+	if u.GetImage() {
+		return fmt.Sprintf("Backed up %s (%s).", subject(u), details)
+	}
+	if u.GetPause() != nil {
+		details += fmt.Sprintf(", %s added, paused for %s", human.Size(b.GetAddedBytes()), u.GetPause().AsDuration().Round(time.Millisecond))
+	}
+	return fmt.Sprintf("Backed up %s on %s as %s (%s).", subject(u), command.Printable(b.GetHostname()), ShortID(b), details)
+}

@@ -1,0 +1,198 @@
+package volume
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/cli/internal/backupprogress"
+	"github.com/muster/muster/cli/noun"
+	"github.com/muster/muster/cli/render"
+	"github.com/muster/muster/client"
+	"github.com/muster/muster/client/filter"
+	"github.com/muster/muster/convert/flags"
+	"github.com/muster/muster/convert/human"
+	backuppb "github.com/muster/muster/proto/backup/v1"
+)
+
+func newBackupsCommand(env *command.Env) *cobra.Command {
+	return command.Group("backups", "Manage the backups of volumes at the cluster's backup destination",
+		newBackupsCheckCommand(env),
+		newBackupsCreateCommand(env),
+		newBackupsKeyCommand(env),
+		newBackupsListCommand(env),
+		newBackupsRemoveCommand(env),
+	)
+}
+
+// withBackups calls f, and calls it again while there is no leader.
+func withBackups(ctx context.Context, env *command.Env, f func(backuppb.VolumeBackupServiceClient) error) error {
+	api, err := command.Client(env, backuppb.NewVolumeBackupServiceClient)()
+	if err != nil {
+		return err
+	}
+	if err := client.AwaitLeader(ctx, env.Err, func() error { return f(api) }); !errors.Is(err, io.EOF) {
+		return err
+	}
+	return nil
+}
+
+func newBackupsCreateCommand(env *command.Env) *cobra.Command {
+	var quiet bool
+	cmd := &cobra.Command{
+		Use:   "create [OPTIONS] VOLUME",
+		Short: "Back up a volume now",
+		Long: "Back up a volume now, together with the other volumes that its workload writes to, and wait for the result. " +
+			"The workload keeps running, apart from a short pause. The backup counts toward the volume's retention.",
+		Args:              command.ExactArgs(1),
+		ValidArgsFunction: command.Complete(env, 1, command.VolumeNames),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return withBackups(cmd.Context(), env, func(api backuppb.VolumeBackupServiceClient) error {
+				stream, err := api.CreateVolumeBackup(cmd.Context(), &backuppb.CreateVolumeBackupRequest{Name: args[0]})
+				if err != nil {
+					return err
+				}
+				return backupprogress.Follow(env, stream.Recv, quiet)
+			})
+		},
+	}
+	flags.On(cmd.Flags(), &quiet, "quiet", "q", "show only IDs")
+	return cmd
+}
+
+func newBackupsListCommand(env *command.Env) *cobra.Command {
+	return noun.List[*command.Env, *backuppb.VolumeBackup]{
+		Connect: func() (*command.Env, error) { return env, nil },
+		Table: func() render.Table {
+			return render.Table{
+				{Field: "ID", Header: "ID"},
+				{Field: "Name", Header: "NAME"},
+				{Field: "Taken", Header: "TAKEN"},
+				{Field: "Node", Header: "NODE"},
+				{Field: "Size", Header: "SIZE"},
+				{Field: "Copy", Header: "COPY"},
+			}
+		},
+		Find: listBackups,
+		Rows: noun.Each(func(v *backuppb.VolumeBackup) render.Row {
+			b, of := v.GetBackup(), "current"
+			if v.GetFormer() {
+				of = "former"
+			}
+			return render.Row{
+				"ID": backupprogress.ShortID(b), "Name": cmp.Or(strings.Join(b.GetImageNames(), ", "), v.GetName()),
+				"Taken": b.GetAt().AsTime().Format(time.RFC3339), "Node": b.GetHostname(), "Size": human.Size(b.GetSizeBytes()), "Copy": of,
+			}
+		}),
+	}.Command(env, &cobra.Command{
+		Use:     "ls [OPTIONS] [VOLUME]",
+		Aliases: []string{"list"},
+		Short:   "List backups",
+		Long: "List the backups of a volume, oldest first, even if the volume was removed. The name @images lists the stored images. " +
+			"Without VOLUME, list the last backup of each volume.",
+		Args:              command.MaxArgs(1),
+		ValidArgsFunction: command.Complete(env, 1, command.VolumeNames),
+	})
+}
+
+func listBackups(ctx context.Context, env *command.Env, args []string, _ filter.Values) (found []*backuppb.VolumeBackup, _ error) {
+	if slices.Contains(args, "") {
+		return nil, command.Misusef("the volume's name is empty")
+	}
+	err := withBackups(ctx, env, func(api backuppb.VolumeBackupServiceClient) error {
+		found = nil
+		stream, err := api.ListVolumeBackups(ctx, &backuppb.ListVolumeBackupsRequest{Name: cmp.Or(args...)})
+		for err == nil {
+			var r *backuppb.ListVolumeBackupsResponse
+			r, err = stream.Recv()
+			found = append(found, r.GetBackups()...)
+		}
+		return err
+	})
+	return found, err
+}
+
+func newBackupsCheckCommand(env *command.Env) *cobra.Command {
+	return &cobra.Command{
+		Use:               "check VOLUME",
+		Short:             "Verify the backups of a volume",
+		Long:              "Download and verify all backups of a volume, or of @images. The exit status is 1 if any data is damaged or missing.",
+		Args:              command.ExactArgs(1),
+		ValidArgsFunction: command.Complete(env, 1, command.VolumeNames),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return withBackups(cmd.Context(), env, func(api backuppb.VolumeBackupServiceClient) error {
+				stream, err := api.CheckVolumeBackups(cmd.Context(), &backuppb.CheckVolumeBackupsRequest{Name: args[0]})
+				for err == nil {
+					if _, err = stream.Recv(); err == nil {
+						fmt.Fprintf(env.Out, "The backups of %s are intact.\n", args[0])
+					}
+				}
+				return err
+			})
+		},
+	}
+}
+
+func newBackupsRemoveCommand(env *command.Env) *cobra.Command {
+	r := new(backuppb.RemoveVolumeBackupsRequest)
+	cmd := &cobra.Command{
+		Use:               "rm [OPTIONS] VOLUME [BACKUP...]",
+		Aliases:           []string{"remove"},
+		Short:             "Delete backups",
+		Long:              "Delete backups and free their space. Retention never deletes the backups of a copy that was removed, restored over or otherwise replaced.",
+		Args:              command.MinArgs(1),
+		ValidArgsFunction: command.Complete(env, 1, command.VolumeNames),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			r.Name, r.Ids = args[0], args[1:]
+			return withBackups(cmd.Context(), env, func(api backuppb.VolumeBackupServiceClient) error {
+				stream, err := api.RemoveVolumeBackups(cmd.Context(), r)
+				for err == nil {
+					var removed *backuppb.RemoveVolumeBackupsResponse
+					if removed, err = stream.Recv(); err == nil {
+						fmt.Fprintln(env.Out, removed.GetId())
+					}
+				}
+				return err
+			})
+		},
+	}
+	flags.On(cmd.Flags(), &r.Former, "former", "", "delete all backups of the volume's removed and replaced copies")
+	return cmd
+}
+
+func newBackupsKeyCommand(env *command.Env) *cobra.Command {
+	var quiet bool
+	cmd := &cobra.Command{
+		Use:               "key [OPTIONS] VOLUME",
+		Short:             "Show the location and password of a volume's repository",
+		Long:              "Print the shell commands that set restic's repository and password for the backups of a volume, or of @images.",
+		Args:              command.ExactArgs(1),
+		ValidArgsFunction: command.Complete(env, 1, command.VolumeNames),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			api, err := command.Client(env, backuppb.NewVolumeBackupServiceClient)()
+			if err != nil {
+				return err
+			}
+			r, err := api.GetVolumeBackupKey(cmd.Context(), &backuppb.GetVolumeBackupKeyRequest{Name: args[0]})
+			quote := func(s string) string { return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'" }
+			switch {
+			case err != nil:
+			case quiet:
+				fmt.Fprintln(env.Out, r.GetPassword())
+			default:
+				fmt.Fprintf(env.Out, "export RESTIC_REPOSITORY=%s\nexport RESTIC_PASSWORD=%s\n", quote(r.GetRepository()), quote(r.GetPassword()))
+			}
+			return err
+		},
+	}
+	flags.On(cmd.Flags(), &quiet, "quiet", "q", "show only the password")
+	return cmd
+}

@@ -1,0 +1,61 @@
+package backups
+
+import (
+	"context"
+	"io"
+	"time"
+
+	"github.com/muster/muster/proto/backup"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/raftstore/state"
+)
+
+// Cover ensures that the destination has a backup whose state includes the given log index. If no backup is due, it
+// stores an interim one, which does not shorten the retained history.
+func (s *Scheduler) Cover(ctx context.Context, index uint64) error {
+	st, err := s.begin(ctx)
+	if err != nil {
+		return err
+	}
+	defer s.turn.Release(1)
+	b := st.Cluster().GetBackups()
+	if b == nil {
+		return errNoSchedule
+	}
+	for _, a := range []*clusterpb.BackupAttempt{b.GetLastSuccess(), b.GetLastFailure()} {
+		if p, stored := parse(st.Cluster().GetId(), a.GetName()); stored && p.index >= index {
+			return nil
+		}
+	}
+	why := requested
+	if b.GetFailures() == 0 && backup.NextAttemptIn(st.Cluster()).After(time.Now()) {
+		why = interim
+	}
+	stored, err := s.take(ctx, st, why)
+	if stored.name == "" {
+		return s.destinationError(ctx, st, err)
+	}
+	a := s.outcome(stored, err)
+	a.Interim = why == interim
+	return s.cfg.Store.Propose(ctx, state.RecordBackup(b.GetVersion(), a))
+}
+
+// PutEncrypted stores a file for the schedule's recipients. The name may contain slashes.
+func (s *Scheduler) PutEncrypted(ctx context.Context, st *state.State, name, content string) error {
+	defer s.web.CloseIdleConnections()
+	data, err := encrypt(ctx, st, func(w io.Writer) error {
+		_, err := io.WriteString(w, content)
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	to, err := s.destinationOf(st)
+	if err == nil {
+		err = to.put(ctx, name, data)
+	}
+	if err != nil {
+		return s.destinationError(ctx, st, err)
+	}
+	return nil
+}

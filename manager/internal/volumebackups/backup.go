@@ -1,0 +1,214 @@
+package volumebackups
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/containerd/errdefs"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/muster/muster/manager/internal/repository"
+	backuppb "github.com/muster/muster/proto/backup/v1"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/lifecycle"
+	nodepb "github.com/muster/muster/proto/node/v1"
+	standalonepb "github.com/muster/muster/proto/standalone/v1"
+	"github.com/muster/muster/proto/volume"
+	"github.com/muster/muster/raftstore/state"
+)
+
+// containersTimeout limits the queries for the containers of one node's volumes.
+const containersTimeout = time.Minute
+
+// backUp backs up a source with its group, and records and returns the results. With dueOnly, it does nothing if the
+// backup is no longer due once its turn has come.
+func (s *Scheduler) backUp(ctx context.Context, planned *inventory, first *source, dueOnly bool) ([]*backuppb.TransferUpdate, error) {
+	if err := first.checkReady(s.cfg.Store.State()); err != nil {
+		return nil, err
+	}
+	names, groupErr := s.groupOf(ctx, planned, first)
+	release, err := s.acquire(ctx, opBackUp, append(slices.Clone(names), nodeKey(first.node.GetId()))...)
+	if err != nil {
+		return nil, err
+	}
+	defer release()
+	inv, err := s.register(ctx, names...)
+	if err != nil {
+		return nil, err
+	}
+	group := inv.on(first.node.GetId(), names)
+	if dueOnly && !slices.ContainsFunc(group, func(m *source) bool { return m.scheduled() && !inv.nextBackup(m).After(time.Now()) }) {
+		return nil, nil
+	}
+	ctx, stop := s.while(ctx, planned.st, first.checkReady)
+	defer stop()
+	if ctx.Err() != nil {
+		return nil, context.Cause(ctx)
+	}
+	if first.name == state.ImageBackups {
+		return s.backUpImages(ctx, inv, first)
+	}
+	started, t := timestamppb.Now(), make(transfer)
+	if err = groupErr; err == nil {
+		err = s.sendVolumes(ctx, inv.st, first.node, group, t)
+	}
+	var updates []*backuppb.TransferUpdate
+	for _, m := range group {
+		updates = append(updates, t.outcome(m.name, err))
+	}
+	return updates, s.recordVolumes(ctx, inv, group, updates, started)
+}
+
+// groupOf returns the names to capture with a source. The state has no standalone containers, so their node reports
+// which of its scheduled volumes belong together. After an error, the result has only the source's own group.
+func (s *Scheduler) groupOf(ctx context.Context, inv *inventory, first *source) ([]string, error) {
+	others := slices.DeleteFunc(inv.scheduled(), func(o *source) bool {
+		return o.node != first.node || !volume.On(o.node, o.name).GetStandalone() || slices.Contains(first.group, o.name)
+	})
+	if len(others) == 0 || !volume.On(first.node, first.name).GetStandalone() {
+		return first.group, nil
+	}
+	conn, err := s.cfg.Node(first.node.GetId(), first.node.GetDescription().GetControlAddr())
+	if err != nil {
+		return first.group, err
+	}
+	defer conn.Close()
+	ctx, cancel := context.WithTimeout(ctx, containersTimeout)
+	defer cancel()
+	containers := make(map[string][]string)
+	for _, o := range append(others, first) {
+		r, err := standalonepb.NewStorageServiceClient(conn).GetLocalVolume(ctx, &standalonepb.GetLocalVolumeRequest{Name: o.name})
+		if err != nil && !errdefs.IsNotFound(err) {
+			return first.group, fmt.Errorf("list the containers on node %s: %w", lifecycle.NodeName(first.node), err)
+		}
+		containers[o.name] = r.GetVolume().GetContainers()
+	}
+	return connected(first.group, containers), nil
+}
+
+// connected adds the volumes that share a container with a member of the group, directly or indirectly.
+func connected(group []string, containers map[string][]string) []string {
+	group = slices.Clone(group)
+	for i := 0; i < len(group); i++ {
+		for name, users := range containers {
+			if !slices.Contains(group, name) && slices.ContainsFunc(users, func(c string) bool { return slices.Contains(containers[group[i]], c) }) {
+				group = append(group, name)
+			}
+		}
+	}
+	slices.Sort(group)
+	return group
+}
+
+// open returns a source's repository, once the destination has a cluster backup that knows it, and its password.
+func (s *Scheduler) open(ctx context.Context, st *state.State, m *source) (*nodepb.Repository, error) {
+	if m.series(st).GetStatus().GetLastSuccess() == nil {
+		if err := s.cfg.Cluster.Cover(ctx, m.series(st).GetIndex()); err != nil {
+			return nil, fmt.Errorf("back up the cluster first: %w", err)
+		}
+	}
+	return s.storePassword(ctx, st, m.name)
+}
+
+func (s *Scheduler) storePassword(ctx context.Context, st *state.State, name string) (*nodepb.Repository, error) {
+	repo, err := repository.Of(st, destination(st), name)
+	if err != nil {
+		return nil, err
+	}
+	return repo, s.cfg.Cluster.PutEncrypted(ctx, st, repository.PasswordFile(repo), repo.GetPassword()+"\n")
+}
+
+// transfer has the results that a node has sent, by name.
+type transfer map[string]*backuppb.TransferUpdate
+
+// outcome returns the result for a name. err is the error of the whole transfer.
+func (t transfer) outcome(name string, err error) *backuppb.TransferUpdate {
+	r := t[name].GetResult()
+	_, invalid := hex.DecodeString(r.GetBackup().GetId())
+	switch {
+	case r.GetErr() != "":
+		return failure(name, errors.New(r.GetErr()))
+	case invalid != nil || len(r.GetBackup().GetId()) != 2*sha256.Size:
+		return failure(name, cmp.Or(err, errors.New("the node reported no backup")))
+	}
+	return t[name]
+}
+
+func failure(name string, err error) *backuppb.TransferUpdate {
+	return &backuppb.TransferUpdate{Result: &nodepb.RepositoryResult{Name: name, Err: cmp.Or(oneLine(err), "unknown error")}}
+}
+
+func failed(u *backuppb.TransferUpdate) bool { return u.GetResult().GetErr() != "" }
+
+func (s *Scheduler) sendVolumes(ctx context.Context, st *state.State, n *clusterpb.Node, group []*source, t transfer) error {
+	request := new(nodepb.BackUpVolumesRequest)
+	for _, m := range group {
+		repo, err := s.open(ctx, st, m)
+		if err != nil {
+			return err
+		}
+		request.Volumes = append(request.Volumes, &nodepb.BackUpVolumesRequest_Source{Name: m.name, Repository: repo, Series: m.series(st).GetId()})
+		if limit := m.policy.GetMaxPause(); limit != nil && (request.GetMaxPause() == nil || limit.AsDuration() < request.GetMaxPause().AsDuration()) {
+			request.MaxPause = limit
+		}
+		defer s.setProgress(m.name, nil)
+	}
+	return s.onNode(n, func(node nodepb.RepositoryServiceClient) error {
+		stream, err := node.BackUpVolumes(ctx, request)
+		for err == nil {
+			var r *nodepb.BackUpVolumesResponse
+			r, err = stream.Recv()
+			name := cmp.Or(r.GetResult().GetName(), r.GetProgress().GetName())
+			if t[name].GetResult() == nil && slices.ContainsFunc(group, func(m *source) bool { return m.name == name }) {
+				s.setProgress(name, r.GetProgress())
+				t[name] = &backuppb.TransferUpdate{Result: r.GetResult(), Pause: r.GetPause()}
+			}
+		}
+		return unlessEOF(err)
+	})
+}
+
+func unlessEOF(err error) error {
+	if errors.Is(err, io.EOF) {
+		return nil
+	}
+	return err
+}
+
+// recordVolumes marks the backups of an incomplete group as interim, so that its retries expire no complete one.
+func (s *Scheduler) recordVolumes(ctx context.Context, inv *inventory, group []*source, updates []*backuppb.TransferUpdate, started *timestamppb.Timestamp) error {
+	for i, m := range group {
+		r, a := updates[i].GetResult(), attemptOn(m.node, nil)
+		if a.Err = r.GetErr(); a.GetErr() == "" {
+			a.At, a.Name, a.SizeBytes = started, r.GetBackup().GetId(), r.GetBackup().GetSizeBytes()
+			a.Interim = slices.ContainsFunc(updates, failed)
+		}
+		if err := s.update(ctx, inv.st, m.name, func(set *clusterpb.BackupSet) { inv.recordBackup(set, m, a) }); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (s *Scheduler) setProgress(name string, p *nodepb.RepositoryProgress) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.progress[name] = p
+	if p == nil {
+		delete(s.progress, name)
+	}
+}
+
+func (s *Scheduler) currentProgress() map[string]*nodepb.RepositoryProgress {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return maps.Clone(s.progress)
+}

@@ -1,0 +1,142 @@
+package volumebackups
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	"github.com/muster/muster/manager/internal/repository"
+	backuppb "github.com/muster/muster/proto/backup/v1"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	nodepb "github.com/muster/muster/proto/node/v1"
+	"github.com/muster/muster/raftstore/state"
+)
+
+// A periodic check reads a sample of the data. A requested check reads everything, and so does the check after a
+// failure, because another sample could miss the damage.
+const samplePercent, fullPercent = 10, 100
+
+// maintenance is exclusive access to a repository.
+type maintenance struct {
+	*inventory
+	set  *clusterpb.BackupSet // nil if there is no record
+	repo *nodepb.Repository
+	node *clusterpb.Node
+}
+
+// maintain calls f while it has a repository's lock. A restore from the repository cancels a cleanup.
+func (s *Scheduler) maintain(ctx context.Context, op operation, name string, f func(context.Context, maintenance) error) error {
+	release, err := s.acquire(ctx, op, name)
+	if err != nil {
+		return err
+	}
+	defer release()
+	m := maintenance{inventory: takeInventory(s.cfg.Store.State())}
+	if m.repo, err = repository.Of(m.st, destination(m.st), name); err != nil {
+		return err
+	}
+	m.set, _ = state.BackupSet(m.st, name)
+	m.node = cmp.Or(m.maintainer(name), s.self(m.st))
+	ctx, stop := s.while(ctx, m.st, func(st *state.State) error {
+		if op == opCleanUp {
+			return cmp.Or(checkUnread(st, name), checkUp(st, m.node))
+		}
+		return checkUp(st, m.node)
+	})
+	defer stop()
+	if err := f(ctx, m); err != nil {
+		return cmp.Or(context.Cause(ctx), err)
+	}
+	return nil
+}
+
+// check verifies a repository, and records and returns the result.
+func (s *Scheduler) check(ctx context.Context, name string, percent uint32) (a *clusterpb.BackupAttempt, _ error) {
+	err := s.maintain(ctx, opCheck, name, func(ctx context.Context, m maintenance) error {
+		if m.set.GetCheck().GetFailures() > 0 {
+			percent = fullPercent
+		}
+		a = attemptOn(m.node, s.onNode(m.node, func(node nodepb.RepositoryServiceClient) error {
+			_, err := node.CheckRepository(ctx, &nodepb.CheckRepositoryRequest{Repository: m.repo, ReadPercent: percent})
+			return err
+		}))
+		if !hasBackups(m.set) { // the repository need not exist
+			return nil
+		}
+		return s.update(ctx, m.st, name, func(set *clusterpb.BackupSet) { set.Check = withAttempt(set.GetCheck(), a) })
+	})
+	return a, err
+}
+
+// cleanUp encrypts a repository's password to the current recipients, deletes expired backups, and records the result.
+func (s *Scheduler) cleanUp(ctx context.Context, name string) error {
+	return s.maintain(ctx, opCleanUp, name, func(ctx context.Context, m maintenance) (err error) {
+		if !m.needsCleanup(m.set) {
+			return nil
+		}
+		if m.set.GetRecipientsDigest() != recipientsDigest(m.st) {
+			_, err = s.storePassword(ctx, m.st, name)
+		}
+		if err == nil && m.set.GetCleanupDue() {
+			err = s.expire(ctx, m)
+		}
+		return s.update(ctx, m.st, name, func(set *clusterpb.BackupSet) {
+			set.Cleanup = withAttempt(set.GetCleanup(), attemptOn(m.node, err))
+			if err == nil {
+				set.CleanupDue, set.ReplacedIds, set.RecipientsDigest = false, nil, recipientsDigest(m.st)
+			}
+		})
+	})
+}
+
+func (s *Scheduler) expire(ctx context.Context, m maintenance) error {
+	list, err := s.list(ctx, m.st, m.repo)
+	if err != nil {
+		return err
+	}
+	var ids []string
+	if m.set.GetName() != state.ImageBackups {
+		ids, err = m.expiredVolumes(m.set, list)
+	} else if destination(m.st).GetKeep() > 0 {
+		var files []*backuppb.File
+		files, err = s.cfg.Cluster.List(ctx)
+		ids = expiredImages(m.st, list, files)
+	}
+	if err != nil || len(ids) == 0 && m.set.GetCleanup().GetFailures() == 0 { // a failed prune may have left data behind
+		return err
+	}
+	return s.prune(ctx, m, list, ids)
+}
+
+// prune deletes backups. Their records go first, so that the state never claims a backup that is gone.
+func (s *Scheduler) prune(ctx context.Context, m maintenance, list []*nodepb.RepositoryBackup, ids []string) error {
+	err := s.update(ctx, m.st, m.set.GetName(), func(set *clusterpb.BackupSet) {
+		for _, b := range list {
+			if slices.Contains(ids, b.GetId()) {
+				delete(set.GetImages(), b.GetImageDigest())
+			}
+		}
+		for _, series := range set.GetSeries() {
+			if last := series.GetStatus().GetLastSuccess(); last != nil && slices.Contains(ids, last.GetName()) {
+				series.Status = nil
+			}
+		}
+	})
+	if err != nil {
+		return err
+	}
+	return s.onNode(m.node, func(node nodepb.RepositoryServiceClient) error {
+		_, err := node.PruneRepository(ctx, &nodepb.PruneRepositoryRequest{Repository: m.repo, BackupIds: ids})
+		return err
+	})
+}
+
+// list reads a repository on the leader's node.
+func (s *Scheduler) list(ctx context.Context, st *state.State, repo *nodepb.Repository) ([]*nodepb.RepositoryBackup, error) {
+	var r *nodepb.ListRepositoryResponse
+	err := s.onNode(s.self(st), func(node nodepb.RepositoryServiceClient) (err error) {
+		r, err = node.ListRepository(ctx, &nodepb.ListRepositoryRequest{Repository: repo})
+		return err
+	})
+	return r.GetBackups(), err
+}

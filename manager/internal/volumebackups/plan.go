@@ -1,0 +1,156 @@
+package volumebackups
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"encoding/hex"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/muster/muster/internal/wait"
+	"github.com/muster/muster/proto/backup"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/lifecycle"
+	"github.com/muster/muster/proto/volume"
+	"github.com/muster/muster/raftstore/state"
+)
+
+const (
+	checkPeriod = 7 * 24 * time.Hour
+	// A repeated check downloads the whole repository, so its backoff is long.
+	firstCheckRetry, longestCheckRetry = time.Hour, checkPeriod
+	// lateAfter is how long a backup may take, including queueing and retries, before it counts as late.
+	lateAfter = time.Hour
+)
+
+type operation int
+
+const (
+	opBackUp operation = iota
+	opCleanUp
+	opCheck
+	opTrim
+)
+
+// queue identifies jobs that run one at a time.
+type queue struct {
+	operation operation
+	nodeID    string
+}
+
+// job is an operation on the repository with the given name.
+type job struct {
+	queue
+	name string
+	due  time.Time
+}
+
+// jobs returns the next jobs that can run, earliest first.
+func (inv *inventory) jobs() []job {
+	jobs := inv.trimJobs()
+	if destination(inv.st) == nil {
+		return jobs
+	}
+	for _, s := range inv.scheduled() {
+		if s.checkReady(inv.st) == nil && (s.node == nil || lifecycle.Connected(s.node)) {
+			jobs = append(jobs, job{queue{opBackUp, s.node.GetId()}, s.name, inv.nextBackup(s)})
+		}
+	}
+	for set := range state.BackupSets(inv.st) {
+		name := set.GetName()
+		if inv.needsCleanup(set) && checkUnread(inv.st, name) == nil {
+			jobs = append(jobs, job{queue{opCleanUp, inv.maintainer(name).GetId()}, name, nextRetry(set.GetCleanup())})
+		}
+		if len(inv.sources[name]) > 0 && hasBackups(set) && checkNotRestoring(inv.st, name) == nil {
+			jobs = append(jobs, job{queue{operation: opCheck}, name, nextCheck(set)})
+		}
+	}
+	slices.SortStableFunc(jobs, func(a, b job) int { return a.due.Compare(b.due) })
+	return jobs
+}
+
+// schedule returns a source's schedule in the form that the timing rules of cluster backups take.
+func (inv *inventory) schedule(s *source) *clusterpb.BackupSpec {
+	return &clusterpb.BackupSpec{Schedule: s.policy.GetBackupSchedule(), TimeZone: destination(inv.st).GetTimeZone()}
+}
+
+// nextBackup returns the zero time for data that has no backup yet, unless an attempt has failed.
+func (inv *inventory) nextBackup(s *source) time.Time {
+	status := s.series(inv.st).GetStatus()
+	isNew := func(i *clusterpb.NodeImage) bool { return !state.ImageBackedUp(inv.st, i.GetDigest()) }
+	if s.name == state.ImageBackups && status.GetFailures() == 0 && slices.ContainsFunc(inv.images, isNew) {
+		return time.Time{}
+	}
+	return backup.NextAttempt(&clusterpb.BackupSchedule{
+		Spec: inv.schedule(s), LastSuccess: status.GetLastSuccess(), LastFailure: status.GetLastFailure(), Failures: status.GetFailures(),
+	})
+}
+
+// nextRetry returns the zero time unless the last attempt has failed.
+func nextRetry(status *clusterpb.BackupStatus) time.Time {
+	return backup.NextAttempt(&clusterpb.BackupSchedule{LastFailure: status.GetLastFailure(), Failures: status.GetFailures()})
+}
+
+func nextCheck(set *clusterpb.BackupSet) time.Time {
+	c := set.GetCheck()
+	if c.GetFailures() > 0 {
+		return c.GetLastFailure().GetAt().AsTime().Add(wait.Delay(firstCheckRetry, longestCheckRetry, c.GetFailures()))
+	}
+	return cmp.Or(c.GetLastSuccess().GetAt(), set.GetCreatedAt()).AsTime().Add(checkPeriod)
+}
+
+// late reports whether a scheduled backup is overdue. A first backup may take any time, but not fail or lose its node.
+func (inv *inventory) late(s *source, now time.Time) bool {
+	status := s.series(inv.st).GetStatus()
+	if status.GetLastSuccess() == nil {
+		return status.GetFailures() > 0 || lifecycle.Down(s.node)
+	}
+	return now.Sub(backup.DueAfter(inv.schedule(s), status.GetLastSuccess().GetAt().AsTime())) > lateAfter
+}
+
+func (inv *inventory) needsCleanup(set *clusterpb.BackupSet) bool {
+	stored := set.GetRecipientsDigest()
+	return set.GetCleanupDue() || set.GetCleanup().GetFailures() > 0 || stored != "" && stored != recipientsDigest(inv.st)
+}
+
+// checkUnread rejects the deletion of backups that a restore may need, also one under another name.
+func checkUnread(st *state.State, name string) error {
+	for v := range st.Volumes() {
+		if volume.Restoring(v) && v.GetRestore().GetSource() == name {
+			return precondition("a backup of volume %s is being restored", name)
+		}
+	}
+	return checkNotRestoring(st, name)
+}
+
+// maintainer returns a node that has the volume and can spare the leader the work on its repository, or nil.
+func (inv *inventory) maintainer(name string) *clusterpb.Node {
+	for _, s := range inv.sources[name] {
+		if lifecycle.Connected(s.node) && s.series(inv.st).GetStatus().GetLastSuccess() != nil {
+			return s.node
+		}
+	}
+	return nil
+}
+
+func hasBackups(set *clusterpb.BackupSet) bool {
+	return lastBackup(set) != nil || len(set.GetImages()) > 0
+}
+
+// lastBackup returns the series with a volume's newest backup, or nil.
+func lastBackup(set *clusterpb.BackupSet) (newest *clusterpb.BackupSeries) {
+	for _, series := range set.GetSeries() {
+		if a := series.GetStatus().GetLastSuccess(); a.GetName() != "" && a.GetAt().AsTime().After(newest.GetStatus().GetLastSuccess().GetAt().AsTime()) {
+			newest = series
+		}
+	}
+	return newest
+}
+
+func recipientsDigest(st *state.State) string { return digest(destination(st).GetRecipients()...) }
+
+func digest(parts ...string) string {
+	sum := sha256.Sum256([]byte(strings.Join(parts, "\n")))
+	return hex.EncodeToString(sum[:8])
+}

@@ -1,0 +1,192 @@
+package volumebackups
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"crypto/sha256"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/containerd/errdefs"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/muster/muster/dispatcher/plan"
+	"github.com/muster/muster/internal/errtext"
+	"github.com/muster/muster/internal/text"
+	"github.com/muster/muster/manager/internal/repository"
+	"github.com/muster/muster/proto/backup"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/lifecycle"
+	raftpb "github.com/muster/muster/proto/raft/v1"
+	"github.com/muster/muster/proto/volume"
+	"github.com/muster/muster/raftstore/state"
+)
+
+const (
+	// maxErr is the maximum length of an error message in the state, in bytes.
+	maxErr = 1 << 10
+	// setsPerCommand keeps a command far below the size limit of a log entry.
+	setsPerCommand = 20
+)
+
+// Prepare creates the backup key, and registers the data that is about to be backed up. It precedes each cluster
+// backup, which can then restore that data.
+func (s *Scheduler) Prepare(ctx context.Context) error {
+	_, err := s.register(ctx)
+	return err
+}
+
+// register brings the backup sets up to date, and returns an inventory whose scheduled and requested sources have series.
+func (s *Scheduler) register(ctx context.Context, requested ...string) (*inventory, error) {
+	for {
+		inv := takeInventory(s.cfg.Store.State(), requested...)
+		changes := inv.registrations(requested)
+		if repository.Check(inv.st, destination(inv.st)) == nil && len(inv.st.Secrets().GetBackupKey()) == 0 {
+			key := make([]byte, sha256.Size)
+			rand.Read(key)
+			changes = slices.Insert(changes, 0, state.CreateBackupKey(key))
+		}
+		if len(changes) == 0 {
+			return inv, nil
+		}
+		for batch := range slices.Chunk(changes, setsPerCommand) {
+			if err := s.cfg.Store.Propose(ctx, batch...); err != nil && !errdefs.IsConflict(err) {
+				return nil, err
+			}
+		}
+	}
+}
+
+// registrations returns the changes that add series, update their owners, and mark unused images.
+func (inv *inventory) registrations(requested []string) (changes []*raftpb.Change) {
+	for _, name := range slices.Sorted(maps.Keys(inv.sources)) {
+		old, _ := state.BackupSet(inv.st, name)
+		old = cmp.Or(old, &clusterpb.BackupSet{Name: name})
+		set := proto.CloneOf(old)
+		for _, s := range inv.sources[name] {
+			if s.scheduled() || s.series(inv.st) != nil || slices.Contains(requested, name) {
+				putSeries(inv.st, set, s)
+			}
+		}
+		if len(set.GetSeries()) > len(old.GetSeries()) {
+			compactSeries(inv.st, set)
+		}
+		if len(set.GetImages()) > 0 {
+			markUnused(inv.st, set.GetImages())
+		}
+		if !proto.Equal(old, set) {
+			changes = append(changes, state.PutBackupSet(set))
+		}
+	}
+	return changes
+}
+
+func putSeries(st *state.State, set *clusterpb.BackupSet, s *source) {
+	series := state.BackupSeriesOf(set, s.copy)
+	if series == nil {
+		series = &clusterpb.BackupSeries{
+			Id:     digest(s.node.GetId(), s.copy.GetCreatedAt().AsTime().Format(time.RFC3339Nano)),
+			NodeId: s.node.GetId(), Hostname: s.copy.GetHostname(), CreatedAt: s.copy.GetCreatedAt(),
+		}
+		set.Series = append(set.Series, series)
+	}
+	record, _ := st.Volume(s.name)
+	reported := volume.On(s.node, s.name)
+	series.Labels, series.Standalone = cmp.Or(record.GetSpec(), reported.GetSpec()).GetLabels(), reported.GetStandalone()
+}
+
+// compactSeries keeps one former series for each owner, and the series with the last backup.
+func compactSeries(st *state.State, set *clusterpb.BackupSet) {
+	current, last := currentSeries(st, set), lastBackup(set)
+	var owners []*clusterpb.BackupSeries
+	set.Series = slices.DeleteFunc(set.GetSeries(), func(series *clusterpb.BackupSeries) bool {
+		if current[series.GetId()] || series == last {
+			return false
+		}
+		repeated := slices.ContainsFunc(owners, func(o *clusterpb.BackupSeries) bool {
+			return o.GetStandalone() == series.GetStandalone() && maps.Equal(o.GetLabels(), series.GetLabels())
+		})
+		owners = append(owners, series)
+		return repeated
+	})
+}
+
+// currentSeries returns the IDs of the series whose copies are current, even if they are missing.
+func currentSeries(st *state.State, set *clusterpb.BackupSet) map[string]bool {
+	ids := make(map[string]bool)
+	for _, c := range state.VolumeCopies(st, set.GetName()) {
+		if series := state.BackupSeriesOf(set, c); series != nil {
+			ids[series.GetId()] = true
+		}
+	}
+	return ids
+}
+
+func markUnused(st *state.State, images map[string]uint64) {
+	used := plan.NamedImages(st)
+	for id, since := range images {
+		images[id] = cmp.Or(since, st.Index)
+		if used[id] {
+			images[id] = 0
+		}
+	}
+}
+
+// update edits a set with the result of an operation that began in the given state.
+func (s *Scheduler) update(ctx context.Context, began *state.State, name string, edit func(*clusterpb.BackupSet)) error {
+	for ctx.Err() == nil { // a canceled operation has not failed
+		old, ok := state.BackupSet(s.cfg.Store.State(), name)
+		if !ok || old.GetLocation() != state.BackupLocation(began.Cluster()) {
+			return nil
+		}
+		set := proto.CloneOf(old)
+		edit(set)
+		if err := s.cfg.Store.Propose(ctx, state.PutBackupSet(set)); !errdefs.IsConflict(err) {
+			return err
+		}
+	}
+	return context.Cause(ctx)
+}
+
+// attemptOn describes an attempt that has just ended.
+func attemptOn(n *clusterpb.Node, err error) *clusterpb.BackupAttempt {
+	return &clusterpb.BackupAttempt{At: timestamppb.Now(), Hostname: lifecycle.NodeName(n), Err: oneLine(err)}
+}
+
+func withAttempt(old *clusterpb.BackupStatus, a *clusterpb.BackupAttempt) *clusterpb.BackupStatus {
+	if a.GetErr() == "" {
+		return &clusterpb.BackupStatus{LastSuccess: a, LastFailure: old.GetLastFailure()}
+	}
+	return &clusterpb.BackupStatus{LastSuccess: old.GetLastSuccess(), LastFailure: a, Failures: old.GetFailures() + 1}
+}
+
+// recordBackup adds the outcome of a source's backup to its set.
+func (inv *inventory) recordBackup(set *clusterpb.BackupSet, s *source, a *clusterpb.BackupAttempt) {
+	series := state.BackupSeriesOf(set, s.copy)
+	if series == nil {
+		return
+	}
+	previous := series.GetStatus().GetLastSuccess()
+	series.Status = withAttempt(series.GetStatus(), a)
+	if a.GetErr() != "" {
+		return
+	}
+	if previous.GetInterim() {
+		set.ReplacedIds = append(set.ReplacedIds, previous.GetName())
+	}
+	set.RecipientsDigest = recipientsDigest(inv.st)
+	// A cleanup also verifies that a directory is shared.
+	_, _, isS3 := backup.S3Location(destination(inv.st).GetDestination())
+	unusedImages := slices.ContainsFunc(slices.Collect(maps.Values(set.GetImages())), func(since uint64) bool { return since > 0 })
+	set.CleanupDue = set.GetCleanupDue() || !isS3 || previous.GetInterim() || s.policy.GetRetention() != nil || unusedImages
+}
+
+func oneLine(err error) string {
+	if err == nil {
+		return ""
+	}
+	return text.Clean(errtext.Line(err), maxErr)
+}

@@ -1,0 +1,148 @@
+package volumebackups
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/containerd/errdefs"
+
+	"github.com/muster/muster/internal/text"
+	volumeapi "github.com/muster/muster/manager/api/volume"
+	"github.com/muster/muster/manager/internal/repository"
+	backuppb "github.com/muster/muster/proto/backup/v1"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	nodepb "github.com/muster/muster/proto/node/v1"
+	"github.com/muster/muster/proto/volume"
+	"github.com/muster/muster/raftstore/state"
+)
+
+// CreateVolumeBackup backs up every current copy of a volume.
+func (s *Scheduler) CreateVolumeBackup(r *backuppb.CreateVolumeBackupRequest, out backuppb.VolumeBackupService_CreateVolumeBackupServer) error {
+	inv := takeInventory(s.cfg.Store.State(), r.GetName())
+	if err := repository.Check(inv.st, destination(inv.st)); err != nil {
+		return err
+	}
+	sources := inv.sources[r.GetName()]
+	if len(sources) == 0 {
+		return cmp.Or(checkNotRestoring(inv.st, r.GetName()), errNoSource(inv.st, r.GetName()))
+	}
+	return s.serve(out.Context(), inv, sources, false, func(u *backuppb.TransferUpdate) error {
+		return out.Send(&backuppb.CreateVolumeBackupResponse{Update: u})
+	})
+}
+
+func errNoSource(st *state.State, name string) error {
+	switch v := volumeapi.Named(st, name); {
+	case name == state.ImageBackups:
+		return precondition("no image is to be backed up: that needs a built or loaded image in a service, and scheduled backups of volumes")
+	case v == nil || v.GetRemoved():
+		return fmt.Errorf("no volume %s: %w", text.Quote(name), errdefs.ErrNotFound)
+	case volume.IsExternal(v.GetSpec()):
+		return precondition("volume %s only mounts %s: back up the data there", name, v.GetSpec().GetOptions()["device"])
+	case len(state.VolumeCopies(st, name)) > 0:
+		return precondition(`the current copy of volume %s is missing or ambiguous: see "muster volume inspect %[1]s"`, name)
+	}
+	return precondition("nothing has written to volume %s yet: there is nothing to back up", name)
+}
+
+// RunVolumeBackups backs up all sources that have a schedule.
+func (s *Scheduler) RunVolumeBackups(r *backuppb.RunVolumeBackupsRequest, out backuppb.VolumeBackupService_RunVolumeBackupsServer) error {
+	inv := takeInventory(s.cfg.Store.State())
+	send := func(u *backuppb.TransferUpdate) error { return out.Send(&backuppb.RunVolumeBackupsResponse{Update: u}) }
+	for _, name := range slices.Sorted(maps.Keys(inv.policies)) {
+		if inv.policies[name].GetBackupSchedule() != "" && len(inv.sources[name]) == 0 && len(state.VolumeCopies(inv.st, name)) > 0 {
+			if err := send(failure(name, errNoSource(inv.st, name))); err != nil {
+				return err
+			}
+		}
+	}
+	return s.serve(out.Context(), inv, inv.scheduled(), r.GetDueOnly(), send)
+}
+
+// serve backs up sources, and sends the results. The progress includes scheduled jobs that the request waits for.
+func (s *Scheduler) serve(ctx context.Context, inv *inventory, sources []*source, dueOnly bool, send func(*backuppb.TransferUpdate) error) (err error) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	byNode, watched := make(map[string][]*source), make(map[string]bool)
+	for _, m := range sources {
+		byNode[m.node.GetId()] = append(byNode[m.node.GetId()], m)
+		for _, name := range m.group {
+			watched[name] = true
+		}
+	}
+	results := make(chan *backuppb.TransferUpdate)
+	var nodes sync.WaitGroup
+	for _, list := range byNode {
+		nodes.Go(func() { s.backUpEach(ctx, inv, list, dueOnly, results) })
+	}
+	go func() {
+		nodes.Wait()
+		close(results)
+	}()
+	for {
+		select {
+		case u, more := <-results:
+			if !more {
+				return cmp.Or(err, ctx.Err())
+			}
+			err = cmp.Or(err, send(u))
+		case <-time.After(pollPeriod):
+			for name, p := range s.currentProgress() {
+				if watched[name] {
+					err = cmp.Or(err, send(&backuppb.TransferUpdate{Progress: p, Image: name == state.ImageBackups}))
+				}
+			}
+		}
+		if err != nil {
+			cancel()
+		}
+	}
+}
+
+// backUpEach backs up each group among the sources of one node once.
+func (s *Scheduler) backUpEach(ctx context.Context, inv *inventory, sources []*source, dueOnly bool, results chan<- *backuppb.TransferUpdate) {
+	done := make(map[string]bool)
+	for _, m := range sources {
+		if done[m.name] {
+			continue
+		}
+		// A request does not wait for the backoff: the user may just have corrected the cause.
+		updates, err := s.backUp(ctx, inv, m, dueOnly && m.series(inv.st).GetStatus().GetFailures() == 0)
+		if err != nil {
+			updates = []*backuppb.TransferUpdate{failure(m.name, err)}
+		} else if len(updates) == 0 {
+			updates = inv.recordedResults(m, m.series(s.cfg.Store.State()).GetStatus())
+		}
+		for _, u := range updates {
+			done[u.GetResult().GetName()] = true
+			results <- u
+		}
+	}
+}
+
+// recordedResults describes the last attempt to back up a source.
+func (inv *inventory) recordedResults(m *source, status *clusterpb.BackupStatus) (updates []*backuppb.TransferUpdate) {
+	switch {
+	case status.GetFailures() > 0:
+		return append(updates, failure(m.name, errors.New(status.GetLastFailure().GetErr())))
+	case status.GetLastSuccess() == nil:
+		return append(updates, failure(m.name, errors.New("the volume or its schedule was changed meanwhile")))
+	case m.name != state.ImageBackups:
+		return append(updates, &backuppb.TransferUpdate{Result: &nodepb.RepositoryResult{Name: m.name, Backup: backupOf(status.GetLastSuccess())}})
+	}
+	for _, i := range inv.images {
+		b := &nodepb.RepositoryBackup{ImageDigest: i.GetDigest(), SizeBytes: i.GetSizeBytes()}
+		updates = append(updates, &backuppb.TransferUpdate{Image: true, Result: &nodepb.RepositoryResult{Name: i.GetName(), Backup: b}})
+	}
+	return updates
+}
+
+func backupOf(a *clusterpb.BackupAttempt) *nodepb.RepositoryBackup {
+	return &nodepb.RepositoryBackup{Id: a.GetName(), At: a.GetAt(), Hostname: a.GetHostname(), SizeBytes: a.GetSizeBytes()}
+}

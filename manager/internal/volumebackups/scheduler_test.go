@@ -1,0 +1,206 @@
+package volumebackups
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	nodepb "github.com/muster/muster/proto/node/v1"
+	raftpb "github.com/muster/muster/proto/raft/v1"
+	"github.com/muster/muster/proto/volume"
+	"github.com/muster/muster/raftstore/state"
+)
+
+func TestRetentionSparesReplacedCopies(t *testing.T) {
+	inScene(t, func(s *scene) {
+		s.report("w1", "db")
+		s.pass(2*day + time.Hour)
+		s.expectStored("db", "2/00 3/00")
+		s.report("w1", "db")
+		s.pass(2 * day)
+		s.expectStored("db", "2/00 3/00 4/00 5/00")
+		s.expectFindings()
+	})
+}
+
+func TestFailuresBackOffAndExpireNothing(t *testing.T) {
+	inScene(t, func(s *scene) {
+		s.deploy("redis", "db", "wal")
+		s.report("w1", "db", "wal")
+		s.pass(day)
+		s.locked(func() { s.broken["wal"] = true })
+		s.pass(day + 2*time.Hour + 20*time.Minute)
+		s.expectFindings("volume-backup-failed")
+		s.expectStored("db", "1/00 2/00 3/02")
+		s.locked(func() {
+			if s.attempts > 2*19 {
+				s.Errorf("%d attempts", s.attempts)
+			}
+			clear(s.broken)
+		})
+		s.pass(15 * time.Minute)
+		s.expectFindings()
+		s.expectStored("db", "2/00 3/02")
+		s.expectStored("wal", "2/00 3/02")
+	})
+}
+
+func TestGroupKeepsTheHistoryOfEachSchedule(t *testing.T) {
+	inScene(t, func(s *scene) {
+		s.deploy("redis", "db", "wal")
+		s.report("w1", "db", "wal=hourly")
+		s.pass(day + 5*time.Hour)
+		s.expectStored("db", "1/23 2/04 2/05")
+		s.expectStored("wal", "2/04 2/05")
+	})
+}
+
+func TestConcurrencyIsLimited(t *testing.T) {
+	inScene(t, func(s *scene) {
+		s.locked(func() { s.delay = time.Minute })
+		expect := func(peak, total int) {
+			s.pass(5 * time.Minute)
+			s.locked(func() {
+				if s.peak != peak || s.attempts != total {
+					s.Errorf("%d of %d backups ran at once, want %d of %d", s.peak, s.attempts, peak, total)
+				}
+			})
+		}
+		s.report("m1", "a", "b", "c")
+		expect(1, 3)
+		for i := range 10 {
+			s.report(fmt.Sprint("w", i), fmt.Sprint("db", i))
+		}
+		expect(maxRunning, 13)
+	})
+}
+
+func TestDownNodeCatchesUpOnce(t *testing.T) {
+	inScene(t, func(s *scene) {
+		s.locked(func() { s.delay = 10 * time.Minute })
+		s.report("w1", "db")
+		s.pass(day)
+		s.setState("w1", clusterpb.NodeStatus_STATE_DOWN) // during the second backup
+		s.pass(50 * time.Minute)
+		s.expectFindings()
+		s.pass(day + time.Hour)
+		s.expectFindings("volume-backup-late")
+		if got := Statuses(s.store.State(), time.Now()); len(got) != 1 || !got[0].Late {
+			s.Errorf("statuses: %v", got)
+		}
+		s.setState("w1", clusterpb.NodeStatus_STATE_READY)
+		s.pass(time.Hour)
+		s.expectStored("db", "1/00 3/02")
+		s.expectFindings()
+	})
+}
+
+func TestIneligibleCopiesAreSkipped(t *testing.T) {
+	restore := func(name string) func(*scene) {
+		r := &clusterpb.VolumeRestore{Id: "r", Phase: volume.RestoreDownloading, Source: "db", NodeId: "w1"}
+		return func(s *scene) {
+			s.propose(state.PutVolumeRestores(&raftpb.PutVolumeRestores_Item{Spec: &clusterpb.VolumeSpec{Name: name}, To: r}))
+		}
+	}
+	for name, tt := range map[string]struct {
+		change func(*scene)
+		want   string
+	}{
+		"superseded": {func(s *scene) { s.propose(state.ChooseVolumeCopy("db", "")) }, "1/00"},
+		"missing":    {func(s *scene) { s.report("w1") }, "1/00"},
+		"removed":    {func(s *scene) { s.propose(state.RemoveVolume("db")) }, "1/00"},
+		"moving": {func(s *scene) {
+			s.propose(state.StartVolumeMove([]string{"db"}, &clusterpb.VolumeMove{Id: "m", Source: "w1", Target: "m1"}))
+		}, "1/00"},
+		"restoring":               {restore("db"), "1/00"},
+		"restoring to other name": {restore("other"), "1/00 2/00 3/00"},
+		"never mounted":           {func(s *scene) { s.report("w2", "db") }, "2/00 3/00"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inScene(t, func(s *scene) {
+				s.report("w1", "db", "other")
+				s.pass(time.Minute)
+				tt.change(s)
+				s.pass(2 * day)
+				s.expectStored("db", tt.want)
+			})
+		})
+	}
+}
+
+func TestInvisibleBackupIsAFinding(t *testing.T) {
+	inScene(t, func(s *scene) {
+		s.locked(func() { s.unshared = true })
+		s.report("w1", "db")
+		s.expectFindings("backup-cleanup-failed")
+	})
+}
+
+func TestFailedCheckIsRepeatedInFull(t *testing.T) {
+	inScene(t, func(s *scene) {
+		s.report("w1", "db=monthly")
+		s.pass(time.Minute)
+		s.locked(func() { s.broken["db"] = true })
+		s.pass(checkPeriod)
+		s.expectFindings("backup-check-failed")
+		s.locked(func() { clear(s.broken) })
+		s.pass(checkPeriod + day)
+		s.expectFindings()
+		s.locked(func() {
+			if got := s.checks["db"]; !slices.Equal(got, []uint32{samplePercent, fullPercent, samplePercent}) {
+				s.Errorf("the checks read %v percent", got)
+			}
+		})
+	})
+}
+
+func TestImagesOutliveTheClusterBackupsThatUseThem(t *testing.T) {
+	inScene(t, func(s *scene) {
+		images := new(raftpb.NodeImages)
+		for i, loaded := range []bool{true, true, false, true} {
+			images.Images = append(images.Images, &clusterpb.NodeImage{Name: fmt.Sprint("docker.io/library/app:", i), Digest: fmt.Sprintf("sha256:%064d", i), Loaded: loaded})
+		}
+		s.propose(state.ObserveNode(&raftpb.ObserveNode{Id: "m1", Images: images}))
+		for _, i := range images.GetImages()[:3] {
+			s.deploy(i.GetName() + "@" + i.GetDigest())
+			s.pass(time.Hour)
+		}
+		// Only a rollback needs the loaded images now, and no node has them.
+		s.propose(state.ObserveNode(&raftpb.ObserveNode{Id: "m1", Images: new(raftpb.NodeImages)}))
+		s.pass(4 * day)
+		s.propose(state.DeleteService("app"))
+		s.pass(day)
+		s.expectStored("images", "1/00 1/01")
+		s.pass(2 * day)
+		s.expectStored("images", "")
+		s.expectFindings()
+	})
+}
+
+func TestCalendarRetention(t *testing.T) {
+	var list []*nodepb.RepositoryBackup
+	for _, text := range []string{"2025-12-20 12", "2025-12-31 12", "2026-01-04 12", "2026-01-04 23", "2026-01-05 12", "2026-01-05 13"} {
+		at, _ := time.Parse("2006-01-02 15", text)
+		list = append(list, &nodepb.RepositoryBackup{Id: strconv.Itoa(len(list)), At: timestamppb.New(at)})
+	}
+	for keep, want := range map[*clusterpb.BackupRetention]string{
+		{Last: 2}: "3210", {Hourly: 3}: "210", {Daily: 2}: "4310", {Weekly: 3}: "431", {Monthly: 5}: "4320", {Last: 2, Yearly: 2}: "320",
+	} {
+		if got := strings.Join(expired(list, calendarRules(keep, "Europe/Berlin")), ""); got != want {
+			t.Errorf("%v expires %s, want %s", keep, got, want)
+		}
+	}
+}
+
+func TestContainersConnectVolumes(t *testing.T) {
+	containers := map[string][]string{"a": {"x"}, "b": {"x", "y"}, "c": {"y"}, "d": {"z"}, "e": nil}
+	if got := connected([]string{"c"}, containers); !slices.Equal(got, []string{"a", "b", "c"}) {
+		t.Errorf("got %v", got)
+	}
+}

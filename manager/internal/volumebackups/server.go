@@ -1,0 +1,194 @@
+package volumebackups
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/containerd/errdefs"
+
+	"github.com/muster/muster/internal/errtext"
+	"github.com/muster/muster/internal/restic"
+	"github.com/muster/muster/internal/text"
+	"github.com/muster/muster/internal/wait"
+	volumeapi "github.com/muster/muster/manager/api/volume"
+	"github.com/muster/muster/manager/internal/repository"
+	backuppb "github.com/muster/muster/proto/backup/v1"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	nodepb "github.com/muster/muster/proto/node/v1"
+	"github.com/muster/muster/raftstore/state"
+)
+
+const (
+	backupsPerResponse = 100
+	// cleanupTimeout limits how long a listing waits for the deletion of backups that have just expired.
+	cleanupTimeout = 10 * time.Second
+)
+
+// ListVolumeBackups lists a repository, or the last backup of each volume.
+func (s *Scheduler) ListVolumeBackups(r *backuppb.ListVolumeBackupsRequest, out backuppb.VolumeBackupService_ListVolumeBackupsServer) (err error) {
+	var found []*backuppb.VolumeBackup
+	if r.GetName() == "" {
+		found = lastBackups(s.cfg.Store.State())
+	} else if found, err = s.backupsOf(out.Context(), r.GetName()); err != nil {
+		return err
+	}
+	for page := range slices.Chunk(found, backupsPerResponse) {
+		if err := out.Send(&backuppb.ListVolumeBackupsResponse{Backups: page}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func lastBackups(st *state.State) (found []*backuppb.VolumeBackup) {
+	for set := range state.BackupSets(st) {
+		if series := lastBackup(set); series != nil {
+			found = append(found, &backuppb.VolumeBackup{
+				Name: set.GetName(), Backup: backupOf(series.GetStatus().GetLastSuccess()), Former: !currentSeries(st, set)[series.GetId()],
+			})
+		}
+	}
+	return found
+}
+
+func (s *Scheduler) backupsOf(ctx context.Context, name string) ([]*backuppb.VolumeBackup, error) {
+	st := s.cfg.Store.State()
+	repo, err := repository.Of(st, destination(st), name)
+	if err != nil {
+		return nil, err
+	}
+	s.awaitCleanup(ctx, name)
+	list, err := s.list(ctx, st, repo)
+	if err == nil && len(list) == 0 && !isKnown(st, name) {
+		err = fmt.Errorf("no volume %s, and no backup of one: %w", text.Quote(name), errdefs.ErrNotFound)
+	}
+	return describe(s.cfg.Store.State(), name, list), err
+}
+
+func (s *Scheduler) awaitCleanup(ctx context.Context, name string) {
+	ctx, cancel := context.WithTimeout(ctx, cleanupTimeout)
+	defer cancel()
+	for {
+		st := s.cfg.Store.State()
+		set, _ := state.BackupSet(st, name)
+		if !set.GetCleanupDue() || set.GetCleanup().GetFailures() > 0 || checkUnread(st, name) != nil || !wait.Sleep(ctx, pollPeriod/10) {
+			return
+		}
+	}
+}
+
+func isKnown(st *state.State, name string) bool {
+	_, recorded := state.BackupSet(st, name)
+	return recorded || name == state.ImageBackups || volumeapi.Named(st, name) != nil
+}
+
+func describe(st *state.State, name string, list []*nodepb.RepositoryBackup) (found []*backuppb.VolumeBackup) {
+	set, _ := state.BackupSet(st, name)
+	current := currentSeries(st, set)
+	for _, b := range list {
+		text.CleanMessage(b)
+		b.VolumeSpec = nil // its labels may be large, and only a restore needs them
+		found = append(found, &backuppb.VolumeBackup{Name: name, Backup: b, Former: name != state.ImageBackups && !current[b.GetSeries()]})
+	}
+	return found
+}
+
+// checkExists returns NotFound for a name that neither the state nor the destination has.
+func (s *Scheduler) checkExists(ctx context.Context, name string) (err error) {
+	if !isKnown(s.cfg.Store.State(), name) {
+		_, err = s.backupsOf(ctx, name)
+	}
+	return err
+}
+
+// CheckVolumeBackups verifies all data of a repository.
+func (s *Scheduler) CheckVolumeBackups(r *backuppb.CheckVolumeBackupsRequest, out backuppb.VolumeBackupService_CheckVolumeBackupsServer) error {
+	if err := s.checkExists(out.Context(), r.GetName()); err != nil {
+		return err
+	}
+	a, err := s.check(out.Context(), r.GetName(), fullPercent)
+	if err != nil {
+		return err
+	}
+	if a.GetErr() != "" {
+		return precondition("the check of the backups of %s failed: %s", label(r.GetName()), a.GetErr())
+	}
+	return out.Send(&backuppb.CheckVolumeBackupsResponse{Attempt: a})
+}
+
+// RemoveVolumeBackups deletes backups. Once no former copy has any, it also deletes the series of those copies.
+func (s *Scheduler) RemoveVolumeBackups(r *backuppb.RemoveVolumeBackupsRequest, out backuppb.VolumeBackupService_RemoveVolumeBackupsServer) error {
+	if r.GetFormer() == (len(r.GetIds()) > 0) {
+		return errtext.Invalidf("specify either backup IDs or --former")
+	}
+	if err := s.checkExists(out.Context(), r.GetName()); err != nil {
+		return err
+	}
+	return s.maintain(out.Context(), opCleanUp, r.GetName(), func(ctx context.Context, m maintenance) error {
+		list, err := s.list(ctx, m.st, m.repo)
+		if err != nil {
+			return err
+		}
+		found := describe(m.st, r.GetName(), list)
+		ids, err := selectBackups(found, r)
+		if err == nil && len(ids) > 0 {
+			err = s.prune(ctx, m, list, ids)
+		}
+		remains := func(b *backuppb.VolumeBackup) bool {
+			return b.GetFormer() && !slices.Contains(ids, b.GetBackup().GetId())
+		}
+		if err == nil && r.GetName() != state.ImageBackups && !slices.ContainsFunc(found, remains) {
+			current := currentSeries(m.st, m.set)
+			err = s.update(ctx, m.st, r.GetName(), func(set *clusterpb.BackupSet) {
+				set.Series = slices.DeleteFunc(set.GetSeries(), func(series *clusterpb.BackupSeries) bool { return !current[series.GetId()] })
+			})
+		}
+		for ; err == nil && len(ids) > 0; ids = ids[1:] {
+			err = out.Send(&backuppb.RemoveVolumeBackupsResponse{Id: ids[0]})
+		}
+		return err
+	})
+}
+
+func selectBackups(found []*backuppb.VolumeBackup, r *backuppb.RemoveVolumeBackupsRequest) (ids []string, _ error) {
+	matches := make(map[string]int)
+	prefixes := slices.Compact(slices.Sorted(slices.Values(r.GetIds())))
+	for _, b := range found {
+		selected := r.GetFormer() && b.GetFormer()
+		for _, prefix := range prefixes {
+			if prefix != "" && strings.HasPrefix(b.GetBackup().GetId(), prefix) {
+				matches[prefix]++
+				selected = true
+			}
+		}
+		if selected {
+			ids = append(ids, b.GetBackup().GetId())
+		}
+	}
+	for _, prefix := range prefixes {
+		if matches[prefix] == 0 {
+			return nil, fmt.Errorf("no backup %s of %s: %w", text.Quote(prefix), label(r.GetName()), errdefs.ErrNotFound)
+		}
+		if matches[prefix] > 1 {
+			return nil, errtext.Invalidf("%d backups have the ID prefix %s: use more digits", matches[prefix], text.Quote(prefix))
+		}
+	}
+	return ids, nil
+}
+
+// GetVolumeBackupKey returns the settings with which restic opens a repository.
+func (s *Scheduler) GetVolumeBackupKey(ctx context.Context, r *backuppb.GetVolumeBackupKeyRequest) (*backuppb.GetVolumeBackupKeyResponse, error) {
+	if err := s.checkExists(ctx, r.GetName()); err != nil {
+		return nil, err
+	}
+	st := s.cfg.Store.State()
+	repo, err := repository.Of(st, destination(st), r.GetName())
+	if err != nil {
+		return nil, err
+	}
+	location, _, err := restic.Location(repo)
+	return &backuppb.GetVolumeBackupKeyResponse{Repository: location, Password: repo.GetPassword()}, err
+}

@@ -15,6 +15,7 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/opencontainers/runtime-spec/specs-go"
 
+	"github.com/muster/muster/internal/freeze"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/id"
 	insidepb "github.com/muster/muster/proto/inside/v1"
@@ -90,7 +91,7 @@ func runCheck(ctx context.Context, x *Executor, taskID string, spec *specs.Proce
 	if err != nil {
 		return failed(fmt.Errorf("create process: %w", shortenError(err)))
 	}
-	code, err := startAndWait(ctx, x, taskID, p)
+	code, err := startAndWait(ctx, x.cfg.Gate, taskID, p)
 	if err == nil {
 		awaitOutput(ctx, p)
 	}
@@ -145,7 +146,7 @@ func (x *Executor) execSpec(ctx context.Context, taskID string, argv []string) (
 
 // startAndWait starts the process and waits for it to exit. It subscribes to the exit first, because
 // the process may exit before Start returns.
-func startAndWait(ctx context.Context, x *Executor, taskID string, p client.Process) (int32, error) {
+func startAndWait(ctx context.Context, gate *freeze.Gate, taskID string, p client.Process) (int32, error) {
 	// Wait without ctx's deadline. containerd would enforce the deadline too, and end the wait just before
 	// ctx expires. The timeout would then be mistaken for a normal exit.
 	waiting, stop := context.WithCancel(context.WithoutCancel(ctx))
@@ -157,7 +158,7 @@ func startAndWait(ctx context.Context, x *Executor, taskID string, p client.Proc
 	if ctx.Err() != nil {
 		return -1, context.Cause(ctx)
 	}
-	leave, err := x.cfg.Gate.Enter(ctx, taskID)
+	leave, err := gate.Enter(ctx, taskID)
 	if err != nil {
 		return -1, err
 	}

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/containerd/containerd/v2/client"
+
+	"github.com/muster/muster/internal/freeze"
 )
 
 // earlyDeadlineProcess simulates a containerd that enforces a deadline just before the local context expires.
@@ -29,7 +31,7 @@ func TestWaitTimeoutIsNotAnExit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
-		if _, err := startAndWait(ctx, earlyDeadlineProcess{}); !errors.Is(err, context.DeadlineExceeded) || ctx.Err() == nil {
+		if _, err := startAndWait(ctx, &freeze.Gate{}, "task", earlyDeadlineProcess{}); !errors.Is(err, context.DeadlineExceeded) || ctx.Err() == nil {
 			t.Errorf("wait = %v, want deadline exceeded after the context expires", err)
 		}
 	})

@@ -71,6 +71,7 @@ func (m *Manager) runAsLeader(term context.Context) error {
 	g.Go(func() error {
 		return recovery.Announcer{Store: m.cfg.Store, Dial: m.cfg.Node, Log: m.cfg.Log.With("part", "recovery")}.Lead(term)
 	})
+	g.Go(func() error { return m.restores.Lead(term) })
 	g.Go(func() error { return m.autoscaler.Lead(term) })
 	g.Go(func() error { return m.backups.Lead(term) })
 	g.Go(func() error { return m.volumeBackups.Lead(term) })

@@ -31,6 +31,7 @@ import (
 	"github.com/muster/muster/manager/internal/findings"
 	"github.com/muster/muster/manager/internal/kubeapi"
 	"github.com/muster/muster/manager/internal/notify"
+	"github.com/muster/muster/manager/internal/restores"
 	"github.com/muster/muster/manager/internal/routes"
 	"github.com/muster/muster/manager/internal/tokens"
 	"github.com/muster/muster/manager/internal/volumebackups"
@@ -103,6 +104,7 @@ type Manager struct {
 	volumeBackups *volumebackups.Scheduler
 	findings      *findings.Server
 	notifier      *notify.Notifier
+	restores      *restores.Restorer
 	roles         *membership.Reconciler
 	inside        *forward.Inside // the leader-only services
 	director      director
@@ -133,6 +135,7 @@ func New(cfg Config) (*Manager, error) {
 	})
 	m.findings = findings.New(cfg.Store.State, cfg.Diagnoser)
 	m.notifier = notify.New(notify.Config{Store: cfg.Store, Connect: cfg.Connect, Log: cfg.Log.With("part", "notify")})
+	m.restores = restores.New(restores.Config{Store: cfg.Store, Node: cfg.Node, Log: cfg.Log.With("part", "restores")})
 	m.roles = &membership.Reconciler{Store: cfg.Store, Lock: membership.NewLock(), Log: cfg.Log.With("part", "roles")}
 	var err error
 	if m.inside, err = forward.NewInside(m.register, m.Standing, authz.Guard{Store: func() *raftstore.Store { return cfg.Store }}); err != nil {
@@ -158,6 +161,7 @@ func (m *Manager) register(s grpc.ServiceRegistrar) {
 	})
 	users.Register(s)
 	controlpb.RegisterReceiverServiceServer(s, m.notifier)
+	controlpb.RegisterRestoreServiceServer(s, m.restores)
 	controlpb.RegisterRouteServiceServer(s, &routes.Server{State: m.cfg.Store.State})
 	eventspb.RegisterEventServiceServer(s, &events.Server{Store: m.cfg.Store, Journal: m.cfg.Store.Events})
 	systempb.RegisterSystemServiceServer(s, &system.Server{Store: m.cfg.Store, Node: m.cfg.Node, NamedImages: namedImages})

@@ -35,12 +35,9 @@ func writePreview(w io.Writer, p *recoverypb.Preview) error {
 	}
 	writeList(w, "Tasks that are newer than this state are removed", tasks)
 	writeList(w, "Moves and removals of these volumes are cancelled", p.GetVolumes())
-	if warnings := p.GetVolumeWarnings(); len(warnings) > 0 {
-		fmt.Fprintln(w, "Unreachable or removed nodes have volume data:")
-		for _, warning := range warnings {
-			fmt.Fprintln(w, "  "+command.Printable(warning))
-		}
-	}
+	writeLines(w, "This data is restored from its newest backup", p.GetRestores())
+	writeLines(w, "This data is not restored", p.GetUnprotected())
+	writeLines(w, "Unreachable or removed nodes have volume data", p.GetVolumeWarnings())
 	var unconfirmed []string
 	for _, r := range p.GetNodes() {
 		if r.GetDoubt() != "" {
@@ -53,6 +50,15 @@ func writePreview(w io.Writer, p *recoverypb.Preview) error {
 	}
 	fmt.Fprintln(w)
 	return nil
+}
+
+func writeLines(w io.Writer, heading string, lines []string) {
+	if len(lines) > 0 {
+		fmt.Fprintln(w, heading+":")
+	}
+	for _, line := range lines {
+		fmt.Fprintln(w, "  "+command.Printable(line))
+	}
 }
 
 func writeList(w io.Writer, heading string, items []string) {

@@ -6,12 +6,14 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/muster/muster/cli/backupfile"
 	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/cli/internal/backupstore"
+	"github.com/muster/muster/cli/internal/restorewatch"
 	"github.com/muster/muster/convert/flags"
 	"github.com/muster/muster/internal/chunk"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -20,10 +22,11 @@ import (
 
 type restoreOptions struct {
 	recoveryOptions
-	decryption   backupfile.Decryption
-	store        backupstore.Options
-	isolated     bool
-	availability clusterpb.NodeSpec_Availability
+	decryption                backupfile.Decryption
+	store                     backupstore.Options
+	isolated                  bool
+	removeUnreachable, detach bool
+	availability              clusterpb.NodeSpec_Availability
 }
 
 func newRestoreCommand(env *command.Env) *cobra.Command {
@@ -35,6 +38,8 @@ func newRestoreCommand(env *command.Env) *cobra.Command {
 
 The command verifies the entire backup, queries every node for the latest state it has seen and shows what would be lost; in a terminal it then prompts for confirmation. Tasks in the backup keep running. If a manager is left, run "muster swarm recover" on it instead.
 
+Images and volumes that no reachable node has are restored from their backups, and their services wait for them. An unreachable node may have newer data, so its volumes are restored only after it is removed. If all nodes are lost, add --remove-unreachable.
+
 ` + backupstore.FileHelp,
 		Args:              command.ExactArgs(1),
 		ValidArgsFunction: cobra.FixedCompletions(nil, cobra.ShellCompDirectiveDefault),
@@ -45,12 +50,17 @@ The command verifies the entire backup, queries every node for the latest state 
 	opts.decryption.AddFlags(fs)
 	opts.store.AddFlags(fs)
 	flags.On(fs, &opts.isolated, "isolated", "", "restore a copy for inspection, which runs no tasks and never contacts the cluster's nodes")
+	flags.On(fs, &opts.removeUnreachable, "remove-unreachable", "", "remove the nodes that do not respond, and restore their volumes from backups")
+	flags.On(fs, &opts.detach, "detach", "d", "do not wait for the restore of volumes and images")
 	flags.Var(fs, "availability", "", "node availability: active, pause or drain (default the availability of the node that had this address, or active)", flags.Availability, flags.Into(&opts.availability))
 	command.CompleteFlag(cmd, "availability", flags.Availabilities()...)
 	return cmd
 }
 
 func runRestore(ctx context.Context, env *command.Env, opts *restoreOptions, name string) error {
+	if opts.isolated && opts.removeUnreachable {
+		return command.Misusef("an isolated copy has no other nodes and restores no volumes: omit --remove-unreachable")
+	}
 	client, err := recoveryClient(env)
 	if err != nil {
 		return err
@@ -65,11 +75,13 @@ func runRestore(ctx context.Context, env *command.Env, opts *restoreOptions, nam
 	if err != nil {
 		return err
 	}
+	origin, key := opts.store.Origin(env, name)
 	var r *recoverypb.RestoreResponse
 	done, err := opts.run(ctx, env, "Restore this backup?", func(dryRun bool) (_ *recoverypb.Preview, err error) {
 		r, err = restore(ctx, client, archive, &recoverypb.RestoreOptions{
 			AdvertiseAddr: opts.advertise, ListenAddr: opts.listen, DataPathAddr: opts.dataPath,
 			DryRun: dryRun, Force: opts.force, Isolated: opts.isolated, Availability: opts.availability,
+			RemoveUnreachable: opts.removeUnreachable, Origin: origin, OriginKey: key,
 		})
 		return r.GetPreview(), err
 	})
@@ -84,7 +96,27 @@ func runRestore(ctx context.Context, env *command.Env, opts *restoreOptions, nam
 	}
 	// Show the unlock key, because the key restored from the backup may not be the user's latest one.
 	if r.GetAutolock() {
-		return confirmAutolock(ctx, env)
+		if err := confirmAutolock(ctx, env); err != nil {
+			return err
+		}
+	}
+	return awaitData(ctx, env, r.GetPreview(), opts.detach)
+}
+
+// awaitData follows the restore of the volumes and images for as long as it needs no further command.
+func awaitData(ctx context.Context, env *command.Env, p *recoverypb.Preview, detach bool) (err error) {
+	if len(p.GetRestores()) > 0 && !detach {
+		err = restorewatch.Follow(ctx, env, "", false)
+	}
+	if awaited := p.GetAwaitedNodes(); len(awaited) > 0 && (detach || err != nil) {
+		fmt.Fprintf(env.Out, "\nUnreachable nodes may have newer volume data than the backups. If they are permanently lost, restore their volumes:\n"+
+			"  muster node rm --force %s\n", command.Printable(strings.Join(awaited, " ")))
+	}
+	switch {
+	case errors.Is(err, restorewatch.ErrBlocked):
+		env.Warn(err.Error())
+	case err != nil:
+		return fmt.Errorf("the cluster is restored, but not all of its data: %w", err)
 	}
 	return nil
 }

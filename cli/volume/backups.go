@@ -30,6 +30,7 @@ func newBackupsCommand(env *command.Env) *cobra.Command {
 		newBackupsKeyCommand(env),
 		newBackupsListCommand(env),
 		newBackupsRemoveCommand(env),
+		newBackupsRestoreCommand(env),
 	)
 }
 

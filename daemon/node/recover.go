@@ -302,6 +302,7 @@ func (r recoverer) restore(ctx context.Context, head *state.State, archive io.Re
 	}
 	c := recoveryCase(id.New(), s)
 	c.Availability, c.Isolated = opts.GetAvailability(), opts.GetIsolated()
+	c.RemoveUnreachable, c.Origin, c.OriginKey = opts.GetRemoveUnreachable(), opts.GetOrigin(), opts.GetOriginKey()
 	if c.Volumes, err = volumes.New(volumes.Dir(n.cfg.StateDir)).Held(); err != nil {
 		n.log.WarnContext(ctx, "cannot list this host's volumes for the preview", "err", err)
 	}

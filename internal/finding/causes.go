@@ -68,6 +68,10 @@ var causes = map[whypb.Cause]Explanation{
 	whypb.Cause_CAUSE_VOLUME_UNAVAILABLE: {"volume unavailable", broken, []string{
 		"See its location, tasks and access mode: muster volume inspect --pretty VOLUME",
 	}},
+	whypb.Cause_CAUSE_RESTORE_FAILED: {"restore incomplete", waiting, []string{
+		"Remove the cause, or select another backup or node: muster volume backups restore [--node NODE] VOLUME [BACKUP]",
+		"Or give up the restore: muster volume backups restore --cancel VOLUME",
+	}},
 	whypb.Cause_CAUSE_NOT_PLACED: {"not placed", broken, []string{
 		"See how the scheduler rates each node: muster service explain {service}",
 	}},

@@ -36,7 +36,7 @@ func (s *Scope) Change(p access.Permission, change *raftpb.Change) error {
 	if name := change.GetRemoveVolume().GetName(); name != "" {
 		return s.volume(p, name)
 	}
-	if err := cmp.Or(checkSuccessors(s, change.GetChangeStack()), checkStandbys(s, change)); err != nil {
+	if err := cmp.Or(checkSuccessors(s, change.GetChangeStack()), checkStandbys(s, change), checkRestores(s, change.GetPutVolumeRestores())); err != nil {
 		return err
 	}
 	// Stopping or deleting a task starts a new task in the same slot, so authorize that start too.

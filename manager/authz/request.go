@@ -122,7 +122,7 @@ type fileRequest interface {
 
 func (s *Scope) objectRequest(p access.Permission, request proto.Message) error {
 	switch r := request.(type) {
-	case *controlpb.ListStacksRequest, *controlpb.ListFilesRequest, *controlpb.ListNetworksRequest, *controlpb.ListVolumesRequest:
+	case *controlpb.ListStacksRequest, *controlpb.ListFilesRequest, *controlpb.ListNetworksRequest, *controlpb.ListVolumesRequest, *controlpb.ListRestoresRequest:
 		return nil // the response is filtered
 	case *controlpb.CreateFileRequest, *controlpb.CreateNetworkRequest, *controlpb.CreateVolumeRequest:
 		return nil // the change and the response are checked
@@ -132,6 +132,8 @@ func (s *Scope) objectRequest(p access.Permission, request proto.Message) error 
 		return cmp.Or(s.check(p, access.Stack(r.GetStack())), checkEach(r.GetObjects().GetVolumes(), func(v *clusterpb.DeclaredVolume) error {
 			return ifExists(s.volume(p, v.GetSpec().GetName()))
 		}))
+	case *controlpb.StartRestoreRequest:
+		return s.backups(p, r.GetName())
 	case *controlpb.MoveVolumesRequest:
 		return checkEach(r.GetNames(), func(name string) error { return s.volume(p, name) })
 	case *controlpb.RestoreVolumeRequest:

@@ -66,6 +66,8 @@ func (s *Scope) filterObjects(response any) error {
 		keep(&r.Files, func(v *controlpb.FileView) bool { return f.canRead(f.fileView(v)) })
 	case interface{ GetFile() *controlpb.FileView }:
 		return s.check(access.ReadFile, f.fileView(r.GetFile()))
+	case *controlpb.ListRestoresResponse:
+		filterRestores(f, r)
 	case *controlpb.ListVolumesResponse:
 		keep(&r.Volumes, func(v *controlpb.VolumeView) bool { return f.canRead(f.volumeView(v)) })
 	case interface{ GetVolume() *controlpb.VolumeView }:

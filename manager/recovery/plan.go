@@ -14,6 +14,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/muster/muster/internal/text"
+	"github.com/muster/muster/proto/call"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/format"
 	raftpb "github.com/muster/muster/proto/raft/v1"
@@ -36,6 +37,10 @@ type Case struct {
 	// Availability and Isolated are as in [recoverypb.RestoreOptions].
 	Availability clusterpb.NodeSpec_Availability
 	Isolated     bool
+	// RemoveUnreachable, Origin and OriginKey are as in [recoverypb.RestoreOptions].
+	RemoveUnreachable bool
+	Origin            *clusterpb.BackupSpec
+	OriginKey         []byte
 	// Volumes are the volumes on a restoring host's disk. The state may still list these volumes under the host's
 	// previous node ID.
 	Volumes []*clusterpb.NodeVolume
@@ -78,13 +83,14 @@ func Decide(st *state.State, c Case) (*Plan, error) {
 	}
 	p.add(state.PauseVolumesOn(st, p.nodesWhere(func(nodeID string) bool { return p.removals[nodeID] != "" && !c.Isolated })...)...)
 	pending := p.planNodes()
-	p.warnOfVolumes()
 	p.assess()
 	p.add(
 		state.RaiseFormat(format.Second, []string{c.Self}),
 		state.CancelVolumeOrders(),
 		state.SetRecovery(&clusterpb.Recovery{Epoch: p.Epoch, At: timestamppb.New(c.Now), Pending: pending}),
 	)
+	p.planData()
+	p.warnOfVolumes()
 	// Remove the backup schedule from an isolated copy, because the schedule's retention policy would delete the
 	// backups of the original cluster.
 	if c.Isolated && st.Cluster().GetBackups() != nil {
@@ -115,6 +121,8 @@ type planner struct {
 	// removals maps a node ID to the reason for its removal. unconfirmed holds the removal reports that were not accepted:
 	// it maps a node ID to the node that reported the removal.
 	removals, unconfirmed map[string]string
+	// restored names the volumes that are restored from their backups.
+	restored []string
 }
 
 func (p *planner) add(changes ...*raftpb.Change) { p.Plan.Changes = append(p.Plan.Changes, changes...) }
@@ -154,6 +162,9 @@ func removalsOf(st *state.State, c Case) (removals, unconfirmed map[string]strin
 		// Skip nodes that are not in the state: their addresses come only from another node's unverified report.
 		if _, known := st.Node(f.Node.GetId()); known && replaces(st, c, f) {
 			removals[f.Node.GetId()] = "this host has its address"
+			delete(unconfirmed, f.Node.GetId())
+		} else if c.RemoveUnreachable && f.Answer == nil && !errdefs.IsPermissionDenied(f.Err) && !call.IsUnknownMethod(f.Err) {
+			removals[f.Node.GetId()] = "it is unreachable"
 			delete(unconfirmed, f.Node.GetId())
 		}
 	}
@@ -233,19 +244,17 @@ func (p *planner) nodesWhere(matches func(nodeID string) bool) []*clusterpb.Node
 }
 
 // warnOfVolumes adds to the preview the volumes on nodes that do not respond or are removed. It omits a volume if
-// this host has the same copy, unless the recovery pauses that volume.
+// it is restored. It also does so if this host has the same copy, unless the recovery pauses that volume.
 func (p *planner) warnOfVolumes() {
 	if p.Isolated {
 		return
 	}
-	absent := make(map[string]bool)
-	for _, r := range p.Preview.GetNodes() {
-		absent[r.GetNode().GetId()] = r.GetErr() != "" || r.GetRemoval() != ""
-	}
+	absent := p.absentNodes()
 	nodes := p.nodesWhere(func(nodeID string) bool { return absent[nodeID] })
 	for i, n := range nodes {
 		if state.RecordsCopies(p.state) || p.removals[n.GetId()] == "" {
 			nodes[i] = withoutCopies(n, p.Volumes)
+			nodes[i].Volumes = slices.DeleteFunc(nodes[i].GetVolumes(), func(v *clusterpb.NodeVolume) bool { return slices.Contains(p.restored, v.GetSpec().GetName()) })
 		}
 	}
 	p.Preview.VolumeWarnings = state.RemovalWarnings(p.state, nodes...)

@@ -46,6 +46,9 @@ func gate(s *state.State, svc *clusterpb.Service) func(*clusterpb.Task) Obstacle
 		if cause := slot.Blocked(svc, t); cause != "" {
 			return Obstacle{Cause: whypb.Cause_CAUSE_BLOCKED, Text: cause}
 		}
+		if cause := awaitedImage(s, t); cause != "" {
+			return Obstacle{Cause: whypb.Cause_CAUSE_STARTING, Text: cause}
+		}
 		if unmet != "" && dependency.Gates(t, s.Task) {
 			return Obstacle{Cause: whypb.Cause_CAUSE_DEPENDENCY, Text: unmet}
 		}

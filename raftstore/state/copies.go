@@ -108,13 +108,22 @@ func presentOn(nodeID string) func(*clusterpb.VolumeCopy) bool {
 // on the services that use those volumes.
 func RemovalWarnings(s *State, nodes ...*clusterpb.Node) (warnings []string) {
 	users := s.VolumeUsers()
+	var restores []string
 	for _, n := range nodes {
-		warnings = append(warnings, volume.LeftBehind(lifecycle.NodeName(n), DataOn(s, n), users)...)
+		var left []string
+		for _, name := range DataOn(s, n) {
+			if v, _ := s.Volume(name); v.GetRestore().GetPhase() == volume.RestorePending {
+				restores = append(restores, volume.Describe(name, users[name])+` is now restored from its backup: see "muster volume backups restore --status"`)
+			} else {
+				left = append(left, name)
+			}
+		}
+		warnings = append(warnings, volume.LeftBehind(lifecycle.NodeName(n), left, users)...)
 	}
-	if len(warnings) == 0 {
-		return nil
+	if len(warnings) > 0 {
+		warnings = append(warnings, volume.RemovalAdvice(RecordsCopies(s)))
 	}
-	return append(warnings, volume.RemovalAdvice(RecordsCopies(s)))
+	return append(warnings, restores...)
 }
 
 // PauseVolumesOn returns changes that pause the volumes on nodes that are about to be removed, so that no task starts

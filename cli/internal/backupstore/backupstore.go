@@ -8,13 +8,17 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
+
+	"google.golang.org/protobuf/proto"
 
 	"github.com/muster/muster/cli/backupfile"
 	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/internal/text"
 	"github.com/muster/muster/proto/backup"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
 // FileHelp describes the names that [Options.Open] accepts.
@@ -88,6 +92,26 @@ func (o *Options) Open(ctx context.Context, env *command.Env, keys *backupfile.D
 		name += "/" + file
 	}
 	return keys.Open(ctx, env, name)
+}
+
+// Origin returns the directory or the S3 prefix from which Open has read a backup, and the access key that it used. The
+// result is nil for standard input.
+func (o *Options) Origin(env *command.Env, name string) (origin *clusterpb.BackupSpec, key []byte) {
+	if _, prefix, ok := backup.S3Location(name); ok {
+		origin = proto.CloneOf(&o.server)
+		if strings.HasSuffix(prefix, backup.FileSuffix+"/") {
+			origin.Destination = name[:strings.LastIndex(strings.TrimRight(name, "/"), "/")]
+		}
+		return origin, o.keyText
+	}
+	dir, err := filepath.Abs(backupfile.Path(env, name))
+	if err != nil || name == backupfile.Stdio {
+		return nil, nil
+	}
+	if info, err := os.Stat(dir); err != nil || !info.IsDir() {
+		dir = filepath.Dir(dir)
+	}
+	return &clusterpb.BackupSpec{Destination: dir}, nil
 }
 
 // newest returns the name of the newest backup among the files of a destination.

@@ -29,6 +29,8 @@ const (
 type Options struct {
 	server  clusterpb.BackupSpec
 	keyFile string
+	// keyText is the access key that was last read. Standard input can be read only once.
+	keyText []byte
 }
 
 // AddServerFlags defines the flags that select an S3 server.
@@ -97,7 +99,8 @@ func (o *Options) key(env *command.Env) (s3.Key, error) {
 			content += name + "=" + env.Getenv(name) + "\n"
 		}
 	}
-	key, err := s3.ParseKey([]byte(content))
+	o.keyText = []byte(content)
+	key, err := s3.ParseKey(o.keyText)
 	if err != nil {
 		return key, command.Misusef("%s contains no access key: %w", source, err)
 	}

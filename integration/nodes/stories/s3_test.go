@@ -18,26 +18,37 @@ const minioUser, minioPassword = "backups", "s3cr3t/with+signs="
 // startMinIO runs MinIO on a client host and returns its URL. It has the bucket acme, also at acme.s3.test.
 func startMinIO(t *testing.T, program string, rack *nodes.Rack) string {
 	t.Helper()
-	dir, host := t.TempDir(), rack.Clients[0]
+	endpoint, _ := runMinIO(t, program, rack, t.TempDir(), 9000, minioPassword)
+	return endpoint
+}
+
+// runMinIO is like startMinIO, but keeps its data in dir.
+func runMinIO(t *testing.T, program string, rack *nodes.Rack, dir string, port uint16, secretKey string) (endpoint string, stop func()) {
+	t.Helper()
+	host := rack.Clients[0]
 	if err := os.MkdirAll(filepath.Join(dir, "data", "acme"), 0o700); err != nil {
 		t.Fatal(err)
 	}
-	addr := netip.AddrPortFrom(host.Addr, 9000).String()
+	addr := netip.AddrPortFrom(host.Addr, port).String()
 	server := host.Command(t.Context(), program, "server", "--quiet", "--address", addr, filepath.Join(dir, "data"))
 	server.Env = []string{
-		"HOME=" + dir, "PATH=" + os.Getenv("PATH"), "MINIO_ROOT_USER=" + minioUser, "MINIO_ROOT_PASSWORD=" + minioPassword,
+		"HOME=" + dir, "PATH=" + os.Getenv("PATH"), "MINIO_ROOT_USER=" + minioUser, "MINIO_ROOT_PASSWORD=" + secretKey,
 		"MINIO_DOMAIN=s3.test", "MINIO_BROWSER=off", "MINIO_UPDATE=off", "MINIO_CI_CD=on",
 	}
 	server.Stderr = t.Output()
 	if err := server.Start(); err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { _ = server.Wait() }) // it was killed
+	stop = func() {
+		_ = server.Process.Kill() // it may have exited
+		_ = server.Wait()
+	}
+	t.Cleanup(stop)
 	nodes.Eventually(t, "MinIO to start", fleet.Converge, func() error {
 		_, err := host.Get("http://" + addr + "/minio/health/cluster")
 		return err
 	})
-	return "http://" + addr
+	return "http://" + addr, stop
 }
 
 // TestRestoreFromS3 stores backups in MinIO, loses the only manager, and restores on a host that has only the keys.

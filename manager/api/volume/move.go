@@ -52,7 +52,7 @@ func (s *Server) MoveVolumes(ctx context.Context, r *controlpb.MoveVolumesReques
 			}
 			return state.StartVolumeMove(names, &clusterpb.VolumeMove{
 				Id: id.New(), Source: m.source.GetId(), SourceAddr: m.source.GetDescription().GetControlAddr(), Target: m.target.GetId(), MaxDowntime: downtime,
-			}), cmp.Or(s.checkServices(m), m.checkRestarts())
+			}), cmp.Or(s.checkServices(m), m.checkRestarts("move"))
 		},
 		Answer: func(st *state.State, name string) (*controlpb.MoveVolumesResponse, error) {
 			v, _ := st.Volume(name)
@@ -146,20 +146,34 @@ func (s *Server) checkServices(m *move) error {
 	return nil
 }
 
+// CheckRestarts returns FailedPrecondition if a running task that uses one of the volumes would not be replaced after it
+// was stopped for a restore.
+func CheckRestarts(st *state.State, names []string) (err error) {
+	for n := range st.Nodes() {
+		if m := (&move{state: st, names: names, source: n}); !lifecycle.Down(n) {
+			err = cmp.Or(err, m.checkRestarts("restore"))
+		}
+	}
+	return err
+}
+
 // checkRestarts rejects stopping a task whose replacement could not start on any node.
-func (m *move) checkRestarts() error {
+func (m *move) checkRestarts(operation string) error {
 	for t := range m.state.TasksOn(m.source.GetId()) {
 		names := spec.VolumesOf(t, m.source)
 		if !lifecycle.Wanted(t) || !slices.ContainsFunc(names, m.has) {
 			continue
 		}
 		svc, _ := m.state.Service(t.GetServiceId())
+		if kubepod.IsBare(svc) {
+			return precondition("service %s is a bare Pod, which could not start again after the %s: delete the Pod first", t.GetServiceName(), operation)
+		}
 		if reason := dependency.Unmet(svc.GetSpec(), m.state); reason != "" {
-			return precondition("task %s could not start again after the move: it would be %s", pod.ShortName(t), reason)
+			return precondition("task %s could not start again after the %s: it would be %s", pod.ShortName(t), operation, reason)
 		}
 		for _, name := range names {
 			if v, _ := m.state.Volume(name); volume.Availability(v) == volume.Pause {
-				return precondition("task %s could not start again after the move: its volume %s is paused", pod.ShortName(t), name)
+				return precondition("task %s could not start again after the %s: its volume %s is paused", pod.ShortName(t), operation, name)
 			}
 		}
 	}

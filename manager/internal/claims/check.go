@@ -48,6 +48,14 @@ func asSet(c *raftpb.Change) *raftpb.ChangeStack {
 		return &raftpb.ChangeStack{Services: []*raftpb.PutService{c.GetPutService()}}
 	case c.GetCreateVolume() != nil:
 		return &raftpb.ChangeStack{NewVolumes: []*raftpb.CreateVolume{c.GetCreateVolume()}}
+	case c.GetPutVolumeRestores() != nil:
+		set := &raftpb.ChangeStack{}
+		for _, item := range c.GetPutVolumeRestores().GetItems() {
+			if item.GetTo().GetCreates() && item.GetFrom() == nil {
+				set.NewVolumes = append(set.NewVolumes, &raftpb.CreateVolume{Spec: item.GetSpec()})
+			}
+		}
+		return set
 	case c.GetCreateNetwork() != nil:
 		return &raftpb.ChangeStack{Networks: []*raftpb.CreateNetwork{c.GetCreateNetwork()}}
 	case c.GetPutFile() != nil:

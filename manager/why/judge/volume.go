@@ -7,6 +7,7 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/lifecycle"
 	"github.com/muster/muster/proto/spec"
+	"github.com/muster/muster/proto/volume"
 	whypb "github.com/muster/muster/proto/why/v1"
 	"github.com/muster/muster/raftstore/state"
 )
@@ -49,7 +50,9 @@ func copyRemedies(st *state.State, name string) []string {
 		n, _ := st.Node(c.GetNodeId())
 		return c.GetMissing() || lifecycle.Down(n)
 	}
-	switch {
+	switch v, _ := st.Volume(name); {
+	case volume.Restoring(v):
+		return []string{"Follow the restore: muster volume backups restore --status"}
 	case !state.RecordsCopies(st): // the task's status names the remedy
 		return nil
 	case len(copies) > 1:
@@ -57,10 +60,13 @@ func copyRemedies(st *state.State, name string) []string {
 	case !slices.ContainsFunc(copies, unreachable):
 		return nil
 	}
+	restore := fmt.Sprintf("remove it and then restore a backup: muster volume restore --node NODE %s < FILE", name)
+	if _, ok := state.BackupSet(st, name); ok {
+		restore = "restore the newest backup: muster volume backups restore " + name
+	}
 	return []string{
 		fmt.Sprintf("The data of volume %s was last on %s. The task starts when a node reports it again, under any ID or hostname.", name, copies[0].GetHostname()),
-		fmt.Sprintf("If that node is permanently lost, remove it and then restore a backup: "+
-			"muster volume restore --node NODE %s < FILE", name),
+		"If that node is permanently lost, " + restore,
 		"Or give up the data and start empty: muster volume choose --empty " + name,
 	}
 }

@@ -1,0 +1,134 @@
+package restores
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/containerd/errdefs"
+
+	"github.com/muster/muster/internal/text"
+	"github.com/muster/muster/manager/internal/repository"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	nodepb "github.com/muster/muster/proto/node/v1"
+	raftpb "github.com/muster/muster/proto/raft/v1"
+	"github.com/muster/muster/proto/volume"
+	"github.com/muster/muster/raftstore/state"
+)
+
+// repositoryOf returns the repository of a volume, or of the images, at the origin of the cluster's backup or at the
+// schedule's destination.
+func repositoryOf(st *state.State, name string, fromOrigin bool) (*nodepb.Repository, error) {
+	if !fromOrigin {
+		return repository.Of(st, st.Cluster().GetBackups().GetSpec(), name)
+	}
+	d := st.Secrets().GetDataRestore()
+	r, err := repository.Of(st, d.GetOrigin(), name)
+	if err == nil {
+		r.S3Key = d.GetOriginKey()
+	}
+	return r, err
+}
+
+// needsOrigin reports whether a volume has yet to get its data after the restore of the cluster.
+func needsOrigin(v *clusterpb.Volume) bool {
+	r := v.GetRestore()
+	return (r.GetAutomatic() || r.GetFromOrigin()) && (volume.Restoring(v) || r.GetPhase() == volume.RestoreFailed)
+}
+
+// listing has the backups of one repository, oldest first.
+type listing struct {
+	backups    []*nodepb.RepositoryBackup
+	fromOrigin bool
+}
+
+// list reads a repository on a node. Data that the restore of the cluster has left behind is read from the origin, unless
+// the origin has no backup of it.
+func (s *Restorer) list(ctx context.Context, st *state.State, nodeID, name string) (listing, error) {
+	places := []bool{false}
+	if v, _ := st.Volume(name); st.Secrets().GetDataRestore().GetOrigin() != nil && (name == state.ImageBackups || needsOrigin(v)) {
+		places = []bool{true, false}
+	}
+	var errs []error
+	for _, fromOrigin := range places {
+		var resp *nodepb.ListRepositoryResponse
+		r, err := repositoryOf(st, name, fromOrigin)
+		if err == nil {
+			err = s.onNode(st, nodeID, func(node nodepb.RepositoryServiceClient) (err error) {
+				resp, err = node.ListRepository(ctx, &nodepb.ListRepositoryRequest{Repository: r})
+				return err
+			})
+		}
+		if len(resp.GetBackups()) > 0 {
+			text.CleanMessage(resp)
+			return listing{resp.GetBackups(), fromOrigin}, nil
+		}
+		errs = append(errs, err)
+	}
+	slices.Reverse(errs) // a user can repair only the schedule
+	return listing{}, cmp.Or(errs...)
+}
+
+// catalog has the listings of the volumes that may be restored together, by name.
+type catalog map[string]listing
+
+// capture returns the backups that were captured together with backup b of a volume, by name, including b. If a volume
+// of the catalog lacks its part of the capture, the name of that volume is returned instead.
+func (c catalog) capture(name string, b *nodepb.RepositoryBackup) (set map[string]*nodepb.RepositoryBackup, lacking string) {
+	set = map[string]*nodepb.RepositoryBackup{name: b}
+	for _, member := range b.GetGroup() {
+		l, listed := c[member]
+		if !listed || member == name {
+			continue
+		}
+		i := slices.IndexFunc(l.backups, func(other *nodepb.RepositoryBackup) bool { return other.GetCaptureId() == b.GetCaptureId() })
+		if i < 0 {
+			return nil, member
+		}
+		set[member] = l.backups[i]
+	}
+	return set, ""
+}
+
+// newest returns the newest complete capture that includes a volume.
+func (c catalog) newest(name string) (map[string]*nodepb.RepositoryBackup, error) {
+	err := errdefs.ErrNotFound.WithMessage(fmt.Sprintf("volume %s has no backup", name))
+	for _, b := range slices.Backward(c[name].backups) {
+		set, lacking := c.capture(name, b)
+		if lacking == "" {
+			return set, nil
+		}
+		err = precondition("volume %s was captured together with volume %s, which has no backup of that instant: --to restores %[1]s alone, under a new name", name, lacking)
+	}
+	return nil, err
+}
+
+// assign sets the backup of a restore.
+func (l listing) assign(r *clusterpb.VolumeRestore, b *nodepb.RepositoryBackup) {
+	r.BackupId, r.CapturedAt, r.DiskBytes, r.FromOrigin = b.GetId(), b.GetAt(), b.GetDiskBytes(), l.fromOrigin
+}
+
+// selectBackups returns the change that gives each volume of an automatic restore its backup.
+func (j job) selectBackups(st *state.State, c catalog) *raftpb.Change {
+	selected := make(map[string]*nodepb.RepositoryBackup)
+	for _, v := range j {
+		name := v.GetId()
+		set, err := c.newest(name)
+		switch {
+		case errdefs.IsNotFound(err) && state.VolumeBackupStatus(st, name).GetLastSuccess() != nil:
+			return j.fail(fmt.Sprintf(`the backups of volume %s are not at the destination: set their location with "muster swarm backup schedule set"`, name))
+		case err != nil:
+			return job{v}.enter(volume.RestoreFailed, err.Error())
+		case predates(st, v, set[name]):
+			return job{v}.enter(volume.RestoreFailed, "the backups are those of an earlier volume with that name")
+		}
+		selected[name] = set[name]
+	}
+	return j.update(func(name string, r *clusterpb.VolumeRestore) { c[name].assign(r, selected[name]) })
+}
+
+// predates reports whether a backup belongs to a removed volume whose name v has taken.
+func predates(st *state.State, v *clusterpb.Volume, b *nodepb.RepositoryBackup) bool {
+	return state.VolumeBackupStatus(st, v.GetId()).GetLastSuccess() == nil && b.GetAt().AsTime().Before(v.GetCreatedAt().AsTime())
+}

@@ -1,0 +1,155 @@
+package restores
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/containerd/errdefs"
+
+	"github.com/muster/muster/internal/protection"
+	"github.com/muster/muster/manager/api/lookup"
+	volumeapi "github.com/muster/muster/manager/api/volume"
+	"github.com/muster/muster/manager/scheduler"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	controlpb "github.com/muster/muster/proto/control/v1"
+	"github.com/muster/muster/proto/lifecycle"
+	nodepb "github.com/muster/muster/proto/node/v1"
+	raftpb "github.com/muster/muster/proto/raft/v1"
+	"github.com/muster/muster/proto/spec"
+	"github.com/muster/muster/proto/volume"
+	"github.com/muster/muster/raftstore/state"
+)
+
+// checkRequest makes the checks that need no repository.
+func checkRequest(st *state.State, r *controlpb.StartRestoreRequest) error {
+	for _, name := range []string{r.GetName(), cmp.Or(r.GetNewName(), r.GetName())} {
+		if err := spec.ValidateVolume(&clusterpb.VolumeSpec{Name: name}); err != nil {
+			return err
+		}
+	}
+	if v := volumeapi.Named(st, r.GetNewName()); v != nil && !isPlaceholder(v) {
+		return fmt.Errorf("there is already a volume %s: choose another name: %w", v.GetId(), errdefs.ErrAlreadyExists)
+	}
+	if copies := state.VolumeCopies(st, r.GetName()); len(copies) > 1 && r.GetBackup() == "" {
+		return precondition(`%d nodes have a separate copy of volume %s: specify one of the backups that "muster volume backups ls %[2]s" lists`, len(copies), r.GetName())
+	}
+	return nil
+}
+
+// isPlaceholder reports whether a volume exists only because of a restore that failed.
+func isPlaceholder(v *clusterpb.Volume) bool {
+	return v.GetRestore().GetCreates() && v.GetRestore().GetPhase() == volume.RestoreFailed
+}
+
+// planRequest returns the change that starts a user's restore, and describes the data that the restore gives up.
+func planRequest(st *state.State, r *controlpb.StartRestoreRequest, c catalog, restoreID string, now time.Time) (_ *raftpb.Change, losses []string, _ error) {
+	set, err := c.newest(r.GetName())
+	if err != nil {
+		return nil, nil, err
+	}
+	sources := slices.Sorted(maps.Keys(set))
+	names := sources
+	if r.GetNewName() != "" {
+		names = []string{r.GetNewName()}
+	}
+	target, err := targetOf(st, names, r.GetNode(), now)
+	if err != nil {
+		return nil, nil, err
+	}
+	replace := slices.ContainsFunc(names, func(name string) bool { return volume.On(target, name) != nil })
+	var items []*raftpb.PutVolumeRestores_Item
+	for i, name := range names {
+		source, v := sources[i], volumeapi.Named(st, name)
+		up, _ := holders(st, name)
+		item := &raftpb.PutVolumeRestores_Item{Spec: &clusterpb.VolumeSpec{Name: name}, From: v.GetRestore(), To: &clusterpb.VolumeRestore{
+			Id: restoreID, Phase: volume.RestoreDownloading, Source: source, NodeId: target.GetId(),
+			Live: len(up) > 0, Replace: replace, Creates: v == nil || isPlaceholder(v),
+		}}
+		c[source].assign(item.GetTo(), set[source])
+		if v == nil {
+			item.Spec = newSpec(st, name, source, set[source])
+		}
+		if err := cmp.Or(spec.ValidateVolume(item.GetSpec()), checkRestorable(v)); err != nil {
+			return nil, nil, err
+		}
+		items = append(items, item)
+		losses = append(losses, lossesOf(st, name, target)...)
+	}
+	return state.PutVolumeRestores(items...), losses, volumeapi.CheckRestarts(st, names)
+}
+
+func checkRestorable(v *clusterpb.Volume) error {
+	switch r := v.GetRestore(); {
+	case volume.IsExternal(v.GetSpec()):
+		return precondition("volume %s is not stored on a node's disk: restore it under a new name with --to", v.GetId())
+	case volume.Restoring(v) && (!r.GetAutomatic() || r.GetPhase() == volume.RestoreInstalling):
+		return precondition(`volume %s is already being restored: wait, or run "muster volume backups restore --cancel %[1]s"`, v.GetId())
+	}
+	return nil
+}
+
+// targetOf returns the node that gets the volumes. ref is the user's choice, if any.
+func targetOf(st *state.State, names []string, ref string, now time.Time) (*clusterpb.Node, error) {
+	up, _ := holders(st, names...)
+	switch {
+	case ref != "":
+	case len(up) == 1:
+		return up[0], nil
+	case len(up) > 1:
+		return nil, precondition("several nodes have volume %s: specify one with --node", strings.Join(names, ", "))
+	default:
+		able, err := place(st, names, now)
+		if err != nil {
+			return nil, err
+		}
+		return able[0], nil
+	}
+	n, err := lookup.Node(st, ref)
+	if err != nil || slices.Contains(up, n) {
+		return n, err
+	}
+	if able, objections := scheduler.PlaceVolumes(st, names, []*clusterpb.Node{n}, now); len(able) == 0 {
+		return nil, precondition("volume %s cannot be used on node %s", strings.Join(names, ", "), objections)
+	}
+	return n, nil
+}
+
+// lossesOf describes the copies of a volume that a restore to the target deletes or supersedes.
+func lossesOf(st *state.State, name string, target *clusterpb.Node) (losses []string) {
+	if on := volume.On(target, name); on != nil && (volume.HasData(on) || !on.GetStandalone()) {
+		losses = append(losses, fmt.Sprintf("the content of volume %s on node %s is deleted", name, lifecycle.NodeName(target)))
+	}
+	up, down := holders(st, name)
+	if slices.Contains(up, target) {
+		return losses
+	}
+	for _, n := range slices.Concat(up, down) {
+		losses = append(losses, fmt.Sprintf("the copy of volume %s on node %s, which may be newer, is kept but no longer used", name, lifecycle.NodeName(n)))
+	}
+	return losses
+}
+
+// newSpec returns the spec of a volume that a restore creates. It has the source's size limit, and the labels that keep
+// it in the source's scope. It belongs to no claim, and a copy under a new name has no backup or standby settings.
+func newSpec(st *state.State, name, source string, b *nodepb.RepositoryBackup) *clusterpb.VolumeSpec {
+	labels := b.GetVolumeSpec().GetLabels()
+	set, _ := state.BackupSet(st, source)
+	for _, series := range set.GetSeries() {
+		if series.GetId() == b.GetSeries() { // a node's copy has only the labels that it was created with
+			labels = series.GetLabels()
+		}
+	}
+	if name != source {
+		labels = protection.Replace(labels, nil)
+	}
+	s := &clusterpb.VolumeSpec{Name: name, Labels: maps.Clone(labels)}
+	maps.DeleteFunc(s.GetLabels(), func(key, _ string) bool { return strings.HasPrefix(key, "muster.kube.") })
+	if size := b.GetVolumeSpec().GetOptions()[volume.SizeOption]; size != "" {
+		s.Options = map[string]string{volume.SizeOption: size}
+	}
+	return s
+}

@@ -96,6 +96,8 @@ var optional = map[string]string{
 	"TransferLeadershipRequest.from":        "whoever leads",
 	"TransferLeadershipRequest.to":          "any other manager",
 	"RunServiceRequest.args":                "the job's own",
+	"ListVolumeBackupsRequest.name":         "the last backup of each volume",
+	"RemoveVolumeBackupsRequest.ids":        "the request has former set",
 	"SetBackupScheduleRequest.spec":         "the schedule is removed",
 	"SetAutoscaleRequest.policy":            "autoscaling is switched off",
 

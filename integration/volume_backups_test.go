@@ -121,6 +121,9 @@ func TestVolumeBackupsOfGroupsAndCopies(t *testing.T) {
 		o.expectBackups("data", "w1:current w2:current")
 		o.expectBackups("wal", "w1:current w2:current")
 		o.expectBackups("cache", "")
+		if out := o.expect("swarm backup schedule show", 0, "Unprotected: .*volume cache"); strings.Contains(out, "volume wal") {
+			o.T().Errorf("wal counts as unprotected: %s", out)
+		}
 		for _, b := range o.Repositories.Backups("/wal") {
 			if !slices.Equal(b.GetGroup(), []string{"data", "wal"}) {
 				o.T().Errorf("wal was captured with %v", b.GetGroup())

@@ -48,7 +48,7 @@ type Config struct {
 	// Hostname and Version identify this manager in backups.
 	Hostname, Version string
 	Log               *slog.Logger
-	// Prepare makes the changes to the state that a backup must include.
+	// Prepare makes the changes to the state that a backup should include.
 	Prepare func(context.Context) error
 }
 
@@ -142,12 +142,11 @@ func (s *Scheduler) begin(ctx context.Context) (*state.State, error) {
 	if err := s.turn.Acquire(ctx, 1); err != nil {
 		return nil, err
 	}
-	// Confirm leadership first. A deposed leader would store a state that is missing acknowledged writes.
-	err := s.cfg.Store.VerifyLeader(ctx)
-	if err == nil && s.cfg.Prepare != nil {
-		err = s.cfg.Prepare(ctx)
+	if s.cfg.Prepare != nil {
+		_ = s.cfg.Prepare(ctx) // a backup without these changes is better than none, and Cover adds another
 	}
-	if err != nil {
+	// Confirm leadership first. A deposed leader would store a state that is missing acknowledged writes.
+	if err := s.cfg.Store.VerifyLeader(ctx); err != nil {
 		s.turn.Release(1)
 		return nil, err
 	}

@@ -71,7 +71,7 @@ func (s *Scheduler) backUp(ctx context.Context, planned *inventory, first *sourc
 // which of its scheduled volumes belong together. After an error, the result has only the source's own group.
 func (s *Scheduler) groupOf(ctx context.Context, inv *inventory, first *source) ([]string, error) {
 	others := slices.DeleteFunc(inv.scheduled(), func(o *source) bool {
-		return o.node != first.node || !volume.On(o.node, o.name).GetStandalone() || slices.Contains(first.group, o.name)
+		return o.node != first.node || !volume.On(o.node, o.name).GetStandalone() || slices.Contains(first.group, o.name) || o.checkReady(inv.st) != nil
 	})
 	if len(others) == 0 || !volume.On(first.node, first.name).GetStandalone() {
 		return first.group, nil

@@ -25,12 +25,8 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-const (
-	// maxErr is the maximum length of an error message in the state, in bytes.
-	maxErr = 1 << 10
-	// setsPerCommand keeps a command far below the size limit of a log entry.
-	setsPerCommand = 20
-)
+// maxErr is the maximum length of an error message in the state, in bytes.
+const maxErr = 1 << 10
 
 // Prepare creates the backup key, and registers the data that is about to be backed up. It precedes each cluster
 // backup, which can then restore that data.
@@ -52,8 +48,8 @@ func (s *Scheduler) register(ctx context.Context, requested ...string) (*invento
 		if len(changes) == 0 {
 			return inv, nil
 		}
-		for batch := range slices.Chunk(changes, setsPerCommand) {
-			if err := s.cfg.Store.Propose(ctx, batch...); err != nil && !errdefs.IsConflict(err) {
+		for _, change := range changes { // together, they could exceed the size limit of a log entry
+			if err := s.cfg.Store.Propose(ctx, change); err != nil && !errdefs.IsConflict(err) {
 				return nil, err
 			}
 		}

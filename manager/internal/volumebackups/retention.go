@@ -20,12 +20,12 @@ type rule struct {
 }
 
 // rules returns a source's retention rules. Without any, all backups are kept.
-func (inv *inventory) rules(s *source) []rule {
+func (inv *inventory) rules(s *source, latest *nodepb.RepositoryBackup) []rule {
 	keep := s.policy.GetRetention()
 	rules := calendarRules(keep, destination(inv.st).GetTimeZone())
 	// The backups for another volume's shorter period must not shorten this volume's history.
 	differs := func(other *source) bool { return other.policy.GetBackupSchedule() != s.policy.GetBackupSchedule() }
-	if s.scheduled() && slices.ContainsFunc(inv.on(s.node.GetId(), s.group), differs) {
+	if s.scheduled() && slices.ContainsFunc(inv.on(s.node.GetId(), latest.GetGroup()), differs) {
 		rules = append(rules, rule{keep.GetLast(), func(b *nodepb.RepositoryBackup) string {
 			return backup.DueAfter(inv.schedule(s), b.GetAt().AsTime()).String()
 		}})
@@ -87,7 +87,7 @@ func (inv *inventory) expiredVolumes(set *clusterpb.BackupSet, list []*nodepb.Re
 		case i < 0:
 			return nil, fmt.Errorf("the leader cannot find the backup that node %s stored: all nodes must share the destination", last.GetHostname())
 		case !last.GetInterim():
-			ids = append(ids, expired(list[:i+1], inv.rules(s))...)
+			ids = append(ids, expired(list[:i+1], inv.rules(s, list[i]))...)
 		}
 	}
 	return ids, nil

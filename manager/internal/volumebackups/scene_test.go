@@ -28,6 +28,7 @@ import (
 	"github.com/muster/muster/proto/format"
 	nodepb "github.com/muster/muster/proto/node/v1"
 	raftpb "github.com/muster/muster/proto/raft/v1"
+	standalonepb "github.com/muster/muster/proto/standalone/v1"
 	"github.com/muster/muster/raftstore/state"
 )
 
@@ -37,6 +38,7 @@ const day = 24 * time.Hour
 type scene struct {
 	*testing.T
 	nodepb.UnimplementedRepositoryServiceServer
+	standalonepb.UnimplementedStorageServiceServer
 	store backups.Store
 
 	mu sync.Mutex
@@ -65,6 +67,7 @@ func inScene(t *testing.T, f func(*scene)) {
 		s.report("m1")
 		listener, server, log := bufconn.Listen(1<<12), grpc.NewServer(), slog.New(slog.DiscardHandler)
 		nodepb.RegisterRepositoryServiceServer(server, s)
+		standalonepb.RegisterStorageServiceServer(server, s)
 		files := backups.New(backups.Config{Store: s.store, Log: log})
 		scheduler := New(Config{Store: s.store, Cluster: files, Self: "m1", Log: log, Node: func(_, _ string) (*grpc.ClientConn, error) {
 			return grpc.NewClient("passthrough:node", grpc.WithTransportCredentials(insecure.NewCredentials()),
@@ -102,7 +105,8 @@ func (s *scene) locked(f func()) {
 	f()
 }
 
-// report lets a node report new copies of volumes, each given as NAME or NAME=SCHEDULE.
+// report lets a node report new copies of volumes, each given as NAME or NAME=SCHEDULE. A name with dots is a
+// standalone volume, and lists its containers.
 func (s *scene) report(nodeID string, volumes ...string) {
 	if _, ok := s.store.State().Node(nodeID); !ok {
 		s.propose(state.PutNode(&raftpb.PutNode{Id: nodeID, Role: clusterpb.NodeRole_NODE_ROLE_WORKER}))
@@ -112,7 +116,7 @@ func (s *scene) report(nodeID string, volumes ...string) {
 		name, schedule, _ := strings.Cut(v, "=")
 		list.Volumes = append(list.Volumes, &clusterpb.NodeVolume{
 			Spec:      &clusterpb.VolumeSpec{Name: name, Labels: map[string]string{"muster.backup": cmp.Or(schedule, "daily")}},
-			CreatedAt: timestamppb.Now(), UsedAt: timestamppb.Now(),
+			CreatedAt: timestamppb.Now(), UsedAt: timestamppb.Now(), Standalone: strings.Contains(name, "."),
 		})
 	}
 	s.propose(state.ObserveNode(&raftpb.ObserveNode{Id: nodeID, Description: &clusterpb.NodeDescription{Hostname: nodeID}, Volumes: list}))
@@ -160,6 +164,10 @@ func (s *scene) expectFindings(want ...string) {
 	}
 }
 
+func (*scene) GetLocalVolume(_ context.Context, r *standalonepb.GetLocalVolumeRequest) (*standalonepb.GetLocalVolumeResponse, error) {
+	return &standalonepb.GetLocalVolumeResponse{Volume: &standalonepb.LocalVolume{Containers: strings.Split(r.GetName(), ".")}}, nil
+}
+
 func (s *scene) add(repo *nodepb.Repository, name string, b *nodepb.RepositoryBackup) *nodepb.RepositoryResult {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -185,8 +193,12 @@ func (s *scene) BackUpVolumes(r *nodepb.BackUpVolumesRequest, out nodepb.Reposit
 	if !wait.Sleep(out.Context(), delay) {
 		return out.Context().Err()
 	}
+	var group []string
 	for _, v := range r.GetVolumes() {
-		err = out.Send(&nodepb.BackUpVolumesResponse{Result: s.add(v.GetRepository(), v.GetName(), &nodepb.RepositoryBackup{Series: v.GetSeries()})})
+		group = append(group, v.GetName())
+	}
+	for _, v := range r.GetVolumes() {
+		err = out.Send(&nodepb.BackUpVolumesResponse{Result: s.add(v.GetRepository(), v.GetName(), &nodepb.RepositoryBackup{Series: v.GetSeries(), Group: group})})
 	}
 	return err
 }

@@ -199,8 +199,12 @@ func TestCalendarRetention(t *testing.T) {
 }
 
 func TestContainersConnectVolumes(t *testing.T) {
-	containers := map[string][]string{"a": {"x"}, "b": {"x", "y"}, "c": {"y"}, "d": {"z"}, "e": nil}
-	if got := connected([]string{"c"}, containers); !slices.Equal(got, []string{"a", "b", "c"}) {
-		t.Errorf("got %v", got)
-	}
+	inScene(t, func(s *scene) {
+		s.report("w1", "a.b=hourly", "b.c", "c.d", "e.f")
+		s.pass(time.Hour)
+		s.expectStored("c.d", "1/00 1/01")
+		s.expectStored("e.f", "1/00")
+		s.pass(day + time.Hour)
+		s.expectStored("c.d", "1/23 2/01 2/02")
+	})
 }

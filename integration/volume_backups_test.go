@@ -96,9 +96,9 @@ func TestVolumeRetentionStaysWithinOneCopy(t *testing.T) {
 		o.expectBackups("data", "w1:current w2:current")
 
 		// The superseded copy on w2 gets no more backups, and the empty one displaces none.
-		o.do("node update --availability drain w2")
+		o.do("node update --availability drain w2", "service scale db=0")
 		time.Sleep(15 * time.Second)
-		o.do("volume choose --empty data")
+		o.do("volume choose --empty data", "service scale db=1")
 		o.awaitRunningOn("db", "w1")
 		o.backUp("data", 3)
 		o.expectBackups("data", "w1:current w1:current w1:former w2:former")

@@ -9,7 +9,6 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"github.com/muster/muster/internal/errtext"
 	"github.com/muster/muster/internal/restic"
 	"github.com/muster/muster/internal/text"
 	"github.com/muster/muster/internal/wait"
@@ -63,7 +62,7 @@ func (s *Scheduler) backupsOf(ctx context.Context, name string) ([]*backuppb.Vol
 	s.awaitCleanup(ctx, name)
 	list, err := s.list(ctx, st, repo)
 	if err == nil && len(list) == 0 && !isKnown(st, name) {
-		err = fmt.Errorf("no volume %s, and no backup of one: %w", text.Quote(name), errdefs.ErrNotFound)
+		err = errdefs.ErrNotFound.WithMessage(fmt.Sprintf("no volume %s, and no backup of one", text.Quote(name)))
 	}
 	return describe(s.cfg.Store.State(), name, list), err
 }
@@ -122,7 +121,7 @@ func (s *Scheduler) CheckVolumeBackups(r *backuppb.CheckVolumeBackupsRequest, ou
 // RemoveVolumeBackups deletes backups. Once no former copy has any, it also deletes the series of those copies.
 func (s *Scheduler) RemoveVolumeBackups(r *backuppb.RemoveVolumeBackupsRequest, out backuppb.VolumeBackupService_RemoveVolumeBackupsServer) error {
 	if r.GetFormer() == (len(r.GetIds()) > 0) {
-		return errtext.Invalidf("specify either backup IDs or --former")
+		return errdefs.ErrInvalidArgument.WithMessage("specify either backup IDs or --former")
 	}
 	if err := s.checkExists(out.Context(), r.GetName()); err != nil {
 		return err
@@ -170,10 +169,10 @@ func selectBackups(found []*backuppb.VolumeBackup, r *backuppb.RemoveVolumeBacku
 	}
 	for _, prefix := range prefixes {
 		if matches[prefix] == 0 {
-			return nil, fmt.Errorf("no backup %s of %s: %w", text.Quote(prefix), label(r.GetName()), errdefs.ErrNotFound)
+			return nil, errdefs.ErrNotFound.WithMessage(fmt.Sprintf("no backup %s of %s", text.Quote(prefix), label(r.GetName())))
 		}
 		if matches[prefix] > 1 {
-			return nil, errtext.Invalidf("%d backups have the ID prefix %s: use more digits", matches[prefix], text.Quote(prefix))
+			return nil, fmt.Errorf("%d backups have the ID prefix %s: use more digits: %w", matches[prefix], text.Quote(prefix), errdefs.ErrInvalidArgument)
 		}
 	}
 	return ids, nil

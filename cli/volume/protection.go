@@ -20,7 +20,7 @@ const unset = "default"
 func protectionFlags(cmd *cobra.Command, add *map[string]string, remove *[]string) {
 	for _, f := range []struct{ name, kind, label, usage string }{
 		{"backup", "schedule", protection.BackupLabel, "back up to the destination of the cluster's backups: hourly, daily, weekly, a cron expression, or off"},
-		{"backup-keep", "rules", protection.KeepLabel, "backups to keep: a count, all, or a list such as daily=7,weekly=4 (default: the cluster schedule's --keep)"},
+		{"backup-keep", "rules", protection.KeepLabel, "backups to keep: a count, all, or a list such as daily=7,weekly=4; overrides the --keep of the cluster's schedule"},
 		{"standby", "node", protection.StandbyLabel, "node that keeps a copy for a failover, or off"},
 		{"standby-interval", "duration", protection.IntervalLabel, "time between two refreshes of the standby (default 1m)"},
 		{"max-pause", "duration", protection.MaxPauseLabel, "longest time that a snapshot, backup or standby may freeze the writers (default 30s)"},

@@ -64,7 +64,7 @@ func (r *runtime) machine(applied, named func(index uint64)) (*node.Machine, err
 		DNSStats:  names.Stats,
 		DiskUsage: r.diskWatch.Usage,
 
-		Repositories:  restic.New(filepath.Join(r.cfg.StateDir, "restic"), func() (string, error) { return helperBinary(r.cfg, "restic") }),
+		Repositories:  restic.New(filepath.Join(volumes.Dir(r.cfg.StateDir), ".restic"), func() (string, error) { return helperBinary(r.cfg, "restic") }),
 		ImageArchives: images.Archives{Store: r.images},
 
 		ListenForPods: kuberelay.Listen,

@@ -206,7 +206,7 @@ func (f *fixture) useMinIO(intercept func(http.ResponseWriter, *http.Request) bo
 	server := exec.CommandContext(f.t.Context(), program, "server", "--quiet", "--address", addr, filepath.Join(dir, "data"))
 	server.Env = []string{
 		"HOME=" + dir, "PATH=" + os.Getenv("PATH"), "MINIO_ROOT_USER=backups", "MINIO_ROOT_PASSWORD=s3cr3t/with+signs=",
-		"MINIO_SITE_REGION=north", "MINIO_BROWSER=off", "MINIO_UPDATE=off", "MINIO_CI_CD=on",
+		"MINIO_SITE_REGION=north", "MINIO_DOMAIN=s3.test", "MINIO_BROWSER=off", "MINIO_UPDATE=off", "MINIO_CI_CD=on",
 	}
 	f.must(server.Start())
 	f.t.Cleanup(func() { _ = server.Wait() }) // it was killed
@@ -331,4 +331,23 @@ func TestLiveLockIsKept(t *testing.T) {
 	cancel()
 	f.fails(<-done, "canceled")
 	f.sh(`test -z "$(ls "$REPO/locks")"`)
+}
+
+func TestVirtualHostedBucketThroughProxy(t *testing.T) {
+	needs.Long(t)
+	f := withRestic(t)
+	var host atomic.Value
+	f.useMinIO(func(_ http.ResponseWriter, r *http.Request) bool {
+		host.Store(r.Host)
+		return false
+	})
+	proxy := f.repo.GetSpec().GetS3Endpoint()
+	f.repo.Spec.S3Endpoint, f.repo.Spec.S3VirtualHosted = "http://s3.test", true
+	repo, err := f.repository(f.repo)
+	f.must(err)
+	repo.env = append(repo.env, "HTTP_PROXY="+proxy, "NO_PROXY=none")
+	f.must(repo.run(t.Context(), command{args: []string{"init"}}))
+	if host.Load() != "acme.s3.test" {
+		t.Errorf("restic addressed %s", host.Load())
+	}
 }

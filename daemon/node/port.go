@@ -187,6 +187,7 @@ func (m controlPort) server(limits []grpc.ServerOption) *grpc.Server {
 	s := legacy.NewServer(listen.ServerCredentials(), opts...)
 	nodepb.RegisterPeerServiceServer(s, m.node.cfg.Content)
 	autoscalepb.RegisterTrafficServiceServer(s, trafficServer{machine: m.machine})
+	nodepb.RegisterStandbyServiceServer(s, volumes.StandbyServer{Store: m.machine.Volumes})
 	nodepb.RegisterVolumeDataServiceServer(s, volumes.Server{Store: m.machine.Volumes})
 	systempb.RegisterDiskServiceServer(s, m.machine.Disk)
 	recoverypb.RegisterSurvivorServiceServer(s, m.recoveryPeer)

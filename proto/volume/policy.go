@@ -25,6 +25,8 @@ func Availability(v *clusterpb.Volume) clusterpb.VolumePolicy_Availability {
 // The reason is phrased to follow the volume's name.
 func Evicts(v *clusterpb.Volume) string {
 	switch {
+	case Frozen(v.GetMove()) && FailingOver(v):
+		return "is failing over"
 	case Frozen(v.GetMove()):
 		return "is being moved"
 	case restoreEvicts(v):

@@ -27,15 +27,20 @@ type Agent struct {
 	log    *slog.Logger
 	wake   wait.Signal
 
+	standbys *standbys
+
 	mu        sync.Mutex
-	incoming  map[string]*clusterpb.Volume // volumes moving to this node, by name
+	incoming  map[string]*clusterpb.Volume // volumes moving to this node or failing over from it, by name
+	sources   []string                     // volumes that this node sends to a standby
 	sending   bool                         // a volume is moving from this node
 	transfers map[string]*transfer         // by name; only Run changes it
 }
 
 // NewAgent returns the agent of a node. dial connects to another node's control port.
 func NewAgent(s *Store, nodeID string, dial func(nodeID, addr string) (*grpc.ClientConn, error), log *slog.Logger) *Agent {
-	return &Agent{store: s, nodeID: nodeID, dial: dial, log: log, wake: wait.NewSignal(), transfers: make(map[string]*transfer)}
+	a := &Agent{store: s, nodeID: nodeID, dial: dial, log: log, wake: wait.NewSignal(), transfers: make(map[string]*transfer)}
+	a.standbys = newStandbys(a)
+	return a
 }
 
 // Held returns the volumes that the node has and those that it is receiving, sorted by name. It omits the standalone
@@ -45,7 +50,7 @@ func (a *Agent) Held() ([]*clusterpb.NodeVolume, error) {
 	if err != nil {
 		return nil, err
 	}
-	list = slices.DeleteFunc(list, a.isPrivate)
+	list = append(slices.DeleteFunc(list, a.isPrivate), a.standbys.report()...)
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	for name, t := range a.transfers {
@@ -73,16 +78,17 @@ func (a *Agent) Changed() <-chan struct{} { return a.store.Changed() }
 // Order applies the volume records as Store.Order does. If a volume has moved to another node, this node deletes its
 // copy as if a user had removed the volume.
 func (a *Agent) Order(list []*clusterpb.Volume) (err error) {
+	a.standbys.order(list) // first, so that no round starts once a failover has
 	list = slices.Clone(list)
 	incoming := make(map[string]*clusterpb.Volume)
 	sending := false
+	var sources []string
 	for i, v := range list {
-		if len(v.GetCopies()) > 0 { // the store needs only this node's copies
-			list[i] = proto.CloneOf(v)
-			list[i].Copies = slices.DeleteFunc(list[i].GetCopies(), func(c *clusterpb.VolumeCopy) bool { return c.GetNodeId() != a.nodeID })
+		if list[i] = a.ownPart(v); list[i].GetStandby() != nil {
+			sources = append(sources, v.GetId())
 		}
 		switch m := v.GetMove(); {
-		case m.GetTarget() == a.nodeID && volume.Transferring(m):
+		case m.GetTarget() == a.nodeID && volume.Transferring(m), m.GetSource() == a.nodeID && m.GetFailover() && m.GetPhase() == volume.Stopping:
 			incoming[v.GetId()] = v
 		case m.GetSource() == a.nodeID && volume.Transferring(m):
 			sending = true
@@ -97,8 +103,24 @@ func (a *Agent) Order(list []*clusterpb.Volume) (err error) {
 	if a.incoming == nil || a.sending || len(a.incoming)+len(incoming) > 0 {
 		a.wake.Notify()
 	}
-	a.incoming, a.sending = incoming, sending
+	if a.incoming == nil || !slices.Equal(a.sources, sources) {
+		err = errors.Join(err, dropUnsent(a.store))
+	}
+	a.incoming, a.sending, a.sources = incoming, sending, sources
 	return err
+}
+
+// ownPart returns a record with only this node's copies. It has a standby order only if this node is its source.
+func (a *Agent) ownPart(v *clusterpb.Volume) *clusterpb.Volume {
+	if len(v.GetCopies()) == 0 && v.GetStandby() == nil {
+		return v
+	}
+	own := proto.CloneOf(v)
+	own.Copies = slices.DeleteFunc(own.GetCopies(), func(c *clusterpb.VolumeCopy) bool { return c.GetNodeId() != a.nodeID })
+	if own.GetStandby().GetSource() != a.nodeID {
+		own.Standby = nil
+	}
+	return own
 }
 
 // releaseMoved hands the source's copy of a moved volume over to the cluster, because a removal keeps a standalone copy.
@@ -113,8 +135,11 @@ func (a *Agent) releaseMoved(v *clusterpb.Volume) error {
 	return dir.handOver()
 }
 
-// Run receives the volumes that move to this node, until ctx is done.
+// Run receives the volumes that move to this node and refreshes its standbys, until ctx is done.
 func (a *Agent) Run(ctx context.Context) error {
+	var running sync.WaitGroup
+	defer running.Wait()
+	running.Go(func() { a.standbys.run(ctx) })
 	defer a.stopExcept(nil)
 	for {
 		select {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"slices"
 
 	"golang.org/x/sys/unix"
 
@@ -42,7 +43,7 @@ func (s *Store) installAll(drafts map[string]directory) error {
 	defer s.changed.Notify()
 	var renames []rename
 	for name, next := range drafts {
-		next.touch()
+		next.markInstalled()
 		renames = append(renames, rename{From: next, To: s.named(name)})
 	}
 	return s.renameAll(renames)
@@ -71,7 +72,7 @@ func (s *Store) renameAll(renames []rename) error {
 func applyRenames(renames []rename) error {
 	for _, r := range renames {
 		if err := r.apply(); err != nil {
-			for _, done := range renames {
+			for _, done := range slices.Backward(renames) {
 				err = errors.Join(err, rename{From: done.To, To: done.From, Inode: done.Inode}.apply())
 			}
 			return err

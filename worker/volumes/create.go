@@ -100,7 +100,7 @@ func (s *Store) draft(want *clusterpb.VolumeSpec, policy *clusterpb.VolumePolicy
 // install renames a complete volume into place. The flags are those of renameat2(2).
 func (s *Store) install(next directory, name string, flags uint) error {
 	defer s.changed.Notify()
-	next.touch()
+	next.markInstalled()
 	return next.rename(s.named(name), flags)
 }
 

@@ -87,13 +87,26 @@ func (v directory) isEmpty() bool {
 	if stored, err := v.spec(); err != nil || volume.IsExternal(stored) {
 		return false
 	}
-	dir, err := os.Open(v.data())
+	return isEmptyDir(v.data())
+}
+
+func isEmptyDir(path string) bool {
+	dir, err := os.Open(path)
 	if err != nil {
 		return false
 	}
 	defer dir.Close()
 	_, err = dir.Readdirnames(1)
 	return errors.Is(err, io.EOF)
+}
+
+// installedFile returns the path of the file that marks a copy that was moved or restored, instead of created empty.
+func (v directory) installedFile() string { return filepath.Join(string(v), "installed") }
+
+// markInstalled prepares a filled draft for its rename into place.
+func (v directory) markInstalled() {
+	_ = os.WriteFile(v.installedFile(), nil, 0o600) // without the mark, a standby keeps its earlier data
+	v.touch()
 }
 
 // touch updates the volume's last-used time, if the volume exists.

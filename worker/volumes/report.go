@@ -101,13 +101,15 @@ func (s *Store) Order(list []*clusterpb.Volume) (err error) {
 			err = errors.Join(err, s.discard(s.named(name)))
 		}
 	}
+	s.Users.evictFenced()
 	return errors.Join(err, s.dropDownloads())
 }
 
-// isDueForRemoval reports whether the managers have removed a volume and the node does not need it: it is not a
-// standalone volume, and no standalone container references it. The store must be locked.
+// isDueForRemoval reports whether the managers have removed this copy, or else the volume unless the copy is standalone.
+// It is false while a standalone container references the volume. The store must be locked.
 func isDueForRemoval(s *Store, name string) bool {
-	return s.orders[name].GetRemoved() && !s.named(name).isStandalone() && len(s.Containers(name)) == 0
+	removed := s.orders[name].GetRemoved() && !s.named(name).isStandalone() || recordedCopy(s, s.orders[name]).GetRemoved()
+	return removed && len(s.Containers(name)) == 0
 }
 
 // discard hides a volume by renaming it, and deletes it in the background. Its name may be reused

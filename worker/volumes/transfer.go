@@ -118,6 +118,9 @@ func (t *transfer) Write(p []byte) (int, error) {
 
 // work performs the remaining steps of the phase.
 func (t *transfer) work(ctx context.Context) error {
+	if t.volume.GetMove().GetFailover() {
+		return t.failOver(ctx)
+	}
 	s, name, phase := t.agent.store, t.volume.GetId(), t.volume.GetMove().GetPhase()
 	if err := discardEmpty(s, name); err != nil {
 		return err

@@ -42,6 +42,8 @@ type user struct {
 	running bool
 	// hasRun is true if the container was started before.
 	hasRun bool
+	// evicted is true once a failover has requested the container's stop.
+	evicted bool
 }
 
 func (u *user) isContainer() bool { return id.IsStandalone(u.id) }
@@ -132,6 +134,8 @@ func forbidden(container *user, orders map[string]*clusterpb.Volume) string {
 			return fmt.Sprintf("volume %s %s", name, volume.AwaitsRestore(v))
 		case volume.Availability(v) != volume.Active:
 			return fmt.Sprintf(`volume %s %s: "muster volume update --availability active %[1]s" releases it`, name, volume.Unavailable(v))
+		case fenced(v, container.Volumes[name]) != "":
+			return fenced(v, container.Volumes[name])
 		case container.Volumes[name] && v.GetPolicy().GetSharing() == clusterpb.VolumePolicy_SHARING_READONLY:
 			return fmt.Sprintf("volume %s has sharing readonly: mount it read-only", name)
 		}

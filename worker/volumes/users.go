@@ -24,7 +24,8 @@ const userFile = "user.json"
 // whether one may start next to the others. A container is passed as a task that has the container's ID, with the
 // container's name as its service name. [Store.Release] deletes a user.
 type Users struct {
-	// Evict stops a container whose volume is drained. It must not block, and may be replaced before the first call.
+	// Evict stops a container whose volume is drained or has failed over. It must not block, and may be replaced before
+	// the first call.
 	Evict func(containerID string)
 
 	store *Store // its mutex guards the fields below
@@ -117,6 +118,7 @@ func (r *Users) ResumeContainer(c *clusterpb.Task) {
 		u.Joined = r.usedByTasks(u)
 	}
 	r.adopt(u)
+	r.evictFenced()
 }
 
 // usedByTasks returns the volumes of a container that a task has ever mounted. A container that an earlier release

@@ -237,11 +237,11 @@ func (e *Engine) Shutdown(ctx context.Context) {
 	wg.Wait()
 }
 
-// Evict stops a container in the background, because one of its volumes is drained.
+// Evict stops a container in the background, because one of its volumes is drained or has failed over.
 func Evict(ctx context.Context, e *Engine, id string) {
 	e.workers.start(ctx, func(ctx context.Context) {
 		if c, err := e.restoredByID(ctx, id); err == nil {
-			e.cfg.Log.InfoContext(ctx, "stopping a container because its volume is drained", "container", id)
+			e.cfg.Log.InfoContext(ctx, "stopping a container because its volume is drained or has failed over", "container", id)
 			_, err = c.stop(ctx, nil)
 			c.warn(ctx, "stop", err)
 		}

@@ -1,0 +1,162 @@
+package volumes
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"github.com/muster/muster/internal/wait"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/id"
+	nodepb "github.com/muster/muster/proto/node/v1"
+	"github.com/muster/muster/proto/volume"
+)
+
+// failOver does the node's part in the current phase of a failover. The source takes part only in Stopping.
+func (t *transfer) failOver(ctx context.Context) error {
+	s, name, phase := t.agent.store, t.volume.GetId(), t.volume.GetMove().GetPhase()
+	if phase == volume.Stopping { // Store.Order has evicted the containers
+		for s.Users.hasContainer(name) {
+			if !wait.Sleep(ctx, releasePeriod) {
+				return ctx.Err()
+			}
+		}
+		return nil
+	}
+	unlock, err := s.lock(ctx, []string{name}, forReplica)
+	if err != nil {
+		return err
+	}
+	defer unlock()
+	_, saved := t.agent.standbys.last(name)
+	if saved.Round == nil {
+		if phase == volume.Switching && exists(s.named(name).installedFile()) && recordedCopy(s, t.volume) == nil {
+			return syncPath(s.dir) // an earlier try activated it
+		}
+		return errors.New("its standby is gone")
+	}
+	if err := t.checkOutStandby(ctx, saved.Version); err != nil || phase == volume.Copying {
+		return err
+	}
+	return t.activateStandby()
+}
+
+// checkOutStandby builds the volume under a hidden name, so that a damaged standby is found before any task stops.
+func (t *transfer) checkOutStandby(ctx context.Context, version string) error {
+	if exists(string(t.dir)) {
+		return nil
+	}
+	s := t.agent.store
+	replica := s.replica(t.agent.standbys.path(t.volume.GetId()))
+	if err := replica.Commit(version); err != nil {
+		return err
+	}
+	next, err := s.draft(t.volume.GetSpec(), nil) // the data already has its disk space
+	if err != nil {
+		return err
+	}
+	defer os.RemoveAll(string(next))
+	if err := s.checkout(ctx, replica, next); err != nil {
+		return err
+	}
+	if err := os.MkdirAll(filepath.Dir(string(t.dir)), 0o700); err != nil {
+		return err
+	}
+	return next.rename(t.dir, 0)
+}
+
+// activateStandby installs the volume. The same atomic step keeps an older copy as a snapshot, and discards the replica,
+// which shares its files with the volume.
+func (t *transfer) activateStandby() error {
+	s, name := t.agent.store, t.volume.GetId()
+	renames, err := t.retireOlderCopy()
+	if err != nil {
+		return err
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	defer s.changed.Notify()
+	t.dir.markInstalled()
+	gone := filepath.Join(s.dir, goneDir+rand.Text())
+	err = s.renameAll(append(renames, rename{From: t.dir, To: s.named(name)}, rename{From: directory(t.agent.standbys.path(name)), To: directory(gone)}))
+	go s.sweep()
+	return err
+}
+
+// retireOlderCopy returns the rename that turns the node's own copy of the volume into a snapshot, if there is a copy.
+func (t *transfer) retireOlderCopy() ([]rename, error) {
+	s, name, m := t.agent.store, t.volume.GetId(), t.volume.GetMove()
+	if !exists(string(s.named(name))) {
+		return nil, nil
+	}
+	record := &nodepb.VolumeSnapshot{Name: "superseded-" + id.Short(m.GetId()), Volume: name, CreatedAt: m.GetStartedAt()}
+	t.agent.mu.Lock()
+	for member, v := range t.agent.incoming {
+		if v.GetMove().GetId() == m.GetId() {
+			record.Group = append(record.Group, member)
+		}
+	}
+	t.agent.mu.Unlock()
+	slices.Sort(record.Group)
+	_ = filepath.Walk(s.named(name).data(), func(_ string, info fs.FileInfo, _ error) error {
+		if info != nil && info.Mode().IsRegular() {
+			record.SizeBytes += info.Size()
+		}
+		return nil
+	})
+	// A snapshot is usable without its record, which may exceed the copy's size limit.
+	_ = s.recordSnapshot(s.named(name), record)
+	if err := os.MkdirAll(s.captureDir(name, forSnapshot), 0o700); err != nil {
+		return nil, err
+	}
+	return []rename{{From: s.named(name), To: s.snapshotDir(name, m.GetId())}}, s.Kernel.Sync(s.dir)
+}
+
+// recordedCopy returns the entry of a volume's record that describes the node's copy, or nil.
+func recordedCopy(s *Store, v *clusterpb.Volume) *clusterpb.VolumeCopy {
+	for _, c := range v.GetCopies() {
+		if volume.IsCopy(s.named(v.GetId()).report(), c) {
+			return c
+		}
+	}
+	return nil
+}
+
+// fenced returns the reason why a failover keeps a standalone container from a volume, or "". The store's orders list only
+// the node's own copies.
+func fenced(v *clusterpb.Volume, writes bool) string {
+	switch {
+	case volume.FailingOver(v) && volume.Frozen(v.GetMove()):
+		return fmt.Sprintf("volume %s is failing over", v.GetId())
+	case writes && slices.ContainsFunc(v.GetCopies(), func(c *clusterpb.VolumeCopy) bool { return c.GetFenced() && !c.GetMissing() }):
+		return fmt.Sprintf(`a failover has superseded this node's copy of volume %s: mount it read-only, or select it with "muster volume choose"`, v.GetId())
+	}
+	return ""
+}
+
+// evictFenced stops the running containers that a failover has fenced. The store must be locked.
+func (r *Users) evictFenced() {
+	for _, u := range r.byID {
+		for name, writes := range u.Volumes {
+			if u.running && u.isContainer() && !u.evicted && fenced(r.store.orders[name], writes) != "" {
+				u.evicted = true
+				r.Evict(u.id)
+			}
+		}
+	}
+}
+
+// hasContainer reports whether a running container uses a volume.
+func (r *Users) hasContainer(name string) bool {
+	r.store.mu.Lock()
+	defer r.store.mu.Unlock()
+	return slices.ContainsFunc(r.sorted(), func(u *user) bool {
+		_, uses := u.Volumes[name]
+		return uses && u.running && u.isContainer()
+	})
+}

@@ -1,0 +1,62 @@
+package volumes
+
+import (
+	"context"
+	"log/slog"
+	"slices"
+	"testing"
+	"time"
+
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/volume"
+)
+
+func TestFailoverWaitsForTheContainersOfTheSource(t *testing.T) {
+	withUsers(t, func(r *usersRig) {
+		c, err := r.run(database + writesData)
+		must(r.T, err)
+		evictions := 0
+		r.store.Users.Evict = func(string) { evictions++ }
+		a := NewAgent(r.store, "source", nil, slog.New(slog.DiscardHandler))
+		ctx, cancel := context.WithCancel(r.Context())
+		defer cancel()
+		go func() { _ = a.Run(ctx) }()
+		v := &clusterpb.Volume{
+			Id: "data", Spec: &clusterpb.VolumeSpec{Name: "data"},
+			Move: &clusterpb.VolumeMove{Id: "m", Failover: true, Source: "source", Target: "target", Phase: volume.Stopping},
+		}
+		confirmed := func() bool {
+			must(r.T, a.Order([]*clusterpb.Volume{v}))
+			time.Sleep(time.Second)
+			list, err := a.Held()
+			must(r.T, err)
+			return volume.Transfer(v, &clusterpb.Node{Volumes: list}).GetFinished() == volume.Stopping
+		}
+		if confirmed() {
+			r.Error("the source confirmed the stop while its container ran")
+		}
+		r.store.Users.ContainerExited(c.GetId())
+		if _, err := r.run(database + writesData); err == nil || !confirmed() || evictions != 1 {
+			r.Errorf("after the exit: new container: %v; confirmed: %t; %d evictions", err, confirmed(), evictions)
+		}
+	})
+}
+
+func TestFencedCopyStopsResumedWriters(t *testing.T) {
+	for _, isFenced := range []bool{false, true} {
+		withUsers(t, func(r *usersRig) {
+			writer, _ := r.run(database + writesData)
+			reader, _ := r.run(archiver + readsData)
+			r.restartDaemon()
+			var evicted []string
+			r.store.Users.Evict = func(containerID string) { evicted = append(evicted, containerID) }
+			copies := []*clusterpb.VolumeCopy{{Superseded: true, Fenced: isFenced}}
+			must(r.T, r.store.Order([]*clusterpb.Volume{{Id: "data", Spec: &clusterpb.VolumeSpec{Name: "data"}, Copies: copies}}))
+			r.store.Users.ResumeContainer(writer)
+			r.store.Users.ResumeContainer(reader)
+			if slices.Equal(evicted, []string{writer.GetId()}) != isFenced {
+				r.Errorf("fenced: %t; evicted %q", isFenced, evicted)
+			}
+		})
+	}
+}

@@ -1,0 +1,226 @@
+package volumes
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"log/slog"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"sync"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/muster/muster/internal/atomicfile"
+	"github.com/muster/muster/internal/wait"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/volume"
+)
+
+const (
+	// standbyDir contains a replica for each standby, and roundsFile.
+	standbyDir = ".standby"
+	// roundsFile has the last round of each standby. Writing it commits a round for all volumes of a group.
+	roundsFile = ".rounds.json"
+	// forReplica locks the replica of a standby.
+	forReplica purpose = "replica"
+)
+
+// savedRound is an entry of roundsFile.
+type savedRound struct {
+	Round *clusterpb.StandbyRound `json:"round"`
+	// Version and Origin are as in StandbyBase.
+	Version string                 `json:"version"`
+	Origin  *timestamppb.Timestamp `json:"origin,omitempty"`
+	// Started is by this node's clock.
+	Started time.Time `json:"started"`
+}
+
+// standbys keeps the standbys that the managers order on a node. See manager/volumes/DESIGN.md.
+type standbys struct {
+	store  *Store
+	nodeID string
+	dial   func(nodeID, addr string) (*grpc.ClientConn, error)
+	log    *slog.Logger
+	wake   wait.Signal
+
+	saving sync.Mutex // serializes the writes of roundsFile
+
+	mu     sync.Mutex
+	orders map[string]*clusterpb.VolumeStandby // never modified; nil before the first order
+	// confirmed is true once the managers have sent orders. The first ones are from the node's disk, and may be lost.
+	confirmed bool
+	rounds    map[string]savedRound // never modified
+	attempts  map[string]attempt
+}
+
+func newStandbys(a *Agent) *standbys {
+	k := &standbys{store: a.store, nodeID: a.nodeID, dial: a.dial, log: a.log, wake: wait.NewSignal(), attempts: make(map[string]attempt)}
+	if raw, err := os.ReadFile(k.path(roundsFile)); err == nil && json.Unmarshal(raw, &k.rounds) != nil {
+		k.log.Warn("the record of the standbys is damaged, so each needs a new round", "file", k.path(roundsFile))
+		k.rounds = nil
+	}
+	return k
+}
+
+func (k *standbys) path(name string) string { return filepath.Join(k.store.dir, standbyDir, name) }
+
+// order selects this node's orders. An order without a target keeps an existing standby, because this host may have just
+// joined again under a new ID.
+func (k *standbys) order(list []*clusterpb.Volume) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	orders := make(map[string]*clusterpb.VolumeStandby)
+	for _, v := range list {
+		o := v.GetStandby()
+		if o == nil || o.GetTarget() != k.nodeID && (o.GetTarget() != "" || k.rounds[v.GetId()].Round == nil) {
+			continue
+		}
+		own := &clusterpb.VolumeStandby{CreatedAt: o.GetCreatedAt(), Source: o.GetSource(), Group: o.GetGroup(), Interval: o.GetInterval(), MaxPause: o.GetMaxPause()}
+		if o.GetTarget() == k.nodeID && !volume.Transferring(v.GetMove()) {
+			own.SourceAddr = o.GetSourceAddr()
+		}
+		orders[v.GetId()] = own
+	}
+	if !k.confirmed || !maps.EqualFunc(k.orders, orders, func(a, b *clusterpb.VolumeStandby) bool { return proto.Equal(a, b) }) {
+		k.wake.Notify()
+	}
+	k.orders, k.confirmed = orders, k.orders != nil
+}
+
+// last returns a volume's order, and the last round for that order.
+func (k *standbys) last(name string) (*clusterpb.VolumeStandby, savedRound) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.orders[name], k.current(name)
+}
+
+// current returns the last round of a volume, unless it was for another order or its replica is gone. k.mu must be held.
+func (k *standbys) current(name string) savedRound {
+	if saved := k.rounds[name]; proto.Equal(saved.Round.GetOrderedAt(), k.orders[name].GetCreatedAt()) && exists(k.path(name)) {
+		return saved
+	}
+	return savedRound{}
+}
+
+// report returns the status of each ordered standby.
+func (k *standbys) report() (list []*clusterpb.NodeVolume) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	for name, order := range k.orders {
+		status := &clusterpb.VolumeTransfer{
+			Standby:       cmp.Or(k.current(name).Round, &clusterpb.StandbyRound{OrderedAt: order.GetCreatedAt()}),
+			ReceivedBytes: k.attempts[name].received, Err: k.attempts[name].err,
+		}
+		list = append(list, &clusterpb.NodeVolume{Spec: &clusterpb.VolumeSpec{Name: name}, Transfer: status})
+	}
+	return list
+}
+
+// save durably replaces the last rounds of volumes, all or none. It also drops the entries of deleted replicas.
+func (k *standbys) save(changed map[string]savedRound) error {
+	k.saving.Lock()
+	defer k.saving.Unlock()
+	rounds := make(map[string]savedRound)
+	maps.Copy(rounds, k.rounds)
+	maps.Copy(rounds, changed)
+	maps.DeleteFunc(rounds, func(name string, _ savedRound) bool { return !exists(k.path(name)) })
+	raw, err := json.Marshal(rounds)
+	if err != nil {
+		return err
+	}
+	if err := os.MkdirAll(k.path(""), 0o700); err != nil {
+		return err
+	}
+	if err := atomicfile.Write(k.path(roundsFile), raw); err != nil {
+		return err
+	}
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.rounds = rounds
+	return nil
+}
+
+// run keeps one goroutine for each standby, and replaces it when its order changes.
+func (k *standbys) run(ctx context.Context) {
+	var running sync.WaitGroup
+	defer running.Wait()
+	var started map[string]*clusterpb.VolumeStandby
+	cancels := make(map[string]context.CancelFunc)
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-k.wake:
+		}
+		orders, names := k.pending()
+		for name, cancel := range cancels {
+			if orders[name] == nil || !proto.Equal(orders[name], started[name]) {
+				cancel()
+				delete(cancels, name)
+				k.update([]string{name}, func(a *attempt) { *a = attempt{} })
+			}
+		}
+		for _, name := range names {
+			if cancels[name] == nil {
+				ctx, cancel := context.WithCancel(ctx) //nolint:gosec // cancels holds the function
+				cancels[name] = cancel
+				running.Go(func() { k.keep(ctx, name) })
+				k.store.changed.Notify()
+			}
+		}
+		started = orders
+	}
+}
+
+// pending returns the orders, and the names of the standbys to refresh or to delete.
+func (k *standbys) pending() (map[string]*clusterpb.VolumeStandby, []string) {
+	dirs, _ := readDir(k.path("")) // an unreadable directory fails the next round
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	names := slices.Collect(maps.Keys(k.orders))
+	for _, d := range dirs {
+		if d.IsDir() && k.confirmed {
+			names = append(names, d.Name())
+		}
+	}
+	return k.orders, names
+}
+
+// keep carries out the order for one volume until ctx is done.
+func (k *standbys) keep(ctx context.Context, name string) {
+	if err := k.dropObsolete(ctx, name); err != nil && ctx.Err() == nil {
+		k.log.WarnContext(ctx, "cannot delete a standby", "volume", name, "err", err)
+	}
+	order, _ := k.last(name)
+	for order.GetSourceAddr() != "" && ctx.Err() == nil && wait.Sleep(ctx, k.untilDue(name)) {
+		if k.untilDue(name) <= 0 {
+			(&round{standbys: k, order: order, names: []string{name}}).run(ctx)
+		}
+	}
+}
+
+// dropObsolete deletes a replica that the current order does not cover.
+func (k *standbys) dropObsolete(ctx context.Context, name string) error {
+	unlock, err := k.store.lock(ctx, []string{name}, forReplica)
+	if err != nil {
+		return err
+	}
+	defer unlock()
+	k.mu.Lock()
+	obsolete := k.orders[name] == nil || k.rounds[name].Round != nil && k.current(name).Round == nil
+	k.mu.Unlock()
+	if !obsolete {
+		return nil
+	}
+	if err := k.store.trash(k.path(name)); err != nil && !errors.Is(err, os.ErrNotExist) {
+		return err
+	}
+	return k.save(nil)
+}

@@ -1,0 +1,202 @@
+package volumes
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"slices"
+	"time"
+
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	"github.com/muster/muster/internal/chunk"
+	"github.com/muster/muster/internal/text"
+	"github.com/muster/muster/internal/wait"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	nodepb "github.com/muster/muster/proto/node/v1"
+)
+
+const (
+	// A failed round is repeated after firstRetry, which doubles up to lastRetry.
+	firstRetry = 500 * time.Millisecond
+	lastRetry  = 5 * time.Minute
+	// quietFailures is the number of failures in a row that are not reported. The source may get the order late.
+	quietFailures = 1
+)
+
+// attempt is the status of a standby since its last complete round.
+type attempt struct {
+	received int64
+	failures uint32
+	err      string
+	retryAt  time.Time
+}
+
+// update edits and reports the status of standbys.
+func (k *standbys) update(names []string, edit func(*attempt)) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	for _, name := range names {
+		a := k.attempts[name]
+		edit(&a)
+		k.attempts[name] = a
+		if a == (attempt{}) {
+			delete(k.attempts, name)
+		}
+	}
+	k.store.changed.Notify()
+}
+
+// untilDue returns the time until a standby's next round. However short the interval is, the writers run for at least as
+// long as they were frozen.
+func (k *standbys) untilDue(name string) time.Duration {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	saved, retry := k.current(name), time.Until(k.attempts[name].retryAt)
+	if saved.Round == nil || saved.Started.After(time.Now()) { // the clock may have been set back
+		return retry
+	}
+	period := max(k.orders[name].GetInterval().AsDuration(), saved.Round.GetDuration().AsDuration()+saved.Round.GetPause().AsDuration())
+	return max(retry, period-time.Since(saved.Started))
+}
+
+// inseparable returns the volumes of a standby's last capture that the next one must include. If one of them is lost, the
+// others must stay at its instant.
+func (k *standbys) inseparable(member string) (names []string) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	last := k.current(member).Round
+	for name, order := range k.orders {
+		needed := order.GetSourceAddr() == "" || order.GetGroup() == k.orders[member].GetGroup()
+		if last != nil && needed && k.current(name).Round.GetCaptureId() == last.GetCaptureId() {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
+// round is one refresh of the standbys of a group.
+type round struct {
+	*standbys
+
+	order   *clusterpb.VolumeStandby
+	names   []string // the volume that is due, and then its group
+	started time.Time
+}
+
+// run refreshes the group, unless another member has done so meanwhile, and records the outcome.
+func (r *round) run(ctx context.Context) {
+	r.started = time.Now()
+	conn, err := r.dial(r.order.GetSource(), r.order.GetSourceAddr())
+	if err != nil {
+		r.conclude(ctx, err)
+		return
+	}
+	defer conn.Close()
+	source, due := nodepb.NewStandbyServiceClient(conn), r.names[0]
+	group, err := source.GetStandbyGroup(ctx, &nodepb.GetStandbyGroupRequest{Name: due})
+	if err != nil {
+		r.conclude(ctx, err)
+		return
+	}
+	r.names = slices.Compact(slices.Sorted(slices.Values(slices.Concat(r.names, group.GetNames(), r.inseparable(due)))))
+	unlock, err := r.store.lock(ctx, r.names, forReplica)
+	if err != nil {
+		return
+	}
+	defer unlock()
+	if r.untilDue(due) <= 0 {
+		r.started = time.Now()
+		r.conclude(ctx, r.fetch(ctx, source))
+	}
+}
+
+func (r *round) conclude(ctx context.Context, err error) {
+	r.update(r.names, func(a *attempt) {
+		if err == nil || ctx.Err() != nil {
+			*a = attempt{}
+			return
+		}
+		// A failed round may have frozen the writers, so a slow failure is repeated slowly.
+		delay := max(wait.Delay(firstRetry, lastRetry, a.failures), 4*time.Since(r.started))
+		*a = attempt{failures: a.failures + 1, retryAt: time.Now().Add(min(delay, r.order.GetInterval().AsDuration()))}
+		if a.failures > quietFailures {
+			a.err = text.Clean(err.Error(), 1<<10)
+		}
+	})
+}
+
+// fetch stages the changes of all volumes, commits them with one write, and then applies them.
+func (r *round) fetch(ctx context.Context, source nodepb.StandbyServiceClient) error {
+	request := &nodepb.FetchStandbyRequest{}
+	for _, name := range r.names {
+		base, err := r.base(name)
+		if err != nil {
+			return fmt.Errorf("volume %s: %w", name, err)
+		}
+		request.Volumes = append(request.Volumes, base)
+	}
+	stream, err := source.FetchStandby(ctx, request)
+	if err != nil {
+		return err
+	}
+	staged := make(map[string]savedRound)
+	for _, name := range r.names {
+		if staged[name], err = r.receive(ctx, stream, name); err != nil {
+			return err
+		}
+	}
+	for _, saved := range staged {
+		saved.Round.Duration = durationpb.New(time.Since(r.started))
+	}
+	if err := r.save(staged); err != nil {
+		return err
+	}
+	for name, saved := range staged {
+		err = errors.Join(err, r.store.replica(r.path(name)).Commit(saved.Version))
+	}
+	return err
+}
+
+// base applies a committed round that a crash has interrupted, and describes the standby's content.
+func (r *round) base(name string) (*nodepb.StandbyBase, error) {
+	order, saved := r.last(name)
+	if order.GetSource() != r.order.GetSource() || order.GetSourceAddr() == "" {
+		return nil, errors.New("it belongs to the same round, but its data is not available on the source")
+	}
+	replica := r.store.replica(r.path(name))
+	if saved.Round != nil {
+		if err := replica.Commit(saved.Version); err != nil && !errors.Is(err, fs.ErrNotExist) { // the round replaces a lost version
+			return nil, err
+		}
+	}
+	version, err := replica.Base()
+	return &nodepb.StandbyBase{Name: name, Version: version, Origin: saved.Origin}, err
+}
+
+// receive stages the changes of the stream's next volume.
+func (r *round) receive(ctx context.Context, stream nodepb.StandbyService_FetchStandbyClient, name string) (savedRound, error) {
+	var last *nodepb.FetchStandbyResponse
+	received, reported := int64(0), time.Now()
+	order, _ := r.last(name)
+	version, err := r.store.replica(r.path(name)).Receive(ctx, chunk.Receive(func() (_ *nodepb.FetchStandbyResponse, err error) {
+		if last, err = stream.Recv(); last.GetRound() != nil {
+			return nil, io.EOF
+		}
+		if received += int64(len(last.GetData())); time.Since(reported) >= progressPeriod {
+			reported = time.Now()
+			r.update([]string{name}, func(a *attempt) { a.received = received })
+		}
+		return last, err
+	}))
+	if err != nil {
+		return savedRound{}, err
+	}
+	if last.GetRound() == nil {
+		return savedRound{}, io.ErrUnexpectedEOF
+	}
+	last.Round.OrderedAt, last.Round.ReceivedBytes = order.GetCreatedAt(), received
+	return savedRound{Round: last.GetRound(), Version: version, Origin: last.GetOrigin(), Started: r.started}, nil
+}

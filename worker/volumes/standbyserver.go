@@ -1,0 +1,150 @@
+package volumes
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"time"
+
+	"github.com/containerd/errdefs"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/durationpb"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/muster/muster/internal/chunk"
+	"github.com/muster/muster/internal/text"
+	"github.com/muster/muster/proto/call"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	nodepb "github.com/muster/muster/proto/node/v1"
+	"github.com/muster/muster/worker/volumes/internal/delta"
+)
+
+// StandbyServer implements StandbyService for the volumes of a store.
+type StandbyServer struct {
+	nodepb.UnimplementedStandbyServiceServer
+
+	Store *Store
+}
+
+// order returns the standby order of a volume, if the caller is its target. The store has only the orders whose source is
+// this node; see [Agent.Order].
+func (s StandbyServer) order(ctx context.Context, name string) (*clusterpb.VolumeStandby, error) {
+	caller, err := call.Node(ctx)
+	if err != nil {
+		return nil, err
+	}
+	order := s.Store.ordered(name).GetStandby()
+	if order.GetTarget() != caller || order.GetSourceAddr() == "" {
+		return nil, fmt.Errorf("the source has no order to send volume %s to this node: %w", text.Quote(name), errdefs.ErrFailedPrecondition)
+	}
+	return order, nil
+}
+
+// GetStandbyGroup merges the managers' group, which covers stopped services, with the node's, which covers standalone
+// containers.
+func (s StandbyServer) GetStandbyGroup(ctx context.Context, r *nodepb.GetStandbyGroupRequest) (*nodepb.GetStandbyGroupResponse, error) {
+	if _, err := s.order(ctx, r.GetName()); err != nil {
+		return nil, err
+	}
+	names := []string{r.GetName()}
+	for i := 0; i < len(names); i++ {
+		for _, name := range append(s.Store.group(names[i]), s.orderedGroup(names[i])...) {
+			if _, err := s.order(ctx, name); err == nil && !slices.Contains(names, name) {
+				names = append(names, name)
+			}
+		}
+	}
+	slices.Sort(names)
+	return &nodepb.GetStandbyGroupResponse{Names: names}, nil
+}
+
+func (s StandbyServer) orderedGroup(member string) (names []string) {
+	s.Store.mu.Lock()
+	defer s.Store.mu.Unlock()
+	for name, v := range s.Store.orders {
+		if v.GetStandby().GetGroup() == s.Store.orders[member].GetStandby().GetGroup() {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
+// FetchStandby captures a group, and streams the changes of each volume.
+func (s StandbyServer) FetchStandby(r *nodepb.FetchStandbyRequest, stream nodepb.StandbyService_FetchStandbyServer) error {
+	var names []string
+	var maxPause time.Duration
+	for _, base := range r.GetVolumes() {
+		order, err := s.order(stream.Context(), base.GetName())
+		if err != nil {
+			return err
+		}
+		// Check before the capture too, so that a rejected round freezes nothing.
+		if _, err := s.origin(base, s.Store.named(base.GetName()).data()); err != nil {
+			return err
+		}
+		names = append(names, base.GetName())
+		if limit := order.GetMaxPause().AsDuration(); limit > 0 {
+			maxPause = min(cmp.Or(maxPause, limit), limit)
+		}
+	}
+	defer func() { _ = dropUnsent(s.Store) }() // an order may end during the round; the next order reports an error
+	c, err := s.Store.capture(stream.Context(), names, forStandby, maxPause)
+	if err != nil {
+		return err
+	}
+	defer c.Release()
+	for _, base := range r.GetVolumes() {
+		if err := s.send(stream, c, base); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (s StandbyServer) send(stream nodepb.StandbyService_FetchStandbyServer, c *capture, base *nodepb.StandbyBase) error {
+	src := delta.Source{Dir: c.Dir(base.GetName()), Index: s.Store.standbyIndex(base.GetName())}
+	origin, err := s.origin(base, src.Dir)
+	if err != nil {
+		return err
+	}
+	w := chunk.Writer(func(data []byte) error { return stream.Send(&nodepb.FetchStandbyResponse{Data: data}) })
+	if err := s.Store.sendChanges(stream.Context(), w, src, base.GetVersion(), false); err != nil {
+		return err
+	}
+	return stream.Send(&nodepb.FetchStandbyResponse{
+		Round: &clusterpb.StandbyRound{CaptureId: c.ID, CapturedAt: timestamppb.New(c.At), Pause: durationpb.New(c.Pause)}, Origin: origin,
+	})
+}
+
+// origin returns FetchStandbyResponse.origin for a volume's content. It fails if that content looks like the loss of the
+// data that the standby has.
+func (s StandbyServer) origin(base *nodepb.StandbyBase, content string) (origin *timestamppb.Timestamp, err error) {
+	v, loss := s.Store.named(base.GetName()), "is empty or gone"
+	if exists(content) && !isEmptyDir(content) {
+		origin, loss = v.report().GetCreatedAt(), "is not the copy that the standby was made from"
+	}
+	if base.GetOrigin() == nil || proto.Equal(origin, base.GetOrigin()) || origin != nil && exists(v.installedFile()) {
+		return origin, nil
+	}
+	s.Store.changed.Notify() // the managers may not know of the loss yet
+	return nil, fmt.Errorf(`volume %s %s, so the standby is kept: fail over, or discard it with "muster volume update --standby off %[1]s": %[3]w`,
+		base.GetName(), loss, errdefs.ErrFailedPrecondition)
+}
+
+// dropUnsent deletes the staging copies and indexes of the volumes that the node no longer sends to a standby.
+func dropUnsent(s *Store) error {
+	names := s.staged(forStandby)
+	indexes, err := readDir(s.standbyIndex(""))
+	for _, d := range indexes {
+		names = append(names, d.Name())
+	}
+	for _, name := range names {
+		if s.ordered(name).GetStandby() == nil {
+			err = errors.Join(err, s.dropStaging(name, forStandby), os.RemoveAll(s.standbyIndex(name)))
+		}
+	}
+	return err
+}

@@ -21,6 +21,7 @@ type Plan struct {
 	named          *referencedImages
 	imagePlacement *imagePlacement
 	rollouts       *rollouts
+	standbys       standbyServices
 	// settings are the same for every node, except for self_index and endpoints.
 	settings *sharedSettings
 }
@@ -81,6 +82,7 @@ func (p *Plan) next(v View, index uint64, d dirtySet) Step {
 		q.sources = newSources(v.Nodes())
 	}
 	q.rollouts = p.rollouts.next(v, d)
+	q.standbys = p.standbys.next(v, d)
 	q.named = p.named.next(v, d.imageUsers)
 	if d.images || q.named.serial != p.named.serial || p.imagePlacement == nil {
 		q.imagePlacement = p.imagePlacement.next(v, q.named)

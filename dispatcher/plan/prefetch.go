@@ -66,12 +66,18 @@ func (r *rollouts) outdated(tasks []*clusterpb.Task) (found []*clusterpb.Task) {
 	return found
 }
 
-// withPrefetches returns a node's image orders, extended by the new images that replace those of its outdated tasks.
+// withPrefetches returns a node's image orders, extended by the new images that replace those of its outdated tasks,
+// and by the images that it needs after a failover.
 func (p *Plan) withPrefetches(orders *dispatchpb.ImageOrders, node *clusterpb.Node, outdated []*clusterpb.Task) *dispatchpb.ImageOrders {
 	var list []*dispatchpb.ImagePrefetch
 	for _, t := range outdated {
 		if svc := p.rollouts.services[t.GetServiceId()]; mayPrefetch(node, svc) {
 			list = append(list, p.prefetches(svc, t)...)
+		}
+	}
+	for _, svc := range p.standbys[node.GetId()] {
+		if mayPrefetch(node, svc) {
+			list = append(list, p.prefetches(svc, &clusterpb.Task{NodeId: node.GetId()})...)
 		}
 	}
 	if len(list) == 0 {

@@ -11,6 +11,7 @@ import (
 	"github.com/muster/muster/manager/control"
 	"github.com/muster/muster/manager/gossipkeys"
 	"github.com/muster/muster/manager/internal/certificates"
+	"github.com/muster/muster/manager/internal/standby"
 	"github.com/muster/muster/manager/login"
 	"github.com/muster/muster/manager/membership"
 	"github.com/muster/muster/manager/orchestrator/enforce"
@@ -44,6 +45,7 @@ func controllers() []*control.Controller {
 		rebalance.Controller(id.New),             // moves tasks to less loaded nodes
 		volumes.Controller(),                     // moves volumes; stops the tasks of moving or draining volumes
 		scheduler.Controller(),                   // places tasks and assigns their addresses
+		standby.Controller(),                     // orders nodes to keep standbys of volumes
 		reaper.Controller(),                      // deletes old task history
 		stacks.Controller(),                      // removes objects that stacks no longer need
 		membership.Controller(time.Now()),        // removes nodes that joined and never connected

@@ -67,10 +67,19 @@ func move(ctx context.Context, env *command.Env, volumes controlpb.VolumeService
 	if err != nil || detach {
 		return err
 	}
+	return awaitMove(ctx, env, r.GetNames()[0], resp.GetMoveId(), quiet)
+}
+
+// awaitMove waits for a move or a failover, given one of its volumes.
+func awaitMove(ctx context.Context, env *command.Env, member, moveID string, quiet bool) error {
+	volumes, err := command.Client(env, controlpb.NewVolumeServiceClient)()
+	if err != nil {
+		return err
+	}
 	shown := ""
-	err = watch(ctx, volumes, r.GetNames()[0], func(v *controlpb.VolumeView) (bool, error) {
+	err = watch(ctx, volumes, member, func(v *controlpb.VolumeView) (bool, error) {
 		switch m := v.GetVolume().GetMove(); {
-		case m.GetId() != resp.GetMoveId():
+		case m.GetId() != moveID:
 			return true, fmt.Errorf("volume %s was moved again or removed in the meantime", name(v))
 		case m.GetPhase() == volume.Failed:
 			return true, fmt.Errorf("volume %s was not moved to node %s: %s", name(v), v.GetMoveTarget(), m.GetErr())
@@ -87,7 +96,7 @@ func move(ctx context.Context, env *command.Env, volumes controlpb.VolumeService
 		return !volume.Moving(v.GetVolume().GetMove()), nil
 	})
 	if ctx.Err() != nil {
-		env.Warn(fmt.Sprintf(`the move continues in the background: cancel it with "muster volume move --cancel %s"`, r.GetNames()[0]))
+		env.Warn(fmt.Sprintf(`the move continues in the background: cancel it with "muster volume move --cancel %s"`, member))
 	}
 	return err
 }

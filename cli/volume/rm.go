@@ -3,7 +3,9 @@ package volume
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
+	"time"
 
 	"github.com/containerd/errdefs"
 	"github.com/spf13/cobra"
@@ -13,6 +15,7 @@ import (
 	"github.com/muster/muster/cli/noun"
 	"github.com/muster/muster/client/catalog"
 	"github.com/muster/muster/convert/flags"
+	controlpb "github.com/muster/muster/proto/control/v1"
 )
 
 func newRemoveCommand(env *command.Env) *cobra.Command {
@@ -25,16 +28,56 @@ func newRemoveCommand(env *command.Env) *cobra.Command {
 	}
 	var force bool
 	flags.On(cmd.Flags(), &force, "force", "f", "do not fail if the volume does not exist")
+	var node string
+	flags.Var(cmd.Flags(), "node", "", "remove only the superseded copy on this node", flags.Name, flags.Into(&node))
+	command.CompleteFlagFrom(env, cmd, "node", command.NodeNames)
 	return noun.Remove[catalog.Volumes]{
 		Connect: local.Client(env, catalog.NewVolumes),
 		Remove: func(ctx context.Context, volumes catalog.Volumes, name string) ([]string, error) {
-			err := remove(ctx, env, volumes, name)
+			var err error
+			if cmd.Flags().Changed("node") {
+				err = removeCopy(ctx, env, name, node)
+			} else {
+				err = remove(ctx, env, volumes, name)
+			}
 			if force && errdefs.IsNotFound(err) {
 				return nil, nil
 			}
 			return []string{name}, err
 		},
 	}.Command(env, cmd)
+}
+
+// copyRemovalTimeout limits the wait for a node to delete a superseded copy.
+const copyRemovalTimeout = 30 * time.Second
+
+// removeCopy deletes a superseded copy. It waits for the node, so that the volume can be moved there next.
+func removeCopy(ctx context.Context, env *command.Env, name, node string) error {
+	failovers, err := command.Client(env, controlpb.NewFailoverServiceClient)()
+	if err != nil {
+		return err
+	}
+	resp, err := failovers.RemoveVolumeCopy(ctx, &controlpb.RemoveVolumeCopyRequest{Name: name, Node: node})
+	if err != nil {
+		return err
+	}
+	if resp.GetDown() {
+		env.Warn(fmt.Sprintf("node %s is down and will delete its copy of volume %s when it reconnects", node, name))
+		return nil
+	}
+	volumes, err := command.Client(env, controlpb.NewVolumeServiceClient)()
+	if err != nil {
+		return err
+	}
+	start := time.Now()
+	return watch(ctx, volumes, name, func(v *controlpb.VolumeView) (bool, error) {
+		if time.Since(start) > copyRemovalTimeout {
+			return true, fmt.Errorf("node %s has not deleted its copy of volume %s yet: the copy is in use, or the node needs an upgrade", node, name)
+		}
+		return !slices.ContainsFunc(v.GetHolders(), func(h *controlpb.VolumeHolder) bool {
+			return h.GetHostname() == node || h.GetNodeId() == node
+		}), nil
+	})
 }
 
 func remove(ctx context.Context, env *command.Env, volumes catalog.Volumes, name string) error {

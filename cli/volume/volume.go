@@ -15,6 +15,7 @@ func New(env *command.Env) *cobra.Command {
 		newBackupsCommand(env),
 		newChooseCommand(env),
 		newCreateCommand(env),
+		newFailoverCommand(env),
 		newInspectCommand(env),
 		newListCommand(env),
 		newMoveCommand(env),

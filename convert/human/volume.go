@@ -15,6 +15,9 @@ func VolumeMove(v *controlpb.VolumeView) string {
 		return ""
 	}
 	status := fmt.Sprintf("%s to %s: %s", v.GetMoveSource(), v.GetMoveTarget(), volume.Word(m.GetPhase()))
+	if m.GetFailover() {
+		status += " (failover)"
+	}
 	if reason := cmp.Or(m.GetErr(), v.GetTransfer().GetErr()); reason != "" {
 		return status + ": " + reason
 	}

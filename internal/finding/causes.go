@@ -315,6 +315,10 @@ var causes = map[whypb.Cause]Explanation{
 	whypb.Cause_CAUSE_CLOCK_SKEW: {"clock skew", broken, []string{
 		"Synchronize the clock of {node}: timedatectl set-ntp true. Log ordering, schedules and certificates depend on it.",
 	}},
+	whypb.Cause_CAUSE_STANDBY_STALE: {"stale standby", waiting, []string{
+		"Remove the cause, or choose another node: muster volume update --standby NODE VOLUME",
+		"If the volume's node or data is lost: muster volume failover VOLUME",
+	}},
 	whypb.Cause_CAUSE_NODE_INACTIVE: {"not active", verdictOK, []string{
 		"To give it tasks again: muster node update --availability active {node}",
 	}},

@@ -113,6 +113,7 @@ func (a *API) Register(r grpc.ServiceRegistrar) {
 	controlpb.RegisterServiceServiceServer(r, a.service)
 	controlpb.RegisterStackServiceServer(r, a.stack)
 	controlpb.RegisterTaskServiceServer(r, a.task)
+	controlpb.RegisterFailoverServiceServer(r, volume.Failovers{Volumes: a.volume})
 	controlpb.RegisterVolumeServiceServer(r, a.volume)
 }
 

@@ -134,6 +134,8 @@ func (s *Scope) objectRequest(p access.Permission, request proto.Message) error 
 		}))
 	case *controlpb.StartRestoreRequest:
 		return s.backups(p, r.GetName())
+	case *controlpb.StartFailoverRequest:
+		return checkEach(r.GetNames(), func(name string) error { return s.volume(p, name) })
 	case *controlpb.MoveVolumesRequest:
 		return checkEach(r.GetNames(), func(name string) error { return s.volume(p, name) })
 	case *controlpb.RestoreVolumeRequest:

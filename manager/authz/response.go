@@ -68,6 +68,8 @@ func (s *Scope) filterObjects(response any) error {
 		return s.check(access.ReadFile, f.fileView(r.GetFile()))
 	case *controlpb.ListRestoresResponse:
 		filterRestores(f, r)
+	case *controlpb.PlanFailoverResponse:
+		return checkFailoverGroup(s, r.GetNames())
 	case *controlpb.ListVolumesResponse:
 		keep(&r.Volumes, func(v *controlpb.VolumeView) bool { return f.canRead(f.volumeView(v)) })
 	case interface{ GetVolume() *controlpb.VolumeView }:

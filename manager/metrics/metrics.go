@@ -47,6 +47,7 @@ func (e *Exporter) Collect(out metric.Out) {
 	st := e.cfg.Store.State()
 	collectNodes(out, st)
 	collectTasks(out, st)
+	collectStandbys(out, st)
 	collectBackups(out, st.Cluster().GetBackups())
 	collectVolumeBackups(out, st)
 	collectRoutes(out, st)

@@ -31,6 +31,7 @@ type group struct {
 	affinities  []affinity
 	maxPerNode  int                 // 0 is no limit
 	volumes     []*clusterpb.Volume // volumes with a required or preferred topology
+	standbys    []string            // see standbyNodes
 	superseded  []string            // IDs of the nodes with a superseded copy of a volume
 	// global is set for a global service. resumes is set for a bare Pod that was scheduled before, and to which the
 	// placement rules therefore no longer apply.
@@ -80,6 +81,7 @@ type groupKey struct {
 	version    uint64
 	volumes    string
 	superseded string
+	standbys   string
 }
 
 // pendingGroups groups the tasks that have no node. The groups are ordered by priority and then by their oldest task.
@@ -88,15 +90,15 @@ func pendingGroups(s *state.State) []*group {
 	var groups []*group
 	for t := range s.UnassignedTasks() {
 		volumes, names := withTopology(s, t)
-		superseded := supersededOn(s, t)
-		k := groupKey{t.GetServiceId(), t.GetSpecVersion(), names, strings.Join(superseded, " ")}
+		superseded, standbys := supersededOn(s, t), standbyNodes(s, t)
+		k := groupKey{t.GetServiceId(), t.GetSpecVersion(), names, strings.Join(superseded, " "), strings.Join(standbys, " ")}
 		g := byKey[k]
 		if g == nil {
 			g = newGroup(t)
 			g.priority = priorityOf(s, t)
 			svc, _ := s.Service(t.GetServiceId())
 			g.resumes = t.GetMoveTo() != "" && kubepod.IsBare(svc)
-			byKey[k], g.volumes, g.superseded = g, volumes, superseded
+			byKey[k], g.volumes, g.superseded, g.standbys = g, volumes, superseded, standbys
 			groups = append(groups, g)
 		}
 		g.tasks = append(g.tasks, t)
@@ -167,7 +169,7 @@ func (g *group) affinityWeight(h *host) (sum int) {
 			sum += int(p.GetWeight())
 		}
 	}
-	return sum + g.neighborhood.weight(h.node)
+	return sum + g.neighborhood.weight(h.node) - g.standbyPenalty(h)
 }
 
 // choose returns the best node for the task, or nil if there is none. A task of a global service is bound to its node

@@ -35,9 +35,9 @@ func (m move) failure(now time.Time) string {
 		return "the target node was removed"
 	case !volume.Reversible(m.VolumeMove):
 		return ""
-	case m.source == nil:
+	case m.source == nil && !m.GetFailover():
 		return "the source node was removed"
-	case lifecycle.Down(m.source):
+	case lifecycle.Down(m.source) && !m.GetFailover():
 		return "the source node is down"
 	case lifecycle.Down(m.target):
 		return "the target node is down"
@@ -65,7 +65,7 @@ func (m move) waitsFor(v *clusterpb.Volume) bool {
 	unfinished := volume.Transfer(v, m.target).GetFinished() < m.GetPhase()
 	switch m.GetPhase() {
 	case volume.Stopping:
-		return len(m.tasks()[v.GetId()]) > 0
+		return len(m.tasks()[v.GetId()]) > 0 || m.awaitsContainers(v, m.source) || m.awaitsContainers(v, m.target)
 	case volume.Switching:
 		return unfinished || volume.On(m.target, v.GetId()) == nil
 	case volume.Cleaning:

@@ -49,12 +49,7 @@ func plan(s *state.State, _ string, now time.Time) (changes []*raftpb.Change, ag
 	tasks := sync.OnceValue(func() map[string][]*clusterpb.Task { return state.VolumeTasks(s) })
 	moves := make(map[string][]*clusterpb.Volume)
 	for v := range s.Volumes() {
-		if reason := volume.Evicts(v); reason != "" {
-			changes = append(changes, stop(tasks()[v.GetId()], fmt.Sprintf("its volume %s %s", v.GetId(), reason))...)
-		}
-		if len(v.GetCopies()) > 0 && volume.Evicts(v) == "" {
-			changes = append(changes, stop(onSupersededCopy(s, v), "another copy of its volume "+v.GetId()+" was chosen")...)
-		}
+		changes = append(changes, evict(s, v, tasks)...)
 		if m := v.GetMove(); volume.Moving(m) {
 			moves[m.GetId()] = append(moves[m.GetId()], v)
 		}
@@ -64,12 +59,31 @@ func plan(s *state.State, _ string, now time.Time) (changes []*raftpb.Change, ag
 		if reason := m.failure(now); reason != "" {
 			changes = append(changes, state.AdvanceVolumeMove(m.VolumeMove, volume.Failed, reason))
 		} else if !slices.ContainsFunc(m.volumes, m.waitsFor) {
-			changes = append(changes, state.AdvanceVolumeMove(m.VolumeMove, m.GetPhase()+1, ""))
+			changes = append(changes, state.AdvanceVolumeMove(m.VolumeMove, m.nextPhase(), ""))
 		} else if left, bounded := m.downtimeLeft(now); bounded {
 			again = min(cmp.Or(again, left), left)
 		}
 	}
 	return changes, again
+}
+
+// evict stops the tasks that may no longer use their copy of a volume.
+func evict(s *state.State, v *clusterpb.Volume, tasks func() map[string][]*clusterpb.Task) []*raftpb.Change {
+	if cause := volume.Evicts(v); cause != "" {
+		reason := fmt.Sprintf("its volume %s %s", v.GetId(), cause)
+		if volume.FailingOver(v) {
+			return fence(s, tasks()[v.GetId()], reason)
+		}
+		return stop(tasks()[v.GetId()], reason)
+	}
+	stale := onSupersededCopy(s, v)
+	changes := stop(stale, "another copy of its volume "+v.GetId()+" was chosen")
+	for _, t := range stale {
+		if isUnreachable(s, t) {
+			changes = append(changes, orphan(t))
+		}
+	}
+	return changes
 }
 
 // onSupersededCopy returns the tasks that need the volume's current data but are on a node with a superseded copy.

@@ -125,6 +125,8 @@ func (tx *tx) apply(c *raftpb.Change) error { //nolint:funlen // one case per ki
 		return createVolume(tx, k.CreateVolume)
 	case *raftpb.Change_UpdateVolume:
 		return updateVolume(tx, k.UpdateVolume)
+	case *raftpb.Change_RemoveVolumeCopy:
+		return removeVolumeCopy(tx, k.RemoveVolumeCopy)
 	case *raftpb.Change_StartVolumeMove:
 		return startVolumeMove(tx, k.StartVolumeMove)
 	case *raftpb.Change_AdvanceVolumeMove:

@@ -123,6 +123,9 @@ func RemovalWarnings(s *State, nodes ...*clusterpb.Node) (warnings []string) {
 	if len(warnings) > 0 {
 		warnings = append(warnings, volume.RemovalAdvice(RecordsCopies(s)))
 	}
+	for _, n := range nodes {
+		warnings = append(warnings, standbyWarnings(s, n)...)
+	}
 	return append(warnings, restores...)
 }
 
@@ -190,6 +193,7 @@ func recordLostCopies(tx *tx, old, next *clusterpb.Node) {
 		}
 		copies, c := volumeCopies(&tx.objects, name), volume.CopyOn(old, name)
 		c.Missing, c.Superseded = true, volume.Superseded(v, old.GetId()) || !volume.Allows(v.GetMove(), old.GetId())
+		c.Fenced = supersededCopy(v, old.GetId()).GetFenced()
 		kept := slices.DeleteFunc(slices.Clone(v.GetCopies()), presentOn(old.GetId()))
 		needed := slices.ContainsFunc(copies, presentOn(old.GetId())) && (!perNode[name] || len(copies) == 1)
 		if nodeVolume.GetStandalone() && next != nil { // a node may remove its own volume, unless a service waits for it
@@ -246,6 +250,7 @@ func recordFoundCopies(tx *tx, old, next *clusterpb.Node) {
 		if superseded {
 			c := volume.CopyOn(next, name)
 			c.Superseded = true
+			c.Fenced = slices.ContainsFunc(recorded.GetCopies(), func(was *clusterpb.VolumeCopy) bool { return was.GetFenced() && matches(was) })
 			v.Copies = append(v.GetCopies(), c)
 		}
 		if !proto.Equal(v, recorded) {
@@ -277,6 +282,9 @@ func chooseVolumeCopy(tx *tx, choice *raftpb.ChooseVolumeCopy) error {
 	}
 	if n, _ := tx.nodes.get(choice.GetNodeId()); choice.GetNodeId() != "" && !volume.HasData(volume.On(n, name)) {
 		return reject(conflict, "volume %s was changed meanwhile", name)
+	}
+	if supersededCopy(v, choice.GetNodeId()).GetRemoved() {
+		return reject(precondition, "that copy of volume %s is being removed", name)
 	}
 	v.Copies = slices.Concat(v.GetCopies(), writtenCopies(&tx.objects, name, false), writtenCopies(&tx.objects, name, true))
 	v.Copies = slices.DeleteFunc(v.GetCopies(), presentOn(choice.GetNodeId()))

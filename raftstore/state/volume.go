@@ -233,11 +233,14 @@ func setVolumeStatus(tx *tx, s *raftpb.SetVolumeStatus) error {
 }
 
 func startVolumeMove(tx *tx, s *raftpb.StartVolumeMove) error {
-	if s.GetMove().GetId() == "" || s.GetMove().GetSource() == s.GetMove().GetTarget() {
+	if s.GetMove().GetId() == "" || s.GetMove().GetSource() == s.GetMove().GetTarget() && !s.GetMove().GetFailover() {
 		return reject(invalid, "a move needs an id and two nodes")
 	}
 	m, tasks := shallow(s.GetMove()), volumeTasks(&tx.objects)
 	m.Phase, m.StartedAt = volume.Copying, timestamppb.New(tx.now)
+	if m.GetFailover() {
+		return startFailover(tx, s.GetNames(), m)
+	}
 	for _, name := range s.GetNames() {
 		v, err := editVolume(tx, name)
 		if err != nil {
@@ -277,6 +280,11 @@ func advanceVolumeMove(tx *tx, a *raftpb.AdvanceVolumeMove) error {
 			v.Move.StoppedAt = timestamppb.New(tx.now)
 		}
 		putVolume(tx, v)
+		if a.GetTo() == volume.Done && v.GetMove().GetFailover() {
+			if err := finishFailover(tx, v.GetId(), v.GetMove().GetTarget()); err != nil {
+				return err
+			}
+		}
 	}
 	return nil
 }

@@ -17,6 +17,7 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/dependency"
+	"github.com/muster/muster/proto/format"
 	"github.com/muster/muster/proto/id"
 	"github.com/muster/muster/proto/lifecycle"
 	"github.com/muster/muster/proto/pod"
@@ -97,7 +98,7 @@ func (m *move) checkHolder(v *controlpb.VolumeView) error {
 	onTarget := volume.On(m.target, name)
 	switch source := state.SoleVolumeHolder(m.state, name); {
 	case volume.Moving(v.GetVolume().GetMove()):
-		return precondition("node %s has yet to remove its old copy of volume %s: wait for it, or remove that node", v.GetMoveSource(), name)
+		return errCleaning(v)
 	case len(volume.Missing(v.GetVolume())) > 0:
 		return precondition(`the copy of volume %s on node %s is missing: restore it, or discard it with "muster volume choose"`, name, volume.Missing(v.GetVolume())[0].GetHostname())
 	case source == nil && len(v.GetHolders()) > 1:
@@ -106,6 +107,8 @@ func (m *move) checkHolder(v *controlpb.VolumeView) error {
 		return precondition("no node has created volume %s yet: there is nothing to move", name)
 	case source.GetId() == m.target.GetId():
 		return precondition("volume %s is already on node %s", name, lifecycle.NodeName(source))
+	case volume.Superseded(v.GetVolume(), m.target.GetId()) && format.Of(m.state.Cluster()) >= format.Fourth:
+		return precondition(`node %s has another copy of volume %s: delete it first with "muster volume rm --node %[1]s %[2]s"`, lifecycle.NodeName(m.target), name)
 	case onTarget.GetStandalone() && volume.HasData(onTarget):
 		return precondition(`containers on node %s have written to a separate volume %s: run "muster volume rm %[2]s" there first`, lifecycle.NodeName(m.target), name)
 	case onTarget != nil && !onTarget.GetStandalone(): // the target deletes an empty standalone copy
@@ -116,6 +119,10 @@ func (m *move) checkHolder(v *controlpb.VolumeView) error {
 		return precondition("volumes %s and %s are on different nodes: move them one after the other", m.names[0], name)
 	}
 	return nil
+}
+
+func errCleaning(v *controlpb.VolumeView) error {
+	return precondition("node %s has yet to remove its old copy of volume %s: wait for it, or remove that node", v.GetMoveSource(), v.GetVolume().GetId())
 }
 
 // checkServices rejects a move if a task that uses the volumes could not run on the target node.

@@ -11,6 +11,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/muster/muster/internal/text"
+	"github.com/muster/muster/manager/internal/standby"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/lifecycle"
@@ -42,6 +43,7 @@ func view(st *state.State, name string) *controlpb.VolumeView {
 		return nil
 	}
 	slices.SortStableFunc(v.GetHolders(), func(a, b *controlpb.VolumeHolder) int { return lastUse(b).Compare(lastUse(a)) })
+	v.Standby = standby.View(st, recorded, time.Now())
 	if m := recorded.GetMove(); m != nil {
 		source, _ := st.Node(m.GetSource())
 		target, _ := st.Node(m.GetTarget())

@@ -3,6 +3,7 @@ package judge
 import (
 	"fmt"
 	"slices"
+	"time"
 
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/lifecycle"
@@ -35,13 +36,23 @@ func (c *Case) volumeRemedies(cause whypb.Cause) (lines []string) {
 		}
 	}
 	for _, name := range names {
-		lines = append(lines, copyRemedies(c.state, name)...)
+		lines = slices.Concat(lines, failoverRemedy(c.state, name), copyRemedies(c.state, name))
 	}
 	lines = lines[:min(len(lines), maxListed)]
 	for i, line := range lines {
 		lines[i] = oneLine(line)
 	}
 	return lines
+}
+
+// failoverRemedy offers the standby of a volume whose data is unreachable.
+func failoverRemedy(st *state.State, name string) []string {
+	target, round := state.Standby(st, name)
+	if round == nil || lifecycle.Well(state.SoleVolumeHolder(st, name)) {
+		return nil
+	}
+	return []string{fmt.Sprintf("Continue with the standby on %s, without the writes after %s: muster volume failover %s",
+		lifecycle.NodeName(target), round.GetCapturedAt().AsTime().Format(time.RFC3339), name)}
 }
 
 func copyRemedies(st *state.State, name string) []string {

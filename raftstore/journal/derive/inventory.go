@@ -22,6 +22,7 @@ func inventoryEvents(d *diff, old, now *clusterpb.Node) {
 		}
 	}
 	volumeChanges(old, now, add)
+	standbyEvents(d, old, now)
 	imageChanges(old.GetImages(), now.GetImages(), add)
 	if count > maxInventoryEvents {
 		d.add(nodeSubject(now), event.Drop, "too many images and volumes changed at once", attributes{"count": number(count - maxInventoryEvents)})

@@ -28,11 +28,12 @@ func volumeEvents(d *diff, old, now *clusterpb.Volume) {
 			d.add(s, event.Destroy, "", nil)
 		}
 	case move.GetId() != old.GetMove().GetId() || move.GetPhase() != old.GetMove().GetPhase():
-		d.add(s, "move: "+enumName(move.GetPhase()), move.GetErr(), attributes{"from": d.nodeName(move.GetSource()), "to": d.nodeName(move.GetTarget())})
+		moveEvents(d, s, old, now)
 	case now.GetRestore().GetPhase() != old.GetRestore().GetPhase():
 		restoreEvents(d, s, old, now)
 	case !slices.EqualFunc(old.GetCopies(), now.GetCopies(), func(a, b *clusterpb.VolumeCopy) bool { return proto.Equal(a, b) }):
 		copyEvents(d, s, old, now)
+	case !proto.Equal(old.GetStandby(), now.GetStandby()): // see standbyEvents
 	case old == nil && len(state.VolumeHolders(d.before, s.id)) == 0:
 		d.add(s, event.Create, "", nil)
 	default:
@@ -55,6 +56,18 @@ func restoreEvents(d *diff, s subject, old, now *clusterpb.Volume) {
 		a["backup"], a["on"] = r.GetBackupId(), d.nodeName(r.GetNodeId())
 	}
 	d.add(s, "restore: "+enumName(r.GetPhase()), r.GetErr(), a)
+	copyEvents(d, s, old, now)
+}
+
+// moveEvents adds the events for a new phase of a move or a failover.
+func moveEvents(d *diff, s subject, old, now *clusterpb.Volume) {
+	move := now.GetMove()
+	nodes := attributes{"from": d.nodeName(move.GetSource()), "to": d.nodeName(move.GetTarget())}
+	if !move.GetFailover() {
+		d.add(s, "move: "+enumName(move.GetPhase()), move.GetErr(), nodes)
+		return
+	}
+	d.add(s, "failover: "+enumName(move.GetPhase()), move.GetErr(), nodes)
 	copyEvents(d, s, old, now)
 }
 

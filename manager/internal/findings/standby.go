@@ -1,0 +1,37 @@
+package findings
+
+import (
+	"cmp"
+	"fmt"
+	"strings"
+	"time"
+
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/muster/muster/manager/internal/standby"
+	"github.com/muster/muster/manager/why/judge"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	whypb "github.com/muster/muster/proto/why/v1"
+	"github.com/muster/muster/raftstore/state"
+)
+
+// standbyFindings reports the standbys whose round is overdue.
+func standbyFindings(st *state.State, now time.Time) (found []*clusterpb.Finding) {
+	for v := range st.Volumes() {
+		view := standby.View(st, v, now)
+		if !view.GetStale() {
+			continue
+		}
+		status := "has no data"
+		if at := view.GetRound().GetCapturedAt(); at != nil {
+			status = "is from " + at.AsTime().Format(time.RFC3339)
+		}
+		subject := &clusterpb.FindingSubject{Kind: clusterpb.FindingSubject_KIND_VOLUME, Id: v.GetId(), Name: v.GetId()}
+		f := judge.NewFinding(subject, whypb.Cause_CAUSE_STANDBY_STALE,
+			fmt.Sprintf("its standby on node %s %s: %s", view.GetHostname(), status, cmp.Or(view.GetProblem(), "the current round is slow")))
+		f.Remedy = strings.ReplaceAll(f.GetRemedy(), "VOLUME", v.GetId())
+		f.StartedAt = timestamppb.New(standby.StaleAt(v.GetStandby(), view.GetRound()))
+		found = append(found, f)
+	}
+	return found
+}

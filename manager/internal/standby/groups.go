@@ -1,0 +1,76 @@
+package standby
+
+import (
+	"maps"
+	"slices"
+
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/spec"
+	"github.com/muster/muster/proto/volume"
+	"github.com/muster/muster/raftstore/state"
+)
+
+// wantedOrders returns the settings of each volume's standby, by name. A task cannot fail over without all the volumes
+// that bind it to a node, so a standby extends to the other volumes of its writers.
+func wantedOrders(s *state.State) map[string]*clusterpb.VolumeStandby {
+	orders, protections := make(map[string]*clusterpb.VolumeStandby), state.VolumeProtections(s)
+	for name, p := range protections {
+		if p.GetStandby() != "" && isOnDisk(s, name) {
+			orders[name] = &clusterpb.VolumeStandby{Target: p.GetStandbyNodeId(), Group: name, Interval: p.GetStandbyInterval()}
+		}
+	}
+	if len(orders) == 0 {
+		return orders
+	}
+	needs, services := dependencies(s)
+	for queue := slices.Sorted(maps.Keys(orders)); len(queue) > 0; queue = queue[1:] {
+		name, order := queue[0], orders[queue[0]]
+		order.MaxPause, order.ServiceIds = protections[name].GetMaxPause(), services[name]
+		for _, needed := range needs[name] {
+			switch other := orders[needed]; {
+			case other == nil && isOnDisk(s, needed):
+				orders[needed] = &clusterpb.VolumeStandby{Target: order.GetTarget(), Group: order.GetGroup(), Interval: order.GetInterval()}
+				queue = append(queue, needed)
+			case other != nil && other.GetGroup() != order.GetGroup():
+				regroup(orders, other.GetGroup(), order.GetGroup())
+			}
+		}
+	}
+	return orders
+}
+
+func regroup(orders map[string]*clusterpb.VolumeStandby, from, to string) {
+	for _, order := range orders {
+		if order.GetGroup() == from {
+			order.Group = to
+		}
+	}
+}
+
+// isOnDisk reports whether a node stores a volume, or has stored it since it got a standby.
+func isOnDisk(s *state.State, name string) bool {
+	v, _ := s.Volume(name)
+	stores := func(n *clusterpb.Node) bool { return !volume.IsExternal(volume.On(n, name).GetSpec()) }
+	return !v.GetRemoved() && (v.GetStandby() != nil || slices.ContainsFunc(state.VolumeHolders(s, name), stores))
+}
+
+// dependencies returns, for each volume, the volumes that its writers need on the same node, and the sorted IDs of the
+// services that follow it.
+func dependencies(s *state.State) (needs, services map[string][]string) {
+	needs, services = make(map[string][]string), make(map[string][]string)
+	for svc := range s.Services() {
+		for t := range spec.NextTasks(svc, s.TasksOf(svc.GetId()), s.Nodes()) {
+			var followed []string
+			for _, name := range spec.VolumesOf(t, nil) {
+				if v, _ := s.Volume(name); spec.FollowsVolume(svc, t, name, v) {
+					followed = append(followed, name)
+					services[name] = slices.Compact(append(services[name], svc.GetId()))
+				}
+			}
+			for _, name := range spec.WritableVolumes(t, nil) {
+				needs[name] = append(needs[name], followed...)
+			}
+		}
+	}
+	return needs, services
+}

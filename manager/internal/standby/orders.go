@@ -1,0 +1,119 @@
+// Package standby derives the standby orders of volumes from their protection, and assesses the standbys that nodes
+// report. See manager/volumes/DESIGN.md.
+package standby
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/muster/muster/manager/control"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/format"
+	"github.com/muster/muster/proto/lifecycle"
+	"github.com/muster/muster/proto/pod"
+	raftpb "github.com/muster/muster/proto/raft/v1"
+	"github.com/muster/muster/proto/volume"
+	"github.com/muster/muster/raftstore/state"
+)
+
+const onlyKey = "standbys"
+
+// Controller returns the controller that maintains Volume.standby.
+func Controller() *control.Controller {
+	return &control.Controller{Name: "standby", Keys: func(*state.State) []string { return []string{onlyKey} }, KeysOf: keysOf, Plan: plan}
+}
+
+// keysOf ignores the nodes and services without volumes, unless a standby exists.
+func keysOf(s *state.State, ref state.Ref) []string {
+	relevant := ref.Kind == state.KindVolume || ref.Kind == state.KindCluster
+	switch ref.Kind {
+	case state.KindNode:
+		n, _ := s.Node(ref.ID)
+		relevant = len(n.GetVolumes()) > 0 || hasOrders(s)
+	case state.KindService:
+		svc, _ := s.Service(ref.ID)
+		relevant = len(pod.Mounts(svc.GetSpec().GetTask())) > 0 || hasOrders(s)
+	default:
+	}
+	if !relevant {
+		return nil
+	}
+	return []string{onlyKey}
+}
+
+func hasOrders(s *state.State) bool {
+	for v := range s.Volumes() {
+		if v.GetStandby() != nil {
+			return true
+		}
+	}
+	return false
+}
+
+func plan(s *state.State, _ string, now time.Time) (changes []*raftpb.Change, _ time.Duration) {
+	if format.Of(s.Cluster()) < format.Fourth {
+		return nil, 0
+	}
+	wanted, frozen := wantedOrders(s), frozenGroups(s)
+	for v := range s.Volumes() {
+		if old := v.GetStandby(); frozen[old.GetGroup()] {
+			wanted[v.GetId()] = old
+		} else if old != nil && wanted[v.GetId()] == nil {
+			wanted[v.GetId()] = nil
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(wanted)) {
+		v, _ := s.Volume(name)
+		if next := nextOrder(s, name, wanted[name], now); !proto.Equal(next, v.GetStandby()) {
+			changes = append(changes, state.SetVolumeStatus(&raftpb.SetVolumeStatus{
+				Name: name, Version: new(v.GetVersion()), Status: &raftpb.SetVolumeStatus_Standby{Standby: cmp.Or(next, new(clusterpb.VolumeStandby))},
+			}))
+		}
+	}
+	return changes, 0
+}
+
+// frozenGroups returns the groups with a standby whose source is unreachable. That standby may be the only copy, so no
+// setting may delete it, or the rest of its group.
+func frozenGroups(s *state.State) map[string]bool {
+	frozen := make(map[string]bool)
+	for v := range s.Volumes() {
+		if _, round := state.Standby(s, v.GetId()); round != nil && !isReachable(state.SoleVolumeHolder(s, v.GetId())) {
+			frozen[v.GetStandby().GetGroup()] = true
+		}
+	}
+	return frozen
+}
+
+func isReachable(n *clusterpb.Node) bool { return n != nil && !lifecycle.Down(n) }
+
+// nextOrder completes the order that a volume's protection requires. Both the argument and the result may be nil.
+func nextOrder(s *state.State, name string, wanted *clusterpb.VolumeStandby, now time.Time) *clusterpb.VolumeStandby {
+	v, _ := s.Volume(name)
+	old, source := v.GetStandby(), state.SoleVolumeHolder(s, name)
+	switch {
+	case volume.FailingOver(v):
+		return old
+	case wanted == nil:
+		return nil
+	}
+	next := proto.CloneOf(wanted)
+	if _, exists := s.Node(old.GetTarget()); exists { // a mistyped or ambiguous hostname must not delete the standby
+		next.Target = cmp.Or(next.GetTarget(), old.GetTarget())
+	}
+	next.CreatedAt, next.Source, next.SourceAddr = old.GetCreatedAt(), cmp.Or(source.GetId(), old.GetSource()), ""
+	if m := v.GetMove(); old == nil || old.GetTarget() != "" && next.GetTarget() != "" && old.GetTarget() != next.GetTarget() {
+		next.CreatedAt = timestamppb.New(now)
+	} else if m.GetPhase() == volume.Done && m.GetTarget() == next.GetTarget() && m.GetStartedAt().AsTime().After(old.GetCreatedAt().AsTime()) {
+		next.CreatedAt = m.GetStartedAt() // the volume itself has arrived on the target, so the standby there is obsolete
+	}
+	if target, _ := s.Node(next.GetTarget()); isReachable(source) && source != target && !volume.Restoring(v) && volume.Accessible(v, target) {
+		next.SourceAddr = source.GetDescription().GetControlAddr()
+	}
+	return next
+}

@@ -1,0 +1,67 @@
+package standby
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/muster/muster/internal/text"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	controlpb "github.com/muster/muster/proto/control/v1"
+	"github.com/muster/muster/proto/lifecycle"
+	"github.com/muster/muster/proto/volume"
+	"github.com/muster/muster/raftstore/state"
+)
+
+const (
+	// slack allows for a restart of either daemon, and for the delay of orders and reports.
+	slack = 20 * time.Second
+	// maxLateness limits how late a round with a long interval may be.
+	maxLateness = 10 * time.Minute
+)
+
+// View returns the status of a volume's standby, or nil if no node is ordered to keep one.
+func View(s *state.State, v *clusterpb.Volume, now time.Time) *controlpb.StandbyView {
+	target, round := state.Standby(s, v.GetId())
+	if target == nil {
+		return nil
+	}
+	view := &controlpb.StandbyView{
+		Hostname: lifecycle.NodeName(target), Round: round, ReceivedBytes: volume.StandbyReport(v, target).GetReceivedBytes(), Problem: problem(s, v, target),
+	}
+	// The first round copies everything, so it has no deadline unless it fails.
+	view.Stale = (round != nil || view.GetProblem() != "") && now.After(StaleAt(v.GetStandby(), round)) && !volume.Transferring(v.GetMove())
+	return view
+}
+
+// StaleAt returns when a standby becomes stale without another round. The last round is nil if there was none.
+func StaleAt(order *clusterpb.VolumeStandby, last *clusterpb.StandbyRound) time.Time {
+	if last == nil {
+		return order.GetCreatedAt().AsTime().Add(slack)
+	}
+	interval := order.GetInterval().AsDuration()
+	return last.GetCapturedAt().AsTime().Add(interval + min(interval, maxLateness) + 3*last.GetDuration().AsDuration() + slack)
+}
+
+// problem returns the reason why a standby is not being refreshed, or "".
+func problem(s *state.State, v *clusterpb.Volume, target *clusterpb.Node) string {
+	switch source, report := state.SoleVolumeHolder(s, v.GetId()), volume.StandbyReport(v, target); {
+	case lifecycle.Down(target):
+		return fmt.Sprintf("node %s is down", lifecycle.NodeName(target))
+	case source == nil && len(state.VolumeCopies(s, v.GetId())) > 1:
+		return "several nodes have a copy of the volume"
+	case source == nil:
+		return "no node has the volume's data"
+	case source.GetId() == target.GetId():
+		return fmt.Sprintf("the volume itself is on node %s", lifecycle.NodeName(target))
+	case lifecycle.Down(source):
+		return fmt.Sprintf("the volume is on node %s, which is down", lifecycle.NodeName(source))
+	case !volume.Accessible(v, target):
+		return fmt.Sprintf("node %s is not in the topology that the volume requires", lifecycle.NodeName(target))
+	case volume.Restoring(v):
+		return "the volume is being restored"
+	case report == nil:
+		return fmt.Sprintf("node %s has not confirmed the order, and may need an upgrade", lifecycle.NodeName(target))
+	default:
+		return text.Clean(report.GetErr(), text.MaxObserved)
+	}
+}

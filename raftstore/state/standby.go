@@ -1,0 +1,96 @@
+package state
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/lifecycle"
+	raftpb "github.com/muster/muster/proto/raft/v1"
+	"github.com/muster/muster/proto/volume"
+)
+
+// Standby returns the node that is ordered to keep a volume's standby, and its last complete round. Either may be nil.
+func Standby(s *State, name string) (*clusterpb.Node, *clusterpb.StandbyRound) {
+	v, _ := s.Volume(name)
+	n, _ := s.Node(v.GetStandby().GetTarget())
+	if round := volume.StandbyReport(v, n).GetStandby(); round.GetCaptureId() != "" {
+		return n, round
+	}
+	return n, nil
+}
+
+// standbyWarnings names the standbys that can replace the volumes of a node, and the standbys that are lost with it.
+func standbyWarnings(s *State, removed *clusterpb.Node) (warnings []string) {
+	for v := range s.Volumes() {
+		switch n, round := Standby(s, v.GetId()); {
+		case round == nil:
+		case n.GetId() == removed.GetId():
+			warnings = append(warnings, fmt.Sprintf(`volume %s loses its standby: "muster volume update --standby NODE %[1]s" creates another`, v.GetId()))
+		case v.GetStandby().GetSource() == removed.GetId() && volume.On(removed, v.GetId()) != nil:
+			warnings = append(warnings, fmt.Sprintf(`volume %s has a standby from %s on node %s: "muster volume failover %[1]s" switches to it`,
+				v.GetId(), round.GetCapturedAt().AsTime().Format(time.RFC3339), lifecycle.NodeName(n)))
+		}
+	}
+	return warnings
+}
+
+// startFailover records a failover on its volumes. Unlike a move, it has no requirements for the source.
+func startFailover(tx *tx, names []string, m *clusterpb.VolumeMove) error {
+	for _, name := range names {
+		v, err := editVolume(tx, name)
+		if err != nil {
+			return err
+		}
+		if volume.Moving(v.GetMove()) || volume.Restoring(v) || v.GetStandby().GetTarget() != m.GetTarget() {
+			return reject(conflict, "volume %s was changed meanwhile", name)
+		}
+		v.Move = m
+		putVolume(tx, v)
+	}
+	return nil
+}
+
+// finishFailover supersedes all copies of a volume except the one on the target, and fences the copy on the source.
+func finishFailover(tx *tx, name, target string) error {
+	if err := chooseVolumeCopy(tx, &raftpb.ChooseVolumeCopy{Name: name, NodeId: target}); err != nil {
+		return err
+	}
+	v, err := editVolume(tx, name)
+	if err != nil {
+		return err
+	}
+	for _, c := range v.GetCopies() {
+		c.Fenced = c.GetFenced() || c.GetNodeId() == v.GetMove().GetSource()
+	}
+	putVolume(tx, v)
+	return nil
+}
+
+// RemoveVolumeCopy makes a node delete its superseded copy of a volume.
+func RemoveVolumeCopy(name, nodeID string) *raftpb.Change {
+	return &raftpb.Change{Kind: &raftpb.Change_RemoveVolumeCopy{RemoveVolumeCopy: &raftpb.RemoveVolumeCopy{Name: name, NodeId: nodeID}}}
+}
+
+func removeVolumeCopy(tx *tx, r *raftpb.RemoveVolumeCopy) error {
+	v, err := editVolume(tx, r.GetName())
+	if err != nil {
+		return err
+	}
+	c := supersededCopy(v, r.GetNodeId())
+	if c == nil {
+		return reject(conflict, "volume %s was changed meanwhile", r.GetName())
+	}
+	c.Removed = true
+	putVolume(tx, v)
+	return nil
+}
+
+// supersededCopy returns the record of the superseded copy that a node reports, or nil.
+func supersededCopy(v *clusterpb.Volume, nodeID string) *clusterpb.VolumeCopy {
+	if i := slices.IndexFunc(v.GetCopies(), presentOn(nodeID)); i >= 0 {
+		return v.GetCopies()[i]
+	}
+	return nil
+}

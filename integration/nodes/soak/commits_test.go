@@ -20,28 +20,62 @@ const queryTimeout = 5 * time.Second
 type commitLog struct {
 	lastID atomic.Int64
 
-	mu    sync.Mutex
-	rows  []string
-	total int // including the rows of discarded databases
+	mu        sync.Mutex
+	rows      []row
+	rollbacks []rollback
+	total     int // including the rows of discarded databases
+}
+
+// row is an acknowledged commit. The nodes and the test share one clock.
+type row struct {
+	id                          string
+	serverStarted, acknowledged time.Time
+}
+
+// rollback is a return to an earlier capture of the volume.
+type rollback struct{ captured, ordered time.Time }
+
+// mayLose reports whether a server from before the rollback acknowledged the row after the capture. In a partition, such a
+// server continues to acknowledge rows while its successor runs.
+func (b rollback) mayLose(r row) bool {
+	return r.serverStarted.Before(b.ordered) && r.acknowledged.After(b.captured)
 }
 
 // insert commits one new row and records it if the server acknowledges the commit.
 func (l *commitLog) insert(conn *pgconn.PgConn) error {
 	id := strconv.FormatInt(l.lastID.Add(1), 10)
-	if _, err := execute(conn, "insert into commits values ("+id+")"); err != nil {
+	column, err := execute(conn, "insert into commits values ("+id+") returning (extract(epoch from pg_postmaster_start_time()) * 1000)::bigint")
+	if err != nil {
+		return err
+	}
+	started, err := strconv.ParseInt(column[0], 10, 64)
+	if err != nil {
 		return err
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.rows = append(l.rows, id)
+	l.rows = append(l.rows, row{id, time.UnixMilli(started), time.Now()})
 	l.total++
 	return nil
 }
 
-func (l *commitLog) snapshot() []string {
+// required returns the IDs of the rows that the database must have.
+func (l *commitLog) required() (ids []string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return slices.Clone(l.rows)
+	for _, r := range l.rows {
+		if !slices.ContainsFunc(l.rollbacks, func(b rollback) bool { return b.mayLose(r) }) {
+			ids = append(ids, r.id)
+		}
+	}
+	return ids
+}
+
+// giveUp records that the database is about to return to a capture.
+func (l *commitLog) giveUp(captured time.Time) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.rollbacks = append(l.rollbacks, rollback{captured, time.Now()})
 }
 
 // discard drops the rows of a database whose disk was destroyed on purpose.

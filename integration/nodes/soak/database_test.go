@@ -213,7 +213,7 @@ func (d *database) checkDisks() {
 // verify fails the test unless the database has every acknowledged row.
 func (d *database) verify() {
 	d.s.t.Helper()
-	acknowledged := d.commits.snapshot()
+	acknowledged := d.commits.required()
 	var stored []string
 	d.s.Eventually("the database to list its rows", recoveryTimeout, func() (err error) {
 		if err = d.checkSingleServer(); err == nil {

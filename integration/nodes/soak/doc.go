@@ -7,5 +7,6 @@
 // acknowledged commit. Two servers never run on the volume, no server starts on an
 // empty volume without an explicit command, and no acknowledged row is missing.
 // The database moves between a service, a stack, a standalone container, a Compose
-// project, a Deployment and a StatefulSet.
+// project, a Deployment and a StatefulSet. A failover or the restore of a snapshot may
+// lose only the rows that the old server acknowledged after the capture.
 package soak

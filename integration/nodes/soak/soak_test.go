@@ -64,9 +64,10 @@ func TestSoak(t *testing.T) {
 	t.Logf("to reproduce: MUSTER_SEED=%d MUSTER_SOAK=%s", seed, length)
 	s := start(t, rand.New(rand.NewPCG(seed, 0)))
 	s.serve()
-	// Even a short run applies each database action once.
+	// Even a short run applies each database action once. Snapshots and standbys are next, while time remains.
 	left := s.shuffled(databaseActions(), harm)
 	required := len(left)
+	left = append(left, s.shuffled(protectionActions(), harm)...)
 	for end := time.Now().Add(length); (required > 0 || time.Now().Before(end)) && !t.Failed(); required-- {
 		if len(left) == 0 { // each kind runs once before any repeats
 			if left = s.shuffled(actions(), harm); len(left) == 0 {

@@ -53,6 +53,10 @@ func databaseActions() []action {
 	for _, w := range workloads {
 		actions = append(actions, action{name: "hand over to " + w.name, do: func(s *soak, _ *nodes.Node) { s.db.handOver(w) }})
 	}
+	return onDatabaseNode(actions)
+}
+
+func onDatabaseNode(actions []action) []action {
 	for i, a := range actions {
 		actions[i].name = "database: " + a.name + " on"
 		actions[i].on = func(s *soak) *nodes.Node { return s.db.node }

@@ -1,0 +1,127 @@
+package soak
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/muster/muster/integration/nodes"
+)
+
+// protectionActions use snapshots and standbys of the database's volume. Each leaves neither behind.
+func protectionActions() []action {
+	return onDatabaseNode([]action{
+		{name: "restore a snapshot after a power cut", do: restoreSnapshot},
+		{name: "move the volume to its standby", do: func(s *soak, n *nodes.Node) {
+			s.db.addStandby(s.other(n))
+			moveDatabase(s, n)
+			s.manager(n).MustMuster("volume", "update", "--standby", "off", s.db.volume())
+		}},
+		{name: "fail over to the standby after a power cut", do: func(s *soak, n *nodes.Node) {
+			s.db.addStandby(s.other(n))
+			n.Kill()
+			s.db.failOver(s.other(n), n.Start)
+		}},
+		{name: "fail over to the standby during a partition", do: func(s *soak, n *nodes.Node) {
+			s.db.addStandby(s.other(n))
+			n.Isolate()
+			s.db.failOver(s.other(n), n.Heal)
+		}},
+		{name: "cut the standby's power and fail over", do: func(s *soak, n *nodes.Node) {
+			to := s.other(n)
+			s.db.addStandby(to)
+			to.Kill()
+			to.Start()
+			s.awaitRecovery()
+			s.db.failOver(to, func() {})
+		}},
+	})
+}
+
+func restoreSnapshot(s *soak, n *nodes.Node) {
+	d, by := s.db, s.manager(n)
+	d.awaitCommit(d.commits.count())
+	requested := time.Now()
+	by.MustMuster("volume", "snapshot", "create", "--name", "soak", d.volume())
+	_, err := d.query(n, "create table after_snapshot ()")
+	s.must(err)
+	n.Kill()
+	n.Start()
+	s.awaitRecovery()
+	d.verify()
+
+	d.commits.giveUp(requested)
+	if d.workload.isStandalone() {
+		d.mustRun(d.workload.stop)
+	}
+	by.MustMuster("volume", "snapshot", "restore", "--force", d.volume(), "soak")
+	if d.workload.isStandalone() {
+		d.mustRun(d.workload.resume)
+	}
+	d.verify()
+	if tables, err := d.query(n, "select 1 from pg_tables where tablename = 'after_snapshot'"); err != nil || len(tables) > 0 {
+		s.t.Fatalf("the restore did not remove a table that is newer than the snapshot: %v", err)
+	}
+	by.MustMuster("volume", "snapshot", "rm", d.volume(), "soak")
+}
+
+// addStandby waits for a full and an incremental round, and returns at a random point of the next interval.
+func (d *database) addStandby(on *nodes.Node) {
+	d.s.t.Helper()
+	const interval = 5 * time.Second
+	d.require(isScheduled)
+	d.s.manager(d.node).MustMuster("volume", "update", "--standby", on.Name, "--standby-interval", interval.String(), d.volume())
+	for range 2 {
+		d.awaitCommit(d.commits.count())
+		d.awaitRound(time.Now())
+	}
+	d.s.pause(0, interval)
+}
+
+// awaitRound waits until the standby has a capture that is later than since, and returns the time of that capture.
+func (d *database) awaitRound(since time.Time) (captured time.Time) {
+	d.s.t.Helper()
+	d.s.Eventually("a round of the standby", recoveryTimeout, func() error {
+		r := d.s.manager(d.node).Muster("volume", "inspect", "--format", "{{json .Protection}}", d.volume())
+		var protection struct{ StandbyCapturedAt time.Time }
+		err := json.Unmarshal([]byte(r.Stdout), &protection)
+		if captured = protection.StandbyCapturedAt; err != nil || !captured.After(since) {
+			return errors.New(r.Stdout + r.Stderr)
+		}
+		return nil
+	})
+	return captured
+}
+
+// failOver switches to the standby, and calls repair to end the fault of the old node. Only rows that are newer than the
+// reported capture may be lost. The old server must stop, and its copy must remain until it is removed.
+func (d *database) failOver(to *nodes.Node, repair func()) {
+	d.s.t.Helper()
+	old, by := d.node, d.s.manager(d.node)
+	d.commits.giveUp(d.awaitRound(time.Time{}))
+	by.MustMuster("volume", "failover", "--yes", d.volume())
+	d.s.Eventually("the database to run on "+to.Name, recoveryTimeout, func() error {
+		_, err := d.query(to, "select from commits limit 0")
+		return err
+	})
+	repair()
+	d.s.Eventually("the old server to stop", recoveryTimeout, func() error {
+		if servers := d.s.PIDs(serverCommand); len(servers[old.Name]) > 0 {
+			return fmt.Errorf("servers: %v", servers)
+		}
+		return d.s.checkNodesReady()
+	})
+	if !slices.Contains(d.copies(), old) {
+		d.s.t.Fatalf("the failover deleted the copy on %s", old.Name)
+	}
+	d.node = to
+	d.s.Eventually("the superseded copy to be removed", recoveryTimeout, func() error {
+		if r := by.Muster("volume", "rm", "--node", old.Name, d.volume()); slices.Contains(d.copies(), old) {
+			return fmt.Errorf("the copy remains: %s", r.Stderr)
+		}
+		return nil
+	})
+	by.MustMuster("volume", "update", "--standby", "off", d.volume())
+}

@@ -28,7 +28,9 @@ func (s *Store) standbyIndex(name string) string { return filepath.Join(s.dir, s
 // sendChanges writes the blocks of src.Dir that differ from the base version. live specifies that tasks may be writing
 // to the directory.
 func (s *Store) sendChanges(ctx context.Context, w io.Writer, src delta.Source, base string, live bool) error {
-	src.Sync = s.Kernel.Sync
+	if src.Sync == nil {
+		src.Sync = s.Kernel.Sync
+	}
 	if !live || stampsMappedWrites(src.Dir) {
 		src.Settled = time.Now().Add(-timeResolution)
 	}
@@ -47,6 +49,9 @@ func (s Server) sendPass(ctx context.Context, w io.Writer, r *nodepb.FetchVolume
 	name := r.GetName()
 	err := s.read(name, live, func(dir string) error {
 		src := delta.Source{Dir: dir, Index: filepath.Join(s.Store.dir, moveIndexDir, name), Seed: s.Store.standbyIndex(name)}
+		if !live {
+			src.Sync = skipSync // no round follows, so the index need not be durable
+		}
 		return s.Store.sendChanges(ctx, w, src, r.GetBaseVersion(), live)
 	})
 	if isDiskFull(err) || errors.Is(err, unix.EROFS) {
@@ -54,6 +59,8 @@ func (s Server) sendPass(ctx context.Context, w io.Writer, r *nodepb.FetchVolume
 	}
 	return err
 }
+
+func skipSync(string) error { return nil }
 
 // removeMoveIndexes removes the indexes of the moves that are over.
 func removeMoveIndexes(s *Store) error {

@@ -13,12 +13,14 @@ import (
 	nodepb "github.com/muster/muster/proto/node/v1"
 	"github.com/muster/muster/proto/volume"
 	"github.com/muster/muster/worker/volumes/internal/delta"
+	"github.com/muster/muster/worker/volumes/internal/mirror"
 )
 
-// While the tasks run, a pass that took longer than longPass is followed by another one, up to maxLivePasses. Each pass
-// leaves fewer changes for the downtime.
+// While the tasks run, a pass that exceeded both longPass and largePass is followed by another one, up to maxLivePasses.
+// Each pass leaves fewer changes for the downtime.
 const (
 	longPass      = 10 * time.Second
+	largePass     = 1 << 20 // bytes
 	maxLivePasses = 3
 )
 
@@ -49,32 +51,82 @@ func (t *transfer) receiveLiveChanges(ctx context.Context, r delta.Replica) erro
 	if t.volume.GetMove().GetPhase() != volume.Copying {
 		return nil
 	}
+	if err := t.copyStandby(ctx, r.Dir); err != nil && ctx.Err() == nil {
+		t.agent.log.WarnContext(ctx, "cannot use the standby as the base of a move", "volume", t.volume.GetId(), "err", err)
+	}
 	for range maxLivePasses {
-		started := time.Now()
-		if err := t.receiveRound(ctx, r, nodepb.FetchVolumeRequest_PASS_BASE); err != nil || time.Since(started) < longPass {
+		started, before := time.Now(), t.report().GetReceivedBytes()
+		version, err := t.receiveRound(ctx, r, nodepb.FetchVolumeRequest_PASS_BASE)
+		if err != nil {
 			return err
+		}
+		if err := r.Commit(version); err != nil {
+			return err
+		}
+		if time.Since(started) < longPass || t.report().GetReceivedBytes()-before < largePass {
+			break
 		}
 	}
 	return nil
 }
 
+// copyStandby creates the move's replica as a copy of the volume's standby, if the node has one.
+func (t *transfer) copyStandby(ctx context.Context, to string) error {
+	s, name := t.agent.store, t.volume.GetId()
+	unlock, err := s.lock(ctx, []string{name}, forReplica)
+	if err != nil {
+		return err
+	}
+	defer unlock()
+	standby := s.replica(t.agent.standbys.path(name))
+	if version, err := standby.Base(); version == "" || exists(to) {
+		return err
+	}
+	if err := os.MkdirAll(filepath.Dir(to), 0o700); err != nil {
+		return err
+	}
+	partial, err := os.MkdirTemp(s.dir, s.drafts)
+	if err != nil {
+		return err
+	}
+	defer os.RemoveAll(partial)
+	if _, err := (&mirror.Mirror{Source: standby.Dir, Target: partial, CheckSpace: s.checkSpace}).Finish(ctx); err != nil {
+		return err
+	}
+	if err := s.Kernel.Sync(partial); err != nil {
+		return err
+	}
+	return os.Rename(partial, to)
+}
+
+// receiveFinalChanges flushes the disk only once, because the tasks are stopped. The commit is then not safe from a power
+// failure, so the replica first becomes a draft, which a restarted daemon deletes.
 func (t *transfer) receiveFinalChanges(ctx context.Context, r delta.Replica) error {
-	if err := t.receiveRound(ctx, r, nodepb.FetchVolumeRequest_PASS_DELTA); err != nil {
+	r.Sync = skipSync
+	version, err := t.receiveRound(ctx, r, nodepb.FetchVolumeRequest_PASS_DELTA)
+	if err != nil {
+		return err
+	}
+	draft := filepath.Join(t.agent.store.dir, t.agent.store.drafts+version)
+	defer os.RemoveAll(draft)
+	if err := directory(r.Dir).rename(directory(draft), 0); err != nil {
+		return err
+	}
+	r.Dir = draft
+	if err := r.Commit(version); err != nil {
 		return err
 	}
 	return t.assemble(t.dir.data(), func(dir string) error { return r.Checkout(ctx, dir, joinQuota(dir)) })
 }
 
-func (t *transfer) receiveRound(ctx context.Context, r delta.Replica, pass nodepb.FetchVolumeRequest_Pass) error {
+func (t *transfer) receiveRound(ctx context.Context, r delta.Replica, pass nodepb.FetchVolumeRequest_Pass) (version string, err error) {
 	base, err := r.Base()
 	if err != nil {
-		return err
+		return "", err
 	}
-	return t.request(ctx, &nodepb.FetchVolumeRequest{Pass: pass, ChangedBlocks: true, BaseVersion: base}, func(stream io.Reader) error {
-		version, err := r.Receive(ctx, stream)
-		if err != nil {
-			return err
-		}
-		return r.Commit(version)
+	err = t.request(ctx, &nodepb.FetchVolumeRequest{Pass: pass, ChangedBlocks: true, BaseVersion: base}, func(stream io.Reader) (err error) {
+		version, err = r.Receive(ctx, stream)
+		return err
 	})
+	return version, err
 }

@@ -1,6 +1,7 @@
 package volumes
 
 import (
+	"bytes"
 	"context"
 	"crypto/rand"
 	"log/slog"
@@ -22,6 +23,7 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	nodepb "github.com/muster/muster/proto/node/v1"
 	"github.com/muster/muster/proto/volume"
+	"github.com/muster/muster/worker/volumes/internal/delta"
 )
 
 // unsynced is a kernel whose Sync is a no-op, so it does not wait for other tests' writes.
@@ -37,12 +39,7 @@ func (s fromTarget) Context() context.Context {
 }
 
 // serve starts the server of a store and returns a dial function for it.
-func serve(t *testing.T, s *Store) func(_, _ string) (*grpc.ClientConn, error) {
-	t.Helper()
-	return serveData(t, Server{Store: s})
-}
-
-func serveData(t *testing.T, s nodepb.VolumeDataServiceServer) func(_, _ string) (*grpc.ClientConn, error) {
+func serve(t *testing.T, s nodepb.VolumeDataServiceServer) func(_, _ string) (*grpc.ClientConn, error) {
 	t.Helper()
 	l := bufconn.Listen(1 << 16)
 	server := grpc.NewServer(grpc.StreamInterceptor(func(srv any, ss grpc.ServerStream, _ *grpc.StreamServerInfo, h grpc.StreamHandler) error {
@@ -69,7 +66,7 @@ func (s releasedServer) FetchVolume(r *nodepb.FetchVolumeRequest, stream nodepb.
 // number of bytes received.
 func startMove(t *testing.T, source, target *Store, server nodepb.VolumeDataServiceServer) func(clusterpb.VolumeMove_Phase) int {
 	t.Helper()
-	dial, started := serveData(t, server), timestamppb.Now()
+	dial, started := serve(t, server), timestamppb.Now()
 	return func(phase clusterpb.VolumeMove_Phase) int {
 		order := []*clusterpb.Volume{{
 			Id: "data", Spec: named("data").GetVolume(), Move: &clusterpb.VolumeMove{Id: "m", Target: "target", Phase: phase, StartedAt: started},
@@ -124,9 +121,33 @@ func TestMoveSendsChangedBlocks(t *testing.T) {
 	})
 }
 
-// TestTransfer moves a volume from an older node.
-// It checks that data from the first pass is not sent again in the second pass, during which the tasks are
-// stopped. This holds even with a new daemon in each phase. If a wrong clock makes a late write look older than the
+// projects is a kernel whose Limit only assigns a project, which XFS supports without quotas.
+type projects struct{ unsynced }
+
+func (projects) Limit(dir string, _ int64) error {
+	return withFSXattr(dir, func(f *os.File, attr *fsxattr) error {
+		attr.project, attr.flags = projectRange, attr.flags|xflagProjInher
+		return ioctl(f, iocFSSetXattr, attr)
+	})
+}
+
+func TestCheckoutJoinsQuota(t *testing.T) {
+	s, dir := New(t.TempDir()), t.TempDir()
+	s.Kernel = projects{}
+	next, err := s.draft(limited("data").GetVolume(), nil)
+	if err != nil {
+		t.Skip("projects need TMPDIR on XFS:", err)
+	}
+	write(t, dir, "rows", "1")
+	var stream bytes.Buffer
+	must(t, s.sendChanges(t.Context(), &stream, delta.Source{Dir: dir, Index: t.TempDir()}, "", false))
+	r := s.replica(t.TempDir())
+	version, err := r.Receive(t.Context(), &stream)
+	must(t, err, r.Commit(version), s.checkout(t.Context(), r, next))
+}
+
+// TestTransfer checks that an older node does not send data from the first pass again in the second pass, during which the
+// tasks are stopped. This holds even with a new daemon in each phase. If a wrong clock makes a late write look older than the
 // move, the transfer falls back to a full pass.
 func TestTransfer(t *testing.T) {
 	if !stampsMappedWrites(t.TempDir()) {

@@ -101,6 +101,17 @@ func TestDamageIsDetectedAndRepaired(t *testing.T) {
 	}
 }
 
+func TestSeedIsVerified(t *testing.T) {
+	p := newPair(t)
+	p.write("unchanged", 0, page)
+	p.round()
+	p.source.Seed, p.source.Index = p.source.Index, t.TempDir()
+	must(t, writeAt(object(1).in(p.replica.path(objectsDir)), 0, []byte("rot")))
+	if _, err := p.receive(p.send()); !errors.Is(err, errMismatch) {
+		t.Errorf("got %v, want a mismatch", err)
+	}
+}
+
 func TestDamagedIndexIsNotUsed(t *testing.T) {
 	p := newPair(t)
 	p.diverge()

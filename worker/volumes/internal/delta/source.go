@@ -23,7 +23,8 @@ type Source struct {
 	Dir string
 	// Index is the directory for the indexes of the versions that the replica may have. It is created on demand.
 	Index string
-	// Seed is optional. It is the Index of another source, of whose replica this source's replica is a copy.
+	// Seed is optional. It is the Index of another source, of whose replica this source's replica is a copy. That copy may
+	// be old, so the replica verifies all of its files.
 	Seed string
 	// Settled is a time such that any write to a file with an earlier change time will update that change time. The
 	// next round rereads all other files.
@@ -178,7 +179,7 @@ func (s *sender) sendContent(ctx context.Context, r *record, f *archive.File) er
 	}
 	s.base.claim(old)
 	r.object = old.object
-	if old.Size != r.Size {
+	if old.Size != r.Size || filepath.Dir(s.base.dir) == s.Seed {
 		diff.start(opPatch)
 	}
 	return s.base.withSums(old, func(sums *io.SectionReader) error { return diff.send(ctx, sums) })

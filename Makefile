@@ -296,6 +296,11 @@ soak: setup-tests build ## Inject random faults into five real nodes for DURATIO
 handover: setup-tests build ## Hand a database's volume from each interface to each other one, while clients commit rows.
 	MUSTER_LONG=1 $(ON_REAL_NODES) -v -run TestHandover ./integration/nodes/soak
 
+# "make check" takes three snapshots.
+.PHONY: snapshots
+snapshots: setup-tests build ## Recover Postgres, MariaDB and SQLite from 20 snapshots each, on ext4 and on XFS.
+	MUSTER_LONG=1 $(ON_REAL_NODES) -v -run '^TestDatabaseSnapshots$$' ./integration/nodes/stories
+
 .PHONY: no-false-findings
 no-false-findings: setup build ## Check that a healthy cluster under load has no finding for 30 minutes.
 	MUSTER_LONG=1 $(ON_REAL_NODES) -v -run TestNoFalseFindings ./integration/nodes/stories

@@ -41,6 +41,7 @@ func TestDebianHost(t *testing.T) {
 		{"service", s.createService, false},
 		{"closed port", s.checkClusterPortIsClosed, false},
 		{"limits and confinement", s.checkConfinement, false},
+		{"snapshot", s.takeSnapshot, false},
 		{"daemon restart", s.restartDaemon, false},
 		{"networkd restart", s.restartNetworkd, true},
 		{"out of memory", s.runOutOfMemory, true},

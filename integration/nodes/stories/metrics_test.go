@@ -41,6 +41,11 @@ func TestStatsAndMetrics(t *testing.T) {
 	manager.MustMuster("service", "create", "-d", "--name", "greedy", "--constraint", "node.role==manager", "--restart-delay", "1s",
 		"--limit-memory", "20m", "busybox", "dd", "if=/dev/zero", "of=/dev/null", "bs=100M", "count=1")
 
+	// The loaded image gets the metrics of a volume's backups.
+	key := filepath.Join(p.dir, "backup.key")
+	manager.MustMuster("swarm", "backup", "keygen", key)
+	manager.MustMuster("swarm", "backup", "schedule", "set", "-R", key+".pub", "--volumes", filepath.Join(p.dir, "backups"))
+
 	// A host process on the published port gives the worker a finding.
 	shadowed, err := worker.Listen(t.Context(), ":8080")
 	if err != nil {

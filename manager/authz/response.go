@@ -66,18 +66,10 @@ func (s *Scope) filterObjects(response any) error {
 		keep(&r.Files, func(v *controlpb.FileView) bool { return f.canRead(f.fileView(v)) })
 	case interface{ GetFile() *controlpb.FileView }:
 		return s.check(access.ReadFile, f.fileView(r.GetFile()))
-	case *controlpb.ListRestoresResponse:
-		filterRestores(f, r)
 	case *controlpb.PlanFailoverResponse:
 		return checkFailoverGroup(s, r.GetNames())
-	case *controlpb.ListVolumesResponse:
-		keep(&r.Volumes, func(v *controlpb.VolumeView) bool { return f.canRead(f.volumeView(v)) })
 	case interface{ GetVolume() *controlpb.VolumeView }:
 		return s.check(access.ReadVolume, f.volumeView(r.GetVolume()))
-	case *nodepb.ListVolumeSnapshotsResponse:
-		filterSnapshots(f, r)
-	case *backuppb.ListVolumeBackupsResponse:
-		keep(&r.Backups, f.volumeBackup)
 	case *controlpb.ListNodesResponse:
 		for _, v := range r.GetNodes() {
 			f.nodeView(v)
@@ -99,8 +91,23 @@ func (s *Scope) filterObjects(response any) error {
 		if svc := r.GetService(); svc != nil {
 			return s.check(access.ReadService, serviceObject(svc))
 		}
+	case proto.Message:
+		filterVolumeLists(f, r)
 	}
 	return nil
+}
+
+func filterVolumeLists(f filter, response proto.Message) {
+	switch r := response.(type) {
+	case *controlpb.ListVolumesResponse:
+		keep(&r.Volumes, func(v *controlpb.VolumeView) bool { return f.canRead(f.volumeView(v)) })
+	case *nodepb.ListVolumeSnapshotsResponse:
+		filterSnapshots(f, r)
+	case *backuppb.ListVolumeBackupsResponse:
+		keep(&r.Backups, f.volumeBackup)
+	case *controlpb.ListRestoresResponse:
+		filterRestores(f, r)
+	}
 }
 
 func filterServices(f filter, r *controlpb.ListServicesResponse) {

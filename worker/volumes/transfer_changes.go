@@ -2,7 +2,6 @@ package volumes
 
 import (
 	"context"
-	"errors"
 	"io"
 	"os"
 	"path/filepath"
@@ -25,7 +24,7 @@ const (
 )
 
 // receive brings the copy to the state that the phase requires. It falls back to archives if the source runs an older
-// release, or if a disk has no space for the index or the journal.
+// release, which rejects the request, or if a disk has no space for the index or the journal.
 func (t *transfer) receive(ctx context.Context) error {
 	r := t.agent.store.replica(filepath.Join(filepath.Dir(string(t.dir)), replicasDir, t.volume.GetId()))
 	r.CheckSpace = nil // a move may use the disk's reserve
@@ -36,7 +35,7 @@ func (t *transfer) receive(ctx context.Context) error {
 			step = t.receiveLiveChanges
 		}
 		err := step(ctx, r)
-		fallBack := errors.Is(err, delta.ErrFormat) || errdefs.IsResourceExhausted(err) || isDiskFull(err)
+		fallBack := errdefs.IsInvalidArgument(err) || errdefs.IsResourceExhausted(err) || isDiskFull(err)
 		if !fallBack && (err != nil || live) {
 			return err
 		}

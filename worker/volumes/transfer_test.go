@@ -13,12 +13,14 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/containerd/errdefs"
 	"golang.org/x/sys/unix"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/test/bufconn"
 	timestamppb "google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/muster/muster/dispatcher/rpcerror"
 	"github.com/muster/muster/proto/call"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	nodepb "github.com/muster/muster/proto/node/v1"
@@ -49,16 +51,18 @@ func serve(t *testing.T, s nodepb.VolumeDataServiceServer) func(_, _ string) (*g
 	go func() { _ = server.Serve(l) }()
 	t.Cleanup(server.Stop)
 	return func(_, _ string) (*grpc.ClientConn, error) {
-		return grpc.NewClient("passthrough:source", grpc.WithTransportCredentials(insecure.NewCredentials()),
-			grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) { return l.DialContext(ctx) }))
+		return grpc.NewClient("passthrough:source", append(rpcerror.DialOptions(), grpc.WithTransportCredentials(insecure.NewCredentials()),
+			grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) { return l.DialContext(ctx) }))...)
 	}
 }
 
-// releasedServer ignores the request for changed blocks, as older nodes do.
+// releasedServer rejects the request for changed blocks, as older nodes do.
 type releasedServer struct{ Server }
 
 func (s releasedServer) FetchVolume(r *nodepb.FetchVolumeRequest, stream nodepb.VolumeDataService_FetchVolumeServer) error {
-	r.ChangedBlocks = false
+	if r.GetChangedBlocks() {
+		return rpcerror.ToWire(errdefs.ErrInvalidArgument)
+	}
 	return s.Server.FetchVolume(r, stream)
 }
 

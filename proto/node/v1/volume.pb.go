@@ -310,7 +310,7 @@ type FetchVolumeRequest struct {
 	MoveId string                  `protobuf:"bytes,2,opt,name=move_id,json=moveId,proto3" json:"move_id,omitempty"`
 	Pass   FetchVolumeRequest_Pass `protobuf:"varint,3,opt,name=pass,proto3,enum=node.v1.FetchVolumeRequest_Pass" json:"pass,omitempty"`
 	// changed_blocks requests the blocks that differ from base_version, instead of a tar archive. A BASE pass then
-	// includes the files that are being written. Older nodes ignore the field, and send an archive.
+	// includes the files that are being written. Older nodes reject the field as an invalid argument.
 	ChangedBlocks bool `protobuf:"varint,4,opt,name=changed_blocks,json=changedBlocks,proto3" json:"changed_blocks,omitempty"`
 	// base_version identifies the content that the caller has. If the node has no index of it, all blocks are sent.
 	BaseVersion   string `protobuf:"bytes,5,opt,name=base_version,json=baseVersion,proto3" json:"base_version,omitempty"`

@@ -14,9 +14,6 @@ import (
 	"github.com/klauspost/compress/zstd"
 )
 
-// ErrFormat indicates that a stream was not written by a [Source].
-var ErrFormat = errors.New("the data is not a stream of changed blocks")
-
 var errMismatch = errors.New("the copy does not match the source's checksum")
 
 // Receive reads a round to EOF, verifies it, and stores it durably for [Replica.Commit]. It does not change the replica's
@@ -34,7 +31,7 @@ func (r Replica) Receive(ctx context.Context, stream io.Reader) (version string,
 		return "", err
 	}
 	if string(start) != magic {
-		return "", ErrFormat
+		return "", errMalformed
 	}
 	decompressor, err := zstd.NewReader(stream, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxWindow(windowSize), zstd.WithDecoderMaxMemory(windowSize))
 	if err != nil {

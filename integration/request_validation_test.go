@@ -99,6 +99,9 @@ var optional = map[string]string{
 	"ListVolumeBackupsRequest.name":         "the last backup of each volume",
 	"RemoveVolumeBackupsRequest.ids":        "the request has former set",
 	"SetBackupScheduleRequest.spec":         "the schedule is removed",
+	"StartRestoreRequest.backup":            "the newest",
+	"StartRestoreRequest.new_name":          "the volume itself",
+	"StartRestoreRequest.node":              "the volume's node, or a suitable one",
 	"SetAutoscaleRequest.policy":            "autoscaling is switched off",
 
 	"BackUpImagesRequest.images":        "nothing to store",

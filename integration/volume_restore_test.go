@@ -128,6 +128,7 @@ func TestFailedRestoreChangesNothing(t *testing.T) {
 		o.Repositories.Delay(time.Minute)
 		o.do("volume backups restore -df data")
 		o.muster("volume backups restore -f wal", 1, "already being restored")
+		o.runWithInput("m1", "archive", "volume restore -f data", 1, "already being restored")
 		o.muster("volume move --to w2 data wal", 1, "being restored")
 		o.do("volume backups restore --cancel wal")
 		time.Sleep(3 * time.Minute)

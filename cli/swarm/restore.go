@@ -91,7 +91,11 @@ func runRestore(ctx context.Context, env *command.Env, opts *restoreOptions, nam
 	if opts.isolated {
 		fmt.Fprintf(env.Out, "Restored an isolated copy with node %s as its manager. \"muster swarm leave --force\" discards it.\n", r.GetNodeId())
 	} else {
-		fmt.Fprintf(env.Out, "Restored the cluster with node %s as its only manager.\n%s", r.GetNodeId(), afterRecoveryMessage)
+		next := afterRecoveryMessage
+		if opts.removeUnreachable {
+			next = "Add hosts with \"muster swarm join-token\", and give them the labels of the removed nodes.\n"
+		}
+		fmt.Fprintf(env.Out, "Restored the cluster with node %s as its only manager.\n%s", r.GetNodeId(), next)
 		fmt.Fprintln(env.Out, "Join tokens and credentials were restored from the backup: repeat any rotation or revocation made since.")
 	}
 	// Show the unlock key, because the key restored from the backup may not be the user's latest one.

@@ -143,7 +143,7 @@ func (p *planner) planImages(absent map[string]bool) (images []*clusterpb.NodeIm
 			continue
 		}
 		if !state.ImageBackedUp(p.state, i.GetDigest()) {
-			line += ", if it was backed up after this state"
+			line += ", provided that it has a backup"
 		}
 		addLine(&p.Preview.Restores, line)
 		images = append(images, namesOf(p.state, i)...)

@@ -27,6 +27,7 @@ var shownFields = strings.Fields( //nolint:gochecknoglobals // a constant
 	remove_labels revoked_ids schedule service services session_id signal source spread stack stop_signal subject subnet subnets subpath
 	taints target task task_id time_zone tls_sans to tolerations user username_claim version CreateDashboardLinkRequest.role
 	RemoveVolumeBackupsRequest.ids
+	StartRestoreRequest.backup StartRestoreRequest.new_name
 	Grant.labels NodeSpec.labels AuthorizeRequest.resource Document.resource Action.verb Action.resource Action.namespace`)
 
 // storedFields are shown in stored objects but not in requests. Validation keeps private keys out of stored

@@ -60,3 +60,14 @@ func TestMissingCopyIsNotCreatedAgain(t *testing.T) {
 	order(&clusterpb.VolumeCopy{Missing: true, Superseded: true})
 	expect("after it was superseded", true)
 }
+
+// A container mounts its volumes when it is created. A written copy would keep the restore away from the node.
+func TestVolumeIsNotCreatedDuringItsRestore(t *testing.T) {
+	s := New(t.TempDir())
+	m := &clusterpb.VolumeMount{Volume: &clusterpb.VolumeSpec{Name: "data"}}
+	ensureLocal(t, s, m.GetVolume())
+	must(t, s.Order([]*clusterpb.Volume{{Spec: m.GetVolume(), Restore: &clusterpb.VolumeRestore{Phase: volume.RestorePending}}}))
+	if _, err := s.Volume(t.Context(), "writer", 0, m); err == nil || volume.HasData(s.named("data").report()) {
+		t.Errorf("the mount returned %v, and left %v", err, s.named("data").report())
+	}
+}

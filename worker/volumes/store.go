@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/containerd/containerd/v2/core/mount"
+	"github.com/containerd/errdefs"
 	"golang.org/x/sync/singleflight"
 
 	"github.com/muster/muster/internal/wait"
@@ -148,6 +149,9 @@ func (s *Store) acquire(ctx context.Context, taskID string, n int, m *clusterpb.
 func (s *Store) claim(at, name string, writable, standalone bool) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if reason := volume.AwaitsRestore(s.orders[name]); reason != "" && !volume.HasData(s.named(name).report()) {
+		return fmt.Errorf("volume %s %s: %w", name, reason, errdefs.ErrFailedPrecondition)
+	}
 	if err := checkPresent(s, name, writable); err != nil {
 		return err
 	}

@@ -28,7 +28,7 @@ const (
 )
 
 // ErrBlocked is returned if the remaining restores wait for a user's action.
-var ErrBlocked = errors.New("not all data is restored yet: " + continues)
+var ErrBlocked = errors.New("not all data is restored yet; " + continues)
 
 // Follow waits for the restore with an ID, or for all unfinished and failed restores if the ID is empty. Unless quiet is
 // set, it prints their progress on standard error. It returns an error unless all data was restored.

@@ -91,6 +91,9 @@ func restoreTarget(st *state.State, r *controlpb.RestoreVolumeRequest) (*cluster
 		return nil, nil, err
 	}
 	v := cmp.Or(view(st, name), &controlpb.VolumeView{Volume: plain})
+	if volume.Restoring(v.GetVolume()) {
+		return nil, nil, precondition(`volume %s is already being restored: wait, or run "muster volume backups restore --cancel %[1]s"`, name)
+	}
 	n, err := nodeOf(st, v, r.GetNode())
 	if err != nil {
 		return nil, nil, err

@@ -80,6 +80,23 @@ func TestTotalLossSparesPartitionedNode(t *testing.T) {
 	})
 }
 
+func TestTotalLossSparesStandby(t *testing.T) {
+	withRestores(t, 1, func(o *restoreOperator) {
+		o.fill("w1", "newer", "data", "wal")
+		o.do("volume update --standby w2 data")
+		time.Sleep(10 * time.Second)
+		o.do("swarm backup -R key.pub cluster.age")
+		o.PowerOff(o.Nodes["m1"])
+		o.PowerOff(o.Nodes["w1"])
+		o.restoreCluster("--remove-unreachable cluster.age", 0, "muster volume failover data")
+		o.expectBlocked("db", "node w2 has a standby")
+		o.muster("volume backups restore data", 1, "standby .* is given up")
+		o.muster("volume backups restore --cancel data", 0, "")
+		o.muster("volume failover --yes data", 0, "")
+		o.expectDB("w2", "newer")
+	})
+}
+
 // TestTotalLossSparesMovedVolume restores a state in which the volumes are still on the lost node.
 func TestTotalLossSparesMovedVolume(t *testing.T) {
 	withRestores(t, 1, func(o *restoreOperator) {

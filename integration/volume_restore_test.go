@@ -216,5 +216,9 @@ func TestRestoresAreScoped(t *testing.T) {
 		o.do("volume backups restore -df data")
 		ci.expect(ctx, `CancelRestore name:"data"`, "^permission denied")
 		ci.expect(ctx, "ListRestores", "a_copy", `!"wal"`)
+
+		o.do("volume backups restore --cancel data", "volume update --label-add com.docker.stack.namespace=a wal", "volume backups create data",
+			"service create -d --name agent --replicas 0 --privileged --mount source=wal,target=/w redis")
+		ci.expect(ctx, `StartRestore name:"data" force:true`, needsAdmin)
 	})
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/muster/muster/dispatcher/plan"
 	"github.com/muster/muster/internal/text"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/lifecycle"
 	raftpb "github.com/muster/muster/proto/raft/v1"
 	"github.com/muster/muster/proto/volume"
 	"github.com/muster/muster/raftstore/state"
@@ -105,13 +106,8 @@ func (p *planner) planVolumes(absent map[string]bool) (items []*raftpb.PutVolume
 		case len(copies) > 1:
 			addLine(&p.Preview.Unprotected, fmt.Sprintf(`%s has %d separate copies: restore each with "muster volume backups restore --node NODE %s BACKUP"`, line, len(copies), name))
 			continue
-		case !copies[0].GetMissing() && p.removals[copies[0].GetNodeId()] == "":
-			line += fmt.Sprintf(", after node %s is removed", copies[0].GetHostname())
-			if nodeID := copies[0].GetNodeId(); !slices.Contains(p.Preview.GetAwaitedNodes(), nodeID) {
-				p.Preview.AwaitedNodes = append(p.Preview.AwaitedNodes, nodeID)
-			}
 		}
-		addLine(&p.Preview.Restores, line)
+		addLine(&p.Preview.Restores, line+p.conditions(name, copies[0], absent))
 		p.restored = append(p.restored, name)
 		if !volume.Restoring(v) {
 			ids[lost[name]] = cmp.Or(ids[lost[name]], fmt.Sprintf("%019d%06d", p.Epoch, i))
@@ -121,6 +117,29 @@ func (p *planner) planVolumes(absent map[string]bool) (items []*raftpb.PutVolume
 		}
 	}
 	return items
+}
+
+// conditions describes the nodes that delay the restore of a volume, and adds the unreachable ones to the preview.
+func (p *planner) conditions(name string, c *clusterpb.VolumeCopy, absent map[string]bool) string {
+	holder, _ := p.state.Node(c.GetNodeId())
+	if c.GetMissing() {
+		holder = nil
+	}
+	standby, _ := state.Standby(p.state, name)
+	var clauses strings.Builder
+	for _, n := range slices.Compact([]*clusterpb.Node{holder, standby}) {
+		switch {
+		case n == nil || p.removals[n.GetId()] != "":
+		case !absent[n.GetId()]:
+			fmt.Fprintf(&clauses, ", unless node %s has a standby", lifecycle.NodeName(n))
+		default:
+			fmt.Fprintf(&clauses, ", after node %s is removed", lifecycle.NodeName(n))
+			if !slices.Contains(p.Preview.GetAwaitedNodes(), n.GetId()) {
+				p.Preview.AwaitedNodes = append(p.Preview.AwaitedNodes, n.GetId())
+			}
+		}
+	}
+	return clauses.String()
 }
 
 // planImages returns the images to restore, with their tags. Restoring an image replaces nothing, so it does not wait

@@ -149,9 +149,8 @@ func (j job) inUse(st *state.State) bool {
 
 // start returns the change that gives a pending restore a node, or records why it waits.
 func (j job) start(st *state.State, now time.Time) *raftpb.Change {
-	if _, down := holders(st, j.names()...); len(down) > 0 {
-		return j.setObstacle(fmt.Sprintf(`waiting for node %s, which may have newer data: if it is permanently lost, run "muster node rm --force %s"`,
-			lifecycle.NodeName(down[0]), down[0].GetId()))
+	if obstacle := j.newerData(st); obstacle != "" {
+		return j.setObstacle(obstacle)
 	}
 	if awaitsReports(st, now) {
 		return j.setObstacle("")
@@ -167,6 +166,26 @@ func (j job) start(st *state.State, now time.Time) *raftpb.Change {
 	return j.update(func(_ string, r *clusterpb.VolumeRestore) {
 		r.Phase, r.NodeId, r.Replace, r.BackupId = volume.RestoreDownloading, target.GetId(), hasEmptyCopy, ""
 	})
+}
+
+// newerData describes a node that may have newer data than the backups, or returns "". A standby counts, because its
+// next round would overwrite it with the restored data.
+func (j job) newerData(st *state.State) string {
+	_, down := holders(st, j.names()...)
+	for _, name := range j.names() {
+		switch n, round := state.Standby(st, name); {
+		case n != nil && !reachable(st, n):
+			down = append(down, n)
+		case round != nil:
+			return fmt.Sprintf(`node %s has a standby: to use it, run "muster volume backups restore --cancel %s" and "muster volume failover %[2]s"; `+
+				`to use the backup, run "muster volume backups restore %[2]s"`, lifecycle.NodeName(n), name)
+		}
+	}
+	if len(down) == 0 {
+		return ""
+	}
+	return fmt.Sprintf(`waiting for node %s, which may have newer data: if it is permanently lost, run "muster node rm --force %s"`,
+		lifecycle.NodeName(down[0]), down[0].GetId())
 }
 
 // awaitsReports reports whether a node may be about to report a volume that the recovered state does not show there.

@@ -127,6 +127,9 @@ func lossesOf(st *state.State, name string, target *clusterpb.Node) (losses []st
 	if slices.Contains(up, target) {
 		return losses
 	}
+	if n, round := state.Standby(st, name); round != nil {
+		losses = append(losses, fmt.Sprintf(`the standby of volume %s on node %s, which "muster volume failover" could use, is given up`, name, lifecycle.NodeName(n)))
+	}
 	for _, n := range slices.Concat(up, down) {
 		losses = append(losses, fmt.Sprintf("the copy of volume %s on node %s, which may be newer, is kept but no longer used", name, lifecycle.NodeName(n)))
 	}

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -14,6 +15,7 @@ import (
 	"github.com/muster/muster/internal/cgroup"
 	"github.com/muster/muster/internal/keylock"
 	"github.com/muster/muster/internal/snapshothook"
+	"github.com/muster/muster/internal/wait"
 )
 
 // closeTimeout limits the wait for the runtime before a freeze. Operations on the workloads are blocked meanwhile.
@@ -49,6 +51,8 @@ type Freezer struct {
 
 	// hooks is locked for a workload from its pre hooks to its post hooks.
 	hooks keylock.Locks
+	// retry wakes RunAbandonedHooks. It is nil until that method runs.
+	retry atomic.Pointer[wait.Signal]
 }
 
 // Freeze implements volumes.Freezer. It runs the workloads' pre hooks, then catchUp if there were any, then capture

@@ -12,6 +12,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -37,7 +38,7 @@ type node struct {
 	*Freezer
 	containers []Container
 	steps      []string
-	down       bool
+	down       atomic.Bool
 }
 
 func newNode(t *testing.T, ids ...string) *node {
@@ -57,7 +58,7 @@ func (n *node) Containers(_ context.Context, id string) ([]Container, error) {
 }
 
 func (n *node) Exec(ctx context.Context, id string, argv []string) (int32, string, error) {
-	if n.down {
+	if n.down.Load() {
 		return -1, "", errdefs.ErrUnavailable
 	}
 	n.steps = append(n.steps, id+":"+argv[0])
@@ -222,17 +223,29 @@ func TestHooks(t *testing.T) {
 }
 
 func TestPostHookWaitsForRuntime(t *testing.T) {
-	n := newNode(t, "a")
-	n.containers[0].Settings = hooks("pre", "post")
-	_, err := n.Freeze(t.Context(), []string{"a"}, time.Second, n.step("catch-up"), func(context.Context) error {
-		n.down = true
-		return nil
-	})
-	n.down = false
-	n.RunAbandonedHooks(t.Context())
-	n.RunAbandonedHooks(t.Context())
-	if steps := strings.Join(n.steps, " "); err == nil || steps != "a:pre catch-up a:post" {
-		t.Errorf("got %q, %v", steps, err)
+	for _, sameDaemon := range []bool{true, false} {
+		synctest.Test(t, func(t *testing.T) {
+			n := newNode(t, "a")
+			n.containers[0].Settings = hooks("pre", "post")
+			if sameDaemon {
+				go n.RunAbandonedHooks(t.Context())
+				synctest.Wait()
+			}
+			_, err := n.Freeze(t.Context(), []string{"a"}, time.Second, n.step("catch-up"), func(context.Context) error {
+				n.down.Store(true)
+				return nil
+			})
+			if !sameDaemon {
+				go (&Freezer{Runtime: n, Dir: n.Dir, Log: n.Log}).RunAbandonedHooks(t.Context())
+			}
+			synctest.Wait()
+			n.down.Store(false)
+			time.Sleep(time.Minute)
+			synctest.Wait()
+			if steps := strings.Join(n.steps, " "); err == nil || steps != "a:pre catch-up a:post" {
+				t.Errorf("same daemon %v: got %q, %v", sameDaemon, steps, err)
+			}
+		})
 	}
 }
 
@@ -251,4 +264,15 @@ func TestTimeoutExcludesFreeze(t *testing.T) {
 			t.Errorf("the timeout took %v", took)
 		}
 	})
+}
+
+// TestPostHookPrecedesNextPreHook matters for locks that count, such as MongoDB's fsyncLock.
+func TestPostHookPrecedesNextPreHook(t *testing.T) {
+	n := newNode(t, "a")
+	n.containers[0].Settings = hooks("pre", "post")
+	must(t, n.writeEntry("a"+postSuffix, ""))
+	_, err := n.Freeze(t.Context(), []string{"a"}, time.Second, n.step("catch-up"), n.step("capture"))
+	if steps := strings.Join(n.steps, " "); err != nil || steps != "a:post a:pre catch-up capture a:post" {
+		t.Errorf("got %q, %v", steps, err)
+	}
 }

@@ -42,6 +42,16 @@ func (f *Freezer) runAround(ctx context.Context, containers []Container, capture
 		return capture()
 	}
 	c := containers[0]
+	defer func() {
+		if retry := f.retry.Load(); retry != nil && f.isPostDue(c.ID) {
+			retry.Notify()
+		}
+	}()
+	if f.isPostDue(c.ID) { // one post hook may not undo two pre hooks
+		if err := f.runPost(context.WithoutCancel(ctx), c); err != nil {
+			return err
+		}
+	}
 	if err := f.writeEntry(c.ID+postSuffix, ""); err != nil {
 		return err
 	}
@@ -59,7 +69,7 @@ func (f *Freezer) runAround(ctx context.Context, containers []Container, capture
 	}
 }
 
-// runPost leaves the hook to the next daemon if the runtime is unavailable, as it is during a shutdown.
+// runPost leaves the hook to [Freezer.RunAbandonedHooks] if the runtime is unavailable.
 func (f *Freezer) runPost(ctx context.Context, c Container) error {
 	err := f.runHook(ctx, c, snapshothook.PostLabel, c.Settings.Post)
 	if !errdefs.IsUnavailable(err) && !errdefs.IsCanceled(err) {

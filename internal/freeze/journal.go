@@ -75,8 +75,27 @@ func (f *Freezer) ThawAbandoned() {
 	}
 }
 
-// RunAbandonedHooks runs the post hooks that were due when the previous daemon exited. It waits for the runtime.
+// RunAbandonedHooks runs the post hooks that were due when the previous daemon exited, or while the runtime was
+// unavailable. It returns when ctx is done.
 func (f *Freezer) RunAbandonedHooks(ctx context.Context) {
+	retry := wait.NewSignal()
+	f.retry.Store(&retry)
+	for {
+		f.runDueHooks(ctx)
+		select {
+		case <-ctx.Done():
+			return
+		case <-retry:
+		}
+	}
+}
+
+func (f *Freezer) isPostDue(containerID string) bool {
+	return slices.Contains(f.entries(postSuffix), containerID+postSuffix)
+}
+
+// runDueHooks waits for the runtime.
+func (f *Freezer) runDueHooks(ctx context.Context) {
 	for _, name := range f.entries(postSuffix) {
 		containerID := strings.TrimSuffix(name, postSuffix)
 		err := f.runAbandoned(ctx, containerID)
@@ -90,12 +109,12 @@ func (f *Freezer) RunAbandonedHooks(ctx context.Context) {
 }
 
 func (f *Freezer) runAbandoned(ctx context.Context, containerID string) error {
-	workloadID, name := pod.TaskID(containerID), containerID+postSuffix
+	workloadID := pod.TaskID(containerID)
 	if err := f.hooks.Lock(ctx, workloadID); err != nil {
 		return err
 	}
 	defer f.hooks.Unlock(workloadID)
-	if !slices.Contains(f.entries(postSuffix), name) {
+	if !f.isPostDue(containerID) {
 		return nil // a new snapshot has run the hook
 	}
 	containers, err := f.Runtime.Containers(ctx, workloadID)
@@ -107,5 +126,5 @@ func (f *Freezer) runAbandoned(ctx context.Context, containerID string) error {
 			return f.runPost(ctx, c)
 		}
 	}
-	return os.Remove(f.entry(name))
+	return os.Remove(f.entry(containerID + postSuffix))
 }

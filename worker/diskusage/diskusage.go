@@ -15,6 +15,7 @@ import (
 	standalonepb "github.com/muster/muster/proto/standalone/v1"
 	systempb "github.com/muster/muster/proto/system/v1"
 	"github.com/muster/muster/worker/images"
+	"github.com/muster/muster/worker/internal/treesize"
 	"github.com/muster/muster/worker/tasklog"
 	"github.com/muster/muster/worker/volumes"
 )
@@ -111,7 +112,7 @@ func (s Server) measureVolumes(ctx context.Context) (items []*systempb.Item, err
 		item := &systempb.Item{Kind: systempb.Kind_KIND_VOLUME, Id: v.ID, Active: len(s.Volumes.Containers(v.ID)) > 0}
 		if v.Path != "" {
 			for _, dir := range []string{v.Path, v.Captures} {
-				size, err := usage(ctx, dir)
+				size, err := treesize.Of(ctx, dir)
 				if err != nil {
 					return nil, err
 				}
@@ -129,7 +130,7 @@ func (s Server) measureLogs(ctx context.Context) (items []*systempb.Item, err er
 		return nil, err
 	}
 	for _, container := range containers {
-		size, err := usage(ctx, tasklog.TaskDir(s.StateDir, container))
+		size, err := treesize.Of(ctx, tasklog.TaskDir(s.StateDir, container))
 		if err != nil {
 			return nil, err
 		}

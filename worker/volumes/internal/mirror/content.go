@@ -98,7 +98,7 @@ func (c *content) copyExtents(ctx context.Context) error {
 			if ctx.Err() != nil {
 				return context.Cause(ctx)
 			}
-			if err := c.copyChunk(start, min(start+chunkSize, end)); err != nil {
+			if err := c.copyChunk(ctx, start, min(start+chunkSize, end)); err != nil {
 				return err
 			}
 		}
@@ -123,7 +123,7 @@ func (c *content) punch(start, end int64) error {
 
 // copyChunk clones a range, or else starts to copy it. XFS skips the extents that both files already share, so a clone
 // over an earlier clone is fast even if the file is fragmented.
-func (c *content) copyChunk(start, end int64) error {
+func (c *content) copyChunk(ctx context.Context, start, end int64) error {
 	if !c.noReflink {
 		switch err := unix.IoctlFileCloneRange(int(c.target.Fd()), &unix.FileCloneRange{
 			Src_fd: int64(c.source.Fd()), Src_offset: uint64(start), Src_length: uint64(end - start), Dest_offset: uint64(start),
@@ -132,6 +132,9 @@ func (c *content) copyChunk(start, end int64) error {
 			c.growth -= end - start
 			return nil
 		case errors.Is(err, unix.ENOTSUP), errors.Is(err, unix.ENOTTY), errors.Is(err, unix.EXDEV):
+			if err := c.checkTreeFits(ctx); err != nil {
+				return err
+			}
 			c.noReflink = true
 		}
 		// Other errors concern this range only: the file's size has changed, or Btrfs has copy-on-write disabled for it.

@@ -3,12 +3,15 @@
 package mirror
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"os"
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/muster/muster/worker/internal/treesize"
 )
 
 // margin is how long before a pass a file must have changed to count as copied by that pass. It covers the resolution
@@ -72,6 +75,16 @@ func (m *Mirror) run(ctx context.Context, live bool) (Stats, error) {
 	}
 	m.dirs = p.visited
 	return Stats{Bytes: p.bytes, Reflink: p.bytes > 0 && !m.noReflink}, nil
+}
+
+// checkTreeFits checks the space for a copy without reflinks. Each attempt would otherwise fill the disk before it fails.
+func (m *Mirror) checkTreeFits(ctx context.Context) error {
+	want, errSource := treesize.Of(ctx, m.Source)
+	have, errTarget := treesize.Of(ctx, m.Target)
+	if err := cmp.Or(errSource, errTarget); err != nil || want <= have {
+		return err
+	}
+	return m.CheckSpace(want - have)
 }
 
 // pass is the state of one walk.

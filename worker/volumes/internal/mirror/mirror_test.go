@@ -188,3 +188,26 @@ func TestInterruptedPass(t *testing.T) {
 	}
 	finish(t, m)
 }
+
+func TestTreeThatCannotFitIsNotCopied(t *testing.T) {
+	onDisks(t, func(t *testing.T, m *Mirror) {
+		t.Helper()
+		sh(t, m.Source, "for f in a b c; do head -c 1000000 /dev/urandom >$f; done")
+		free := int64(2e6)
+		m.CheckSpace = func(need int64) error {
+			if need > free {
+				return unix.ENOSPC
+			}
+			return nil
+		}
+		for range 2 {
+			if err := m.CatchUp(t.Context()); errors.Is(err, unix.ENOSPC) != strings.HasSuffix(t.Name(), "ext4") {
+				t.Errorf("with space for one file: %v", err)
+			}
+		}
+		free = 4e6
+		finish(t, m)
+		free = 0 // an existing copy needs no more space
+		finish(t, &Mirror{Source: m.Source, Target: m.Target, CheckSpace: m.CheckSpace})
+	})
+}

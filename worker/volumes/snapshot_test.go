@@ -196,3 +196,15 @@ func TestGroupIsInstalledAtomically(t *testing.T) {
 		})
 	}
 }
+
+func TestMoveKeepsEmptyVolumeWithSnapshots(t *testing.T) {
+	withSnapshotNode(t, func(n *snapshotNode) {
+		n.must(n.create("first"))
+		n.Store.Users.remove(n.writer)
+		n.Store.Users.remove("reader")
+		n.must(os.Remove(filepath.Join(n.Store.named("data").data(), "f")))
+		n.must(discardEmpty(n.Store, "data"))
+		n.must(n.restore())
+		n.expect("11")
+	})
+}

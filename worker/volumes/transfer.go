@@ -160,10 +160,14 @@ func (t *transfer) receiveArchives(ctx context.Context, live bool) error {
 	return t.fetch(ctx, nodepb.FetchVolumeRequest_PASS_FULL, t.dir.data(), "")
 }
 
-// discardEmpty removes an empty and unused standalone volume, so that it does not block a move to this node.
+// discardEmpty removes an empty and unused standalone volume without snapshots, so that it does not block a move to this
+// node.
 func discardEmpty(s *Store, name string) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if kept, err := readDir(s.captureDir(name, forSnapshot)); err != nil || len(kept) > 0 {
+		return err
+	}
 	if v := s.named(name); v.isStandalone() && v.isEmpty() && !s.isClaimed(name) && len(s.Containers(name)) == 0 {
 		return s.discard(v)
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/containerd/errdefs"
 	"golang.org/x/sys/unix"
 
+	"github.com/muster/muster/internal/diskspace"
 	nodepb "github.com/muster/muster/proto/node/v1"
 	"github.com/muster/muster/proto/volume"
 	"github.com/muster/muster/worker/volumes/internal/delta"
@@ -31,6 +32,7 @@ func (s *Store) sendChanges(ctx context.Context, w io.Writer, src delta.Source, 
 	if src.Sync == nil {
 		src.Sync = s.Kernel.Sync
 	}
+	src.CheckSpace = s.checkIndexSpace
 	if !live || stampsMappedWrites(src.Dir) {
 		src.Settled = time.Now().Add(-timeResolution)
 	}
@@ -42,6 +44,15 @@ func (s *Store) sendChanges(ctx context.Context, w io.Writer, src delta.Source, 
 		}
 	}
 	return src.Send(ctx, w, base)
+}
+
+// checkIndexSpace lets an index use all but a tenth of the reserve, because a nearly full disk is a common reason to move.
+func (s *Store) checkIndexSpace(need int64) error {
+	disk, err := diskspace.Measure(s.dir)
+	if err == nil && disk.Size > 0 && disk.Available-need < disk.Reserve(s.DiskReserve)/10 {
+		return fmt.Errorf("the source's disk is too full for a block index: %w", unix.ENOSPC)
+	}
+	return err
 }
 
 // sendPass writes one pass of a move as changed blocks.

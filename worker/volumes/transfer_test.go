@@ -44,9 +44,9 @@ func (s fromTarget) Context() context.Context {
 func serve(t *testing.T, s nodepb.VolumeDataServiceServer) func(_, _ string) (*grpc.ClientConn, error) {
 	t.Helper()
 	l := bufconn.Listen(1 << 16)
-	server := grpc.NewServer(grpc.StreamInterceptor(func(srv any, ss grpc.ServerStream, _ *grpc.StreamServerInfo, h grpc.StreamHandler) error {
+	server := grpc.NewServer(append(rpcerror.ServerOptions(), grpc.StreamInterceptor(func(srv any, ss grpc.ServerStream, _ *grpc.StreamServerInfo, h grpc.StreamHandler) error {
 		return h(srv, fromTarget{ss})
-	}))
+	}))...)
 	nodepb.RegisterVolumeDataServiceServer(server, s)
 	go func() { _ = server.Serve(l) }()
 	t.Cleanup(server.Stop)
@@ -178,4 +178,22 @@ func TestTransfer(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestMoveWritesNoIndexToFullDisk(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		source, target := New(t.TempDir()), New(t.TempDir())
+		source.Kernel, target.Kernel, source.DiskReserve = unsynced{}, unsynced{}, 1<<60
+		write(t, acquireVolume(t, source, "a", 0, named("data")), "rows", "1")
+		received := startMove(t, source, target, Server{Store: source})
+		received(volume.Copying)
+		if indexes, err := readDir(filepath.Join(source.dir, moveIndexDir, "data")); err != nil || len(indexes) > 0 {
+			t.Errorf("the source has the indexes %v, %v", indexes, err)
+		}
+		release(t, source, "a")
+		received(volume.Switching)
+		if read(t, target.named("data").data(), "rows") != "1" {
+			t.Error("the copy differs")
+		}
+	})
 }

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/klauspost/compress/zstd"
+	"golang.org/x/sys/unix"
 
 	"github.com/muster/muster/internal/archive"
 )
@@ -31,6 +32,8 @@ type Source struct {
 	Settled time.Time
 	// Sync flushes the file system that contains a directory.
 	Sync func(dir string) error
+	// CheckSpace is optional. It can fail a round before the index grows by the given number of bytes.
+	CheckSpace func(bytes int64) error
 }
 
 // Send writes the difference between the tree and the base version. It writes everything if it has no index of that
@@ -163,6 +166,11 @@ func (s *sender) sendContent(ctx context.Context, r *record, f *archive.File) er
 			return os.Link(r.object.in(s.base.dir), r.object.in(s.newIndex))
 		}
 		return nil
+	}
+	if s.CheckSpace != nil {
+		if err := s.CheckSpace(blockCount(f.Stat.Blocks*unix.S_BLKSIZE) * sumSize); err != nil {
+			return err
+		}
 	}
 	file, err := f.Open()
 	if err != nil {

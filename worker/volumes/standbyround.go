@@ -1,6 +1,7 @@
 package volumes
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,6 +10,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/containerd/errdefs"
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/muster/muster/internal/chunk"
@@ -24,6 +26,8 @@ const (
 	lastRetry  = 5 * time.Minute
 	// quietFailures is the number of failures in a row that are not reported. The source may get the order late.
 	quietFailures = 1
+	// If rounds keep exceeding the pause limit, the writers run overrunRest times as long as they were frozen.
+	overrunRest = 20
 )
 
 // attempt is the status of a standby since its last complete round.
@@ -119,13 +123,23 @@ func (r *round) conclude(ctx context.Context, err error) {
 			*a = attempt{}
 			return
 		}
-		// A failed round may have frozen the writers, so a slow failure is repeated slowly.
-		delay := max(wait.Delay(firstRetry, lastRetry, a.failures), 4*time.Since(r.started))
-		*a = attempt{failures: a.failures + 1, retryAt: time.Now().Add(min(delay, r.order.GetInterval().AsDuration()))}
+		*a = attempt{failures: a.failures + 1, retryAt: time.Now().Add(r.retryDelay(a.failures, err))}
 		if a.failures > quietFailures {
 			a.err = text.Clean(err.Error(), 1<<10)
 		}
 	})
+}
+
+// retryDelay returns the time from a failure to the next attempt. failures counts the earlier ones.
+func (r *round) retryDelay(failures uint32, err error) time.Duration {
+	took := time.Since(r.started)
+	// A failed round may have frozen the writers, so a slow failure is repeated slowly.
+	delay := min(max(wait.Delay(firstRetry, lastRetry, failures), 4*took), r.order.GetInterval().AsDuration())
+	if failures < quietFailures || !errdefs.IsConflict(err) { // the freezer's Aborted arrives as a conflict
+		return delay
+	}
+	pause := min(took, cmp.Or(r.order.GetMaxPause().AsDuration(), defaultMaxPause))
+	return max(delay, overrunRest*pause)
 }
 
 // fetch stages the changes of all volumes, commits them with one write, and then applies them.

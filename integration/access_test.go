@@ -78,7 +78,7 @@ func dialAs(c *cluster.Cluster, to *cluster.Node, cert tls.Certificate) userConn
 var fullMethods = sync.OnceValue(func() map[string]string {
 	full := make(map[string]string)
 	forEachMethod(func(name string, rule call.Rule) {
-		if rule.Permission != "" {
+		if rule.Permission != "" && (rule.Leader || full[path.Base(name)] == "") { // a node may have a method of the same name
 			full[path.Base(name)] = name
 		}
 	})

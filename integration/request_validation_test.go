@@ -113,6 +113,18 @@ var optional = map[string]string{
 	"RestoreVolumesRequest.volumes":     "the node rejects the request",
 	"TrimBackupStagingRequest.keep":     "no volume",
 
+	"BackupVolumeRequest.from_snapshot":     "the volume itself",
+	"ExportVolumeRequest.from_snapshot":     "the volume itself",
+	"ExportVolumeRequest.max_pause":         "the volume's limit",
+	"CreateVolumeSnapshotRequest.max_pause": "the volumes' limit",
+	"CreateVolumeSnapshotRequest.node":      "the one that has the volumes",
+	"CreateVolumeSnapshotRequest.snapshot":  "a generated name",
+	"ListVolumeSnapshotsRequest.name":       "every volume",
+	"ListVolumeSnapshotsRequest.node":       "every node",
+	"RemoveVolumeSnapshotRequest.node":      "the one that has the volumes",
+	"RestoreVolumeSnapshotRequest.node":     "the one that has the volumes",
+	"RestoreVolumeSnapshotRequest.targets":  "the volumes themselves",
+
 	"StopTaskRequest.grace":                     "the grace periods of the task's spec",
 	"WriteDocumentsRequest.stop_grace":          "the grace periods of the tasks' specs",
 	"WriteDocumentsRequest.task_metadata":       "no pod is edited",

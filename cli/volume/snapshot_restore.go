@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/cli/internal/restorewatch"
 	"github.com/muster/muster/convert/flags"
 	"github.com/muster/muster/convert/human"
 	"github.com/muster/muster/internal/snapshots"
@@ -60,7 +61,11 @@ func (o snapshotRestore) run(ctx context.Context, env *command.Env, name, ref st
 	if len(o.to) == 0 && !o.force && !env.Agreed(ctx, action, r.GetVolumes(), "Restore them?") {
 		return errors.New("not confirmed: nothing was changed; --force skips the question")
 	}
-	if _, err := callSnapshots(ctx, env, snapshotClient.RestoreVolumeSnapshot, r); err != nil {
+	resp, err := callSnapshots(ctx, env, snapshotClient.RestoreVolumeSnapshot, r)
+	if resp.GetRestoreId() != "" {
+		err = restorewatch.Follow(ctx, env, resp.GetRestoreId(), true)
+	}
+	if err != nil {
 		return err
 	}
 	for _, other := range v.GetGroup() {

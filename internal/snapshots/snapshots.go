@@ -4,12 +4,15 @@ package snapshots
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/containerd/errdefs"
 	"google.golang.org/protobuf/types/known/durationpb"
 
+	"github.com/muster/muster/internal/protection"
 	"github.com/muster/muster/internal/text"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	nodepb "github.com/muster/muster/proto/node/v1"
@@ -45,6 +48,17 @@ func Targets(r *nodepb.RestoreVolumeSnapshotRequest) []string {
 		return r.GetVolumes()
 	}
 	return r.GetTargets()
+}
+
+// CopySpec returns the spec of a volume that is created from a snapshot. It has the source's size limit, and the labels
+// that keep it in the source's scope. It belongs to no claim or Compose project, and has no backup or standby settings.
+func CopySpec(source *clusterpb.VolumeSpec, name string) *clusterpb.VolumeSpec {
+	labels := maps.Clone(protection.Replace(source.GetLabels(), nil))
+	maps.DeleteFunc(labels, func(key, _ string) bool {
+		return slices.ContainsFunc([]string{"muster.kube.", "com.docker.compose.", "com.docker.volume."},
+			func(prefix string) bool { return strings.HasPrefix(key, prefix) })
+	})
+	return &clusterpb.VolumeSpec{Name: name, Labels: labels, Options: source.GetOptions()}
 }
 
 // maxVolumes limits the volumes of one request.

@@ -139,7 +139,7 @@ func (s *Scope) objectRequest(p access.Permission, request proto.Message) error 
 	case *controlpb.MoveVolumesRequest:
 		return checkEach(r.GetNames(), func(name string) error { return s.volume(p, name) })
 	case *controlpb.RestoreVolumeRequest:
-		return s.restoredVolume(r.GetName())
+		return s.restoredVolume(&clusterpb.VolumeSpec{Name: r.GetName()})
 	case interface{ GetStack() string }:
 		return s.check(p, access.Stack(r.GetStack()))
 	case interface{ GetNetwork() string }:

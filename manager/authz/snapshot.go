@@ -3,6 +3,7 @@ package authz
 import (
 	"cmp"
 	"fmt"
+	"slices"
 
 	"github.com/containerd/errdefs"
 	"google.golang.org/protobuf/proto"
@@ -31,7 +32,13 @@ func (s *Scope) snapshotRequest(p access.Permission, request proto.Message) erro
 	case *nodepb.RemoveVolumeSnapshotRequest:
 		return checkEach(r.GetVolumes(), check)
 	case *nodepb.RestoreVolumeSnapshotRequest:
-		return cmp.Or(checkEach(r.GetVolumes(), check), checkEach(r.GetTargets(), s.restoredVolume))
+		if err := cmp.Or(snapshots.ValidateRestore(r), checkEach(r.GetVolumes(), check)); err != nil {
+			return err
+		}
+		return checkEach(r.GetTargets(), func(name string) error {
+			source := volumeapi.Named(s.st, r.GetVolumes()[slices.Index(r.GetTargets(), name)])
+			return s.restoredVolume(snapshots.CopySpec(source.GetSpec(), name))
+		})
 	}
 	return errUnknownRequest
 }
@@ -47,11 +54,11 @@ func (s *Scope) snapshotGroup(name string, check func(string) error) error {
 }
 
 // restoredVolume checks the destination of a restore, which may not exist yet.
-func (s *Scope) restoredVolume(name string) error {
-	if volumeapi.Named(s.st, name) == nil {
-		return s.newVolume(&clusterpb.VolumeSpec{Name: name})
+func (s *Scope) restoredVolume(v *clusterpb.VolumeSpec) error {
+	if volumeapi.Named(s.st, v.GetName()) == nil {
+		return s.newVolume(v)
 	}
-	return s.volume(access.UseVolume, name)
+	return s.volume(access.UseVolume, v.GetName())
 }
 
 func filterSnapshots(f filter, r *nodepb.ListVolumeSnapshotsResponse) {

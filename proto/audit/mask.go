@@ -28,6 +28,8 @@ var shownFields = strings.Fields( //nolint:gochecknoglobals // a constant
 	taints target task task_id time_zone tls_sans to tolerations user username_claim version CreateDashboardLinkRequest.role
 	RemoveVolumeBackupsRequest.ids
 	StartRestoreRequest.backup StartRestoreRequest.new_name
+	snapshot from_snapshot CreateVolumeSnapshotRequest.volumes RemoveVolumeSnapshotRequest.volumes
+	RestoreVolumeSnapshotRequest.volumes RestoreVolumeSnapshotRequest.targets
 	Grant.labels NodeSpec.labels AuthorizeRequest.resource Document.resource Action.verb Action.resource Action.namespace`)
 
 // storedFields are shown in stored objects but not in requests. Validation keeps private keys out of stored

@@ -121,7 +121,12 @@ func (s BackupServer) download(ctx context.Context, r *nodepb.RestoreVolumesRequ
 			_ = os.RemoveAll(string(d.dir)) // otherwise the next daemon removes it
 		}
 	}()
-	if err := s.fill(ctx, d.dir, t, progress); err != nil {
+	if r.GetFromSnapshot() {
+		err = s.Store.copySnapshot(ctx, want.GetName(), t.GetBackupId(), d.dir)
+	} else {
+		err = s.fill(ctx, d.dir, t, progress)
+	}
+	if err != nil {
 		return d, err
 	}
 	if err := os.WriteFile(d.dir.restoreFile(), []byte(d.restoreID), 0o600); err != nil {

@@ -1,6 +1,7 @@
 package volumes
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"os"
@@ -8,7 +9,6 @@ import (
 	"github.com/containerd/errdefs"
 
 	"github.com/muster/muster/internal/snapshots"
-	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	nodepb "github.com/muster/muster/proto/node/v1"
 	"github.com/muster/muster/proto/volume"
 )
@@ -53,8 +53,7 @@ func (s Server) RestoreVolumeSnapshot(ctx context.Context, r *nodepb.RestoreVolu
 	return &nodepb.RestoreVolumeSnapshotResponse{}, s.ifRestorable(r, func() error { return s.Store.installAll(drafts) })
 }
 
-// draftLike creates the draft of a restore. Unless the managers have defined it, a new volume gets the source's size
-// limit. It does not get the labels, which would assign it to the source's stack or claim.
+// draftLike creates the draft of a restore. The managers' definition of a new volume takes precedence.
 func (s Server) draftLike(source, target string) (directory, error) {
 	want, err := s.Store.named(source).spec()
 	if err != nil && exists(s.Store.named(source).specFile()) {
@@ -66,7 +65,7 @@ func (s Server) draftLike(source, target string) (directory, error) {
 	case order != nil:
 		want = order.GetSpec()
 	default:
-		want = &clusterpb.VolumeSpec{Name: target, Options: want.GetOptions()}
+		want = snapshots.CopySpec(cmp.Or(s.Store.ordered(source).GetSpec(), want), target)
 	}
 	if volume.IsExternal(want) {
 		return "", fmt.Errorf("volume %s is not on the node's disk: %w", target, errdefs.ErrFailedPrecondition)
@@ -92,8 +91,8 @@ func (s Server) ifRestorable(r *nodepb.RestoreVolumeSnapshotRequest, f func() er
 	}
 	for _, name := range snapshots.Targets(r) {
 		switch v, running := s.Store.orders[name], s.Store.Users.runningContainers(name); {
-		case v.GetRemoved() || volume.Transferring(v.GetMove()):
-			return fmt.Errorf("volume %s is being moved or removed: %w", name, errdefs.ErrFailedPrecondition)
+		case v.GetRemoved() || volume.Transferring(v.GetMove()) || volume.Restoring(v) && s.Standalone: // a manager has newer records
+			return fmt.Errorf("volume %s is being moved, restored or removed: %w", name, errdefs.ErrFailedPrecondition)
 		case len(r.GetTargets()) > 0 && exists(string(s.Store.named(name))):
 			return fmt.Errorf("the node already has a volume %s: %w", name, errdefs.ErrAlreadyExists)
 		case len(running) > 0:

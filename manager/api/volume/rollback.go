@@ -5,9 +5,14 @@ import (
 	"context"
 
 	"github.com/muster/muster/internal/snapshots"
+	"github.com/muster/muster/manager/api/once"
+	"github.com/muster/muster/proto/call"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/format"
+	"github.com/muster/muster/proto/id"
 	"github.com/muster/muster/proto/lifecycle"
 	nodepb "github.com/muster/muster/proto/node/v1"
+	raftpb "github.com/muster/muster/proto/raft/v1"
 	"github.com/muster/muster/proto/volume"
 	"github.com/muster/muster/raftstore/state"
 )
@@ -22,12 +27,18 @@ func (s *Server) RestoreVolumeSnapshot(ctx context.Context, r *nodepb.RestoreVol
 	if err != nil {
 		return nil, err
 	}
+	if _, repeated := st.Applied(call.RequestID(ctx)); repeated {
+		return s.orderRollback(ctx, r, n)
+	}
 	var busy error
 	for _, name := range snapshots.Targets(r) {
 		if err := checkSnapshotTarget(st, name, n, len(r.GetTargets()) == 0); err != nil {
 			return nil, err
 		}
 		busy = cmp.Or(busy, checkIdle(st, name, n, ""))
+	}
+	if busy != nil && len(r.GetTargets()) == 0 && format.Of(st.Cluster()) >= format.Fourth {
+		return s.orderRollback(ctx, r, n)
 	}
 	if busy != nil {
 		return nil, busy
@@ -46,10 +57,45 @@ func (s *Server) RestoreVolumeSnapshot(ctx context.Context, r *nodepb.RestoreVol
 	return &nodepb.RestoreVolumeSnapshotResponse{}, nil
 }
 
+// orderRollback records the restore of volumes that tasks use. The leader's restore loop stops and restarts the tasks,
+// whatever happens to this call.
+func (s *Server) orderRollback(ctx context.Context, r *nodepb.RestoreVolumeSnapshotRequest, n *clusterpb.Node) (*nodepb.RestoreVolumeSnapshotResponse, error) {
+	var found []*nodepb.VolumeSnapshot
+	for _, name := range r.GetVolumes() {
+		v, err := s.findSnapshot(ctx, n, name, r.GetSnapshot())
+		if err := cmp.Or(err, CheckContainers(ctx, s.Store.State(), s.Node, name)); err != nil {
+			return nil, err
+		}
+		found = append(found, v)
+	}
+	return once.Write[*nodepb.RestoreVolumeSnapshotResponse]{
+		Decide: func(st *state.State) (*raftpb.Change, error) {
+			var items []*raftpb.PutVolumeRestores_Item
+			restoreID := id.New()
+			for _, v := range found {
+				name := v.GetVolume()
+				if err := checkSnapshotTarget(st, name, n, true); err != nil {
+					return nil, err
+				}
+				items = append(items, &raftpb.PutVolumeRestores_Item{Spec: &clusterpb.VolumeSpec{Name: name}, From: Named(st, name).GetRestore(), To: &clusterpb.VolumeRestore{
+					Id: restoreID, Phase: volume.RestoreDownloading, NodeId: n.GetId(), BackupId: v.GetId(), CapturedAt: v.GetCreatedAt(),
+					FromSnapshot: true, Live: true, Replace: true,
+				}})
+			}
+			return state.PutVolumeRestores(items...), CheckRestarts(st, r.GetVolumes())
+		},
+		Answer: func(st *state.State, _ string) (*nodepb.RestoreVolumeSnapshotResponse, error) {
+			return &nodepb.RestoreVolumeSnapshotResponse{RestoreId: Named(st, r.GetVolumes()[0]).GetRestore().GetId()}, nil
+		},
+	}.Do(ctx, s.Store)
+}
+
 // checkSnapshotTarget rejects a volume that a snapshot on node n must not be restored to.
 func checkSnapshotTarget(st *state.State, name string, n *clusterpb.Node, inPlace bool) error {
 	v := view(st, name)
 	switch {
+	case volume.Restoring(v.GetVolume()):
+		return precondition("volume %s is already being restored", name)
 	case inPlace && volume.Superseded(v.GetVolume(), n.GetId()):
 		return precondition(`the copy of volume %s on node %s is superseded: restore to a new volume with --to, or run "muster volume choose" first`, name, lifecycle.NodeName(n))
 	case !inPlace && len(v.GetHolders())+len(v.GetVolume().GetCopies()) > 0:

@@ -108,16 +108,19 @@ func (s Server) measureVolumes(ctx context.Context) (items []*systempb.Item, err
 	if err != nil {
 		return nil, fmt.Errorf("list volumes: %w", err)
 	}
+	dirs, unused := volumes.HiddenCopies(s.Volumes), make(map[string]bool) // a standby must not be pruned
 	for _, v := range all {
-		item := &systempb.Item{Kind: systempb.Kind_KIND_VOLUME, Id: v.ID, Active: len(s.Volumes.Containers(v.ID)) > 0}
-		if v.Path != "" {
-			for _, dir := range []string{v.Path, v.Captures} {
-				size, err := treesize.Of(ctx, dir)
-				if err != nil {
-					return nil, err
-				}
-				item.SizeBytes += size
+		dirs[v.ID] = append(dirs[v.ID], v.Path) // an empty path has no usage
+		unused[v.ID] = len(s.Volumes.Containers(v.ID)) == 0
+	}
+	for _, name := range slices.Sorted(maps.Keys(dirs)) {
+		item := &systempb.Item{Kind: systempb.Kind_KIND_VOLUME, Id: name, Active: !unused[name]}
+		for _, dir := range dirs[name] {
+			size, err := treesize.Of(ctx, dir)
+			if err != nil {
+				return nil, err
 			}
+			item.SizeBytes += size
 		}
 		items = append(items, item)
 	}

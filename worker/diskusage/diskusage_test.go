@@ -1,13 +1,16 @@
 package diskusage
 
 import (
+	"errors"
 	"os"
+	"path/filepath"
 	"slices"
 	"testing"
 
 	standalonepb "github.com/muster/muster/proto/standalone/v1"
 	systempb "github.com/muster/muster/proto/system/v1"
 	"github.com/muster/muster/worker/tasklog"
+	"github.com/muster/muster/worker/volumes"
 )
 
 type containerList []*standalonepb.Container
@@ -32,5 +35,19 @@ func TestStandaloneItemsHaveNameAndActivity(t *testing.T) {
 		if !slices.Equal(items[0].GetNames(), []string{"box"}) || items[0].GetActive() != active || items[1].GetNames() != nil {
 			t.Errorf("%s: got %v, want box with active = %t, and an unnamed task", state, items, active)
 		}
+	}
+}
+
+func TestHiddenCopiesCountTowardsTheirVolume(t *testing.T) {
+	dir := t.TempDir()
+	for _, name := range []string{"a/volume.json", "a/_data/f", ".captures/a/snapshots/1/_data/f", ".standby/b/f"} {
+		file := filepath.Join(dir, name)
+		if err := errors.Join(os.MkdirAll(filepath.Dir(file), 0o700), os.WriteFile(file, []byte("{}"), 0o600)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	items, err := Server{Volumes: volumes.New(dir)}.measureVolumes(t.Context())
+	if err != nil || len(items) != 2 || items[0].GetSizeBytes() != 2*items[1].GetSizeBytes() || items[0].GetActive() || !items[1].GetActive() {
+		t.Errorf("got %v, %v; want an unused volume with two files, and an active standby with one", items, err)
 	}
 }

@@ -13,8 +13,6 @@ type Location struct {
 	ID string
 	// Path is empty if the content is on a device or a server, not on this disk.
 	Path string
-	// Captures is the directory for the snapshots and staging copies of a named volume. It may not exist.
-	Captures string
 }
 
 // Locate returns the content directory of a named volume and the spec that the volume was created with. If the volume
@@ -33,7 +31,7 @@ func (s *Store) Locations() (list []Location, err error) {
 		if stored, err := v.spec(); err == nil && volume.IsExternal(stored) {
 			list = append(list, Location{ID: name})
 		} else if err == nil {
-			list = append(list, Location{ID: name, Path: v.data(), Captures: filepath.Join(s.dir, capturesDir, name)})
+			list = append(list, Location{ID: name, Path: v.data()})
 		}
 	}
 	stored, err := s.Held()
@@ -51,4 +49,18 @@ func (s *Store) Locations() (list []Location, err error) {
 		}
 	}
 	return list, err
+}
+
+// HiddenCopies returns the directories of snapshots, staging copies and standbys, by the name of their volume.
+func HiddenCopies(s *Store) map[string][]string {
+	dirs := make(map[string][]string)
+	for _, kind := range []string{capturesDir, standbyDir, standbyIndexDir} {
+		entries, _ := readDir(filepath.Join(s.dir, kind)) // an unreadable directory cannot be measured either
+		for _, e := range entries {
+			if e.IsDir() {
+				dirs[e.Name()] = append(dirs[e.Name()], filepath.Join(s.dir, kind, e.Name()))
+			}
+		}
+	}
+	return dirs
 }

@@ -10,8 +10,8 @@ import (
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
 )
 
-// prefetcher fetches and unpacks the images that rollouts will need. It handles one image at a time, which leaves the
-// other transfer slots to tasks. It tries each image once: after a failure, the task fetches the image itself, and
+// prefetcher fetches and unpacks the images for rollouts and failovers. It handles one image at a time, which leaves
+// the other transfer slots to tasks. It tries each image once: after a failure, the task fetches the image itself, and
 // reports the error.
 type prefetcher struct {
 	// ensure is [Store.Ensure], so a task that needs the image joins the transfer.
@@ -70,7 +70,7 @@ func (p *prefetcher) fetchNext(ctx context.Context) {
 	source := SourceOf(o.GetSource())
 	source.Pull = o.GetPull()
 	if _, err := p.ensure(ctx, o.GetImage(), source, o.GetRegistryAuth(), func(Progress) {}); err != nil && ctx.Err() == nil {
-		p.log.WarnContext(ctx, "cannot prefetch the image of a rollout", "image", o.GetImage(), "err", err)
+		p.log.WarnContext(ctx, "cannot prefetch an image", "image", o.GetImage(), "err", err)
 	}
 	p.due.Notify()
 }

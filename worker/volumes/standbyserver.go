@@ -74,6 +74,9 @@ func (s StandbyServer) orderedGroup(member string) (names []string) {
 
 // FetchStandby captures a group, and streams the changes of each volume.
 func (s StandbyServer) FetchStandby(r *nodepb.FetchStandbyRequest, stream nodepb.StandbyService_FetchStandbyServer) error {
+	if len(r.GetVolumes()) == 0 {
+		return fmt.Errorf("the list of volumes is empty: %w", errdefs.ErrInvalidArgument)
+	}
 	var names []string
 	var maxPause time.Duration
 	for _, base := range r.GetVolumes() {

@@ -2,8 +2,6 @@ package bench
 
 import (
 	"fmt"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -62,22 +60,9 @@ func BenchmarkSnapshotMemory(b *testing.B) {
 	for _, size := range []int64{database.BenchSize(b) / 10, database.BenchSize(b)} {
 		b.Run(fmt.Sprint(size>>20, "MB"), func(b *testing.B) {
 			n := startPgbench(b, false, size)
-			daemon, err := n.Process("muster", "daemon")
-			if err != nil {
-				b.Fatal(err)
-			}
-			dir := fmt.Sprint("/proc/", daemon.PID)
-			if err := os.WriteFile(filepath.Join(dir, "clear_refs"), []byte("5"), 0); err != nil { // resets the peak
-				b.Fatal(err)
-			}
+			peak := watchPeak(b, n)
 			snapshotPause(b, n, "s")
-			status, _ := os.ReadFile(filepath.Join(dir, "status"))
-			_, peak, _ := strings.Cut(string(status), "VmHWM:")
-			var kB float64
-			if _, err := fmt.Sscan(peak, &kB); err != nil {
-				b.Fatal(err)
-			}
-			b.ReportMetric(kB/1024, "peak-MB")
+			b.ReportMetric(peak(), "peak-MB")
 		})
 	}
 }

@@ -46,6 +46,8 @@ func TestStatsAndMetrics(t *testing.T) {
 	manager.MustMuster("swarm", "backup", "keygen", key)
 	manager.MustMuster("swarm", "backup", "schedule", "set", "-R", key+".pub", "--volumes", filepath.Join(p.dir, "backups"))
 
+	worker.MustMuster("volume", "create", "--standby", manager.Name, "--backup", "off", "mirrored")
+
 	// A host process on the published port gives the worker a finding.
 	shadowed, err := worker.Listen(t.Context(), ":8080")
 	if err != nil {

@@ -1,0 +1,108 @@
+package stories
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/muster/muster/integration/nodes"
+	"github.com/muster/muster/integration/nodes/database"
+	"github.com/muster/muster/integration/nodes/fleet"
+	"github.com/muster/muster/integration/nodes/kubectl"
+	"github.com/muster/muster/integration/pack"
+)
+
+// failoverWriter records each of its starts in its volume.
+const failoverWriter = `trap exit TERM; echo start >>/d/log; sync /d/log /d; sleep 1000 & wait`
+
+func failoverWorkload(kind, name, fields string) string {
+	return fmt.Sprintf(`
+---
+apiVersion: apps/v1
+kind: %s
+metadata: {name: %s}
+spec:
+  %s
+  selector: {matchLabels: {app: %[2]s}}
+  template:
+    metadata: {labels: {app: %[2]s}}
+    spec:
+      volumes: [{name: d, persistentVolumeClaim: {claimName: %[2]s}}]
+      containers: [{name: app, image: "busybox:latest", volumeMounts: [{name: d, mountPath: /d}], command: [sh, -c, '%[4]s']}]
+`, kind, name, fields, failoverWriter)
+}
+
+// TestFailoverAfterPowerCut fails over the volumes of a stack's database, a Deployment, a StatefulSet and a standalone
+// container, and then brings their node back.
+func TestFailoverAfterPowerCut(t *testing.T) {
+	t.Parallel()
+	rack := nodes.Build(t, nodes.Config{Nodes: 2, Disk: 2 << 30, Flags: []string{kubectl.Flag}})
+	rack.Start()
+	c, engine := fleet.Make(rack, t, 1), database.SQLite()
+	manager, old := c.Nodes[0], c.Nodes[1]
+	c.Load(engine.Image, manager)
+	c.Load(pack.Busybox("busybox:latest"))
+
+	deploy := manager.MusterCommand(t.Context(), "stack", "deploy", "-c", "-", "shop")
+	deploy.Stdin = strings.NewReader(fmt.Sprintf(`{services: {db: {image: %q, volumes: ["data:%s"]}}, volumes: {data: {labels: {muster.standby: node1}}}}`, engine.Image.Name, engine.Dir))
+	if r, err := manager.Run(deploy); err != nil || r.Exit != 0 {
+		t.Fatal(r, err)
+	}
+	k, claim := &kube{kubectl.New(t, manager), t, c}, func(name string) string { return kubeClaim(name+", labels: {muster.standby: node1}", "") }
+	k.Apply(failoverWorkload("StatefulSet", "set", "volumeClaimTemplates: ["+claim("d")+"]") + failoverWorkload("Deployment", "app", "") + "---\n" + claim("app"))
+	old.MustMuster("run", "-d", "--name", "box", "--restart", "always", "-v", "box:/d", "busybox", "sh", "-c", failoverWriter)
+	db := engine.In(t, manager, "shop_db")
+	db.Init()
+	pods := []string{"set-0", "deployment/app"}
+	for _, pod := range pods {
+		k.await(`^start\n$`, "exec", pod, "--", "cat", "/d/log")
+	}
+
+	writer := db.Write()
+	committed, since := writer.Committed(), time.Now()
+	volumes := []string{"shop_data", "default_d-set-0", "default_app", "box"}
+	for _, name := range volumes {
+		manager.MustMuster("volume", "update", "--standby", "node1", "--standby-interval", "5s", name)
+	}
+	for _, name := range volumes {
+		c.Eventually("a round of "+name, fleet.Converge, func() error {
+			out := manager.MustMuster("volume", "inspect", "--format", "{{json .Protection.StandbyCapturedAt}}", name)
+			if at, _ := time.Parse(`"`+time.RFC3339+`"`, strings.TrimSpace(out)); !at.After(since) {
+				return fmt.Errorf("%s", manager.MustMuster("volume", "inspect", "--pretty", name))
+			}
+			return nil
+		})
+	}
+
+	old.Kill()
+	for _, name := range volumes {
+		manager.MustMuster("volume", "failover", "--yes", name)
+	}
+	last := writer.Stop()
+	db.Check(committed)
+	for _, pod := range pods {
+		k.await(`^start\nstart\n$`, "exec", pod, "--", "cat", "/d/log")
+	}
+	if out := manager.MustMuster("run", "--rm", "-v", "box:/d", "busybox", "cat", "/d/log"); out != "start\n" {
+		t.Errorf("the container's volume has %q", out)
+	}
+
+	old.Start()
+	c.AwaitReady(2)
+	c.Eventually("the old writers to stop", fleet.Converge, func() error {
+		if out := old.MustMuster("ps", "-q"); out != "" {
+			return fmt.Errorf("running: %s", out)
+		}
+		return nil
+	})
+	if r := old.Muster("start", "box"); r.Exit == 0 || !strings.Contains(r.Stderr, "a failover has superseded") {
+		t.Errorf("start of the old writer: %+v", r)
+	}
+	if out := old.MustMuster("run", "--rm", "-v", "default_d-set-0:/a:ro", "-v", "default_app:/b:ro", "busybox", "cat", "/a/log", "/b/log"); out != "start\nstart\n" {
+		t.Errorf("the old copies have %q, want one start of each pod", out)
+	}
+	manager.MustMuster("volume", "choose", "--node", old.Name, "shop_data")
+	c.AwaitRunning("shop_db", 1, manager)
+	db.Check(last)
+}

@@ -105,7 +105,7 @@ func TestFailoverChecksTheTarget(t *testing.T) {
 	})
 }
 
-// TestChoiceReleasesTheTasksOfADownNode checks that an unreachable task on a superseded copy does not block its replacement.
+// TestChoiceReleasesTheTasksOfADownNode checks that an unreachable task on a superseded copy blocks no later task.
 func TestChoiceReleasesTheTasksOfADownNode(t *testing.T) {
 	withData(t, 1, func(o volumeOperator) {
 		o.do("volume create --sharing onewriter data")
@@ -114,6 +114,8 @@ func TestChoiceReleasesTheTasksOfADownNode(t *testing.T) {
 		time.Sleep(10 * time.Second)
 		o.do("volume choose --empty data")
 		o.awaitRunningOn("db", "w2")
+		o.do("service rm db", "service create -d --name next --mount source=data,target=/d redis")
+		o.awaitRunningOn("next", "w2")
 	})
 }
 

@@ -1,14 +1,18 @@
 package volumes
 
 import (
+	"bytes"
 	"context"
 	"log/slog"
+	"os"
+	"path/filepath"
 	"slices"
 	"testing"
 	"time"
 
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/volume"
+	"github.com/muster/muster/worker/volumes/internal/delta"
 )
 
 func TestFailoverWaitsForTheContainersOfTheSource(t *testing.T) {
@@ -58,5 +62,24 @@ func TestFencedCopyStopsResumedWriters(t *testing.T) {
 				r.Errorf("fenced: %t; evicted %q", isFenced, evicted)
 			}
 		})
+	}
+}
+
+// TestFailoverAppliesACommittedRound starts from a crash between the commit of a round and its application.
+func TestFailoverAppliesACommittedRound(t *testing.T) {
+	s, log := New(t.TempDir()), slog.New(slog.DiscardHandler)
+	k, src := NewAgent(s, "target", nil, log).standbys, delta.Source{Dir: t.TempDir(), Index: t.TempDir()}
+	must(t, os.WriteFile(filepath.Join(src.Dir, "rows"), []byte("1"), 0o600))
+	var changes bytes.Buffer
+	must(t, s.sendChanges(t.Context(), &changes, src, "", false))
+	version, err := s.replica(k.path("data")).Receive(t.Context(), &changes)
+	must(t, err)
+	must(t, k.save(map[string]savedRound{"data": {Round: &clusterpb.StandbyRound{CaptureId: "c"}, Version: version}}))
+
+	v := &clusterpb.Volume{Id: "data", Spec: &clusterpb.VolumeSpec{Name: "data"}, Move: &clusterpb.VolumeMove{Failover: true, Phase: volume.Copying}}
+	next := &transfer{agent: NewAgent(s, "target", nil, log), volume: v, dir: s.named(".next")}
+	must(t, next.work(t.Context()))
+	if rows, err := os.ReadFile(filepath.Join(next.dir.data(), "rows")); string(rows) != "1" {
+		t.Errorf("the volume has %q, %v", rows, err)
 	}
 }

@@ -114,8 +114,8 @@ func TestChoiceReleasesTheTasksOfADownNode(t *testing.T) {
 		time.Sleep(10 * time.Second)
 		o.do("volume choose --empty data")
 		o.awaitRunningOn("db", "w2")
-		o.do("service rm db", "service create -d --name next --mount source=data,target=/d redis")
-		o.awaitRunningOn("next", "w2")
+		o.do("volume update --availability drain data", "volume update --availability active data")
+		o.awaitRunningOn("db", "w2")
 	})
 }
 

@@ -351,3 +351,16 @@ func TestVirtualHostedBucketThroughProxy(t *testing.T) {
 		t.Errorf("restic addressed %s", host.Load())
 	}
 }
+
+func TestPruneKeepsRewrittenBackups(t *testing.T) {
+	f, ctx := withRestic(t), t.Context()
+	f.sh(`echo leaked >"$DATA/token"`)
+	f.mustBackup()
+	repo, err := f.repository(f.repo)
+	f.must(err)
+	f.must(repo.run(ctx, command{args: []string{"rewrite", "--forget", "--exclude=token"}}))
+	f.must(f.Prune(ctx, f.repo, nil))
+	if f.sh(`ls "$REPO/snapshots"`) == "" {
+		t.Error("the rewritten backup was deleted")
+	}
+}

@@ -86,6 +86,8 @@ type snapshot struct {
 	Hostname string    `json:"hostname"`
 	Tags     []string  `json:"tags"`
 	Summary  summary   `json:"summary"`
+	// Original is set if a user has derived the snapshot from another one, for example with "restic rewrite".
+	Original string `json:"original"`
 }
 
 // snapshots returns the readable snapshots, oldest first. One damaged snapshot must not block the restore of another.
@@ -112,15 +114,15 @@ func (r *repository) snapshots(ctx context.Context) (all []snapshot, err error) 
 	return all, nil
 }
 
-// isManaged is false for a snapshot that a user has stored or repaired with restic. It is neither listed nor deleted.
+// isManaged is false for a snapshot that a user has stored or altered with restic. It is neither listed nor deleted.
 func (s snapshot) isManaged() bool {
-	return s.value(contentsTag) != "" && !slices.Contains(s.Tags, "repaired")
+	return s.value(contentsTag) != "" && !slices.Contains(s.Tags, "repaired") && (s.Original == "" || s.hasAllFiles())
 }
 
-// isComplete reports whether restic has stored all files that the directory had.
-func (s snapshot) isComplete() bool {
-	return s.isManaged() && s.value(contentsTag) == s.Summary.contents().String()
-}
+// hasAllFiles reports whether the snapshot has all files that the directory had.
+func (s snapshot) hasAllFiles() bool { return s.value(contentsTag) == s.Summary.contents().String() }
+
+func (s snapshot) isComplete() bool { return s.isManaged() && s.hasAllFiles() }
 
 // tagsOf returns the tags that describe a backup. Values are escaped, because restic splits a tag at commas.
 func tagsOf(b *nodepb.RepositoryBackup, c contents) (tags []string) {

@@ -47,6 +47,10 @@ func TestMessageTextIsRedacted(t *testing.T) {
 		if err := s.Response(resp); err != nil || resp.GetChain()[0].GetText() != want || resp.GetAlso()[0] != want || resp.GetLastLines()[0] != text {
 			t.Errorf("%v, %v; want %q, and the log line unchanged", resp, err, want)
 		}
+		restores := &controlpb.StartRestoreResponse{Volumes: []*controlpb.RestoreView{{Restore: &clusterpb.VolumeRestore{Obstacle: text}}}}
+		if err := s.Response(restores); err != nil || restores.GetVolumes()[0].GetRestore().GetObstacle() != want {
+			t.Errorf("%v, %v; want %q", restores, err, want)
+		}
 		stored := &clusterpb.Task{ServiceId: "web", Status: &clusterpb.TaskStatus{Err: text}}
 		list := &controlpb.ListTasksResponse{Tasks: []*clusterpb.Task{stored}}
 		if err := s.Response(list); err != nil || list.GetTasks()[0].GetStatus().GetErr() != want || stored.GetStatus().GetErr() != text {

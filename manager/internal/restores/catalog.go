@@ -37,7 +37,7 @@ func needsOrigin(v *clusterpb.Volume) bool {
 	return (r.GetAutomatic() || r.GetFromOrigin()) && (volume.Restoring(v) || r.GetPhase() == volume.RestoreFailed)
 }
 
-// listing has the backups of one repository, oldest first.
+// listing has the backups of one repository, in the order of [preferCurrent].
 type listing struct {
 	backups    []*nodepb.RepositoryBackup
 	fromOrigin bool
@@ -62,12 +62,33 @@ func (s *Restorer) list(ctx context.Context, st *state.State, nodeID, name strin
 		}
 		if len(resp.GetBackups()) > 0 {
 			text.CleanMessage(resp)
-			return listing{resp.GetBackups(), fromOrigin}, nil
+			set, _ := state.BackupSet(st, name)
+			return listing{preferCurrent(resp.GetBackups(), set, state.VolumeCopies(st, name)), fromOrigin}, nil
 		}
 		errs = append(errs, err)
 	}
 	slices.Reverse(errs) // a user can repair only the schedule
 	return listing{}, cmp.Or(errs...)
+}
+
+// preferCurrent reorders a list that ends with the newest backup. If that backup is the last recorded one of a copy that
+// was given up, the current copy's backups move to the end. An unrecorded backup stays: it may be newer than the state.
+func preferCurrent(backups []*nodepb.RepositoryBackup, set *clusterpb.BackupSet, copies []*clusterpb.VolumeCopy) []*nodepb.RepositoryBackup {
+	hasNewest := func(series *clusterpb.BackupSeries) bool {
+		return series.GetStatus().GetLastSuccess().GetName() == backups[len(backups)-1].GetId()
+	}
+	if len(copies) != 1 || !slices.ContainsFunc(set.GetSeries(), hasNewest) {
+		return backups
+	}
+	var former, current []*nodepb.RepositoryBackup
+	for _, b := range backups {
+		if b.GetSeries() == state.BackupSeriesOf(set, copies[0]).GetId() {
+			current = append(current, b)
+		} else {
+			former = append(former, b)
+		}
+	}
+	return append(former, current...)
 }
 
 // catalog has the listings of the volumes that may be restored together, by name.

@@ -47,3 +47,25 @@ func TestAutomaticRestoreFailsWithoutOwnBackup(t *testing.T) {
 		}
 	}
 }
+
+func TestCurrentCopyIsPreferred(t *testing.T) {
+	set := &clusterpb.BackupSet{Series: []*clusterpb.BackupSeries{
+		{Id: "a", NodeId: "w1", Hostname: "w1"},
+		{Id: "b", NodeId: "w2", Hostname: "w2", Status: &clusterpb.BackupStatus{LastSuccess: &clusterpb.BackupAttempt{Name: "b2"}}},
+	}}
+	for ids, want := range map[string]string{
+		"a1 b1 b2": "a1",
+		"b1 b2":    "b2",
+		"a1 b2 b3": "b3", // the copy was chosen again after the cluster's backup
+		"a1 b2 c1": "c1", // the copy is newer than the cluster's backup
+	} {
+		var backups []*nodepb.RepositoryBackup
+		for backupID := range strings.FieldsSeq(ids) {
+			backups = append(backups, &nodepb.RepositoryBackup{Id: backupID, Series: backupID[:1]})
+		}
+		got := preferCurrent(backups, set, []*clusterpb.VolumeCopy{{NodeId: "w1", Hostname: "w1"}})
+		if len(got) != len(backups) || got[len(got)-1].GetId() != want {
+			t.Errorf("%s: got %v, want %s last", ids, got, want)
+		}
+	}
+}

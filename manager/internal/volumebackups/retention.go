@@ -5,6 +5,8 @@ import (
 	"slices"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/muster/muster/dispatcher/plan"
 	"github.com/muster/muster/proto/backup"
 	backuppb "github.com/muster/muster/proto/backup/v1"
@@ -19,13 +21,24 @@ type rule struct {
 	period  func(*nodepb.RepositoryBackup) string
 }
 
-// rules returns a source's retention rules. Without any, all backups are kept.
-func (inv *inventory) rules(s *source, latest *nodepb.RepositoryBackup) []rule {
+// rules returns a source's retention rules. Without any, all backups are kept. The default retention also keeps what the
+// rules of the group's other volumes keep, because a restore needs the whole capture.
+func (inv *inventory) rules(s *source, latest *nodepb.RepositoryBackup) (rules []rule) {
+	group := inv.on(s.node.GetId(), latest.GetGroup())
+	if proto.Equal(s.policy.GetRetention(), &clusterpb.BackupRetention{Last: destination(inv.st).GetKeep()}) {
+		for _, member := range group {
+			rules = append(rules, inv.ownRules(member, group)...)
+		}
+	}
+	return append(rules, inv.ownRules(s, group)...)
+}
+
+func (inv *inventory) ownRules(s *source, group []*source) []rule {
 	keep := s.policy.GetRetention()
 	rules := calendarRules(keep, destination(inv.st).GetTimeZone())
 	// The backups for another volume's shorter period must not shorten this volume's history.
 	differs := func(other *source) bool { return other.policy.GetBackupSchedule() != s.policy.GetBackupSchedule() }
-	if s.scheduled() && slices.ContainsFunc(inv.on(s.node.GetId(), latest.GetGroup()), differs) {
+	if s.scheduled() && slices.ContainsFunc(group, differs) {
 		rules = append(rules, rule{keep.GetLast(), func(b *nodepb.RepositoryBackup) string {
 			return backup.DueAfter(inv.schedule(s), b.GetAt().AsTime()).String()
 		}})

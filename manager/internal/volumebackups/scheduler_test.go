@@ -57,7 +57,21 @@ func TestGroupKeepsTheHistoryOfEachSchedule(t *testing.T) {
 		s.report("w1", "db", "wal=hourly")
 		s.pass(day + 5*time.Hour)
 		s.expectStored("db", "1/23 2/04 2/05")
-		s.expectStored("wal", "2/04 2/05")
+		s.expectStored("wal", "1/23 2/04 2/05")
+	})
+}
+
+func TestDefaultRetentionKeepsTheCapturesOfTheGroup(t *testing.T) {
+	inScene(t, func(s *scene) {
+		for name, keep := range map[string]string{"db": "4", "cache": "1"} {
+			s.propose(state.CreateVolume(&clusterpb.VolumeSpec{Name: name, Labels: map[string]string{"muster.backup.keep": keep}}, nil))
+		}
+		s.deploy("redis", "cache", "db", "wal")
+		s.report("w1", "cache", "db", "wal")
+		s.pass(4 * day)
+		s.expectStored("db", "2/00 3/00 4/00 5/00")
+		s.expectStored("wal", "2/00 3/00 4/00 5/00")
+		s.expectStored("cache", "5/00")
 	})
 }
 

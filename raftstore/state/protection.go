@@ -21,8 +21,11 @@ import (
 // VolumeProtections returns the effective policies by volume name. It omits the volumes to which no setting applies.
 // It scans all services, nodes and volumes.
 func VolumeProtections(s *State) map[string]*clusterpb.VolumeProtection {
-	specs, settings, conflicts := make(map[string]*clusterpb.VolumeSpec), make(map[string]map[string]string), make(map[string][]string)
 	mounts, cluster := mountSettings(s), s.Cluster().GetBackups().GetSpec()
+	if len(mounts) == 0 && !cluster.GetVolumes() && !hasVolumeSettings(s) {
+		return nil
+	}
+	specs, settings, conflicts := make(map[string]*clusterpb.VolumeSpec), make(map[string]map[string]string), make(map[string][]string)
 	for name, copies := range volumeSpecs(s) {
 		record, _ := s.Volume(name)
 		if record.GetRemoved() {
@@ -45,6 +48,23 @@ func VolumeProtections(s *State) map[string]*clusterpb.VolumeProtection {
 		all[name] = p
 	}
 	return all
+}
+
+// hasVolumeSettings reports whether any record or copy of a volume has a setting.
+func hasVolumeSettings(s *State) bool {
+	for v := range s.Volumes() {
+		if protection.Settings(v.GetSpec().GetLabels()) != nil {
+			return true
+		}
+	}
+	for n := range s.Nodes() {
+		for _, v := range n.GetVolumes() {
+			if protection.Settings(v.GetSpec().GetLabels()) != nil {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // VolumeProtection returns one entry of [VolumeProtections], or nil.

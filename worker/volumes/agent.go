@@ -120,6 +120,10 @@ func (a *Agent) ownPart(v *clusterpb.Volume) *clusterpb.Volume {
 	if own.GetStandby().GetSource() != a.nodeID {
 		own.Standby = nil
 	}
+	// A failover must not stop the containers of a third node, whose volume only has the same name.
+	if m := own.GetMove(); m.GetFailover() && m.GetSource() != a.nodeID && m.GetTarget() != a.nodeID {
+		m.Failover = false
+	}
 	return own
 }
 

@@ -71,17 +71,30 @@ func newStandbys(a *Agent) *standbys {
 
 func (k *standbys) path(name string) string { return filepath.Join(k.store.dir, standbyDir, name) }
 
-// order selects this node's orders. An order without a target keeps an existing standby, because this host may have just
-// joined again under a new ID.
+// applies reports whether a volume's order concerns this node. k.mu must be held.
+func (k *standbys) applies(v *clusterpb.Volume) bool {
+	switch o, last := v.GetStandby(), k.rounds[v.GetId()].Round; {
+	case o == nil:
+		return false
+	case k.orders == nil && last.GetOrderedAt().AsTime().After(o.GetCreatedAt().AsTime()):
+		return false // the orders on the node's disk are outdated
+	case o.GetTarget() == k.nodeID:
+		return true
+	default: // this host may have joined again under a new ID, so it keeps a standby that no other node can replace
+		return last != nil && (o.GetTarget() == "" || o.GetSourceAddr() == "")
+	}
+}
+
+// order selects this node's orders.
 func (k *standbys) order(list []*clusterpb.Volume) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	orders := make(map[string]*clusterpb.VolumeStandby)
 	for _, v := range list {
-		o := v.GetStandby()
-		if o == nil || o.GetTarget() != k.nodeID && (o.GetTarget() != "" || k.rounds[v.GetId()].Round == nil) {
+		if !k.applies(v) {
 			continue
 		}
+		o := v.GetStandby()
 		own := &clusterpb.VolumeStandby{CreatedAt: o.GetCreatedAt(), Source: o.GetSource(), Group: o.GetGroup(), Interval: o.GetInterval(), MaxPause: o.GetMaxPause()}
 		if o.GetTarget() == k.nodeID && !volume.Transferring(v.GetMove()) {
 			own.SourceAddr = o.GetSourceAddr()

@@ -3,6 +3,7 @@ package findings
 import (
 	"strings"
 
+	"github.com/muster/muster/manager/internal/standby"
 	"github.com/muster/muster/manager/why/judge"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	whypb "github.com/muster/muster/proto/why/v1"
@@ -11,10 +12,14 @@ import (
 
 // protectionFindings reports the volumes with a backup or standby setting that has no effect.
 func protectionFindings(st *state.State) (found []*clusterpb.Finding) {
+	all := standby.Conflicts(st)
 	for name, p := range state.VolumeProtections(st) {
-		if len(p.GetProblems()) > 0 {
+		all[name] = append(all[name], p.GetProblems()...)
+	}
+	for name, problems := range all {
+		if len(problems) > 0 {
 			subject := &clusterpb.FindingSubject{Kind: clusterpb.FindingSubject_KIND_VOLUME, Id: name, Name: name}
-			f := judge.NewFinding(subject, whypb.Cause_CAUSE_VOLUME_PROTECTION_UNUSABLE, strings.Join(p.GetProblems(), "; "))
+			f := judge.NewFinding(subject, whypb.Cause_CAUSE_VOLUME_PROTECTION_UNUSABLE, strings.Join(problems, "; "))
 			f.Remedy = strings.ReplaceAll(f.GetRemedy(), "VOLUME", name)
 			found = append(found, f)
 		}

@@ -39,6 +39,23 @@ func wantedOrders(s *state.State) map[string]*clusterpb.VolumeStandby {
 	return orders
 }
 
+// Conflicts describes, by name, the volumes whose standby is on another node than that of their group's first volume.
+// Their rounds succeed, but no node could run their tasks after a failover.
+func Conflicts(s *state.State) map[string][]string {
+	conflicts, first := make(map[string][]string), make(map[string]*clusterpb.Volume)
+	for v := range s.Volumes() {
+		order := v.GetStandby()
+		switch other := first[order.GetGroup()]; {
+		case order.GetTarget() == "":
+		case other == nil:
+			first[order.GetGroup()] = v
+		case other.GetStandby().GetTarget() != order.GetTarget():
+			conflicts[v.GetId()] = []string{"it can fail over only together with a volume whose standby is on another node: give the volumes of a task the same standby"}
+		}
+	}
+	return conflicts
+}
+
 func regroup(orders map[string]*clusterpb.VolumeStandby, from, to string) {
 	for _, order := range orders {
 		if order.GetGroup() == from {

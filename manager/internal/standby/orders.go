@@ -103,11 +103,13 @@ func nextOrder(s *state.State, name string, wanted *clusterpb.VolumeStandby, now
 		return nil
 	}
 	next := proto.CloneOf(wanted)
-	if _, exists := s.Node(old.GetTarget()); exists { // a mistyped or ambiguous hostname must not delete the standby
+	_, hasTarget := s.Node(old.GetTarget())
+	if hasTarget { // a mistyped or ambiguous hostname must not delete the standby
 		next.Target = cmp.Or(next.GetTarget(), old.GetTarget())
 	}
 	next.CreatedAt, next.Source, next.SourceAddr = old.GetCreatedAt(), cmp.Or(source.GetId(), old.GetSource()), ""
-	if m := v.GetMove(); old == nil || old.GetTarget() != "" && next.GetTarget() != "" && old.GetTarget() != next.GetTarget() {
+	// The order outlives a removed target, whose host may have joined again with the standby.
+	if m := v.GetMove(); old == nil || hasTarget && old.GetTarget() != next.GetTarget() {
 		next.CreatedAt = timestamppb.New(now)
 	} else if m.GetPhase() == volume.Done && m.GetTarget() == next.GetTarget() && m.GetStartedAt().AsTime().After(old.GetCreatedAt().AsTime()) {
 		next.CreatedAt = m.GetStartedAt() // the volume itself has arrived on the target, so the standby there is obsolete

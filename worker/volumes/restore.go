@@ -54,6 +54,9 @@ func (s BackupServer) RestoreVolumes(r *nodepb.RestoreVolumesRequest, stream nod
 		if s.Store.named(name).isRestoredBy(r.GetRestoreId()) {
 			continue
 		}
+		if err := s.checkNoContainer(name); err != nil {
+			return err
+		}
 		d, err := s.download(ctx, r, r.GetVolumes()[i], func(done, total int64) error {
 			return stream.Send(&nodepb.RestoreVolumesResponse{Progress: &nodepb.RepositoryProgress{Name: name, DoneBytes: done, TotalBytes: total}})
 		})
@@ -76,6 +79,21 @@ func (s BackupServer) RestoreVolumes(r *nodepb.RestoreVolumesRequest, stream nod
 		installed = append(installed, s.Store.named(name).report())
 	}
 	return stream.Send(&nodepb.RestoreVolumesResponse{Volumes: installed})
+}
+
+// checkNoContainer avoids a download that could not be installed, because managers stop only tasks.
+func (s BackupServer) checkNoContainer(name string) error {
+	s.Store.mu.Lock()
+	defer s.Store.mu.Unlock()
+	if running := s.Store.Users.runningContainers(name); len(running) > 0 {
+		return Server{Store: s.Store}.stopFirst(name, running)
+	}
+	return nil
+}
+
+// stopFirst returns the error for a restore of a volume that running containers mount.
+func (s Server) stopFirst(name string, containers []string) error {
+	return fmt.Errorf("stop the container first, or restore to a new volume with --to: %w", s.inUse(name, containers))
 }
 
 // restoredNames validates a request, and returns the names of its volumes.

@@ -104,6 +104,11 @@ func TestFailedRestoreChangesNoVolume(t *testing.T) {
 		"already has":     func(r *restoreRig) { r.request.Replace = false },
 		"listed twice":    func(r *restoreRig) { r.request.Volumes[1].Volume.Spec.Name = "db" },
 		"../x":            func(r *restoreRig) { r.request.Volumes[1].Volume.Spec.Name = "../x" },
+		"stop the container first": func(r *restoreRig) {
+			r.request.DownloadOnly = true
+			mounts := []*clusterpb.Mount{{Source: &clusterpb.Mount_Volume{Volume: named("db")}}}
+			r.Store.Users.ResumeContainer(&clusterpb.Task{Id: strings.Repeat("c", 64), Spec: &clusterpb.TaskSpec{Containers: []*clusterpb.ContainerSpec{{Mounts: mounts}}}})
+		},
 		"exceeds the volume's size limit": func(r *restoreRig) {
 			r.request.Volumes[1].Volume.Spec = limited("small").GetVolume()
 			r.request.Volumes[1].DiskBytes = 1 << 40

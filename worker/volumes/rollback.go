@@ -96,7 +96,7 @@ func (s Server) ifRestorable(r *nodepb.RestoreVolumeSnapshotRequest, f func() er
 		case len(r.GetTargets()) > 0 && exists(string(s.Store.named(name))):
 			return fmt.Errorf("the node already has a volume %s: %w", name, errdefs.ErrAlreadyExists)
 		case len(running) > 0:
-			return fmt.Errorf("stop the container first, or restore to a new volume with --to: %w", s.inUse(name, running))
+			return s.stopFirst(name, running)
 		case claimedByTasks(s.Store)[name]:
 			return fmt.Errorf("a task is using volume %s: restore the snapshot on a manager, which restarts the task: %w", name, errdefs.ErrFailedPrecondition)
 		}

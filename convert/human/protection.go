@@ -35,6 +35,11 @@ func VolumeStandby(v *controlpb.VolumeView, now time.Time) string {
 	if node == "" {
 		return ""
 	}
+	for _, h := range v.GetHolders() {
+		if s.GetRound() == nil && h.GetHostname() == node && volume.HasData(h.GetVolume()) && !volume.Superseded(v.GetVolume(), h.GetNodeId()) {
+			return "none (" + node + " has the volume)"
+		}
+	}
 	status := node + ", " + cmp.Or(Ago(s.GetRound().GetCapturedAt(), now), "no copy yet")
 	if s.GetStale() {
 		status += " (stale)"

@@ -41,7 +41,7 @@ func (s *Restorer) StartRestore(ctx context.Context, r *controlpb.StartRestoreRe
 	}
 	confirmed := func(context.Context, *state.State, *raftpb.Change) error {
 		if len(losses) > 0 && !r.GetForce() {
-			return precondition("%s: add --force to continue, or restore under a new name with --to", strings.Join(losses, "; "))
+			return precondition("if the backup is restored, %s: add --force to continue, or restore under a new name with --to", strings.Join(losses, "; "))
 		}
 		return nil
 	}

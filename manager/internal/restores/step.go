@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/muster/muster/internal/errtext"
 	"github.com/muster/muster/internal/wait"
 	volumeapi "github.com/muster/muster/manager/api/volume"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -47,7 +48,7 @@ func (s *Restorer) download(ctx context.Context, j job) *raftpb.Change {
 		for _, name := range j.names() {
 			l, err := s.list(ctx, st, j.record().GetNodeId(), name)
 			if err != nil {
-				return j.fail(err.Error())
+				return j.fail(errtext.Line(err))
 			}
 			c[name] = l
 		}
@@ -58,7 +59,7 @@ func (s *Restorer) download(ctx context.Context, j job) *raftpb.Change {
 		case err == nil:
 			return j.enter(volume.RestoreStopping, "")
 		case !interrupted(err) || try == maxInterruptions || !wait.Sleep(ctx, time.Second):
-			return j.fail(err.Error())
+			return j.fail(errtext.Line(err))
 		}
 	}
 }
@@ -73,7 +74,7 @@ func (s *Restorer) install(ctx context.Context, j job) *raftpb.Change {
 		installed, err = s.transfer(ctx, j)
 	}
 	if err != nil {
-		return j.fail(err.Error())
+		return j.fail(errtext.Line(err))
 	}
 	// The other copies can be superseded only when the state has the new ones.
 	for slices.ContainsFunc(installed, func(v *clusterpb.NodeVolume) bool {

@@ -23,7 +23,7 @@ func newBackupCommand(env *command.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:               "backup [OPTIONS] VOLUME",
 		Short:             "Back up a volume to a tar archive",
-		Long:              "Back up the contents of a volume to a tar archive, with owners, modes, extended attributes and links. Use --snapshot for a volume that is in use.",
+		Long:              "Back up the contents of a volume to a tar archive, with owners, modes, extended attributes and links. Use --snapshot for a volume that is in use. For scheduled backups, see \"muster volume backups\".",
 		Args:              command.ExactArgs(1),
 		ValidArgsFunction: command.Complete(env, 1, command.VolumeNames),
 		RunE: func(cmd *cobra.Command, args []string) error {

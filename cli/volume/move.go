@@ -25,13 +25,13 @@ func newMoveCommand(env *command.Env) *cobra.Command {
 		ValidArgsFunction: command.Complete(env, 0, command.VolumeNames),
 	}
 	r := &controlpb.MoveVolumesRequest{}
-	var cancel, detach, quiet, discard bool
+	var cancel, detach, quiet bool
 	fs := cmd.Flags()
 	flags.Var(fs, "to", "", "destination node", flags.Name, flags.Into(&r.Node))
 	flags.Default(flags.Var(fs, "max-downtime", "", "abort the move if tasks have been stopped for this long", flags.AtLeast(time.Second), flags.Into(&r.MaxDowntime)), volume.DefaultMaxDowntime.String())
 	flags.On(fs, &cancel, "cancel", "", "cancel the move that includes a volume")
 	flags.On(fs, &detach, "detach", "d", "do not wait for the move")
-	flags.On(fs, &discard, "discard-snapshots", "", "move volumes that have snapshots, which are deleted when the move completes")
+	flags.On(fs, &r.DiscardSnapshots, "discard-snapshots", "", "move volumes that have snapshots, which are deleted when the move completes")
 	flags.On(fs, &quiet, "quiet", "q", "suppress progress output")
 	command.CompleteFlagFrom(env, cmd, "to", command.NodeNames)
 	cmd.RunE = func(cmd *cobra.Command, names []string) error {
@@ -45,11 +45,6 @@ func newMoveCommand(env *command.Env) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		if !cancel && !discard {
-			if err := checkNoSnapshots(cmd.Context(), env, names); err != nil {
-				return err
-			}
-		}
 		if r.Names = names; cancel {
 			_, err = volumes.CancelVolumeMove(cmd.Context(), &controlpb.CancelVolumeMoveRequest{Name: names[0]})
 		} else {
@@ -61,15 +56,6 @@ func newMoveCommand(env *command.Env) *cobra.Command {
 		return err
 	}
 	return cmd
-}
-
-func checkNoSnapshots(ctx context.Context, env *command.Env, names []string) error {
-	for _, name := range names {
-		if list, _ := listSnapshots(ctx, env, name, ""); len(list) > 0 { // a move from an unreachable node fails anyway
-			return fmt.Errorf(`volume %s has snapshots, which do not move: save them with "muster volume backup --from-snapshot" if necessary, and add --discard-snapshots`, name)
-		}
-	}
-	return nil
 }
 
 func move(ctx context.Context, env *command.Env, volumes controlpb.VolumeServiceClient, r *controlpb.MoveVolumesRequest, detach, quiet bool) error {

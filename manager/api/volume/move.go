@@ -45,6 +45,11 @@ func (s *Server) MoveVolumes(ctx context.Context, r *controlpb.MoveVolumesReques
 			return nil, err
 		}
 	}
+	if !r.GetDiscardSnapshots() {
+		if err := s.checkNoSnapshots(ctx, names); err != nil {
+			return nil, err
+		}
+	}
 	return once.Write[*controlpb.MoveVolumesResponse]{
 		Decide: func(st *state.State) (*raftpb.Change, error) {
 			m, err := newMove(st, names, r.GetNode())
@@ -60,6 +65,20 @@ func (s *Server) MoveVolumes(ctx context.Context, r *controlpb.MoveVolumesReques
 			return &controlpb.MoveVolumesResponse{MoveId: v.GetMove().GetId()}, nil
 		},
 	}.Do(ctx, s.Store)
+}
+
+// checkNoSnapshots rejects a move that would delete snapshots. It ignores an unreachable source, whose move fails anyway.
+func (s *Server) checkNoSnapshots(ctx context.Context, names []string) error {
+	for _, name := range names {
+		source := state.SoleVolumeHolder(s.Store.State(), name)
+		if source == nil {
+			continue
+		}
+		if list, _ := s.snapshotsOn(ctx, source, name); len(list) > 0 {
+			return precondition(`volume %s has snapshots, which do not move: save them with "muster volume backup --from-snapshot" if necessary, and add --discard-snapshots`, name)
+		}
+	}
+	return nil
 }
 
 // move is a requested volume move.

@@ -837,9 +837,11 @@ type MoveVolumesRequest struct {
 	Node string `protobuf:"bytes,2,opt,name=node,proto3" json:"node,omitempty"`
 	// max_downtime is how long tasks may be stopped before the move is aborted. The minimum is 1 s and the
 	// default is 10 min.
-	MaxDowntime   *durationpb.Duration `protobuf:"bytes,3,opt,name=max_downtime,json=maxDowntime,proto3" json:"max_downtime,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	MaxDowntime *durationpb.Duration `protobuf:"bytes,3,opt,name=max_downtime,json=maxDowntime,proto3" json:"max_downtime,omitempty"`
+	// discard_snapshots allows moving volumes that have snapshots. They are deleted when the move completes.
+	DiscardSnapshots bool `protobuf:"varint,4,opt,name=discard_snapshots,json=discardSnapshots,proto3" json:"discard_snapshots,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *MoveVolumesRequest) Reset() {
@@ -891,6 +893,13 @@ func (x *MoveVolumesRequest) GetMaxDowntime() *durationpb.Duration {
 		return x.MaxDowntime
 	}
 	return nil
+}
+
+func (x *MoveVolumesRequest) GetDiscardSnapshots() bool {
+	if x != nil {
+		return x.DiscardSnapshots
+	}
+	return false
 }
 
 type MoveVolumesResponse struct {
@@ -1425,11 +1434,12 @@ const file_control_v1_volume_proto_rawDesc = "" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"F\n" +
 	"\x14UpdateVolumeResponse\x12.\n" +
-	"\x06volume\x18\x01 \x01(\v2\x16.control.v1.VolumeViewR\x06volume\"\x88\x01\n" +
+	"\x06volume\x18\x01 \x01(\v2\x16.control.v1.VolumeViewR\x06volume\"\xb5\x01\n" +
 	"\x12MoveVolumesRequest\x12\x1a\n" +
 	"\x05names\x18\x01 \x03(\tB\x04\xe0\xf3\x18\x01R\x05names\x12\x18\n" +
 	"\x04node\x18\x02 \x01(\tB\x04\xe0\xf3\x18\x01R\x04node\x12<\n" +
-	"\fmax_downtime\x18\x03 \x01(\v2\x19.google.protobuf.DurationR\vmaxDowntime\".\n" +
+	"\fmax_downtime\x18\x03 \x01(\v2\x19.google.protobuf.DurationR\vmaxDowntime\x12+\n" +
+	"\x11discard_snapshots\x18\x04 \x01(\bR\x10discardSnapshots\".\n" +
 	"\x13MoveVolumesResponse\x12\x17\n" +
 	"\amove_id\x18\x01 \x01(\tR\x06moveId\"3\n" +
 	"\x17CancelVolumeMoveRequest\x12\x18\n" +

@@ -66,10 +66,6 @@ func (s *Scope) filterObjects(response any) error {
 		keep(&r.Files, func(v *controlpb.FileView) bool { return f.canRead(f.fileView(v)) })
 	case interface{ GetFile() *controlpb.FileView }:
 		return s.check(access.ReadFile, f.fileView(r.GetFile()))
-	case *controlpb.PlanFailoverResponse:
-		return checkFailoverGroup(s, r.GetNames())
-	case interface{ GetVolume() *controlpb.VolumeView }:
-		return s.check(access.ReadVolume, f.volumeView(r.GetVolume()))
 	case *controlpb.ListNodesResponse:
 		for _, v := range r.GetNodes() {
 			f.nodeView(v)
@@ -92,13 +88,18 @@ func (s *Scope) filterObjects(response any) error {
 			return s.check(access.ReadService, serviceObject(svc))
 		}
 	case proto.Message:
-		filterVolumeLists(f, r)
+		return filterVolumes(s, r)
 	}
 	return nil
 }
 
-func filterVolumeLists(f filter, response proto.Message) {
+func filterVolumes(s *Scope, response proto.Message) error {
+	f := filter{s}
 	switch r := response.(type) {
+	case *controlpb.PlanFailoverResponse:
+		return checkFailoverGroup(s, r.GetNames())
+	case interface{ GetVolume() *controlpb.VolumeView }:
+		return s.check(access.ReadVolume, f.volumeView(r.GetVolume()))
 	case *controlpb.ListVolumesResponse:
 		keep(&r.Volumes, func(v *controlpb.VolumeView) bool { return f.canRead(f.volumeView(v)) })
 	case *nodepb.ListVolumeSnapshotsResponse:
@@ -108,6 +109,7 @@ func filterVolumeLists(f filter, response proto.Message) {
 	case *controlpb.ListRestoresResponse:
 		filterRestores(f, r)
 	}
+	return nil
 }
 
 func filterServices(f filter, r *controlpb.ListServicesResponse) {

@@ -100,10 +100,12 @@ func (s *Settings) set(key, value string) (err error) {
 // parseCommand follows a Dockerfile's RUN: a JSON array of strings is run directly, and any other text by a shell. An
 // empty value overrides an image's hook.
 func parseCommand(value string) (argv []string, err error) {
-	switch value = strings.TrimSpace(value); {
+	value = strings.TrimSpace(value)
+	isArray := strings.HasPrefix(value, "[") && json.Unmarshal([]byte(value), &argv) == nil
+	switch {
 	case value == "":
 		return nil, nil
-	case value[0] != '[' || json.Unmarshal([]byte(value), &argv) != nil:
+	case !isArray:
 		return []string{"/bin/sh", "-c", value}, nil
 	case len(argv) == 0 || argv[0] == "":
 		return nil, errors.New("the array must start with a program")

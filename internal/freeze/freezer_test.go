@@ -174,7 +174,7 @@ func TestKernelFreezers(t *testing.T) {
 			if _, err := os.Stat(root + "/cgroup.procs"); err != nil {
 				t.Skip("the host does not have this hierarchy")
 			}
-			dir, err := os.MkdirTemp(root, "muster-test-")
+			dir, err := os.MkdirTemp(root, "muster-test-") //nolint:usetesting // this creates a cgroup
 			must(t, err)
 			defer os.Remove(dir)
 			sleep := exec.Command("sleep", "600")

@@ -38,6 +38,7 @@ func (l lock) isStale() bool {
 // runLocking runs a command that locks the repository, and removes the stale locks if they block it. It does not use
 // "restic unlock", which sends SIGHUP to the PID in each lock. After a reboot, that PID may belong to any process.
 func (r *repository) runLocking(ctx context.Context, c command) error {
+	c.background = true // backups and maintenance take locks; restores do not
 	if err := r.run(ctx, c); !errdefs.IsAborted(err) {
 		return err
 	}

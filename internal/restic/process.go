@@ -39,6 +39,8 @@ type command struct {
 	stdout func(io.Reader) error
 	// privateCache selects an empty cache, which is removed afterwards.
 	privateCache bool
+	// background lowers the CPU priority.
+	background bool
 }
 
 // run runs restic until it exits, reports an error or stalls.
@@ -68,7 +70,7 @@ func (r *repository) run(ctx context.Context, c command) error {
 	cmd.WaitDelay = stall / 24
 	p := &process{cmd: cmd, abort: abort, stall: stall}
 	// The priority and Pdeathsig are tied to the thread that starts the process.
-	return thread.Disposable(func() error { return p.run(ctx, c.stdout) })
+	return thread.Disposable(func() error { return p.run(ctx, c) })
 }
 
 // inheritedEnv returns the daemon's settings for proxies and certificate authorities.
@@ -94,13 +96,15 @@ func (p *process) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-func (p *process) run(ctx context.Context, read func(io.Reader) error) error {
+func (p *process) run(ctx context.Context, c command) error {
 	stdout, errOut := p.cmd.StdoutPipe()
 	stderr, errErr := p.cmd.StderrPipe()
 	if err := cmp.Or(errOut, errErr); err != nil {
 		return err
 	}
-	_ = unix.Setpriority(unix.PRIO_PROCESS, 0, niceness) // fails only if the priority is already lower
+	if c.background {
+		_ = unix.Setpriority(unix.PRIO_PROCESS, 0, niceness) // fails only if the priority is already lower
+	}
 	if err := p.cmd.Start(); err != nil {
 		return fmt.Errorf("start restic: %w", err)
 	}
@@ -114,7 +118,7 @@ func (p *process) run(ctx context.Context, read func(io.Reader) error) error {
 	reading.Go(func() {
 		p.consume(stderr, func(r io.Reader) error { return report.read(r, p.stall/4) })
 	})
-	truncated := p.consume(stdout, read)
+	truncated := p.consume(stdout, c.stdout)
 	reading.Wait()
 	err := p.cmd.Wait()
 	switch cause := context.Cause(ctx); {

@@ -37,7 +37,7 @@ func (s *Server) BackupVolume(r *controlpb.BackupVolumeRequest, out controlpb.Vo
 	switch {
 	case r.GetSnapshot():
 		export.MaxPause = maxPause(st, r.GetName())
-	case r.GetFromSnapshot() != "": // an older node would ignore the field
+	case r.GetFromSnapshot() != "":
 		_, err = s.findSnapshot(out.Context(), n, r.GetName(), r.GetFromSnapshot())
 	case !r.GetLive():
 		err = checkIdle(st, r.GetName(), n, ", use --snapshot, or copy files that may be changing with --live")

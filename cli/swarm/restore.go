@@ -8,6 +8,7 @@ import (
 	"io"
 	"strings"
 
+	"github.com/containerd/errdefs"
 	"github.com/spf13/cobra"
 
 	"github.com/muster/muster/cli/backupfile"
@@ -125,7 +126,20 @@ func awaitData(ctx context.Context, env *command.Env, p *recoverypb.Preview, det
 	return nil
 }
 
+// restore repeats the request without the origin if the daemon rejects unknown fields. Such a daemon restores no volumes.
 func restore(ctx context.Context, client recoverypb.RecoveryServiceClient, archive []byte, opts *recoverypb.RestoreOptions) (*recoverypb.RestoreResponse, error) {
+	r, err := sendRestore(ctx, client, archive, opts)
+	if !errdefs.IsInvalidArgument(err) || !strings.Contains(err.Error(), "unknown to this version") {
+		return r, err
+	}
+	if opts.GetRemoveUnreachable() {
+		return nil, errors.New("the daemon does not support --remove-unreachable: upgrade it")
+	}
+	opts.Origin, opts.OriginKey = nil, nil
+	return sendRestore(ctx, client, archive, opts)
+}
+
+func sendRestore(ctx context.Context, client recoverypb.RecoveryServiceClient, archive []byte, opts *recoverypb.RestoreOptions) (*recoverypb.RestoreResponse, error) {
 	stream, err := client.Restore(ctx)
 	if err != nil {
 		return nil, err

@@ -63,17 +63,27 @@ func addLine(lines *[]string, line string) {
 // a volume is restored with.
 func (p *planner) lostVolumes(absent map[string]bool) map[string]string {
 	lost := make(map[string]string)
-	for v := range p.state.Volumes() {
-		if missing := volume.Missing(v); len(missing) > 0 { // their groups are no longer known
-			lost[v.GetId()] = "@" + missing[0].GetNodeId()
+	note := func(n *clusterpb.Node, names []string) {
+		groups := state.VolumeGroups(p.state, n)
+		for _, name := range names {
+			lost[name] = cmp.Or(strings.Join(groups[name], " "), name)
 		}
+	}
+	former, missing := make(map[string]*clusterpb.Node), make(map[string][]string) // by node ID
+	for v := range p.state.Volumes() {
+		if copies := volume.Missing(v); len(copies) > 0 {
+			nodeID := copies[0].GetNodeId()
+			n := cmp.Or(former[nodeID], &clusterpb.Node{Id: nodeID, Description: &clusterpb.NodeDescription{Hostname: copies[0].GetHostname()}})
+			n.Volumes = append(n.Volumes, &clusterpb.NodeVolume{Spec: v.GetSpec()})
+			former[nodeID], missing[nodeID] = n, append(missing[nodeID], v.GetId())
+		}
+	}
+	for nodeID, n := range former {
+		note(n, missing[nodeID])
 	}
 	for _, n := range p.nodesWhere(func(nodeID string) bool { return absent[nodeID] }) {
 		if names := state.DataOn(p.state, n); len(names) > 0 {
-			groups := state.VolumeGroups(p.state, n)
-			for _, name := range names {
-				lost[name] = cmp.Or(strings.Join(groups[name], " "), name)
-			}
+			note(n, names)
 		}
 	}
 	self := &clusterpb.Node{Volumes: p.Volumes}

@@ -70,12 +70,17 @@ func (o *restoreOperator) expectContent(node, want string, names ...string) {
 	}
 }
 
+func (o *restoreOperator) awaitTaskOn(service, node string) {
+	o.T().Helper()
+	o.Eventually(service+" to run on "+node, func() bool {
+		return slices.ContainsFunc(o.Serving(service), func(t *clusterpb.Task) bool { return t.GetNodeId() == o.Nodes[node].ID && lifecycle.Wanted(t) })
+	})
+}
+
 // expectDB waits until db runs on a node, and checks its volumes.
 func (o *restoreOperator) expectDB(node, want string) {
 	o.T().Helper()
-	o.Eventually("db to run on "+node, func() bool {
-		return slices.ContainsFunc(o.Serving("db"), func(t *clusterpb.Task) bool { return t.GetNodeId() == o.Nodes[node].ID && lifecycle.Wanted(t) })
-	})
+	o.awaitTaskOn("db", node)
 	o.expectContent(node, want, "data", "wal")
 }
 
@@ -179,6 +184,18 @@ func TestRemovedVolumeIsRestored(t *testing.T) {
 		o.retry("volume rm data wal")
 		o.do("volume backups restore --node w2 data")
 		o.expectContent("w2", "saved", "data", "wal")
+	})
+}
+
+func TestRestoreMentionsEarlierCopy(t *testing.T) {
+	withRestores(t, 1, func(o *restoreOperator) {
+		o.do("service rm db")
+		o.retry("volume rm data wal")
+		o.do("service create -q --name db --mount source=data,target=/d redis")
+		o.awaitBackups("data")
+		o.muster("volume backups restore data", 1, "earlier copy.*backups ls data")
+		o.muster("volume backups restore -f data", 0, "warning: .*earlier copy")
+		o.muster("volume backups restore -q --to copy data "+o.Repositories.Backups("/data")[0].GetId(), 0, "^copy\n$")
 	})
 }
 

@@ -77,6 +77,9 @@ func restoreBackup(ctx context.Context, env *command.Env, client controlpb.Resto
 	if err != nil {
 		return err
 	}
+	for _, note := range resp.GetLosses() {
+		env.Warn(command.Printable(note))
+	}
 	if !detach && len(resp.GetVolumes()) > 0 {
 		if err := restorewatch.Follow(ctx, env, resp.GetVolumes()[0].GetRestore().GetId(), quiet); err != nil {
 			return err

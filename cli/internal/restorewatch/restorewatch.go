@@ -41,7 +41,7 @@ func Follow(ctx context.Context, env *command.Env, restoreID string, quiet bool)
 	if quiet {
 		p.out = io.Discard
 	}
-	for delays, active := wait.Exact(50*time.Millisecond, 500*time.Millisecond), time.Now(); ; wait.Sleep(ctx, delays.Next()) {
+	for start, active := time.Now(), time.Now(); ; wait.Sleep(ctx, pollDelay(time.Since(start))) {
 		r, err := client.ListRestores(ctx, &controlpb.ListRestoresRequest{})
 		if err != nil {
 			if restoreID != "" || len(p.last) > 0 {
@@ -65,6 +65,11 @@ func Follow(ctx context.Context, env *command.Env, restoreID string, quiet bool)
 			return outcome(views)
 		}
 	}
+}
+
+// pollDelay grows with the duration of a restore, so that polling adds about 1% to it.
+func pollDelay(elapsed time.Duration) time.Duration {
+	return min(max(elapsed/50, 50*time.Millisecond), 500*time.Millisecond)
 }
 
 func isAdvancing(v *controlpb.RestoreView) bool {

@@ -125,6 +125,16 @@ func (c catalog) newest(name string) (map[string]*nodepb.RepositoryBackup, error
 	return nil, err
 }
 
+// otherCopies returns a note if a volume has backups of several copies. After a volume was removed and created again,
+// the newest backup is that of the new copy, which may be empty.
+func (c catalog) otherCopies(name string) []string {
+	backups := c[name].backups
+	if !slices.ContainsFunc(backups, func(b *nodepb.RepositoryBackup) bool { return b.GetSeries() != backups[0].GetSeries() }) {
+		return nil
+	}
+	return []string{fmt.Sprintf(`the backups of an earlier copy of volume %s are not used (to use one, specify its ID from "muster volume backups ls %[1]s")`, name)}
+}
+
 // assign sets the backup of a restore.
 func (l listing) assign(r *clusterpb.VolumeRestore, b *nodepb.RepositoryBackup) {
 	r.BackupId, r.CapturedAt, r.DiskBytes, r.FromOrigin = b.GetId(), b.GetAt(), b.GetDiskBytes(), l.fromOrigin

@@ -30,6 +30,8 @@ import (
 const (
 	// pollPeriod is the interval at which a restore in progress is compared with the nodes and tasks.
 	pollPeriod = 200 * time.Millisecond
+	// reportPeriod is the interval at which the state is checked for a node's report of the installed volumes.
+	reportPeriod = 10 * time.Millisecond
 	// retryMin and retryMax limit the delay before an automatic restore is repeated.
 	retryMin, retryMax = 5 * time.Second, 2 * time.Minute
 	// maxDownloads limits the concurrent downloads of volumes, each of which runs restic on a node.

@@ -25,7 +25,7 @@ import (
 
 // StartRestore selects the backup and the node, and records the restore.
 func (s *Restorer) StartRestore(ctx context.Context, r *controlpb.StartRestoreRequest) (*controlpb.StartRestoreResponse, error) {
-	var losses []string
+	var losses, notes []string
 	restoreID := id.New()
 	load := sync.OnceValues(func() (catalog, error) { return s.catalogFor(ctx, s.cfg.Store.State(), r) })
 	decide := func(st *state.State) (change *raftpb.Change, err error) {
@@ -37,6 +37,10 @@ func (s *Restorer) StartRestore(ctx context.Context, r *controlpb.StartRestoreRe
 			return nil, err
 		}
 		change, losses, err = planRequest(st, r, c, restoreID, time.Now())
+		notes = c.otherCopies(r.GetName())
+		if len(losses) > 0 {
+			losses = append(losses, notes...)
+		}
 		return change, err
 	}
 	confirmed := func(context.Context, *state.State, *raftpb.Change) error {
@@ -46,7 +50,7 @@ func (s *Restorer) StartRestore(ctx context.Context, r *controlpb.StartRestoreRe
 		return nil
 	}
 	answer := func(st *state.State, _ string) (*controlpb.StartRestoreResponse, error) {
-		resp := &controlpb.StartRestoreResponse{}
+		resp := &controlpb.StartRestoreResponse{Losses: notes}
 		if r.GetDryRun() {
 			resp.Losses = losses
 		}

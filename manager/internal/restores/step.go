@@ -81,7 +81,7 @@ func (s *Restorer) install(ctx context.Context, j job) *raftpb.Change {
 		n, _ := s.cfg.Store.State().Node(j.record().GetNodeId())
 		return !proto.Equal(volume.On(n, v.GetSpec().GetName()).GetCreatedAt(), v.GetCreatedAt())
 	}) {
-		if !wait.Sleep(ctx, pollPeriod) {
+		if !wait.Sleep(ctx, reportPeriod) {
 			return nil
 		}
 	}

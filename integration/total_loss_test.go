@@ -153,3 +153,57 @@ func TestTotalLossRetriesAcrossRestarts(t *testing.T) {
 		o.expectDB("i1", "saved")
 	})
 }
+
+func TestTotalLossStartsNothingEmpty(t *testing.T) {
+	for _, args := range []string{"cluster.age", "--remove-unreachable cluster.age"} {
+		t.Run(args, func(t *testing.T) {
+			withRestores(t, 1, func(o *restoreOperator) {
+				o.do("volume create --label muster.backup=off scratch",
+					"service create -q --name agent --mode global --mount source=each,target=/d redis",
+					"service create -q --name writers --replicas 2 --mount source=scratch,target=/d redis",
+					"service create -q --name readers --replicas 2 --mount source=scratch,target=/d,readonly nginx")
+				o.awaitBackups("each")
+				o.do("swarm backup -R key.pub cluster.age")
+				o.loseAll()
+				o.restoreCluster(args, 0, "")
+				o.expectBlocked("agent", "choose --empty each")
+				o.expectBlocked("writers", "choose --empty scratch")
+				o.expectBlocked("readers", "choose --empty scratch")
+				o.muster("volume choose --empty scratch", 0, "")
+				o.muster("volume backups restore -f --node i1 each "+o.Repositories.Backups("/each")[0].GetId(), 0, "")
+				for _, service := range []string{"agent", "writers", "readers"} {
+					o.awaitTaskOn(service, "i1")
+				}
+			})
+		})
+	}
+}
+
+func TestSurvivingCopyReleasesServices(t *testing.T) {
+	withRestores(t, 1, func(o *restoreOperator) {
+		o.do("service create -q --name agent --mode global --mount source=each,target=/d redis")
+		o.awaitBackups("each")
+		o.do("swarm backup -R key.pub cluster.age")
+		o.PowerOff(o.Nodes["m1"])
+		o.PowerOff(o.Nodes["w2"])
+		o.restoreCluster("cluster.age", 0, "")
+		o.awaitTaskOn("agent", "i1")
+	})
+}
+
+func TestTotalLossGroupsVolumesOfRemovedNode(t *testing.T) {
+	withRestores(t, 1, func(o *restoreOperator) {
+		o.do("service create -q --name cache --constraint node.hostname==w1 --mount source=other,target=/d redis")
+		o.awaitBackups("other")
+		o.PowerOff(o.Nodes["w1"])
+		o.do("node rm --force w1", "swarm backup -R key.pub cluster.age")
+		o.PowerOff(o.Nodes["m1"])
+		o.PowerOff(o.Nodes["w2"])
+		o.restoreCluster("--remove-unreachable cluster.age", 0, "no node can take volume other:")
+		o.expectDB("i1", "saved")
+		data, _ := o.State().Volume("data")
+		if wal, _ := o.State().Volume("wal"); wal.GetRestore().GetId() != data.GetRestore().GetId() {
+			o.T().Error("data and wal were restored separately")
+		}
+	})
+}

@@ -1,6 +1,7 @@
 package scheduler
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -32,7 +33,7 @@ func (c *cluster) home(t *clusterpb.Task) (at *host, cause string) {
 			return nil, cause
 		}
 		if !c.follows(t, name) && !volume.Moving(v.GetMove()) {
-			if cause := c.onlyCopyMissing(t, node, v); cause != "" {
+			if cause := cmp.Or(c.onlyCopyMissing(t, node, v), c.lostWithCluster(name)); cause != "" {
 				return nil, cause
 			}
 			continue

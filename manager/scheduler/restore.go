@@ -12,13 +12,18 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/lifecycle"
 	"github.com/muster/muster/proto/pod"
+	"github.com/muster/muster/proto/role"
 	"github.com/muster/muster/proto/spec"
 	"github.com/muster/muster/proto/volume"
 	"github.com/muster/muster/raftstore/state"
 )
 
-// maxNamedObjections limits how many nodes the result of PlaceVolumes names.
-const maxNamedObjections = 3
+const (
+	// maxNamedObjections limits how many nodes the result of PlaceVolumes names.
+	maxNamedObjections = 3
+	// staleStatusPeriod is how long a restored state may show a lost node as connected.
+	staleStatusPeriod = time.Minute
+)
 
 // PlaceVolumes returns the candidates that could run the tasks of the volumes if the volumes were restored there, best
 // node first. If there is none, it returns the reasons.
@@ -142,6 +147,37 @@ func (c *cluster) reachableHome(name string) *host {
 		return c.byID[n.GetId()]
 	}
 	return nil
+}
+
+// lostWithCluster returns the reason why no task may create a volume after the restore of the cluster, or "". Tasks
+// wait while none of the volume's copies has returned.
+func (c *cluster) lostWithCluster(name string) string {
+	s := c.uses.state
+	r := s.Cluster().GetRecovery()
+	survivedAsManager := func(h *host) bool {
+		return h.node.GetRole() == role.Manager && h.node.GetCreatedAt().AsTime().Before(r.GetAt().AsTime())
+	}
+	if r == nil || !state.RecordsCopies(s) || slices.ContainsFunc(c.hosts, survivedAsManager) {
+		return ""
+	}
+	copies := state.VolumeCopies(s, name)
+	if len(copies) == 0 || slices.ContainsFunc(copies, func(cp *clusterpb.VolumeCopy) bool { return !absentSince(s, r, cp) }) {
+		return ""
+	}
+	return fmt.Sprintf(`no node has had its volume %s since the cluster was restored: bring back node %s, restore the volume, `+
+		`or give up the data with "muster volume choose --empty %[1]s"`, name, copies[0].GetHostname())
+}
+
+// absentSince reports whether a copy has data from before a recovery, and has not returned.
+func absentSince(s *state.State, r *clusterpb.Recovery, cp *clusterpb.VolumeCopy) bool {
+	at := r.GetAt().AsTime()
+	switch n, _ := s.Node(cp.GetNodeId()); {
+	case cp.GetMissing():
+		return cp.GetUsedAt().AsTime().Before(at)
+	case cp.GetUsedAt().AsTime().Equal(volume.NeverWritten()), lifecycle.Connected(n) && s.Time.Sub(at) > staleStatusPeriod:
+		return false
+	}
+	return slices.ContainsFunc(r.GetPending(), func(n *clusterpb.FormerNode) bool { return n.GetId() == cp.GetNodeId() })
 }
 
 // awaitedImage returns the reason why a task waits for the restore of an image, or "". The task would otherwise fail,

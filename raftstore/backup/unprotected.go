@@ -51,27 +51,11 @@ func unprotectedVolumes(s *state.State) (items []*backuppb.UnprotectedItem) {
 	users, policies := s.VolumeUsers(), state.VolumeProtections(s)
 	for _, name := range slices.Sorted(maps.Keys(specs)) {
 		record, _ := s.Volume(name)
-		if reason := volumeGap(specs[name], groupPolicy(s, policies, name), state.VolumeBackupStatus(s, name)); reason != "" && !record.GetRemoved() {
+		if reason := volumeGap(specs[name], policies[name], state.VolumeBackupStatus(s, name)); reason != "" && !record.GetRemoved() {
 			items = append(items, &backuppb.UnprotectedItem{Kind: "volume", Name: name, Services: users[name], Reason: reason})
 		}
 	}
 	return items
-}
-
-// groupPolicy returns the policy under which a volume is backed up, which may be that of another volume of its group.
-func groupPolicy(s *state.State, policies map[string]*clusterpb.VolumeProtection, name string) *clusterpb.VolumeProtection {
-	own := policies[name]
-	if _, recorded := state.BackupSet(s, name); !recorded || own.GetBackupOff() || own.GetBackupSchedule() != "" {
-		return own
-	}
-	for _, n := range state.VolumeHolders(s, name) {
-		for _, other := range state.VolumeGroups(s, n)[name] {
-			if policies[other].GetBackupSchedule() != "" {
-				return policies[other]
-			}
-		}
-	}
-	return own
 }
 
 // volumeGap returns the reason why a volume's data is unprotected, or "".

@@ -1,7 +1,6 @@
 package volumebackups
 
 import (
-	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -98,16 +97,9 @@ func (inv *inventory) add(name string) {
 			inv.groups[s.node.GetId()] = state.VolumeGroups(inv.st, s.node)
 		}
 		for _, other := range inv.groups[s.node.GetId()][name] {
-			policy := inv.policies[other]
-			if other == name || policy.GetBackupOff() {
-				continue
-			}
-			inv.add(other)
-			s.group = append(s.group, other)
-			if !s.scheduled() && !s.policy.GetBackupOff() && policy.GetBackupSchedule() != "" {
-				s.policy = &clusterpb.VolumeProtection{
-					BackupSchedule: policy.GetBackupSchedule(), Retention: cmp.Or(s.policy.GetRetention(), policy.GetRetention()), MaxPause: s.policy.GetMaxPause(),
-				}
+			if other != name && !inv.policies[other].GetBackupOff() {
+				inv.add(other)
+				s.group = append(s.group, other)
 			}
 		}
 		slices.Sort(s.group)

@@ -160,6 +160,46 @@ func TestVolumeBackupFindings(t *testing.T) {
 	})
 }
 
+func TestVolumeBackupAfterDamage(t *testing.T) {
+	withBackups(t, 1, func(o backupOperator) {
+		o.createDB()
+		o.schedule("--volumes", "a")
+		o.Repositories.Damage("/data")
+		o.expect("volume backups check data", 1, "damaged")
+		o.expect("volume backups create data", 1, "may not be restorable.*move it away.*damaged")
+		o.Repositories.Remove("/data")
+		o.do("volume backups create data")
+		o.awaitFindings("")
+	})
+}
+
+func TestVolumeBackupToVanishedDestination(t *testing.T) {
+	withRestores(t, 1, func(o *restoreOperator) {
+		dir := filepath.Join(o.WorkDir, "bucket")
+		o.must(os.RemoveAll(dir))
+		o.Repositories.Remove("")
+		o.muster("volume backups check data", 1, "does not exist")
+		o.muster("volume backups create data", 1, "volume data: the earlier backups are missing.*schedule set")
+		if _, err := os.Stat(dir); err == nil {
+			o.T().Error("the destination was created again")
+		}
+		o.do("swarm backup schedule set --volumes -R key.pub "+dir, "volume backups restore -f data")
+		o.expectDB("w1", "saved")
+	})
+}
+
+func TestUnreadableVolumeBackupIsNotSkipped(t *testing.T) {
+	withRestores(t, 1, func(o *restoreOperator) {
+		first := o.Repositories.Backups("/data")[0].GetId()
+		o.fill("w1", "second", "data", "wal")
+		o.do("volume backups create data")
+		o.Repositories.DamageNewest("/wal")
+		o.muster("volume backups restore -f data", 1, "of volume wal is damaged, and may be the newest")
+		o.do("volume backups restore -f data " + first)
+		o.expectDB("w1", "saved")
+	})
+}
+
 func TestVolumeBackupsFollowScheduleChanges(t *testing.T) {
 	withBackups(t, 1, func(o backupOperator) {
 		o.createDB()

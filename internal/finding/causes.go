@@ -180,8 +180,8 @@ var causes = map[whypb.Cause]Explanation{
 		"Store a backup, and follow its progress: muster volume backups create VOLUME",
 	}},
 	whypb.Cause_CAUSE_BACKUP_CHECK_FAILED: {"backup check failed", broken, []string{
-		"Repair a damaged repository with restic, or move it away and store a new backup. For its location: muster volume backups key VOLUME",
-		"Then repeat the check: muster volume backups check VOLUME",
+		"Repair a damaged repository with restic, or move it away. For its location: muster volume backups key VOLUME",
+		"Then store a backup, which repeats the check: muster volume backups create VOLUME",
 	}},
 	whypb.Cause_CAUSE_BACKUP_CLEANUP_FAILED: {"backup cleanup failed", broken, []string{
 		"The leader keeps trying. Check that all nodes can read and delete at the destination: muster swarm backup schedule show",

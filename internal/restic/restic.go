@@ -31,7 +31,8 @@ type Engine interface {
 	Backup(ctx context.Context, r *nodepb.Repository, dir string, description *nodepb.RepositoryBackup, progress Progress) (*nodepb.RepositoryBackup, error)
 	// Restore recreates the directory of a backup inside parent. It does not sync the files, or remove them on failure.
 	Restore(ctx context.Context, r *nodepb.Repository, id, parent string, progress Progress) error
-	// List returns the complete backups, oldest first. A repository that was never initialized has none.
+	// List returns the [Unreadable] backups, and then the complete ones, oldest first. A repository that was never
+	// initialized has none.
 	List(ctx context.Context, r *nodepb.Repository) ([]*nodepb.RepositoryBackup, error)
 	// Prune deletes the given backups and the incomplete ones, and then the data that no backup uses.
 	Prune(ctx context.Context, r *nodepb.Repository, ids []string) error
@@ -157,7 +158,9 @@ func (p *Program) List(ctx context.Context, r *nodepb.Repository) (backups []*no
 	err = p.read(r, func(repo *repository) error {
 		all, err := repo.snapshots(ctx)
 		for _, s := range all {
-			if s.isComplete() {
+			if s.unreadable {
+				backups = append(backups, &nodepb.RepositoryBackup{Id: s.ID})
+			} else if s.isComplete() {
 				backups = append(backups, s.backup())
 			}
 		}
@@ -168,6 +171,9 @@ func (p *Program) List(ctx context.Context, r *nodepb.Repository) (backups []*no
 	}
 	return backups, err
 }
+
+// Unreadable reports whether a listed backup is damaged so that only its ID is known.
+func Unreadable(b *nodepb.RepositoryBackup) bool { return b.GetAt() == nil }
 
 // Prune implements Engine.
 func (p *Program) Prune(ctx context.Context, r *nodepb.Repository, ids []string) error {

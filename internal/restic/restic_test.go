@@ -91,6 +91,14 @@ func TestListOmitsIncompleteAndForeignSnapshots(t *testing.T) {
 	}
 }
 
+func TestListReportsUnreadableSnapshots(t *testing.T) {
+	f := withScript(t, `rm "${2#--repo=}"/snapshots/*1; echo '[{"id":"whole","time":"2026-01-01T00:00:00Z","tags":["contents=0/0/0"]}]'`)
+	f.sh(`cd "$REPO/snapshots"; touch $(printf '%064d ' 0 1)`) // the second is pruned during the listing
+	if got, err := f.List(t.Context(), f.repo); err != nil || len(got) != 2 || !Unreadable(got[0]) || Unreadable(got[1]) {
+		t.Errorf("listed %v, %v", got, err)
+	}
+}
+
 func TestUnreadableRepositoryIsNotEmpty(t *testing.T) {
 	for want, script := range map[string]string{
 		"none of its backups": `echo []`, "timeout": `echo 'could not load snapshots: timeout' >&2; echo []`, "incomplete": `echo [`,

@@ -88,9 +88,11 @@ type snapshot struct {
 	Summary  summary   `json:"summary"`
 	// Original is set if a user has derived the snapshot from another one, for example with "restic rewrite".
 	Original string `json:"original"`
+	// unreadable is true if only the ID is known.
+	unreadable bool
 }
 
-// snapshots returns the readable snapshots, oldest first. One damaged snapshot must not block the restore of another.
+// snapshots returns the snapshots, oldest first. One damaged snapshot must not block the restore of another.
 func (r *repository) snapshots(ctx context.Context) (all []snapshot, err error) {
 	if err := r.probe(ctx); err != nil {
 		return nil, err
@@ -106,8 +108,20 @@ func (r *repository) snapshots(ctx context.Context) (all []snapshot, err error) 
 	if err != nil {
 		return nil, err
 	}
-	isSnapshot := func(name string) bool { return fileID.MatchString(filepath.Base(name)) }
-	if len(all) == 0 && slices.ContainsFunc(names, isSnapshot) {
+	remaining, err := r.list(ctx, snapshotsDir) // a concurrent prune is not damage
+	if err != nil {
+		return nil, err
+	}
+	readable := make(map[string]bool)
+	for _, s := range all {
+		readable[s.ID] = true
+	}
+	for _, name := range names {
+		if id := filepath.Base(name); !readable[id] && fileID.MatchString(id) && slices.Contains(remaining, name) {
+			all = append(all, snapshot{ID: id, unreadable: true})
+		}
+	}
+	if len(readable) == 0 && len(all) > 0 {
 		return nil, fmt.Errorf("it is damaged: none of its backups can be read: %w", errdefs.ErrDataLoss)
 	}
 	slices.SortStableFunc(all, func(a, b snapshot) int { return a.Time.Compare(b.Time) })

@@ -3,6 +3,7 @@ package backups
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -22,6 +23,8 @@ const (
 type destination interface {
 	// list returns the files whose names start with prefix.
 	list(ctx context.Context, prefix string) ([]file, error)
+	// has reports whether a file exists. The name may contain slashes.
+	has(ctx context.Context, name string) (bool, error)
 	// put stores a file atomically.
 	put(ctx context.Context, name string, data []byte) error
 	// remove deletes a file if it exists.
@@ -67,6 +70,13 @@ func (b bucket) list(ctx context.Context, prefix string) (files []file, err erro
 		}
 	}
 	return files, err
+}
+
+func (b bucket) has(ctx context.Context, name string) (bool, error) {
+	ctx, cancel := withTimeout(ctx, "the server", 0)
+	defer cancel()
+	objects, err := b.s3.List(ctx, b.prefix+name)
+	return slices.ContainsFunc(objects, func(o s3.Object) bool { return o.Key == b.prefix+name }), err
 }
 
 func (b bucket) put(ctx context.Context, name string, data []byte) error {

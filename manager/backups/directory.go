@@ -38,6 +38,14 @@ func (d directory) list(ctx context.Context, prefix string) ([]file, error) {
 	return files, nil
 }
 
+func (d directory) has(ctx context.Context, name string) (bool, error) {
+	err := d.directoryQueue.run(ctx, d.path, 0, func() error {
+		_, err := os.Stat(filepath.Join(d.path, name))
+		return err
+	})
+	return err == nil, unlessMissing(err)
+}
+
 func (d directory) put(ctx context.Context, name string, data []byte) error {
 	return d.directoryQueue.run(ctx, d.path, len(data), func() error {
 		if err := os.MkdirAll(filepath.Join(d.path, filepath.Dir(name)), 0o700); err != nil {

@@ -59,3 +59,16 @@ func (s *Scheduler) PutEncrypted(ctx context.Context, st *state.State, name, con
 	}
 	return nil
 }
+
+// Has reports whether the destination has a file. The name may contain slashes.
+func (s *Scheduler) Has(ctx context.Context, st *state.State, name string) (found bool, _ error) {
+	defer s.web.CloseIdleConnections()
+	to, err := s.destinationOf(st)
+	if err == nil {
+		found, err = to.has(ctx, name)
+	}
+	if err != nil {
+		return false, s.destinationError(ctx, st, err)
+	}
+	return found, nil
+}

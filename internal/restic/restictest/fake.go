@@ -65,6 +65,21 @@ func (f *Fake) Damage(suffix string) {
 	f.each(suffix, func(r *repository) { r.damaged = true })
 }
 
+// DamageNewest makes the last backup unreadable in the repositories whose locations end with suffix.
+func (f *Fake) DamageNewest(suffix string) {
+	f.each(suffix, func(r *repository) {
+		last := len(r.backups) - 1
+		r.backups = slices.Insert(r.backups[:last], 0, backup{RepositoryBackup: &nodepb.RepositoryBackup{Id: r.backups[last].GetId()}})
+	})
+}
+
+// Remove deletes the repositories whose locations end with suffix.
+func (f *Fake) Remove(suffix string) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.repositories = slices.DeleteFunc(f.repositories, func(r *repository) bool { return strings.HasSuffix(r.location, suffix) })
+}
+
 // Backups returns the backups in the repositories whose locations end with suffix.
 func (f *Fake) Backups(suffix string) (list []*nodepb.RepositoryBackup) {
 	f.each(suffix, func(r *repository) { list = append(list, r.list()...) })

@@ -4,10 +4,12 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/containerd/errdefs"
 
+	"github.com/muster/muster/internal/restic"
 	"github.com/muster/muster/internal/text"
 	"github.com/muster/muster/manager/internal/repository"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -41,6 +43,8 @@ func needsOrigin(v *clusterpb.Volume) bool {
 type listing struct {
 	backups    []*nodepb.RepositoryBackup
 	fromOrigin bool
+	// unreadable is the ID of a damaged backup of unknown age, if there is one.
+	unreadable string
 }
 
 // list reads a repository on a node. Data that the restore of the cluster has left behind is read from the origin, unless
@@ -63,7 +67,12 @@ func (s *Restorer) list(ctx context.Context, st *state.State, nodeID, name strin
 		if len(resp.GetBackups()) > 0 {
 			text.CleanMessage(resp)
 			set, _ := state.BackupSet(st, name)
-			return listing{preferCurrent(resp.GetBackups(), set, state.VolumeCopies(st, name)), fromOrigin}, nil
+			l := listing{fromOrigin: fromOrigin}
+			if first := resp.GetBackups()[0]; restic.Unreadable(first) {
+				l.unreadable = first.GetId()
+			}
+			l.backups = preferCurrent(slices.DeleteFunc(resp.GetBackups(), restic.Unreadable), set, state.VolumeCopies(st, name))
+			return l, nil
 		}
 		errs = append(errs, err)
 	}
@@ -77,7 +86,7 @@ func preferCurrent(backups []*nodepb.RepositoryBackup, set *clusterpb.BackupSet,
 	hasNewest := func(series *clusterpb.BackupSeries) bool {
 		return series.GetStatus().GetLastSuccess().GetName() == backups[len(backups)-1].GetId()
 	}
-	if len(copies) != 1 || !slices.ContainsFunc(set.GetSeries(), hasNewest) {
+	if len(backups) == 0 || len(copies) != 1 || !slices.ContainsFunc(set.GetSeries(), hasNewest) {
 		return backups
 	}
 	var former, current []*nodepb.RepositoryBackup
@@ -93,6 +102,17 @@ func preferCurrent(backups []*nodepb.RepositoryBackup, set *clusterpb.BackupSet,
 
 // catalog has the listings of the volumes that may be restored together, by name.
 type catalog map[string]listing
+
+// checkReadable returns an error if damage hides which backup is the newest.
+func (c catalog) checkReadable() error {
+	for _, name := range slices.Sorted(maps.Keys(c)) {
+		if damaged := c[name].unreadable; damaged != "" {
+			return precondition(`backup %.8s of volume %s is damaged, and may be the newest: `+
+				`select one from "muster volume backups ls %[2]s", and run "muster volume backups restore %[2]s BACKUP"`, damaged, name)
+		}
+	}
+	return nil
+}
 
 // capture returns the backups that were captured together with backup b of a volume, by name, including b. If a volume
 // of the catalog lacks its part of the capture, the name of that volume is returned instead.
@@ -142,6 +162,9 @@ func (l listing) assign(r *clusterpb.VolumeRestore, b *nodepb.RepositoryBackup) 
 
 // selectBackups returns the change that gives each volume of an automatic restore its backup.
 func (j job) selectBackups(st *state.State, c catalog) *raftpb.Change {
+	if err := c.checkReadable(); err != nil {
+		return j.fail(err.Error())
+	}
 	selected := make(map[string]*nodepb.RepositoryBackup)
 	for _, v := range j {
 		name := v.GetId()

@@ -48,6 +48,14 @@ func TestAutomaticRestoreFailsWithoutOwnBackup(t *testing.T) {
 	}
 }
 
+func TestAutomaticRestoreSkipsNoUnreadableBackup(t *testing.T) {
+	v := &clusterpb.Volume{Id: "data", Restore: &clusterpb.VolumeRestore{Automatic: true, Phase: volume.RestoreDownloading}}
+	change := job{v}.selectBackups(storetest.State(t), catalog{"data": {backups: captures("a").backups, unreadable: "b"}})
+	if to := change.GetPutVolumeRestores().GetItems()[0].GetTo(); !strings.Contains(to.GetErr(), "backup b of volume data is damaged") {
+		t.Errorf("got %v, want an error", to)
+	}
+}
+
 func TestCurrentCopyIsPreferred(t *testing.T) {
 	set := &clusterpb.BackupSet{Series: []*clusterpb.BackupSeries{
 		{Id: "a", NodeId: "w1", Hostname: "w1"},

@@ -47,6 +47,9 @@ func isPlaceholder(v *clusterpb.Volume) bool {
 
 // planRequest returns the change that starts a user's restore, and describes the data that the restore gives up.
 func planRequest(st *state.State, r *controlpb.StartRestoreRequest, c catalog, restoreID string, now time.Time) (_ *raftpb.Change, losses []string, _ error) {
+	if err := c.checkReadable(); err != nil && r.GetBackup() == "" {
+		return nil, nil, err
+	}
 	set, err := c.newest(r.GetName())
 	if err != nil {
 		return nil, nil, err

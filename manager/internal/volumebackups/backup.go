@@ -54,7 +54,7 @@ func (s *Scheduler) backUp(ctx context.Context, planned *inventory, first *sourc
 		return nil, context.Cause(ctx)
 	}
 	if first.name == state.ImageBackups {
-		return s.backUpImages(ctx, inv, first)
+		return s.backUpImages(ctx, inv, first, dueOnly)
 	}
 	started, t := timestamppb.Now(), make(transfer)
 	if err = groupErr; err == nil {
@@ -62,7 +62,13 @@ func (s *Scheduler) backUp(ctx context.Context, planned *inventory, first *sourc
 	}
 	var updates []*backuppb.TransferUpdate
 	for _, m := range group {
-		updates = append(updates, t.outcome(m.name, err))
+		u := t.outcome(m.name, err)
+		if !failed(u) {
+			if err := s.verify(ctx, inv, m, dueOnly); err != nil {
+				u = failure(m.name, err)
+			}
+		}
+		updates = append(updates, u)
 	}
 	return updates, s.recordVolumes(ctx, inv, group, updates, started)
 }
@@ -110,6 +116,9 @@ func connected(group []string, containers map[string][]string) []string {
 
 // open returns a source's repository, once the destination has a cluster backup that knows it, and its password.
 func (s *Scheduler) open(ctx context.Context, st *state.State, m *source) (*nodepb.Repository, error) {
+	if err := s.checkPresent(ctx, st, m); err != nil {
+		return nil, err
+	}
 	if m.series(st).GetStatus().GetLastSuccess() == nil {
 		if err := s.cfg.Cluster.Cover(ctx, m.series(st).GetIndex()); err != nil {
 			return nil, fmt.Errorf("back up the cluster first: %w", err)
@@ -153,13 +162,17 @@ func (s *Scheduler) sendVolumes(ctx context.Context, st *state.State, n *cluster
 	for _, m := range group {
 		repo, err := s.open(ctx, st, m)
 		if err != nil {
-			return err
+			t[m.name] = failure(m.name, err)
+			continue
 		}
 		request.Volumes = append(request.Volumes, &nodepb.BackUpVolumesRequest_Source{Name: m.name, Repository: repo, Series: m.series(st).GetId()})
 		if limit := m.policy.GetMaxPause(); limit != nil && (request.GetMaxPause() == nil || limit.AsDuration() < request.GetMaxPause().AsDuration()) {
 			request.MaxPause = limit
 		}
 		defer s.setProgress(m.name, nil)
+	}
+	if len(request.GetVolumes()) < len(group) { // a capture of the others would pass for a complete one
+		return errors.New("another volume of its group cannot be backed up")
 	}
 	return s.onNode(n, func(node nodepb.RepositoryServiceClient) error {
 		stream, err := node.BackUpVolumes(ctx, request)

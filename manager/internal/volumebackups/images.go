@@ -18,7 +18,7 @@ import (
 
 // backUpImages stores the inventory's images. It also requests those that are recorded as stored: a node skips them,
 // unless they have been deleted from the repository.
-func (s *Scheduler) backUpImages(ctx context.Context, inv *inventory, images *source) (updates []*backuppb.TransferUpdate, _ error) {
+func (s *Scheduler) backUpImages(ctx context.Context, inv *inventory, images *source, scheduled bool) (updates []*backuppb.TransferUpdate, _ error) {
 	byNode := make(map[*clusterpb.Node][]*clusterpb.NodeImage)
 	for _, i := range inv.images {
 		if n := imageSender(inv.st, i, images.series(inv.st).GetStatus().GetFailures()); !lifecycle.Down(n) || !state.ImageBackedUp(inv.st, i.GetDigest()) {
@@ -39,6 +39,11 @@ func (s *Scheduler) backUpImages(ctx context.Context, inv *inventory, images *so
 			} else {
 				stored[i.GetDigest()] = 0
 			}
+		}
+	}
+	if len(stored) > 0 {
+		if err := s.verify(ctx, inv, images, scheduled); err != nil {
+			updates, firstErr, stored = []*backuppb.TransferUpdate{failure(images.name, err)}, err, nil
 		}
 	}
 	return updates, s.update(ctx, inv.st, images.name, func(set *clusterpb.BackupSet) {

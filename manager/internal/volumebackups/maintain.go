@@ -5,6 +5,7 @@ import (
 	"context"
 	"slices"
 
+	"github.com/muster/muster/internal/restic"
 	"github.com/muster/muster/manager/internal/repository"
 	backuppb "github.com/muster/muster/proto/backup/v1"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -52,20 +53,26 @@ func (s *Scheduler) maintain(ctx context.Context, op operation, name string, f f
 
 // check verifies a repository, and records and returns the result.
 func (s *Scheduler) check(ctx context.Context, name string, percent uint32) (a *clusterpb.BackupAttempt, _ error) {
-	err := s.maintain(ctx, opCheck, name, func(ctx context.Context, m maintenance) error {
-		if m.set.GetCheck().GetFailures() > 0 {
-			percent = fullPercent
-		}
-		a = attemptOn(m.node, s.onNode(m.node, func(node nodepb.RepositoryServiceClient) error {
-			_, err := node.CheckRepository(ctx, &nodepb.CheckRepositoryRequest{Repository: m.repo, ReadPercent: percent})
-			return err
-		}))
-		if !hasBackups(m.set) { // the repository need not exist
-			return nil
-		}
-		return s.update(ctx, m.st, name, func(set *clusterpb.BackupSet) { set.Check = withAttempt(set.GetCheck(), a) })
+	err := s.maintain(ctx, opCheck, name, func(ctx context.Context, m maintenance) (err error) {
+		a, err = s.checkLocked(ctx, m, percent)
+		return err
 	})
 	return a, err
+}
+
+func (s *Scheduler) checkLocked(ctx context.Context, m maintenance, percent uint32) (*clusterpb.BackupAttempt, error) {
+	repeated := m.set.GetCheck().GetFailures() > 0
+	if repeated {
+		percent = fullPercent
+	}
+	a := attemptOn(m.node, s.onNode(m.node, func(node nodepb.RepositoryServiceClient) error {
+		_, err := node.CheckRepository(ctx, &nodepb.CheckRepositoryRequest{Repository: m.repo, ReadPercent: percent})
+		return err
+	}))
+	if !repeated && !hasBackups(m.set) { // the repository need not exist
+		return a, nil
+	}
+	return a, s.update(ctx, m.st, m.set.GetName(), func(set *clusterpb.BackupSet) { set.Check = withAttempt(set.GetCheck(), a) })
 }
 
 // cleanUp encrypts a repository's password to the current recipients, deletes expired backups, and records the result.
@@ -90,7 +97,7 @@ func (s *Scheduler) cleanUp(ctx context.Context, name string) error {
 }
 
 func (s *Scheduler) expire(ctx context.Context, m maintenance) error {
-	list, err := s.list(ctx, m.st, m.repo)
+	list, err := s.list(ctx, s.self(m.st), m.repo)
 	if err != nil {
 		return err
 	}
@@ -131,12 +138,12 @@ func (s *Scheduler) prune(ctx context.Context, m maintenance, list []*nodepb.Rep
 	})
 }
 
-// list reads a repository on the leader's node.
-func (s *Scheduler) list(ctx context.Context, st *state.State, repo *nodepb.Repository) ([]*nodepb.RepositoryBackup, error) {
+// list returns the backups that a node can read.
+func (s *Scheduler) list(ctx context.Context, n *clusterpb.Node, repo *nodepb.Repository) ([]*nodepb.RepositoryBackup, error) {
 	var r *nodepb.ListRepositoryResponse
-	err := s.onNode(s.self(st), func(node nodepb.RepositoryServiceClient) (err error) {
+	err := s.onNode(n, func(node nodepb.RepositoryServiceClient) (err error) {
 		r, err = node.ListRepository(ctx, &nodepb.ListRepositoryRequest{Repository: repo})
 		return err
 	})
-	return r.GetBackups(), err
+	return slices.DeleteFunc(r.GetBackups(), restic.Unreadable), err
 }

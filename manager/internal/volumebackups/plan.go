@@ -78,6 +78,9 @@ func (inv *inventory) schedule(s *source) *clusterpb.BackupSpec {
 // nextBackup returns the zero time for data that has no backup yet, unless an attempt has failed.
 func (inv *inventory) nextBackup(s *source) time.Time {
 	status := s.series(inv.st).GetStatus()
+	if s.awaitsRepair(inv.st) { // a retry would only store another unverified backup
+		return backup.DueAfter(inv.schedule(s), status.GetLastFailure().GetAt().AsTime())
+	}
 	isNew := func(i *clusterpb.NodeImage) bool { return !state.ImageBackedUp(inv.st, i.GetDigest()) }
 	if s.name == state.ImageBackups && status.GetFailures() == 0 && slices.ContainsFunc(inv.images, isNew) {
 		return time.Time{}

@@ -53,6 +53,11 @@ func errNoSource(st *state.State, name string) error {
 
 // RunVolumeBackups backs up all sources that have a schedule.
 func (s *Scheduler) RunVolumeBackups(r *backuppb.RunVolumeBackupsRequest, out backuppb.VolumeBackupService_RunVolumeBackupsServer) error {
+	if r.GetDueOnly() { // the user has just set the destination, and accepts its content
+		if err := s.forgetVanished(out.Context()); err != nil {
+			return err
+		}
+	}
 	inv := takeInventory(s.cfg.Store.State())
 	send := func(u *backuppb.TransferUpdate) error { return out.Send(&backuppb.RunVolumeBackupsResponse{Update: u}) }
 	for _, name := range slices.Sorted(maps.Keys(inv.policies)) {

@@ -1,6 +1,7 @@
 package volumebackups
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -21,16 +22,24 @@ type rule struct {
 	period  func(*nodepb.RepositoryBackup) string
 }
 
-// rules returns a source's retention rules. Without any, all backups are kept. The default retention also keeps what the
-// rules of the group's other volumes keep, because a restore needs the whole capture.
+// rules returns a source's retention rules. Without any, all backups are kept. They include the rules of the group's
+// other volumes, because a restore needs the whole capture, but the default never extends an explicit retention.
 func (inv *inventory) rules(s *source, latest *nodepb.RepositoryBackup) (rules []rule) {
 	group := inv.on(s.node.GetId(), latest.GetGroup())
-	if proto.Equal(s.policy.GetRetention(), &clusterpb.BackupRetention{Last: destination(inv.st).GetKeep()}) {
-		for _, member := range group {
-			rules = append(rules, inv.ownRules(member, group)...)
-		}
+	isDefault := func(m *source) bool {
+		return proto.Equal(cmp.Or(m.policy.GetRetention(), new(clusterpb.BackupRetention)), &clusterpb.BackupRetention{Last: destination(inv.st).GetKeep()})
 	}
-	return append(rules, inv.ownRules(s, group)...)
+	for _, member := range append([]*source{s}, group...) {
+		if member != s && (!member.scheduled() || isDefault(member) && !isDefault(s)) {
+			continue
+		}
+		own := inv.ownRules(member, group)
+		if len(own) == 0 {
+			return nil
+		}
+		rules = append(rules, own...)
+	}
+	return rules
 }
 
 func (inv *inventory) ownRules(s *source, group []*source) []rule {

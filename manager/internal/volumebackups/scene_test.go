@@ -46,6 +46,8 @@ type scene struct {
 	stored map[string][]*nodepb.RepositoryBackup
 	broken map[string]bool
 	checks map[string][]uint32
+	// damaged fails only the checks.
+	damaged bool
 	// unshared hides new backups from the leader.
 	unshared                bool
 	delay                   time.Duration
@@ -229,7 +231,7 @@ func (s *scene) CheckRepository(_ context.Context, r *nodepb.CheckRepositoryRequ
 	defer s.mu.Unlock()
 	key := path.Base(r.GetRepository().GetPath())
 	s.checks[key] = append(s.checks[key], r.GetReadPercent())
-	if s.broken[key] {
+	if s.broken[key] || s.damaged {
 		return nil, errors.New("broken")
 	}
 	return &nodepb.CheckRepositoryResponse{}, nil

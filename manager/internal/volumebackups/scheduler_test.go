@@ -61,17 +61,36 @@ func TestGroupKeepsTheHistoryOfEachSchedule(t *testing.T) {
 	})
 }
 
-func TestDefaultRetentionKeepsTheCapturesOfTheGroup(t *testing.T) {
+func TestRetentionKeepsTheCapturesOfTheGroup(t *testing.T) {
+	for keep, want := range map[string]string{"1": "5/00", "4": "2/00 3/00 4/00 5/00", "all": "1/00 2/00 3/00 4/00 5/00"} {
+		inScene(t, func(s *scene) {
+			for name, value := range map[string]string{"db": keep, "cache": "1"} {
+				s.propose(state.CreateVolume(&clusterpb.VolumeSpec{Name: name, Labels: map[string]string{"muster.backup.keep": value}}, nil))
+			}
+			s.deploy("redis", "cache", "db", "wal")
+			s.report("w1", "cache", "db", "wal")
+			s.pass(4 * day)
+			s.expectStored("db", want)
+			s.expectStored("cache", want)
+			if keep == "1" {
+				want = "4/00 5/00" // the default
+			}
+			s.expectStored("wal", want)
+		})
+	}
+}
+
+func TestUnverifiedBackupsExpireNothing(t *testing.T) {
 	inScene(t, func(s *scene) {
-		for name, keep := range map[string]string{"db": "4", "cache": "1"} {
-			s.propose(state.CreateVolume(&clusterpb.VolumeSpec{Name: name, Labels: map[string]string{"muster.backup.keep": keep}}, nil))
-		}
-		s.deploy("redis", "cache", "db", "wal")
-		s.report("w1", "cache", "db", "wal")
-		s.pass(4 * day)
-		s.expectStored("db", "2/00 3/00 4/00 5/00")
-		s.expectStored("wal", "2/00 3/00 4/00 5/00")
-		s.expectStored("cache", "5/00")
+		s.report("w1", "db")
+		s.locked(func() { s.damaged = true })
+		s.pass(checkPeriod + 2*day + time.Hour)
+		s.expectFindings("volume-backup-failed", "backup-check-failed")
+		s.expectStored("db", "7/00 8/00 9/00 10/00")
+		s.locked(func() { s.damaged = false })
+		s.pass(checkPeriod + 2*day)
+		s.expectFindings()
+		s.expectStored("db", "18/00 19/00")
 	})
 }
 

@@ -60,7 +60,7 @@ func (s *Scheduler) backupsOf(ctx context.Context, name string) ([]*backuppb.Vol
 		return nil, err
 	}
 	s.awaitCleanup(ctx, name)
-	list, err := s.list(ctx, st, repo)
+	list, err := s.list(ctx, s.self(st), repo)
 	if err == nil && len(list) == 0 && !isKnown(st, name) {
 		err = errdefs.ErrNotFound.WithMessage(fmt.Sprintf("no volume %s, and no backup of one", text.Quote(name)))
 	}
@@ -127,7 +127,7 @@ func (s *Scheduler) RemoveVolumeBackups(r *backuppb.RemoveVolumeBackupsRequest, 
 		return err
 	}
 	return s.maintain(out.Context(), opCleanUp, r.GetName(), func(ctx context.Context, m maintenance) error {
-		list, err := s.list(ctx, m.st, m.repo)
+		list, err := s.list(ctx, s.self(m.st), m.repo)
 		if err != nil {
 			return err
 		}

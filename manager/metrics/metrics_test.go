@@ -4,6 +4,7 @@ import (
 	"errors"
 	"net/http"
 	"net/http/httptest"
+	"strconv"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -101,6 +102,25 @@ func TestAFollowerExportsOnlyItsRaftMember(t *testing.T) {
 			if !strings.Contains(line, "muster_raft_") {
 				t.Errorf("it exports %s", line)
 			}
+		}
+	})
+}
+
+func TestStandbysAreLimited(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		store := storetest.New(t)
+		changes := []*raftpb.Change{state.PutNode(&raftpb.PutNode{Id: "n", Role: clusterpb.NodeRole_NODE_ROLE_WORKER, Spec: &clusterpb.NodeSpec{}})}
+		for i := range metric.MaxObjects + 2 {
+			name, order := "v"+strconv.Itoa(i), &raftpb.SetVolumeStatus_Standby{Standby: &clusterpb.VolumeStandby{Target: "n"}}
+			changes = append(changes, state.CreateVolume(&clusterpb.VolumeSpec{Name: name}, nil), state.SetVolumeStatus(&raftpb.SetVolumeStatus{Name: name, Status: order}))
+		}
+		err := store.Propose(t.Context(), state.CreateCluster(&raftpb.CreateCluster{Id: "c", Format: format.Newest}))
+		if err := errors.Join(err, store.Propose(t.Context(), changes...)); err != nil {
+			t.Fatal(err)
+		}
+		e := New(Config{Store: store, Dispatcher: func() (int, int) { return 0, 0 }, Controllers: func() []*control.Controller { return nil }})
+		if got := strings.Count(scrape(t, e, `metrics_omitted{kind="standby"} 2`), "standby_stale{"); got != metric.MaxObjects {
+			t.Errorf("%d standbys are exported, want %d", got, metric.MaxObjects)
 		}
 	})
 }

@@ -1,10 +1,12 @@
 package metrics
 
 import (
+	"slices"
 	"time"
 
 	"github.com/muster/muster/internal/metric"
 	"github.com/muster/muster/manager/internal/standby"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/raftstore/state"
 )
 
@@ -14,12 +16,15 @@ func collectStandbys(out metric.Out, st *state.State) {
 	captured := out.Gauge("muster_volume_standby_timestamp_seconds", "When the standby's data was captured; 0 before the first round.", "volume")
 	received := out.Gauge("muster_volume_standby_round_bytes", "Bytes that the last round transferred.", "volume")
 	pause := out.Gauge("muster_volume_standby_pause_seconds", "How long the last round froze the volume's writers.", "volume")
-	for v := range st.Volumes() {
-		if view := standby.View(st, v, time.Now()); view != nil {
-			stale.Set(metric.Bool(view.GetStale()), v.GetId())
-			captured.Set(float64(view.GetRound().GetCapturedAt().GetSeconds()), v.GetId())
-			received.Set(float64(view.GetRound().GetReceivedBytes()), v.GetId())
-			pause.Set(view.GetRound().GetPause().AsDuration().Seconds(), v.GetId())
-		}
+	ordered := slices.DeleteFunc(slices.Collect(st.Volumes()), func(v *clusterpb.Volume) bool {
+		_, hasTarget := st.Node(v.GetStandby().GetTarget())
+		return !hasTarget
+	})
+	for _, v := range metric.Limit(out, "standby", ordered) {
+		view := standby.View(st, v, time.Now())
+		stale.Set(metric.Bool(view.GetStale()), v.GetId())
+		captured.Set(float64(view.GetRound().GetCapturedAt().GetSeconds()), v.GetId())
+		received.Set(float64(view.GetRound().GetReceivedBytes()), v.GetId())
+		pause.Set(view.GetRound().GetPause().AsDuration().Seconds(), v.GetId())
 	}
 }

@@ -97,6 +97,60 @@ func TestTotalLossSparesStandby(t *testing.T) {
 	})
 }
 
+// TestTotalLossSparesLaterStandby restores a state from before the standby's order.
+func TestTotalLossSparesLaterStandby(t *testing.T) {
+	for _, earlier := range []string{"default", "off", "w2", "m1"} {
+		t.Run(earlier, func(t *testing.T) {
+			withRestores(t, 1, func(o *restoreOperator) {
+				o.backUpBeforeStandby(earlier)
+				o.PowerOff(o.Nodes["w1"])
+				o.restoreCluster("--remove-unreachable cluster.age", 0, "")
+				o.Crash(o.Nodes["w2"])
+				o.Restart(o.Nodes["w2"])
+				time.Sleep(time.Minute)
+				o.expectBlocked("db", "node w2 has a standby")
+				o.muster("volume backups restore --cancel data", 0, "")
+				o.muster("volume failover --yes data", 0, "")
+				o.expectDB("w2", "newer")
+			})
+		})
+	}
+}
+
+// backUpBeforeStandby saves a state with an earlier setting, gives w2 a standby with the content "newer", and loses m1.
+func (o *restoreOperator) backUpBeforeStandby(earlier string) {
+	const set = "volume update data --standby "
+	o.fill("w1", "newer", "data", "wal")
+	for _, line := range []string{set + earlier, "swarm backup -R key.pub cluster.age", set + "off", set + "w2"} {
+		o.do(line)
+		time.Sleep(10 * time.Second)
+	}
+	o.PowerOff(o.Nodes["m1"])
+}
+
+func TestAdoptedStandbyAwaitsADecision(t *testing.T) {
+	for setting, want := range map[string]string{"default": "newer", "w2": "changed", "off": ""} {
+		t.Run(setting, func(t *testing.T) {
+			withRestores(t, 1, func(o *restoreOperator) {
+				o.backUpBeforeStandby("default")
+				o.restoreCluster("--remove-unreachable cluster.age", 0, "")
+				time.Sleep(10 * time.Second)
+				o.fill("w1", "changed", "data", "wal")
+				o.muster("volume inspect --pretty data", 0, "setting was lost")
+				o.muster("volume update data --standby "+setting, 0, "")
+				o.muster("volume update wal --standby "+setting, 0, "")
+				time.Sleep(2 * time.Minute)
+				if want == "" {
+					standbyOperator{o.volumeOperator}.awaitCleanup("w2")
+					return
+				}
+				o.muster("volume failover --yes data", 0, "")
+				o.expectDB("w2", want)
+			})
+		})
+	}
+}
+
 // TestTotalLossSparesMovedVolume restores a state in which the volumes are still on the lost node.
 func TestTotalLossSparesMovedVolume(t *testing.T) {
 	withRestores(t, 1, func(o *restoreOperator) {

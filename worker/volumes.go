@@ -121,6 +121,9 @@ func (r *volumeReporter) order(s *dispatchpb.Settings) {
 	if before := r.containerWrites.Swap(supported); before != supported {
 		r.relist.Notify()
 	}
+	if v, ok := r.volumes.(interface{ SetEpoch(epoch uint64) }); ok {
+		v.SetEpoch(s.GetEpoch())
+	}
 	if err := r.volumes.Order(s.GetVolumes()); err != nil {
 		r.log.Warn("a volume cannot be removed", "err", err)
 	}

@@ -17,6 +17,7 @@ import (
 	"github.com/muster/muster/proto/role"
 	"github.com/muster/muster/raftstore"
 	"github.com/muster/muster/worker/executor/executortest"
+	"github.com/muster/muster/worker/volumes"
 )
 
 // gossipPort is the membership port that nodes advertise. Nothing listens on it.
@@ -49,15 +50,16 @@ type Node struct {
 	// Fault is like Warning, with the details of a finding.
 	Fault atomic.Pointer[finding.Error]
 
-	diskDelay  atomic.Int64 // a time.Duration
-	cluster    *Cluster
-	addr       netip.Addr
-	role       clusterpb.NodeRole // unspecified while in no cluster
-	dir        string
-	disk       *raftstore.Memory
-	run        *daemonRun    // nil while the daemon is down
-	done       chan struct{} // closed when the last run has exited
-	gossipKeys [][]byte      // guarded by Cluster.mu
+	diskDelay   atomic.Int64 // a time.Duration
+	volumeUsers atomic.Pointer[volumes.Users]
+	cluster     *Cluster
+	addr        netip.Addr
+	role        clusterpb.NodeRole // unspecified while in no cluster
+	dir         string
+	disk        *raftstore.Memory
+	run         *daemonRun    // nil while the daemon is down
+	done        chan struct{} // closed when the last run has exited
+	gossipKeys  [][]byte      // guarded by Cluster.mu
 }
 
 // daemonRun is one run of a node's daemon.

@@ -20,6 +20,9 @@ func VolumeDir(n *Node, name string) string { return filepath.Join(n.dir, "volum
 // SetDiskDelay sets how long the node takes to write a copy of a volume to disk.
 func SetDiskDelay(n *Node, d time.Duration) { n.diskDelay.Store(int64(d)) }
 
+// RecordContainer makes a node's volume store assume that a standalone container is running.
+func RecordContainer(n *Node, c *clusterpb.Task) { n.volumeUsers.Load().ResumeContainer(c) }
+
 // mountVolumes acquires a task's named volumes.
 func mountVolumes(ctx context.Context, s *volumes.Store, t *clusterpb.Task, hostname string) error {
 	t, err := spec.Expand(t, template.Node{Hostname: hostname})

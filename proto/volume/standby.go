@@ -19,3 +19,21 @@ func StandbyReport(v *clusterpb.Volume, n *clusterpb.Node) *clusterpb.VolumeTran
 	}
 	return nil
 }
+
+// StandbyFlag is the key of a label in a node's report of a standby.
+type StandbyFlag string
+
+const (
+	// StandbyUnclaimed marks a standby whose order was lost in a recovery of the cluster.
+	StandbyUnclaimed StandbyFlag = "unclaimed"
+	// StandbyPartial marks a standby that lacks another volume of a standalone container.
+	StandbyPartial StandbyFlag = "partial"
+)
+
+// Labels returns the labels of a report with the flag.
+func (f StandbyFlag) Labels() map[string]string { return map[string]string{string(f): "true"} }
+
+// In reports whether v is a standby with the flag.
+func (f StandbyFlag) In(v *clusterpb.NodeVolume) bool {
+	return v.GetTransfer().GetStandby() != nil && v.GetSpec().GetLabels()[string(f)] != ""
+}

@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"google.golang.org/grpc"
@@ -40,6 +41,10 @@ type savedRound struct {
 	Origin  *timestamppb.Timestamp `json:"origin,omitempty"`
 	// Started is by this node's clock.
 	Started time.Time `json:"started"`
+	// Epoch is the last recovery epoch in which the managers had the round's order.
+	Epoch uint64 `json:"epoch,omitempty"`
+	// Partial is as in volume.StandbyPartial.
+	Partial bool `json:"partial,omitempty"`
 }
 
 // standbys keeps the standbys that the managers order on a node. See manager/volumes/DESIGN.md.
@@ -50,12 +55,14 @@ type standbys struct {
 	log    *slog.Logger
 	wake   wait.Signal
 
-	saving sync.Mutex // serializes the writes of roundsFile
+	saving    sync.Mutex    // serializes the writes of roundsFile
+	nextEpoch atomic.Uint64 // becomes epoch with the next orders
 
 	mu     sync.Mutex
 	orders map[string]*clusterpb.VolumeStandby // never modified; nil before the first order
 	// confirmed is true once the managers have sent orders. The first ones are from the node's disk, and may be lost.
 	confirmed bool
+	epoch     uint64                // the recovery epoch of orders
 	rounds    map[string]savedRound // never modified
 	attempts  map[string]attempt
 }
@@ -85,13 +92,24 @@ func (k *standbys) applies(v *clusterpb.Volume) bool {
 	}
 }
 
+// unclaimed reports whether the node has a standby from before a recovery that is not for the given order, which may be nil.
+// It may be the newest copy, so it is neither refreshed nor deleted. k.mu must be held.
+func (k *standbys) unclaimed(name string, order *clusterpb.VolumeStandby) bool {
+	saved, ok := k.rounds[name]
+	return ok && saved.Epoch < k.epoch && !proto.Equal(saved.Round.GetOrderedAt(), order.GetCreatedAt()) && exists(k.path(name))
+}
+
 // order selects this node's orders.
 func (k *standbys) order(list []*clusterpb.Volume) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
+	if epoch := k.nextEpoch.Load(); epoch != k.epoch {
+		k.epoch = epoch
+		k.wake.Notify()
+	}
 	orders := make(map[string]*clusterpb.VolumeStandby)
 	for _, v := range list {
-		if !k.applies(v) {
+		if !k.applies(v) || k.unclaimed(v.GetId(), v.GetStandby()) {
 			continue
 		}
 		o := v.GetStandby()
@@ -122,7 +140,7 @@ func (k *standbys) current(name string) savedRound {
 	return savedRound{}
 }
 
-// report returns the status of each ordered standby.
+// report returns the status of each ordered or unclaimed standby.
 func (k *standbys) report() (list []*clusterpb.NodeVolume) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -131,19 +149,52 @@ func (k *standbys) report() (list []*clusterpb.NodeVolume) {
 			Standby:       cmp.Or(k.current(name).Round, &clusterpb.StandbyRound{OrderedAt: order.GetCreatedAt()}),
 			ReceivedBytes: k.attempts[name].received, Err: k.attempts[name].err,
 		}
-		list = append(list, &clusterpb.NodeVolume{Spec: &clusterpb.VolumeSpec{Name: name}, Transfer: status})
+		v := &clusterpb.NodeVolume{Spec: &clusterpb.VolumeSpec{Name: name}, Transfer: status}
+		if k.current(name).Partial {
+			v.Spec.Labels = volume.StandbyPartial.Labels()
+		}
+		list = append(list, v)
+	}
+	for name, saved := range k.rounds {
+		if k.unclaimed(name, k.orders[name]) {
+			list = append(list, &clusterpb.NodeVolume{
+				Spec: &clusterpb.VolumeSpec{Name: name, Labels: volume.StandbyUnclaimed.Labels()}, Transfer: &clusterpb.VolumeTransfer{Standby: saved.Round},
+			})
+		}
 	}
 	return list
+}
+
+// merge returns the last rounds after a change. Those with an order get the current epoch.
+func (k *standbys) merge(changed map[string]savedRound) (map[string]savedRound, error) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	rounds := make(map[string]savedRound)
+	maps.Copy(rounds, k.rounds)
+	maps.Copy(rounds, changed)
+	for name, saved := range rounds {
+		if !k.unclaimed(name, k.orders[name]) {
+			saved.Epoch = max(saved.Epoch, k.epoch)
+			rounds[name] = saved
+		} else if changed[name].Round != nil {
+			return nil, errors.New("the cluster was recovered during the round")
+		}
+	}
+	return rounds, nil
 }
 
 // save durably replaces the last rounds of volumes, all or none. It also drops the entries of deleted replicas.
 func (k *standbys) save(changed map[string]savedRound) error {
 	k.saving.Lock()
 	defer k.saving.Unlock()
-	rounds := make(map[string]savedRound)
-	maps.Copy(rounds, k.rounds)
-	maps.Copy(rounds, changed)
+	rounds, err := k.merge(changed)
+	if err != nil {
+		return err
+	}
 	maps.DeleteFunc(rounds, func(name string, _ savedRound) bool { return !exists(k.path(name)) })
+	if maps.Equal(rounds, k.rounds) {
+		return nil
+	}
 	raw, err := json.Marshal(rounds)
 	if err != nil {
 		return err
@@ -172,6 +223,9 @@ func (k *standbys) run(ctx context.Context) {
 			return
 		case <-k.wake:
 		}
+		if err := k.save(nil); err != nil {
+			k.log.WarnContext(ctx, "cannot update the record of the standbys", "err", err)
+		}
 		orders, names := k.pending()
 		for name, cancel := range cancels {
 			if orders[name] == nil || !proto.Equal(orders[name], started[name]) {
@@ -182,7 +236,7 @@ func (k *standbys) run(ctx context.Context) {
 		}
 		for _, name := range names {
 			if cancels[name] == nil {
-				ctx, cancel := context.WithCancel(ctx) //nolint:gosec // cancels holds the function
+				ctx, cancel := context.WithCancel(ctx)
 				cancels[name] = cancel
 				running.Go(func() { k.keep(ctx, name) })
 				k.store.changed.Notify()
@@ -228,8 +282,9 @@ func (k *standbys) dropObsolete(ctx context.Context, name string) error {
 	defer unlock()
 	k.mu.Lock()
 	obsolete := k.orders[name] == nil || k.rounds[name].Round != nil && k.current(name).Round == nil
+	unclaimed := k.unclaimed(name, k.orders[name])
 	k.mu.Unlock()
-	if !obsolete {
+	if !obsolete || unclaimed {
 		return nil
 	}
 	if err := k.store.trash(k.path(name)); err != nil && !errors.Is(err, os.ErrNotExist) {

@@ -88,6 +88,7 @@ type round struct {
 	order   *clusterpb.VolumeStandby
 	names   []string // the volume that is due, and then its group
 	started time.Time
+	partial bool // the group has a volume that this node may not fetch
 }
 
 // run refreshes the group, unless another member has done so meanwhile, and records the outcome.
@@ -105,7 +106,12 @@ func (r *round) run(ctx context.Context) {
 		r.conclude(ctx, err)
 		return
 	}
-	r.names = slices.Compact(slices.Sorted(slices.Values(slices.Concat(r.names, group.GetNames(), r.inseparable(due)))))
+	ordered := slices.DeleteFunc(slices.Clone(group.GetNames()), func(name string) bool {
+		order, _ := r.last(name)
+		return order.GetSourceAddr() == "" || order.GetSource() != r.order.GetSource()
+	})
+	r.partial = len(ordered) < len(group.GetNames())
+	r.names = slices.Compact(slices.Sorted(slices.Values(slices.Concat(r.names, ordered, r.inseparable(due)))))
 	unlock, err := r.store.lock(ctx, r.names, forReplica)
 	if err != nil {
 		return
@@ -212,5 +218,5 @@ func (r *round) receive(ctx context.Context, stream nodepb.StandbyService_FetchS
 		return savedRound{}, io.ErrUnexpectedEOF
 	}
 	last.Round.OrderedAt, last.Round.ReceivedBytes = order.GetCreatedAt(), received
-	return savedRound{Round: last.GetRound(), Version: version, Origin: last.GetOrigin(), Started: r.started}, nil
+	return savedRound{Round: last.GetRound(), Version: version, Origin: last.GetOrigin(), Started: r.started, Partial: r.partial}, nil
 }

@@ -15,6 +15,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/muster/muster/internal/chunk"
+	"github.com/muster/muster/internal/protection"
 	"github.com/muster/muster/internal/text"
 	"github.com/muster/muster/proto/call"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -44,7 +45,7 @@ func (s StandbyServer) order(ctx context.Context, name string) (*clusterpb.Volum
 }
 
 // GetStandbyGroup merges the managers' group, which covers stopped services, with the node's, which covers standalone
-// containers.
+// containers. It includes the containers' volumes that lack an order, so that the caller reports the omission.
 func (s StandbyServer) GetStandbyGroup(ctx context.Context, r *nodepb.GetStandbyGroupRequest) (*nodepb.GetStandbyGroupResponse, error) {
 	if _, err := s.order(ctx, r.GetName()); err != nil {
 		return nil, err
@@ -57,8 +58,23 @@ func (s StandbyServer) GetStandbyGroup(ctx context.Context, r *nodepb.GetStandby
 			}
 		}
 	}
+	for _, name := range s.Store.group(names...) {
+		if !slices.Contains(names, name) && s.needsStandby(name) {
+			names = append(names, name)
+		}
+	}
 	slices.Sort(names)
 	return &nodepb.GetStandbyGroupResponse{Names: names}, nil
+}
+
+// needsStandby reports whether a standalone container writes to a volume that is neither anonymous nor excluded by a user.
+func (s StandbyServer) needsStandby(name string) bool {
+	labels := cmp.Or(s.Store.ordered(name).GetSpec(), s.Store.named(name).report().GetSpec()).GetLabels()
+	_, anonymous := labels[AnonymousLabel]
+	writes := func(u *user) bool { return u.isContainer() && u.Volumes[name] }
+	s.Store.mu.Lock()
+	defer s.Store.mu.Unlock()
+	return !anonymous && labels[protection.StandbyLabel] != protection.Off && slices.ContainsFunc(s.Store.Users.sorted(), writes)
 }
 
 func (s StandbyServer) orderedGroup(member string) (names []string) {

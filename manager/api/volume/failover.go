@@ -12,6 +12,7 @@ import (
 
 	"github.com/muster/muster/internal/kubepod"
 	"github.com/muster/muster/manager/api/once"
+	"github.com/muster/muster/manager/internal/standby"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/format"
@@ -97,6 +98,9 @@ func (s Failovers) plan(ctx context.Context, st *state.State, name string, force
 	}
 	if lifecycle.Connected(f.source) && f.source != f.target && volume.On(f.source, name) != nil {
 		f.warnings = append(f.warnings, fmt.Sprintf(`node %s is not marked down: if it works, "muster volume move" loses no writes`, lifecycle.NodeName(f.source)))
+	}
+	if standby.IsPartial(st, name) {
+		f.warnings = append(f.warnings, "the standby lacks other volumes of the same container, which do not fail over")
 	}
 	f.warnings = append(f.warnings, f.objections...)
 	return f, nil

@@ -12,7 +12,7 @@ import (
 
 // protectionFindings reports the volumes with a backup or standby setting that has no effect.
 func protectionFindings(st *state.State) (found []*clusterpb.Finding) {
-	all := standby.Conflicts(st)
+	all := standby.Problems(st)
 	for name, p := range state.VolumeProtections(st) {
 		all[name] = append(all[name], p.GetProblems()...)
 	}

@@ -60,16 +60,22 @@ func plan(s *state.State, _ string, now time.Time) (changes []*raftpb.Change, _ 
 		return nil, 0
 	}
 	wanted, frozen := wantedOrders(s), frozenGroups(s)
+	orders := adoptions(s, wanted)
 	for v := range s.Volumes() {
-		if old := v.GetStandby(); frozen[old.GetGroup()] {
+		if old := v.GetStandby(); frozen[old.GetGroup()] || staysAdopted(s, v, wanted[v.GetId()]) {
 			wanted[v.GetId()] = old
 		} else if old != nil && wanted[v.GetId()] == nil {
 			wanted[v.GetId()] = nil
 		}
 	}
-	for _, name := range slices.Sorted(maps.Keys(wanted)) {
+	for name, order := range wanted {
+		if orders[name] == nil {
+			orders[name] = nextOrder(s, name, order, now)
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(orders)) {
 		v, _ := s.Volume(name)
-		if next := nextOrder(s, name, wanted[name], now); !proto.Equal(next, v.GetStandby()) {
+		if next := orders[name]; !proto.Equal(next, v.GetStandby()) {
 			changes = append(changes, state.SetVolumeStatus(&raftpb.SetVolumeStatus{
 				Name: name, Version: new(v.GetVersion()), Status: &raftpb.SetVolumeStatus_Standby{Standby: cmp.Or(next, new(clusterpb.VolumeStandby))},
 			}))
@@ -104,7 +110,7 @@ func nextOrder(s *state.State, name string, wanted *clusterpb.VolumeStandby, now
 	}
 	next := proto.CloneOf(wanted)
 	_, hasTarget := s.Node(old.GetTarget())
-	if hasTarget { // a mistyped or ambiguous hostname must not delete the standby
+	if hasTarget && !isAdopted(old) { // a mistyped or ambiguous hostname must not delete the standby
 		next.Target = cmp.Or(next.GetTarget(), old.GetTarget())
 	}
 	next.CreatedAt, next.Source, next.SourceAddr = old.GetCreatedAt(), cmp.Or(source.GetId(), old.GetSource()), ""
@@ -114,7 +120,7 @@ func nextOrder(s *state.State, name string, wanted *clusterpb.VolumeStandby, now
 	} else if m.GetPhase() == volume.Done && m.GetTarget() == next.GetTarget() && m.GetStartedAt().AsTime().After(old.GetCreatedAt().AsTime()) {
 		next.CreatedAt = m.GetStartedAt() // the volume itself has arrived on the target, so the standby there is obsolete
 	}
-	if target, _ := s.Node(next.GetTarget()); isReachable(source) && source != target && !volume.Restoring(v) && volume.Accessible(v, target) {
+	if target, _ := s.Node(next.GetTarget()); !isAdopted(next) && isReachable(source) && source != target && !volume.Restoring(v) && volume.Accessible(v, target) {
 		next.SourceAddr = source.GetDescription().GetControlAddr()
 	}
 	return next

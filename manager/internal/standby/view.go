@@ -2,6 +2,7 @@ package standby
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/muster/muster/internal/text"
@@ -33,6 +34,29 @@ func View(s *state.State, v *clusterpb.Volume, now time.Time) *controlpb.Standby
 	return view
 }
 
+// Problems describes, by name, the standbys that a failover cannot use, or that are not sufficient for one.
+func Problems(s *state.State) map[string][]string {
+	all := Conflicts(s)
+	for v := range s.Volumes() {
+		if IsPartial(s, v.GetId()) {
+			all[v.GetId()] = append(all[v.GetId()], "its standby lacks other volumes of the same container: set --standby on each, to the same node or to off")
+		}
+	}
+	for name, lost := range unclaimed(s) {
+		all[name] = append(all[name], fmt.Sprintf("node %s keeps a standby from before the cluster's recovery: "+
+			"to use or delete it, the volume must first exist without a standby setting", state.NodeName(s, lost.GetTarget())))
+	}
+	return all
+}
+
+// IsPartial reports whether a volume's standby lacks another volume of a standalone container.
+func IsPartial(s *state.State, name string) bool {
+	target, _ := state.Standby(s, name)
+	return slices.ContainsFunc(target.GetVolumes(), func(v *clusterpb.NodeVolume) bool {
+		return v.GetSpec().GetName() == name && volume.StandbyPartial.In(v)
+	})
+}
+
 // StaleAt returns when a standby becomes stale without another round. The last round is nil if there was none.
 func StaleAt(order *clusterpb.VolumeStandby, last *clusterpb.StandbyRound) time.Time {
 	if last == nil {
@@ -59,6 +83,8 @@ func problem(s *state.State, v *clusterpb.Volume, target *clusterpb.Node) string
 		return fmt.Sprintf("node %s is not in the topology that the volume requires", lifecycle.NodeName(target))
 	case volume.Restoring(v):
 		return "the volume is being restored"
+	case isAdopted(v.GetStandby()):
+		return "its setting was lost in the cluster's recovery: fail over to use it, or set --standby to replace or delete it"
 	case report == nil:
 		return fmt.Sprintf("node %s has not confirmed the order, and may need an upgrade", lifecycle.NodeName(target))
 	default:

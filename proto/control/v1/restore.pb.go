@@ -118,7 +118,7 @@ func (x *StartRestoreRequest) GetDryRun() bool {
 type StartRestoreResponse struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Volumes []*RestoreView         `protobuf:"bytes,1,rep,name=volumes,proto3" json:"volumes,omitempty"`
-	// losses describe the data that the restore gives up. Only a dry run sets them.
+	// losses describe the data that a dry run would give up, and the backups of other copies that are not selected.
 	Losses        []string `protobuf:"bytes,2,rep,name=losses,proto3" json:"losses,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

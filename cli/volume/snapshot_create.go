@@ -35,10 +35,10 @@ func newSnapshotCreateCommand(env *command.Env) *cobra.Command {
 			return err
 		}
 		v := resp.GetSnapshots()[0]
+		fmt.Fprintln(env.Out, command.Printable(v.GetName()))
 		if !quiet {
 			fmt.Fprintf(env.Err, "captured %s with a pause of %s\n", command.Printable(strings.Join(v.GetGroup(), ", ")), snapshotPause(v))
 		}
-		fmt.Fprintln(env.Out, command.Printable(v.GetName()))
 		return nil
 	}
 	return cmd

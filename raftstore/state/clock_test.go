@@ -30,6 +30,8 @@ var unshiftedTimes = []string{
 	"node.created_at", "node.updated_at", "node.description.findings.started_at",
 	"volume.created_at", "volume.updated_at", "node.volumes.created_at", "node.volumes.used_at", // used_at is by the node's clock
 	"volume.copies.created_at", "volume.copies.used_at", // by the node's clock, and compared with its reports
+	"volume.standby.created_at", "node.volumes.transfer.standby.ordered_at", // identify an order
+	"volume.restore.captured_at", "node.volumes.transfer.standby.captured_at", // by the node's clock
 	"volume.move.started_at", // both passes of a move must use the same time
 	"service.created_at", "service.updated_at", "service.history.created_at",
 	"service.job.checked_at", "service.job.next_at", // calendar times, which must not fire twice

@@ -15,7 +15,7 @@ func TestReport(t *testing.T) {
 	var out strings.Builder
 	report(&out, pkgs, 3)
 	got := out.String()
-	for _, want := range []string{"tests/code", "lines of a function", "methods of a type", "Longest files", "integration/cluster.Cluster", "fewest first"} {
+	for _, want := range []string{"tests/code", "lines of a function", "methods of a type", "Longest files", "worker/executor/containerd.Executor", "fewest first"} {
 		if !strings.Contains(got, want) {
 			t.Errorf("the report does not contain %q:\n%s", want, got)
 		}

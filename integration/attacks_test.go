@@ -153,6 +153,7 @@ func TestAttacks(t *testing.T) {
 // openToWorkers lists the methods that a worker's certificate may call. Before adding a method, consider how an
 // attacker with a stolen certificate could abuse it, and document the risk in docs/concepts/security.md.
 var openToWorkers = []string{
-	"DeleteEndpoint", "DialBack", "Drain", "FetchBlob", "FetchFile", "FetchVolume", "FindImageUsers", "FindNetwork", "FindVolumeData", "GetRootCA", "Introduce",
+	"DeleteEndpoint", "DialBack", "Drain", "FetchBlob", "FetchFile", "FetchStandby", "FetchVolume", "FindImageUsers", "FindNetwork", "FindVolumeData",
+	"GetRootCA", "GetStandbyGroup", "Introduce",
 	"IssueNodeCertificate", "IssueToken", "Leave", "PublishLogs", "PutEndpoint", "ReportEvents", "Session", "WakeServices", "WatchEvents",
 }

@@ -51,6 +51,7 @@ var optional = map[string]string{
 	"ReviewTokenRequest.token":              "an invalid token",
 	"FetchFileRequest.task_id":              "the cluster keeps the content",
 	"CreateVolumeRequest.policy":            "no restrictions",
+	"FetchVolumeRequest.base_version":       "all blocks are sent",
 	"MoveVolumesRequest.max_downtime":       "10 minutes",
 	"UpdateVolumeRequest.add_labels":        "none",
 	"UpdateVolumeRequest.remove_labels":     "none",

@@ -67,10 +67,10 @@ func TestClaimChangesOnlyItsOwnSettings(t *testing.T) {
 
 func TestSettingsOfStandaloneVolumes(t *testing.T) {
 	withData(t, 1, func(o volumeOperator) {
-		create := func(node, standby string) {
+		create := func(node, name, standby string) {
 			o.offline(node, func(s *volumes.Store) {
-				local, v := volumes.Local{Store: s}, &clusterpb.VolumeSpec{Name: "data", Labels: map[string]string{"muster.standby": standby}}
-				if _, err := local.Ensure(o.T().Context(), v); !errdefs.IsFailedPrecondition(err) {
+				local, v := volumes.Local{Store: s}, &clusterpb.VolumeSpec{Name: name, Labels: map[string]string{"muster.standby": standby}}
+				if _, err := local.Ensure(o.T().Context(), v); errdefs.IsFailedPrecondition(err) != (standby != "off") {
 					o.T().Fatalf("without a cluster: %v", err)
 				}
 				local.Resume(true)
@@ -78,9 +78,14 @@ func TestSettingsOfStandaloneVolumes(t *testing.T) {
 				o.must(err)
 			})
 		}
-		create("w1", "w9")
+		create("w1", "logs", "w9")
 		o.runWithInput("m1", "", "findings", 0, "there is no node w9")
-		create("w2", "w2")
+
+		o.T().Log("a node cannot make itself the standby by reporting another copy")
+		create("w2", "logs", "w2")
+		o.runWithInput("m1", "", "volume inspect -f {{.Protection.Standby}} logs", 0, "^w9")
+		create("w1", "data", "off")
+		create("w2", "data", "w2")
 		o.runWithInput("m1", "", "volume inspect -f [{{.Protection.Standby}}]{{.Protection.Warnings}} data", 0, `^\[\].its copies have different values`)
 	})
 }

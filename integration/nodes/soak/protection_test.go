@@ -4,11 +4,30 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"slices"
+	"strings"
+	"testing"
 	"time"
 
+	"github.com/muster/muster/integration/needs"
 	"github.com/muster/muster/integration/nodes"
 )
+
+// TestProtection applies each action to each workload that supports it. The soak picks the workload at random.
+func TestProtection(t *testing.T) {
+	needs.Long(t)
+	s := start(t, rand.New(rand.NewPCG(1, 0)))
+	s.serve()
+	for _, w := range slices.Backward(workloads) {
+		s.db.require(func(current *workload) bool { return current == w })
+		for _, a := range protectionActions() {
+			if isScheduled(w) || !strings.Contains(a.name, "standby") {
+				s.try(a)
+			}
+		}
+	}
+}
 
 // protectionActions use snapshots and standbys of the database's volume. Each leaves neither behind.
 func protectionActions() []action {

@@ -21,14 +21,17 @@ type Plan struct {
 	named          *referencedImages
 	imagePlacement *imagePlacement
 	rollouts       *rollouts
-	standbys       standbyServices
+	standbys       *standbyServices
 	// settings are the same for every node, except for self_index and endpoints.
 	settings *sharedSettings
 }
 
 // First builds the plan for the state v at index from scratch.
 func First(v View, index uint64) *Plan {
-	p := &Plan{mesh: emptyMesh(), blocks: &blocks{}, named: &referencedImages{}, rollouts: &rollouts{}, settings: shareSettings(nil)}
+	p := &Plan{
+		mesh: emptyMesh(), blocks: &blocks{}, named: &referencedImages{}, rollouts: &rollouts{},
+		standbys: &standbyServices{}, settings: shareSettings(nil),
+	}
 	return p.next(v, index, allDirty(v)).Plan
 }
 

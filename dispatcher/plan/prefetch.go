@@ -75,7 +75,7 @@ func (p *Plan) withPrefetches(orders *dispatchpb.ImageOrders, node *clusterpb.No
 			list = append(list, p.prefetches(svc, t)...)
 		}
 	}
-	for _, svc := range p.standbys[node.GetId()] {
+	for _, svc := range p.standbys.byNode[node.GetId()] {
 		if mayPrefetch(node, svc) {
 			list = append(list, p.prefetches(svc, &clusterpb.Task{NodeId: node.GetId()})...)
 		}

@@ -97,6 +97,15 @@ func (m *monitor) probe(ctx context.Context) error {
 	}
 }
 
+// awaitIdle gives a running Look the time to remove its temporary devices and firewall rules.
+func (m *monitor) awaitIdle() {
+	select {
+	case m.busy <- struct{}{}:
+		<-m.busy
+	case <-time.After(Timeout):
+	}
+}
+
 func (m *monitor) reported() []Failure {
 	if !m.confirmed {
 		return nil

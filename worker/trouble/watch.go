@@ -114,6 +114,7 @@ func (w *Watch) run(ctx context.Context, m *monitor) {
 		failed = err != nil
 		wait.Sleep(ctx, period-time.Since(start))
 	}
+	m.awaitIdle()
 }
 
 // record stores a probe's result, and signals if the reported failures change. A single failure is treated as

@@ -127,3 +127,22 @@ func TestSingleSlowProbeIsNotReported(t *testing.T) {
 		}
 	})
 }
+
+func TestRunWaitsForALookUnlessItHangs(t *testing.T) {
+	for takes, want := range map[time.Duration]bool{2 * time.Second: true, time.Minute: false} {
+		synctest.Test(t, func(t *testing.T) {
+			var finished atomic.Bool
+			w := New(slog.New(slog.DiscardHandler), Check{Name: "firewall", Look: func(context.Context) error {
+				time.Sleep(takes)
+				finished.Store(true)
+				return nil
+			}})
+			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+			defer cancel()
+			if err := w.Run(ctx); err != nil || finished.Load() != want {
+				t.Errorf("a look of %s: Run returned %v, finished is %v, want %v", takes, err, finished.Load(), want)
+			}
+			after(takes)
+		})
+	}
+}

@@ -46,7 +46,7 @@ func (s *Scheduler) checkPresent(ctx context.Context, st *state.State, m *source
 }
 
 // forgetVanished discards the results of the repositories that are gone, so that their next backups are first ones.
-func (s *Scheduler) forgetVanished(ctx context.Context) error {
+func (s *Scheduler) forgetVanished(ctx context.Context) (found bool, _ error) {
 	inv := takeInventory(s.cfg.Store.State())
 	for name, sources := range inv.sources {
 		for _, m := range sources {
@@ -57,12 +57,13 @@ func (s *Scheduler) forgetVanished(ctx context.Context) error {
 				continue
 			}
 			if err := s.update(ctx, inv.st, name, clearResults); err != nil {
-				return err
+				return false, err
 			}
+			found = true
 			break
 		}
 	}
-	return nil
+	return found, nil
 }
 
 func clearResults(set *clusterpb.BackupSet) {

@@ -53,10 +53,13 @@ func errNoSource(st *state.State, name string) error {
 
 // RunVolumeBackups backs up all sources that have a schedule.
 func (s *Scheduler) RunVolumeBackups(r *backuppb.RunVolumeBackupsRequest, out backuppb.VolumeBackupService_RunVolumeBackupsServer) error {
-	if r.GetDueOnly() { // the user has just set the destination, and accepts its content
-		if err := s.forgetVanished(out.Context()); err != nil {
+	dueOnly := r.GetDueOnly()
+	if dueOnly { // the user has just set the destination, and accepts its content
+		found, err := s.forgetVanished(out.Context())
+		if err != nil {
 			return err
 		}
+		dueOnly = !found // a scheduled attempt that is already running may still record the loss as its failure
 	}
 	inv := takeInventory(s.cfg.Store.State())
 	send := func(u *backuppb.TransferUpdate) error { return out.Send(&backuppb.RunVolumeBackupsResponse{Update: u}) }
@@ -67,7 +70,7 @@ func (s *Scheduler) RunVolumeBackups(r *backuppb.RunVolumeBackupsRequest, out ba
 			}
 		}
 	}
-	return s.serve(out.Context(), inv, inv.scheduled(), r.GetDueOnly(), send)
+	return s.serve(out.Context(), inv, inv.scheduled(), dueOnly, send)
 }
 
 // serve backs up sources, and sends the results. The progress includes scheduled jobs that the request waits for.

@@ -78,6 +78,12 @@ func TestTopologyFailedJoin(t *testing.T) {
 	l.Load(pack.Busybox("busybox:latest"))
 	l.manager.MustMuster("service", "create", "--detach", "--name", "web", "--mode", "global", "--init", "-p", "8080:80", "busybox", "httpd", "-f")
 	l.joiner.MustMuster("run", "-d", "--name", "own", "--init", "-v", "data:/data", "busybox", "sh", "-c", "echo kept >/data/file; sleep 1000")
+	l.Eventually("the container's shell to start sleep", fleet.Converge, func() error {
+		if running := l.joiner.Inventory().OfTasks(); !slices.Contains(running, "process sleep") {
+			return fmt.Errorf("the host has:\n%s", running)
+		}
+		return nil
+	})
 
 	l.drop(l.joiner, "tcp dport 2377")
 	l.checkUndone(func() { expectRejected(t, l.joiner, l.command("manager"), "cannot reach the new manager", "firewall") })

@@ -21,15 +21,20 @@ import (
 // have returned while there was no leader to record that.
 const reconnectGrace = time.Minute
 
-// reasonToEvict returns why a Kubernetes pod must stop now, whether or not it gets a replacement, or "".
+// outlastsOutages reports whether a task gets no replacement during the first minutes in which its node is down.
+func (p planner) outlastsOutages(task *clusterpb.TaskSpec) bool {
+	return pod.IsKubernetes(task) || slot.RunsOnce(p.svc)
+}
+
+// reasonToEvict returns why such a task must stop now, whether or not it gets a replacement, or "".
 func (p planner) reasonToEvict(t *clusterpb.Task) string {
-	if !pod.IsKubernetes(t.GetSpec()) || !lifecycle.Wanted(t) {
+	if !p.outlastsOutages(t.GetSpec()) || !lifecycle.Wanted(t) {
 		return ""
 	}
 	if at, reason := p.expiry(t); reason != "" && !at.After(p.now) {
 		return reason
 	}
-	if !kubepod.IsBare(p.svc) && !kubepod.IsJob(p.svc) {
+	if !kubepod.IsBare(p.svc) && !spec.IsJob(p.svc.GetSpec()) {
 		return ""
 	}
 	id := cmp.Or(t.GetNodeId(), t.GetMoveTo())
@@ -54,7 +59,7 @@ func (p planner) expiry(t *clusterpb.Task) (at time.Time, reason string) {
 // waitsForNode reports whether a pod keeps its slot although its node is down. A Deployment's new pod does not while
 // the rollout depends on it.
 func (p planner) waitsForNode(t *clusterpb.Task) bool {
-	if n, _ := p.nodes.Node(t.GetNodeId()); !lifecycle.Down(n) || !pod.IsKubernetes(t.GetSpec()) || p.reasonToLeave(t) != "" {
+	if n, _ := p.nodes.Node(t.GetNodeId()); !lifecycle.Down(n) || !p.outlastsOutages(t.GetSpec()) || p.reasonToLeave(t) != "" {
 		return false
 	}
 	if kubepod.IsBare(p.svc) || spec.IsOrdered(p.svc.GetSpec()) || rollout.IsOver(p.svc.GetUpdate().GetState()) {
@@ -96,7 +101,7 @@ func (p planner) backoffLeft(t *clusterpb.Task) time.Duration {
 
 // nextPodTimer returns the delay until a pod expires or a Job's backoff ends, or 0.
 func (p planner) nextPodTimer(tasks []*clusterpb.Task) (again time.Duration) {
-	if !pod.IsKubernetes(p.svc.GetSpec().GetTask()) {
+	if !p.outlastsOutages(p.svc.GetSpec().GetTask()) {
 		return 0
 	}
 	for _, t := range tasks {

@@ -9,7 +9,6 @@ import (
 	"github.com/muster/muster/manager/orchestrator/slot"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/lifecycle"
-	"github.com/muster/muster/proto/pod"
 	raftpb "github.com/muster/muster/proto/raft/v1"
 	"github.com/muster/muster/proto/spec"
 	"github.com/muster/muster/raftstore/state"
@@ -84,7 +83,7 @@ func planUnavailableNode(s slot.Slot, n *clusterpb.Node) (changes []*raftpb.Chan
 		switch {
 		case reason != "":
 			changes = append(changes, slot.Desire(t, lifecycle.Shutdown, reason))
-		case lifecycle.Down(n) && !lifecycle.Serving(t) && !lifecycle.Unready(t) && !pod.IsKubernetes(t.GetSpec()):
+		case lifecycle.Down(n) && !lifecycle.Serving(t) && !lifecycle.Unready(t) && !p.outlastsOutages(t.GetSpec()):
 			changes = append(changes, slot.Desire(t, lifecycle.Shutdown, kubepod.NodeDown))
 		}
 	}
@@ -172,7 +171,7 @@ func (p planner) refill(s slot.Slot, leaving, stranded []*clusterpb.Task) []*raf
 	switch {
 	case kubepod.IsJob(p.svc):
 		return p.retryJobPod(s)
-	case kubepod.IsBare(p.svc) && kubepod.Terminated(last):
+	case kubepod.IsBare(p.svc) && kubepod.Terminated(last), slot.Interrupted(p.svc, last):
 		return nil
 	}
 	changes := p.stopLeaving(leaving, nil)

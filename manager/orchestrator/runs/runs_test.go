@@ -62,7 +62,7 @@ func TestRestartedTwice(t *testing.T) {
 // TestLateCompletionIsKept covers a task that completes on a node that was presumed lost. The task's slot must count
 // as completed, even with a very low task history limit.
 func TestLateCompletionIsKept(t *testing.T) {
-	w := newWorld(t, nil, time.Minute)
+	w := newWorld(t, nil, time.Minute, retried)
 	w.Apply(state.CreateCluster(&raftpb.CreateCluster{Id: "c", Spec: &clusterpb.ClusterSpec{TaskHistoryLimit: new(int32(1))}}))
 	first := slices.Collect(w.State.Tasks())[0]
 	w.SetNode(first.GetNodeId(), clusterpb.NodeStatus_STATE_DOWN)
@@ -75,13 +75,69 @@ func TestLateCompletionIsKept(t *testing.T) {
 // TestInterruptedTaskIsRunAgain checks that a failure after a stop request does not count as one of the slot's
 // attempts.
 func TestInterruptedTaskIsRunAgain(t *testing.T) {
-	w := newWorld(t, nil, 10*time.Second, global)
+	w := newWorld(t, nil, 10*time.Second, global, retried)
 	w.EditNode("a", func(n *clusterpb.NodeSpec) { n.Availability = clusterpb.NodeSpec_AVAILABILITY_DRAIN })
 	w.pass(2)
 	w.Observe(slices.Collect(w.State.TasksOn("a"))[0], lifecycle.Failed)
 	w.EditNode("a", func(n *clusterpb.NodeSpec) { n.Availability = clusterpb.NodeSpec_AVAILABILITY_ACTIVE })
 	w.pass(15)
 	w.expect("1 completed 00:00", 3)
+	for task := range w.State.Tasks() {
+		if task.GetRestarted() > 0 {
+			t.Errorf("task %v has used up an attempt", task)
+		}
+	}
+}
+
+func retried(s *clusterpb.ServiceSpec) {
+	s.Task.Restart = &clusterpb.RestartPolicy{Condition: clusterpb.RestartPolicy_CONDITION_ON_FAILURE, MaxAttempts: 1}
+}
+
+func TestRestartConditionNoneRunsOnce(t *testing.T) {
+	setAvailability := func(w *world, node string, a clusterpb.NodeSpec_Availability) {
+		w.EditNode(node, func(n *clusterpb.NodeSpec) { n.Availability = a })
+	}
+	outage := func(seconds int) func(*world, *clusterpb.Task) {
+		return func(w *world, t *clusterpb.Task) {
+			w.SetNode(t.GetNodeId(), clusterpb.NodeStatus_STATE_DOWN)
+			w.pass(seconds)
+			w.SetNode(t.GetNodeId(), clusterpb.NodeStatus_STATE_READY)
+		}
+	}
+	drain := func(w *world, t *clusterpb.Task) {
+		setAvailability(w, t.GetNodeId(), clusterpb.NodeSpec_AVAILABILITY_DRAIN)
+		w.pass(10)
+		setAvailability(w, t.GetNodeId(), clusterpb.NodeSpec_AVAILABILITY_ACTIVE)
+	}
+	for name, tt := range map[string]struct {
+		disrupt func(*world, *clusterpb.Task)
+		global  bool
+		want    string
+		tasks   int
+	}{
+		"short outage":   {disrupt: outage(299), want: "completed", tasks: 1},
+		"long outage":    {disrupt: outage(300), want: "failed", tasks: 1},
+		"drain":          {disrupt: drain, want: "failed", tasks: 1},
+		"global, outage": {disrupt: outage(400), global: true, want: "completed", tasks: 2},
+		"global, drain":  {disrupt: drain, global: true, want: "failed", tasks: 2},
+		"removal": {want: "failed", tasks: 1, disrupt: func(w *world, t *clusterpb.Task) {
+			w.Apply(state.ForgetNode(w.State, t.GetNodeId(), w.Now))
+		}},
+		"restart by a user": {want: "completed", tasks: 2, disrupt: func(w *world, t *clusterpb.Task) {
+			w.Apply(state.SetDesired(t.GetId(), lifecycle.Shutdown, lifecycle.StoppedByUser))
+		}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			var edits []func(*clusterpb.ServiceSpec)
+			if tt.global {
+				edits = append(edits, global)
+			}
+			w := newWorld(t, nil, 10*time.Minute, edits...)
+			tt.disrupt(w, slices.Collect(w.State.Tasks())[0])
+			w.pass(1000)
+			w.expect("1 "+tt.want+" 00:00", tt.tasks)
+		})
+	}
 }
 
 func TestTTLWaitsForDependents(t *testing.T) {

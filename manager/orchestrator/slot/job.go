@@ -9,6 +9,8 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/job"
 	"github.com/muster/muster/proto/lifecycle"
+	"github.com/muster/muster/proto/pod"
+	"github.com/muster/muster/proto/spec"
 )
 
 // InRun reports whether the task belongs to the current run of its job.
@@ -31,7 +33,19 @@ func (s Slot) failed(svc *clusterpb.Service) bool {
 	if kubepod.IsJob(svc) {
 		return kubepod.AttemptOf(svc, s.Newest()).Final
 	}
-	return lifecycle.GivenUp(s.Newest())
+	return lifecycle.GivenUp(s.Newest()) || Interrupted(svc, s.Newest())
+}
+
+// RunsOnce reports whether a service is a job with the restart condition none. Kubernetes Jobs have their own rules.
+func RunsOnce(svc *clusterpb.Service) bool {
+	task := svc.GetSpec().GetTask()
+	return spec.IsJob(svc.GetSpec()) && task.GetRestart().GetCondition() == clusterpb.RestartPolicy_CONDITION_NONE && !pod.IsKubernetes(task)
+}
+
+// Interrupted reports whether a task of a job that [RunsOnce] has lost its node, or had to leave it. The task may have
+// started, so it gets no replacement. A user's restart or pause is not an interruption.
+func Interrupted(svc *clusterpb.Service, t *clusterpb.Task) bool {
+	return RunsOnce(svc) && t.GetNodeId() != "" && t.GetDesired() < lifecycle.Remove && kubepod.Terminated(t) && !kubepod.Deleted(t)
 }
 
 // EndedBy returns the rule of a Kubernetes Job that ends its current run, if any.

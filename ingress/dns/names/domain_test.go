@@ -58,6 +58,9 @@ func TestKubernetesNames(t *testing.T) {
 		{"pod", "peers.blog.svc.$ SRV", "SRV 0 1 0 wp.peers.blog.svc.$/0"},
 		{"pod", "254.0.1.10.in-addr.arpa. PTR", "PTR web.shop.svc.$/1"},
 		{"pod", "11.0.1.10.in-addr.arpa. PTR", "PTR db-0.db.shop.svc.$/1"},
+		{"pod", "kube-dns.kube-system.svc.$ A", "A 127.0.0.11/1"},
+		{"pod", "kubernetes.default.svc.$ A", "A 127.0.0.12/1"},
+		{"task", "kube-dns.kube-system.svc.$ A", "others"},
 		// A pod's search list appends cluster suffixes to an external name. The resulting names are never forwarded.
 		{"pod", "example.com.shop.svc.$ A", "nxdomain"},
 		{"pod", "a.b.c.web.shop.svc.$ A", "nxdomain"},

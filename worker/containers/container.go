@@ -34,8 +34,8 @@ type kind interface {
 	describe(out *containerspb.Container)
 	addDetails(out *containerspb.Container, img images.Stored) error
 	readLog(ctx context.Context, c container, opts *logspb.LogOptions, emit func(*logspb.LogMessage) error) error
-	// wait returns the container's last status once it has exited or, if removed is set, once it has been removed.
-	wait(ctx context.Context, c container, removed bool) (*clusterpb.ContainerStatus, error)
+	// wait returns the container's last status once it has exited or, on request, once it has been removed.
+	wait(ctx context.Context, c container, r *containerspb.WaitContainerRequest) (*clusterpb.ContainerStatus, error)
 }
 
 func (c container) spec() *clusterpb.ContainerSpec { return pod.At(c.task.GetSpec(), c.index) }

@@ -1,13 +1,18 @@
 package containers
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/timestamppb"
 
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	containerspb "github.com/muster/muster/proto/containers/v1"
@@ -51,6 +56,25 @@ func TestLocate(t *testing.T) {
 		if got := fmt.Sprintln(r.GetNodeId(), r.GetContainerId(), err); !strings.Contains(got, want) {
 			t.Errorf("%s: %s, want %s", name, got, want)
 		}
+	}
+}
+
+func TestWaitSeesARestartThatPrecedesTheCall(t *testing.T) {
+	own := runningTask("xone", "here", "")
+	own.Status.Containers[0] = &clusterpb.ContainerStatus{
+		State: pod.Running, Restarts: 1, LastExit: &clusterpb.ContainerExit{ExitCode: 7, StartedAt: timestamppb.Now()},
+	}
+	controller := task.New(task.Config{Log: slog.New(slog.DiscardHandler)}, &dispatchpb.TaskAssignment{Task: own}, own.GetStatus())
+	s := &Server{Controllers: func() map[string]*task.Controller { return map[string]*task.Controller{"xone": controller} }}
+	for restarts, want := range map[*uint32]int32{new(uint32(0)): 7, new(uint32(1)): 0, nil: 0} {
+		synctest.Test(t, func(t *testing.T) {
+			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+			defer cancel()
+			r, err := s.WaitContainer(ctx, &containerspb.WaitContainerRequest{ContainerId: "xone", Restarts: restarts})
+			if r.GetStatus().GetExitCode() != want || errors.Is(err, context.DeadlineExceeded) != (want == 0) {
+				t.Errorf("got %v, %v; want exit code %d, or a timeout for 0", r, err, want)
+			}
+		})
 	}
 }
 

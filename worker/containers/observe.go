@@ -75,6 +75,6 @@ func (s *Server) WaitContainer(ctx context.Context, r *containerspb.WaitContaine
 	if err != nil {
 		return nil, err
 	}
-	status, err := c.kind.wait(ctx, c, r.GetRemoved())
+	status, err := c.kind.wait(ctx, c, r)
 	return &containerspb.WaitContainerResponse{Status: status}, err
 }

@@ -101,8 +101,8 @@ func (k standaloneKind) readLog(ctx context.Context, c container, opts *logspb.L
 	return err
 }
 
-func (k standaloneKind) wait(ctx context.Context, c container, removed bool) (*clusterpb.ContainerStatus, error) {
-	return k.server.waitStandalone(ctx, c, func(now container) bool { return now.ended() && !removed })
+func (k standaloneKind) wait(ctx context.Context, c container, r *containerspb.WaitContainerRequest) (*clusterpb.ContainerStatus, error) {
+	return k.server.waitStandalone(ctx, c, func(now container) bool { return now.ended() && !r.GetRemoved() })
 }
 
 // waitStandalone returns the last status of a standalone container, once done returns true or the container has been

@@ -68,8 +68,11 @@ func (k taskKind) readLog(ctx context.Context, c container, opts *logspb.LogOpti
 	return k.server.Logs.Read(ctx, c.id(), opts, emit)
 }
 
-func (k taskKind) wait(ctx context.Context, c container, removed bool) (*clusterpb.ContainerStatus, error) {
-	restarts := c.status().GetRestarts()
+func (k taskKind) wait(ctx context.Context, c container, r *containerspb.WaitContainerRequest) (*clusterpb.ContainerStatus, error) {
+	removed, restarts := r.GetRemoved(), c.status().GetRestarts()
+	if r.Restarts != nil {
+		restarts = r.GetRestarts()
+	}
 	for !c.ended() || removed && k.server.Controllers()[c.task.GetId()] != nil {
 		// A restart in place does not prolong the wait. After a kill, the process may exit before the wait begins.
 		if !removed && (pod.AwaitsRestart(c.status()) || c.status().GetRestarts() > restarts) {

@@ -15,7 +15,6 @@ import (
 	"github.com/muster/muster/client"
 	"github.com/muster/muster/gateway/docker/rest"
 	"github.com/muster/muster/internal/text"
-	"github.com/muster/muster/internal/wait"
 	containerspb "github.com/muster/muster/proto/containers/v1"
 	insidepb "github.com/muster/muster/proto/inside/v1"
 	"github.com/muster/muster/proto/pod"
@@ -25,8 +24,6 @@ import (
 
 // killTimeout limits the wait for a killed container to exit.
 const killTimeout = 30 * time.Second
-
-const exitPollPeriod = 100 * time.Millisecond
 
 func start(_ context.Context, c *rest.Call, v view) error {
 	if v.running() {
@@ -96,7 +93,7 @@ func (a api) terminate(ctx context.Context, v view, signal string, timeout time.
 	if err == nil || errdefs.IsFailedPrecondition(err) { // the container may already be exiting
 		ctx, cancel := context.WithTimeout(ctx, timeout)
 		defer cancel()
-		err = a.awaitExit(ctx, v)
+		_, err = a.containers.WaitContainer(ctx, waitRequest(v))
 	}
 	if errdefs.IsNotFound(err) {
 		return nil
@@ -104,26 +101,9 @@ func (a api) terminate(ctx context.Context, v view, signal string, timeout time.
 	return err
 }
 
-// awaitExit waits until the process that v describes has exited. It polls a container that restarts in place, because
-// WaitContainer would wait for the next process if that has already started.
-func (a api) awaitExit(ctx context.Context, v view) error {
-	if !pod.RestartsInPlace(v.GetTask().GetSpec()) {
-		_, err := a.containers.WaitContainer(ctx, &containerspb.WaitContainerRequest{ContainerId: v.id()})
-		return err
-	}
-	before := pod.MainStatus(v.GetTask().GetStatus()).GetRestarts()
-	for {
-		r, err := a.containers.GetContainer(ctx, &containerspb.GetContainerRequest{ContainerId: v.id()})
-		if err != nil {
-			return err
-		}
-		if now := viewOf(r.GetContainer()); !now.running() || pod.Restarts(now.GetTask().GetStatus()) > before {
-			return nil
-		}
-		if !wait.Sleep(ctx, exitPollPeriod) {
-			return ctx.Err()
-		}
-	}
+// waitRequest selects the process that v describes, which a restart in place may replace at any time.
+func waitRequest(v view) *containerspb.WaitContainerRequest {
+	return &containerspb.WaitContainerRequest{ContainerId: v.id(), Restarts: new(pod.MainStatus(v.GetTask().GetStatus()).GetRestarts())}
 }
 
 // restart requests that the managers replace the task. The old task is stopped according to its service's stop
@@ -182,7 +162,8 @@ func (a api) wait(ctx context.Context, c *rest.Call, v view) error {
 	if err != nil {
 		return err
 	}
-	request := &containerspb.WaitContainerRequest{ContainerId: v.id(), Removed: condition == standalonepb.AwaitContainerRequest_CONDITION_REMOVED}
+	request := waitRequest(v)
+	request.Removed = condition == standalonepb.AwaitContainerRequest_CONDITION_REMOVED
 	out := c.JSONStream() // send the headers now: clients block until they arrive
 	r, err := a.containers.WaitContainer(ctx, request)
 	if err == nil && !pod.Ended(r.GetStatus()) {

@@ -717,7 +717,10 @@ type WaitContainerRequest struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
 	ContainerId string                 `protobuf:"bytes,1,opt,name=container_id,json=containerId,proto3" json:"container_id,omitempty"`
 	// removed extends the wait until the node has deleted the task.
-	Removed       bool `protobuf:"varint,2,opt,name=removed,proto3" json:"removed,omitempty"`
+	Removed bool `protobuf:"varint,2,opt,name=removed,proto3" json:"removed,omitempty"`
+	// restarts selects the process to wait for, by the container's number of restarts in place. The default is the
+	// current process, which may already have replaced the one that the caller has seen.
+	Restarts      *uint32 `protobuf:"varint,3,opt,name=restarts,proto3,oneof" json:"restarts,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -764,6 +767,13 @@ func (x *WaitContainerRequest) GetRemoved() bool {
 		return x.Removed
 	}
 	return false
+}
+
+func (x *WaitContainerRequest) GetRestarts() uint32 {
+	if x != nil && x.Restarts != nil {
+		return *x.Restarts
+	}
+	return 0
 }
 
 type WaitContainerResponse struct {
@@ -861,10 +871,12 @@ const file_containers_v1_containers_proto_rawDesc = "" +
 	"\x18MeasureContainerResponse\x12(\n" +
 	"\x06sample\x18\x01 \x01(\v2\x10.stats.v1.SampleR\x06sample\x12\x1b\n" +
 	"\tnode_cpus\x18\x02 \x01(\rR\bnodeCpus\x12*\n" +
-	"\x11node_memory_bytes\x18\x03 \x01(\x03R\x0fnodeMemoryBytes\"Y\n" +
+	"\x11node_memory_bytes\x18\x03 \x01(\x03R\x0fnodeMemoryBytes\"\x87\x01\n" +
 	"\x14WaitContainerRequest\x12'\n" +
 	"\fcontainer_id\x18\x01 \x01(\tB\x04\xe0\xf3\x18\x01R\vcontainerId\x12\x18\n" +
-	"\aremoved\x18\x02 \x01(\bR\aremoved\"L\n" +
+	"\aremoved\x18\x02 \x01(\bR\aremoved\x12\x1f\n" +
+	"\brestarts\x18\x03 \x01(\rH\x00R\brestarts\x88\x01\x01B\v\n" +
+	"\t_restarts\"L\n" +
 	"\x15WaitContainerResponse\x123\n" +
 	"\x06status\x18\x01 \x01(\v2\x1b.cluster.v1.ContainerStatusR\x06status2\xff\x05\n" +
 	"\x10ContainerService\x12\x84\x01\n" +
@@ -950,6 +962,7 @@ func file_containers_v1_containers_proto_init() {
 	if File_containers_v1_containers_proto != nil {
 		return
 	}
+	file_containers_v1_containers_proto_msgTypes[12].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

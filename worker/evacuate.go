@@ -17,8 +17,8 @@ const (
 )
 
 // Evacuate notifies managers that the host is shutting down. It waits until the managers have moved or stopped the
-// node's tasks. It returns an error if ctx is done first, or if for managerTimeout no manager is reachable and no task
-// is stopping. The node keeps reporting the shutdown for the rest of this run.
+// node's tasks, and the pods that stay have halted. It returns an error if ctx is done first, or if for managerTimeout
+// no manager is reachable and no task is stopping. The node keeps reporting the shutdown for the rest of this run.
 func (w *Worker) Evacuate(ctx context.Context) error {
 	w.describer.stopping.set()
 	tick := time.NewTicker(evacuationPeriod)
@@ -56,7 +56,7 @@ func hasSession(w *Worker) bool {
 // being stopped.
 func (t *tasks) running() (n, stopping int) {
 	for _, s := range t.snapshots() {
-		if st := s.Status.GetState(); st >= lifecycle.Starting && !lifecycle.Ended(st) {
+		if st := s.Status.GetState(); st >= lifecycle.Starting && !lifecycle.Ended(st) && !s.Halted {
 			n++
 			if s.Stopping {
 				stopping++

@@ -113,6 +113,7 @@ func (w *Worker) newTasks(saved *state.Saved) *tasks {
 			Save: w.cfg.State.SaveStatus, Report: w.reports.Put,
 			Restarter: restarter, ReachesLeader: w.reachesLeader, SharesStorage: w.writers.sharesStorage,
 			RestartsEnabled: func() bool { return w.currentDesired().settings.GetFormat() >= stateformat.Fourth },
+			HostStopping:    w.describer.stopping.closed,
 
 			Admit:   w.writers.admit,
 			Nodes:   func() int { return len(w.currentDesired().peers) + 1 },

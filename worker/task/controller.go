@@ -69,7 +69,9 @@ type Config struct {
 	ReachesLeader func(ctx context.Context, taskID string) bool
 	// SharesStorage reports whether a task writes to storage that other nodes may also have mounted.
 	SharesStorage func(t *clusterpb.Task) bool
-	Log           *slog.Logger
+	// HostStopping is closed once the host shuts down. It may be nil.
+	HostStopping <-chan struct{}
+	Log          *slog.Logger
 }
 
 // Controller drives the lifecycle of one task.
@@ -99,6 +101,7 @@ type Controller struct {
 	// leaving is true once this node's mesh must send no new connections to the task.
 	leaving      bool
 	detached     bool // a reboot has removed the network namespace
+	halted       bool
 	released     bool
 	lastProgress time.Time // last progress report, for rate limiting
 
@@ -162,6 +165,8 @@ type Snapshot struct {
 	// Stopping is true if the task is shutting down, on request or on its own, and is not released yet. Its status may
 	// be final while a process remains; only a released task is certain to have no process.
 	Stopping bool
+	// Halted is true once the containers have stopped for a host shutdown that the task survives.
+	Halted bool
 	// Released is true once the task has no processes or mounts left.
 	Released bool
 }
@@ -177,6 +182,7 @@ func (c *Controller) Snapshot() Snapshot {
 			!c.status.GetUnready() && c.status.GetHealth().GetState() != clusterpb.HealthStatus_STATE_UNHEALTHY,
 		Attached: state >= lifecycle.Ready && !c.released && !c.detached && len(c.task.GetAttachments()) > 0,
 		Stopping: !c.released && (c.stopping() || c.leaving || lifecycle.Ended(state) || recordedCause(c.task.GetSpec(), c.status) != nil),
+		Halted:   c.halted,
 		Released: c.released,
 	}
 }
@@ -225,7 +231,11 @@ func (c *Controller) Run(ctx context.Context) {
 			edit, err := startFirstContainer(ctx, c, t)
 			c.advance(ctx, next, edit, err)
 		case watch:
-			c.watch(ctx, t)
+			if mustHalt(c) {
+				halt(ctx, c, t)
+			} else {
+				c.watch(ctx, t)
+			}
 		case stop, evict:
 			c.stop(ctx, t, act, next)
 		case clean:

@@ -32,6 +32,7 @@ type node struct {
 
 	oldFormat, sharedStorage bool
 	leaderless               atomic.Bool
+	hostStopping             chan struct{}
 
 	mu            sync.Mutex
 	reports       []*clusterpb.TaskStatus
@@ -99,10 +100,11 @@ func (n *node) order(t *clusterpb.Task) { n.ctl.Order(&dispatchpb.TaskAssignment
 // run starts a controller, as the daemon does.
 func (n *node) run(exec executor.Executor, task *clusterpb.Task, status *clusterpb.TaskStatus) {
 	ctx, cancel := context.WithCancel(n.t.Context())
+	n.hostStopping = make(chan struct{})
 	n.ctl = New(Config{
 		Executor: exec, Mesh: n, Changed: func() {}, Log: slog.New(slog.DiscardHandler),
 		Freezer: executortest.Inside{Fake: n.fake}, Nodes: func() int { return n.size },
-		Restarter: n.fake, RestartsEnabled: func() bool { return !n.oldFormat },
+		Restarter: n.fake, RestartsEnabled: func() bool { return !n.oldFormat }, HostStopping: n.hostStopping,
 		ReachesLeader: func(context.Context, string) bool { return !n.leaderless.Load() },
 		SharesStorage: func(*clusterpb.Task) bool { return n.sharedStorage },
 		HostPorts:     func(t *clusterpb.Task) ([]*clusterpb.Port, error) { return t.GetPorts(), nil },

@@ -134,13 +134,18 @@ func (c *Controller) stopContainer(ctx context.Context, t *clusterpb.Task, i int
 	if pod.Ended(known) || ctx.Err() != nil {
 		return
 	}
+	stopProcess(ctx, c, t, i)
+	if p := c.processes[i]; p.gone() && known.GetState() != pod.Waiting {
+		c.amend(func(s *clusterpb.TaskStatus) { recordExit(statusOf(s, i), pod.Stopped, p.cause) })
+	}
+}
+
+// stopProcess runs the pre-stop hook of container i, and then stops its process.
+func stopProcess(ctx context.Context, c *Controller, t *clusterpb.Task, i int) {
 	p := c.processes[i]
 	p.follow(ctx)
 	grace := preStop(ctx, c, t, i)
 	c.retryUntilDone(ctx, "stop", func(ctx context.Context) error { return p.terminate(ctx, pod.Narrow(t, i), grace, c.overdue) })
-	if p.gone() && known.GetState() != pod.Waiting {
-		c.amend(func(s *clusterpb.TaskStatus) { recordExit(statusOf(s, i), pod.Stopped, p.cause) })
-	}
 }
 
 // terminate sends the stop signal and kills the process if it does not exit within the grace period. t must be the

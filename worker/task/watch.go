@@ -43,7 +43,7 @@ type watcher struct {
 }
 
 // watch starts the containers in order and monitors them. It returns when the task exits or fails, is
-// requested to stop, or has been paused or unpaused.
+// requested to stop, must halt, or has been paused or unpaused.
 func (c *Controller) watch(ctx context.Context, t *clusterpb.Task) {
 	w := &watcher{Controller: c, of: t, events: make(chan func()), monitors: make(map[int]monitor)}
 	if r := w.run(ctx); r != nil {
@@ -64,7 +64,7 @@ func (w *watcher) run(ctx context.Context) *pauseRequest {
 		for i := range c.processes {
 			w.updateMonitor(ctx, watching, i)
 		}
-		if c.cause != nil || watching.Err() != nil || c.stopping() {
+		if c.cause != nil || watching.Err() != nil || c.stopping() || mustHalt(c) {
 			return nil
 		}
 		if i, ok := nextToStart(t.GetSpec(), c.Snapshot().Status, func(i int) bool { return w.phaseOf(i) == delayed }, w.isInHook); ok {
@@ -73,6 +73,7 @@ func (w *watcher) run(ctx context.Context) *pauseRequest {
 		}
 		select {
 		case <-watching.Done():
+		case <-haltSignal(c):
 		case handle := <-w.events:
 			handle()
 		case <-c.ordered:

@@ -118,4 +118,10 @@ func TestNodeRestartsContainers(t *testing.T) {
 	serves(30081, "iaaaia")
 	restarts("3 2")
 	k.await(`^iaaaia$`, "exec", name, "-c", "app", "--", "wget", "-qO-", "http://app:81/")
+
+	t.Log("after a reboot")
+	worker.Shutdown()
+	worker.Start()
+	serves(30081, "iaaaiaia")
+	restarts("4 3")
 }

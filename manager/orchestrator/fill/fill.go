@@ -7,6 +7,7 @@ import (
 	"github.com/muster/muster/manager/control"
 	"github.com/muster/muster/manager/orchestrator/slot"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	stateformat "github.com/muster/muster/proto/format"
 	"github.com/muster/muster/proto/lifecycle"
 	raftpb "github.com/muster/muster/proto/raft/v1"
 	"github.com/muster/muster/proto/spec"
@@ -28,6 +29,7 @@ func ControllerSince(id func() string, elected time.Time) *control.Controller {
 				return removeAll(slices.Collect(s.TasksOf(key)), "its service was removed"), 0
 			}
 			p := planner{svc: svc, nodes: s, dates: slot.NewDates(svc, s.Node), id: id, now: now, elected: elected}
+			p.haltsPods = stateformat.Of(s.Cluster()) >= stateformat.Fourth
 			tasks := slices.Collect(s.TasksOf(key))
 			return p.plan(tasks), sooner(p.nextGraceEnd(tasks, s.Task), p.nextPodTimer(tasks))
 		},
@@ -40,6 +42,8 @@ type planner struct {
 	nodes slot.Cluster
 	dates *slot.Dates
 	id    func() string
+	// haltsPods is set if the nodes apply kubepod.SurvivesShutdown.
+	haltsPods bool
 
 	now, elected time.Time
 }
@@ -99,7 +103,7 @@ func (p planner) plan(tasks []*clusterpb.Task) (changes []*raftpb.Change) {
 
 // mustLeave returns the surplus slots that cannot wait for their turn, for example because their node is drained.
 func (p planner) mustLeave(surplus []slot.Slot) []slot.Slot {
-	return slices.DeleteFunc(surplus, func(s slot.Slot) bool { return reasonToLeave(s.Newest(), p.svc, p.nodes.Node) == "" })
+	return slices.DeleteFunc(surplus, func(s slot.Slot) bool { return p.reasonToLeave(s.Newest()) == "" })
 }
 
 // isSteady is a cheap test for the common case: the slot's newest task may stay where it is, and all other tasks are
@@ -112,7 +116,7 @@ func (p planner) isSteady(s slot.Slot) bool {
 	}
 	n, ok := p.nodes.Node(t.GetNodeId())
 	own := func(string) (*clusterpb.Node, bool) { return n, ok }
-	return slot.Lost(t, own) == "" && reasonToLeave(t, p.svc, own) == ""
+	return slot.Lost(t, own) == "" && p.reasonToLeaveAmong(t, own) == ""
 }
 
 // removeAll marks tasks for removal, including exited ones, so that the reaper deletes them.

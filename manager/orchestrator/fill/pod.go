@@ -50,10 +50,21 @@ func (p planner) expiry(t *clusterpb.Task) (at time.Time, reason string) {
 		return at, ""
 	}
 	at, reason = kubepod.Expiry(p.svc, t, n)
+	if reason == kubepod.NodeDown && kubepod.IsBare(p.svc) && p.survivesShutdown(t) {
+		return at, "" // nothing would replace the Pod
+	}
 	if earliest := p.elected.Add(reconnectGrace); reason == kubepod.NodeDown && n.GetStatus().GetSince().AsTime().Before(p.elected) && at.Before(earliest) {
 		at = earliest
 	}
 	return at, reason
+}
+
+// survivesShutdown reports whether a pod stays on a node that is shutting down or has shut down. A drain takes
+// precedence.
+func (p planner) survivesShutdown(t *clusterpb.Task) bool {
+	n, _ := p.nodes.Node(t.GetNodeId())
+	return p.haltsPods && n.GetDescription().GetStopping() && n.GetSpec().GetAvailability() != clusterpb.NodeSpec_AVAILABILITY_DRAIN &&
+		kubepod.SurvivesShutdown(t)
 }
 
 // waitsForNode reports whether a pod keeps its slot although its node is down. A Deployment's new pod does not while

@@ -18,7 +18,7 @@ import (
 // a rollout the slot may have two desired tasks.
 func (p planner) reconcileSlot(s slot.Slot) (changes []*raftpb.Change) {
 	if n, is := p.nodes.Node(s.Node); is && slot.Rests(p.svc, n) {
-		return planUnavailableNode(s, n)
+		return p.planUnavailableNode(s, n)
 	}
 	var placed, leaving, stranded []*clusterpb.Task
 	for _, t := range s.Wanted() {
@@ -67,21 +67,25 @@ func (p planner) withoutRebalanceTask(tasks []*clusterpb.Task) []*clusterpb.Task
 
 // reasonToLeave returns why the task has to leave a working node, or "".
 func (p planner) reasonToLeave(t *clusterpb.Task) string {
-	return reasonToLeave(t, p.svc, p.nodes.Node)
+	return p.reasonToLeaveAmong(t, p.nodes.Node)
 }
 
-func reasonToLeave(t *clusterpb.Task, svc *clusterpb.Service, nodes slot.Nodes) string {
-	return cmp.Or(slot.Drained(t, nodes), slot.Expelled(t, svc, nodes), slot.Misplaced(t, svc, nodes))
+func (p planner) reasonToLeaveAmong(t *clusterpb.Task, nodes slot.Nodes) string {
+	drained := slot.Drained(t, nodes)
+	if drained != "" && p.survivesShutdown(t) {
+		drained = ""
+	}
+	return cmp.Or(drained, slot.Expelled(t, p.svc, nodes), slot.Misplaced(t, p.svc, nodes))
 }
 
 // planUnavailableNode returns the changes for a global service's slot whose node takes no new tasks. The slot's tasks
 // cannot move to another node. Tasks on a paused node are left alone, as in Docker. Serving tasks on a down node are
 // also left alone, because the node may just be partitioned from the managers.
-func planUnavailableNode(s slot.Slot, n *clusterpb.Node) (changes []*raftpb.Change) {
+func (p planner) planUnavailableNode(s slot.Slot, n *clusterpb.Node) (changes []*raftpb.Change) {
 	reason := slot.Emptied(n)
 	for _, t := range s.Wanted() {
 		switch {
-		case reason != "":
+		case reason != "" && !p.survivesShutdown(t):
 			changes = append(changes, slot.Desire(t, lifecycle.Shutdown, reason))
 		case lifecycle.Down(n) && !lifecycle.Serving(t) && !lifecycle.Unready(t) && !p.outlastsOutages(t.GetSpec()):
 			changes = append(changes, slot.Desire(t, lifecycle.Shutdown, kubepod.NodeDown))

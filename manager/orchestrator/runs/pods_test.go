@@ -51,6 +51,8 @@ type pods struct {
 	// started lists the tasks that have run.
 	started []*clusterpb.Task
 	elected time.Time
+	// customize edits the parts of the spec that cannot be merged from text.
+	customize func(*clusterpb.ServiceSpec)
 }
 
 func newPods(t *testing.T, parts ...string) *pods {
@@ -60,7 +62,12 @@ func newPods(t *testing.T, parts ...string) *pods {
 
 func newPodsAt(t *testing.T, stateFormat uint32, parts ...string) *pods {
 	t.Helper()
-	w := &pods{World: controltest.New(t), t: t}
+	return newPodsWith(t, stateFormat, func(*clusterpb.ServiceSpec) {}, parts...)
+}
+
+func newPodsWith(t *testing.T, stateFormat uint32, customize func(*clusterpb.ServiceSpec), parts ...string) *pods {
+	t.Helper()
+	w := &pods{World: controltest.New(t), t: t, customize: customize}
 	w.Apply(state.CreateCluster(&raftpb.CreateCluster{
 		Id: "c", Format: stateFormat, Spec: &clusterpb.ClusterSpec{}, RootCa: []byte("ca"), RootCaKey: []byte("key"), WorkerSecret: "w", ManagerSecret: "m",
 	}))
@@ -81,6 +88,7 @@ func (w *pods) edit(parts ...string) {
 			}
 			proto.Merge(s, &part)
 		}
+		w.customize(s)
 	})
 	w.pass(0)
 }

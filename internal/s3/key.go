@@ -6,6 +6,8 @@ import (
 	"strings"
 
 	"github.com/aws/smithy-go/aws-http-auth/credentials"
+
+	"github.com/muster/muster/internal/textfile"
 )
 
 // Key is an access key.
@@ -23,7 +25,7 @@ func (k Key) Environment() []string {
 func ParseKey(content []byte) (Key, error) {
 	var c credentials.Credentials
 	fields := map[string]*string{"aws_access_key_id": &c.AccessKeyID, "aws_secret_access_key": &c.SecretAccessKey, "aws_session_token": &c.SessionToken}
-	for line := range strings.Lines(string(content)) {
+	for line := range strings.Lines(string(textfile.Decode(content))) {
 		name, value, _ := strings.Cut(strings.TrimPrefix(line, "export "), "=")
 		name, value = strings.ToLower(strings.TrimSpace(name)), strings.Trim(strings.TrimSpace(value), `"'`)
 		switch field := fields[name]; {

@@ -20,11 +20,14 @@ func (s server) RoundTrip(r *http.Request) (*http.Response, error) {
 }
 
 func TestParseKey(t *testing.T) {
+	utf16LE := func(ascii string) string { return "\xff\xfe" + strings.Join(strings.Split(ascii, ""), "\x00") + "\x00" }
 	for content, want := range map[string]string{
 		"AWS_ACCESS_KEY_ID=id\nAWS_SECRET_ACCESS_KEY=hunter2=":                                             "id hunter2= ",
 		"export AWS_ACCESS_KEY_ID='id'\r\nexport AWS_SECRET_ACCESS_KEY=\"hunter2\"\r\n":                    "id hunter2 ",
 		"[default]\naws_access_key_id = id\naws_secret_access_key = hunter2\naws_session_token = t\na = b": "id hunter2 t",
 		"id:hunter2": "",
+		"\ufeffAWS_ACCESS_KEY_ID=id\r\nAWS_SECRET_ACCESS_KEY=hunter2\r\n":                  "id hunter2 ",
+		utf16LE("AWS_ACCESS_KEY_ID=id\r\nAWS_SECRET_ACCESS_KEY=hunter2\r\n"):               "id hunter2 ",
 		"AWS_ACCESS_KEY_ID=id\nAWS_SECRET_ACCESS_KEY=":                                     "",
 		"AWS_ACCESS_KEY_ID=id\nAWS_SECRET_ACCESS_KEY=hunter2\x00":                          "",
 		"AWS_ACCESS_KEY_ID=id\nAWS_SECRET_ACCESS_KEY=hunter2\nAWS_SECRET_ACCESS_KEY=other": "",

@@ -68,7 +68,7 @@ func redact(err error) error {
 		return fmt.Errorf("no response within %s", sendTimeout)
 	case errors.As(err, new(*tls.CertificateVerificationError)):
 		return errors.New("the TLS certificate is untrusted, expired or for another host")
-	case errors.Is(err, http.ErrSchemeMismatch):
+	case errors.Is(err, http.ErrSchemeMismatch), errors.As(err, new(tls.RecordHeaderError)):
 		return errors.New("the server does not use TLS")
 	case errors.As(err, &errno):
 		return errno

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"io"
 	"mime"
 	"net"
 	"net/http"
@@ -57,6 +58,19 @@ func TestErrorsOmitTheURL(t *testing.T) {
 		if _, err := n.send(t.Context(), &clusterpb.Receiver{Url: url}, message{kind: kindTest}); fmt.Sprint(err) != want {
 			t.Errorf("%s: %v, want %s", url, err, want)
 		}
+	}
+}
+
+// Python's HTTP server responds to a TLS handshake with an error page that has no status line.
+func TestServerWithoutTLSOrStatusLine(t *testing.T) {
+	n := New(Config{Store: storetest.New(t), Connect: func(context.Context, string) (net.Conn, error) {
+		client, server := net.Pipe()
+		go func() { _, _ = io.Copy(io.Discard, server) }()
+		go func() { _, _ = io.WriteString(server, "<!DOCTYPE HTML>") }()
+		return client, nil
+	}})
+	if _, err := n.send(t.Context(), &clusterpb.Receiver{Url: "https://hook.test"}, message{kind: kindTest}); fmt.Sprint(err) != "the server does not use TLS" {
+		t.Error(err)
 	}
 }
 

@@ -5,13 +5,19 @@ import (
 	"slices"
 	"time"
 
+	"github.com/muster/muster/internal/clustersize"
 	"github.com/muster/muster/internal/finding"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/lifecycle"
+	"github.com/muster/muster/proto/spec"
+	"github.com/muster/muster/raftstore/state"
 )
 
 // warmUp is how long nodes take to report their findings to a new leader, or after a restart of their daemon.
 const warmUp = 20 * time.Second
+
+// minProbeTime is how long a path must be broken before a node reports it.
+const minProbeTime = 4 * time.Second
 
 // Watcher follows the list for a controller that acts on the start and the end of findings. It is valid for one term,
 // and is not safe for concurrent use.
@@ -51,7 +57,7 @@ func (w *Watcher) Poll(ctx context.Context) Snapshot {
 		if surveyed[finding.ID(f)] != nil && !l.survey.started.After(f.GetStartedAt().AsTime()) {
 			continue // one survey may have met an election or a stalled host
 		}
-		if l.mayBeRecovering(f) {
+		if l.mayBeRecovering(f) || l.mayBeOutage(f) {
 			continue
 		}
 		confirmed = append(confirmed, f)
@@ -69,6 +75,13 @@ func (l list) mayBeRecovering(f *clusterpb.Finding) bool {
 		since := n.GetStatus().GetSince().AsTime()
 		return f.GetStartedAt().AsTime().Before(since) && time.Since(since) < warmUp
 	})
+}
+
+// mayBeOutage reports whether f is a broken path that is so recent that one of its ends may yet be marked down.
+func (l list) mayBeOutage(f *clusterpb.Finding) bool {
+	period := clustersize.HeartbeatPeriod(spec.HeartbeatPeriod(l.state.Cluster().GetSpec()), state.NodeCount(l.state))
+	// The start is from a node's clock, which may be ahead.
+	return f.GetKey() == finding.KeyPaths && time.Since(f.GetStartedAt().AsTime()).Abs() < spec.HeartbeatLease*period-minProbeTime
 }
 
 func (w *Watcher) isUnknown(l list, f *clusterpb.Finding) bool {

@@ -7,11 +7,13 @@ import (
 	"testing/synctest"
 	"time"
 
+	"google.golang.org/protobuf/types/known/durationpb"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/muster/muster/manager/control/controltest"
 	"github.com/muster/muster/manager/why/judge"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/format"
 	quorumpb "github.com/muster/muster/proto/quorum/v1"
 	raftpb "github.com/muster/muster/proto/raft/v1"
 	whypb "github.com/muster/muster/proto/why/v1"
@@ -130,5 +132,19 @@ func TestPathToAReturningNodeGetsTimeToRecover(t *testing.T) {
 		if !s.expect(t, time.Second, "").Unknown(path) {
 			t.Error("a new session has ended the finding")
 		}
+	})
+}
+
+func TestPathWaitsForTheLeaseOfItsNodes(t *testing.T) {
+	runScene(t, func(t *testing.T, s *scene) {
+		t.Helper()
+		slow := &clusterpb.ClusterSpec{HeartbeatPeriod: durationpb.New(10 * time.Second)}
+		s.Apply(state.CreateCluster(&raftpb.CreateCluster{Id: "c1", Format: format.Newest, Spec: slow}))
+		s.expect(t, time.Minute, "")
+		s.Apply(state.ObserveNode(&raftpb.ObserveNode{Id: "m", Description: &clusterpb.NodeDescription{Findings: []*clusterpb.Finding{
+			{Code: "tunnel-closed", Subject: judge.NodeSubject(s.State, "m"), PeerId: "w", StartedAt: timestamppb.Now()},
+		}}}))
+		s.expect(t, 25*time.Second, "")
+		s.expect(t, 2*time.Second, "tunnel-closed")
 	})
 }

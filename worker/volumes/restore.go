@@ -114,14 +114,16 @@ func restoredNames(r *nodepb.RestoreVolumesRequest) (names []string, err error) 
 	return names, nil
 }
 
-// download returns a draft with the content of a backup. An existing volume keeps its spec.
+// download returns a draft with the content of a backup. An existing volume keeps its spec. A standalone volume
+// stays one, unless it replaces lost data.
 func (s BackupServer) download(ctx context.Context, r *nodepb.RestoreVolumesRequest, t *nodepb.RestoreVolumesRequest_Target, progress restic.Progress) (d download, err error) {
 	want := t.GetVolume().GetSpec()
 	d = download{restoreID: r.GetRestoreId(), backupID: t.GetBackupId()}
 	if d.dir = s.Store.takeDownload(want.GetName(), d); d.dir != "" {
 		return d, nil
 	}
-	if stored := s.Store.named(want.GetName()).report(); stored != nil {
+	stored := s.Store.named(want.GetName()).report()
+	if stored != nil {
 		want = stored.GetSpec()
 	}
 	if volume.IsExternal(want) {
@@ -143,6 +145,9 @@ func (s BackupServer) download(ctx context.Context, r *nodepb.RestoreVolumesRequ
 		err = s.Store.copySnapshot(ctx, want.GetName(), t.GetBackupId(), d.dir)
 	} else {
 		err = s.fill(ctx, d.dir, t, progress)
+	}
+	if err == nil && stored.GetStandalone() && t.GetVolume().GetRestore().GetLive() {
+		err = d.dir.markStandalone()
 	}
 	if err != nil {
 		return d, err
@@ -186,7 +191,7 @@ func (s *Store) installDownloads(ctx context.Context, ready map[string]download,
 	defer s.mu.Unlock()
 	drafts := make(map[string]directory)
 	for name, d := range ready {
-		if err := (Server{Store: s}).checkInstall(name, replace); err != nil {
+		if err := (Server{Store: s}).checkReplaceable(name, replace); err != nil {
 			return err
 		}
 		drafts[name] = d.dir
@@ -202,6 +207,15 @@ func (s *Store) installDownloads(ctx context.Context, ready map[string]download,
 		_ = s.trash(string(old)) // otherwise the next daemon removes it
 	}
 	return nil
+}
+
+// checkReplaceable is like checkInstall, but accepts stopped containers, which mount the volume again when they start.
+// The store must be locked.
+func (s Server) checkReplaceable(name string, replace bool) error {
+	if running := s.Store.Users.runningContainers(name); len(running) > 0 {
+		return s.stopFirst(name, running)
+	}
+	return s.checkTarget(name, replace, !claimedByTasks(s.Store)[name])
 }
 
 // takeDownload hands a kept download to the caller if it has the wanted IDs. Otherwise it returns "".

@@ -96,6 +96,23 @@ func TestRestoreInTwoSteps(t *testing.T) {
 	})
 }
 
+func TestRestoreUnderStoppedContainer(t *testing.T) {
+	withBackups(t, func(r *restoreRig) {
+		container := strings.Repeat("c", 64)
+		r.Store.Containers = func(string) []string { return []string{"box"} }
+		must(t, r.Store.named("db").markStandalone())
+		acquireVolume(t, r.Store, container, 0, named("db"))
+		for _, v := range r.request.GetVolumes() {
+			v.Volume.Restore = &clusterpb.VolumeRestore{Live: true}
+		}
+		must(t, r.restore())
+		r.expect("old old, 0 drafts")
+		if db, wal := r.Store.named("db").isStandalone(), r.Store.named("wal").isStandalone(); !db || wal {
+			t.Errorf("standalone: db %t, wal %t; want only db", db, wal)
+		}
+	})
+}
+
 func TestFailedRestoreChangesNoVolume(t *testing.T) {
 	for want, fault := range map[string]func(*restoreRig){
 		"damaged":         func(r *restoreRig) { r.fake.Damage("wal") },

@@ -222,10 +222,15 @@ func (s Server) commit(next directory, name string, replace bool) error {
 
 // checkInstall returns an error if a restored volume may not take a name. The store must be locked.
 func (s Server) checkInstall(name string, replace bool) error {
+	return s.checkTarget(name, replace, false)
+}
+
+// checkTarget implements checkInstall. With claimsAllowed, it accepts a volume that is in use.
+func (s Server) checkTarget(name string, replace, claimsAllowed bool) error {
 	if v := s.Store.orders[name]; v.GetRemoved() || volume.Transferring(v.GetMove()) {
 		return fmt.Errorf("volume %s is being moved or removed: %w", name, errdefs.ErrFailedPrecondition)
 	}
-	switch err := s.check(name, false); {
+	switch err := s.check(name, claimsAllowed); {
 	case errdefs.IsNotFound(err):
 		return nil
 	case err != nil:

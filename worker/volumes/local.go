@@ -103,9 +103,14 @@ func (l Local) Remove(name string) error {
 
 // Get describes a volume that is on the disk or that the managers have defined.
 func (l Local) Get(name string) (*standalonepb.LocalVolume, error) {
+	group := l.Store.group(name)
 	l.Store.mu.Lock()
 	defer l.Store.mu.Unlock()
-	return l.describe(name)
+	v, err := l.describe(name)
+	if err == nil {
+		v.Group = group
+	}
+	return v, err
 }
 
 // List describes the volumes on the disk, ordered by name.

@@ -99,6 +99,16 @@ func (n *snapshotNode) restore() error {
 	return err
 }
 
+func TestLocalVolumeReportsTheGroupOfItsWriters(t *testing.T) {
+	withSnapshotNode(t, func(n *snapshotNode) {
+		for name, want := range map[string][]string{"data": {"data", "wal"}, "config": {"config"}} {
+			if v, err := (Local{n.Store}).Get(name); !slices.Equal(v.GetGroup(), want) {
+				t.Errorf("the group of %s is %v (%v), want %v", name, v.GetGroup(), err, want)
+			}
+		}
+	})
+}
+
 func TestSnapshotHasTheGroupAsItWasFrozen(t *testing.T) {
 	withSnapshotNode(t, func(n *snapshotNode) {
 		n.onFreeze = func() error {

@@ -21,11 +21,10 @@ import (
 	"github.com/muster/muster/proto/lifecycle"
 	nodepb "github.com/muster/muster/proto/node/v1"
 	standalonepb "github.com/muster/muster/proto/standalone/v1"
-	"github.com/muster/muster/proto/volume"
 	"github.com/muster/muster/raftstore/state"
 )
 
-// containersTimeout limits the queries for the containers of one node's volumes.
+// containersTimeout limits the query for the volumes that share a writer.
 const containersTimeout = time.Minute
 
 // backUp backs up a source with its group, and records and returns the results. With dueOnly, it does nothing if the
@@ -73,13 +72,14 @@ func (s *Scheduler) backUp(ctx context.Context, planned *inventory, first *sourc
 	return updates, s.recordVolumes(ctx, inv, group, updates, started)
 }
 
-// groupOf returns the names to capture with a source. The state has no standalone containers, so their node reports
-// which of its scheduled volumes belong together. After an error, the result has only the source's own group.
+// groupOf returns the names to capture with a source. The state has no standalone containers, so the node reports which
+// volumes share a writer. Those may belong to the cluster, as they do after a failover. After an error, the result has
+// only the source's own group.
 func (s *Scheduler) groupOf(ctx context.Context, inv *inventory, first *source) ([]string, error) {
 	others := slices.DeleteFunc(inv.scheduled(), func(o *source) bool {
-		return o.node != first.node || !volume.On(o.node, o.name).GetStandalone() || slices.Contains(first.group, o.name) || o.checkReady(inv.st) != nil
+		return o.node != first.node || slices.Contains(first.group, o.name) || o.checkReady(inv.st) != nil
 	})
-	if len(others) == 0 || !volume.On(first.node, first.name).GetStandalone() {
+	if len(others) == 0 {
 		return first.group, nil
 	}
 	conn, err := s.cfg.Node(first.node.GetId(), first.node.GetDescription().GetControlAddr())
@@ -89,29 +89,18 @@ func (s *Scheduler) groupOf(ctx context.Context, inv *inventory, first *source) 
 	defer conn.Close()
 	ctx, cancel := context.WithTimeout(ctx, containersTimeout)
 	defer cancel()
-	containers := make(map[string][]string)
-	for _, o := range append(others, first) {
-		r, err := standalonepb.NewStorageServiceClient(conn).GetLocalVolume(ctx, &standalonepb.GetLocalVolumeRequest{Name: o.name})
-		if err != nil && !errdefs.IsNotFound(err) {
-			return first.group, fmt.Errorf("list the containers on node %s: %w", lifecycle.NodeName(first.node), err)
-		}
-		containers[o.name] = r.GetVolume().GetContainers()
+	r, err := standalonepb.NewStorageServiceClient(conn).GetLocalVolume(ctx, &standalonepb.GetLocalVolumeRequest{Name: first.name})
+	if err != nil && !errdefs.IsNotFound(err) && !errdefs.IsNotImplemented(err) { // the backup itself reports those
+		return first.group, fmt.Errorf("list the containers on node %s: %w", lifecycle.NodeName(first.node), err)
 	}
-	return connected(first.group, containers), nil
-}
-
-// connected adds the volumes that share a container with a member of the group, directly or indirectly.
-func connected(group []string, containers map[string][]string) []string {
-	group = slices.Clone(group)
-	for i := 0; i < len(group); i++ {
-		for name, users := range containers {
-			if !slices.Contains(group, name) && slices.ContainsFunc(users, func(c string) bool { return slices.Contains(containers[group[i]], c) }) {
-				group = append(group, name)
-			}
+	group := slices.Clone(first.group)
+	for _, o := range others {
+		if slices.Contains(r.GetVolume().GetGroup(), o.name) {
+			group = append(group, o.group...)
 		}
 	}
 	slices.Sort(group)
-	return group
+	return slices.Compact(group), nil
 }
 
 // open returns a source's repository, once the destination has a cluster backup that knows it, and its password.

@@ -15,7 +15,9 @@ import (
 	"github.com/muster/muster/internal/text"
 	volumeapi "github.com/muster/muster/manager/api/volume"
 	"github.com/muster/muster/manager/internal/repository"
+	"github.com/muster/muster/proto/access"
 	backuppb "github.com/muster/muster/proto/backup/v1"
+	"github.com/muster/muster/proto/call"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	nodepb "github.com/muster/muster/proto/node/v1"
 	"github.com/muster/muster/proto/volume"
@@ -32,9 +34,32 @@ func (s *Scheduler) CreateVolumeBackup(r *backuppb.CreateVolumeBackupRequest, ou
 	if len(sources) == 0 {
 		return cmp.Or(checkNotRestoring(inv.st, r.GetName()), errNoSource(inv.st, r.GetName()))
 	}
+	if err := s.checkContainerGroups(out.Context(), inv, sources); err != nil {
+		return err
+	}
 	return s.serve(out.Context(), inv, sources, false, func(u *backuppb.TransferUpdate) error {
 		return out.Send(&backuppb.CreateVolumeBackupResponse{Update: u})
 	})
+}
+
+// checkContainerGroups requires an admin if a standalone container adds volumes to a backup. The backup counts toward
+// their retention, and the request was authorized only for the groups that the state has.
+func (s *Scheduler) checkContainerGroups(ctx context.Context, inv *inventory, sources []*source) error {
+	credential := call.From(ctx).CredentialID
+	user := state.UsersOf(inv.st).Owner(credential)
+	if credential == "" || access.IsAdmin(user) {
+		return nil
+	}
+	for _, m := range sources {
+		names, err := s.groupOf(ctx, inv, m)
+		if err != nil {
+			return precondition("%s", oneLine(err))
+		}
+		if len(names) > len(m.group) {
+			return access.CheckAdmin(user, "backing up "+m.name+" with the other volumes of a standalone container")
+		}
+	}
+	return nil
 }
 
 func errNoSource(st *state.State, name string) error {

@@ -39,13 +39,16 @@ type scene struct {
 	*testing.T
 	nodepb.UnimplementedRepositoryServiceServer
 	standalonepb.UnimplementedStorageServiceServer
-	store backups.Store
+	store     backups.Store
+	scheduler *Scheduler
 
 	mu sync.Mutex
 	// stored, broken and checks are keyed by the last element of a repository's path.
 	stored map[string][]*nodepb.RepositoryBackup
 	broken map[string]bool
 	checks map[string][]uint32
+	// sharingWriter has the volumes that standalone containers connect.
+	sharingWriter []string
 	// damaged fails only the checks.
 	damaged bool
 	// unshared hides new backups from the leader.
@@ -71,7 +74,7 @@ func inScene(t *testing.T, f func(*scene)) {
 		nodepb.RegisterRepositoryServiceServer(server, s)
 		standalonepb.RegisterStorageServiceServer(server, s)
 		files := backups.New(backups.Config{Store: s.store, Log: log})
-		scheduler := New(Config{Store: s.store, Cluster: files, Self: "m1", Log: log, Node: func(_, _ string) (*grpc.ClientConn, error) {
+		s.scheduler = New(Config{Store: s.store, Cluster: files, Self: "m1", Log: log, Node: func(_, _ string) (*grpc.ClientConn, error) {
 			return grpc.NewClient("passthrough:node", grpc.WithTransportCredentials(insecure.NewCredentials()),
 				grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) { return listener.DialContext(ctx) }))
 		}})
@@ -82,7 +85,7 @@ func inScene(t *testing.T, f func(*scene)) {
 		defer resign()
 		running.Go(func() { _ = server.Serve(listener) })
 		running.Go(func() { _ = files.Lead(term) })
-		running.Go(func() { _ = scheduler.Lead(term) })
+		running.Go(func() { _ = s.scheduler.Lead(term) })
 		s.pass(time.Minute)
 		f(s)
 	})
@@ -108,7 +111,7 @@ func (s *scene) locked(f func()) {
 }
 
 // report lets a node report new copies of volumes, each given as NAME or NAME=SCHEDULE. A name with dots is a
-// standalone volume, and lists its containers.
+// standalone volume.
 func (s *scene) report(nodeID string, volumes ...string) {
 	if _, ok := s.store.State().Node(nodeID); !ok {
 		s.propose(state.PutNode(&raftpb.PutNode{Id: nodeID, Role: clusterpb.NodeRole_NODE_ROLE_WORKER}))
@@ -166,8 +169,15 @@ func (s *scene) expectFindings(want ...string) {
 	}
 }
 
-func (*scene) GetLocalVolume(_ context.Context, r *standalonepb.GetLocalVolumeRequest) (*standalonepb.GetLocalVolumeResponse, error) {
-	return &standalonepb.GetLocalVolumeResponse{Volume: &standalonepb.LocalVolume{Containers: strings.Split(r.GetName(), ".")}}, nil
+// GetLocalVolume reports a container that reads all volumes, besides the writers.
+func (s *scene) GetLocalVolume(_ context.Context, r *standalonepb.GetLocalVolumeRequest) (*standalonepb.GetLocalVolumeResponse, error) {
+	v := &standalonepb.LocalVolume{Containers: []string{"reader"}, Group: []string{r.GetName()}}
+	s.locked(func() {
+		if slices.Contains(s.sharingWriter, r.GetName()) {
+			v.Group = s.sharingWriter
+		}
+	})
+	return &standalonepb.GetLocalVolumeResponse{Volume: v}, nil
 }
 
 func (s *scene) add(repo *nodepb.Repository, name string, b *nodepb.RepositoryBackup) *nodepb.RepositoryResult {

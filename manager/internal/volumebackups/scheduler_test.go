@@ -1,6 +1,7 @@
 package volumebackups
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"strconv"
@@ -8,8 +9,11 @@ import (
 	"testing"
 	"time"
 
+	"github.com/containerd/errdefs"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	backuppb "github.com/muster/muster/proto/backup/v1"
+	"github.com/muster/muster/proto/call"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	nodepb "github.com/muster/muster/proto/node/v1"
 	raftpb "github.com/muster/muster/proto/raft/v1"
@@ -232,12 +236,43 @@ func TestCalendarRetention(t *testing.T) {
 }
 
 func TestContainersConnectVolumes(t *testing.T) {
+	for _, group := range [][]string{{"a.b", "b.c", "c.d"}, {"ab", "bc", "cd"}, {"a.b", "bc", "cd"}} {
+		inScene(t, func(s *scene) {
+			s.locked(func() { s.sharingWriter = group })
+			s.report("w1", group[0]+"=hourly", group[1], group[2], "e.f")
+			s.pass(time.Hour)
+			s.expectStored(group[2], "1/00 1/01")
+			s.expectStored("e.f", "1/00")
+			s.pass(day + time.Hour)
+			s.expectStored(group[2], "1/23 2/01 2/02")
+		})
+	}
+}
+
+// userStream is the stream of a request from a user who is not an admin.
+type userStream struct {
+	backuppb.VolumeBackupService_CreateVolumeBackupServer
+	scene *scene
+}
+
+func (u userStream) Context() context.Context {
+	return call.NewContext(u.scene.Context(), call.Principal{CredentialID: "deployer"})
+}
+
+func (userStream) Send(*backuppb.CreateVolumeBackupResponse) error { return nil }
+
+func TestOnlyAdminsBackUpTheGroupOfAContainer(t *testing.T) {
 	inScene(t, func(s *scene) {
-		s.report("w1", "a.b=hourly", "b.c", "c.d", "e.f")
+		s.locked(func() { s.sharingWriter = []string{"own", "other"} })
+		s.report("w1", "own", "other", "single")
 		s.pass(time.Hour)
-		s.expectStored("c.d", "1/00 1/01")
-		s.expectStored("e.f", "1/00")
-		s.pass(day + time.Hour)
-		s.expectStored("c.d", "1/23 2/01 2/02")
+		for _, name := range []string{"own", "single"} {
+			err := s.scheduler.CreateVolumeBackup(&backuppb.CreateVolumeBackupRequest{Name: name}, userStream{scene: s})
+			if errdefs.IsPermissionDenied(err) != (name == "own") {
+				t.Errorf("backup of %s: %v", name, err)
+			}
+		}
+		s.expectStored("other", "1/00")
+		s.expectStored("single", "1/00 1/01")
 	})
 }

@@ -41,7 +41,10 @@ type LocalVolume struct {
 	// mounted is true while a task or a container has the volume mounted.
 	Mounted bool `protobuf:"varint,6,opt,name=mounted,proto3" json:"mounted,omitempty"`
 	// writers are the names of the running containers that a task must wait for before it writes to the volume.
-	Writers       []string `protobuf:"bytes,7,rep,name=writers,proto3" json:"writers,omitempty"`
+	Writers []string `protobuf:"bytes,7,rep,name=writers,proto3" json:"writers,omitempty"`
+	// group has the sorted names of the volumes that share a writer with this one, directly or not, including its own. It
+	// is set only by GetLocalVolume.
+	Group         []string `protobuf:"bytes,8,rep,name=group,proto3" json:"group,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -121,6 +124,13 @@ func (x *LocalVolume) GetMounted() bool {
 func (x *LocalVolume) GetWriters() []string {
 	if x != nil {
 		return x.Writers
+	}
+	return nil
+}
+
+func (x *LocalVolume) GetGroup() []string {
+	if x != nil {
+		return x.Group
 	}
 	return nil
 }
@@ -465,7 +475,7 @@ var File_standalone_v1_volume_proto protoreflect.FileDescriptor
 
 const file_standalone_v1_volume_proto_rawDesc = "" +
 	"\n" +
-	"\x1astandalone/v1/volume.proto\x12\rstandalone.v1\x1a\x13call/v1/audit.proto\x1a\x12call/v1/call.proto\x1a\x17cluster/v1/volume.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x16node/v1/snapshot.proto\x1a\x14node/v1/volume.proto\x1a\x16system/v1/system.proto\"\x88\x02\n" +
+	"\x1astandalone/v1/volume.proto\x12\rstandalone.v1\x1a\x13call/v1/audit.proto\x1a\x12call/v1/call.proto\x1a\x17cluster/v1/volume.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x16node/v1/snapshot.proto\x1a\x14node/v1/volume.proto\x1a\x16system/v1/system.proto\"\x9e\x02\n" +
 	"\vLocalVolume\x12*\n" +
 	"\x04spec\x18\x01 \x01(\v2\x16.cluster.v1.VolumeSpecR\x04spec\x129\n" +
 	"\n" +
@@ -480,7 +490,8 @@ const file_standalone_v1_volume_proto_rawDesc = "" +
 	"containers\x18\x05 \x03(\tR\n" +
 	"containers\x12\x18\n" +
 	"\amounted\x18\x06 \x01(\bR\amounted\x12\x18\n" +
-	"\awriters\x18\a \x03(\tR\awriters\"\x19\n" +
+	"\awriters\x18\a \x03(\tR\awriters\x12\x14\n" +
+	"\x05group\x18\b \x03(\tR\x05group\"\x19\n" +
 	"\x17ListLocalVolumesRequest\"P\n" +
 	"\x18ListLocalVolumesResponse\x124\n" +
 	"\avolumes\x18\x01 \x03(\v2\x1a.standalone.v1.LocalVolumeR\avolumes\"1\n" +

@@ -22,6 +22,8 @@ import (
 // maxDataLines limits each of the preview's lists of volumes and images.
 const maxDataLines = 1000
 
+const composeProjectLabel = "com.docker.compose.project"
+
 // planData orders the restore of the volumes and images that only absent nodes have. See
 // manager/internal/restores/DESIGN.md. It must follow the cancellation of the state's own volume orders.
 func (p *planner) planData() {
@@ -62,11 +64,16 @@ func addLine(lines *[]string, line string) {
 // lostVolumes returns the volumes that neither this host nor a responding node has. The value identifies the group that
 // a volume is restored with.
 func (p *planner) lostVolumes(absent map[string]bool) map[string]string {
-	lost := make(map[string]string)
+	lost, users := make(map[string]string), p.state.VolumeUsers()
 	note := func(n *clusterpb.Node, names []string) {
 		groups := state.VolumeGroups(p.state, n)
 		for _, name := range names {
 			lost[name] = cmp.Or(strings.Join(groups[name], " "), name)
+			// The state has no standalone containers, so it cannot show which of their volumes belong together.
+			v := volume.On(n, name)
+			if project := v.GetSpec().GetLabels()[composeProjectLabel]; len(users[name]) == 0 && (project != "" || v.GetStandalone()) {
+				lost[name] = n.GetId() + "/" + project
+			}
 		}
 	}
 	former, missing := make(map[string]*clusterpb.Node), make(map[string][]string) // by node ID

@@ -6,6 +6,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/format"
 	raftpb "github.com/muster/muster/proto/raft/v1"
 	"github.com/muster/muster/proto/volume"
 )
@@ -68,12 +69,12 @@ func putVolumeRestore(tx *tx, item *raftpb.PutVolumeRestores_Item) error {
 	return nil
 }
 
-// chooseRestoredCopy supersedes the other copies of a restored volume. If its services have a separate copy on each
-// node, only the missing copies are superseded.
+// chooseRestoredCopy supersedes the other copies of a restored volume. If the copy is standalone, or if its services
+// have a separate copy on each node, only the missing copies are superseded.
 func chooseRestoredCopy(tx *tx, old *clusterpb.Volume) error {
 	name, nodeID := old.GetId(), old.GetRestore().GetNodeId()
 	n, _ := tx.nodes.get(nodeID)
-	if !perNodeVolumes(&tx.objects, n)[name] {
+	if !perNodeVolumes(&tx.objects, n)[name] && !volume.On(n, name).GetStandalone() {
 		return chooseVolumeCopy(tx, &raftpb.ChooseVolumeCopy{Name: name, NodeId: nodeID})
 	}
 	v := proto.CloneOf(old)
@@ -83,6 +84,26 @@ func chooseRestoredCopy(tx *tx, old *clusterpb.Volume) error {
 	}
 	putVolume(tx, v)
 	return nil
+}
+
+// followRestoredCopies keeps the creation time of a record that stems from a standalone copy equal to that of the copy,
+// when a restore replaces the copy. An earlier record would count as the cluster's own definition, which exempts the
+// volume from the rule that only admins may use it. The arguments are the old and the next version of the node.
+func followRestoredCopies(tx *tx, old, next *clusterpb.Node) {
+	if format.Of(tx.cluster.one()) < format.Fourth {
+		return
+	}
+	for _, current := range next.GetVolumes() {
+		recorded, ok := tx.Volume(current.GetSpec().GetName())
+		if !ok || !current.GetStandalone() || proto.Equal(recorded.GetCreatedAt(), current.GetCreatedAt()) {
+			continue
+		}
+		if before := volume.On(old, recorded.GetId()); before.GetStandalone() && proto.Equal(recorded.GetCreatedAt(), before.GetCreatedAt()) {
+			v := proto.CloneOf(recorded)
+			v.CreatedAt = current.GetCreatedAt()
+			putVolume(tx, v)
+		}
+	}
 }
 
 // checkNotRestoring rejects a change that would compete with a restore.

@@ -64,6 +64,11 @@ func (s BackupServer) RestoreVolumes(r *nodepb.RestoreVolumesRequest, stream nod
 			return fmt.Errorf("volume %s: %w", name, err)
 		}
 		ready[name] = d
+		if r.GetVolumes()[i].GetStandalone() && !r.GetDownloadOnly() { // until then, a task may take the volume over
+			if err := d.dir.markStandalone(); err != nil {
+				return fmt.Errorf("volume %s: %w", name, err)
+			}
+		}
 	}
 	if r.GetDownloadOnly() {
 		return nil
@@ -114,16 +119,14 @@ func restoredNames(r *nodepb.RestoreVolumesRequest) (names []string, err error) 
 	return names, nil
 }
 
-// download returns a draft with the content of a backup. An existing volume keeps its spec. A standalone volume
-// stays one, unless it replaces lost data.
+// download returns a draft with the content of a backup. An existing volume keeps its spec.
 func (s BackupServer) download(ctx context.Context, r *nodepb.RestoreVolumesRequest, t *nodepb.RestoreVolumesRequest_Target, progress restic.Progress) (d download, err error) {
 	want := t.GetVolume().GetSpec()
 	d = download{restoreID: r.GetRestoreId(), backupID: t.GetBackupId()}
 	if d.dir = s.Store.takeDownload(want.GetName(), d); d.dir != "" {
 		return d, nil
 	}
-	stored := s.Store.named(want.GetName()).report()
-	if stored != nil {
+	if stored := s.Store.named(want.GetName()).report(); stored != nil {
 		want = stored.GetSpec()
 	}
 	if volume.IsExternal(want) {
@@ -145,9 +148,6 @@ func (s BackupServer) download(ctx context.Context, r *nodepb.RestoreVolumesRequ
 		err = s.Store.copySnapshot(ctx, want.GetName(), t.GetBackupId(), d.dir)
 	} else {
 		err = s.fill(ctx, d.dir, t, progress)
-	}
-	if err == nil && stored.GetStandalone() && t.GetVolume().GetRestore().GetLive() {
-		err = d.dir.markStandalone()
 	}
 	if err != nil {
 		return d, err

@@ -103,7 +103,7 @@ func TestRestoreUnderStoppedContainer(t *testing.T) {
 		must(t, r.Store.named("db").markStandalone())
 		acquireVolume(t, r.Store, container, 0, named("db"))
 		for _, v := range r.request.GetVolumes() {
-			v.Volume.Restore = &clusterpb.VolumeRestore{Live: true}
+			v.Standalone = v.GetVolume().GetSpec().GetName() == "db"
 		}
 		must(t, r.restore())
 		r.expect("old old, 0 drafts")

@@ -97,6 +97,10 @@ func (s *Restorer) transfer(ctx context.Context, j job) (installed []*clusterpb.
 	for _, v := range j {
 		own := v.GetRestore()
 		target := &nodepb.RestoreVolumesRequest_Target{Volume: volumeapi.Named(st, v.GetId()), BackupId: own.GetBackupId(), DiskBytes: own.GetDiskBytes()}
+		up, _ := holders(st, v.GetId())
+		target.Standalone = slices.ContainsFunc(up, func(n *clusterpb.Node) bool {
+			return n.GetId() == r.GetNodeId() && volume.On(n, v.GetId()).GetStandalone()
+		})
 		if !r.GetFromSnapshot() {
 			if target.Repository, err = repositoryOf(st, own.GetSource(), own.GetFromOrigin()); err != nil {
 				return nil, err

@@ -1241,8 +1241,10 @@ type RestoreVolumesRequest_Target struct {
 	Volume     *v1.Volume  `protobuf:"bytes,1,opt,name=volume,proto3" json:"volume,omitempty"`
 	Repository *Repository `protobuf:"bytes,2,opt,name=repository,proto3" json:"repository,omitempty"`
 	// backup_id and disk_bytes are from a RepositoryBackup.
-	BackupId      string `protobuf:"bytes,3,opt,name=backup_id,json=backupId,proto3" json:"backup_id,omitempty"`
-	DiskBytes     int64  `protobuf:"varint,4,opt,name=disk_bytes,json=diskBytes,proto3" json:"disk_bytes,omitempty"`
+	BackupId  string `protobuf:"bytes,3,opt,name=backup_id,json=backupId,proto3" json:"backup_id,omitempty"`
+	DiskBytes int64  `protobuf:"varint,4,opt,name=disk_bytes,json=diskBytes,proto3" json:"disk_bytes,omitempty"`
+	// standalone is true if the restored copy belongs to the node, like the copy that it replaces.
+	Standalone    bool `protobuf:"varint,5,opt,name=standalone,proto3" json:"standalone,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1305,6 +1307,13 @@ func (x *RestoreVolumesRequest_Target) GetDiskBytes() int64 {
 	return 0
 }
 
+func (x *RestoreVolumesRequest_Target) GetStandalone() bool {
+	if x != nil {
+		return x.Standalone
+	}
+	return false
+}
+
 var File_node_v1_repository_proto protoreflect.FileDescriptor
 
 const file_node_v1_repository_proto_rawDesc = "" +
@@ -1361,14 +1370,14 @@ const file_node_v1_repository_proto_rawDesc = "" +
 	"\x05pause\x18\x03 \x01(\v2\x19.google.protobuf.DurationR\x05pause\".\n" +
 	"\x18TrimBackupStagingRequest\x12\x12\n" +
 	"\x04keep\x18\x01 \x03(\tR\x04keep\"\x1b\n" +
-	"\x19TrimBackupStagingResponse\"\x83\x03\n" +
+	"\x19TrimBackupStagingResponse\"\xa3\x03\n" +
 	"\x15RestoreVolumesRequest\x12?\n" +
 	"\avolumes\x18\x01 \x03(\v2%.node.v1.RestoreVolumesRequest.TargetR\avolumes\x12\x18\n" +
 	"\areplace\x18\x02 \x01(\bR\areplace\x12\x1d\n" +
 	"\n" +
 	"restore_id\x18\x03 \x01(\tR\trestoreId\x12#\n" +
 	"\rdownload_only\x18\x04 \x01(\bR\fdownloadOnly\x12#\n" +
-	"\rfrom_snapshot\x18\x05 \x01(\bR\ffromSnapshot\x1a\xa5\x01\n" +
+	"\rfrom_snapshot\x18\x05 \x01(\bR\ffromSnapshot\x1a\xc5\x01\n" +
 	"\x06Target\x12*\n" +
 	"\x06volume\x18\x01 \x01(\v2\x12.cluster.v1.VolumeR\x06volume\x123\n" +
 	"\n" +
@@ -1376,7 +1385,10 @@ const file_node_v1_repository_proto_rawDesc = "" +
 	"repository\x12\x1b\n" +
 	"\tbackup_id\x18\x03 \x01(\tR\bbackupId\x12\x1d\n" +
 	"\n" +
-	"disk_bytes\x18\x04 \x01(\x03R\tdiskBytes\"\x83\x01\n" +
+	"disk_bytes\x18\x04 \x01(\x03R\tdiskBytes\x12\x1e\n" +
+	"\n" +
+	"standalone\x18\x05 \x01(\bR\n" +
+	"standalone\"\x83\x01\n" +
 	"\x16RestoreVolumesResponse\x127\n" +
 	"\bprogress\x18\x01 \x01(\v2\x1b.node.v1.RepositoryProgressR\bprogress\x120\n" +
 	"\avolumes\x18\x02 \x03(\v2\x16.cluster.v1.NodeVolumeR\avolumes\"\x7f\n" +

@@ -4,18 +4,13 @@ import (
 	"context"
 	"io"
 
-	"github.com/containerd/errdefs"
 	"github.com/spf13/cobra"
-	"google.golang.org/grpc"
 
 	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/cli/internal/volumedata"
 	"github.com/muster/muster/convert/flags"
-	"github.com/muster/muster/internal/chunk"
 	"github.com/muster/muster/internal/snapshots"
-	"github.com/muster/muster/proto/call"
 	controlpb "github.com/muster/muster/proto/control/v1"
-	nodepb "github.com/muster/muster/proto/node/v1"
-	standalonepb "github.com/muster/muster/proto/standalone/v1"
 )
 
 func newBackupCommand(env *command.Env) *cobra.Command {
@@ -42,10 +37,7 @@ func newBackupCommand(env *command.Env) *cobra.Command {
 }
 
 func backup(ctx context.Context, env *command.Env, r *controlpb.BackupVolumeRequest, w io.Writer) error {
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	export := &nodepb.ExportVolumeRequest{Name: r.GetName(), Live: r.GetLive(), Snapshot: r.GetSnapshot(), FromSnapshot: r.GetFromSnapshot()}
-	if err := snapshots.ValidateExport(export); err != nil {
+	if err := snapshots.ValidateExport(volumedata.ExportRequest(r)); err != nil {
 		return err
 	}
 	if r.GetFromSnapshot() != "" { // an older daemon would ignore the field
@@ -55,35 +47,5 @@ func backup(ctx context.Context, env *command.Env, r *controlpb.BackupVolumeRequ
 		}
 		r.Node = v.GetNodeId()
 	}
-	conn, local, err := streamingConn(ctx, env, r.GetName(), r.GetNode())
-	if err != nil {
-		return err
-	}
-	if local {
-		stream, err := standalonepb.NewStorageServiceClient(conn).ExportVolume(ctx, export)
-		if err == nil {
-			_, err = io.Copy(w, chunk.Receive(stream.Recv))
-		}
-		return err
-	}
-	stream, err := controlpb.NewVolumeServiceClient(conn).BackupVolume(ctx, r)
-	if err != nil {
-		return err
-	}
-	_, err = io.Copy(w, chunk.Receive(stream.Recv))
-	return err
-}
-
-// streamingConn returns a connection once there is a leader. Streams are not retried, so streamingConn first makes a
-// unary call, which waits for any election to finish. The result named "local" is true if the node must serve the
-// stream itself, because it is a worker or is not in a cluster. It is never true if the "node" argument is set.
-func streamingConn(ctx context.Context, env *command.Env, name, node string) (conn grpc.ClientConnInterface, local bool, err error) {
-	if conn, err = env.Control(); err != nil {
-		return nil, false, err
-	}
-	_, err = controlpb.NewVolumeServiceClient(conn).GetVolume(ctx, &controlpb.GetVolumeRequest{Name: name})
-	if local = node == "" && (call.IsNoCluster(err) || call.IsOnWorker(err)); local || errdefs.IsNotFound(err) {
-		err = nil
-	}
-	return conn, local, err
+	return volumedata.Backup(ctx, env, r, w)
 }

@@ -20,6 +20,7 @@ import (
 	"github.com/muster/muster/cli/internal/delegate"
 	"github.com/muster/muster/cli/internal/findings"
 	"github.com/muster/muster/cli/internal/kube"
+	"github.com/muster/muster/cli/internal/migrate"
 	"github.com/muster/muster/cli/internal/notify"
 	"github.com/muster/muster/cli/internal/route"
 	"github.com/muster/muster/cli/logs"
@@ -48,7 +49,7 @@ func Root(env *command.Env, more ...*cobra.Command) *cobra.Command {
 		system.New(env), system.NewEventsCommand(env), system.NewInfoCommand(env), newVersionCommand(env),
 		stack.New(env), stats.New(env), audit.NewCommand(env), notify.New(env),
 		user.New(env), user.NewRole(env), user.NewToken(env), auth.New(env), contextcmd.New(env),
-		dashboard.NewCommand(env), kube.New(env), findings.NewCommand(env),
+		dashboard.NewCommand(env), kube.New(env), findings.NewCommand(env), migrate.NewCommand(env),
 	)
 	root.AddCommand(slices.Concat(inside.Commands(env), imageShortcuts(env), delegate.Commands(env), more)...)
 	root.Version = env.Version
@@ -83,9 +84,9 @@ func Root(env *command.Env, more ...*cobra.Command) *cobra.Command {
 }
 
 // makeRepeatable makes a command safe to rerun after an unknown outcome. The commands "daemon" and "dashboard" are
-// exempt.
+// exempt. So is "migrate", whose rerun omits the writes that have succeeded.
 func makeRepeatable(cmd *cobra.Command, env *command.Env) error {
-	if name := cmd.Name(); name == "daemon" || name == "dashboard" {
+	if name := cmd.Name(); name == "daemon" || name == "dashboard" || name == "migrate" {
 		return nil
 	}
 	ctx, err := command.Repeatable(cmd.Context(), env)

@@ -1,0 +1,71 @@
+package plan
+
+import (
+	"cmp"
+	"maps"
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/muster/muster/proto/stack"
+)
+
+func (p planner) binds() (steps []Step) {
+	for _, source := range p.used(Bind) {
+		s, advice := Step{Object: Object{Bind, source}}, "provide the path on muster's node"
+		if path.Base(source) == "docker.sock" {
+			advice = "mount /run/muster/docker.sock instead"
+		}
+		steps = append(steps, s.with(Manual, "used by %s: %s", p.usersOf(s.Object), advice))
+	}
+	return steps
+}
+
+// networks lists the networks that no Compose file creates, and those that muster does not support.
+func (p planner) networks() (steps []Step) {
+	for _, n := range p.src.Networks {
+		s := Step{Object: Object{Network, n.Name}}
+		switch {
+		case len(p.users[s.Object]) == 0, n.Ingress, slices.Contains([]string{"bridge", "host", "none"}, n.Name), p.dst.Networks[n.Name]:
+		case n.Driver != "bridge" && n.Driver != "overlay":
+			steps = append(steps, s.with(Manual, "muster has no driver %s: publish ports, or use the host's network", n.Driver))
+		case cmp.Or(n.Labels[stack.Label], n.Labels[projectLabel]) == "":
+			steps = append(steps, s.with(Manual, `external %s network of %s: use "muster network create"`, n.Driver, p.usersOf(s.Object)))
+		}
+	}
+	return steps
+}
+
+// nodes lists the hostnames, IDs and labels that the placement of the selected services refers to.
+func (p planner) nodes() (steps []Step) {
+	rules := p.used(Node)
+	mentioned := func(attribute, value string) bool {
+		return slices.ContainsFunc(rules, func(rule string) bool {
+			key, operand, _ := strings.Cut(strings.Replace(rule, "!=", "==", 1), "==")
+			return strings.EqualFold(strings.TrimSpace(key), attribute) && (value == "" || strings.EqualFold(strings.TrimSpace(operand), value))
+		})
+	}
+	for _, n := range p.src.Nodes {
+		attributes := make(map[string]string)
+		for prefix, labels := range map[string]map[string]string{"node.labels.": n.Spec.Labels, "engine.labels.": n.Description.Engine.Labels} {
+			for key, value := range labels {
+				if mentioned(prefix+key, "") {
+					attributes[prefix+key] = value
+				}
+			}
+		}
+		for key, value := range map[string]string{"node.id": n.ID, "node.hostname": n.Description.Hostname} {
+			if mentioned(key, value) {
+				attributes[key] = value
+			}
+		}
+		var pairs []string
+		for _, key := range slices.Sorted(maps.Keys(attributes)) {
+			pairs = append(pairs, key+"="+attributes[key])
+		}
+		if len(pairs) > 0 {
+			steps = append(steps, Step{Object: Object{Node, n.Description.Hostname}}.with(Manual, "placement rules depend on %s", strings.Join(pairs, ", ")))
+		}
+	}
+	return steps
+}

@@ -65,7 +65,7 @@ func dockerError(ctx context.Context, err error) error {
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
-	return fmt.Errorf("read from Docker: %s", err.Error())
+	return fmt.Errorf("read from Docker: %s", command.Text(err))
 }
 
 // workloads returns the part of the inventory that [plan.Writers] needs.

@@ -32,7 +32,8 @@ type survey struct {
 func (m migration) applyVolume(ctx context.Context, s plan.Step) (plan.Step, error) {
 	before, err := surveyDir(ctx, s.Volume.Mountpoint)
 	if s.Status != plan.Copy && s.Status != plan.Compare && err != nil {
-		return s, nil //nolint:nilerr // the reason for the status matters more than the size
+		s.Detail = join(s.Detail, "size unknown: "+describe(err))
+		return s, nil
 	}
 	if err != nil {
 		return s, err

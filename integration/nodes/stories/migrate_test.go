@@ -252,6 +252,7 @@ func TestMigrateSwarmWithWorker(t *testing.T) {
 // TestMoveFromK3s follows the guide's commands on muster. It creates the files that k3s would export.
 func TestMoveFromK3s(t *testing.T) {
 	t.Parallel()
+	needs.Long(t)
 	rack := nodes.Build(t, nodes.Config{Nodes: 1, Flags: []string{"--kube-addr", ":6443"}})
 	fleet.Make(rack, t, 1)
 	m := newMover(t, rack.Nodes[0], rack.Nodes[0])

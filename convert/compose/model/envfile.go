@@ -45,7 +45,7 @@ func (m *Model) ReadEnvFile(path, name string, lookup dotenv.LookupFn, remedy st
 	f := EnvFile{Text: string(content)}
 	// compose-go misreads a name without a value on an unterminated last line.
 	if f.Variables, err = dotenv.UnmarshalWithLookup(strings.TrimSuffix(f.Text, "\n")+"\n", lookup); err != nil {
-		return EnvFile{}, cmp.Or(textfile.Check(name, content), EnvFileError(name, err))
+		return EnvFile{}, cmp.Or(textfile.Check(name, content), EnvFileError(name, atAssignment(content, err)))
 	}
 	at, offset, defined := position{file: path, line: 1}, 0, make(types.Mapping)
 	for _, span := range assignment().FindAllStringIndex(f.Text, -1) {

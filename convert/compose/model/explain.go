@@ -13,8 +13,10 @@ import (
 	"github.com/compose-spec/compose-go/v2/format"
 	"github.com/compose-spec/compose-go/v2/types"
 
+	"github.com/muster/muster/internal/envsyntax"
 	"github.com/muster/muster/internal/text"
 	"github.com/muster/muster/internal/textfile"
+	"github.com/muster/muster/internal/yamlerr"
 )
 
 // explain finds the source position of a compose-go error. These errors have neither types nor positions, so
@@ -37,7 +39,8 @@ func (m *Model) explain(err error) {
 		f.text = "invalid YAML: " + found[2]
 		if strings.HasPrefix(found[2], "did not find expected") {
 			m.sources.index()
-			f.line = cmp.Or(syntaxErrorLine(m.sources.content[f.file]), f.line)
+			problem, _ := yamlerr.Syntax(m.sources.content[f.file], checkSyntax)
+			f.line = cmp.Or(problem.Line, f.line)
 		}
 	} else if found := match(`(?:^| )((?:services|jobs|networks|volumes|secrets|configs|version|name)\b[^\s:]*)`); found != nil {
 		v := m.Root()
@@ -88,11 +91,20 @@ func EnvFileError(path string, err error) error {
 	return fmt.Errorf("%s: must be lines of NAME=VALUE; check its quotes and variables", path)
 }
 
+// atAssignment prefixes an error of the env file parser with the line on which the invalid assignment starts.
+func atAssignment(content []byte, err error) error {
+	if line := envsyntax.ErrorLine(string(content)); line != 0 {
+		return fmt.Errorf("line %d: %w", line, err)
+	}
+	return err
+}
+
 // redact applies [EnvFileError] if err is about an env file that compose-go has read on its own.
 func redact(err error) error {
 	if rest, ok := strings.CutPrefix(err.Error(), "failed to read "); ok && errors.Unwrap(err) != nil {
 		path, _, _ := strings.Cut(rest, ": ")
-		return cmp.Or(textfile.RequirePlain(path), EnvFileError(path, errors.Unwrap(err)))
+		content, _ := textfile.Read(path) // without the content, the error keeps the parser's line
+		return cmp.Or(textfile.RequirePlain(path), EnvFileError(path, atAssignment(content, errors.Unwrap(err))))
 	}
 	return err
 }

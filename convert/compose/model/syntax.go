@@ -4,32 +4,19 @@ import (
 	"bytes"
 	"errors"
 	"io"
-	"sort"
 
 	"gopkg.in/yaml.v3"
 
 	"github.com/muster/muster/internal/errtext"
 )
 
-// syntaxErrorLine returns the line of a file's first syntax error, or 0. For an unexpected token, the YAML parsers report
-// the preceding line or the start of the enclosing block. This function instead finds the shortest prefix of the file
-// that has the same error.
-func syntaxErrorLine(content []byte) int {
-	whole := syntaxError(content)
-	if whole == "" {
-		return 0
-	}
-	lines := bytes.SplitAfter(content, []byte("\n"))
-	return sort.Search(len(lines), func(n int) bool { return syntaxError(bytes.Join(lines[:n], nil)) == whole })
-}
-
-// syntaxError returns the parser's message, or "" if all documents are valid.
-func syntaxError(content []byte) string {
+// checkSyntax returns the parser's error, or nil if all documents are valid.
+func checkSyntax(content []byte) error {
 	for decoder := yaml.NewDecoder(bytes.NewReader(content)); ; {
 		if err := decoder.Decode(new(yaml.Node)); errors.Is(err, io.EOF) {
-			return ""
+			return nil
 		} else if err != nil {
-			return err.Error()
+			return err
 		}
 	}
 }

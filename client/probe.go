@@ -72,11 +72,16 @@ func probe(ctx context.Context, cfg Config, to endpoint.Endpoint, creds credenti
 	return err
 }
 
+// noGroupRemedy is the advice for a socket that only root may open.
+const noGroupRemedy = `run this as root (sudo), or grant a group root access with "group: NAME" in /etc/muster/daemon.yaml`
+
 // unreachable returns an error for an unreachable daemon, with a suggested remedy.
 func unreachable(to endpoint.Endpoint, err error) error {
 	switch {
 	case runtime.GOOS != "linux" && to.Scheme == endpoint.Unix:
 		return fmt.Errorf(`cannot reach a muster daemon at %s (%w): the daemon runs only on Linux, so select a cluster with "muster context use" or --host ssh://NODE`, to, err)
+	case to.Scheme == endpoint.Unix && errors.Is(err, fs.ErrPermission):
+		return fmt.Errorf("cannot reach the muster daemon at %s: permission denied: %s", to, socketRemedy(to.Addr))
 	case runtime.GOOS == "linux" && errors.Is(err, fs.ErrPermission):
 		return fmt.Errorf("cannot reach the muster daemon at %s: permission denied: run this as root (sudo)", to)
 	case to.Scheme == endpoint.Unix && (errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ECONNREFUSED)):

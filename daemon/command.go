@@ -52,6 +52,9 @@ SIGTERM stops the daemon. Containers keep running, and the next daemon adopts th
 				if _, err := cfg.crunPath(cmd.Context()); err != nil {
 					return err
 				}
+				if _, err := cfg.socketAccess(cmd.Context()); err != nil {
+					return err
+				}
 				fmt.Fprint(cmd.OutOrStdout(), program.Validated(version))
 				return nil
 			}

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"io/fs"
 	"log/slog"
 	"net/netip"
 	"os"
@@ -15,7 +14,6 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/spf13/pflag"
 	"google.golang.org/protobuf/types/known/durationpb"
-	"gopkg.in/yaml.v3"
 
 	"github.com/muster/muster/convert/flags"
 	"github.com/muster/muster/daemon/auditlog"
@@ -24,7 +22,6 @@ import (
 	"github.com/muster/muster/daemon/program"
 	"github.com/muster/muster/internal/cgroup"
 	"github.com/muster/muster/internal/lazyregexp"
-	"github.com/muster/muster/internal/textfile"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/resource"
 	"github.com/muster/muster/proto/spec"
@@ -40,6 +37,8 @@ type Config struct {
 	StateDir string
 	// RunDir holds sockets and pipes. Its contents are lost on reboot.
 	RunDir string
+	// Group is the name or ID of a group whose members may use the client sockets. Empty admits only root.
+	Group string
 	// Name is the node name. Empty means the host name.
 	Name string
 	// Containerd is the socket of an external containerd. If empty, the daemon runs its own.
@@ -101,6 +100,7 @@ const DefaultConfigFile = "/etc/muster/daemon.yaml"
 func (c *Config) AddFlags(set *pflag.FlagSet) {
 	set.StringVar(&c.StateDir, "state-dir", "/var/lib/muster", "directory for persistent state")
 	set.StringVar(&c.RunDir, "run-dir", "/run/muster", "directory for sockets and pipes")
+	set.StringVarP(&c.Group, "group", "G", "", "`group` whose members may use the muster and Docker sockets, which grants them root access (default only root)")
 	set.StringVar(&c.Name, "name", "", "name of this node (default the hostname)")
 	set.StringVar(&c.Containerd, "containerd", "", "socket of an external containerd to use instead of the bundled one")
 	set.StringVar(&c.BinDir, "bin-dir", "", "directory with containerd, its shim and runc (default ../lib/muster, next to muster, then PATH)")
@@ -153,14 +153,9 @@ func AddFileFlag(set *pflag.FlagSet) {
 // it was specified explicitly.
 func Fill(set *pflag.FlagSet, getenv func(string) string) error {
 	file, explicit := configFile(set, getenv)
-	settings, err := readFile(file, explicit)
+	settings, err := readFile(file, explicit, set)
 	if err != nil {
 		return err
-	}
-	for name := range settings {
-		if !isSetting(set.Lookup(name)) {
-			return fmt.Errorf("configuration file %s: unknown setting %q: settings have the same names as the flags of \"muster daemon\": %w", file, name, errdefs.ErrInvalidArgument)
-		}
 	}
 	var errs []error
 	set.VisitAll(func(f *pflag.Flag) {
@@ -169,7 +164,7 @@ func Fill(set *pflag.FlagSet, getenv func(string) string) error {
 		}
 		from, values := "environment "+EnvName(f.Name), []string{getenv(EnvName(f.Name))}
 		if values[0] == "" {
-			from, values = "configuration file "+file, settings[f.Name]
+			from, values = fmt.Sprintf("configuration file %s:%d", file, settings[f.Name].line), settings[f.Name].values
 		}
 		for _, v := range values {
 			if err := set.Set(f.Name, v); err != nil {
@@ -198,66 +193,6 @@ func isSetting(f *pflag.Flag) bool {
 func EnvName(flag string) string {
 	return "MUSTER_" + strings.ToUpper(strings.ReplaceAll(flag, "-", "_"))
 }
-
-// readFile returns each setting as a list of values, because some flags can be repeated.
-func readFile(path string, explicit bool) (map[string][]string, error) {
-	data, err := textfile.Read(path)
-	if errors.Is(err, fs.ErrNotExist) && !explicit {
-		return nil, nil //nolint:nilnil // no settings
-	}
-	if err != nil {
-		return nil, fmt.Errorf("configuration file: %w", err)
-	}
-	if err := textfile.Check(path, data); err != nil {
-		return nil, fmt.Errorf("configuration file %w: %w", err, errdefs.ErrInvalidArgument)
-	}
-	var raw map[string]yaml.Node
-	if err := yaml.Unmarshal(data, &raw); err != nil {
-		return nil, fmt.Errorf("configuration file %s: %w: %w", path, err, errdefs.ErrInvalidArgument)
-	}
-	settings := make(map[string][]string)
-	for name, node := range raw {
-		values, ok := scalars(&node)
-		if !ok {
-			return nil, fmt.Errorf("configuration file %s: %q: use a value or a list: %w", path, name, errdefs.ErrInvalidArgument)
-		}
-		settings[name] = values
-	}
-	return settings, nil
-}
-
-// scalars returns a single value or the values of a list. ok is false for anything else.
-func scalars(node *yaml.Node) (values []string, ok bool) {
-	if node.Kind == yaml.AliasNode {
-		node = node.Alias
-	}
-	if node.Kind != yaml.SequenceNode {
-		if isNull(node) {
-			return nil, true
-		}
-		v, ok := scalar(node)
-		return []string{v}, ok
-	}
-	for _, e := range node.Content {
-		v, ok := scalar(e)
-		if !ok || isNull(e) {
-			return nil, false
-		}
-		values = append(values, v)
-	}
-	return values, true
-}
-
-// scalar returns a value exactly as written. YAML would otherwise parse 0100 as a different number
-// and 2026-01-02 as a timestamp.
-func scalar(node *yaml.Node) (value string, ok bool) {
-	if node.Kind == yaml.AliasNode {
-		node = node.Alias
-	}
-	return node.Value, node.Kind == yaml.ScalarNode
-}
-
-func isNull(node *yaml.Node) bool { return node.Kind == yaml.ScalarNode && node.Tag == "!!null" }
 
 var hostname = lazyregexp.New(`^[a-zA-Z0-9]([-a-zA-Z0-9._]{0,252}[a-zA-Z0-9])?$`)
 

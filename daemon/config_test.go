@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/containerd/errdefs"
 	gocmp "github.com/google/go-cmp/cmp"
 	"github.com/spf13/pflag"
 
@@ -203,7 +204,7 @@ func TestEveryFlagHasEnvVarAndFileSetting(t *testing.T) {
 		"gossip-port": "1", "log-level": "warn", "log-format": "json", "task-log-max-size": "70000", "task-log-max-files": "7", "label": "a=1",
 		"node-generic-resource": "gpu=1", "cdi-spec-dir": "/d", "plugin-dir": "/p", "audit-max-size": "1g", "build-cache-max-size": "1g",
 		"default-address-pool": "base=10.9.0.0/16,size=24", "registry-stall-timeout": "1m", "kube-addr": ":1", "route-access-log": "false",
-		"disk-reserve": "0", "raft-multiplier": "5", "oci-runtime": "crun",
+		"disk-reserve": "0", "raft-multiplier": "5", "oci-runtime": "crun", "group": "docker",
 	}
 	fs := pflag.NewFlagSet("daemon", pflag.ContinueOnError)
 	(&Config{}).AddFlags(fs)
@@ -254,4 +255,29 @@ func TestLockDir(t *testing.T) {
 		t.Fatalf("lock after the first was released: %v", err)
 	}
 	_ = again.Close()
+}
+
+func TestConfigFileErrorsNameTheLineAndTheCause(t *testing.T) {
+	const mapping = `write each setting as "NAME: VALUE"`
+	for file, want := range map[string]string{
+		"name=a\n":                         ":1: " + mapping,
+		"# note\nname=a\nlabel: b=c\n":     ":2: " + mapping,
+		"label: b=c\n--name a\ngroup: g\n": ":2: " + mapping,
+		"label: b=c\nname a\n":             ":2: " + mapping,
+		"label: b=c\nname:a\n":             ":2: " + mapping,
+		"\n- name\n":                       ":2: " + mapping,
+		"name: a\n\nname: b\n":             `:3: "name" is already defined on line 1`,
+		"label:\n\t- a=b\n":                ":2: invalid YAML: the line is indented with a tab",
+		"\tname: a\n":                      ":1: invalid YAML: the line is indented with a tab",
+		"group: g\nname:\u00a0a\n":         ":2: invalid YAML: the line has a no-break space",
+		"group: g\n\u200bname: a\n":        ":2: invalid YAML: the line has an invisible character (U+200B)",
+		"name: a\nlabel: b: c\n":           ":2: invalid YAML: mapping values are not allowed",
+		"name: a\ngosip-port: 1\n":         `:2: unknown setting "gosip-port"`,
+		"name: a\ngossip-port: high\n":     `:2: gossip-port "high"`,
+		"name: a\nlabel:\n  zone: a\n":     `:2: "label": use a value or a list`,
+	} {
+		if _, err := parse(t, nil, nil, file); !errdefs.IsInvalidArgument(err) || !strings.Contains(err.Error(), "daemon.yaml"+want) {
+			t.Errorf("%q: got %v, want %s", file, err, want)
+		}
+	}
 }

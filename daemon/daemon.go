@@ -30,6 +30,10 @@ func Run(ctx context.Context, cfg Config, version string, installed program.Inst
 	if cfg.OCIRuntime, err = cfg.crunPath(ctx); err != nil {
 		return err
 	}
+	access, err := cfg.socketAccess(ctx)
+	if err != nil {
+		return err
+	}
 	state, err := lockDir("state", cfg.StateDir, 0o700)
 	if err != nil {
 		return err
@@ -41,17 +45,20 @@ func Run(ctx context.Context, cfg Config, version string, installed program.Inst
 	}
 	// listen also locks the run directory. The lock on the state directory is not enough, because a daemon with another
 	// state directory could use the same socket path.
-	sock, err := listen(cfg.Socket(), log)
+	sock, err := listen(cfg.Socket(), access, log)
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, sock.Close(), sock.release()) }()
-	dockerSock, err := listenDocker(ctx, cfg, log)
+	dockerSock, err := listenDocker(ctx, cfg, access, log)
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, dockerSock.Close()) }()
 	log.InfoContext(ctx, "starting muster", "version", version, "state", cfg.StateDir, "pid", os.Getpid())
+	if cfg.Group != "" {
+		log.WarnContext(ctx, "the members of the socket group have root access to this node, and on a manager to every node", "group", cfg.Group)
+	}
 	return runParts(ctx, cfg, version, installed, sock, dockerSock, log)
 }
 

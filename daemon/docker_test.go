@@ -29,7 +29,7 @@ func TestDockerAddrNeedsMutualTLS(t *testing.T) {
 }
 
 func newParkingSocket(dir string) *socket {
-	return &socket{path: filepath.Join(dir, "s"), parked: filepath.Join(dir, "parked"), log: slog.New(slog.DiscardHandler)}
+	return &socket{path: filepath.Join(dir, "s"), parked: filepath.Join(dir, "parked"), access: ownerOnly(), log: slog.New(slog.DiscardHandler)}
 }
 
 func mustSucceed(t *testing.T, err error) {

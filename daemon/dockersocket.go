@@ -19,12 +19,12 @@ import (
 // listener open, and the next daemon takes the listener over from the logger. See gateway/docker/DESIGN.md.
 
 // listenDocker opens the socket of the Engine API. The run directory must be locked.
-func listenDocker(ctx context.Context, cfg Config, log *slog.Logger) (*socket, error) {
+func listenDocker(ctx context.Context, cfg Config, access socketAccess, log *slog.Logger) (*socket, error) {
 	logger, err := newLogger(cfg, nil, log)
 	if err != nil {
 		return nil, err
 	}
-	s := &socket{path: cfg.dockerSocket(), parked: cfg.dockerSocket() + ".parked", log: log}
+	s := &socket{path: cfg.dockerSocket(), parked: cfg.dockerSocket() + ".parked", access: access, log: log}
 	file, err := logger.Held()
 	if err == nil {
 		err = errors.Join(s.resume(ctx, file), file.Close())
@@ -56,6 +56,9 @@ func (s *socket) resume(ctx context.Context, inherited *os.File) error {
 	}
 	if hasNoListener(ctx, s.path) {
 		return errors.New("the inherited socket has been removed")
+	}
+	if err := s.access.apply(s.path); err != nil {
+		return err
 	}
 	info, err := os.Stat(s.path)
 	if err != nil {

@@ -17,13 +17,17 @@ import (
 // socketCheckPeriod is how often the daemon checks that its socket still exists.
 const socketCheckPeriod = time.Second
 
+// runDirMode lets any user reach a socket in the run directory. The socket's own mode decides who may open it.
+const runDirMode = 0o711
+
 // socket is a listener for local clients. If the run directory is emptied or removed, it recreates
-// the socket and reacquires the directory lock. Only root can open it.
+// the socket and reacquires the directory lock.
 type socket struct {
 	path string
 	// parked is an optional path. Close moves the socket file there, and the next daemon moves it back.
 	// In between, clients fail immediately instead of waiting on the listener, which the logger keeps open.
 	parked string
+	access socketAccess
 	log    *slog.Logger
 
 	mu       sync.Mutex
@@ -37,16 +41,27 @@ type socket struct {
 var _ net.Listener = (*socket)(nil)
 
 // listen locks the socket's directory and listens in it.
-func listen(path string, log *slog.Logger) (*socket, error) {
-	dir, err := lockDir("run", filepath.Dir(path), 0o711)
+func listen(path string, access socketAccess, log *slog.Logger) (*socket, error) {
+	dir, err := lockRunDir(filepath.Dir(path), access)
 	if err != nil {
 		return nil, err
 	}
-	s := &socket{path: path, log: log, dir: dir}
+	s := &socket{path: path, access: access, log: log, dir: dir}
 	if err := s.open(); err != nil {
 		return nil, errors.Join(err, dir.Close())
 	}
 	return s, nil
+}
+
+func lockRunDir(path string, access socketAccess) (*os.File, error) {
+	dir, err := lockDir("run", path, runDirMode)
+	if err != nil {
+		return nil, err
+	}
+	if err := access.openDir(dir); err != nil {
+		return nil, errors.Join(fmt.Errorf("open the run directory to --group: %w", err), dir.Close())
+	}
+	return dir, nil
 }
 
 // open creates a new listener. Existing connections stay open.
@@ -63,10 +78,10 @@ func (s *socket) open() error {
 		return fmt.Errorf("listen on the client socket: %w", err)
 	}
 	l.SetUnlinkOnClose(false) // by the time l is closed, the path may belong to another socket
-	err = os.Chmod(s.path, 0o600)
+	err = s.access.apply(s.path)
 	info, errStat := os.Stat(s.path)
 	if err := errors.Join(err, errStat); err != nil {
-		return errors.Join(fmt.Errorf("set socket permissions: %w", err), l.Close())
+		return errors.Join(err, l.Close())
 	}
 	if s.l != nil {
 		_ = s.l.Close()
@@ -123,7 +138,7 @@ func (s *socket) recreate() error {
 		return err
 	}
 	if !isSameFile(filepath.Dir(s.path), dirInfo) {
-		dir, err := lockDir("run", filepath.Dir(s.path), 0o711)
+		dir, err := lockRunDir(filepath.Dir(s.path), s.access)
 		if err != nil {
 			return err
 		}

@@ -24,7 +24,7 @@ func startSocket(t *testing.T) (*socket, string) {
 	}
 	t.Cleanup(func() { _ = os.RemoveAll(dir) })
 	path := filepath.Join(dir, "run", "muster.sock")
-	s, err := listen(path, slog.New(slog.DiscardHandler))
+	s, err := listen(path, ownerOnly(), slog.New(slog.DiscardHandler))
 	if err != nil {
 		t.Fatal(err)
 	}

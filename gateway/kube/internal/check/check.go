@@ -82,6 +82,12 @@ func (c *Cluster) Apply(data []byte, namespace string) (findings []Finding) {
 		} else if f.Errors, f.Warnings = c.apply(d.json, namespace); d.duplicate != nil {
 			f.Warnings = append(f.Warnings, "kubectl sends only the last value of a duplicate key: "+d.duplicate.Error())
 		}
+		switch {
+		case d.err != nil && len(d.whitespace) > 0:
+			f.Errors = d.whitespace
+		case len(f.Errors) > 0: // the character may also be part of a valid value
+			f.Errors = slices.Concat(d.whitespace, f.Errors)
+		}
 		findings = append(findings, f)
 	}
 	return findings

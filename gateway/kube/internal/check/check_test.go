@@ -135,3 +135,17 @@ func TestObjectsSeeTheAcceptedObjectsBeforeThem(t *testing.T) {
 		}
 	}
 }
+
+func TestMessagesNameTabsAndInvisibleCharacters(t *testing.T) {
+	for document, want := range map[string]string{
+		config + "data:\n\ta: b\n":              "line 9: invalid YAML: the line is indented with a tab",
+		config + "data:\n  a:\u00a0b\n  c: d\n": "line 9: invalid YAML: the line has a no-break space",
+		config + "data:\n\u00a0\u00a0a: b\n":    "line 9: invalid YAML: the line has a no-break space",
+		config + "data:\n  a: |\n    \u00a0b\n": "",
+	} {
+		f := check.New().Apply([]byte(config+"---\n"+document), "default")[1]
+		if got := strings.Join(f.Errors, "\n"); !strings.HasPrefix(got, want) || want == "" && got != "" {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}

@@ -15,6 +15,7 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"github.com/muster/muster/internal/textfile"
+	"github.com/muster/muster/internal/yamlerr"
 )
 
 // maxDocument is the size limit of one object, which is the API's limit for a request.
@@ -29,6 +30,8 @@ type document struct {
 	err error
 	// duplicate describes a key that a YAML mapping has twice.
 	duplicate error
+	// whitespace describes the tabs and invisible characters that are the likely cause if the document is rejected.
+	whitespace []string
 }
 
 // split returns the objects of a file of YAML documents or JSON values. It replaces a List by its items.
@@ -94,9 +97,21 @@ func parseYAML(data []byte, line int) document {
 	} else if d.json, d.duplicate = yaml.YAMLToJSONStrict(data); d.duplicate != nil {
 		d.json, d.err = yaml.YAMLToJSON(data)
 	}
+	var syntax yamlerr.Problem
+	if d.err != nil {
+		syntax, _ = yamlerr.Syntax(data, checkSyntax)
+	}
+	for _, p := range yamlerr.Whitespace(data, syntax.Line) {
+		d.whitespace = append(d.whitespace, fmt.Sprintf("line %d: %s", line+p.Line-1, p.Cause))
+	}
 	d.err = withFileLines(d.err, line)
 	d.duplicate = withFileLines(d.duplicate, line)
 	return d
+}
+
+func checkSyntax(data []byte) error {
+	_, err := yaml.YAMLToJSON(data)
+	return err
 }
 
 var lineInMessage = regexp.MustCompile(`(?m)^(yaml:|\s*) line \d+`)
@@ -125,7 +140,7 @@ func items(d document) []document {
 	}
 	var out []document
 	for _, item := range list.Items {
-		out = append(out, limited(document{line: d.line, json: item}))
+		out = append(out, limited(document{line: d.line, json: item, whitespace: d.whitespace}))
 	}
 	return out
 }

@@ -30,7 +30,7 @@ func (e disconnectError) Unwrap() error { return e.error }
 // explainDisconnect names the cause if a command failed because the daemon exited. It pings the daemon to confirm the
 // exit. The error alone is not proof, because a truncated file also causes EOF.
 func explainDisconnect(ctx context.Context, daemon client.APIClient, err error) error {
-	// If the wait for the container fails, "run" and "start" log the error themselves and return only this exit status.
+	// If the wait for the container fails, "run" and "start" return only this exit status.
 	status, _ := errors.AsType[cli.StatusError](err)
 	waitFailed := status.StatusCode == exitCannotRun && err.Error() == ""
 	if ctx.Err() != nil || !waitFailed && !broken.MatchString(err.Error()) {

@@ -18,6 +18,8 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 	"go.opentelemetry.io/otel"
+
+	"github.com/muster/muster/internal/lazyregexp"
 )
 
 // hostVar is the environment variable in which muster passes the socket of the Engine API. DOCKER_HOST is not used for
@@ -53,8 +55,10 @@ func (p Program) Run(args []string) int {
 	root.SetOut(docker.Out())
 	root.SetErr(docker.Err())
 	root.SetArgs(args)
+	waits, restore := captureWaitErrors()
+	defer restore()
 	if err := root.ExecuteContext(ctx); err != nil {
-		return p.Report(os.Stderr, explainDisconnect(ctx, docker.Client(), err))
+		return p.Report(os.Stderr, explainDisconnect(ctx, docker.Client(), waits.explain(err)))
 	}
 	return 0
 }
@@ -115,11 +119,16 @@ func Report(w io.Writer, err error) int {
 	return 1
 }
 
+// grpcPrefix matches the text that gRPC puts before the builder's errors, and the steps with which Buildx connects to
+// the builder.
+var grpcPrefix = lazyregexp.New(`(?:listing workers(?: for Build)?: )?(?:failed to list workers: )?rpc error: code = (?:Unknown|FailedPrecondition) desc = `)
+
 // message returns the text of err without Docker's prefixes and usage hint. Docker's "run" appends that hint even to
 // errors that are not usage errors.
 func message(err error) string {
 	err = explainEncoding(err)
 	text, _, _ := strings.Cut(err.Error(), "\n\nRun 'docker ")
+	text = grpcPrefix().ReplaceAllString(text, "")
 	text = strings.TrimPrefix(strings.TrimPrefix(text, "docker: "), "muster: ")
 	return strings.NewReplacer(
 		"Error response from daemon: ", "", "unknown docker command", "unknown command", "docker compose", "muster compose",

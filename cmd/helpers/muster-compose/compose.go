@@ -24,7 +24,8 @@ func composeCommand(docker *command.DockerCli, plugin *pluginDir) *cobra.Command
 		if err := errors.Join(checkDotEnv(projectFlags), plugin.install(docker.ConfigFile())); err != nil {
 			return err
 		}
-		return prepare(cmd, args)
+		return explain(prepare(cmd, args), projectFlags)
 	}
+	explainInput(cmd, projectFlags)
 	return cmd
 }

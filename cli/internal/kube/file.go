@@ -9,8 +9,11 @@ import (
 	"path/filepath"
 	"slices"
 
+	"gopkg.in/yaml.v3"
+
 	"github.com/muster/muster/internal/atomicfile"
 	"github.com/muster/muster/internal/textfile"
+	"github.com/muster/muster/internal/yamlerr"
 )
 
 // configPath returns the file to merge into. Among the files in KUBECONFIG, that is the first one that exists, because
@@ -112,6 +115,10 @@ func readConfig(path string) (*kubeconfig, error) {
 	}
 	config, err := parseConfig(text)
 	if err != nil {
+		syntax, _ := yamlerr.Syntax(text, func(text []byte) error { return yaml.Unmarshal(text, new(yaml.Node)) })
+		if causes := yamlerr.Whitespace(text, syntax.Line); len(causes) > 0 {
+			err = fmt.Errorf("line %d: %s", causes[0].Line, causes[0].Cause)
+		}
 		return nil, fmt.Errorf("%s is not a valid kubeconfig: %w", path, err)
 	}
 	return config, nil

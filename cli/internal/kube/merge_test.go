@@ -114,6 +114,7 @@ func TestMergeKeepsAConfigThatIsCommentedOut(t *testing.T) {
 func TestMergeLeavesABadFileUnchanged(t *testing.T) {
 	for text, want := range map[string]string{
 		"clusters: [":               "line 1",
+		"users:\n\t- name: a":       "line 2: invalid YAML: the line is indented with a tab",
 		"export A=b":                "not a mapping",
 		"kind: Pod":                 `kind is "Pod"`,
 		"services: {}":              `not "Config"`,

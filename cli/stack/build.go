@@ -8,9 +8,12 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/containerd/errdefs"
+
 	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/cli/internal/delegate"
 	"github.com/muster/muster/convert/compose"
+	accesspb "github.com/muster/muster/proto/access/v1"
 	"github.com/muster/muster/proto/call"
 	standalonepb "github.com/muster/muster/proto/standalone/v1"
 )
@@ -41,6 +44,23 @@ func holdImages(ctx context.Context, env *command.Env, names []string) error {
 		return nil
 	}
 	return err
+}
+
+// checkDeploy fails if the daemon would reject any deploy of the stack: there is no cluster, the node is not a manager,
+// or the user's roles do not cover the stack. A build can take minutes, so this check precedes it.
+func checkDeploy(ctx context.Context, env *command.Env, name string) error {
+	users, err := command.Client(env, accesspb.NewUserServiceClient)()
+	if err != nil {
+		return err
+	}
+	switch r, err := users.CheckAccess(ctx, &accesspb.CheckAccessRequest{Verb: "deploy", Kind: "stack", Name: name}); {
+	case r.GetAllowed() || call.IsUnknownMethod(err) || errdefs.IsNotImplemented(err): // an older daemon has no roles
+		return nil
+	case err != nil:
+		return err
+	default:
+		return errdefs.ErrPermissionDenied.WithMessage(r.GetReason())
+	}
 }
 
 func repeatFlag(name string, values []string) (args []string) {

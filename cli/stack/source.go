@@ -98,6 +98,9 @@ func (s *source) load(ctx context.Context, env *command.Env, name string) (*comp
 	if err := holdImages(ctx, env, slices.Sorted(maps.Values(loaded.Built))); err != nil {
 		return nil, err
 	}
+	if err := checkDeploy(ctx, env, name); err != nil {
+		return nil, err
+	}
 	loaded.Built = nil // errors must not recommend --build
 	return loaded, buildImages(ctx, env, s.files, stdin.Bytes())
 }

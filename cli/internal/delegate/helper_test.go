@@ -15,6 +15,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/muster/muster/cli/clitest"
+	accesspb "github.com/muster/muster/proto/access/v1"
 	"github.com/muster/muster/proto/call"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	containerspb "github.com/muster/muster/proto/containers/v1"
@@ -257,5 +258,26 @@ func TestDeployStopsWhenTheBuildFails(t *testing.T) {
 	want := "muster-compose compose --project-name shop --file - --profile a build\n" + file + "muster: the build failed; the stack was not changed\n"
 	if r != (clitest.Result{Err: want, Status: 1}) {
 		t.Errorf("%+v, want status 1 and %q", r, want)
+	}
+}
+
+// noCluster is the user service of a node outside a cluster.
+type noCluster struct {
+	accesspb.UnimplementedUserServiceServer
+}
+
+func (noCluster) CheckAccess(context.Context, *accesspb.CheckAccessRequest) (*accesspb.CheckAccessResponse, error) {
+	return nil, errdefs.ErrFailedPrecondition.WithMessage("no cluster")
+}
+
+func TestDeployThatCannotSucceedBuildsNothing(t *testing.T) {
+	installHelpers(t, echoArgs)
+	daemon := clitest.Serve(t, func(r grpc.ServiceRegistrar) {
+		standalonepb.RegisterImageHoldServiceServer(r, imageHolds{})
+		accesspb.RegisterUserServiceServer(r, noCluster{})
+	})
+	r := daemon.RunWith(t, "services: {web: {build: .}}\n", "stack", "deploy", "--build", "-c", "-", "shop")
+	if r.Status != 1 || !strings.HasPrefix(r.Err, "muster: no cluster") {
+		t.Errorf("%+v, want only the error", r)
 	}
 }

@@ -5,6 +5,7 @@ import (
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/muster/muster/internal/inplace"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/lifecycle"
 	"github.com/muster/muster/proto/pod"
@@ -22,10 +23,19 @@ func recordCrashes(t, old *clusterpb.Task, now *timestamppb.Timestamp) {
 		if lifecycle.Uptime(old, now.AsTime()) >= stableUptime {
 			t.CrashStreak = 0
 		}
-		t.CrashStreak += after - before
+		t.CrashStreak += mostNewExits(old.GetStatus(), status)
 		t.CrashedAt, t.RecoveredAt = now, nil
 	}
 	if lifecycle.Recovering(t) && status.GetState() == lifecycle.Running && !status.GetUnready() {
 		t.RecoveredAt = now
 	}
+}
+
+// mostNewExits counts the exits of the container that has exited most often. A reboot ends all containers together, which
+// is not a crash loop.
+func mostNewExits(was, is *clusterpb.TaskStatus) (n uint32) {
+	for i, c := range is.GetContainers() {
+		n = max(n, inplace.NewExits(pod.StatusAt(was, i), c))
+	}
+	return n
 }

@@ -64,7 +64,7 @@ func TestPodsKeepLocalDataThroughAGracefulReboot(t *testing.T) {
 		"not finalized":       {kind: deployment, volume: emptyDir, oldFormat: true, want: "a B"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			stateFormat := uint32(format.Newest)
+			stateFormat := format.Newest
 			if tt.oldFormat {
 				stateFormat = format.Third
 			}

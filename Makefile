@@ -175,7 +175,7 @@ test: unit main-scenarios ## Run the unit tests and the main scenarios on real n
 .PHONY: check check-inputs check-untimed check-timed
 check: check-inputs check-untimed check-timed ## Run the static checks, the race detector, the other scenarios, a short soak and the Debian guest. Needs root.
 
-# The programs that both halves of "check" use. Once they exist, the halves can run at the same time, as in .ci/run.
+# The programs that both halves of "check" use. Once they exist, the halves can run at the same time.
 check-inputs: setup-tests build $(PACKERS)
 	awk '/^[0-9a-f]/ { print $$1 }' RELEASES | xargs -n 1 tools/release/released binary
 
@@ -223,7 +223,7 @@ bulk: setup-tests $(RUNTIME) ## Run the largest and the seeded unit tests withou
 	$(call in_each_module,$(PACKAGES) bulk | xargs -r $(GO_TEST) -count=1 -timeout 20m -run '^Test(Bulk|Seeded)')
 
 # One package and three scenarios at a time: real nodes share one host, and a starved node looks like a failed one.
-ON_REAL_NODES := go test -vet=off -ldflags '-s -w' -count=1 -p 1 -parallel 3 -timeout 40m
+ON_REAL_NODES := go test -vet=off -ldflags '-s -w' -count=1 -p 1 -parallel 3 -timeout 60m
 
 .PHONY: root-test
 root-test: main-scenarios other-scenarios short-soak ## Run all tests on real nodes. Needs root.

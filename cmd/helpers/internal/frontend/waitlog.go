@@ -16,7 +16,7 @@ const waitFailure = "error waiting for container: "
 // can report the failure as its error.
 type waitLog struct {
 	next interface {
-		Format(*containerdlog.Entry) ([]byte, error)
+		Format(*containerdlog.Entry) ([]byte, error) //nolint:forbidigo // the type of a formatter's argument
 	}
 	failure atomic.Pointer[string]
 }
@@ -30,7 +30,7 @@ func captureWaitErrors() (l *waitLog, restore func()) {
 }
 
 // Format implements the logger's Formatter.
-func (l *waitLog) Format(e *containerdlog.Entry) ([]byte, error) {
+func (l *waitLog) Format(e *containerdlog.Entry) ([]byte, error) { //nolint:forbidigo // formats a library's entry, and logs nothing
 	if !strings.HasPrefix(strings.ToLower(e.Message), waitFailure) {
 		return l.next.Format(e)
 	}

@@ -20,6 +20,9 @@ import (
 
 var errTruncated = errors.New("the archive is truncated")
 
+// errEmpty is the error for a valid archive without entries.
+var errEmpty = errors.New("this is not a tar archive, or it is an empty one")
+
 var errLinkInPath = errors.New("its path contains a symbolic link, which a copy does not follow")
 
 const (
@@ -33,6 +36,8 @@ const (
 type UnpackOptions struct {
 	// KeepOwners preserves the file owners recorded in the archive.
 	KeepOwners bool
+	// Owner, if set, replaces the owners in the archive. Only [Root.Unpack] applies it.
+	Owner *Owner
 	// Confine is a path that restricts a possibly hostile archive. The archive may write only at or below that path;
 	// "." allows any name. If Confine is set, setuid and setgid bits are dropped.
 	Confine string
@@ -40,6 +45,9 @@ type UnpackOptions struct {
 	// destination is a Root's top directory. The links are resolved within the Root.
 	FollowLinks bool
 }
+
+// Owner is the user and the group of a file.
+type Owner struct{ UID, GID int }
 
 func within(name, dir string) bool {
 	return dir == "." || name == dir || strings.HasPrefix(name, dir+"/")
@@ -64,11 +72,13 @@ func eachEntry(r io.Reader, add func(h *tar.Header, content io.Reader) error) er
 	for count := 0; ; count++ {
 		h, err := in.Next()
 		switch {
-		case count == 0 && (errors.Is(err, io.EOF) || errors.Is(err, tar.ErrHeader) || errors.Is(err, errTruncated)):
-			return errors.New("this is not a tar archive, or it is an empty one; decompress a compressed archive first")
+		case count == 0 && (errors.Is(err, tar.ErrHeader) || errors.Is(err, errTruncated)):
+			return errors.New("this is not a tar archive; decompress a compressed archive first")
 		case errors.Is(err, io.EOF):
-			_, err := io.Copy(io.Discard, r)
-			return err
+			if _, err := io.Copy(io.Discard, r); err != nil || count > 0 {
+				return err
+			}
+			return errEmpty
 		case err != nil:
 			return err
 		case h.Typeflag == tar.TypeXGlobalHeader:

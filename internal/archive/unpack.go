@@ -30,6 +30,9 @@ func (r Root) Unpack(ctx context.Context, in io.Reader, dir string, opts UnpackO
 	u := &unpacker{UnpackOptions: opts, top: top, ids: r.IDs, buf: make([]byte, bufferSize)}
 	return r.IDs.asRoot(func() error {
 		err := eachEntry(in, func(h *tar.Header, content io.Reader) error { return u.add(ctx, h, content) })
+		if errors.Is(err, errEmpty) {
+			return nil
+		}
 		return cmp.Or(err, u.leaveDirs("."))
 	})
 }
@@ -190,9 +193,10 @@ func (u *unpacker) finish(parent int, name string, kind uint32, h *tar.Header) e
 // setAttributes applies the attributes in h to an open file. It sets the owner first, because changing the
 // owner clears set-ID bits.
 func (u *unpacker) setAttributes(fd int, h *tar.Header) error {
-	if u.KeepOwners {
-		uid, errUser := u.ids.outer(h.Uid)
-		gid, errGroup := u.ids.outer(h.Gid)
+	if u.KeepOwners || u.Owner != nil {
+		owner := cmp.Or(u.Owner, &Owner{h.Uid, h.Gid})
+		uid, errUser := u.ids.outer(owner.UID)
+		gid, errGroup := u.ids.outer(owner.GID)
 		if err := cmp.Or(errUser, errGroup); err != nil {
 			return err
 		}

@@ -32,6 +32,7 @@ func TestStandaloneContainersNeedAnAdmin(t *testing.T) {
 		access.ExecService: {
 			&insidepb.OpenSessionRequest{Kind: &insidepb.OpenSessionRequest_Start{Start: &insidepb.Start{ContainerId: own}}},
 			&insidepb.ResizeContainerRequest{ContainerId: own}, &insidepb.ForwardPortRequest{ContainerId: own},
+			&insidepb.ResolveUserRequest{ContainerId: own},
 			&insidepb.StatPathRequest{ContainerId: own}, &insidepb.ReadArchiveRequest{ContainerId: own}, &insidepb.WriteArchiveRequest{ContainerId: own},
 		},
 		access.UpdateService: {&insidepb.KillContainerRequest{ContainerId: own}, &insidepb.PauseTaskRequest{TaskId: own}},

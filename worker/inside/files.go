@@ -16,6 +16,7 @@ import (
 	"github.com/muster/muster/internal/text"
 	"github.com/muster/muster/proto/event"
 	insidepb "github.com/muster/muster/proto/inside/v1"
+	"github.com/muster/muster/worker/executor/enter"
 )
 
 // withRoot calls f with a container's root file system, and adds the container and path to its
@@ -26,8 +27,8 @@ func (s *Server) withRoot(ctx context.Context, id, path string, f func(container
 
 // pathError classifies the error of an operation on a path. err may be nil.
 func (c container) pathError(path string, err error) error {
-	if err == nil {
-		return nil
+	if err == nil || errdefs.IsInvalidArgument(err) {
+		return err
 	}
 	if err = fmt.Errorf("%s:%s: %w", c, path, err); errors.Is(err, fs.ErrNotExist) {
 		return errdefs.ErrNotFound.WithMessage(err.Error())
@@ -50,6 +51,16 @@ func (s *Server) StatPath(ctx context.Context, r *insidepb.StatPathRequest) (*in
 		return nil
 	})
 	return stat, err
+}
+
+// ResolveUser looks up a user of a container.
+func (s *Server) ResolveUser(ctx context.Context, r *insidepb.ResolveUserRequest) (*insidepb.ResolveUserResponse, error) {
+	resp := new(insidepb.ResolveUserResponse)
+	return resp, s.kind().withRoot(ctx, r.GetContainerId(), func(_ container, root archive.Root) error {
+		user, err := enter.LookupUser(root, r.GetUser())
+		resp.Uid, resp.Gid = user.UID, user.GID
+		return err
+	})
 }
 
 // ReadArchive streams a file or a directory of a container.
@@ -79,6 +90,13 @@ func (s *Server) WriteArchive(stream insidepb.InsideService_WriteArchiveServer) 
 		c.record(ctx, event.ExtractToDir, "path", r.GetPath())
 		followLinks := c.followLinks && r.GetConfine() == ""
 		opts := archive.UnpackOptions{KeepOwners: r.GetKeepOwners(), Confine: r.GetConfine(), FollowLinks: followLinks}
+		if r.GetOwner() != "" {
+			user, err := enter.LookupUser(root, r.GetOwner())
+			if err != nil {
+				return err
+			}
+			opts.Owner = &archive.Owner{UID: int(user.UID), GID: int(user.GID)}
+		}
 		return root.Unpack(ctx, chunk.Receive(stream.Recv), r.GetPath(), opts)
 	})
 	if err != nil {

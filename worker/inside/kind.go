@@ -22,6 +22,8 @@ type kind interface {
 	running(containerID string) (container, error)
 	// admit finds the container of a new session, and rejects a session that the container does not support.
 	admit(start *insidepb.Start) (c container, sessionID string, err error)
+	// sessionLimits returns the maximum numbers of open sessions.
+	sessionLimits() (perTask, perNode int)
 	// attach connects a session to its container's main process.
 	attach(ctx context.Context, s *session) (executor.Process, error)
 	// execActions returns the actions of the events for the start of a command.

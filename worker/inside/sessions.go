@@ -16,6 +16,9 @@ const (
 	maxSessions = 512
 	// maxOfTask limits the sessions of one task, so that a single task cannot use up maxSessions.
 	maxOfTask = 64
+	// maxStandalone limits the sessions of all standalone containers. Only admins can open them, so a single container
+	// may have them all.
+	maxStandalone = 4096
 	// shutDownTimeout is how long a stopping daemon waits for its sessions. The next daemon cleans up
 	// the rest.
 	shutDownTimeout = 3 * time.Second
@@ -30,6 +33,7 @@ type sessions struct {
 }
 
 func (all *sessions) add(s *session) error {
+	perTask, perNode := s.server.kind().sessionLimits()
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	ofTask := 0
@@ -41,10 +45,10 @@ func (all *sessions) add(s *session) error {
 	switch {
 	case all.closed:
 		return fmt.Errorf("the daemon is stopping: %w", errdefs.ErrUnavailable)
-	case ofTask >= maxOfTask:
-		return fmt.Errorf("%s has %d sessions, detached commands included, which is the limit for a task: %w", s.in, maxOfTask, errdefs.ErrResourceExhausted)
-	case len(all.byID) >= maxSessions:
-		return fmt.Errorf("this node has %d exec, attach and debug sessions, which is the limit: %w", maxSessions, errdefs.ErrResourceExhausted)
+	case ofTask >= perTask:
+		return fmt.Errorf("%s has %d sessions, detached commands included, which is the limit for a task: %w", s.in, perTask, errdefs.ErrResourceExhausted)
+	case len(all.byID) >= perNode:
+		return fmt.Errorf("this node has %d exec, attach and debug sessions, which is the limit: %w", perNode, errdefs.ErrResourceExhausted)
 	case all.byID == nil:
 		all.byID = make(map[string]*session)
 	}

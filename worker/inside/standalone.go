@@ -107,6 +107,8 @@ func (k standaloneKind) admit(start *insidepb.Start) (c container, sessionID str
 	return c, id.NewStandalone(), err // later calls are routed to this server by the format of the session's ID
 }
 
+func (standaloneKind) sessionLimits() (perTask, perNode int) { return maxStandalone, maxStandalone }
+
 func (k standaloneKind) attach(ctx context.Context, s *session) (executor.Process, error) {
 	return k.engine.Attach(ctx, s.start)
 }

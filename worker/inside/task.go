@@ -168,3 +168,5 @@ func (k taskKind) setPaused(ctx context.Context, taskID string, paused bool) err
 	k.Record(ctx, taskID, action, nil)
 	return nil
 }
+
+func (taskKind) sessionLimits() (perTask, perNode int) { return maxOfTask, maxSessions }

@@ -1609,6 +1609,111 @@ func (x *StatPathResponse) GetLinkTarget() string {
 	return ""
 }
 
+type ResolveUserRequest struct {
+	state       protoimpl.MessageState `protogen:"open.v1"`
+	ContainerId string                 `protobuf:"bytes,1,opt,name=container_id,json=containerId,proto3" json:"container_id,omitempty"`
+	// user is NAME|UID[:GROUP|GID].
+	User          string `protobuf:"bytes,2,opt,name=user,proto3" json:"user,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ResolveUserRequest) Reset() {
+	*x = ResolveUserRequest{}
+	mi := &file_inside_v1_inside_proto_msgTypes[24]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ResolveUserRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ResolveUserRequest) ProtoMessage() {}
+
+func (x *ResolveUserRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_inside_v1_inside_proto_msgTypes[24]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ResolveUserRequest.ProtoReflect.Descriptor instead.
+func (*ResolveUserRequest) Descriptor() ([]byte, []int) {
+	return file_inside_v1_inside_proto_rawDescGZIP(), []int{24}
+}
+
+func (x *ResolveUserRequest) GetContainerId() string {
+	if x != nil {
+		return x.ContainerId
+	}
+	return ""
+}
+
+func (x *ResolveUserRequest) GetUser() string {
+	if x != nil {
+		return x.User
+	}
+	return ""
+}
+
+type ResolveUserResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Uid           uint32                 `protobuf:"varint,1,opt,name=uid,proto3" json:"uid,omitempty"`
+	Gid           uint32                 `protobuf:"varint,2,opt,name=gid,proto3" json:"gid,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ResolveUserResponse) Reset() {
+	*x = ResolveUserResponse{}
+	mi := &file_inside_v1_inside_proto_msgTypes[25]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ResolveUserResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ResolveUserResponse) ProtoMessage() {}
+
+func (x *ResolveUserResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_inside_v1_inside_proto_msgTypes[25]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ResolveUserResponse.ProtoReflect.Descriptor instead.
+func (*ResolveUserResponse) Descriptor() ([]byte, []int) {
+	return file_inside_v1_inside_proto_rawDescGZIP(), []int{25}
+}
+
+func (x *ResolveUserResponse) GetUid() uint32 {
+	if x != nil {
+		return x.Uid
+	}
+	return 0
+}
+
+func (x *ResolveUserResponse) GetGid() uint32 {
+	if x != nil {
+		return x.Gid
+	}
+	return 0
+}
+
 type ReadArchiveRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// container_id, path and follow are as in StatPathRequest.
@@ -1623,7 +1728,7 @@ type ReadArchiveRequest struct {
 
 func (x *ReadArchiveRequest) Reset() {
 	*x = ReadArchiveRequest{}
-	mi := &file_inside_v1_inside_proto_msgTypes[24]
+	mi := &file_inside_v1_inside_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1635,7 +1740,7 @@ func (x *ReadArchiveRequest) String() string {
 func (*ReadArchiveRequest) ProtoMessage() {}
 
 func (x *ReadArchiveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_inside_v1_inside_proto_msgTypes[24]
+	mi := &file_inside_v1_inside_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1648,7 +1753,7 @@ func (x *ReadArchiveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadArchiveRequest.ProtoReflect.Descriptor instead.
 func (*ReadArchiveRequest) Descriptor() ([]byte, []int) {
-	return file_inside_v1_inside_proto_rawDescGZIP(), []int{24}
+	return file_inside_v1_inside_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *ReadArchiveRequest) GetContainerId() string {
@@ -1688,7 +1793,7 @@ type ReadArchiveResponse struct {
 
 func (x *ReadArchiveResponse) Reset() {
 	*x = ReadArchiveResponse{}
-	mi := &file_inside_v1_inside_proto_msgTypes[25]
+	mi := &file_inside_v1_inside_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1700,7 +1805,7 @@ func (x *ReadArchiveResponse) String() string {
 func (*ReadArchiveResponse) ProtoMessage() {}
 
 func (x *ReadArchiveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_inside_v1_inside_proto_msgTypes[25]
+	mi := &file_inside_v1_inside_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1713,7 +1818,7 @@ func (x *ReadArchiveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadArchiveResponse.ProtoReflect.Descriptor instead.
 func (*ReadArchiveResponse) Descriptor() ([]byte, []int) {
-	return file_inside_v1_inside_proto_rawDescGZIP(), []int{25}
+	return file_inside_v1_inside_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *ReadArchiveResponse) GetData() []byte {
@@ -1735,14 +1840,16 @@ type WriteArchiveRequest struct {
 	// confine is set for an untrusted archive. It names one entry in the directory given by the path field. The
 	// archive may write only to that entry or below it; "." allows any entry. If confine is set, setuid and setgid
 	// bits are dropped.
-	Confine       string `protobuf:"bytes,5,opt,name=confine,proto3" json:"confine,omitempty"`
+	Confine string `protobuf:"bytes,5,opt,name=confine,proto3" json:"confine,omitempty"`
+	// owner is the container's user, as NAME|UID[:GROUP|GID], who owns the files. It takes precedence over keep_owners.
+	Owner         string `protobuf:"bytes,6,opt,name=owner,proto3" json:"owner,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *WriteArchiveRequest) Reset() {
 	*x = WriteArchiveRequest{}
-	mi := &file_inside_v1_inside_proto_msgTypes[26]
+	mi := &file_inside_v1_inside_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1754,7 +1861,7 @@ func (x *WriteArchiveRequest) String() string {
 func (*WriteArchiveRequest) ProtoMessage() {}
 
 func (x *WriteArchiveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_inside_v1_inside_proto_msgTypes[26]
+	mi := &file_inside_v1_inside_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1767,7 +1874,7 @@ func (x *WriteArchiveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WriteArchiveRequest.ProtoReflect.Descriptor instead.
 func (*WriteArchiveRequest) Descriptor() ([]byte, []int) {
-	return file_inside_v1_inside_proto_rawDescGZIP(), []int{26}
+	return file_inside_v1_inside_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *WriteArchiveRequest) GetContainerId() string {
@@ -1805,6 +1912,13 @@ func (x *WriteArchiveRequest) GetConfine() string {
 	return ""
 }
 
+func (x *WriteArchiveRequest) GetOwner() string {
+	if x != nil {
+		return x.Owner
+	}
+	return ""
+}
+
 type WriteArchiveResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -1813,7 +1927,7 @@ type WriteArchiveResponse struct {
 
 func (x *WriteArchiveResponse) Reset() {
 	*x = WriteArchiveResponse{}
-	mi := &file_inside_v1_inside_proto_msgTypes[27]
+	mi := &file_inside_v1_inside_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1825,7 +1939,7 @@ func (x *WriteArchiveResponse) String() string {
 func (*WriteArchiveResponse) ProtoMessage() {}
 
 func (x *WriteArchiveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_inside_v1_inside_proto_msgTypes[27]
+	mi := &file_inside_v1_inside_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1838,7 +1952,7 @@ func (x *WriteArchiveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WriteArchiveResponse.ProtoReflect.Descriptor instead.
 func (*WriteArchiveResponse) Descriptor() ([]byte, []int) {
-	return file_inside_v1_inside_proto_rawDescGZIP(), []int{27}
+	return file_inside_v1_inside_proto_rawDescGZIP(), []int{29}
 }
 
 // ForwardPortRequest is streamed. The first message sets all fields except data, and later
@@ -1854,7 +1968,7 @@ type ForwardPortRequest struct {
 
 func (x *ForwardPortRequest) Reset() {
 	*x = ForwardPortRequest{}
-	mi := &file_inside_v1_inside_proto_msgTypes[28]
+	mi := &file_inside_v1_inside_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1866,7 +1980,7 @@ func (x *ForwardPortRequest) String() string {
 func (*ForwardPortRequest) ProtoMessage() {}
 
 func (x *ForwardPortRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_inside_v1_inside_proto_msgTypes[28]
+	mi := &file_inside_v1_inside_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1879,7 +1993,7 @@ func (x *ForwardPortRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForwardPortRequest.ProtoReflect.Descriptor instead.
 func (*ForwardPortRequest) Descriptor() ([]byte, []int) {
-	return file_inside_v1_inside_proto_rawDescGZIP(), []int{28}
+	return file_inside_v1_inside_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *ForwardPortRequest) GetContainerId() string {
@@ -1914,7 +2028,7 @@ type ForwardPortResponse struct {
 
 func (x *ForwardPortResponse) Reset() {
 	*x = ForwardPortResponse{}
-	mi := &file_inside_v1_inside_proto_msgTypes[29]
+	mi := &file_inside_v1_inside_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1926,7 +2040,7 @@ func (x *ForwardPortResponse) String() string {
 func (*ForwardPortResponse) ProtoMessage() {}
 
 func (x *ForwardPortResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_inside_v1_inside_proto_msgTypes[29]
+	mi := &file_inside_v1_inside_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1939,7 +2053,7 @@ func (x *ForwardPortResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForwardPortResponse.ProtoReflect.Descriptor instead.
 func (*ForwardPortResponse) Descriptor() ([]byte, []int) {
-	return file_inside_v1_inside_proto_rawDescGZIP(), []int{29}
+	return file_inside_v1_inside_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *ForwardPortResponse) GetData() []byte {
@@ -1965,7 +2079,7 @@ type ListProcessesRequest struct {
 
 func (x *ListProcessesRequest) Reset() {
 	*x = ListProcessesRequest{}
-	mi := &file_inside_v1_inside_proto_msgTypes[30]
+	mi := &file_inside_v1_inside_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1977,7 +2091,7 @@ func (x *ListProcessesRequest) String() string {
 func (*ListProcessesRequest) ProtoMessage() {}
 
 func (x *ListProcessesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_inside_v1_inside_proto_msgTypes[30]
+	mi := &file_inside_v1_inside_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1990,7 +2104,7 @@ func (x *ListProcessesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListProcessesRequest.ProtoReflect.Descriptor instead.
 func (*ListProcessesRequest) Descriptor() ([]byte, []int) {
-	return file_inside_v1_inside_proto_rawDescGZIP(), []int{30}
+	return file_inside_v1_inside_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *ListProcessesRequest) GetContainerId() string {
@@ -2011,7 +2125,7 @@ type ListProcessesResponse struct {
 
 func (x *ListProcessesResponse) Reset() {
 	*x = ListProcessesResponse{}
-	mi := &file_inside_v1_inside_proto_msgTypes[31]
+	mi := &file_inside_v1_inside_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2023,7 +2137,7 @@ func (x *ListProcessesResponse) String() string {
 func (*ListProcessesResponse) ProtoMessage() {}
 
 func (x *ListProcessesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_inside_v1_inside_proto_msgTypes[31]
+	mi := &file_inside_v1_inside_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2036,7 +2150,7 @@ func (x *ListProcessesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListProcessesResponse.ProtoReflect.Descriptor instead.
 func (*ListProcessesResponse) Descriptor() ([]byte, []int) {
-	return file_inside_v1_inside_proto_rawDescGZIP(), []int{31}
+	return file_inside_v1_inside_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *ListProcessesResponse) GetProcesses() []*Process {
@@ -2077,7 +2191,7 @@ type Process struct {
 
 func (x *Process) Reset() {
 	*x = Process{}
-	mi := &file_inside_v1_inside_proto_msgTypes[32]
+	mi := &file_inside_v1_inside_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2089,7 +2203,7 @@ func (x *Process) String() string {
 func (*Process) ProtoMessage() {}
 
 func (x *Process) ProtoReflect() protoreflect.Message {
-	mi := &file_inside_v1_inside_proto_msgTypes[32]
+	mi := &file_inside_v1_inside_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2102,7 +2216,7 @@ func (x *Process) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Process.ProtoReflect.Descriptor instead.
 func (*Process) Descriptor() ([]byte, []int) {
-	return file_inside_v1_inside_proto_rawDescGZIP(), []int{32}
+	return file_inside_v1_inside_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *Process) GetPid() uint32 {
@@ -2186,7 +2300,7 @@ type KillContainerRequest struct {
 
 func (x *KillContainerRequest) Reset() {
 	*x = KillContainerRequest{}
-	mi := &file_inside_v1_inside_proto_msgTypes[33]
+	mi := &file_inside_v1_inside_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2198,7 +2312,7 @@ func (x *KillContainerRequest) String() string {
 func (*KillContainerRequest) ProtoMessage() {}
 
 func (x *KillContainerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_inside_v1_inside_proto_msgTypes[33]
+	mi := &file_inside_v1_inside_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2211,7 +2325,7 @@ func (x *KillContainerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KillContainerRequest.ProtoReflect.Descriptor instead.
 func (*KillContainerRequest) Descriptor() ([]byte, []int) {
-	return file_inside_v1_inside_proto_rawDescGZIP(), []int{33}
+	return file_inside_v1_inside_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *KillContainerRequest) GetContainerId() string {
@@ -2236,7 +2350,7 @@ type KillContainerResponse struct {
 
 func (x *KillContainerResponse) Reset() {
 	*x = KillContainerResponse{}
-	mi := &file_inside_v1_inside_proto_msgTypes[34]
+	mi := &file_inside_v1_inside_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2248,7 +2362,7 @@ func (x *KillContainerResponse) String() string {
 func (*KillContainerResponse) ProtoMessage() {}
 
 func (x *KillContainerResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_inside_v1_inside_proto_msgTypes[34]
+	mi := &file_inside_v1_inside_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2261,7 +2375,7 @@ func (x *KillContainerResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KillContainerResponse.ProtoReflect.Descriptor instead.
 func (*KillContainerResponse) Descriptor() ([]byte, []int) {
-	return file_inside_v1_inside_proto_rawDescGZIP(), []int{34}
+	return file_inside_v1_inside_proto_rawDescGZIP(), []int{36}
 }
 
 type PauseTaskRequest struct {
@@ -2275,7 +2389,7 @@ type PauseTaskRequest struct {
 
 func (x *PauseTaskRequest) Reset() {
 	*x = PauseTaskRequest{}
-	mi := &file_inside_v1_inside_proto_msgTypes[35]
+	mi := &file_inside_v1_inside_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2287,7 +2401,7 @@ func (x *PauseTaskRequest) String() string {
 func (*PauseTaskRequest) ProtoMessage() {}
 
 func (x *PauseTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_inside_v1_inside_proto_msgTypes[35]
+	mi := &file_inside_v1_inside_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2300,7 +2414,7 @@ func (x *PauseTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseTaskRequest.ProtoReflect.Descriptor instead.
 func (*PauseTaskRequest) Descriptor() ([]byte, []int) {
-	return file_inside_v1_inside_proto_rawDescGZIP(), []int{35}
+	return file_inside_v1_inside_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *PauseTaskRequest) GetTaskId() string {
@@ -2325,7 +2439,7 @@ type PauseTaskResponse struct {
 
 func (x *PauseTaskResponse) Reset() {
 	*x = PauseTaskResponse{}
-	mi := &file_inside_v1_inside_proto_msgTypes[36]
+	mi := &file_inside_v1_inside_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2337,7 +2451,7 @@ func (x *PauseTaskResponse) String() string {
 func (*PauseTaskResponse) ProtoMessage() {}
 
 func (x *PauseTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_inside_v1_inside_proto_msgTypes[36]
+	mi := &file_inside_v1_inside_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2350,7 +2464,7 @@ func (x *PauseTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseTaskResponse.ProtoReflect.Descriptor instead.
 func (*PauseTaskResponse) Descriptor() ([]byte, []int) {
-	return file_inside_v1_inside_proto_rawDescGZIP(), []int{36}
+	return file_inside_v1_inside_proto_rawDescGZIP(), []int{38}
 }
 
 var File_inside_v1_inside_proto protoreflect.FileDescriptor
@@ -2463,21 +2577,28 @@ const file_inside_v1_inside_proto_rawDesc = "" +
 	"\vmodified_at\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\n" +
 	"modifiedAt\x12\x1f\n" +
 	"\vlink_target\x18\x04 \x01(\tR\n" +
-	"linkTarget\"\x89\x01\n" +
+	"linkTarget\"Q\n" +
+	"\x12ResolveUserRequest\x12'\n" +
+	"\fcontainer_id\x18\x01 \x01(\tB\x04\xe0\xf3\x18\x01R\vcontainerId\x12\x12\n" +
+	"\x04user\x18\x02 \x01(\tR\x04user\"9\n" +
+	"\x13ResolveUserResponse\x12\x10\n" +
+	"\x03uid\x18\x01 \x01(\rR\x03uid\x12\x10\n" +
+	"\x03gid\x18\x02 \x01(\rR\x03gid\"\x89\x01\n" +
 	"\x12ReadArchiveRequest\x12'\n" +
 	"\fcontainer_id\x18\x01 \x01(\tB\x04\xe0\xf3\x18\x01R\vcontainerId\x12\x18\n" +
 	"\x04path\x18\x02 \x01(\tB\x04\xe0\xf3\x18\x01R\x04path\x12\x16\n" +
 	"\x06follow\x18\x03 \x01(\bR\x06follow\x12\x18\n" +
 	"\x04name\x18\x04 \x01(\tB\x04\xe0\xf3\x18\x01R\x04name\".\n" +
 	"\x13ReadArchiveResponse\x12\x17\n" +
-	"\x04data\x18\x01 \x01(\fB\x03\x80\x01\x01R\x04data\"\xa0\x01\n" +
+	"\x04data\x18\x01 \x01(\fB\x03\x80\x01\x01R\x04data\"\xb6\x01\n" +
 	"\x13WriteArchiveRequest\x12!\n" +
 	"\fcontainer_id\x18\x01 \x01(\tR\vcontainerId\x12\x12\n" +
 	"\x04path\x18\x02 \x01(\tR\x04path\x12\x1f\n" +
 	"\vkeep_owners\x18\x03 \x01(\bR\n" +
 	"keepOwners\x12\x17\n" +
 	"\x04data\x18\x04 \x01(\fB\x03\x80\x01\x01R\x04data\x12\x18\n" +
-	"\aconfine\x18\x05 \x01(\tR\aconfine\"\x16\n" +
+	"\aconfine\x18\x05 \x01(\tR\aconfine\x12\x14\n" +
+	"\x05owner\x18\x06 \x01(\tR\x05owner\"\x16\n" +
 	"\x14WriteArchiveResponse\"d\n" +
 	"\x12ForwardPortRequest\x12!\n" +
 	"\fcontainer_id\x18\x01 \x01(\tR\vcontainerId\x12\x12\n" +
@@ -2516,13 +2637,15 @@ const file_inside_v1_inside_proto_rawDesc = "" +
 	"\rFinderService\x12r\n" +
 	"\rFindContainer\x12\x1f.inside.v1.FindContainerRequest\x1a .inside.v1.FindContainerResponse\"\x1e\xc8\xf3\x18\x01\xd0\xf3\x18\x03\xda\xf3\x18\x02\x03\x04\xe2\xf4\x18\fread service\x12}\n" +
 	"\x0eResolveTargets\x12 .inside.v1.ResolveTargetsRequest\x1a!.inside.v1.ResolveTargetsResponse\"&\xc8\xf3\x18\x01\xd0\xf3\x18\x03\xda\xf3\x18\x02\x03\x04\xe2\xf4\x18\x10manage container\x88\xf6\x18\x01\x12f\n" +
-	"\tFindImage\x12\x1b.inside.v1.FindImageRequest\x1a\x1c.inside.v1.FindImageResponse\"\x1e\xc8\xf3\x18\x01\xd0\xf3\x18\x03\xda\xf3\x18\x02\x03\x04\xe2\xf4\x18\fexec service2\xf9\t\n" +
+	"\tFindImage\x12\x1b.inside.v1.FindImageRequest\x1a\x1c.inside.v1.FindImageResponse\"\x1e\xc8\xf3\x18\x01\xd0\xf3\x18\x03\xda\xf3\x18\x02\x03\x04\xe2\xf4\x18\fexec service2\xe7\n" +
+	"\n" +
 	"\rInsideService\x12p\n" +
 	"\vOpenSession\x12\x1d.inside.v1.OpenSessionRequest\x1a\x1e.inside.v1.OpenSessionResponse\"\x1e\xc8\xf3\x18\x02\xd0\xf3\x18\x03\xda\xf3\x18\x02\x03\x04\xe2\xf4\x18\fexec service(\x010\x01\x12v\n" +
 	"\rResizeSession\x12\x1f.inside.v1.ResizeSessionRequest\x1a .inside.v1.ResizeSessionResponse\"\"\xc8\xf3\x18\x02\xd0\xf3\x18\x03\xda\xf3\x18\x02\x03\x04\xe2\xf4\x18\fexec service\x80\xf6\x18\x00\x12r\n" +
 	"\rSignalSession\x12\x1f.inside.v1.SignalSessionRequest\x1a .inside.v1.SignalSessionResponse\"\x1e\xc8\xf3\x18\x02\xd0\xf3\x18\x03\xda\xf3\x18\x02\x03\x04\xe2\xf4\x18\fexec service\x12|\n" +
 	"\x0fResizeContainer\x12!.inside.v1.ResizeContainerRequest\x1a\".inside.v1.ResizeContainerResponse\"\"\xc8\xf3\x18\x02\xd0\xf3\x18\x03\xda\xf3\x18\x02\x03\x04\xe2\xf4\x18\fexec service\x80\xf6\x18\x00\x12c\n" +
-	"\bStatPath\x12\x1a.inside.v1.StatPathRequest\x1a\x1b.inside.v1.StatPathResponse\"\x1e\xc8\xf3\x18\x01\xd0\xf3\x18\x03\xda\xf3\x18\x02\x03\x04\xe2\xf4\x18\fexec service\x12n\n" +
+	"\bStatPath\x12\x1a.inside.v1.StatPathRequest\x1a\x1b.inside.v1.StatPathResponse\"\x1e\xc8\xf3\x18\x01\xd0\xf3\x18\x03\xda\xf3\x18\x02\x03\x04\xe2\xf4\x18\fexec service\x12l\n" +
+	"\vResolveUser\x12\x1d.inside.v1.ResolveUserRequest\x1a\x1e.inside.v1.ResolveUserResponse\"\x1e\xc8\xf3\x18\x01\xd0\xf3\x18\x03\xda\xf3\x18\x02\x03\x04\xe2\xf4\x18\fexec service\x12n\n" +
 	"\vReadArchive\x12\x1d.inside.v1.ReadArchiveRequest\x1a\x1e.inside.v1.ReadArchiveResponse\"\x1e\xc8\xf3\x18\x01\xd0\xf3\x18\x03\xda\xf3\x18\x02\x03\x04\xe2\xf4\x18\fexec service0\x01\x12q\n" +
 	"\fWriteArchive\x12\x1e.inside.v1.WriteArchiveRequest\x1a\x1f.inside.v1.WriteArchiveResponse\"\x1e\xc8\xf3\x18\x02\xd0\xf3\x18\x03\xda\xf3\x18\x02\x03\x04\xe2\xf4\x18\fexec service(\x01\x12p\n" +
 	"\vForwardPort\x12\x1d.inside.v1.ForwardPortRequest\x1a\x1e.inside.v1.ForwardPortResponse\"\x1e\xc8\xf3\x18\x02\xd0\xf3\x18\x03\xda\xf3\x18\x02\x03\x04\xe2\xf4\x18\fexec service(\x010\x01\x12r\n" +
@@ -2545,7 +2668,7 @@ func file_inside_v1_inside_proto_rawDescGZIP() []byte {
 }
 
 var (
-	file_inside_v1_inside_proto_msgTypes = make([]protoimpl.MessageInfo, 37)
+	file_inside_v1_inside_proto_msgTypes = make([]protoimpl.MessageInfo, 39)
 	file_inside_v1_inside_proto_goTypes  = []any{
 		(*FindContainerRequest)(nil),    // 0: inside.v1.FindContainerRequest
 		(*FindContainerResponse)(nil),   // 1: inside.v1.FindContainerResponse
@@ -2571,21 +2694,23 @@ var (
 		(*ResizeContainerResponse)(nil), // 21: inside.v1.ResizeContainerResponse
 		(*StatPathRequest)(nil),         // 22: inside.v1.StatPathRequest
 		(*StatPathResponse)(nil),        // 23: inside.v1.StatPathResponse
-		(*ReadArchiveRequest)(nil),      // 24: inside.v1.ReadArchiveRequest
-		(*ReadArchiveResponse)(nil),     // 25: inside.v1.ReadArchiveResponse
-		(*WriteArchiveRequest)(nil),     // 26: inside.v1.WriteArchiveRequest
-		(*WriteArchiveResponse)(nil),    // 27: inside.v1.WriteArchiveResponse
-		(*ForwardPortRequest)(nil),      // 28: inside.v1.ForwardPortRequest
-		(*ForwardPortResponse)(nil),     // 29: inside.v1.ForwardPortResponse
-		(*ListProcessesRequest)(nil),    // 30: inside.v1.ListProcessesRequest
-		(*ListProcessesResponse)(nil),   // 31: inside.v1.ListProcessesResponse
-		(*Process)(nil),                 // 32: inside.v1.Process
-		(*KillContainerRequest)(nil),    // 33: inside.v1.KillContainerRequest
-		(*KillContainerResponse)(nil),   // 34: inside.v1.KillContainerResponse
-		(*PauseTaskRequest)(nil),        // 35: inside.v1.PauseTaskRequest
-		(*PauseTaskResponse)(nil),       // 36: inside.v1.PauseTaskResponse
-		(*timestamppb.Timestamp)(nil),   // 37: google.protobuf.Timestamp
-		(*durationpb.Duration)(nil),     // 38: google.protobuf.Duration
+		(*ResolveUserRequest)(nil),      // 24: inside.v1.ResolveUserRequest
+		(*ResolveUserResponse)(nil),     // 25: inside.v1.ResolveUserResponse
+		(*ReadArchiveRequest)(nil),      // 26: inside.v1.ReadArchiveRequest
+		(*ReadArchiveResponse)(nil),     // 27: inside.v1.ReadArchiveResponse
+		(*WriteArchiveRequest)(nil),     // 28: inside.v1.WriteArchiveRequest
+		(*WriteArchiveResponse)(nil),    // 29: inside.v1.WriteArchiveResponse
+		(*ForwardPortRequest)(nil),      // 30: inside.v1.ForwardPortRequest
+		(*ForwardPortResponse)(nil),     // 31: inside.v1.ForwardPortResponse
+		(*ListProcessesRequest)(nil),    // 32: inside.v1.ListProcessesRequest
+		(*ListProcessesResponse)(nil),   // 33: inside.v1.ListProcessesResponse
+		(*Process)(nil),                 // 34: inside.v1.Process
+		(*KillContainerRequest)(nil),    // 35: inside.v1.KillContainerRequest
+		(*KillContainerResponse)(nil),   // 36: inside.v1.KillContainerResponse
+		(*PauseTaskRequest)(nil),        // 37: inside.v1.PauseTaskRequest
+		(*PauseTaskResponse)(nil),       // 38: inside.v1.PauseTaskResponse
+		(*timestamppb.Timestamp)(nil),   // 39: google.protobuf.Timestamp
+		(*durationpb.Duration)(nil),     // 40: google.protobuf.Duration
 	}
 )
 
@@ -2602,10 +2727,10 @@ var file_inside_v1_inside_proto_depIdxs = []int32{
 	15, // 9: inside.v1.OpenSessionResponse.exit:type_name -> inside.v1.Exit
 	13, // 10: inside.v1.ResizeSessionRequest.size:type_name -> inside.v1.Size
 	13, // 11: inside.v1.ResizeContainerRequest.size:type_name -> inside.v1.Size
-	37, // 12: inside.v1.StatPathResponse.modified_at:type_name -> google.protobuf.Timestamp
-	32, // 13: inside.v1.ListProcessesResponse.processes:type_name -> inside.v1.Process
-	37, // 14: inside.v1.Process.started_at:type_name -> google.protobuf.Timestamp
-	38, // 15: inside.v1.Process.cpu_time:type_name -> google.protobuf.Duration
+	39, // 12: inside.v1.StatPathResponse.modified_at:type_name -> google.protobuf.Timestamp
+	34, // 13: inside.v1.ListProcessesResponse.processes:type_name -> inside.v1.Process
+	39, // 14: inside.v1.Process.started_at:type_name -> google.protobuf.Timestamp
+	40, // 15: inside.v1.Process.cpu_time:type_name -> google.protobuf.Duration
 	0,  // 16: inside.v1.FinderService.FindContainer:input_type -> inside.v1.FindContainerRequest
 	2,  // 17: inside.v1.FinderService.ResolveTargets:input_type -> inside.v1.ResolveTargetsRequest
 	4,  // 18: inside.v1.FinderService.FindImage:input_type -> inside.v1.FindImageRequest
@@ -2614,28 +2739,30 @@ var file_inside_v1_inside_proto_depIdxs = []int32{
 	18, // 21: inside.v1.InsideService.SignalSession:input_type -> inside.v1.SignalSessionRequest
 	20, // 22: inside.v1.InsideService.ResizeContainer:input_type -> inside.v1.ResizeContainerRequest
 	22, // 23: inside.v1.InsideService.StatPath:input_type -> inside.v1.StatPathRequest
-	24, // 24: inside.v1.InsideService.ReadArchive:input_type -> inside.v1.ReadArchiveRequest
-	26, // 25: inside.v1.InsideService.WriteArchive:input_type -> inside.v1.WriteArchiveRequest
-	28, // 26: inside.v1.InsideService.ForwardPort:input_type -> inside.v1.ForwardPortRequest
-	30, // 27: inside.v1.InsideService.ListProcesses:input_type -> inside.v1.ListProcessesRequest
-	33, // 28: inside.v1.InsideService.KillContainer:input_type -> inside.v1.KillContainerRequest
-	35, // 29: inside.v1.InsideService.PauseTask:input_type -> inside.v1.PauseTaskRequest
-	1,  // 30: inside.v1.FinderService.FindContainer:output_type -> inside.v1.FindContainerResponse
-	3,  // 31: inside.v1.FinderService.ResolveTargets:output_type -> inside.v1.ResolveTargetsResponse
-	5,  // 32: inside.v1.FinderService.FindImage:output_type -> inside.v1.FindImageResponse
-	14, // 33: inside.v1.InsideService.OpenSession:output_type -> inside.v1.OpenSessionResponse
-	17, // 34: inside.v1.InsideService.ResizeSession:output_type -> inside.v1.ResizeSessionResponse
-	19, // 35: inside.v1.InsideService.SignalSession:output_type -> inside.v1.SignalSessionResponse
-	21, // 36: inside.v1.InsideService.ResizeContainer:output_type -> inside.v1.ResizeContainerResponse
-	23, // 37: inside.v1.InsideService.StatPath:output_type -> inside.v1.StatPathResponse
-	25, // 38: inside.v1.InsideService.ReadArchive:output_type -> inside.v1.ReadArchiveResponse
-	27, // 39: inside.v1.InsideService.WriteArchive:output_type -> inside.v1.WriteArchiveResponse
-	29, // 40: inside.v1.InsideService.ForwardPort:output_type -> inside.v1.ForwardPortResponse
-	31, // 41: inside.v1.InsideService.ListProcesses:output_type -> inside.v1.ListProcessesResponse
-	34, // 42: inside.v1.InsideService.KillContainer:output_type -> inside.v1.KillContainerResponse
-	36, // 43: inside.v1.InsideService.PauseTask:output_type -> inside.v1.PauseTaskResponse
-	30, // [30:44] is the sub-list for method output_type
-	16, // [16:30] is the sub-list for method input_type
+	24, // 24: inside.v1.InsideService.ResolveUser:input_type -> inside.v1.ResolveUserRequest
+	26, // 25: inside.v1.InsideService.ReadArchive:input_type -> inside.v1.ReadArchiveRequest
+	28, // 26: inside.v1.InsideService.WriteArchive:input_type -> inside.v1.WriteArchiveRequest
+	30, // 27: inside.v1.InsideService.ForwardPort:input_type -> inside.v1.ForwardPortRequest
+	32, // 28: inside.v1.InsideService.ListProcesses:input_type -> inside.v1.ListProcessesRequest
+	35, // 29: inside.v1.InsideService.KillContainer:input_type -> inside.v1.KillContainerRequest
+	37, // 30: inside.v1.InsideService.PauseTask:input_type -> inside.v1.PauseTaskRequest
+	1,  // 31: inside.v1.FinderService.FindContainer:output_type -> inside.v1.FindContainerResponse
+	3,  // 32: inside.v1.FinderService.ResolveTargets:output_type -> inside.v1.ResolveTargetsResponse
+	5,  // 33: inside.v1.FinderService.FindImage:output_type -> inside.v1.FindImageResponse
+	14, // 34: inside.v1.InsideService.OpenSession:output_type -> inside.v1.OpenSessionResponse
+	17, // 35: inside.v1.InsideService.ResizeSession:output_type -> inside.v1.ResizeSessionResponse
+	19, // 36: inside.v1.InsideService.SignalSession:output_type -> inside.v1.SignalSessionResponse
+	21, // 37: inside.v1.InsideService.ResizeContainer:output_type -> inside.v1.ResizeContainerResponse
+	23, // 38: inside.v1.InsideService.StatPath:output_type -> inside.v1.StatPathResponse
+	25, // 39: inside.v1.InsideService.ResolveUser:output_type -> inside.v1.ResolveUserResponse
+	27, // 40: inside.v1.InsideService.ReadArchive:output_type -> inside.v1.ReadArchiveResponse
+	29, // 41: inside.v1.InsideService.WriteArchive:output_type -> inside.v1.WriteArchiveResponse
+	31, // 42: inside.v1.InsideService.ForwardPort:output_type -> inside.v1.ForwardPortResponse
+	33, // 43: inside.v1.InsideService.ListProcesses:output_type -> inside.v1.ListProcessesResponse
+	36, // 44: inside.v1.InsideService.KillContainer:output_type -> inside.v1.KillContainerResponse
+	38, // 45: inside.v1.InsideService.PauseTask:output_type -> inside.v1.PauseTaskResponse
+	31, // [31:46] is the sub-list for method output_type
+	16, // [16:31] is the sub-list for method input_type
 	16, // [16:16] is the sub-list for extension type_name
 	16, // [16:16] is the sub-list for extension extendee
 	0,  // [0:16] is the sub-list for field type_name
@@ -2669,7 +2796,7 @@ func file_inside_v1_inside_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_inside_v1_inside_proto_rawDesc), len(file_inside_v1_inside_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   37,
+			NumMessages:   39,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

@@ -224,6 +224,7 @@ const (
 	InsideService_SignalSession_FullMethodName   = "/inside.v1.InsideService/SignalSession"
 	InsideService_ResizeContainer_FullMethodName = "/inside.v1.InsideService/ResizeContainer"
 	InsideService_StatPath_FullMethodName        = "/inside.v1.InsideService/StatPath"
+	InsideService_ResolveUser_FullMethodName     = "/inside.v1.InsideService/ResolveUser"
 	InsideService_ReadArchive_FullMethodName     = "/inside.v1.InsideService/ReadArchive"
 	InsideService_WriteArchive_FullMethodName    = "/inside.v1.InsideService/WriteArchive"
 	InsideService_ForwardPort_FullMethodName     = "/inside.v1.InsideService/ForwardPort"
@@ -253,6 +254,9 @@ type InsideServiceClient interface {
 	ResizeContainer(ctx context.Context, in *ResizeContainerRequest, opts ...grpc.CallOption) (*ResizeContainerResponse, error)
 	// StatPath describes a file in a container. It returns NotFound if the file does not exist.
 	StatPath(ctx context.Context, in *StatPathRequest, opts ...grpc.CallOption) (*StatPathResponse, error)
+	// ResolveUser looks up a user in a container's /etc/passwd and /etc/group. It returns InvalidArgument for an unknown
+	// name.
+	ResolveUser(ctx context.Context, in *ResolveUserRequest, opts ...grpc.CallOption) (*ResolveUserResponse, error)
 	// ReadArchive streams a file or a directory as a tar archive.
 	ReadArchive(ctx context.Context, in *ReadArchiveRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ReadArchiveResponse], error)
 	// WriteArchive unpacks a tar archive into an existing directory.
@@ -323,6 +327,16 @@ func (c *insideServiceClient) StatPath(ctx context.Context, in *StatPathRequest,
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(StatPathResponse)
 	err := c.cc.Invoke(ctx, InsideService_StatPath_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *insideServiceClient) ResolveUser(ctx context.Context, in *ResolveUserRequest, opts ...grpc.CallOption) (*ResolveUserResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ResolveUserResponse)
+	err := c.cc.Invoke(ctx, InsideService_ResolveUser_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -425,6 +439,9 @@ type InsideServiceServer interface {
 	ResizeContainer(context.Context, *ResizeContainerRequest) (*ResizeContainerResponse, error)
 	// StatPath describes a file in a container. It returns NotFound if the file does not exist.
 	StatPath(context.Context, *StatPathRequest) (*StatPathResponse, error)
+	// ResolveUser looks up a user in a container's /etc/passwd and /etc/group. It returns InvalidArgument for an unknown
+	// name.
+	ResolveUser(context.Context, *ResolveUserRequest) (*ResolveUserResponse, error)
 	// ReadArchive streams a file or a directory as a tar archive.
 	ReadArchive(*ReadArchiveRequest, grpc.ServerStreamingServer[ReadArchiveResponse]) error
 	// WriteArchive unpacks a tar archive into an existing directory.
@@ -466,6 +483,10 @@ func (UnimplementedInsideServiceServer) ResizeContainer(context.Context, *Resize
 
 func (UnimplementedInsideServiceServer) StatPath(context.Context, *StatPathRequest) (*StatPathResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method StatPath not implemented")
+}
+
+func (UnimplementedInsideServiceServer) ResolveUser(context.Context, *ResolveUserRequest) (*ResolveUserResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ResolveUser not implemented")
 }
 
 func (UnimplementedInsideServiceServer) ReadArchive(*ReadArchiveRequest, grpc.ServerStreamingServer[ReadArchiveResponse]) error {
@@ -591,6 +612,24 @@ func _InsideService_StatPath_Handler(srv interface{}, ctx context.Context, dec f
 	return interceptor(ctx, in, info, handler)
 }
 
+func _InsideService_ResolveUser_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ResolveUserRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(InsideServiceServer).ResolveUser(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: InsideService_ResolveUser_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(InsideServiceServer).ResolveUser(ctx, req.(*ResolveUserRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _InsideService_ReadArchive_Handler(srv interface{}, stream grpc.ServerStream) error {
 	m := new(ReadArchiveRequest)
 	if err := stream.RecvMsg(m); err != nil {
@@ -692,6 +731,10 @@ var InsideService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "StatPath",
 			Handler:    _InsideService_StatPath_Handler,
+		},
+		{
+			MethodName: "ResolveUser",
+			Handler:    _InsideService_ResolveUser_Handler,
 		},
 		{
 			MethodName: "ListProcesses",

@@ -12,19 +12,18 @@ import (
 	"github.com/moby/sys/user"
 	"github.com/opencontainers/runtime-spec/specs-go"
 
+	"github.com/muster/muster/internal/archive"
 	"github.com/muster/muster/internal/text"
 )
 
 // maxAccounts limits the size of /etc/passwd and /etc/group, in bytes.
 const maxAccounts = 4 << 20
 
+// maxMessage limits an error that quotes a name, in bytes.
+const maxMessage = 512
+
 // accounts reads the current content of a passwd or group file. A missing file is treated as empty.
-func (c *Container) accounts(path string) (io.Reader, error) {
-	root, err := c.Root()
-	if err != nil {
-		return nil, err
-	}
-	defer root.Close()
+func accounts(root archive.Root, path string) (io.Reader, error) {
 	content, err := root.ReadFile(path, maxAccounts)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("read %s of the container: %w", path, err)
@@ -32,16 +31,27 @@ func (c *Container) accounts(path string) (io.Reader, error) {
 	return bytes.NewReader(content), nil
 }
 
-// User looks up NAME|UID[:GROUP|GID]. It returns InvalidArgument for an unknown name.
+// User looks up a user in the container; see [LookupUser].
 func (c *Container) User(name string) (specs.User, error) {
-	users, errUsers := c.accounts("/etc/passwd")
-	groups, errGroups := c.accounts("/etc/group")
+	root, err := c.Root()
+	if err != nil {
+		return specs.User{}, err
+	}
+	defer root.Close()
+	return LookupUser(root, name)
+}
+
+// LookupUser looks up NAME|UID[:GROUP|GID] in a container's files. It returns InvalidArgument for an unknown name, with
+// Docker's message.
+func LookupUser(root archive.Root, name string) (specs.User, error) {
+	users, errUsers := accounts(root, "/etc/passwd")
+	groups, errGroups := accounts(root, "/etc/group")
 	if err := cmp.Or(errUsers, errGroups); err != nil {
 		return specs.User{}, err
 	}
 	found, err := user.GetExecUser(name, nil, users, groups)
 	if err != nil {
-		return specs.User{}, fmt.Errorf("user %s: use numbers, or names from the container's /etc/passwd and /etc/group: %w", text.Quote(name), errdefs.ErrInvalidArgument)
+		return specs.User{}, errdefs.ErrInvalidArgument.WithMessage(text.Clean(err.Error(), maxMessage))
 	}
 	u := specs.User{UID: uint32(found.Uid), GID: uint32(found.Gid), AdditionalGids: []uint32{uint32(found.Gid)}}
 	for _, gid := range found.Sgids {
@@ -55,7 +65,12 @@ func (c *Container) User(name string) (specs.User, error) {
 // userNames returns the names of the container's users by ID. It omits users that it cannot read.
 func (c *Container) userNames() map[int]string {
 	names := make(map[int]string)
-	if passwd, err := c.accounts("/etc/passwd"); err == nil {
+	root, err := c.Root()
+	if err != nil {
+		return names
+	}
+	defer root.Close()
+	if passwd, err := accounts(root, "/etc/passwd"); err == nil {
 		_, _ = user.ParsePasswdFilter(passwd, func(u user.User) bool {
 			names[u.Uid] = cmp.Or(names[u.Uid], u.Name)
 			return false

@@ -367,6 +367,8 @@ type Spec struct {
 	NetworkContainer string `protobuf:"bytes,7,opt,name=network_container,json=networkContainer,proto3" json:"network_container,omitempty"`
 	PidContainer     string `protobuf:"bytes,8,opt,name=pid_container,json=pidContainer,proto3" json:"pid_container,omitempty"`
 	IpcContainer     string `protobuf:"bytes,9,opt,name=ipc_container,json=ipcContainer,proto3" json:"ipc_container,omitempty"`
+	// ipc_private keeps other containers from joining this container's IPC namespace.
+	IpcPrivate bool `protobuf:"varint,19,opt,name=ipc_private,json=ipcPrivate,proto3" json:"ipc_private,omitempty"`
 	// endpoints are the networks to connect to, in interface order.
 	Endpoints []*EndpointSpec `protobuf:"bytes,10,rep,name=endpoints,proto3" json:"endpoints,omitempty"`
 	Ports     []*PortBinding  `protobuf:"bytes,11,rep,name=ports,proto3" json:"ports,omitempty"`
@@ -478,6 +480,13 @@ func (x *Spec) GetIpcContainer() string {
 		return x.IpcContainer
 	}
 	return ""
+}
+
+func (x *Spec) GetIpcPrivate() bool {
+	if x != nil {
+		return x.IpcPrivate
+	}
+	return false
 }
 
 func (x *Spec) GetEndpoints() []*EndpointSpec {
@@ -1215,7 +1224,7 @@ const file_standalone_v1_container_proto_rawDesc = "" +
 	"\n" +
 	"health_log\x18\v \x03(\v2\x1b.standalone.v1.HealthResultR\thealthLog\x12%\n" +
 	"\x0efailing_streak\x18\f \x01(\rR\rfailingStreak\x120\n" +
-	"\anetwork\x18\r \x01(\v2\x16.standalone.v1.SandboxR\anetwork\"\xf9\x06\n" +
+	"\anetwork\x18\r \x01(\v2\x16.standalone.v1.SandboxR\anetwork\"\x9a\a\n" +
 	"\x04Spec\x12(\n" +
 	"\x04task\x18\x01 \x01(\v2\x14.cluster.v1.TaskSpecR\x04task\x12\x1a\n" +
 	"\bplatform\x18\x02 \x01(\tR\bplatform\x126\n" +
@@ -1227,7 +1236,9 @@ const file_standalone_v1_container_proto_rawDesc = "" +
 	"\fnetwork_mode\x18\x06 \x01(\x0e2\x1f.standalone.v1.Spec.NetworkModeR\vnetworkMode\x12+\n" +
 	"\x11network_container\x18\a \x01(\tR\x10networkContainer\x12#\n" +
 	"\rpid_container\x18\b \x01(\tR\fpidContainer\x12#\n" +
-	"\ripc_container\x18\t \x01(\tR\fipcContainer\x129\n" +
+	"\ripc_container\x18\t \x01(\tR\fipcContainer\x12\x1f\n" +
+	"\vipc_private\x18\x13 \x01(\bR\n" +
+	"ipcPrivate\x129\n" +
 	"\tendpoints\x18\n" +
 	" \x03(\v2\x1b.standalone.v1.EndpointSpecR\tendpoints\x120\n" +
 	"\x05ports\x18\v \x03(\v2\x1a.standalone.v1.PortBindingR\x05ports\x12#\n" +

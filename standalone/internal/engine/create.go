@@ -64,7 +64,8 @@ func resolve(ctx context.Context, e *Engine, s *standalonepb.Spec) (record, erro
 	if err := checkAuthor(s, img.Author); err != nil {
 		return record{}, err
 	}
-	if _, err := runconfig.Arguments(main, &img.Config); err != nil {
+	// The command "" fails only at the start, so that files can be copied from an image without a command.
+	if entrypoint, command := runconfig.Command(main, &img.Config); len(entrypoint)+len(command) == 0 {
 		return record{}, invalid("no command specified")
 	}
 	// As in Docker, references to other containers are stored as IDs, so that they survive a rename.

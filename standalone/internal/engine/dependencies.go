@@ -49,6 +49,7 @@ type Runtime interface {
 	Exec(ctx context.Context, id string, argv []string) (status int32, output string, err error)
 	Kill(ctx context.Context, id string, sig syscall.Signal) error
 	Wait(ctx context.Context, id string) (containerd.Exit, error)
+	WatchOOM(ctx context.Context, each func(id string)) error
 	Reap(ctx context.Context, id string) error
 	Remove(ctx context.Context, id string) error
 	Adopt(id string, r *standalonepb.Runtime)

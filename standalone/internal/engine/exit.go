@@ -43,6 +43,38 @@ func (c *container) monitor(ctx context.Context) {
 	})
 }
 
+// watchOOM reports the containers that run out of memory, until ctx is done. Their main process may keep running.
+func watchOOM(ctx context.Context, e *Engine) {
+	for ctx.Err() == nil {
+		err := e.cfg.Runtime.WatchOOM(ctx, func(containerID string) {
+			if c, err := e.byID(containerID); err == nil {
+				e.workers.start(ctx, c.recordOOM)
+			}
+		})
+		e.cfg.Log.DebugContext(ctx, "the stream of OOM events has ended", "err", err)
+		wait.Sleep(ctx, time.Second)
+	}
+}
+
+// recordOOM sets OomKilled for the current run, as Docker does.
+func (c *container) recordOOM(ctx context.Context) {
+	unlock, err := c.lock(ctx, c.busy)
+	if err != nil {
+		return
+	}
+	defer unlock()
+	s := c.edit()
+	if !hasProcess(s) {
+		return
+	}
+	if !s.GetStatus().GetOomKilled() {
+		s.Status.OomKilled = true
+		c.record(ctx, s)
+		c.publish(version{state: s})
+	}
+	c.emit("oom", nil)
+}
+
 // awaitExit waits for the exit of a container's process. The result is meaningless if ctx is done.
 func awaitExit(ctx context.Context, c *container) containerd.Exit {
 	exit, err := c.e.cfg.Runtime.Wait(ctx, c.id)
@@ -61,7 +93,9 @@ func (c *container) finish(ctx context.Context, exit containerd.Exit) (delay tim
 	c.stopChecks()
 	s := c.edit()
 	status := s.GetStatus()
-	status.State, status.Pid, status.ExitCode, status.OomKilled, status.FinishedAt = pod.Exited, 0, exit.Code, exit.OOMKilled, timestamppb.New(exit.At)
+	unreported := exit.OOMKilled && !status.GetOomKilled() // containerd's event was lost, or is still on its way
+	status.State, status.Pid, status.ExitCode, status.FinishedAt = pod.Exited, 0, exit.Code, timestamppb.New(exit.At)
+	status.OomKilled = status.GetOomKilled() || exit.OOMKilled
 	if h := status.GetHealth(); h != nil {
 		h.State = clusterpb.HealthStatus_STATE_UNHEALTHY // as in Docker
 	}
@@ -86,7 +120,7 @@ func (c *container) finish(ctx context.Context, exit containerd.Exit) (delay tim
 	if !again {
 		yieldStorage(c)
 	}
-	if exit.OOMKilled {
+	if unreported {
 		c.emit("oom", nil)
 	}
 	emitVolumes(c.e, s, false)

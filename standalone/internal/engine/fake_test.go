@@ -164,6 +164,12 @@ func (r fakeRuntime) Thaw(_ context.Context, id string) error {
 func (r fakeRuntime) Update(context.Context, containerd.Container) error {
 	return r.set("Update", "", false)
 }
+
+func (fakeRuntime) WatchOOM(ctx context.Context, _ func(string)) error {
+	<-ctx.Done()
+	return ctx.Err()
+}
+
 func (fakeRuntime) WriteFiles(containerd.Container) error                    { return nil }
 func (fakeRuntime) CheckLimits(context.Context, *standalonepb.Spec) []string { return nil }
 func (fakeRuntime) FrozenFor(string) time.Duration                           { return 0 }

@@ -71,6 +71,9 @@ func describeRun(c *container, s *standalonepb.Container) (d containerd.Containe
 	d = describe(s, c.image)
 	d.Netns = s.GetNetwork().GetNetns()
 	d.DirectDNS = !slices.ContainsFunc(s.GetNetwork().GetEndpoints(), func(e *standalonepb.Endpoint) bool { return e.GetNetworkName() != defaultBridge })
+	for _, e := range s.GetNetwork().GetEndpoints() {
+		d.IPv6 = d.IPv6 || slices.ContainsFunc(e.GetAddresses(), func(a string) bool { return strings.Contains(a, ":") })
+	}
 	t := d.Task.GetSpec()
 	if t.Hosts, err = hostsOf(c.e.cfg.Networks, s); err != nil {
 		return d, err
@@ -96,6 +99,8 @@ func joinPeers(e *Engine, s *standalonepb.Spec, d *containerd.Container) (err er
 			err = fmt.Errorf("cannot join %s namespace: %w", kind, asInvalid(failed))
 		} else if !hasProcess(peer) {
 			err = conflict("cannot join %s namespace of a non running container: container %s is %s", kind, peer.GetName(), stateName(peer))
+		} else if spec := peer.GetSpec(); kind == "IPC" && (spec.GetIpcPrivate() || spec.GetTask().GetIpc() == clusterpb.NamespaceMode_NAMESPACE_MODE_NONE) {
+			err = invalid("cannot join IPC namespace: container %s has a non-shareable IPC namespace: create it with --ipc shareable", peer.GetName())
 		}
 		return &containerd.Peer{ID: containerID, Pid: peer.GetStatus().GetPid()}, peer
 	}
@@ -197,6 +202,14 @@ func legacyLinks(endpoints []*standalonepb.EndpointSpec) []string {
 	return nil
 }
 
+// networkOwner returns the container whose network namespace s uses, or nil if that container was removed.
+func networkOwner(e *Engine, s *standalonepb.Container) *standalonepb.Container {
+	for s.GetSpec().GetNetworkContainer() != "" {
+		s, _ = e.Get(s.GetSpec().GetNetworkContainer())
+	}
+	return s
+}
+
 // applyLink adds the hosts and the environment variables of a legacy link, CONTAINER[:ALIAS], to t.
 func applyLink(e *Engine, s *standalonepb.Container, link string, t *clusterpb.TaskSpec) error {
 	ref, alias, _ := strings.Cut(link, ":")
@@ -207,7 +220,8 @@ func applyLink(e *Engine, s *standalonepb.Container, link string, t *clusterpb.T
 	peer := target.get()
 	alias = path.Base(cmp.Or(alias, ref))
 	name := "/" + s.GetName() + "/" + alias
-	at := slices.IndexFunc(peer.GetNetwork().GetEndpoints(), func(e *standalonepb.Endpoint) bool {
+	owner := networkOwner(e, peer)
+	at := slices.IndexFunc(owner.GetNetwork().GetEndpoints(), func(e *standalonepb.Endpoint) bool {
 		return e.GetNetworkName() == defaultBridge && len(e.GetAddresses()) > 0
 	})
 	switch {
@@ -216,7 +230,7 @@ func applyLink(e *Engine, s *standalonepb.Container, link string, t *clusterpb.T
 	case at < 0:
 		return conflict("Cannot link to /%s, as it does not belong to the default network", peer.GetName())
 	}
-	addrs, hostname := addresses(peer.GetNetwork().GetEndpoints()[at]), runconfig.Hostname(Task(peer))
+	addrs, hostname := addresses(owner.GetNetwork().GetEndpoints()[at]), runconfig.Hostname(Task(owner))
 	names := alias + " " + hostname
 	if alias != peer.GetName() {
 		names += " " + peer.GetName()

@@ -26,7 +26,7 @@ func (e *Engine) Run(ctx context.Context) error {
 		e.cfg.Log.WarnContext(ctx, "cannot restore the standalone containers: will retry", "in", delay, "err", err)
 		wait.Sleep(ctx, delay)
 	}
-	<-ctx.Done()
+	watchOOM(ctx, e)
 	return nil
 }
 

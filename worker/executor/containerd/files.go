@@ -44,16 +44,32 @@ func writeEtc(dir string, t *clusterpb.Task, resolv string) ([]specs.Mount, erro
 		{resolvFile, resolv},
 	}
 	for _, f := range files {
-		path := filepath.Join(dir, filepath.Base(f.at))
-		// Limit the read, because a container can make the file arbitrarily large.
-		if exists(path) && string(readTail(path, int64(len(f.content))+1)) == f.content {
-			continue // a running container of the task must not see a truncated file
-		}
-		if err := os.WriteFile(path, []byte(f.content), 0o644); err != nil {
-			return nil, fmt.Errorf("write %s of the container: %w", f.at, err)
+		if err := writeEtcFile(dir, f.at, f.content); err != nil {
+			return nil, err
 		}
 	}
-	return etcMounts(dir, "rw"), nil
+	return etcMounts(dir, etcAccess(t)), nil
+}
+
+// writeEtcFile writes the file in dir that a container sees at the given path.
+func writeEtcFile(dir, at, content string) error {
+	path := filepath.Join(dir, filepath.Base(at))
+	// Limit the read, because a container can make the file arbitrarily large.
+	if exists(path) && string(readTail(path, int64(len(content))+1)) == content {
+		return nil // a running container of the task must not see a truncated file
+	}
+	if err := os.WriteFile(path, []byte(content), 0o644); err != nil {
+		return fmt.Errorf("write %s of the container: %w", at, err)
+	}
+	return nil
+}
+
+// etcAccess returns the access for etcMounts. In Docker, a read-only root includes these files.
+func etcAccess(t *clusterpb.Task) string {
+	if pod.Main(t.GetSpec()).GetReadOnly() && !pod.IsKubernetes(t.GetSpec()) {
+		return "ro"
+	}
+	return "rw"
 }
 
 // etcMounts returns the bind mounts of the files that writeEtc wrote to dir. access is ro or rw.
@@ -125,14 +141,20 @@ func resolvConf(servers []string, dns *clusterpb.DNSConfig, node string) string 
 	if !slices.ContainsFunc(options, isNdots) {
 		options = append([]string{"ndots:0"}, options...)
 	}
+	return formatResolvConf(&clusterpb.DNSConfig{Servers: servers, Search: search, Options: options})
+}
+
+func formatResolvConf(c *clusterpb.DNSConfig) string {
 	var text strings.Builder
-	for _, server := range servers {
+	for _, server := range c.GetServers() {
 		text.WriteString("nameserver " + server + "\n")
 	}
-	if len(search) > 0 && !slices.Equal(search, []string{"."}) {
+	if search := c.GetSearch(); len(search) > 0 && !slices.Equal(search, []string{"."}) {
 		text.WriteString("search " + strings.Join(search, " ") + "\n")
 	}
-	text.WriteString("options " + strings.Join(options, " ") + "\n")
+	if options := c.GetOptions(); len(options) > 0 {
+		text.WriteString("options " + strings.Join(options, " ") + "\n")
+	}
 	return text.String()
 }
 

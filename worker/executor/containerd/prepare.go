@@ -137,6 +137,11 @@ func (x *Executor) create(ctx context.Context, r executor.Request, node template
 	if err := cmp.Or(err, snapshot.Wait()); err != nil {
 		return err
 	}
+	if !pod.IsKubernetes(t.GetSpec()) {
+		if err := addDockerFiles(ctx, x, t.GetId(), int(cmp.Or(users, new(userns.Namespace)).Root)); err != nil {
+			return err
+		}
+	}
 	ociSpec, err := x.spec(ctx, r, node, img, users, netns, mounts)
 	if err != nil {
 		return err

@@ -48,9 +48,11 @@ type Container struct {
 	Netns string
 	// Network, PID and IPC are the containers whose namespaces this one joins, or nil.
 	Network, PID, IPC *Peer
-	// DirectDNS puts the DNS servers of the task's spec, if it has any, into resolv.conf instead of the embedded
+	// DirectDNS puts the DNS servers of the task's spec, or else the host's, into resolv.conf instead of the embedded
 	// resolver.
 	DirectDNS bool
+	// IPv6 is set if the container has an IPv6 address.
+	IPv6 bool
 }
 
 // Peer is a running standalone container.
@@ -94,6 +96,12 @@ func (s *Standalone) Create(ctx context.Context, c Container) error {
 	x, id := s.x, c.Task.GetId()
 	ctx = x.inNamespace(ctx)
 	if err := s.snapshot(ctx, c); err != nil {
+		return err
+	}
+	if err := addDockerFiles(ctx, x, rootKey(id), 0); err != nil {
+		return err
+	}
+	if err := createWorkdir(ctx, x, c); err != nil {
 		return err
 	}
 	resolved, mounts, err := s.mounts(ctx, c)

@@ -33,7 +33,7 @@ func (s *Standalone) StoppedRoot(ctx context.Context, t *clusterpb.Task) (archiv
 	if err != nil {
 		return archive.Root{}, err
 	}
-	etc := slices.DeleteFunc(etcMounts(s.x.taskDir(t.GetId()), "rw"), func(m specs.Mount) bool { return !exists(m.Source) })
+	etc := slices.DeleteFunc(etcMounts(etcDir(s.x, t.GetId()), "rw"), func(m specs.Mount) bool { return !exists(m.Source) })
 	binds := slices.DeleteFunc(mergeMounts(etc, mounts), func(m specs.Mount) bool { return m.Type != "bind" })
 	base, err := mountSnapshot(ctx, s.x, rootKey(t.GetId()), 0)
 	if err != nil {
@@ -181,7 +181,7 @@ func (s *Standalone) Export(ctx context.Context, id string, w io.Writer) error {
 }
 
 // Changes passes every difference between a container's root file system and its image to the callback, ordered by
-// path. It omits the mount points that the runtime creates in every container.
+// path. It omits the files and mount points that are added to every container.
 func (s *Standalone) Changes(ctx context.Context, id string, each func(kind continuity.ChangeKind, path string)) error {
 	ctx, done, err := s.x.cfg.Client.WithLease(s.x.inNamespace(ctx))
 	if err != nil {
@@ -207,7 +207,8 @@ func (s *Standalone) Changes(ctx context.Context, id string, each func(kind cont
 		roots = append(roots, pathOf(root))
 	}
 	return continuity.Changes(ctx, roots[0], roots[1], func(kind continuity.ChangeKind, path string, _ fs.FileInfo, err error) error {
-		if err != nil || kind == continuity.ChangeKindUnmodified || kind == continuity.ChangeKindAdd && (path == "/etc" || isReservedPath(path)) {
+		isDockers := (path == dockerEnvFile || path == mtabFile) && kind != continuity.ChangeKindDelete
+		if err != nil || kind == continuity.ChangeKindUnmodified || isDockers || kind == continuity.ChangeKindAdd && (path == "/etc" || isReservedPath(path)) {
 			return err
 		}
 		each(kind, path)

@@ -9,10 +9,12 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/containerd/containerd/api/events"
 	shimpb "github.com/containerd/containerd/api/runtime/task/v3"
 	"github.com/containerd/containerd/api/services/tasks/v1"
 	taskpb "github.com/containerd/containerd/api/types/task"
 	"github.com/containerd/ttrpc"
+	"github.com/containerd/typeurl/v2"
 
 	"github.com/muster/muster/worker/executor"
 )
@@ -98,4 +100,24 @@ func shimState(ctx context.Context, socket, id string) (*shimpb.StateResponse, e
 	client := ttrpc.NewClient(conn)
 	defer client.Close()
 	return shimpb.NewTTRPCTaskClient(client).State(ctx, &shimpb.StateRequest{ID: id})
+}
+
+// WatchOOM calls each with the ID of every container that runs out of memory, whether or not a process is killed. It
+// returns when ctx is done or the connection to containerd is lost. Events are not replayed.
+func (s *Standalone) WatchOOM(ctx context.Context, each func(id string)) error {
+	ctx, cancel := context.WithCancel(s.x.inNamespace(ctx))
+	defer cancel()
+	envelopes, failed := s.x.cfg.Client.Subscribe(ctx, fmt.Sprintf("topic==%q,namespace==%q", "/tasks/oom", s.x.cfg.Namespace))
+	for {
+		select {
+		case err := <-failed:
+			return err
+		case envelope := <-envelopes:
+			var oom events.TaskOOM
+			if err := typeurl.UnmarshalTo(envelope.Event, &oom); err != nil {
+				return fmt.Errorf("decode an event: %w", err)
+			}
+			each(oom.GetContainerID())
+		}
+	}
 }

@@ -35,19 +35,16 @@ func (s *Standalone) spec(ctx context.Context, c Container) (_ *specs.Spec, err 
 	if err != nil {
 		return nil, err
 	}
-	if err := s.WriteFiles(c); err != nil {
+	if err := s.writeFiles(c, true); err != nil {
 		return nil, err
 	}
-	owner, access := id, "rw"
+	owner := id
 	if c.Network != nil {
 		owner = c.Network.ID
 	}
-	if pod.Main(c.Task.GetSpec()).GetReadOnly() {
-		access = "ro"
-	}
 	in := specInputs{
 		task: c.Task, image: c.Image, user: user, netns: c.Netns,
-		files: etcMounts(x.taskDir(owner), access), mounts: mounts, annotations: c.Runtime.GetAnnotations(),
+		files: etcMounts(etcDir(x, owner), etcAccess(c.Task)), mounts: mounts, annotations: c.Runtime.GetAnnotations(),
 	}
 	return x.assemble(ctx, in, resolved, func(ociSpec *specs.Spec) error {
 		applyRuntime(ociSpec, c)
@@ -85,25 +82,6 @@ func changesAccounts(upper string) bool {
 		_, err := os.Lstat(filepath.Join(upper, "etc", name))
 		return err == nil
 	})
-}
-
-// WriteFiles writes a container's hostname, hosts and resolv.conf files. A running container sees the new content.
-func (s *Standalone) WriteFiles(c Container) error {
-	node, dns := readFile(resolvFile), c.Task.GetSpec().GetDns()
-	resolv := taskResolvConf(c.Task, s.x.cfg.NameServer.String(), node)
-	if c.DirectDNS && len(dns.GetServers()) > 0 {
-		resolv = resolvConf(dns.GetServers(), dns, node)
-	}
-	_, err := writeEtc(s.x.taskDir(c.Task.GetId()), c.Task, resolv)
-	return err
-}
-
-// EtcDir returns the directory with the files that WriteFiles wrote for a container, or "" if there are none.
-func (s *Standalone) EtcDir(id string) string {
-	if dir := s.x.taskDir(id); exists(filepath.Join(dir, filepath.Base(hostsFile))) {
-		return dir
-	}
-	return ""
 }
 
 // applyRuntime applies the settings that only standalone containers have, except for resource limits and namespaces.

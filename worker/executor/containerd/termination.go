@@ -73,7 +73,7 @@ func readTail(path string, limit int64) []byte {
 	if err != nil {
 		return nil
 	}
-	tail := make([]byte, limit)
+	tail := make([]byte, min(limit, info.Size()))
 	n, _ := f.ReadAt(tail, max(info.Size()-limit, 0))
 	return tail[:n]
 }

@@ -101,7 +101,10 @@ func (c *Checker) runOnce(ctx context.Context) (r Result, ok bool) {
 		// The check passed, even if its background processes keep running past the timeout.
 		r.Output = output
 	case ctx.Err() != nil:
-		r.ExitCode, r.Output = unknown, fmt.Sprintf("health check exceeded timeout (%v)", timeout)
+		r.ExitCode, r.Output = unknown, fmt.Sprintf("Health check exceeded timeout (%v)", timeout) // Docker's text
+		if len(c.Check.GetTest()) > 0 && output != "" {
+			r.Output += ": " + output
+		}
 	case frozen() > 0:
 		return r, false // the command may have a timeout of its own
 	case err != nil:

@@ -16,7 +16,7 @@ import (
 )
 
 const (
-	minSize  = 16 << 10 // the smallest max-size; a line shorter than this is never cut
+	minSize  = 16 << 10 // a smaller max-size is rounded up; a line shorter than this is never cut
 	maxSize  = 1 << 50
 	maxFiles = 1000
 )
@@ -105,10 +105,10 @@ func checkBufferSize(s string) error {
 
 func parseSize(s string) (int64, error) {
 	n, err := units.RAMInBytes(s)
-	if err != nil || n < minSize || n > maxSize {
-		return 0, fmt.Errorf("use %dk or more, such as 10m", minSize>>10)
+	if err != nil || n < 1 || n > maxSize {
+		return 0, errors.New("use a positive size, such as 10m")
 	}
-	return n, nil
+	return max(n, minSize), nil
 }
 
 func parseFiles(s string) (int, error) {

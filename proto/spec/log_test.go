@@ -13,9 +13,10 @@ func TestLogLimits(t *testing.T) {
 		size    int64
 		files   int
 	}{
-		"nothing": {nil, 0, 0},
-		"a size":  {map[string]string{"max-size": "1m"}, 1 << 20, 0},
-		"files":   {map[string]string{"max-file": "7"}, 0, 7},
+		"nothing":   {nil, 0, 0},
+		"too small": {map[string]string{"max-size": "10k"}, 16 << 10, 0},
+		"a size":    {map[string]string{"max-size": "1m"}, 1 << 20, 0},
+		"files":     {map[string]string{"max-file": "7"}, 0, 7},
 	} {
 		if size, files := LogLimits(&clusterpb.LogDriver{Options: tt.options}); size != tt.size || files != tt.files {
 			t.Errorf("%s: %d bytes, %d files, want %d and %d", name, size, files, tt.size, tt.files)

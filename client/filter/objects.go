@@ -36,7 +36,7 @@ func Networks() []Filter[*controlpb.NetworkView] {
 	type view = *controlpb.NetworkView
 	return []Filter[view]{
 		dangling(danglingNetwork),
-		Word("driver", func(v view) string { return docker.NetworkDriver(v.GetNetwork()) }, "overlay", "bridge", "host", "null", "macvlan", "ipvlan"),
+		driver(func(v view) string { return docker.NetworkDriver(v.GetNetwork()) }),
 		Pattern("id", func(v view) string { return v.GetNetwork().GetId() }),
 		Labels("label", func(v view) map[string]string { return v.GetNetwork().GetSpec().GetLabels() }),
 		Pattern("name", func(v view) string { return v.GetNetwork().GetSpec().GetName() }),
@@ -68,7 +68,7 @@ func Volumes() []Filter[*controlpb.VolumeView] {
 	type view = *controlpb.VolumeView
 	return []Filter[view]{
 		dangling(func(v view) bool { return len(v.GetServices()) == 0 }),
-		Word("driver", func(view) string { return docker.VolumeDriver }, docker.VolumeDriver),
+		driver(func(view) string { return docker.VolumeDriver }),
 		Pattern("group", func(v view) string { return v.GetVolume().GetPolicy().GetGroup() }),
 		Labels("label", func(v view) map[string]string { return v.GetVolume().GetSpec().GetLabels() }),
 		Pattern("name", func(v view) string { return v.GetVolume().GetSpec().GetName() }),
@@ -79,6 +79,12 @@ func Volumes() []Filter[*controlpb.VolumeView] {
 // even while no pod mounts it.
 func UnusedVolume(v *controlpb.VolumeView) bool {
 	return len(v.GetServices()) == 0 && !v.GetKeptForRollback() && !v.GetVolume().GetRemoved() && kubename.Owner(v.GetVolume().GetSpec().GetLabels()) == ""
+}
+
+// driver accepts any value, because tools query for the drivers of plugins.
+func driver[T any](of func(T) string) Filter[T] {
+	const key = "driver"
+	return Filter[T]{Key: key, Match: func(f Values, t T) bool { return f.Match(key, of(t)) }}
 }
 
 func dangling[T any](is func(T) bool) Filter[T] {

@@ -30,7 +30,7 @@ func AddBuilt(ctx context.Context, s *Store, target ocispec.Descriptor, names []
 	if err != nil {
 		return err
 	}
-	emit(s, "create", kept)
+	emit(ctx, s, "create", kept)
 	_, err = s.bindAll(ctx, "tag", entries)
 	return err
 }
@@ -40,7 +40,7 @@ func markAllPushed(ctx context.Context, s *Store, entries []archiveEntry) error 
 		if err := markPushed(ctx, s.records(), e.record()); err != nil && !errdefs.IsNotFound(err) {
 			return fmt.Errorf("image %q: record the push: %w", e.ref.Familiar(), err)
 		}
-		emit(s, "push", e.record())
+		emit(ctx, s, "push", e.record())
 	}
 	return nil
 }

@@ -116,7 +116,7 @@ func PullPlatform(ctx context.Context, s *Store, name, platform, auth string, pr
 	if err != nil {
 		return nil, fmt.Errorf("image %q: %w", name, err)
 	}
-	emit(s, "pull", record)
+	emit(ctx, s, "pull", record)
 	return s.nodeImage(ctx, record), nil
 }
 

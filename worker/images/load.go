@@ -163,7 +163,7 @@ func (s *Store) bindAll(ctx context.Context, action string, list []archiveEntry)
 		if err != nil {
 			return nil, err
 		}
-		emit(s, action, record)
+		emit(ctx, s, action, record)
 		described := s.nodeImage(ctx, record)
 		described.Name = publicName(record)
 		loaded = append(loaded, described)

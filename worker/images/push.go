@@ -55,7 +55,7 @@ func Push(ctx context.Context, s *Store, r *controlpb.PushImageRequest, progress
 		if err := markPushed(ctx, s.records(), record); err != nil && !errdefs.IsNotFound(err) {
 			return nil, fmt.Errorf("image %q: record the push: %w", image.Familiar(record.Name), err)
 		}
-		emit(s, "push", record)
+		emit(ctx, s, "push", record)
 		pushed = append(pushed, &clusterpb.NodeImage{Name: record.Name, Digest: manifest.Digest.String(), SizeBytes: manifest.Size})
 	}
 	return pushed, nil

@@ -271,13 +271,13 @@ func (s *Store) remove(ctx context.Context, r removal, resp *controlpb.RemoveIma
 		isSelected := slices.ContainsFunc(r.selected, func(other images.Image) bool { return other.Name == record.Name })
 		if isSelected && !slices.ContainsFunc(r.selected, isDangling) { // a dangling image has no visible name to report
 			resp.Untagged = append(resp.Untagged, record.Name)
-			emit(s, "untag", record)
+			emit(ctx, s, "untag", record)
 		}
 	}, list...)
 	if err != nil || kept {
 		return err
 	}
 	resp.Deleted = append(resp.Deleted, r.content.String())
-	emit(s, "delete", archiveEntry{target: r.selected[0].Target}.record())
+	emit(ctx, s, "delete", archiveEntry{target: r.selected[0].Target}.record())
 	return nil
 }

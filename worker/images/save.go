@@ -74,7 +74,7 @@ func SavePlatforms(ctx context.Context, s *Store, names, wanted []string, w io.W
 		return err
 	}
 	for _, record := range all {
-		emit(s, "save", record)
+		emit(ctx, s, "save", record)
 	}
 	return nil
 }

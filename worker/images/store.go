@@ -78,6 +78,12 @@ type Observer interface {
 	ImageEvent(action string, id digest.Digest, name string)
 }
 
+// LabelObserver is an optional interface of an Observer. LabeledImageEvent is called instead of ImageEvent, with the
+// image's labels. There are none for an image that has been deleted.
+type LabelObserver interface {
+	LabeledImageEvent(action string, id digest.Digest, name string, labels map[string]string)
+}
+
 // Store manages the images of one node. It is safe for concurrent use.
 type Store struct {
 	cfg     Config
@@ -142,13 +148,26 @@ func (s *Store) inNamespace(ctx context.Context) context.Context {
 func (s *Store) records() records { return records{s.cfg.Client.ImageService(), &s.recordLocks} }
 
 // emit reports an action on a record.
-func emit(s *Store, action string, record images.Image) {
+func emit(ctx context.Context, s *Store, action string, record images.Image) {
 	name := image.Familiar(record.Name)
 	if isDangling(record) {
 		name = record.Target.Digest.String()
 	}
-	if s.cfg.Observer != nil {
-		s.cfg.Observer.ImageEvent(action, record.Target.Digest, name)
+	switch o := s.cfg.Observer.(type) {
+	case LabelObserver:
+		ctx = s.inNamespace(ctx)
+		if record.Target.MediaType == "" { // the caller has only the digest
+			if found, err := s.records().match(ctx, record.Target.Digest.String()); err == nil {
+				record = found[0]
+			}
+		}
+		var labels map[string]string
+		if img, err := describeAny(ctx, s, record); err == nil {
+			labels = limitLabels(img.Config.Labels)
+		}
+		o.LabeledImageEvent(action, record.Target.Digest, name, labels)
+	case Observer:
+		o.ImageEvent(action, record.Target.Digest, name)
 	}
 }
 

@@ -3,6 +3,7 @@ package imageservice
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/containerd/errdefs"
@@ -35,13 +36,19 @@ var _ images.Observer = (*Node)(nil)
 // Containers implements [images.Observer].
 func (n *Node) Containers() []*standalonepb.Container { return n.Standalone() }
 
-// ImageEvent implements [images.Observer]. In a cluster, it skips load, pull, untag and delete, because the managers
-// generate those events from the node's image reports.
+// ImageEvent implements [images.Observer].
 func (n *Node) ImageEvent(action string, id digest.Digest, name string) {
+	n.LabeledImageEvent(action, id, name, nil)
+}
+
+// LabeledImageEvent implements [images.LabelObserver]. In a cluster, it skips load, pull, untag and delete, because the
+// managers generate those events from the node's image reports.
+func (n *Node) LabeledImageEvent(action string, id digest.Digest, name string, labels map[string]string) {
 	if slices.Contains([]string{"load", "pull", "untag", "delete"}, action) && n.InCluster() {
 		return
 	}
-	e := &eventspb.Event{Type: event.Image, Action: action, Id: id.String(), Name: name, Attributes: map[string]string{"name": name}}
+	e := &eventspb.Event{Type: event.Image, Action: action, Id: id.String(), Name: name, Labels: labels, Attributes: maps.Collect(maps.All(labels))}
+	e.Attributes["name"] = name
 	if action == "pull" || action == "push" { // Docker identifies these events by reference
 		r, _ := image.Parse(name)
 		e.Id, e.Attributes["name"] = name, r.FamiliarName()

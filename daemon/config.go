@@ -91,6 +91,8 @@ type Config struct {
 	CDIDirs []string
 	// AddressPools provide the subnets of bridge networks.
 	AddressPools []string
+	// MTU applies to the bridge networks that specify none. 0 selects 1500.
+	MTU int
 }
 
 // DefaultConfigFile is read if it exists and no other file is specified.
@@ -134,6 +136,7 @@ func (c *Config) AddFlags(set *pflag.FlagSet) {
 	set.StringArrayVar(&c.Labels, "label", nil, "label of this node for engine.labels.NAME constraints: `name=value` (repeatable)")
 	set.StringArrayVar(&c.AddressPools, "default-address-pool", nil,
 		"address pool for the subnets of bridge networks: `base=PREFIX,size=BITS` (repeatable; default Docker's pools)")
+	flags.Default(flags.Var(set, "mtu", "", "MTU of the bridge networks that specify none", flags.Int(68, 65535), func(n int64) { c.MTU = int(n) }), "1500")
 	set.StringVar(&c.PluginDir, "plugin-dir", "/run/docker/plugins", "`directory` with the sockets of secret drivers")
 	set.StringArrayVar(&c.CDIDirs, "cdi-spec-dir", []string{"/etc/cdi", "/var/run/cdi"}, "`directory` with CDI specs of devices such as GPUs (repeatable)")
 	set.StringArrayVar(&c.GenericResources, "node-generic-resource", nil,

@@ -35,6 +35,7 @@ func (r *runtime) initStandalone(ctx context.Context) (err error) {
 		CgroupParent:  r.cfg.CgroupParent,
 		NetnsDir:      sandboxDir(r.cfg),
 		AddressPools:  r.cfg.AddressPools,
+		MTU:           r.cfg.MTU,
 		Executor:      r.executor,
 		Logs:          r.logs,
 		Containerd:    r.client,

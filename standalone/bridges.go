@@ -29,7 +29,7 @@ func (h *Host) newBridges() (*bridge.Manager, error) {
 		return nil, err
 	}
 	return bridge.New(bridge.Config{
-		StateDir: filepath.Join(h.cfg.StateDir, "bridges"), NetnsDir: h.cfg.NetnsDir, Pools: pools,
+		StateDir: filepath.Join(h.cfg.StateDir, "bridges"), NetnsDir: h.cfg.NetnsDir, Pools: pools, MTU: h.cfg.MTU,
 		Resolver: h.cfg.Resolver, Cluster: h.cluster.want.Load, Overlays: overlays{h},
 		Events: h.cfg.Events, Log: h.cfg.Log.With("part", "bridges"),
 	})

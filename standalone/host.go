@@ -34,6 +34,8 @@ type Config struct {
 	NetnsDir string
 	// AddressPools provide the IPv4 subnets of bridge networks; see [CheckAddressPools]. The default is Docker's.
 	AddressPools []string
+	// MTU applies to the bridge networks that specify none. The default is 1500.
+	MTU int
 
 	// Executor and Logs must be configured for standalone containers. The caller runs Logs.
 	Executor *containerd.Executor

@@ -45,7 +45,9 @@ type Config struct {
 	// StateDir holds the networks. NetnsDir holds the namespaces, and must not survive a reboot.
 	StateDir, NetnsDir string
 	// Pools provide the IPv4 subnets. The default is Docker's.
-	Pools    []Pool
+	Pools []Pool
+	// MTU applies to the networks that specify none. The default is 1500.
+	MTU      int
 	Resolver Resolver
 	// Cluster returns the desired state of the cluster's data plane, or nil outside a cluster.
 	Cluster func() *ingress.Want
@@ -88,7 +90,7 @@ func New(cfg Config) (*Manager, error) {
 	}
 	m := &Manager{
 		cfg: cfg, changed: wait.NewSignal(), restored: make(chan struct{}),
-		networks: registry{dir: cfg.StateDir, pools: cfg.Pools, byID: make(map[string]*network)}, lastUsed: make(map[string]time.Time),
+		networks: registry{dir: cfg.StateDir, pools: cfg.Pools, mtu: cfg.MTU, byID: make(map[string]*network)}, lastUsed: make(map[string]time.Time),
 		sandboxes: make(map[string]*sandbox), pending: make(map[string]*sandbox), ports: portTable{bound: make(map[hostPort][]*binding)},
 	}
 	for _, family := range []nftables.TableFamily{nftables.TableFamilyIPv4, nftables.TableFamilyIPv6} {

@@ -22,6 +22,7 @@ const (
 	defaultDevice  = "muster0"
 	devicePrefix   = "mb-"
 	defaultMTU     = 1500
+	minIPv6MTU     = 1280
 	maxNameLength  = 255
 )
 
@@ -83,7 +84,7 @@ func (n *network) setOption(key, value string) (want string) {
 	case optionMTU:
 		least := 68
 		if n.hasIPv6() {
-			least = 1280
+			least = minIPv6MTU
 		}
 		n.mtu, err = strconv.Atoi(value)
 		if n.mtu = cmp.Or(n.mtu, defaultMTU); err != nil || n.mtu < least || n.mtu > 65535 {

@@ -1,6 +1,7 @@
 package bridge
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -10,6 +11,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/containerd/errdefs"
@@ -26,7 +28,9 @@ import (
 type registry struct {
 	dir   string
 	pools []Pool
-	byID  map[string]*network
+	// mtu applies to the networks that specify none. 0 means defaultMTU.
+	mtu  int
+	byID map[string]*network
 	// damage describes a file that load skipped, or is nil. It does not change after load.
 	damage error
 }
@@ -48,7 +52,7 @@ func (r *registry) load(log *slog.Logger) error {
 			log.Error("skipping an unreadable bridge network", "file", path, "err", err)
 			r.damage = fmt.Errorf("%s is damaged (%w); delete the file, restart the daemon, and create the network and its containers again", path, err)
 		} else {
-			r.byID[n.id] = n
+			r.add(n)
 		}
 	}
 	return nil
@@ -83,8 +87,22 @@ func (r *registry) put(n *network) error {
 	if err != nil {
 		return fmt.Errorf("store network %s: %w", n.name, err)
 	}
-	r.byID[n.id] = n
+	r.add(n)
 	return nil
+}
+
+// add lists a network that is not in use yet. The daemon's MTU is not stored, so a later change of it applies too.
+func (r *registry) add(n *network) {
+	if given, _ := strconv.Atoi(n.record.GetSpec().GetOptions()[optionMTU]); r.mtu != 0 && given == 0 {
+		if n.mtu = r.mtu; n.hasIPv6() {
+			n.mtu = max(n.mtu, minIPv6MTU)
+		}
+	}
+	if n.isDefault() && n.record.GetSpec().GetOptions() != nil {
+		n.mtu = cmp.Or(r.mtu, defaultMTU)
+		n.record.Spec.Options[optionMTU] = strconv.Itoa(n.mtu)
+	}
+	r.byID[n.id] = n
 }
 
 func (r *registry) remove(n *network) error {
@@ -200,7 +218,7 @@ func (r *registry) ensureDefault(log *slog.Logger) error {
 	}
 	if err := r.put(n); err != nil {
 		log.Warn("cannot store the default bridge network", "err", err)
-		r.byID[n.id] = n
+		r.add(n)
 	}
 	return nil
 }

@@ -1,6 +1,7 @@
 package containers
 
 import (
+	"archive/tar"
 	"context"
 	"encoding/base64"
 	"encoding/json"
@@ -61,8 +62,7 @@ func (a api) readArchive(ctx context.Context, c *rest.Call, v view) error {
 }
 
 // writeArchive never replaces a file with a directory or the reverse, regardless of noOverwriteDirNonDir. Files keep
-// the owners recorded in the archive. That is Docker's default behavior, and also the documented behavior of
-// copyUIDGID.
+// the owners recorded in the archive. With copyUIDGID, they belong to the container's user, if it has one.
 func (a api) writeArchive(ctx context.Context, c *rest.Call, v view) error {
 	if err := a.statPath(ctx, c, v); err != nil {
 		return err
@@ -76,13 +76,33 @@ func (a api) writeArchive(ctx context.Context, c *rest.Call, v view) error {
 	if err != nil {
 		return err
 	}
-	err = stream.Send(&insidepb.WriteArchiveRequest{ContainerId: v.id(), Path: c.Query.Get("path"), KeepOwners: true})
-	if err == nil {
-		err = chunk.Copy(func(data []byte) error { return stream.Send(&insidepb.WriteArchiveRequest{Data: data}) }, archive)
+	first := &insidepb.WriteArchiveRequest{ContainerId: v.id(), Path: c.Query.Get("path"), KeepOwners: true}
+	if c.Bool("copyUIDGID") {
+		first.Owner = v.spec().GetUser()
+	}
+	if err = stream.Send(first); err == nil {
+		err = chunk.Send(func(data []byte) error { return stream.Send(&insidepb.WriteArchiveRequest{Data: data}) },
+			func(w io.Writer) error { return copyTerminated(w, archive) })
 	}
 	if err != nil && !errors.Is(err, io.EOF) { // after io.EOF, the response carries the node's error
 		return rest.Invalidf("read the archive: %v", err)
 	}
 	_, err = stream.CloseAndRecv()
+	return err
+}
+
+// copyTerminated copies an archive, and adds an end marker if it ends between entries. The node requires the marker,
+// but Docker does not, so clients often omit it.
+func copyTerminated(w io.Writer, archive io.Reader) error {
+	const block = 512
+	entries := tar.NewReader(io.TeeReader(archive, w))
+	_, end := entries.Next()
+	for end == nil {
+		_, end = entries.Next()
+	}
+	if _, err := io.Copy(w, archive); err != nil || !errors.Is(end, io.EOF) {
+		return err // the node reports an invalid archive
+	}
+	_, err := w.Write(make([]byte, 3*block)) // the last entry's padding, and the marker
 	return err
 }

@@ -38,7 +38,7 @@ func (a api) kill(ctx context.Context, c *rest.Call, v view) error {
 	name := cmp.Or(c.Query.Get("signal"), "KILL")
 	signal, err := spec.Signal(name)
 	if err != nil {
-		return err
+		return rest.Invalidf("invalid signal: %s: use a name such as SIGTERM, or its number", name)
 	}
 	if !v.running() {
 		return v.checkRunning()

@@ -47,7 +47,7 @@ func (l lifecycleAPI) create(ctx context.Context, c *rest.Call) error {
 	if err != nil {
 		return conflictOf(err)
 	}
-	return c.JSON(http.StatusCreated, container.CreateResponse{ID: r.GetContainerId(), Warnings: append([]string{}, slices.Concat(warnings, r.GetWarnings())...)})
+	return c.JSON(http.StatusCreated, container.CreateResponse{ID: r.GetContainerId(), Warnings: append([]string{}, c.Warnings(slices.Concat(warnings, r.GetWarnings())...)...)})
 }
 
 func (l lifecycleAPI) imageIsMissing(ctx context.Context, name string) bool {

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/container"
 
 	"github.com/muster/muster/gateway/docker/rest"
@@ -25,24 +26,19 @@ const (
 	startTimeout = 10 * time.Second
 )
 
-// execRequest is the body that creates an exec.
-type execRequest struct {
-	container.ExecCreateRequest
-	// Some clients also send these fields, which duplicate values from the URL path and the start request.
-	Container, ID string
-	Detach        bool
-}
-
 func (a api) createExec(ctx context.Context, c *rest.Call, v view) error {
-	var r execRequest
+	var r container.ExecCreateRequest
 	if err := cmp.Or(c.Decode(&r), v.checkRunning()); err != nil {
 		return err
 	}
 	if v.state() == container.StatePaused {
 		return rest.Errorf(http.StatusConflict, "Container %s is paused, unpause the container before exec", v.dockerID())
 	}
-	e, err := newExec(r.ExecCreateRequest, v)
+	e, err := newExec(r, v)
 	if err != nil {
+		return err
+	}
+	if err := a.checkUser(ctx, v, r.User); err != nil {
 		return err
 	}
 	e.owner = call.ActingCredential(ctx)
@@ -50,6 +46,18 @@ func (a api) createExec(ctx context.Context, c *rest.Call, v view) error {
 		return err
 	}
 	return c.JSON(http.StatusCreated, container.ExecCreateResponse{ID: e.id})
+}
+
+// checkUser rejects a user that a container does not have. The start of the exec reports any other failure, so an older
+// node that lacks the method still works.
+func (a api) checkUser(ctx context.Context, v view, user string) error {
+	if user == "" {
+		return nil
+	}
+	if _, err := a.inside.ResolveUser(ctx, &insidepb.ResolveUserRequest{ContainerId: v.id(), User: user}); errdefs.IsInvalidArgument(err) {
+		return err
+	}
+	return nil
 }
 
 func newExec(r container.ExecCreateRequest, v view) (*exec, error) {
@@ -71,10 +79,10 @@ func newExec(r container.ExecCreateRequest, v view) (*exec, error) {
 }
 
 // startRequest is the body that starts an exec. Only Detach, Tty and ConsoleSize are used. Older
-// clients repeat the fields of the create request, and dockerode adds its own options.
+// clients repeat the fields of the create request.
 type startRequest struct {
-	execRequest
-	Hijack, Stdin bool
+	container.ExecCreateRequest
+	Detach bool
 }
 
 func (a api) startExec(ctx context.Context, c *rest.Call) error {

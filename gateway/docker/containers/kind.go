@@ -40,6 +40,9 @@ type kind interface {
 	// resolve adds the fields that need a lookup of the node's volumes and networks.
 	resolve(refs references, mounts []container.MountPoint, networks map[string]*dockernetwork.EndpointSettings)
 
+	// listedImage returns the image for a list of containers.
+	listedImage(refs references) string
+
 	// restartable reports whether the container can start again after it has exited.
 	restartable() bool
 	// checkAttach, checkCopy and checkTop reject a request that the container does not support.

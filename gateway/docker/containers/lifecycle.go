@@ -109,7 +109,7 @@ func (l lifecycleAPI) update(ctx context.Context, c *rest.Call, containerID stri
 	for {
 		warnings, err := l.tryUpdate(ctx, containerID, request)
 		if err == nil {
-			return c.JSON(http.StatusOK, container.UpdateResponse{Warnings: warnings})
+			return c.JSON(http.StatusOK, container.UpdateResponse{Warnings: c.Warnings(warnings...)})
 		}
 		if !errdefs.IsConflict(err) { // a conflict means that a concurrent update won, so retry
 			return err

@@ -76,7 +76,11 @@ func (a api) list(ctx context.Context, c *rest.Call) error {
 	if limit > 0 {
 		all = all[:min(limit, len(all))]
 	}
-	return rest.List(c, all, refs.summary)
+	return rest.List(c, all, func(v view) container.Summary {
+		s := refs.summary(v)
+		s.Image = v.listedImage(refs)
+		return s
+	})
 }
 
 // summary returns a container's entry in a list.

@@ -7,11 +7,13 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/mount"
 	dockernetwork "github.com/moby/moby/api/types/network"
 	"google.golang.org/grpc"
 
+	controlpb "github.com/muster/muster/proto/control/v1"
 	standalonepb "github.com/muster/muster/proto/standalone/v1"
 )
 
@@ -20,10 +22,26 @@ import (
 type references struct {
 	volumes func() []*standalonepb.LocalVolume
 	bridges func() []*standalonepb.Bridge
+	// moved reports whether an image name no longer refers to a digest.
+	moved func(name, digest string) bool
 }
 
 func newReferences(ctx context.Context, conn grpc.ClientConnInterface) references {
+	digests := make(map[string]string)
 	return references{
+		moved: func(name, digest string) bool {
+			if _, done := digests[name]; !done {
+				r, err := controlpb.NewImageServiceClient(conn).GetImage(ctx, &controlpb.GetImageRequest{Image: name})
+				if err != nil && !errdefs.IsNotFound(err) {
+					return false
+				}
+				digests[name] = ""
+				if found := r.GetImages(); len(found) > 0 {
+					digests[name] = found[0].GetDigest()
+				}
+			}
+			return digests[name] != digest
+		},
 		volumes: sync.OnceValue(func() []*standalonepb.LocalVolume {
 			r, _ := standalonepb.NewStorageServiceClient(conn).ListLocalVolumes(ctx, &standalonepb.ListLocalVolumesRequest{})
 			return r.GetVolumes()
@@ -56,6 +74,16 @@ func (standaloneKind) resolve(r references, mounts []container.MountPoint, netwo
 		}
 	}
 }
+
+// listedImage returns the image's ID if its name has been moved or removed, as Docker does.
+func (k standaloneKind) listedImage(r references) string {
+	if digest := k.GetImageDigest(); digest != "" && r.moved(k.image(), digest) {
+		return digest
+	}
+	return k.image()
+}
+
+func (k taskKind) listedImage(references) string { return k.image() }
 
 // bridge returns the bridge named ref. If there is none, it returns a bridge whose ID starts with ref, or nil.
 func (r references) bridge(ref string) (found *standalonepb.Bridge) {

@@ -21,8 +21,7 @@ const (
 	// of its command, so the registry holds at most about 4,000.
 	registryBytes = 16 << 20
 	execOverhead  = 4 << 10
-	// maxAbandoned limits the number of terminal execs that keep running after their client has left. It is half of a
-	// container's session limit.
+	// maxAbandoned limits the number of terminal execs that keep running after their client has left.
 	maxAbandoned = 32
 )
 

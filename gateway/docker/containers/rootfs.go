@@ -9,6 +9,7 @@ import (
 
 	"github.com/moby/moby/api/types/container"
 
+	"github.com/muster/muster/gateway/docker/internal/runspec"
 	"github.com/muster/muster/gateway/docker/rest"
 	"github.com/muster/muster/internal/chunk"
 	"github.com/muster/muster/proto/image"
@@ -67,11 +68,11 @@ func (f rootFS) export(ctx context.Context, c *rest.Call, containerID string) er
 }
 
 func (f rootFS) commit(ctx context.Context, c *rest.Call, containerID string) error {
-	var config container.Config
+	var config runspec.Config
 	if err := c.Decode(&config); err != nil {
 		return err
 	}
-	raw, err := json.Marshal(config) // an image's configuration uses a subset of these fields
+	raw, err := json.Marshal(config.Docker()) // an image's configuration uses a subset of these fields
 	if err != nil {
 		return err
 	}

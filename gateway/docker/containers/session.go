@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"math"
+	"strconv"
 	"time"
 
 	mobyterm "github.com/moby/term"
@@ -148,10 +149,19 @@ func (s session) serve(ctx context.Context, client rest.Stdio, done <-chan error
 
 // terminalSize reads the parameters of a resize.
 func terminalSize(c *rest.Call) (*insidepb.Size, error) {
-	rows, rowsErr := c.Int("h", -1)
-	columns, columnsErr := c.Int("w", -1)
-	size, err := sizeOf(&[2]uint{uint(rows), uint(columns)})
-	return size, cmp.Or(rowsErr, columnsErr, err)
+	var size [2]uint
+	for i, name := range []string{"height", "width"} {
+		written := c.Query.Get(name[:1])
+		n, err := strconv.ParseInt(written, 10, 64)
+		if err = errors.Unwrap(err); n < 0 || n > math.MaxUint16 {
+			err = strconv.ErrRange
+		}
+		if err != nil {
+			return nil, rest.Invalidf("invalid resize %s %s: %v", name, text.Quote(written), err)
+		}
+		size[i] = uint(n)
+	}
+	return sizeOf(&size)
 }
 
 // sizeOf reads Docker's [height, width], which may be nil.

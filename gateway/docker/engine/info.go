@@ -15,6 +15,7 @@ import (
 	"github.com/moby/moby/api/types/registry"
 	"github.com/moby/moby/api/types/swarm"
 	"github.com/moby/moby/api/types/system"
+	"google.golang.org/grpc"
 
 	"github.com/muster/muster/client"
 	"github.com/muster/muster/convert/docker"
@@ -37,13 +38,23 @@ import (
 const infoQueryTimeout = 5 * time.Second
 
 func (h handlers) info(ctx context.Context, c *rest.Call) error {
-	status, err := h.local.GetStatus(ctx, &nodepb.GetStatusRequest{})
+	info, err := Info(ctx, h.conn)
 	if err != nil {
 		return err
 	}
+	return c.JSON(http.StatusOK, info)
+}
+
+// Info returns the response of GET /info.
+func Info(ctx context.Context, conn grpc.ClientConnInterface) (*system.Info, error) {
+	h := handlers{conn: conn, local: nodepb.NewLocalServiceClient(conn)}
+	status, err := h.local.GetStatus(ctx, &nodepb.GetStatusRequest{})
+	if err != nil {
+		return nil, err
+	}
 	hostInfo, err := h.local.DescribeMachine(ctx, &nodepb.DescribeMachineRequest{})
 	if err != nil {
-		return err
+		return nil, err
 	}
 	info := machineInfo(hostInfo)
 	if path := hostInfo.GetCrunPath(); path != "" {
@@ -63,7 +74,7 @@ func (h handlers) info(ctx context.Context, c *rest.Call) error {
 	for _, warning := range finding.Warnings(status) {
 		info.Warnings = append(info.Warnings, "WARNING: "+warning)
 	}
-	return c.JSON(http.StatusOK, info)
+	return &info, nil
 }
 
 func machineInfo(hostInfo *nodepb.DescribeMachineResponse) system.Info {

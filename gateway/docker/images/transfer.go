@@ -188,5 +188,11 @@ func (a api) save(ctx context.Context, c *rest.Call) error {
 	if err != nil {
 		return err
 	}
-	return c.Tar(chunk.Receive(stream.Recv))
+	err = c.Tar(chunk.Receive(stream.Recv))
+	for i := 0; errdefs.IsNotFound(err) && i < len(names); i++ {
+		if _, gone := a.node.GetImage(ctx, &controlpb.GetImageRequest{Image: names[i]}); errdefs.IsNotFound(gone) {
+			return rest.Missing(gone, "image", names[i])
+		}
+	}
+	return err
 }

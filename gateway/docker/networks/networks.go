@@ -6,6 +6,7 @@ import (
 	"context"
 	"net/http"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/containerd/errdefs"
@@ -82,7 +83,7 @@ func (a api) create(ctx context.Context, c *rest.Call) error {
 	if err != nil {
 		return err
 	}
-	return c.JSON(http.StatusCreated, mobynetwork.CreateResponse{ID: id})
+	return c.JSON(http.StatusCreated, mobynetwork.CreateResponse{ID: id, Warning: strings.Join(c.Warnings(), " ")})
 }
 
 func (a api) connect(ctx context.Context, c *rest.Call) error {

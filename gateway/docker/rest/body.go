@@ -8,10 +8,10 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"maps"
 	"mime"
 	"net/http"
 	"reflect"
+	"slices"
 	"strings"
 	"time"
 )
@@ -24,14 +24,20 @@ const maxBody = 4 << 20
 const maxValues = 100_000
 
 // Decode reads the JSON body into the struct that v points to; see [Unmarshal]. Without a body it
-// leaves v unchanged.
+// leaves v unchanged. A Warning header names the ignored fields, and so does [Call.Warnings].
 func (c *Call) Decode(v any) error {
 	data, err := c.Body()
 	if err != nil || len(data) == 0 {
 		return err
 	}
-	return Unmarshal(data, v)
+	if c.warnings, err = unmarshal(data, v); err == nil {
+		c.Warn(c.warnings)
+	}
+	return err
 }
+
+// Warnings returns the warnings of [Call.Decode], followed by the given ones.
+func (c *Call) Warnings(more ...string) []string { return slices.Concat(c.warnings, more) }
 
 // discardBody briefly drains the rest of the body. net/http does not drain it if the connection will be closed. A
 // client that is still writing would then see a broken pipe instead of the response.
@@ -65,23 +71,25 @@ func (c *Call) Body() ([]byte, error) {
 	return data, nil
 }
 
-// Unmarshal decodes JSON into the struct that v points to. Unlike Docker, it rejects unknown
-// fields. Unknown fields with empty values are allowed, because clients send them routinely.
+// Unmarshal decodes JSON into the struct that v points to. Like Docker, it ignores unknown fields. It rejects only
+// those that may be meant to restrict access.
 func Unmarshal(data []byte, v any) error {
-	err := json.Unmarshal(data, v)
-	if err == nil {
-		err = checkFields(data, reflect.TypeOf(v).Elem())
-	}
+	_, err := unmarshal(data, v)
+	return err
+}
+
+func unmarshal(data []byte, v any) (warnings []string, err error) {
+	err = json.Unmarshal(data, v)
 	if wrong, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
 		// The path contains names of embedded Go structs, so only its last element is the client's
 		// field.
 		field := wrong.Field[strings.LastIndex(wrong.Field, ".")+1:]
-		return Invalidf("invalid JSON: %s: expected %s, got %s", cmp.Or(field, "the body"), describeJSONType(wrong.Type), wrong.Value)
+		return nil, Invalidf("invalid JSON: %s: expected %s, got %s", cmp.Or(field, "the body"), describeJSONType(wrong.Type), wrong.Value)
 	}
 	if err != nil {
-		return Invalidf("invalid JSON: %s", strings.TrimPrefix(err.Error(), "json: "))
+		return nil, Invalidf("invalid JSON: %s", strings.TrimPrefix(err.Error(), "json: "))
 	}
-	return nil
+	return checkFields(data, reflect.TypeOf(v))
 }
 
 // describeJSONType describes the JSON representation of type t.
@@ -105,44 +113,5 @@ func describeJSONType(t reflect.Type) string {
 		return "an array"
 	default:
 		return "an object"
-	}
-}
-
-// checkFields rejects unknown fields that have non-empty values. It drops the empty fields and decodes
-// the rest again in strict mode.
-func checkFields(data []byte, t reflect.Type) error {
-	var fields map[string]any
-	loose := json.NewDecoder(bytes.NewReader(data))
-	loose.UseNumber()
-	if err := loose.Decode(&fields); err != nil {
-		return err
-	}
-	// Ignore these keys, because dockerode repeats the query parameters of an update in the request body.
-	for _, key := range []string{"version", "registryAuthFrom", "rollback"} {
-		delete(fields, key)
-	}
-	dropEmpty(fields)
-	data, err := json.Marshal(fields)
-	if err != nil {
-		return err
-	}
-	strict := json.NewDecoder(bytes.NewReader(data))
-	strict.DisallowUnknownFields()
-	return strict.Decode(reflect.New(t).Interface())
-}
-
-// dropEmpty removes the empty fields of all objects in v, and reports whether v is empty.
-func dropEmpty(v any) bool {
-	switch v := v.(type) {
-	case map[string]any:
-		maps.DeleteFunc(v, func(_ string, field any) bool { return dropEmpty(field) })
-		return len(v) == 0
-	case []any:
-		for _, element := range v {
-			dropEmpty(element)
-		}
-		return len(v) == 0
-	default:
-		return v == nil || v == false || v == "" || v == json.Number("0")
 	}
 }

@@ -26,7 +26,8 @@ type Call struct {
 	// Query holds the parameters.
 	Query url.Values
 
-	w http.ResponseWriter
+	w        http.ResponseWriter
+	warnings []string
 	// finish completes a started response, given the handler's result.
 	finish func(error)
 }

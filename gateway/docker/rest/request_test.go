@@ -65,7 +65,11 @@ var bodies = map[string]string{ // body to expected error
 	`{"Old":null,"TaskTemplate":{"New":{"A":[],"B":0,"C":false,"D":""}}}`:    "",
 	`{"Name":"web","version":12}`:                                            "",
 	`null`:                                                                   "",
-	`{"TaskTemplate":{"Networks":[{"Targets":"x"}]}}`:                        `unknown field "Targets"`,
+	`{"TaskTemplate":{"Networks":[{"Targets":"x"}]},"serviceId":"a"}`:        "",
+	`{"Labels":{"ReadOnly":"1"},"TaskTemplate":{"ReadOnly":false}}`:          "",
+	`{"TaskTemplate":{"ContainerSpec":{"cap_drop":["ALL"]}}}`:                `unknown field "TaskTemplate.ContainerSpec.cap_drop"`,
+	`{"EndpointSpec":{"Ports":[{"Allow":["10.0.0.0/8"]}]}}`:                  `"Allow" may restrict access`,
+	`{"Template":{"Containers":[{"User":"7"}]}}`:                             `unknown field "Template": "User" may restrict access`,
 	`{"Name":1}`: "JSON: Name: expected a string, got number",
 	`{} {}`:      "after top-level value",
 	`[]`:         "the body: expected an object, got array",
@@ -74,7 +78,20 @@ var bodies = map[string]string{ // body to expected error
 	`{"TaskTemplate":{"Networks":{}}}`:        "Networks: expected an array, got object",
 }
 
-func TestUnmarshalRejectsUnknownFields(t *testing.T) {
+func TestDecodeWarnsOfUnknownFields(t *testing.T) {
+	w := httptest.NewRecorder()
+	c := Call{w: w, Request: httptest.NewRequest("POST", "/", strings.NewReader(
+		`{"name":"web","id":"1","Empty":[],"TaskTemplate":{"Networks":[{"Targets":"x"},{"Targets":"y","Target":"z"}]}}`))}
+	c.Request.Header.Set("Content-Type", jsonType)
+	var spec swarm.ServiceSpec
+	err := c.Decode(&spec)
+	want := []string{`Unknown fields are ignored: "TaskTemplate.Networks.Targets", "id"`}
+	if err != nil || spec.Name != "web" || !cmp.Equal(c.Warnings(), want) || !strings.Contains(w.Header().Get("Warning"), "Targets") {
+		t.Errorf("name %q, warnings %q, header %v: %v; want %q", spec.Name, c.Warnings(), w.Header(), err, want)
+	}
+}
+
+func TestUnmarshal(t *testing.T) {
 	for body, want := range bodies {
 		err := Unmarshal([]byte(body), new(swarm.ServiceSpec))
 		if (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {

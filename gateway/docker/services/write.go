@@ -40,7 +40,7 @@ func (a *api) create(ctx context.Context, c *rest.Call) error {
 	if err != nil {
 		return err
 	}
-	return c.JSON(http.StatusCreated, swarm.ServiceCreateResponse{ID: r.GetService().GetId(), Warnings: append(warnings, r.GetWarnings()...)})
+	return c.JSON(http.StatusCreated, swarm.ServiceCreateResponse{ID: r.GetService().GetId(), Warnings: c.Warnings(append(warnings, r.GetWarnings()...)...)})
 }
 
 func (a *api) update(ctx context.Context, c *rest.Call) error {
@@ -68,7 +68,7 @@ func (a *api) update(ctx context.Context, c *rest.Call) error {
 	if err != nil {
 		return err
 	}
-	return c.JSON(http.StatusOK, swarm.ServiceUpdateResponse{Warnings: warnings})
+	return c.JSON(http.StatusOK, swarm.ServiceUpdateResponse{Warnings: c.Warnings(warnings...)})
 }
 
 func (a *api) change(ctx context.Context, c *rest.Call, old *clusterpb.Service) (warnings []string, err error) {

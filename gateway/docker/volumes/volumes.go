@@ -130,6 +130,8 @@ func (a api) remove(ctx context.Context, c *rest.Call) error {
 	switch _, err := a.volumes.Remove(ctx, c.Name); {
 	case err == nil:
 		a.awaitRemoval(ctx, c.Name)
+	case errdefs.IsFailedPrecondition(err) && strings.Contains(err.Error(), " is in use "):
+		return rest.Errorf(http.StatusConflict, "remove %s: volume is in use: %s", c.Name, rest.ErrorOf(err).Message) // clients match on it
 	case !errdefs.IsNotFound(err) || !c.Bool("force"):
 		return rest.Missing(err, "volume", c.Name)
 	}

@@ -21,9 +21,7 @@ import (
 
 // Request is the body that creates a container, in any supported API version.
 type Request struct {
-	container.Config
-	// Cmd and Entrypoint replace the fields of Config, which do not accept a single string.
-	Cmd, Entrypoint  words
+	Config
 	HostConfig       hostConfig
 	NetworkingConfig network.NetworkingConfig
 	// MacAddress applies to the first network. API 1.44 moved it to the endpoint.
@@ -36,8 +34,23 @@ type Request struct {
 	AuthConfig     json.RawMessage
 }
 
+// Config is a container's configuration in a request.
+type Config struct {
+	container.Config
+	// These fields replace those of container.Config, which do not accept a single string.
+	Cmd, Entrypoint, Shell words
+}
+
+// Docker returns the configuration in Docker's type.
+func (c Config) Docker() container.Config {
+	c.Config.Cmd, c.Config.Entrypoint, c.Config.Shell = c.Cmd, c.Entrypoint, c.Shell
+	return c.Config
+}
+
 type hostConfig struct {
 	container.HostConfig
+	// These fields replace those of container.HostConfig, which do not accept a single string.
+	CapAdd, CapDrop words
 	kernelMemory
 }
 
@@ -57,8 +70,9 @@ func (w *words) UnmarshalJSON(data []byte) error {
 // Convert returns the spec for a request, and warnings about the settings that have no effect. Its errors are
 // responses with the status 400.
 func Convert(r Request) (*standalonepb.Spec, []string, error) {
-	c := &converter{Settings: Settings{r.Config, r.HostConfig.HostConfig}, spec: &standalonepb.Spec{Runtime: new(standalonepb.Runtime)}}
-	c.Config.Cmd, c.Config.Entrypoint = r.Cmd, r.Entrypoint
+	c := &converter{Settings: Settings{r.Docker(), r.HostConfig.HostConfig}, spec: &standalonepb.Spec{Runtime: new(standalonepb.Runtime)}}
+	c.HostConfig.CapAdd, c.HostConfig.CapDrop = r.HostConfig.CapAdd, r.HostConfig.CapDrop
+	c.spec.IpcPrivate = c.HostConfig.IpcMode.IsPrivate() // before the default is filled in
 	c.HostConfig.Runtime = cmp.Or(c.HostConfig.Runtime, r.Runtime)
 	if c.setDefaults(); !convertTask(c) {
 		return nil, nil, c.err

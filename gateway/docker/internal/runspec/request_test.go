@@ -43,6 +43,9 @@ var conversions = map[string]string{
 	`"NetworkDisabled":true`:       `network_mode:NETWORK_MODE_NONE`,
 
 	`"HostConfig":{"Binds":["/a:/b:ro,Z,rshared"]}`:           `target:"/b" read_only:true bind:{source:"/a" propagation:PROPAGATION_RSHARED create_source:true}`,
+	`"Shell":"sh","HostConfig":{"CapAdd":"NET_ADMIN"}`:        `cap_add:"CAP_NET_ADMIN"`,
+	`"HostConfig":{"CapDrop":"CHOWN"}`:                        `cap_drop:"CAP_CHOWN"`,
+	`"HostConfig":{"IpcMode":"private"}`:                      `ipc_private:true`,
 	`"HostConfig":{"Binds":["data:/b:nocopy"]}`:               `volume:{volume:{name:"data"} no_copy:true}`,
 	`"Volumes":{"/b/":{}},"HostConfig":{"Binds":["data:/b"]}`: `mounts:{target:"/b" volume:{volume:{name:"data"}}}}`,
 	`"Volumes":{"/b":{}}`:                                     `mounts:{target:"/b" volume:{volume:{}}}`,

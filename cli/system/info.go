@@ -7,12 +7,14 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/moby/moby/api/types/system"
 	"github.com/spf13/cobra"
 
 	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/cli/internal/findings"
 	"github.com/muster/muster/cli/render"
 	"github.com/muster/muster/convert/docker"
+	"github.com/muster/muster/gateway/docker/engine"
 	"github.com/muster/muster/internal/finding"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	nodepb "github.com/muster/muster/proto/node/v1"
@@ -35,6 +37,8 @@ func NewInfoCommand(env *command.Env) *cobra.Command {
 
 // info is the output of "info": Docker's fields plus muster's own.
 type info struct {
+	// Info has Docker's other fields. It is set only if a template needs them, because they take several calls.
+	*system.Info
 	ServerVersion string
 	Swarm         docker.Swarm
 
@@ -71,7 +75,7 @@ func runInfo(ctx context.Context, env *command.Env, format string) error {
 		DataPathEncrypted: s.GetDataPathEncrypted(), Warnings: s.GetWarnings(),
 	}
 	if format != "" {
-		return render.Inspect(env.Out, format, []any{i})
+		return i.format(ctx, env, format)
 	}
 	i.write(env.Out)
 	for _, warning := range finding.Warnings(s) {
@@ -86,6 +90,17 @@ func runInfo(ctx context.Context, env *command.Env, format string) error {
 		env.Warn(line)
 	}
 	return nil
+}
+
+func (i info) format(ctx context.Context, env *command.Env, format string) error {
+	err := render.Inspect(env.Out, format, []any{i})
+	if err == nil {
+		return nil
+	}
+	if conn, failed := env.Control(); failed == nil {
+		i.Info, _ = engine.Info(ctx, conn) // without these fields, the template fails again
+	}
+	return render.Inspect(env.Out, format, []any{i})
 }
 
 // write prints i with the wording and layout of "docker info", because scripts search for lines

@@ -1,0 +1,141 @@
+package stories
+
+import (
+	"testing"
+
+	"github.com/muster/muster/integration/nodes"
+	"github.com/muster/muster/integration/nodes/fleet"
+	"github.com/muster/muster/integration/pack"
+)
+
+// parityPrelude defines the functions of dockerParityRows.
+const parityPrelude = `
+	# api METHOD PATH [CURL OPTION...] prints the response's body and its status.
+	api() { method=$1 path=$2 && shift 2; curl -s --unix-socket "$SOCKET" -X $method -w '%{http_code}' "$@" "http://d$path" | tr -d '\n'; }
+	post() { api POST "$1" -H Content-Type:application/json -d "$2"; }
+	events() { docker events --since 1 --until $(($(date +%s) + 1)) --format '{{.Action}}' "$@"; }
+`
+
+// dockerParityRows are the test cases of TestDockerParity. They run in order, and expect the behavior of dockerd.
+var dockerParityRows = []struct{ name, script string }{
+	{"start", `docker run -d --name up --init busybox sleep 999`},
+	{"unknown fields", `
+		prints '*201' post /containers/up/exec '{"containerId":"up","Cmd":["true"]}'
+		prints '*201' post '/commit?container=up&repo=committed' '{"comment":"c","changes":"CMD x","Cmd":"true"}'
+		prints '*Warnings*Color*201' post /containers/create '{"Image":"busybox","HostConfig":{"Color":1}}'
+		prints '*may restrict access*400' post /containers/create '{"Image":"busybox","ReadonlyRootfs":true}'`},
+	{"files", `
+		prints /proc/mounts docker exec up sh -c 'test -f /.dockerenv && readlink /etc/mtab'
+		docker exec up grep -q "/docker/containers/$(docker inspect -f '{{.Id}}' up)/hostname" /proc/self/mountinfo
+		prints '' docker diff up`},
+	{"name servers", `
+		servers() { grep ^nameserver | grep -v -e ' 127\.' -e : || true; }
+		docker exec up cat /etc/resolv.conf >resolv.conf
+		for server in $(servers </etc/resolv.conf | cut -d' ' -f2); do grep -qx "nameserver $server" resolv.conf; done
+		prints 'nameserver 10.0.0.1' docker run --rm --dns 10.0.0.1 --dns-search . busybox grep -e nameserver -e ndots:0 /etc/resolv.conf`},
+	{"edits in /etc", `
+		docker network create --subnet 172.30.0.0/24 extra
+		docker run -d --name edits --init busybox sleep 999
+		docker exec edits sh -c 'echo 10.0.0.1 mine >>/etc/hosts; echo nameserver 10.0.0.2 >/etc/resolv.conf'
+		docker network connect extra edits
+		prints 2 docker exec edits grep -c -e mine -e 172.30.0 /etc/hosts
+		docker network disconnect extra edits
+		prints '10.0.0.1 mine' docker exec edits grep -e mine -e 172.30.0 /etc/hosts
+		docker restart edits
+		prints 'nameserver 10.0.0.2' docker exec edits grep -h -e mine -e nameserver /etc/hosts /etc/resolv.conf`},
+	{"working directory", `
+		echo copied >file
+		docker create --name workdir -w /app/src busybox cat file
+		docker cp file workdir:/app/src
+		prints copied docker start -a workdir
+		fails 'not a directory' docker create -w /etc/passwd busybox`},
+	{"empty command", `
+		docker create --name empty --entrypoint '' busybox ''
+		docker cp empty:/etc/passwd passwd
+		fails 'no command' docker start empty`},
+	{"owner of a copy", `
+		echo copied >file
+		docker create --name owner -u 33:44 busybox stat -c %u:%g /archived /plain
+		docker cp -a file owner:/archived
+		docker cp file owner:/plain
+		prints 0:0,33:44 docker start -a owner`},
+	{"short archives", `
+		tar c -T /dev/null | docker cp - up:/tmp
+		echo copied >file
+		tar c --format ustar file | head -c 519 | docker cp - up:/tmp
+		prints copied docker exec up cat /tmp/file
+		tar c --format ustar file | head -c 515 | fails truncated docker cp - up:/tmp`},
+	{"private IPC", `
+		docker run -d --name private --init --ipc private busybox sleep 999
+		fails 'non-shareable IPC' docker run --rm --ipc container:private busybox true`},
+	{"small log files", `prints a docker run --rm --log-opt max-size=10k busybox echo a`},
+	{"many execs", `
+		docker run -d --name many --init busybox sleep 999
+		for i in $(seq 66); do
+			prints 200 post "/exec/$(post /containers/many/exec '{"Cmd":["sleep","999"]}' | cut -d'"' -f4)/start" '{"Detach":true}'
+		done
+		docker rm -f many`},
+	{"output of a slow health check", `
+		docker run -d --name slow --init --health-cmd 'echo partial; sleep 99' --health-timeout 300ms --health-interval 100ms busybox sleep 999
+		eventually prints '*Health check exceeded timeout (300ms): partial*' docker inspect -f '{{json .State.Health.Log}}' slow
+		docker rm -f slow`},
+	{"OOM of a child process", `
+		docker run -d --name hungry --init -m 16m --memory-swap 16m busybox sleep 999
+		docker exec -d hungry tail /dev/zero
+		eventually prints 'oom*' events -f container=hungry -f event=oom
+		prints 'true true' docker inspect -f '{{.State.Running}} {{.State.OOMKilled}}' hungry`},
+	{"labels of image events", `
+		docker commit -c 'LABEL k=v' up labeled:1
+		docker tag labeled:1 labeled:2
+		prints 'tag,tag' events -f type=image -f event=tag -f label=k=v`},
+	{"moved tag", `
+		docker tag busybox moving
+		docker create --name moved moving
+		prints moving docker ps -a -f name=moved --format '{{.Image}}'
+		docker tag "$(docker commit up)" moving
+		prints "$(docker image inspect -f '{{.Id}}' busybox)" docker ps -a --no-trunc -f name=moved --format '{{.Image}}'`},
+	{"unknown driver", `
+		docker volume create plain
+		prints '' docker volume ls -q -f driver=other
+		prints '' docker network ls -q -f driver=other`},
+	{"link to a shared network", `
+		docker run -d --name guest --init --network container:up busybox sleep 999
+		prints "$(docker exec up hostname -i)*" docker run --rm --link guest busybox grep guest /etc/hosts`},
+	{"exec with an unknown user", `prints '*unable to find user ghost*400' post /containers/up/exec '{"User":"ghost","Cmd":["true"]}'`},
+	{"messages", `
+		fails 'No such image: ghost' docker save -o saved.tar busybox ghost
+		docker create -v used:/data busybox
+		fails 'volume is in use' docker volume rm used`},
+	{"templates of muster's CLI", `
+		prints 'linux inactive' muster info --format '{{.OSType}} {{.Swarm.LocalNodeState}}'`},
+	{"MTU", `
+		docker network create inherits
+		docker network create -o com.docker.network.driver.mtu=1400 own
+		prints 1380 docker exec up cat /sys/class/net/eth0/mtu
+		prints 1380,1400 docker run --rm --network inherits --network own busybox cat /sys/class/net/eth0/mtu /sys/class/net/eth1/mtu`},
+	{"tasks", `
+		muster swarm init --advertise-addr $ADDR
+		muster service create -q --name web --init --read-only --user 33 --mount type=tmpfs,dst=/tmp busybox sleep 999
+		prints /proc/mounts docker exec $(container web) sh -c 'test -f /.dockerenv && readlink /etc/mtab'
+		fails 'Read-only' docker exec -u 0 $(container web) touch /etc/hosts
+		echo copied >file
+		docker cp -a file $(container web):/tmp
+		prints 33 docker exec $(container web) stat -c %u /tmp/file
+		docker commit -c 'LABEL in=cluster' up loaded:1
+		docker save -o loaded.tar loaded:1 && docker rmi loaded:1 && docker load -i loaded.tar
+		eventually prints 'load*' events -f type=image -f event=load -f label=in=cluster`},
+}
+
+// TestDockerParity covers small behaviors of dockerd that scripts, libraries and programs in containers depend on.
+func TestDockerParity(t *testing.T) {
+	t.Parallel()
+	rack := nodes.Build(t, nodes.Config{Nodes: 1, Flags: []string{"--mtu", "1380"}})
+	node := rack.Nodes[0]
+	client := dockerOn(t, node).With("TESTDATA="+dockerTestdata(""), "ADDR="+node.Addr.String(), "SOCKET="+dockerSocket(node))
+	rack.Start()
+	fleet.Of(rack, t).Load(pack.Busybox("busybox:latest"))
+	for _, row := range dockerParityRows {
+		t.Run(row.name, func(t *testing.T) { runScript(t, client, parityPrelude+row.script) })
+	}
+	runScript(t, client, `muster swarm leave --force; docker rm -fv $(docker ps -aq)`)
+}

@@ -120,7 +120,7 @@ func TestCheckerSchedule(t *testing.T) {
 		if last := states[len(states)-1]; last != clusterpb.HealthStatus_STATE_UNHEALTHY {
 			t.Errorf("ended %v, want unhealthy", last)
 		}
-		if want := "Health check exceeded timeout (10s)"; last(tr) != want {
+		if want := "Health check exceeded timeout (10s): no"; last(tr) != want {
 			t.Errorf("last output %q, want %q", last(tr), want)
 		}
 	})

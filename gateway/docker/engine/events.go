@@ -10,7 +10,6 @@ import (
 
 	"github.com/muster/muster/client/eventmerge"
 	"github.com/muster/muster/gateway/docker/rest"
-	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/event"
 	eventspb "github.com/muster/muster/proto/events/v1"
 )
@@ -25,23 +24,8 @@ func (h handlers) events(ctx context.Context, c *rest.Call) error {
 	// no later event.
 	out := sync.OnceValue(c.JSONStream)
 	return eventmerge.Follow(ctx, h.conn, request, func(r *eventspb.WatchEventsResponse, nodeID string) error {
-		return sendEvents(out(), h.withImageLabels(ctx, r.GetEvents(), nodeID), nodeID, filter)
+		return sendEvents(out(), r.GetEvents(), nodeID, filter)
 	}, nil)
-}
-
-// withImageLabels adds labels to the journal's events about this node's images, because nodes report no labels to the
-// managers.
-func (h handlers) withImageLabels(ctx context.Context, list []*eventspb.Event, nodeID string) []*eventspb.Event {
-	for _, e := range list {
-		if e.GetPosition() == nil || e.GetType() != event.Image || e.GetNodeId() != nodeID {
-			continue
-		}
-		r, _ := controlpb.NewImageServiceClient(h.conn).GetImage(ctx, &controlpb.GetImageRequest{Image: e.GetId()}) // it may be gone
-		if found := r.GetImages(); len(found) > 0 {
-			e.Labels = found[0].GetLabels()
-		}
-	}
-	return list
 }
 
 func eventQuery(c *rest.Call) (request *eventspb.WatchEventsRequest, filter eventFilter, err error) {

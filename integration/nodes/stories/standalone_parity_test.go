@@ -120,10 +120,7 @@ var dockerParityRows = []struct{ name, script string }{
 		fails 'Read-only' docker exec -u 0 $(container web) touch /etc/hosts
 		echo copied >file
 		docker cp -a file $(container web):/tmp
-		prints 33 docker exec $(container web) stat -c %u /tmp/file
-		docker commit -c 'LABEL in=cluster' up loaded:1
-		docker save -o loaded.tar loaded:1 && docker rmi loaded:1 && docker load -i loaded.tar
-		eventually prints 'load*' events -f type=image -f event=load -f label=in=cluster`},
+		prints 33 docker exec $(container web) stat -c %u /tmp/file`},
 }
 
 // TestDockerParity covers small behaviors of dockerd that scripts, libraries and programs in containers depend on.

@@ -108,7 +108,7 @@ func removeCgroup(path string, deadline time.Time) error {
 	for ; ; <-time.After(20 * time.Millisecond) {
 		err := os.Remove(path)
 		switch {
-		case err == nil || errors.Is(err, os.ErrNotExist):
+		case err == nil || !exists(path): // on a read-only mount, a missing path fails with EROFS
 			return nil
 		case !errors.Is(err, unix.EBUSY) || time.Now().After(deadline):
 			return err

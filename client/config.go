@@ -43,6 +43,9 @@ type Config struct {
 
 	// Dial connects to a daemon's socket or port. Nil means the host's network.
 	Dial func(ctx context.Context, network, addr string) (net.Conn, error)
+	// SudoPassword returns the password of an account, [USER@]HOST[:PORT], if sudo prompts for it on an ssh host that
+	// ends in "?sudo". It is called for each connection. Nil means that such a connection fails.
+	SudoPassword func(ctx context.Context, account string) (string, error)
 	// Getenv reads an environment variable. Nil means [os.Getenv].
 	Getenv func(name string) string
 	// Now is the clock that decides whether a credential has expired. Nil means [time.Now].

@@ -81,14 +81,14 @@ func connectTCP(ctx context.Context, cfg Config, c contexts.Context) (*grpc.Clie
 
 // connectSSH passes its first connection to gRPC, so that ssh prompts for a password only once.
 func connectSSH(ctx context.Context, cfg Config, to endpoint.Endpoint) (*grpc.ClientConn, error) {
-	first, err := endpoint.DialSSH(ctx, to.Addr)
+	first, err := endpoint.DialSSHWithPassword(ctx, to.Addr, cfg.SudoPassword)
 	if err != nil {
 		return nil, unreachable(to, err)
 	}
 	var used atomic.Bool
 	conn, err := socketClient(cfg.notices(), func(ctx context.Context) (net.Conn, error) {
 		if used.Swap(true) {
-			return endpoint.DialSSH(ctx, to.Addr)
+			return endpoint.DialSSHWithPassword(ctx, to.Addr, cfg.SudoPassword)
 		}
 		return first, nil
 	}, userAgent(cfg), reconnectWithin(backoff.DefaultConfig.MaxDelay)) // long backoff: each attempt is an ssh login

@@ -70,7 +70,7 @@ func (e *Env) CancelDialWith(ctx context.Context) {
 func (e *Env) ClientConfig() client.Config {
 	return client.Config{
 		Host: e.Host, Context: e.Context, Identity: e.Identity, Timeout: e.Patience, Version: e.Version,
-		Notices: e.Err, Dial: e.Dial, Getenv: e.Getenv, Now: e.Now,
+		Notices: e.Err, Dial: e.Dial, Getenv: e.Getenv, Now: e.Now, SudoPassword: e.sudoPassword,
 	}
 }
 

@@ -67,6 +67,8 @@ type Env struct {
 
 	// dialContext is set by CancelDialWith.
 	dialContext func() context.Context
+	// sudoPassword is nil unless the command runs in its own process.
+	sudoPassword func(ctx context.Context, account string) (string, error)
 }
 
 // Warn prints a warning about a nonfatal problem.
@@ -124,6 +126,7 @@ func NewEnv(in io.Reader, out, err *os.File, version string) (env *Env, closeCon
 			return columns, rows
 		}
 	}
+	env.sudoPassword = (&sudoPasswords{env: env, visible: term.IsTerminal(int(err.Fd()))}).get
 	lazy := &lazyConn{env: env}
 	env.Control = func() (grpc.ClientConnInterface, error) { return lazy.dial() }
 	env.Images = func() (controlpb.ImageServiceClient, error) {

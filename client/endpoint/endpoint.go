@@ -7,6 +7,8 @@ import (
 	"net"
 	"strconv"
 	"strings"
+
+	"github.com/muster/muster/internal/sshconn"
 )
 
 // The endpoint schemes. The first two are also network names in package net.
@@ -18,12 +20,12 @@ const (
 
 const (
 	// DefaultSocket is where a daemon listens for local clients.
-	DefaultSocket = "/run/muster/muster.sock"
+	DefaultSocket = sshconn.DefaultSocket
 	// controlPort is the default port of a tcp endpoint.
 	controlPort = "2377"
 )
 
-var errSyntax = errors.New("must be unix:///PATH, tcp://HOST[:PORT] or ssh://[USER@]HOST[:PORT][/PATH]")
+var errSyntax = errors.New("must be unix:///PATH, tcp://HOST[:PORT] or ssh://[USER@]HOST[:PORT][/PATH][?sudo]")
 
 // Endpoint is where a daemon listens. It is a [net.Addr].
 type Endpoint struct {
@@ -42,7 +44,7 @@ func Parse(s string) (Endpoint, error) {
 	case TCP:
 		addr, ok = withPort(addr)
 	case SSH:
-		_, ok = sshArgs(addr)
+		_, ok = sshconn.Parse(addr)
 	}
 	if !ok {
 		return Endpoint{}, errSyntax

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/muster/muster/internal/sshconn"
 )
 
 func TestParse(t *testing.T) {
@@ -38,10 +40,16 @@ var hostile = []string{
 	"host/a;id", "host/$(id)", "host/a b", "`id`", "a%h", "host\n", "host?a=b", "[-x]", "a'b@host",
 }
 
+func sshArgs(addr string) ([]string, bool) {
+	target, ok := sshconn.Parse(addr)
+	return target.Args(target.DaemonCommand()...), ok
+}
+
 func TestSSHArguments(t *testing.T) {
 	for addr, want := range map[string]string{
 		"m1":                     "=10 -- m1 muster --host unix:///run/muster/muster.sock system dial-stdio",
 		"m1/":                    "=10 -- m1 muster --host unix:///run/muster/muster.sock system dial-stdio",
+		"me@m1?sudo":             "-- m1 sudo -S -p muster-sudo-password: env PATH=/usr/local/bin:/usr/bin muster --host unix:///run/muster/muster.sock system dial-stdio",
 		"me@corp@[::1]:22/tmp/s": "=10 -l me@corp -p 22 -- ::1 muster --host unix:///tmp/s system dial-stdio",
 	} {
 		if args, ok := sshArgs(addr); !ok || !strings.HasSuffix(strings.Join(args, " "), want) {
@@ -111,9 +119,12 @@ func FuzzParse(f *testing.F) {
 		if again, err := Parse(e.String()); err != nil || again != e {
 			t.Errorf("%q reads back as %q, %v", e, again, err)
 		}
-		args, _ := sshArgs(e.Addr)
+		args, ok := sshArgs(e.Addr)
+		if !ok {
+			return
+		}
 		for _, arg := range args {
-			ours := slices.Contains([]string{"-T", "-a", "-x", "-o", "-l", "-p", "--", "--host"}, arg)
+			ours := slices.Contains([]string{"-T", "-a", "-x", "-o", "-l", "-p", "-S", "--", "--host"}, arg)
 			if !ours && arg[0] == '-' || strings.ContainsAny(arg, " \t\n;&|$`'\"\\<>()*?%!~") {
 				t.Errorf("%q gives ssh the argument %q", s, arg)
 			}

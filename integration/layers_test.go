@@ -16,8 +16,8 @@ import (
 //
 // Changing these rules is a design decision; docs/concepts/architecture.md explains them.
 var layers = map[string]string{
-	"cmd":        "cli daemon gateway/docker/rest", // muster-builder serves part of the Engine API
-	"cli":        "gateway client convert",
+	"cmd":        "cli daemon gateway/docker/rest",       // muster-builder serves part of the Engine API
+	"cli":        "gateway client convert tools/install", // the client installs muster on other hosts
 	"daemon":     "gateway client convert manager standalone worker ingress dispatcher raftstore",
 	"gateway":    "client convert dispatcher/mtls",
 	"client":     "convert dispatcher/mtls dispatcher/rpcerror",

@@ -11,6 +11,7 @@ import (
 // New returns the node command.
 func New(env *command.Env) *cobra.Command {
 	return command.Group("node", "Manage nodes",
+		newAddCommand(env),
 		newDemoteCommand(env),
 		newDoctorCommand(env),
 		newInspectCommand(env),

@@ -9,6 +9,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/cli/internal/addrflag"
+	"github.com/muster/muster/cli/internal/provision"
 	"github.com/muster/muster/convert/flags"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	nodepb "github.com/muster/muster/proto/node/v1"
@@ -19,22 +21,27 @@ import (
 type initOptions struct {
 	request  nodepb.InitClusterRequest
 	settings settings
+	remote   provision.Init
 }
 
 func newInitCommand(env *command.Env) *cobra.Command {
 	opts := new(initOptions)
 	cmd := &cobra.Command{
-		Use:   "init [OPTIONS]",
-		Short: "Create a cluster with this node as its first manager",
-		Args:  command.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
+		Use:   "init [OPTIONS] [USER@HOST[:PORT]]",
+		Short: "Create a cluster on this node, or on a host over SSH",
+		Long:  initHelp,
+		Args:  initArgs,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if err := opts.parseRemote(cmd, args); err != nil {
+				return err
+			}
 			return runInit(cmd.Context(), env, opts)
 		},
 	}
 	fs, r := cmd.Flags(), &opts.request
-	flags.Var(fs, "advertise-addr", "", "address advertised to other nodes (default this host's only address)", nodeAddr(), flags.Into(&r.AdvertiseAddr))
-	flags.Default(flags.Var(fs, "listen-addr", "", "address to listen on", nodeAddr(), flags.Into(&r.ListenAddr)), "0.0.0.0:2377")
-	flags.Var(fs, "data-path-addr", "", "address or interface for data path traffic (default the advertise address)", dataPathAddr(), flags.Into(&r.DataPathAddr))
+	flags.Var(fs, "advertise-addr", "", "address advertised to other nodes (default this host's only address)", addrflag.Node(), flags.Into(&r.AdvertiseAddr))
+	flags.Default(flags.Var(fs, "listen-addr", "", "address to listen on", addrflag.Node(), flags.Into(&r.ListenAddr)), "0.0.0.0:2377")
+	flags.Var(fs, "data-path-addr", "", "address or interface for data path traffic (default the advertise address)", addrflag.DataPath(), flags.Into(&r.DataPathAddr))
 	flags.Default(flags.Var(fs, "data-path-port", "", "UDP port for data path traffic, the same on all nodes", dataPathPort(), flags.Into(&r.DataPathPort)), "4789")
 	flags.On(fs, &r.EncryptDataPath, "encrypt-data-path", "", "encrypt traffic between nodes, for published ports and all networks")
 	pool := flags.Var(fs, "default-addr-pool", "", "address pool in CIDR format from which subnets are allocated", addrPools(), func(list []string) {
@@ -48,6 +55,9 @@ func newInitCommand(env *command.Env) *cobra.Command {
 	flags.Default(flags.Var(fs, "availability", "", "node availability: active, pause or drain", flags.Availability, flags.Into(&r.Availability)), "active")
 	command.CompleteFlag(cmd, "availability", flags.Availabilities()...)
 	flags.On(fs, &r.ForceNewCluster, "force-new-cluster", "", `force a new cluster from this manager's state; same as "muster swarm recover --force --yes"`)
+	opts.remote.AddFrom(fs, "release to install on HOST (default this host's installation, unless HOST has one)")
+	opts.remote.AddFirewall(fs)
+	flags.Var(fs, "context-name", "", "name of the context for the cluster on HOST (default HOST)", flags.Text, flags.Into(&opts.remote.Context))
 	opts.settings.addFlags(fs)
 	setHelpDefaults(fs)
 	return cmd
@@ -61,6 +71,9 @@ func runInit(ctx context.Context, env *command.Env, opts *initOptions) error {
 	}
 	if _, err := spec.NewAddrPools(opts.request.GetDefaultAddrPools(), opts.request.GetDefaultAddrPoolMaskLength()); err != nil {
 		return err
+	}
+	if opts.remote.Target.Host != "" {
+		return runRemoteInit(ctx, env, opts)
 	}
 	local, err := env.Local()
 	if err != nil {

@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/cli/internal/addrflag"
 	"github.com/muster/muster/convert/flags"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/jointoken"
@@ -26,12 +27,7 @@ func newJoinCommand(env *command.Env) *cobra.Command {
 	}
 	fs := cmd.Flags()
 	flags.Var(fs, "token", "", "join token from \"muster swarm join-token\"; determines the node's role", flags.Text, flags.Into(&r.Token))
-	flags.Var(fs, "advertise-addr", "", "address advertised to other nodes (default the local address that routes to HOST)", nodeAddr(), flags.Into(&r.AdvertiseAddr))
-	flags.Default(flags.Var(fs, "listen-addr", "", "address to listen on", nodeAddr(), flags.Into(&r.ListenAddr)), "0.0.0.0:2377")
-	flags.Var(fs, "data-path-addr", "", "address or interface for data path traffic (default the advertise address)", dataPathAddr(), flags.Into(&r.DataPathAddr))
-	flags.Default(flags.Var(fs, "availability", "", "node availability: active, pause or drain", flags.Availability, flags.Into(&r.Availability)), "active")
-	command.CompleteFlag(cmd, "availability", flags.Availabilities()...)
-	flags.On(fs, &r.SkipPathCheck, "skip-path-check", "", "join even if no traffic passes between this node and the managers")
+	addrflag.AddJoinFlags(cmd, r, "HOST")
 	return cmd
 }
 
@@ -42,7 +38,7 @@ func runJoin(ctx context.Context, env *command.Env, r *nodepb.JoinClusterRequest
 	if _, err := jointoken.Parse(r.GetToken()); err != nil {
 		return err // safe to print: the error does not contain the token's secret
 	}
-	if !isRemote(r.GetRemoteAddr()) {
+	if !addrflag.IsRemote(r.GetRemoteAddr()) {
 		return command.Misusef("%q: must be HOST[:PORT] of a manager, such as 192.0.2.1:2377", r.GetRemoteAddr())
 	}
 	local, err := env.Local()

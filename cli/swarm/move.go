@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/cli/internal/addrflag"
 	"github.com/muster/muster/convert/flags"
 	nodepb "github.com/muster/muster/proto/node/v1"
 )
@@ -25,15 +26,15 @@ Managers can move one at a time, as long as a majority is reachable at the addre
 		},
 	}
 	fs := cmd.Flags()
-	flags.Default(flags.Var(fs, "advertise-addr", "", "address advertised to other nodes", nodeAddr(), flags.Into(&r.AdvertiseAddr)), "this host's only address")
-	flags.Var(fs, "listen-addr", "", "address to listen on (default unchanged)", nodeAddr(), flags.Into(&r.ListenAddr))
-	flags.Var(fs, "data-path-addr", "", "address or interface for data path traffic (default the advertise address)", dataPathAddr(), flags.Into(&r.DataPathAddr))
+	flags.Default(flags.Var(fs, "advertise-addr", "", "address advertised to other nodes", addrflag.Node(), flags.Into(&r.AdvertiseAddr)), "this host's only address")
+	flags.Var(fs, "listen-addr", "", "address to listen on (default unchanged)", addrflag.Node(), flags.Into(&r.ListenAddr))
+	flags.Var(fs, "data-path-addr", "", "address or interface for data path traffic (default the advertise address)", addrflag.DataPath(), flags.Into(&r.DataPathAddr))
 	flags.Var(fs, "remote-addr", "", "HOST[:PORT] of a manager, if none of the manager addresses stored on this node is current", flags.Text, flags.Into(&r.RemoteAddr))
 	return cmd
 }
 
 func runMove(ctx context.Context, env *command.Env, r *nodepb.MoveNodeRequest) error {
-	if remote := r.GetRemoteAddr(); remote != "" && !isRemote(remote) {
+	if remote := r.GetRemoteAddr(); remote != "" && !addrflag.IsRemote(remote) {
 		return command.Misusef("--remote-addr %q: must be HOST[:PORT] of a manager, such as 192.0.2.1:2377", remote)
 	}
 	local, err := env.Local()

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/cli/internal/addrflag"
 	"github.com/muster/muster/convert/flags"
 	recoverypb "github.com/muster/muster/proto/recovery/v1"
 )
@@ -23,9 +24,9 @@ type recoveryOptions struct {
 // addFlags defines the flags. The string arguments are inserted into help text: "advertise" and "listen" describe the
 // default addresses, and "forced" describes when --force is needed.
 func (o *recoveryOptions) addFlags(fs *pflag.FlagSet, advertise, listen, forced string) {
-	flags.Var(fs, "advertise-addr", "", "address advertised to other nodes (default "+advertise+")", nodeAddr(), flags.Into(&o.advertise))
-	flags.Var(fs, "listen-addr", "", "address to listen on (default "+listen+")", nodeAddr(), flags.Into(&o.listen))
-	flags.Var(fs, "data-path-addr", "", "address or interface for data path traffic (default the advertise address)", dataPathAddr(), flags.Into(&o.dataPath))
+	flags.Var(fs, "advertise-addr", "", "address advertised to other nodes (default "+advertise+")", addrflag.Node(), flags.Into(&o.advertise))
+	flags.Var(fs, "listen-addr", "", "address to listen on (default "+listen+")", addrflag.Node(), flags.Into(&o.listen))
+	flags.Var(fs, "data-path-addr", "", "address or interface for data path traffic (default the advertise address)", addrflag.DataPath(), flags.Into(&o.dataPath))
 	flags.On(fs, &o.dryRun, "dry-run", "", "show what would be kept and lost, without changing anything")
 	flags.On(fs, &o.force, "force", "f", "continue even if "+forced)
 	flags.On(fs, &o.yes, "yes", "y", "do not prompt for confirmation")

@@ -7,10 +7,13 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/cli/internal/provision"
 	"github.com/muster/muster/convert/flags"
 )
 
 const help = `Upgrade all nodes, or the specified nodes, to the muster version installed on this manager. First install that version on each node, with a package or the install script.
+
+With --from, the command first installs that release on the nodes over SSH, and upgrades to it. It logs in to the account in a node's label muster.ssh, which "swarm init USER@HOST" and "node add" set, or else to the node's advertised address.
 
 Workers are upgraded first and the leader last. Each node is drained, restarted, monitored and made available again. A node with a task that cannot move is restarted without a drain, and its tasks keep running. The upgrade stops at the first node that does not become healthy; run the command again to continue.
 
@@ -26,6 +29,7 @@ Exit status:
 type options struct {
 	dryRun, noDrain, finalize bool
 	monitor, timeout          time.Duration
+	install                   provision.Options
 }
 
 // New returns the upgrade command.
@@ -38,8 +42,11 @@ func New(env *command.Env) *cobra.Command {
 		Args:              cobra.ArbitraryArgs,
 		ValidArgsFunction: command.Complete(env, 0, command.NodeNamesAndSelf),
 		RunE: func(cmd *cobra.Command, names []string) error {
-			if set := cmd.Flags().Changed; opts.finalize && (len(names) > 0 || opts.noDrain || set("monitor") || set("timeout")) {
+			if set := cmd.Flags().Changed; opts.finalize && (len(names) > 0 || opts.noDrain || set("monitor") || set("timeout") || set("from")) {
 				return command.Misusef("--finalize does not restart nodes: use it alone or with --dry-run")
+			}
+			if cmd.Flags().Changed("ssh-user") && opts.install.From == "" {
+				return command.Misusef("--ssh-user requires --from")
 			}
 			if opts.monitor >= opts.timeout {
 				return command.Misusef("--monitor %s: must be less than --timeout, which is %s", opts.monitor, opts.timeout)
@@ -55,6 +62,8 @@ func New(env *command.Env) *cobra.Command {
 		},
 	}
 	fs := cmd.Flags()
+	opts.install.AddFrom(fs, "release to install on the nodes over SSH first")
+	opts.install.AddUser(fs)
 	flags.On(fs, &opts.dryRun, "dry-run", "", "run the checks and show the plan, without changing anything")
 	flags.On(fs, &opts.noDrain, "no-drain", "", "do not drain nodes; their tasks keep running")
 	flags.On(fs, &opts.finalize, "finalize", "", "migrate the upgraded cluster to the new state format (irreversible)")

@@ -28,16 +28,20 @@ type upgrader struct {
 }
 
 func (u *upgrader) run(ctx context.Context, names []string) error {
-	newFormat, err := u.checkCluster(ctx)
-	if err != nil {
-		return err
-	}
 	for _, name := range names {
 		id, err := command.NodeID(ctx, u.env, name)
 		if err != nil {
 			return err
 		}
 		u.named = append(u.named, id)
+	}
+	prepare := u.checkCluster
+	if u.install.From != "" {
+		prepare = u.installRelease
+	}
+	newFormat, err := prepare(ctx)
+	if err != nil {
+		return err
 	}
 	views, err := u.selected(ctx)
 	if err != nil {
@@ -63,7 +67,11 @@ func (u *upgrader) checkCluster(ctx context.Context) (newFormat bool, err error)
 	if err != nil {
 		return false, err
 	}
-	p, err := u.programs.GetProgram(ctx, &upgradepb.GetProgramRequest{})
+	reference := ctx
+	if u.install.From != "" && len(u.named) > 0 { // this manager may not have the release
+		reference = call.To(ctx, u.named[0])
+	}
+	p, err := u.programs.GetProgram(reference, &upgradepb.GetProgramRequest{})
 	switch {
 	case call.IsUnknownMethod(err):
 		return false, errors.New(`this manager's daemon is too old for the command: check with "muster node ls" that all managers are reachable, ` +

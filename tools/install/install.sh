@@ -88,6 +88,7 @@ main() {
 
   mkdir -p "$to/bin" "$to/lib/muster" "$to/share" "$units"
   for part in "$work/$name"/share/*; do
+    [ -d "$part" ] || continue
     mkdir -p "$to/share/${part##*/}" # it may be a symbolic link, as man is on some systems
     cp -R "$part"/* "$to/share/${part##*/}/"
   done

@@ -1,0 +1,171 @@
+package provision
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"os"
+	"path"
+	"time"
+
+	"github.com/muster/muster/cli/internal/provision/release"
+	"github.com/muster/muster/convert/human"
+)
+
+const (
+	// stagingDir holds uploads until they are installed. Unlike /tmp, it is on disk, and only root can write there.
+	stagingDir = "/var/cache/muster-install"
+	// progressPeriod is the time between the progress lines of an upload.
+	progressPeriod = 5 * time.Second
+)
+
+// resumeScript prints the size and checksum of the part of the file $1 that was uploaded before. It replaces the file
+// with a copy, because the receiver of a lost connection may still append to the original.
+const resumeScript = `mkdir -p "${1%/*}"; chmod 700 "${1%/*}"; touch "$1"
+cp "$1" "$1.copy"; mv "$1.copy" "$1"
+echo $(wc -c <"$1") $(sha256sum <"$1")`
+
+// installScript runs its arguments in the directory $1. The lock waits for an installation that a lost connection
+// left running, and that installation must not die of a closed output.
+const installScript = `dir=$1; shift; cd "$dir"
+TMPDIR=$dir flock . "$@" >>log 2>&1 || { status=$?; tail -n 5 log; rm log; exit $status; }
+cd /; rm -rf "$dir"`
+
+// startScript enables the unit and runs the systemctl command $1.
+const startScript = `systemctl --quiet enable muster
+systemctl "$1" muster || { journalctl --quiet --no-pager --output cat --lines 20 --identifier muster | tail -n 3; exit 1; }`
+
+// planInstall decides how the host gets the given version.
+func (p *provisioner) planInstall(h *host, version string) (err error) {
+	switch {
+	case h.facts.version == version:
+		return nil
+	case p.release == nil:
+		return fmt.Errorf("muster must be installed, but %w: specify a release with --from", p.noRelease)
+	case p.release.Version != version:
+		return fmt.Errorf("the cluster runs version %s, but %s has %s: specify the cluster's release with --from", version, p.release.Source, p.release.Version)
+	}
+	h.format, err = h.facts.chooseFormat(func(f release.Format) bool { return p.release.Has(p.release.Name(h.facts.arch(), f)) })
+	return err
+}
+
+// upload copies the files to install into the staging directory.
+func (p *provisioner) upload(ctx context.Context, h *host) error {
+	if h.format == "" {
+		return nil
+	}
+	names := []string{p.release.Name(h.facts.arch(), h.format)}
+	if h.format == release.Tarball {
+		names = append(names, release.Script)
+	}
+	p.printf(h, "uploading muster %s for %s from %s", p.release.Version, h.facts.arch(), p.release.Source)
+	for _, name := range names {
+		f, err := p.release.Get(ctx, name)
+		if err != nil {
+			return err
+		}
+		if err := p.uploadFile(ctx, h, f); err != nil {
+			return fmt.Errorf("upload %s: %w", name, err)
+		}
+	}
+	return nil
+}
+
+func (p *provisioner) uploadFile(ctx context.Context, h *host, f release.File) error {
+	to := path.Join(stagingDir, f.Name)
+	offset, err := resumeOffset(ctx, h.shell, f, to)
+	if err != nil || offset == f.Size {
+		return err
+	}
+	if offset > 0 {
+		p.printf(h, "resuming the upload at %s", human.Size(offset))
+	}
+	content, err := os.Open(f.Path)
+	if err != nil {
+		return err
+	}
+	defer content.Close()
+	meter := &meter{now: p.env.Now, last: p.env.Now(), report: func(sent int64) {
+		p.printf(h, "uploaded %s of %s", human.Size(offset+sent), human.Size(f.Size))
+	}}
+	return h.shell.appendFile(ctx, to, io.TeeReader(io.NewSectionReader(content, offset, f.Size), meter), f.Size-offset)
+}
+
+// resumeOffset returns the size of the remote file if that file is a prefix of f. Otherwise it empties the file.
+func resumeOffset(ctx context.Context, s *shell, f release.File, remote string) (size int64, _ error) {
+	output, err := s.run(ctx, resumeScript, remote)
+	if err != nil {
+		return 0, err
+	}
+	var theirs string
+	if _, err := fmt.Sscan(output, &size, &theirs); err != nil {
+		return 0, fmt.Errorf("unexpected output %.100q: %w", output, err)
+	}
+	ours, err := f.Sum(size)
+	if err != nil || ours == theirs {
+		return size, err
+	}
+	_, err = s.run(ctx, `: >"$1"`, remote)
+	return 0, err
+}
+
+// meter counts the bytes that are written to it, and reports the total periodically.
+type meter struct {
+	now    func() time.Time
+	report func(total int64)
+	last   time.Time
+	total  int64
+}
+
+func (m *meter) Write(p []byte) (int, error) {
+	m.total += int64(len(p))
+	if now := m.now(); now.Sub(m.last) >= progressPeriod {
+		m.last = now
+		m.report(m.total)
+	}
+	return len(p), nil
+}
+
+// install installs the uploaded files. It does not restart the daemon.
+func (p *provisioner) install(ctx context.Context, h *host) error {
+	if h.format == "" {
+		return nil
+	}
+	name, prefix := p.release.Name(h.facts.arch(), h.format), "/usr"
+	var installer []string
+	switch h.format {
+	case release.Tarball:
+		prefix, _ = h.facts.prefix() // chooseFormat has checked it
+		installer = []string{"sh", release.Script, "--from", ".", "--prefix", prefix}
+	case release.Deb:
+		installer = []string{"dpkg", "--force-confold", "--install", name}
+	case release.RPM:
+		installer = []string{"rpm", "--upgrade", "--oldpackage", "--replacepkgs", name}
+	}
+	if h.facts.version == "" {
+		p.printf(h, "installing")
+	} else {
+		p.printf(h, "installing, in place of version %s", h.facts.version)
+	}
+	if _, err := h.shell.run(ctx, installScript, append([]string{stagingDir}, installer...)...); err != nil {
+		return fmt.Errorf("install %s: %w", name, err)
+	}
+	h.facts.program, h.facts.version = prefix+programSuffix, p.release.Version
+	return nil
+}
+
+// start makes the installed version run, unless the host is a cluster member, and then connects to the daemon.
+func (p *provisioner) start(ctx context.Context, h *host) (err error) {
+	if f := h.facts; f.systemd && f.nodeID == "" {
+		action := "start"
+		if f.running != "" && f.running != f.version {
+			action = "restart"
+		}
+		p.printf(h, "starting the daemon")
+		if _, err := h.shell.run(ctx, startScript, action); err != nil {
+			return fmt.Errorf("start the daemon: %w", err)
+		}
+	}
+	h.daemon, err = h.shell.dialDaemon(ctx, h.facts.program, h.target)
+	return err
+}

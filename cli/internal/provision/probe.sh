@@ -1,0 +1,42 @@
+# Prints NAME=VALUE lines that describe the host, and changes nothing. $1 is the daemon's socket.
+set +e
+exec 2>/dev/null
+echo "system=$(uname -s)"
+echo "machine=$(uname -m)"
+echo "kernel=$(uname -r)"
+echo "time=$(date +%s)"
+echo "sudo=${SUDO_UID:+yes}"
+echo "free=$(df -Pk /var/cache /var | awk 'NR == 2 { print $4 }')"
+[ -d /run/systemd/system ] && echo systemd=yes
+echo "missing=$(for tool in flock gzip sha256sum tar; do command -v $tool >/dev/null || printf '%s ' $tool; done)"
+
+if ufw status | grep -q '^Status: active'; then
+  echo firewall=ufw
+elif firewall-cmd --quiet --state; then
+  echo firewall=firewalld
+fi
+
+program=$(systemctl show --value -p ExecStart muster | sed -n 's/^{ path=\([^ ]*\) .*/\1/p')
+# Without the unit, a binary counts as installed only if a daemon is running.
+[ -z "$program" ] && [ -S "$1" ] && program=$(command -v muster)
+version=$("$program" --version | cut -d' ' -f3)
+if dpkg-query --search "$program" | grep -q '^muster:'; then
+  echo package=deb
+  [ "$(dpkg-query -W -f '${db:Status-Status}' muster)" = installed ] || version=
+elif [ "$(rpm --query --file --queryformat '%{NAME}' "$program")" = muster ]; then
+  echo package=rpm
+fi
+echo "program=$program"
+echo "version=$version"
+if [ -e /var/lib/dpkg/status ]; then
+  echo native=deb
+elif command -v rpm >/dev/null; then
+  echo native=rpm
+fi
+
+"$program" --host "unix://$1" info --format 'running={{.Version}}
+state={{.State}}
+node={{.NodeID}}
+cluster={{.ClusterID}}
+role={{.Role}}' || { [ -e /var/lib/muster/identity/node.pem ] && echo state=stopped; }
+exit 0

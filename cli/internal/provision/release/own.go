@@ -1,0 +1,170 @@
+package release
+
+import (
+	"archive/tar"
+	"bytes"
+	"compress/gzip"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/muster/muster/tools/install"
+)
+
+// The contents of a tarball, apart from muster itself and the embedded files. Keep them equal to tools/release/pack.
+const (
+	libPrograms = "containerd containerd-shim-runc-v2 runc restic muster-init muster-builder muster-compose muster-container muster-kube"
+	sharedFiles = "share/doc/muster/* share/man/man1/muster*.1.gz share/bash-completion/completions/muster " +
+		"share/fish/vendor_completions.d/muster.fish share/zsh/site-functions/_muster"
+)
+
+// Installation is a muster binary for Linux, with its other programs in ../lib/muster or in the same directory.
+type Installation struct{ Program, Version, Arch string }
+
+// Pack returns the installation as a release with a tarball and an install script, which are created on first use. The
+// caller must close the release.
+func (in Installation) Pack() (*Release, error) {
+	lib, err := in.libDir()
+	if err != nil {
+		return nil, err
+	}
+	r := &Release{Version: in.Version, Source: "this host's installation"}
+	name := r.Name(in.Arch, Tarball)
+	if !programFile.MatchString(name) {
+		return nil, fmt.Errorf("this client's version, %q, is not a version number", in.Version)
+	}
+	if r.temp, err = os.MkdirTemp("", "muster-release-"); err != nil {
+		return nil, err
+	}
+	r.files = map[string]func(context.Context) (File, error){
+		name:   once(func(ctx context.Context) (File, error) { return in.writeTarball(ctx, filepath.Join(r.temp, name), lib) }),
+		Script: once(func(ctx context.Context) (File, error) { return r.writeScript(ctx, name) }),
+	}
+	return r, nil
+}
+
+// libDir returns the directory that has all the other programs. A directory with only some, such as /usr/bin, may have
+// Docker's containerd and runc.
+func (in Installation) libDir() (string, error) {
+	dirs := []string{filepath.Join(in.prefix(), "lib", "muster"), filepath.Dir(in.Program)}
+	for _, dir := range dirs {
+		if !slices.ContainsFunc(strings.Fields(libPrograms), func(name string) bool {
+			_, err := os.Stat(filepath.Join(dir, name))
+			return err != nil
+		}) {
+			return dir, nil
+		}
+	}
+	return "", fmt.Errorf("neither %s nor %s has all programs of a node", dirs[0], dirs[1])
+}
+
+func (in Installation) prefix() string { return filepath.Dir(filepath.Dir(in.Program)) }
+
+// writeTarball writes the same bytes for the same installation, so that a later command can resume an upload.
+func (in Installation) writeTarball(ctx context.Context, to, lib string) (File, error) {
+	f, err := os.Create(to)
+	if err != nil {
+		return File{}, err
+	}
+	compressor, _ := gzip.NewWriterLevel(f, gzip.BestSpeed) // the level is valid
+	w := tarball{tar.NewWriter(compressor), strings.TrimSuffix(filepath.Base(to), "."+string(Tarball))}
+	err = in.addFiles(ctx, w, lib)
+	if err := errors.Join(err, w.Close(), compressor.Close(), f.Close()); err != nil {
+		return File{}, fmt.Errorf("pack this host's installation: %w", err)
+	}
+	return stat(to)
+}
+
+func (in Installation) addFiles(ctx context.Context, w tarball, lib string) error {
+	errs := []error{w.addEmbedded(), w.addFile(ctx, "bin/muster", 0o755, in.Program)}
+	for name := range strings.FieldsSeq(libPrograms) {
+		errs = append(errs, w.addFile(ctx, "lib/muster/"+name, 0o755, filepath.Join(lib, name)))
+	}
+	for pattern := range strings.FieldsSeq(sharedFiles) {
+		names, _ := fs.Glob(os.DirFS(in.prefix()), pattern) // the patterns are valid
+		for _, name := range names {
+			errs = append(errs, w.addFile(ctx, name, 0o644, filepath.Join(in.prefix(), name)))
+		}
+	}
+	if ctx.Err() != nil {
+		return ctx.Err()
+	}
+	return errors.Join(errs...)
+}
+
+func (r *Release) writeScript(ctx context.Context, tarballName string) (File, error) {
+	packed, err := r.Get(ctx, tarballName)
+	if err != nil {
+		return File{}, err
+	}
+	sum, err := packed.Sum(packed.Size)
+	if err != nil {
+		return File{}, err
+	}
+	template, err := install.Files.ReadFile(Script)
+	if err != nil {
+		return File{}, err
+	}
+	script := strings.NewReplacer("@VERSION@", r.Version, "@URL@", "", "@CHECKSUMS@", sum+"  "+tarballName).Replace(string(template))
+	to := filepath.Join(r.temp, Script)
+	if err := os.WriteFile(to, []byte(script), 0o644); err != nil {
+		return File{}, err
+	}
+	return stat(to)
+}
+
+// tarball writes files below the directory root.
+type tarball struct {
+	*tar.Writer
+	root string
+}
+
+func (w tarball) add(name string, mode, size int64, content io.Reader) error {
+	// GNU tar warns about a modification time of 0.
+	if err := w.WriteHeader(&tar.Header{Name: path.Join(w.root, name), Mode: mode, Size: size, ModTime: time.Unix(1, 0)}); err != nil {
+		return err
+	}
+	_, err := io.Copy(w, content)
+	return err
+}
+
+func (w tarball) addFile(ctx context.Context, name string, mode int64, from string) error {
+	if ctx.Err() != nil {
+		return ctx.Err()
+	}
+	f, err := os.Open(from)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	info, err := f.Stat()
+	if err != nil || info.IsDir() {
+		return err
+	}
+	return w.add(name, mode, info.Size(), f)
+}
+
+// addEmbedded adds the systemd unit and the host configuration.
+func (w tarball) addEmbedded() error {
+	return fs.WalkDir(install.Files, ".", func(name string, entry fs.DirEntry, err error) error {
+		if err != nil || entry.IsDir() || name == Script {
+			return err
+		}
+		data, err := install.Files.ReadFile(name)
+		if err != nil {
+			return err
+		}
+		if name == "muster.service" {
+			name, data = "lib/systemd/system/"+name, bytes.ReplaceAll(data, []byte("@PREFIX@"), []byte("/usr/local"))
+		}
+		return w.add(name, 0o644, int64(len(data)), bytes.NewReader(data))
+	})
+}

@@ -1,0 +1,196 @@
+// Package release provides the verified files of one release, from a directory, a web server or this host's own
+// installation.
+package release
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+
+	"github.com/muster/muster/internal/lazyregexp"
+	"github.com/muster/muster/internal/textfile"
+)
+
+// Script is the name of the install script.
+const Script = "install.sh"
+
+const (
+	sumsFile    = "SHA256SUMS"
+	maxSumsSize = 1 << 20
+)
+
+// Format is a file format for a node's programs. The value is the file name's extension.
+type Format string
+
+// The formats.
+const (
+	Tarball Format = "tar.gz"
+	Deb     Format = "deb"
+	RPM     Format = "rpm"
+)
+
+// The patterns admit no shell syntax, because names and versions become part of remote commands.
+var (
+	sumsLine    = lazyregexp.New(`^([0-9a-f]{64}) [ *](\S+)$`)
+	programFile = lazyregexp.New(`^muster-(\d[0-9A-Za-z.+-]*)-linux-\w+\.(?:tar\.gz|deb|rpm)$`)
+)
+
+// File is a local file of a release, which matches its checksum.
+type File struct {
+	Name, Path string
+	Size       int64
+}
+
+// Release is one version of muster. It is safe for concurrent use.
+type Release struct {
+	Version string
+	// Source describes the release's location, for messages.
+	Source string
+
+	files map[string]func(context.Context) (File, error)
+	// temp is the directory of downloaded or generated files, if any.
+	temp string
+}
+
+// Open reads the list of files in a directory or below an HTTP or HTTPS URL. The caller must close the release.
+func Open(ctx context.Context, from string) (*Release, error) {
+	r := &Release{Source: from, files: make(map[string]func(context.Context) (File, error))}
+	locate := func(_ context.Context, name string) (string, error) { return filepath.Join(from, name), nil }
+	if strings.Contains(from, "://") {
+		server, err := newServer(from)
+		if err != nil {
+			return nil, err
+		}
+		r.Source, r.temp, locate = server.base.Redacted(), server.dir, server.download
+	}
+	if err := r.index(ctx, locate); err != nil {
+		r.Close()
+		return nil, fmt.Errorf("%s is not a release: %w", r.Source, err)
+	}
+	return r, nil
+}
+
+// index reads the checksums. locate returns the local path of a release's file.
+func (r *Release) index(ctx context.Context, locate func(ctx context.Context, name string) (string, error)) error {
+	path, err := locate(ctx, sumsFile)
+	if err != nil {
+		return err
+	}
+	sums, err := readSums(path)
+	if err != nil {
+		return err
+	}
+	for name, sum := range sums {
+		switch m := programFile().FindStringSubmatch(name); {
+		case m == nil && name != Script:
+			continue
+		case m == nil:
+		case r.Version != "" && r.Version != m[1]:
+			return fmt.Errorf("%s lists both version %s and version %s", sumsFile, min(r.Version, m[1]), max(r.Version, m[1]))
+		default:
+			r.Version = m[1]
+		}
+		r.files[name] = once(func(ctx context.Context) (File, error) {
+			path, err := locate(ctx, name)
+			if err != nil {
+				return File{}, err
+			}
+			return verify(path, sum)
+		})
+	}
+	if r.Version == "" {
+		return fmt.Errorf("%s lists no package for Linux", sumsFile)
+	}
+	return nil
+}
+
+// readSums returns the checksum for each file name.
+func readSums(path string) (map[string]string, error) {
+	f, err := os.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	data, err := io.ReadAll(io.LimitReader(f, maxSumsSize))
+	sums := make(map[string]string)
+	for line := range strings.Lines(string(textfile.Decode(data))) {
+		if m := sumsLine().FindStringSubmatch(strings.TrimSpace(line)); m != nil {
+			sums[m[2]] = m[1]
+		}
+	}
+	return sums, err
+}
+
+// Name returns the file name of the programs for an architecture, such as "arm64".
+func (r *Release) Name(arch string, format Format) string {
+	return fmt.Sprintf("muster-%s-linux-%s.%s", r.Version, arch, format)
+}
+
+// Has reports whether the release lists a file.
+func (r *Release) Has(name string) bool { return r.files[name] != nil }
+
+// Get returns a file. The first call for a file downloads and verifies it.
+func (r *Release) Get(ctx context.Context, name string) (File, error) {
+	if !r.Has(name) {
+		return File{}, fmt.Errorf("%s has no %s", r.Source, name)
+	}
+	return r.files[name](ctx)
+}
+
+// Close removes the temporary files.
+func (r *Release) Close() {
+	if r.temp != "" {
+		os.RemoveAll(r.temp)
+	}
+}
+
+// Sum returns the SHA-256, in hex, of the first n bytes of the file.
+func (f File) Sum(n int64) (string, error) {
+	content, err := os.Open(f.Path)
+	if err != nil {
+		return "", err
+	}
+	defer content.Close()
+	hash := sha256.New()
+	_, err = io.Copy(hash, io.LimitReader(content, n))
+	return hex.EncodeToString(hash.Sum(nil)), err
+}
+
+func stat(path string) (File, error) {
+	info, err := os.Stat(path)
+	if err != nil {
+		return File{}, err
+	}
+	return File{Name: info.Name(), Path: path, Size: info.Size()}, nil
+}
+
+func verify(path, want string) (File, error) {
+	f, err := stat(path)
+	if err != nil {
+		return f, err
+	}
+	sum, err := f.Sum(f.Size)
+	if err == nil && sum != want {
+		err = fmt.Errorf("%s does not match its checksum in %s", f.Name, sumsFile)
+	}
+	return f, err
+}
+
+// once returns a function that calls get with its first caller's context, and then repeats the result.
+func once(get func(context.Context) (File, error)) func(context.Context) (File, error) {
+	var (
+		first sync.Once
+		f     File
+		err   error
+	)
+	return func(ctx context.Context) (File, error) {
+		first.Do(func() { f, err = get(ctx) })
+		return f, err
+	}
+}

@@ -1,0 +1,97 @@
+package release
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"runtime"
+	"strings"
+	"testing"
+)
+
+func write(t *testing.T, path, content string) {
+	t.Helper()
+	if os.MkdirAll(filepath.Dir(path), 0o755) != nil || os.WriteFile(path, []byte(content), 0o755) != nil {
+		t.Fatal("cannot write", path)
+	}
+}
+
+func TestOpen(t *testing.T) {
+	const name = "muster-1.2.0-rc.1-linux-arm64.deb"
+	sum := fmt.Sprintf("%x  ", sha256.Sum256([]byte("content")))
+	for desc, tt := range map[string]struct{ sums, content, want string }{
+		"valid":        {sum + "muster-1.2.0-rc.1-darwin-arm64.tar.gz\n" + sum + name, "content", "<nil>"},
+		"from Windows": {"\ufeff" + sum + name + "\r\n", "content", "<nil>"},
+		"damaged":      {sum + name, "other", "does not match its checksum"},
+		"two versions": {sum + name + "\n" + sum + "muster-1.3.0-linux-arm64.deb", "content", "both version 1.2.0-rc.1 and version 1.3.0"},
+		"other arch":   {sum + "muster-1.2.0-rc.1-linux-amd64.deb", "content", "has no " + name},
+		"shell syntax": {sum + "muster-1$(id)-linux-arm64.deb\n" + sum + "../" + name, "content", "lists no package"},
+		"no checksums": {"", "content", "is not a release"},
+	} {
+		dir := t.TempDir()
+		if write(t, filepath.Join(dir, name), tt.content); tt.sums != "" {
+			write(t, filepath.Join(dir, sumsFile), tt.sums)
+		}
+		server := httptest.NewServer(http.FileServer(http.Dir(dir)))
+		for _, from := range []string{dir, strings.Replace(server.URL, "//", "//me:secret@", 1)} {
+			r, err := Open(t.Context(), from)
+			if err == nil {
+				_, err = r.Get(t.Context(), r.Name("arm64", Deb))
+				r.Close()
+			}
+			if got := fmt.Sprint(err); !strings.Contains(got, tt.want) || strings.Contains(got, "secret") {
+				t.Errorf("%s, from %s: %s, want %q", desc, from, got, tt.want)
+			}
+		}
+		server.Close()
+	}
+}
+
+// TestPackedInstallationInstalls also checks that packing is repeatable, which a resumed upload needs.
+func TestPackedInstallationInstalls(t *testing.T) {
+	prefix, root := t.TempDir(), t.TempDir()
+	in := Installation{Program: prefix + "/bin/muster", Version: "1.2.0", Arch: runtime.GOARCH}
+	write(t, in.Program, "client")
+	write(t, prefix+"/bin/containerd", "Docker's")
+	if _, err := in.Pack(); err == nil {
+		t.Error("an installation without a node's programs was packed")
+	}
+	for name := range strings.FieldsSeq(libPrograms) {
+		write(t, prefix+"/lib/muster/"+name, name)
+	}
+	var scripts []string
+	for range 2 {
+		r, err := in.Pack()
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer r.Close()
+		script, err := r.Get(t.Context(), Script)
+		if err != nil {
+			t.Fatal(err)
+		}
+		content, _ := os.ReadFile(script.Path)
+		scripts = append(scripts, string(content))
+		install := exec.Command("sh", "-ec", `sh "$0" --prefix /opt/m; cd "$DESTDIR"
+			diff -r "$1/lib" opt/m/lib; cmp "$1/bin/muster" opt/m/bin/muster; test -x opt/m/bin/muster -a -f etc/sysctl.d/60-muster.conf
+			grep -x 'ExecStart=/opt/m/bin/muster daemon' etc/systemd/system/muster.service`, script.Path, prefix)
+		install.Env = append(os.Environ(), "DESTDIR="+root)
+		if out, err := install.CombinedOutput(); err != nil {
+			t.Fatalf("%v\n%s", err, out)
+		}
+	}
+	if scripts[0] != scripts[1] {
+		t.Error("the tarball's checksum differs between runs")
+	}
+}
+
+func TestProgramsAreThoseOfARelease(t *testing.T) {
+	pack, err := os.ReadFile("../../../../tools/release/pack")
+	if list := "{" + strings.ReplaceAll(libPrograms, " ", ",") + "}"; !strings.Contains(string(pack), list) {
+		t.Errorf("tools/release/pack does not pack %s: %v", list, err)
+	}
+}

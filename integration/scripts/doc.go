@@ -43,8 +43,7 @@
 //
 // The first block of each guide must be one that a test runs.
 //
-// The tutorial is also run by TestTutorial in integration/nodes/stories. That test runs every block, and runs the
-// blocks marked "real" on i1.
+// TestTutorial in integration/nodes/stories runs every block of the tutorial, on a client with three empty servers.
 //
 // The line "<!-- new cluster -->" starts another scenario on the same page.
 //

@@ -16,6 +16,7 @@ import (
 	"github.com/muster/muster/integration/nodes"
 	"github.com/muster/muster/integration/nodes/fleet"
 	"github.com/muster/muster/integration/nodes/internal/manual"
+	"github.com/muster/muster/integration/nodes/servers"
 	"github.com/muster/muster/integration/pack"
 )
 
@@ -171,7 +172,7 @@ func bootSystemd(t *testing.T, dist string) *bootedMachine {
 	m := &bootedMachine{t: t}
 	m.rack = nodes.Build(t, nodes.Config{
 		Nodes:   1,
-		Command: func(n *nodes.Node) []string { return []string{"testdata/boot-systemd", n.Dir, n.Cgroup()} },
+		Command: servers.BootCommand,
 		Ready: func(*nodes.Node) error {
 			_, err := m.run("systemctl is-active multi-user.target")
 			return err

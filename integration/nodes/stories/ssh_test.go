@@ -1,0 +1,270 @@
+package stories
+
+import (
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/muster/muster/integration/internal/manual"
+	"github.com/muster/muster/integration/load"
+	"github.com/muster/muster/integration/needs"
+	"github.com/muster/muster/integration/nodes"
+	"github.com/muster/muster/integration/nodes/fleet"
+	"github.com/muster/muster/integration/nodes/servers"
+	"github.com/muster/muster/integration/pack"
+	"github.com/muster/muster/integration/releases"
+)
+
+const sudoPassword = "MUSTER_SUDO_PASSWORD=" + servers.Password
+
+// withAddresses replaces the manual's addresses with those of the servers.
+func withAddresses(s *servers.Servers, page string) string {
+	for i, n := range s.Nodes {
+		page = strings.ReplaceAll(page, fmt.Sprint("192.0.2.", 10+i), n.Addr.String())
+	}
+	return page
+}
+
+func loadNginx(t *testing.T, s *servers.Servers, name string) {
+	t.Helper()
+	image, err := pack.Debian(t.Context(), pack.DefaultCache(), pack.Nginx(name))
+	if err != nil {
+		t.Fatal(err)
+	}
+	s.Must("muster image load -i "+image, sudoPassword)
+}
+
+func wantOutput(t *testing.T, output string, texts ...string) {
+	t.Helper()
+	for _, text := range texts {
+		if !strings.Contains(output, text) {
+			t.Fatalf("want %q in:\n%s", text, output)
+		}
+	}
+}
+
+// relaySSH forwards the laptop's port 2222 to a server's sshd. It drops the first connection after limit bytes.
+func relaySSH(t *testing.T, s *servers.Servers, to *nodes.Node, limit int64) {
+	t.Helper()
+	listener, err := s.Clients[0].Listen(t.Context(), "127.0.0.1:2222")
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { listener.Close() })
+	relay := func(laptop net.Conn, limit int64) {
+		defer laptop.Close()
+		server, err := s.Clients[0].Dial(t.Context(), "tcp", to.Addr.String()+":22")
+		if err != nil {
+			return // the command reports the closed connection
+		}
+		defer server.Close()
+		go func() { _, _ = io.Copy(laptop, server) }()
+		_, _ = io.CopyN(server, laptop, limit)
+	}
+	go func() {
+		for ; ; limit = 1 << 40 {
+			conn, err := listener.Accept()
+			if err != nil {
+				return
+			}
+			go relay(conn, limit)
+		}
+	}()
+}
+
+// traceCommands makes a server's sshd record the command line of each process that it starts, in /var/log/commands.
+func traceCommands(s *servers.Servers, n *nodes.Node) {
+	s.On(n, `sed -i 's|^ExecStart=.*|ExecStart=/usr/bin/strace -fqq -e trace=execve -s 65536 -o /var/log/commands /usr/sbin/sshd -D -f /etc/sshd_config|' \
+			/etc/systemd/system/sshd.service
+		systemctl daemon-reload; systemctl restart sshd
+		until ss -Hltn 'sport = 22' | grep -q .; do sleep 0.05; done`)
+}
+
+// TestSSH creates a cluster from a laptop, and meets each kind of obstacle on the way.
+func TestSSH(t *testing.T) {
+	needs.Long(t)
+	t.Parallel()
+	needs.Programs(t, "strace", "setarch")
+	s := servers.Boot(t, 2)
+	first, second := s.Nodes[0], s.Nodes[1]
+	dist := servers.Pack(t, filepath.Join(needs.Runtime(t, "muster"), "muster"), "PACKAGES=", "GZIP_LEVEL=1")
+	from := " --from " + dist + " "
+
+	s.Must(`ssh-keygen -q -t ed25519 -N '' -f other
+		printf 'Host wrong-key\n HostName %s\n IdentityFile %s/other\n' $N1 "$PWD" >ssh_config.test
+		printf 'Host unknown\n HostName %s\n UserKnownHostsFile /dev/null\n' $N1 >>ssh_config.test`)
+	failsWith(t, s.Run("muster swarm init"+from+"root@wrong-key"), "root@wrong-key: the login was rejected")
+	failsWith(t, s.Run("muster swarm init"+from+"root@unknown"), "root@unknown: the host key is unknown")
+	failsWith(t, s.Run("muster swarm init"+from+"admin@$N1"), "sudo requires a password: run the command in a terminal")
+	failsWith(t, s.Run("muster swarm init"+from+"admin@$N1", "MUSTER_SUDO_PASSWORD=touch /oops"), "sudo rejected the password")
+	s.On(first, `printf '#!/bin/sh\nexec setarch --uname-2.6 /usr/bin/uname "$@"\n' | install -D /dev/stdin /usr/local/bin/uname`)
+	failsWith(t, s.Run("muster swarm init"+from+"root@$N1"), "but muster needs 5.10 or later")
+	s.On(first, "rm /usr/local/bin/uname; test ! -e /oops -a ! -e /var/cache/muster-install -a ! -e /usr/local/bin/muster")
+	s.Must(`test "$(muster context ls -q)" = default`)
+
+	// The context needs sudo and its password too.
+	wantOutput(t, s.Must("muster swarm init --autolock"+from+"admin@$N1", sudoPassword), "Created a cluster", "Store the key", "testing the data path")
+	wantOutput(t, s.Must("muster swarm init"+from+"admin@$N1", sudoPassword), "The cluster already exists")
+	failsWith(t, s.Run("muster node ls"), "sudo requires a password")
+	failsWith(t, s.Run("muster swarm init --context-name other root@$N1"), "the host is already a manager of cluster")
+	s.On(first, "systemctl is-enabled muster; test ! -e /var/cache/muster-install")
+
+	relaySSH(t, s, second, 20<<20)
+	add := "muster node add" + from + "admin@127.0.0.1:2222"
+	failsWith(t, s.Run(add, sudoPassword), "the connection was lost; run the command again to resume")
+	traceCommands(s, second)
+	wantOutput(t, s.Must("strace -fqq --seccomp-bpf -e trace=execve -s 65536 -o commands "+add, sudoPassword), "resuming the upload", "node2 joined the cluster as a worker")
+	token := strings.TrimSpace(s.On(first, "muster swarm join-token -q worker"))
+	commands := s.On(second, "cat /var/log/commands") + s.Must("cat commands")
+	wantOutput(t, commands, `"install.sh"`, `"dial-stdio"`, `["sudo", `, `["ssh", `)
+	if strings.Contains(commands, token[len(token)-25:]) || strings.Contains(commands, "$ecret") {
+		t.Errorf("a command line contains the token or the password:\n%s", commands)
+	}
+
+	// A host that fails does not stop the others.
+	r := s.Run("muster node add root@unknown root@$N2", sudoPassword)
+	failsWith(t, r, "root@unknown: the host key is unknown")
+	wantOutput(t, r.Stdout, "node2 is already a worker")
+	failsWith(t, s.Run("muster node add --role manager root@$N2", sudoPassword), "already a worker of the cluster")
+	wantOutput(t, s.On(first, `muster node inspect --format '{{.Status.State}} {{.Spec.Availability}} {{.Spec.Labels}}' node2`),
+		"ready active map[muster.ssh:root/"+second.Addr.String()+"]")
+
+	s.On(second, "muster swarm leave; muster swarm init")
+	failsWith(t, s.Run("muster node add root@$N2", sudoPassword), "the host is a manager of another cluster")
+	s.On(second, "systemctl stop muster")
+	failsWith(t, s.Run("muster node add root@$N2", sudoPassword), "its daemon does not respond")
+	s.On(second, "! systemctl is-active muster")
+}
+
+// followOnLaptop runs the blocks of a page that name the test.
+func followOnLaptop(t *testing.T, s *servers.Servers, page string) {
+	t.Helper()
+	for _, b := range manual.Read(t, page, withAddresses(s, document(t, page)), func(string) bool { return false }) {
+		for _, e := range b.Commands {
+			if b.Test == t.Name() {
+				r := s.Run("exec 2>&1; "+e.Command, sudoPassword)
+				t.Logf("%s\n%s", e.Command, r.Stdout)
+				e.Check(t, r.Exit, r.Stdout)
+			}
+		}
+	}
+}
+
+// TestSSHUpgrade upgrades from the newest release under load. TestUpgradeOfAllPrograms covers the release's other
+// programs.
+func TestSSHUpgrade(t *testing.T) {
+	needs.Long(t)
+	current := filepath.Join(needs.Runtime(t, "muster"), "muster")
+	old := servers.Pack(t, releases.Binary(t, releases.Newest(t).Commit), "PACKAGES=", "GZIP_LEVEL=1")
+	dist := servers.Pack(t, current, "PACKAGES=", "GZIP_LEVEL=1")
+	s := servers.Boot(t, 3)
+	s.Must("ln -s " + old + " dist")
+	followOnLaptop(t, s, "guides/nodes.md")
+	loadNginx(t, s, "nginx:latest")
+	s.Must(`muster node promote node2 node3
+		muster node update --label-rm muster.ssh node1; muster node update --label-rm muster.ssh node2
+		muster service create -q --replicas 2 --name web -p 8111:80 --update-monitor 0s --drain-timeout 1s nginx:latest
+		ln -sfn ` + dist + ` dist`)
+	gently := load.Config{Clients: 2, Pause: 10 * time.Millisecond}
+	traffic := fleet.Of(s.Rack, t).Request(s.Nodes, ":8111/quiet", gently, gently)
+	wantInstalled := func(program string) {
+		t.Helper()
+		for _, n := range s.Nodes {
+			wantOutput(t, s.On(n, "muster --version"), strings.TrimSpace(mustRunAtRepoRoot(t, `"$1" --version`, program)))
+		}
+	}
+
+	wantOutput(t, s.Must("muster swarm upgrade --dry-run --from dist", sudoPassword), "would install", "restart")
+	s.On(s.Nodes[1], "mkdir -p /etc/muster; echo 'no-such-option: 1' >/etc/muster/daemon.yaml")
+	failsWith(t, s.Run("muster swarm upgrade --from dist", sudoPassword), `unknown setting "no-such-option"`)
+	s.On(s.Nodes[1], "rm /etc/muster/daemon.yaml")
+	wantInstalled(releases.Binary(t, releases.Newest(t).Commit))
+
+	wantOutput(t, s.Must("muster swarm upgrade --monitor 0s --from dist node3", sudoPassword), "node3 runs version")
+	followOnLaptop(t, s, "guides/upgrade.md")
+	traffic.None()
+	wantInstalled(current)
+
+	s.Must("muster swarm upgrade --finalize")
+	if r := s.Run("muster swarm upgrade --from "+old, sudoPassword); r.Exit != 0 || !strings.Contains(r.Stdout, "All nodes run") {
+		failsWith(t, r, "reads only up to format") // unless the release has the newest format
+		wantInstalled(current)
+	}
+}
+
+// TestSSHFirewall answers the prompts on a terminal, downloads the release, and adds managers behind ufw.
+func TestSSHFirewall(t *testing.T) {
+	needs.Long(t)
+	needs.Programs(t, "/usr/sbin/ufw", "script")
+	s := servers.Boot(t, 3)
+	dist := servers.Pack(t, filepath.Join(needs.Runtime(t, "muster"), "muster"), "PACKAGES=", "GZIP_LEVEL=1")
+	listener, err := s.Clients[0].Listen(t.Context(), "127.0.0.1:8080")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer listener.Close()
+	go func() { _ = http.Serve(listener, http.FileServer(http.Dir(dist))) }()
+	for _, n := range s.Nodes {
+		mustRunAtRepoRoot(t, `tar -C / -c etc/{ufw,default/ufw,protocols,services} | tar -x -C "$1/var/seed"`, n.Dir)
+		s.On(n, "cp -a /var/seed/etc /; ufw logging off; ufw allow 22/tcp; ufw --force enable")
+	}
+
+	s.Must(`printf 'UserKnownHostsFile %s/new_hosts\n' "$PWD" >ssh_config.test`)
+	const hostKey, question = "continue connecting", "[y/N]"
+	converse(t, s, "muster swarm init --from http://127.0.0.1:8080 admin@$N1", hostKey, "yes", "sudo password for admin@", servers.Password, question, "y")
+	s.Must(": >ssh_config.test")
+
+	failsWith(t, s.Run("muster node add root@$N2", sudoPassword), "use --open-firewall")
+	s.On(s.Nodes[1], "! ufw status | grep muster")
+	wantOutput(t, s.Must("muster node add --open-firewall --role manager root@$N2 admin@$N3", sudoPassword),
+		"node2 joined the cluster as a manager", "node3 joined the cluster as a manager")
+	loadNginx(t, s, "nginx:latest")
+	s.Must("muster swarm health; muster service create -q --mode global -p 8111:80 --update-monitor 0s nginx:latest", sudoPassword)
+	for _, n := range s.Nodes {
+		s.Eventually("every replica to respond through "+n.Name, fleet.Converge, func() error {
+			return respondsEverywhere(fleet.Of(s.Rack, t), []*nodes.Node{n}, 8111, 3)
+		})
+		if s.Run(fmt.Sprintf("timeout 2 bash -c ': </dev/tcp/%s/2377'", n.Addr)).Exit == 0 {
+			t.Errorf("the control port of %s is open to hosts outside the cluster", n.Name)
+		}
+	}
+}
+
+// converse runs a command on a terminal of the laptop. dialog alternates the expected prompts and their responses.
+func converse(t *testing.T, s *servers.Servers, command string, dialog ...string) {
+	t.Helper()
+	cmd := s.Command(t.Context(), `exec script --quiet --return --command '`+command+`' /dev/null`)
+	screen, err := os.Create(filepath.Join(t.TempDir(), "screen"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer screen.Close()
+	shown := func() string {
+		text, _ := os.ReadFile(screen.Name())
+		return string(text)
+	}
+	cmd.Stdout = screen
+	keys, err := cmd.StdinPipe()
+	if err != nil || cmd.Start() != nil {
+		t.Fatalf("start %s: %v", command, err)
+	}
+	for ; len(dialog) > 0; dialog = dialog[2:] {
+		s.Eventually("the prompt "+dialog[0], fleet.Converge, func() error {
+			if !strings.Contains(shown(), dialog[0]) {
+				return fmt.Errorf("the terminal shows:\n%s", shown())
+			}
+			return nil
+		})
+		fmt.Fprintln(keys, dialog[1])
+	}
+	if err := cmd.Wait(); err != nil {
+		t.Fatalf("%s: %v\n%s", command, err, shown())
+	}
+	t.Log(shown())
+}

@@ -544,6 +544,87 @@ func (x *PruneBuildCacheResponse) GetReclaimedBytes() int64 {
 	return 0
 }
 
+type CheckBuildPruneRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// builder is the name of the calling builder.
+	Builder       string `protobuf:"bytes,1,opt,name=builder,proto3" json:"builder,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CheckBuildPruneRequest) Reset() {
+	*x = CheckBuildPruneRequest{}
+	mi := &file_standalone_v1_build_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CheckBuildPruneRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CheckBuildPruneRequest) ProtoMessage() {}
+
+func (x *CheckBuildPruneRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_standalone_v1_build_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CheckBuildPruneRequest.ProtoReflect.Descriptor instead.
+func (*CheckBuildPruneRequest) Descriptor() ([]byte, []int) {
+	return file_standalone_v1_build_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *CheckBuildPruneRequest) GetBuilder() string {
+	if x != nil {
+		return x.Builder
+	}
+	return ""
+}
+
+type CheckBuildPruneResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CheckBuildPruneResponse) Reset() {
+	*x = CheckBuildPruneResponse{}
+	mi := &file_standalone_v1_build_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CheckBuildPruneResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CheckBuildPruneResponse) ProtoMessage() {}
+
+func (x *CheckBuildPruneResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_standalone_v1_build_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CheckBuildPruneResponse.ProtoReflect.Descriptor instead.
+func (*CheckBuildPruneResponse) Descriptor() ([]byte, []int) {
+	return file_standalone_v1_build_proto_rawDescGZIP(), []int{10}
+}
+
 type CheckBuildImageRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// builder is the name of the calling builder.
@@ -559,7 +640,7 @@ type CheckBuildImageRequest struct {
 
 func (x *CheckBuildImageRequest) Reset() {
 	*x = CheckBuildImageRequest{}
-	mi := &file_standalone_v1_build_proto_msgTypes[9]
+	mi := &file_standalone_v1_build_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -571,7 +652,7 @@ func (x *CheckBuildImageRequest) String() string {
 func (*CheckBuildImageRequest) ProtoMessage() {}
 
 func (x *CheckBuildImageRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_standalone_v1_build_proto_msgTypes[9]
+	mi := &file_standalone_v1_build_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -584,7 +665,7 @@ func (x *CheckBuildImageRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckBuildImageRequest.ProtoReflect.Descriptor instead.
 func (*CheckBuildImageRequest) Descriptor() ([]byte, []int) {
-	return file_standalone_v1_build_proto_rawDescGZIP(), []int{9}
+	return file_standalone_v1_build_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *CheckBuildImageRequest) GetBuilder() string {
@@ -618,7 +699,7 @@ type CheckBuildImageResponse struct {
 
 func (x *CheckBuildImageResponse) Reset() {
 	*x = CheckBuildImageResponse{}
-	mi := &file_standalone_v1_build_proto_msgTypes[10]
+	mi := &file_standalone_v1_build_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -630,7 +711,7 @@ func (x *CheckBuildImageResponse) String() string {
 func (*CheckBuildImageResponse) ProtoMessage() {}
 
 func (x *CheckBuildImageResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_standalone_v1_build_proto_msgTypes[10]
+	mi := &file_standalone_v1_build_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -643,7 +724,7 @@ func (x *CheckBuildImageResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckBuildImageResponse.ProtoReflect.Descriptor instead.
 func (*CheckBuildImageResponse) Descriptor() ([]byte, []int) {
-	return file_standalone_v1_build_proto_rawDescGZIP(), []int{10}
+	return file_standalone_v1_build_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *CheckBuildImageResponse) GetWarnings() []string {
@@ -671,7 +752,7 @@ type AddBuiltImageRequest struct {
 
 func (x *AddBuiltImageRequest) Reset() {
 	*x = AddBuiltImageRequest{}
-	mi := &file_standalone_v1_build_proto_msgTypes[11]
+	mi := &file_standalone_v1_build_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -683,7 +764,7 @@ func (x *AddBuiltImageRequest) String() string {
 func (*AddBuiltImageRequest) ProtoMessage() {}
 
 func (x *AddBuiltImageRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_standalone_v1_build_proto_msgTypes[11]
+	mi := &file_standalone_v1_build_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -696,7 +777,7 @@ func (x *AddBuiltImageRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddBuiltImageRequest.ProtoReflect.Descriptor instead.
 func (*AddBuiltImageRequest) Descriptor() ([]byte, []int) {
-	return file_standalone_v1_build_proto_rawDescGZIP(), []int{11}
+	return file_standalone_v1_build_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *AddBuiltImageRequest) GetNames() []string {
@@ -749,7 +830,7 @@ type AddBuiltImageResponse struct {
 
 func (x *AddBuiltImageResponse) Reset() {
 	*x = AddBuiltImageResponse{}
-	mi := &file_standalone_v1_build_proto_msgTypes[12]
+	mi := &file_standalone_v1_build_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -761,7 +842,7 @@ func (x *AddBuiltImageResponse) String() string {
 func (*AddBuiltImageResponse) ProtoMessage() {}
 
 func (x *AddBuiltImageResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_standalone_v1_build_proto_msgTypes[12]
+	mi := &file_standalone_v1_build_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -774,7 +855,7 @@ func (x *AddBuiltImageResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddBuiltImageResponse.ProtoReflect.Descriptor instead.
 func (*AddBuiltImageResponse) Descriptor() ([]byte, []int) {
-	return file_standalone_v1_build_proto_rawDescGZIP(), []int{12}
+	return file_standalone_v1_build_proto_rawDescGZIP(), []int{14}
 }
 
 var File_standalone_v1_build_proto protoreflect.FileDescriptor
@@ -820,7 +901,10 @@ const file_standalone_v1_build_proto_rawDesc = "" +
 	"\x17PruneBuildCacheResponse\x12\x1f\n" +
 	"\vremoved_ids\x18\x01 \x03(\tR\n" +
 	"removedIds\x12'\n" +
-	"\x0freclaimed_bytes\x18\x02 \x01(\x03R\x0ereclaimedBytes\"`\n" +
+	"\x0freclaimed_bytes\x18\x02 \x01(\x03R\x0ereclaimedBytes\"8\n" +
+	"\x16CheckBuildPruneRequest\x12\x1e\n" +
+	"\abuilder\x18\x01 \x01(\tB\x04\xe0\xf3\x18\x01R\abuilder\"\x19\n" +
+	"\x17CheckBuildPruneResponse\"`\n" +
 	"\x16CheckBuildImageRequest\x12\x1e\n" +
 	"\abuilder\x18\x01 \x01(\tB\x04\xe0\xf3\x18\x01R\abuilder\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
@@ -836,11 +920,12 @@ const file_standalone_v1_build_proto_rawDesc = "" +
 	"size_bytes\x18\x04 \x01(\x03R\tsizeBytes\x12\x16\n" +
 	"\x06pushed\x18\x05 \x01(\bR\x06pushed\x12\x1e\n" +
 	"\abuilder\x18\x06 \x01(\tB\x04\xe0\xf3\x18\x01R\abuilder\"\x17\n" +
-	"\x15AddBuiltImageResponse2\xf7\x04\n" +
+	"\x15AddBuiltImageResponse2\xec\x05\n" +
 	"\fBuildService\x12\x7f\n" +
 	"\x0eConnectBuilder\x12$.standalone.v1.ConnectBuilderRequest\x1a%.standalone.v1.ConnectBuilderResponse\"\x1c\xc8\xf3\x18\x02\xd0\xf3\x18\x02\xda\xf3\x18\x01\x04\xe2\xf4\x18\vwrite image(\x010\x01\x12\x84\x01\n" +
 	"\x0eListBuildCache\x12$.standalone.v1.ListBuildCacheRequest\x1a%.standalone.v1.ListBuildCacheResponse\"%\xc8\xf3\x18\x01\xd0\xf3\x18\x02\xda\xf3\x18\x01\x04\xe2\xf4\x18\fmanage image\x80\xf6\x18\x00\x88\xf6\x18\x01\x12\x7f\n" +
-	"\x0fPruneBuildCache\x12%.standalone.v1.PruneBuildCacheRequest\x1a&.standalone.v1.PruneBuildCacheResponse\"\x1d\xc8\xf3\x18\x02\xd0\xf3\x18\x02\xda\xf3\x18\x01\x04\xe2\xf4\x18\fmanage image\x12s\n" +
+	"\x0fPruneBuildCache\x12%.standalone.v1.PruneBuildCacheRequest\x1a&.standalone.v1.PruneBuildCacheResponse\"\x1d\xc8\xf3\x18\x02\xd0\xf3\x18\x02\xda\xf3\x18\x01\x04\xe2\xf4\x18\fprune system\x12s\n" +
+	"\x0fCheckBuildPrune\x12%.standalone.v1.CheckBuildPruneRequest\x1a&.standalone.v1.CheckBuildPruneResponse\"\x11\xc8\xf3\x18\x01\xd0\xf3\x18\x02\xda\xf3\x18\x01\x04\x80\xf6\x18\x00\x12s\n" +
 	"\x0fCheckBuildImage\x12%.standalone.v1.CheckBuildImageRequest\x1a&.standalone.v1.CheckBuildImageResponse\"\x11\xc8\xf3\x18\x01\xd0\xf3\x18\x02\xda\xf3\x18\x01\x04\x80\xf6\x18\x00\x12i\n" +
 	"\rAddBuiltImage\x12#.standalone.v1.AddBuiltImageRequest\x1a$.standalone.v1.AddBuiltImageResponse\"\r\xc8\xf3\x18\x02\xd0\xf3\x18\x02\xda\xf3\x18\x01\x042\x85\x01\n" +
 	"\x10ImageHoldService\x12q\n" +
@@ -862,7 +947,7 @@ func file_standalone_v1_build_proto_rawDescGZIP() []byte {
 }
 
 var (
-	file_standalone_v1_build_proto_msgTypes = make([]protoimpl.MessageInfo, 13)
+	file_standalone_v1_build_proto_msgTypes = make([]protoimpl.MessageInfo, 15)
 	file_standalone_v1_build_proto_goTypes  = []any{
 		(*HoldImagesRequest)(nil),       // 0: standalone.v1.HoldImagesRequest
 		(*HoldImagesResponse)(nil),      // 1: standalone.v1.HoldImagesResponse
@@ -873,34 +958,38 @@ var (
 		(*ListBuildCacheResponse)(nil),  // 6: standalone.v1.ListBuildCacheResponse
 		(*PruneBuildCacheRequest)(nil),  // 7: standalone.v1.PruneBuildCacheRequest
 		(*PruneBuildCacheResponse)(nil), // 8: standalone.v1.PruneBuildCacheResponse
-		(*CheckBuildImageRequest)(nil),  // 9: standalone.v1.CheckBuildImageRequest
-		(*CheckBuildImageResponse)(nil), // 10: standalone.v1.CheckBuildImageResponse
-		(*AddBuiltImageRequest)(nil),    // 11: standalone.v1.AddBuiltImageRequest
-		(*AddBuiltImageResponse)(nil),   // 12: standalone.v1.AddBuiltImageResponse
-		(*timestamppb.Timestamp)(nil),   // 13: google.protobuf.Timestamp
-		(*durationpb.Duration)(nil),     // 14: google.protobuf.Duration
+		(*CheckBuildPruneRequest)(nil),  // 9: standalone.v1.CheckBuildPruneRequest
+		(*CheckBuildPruneResponse)(nil), // 10: standalone.v1.CheckBuildPruneResponse
+		(*CheckBuildImageRequest)(nil),  // 11: standalone.v1.CheckBuildImageRequest
+		(*CheckBuildImageResponse)(nil), // 12: standalone.v1.CheckBuildImageResponse
+		(*AddBuiltImageRequest)(nil),    // 13: standalone.v1.AddBuiltImageRequest
+		(*AddBuiltImageResponse)(nil),   // 14: standalone.v1.AddBuiltImageResponse
+		(*timestamppb.Timestamp)(nil),   // 15: google.protobuf.Timestamp
+		(*durationpb.Duration)(nil),     // 16: google.protobuf.Duration
 	}
 )
 
 var file_standalone_v1_build_proto_depIdxs = []int32{
-	13, // 0: standalone.v1.BuildCacheRecord.created_at:type_name -> google.protobuf.Timestamp
-	13, // 1: standalone.v1.BuildCacheRecord.last_used_at:type_name -> google.protobuf.Timestamp
+	15, // 0: standalone.v1.BuildCacheRecord.created_at:type_name -> google.protobuf.Timestamp
+	15, // 1: standalone.v1.BuildCacheRecord.last_used_at:type_name -> google.protobuf.Timestamp
 	4,  // 2: standalone.v1.ListBuildCacheResponse.records:type_name -> standalone.v1.BuildCacheRecord
-	14, // 3: standalone.v1.PruneBuildCacheRequest.unused_for:type_name -> google.protobuf.Duration
+	16, // 3: standalone.v1.PruneBuildCacheRequest.unused_for:type_name -> google.protobuf.Duration
 	2,  // 4: standalone.v1.BuildService.ConnectBuilder:input_type -> standalone.v1.ConnectBuilderRequest
 	5,  // 5: standalone.v1.BuildService.ListBuildCache:input_type -> standalone.v1.ListBuildCacheRequest
 	7,  // 6: standalone.v1.BuildService.PruneBuildCache:input_type -> standalone.v1.PruneBuildCacheRequest
-	9,  // 7: standalone.v1.BuildService.CheckBuildImage:input_type -> standalone.v1.CheckBuildImageRequest
-	11, // 8: standalone.v1.BuildService.AddBuiltImage:input_type -> standalone.v1.AddBuiltImageRequest
-	0,  // 9: standalone.v1.ImageHoldService.HoldImages:input_type -> standalone.v1.HoldImagesRequest
-	3,  // 10: standalone.v1.BuildService.ConnectBuilder:output_type -> standalone.v1.ConnectBuilderResponse
-	6,  // 11: standalone.v1.BuildService.ListBuildCache:output_type -> standalone.v1.ListBuildCacheResponse
-	8,  // 12: standalone.v1.BuildService.PruneBuildCache:output_type -> standalone.v1.PruneBuildCacheResponse
-	10, // 13: standalone.v1.BuildService.CheckBuildImage:output_type -> standalone.v1.CheckBuildImageResponse
-	12, // 14: standalone.v1.BuildService.AddBuiltImage:output_type -> standalone.v1.AddBuiltImageResponse
-	1,  // 15: standalone.v1.ImageHoldService.HoldImages:output_type -> standalone.v1.HoldImagesResponse
-	10, // [10:16] is the sub-list for method output_type
-	4,  // [4:10] is the sub-list for method input_type
+	9,  // 7: standalone.v1.BuildService.CheckBuildPrune:input_type -> standalone.v1.CheckBuildPruneRequest
+	11, // 8: standalone.v1.BuildService.CheckBuildImage:input_type -> standalone.v1.CheckBuildImageRequest
+	13, // 9: standalone.v1.BuildService.AddBuiltImage:input_type -> standalone.v1.AddBuiltImageRequest
+	0,  // 10: standalone.v1.ImageHoldService.HoldImages:input_type -> standalone.v1.HoldImagesRequest
+	3,  // 11: standalone.v1.BuildService.ConnectBuilder:output_type -> standalone.v1.ConnectBuilderResponse
+	6,  // 12: standalone.v1.BuildService.ListBuildCache:output_type -> standalone.v1.ListBuildCacheResponse
+	8,  // 13: standalone.v1.BuildService.PruneBuildCache:output_type -> standalone.v1.PruneBuildCacheResponse
+	10, // 14: standalone.v1.BuildService.CheckBuildPrune:output_type -> standalone.v1.CheckBuildPruneResponse
+	12, // 15: standalone.v1.BuildService.CheckBuildImage:output_type -> standalone.v1.CheckBuildImageResponse
+	14, // 16: standalone.v1.BuildService.AddBuiltImage:output_type -> standalone.v1.AddBuiltImageResponse
+	1,  // 17: standalone.v1.ImageHoldService.HoldImages:output_type -> standalone.v1.HoldImagesResponse
+	11, // [11:18] is the sub-list for method output_type
+	4,  // [4:11] is the sub-list for method input_type
 	4,  // [4:4] is the sub-list for extension type_name
 	4,  // [4:4] is the sub-list for extension extendee
 	0,  // [0:4] is the sub-list for field type_name
@@ -917,7 +1006,7 @@ func file_standalone_v1_build_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_standalone_v1_build_proto_rawDesc), len(file_standalone_v1_build_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   13,
+			NumMessages:   15,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

@@ -23,6 +23,7 @@ const (
 	BuildService_ConnectBuilder_FullMethodName  = "/standalone.v1.BuildService/ConnectBuilder"
 	BuildService_ListBuildCache_FullMethodName  = "/standalone.v1.BuildService/ListBuildCache"
 	BuildService_PruneBuildCache_FullMethodName = "/standalone.v1.BuildService/PruneBuildCache"
+	BuildService_CheckBuildPrune_FullMethodName = "/standalone.v1.BuildService/CheckBuildPrune"
 	BuildService_CheckBuildImage_FullMethodName = "/standalone.v1.BuildService/CheckBuildImage"
 	BuildService_AddBuiltImage_FullMethodName   = "/standalone.v1.BuildService/AddBuiltImage"
 )
@@ -42,6 +43,9 @@ type BuildServiceClient interface {
 	ListBuildCache(ctx context.Context, in *ListBuildCacheRequest, opts ...grpc.CallOption) (*ListBuildCacheResponse, error)
 	// PruneBuildCache removes records from the cache of all builders. It keeps the records that a running build uses.
 	PruneBuildCache(ctx context.Context, in *PruneBuildCacheRequest, opts ...grpc.CallOption) (*PruneBuildCacheResponse, error)
+	// CheckBuildPrune checks whether the user of a restricted builder may prune the cache of all builders. If not, it
+	// returns PermissionDenied.
+	CheckBuildPrune(ctx context.Context, in *CheckBuildPruneRequest, opts ...grpc.CallOption) (*CheckBuildPruneResponse, error)
 	// CheckBuildImage checks whether the user of a restricted builder may use an image name. If not, it returns
 	// PermissionDenied.
 	CheckBuildImage(ctx context.Context, in *CheckBuildImageRequest, opts ...grpc.CallOption) (*CheckBuildImageResponse, error)
@@ -90,6 +94,16 @@ func (c *buildServiceClient) PruneBuildCache(ctx context.Context, in *PruneBuild
 	return out, nil
 }
 
+func (c *buildServiceClient) CheckBuildPrune(ctx context.Context, in *CheckBuildPruneRequest, opts ...grpc.CallOption) (*CheckBuildPruneResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(CheckBuildPruneResponse)
+	err := c.cc.Invoke(ctx, BuildService_CheckBuildPrune_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *buildServiceClient) CheckBuildImage(ctx context.Context, in *CheckBuildImageRequest, opts ...grpc.CallOption) (*CheckBuildImageResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(CheckBuildImageResponse)
@@ -125,6 +139,9 @@ type BuildServiceServer interface {
 	ListBuildCache(context.Context, *ListBuildCacheRequest) (*ListBuildCacheResponse, error)
 	// PruneBuildCache removes records from the cache of all builders. It keeps the records that a running build uses.
 	PruneBuildCache(context.Context, *PruneBuildCacheRequest) (*PruneBuildCacheResponse, error)
+	// CheckBuildPrune checks whether the user of a restricted builder may prune the cache of all builders. If not, it
+	// returns PermissionDenied.
+	CheckBuildPrune(context.Context, *CheckBuildPruneRequest) (*CheckBuildPruneResponse, error)
 	// CheckBuildImage checks whether the user of a restricted builder may use an image name. If not, it returns
 	// PermissionDenied.
 	CheckBuildImage(context.Context, *CheckBuildImageRequest) (*CheckBuildImageResponse, error)
@@ -150,6 +167,10 @@ func (UnimplementedBuildServiceServer) ListBuildCache(context.Context, *ListBuil
 
 func (UnimplementedBuildServiceServer) PruneBuildCache(context.Context, *PruneBuildCacheRequest) (*PruneBuildCacheResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method PruneBuildCache not implemented")
+}
+
+func (UnimplementedBuildServiceServer) CheckBuildPrune(context.Context, *CheckBuildPruneRequest) (*CheckBuildPruneResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method CheckBuildPrune not implemented")
 }
 
 func (UnimplementedBuildServiceServer) CheckBuildImage(context.Context, *CheckBuildImageRequest) (*CheckBuildImageResponse, error) {
@@ -223,6 +244,24 @@ func _BuildService_PruneBuildCache_Handler(srv interface{}, ctx context.Context,
 	return interceptor(ctx, in, info, handler)
 }
 
+func _BuildService_CheckBuildPrune_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(CheckBuildPruneRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(BuildServiceServer).CheckBuildPrune(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: BuildService_CheckBuildPrune_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(BuildServiceServer).CheckBuildPrune(ctx, req.(*CheckBuildPruneRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _BuildService_CheckBuildImage_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(CheckBuildImageRequest)
 	if err := dec(in); err != nil {
@@ -273,6 +312,10 @@ var BuildService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "PruneBuildCache",
 			Handler:    _BuildService_PruneBuildCache_Handler,
+		},
+		{
+			MethodName: "CheckBuildPrune",
+			Handler:    _BuildService_CheckBuildPrune_Handler,
 		},
 		{
 			MethodName: "CheckBuildImage",

@@ -162,7 +162,7 @@ func TestTopologyBesideSwarm(t *testing.T) {
 	expectRejected(t, l.joiner, l.command("worker"), "7946", "--gossip-port")
 	l.joiner.Restart("--gossip-port", "7950")
 	l.joiner.MustMuster(l.command("worker")...)
-	l.awaitNodes("Ready/Active Ready/Active")
+	l.CheckTopology()
 }
 
 // Each host has a /32 address in the default address pool, and a link route to its gateway.

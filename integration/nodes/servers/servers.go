@@ -105,6 +105,16 @@ func (s *Servers) start() {
 	}
 }
 
+// Reinstall returns the servers and the laptop's contexts to their first state.
+func (s *Servers) Reinstall() {
+	s.t.Helper()
+	for _, n := range s.Nodes {
+		n.Kill()
+		shell(s.t, s.Laptop, `rm -rf "$1/var" home/.config`, n.Dir)
+	}
+	s.start()
+}
+
 // Try runs a bash script as root on a server, without ssh, and returns its trimmed output.
 func (s *Servers) Try(n *nodes.Node, script string, args ...string) (string, error) {
 	systemd, err := n.Process("systemd", "--unit=multi-user.target")

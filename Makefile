@@ -108,7 +108,7 @@ setup-bench: setup-tests ## Also fetch Caddy and build stock BuildKit, which the
 .PHONY: setup-vm
 setup-vm: ## Install QEMU, and build the Debian guest of "test-vm" into .cache.
 	@tools/setup --vm
-	@tools/setup-vm bookworm amd64 ufw firewalld
+	@tools/setup-vm bookworm amd64 ufw firewalld sudo
 	@[ "$${MUSTER_LONG:-}" != 1 ] || tools/unpack-debian13 .cache/debian13-crun crun libc6 libyajl2
 
 .PHONY: clean

@@ -50,7 +50,7 @@ func (s *scenario) startDocker() {
 func (s *scenario) rollService() {
 	s.muster("service update -q --env-add ROLLED=yes task")
 	s.eventually("the new task", "yes", func() (string, error) { return s.try("exec task.1 awk BEGIN{print(ENVIRON[\"ROLLED\"])}") })
-	s.await(servers+" | wc -l", "2")
+	s.await(serverPIDs+" | wc -l", "2")
 	s.checkStopped("task")
 	s.awaitServed(servicePort, s.host.Addr)
 }

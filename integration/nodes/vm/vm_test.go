@@ -20,8 +20,8 @@ const (
 	servicePort, containerPort, encryptedPort = 8111, 8080, 8112
 
 	installPage = "guides/install.md"
-	// servers prints the PIDs of the containers' main processes.
-	servers = "pgrep -xf 'sh /serve'"
+	// serverPIDs prints the PIDs of the containers' main processes.
+	serverPIDs = "pgrep -xf 'sh /serve'"
 )
 
 // scenario is the state that the steps share.
@@ -183,7 +183,7 @@ func (s *scenario) checkLimits() {
 
 func (s *scenario) checkConfinement() {
 	s.checkLimits()
-	for pid := range strings.FieldsSeq(s.must(servers)) {
+	for pid := range strings.FieldsSeq(s.must(serverPIDs)) {
 		s.expect("cat /proc/"+pid+"/attr/current", "muster-default (enforce)")
 		s.expect("awk '/Max processes/ { print $3 }' /proc/"+pid+"/limits", "unlimited")
 		s.expect("systemctl show --value -p ActiveState $(ps -o unit= "+pid+")", "active")
@@ -191,13 +191,13 @@ func (s *scenario) checkConfinement() {
 }
 
 func (s *scenario) restartDaemon() {
-	before := s.must(servers)
+	before := s.must(serverPIDs)
 	s.must("systemctl daemon-reload; systemctl stop muster")
 	s.awaitServed(servicePort, s.host.Addr)
 	s.awaitServed(containerPort, s.host.Addr)
 	s.must("systemctl start muster")
 	s.awaitHealthy()
-	s.expect(servers, before)
+	s.expect(serverPIDs, before)
 	s.checkLimits()
 	s.expect("journalctl -b -o cat -u muster | grep -E 'left-over|remains running|drifted' || true", "")
 }

@@ -50,14 +50,14 @@ func (o *Options) AddFirewall(fs *pflag.FlagSet) {
 }
 
 // ParseTargets parses arguments of the form USER@HOST[:PORT] or ssh://[USER@]HOST[:PORT]. A bare word is rejected,
-// because it is more likely a mistake than a host.
+// because it is more likely a mistake than a host. So is a socket's path outside a URL, as in root@192.0.2.1/24.
 func ParseTargets(args []string) (targets []sshconn.Target, _ error) {
 	seen := make(map[[2]string]bool)
 	for _, arg := range args {
 		addr, isURL := strings.CutPrefix(arg, "ssh://")
 		t, ok := sshconn.Parse(addr)
-		if !ok || !isURL && t.User == "" {
-			return nil, command.Misusef("%s: must be USER@HOST[:PORT] or ssh://HOST[:PORT]", text.Quote(arg))
+		if !ok || !isURL && (t.User == "" || t.Socket != "") {
+			return nil, command.Misusef("%s: must be USER@HOST[:PORT] or ssh://HOST[:PORT], with an IPv6 address in brackets", text.Quote(arg))
 		}
 		key := [2]string{t.Host, t.Port}
 		if seen[key] {

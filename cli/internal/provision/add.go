@@ -69,6 +69,7 @@ func (in Add) Run(ctx context.Context, env *command.Env) error {
 		return err
 	}
 	p.each(ctx, hosts, p.logIn, a.check)
+	rejectDuplicates(hosts)
 	if a.firewalls = p.mayOpenFirewalls(ctx, hosts); a.firewalls {
 		if err := a.openFirewalls(ctx, hosts); err != nil {
 			return err
@@ -127,6 +128,18 @@ func (a *adder) check(_ context.Context, h *host) error {
 		return fmt.Errorf(`the host is already a %s of the cluster: change its role with "muster node promote" or "muster node demote"`, roleName(role.Desired(a.members[i])))
 	}
 	return nil
+}
+
+// rejectDuplicates fails each additional name of a host, because two uploads would write to the same file.
+func rejectDuplicates(hosts []*host) {
+	seen := make(map[string]*host)
+	for _, h := range working(hosts) {
+		if first := seen[h.facts.instance]; first != nil && h.facts.instance != "" {
+			h.err = fmt.Errorf("this is the same host as %s: specify it once", first.target.Account())
+		} else {
+			seen[h.facts.instance] = h
+		}
+	}
 }
 
 // openFirewalls lets the hosts and the existing nodes reach each other. A failure on an existing node is only a

@@ -27,6 +27,8 @@ const (
 
 // facts describe a host before any change.
 type facts struct {
+	// instance identifies the running host. Hosts from one image may share a hostname, a machine ID and a host key.
+	instance                string
 	system, machine, kernel string
 	time                    time.Time
 	// free is the available disk space in bytes.
@@ -57,7 +59,7 @@ func parseFacts(output string) facts {
 	seconds, _ := strconv.ParseInt(v["time"], 10, 64)
 	free, _ := strconv.ParseInt(v["free"], 10, 64)
 	return facts{
-		system: v["system"], machine: v["machine"], kernel: v["kernel"], time: time.Unix(seconds, 0), free: free << 10,
+		instance: v["instance"], system: v["system"], machine: v["machine"], kernel: v["kernel"], time: time.Unix(seconds, 0), free: free << 10,
 		sudo: v["sudo"] != "", systemd: v["systemd"] != "", missingTools: strings.Fields(v["missing"]), firewall: firewall(v["firewall"]),
 		program: v["program"], version: v["version"], owner: release.Format(v["package"]), native: release.Format(v["native"]),
 		running: v["running"], state: v["state"], nodeID: v["node"], clusterID: v["cluster"], role: v["role"],

@@ -1,6 +1,7 @@
 # Prints NAME=VALUE lines that describe the host, and changes nothing. $1 is the daemon's socket.
 set +e
 exec 2>/dev/null
+echo "instance=$(cat /proc/sys/kernel/random/boot_id)$(readlink /proc/self/ns/net)"
 echo "system=$(uname -s)"
 echo "machine=$(uname -m)"
 echo "kernel=$(uname -r)"

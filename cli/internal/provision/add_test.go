@@ -11,7 +11,7 @@ import (
 func TestTwoNamesOfOneHost(t *testing.T) {
 	hosts := []*host{{facts: emptyHost("instance=other")}}
 	for _, name := range []string{"m1", "alias"} {
-		output, err := localShell(t).run(t.Context(), probeScript, "/missing.sock")
+		output, err := localShell(t).run(t.Context(), probeScript, "/missing.sock", "/missing")
 		hosts = append(hosts, &host{target: sshconn.Target{Host: name}, facts: parseFacts(output), err: err})
 	}
 	rejectDuplicates(hosts)

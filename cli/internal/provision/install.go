@@ -25,10 +25,10 @@ const resumeScript = `mkdir -p "${1%/*}"; chmod 700 "${1%/*}"; touch "$1"
 cp "$1" "$1.copy"; mv "$1.copy" "$1"
 echo $(wc -c <"$1") $(sha256sum <"$1")`
 
-// installScript runs its arguments in the directory $1. The lock waits for an installation that a lost connection
-// left running, and that installation must not die of a closed output.
-const installScript = `dir=$1; shift; cd "$dir"
-TMPDIR=$dir flock . "$@" >>log 2>&1 || { status=$?; tail -n 5 log; rm log; exit $status; }
+// installScript runs its arguments in the directory $1, and removes that directory. It outlives a lost connection, so
+// the installer must not write to the connection, and the next probe waits for the lock.
+const installScript = `dir=$1; shift; cd "$dir"; exec 9<.; flock 9
+output=$(TMPDIR=$dir "$@" 2>&1 9<&-) || { status=$?; printf '%s\n' "$output"; exit $status; }
 cd /; rm -rf "$dir"`
 
 // startScript enables the unit and runs the systemctl command $1.

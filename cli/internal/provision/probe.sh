@@ -1,6 +1,8 @@
-# Prints NAME=VALUE lines that describe the host, and changes nothing. $1 is the daemon's socket.
+# Prints NAME=VALUE lines that describe the host, and changes nothing. $1 is the daemon's socket, and $2 is the
+# staging directory.
 set +e
 exec 2>/dev/null
+flock 9 9<"$2" # wait for an installation that an interrupted command left running
 echo "instance=$(cat /proc/sys/kernel/random/boot_id)$(readlink /proc/self/ns/net)"
 echo "system=$(uname -s)"
 echo "machine=$(uname -m)"

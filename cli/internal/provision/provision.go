@@ -151,7 +151,7 @@ func (p *provisioner) logIn(ctx context.Context, h *host) (err error) {
 		return err
 	}
 	before := p.env.Now()
-	output, err := h.shell.run(ctx, probeScript, cmp.Or(h.target.Socket, sshconn.DefaultSocket))
+	output, err := h.shell.run(ctx, probeScript, cmp.Or(h.target.Socket, sshconn.DefaultSocket), stagingDir)
 	if err != nil {
 		return fmt.Errorf("check the host: %w", err)
 	}

@@ -113,12 +113,12 @@ func (a *adder) readCluster(ctx context.Context) (err error) {
 	return err
 }
 
-func (a *adder) check(_ context.Context, h *host) error {
+func (a *adder) check(ctx context.Context, h *host) error {
 	if err := cmp.Or(h.facts.checkPlatform(), h.facts.checkMembership(a.cluster.GetId())); err != nil {
 		return err
 	}
 	if h.facts.nodeID == "" {
-		return a.planInstall(h, a.version)
+		return a.planInstall(ctx, h, a.version)
 	}
 	i := slices.IndexFunc(a.members, func(n *clusterpb.Node) bool { return n.GetId() == h.facts.nodeID })
 	switch {

@@ -79,7 +79,7 @@ func contextRefersTo(store contexts.Store, name string, t sshconn.Target) (bool,
 	return true, nil
 }
 
-func (i initializer) check(_ context.Context, h *host) error {
+func (i initializer) check(ctx context.Context, h *host) error {
 	f := h.facts
 	if err := f.checkPlatform(); err != nil {
 		return err
@@ -95,9 +95,9 @@ func (i initializer) check(_ context.Context, h *host) error {
 		return err
 	}
 	if i.release == nil {
-		return i.planInstall(h, i.env.Version)
+		return i.planInstall(ctx, h, i.env.Version)
 	}
-	return i.planInstall(h, i.release.Version)
+	return i.planInstall(ctx, h, i.release.Version)
 }
 
 func (i initializer) openFirewall(ctx context.Context, h *host) error {

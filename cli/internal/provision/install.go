@@ -35,8 +35,9 @@ cd /; rm -rf "$dir"`
 const startScript = `systemctl --quiet enable muster
 systemctl "$1" muster || { journalctl --quiet --no-pager --output cat --lines 20 --identifier muster | tail -n 3; exit 1; }`
 
-// planInstall decides how the host gets the given version.
-func (p *provisioner) planInstall(h *host, version string) (err error) {
+// planInstall decides how the host gets the given version. It also obtains the files, so that a damaged release
+// changes nothing.
+func (p *provisioner) planInstall(ctx context.Context, h *host, version string) (err error) {
 	switch {
 	case h.facts.version == version:
 		return nil
@@ -46,26 +47,30 @@ func (p *provisioner) planInstall(h *host, version string) (err error) {
 		return fmt.Errorf("the cluster runs version %s, but %s has %s: specify the cluster's release with --from", version, p.release.Source, p.release.Version)
 	}
 	h.format, err = h.facts.chooseFormat(func(f release.Format) bool { return p.release.Has(p.release.Name(h.facts.arch(), f)) })
-	return err
-}
-
-// upload copies the files to install into the staging directory.
-func (p *provisioner) upload(ctx context.Context, h *host) error {
-	if h.format == "" {
-		return nil
+	if err != nil {
+		return err
 	}
 	names := []string{p.release.Name(h.facts.arch(), h.format)}
 	if h.format == release.Tarball {
 		names = append(names, release.Script)
 	}
-	p.printf(h, "uploading muster %s for %s from %s", p.release.Version, h.facts.arch(), p.release.Source)
+	p.printf(h, "preparing muster %s for %s from %s", p.release.Version, h.facts.arch(), p.release.Source)
 	for _, name := range names {
 		f, err := p.release.Get(ctx, name)
 		if err != nil {
 			return err
 		}
+		h.files = append(h.files, f)
+	}
+	return nil
+}
+
+// upload copies the files to install into the staging directory.
+func (p *provisioner) upload(ctx context.Context, h *host) error {
+	for _, f := range h.files {
+		p.printf(h, "uploading %s", f.Name)
 		if err := p.uploadFile(ctx, h, f); err != nil {
-			return fmt.Errorf("upload %s: %w", name, err)
+			return fmt.Errorf("upload %s: %w", f.Name, err)
 		}
 	}
 	return nil

@@ -1,8 +1,13 @@
 package provision
 
 import (
+	"fmt"
+	"io"
 	"os"
+	"strings"
 	"testing"
+
+	"github.com/muster/muster/cli/command"
 )
 
 func TestProbeWaitsForAnInterruptedInstallation(t *testing.T) {
@@ -24,6 +29,21 @@ func TestProbeWaitsForAnInterruptedInstallation(t *testing.T) {
 func TestInstallerErrorIsReported(t *testing.T) {
 	_, err := localShell(t).run(t.Context(), installScript, t.TempDir(), "sh", "-c", "echo cause >&2; exit 3")
 	if err == nil || err.Error() != "exit status 3: cause" {
+		t.Errorf("got %v", err)
+	}
+}
+
+func TestPlanRejectsADamagedRelease(t *testing.T) {
+	const name = "muster-1.2.0-linux-arm64.deb"
+	dir := t.TempDir()
+	if os.WriteFile(dir+"/"+name, nil, 0o600) != nil || os.WriteFile(dir+"/SHA256SUMS", fmt.Appendf(nil, "%064d  %s", 0, name), 0o600) != nil {
+		t.Fatal("cannot write the release")
+	}
+	p, err := newProvisioner(t.Context(), &command.Env{Err: io.Discard}, Options{From: dir})
+	if err == nil {
+		err = p.planInstall(t.Context(), &host{facts: emptyHost("")}, "1.2.0")
+	}
+	if !strings.Contains(fmt.Sprint(err), "does not match its checksum") {
 		t.Errorf("got %v", err)
 	}
 }

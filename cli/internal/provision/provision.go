@@ -43,6 +43,8 @@ type host struct {
 	facts  facts
 	// format selects the file to install. It is empty if there is nothing to install.
 	format release.Format
+	// files are the verified files to upload.
+	files []release.File
 	// daemon replaces the shell for the last steps.
 	daemon *grpc.ClientConn
 	// nodeID is set once the host is known to be in the cluster.

@@ -51,7 +51,7 @@ func (in Upgrade) Run(ctx context.Context, env *command.Env) (version string, _ 
 	if err != nil {
 		return "", err
 	}
-	check := func(_ context.Context, h *host) error { return p.planInstall(h, p.release.Version) }
+	check := func(ctx context.Context, h *host) error { return p.planInstall(ctx, h, p.release.Version) }
 	validate := func(ctx context.Context, h *host) error { return p.validate(ctx, h, in.Format) }
 	phases := [][]step{{p.logInToMember, check}, {p.upload, validate}, {p.install}}
 	if in.DryRun {

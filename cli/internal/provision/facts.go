@@ -44,6 +44,8 @@ type facts struct {
 
 	// running is the daemon's version, or empty if no daemon responds.
 	running string
+	// pid is the daemon's process ID, if systemd runs it.
+	pid string
 	// state is as in "muster info". It is "stopped" if a cluster member's daemon does not respond.
 	state                   string
 	nodeID, clusterID, role string
@@ -62,7 +64,7 @@ func parseFacts(output string) facts {
 		instance: v["instance"], system: v["system"], machine: v["machine"], kernel: v["kernel"], time: time.Unix(seconds, 0), free: free << 10,
 		sudo: v["sudo"] != "", systemd: v["systemd"] != "", missingTools: strings.Fields(v["missing"]), firewall: firewall(v["firewall"]),
 		program: v["program"], version: v["version"], owner: release.Format(v["package"]), native: release.Format(v["native"]),
-		running: v["running"], state: v["state"], nodeID: v["node"], clusterID: v["cluster"], role: v["role"],
+		running: v["running"], pid: v["pid"], state: v["state"], nodeID: v["node"], clusterID: v["cluster"], role: v["role"],
 	}
 }
 

@@ -29,6 +29,7 @@ if dpkg-query --search "$program" | grep -q '^muster:'; then
 elif [ "$(rpm --query --file --queryformat '%{NAME}' "$program")" = muster ]; then
   echo package=rpm
 fi
+echo "pid=$(systemctl show --value -p MainPID muster)"
 echo "program=$program"
 echo "version=$version"
 if [ -e /var/lib/dpkg/status ]; then

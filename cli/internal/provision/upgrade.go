@@ -14,10 +14,17 @@ import (
 )
 
 // validateScript extracts muster from the file $2 with the command in place of %s, and runs it next to the installed
-// binary $1, because the staging directory may be mounted noexec.
+// binary $1, because the staging directory may be mounted noexec. It passes the arguments and the MUSTER_ variables of
+// the daemon's process $3, because a drop-in may set them.
 const validateScript = `candidate=${1%%/*}/.muster.candidate; trap 'rm -f "$candidate"' EXIT
 %s >"$candidate"
-chmod 700 "$candidate"; "$candidate" daemon --validate`
+chmod 700 "$candidate"; process=/proc/${3:-0}; set -f -- daemon; IFS='
+'
+if [ -d "$process" ]; then
+  export LC_ALL $(tr '\0' '\n' <"$process/environ" | grep '^MUSTER_[A-Z0-9_]*=')
+  set -- $(tr '\0' '\n' <"$process/cmdline" | tail -n +2)
+fi
+"$candidate" "$@" --validate`
 
 // validated is the output of "muster daemon --validate" in every version.
 const validated = "configuration OK: muster %s reads state formats up to %d"
@@ -84,7 +91,8 @@ func (p *provisioner) validate(ctx context.Context, h *host, stateFormat uint32)
 		release.Deb:     `dpkg-deb --fsys-tarfile "$2" | tar -xOf - ./usr/bin/muster`,
 		release.RPM:     `rpm2archive - <"$2" | tar -xzOf - --wildcards '*usr/bin/muster'`,
 	}[h.format]
-	output, err := h.shell.run(ctx, fmt.Sprintf(validateScript, extract), h.facts.program, path.Join(stagingDir, p.release.Name(h.facts.arch(), h.format)))
+	uploaded := path.Join(stagingDir, p.release.Name(h.facts.arch(), h.format))
+	output, err := h.shell.run(ctx, fmt.Sprintf(validateScript, extract), h.facts.program, uploaded, h.facts.pid)
 	if err != nil {
 		return fmt.Errorf("version %s does not run with this node's configuration, so nothing was installed: %w", p.release.Version, err)
 	}

@@ -240,10 +240,20 @@ func (a *adder) join(ctx context.Context, h *host) error {
 	if err != nil {
 		return err
 	}
+	a.reportMember(n, outcome)
+	return nil
+}
+
+// reportMember prints a host's result. It warns of a shared hostname, which is common among servers from one image.
+func (a *adder) reportMember(n *clusterpb.Node, outcome string) {
 	a.terminal.Lock()
 	defer a.terminal.Unlock()
-	fmt.Fprintf(a.env.Out, "%s %s a %s: %s\n", command.Printable(lifecycle.NodeName(n)), outcome, roleName(a.add.Role), h.nodeID)
-	return nil
+	name := lifecycle.NodeName(n)
+	fmt.Fprintln(a.env.Out, command.Printable(fmt.Sprintf("%s %s a %s: %s", name, outcome, roleName(a.add.Role), n.GetId())))
+	if slices.ContainsFunc(a.members, func(m *clusterpb.Node) bool { return lifecycle.NodeName(m) == name && m.GetId() != n.GetId() }) {
+		a.env.Warn(fmt.Sprintf("several nodes are named %q: refer to them by ID, or change a hostname and restart that daemon", name))
+	}
+	a.members = append(a.members, n)
 }
 
 func roleName(r clusterpb.NodeRole) string {

@@ -67,12 +67,22 @@ fetch() {
   [ "$(cd "$work" && sha256sum "$1")" = "$want" ] || fail "$1 from $from has the wrong checksum; nothing was installed"
 }
 
-# replace FILE DIRECTORY renames a copy into place, so that a running daemon never executes a partially written binary.
-replace() {
-  cp "$1" "$2/.muster.new"
-  sync "$2/.muster.new"
-  mv -f "$2/.muster.new" "$2/${1##*/}"
+# each_program FUNCTION calls FUNCTION FILE DIRECTORY for the unit and for each binary.
+each_program() {
+  "$1" "$work/muster.service" "$units"
+  for program in "$work/$name"/lib/muster/*; do "$1" "$program" "$to/lib/muster"; done
+  # The muster binary is last, because once it is replaced, the node reports the new version as installed.
+  "$1" "$work/$name/bin/muster" "$to/bin"
 }
+
+# All files are staged before the first is renamed into place. A running daemon therefore never executes a partially
+# written binary, and a full disk does not leave a mix of two versions.
+stage() {
+  cp "$1" "$2/.${1##*/}.new"
+  sync "$2/.${1##*/}.new"
+}
+replace() { mv -f "$2/.${1##*/}.new" "$2/${1##*/}"; }
+unstage() { rm -f "$2/.${1##*/}.new" || true; }
 
 main() {
   parse "$@"
@@ -87,6 +97,9 @@ main() {
   tar -C "$work" -xzf "$work/$name.tar.gz"
 
   mkdir -p "$to/bin" "$to/lib/muster" "$to/share" "$units"
+  sed "s|/usr/local|$prefix|g" "$work/$name/lib/systemd/system/muster.service" >"$work/muster.service"
+  trap 'each_program unstage; rm -rf "$work"' EXIT
+  each_program stage
   for part in "$work/$name"/share/*; do
     [ -d "$part" ] || continue
     mkdir -p "$to/share/${part##*/}" # it may be a symbolic link, as man is on some systems
@@ -95,11 +108,7 @@ main() {
   # As with the packages, an upgrade keeps the user's changes to the ufw profile.
   [ ! -e "${DESTDIR:-}/etc/ufw/applications.d/muster" ] || rm -r "$work/$name/etc/ufw"
   cp -R "$work/$name"/etc/* "${DESTDIR:-}/etc/"
-  sed "s|/usr/local|$prefix|g" "$work/$name/lib/systemd/system/muster.service" >"$work/muster.service"
-  replace "$work/muster.service" "$units"
-  for program in "$work/$name"/lib/muster/*; do replace "$program" "$to/lib/muster"; done
-  # Replace the muster binary last, because from then on the node reports the new version as installed.
-  replace "$work/$name/bin/muster" "$to/bin"
+  each_program replace
 
   echo "Installed muster $version in $to."
   [ -z "${DESTDIR:-}" ] && [ -d /run/systemd/system ] || return 0

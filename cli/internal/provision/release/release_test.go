@@ -89,6 +89,30 @@ func TestPackedInstallationInstalls(t *testing.T) {
 	}
 }
 
+func TestFullDiskKeepsTheInstalledPrograms(t *testing.T) {
+	prefix, root, tools := t.TempDir(), t.TempDir(), t.TempDir()
+	write(t, prefix+"/bin/muster", "new")
+	for name := range strings.FieldsSeq(libPrograms) {
+		write(t, prefix+"/bin/"+name, "new")
+	}
+	r, err := Installation{Program: prefix + "/bin/muster", Version: "1.2.0", Arch: runtime.GOARCH}.Pack()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer r.Close()
+	script, err := r.Get(t.Context(), Script)
+	if err != nil {
+		t.Fatal(err)
+	}
+	write(t, root+"/usr/local/lib/muster/runc", "old")
+	write(t, tools+"/sync", "#!/bin/sh\ncase $1 in */usr/local/bin/*) echo full; exit 1; esac")
+	install := exec.Command("sh", "-c", `sh "$0"; echo "status $?"; cd "$DESTDIR"; grep -r .`, script.Path)
+	install.Env = append(os.Environ(), "DESTDIR="+root, "PATH="+tools+":"+os.Getenv("PATH"))
+	if out, _ := install.CombinedOutput(); string(out) != "full\nstatus 1\nusr/local/lib/muster/runc:old\n" {
+		t.Errorf("the output and the files are:\n%.500s", out)
+	}
+}
+
 func TestProgramsAreThoseOfARelease(t *testing.T) {
 	pack, err := os.ReadFile("../../../../tools/release/pack")
 	if list := "{" + strings.ReplaceAll(libPrograms, " ", ",") + "}"; !strings.Contains(string(pack), list) {

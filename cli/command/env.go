@@ -126,7 +126,7 @@ func NewEnv(in io.Reader, out, err *os.File, version string) (env *Env, closeCon
 			return columns, rows
 		}
 	}
-	env.sudoPassword = (&sudoPasswords{env: env, visible: term.IsTerminal(int(err.Fd()))}).get
+	env.sudoPassword = (&sudoPasswords{env: env, visible: term.IsTerminal(int(err.Fd())), terminal: "/dev/tty"}).get
 	lazy := &lazyConn{env: env}
 	env.Control = func() (grpc.ClientConnInterface, error) { return lazy.dial() }
 	env.Images = func() (controlpb.ImageServiceClient, error) {

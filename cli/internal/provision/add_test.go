@@ -11,11 +11,20 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
+// probeLocally probes this host, without its ufw, rpm and systemd.
+func probeLocally(t *testing.T, staging string) facts {
+	t.Helper()
+	output, err := localShell(t).run(t.Context(), "ufw() { :; }; rpm() { :; }; systemctl() { :; }\n"+probeScript, "/missing.sock", staging)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return parseFacts(output)
+}
+
 func TestTwoNamesOfOneHost(t *testing.T) {
 	hosts := []*host{{facts: emptyHost("instance=other")}}
 	for _, name := range []string{"m1", "alias"} {
-		output, err := localShell(t).run(t.Context(), probeScript, "/missing.sock", "/missing")
-		hosts = append(hosts, &host{target: sshconn.Target{Host: name}, facts: parseFacts(output), err: err})
+		hosts = append(hosts, &host{target: sshconn.Target{Host: name}, facts: probeLocally(t, "/missing")})
 	}
 	rejectDuplicates(hosts)
 	if got := fmt.Sprint(hosts[0].err, hosts[1].err, hosts[2].err); !strings.HasPrefix(got, "<nil> <nil> this is the same host as m1") {

@@ -1,6 +1,8 @@
 package provision
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -12,15 +14,21 @@ import (
 
 func TestProbeWaitsForAnInterruptedInstallation(t *testing.T) {
 	dir, s := t.TempDir(), localShell(t)
-	// The installer drops its connection, and runs until another process waits for the lock.
-	const installer = `kill -KILL $0; inode=$(stat -c %i .)
-		while [ -d "$TMPDIR" ] && ! grep -q -- "-> FLOCK.*:$inode " /proc/locks; do sleep 0.01; done; echo installed`
-	if _, err := s.run(t.Context(), `exec >/dev/null 2>&1; set -- "$@" $$`+"\n"+installScript, dir, "sh", "-c", installer); err == nil {
-		t.Fatal("the connection was not dropped")
-	}
-	if _, err := localShell(t).run(t.Context(), probeScript, "/missing.sock", dir); err != nil {
+	if _, err := s.run(t.Context(), `mkfifo "$1/started"`, dir); err != nil {
 		t.Fatal(err)
 	}
+	// The installer runs until another process waits for the lock.
+	const installer = `: >started; inode=$(stat -c %i .)
+		while [ -d "$TMPDIR" ] && ! grep -q -- "-> FLOCK.*:$inode " /proc/locks; do sleep 0.01; done; echo installed`
+	ctx, cancel := context.WithCancel(t.Context())
+	go func() {
+		defer cancel()
+		_, _ = os.ReadFile(dir + "/started")
+	}()
+	if _, err := s.run(ctx, installScript, dir, "sh", "-c", installer); !errors.Is(err, context.Canceled) {
+		t.Fatalf("the installation was not interrupted: %v", err)
+	}
+	probeLocally(t, dir)
 	if _, err := os.Stat(dir); err == nil {
 		t.Error("the probe returned before the installation had removed the staging directory")
 	}

@@ -106,6 +106,9 @@ func (s *shell) run(ctx context.Context, script string, args ...string) (string,
 
 // appendFile appends exactly size bytes to a remote file.
 func (s *shell) appendFile(ctx context.Context, path string, content io.Reader, size int64) error {
+	if size == 0 { // both statuses could arrive in one read, and the second would be lost
+		return nil
+	}
 	// The shell exits after a failure, because it would otherwise read the remaining content as commands.
 	receive := fmt.Sprintf("%s; command head -c %d >>%s || exit; %s", s.report("ready"), size, quote(path), s.report("0"))
 	if _, _, err := s.exchange(ctx, s.command(receive)); err != nil {

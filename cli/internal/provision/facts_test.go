@@ -78,6 +78,12 @@ ufw allow proto udp from fe80::1 to any port 4789,7946,7947 comment muster`
 	}
 }
 
+func TestAccountOfANodeThatNeverConnected(t *testing.T) {
+	if _, err := accountOf(&clusterpb.Node{Id: "abc"}, "ops"); !strings.Contains(fmt.Sprint(err), `"muster node rm abc"`) {
+		t.Errorf("got %v", err)
+	}
+}
+
 func TestAccountOfANode(t *testing.T) {
 	for value, want := range map[string]string{
 		"": "ops@[2001:db8::1] <nil>", "me/m1:2222": "me@m1:2222 <nil>", "-oProxyCommand=id": "is not an SSH account",

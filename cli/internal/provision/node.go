@@ -130,6 +130,9 @@ func (p *provisioner) membersAsHosts(ctx context.Context, nodes []*clusterpb.Nod
 
 // accountOf returns the account in a node's label, or else the given user at the node's advertised address.
 func accountOf(n *clusterpb.Node, user string) (sshconn.Target, error) {
+	if d := n.GetDescription(); d.GetHostname() == "" && d.GetControlAddr() == "" {
+		return sshconn.Target{Host: lifecycle.NodeName(n)}, fmt.Errorf(`the node has never connected: if its join was interrupted, run "muster node rm %s"`, n.GetId())
+	}
 	addr := cmp.Or(n.GetSpec().GetLabels()[label], sshconn.Target{User: user, Host: call.Host(n.GetDescription().GetControlAddr())}.Account())
 	t, ok := sshconn.Parse(strings.ReplaceAll(addr, "/", "@"))
 	if !ok {

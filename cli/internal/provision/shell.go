@@ -9,11 +9,13 @@ import (
 	"net"
 	"strings"
 	"sync/atomic"
+	"time"
 
 	"google.golang.org/grpc"
 
 	"github.com/muster/muster/client"
 	"github.com/muster/muster/internal/sshconn"
+	"github.com/muster/muster/internal/wait"
 )
 
 // rootShell starts a root shell that reads commands from its input. The quoting works in every common login shell.
@@ -24,6 +26,9 @@ const preamble = `export LC_ALL=C PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:
 
 // The limits for a script's output, in bytes, and for the part of it that an error quotes, in lines.
 const maxOutput, errorLines = 64 << 10, 5
+
+// interruptDelay is the wait for a cancellation after ssh has exited. Ctrl-C also signals ssh, which may react first.
+const interruptDelay = 500 * time.Millisecond
 
 // shell is a root shell on a host. It runs one command at a time; see DESIGN.md.
 type shell struct {
@@ -87,6 +92,7 @@ func (s *shell) exchange(ctx context.Context, input io.Reader) (output, status s
 
 func (s *shell) lostError(ctx context.Context) error {
 	exit := s.conn.ExitError()
+	wait.Sleep(ctx, interruptDelay)
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}

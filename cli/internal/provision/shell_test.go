@@ -3,11 +3,14 @@ package provision
 import (
 	"bytes"
 	"context"
+	"errors"
 	"io"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/muster/muster/cli/internal/provision/release"
 	"github.com/muster/muster/internal/sshconn"
@@ -56,6 +59,18 @@ func TestCancellationEndsAScript(t *testing.T) {
 	if _, err := s.run(ctx, "while echo; do sleep 1; done"); err != context.Canceled { //nolint:errorlint // it must not be reported as a lost connection
 		t.Errorf("got %v", err)
 	}
+}
+
+func TestInterruptThatReachesSSHFirst(t *testing.T) {
+	s := localShell(t)
+	s.conn.Close()
+	synctest.Test(t, func(t *testing.T) {
+		ctx, cancel := context.WithCancel(t.Context())
+		defer time.AfterFunc(time.Millisecond, cancel).Stop()
+		if err := s.lostError(ctx); !errors.Is(err, context.Canceled) {
+			t.Errorf("got %v", err)
+		}
+	})
 }
 
 func TestUploadedContentIsNeverRun(t *testing.T) {

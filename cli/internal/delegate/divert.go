@@ -47,12 +47,12 @@ func Divert(ctx context.Context, env *command.Env, root *cobra.Command, args []s
 	if len(targets) == 0 && cmd.Name() != "stats" {
 		return false, nil
 	}
-	conn, err := env.Control()
-	if err != nil {
+	conn, dialErr := env.Control()
+	if dialErr != nil {
 		// Cache the error. Otherwise the root command would wait for the timeout or prompt for an ssh password a second
 		// time.
-		env.Control = func() (grpc.ClientConnInterface, error) { return nil, err }
-		return false, nil // let the root command run, so that a usage error takes precedence over err
+		env.Control = func() (grpc.ClientConnInterface, error) { return nil, dialErr }
+		return false, nil // let the root command run, so that a usage error takes precedence over dialErr
 	}
 	r := resolver{conn, cmd.Name(), env.Err}
 	found, err := r.hasContainers(ctx, targets)

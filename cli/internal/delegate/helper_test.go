@@ -198,6 +198,16 @@ func TestFailedLookupDoesNotSelectTheContainer(t *testing.T) {
 	}
 }
 
+func TestSharedCommandsReportAnUnreachableDaemon(t *testing.T) {
+	for _, line := range []string{
+		"attach web", "cp web:/f -", "exec web ls", "inspect web", "kill web", "logs web", "pause web", "restart web", "stats", "top web", "unpause web", "wait web",
+	} {
+		if r := clitest.Nobody().Run(t, strings.Fields(line)...); r.Status == 0 || !strings.Contains(r.Err, "cannot reach the muster daemon") {
+			t.Errorf("%s: %+v", line, r)
+		}
+	}
+}
+
 // finder is a daemon that serves only ResolveTargets. The type node is a daemon that is too old to serve it.
 type finder struct {
 	insidepb.UnimplementedFinderServiceServer

@@ -150,7 +150,7 @@ func TestLossOfTheSourceKeepsTheStandby(t *testing.T) {
 			withStandby(t, 1, func(o standbyOperator) {
 				lose(o)
 				time.Sleep(time.Minute)
-				o.expectStale("its standby on node w2 is from")
+				o.expectStale("the standby of volume data on node w2 is from")
 				o.failOver("w2", "first")
 			})
 		})
@@ -227,6 +227,9 @@ func TestStandbyReportsOmittedVolumesOfAContainer(t *testing.T) {
 				if r := o.Leader().Muster(o.T().Context(), args...); strings.Contains(r.Out+r.Err, "lacks other volumes") != (setting == "default") {
 					o.T().Errorf("with the setting %s: %s: %+v", setting, args, r)
 				}
+			}
+			if r := o.Leader().Muster(o.T().Context(), "swarm", "health"); setting == "default" && !strings.Contains(r.Out, "volume data: its standby lacks") {
+				o.T().Errorf("the warning does not name the volume: %+v", r)
 			}
 		}
 		o.awaitRound()

@@ -19,7 +19,7 @@ func protectionFindings(st *state.State) (found []*clusterpb.Finding) {
 	for name, problems := range all {
 		if len(problems) > 0 {
 			subject := &clusterpb.FindingSubject{Kind: clusterpb.FindingSubject_KIND_VOLUME, Id: name, Name: name}
-			f := judge.NewFinding(subject, whypb.Cause_CAUSE_VOLUME_PROTECTION_UNUSABLE, strings.Join(problems, "; "))
+			f := judge.NewFinding(subject, whypb.Cause_CAUSE_VOLUME_PROTECTION_UNUSABLE, "volume "+name+": "+strings.Join(problems, "; "))
 			f.Remedy = strings.ReplaceAll(f.GetRemedy(), "VOLUME", name)
 			found = append(found, f)
 		}

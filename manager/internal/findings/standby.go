@@ -28,7 +28,7 @@ func standbyFindings(st *state.State, now time.Time) (found []*clusterpb.Finding
 		}
 		subject := &clusterpb.FindingSubject{Kind: clusterpb.FindingSubject_KIND_VOLUME, Id: v.GetId(), Name: v.GetId()}
 		f := judge.NewFinding(subject, whypb.Cause_CAUSE_STANDBY_STALE,
-			fmt.Sprintf("its standby on node %s %s: %s", view.GetHostname(), status, cmp.Or(view.GetProblem(), "the current round is slow")))
+			fmt.Sprintf("the standby of volume %s on node %s %s: %s", v.GetId(), view.GetHostname(), status, cmp.Or(view.GetProblem(), "the current round is slow")))
 		f.Remedy = strings.ReplaceAll(f.GetRemedy(), "VOLUME", v.GetId())
 		f.StartedAt = timestamppb.New(standby.StaleAt(v.GetStandby(), view.GetRound()))
 		found = append(found, f)

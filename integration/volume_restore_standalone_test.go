@@ -66,6 +66,17 @@ func TestRestoredStandaloneVolumeNeedsAnAdmin(t *testing.T) {
 	}
 }
 
+func TestRemovedVolumeReturnsToItsNode(t *testing.T) {
+	withRestores(t, 1, func(o *restoreOperator) {
+		for _, node := range []string{"w1", "w2"} {
+			name := "box-" + node
+			o.fillInContainer(node, nil, name)
+			o.offline(node, func(s *volumes.Store) { o.must(volumes.Local{Store: s}.Remove(name)) })
+			o.muster("volume backups restore "+name, 0, "restored on node "+node)
+		}
+	})
+}
+
 func TestTotalLossKeepsVolumesOfContainersTogether(t *testing.T) {
 	withRestores(t, 1, func(o *restoreOperator) {
 		o.fillInContainer("w2", map[string]string{"com.docker.compose.project": "shop"}, "shop_data", "shop_wal")

@@ -59,7 +59,7 @@ func planRequest(st *state.State, r *controlpb.StartRestoreRequest, c catalog, r
 	if r.GetNewName() != "" {
 		names = []string{r.GetNewName()}
 	}
-	target, err := targetOf(st, names, r.GetNode(), now)
+	target, err := targetOf(st, names, r.GetNode(), set[r.GetName()].GetHostname(), now)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -95,8 +95,9 @@ func checkRestorable(v *clusterpb.Volume) error {
 	return nil
 }
 
-// targetOf returns the node that gets the volumes. ref is the user's choice, if any.
-func targetOf(st *state.State, names []string, ref string, now time.Time) (*clusterpb.Node, error) {
+// targetOf returns the node that gets the volumes. ref is the user's choice, if any. Volumes that no node has prefer
+// formerHost, which took the backup: the state has no standalone containers, so the scheduler cannot place their volumes.
+func targetOf(st *state.State, names []string, ref, formerHost string, now time.Time) (*clusterpb.Node, error) {
 	up, _ := holders(st, names...)
 	switch {
 	case ref != "":
@@ -109,7 +110,8 @@ func targetOf(st *state.State, names []string, ref string, now time.Time) (*clus
 		if err != nil {
 			return nil, err
 		}
-		return able[0], nil
+		former := slices.IndexFunc(able, func(n *clusterpb.Node) bool { return n.GetDescription().GetHostname() == formerHost })
+		return able[max(former, 0)], nil
 	}
 	n, err := lookup.Node(st, ref)
 	if err != nil || slices.Contains(up, n) {

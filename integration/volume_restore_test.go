@@ -199,6 +199,20 @@ func TestRestoreMentionsEarlierCopy(t *testing.T) {
 	})
 }
 
+func TestRestoreMentionsOmittedVolumes(t *testing.T) {
+	withRestores(t, 1, func(o *restoreOperator) {
+		const note, noNote = "not in this backup", "is deleted: add --force"
+		o.muster("volume backups restore data", 1, noNote)
+		o.do("service rm db")
+		time.Sleep(time.Minute)
+		o.do("volume backups create data") // no writer connects it to wal
+		o.muster("volume backups restore data", 1, note)
+		o.muster("volume backups restore data "+o.Repositories.Backups("/data")[1].GetId(), 1, note)
+		o.retry("volume rm wal")
+		o.muster("volume backups restore data", 1, noNote)
+	})
+}
+
 func TestRestoreSurvivesCrashes(t *testing.T) {
 	for _, phase := range []clusterpb.VolumeRestore_Phase{volume.RestoreDownloading, volume.RestoreStopping, volume.RestoreInstalling} {
 		t.Run(volume.Word(phase), func(t *testing.T) {

@@ -45,6 +45,8 @@ type listing struct {
 	fromOrigin bool
 	// unreadable is the ID of a damaged backup of unknown age, if there is one.
 	unreadable string
+	// peers are the existing volumes that any backup was captured with. Only a restore in place sets them.
+	peers []string
 }
 
 // list reads a repository on a node. Data that the restore of the cluster has left behind is read from the origin, unless
@@ -153,6 +155,17 @@ func (c catalog) otherCopies(name string) []string {
 		return nil
 	}
 	return []string{fmt.Sprintf(`the backups of an earlier copy of volume %s are not used (to use one, specify its ID from "muster volume backups ls %[1]s")`, name)}
+}
+
+// omittedPeers returns a note if a restore leaves out a volume that other captures include. Volumes are captured
+// separately while no writer connects them, as after "compose down". The note omits the name, which may be outside the
+// user's scope.
+func (c catalog) omittedPeers(name string) []string {
+	set, _ := c.newest(name)
+	if !slices.ContainsFunc(c[name].peers, func(peer string) bool { return set[peer] == nil }) {
+		return nil
+	}
+	return []string{fmt.Sprintf("a volume that other backups captured together with %s is not in this backup, and keeps its content (restore it too if they must match)", name)}
 }
 
 // assign sets the backup of a restore.

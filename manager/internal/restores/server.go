@@ -37,7 +37,7 @@ func (s *Restorer) StartRestore(ctx context.Context, r *controlpb.StartRestoreRe
 			return nil, err
 		}
 		change, losses, err = planRequest(st, r, c, restoreID, time.Now())
-		notes = c.otherCopies(r.GetName())
+		notes = append(c.otherCopies(r.GetName()), c.omittedPeers(r.GetName())...)
 		if len(losses) > 0 {
 			losses = append(losses, notes...)
 		}
@@ -88,6 +88,9 @@ func (s *Restorer) catalogFor(ctx context.Context, st *state.State, r *controlpb
 	if err != nil {
 		return nil, err
 	}
+	if r.GetNewName() == "" {
+		l.peers = existingMembers(st, l.backups)
+	}
 	l.backups = slices.DeleteFunc(l.backups, func(b *nodepb.RepositoryBackup) bool { return !strings.HasPrefix(b.GetId(), r.GetBackup()) })
 	switch listed := fmt.Sprintf(`"muster volume backups ls %s" lists them`, name); {
 	case r.GetBackup() == "":
@@ -111,6 +114,15 @@ func (s *Restorer) catalogFor(ctx context.Context, st *state.State, r *controlpb
 		}
 	}
 	return c, nil
+}
+
+// existingMembers returns the names in the groups of backups, without those of removed volumes.
+func existingMembers(st *state.State, backups []*nodepb.RepositoryBackup) (names []string) {
+	for _, b := range backups {
+		names = append(names, b.GetGroup()...)
+	}
+	slices.Sort(names)
+	return slices.DeleteFunc(slices.Compact(names), func(name string) bool { return volumeapi.Named(st, name) == nil })
 }
 
 // CancelRestore ends a restore without changing its volumes.

@@ -1,6 +1,7 @@
 package stories
 
 import (
+	"fmt"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -74,4 +75,43 @@ func TestPowerCutDuringBackupAndRestore(t *testing.T) {
 	if got := mustRunAtRepoRoot(t, expectFirstBackup+"; cksum large", data); got != sum {
 		t.Errorf("restored %s, want %s", got, sum)
 	}
+}
+
+// TestComposeProjectIsRestored restores the volumes of a project on a worker: in place, and after "compose down -v".
+func TestComposeProjectIsRestored(t *testing.T) {
+	needs.Long(t)
+	t.Parallel()
+	bin := needs.Runtime(t, "restic", "muster-compose", "muster-container")
+	c := fleet.Make(nodes.New(t, 2), t, 1)
+	c.Load(pack.Busybox("busybox:latest"), c.Nodes...)
+	manager := workflow{t: t, node: c.Nodes[0], dir: t.TempDir(), bin: bin}
+	worker := workflow{t: t, node: c.Nodes[1], dir: t.TempDir(), bin: bin}
+	worker.must(`cat >compose.yaml <<EOF && muster compose up -d && muster exec shop-db-1 sh -c 'echo saved | tee /data/rows /wal/rows'
+name: shop
+services:
+  db: {image: "busybox:latest", init: true, command: sleep 1d, volumes: ["data:/data", "wal:/wal"]}
+volumes: {data: {}, wal: {}}
+EOF`)
+	const expectSaved = `muster compose up -d && test "$(muster exec shop-db-1 cat /data/rows /wal/rows | xargs)" = "saved saved"`
+	awaitVolumes := func(want int) {
+		c.Eventually(fmt.Sprintf("the manager to list %d volumes on the worker", want), fleet.Converge, func() error {
+			if got := manager.node.MustMuster("volume", "ls"); strings.Count(got, worker.node.Name) != want {
+				return fmt.Errorf("it lists %q", got)
+			}
+			return nil
+		})
+	}
+	awaitVolumes(2)
+	manager.must(`muster swarm backup keygen key && muster swarm backup schedule set --volumes -R key.pub --schedule '@every 3650d' "$PWD/backups"`)
+
+	worker.must(`muster exec shop-db-1 sh -c 'echo mistake | tee /data/rows /wal/rows'`)
+	manager.mustFail("muster volume backups restore -f shop_data", 1, "stop the container first")
+	worker.must("muster compose stop")
+	manager.must("muster volume backups restore -f shop_data")
+	worker.must(expectSaved)
+
+	worker.must("muster compose down -v")
+	awaitVolumes(0)
+	manager.must("muster volume backups restore shop_data")
+	worker.must(expectSaved)
 }

@@ -144,3 +144,25 @@ func TestLaterStandaloneCopyNeedsNoAdmin(t *testing.T) {
 		}
 	}
 }
+
+// The settings of a removed standalone volume do not count as the cluster's definition of its successor.
+func TestRecreatedStandaloneVolumeNeedsAnAdmin(t *testing.T) {
+	const report = `observe_node{id:"n" volumes{volumes{spec{name:"data"} created_at{seconds:%d} used_at{seconds:%[1]d} standalone:true}}}`
+	for change, kept := range map[string]bool{
+		`update_volume{name:"data" labels{key:"a" value:"b"}}`:   false,
+		`set_volume_status{name:"data" standby{target:"other"}}`: true,
+	} {
+		store := apitest.New(t)
+		for _, step := range []string{`create_cluster{id:"c" format:4}`, `put_node{id:"n"}`, fmt.Sprintf(report, 1), change, `observe_node{id:"n" volumes{}}`} {
+			store.Commit(parse(t, new(raftpb.Change), step))
+		}
+		if _, ok := store.State().Volume("data"); ok != kept {
+			t.Errorf("after %s: the record exists: %t, want %t", change, ok, kept)
+		}
+		store.Commit(parse(t, new(raftpb.Change), fmt.Sprintf(report, 2)))
+		s := NewScope(store.State(), parse(t, new(clusterpb.User), `name:"alice" grants{role:ROLE_DEPLOYER}`))
+		if err := s.Request(access.UseVolume, &controlpb.BackupVolumeRequest{Name: "data"}); err == nil || !strings.Contains(err.Error(), "standalone volume") {
+			t.Errorf("after %s: %v", change, err)
+		}
+	}
+}

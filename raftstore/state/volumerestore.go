@@ -6,7 +6,6 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
-	"github.com/muster/muster/proto/format"
 	raftpb "github.com/muster/muster/proto/raft/v1"
 	"github.com/muster/muster/proto/volume"
 )
@@ -84,26 +83,6 @@ func chooseRestoredCopy(tx *tx, old *clusterpb.Volume) error {
 	}
 	putVolume(tx, v)
 	return nil
-}
-
-// followRestoredCopies keeps the creation time of a record that stems from a standalone copy equal to that of the copy,
-// when a restore replaces the copy. An earlier record would count as the cluster's own definition, which exempts the
-// volume from the rule that only admins may use it. The arguments are the old and the next version of the node.
-func followRestoredCopies(tx *tx, old, next *clusterpb.Node) {
-	if format.Of(tx.cluster.one()) < format.Fourth {
-		return
-	}
-	for _, current := range next.GetVolumes() {
-		recorded, ok := tx.Volume(current.GetSpec().GetName())
-		if !ok || !current.GetStandalone() || proto.Equal(recorded.GetCreatedAt(), current.GetCreatedAt()) {
-			continue
-		}
-		if before := volume.On(old, recorded.GetId()); before.GetStandalone() && proto.Equal(recorded.GetCreatedAt(), before.GetCreatedAt()) {
-			v := proto.CloneOf(recorded)
-			v.CreatedAt = current.GetCreatedAt()
-			putVolume(tx, v)
-		}
-	}
 }
 
 // checkNotRestoring rejects a change that would compete with a restore.

@@ -94,8 +94,8 @@ volumes: {data: {}, wal: {}}
 EOF`)
 	const expectSaved = `muster compose up -d && test "$(muster exec shop-db-1 cat /data/rows /wal/rows | xargs)" = "saved saved"`
 	awaitVolumes := func(want int) {
-		c.Eventually(fmt.Sprintf("the manager to list %d volumes on the worker", want), fleet.Converge, func() error {
-			if got := manager.node.MustMuster("volume", "ls"); strings.Count(got, worker.node.Name) != want {
+		c.Eventually(fmt.Sprintf("the manager to list %d volumes", want), fleet.Converge, func() error {
+			if got := manager.node.MustMuster("volume", "ls"); strings.Count(got, "shop_") != want {
 				return fmt.Errorf("it lists %q", got)
 			}
 			return nil

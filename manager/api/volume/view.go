@@ -1,6 +1,7 @@
 package volume
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -34,14 +35,16 @@ func view(st *state.State, name string) *controlpb.VolumeView {
 	if len(v.GetHolders()) > 0 {
 		last := v.GetHolders()[0].GetVolume()
 		if !ok {
-			v.Volume = &clusterpb.Volume{Id: name, Spec: proto.CloneOf(last.GetSpec()), CreatedAt: last.GetCreatedAt()}
+			v.Volume = &clusterpb.Volume{Id: name, Spec: proto.CloneOf(last.GetSpec())}
 		}
+		v.Volume.CreatedAt = cmp.Or(v.GetVolume().GetCreatedAt(), last.GetCreatedAt())
 		if len(v.GetVolume().GetSpec().GetOptions()) == 0 {
 			v.Volume.Spec.Options = last.GetSpec().GetOptions()
 		}
 	} else if !ok {
 		return nil
 	}
+	v.Volume.CreatedAt = cmp.Or(v.GetVolume().GetCreatedAt(), recorded.GetUpdatedAt()) // a standalone volume has lost its copy
 	slices.SortStableFunc(v.GetHolders(), func(a, b *controlpb.VolumeHolder) int { return lastUse(b).Compare(lastUse(a)) })
 	v.Standby = standby.View(st, recorded, time.Now())
 	if m := recorded.GetMove(); m != nil {

@@ -103,14 +103,14 @@ func (h handlers) updateNode(ctx context.Context, c *rest.Call) error {
 		}
 	}
 	if _, err := h.nodes.UpdateNode(ctx, &controlpb.UpdateNodeRequest{Node: current.GetId(), Version: version, Spec: next}); err != nil {
-		return rest.Missing(err, "node", c.Name)
+		return rest.SwarmError(err, "node", c.Name)
 	}
 	return c.Status(http.StatusOK)
 }
 
 func (h handlers) removeNode(ctx context.Context, c *rest.Call) error {
 	if _, err := h.nodes.RemoveNode(ctx, &controlpb.RemoveNodeRequest{Node: c.Name, Force: c.Bool("force")}); err != nil {
-		return rest.Missing(err, "node", c.Name)
+		return rest.SwarmError(err, "node", c.Name)
 	}
 	return c.Status(http.StatusOK)
 }

@@ -152,7 +152,7 @@ func (a api) remove(ctx context.Context, c *rest.Call) error {
 		return err
 	}
 	if _, err := a.files.RemoveFile(ctx, &controlpb.RemoveFileRequest{Kind: a.kind, File: ref}); err != nil {
-		return rest.Missing(err, file.Word(a.kind), c.Name)
+		return rest.SwarmError(err, file.Word(a.kind), c.Name)
 	}
 	return c.Status(http.StatusNoContent)
 }

@@ -65,6 +65,15 @@ func Missing(err error, kind, name string) error {
 	}
 }
 
+// SwarmError is [Missing] for a change to a node, secret or config. Swarm rejects such a change with 400 instead of 409
+// if the object's state does not allow it.
+func SwarmError(err error, kind, name string) error {
+	if errdefs.IsFailedPrecondition(err) && ErrorOf(err).Status == http.StatusConflict {
+		return &Error{http.StatusBadRequest, ErrorOf(err).Message}
+	}
+	return Missing(err, kind, name)
+}
+
 // IsNoManager reports whether a call failed because this node is a worker, or in no cluster.
 func IsNoManager(err error) bool { return call.IsOnWorker(err) || call.IsNoCluster(err) }
 

@@ -23,8 +23,9 @@ func (h handlers) events(ctx context.Context, c *rest.Call) error {
 	// Send the headers only after the watch has started. Once clients have the headers, they assume that they will miss
 	// no later event.
 	out := sync.OnceValue(c.JSONStream)
+	volumes := make(volumeHistory)
 	return eventmerge.Follow(ctx, h.conn, request, func(r *eventspb.WatchEventsResponse, nodeID string) error {
-		return sendEvents(out(), r.GetEvents(), nodeID, filter)
+		return sendEvents(out(), r.GetEvents(), nodeID, filter, volumes)
 	}, nil)
 }
 
@@ -46,13 +47,13 @@ func eventQuery(c *rest.Call) (request *eventspb.WatchEventsRequest, filter even
 	return request, filter, err
 }
 
-func sendEvents(out *json.Encoder, list []*eventspb.Event, nodeID string, filter eventFilter) error {
+func sendEvents(out *json.Encoder, list []*eventspb.Event, nodeID string, filter eventFilter, volumes volumeHistory) error {
 	for _, e := range list {
 		shown, ok := fromNode(e), true
 		if e.GetPosition() != nil {
 			shown, ok = translate(e, nodeID)
 		}
-		if ok && filter.match(shown) {
+		if ok && !volumes.repeats(shown) && filter.match(shown) {
 			if err := out.Encode(shown.message()); err != nil {
 				return err
 			}

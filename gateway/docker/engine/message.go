@@ -31,11 +31,16 @@ func fromNode(e *eventspb.Event) dockerEvent {
 // show it.
 func translate(e *eventspb.Event, nodeID string) (dockerEvent, bool) {
 	action, scope := dockerAction(e.GetType(), e.GetAction())
-	if action == "" || scope == event.ScopeLocal && e.GetNodeId() != nodeID || concernsOnlyTask(e) {
+	here := e.GetNodeId() == nodeID || e.GetType() == event.Volume && e.GetNodeId() == "" // managers list all volumes
+	if action == "" || scope == event.ScopeLocal && !here || concernsOnlyTask(e) {
 		return dockerEvent{}, false
 	}
 	out := dockerEvent{proto.CloneOf(e), events.Type(e.GetType()), scope}
 	out.Action = action
+	if e.GetType() == event.Volume {
+		out.Attributes = map[string]string{"driver": "local"}
+		maps.Copy(out.Attributes, e.GetAttributes())
+	}
 	if e.GetType() == event.Task {
 		out.kind, out.Name = events.ContainerEventType, e.GetName()+"."+e.GetId()
 		out.Labels = make(map[string]string)

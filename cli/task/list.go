@@ -15,6 +15,7 @@ import (
 	"github.com/muster/muster/cli/render"
 	"github.com/muster/muster/client"
 	"github.com/muster/muster/client/filter"
+	"github.com/muster/muster/convert/docker"
 	"github.com/muster/muster/convert/flags"
 	"github.com/muster/muster/convert/human"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -99,7 +100,7 @@ func filters() []filter.Filter[*clusterpb.Task] {
 		{Key: "node"}, // find applies this filter
 		filter.Labels("label", func(t *clusterpb.Task) map[string]string { return pod.Main(t.GetSpec()).GetLabels() }),
 		{Key: "desired-state", Check: checkState, Match: func(f filter.Values, t *clusterpb.Task) bool {
-			return f.Match("desired-state", lifecycle.Name(t.GetDesired()))
+			return f.Match("desired-state", lifecycle.Name(docker.DesiredState(t))) || f.Match("desired-state", lifecycle.Name(t.GetDesired()))
 		}},
 	}
 }

@@ -50,7 +50,7 @@ func rows(tasks []*clusterpb.Task, opts options, now time.Time) []render.Row {
 			"Name":         render.Cell{Value: name, Shown: shown},
 			"Image":        human.Image(pod.Image(t.GetSpec(), t.GetImages()), opts.noTrunc),
 			"Node":         opts.names.Node(cmp.Or(t.GetNodeId(), t.GetSlotNodeId())),
-			"DesiredState": human.Title(lifecycle.Name(t.GetDesired())),
+			"DesiredState": human.Title(lifecycle.Name(docker.DesiredState(t))),
 			"CurrentState": human.TaskState(t, now),
 			"Error":        taskError(t, opts.noTrunc),
 			"Ports":        hostPorts(t),

@@ -105,7 +105,7 @@ func pretty(w io.Writer, t inspectResult, now time.Time) {
 	line("Image", pod.Image(t.GetSpec(), t.GetImages()))
 	line("Created", human.Ago(t.GetCreatedAt(), now))
 	line("Replaces", t.GetPredecessor())
-	line("Desired state", lifecycle.Name(t.GetDesired()))
+	line("Desired state", lifecycle.Name(docker.DesiredState(t.Task)))
 	line(" Reason", t.GetDesiredReason())
 	line("Current state", human.TaskState(t.Task, now))
 	line(" Message", t.GetStatus().GetMessage())

@@ -8,6 +8,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/lifecycle"
 	"github.com/muster/muster/proto/network"
 	"github.com/muster/muster/proto/pod"
 )
@@ -34,7 +35,7 @@ func TaskOf(t *clusterpb.Task, networks map[string]*clusterpb.Network) Task {
 			Meta:        swarm.Meta{Version: swarm.Version{Index: t.GetVersion()}, CreatedAt: t.GetCreatedAt().AsTime()},
 			Annotations: swarm.Annotations{Name: pod.ShortName(t), Labels: labels(nil)},
 			ServiceID:   t.GetServiceId(), NodeID: t.GetNodeId(),
-			Status: taskStatus(t.GetStatus()), DesiredState: word[swarm.TaskState](t.GetDesired(), "TASK_STATE_"),
+			Status: taskStatus(t.GetStatus()), DesiredState: word[swarm.TaskState](DesiredState(t), "TASK_STATE_"),
 			GenericResources: genericResources(t.GetGeneric()),
 		},
 		Spec:          taskSpec(t.GetSpec(), t.GetImages(), t.GetFiles(), t.GetRestarts()),
@@ -51,6 +52,15 @@ func TaskOf(t *clusterpb.Task, networks map[string]*clusterpb.Network) Task {
 		out.NetworksAttachments = append(out.NetworksAttachments, taskAttachment(a, networks[a.GetNetworkId()]))
 	}
 	return out
+}
+
+// DesiredState returns a task's desired state as Docker names it. A task that waits for its restart delay is ready,
+// even if the managers postpone its preparation.
+func DesiredState(t *clusterpb.Task) clusterpb.TaskState {
+	if t.GetDesired() == lifecycle.Pending {
+		return lifecycle.Ready
+	}
+	return t.GetDesired()
 }
 
 func taskStatus(s *clusterpb.TaskStatus) swarm.TaskStatus {

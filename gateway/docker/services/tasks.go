@@ -65,6 +65,9 @@ func (l listing) taskRequest(ctx context.Context, f filter.Values) (*controlpb.L
 			return nil, rest.Invalidf("invalid desired-state filter %s: must be a state such as running or shutdown", text.Quote(name))
 		}
 		request.Desired = append(request.Desired, state)
+		if state == lifecycle.Ready { // see docker.DesiredState
+			request.Desired = append(request.Desired, lifecycle.Pending)
+		}
 	}
 	for _, name := range f["service"] {
 		svc, err := l.service(ctx, name)

@@ -47,7 +47,7 @@ func (t *tunnel) RoundTrip(r *http.Request) (*http.Response, error) {
 	}
 	_ = stream.Send(&standalonepb.ConnectBuilderRequest{Operation: r.Method + " " + r.URL.Path}) // Recv returns the error
 	if _, err := stream.Recv(); err != nil {
-		if r.URL.Path == "/grpc" && r.Header.Get("Upgrade") == "h2c" && (errdefs.IsFailedPrecondition(err) || errdefs.IsInternal(err)) {
+		if r.URL.Path == "/grpc" && r.Header.Get("Upgrade") == "h2c" && (errdefs.IsFailedPrecondition(err) || errdefs.IsInternal(err) || errdefs.IsPermissionDenied(err)) {
 			return failCalls(r, err), nil
 		}
 		return nil, err
@@ -75,7 +75,7 @@ func (t *tunnel) RoundTrip(r *http.Request) (*http.Response, error) {
 	return resp, nil
 }
 
-// failCalls accepts an upgrade to gRPC and fails each call with the reason why the builder did not start. If the
+// failCalls accepts an upgrade to gRPC and fails each call with the reason why the builder is unavailable. If the
 // upgrade were rejected instead, Buildx would show only the status code.
 func failCalls(r *http.Request, reason error) *http.Response {
 	client, server := net.Pipe()

@@ -17,7 +17,7 @@ func newSaveCommand(env *command.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:               "save [OPTIONS] IMAGE [IMAGE...]",
 		Short:             "Save images to a tar archive",
-		Long:              "Save images on this node to a tar archive that muster, Docker and OCI tools can load. A name without a tag selects all of its tags.",
+		Long:              "Save images on this node to a tar archive that muster, Docker and OCI tools can load. A name without a tag selects all of its tags. An image ID selects none.",
 		Args:              command.MinArgs(1),
 		ValidArgsFunction: command.Complete(env, 0, imageNames),
 		RunE: func(cmd *cobra.Command, args []string) error {

@@ -119,7 +119,12 @@ func TestTagSavePush(t *testing.T) {
 		if err := validate.Image(must(tarball.Image(opener(saved.Bytes()), nil))); err != nil {
 			t.Errorf("as a docker-archive: %v", err)
 		}
+		var byID bytes.Buffer
+		must(0, images.Save(ctx, s, []string{id, id[7:19]}, &byID))
 		must(s.Remove(ctx, id, false, noUsers))
+		if loaded, err := s.Load(ctx, &byID, quiet); err != nil || len(loaded) != 1 || loaded[0].GetName() != "" || loaded[0].GetDigest() != id {
+			t.Errorf("an image that was saved by ID loads as %v, %v; want it without a name", loaded, err)
+		}
 		if loaded, err := s.Load(ctx, &saved, quiet); err != nil || len(loaded) != 2 || loaded[0].GetDigest() != id {
 			t.Errorf("Load = %v, %v", loaded, err)
 		}

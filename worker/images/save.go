@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 
 	"github.com/containerd/containerd/v2/core/content"
 	"github.com/containerd/containerd/v2/core/images"
@@ -20,7 +21,7 @@ import (
 
 // Save writes images as a tar that is both a docker-archive and an OCI layout, with the platforms that
 // the node stores. A name without a tag selects all tags of its repository, and an ID selects
-// all names of its image. Nothing is written if any image is missing.
+// its image without any name. Nothing is written if any image is missing.
 func Save(ctx context.Context, s *Store, names []string, w io.Writer) error {
 	return SavePlatforms(ctx, s, names, nil, w)
 }
@@ -106,7 +107,14 @@ func toSave(ctx context.Context, rs records, name string) ([]images.Image, error
 			return found, err
 		}
 	}
-	return rs.match(ctx, name)
+	found, err := rs.match(ctx, name)
+	if err != nil || !strings.HasPrefix(found[0].Target.Digest.Encoded(), strings.TrimPrefix(name, "sha256:")) {
+		return found, err
+	}
+	// As in Docker, an ID selects no name, so that loading the archive moves no tag.
+	unnamed := found[0]
+	unnamed.Name = danglingPrefix + unnamed.Target.Digest.String()
+	return []images.Image{unnamed}, nil
 }
 
 // leaseContent keeps the content of images until release is called, even if the images are removed.

@@ -13,6 +13,7 @@ import (
 	auditpb "github.com/muster/muster/proto/audit/v1"
 	"github.com/muster/muster/proto/call"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/id"
 	insidepb "github.com/muster/muster/proto/inside/v1"
 )
@@ -167,5 +168,15 @@ func TestHugeRequestOmitsLists(t *testing.T) {
 	}
 	if got := Request(spec); len(got) > 10 || got["name"] != "web" || got["request_bytes"] == "" {
 		t.Errorf("%d fields, with the name %q", len(got), got["name"])
+	}
+}
+
+func TestRequestNamesEveryField(t *testing.T) {
+	for _, request := range []string{`spec{name:"web" replicated{}}`, `spec{name:"web" global{}}`, `spec{name:"web" replicated{replicas:2}}`} {
+		for field := range Request(parse(t, new(controlpb.CreateServiceRequest), request)) {
+			if strings.Trim(field, `"`) == "" {
+				t.Errorf("%s has a field without a name", request)
+			}
+		}
 	}
 }

@@ -85,8 +85,8 @@ func (d *differences) messages(parent string, from, to protoreflect.Message) {
 			d.elements(path, f, from.Get(f).List(), to.Get(f).List())
 		case descends(f, from, to), d.masked() && isStruct(f) && proto.Size(to.Get(f).Message().Interface()) > 0:
 			d.messages(path, from.Get(f).Message(), to.Get(f).Message())
-		default:
-			d.add(path, d.fieldText(from, f), d.fieldText(to, f))
+		default: // the last segment of a path is never omitted
+			d.add(parent+"."+string(f.Name()), d.fieldText(from, f), d.fieldText(to, f))
 		}
 	}
 }

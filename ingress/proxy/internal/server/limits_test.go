@@ -29,7 +29,7 @@ func (pipeListener) Addr() net.Addr { return &net.TCPAddr{} }
 func connect(t *testing.T, h http.HandlerFunc) net.Conn {
 	t.Helper()
 	client, server := net.Pipe()
-	l, p := make(pipeListener, 1), newPort("", h)
+	l, p := make(pipeListener, 1), newPort(t.Context(), "", h)
 	l <- server
 	go p.serve(l)
 	t.Cleanup(func() { _ = errors.Join(client.Close(), p.server.Close()) })

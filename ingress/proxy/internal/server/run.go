@@ -54,7 +54,7 @@ func Run(ctx context.Context, cfg Config) error {
 		access = slog.New(slog.NewJSONHandler(out, nil))
 	}
 	h := newHandler(access, cfg.Log)
-	plain, secure := newPort(cfg.HTTP, h), newPort(cfg.HTTPS, h)
+	plain, secure := newPort(ctx, cfg.HTTP, h), newPort(ctx, cfg.HTTPS, h)
 	secure.server.TLSConfig = h.tlsConfig()
 	open := func() error { return errors.Join(plain.open(ctx), secure.open(ctx)) }
 	c := &control{handler: h, listen: func() error { return privileged.do(open) }}
@@ -70,10 +70,7 @@ func Run(ctx context.Context, cfg Config) error {
 	defer cancel()
 	var closing sync.WaitGroup
 	for _, p := range []*port{plain, secure} {
-		closing.Go(func() {
-			_ = p.server.Shutdown(last) // Close ends the remaining requests
-			_ = p.server.Close()
-		})
+		closing.Go(func() { p.close(last) })
 	}
 	closing.Wait()
 	return nil
@@ -83,17 +80,50 @@ func Run(ctx context.Context, cfg Config) error {
 type port struct {
 	server    *http.Server
 	listening bool
+	// upgrades counts the requests that switch to a protocol such as WebSocket. The server neither waits for their
+	// connections nor closes them. abort closes them.
+	upgrades sync.WaitGroup
+	abort    context.CancelFunc
 }
 
-func newPort(addr string, h http.Handler) *port {
+func newPort(ctx context.Context, addr string, h http.Handler) *port {
 	protocols := new(http.Protocols)
 	protocols.SetHTTP1(true)
 	protocols.SetHTTP2(true)
 	protocols.SetUnencryptedHTTP2(true) // for gRPC on routes without TLS
-	return &port{server: &http.Server{
-		Addr: addr, Handler: h, Protocols: protocols, ErrorLog: quiet,
+	requests, abort := context.WithCancel(context.WithoutCancel(ctx))
+	p := &port{abort: abort}
+	counted := func(w http.ResponseWriter, r *http.Request) {
+		if len(r.Header["Upgrade"]) > 0 {
+			p.upgrades.Add(1)
+			defer p.upgrades.Done()
+		}
+		h.ServeHTTP(w, r)
+	}
+	p.server = &http.Server{
+		Addr: addr, Handler: http.HandlerFunc(counted), Protocols: protocols, ErrorLog: quiet,
+		BaseContext:       func(net.Listener) context.Context { return requests },
 		ReadHeaderTimeout: headerTimeout, IdleTimeout: idleTimeout, MaxHeaderBytes: maxHeader,
-	}}
+	}
+	return p
+}
+
+// close stops accepting connections, and closes the open ones when their requests finish or ctx is done.
+func (p *port) close(ctx context.Context) {
+	defer p.abort()
+	defer func() { _ = p.server.Close() }()
+	if p.server.Shutdown(ctx) != nil {
+		return
+	}
+	finished := make(chan struct{})
+	go func() {
+		p.upgrades.Wait()
+		close(finished)
+	}()
+	select {
+	case <-finished:
+	case <-ctx.Done():
+	}
 }
 
 // open starts serving unless the port is already open.

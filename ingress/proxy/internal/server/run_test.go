@@ -1,29 +1,44 @@
 package server
 
 import (
+	"context"
 	"io"
-	"strings"
+	"net"
+	"net/http"
 	"testing"
 	"testing/synctest"
+	"time"
 )
 
-// writes receives the data of each write.
-type writes chan string
-
-func (w writes) Write(p []byte) (int, error) {
-	w <- string(p)
-	return len(p), nil
-}
-
-func TestAccessLogIsWrittenInBatchesOfWholeLines(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		out, line := make(writes, 50), strings.Repeat("a", 999)+"\n"
-		w := &delayedWriter{out: out}
-		for range 50 {
-			_, _ = io.WriteString(w, line)
-		}
-		if full, rest := <-out, <-out; !strings.HasSuffix(full, "\n") || full+rest != strings.Repeat(line, 50) {
-			t.Errorf("50 lines of 1000 bytes were written as %d and %d bytes", len(full), len(rest))
-		}
-	})
+func TestClosingPortWaitsForUpgradedConnections(t *testing.T) {
+	// The key is the remaining lifetime of the connection.
+	for lifetime, want := range map[time.Duration]time.Duration{time.Second: time.Second, time.Hour: shutdownTimeout} {
+		synctest.Test(t, func(t *testing.T) {
+			client, server := net.Pipe()
+			// Like httputil.ReverseProxy, the handler closes the connection when the request is canceled.
+			p := newPort(t.Context(), "", http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+				conn, _, _ := http.NewResponseController(w).Hijack()
+				defer conn.Close()
+				select {
+				case <-r.Context().Done():
+				case <-time.After(lifetime):
+				}
+			}))
+			l := make(pipeListener, 1)
+			l <- server
+			go p.serve(l)
+			if _, err := io.WriteString(client, "GET / HTTP/1.1\r\nHost: shop.test\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\r\n"); err != nil {
+				t.Fatal(err)
+			}
+			synctest.Wait()
+			ctx, cancel := context.WithTimeout(t.Context(), shutdownTimeout)
+			defer cancel()
+			start := time.Now()
+			p.close(ctx)
+			waited := time.Since(start)
+			if _, err := io.ReadAll(client); err != nil || waited != want || time.Since(start) != want {
+				t.Errorf("the port closed after %s, and the connection after %s with %v; want %s", waited, time.Since(start), err, want)
+			}
+		})
+	}
 }

@@ -136,6 +136,7 @@ type planner struct {
 
 // New returns a step for each selected object. Secrets come first, because their containers may exit.
 func New(src Source, dst Destination, r Request) ([]Step, error) {
+	r = r.withShortNames(src.Volumes)
 	p := planner{src: src, dst: dst, selection: newSelection(src, r.Names), rename: r.Rename}
 	volumes := p.volumes()
 	var steps []Step

@@ -204,6 +204,10 @@ func TestDecisions(t *testing.T) {
 		"renamed volume": {func(f *fixture) {
 			f.Containers[1].State, f.Rename = container.StateExited, map[string]string{"abababababab": "cache"}
 		}, "volume abababababab copy"},
+		"renamed by its full name": {func(f *fixture) {
+			f.Containers[1].State, f.Rename = container.StateExited, map[string]string{anonymous: "cache"}
+		}, "volume abababababab copy"},
+		"skipped by its full name": {func(f *fixture) { f.Names, f.Skip = nil, []Object{{Volume, anonymous}} }, "volume abababababab skipped"},
 
 		"bind mount": {func(f *fixture) { f.db().ContainerSpec.Mounts = []mount.Mount{{Source: "/srv"}} }, "bind /srv manual used by service shop_db"},
 		"external network": {func(f *fixture) {

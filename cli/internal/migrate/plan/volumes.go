@@ -3,6 +3,7 @@ package plan
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -26,14 +27,36 @@ func isAnonymous(v volume.Volume) bool {
 	return labeled || len(v.Name) == anonymousLength && strings.Trim(v.Name, "0123456789abcdef") == ""
 }
 
+// withShortNames replaces the full names of anonymous volumes, which "docker volume ls" prints, with those of the plan.
+func (r Request) withShortNames(volumes []volume.Volume) Request {
+	r.Skip, r.Rename = slices.Clone(r.Skip), maps.Clone(r.Rename)
+	for _, v := range volumes {
+		if target, renamed := r.Rename[v.Name]; renamed {
+			delete(r.Rename, v.Name)
+			r.Rename[shortName(v)] = target
+		}
+		for i, o := range r.Skip {
+			if o == (Object{Volume, v.Name}) {
+				r.Skip[i].Name = shortName(v)
+			}
+		}
+	}
+	return r
+}
+
+// shortName returns the name that a plan shows.
+func shortName(v volume.Volume) string {
+	if isAnonymous(v) {
+		return fmt.Sprintf("%.*s", shortLength, v.Name)
+	}
+	return v.Name
+}
+
 func (p planner) volumes() (steps []Step) {
 	onHost := make(map[string]bool)
 	for _, v := range p.src.Volumes {
 		onHost[v.Name] = true
-		s, used := Step{Object: Object{Volume, v.Name}}, len(p.users[Object{Volume, v.Name}]) > 0
-		if isAnonymous(v) {
-			s.Name = fmt.Sprintf("%.*s", shortLength, v.Name)
-		}
+		s, used := Step{Object: Object{Volume, shortName(v)}}, len(p.users[Object{Volume, v.Name}]) > 0
 		explicit := p.named(s.Name) || p.named(v.Name) || p.rename[s.Name] != ""
 		if wanted := p.wants("", v.Labels); explicit || used || wanted && !isAnonymous(v) {
 			steps = append(steps, p.volume(s, v, explicit))

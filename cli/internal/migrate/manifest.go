@@ -2,6 +2,7 @@ package migrate
 
 import (
 	"archive/tar"
+	"bytes"
 	"context"
 	"crypto/sha256"
 	"errors"
@@ -17,12 +18,12 @@ import (
 // the entries, or on the representation of holes. Both vary between file systems.
 type manifest map[string][sha256.Size]byte
 
-// hashChunk is the amount of content between two checks for cancellation. A hole yields zeros without any input.
-const hashChunk = 64 << 20
+// hashBlock is the unit in which content is hashed.
+const hashBlock = 64 << 10
 
 func readManifest(ctx context.Context, archive io.Reader) (manifest, error) {
 	files, links := make(manifest), make(map[string][]string)
-	in, buf := tar.NewReader(archive), make([]byte, 64<<10)
+	in, buf := tar.NewReader(archive), make([]byte, hashBlock)
 	for {
 		h, err := in.Next()
 		if errors.Is(err, io.EOF) {
@@ -40,13 +41,29 @@ func readManifest(ctx context.Context, archive io.Reader) (manifest, error) {
 		}
 		sum := sha256.New()
 		writeAttributes(sum, h)
-		for n := int64(hashChunk); n == hashChunk; {
-			if n, err = io.CopyBuffer(sum, io.LimitReader(in, hashChunk), buf); err != nil || ctx.Err() != nil {
-				return nil, errors.Join(err, ctx.Err())
-			}
+		if err := writeContent(ctx, sum, in, h.Size, buf); err != nil {
+			return nil, err
 		}
 		files[name] = [sha256.Size]byte(sum.Sum(nil))
 	}
+}
+
+// writeContent writes each block of a file with its offset. It omits blocks of zeros, because hashing the holes of a
+// large sparse file can take hours. A hole yields zeros without any input, so only ctx can interrupt it.
+func writeContent(ctx context.Context, w io.Writer, content io.Reader, size int64, buf []byte) error {
+	for offset := int64(0); offset < size && ctx.Err() == nil; offset += hashBlock {
+		block := buf[:min(hashBlock, size-offset)]
+		if _, err := io.ReadFull(content, block); err != nil {
+			return err
+		}
+		if bytes.Count(block, []byte{0}) < len(block) {
+			fmt.Fprintf(w, "%d\n", offset)
+			if _, err := w.Write(block); err != nil {
+				return err
+			}
+		}
+	}
+	return ctx.Err()
 }
 
 func writeAttributes(w io.Writer, h *tar.Header) {

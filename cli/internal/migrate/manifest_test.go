@@ -74,3 +74,20 @@ func TestManifestIgnoresOrder(t *testing.T) {
 		t.Errorf("%s differs", name)
 	}
 }
+
+func TestZerosAreNotHashed(t *testing.T) {
+	hashed := func(dataAt int) string {
+		content, out := make([]byte, 10*hashBlock+1), new(strings.Builder)
+		content[dataAt] = 1
+		if err := writeContent(t.Context(), out, bytes.NewReader(content), int64(len(content)), make([]byte, hashBlock)); err != nil {
+			t.Fatal(err)
+		}
+		return out.String()
+	}
+	if got := len(hashed(0)); got >= 2*hashBlock {
+		t.Errorf("%d bytes were hashed for one block of data", got)
+	}
+	if hashed(0) == hashed(hashBlock) || hashed(10*hashBlock) == "" {
+		t.Error("the position of the data is not covered")
+	}
+}

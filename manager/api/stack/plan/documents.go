@@ -275,17 +275,26 @@ func (p partial) planClaim(want *clusterpb.DeclaredVolume) error {
 	case stack.Of(live.GetSpec()) != "" && !volume.SingleNode(live):
 		// A StatefulSet's pod created the volume before its claim existed. Change only its protection, because a
 		// policy cannot be added to an existing volume.
-		planProtection(p.planner, p.list(k, live, stack.Keep), live, want)
+		next := withProtection(p.planner, live, want)
+		if p.pausedByDeletion(live, want) {
+			next.Policy.Availability = volume.Active
+		}
+		updateVolume(p.planner, p.list(k, live, stack.Keep), live, next)
 		return nil
 	}
-	if volume.Availability(live) == volume.Pause && !state.HasDocument(p.before, p.write.GetStack(), kubename.Owner(want.GetSpec().GetLabels())) {
-		// The deletion of an earlier claim paused the volume, and a recovery canceled the removal.
+	if p.pausedByDeletion(live, want) {
 		want = proto.CloneOf(want)
 		proto.Merge(want, &clusterpb.DeclaredVolume{Policy: &clusterpb.VolumePolicy{Availability: volume.Active}})
 	}
 	// An earlier volume of this name may be gone but still listed for removal. Cancel that removal.
 	p.cancelRemoval(k)
 	return p.planVolume(want)
+}
+
+// pausedByDeletion reports whether a new claim finds its volume paused. The deletion of an earlier claim has then paused
+// the volume, and a recovery has canceled the removal.
+func (p partial) pausedByDeletion(live *clusterpb.Volume, want *clusterpb.DeclaredVolume) bool {
+	return volume.Availability(live) == volume.Pause && !state.HasDocument(p.before, p.write.GetStack(), kubename.Owner(want.GetSpec().GetLabels()))
 }
 
 func (p partial) planWorkload(want *clusterpb.DeclaredService) error {

@@ -38,7 +38,7 @@ func (p *planner) planVolume(want *clusterpb.DeclaredVolume) error {
 	}
 	if stack.Of(v.GetSpec()) == "" { // for example, a volume that was restored from a backup
 		p.warn("%s already exists and belongs to no stack: it is used as is", k)
-		planProtection(p, o, v, want)
+		updateVolume(p, o, v, withProtection(p, v, want))
 		return nil
 	}
 	if err := checkOwner(k, stack.Of(v.GetSpec()), p.request.GetStack()); err != nil {
@@ -82,11 +82,11 @@ func storedClaimSettings(p *planner, v *clusterpb.DeclaredVolume) map[string]str
 	return protection.Settings(claim.Metadata.Labels, claim.Metadata.Annotations)
 }
 
-// planProtection applies only the backup and standby settings of a declaration.
-func planProtection(p *planner, o *controlpb.PlannedObject, v *clusterpb.Volume, want *clusterpb.DeclaredVolume) {
+// withProtection returns the mutable fields of v, with only the backup and standby settings of a declaration.
+func withProtection(p *planner, v *clusterpb.Volume, want *clusterpb.DeclaredVolume) *clusterpb.DeclaredVolume {
 	next := mutableFields(&clusterpb.DeclaredVolume{}, v)
 	next.Spec.Labels = protection.Replace(v.GetSpec().GetLabels(), protection.Settings(manualSettings(p, v, want), want.GetSpec().GetLabels()))
-	updateVolume(p, o, v, next)
+	return next
 }
 
 // updateVolume gives v the mutable fields of next.

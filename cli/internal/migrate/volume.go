@@ -123,7 +123,7 @@ func (m migration) compareVolume(ctx context.Context, s plan.Step) (plan.Step, e
 	s.Status = plan.Present
 	if name, differs := original.difference(stored); differs {
 		s.Status = plan.Blocked
-		s.Detail = fmt.Sprintf(`muster's volume differs in %s: remove it with "muster volume rm", or use --rename-volume or --skip`, text.Quote(name))
+		s.Detail = fmt.Sprintf(`muster's volume differs in %s and may be newer: keep it with --skip or --rename-volume, or delete its data with "muster volume rm"`, text.Quote(name))
 	}
 	return s, nil
 }

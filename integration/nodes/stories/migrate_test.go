@@ -132,7 +132,7 @@ func TestMoveFromCompose(t *testing.T) {
 		muster compose down
 		prints '*image*present*volume*present*' muster migrate blog
 		echo New >$(ours)/post
-		fails 'differs in "post"' muster migrate blog
+		fails 'differs in "post" and may be newer: keep it with --skip' muster migrate blog
 		prints '*blog_posts*copied*as old*' muster migrate --rename-volume blog_posts=old blog
 		prints '' sh -c 'muster run --name other blog:1.0 true && muster commit other blog:1.0 >/dev/null && muster rm other >/dev/null'
 		id=$(muster image ls -q blog:1.0)
@@ -260,7 +260,7 @@ func TestMoveFromK3s(t *testing.T) {
 	steps := m.read("guides/from-k3s.md")
 	m.sh(`cp ` + peer.Archive(t, siteImage("shop:1.0")) + ` shop.tar
 		echo '{"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "keys", "namespace": "shop", "labels": null}, "data": {"KEY": "YQ=="}}' >keys.json
-		mkdir pvc; echo old >pvc/rows; tar --create --numeric-owner --xattrs --xattrs-include='*' --file data.tar --directory pvc .`)
+		mkdir pvc; echo old >pvc/rows; truncate -s 1M pvc/holes; tar --create --sparse --numeric-owner --xattrs --xattrs-include='*' --file data.tar --directory pvc .`)
 	m.follow(steps[0]...)
 	m.follow(steps[1]...)
 	m.sh(`kubectl -n shop exec deployment/web -- sh -c 'echo $KEY >>/srv/rows'`)

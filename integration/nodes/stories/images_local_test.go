@@ -23,14 +23,16 @@ var localImageRows = []struct{ name, script string }{
 		prints "*Deleted: $old*" muster image prune -f
 		prints new muster image inspect -f '{{.Comment}}' app:1
 		eventually prints delete,import,import,load,tag,tag docker events --since 1 --until 0s -f type=image --format '{{.Action}}'`},
-	{"an ID selects all tags", `
+	{"an ID selects all tags to remove, and none to save", `
 		docker tag app:1 copy:1
 		id=$(docker images -q app:1)
 		docker save -o app.tar $id
 		fails '(must be forced) - image is referenced in multiple repositories' docker rmi $id
 		fails '(must be forced) - image is referenced in multiple repositories' muster rmi $id
 		docker rmi -f $id
-		prints '*Loaded image: copy:1*' docker load -i app.tar`},
+		prints "Loaded image ID: sha256:$id*" docker load -i app.tar
+		prints '' docker images -q copy:1
+		docker rmi $id`},
 	{"deployer", `
 		muster swarm init --advertise-addr $ADDR
 		muster user create --role deployer,stack=shop alice

@@ -17,7 +17,9 @@ import (
 
 // The deletion of a claim pauses its volume. A recovery cancels the removal of the volume, but not the pause.
 func TestNewClaimActivatesTheVolumeOfADeletedClaim(t *testing.T) {
-	t.Run("created by a claim", func(t *testing.T) { reapplyClaim(t, &clusterpb.VolumePolicy{Scope: clusterpb.VolumePolicy_SCOPE_SINGLE}) })
+	t.Run("created by a claim", func(t *testing.T) {
+		reapplyClaim(t, &clusterpb.VolumePolicy{Scope: clusterpb.VolumePolicy_SCOPE_SINGLE})
+	})
 	t.Run("created by a StatefulSet's pod", func(t *testing.T) { reapplyClaim(t, nil) })
 }
 

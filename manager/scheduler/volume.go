@@ -112,8 +112,12 @@ func (c *cluster) volumeBlocked(t *clusterpb.Task, on *clusterpb.Node, v *cluste
 		return fmt.Sprintf("volume %s is being removed: %s", name, c.holders(name))
 	}
 	if cause := volume.Unavailable(v); cause != "" {
-		if volume.Availability(v) == volume.Pause && c.mayBeLost(v) {
+		switch {
+		case volume.Availability(v) != volume.Pause:
+		case c.mayBeLost(v):
 			cause += ", and no node has its data: if its node was removed, join that machine again before you activate the volume, or it starts empty"
+		default:
+			cause += fmt.Sprintf(`: "muster volume update --availability active %s" releases it`, name)
 		}
 		return fmt.Sprintf("its volume %s %s", name, cause)
 	}

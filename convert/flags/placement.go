@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/muster/muster/internal/lazyregexp"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/constraint"
 	"github.com/muster/muster/proto/resource"
@@ -15,7 +14,7 @@ import (
 var (
 	// Constraint is KEY==VALUE or KEY!=VALUE.
 	Constraint = Kind[string]{"constraint", asWritten("constraint", constraint.Parse)}
-	// Spread is spread=node.labels.X or spread=engine.labels.X. The value is the part after spread=.
+	// Spread is spread=KEY, with the key of a constraint. The value is the part after spread=.
 	Spread = Kind[string]{"pref", parseSpread}
 	// Taint is KEY[=VALUE]:EFFECT. Toleration is KEY[=VALUE][:EFFECT].
 	Taint      = Kind[constraint.Taint]{"taint", trimErrorPrefix("taint", constraint.ParseTaint)}
@@ -24,12 +23,10 @@ var (
 	Affinity = Kind[string]{"affinity", asWritten("affinity", constraint.ParseAffinity)}
 )
 
-var spreadKey = lazyregexp.New(`^(node|engine)\.labels\.[A-Za-z0-9._/-]+$`)
-
 func parseSpread(s string) (string, error) {
 	strategy, key, _ := strings.Cut(s, "=")
-	if strategy != "spread" || !spreadKey.MatchString(key) {
-		return "", errorf("must be spread=node.labels.NAME or spread=engine.labels.NAME")
+	if strategy != "spread" || constraint.ParseSpread(key) != nil {
+		return "", errorf("must be spread=node.labels.NAME, spread=engine.labels.NAME or another key of a constraint")
 	}
 	return key, nil
 }

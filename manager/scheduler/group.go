@@ -26,7 +26,8 @@ type group struct {
 	images      []*clusterpb.ResolvedImage
 	ports       []port.Key
 	constraints []constraint.Constraint
-	broken      error // parse error of the constraints
+	broken      error    // parse error of the constraints
+	spread      []string // see constraint.SpreadLevels
 	tolerated   []constraint.Toleration
 	affinities  []affinity
 	maxPerNode  int                 // 0 is no limit
@@ -144,6 +145,7 @@ func newGroup(t *clusterpb.Task) *group {
 			g.ports = append(g.ports, port.Of(p))
 		}
 	}
+	g.spread = constraint.SpreadLevels(t.GetSpec().GetPlacement().GetSpread())
 	g.constraints, g.broken = constraint.ParseAll(t.GetSpec().GetPlacement().GetConstraints())
 	for _, text := range t.GetSpec().GetPlacement().GetAffinities() {
 		if a, err := constraint.ParseAffinity(text); err == nil { // an invalid affinity does not block scheduling

@@ -93,7 +93,7 @@ func (c *cluster) movable(svc *clusterpb.Service, slots []slot.Slot) map[*host][
 // domainsOf returns the domains that a node is in, creating them as needed.
 func (b *balance) domainsOf(h *host) []*domain {
 	path := []*domain{b.domains[0]}
-	for i, key := range b.group.spec.GetPlacement().GetSpread() {
+	for i, key := range b.group.spread {
 		value := constraint.Attribute(h.node, key)
 		if path[i].within[value] == nil {
 			path[i].within[value] = &domain{within: make(map[string]*domain)}

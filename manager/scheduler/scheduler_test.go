@@ -222,6 +222,10 @@ func TestPlacement(t *testing.T) {
 			nodes: "a,zone=x b,zone=x c,zone=y d", tasks: "6", spec: place(&clusterpb.Placement{Spread: []string{"node.labels.zone"}}),
 			want: "1@a 1@b 2@c 2@d",
 		},
+		"spread over nodes, then zones in upper case": {
+			nodes: "a,zone=x b,zone=x c,zone=y d", tasks: "6", spec: place(&clusterpb.Placement{Spread: []string{"node.id", "Node.Labels.zone"}}),
+			want: "1@a 1@b 2@c 2@d",
+		},
 		"spread over zones, then racks": {
 			nodes: "a,zone=x,rack=1 b,zone=x,rack=1 c,zone=x,rack=2 d,zone=y,rack=1", tasks: "8",
 			spec: place(&clusterpb.Placement{Spread: []string{"node.labels.zone", "node.labels.rack"}}),

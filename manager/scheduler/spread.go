@@ -105,7 +105,7 @@ func (c *cluster) buildTree(g *group, admit func(*host) bool) *branch {
 
 // buildTier builds the branch of a tier. It counts the tasks on all nodes. candidates is indexed like c.hosts.
 func (c *cluster) buildTier(g *group, tier string, candidates []candidate) *branch {
-	keys := g.spec.GetPlacement().GetSpread()
+	keys := g.spread
 	b := newBranch(tier, len(keys) > 0)
 	b.lastResort = tier == lastTier
 	for i, h := range c.hosts {

@@ -216,7 +216,7 @@ func (g *group) compare(s, first *candidate) string {
 		return prefix + failing
 	}
 	at := g.tree.byValue[first.tier]
-	for _, key := range g.spec.GetPlacement().GetSpread() {
+	for _, key := range g.spread {
 		own, other := at.byValue[constraint.Attribute(s.host.node, key)], at.byValue[constraint.Attribute(first.host.node, key)]
 		if own != other {
 			return fmt.Sprintf("%s%s of the service on nodes where %s is %q, versus %d where it is %q", prefix, tasks(own.copies), key, own.value, other.copies, other.value)

@@ -104,7 +104,25 @@ func split(s string) (key, value string, not, ok bool) {
 	if at < 0 {
 		return "", "", false, false
 	}
-	return strings.TrimSpace(s[:at]), strings.TrimSpace(s[at+2:]), not, true
+	return canonicalKey(strings.TrimSpace(s[:at])), strings.TrimSpace(s[at+2:]), not, true
+}
+
+// canonicalKey returns a known key in lower case, except for the name of a label. It returns other keys unchanged.
+func canonicalKey(key string) string {
+	for _, prefix := range []string{nodeLabels, engineLabels} {
+		if len(key) > len(prefix) && strings.EqualFold(key[:len(prefix)], prefix) {
+			return prefix + key[len(prefix):]
+		}
+	}
+	if lower := strings.ToLower(key); knownKey(lower) && !IsLabel(lower) {
+		return lower
+	}
+	return key
+}
+
+// IsLabel reports whether a key starts with the lower-case prefix of a node label or an engine label.
+func IsLabel(key string) bool {
+	return strings.HasPrefix(key, nodeLabels) || strings.HasPrefix(key, engineLabels)
 }
 
 func knownKey(key string) bool {
@@ -195,13 +213,24 @@ func Attribute(n *clusterpb.Node, key string) string {
 	return ""
 }
 
-// ParseSpread validates the key of a spread preference, which must be a node label or an engine label.
-// Errors are errdefs.ErrInvalidArgument.
+// ParseSpread validates the key of a spread preference, which can be any key of a constraint. Errors are
+// errdefs.ErrInvalidArgument.
 func ParseSpread(key string) error {
-	if knownKey(key) && (strings.HasPrefix(key, nodeLabels) || strings.HasPrefix(key, engineLabels)) {
+	if knownKey(canonicalKey(key)) {
 		return nil
 	}
-	return fmt.Errorf("placement preference %q: want spread=node.labels.NAME or spread=engine.labels.NAME: %w", key, errdefs.ErrInvalidArgument)
+	return fmt.Errorf("placement preference %q: want spread=KEY, where KEY is one of %s: %w", key, knownKeys, errdefs.ErrInvalidArgument)
+}
+
+// SpreadLevels returns the canonical keys of the spread preferences that form groups of nodes. It omits the keys that
+// identify a single node, because the scheduler always spreads tasks over nodes, and prefers the least loaded one.
+func SpreadLevels(spread []string) (keys []string) {
+	for _, written := range spread {
+		if key := canonicalKey(written); key != keyID && key != keyHostname && key != keyIP {
+			keys = append(keys, key)
+		}
+	}
+	return keys
 }
 
 // SameArchitecture reports whether two architectures are equal, accepting both Go and uname names.

@@ -36,6 +36,11 @@ func TestMatch(t *testing.T) {
 		"node.ip==2001:db8::/32":             false,
 		"node.ip!=2001:db8::/32":             true,
 		"node.role==manager":                 true,
+		"Node.Role==manager":                 true,
+		"NODE.ID!=n1":                        false,
+		"node.Labels.Rack==7":                true,
+		"Node.labels.rack==7":                false,
+		"Engine.Labels.disk==ssd":            true,
 		"node.role==Worker":                  false,
 		"node.platform.os==linux":            true,
 		"node.platform.arch==x86_64":         true,
@@ -89,7 +94,6 @@ func TestParseErrors(t *testing.T) {
 		"node.role==leader":      "want manager or worker",
 		"node.ip==192.0.2.0/33":  "want an IP address or prefix",
 		"node.ip==somewhere":     "want an IP address or prefix",
-		"NODE.ID==n1":            "unknown key",
 		"node.labels.zo ne==a":   "unknown key",
 		"node.labels.a==b; rm x": "bad value",
 	} {
@@ -126,7 +130,8 @@ func TestParseSpread(t *testing.T) {
 	for key, want := range map[string]bool{
 		"node.labels.zone":   true,
 		"engine.labels.rack": true,
-		"node.hostname":      false,
+		"Node.Labels.zone":   true,
+		"node.hostname":      true,
 		"node.labels.":       false,
 		"":                   false,
 	} {

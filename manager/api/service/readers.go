@@ -3,9 +3,9 @@ package service
 import (
 	"fmt"
 	"slices"
-	"strings"
 
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/constraint"
 	"github.com/muster/muster/proto/pod"
 	"github.com/muster/muster/proto/spec"
 	"github.com/muster/muster/proto/stack"
@@ -62,9 +62,9 @@ func singleWriterVolumes(st *state.State, svc *clusterpb.Service) []string {
 	return localVolumes(st, svc, func(writes, follows bool) bool { return writes && follows })
 }
 
-func pinsToNode(constraint string) bool {
-	key, _, equal := strings.Cut(constraint, "==")
-	return equal && slices.Contains([]string{"node.hostname", "node.id"}, strings.TrimSpace(key))
+func pinsToNode(written string) bool {
+	c, _ := constraint.Parse(written) // validated with the spec
+	return !c.Not && (c.Key == "node.hostname" || c.Key == "node.id")
 }
 
 // localVolumes returns the node-local volumes that a service's first task mounts, filtered by the matches function.

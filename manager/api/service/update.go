@@ -108,6 +108,9 @@ func Settle(st *state.State, svc *clusterpb.Service, want *clusterpb.ServiceSpec
 	if err := checkDependencies(st, want); err != nil {
 		return err
 	}
+	if err := checkPlacementFormat(st.Cluster(), want.GetTask().GetPlacement()); err != nil {
+		return err
+	}
 	if err := checkFiles(st, svc.GetFiles(), want); err != nil || svc == nil {
 		return err
 	}

@@ -39,7 +39,7 @@ func (b placementBuilder) placement() *clusterpb.Placement {
 		// Add a topology only if its key is a node label. Spreading by hostname needs no entry, because the scheduler
 		// always spreads tasks over nodes.
 		key := names.NodeKey(c.TopologyKey)
-		if constraint.ParseSpread(key) == nil && b.Resource != kinds.DaemonSets && !slices.Contains(p.GetSpread(), key) {
+		if constraint.IsLabel(key) && constraint.ParseSpread(key) == nil && b.Resource != kinds.DaemonSets && !slices.Contains(p.GetSpread(), key) {
 			p.Spread = append(p.Spread, key)
 		}
 	}

@@ -1,0 +1,27 @@
+package service
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/constraint"
+	"github.com/muster/muster/proto/format"
+)
+
+// checkPlacementFormat rejects the keys that older managers cannot parse, until an upgrade is finalized. If such a
+// manager became the leader, no node would meet the service's constraints.
+func checkPlacementFormat(c *clusterpb.Cluster, p *clusterpb.Placement) error {
+	for _, written := range slices.Concat(p.GetConstraints(), p.GetAffinities()) {
+		if a, err := constraint.ParseAffinity(written); err == nil && !strings.HasPrefix(strings.TrimSpace(written), a.Key) {
+			return format.Require(c, format.Fourth, fmt.Sprintf("upper case in the key of %q", written))
+		}
+	}
+	for _, key := range p.GetSpread() {
+		if !constraint.IsLabel(key) {
+			return format.Require(c, format.Fourth, fmt.Sprintf("the placement preference %q", key))
+		}
+	}
+	return nil
+}

@@ -10,7 +10,8 @@
 //	                                 < FILE supplies its input
 //	image NAME [KEY=VALUE...]        set the behavior of an image's tasks from now on:
 //	                                 exit=STATUS after a second or after=DURATION,
-//	                                 start=DURATION and stop=DURATION as delays
+//	                                 start=DURATION and stop=DURATION as delays,
+//	                                 reject=TEXT as an error before the start
 //	join NODE FILE                   join m1's cluster with the token in a file
 //	use SERVICE CORES MIB [BYTES]    set each task's usage, and its bytes sent per second
 //	pass DURATION                    let time pass

@@ -3,6 +3,7 @@ package scripts
 import (
 	"cmp"
 	"context"
+	"errors"
 	"path/filepath"
 	"strconv"
 	"strings"
@@ -168,6 +169,8 @@ func (s scenario) image(ts *testscript.TestScript, _ bool, args []string) {
 			b.StartDelay, err = time.ParseDuration(value)
 		case "stop": // stop delay
 			b.StopDelay, err = time.ParseDuration(value)
+		case "reject":
+			b.PrepareErr = errors.New(value)
 		default:
 			ts.Fatalf("unknown image behavior %q", key)
 		}

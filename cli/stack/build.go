@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -42,6 +43,9 @@ func holdImages(ctx context.Context, env *command.Env, names []string) error {
 	}
 	if call.IsUnknownMethod(err) { // an older daemon
 		return nil
+	}
+	if errdefs.IsPermissionDenied(err) { // the default name, STACK-SERVICE, is outside a stack's scope
+		return fmt.Errorf(`%w; choose a name such as STACK/SERVICE with "image:" in a compose file`, err)
 	}
 	return err
 }

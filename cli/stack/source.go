@@ -95,10 +95,10 @@ func (s *source) load(ctx context.Context, env *command.Env, name string) (*comp
 	if s.resolve != controlpb.ResolveImages_RESOLVE_IMAGES_ALWAYS {
 		env.Warn("a rebuilt image with an unchanged name is rolled out only with --resolve-image always")
 	}
-	if err := holdImages(ctx, env, slices.Sorted(maps.Values(loaded.Built))); err != nil {
+	if err := checkDeploy(ctx, env, name); err != nil {
 		return nil, err
 	}
-	if err := checkDeploy(ctx, env, name); err != nil {
+	if err := holdImages(ctx, env, slices.Sorted(maps.Values(loaded.Built))); err != nil {
 		return nil, err
 	}
 	loaded.Built = nil // errors must not recommend --build

@@ -30,6 +30,15 @@ func CheckImage(ctx context.Context, p access.Permission, name string) error {
 	return c.on(c.store.State()).image(p, name)
 }
 
+// CheckPrune returns PermissionDenied unless the caller in ctx may prune.
+func CheckPrune(ctx context.Context) error {
+	c, restricted := ctx.Value(callKey{}).(admittedCall)
+	if !restricted {
+		return nil
+	}
+	return access.Check(c.on(c.store.State()).user, access.PruneSystem)
+}
+
 // CheckBaseImage returns PermissionDenied unless the caller in ctx may build on a local image. If the image is in the
 // scope of any scoped deployer, the caller needs [access.ReadImage] for it. All other images are shared: any user may
 // build on them, just as any service may run them.

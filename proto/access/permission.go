@@ -39,6 +39,7 @@ const (
 	ReadImage     Permission = "read image"
 	WriteImage    Permission = "write image"
 	ReadSystem    Permission = "read system"
+	PruneSystem   Permission = "prune system"
 	UpdateNode    Permission = "update node"
 	RevokeSelf    Permission = "revoke self"
 	ManageUser    Permission = "manage user"
@@ -78,7 +79,7 @@ var policy = []struct { //nolint:gochecknoglobals // a constant
 	}},
 	{Deployer, clusterWide, []Permission{"trace network"}},
 	{Operator, perObject, []Permission{MoveVolume}},
-	{Operator, clusterWide, []Permission{UpdateNode, "operate cluster", "prune system"}},
+	{Operator, clusterWide, []Permission{UpdateNode, "operate cluster", PruneSystem}},
 	// "manage image" is admin-only because it applies to every image name, regardless of scope. A user with this
 	// permission could replace the image of a privileged service. ManageContainer is admin-only because a standalone
 	// container can mount the host's files.

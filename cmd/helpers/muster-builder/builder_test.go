@@ -154,9 +154,8 @@ func TestRestrictedAPI(t *testing.T) {
 		t.Fatal(err)
 	}
 	for method, request := range map[string]any{
-		"/moby.buildkit.v1.Control/Prune": &controlapi.PruneRequest{},
-		contentService + "List":           &contentapi.ListContentRequest{},
-		contentService + "Read":           &contentapi.ReadContentRequest{Digest: digest.FromString("a layer").String()},
+		contentService + "List": &contentapi.ListContentRequest{},
+		contentService + "Read": &contentapi.ReadContentRequest{Digest: digest.FromString("a layer").String()},
 	} {
 		if checkRequest(t.Context(), history, method, request) == nil {
 			t.Errorf("%s was allowed", method)

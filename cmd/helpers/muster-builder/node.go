@@ -14,6 +14,7 @@ import (
 	"github.com/moby/buildkit/util/progress/logs"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
 	"github.com/muster/muster/internal/buildconfig"
@@ -33,6 +34,10 @@ type node struct {
 	builder string
 }
 
+func newNode(cfg buildconfig.Config, daemon grpc.ClientConnInterface) node {
+	return node{builds: standalonepb.NewBuildServiceClient(daemon), builder: cfg.Name}
+}
+
 // checkNames returns an error unless the user may build an image with these names. If names is empty, it checks that
 // the user may build an unnamed image.
 func (n node) checkNames(ctx context.Context, names []string) error {
@@ -42,7 +47,11 @@ func (n node) checkNames(ctx context.Context, names []string) error {
 		}
 	}
 	for _, name := range names {
-		if _, err := n.builds.CheckBuildImage(ctx, &standalonepb.CheckBuildImageRequest{Builder: n.builder, Name: name}); err != nil {
+		_, err := n.builds.CheckBuildImage(ctx, &standalonepb.CheckBuildImageRequest{Builder: n.builder, Name: name})
+		if status.Code(err) == codes.PermissionDenied {
+			return fmt.Errorf(`%w; choose a name such as STACK/SERVICE with --tag, or with "image:" in a compose file`, plain(err))
+		}
+		if err != nil {
 			return plain(err)
 		}
 	}

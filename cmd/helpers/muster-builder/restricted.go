@@ -7,7 +7,6 @@ import (
 
 	contentapi "github.com/containerd/containerd/api/services/content/v1"
 	"github.com/containerd/containerd/v2/core/content"
-	controlapi "github.com/moby/buildkit/api/services/control"
 	"github.com/moby/buildkit/solver/pb"
 	"github.com/moby/buildkit/source"
 	"github.com/moby/buildkit/util/entitlements"
@@ -51,9 +50,9 @@ func (s uploadsOnly) Identifier(scheme, ref string, attrs map[string]string, pla
 	return s.Source.Identifier(scheme, ref, attrs, platform)
 }
 
-// restrictAPI returns the server options for a restricted builder. The clients of such a builder may not prune the
-// cache. They may read content only from the build history, where Buildx finds a build's provenance.
-func restrictAPI(history content.InfoProvider) []grpc.ServerOption {
+// restrictAPI returns the server options for a restricted builder. The clients of such a builder need a role to prune
+// the cache. They may read content only from the build history, where Buildx finds a build's provenance.
+func restrictAPI(history content.InfoProvider, daemon node) []grpc.ServerOption {
 	unary := func(ctx context.Context, request any, info *grpc.UnaryServerInfo, handle grpc.UnaryHandler) (any, error) {
 		if err := checkRequest(ctx, history, info.FullMethod, request); err != nil {
 			return nil, err
@@ -63,14 +62,12 @@ func restrictAPI(history content.InfoProvider) []grpc.ServerOption {
 	stream := func(server any, s grpc.ServerStream, info *grpc.StreamServerInfo, handle grpc.StreamHandler) error {
 		return handle(server, checkedStream{ServerStream: s, history: history, method: info.FullMethod})
 	}
-	return []grpc.ServerOption{grpc.ChainUnaryInterceptor(unary), grpc.ChainStreamInterceptor(stream)}
+	return []grpc.ServerOption{grpc.ChainUnaryInterceptor(unary), grpc.ChainStreamInterceptor(pruneThroughDaemon(daemon), stream)}
 }
 
 func checkRequest(ctx context.Context, history content.InfoProvider, method string, request any) error {
 	var blob string
 	switch r := request.(type) {
-	case *controlapi.PruneRequest:
-		return errNeedsAdmin("pruning the build cache")
 	case *contentapi.InfoRequest:
 		blob = r.GetDigest()
 	case *contentapi.ReadContentRequest:

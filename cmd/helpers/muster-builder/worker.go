@@ -65,7 +65,7 @@ func newWorker(ctx context.Context, cfg buildconfig.Config, daemon grpc.ClientCo
 	if opt.Executor, err = newExecutor(cfg, opt, standalonepb.NewBridgeServiceClient(daemon)); err != nil {
 		return nil, err
 	}
-	n := node{builds: standalonepb.NewBuildServiceClient(daemon), builder: cfg.Name}
+	n := newNode(cfg, daemon)
 	opt.ImageStore = imageView{Store: opt.ImageStore, node: n, restricted: cfg.Restricted}
 	opt.LeaseManager = leases
 	opt.RegistryHosts = new(registryhosts.Client).FixedHosts(ctx, cfg.HostsDir, cfg.RegistryStall)

@@ -36,17 +36,19 @@ type callers struct {
 }
 
 type caller struct {
-	check func(*standalonepb.CheckBuildImageRequest) error
+	checkImage func(*standalonepb.CheckBuildImageRequest) error
+	checkPrune func() error
 }
 
 // add records the caller in ctx until remove is called.
 func (c *callers) add(ctx context.Context, checkWrite func(context.Context, string) error) (remove func()) {
-	added := &caller{check: func(r *standalonepb.CheckBuildImageRequest) error {
+	added := &caller{checkPrune: func() error { return authz.CheckPrune(ctx) }}
+	added.checkImage = func(r *standalonepb.CheckBuildImageRequest) error {
 		if r.GetBase() {
 			return authz.CheckBaseImage(ctx, r.GetName())
 		}
 		return checkWrite(ctx, r.GetName())
-	}}
+	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.open, c.user = append(c.open, added), call.From(ctx).User
@@ -58,13 +60,13 @@ func (c *callers) add(ctx context.Context, checkWrite func(context.Context, stri
 }
 
 // check applies the permissions of the most recent connection.
-func (c *callers) check(r *standalonepb.CheckBuildImageRequest) error {
+func (c *callers) check(f func(*caller) error) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if len(c.open) == 0 {
 		return errdefs.ErrPermissionDenied.WithMessage("the builder's user has disconnected")
 	}
-	return c.open[len(c.open)-1].check(r)
+	return f(c.open[len(c.open)-1])
 }
 
 // author returns the text that identifies the user as the author of an image.

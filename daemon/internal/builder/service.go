@@ -188,6 +188,11 @@ func (s *Service) Reclaim(ctx context.Context) {
 	}
 }
 
+// CheckBuildPrune checks that a builder's user may prune.
+func (s *Service) CheckBuildPrune(_ context.Context, r *standalonepb.CheckBuildPruneRequest) (*standalonepb.CheckBuildPruneResponse, error) {
+	return &standalonepb.CheckBuildPruneResponse{}, s.instance(r.GetBuilder()).callers.check(func(c *caller) error { return c.checkPrune() })
+}
+
 // CheckBuildImage checks an image name against the permissions of a builder's user.
 func (s *Service) CheckBuildImage(_ context.Context, r *standalonepb.CheckBuildImageRequest) (*standalonepb.CheckBuildImageResponse, error) {
 	resp := &standalonepb.CheckBuildImageResponse{}
@@ -197,7 +202,7 @@ func (s *Service) CheckBuildImage(_ context.Context, r *standalonepb.CheckBuildI
 	if r.GetBuilder() == adminBuilder {
 		return resp, nil
 	}
-	return resp, s.instance(r.GetBuilder()).callers.check(r)
+	return resp, s.instance(r.GetBuilder()).callers.check(func(c *caller) error { return c.checkImage(r) })
 }
 
 // AddBuiltImage tags the result of a build with the requested names.

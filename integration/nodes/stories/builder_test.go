@@ -78,13 +78,30 @@ func TestBuilder(t *testing.T) {
 		shop.expect(t, "FROM localhost:5000/shop/base", build+"-t localhost:5000/shop/base:2 .", `DONE \S+\n\s*$`)
 		root.expect(t, "FROM localhost:5000/shop/base", "muster build .", "is from user shop; accept it.*failed to resolve source metadata.*exit 1")
 		root.expect(t, "FROM localhost:5000/shop/base", "muster tag localhost:5000/shop/base localhost:5000/shop/base && muster build -q .", `^sha256:\w+\n$`)
-		shop.expect(t, cached, build+"-t shop/web -t app:1 .", `permission denied: image "app".*exit 1`)
+		shop.expect(t, cached, build+"-t shop/web -t app:1 .", `permission denied: image "app".*such as STACK/SERVICE with --tag.*exit 1`)
+		shop.expect(t, cached, "echo 'services: {web: {build: .}}' >compose.yaml && nsenter --net=$NETNS muster stack deploy --build shop",
+			`image "shop-web" needs the role.*"image:" in a compose file.*exit 1`)
+		shop.expect(t, cached, "nsenter --net=$NETNS muster stack deploy --build app", `^muster: permission denied: stack "app"[^\n]*\nexit 1`)
 		shop.expect(t, cached, build+"-t shop/web --network host .", "network.host is not allowed.*exit 1")
 		shop.expect(t, "FROM busybox\nRUN true", build+"-t shop/web --ulimit rtprio=99 .", "rtprio or nice needs the role admin.*exit 1")
 		shop.expect(t, "FROM busybox\nADD http://localhost/ /", build+"-t shop/web .", "URL .* needs the role admin.*exit 1")
 		shop.expect(t, "FROM localhost:5000/app", build+"-t shop/web .", "failed to resolve source metadata.*exit 1")
 	})
+	as := func(role string) buildShell {
+		manager.MustMuster("user", "create", "--role", role, "a-"+role)
+		data := manager.MustMuster("context", "export", role, "-", "--user", "a-"+role)
+		return buildShell{root.With("MUSTER_HOST=", "DOCKER_HOST=", "MUSTER_CONTEXT_DATA="+data, "NETNS="+manager.Path())}
+	}
+	const remote = "nsenter --net=$NETNS muster "
+	t.Run("a denial names the missing role", func(t *testing.T) {
+		as("viewer").expect(t, "FROM busybox", remote+"build -t web .", `permission denied: "write image" needs the role deployer.*exit 1`)
+		as("deployer").expect(t, "", remote+"builder prune -af", `^muster: permission denied: "prune system" needs the role operator.*exit 1`)
+	})
+	t.Run("an operator prunes all caches", func(t *testing.T) {
+		as("operator").expect(t, "", remote+"builder prune -af && DOCKER_HOST=unix://$SOCKET docker system df", `Total:\s+[1-9].*Build Cache +0 `)
+	})
 	t.Run("prune", func(t *testing.T) {
+		root.expect(t, "FROM busybox\nRUN echo cached >/f", "muster build -q .", `^sha256:\w+\n$`)
 		root.expect(t, "", "docker builder prune -af && docker system df", `Total reclaimed space: [1-9].*Build Cache +0 `)
 	})
 }

@@ -117,7 +117,7 @@ func (c *cluster) volumeBlocked(t *clusterpb.Task, on *clusterpb.Node, v *cluste
 		case c.mayBeLost(v):
 			cause += ", and no node has its data: if its node was removed, join that machine again before you activate the volume, or it starts empty"
 		default:
-			cause += fmt.Sprintf(`: "muster volume update --availability active %s" releases it`, name)
+			cause += `: "muster volume update --availability active" releases it`
 		}
 		return fmt.Sprintf("its volume %s %s", name, cause)
 	}

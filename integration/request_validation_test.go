@@ -148,6 +148,7 @@ var optional = map[string]string{
 	"CommitContainerRequest.config":             "the container's settings",
 	"CommitContainerRequest.changes":            "none",
 	"CreateBridgeRequest.id":                    "a generated one",
+	"ResolveUserRequest.user":                   "root",
 	"LeaseNamespaceRequest.network":             "the default bridge",
 	"PruneBuildCacheRequest.filters":            "any record",
 	"PruneBuildCacheRequest.unused_for":         "any age",

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"strings"
 
 	gatewayclient "github.com/moby/buildkit/frontend/gateway/client"
 	"github.com/moby/buildkit/solver/result"
@@ -31,12 +32,16 @@ type decodingClient struct{ gatewayclient.Client }
 func (c decodingClient) Solve(ctx context.Context, request gatewayclient.SolveRequest) (*gatewayclient.Result, error) {
 	res, err := c.Client.Solve(ctx, request)
 	if err == nil && res.Ref != nil {
-		res.Ref = decodingRef{res.Ref}
+		res.Ref = decodingRef{res.Ref, c.BuildOpts().Opts[classicVolumes] != ""}
 	}
 	return res, err
 }
 
-type decodingRef struct{ gatewayclient.Reference }
+type decodingRef struct {
+	gatewayclient.Reference
+	// classic applies withVolumeDirs to the Dockerfile.
+	classic bool
+}
 
 // ReadFile implements gatewayclient.Reference. It does not decode a partial read, so that size limits still apply.
 func (r decodingRef) ReadFile(ctx context.Context, request gatewayclient.ReadRequest) ([]byte, error) {
@@ -44,5 +49,8 @@ func (r decodingRef) ReadFile(ctx context.Context, request gatewayclient.ReadReq
 	if err != nil || request.Range != nil && len(data) >= request.Range.Length {
 		return data, err
 	}
-	return textfile.Decode(data), nil
+	if data = textfile.Decode(data); r.classic && !strings.HasSuffix(request.Filename, ".dockerignore") {
+		data = withVolumeDirs(data)
+	}
+	return data, nil
 }

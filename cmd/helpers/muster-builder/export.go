@@ -44,6 +44,7 @@ func (e imageExporter) Resolve(ctx context.Context, id int, given map[string]str
 		return nil, err
 	}
 	attrs := withDefaults(given)
+	delete(attrs, classicDates)
 	attrs[string(exptypes.OptKeyName)] = strings.Join(names, ",")
 	attrs[string(exptypes.OptKeyDanglingPrefix)] = danglingName
 	attrs[string(exptypes.OptKeyDanglingEmptyOnly)] = "true"
@@ -54,7 +55,7 @@ func (e imageExporter) Resolve(ctx context.Context, id int, given map[string]str
 	if byDigest {
 		names = nil
 	}
-	return imageExport{ExporterInstance: inner, node: e.node, names: names}, nil
+	return imageExport{ExporterInstance: inner, node: e.node, names: names, dates: given[classicDates]}, nil
 }
 
 // withDefaults returns a copy of an export's attributes with the node's defaults. Pushed and reproducible builds keep
@@ -109,10 +110,17 @@ type imageExport struct {
 	exporter.ExporterInstance
 	node  node
 	names []string
+	// dates is the value of the attribute classicDates.
+	dates string
 }
 
 // Export implements exporter.ExporterInstance.
 func (e imageExport) Export(ctx context.Context, src *exporter.Source, info exporter.ExportBuildInfo) (map[string]string, exporter.FinalizeFunc, exporter.DescriptorReference, error) {
+	if e.dates != "" {
+		if err := dateHistory(src, e.dates == datesFresh); err != nil {
+			return nil, nil, nil, err
+		}
+	}
 	resp, push, lease, err := e.ExporterInstance.Export(ctx, src, info)
 	if err != nil {
 		return nil, nil, nil, err

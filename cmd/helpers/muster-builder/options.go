@@ -56,6 +56,9 @@ func parseOptions(query url.Values, gateway netip.Addr) (*options, error) {
 		},
 		classic: version == "1", quiet: c.Bool("q"), remote: query.Get("remote"),
 	}
+	if o.classic {
+		attrs[classicVolumes] = "true"
+	}
 	if c.Bool("pull") {
 		attrs["image-resolve-mode"] = "pull"
 	}
@@ -170,11 +173,17 @@ func (o *options) addOutputs(query url.Values) (err error) {
 		}
 	}
 	for _, e := range o.solve.Exporters {
+		if e.Attrs == nil {
+			e.Attrs = make(map[string]string)
+		}
 		if len(o.tags) > 0 && e.Type != client.ExporterLocal && e.Type != client.ExporterTar {
-			if e.Attrs == nil {
-				e.Attrs = make(map[string]string)
-			}
 			e.Attrs["name"] = strings.Join(o.tags, ",")
+		}
+		if o.classic && e.Type == exporterMoby {
+			e.Attrs[classicDates] = datesCached
+			if _, fresh := o.solve.FrontendAttrs["no-cache"]; fresh {
+				e.Attrs[classicDates] = datesFresh
+			}
 		}
 	}
 	return err

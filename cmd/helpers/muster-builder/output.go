@@ -173,7 +173,8 @@ func (o *output) fail(err error) {
 	failure := jsonstream.Error{Message: err.Error()}
 	var location string
 	if sources := errdefs.Sources(err); len(sources) > 0 && len(sources[0].GetRanges()) > 0 {
-		location = fmt.Sprintf("%s:%d", sources[0].GetInfo().GetFilename(), sources[0].GetRanges()[0].GetStart().GetLine())
+		file, line := sources[0].GetInfo(), sources[0].GetRanges()[0].GetStart().GetLine()
+		location = fmt.Sprintf("%s:%d", file.GetFilename(), originalLine(file.GetData(), int(line)))
 	}
 	if m := exitMessage.FindStringSubmatch(failure.Message); m != nil && o.options.classic {
 		command, _ := strconv.Unquote(m[1]) // cannot fail: BuildKit quoted the command

@@ -84,6 +84,7 @@ func parseSteps(dockerfile []byte, target string) (steps []step, err error) {
 	}
 	var stage string
 	var started, vertices int
+	dirs := volumeDirs(parsed.AST)
 	for _, node := range parsed.AST.Children {
 		keyword := strings.ToUpper(node.Value)
 		if keyword == "FROM" {
@@ -98,6 +99,7 @@ func parseSteps(dockerfile []byte, target string) (steps []step, err error) {
 			vertices++
 			s.vertex = vertices
 		}
+		vertices += len(dirs[node])
 		steps = append(steps, s)
 	}
 	return steps, nil

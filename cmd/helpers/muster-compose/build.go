@@ -60,7 +60,7 @@ func configureBuildx() {
 }
 
 func buildCommands(docker *command.DockerCli) []*cobra.Command {
-	builder := frontend.Group("builder", "Manage builds and the build cache", buildx(docker, "bake", "build", "du", "prune")...)
+	builder := frontend.Group("builder", "Manage builds and the build cache", buildx(docker, "bake", "build", "du", "prune", "version")...)
 	builder.Aliases = []string{"buildx"}
 	return append(buildx(docker, "build"), builder, frontend.Group("image", "Manage images", buildx(docker, "build")...))
 }

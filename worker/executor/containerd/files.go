@@ -48,7 +48,7 @@ func writeEtc(dir string, t *clusterpb.Task, resolv string) ([]specs.Mount, erro
 			return nil, err
 		}
 	}
-	return etcMounts(dir, etcAccess(t)), nil
+	return etcMounts(dir, "rw"), nil
 }
 
 // writeEtcFile writes the file in dir that a container sees at the given path.
@@ -62,14 +62,6 @@ func writeEtcFile(dir, at, content string) error {
 		return fmt.Errorf("write %s of the container: %w", at, err)
 	}
 	return nil
-}
-
-// etcAccess returns the access for etcMounts. In Docker, a read-only root includes these files.
-func etcAccess(t *clusterpb.Task) string {
-	if pod.Main(t.GetSpec()).GetReadOnly() && !pod.IsKubernetes(t.GetSpec()) {
-		return "ro"
-	}
-	return "rw"
 }
 
 // etcMounts returns the bind mounts of the files that writeEtc wrote to dir. access is ro or rw.

@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"net"
 	"path/filepath"
+	"slices"
+	"strings"
 	"syscall"
 
 	"github.com/containerd/containerd/api/services/tasks/v1"
@@ -130,6 +132,9 @@ func (in containerAccess) commandSpec(ctx context.Context, id string, cmd *insid
 	}
 	p := spec.Process
 	p.Args, p.Terminal, p.Cwd = cmd.GetArgs(), cmd.GetTty(), cmp.Or(cmd.GetDir(), p.Cwd)
+	if spec.Annotations[defaultTermAnnotation] != "" {
+		p.Env = slices.DeleteFunc(p.Env, func(entry string) bool { return strings.HasPrefix(entry, "TERM=") })
+	}
 	p.Env = runconfig.Environment(&clusterpb.ContainerSpec{Tty: cmd.GetTty(), Env: cmd.GetEnv()}, p.Env, spec.Hostname)
 	if cmd.GetUser() != "" {
 		c, err := in.enter(ctx, id)

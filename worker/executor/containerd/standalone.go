@@ -95,6 +95,9 @@ func (s *Standalone) Image(ctx context.Context, name, platform string) (*images.
 func (s *Standalone) Create(ctx context.Context, c Container) error {
 	x, id := s.x, c.Task.GetId()
 	ctx = x.inNamespace(ctx)
+	if err := checkCPUSets(c.Task.GetSpec().GetLimits(), x.host.Machine); err != nil {
+		return err
+	}
 	if err := s.snapshot(ctx, c); err != nil {
 		return err
 	}

@@ -4,11 +4,13 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 
+	"github.com/containerd/errdefs"
 	"github.com/opencontainers/runtime-spec/specs-go"
 
 	"github.com/muster/muster/internal/kernelfeature"
@@ -38,16 +40,20 @@ func (s *Standalone) spec(ctx context.Context, c Container) (_ *specs.Spec, err 
 	if err := s.writeFiles(c, true); err != nil {
 		return nil, err
 	}
-	owner := id
+	owner, access := id, "rw"
 	if c.Network != nil {
 		owner = c.Network.ID
 	}
+	if pod.Main(c.Task.GetSpec()).GetReadOnly() {
+		access = "ro"
+	}
 	in := specInputs{
 		task: c.Task, image: c.Image, user: user, netns: c.Netns,
-		files: etcMounts(etcDir(x, owner), etcAccess(c.Task)), mounts: mounts, annotations: c.Runtime.GetAnnotations(),
+		files: etcMounts(etcDir(x, owner), access), mounts: mounts, annotations: c.Runtime.GetAnnotations(),
 	}
 	return x.assemble(ctx, in, resolved, func(ociSpec *specs.Spec) error {
 		applyRuntime(ociSpec, c)
+		markDefaultTerm(ociSpec, c)
 		applyMountOptions(ociSpec.Mounts, c.Runtime)
 		if err := applyLimits(ociSpec.Linux.Resources, c); err != nil {
 			return err
@@ -189,4 +195,31 @@ func (s *Standalone) Discard(l *clusterpb.Resources) (warnings []string) {
 		l.SwapBytes, warnings = 0, append(warnings, "The kernel does not support swap limits. Memory limited without swap.")
 	}
 	return warnings
+}
+
+// checkCPUSets rejects the CPUs and memory nodes that the host does not have, with Docker's message.
+func checkCPUSets(l *clusterpb.Resources, hostInfo confinement.Machine) error {
+	for _, set := range []struct{ label, want, have string }{{"CPUs", l.GetCpusetCpus(), hostInfo.CPUs}, {"memory nodes", l.GetCpusetMems(), hostInfo.Mems}} {
+		want, _ := spec.Numbers(set.want)
+		have, _ := spec.Numbers(set.have)
+		for n := range want {
+			if len(have) > 0 && !have[n] {
+				return errdefs.ErrInvalidArgument.WithMessage(fmt.Sprintf("Requested %s are not available - requested %s, available: %s", set.label, set.want, set.have))
+			}
+		}
+	}
+	return nil
+}
+
+// defaultTermAnnotation marks a container that has the variable TERM only because it has a terminal. As in Docker, an
+// exec does not inherit that variable.
+const defaultTermAnnotation = "io.muster.default-term"
+
+func markDefaultTerm(ociSpec *specs.Spec, c Container) {
+	main := pod.Main(c.Task.GetSpec())
+	isTerm := func(entry string) bool { return strings.HasPrefix(entry, "TERM=") }
+	if main.GetTty() && !slices.ContainsFunc(slices.Concat(c.Image.Config.Env, main.GetEnv()), isTerm) {
+		ociSpec.Annotations = maps.Collect(maps.All(ociSpec.Annotations))
+		ociSpec.Annotations[defaultTermAnnotation] = "true"
+	}
 }

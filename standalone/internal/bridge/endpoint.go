@@ -53,7 +53,7 @@ func parseRequest(n *network, spec *standalonepb.EndpointSpec) (r request, err e
 	case n.isDefault() && len(spec.GetAddresses()) > 0:
 		return r, invalid("user specified IP address is supported on user defined networks only")
 	case n.isDefault() && len(spec.GetAliases()) > 0:
-		return r, invalid("network-scoped aliases are only supported for user-defined networks")
+		return r, invalid("network-scoped alias is supported only for containers in user defined networks")
 	}
 	for _, text := range spec.GetAddresses() {
 		a, err := parseAddr(text)

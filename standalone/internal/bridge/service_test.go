@@ -96,7 +96,7 @@ func TestInvalidEndpointIsRejected(t *testing.T) {
 	m.Connector = &Connector{m: m, cluster: new(fakeCluster)}
 	for want, e := range map[string]*standalonepb.EndpointSpec{
 		"on user defined networks only": {Network: "bridge", Addresses: []string{"172.17.0.9"}},
-		"network-scoped aliases":        {Network: "bridge", Aliases: []string{"db"}},
+		"network-scoped alias":          {Network: "bridge", Aliases: []string{"db"}},
 		"need a bridge network":         {Network: "mesh", MacAddress: "02:00:00:00:00:01"},
 		"one address per family":        {Network: "app", Addresses: []string{"172.18.0.8", "172.18.0.9"}},
 		"invalid link-local":            {Network: "app", LinkLocalAddresses: []string{"172.18.0.9"}},

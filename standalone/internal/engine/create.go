@@ -11,6 +11,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/muster/muster/internal/text"
 	"github.com/muster/muster/proto/access"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/event"
@@ -24,6 +25,9 @@ import (
 func (e *Engine) create(ctx context.Context, name string, s *standalonepb.Spec) (containerID string, warnings []string, err error) {
 	if err := validate(s); err != nil {
 		return "", nil, err
+	}
+	if name != "" && s.GetNetworkContainer() == name {
+		return "", nil, invalid("cannot join own network namespace: specify another container than %s", text.Quote(name))
 	}
 	if err := await(ctx, e.restored); err != nil {
 		return "", nil, err

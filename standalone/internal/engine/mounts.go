@@ -12,6 +12,7 @@ import (
 	"github.com/containerd/errdefs"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/muster/muster/internal/text"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/event"
 	eventspb "github.com/muster/muster/proto/events/v1"
@@ -86,7 +87,7 @@ func volumesFrom(e *Engine, entries []string) (list []*clusterpb.Mount, err erro
 	for _, entry := range slices.Backward(entries) {
 		ref, mode, _ := strings.Cut(entry, ":")
 		if mode != "" && mode != "ro" && mode != "rw" {
-			return nil, invalid("invalid mode %q for the volumes from %s: use ro or rw", mode, ref)
+			return nil, invalid("invalid mode: %s: use ro or rw for the volumes from %s", text.Clean(mode, maxEcho), ref)
 		}
 		other, err := e.Find(ref)
 		if err != nil {

@@ -227,6 +227,8 @@ func applyLink(e *Engine, s *standalonepb.Container, link string, t *clusterpb.T
 	switch {
 	case !hasProcess(peer):
 		return conflict("Cannot link to a non running container: /%s AS %s", peer.GetName(), name)
+	case owner.GetSpec().GetNetworkMode() == hostNetwork:
+		return conflict("Cannot link to /%s: conflicting options: host type networking can't be used with links. This would result in undefined behavior", peer.GetName())
 	case at < 0:
 		return conflict("Cannot link to /%s, as it does not belong to the default network", peer.GetName())
 	}

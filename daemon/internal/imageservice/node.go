@@ -47,6 +47,9 @@ func (n *Node) LabeledImageEvent(action string, id digest.Digest, name string, l
 	if slices.Contains([]string{"load", "pull", "untag", "delete"}, action) && n.InCluster() {
 		return
 	}
+	if action == event.Create {
+		labels = nil // as in Docker, a label filter selects only the tag events of a build
+	}
 	e := &eventspb.Event{Type: event.Image, Action: action, Id: id.String(), Name: name, Labels: labels, Attributes: maps.Collect(maps.All(labels))}
 	e.Attributes["name"] = name
 	if action == "pull" || action == "push" { // Docker identifies these events by reference

@@ -10,6 +10,7 @@ import (
 	"io/fs"
 	"net/http"
 	"path"
+	"strings"
 
 	"github.com/containerd/containerd/v2/pkg/archive/compression"
 	"github.com/containerd/errdefs"
@@ -87,7 +88,9 @@ func (a api) writeArchive(ctx context.Context, c *rest.Call, v view) error {
 	if err != nil && !errors.Is(err, io.EOF) { // after io.EOF, the response carries the node's error
 		return rest.Invalidf("read the archive: %v", err)
 	}
-	_, err = stream.CloseAndRecv()
+	if _, err = stream.CloseAndRecv(); err != nil && strings.Contains(err.Error(), "read-only file system") {
+		return rest.Invalidf("the destination is marked read-only: %s", rest.ErrorOf(err).Message) // Docker's status and words
+	}
 	return err
 }
 

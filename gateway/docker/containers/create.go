@@ -32,6 +32,9 @@ func (l lifecycleAPI) create(ctx context.Context, c *rest.Call) error {
 		}
 		request.Cmd = d.Config.Cmd
 	}
+	if request.HostConfig.IpcMode == "" && c.Version < 40 {
+		request.HostConfig.IpcMode = container.IPCModeShareable // the default of those versions
+	}
 	spec, warnings, err := runspec.Convert(request)
 	if err != nil {
 		return err

@@ -3,6 +3,7 @@ package containers
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"net/http"
 	"slices"
@@ -32,7 +33,7 @@ func (a api) createExec(ctx context.Context, c *rest.Call, v view) error {
 		return err
 	}
 	if v.state() == container.StatePaused {
-		return rest.Errorf(http.StatusConflict, "Container %s is paused, unpause the container before exec", v.dockerID())
+		return errExecPaused(c.Name)
 	}
 	e, err := newExec(r, v)
 	if err != nil {
@@ -41,11 +42,33 @@ func (a api) createExec(ctx context.Context, c *rest.Call, v view) error {
 	if err := a.checkUser(ctx, v, r.User); err != nil {
 		return err
 	}
-	e.owner = call.ActingCredential(ctx)
+	e.owner, e.containerStart = call.ActingCredential(ctx), v.status().GetStartedAt().AsTime()
 	if err := a.execs.add(e); err != nil {
 		return err
 	}
 	return c.JSON(http.StatusCreated, container.ExecCreateResponse{ID: e.id})
+}
+
+func errExecPaused(name string) error {
+	return rest.Errorf(http.StatusConflict, "Container %s is paused, unpause the container before exec", name)
+}
+
+// checkStart rejects the start of an exec without using the exec up. As in Docker, an exec that has not started expires
+// when its container stops. The node reports any other failure.
+func (a api) checkStart(ctx context.Context, execID string) error {
+	e, err := a.execs.get(ctx, execID)
+	if err != nil || e.claimed.Load() {
+		return err
+	}
+	switch v, err := find(ctx, a.containers, pod.DistinctID(e.containerID), false); {
+	case err != nil:
+		return nil
+	case !v.running() || !v.status().GetStartedAt().AsTime().Equal(e.containerStart):
+		return rest.Missing(errdefs.ErrNotFound, "exec instance", execID)
+	case v.state() == container.StatePaused:
+		return errExecPaused(v.dockerID())
+	}
+	return nil
 }
 
 // checkUser rejects a user that a container does not have. The start of the exec reports any other failure, so an older
@@ -92,6 +115,9 @@ func (a api) startExec(ctx context.Context, c *rest.Call) error {
 	}
 	size, err := sizeOf(r.ConsoleSize)
 	if err != nil {
+		return err
+	}
+	if err := a.checkStart(ctx, c.Name); err != nil {
 		return err
 	}
 	e, err := a.execs.claim(ctx, c.Name)
@@ -157,6 +183,9 @@ func (a api) clientLeft(e *exec, start *rest.Call, err error) {
 // reportNotStarted prints the error to an attached client, as a shell would, so that the client
 // goes on to query the exit status.
 func reportNotStarted(client rest.Stdio, err error) error {
+	if _, isCommand := errors.AsType[execError](err); isCommand && client.Err == nil {
+		return rest.Invalidf("%v", err)
+	}
 	if client.Err == nil {
 		return err
 	}
@@ -167,7 +196,7 @@ func reportNotStarted(client rest.Stdio, err error) error {
 func (a api) resizeExec(ctx context.Context, c *rest.Call) error {
 	size, sizeErr := terminalSize(c)
 	e, err := a.execs.get(ctx, c.Name)
-	if err = cmp.Or(err, sizeErr); err != nil {
+	if err = cmp.Or(sizeErr, err); err != nil {
 		return err
 	}
 	select {
@@ -177,10 +206,15 @@ func (a api) resizeExec(ctx context.Context, c *rest.Call) error {
 	case <-time.After(startTimeout):
 		return rest.Errorf(http.StatusConflict, "exec %s has not started", e.id)
 	}
-	if e.exitCode.Load() != nil {
-		return nil // docker also resizes an exec that has exited, and prints an error if that fails
+	if e.exitCode.Load() == nil {
+		if _, err = a.inside.ResizeSession(call.To(ctx, e.nodeID), &insidepb.ResizeSessionRequest{SessionId: e.sessionID, Size: size}); err == nil {
+			return nil
+		}
 	}
-	_, err = a.inside.ResizeSession(call.To(ctx, e.nodeID), &insidepb.ResizeSessionRequest{SessionId: e.sessionID, Size: size})
+	// Only a stopped container is an error after the exit, because docker also resizes an exec that has exited.
+	if v, failed := find(ctx, a.containers, pod.DistinctID(e.containerID), false); failed == nil && !v.running() {
+		return v.checkRunning()
+	}
 	return err
 }
 

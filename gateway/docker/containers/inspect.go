@@ -8,6 +8,7 @@ import (
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/mount"
 	dockernetwork "github.com/moby/moby/api/types/network"
+	"github.com/moby/moby/api/types/storage"
 	"github.com/moby/moby/api/types/swarm"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
@@ -55,6 +56,7 @@ func detailsOf(v view) details {
 		Args: []string{}, State: stateOf(v), Driver: "overlayfs", Platform: "linux", AppArmorProfile: v.spec().GetApparmor(),
 		Config: configOf(v, task.Spec.ContainerSpec), HostConfig: hostConfigOf(v, task.Spec), Mounts: v.mountPoints(),
 	}}
+	d.GraphDriver = &storage.DriverData{Name: d.Driver}
 	d.NetworkSettings.Ports, d.NetworkSettings.Networks = portMap(v), v.endpoints()
 	if words := v.commandLine(); len(words) > 0 {
 		d.Path, d.Args = words[0], words[1:]

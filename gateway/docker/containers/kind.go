@@ -10,6 +10,7 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/container"
 	dockernetwork "github.com/moby/moby/api/types/network"
+	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
 	"github.com/muster/muster/gateway/docker/rest"
 	"github.com/muster/muster/proto/call"
@@ -40,8 +41,8 @@ type kind interface {
 	// resolve adds the fields that need a lookup of the node's volumes and networks.
 	resolve(refs references, mounts []container.MountPoint, networks map[string]*dockernetwork.EndpointSettings)
 
-	// listedImage returns the image for a list of containers.
-	listedImage(refs references) string
+	// listedImage returns the image for a list of containers, and its manifest if the node can report it.
+	listedImage(refs references) (string, *ocispec.Descriptor)
 
 	// restartable reports whether the container can start again after it has exited.
 	restartable() bool

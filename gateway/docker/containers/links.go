@@ -11,6 +11,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/muster/muster/gateway/docker/rest"
+	containerspb "github.com/muster/muster/proto/containers/v1"
 	standalonepb "github.com/muster/muster/proto/standalone/v1"
 )
 
@@ -30,6 +31,40 @@ func splitLink(link string) (target, alias string) {
 	return target, cmp.Or(alias, target)
 }
 
+// linkNames returns the names PARENT/ALIAS that legacy links give to containers, by the target's own name.
+func linkNames(all []view) map[string][]string {
+	names := make(map[string][]string)
+	for _, v := range all {
+		for _, link := range defaultEndpoint(v.GetStandalone()).GetLinks() {
+			target, alias := splitLink(link)
+			names["/"+target] = append(names["/"+target], v.name()+"/"+alias)
+		}
+	}
+	return names
+}
+
+// linkIndex returns the index of the link with the given alias, or -1.
+func linkIndex(e *standalonepb.EndpointSpec, alias string) int {
+	return slices.IndexFunc(e.GetLinks(), func(link string) bool {
+		_, known := splitLink(link)
+		return known == alias
+	})
+}
+
+// followLink returns the target of the legacy link PARENT/ALIAS. It returns any other name unchanged.
+func followLink(ctx context.Context, node containerspb.ContainerServiceClient, name string) string {
+	parent, alias, isLink := strings.Cut(strings.TrimPrefix(name, "/"), "/")
+	if !isLink || strings.Contains(alias, "/") {
+		return name
+	}
+	v, _ := find(ctx, node, parent, false) // a missing container has no links
+	e := defaultEndpoint(v.GetStandalone())
+	if at := linkIndex(e, alias); at >= 0 {
+		name, _ = splitLink(e.GetLinks()[at])
+	}
+	return name
+}
+
 // removeContainerOrLink removes a container. If the "link" parameter is set, it removes the legacy link CONTAINER/ALIAS
 // instead.
 func (l lifecycleAPI) removeContainerOrLink(ctx context.Context, c *rest.Call) error {
@@ -45,10 +80,7 @@ func (l lifecycleAPI) removeContainerOrLink(ctx context.Context, c *rest.Call) e
 		return rest.Errorf(http.StatusConflict, "Conflict, cannot remove the default link name of the container")
 	}
 	e := proto.CloneOf(defaultEndpoint(v.GetStandalone()))
-	at := slices.IndexFunc(e.GetLinks(), func(link string) bool {
-		_, known := splitLink(link)
-		return known == alias
-	})
+	at := linkIndex(e, alias)
 	if at < 0 {
 		return rest.Errorf(http.StatusNotFound, "No such container: %s", c.Name)
 	}

@@ -71,6 +71,7 @@ func (a api) list(ctx context.Context, c *rest.Call) error {
 	if err != nil {
 		return err
 	}
+	aliases := linkNames(all)
 	anyState := c.Bool("all") || limit > 0 || len(values["status"]) > 0
 	all = slices.DeleteFunc(all, func(v view) bool { return !anyState && !v.running() || !selected(v) })
 	if limit > 0 {
@@ -78,7 +79,8 @@ func (a api) list(ctx context.Context, c *rest.Call) error {
 	}
 	return rest.List(c, all, func(v view) container.Summary {
 		s := refs.summary(v)
-		s.Image = v.listedImage(refs)
+		s.Image, s.ImageManifestDescriptor = v.listedImage(refs)
+		s.Names = append(s.Names, aliases[v.name()]...)
 		return s
 	})
 }

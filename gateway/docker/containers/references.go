@@ -8,11 +8,15 @@ import (
 	"sync"
 
 	"github.com/containerd/errdefs"
+	"github.com/containerd/platforms"
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/mount"
 	dockernetwork "github.com/moby/moby/api/types/network"
+	"github.com/opencontainers/go-digest"
+	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 	"google.golang.org/grpc"
 
+	"github.com/muster/muster/client"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	standalonepb "github.com/muster/muster/proto/standalone/v1"
 )
@@ -22,25 +26,23 @@ import (
 type references struct {
 	volumes func() []*standalonepb.LocalVolume
 	bridges func() []*standalonepb.Bridge
-	// moved reports whether an image name no longer refers to a digest.
-	moved func(name, digest string) bool
+	image   func(name string) (*controlpb.LocalImage, error)
 }
 
 func newReferences(ctx context.Context, conn grpc.ClientConnInterface) references {
-	digests := make(map[string]string)
+	images := make(map[string]func() (*controlpb.LocalImage, error))
 	return references{
-		moved: func(name, digest string) bool {
-			if _, done := digests[name]; !done {
-				r, err := controlpb.NewImageServiceClient(conn).GetImage(ctx, &controlpb.GetImageRequest{Image: name})
-				if err != nil && !errdefs.IsNotFound(err) {
-					return false
-				}
-				digests[name] = ""
-				if found := r.GetImages(); len(found) > 0 {
-					digests[name] = found[0].GetDigest()
-				}
+		image: func(name string) (*controlpb.LocalImage, error) {
+			if images[name] == nil {
+				images[name] = sync.OnceValues(func() (*controlpb.LocalImage, error) {
+					d, err := client.DescribeImage(ctx, controlpb.NewImageServiceClient(conn), name)
+					if err != nil {
+						return nil, err
+					}
+					return d.Names[0], nil
+				})
 			}
-			return digests[name] != digest
+			return images[name]()
 		},
 		volumes: sync.OnceValue(func() []*standalonepb.LocalVolume {
 			r, _ := standalonepb.NewStorageServiceClient(conn).ListLocalVolumes(ctx, &standalonepb.ListLocalVolumesRequest{})
@@ -76,14 +78,31 @@ func (standaloneKind) resolve(r references, mounts []container.MountPoint, netwo
 }
 
 // listedImage returns the image's ID if its name has been moved or removed, as Docker does.
-func (k standaloneKind) listedImage(r references) string {
-	if digest := k.GetImageDigest(); digest != "" && r.moved(k.image(), digest) {
-		return digest
+func (k standaloneKind) listedImage(r references) (string, *ocispec.Descriptor) {
+	name, imageID := k.image(), k.GetImageDigest()
+	found, err := r.image(name)
+	if imageID != "" && (errdefs.IsNotFound(err) || err == nil && found.GetDigest() != imageID) {
+		name = imageID
+		found, _ = r.image(imageID) // a removed image has no manifest
 	}
-	return k.image()
+	return name, manifestFor(found, k.record.GetSpec().GetPlatform())
 }
 
-func (k taskKind) listedImage(references) string { return k.image() }
+func (k taskKind) listedImage(references) (string, *ocispec.Descriptor) { return k.image(), nil }
+
+// manifestFor returns the manifest that a container of the given platform uses, or nil. "" is the node's platform.
+func manifestFor(i *controlpb.LocalImage, platform string) (best *ocispec.Descriptor) {
+	wanted := platforms.Default()
+	if p, err := platforms.Parse(platform); err == nil {
+		wanted = platforms.Only(p)
+	}
+	for _, m := range i.GetManifests() {
+		if p, err := platforms.Parse(m.GetPlatform()); err == nil && m.GetAvailable() && m.GetAttests() == "" && (best == nil || wanted.Less(p, *best.Platform)) {
+			best = &ocispec.Descriptor{MediaType: m.GetMediaType(), Digest: digest.Digest(m.GetDigest()), Size: m.GetSizeBytes(), Platform: &p}
+		}
+	}
+	return best
+}
 
 // bridge returns the bridge named ref. If there is none, it returns a bridge whose ID starts with ref, or nil.
 func (r references) bridge(ref string) (found *standalonepb.Bridge) {

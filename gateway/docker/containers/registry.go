@@ -7,6 +7,7 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/containerd/errdefs"
 	"google.golang.org/protobuf/proto"
@@ -33,6 +34,8 @@ type exec struct {
 	streams
 	// owner is the ID of the credential that created the exec, or "" for root.
 	owner string
+	// containerStart identifies the run of the container in which the exec was created.
+	containerStart time.Time
 	// eventID identifies the exec in events. If it is empty, the node uses the ID of the session.
 	eventID string
 	// outlivesClient keeps the command running after its client has disconnected.

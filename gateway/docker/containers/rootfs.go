@@ -29,12 +29,12 @@ func rootFSRoutes(l lifecycleAPI) []rest.Route {
 	return []rest.Route{
 		{Pattern: "GET /containers/{id}/changes", Handle: on(f.changes), Stream: true},
 		{Pattern: "GET /containers/{id}/export", Handle: on(f.export), Stream: true},
-		{Pattern: "POST /commit", Stream: true, Handle: func(ctx context.Context, c *rest.Call) error {
+		{Pattern: "POST /commit", Stream: true, Handle: rest.BodyFirst(func(ctx context.Context, c *rest.Call) error {
 			if c.Name = c.Query.Get("container"); c.Name == "" {
 				return rest.Invalidf("the parameter container is required")
 			}
 			return on(f.commit)(ctx, c)
-		}},
+		})},
 	}
 }
 

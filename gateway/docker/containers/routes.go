@@ -37,7 +37,7 @@ func Routes(conn grpc.ClientConnInterface) []rest.Route {
 		{Pattern: "POST /containers/prune", Handle: l.prune, Stream: true},
 		{Pattern: "DELETE /containers/{id}", Handle: l.removeContainerOrLink, Stream: true},
 		{Pattern: "POST /containers/{id}/rename", Handle: l.either(l.rename, rejectWith(definedByService))},
-		{Pattern: "POST /containers/{id}/update", Handle: l.either(l.update, rejectWith(definedByService))},
+		{Pattern: "POST /containers/{id}/update", Handle: rest.BodyFirst(l.either(l.update, rejectWith(definedByService)))},
 		{Pattern: "GET /containers/json", Handle: a.list},
 		{Pattern: "GET /containers/{id}/json", Handle: a.on(a.inspect)},
 		{Pattern: "GET /containers/{id}/top", Handle: a.on(a.top)},
@@ -56,7 +56,7 @@ func Routes(conn grpc.ClientConnInterface) []rest.Route {
 		{Pattern: "HEAD /containers/{id}/archive", Handle: a.on(a.statPath)},
 		{Pattern: "GET /containers/{id}/archive", Handle: a.on(a.readArchive), Stream: true},
 		{Pattern: "PUT /containers/{id}/archive", Handle: a.on(a.writeArchive), Stream: true},
-		{Pattern: "POST /containers/{id}/exec", Handle: a.on(a.createExec)},
+		{Pattern: "POST /containers/{id}/exec", Handle: rest.BodyFirst(a.on(a.createExec))},
 		{Pattern: "POST /exec/{id}/start", Handle: a.startExec, Stream: true},
 		{Pattern: "POST /exec/{id}/resize", Handle: a.resizeExec},
 		{Pattern: "GET /exec/{id}/json", Handle: a.inspectExec},
@@ -69,7 +69,7 @@ type handler func(ctx context.Context, c *rest.Call, v view) error
 // on finds the container that a call names, and passes it to h.
 func (a api) on(h handler) func(context.Context, *rest.Call) error {
 	return func(ctx context.Context, c *rest.Call) error {
-		v, err := find(ctx, a.containers, c.Name, c.Bool("size"))
+		v, err := find(ctx, a.containers, followLink(ctx, a.containers, c.Name), c.Bool("size"))
 		if err != nil {
 			return err
 		}

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"net/http"
 	"path"
+	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -27,7 +29,8 @@ const (
 // top lists processes with their host PIDs, as Docker does. It does not run ps, which the host may not have.
 func (a api) top(ctx context.Context, c *rest.Call, v view) error {
 	args := cmp.Or(c.Query.Get("ps_args"), "-ef")
-	format, err := psFormat(args)
+	others, keys := cutSortKeys(args)
+	format, err := psFormat(others)
 	if err = cmp.Or(v.checkTop(args), err, v.checkRunning()); err != nil {
 		return err
 	}
@@ -41,7 +44,11 @@ func (a api) top(ctx context.Context, c *rest.Call, v view) error {
 			return err
 		}
 	}
-	table, err := topOf(r.GetProcesses(), format, measured.GetNodeMemoryBytes(), time.Now())
+	now := time.Now()
+	if err := sortProcesses(r.GetProcesses(), keys, now); err != nil {
+		return err
+	}
+	table, err := topOf(r.GetProcesses(), format, measured.GetNodeMemoryBytes(), now)
 	if err != nil {
 		return err
 	}
@@ -60,7 +67,7 @@ func psFormat(args string) (string, error) {
 		}
 		switch {
 		case strings.Trim(letters, "Aaefuwx") != "":
-			return "", rest.Invalidf("ps_args %s: use the options -A, -a, -e, -f, -o, -u, -w and -x", text.Quote(args))
+			return "", rest.Invalidf("ps_args %s: use the options -A, -a, -e, -f, -o, -u, -w, -x and --sort", text.Quote(args))
 		case hasList:
 			lists = append(lists, list)
 		case strings.Contains(letters, "u"):
@@ -70,6 +77,43 @@ func psFormat(args string) (string, error) {
 		}
 	}
 	return cmp.Or(strings.Join(lists, ","), format), nil
+}
+
+// cutSortKeys separates the keys of the option --sort from the other options.
+func cutSortKeys(args string) (others string, keys []string) {
+	before, after, found := strings.Cut(args, "--sort")
+	list, after, _ := strings.Cut(strings.TrimLeft(after, "= "), " ")
+	if found {
+		keys = strings.Split(list, ",")
+	}
+	return before + after, keys
+}
+
+// sortProcesses sorts by columns. The prefix "-" reverses a column's order.
+func sortProcesses(processes []*insidepb.Process, keys []string, now time.Time) error {
+	for _, key := range slices.Backward(keys) {
+		name := strings.TrimLeft(key, "+-")
+		if title, _ := psColumn(name, nil, 0, 0, now); title == "" {
+			return rest.Invalidf("ps_args: unknown sort key %s", text.Quote(name))
+		}
+		value := func(p *insidepb.Process) (number float64, shown string) {
+			if name == "stime" || name == "start_time" {
+				return float64(p.GetStartedAt().AsTime().UnixMilli()), ""
+			}
+			_, shown = psColumn(name, p, p.GetParentPid(), 1, now)
+			number, _ = strconv.ParseFloat(shown, 64) // 0 in a column of text
+			return number, shown
+		}
+		slices.SortStableFunc(processes, func(a, b *insidepb.Process) int {
+			if key[0] == '-' {
+				a, b = b, a
+			}
+			x, textA := value(a)
+			y, textB := value(b)
+			return cmp.Or(cmp.Compare(x, y), cmp.Compare(textA, textB))
+		})
+	}
+	return nil
 }
 
 func topOf(processes []*insidepb.Process, format string, memoryBytes int64, now time.Time) (container.TopResponse, error) {

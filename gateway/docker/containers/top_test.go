@@ -23,7 +23,7 @@ func TestTopColumns(t *testing.T) {
 		"-eopid,user":        "[PID USER] [[42 www]]",
 		"-o etime -o comm=X": "[ELAPSED X] [[00:01:40 sleep]]",
 		"-o wchan":           `ps_args: unknown column "wchan"`,
-		"-L":                 `ps_args "-L": use the options -A, -a, -e, -f, -o, -u, -w and -x`,
+		"-L":                 `ps_args "-L": use the options -A, -a, -e, -f, -o, -u, -w, -x and --sort`,
 	} {
 		format, err := psFormat(args)
 		table, tableErr := topOf(processes, format, 4<<20, time.Unix(160, 0))

@@ -36,6 +36,9 @@ func eventQuery(c *rest.Call) (request *eventspb.WatchEventsRequest, filter even
 	if err := cmp.Or(sinceErr, untilErr, err); err != nil {
 		return nil, filter, err
 	}
+	if !until.IsZero() && since.After(until) {
+		return nil, filter, rest.Invalidf("`since` time (%s) cannot be after `until` time (%s)", c.Query.Get("since"), c.Query.Get("until"))
+	}
 	request = new(eventspb.WatchEventsRequest)
 	if !since.IsZero() {
 		request.Since = timestamppb.New(since)

@@ -42,7 +42,29 @@ func (h handlers) info(ctx context.Context, c *rest.Call) error {
 	if err != nil {
 		return err
 	}
-	return c.JSON(http.StatusOK, info)
+	if c.Version >= 50 {
+		return c.JSON(http.StatusOK, info)
+	}
+	old := legacyInfo{Info: info, ContainerdCommit: legacyCommit{ID: info.ContainerdCommit.ID}}
+	if c.Version < 49 {
+		old.ContainerdCommit.Expected = info.ContainerdCommit.ID
+	}
+	return c.JSON(http.StatusOK, old)
+}
+
+// legacyInfo adds the fields that Docker reports until API 1.49. A --format template fails on a missing field.
+type legacyInfo struct {
+	*system.Info
+	// These two fields are always false, as in Docker.
+	IPTables         bool `json:"BridgeNfIptables"`
+	IP6Tables        bool `json:"BridgeNfIp6tables"`
+	ContainerdCommit legacyCommit
+}
+
+// legacyCommit is a component's version until API 1.48. Clients warn if the two fields differ.
+type legacyCommit struct {
+	ID       string
+	Expected string `json:",omitempty"`
 }
 
 // Info returns the response of GET /info.

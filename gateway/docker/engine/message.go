@@ -2,6 +2,7 @@ package engine
 
 import (
 	"maps"
+	"slices"
 	"strings"
 
 	"github.com/moby/moby/api/types/events"
@@ -138,6 +139,9 @@ func newEventFilter(values filter.Values) (eventFilter, error) {
 	var terms []string
 	for key, list := range values {
 		if key == "type" || key == "scope" || key == "daemon" || key == "plugin" {
+			continue
+		}
+		if key == "container" && slices.Contains(list, "") { // in Docker, the value is a prefix
 			continue
 		}
 		for _, value := range list {

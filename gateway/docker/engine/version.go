@@ -26,6 +26,7 @@ func (h handlers) ping(ctx context.Context, c *rest.Call) error {
 	}
 	c.Header().Set("Builder-Version", "2") // BuildKit
 	c.Header().Set("Cache-Control", "no-cache, no-store, must-revalidate")
+	c.Header().Set("Pragma", "no-cache")
 	return c.Text("OK")
 }
 

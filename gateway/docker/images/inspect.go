@@ -8,6 +8,7 @@ import (
 	"net/http"
 
 	"github.com/containerd/errdefs"
+	"github.com/containerd/platforms"
 	dockerimage "github.com/moby/moby/api/types/image"
 
 	"github.com/muster/muster/client"
@@ -34,6 +35,12 @@ func (a api) inspect(ctx context.Context, c *rest.Call) error {
 	out := d.Inspect()
 	if out.Descriptor = descriptor(d.Names[0].GetTarget()); c.Bool("manifests") {
 		out.Manifests = manifests(d.Names[0])
+	}
+	for _, m := range manifests(d.Names[0]) {
+		if platformOf(c) != "" && m.ImageData != nil && platforms.OnlyStrict(d.Platform).Match(m.ImageData.Platform) {
+			out.Descriptor = &m.Descriptor // as in Docker, a platform selects its manifest
+			out.Descriptor.Platform = &d.Platform
+		}
 	}
 	return c.JSON(http.StatusOK, out)
 }

@@ -58,10 +58,16 @@ func (a api) list(ctx context.Context, c *rest.Call) error {
 		_, tag := human.SplitImage(i.GetName())
 		tagged[i.GetDigest()] = tagged[i.GetDigest()] || tag != human.NoTag
 	}
-	return c.JSON(http.StatusOK, summaries(slices.DeleteFunc(found, func(i *controlpb.LocalImage) bool {
+	list := summaries(slices.DeleteFunc(found, func(i *controlpb.LocalImage) bool {
 		// An image is not dangling if it has a tag in any repository.
 		return !filter.Selected(known, filters, i) || tagged[i.GetDigest()] && slices.Contains(filters["dangling"], "true")
-	})))
+	}))
+	for i, s := range list {
+		if c.Version < 43 && len(s.RepoTags)+len(s.RepoDigests) == 0 { // the docker CLI of those versions hides an image without names
+			list[i].RepoTags, list[i].RepoDigests = []string{"<none>:<none>"}, []string{"<none>@<none>"}
+		}
+	}
+	return c.JSON(http.StatusOK, list)
 }
 
 // summaries merges all names of an image into one entry.

@@ -3,10 +3,12 @@ package images
 import (
 	"context"
 	"net/http"
+	"strings"
 	"time"
 
 	"github.com/containerd/platforms"
 	dockerimage "github.com/moby/moby/api/types/image"
+	"github.com/opencontainers/go-digest"
 
 	"github.com/muster/muster/client"
 	"github.com/muster/muster/gateway/docker/rest"
@@ -19,6 +21,9 @@ func (a api) tag(ctx context.Context, c *rest.Call) error {
 	if err != nil {
 		return err
 	}
+	if name.FamiliarName() == digest.Canonical.String() {
+		return rest.Invalidf("refusing to create an ambiguous tag using digest algorithm as name")
+	}
 	if _, err := a.node.TagImage(ctx, &controlpb.TagImageRequest{Image: c.Name, Name: name.Familiar()}); err != nil {
 		return rest.Missing(err, "image", c.Name)
 	}
@@ -26,6 +31,9 @@ func (a api) tag(ctx context.Context, c *rest.Call) error {
 }
 
 func (a api) remove(ctx context.Context, c *rest.Call) error {
+	if strings.TrimSpace(c.Name) == "" {
+		return rest.Invalidf("image name cannot be blank")
+	}
 	if err := a.checkRemoval(ctx, c); err != nil {
 		return err
 	}

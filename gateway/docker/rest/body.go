@@ -3,6 +3,7 @@ package rest
 import (
 	"bytes"
 	"cmp"
+	"context"
 	"encoding"
 	"encoding/json"
 	"errors"
@@ -51,6 +52,9 @@ func discardBody(c *Call) {
 
 // Body returns the JSON body as it was sent, for a handler that does its own decoding.
 func (c *Call) Body() ([]byte, error) {
+	if c.body != nil {
+		return c.body, nil
+	}
 	control := http.NewResponseController(c.w)
 	_ = control.SetReadDeadline(time.Now().Add(transferTimeout)) // a closed connection fails the read too
 	data, err := io.ReadAll(http.MaxBytesReader(c.w, c.Request.Body, maxBody))
@@ -68,7 +72,23 @@ func (c *Call) Body() ([]byte, error) {
 	if mediaType, _, _ := mime.ParseMediaType(contentType); len(data) > 0 && mediaType != jsonType {
 		return nil, Invalidf("unsupported Content-Type header (%s): must be '%s'", contentType, jsonType)
 	}
+	c.body = data
 	return data, nil
+}
+
+// BodyFirst returns a handler that rejects a malformed JSON body before it calls next. Docker reports such a body even
+// if the object of the call does not exist.
+func BodyFirst(next func(context.Context, *Call) error) func(context.Context, *Call) error {
+	return func(ctx context.Context, c *Call) error {
+		data, err := c.Body()
+		if err == nil && len(data) > 0 {
+			err = describeJSONError(json.Unmarshal(data, new(struct{})))
+		}
+		if err != nil {
+			return err
+		}
+		return next(ctx, c)
+	}
 }
 
 // Unmarshal decodes JSON into the struct that v points to. Like Docker, it ignores unknown fields. It rejects only
@@ -79,17 +99,27 @@ func Unmarshal(data []byte, v any) error {
 }
 
 func unmarshal(data []byte, v any) (warnings []string, err error) {
-	err = json.Unmarshal(data, v)
-	if wrong, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
+	if err := json.Unmarshal(data, v); err != nil {
+		return nil, describeJSONError(err)
+	}
+	return checkFields(data, reflect.TypeOf(v))
+}
+
+// describeJSONError converts an error of json.Unmarshal to a response. err may be nil.
+func describeJSONError(err error) error {
+	wrong, isType := errors.AsType[*json.UnmarshalTypeError](err)
+	switch {
+	case err == nil:
+		return nil
+	case isType:
 		// The path contains names of embedded Go structs, so only its last element is the client's
 		// field.
 		field := wrong.Field[strings.LastIndex(wrong.Field, ".")+1:]
-		return nil, Invalidf("invalid JSON: %s: expected %s, got %s", cmp.Or(field, "the body"), describeJSONType(wrong.Type), wrong.Value)
+		return Invalidf("invalid JSON: %s: expected %s, got %s", cmp.Or(field, "the body"), describeJSONType(wrong.Type), wrong.Value)
+	case strings.HasSuffix(err.Error(), " after top-level value"):
+		return Invalidf("invalid JSON: unexpected content after JSON: %v", err)
 	}
-	if err != nil {
-		return nil, Invalidf("invalid JSON: %s", strings.TrimPrefix(err.Error(), "json: "))
-	}
-	return checkFields(data, reflect.TypeOf(v))
+	return Invalidf("invalid JSON: %s", strings.TrimPrefix(err.Error(), "json: "))
 }
 
 // describeJSONType describes the JSON representation of type t.

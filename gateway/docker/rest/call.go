@@ -28,6 +28,8 @@ type Call struct {
 
 	w        http.ResponseWriter
 	warnings []string
+	// body is the JSON body, once it has been read.
+	body []byte
 	// finish completes a started response, given the handler's result.
 	finish func(error)
 }

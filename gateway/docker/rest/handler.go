@@ -37,6 +37,8 @@ func (h Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	switch {
 	case c.finish != nil:
 		c.finish(err)
+	case err != nil && predatesJSONErrors(r.URL.Path):
+		http.Error(w, ErrorOf(err).Message, ErrorOf(err).Status)
 	case err != nil:
 		e := ErrorOf(err)
 		_ = c.JSON(e.Status, common.ErrorResponse{Message: e.Message}) // fails only if the client is gone
@@ -55,6 +57,9 @@ func (h Handler) dispatch(ctx context.Context, c *Call) (err error) {
 	}()
 	if c.Version, err = versionOf(r.URL.Path); err != nil {
 		return err
+	}
+	if r.Method == http.MethodOptions { // as in Docker, the response grants no cross-origin access
+		return c.Status(http.StatusOK)
 	}
 	route, name, err := Find(h.Routes, r.Method, r.URL.Path)
 	if err != nil {

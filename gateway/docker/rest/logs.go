@@ -21,11 +21,7 @@ func (c *Call) LogOptions() (*logspb.LogOptions, error) {
 		return nil, Invalidf("Bad parameters: you must choose at least one stream")
 	}
 	o := &logspb.LogOptions{Follow: c.Bool("follow"), Details: c.Bool("details"), Tail: -1}
-	if c.Query.Get("tail") != "all" {
-		tail, err := c.Int("tail", -1)
-		if err != nil {
-			return nil, err
-		}
+	if tail, err := c.Int("tail", -1); err == nil { // as in Docker, any other text means "all"
 		o.Tail = int64(tail)
 	}
 	since, errSince := c.Time("since")

@@ -46,3 +46,10 @@ func versionOf(path string) (Version, error) {
 		return v, nil
 	}
 }
+
+// predatesJSONErrors reports whether a path requests a version whose clients print an error's body as it is.
+func predatesJSONErrors(path string) bool {
+	written, _ := cutVersion(path)
+	minor, err := strconv.Atoi(strings.TrimPrefix(written, "1."))
+	return strings.HasPrefix(written, "1.") && err == nil && minor < 24
+}

@@ -36,10 +36,16 @@ func (s Settings) mounts() (all []mount.Mount, err error) {
 	}
 	taken := make(map[string]bool)
 	for _, m := range all {
-		if taken[path.Clean(m.Target)] {
-			return nil, rest.Invalidf("Duplicate mount point: %s", path.Clean(m.Target))
+		at := path.Clean(m.Target)
+		switch {
+		case !path.IsAbs(at):
+			return nil, rest.Invalidf("invalid mount path: '%s' mount path must be absolute", m.Target)
+		case at == "/":
+			return nil, rest.Invalidf("invalid specification: destination can't be '/'")
+		case taken[at]:
+			return nil, rest.Invalidf("Duplicate mount point: %s", at)
 		}
-		taken[path.Clean(m.Target)] = true
+		taken[at] = true
 	}
 	for _, target := range slices.Sorted(maps.Keys(s.Config.Volumes)) {
 		if at := path.Join("/", target); !taken[at] {
@@ -68,7 +74,7 @@ func parseBind(written string) (m mount.Mount, mode string, err error) {
 		mode = parts[2]
 	}
 	if mode != "" && !applyMode(&m, mode) {
-		return m, "", rest.Invalidf("invalid mode: %s", mode)
+		return m, "", rest.Invalidf("invalid mount config for type %q: invalid mode: %s", m.Type, mode)
 	}
 	return m, mode, nil
 }

@@ -61,10 +61,13 @@ func convertNetworkMode(c *converter, first *standalonepb.EndpointSpec) {
 	default:
 		return
 	}
+	const undefined = "can't be used with links. This would result in undefined behavior"
+	c.rejectIf(len(first.GetLinks()) > 0 && h.NetworkMode.IsContainer(), "conflicting options: container type network %s", undefined)
+	c.rejectIf(len(first.GetLinks()) > 0 && h.NetworkMode.IsHost(), "conflicting options: host type networking %s", undefined)
 	c.rejectIf(len(first.GetLinks()) > 0, "conflicting options: links and the network mode")
 	c.rejectIf(first.GetMacAddress() != "", "conflicting options: mac-address and the network mode")
 	c.rejectIf(len(first.GetAddresses()) > 0, "user specified IP address is supported on user defined networks only")
-	c.rejectIf(len(first.GetAliases()) > 0, "network-scoped aliases are only supported for user-defined networks")
+	c.rejectIf(len(first.GetAliases()) > 0, "network-scoped alias is supported only for containers in user defined networks")
 	c.spec.Endpoints = nil
 }
 

@@ -5,6 +5,7 @@ import (
 	"math"
 	"net/netip"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -14,6 +15,7 @@ import (
 
 	"github.com/muster/muster/convert/docker/decode"
 	"github.com/muster/muster/convert/flags"
+	"github.com/muster/muster/gateway/docker/rest"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/logdriver"
 	"github.com/muster/muster/proto/pod"
@@ -27,17 +29,18 @@ const hostGateway = "host-gateway"
 // later steps need the spec's task, so they must not run after a failure.
 func convertTask(c *converter) bool {
 	config, h := c.Config, c.HostConfig
-	c.rejectIf(config.Image == "", "config cannot be empty in order to create a container: specify an image")
+	c.rejectIf(config.Image == "", "config cannot be empty in order to create a container")
 	c.rejectIf(!h.Isolation.IsDefault(), "invalid isolation (%s): linux only supports 'default'", h.Isolation)
 	c.rejectIf(h.OomScoreAdj < -1000 || h.OomScoreAdj > 1000, "Invalid value %d, range for oom score adj is [-1000, 1000]", h.OomScoreAdj)
 	c.rejectIf(slices.Contains(h.DNS, netip.Addr{}), "invalid DNS server: the address is empty")
+	checkUser(c)
 	checkHealthcheck(c)
 	mounts, err := c.mounts()
 	c.check(err)
 	task, err := decode.TaskSpec(swarm.TaskSpec{
 		ContainerSpec: &swarm.ContainerSpec{
 			Image: config.Image, Labels: config.Labels, Command: config.Entrypoint, Args: config.Cmd, Hostname: config.Hostname,
-			Dir: config.WorkingDir, User: config.User, Groups: h.GroupAdd, Init: h.Init, StopSignal: config.StopSignal,
+			Dir: config.WorkingDir, User: strings.TrimSuffix(config.User, ":"), Groups: h.GroupAdd, Init: h.Init, StopSignal: config.StopSignal,
 			TTY: config.Tty, OpenStdin: config.OpenStdin, ReadOnly: h.ReadonlyRootfs, Healthcheck: config.Healthcheck,
 			Mounts: mounts, Hosts: hosts(c), DNSConfig: &swarm.DNSConfig{Nameservers: h.DNS, Search: h.DNSSearch, Options: h.DNSOptions},
 			Sysctls: h.Sysctls, CapabilityAdd: h.CapAdd, CapabilityDrop: h.CapDrop, Ulimits: h.Ulimits, OomScoreAdj: int64(h.OomScoreAdj),
@@ -50,6 +53,13 @@ func convertTask(c *converter) bool {
 }
 
 func (c *converter) container() *clusterpb.ContainerSpec { return pod.Main(c.spec.GetTask()) }
+
+func checkUser(c *converter) {
+	for part := range strings.SplitSeq(c.Config.User, ":") {
+		n, err := strconv.ParseInt(part, 10, 64)
+		c.rejectIf(err == nil && (n < 0 || n > math.MaxInt32), "invalid user %q: uids and gids must be in range 0-%d", c.Config.User, math.MaxInt32)
+	}
+}
 
 func checkHealthcheck(c *converter) {
 	h := c.Config.Healthcheck
@@ -119,6 +129,9 @@ func convertLog(c *converter, isDefault bool) {
 		delete(log.GetOptions(), "mode")
 	}
 	_, err := logdriver.Parse(log)
+	if err != nil && strings.Contains(err.Error(), "the driver "+log.GetName()+" supports") {
+		err = rest.Invalidf("unknown log opt %s", strings.TrimPrefix(rest.ErrorOf(err).Message, "log option ")) // Docker's words
+	}
 	c.check(err)
 	if isDefault && log.GetOptions()["compress"] == "" {
 		// Default to the local driver, unless the option "compress" is set. json-file would write a second copy of the

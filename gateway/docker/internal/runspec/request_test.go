@@ -91,9 +91,15 @@ func TestConvertRejects(t *testing.T) {
 		`"HostConfig":{"Binds":["/a:/b:ro,rw"]}`: "invalid mode",
 		`"HostConfig":{"Binds":["a:/b:shared"]}`: "invalid mode",
 
+		`"User":"1:2147483648"`:                "uids and gids must be in range",
+		`"HostConfig":{"Tmpfs":{"b":""}}`:      "mount path must be absolute",
+		`"HostConfig":{"Tmpfs":{"//":""}}`:     "destination can't be '/'",
+		`"HostConfig":{"CpusetCpus":"1-42,,"}`: "Invalid value 1-42,, for cpuset cpus",
+
+		`"HostConfig":{"LogConfig":{"Config":{"color":"red"}}}`:                  "unknown log opt",
 		`"HostConfig":{"Binds":["/a:/b"],"Tmpfs":{"/b/":""}}`:                    "Duplicate mount point: /b",
 		`"HostConfig":{"NetworkMode":"container:a","PublishAllPorts":true}`:      "conflicting options",
-		`"HostConfig":{"NetworkMode":"host","Links":["a"]}`:                      "conflicting options",
+		`"HostConfig":{"NetworkMode":"host","Links":["a"]}`:                      "conflicting options: host type networking",
 		`"NetworkingConfig":{"EndpointsConfig":{"host":{},"a":{}}}`:              "cannot be combined",
 		`"Volumes":{"/b":{}},"HostConfig":{"VolumeDriver":"nfs"}`:                "VolumeDriver",
 		`"HostConfig":{"LogConfig":{"Type":"asdf"}}`:                             "no log driver named 'asdf'",

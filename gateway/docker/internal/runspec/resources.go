@@ -8,6 +8,7 @@ import (
 	"github.com/moby/moby/api/types/container"
 
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/spec"
 )
 
 // minReservation is Docker's lowest memory reservation, in bytes. The node accepts less.
@@ -17,6 +18,10 @@ func convertResources(c *converter, kernel kernelMemory) {
 	r := c.HostConfig.Resources
 	checkMemory(c, r)
 	c.rejectIf(r.CPUShares < 0 || r.CPUShares > math.MaxUint32, "invalid CPU shares (%d): value must be a positive integer", r.CPUShares)
+	for _, set := range [][2]string{{"cpus", r.CpusetCpus}, {"mems", r.CpusetMems}} {
+		_, ok := spec.Numbers(set[1])
+		c.rejectIf(!ok, "Invalid value %s for cpuset %s", set[1], set[0])
+	}
 	c.rejectIf(r.BlkioWeight != 0 && (r.BlkioWeight < 10 || r.BlkioWeight > 1000), "Range of blkio weight is from 10 to 1000")
 	c.rejectIf(r.IOMaximumBandwidth != 0 || r.IOMaximumIOps != 0, "IOMaximumBandwidth and IOMaximumIOps apply only to Windows")
 	c.warnIf(r.CPUCount != 0 || r.CPUPercent != 0, "CpuCount and CpuPercent are discarded: they apply only to Windows.")

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding/json"
 	"maps"
+	"path"
 	"slices"
 	"strings"
 
@@ -34,6 +35,9 @@ func Stored(spec *standalonepb.Spec) (s Settings, ok bool) {
 
 // setDefaults fills in the defaults that Docker shows in "docker inspect".
 func (s *Settings) setDefaults() {
+	if path.IsAbs(s.Config.WorkingDir) {
+		s.Config.WorkingDir = path.Clean(s.Config.WorkingDir)
+	}
 	h := &s.HostConfig
 	if h.NetworkMode == "" || h.NetworkMode.IsDefault() {
 		h.NetworkMode = network.NetworkBridge

@@ -44,7 +44,7 @@ func TestOnlyCompleteReadsAreDecoded(t *testing.T) {
 		{&gatewayclient.FileRange{Length: len(saved) + 1}, ".env\n"},
 		{&gatewayclient.FileRange{Length: len(saved)}, saved},
 	} {
-		got, err := decodingRef{singleFile{content: saved}}.ReadFile(t.Context(), gatewayclient.ReadRequest{Range: tc.limit})
+		got, err := decodingRef{Reference: singleFile{content: saved}}.ReadFile(t.Context(), gatewayclient.ReadRequest{Range: tc.limit})
 		if err != nil || string(got) != tc.want {
 			t.Errorf("with the limit %v: got %q, %v; want %q", tc.limit, got, err, tc.want)
 		}

@@ -79,7 +79,9 @@ func buildx(docker *command.DockerCli, names ...string) []*cobra.Command {
 			cmd.Short = "Build an image from a Dockerfile"
 		}
 		// Accept --builder as a hidden flag, because Compose and scripts pass it.
-		cmd.Flags().String("builder", "", "")
+		if cmd.Flags().Lookup("builder") == nil { // "version" has its own
+			cmd.Flags().String("builder", "", "")
+		}
 		cmd.Flags().Lookup("builder").Hidden = true
 		// Provide --debug, because Buildx's summary of warnings suggests that flag.
 		cmd.Flags().BoolP("debug", "D", false, "Show the details of warnings")

@@ -13,6 +13,7 @@ const parityPrelude = `
 	# api METHOD PATH [CURL OPTION...] prints the response's body and its status.
 	api() { method=$1 path=$2 && shift 2; curl -s --unix-socket "$SOCKET" -X $method -w '%{http_code}' "$@" "http://d$path" | tr -d '\n'; }
 	post() { api POST "$1" -H Content-Type:application/json -d "$2"; }
+	classic() { printf "$2" | DOCKER_BUILDKIT=0 docker build -t $1 - 2>&1; }
 	events() { docker events --since 1 --until $(($(date +%s) + 1)) --format '{{.Action}}' "$@"; }
 `
 
@@ -87,7 +88,10 @@ var dockerParityRows = []struct{ name, script string }{
 	{"labels of image events", `
 		docker commit -c 'LABEL k=v' up labeled:1
 		docker tag labeled:1 labeled:2
-		prints 'tag,tag' events -f type=image -f event=tag -f label=k=v`},
+		prints 'tag,tag' events -f type=image -f event=tag -f label=k=v
+		classic built 'FROM busybox\nLABEL k=built\n'
+		prints tag events -f type=image -f label=k=built
+		prints '*create*' events -f container=`},
 	{"moved tag", `
 		docker tag busybox moving
 		docker create --name moved moving
@@ -101,13 +105,73 @@ var dockerParityRows = []struct{ name, script string }{
 	{"link to a shared network", `
 		docker run -d --name guest --init --network container:up busybox sleep 999
 		prints "$(docker exec up hostname -i)*" docker run --rm --link guest busybox grep guest /etc/hosts`},
+	{"classic build with a volume", `
+		prints '*Step 3/3 : RUN touch*' classic volume 'FROM busybox\nVOLUME /new /tmp\nRUN touch /new/f && test -k /tmp\n'
+		fails Dockerfile:3 classic failing 'FROM busybox\nVOLUME /new\nRUN false\n'`},
+	{"date of a classic build", `
+		before=$(date +%s)
+		classic dated 'FROM busybox\nLABEL a=b\n'
+		classic again 'FROM busybox\nLABEL a=b\n'
+		test "$(date +%s -d "$(docker image inspect -f '{{.Created}}' dated)")" -ge $before
+		prints "$(docker images -q dated)" docker images -q again`},
 	{"exec with an unknown user", `prints '*unable to find user ghost*400' post /containers/up/exec '{"User":"ghost","Cmd":["true"]}'`},
 	{"messages", `
 		fails 'No such image: ghost' docker save -o saved.tar busybox ghost
 		docker create -v used:/data busybox
 		fails 'volume is in use' docker volume rm used`},
+	{"malformed requests", `
+		prints '*unexpected content after JSON*400' post /containers/ghost/exec '{} x'
+		prints '*invalid JSON*400' post /commit '{'
+		prints '*invalid resize height*400' api POST '/exec/ghost/resize?h=x&w=1'
+		prints 'client version 1.23 is too old*400' api GET /v1.23/version
+		prints '*cannot be after*400' api GET '/events?since=2&until=1'
+		prints '*cannot be blank*400' api DELETE /images/%20
+		prints 200 api OPTIONS /
+		fails 'ambiguous tag' docker tag busybox sha256:1
+		fails 'invalid filter' docker images -f dangling=maybe
+		fails 'cannot join own network' docker create --name self --network container:self busybox
+		fails 'Requested CPUs are not available' docker create --cpuset-cpus 1000 busybox
+		fails 'invalid mode: bad' docker create --volumes-from up:bad busybox`},
+	{"normalized settings", `
+		DOCKER_API_VERSION=1.39 docker create --name normalized -w /tmp/ -u 7: busybox id -u
+		prints '/tmp shareable overlayfs' docker inspect -f '{{.Config.WorkingDir}} {{.HostConfig.IpcMode}} {{.GraphDriver.Name}}' normalized
+		prints 7 docker start -a normalized
+		eventually prints 7 docker logs --tail any normalized
+		prints '*"ImageManifestDescriptor":{*"os":"linux"*' api GET /containers/json
+		prints '*"Descriptor":{*"os":"linux"*' api GET '/images/busybox/json?platform=linux'
+		prints '*"BridgeNfIptables":false*"Expected":*' api GET /v1.48/info
+		docker commit normalized
+		prints '*"RepoTags":?"*none*' api GET /v1.42/images/json
+		prints '*Pragma: no-cache*' api GET /_ping --include`},
+	{"read-only destination", `
+		echo copied >file
+		fails 'marked read-only' docker cp file "$(docker create --read-only busybox):/tmp"`},
+	{"names of links", `
+		docker create --name linker --link up:alias busybox
+		prints '*"Names":?"/up",*"/linker/alias"*' api GET /containers/json
+		prints /up docker inspect -f '{{.Name}}' linker/alias
+		fails 'host type networking' docker run --rm --link "$(docker run -d --init --network host busybox sleep 999)" busybox true`},
+	{"states of an exec", `
+		create() { post /containers/states/exec "{\"Cmd\":[\"$1\"]}" | cut -d'"' -f4; }
+		docker run -dt --name states --init busybox sleep 999
+		prints unset docker exec states sh -c 'echo ${TERM-unset}'
+		prints '*not found*400' post "/exec/$(create ghost)/start" '{"Detach":true}'
+		retried=$(create true) expired=$(create true)
+		docker pause states
+		prints '*is paused*409' post "/exec/$retried/start" '{"Detach":true}'
+		docker unpause states
+		prints 200 post "/exec/$retried/start" '{"Detach":true}'
+		docker kill states
+		prints '*is not running*409' api POST "/exec/$retried/resize?h=1&w=1"
+		docker start states
+		prints '*No such exec instance*404' post "/exec/$expired/start" '{"Detach":true}'`},
+	{"sorted processes", `
+		docker top up -o pid,comm --sort=-comm | tail -1 | grep muster-init
+		docker top up --sort comm -o pid,comm | tail -1 | grep sleep
+		fails 'unknown sort key' docker top up --sort=color`},
 	{"templates of muster's CLI", `
-		prints 'linux inactive' muster info --format '{{.OSType}} {{.Swarm.LocalNodeState}}'`},
+		prints 'linux inactive' muster info --format '{{.OSType}} {{.Swarm.LocalNodeState}}'
+		prints '*buildx v*' muster buildx version`},
 	{"MTU", `
 		docker network create inherits
 		docker network create -o com.docker.network.driver.mtu=1400 own
@@ -117,7 +181,7 @@ var dockerParityRows = []struct{ name, script string }{
 		muster swarm init --advertise-addr $ADDR
 		muster service create -q --name web --init --read-only --user 33 --mount type=tmpfs,dst=/tmp busybox sleep 999
 		prints /proc/mounts docker exec $(container web) sh -c 'test -f /.dockerenv && readlink /etc/mtab'
-		fails 'Read-only' docker exec -u 0 $(container web) touch /etc/hosts
+		docker exec -u 0 $(container web) touch /etc/hosts # unlike in Docker, because releases allowed it
 		echo copied >file
 		docker cp -a file $(container web):/tmp
 		prints 33 docker exec $(container web) stat -c %u /tmp/file`},

@@ -57,7 +57,11 @@ func RemoveSingleTag(ctx context.Context, s *Store, name string, users Users) (*
 		return nil, err
 	}
 	if i := slices.IndexFunc(records, isTag); i >= 0 && slices.ContainsFunc(records[i+1:], isTag) {
-		return nil, conflict(fmt.Sprintf("%.12s", records[i].Target.Digest.Encoded()), "must be forced", "image is referenced in multiple repositories")
+		used, err := s.usedBy(ctx)
+		content := records[i].Target.Digest
+		// Report a running container first, because forcing the removal would fail too.
+		return nil, cmp.Or(err, removal{content: content, users: used[content], byID: true}.checkStandalone(true),
+			conflict(fmt.Sprintf("%.12s", content.Encoded()), "must be forced", "image is referenced in multiple repositories"))
 	}
 	return removeRecords(ctx, s, records, name, false, users)
 }

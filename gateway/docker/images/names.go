@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/containerd/errdefs"
 	"github.com/containerd/platforms"
 	dockerimage "github.com/moby/moby/api/types/image"
 	"github.com/opencontainers/go-digest"
@@ -38,6 +39,9 @@ func (a api) remove(ctx context.Context, c *rest.Call) error {
 		return err
 	}
 	r, err := a.node.RemoveImage(ctx, &controlpb.RemoveImageRequest{Image: c.Name, Force: c.Bool("force"), KeepMultipleTags: true})
+	if errdefs.IsFailedPrecondition(err) && strings.HasPrefix(rest.ErrorOf(err).Message, "unable to delete ") {
+		return rest.Errorf(http.StatusConflict, "conflict: %s", rest.ErrorOf(err).Message) // clients match on the prefix, which ErrorOf removes
+	}
 	if err != nil {
 		return rest.Missing(err, "image", c.Name)
 	}

@@ -117,6 +117,8 @@ var dockerParityRows = []struct{ name, script string }{
 	{"exec with an unknown user", `prints '*unable to find user ghost*400' post /containers/up/exec '{"User":"ghost","Cmd":["true"]}'`},
 	{"messages", `
 		fails 'No such image: ghost' docker save -o saved.tar busybox ghost
+		docker tag busybox second
+		fails 'conflict: unable to delete * (cannot be forced)' docker rmi "$(docker images -q second)"
 		docker create -v used:/data busybox
 		fails 'volume is in use' docker volume rm used`},
 	{"malformed requests", `

@@ -38,7 +38,7 @@ func TestSessionLimits(t *testing.T) {
 	var all sessions
 	for n := range maxSessions/maxOfTask + 1 {
 		for i := range maxOfTask + 1 {
-			err := all.add(&session{id: fmt.Sprint(n, i), in: container{task: &clusterpb.Task{Id: fmt.Sprint(n)}}})
+			err := all.add(&session{id: fmt.Sprint(n, i), server: new(Server), in: container{task: &clusterpb.Task{Id: fmt.Sprint(n)}}})
 			if full := i == maxOfTask || n == maxSessions/maxOfTask; errdefs.IsResourceExhausted(err) != full {
 				t.Fatalf("session %d of task %d: %v", i, n, err)
 			}

@@ -39,6 +39,11 @@ func (*fakeRuntime) Reap(context.Context, string) error                         
 func (*fakeRuntime) Remove(context.Context, string) error                       { return nil }
 func (*fakeRuntime) RemoveLogs(func(string) bool) error                         { return nil }
 
+func (*fakeRuntime) WatchOOM(ctx context.Context, _ func(string)) error {
+	<-ctx.Done()
+	return ctx.Err()
+}
+
 func (f *fakeRuntime) Kill(_ context.Context, _ string, sig syscall.Signal) error {
 	f.signals <- sig
 	return nil

@@ -85,7 +85,7 @@ var limitRows = map[string]string{
 	"Default subnet":                               "/count(proto/spec.DefaultSubnetBits), ingress /count(manager/allocator/ipam.ingressBits)",
 	"Automatically published ports":                "port(proto/port.firstIngress) to port(proto/port.lastIngress)",
 	"Packets queued for services at zero replicas": "count(ingress/hold.maxPerService) per service, count(ingress/hold.maxPackets) per node",
-	"Exec, attach and debug sessions":              "count(worker/inside.maxOfTask) per task or standalone container, count(worker/inside.maxSessions) per node",
+	"Exec, attach and debug sessions":              "count(worker/inside.maxOfTask) per task, count(worker/inside.maxSessions) for all tasks of a node, count(worker/inside.maxStandalone) for all its standalone containers",
 	"Connections per `port-forward` port":          "count(cli/inside.maxConnections)",
 	"Volumes per move":                             "count(manager/api/volume.maxMoved)",
 	"Tasks per rebalance":                          "count(manager/api/service.maxMoves)",

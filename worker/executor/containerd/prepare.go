@@ -137,14 +137,15 @@ func (x *Executor) create(ctx context.Context, r executor.Request, node template
 	if err := cmp.Or(err, snapshot.Wait()); err != nil {
 		return err
 	}
+	ociSpec, err := x.spec(ctx, r, node, img, users, netns, mounts)
+	if err != nil {
+		return err
+	}
+	// The volumes are populated by now. They must not inherit these files' owner, which is an ID of the host.
 	if !pod.IsKubernetes(t.GetSpec()) {
 		if err := addDockerFiles(ctx, x, t.GetId(), int(cmp.Or(users, new(userns.Namespace)).Root)); err != nil {
 			return err
 		}
-	}
-	ociSpec, err := x.spec(ctx, r, node, img, users, netns, mounts)
-	if err != nil {
-		return err
 	}
 	if err := apparmor.Ensure(ctx, ociSpec.Process.ApparmorProfile); err != nil { // a failure here rejects the task
 		return err

@@ -52,7 +52,7 @@ func Divert(ctx context.Context, env *command.Env, root *cobra.Command, args []s
 		// Cache the error. Otherwise the root command would wait for the timeout or prompt for an ssh password a second
 		// time.
 		env.Control = func() (grpc.ClientConnInterface, error) { return nil, dialErr }
-		return false, nil // let the root command run, so that a usage error takes precedence over dialErr
+		return false, nil //nolint:nilerr // let the root command run, so that a usage error takes precedence over dialErr
 	}
 	r := resolver{conn, cmd.Name(), env.Err}
 	found, err := r.hasContainers(ctx, targets)

@@ -62,7 +62,7 @@ func (a api) checkStart(ctx context.Context, execID string) error {
 	}
 	switch v, err := find(ctx, a.containers, pod.DistinctID(e.containerID), false); {
 	case err != nil:
-		return nil
+		return nil //nolint:nilerr // the start reports the failure
 	case !v.running() || !v.status().GetStartedAt().AsTime().Equal(e.containerStart):
 		return rest.Missing(errdefs.ErrNotFound, "exec instance", execID)
 	case v.state() == container.StatePaused:

@@ -97,7 +97,7 @@ func newBuildKit(ctx context.Context, cfg buildconfig.Config, daemon grpc.Client
 	kit := &buildKit{controller: controller, sessions: sessions, cache: &cacheService{worker: w, results: results}, gateway: gateway}
 	kit.unsynced = []string{filepath.Join(cfg.StateDir, keysFile), filepath.Join(w.Root, "workerid"), w.Root}
 	if cfg.Restricted {
-		kit.limits = restrictAPI(w.ContentStore().WithNamespace(cfg.Namespace+historySuffix), newNode(cfg, daemon))
+		kit.limits = restrictAPI(w.ContentStore().WithNamespace(cfg.Namespace+historySuffix), newNode(cfg, daemon)) //nolint:contextcheck // each call has its own context
 	}
 	return kit, nil
 }

@@ -113,6 +113,7 @@ func (s *Servers) Reinstall() {
 		shell(s.t, s.Laptop, `rm -rf "$1/var" home/.config`, n.Dir)
 	}
 	s.start()
+	s.Must("ip neighbor flush all") // the servers have new MAC addresses
 }
 
 // Try runs a bash script as root on a server, without ssh, and returns its trimmed output.

@@ -61,6 +61,9 @@ func ValidateCluster(c *clusterpb.ClusterSpec) error {
 	if err := validateACME(c.GetAcme()); err != nil {
 		return err
 	}
+	if err := validateTrustedProxies(c.GetTrustedProxies()); err != nil {
+		return err
+	}
 	if d := CertExpiry(c); d < time.Hour {
 		return invalid("certificate expiry %s: at least 1h, the minimum certificate expiry time", d)
 	}

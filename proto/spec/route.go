@@ -8,6 +8,7 @@ import (
 	"strings"
 	"unicode"
 
+	"github.com/muster/muster/internal/routeopt"
 	"github.com/muster/muster/internal/text"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/network"
@@ -78,6 +79,11 @@ func RouteText(r *clusterpb.Route) string {
 	add(len(r.GetAllow()) > 0, "allow="+strings.Join(r.GetAllow(), ";"))
 	add(r.GetProtocol() != clusterpb.Route_PROTOCOL_UNSPECIFIED, "protocol="+strings.ToLower(strings.TrimPrefix(r.GetProtocol().String(), "PROTOCOL_")))
 	add(r.GetStripPath(), "strip-path=true")
+	for _, f := range routeopt.Fields(r) {
+		for _, value := range f.Values {
+			add(true, f.Key+"="+value)
+		}
+	}
 	return strings.Join(fields, ",")
 }
 
@@ -104,7 +110,7 @@ func ValidateRoutes(routes []*clusterpb.Route) error {
 	}
 	names, sources := make(map[string]bool), make(map[string]string)
 	for _, r := range routes {
-		if err := cmp.Or(ValidateRouteHost(r.GetHost()), validateRoutePath(r.GetPath()), validateRouteTLS(r), validateRouteAccess(r)); err != nil {
+		if err := cmp.Or(ValidateRouteHost(r.GetHost()), validateRoutePath(r.GetPath()), validateRouteTLS(r), validateRouteAccess(r), validateRouteOptions(r)); err != nil {
 			return err
 		}
 		if names[RouteName(r)] {

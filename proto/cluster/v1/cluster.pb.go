@@ -433,9 +433,12 @@ type ClusterSpec struct {
 	ElectionTick  uint32            `protobuf:"varint,43,opt,name=election_tick,json=electionTick,proto3" json:"election_tick,omitempty"`
 	HeartbeatTick uint32            `protobuf:"varint,44,opt,name=heartbeat_tick,json=heartbeatTick,proto3" json:"heartbeat_tick,omitempty"`
 	// acme configures the certificates of routes with tls=auto.
-	Acme          *ACME `protobuf:"bytes,90,opt,name=acme,proto3" json:"acme,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Acme *ACME `protobuf:"bytes,90,opt,name=acme,proto3" json:"acme,omitempty"`
+	// trusted_proxies are the prefixes of the proxies in front of the routes, in canonical CIDR form. Their forwarding
+	// headers and PROXY protocol headers identify the client.
+	TrustedProxies []string `protobuf:"bytes,91,rep,name=trusted_proxies,json=trustedProxies,proto3" json:"trusted_proxies,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *ClusterSpec) Reset() {
@@ -583,6 +586,13 @@ func (x *ClusterSpec) GetHeartbeatTick() uint32 {
 func (x *ClusterSpec) GetAcme() *ACME {
 	if x != nil {
 		return x.Acme
+	}
+	return nil
+}
+
+func (x *ClusterSpec) GetTrustedProxies() []string {
+	if x != nil {
+		return x.TrustedProxies
 	}
 	return nil
 }
@@ -1107,7 +1117,7 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\bAddrPool\x12\x16\n" +
 	"\x06prefix\x18\x01 \x01(\tR\x06prefix\x12\x1f\n" +
 	"\vsubnet_bits\x18\x02 \x01(\rR\n" +
-	"subnetBits\"\xfa\a\n" +
+	"subnetBits\"\xa9\b\n" +
 	"\vClusterSpec\x121\n" +
 	"\x12task_history_limit\x18\x01 \x01(\x05H\x00R\x10taskHistoryLimit\x88\x01\x01\x12D\n" +
 	"\x10heartbeat_period\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\x0fheartbeatPeriod\x12 \n" +
@@ -1126,7 +1136,8 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\x06labels\x18* \x03(\v2#.cluster.v1.ClusterSpec.LabelsEntryB\x04\xe0\xf9\x18\x03R\x06labels\x12)\n" +
 	"\relection_tick\x18+ \x01(\rB\x04\xe0\xf9\x18\x03R\felectionTick\x12+\n" +
 	"\x0eheartbeat_tick\x18, \x01(\rB\x04\xe0\xf9\x18\x03R\rheartbeatTick\x12*\n" +
-	"\x04acme\x18Z \x01(\v2\x10.cluster.v1.ACMEB\x04\xe0\xf9\x18\x03R\x04acme\x1a9\n" +
+	"\x04acme\x18Z \x01(\v2\x10.cluster.v1.ACMEB\x04\xe0\xf9\x18\x03R\x04acme\x12-\n" +
+	"\x0ftrusted_proxies\x18[ \x03(\tB\x04\xe0\xf9\x18\x04R\x0etrustedProxies\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\x15\n" +

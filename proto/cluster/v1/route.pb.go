@@ -11,8 +11,10 @@ import (
 	sync "sync"
 	unsafe "unsafe"
 
+	_ "github.com/muster/muster/proto/call/v1"
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
+	durationpb "google.golang.org/protobuf/types/known/durationpb"
 )
 
 const (
@@ -158,7 +160,39 @@ type Route struct {
 	Allow    []string       `protobuf:"bytes,9,rep,name=allow,proto3" json:"allow,omitempty"`
 	Protocol Route_Protocol `protobuf:"varint,10,opt,name=protocol,proto3,enum=cluster.v1.Route_Protocol" json:"protocol,omitempty"`
 	// strip_path removes the route's path prefix from the request's path.
-	StripPath     bool `protobuf:"varint,11,opt,name=strip_path,json=stripPath,proto3" json:"strip_path,omitempty"`
+	StripPath bool `protobuf:"varint,11,opt,name=strip_path,json=stripPath,proto3" json:"strip_path,omitempty"`
+	// basic_auth is the name of a secret in htpasswd format. Only its users may use the route. realm is sent with the
+	// request for a password, and defaults to the host.
+	BasicAuth string `protobuf:"bytes,20,opt,name=basic_auth,json=basicAuth,proto3" json:"basic_auth,omitempty"`
+	Realm     string `protobuf:"bytes,21,opt,name=realm,proto3" json:"realm,omitempty"`
+	// forward_auth is the URL of a server that must approve each request with a status of 2xx. A host without a dot is
+	// a service, and NAME.NAMESPACE.svc[.cluster.local] is a balancer.
+	ForwardAuth string `protobuf:"bytes,22,opt,name=forward_auth,json=forwardAuth,proto3" json:"forward_auth,omitempty"`
+	// auth_headers are copied from the approval to the request.
+	AuthHeaders []string `protobuf:"bytes,23,rep,name=auth_headers,json=authHeaders,proto3" json:"auth_headers,omitempty"`
+	// auth_signin is the URL or path to which a client is redirected if the server responds with 401.
+	AuthSignin string `protobuf:"bytes,24,opt,name=auth_signin,json=authSignin,proto3" json:"auth_signin,omitempty"`
+	// request_headers and response_headers have the form "NAME: VALUE". An empty value removes the header.
+	RequestHeaders  []string `protobuf:"bytes,25,rep,name=request_headers,json=requestHeaders,proto3" json:"request_headers,omitempty"`
+	ResponseHeaders []string `protobuf:"bytes,26,rep,name=response_headers,json=responseHeaders,proto3" json:"response_headers,omitempty"`
+	// hsts makes browsers use only HTTPS for the host, for one year.
+	Hsts bool `protobuf:"varint,27,opt,name=hsts,proto3" json:"hsts,omitempty"`
+	// cors lists the origins whose scripts may use the route. "*" is any origin, and "https://*.example.org" is one level
+	// of subdomain.
+	Cors []string `protobuf:"bytes,28,rep,name=cors,proto3" json:"cors,omitempty"`
+	// redirect_to is the URL or path to which all requests are redirected. A final "/*" is replaced with the part of
+	// the request's path after the route's path, and with the query. redirect_status defaults to 308.
+	RedirectTo     string `protobuf:"bytes,29,opt,name=redirect_to,json=redirectTo,proto3" json:"redirect_to,omitempty"`
+	RedirectStatus uint32 `protobuf:"varint,30,opt,name=redirect_status,json=redirectStatus,proto3" json:"redirect_status,omitempty"`
+	// max_body limits the size of a request's body, in bytes. 0 means no limit.
+	MaxBody int64 `protobuf:"varint,31,opt,name=max_body,json=maxBody,proto3" json:"max_body,omitempty"`
+	// rate_limit limits the requests of each client on each node, per rate_period. 0 means no limit. The period defaults
+	// to a second. rate_burst is the number of requests that may arrive at once, and defaults to rate_limit.
+	RateLimit  uint32               `protobuf:"varint,32,opt,name=rate_limit,json=rateLimit,proto3" json:"rate_limit,omitempty"`
+	RatePeriod *durationpb.Duration `protobuf:"bytes,33,opt,name=rate_period,json=ratePeriod,proto3" json:"rate_period,omitempty"`
+	RateBurst  uint32               `protobuf:"varint,34,opt,name=rate_burst,json=rateBurst,proto3" json:"rate_burst,omitempty"`
+	// timeout limits the wait for a task to begin its response. It is unset for no limit.
+	Timeout       *durationpb.Duration `protobuf:"bytes,35,opt,name=timeout,proto3" json:"timeout,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -270,12 +304,124 @@ func (x *Route) GetStripPath() bool {
 	return false
 }
 
+func (x *Route) GetBasicAuth() string {
+	if x != nil {
+		return x.BasicAuth
+	}
+	return ""
+}
+
+func (x *Route) GetRealm() string {
+	if x != nil {
+		return x.Realm
+	}
+	return ""
+}
+
+func (x *Route) GetForwardAuth() string {
+	if x != nil {
+		return x.ForwardAuth
+	}
+	return ""
+}
+
+func (x *Route) GetAuthHeaders() []string {
+	if x != nil {
+		return x.AuthHeaders
+	}
+	return nil
+}
+
+func (x *Route) GetAuthSignin() string {
+	if x != nil {
+		return x.AuthSignin
+	}
+	return ""
+}
+
+func (x *Route) GetRequestHeaders() []string {
+	if x != nil {
+		return x.RequestHeaders
+	}
+	return nil
+}
+
+func (x *Route) GetResponseHeaders() []string {
+	if x != nil {
+		return x.ResponseHeaders
+	}
+	return nil
+}
+
+func (x *Route) GetHsts() bool {
+	if x != nil {
+		return x.Hsts
+	}
+	return false
+}
+
+func (x *Route) GetCors() []string {
+	if x != nil {
+		return x.Cors
+	}
+	return nil
+}
+
+func (x *Route) GetRedirectTo() string {
+	if x != nil {
+		return x.RedirectTo
+	}
+	return ""
+}
+
+func (x *Route) GetRedirectStatus() uint32 {
+	if x != nil {
+		return x.RedirectStatus
+	}
+	return 0
+}
+
+func (x *Route) GetMaxBody() int64 {
+	if x != nil {
+		return x.MaxBody
+	}
+	return 0
+}
+
+func (x *Route) GetRateLimit() uint32 {
+	if x != nil {
+		return x.RateLimit
+	}
+	return 0
+}
+
+func (x *Route) GetRatePeriod() *durationpb.Duration {
+	if x != nil {
+		return x.RatePeriod
+	}
+	return nil
+}
+
+func (x *Route) GetRateBurst() uint32 {
+	if x != nil {
+		return x.RateBurst
+	}
+	return 0
+}
+
+func (x *Route) GetTimeout() *durationpb.Duration {
+	if x != nil {
+		return x.Timeout
+	}
+	return nil
+}
+
 var File_cluster_v1_route_proto protoreflect.FileDescriptor
 
 const file_cluster_v1_route_proto_rawDesc = "" +
 	"\n" +
 	"\x16cluster/v1/route.proto\x12\n" +
-	"cluster.v1\"\xe5\x03\n" +
+	"cluster.v1\x1a\x13call/v1/since.proto\x1a\x1egoogle/protobuf/duration.proto\"\xf1\b\n" +
 	"\x05Route\x12\x12\n" +
 	"\x04host\x18\x01 \x01(\tR\x04host\x12\x12\n" +
 	"\x04path\x18\x02 \x01(\tR\x04path\x12\x14\n" +
@@ -290,7 +436,29 @@ const file_cluster_v1_route_proto_rawDesc = "" +
 	"\bprotocol\x18\n" +
 	" \x01(\x0e2\x1a.cluster.v1.Route.ProtocolR\bprotocol\x12\x1d\n" +
 	"\n" +
-	"strip_path\x18\v \x01(\bR\tstripPath\"W\n" +
+	"strip_path\x18\v \x01(\bR\tstripPath\x12#\n" +
+	"\n" +
+	"basic_auth\x18\x14 \x01(\tB\x04\xe0\xf9\x18\x04R\tbasicAuth\x12\x1a\n" +
+	"\x05realm\x18\x15 \x01(\tB\x04\xe0\xf9\x18\x04R\x05realm\x12'\n" +
+	"\fforward_auth\x18\x16 \x01(\tB\x04\xe0\xf9\x18\x04R\vforwardAuth\x12'\n" +
+	"\fauth_headers\x18\x17 \x03(\tB\x04\xe0\xf9\x18\x04R\vauthHeaders\x12%\n" +
+	"\vauth_signin\x18\x18 \x01(\tB\x04\xe0\xf9\x18\x04R\n" +
+	"authSignin\x12-\n" +
+	"\x0frequest_headers\x18\x19 \x03(\tB\x04\xe0\xf9\x18\x04R\x0erequestHeaders\x12/\n" +
+	"\x10response_headers\x18\x1a \x03(\tB\x04\xe0\xf9\x18\x04R\x0fresponseHeaders\x12\x18\n" +
+	"\x04hsts\x18\x1b \x01(\bB\x04\xe0\xf9\x18\x04R\x04hsts\x12\x18\n" +
+	"\x04cors\x18\x1c \x03(\tB\x04\xe0\xf9\x18\x04R\x04cors\x12%\n" +
+	"\vredirect_to\x18\x1d \x01(\tB\x04\xe0\xf9\x18\x04R\n" +
+	"redirectTo\x12-\n" +
+	"\x0fredirect_status\x18\x1e \x01(\rB\x04\xe0\xf9\x18\x04R\x0eredirectStatus\x12\x1f\n" +
+	"\bmax_body\x18\x1f \x01(\x03B\x04\xe0\xf9\x18\x04R\amaxBody\x12#\n" +
+	"\n" +
+	"rate_limit\x18  \x01(\rB\x04\xe0\xf9\x18\x04R\trateLimit\x12@\n" +
+	"\vrate_period\x18! \x01(\v2\x19.google.protobuf.DurationB\x04\xe0\xf9\x18\x04R\n" +
+	"ratePeriod\x12#\n" +
+	"\n" +
+	"rate_burst\x18\" \x01(\rB\x04\xe0\xf9\x18\x04R\trateBurst\x129\n" +
+	"\atimeout\x18# \x01(\v2\x19.google.protobuf.DurationB\x04\xe0\xf9\x18\x04R\atimeout\"W\n" +
 	"\x03Tls\x12\x13\n" +
 	"\x0fTLS_UNSPECIFIED\x10\x00\x12\f\n" +
 	"\bTLS_AUTO\x10\x01\x12\x10\n" +
@@ -323,20 +491,23 @@ var (
 	file_cluster_v1_route_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
 	file_cluster_v1_route_proto_msgTypes  = make([]protoimpl.MessageInfo, 1)
 	file_cluster_v1_route_proto_goTypes   = []any{
-		Route_Tls(0),      // 0: cluster.v1.Route.Tls
-		Route_Protocol(0), // 1: cluster.v1.Route.Protocol
-		(*Route)(nil),     // 2: cluster.v1.Route
+		Route_Tls(0),                // 0: cluster.v1.Route.Tls
+		Route_Protocol(0),           // 1: cluster.v1.Route.Protocol
+		(*Route)(nil),               // 2: cluster.v1.Route
+		(*durationpb.Duration)(nil), // 3: google.protobuf.Duration
 	}
 )
 
 var file_cluster_v1_route_proto_depIdxs = []int32{
 	0, // 0: cluster.v1.Route.tls:type_name -> cluster.v1.Route.Tls
 	1, // 1: cluster.v1.Route.protocol:type_name -> cluster.v1.Route.Protocol
-	2, // [2:2] is the sub-list for method output_type
-	2, // [2:2] is the sub-list for method input_type
-	2, // [2:2] is the sub-list for extension type_name
-	2, // [2:2] is the sub-list for extension extendee
-	0, // [0:2] is the sub-list for field type_name
+	3, // 2: cluster.v1.Route.rate_period:type_name -> google.protobuf.Duration
+	3, // 3: cluster.v1.Route.timeout:type_name -> google.protobuf.Duration
+	4, // [4:4] is the sub-list for method output_type
+	4, // [4:4] is the sub-list for method input_type
+	4, // [4:4] is the sub-list for extension type_name
+	4, // [4:4] is the sub-list for extension extendee
+	0, // [0:4] is the sub-list for field type_name
 }
 
 func init() { file_cluster_v1_route_proto_init() }

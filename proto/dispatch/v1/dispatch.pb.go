@@ -1705,7 +1705,9 @@ type MeshHost struct {
 	// TLS-ALPN-01.
 	Challenges map[string]string `protobuf:"bytes,4,rep,name=challenges,proto3" json:"challenges,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	// routes_patch has nested patches for MeshRoute.endpoints.
-	RoutesPatch   *ListPatch `protobuf:"bytes,5,opt,name=routes_patch,json=routesPatch,proto3" json:"routes_patch,omitempty"`
+	RoutesPatch *ListPatch `protobuf:"bytes,5,opt,name=routes_patch,json=routesPatch,proto3" json:"routes_patch,omitempty"`
+	// passwords has the content of each secret that a route names in basic_auth.
+	Passwords     map[string][]byte `protobuf:"bytes,6,rep,name=passwords,proto3" json:"passwords,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1775,6 +1777,13 @@ func (x *MeshHost) GetRoutesPatch() *ListPatch {
 	return nil
 }
 
+func (x *MeshHost) GetPasswords() map[string][]byte {
+	if x != nil {
+		return x.Passwords
+	}
+	return nil
+}
+
 // MeshRoute is a route with the tasks that serve it.
 type MeshRoute struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1785,7 +1794,10 @@ type MeshRoute struct {
 	// endpoints are as in MeshPort.
 	Endpoints []*MeshEndpoint `protobuf:"bytes,4,rep,name=endpoints,proto3" json:"endpoints,omitempty"`
 	// on_demand is as in MeshPort.
-	OnDemand      bool `protobuf:"varint,5,opt,name=on_demand,json=onDemand,proto3" json:"on_demand,omitempty"`
+	OnDemand bool `protobuf:"varint,5,opt,name=on_demand,json=onDemand,proto3" json:"on_demand,omitempty"`
+	// guard is set if any route of the service or balancer has authentication. route.allow then matches no client, so
+	// that a proxy that does not know this field rejects every request.
+	Guard         *MeshGuard `protobuf:"bytes,6,opt,name=guard,proto3" json:"guard,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1855,6 +1867,77 @@ func (x *MeshRoute) GetOnDemand() bool {
 	return false
 }
 
+func (x *MeshRoute) GetGuard() *MeshGuard {
+	if x != nil {
+		return x.Guard
+	}
+	return nil
+}
+
+// MeshGuard completes a route of a service or balancer that has authentication.
+type MeshGuard struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// allow replaces Route.allow.
+	Allow []string `protobuf:"bytes,1,rep,name=allow,proto3" json:"allow,omitempty"`
+	// identity_headers are removed from requests. They include the auth_headers of the owner's other routes.
+	IdentityHeaders []string `protobuf:"bytes,2,rep,name=identity_headers,json=identityHeaders,proto3" json:"identity_headers,omitempty"`
+	// server is the service or balancer that Route.forward_auth names. Its route has only a port and a protocol.
+	Server        *MeshRoute `protobuf:"bytes,3,opt,name=server,proto3" json:"server,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *MeshGuard) Reset() {
+	*x = MeshGuard{}
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[26]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *MeshGuard) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*MeshGuard) ProtoMessage() {}
+
+func (x *MeshGuard) ProtoReflect() protoreflect.Message {
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[26]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use MeshGuard.ProtoReflect.Descriptor instead.
+func (*MeshGuard) Descriptor() ([]byte, []int) {
+	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{26}
+}
+
+func (x *MeshGuard) GetAllow() []string {
+	if x != nil {
+		return x.Allow
+	}
+	return nil
+}
+
+func (x *MeshGuard) GetIdentityHeaders() []string {
+	if x != nil {
+		return x.IdentityHeaders
+	}
+	return nil
+}
+
+func (x *MeshGuard) GetServer() *MeshRoute {
+	if x != nil {
+		return x.Server
+	}
+	return nil
+}
+
 // ImageOrders specify the images that a node should store in addition to the images of its tasks.
 type ImageOrders struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1871,7 +1954,7 @@ type ImageOrders struct {
 
 func (x *ImageOrders) Reset() {
 	*x = ImageOrders{}
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[26]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1883,7 +1966,7 @@ func (x *ImageOrders) String() string {
 func (*ImageOrders) ProtoMessage() {}
 
 func (x *ImageOrders) ProtoReflect() protoreflect.Message {
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[26]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1896,7 +1979,7 @@ func (x *ImageOrders) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageOrders.ProtoReflect.Descriptor instead.
 func (*ImageOrders) Descriptor() ([]byte, []int) {
-	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{26}
+	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *ImageOrders) GetFetch() []*ImageSource {
@@ -1936,7 +2019,7 @@ type ImagePrefetch struct {
 
 func (x *ImagePrefetch) Reset() {
 	*x = ImagePrefetch{}
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[27]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1948,7 +2031,7 @@ func (x *ImagePrefetch) String() string {
 func (*ImagePrefetch) ProtoMessage() {}
 
 func (x *ImagePrefetch) ProtoReflect() protoreflect.Message {
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[27]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1961,7 +2044,7 @@ func (x *ImagePrefetch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImagePrefetch.ProtoReflect.Descriptor instead.
 func (*ImagePrefetch) Descriptor() ([]byte, []int) {
-	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{27}
+	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *ImagePrefetch) GetImage() string {
@@ -2005,7 +2088,7 @@ type TaskAssignment struct {
 
 func (x *TaskAssignment) Reset() {
 	*x = TaskAssignment{}
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[28]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2017,7 +2100,7 @@ func (x *TaskAssignment) String() string {
 func (*TaskAssignment) ProtoMessage() {}
 
 func (x *TaskAssignment) ProtoReflect() protoreflect.Message {
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[28]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2030,7 +2113,7 @@ func (x *TaskAssignment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskAssignment.ProtoReflect.Descriptor instead.
 func (*TaskAssignment) Descriptor() ([]byte, []int) {
-	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{28}
+	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *TaskAssignment) GetTask() *v1.Task {
@@ -2083,7 +2166,7 @@ type Peer struct {
 
 func (x *Peer) Reset() {
 	*x = Peer{}
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[29]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2095,7 +2178,7 @@ func (x *Peer) String() string {
 func (*Peer) ProtoMessage() {}
 
 func (x *Peer) ProtoReflect() protoreflect.Message {
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[29]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2108,7 +2191,7 @@ func (x *Peer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Peer.ProtoReflect.Descriptor instead.
 func (*Peer) Descriptor() ([]byte, []int) {
-	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{29}
+	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *Peer) GetId() string {
@@ -2231,7 +2314,7 @@ type MeshPort struct {
 
 func (x *MeshPort) Reset() {
 	*x = MeshPort{}
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[30]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2243,7 +2326,7 @@ func (x *MeshPort) String() string {
 func (*MeshPort) ProtoMessage() {}
 
 func (x *MeshPort) ProtoReflect() protoreflect.Message {
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[30]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2256,7 +2339,7 @@ func (x *MeshPort) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MeshPort.ProtoReflect.Descriptor instead.
 func (*MeshPort) Descriptor() ([]byte, []int) {
-	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{30}
+	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *MeshPort) GetProtocol() v1.Port_Protocol {
@@ -2338,7 +2421,7 @@ type MeshEndpoint struct {
 
 func (x *MeshEndpoint) Reset() {
 	*x = MeshEndpoint{}
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[31]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2350,7 +2433,7 @@ func (x *MeshEndpoint) String() string {
 func (*MeshEndpoint) ProtoMessage() {}
 
 func (x *MeshEndpoint) ProtoReflect() protoreflect.Message {
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[31]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2363,7 +2446,7 @@ func (x *MeshEndpoint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MeshEndpoint.ProtoReflect.Descriptor instead.
 func (*MeshEndpoint) Descriptor() ([]byte, []int) {
-	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{31}
+	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *MeshEndpoint) GetTaskId() string {
@@ -2450,7 +2533,7 @@ type MeshService struct {
 
 func (x *MeshService) Reset() {
 	*x = MeshService{}
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[32]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2462,7 +2545,7 @@ func (x *MeshService) String() string {
 func (*MeshService) ProtoMessage() {}
 
 func (x *MeshService) ProtoReflect() protoreflect.Message {
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[32]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2475,7 +2558,7 @@ func (x *MeshService) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MeshService.ProtoReflect.Descriptor instead.
 func (*MeshService) Descriptor() ([]byte, []int) {
-	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{32}
+	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *MeshService) GetServiceId() string {
@@ -2630,7 +2713,7 @@ type MeshTaskPolicy struct {
 
 func (x *MeshTaskPolicy) Reset() {
 	*x = MeshTaskPolicy{}
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[33]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2642,7 +2725,7 @@ func (x *MeshTaskPolicy) String() string {
 func (*MeshTaskPolicy) ProtoMessage() {}
 
 func (x *MeshTaskPolicy) ProtoReflect() protoreflect.Message {
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[33]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2655,7 +2738,7 @@ func (x *MeshTaskPolicy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MeshTaskPolicy.ProtoReflect.Descriptor instead.
 func (*MeshTaskPolicy) Descriptor() ([]byte, []int) {
-	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{33}
+	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *MeshTaskPolicy) GetTaskIds() []string {
@@ -2693,7 +2776,7 @@ type MeshBalancer struct {
 
 func (x *MeshBalancer) Reset() {
 	*x = MeshBalancer{}
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[34]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2705,7 +2788,7 @@ func (x *MeshBalancer) String() string {
 func (*MeshBalancer) ProtoMessage() {}
 
 func (x *MeshBalancer) ProtoReflect() protoreflect.Message {
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[34]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2718,7 +2801,7 @@ func (x *MeshBalancer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MeshBalancer.ProtoReflect.Descriptor instead.
 func (*MeshBalancer) Descriptor() ([]byte, []int) {
-	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{34}
+	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *MeshBalancer) GetPorts() []*MeshBalancerPort {
@@ -2756,7 +2839,7 @@ type MeshBalancerPort struct {
 
 func (x *MeshBalancerPort) Reset() {
 	*x = MeshBalancerPort{}
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[35]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2768,7 +2851,7 @@ func (x *MeshBalancerPort) String() string {
 func (*MeshBalancerPort) ProtoMessage() {}
 
 func (x *MeshBalancerPort) ProtoReflect() protoreflect.Message {
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[35]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2781,7 +2864,7 @@ func (x *MeshBalancerPort) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MeshBalancerPort.ProtoReflect.Descriptor instead.
 func (*MeshBalancerPort) Descriptor() ([]byte, []int) {
-	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{35}
+	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *MeshBalancerPort) GetName() string {
@@ -2828,7 +2911,7 @@ type MeshCaller struct {
 
 func (x *MeshCaller) Reset() {
 	*x = MeshCaller{}
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[36]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2840,7 +2923,7 @@ func (x *MeshCaller) String() string {
 func (*MeshCaller) ProtoMessage() {}
 
 func (x *MeshCaller) ProtoReflect() protoreflect.Message {
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[36]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2853,7 +2936,7 @@ func (x *MeshCaller) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MeshCaller.ProtoReflect.Descriptor instead.
 func (*MeshCaller) Descriptor() ([]byte, []int) {
-	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{36}
+	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *MeshCaller) GetPrefixes() []string {
@@ -2909,7 +2992,7 @@ type ServiceEndpoint struct {
 
 func (x *ServiceEndpoint) Reset() {
 	*x = ServiceEndpoint{}
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[37]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2921,7 +3004,7 @@ func (x *ServiceEndpoint) String() string {
 func (*ServiceEndpoint) ProtoMessage() {}
 
 func (x *ServiceEndpoint) ProtoReflect() protoreflect.Message {
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[37]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2934,7 +3017,7 @@ func (x *ServiceEndpoint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ServiceEndpoint.ProtoReflect.Descriptor instead.
 func (*ServiceEndpoint) Descriptor() ([]byte, []int) {
-	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{37}
+	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *ServiceEndpoint) GetTaskId() string {
@@ -3004,7 +3087,7 @@ type ServicePort struct {
 
 func (x *ServicePort) Reset() {
 	*x = ServicePort{}
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[38]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3016,7 +3099,7 @@ func (x *ServicePort) String() string {
 func (*ServicePort) ProtoMessage() {}
 
 func (x *ServicePort) ProtoReflect() protoreflect.Message {
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[38]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3029,7 +3112,7 @@ func (x *ServicePort) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ServicePort.ProtoReflect.Descriptor instead.
 func (*ServicePort) Descriptor() ([]byte, []int) {
-	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{38}
+	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *ServicePort) GetProtocol() v1.Port_Protocol {
@@ -3067,7 +3150,7 @@ type Network struct {
 
 func (x *Network) Reset() {
 	*x = Network{}
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[39]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3079,7 +3162,7 @@ func (x *Network) String() string {
 func (*Network) ProtoMessage() {}
 
 func (x *Network) ProtoReflect() protoreflect.Message {
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[39]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3092,7 +3175,7 @@ func (x *Network) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Network.ProtoReflect.Descriptor instead.
 func (*Network) Descriptor() ([]byte, []int) {
-	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{39}
+	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *Network) GetId() string {
@@ -3180,14 +3263,16 @@ type Settings struct {
 	// kube_managers are the control addresses of the managers that serve the Kubernetes API and are not down.
 	KubeManagers []string `protobuf:"bytes,95,rep,name=kube_managers,json=kubeManagers,proto3" json:"kube_managers,omitempty"`
 	// self_nat_addr is this node's Peer.nat_addr.
-	SelfNatAddr   string `protobuf:"bytes,145,opt,name=self_nat_addr,json=selfNatAddr,proto3" json:"self_nat_addr,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	SelfNatAddr string `protobuf:"bytes,145,opt,name=self_nat_addr,json=selfNatAddr,proto3" json:"self_nat_addr,omitempty"`
+	// trusted_proxies are as in ClusterSpec.
+	TrustedProxies []string `protobuf:"bytes,150,rep,name=trusted_proxies,json=trustedProxies,proto3" json:"trusted_proxies,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *Settings) Reset() {
 	*x = Settings{}
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[40]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3199,7 +3284,7 @@ func (x *Settings) String() string {
 func (*Settings) ProtoMessage() {}
 
 func (x *Settings) ProtoReflect() protoreflect.Message {
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[40]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3212,7 +3297,7 @@ func (x *Settings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Settings.ProtoReflect.Descriptor instead.
 func (*Settings) Descriptor() ([]byte, []int) {
-	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{40}
+	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *Settings) GetSelfIndex() uint32 {
@@ -3348,6 +3433,13 @@ func (x *Settings) GetSelfNatAddr() string {
 	return ""
 }
 
+func (x *Settings) GetTrustedProxies() []string {
+	if x != nil {
+		return x.TrustedProxies
+	}
+	return nil
+}
+
 // ImageSource lists the other nodes that store an image.
 type ImageSource struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -3369,7 +3461,7 @@ type ImageSource struct {
 
 func (x *ImageSource) Reset() {
 	*x = ImageSource{}
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[41]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3381,7 +3473,7 @@ func (x *ImageSource) String() string {
 func (*ImageSource) ProtoMessage() {}
 
 func (x *ImageSource) ProtoReflect() protoreflect.Message {
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[41]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3394,7 +3486,7 @@ func (x *ImageSource) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageSource.ProtoReflect.Descriptor instead.
 func (*ImageSource) Descriptor() ([]byte, []int) {
-	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{41}
+	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *ImageSource) GetImage() string {
@@ -3446,7 +3538,7 @@ type LogSubscription struct {
 
 func (x *LogSubscription) Reset() {
 	*x = LogSubscription{}
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[42]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3458,7 +3550,7 @@ func (x *LogSubscription) String() string {
 func (*LogSubscription) ProtoMessage() {}
 
 func (x *LogSubscription) ProtoReflect() protoreflect.Message {
-	mi := &file_dispatch_v1_dispatch_proto_msgTypes[42]
+	mi := &file_dispatch_v1_dispatch_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3471,7 +3563,7 @@ func (x *LogSubscription) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogSubscription.ProtoReflect.Descriptor instead.
 func (*LogSubscription) Descriptor() ([]byte, []int) {
-	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{42}
+	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *LogSubscription) GetId() string {
@@ -3623,7 +3715,7 @@ const file_dispatch_v1_dispatch_proto_rawDesc = "" +
 	"\x05index\x18\x01 \x01(\rR\x05index\x12\x1d\n" +
 	"\n" +
 	"base_index\x18\x02 \x01(\rR\tbaseIndex\x12,\n" +
-	"\x05patch\x18\x03 \x01(\v2\x16.dispatch.v1.ListPatchR\x05patch\"\xb6\x02\n" +
+	"\x05patch\x18\x03 \x01(\v2\x16.dispatch.v1.ListPatchR\x05patch\"\xbd\x03\n" +
 	"\bMeshHost\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12.\n" +
 	"\x06routes\x18\x02 \x03(\v2\x16.dispatch.v1.MeshRouteR\x06routes\x12%\n" +
@@ -3631,17 +3723,26 @@ const file_dispatch_v1_dispatch_proto_rawDesc = "" +
 	"\n" +
 	"challenges\x18\x04 \x03(\v2%.dispatch.v1.MeshHost.ChallengesEntryR\n" +
 	"challenges\x129\n" +
-	"\froutes_patch\x18\x05 \x01(\v2\x16.dispatch.v1.ListPatchR\vroutesPatch\x1a=\n" +
+	"\froutes_patch\x18\x05 \x01(\v2\x16.dispatch.v1.ListPatchR\vroutesPatch\x12G\n" +
+	"\tpasswords\x18\x06 \x03(\v2$.dispatch.v1.MeshHost.PasswordsEntryB\x03\x80\x01\x01R\tpasswords\x1a=\n" +
 	"\x0fChallengesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xbd\x01\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a<\n" +
+	"\x0ePasswordsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\fR\x05value:\x028\x01\"\xeb\x01\n" +
 	"\tMeshRoute\x12'\n" +
 	"\x05route\x18\x01 \x01(\v2\x11.cluster.v1.RouteR\x05route\x12\x1d\n" +
 	"\n" +
 	"service_id\x18\x02 \x01(\tR\tserviceId\x12\x12\n" +
 	"\x04name\x18\x03 \x01(\tR\x04name\x127\n" +
 	"\tendpoints\x18\x04 \x03(\v2\x19.dispatch.v1.MeshEndpointR\tendpoints\x12\x1b\n" +
-	"\ton_demand\x18\x05 \x01(\bR\bonDemand\"\x89\x01\n" +
+	"\ton_demand\x18\x05 \x01(\bR\bonDemand\x12,\n" +
+	"\x05guard\x18\x06 \x01(\v2\x16.dispatch.v1.MeshGuardR\x05guard\"|\n" +
+	"\tMeshGuard\x12\x14\n" +
+	"\x05allow\x18\x01 \x03(\tR\x05allow\x12)\n" +
+	"\x10identity_headers\x18\x02 \x03(\tR\x0fidentityHeaders\x12.\n" +
+	"\x06server\x18\x03 \x01(\v2\x16.dispatch.v1.MeshRouteR\x06server\"\x89\x01\n" +
 	"\vImageOrders\x12.\n" +
 	"\x05fetch\x18\x01 \x03(\v2\x18.dispatch.v1.ImageSourceR\x05fetch\x12\x12\n" +
 	"\x04keep\x18\x02 \x03(\tR\x04keep\x126\n" +
@@ -3753,7 +3854,7 @@ const file_dispatch_v1_dispatch_proto_rawDesc = "" +
 	"\tencrypted\x18\a \x01(\bR\tencrypted\x1a:\n" +
 	"\fOptionsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xe8\x05\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x92\x06\n" +
 	"\bSettings\x12\x1d\n" +
 	"\n" +
 	"self_index\x18\x01 \x01(\rR\tselfIndex\x120\n" +
@@ -3778,7 +3879,8 @@ const file_dispatch_v1_dispatch_proto_rawDesc = "" +
 	"\x05epoch\x18R \x01(\x04R\x05epoch\x126\n" +
 	"\tendpoints\x18Z \x03(\v2\x18.cluster.v1.NodeEndpointR\tendpoints\x12#\n" +
 	"\rkube_managers\x18_ \x03(\tR\fkubeManagers\x12#\n" +
-	"\rself_nat_addr\x18\x91\x01 \x01(\tR\vselfNatAddr\"\x93\x01\n" +
+	"\rself_nat_addr\x18\x91\x01 \x01(\tR\vselfNatAddr\x12(\n" +
+	"\x0ftrusted_proxies\x18\x96\x01 \x03(\tR\x0etrustedProxies\"\x93\x01\n" +
 	"\vImageSource\x12\x14\n" +
 	"\x05image\x18\x01 \x01(\tR\x05image\x12\x16\n" +
 	"\x06digest\x18\x02 \x01(\tR\x06digest\x12\x14\n" +
@@ -3811,7 +3913,7 @@ func file_dispatch_v1_dispatch_proto_rawDescGZIP() []byte {
 }
 
 var (
-	file_dispatch_v1_dispatch_proto_msgTypes = make([]protoimpl.MessageInfo, 45)
+	file_dispatch_v1_dispatch_proto_msgTypes = make([]protoimpl.MessageInfo, 47)
 	file_dispatch_v1_dispatch_proto_goTypes  = []any{
 		(*FetchFileRequest)(nil),       // 0: dispatch.v1.FetchFileRequest
 		(*FetchFileResponse)(nil),      // 1: dispatch.v1.FetchFileResponse
@@ -3839,38 +3941,40 @@ var (
 		(*NestedPatch)(nil),            // 23: dispatch.v1.NestedPatch
 		(*MeshHost)(nil),               // 24: dispatch.v1.MeshHost
 		(*MeshRoute)(nil),              // 25: dispatch.v1.MeshRoute
-		(*ImageOrders)(nil),            // 26: dispatch.v1.ImageOrders
-		(*ImagePrefetch)(nil),          // 27: dispatch.v1.ImagePrefetch
-		(*TaskAssignment)(nil),         // 28: dispatch.v1.TaskAssignment
-		(*Peer)(nil),                   // 29: dispatch.v1.Peer
-		(*MeshPort)(nil),               // 30: dispatch.v1.MeshPort
-		(*MeshEndpoint)(nil),           // 31: dispatch.v1.MeshEndpoint
-		(*MeshService)(nil),            // 32: dispatch.v1.MeshService
-		(*MeshTaskPolicy)(nil),         // 33: dispatch.v1.MeshTaskPolicy
-		(*MeshBalancer)(nil),           // 34: dispatch.v1.MeshBalancer
-		(*MeshBalancerPort)(nil),       // 35: dispatch.v1.MeshBalancerPort
-		(*MeshCaller)(nil),             // 36: dispatch.v1.MeshCaller
-		(*ServiceEndpoint)(nil),        // 37: dispatch.v1.ServiceEndpoint
-		(*ServicePort)(nil),            // 38: dispatch.v1.ServicePort
-		(*Network)(nil),                // 39: dispatch.v1.Network
-		(*Settings)(nil),               // 40: dispatch.v1.Settings
-		(*ImageSource)(nil),            // 41: dispatch.v1.ImageSource
-		(*LogSubscription)(nil),        // 42: dispatch.v1.LogSubscription
-		nil,                            // 43: dispatch.v1.MeshHost.ChallengesEntry
-		nil,                            // 44: dispatch.v1.Network.OptionsEntry
-		(*v1.NodeDescription)(nil),     // 45: cluster.v1.NodeDescription
-		(*v1.NodeImage)(nil),           // 46: cluster.v1.NodeImage
-		(*v1.NodeVolume)(nil),          // 47: cluster.v1.NodeVolume
-		(*durationpb.Duration)(nil),    // 48: google.protobuf.Duration
-		(*v1.TaskStatus)(nil),          // 49: cluster.v1.TaskStatus
-		(*v1.Route)(nil),               // 50: cluster.v1.Route
-		v1.ContainerSpec_Pull(0),       // 51: cluster.v1.ContainerSpec.Pull
-		(*v1.Task)(nil),                // 52: cluster.v1.Task
-		(*v1.Attachment)(nil),          // 53: cluster.v1.Attachment
-		v1.Port_Protocol(0),            // 54: cluster.v1.Port.Protocol
-		(*v1.Volume)(nil),              // 55: cluster.v1.Volume
-		(*v1.NodeEndpoint)(nil),        // 56: cluster.v1.NodeEndpoint
-		(*v11.LogOptions)(nil),         // 57: logs.v1.LogOptions
+		(*MeshGuard)(nil),              // 26: dispatch.v1.MeshGuard
+		(*ImageOrders)(nil),            // 27: dispatch.v1.ImageOrders
+		(*ImagePrefetch)(nil),          // 28: dispatch.v1.ImagePrefetch
+		(*TaskAssignment)(nil),         // 29: dispatch.v1.TaskAssignment
+		(*Peer)(nil),                   // 30: dispatch.v1.Peer
+		(*MeshPort)(nil),               // 31: dispatch.v1.MeshPort
+		(*MeshEndpoint)(nil),           // 32: dispatch.v1.MeshEndpoint
+		(*MeshService)(nil),            // 33: dispatch.v1.MeshService
+		(*MeshTaskPolicy)(nil),         // 34: dispatch.v1.MeshTaskPolicy
+		(*MeshBalancer)(nil),           // 35: dispatch.v1.MeshBalancer
+		(*MeshBalancerPort)(nil),       // 36: dispatch.v1.MeshBalancerPort
+		(*MeshCaller)(nil),             // 37: dispatch.v1.MeshCaller
+		(*ServiceEndpoint)(nil),        // 38: dispatch.v1.ServiceEndpoint
+		(*ServicePort)(nil),            // 39: dispatch.v1.ServicePort
+		(*Network)(nil),                // 40: dispatch.v1.Network
+		(*Settings)(nil),               // 41: dispatch.v1.Settings
+		(*ImageSource)(nil),            // 42: dispatch.v1.ImageSource
+		(*LogSubscription)(nil),        // 43: dispatch.v1.LogSubscription
+		nil,                            // 44: dispatch.v1.MeshHost.ChallengesEntry
+		nil,                            // 45: dispatch.v1.MeshHost.PasswordsEntry
+		nil,                            // 46: dispatch.v1.Network.OptionsEntry
+		(*v1.NodeDescription)(nil),     // 47: cluster.v1.NodeDescription
+		(*v1.NodeImage)(nil),           // 48: cluster.v1.NodeImage
+		(*v1.NodeVolume)(nil),          // 49: cluster.v1.NodeVolume
+		(*durationpb.Duration)(nil),    // 50: google.protobuf.Duration
+		(*v1.TaskStatus)(nil),          // 51: cluster.v1.TaskStatus
+		(*v1.Route)(nil),               // 52: cluster.v1.Route
+		v1.ContainerSpec_Pull(0),       // 53: cluster.v1.ContainerSpec.Pull
+		(*v1.Task)(nil),                // 54: cluster.v1.Task
+		(*v1.Attachment)(nil),          // 55: cluster.v1.Attachment
+		v1.Port_Protocol(0),            // 56: cluster.v1.Port.Protocol
+		(*v1.Volume)(nil),              // 57: cluster.v1.Volume
+		(*v1.NodeEndpoint)(nil),        // 58: cluster.v1.NodeEndpoint
+		(*v11.LogOptions)(nil),         // 59: logs.v1.LogOptions
 	}
 )
 
@@ -3882,84 +3986,87 @@ var file_dispatch_v1_dispatch_proto_depIdxs = []int32{
 	15, // 4: dispatch.v1.SessionRequest.statuses:type_name -> dispatch.v1.ReportStatuses
 	18, // 5: dispatch.v1.SessionRequest.images:type_name -> dispatch.v1.ReportImages
 	13, // 6: dispatch.v1.SessionRequest.goodbye:type_name -> dispatch.v1.Goodbye
-	45, // 7: dispatch.v1.SessionRequest.description:type_name -> cluster.v1.NodeDescription
+	47, // 7: dispatch.v1.SessionRequest.description:type_name -> cluster.v1.NodeDescription
 	19, // 8: dispatch.v1.SessionRequest.volumes:type_name -> dispatch.v1.ReportVolumes
 	10, // 9: dispatch.v1.SessionResponse.registered:type_name -> dispatch.v1.Registered
 	11, // 10: dispatch.v1.SessionResponse.redirect:type_name -> dispatch.v1.Redirect
 	20, // 11: dispatch.v1.SessionResponse.assignments:type_name -> dispatch.v1.Assignments
 	17, // 12: dispatch.v1.SessionResponse.recorded:type_name -> dispatch.v1.StatusesRecorded
 	12, // 13: dispatch.v1.SessionResponse.heartbeat:type_name -> dispatch.v1.Heartbeat
-	42, // 14: dispatch.v1.SessionResponse.logs:type_name -> dispatch.v1.LogSubscription
-	45, // 15: dispatch.v1.Register.description:type_name -> cluster.v1.NodeDescription
-	46, // 16: dispatch.v1.Register.images:type_name -> cluster.v1.NodeImage
-	47, // 17: dispatch.v1.Register.volumes:type_name -> cluster.v1.NodeVolume
-	48, // 18: dispatch.v1.Registered.heartbeat_period:type_name -> google.protobuf.Duration
+	43, // 14: dispatch.v1.SessionResponse.logs:type_name -> dispatch.v1.LogSubscription
+	47, // 15: dispatch.v1.Register.description:type_name -> cluster.v1.NodeDescription
+	48, // 16: dispatch.v1.Register.images:type_name -> cluster.v1.NodeImage
+	49, // 17: dispatch.v1.Register.volumes:type_name -> cluster.v1.NodeVolume
+	50, // 18: dispatch.v1.Registered.heartbeat_period:type_name -> google.protobuf.Duration
 	16, // 19: dispatch.v1.ReportStatuses.reports:type_name -> dispatch.v1.TaskReport
-	49, // 20: dispatch.v1.TaskReport.status:type_name -> cluster.v1.TaskStatus
-	46, // 21: dispatch.v1.ReportImages.images:type_name -> cluster.v1.NodeImage
-	47, // 22: dispatch.v1.ReportVolumes.volumes:type_name -> cluster.v1.NodeVolume
-	28, // 23: dispatch.v1.Assignments.tasks:type_name -> dispatch.v1.TaskAssignment
-	29, // 24: dispatch.v1.Assignments.peers:type_name -> dispatch.v1.Peer
-	30, // 25: dispatch.v1.Assignments.ports:type_name -> dispatch.v1.MeshPort
-	30, // 26: dispatch.v1.Assignments.gone_ports:type_name -> dispatch.v1.MeshPort
-	40, // 27: dispatch.v1.Assignments.settings:type_name -> dispatch.v1.Settings
-	26, // 28: dispatch.v1.Assignments.image_orders:type_name -> dispatch.v1.ImageOrders
-	32, // 29: dispatch.v1.Assignments.services:type_name -> dispatch.v1.MeshService
-	32, // 30: dispatch.v1.Assignments.gone_services:type_name -> dispatch.v1.MeshService
+	51, // 20: dispatch.v1.TaskReport.status:type_name -> cluster.v1.TaskStatus
+	48, // 21: dispatch.v1.ReportImages.images:type_name -> cluster.v1.NodeImage
+	49, // 22: dispatch.v1.ReportVolumes.volumes:type_name -> cluster.v1.NodeVolume
+	29, // 23: dispatch.v1.Assignments.tasks:type_name -> dispatch.v1.TaskAssignment
+	30, // 24: dispatch.v1.Assignments.peers:type_name -> dispatch.v1.Peer
+	31, // 25: dispatch.v1.Assignments.ports:type_name -> dispatch.v1.MeshPort
+	31, // 26: dispatch.v1.Assignments.gone_ports:type_name -> dispatch.v1.MeshPort
+	41, // 27: dispatch.v1.Assignments.settings:type_name -> dispatch.v1.Settings
+	27, // 28: dispatch.v1.Assignments.image_orders:type_name -> dispatch.v1.ImageOrders
+	33, // 29: dispatch.v1.Assignments.services:type_name -> dispatch.v1.MeshService
+	33, // 30: dispatch.v1.Assignments.gone_services:type_name -> dispatch.v1.MeshService
 	24, // 31: dispatch.v1.Assignments.hosts:type_name -> dispatch.v1.MeshHost
 	22, // 32: dispatch.v1.ListPatch.kept:type_name -> dispatch.v1.KeptRange
 	23, // 33: dispatch.v1.ListPatch.nested:type_name -> dispatch.v1.NestedPatch
 	21, // 34: dispatch.v1.NestedPatch.patch:type_name -> dispatch.v1.ListPatch
 	25, // 35: dispatch.v1.MeshHost.routes:type_name -> dispatch.v1.MeshRoute
-	43, // 36: dispatch.v1.MeshHost.challenges:type_name -> dispatch.v1.MeshHost.ChallengesEntry
+	44, // 36: dispatch.v1.MeshHost.challenges:type_name -> dispatch.v1.MeshHost.ChallengesEntry
 	21, // 37: dispatch.v1.MeshHost.routes_patch:type_name -> dispatch.v1.ListPatch
-	50, // 38: dispatch.v1.MeshRoute.route:type_name -> cluster.v1.Route
-	31, // 39: dispatch.v1.MeshRoute.endpoints:type_name -> dispatch.v1.MeshEndpoint
-	41, // 40: dispatch.v1.ImageOrders.fetch:type_name -> dispatch.v1.ImageSource
-	27, // 41: dispatch.v1.ImageOrders.prefetch:type_name -> dispatch.v1.ImagePrefetch
-	51, // 42: dispatch.v1.ImagePrefetch.pull:type_name -> cluster.v1.ContainerSpec.Pull
-	41, // 43: dispatch.v1.ImagePrefetch.source:type_name -> dispatch.v1.ImageSource
-	52, // 44: dispatch.v1.TaskAssignment.task:type_name -> cluster.v1.Task
-	41, // 45: dispatch.v1.TaskAssignment.sources:type_name -> dispatch.v1.ImageSource
-	53, // 46: dispatch.v1.Peer.attachments:type_name -> cluster.v1.Attachment
-	21, // 47: dispatch.v1.Peer.attachments_patch:type_name -> dispatch.v1.ListPatch
-	54, // 48: dispatch.v1.MeshPort.protocol:type_name -> cluster.v1.Port.Protocol
-	31, // 49: dispatch.v1.MeshPort.endpoints:type_name -> dispatch.v1.MeshEndpoint
-	21, // 50: dispatch.v1.MeshPort.endpoints_patch:type_name -> dispatch.v1.ListPatch
-	37, // 51: dispatch.v1.MeshService.endpoints:type_name -> dispatch.v1.ServiceEndpoint
-	38, // 52: dispatch.v1.MeshService.ports:type_name -> dispatch.v1.ServicePort
-	36, // 53: dispatch.v1.MeshService.callers:type_name -> dispatch.v1.MeshCaller
-	37, // 54: dispatch.v1.MeshService.unready:type_name -> dispatch.v1.ServiceEndpoint
-	34, // 55: dispatch.v1.MeshService.balancer:type_name -> dispatch.v1.MeshBalancer
-	21, // 56: dispatch.v1.MeshService.endpoints_patch:type_name -> dispatch.v1.ListPatch
-	21, // 57: dispatch.v1.MeshService.unready_patch:type_name -> dispatch.v1.ListPatch
-	21, // 58: dispatch.v1.MeshService.callers_patch:type_name -> dispatch.v1.ListPatch
-	33, // 59: dispatch.v1.MeshService.task_policies:type_name -> dispatch.v1.MeshTaskPolicy
-	36, // 60: dispatch.v1.MeshTaskPolicy.callers:type_name -> dispatch.v1.MeshCaller
-	35, // 61: dispatch.v1.MeshBalancer.ports:type_name -> dispatch.v1.MeshBalancerPort
-	54, // 62: dispatch.v1.MeshBalancerPort.protocol:type_name -> cluster.v1.Port.Protocol
-	54, // 63: dispatch.v1.MeshCaller.protocol:type_name -> cluster.v1.Port.Protocol
-	54, // 64: dispatch.v1.ServicePort.protocol:type_name -> cluster.v1.Port.Protocol
-	44, // 65: dispatch.v1.Network.options:type_name -> dispatch.v1.Network.OptionsEntry
-	39, // 66: dispatch.v1.Settings.networks:type_name -> dispatch.v1.Network
-	48, // 67: dispatch.v1.Settings.heartbeat_period:type_name -> google.protobuf.Duration
-	48, // 68: dispatch.v1.Settings.reconnect_window:type_name -> google.protobuf.Duration
-	55, // 69: dispatch.v1.Settings.volumes:type_name -> cluster.v1.Volume
-	56, // 70: dispatch.v1.Settings.endpoints:type_name -> cluster.v1.NodeEndpoint
-	57, // 71: dispatch.v1.LogSubscription.options:type_name -> logs.v1.LogOptions
-	7,  // 72: dispatch.v1.DispatcherService.Session:input_type -> dispatch.v1.SessionRequest
-	2,  // 73: dispatch.v1.InventoryService.FindImageUsers:input_type -> dispatch.v1.FindImageUsersRequest
-	4,  // 74: dispatch.v1.InventoryService.FindVolumeData:input_type -> dispatch.v1.FindVolumeDataRequest
-	0,  // 75: dispatch.v1.InventoryService.FetchFile:input_type -> dispatch.v1.FetchFileRequest
-	8,  // 76: dispatch.v1.DispatcherService.Session:output_type -> dispatch.v1.SessionResponse
-	3,  // 77: dispatch.v1.InventoryService.FindImageUsers:output_type -> dispatch.v1.FindImageUsersResponse
-	5,  // 78: dispatch.v1.InventoryService.FindVolumeData:output_type -> dispatch.v1.FindVolumeDataResponse
-	1,  // 79: dispatch.v1.InventoryService.FetchFile:output_type -> dispatch.v1.FetchFileResponse
-	76, // [76:80] is the sub-list for method output_type
-	72, // [72:76] is the sub-list for method input_type
-	72, // [72:72] is the sub-list for extension type_name
-	72, // [72:72] is the sub-list for extension extendee
-	0,  // [0:72] is the sub-list for field type_name
+	45, // 38: dispatch.v1.MeshHost.passwords:type_name -> dispatch.v1.MeshHost.PasswordsEntry
+	52, // 39: dispatch.v1.MeshRoute.route:type_name -> cluster.v1.Route
+	32, // 40: dispatch.v1.MeshRoute.endpoints:type_name -> dispatch.v1.MeshEndpoint
+	26, // 41: dispatch.v1.MeshRoute.guard:type_name -> dispatch.v1.MeshGuard
+	25, // 42: dispatch.v1.MeshGuard.server:type_name -> dispatch.v1.MeshRoute
+	42, // 43: dispatch.v1.ImageOrders.fetch:type_name -> dispatch.v1.ImageSource
+	28, // 44: dispatch.v1.ImageOrders.prefetch:type_name -> dispatch.v1.ImagePrefetch
+	53, // 45: dispatch.v1.ImagePrefetch.pull:type_name -> cluster.v1.ContainerSpec.Pull
+	42, // 46: dispatch.v1.ImagePrefetch.source:type_name -> dispatch.v1.ImageSource
+	54, // 47: dispatch.v1.TaskAssignment.task:type_name -> cluster.v1.Task
+	42, // 48: dispatch.v1.TaskAssignment.sources:type_name -> dispatch.v1.ImageSource
+	55, // 49: dispatch.v1.Peer.attachments:type_name -> cluster.v1.Attachment
+	21, // 50: dispatch.v1.Peer.attachments_patch:type_name -> dispatch.v1.ListPatch
+	56, // 51: dispatch.v1.MeshPort.protocol:type_name -> cluster.v1.Port.Protocol
+	32, // 52: dispatch.v1.MeshPort.endpoints:type_name -> dispatch.v1.MeshEndpoint
+	21, // 53: dispatch.v1.MeshPort.endpoints_patch:type_name -> dispatch.v1.ListPatch
+	38, // 54: dispatch.v1.MeshService.endpoints:type_name -> dispatch.v1.ServiceEndpoint
+	39, // 55: dispatch.v1.MeshService.ports:type_name -> dispatch.v1.ServicePort
+	37, // 56: dispatch.v1.MeshService.callers:type_name -> dispatch.v1.MeshCaller
+	38, // 57: dispatch.v1.MeshService.unready:type_name -> dispatch.v1.ServiceEndpoint
+	35, // 58: dispatch.v1.MeshService.balancer:type_name -> dispatch.v1.MeshBalancer
+	21, // 59: dispatch.v1.MeshService.endpoints_patch:type_name -> dispatch.v1.ListPatch
+	21, // 60: dispatch.v1.MeshService.unready_patch:type_name -> dispatch.v1.ListPatch
+	21, // 61: dispatch.v1.MeshService.callers_patch:type_name -> dispatch.v1.ListPatch
+	34, // 62: dispatch.v1.MeshService.task_policies:type_name -> dispatch.v1.MeshTaskPolicy
+	37, // 63: dispatch.v1.MeshTaskPolicy.callers:type_name -> dispatch.v1.MeshCaller
+	36, // 64: dispatch.v1.MeshBalancer.ports:type_name -> dispatch.v1.MeshBalancerPort
+	56, // 65: dispatch.v1.MeshBalancerPort.protocol:type_name -> cluster.v1.Port.Protocol
+	56, // 66: dispatch.v1.MeshCaller.protocol:type_name -> cluster.v1.Port.Protocol
+	56, // 67: dispatch.v1.ServicePort.protocol:type_name -> cluster.v1.Port.Protocol
+	46, // 68: dispatch.v1.Network.options:type_name -> dispatch.v1.Network.OptionsEntry
+	40, // 69: dispatch.v1.Settings.networks:type_name -> dispatch.v1.Network
+	50, // 70: dispatch.v1.Settings.heartbeat_period:type_name -> google.protobuf.Duration
+	50, // 71: dispatch.v1.Settings.reconnect_window:type_name -> google.protobuf.Duration
+	57, // 72: dispatch.v1.Settings.volumes:type_name -> cluster.v1.Volume
+	58, // 73: dispatch.v1.Settings.endpoints:type_name -> cluster.v1.NodeEndpoint
+	59, // 74: dispatch.v1.LogSubscription.options:type_name -> logs.v1.LogOptions
+	7,  // 75: dispatch.v1.DispatcherService.Session:input_type -> dispatch.v1.SessionRequest
+	2,  // 76: dispatch.v1.InventoryService.FindImageUsers:input_type -> dispatch.v1.FindImageUsersRequest
+	4,  // 77: dispatch.v1.InventoryService.FindVolumeData:input_type -> dispatch.v1.FindVolumeDataRequest
+	0,  // 78: dispatch.v1.InventoryService.FetchFile:input_type -> dispatch.v1.FetchFileRequest
+	8,  // 79: dispatch.v1.DispatcherService.Session:output_type -> dispatch.v1.SessionResponse
+	3,  // 80: dispatch.v1.InventoryService.FindImageUsers:output_type -> dispatch.v1.FindImageUsersResponse
+	5,  // 81: dispatch.v1.InventoryService.FindVolumeData:output_type -> dispatch.v1.FindVolumeDataResponse
+	1,  // 82: dispatch.v1.InventoryService.FetchFile:output_type -> dispatch.v1.FetchFileResponse
+	79, // [79:83] is the sub-list for method output_type
+	75, // [75:79] is the sub-list for method input_type
+	75, // [75:75] is the sub-list for extension type_name
+	75, // [75:75] is the sub-list for extension extendee
+	0,  // [0:75] is the sub-list for field type_name
 }
 
 func init() { file_dispatch_v1_dispatch_proto_init() }
@@ -3991,7 +4098,7 @@ func file_dispatch_v1_dispatch_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_dispatch_v1_dispatch_proto_rawDesc), len(file_dispatch_v1_dispatch_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   45,
+			NumMessages:   47,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

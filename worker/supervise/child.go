@@ -53,6 +53,9 @@ type Config struct {
 	// its replacement until Succeed returns nil. Succeed must return nil only once the process with the given PID has
 	// fully taken over. Until then the old child is tracked in NAME.before.pid.
 	Succeed func(ctx context.Context, pid int) error
+	// Drain, if set, is how long the old child may keep running after the handover and SIGTERM, to finish its work. It
+	// is then tracked in NAME.draining.pid. The next handover ends it early.
+	Drain time.Duration
 	// StateDir contains NAME.pid, which identifies the child even if RunDir was emptied.
 	StateDir string
 	// LogFile receives the child's output. Once it exceeds LogSize bytes (10 MiB when 0), it is
@@ -245,7 +248,7 @@ func (c *Child) Stop(ctx context.Context, grace time.Duration) error {
 	c.mu.Lock()
 	c.stopping = true
 	c.mu.Unlock()
-	before := c.stopPrevious(ctx, grace)
+	before := errors.Join(c.stopRecorded(ctx, c.previousPidFile(), grace), c.stopRecorded(ctx, c.drainingPidFile(), grace))
 	p, _, err := adopt(c.pidFile())
 	if err != nil {
 		return before // no child is running

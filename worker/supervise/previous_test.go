@@ -3,7 +3,10 @@ package supervise
 import (
 	"context"
 	"errors"
+	"os"
+	"path/filepath"
 	"slices"
+	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -90,5 +93,36 @@ func TestStopStopsOldAndNewChild(t *testing.T) {
 	}
 	if isRunning(first) || isRunning(second) {
 		t.Error("a child is still running")
+	}
+}
+
+// TestOldChildDrains checks that a replaced child gets one SIGTERM, and outlives the daemon that sent it.
+func TestOldChildDrains(t *testing.T) {
+	marks := filepath.Join(t.TempDir(), "marks")
+	cfg := shell(t, "trap 'echo term >>"+marks+"' TERM; echo start >>"+marks+"; while :; do sleep 0.05; done")
+	cfg.Succeed, cfg.Drain = func(context.Context, int) error { return nil }, time.Hour
+	hasMarks := func(word string, n int) func() bool {
+		return func() bool {
+			content, _ := os.ReadFile(marks)
+			return strings.Count(string(content), word) == n
+		}
+	}
+	c := New(cfg)
+	stop := running(t, c)
+	eventually(t, "the child", func() bool { return c.Pid() != 0 && hasMarks("start", 1)() })
+	first := c.Pid()
+	stop()
+	cfg.Command = append(slices.Clone(cfg.Command), "another")
+	stop = running(t, New(cfg))
+	eventually(t, "the signal", hasMarks("term", 1))
+	stop()
+	c = New(cfg)
+	running(t, c)
+	eventually(t, "the next daemon", func() bool { return c.Pid() != 0 })
+	if !isRunning(first) || !hasMarks("term", 1)() {
+		t.Error("a restart of the daemon disturbed the draining child")
+	}
+	if err := c.Stop(t.Context(), 0); err != nil || isRunning(first) {
+		t.Errorf("Stop left the draining child running: %v", err)
 	}
 }

@@ -57,6 +57,8 @@ type Feed struct {
 
 	mu   sync.Mutex
 	want *snapshot // nil before the first Set
+	// trusted is the argument of the last Trust.
+	trusted []string
 	// have is the table that the proxy currently has. haveID is that table's ID. The ID is empty if the table is
 	// unknown.
 	have   snapshot
@@ -71,11 +73,12 @@ type Feed struct {
 type snapshot struct {
 	hosts    sharded.Map[*dispatchpb.MeshHost]
 	excluded []string
+	trusted  []string
 	index    uint64
 }
 
 func (s snapshot) sameTable(o snapshot) bool {
-	return s.hosts == o.hosts && slices.Equal(s.excluded, o.excluded)
+	return s.hosts == o.hosts && slices.Equal(s.excluded, o.excluded) && slices.Equal(s.trusted, o.trusted)
 }
 
 // NewFeed returns a feed. The proxy does not have to be running.
@@ -87,6 +90,13 @@ func NewFeed(cfg FeedConfig) *Feed {
 	return &Feed{cfg: cfg, client: &http.Client{Transport: transport}, due: wait.NewSignal(), changed: wait.NewSignal()}
 }
 
+// Trust sets the prefixes of the trusted proxies. They take effect with the next Set.
+func (f *Feed) Trust(prefixes []string) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.trusted = prefixes
+}
+
 // Set sets the desired table without blocking. excluded are the local tasks that must get no requests.
 func (f *Feed) Set(hosts sharded.Map[*dispatchpb.MeshHost], excluded []string, index uint64) {
 	f.mu.Lock()
@@ -95,7 +105,7 @@ func (f *Feed) Set(hosts sharded.Map[*dispatchpb.MeshHost], excluded []string, i
 	if f.want == nil || needed != (f.want.hosts.Len() > 0) {
 		f.cfg.Demand(needed)
 	}
-	f.want = &snapshot{hosts, excluded, index}
+	f.want = &snapshot{hosts, excluded, f.trusted, index}
 	switch {
 	case !needed:
 		f.have, f.haveID, f.behind, f.err = *f.want, "", time.Time{}, nil
@@ -217,7 +227,7 @@ func newUpdate(have, want snapshot, base string) (*server.Update, error) {
 	if base == "" {
 		have = snapshot{}
 	}
-	u := &server.Update{ID: id.New(), Base: base, Excluded: want.excluded}
+	u := &server.Update{ID: id.New(), Base: base, Excluded: want.excluded, Trusted: want.trusted}
 	for _, name := range want.hosts.Since(have.hosts) {
 		h := want.hosts.Get(name)
 		if h == nil {

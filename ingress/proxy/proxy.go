@@ -25,9 +25,12 @@ type Config struct {
 	Log     *slog.Logger
 }
 
-// Run serves routes until ctx is done, and then gives the requests in progress a few seconds to finish. It opens its
-// ports once a [Feed] has sent the first table.
+// Run serves routes until ctx is done, and then gives the requests in progress a few seconds to finish, or
+// [DrainTimeout]. It opens its ports once a [Feed] has sent the first table.
 func Run(ctx context.Context, cfg Config) error { return server.Run(ctx, server.Config(cfg)) }
+
+// DrainTimeout is how long a proxy keeps serving its open requests and WebSockets after another proxy has taken over.
+const DrainTimeout = server.DrainTimeout
 
 // RouteStats counts the requests of one route since the proxy started or the route was added.
 type RouteStats = server.RouteStats

@@ -8,12 +8,18 @@ import (
 // Listener wraps l with a limit on open connections, in total and per source address. Connections
 // beyond a limit are closed.
 func Listener(l net.Listener, total, each int) net.Listener {
-	return limitedListener{l, New(total, each)}
+	return ListenerExcept(l, total, each, func(net.Conn) bool { return false })
+}
+
+// ListenerExcept is like [Listener], but the exempt connections count only toward the total.
+func ListenerExcept(l net.Listener, total, each int, exempt func(net.Conn) bool) net.Listener {
+	return limitedListener{l, New(total, each), exempt}
 }
 
 type limitedListener struct {
 	net.Listener
-	open *Quota
+	open   *Quota
+	exempt func(net.Conn) bool
 }
 
 // Accept implements net.Listener.
@@ -23,7 +29,11 @@ func (l limitedListener) Accept() (net.Conn, error) {
 		if err != nil {
 			return nil, err
 		}
-		if release, ok := l.open.Take(Source(conn)); ok {
+		source := Source(conn)
+		if l.exempt(conn) {
+			source = conn.RemoteAddr().String() // with the port, each connection is a source of its own
+		}
+		if release, ok := l.open.Take(source); ok {
 			return &countedConn{conn, release}, nil
 		}
 		_ = conn.Close()

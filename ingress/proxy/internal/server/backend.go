@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"crypto/tls"
@@ -8,6 +9,7 @@ import (
 	"net"
 	"net/http"
 	"net/netip"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -26,7 +28,10 @@ const (
 	// theirs after 5 s. If a request races with the server's close, the proxy can retry the request only if the request
 	// is idempotent.
 	backendIdleTimeout = 4 * time.Second
-	maxIdlePerBackend  = 256
+	// onceIdleTimeout replaces backendIdleTimeout for the requests that cannot be retried. gunicorn closes an idle
+	// connection after 2 s.
+	onceIdleTimeout   = time.Second
+	maxIdlePerBackend = 256
 )
 
 // backendKey identifies a backend of a route across updates.
@@ -41,11 +46,11 @@ type backendKey struct {
 type backend struct {
 	backendKey
 	authority string
-	// plain is the pool of the route's protocol, and h2c is the pool for HTTP/2 without TLS. Both are created on first
-	// use.
-	plain, h2c atomic.Pointer[http.Transport]
-	failedAt   atomic.Pointer[time.Time]
-	retired    atomic.Bool
+	// plain and once are the pools of the route's protocol, for the requests that can and cannot be retried. h2c is the
+	// pool for HTTP/2 without TLS. All are created on first use.
+	plain, once, h2c atomic.Pointer[http.Transport]
+	failedAt         atomic.Pointer[time.Time]
+	retired          atomic.Bool
 }
 
 func newBackend(key backendKey) *backend {
@@ -76,17 +81,26 @@ func (e dialError) Unwrap() error { return e.error }
 func (b *backend) roundTrip(r *http.Request) (*http.Response, error) {
 	r.URL.Scheme, r.URL.Host = "http", b.authority
 	pool := &b.plain
+	if !isRepeatable(r) {
+		pool = &b.once
+	}
 	switch {
 	case b.protocol == clusterpb.Route_PROTOCOL_HTTPS:
-		r.URL.Scheme = "https"
+		// The URL's host is sent as the TLS server name. dial ignores it.
+		r.URL.Scheme, r.URL.Host = "https", cmp.Or(hostName(r.Host), b.authority)
 	case r.Header.Get("Upgrade") != "": // do not use h2c, because only HTTP/1.1 has upgrades
 	case b.protocol == clusterpb.Route_PROTOCOL_H2C || isGRPC(r):
 		pool = &b.h2c
 	}
 	if pool.Load() == nil {
-		pool.CompareAndSwap(nil, b.newTransport(pool == &b.h2c))
+		pool.CompareAndSwap(nil, b.newTransport(pool))
 	}
 	return pool.Load().RoundTrip(r)
+}
+
+// isRepeatable reports whether http.Transport retries a request if a reused connection turns out to be closed.
+func isRepeatable(r *http.Request) bool {
+	return r.Body == nil && slices.Contains([]string{http.MethodGet, http.MethodHead, http.MethodOptions, http.MethodTrace}, r.Method)
 }
 
 // isGRPC reports whether a request is a gRPC call. gRPC-Web does not count, because it also works over HTTP/1.1.
@@ -95,14 +109,18 @@ func isGRPC(r *http.Request) bool {
 	return ok && !strings.HasPrefix(rest, "-")
 }
 
-func (b *backend) newTransport(h2c bool) *http.Transport {
+func (b *backend) newTransport(pool *atomic.Pointer[http.Transport]) *http.Transport {
+	h2c, idle := pool == &b.h2c, backendIdleTimeout
+	if pool == &b.once {
+		idle = onceIdleTimeout
+	}
 	protocols := new(http.Protocols)
 	protocols.SetHTTP1(!h2c)
 	protocols.SetHTTP2(!h2c)
 	protocols.SetUnencryptedHTTP2(h2c)
 	t := &http.Transport{
 		Protocols: protocols, DialContext: b.dial, DisableCompression: true,
-		MaxIdleConnsPerHost: maxIdlePerBackend, IdleConnTimeout: backendIdleTimeout,
+		MaxIdleConns: maxIdlePerBackend, MaxIdleConnsPerHost: maxIdlePerBackend, IdleConnTimeout: idle,
 		MaxResponseHeaderBytes: maxResponseHeader, ExpectContinueTimeout: time.Second, TLSHandshakeTimeout: headerTimeout,
 		TLSClientConfig: &tls.Config{InsecureSkipVerify: true}, //nolint:gosec // tasks have no names that a CA could certify
 	}
@@ -110,8 +128,8 @@ func (b *backend) newTransport(h2c bool) *http.Transport {
 	return t
 }
 
-func (b *backend) dial(ctx context.Context, network, addr string) (net.Conn, error) {
-	conn, err := (&net.Dialer{Timeout: dialTimeout}).DialContext(ctx, network, addr)
+func (b *backend) dial(ctx context.Context, network, _ string) (net.Conn, error) {
+	conn, err := (&net.Dialer{Timeout: dialTimeout}).DialContext(ctx, network, b.authority)
 	if err != nil {
 		if ctx.Err() == nil {
 			b.failedAt.Store(new(time.Now()))
@@ -133,7 +151,7 @@ func (b *backend) release() {
 	if !b.retired.Load() {
 		return
 	}
-	for _, pool := range []*http.Transport{b.plain.Load(), b.h2c.Load()} {
+	for _, pool := range []*http.Transport{b.plain.Load(), b.once.Load(), b.h2c.Load()} {
 		if pool != nil {
 			pool.CloseIdleConnections()
 		}

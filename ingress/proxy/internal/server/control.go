@@ -11,6 +11,7 @@ import (
 	"strconv"
 	"sync"
 
+	"golang.org/x/sys/unix"
 	"google.golang.org/protobuf/proto"
 
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
@@ -85,16 +86,25 @@ func (h *handler) apply(u *Update, hosts []*dispatchpb.MeshHost) {
 }
 
 // listenControl listens at path. It takes the path over from a running proxy atomically. The socket file is not removed
-// on exit, because a newer proxy may own the path by then.
-func listenControl(ctx context.Context, path string) (net.Listener, error) {
+// on exit, because a newer proxy may own the path by then. listenControl also returns that file, for isUnlinked.
+func listenControl(ctx context.Context, path string) (net.Listener, *os.File, error) {
 	temporary := path + "." + strconv.Itoa(os.Getpid())
 	_ = os.Remove(temporary) // left by an earlier process with this PID
 	l, err := new(net.ListenConfig).Listen(ctx, "unix", temporary)
 	if err != nil {
-		return nil, fmt.Errorf("open the control socket: %w", err)
+		return nil, nil, fmt.Errorf("open the control socket: %w", err)
 	}
-	if err := errors.Join(os.Chmod(temporary, 0o600), os.Rename(temporary, path)); err != nil {
-		return nil, errors.Join(fmt.Errorf("open the control socket: %w", err), l.Close())
+	file, err := os.OpenFile(temporary, unix.O_PATH, 0)
+	if err := errors.Join(err, os.Chmod(temporary, 0o600), os.Rename(temporary, path)); err != nil {
+		_ = file.Close()
+		return nil, nil, errors.Join(fmt.Errorf("open the control socket: %w", err), l.Close())
 	}
-	return l, nil
+	return l, file, nil
+}
+
+// isUnlinked reports whether another proxy has replaced the control socket's file. The confined proxy could not look
+// up the path.
+func isUnlinked(file *os.File) bool {
+	var st unix.Stat_t
+	return unix.Fstat(int(file.Fd()), &st) == nil && st.Nlink == 0
 }

@@ -23,15 +23,9 @@ var (
 	errNoResponse = errors.New("the service did not respond")
 )
 
-// rewrite prepares the request for a task. ReverseProxy has already removed the client's Forwarded and X-Forwarded-For,
-// -Host and -Proto headers.
+// rewrite prepares the request for a task.
 func (x *exchange) rewrite(p *httputil.ProxyRequest) {
-	for name := range p.Out.Header {
-		// Also remove spellings with underscores, because CGI and WSGI servers read X_Forwarded_For as X-Forwarded-For.
-		if canonical := strings.ReplaceAll(name, "_", "-"); hasPrefixFold(canonical, "X-Forwarded-") || strings.EqualFold(canonical, "X-Real-Ip") {
-			delete(p.Out.Header, name)
-		}
-	}
+	removeHeaders(p.Out.Header, x.route.isForged)
 	if strings.Contains(strings.ToLower(strings.Join(p.Out.Header["Upgrade"], ",")), "h2c") {
 		// Do not forward an upgrade to h2c. After such an upgrade, the client could send any request to the task,
 		// regardless of routes and allow lists.
@@ -39,25 +33,28 @@ func (x *exchange) rewrite(p *httputil.ProxyRequest) {
 			p.Out.Header.Del(name)
 		}
 	}
-	p.SetXForwarded()
-	p.Out.Header.Set("X-Real-Ip", x.client.String())
+	x.setForwarded(p.Out.Header)
 	// Restore the original query, because ReverseProxy drops the parameters that Go cannot parse. This is safe because
 	// the proxy does not interpret the query.
 	p.Out.URL.RawQuery = p.In.URL.RawQuery
 	if prefix := x.route.prefix(); x.route.spec.GetStripPath() && prefix != "" {
-		p.Out.URL.Path = rooted(strings.TrimPrefix(p.In.URL.Path, prefix))
-		// If the trimmed RawPath is no longer an encoding of Path, url.URL ignores it and uses Path.
-		p.Out.URL.RawPath = rooted(strings.TrimPrefix(p.In.URL.RawPath, prefix))
+		setPath(p.Out.URL, rooted(x.rest()))
 		p.Out.Header.Set("X-Forwarded-Prefix", prefix)
+	} else if p.In.URL.RawPath != "" {
+		setPath(p.Out.URL, x.rawPath())
+	}
+	override(p.Out.Header, x.identity)
+	override(p.Out.Header, x.route.requestHeaders)
+	if host := x.route.requestHeaders["Host"]; len(host) > 0 {
+		p.Out.Host = host[0]
 	}
 	if p.Out.Body != nil {
+		if limit := x.route.spec.GetMaxBody(); limit > 0 {
+			p.Out.Body = http.MaxBytesReader(nil, p.Out.Body, limit)
+		}
 		x.body = newRequestBody(p.Out, x.out.ResponseWriter)
 		p.Out.Body = x.body
 	}
-}
-
-func hasPrefixFold(s, prefix string) bool {
-	return len(s) >= len(prefix) && strings.EqualFold(s[:len(prefix)], prefix)
 }
 
 // rooted returns the path, or "/" if it does not start with a slash.
@@ -68,19 +65,24 @@ func rooted(path string) string {
 	return path
 }
 
-// RoundTrip implements http.RoundTripper. It tries another task only if it could not connect, and has not written the
-// request to any connection.
+// RoundTrip implements http.RoundTripper.
 func (x *exchange) RoundTrip(r *http.Request) (*http.Response, error) {
+	return x.send(r, func(own *route) *route { return own })
+}
+
+// send sends a request to a task of the route that target selects, given the newest version of the request's route. It
+// tries another task only if it could not connect, and has not written the request to any connection.
+func (x *exchange) send(r *http.Request, target func(*route) *route) (*http.Response, error) {
 	r, deliveries := countDeliveries(r)
 	var tried []*backend
 	var failure error
 	for len(tried) < maxAttempts {
-		b, err := x.pick(tried)
+		b, err := x.pick(target, tried)
 		if err != nil {
 			return nil, errors.Join(err, failure)
 		}
 		x.backend = b
-		response, err := b.roundTrip(r)
+		response, err := b.roundTripWithin(r, x.route.spec.GetTimeout().AsDuration())
 		if _, unreachable := errors.AsType[dialError](err); !unreachable || deliveries.Load() > 0 || r.Context().Err() != nil || x.body.started() {
 			return response, err
 		}
@@ -92,12 +94,15 @@ func (x *exchange) RoundTrip(r *http.Request) (*http.Response, error) {
 
 // pick returns a backend that has not been tried. It reads the newest table, and waits for a replica if the service is
 // scaled to zero.
-func (x *exchange) pick(tried []*backend) (*backend, error) {
+func (x *exchange) pick(target func(*route) *route, tried []*backend) (*backend, error) {
 	var timeout <-chan time.Time
 	for {
 		t := x.table.Load()
 		r := t.route(x.name, x.path())
 		if r == nil || r.routeKey != x.route.routeKey {
+			return nil, errNoBackend
+		}
+		if r = target(r); r == nil {
 			return nil, errNoBackend
 		}
 		if b := r.pick(x.pinned(), t.excluded, tried); b != nil {
@@ -120,6 +125,14 @@ func (x *exchange) pick(tried []*backend) (*backend, error) {
 		case <-x.in.Context().Done():
 			return nil, x.in.Context().Err()
 		}
+	}
+}
+
+// releaseBackend ends the request's use of its backend, if it has one.
+func (x *exchange) releaseBackend() {
+	if x.backend != nil {
+		x.backend.release()
+		x.backend = nil
 	}
 }
 
@@ -147,13 +160,14 @@ func (x *exchange) amend(r *http.Response) error {
 	} else {
 		x.closeIfUploading()
 	}
-	if _, typed := r.Header["Content-Type"]; !typed {
+	x.decorate(r.Header)
+	if len(r.Header["Content-Type"]) == 0 {
 		x.out.Header()["Content-Type"] = nil // keeps net/http from guessing a type, possibly HTML
 	}
 	if x.route.spec.GetSticky() && x.pinned() != x.backend.pin() {
 		cookie := http.Cookie{ //nolint:gosec // Secure would disable the cookie on a route without TLS
 			Name: x.route.cookieName(), Value: x.backend.pin(), Path: rooted(x.route.prefix()),
-			HttpOnly: true, Secure: x.in.TLS != nil, SameSite: http.SameSiteLaxMode,
+			HttpOnly: true, Secure: x.secure, SameSite: http.SameSiteLaxMode,
 		}
 		r.Header.Add("Set-Cookie", cookie.String())
 	}
@@ -163,12 +177,16 @@ func (x *exchange) amend(r *http.Response) error {
 // fail responds to a request that got no response from a task. The details go only to the access log.
 func (x *exchange) fail(_ http.ResponseWriter, _ *http.Request, err error) {
 	x.err = err
-	switch {
-	case errors.Is(x.body.failure(), os.ErrDeadlineExceeded):
+	if errors.Is(x.body.failure(), os.ErrDeadlineExceeded) {
 		x.reject(http.StatusRequestTimeout, "the request body stalled")
-	case x.in.Context().Err() != nil:
-		// Without the panic, net/http would send 200 to a client that has only closed its sending side.
-		panic(http.ErrAbortHandler)
+		return
+	}
+	x.abortIfCanceled()
+	switch _, tooLarge := errors.AsType[*http.MaxBytesError](x.body.failure()); {
+	case tooLarge:
+		x.rejectLargeBody()
+	case errors.Is(err, errTimeout):
+		x.reject(http.StatusGatewayTimeout, errTimeout.Error())
 	case x.body.failure() != nil:
 		x.reject(http.StatusBadRequest, "the request body is malformed")
 	case errors.Is(err, errNoBackend):
@@ -176,4 +194,16 @@ func (x *exchange) fail(_ http.ResponseWriter, _ *http.Request, err error) {
 	default:
 		x.reject(http.StatusBadGateway, errNoResponse.Error())
 	}
+}
+
+// abortIfCanceled ends the handler if the client has left. Without the panic, net/http would send 200 to a client that
+// has only closed its sending side.
+func (x *exchange) abortIfCanceled() {
+	if x.in.Context().Err() != nil {
+		panic(http.ErrAbortHandler)
+	}
+}
+
+func (x *exchange) rejectLargeBody() {
+	x.reject(http.StatusRequestEntityTooLarge, "the request body exceeds "+strconv.FormatInt(x.route.spec.GetMaxBody(), 10)+" bytes")
 }

@@ -2,20 +2,29 @@ package server
 
 import (
 	"context"
+	"crypto/tls"
 	"io"
 	"log/slog"
 	"net/http"
 	"net/http/httputil"
 	"net/netip"
 	"path"
+	"runtime"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"golang.org/x/sync/semaphore"
+
+	"github.com/muster/muster/internal/lazyregexp"
+	"github.com/muster/muster/internal/routeopt"
 	"github.com/muster/muster/internal/wait"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
+
+// healthPath responds on every host, for the health checks of load balancers. Its requests are not logged.
+const healthPath = "/.well-known/muster/health"
 
 // handler serves requests from the current table.
 type handler struct {
@@ -24,18 +33,31 @@ type handler struct {
 	access  *slog.Logger // nil if there is no access log
 	log     *slog.Logger
 	buffers bufferPool
+	buckets *buckets
+	// hashing keeps half of the processors free of password hashes.
+	hashing *semaphore.Weighted
+	outside http.RoundTripper
+	// nameless returns the certificate for clients that send no server name.
+	nameless func() (*tls.Certificate, error)
 }
 
 func newHandler(access, log *slog.Logger) *handler {
 	h := &handler{access: access, log: log, waiting: waiters{added: wait.NewSignal(), count: make(map[string]int)}}
+	h.buckets, h.outside, h.nameless = newBuckets(), newOutsideTransport(), sync.OnceValues(namelessCertificate)
+	h.hashing = semaphore.NewWeighted(int64(max(1, runtime.GOMAXPROCS(0)/2)))
 	h.table.Store(newTable())
 	return h
 }
 
 // ServeHTTP implements http.Handler.
 func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	peer, _ := netip.ParseAddrPort(r.RemoteAddr)
-	x := &exchange{handler: h, in: r, name: hostName(r.Host), client: peer.Addr().Unmap().WithZone(""), startedAt: time.Now()}
+	if r.URL.Path == healthPath {
+		w.Header().Set("Cache-Control", "no-store")
+		_, _ = io.WriteString(w, "ok\n")
+		return
+	}
+	x := &exchange{handler: h, in: r, name: hostName(r.Host), startedAt: time.Now()}
+	x.client, x.secure = h.table.Load().origin(r)
 	x.out = recorder{ResponseWriter: w, multiplexed: r.ProtoMajor > 1}
 	// Use defer, because ReverseProxy panics if the task aborts its response.
 	defer x.finish(r.Context())
@@ -49,12 +71,16 @@ type exchange struct {
 	out       recorder
 	name      string
 	client    netip.Addr
+	secure    bool // the client used TLS, possibly to a trusted proxy
 	startedAt time.Time
 
 	route   *route   // nil if no route matches
 	backend *backend // the last backend that was tried
 	body    *requestBody
 	err     error // why forwarding the request to a task failed
+
+	identity http.Header // the request headers that authentication replaces
+	cookies  []string    // from the authentication server, for the client
 }
 
 func (x *exchange) serve() {
@@ -76,17 +102,35 @@ func (x *exchange) serve() {
 		x.reject(http.StatusBadRequest, "the path is ambiguous: servers could resolve it to another route")
 	case x.route == nil:
 		x.reject(http.StatusNotFound, "no route matches this host and path")
-	case !x.route.allows(x.client), x.reachesRestricted(t):
+	case !x.route.allows(x.client):
 		x.reject(http.StatusForbidden, "this client address is not allowed")
-	case r.TLS == nil && x.route.spec.GetTls() != clusterpb.Route_TLS_OFF && !x.route.spec.GetNoRedirect():
+	case x.reachesRestricted(t):
+		x.reject(http.StatusForbidden, "this client is not allowed: servers could resolve the path to a restricted route")
+	default:
+		x.serveRoute(t)
+	}
+}
+
+// serveRoute applies the options of the request's route, and forwards the request if it passes them.
+func (x *exchange) serveRoute(t *table) {
+	switch spec := x.route.spec; {
+	case !x.secure && spec.GetTls() != clusterpb.Route_TLS_OFF && !spec.GetNoRedirect():
 		// Redirect with status 308, which preserves the method and the body.
-		x.out.Header().Set("Location", "https://"+x.name+r.URL.RequestURI())
-		x.out.WriteHeader(http.StatusPermanentRedirect)
+		x.redirect("https://"+x.name+x.requestURI(), http.StatusPermanentRedirect)
+	case !x.passesRateLimit(t):
+	case x.isPreflight(): // browsers send it without credentials
+		x.preflight()
+	case spec.GetMaxBody() > 0 && x.in.ContentLength > spec.GetMaxBody():
+		x.rejectLargeBody()
+	case x.route.passwords != nil && !x.passesBasicAuth():
+	case spec.GetForwardAuth() != "" && !x.passesForwardAuth():
+	case spec.GetRedirectTo() != "":
+		x.redirect(x.redirectLocation(), routeopt.RedirectStatus(spec))
 	default:
 		proxy := httputil.ReverseProxy{
 			Rewrite: x.rewrite, Transport: x, ModifyResponse: x.amend, ErrorHandler: x.fail, BufferPool: &x.buffers, ErrorLog: quiet,
 		}
-		proxy.ServeHTTP(&x.out, r)
+		proxy.ServeHTTP(&x.out, x.in)
 	}
 }
 
@@ -103,6 +147,9 @@ func (x *exchange) path() string {
 	return x.in.URL.Path
 }
 
+// dotSegment matches a segment that some server reads as "..". It may have blanks, parameters or escapes after it.
+var dotSegment = lazyregexp.New(`[/\\]\.\.($|[^\w-])`)
+
 // isAmbiguous reports whether a task might resolve the request's path to a path of another route, which would bypass
 // that route's allow list.
 func (x *exchange) isAmbiguous(t *table) bool {
@@ -110,7 +157,7 @@ func (x *exchange) isAmbiguous(t *table) bool {
 	// Servers disagree on whether ";", "\" and "%2f" are separators. They therefore also disagree on which segment ".."
 	// removes.
 	unclear := strings.ContainsAny(p, `;\`) || strings.Contains(strings.ToLower(x.in.URL.RawPath), "%2f")
-	if unclear && (strings.Contains(p, "/..") || strings.Contains(p, `\..`)) {
+	if unclear && dotSegment.MatchString(p) {
 		return true
 	}
 	clean := cleanPath(p)
@@ -137,9 +184,23 @@ func cleanPath(p string) string {
 	return clean
 }
 
-func (x *exchange) reject(code int, reason string) {
+// respond sends the header of a response that does not come from a task.
+func (x *exchange) respond(code int) {
 	x.closeIfUploading()
-	http.Error(&x.out, reason, code)
+	x.decorate(x.out.Header())
+	x.out.WriteHeader(code)
+}
+
+func (x *exchange) reject(code int, reason string) {
+	x.out.Header().Set("Content-Type", "text/plain; charset=utf-8")
+	x.out.Header().Set("X-Content-Type-Options", "nosniff")
+	x.respond(code)
+	_, _ = io.WriteString(&x.out, reason+"\n")
+}
+
+func (x *exchange) redirect(location string, code int) {
+	x.out.Header().Set("Location", location)
+	x.respond(code)
 }
 
 // finish records the request in the route's counters and in the access log.
@@ -152,8 +213,8 @@ func (x *exchange) finish(ctx context.Context) {
 	}
 	if x.backend != nil {
 		task = x.backend.task
-		x.backend.release()
 	}
+	x.releaseBackend()
 	if x.access == nil {
 		return
 	}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
+	"net/url"
 	"slices"
 	"strings"
 	"testing"
@@ -49,6 +50,31 @@ func FuzzCleanPath(f *testing.F) {
 		clean := cleanPath("/" + rest)
 		if segments := strings.Split(clean, "/"); clean[0] != '/' || strings.Contains(clean, "//") || slices.Contains(segments, ".") || slices.Contains(segments, "..") {
 			t.Errorf("%q became %q", "/"+rest, clean)
+		}
+	})
+}
+
+// FuzzRawPath checks that a task decodes the forwarded path to the same path as the proxy did.
+func FuzzRawPath(f *testing.F) {
+	for _, seed := range []string{"/a%2Fb/c|d", "/%61//b", "/a%2fb#\\", "/a", "//a|"} {
+		f.Add(seed)
+	}
+	f.Fuzz(func(t *testing.T, target string) {
+		in, err := url.ParseRequestURI(target)
+		if err != nil || target[0] != '/' {
+			return
+		}
+		x := &exchange{in: &http.Request{URL: in}, route: newRoute(routeTo(&clusterpb.Route{Path: "/a"}), nil)}
+		paths := map[string]string{x.rawPath(): in.Path}
+		if x.route.matches(in.Path) {
+			paths[rooted(x.rest())] = rooted(in.Path[len("/a"):])
+		}
+		for raw, want := range paths {
+			out := new(url.URL)
+			setPath(out, raw)
+			if got, err := url.ParseRequestURI(out.RequestURI()); err != nil || got.Path != want {
+				t.Errorf("%q is sent as %q, want the path %q", target, out.RequestURI(), want)
+			}
 		}
 	})
 }

@@ -4,18 +4,23 @@ import (
 	"encoding/hex"
 	"slices"
 	"strings"
+
+	"github.com/muster/muster/internal/routeopt"
 )
 
 // maxDecodings is how often the servers behind the proxy are assumed to decode a path again.
 const maxDecodings = 3
 
 // reachesRestricted reports whether a task might resolve the request to the path of a route that does not allow the
-// client. The request has a route, and that route allows the client.
+// client, or that has other authentication. The request has a route, and that route allows the client.
 func (x *exchange) reachesRestricted(t *table) bool {
-	denies := func(r *route) bool { return !r.allows(x.client) }
+	denies := func(r *route) bool {
+		sameLogin := r.spec.GetBasicAuth() == x.route.spec.GetBasicAuth() && r.spec.GetForwardAuth() == x.route.spec.GetForwardAuth()
+		return !r.allows(x.client) || routeopt.Authenticates(r.spec) && !sameLogin
+	}
 	// Symfony, Laminas and IIS replace the path with these headers.
 	for _, p := range slices.Concat([]string{x.path()}, x.in.Header["X-Original-Url"], x.in.Header["X-Rewrite-Url"]) {
-		if strings.HasPrefix(p, "/") && t.mayResolve(x.name, p, denies) {
+		if strings.HasPrefix(p, "/") && t.mayResolve(x.name, p, denies) != nil {
 			return true
 		}
 	}
@@ -24,12 +29,12 @@ func (x *exchange) reachesRestricted(t *table) bool {
 	return x.route.spec.GetStripPath() && t.mayResolve(x.name, rooted(strings.TrimPrefix(x.path(), x.route.prefix())), func(r *route) bool {
 		sameServer := r.serviceID == x.route.serviceID && r.spec.GetPort() == x.route.spec.GetPort()
 		return sameServer && !r.spec.GetStripPath() && r.prefix() != "" && denies(r)
-	})
+	}) != nil
 }
 
-// mayResolve reports whether a lenient server could resolve a path to one of the selected routes. It skips the routes
-// that yield to the path's own route, so that /admin/public can be an exception to /admin.
-func (t *table) mayResolve(name, path string, selected func(*route) bool) bool {
+// mayResolve returns a selected route to which a lenient server could resolve a path, or nil. It skips the routes that
+// yield to the path's own route, so that /admin/public can be an exception to /admin.
+func (t *table) mayResolve(name, path string, selected func(*route) bool) *route {
 	var folded *foldedPath // computed on first use, because most hosts have no allow list
 	shadowed := false
 	for h := range t.matching(name) {
@@ -39,13 +44,13 @@ func (t *table) mayResolve(name, path string, selected func(*route) bool) bool {
 					folded = new(fold(path))
 				}
 				if (!shadowed || folded.climbs) && folded.mayMatch(r) {
-					return true
+					return r
 				}
 			}
 			shadowed = shadowed || r.matches(path)
 		}
 	}
-	return false
+	return nil
 }
 
 // foldedPath is a path without the differences that some server disregards.

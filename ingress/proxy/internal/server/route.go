@@ -2,6 +2,7 @@ package server
 
 import (
 	"cmp"
+	"net/http"
 	"net/netip"
 	"slices"
 	"strings"
@@ -9,6 +10,7 @@ import (
 	"time"
 
 	"github.com/muster/muster/internal/histogram"
+	"github.com/muster/muster/internal/routeopt"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
 )
@@ -29,10 +31,17 @@ type route struct {
 	spec     *clusterpb.Route
 	service  string
 	onDemand bool
-	allow    []netip.Prefix
+	allow    prefixes
 	segments []string // of the folded path
 	backends []*backend
 	*counters
+
+	passwords *passwords // nil without basic authentication
+	// authServer is nil if the route has no forward authentication, or if its server is outside the cluster or missing.
+	authServer                      *route
+	authIsOutside                   bool
+	identityHeaders                 []string
+	requestHeaders, responseHeaders http.Header
 }
 
 // counters are the mutable part of a route. All versions of the route share them.
@@ -47,9 +56,10 @@ type counters struct {
 func newRoute(m *dispatchpb.MeshRoute, previous *route) *route {
 	r := &route{routeKey: keyOf(m), spec: m.GetRoute(), service: m.GetName(), onDemand: m.GetOnDemand()}
 	r.segments = fold(r.path).segments
-	for _, s := range r.spec.GetAllow() {
-		prefix, _ := netip.ParsePrefix(s) // an invalid prefix contains no address
-		r.allow = append(r.allow, prefix)
+	r.allow = parsePrefixes(r.spec.GetAllow())
+	r.requestHeaders, r.responseHeaders = parseHeaders(r.spec.GetRequestHeaders()), parseHeaders(r.spec.GetResponseHeaders())
+	if g := m.GetGuard(); g != nil {
+		r.applyGuard(g, cmp.Or(previous, new(route)).authServer)
 	}
 	earlier := make(map[backendKey]*backend)
 	if previous == nil {
@@ -78,6 +88,18 @@ func newRoute(m *dispatchpb.MeshRoute, previous *route) *route {
 	return r
 }
 
+// applyGuard completes a route of a service with authentication. previousServer may be nil.
+func (r *route) applyGuard(g *dispatchpb.MeshGuard, previousServer *route) {
+	r.allow = parsePrefixes(g.GetAllow())
+	r.authIsOutside = routeopt.AuthServer(r.spec).Name == ""
+	for _, name := range g.GetIdentityHeaders() {
+		r.identityHeaders = append(r.identityHeaders, hyphenate(name))
+	}
+	if g.GetServer() != nil {
+		r.authServer = newRoute(g.GetServer(), previousServer)
+	}
+}
+
 // matches reports whether the route serves a path. A prefix matches whole segments: /app matches /app/x, but not /apple.
 func (r *route) matches(path string) bool {
 	if r.exact {
@@ -92,7 +114,7 @@ func (r *route) prefix() string { return strings.TrimSuffix(r.path, "/") }
 
 // allows reports whether a client may use the route.
 func (r *route) allows(client netip.Addr) bool {
-	return len(r.allow) == 0 || slices.ContainsFunc(r.allow, func(p netip.Prefix) bool { return p.Contains(client) })
+	return len(r.allow) == 0 || r.allow.contain(client)
 }
 
 // pick returns the backend for a request, or nil if all are excluded or tried. It prefers the task that the client is

@@ -12,13 +12,13 @@ import (
 	"net/http"
 	"sync"
 	"time"
-
-	"github.com/muster/muster/internal/quota"
 )
 
 const (
 	// shutdownTimeout limits how long requests may continue after SIGTERM. The daemon kills the process after 5 s.
 	shutdownTimeout = 4 * time.Second
+	// DrainTimeout replaces shutdownTimeout if a proxy of another version has taken over.
+	DrainTimeout = time.Hour
 	// acceptGrace is how long an exiting proxy still accepts the connections that the kernel has queued for it.
 	acceptGrace = 250 * time.Millisecond
 	// flushDelay is the longest time for which an entry of the access log is buffered.
@@ -34,13 +34,13 @@ type Config struct {
 	Log         *slog.Logger
 }
 
-// Run serves routes until ctx is done, and then gives the requests in progress shutdownTimeout to finish.
+// Run serves routes until ctx is done, and then gives the requests in progress shutdownTimeout or DrainTimeout to finish.
 func Run(ctx context.Context, cfg Config) error {
-	socket, err := listenControl(ctx, cfg.Socket)
+	socket, file, err := listenControl(ctx, cfg.Socket)
 	if err != nil {
 		return err
 	}
-	defer func() { _ = socket.Close() }()
+	defer func() { _ = errors.Join(socket.Close(), file.Close()) }()
 	var privileged binder
 	if cfg.Confine {
 		if privileged, err = dropPrivileges(); err != nil {
@@ -56,7 +56,7 @@ func Run(ctx context.Context, cfg Config) error {
 	h := newHandler(access, cfg.Log)
 	plain, secure := newPort(ctx, cfg.HTTP, h), newPort(ctx, cfg.HTTPS, h)
 	secure.server.TLSConfig = h.tlsConfig()
-	open := func() error { return errors.Join(plain.open(ctx), secure.open(ctx)) }
+	open := func() error { return errors.Join(plain.open(ctx, h), secure.open(ctx, h)) }
 	c := &control{handler: h, listen: func() error { return privileged.do(open) }}
 	daemon := &http.Server{Handler: c.routes(), ReadHeaderTimeout: headerTimeout}
 	stop := context.AfterFunc(ctx, func() { _ = daemon.Close() })
@@ -66,7 +66,11 @@ func Run(ctx context.Context, cfg Config) error {
 	}
 
 	time.Sleep(acceptGrace) //nolint:forbidigo // no event reports that the kernel's accept queue is empty
-	last, cancel := context.WithTimeout(context.WithoutCancel(ctx), shutdownTimeout)
+	limit := shutdownTimeout
+	if isUnlinked(file) {
+		limit = DrainTimeout
+	}
+	last, cancel := context.WithTimeout(context.WithoutCancel(ctx), limit)
 	defer cancel()
 	var closing sync.WaitGroup
 	for _, p := range []*port{plain, secure} {
@@ -102,7 +106,7 @@ func newPort(ctx context.Context, addr string, h http.Handler) *port {
 	}
 	p.server = &http.Server{
 		Addr: addr, Handler: http.HandlerFunc(counted), Protocols: protocols, ErrorLog: quiet,
-		BaseContext:       func(net.Listener) context.Context { return requests },
+		BaseContext: func(net.Listener) context.Context { return requests }, ConnContext: withFront,
 		ReadHeaderTimeout: headerTimeout, IdleTimeout: idleTimeout, MaxHeaderBytes: maxHeader,
 	}
 	return p
@@ -127,7 +131,7 @@ func (p *port) close(ctx context.Context) {
 }
 
 // open starts serving unless the port is already open.
-func (p *port) open(ctx context.Context) error {
+func (p *port) open(ctx context.Context, h *handler) error {
 	if p.listening {
 		return nil
 	}
@@ -136,7 +140,7 @@ func (p *port) open(ctx context.Context) error {
 		return err
 	}
 	p.listening = true
-	go p.serve(quota.Listener(l, maxConnections, maxConnectionsEach))
+	go p.serve(h.listener(l))
 	return nil
 }
 

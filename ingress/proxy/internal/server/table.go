@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"crypto/tls"
 	"iter"
 	"strings"
@@ -15,6 +16,7 @@ type table struct {
 	id       string
 	hosts    sharded.Map[*host]
 	excluded map[string]bool // task IDs
+	trusted  prefixes
 	// replaced is closed when a newer table is in use.
 	replaced chan struct{}
 }
@@ -23,6 +25,7 @@ type table struct {
 type host struct {
 	routes     []*route
 	challenges map[string]string
+	passwords  map[string]*passwords // by secret name
 	// certificate is nil if the host has none. It parses the PEM on first use, because a cluster can have thousands of
 	// hosts, and most of them get no requests on a given node.
 	certificate func() (*tls.Certificate, error)
@@ -35,6 +38,7 @@ func newTable() *table { return &table{replaced: make(chan struct{})} }
 func (t *table) with(u *Update, changed []*dispatchpb.MeshHost) (next *table, retired []*backend) {
 	next = newTable()
 	next.id, next.excluded = u.ID, make(map[string]bool, len(u.Excluded))
+	next.trusted = parsePrefixes(u.Trusted)
 	for _, id := range u.Excluded {
 		next.excluded[id] = true
 	}
@@ -70,27 +74,36 @@ func newHost(m *dispatchpb.MeshHost, previous *host) *host {
 		})
 	}
 	earlier := make(map[routeKey]*route)
-	if previous != nil {
-		for _, r := range previous.routes {
-			earlier[r.routeKey] = r
-		}
+	previous = cmp.Or(previous, new(host))
+	for _, r := range previous.routes {
+		earlier[r.routeKey] = r
 	}
 	for _, r := range m.GetRoutes() {
-		h.routes = append(h.routes, newRoute(r, earlier[keyOf(r)]))
+		next := newRoute(r, earlier[keyOf(r)])
+		if name := r.GetRoute().GetBasicAuth(); name != "" {
+			if h.passwords == nil {
+				h.passwords = make(map[string]*passwords)
+			}
+			next.passwords = newPasswords(m.GetPasswords()[name], cmp.Or(h.passwords[name], previous.passwords[name]))
+			h.passwords[name] = next.passwords
+		}
+		h.routes = append(h.routes, next)
 	}
 	return h
 }
 
-// backends yields the backends of all routes. h may be nil.
+// backends yields the backends of all routes and of their authentication servers. h may be nil.
 func (h *host) backends() iter.Seq[*backend] {
 	return func(yield func(*backend) bool) {
 		if h == nil {
 			return
 		}
 		for _, r := range h.routes {
-			for _, b := range r.backends {
-				if !yield(b) {
-					return
+			for ; r != nil; r = r.authServer {
+				for _, b := range r.backends {
+					if !yield(b) {
+						return
+					}
 				}
 			}
 		}

@@ -30,6 +30,7 @@ func (h *handler) tlsConfig() *tls.Config {
 }
 
 // certificate returns the certificate for a handshake. If there is none, crypto/tls sends the alert "unrecognized name".
+// A client without a server name, such as a load balancer, gets a self-signed certificate instead.
 func (h *handler) certificate(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
 	t, name := h.table.Load(), hostName(hello.ServerName)
 	if slices.Equal(hello.SupportedProtos, []string{challengeProtocol}) {
@@ -46,6 +47,9 @@ func (h *handler) certificate(hello *tls.ClientHelloInfo) (*tls.Certificate, err
 			}
 			return c, err
 		}
+	}
+	if name == "" {
+		return h.nameless()
 	}
 	return nil, nil //nolint:nilnil // see above
 }
@@ -68,14 +72,21 @@ func challengeCertificate(name, authorization string) (*tls.Certificate, error) 
 	if err != nil {
 		return nil, err
 	}
+	acmeIdentifier := asn1.ObjectIdentifier{1, 3, 6, 1, 5, 5, 7, 1, 31}
+	return selfSigned(&x509.Certificate{
+		DNSNames: []string{name}, NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(time.Hour),
+		ExtraExtensions: []pkix.Extension{{Id: acmeIdentifier, Critical: true, Value: proof}},
+	})
+}
+
+func namelessCertificate() (*tls.Certificate, error) {
+	return selfSigned(&x509.Certificate{Subject: pkix.Name{CommonName: "muster"}, NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().AddDate(10, 0, 0)})
+}
+
+func selfSigned(template *x509.Certificate) (*tls.Certificate, error) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
 		return nil, err
-	}
-	acmeIdentifier := asn1.ObjectIdentifier{1, 3, 6, 1, 5, 5, 7, 1, 31}
-	template := &x509.Certificate{
-		DNSNames: []string{name}, NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(time.Hour),
-		ExtraExtensions: []pkix.Extension{{Id: acmeIdentifier, Critical: true, Value: proof}},
 	}
 	der, err := x509.CreateCertificate(rand.Reader, template, template, key.Public(), key)
 	return &tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key}, err

@@ -23,6 +23,8 @@ type Update struct {
 	Gone  []string
 	// Excluded replaces the list of local tasks that must get no requests, although the hosts may still list them.
 	Excluded []string
+	// Trusted replaces the prefixes of the trusted proxies.
+	Trusted []string
 }
 
 // Status is the response to an update.

@@ -1,0 +1,80 @@
+package server
+
+import (
+	"cmp"
+	"math"
+	"net/http"
+	"net/netip"
+	"strconv"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/golang-lru/v2/simplelru"
+	"golang.org/x/time/rate"
+
+	"github.com/muster/muster/internal/routeopt"
+)
+
+const (
+	// maxBuckets limits the clients that are counted, on all routes together. The least recently seen client is evicted,
+	// so a client that keeps sending stays limited.
+	maxBuckets = 50_000
+	// clientBitsIPv6 is the prefix that counts as one client, because a host can choose any address in it.
+	clientBitsIPv6 = 64
+)
+
+// bucketKey identifies a client of a route. A route gets new buckets when its limit changes.
+type bucketKey struct {
+	route  *counters
+	limit  rate.Limit
+	burst  int
+	client netip.Addr
+}
+
+// buckets has a token bucket for each recent client of the routes with a rate limit.
+type buckets struct {
+	mu     sync.Mutex
+	recent *simplelru.LRU[bucketKey, *rate.Limiter]
+}
+
+func newBuckets() *buckets {
+	recent, _ := simplelru.NewLRU[bucketKey, *rate.Limiter](maxBuckets, nil) // fails only for a size of 0
+	return &buckets{recent: recent}
+}
+
+// take counts a request. It returns 0, or the time until the client may send one.
+func (b *buckets) take(r *route, client netip.Addr, now time.Time) time.Duration {
+	if client.Is6() {
+		client = netip.PrefixFrom(client, clientBitsIPv6).Masked().Addr()
+	}
+	perSecond := float64(r.spec.GetRateLimit()) / routeopt.RatePeriod(r.spec).Seconds()
+	key := bucketKey{r.counters, rate.Limit(perSecond), int(cmp.Or(r.spec.GetRateBurst(), r.spec.GetRateLimit())), client}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	bucket, ok := b.recent.Get(key)
+	if !ok {
+		bucket = rate.NewLimiter(key.limit, key.burst)
+		b.recent.Add(key, bucket)
+	}
+	if bucket.AllowN(now, 1) {
+		return 0
+	}
+	return max(1, time.Duration((1-bucket.TokensAt(now))/perSecond*float64(time.Second)))
+}
+
+// passesRateLimit counts the request. If it returns false, it has responded. A request for /Login also counts toward the
+// limit of /login, because some servers do not distinguish them.
+func (x *exchange) passesRateLimit(t *table) bool {
+	similar := t.mayResolve(x.name, x.path(), func(r *route) bool { return r != x.route && r.spec.GetRateLimit() > 0 })
+	for _, r := range []*route{similar, x.route} {
+		if r == nil || r.spec.GetRateLimit() == 0 {
+			continue
+		}
+		if delay := x.buckets.take(r, x.client, time.Now()); delay > 0 {
+			x.out.Header().Set("Retry-After", strconv.Itoa(int(math.Ceil(delay.Seconds()))))
+			x.reject(http.StatusTooManyRequests, "this client has sent too many requests")
+			return false
+		}
+	}
+	return true
+}

@@ -40,9 +40,9 @@ func (r *runtime) machine(applied, named func(index uint64)) (*node.Machine, err
 		return nil, err
 	}
 	return &node.Machine{
-		Plane:    observedPlane{plane, r.standalone},
-		Names:    names,
-		Proxy:    routes,
+		Plane: observedPlane{plane, r.standalone},
+		Names: names,
+		Proxy: routes, TrustProxies: routes.Trust,
 		Executor: x,
 		Inside:   containerd.Inside(x),
 		Trace:    ingress.Trace{Plane: plane},

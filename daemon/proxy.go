@@ -41,6 +41,7 @@ func newRouteProxy(r *runtime) *routeProxy {
 		Sockets:      []string{socket},
 		FirstRestart: time.Millisecond,
 		Succeed:      p.Succeed,
+		Drain:        proxy.DrainTimeout,
 		StateDir:     cfg.StateDir,
 		LogFile:      filepath.Join(cfg.StateDir, "proxy.log"),
 		LogSize:      100 << 20,

@@ -60,6 +60,8 @@ type Config struct {
 	Names Names
 	// Proxy is the HTTP proxy. If it is nil, the node serves no routes.
 	Proxy Proxy
+	// TrustProxies receives the cluster's trusted proxies before each call of Proxy.Set. It may be nil.
+	TrustProxies func(prefixes []string)
 	// Images is the image store. If it is nil, the node offers no images to other nodes.
 	Images Images
 	// Provisional keeps the node's images and volumes out of the cluster until [Worker.Confirm].

@@ -61,7 +61,7 @@ func (h *desiredState) openRouted(hosts []*dispatchpb.MeshHost, byService map[st
 		balancers[s.GetServiceId()] = s.MeshService
 	}
 	for _, host := range hosts {
-		for _, r := range host.GetRoutes() {
+		for _, r := range withAuthServers(host) {
 			b := balancers[r.GetServiceId()]
 			for i, p := range b.GetBalancer().GetPorts() {
 				if p.GetPort() == r.GetRoute().GetPort() && port.IsTCP(p) {
@@ -78,6 +78,17 @@ func (h *desiredState) openRouted(hosts []*dispatchpb.MeshHost, byService map[st
 			}
 		}
 	}
+}
+
+// withAuthServers returns the routes of a host, and their authentication servers in the cluster.
+func withAuthServers(host *dispatchpb.MeshHost) []*dispatchpb.MeshRoute {
+	all := slices.Clip(host.GetRoutes())
+	for _, r := range host.GetRoutes() {
+		if server := r.GetGuard().GetServer(); server != nil {
+			all = append(all, server)
+		}
+	}
+	return all
 }
 
 func (h *desiredState) addRouted(taskID string, target uint32) {

@@ -109,9 +109,17 @@ func hostAvoiding(host *dispatchpb.MeshHost, nodes map[string]bool) *dispatchpb.
 	steered := protocopy.Shallow(host)
 	steered.Routes = nil
 	for _, r := range host.GetRoutes() {
-		r = protocopy.Shallow(r)
-		r.Endpoints = reachable(r.GetEndpoints(), nodes)
-		steered.Routes = append(steered.Routes, r)
+		steered.Routes = append(steered.Routes, routeAvoiding(r, nodes))
 	}
 	return steered
+}
+
+func routeAvoiding(r *dispatchpb.MeshRoute, nodes map[string]bool) *dispatchpb.MeshRoute {
+	r = protocopy.Shallow(r)
+	r.Endpoints = reachable(r.GetEndpoints(), nodes)
+	if server := r.GetGuard().GetServer(); server != nil {
+		r.Guard = protocopy.Shallow(r.GetGuard())
+		r.Guard.Server = routeAvoiding(server, nodes)
+	}
+	return r
 }

@@ -289,6 +289,9 @@ func (w *Worker) refresh() *ingress.Want {
 			w.dnsSync.send(d, w.pendingVIPs.withhold(d, h.index, w.kernelIndex()))
 		}
 	}
+	if w.cfg.TrustProxies != nil {
+		w.cfg.TrustProxies(h.settings.GetTrustedProxies())
+	}
 	if w.cfg.Proxy != nil {
 		w.cfg.Proxy.Set(h.hosts, notServing(h, snapshots), h.index)
 	}

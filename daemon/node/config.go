@@ -182,6 +182,8 @@ type Machine struct {
 	ListenForPods func(netns string) (net.Listener, error)
 	// Proxy is the HTTP proxy; nil if the node serves no routes.
 	Proxy Proxy
+	// TrustProxies passes the cluster's trusted proxies to Proxy; may be nil.
+	TrustProxies func(prefixes []string)
 	// Images is the image store; nil if the node offers no images to other nodes.
 	Images worker.Images
 	// Meter measures the resource usage of tasks.

@@ -39,7 +39,8 @@ func (m *member) newWorker(db *state.DB) (*worker.Worker, error) {
 		Dial: func(_ context.Context, addr string) (*grpc.ClientConn, error) {
 			return m.connect.Session(addr)
 		},
-		LinkSlack: m.node.cfg.linkSlack(),
+		TrustProxies: m.machine.TrustProxies,
+		LinkSlack:    m.node.cfg.linkSlack(),
 		Own: []port.Key{
 			port.TCP(uint32(m.settings.Listen.Port())), port.TCP(uint32(m.settings.Advertise.Port())),
 			port.TCP(uint32(m.node.cfg.GossipPort)), port.UDP(uint32(m.node.cfg.GossipPort)),

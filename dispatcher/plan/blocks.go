@@ -126,7 +126,7 @@ func isListed(p *dispatchpb.Peer, t *clusterpb.Task) bool {
 // user-defined network.
 func isExposed(v View, t *clusterpb.Task) bool {
 	svc, _ := v.Service(t.GetServiceId())
-	return hasMeshEntry(t) || len(svc.GetSpec().GetRoutes()) > 0
+	return hasMeshEntry(t) || len(svc.GetSpec().GetRoutes()) > 0 || isAuthServer(v, svc.GetSpec().GetName())
 }
 
 // hasMeshEntry reports whether a task has a port in the routing mesh or is in a user-defined network.

@@ -91,8 +91,9 @@ func (p *Plan) dirtyOf(refs map[state.Ref]struct{}, now View) dirtySet {
 		}
 	}
 	delete(d.nodes, "") // tasks that are not assigned yet
-	delete(d.peers, "")
 	d.markSelecting(before, now)
+	d.markAuthentication(before, now)
+	delete(d.peers, "")
 	return d
 }
 

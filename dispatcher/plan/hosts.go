@@ -25,6 +25,8 @@ type hostsBuilder struct {
 	// endpoints and secrets are computed once per step, and shared by the hosts.
 	endpoints map[backend][]*dispatchpb.MeshEndpoint
 	secrets   map[string][]byte
+	// guards are the parts of a guard that all routes of an owner share. They are nil without authentication.
+	guards map[string]*dispatchpb.MeshGuard
 }
 
 // backend is a port of a service or balancer.
@@ -37,6 +39,7 @@ type backend struct {
 // hosts and on the hosts of the changed owners.
 func (m *mesh) withHosts(v View, d dirtySet) *mesh {
 	b := hostsBuilder{st: stateOf(v), owners: d.services, endpoints: make(map[backend][]*dispatchpb.MeshEndpoint), secrets: make(map[string][]byte)}
+	b.guards = make(map[string]*dispatchpb.MeshGuard)
 	names := make(map[string]struct{})
 	for _, name := range d.hosts {
 		names[name] = struct{}{}
@@ -70,11 +73,12 @@ func (b hostsBuilder) host(h *clusterpb.Host, old *dispatchpb.MeshHost) *dispatc
 	for _, r := range old.GetRoutes() {
 		had[spec.RouteName(r.GetRoute())] = r
 	}
-	now := &dispatchpb.MeshHost{Name: h.GetId(), Certificate: b.certificate(h), Challenges: h.GetOrder().GetChallenges()}
+	now := &dispatchpb.MeshHost{Name: h.GetId(), Certificate: b.certificate(h), Challenges: h.GetOrder().GetChallenges(), Passwords: b.passwords(h)}
 	for _, r := range h.GetRoutes() {
 		now.Routes = append(now.GetRoutes(), b.route(r, had[spec.RouteName(r.GetRoute())]))
 	}
-	if slices.Equal(old.GetRoutes(), now.GetRoutes()) && bytes.Equal(old.GetCertificate(), now.GetCertificate()) && maps.Equal(old.GetChallenges(), now.GetChallenges()) {
+	if slices.Equal(old.GetRoutes(), now.GetRoutes()) && bytes.Equal(old.GetCertificate(), now.GetCertificate()) &&
+		maps.Equal(old.GetChallenges(), now.GetChallenges()) && maps.EqualFunc(old.GetPasswords(), now.GetPasswords(), bytes.Equal) {
 		return old
 	}
 	return now
@@ -85,6 +89,15 @@ func (b hostsBuilder) route(r *clusterpb.HostRoute, old *dispatchpb.MeshRoute) *
 	if _, dirty := b.owners[r.GetOwnerId()]; !dirty && old.GetRoute() == r.GetRoute() && old.GetServiceId() == r.GetOwnerId() {
 		return old
 	}
+	now := b.withEndpoints(r)
+	b.addGuard(now)
+	if proto.Equal(old, now) {
+		return old
+	}
+	return now
+}
+
+func (b hostsBuilder) withEndpoints(r *clusterpb.HostRoute) *dispatchpb.MeshRoute {
 	to := backend{r.GetOwnerId(), r.GetRoute().GetPort()}
 	if _, known := b.endpoints[to]; !known {
 		b.endpoints[to] = RouteEndpoints(b.st, r)
@@ -93,9 +106,6 @@ func (b hostsBuilder) route(r *clusterpb.HostRoute, old *dispatchpb.MeshRoute) *
 	now := &dispatchpb.MeshRoute{Route: r.GetRoute(), ServiceId: r.GetOwnerId(), Name: r.GetOwnerName(), Endpoints: b.endpoints[to], OnDemand: autoscale.OnDemand(svc)}
 	if r.GetBalancer() {
 		now.Name = r.GetStack() + "/" + r.GetOwnerName()
-	}
-	if proto.Equal(old, now) {
-		return old
 	}
 	return now
 }
@@ -134,7 +144,7 @@ func RouteEndpoints(st *state.State, r *clusterpb.HostRoute) (endpoints []*dispa
 	return endpoints
 }
 
-// hostsWith returns the names of the hosts whose certificate is in the secret with that ID.
+// hostsWith returns the names of the hosts whose certificate or passwords are in the secret with that ID.
 func hostsWith(v View, fileID string) (names []string) {
 	f, _ := stateOf(v).File(fileID)
 	for _, r := range state.RoutesWith(stateOf(v), f) {

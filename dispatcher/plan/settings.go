@@ -35,6 +35,7 @@ func settingsOf(v View) *dispatchpb.Settings {
 		Format:          c.GetFormat(),
 		Epoch:           c.GetRecovery().GetEpoch(),
 		ClusterId:       c.GetId(),
+		TrustedProxies:  c.GetSpec().GetTrustedProxies(),
 		HeartbeatPeriod: durationpb.New(clustersize.HeartbeatPeriod(spec.HeartbeatPeriod(c.GetSpec()), nodes)),
 	}
 	if window := clustersize.ReconnectWindow(spec.HeartbeatPeriod(c.GetSpec()), nodes); window > 0 {

@@ -101,6 +101,11 @@ func (d diff) service(serviceID string) error {
 	if err != nil || next == nil {
 		return err
 	}
+	if name := next.GetSpec().GetName(); name != old.GetSpec().GetName() {
+		if err := claimAuthServer(d.after, name); err != nil {
+			return err
+		}
+	}
 	o := serviceObject(next)
 	switch err := d.after.adminOnly(o, access.ServiceSetting(old, next)); {
 	case err != nil:

@@ -4,9 +4,11 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/containerd/errdefs"
 
+	"github.com/muster/muster/internal/routeopt"
 	"github.com/muster/muster/proto/access"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/file"
@@ -43,23 +45,58 @@ func (d diff) host(name string) error {
 }
 
 // checkRoutes checks that the user may change the routes of a service or balancer from the list "was" to the list
-// "next". It does not check a path or a secret that the old routes already use, so an admin can share a host or a
-// certificate with a team.
+// "next". It does not check a path, a secret or an authentication server that the old routes already use, so an admin
+// can share those with a team.
 func checkRoutes(s *Scope, ownerID string, was, next []*clusterpb.Route) error {
-	paths, secrets := make(map[string]bool), make(map[[2]string]bool)
+	paths, secrets, servers := make(map[string]bool), make(map[[2]string]bool), map[string]bool{"": true}
 	for _, r := range was {
-		paths[spec.RouteName(r)], secrets[[2]string{r.GetHost(), r.GetSecret()}] = true, true
+		paths[spec.RouteName(r)], servers[r.GetForwardAuth()] = true, true
+		for _, name := range routeopt.Secrets(r) {
+			secrets[[2]string{r.GetHost(), name}] = true
+		}
 	}
 	claimed := make(map[string]bool)
 	return checkEach(next, func(r *clusterpb.Route) (err error) {
 		if !paths[spec.RouteName(r)] && !claimed[r.GetHost()] {
 			err, claimed[r.GetHost()] = claimHost(s, ownerID, r.GetHost()), true
 		}
-		if r.GetSecret() != "" && !secrets[[2]string{r.GetHost(), r.GetSecret()}] {
-			err = cmp.Or(err, ifExists(s.file(access.UseFile, file.Secret, r.GetSecret())))
+		for _, name := range routeopt.Secrets(r) {
+			if !secrets[[2]string{r.GetHost(), name}] {
+				err = cmp.Or(err, ifExists(s.file(access.UseFile, file.Secret, name)))
+			}
+		}
+		if !servers[r.GetForwardAuth()] {
+			err = cmp.Or(err, useAuthServer(s, r))
 		}
 		return err
 	})
+}
+
+// useAuthServer checks a new URL of forward-auth. The proxy requests the URL regardless of allow lists and network
+// policies, and relays the response. The user must therefore be allowed to update the server.
+func useAuthServer(s *Scope, r *clusterpb.Route) error {
+	name := routeopt.AuthServer(r).Name
+	namespace, _, isBalancer := strings.Cut(name, "/")
+	svc, isService := s.st.ServiceByName(name)
+	switch {
+	case access.AllowsAll(s.user, access.UpdateService),
+		isBalancer && access.Allows(s.user, access.UpdateService, access.Stack(namespace)),
+		isService && access.Allows(s.user, access.UpdateService, serviceObject(svc)):
+		return nil
+	}
+	return errdefs.ErrPermissionDenied.WithMessage(fmt.Sprintf("permission denied: forward-auth names a server outside the scope of user %s", s.user.GetName()))
+}
+
+// claimAuthServer checks the name of a new service. Routes may still name a removed service as their authentication
+// server, and the new service would decide who may use them.
+func claimAuthServer(s *Scope, name string) error {
+	for r := range state.RoutesAuthenticatedBy(s.st, name) {
+		if !access.Allows(s.user, access.UpdateService, routeOwner(s.st, r)) {
+			return errdefs.ErrPermissionDenied.WithMessage(fmt.Sprintf(
+				"permission denied: a route outside the scope of user %s uses the name %s for authentication", s.user.GetName(), name))
+		}
+	}
+	return nil
 }
 
 // claimHost checks a new route on a host. The route could receive requests that are meant for other services or

@@ -21,9 +21,10 @@ func TestRoutesOfOtherTeams(t *testing.T) {
 	shared := route("shared.org", off+`path:"/shop"`)
 	store := apitest.New(t)
 	for _, change := range []string{
-		`create_cluster{id:"c" format:3}`, putSecret("own", "SHOP", "1"), putSecret("bank", "", "1"),
+		`create_cluster{id:"c" format:4}`, putSecret("own", "SHOP", "1"), putSecret("bank", "", "1"),
 		service("vault", route("www.bank.org", "")+route("*.apps.org", off)+route("shared.org", off)+route("*", off), "", ""),
 		service("web", "SHOP "+shared+route("shop.org", ""), "", ""),
+		service("teller", route("teller.org", `forward_auth:"http://removed"`), "", ""),
 	} {
 		store.Commit(parse(t, new(raftpb.Change), change))
 	}
@@ -42,6 +43,14 @@ func TestRoutesOfOtherTeams(t *testing.T) {
 		{with(route("login.apps.org", off)), overlaps},
 		{with(route("*", off+`path:"/x"`)), "without a scope"},
 		{with(route("new.org", `tls:TLS_SECRET secret:"bank"`)), "scope that covers it"},
+		{with(route("new.org", `basic_auth:"own"`)), ok},
+		{with(route("new.org", `basic_auth:"bank"`)), "scope that covers it"},
+		{with(route("new.org", `forward_auth:"http://web:81"`)), ok},
+		{with(route("new.org", `forward_auth:"http://login.shop.svc"`)), ok},
+		{with(route("new.org", `forward_auth:"http://vault"`)), "a server outside the scope"},
+		{with(route("new.org", `forward_auth:"http://login.bank.svc.cluster.local"`)), "a server outside the scope"},
+		{with(route("new.org", `forward_auth:"http://10.0.0.1"`)), "a server outside the scope"},
+		{service("removed", "SHOP", "", ""), "uses the name removed"},
 		{`change_stack{name:"shop" ` + strings.Replace(with(route("www.bank.org", `path:"/a"`)), "put_service", "services", 1) + `}`, overlaps},
 		{`change_stack{name:"shop" revisions{number:1 objects{services{spec{name:"later" SHOP ` + route("www.bank.org", `path:"/a"`) + `}}}}}`, overlaps},
 	} {

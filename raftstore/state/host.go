@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/muster/muster/internal/routeopt"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	raftpb "github.com/muster/muster/proto/raft/v1"
 	"github.com/muster/muster/proto/spec"
@@ -16,6 +17,7 @@ const (
 	hostByWildcard // the wildcard that matches the host, if the host has routes
 	hostRouted
 	hostOrdering
+	hostByAuthServer
 )
 
 // KindHost is the kind of HTTP hosts.
@@ -38,7 +40,20 @@ func hostKind() *kind[*clusterpb.Host] {
 				}
 				return ids
 			},
-			hostBySecret:   func(h *clusterpb.Host) []string { return keyIf(Secured(h).GetSecret() != "", Secured(h).GetSecret()) },
+			hostBySecret: func(h *clusterpb.Host) (names []string) {
+				for _, r := range h.GetRoutes() {
+					names = append(names, routeopt.Secrets(r.GetRoute())...)
+				}
+				return names
+			},
+			hostByAuthServer: func(h *clusterpb.Host) (names []string) {
+				for _, r := range h.GetRoutes() {
+					if name := routeopt.AuthServer(r.GetRoute()).Name; name != "" {
+						names = append(names, name)
+					}
+				}
+				return names
+			},
 			hostByWildcard: func(h *clusterpb.Host) []string { return keyIf(len(h.GetRoutes()) > 0, spec.Wildcard(h.GetId())) },
 			hostRouted:     func(h *clusterpb.Host) []string { return keyIf(len(h.GetRoutes()) > 0, "") },
 			hostOrdering:   func(h *clusterpb.Host) []string { return keyIf(IsOrdering(h), "") },

@@ -18,6 +18,7 @@ func TestImportsArePure(t *testing.T) {
 		"github.com/muster/muster/internal/kubepod",
 		"github.com/muster/muster/internal/protection",
 		"github.com/muster/muster/internal/protocopy",
+		"github.com/muster/muster/internal/routeopt",
 		"github.com/muster/muster/internal/volumegroup",
 		"github.com/muster/muster/proto/cluster/v1",
 		"github.com/muster/muster/proto/constraint",

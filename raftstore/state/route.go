@@ -7,6 +7,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/muster/muster/internal/routeopt"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/file"
 	"github.com/muster/muster/proto/port"
@@ -127,6 +128,11 @@ func checkHost(tx *tx, h *clusterpb.Host) error {
 		if i > 0 && byPrecedence(routes[i-1], r) == 0 {
 			return reject(alreadyExists, "route %s belongs to %s", spec.RouteName(r.GetRoute()), otherOwner(r, routes[i-1]))
 		}
+		if name := r.GetRoute().GetBasicAuth(); name != "" {
+			if _, ok := tx.FileByName(file.Secret, name); !ok {
+				return reject(notFound, "route %s: there is no secret %q; basic-auth is the name of a secret in htpasswd format", spec.RouteName(r.GetRoute()), name)
+			}
+		}
 		if spec.RouteTLS(r.GetRoute()) == clusterpb.Route_TLS_OFF {
 			continue
 		}
@@ -233,7 +239,7 @@ func checkReturn(tx *tx, svc *clusterpb.Service, next *clusterpb.Host) error {
 	return nil
 }
 
-// RoutesWith returns the routes whose certificate is in the secret f. It returns nil for a config.
+// RoutesWith returns the routes whose certificate or passwords are in the secret f. It returns nil for a config.
 func RoutesWith(s *State, f *clusterpb.File) []*clusterpb.HostRoute {
 	return routesWith(objectsOf(s), f)
 }
@@ -244,7 +250,7 @@ func routesWith(o *objects, f *clusterpb.File) (routes []*clusterpb.HostRoute) {
 	}
 	for h := range o.hosts.with(hostBySecret, f.GetSpec().GetName()) {
 		for _, r := range h.GetRoutes() {
-			if r.GetRoute().GetSecret() != "" {
+			if slices.Contains(routeopt.Secrets(r.GetRoute()), f.GetSpec().GetName()) {
 				routes = append(routes, r)
 			}
 		}
@@ -260,11 +266,10 @@ func rollbackSecretIndex(svc *clusterpb.Service) (names []string) {
 		return nil
 	}
 	for _, r := range rollout.Retreat(svc).GetSpec().GetRoutes() {
-		if r.GetSecret() != "" && !slices.Contains(names, r.GetSecret()) {
-			names = append(names, r.GetSecret())
-		}
+		names = append(names, routeopt.Secrets(r)...)
 	}
-	return names
+	slices.Sort(names)
+	return slices.Compact(names)
 }
 
 // checkRouteSecretUnused fails if a route uses the secret f, or would use it after a rollout is rolled back.

@@ -23,11 +23,13 @@ import (
 // privateDomains are the top-level domains that are reserved, or withheld from delegation because intranets use them.
 const privateDomains = "alt arpa corp example home internal intranet invalid lan local localdomain localhost private test"
 
-// Check rejects a change if a route's certificate source cannot provide the certificate. These rules are not part of
-// the state machine, because the parser of certificates and the list of domains may change between versions.
+// Check rejects a change if a route's certificate source cannot provide the certificate, or if its authentication
+// cannot work. These rules are not part of the state machine, because the parsers and the list of domains may change
+// between versions.
 func Check(st *state.State, change *raftpb.Change) error {
 	routes := writtenRoutes(st, change)
-	if len(routes) == 0 {
+	logins := writtenLogins(st, change)
+	if len(routes)+len(logins) == 0 {
 		return nil
 	}
 	after, err := raftstore.DryRun(st, proto.CloneOf(change))
@@ -41,7 +43,7 @@ func Check(st *state.State, change *raftpb.Change) error {
 			return fmt.Errorf("route %s: %w: %w", spec.RouteName(r.GetRoute()), err, errdefs.ErrInvalidArgument)
 		}
 	}
-	return nil
+	return checkLogins(after, logins)
 }
 
 // writtenRoutes returns the routes that a change affects: either the certificate source of the route's host changes, or
@@ -64,7 +66,7 @@ func writtenRoutes(st *state.State, change *raftpb.Change) (routes []*clusterpb.
 	}
 	for _, p := range append(slices.Clip(set.GetFiles()), change.GetPutFile()) {
 		f, _ := st.File(p.GetId())
-		routes = append(routes, state.RoutesWith(st, f)...)
+		routes = append(routes, slices.DeleteFunc(state.RoutesWith(st, f), func(r *clusterpb.HostRoute) bool { return r.GetRoute().GetSecret() != f.GetSpec().GetName() })...)
 	}
 	return routes
 }

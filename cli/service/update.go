@@ -153,6 +153,9 @@ func updateRequest(ctx context.Context, env *command.Env, before *clusterpb.Serv
 	if err := spec.ValidateService(s); err != nil {
 		return nil, err
 	}
+	for _, text := range opts.edits.Warnings() {
+		env.Warn(text)
+	}
 	if opts.registryAuth {
 		if err := login.Add(ctx, env.Getenv, s, env.Warn); err != nil {
 			return nil, err

@@ -26,8 +26,10 @@ type Edits struct {
 
 	remove, first, set []func(*Spec)
 	leaving            []*clusterpb.AttachmentSpec
-	// missing has an error for each item that the last Apply was supposed to remove but did not find.
-	missing []error
+	// missing has an error for each item that the last Apply was supposed to remove but did not find, and for each
+	// removal that has to be explicit.
+	missing  []error
+	warnings []string
 }
 
 // ForCreate defines the flags of "service create" on fs.
@@ -84,7 +86,7 @@ func (e *Edits) Any() bool { return len(e.remove)+len(e.first)+len(e.set) > 0 }
 // Apply edits s.
 func (e *Edits) Apply(s *Spec) {
 	unset := unsetParts(s)
-	e.missing = nil
+	e.missing, e.warnings = nil, nil
 	for _, edit := range slices.Concat(e.remove, e.first, e.set) {
 		edit(s)
 	}
@@ -92,10 +94,13 @@ func (e *Edits) Apply(s *Spec) {
 }
 
 // Missing returns an error if the last Apply did not find an item to remove. As in Docker, only a few lists report
-// a missing item. The other lists ignore it.
+// a missing item. The other lists ignore it. Missing also fails if a route would implicitly lose its authentication.
 func (e *Edits) Missing() error {
 	return cmp.Or(e.missing...)
 }
+
+// Warnings describes the settings that the last Apply removed although no flag names them.
+func (e *Edits) Warnings() []string { return e.warnings }
 
 // Check finds flags that cannot be used together.
 func (e *Edits) Check() error {

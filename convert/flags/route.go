@@ -3,10 +3,12 @@ package flags
 import (
 	"encoding/csv"
 	"errors"
+	"slices"
 	"strings"
 
 	"golang.org/x/net/idna"
 
+	"github.com/muster/muster/internal/routeopt"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/spec"
 )
@@ -14,16 +16,25 @@ import (
 // Route is an HTTP route: HOST[/PATH] or host=HOST, followed by other keys. The port defaults to 80.
 var Route = Kind[*clusterpb.Route]{"route", parseRoute}
 
-const routeForm = "must be host=HOST[,path=PATH][,exact][,port=PORT][,tls=auto|internal|off|SECRET][,redirect=false][,sticky]" +
-	"[,allow=CIDR[;CIDR...]][,protocol=http|h2c|https][,strip-path]"
+func routeForm() string {
+	var keys []string
+	for _, f := range routeopt.Fields(nil) {
+		keys = append(keys, f.Key)
+	}
+	return "must be host=HOST[,path=PATH][,exact][,port=PORT][,tls=auto|internal|off|SECRET][,redirect=false][,sticky]" +
+		"[,allow=CIDR[;CIDR...]][,protocol=http|h2c|https][,strip-path][,OPTION=VALUE...]; the options are " + strings.Join(keys, ", ")
+}
 
 // NewRoute returns a route with the defaults that [SetRouteKey] starts from.
 func NewRoute() *clusterpb.Route { return &clusterpb.Route{Port: 80} }
 
 func parseRoute(s string) (*clusterpb.Route, error) {
 	fields, err := csv.NewReader(strings.NewReader(s)).Read()
+	if errors.Is(err, csv.ErrBareQuote) {
+		return nil, errorf(`has a quote inside a field: put the whole field in quotes, and double the quotes inside it`)
+	}
 	if err != nil || strings.ContainsAny(s, "\r\n") {
-		return nil, errorf("%s", routeForm)
+		return nil, errorf("%s", routeForm())
 	}
 	if first := fields[0]; !strings.Contains(first, "=") {
 		if strings.Contains(first, "://") {
@@ -35,13 +46,16 @@ func parseRoute(s string) (*clusterpb.Route, error) {
 		}
 	}
 	r, given := NewRoute(), make(map[string]bool)
-	for _, field := range fields {
+	for i, field := range fields {
 		key, value, hasValue := strings.Cut(field, "=")
-		if key = strings.ToLower(strings.TrimSpace(key)); given[key] && key != "allow" {
+		if i > 0 && strings.HasPrefix(field, " ") && !hasValue && strings.Contains(fields[i-1], "-header=") {
+			return nil, errorf(`has a comma in a header: put the whole field in quotes, as in "response-header=Vary: A, B"`)
+		}
+		if key = strings.ToLower(strings.TrimSpace(key)); given[key] && !isRouteList(key) {
 			return nil, errorf("has the key %s twice", key)
 		}
 		given[key] = true
-		if !hasValue && (key == "exact" || key == "redirect" || key == "sticky" || key == "strip-path") {
+		if !hasValue && slices.Contains([]string{"exact", "redirect", "sticky", "strip-path", "hsts"}, key) {
 			value = "true"
 		}
 		if err := SetRouteKey(r, key, value); err != nil {
@@ -49,7 +63,7 @@ func parseRoute(s string) (*clusterpb.Route, error) {
 		}
 	}
 	if r.GetHost() == "" {
-		return nil, errorf("has no host: %s", routeForm)
+		return nil, errorf("has no host: %s", routeForm())
 	}
 	return r, nil
 }
@@ -86,7 +100,7 @@ func SetRouteKey(r *clusterpb.Route, key, value string) (err error) {
 	case "strip-path":
 		r.StripPath, err = Bool.Parse(value)
 	default:
-		return errorf("unknown key %q: %s", key, routeForm)
+		return setRouteOption(r, key, value)
 	}
 	if err != nil {
 		return errorf("%s %q %s", key, value, err)

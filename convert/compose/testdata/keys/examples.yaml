@@ -162,6 +162,25 @@ workload/routes:
         - {host: "*.example.org", path: /a, exact: true, port: 81, tls: pair, redirect: false, sticky: true, allow: [192.0.2.1], protocol: h2c, strip_path: true}
         - {host: plain.example.org, tls: off}
   secrets: {pair: {file: password.txt}}
+workload/route-options:
+  app:
+    x-muster:
+      routes:
+        - {host: a.test, basic_auth: users, realm: Staff, request_headers: {X-Team: a, Cookie: ""}, response_headers: ["Vary: A, B", Server: x], hsts: true}
+        - {host: b.test, forward_auth: "http://login:4180/auth", auth_headers: [Remote-User, Remote-Groups], auth_signin: /start, cors: "https://a.test"}
+        - {host: c.test, max_body: 10m, rate_limit: 5/30s, rate_burst: 10, timeout: 1m}
+        - www.a.test,redirect-to=a.test,redirect-status=301
+  services: {login: {image: login}}
+  secrets: {users: {file: password.txt}}
+workload/route-redirect:
+  app:
+    x-muster:
+      routes: [{host: a.test, basic_auth: users, rate_limit: 5/s, redirect_to: b.test}]
+  secrets: {users: {file: password.txt}}
+workload/route-redirect-status:
+  app:
+    x-muster:
+      routes: [{host: a.test, redirect_to: b.test, redirect_status: 301}]
 runs:
   app:
     scale: 4

@@ -11,7 +11,7 @@ import (
 	"github.com/muster/muster/client"
 	"github.com/muster/muster/convert/human"
 	"github.com/muster/muster/gateway/dashboard/internal/ui"
-	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/internal/routeopt"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/file"
 	"github.com/muster/muster/proto/spec"
@@ -58,7 +58,7 @@ func (k kind) loadList(ctx context.Context, r *ui.Request, _ *ui.Subject) (any, 
 	return table{k, ui.Search(r, rows)}, nil
 }
 
-// routesBySecret returns, for each secret, the HTTP routes whose certificate is stored in that secret.
+// routesBySecret returns, for each secret, the HTTP routes whose certificate or passwords are stored in that secret.
 func (k kind) routesBySecret(ctx context.Context, r *ui.Request) map[string]ui.Links {
 	if !k.IsSecret() {
 		return nil
@@ -66,9 +66,10 @@ func (k kind) routesBySecret(ctx context.Context, r *ui.Request) map[string]ui.L
 	all, _ := client.ListRoutes(ctx, controlpb.NewRouteServiceClient(r.Conn)) // the page is useful without them
 	routes := make(map[string]ui.Links)
 	for _, v := range all {
-		if route := v.GetRoute().GetRoute(); spec.RouteTLS(route) == clusterpb.Route_TLS_SECRET {
+		route := v.GetRoute().GetRoute()
+		for _, name := range routeopt.Secrets(route) {
 			link := ui.Link{Text: "route " + spec.RouteName(route), Path: "/routes?q=" + url.QueryEscape(route.GetHost())}
-			routes[route.GetSecret()] = append(routes[route.GetSecret()], link)
+			routes[name] = append(routes[name], link)
 		}
 	}
 	return routes

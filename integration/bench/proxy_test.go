@@ -16,6 +16,7 @@ import (
 	"testing"
 	"time"
 
+	"golang.org/x/crypto/bcrypt"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/muster/muster/client"
@@ -27,7 +28,12 @@ import (
 	controlpb "github.com/muster/muster/proto/control/v1"
 )
 
-// The configurations of Traefik and Caddy. Both keep as many idle connections as muster, and write no access log.
+// benchUsers has the user ann with the password "secret". The hash has the cheapest format, because Traefik and nginx
+// compute it for each request. Caddy needs bcrypt, and caches the result like muster.
+const benchUsers = "ann:{SHA}5en6G6MezRroT3XKqkdPOmY/BfQ="
+
+// The configurations of the other proxies. They keep as many idle connections as muster, and write no access log. The
+// host login.test adds basic authentication, a request header and two response headers.
 const (
 	caddyfile = `{
 	admin off
@@ -48,16 +54,60 @@ https://shop.test:1443 {
 	tls PAIR PAIR
 	import backend
 }
+http://login.test:1080 {
+	basic_auth {
+		ann BCRYPT
+	}
+	request_header X-Team shop
+	header X-Frame-Options DENY
+	header Referrer-Policy same-origin
+	import backend
+}
 `
 	traefikRoutes = `
 http:
   routers:
     plain: {entryPoints: [plain], rule: "Host(\"shop.test\")", service: shop}
     secure: {entryPoints: [secure], rule: "Host(\"shop.test\")", service: shop, tls: {}}
+    login: {entryPoints: [plain], rule: "Host(\"login.test\")", service: shop, middlewares: [users, headers]}
+  middlewares:
+    users: {basicAuth: {users: ["` + benchUsers + `"]}}
+    headers: {headers: {customRequestHeaders: {X-Team: shop}, customResponseHeaders: {X-Frame-Options: DENY, Referrer-Policy: same-origin}}}
   services:
     shop: {loadBalancer: {servers: [{url: "http://BACKEND"}]}}
 tls:
   certificates: [{certFile: PAIR, keyFile: PAIR}]
+`
+	nginxConfig = `
+daemon off;
+user root;
+worker_processes auto;
+events { worker_connections 4096; }
+http {
+  access_log off;
+  keepalive_requests 1000000;
+  upstream shop { server BACKEND; keepalive 256; keepalive_requests 1000000; }
+  proxy_http_version 1.1;
+  server {
+    listen 3080;
+    listen 3443 ssl;
+    ssl_protocols TLSv1.3;
+    ssl_certificate PAIR;
+    ssl_certificate_key PAIR;
+    location / { proxy_set_header Connection ""; proxy_set_header X-Forwarded-For $remote_addr; proxy_pass http://shop; }
+  }
+  server {
+    listen 3080;
+    server_name login.test;
+    auth_basic login;
+    auth_basic_user_file USERS;
+    add_header X-Frame-Options DENY;
+    add_header Referrer-Policy same-origin;
+    location / {
+      proxy_set_header Connection ""; proxy_set_header X-Forwarded-For $remote_addr; proxy_set_header X-Team shop; proxy_pass http://shop;
+    }
+  }
+}
 `
 )
 
@@ -65,27 +115,33 @@ tls:
 type proxyUnderTest struct {
 	name        string
 	http, https int
-	process     []string
+	process     []string // nil if the proxy has several processes
 }
 
-// BenchmarkProxy compares the route proxy with Traefik and Caddy. All three run on one node, with the same certificate
+// BenchmarkProxy compares the route proxy with Traefik, Caddy and nginx. All run on one node, with the same certificate
 // and the same nginx task. 32 keep-alive clients send requests for 2 s per round, and the order of the proxies rotates.
 // muster writes its access log, as by default.
 func BenchmarkProxy(b *testing.B) {
 	f, roots := startProxies(b)
 	proxies := []proxyUnderTest{
-		{"muster", 80, 443, []string{"muster", "proxy"}}, {"caddy", 1080, 1443, []string{"caddy"}}, {"traefik", 2080, 2443, []string{"traefik"}},
+		{"muster", 80, 443, []string{"muster", "proxy"}},
+		{"caddy", 1080, 1443, []string{"caddy"}},
+		{"traefik", 2080, 2443, []string{"traefik"}},
+		{"nginx", 3080, 3443, nil},
 	}
 	rates, tails := map[string][]float64{}, map[string][]time.Duration{}
 	for b.Loop() {
 		for round := range 7 {
 			for i := range proxies {
 				p := proxies[(i+round)%len(proxies)]
-				for scheme, port := range map[string]int{"http": p.http, "https": p.https} {
+				for kind, url := range map[string]string{
+					"http":  fmt.Sprintf("http://shop.test:%d/quiet", p.http),
+					"https": fmt.Sprintf("https://shop.test:%d/quiet", p.https),
+					"login": fmt.Sprintf("http://ann:secret@login.test:%d/quiet", p.http),
+				} {
 					c := routeClient(&f.Clients[0].Namespace, f.Nodes[0], roots)
-					url := fmt.Sprintf("%s://shop.test:%d/quiet", scheme, port)
 					f.Eventually(url, time.Minute, func() error { return fetch(b.Context(), c, url) })
-					took, key := hammer(b, c, url), scheme+"-"+p.name
+					took, key := hammer(b, c, url), kind+"-"+p.name
 					rates[key], tails[key] = append(rates[key], float64(len(took))/hammerTime.Seconds()), append(tails[key], took[len(took)*99/100])
 				}
 			}
@@ -97,6 +153,9 @@ func BenchmarkProxy(b *testing.B) {
 		b.ReportMetric(median(tails[key]).Seconds()*1000, key+"-p99-ms")
 	}
 	for _, p := range proxies {
+		if p.process == nil {
+			continue
+		}
 		process, err := f.Nodes[0].Process(p.process[0], p.process[1:]...)
 		if err != nil {
 			b.Fatal(err)
@@ -109,23 +168,28 @@ func BenchmarkProxy(b *testing.B) {
 	}
 }
 
-// startProxies starts a node with a route to nginx, and starts Traefik and Caddy in the node's network namespace.
+// startProxies starts a node with a route to nginx, and starts the other proxies in the node's network namespace.
 func startProxies(b *testing.B) (*fleet.Fleet, *x509.CertPool) {
 	b.Helper()
 	caddy, traefik := needs.Cached(b, "caddy/bin/caddy"), needs.Cached(b, "traefik/bin/traefik")
 	f, roots, dir := fleet.Start(b, 1, 1), x509.NewCertPool(), b.TempDir()
-	node, pair := f.Nodes[0], filepath.Join(dir, "pair.pem")
+	node, pair, users := f.Nodes[0], filepath.Join(dir, "pair.pem"), filepath.Join(dir, "users")
+	hash, _ := bcrypt.GenerateFromPassword([]byte("secret"), bcrypt.MinCost) // fails only for a long password
 	pem, err := fleet.SelfSigned("shop.test", roots)
-	if err := errors.Join(err, os.WriteFile(pair, pem, 0o600)); err != nil {
+	if err := errors.Join(err, os.WriteFile(pair, pem, 0o600), os.WriteFile(users, []byte(benchUsers), 0o600)); err != nil {
 		b.Fatal(err)
 	}
 	f.Load(pack.Nginx("nginx:latest"))
 	node.MustMuster("secret", "create", "shop-tls", pair)
-	node.MustMuster("service", "create", "-q", "--name", "shop", "--route", "host=shop.test,port=80,tls=shop-tls,redirect=false", "nginx:latest")
+	node.MustMuster("secret", "create", "users", users)
+	node.MustMuster("service", "create", "-q", "--name", "shop", "--route", "host=shop.test,port=80,tls=shop-tls,redirect=false",
+		"--route", "login.test,tls=off,basic-auth=users,request-header=X-Team: shop,response-header=X-Frame-Options: DENY,response-header=Referrer-Policy: same-origin",
+		"nginx:latest")
 	address := node.MustMuster("inspect", "--format", "{{index (index .NetworksAttachments 0).Addresses 0}}", f.Running(node, "shop")[0].ID)
 	address, _, _ = strings.Cut(strings.TrimSpace(address), "/")
-	for name, config := range map[string]string{"Caddyfile": caddyfile, "routes.yml": traefikRoutes} {
-		if err := os.WriteFile(filepath.Join(dir, name), []byte(strings.NewReplacer("BACKEND", address+":80", "PAIR", pair).Replace(config)), 0o600); err != nil {
+	values := strings.NewReplacer("BACKEND", address+":80", "PAIR", pair, "USERS", users, "BCRYPT", string(hash))
+	for name, config := range map[string]string{"Caddyfile": caddyfile, "routes.yml": traefikRoutes, "nginx.conf": nginxConfig} {
+		if err := os.WriteFile(filepath.Join(dir, name), []byte(values.Replace(config)), 0o600); err != nil {
 			b.Fatal(err)
 		}
 	}
@@ -143,6 +207,7 @@ func startProxies(b *testing.B) (*fleet.Fleet, *x509.CertPool) {
 		}
 		go func() { _ = peer.Wait() }() // returns when the rack kills the process
 	}
+	node.MustMuster("run", "-d", "--network", "host", "-v", dir+":"+dir, "--entrypoint", "nginx", "nginx:latest", "-c", filepath.Join(dir, "nginx.conf"))
 	return f, roots
 }
 

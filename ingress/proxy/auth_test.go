@@ -107,7 +107,9 @@ func TestForwardAuth(t *testing.T) {
 	const url = "http://login:9091/verify?group=staff"
 	signin, office := spec("/signin", url), spec("/office", url)
 	signin.AuthSignin, office.Allow = "/oauth2/start?x=1", []string{"192.0.2.0/24"}
-	n.put(hostOf("shop.test",
+	portal := spec("/portal", url)
+	portal.AuthSignin = "https://login.test/"
+	n.put(hostOf("shop.test", guarded(portal, server, web),
 		guarded(spec("/app", url), server, web), guarded(signin, server, web), guarded(office, server, web),
 		guarded(spec("/removed", url), nil, web), guarded(spec("/local", server.server.URL), nil, web), guarded(&clusterpb.Route{}, nil, web)))
 	get := func(path, session, body string) reply {
@@ -133,7 +135,8 @@ func TestForwardAuth(t *testing.T) {
 	}
 	for _, tt := range []struct{ path, session, want string }{
 		{"/app", "expired", "302https://login.test/"},
-		{"/signin?a=b&c", "none", "302/oauth2/start?x=1&rd=http%3A%2F%2Fshop.test%2Fsignin%3Fa%3Db%26c"},
+		{"/signin?a=b&c", "none", "302/oauth2/start?x=1&rd=%2Fsignin%3Fa%3Db%26c"},
+		{"/portal", "none", "302https://login.test/?rd=http%3A%2F%2Fshop.test%2Fportal"},
 		{"/app", "crash", "503"},
 		{"/removed", "ann", "503"},
 		{"/local", "ann", "503"},

@@ -6,6 +6,7 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -21,14 +22,14 @@ func TestHeaderOptions(t *testing.T) {
 	h := site(t, newTask(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Server", "nginx")
 		w.Header().Set("X-Frame-Options", "ALLOWALL")
-		_, _ = fmt.Fprint(w, r.Host, r.Header["X-Team"], r.Header["Cookie"], r.Header["X-Forwarded-Host"])
+		_, _ = fmt.Fprint(w, r.Host, r.Header["X-Team"], append(r.Header["Cookie"], r.Header["X_team"]...), r.Header["X-Forwarded-Host"])
 	})))
 	spec := h.GetRoutes()[0].GetRoute()
 	spec.Hsts, spec.MaxBody = true, 1
 	spec.RequestHeaders = []string{"x-team: a", "X-Team: b", "Cookie:", "Host: inside.test"}
 	spec.ResponseHeaders = []string{"Server:", "X-Frame-Options: DENY"}
 	n.put(h)
-	r := send(t.Context(), n.client(), "https://shop.test/", "", "X-Team", "forged", "Cookie", "a=b")
+	r := send(t.Context(), n.client(), "https://shop.test/", "", "X-Team", "forged", "X_Team", "forged", "Cookie", "a=b")
 	if r.body != "inside.test[a b] [] [shop.test]" {
 		t.Errorf("the task received %q", r.body)
 	}
@@ -99,7 +100,11 @@ func TestMaxBody(t *testing.T) {
 	n := newNode(t)
 	h := site(t, echo(t, "web"))
 	h.Routes[0].Route.MaxBody = 4
+	h.Routes = slices.Insert(h.Routes, 0, routeTo(&clusterpb.Route{Path: "/small", MaxBody: 1}))
 	n.put(h)
+	if r := send(t.Context(), n.client(), "http://shop.test/Small", "12"); r.code != http.StatusRequestEntityTooLarge {
+		t.Errorf("another spelling of a path got %+v", r)
+	}
 	for _, scheme := range []string{"http", "https"} { // HTTP/1.1 and HTTP/2
 		for body, want := range map[string]int{"1234": http.StatusOK, "12345": http.StatusRequestEntityTooLarge} {
 			// The client cannot announce the length of a MultiReader.
@@ -121,7 +126,8 @@ func TestRateLimit(t *testing.T) {
 	n, web := newNode(t), echo(t, "web")
 	n.feed.Trust([]string{"127.0.0.0/8"})
 	put := func() {
-		n.put(hostOf("shop.test", routeTo(&clusterpb.Route{Path: "/login", RateLimit: 2, RatePeriod: durationpb.New(24 * time.Hour)}, web), routeTo(&clusterpb.Route{}, web)))
+		n.put(hostOf("shop.test", routeTo(&clusterpb.Route{Path: "/login", RateLimit: 2, RatePeriod: durationpb.New(24 * time.Hour)}, web),
+			routeTo(&clusterpb.Route{Path: "/app", StripPath: true}, web), routeTo(&clusterpb.Route{}, web)))
 	}
 	for i, tt := range []struct {
 		client, path string
@@ -131,6 +137,7 @@ func TestRateLimit(t *testing.T) {
 		{"192.0.2.1", "/Login", 200},
 		{"192.0.2.1", "/login", 429},
 		{"192.0.2.1", "/Login", 429},
+		{"192.0.2.1", "/app/login", 429},
 		{"192.0.2.1", "/", 200},
 		{"192.0.2.2", "/login", 200},
 		{"2001:db8::1", "/login", 200},

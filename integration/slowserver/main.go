@@ -80,6 +80,7 @@ func echo(w http.ResponseWriter, r *http.Request) {
 	if c, err := websocket.Accept(w, r, nil); err == nil {
 		stream := websocket.NetConn(r.Context(), c, websocket.MessageText)
 		_, _ = io.Copy(stream, stream) // ends when the client leaves
+		_ = c.CloseNow()
 	}
 }
 

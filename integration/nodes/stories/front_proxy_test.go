@@ -155,11 +155,11 @@ func (s frontScenario) checkLogin(program string) {
 	s.manager.MustMuster("service", "update", "-q", "--route-add", "shop.test/headers,port=8080,tls=tls,forward-auth=http://login:4180/oauth2/auth,"+
 		"auth-headers=X-Auth-Request-User,auth-signin=/oauth2/sign_in", "--route-add", "basic.test,port=8080,tls=off,basic-auth=users", "shop")
 	const url, forged = "https://shop.test/headers", "X-Auth-Request-User: forged"
-	s.expect(2, "status 302 https://shop.test/oauth2/sign_in?rd=https%3A%2F%2Fshop.test%2Fheaders", "-H", forged, url)
+	s.expect(2, "status 302 https://shop.test/oauth2/sign_in?rd=%2Fheaders", "-H", forged, url)
 
 	s.manager.MustMuster("service", "update", "-q", "--route-add", "shop.test/oauth2,port=4180,tls=tls", "login")
 	jar := filepath.Join(s.dir, "cookies")
-	s.expect(2, "status 302", "-c", jar, "-d", "username=ann&password=secret", "https://shop.test/oauth2/sign_in")
+	s.expect(2, "status 302 "+url, "-c", jar, "-d", "username=ann&password=secret", "https://shop.test/oauth2/sign_in?rd=%2Fheaders")
 	s.expect(2, "X-Auth-Request-User: ann", "-b", jar, "-H", forged, url)
 	s.expect(2, "status 200", "-H", forged, "http://chat.test/headers")
 	s.expect(2, "status 401", "http://basic.test/headers")

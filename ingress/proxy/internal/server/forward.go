@@ -1,6 +1,7 @@
 package server
 
 import (
+	"context"
 	"errors"
 	"hash/crc32"
 	"net/http"
@@ -25,7 +26,7 @@ var (
 
 // rewrite prepares the request for a task.
 func (x *exchange) rewrite(p *httputil.ProxyRequest) {
-	removeHeaders(p.Out.Header, x.route.isForged)
+	removeHeaders(p.Out.Header, func(name string) bool { return x.route.isForged(name) || x.route.replaces(name) })
 	if strings.Contains(strings.ToLower(strings.Join(p.Out.Header["Upgrade"], ",")), "h2c") {
 		// Do not forward an upgrade to h2c. After such an upgrade, the client could send any request to the task,
 		// regardless of routes and allow lists.
@@ -49,8 +50,8 @@ func (x *exchange) rewrite(p *httputil.ProxyRequest) {
 		p.Out.Host = host[0]
 	}
 	if p.Out.Body != nil {
-		if limit := x.route.spec.GetMaxBody(); limit > 0 {
-			p.Out.Body = http.MaxBytesReader(nil, p.Out.Body, limit)
+		if x.maxBody > 0 {
+			p.Out.Body = http.MaxBytesReader(nil, p.Out.Body, x.maxBody)
 		}
 		x.body = newRequestBody(p.Out, x.out.ResponseWriter)
 		p.Out.Body = x.body
@@ -77,7 +78,7 @@ func (x *exchange) send(r *http.Request, target func(*route) *route) (*http.Resp
 	var tried []*backend
 	var failure error
 	for len(tried) < maxAttempts {
-		b, err := x.pick(target, tried)
+		b, err := x.pick(r.Context(), target, tried)
 		if err != nil {
 			return nil, errors.Join(err, failure)
 		}
@@ -94,7 +95,7 @@ func (x *exchange) send(r *http.Request, target func(*route) *route) (*http.Resp
 
 // pick returns a backend that has not been tried. It reads the newest table, and waits for a replica if the service is
 // scaled to zero.
-func (x *exchange) pick(target func(*route) *route, tried []*backend) (*backend, error) {
+func (x *exchange) pick(ctx context.Context, target func(*route) *route, tried []*backend) (*backend, error) {
 	var timeout <-chan time.Time
 	for {
 		t := x.table.Load()
@@ -122,8 +123,8 @@ func (x *exchange) pick(target func(*route) *route, tried []*backend) (*backend,
 		case <-t.replaced:
 		case <-timeout:
 			return nil, errNoBackend
-		case <-x.in.Context().Done():
-			return nil, x.in.Context().Err()
+		case <-ctx.Done():
+			return nil, ctx.Err()
 		}
 	}
 }
@@ -205,5 +206,5 @@ func (x *exchange) abortIfCanceled() {
 }
 
 func (x *exchange) rejectLargeBody() {
-	x.reject(http.StatusRequestEntityTooLarge, "the request body exceeds "+strconv.FormatInt(x.route.spec.GetMaxBody(), 10)+" bytes")
+	x.reject(http.StatusRequestEntityTooLarge, "the request body exceeds "+strconv.FormatInt(x.maxBody, 10)+" bytes")
 }

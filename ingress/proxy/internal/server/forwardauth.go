@@ -61,7 +61,7 @@ func (x *exchange) passesForwardAuth() bool {
 		}
 		return true
 	case verdict.StatusCode == http.StatusUnauthorized && signin != "":
-		x.redirect(withReturnURL(signin, x.originalURL()), http.StatusFound)
+		x.redirect(x.withReturnURL(signin), http.StatusFound)
 	case verdict.StatusCode < http.StatusOK:
 		x.failAuth()
 	default:
@@ -106,11 +106,16 @@ func (x *exchange) relay(r *http.Response) {
 
 func (x *exchange) originalURL() string { return x.scheme() + "://" + x.in.Host + x.requestURI() }
 
-// withReturnURL adds the parameter from which oauth2-proxy and Authelia learn where to go after the login.
-func withReturnURL(signin, back string) string {
+// withReturnURL adds the parameter from which oauth2-proxy and Authelia learn where to go after the login. On
+// the same host, its value is a path, because oauth2-proxy accepts a URL only for the domains of --whitelist-domain.
+func (x *exchange) withReturnURL(signin string) string {
 	u, err := url.Parse(signin)
 	if err != nil || u.Query().Has("rd") {
 		return signin
+	}
+	back := x.originalURL()
+	if u.Host == "" {
+		back = "/" + strings.TrimLeft(x.requestURI(), "/")
 	}
 	u.RawQuery = strings.TrimPrefix(u.RawQuery+"&rd="+url.QueryEscape(back), "&")
 	return u.String()

@@ -1,10 +1,12 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"io"
 	"log/slog"
+	"math"
 	"net/http"
 	"net/http/httputil"
 	"net/netip"
@@ -79,6 +81,7 @@ type exchange struct {
 	body    *requestBody
 	err     error // why forwarding the request to a task failed
 
+	maxBody  int64       // 0 for no limit
 	identity http.Header // the request headers that authentication replaces
 	cookies  []string    // from the authentication server, for the client
 }
@@ -98,6 +101,8 @@ func (x *exchange) serve() {
 		// Reject opaque URLs. For the request target "a:http://host/admin", Go reports no path, but a task would
 		// receive "http://host/admin".
 		x.reject(http.StatusBadRequest, "the request target is malformed")
+	case !isAuthority(r.Host):
+		x.reject(http.StatusBadRequest, "the host is malformed")
 	case x.isAmbiguous(t):
 		x.reject(http.StatusBadRequest, "the path is ambiguous: servers could resolve it to another route")
 	case x.route == nil:
@@ -113,14 +118,20 @@ func (x *exchange) serve() {
 
 // serveRoute applies the options of the request's route, and forwards the request if it passes them.
 func (x *exchange) serveRoute(t *table) {
+	// A request for /Login is also subject to the limits of /login, because some servers do not distinguish them.
+	similar := x.mayReach(t, func(r *route) bool { return r != x.route && (r.spec.GetRateLimit() > 0 || r.spec.GetMaxBody() > 0) })
+	x.maxBody = x.route.spec.GetMaxBody()
+	if similar != nil && similar.spec.GetMaxBody() > 0 {
+		x.maxBody = min(similar.spec.GetMaxBody(), cmp.Or(x.maxBody, math.MaxInt64))
+	}
 	switch spec := x.route.spec; {
 	case !x.secure && spec.GetTls() != clusterpb.Route_TLS_OFF && !spec.GetNoRedirect():
 		// Redirect with status 308, which preserves the method and the body.
 		x.redirect("https://"+x.name+x.requestURI(), http.StatusPermanentRedirect)
-	case !x.passesRateLimit(t):
+	case !x.passesRateLimit(similar), !x.passesRateLimit(x.route):
 	case x.isPreflight(): // browsers send it without credentials
 		x.preflight()
-	case spec.GetMaxBody() > 0 && x.in.ContentLength > spec.GetMaxBody():
+	case x.maxBody > 0 && x.in.ContentLength > x.maxBody:
 		x.rejectLargeBody()
 	case x.route.passwords != nil && !x.passesBasicAuth():
 	case spec.GetForwardAuth() != "" && !x.passesForwardAuth():

@@ -41,6 +41,20 @@ func TestUnusualRequestTargets(t *testing.T) {
 	}
 }
 
+// TestMalformedAuthority covers the values that net/http lets through in HTTP/2.
+func TestMalformedAuthority(t *testing.T) {
+	t.Parallel()
+	h := newHandler(nil, nil)
+	h.apply(&Update{}, []*dispatchpb.MeshHost{hostOf("*", routeTo(&clusterpb.Route{}))})
+	for host, want := range map[string]int{"shop.test:443": 503, "[::1]": 503, "shop.test:443/public?": 400, "shop.test/public?": 400, "shop.test:a": 400} {
+		w, r := httptest.NewRecorder(), httptest.NewRequestWithContext(t.Context(), http.MethodGet, "/", nil)
+		r.Host = host
+		if h.ServeHTTP(w, r); w.Code != want {
+			t.Errorf("%s: got %d, want %d", host, w.Code, want)
+		}
+	}
+}
+
 // FuzzCleanPath checks that a cleaned path has no segment that a server could resolve differently.
 func FuzzCleanPath(f *testing.F) {
 	for _, seed := range []string{"", "a/../b/", "/a", "a/.", "..", ".well-known/x"} {

@@ -67,6 +67,16 @@ func (r *route) isForged(name string) bool {
 		slices.ContainsFunc(r.identityHeaders, func(identity string) bool { return strings.EqualFold(name, identity) })
 }
 
+// replaces reports whether the route sets or removes a request header. name is hyphenated.
+func (r *route) replaces(name string) bool {
+	for own := range r.requestHeaders {
+		if strings.EqualFold(hyphenate(own), name) {
+			return true
+		}
+	}
+	return false
+}
+
 func hasPrefixFold(s, prefix string) bool {
 	return len(s) >= len(prefix) && strings.EqualFold(s[:len(prefix)], prefix)
 }

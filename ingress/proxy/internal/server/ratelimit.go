@@ -62,19 +62,15 @@ func (b *buckets) take(r *route, client netip.Addr, now time.Time) time.Duration
 	return max(1, time.Duration((1-bucket.TokensAt(now))/perSecond*float64(time.Second)))
 }
 
-// passesRateLimit counts the request. If it returns false, it has responded. A request for /Login also counts toward the
-// limit of /login, because some servers do not distinguish them.
-func (x *exchange) passesRateLimit(t *table) bool {
-	similar := t.mayResolve(x.name, x.path(), func(r *route) bool { return r != x.route && r.spec.GetRateLimit() > 0 })
-	for _, r := range []*route{similar, x.route} {
-		if r == nil || r.spec.GetRateLimit() == 0 {
-			continue
-		}
-		if delay := x.buckets.take(r, x.client, time.Now()); delay > 0 {
-			x.out.Header().Set("Retry-After", strconv.Itoa(int(math.Ceil(delay.Seconds()))))
-			x.reject(http.StatusTooManyRequests, "this client has sent too many requests")
-			return false
-		}
+// passesRateLimit counts the request toward the limit of r, which may be nil. If it returns false, it has responded.
+func (x *exchange) passesRateLimit(r *route) bool {
+	if r == nil || r.spec.GetRateLimit() == 0 {
+		return true
 	}
-	return true
+	delay := x.buckets.take(r, x.client, time.Now())
+	if delay > 0 {
+		x.out.Header().Set("Retry-After", strconv.Itoa(int(math.Ceil(delay.Seconds()))))
+		x.reject(http.StatusTooManyRequests, "this client has sent too many requests")
+	}
+	return delay == 0
 }

@@ -2,7 +2,6 @@ package server
 
 import (
 	"encoding/hex"
-	"slices"
 	"strings"
 
 	"github.com/muster/muster/internal/routeopt"
@@ -14,22 +13,31 @@ const maxDecodings = 3
 // reachesRestricted reports whether a task might resolve the request to the path of a route that does not allow the
 // client, or that has other authentication. The request has a route, and that route allows the client.
 func (x *exchange) reachesRestricted(t *table) bool {
-	denies := func(r *route) bool {
+	return x.mayReach(t, func(r *route) bool {
 		sameLogin := r.spec.GetBasicAuth() == x.route.spec.GetBasicAuth() && r.spec.GetForwardAuth() == x.route.spec.GetForwardAuth()
 		return !r.allows(x.client) || routeopt.Authenticates(r.spec) && !sameLogin
-	}
+	}) != nil
+}
+
+// mayReach returns a selected route to whose path a task might resolve the request, or nil.
+func (x *exchange) mayReach(t *table, selected func(*route) bool) *route {
 	// Symfony, Laminas and IIS replace the path with these headers.
-	for _, p := range slices.Concat([]string{x.path()}, x.in.Header["X-Original-Url"], x.in.Header["X-Rewrite-Url"]) {
-		if strings.HasPrefix(p, "/") && t.mayResolve(x.name, p, denies) != nil {
-			return true
+	for _, p := range append(append([]string{x.path()}, x.in.Header["X-Original-Url"]...), x.in.Header["X-Rewrite-Url"]...) {
+		if strings.HasPrefix(p, "/") {
+			if r := t.mayResolve(x.name, p, selected); r != nil {
+				return r
+			}
 		}
+	}
+	if !x.route.spec.GetStripPath() {
+		return nil
 	}
 	// With strip-path, /app/admin reaches the tasks as /admin. A restricted "/" does not count, because the request's
 	// route is then a deliberate exception to it.
-	return x.route.spec.GetStripPath() && t.mayResolve(x.name, rooted(strings.TrimPrefix(x.path(), x.route.prefix())), func(r *route) bool {
+	return t.mayResolve(x.name, rooted(strings.TrimPrefix(x.path(), x.route.prefix())), func(r *route) bool {
 		sameServer := r.serviceID == x.route.serviceID && r.spec.GetPort() == x.route.spec.GetPort()
-		return sameServer && !r.spec.GetStripPath() && r.prefix() != "" && denies(r)
-	}) != nil
+		return sameServer && !r.spec.GetStripPath() && r.prefix() != "" && selected(r)
+	})
 }
 
 // mayResolve returns a selected route to which a lenient server could resolve a path, or nil. It skips the routes that

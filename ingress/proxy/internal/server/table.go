@@ -7,6 +7,8 @@ import (
 	"strings"
 	"sync"
 
+	"golang.org/x/net/http/httpguts"
+
 	"github.com/muster/muster/internal/sharded"
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
 )
@@ -146,4 +148,12 @@ func hostName(authority string) string {
 		authority = authority[:colon]
 	}
 	return strings.ToLower(strings.TrimSuffix(authority, "."))
+}
+
+// isAuthority reports whether s is a host with an optional numeric port. net/http does not check that for HTTP/2. An
+// authentication server would read "shop.test:443/public?" as a request for another path.
+func isAuthority(s string) bool {
+	colon := strings.LastIndexByte(s, ':')
+	hasPort := colon > strings.LastIndexByte(s, ']')
+	return httpguts.ValidHostHeader(s) && (!hasPort || strings.Trim(s[colon+1:], "0123456789") == "")
 }

@@ -25,6 +25,20 @@ func Authenticates(r *clusterpb.Route) bool {
 	return r.GetBasicAuth() != "" || r.GetForwardAuth() != ""
 }
 
+// LostLogin returns a route of now whose authentication is missing from next, or nil.
+func LostLogin(now, next []*clusterpb.Route) *clusterpb.Route {
+	for _, r := range now {
+		keeps := func(other *clusterpb.Route) bool {
+			samePath := strings.TrimRight(other.GetPath(), "/") == strings.TrimRight(r.GetPath(), "/")
+			return other.GetHost() == r.GetHost() && samePath && other.GetExact() == r.GetExact() && Authenticates(other)
+		}
+		if Authenticates(r) && !slices.ContainsFunc(next, keeps) {
+			return r
+		}
+	}
+	return nil
+}
+
 // Server is a forward authentication server in the cluster.
 type Server struct {
 	// Name is the name of a service, or NAMESPACE/NAME for a Kubernetes Service. It is empty if there is no such server.

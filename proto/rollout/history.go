@@ -7,6 +7,7 @@ import (
 	"github.com/containerd/errdefs"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/muster/muster/internal/routeopt"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
@@ -191,6 +192,10 @@ func previous(svc *clusterpb.Service) (*clusterpb.SpecRecord, error) {
 	if back == nil {
 		return nil, fmt.Errorf("service %s has no earlier spec with different tasks; to undo a change that replaced no tasks, specify the target spec with --to N, where N is from %d to %d: %w",
 			name, first, last, errdefs.ErrFailedPrecondition)
+	}
+	if r := routeopt.LostLogin(svc.GetSpec().GetRoutes(), back.GetSpec().GetRoutes()); r != nil {
+		return nil, fmt.Errorf("a rollback of service %s would remove the authentication of route %s; to accept that, specify the target spec with --to %d: %w",
+			name, r.GetHost()+r.GetPath(), back.GetNumber(), errdefs.ErrFailedPrecondition)
 	}
 	return back, nil
 }

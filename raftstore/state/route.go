@@ -193,8 +193,11 @@ func rejectProxyPort(key port.Key) error {
 // check were left to updateHosts, a failure would reject the entire command, and the rollout would never end.
 //
 // An automatic rollback has no user whose permissions could be checked. The rollback therefore does not restore a route
-// on a host that another stack has started to use.
+// on a host that another stack has started to use. Nor does it remove the authentication of a route.
 func checkRestoredRoutes(tx *tx, svc *clusterpb.Service, back *clusterpb.ServiceSpec) error {
+	if r := routeopt.LostLogin(svc.GetSpec().GetRoutes(), back.GetRoutes()); r != nil {
+		return reject(precondition, "route %s would lose its authentication", spec.RouteName(r))
+	}
 	routed := len(back.GetRoutes()) > 0
 	for h := range tx.hosts.with(hostRouted, "") {
 		if routed = routed || slices.ContainsFunc(h.GetRoutes(), func(r *clusterpb.HostRoute) bool { return r.GetOwnerId() != svc.GetId() }); routed {

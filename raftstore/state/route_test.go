@@ -130,6 +130,18 @@ func TestRollbackOfRoutes(t *testing.T) {
 	}
 }
 
+func TestAutomaticRollbackKeepsALogin(t *testing.T) {
+	s := storetest.State(t, cluster(), secret("f1", "users", "content"))
+	for _, put := range []string{`routes{host:"a" port:80} task{containers{image:"v1"}}`, `routes{host:"a" port:80 basic_auth:"users"} task{containers{image:"v2"}}`} {
+		s = storetest.Apply(t, s, routeChange(t, s, "put_service"+routedService("web", put)))
+	}
+	svc, _ := s.Service("web")
+	s = storetest.Apply(t, s, state.RollBack("web", svc.GetSpecVersion(), rollout.Begin(true, "", s.Time), rollout.Retreat(svc)))
+	if svc, _ = s.Service("web"); svc.GetSpec().GetRoutes()[0].GetBasicAuth() == "" || !strings.Contains(svc.GetUpdate().GetMessage(), "would lose its authentication") {
+		t.Errorf("the service is %v", svc)
+	}
+}
+
 func TestCertificatesOfHosts(t *testing.T) {
 	created, retry := &clusterpb.Host{Id: "a", Version: 2}, storetest.Start().Add(time.Hour)
 	certificate := &clusterpb.Certificate{Pem: []byte("pair")}

@@ -152,6 +152,9 @@ var causes = map[whypb.Cause]Explanation{
 	whypb.Cause_CAUSE_ROUTE_CERTIFICATE_EXPIRING: {"route certificate expiring", verdictOK, []string{
 		"Replace the certificate: muster secret update SECRET FILE",
 	}},
+	whypb.Cause_CAUSE_ROUTE_AUTH_SERVER_MISSING: {"authentication server missing", broken, []string{
+		"Create that service, or name another in the route's forward-auth.",
+	}},
 	whypb.Cause_CAUSE_QUORUM_AT_RISK: {"quorum at risk", broken, []string{
 		"See the managers and their failure tolerance: muster swarm health",
 	}},

@@ -17,10 +17,13 @@ import (
 const secretNotice = 14 * 24 * time.Hour
 
 // diagnoseRoutes checks the hosts in the service's routes, and reports each host whose certificate is missing, invalid
-// or not renewed.
+// or not renewed, or whose authentication server is missing.
 func diagnoseRoutes(c *Case) (found []finding) {
 	for h := range state.HostsOf(c.state, c.service.GetId()) {
-		f, _ := diagnoseHost(c.state, h, c.now)
+		f, missing := diagnoseLogin(c.state, h, c.service.GetId())
+		if !missing {
+			f, _ = diagnoseHost(c.state, h, c.now)
+		}
 		if f.cause == whypb.Cause_CAUSE_NONE {
 			continue
 		}
@@ -50,15 +53,19 @@ func diagnoseHost(st *state.State, h *clusterpb.Host, now time.Time) (f finding,
 	return f, s.GetNotAfter()
 }
 
-// RouteFindings returns a finding for each host whose certificate is unusable or at risk. A failed renewal is a warning
-// while the old certificate is valid.
+// RouteFindings returns a finding for each host whose certificate is unusable or at risk, or whose authentication
+// server is missing. A failed renewal is a warning while the old certificate is valid.
 func RouteFindings(st *state.State, now time.Time) (found []*clusterpb.Finding) {
 	for h := range st.Hosts() {
+		subject := &clusterpb.FindingSubject{Kind: clusterpb.FindingSubject_KIND_ROUTE, Id: h.GetId(), Name: h.GetId()}
+		if f, missing := diagnoseLogin(st, h, ""); missing {
+			found = append(found, NewFinding(subject, f.cause, f.text))
+		}
 		f, expiry := diagnoseHost(st, h, now)
 		if f.cause == whypb.Cause_CAUSE_NONE || f.cause == whypb.Cause_CAUSE_ROUTE_CERTIFICATE_PENDING {
 			continue
 		}
-		e := NewFinding(&clusterpb.FindingSubject{Kind: clusterpb.FindingSubject_KIND_ROUTE, Id: h.GetId(), Name: h.GetId()}, f.cause, f.text)
+		e := NewFinding(subject, f.cause, f.text)
 		if now.After(expiry.AsTime()) {
 			e.StartedAt = expiry
 		} else if f.cause == whypb.Cause_CAUSE_ROUTE_ORDER_FAILED {

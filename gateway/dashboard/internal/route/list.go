@@ -96,7 +96,9 @@ func rowOf(v *controlpb.RouteView, now time.Time) row {
 	if owner.GetBalancer() {
 		r.Service = ui.Link{Text: owner.GetStack() + "/" + owner.GetOwnerName(), Path: "/stacks/" + url.PathEscape(owner.GetStack())}
 	}
-	if v.GetBackends() == 0 {
+	if route.GetRedirectTo() != "" {
+		r.Backends = ui.Status{Text: "redirects", Tone: ui.Good}
+	} else if v.GetBackends() == 0 {
 		r.Backends = ui.Status{Text: "none ready", Tone: ui.Bad}
 	}
 	if spec.RouteTLS(route) == clusterpb.Route_TLS_SECRET {

@@ -6,8 +6,8 @@ import (
 	"github.com/muster/muster/gateway/dashboard/internal/ui"
 )
 
-// conceal hides the free text in a spec that often contains passwords: commands, health check requests, and the values
-// of labels and options.
+// conceal hides the free text in a spec that often contains passwords: commands, health check requests, the headers
+// and authentication URLs of routes, and the values of labels and options.
 func conceal(m protoreflect.Message) {
 	placeholder := protoreflect.ValueOfString(ui.Hidden)
 	m.Range(func(field protoreflect.FieldDescriptor, value protoreflect.Value) bool {
@@ -25,10 +25,10 @@ func conceal(m protoreflect.Message) {
 			}
 		case field.Message() != nil:
 			conceal(value.Message())
-		case field.IsList() && (name == "command" || name == "args" || name == "test" || name == "headers"):
+		case field.IsList() && (name == "command" || name == "args" || name == "test" || name == "headers" || name == "request_headers" || name == "response_headers"):
 			value.List().Truncate(0)
 			value.List().Append(placeholder)
-		case field.Kind() == protoreflect.StringKind && name == "http":
+		case field.Kind() == protoreflect.StringKind && (name == "http" || name == "forward_auth"):
 			m.Set(field, placeholder)
 		}
 		return true

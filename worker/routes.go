@@ -61,7 +61,7 @@ func (h *desiredState) openRouted(hosts []*dispatchpb.MeshHost, byService map[st
 		balancers[s.GetServiceId()] = s.MeshService
 	}
 	for _, host := range hosts {
-		for _, r := range withAuthServers(host) {
+		for _, r := range upstreams(host) {
 			b := balancers[r.GetServiceId()]
 			for i, p := range b.GetBalancer().GetPorts() {
 				if p.GetPort() == r.GetRoute().GetPort() && port.IsTCP(p) {
@@ -80,10 +80,12 @@ func (h *desiredState) openRouted(hosts []*dispatchpb.MeshHost, byService map[st
 	}
 }
 
-// withAuthServers returns the routes of a host, and their authentication servers in the cluster.
-func withAuthServers(host *dispatchpb.MeshHost) []*dispatchpb.MeshRoute {
-	all := slices.Clip(host.GetRoutes())
+// upstreams returns the routes of a host that forward requests, and the authentication servers in the cluster.
+func upstreams(host *dispatchpb.MeshHost) (all []*dispatchpb.MeshRoute) {
 	for _, r := range host.GetRoutes() {
+		if r.GetRoute().GetRedirectTo() == "" {
+			all = append(all, r)
+		}
 		if server := r.GetGuard().GetServer(); server != nil {
 			all = append(all, server)
 		}

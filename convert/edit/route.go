@@ -44,8 +44,12 @@ func routes(e *Edits) {
 // authentication is an error. Losing an allow list is only a warning, because released versions accept that.
 func checkReplacement(e *Edits, old, next *clusterpb.Route) {
 	if routeopt.Authenticates(old) && !routeopt.Authenticates(next) {
+		key := old.GetHost() + spec.RoutePath(old)
+		if old.GetExact() {
+			key += ",exact"
+		}
 		e.missing = append(e.missing, errtext.Invalidf(
-			"--route-add would remove the authentication of route %s: repeat its options, or also pass --route-rm %s", spec.RouteName(old), old.GetHost()+spec.RoutePath(old)))
+			"--route-add would remove the authentication of route %s: repeat its options, or also pass --route-rm %s", spec.RouteName(old), key))
 	}
 	var lost []string
 	if len(old.GetAllow()) > 0 && len(next.GetAllow()) == 0 {

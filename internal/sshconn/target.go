@@ -62,8 +62,11 @@ func (t Target) String() string {
 
 // Args returns ssh's arguments for a remote command.
 func (t Target) Args(command ...string) []string {
-	// Like scp, disable all forwarding regardless of ssh_config: an attacker may control the host.
-	args := []string{"-T", "-a", "-x", "-o", "ClearAllForwardings=yes", "-o", "ConnectTimeout=30", "-o", "ServerAliveInterval=10"}
+	// Like scp, disable all forwarding regardless of ssh_config: an attacker may control the host. Also override the
+	// terminal and the command that ssh_config may have for interactive logins.
+	args := []string{
+		"-T", "-a", "-x", "-o", "ClearAllForwardings=yes", "-o", "RemoteCommand=none", "-o", "ConnectTimeout=30", "-o", "ServerAliveInterval=10",
+	}
 	if t.User != "" {
 		args = append(args, "-l", t.User)
 	}

@@ -124,6 +124,13 @@ func (c *Conn) ExitError() error {
 	return fmt.Errorf("ssh exited: %s: %s", c.cmd.ProcessState, bytes.TrimSpace(c.stderr.tail))
 }
 
+// ExitCode closes the connection, and returns the remote command's exit status. It is 255 if ssh itself has failed, and
+// -1 after a signal.
+func (c *Conn) ExitCode() int {
+	c.Close()
+	return c.cmd.ProcessState.ExitCode()
+}
+
 // Read reads the command's output.
 func (c *Conn) Read(p []byte) (int, error) { return c.in.Read(p) }
 

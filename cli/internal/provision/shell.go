@@ -30,6 +30,9 @@ const maxOutput, errorLines = 64 << 10, 5
 // interruptDelay is the wait for a cancellation after ssh has exited. Ctrl-C also signals ssh, which may react first.
 const interruptDelay = 500 * time.Millisecond
 
+// exitWriteFailed is the shell's exit status if it cannot store an upload. It is EX_IOERR of sysexits.h.
+const exitWriteFailed = 74
+
 // shell is a root shell on a host. It runs one command at a time; see DESIGN.md.
 type shell struct {
 	conn *sshconn.Conn
@@ -116,11 +119,14 @@ func (s *shell) appendFile(ctx context.Context, path string, content io.Reader, 
 		return nil
 	}
 	// The shell exits after a failure, because it would otherwise read the remaining content as commands.
-	receive := fmt.Sprintf("%s; command head -c %d >>%s || exit; %s", s.report("ready"), size, quote(path), s.report("0"))
+	receive := fmt.Sprintf("%s; command head -c %d >>%s || exit %d; %s", s.report("ready"), size, quote(path), exitWriteFailed, s.report("0"))
 	if _, _, err := s.exchange(ctx, s.command(receive)); err != nil {
 		return err
 	}
 	_, _, err := s.exchange(ctx, &exactReader{content, size})
+	if err != nil && s.conn.ExitCode() == exitWriteFailed {
+		return fmt.Errorf("the host cannot write %s; check its free space, and run the command again to resume: %w", path, s.conn.ExitError())
+	}
 	return err
 }
 

@@ -90,6 +90,14 @@ func TestUploadedContentIsNeverRun(t *testing.T) {
 	}
 }
 
+func TestFullDiskIsNotALostConnection(t *testing.T) {
+	const size = 1 << 20 // more than a pipe buffers
+	err := localShell(t).appendFile(t.Context(), "/dev/full", bytes.NewReader(make([]byte, size)), size)
+	if err == nil || !strings.HasPrefix(err.Error(), "the host cannot write /dev/full") || !strings.Contains(err.Error(), "No space left on device") {
+		t.Errorf("got %v", err)
+	}
+}
+
 func TestUploadResumesOnlyAPrefix(t *testing.T) {
 	s, dir := localShell(t), t.TempDir()
 	content := bytes.Repeat([]byte("\x00\xffdata\n"), 20000)

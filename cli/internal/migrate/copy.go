@@ -61,8 +61,8 @@ func (m migration) copyImage(ctx context.Context, s plan.Step) error {
 	if _, err := m.muster.image(ctx, s.Name); !errdefs.IsNotFound(err) {
 		return cmp.Or(err, errors.New("muster has received an image with this name in the meantime"))
 	}
-	progress := &meter{env: m.env, title: "copying " + s.Name}
-	defer progress.clear()
+	progress, erase := m.meter("copying " + s.Name)
+	defer erase()
 	err := pipe(ctx, func(ctx context.Context, w io.Writer) error {
 		archive, err := m.docker.saveImage(ctx, s.Name)
 		if err != nil {

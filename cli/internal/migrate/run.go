@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"slices"
 	"strings"
@@ -12,6 +13,7 @@ import (
 	"github.com/moby/moby/api/types/system"
 
 	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/cli/internal/bytecount"
 	"github.com/muster/muster/cli/internal/migrate/plan"
 	"github.com/muster/muster/convert/human"
 	"github.com/muster/muster/internal/text"
@@ -95,26 +97,14 @@ func join(parts ...string) string {
 
 const redrawPeriod = 200 * time.Millisecond
 
-// meter is a writer that shows the number of bytes written, if standard error is a terminal.
-type meter struct {
-	env   *command.Env
-	title string
-	bytes int64
-	drawn time.Time
-}
-
-func (m *meter) Write(p []byte) (int, error) {
-	m.bytes += int64(len(p))
-	if m.env.Screen != nil && m.env.Now().Sub(m.drawn) >= redrawPeriod {
-		m.drawn = m.env.Now()
-		fmt.Fprintf(m.env.Err, "\r\x1b[K%s: %s", human.Ellipsis(m.title, maxNameColumn), human.Size(m.bytes))
+// meter returns a writer that shows the number of bytes written, if standard error is a terminal. Call erase after the
+// last write has returned.
+func (m migration) meter(title string) (_ io.Writer, erase func()) {
+	if m.env.Screen == nil {
+		return io.Discard, func() {}
 	}
-	return len(p), nil
-}
-
-// clear erases the line. Call it after the last Write has returned.
-func (m *meter) clear() {
-	if m.env.Screen != nil {
-		fmt.Fprint(m.env.Err, "\r\x1b[K")
-	}
+	const eraseLine = "\r\x1b[K"
+	return &bytecount.Writer{Now: m.env.Now, Period: redrawPeriod, Report: func(total int64) {
+		fmt.Fprintf(m.env.Err, "%s%s: %s", eraseLine, human.Ellipsis(title, maxNameColumn), human.Size(total))
+	}}, func() { fmt.Fprint(m.env.Err, eraseLine) }
 }

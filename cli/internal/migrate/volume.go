@@ -143,8 +143,8 @@ func (m migration) readCopy(ctx context.Context, name, node string) (manifest, e
 
 // manifestOf returns the manifest of the archive that write produces, and shows the progress.
 func (m migration) manifestOf(ctx context.Context, title string, write func(context.Context, io.Writer) error) (files manifest, err error) {
-	progress := &meter{env: m.env, title: title}
-	defer progress.clear()
+	progress, erase := m.meter(title)
+	defer erase()
 	err = pipe(ctx, write, func(ctx context.Context, r io.Reader) (err error) {
 		files, err = readManifest(ctx, io.TeeReader(r, progress))
 		return err

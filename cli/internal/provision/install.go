@@ -8,6 +8,7 @@ import (
 	"path"
 	"time"
 
+	"github.com/muster/muster/cli/internal/bytecount"
 	"github.com/muster/muster/cli/internal/provision/release"
 	"github.com/muster/muster/convert/human"
 )
@@ -90,7 +91,7 @@ func (p *provisioner) uploadFile(ctx context.Context, h *host, f release.File) e
 		return err
 	}
 	defer content.Close()
-	meter := &meter{now: p.env.Now, last: p.env.Now(), report: func(sent int64) {
+	meter := &bytecount.Writer{Now: p.env.Now, Period: progressPeriod, Last: p.env.Now(), Report: func(sent int64) {
 		p.printf(h, "uploaded %s of %s", human.Size(offset+sent), human.Size(f.Size))
 	}}
 	return h.shell.appendFile(ctx, to, io.TeeReader(io.NewSectionReader(content, offset, f.Size), meter), f.Size-offset)
@@ -112,23 +113,6 @@ func resumeOffset(ctx context.Context, s *shell, f release.File, remote string) 
 	}
 	_, err = s.run(ctx, `: >"$1"`, remote)
 	return 0, err
-}
-
-// meter counts the bytes that are written to it, and reports the total periodically.
-type meter struct {
-	now    func() time.Time
-	report func(total int64)
-	last   time.Time
-	total  int64
-}
-
-func (m *meter) Write(p []byte) (int, error) {
-	m.total += int64(len(p))
-	if now := m.now(); now.Sub(m.last) >= progressPeriod {
-		m.last = now
-		m.report(m.total)
-	}
-	return len(p), nil
 }
 
 // install installs the uploaded files. It does not restart the daemon.

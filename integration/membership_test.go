@@ -420,3 +420,20 @@ func TestWipedManager(t *testing.T) {
 		}
 	})
 }
+
+// TestInterruptedJoinLeavesNoNode interrupts a join after the leader has added the node, but before its response arrives.
+func TestInterruptedJoinLeavesNoNode(t *testing.T) {
+	cluster.Run(t, cluster.Config{Managers: 1, Idle: 1, Faults: true}, func(ctx context.Context, c *cluster.Cluster) {
+		c.Leader().Faults.Set(func(c *cluster.Condition) { c.Delay = 50 * time.Millisecond })
+		joining, interrupt := context.WithCancel(ctx)
+		defer interrupt()
+		result := make(chan error, 1)
+		go func() { result <- c.Nodes["i1"].Join(joining, workerJoinRequest(c)) }()
+		c.Eventually("the node to be added", func() bool { return len(nodesOf(c)) == 2 })
+		interrupt()
+		if err := <-result; err == nil {
+			t.Fatal("the join has succeeded")
+		}
+		c.Within(time.Minute, "the node to be removed", func() bool { return len(nodesOf(c)) == 1 })
+	})
+}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/muster/muster/daemon/address"
 	"github.com/muster/muster/dispatcher/mtls"
+	"github.com/muster/muster/internal/wait"
 	capb "github.com/muster/muster/proto/ca/v1"
 	"github.com/muster/muster/proto/call"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -22,6 +23,9 @@ import (
 
 // joinStepTimeout limits each step of a join that waits for the managers. It is long enough for an election.
 const joinStepTimeout = 45 * time.Second
+
+// certificateGrace is how long a canceled join waits for a certificate that it has requested.
+const certificateGrace = 5 * time.Second
 
 // joiner is one attempt to join a cluster. See manager/membership/DESIGN.md.
 type joiner struct {
@@ -75,7 +79,15 @@ func (j *joiner) requestCertificate(ctx context.Context) (err error) {
 	if err := j.checkPorts(); err != nil {
 		return err
 	}
-	j.credentials, j.cluster, err = mtls.Join(ctx, j.from.manager, j.request.GetToken(), grpc.WithContextDialer(network.Dial))
+	// After a cancellation, briefly keep waiting for the response. The leader may have added the node already, and only
+	// the certificate lets the node remove itself. The next step then fails, and the join is undone.
+	delayed, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	defer cancel()
+	defer context.AfterFunc(ctx, func() {
+		wait.Sleep(delayed, certificateGrace)
+		cancel()
+	})()
+	j.credentials, j.cluster, err = mtls.Join(delayed, j.from.manager, j.request.GetToken(), grpc.WithContextDialer(network.Dial))
 	return j.host.ExplainUnreachable(err)
 }
 

@@ -11,9 +11,11 @@ import (
 	"slices"
 
 	containerd "github.com/containerd/containerd/v2/core/images"
+	"github.com/opencontainers/go-digest"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
 	"github.com/muster/muster/internal/chunk"
+	"github.com/muster/muster/manager/authz"
 	"github.com/muster/muster/manager/resolver"
 	"github.com/muster/muster/proto/call"
 	controlpb "github.com/muster/muster/proto/control/v1"
@@ -80,13 +82,18 @@ func (s *Server) TagImage(ctx context.Context, r *controlpb.TagImageRequest) (*c
 
 // RemoveImage removes an image from this node.
 func (s *Server) RemoveImage(ctx context.Context, r *controlpb.RemoveImageRequest) (*controlpb.RemoveImageResponse, error) {
+	// A user who may prune may remove any unused image by its ID, as with PruneItem. That includes an old version in the
+	// repository of a privileged service, where the user must not change tags.
+	if isPrune := !r.GetForce() && digest.Digest(r.GetImage()).Validate() == nil; !isPrune || authz.CheckPrune(ctx) != nil {
+		ctx = s.restrict(ctx)
+	}
 	if r.GetUntaggedOnly() {
-		return images.RemoveUntagged(s.restrict(ctx), s.Store, r.GetImage(), s.Users)
+		return images.RemoveUntagged(ctx, s.Store, r.GetImage(), s.Users)
 	}
 	if r.GetKeepMultipleTags() && !r.GetForce() {
-		return images.RemoveSingleTag(s.restrict(ctx), s.Store, r.GetImage(), s.Users)
+		return images.RemoveSingleTag(ctx, s.Store, r.GetImage(), s.Users)
 	}
-	return s.Store.Remove(s.restrict(ctx), r.GetImage(), r.GetForce(), s.Users)
+	return s.Store.Remove(ctx, r.GetImage(), r.GetForce(), s.Users)
 }
 
 // HoldImages protects tags from pruning until the caller cancels the call.

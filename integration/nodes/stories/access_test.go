@@ -102,6 +102,24 @@ func TestUsersOnRealNodes(t *testing.T) {
 		audit(t, `denied UpdateService .*source=127.0.0.1.*bind mount needs the role admin`)
 	})
 
+	t.Run("docker system prune", func(t *testing.T) {
+		manager.MustMuster("user", "create", "--role", "operator", "olga")
+		manager.MustMuster("user", "cert", "olga", in("olga"))
+		manager.MustMuster("network", "create", "--driver", "overlay", "unused")
+		manager.MustMuster("create", "--name", "stopped", "busybox:latest")
+		// Only an admin may change the images of this service's repository.
+		manager.MustMuster("commit", "stopped", "busybox:unused")
+		manager.MustMuster("service", "create", "-d", "--name", "agent", "--replicas", "0", "--mount", "type=bind,src=/tmp,dst=/host", "busybox:latest")
+		docker := func(line string) *exec.Cmd {
+			options := []string{"--config", dir, "--host", "tcp://127.0.0.1:2376", "--tls", "--tlscacert", in("server.pem"), "--tlscert", in("olga/cert.pem"), "--tlskey", in("olga/key.pem")}
+			return manager.Command(t.Context(), dockercli.Program(t), append(options, strings.Fields(line)...)...)
+		}
+		expect(t, manager, docker("system prune --all --volumes --force"), `(?s)^Deleted Networks:\nunused\n.*untagged: busybox:unused\n.*Total reclaimed space: \S+\n$`)
+		expect(t, manager, docker("rmi busybox:latest"), "needs the role admin")
+		expect(t, manager, docker("rmi --force "+strings.TrimSpace(manager.MustMuster("image", "inspect", "-f", "{{.Id}}", "busybox:latest"))), "needs the role admin")
+		manager.MustMuster("rm", "stopped") // an operator has no access to standalone containers
+	})
+
 	var shell sync.WaitGroup
 	defer shell.Wait()
 	shell.Go(func() { expect(t, worker, alice("exec web sleep 60"), "was revoked") })

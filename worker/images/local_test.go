@@ -120,6 +120,20 @@ func TestRemovalConflictsWithStandaloneContainers(t *testing.T) {
 	}
 }
 
+func TestRemovalByDigestRemovesTheRepositorysTags(t *testing.T) {
+	s := store(t, nil)
+	id := importImage(t, s, "web:1")
+	for _, name := range []string{"web:2", "web:3", "other:1"} {
+		must(0, images.Tag(t.Context(), s, id, name))
+	}
+	for _, step := range []struct{ name, left string }{{"web:1", "other:1 web:2 web:3"}, {"web", "other:1"}, {"other", ""}} {
+		_, err := s.Remove(t.Context(), step.name+"@"+id, false, noUsers)
+		if left := strings.ReplaceAll(strings.Join(listed(t, s), " "), "docker.io/library/", ""); err != nil || left != step.left {
+			t.Fatalf("%s: %v, and %q remain; want %q", step.name, err, left, step.left)
+		}
+	}
+}
+
 // without removes the files with a suffix from an archive.
 func without(archive []byte, suffix string) io.Reader {
 	var b bytes.Buffer

@@ -46,6 +46,23 @@ func (rs records) match(ctx context.Context, name string) ([]images.Image, error
 	return records, nil
 }
 
+// matchWithTags is like match, but NAME@DIGEST also matches the tags that the image has in that repository, as in
+// Docker. NAME:TAG@DIGEST matches only that tag.
+func (rs records) matchWithTags(ctx context.Context, name string) ([]images.Image, error) {
+	found, err := rs.match(ctx, name)
+	ref, _ := image.Parse(name) // an ID is not pinned
+	if err != nil || !ref.IsPinned() {
+		return found, err
+	}
+	same, err := rs.readable(ctx, fmt.Sprintf("target.digest==%s", ref.Digest))
+	for _, record := range same {
+		if isTag(record) && digestName(record) == ref.Exact() && (ref.Tag == "" || record.Name == ref.Name()) {
+			found = append(found, record)
+		}
+	}
+	return found, err
+}
+
 // tags finds the records of all tags of a repository, ordered by name.
 func (rs records) tags(ctx context.Context, r image.Ref) ([]images.Image, error) {
 	list, err := rs.readable(ctx)

@@ -28,7 +28,7 @@ type Users func(context.Context, *dispatchpb.FindImageUsersRequest) (*dispatchpb
 // ID, which ignores stopped standalone containers. On error, the response lists the removals that succeeded.
 func (s *Store) Remove(ctx context.Context, name string, force bool, users Users) (*controlpb.RemoveImageResponse, error) {
 	ctx = s.inNamespace(ctx)
-	records, err := s.records().match(ctx, name)
+	records, err := s.records().matchWithTags(ctx, name)
 	if err != nil {
 		return nil, err
 	}
@@ -52,7 +52,7 @@ func RemoveUntagged(ctx context.Context, s *Store, name string, users Users) (*c
 // tags, even in one repository.
 func RemoveSingleTag(ctx context.Context, s *Store, name string, users Users) (*controlpb.RemoveImageResponse, error) {
 	ctx = s.inNamespace(ctx)
-	records, err := s.records().match(ctx, name)
+	records, err := s.records().matchWithTags(ctx, name)
 	if err != nil {
 		return nil, err
 	}
@@ -149,7 +149,7 @@ func removals(selected, all []images.Image) (list []removal) {
 		if len(r.selected) == 0 { // untagged content was requested by digest
 			r.selected, r.rest = r.rest, nil
 		} else if r.left != "" {
-			r.emptied = emptiedRecords(r, all)
+			r.emptied = emptiedRecords(r, selected, all)
 		}
 		list = append(list, r)
 	}
@@ -157,13 +157,14 @@ func removals(selected, all []images.Image) (list []removal) {
 }
 
 // emptiedRecords finds the repositories that lose their last tag for the content, and returns their digest records. It
-// excludes the records that a user has pulled by digest.
-func emptiedRecords(r removal, all []images.Image) []images.Image {
+// excludes the records that a user has pulled by digest, unless they are among the requested records.
+func emptiedRecords(r removal, requested, all []images.Image) []images.Image {
 	return slices.DeleteFunc(slices.Clone(r.rest), func(record images.Image) bool {
 		count := func(list []images.Image) int {
 			return len(slices.DeleteFunc(slices.Clone(list), func(tag images.Image) bool { return !isTag(tag) || digestName(tag) != record.Name }))
 		}
-		return record.Labels[taggedAtLabel] != "" || count(r.selected) == 0 || count(r.selected) < count(all)
+		isRequested := slices.ContainsFunc(requested, func(other images.Image) bool { return other.Name == record.Name })
+		return record.Labels[taggedAtLabel] != "" && !isRequested || count(r.selected) == 0 || count(r.selected) < count(all)
 	})
 }
 

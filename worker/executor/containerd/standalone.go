@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"maps"
+	"os"
 	"path"
 	"sync"
 	"time"
@@ -277,6 +279,9 @@ func (s *Standalone) Unpin(ctx context.Context, id string) error {
 // Remove deletes a container with its file system and logs, and releases its volumes.
 func (s *Standalone) Remove(ctx context.Context, id string) error {
 	if err := unmountShm(s.x.taskDir(id)); err != nil {
+		return err
+	}
+	if err := os.Remove(etcLink(s.x, id)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 	if err := s.x.Remove(ctx, id); err != nil {

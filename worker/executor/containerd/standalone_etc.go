@@ -1,6 +1,7 @@
 package containerd
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -34,6 +35,23 @@ func etcDir(x *Executor, id string) string {
 	return filepath.Join(x.taskDir(id), "docker", "containers", id)
 }
 
+// etcLink returns the path at which dockerd has a container's etcDir, relative to the root directory that it reports.
+func etcLink(x *Executor, id string) string { return filepath.Join(x.cfg.StateDir, "containers", id) }
+
+// linkEtcDir creates the etcLink. Its target is relative, so that it also resolves in a container that mounts the state
+// directory.
+func linkEtcDir(x *Executor, id string) error {
+	link := etcLink(x, id)
+	target, err := filepath.Rel(filepath.Dir(link), etcDir(x, id))
+	if err := cmp.Or(err, os.MkdirAll(filepath.Dir(link), 0o700)); err != nil {
+		return err
+	}
+	if err := os.Symlink(target, link); !errors.Is(err, fs.ErrExist) {
+		return err
+	}
+	return nil
+}
+
 // EtcDir returns the directory with the files that WriteFiles wrote for a container, or "" if there are none.
 func (s *Standalone) EtcDir(id string) string {
 	if dir := etcDir(s.x, id); exists(filepath.Join(dir, filepath.Base(hostsFile))) {
@@ -60,6 +78,9 @@ func (s *Standalone) writeFiles(c Container, starting bool) error {
 	err := updateEtcFile(dir, resolvFile, resolv, func(_, edited, _ string) string { return edited })
 	if !starting {
 		return errors.Join(err, updateEtcFile(dir, hostsFile, hosts(c.Task), mergeLines))
+	}
+	if c.Network == nil { // otherwise the container uses its peer's files
+		err = errors.Join(err, linkEtcDir(s.x, c.Task.GetId()))
 	}
 	return errors.Join(err, writeEtcFile(dir, hostnameFile, runconfig.Hostname(c.Task)+"\n"),
 		updateEtcFile(dir, hostsFile, hosts(c.Task), func(_, _, next string) string { return next }))

@@ -7,7 +7,6 @@ import (
 	"github.com/containerd/errdefs"
 
 	"github.com/muster/muster/convert/flags"
-	"github.com/muster/muster/internal/errtext"
 )
 
 // Prune returns a predicate that selects an object if it has every "label", has no "label!", and
@@ -29,7 +28,7 @@ func Until(f Values, now time.Time) (list []time.Time, err error) {
 	for _, v := range f["until"] {
 		t, err := flags.ParseTime(v, now)
 		if err != nil {
-			return nil, errtext.Invalidf("--filter %q: until %w", "until="+v, err)
+			return nil, invalidValue("until", v, "until %w", err)
 		}
 		list = append(list, t)
 	}

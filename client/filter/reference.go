@@ -37,7 +37,7 @@ func FindImage(all []*controlpb.LocalImage, name string) (*controlpb.LocalImage,
 func checkReferences(f Values) error {
 	for _, p := range f["reference"] {
 		if err := checkPattern(p); err != nil {
-			return err
+			return &ValueError{"reference", p, err}
 		}
 	}
 	return nil

@@ -1,6 +1,7 @@
 package filter
 
 import (
+	"fmt"
 	"regexp"
 	"slices"
 	"strings"
@@ -12,6 +13,23 @@ import (
 // Values holds the --filter values by key. Values of one key are combined with OR, and different
 // keys with AND.
 type Values map[string][]string
+
+// ValueError is the error for an invalid value of a filter. It matches errdefs.ErrInvalidArgument.
+type ValueError struct {
+	Key, Value string
+	// Err describes the allowed values.
+	Err error
+}
+
+// Error names the filter as the flag of a command.
+func (e *ValueError) Error() string { return fmt.Sprintf("--filter %q: %v", e.Key+"="+e.Value, e.Err) }
+
+// Unwrap returns Err.
+func (e *ValueError) Unwrap() error { return e.Err }
+
+func invalidValue(key, value, format string, args ...any) error {
+	return &ValueError{key, value, errtext.Invalidf(format, args...)}
+}
 
 // Match reports whether the object's value (the "have" argument) equals one of the values given for key. It returns
 // true if key was not given.
@@ -37,7 +55,7 @@ func (f Values) MatchPattern(key, have string) bool {
 func (f Values) CheckPattern(key string) error {
 	for _, v := range f[key] {
 		if _, err := regexp.Compile(v); err != nil {
-			return errtext.Invalidf("--filter %q: %s must be a regular expression such as web or ^web$", key+"="+v, key)
+			return invalidValue(key, v, "%s must be a regular expression such as web or ^web$", key)
 		}
 	}
 	return nil
@@ -57,7 +75,7 @@ func (f Values) match(key string, is func(want string) bool) bool {
 func (f Values) Check(key string, allowed ...string) error {
 	for _, v := range f[key] {
 		if !slices.Contains(allowed, v) {
-			return errtext.Invalidf("--filter %q: %s must be one of %s", key+"="+v, key, strings.Join(allowed, ", "))
+			return invalidValue(key, v, "%s must be one of %s", key, strings.Join(allowed, ", "))
 		}
 	}
 	return nil

@@ -7,13 +7,16 @@ import (
 	"io"
 	"io/fs"
 	"strings"
+	"syscall"
 
 	"github.com/containerd/errdefs"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/muster/muster/internal/archive"
 	"github.com/muster/muster/internal/chunk"
+	"github.com/muster/muster/internal/dockererr"
 	"github.com/muster/muster/internal/text"
+	"github.com/muster/muster/proto/call"
 	"github.com/muster/muster/proto/event"
 	insidepb "github.com/muster/muster/proto/inside/v1"
 	"github.com/muster/muster/worker/executor/enter"
@@ -33,7 +36,11 @@ func (c container) pathError(path string, err error) error {
 	if err = fmt.Errorf("%s:%s: %w", c, path, err); errors.Is(err, fs.ErrNotExist) {
 		return errdefs.ErrNotFound.WithMessage(err.Error())
 	}
-	return errdefs.ErrFailedPrecondition.WithMessage(err.Error())
+	failed := errdefs.ErrFailedPrecondition.WithMessage(err.Error())
+	if errors.Is(err, syscall.EROFS) {
+		return call.WithReason(failed, dockererr.ReadOnly)
+	}
+	return failed
 }
 
 // StatPath describes a file of a container.

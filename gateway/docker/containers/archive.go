@@ -10,7 +10,6 @@ import (
 	"io/fs"
 	"net/http"
 	"path"
-	"strings"
 
 	"github.com/containerd/containerd/v2/pkg/archive/compression"
 	"github.com/containerd/errdefs"
@@ -18,6 +17,8 @@ import (
 
 	"github.com/muster/muster/gateway/docker/rest"
 	"github.com/muster/muster/internal/chunk"
+	"github.com/muster/muster/internal/dockererr"
+	"github.com/muster/muster/proto/call"
 	insidepb "github.com/muster/muster/proto/inside/v1"
 )
 
@@ -88,7 +89,7 @@ func (a api) writeArchive(ctx context.Context, c *rest.Call, v view) error {
 	if err != nil && !errors.Is(err, io.EOF) { // after io.EOF, the response carries the node's error
 		return rest.Invalidf("read the archive: %v", err)
 	}
-	if _, err = stream.CloseAndRecv(); err != nil && strings.Contains(err.Error(), "read-only file system") {
+	if _, err = stream.CloseAndRecv(); call.ReasonOf(err) == dockererr.ReadOnly {
 		return rest.Invalidf("the destination is marked read-only: %s", rest.ErrorOf(err).Message) // Docker's status and words
 	}
 	return err

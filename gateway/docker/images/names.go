@@ -39,7 +39,7 @@ func (a api) remove(ctx context.Context, c *rest.Call) error {
 		return err
 	}
 	r, err := a.node.RemoveImage(ctx, &controlpb.RemoveImageRequest{Image: c.Name, Force: c.Bool("force"), KeepMultipleTags: true})
-	if errdefs.IsFailedPrecondition(err) && strings.HasPrefix(rest.ErrorOf(err).Message, "unable to delete ") {
+	if errdefs.IsFailedPrecondition(err) && !rest.IsNoManager(err) {
 		return rest.Errorf(http.StatusConflict, "conflict: %s", rest.ErrorOf(err).Message) // clients match on the prefix, which ErrorOf removes
 	}
 	if err != nil {

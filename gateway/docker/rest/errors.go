@@ -8,6 +8,8 @@ import (
 
 	"github.com/containerd/errdefs"
 
+	"github.com/muster/muster/client/filter"
+	"github.com/muster/muster/internal/dockererr"
 	"github.com/muster/muster/internal/errtext"
 	"github.com/muster/muster/internal/text"
 	"github.com/muster/muster/proto/call"
@@ -82,6 +84,9 @@ func ErrorOf(err error) *Error {
 	if e, ok := errors.AsType[*Error](err); ok {
 		return e
 	}
+	if e, ok := errors.AsType[*filter.ValueError](err); ok {
+		err = errtext.Invalidf("invalid filter %q: %w", e.Key+"="+e.Value, e.Err)
+	}
 	message := text.Clean(errtext.Line(err), maxMessage)
 	switch {
 	case call.IsNoCluster(err):
@@ -98,6 +103,8 @@ func ErrorOf(err error) *Error {
 		// Only the text has the detail. The state machine stores that text, so its wording cannot change.
 		_, detail, _ := strings.Cut(message, "exists already")
 		return &Error{http.StatusConflict, nameTaken + ": " + text.Clean(call.SubjectOf(err), maxMessage) + " already exists" + detail}
+	case call.ReasonOf(err) == dockererr.PIDOwnerStopped: // Docker uses 409 only for the other namespaces
+		return &Error{http.StatusInternalServerError, message}
 	case errdefs.IsAlreadyExists(err):
 		return &Error{http.StatusConflict, nameTaken + ": " + message}
 	default:

@@ -34,10 +34,7 @@ func FiltersOf[T any](c *Call, known []filter.Filter[T]) (filter.Values, error) 
 	if err != nil {
 		return nil, err
 	}
-	if err := filter.Check(known, filters); err != nil {
-		return nil, Invalidf("invalid filter %s", strings.TrimPrefix(ErrorOf(err).Message, "--filter "))
-	}
-	return filters, nil
+	return filters, filter.Check(known, filters)
 }
 
 // parseFilters reads both of Docker's forms: {"KEY":{"VALUE":true}} and {"KEY":["VALUE"]}.

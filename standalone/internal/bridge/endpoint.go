@@ -9,6 +9,7 @@ import (
 
 	"github.com/containerd/errdefs"
 
+	"github.com/muster/muster/internal/dockererr"
 	"github.com/muster/muster/internal/lazyregexp"
 	"github.com/muster/muster/internal/sysctl"
 	"github.com/muster/muster/proto/id"
@@ -51,9 +52,9 @@ func parseRequest(n *network, spec *standalonepb.EndpointSpec) (r request, err e
 	case r.isOverlay() && (spec.GetMacAddress() != "" || len(spec.GetLinkLocalAddresses()) > 0 || spec.GetOptions()[optionSysctls] != ""):
 		return r, invalid("network %s belongs to the cluster: MAC addresses, link-local addresses and interface sysctls need a bridge network created with --scope local", n.name)
 	case n.isDefault() && len(spec.GetAddresses()) > 0:
-		return r, invalid("user specified IP address is supported on user defined networks only")
+		return r, invalid(dockererr.AddressNeedsUserNetwork)
 	case n.isDefault() && len(spec.GetAliases()) > 0:
-		return r, invalid("network-scoped alias is supported only for containers in user defined networks")
+		return r, invalid(dockererr.AliasNeedsUserNetwork)
 	}
 	for _, text := range spec.GetAddresses() {
 		a, err := parseAddr(text)

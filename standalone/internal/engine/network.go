@@ -13,6 +13,8 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/muster/muster/internal/dockererr"
+	"github.com/muster/muster/proto/call"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/id"
 	"github.com/muster/muster/proto/pod"
@@ -95,11 +97,14 @@ func joinPeers(e *Engine, s *standalonepb.Spec, d *containerd.Container) (err er
 			return nil, nil
 		}
 		peer, failed := e.Get(containerID)
-		if failed != nil {
+		switch spec := peer.GetSpec(); {
+		case failed != nil:
 			err = fmt.Errorf("cannot join %s namespace: %w", kind, asInvalid(failed))
-		} else if !hasProcess(peer) {
+		case !hasProcess(peer) && kind == "PID":
+			err = call.WithReason(conflict("failed to join PID namespace of %s: container %s is not running", peer.GetName(), peer.GetId()), dockererr.PIDOwnerStopped)
+		case !hasProcess(peer):
 			err = conflict("cannot join %s namespace of a non running container: container %s is %s", kind, peer.GetName(), stateName(peer))
-		} else if spec := peer.GetSpec(); kind == "IPC" && (spec.GetIpcPrivate() || spec.GetTask().GetIpc() == clusterpb.NamespaceMode_NAMESPACE_MODE_NONE) {
+		case kind == "IPC" && (spec.GetIpcPrivate() || spec.GetTask().GetIpc() == clusterpb.NamespaceMode_NAMESPACE_MODE_NONE):
 			err = invalid("cannot join IPC namespace: container %s has a non-shareable IPC namespace: create it with --ipc shareable", peer.GetName())
 		}
 		return &containerd.Peer{ID: containerID, Pid: peer.GetStatus().GetPid()}, peer

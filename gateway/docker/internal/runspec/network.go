@@ -11,6 +11,7 @@ import (
 
 	"github.com/moby/moby/api/types/network"
 
+	"github.com/muster/muster/internal/dockererr"
 	standalonepb "github.com/muster/muster/proto/standalone/v1"
 )
 
@@ -66,8 +67,8 @@ func convertNetworkMode(c *converter, first *standalonepb.EndpointSpec) {
 	c.rejectIf(len(first.GetLinks()) > 0 && h.NetworkMode.IsHost(), "conflicting options: host type networking %s", undefined)
 	c.rejectIf(len(first.GetLinks()) > 0, "conflicting options: links and the network mode")
 	c.rejectIf(first.GetMacAddress() != "", "conflicting options: mac-address and the network mode")
-	c.rejectIf(len(first.GetAddresses()) > 0, "user specified IP address is supported on user defined networks only")
-	c.rejectIf(len(first.GetAliases()) > 0, "network-scoped alias is supported only for containers in user defined networks")
+	c.rejectIf(len(first.GetAddresses()) > 0, dockererr.AddressNeedsUserNetwork)
+	c.rejectIf(len(first.GetAliases()) > 0, dockererr.AliasNeedsUserNetwork)
 	c.spec.Endpoints = nil
 }
 

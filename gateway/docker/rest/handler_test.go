@@ -156,3 +156,23 @@ func TestHijackKeepsEarlyInputAndSurvivesHalfClose(t *testing.T) {
 		}
 	}
 }
+
+func TestWebSocketChecksTheOrigin(t *testing.T) {
+	server := httptest.NewServer(Handler{Log: slog.New(slog.DiscardHandler), Routes: []Route{{Pattern: "GET /x", Handle: func(ctx context.Context, c *Call) error {
+		_, err := WebSocket(ctx, c, false)
+		return err
+	}}}})
+	defer server.Close()
+	for host, want := range map[string]int{"site.test": http.StatusSwitchingProtocols, "": http.StatusSwitchingProtocols, "docker": http.StatusForbidden} {
+		conn, err := net.Dial("tcp", server.Listener.Addr().String())
+		if err != nil {
+			t.Fatal(err)
+		}
+		fmt.Fprintf(conn, "GET /x HTTP/1.1\r\nHost: %s\r\nOrigin: http://site.test\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n"+
+			"Sec-WebSocket-Version: 13\r\nSec-WebSocket-Key: AAAAAAAAAAAAAAAAAAAAAA==\r\n\r\n", host)
+		if line, err := bufio.NewReader(conn).ReadString('\n'); !strings.HasPrefix(line, fmt.Sprint("HTTP/1.1 ", want)) {
+			t.Errorf("host %q: %q, %v; want %d", host, line, err, want)
+		}
+		conn.Close()
+	}
+}

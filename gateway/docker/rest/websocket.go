@@ -11,7 +11,9 @@ import (
 // unless stdin is set. The connection is closed when ctx is done or the handler returns.
 func WebSocket(ctx context.Context, c *Call, stdin bool) (Stdio, error) {
 	c.finish = func(error) {} // Accept responds to an invalid handshake itself
-	conn, err := websocket.Accept(c.w, c.Request, nil)
+	// Accept requires the Origin to match the Host, which stops other sites' pages. A browser never sends an empty Host,
+	// but a client of the Unix socket may.
+	conn, err := websocket.Accept(c.w, c.Request, &websocket.AcceptOptions{InsecureSkipVerify: c.Request.Host == ""})
 	if err != nil {
 		return Stdio{}, err
 	}

@@ -2,6 +2,7 @@ package containers
 
 import (
 	"cmp"
+	"context"
 	"encoding/json"
 	"os"
 	"slices"
@@ -93,7 +94,7 @@ var filterCases = map[string][]string{
 }
 
 func applyFilters(v view, written string) string {
-	known, values := filters(func(string) (view, error) { return viewOf(nil), nil }), make(filter.Values)
+	known, values := filters(newReferences(context.Background(), new(standaloneNode)), func(string) (view, error) { return viewOf(nil), nil }), make(filter.Values)
 	for pair := range strings.FieldsSeq(written) {
 		key, value, _ := strings.Cut(pair, "=")
 		if known[key] == nil {

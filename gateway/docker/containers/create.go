@@ -2,11 +2,13 @@ package containers
 
 import (
 	"context"
+	"encoding/json"
 	"net/http"
 	"slices"
 	"strings"
 
 	"github.com/containerd/errdefs"
+	"github.com/distribution/reference"
 	"github.com/moby/moby/api/types/container"
 
 	"github.com/muster/muster/client"
@@ -21,6 +23,9 @@ import (
 func (l lifecycleAPI) create(ctx context.Context, c *rest.Call) error {
 	var request runspec.Request
 	if err := c.Decode(&request); err != nil {
+		return err
+	}
+	if err := checkImageAndCommand(c, request); err != nil {
 		return err
 	}
 	if request.Entrypoint != nil && len(request.Entrypoint) == 0 && len(request.Cmd) == 0 {
@@ -51,6 +56,23 @@ func (l lifecycleAPI) create(ctx context.Context, c *rest.Call) error {
 		return conflictOf(err)
 	}
 	return c.JSON(http.StatusCreated, container.CreateResponse{ID: r.GetContainerId(), Warnings: append([]string{}, c.Warnings(slices.Concat(warnings, r.GetWarnings())...)...)})
+}
+
+// checkImageAndCommand rejects, with Docker's messages, a request whose image cannot be looked up. The message for a
+// request without a configuration is left to [runspec.Convert].
+func checkImageAndCommand(c *rest.Call, r runspec.Request) error {
+	var sent struct{ Image *string }
+	body, _ := c.Body()             // already read
+	_ = json.Unmarshal(body, &sent) // already checked
+	switch _, err := reference.ParseAnyReference(r.Image); {
+	case sent.Image == nil || err == nil:
+		return nil
+	case r.Image != "":
+		return rest.Invalidf("%v", err)
+	case len(r.Entrypoint)+len(r.Cmd) == 0:
+		return rest.Invalidf("no image and no command specified")
+	}
+	return rest.Invalidf("no image specified")
 }
 
 func (l lifecycleAPI) imageIsMissing(ctx context.Context, name string) bool {

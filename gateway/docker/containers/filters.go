@@ -11,6 +11,7 @@ import (
 
 	"github.com/moby/moby/api/types/container"
 	dockernetwork "github.com/moby/moby/api/types/network"
+	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
 	"github.com/muster/muster/client/filter"
 	"github.com/muster/muster/gateway/docker/rest"
@@ -26,7 +27,7 @@ type predicate func(view) bool
 type filterParser func(value string) (predicate, error)
 
 // filters returns the filters by key. lookUp finds the container named by "before" or "since".
-func filters(lookUp func(name string) (view, error)) map[string]filterParser {
+func filters(refs references, lookUp func(name string) (view, error)) map[string]filterParser {
 	relative := func(order int) filterParser {
 		return func(name string) (predicate, error) {
 			other, err := lookUp(name)
@@ -34,7 +35,7 @@ func filters(lookUp func(name string) (view, error)) map[string]filterParser {
 		}
 	}
 	return map[string]filterParser{
-		"ancestor":  plain(hasImage),
+		"ancestor":  plain(refs.hasAncestor),
 		"before":    relative(+1),
 		"exited":    byExitCode,
 		"expose":    byPort(func(p container.PortSummary) uint16 { return p.PrivatePort }),
@@ -111,6 +112,30 @@ func byExitCode(value string) (predicate, error) {
 		return nil, errors.New("must be an integer")
 	}
 	return func(v view) bool { return v.state() == container.StateExited && int(v.status().GetExitCode()) == code }, nil
+}
+
+// hasAncestor reports whether a container's image is the named image, or is built on it.
+func (r references) hasAncestor(v view, name string) bool {
+	if hasImage(v, name) {
+		return true
+	}
+	base, err := r.image(name)
+	if err != nil || base.Digest == v.GetImageDigest() {
+		return err == nil
+	}
+	own, _ := r.image(v.GetImageDigest()) // a removed image has no ancestors
+	return isBuiltOn(own.Image, base.Image)
+}
+
+// isBuiltOn reports whether an image adds build steps to a base image. Images do not record their base, so it compares
+// the layers and the history. The layers alone are not enough, because a step such as ENV adds none.
+func isBuiltOn(own, base ocispec.Image) bool {
+	layers, steps := len(base.RootFS.DiffIDs), len(base.History)
+	if layers+steps == 0 || len(own.RootFS.DiffIDs) < layers || len(own.History) <= steps {
+		return false
+	}
+	sameStep := func(a, b ocispec.History) bool { return a.CreatedBy == b.CreatedBy && a.EmptyLayer == b.EmptyLayer }
+	return slices.Equal(own.RootFS.DiffIDs[:layers], base.RootFS.DiffIDs) && slices.EqualFunc(own.History[:steps], base.History, sameStep)
 }
 
 // hasImage reports whether name is the container's image, its digest, or a prefix of the digest.

@@ -92,8 +92,18 @@ func stopOptions(c *rest.Call) (*standalonepb.StopOptions, error) {
 
 func (l lifecycleAPI) remove(ctx context.Context, c *rest.Call, containerID string) error {
 	request := &standalonepb.RemoveContainerRequest{ContainerId: containerID, Force: c.Bool("force"), Volumes: c.Bool("v")}
-	_, err := l.node.RemoveContainer(context.WithoutCancel(ctx), request)
-	return noContent(c, err)
+	return noContent(c, l.removeWithExecs(context.WithoutCancel(ctx), request))
+}
+
+// removeWithExecs removes a container and its execs. It keeps the execs that the removal kills, because their clients
+// have yet to query the exit status.
+func (l lifecycleAPI) removeWithExecs(ctx context.Context, r *standalonepb.RemoveContainerRequest) error {
+	idle := l.shared.execs.idleIn(r.GetContainerId())
+	_, err := l.node.RemoveContainer(ctx, r)
+	if err == nil {
+		l.shared.execs.delete(idle)
+	}
+	return err
 }
 
 func (l lifecycleAPI) rename(ctx context.Context, c *rest.Call, containerID string) error {

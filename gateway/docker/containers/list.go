@@ -19,7 +19,6 @@ import (
 	"github.com/muster/muster/gateway/docker/rest"
 	"github.com/muster/muster/proto/call"
 	containerspb "github.com/muster/muster/proto/containers/v1"
-	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/pod"
 )
 
@@ -52,13 +51,13 @@ func newestFirst(a, b view) int {
 }
 
 func (a api) list(ctx context.Context, c *rest.Call) error {
-	known := filters(func(name string) (view, error) { return find(ctx, a.containers, name, false) })
+	refs := newReferences(ctx, a.conn)
+	known := filters(refs, func(name string) (view, error) { return find(ctx, a.containers, name, false) })
 	values, err := c.Filters(slices.Sorted(maps.Keys(known))...)
 	if err != nil {
 		return err
 	}
-	refs := newReferences(ctx, a.conn)
-	addSynonyms(ctx, a.conn, refs, values)
+	addSynonyms(refs, values)
 	selected, err := compile(known, values)
 	if err != nil {
 		return err
@@ -92,15 +91,9 @@ func (r references) summary(v view) container.Summary {
 	return s
 }
 
-// addSynonyms adds the image digest to each "ancestor" filter, and the bridge's name and ID to each "network" filter.
-// The container and the filter may use different names for the same image or network.
-func addSynonyms(ctx context.Context, conn grpc.ClientConnInterface, refs references, values filter.Values) {
-	for _, name := range values["ancestor"] {
-		r, _ := controlpb.NewImageServiceClient(conn).GetImage(ctx, &controlpb.GetImageRequest{Image: name}) // a missing image has no synonym
-		if found := r.GetImages(); len(found) > 0 {
-			values["ancestor"] = append(values["ancestor"], found[0].GetDigest())
-		}
-	}
+// addSynonyms adds the bridge's name and ID to each "network" filter. The container and the filter may use different
+// names for the same network.
+func addSynonyms(refs references, values filter.Values) {
 	for _, ref := range values["network"] {
 		if b := refs.bridge(ref); b != nil && (b.GetSpec().GetName() == ref || len(ref) >= pod.MinPrefix) {
 			values["network"] = append(values["network"], b.GetSpec().GetName(), b.GetId())

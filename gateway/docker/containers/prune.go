@@ -32,7 +32,7 @@ func (l lifecycleAPI) prune(ctx context.Context, c *rest.Call) error {
 		if v.running() || !selected(v.labels(), v.created()) {
 			continue
 		}
-		switch _, err := l.node.RemoveContainer(ctx, &standalonepb.RemoveContainerRequest{ContainerId: v.id()}); {
+		switch err := l.removeWithExecs(ctx, &standalonepb.RemoveContainerRequest{ContainerId: v.id()}); {
 		case err == nil:
 			report.ContainersDeleted = append(report.ContainersDeleted, v.id())
 			report.SpaceReclaimed += uint64(v.GetSize().GetWrittenBytes())

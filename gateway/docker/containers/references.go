@@ -21,25 +21,21 @@ import (
 	standalonepb "github.com/muster/muster/proto/standalone/v1"
 )
 
-// references looks up the volumes and networks that standalone containers refer to. It lists each kind at most once,
-// and only on demand. If a call fails, the fields that depend on it remain empty.
+// references looks up the images, volumes and networks that standalone containers refer to. It makes each call at most
+// once, and only on demand. If a call fails, the fields that depend on it remain empty.
 type references struct {
 	volumes func() []*standalonepb.LocalVolume
 	bridges func() []*standalonepb.Bridge
-	image   func(name string) (*controlpb.LocalImage, error)
+	image   func(name string) (client.ImageDescription, error)
 }
 
 func newReferences(ctx context.Context, conn grpc.ClientConnInterface) references {
-	images := make(map[string]func() (*controlpb.LocalImage, error))
+	images := make(map[string]func() (client.ImageDescription, error))
 	return references{
-		image: func(name string) (*controlpb.LocalImage, error) {
+		image: func(name string) (client.ImageDescription, error) {
 			if images[name] == nil {
-				images[name] = sync.OnceValues(func() (*controlpb.LocalImage, error) {
-					d, err := client.DescribeImage(ctx, controlpb.NewImageServiceClient(conn), name)
-					if err != nil {
-						return nil, err
-					}
-					return d.Names[0], nil
+				images[name] = sync.OnceValues(func() (client.ImageDescription, error) {
+					return client.DescribeImage(ctx, controlpb.NewImageServiceClient(conn), name)
 				})
 			}
 			return images[name]()
@@ -81,11 +77,14 @@ func (standaloneKind) resolve(r references, mounts []container.MountPoint, netwo
 func (k standaloneKind) listedImage(r references) (string, *ocispec.Descriptor) {
 	name, imageID := k.image(), k.GetImageDigest()
 	found, err := r.image(name)
-	if imageID != "" && (errdefs.IsNotFound(err) || err == nil && found.GetDigest() != imageID) {
+	if imageID != "" && (errdefs.IsNotFound(err) || err == nil && found.Digest != imageID) {
 		name = imageID
-		found, _ = r.image(imageID) // a removed image has no manifest
+		found, _ = r.image(imageID)
 	}
-	return name, manifestFor(found, k.record.GetSpec().GetPlatform())
+	if len(found.Names) == 0 { // a removed image has no manifest
+		return name, nil
+	}
+	return name, manifestFor(found.Names[0], k.record.GetSpec().GetPlatform())
 }
 
 func (k taskKind) listedImage(references) (string, *ocispec.Descriptor) { return k.image(), nil }

@@ -94,11 +94,15 @@ func (r *registry) add(e *exec) error {
 		if i < 0 {
 			return rest.Errorf(http.StatusTooManyRequests, "%d execs are running; wait for one to exit", len(r.execs))
 		}
-		r.bytes -= r.execs[i].bytes()
-		r.execs = slices.Delete(r.execs, i, i+1)
+		r.deleteAt(i)
 	}
 	r.execs, r.bytes = append(r.execs, e), r.bytes+e.bytes()
 	return nil
+}
+
+func (r *registry) deleteAt(i int) {
+	r.bytes -= r.execs[i].bytes()
+	r.execs = slices.Delete(r.execs, i, i+1)
 }
 
 // nextToEvict returns the index of the next exec to evict, or -1 if all are running.
@@ -144,6 +148,24 @@ func (r *registry) abandon(e *exec) {
 	if len(r.abandoned) > maxAbandoned {
 		r.abandoned[0].hangUp()
 		r.abandoned = r.abandoned[1:]
+	}
+}
+
+// idleIn returns the execs of a container that have exited or have not started.
+func (r *registry) idleIn(containerID string) []*exec {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return slices.DeleteFunc(slices.Clone(r.execs), func(e *exec) bool { return e.containerID != containerID || e.running() })
+}
+
+// delete removes execs, unless they have been evicted already.
+func (r *registry) delete(list []*exec) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, e := range list {
+		if i := slices.Index(r.execs, e); i >= 0 {
+			r.deleteAt(i)
+		}
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 	"net/http/httptest"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/containerd/errdefs"
 	"google.golang.org/grpc"
@@ -28,6 +29,8 @@ type standaloneNode struct {
 	spec *standalonepb.Spec
 	// beforeUpdate runs once, between the read of the container and its update.
 	beforeUpdate func()
+	// samples is the number of samples that the node returns before it reports the container as removed.
+	samples int
 }
 
 func newStandaloneNode(t *testing.T) *standaloneNode {
@@ -55,6 +58,10 @@ func (n *standaloneNode) Invoke(_ context.Context, _ string, request, response a
 		r.Container = n.container()
 	case *containerspb.ListContainersResponse:
 		r.Containers = []*containerspb.Container{n.container()}
+	case *containerspb.MeasureContainerResponse:
+		if n.samples--; n.samples < 0 {
+			return errdefs.ErrNotFound
+		}
 	case *standalonepb.ListBridgesResponse:
 		r.Bridges = []*standalonepb.Bridge{{Id: "id-of-bridge", Spec: &standalonepb.BridgeSpec{Name: "bridge"}}}
 	}
@@ -92,4 +99,15 @@ func TestListHasTheNetworkIDsOfAStoppedContainer(t *testing.T) {
 	if err != nil || list[0].NetworkSettings.Networks["bridge"].NetworkID != "id-of-bridge" {
 		t.Errorf("%+v, %v", list, err)
 	}
+}
+
+func TestStatsOfARemovedContainerEndWithoutAnEmptySample(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		node, w := newStandaloneNode(t), httptest.NewRecorder()
+		node.samples = 2
+		rest.Handler{Routes: Routes(node), Log: slog.New(slog.DiscardHandler)}.ServeHTTP(w, httptest.NewRequest(http.MethodGet, "/containers/"+node.id+"/stats", nil))
+		if got := strings.Count(w.Body.String(), "\n"); got != 2 {
+			t.Errorf("%d samples, want 2: %s", got, w.Body)
+		}
+	})
 }

@@ -38,6 +38,9 @@ func (a api) stats(ctx context.Context, c *rest.Call, v view) error {
 		if sample, last, err = a.nextSample(ctx, v, sample); err != nil {
 			return err
 		}
+		if last && v.restartable() { // as in Docker, a removal ends the stream without another sample
+			return nil
+		}
 	}
 }
 

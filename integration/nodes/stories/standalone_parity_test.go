@@ -131,6 +131,7 @@ var dockerParityRows = []struct{ name, script string }{
 		prints 200 api OPTIONS /
 		fails 'ambiguous tag' docker tag busybox sha256:1
 		fails 'invalid filter' docker images -f dangling=maybe
+		fails 'invalid filter' docker image prune -f --filter until=soon
 		fails 'cannot join own network' docker create --name self --network container:self busybox
 		fails 'Requested CPUs are not available' docker create --cpuset-cpus 1000 busybox
 		fails 'invalid mode: bad' docker create --volumes-from up:bad busybox`},
@@ -167,6 +168,43 @@ var dockerParityRows = []struct{ name, script string }{
 		prints '*is not running*409' api POST "/exec/$retried/resize?h=1&w=1"
 		docker start states
 		prints '*No such exec instance*404' post "/exec/$expired/start" '{"Detach":true}'`},
+	{"execs of a removed container", `
+		create() { post /containers/removed/exec "{\"Cmd\":[\"sleep\",\"$1\"]}" | cut -d'"' -f4; }
+		docker run -d --name removed --init busybox sleep 999
+		exited=$(create 0) killed=$(create 999)
+		prints 200 post "/exec/$killed/start" '{"Detach":true}'
+		prints 200 post "/exec/$exited/start" '{"Detach":true}'
+		eventually prints '*"ExitCode":0*' api GET "/exec/$exited/json"
+		docker rm -f removed
+		prints '*No such exec instance*404' api GET "/exec/$exited/json"
+		eventually prints '*"ExitCode":137*' api GET "/exec/$killed/json" # unlike in Docker, where the status is lost`},
+	{"files below the root directory", `
+		id=$(docker run -d --init --hostname rooted busybox sleep 999)
+		dir=$(docker info -f '{{.DockerRootDir}}')/containers/$id
+		prints rooted cat "$dir/hostname"
+		echo 10.0.0.3 edited >>"$dir/hosts"
+		docker exec $id grep edited /etc/hosts
+		docker rm -f $id
+		test ! -L "$dir"`},
+	{"PID namespace of a stopped container", `
+		owner=$(docker create busybox)
+		prints "*failed to join PID namespace*$owner is not running*500" api POST "/containers/$(docker create --pid container:$owner busybox)/start"`},
+	{"unusable image names", `
+		prints '{"message":"invalid reference format"}400' post /containers/create '{"Image":"a:b:c"}'
+		prints '*no image and no command specified*400' post /containers/create '{"Image":""}'
+		prints '*no image specified*400' post /containers/create '{"Image":"","Cmd":["true"]}'
+		prints '*config cannot be empty*400' post /containers/create '{}'`},
+	{"ancestors", `
+		derive() { docker commit -c "LABEL step=$2" "$(docker create $1)" $2 && docker create --name of-$2 $2; }
+		derive busybox parent && derive parent child
+		prints '*of-child*of-parent*' docker ps -a -f ancestor=busybox --format '{{.Names}}'
+		prints of-child,of-parent docker ps -a -f ancestor=parent -f name=of- --format '{{.Names}}'
+		prints of-child docker ps -a -f ancestor=child --format '{{.Names}}'`},
+	{"removal by digest", `
+		docker tag busybox digested:1
+		docker rmi "digested@$(docker image inspect -f '{{.Id}}' busybox)"
+		fails 'No such image' docker image inspect digested:1
+		docker image inspect busybox`},
 	{"sorted processes", `
 		docker top up -o pid,comm --sort=-comm | tail -1 | grep muster-init
 		docker top up --sort comm -o pid,comm | tail -1 | grep sleep

@@ -122,9 +122,9 @@ func TestRemovalConflictsWithStandaloneContainers(t *testing.T) {
 
 func TestRemovalByDigestRemovesTheRepositorysTags(t *testing.T) {
 	s := store(t, nil)
-	id := importImage(t, s, "web:1")
-	for _, name := range []string{"web:2", "web:3", "other:1"} {
-		must(0, images.Tag(t.Context(), s, id, name))
+	id := importImage(t, s, "other:1")
+	for _, tag := range []string{"web:1", "web:2", "web:3"} {
+		must(0, images.Tag(t.Context(), s, id, tag))
 	}
 	for _, step := range []struct{ name, left string }{{"web:1", "other:1 web:2 web:3"}, {"web", "other:1"}, {"other", ""}} {
 		_, err := s.Remove(t.Context(), step.name+"@"+id, false, noUsers)

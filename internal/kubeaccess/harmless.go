@@ -25,6 +25,12 @@ const (
 	applied = `muster.ingress.kubernetes.io/* nginx.ingress.kubernetes.io/ssl-redirect
 		nginx.ingress.kubernetes.io/whitelist-source-range nginx.ingress.kubernetes.io/allowlist-source-range`
 
+	// appliedOptions are the names of ingress-nginx's annotations that may restrict access, and that are translated to
+	// options of routes. The translation rejects the values that it cannot apply.
+	appliedOptions = `auth-type auth-secret auth-secret-type auth-realm auth-url auth-method auth-signin auth-response-headers
+		custom-headers upstream-vhost permanent-redirect-code temporal-redirect-code limit-rps limit-rpm limit-burst-multiplier`
+	nginx = "nginx.ingress.kubernetes.io/"
+
 	// controllers are the domains of ingress controllers, and tuning lists the harmless names in these domains.
 	controllers = `ingress.kubernetes.io *.ingress.kubernetes.io nginx.org nginx.com haproxy.org haproxy.com haproxy-ingress.github.io
 		konghq.com projectcontour.io k8s.apisix.apache.org`
@@ -35,7 +41,7 @@ const (
 		enable-opentelemetry enable-websocket websocket-* use-regex app-root from-to-www-redirect preserve-host strip-path
 		router.priority target-type target-group-attributes healthcheck-* *healthy-threshold-count success-codes tags
 		backend-protocol-version secure-backends ssl-services grpc-services proxy-redirect-* x-forwarded-prefix server-alias
-		connection-proxy-header http2-push-preload enable-opentracing`
+		connection-proxy-header http2-push-preload enable-opentracing auth-keepalive* auth-cache-* auth-always-set-cookie`
 
 	// optional features of a controller restrict nothing while they are "false" or empty.
 	optional = "ssl-passthrough enable-global-auth enable-modsecurity enable-owasp-core-rules *-snippet *-snippets router.middlewares"
@@ -81,7 +87,7 @@ func (o *object) isSafeOnIngress(key, value string) bool {
 		return o.isPublicClass(value)
 	case key == "kubernetes.io/ingress.allow-http":
 		return value == "true" || o.isHTTPSOnly()
-	case matches(applied, key):
+	case matches(applied, key), o.routeOptions && isAppliedOption(key, value):
 		return true
 	case !matches(controllers, domain):
 		return false
@@ -97,12 +103,27 @@ func (o *object) isSafeOnIngress(key, value string) bool {
 	case "router.entrypoints": // any other entry point may listen on a private address
 		entries := strings.ReplaceAll(value, " ", "")
 		return matches("web web,websecure websecure,web", entries) || entries == "websecure" && o.isHTTPSOnly()
+	case "satisfy":
+		return value == "all"
 	case "scheme":
 		return value == "internet-facing"
 	case "rewrite-target": // any other target confines clients to a part of the backend
-		return matches("/ /$[1-9]", value)
+		return value == "" || matches("/ /$[1-9]", value)
 	}
 	return matches(tuning, name)
+}
+
+// isAppliedOption reports whether an annotation is translated to an option of routes.
+func isAppliedOption(key, value string) bool {
+	switch key {
+	case nginx + "configuration-snippet":
+		_, _, ok := SnippetHeaders(value)
+		return ok
+	case nginx + "permanent-redirect", nginx + "temporal-redirect":
+		return !strings.Contains(strings.TrimSuffix(strings.TrimSpace(value), "$request_uri"), "$")
+	}
+	name, isNginx := strings.CutPrefix(key, nginx)
+	return isNginx && matches(appliedOptions, name)
 }
 
 // isSafeOnService reports whether an annotation of a Service is applied or harmless.

@@ -37,6 +37,8 @@ type object struct {
 
 		Type, LoadBalancerClass, LoadBalancerIP string
 	}
+
+	routeOptions bool
 }
 
 type tlsEntry struct{ Hosts []string }
@@ -47,9 +49,9 @@ func Covers(resource string) bool {
 }
 
 // Unenforced returns the settings of a document that are neither applied, known to be harmless nor waived. A malformed
-// document has none, because it is never translated.
-func Unenforced(resource string, content []byte) (list []Setting) {
-	var o object
+// document has none, because it is never translated. routeOptions is false before state format 4.
+func Unenforced(resource string, content []byte, routeOptions bool) (list []Setting) {
+	o := object{routeOptions: routeOptions}
 	if !Covers(resource) || json.Unmarshal(content, &o) != nil {
 		return nil
 	}
@@ -100,7 +102,8 @@ func (o *object) isLoadBalancer() bool { return o.Spec.Type == "LoadBalancer" }
 // isHTTPSOnly reports whether muster redirects the plain HTTP requests for every host of an Ingress.
 func (o *object) isHTTPSOnly() bool {
 	a := o.Metadata.Annotations
-	if a["muster.ingress.kubernetes.io/redirect"] == "false" || a["nginx.ingress.kubernetes.io/ssl-redirect"] == "false" {
+	forced := o.routeOptions && a[nginx+"force-ssl-redirect"] == "true"
+	if a["muster.ingress.kubernetes.io/redirect"] == "false" || a[nginx+"ssl-redirect"] == "false" && !forced {
 		return false
 	}
 	for _, rule := range o.Spec.Rules {

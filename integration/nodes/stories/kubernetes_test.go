@@ -45,6 +45,7 @@ func runKubernetesSteps(t *testing.T, c *fleet.Fleet) {
 		{"storage access", (*kube).storageAccess},
 		{"operated set", (*kube).operatedSet},
 		{"outside endpoints", (*kube).outsideEndpoints},
+		{"ingress logins", (*kube).ingressLogins},
 		{"drain", (*kube).drainSingle},
 		{"leader", (*kube).leaderDies},
 	} {

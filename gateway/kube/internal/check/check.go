@@ -72,6 +72,9 @@ func (*Cluster) NodeWith(_, _ string) string { return "" }
 // RootCA returns "", because the cluster has no certificates.
 func (*Cluster) RootCA() string { return "" }
 
+// HasRouteOptions returns true, because the cluster has the newest state format.
+func (*Cluster) HasRouteOptions() bool { return true }
+
 // Apply checks the objects of a file in UTF-8, and keeps those that are accepted. namespace applies to the objects
 // that specify none.
 func (c *Cluster) Apply(data []byte, namespace string) (findings []Finding) {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/format"
 	kubepb "github.com/muster/muster/proto/kube/v1"
 )
 
@@ -36,6 +37,34 @@ func TestIngressOfAnEarlierRelease(t *testing.T) {
 		c.expect("PATCH "+ingress, `{"metadata":{"annotations":{"muster.kubernetes.io/ignore":"konghq.com/plugins"}}}`, 200)
 		c.expect(listEvents, "", 200, "!RestrictionNotEnforced")
 		c.expect("PATCH "+ingress, `{"metadata":{"annotations":{"muster.kubernetes.io/ignore":null}}}`, 422)
+	})
+}
+
+func TestIngressGetsItsOptionsAfterAnUpgrade(t *testing.T) {
+	run(t, func(c apiClient) {
+		const ingresses, nginx = "/apis/networking.k8s.io/v1/namespaces/default/ingresses", "nginx.ingress.kubernetes.io/"
+		manifest := func(name, annotations string) string {
+			return `{"metadata":{"name":"` + name + `","annotations":{` + annotations + `}},
+				"spec":{"rules":[{"host":"` + name + `.test"}],"defaultBackend":{"service":{"name":"web","port":{"number":80}}}}}`
+		}
+		settled := func() uint64 {
+			time.Sleep(time.Minute)
+			return c.index()
+		}
+		c.daemon.format = format.Third
+		c.expect("POST /api/v1/namespaces/default/services", `{"metadata":{"name":"web"},"spec":{"ports":[{"port":80}]}}`, 201)
+		c.expect("POST "+ingresses, manifest("a", `"`+nginx+`limit-rps":"1"`), 422, "until the cluster's upgrade is finalized")
+		c.expect("POST "+ingresses, manifest("a", `"`+nginx+`proxy-body-size":"1m"`), 201)
+		c.expect("POST "+ingresses, manifest("b", ""), 201)
+		index := settled()
+
+		c.daemon.mu.Lock()
+		c.daemon.format = format.Fourth
+		c.daemon.mu.Unlock()
+		c.createMap("a", "") // delivers the new format
+		if writes := settled() - index - 1; writes != 1 {
+			t.Errorf("the upgrade caused %d writes", writes)
+		}
 	})
 }
 

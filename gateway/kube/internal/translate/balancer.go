@@ -13,6 +13,7 @@ import (
 	"github.com/muster/muster/gateway/kube/internal/kinds"
 	"github.com/muster/muster/gateway/kube/internal/translate/network"
 	"github.com/muster/muster/gateway/kube/internal/translate/objects"
+	"github.com/muster/muster/internal/routeopt"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/spec"
 )
@@ -22,40 +23,50 @@ func (p *planner) routingBefore(obj kinds.Object) *network.Routing {
 	switch obj.(type) {
 	case *corev1.Service, *networkingv1.Ingress, *corev1.Secret:
 		return network.Route(p.objects)
+	case *corev1.ConfigMap:
+		if len(objects.Select(p.objects, func(ingress *networkingv1.Ingress) bool { return network.MayRefer(ingress, obj.GetName()) })) > 0 {
+			return network.Route(p.objects)
+		}
 	}
 	return nil
 }
 
-// updateBalancers adds the changed balancers and certificates to the request. It compares the namespace's routing with
+// updateBalancers adds the changed balancers and their secrets to the request. It compares the namespace's routing with
 // the routing from before the write.
 func (p *planner) updateBalancers(before *network.Routing, written kinds.Object) {
 	if before == nil {
 		return
 	}
 	after := network.Route(p.objects)
-	used := make(map[string]bool) // the certificates of the declared routes
-	for _, name := range changedBalancers(before, after, written) {
+	p.declareBalancers(before, after, changedBalancers(before, after, written))
+}
+
+// declareBalancers adds the named balancers to the request, and the secrets that differ between two routings.
+func (p *planner) declareBalancers(before, after *network.Routing, balancers []string) {
+	mayBeMissing := make(map[string]bool) // by secret
+	for _, name := range balancers {
 		updateBalancer(p, name, after.Routes[name])
 		for _, route := range after.Routes[name] {
-			used[route.GetSecret()] = true
+			// Release eb4b120e stored no secrets for options, or for the routes without a backend.
+			for _, secret := range routeopt.Secrets(route) {
+				mayBeMissing[secret] = mayBeMissing[secret] || len(before.Unserved) > 0 || network.HasOptions(route)
+			}
 		}
 	}
-	for _, name := range slices.Sorted(maps.Keys(after.Certificates)) {
-		// Release eb4b120e stored neither the routes without a backend nor their certificates.
-		mayBeMissing := used[name] && len(before.Unserved) > 0
-		if f := after.Certificates[name]; mayBeMissing || !bytes.Equal(f.GetContent(), before.Certificates[name].GetContent()) {
+	for _, name := range slices.Sorted(maps.Keys(after.Secrets)) {
+		if f := after.Secrets[name]; mayBeMissing[name] || !bytes.Equal(f.GetContent(), before.Secrets[name].GetContent()) {
 			p.declared().Files = append(p.declared().Files, f)
 		}
 	}
-	for _, name := range slices.Sorted(maps.Keys(before.Certificates)) {
-		if after.Certificates[name] == nil {
+	for _, name := range slices.Sorted(maps.Keys(before.Secrets)) {
+		if after.Secrets[name] == nil {
 			p.remove(clusterpb.ObjectRef_KIND_SECRET, name)
 		}
 	}
 }
 
 // changedBalancers returns the sorted names of the balancers whose routes differ. It always includes the balancer of a
-// written Service, and the balancers of a written Ingress's routes without a backend.
+// written Service, and the balancers of a written Ingress's routes that an earlier release did not store.
 func changedBalancers(before, after *network.Routing, written kinds.Object) (changed []string) {
 	if _, isService := written.(*corev1.Service); isService {
 		changed = append(changed, written.GetName())
@@ -63,7 +74,7 @@ func changedBalancers(before, after *network.Routing, written kinds.Object) (cha
 	_, isIngress := written.(*networkingv1.Ingress)
 	for _, name := range slices.AppendSeq(slices.Collect(maps.Keys(before.Routes)), maps.Keys(after.Routes)) {
 		same := slices.EqualFunc(before.Routes[name], after.Routes[name], func(a, b *clusterpb.Route) bool { return proto.Equal(a, b) })
-		if !same || isIngress && slices.Contains(after.Unserved[name], written.GetName()) {
+		if !same || isIngress && slices.Contains(slices.Concat(after.Unserved[name], after.WithOptions[name]), written.GetName()) {
 			changed = append(changed, name)
 		}
 	}
@@ -79,7 +90,8 @@ func (p *planner) updateAddresses(old, next kinds.Object) {
 		switch svc := objects.Get[*corev1.Service](p.objects, name); {
 		case svc == nil:
 		case network.TakesAddresses(svc):
-			updateBalancer(p, name, network.Route(p.objects).Routes[name])
+			routing := network.Route(p.objects)
+			p.declareBalancers(routing, routing, []string{name})
 		case name == network.ServiceOf(next):
 			p.report.Warn(field.NewPath("metadata"), "the addresses get no traffic: the Service %s has a selector or an external name", name)
 		}

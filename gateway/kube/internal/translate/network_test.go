@@ -104,6 +104,10 @@ func TestIngressRewrite(t *testing.T) {
 	for rewrite, want := range map[[2]string]string{
 		{"/api(/|$)(.*)", "/$2"}: "host=*,path=/api,port=80,tls=off,strip-path=true 0",
 		{"/api/(.*)", "/$1"}:     "host=*,path=/api,port=80,tls=off,strip-path=true 0",
+		{"/()(.*)", "/$2"}:       "host=*,path=/,port=80,tls=off 0",
+		{"/", "/"}:               "host=*,path=/,port=80,tls=off 0",
+		{"/*", ""}:               "host=*,path=/,port=80,tls=off 0",
+		{"/api/*", ""}:           "host=*,path=/api,port=80,tls=off 0",
 		{"/api", "/"}:            "host=*,path=/api,port=80,tls=off 1",
 		{"/v[12]/(.+)", "/$1"}:   "spec.rules[0].http.paths[0].path",
 	} {
@@ -123,7 +127,8 @@ func TestIngressAnnotations(t *testing.T) {
 	for annotations, want := range map[string]string{
 		"muster.ingress.kubernetes.io/tls: internal, muster.ingress.kubernetes.io/sticky: 'true'": "tls=internal,sticky=true",
 		"nginx.ingress.kubernetes.io/whitelist-source-range: '10.0.0.1, 10.1.2.0/16'":             "tls=off,allow=10.0.0.1/32;10.1.0.0/16",
-		"nginx.ingress.kubernetes.io/proxy-body-size: 1m, example.com/owner: me":                  "tls=off, 1 warning",
+		"nginx.ingress.kubernetes.io/proxy-body-size: 1m, example.com/owner: me":                  "tls=off,max-body=1m",
+		"nginx.ingress.kubernetes.io/proxy-buffering: 'on'":                                       "tls=off, 1 warning",
 		"nginx.ingress.kubernetes.io/auth-type: basic":                                            "rejected",
 		"muster.ingress.kubernetes.io/allow: everyone":                                            "rejected",
 		"muster.ingress.kubernetes.io/stiky: 'true'":                                              "rejected",

@@ -41,6 +41,8 @@ type State interface {
 	NodeWith(volume, directory string) string
 	// RootCA returns the cluster's root certificates as PEM.
 	RootCA() string
+	// HasRouteOptions reports whether the cluster's state format can store the options of routes.
+	HasRouteOptions() bool
 }
 
 // Write is a change of one object.
@@ -92,10 +94,9 @@ func Plan(s State, w Write) (Result, field.ErrorList) {
 	}
 	p := &planner{
 		now: w.Now, submitted: w.Submitted, replacesTemplate: w.ReplacesTemplate, request: &kubepb.WriteDocumentsRequest{Stack: namespace},
-		objects: objects.New(namespace, s.Objects(namespace)), services: make(map[string]*clusterpb.Service),
+		objects: Objects(s, namespace), services: make(map[string]*clusterpb.Service),
 		storage: sync.OnceValue(func() *binding.Inventory { return binding.New(s.List) }), tasks: s.Tasks,
 	}
-	p.objects.RootCA = s.RootCA()
 	for _, svc := range s.Services(namespace) {
 		p.services[svc.GetSpec().GetName()] = svc
 	}
@@ -121,6 +122,13 @@ func Plan(s State, w Write) (Result, field.ErrorList) {
 	return result, nil
 }
 
+// Objects returns the stored objects of a namespace.
+func Objects(s State, namespace string) *objects.Set {
+	set := objects.New(namespace, s.Objects(namespace))
+	set.RootCA, set.NoRouteOptions, set.AllNamespaces = s.RootCA(), !s.HasRouteOptions(), s.List
+	return set
+}
+
 // planner builds the request of one write.
 type planner struct {
 	now              time.Time
@@ -141,7 +149,7 @@ type planner struct {
 func (p *planner) put(obj kinds.Object) kinds.Object {
 	old := p.objects.Stored(obj)
 	verdict.Check(obj, &p.report)
-	network.CheckRestrictions(obj, old, &p.report)
+	network.CheckRestrictions(obj, old, !p.objects.NoRouteOptions, &p.report)
 	p.checkObject(obj, old)
 	if len(p.report.Errors) > 0 {
 		return nil
@@ -179,6 +187,9 @@ func (p *planner) checkObject(obj, old kinds.Object) {
 		if obj.Type == corev1.SecretTypeServiceAccountToken {
 			p.report.Warn(field.NewPath("type"), "no token is added to the Secret: only pods get service account tokens")
 		}
+		network.CheckReferenced(obj, p.objects, &p.report)
+	case *corev1.ConfigMap:
+		network.CheckReferenced(obj, p.objects, &p.report)
 	case *corev1.PersistentVolume:
 		was, _ := old.(*corev1.PersistentVolume)
 		checkVolume(obj, &p.report)

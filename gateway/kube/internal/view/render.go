@@ -121,7 +121,7 @@ func (s *State) renderDocument(key Key) []kinds.Object {
 	case *corev1.Namespace:
 		list = append(list, s.namespaceObjects(obj)...)
 	}
-	return append(list, restrictionEvents(stored)...)
+	return append(list, restrictionEvents(stored, s.HasRouteOptions())...)
 }
 
 // Preview returns a shallow copy of obj with the status and the live values that it would have if it were stored. For a

@@ -10,14 +10,33 @@ import (
 	"github.com/muster/muster/gateway/kube/internal/kinds"
 	"github.com/muster/muster/gateway/kube/internal/translate/network"
 	"github.com/muster/muster/internal/kubeaccess"
+	"github.com/muster/muster/proto/format"
 )
 
+// HasRouteOptions reports whether the cluster's state format can store the options of routes.
+func (s *State) HasRouteOptions() bool { return s.Format >= format.Fourth }
+
+// markIngresses marks all Ingresses if the state format changes, because the format determines which of their
+// restrictions are enforced.
+func (b *batch) markIngresses(nextFormat uint32) {
+	if nextFormat == b.Format {
+		return
+	}
+	for _, documents := range b.documents {
+		for key := range documents {
+			if key.Resource == kinds.Ingresses {
+				b.mark(key)
+			}
+		}
+	}
+}
+
 // restrictionEvents returns a warning for each unenforced restriction that an earlier release accepted.
-func restrictionEvents(obj kinds.Object) (events []kinds.Object) {
+func restrictionEvents(obj kinds.Object, routeOptions bool) (events []kinds.Object) {
 	const reason = "RestrictionNotEnforced"
 	resource, at := kinds.Of(obj), obj.GetCreationTimestamp()
 	namespace := cmp.Or(obj.GetNamespace(), obj.GetName()) // a Namespace contains its own events
-	for _, s := range network.Unenforced(obj) {
+	for _, s := range network.Unenforced(obj, routeOptions) {
 		uid := derivedUID(string(obj.GetUID()), reason, s.Name)
 		events = append(events, &corev1.Event{
 			ObjectMeta: metav1.ObjectMeta{

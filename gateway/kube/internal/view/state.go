@@ -111,6 +111,7 @@ func (s *State) Apply(part *kubepb.FollowDocumentsResponse) ([]Change, error) {
 		errs = append(errs, b.apply(p))
 	}
 	b.updatePolicy(part.GetFormat())
+	b.markIngresses(part.GetFormat())
 	s.parts = nil
 	s.Format = part.GetFormat()
 	b.propagate()

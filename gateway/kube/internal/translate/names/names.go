@@ -91,6 +91,12 @@ func filePrefix(service string) string {
 // Certificate returns the name of the secret that contains the certificate and key of a TLS Secret.
 func Certificate(namespace, secret string) string { return File(namespace+"_"+secret, "tls") }
 
+// Passwords returns the name of the secret that contains the users of a Secret in htpasswd format. isMap is set if the
+// Secret is read as a map of users.
+func Passwords(namespace, secret string, isMap bool) string {
+	return File(namespace+"_"+secret, "pwd", strconv.FormatBool(isMap))
+}
+
 // Volume returns the name of a PersistentVolumeClaim's volume.
 func Volume(namespace, claim string) string {
 	full := namespace + "_" + claim

@@ -4,12 +4,14 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	networkingv1 "k8s.io/api/networking/v1"
-	"k8s.io/apimachinery/pkg/util/validation/field"
 
+	"github.com/muster/muster/gateway/kube/internal/translate/objects"
 	"github.com/muster/muster/gateway/kube/internal/translate/verdict"
 	"github.com/muster/muster/internal/kubeaccess"
+	"github.com/muster/muster/internal/routeopt"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
@@ -19,14 +21,15 @@ const (
 	rewriteTarget = nginxPrefix + "rewrite-target"
 	ownProtocol   = ownPrefix + "protocol"
 	nginxProtocol = nginxPrefix + "backend-protocol"
+
+	untilFinalized = "until the cluster's upgrade is finalized"
 )
 
-// options returns a route with the settings of an Ingress's annotations. Its TLS mode is unspecified unless an
-// annotation selects one.
-func options(ingress *networkingv1.Ingress, r *verdict.Report) *clusterpb.Route {
+// parseAnnotations translates the annotations of an Ingress, whose bare rules are given.
+func parseAnnotations(ingress *networkingv1.Ingress, bare []rule, set *objects.Set, r *verdict.Report) *settings {
 	route := &clusterpb.Route{}
 	for _, key := range slices.Sorted(maps.Keys(ingress.Annotations)) {
-		path, value := field.NewPath("metadata", "annotations").Key(key), ingress.Annotations[key]
+		path, value := annotationPath(key), ingress.Annotations[key]
 		earlier := route.GetAllow()
 		known, valid := setOption(route, key, value)
 		switch {
@@ -34,43 +37,42 @@ func options(ingress *networkingv1.Ingress, r *verdict.Report) *clusterpb.Route 
 			r.Reject(path, "use %s", valid)
 		case len(earlier) > 0 && !slices.Equal(earlier, route.GetAllow()):
 			r.Reject(path, "another annotation has a different allow list: remove one of them")
-		case known, key == "kubernetes.io/ingress.class" && value == verdict.IngressClass:
-		case (key == rewriteTarget || key == nginxPrefix+"use-regex") && onlyStripsPrefixes(ingress):
-		case strings.HasPrefix(key, ownPrefix):
-			r.Reject(path, "unknown annotation: use tls, redirect, sticky, allow, protocol or strip-path")
-		case kubeaccess.IsDescriptive(key):
-		default: // CheckRestrictions rejects it unless it is harmless or waived
-			r.Warn(path, "ignored: it configures another ingress controller")
+		case known, key == "kubernetes.io/ingress.class" && value == verdict.IngressClass, kubeaccess.IsDescriptive(key):
+		case (key == rewriteTarget || key == nginxPrefix+"use-regex") && appliesPatterns(ingress):
+		default:
+			reportOther(key, set, r)
 		}
 	}
-	return route
-}
-
-// strippedPrefix recognizes the patterns with which ingress-nginx removes a prefix from the path, and returns the prefix.
-func strippedPrefix(ingress *networkingv1.Ingress, pattern string) (prefix string, ok bool) {
-	for _, suffix := range map[string][]string{"/$2": {"(/|$)(.*)"}, "/$1": {"/(.*)", "/?(.*)"}}[ingress.Annotations[rewriteTarget]] {
-		if prefix, ok = strings.CutSuffix(pattern, suffix); ok && !strings.ContainsAny(prefix, patternCharacters) {
-			return prefix, true
-		}
+	s := &settings{ingress: ingress, namespace: set.Namespace, route: route}
+	s.hasProtocol = ingress.Annotations[ownProtocol] != "" || ingress.Annotations[nginxProtocol] != ""
+	if !set.NoRouteOptions {
+		s.applyOptions(bare, set, r)
 	}
-	return "", false
+	if routeopt.RatePeriod(s.route) == time.Minute && s.nginx("limit-rps") != "" && s.nginx("limit-rpm") != "" {
+		r.Warn(annotationPath(nginxPrefix+"limit-rps"), "ignored: a route has one rate limit, and limit-rpm is lower")
+	}
+	return s
 }
 
-// patternCharacters make a path a regular expression in ingress-nginx, if rewrite-target or use-regex is set.
-const patternCharacters = "()[]{}|+*?^$\\"
-
-// usesPatterns reports whether ingress-nginx would read the paths of an Ingress as regular expressions.
-func usesPatterns(ingress *networkingv1.Ingress) bool {
-	return ingress.Annotations[rewriteTarget] != "" || ingress.Annotations[nginxPrefix+"use-regex"] == "true"
-}
-
-func onlyStripsPrefixes(ingress *networkingv1.Ingress) bool {
-	return !slices.ContainsFunc(ingress.Spec.Rules, func(r networkingv1.IngressRule) bool {
-		return r.HTTP != nil && slices.ContainsFunc(r.HTTP.Paths, func(p networkingv1.HTTPIngressPath) bool {
-			_, ok := strippedPrefix(ingress, p.Path)
-			return !ok
-		})
-	})
+// reportOther reports an annotation that [setOption] does not apply, unless it is an option that the cluster can store.
+// CheckRestrictions rejects an ignored annotation unless it is harmless or waived.
+func reportOther(key string, set *objects.Set, r *verdict.Report) {
+	path, isOwn := annotationPath(key), strings.HasPrefix(key, ownPrefix)
+	switch isOption := slices.ContainsFunc(allOptions(), func(o option) bool { return o.key == key }); {
+	case isOption && !set.NoRouteOptions:
+	case isOption && isOwn:
+		r.Reject(path, "not available %s", untilFinalized)
+	case isOption:
+		r.Warn(path, "ignored %s", untilFinalized)
+	case isOwn:
+		keys := []string{"tls", "redirect", "sticky", "allow", "protocol", "strip-path"}
+		for _, f := range routeopt.Fields(nil) {
+			keys = append(keys, f.Key)
+		}
+		r.Reject(path, "unknown annotation: use one of %s", strings.Join(keys, ", "))
+	default:
+		r.Warn(path, "ignored: it configures another ingress controller")
+	}
 }
 
 // setOption applies an annotation. If its value is invalid, valid describes the allowed values.

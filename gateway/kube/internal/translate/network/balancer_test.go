@@ -66,7 +66,7 @@ func TestStoredRestrictionBlocksOnlyNewExposure(t *testing.T) {
 		"ports: [{port: 80, protocol: UDP}]":  "Forbidden",
 	} {
 		var r verdict.Report
-		network.CheckRestrictions(kubetest.Object(t, kinds.Services, stored, kubetest.Nest("spec", patch)), kubetest.Object(t, kinds.Services, stored), &r)
+		network.CheckRestrictions(kubetest.Object(t, kinds.Services, stored, kubetest.Nest("spec", patch)), kubetest.Object(t, kinds.Services, stored), true, &r)
 		kubetest.Findings(t, patch, "metadata.annotations[konghq.com/plugins]", r.Errors, r.Warnings, want)
 		kubetest.Equal(t, "names the risk", strings.Contains(fmt.Sprint(r), "could expose the backend"), true)
 	}

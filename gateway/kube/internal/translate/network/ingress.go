@@ -5,7 +5,6 @@ import (
 	"slices"
 	"strings"
 
-	"google.golang.org/protobuf/proto"
 	corev1 "k8s.io/api/core/v1"
 	networkingv1 "k8s.io/api/networking/v1"
 	"k8s.io/apimachinery/pkg/util/validation/field"
@@ -15,6 +14,7 @@ import (
 	"github.com/muster/muster/gateway/kube/internal/translate/objects"
 	"github.com/muster/muster/gateway/kube/internal/translate/podspec"
 	"github.com/muster/muster/gateway/kube/internal/translate/verdict"
+	"github.com/muster/muster/internal/routeopt"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/file"
 	"github.com/muster/muster/proto/spec"
@@ -24,72 +24,90 @@ import (
 type Routing struct {
 	// Routes are keyed by the name of the Service that serves them.
 	Routes map[string][]*clusterpb.Route
-	// Certificates are the secrets that the routes use, by name.
-	Certificates map[string]*clusterpb.DeclaredFile
-	// Unserved has the names of the Services with a route that only restricts a path, because the Service or its port is
-	// missing. Each maps to the names of the Ingresses of those routes.
+	// Secrets are the certificates and password files that the routes use, by name.
+	Secrets map[string]*clusterpb.DeclaredFile
+	// Unserved has the names of the Services with a route that only restricts or redirects a path, because the Service or
+	// its port is missing. Each maps to the names of the Ingresses of those routes.
 	Unserved map[string][]string
+	// WithOptions is the same for the routes that have options.
+	WithOptions map[string][]string
 }
 
 // rule is one path of an Ingress. Its route has neither a port nor a certificate.
 type rule struct {
-	ingress string
+	*settings
 	route   *clusterpb.Route
 	backend *networkingv1.IngressServiceBackend
 	path    *field.Path
-	// fallback marks the rule of a defaultBackend, which yields to every other rule.
+	// fallback marks a rule that yields to every other rule, such as the rule of a defaultBackend.
 	fallback bool
-	// hasProtocol is set if an annotation selects the protocol. The route cannot show that for HTTP, its zero value.
-	hasProtocol bool
 }
 
-func rules(ingress *networkingv1.Ingress, r *verdict.Report) (list []rule) {
-	base := options(ingress, r)
-	hasProtocol := ingress.Annotations[ownProtocol] != "" || ingress.Annotations[nginxProtocol] != ""
-	add := func(host, prefix string, exact bool, backend *networkingv1.IngressServiceBackend, path *field.Path, fallback bool) {
-		route := proto.CloneOf(base)
-		route.Host, route.Path, route.Exact = cmp.Or(host, spec.AnyHost), prefix, exact
-		if stripped, ok := strippedPrefix(ingress, prefix); ok {
-			route.Path, route.Exact, route.StripPath = stripped, false, true
-		} else if usesPatterns(ingress) && strings.ContainsAny(prefix, patternCharacters) {
-			r.Reject(path.Child("path"), "regular expressions are not supported: use a prefix, and %sstrip-path to remove it", ownPrefix)
+func rules(ingress *networkingv1.Ingress, set *objects.Set, r *verdict.Report) (list []rule) {
+	bare := bareRules(ingress, r)
+	s := parseAnnotations(ingress, bare, set, r)
+	for _, next := range bare {
+		next.settings, next.route = s, s.routeAt(next.route)
+		if next.backend == nil && next.route.GetRedirectTo() != "" {
+			next.backend = &networkingv1.IngressServiceBackend{Name: "redirect-" + names.Hash(ingress.Name)}
 		}
-		route.Path = spec.RoutePath(route)
-		list = append(list, rule{ingress.Name, route, backend, path, fallback, hasProtocol})
-	}
-	hosts := ingress.Spec.Rules
-	if len(hosts) == 0 {
-		hosts = []networkingv1.IngressRule{{}}
-	}
-	for i, host := range hosts {
-		for j, p := range cmp.Or(host.HTTP, &networkingv1.HTTPIngressRuleValue{}).Paths {
-			exact := p.PathType != nil && *p.PathType == networkingv1.PathTypeExact
-			add(host.Host, p.Path, exact, p.Backend.Service, field.NewPath("spec", "rules").Index(i).Child("http", "paths").Index(j), false)
-		}
-		if backend := ingress.Spec.DefaultBackend; backend != nil {
-			add(host.Host, "/", false, backend.Service, field.NewPath("spec", "defaultBackend"), true)
+		if next.backend != nil {
+			list = append(list, next)
 		}
 	}
-	return slices.DeleteFunc(list, func(r rule) bool { return r.backend == nil })
+	if s.appRoot != "" {
+		for _, root := range firstOfEachHost(list) {
+			root.route, root.fallback = s.appRootRoute(root.route), true
+			list = append(list, root)
+		}
+	}
+	return list
+}
+
+// isRestricted reports whether a rule must keep its requests from other rules, even if it has no backend.
+func (r rule) isRestricted() bool {
+	return len(r.route.GetAllow()) > 0 || routeopt.Authenticates(r.route) || r.route.GetRedirectTo() != ""
+}
+
+// protocol returns the protocol between the proxy and a port of the rule's Service.
+func (r rule) protocol(p *corev1.ServicePort) clusterpb.Route_Protocol {
+	if p.AppProtocol != nil && !r.hasProtocol {
+		return protocols()[strings.ToLower(*p.AppProtocol)]
+	}
+	return r.route.GetProtocol()
+}
+
+// effective returns the rules that win their host and path, in order and by host.
+func effective(rules []rule) (list []rule, byHost map[string][]rule) {
+	taken, byHost := make(map[string]bool), make(map[string][]rule)
+	for _, fallback := range []bool{false, true} {
+		for _, r := range rules {
+			if name, host := spec.RouteName(r.route), r.route.GetHost(); r.fallback == fallback && !taken[name] {
+				taken[name], list, byHost[host] = true, append(list, r), append(byHost[host], r)
+			}
+		}
+	}
+	return list, byHost
 }
 
 // CheckIngress checks an Ingress against the other objects of its namespace. It does not depend on which Services
 // exist, so creating a Service later cannot fail because of the Ingress's paths.
 func CheckIngress(ingress *networkingv1.Ingress, set *objects.Set, r *verdict.Report) {
+	var others []rule
 	owners := make(map[string]string) // by route name
 	for _, other := range objects.Select(set, func(other *networkingv1.Ingress) bool { return other.Name != ingress.Name }) {
-		for _, taken := range rules(other, &verdict.Report{}) {
-			if !taken.fallback {
+		for _, taken := range rules(other, set, &verdict.Report{}) {
+			if others = append(others, taken); !taken.fallback {
 				owners[spec.RouteName(taken.route)] = other.Name
 			}
 		}
 	}
-	for _, own := range rules(ingress, r) {
-		route, name := own.route, spec.RouteName(own.route)
-		// Use placeholders for validation, because the real TLS mode and port depend on other objects.
-		route.Tls, route.Port = clusterpb.Route_TLS_OFF, 1
-		r.Check(own.path, spec.ValidateRoutes([]*clusterpb.Route{route}))
-		if svc := objects.Get[*corev1.Service](set, own.backend.Name); svc != nil && servicePort(svc, own.backend.Port) == nil {
+	list := rules(ingress, set, r)
+	for _, own := range list {
+		name := spec.RouteName(own.route)
+		r.Check(own.path, validateRoute(own.route))
+		svc := objects.Get[*corev1.Service](set, own.backend.Name)
+		if svc != nil && servicePort(svc, own.backend.Port) == nil && own.route.GetRedirectTo() == "" {
 			r.Warn(own.path, "is not served: the Service %s has no such TCP port, or has type ExternalName", svc.Name)
 		}
 		switch owner, taken := owners[name]; {
@@ -101,6 +119,9 @@ func CheckIngress(ingress *networkingv1.Ingress, set *objects.Set, r *verdict.Re
 		default:
 			r.Reject(own.path, "the Ingress %s already serves %s", owner, name)
 		}
+	}
+	if _, byHost := effective(append(others, list...)); len(list) > 0 {
+		checkReferences(list, byHost, set, r)
 	}
 	for i, entry := range ingress.Spec.TLS {
 		if entry.SecretName != "" && !usesCertManager(ingress) && keyPair(set, entry.SecretName) == nil {
@@ -124,56 +145,50 @@ func servicePort(svc *corev1.Service, ref networkingv1.ServiceBackendPort) *core
 	return &svc.Spec.Ports[i]
 }
 
-// Route translates the Ingresses of a namespace. A path is not served while its Service or port is missing. If
-// it has an allow list, it still gets a route, because its requests would otherwise match a shorter, open path.
+// Route translates the Ingresses of a namespace. A path is not served while its Service or port is missing. If it has
+// an allow list, a login or a redirect, it still gets a route, because its requests would otherwise match a shorter,
+// open path.
 func Route(set *objects.Set) *Routing {
 	out := &Routing{
-		Routes: make(map[string][]*clusterpb.Route), Certificates: make(map[string]*clusterpb.DeclaredFile), Unserved: make(map[string][]string),
+		Routes: make(map[string][]*clusterpb.Route), Unserved: make(map[string][]string), WithOptions: make(map[string][]string),
+		Secrets: make(map[string]*clusterpb.DeclaredFile),
 	}
-	var all, fallbacks []rule
+	var all []rule
 	sources := make(map[string]certificateSource) // by host; a host has one certificate
 	for _, ingress := range objects.List[*networkingv1.Ingress](set) {
-		for _, r := range rules(ingress, &verdict.Report{}) {
+		for _, r := range rules(ingress, set, &verdict.Report{}) {
 			if host := r.route.GetHost(); sources[host].mode == clusterpb.Route_TLS_UNSPECIFIED {
 				sources[host] = certificate(ingress, r.route, set)
 			}
-			if r.fallback {
-				fallbacks = append(fallbacks, r)
-			} else {
-				all = append(all, r)
-			}
+			all = append(all, r)
 		}
 	}
-	taken := make(map[string]bool)
-	for _, r := range append(all, fallbacks...) {
-		name, svc := spec.RouteName(r.route), objects.Get[*corev1.Service](set, r.backend.Name)
-		if taken[name] {
-			continue
-		}
-		taken[name] = true
-		out.add(r, svc, sources[r.route.GetHost()])
+	all, byHost := effective(append(all, wwwRules(all, sources, set)...))
+	for _, r := range all {
+		out.resolve(r, byHost, set)
+		out.add(r, objects.Get[*corev1.Service](set, r.backend.Name), sources[r.route.GetHost()])
 	}
 	return out
 }
 
 func (out *Routing) add(r rule, svc *corev1.Service, source certificateSource) {
-	p, route := servicePort(svc, r.backend.Port), r.route
+	p, route, name := servicePort(svc, r.backend.Port), r.route, r.backend.Name
 	if p == nil {
-		if len(route.GetAllow()) == 0 {
+		if !r.isRestricted() {
 			return
 		}
 		p = &corev1.ServicePort{Port: unusedPort(svc, r.backend.Port.Number)}
-		out.Unserved[r.backend.Name] = append(out.Unserved[r.backend.Name], r.ingress)
+		out.Unserved[name] = append(out.Unserved[name], r.ingress.Name)
 	}
-	route.Port, route.Tls = uint32(p.Port), cmp.Or(source.mode, clusterpb.Route_TLS_OFF)
-	if p.AppProtocol != nil && !r.hasProtocol {
-		route.Protocol = protocols()[strings.ToLower(*p.AppProtocol)]
-	}
+	route.Port, route.Tls, route.Protocol = uint32(p.Port), cmp.Or(source.mode, clusterpb.Route_TLS_OFF), r.protocol(p)
 	if source.secret != nil {
 		route.Secret = source.secret.GetSpec().GetName()
-		out.Certificates[route.GetSecret()] = source.secret
+		out.Secrets[route.GetSecret()] = source.secret
 	}
-	out.Routes[r.backend.Name] = append(out.Routes[r.backend.Name], route)
+	if HasOptions(route) {
+		out.WithOptions[name] = append(out.WithOptions[name], r.ingress.Name)
+	}
+	out.Routes[name] = append(out.Routes[name], route)
 }
 
 // unusedPort returns a port for which a Service has no endpoints. preferred is 0 if the backend names its port.

@@ -103,6 +103,7 @@ func TestCheckIngress(t *testing.T) {
 		{"cert-manager.io/issuer: a", "tls: [{secretName: missing}]", ""},
 		{nginx + "use-regex: 'true'", paths("/a+b"), "rules[0].http.paths[0].path Forbidden, metadata.annotations[" + nginx + "use-regex] Warning"},
 		{nginx + "use-regex: 'true', " + nginx + "rewrite-target: /$1", paths("/a/?(.*)"), ""},
+		{nginx + "use-regex: 'true'", paths("/a(/.*)?", "/b/.*", "/c"), ""},
 		{nginx + "rewrite-target: /$1", paths("/a+b"), "rules[0].http.paths[0].path Forbidden, metadata.annotations[" + nginx + "rewrite-target] Warning"},
 	} {
 		var r verdict.Report

@@ -3,51 +3,59 @@ package network
 import (
 	"encoding/json"
 	"slices"
+	"strings"
 
+	"google.golang.org/protobuf/proto"
 	corev1 "k8s.io/api/core/v1"
 	networkingv1 "k8s.io/api/networking/v1"
 	"k8s.io/apimachinery/pkg/api/equality"
 	"k8s.io/apimachinery/pkg/util/validation/field"
 
 	"github.com/muster/muster/gateway/kube/internal/kinds"
+	"github.com/muster/muster/gateway/kube/internal/translate/objects"
 	"github.com/muster/muster/gateway/kube/internal/translate/verdict"
 	"github.com/muster/muster/internal/kubeaccess"
+	"github.com/muster/muster/internal/routeopt"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/spec"
 )
 
 // Unenforced returns the settings of an object that may restrict access, and that are neither applied nor waived.
-func Unenforced(obj kinds.Object) []kubeaccess.Setting {
+// routeOptions is false before state format 4.
+func Unenforced(obj kinds.Object, routeOptions bool) []kubeaccess.Setting {
 	resource := kinds.Of(obj).Plural
 	if !kubeaccess.Covers(resource) {
 		return nil
 	}
 	content, _ := json.Marshal(obj) // cannot fail for a decoded object
-	return kubeaccess.Unenforced(resource, content)
+	return kubeaccess.Unenforced(resource, content, routeOptions)
 }
 
 // CheckRestrictions rejects the unenforced settings of an object. old is nil on creation. A setting that an earlier
 // release stored causes only a warning, unless the write exposes something new. Such an object can therefore still be
 // labeled, applied again and finalized.
-func CheckRestrictions(obj, old kinds.Object, r *verdict.Report) {
+func CheckRestrictions(obj, old kinds.Object, routeOptions bool, r *verdict.Report) {
 	var stored []kubeaccess.Setting
 	if exposesSame(obj, old) {
-		stored = Unenforced(old)
+		stored = Unenforced(old, routeOptions)
 	}
 	risk := "expose the backend"
 	if _, ok := obj.(*corev1.Namespace); ok {
 		risk = "admit the pods that it forbids"
 	}
-	for _, s := range Unenforced(obj) {
+	for _, s := range Unenforced(obj, routeOptions) {
 		path, remedy := field.NewPath(s.Name), kubeaccess.Remedy(kinds.Of(obj).Plural, s)
 		if _, annotated := obj.GetAnnotations()[s.Name]; annotated {
 			path = field.NewPath("metadata", "annotations").Key(s.Name)
 		} else if _, labeled := obj.GetLabels()[s.Name]; labeled {
 			path = field.NewPath("metadata", "labels").Key(s.Name)
 		}
-		if slices.Contains(stored, s) {
+		switch {
+		case slices.Contains(stored, s):
 			r.Warn(path, "not enforced, which could %s: %s", risk, remedy)
-		} else {
+		case !routeOptions && !slices.Contains(Unenforced(obj, true), s):
+			r.Reject(path, "not applied %s, and ignoring it could %s: %s", untilFinalized, risk, remedy)
+		default:
 			r.Reject(path, "not supported, and ignoring it could %s: %s", risk, remedy)
 		}
 	}
@@ -72,10 +80,45 @@ func exposesSame(obj, old kinds.Object) bool {
 // LacksRestrictedRoute reports whether a path of an Ingress has an allow list but no route. Release eb4b120e omitted the
 // route while the path had no backend. balancer returns the balancer of a Service, or nil.
 func LacksRestrictedRoute(ingress *networkingv1.Ingress, balancer func(namespace, name string) *clusterpb.Balancer) bool {
-	return slices.ContainsFunc(rules(ingress, &verdict.Report{}), func(r rule) bool {
-		routes := balancer(ingress.Namespace, r.backend.Name).GetSpec().GetRoutes()
-		return len(r.route.GetAllow()) > 0 && !slices.ContainsFunc(routes, func(live *clusterpb.Route) bool {
-			return spec.RouteName(live) == spec.RouteName(r.route)
-		})
+	return slices.ContainsFunc(rules(ingress, &objects.Set{NoRouteOptions: true}, &verdict.Report{}), func(r rule) bool {
+		return len(r.route.GetAllow()) > 0 && liveRoute(r, balancer) == nil
 	})
+}
+
+// LacksOptions reports whether an Ingress was translated before state format 4, and has options that the janitor may
+// apply. set contains the objects of its namespace.
+//
+// The janitor writes as root, but only some users may name an authentication server outside their namespace. A namespace
+// with such a server therefore gets its options when a user next writes the Ingress.
+func LacksOptions(ingress *networkingv1.Ingress, set func() *objects.Set, balancer func(namespace, name string) *clusterpb.Balancer) bool {
+	list := rules(ingress, objects.New(ingress.Namespace, nil), &verdict.Report{})
+	if !slices.ContainsFunc(list, func(r rule) bool {
+		return r.www || r.headers != "" || HasOptions(r.route) && !HasOptions(liveRoute(r, balancer))
+	}) {
+		return false
+	}
+	routing, outdated := Route(set()), false
+	for name, routes := range routing.Routes {
+		live := balancer(ingress.Namespace, name).GetSpec().GetRoutes()
+		for _, route := range routes {
+			if !HasOptions(route) || slices.ContainsFunc(live, func(old *clusterpb.Route) bool { return proto.Equal(old, route) }) {
+				continue
+			}
+			if server := routeopt.AuthServer(route).Name; route.GetForwardAuth() != "" && !strings.HasPrefix(server, ingress.Namespace+"/") {
+				return false
+			}
+			outdated = outdated || slices.Contains(routing.WithOptions[name], ingress.Name)
+		}
+	}
+	return outdated
+}
+
+// liveRoute returns the stored route of a rule, or nil.
+func liveRoute(r rule, balancer func(namespace, name string) *clusterpb.Balancer) *clusterpb.Route {
+	for _, live := range balancer(r.ingress.Namespace, r.backend.Name).GetSpec().GetRoutes() {
+		if spec.RouteName(live) == spec.RouteName(r.route) {
+			return live
+		}
+	}
+	return nil
 }

@@ -18,12 +18,17 @@ type Set struct {
 	Namespace string
 	// RootCA is the content of the ConfigMap kube-root-ca.crt, which is not stored.
 	RootCA string
-	byType map[reflect.Type]map[string]kinds.Object
+	// NoRouteOptions is set while the cluster cannot store the options of routes, which need state format 4.
+	NoRouteOptions bool
+	// AllNamespaces returns the stored objects of a resource in all namespaces.
+	AllNamespaces func(resource string) []kinds.Object
+	byType        map[reflect.Type]map[string]kinds.Object
 }
 
 // New returns a set of the objects.
 func New(namespace string, list []kinds.Object) *Set {
 	s := &Set{Namespace: namespace, byType: make(map[reflect.Type]map[string]kinds.Object)}
+	s.AllNamespaces = func(string) []kinds.Object { return nil }
 	for _, obj := range list {
 		s.Put(obj)
 	}

@@ -7,6 +7,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/cli/internal/route"
+	"github.com/muster/muster/cli/internal/traefik"
 	"github.com/muster/muster/cli/progress"
 	"github.com/muster/muster/client"
 	"github.com/muster/muster/client/converge"
@@ -78,6 +80,7 @@ func runCreate(ctx context.Context, env *command.Env, opts createOptions) error 
 		return err
 	}
 	warn(env, response.GetWarnings())
+	route.WarnOfTraefikLabels(ctx, env, traefik.Flags, s)
 	fmt.Fprintln(env.Out, response.GetService().GetId())
 	return awaitGoal(ctx, env, opts.Wait, response.GetService(), converge.Goal{})
 }

@@ -17,6 +17,8 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/cli/internal/route"
+	"github.com/muster/muster/cli/internal/traefik"
 	"github.com/muster/muster/client/login"
 	"github.com/muster/muster/convert/compose"
 	"github.com/muster/muster/convert/flags"
@@ -125,6 +127,11 @@ func (s *source) apply(ctx context.Context, env *command.Env, loaded *compose.St
 		return nil, err
 	}
 	warnOfReinterpretedEnv(ctx, env, request.GetStack(), loaded)
+	var declared []*clusterpb.ServiceSpec
+	for _, svc := range loaded.Objects.GetServices() {
+		declared = append(declared, svc.GetSpec())
+	}
+	route.WarnOfTraefikLabels(ctx, env, traefik.Compose, declared...)
 	request.Objects, request.Resolve, request.Prune, request.PruneFiles = loaded.Objects, s.resolve, s.prune, true
 	volumes, err := command.Client(env, controlpb.NewVolumeServiceClient)()
 	if err != nil {

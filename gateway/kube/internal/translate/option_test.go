@@ -217,8 +217,15 @@ func TestRedirectWithoutABackend(t *testing.T) {
 func TestWWWRedirectYieldsToAnIngress(t *testing.T) {
 	c := webCluster(t)
 	c.put(annotated("a", "/", "N/from-to-www-redirect: 'true'"))
-	c.put(strings.Replace(annotated("b", "/b", ""), "a.test", "www.a.test", 1))
-	kubetest.Equal(t, "routes", c.served(), "a.test,/\nwww.a.test,/b")
+	kubetest.Equal(t, "redirects", strings.Count(c.served(), "redirect-to"), 1)
+	www := strings.Replace(annotated("b", "/b", ""), "a.test", "www.a.test", 1)
+	c.put(www)
+	kubetest.Equal(t, "in the namespace", c.served(), "a.test,/\nwww.a.test,/b")
+
+	c = webCluster(t)
+	c.Apply([]byte(www), "other")
+	c.put(annotated("a", "/", "N/from-to-www-redirect: 'true'"))
+	kubetest.Equal(t, "in another namespace", c.served(), "a.test,/")
 }
 
 // thirdFormat is a cluster whose upgrade is not finalized.

@@ -15,7 +15,7 @@ import (
 func routes(e *Edits) {
 	const form = ": host=HOST, and optionally path, port, tls (auto, internal, off or a secret), exact, redirect, sticky, allow, protocol, strip-path, " +
 		"basic-auth, realm, forward-auth, auth-headers, auth-signin, request-header, response-header, hsts, cors, redirect-to, redirect-status, " +
-		"max-body, rate-limit, rate-burst and timeout"
+		"rewrite-to, max-body, rate-limit, rate-burst and timeout"
 	listFlagWithKey(e, list{
 		"route", "", "serve a port (default 80) over HTTPS under a host name, on every node" + form,
 		"add a route, or replace the one with the same host and path" + form, "remove a route: HOST[/PATH]; without a path, remove all routes of the host",

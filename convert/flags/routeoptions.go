@@ -36,6 +36,8 @@ func setRouteOption(r *clusterpb.Route, key, value string) (err error) {
 		r.RedirectTo, err = parseRedirect(value)
 	case "redirect-status":
 		r.RedirectStatus, err = Count.Parse(value)
+	case "rewrite-to":
+		r.RewriteTo, err = Name.Parse(value)
 	case "max-body":
 		r.MaxBody, err = Size.Parse(value)
 	case "rate-limit":

@@ -192,6 +192,28 @@ func TestPathsAreForwardedUnchanged(t *testing.T) {
 	}
 }
 
+func TestRewrites(t *testing.T) {
+	t.Parallel()
+	n, web := newNode(t), echo(t, "web")
+	n.put(hostOf("shop.test",
+		routeTo(&clusterpb.Route{Path: "/site/admin", Allow: []string{"192.0.2.0/24"}}, web),
+		routeTo(&clusterpb.Route{Path: "/v1", RewriteTo: "/api/ü/*"}, web),
+		routeTo(&clusterpb.Route{Path: "/up", RewriteTo: "/"}, web),
+		routeTo(&clusterpb.Route{RewriteTo: "/site/*"}, web)))
+	for target, want := range map[string]string{
+		"/":             "web /site/",
+		"/v1/a%2Fb?c":   "web /api/%C3%BC/a%2Fb?c",
+		"/up/a?b":       "web /?b",
+		"/admin":        "403",
+		"/../secret":    "400",
+		"/%252e%252e/a": "400",
+	} {
+		if got := n.raw(false, "", target, ""); got != want {
+			t.Errorf("%s: got %q, want %q", target, got, want)
+		}
+	}
+}
+
 func TestHTTPSTaskGetsServerName(t *testing.T) {
 	t.Parallel()
 	n := newNode(t)

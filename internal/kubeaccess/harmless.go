@@ -19,7 +19,7 @@ const (
 		*/owner */team */contact */description */documentation */repository */version */revision */commit */managed-by */created-by`
 
 	// publicClasses are the default classes of controllers that serve all clients.
-	publicClasses = "muster nginx traefik haproxy contour kong apisix caddy cilium istio gce public external nginx-public nginx-external"
+	publicClasses = "muster nginx traefik haproxy contour kong apisix caddy cilium istio gce public external nginx-public nginx-external external-nginx"
 
 	// applied annotations of an Ingress are translated to its routes.
 	applied = `muster.ingress.kubernetes.io/* nginx.ingress.kubernetes.io/ssl-redirect

@@ -38,6 +38,7 @@ func Fields(r *clusterpb.Route) []Field {
 		{"cors", r.GetCors(), true},
 		text("redirect-to", r.GetRedirectTo()),
 		number("redirect-status", r.GetRedirectStatus()),
+		text("rewrite-to", r.GetRewriteTo()),
 		one("max-body", r.GetMaxBody() != 0, sizeText(r.GetMaxBody())),
 		one("rate-limit", r.GetRateLimit() != 0, strconv.FormatUint(uint64(r.GetRateLimit()), 10)+"/"+periodText(RatePeriod(r))),
 		number("rate-burst", r.GetRateBurst()),

@@ -37,7 +37,7 @@ func validateRouteOptions(r *clusterpb.Route) error {
 			}
 		}
 	}
-	if problem := cmp.Or(authProblem(r), headerProblem(r), redirectProblem(r), limitProblem(r)); problem != "" {
+	if problem := cmp.Or(authProblem(r), headerProblem(r), redirectProblem(r), rewriteProblem(r), limitProblem(r)); problem != "" {
 		return invalid("%s%s", name, problem)
 	}
 	return nil
@@ -128,6 +128,17 @@ func redirectProblem(r *clusterpb.Route) string {
 	sameHost := u.Host == "" || strings.EqualFold(u.Host, r.GetHost())
 	if sameHost && RoutePath(&clusterpb.Route{Path: u.Path, Exact: r.GetExact()}) == RoutePath(r) {
 		return "redirect-to " + text.Quote(r.GetRedirectTo()) + " leads back to this route"
+	}
+	return ""
+}
+
+func rewriteProblem(r *clusterpb.Route) string {
+	switch path := r.GetRewriteTo(); {
+	case path == "":
+	case r.GetStripPath() || r.GetRedirectTo() != "":
+		return "rewrite-to cannot be used with strip-path or redirect-to"
+	case validateRoutePath(strings.TrimSuffix(path, "/*")) != nil || strings.HasSuffix(path, "//*"):
+		return "rewrite-to " + text.Quote(path) + ": use a plain path, which may end in /* to keep the rest of the path"
 	}
 	return ""
 }

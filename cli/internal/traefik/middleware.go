@@ -68,6 +68,10 @@ func (t *translation) applyMiddleware(c *candidate, name, kind string, options s
 		known, applied = "regex replacement permanent", next.setRedirect(options)
 	case "stripprefix":
 		known, applied = "prefixes forceslash", next.setStripPrefix(splitList(options.get("prefixes")))
+	case "addprefix":
+		known, applied = "prefix", c.GetRewriteTo() == "" && next.set("rewrite-to", options.get("prefix")+strings.TrimSuffix(c.GetPath(), "/")+"/*")
+	case "replacepath":
+		known, applied = "path", next.set("rewrite-to", options.get("path"))
 	case "headers":
 		options, applied = t.setHeaders(&next, options), true
 	}

@@ -90,6 +90,8 @@ func TestMiddlewares(t *testing.T) {
 		"M.m.headers.frameDeny=true ~ M.m.headers.stsSeconds=9 ~ M.m.headers.stsPreload=true ~ M.m.headers.allowedHosts=a.org": "" +
 			",response-header=X-Frame-Options: DENY,response-header=Strict-Transport-Security: max-age=9; preload !middleware m's allowedHosts",
 		"M.m.headers.accessControlAllowOriginList=https://b.org ~ M.m.headers.customResponseHeaders.Server=": ",response-header=Server:,cors=https://b.org",
+		"M.m.addprefix.prefix=/b":       ",rewrite-to=/b/a/*",
+		"M.m.replacepath.path=/b":       ",rewrite-to=/b",
 		"M.m.compress=true":             " ?middleware m (compress)",
 		"M.m.digestauth.users=ann:hash": " !middleware m (digestauth)",
 		"M.m.chain.middlewares=b,c,d@file,m ~ M.b.basicauth.users=a ~ M.c.basicauth.users=b": "" +

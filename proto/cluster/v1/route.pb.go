@@ -184,6 +184,9 @@ type Route struct {
 	// the request's path after the route's path, and with the query. redirect_status defaults to 308.
 	RedirectTo     string `protobuf:"bytes,29,opt,name=redirect_to,json=redirectTo,proto3" json:"redirect_to,omitempty"`
 	RedirectStatus uint32 `protobuf:"varint,30,opt,name=redirect_status,json=redirectStatus,proto3" json:"redirect_status,omitempty"`
+	// rewrite_to replaces the path that the tasks receive. A final "/*" is replaced with the part of the request's path
+	// after the route's path.
+	RewriteTo string `protobuf:"bytes,36,opt,name=rewrite_to,json=rewriteTo,proto3" json:"rewrite_to,omitempty"`
 	// max_body limits the size of a request's body, in bytes. 0 means no limit.
 	MaxBody int64 `protobuf:"varint,31,opt,name=max_body,json=maxBody,proto3" json:"max_body,omitempty"`
 	// rate_limit limits the requests of each client on each node, per rate_period. 0 means no limit. The period defaults
@@ -381,6 +384,13 @@ func (x *Route) GetRedirectStatus() uint32 {
 	return 0
 }
 
+func (x *Route) GetRewriteTo() string {
+	if x != nil {
+		return x.RewriteTo
+	}
+	return ""
+}
+
 func (x *Route) GetMaxBody() int64 {
 	if x != nil {
 		return x.MaxBody
@@ -421,7 +431,7 @@ var File_cluster_v1_route_proto protoreflect.FileDescriptor
 const file_cluster_v1_route_proto_rawDesc = "" +
 	"\n" +
 	"\x16cluster/v1/route.proto\x12\n" +
-	"cluster.v1\x1a\x13call/v1/since.proto\x1a\x1egoogle/protobuf/duration.proto\"\xf1\b\n" +
+	"cluster.v1\x1a\x13call/v1/since.proto\x1a\x1egoogle/protobuf/duration.proto\"\x96\t\n" +
 	"\x05Route\x12\x12\n" +
 	"\x04host\x18\x01 \x01(\tR\x04host\x12\x12\n" +
 	"\x04path\x18\x02 \x01(\tR\x04path\x12\x14\n" +
@@ -450,7 +460,9 @@ const file_cluster_v1_route_proto_rawDesc = "" +
 	"\x04cors\x18\x1c \x03(\tB\x04\xe0\xf9\x18\x04R\x04cors\x12%\n" +
 	"\vredirect_to\x18\x1d \x01(\tB\x04\xe0\xf9\x18\x04R\n" +
 	"redirectTo\x12-\n" +
-	"\x0fredirect_status\x18\x1e \x01(\rB\x04\xe0\xf9\x18\x04R\x0eredirectStatus\x12\x1f\n" +
+	"\x0fredirect_status\x18\x1e \x01(\rB\x04\xe0\xf9\x18\x04R\x0eredirectStatus\x12#\n" +
+	"\n" +
+	"rewrite_to\x18$ \x01(\tB\x04\xe0\xf9\x18\x04R\trewriteTo\x12\x1f\n" +
 	"\bmax_body\x18\x1f \x01(\x03B\x04\xe0\xf9\x18\x04R\amaxBody\x12#\n" +
 	"\n" +
 	"rate_limit\x18  \x01(\rB\x04\xe0\xf9\x18\x04R\trateLimit\x12@\n" +

@@ -168,7 +168,7 @@ workload/route-options:
       routes:
         - {host: a.test, basic_auth: users, realm: Staff, request_headers: {X-Team: a, Cookie: ""}, response_headers: ["Vary: A, B", Server: x], hsts: true}
         - {host: b.test, forward_auth: "http://login:4180/auth", auth_headers: [Remote-User, Remote-Groups], auth_signin: /start, cors: "https://a.test"}
-        - {host: c.test, max_body: 10m, rate_limit: 5/30s, rate_burst: 10, timeout: 1m}
+        - {host: c.test, rewrite_to: /shop/*, max_body: 10m, rate_limit: 5/30s, rate_burst: 10, timeout: 1m}
         - www.a.test,redirect-to=a.test,redirect-status=301
   services: {login: {image: login}}
   secrets: {users: {file: password.txt}}

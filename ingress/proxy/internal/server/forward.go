@@ -38,11 +38,13 @@ func (x *exchange) rewrite(p *httputil.ProxyRequest) {
 	// Restore the original query, because ReverseProxy drops the parameters that Go cannot parse. This is safe because
 	// the proxy does not interpret the query.
 	p.Out.URL.RawQuery = p.In.URL.RawQuery
-	if prefix := x.route.prefix(); x.route.spec.GetStripPath() && prefix != "" {
-		setPath(p.Out.URL, rooted(x.rest()))
-		p.Out.Header.Set("X-Forwarded-Prefix", prefix)
+	if path := x.rewrittenPath(); path != "" {
+		setPath(p.Out.URL, path)
 	} else if p.In.URL.RawPath != "" {
 		setPath(p.Out.URL, x.rawPath())
+	}
+	if prefix := x.route.prefix(); x.route.spec.GetStripPath() && prefix != "" {
+		p.Out.Header.Set("X-Forwarded-Prefix", prefix)
 	}
 	override(p.Out.Header, x.identity)
 	override(p.Out.Header, x.route.requestHeaders)

@@ -171,6 +171,10 @@ func (x *exchange) isAmbiguous(t *table) bool {
 	if unclear && dotSegment.MatchString(p) {
 		return true
 	}
+	// Behind a new prefix, ".." would leave that prefix.
+	if x.route != nil && x.route.spec.GetRewriteTo() != "" && fold(p).climbs {
+		return true
+	}
 	clean := cleanPath(p)
 	return clean != p && t.route(x.name, clean) != x.route
 }

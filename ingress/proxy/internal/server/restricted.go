@@ -29,14 +29,15 @@ func (x *exchange) mayReach(t *table, selected func(*route) bool) *route {
 			}
 		}
 	}
-	if !x.route.spec.GetStripPath() {
+	rewritten := x.rewrittenPath()
+	if rewritten == "" {
 		return nil
 	}
 	// With strip-path, /app/admin reaches the tasks as /admin. A restricted "/" does not count, because the request's
 	// route is then a deliberate exception to it.
-	return t.mayResolve(x.name, rooted(strings.TrimPrefix(x.path(), x.route.prefix())), func(r *route) bool {
+	return t.mayResolve(x.name, decode(rewritten), func(r *route) bool {
 		sameServer := r.serviceID == x.route.serviceID && r.spec.GetPort() == x.route.spec.GetPort()
-		return sameServer && !r.spec.GetStripPath() && r.prefix() != "" && selected(r)
+		return sameServer && !r.spec.GetStripPath() && r.spec.GetRewriteTo() == "" && r.prefix() != "" && selected(r)
 	})
 }
 

@@ -57,6 +57,15 @@ func (x *exchange) rest() string {
 	return raw
 }
 
+// rewrittenPath returns the raw path for the task, or "" if the route does not change it.
+func (x *exchange) rewrittenPath() string {
+	to, keepsRest := strings.CutSuffix(x.route.spec.GetRewriteTo(), "/*")
+	if to = escape(to, ""); keepsRest || x.route.spec.GetStripPath() && x.route.prefix() != "" {
+		return rooted(to + x.rest())
+	}
+	return to
+}
+
 // query returns the request's query with its question mark, or "".
 func (x *exchange) query() string {
 	if x.in.URL.RawQuery == "" && !x.in.URL.ForceQuery {

@@ -64,6 +64,8 @@ func reportOther(key string, set *objects.Set, r *verdict.Report) {
 		r.Reject(path, "not available %s", untilFinalized)
 	case isOption:
 		r.Warn(path, "ignored %s", untilFinalized)
+	case key == rewriteTarget:
+		r.Warn(path, "ignored: the pods receive the original path; to change it, use %[1]sstrip-path or %[1]srewrite-to", ownPrefix)
 	case isOwn:
 		keys := []string{"tls", "redirect", "sticky", "allow", "protocol", "strip-path"}
 		for _, f := range routeopt.Fields(nil) {

@@ -25,6 +25,56 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+type ACMEDNS_Provider int32
+
+const (
+	ACMEDNS_PROVIDER_UNSPECIFIED ACMEDNS_Provider = 0
+	// RFC2136: dynamic updates that are signed with a TSIG key.
+	ACMEDNS_PROVIDER_RFC2136    ACMEDNS_Provider = 1
+	ACMEDNS_PROVIDER_CLOUDFLARE ACMEDNS_Provider = 2
+)
+
+// Enum value maps for ACMEDNS_Provider.
+var (
+	ACMEDNS_Provider_name = map[int32]string{
+		0: "PROVIDER_UNSPECIFIED",
+		1: "PROVIDER_RFC2136",
+		2: "PROVIDER_CLOUDFLARE",
+	}
+	ACMEDNS_Provider_value = map[string]int32{
+		"PROVIDER_UNSPECIFIED": 0,
+		"PROVIDER_RFC2136":     1,
+		"PROVIDER_CLOUDFLARE":  2,
+	}
+)
+
+func (x ACMEDNS_Provider) Enum() *ACMEDNS_Provider {
+	p := new(ACMEDNS_Provider)
+	*p = x
+	return p
+}
+
+func (x ACMEDNS_Provider) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (ACMEDNS_Provider) Descriptor() protoreflect.EnumDescriptor {
+	return file_cluster_v1_cluster_proto_enumTypes[0].Descriptor()
+}
+
+func (ACMEDNS_Provider) Type() protoreflect.EnumType {
+	return &file_cluster_v1_cluster_proto_enumTypes[0]
+}
+
+func (x ACMEDNS_Provider) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use ACMEDNS_Provider.Descriptor instead.
+func (ACMEDNS_Provider) EnumDescriptor() ([]byte, []int) {
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{6, 0}
+}
+
 // Cluster is the singleton object that represents the cluster.
 type Cluster struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
@@ -590,12 +640,18 @@ func (x *ClusterSpec) GetAcme() *ACME {
 // ACME identifies the certificate authority for routes with tls=auto.
 type ACME struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// directory is the HTTPS URL of the ACME directory. The default is Let's Encrypt.
+	// directory is the HTTPS URL of the ACME directory. The default is Let's Encrypt. "none" turns orders off.
 	Directory string `protobuf:"bytes,1,opt,name=directory,proto3" json:"directory,omitempty"`
 	// email is the contact address of the account. It may be empty.
 	Email string `protobuf:"bytes,2,opt,name=email,proto3" json:"email,omitempty"`
 	// ca contains the PEM root certificates that verify the directory's server. The default is the system's roots.
-	Ca            []byte `protobuf:"bytes,3,opt,name=ca,proto3" json:"ca,omitempty"`
+	Ca []byte `protobuf:"bytes,3,opt,name=ca,proto3" json:"ca,omitempty"`
+	// profile is one of the certificate profiles that the directory lists. If it is empty, the CA selects one.
+	Profile string `protobuf:"bytes,4,opt,name=profile,proto3" json:"profile,omitempty"`
+	// eab_secret is the name of the secret for external account binding. Its content is KEY_ID:HMAC_KEY.
+	EabSecret string `protobuf:"bytes,5,opt,name=eab_secret,json=eabSecret,proto3" json:"eab_secret,omitempty"`
+	// dns enables DNS-01 challenges.
+	Dns           *ACMEDNS `protobuf:"bytes,6,opt,name=dns,proto3" json:"dns,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -651,6 +707,109 @@ func (x *ACME) GetCa() []byte {
 	return nil
 }
 
+func (x *ACME) GetProfile() string {
+	if x != nil {
+		return x.Profile
+	}
+	return ""
+}
+
+func (x *ACME) GetEabSecret() string {
+	if x != nil {
+		return x.EabSecret
+	}
+	return ""
+}
+
+func (x *ACME) GetDns() *ACMEDNS {
+	if x != nil {
+		return x.Dns
+	}
+	return nil
+}
+
+// ACMEDNS identifies the DNS provider that publishes the records of DNS-01 challenges.
+type ACMEDNS struct {
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Provider ACMEDNS_Provider       `protobuf:"varint,1,opt,name=provider,proto3,enum=cluster.v1.ACMEDNS_Provider" json:"provider,omitempty"`
+	// secret is the name of the secret with the TSIG key or the API token.
+	Secret string `protobuf:"bytes,2,opt,name=secret,proto3" json:"secret,omitempty"`
+	// zones are the zones that the provider may update, in lower case and without a trailing dot.
+	Zones []string `protobuf:"bytes,3,rep,name=zones,proto3" json:"zones,omitempty"`
+	// server receives the updates of RFC2136. Its form is HOST:PORT.
+	Server string `protobuf:"bytes,4,opt,name=server,proto3" json:"server,omitempty"`
+	// resolvers find CNAME records and the zones' name servers. Each is HOST:PORT. The default is Cloudflare's public
+	// resolver for CLOUDFLARE, and otherwise the resolvers of the leader's host.
+	Resolvers     []string `protobuf:"bytes,5,rep,name=resolvers,proto3" json:"resolvers,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ACMEDNS) Reset() {
+	*x = ACMEDNS{}
+	mi := &file_cluster_v1_cluster_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ACMEDNS) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ACMEDNS) ProtoMessage() {}
+
+func (x *ACMEDNS) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_v1_cluster_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ACMEDNS.ProtoReflect.Descriptor instead.
+func (*ACMEDNS) Descriptor() ([]byte, []int) {
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *ACMEDNS) GetProvider() ACMEDNS_Provider {
+	if x != nil {
+		return x.Provider
+	}
+	return ACMEDNS_PROVIDER_UNSPECIFIED
+}
+
+func (x *ACMEDNS) GetSecret() string {
+	if x != nil {
+		return x.Secret
+	}
+	return ""
+}
+
+func (x *ACMEDNS) GetZones() []string {
+	if x != nil {
+		return x.Zones
+	}
+	return nil
+}
+
+func (x *ACMEDNS) GetServer() string {
+	if x != nil {
+		return x.Server
+	}
+	return ""
+}
+
+func (x *ACMEDNS) GetResolvers() []string {
+	if x != nil {
+		return x.Resolvers
+	}
+	return nil
+}
+
 // RemovedNode revokes a node's certificate. The entry is retained until the certificate expires.
 type RemovedNode struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -662,7 +821,7 @@ type RemovedNode struct {
 
 func (x *RemovedNode) Reset() {
 	*x = RemovedNode{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[6]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -674,7 +833,7 @@ func (x *RemovedNode) String() string {
 func (*RemovedNode) ProtoMessage() {}
 
 func (x *RemovedNode) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[6]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -687,7 +846,7 @@ func (x *RemovedNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemovedNode.ProtoReflect.Descriptor instead.
 func (*RemovedNode) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{6}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *RemovedNode) GetId() string {
@@ -739,7 +898,7 @@ type ClusterSecrets struct {
 
 func (x *ClusterSecrets) Reset() {
 	*x = ClusterSecrets{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[7]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -751,7 +910,7 @@ func (x *ClusterSecrets) String() string {
 func (*ClusterSecrets) ProtoMessage() {}
 
 func (x *ClusterSecrets) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[7]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -764,7 +923,7 @@ func (x *ClusterSecrets) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClusterSecrets.ProtoReflect.Descriptor instead.
 func (*ClusterSecrets) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{7}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *ClusterSecrets) GetVersion() uint64 {
@@ -875,7 +1034,7 @@ type DataRestore struct {
 
 func (x *DataRestore) Reset() {
 	*x = DataRestore{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[8]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -887,7 +1046,7 @@ func (x *DataRestore) String() string {
 func (*DataRestore) ProtoMessage() {}
 
 func (x *DataRestore) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[8]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -900,7 +1059,7 @@ func (x *DataRestore) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DataRestore.ProtoReflect.Descriptor instead.
 func (*DataRestore) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{8}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *DataRestore) GetOrigin() *BackupSpec {
@@ -945,7 +1104,7 @@ type RouteKeys struct {
 
 func (x *RouteKeys) Reset() {
 	*x = RouteKeys{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[9]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -957,7 +1116,7 @@ func (x *RouteKeys) String() string {
 func (*RouteKeys) ProtoMessage() {}
 
 func (x *RouteKeys) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[9]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -970,7 +1129,7 @@ func (x *RouteKeys) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RouteKeys.ProtoReflect.Descriptor instead.
 func (*RouteKeys) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{9}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *RouteKeys) GetCa() []byte {
@@ -1009,7 +1168,7 @@ type TokenKeys struct {
 
 func (x *TokenKeys) Reset() {
 	*x = TokenKeys{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[10]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1021,7 +1180,7 @@ func (x *TokenKeys) String() string {
 func (*TokenKeys) ProtoMessage() {}
 
 func (x *TokenKeys) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[10]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1034,7 +1193,7 @@ func (x *TokenKeys) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TokenKeys.ProtoReflect.Descriptor instead.
 func (*TokenKeys) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{10}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *TokenKeys) GetCurrent() []byte {
@@ -1132,11 +1291,25 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\x15\n" +
 	"\x13_task_history_limitB\x10\n" +
 	"\x0e_max_snapshotsB\x14\n" +
-	"\x12_snapshot_interval\"J\n" +
+	"\x12_snapshot_interval\"\xbc\x01\n" +
 	"\x04ACME\x12\x1c\n" +
 	"\tdirectory\x18\x01 \x01(\tR\tdirectory\x12\x14\n" +
 	"\x05email\x18\x02 \x01(\tR\x05email\x12\x0e\n" +
-	"\x02ca\x18\x03 \x01(\fR\x02ca\"X\n" +
+	"\x02ca\x18\x03 \x01(\fR\x02ca\x12\x1e\n" +
+	"\aprofile\x18\x04 \x01(\tB\x04\xe0\xf9\x18\x04R\aprofile\x12#\n" +
+	"\n" +
+	"eab_secret\x18\x05 \x01(\tB\x04\xe0\xf9\x18\x04R\teabSecret\x12+\n" +
+	"\x03dns\x18\x06 \x01(\v2\x13.cluster.v1.ACMEDNSB\x04\xe0\xf9\x18\x04R\x03dns\"\xfc\x01\n" +
+	"\aACMEDNS\x128\n" +
+	"\bprovider\x18\x01 \x01(\x0e2\x1c.cluster.v1.ACMEDNS.ProviderR\bprovider\x12\x16\n" +
+	"\x06secret\x18\x02 \x01(\tR\x06secret\x12\x14\n" +
+	"\x05zones\x18\x03 \x03(\tR\x05zones\x12\x16\n" +
+	"\x06server\x18\x04 \x01(\tR\x06server\x12\x1c\n" +
+	"\tresolvers\x18\x05 \x03(\tR\tresolvers\"S\n" +
+	"\bProvider\x12\x18\n" +
+	"\x14PROVIDER_UNSPECIFIED\x10\x00\x12\x14\n" +
+	"\x10PROVIDER_RFC2136\x10\x01\x12\x17\n" +
+	"\x13PROVIDER_CLOUDFLARE\x10\x02\"X\n" +
 	"\vRemovedNode\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x129\n" +
 	"\n" +
@@ -1195,63 +1368,68 @@ func file_cluster_v1_cluster_proto_rawDescGZIP() []byte {
 }
 
 var (
-	file_cluster_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 13)
-	file_cluster_v1_cluster_proto_goTypes  = []any{
-		(*Cluster)(nil),               // 0: cluster.v1.Cluster
-		(*RootRotation)(nil),          // 1: cluster.v1.RootRotation
-		(*ExternalCA)(nil),            // 2: cluster.v1.ExternalCA
-		(*AddrPool)(nil),              // 3: cluster.v1.AddrPool
-		(*ClusterSpec)(nil),           // 4: cluster.v1.ClusterSpec
-		(*ACME)(nil),                  // 5: cluster.v1.ACME
-		(*RemovedNode)(nil),           // 6: cluster.v1.RemovedNode
-		(*ClusterSecrets)(nil),        // 7: cluster.v1.ClusterSecrets
-		(*DataRestore)(nil),           // 8: cluster.v1.DataRestore
-		(*RouteKeys)(nil),             // 9: cluster.v1.RouteKeys
-		(*TokenKeys)(nil),             // 10: cluster.v1.TokenKeys
-		nil,                           // 11: cluster.v1.ExternalCA.OptionsEntry
-		nil,                           // 12: cluster.v1.ClusterSpec.LabelsEntry
-		(*timestamppb.Timestamp)(nil), // 13: google.protobuf.Timestamp
-		(*BackupSchedule)(nil),        // 14: cluster.v1.BackupSchedule
-		(*Recovery)(nil),              // 15: cluster.v1.Recovery
-		(*durationpb.Duration)(nil),   // 16: google.protobuf.Duration
-		(*OIDC)(nil),                  // 17: cluster.v1.OIDC
-		(*BackupSpec)(nil),            // 18: cluster.v1.BackupSpec
-		(*NodeImage)(nil),             // 19: cluster.v1.NodeImage
+	file_cluster_v1_cluster_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
+	file_cluster_v1_cluster_proto_msgTypes  = make([]protoimpl.MessageInfo, 14)
+	file_cluster_v1_cluster_proto_goTypes   = []any{
+		ACMEDNS_Provider(0),           // 0: cluster.v1.ACMEDNS.Provider
+		(*Cluster)(nil),               // 1: cluster.v1.Cluster
+		(*RootRotation)(nil),          // 2: cluster.v1.RootRotation
+		(*ExternalCA)(nil),            // 3: cluster.v1.ExternalCA
+		(*AddrPool)(nil),              // 4: cluster.v1.AddrPool
+		(*ClusterSpec)(nil),           // 5: cluster.v1.ClusterSpec
+		(*ACME)(nil),                  // 6: cluster.v1.ACME
+		(*ACMEDNS)(nil),               // 7: cluster.v1.ACMEDNS
+		(*RemovedNode)(nil),           // 8: cluster.v1.RemovedNode
+		(*ClusterSecrets)(nil),        // 9: cluster.v1.ClusterSecrets
+		(*DataRestore)(nil),           // 10: cluster.v1.DataRestore
+		(*RouteKeys)(nil),             // 11: cluster.v1.RouteKeys
+		(*TokenKeys)(nil),             // 12: cluster.v1.TokenKeys
+		nil,                           // 13: cluster.v1.ExternalCA.OptionsEntry
+		nil,                           // 14: cluster.v1.ClusterSpec.LabelsEntry
+		(*timestamppb.Timestamp)(nil), // 15: google.protobuf.Timestamp
+		(*BackupSchedule)(nil),        // 16: cluster.v1.BackupSchedule
+		(*Recovery)(nil),              // 17: cluster.v1.Recovery
+		(*durationpb.Duration)(nil),   // 18: google.protobuf.Duration
+		(*OIDC)(nil),                  // 19: cluster.v1.OIDC
+		(*BackupSpec)(nil),            // 20: cluster.v1.BackupSpec
+		(*NodeImage)(nil),             // 21: cluster.v1.NodeImage
 	}
 )
 
 var file_cluster_v1_cluster_proto_depIdxs = []int32{
-	13, // 0: cluster.v1.Cluster.created_at:type_name -> google.protobuf.Timestamp
-	13, // 1: cluster.v1.Cluster.updated_at:type_name -> google.protobuf.Timestamp
-	4,  // 2: cluster.v1.Cluster.spec:type_name -> cluster.v1.ClusterSpec
-	1,  // 3: cluster.v1.Cluster.root_rotation:type_name -> cluster.v1.RootRotation
-	14, // 4: cluster.v1.Cluster.backups:type_name -> cluster.v1.BackupSchedule
-	15, // 5: cluster.v1.Cluster.recovery:type_name -> cluster.v1.Recovery
-	13, // 6: cluster.v1.Cluster.spent_id_tokens:type_name -> google.protobuf.Timestamp
-	6,  // 7: cluster.v1.Cluster.removed_nodes:type_name -> cluster.v1.RemovedNode
-	16, // 8: cluster.v1.Cluster.longest_cert_expiry:type_name -> google.protobuf.Duration
-	3,  // 9: cluster.v1.Cluster.addr_pools:type_name -> cluster.v1.AddrPool
-	11, // 10: cluster.v1.ExternalCA.options:type_name -> cluster.v1.ExternalCA.OptionsEntry
-	16, // 11: cluster.v1.ClusterSpec.heartbeat_period:type_name -> google.protobuf.Duration
-	16, // 12: cluster.v1.ClusterSpec.cert_expiry:type_name -> google.protobuf.Duration
-	2,  // 13: cluster.v1.ClusterSpec.external_cas:type_name -> cluster.v1.ExternalCA
-	17, // 14: cluster.v1.ClusterSpec.oidc:type_name -> cluster.v1.OIDC
-	16, // 15: cluster.v1.ClusterSpec.dead_manager_timeout:type_name -> google.protobuf.Duration
-	12, // 16: cluster.v1.ClusterSpec.labels:type_name -> cluster.v1.ClusterSpec.LabelsEntry
-	5,  // 17: cluster.v1.ClusterSpec.acme:type_name -> cluster.v1.ACME
-	13, // 18: cluster.v1.RemovedNode.expires_at:type_name -> google.protobuf.Timestamp
-	13, // 19: cluster.v1.ClusterSecrets.gossip_keys_at:type_name -> google.protobuf.Timestamp
-	9,  // 20: cluster.v1.ClusterSecrets.route_keys:type_name -> cluster.v1.RouteKeys
-	10, // 21: cluster.v1.ClusterSecrets.token_keys:type_name -> cluster.v1.TokenKeys
-	8,  // 22: cluster.v1.ClusterSecrets.data_restore:type_name -> cluster.v1.DataRestore
-	18, // 23: cluster.v1.DataRestore.origin:type_name -> cluster.v1.BackupSpec
-	19, // 24: cluster.v1.DataRestore.images:type_name -> cluster.v1.NodeImage
-	13, // 25: cluster.v1.TokenKeys.previous_until:type_name -> google.protobuf.Timestamp
-	26, // [26:26] is the sub-list for method output_type
-	26, // [26:26] is the sub-list for method input_type
-	26, // [26:26] is the sub-list for extension type_name
-	26, // [26:26] is the sub-list for extension extendee
-	0,  // [0:26] is the sub-list for field type_name
+	15, // 0: cluster.v1.Cluster.created_at:type_name -> google.protobuf.Timestamp
+	15, // 1: cluster.v1.Cluster.updated_at:type_name -> google.protobuf.Timestamp
+	5,  // 2: cluster.v1.Cluster.spec:type_name -> cluster.v1.ClusterSpec
+	2,  // 3: cluster.v1.Cluster.root_rotation:type_name -> cluster.v1.RootRotation
+	16, // 4: cluster.v1.Cluster.backups:type_name -> cluster.v1.BackupSchedule
+	17, // 5: cluster.v1.Cluster.recovery:type_name -> cluster.v1.Recovery
+	15, // 6: cluster.v1.Cluster.spent_id_tokens:type_name -> google.protobuf.Timestamp
+	8,  // 7: cluster.v1.Cluster.removed_nodes:type_name -> cluster.v1.RemovedNode
+	18, // 8: cluster.v1.Cluster.longest_cert_expiry:type_name -> google.protobuf.Duration
+	4,  // 9: cluster.v1.Cluster.addr_pools:type_name -> cluster.v1.AddrPool
+	13, // 10: cluster.v1.ExternalCA.options:type_name -> cluster.v1.ExternalCA.OptionsEntry
+	18, // 11: cluster.v1.ClusterSpec.heartbeat_period:type_name -> google.protobuf.Duration
+	18, // 12: cluster.v1.ClusterSpec.cert_expiry:type_name -> google.protobuf.Duration
+	3,  // 13: cluster.v1.ClusterSpec.external_cas:type_name -> cluster.v1.ExternalCA
+	19, // 14: cluster.v1.ClusterSpec.oidc:type_name -> cluster.v1.OIDC
+	18, // 15: cluster.v1.ClusterSpec.dead_manager_timeout:type_name -> google.protobuf.Duration
+	14, // 16: cluster.v1.ClusterSpec.labels:type_name -> cluster.v1.ClusterSpec.LabelsEntry
+	6,  // 17: cluster.v1.ClusterSpec.acme:type_name -> cluster.v1.ACME
+	7,  // 18: cluster.v1.ACME.dns:type_name -> cluster.v1.ACMEDNS
+	0,  // 19: cluster.v1.ACMEDNS.provider:type_name -> cluster.v1.ACMEDNS.Provider
+	15, // 20: cluster.v1.RemovedNode.expires_at:type_name -> google.protobuf.Timestamp
+	15, // 21: cluster.v1.ClusterSecrets.gossip_keys_at:type_name -> google.protobuf.Timestamp
+	11, // 22: cluster.v1.ClusterSecrets.route_keys:type_name -> cluster.v1.RouteKeys
+	12, // 23: cluster.v1.ClusterSecrets.token_keys:type_name -> cluster.v1.TokenKeys
+	10, // 24: cluster.v1.ClusterSecrets.data_restore:type_name -> cluster.v1.DataRestore
+	20, // 25: cluster.v1.DataRestore.origin:type_name -> cluster.v1.BackupSpec
+	21, // 26: cluster.v1.DataRestore.images:type_name -> cluster.v1.NodeImage
+	15, // 27: cluster.v1.TokenKeys.previous_until:type_name -> google.protobuf.Timestamp
+	28, // [28:28] is the sub-list for method output_type
+	28, // [28:28] is the sub-list for method input_type
+	28, // [28:28] is the sub-list for extension type_name
+	28, // [28:28] is the sub-list for extension extendee
+	0,  // [0:28] is the sub-list for field type_name
 }
 
 func init() { file_cluster_v1_cluster_proto_init() }
@@ -1268,13 +1446,14 @@ func file_cluster_v1_cluster_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_cluster_v1_cluster_proto_rawDesc), len(file_cluster_v1_cluster_proto_rawDesc)),
-			NumEnums:      0,
-			NumMessages:   13,
+			NumEnums:      1,
+			NumMessages:   14,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
 		GoTypes:           file_cluster_v1_cluster_proto_goTypes,
 		DependencyIndexes: file_cluster_v1_cluster_proto_depIdxs,
+		EnumInfos:         file_cluster_v1_cluster_proto_enumTypes,
 		MessageInfos:      file_cluster_v1_cluster_proto_msgTypes,
 	}.Build()
 	File_cluster_v1_cluster_proto = out.File

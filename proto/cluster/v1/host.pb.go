@@ -11,6 +11,7 @@ import (
 	sync "sync"
 	unsafe "unsafe"
 
+	_ "github.com/muster/muster/proto/call/v1"
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	timestamppb "google.golang.org/protobuf/types/known/timestamppb"
@@ -24,21 +25,28 @@ const (
 )
 
 // Host is a host name with its routes and its certificate. The state machine creates the Host with the first route,
-// and deletes the Host when neither routes nor a certificate remain. A Host contains private keys, so the API never
+// and deletes the Host when no route, certificate or DNS record remains. A Host contains private keys, so the API never
 // returns it.
 type Host struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// id is the name, as in Route.host.
 	Id string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	// version is the log index of the host's creation, or of the last change to the certificate field or the order
-	// field.
+	// version is the log index of the host's creation, or of the last change to a field that SetCertificate
+	// replaces.
 	Version uint64 `protobuf:"varint,2,opt,name=version,proto3" json:"version,omitempty"`
 	// routes are copied from the specs of their owners, and are ordered by precedence. Set by the state machine.
 	Routes []*HostRoute `protobuf:"bytes,3,rep,name=routes,proto3" json:"routes,omitempty"`
 	// certificate is the last certificate that was issued for tls=auto or tls=internal.
 	Certificate *Certificate `protobuf:"bytes,4,opt,name=certificate,proto3" json:"certificate,omitempty"`
 	// order is set at the first attempt to order a certificate, and is cleared when an attempt succeeds.
-	Order         *CertificateOrder `protobuf:"bytes,5,opt,name=order,proto3" json:"order,omitempty"`
+	Order *CertificateOrder `protobuf:"bytes,5,opt,name=order,proto3" json:"order,omitempty"`
+	// spares are the certificates of ACME directories that the host used earlier, newest first.
+	Spares []*Certificate `protobuf:"bytes,6,rep,name=spares,proto3" json:"spares,omitempty"`
+	// interim is the content of the secret that the routes used before they changed to tls=auto or tls=internal. Nodes
+	// serve it until the host has a certificate from its new source. Set by the state machine.
+	Interim []byte `protobuf:"bytes,7,opt,name=interim,proto3" json:"interim,omitempty"`
+	// record is stored before it is published, and is cleared after it is removed.
+	Record        *ChallengeRecord `protobuf:"bytes,8,opt,name=record,proto3" json:"record,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -108,6 +116,88 @@ func (x *Host) GetOrder() *CertificateOrder {
 	return nil
 }
 
+func (x *Host) GetSpares() []*Certificate {
+	if x != nil {
+		return x.Spares
+	}
+	return nil
+}
+
+func (x *Host) GetInterim() []byte {
+	if x != nil {
+		return x.Interim
+	}
+	return nil
+}
+
+func (x *Host) GetRecord() *ChallengeRecord {
+	if x != nil {
+		return x.Record
+	}
+	return nil
+}
+
+// ChallengeRecord is the TXT record of a DNS-01 challenge. Its names have no trailing dot.
+type ChallengeRecord struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Zone          string                 `protobuf:"bytes,1,opt,name=zone,proto3" json:"zone,omitempty"`
+	Name          string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
+	Value         string                 `protobuf:"bytes,3,opt,name=value,proto3" json:"value,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ChallengeRecord) Reset() {
+	*x = ChallengeRecord{}
+	mi := &file_cluster_v1_host_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ChallengeRecord) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ChallengeRecord) ProtoMessage() {}
+
+func (x *ChallengeRecord) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_v1_host_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ChallengeRecord.ProtoReflect.Descriptor instead.
+func (*ChallengeRecord) Descriptor() ([]byte, []int) {
+	return file_cluster_v1_host_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *ChallengeRecord) GetZone() string {
+	if x != nil {
+		return x.Zone
+	}
+	return ""
+}
+
+func (x *ChallengeRecord) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *ChallengeRecord) GetValue() string {
+	if x != nil {
+		return x.Value
+	}
+	return ""
+}
+
 // HostRoute is a route and the service or balancer that declares it.
 type HostRoute struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
@@ -124,7 +214,7 @@ type HostRoute struct {
 
 func (x *HostRoute) Reset() {
 	*x = HostRoute{}
-	mi := &file_cluster_v1_host_proto_msgTypes[1]
+	mi := &file_cluster_v1_host_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -136,7 +226,7 @@ func (x *HostRoute) String() string {
 func (*HostRoute) ProtoMessage() {}
 
 func (x *HostRoute) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_host_proto_msgTypes[1]
+	mi := &file_cluster_v1_host_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -149,7 +239,7 @@ func (x *HostRoute) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HostRoute.ProtoReflect.Descriptor instead.
 func (*HostRoute) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_host_proto_rawDescGZIP(), []int{1}
+	return file_cluster_v1_host_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *HostRoute) GetRoute() *Route {
@@ -193,16 +283,19 @@ type Certificate struct {
 	// pem is the chain and its private key.
 	Pem []byte `protobuf:"bytes,1,opt,name=pem,proto3" json:"pem,omitempty"`
 	// directory is the URL of the ACME directory that issued the certificate. It is empty for the cluster's own CA.
-	Directory     string                 `protobuf:"bytes,2,opt,name=directory,proto3" json:"directory,omitempty"`
-	NotBefore     *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=not_before,json=notBefore,proto3" json:"not_before,omitempty"`
-	NotAfter      *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=not_after,json=notAfter,proto3" json:"not_after,omitempty"`
+	Directory string                 `protobuf:"bytes,2,opt,name=directory,proto3" json:"directory,omitempty"`
+	NotBefore *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=not_before,json=notBefore,proto3" json:"not_before,omitempty"`
+	NotAfter  *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=not_after,json=notAfter,proto3" json:"not_after,omitempty"`
+	// renew_at is a time in the renewal window that the CA suggests (RFC 9773). If it is unset, the lifetime determines
+	// the time of renewal.
+	RenewAt       *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=renew_at,json=renewAt,proto3" json:"renew_at,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Certificate) Reset() {
 	*x = Certificate{}
-	mi := &file_cluster_v1_host_proto_msgTypes[2]
+	mi := &file_cluster_v1_host_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -214,7 +307,7 @@ func (x *Certificate) String() string {
 func (*Certificate) ProtoMessage() {}
 
 func (x *Certificate) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_host_proto_msgTypes[2]
+	mi := &file_cluster_v1_host_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -227,7 +320,7 @@ func (x *Certificate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Certificate.ProtoReflect.Descriptor instead.
 func (*Certificate) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_host_proto_rawDescGZIP(), []int{2}
+	return file_cluster_v1_host_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *Certificate) GetPem() []byte {
@@ -258,10 +351,17 @@ func (x *Certificate) GetNotAfter() *timestamppb.Timestamp {
 	return nil
 }
 
+func (x *Certificate) GetRenewAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.RenewAt
+	}
+	return nil
+}
+
 // CertificateOrder is the progress of an ACME order. A new leader resumes the order from this record.
 type CertificateOrder struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// settings is a digest of the ACME settings. The order starts again if they change.
+	// settings is a digest of the ACME settings. The backoff is reset if they change.
 	Settings string `protobuf:"bytes,1,opt,name=settings,proto3" json:"settings,omitempty"`
 	// failures counts the failed attempts, and err is the error of the last one.
 	Failures uint32 `protobuf:"varint,2,opt,name=failures,proto3" json:"failures,omitempty"`
@@ -279,7 +379,7 @@ type CertificateOrder struct {
 
 func (x *CertificateOrder) Reset() {
 	*x = CertificateOrder{}
-	mi := &file_cluster_v1_host_proto_msgTypes[3]
+	mi := &file_cluster_v1_host_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -291,7 +391,7 @@ func (x *CertificateOrder) String() string {
 func (*CertificateOrder) ProtoMessage() {}
 
 func (x *CertificateOrder) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_host_proto_msgTypes[3]
+	mi := &file_cluster_v1_host_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -304,7 +404,7 @@ func (x *CertificateOrder) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificateOrder.ProtoReflect.Descriptor instead.
 func (*CertificateOrder) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_host_proto_rawDescGZIP(), []int{3}
+	return file_cluster_v1_host_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *CertificateOrder) GetSettings() string {
@@ -361,26 +461,34 @@ var File_cluster_v1_host_proto protoreflect.FileDescriptor
 const file_cluster_v1_host_proto_rawDesc = "" +
 	"\n" +
 	"\x15cluster/v1/host.proto\x12\n" +
-	"cluster.v1\x1a\x16cluster/v1/route.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xce\x01\n" +
+	"cluster.v1\x1a\x13call/v1/since.proto\x1a\x16cluster/v1/route.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xe3\x02\n" +
 	"\x04Host\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\x04R\aversion\x12-\n" +
 	"\x06routes\x18\x03 \x03(\v2\x15.cluster.v1.HostRouteR\x06routes\x129\n" +
 	"\vcertificate\x18\x04 \x01(\v2\x17.cluster.v1.CertificateR\vcertificate\x122\n" +
-	"\x05order\x18\x05 \x01(\v2\x1c.cluster.v1.CertificateOrderR\x05order\"\xa0\x01\n" +
+	"\x05order\x18\x05 \x01(\v2\x1c.cluster.v1.CertificateOrderR\x05order\x125\n" +
+	"\x06spares\x18\x06 \x03(\v2\x17.cluster.v1.CertificateB\x04\xe0\xf9\x18\x04R\x06spares\x12!\n" +
+	"\ainterim\x18\a \x01(\fB\a\xe0\xf9\x18\x04\x80\x01\x01R\ainterim\x129\n" +
+	"\x06record\x18\b \x01(\v2\x1b.cluster.v1.ChallengeRecordB\x04\xe0\xf9\x18\x04R\x06record\"O\n" +
+	"\x0fChallengeRecord\x12\x12\n" +
+	"\x04zone\x18\x01 \x01(\tR\x04zone\x12\x12\n" +
+	"\x04name\x18\x02 \x01(\tR\x04name\x12\x14\n" +
+	"\x05value\x18\x03 \x01(\tR\x05value\"\xa0\x01\n" +
 	"\tHostRoute\x12'\n" +
 	"\x05route\x18\x01 \x01(\v2\x11.cluster.v1.RouteR\x05route\x12\x19\n" +
 	"\bowner_id\x18\x02 \x01(\tR\aownerId\x12\x1d\n" +
 	"\n" +
 	"owner_name\x18\x03 \x01(\tR\townerName\x12\x14\n" +
 	"\x05stack\x18\x04 \x01(\tR\x05stack\x12\x1a\n" +
-	"\bbalancer\x18\x05 \x01(\bR\bbalancer\"\xb6\x01\n" +
+	"\bbalancer\x18\x05 \x01(\bR\bbalancer\"\xf3\x01\n" +
 	"\vCertificate\x12\x15\n" +
 	"\x03pem\x18\x01 \x01(\fB\x03\x80\x01\x01R\x03pem\x12\x1c\n" +
 	"\tdirectory\x18\x02 \x01(\tR\tdirectory\x129\n" +
 	"\n" +
 	"not_before\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\tnotBefore\x127\n" +
-	"\tnot_after\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\bnotAfter\"\xc9\x02\n" +
+	"\tnot_after\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\bnotAfter\x12;\n" +
+	"\brenew_at\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampB\x04\xe0\xf9\x18\x04R\arenewAt\"\xc9\x02\n" +
 	"\x10CertificateOrder\x12\x1a\n" +
 	"\bsettings\x18\x01 \x01(\tR\bsettings\x12\x1a\n" +
 	"\bfailures\x18\x02 \x01(\rR\bfailures\x12\x10\n" +
@@ -411,32 +519,36 @@ func file_cluster_v1_host_proto_rawDescGZIP() []byte {
 }
 
 var (
-	file_cluster_v1_host_proto_msgTypes = make([]protoimpl.MessageInfo, 5)
+	file_cluster_v1_host_proto_msgTypes = make([]protoimpl.MessageInfo, 6)
 	file_cluster_v1_host_proto_goTypes  = []any{
 		(*Host)(nil),                  // 0: cluster.v1.Host
-		(*HostRoute)(nil),             // 1: cluster.v1.HostRoute
-		(*Certificate)(nil),           // 2: cluster.v1.Certificate
-		(*CertificateOrder)(nil),      // 3: cluster.v1.CertificateOrder
-		nil,                           // 4: cluster.v1.CertificateOrder.ChallengesEntry
-		(*Route)(nil),                 // 5: cluster.v1.Route
-		(*timestamppb.Timestamp)(nil), // 6: google.protobuf.Timestamp
+		(*ChallengeRecord)(nil),       // 1: cluster.v1.ChallengeRecord
+		(*HostRoute)(nil),             // 2: cluster.v1.HostRoute
+		(*Certificate)(nil),           // 3: cluster.v1.Certificate
+		(*CertificateOrder)(nil),      // 4: cluster.v1.CertificateOrder
+		nil,                           // 5: cluster.v1.CertificateOrder.ChallengesEntry
+		(*Route)(nil),                 // 6: cluster.v1.Route
+		(*timestamppb.Timestamp)(nil), // 7: google.protobuf.Timestamp
 	}
 )
 
 var file_cluster_v1_host_proto_depIdxs = []int32{
-	1, // 0: cluster.v1.Host.routes:type_name -> cluster.v1.HostRoute
-	2, // 1: cluster.v1.Host.certificate:type_name -> cluster.v1.Certificate
-	3, // 2: cluster.v1.Host.order:type_name -> cluster.v1.CertificateOrder
-	5, // 3: cluster.v1.HostRoute.route:type_name -> cluster.v1.Route
-	6, // 4: cluster.v1.Certificate.not_before:type_name -> google.protobuf.Timestamp
-	6, // 5: cluster.v1.Certificate.not_after:type_name -> google.protobuf.Timestamp
-	6, // 6: cluster.v1.CertificateOrder.retry_at:type_name -> google.protobuf.Timestamp
-	4, // 7: cluster.v1.CertificateOrder.challenges:type_name -> cluster.v1.CertificateOrder.ChallengesEntry
-	8, // [8:8] is the sub-list for method output_type
-	8, // [8:8] is the sub-list for method input_type
-	8, // [8:8] is the sub-list for extension type_name
-	8, // [8:8] is the sub-list for extension extendee
-	0, // [0:8] is the sub-list for field type_name
+	2,  // 0: cluster.v1.Host.routes:type_name -> cluster.v1.HostRoute
+	3,  // 1: cluster.v1.Host.certificate:type_name -> cluster.v1.Certificate
+	4,  // 2: cluster.v1.Host.order:type_name -> cluster.v1.CertificateOrder
+	3,  // 3: cluster.v1.Host.spares:type_name -> cluster.v1.Certificate
+	1,  // 4: cluster.v1.Host.record:type_name -> cluster.v1.ChallengeRecord
+	6,  // 5: cluster.v1.HostRoute.route:type_name -> cluster.v1.Route
+	7,  // 6: cluster.v1.Certificate.not_before:type_name -> google.protobuf.Timestamp
+	7,  // 7: cluster.v1.Certificate.not_after:type_name -> google.protobuf.Timestamp
+	7,  // 8: cluster.v1.Certificate.renew_at:type_name -> google.protobuf.Timestamp
+	7,  // 9: cluster.v1.CertificateOrder.retry_at:type_name -> google.protobuf.Timestamp
+	5,  // 10: cluster.v1.CertificateOrder.challenges:type_name -> cluster.v1.CertificateOrder.ChallengesEntry
+	11, // [11:11] is the sub-list for method output_type
+	11, // [11:11] is the sub-list for method input_type
+	11, // [11:11] is the sub-list for extension type_name
+	11, // [11:11] is the sub-list for extension extendee
+	0,  // [0:11] is the sub-list for field type_name
 }
 
 func init() { file_cluster_v1_host_proto_init() }
@@ -451,7 +563,7 @@ func file_cluster_v1_host_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_cluster_v1_host_proto_rawDesc), len(file_cluster_v1_host_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   5,
+			NumMessages:   6,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

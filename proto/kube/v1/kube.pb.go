@@ -621,9 +621,11 @@ type FollowDocumentsResponse struct {
 	// format is the cluster's state format. It is set only in the last part of a batch.
 	Format uint32 `protobuf:"varint,15,opt,name=format,proto3" json:"format,omitempty"`
 	// root_ca contains the trusted root certificates as PEM. It is set in the first batch, and when they change.
-	RootCa        []byte `protobuf:"bytes,30,opt,name=root_ca,json=rootCa,proto3" json:"root_ca,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	RootCa []byte `protobuf:"bytes,30,opt,name=root_ca,json=rootCa,proto3" json:"root_ca,omitempty"`
+	// orders_wildcards is true if the cluster has a DNS provider for ACME. It is set only in the last part of a batch.
+	OrdersWildcards bool `protobuf:"varint,31,opt,name=orders_wildcards,json=ordersWildcards,proto3" json:"orders_wildcards,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *FollowDocumentsResponse) Reset() {
@@ -768,6 +770,13 @@ func (x *FollowDocumentsResponse) GetRootCa() []byte {
 	return nil
 }
 
+func (x *FollowDocumentsResponse) GetOrdersWildcards() bool {
+	if x != nil {
+		return x.OrdersWildcards
+	}
+	return false
+}
+
 var File_kube_v1_kube_proto protoreflect.FileDescriptor
 
 const file_kube_v1_kube_proto_rawDesc = "" +
@@ -823,7 +832,7 @@ const file_kube_v1_kube_proto_rawDesc = "" +
 	"\n" +
 	"all_stacks\x18\x02 \x01(\bR\tallStacks\x12\x16\n" +
 	"\x06stacks\x18\x03 \x03(\tR\x06stacks\"\x18\n" +
-	"\x16FollowDocumentsRequest\"\xf0\x04\n" +
+	"\x16FollowDocumentsRequest\"\x9b\x05\n" +
 	"\x17FollowDocumentsResponse\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x122\n" +
 	"\tdocuments\x18\x02 \x03(\v2\x14.cluster.v1.DocumentR\tdocuments\x12/\n" +
@@ -843,7 +852,8 @@ const file_kube_v1_kube_proto_rawDesc = "" +
 	"\fgone_volumes\x18\r \x03(\tR\vgoneVolumes\x12#\n" +
 	"\rusers_changed\x18\x0e \x01(\bR\fusersChanged\x12\x16\n" +
 	"\x06format\x18\x0f \x01(\rR\x06format\x12\x17\n" +
-	"\aroot_ca\x18\x1e \x01(\fR\x06rootCa2\xbc\x03\n" +
+	"\aroot_ca\x18\x1e \x01(\fR\x06rootCa\x12)\n" +
+	"\x10orders_wildcards\x18\x1f \x01(\bR\x0fordersWildcards2\xbc\x03\n" +
 	"\vKubeService\x12p\n" +
 	"\x0eWriteDocuments\x12\x1e.kube.v1.WriteDocumentsRequest\x1a\x1f.kube.v1.WriteDocumentsResponse\"\x1d\xc8\xf3\x18\x02\xd0\xf3\x18\x01\xda\xf3\x18\x01\x04\xe2\xf4\x18\fdeploy stack\x12c\n" +
 	"\rAuthorizeRead\x12\x19.kube.v1.AuthorizeRequest\x1a\x1a.kube.v1.AuthorizeResponse\"\x1b\xc8\xf3\x18\x01\xd0\xf3\x18\x01\xda\xf3\x18\x01\x04\xe2\xf4\x18\n" +

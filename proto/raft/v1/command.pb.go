@@ -2235,13 +2235,16 @@ func (x *CreateRouteKeys) GetKeys() *v12.RouteKeys {
 	return nil
 }
 
-// SetCertificate replaces a host's certificate and ACME order. It is skipped unless the host has the given version.
+// SetCertificate replaces all fields of a host except its routes. It is skipped unless the host has the given version.
 type SetCertificate struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Host          string                 `protobuf:"bytes,1,opt,name=host,proto3" json:"host,omitempty"`
 	Version       uint64                 `protobuf:"varint,2,opt,name=version,proto3" json:"version,omitempty"`
 	Certificate   *v12.Certificate       `protobuf:"bytes,3,opt,name=certificate,proto3" json:"certificate,omitempty"`
 	Order         *v12.CertificateOrder  `protobuf:"bytes,4,opt,name=order,proto3" json:"order,omitempty"`
+	Spares        []*v12.Certificate     `protobuf:"bytes,5,rep,name=spares,proto3" json:"spares,omitempty"`
+	Interim       []byte                 `protobuf:"bytes,6,opt,name=interim,proto3" json:"interim,omitempty"`
+	Record        *v12.ChallengeRecord   `protobuf:"bytes,7,opt,name=record,proto3" json:"record,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2300,6 +2303,27 @@ func (x *SetCertificate) GetCertificate() *v12.Certificate {
 func (x *SetCertificate) GetOrder() *v12.CertificateOrder {
 	if x != nil {
 		return x.Order
+	}
+	return nil
+}
+
+func (x *SetCertificate) GetSpares() []*v12.Certificate {
+	if x != nil {
+		return x.Spares
+	}
+	return nil
+}
+
+func (x *SetCertificate) GetInterim() []byte {
+	if x != nil {
+		return x.Interim
+	}
+	return nil
+}
+
+func (x *SetCertificate) GetRecord() *v12.ChallengeRecord {
+	if x != nil {
+		return x.Record
 	}
 	return nil
 }
@@ -5267,12 +5291,15 @@ const file_raft_v1_command_proto_rawDesc = "" +
 	"\fPutBackupSet\x12'\n" +
 	"\x03set\x18\x01 \x01(\v2\x15.cluster.v1.BackupSetR\x03set\"<\n" +
 	"\x0fCreateRouteKeys\x12)\n" +
-	"\x04keys\x18\x01 \x01(\v2\x15.cluster.v1.RouteKeysR\x04keys\"\xad\x01\n" +
+	"\x04keys\x18\x01 \x01(\v2\x15.cluster.v1.RouteKeysR\x04keys\"\xc2\x02\n" +
 	"\x0eSetCertificate\x12\x12\n" +
 	"\x04host\x18\x01 \x01(\tR\x04host\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\x04R\aversion\x129\n" +
 	"\vcertificate\x18\x03 \x01(\v2\x17.cluster.v1.CertificateR\vcertificate\x122\n" +
-	"\x05order\x18\x04 \x01(\v2\x1c.cluster.v1.CertificateOrderR\x05order\"?\n" +
+	"\x05order\x18\x04 \x01(\v2\x1c.cluster.v1.CertificateOrderR\x05order\x125\n" +
+	"\x06spares\x18\x05 \x03(\v2\x17.cluster.v1.CertificateB\x04\xe0\xf9\x18\x04R\x06spares\x12!\n" +
+	"\ainterim\x18\x06 \x01(\fB\a\xe0\xf9\x18\x04\x80\x01\x01R\ainterim\x129\n" +
+	"\x06record\x18\a \x01(\v2\x1b.cluster.v1.ChallengeRecordB\x04\xe0\xf9\x18\x04R\x06record\"?\n" +
 	"\vSetRecovery\x120\n" +
 	"\brecovery\x18\x01 \x01(\v2\x14.cluster.v1.RecoveryR\brecovery\"\x14\n" +
 	"\x12CancelVolumeOrders\"\xab\x01\n" +
@@ -5605,42 +5632,43 @@ var (
 		(*v12.RouteKeys)(nil),            // 87: cluster.v1.RouteKeys
 		(*v12.Certificate)(nil),          // 88: cluster.v1.Certificate
 		(*v12.CertificateOrder)(nil),     // 89: cluster.v1.CertificateOrder
-		(*v12.Recovery)(nil),             // 90: cluster.v1.Recovery
-		(*v12.VolumeSpec)(nil),           // 91: cluster.v1.VolumeSpec
-		(*v12.VolumePolicy)(nil),         // 92: cluster.v1.VolumePolicy
-		v12.VolumePolicy_Availability(0), // 93: cluster.v1.VolumePolicy.Availability
-		(*v12.VolumeStandby)(nil),        // 94: cluster.v1.VolumeStandby
-		(*v12.VolumeMove)(nil),           // 95: cluster.v1.VolumeMove
-		v12.VolumeMove_Phase(0),          // 96: cluster.v1.VolumeMove.Phase
-		(*v12.DataRestore)(nil),          // 97: cluster.v1.DataRestore
-		(*v12.NodeSpec)(nil),             // 98: cluster.v1.NodeSpec
-		(*v12.NodeDescription)(nil),      // 99: cluster.v1.NodeDescription
-		(*v12.NodeStatus)(nil),           // 100: cluster.v1.NodeStatus
-		(*v12.NodeImage)(nil),            // 101: cluster.v1.NodeImage
-		(*v12.NodeVolume)(nil),           // 102: cluster.v1.NodeVolume
-		(*v12.ServiceSpec)(nil),          // 103: cluster.v1.ServiceSpec
-		(*v12.Port)(nil),                 // 104: cluster.v1.Port
-		(*v12.ResolvedImage)(nil),        // 105: cluster.v1.ResolvedImage
-		(*v12.ResolvedFile)(nil),         // 106: cluster.v1.ResolvedFile
-		(*v12.AutoscalePolicy)(nil),      // 107: cluster.v1.AutoscalePolicy
-		(*v12.JobStatus)(nil),            // 108: cluster.v1.JobStatus
-		(*v12.UpdateStatus)(nil),         // 109: cluster.v1.UpdateStatus
-		(*v12.RebalanceStatus)(nil),      // 110: cluster.v1.RebalanceStatus
-		(*v12.StackRevision)(nil),        // 111: cluster.v1.StackRevision
-		(*v12.ObjectRef)(nil),            // 112: cluster.v1.ObjectRef
-		(*v12.Document)(nil),             // 113: cluster.v1.Document
-		(*durationpb.Duration)(nil),      // 114: google.protobuf.Duration
-		(*v12.BalancerSpec)(nil),         // 115: cluster.v1.BalancerSpec
-		(*v12.Task)(nil),                 // 116: cluster.v1.Task
-		(*v12.Attachment)(nil),           // 117: cluster.v1.Attachment
-		(*v12.GenericResource)(nil),      // 118: cluster.v1.GenericResource
-		(*v12.NodeEndpoint)(nil),         // 119: cluster.v1.NodeEndpoint
-		v12.TaskState(0),                 // 120: cluster.v1.TaskState
-		(*v12.TaskStatus)(nil),           // 121: cluster.v1.TaskStatus
-		(*v12.ReceiverSpec)(nil),         // 122: cluster.v1.ReceiverSpec
-		(*v12.Notification)(nil),         // 123: cluster.v1.Notification
-		(*v12.VolumeRestore)(nil),        // 124: cluster.v1.VolumeRestore
-		(*v12.TaskMetadata)(nil),         // 125: cluster.v1.TaskMetadata
+		(*v12.ChallengeRecord)(nil),      // 90: cluster.v1.ChallengeRecord
+		(*v12.Recovery)(nil),             // 91: cluster.v1.Recovery
+		(*v12.VolumeSpec)(nil),           // 92: cluster.v1.VolumeSpec
+		(*v12.VolumePolicy)(nil),         // 93: cluster.v1.VolumePolicy
+		v12.VolumePolicy_Availability(0), // 94: cluster.v1.VolumePolicy.Availability
+		(*v12.VolumeStandby)(nil),        // 95: cluster.v1.VolumeStandby
+		(*v12.VolumeMove)(nil),           // 96: cluster.v1.VolumeMove
+		v12.VolumeMove_Phase(0),          // 97: cluster.v1.VolumeMove.Phase
+		(*v12.DataRestore)(nil),          // 98: cluster.v1.DataRestore
+		(*v12.NodeSpec)(nil),             // 99: cluster.v1.NodeSpec
+		(*v12.NodeDescription)(nil),      // 100: cluster.v1.NodeDescription
+		(*v12.NodeStatus)(nil),           // 101: cluster.v1.NodeStatus
+		(*v12.NodeImage)(nil),            // 102: cluster.v1.NodeImage
+		(*v12.NodeVolume)(nil),           // 103: cluster.v1.NodeVolume
+		(*v12.ServiceSpec)(nil),          // 104: cluster.v1.ServiceSpec
+		(*v12.Port)(nil),                 // 105: cluster.v1.Port
+		(*v12.ResolvedImage)(nil),        // 106: cluster.v1.ResolvedImage
+		(*v12.ResolvedFile)(nil),         // 107: cluster.v1.ResolvedFile
+		(*v12.AutoscalePolicy)(nil),      // 108: cluster.v1.AutoscalePolicy
+		(*v12.JobStatus)(nil),            // 109: cluster.v1.JobStatus
+		(*v12.UpdateStatus)(nil),         // 110: cluster.v1.UpdateStatus
+		(*v12.RebalanceStatus)(nil),      // 111: cluster.v1.RebalanceStatus
+		(*v12.StackRevision)(nil),        // 112: cluster.v1.StackRevision
+		(*v12.ObjectRef)(nil),            // 113: cluster.v1.ObjectRef
+		(*v12.Document)(nil),             // 114: cluster.v1.Document
+		(*durationpb.Duration)(nil),      // 115: google.protobuf.Duration
+		(*v12.BalancerSpec)(nil),         // 116: cluster.v1.BalancerSpec
+		(*v12.Task)(nil),                 // 117: cluster.v1.Task
+		(*v12.Attachment)(nil),           // 118: cluster.v1.Attachment
+		(*v12.GenericResource)(nil),      // 119: cluster.v1.GenericResource
+		(*v12.NodeEndpoint)(nil),         // 120: cluster.v1.NodeEndpoint
+		v12.TaskState(0),                 // 121: cluster.v1.TaskState
+		(*v12.TaskStatus)(nil),           // 122: cluster.v1.TaskStatus
+		(*v12.ReceiverSpec)(nil),         // 123: cluster.v1.ReceiverSpec
+		(*v12.Notification)(nil),         // 124: cluster.v1.Notification
+		(*v12.VolumeRestore)(nil),        // 125: cluster.v1.VolumeRestore
+		(*v12.TaskMetadata)(nil),         // 126: cluster.v1.TaskMetadata
 	}
 )
 
@@ -5726,77 +5754,79 @@ var file_raft_v1_command_proto_depIdxs = []int32{
 	87,  // 78: raft.v1.CreateRouteKeys.keys:type_name -> cluster.v1.RouteKeys
 	88,  // 79: raft.v1.SetCertificate.certificate:type_name -> cluster.v1.Certificate
 	89,  // 80: raft.v1.SetCertificate.order:type_name -> cluster.v1.CertificateOrder
-	90,  // 81: raft.v1.SetRecovery.recovery:type_name -> cluster.v1.Recovery
-	91,  // 82: raft.v1.CreateVolume.spec:type_name -> cluster.v1.VolumeSpec
-	92,  // 83: raft.v1.CreateVolume.policy:type_name -> cluster.v1.VolumePolicy
-	81,  // 84: raft.v1.CreateVolume.docker_form:type_name -> cluster.v1.DockerForm
-	65,  // 85: raft.v1.UpdateVolume.labels:type_name -> raft.v1.UpdateVolume.LabelsEntry
-	93,  // 86: raft.v1.UpdateVolume.availability:type_name -> cluster.v1.VolumePolicy.Availability
-	94,  // 87: raft.v1.SetVolumeStatus.standby:type_name -> cluster.v1.VolumeStandby
-	95,  // 88: raft.v1.StartVolumeMove.move:type_name -> cluster.v1.VolumeMove
-	96,  // 89: raft.v1.AdvanceVolumeMove.from:type_name -> cluster.v1.VolumeMove.Phase
-	96,  // 90: raft.v1.AdvanceVolumeMove.to:type_name -> cluster.v1.VolumeMove.Phase
-	66,  // 91: raft.v1.PutVolumeRestores.items:type_name -> raft.v1.PutVolumeRestores.Item
-	97,  // 92: raft.v1.SetDataRestore.restore:type_name -> cluster.v1.DataRestore
-	98,  // 93: raft.v1.PutNode.spec:type_name -> cluster.v1.NodeSpec
-	78,  // 94: raft.v1.PutNode.role:type_name -> cluster.v1.NodeRole
-	99,  // 95: raft.v1.ObserveNode.description:type_name -> cluster.v1.NodeDescription
-	100, // 96: raft.v1.ObserveNode.status:type_name -> cluster.v1.NodeStatus
-	37,  // 97: raft.v1.ObserveNode.images:type_name -> raft.v1.NodeImages
-	36,  // 98: raft.v1.ObserveNode.found:type_name -> raft.v1.NodeAddresses
-	38,  // 99: raft.v1.ObserveNode.volumes:type_name -> raft.v1.NodeVolumes
-	101, // 100: raft.v1.NodeImages.images:type_name -> cluster.v1.NodeImage
-	102, // 101: raft.v1.NodeVolumes.volumes:type_name -> cluster.v1.NodeVolume
-	71,  // 102: raft.v1.DeleteNode.expires_at:type_name -> google.protobuf.Timestamp
-	103, // 103: raft.v1.PutService.spec:type_name -> cluster.v1.ServiceSpec
-	104, // 104: raft.v1.PutService.ports:type_name -> cluster.v1.Port
-	105, // 105: raft.v1.PutService.images:type_name -> cluster.v1.ResolvedImage
-	106, // 106: raft.v1.PutService.files:type_name -> cluster.v1.ResolvedFile
-	81,  // 107: raft.v1.PutService.docker_form:type_name -> cluster.v1.DockerForm
-	107, // 108: raft.v1.AutoscaleService.policy:type_name -> cluster.v1.AutoscalePolicy
-	108, // 109: raft.v1.SetJobStatus.status:type_name -> cluster.v1.JobStatus
-	109, // 110: raft.v1.SetUpdateStatus.status:type_name -> cluster.v1.UpdateStatus
-	103, // 111: raft.v1.SetUpdateStatus.spec:type_name -> cluster.v1.ServiceSpec
-	105, // 112: raft.v1.SetUpdateStatus.images:type_name -> cluster.v1.ResolvedImage
-	106, // 113: raft.v1.SetUpdateStatus.files:type_name -> cluster.v1.ResolvedFile
-	110, // 114: raft.v1.SetRebalanceStatus.status:type_name -> cluster.v1.RebalanceStatus
-	111, // 115: raft.v1.ChangeStack.revisions:type_name -> cluster.v1.StackRevision
-	112, // 116: raft.v1.ChangeStack.retired:type_name -> cluster.v1.ObjectRef
-	10,  // 117: raft.v1.ChangeStack.networks:type_name -> raft.v1.CreateNetwork
-	12,  // 118: raft.v1.ChangeStack.files:type_name -> raft.v1.PutFile
-	24,  // 119: raft.v1.ChangeStack.new_volumes:type_name -> raft.v1.CreateVolume
-	25,  // 120: raft.v1.ChangeStack.volumes:type_name -> raft.v1.UpdateVolume
-	40,  // 121: raft.v1.ChangeStack.services:type_name -> raft.v1.PutService
-	67,  // 122: raft.v1.ChangeStack.policies:type_name -> raft.v1.ChangeStack.PoliciesEntry
-	113, // 123: raft.v1.ChangeStack.documents:type_name -> cluster.v1.Document
-	49,  // 124: raft.v1.ChangeStack.balancers:type_name -> raft.v1.PutBalancer
-	68,  // 125: raft.v1.ChangeStack.paused:type_name -> raft.v1.ChangeStack.PausedEntry
-	69,  // 126: raft.v1.ChangeStack.successors:type_name -> raft.v1.ChangeStack.SuccessorsEntry
-	70,  // 127: raft.v1.ChangeStack.task_metadata:type_name -> raft.v1.ChangeStack.TaskMetadataEntry
-	114, // 128: raft.v1.ChangeStack.stop_grace:type_name -> google.protobuf.Duration
-	113, // 129: raft.v1.WriteVolatile.document:type_name -> cluster.v1.Document
-	115, // 130: raft.v1.PutBalancer.spec:type_name -> cluster.v1.BalancerSpec
-	116, // 131: raft.v1.CreateTask.task:type_name -> cluster.v1.Task
-	117, // 132: raft.v1.AssignTask.attachments:type_name -> cluster.v1.Attachment
-	118, // 133: raft.v1.AssignTask.generic:type_name -> cluster.v1.GenericResource
-	119, // 134: raft.v1.PutEndpoint.endpoint:type_name -> cluster.v1.NodeEndpoint
-	120, // 135: raft.v1.SetDesired.desired:type_name -> cluster.v1.TaskState
-	114, // 136: raft.v1.SetDesired.stop_grace:type_name -> google.protobuf.Duration
-	121, // 137: raft.v1.ObserveTask.status:type_name -> cluster.v1.TaskStatus
-	122, // 138: raft.v1.CreateReceiver.spec:type_name -> cluster.v1.ReceiverSpec
-	123, // 139: raft.v1.QueueNotifications.notifications:type_name -> cluster.v1.Notification
-	114, // 140: raft.v1.RecordDelivery.retry_after:type_name -> google.protobuf.Duration
-	91,  // 141: raft.v1.PutVolumeRestores.Item.spec:type_name -> cluster.v1.VolumeSpec
-	124, // 142: raft.v1.PutVolumeRestores.Item.from:type_name -> cluster.v1.VolumeRestore
-	124, // 143: raft.v1.PutVolumeRestores.Item.to:type_name -> cluster.v1.VolumeRestore
-	107, // 144: raft.v1.ChangeStack.PoliciesEntry.value:type_name -> cluster.v1.AutoscalePolicy
-	24,  // 145: raft.v1.ChangeStack.SuccessorsEntry.value:type_name -> raft.v1.CreateVolume
-	125, // 146: raft.v1.ChangeStack.TaskMetadataEntry.value:type_name -> cluster.v1.TaskMetadata
-	147, // [147:147] is the sub-list for method output_type
-	147, // [147:147] is the sub-list for method input_type
-	147, // [147:147] is the sub-list for extension type_name
-	147, // [147:147] is the sub-list for extension extendee
-	0,   // [0:147] is the sub-list for field type_name
+	88,  // 81: raft.v1.SetCertificate.spares:type_name -> cluster.v1.Certificate
+	90,  // 82: raft.v1.SetCertificate.record:type_name -> cluster.v1.ChallengeRecord
+	91,  // 83: raft.v1.SetRecovery.recovery:type_name -> cluster.v1.Recovery
+	92,  // 84: raft.v1.CreateVolume.spec:type_name -> cluster.v1.VolumeSpec
+	93,  // 85: raft.v1.CreateVolume.policy:type_name -> cluster.v1.VolumePolicy
+	81,  // 86: raft.v1.CreateVolume.docker_form:type_name -> cluster.v1.DockerForm
+	65,  // 87: raft.v1.UpdateVolume.labels:type_name -> raft.v1.UpdateVolume.LabelsEntry
+	94,  // 88: raft.v1.UpdateVolume.availability:type_name -> cluster.v1.VolumePolicy.Availability
+	95,  // 89: raft.v1.SetVolumeStatus.standby:type_name -> cluster.v1.VolumeStandby
+	96,  // 90: raft.v1.StartVolumeMove.move:type_name -> cluster.v1.VolumeMove
+	97,  // 91: raft.v1.AdvanceVolumeMove.from:type_name -> cluster.v1.VolumeMove.Phase
+	97,  // 92: raft.v1.AdvanceVolumeMove.to:type_name -> cluster.v1.VolumeMove.Phase
+	66,  // 93: raft.v1.PutVolumeRestores.items:type_name -> raft.v1.PutVolumeRestores.Item
+	98,  // 94: raft.v1.SetDataRestore.restore:type_name -> cluster.v1.DataRestore
+	99,  // 95: raft.v1.PutNode.spec:type_name -> cluster.v1.NodeSpec
+	78,  // 96: raft.v1.PutNode.role:type_name -> cluster.v1.NodeRole
+	100, // 97: raft.v1.ObserveNode.description:type_name -> cluster.v1.NodeDescription
+	101, // 98: raft.v1.ObserveNode.status:type_name -> cluster.v1.NodeStatus
+	37,  // 99: raft.v1.ObserveNode.images:type_name -> raft.v1.NodeImages
+	36,  // 100: raft.v1.ObserveNode.found:type_name -> raft.v1.NodeAddresses
+	38,  // 101: raft.v1.ObserveNode.volumes:type_name -> raft.v1.NodeVolumes
+	102, // 102: raft.v1.NodeImages.images:type_name -> cluster.v1.NodeImage
+	103, // 103: raft.v1.NodeVolumes.volumes:type_name -> cluster.v1.NodeVolume
+	71,  // 104: raft.v1.DeleteNode.expires_at:type_name -> google.protobuf.Timestamp
+	104, // 105: raft.v1.PutService.spec:type_name -> cluster.v1.ServiceSpec
+	105, // 106: raft.v1.PutService.ports:type_name -> cluster.v1.Port
+	106, // 107: raft.v1.PutService.images:type_name -> cluster.v1.ResolvedImage
+	107, // 108: raft.v1.PutService.files:type_name -> cluster.v1.ResolvedFile
+	81,  // 109: raft.v1.PutService.docker_form:type_name -> cluster.v1.DockerForm
+	108, // 110: raft.v1.AutoscaleService.policy:type_name -> cluster.v1.AutoscalePolicy
+	109, // 111: raft.v1.SetJobStatus.status:type_name -> cluster.v1.JobStatus
+	110, // 112: raft.v1.SetUpdateStatus.status:type_name -> cluster.v1.UpdateStatus
+	104, // 113: raft.v1.SetUpdateStatus.spec:type_name -> cluster.v1.ServiceSpec
+	106, // 114: raft.v1.SetUpdateStatus.images:type_name -> cluster.v1.ResolvedImage
+	107, // 115: raft.v1.SetUpdateStatus.files:type_name -> cluster.v1.ResolvedFile
+	111, // 116: raft.v1.SetRebalanceStatus.status:type_name -> cluster.v1.RebalanceStatus
+	112, // 117: raft.v1.ChangeStack.revisions:type_name -> cluster.v1.StackRevision
+	113, // 118: raft.v1.ChangeStack.retired:type_name -> cluster.v1.ObjectRef
+	10,  // 119: raft.v1.ChangeStack.networks:type_name -> raft.v1.CreateNetwork
+	12,  // 120: raft.v1.ChangeStack.files:type_name -> raft.v1.PutFile
+	24,  // 121: raft.v1.ChangeStack.new_volumes:type_name -> raft.v1.CreateVolume
+	25,  // 122: raft.v1.ChangeStack.volumes:type_name -> raft.v1.UpdateVolume
+	40,  // 123: raft.v1.ChangeStack.services:type_name -> raft.v1.PutService
+	67,  // 124: raft.v1.ChangeStack.policies:type_name -> raft.v1.ChangeStack.PoliciesEntry
+	114, // 125: raft.v1.ChangeStack.documents:type_name -> cluster.v1.Document
+	49,  // 126: raft.v1.ChangeStack.balancers:type_name -> raft.v1.PutBalancer
+	68,  // 127: raft.v1.ChangeStack.paused:type_name -> raft.v1.ChangeStack.PausedEntry
+	69,  // 128: raft.v1.ChangeStack.successors:type_name -> raft.v1.ChangeStack.SuccessorsEntry
+	70,  // 129: raft.v1.ChangeStack.task_metadata:type_name -> raft.v1.ChangeStack.TaskMetadataEntry
+	115, // 130: raft.v1.ChangeStack.stop_grace:type_name -> google.protobuf.Duration
+	114, // 131: raft.v1.WriteVolatile.document:type_name -> cluster.v1.Document
+	116, // 132: raft.v1.PutBalancer.spec:type_name -> cluster.v1.BalancerSpec
+	117, // 133: raft.v1.CreateTask.task:type_name -> cluster.v1.Task
+	118, // 134: raft.v1.AssignTask.attachments:type_name -> cluster.v1.Attachment
+	119, // 135: raft.v1.AssignTask.generic:type_name -> cluster.v1.GenericResource
+	120, // 136: raft.v1.PutEndpoint.endpoint:type_name -> cluster.v1.NodeEndpoint
+	121, // 137: raft.v1.SetDesired.desired:type_name -> cluster.v1.TaskState
+	115, // 138: raft.v1.SetDesired.stop_grace:type_name -> google.protobuf.Duration
+	122, // 139: raft.v1.ObserveTask.status:type_name -> cluster.v1.TaskStatus
+	123, // 140: raft.v1.CreateReceiver.spec:type_name -> cluster.v1.ReceiverSpec
+	124, // 141: raft.v1.QueueNotifications.notifications:type_name -> cluster.v1.Notification
+	115, // 142: raft.v1.RecordDelivery.retry_after:type_name -> google.protobuf.Duration
+	92,  // 143: raft.v1.PutVolumeRestores.Item.spec:type_name -> cluster.v1.VolumeSpec
+	125, // 144: raft.v1.PutVolumeRestores.Item.from:type_name -> cluster.v1.VolumeRestore
+	125, // 145: raft.v1.PutVolumeRestores.Item.to:type_name -> cluster.v1.VolumeRestore
+	108, // 146: raft.v1.ChangeStack.PoliciesEntry.value:type_name -> cluster.v1.AutoscalePolicy
+	24,  // 147: raft.v1.ChangeStack.SuccessorsEntry.value:type_name -> raft.v1.CreateVolume
+	126, // 148: raft.v1.ChangeStack.TaskMetadataEntry.value:type_name -> cluster.v1.TaskMetadata
+	149, // [149:149] is the sub-list for method output_type
+	149, // [149:149] is the sub-list for method input_type
+	149, // [149:149] is the sub-list for extension type_name
+	149, // [149:149] is the sub-list for extension extendee
+	0,   // [0:149] is the sub-list for field type_name
 }
 
 func init() { file_raft_v1_command_proto_init() }

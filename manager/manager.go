@@ -32,7 +32,7 @@ import (
 	"github.com/muster/muster/manager/internal/kubeapi"
 	"github.com/muster/muster/manager/internal/notify"
 	"github.com/muster/muster/manager/internal/restores"
-	"github.com/muster/muster/manager/internal/routes"
+	"github.com/muster/muster/manager/internal/routeapi"
 	"github.com/muster/muster/manager/internal/tokens"
 	"github.com/muster/muster/manager/internal/volumebackups"
 	"github.com/muster/muster/manager/logbroker"
@@ -75,7 +75,8 @@ type Config struct {
 	// It must not wait for the connection to be established.
 	Node func(id, addr string) (*grpc.ClientConn, error)
 	// Connect opens a raw connection to HOST:PORT. The leader uses it to check that a new manager is
-	// reachable, and to contact Prometheus, S3 servers, ACME directories, identity providers and receivers.
+	// reachable, and to contact Prometheus, S3 servers, ACME directories, DNS servers, identity providers and
+	// receivers.
 	Connect func(ctx context.Context, addr string) (net.Conn, error)
 	// LinkSlack extends the time in which a quorum must confirm the leader for a call, for slow links.
 	LinkSlack time.Duration
@@ -162,7 +163,7 @@ func (m *Manager) register(s grpc.ServiceRegistrar) {
 	users.Register(s)
 	controlpb.RegisterReceiverServiceServer(s, m.notifier)
 	controlpb.RegisterRestoreServiceServer(s, m.restores)
-	controlpb.RegisterRouteServiceServer(s, &routes.Server{State: m.cfg.Store.State})
+	controlpb.RegisterRouteServiceServer(s, &routeapi.Server{Store: m.cfg.Store})
 	eventspb.RegisterEventServiceServer(s, &events.Server{Store: m.cfg.Store, Journal: m.cfg.Store.Events})
 	systempb.RegisterSystemServiceServer(s, &system.Server{Store: m.cfg.Store, Node: m.cfg.Node, NamedImages: namedImages})
 	upgradepb.RegisterFormatServiceServer(s, &upgrade.Server{Store: m.cfg.Store, Ask: upgrade.AskOver(m.cfg.Node)})

@@ -1,7 +1,6 @@
 package swarm
 
 import (
-	"cmp"
 	"encoding/csv"
 	"encoding/pem"
 	"errors"
@@ -12,7 +11,6 @@ import (
 	"time"
 
 	"github.com/spf13/pflag"
-	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/muster/muster/cli/command"
@@ -100,31 +98,4 @@ func readPEM(path string) ([]byte, error) {
 		return nil, fmt.Errorf("must be a PEM file of at most %d KiB", maxPEMFile>>10)
 	}
 	return data, nil
-}
-
-// addACMEFlags adds the flags that select the certificate authority for routes with tls=auto.
-func (s *settings) addACMEFlags(fs *pflag.FlagSet) {
-	edit := func(set func(*clusterpb.ACME)) {
-		*s = append(*s, func(c *clusterpb.ClusterSpec) {
-			c.Acme = cmp.Or(c.GetAcme(), new(clusterpb.ACME))
-			if set(c.GetAcme()); proto.Size(c.GetAcme()) == 0 {
-				c.Acme = nil
-			}
-		})
-	}
-	flags.Var(fs, "acme-directory", "", `URL of the ACME directory that issues the certificates of routes; Let's Encrypt if empty`, flags.Text, func(url string) {
-		edit(func(a *clusterpb.ACME) { a.Directory = url })
-	})
-	flags.Var(fs, "acme-email", "", "contact address of the ACME account", flags.Text, func(email string) {
-		edit(func(a *clusterpb.ACME) { a.Email = email })
-	})
-	optionalPEM := flags.Kind[[]byte]{Name: pemFile().Name, Parse: func(path string) ([]byte, error) {
-		if path == "" {
-			return nil, nil
-		}
-		return readPEM(path)
-	}}
-	flags.Var(fs, "acme-ca", "", `root certificate that verifies the server of a private ACME directory; "" for the system's roots`, optionalPEM, func(ca []byte) {
-		edit(func(a *clusterpb.ACME) { a.Ca = ca })
-	})
 }

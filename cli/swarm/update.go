@@ -38,6 +38,7 @@ func runUpdate(ctx context.Context, env *command.Env, changes settings) error {
 	}
 	cluster := controlpb.NewClusterServiceClient(conn)
 	autolockChanged := false
+	var oldACME, newACME *clusterpb.ACME
 	err = client.Update(ctx,
 		func() (*clusterpb.Cluster, error) {
 			r, err := cluster.GetCluster(ctx, &controlpb.GetClusterRequest{})
@@ -48,6 +49,7 @@ func runUpdate(ctx context.Context, env *command.Env, changes settings) error {
 			proto.Merge(s, c.GetSpec())
 			changes.apply(s)
 			autolockChanged = s.GetAutolock() != c.GetSpec().GetAutolock()
+			oldACME, newACME = c.GetSpec().GetAcme(), s.GetAcme()
 			if err := spec.ValidateCluster(s); err != nil {
 				return err
 			}
@@ -58,6 +60,7 @@ func runUpdate(ctx context.Context, env *command.Env, changes settings) error {
 		return err
 	}
 	fmt.Fprintln(env.Out, "Cluster settings updated.")
+	warnOfACMESecrets(ctx, env, oldACME, newACME)
 	if autolockChanged {
 		return confirmAutolock(ctx, env)
 	}

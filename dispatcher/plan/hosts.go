@@ -7,7 +7,6 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/muster/muster/internal/textfile"
 	"github.com/muster/muster/proto/autoscale"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
@@ -100,7 +99,7 @@ func (b hostsBuilder) route(r *clusterpb.HostRoute, old *dispatchpb.MeshRoute) *
 	return now
 }
 
-// certificate returns the chain and key that nodes serve for a host. After a change between tls=auto and tls=internal,
+// certificate returns the chain and key that nodes serve for a host. After a change to tls=auto or tls=internal,
 // nodes keep serving the previous certificate until the next one is issued.
 func (b hostsBuilder) certificate(h *clusterpb.Host) []byte {
 	source := state.Secured(h)
@@ -108,10 +107,12 @@ func (b hostsBuilder) certificate(h *clusterpb.Host) []byte {
 	switch {
 	case source == nil:
 		return nil
+	case len(h.GetInterim()) > 0:
+		return spec.RepairPEM(h.GetInterim())
 	case name == "":
 		return h.GetCertificate().GetPem()
 	case b.secrets[name] == nil:
-		b.secrets[name] = textfile.Decode(state.RouteSecret(b.st, name))
+		b.secrets[name] = spec.RepairPEM(state.RouteSecret(b.st, name))
 	}
 	return b.secrets[name]
 }

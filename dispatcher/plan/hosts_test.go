@@ -11,6 +11,7 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
 	"github.com/muster/muster/proto/file"
+	"github.com/muster/muster/proto/format"
 	"github.com/muster/muster/proto/lifecycle"
 	raftpb "github.com/muster/muster/proto/raft/v1"
 	"github.com/muster/muster/proto/spec"
@@ -118,5 +119,29 @@ func TestCostOfRouteChange(t *testing.T) {
 	}
 	if small, large := cost(2), cost(100); large > 1.5*small {
 		t.Errorf("a change takes %.0f allocations with 100 routes, and %.0f with 5,000", small, large)
+	}
+}
+
+// TestSecretIsServedUntilItsReplacement changes a route from tls=SECRET to tls=auto, and removes the secret.
+func TestSecretIsServedUntilItsReplacement(t *testing.T) {
+	const repaired = "-----END A-----\n-----BEGIN B-----\n"
+	for stateFormat, interim := range map[uint32]string{format.Third: "", format.Fourth: repaired} {
+		w := newWorld(t, addNode("n1")...)
+		w.apply(state.RaiseFormat(stateFormat, nil))
+		expect := func(step, want string) {
+			t.Helper()
+			if got := hostsText(w.plan.Set("n1").Full()); got != "a["+want+"] /=web" {
+				t.Errorf("format %d, %s: the plan has %q, want %q", stateFormat, step, got, want)
+			}
+		}
+		w.apply(state.PutFile(&raftpb.PutFile{Id: "f", Spec: &clusterpb.FileSpec{Kind: file.Secret, Name: "pair"}, Content: []byte("-----END A----------BEGIN B-----")}))
+		w.setRoutes("web", &clusterpb.Route{Host: "a", Port: 80, Tls: clusterpb.Route_TLS_SECRET, Secret: "pair"})
+		expect("tls=SECRET", repaired)
+		w.setRoutes("web", &clusterpb.Route{Host: "a", Port: 80})
+		w.apply(state.DeleteFile("f"))
+		expect("tls=auto", interim)
+		w.setRoutes("web", &clusterpb.Route{Host: "a", Port: 80, Tls: clusterpb.Route_TLS_OFF})
+		w.setRoutes("web", &clusterpb.Route{Host: "a", Port: 80})
+		expect("tls=auto after tls=off", "")
 	}
 }

@@ -142,8 +142,8 @@ var causes = map[whypb.Cause]Explanation{
 		"Wait, and watch it: muster route ls",
 	}},
 	whypb.Cause_CAUSE_ROUTE_ORDER_FAILED: {"certificate order failed", broken, []string{
-		"The host must resolve to nodes of this cluster, and the certificate authority must reach their port 80 or 443.",
-		"The order is retried automatically. To retry it now, remove the route and add it again.",
+		"Without a DNS challenge, the host must resolve to nodes of this cluster, and the certificate authority must reach their port 80 or 443.",
+		"The order is retried automatically. To retry it now: muster route retry HOST",
 		"For a host that is not public, use tls=internal or tls=SECRET.",
 	}},
 	whypb.Cause_CAUSE_ROUTE_CERTIFICATE_INVALID: {"route certificate invalid", broken, []string{

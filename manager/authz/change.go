@@ -165,7 +165,9 @@ func (d diff) file(fileID string) error {
 		// the driver returns.
 		return d.after.adminOnly(fileObject(next), "a driver")
 	}
-	return d.after.adminOnly(fileObject(next), clusterCredential(d.before.st, old)) // the services that receive the new content are checked separately
+	// A new secret can be a credential too, because "swarm init" names the secrets of the ACME settings before they
+	// exist. The services that receive the new content are checked separately.
+	return d.after.adminOnly(fileObject(next), clusterCredential(d.before.st, cmp.Or(old, next)))
 }
 
 func (d diff) network(networkID string) error {

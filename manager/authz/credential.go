@@ -12,6 +12,9 @@ func clusterCredential(st *state.State, f *clusterpb.File) string {
 	if state.IsBackupSecret(st.Cluster(), f) {
 		return "the access key of the backup schedule"
 	}
+	if state.IsACMESecret(st.Cluster(), f) {
+		return "a credential of the ACME settings"
+	}
 	for v := range st.Volumes() {
 		if volume.HasSecret(v, f.GetId()) {
 			return "the mount options of a volume"

@@ -63,6 +63,8 @@ func (s *Scope) serviceRequest(p access.Permission, request proto.Message) error
 			checkEach(r.GetServiceIds(), func(ref string) error { return s.service(p, ref) }),
 			checkEach(r.GetTaskIds(), func(ref string) error { return s.container(p, ref) }),
 		)
+	case *controlpb.RetryCertificateRequest:
+		return checkHostOwner(s, p, r.GetHost())
 	case *whypb.WhyRequest:
 		switch r.GetKind() {
 		case whypb.Kind_KIND_SERVICE:

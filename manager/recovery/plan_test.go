@@ -17,6 +17,7 @@ import (
 	raftpb "github.com/muster/muster/proto/raft/v1"
 	recoverypb "github.com/muster/muster/proto/recovery/v1"
 	"github.com/muster/muster/proto/role"
+	"github.com/muster/muster/proto/spec"
 	"github.com/muster/muster/raftstore"
 	"github.com/muster/muster/raftstore/state"
 	"github.com/muster/muster/raftstore/storetest"
@@ -222,6 +223,26 @@ func TestIsolatedCopyTakesNoBackups(t *testing.T) {
 	}
 	if err != nil || st.Cluster().GetBackups() != nil || len(st.Cluster().GetRecovery().GetPending()) > 0 {
 		t.Errorf("%v, %v", st.Cluster(), err)
+	}
+}
+
+func TestIsolatedCopyOrdersNoCertificates(t *testing.T) {
+	for isolated, want := range map[bool]string{true: spec.NoACMEDirectory, false: spec.DefaultACMEDirectory} {
+		st := cluster(t)
+		var managers []string
+		for n := range st.Nodes() {
+			managers = append(managers, n.GetId())
+		}
+		st = storetest.Apply(t, st, state.RaiseFormat(format.Third, managers))
+		c := restore()
+		c.Isolated = isolated
+		p, err := recovery.Decide(st, c)
+		if err == nil {
+			st, err = apply(st, p, c)
+		}
+		if got := spec.ACMEDirectory(st.Cluster().GetSpec()); err != nil || got != want {
+			t.Errorf("isolated=%t: the directory is %s: %v", isolated, got, err)
+		}
 	}
 }
 

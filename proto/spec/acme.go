@@ -2,29 +2,31 @@ package spec
 
 import (
 	"cmp"
-	"crypto/tls"
 	"crypto/x509"
-	"fmt"
+	"net"
 	"net/mail"
 	"net/url"
+	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/muster/muster/internal/text"
-	"github.com/muster/muster/internal/textfile"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
 const (
 	// DefaultACMEDirectory is the directory of Let's Encrypt.
 	DefaultACMEDirectory = "https://acme-v02.api.letsencrypt.org/directory"
+	// NoACMEDirectory is the directory of a cluster that orders no certificates.
+	NoACMEDirectory = "none"
 	// MaxHosts limits the hosts of a cluster that have a route or a stored certificate.
 	MaxHosts = 10_000
-	// MaxKeyPair limits the certificate chain and key of a host, in bytes.
-	MaxKeyPair = 16 << 10
-	// maxACMEText limits the URL of a directory and an email address, in bytes.
+	// maxACMEText limits each string in the ACME settings, in bytes.
 	maxACMEText = 1024
 	// maxACMERoots limits the root certificates of a directory, in bytes.
 	maxACMERoots = 64 << 10
+	// maxACMEZones and maxACMEResolvers limit the lists of a DNS provider.
+	maxACMEZones, maxACMEResolvers = 1000, 8
 )
 
 // ACMEDirectory returns the URL of the cluster's ACME directory.
@@ -34,7 +36,7 @@ func ACMEDirectory(c *clusterpb.ClusterSpec) string {
 
 func validateACME(a *clusterpb.ACME) error {
 	switch u, err := url.Parse(a.GetDirectory()); {
-	case a.GetDirectory() == "":
+	case a.GetDirectory() == "", a.GetDirectory() == NoACMEDirectory:
 	case err == nil && u.User != nil:
 		return invalid("ACME directory at %s: a URL must not contain credentials", text.Quote(u.Host))
 	case err != nil || u.Scheme != "https" || u.Hostname() == "" || len(a.GetDirectory()) > maxACMEText:
@@ -48,30 +50,54 @@ func validateACME(a *clusterpb.ACME) error {
 	if ca := a.GetCa(); len(ca) > 0 && (len(ca) > maxACMERoots || strings.Contains(string(ca), "PRIVATE KEY") || !x509.NewCertPool().AppendCertsFromPEM(ca)) {
 		return invalid("ACME CA: use PEM certificates without a private key, of at most %d KiB", maxACMERoots>>10)
 	}
+	if !isACMEWord(a.GetProfile()) {
+		return invalid("ACME profile %s: use a name that the CA lists, such as shortlived", text.Quote(a.GetProfile()))
+	}
+	if !isACMEWord(a.GetEabSecret()) || !isACMEWord(a.GetDns().GetSecret()) {
+		return invalid("the secret of an ACME setting has an invalid name")
+	}
+	if a.GetDns() == nil {
+		return nil
+	}
+	return cmp.Or(validateACMEProvider(a.GetDns()), validateACMEZones(a.GetDns().GetZones()))
+}
+
+func isACMEWord(s string) bool {
+	return len(s) <= maxACMEText && !strings.ContainsFunc(s, func(r rune) bool { return r <= ' ' || r > '~' })
+}
+
+func validateACMEProvider(d *clusterpb.ACMEDNS) error {
+	switch isRFC2136 := d.GetProvider() == clusterpb.ACMEDNS_PROVIDER_RFC2136; {
+	case !isRFC2136 && d.GetProvider() != clusterpb.ACMEDNS_PROVIDER_CLOUDFLARE:
+		return invalid("DNS challenges need a provider: set --acme-dns to rfc2136 or cloudflare")
+	case d.GetSecret() == "":
+		return invalid("DNS challenges need the secret with the provider's TSIG key or API token: set --acme-dns-secret")
+	case isRFC2136 != (d.GetServer() != ""):
+		return invalid("the DNS provider rfc2136 requires --acme-dns-server, and other providers do not allow it")
+	case len(d.GetResolvers()) > maxACMEResolvers:
+		return invalid("%d DNS resolvers: at most %d", len(d.GetResolvers()), maxACMEResolvers)
+	}
+	addrs := d.GetResolvers()
+	if d.GetServer() != "" {
+		addrs = append(slices.Clip(addrs), d.GetServer())
+	}
+	for _, addr := range addrs {
+		host, port, _ := net.SplitHostPort(addr)
+		if n, err := strconv.ParseUint(port, 10, 16); err != nil || n == 0 || !isTLSSAN(host) || strings.HasPrefix(host, "*") {
+			return invalid("DNS server %s: use an address such as 192.0.2.53 or ns1.example.org:53", text.Quote(addr))
+		}
+	}
 	return nil
 }
 
-// ParseKeyPair checks that content is a PEM certificate chain with the private key of its first certificate, and
-// returns that certificate. The error never quotes the content.
-func ParseKeyPair(content []byte) (*x509.Certificate, error) {
-	pem := textfile.Decode(content)
-	if len(pem) > MaxKeyPair {
-		return nil, fmt.Errorf("it has %d bytes, and the limit is %d KiB", len(pem), MaxKeyPair>>10)
+func validateACMEZones(zones []string) error {
+	if len(zones) == 0 || len(zones) > maxACMEZones {
+		return invalid("DNS challenges need 1 to %d zones that the provider may update: set --acme-dns-zone", maxACMEZones)
 	}
-	pair, err := tls.X509KeyPair(pem, pem)
-	if err == nil {
-		return pair.Leaf, nil
+	for _, zone := range zones {
+		if strings.HasPrefix(zone, "*") || ValidateRouteHost(zone) != nil {
+			return invalid("DNS zone %s: use a name such as example.org", text.Quote(zone))
+		}
 	}
-	problem := "the certificate or the key cannot be parsed"
-	switch s := string(pem); {
-	case !strings.Contains(s, "-----BEGIN CERTIFICATE-----"):
-		problem = "it has no PEM certificate"
-	case !strings.Contains(s, "PRIVATE KEY-----"):
-		problem = "it has no PEM private key"
-	case strings.Contains(s, "ENCRYPTED"):
-		problem = "the key is encrypted"
-	case strings.Contains(err.Error(), "does not match"):
-		problem = "the key does not belong to the first certificate"
-	}
-	return nil, fmt.Errorf("%s; it must contain the certificate, its intermediates and its private key", problem)
+	return nil
 }

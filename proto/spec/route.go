@@ -156,8 +156,8 @@ func validateRoutePath(path string) error {
 
 func validateRouteTLS(r *clusterpb.Route) error {
 	switch mode := RouteTLS(r); {
-	case mode == clusterpb.Route_TLS_AUTO && strings.HasPrefix(r.GetHost(), "*"):
-		return invalid("route %s: tls=auto cannot order a wildcard certificate; use tls=SECRET, tls=internal or tls=off", RouteName(r))
+	case mode == clusterpb.Route_TLS_AUTO && r.GetHost() == AnyHost:
+		return invalid("route %s: tls=auto cannot order a wildcard certificate for every host; use tls=SECRET, tls=internal or tls=off", RouteName(r))
 	case (mode == clusterpb.Route_TLS_SECRET) != (r.GetSecret() != ""):
 		return invalid("route %s: the TLS mode \"secret\" requires a secret, and other TLS modes do not allow one",
 			RouteName(r))

@@ -20,8 +20,8 @@ func TestValidateRoutes(t *testing.T) {
 		shop + "|" + shop + `path:"/a" tls:TLS_OFF`:        "",
 		`host:"*.example.org" port:80 tls:TLS_INTERNAL`:    "",
 		`host:"*" port:80 tls:TLS_SECRET secret:"s"`:       "",
-		`host:"*.example.org" port:80`:                     "use tls=SECRET, tls=internal or tls=off",
-		`host:"*" port:80 tls:TLS_AUTO`:                    "wildcard",
+		`host:"*.example.org" port:80`:                     "",
+		`host:"*" port:80 tls:TLS_AUTO`:                    "use tls=SECRET, tls=internal or tls=off",
 		`port:80`:                                          "use a DNS name",
 		`host:"Shop.example.org" port:80`:                  "lower case",
 		`host:"shop.example.org." port:80`:                 "use a DNS name",
@@ -58,7 +58,26 @@ func TestValidateRoutes(t *testing.T) {
 }
 
 func TestValidateACME(t *testing.T) {
+	dns := func(fields string) *clusterpb.ACME {
+		d := new(clusterpb.ACMEDNS)
+		if err := prototext.Unmarshal([]byte(fields), d); err != nil {
+			t.Fatal(err)
+		}
+		return &clusterpb.ACME{Dns: d}
+	}
+	const cloudflare, rfc2136 = `provider:PROVIDER_CLOUDFLARE secret:"s" `, `provider:PROVIDER_RFC2136 secret:"s" zones:"a.org" `
 	for a, want := range map[*clusterpb.ACME]string{
+		dns(cloudflare + `zones:"a.org" resolvers:"[2001:db8::1]:53"`): "",
+		dns(rfc2136 + `server:"ns.a.org:53"`):                          "",
+		dns(`secret:"s"`):                                              "set --acme-dns to",
+		dns(`provider:PROVIDER_CLOUDFLARE`):                            "--acme-dns-secret",
+		dns(cloudflare):                                                "--acme-dns-zone",
+		dns(cloudflare + `zones:"*.a.org"`):                            "DNS zone",
+		dns(rfc2136):                                                   "--acme-dns-server",
+		dns(rfc2136 + `server:"ns.a.org:0"`):                           "DNS server",
+
+		{Directory: NoACMEDirectory}: "",
+		{Profile: "a b"}:             "ACME profile",
 		{Directory: "https://ca.example.org/dir", Email: "admin@example.org"}: "",
 		{Directory: "http://ca.example.org/dir"}:                              "use a URL",
 		{Directory: "https://user:password@ca.example.org/dir"}:               "credentials",

@@ -320,6 +320,9 @@ func checkFileUnused(tx *tx, f *clusterpb.File) error {
 	if IsBackupSecret(tx.cluster.one(), f) {
 		return reject(precondition, "%s is in use by the backup schedule", file.Name(f.GetSpec()))
 	}
+	if IsACMESecret(tx.cluster.one(), f) {
+		return reject(precondition, "%s is in use by the ACME settings", file.Name(f.GetSpec()))
+	}
 	for v := range tx.Volumes() {
 		if volume.HasSecret(v, f.GetId()) {
 			return reject(precondition, "%s is in use by volume %s", file.Name(f.GetSpec()), v.GetId())

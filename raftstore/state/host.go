@@ -6,6 +6,8 @@ import (
 	"time"
 
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/file"
+	"github.com/muster/muster/proto/format"
 	raftpb "github.com/muster/muster/proto/raft/v1"
 	"github.com/muster/muster/proto/spec"
 )
@@ -16,6 +18,7 @@ const (
 	hostByWildcard // the wildcard that matches the host, if the host has routes
 	hostRouted
 	hostOrdering
+	hostWithRecord
 )
 
 // KindHost is the kind of HTTP hosts.
@@ -42,6 +45,7 @@ func hostKind() *kind[*clusterpb.Host] {
 			hostByWildcard: func(h *clusterpb.Host) []string { return keyIf(len(h.GetRoutes()) > 0, spec.Wildcard(h.GetId())) },
 			hostRouted:     func(h *clusterpb.Host) []string { return keyIf(len(h.GetRoutes()) > 0, "") },
 			hostOrdering:   func(h *clusterpb.Host) []string { return keyIf(IsOrdering(h), "") },
+			hostWithRecord: func(h *clusterpb.Host) []string { return keyIf(h.GetRecord() != nil, "") },
 		},
 		item: func(h *clusterpb.Host) *raftpb.SnapshotItem {
 			return &raftpb.SnapshotItem{Kind: &raftpb.SnapshotItem_Host{Host: h}}
@@ -73,6 +77,11 @@ func HostsOf(s *State, ownerID string) iter.Seq[*clusterpb.Host] {
 // OrderingHosts yields the hosts for which [IsOrdering] is true, ordered by name.
 func OrderingHosts(s *State) iter.Seq[*clusterpb.Host] {
 	return objectsOf(s).hosts.with(hostOrdering, "")
+}
+
+// HostsWithRecord yields the hosts that have the record of a DNS challenge, ordered by name.
+func HostsWithRecord(s *State) iter.Seq[*clusterpb.Host] {
+	return objectsOf(s).hosts.with(hostWithRecord, "")
 }
 
 // IsOrdering reports whether an attempt to order the host's certificate is due or in progress.
@@ -107,11 +116,14 @@ func overlapping(o *objects, name string) []*clusterpb.HostRoute {
 	return routes
 }
 
-// SetCertificate replaces the certificate and the order of a host. It is skipped if the certificate or the order has
+// SetCertificate replaces the certificate and the order of a host. It is skipped if a field other than the routes has
 // changed since h was read.
 func SetCertificate(h *clusterpb.Host, c *clusterpb.Certificate, order *clusterpb.CertificateOrder) *raftpb.Change {
 	return &raftpb.Change{Kind: &raftpb.Change_SetCertificate{
-		SetCertificate: &raftpb.SetCertificate{Host: h.GetId(), Version: h.GetVersion(), Certificate: c, Order: order},
+		SetCertificate: &raftpb.SetCertificate{
+			Host: h.GetId(), Version: h.GetVersion(), Certificate: c, Order: order,
+			Spares: h.GetSpares(), Interim: h.GetInterim(), Record: h.GetRecord(),
+		},
 	}}
 }
 
@@ -122,12 +134,36 @@ func setCertificate(tx *tx, c *raftpb.SetCertificate) {
 	}
 	h := shallow(old)
 	h.Version, h.Certificate, h.Order = tx.index, c.GetCertificate(), c.GetOrder()
+	h.Spares, h.Interim, h.Record = c.GetSpares(), c.GetInterim(), c.GetRecord()
 	storeHost(tx, h)
 }
 
-// storeHost writes a host, or deletes it if it has neither a route nor a certificate.
+// updateInterim sets the interim certificate of h, which is the next version of a host whose routes change. It copies
+// the content of the secret, because the same command may remove the secret.
+func updateInterim(tx *tx, h *clusterpb.Host) {
+	old, _ := tx.hosts.get(h.GetId())
+	switch source, name := Secured(h), Secured(old).GetSecret(); {
+	case format.Of(tx.cluster.one()) < format.Fourth:
+	case source == nil || source.GetSecret() != "":
+		if len(h.GetInterim()) > 0 {
+			h.Version, h.Interim = tx.index, nil
+		}
+	case name != "":
+		f, _ := tx.FileByName(file.Secret, name)
+		h.Version = tx.index
+		h.Interim, _ = tx.FileContent(f.GetId(), file.Present(f).GetNumber())
+	}
+}
+
+// IsACMESecret reports whether the ACME settings name the secret f.
+func IsACMESecret(c *clusterpb.Cluster, f *clusterpb.File) bool {
+	a, name := c.GetSpec().GetAcme(), f.GetSpec().GetName()
+	return f.GetSpec().GetKind() == file.Secret && (name == a.GetEabSecret() || name == a.GetDns().GetSecret())
+}
+
+// storeHost writes a host, or deletes it if it has no route, certificate or DNS record.
 func storeHost(tx *tx, h *clusterpb.Host) {
-	if len(h.GetRoutes()) == 0 && h.GetCertificate() == nil {
+	if len(h.GetRoutes()) == 0 && h.GetCertificate() == nil && len(h.GetSpares()) == 0 && h.GetRecord() == nil {
 		remove(tx, &tx.hosts, h)
 		return
 	}

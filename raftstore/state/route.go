@@ -40,6 +40,7 @@ func updateHosts(tx *tx) error {
 		if err := checkHost(tx, h); err != nil {
 			return err
 		}
+		updateInterim(tx, h)
 		storeHost(tx, h)
 	}
 	if tx.hosts.len() > spec.MaxHosts {

@@ -128,7 +128,7 @@ func sweepNetwork(tx *tx, s *clusterpb.Stack, ref *clusterpb.ObjectRef) error {
 // may roll back to.
 func sweepFile(tx *tx, s *clusterpb.Stack, fileID string) error {
 	f, ok := tx.files.get(fileID)
-	if !ok || IsBackupSecret(tx.cluster.one(), f) || len(routesWith(&tx.objects, f)) > 0 {
+	if !ok || IsBackupSecret(tx.cluster.one(), f) || IsACMESecret(tx.cluster.one(), f) || len(routesWith(&tx.objects, f)) > 0 {
 		return nil
 	}
 	for range tx.ServicesWith(fileID) {

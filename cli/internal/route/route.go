@@ -10,7 +10,7 @@ import (
 
 // New returns the route command.
 func New(env *command.Env) *cobra.Command {
-	return command.Group("route", "Show HTTP routes and their certificates", newCACommand(env), newListCommand(env))
+	return command.Group("route", "Show HTTP routes and manage their certificates", newCACommand(env), newListCommand(env), newRetryCommand(env))
 }
 
 func newCACommand(env *command.Env) *cobra.Command {

@@ -6,149 +6,131 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
+	"net/http"
 	"slices"
 	"time"
 
-	"golang.org/x/crypto/acme"
-	"google.golang.org/protobuf/proto"
+	"github.com/mholt/acmez/v3/acme"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/muster/muster/internal/wait"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/spec"
+	"github.com/muster/muster/raftstore/state"
 )
 
-const (
-	// spreadTimeout limits the wait for all nodes to have the challenge. Validation can still succeed after the
-	// timeout, because the CA might not connect to the lagging node.
-	spreadTimeout = 30 * time.Second
-	// maxField is the maximum length in bytes of an order's URL and a challenge's token. Both are stored.
-	maxField = 2048
-)
+// maxField is the maximum length in bytes of an order's URL and a challenge's token. Both are stored.
+const maxField = 2048
+
+// finalError is a failure after which an order cannot yield a usable certificate. After any other failure, the next
+// attempt resumes the order.
+type finalError struct{ error }
 
 // obtain orders a certificate, or resumes the stored order. Each step follows the status that the CA reports, so it is
 // safe to repeat.
-func (a *attempt) obtain(ctx context.Context, client *acme.Client, stored *clusterpb.CertificateOrder) (*clusterpb.Certificate, error) {
-	order, stored, err := a.open(ctx, client, stored)
+func (a *attempt) obtain(ctx context.Context, st *state.State) (*clusterpb.Certificate, error) {
+	if err := a.accounts.login(ctx, a.ca, st); err != nil {
+		return nil, err
+	}
+	order, key, err := a.open(ctx, st)
 	if err != nil {
 		return nil, err
 	}
 	if order.Status == acme.StatusPending {
-		if err := a.authorize(ctx, client, order, stored); err != nil {
+		if err := a.authorize(ctx, st, order); err != nil {
 			return nil, err
 		}
 	}
-	if order, err = client.WaitOrder(ctx, order.URI); err != nil {
-		return nil, fmt.Errorf("wait for the order: %w", err)
+	if order, err = a.finalize(ctx, order, key); err != nil {
+		return nil, err
 	}
-	var chain [][]byte
-	if order.Status == acme.StatusValid {
-		chain, err = client.FetchCert(ctx, order.CertURL, true)
-	} else {
-		csr := must(x509.CreateCertificateRequest(rand.Reader, &x509.CertificateRequest{DNSNames: []string{a.host}}, parseKey(stored.GetKey())))
-		chain, _, err = client.CreateCertFromOrder(ctx, order, csr, true)
-	}
+	chains, err := a.ca.GetCertificateChain(ctx, a.ca.account, order.Certificate)
 	if err != nil {
-		return nil, fmt.Errorf("finalize the order: %w", err)
+		return nil, describe("download the certificate", err)
 	}
-	return accept(a.host, client.DirectoryURL, slices.Concat(encodeChain(chain...), stored.GetKey()), time.Now())
+	now := time.Now()
+	c, err := accept(a.host, a.ca.Directory, slices.Concat(chains[0].ChainPEM, key), now)
+	if err != nil {
+		return nil, finalError{err}
+	}
+	// Ignore a window that has already started. Otherwise a CA that always suggests one would cause a loop of orders.
+	if info := chains[0].RenewalInfo; info != nil && info.SuggestedWindow.Start.After(now) && hasFormat4(st) {
+		c.RenewAt = selectRenewal(c, *info)
+	}
+	return c, nil
 }
 
-// open returns the order of an interrupted attempt if the CA still has that order. Otherwise open creates an order,
-// and stores the order's URL together with a new key. A later leader can thus fetch the certificate even if this
-// leader has already finalized the order.
-func (a *attempt) open(ctx context.Context, client *acme.Client, stored *clusterpb.CertificateOrder) (*acme.Order, *clusterpb.CertificateOrder, error) {
-	if stored.GetUrl() != "" {
-		if order, err := client.GetOrder(ctx, stored.GetUrl()); err == nil && order.Status != acme.StatusInvalid {
-			return order, stored, nil
+// open returns the order of an earlier attempt, unless the CA reports that the order is invalid or unknown. Otherwise
+// open creates an order, and stores the order's URL together with a new key. A later attempt can thus download the
+// certificate even if this attempt has already finalized the order.
+func (a *attempt) open(ctx context.Context, st *state.State) (order acme.Order, key []byte, err error) {
+	h := a.current(st)
+	if url := h.GetOrder().GetUrl(); url != "" {
+		switch order, err := a.ca.GetOrder(ctx, a.ca.account, acme.Order{Location: url}); {
+		case err == nil && order.Status != acme.StatusInvalid:
+			return order, h.GetOrder().GetKey(), nil
+		case err != nil && a.ca.status != http.StatusNotFound && !a.ca.isRejection(err):
+			return order, nil, describe("resume the order", err)
 		}
 	}
-	order, err := client.AuthorizeOrder(ctx, acme.DomainIDs(a.host))
+	if order, err = a.create(ctx, st, h.GetCertificate()); err != nil {
+		return order, nil, describe("create the order", err)
+	}
+	if !isStorable(order.Location) {
+		return order, nil, errors.New("create the order: the response has no valid URL")
+	}
+	key = newKey()
+	return order, key, a.saveOrder(ctx, func(o *clusterpb.CertificateOrder) { o.Url, o.Key, o.Challenges = order.Location, key, nil })
+}
+
+// create sends a new order. If the order names the certificate that it replaces, Let's Encrypt exempts it from rate
+// limits.
+func (a *attempt) create(ctx context.Context, st *state.State, old *clusterpb.Certificate) (acme.Order, error) {
+	request := acme.Order{Identifiers: []acme.Identifier{{Type: "dns", Value: a.host}}, Profile: st.Cluster().GetSpec().GetAcme().GetProfile()}
+	directory, err := a.ca.GetDirectory(ctx)
 	if err != nil {
-		return nil, nil, fmt.Errorf("create the order: %w", err)
+		return request, err
 	}
-	if !isStorable(order.URI) {
-		return nil, nil, errors.New("create the order: the response has no valid URL")
+	if leaf, err := spec.ParseKeyPair(old.GetPem()); err == nil && old.GetDirectory() == a.ca.Directory && directory.RenewalInfo != "" {
+		replacement := request
+		replacement.Replaces, _ = acme.ARIUniqueIdentifier(leaf) // empty after an error
+		// The CA may have lost the certificate, or count it as replaced by an abandoned order. Pebble reports the first
+		// case as a server error.
+		order, err := a.ca.NewOrder(ctx, a.ca.account, replacement)
+		if !a.ca.isRejection(err) && a.ca.status != http.StatusInternalServerError {
+			return order, err
+		}
 	}
-	stored = proto.CloneOf(stored)
-	stored.Url, stored.Key, stored.Challenges = order.URI, newKey(), nil
-	return order, stored, a.record(ctx, nil, stored)
+	return a.ca.NewOrder(ctx, a.ca.account, request)
 }
 
 func isStorable(s string) bool {
 	return s != "" && len(s) <= maxField && !slices.ContainsFunc([]byte(s), func(b byte) bool { return b <= ' ' || b > '~' })
 }
 
-// authorize proves control of the host for each pending authorization of the order.
-func (a *attempt) authorize(ctx context.Context, client *acme.Client, order *acme.Order, stored *clusterpb.CertificateOrder) error {
-	for _, url := range order.AuthzURLs {
-		authorization, err := client.GetAuthorization(ctx, url)
-		if err != nil {
-			return fmt.Errorf("get the authorization: %w", err)
+// finalize waits until an order is ready, sends the certificate request, and waits until the order is valid.
+func (a *attempt) finalize(ctx context.Context, order acme.Order, key []byte) (_ acme.Order, err error) {
+	for polls := uint32(0); order.Status == acme.StatusPending || order.Status == acme.StatusProcessing; polls++ {
+		if polls > 0 {
+			wait.Sleep(ctx, wait.Delay(time.Second, 8*time.Second, polls))
 		}
-		if authorization.Status == acme.StatusValid {
-			continue
-		}
-		challenge := choose(authorization.Challenges, stored.GetFailures())
-		if challenge == nil {
-			return errors.New("the CA offers neither an http-01 nor a tls-alpn-01 challenge")
-		}
-		if err := a.solve(ctx, client, url, challenge, stored); err != nil {
-			return fmt.Errorf("%s challenge: %w", challenge.Type, err)
+		if order, err = a.ca.GetOrder(ctx, a.ca.account, order); err != nil {
+			return order, describe("wait for the order", err)
 		}
 	}
-	return nil
-}
-
-// choose selects HTTP-01 first, and then alternates between TLS-ALPN-01 and HTTP-01 after each failure. A failed
-// challenge invalidates its order, so one attempt cannot try both.
-func choose(offered []*acme.Challenge, failures uint32) *acme.Challenge {
-	types := []string{"http-01", "tls-alpn-01"}
-	if failures%2 == 1 {
-		slices.Reverse(types)
+	if order.Status == acme.StatusReady {
+		csr := must(x509.CreateCertificateRequest(rand.Reader, &x509.CertificateRequest{DNSNames: []string{a.host}}, parseKey(key)))
+		order, err = a.ca.FinalizeOrder(ctx, a.ca.account, order, csr)
 	}
-	for _, t := range types {
-		if i := slices.IndexFunc(offered, func(c *acme.Challenge) bool { return c.Type == t && isStorable(c.Token) }); i >= 0 {
-			return offered[i]
-		}
+	switch {
+	case order.Status == acme.StatusInvalid && order.Error != nil:
+		return order, finalError{describe("the order is invalid", *order.Error)}
+	case err != nil && order.Status != acme.StatusInvalid:
+		return order, describe("finalize the order", err)
+	case order.Status != acme.StatusValid:
+		return order, finalError{fmt.Errorf("the order has the status %q", order.Status)}
 	}
-	return nil
-}
-
-// solve publishes the response to a challenge on all nodes, and waits for the CA to validate it.
-func (a *attempt) solve(ctx context.Context, client *acme.Client, url string, challenge *acme.Challenge, stored *clusterpb.CertificateOrder) error {
-	next := proto.CloneOf(stored)
-	next.Challenges = map[string]string{challenge.Token: must(client.HTTP01ChallengeResponse(challenge.Token))}
-	if err := a.record(ctx, nil, next); err != nil {
-		return err
-	}
-	if challenge.Status == acme.StatusPending {
-		a.awaitNodes(ctx)
-		if _, err := client.Accept(ctx, challenge); err != nil {
-			return err
-		}
-	}
-	_, err := client.WaitAuthorization(ctx, url)
-	if rejected, ok := errors.AsType[*acme.AuthorizationError](err); ok && len(rejected.Errors) > 0 {
-		if problem, ok := errors.AsType[*acme.Error](rejected.Errors[0]); ok && problem.Detail != "" {
-			return errors.New(problem.Detail)
-		}
-	}
-	return err
-}
-
-// awaitNodes waits until every live node has applied the last write of the host's order, or until spreadTimeout.
-func (a *attempt) awaitNodes(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, spreadTimeout)
-	defer cancel()
-	written := a.current(a.Store.State()).GetVersion()
-	for mark, risen := a.LowWaterMark(); mark < written; mark, risen = a.LowWaterMark() {
-		select {
-		case <-ctx.Done():
-			return
-		case <-risen:
-		case <-time.After(time.Second): // also poll: risen is nil until the dispatcher has started its term
-		}
-	}
+	return order, nil
 }
 
 // accept checks a certificate from the CA. It rejects a certificate that is already due for renewal. Otherwise the
@@ -161,7 +143,7 @@ func accept(host, directory string, pair []byte, now time.Time) (*clusterpb.Cert
 	if err != nil {
 		return nil, fmt.Errorf("the CA returned an unusable certificate: %w", err)
 	}
-	c := &clusterpb.Certificate{Pem: pair, Directory: directory, NotBefore: timestamppb.New(leaf.NotBefore), NotAfter: timestamppb.New(leaf.NotAfter)}
+	c := &clusterpb.Certificate{Pem: spec.RepairPEM(pair), Directory: directory, NotBefore: timestamppb.New(leaf.NotBefore), NotAfter: timestamppb.New(leaf.NotAfter)}
 	if untilRenewal(c, now) <= 0 {
 		return nil, fmt.Errorf("the new certificate expires at %s and is already due for renewal: check the leader's clock", leaf.NotAfter.Format(time.RFC3339))
 	}

@@ -2,41 +2,25 @@ package certificates
 
 import (
 	"context"
-	"errors"
 	"log/slog"
 	"net"
 	"sync"
 	"time"
 
-	"golang.org/x/crypto/acme"
 	"golang.org/x/sync/errgroup"
-	"google.golang.org/protobuf/types/known/timestamppb"
+	"google.golang.org/protobuf/proto"
 
-	"github.com/muster/muster/internal/text"
-	"github.com/muster/muster/internal/wait"
 	"github.com/muster/muster/manager/control"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/event"
+	raftpb "github.com/muster/muster/proto/raft/v1"
+	"github.com/muster/muster/proto/spec"
 	"github.com/muster/muster/raftstore"
 	"github.com/muster/muster/raftstore/state"
 )
 
-const (
-	// maxOrders limits the concurrent attempts.
-	maxOrders = 8
-	// attemptTimeout limits one attempt.
-	attemptTimeout = 3 * time.Minute
-	// The delay after a failed attempt is firstDelay, and grows by a factor of four up to maxDelay. That gives five
-	// attempts in the first hour, which is the number of failed validations that Let's Encrypt allows.
-	firstDelay = 15 * time.Second
-	maxDelay   = 2 * time.Hour
-	// maxRetryAfter limits the delay that a CA can demand.
-	maxRetryAfter = 7 * 24 * time.Hour
-	// storeRetryDelay is the delay after a raft failure. A leader without a quorum soon steps down.
-	storeRetryDelay = 5 * time.Second
-	// maxErr is the maximum length of an error message in the state, in bytes.
-	maxErr = 512
-)
+// maxOrders limits the concurrent jobs.
+const maxOrders = 8
 
 // Config configures [Run]. All fields are required.
 type Config struct {
@@ -44,7 +28,7 @@ type Config struct {
 		control.Store
 		SubscribeTo(match func(state.Ref) bool) *raftstore.Subscription
 	}
-	// Connect opens a connection to HOST:PORT of an ACME directory or its proxy.
+	// Connect opens a TCP connection to HOST:PORT of an ACME directory, a DNS server, a DNS provider or a proxy.
 	Connect func(ctx context.Context, addr string) (net.Conn, error)
 	// LowWaterMark returns the highest state index that every live node has applied, and a channel that is closed when
 	// that index rises.
@@ -57,116 +41,138 @@ type Config struct {
 func Run(term context.Context, cfg Config) error {
 	g, term := errgroup.WithContext(term)
 	g.Go(func() error { return control.Run(term, cfg.Store, cfg.Log, controller()) })
+	ctx := event.ByComponent(term, "certificates")
+	p := &pool{
+		Config: cfg, accounts: newAccounts(), validations: &validations{next: make(map[string]time.Time)},
+		running: make(map[string]job), done: make(chan string, maxOrders), removals: make(map[string]removal),
+	}
 	g.Go(func() error {
-		runOrders(event.ByComponent(term, "certificates"), cfg)
+		p.run(ctx)
+		return nil
+	})
+	g.Go(func() error {
+		followRenewalInfo(ctx, cfg, p.accounts)
 		return nil
 	})
 	return g.Wait()
 }
 
-// runOrders runs an attempt for each host that has an order in progress, including the orders of earlier leaders. It
-// cancels an attempt if the controller has dropped or replaced the attempt's order.
-func runOrders(ctx context.Context, cfg Config) {
-	changes := cfg.Store.SubscribeTo(func(r state.Ref) bool { return r.Kind != state.KindTask })
+// pool runs at most one job for each host: an attempt, or the removal of a DNS record.
+type pool struct {
+	Config
+
+	accounts    *accounts
+	validations *validations
+	workers     sync.WaitGroup
+	// running and removals are keyed by host, and done receives the host of each finished job.
+	running  map[string]job
+	removals map[string]removal
+	done     chan string
+}
+
+type job struct {
+	// attempt is nil for a removal.
+	attempt *attempt
+	cancel  context.CancelFunc
+}
+
+// removal is the progress of the removal of a record.
+type removal struct {
+	record *clusterpb.ChallengeRecord
+	tries  int
+	next   time.Time
+}
+
+// run starts the jobs that the state requires, including those of earlier leaders. It cancels an attempt if the
+// controller has dropped or replaced the attempt's order.
+func (p *pool) run(ctx context.Context) {
+	changes := p.Store.SubscribeTo(func(r state.Ref) bool { return r.Kind != state.KindTask })
 	defer changes.Close()
-	var workers sync.WaitGroup
-	defer workers.Wait()
-	running, done, accounts := make(map[string]*attempt), make(chan string, maxOrders), newAccounts(cfg)
+	defer p.workers.Wait()
 	for {
-		st := cfg.Store.State()
-		for _, a := range running {
-			if a.current(st) == nil {
-				a.cancel()
+		st := p.Store.State()
+		for _, j := range p.running {
+			if j.attempt != nil && j.attempt.current(st) == nil {
+				j.cancel()
 			}
 		}
-		for h := range state.OrderingHosts(st) {
-			if len(running) == maxOrders {
-				break
+		var retry <-chan time.Time
+		if spec.ACMEDirectory(st.Cluster().GetSpec()) != spec.NoACMEDirectory {
+			if p.startRemovals(ctx, st); len(p.removals) > 0 {
+				retry = time.After(removalDelay)
 			}
-			// Skip an order that was started with different ACME settings, because the controller is about to replace
-			// that order.
-			if settings := h.GetOrder().GetSettings(); running[h.GetId()] == nil && settings == digest(st.Cluster().GetSpec()) {
-				own, cancel := context.WithCancel(ctx)
-				a := &attempt{Config: cfg, host: h.GetId(), settings: settings, cancel: cancel}
-				running[a.host] = a
-				workers.Go(func() {
-					defer cancel()
-					a.run(own, accounts, st)
-					done <- a.host
-				})
-			}
+			p.startAttempts(ctx, st)
 		}
 		select {
 		case <-ctx.Done():
 			return
-		case host := <-done:
-			delete(running, host)
+		case host := <-p.done:
+			delete(p.running, host)
 		case <-changes.C:
 			changes.Take()
+		case <-retry:
 		}
 	}
 }
 
-// attempt is one attempt to order the certificate of a host.
-type attempt struct {
-	Config
-
-	host, settings string
-	cancel         context.CancelFunc
+func (p *pool) startAttempts(ctx context.Context, st *state.State) {
+	for h := range state.OrderingHosts(st) {
+		if len(p.running) == maxOrders {
+			return
+		}
+		// Skip an order that was started with different ACME settings, because the controller is about to replace that
+		// order.
+		if _, busy := p.running[h.GetId()]; !busy && h.GetOrder().GetSettings() == digest(st) {
+			a := &attempt{
+				Config: p.Config, accounts: p.accounts, validations: p.validations, host: h.GetId(), settings: h.GetOrder().GetSettings(),
+				ca: newSession(p.Config, st.Cluster().GetSpec()), dns: newDNSClient(p.Config, st),
+			}
+			p.start(ctx, h.GetId(), a, func(ctx context.Context) { a.run(ctx, st) })
+		}
+	}
 }
 
-// current returns the host, or nil if the order of this attempt is no longer the host's current order.
-func (a *attempt) current(st *state.State) *clusterpb.Host {
-	if h, _ := st.Host(a.host); state.IsOrdering(h) && h.GetOrder().GetSettings() == a.settings {
-		return h
+func (p *pool) startRemovals(ctx context.Context, st *state.State) {
+	earlier, now := p.removals, time.Now()
+	p.removals = make(map[string]removal)
+	for h := range state.HostsWithRecord(st) {
+		if !hasObsoleteRecord(h) {
+			continue
+		}
+		r := earlier[h.GetId()]
+		if !proto.Equal(r.record, h.GetRecord()) {
+			r = removal{record: h.GetRecord()}
+		}
+		if _, busy := p.running[h.GetId()]; !busy && len(p.running) < maxOrders && !now.Before(r.next) {
+			r.tries, r.next = r.tries+1, now.Add(removalDelay)
+			p.start(ctx, h.GetId(), nil, func(ctx context.Context) { removeRecord(ctx, p.Config, st, h, r.tries >= maxRemovals) })
+		}
+		p.removals[h.GetId()] = r
+	}
+}
+
+func (p *pool) start(ctx context.Context, host string, a *attempt, run func(context.Context)) {
+	ctx, cancel := context.WithCancel(ctx)
+	p.running[host] = job{a, cancel}
+	p.workers.Go(func() {
+		defer cancel()
+		run(ctx)
+		p.done <- host
+	})
+}
+
+// update edits a host until the state has the result, or until find returns nil. It needs a loop, because the state
+// machine skips the change if the controller has written the host first. edit must be idempotent, and must not modify
+// the messages that the fields of its argument point to.
+func update(ctx context.Context, store control.Store, find func(*state.State) *clusterpb.Host, edit func(*raftpb.SetCertificate)) error {
+	for h := find(store.State()); h != nil; h = find(store.State()) {
+		changes := edited(h, edit)
+		if len(changes) == 0 {
+			break
+		}
+		if err := store.Propose(ctx, changes...); err != nil {
+			return err
+		}
 	}
 	return nil
-}
-
-// record stores the new certificate c. If c is nil, record stores the progress of the order.
-func (a *attempt) record(ctx context.Context, c *clusterpb.Certificate, order *clusterpb.CertificateOrder) error {
-	h := a.current(a.Store.State())
-	if h == nil {
-		return context.Canceled
-	}
-	if c == nil {
-		c = h.GetCertificate()
-	}
-	return a.Store.Propose(ctx, state.SetCertificate(h, c, order))
-}
-
-// run carries out the attempt and records its result. If ctx is canceled, the order stays in progress.
-func (a *attempt) run(ctx context.Context, accounts *accounts, st *state.State) {
-	limited, cancel := context.WithTimeout(ctx, attemptTimeout)
-	defer cancel()
-	before := a.current(st).GetOrder()
-	var c *clusterpb.Certificate
-	client, err := accounts.client(limited, st)
-	if err == nil {
-		c, err = a.obtain(limited, client, before)
-	}
-	if ctx.Err() != nil {
-		return
-	}
-	var order *clusterpb.CertificateOrder
-	if err != nil {
-		order = failed(before, err, time.Now())
-		a.Log.WarnContext(ctx, "certificate order failed", "host", a.host, "failures", order.GetFailures(), "err", order.GetErr())
-	}
-	if err := a.record(ctx, c, order); err != nil && !errors.Is(err, context.Canceled) {
-		a.Log.WarnContext(ctx, "cannot record a certificate order", "host", a.host, "err", err)
-		wait.Sleep(ctx, storeRetryDelay)
-	}
-}
-
-// failed returns the updated order after a failed attempt.
-func failed(before *clusterpb.CertificateOrder, err error, now time.Time) *clusterpb.CertificateOrder {
-	delay := wait.Delay(firstDelay, maxDelay, 2*before.GetFailures()+1)
-	if problem, ok := errors.AsType[*acme.Error](err); ok {
-		demanded, _ := acme.RateLimit(problem)
-		delay = max(delay, min(demanded, maxRetryAfter))
-	}
-	return &clusterpb.CertificateOrder{
-		Settings: before.GetSettings(), Failures: before.GetFailures() + 1, Err: text.Clean(err.Error(), maxErr), RetryAt: timestamppb.New(now.Add(delay)),
-	}
 }

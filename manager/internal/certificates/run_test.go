@@ -15,8 +15,13 @@ import (
 	"testing/synctest"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/muster/muster/manager/control/controltest"
+	"github.com/muster/muster/manager/internal/dns01/dnstest"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/file"
+	"github.com/muster/muster/proto/format"
 	raftpb "github.com/muster/muster/proto/raft/v1"
 	"github.com/muster/muster/proto/spec"
 	"github.com/muster/muster/raftstore/state"
@@ -32,9 +37,17 @@ type rig struct {
 	start time.Time
 	// applied is the index that the nodes have applied. 0 means all entries.
 	applied atomic.Uint64
+	// zones are served at 192.0.2.1, and with a lag at 192.0.2.2.
+	zones *dnstest.Zones
+	lag   time.Duration
 }
 
 func withRig(t *testing.T, test func(*rig)) {
+	t.Helper()
+	withFormat(t, format.Newest, test)
+}
+
+func withFormat(t *testing.T, stateFormat uint32, test func(*rig)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		r := &rig{t: t, store: controltest.NewStore(), ca: startCA(t), start: time.Now()}
@@ -44,7 +57,14 @@ func withRig(t *testing.T, test func(*rig)) {
 			}
 			return ""
 		}
-		r.propose(state.CreateCluster(&raftpb.CreateCluster{Id: "c", Spec: &clusterpb.ClusterSpec{Acme: &clusterpb.ACME{Directory: caURL + "/directory", Ca: r.ca.keys.GetCa()}}}))
+		r.propose(state.CreateCluster(&raftpb.CreateCluster{Id: "c", Format: stateFormat, Spec: &clusterpb.ClusterSpec{Acme: &clusterpb.ACME{Directory: caURL + "/directory", Ca: r.ca.keys.GetCa()}}}))
+		r.store.Fail = func(changes []*raftpb.Change) error {
+			err := format.Check(r.store.State().Cluster(), &raftpb.Command{Changes: changes})
+			if err != nil {
+				t.Error(err)
+			}
+			return err
+		}
 		test(r)
 	})
 }
@@ -63,7 +83,7 @@ func (r *rig) startTerm() (stop func()) {
 	running.Go(func() {
 		err := Run(term, Config{
 			Store: r.store, Log: slog.New(slog.DiscardHandler), LowWaterMark: func() (uint64, <-chan struct{}) { return r.mark(), nil },
-			Connect: func(ctx context.Context, _ string) (net.Conn, error) { return r.ca.listener.DialContext(ctx) },
+			Connect: r.connect,
 		})
 		if err != nil {
 			r.t.Error(err)
@@ -71,6 +91,31 @@ func (r *rig) startTerm() (stop func()) {
 	})
 	r.t.Cleanup(running.Wait)
 	return func() { cancel(); running.Wait() }
+}
+
+func (r *rig) connect(ctx context.Context, addr string) (net.Conn, error) {
+	switch addr {
+	case "192.0.2.1:53":
+		return r.zones.Dial(0), nil
+	case "192.0.2.2:53":
+		return r.zones.Dial(r.lag), nil
+	}
+	return r.ca.listener.DialContext(ctx)
+}
+
+// configure edits the ACME settings, and then sleeps for one second.
+func (r *rig) configure(edit func(*clusterpb.ACME)) {
+	c := proto.CloneOf(r.store.State().Cluster())
+	edit(c.GetSpec().GetAcme())
+	r.propose(state.PutClusterSpec(c.GetVersion(), c.GetSpec()))
+	time.Sleep(time.Second)
+}
+
+// putSecret writes a secret, and then sleeps for one second.
+func (r *rig) putSecret(name, content string) {
+	old, _ := r.store.State().File(name)
+	r.propose(state.PutFile(&raftpb.PutFile{Id: name, Version: old.GetVersion(), Spec: &clusterpb.FileSpec{Kind: file.Secret, Name: name}, Content: []byte(content)}))
+	time.Sleep(time.Second)
 }
 
 func (r *rig) propose(c *raftpb.Change) {
@@ -81,13 +126,17 @@ func (r *rig) propose(c *raftpb.Change) {
 
 // route replaces the routes of the only service, and then sleeps for one second.
 func (r *rig) route(mode clusterpb.Route_Tls, hosts ...string) {
+	r.setRoutes(mode, hosts...)
+	time.Sleep(time.Second)
+}
+
+func (r *rig) setRoutes(mode clusterpb.Route_Tls, hosts ...string) {
 	old, _ := r.store.State().Service("web")
 	s := &clusterpb.ServiceSpec{Name: "web"}
 	for _, host := range hosts {
 		s.Routes = append(s.Routes, &clusterpb.Route{Host: host, Port: 80, Tls: mode})
 	}
 	r.propose(state.PutService(&raftpb.PutService{Id: "web", Version: old.GetVersion(), Spec: s}))
-	time.Sleep(time.Second)
 }
 
 func (r *rig) host(name string) *clusterpb.Host {

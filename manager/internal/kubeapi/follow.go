@@ -83,7 +83,7 @@ func (f *follower) sendBatch(st *state.State, refs []state.Ref) error {
 	if roots := rootca.Trusted(st.Cluster()); !bytes.Equal(roots, rootca.Trusted(f.sent.Cluster())) {
 		m.RootCa = roots
 	}
-	m.Format = format.Of(st.Cluster())
+	m.Format, m.OrdersWildcards = format.Of(st.Cluster()), st.Cluster().GetSpec().GetAcme().GetDns() != nil
 	m.Index, f.sent = st.Index, st
 	return f.send(m)
 }

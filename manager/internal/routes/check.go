@@ -3,10 +3,12 @@
 package routes
 
 import (
+	"cmp"
 	"crypto/x509"
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/containerd/errdefs"
 	"google.golang.org/protobuf/proto"
@@ -27,8 +29,8 @@ const privateDomains = "alt arpa corp example home internal intranet invalid lan
 // the state machine, because the parser of certificates and the list of domains may change between versions.
 func Check(st *state.State, change *raftpb.Change) error {
 	routes := writtenRoutes(st, change)
-	if len(routes) == 0 {
-		return nil
+	if err := checkACME(st, change); err != nil || len(routes) == 0 {
+		return err
 	}
 	after, err := raftstore.DryRun(st, proto.CloneOf(change))
 	if err != nil {
@@ -37,7 +39,7 @@ func Check(st *state.State, change *raftpb.Change) error {
 	leaves := make(map[string]*x509.Certificate)
 	for _, r := range routes {
 		h, _ := after.Host(r.GetRoute().GetHost())
-		if err := checkSource(after, h, r.GetBalancer(), leaves); err != nil {
+		if err := cmp.Or(checkSource(after, h, r.GetBalancer(), leaves), checkValidity(st, after, r, time.Now())); err != nil {
 			return fmt.Errorf("route %s: %w: %w", spec.RouteName(r.GetRoute()), err, errdefs.ErrInvalidArgument)
 		}
 	}
@@ -78,7 +80,7 @@ func checkSource(st *state.State, h *clusterpb.Host, balancer bool, leaves map[s
 	case source == nil:
 		return nil
 	case spec.RouteTLS(source) == clusterpb.Route_TLS_AUTO:
-		return checkPublic(st, h.GetId())
+		return cmp.Or(checkWildcard(st, h.GetId()), checkPublic(st, h.GetId()))
 	case name == "":
 		return nil
 	case leaves[name] == nil:

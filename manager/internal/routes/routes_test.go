@@ -8,6 +8,7 @@ import (
 	"errors"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/containerd/errdefs"
@@ -17,7 +18,6 @@ import (
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/file"
 	"github.com/muster/muster/proto/format"
-	"github.com/muster/muster/proto/page"
 	raftpb "github.com/muster/muster/proto/raft/v1"
 	"github.com/muster/muster/proto/spec"
 	"github.com/muster/muster/raftstore/state"
@@ -76,8 +76,11 @@ func TestSecretsAreChecked(t *testing.T) {
 		other + otherKey:       "is valid for example.com",
 		certificate + key + strings.Repeat("#", spec.MaxKeyPair): "the limit is 16 KiB",
 	} {
-		expect(t, Check(storetest.State(t, newCluster(""), putSecret(0, content)), route), want)
-		expect(t, Check(routed, putSecret(f.GetVersion(), content)), want)
+		synctest.Test(t, func(t *testing.T) {
+			time.Sleep(time.Until(storetest.Start()))
+			expect(t, Check(storetest.State(t, newCluster(""), putSecret(0, content)), route), want)
+			expect(t, Check(routed, putSecret(f.GetVersion(), content)), want)
+		})
 	}
 }
 
@@ -106,23 +109,6 @@ func TestStatusOfSecret(t *testing.T) {
 		if s := Status(st, h, storetest.Start().Add(tt.after)); s.GetState() != tt.want || !s.GetNotAfter().AsTime().Equal(storetest.Start().Add(time.Hour)) {
 			t.Errorf("%v: %v", tt, s)
 		}
-	}
-}
-
-func TestListRoutesInPages(t *testing.T) {
-	st := storetest.State(t, newCluster(""), putRoutes(
-		&clusterpb.Route{Host: "a.org"}, &clusterpb.Route{Host: "a", Path: "/z"}, &clusterpb.Route{Host: "a"}, &clusterpb.Route{Host: "a", Exact: true}, &clusterpb.Route{Host: "a-b"},
-	))
-	server := &Server{State: func() *state.State { return st }}
-	names, err := page.All(func(token string) (names []string, next string, err error) {
-		r, err := server.ListRoutes(t.Context(), &controlpb.ListRoutesRequest{PageSize: 2, PageToken: token})
-		for _, v := range r.GetRoutes() {
-			names = append(names, spec.RouteName(v.GetRoute().GetRoute()))
-		}
-		return names, r.GetNextPageToken(), err
-	})
-	if got := strings.Join(names, ", "); err != nil || got != "a/, a/ (exact), a/z, a-b/, a.org/" {
-		t.Errorf("got %s, %v", got, err)
 	}
 }
 

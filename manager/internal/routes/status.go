@@ -9,7 +9,6 @@ import (
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"github.com/muster/muster/internal/textfile"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/spec"
@@ -36,6 +35,7 @@ func Status(st *state.State, h *clusterpb.Host, now time.Time) *controlpb.Certif
 }
 
 // Directory returns the URL of the ACME directory from which a host needs a certificate, or "" if it needs none.
+// It returns [spec.NoACMEDirectory] if the host needs one, but orders are turned off.
 func Directory(st *state.State, h *clusterpb.Host) string {
 	if source := state.Secured(h); source == nil || spec.RouteTLS(source) != clusterpb.Route_TLS_AUTO {
 		return ""
@@ -46,7 +46,14 @@ func Directory(st *state.State, h *clusterpb.Host) string {
 func issuedStatus(h *clusterpb.Host, directory string, now time.Time) *controlpb.CertificateStatus {
 	c, order := h.GetCertificate(), h.GetOrder()
 	s := &controlpb.CertificateStatus{State: controlpb.CertificateStatus_STATE_VALID, NotAfter: c.GetNotAfter()}
+	if leaf := firstCertificate(h.GetInterim()); leaf != nil {
+		s.NotAfter = timestamppb.New(leaf.NotAfter)
+	}
 	switch {
+	case directory == spec.NoACMEDirectory:
+		if s.GetNotAfter() == nil {
+			s.State, s.Message = controlpb.CertificateStatus_STATE_FAILED, "the cluster orders no certificates (swarm update --acme-directory)"
+		}
 	case directory != "" && order.GetFailures() > 0:
 		next := "is in progress"
 		if at := order.GetRetryAt(); at != nil {
@@ -83,7 +90,7 @@ func secretStatus(name string, content []byte, host string, now time.Time) *cont
 // firstCertificate parses only the first certificate of a secret. Parsing an RSA key is slow, and the key was already
 // checked when the secret was written.
 func firstCertificate(content []byte) *x509.Certificate {
-	for block, rest := pem.Decode(textfile.Decode(content)); block != nil; block, rest = pem.Decode(rest) {
+	for block, rest := pem.Decode(spec.RepairPEM(content)); block != nil; block, rest = pem.Decode(rest) {
 		if block.Type == "CERTIFICATE" {
 			leaf, _ := x509.ParseCertificate(block.Bytes) // nil if it is invalid
 			return leaf

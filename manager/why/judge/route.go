@@ -37,7 +37,8 @@ func diagnoseHost(st *state.State, h *clusterpb.Host, now time.Time) (f finding,
 	f = finding{cause: whypb.Cause_CAUSE_NONE, text: h.GetId() + detail(s.GetMessage())}
 	switch end := s.GetNotAfter().AsTime(); {
 	case s == nil:
-	case routes.Directory(st, h) != "" && h.GetOrder().GetFailures() > 0: // also the cause of an expiry
+	case routes.Directory(st, h) != "" && h.GetOrder().GetFailures() > 0, // also the cause of an expiry
+		s.GetState() == controlpb.CertificateStatus_STATE_FAILED:
 		f.cause = whypb.Cause_CAUSE_ROUTE_ORDER_FAILED
 	case s.GetState() == controlpb.CertificateStatus_STATE_PENDING:
 		f.cause = whypb.Cause_CAUSE_ROUTE_CERTIFICATE_PENDING

@@ -401,6 +401,87 @@ func (x *GetRouteCAResponse) GetRoot() []byte {
 	return nil
 }
 
+type RetryCertificateRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// host is as in Route.host.
+	Host          string `protobuf:"bytes,1,opt,name=host,proto3" json:"host,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RetryCertificateRequest) Reset() {
+	*x = RetryCertificateRequest{}
+	mi := &file_control_v1_route_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RetryCertificateRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RetryCertificateRequest) ProtoMessage() {}
+
+func (x *RetryCertificateRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_control_v1_route_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RetryCertificateRequest.ProtoReflect.Descriptor instead.
+func (*RetryCertificateRequest) Descriptor() ([]byte, []int) {
+	return file_control_v1_route_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *RetryCertificateRequest) GetHost() string {
+	if x != nil {
+		return x.Host
+	}
+	return ""
+}
+
+type RetryCertificateResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RetryCertificateResponse) Reset() {
+	*x = RetryCertificateResponse{}
+	mi := &file_control_v1_route_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RetryCertificateResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RetryCertificateResponse) ProtoMessage() {}
+
+func (x *RetryCertificateResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_control_v1_route_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RetryCertificateResponse.ProtoReflect.Descriptor instead.
+func (*RetryCertificateResponse) Descriptor() ([]byte, []int) {
+	return file_control_v1_route_proto_rawDescGZIP(), []int{7}
+}
+
 var File_control_v1_route_proto protoreflect.FileDescriptor
 
 const file_control_v1_route_proto_rawDesc = "" +
@@ -431,12 +512,16 @@ const file_control_v1_route_proto_rawDesc = "" +
 	"\rSTATE_INVALID\x10\x05\"\x13\n" +
 	"\x11GetRouteCARequest\"(\n" +
 	"\x12GetRouteCAResponse\x12\x12\n" +
-	"\x04root\x18\x01 \x01(\fR\x04root2\xf0\x01\n" +
+	"\x04root\x18\x01 \x01(\fR\x04root\"-\n" +
+	"\x17RetryCertificateRequest\x12\x12\n" +
+	"\x04host\x18\x01 \x01(\tR\x04host\"\x1a\n" +
+	"\x18RetryCertificateResponse2\xf1\x02\n" +
 	"\fRouteService\x12o\n" +
 	"\n" +
 	"ListRoutes\x12\x1d.control.v1.ListRoutesRequest\x1a\x1e.control.v1.ListRoutesResponse\"\"\xc8\xf3\x18\x01\xd0\xf3\x18\x01\xda\xf3\x18\x02\x03\x04\xe2\xf4\x18\fread service\xb0\xf5\x18\x01\x12o\n" +
 	"\n" +
-	"GetRouteCA\x12\x1d.control.v1.GetRouteCARequest\x1a\x1e.control.v1.GetRouteCAResponse\"\"\xc8\xf3\x18\x01\xd0\xf3\x18\x01\xda\xf3\x18\x02\x03\x04\xe2\xf4\x18\fread cluster\xb0\xf5\x18\x01B\x9a\x01\n" +
+	"GetRouteCA\x12\x1d.control.v1.GetRouteCARequest\x1a\x1e.control.v1.GetRouteCAResponse\"\"\xc8\xf3\x18\x01\xd0\xf3\x18\x01\xda\xf3\x18\x02\x03\x04\xe2\xf4\x18\fread cluster\xb0\xf5\x18\x01\x12\x7f\n" +
+	"\x10RetryCertificate\x12#.control.v1.RetryCertificateRequest\x1a$.control.v1.RetryCertificateResponse\" \xc8\xf3\x18\x02\xd0\xf3\x18\x01\xda\xf3\x18\x02\x03\x04\xe2\xf4\x18\x0eupdate serviceB\x9a\x01\n" +
 	"\x0ecom.control.v1B\n" +
 	"RouteProtoP\x01Z3github.com/muster/muster/proto/control/v1;controlv1\xa2\x02\x03CXX\xaa\x02\n" +
 	"Control.V1\xca\x02\n" +
@@ -456,35 +541,39 @@ func file_control_v1_route_proto_rawDescGZIP() []byte {
 
 var (
 	file_control_v1_route_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-	file_control_v1_route_proto_msgTypes  = make([]protoimpl.MessageInfo, 6)
+	file_control_v1_route_proto_msgTypes  = make([]protoimpl.MessageInfo, 8)
 	file_control_v1_route_proto_goTypes   = []any{
-		CertificateStatus_State(0),    // 0: control.v1.CertificateStatus.State
-		(*ListRoutesRequest)(nil),     // 1: control.v1.ListRoutesRequest
-		(*ListRoutesResponse)(nil),    // 2: control.v1.ListRoutesResponse
-		(*RouteView)(nil),             // 3: control.v1.RouteView
-		(*CertificateStatus)(nil),     // 4: control.v1.CertificateStatus
-		(*GetRouteCARequest)(nil),     // 5: control.v1.GetRouteCARequest
-		(*GetRouteCAResponse)(nil),    // 6: control.v1.GetRouteCAResponse
-		(*v1.HostRoute)(nil),          // 7: cluster.v1.HostRoute
-		(*timestamppb.Timestamp)(nil), // 8: google.protobuf.Timestamp
+		CertificateStatus_State(0),       // 0: control.v1.CertificateStatus.State
+		(*ListRoutesRequest)(nil),        // 1: control.v1.ListRoutesRequest
+		(*ListRoutesResponse)(nil),       // 2: control.v1.ListRoutesResponse
+		(*RouteView)(nil),                // 3: control.v1.RouteView
+		(*CertificateStatus)(nil),        // 4: control.v1.CertificateStatus
+		(*GetRouteCARequest)(nil),        // 5: control.v1.GetRouteCARequest
+		(*GetRouteCAResponse)(nil),       // 6: control.v1.GetRouteCAResponse
+		(*RetryCertificateRequest)(nil),  // 7: control.v1.RetryCertificateRequest
+		(*RetryCertificateResponse)(nil), // 8: control.v1.RetryCertificateResponse
+		(*v1.HostRoute)(nil),             // 9: cluster.v1.HostRoute
+		(*timestamppb.Timestamp)(nil),    // 10: google.protobuf.Timestamp
 	}
 )
 
 var file_control_v1_route_proto_depIdxs = []int32{
-	3, // 0: control.v1.ListRoutesResponse.routes:type_name -> control.v1.RouteView
-	7, // 1: control.v1.RouteView.route:type_name -> cluster.v1.HostRoute
-	4, // 2: control.v1.RouteView.certificate:type_name -> control.v1.CertificateStatus
-	0, // 3: control.v1.CertificateStatus.state:type_name -> control.v1.CertificateStatus.State
-	8, // 4: control.v1.CertificateStatus.not_after:type_name -> google.protobuf.Timestamp
-	1, // 5: control.v1.RouteService.ListRoutes:input_type -> control.v1.ListRoutesRequest
-	5, // 6: control.v1.RouteService.GetRouteCA:input_type -> control.v1.GetRouteCARequest
-	2, // 7: control.v1.RouteService.ListRoutes:output_type -> control.v1.ListRoutesResponse
-	6, // 8: control.v1.RouteService.GetRouteCA:output_type -> control.v1.GetRouteCAResponse
-	7, // [7:9] is the sub-list for method output_type
-	5, // [5:7] is the sub-list for method input_type
-	5, // [5:5] is the sub-list for extension type_name
-	5, // [5:5] is the sub-list for extension extendee
-	0, // [0:5] is the sub-list for field type_name
+	3,  // 0: control.v1.ListRoutesResponse.routes:type_name -> control.v1.RouteView
+	9,  // 1: control.v1.RouteView.route:type_name -> cluster.v1.HostRoute
+	4,  // 2: control.v1.RouteView.certificate:type_name -> control.v1.CertificateStatus
+	0,  // 3: control.v1.CertificateStatus.state:type_name -> control.v1.CertificateStatus.State
+	10, // 4: control.v1.CertificateStatus.not_after:type_name -> google.protobuf.Timestamp
+	1,  // 5: control.v1.RouteService.ListRoutes:input_type -> control.v1.ListRoutesRequest
+	5,  // 6: control.v1.RouteService.GetRouteCA:input_type -> control.v1.GetRouteCARequest
+	7,  // 7: control.v1.RouteService.RetryCertificate:input_type -> control.v1.RetryCertificateRequest
+	2,  // 8: control.v1.RouteService.ListRoutes:output_type -> control.v1.ListRoutesResponse
+	6,  // 9: control.v1.RouteService.GetRouteCA:output_type -> control.v1.GetRouteCAResponse
+	8,  // 10: control.v1.RouteService.RetryCertificate:output_type -> control.v1.RetryCertificateResponse
+	8,  // [8:11] is the sub-list for method output_type
+	5,  // [5:8] is the sub-list for method input_type
+	5,  // [5:5] is the sub-list for extension type_name
+	5,  // [5:5] is the sub-list for extension extendee
+	0,  // [0:5] is the sub-list for field type_name
 }
 
 func init() { file_control_v1_route_proto_init() }
@@ -498,7 +587,7 @@ func file_control_v1_route_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_control_v1_route_proto_rawDesc), len(file_control_v1_route_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   6,
+			NumMessages:   8,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -20,8 +20,9 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
-	RouteService_ListRoutes_FullMethodName = "/control.v1.RouteService/ListRoutes"
-	RouteService_GetRouteCA_FullMethodName = "/control.v1.RouteService/GetRouteCA"
+	RouteService_ListRoutes_FullMethodName       = "/control.v1.RouteService/ListRoutes"
+	RouteService_GetRouteCA_FullMethodName       = "/control.v1.RouteService/GetRouteCA"
+	RouteService_RetryCertificate_FullMethodName = "/control.v1.RouteService/RetryCertificate"
 )
 
 // RouteServiceClient is the client API for RouteService service.
@@ -34,6 +35,9 @@ type RouteServiceClient interface {
 	// GetRouteCA returns the root certificate for tls=internal. It returns NotFound until a route has needed a
 	// certificate.
 	GetRouteCA(ctx context.Context, in *GetRouteCARequest, opts ...grpc.CallOption) (*GetRouteCAResponse, error)
+	// RetryCertificate ends the backoff of a host's failed ACME order. It does not wait for the attempt, and does nothing
+	// if an attempt is in progress. It returns FailedPrecondition if the host has no order.
+	RetryCertificate(ctx context.Context, in *RetryCertificateRequest, opts ...grpc.CallOption) (*RetryCertificateResponse, error)
 }
 
 type routeServiceClient struct {
@@ -64,6 +68,16 @@ func (c *routeServiceClient) GetRouteCA(ctx context.Context, in *GetRouteCAReque
 	return out, nil
 }
 
+func (c *routeServiceClient) RetryCertificate(ctx context.Context, in *RetryCertificateRequest, opts ...grpc.CallOption) (*RetryCertificateResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(RetryCertificateResponse)
+	err := c.cc.Invoke(ctx, RouteService_RetryCertificate_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // RouteServiceServer is the server API for RouteService service.
 // All implementations must embed UnimplementedRouteServiceServer
 // for forward compatibility.
@@ -74,6 +88,9 @@ type RouteServiceServer interface {
 	// GetRouteCA returns the root certificate for tls=internal. It returns NotFound until a route has needed a
 	// certificate.
 	GetRouteCA(context.Context, *GetRouteCARequest) (*GetRouteCAResponse, error)
+	// RetryCertificate ends the backoff of a host's failed ACME order. It does not wait for the attempt, and does nothing
+	// if an attempt is in progress. It returns FailedPrecondition if the host has no order.
+	RetryCertificate(context.Context, *RetryCertificateRequest) (*RetryCertificateResponse, error)
 	mustEmbedUnimplementedRouteServiceServer()
 }
 
@@ -90,6 +107,10 @@ func (UnimplementedRouteServiceServer) ListRoutes(context.Context, *ListRoutesRe
 
 func (UnimplementedRouteServiceServer) GetRouteCA(context.Context, *GetRouteCARequest) (*GetRouteCAResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method GetRouteCA not implemented")
+}
+
+func (UnimplementedRouteServiceServer) RetryCertificate(context.Context, *RetryCertificateRequest) (*RetryCertificateResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method RetryCertificate not implemented")
 }
 func (UnimplementedRouteServiceServer) mustEmbedUnimplementedRouteServiceServer() {}
 func (UnimplementedRouteServiceServer) testEmbeddedByValue()                      {}
@@ -148,6 +169,24 @@ func _RouteService_GetRouteCA_Handler(srv interface{}, ctx context.Context, dec 
 	return interceptor(ctx, in, info, handler)
 }
 
+func _RouteService_RetryCertificate_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(RetryCertificateRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(RouteServiceServer).RetryCertificate(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: RouteService_RetryCertificate_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(RouteServiceServer).RetryCertificate(ctx, req.(*RetryCertificateRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // RouteService_ServiceDesc is the grpc.ServiceDesc for RouteService service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -162,6 +201,10 @@ var RouteService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "GetRouteCA",
 			Handler:    _RouteService_GetRouteCA_Handler,
+		},
+		{
+			MethodName: "RetryCertificate",
+			Handler:    _RouteService_RetryCertificate_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},

@@ -3,6 +3,7 @@ package derive
 import (
 	"bytes"
 	"cmp"
+	"slices"
 	"time"
 
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -15,8 +16,10 @@ import (
 // reported as changes to the service or balancer.
 func hostEvents(d *diff, old, now *clusterpb.Host) {
 	action, reason, a := "", "", attributes{"host": now.GetId()}
-	switch c := now.GetCertificate(); {
-	case c != nil && !bytes.Equal(c.GetPem(), old.GetCertificate().GetPem()):
+	c := now.GetCertificate()
+	isSame := func(other *clusterpb.Certificate) bool { return bytes.Equal(c.GetPem(), other.GetPem()) }
+	switch {
+	case c != nil && !isSame(old.GetCertificate()) && !slices.ContainsFunc(old.GetSpares(), isSame):
 		action, a["issuer"], a["expires"] = "certificate: issued", cmp.Or(c.GetDirectory(), "internal"), c.GetNotAfter().AsTime().Format(time.RFC3339)
 	case now.GetOrder().GetFailures() > old.GetOrder().GetFailures():
 		action, reason, a["failures"] = "certificate: failed", now.GetOrder().GetErr(), number(now.GetOrder().GetFailures())

@@ -167,11 +167,14 @@ func firstUser(services iter.Seq[*clusterpb.Service]) string {
 	return ""
 }
 
-// fileUser returns the display name of a user of f: a service, a route, a volume that is not retired, or the backup
-// schedule. It returns "" if f is unused.
+// fileUser returns the display name of a user of f: a service, a route, a volume that is not retired, the backup
+// schedule or the ACME settings. It returns "" if f is unused.
 func fileUser(st *state.State, f *clusterpb.File, retired []*clusterpb.ObjectRef) string {
 	if state.IsBackupSecret(st.Cluster(), f) {
 		return "the backup schedule"
+	}
+	if state.IsACMESecret(st.Cluster(), f) {
+		return "the ACME settings"
 	}
 	for v := range st.Volumes() {
 		if volume.HasSecret(v, f.GetId()) && !stack.Contains(retired, stack.Volume, v.GetId()) {

@@ -1,4 +1,5 @@
-package routes
+// Package routeapi handles user requests about routes and their certificates.
+package routeapi
 
 import (
 	"context"
@@ -11,6 +12,8 @@ import (
 	"github.com/containerd/errdefs"
 
 	"github.com/muster/muster/dispatcher/plan"
+	"github.com/muster/muster/manager/api/once"
+	"github.com/muster/muster/manager/internal/routes"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/page"
@@ -22,7 +25,7 @@ import (
 type Server struct {
 	controlpb.UnimplementedRouteServiceServer
 
-	State func() *state.State
+	Store once.Store
 }
 
 // ListRoutes returns every route, a page at a time.
@@ -31,11 +34,11 @@ func (s *Server) ListRoutes(_ context.Context, r *controlpb.ListRoutesRequest) (
 	if err != nil {
 		return nil, err
 	}
-	st, now, resp := s.State(), time.Now(), &controlpb.ListRoutesResponse{}
+	st, now, resp := s.Store.State(), time.Now(), &controlpb.ListRoutesResponse{}
 	resp.Routes, resp.NextPageToken = page.Cut(p, all(st), pageKey, func(r *clusterpb.HostRoute) *controlpb.RouteView {
 		v := &controlpb.RouteView{Route: r, Backends: uint32(len(plan.RouteEndpoints(st, r)))}
 		if h, _ := st.Host(r.GetRoute().GetHost()); spec.RouteTLS(r.GetRoute()) != clusterpb.Route_TLS_OFF {
-			v.Certificate = Status(st, h, now)
+			v.Certificate = routes.Status(st, h, now)
 		}
 		return v
 	})
@@ -63,7 +66,7 @@ func all(st *state.State) iter.Seq[*clusterpb.HostRoute] {
 
 // GetRouteCA returns the root certificate for tls=internal.
 func (s *Server) GetRouteCA(context.Context, *controlpb.GetRouteCARequest) (*controlpb.GetRouteCAResponse, error) {
-	root := s.State().Secrets().GetRouteKeys().GetCa()
+	root := s.Store.State().Secrets().GetRouteKeys().GetCa()
 	if len(root) == 0 {
 		return nil, fmt.Errorf("the cluster has no CA for routes yet: it is created for the first route with tls=internal: %w", errdefs.ErrNotFound)
 	}

@@ -1,0 +1,106 @@
+package certificates
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"sync"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/muster/muster/internal/text"
+	"github.com/muster/muster/internal/wait"
+	"github.com/muster/muster/manager/internal/dns01"
+	"github.com/muster/muster/manager/internal/routes"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	raftpb "github.com/muster/muster/proto/raft/v1"
+	"github.com/muster/muster/raftstore/state"
+)
+
+const (
+	// lookupDelay estimates the time from the request for a validation to the CA's DNS query.
+	lookupDelay = 5 * time.Second
+	// A failed removal of a record is repeated after removalDelay, up to maxRemovals times in one term.
+	removalDelay = 15 * time.Minute
+	maxRemovals  = 100
+)
+
+// newDNSClient returns nil if the cluster has no DNS provider.
+func newDNSClient(cfg Config, st *state.State) *dns01.Client {
+	settings := st.Cluster().GetSpec().GetAcme().GetDns()
+	if settings == nil {
+		return nil
+	}
+	credential := func() ([]byte, error) { return routes.DNSCredential(st) }
+	return &dns01.Client{Settings: settings, Credential: credential, Connect: cfg.Connect, HTTP: newHTTPClient(cfg, nil)}
+}
+
+// publishRecord returns once the CA can resolve a record. It stores the record first, so that any leader can remove it.
+func (a *attempt) publishRecord(ctx context.Context, record *clusterpb.ChallengeRecord) error {
+	if old := a.current(a.Store.State()).GetRecord(); old != nil && !proto.Equal(old, record) {
+		// A failure must not block the order, because the old record may belong to an earlier provider.
+		if err := a.dns.Remove(ctx, old); err != nil {
+			a.Log.WarnContext(ctx, "cannot remove a challenge record", "name", old.GetName(), "retries", false, "err", text.Clean(err.Error(), maxErr))
+		}
+	}
+	if err := a.save(ctx, func(next *raftpb.SetCertificate) { next.Record = record }); err != nil {
+		return err
+	}
+	if err := a.dns.Add(ctx, record); err != nil {
+		return err
+	}
+	if err := a.dns.Await(ctx, record); err != nil {
+		return err
+	}
+	wait.Sleep(ctx, a.validations.reserve(record.GetName(), a.dns.TTL()+lookupDelay))
+	return ctx.Err()
+}
+
+// validations spaces out the validations of one name, such as those of a domain and its wildcard. The CA's resolver may
+// have cached the name's records before the later value was added.
+type validations struct {
+	mu   sync.Mutex
+	next map[string]time.Time
+}
+
+// reserve returns the delay until a name may be validated, and delays the following validation by the gap.
+func (v *validations) reserve(name string, gap time.Duration) time.Duration {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	now := time.Now()
+	maps.DeleteFunc(v.next, func(_ string, at time.Time) bool { return at.Before(now) })
+	delay := max(0, v.next[name].Sub(now))
+	v.next[name] = now.Add(delay + gap)
+	return delay
+}
+
+// hasObsoleteRecord reports whether a host has a record that no order needs. The record of a resumable order stays, so
+// that slow name servers get the time between two attempts.
+func hasObsoleteRecord(h *clusterpb.Host) bool {
+	return h.GetRecord() != nil && !state.IsOrdering(h) && h.GetOrder().GetUrl() == ""
+}
+
+// removeRecord removes the record of a host from DNS, and then from the state. On the last try, or without a provider,
+// it clears the state even if the record stays in DNS.
+func removeRecord(ctx context.Context, cfg Config, st *state.State, h *clusterpb.Host, isLastTry bool) {
+	client, err := newDNSClient(cfg, st), errors.New("the cluster has no DNS provider")
+	if client != nil {
+		err = client.Remove(ctx, h.GetRecord())
+	}
+	if ctx.Err() != nil {
+		return
+	}
+	if err != nil {
+		retries := client != nil && !isLastTry
+		cfg.Log.WarnContext(ctx, "cannot remove a challenge record", "name", h.GetRecord().GetName(), "retries", retries, "err", text.Clean(err.Error(), maxErr))
+		if retries {
+			return
+		}
+	}
+	find := func(st *state.State) *clusterpb.Host {
+		current, _ := st.Host(h.GetId())
+		return current
+	}
+	_ = update(ctx, cfg.Store, find, func(next *raftpb.SetCertificate) { next.Record = nil }) // after a failure, the removal is repeated
+}

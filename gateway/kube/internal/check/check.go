@@ -72,6 +72,9 @@ func (*Cluster) NodeWith(_, _ string) string { return "" }
 // RootCA returns "", because the cluster has no certificates.
 func (*Cluster) RootCA() string { return "" }
 
+// OrdersWildcards returns false, because the cluster has no DNS provider.
+func (*Cluster) OrdersWildcards() bool { return false }
+
 // Apply checks the objects of a file in UTF-8, and keeps those that are accepted. namespace applies to the objects
 // that specify none.
 func (c *Cluster) Apply(data []byte, namespace string) (findings []Finding) {

@@ -41,8 +41,9 @@ func (p *planner) updateBalancers(before *network.Routing, written kinds.Object)
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(after.Certificates)) {
-		// Release eb4b120e stored neither the routes without a backend nor their certificates.
-		mayBeMissing := used[name] && len(before.Unserved) > 0
+		// Release eb4b120e stored neither the routes without a backend nor their certificates. It also ignored Secrets
+		// that need a repair.
+		mayBeMissing := used[name] && (len(before.Unserved) > 0 || network.NeedsRepair(after.Certificates[name]))
 		if f := after.Certificates[name]; mayBeMissing || !bytes.Equal(f.GetContent(), before.Certificates[name].GetContent()) {
 			p.declared().Files = append(p.declared().Files, f)
 		}
@@ -67,6 +68,11 @@ func changedBalancers(before, after *network.Routing, written kinds.Object) (cha
 			changed = append(changed, name)
 		}
 	}
+	// Routes that were stored before the cluster had a DNS provider have tls=internal. They must change together,
+	// because a host has one certificate.
+	if ordered := after.OrderedWildcards(); isIngress || slices.ContainsFunc(changed, func(name string) bool { return slices.Contains(ordered, name) }) {
+		changed = append(changed, ordered...)
+	}
 	slices.Sort(changed)
 	return slices.Compact(changed)
 }
@@ -75,11 +81,18 @@ func changedBalancers(before, after *network.Routing, written kinds.Object) (cha
 // be nil.
 func (p *planner) updateAddresses(old, next kinds.Object) {
 	p.request.EndpointAddresses = network.WrittenAddresses(next, old)
+	declared := make(map[string]bool)
 	for _, name := range slices.Compact([]string{network.ServiceOf(old), network.ServiceOf(next)}) {
 		switch svc := objects.Get[*corev1.Service](p.objects, name); {
 		case svc == nil:
 		case network.TakesAddresses(svc):
-			updateBalancer(p, name, network.Route(p.objects).Routes[name])
+			routing := network.Route(p.objects)
+			for _, changed := range changedBalancers(routing, routing, svc) {
+				if !declared[changed] {
+					declared[changed] = true
+					updateBalancer(p, changed, routing.Routes[changed])
+				}
+			}
 		case name == network.ServiceOf(next):
 			p.report.Warn(field.NewPath("metadata"), "the addresses get no traffic: the Service %s has a selector or an external name", name)
 		}

@@ -27,8 +27,11 @@ type cluster struct {
 	*check.Cluster
 	t *testing.T
 	// last is the result of the last accepted write.
-	last translate.Result
+	last           translate.Result
+	hasDNSProvider bool
 }
+
+func (c *cluster) OrdersWildcards() bool { return c.hasDNSProvider }
 
 func newCluster(t *testing.T) *cluster {
 	t.Helper()

@@ -100,6 +100,36 @@ host=*,path=/,port=80,tls=off`
 	kubetest.Equal(t, "deleted", fmt.Sprint(len(r.GetBalancers()), " ", routes(r), removed(r)), "1 secret shop_cert.tls")
 }
 
+// TestWildcardRoutesChangeTogether sets a DNS provider while two Services have routes on a wildcard host.
+func TestWildcardRoutesChangeTogether(t *testing.T) {
+	c := newCluster(t)
+	const selects = "spec: {selector: {app: web}, ports: [{name: http, port: 80}]}"
+	wildcard := ingress("a", `tls: [{}], rules: [{host: '*.example.com', http: {paths: [
+  {path: /, pathType: Prefix, backend: WEB}, {path: /api, pathType: Prefix, backend: {service: {name: api, port: {name: http}}}}]}}]`)
+	const ordered = "host=*.example.com,path=/api,port=80\nhost=*.example.com,path=/,port=80"
+	c.put(object("v1", "Service", "web", selects))
+	c.put(object("v1", "Service", "api", selects))
+	kubetest.Equal(t, "without a provider", routes(c.put(wildcard)), strings.ReplaceAll(ordered, "80", "80,tls=internal"))
+	c.hasDNSProvider = true
+	kubetest.Equal(t, "the Ingress", routes(c.put(wildcard)), ordered)
+	kubetest.Equal(t, "one Service", routes(c.put(object("v1", "Service", "web", selects))), ordered)
+	kubetest.Equal(t, "another Service", routes(c.put(object("v1", "Service", "db", selects))), "")
+}
+
+func TestDamagedSecretDoesNotReplaceCertificate(t *testing.T) {
+	c := newCluster(t)
+	damaged := strings.Replace(tlsSecret(t), `-----END CERTIFICATE-----`, `-----END CERTIFICATE----------BEGIN CERTIFICATE-----\nMIIB\n-----END CERTIFICATE-----`, 1)
+	const cause = "certificate 2 of the chain is damaged"
+	c.apply(kinds.Services, "")
+	c.apply(kinds.Ingresses, "tls: [{secretName: cert}]")
+	c.put(damaged)
+	kubetest.Equal(t, "the Secret has a warning", strings.Contains(fmt.Sprint(c.last.Warnings), cause), true)
+	c.apply(kinds.Ingresses, "tls: [{secretName: cert}]")
+	kubetest.Equal(t, "the Ingress has a warning", strings.Contains(fmt.Sprint(c.last.Warnings), cause), true)
+	c.put(tlsSecret(t))
+	kubetest.Equal(t, "the update is rejected", strings.Contains(fmt.Sprint(c.try(damaged)), cause), true)
+}
+
 func TestIngressRewrite(t *testing.T) {
 	for rewrite, want := range map[[2]string]string{
 		{"/api(/|$)(.*)", "/$2"}: "host=*,path=/api,port=80,tls=off,strip-path=true 0",

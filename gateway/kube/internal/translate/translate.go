@@ -41,6 +41,8 @@ type State interface {
 	NodeWith(volume, directory string) string
 	// RootCA returns the cluster's root certificates as PEM.
 	RootCA() string
+	// OrdersWildcards reports whether the cluster can order wildcard certificates.
+	OrdersWildcards() bool
 }
 
 // Write is a change of one object.
@@ -95,7 +97,7 @@ func Plan(s State, w Write) (Result, field.ErrorList) {
 		objects: objects.New(namespace, s.Objects(namespace)), services: make(map[string]*clusterpb.Service),
 		storage: sync.OnceValue(func() *binding.Inventory { return binding.New(s.List) }), tasks: s.Tasks,
 	}
-	p.objects.RootCA = s.RootCA()
+	p.objects.RootCA, p.objects.OrdersWildcards = s.RootCA(), s.OrdersWildcards()
 	for _, svc := range s.Services(namespace) {
 		p.services[svc.GetSpec().GetName()] = svc
 	}
@@ -179,6 +181,7 @@ func (p *planner) checkObject(obj, old kinds.Object) {
 		if obj.Type == corev1.SecretTypeServiceAccountToken {
 			p.report.Warn(field.NewPath("type"), "no token is added to the Secret: only pods get service account tokens")
 		}
+		network.CheckSecret(obj, p.objects, &p.report)
 	case *corev1.PersistentVolume:
 		was, _ := old.(*corev1.PersistentVolume)
 		checkVolume(obj, &p.report)

@@ -15,6 +15,9 @@ import (
 // RootCA returns the cluster's root certificates as PEM.
 func (s *State) RootCA() string { return s.rootCA }
 
+// OrdersWildcards reports whether the cluster can order wildcard certificates.
+func (s *State) OrdersWildcards() bool { return s.ordersWildcards }
+
 // setRootCA applies new root certificates, unless roots is empty.
 func (b *batch) setRootCA(roots []byte) {
 	if len(roots) == 0 {

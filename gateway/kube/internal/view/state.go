@@ -76,6 +76,8 @@ type State struct {
 	// pausedVolumes is keyed by name. The volume of a deleted claim is paused until its pod has stopped.
 	pausedVolumes map[string]bool
 	rootCA        string
+	// ordersWildcards is set if the cluster has a DNS provider for ACME.
+	ordersWildcards bool
 
 	parts   []*kubepb.FollowDocumentsResponse
 	dirty   map[unit]bool
@@ -112,7 +114,7 @@ func (s *State) Apply(part *kubepb.FollowDocumentsResponse) ([]Change, error) {
 	}
 	b.updatePolicy(part.GetFormat())
 	s.parts = nil
-	s.Format = part.GetFormat()
+	s.Format, s.ordersWildcards = part.GetFormat(), part.GetOrdersWildcards()
 	b.propagate()
 	return s.flush(), errors.Join(errs...)
 }

@@ -105,7 +105,7 @@ func CheckIngress(ingress *networkingv1.Ingress, set *objects.Set, r *verdict.Re
 	for i, entry := range ingress.Spec.TLS {
 		if entry.SecretName != "" && !usesCertManager(ingress) && keyPair(set, entry.SecretName) == nil {
 			r.Warn(field.NewPath("spec", "tls").Index(i).Child("secretName"),
-				"until the Secret %s has a certificate and its key, the certificate comes from the cluster's internal CA", entry.SecretName)
+				"until the Secret %s has a certificate and its key, the certificate comes from the cluster's internal CA%s", entry.SecretName, defectOf(set, entry.SecretName))
 		}
 	}
 }
@@ -216,8 +216,8 @@ func certificate(ingress *networkingv1.Ingress, route *clusterpb.Route, set *obj
 			mode = clusterpb.Route_TLS_INTERNAL
 		}
 	}
-	if mode == clusterpb.Route_TLS_AUTO && strings.HasPrefix(host, "*") {
-		// Use an internal certificate for a wildcard host, because ACME would need a DNS challenge.
+	if mode == clusterpb.Route_TLS_AUTO && (host == spec.AnyHost || strings.HasPrefix(host, "*") && !set.OrdersWildcards) {
+		// Use an internal certificate, because ACME needs a DNS challenge for a wildcard.
 		mode = clusterpb.Route_TLS_INTERNAL
 	}
 	return certificateSource{mode: mode}
@@ -229,7 +229,7 @@ func keyPair(set *objects.Set, name string) *clusterpb.DeclaredFile {
 	if secret == nil {
 		return nil
 	}
-	content := slices.Concat(secret.Data[corev1.TLSCertKey], []byte("\n"), secret.Data[corev1.TLSPrivateKeyKey])
+	content := keyPairContent(secret)
 	if _, err := spec.ParseKeyPair(content); err != nil {
 		return nil
 	}

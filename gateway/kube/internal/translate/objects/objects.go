@@ -18,7 +18,9 @@ type Set struct {
 	Namespace string
 	// RootCA is the content of the ConfigMap kube-root-ca.crt, which is not stored.
 	RootCA string
-	byType map[reflect.Type]map[string]kinds.Object
+	// OrdersWildcards is set if the cluster can order wildcard certificates.
+	OrdersWildcards bool
+	byType          map[reflect.Type]map[string]kinds.Object
 }
 
 // New returns a set of the objects.

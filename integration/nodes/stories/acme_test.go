@@ -52,10 +52,7 @@ func TestCertificatesFromPebble(t *testing.T) {
 	program := needs.Cached(t, "pebble/pebble")
 	f := fleet.Start(t, 3, 3, kubectl.Flag)
 	f.Load(pack.Nginx("nginx:latest"))
-	at := slices.IndexFunc(f.Nodes, func(n *nodes.Node) bool {
-		return strings.Contains(n.MustMuster("node", "ls", "--format", "{{.Hostname}} {{.ManagerStatus}}"), n.Name+" Leader")
-	})
-	leader, survivor, other := f.Nodes[at], f.Nodes[(at+1)%3], f.Nodes[(at+2)%3]
+	leader, survivor, other := byLeadership(f)
 	ca := startPebble(t, f, program, 30*time.Second, map[string]netip.Addr{"flag.test.": survivor.Addr, "ingress.test.": other.Addr, "compose.test.": f.Clients[1].Addr})
 	relayTCP(t, &f.Clients[1].Namespace, ":443", netip.AddrPortFrom(other.Addr, 443).String(), func() {})
 	survivor.MustMuster("swarm", "update", "--acme-directory", "https://"+ca.host.Addr.String()+":14001/dir", "--acme-ca", ca.path("server.pem"), "--acme-email", "admin@example.org")
@@ -90,6 +87,14 @@ func TestCertificatesFromPebble(t *testing.T) {
 	}
 }
 
+// byLeadership returns the three managers of a fleet.
+func byLeadership(f *fleet.Fleet) (leader, second, third *nodes.Node) {
+	at := slices.IndexFunc(f.Nodes, func(n *nodes.Node) bool {
+		return strings.Contains(n.MustMuster("node", "ls", "--format", "{{.Hostname}} {{.ManagerStatus}}"), n.Name+" Leader")
+	})
+	return f.Nodes[at], f.Nodes[(at+1)%3], f.Nodes[(at+2)%3]
+}
+
 // pebble is Let's Encrypt's test CA on a host outside the cluster. The cluster cannot reach the CA from the first
 // validation until the "resume" channel is closed.
 type pebble struct {
@@ -104,15 +109,26 @@ func (p *pebble) path(name string) string { return filepath.Join(p.dir, name) }
 
 func startPebble(t *testing.T, f *fleet.Fleet, program string, validity time.Duration, records map[string]netip.Addr) *pebble {
 	t.Helper()
-	p := &pebble{host: f.Clients[0], dir: t.TempDir(), roots: x509.NewCertPool(), resume: make(chan struct{})}
+	p := newPebble(t, f)
+	p.serveDNS(t, records)
+	p.start(t, f, program, 53, fmt.Sprintf(`"profiles": {"default": {"validityPeriod": %.0f}}`, validity.Seconds()))
+	return p
+}
+
+func newPebble(t *testing.T, f *fleet.Fleet) *pebble {
+	t.Helper()
+	return &pebble{host: f.Clients[0], dir: t.TempDir(), roots: x509.NewCertPool(), resume: make(chan struct{})}
+}
+
+// start runs the CA with additional settings in JSON. The CA's resolver is at a port of its own host.
+func (p *pebble) start(t *testing.T, f *fleet.Fleet, program string, dnsPort uint16, settings string) {
+	t.Helper()
 	config := fmt.Sprintf(`{"pebble": {"listenAddress": ":14000", "managementListenAddress": ":15000", "httpPort": 80, "tlsPort": 443, "keyAlgorithm": "ecdsa",
-		"certificate": %q, "privateKey": %q, "profiles": {"default": {"validityPeriod": %.0f}}, "retryAfter": {"authz": 1, "order": 1}}}`,
-		p.path("server.pem"), p.path("server.key"), validity.Seconds())
+		"certificate": %q, "privateKey": %q, "retryAfter": {"authz": 1, "order": 1}, %s}}`, p.path("server.pem"), p.path("server.key"), settings)
 	log, err := os.Create(p.path("log"))
 	if err := errors.Join(err, os.WriteFile(p.path("config.json"), []byte(config), 0o600), p.writeServerCertificate()); err != nil {
 		t.Fatal(err)
 	}
-	p.serveDNS(t, records)
 	relayTCP(t, &p.host.Namespace, ":14001", netip.AddrPortFrom(p.host.Addr, 14000).String(), func() {
 		if p.validating.Load() {
 			select {
@@ -121,7 +137,7 @@ func startPebble(t *testing.T, f *fleet.Fleet, program string, validity time.Dur
 			}
 		}
 	})
-	cmd := p.host.Command(t.Context(), program, "-config", p.path("config.json"), "-dnsserver", netip.AddrPortFrom(p.host.Addr, 53).String())
+	cmd := p.host.Command(t.Context(), program, "-config", p.path("config.json"), "-dnsserver", netip.AddrPortFrom(p.host.Addr, dnsPort).String())
 	cmd.Env, cmd.Stdout, cmd.Stderr = []string{"PEBBLE_VA_NOSLEEP=1", "PEBBLE_AUTHZREUSE=0"}, log, log
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
@@ -132,7 +148,6 @@ func startPebble(t *testing.T, f *fleet.Fleet, program string, validity time.Dur
 		p.roots.AppendCertsFromPEM(root)
 		return err
 	})
-	return p
 }
 
 func (p *pebble) writeServerCertificate() error {

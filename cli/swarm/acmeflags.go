@@ -34,7 +34,7 @@ func (s *settings) addACMEFlags(fs *pflag.FlagSet) {
 	flags.Var(fs, "acme-ca", "", `root certificate that verifies the server of a private ACME directory; "" for the system's roots`, optionalPEM, func(ca []byte) {
 		s.editACME(func(a *clusterpb.ACME) { a.Ca = ca })
 	})
-	flags.Var(fs, "acme-profile", "", `certificate profile for new orders, such as shortlived; "" for the CA's default`, flags.Text, func(profile string) {
+	flags.Var(fs, "acme-profile", "", `certificate profile for new orders, such as shortlived; "" lets the CA choose`, flags.Text, func(profile string) {
 		s.editACME(func(a *clusterpb.ACME) { a.Profile = profile })
 	})
 	flags.Var(fs, "acme-eab-secret", "", `secret that contains KEY_ID:HMAC_KEY for external account binding; "" for none`, flags.Text, func(name string) {
@@ -73,7 +73,7 @@ func (s *settings) addACMEDNSFlags(fs *pflag.FlagSet) {
 		zones = appendList(zones, list, func(zone string) string { return strings.ToLower(strings.TrimSuffix(zone, ".")) })
 		edit(func(d *clusterpb.ACMEDNS) { d.Zones = zones })
 	}))
-	flags.Repeatable(flags.Var(fs, "acme-dns-resolver", "", `resolver with the CA's view of the zones, as HOST[:PORT]; replaces the previous list, "" for the default`, flags.Text, func(list string) {
+	flags.Repeatable(flags.Var(fs, "acme-dns-resolver", "", `resolver with the CA's view of the zones, as HOST[:PORT]; replaces the previous list, "" clears it`, flags.Text, func(list string) {
 		resolvers = appendList(resolvers, list, dnsAddr)
 		edit(func(d *clusterpb.ACMEDNS) { d.Resolvers = resolvers })
 	}))

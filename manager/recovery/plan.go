@@ -20,7 +20,6 @@ import (
 	raftpb "github.com/muster/muster/proto/raft/v1"
 	recoverypb "github.com/muster/muster/proto/recovery/v1"
 	"github.com/muster/muster/proto/role"
-	"github.com/muster/muster/proto/spec"
 	"github.com/muster/muster/proto/volume"
 	"github.com/muster/muster/raftstore"
 	"github.com/muster/muster/raftstore/state"
@@ -106,15 +105,6 @@ func Decide(st *state.State, c Case) (*Plan, error) {
 		p.add(stopOrders(st.Cluster()))
 	}
 	return &p.Plan, nil
-}
-
-// stopOrders turns ACME orders off. A copy has the original's ACME account and DNS credentials, and would use up the
-// original's rate limits.
-func stopOrders(c *clusterpb.Cluster) *raftpb.Change {
-	next := cmp.Or(proto.CloneOf(c.GetSpec()), new(clusterpb.ClusterSpec))
-	next.Acme = cmp.Or(next.GetAcme(), new(clusterpb.ACME))
-	next.Acme.Directory = spec.NoACMEDirectory
-	return state.PutClusterSpec(c.GetVersion(), next)
 }
 
 // Changes adapts [Decide] for [raftstore.Recovery].

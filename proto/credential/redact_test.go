@@ -20,9 +20,9 @@ import (
 var sensitiveName = regexp.MustCompile(`(auth|secret|passw|token|credential|private|_keys?$)`)
 
 // safeFields matches the fields that have sensitive names but are safe to show. These fields are page tokens, a
-// node's WireGuard public key, the secret of the public OIDC client, and the name of a secret in a backup schedule
-// or a route. Join tokens are also safe in responses that exist to return them.
-var safeFields = regexp.MustCompile(`^control\.v1\.(\w*JoinToken\w*\.\w*token\w*|List\w*\.(next_)?page_token)$|^cluster\.v1\.(NodeDescription\.wireguard_key|BackupSpec\.s3_secret|Route\.secret|OIDC\.client_secret)$`)
+// node's WireGuard public key, the secret of the public OIDC client, and the name of a secret in a backup schedule,
+// a route or the ACME settings. Join tokens are also safe in responses that exist to return them.
+var safeFields = regexp.MustCompile(`^control\.v1\.(\w*JoinToken\w*\.\w*token\w*|List\w*\.(next_)?page_token)$|^cluster\.v1\.(NodeDescription\.wireguard_key|BackupSpec\.s3_secret|ACME\.eab_secret|ACMEDNS\.secret|Route\.secret|OIDC\.client_secret)$`)
 
 // TestEverySecretIsMarked fails if a field of an object or of a control API response is named like
 // a secret but is not redacted.

@@ -21,7 +21,8 @@ var unshiftedTimes = []string{
 	"backup_set.series.created_at",     // identifies a copy
 	"balancer.created_at",
 	"receiver.status.last_success_at", "receiver.status.failing_since", "receiver.queue.finding.started_at", "receiver.queue.ended_at",
-	"host.certificate.not_before", "host.certificate.not_after", // fixed by the certificate
+	"host.certificate.not_before", "host.certificate.not_after", "host.spares.not_before", "host.spares.not_after", // fixed by the certificate
+	"host.certificate.renew_at", "host.spares.renew_at", // by the CA's clock
 	"network.created_at", "network.updated_at",
 	"file.created_at", "file.updated_at", "file.revisions.created_at",
 	"stack.created_at", "stack.updated_at", "stack.revisions.created_at",

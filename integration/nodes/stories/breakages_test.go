@@ -213,7 +213,8 @@ func clusterBreakages(c *observedCluster) []stagedFault {
 		code: "route-certificate-expiring", subject: "route shop.test", why: "service web", stage: withCertificate(day, addRoute),
 		advice: "muster secret update", fix: renew, cleanUp: removeRoute,
 	}, {
-		code: "route-certificate-invalid", subject: "route shop.test", why: "service web", stage: withCertificate(-day, addRoute),
+		// An expired certificate is rejected, but one that becomes valid in a few minutes is accepted.
+		code: "route-certificate-invalid", subject: "route shop.test", why: "service web", stage: withCertificate(90*day+4*time.Minute, addRoute),
 		advice: "muster secret update", fix: renew, cleanUp: removeRoute,
 	}, {
 		code: "route-order-failed", subject: "route example.com", why: "service web",

@@ -26,7 +26,7 @@ func (s *Server) RetryCertificate(ctx context.Context, r *controlpb.RetryCertifi
 			case h.GetOrder() == nil:
 				return nil, fmt.Errorf(`host %s has no failed certificate order; see "muster route ls": %w`, h.GetId(), errdefs.ErrFailedPrecondition)
 			case state.IsOrdering(h):
-				return nil, nil //nolint:nilnil // there is nothing to write
+				return nil, nil
 			}
 			order := proto.CloneOf(h.GetOrder())
 			order.RetryAt = nil

@@ -101,6 +101,9 @@ func Decide(st *state.State, c Case) (*Plan, error) {
 			p.add(state.DeleteReceiver(r.GetSpec().GetName()))
 		}
 	}
+	if c.Isolated && format.Of(st.Cluster()) >= format.Third {
+		p.add(stopOrders(st.Cluster()))
+	}
 	return &p.Plan, nil
 }
 

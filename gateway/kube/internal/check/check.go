@@ -75,6 +75,9 @@ func (*Cluster) RootCA() string { return "" }
 // HasRouteOptions returns true, because the cluster has the newest state format.
 func (*Cluster) HasRouteOptions() bool { return true }
 
+// OrdersWildcards returns false, because the cluster has no DNS provider.
+func (*Cluster) OrdersWildcards() bool { return false }
+
 // Apply checks the objects of a file in UTF-8, and keeps those that are accepted. namespace applies to the objects
 // that specify none.
 func (c *Cluster) Apply(data []byte, namespace string) (findings []Finding) {

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"maps"
 	"slices"
+	"sync"
 
 	"google.golang.org/protobuf/proto"
 	corev1 "k8s.io/api/core/v1"
@@ -54,7 +55,10 @@ func (p *planner) declareBalancers(before, after *network.Routing, balancers []s
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(after.Secrets)) {
-		if f := after.Secrets[name]; mayBeMissing[name] || !bytes.Equal(f.GetContent(), before.Secrets[name].GetContent()) {
+		f := after.Secrets[name]
+		missing, used := mayBeMissing[name]
+		// That release also ignored the certificates that need a repair.
+		if missing || used && network.NeedsRepair(f) || !bytes.Equal(f.GetContent(), before.Secrets[name].GetContent()) {
 			p.declared().Files = append(p.declared().Files, f)
 		}
 	}
@@ -78,6 +82,11 @@ func changedBalancers(before, after *network.Routing, written kinds.Object) (cha
 			changed = append(changed, name)
 		}
 	}
+	// Routes that were stored before the cluster had a DNS provider have tls=internal. They must change together,
+	// because a host has one certificate.
+	if ordered := after.OrderedWildcards(); isIngress || slices.ContainsFunc(changed, func(name string) bool { return slices.Contains(ordered, name) }) {
+		changed = append(changed, ordered...)
+	}
 	slices.Sort(changed)
 	return slices.Compact(changed)
 }
@@ -86,15 +95,19 @@ func changedBalancers(before, after *network.Routing, written kinds.Object) (cha
 // be nil.
 func (p *planner) updateAddresses(old, next kinds.Object) {
 	p.request.EndpointAddresses = network.WrittenAddresses(next, old)
+	routing := sync.OnceValue(func() *network.Routing { return network.Route(p.objects) })
+	var changed []string
 	for _, name := range slices.Compact([]string{network.ServiceOf(old), network.ServiceOf(next)}) {
 		switch svc := objects.Get[*corev1.Service](p.objects, name); {
 		case svc == nil:
 		case network.TakesAddresses(svc):
-			routing := network.Route(p.objects)
-			p.declareBalancers(routing, routing, []string{name})
+			changed = append(changed, changedBalancers(routing(), routing(), svc)...)
 		case name == network.ServiceOf(next):
 			p.report.Warn(field.NewPath("metadata"), "the addresses get no traffic: the Service %s has a selector or an external name", name)
 		}
+	}
+	if len(changed) > 0 {
+		p.declareBalancers(routing(), routing(), slices.Compact(slices.Sorted(slices.Values(changed))))
 	}
 }
 

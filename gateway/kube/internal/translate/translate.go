@@ -43,6 +43,8 @@ type State interface {
 	RootCA() string
 	// HasRouteOptions reports whether the cluster's state format can store the options of routes.
 	HasRouteOptions() bool
+	// OrdersWildcards reports whether the cluster can order wildcard certificates.
+	OrdersWildcards() bool
 }
 
 // Write is a change of one object.
@@ -126,6 +128,7 @@ func Plan(s State, w Write) (Result, field.ErrorList) {
 func Objects(s State, namespace string) *objects.Set {
 	set := objects.New(namespace, s.Objects(namespace))
 	set.RootCA, set.NoRouteOptions, set.AllNamespaces = s.RootCA(), !s.HasRouteOptions(), s.List
+	set.OrdersWildcards = s.OrdersWildcards()
 	return set
 }
 
@@ -187,6 +190,7 @@ func (p *planner) checkObject(obj, old kinds.Object) {
 		if obj.Type == corev1.SecretTypeServiceAccountToken {
 			p.report.Warn(field.NewPath("type"), "no token is added to the Secret: only pods get service account tokens")
 		}
+		network.CheckSecret(obj, p.objects, &p.report)
 		network.CheckReferenced(obj, p.objects, &p.report)
 	case *corev1.ConfigMap:
 		network.CheckReferenced(obj, p.objects, &p.report)

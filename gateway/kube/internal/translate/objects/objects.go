@@ -20,6 +20,8 @@ type Set struct {
 	RootCA string
 	// NoRouteOptions is set while the cluster cannot store the options of routes, which need state format 4.
 	NoRouteOptions bool
+	// OrdersWildcards is set if the cluster can order wildcard certificates.
+	OrdersWildcards bool
 	// AllNamespaces returns the stored objects of a resource in all namespaces.
 	AllNamespaces func(resource string) []kinds.Object
 	byType        map[reflect.Type]map[string]kinds.Object

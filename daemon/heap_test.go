@@ -9,3 +9,11 @@ func TestGCPercent(t *testing.T) {
 		}
 	}
 }
+
+func TestProxyGCPercent(t *testing.T) {
+	for live, want := range map[uint64]int{0: 800, 8 << 20: 400, 32 << 20: 100, 1 << 30: 100} {
+		if got := proxyGCPercent(live); got != want {
+			t.Errorf("%d live bytes: %d%%, want %d%%", live, got, want)
+		}
+	}
+}

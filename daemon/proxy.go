@@ -2,7 +2,6 @@ package daemon
 
 import (
 	"path/filepath"
-	"runtime/debug"
 	"strconv"
 	"time"
 
@@ -14,10 +13,6 @@ import (
 
 // proxyCommand is the hidden command that runs the HTTP proxy.
 const proxyCommand = "proxy"
-
-// proxyGCPercent trades a little memory for throughput. The live heap is small, so with Go's default, a busy proxy
-// would collect garbage very often.
-const proxyGCPercent = 130
 
 // routeProxy is the HTTP proxy of a cluster membership. It consists of the proxy process and the feed that configures
 // it. The process runs while the cluster has routes.
@@ -63,7 +58,7 @@ func NewProxyCommand() *cobra.Command {
 			if err := cfg.Complete(); err != nil {
 				return err
 			}
-			debug.SetGCPercent(proxyGCPercent) // overrides an inherited GOGC, which is meant for the daemon
+			go tuneGC(cmd.Context(), proxyGCPercent) // overrides an inherited GOGC, which is meant for the daemon
 			run := proxy.Config{Socket: proxySocket(cfg), HTTP: ":80", HTTPS: ":443", Confine: true, Log: cfg.Logger()}
 			if cfg.RouteAccessLog {
 				run.AccessLog = cmd.OutOrStdout()

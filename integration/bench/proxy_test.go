@@ -118,8 +118,16 @@ type proxyUnderTest struct {
 	process     []string // nil if the proxy has several processes
 }
 
+func (p proxyUnderTest) url(kind string) string {
+	return map[string]string{
+		"http":  fmt.Sprintf("http://shop.test:%d/quiet", p.http),
+		"https": fmt.Sprintf("https://shop.test:%d/quiet", p.https),
+		"login": fmt.Sprintf("http://ann:secret@login.test:%d/quiet", p.http),
+	}[kind]
+}
+
 // BenchmarkProxy compares the route proxy with Traefik, Caddy and nginx. All run on one node, with the same certificate
-// and the same nginx task. 32 keep-alive clients send requests for 2 s per round, and the order of the proxies rotates.
+// and the same nginx task. 32 keep-alive clients send requests for 1 s per round, and the order of the proxies rotates.
 // muster writes its access log, as by default.
 func BenchmarkProxy(b *testing.B) {
 	f, roots := startProxies(b)
@@ -129,17 +137,14 @@ func BenchmarkProxy(b *testing.B) {
 		{"traefik", 2080, 2443, []string{"traefik"}},
 		{"nginx", 3080, 3443, nil},
 	}
+	kinds := []string{"http", "https", "login"}
 	rates, tails := map[string][]float64{}, map[string][]time.Duration{}
 	for b.Loop() {
-		for round := range 7 {
-			for i := range proxies {
-				p := proxies[(i+round)%len(proxies)]
-				for kind, url := range map[string]string{
-					"http":  fmt.Sprintf("http://shop.test:%d/quiet", p.http),
-					"https": fmt.Sprintf("https://shop.test:%d/quiet", p.https),
-					"login": fmt.Sprintf("http://ann:secret@login.test:%d/quiet", p.http),
-				} {
-					c := routeClient(&f.Clients[0].Namespace, f.Nodes[0], roots)
+		for round := range 15 {
+			for _, kind := range kinds {
+				for i := range proxies {
+					p := proxies[(i+round)%len(proxies)]
+					c, url := routeClient(&f.Clients[0].Namespace, f.Nodes[0], roots), p.url(kind)
 					f.Eventually(url, time.Minute, func() error { return fetch(b.Context(), c, url) })
 					took, key := hammer(b, c, url), kind+"-"+p.name
 					rates[key], tails[key] = append(rates[key], float64(len(took))/hammerTime.Seconds()), append(tails[key], took[len(took)*99/100])
@@ -147,10 +152,20 @@ func BenchmarkProxy(b *testing.B) {
 			}
 		}
 	}
+	middle := func(all []float64) float64 { return slices.Sorted(slices.Values(all))[len(all)/2] }
 	for key, all := range rates {
-		slices.Sort(all)
-		b.ReportMetric(all[len(all)/2], key+"-req/s")
+		b.ReportMetric(middle(all), key+"-req/s")
 		b.ReportMetric(median(tails[key]).Seconds()*1000, key+"-p99-ms")
+	}
+	// The machine's speed drifts, so compare within each round.
+	for _, kind := range kinds {
+		for _, peer := range proxies[1:] {
+			var ratios []float64
+			for round, own := range rates[kind+"-muster"] {
+				ratios = append(ratios, own/rates[kind+"-"+peer.name][round])
+			}
+			b.ReportMetric(middle(ratios), kind+"-muster/"+peer.name)
+		}
 	}
 	for _, p := range proxies {
 		if p.process == nil {
@@ -213,7 +228,7 @@ func startProxies(b *testing.B) (*fleet.Fleet, *x509.CertPool) {
 
 const (
 	hammerClients = 32
-	hammerTime    = 2 * time.Second
+	hammerTime    = time.Second
 )
 
 // routeClient returns an HTTP/1.1 client for which every host name resolves to a node.

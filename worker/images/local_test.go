@@ -134,6 +134,20 @@ func TestRemovalByDigestRemovesTheRepositorysTags(t *testing.T) {
 	}
 }
 
+func TestRemoveSingleTagRejectsOnlyAnID(t *testing.T) {
+	s := store(t, nil)
+	id := importImage(t, s, "web:1")
+	must(0, images.Tag(t.Context(), s, id, "web:2"))
+	for _, name := range []string{id, strings.TrimPrefix(id, "sha256:")[:12]} {
+		if _, err := images.RemoveSingleTag(t.Context(), s, name, noUsers); !errdefs.IsFailedPrecondition(err) || len(listed(t, s)) != 2 {
+			t.Fatalf("%s: %v, and %q remain", name, err, listed(t, s))
+		}
+	}
+	if _, err := images.RemoveSingleTag(t.Context(), s, "web@"+id, noUsers); err != nil || len(listed(t, s)) != 0 {
+		t.Errorf("by digest: %v, and %q remain", err, listed(t, s))
+	}
+}
+
 // without removes the files with a suffix from an archive.
 func without(archive []byte, suffix string) io.Reader {
 	var b bytes.Buffer

@@ -56,7 +56,7 @@ func RemoveSingleTag(ctx context.Context, s *Store, name string, users Users) (*
 	if err != nil {
 		return nil, err
 	}
-	if i := slices.IndexFunc(records, isTag); i >= 0 && slices.ContainsFunc(records[i+1:], isTag) {
+	if i := slices.IndexFunc(records, isTag); isID(name) && i >= 0 && slices.ContainsFunc(records[i+1:], isTag) {
 		used, err := s.usedBy(ctx)
 		content := records[i].Target.Digest
 		// Report a running container first, because forcing the removal would fail too.

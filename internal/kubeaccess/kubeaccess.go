@@ -17,6 +17,10 @@ import (
 // Waiver is the annotation that lists the settings to ignore, separated by commas.
 const Waiver = "muster.kubernetes.io/ignore"
 
+// PendingRoutes is the annotation of an Ingress whose routes muster could not update after an upgrade. It counts as an
+// unenforced setting. Its value is the reason.
+const PendingRoutes = "muster.kubernetes.io/pending-routes"
+
 // podSecurity is the label with which a Namespace limits the privileges of its pods.
 const podSecurity = "pod-security.kubernetes.io/enforce"
 
@@ -89,6 +93,9 @@ func (o *object) networkRestrictions(resource string) (list []Setting) {
 
 // Remedy returns the advice for an unenforced setting of a resource.
 func Remedy(resource string, s Setting) string {
+	if s.Name == PendingRoutes {
+		return `the routes are those of an earlier release; to update them, run "kubectl annotate ingress NAME ` + PendingRoutes + `-"`
+	}
 	native := map[string]string{
 		"ingresses":  "restrict access in the application or with the annotation muster.ingress.kubernetes.io/allow",
 		"services":   "restrict access in the application or with loadBalancerSourceRanges",

@@ -49,11 +49,18 @@ func headerLines(words []string) []string {
 	switch directive, args := words[0], words[1:]; {
 	case directive == "more_set_headers" && !slices.ContainsFunc(args, func(arg string) bool { return !strings.Contains(arg, ":") }):
 		return args
-	case directive == "add_header" && (len(args) == 2 || len(args) == 3 && args[2] == "always"),
+	case directive == "add_header" && (len(args) == 2 || len(args) == 3 && args[2] == "always") && mayReplace(args[0], len(args) == 3),
 		directive == "proxy_set_header" && len(args) == 2:
 		return []string{strings.TrimSpace(args[0] + ": " + args[1])}
 	}
 	return nil
+}
+
+// mayReplace reports whether a route's header can stand in for add_header. A route replaces the header in every response.
+// nginx appends it, and omits it from errors unless the directive has "always".
+func mayReplace(name string, always bool) bool {
+	name = strings.ToLower(name)
+	return !matches("set-cookie vary link content-security-policy", name) && (always || !matches("cache-control expires", name))
 }
 
 // isProxyDefault reports whether a directive sets a header as muster's proxy does without it.

@@ -51,6 +51,8 @@ type fakeDaemon struct {
 	other func(request proto.Message) error
 	// documents are the stored documents, by ID.
 	documents map[string]*clusterpb.Document
+	// routes is the response to ListRoutes.
+	routes []*controlpb.RouteView
 }
 
 // commit appends a log entry. The caller holds mu, or no request is in progress.
@@ -124,6 +126,8 @@ func (d *fakeDaemon) Invoke(ctx context.Context, method string, args, reply any,
 		return d.write(r, reply.(*kubepb.WriteDocumentsResponse))
 	case *kubepb.WriteVolatileRequest:
 		return d.writeVolatile(r, reply.(*kubepb.WriteDocumentsResponse))
+	case *controlpb.ListRoutesRequest:
+		reply.(*controlpb.ListRoutesResponse).Routes = d.routes
 	case *controlpb.StopTaskRequest:
 		if err := access.CheckObject(user, access.DeployStack, access.Stack("default")); err != nil {
 			return err

@@ -37,7 +37,7 @@ func TestOnlyFinishedJobsExpire(t *testing.T) {
 }
 
 func TestMissingRouteIsRestoredOnceTheLeaderIsAvailable(t *testing.T) {
-	const restricted = "metadata: {annotations: {muster.ingress.kubernetes.io/allow: 10.0.0.0/8}}"
+	const restricted = "metadata: {annotations: {muster.ingress.kubernetes.io/allow: 10.0.0.0/8}}, spec: {rules: [{host: a.test}]}"
 	for name, tt := range map[string]struct {
 		patch   string
 		err     error

@@ -5,13 +5,14 @@ import (
 
 	networkingv1 "k8s.io/api/networking/v1"
 
+	"github.com/muster/muster/client"
 	"github.com/muster/muster/gateway/kube/internal/cache"
 	"github.com/muster/muster/gateway/kube/internal/kinds"
 	"github.com/muster/muster/gateway/kube/internal/translate"
-	"github.com/muster/muster/gateway/kube/internal/translate/network"
-	"github.com/muster/muster/gateway/kube/internal/translate/objects"
 	"github.com/muster/muster/gateway/kube/internal/view"
 	"github.com/muster/muster/internal/wait"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	controlpb "github.com/muster/muster/proto/control/v1"
 )
 
 // restoreRestrictions adds the routes with an allow list that an earlier release omitted, and the options that it
@@ -31,10 +32,28 @@ func (s janitor) restoreRestrictions(ctx context.Context) {
 	}
 }
 
-// isOutdated reports whether the stored routes of an Ingress lack a restriction or an option.
-func isOutdated(ingress *networkingv1.Ingress, state cache.Snapshot) bool {
-	set := func() *objects.Set { return translate.Objects(state.State, ingress.Namespace) }
-	return network.LacksRestrictedRoute(ingress, state.Balancer) || state.HasRouteOptions() && network.LacksOptions(ingress, set, state.Balancer)
+// updateRoutes commits the [translate.RouteUpdate] of the transaction's Ingress, if it has one.
+func (s janitor) updateRoutes(ctx context.Context, t *transaction) error {
+	var update *translate.RouteUpdate
+	if ingress, ok := t.stored.(*networkingv1.Ingress); ok {
+		s.cache.Read(func(state cache.Snapshot) { update = translate.OutdatedRoutes(state.State, ingress, state.Balancer) })
+	}
+	if update == nil {
+		return nil
+	}
+	// The cache lacks the routes of services.
+	views, err := client.ListRoutes(ctx, controlpb.NewRouteServiceClient(s.daemon))
+	if err != nil {
+		return err
+	}
+	var routes []*clusterpb.HostRoute
+	for _, v := range views {
+		routes = append(routes, v.GetRoute())
+	}
+	if write, ok := update.Write(routes); ok {
+		_, err = t.commit(ctx, write)
+	}
+	return err
 }
 
 // rewriteIngresses writes the Ingresses with outdated routes again. It returns false if the cluster is unavailable.
@@ -46,14 +65,7 @@ func (s janitor) rewriteIngresses(ctx context.Context) bool {
 		key := view.Key{Resource: kinds.Ingresses}
 		key.Namespace, key.Name = entry.Name()
 		t := &transaction{server: s.Server, resource: apiResource{Resource: resource}, key: key, warn: func(...string) {}}
-		err := t.run(ctx, func() (err error) {
-			ingress, needed := t.stored.(*networkingv1.Ingress)
-			s.cache.Read(func(state cache.Snapshot) { needed = needed && isOutdated(ingress, state) })
-			if needed {
-				_, err = t.commit(ctx, translate.Write{Object: ingress})
-			}
-			return err
-		})
+		err := t.run(ctx, func() error { return s.updateRoutes(ctx, t) })
 		if isUnavailable(err) || ctx.Err() != nil {
 			return false
 		}

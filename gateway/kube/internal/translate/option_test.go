@@ -1,6 +1,7 @@
 package translate_test
 
 import (
+	"encoding/json"
 	"fmt"
 	"regexp"
 	"strings"
@@ -11,10 +12,9 @@ import (
 	"github.com/muster/muster/gateway/kube/internal/kinds"
 	"github.com/muster/muster/gateway/kube/internal/kubetest"
 	"github.com/muster/muster/gateway/kube/internal/translate"
-	"github.com/muster/muster/gateway/kube/internal/translate/network"
-	"github.com/muster/muster/gateway/kube/internal/translate/objects"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/format"
+	kubepb "github.com/muster/muster/proto/kube/v1"
 	"github.com/muster/muster/proto/spec"
 )
 
@@ -128,14 +128,85 @@ func TestInvalidOptionAnnotations(t *testing.T) {
 		"N/custom-headers: other/headers", "N/upstream-vhost: $service_name", "N/upstream-vhost: a b",
 		"N/configuration-snippet: 'add_header A $b;'", "N/configuration-snippet: 'add_header A b; deny all;'",
 		"N/configuration-snippet: 'add_header A b; deny all'", "N/configuration-snippet: 'add_header Content-Length 1;'",
-		"N/enable-cors: 'yes'", "N/cors-allow-origin: b.org, N/enable-cors: 'true'", "N/cors-max-age: long",
 		"N/permanent-redirect: 'https://$host/new'", "N/permanent-redirect: 'https://a.test$request_uri'", "N/temporal-redirect: b.org",
-		"N/permanent-redirect-code: '200', N/permanent-redirect: 'https://b.org'", "N/app-root: app", "N/force-ssl-redirect: 'true'",
-		"N/proxy-body-size: large", "N/limit-rps: '-1'", "N/limit-burst-multiplier: x", "N/proxy-read-timeout: soon", "M/rate-burst: '1'",
+		"N/force-ssl-redirect: 'true'", "N/force-ssl-redirect: 'yes', N/ssl-redirect: 'false', M/tls: internal",
+		"N/limit-rps: '-1'", "N/limit-burst-multiplier: x", "M/rate-burst: '1'", "M/max-body: large",
+		"N/configuration-snippet: 'add_header Set-Cookie a=b always;'", "N/configuration-snippet: 'add_header vary Origin;'",
+		"N/configuration-snippet: 'add_header Link a;'", "N/configuration-snippet: 'add_header Content-Security-Policy a always;'",
+		"N/configuration-snippet: 'add_header Cache-Control public;'", "N/configuration-snippet: 'add_header Expires a;'",
 	} {
 		key, _, _ := strings.Cut(annotations, ":")
 		webCluster(t).rejects(annotated("a", "/app", annotations), "metadata.annotations["+key+"]")
 	}
+}
+
+// The first annotation of each case is the invalid one.
+func TestInvalidTuningAnnotationsAreIgnored(t *testing.T) {
+	const cors = ", N/enable-cors: 'true'"
+	for annotations, want := range map[string]string{
+		"N/cors-allow-origin: $http_origin" + cors:                                "",
+		"N/cors-allow-origin: 'https://b.org, capacitor://localhost'" + cors:      "",
+		"N/cors-allow-origin: 'https://b.org/'" + cors:                            "",
+		"N/enable-cors: 'yes'":                                                    "",
+		"N/cors-max-age: long":                                                    "",
+		"N/cors-allow-credentials: 'no'":                                          "",
+		"N/proxy-read-timeout: 30m":                                               "",
+		"N/proxy-send-timeout: soon":                                              "",
+		"N/proxy-body-size: large":                                                "",
+		"N/app-root: app":                                                         "",
+		"N/from-to-www-redirect: 'yes'":                                           "",
+		"N/x-forwarded-prefix: /$1, N/rewrite-target: /":                          "",
+		"N/force-ssl-redirect: 'yes', M/tls: internal":                            ",tls=internal",
+		"N/permanent-redirect-code: '200', N/permanent-redirect: 'https://b.org'": ",redirect-to=https://b.org,redirect-status=301",
+	} {
+		c := webCluster(t)
+		if errs := c.try(annotated("a", "/app", annotations)); len(errs) > 0 {
+			t.Errorf("%s: %v", annotations, errs)
+			continue
+		}
+		key, _, _ := strings.Cut(expand(annotations), ":")
+		kubetest.Equal(t, annotations, c.served(), "a.test,/app"+want)
+		kubetest.Equal(t, annotations+" causes a warning", strings.Contains(fmt.Sprint(c.last.Warnings), key+"]: ignored"), true)
+	}
+}
+
+func TestAnnotationsThatDoNotConflict(t *testing.T) {
+	for annotations, want := range map[string]string{
+		"N/auth-url: 'http://a/x', M/forward-auth: 'http://a/x'":               ",forward-auth=http://a.shop.svc/x",
+		"N/configuration-snippet: 'false'":                                     "",
+		"N/configuration-snippet: 'add_header Cache-Control no-store always;'": ",response-header=Cache-Control: no-store",
+		"N/app-root: /app, M/rewrite-to: /b":                                   ",rewrite-to=/b\na.test,/,exact=true,redirect-to=/app,redirect-status=302",
+	} {
+		c := webCluster(t)
+		kubetest.Equal(t, annotations, fmt.Sprint(c.try(annotated("a", "/app", annotations)))+c.served(), "[]a.test,/app"+want)
+	}
+}
+
+func TestAuthServerGetsTheRewrittenPath(t *testing.T) {
+	for annotation, want := range map[string]string{
+		"M/strip-path: 'true'": "/auth", "M/rewrite-to: /*": "/auth", "M/rewrite-to: /api/*": "/api/auth", "M/rewrite-to: /verify": "/verify",
+	} {
+		c := webCluster(t)
+		c.put(annotated("oauth2", "/oauth2", annotation))
+		c.put(annotated("a", "/admin", "N/auth-url: 'https://$host/oauth2/auth?g=1'"))
+		got, _, _ := strings.Cut(c.served(), "\n")
+		kubetest.Equal(t, annotation, got, "a.test,/admin,forward-auth=http://web.shop.svc:80"+want+"?g=1")
+	}
+}
+
+func TestRequestHeadersNeedEnforcedRestrictions(t *testing.T) {
+	const annotations = "kubernetes.io/ingress.class: nginx-internal, N/configuration-snippet: 'proxy_set_header Authorization token; add_header A b;'"
+	c := webCluster(t)
+	obj, _, err := kinds.DecodeManifest([]byte(annotated("a, namespace: shop", "/", annotations)), "Strict")
+	kubetest.Must(t, err)
+	content, err := json.Marshal(obj)
+	kubetest.Must(t, err)
+	kubetest.Must(t, c.Commit(&kubepb.WriteDocumentsRequest{Stack: "shop", Put: []*clusterpb.Document{{Resource: kinds.Ingresses, Name: "a", Content: content}}}))
+	c.put(annotated("a", "/", annotations))
+	kubetest.Equal(t, "with the class", c.served(), "a.test,/,response-header=A: b")
+	kubetest.Equal(t, "warning", strings.Contains(fmt.Sprint(c.last.Warnings), "request headers"), true)
+	c.put(annotated("a", "/", annotations+", muster.kubernetes.io/ignore: kubernetes.io/ingress.class"))
+	kubetest.Equal(t, "with the waiver", c.served(), "a.test,/,request-header=Authorization: token,response-header=A: b")
 }
 
 func TestWaiverDropsOnlyTheUnsupportedAnnotation(t *testing.T) {
@@ -264,7 +335,7 @@ func TestOptionsBeforeStateFormat4(t *testing.T) {
 		{"N/proxy-body-size: large, N/enable-cors: 'true', N/cors-allow-origin: 'app://a', N/app-root: app", "", false},
 		{"N/permanent-redirect: 'https://a.test'" + waiver + "N/permanent-redirect", "", false},
 		{basicAuth + waiver + "'N/auth-type, N/auth-secret'", ",basic-auth=shop_users", true},
-		{"N/auth-url: 'http://a.other'" + waiver + "N/auth-url", ",forward-auth=http://a.other.svc", false},
+		{"N/auth-url: 'http://a.other'" + waiver + "N/auth-url", ",forward-auth=http://a.other.svc", true},
 	} {
 		c := webCluster(t)
 		c.put(users("auth: 'ann:" + hash + "'"))
@@ -273,17 +344,16 @@ func TestOptionsBeforeStateFormat4(t *testing.T) {
 			continue
 		}
 		kubetest.Equal(t, tt.annotations, c.served(), "a.test,/")
-		set := func() *objects.Set { return translate.Objects(c, "shop") }
 		live := func(_, _ string) *clusterpb.Balancer {
 			return &clusterpb.Balancer{Spec: c.last.Request.GetBalancers()[0]}
 		}
-		kubetest.Equal(t, tt.annotations+" needs the janitor", network.LacksOptions(stored, set, live), tt.janitor)
+		kubetest.Equal(t, tt.annotations+" needs the janitor", translate.OutdatedRoutes(c, stored, live) != nil, tt.janitor)
 
 		c.put(annotated("a, labels: {b: c}", "/", tt.annotations))
 		kubetest.Equal(t, tt.annotations+" is written again", c.served() != "", tt.upgraded != "")
 		r := c.put(object("v1", "Service", "web", "spec: {ports: [{name: http, port: 80}]}"))
 		kubetest.Equal(t, tt.annotations+" after the upgrade", c.served(), "a.test,/"+tt.upgraded)
 		kubetest.Equal(t, tt.annotations+" declares its secret", len(r.GetObjects().GetFiles()), strings.Count(spec.RouteText(r.GetBalancers()[0].GetRoutes()[0]), "basic-auth"))
-		kubetest.Equal(t, tt.annotations+" still needs the janitor", network.LacksOptions(stored, set, live), false)
+		kubetest.Equal(t, tt.annotations+" still needs the janitor", translate.OutdatedRoutes(c, stored, live) != nil, false)
 	}
 }

@@ -150,6 +150,7 @@ type planner struct {
 }
 
 func (p *planner) put(obj kinds.Object) kinds.Object {
+	obj = withoutPendingRoutes(obj)
 	old := p.objects.Stored(obj)
 	verdict.Check(obj, &p.report)
 	network.CheckRestrictions(obj, old, !p.objects.NoRouteOptions, &p.report)

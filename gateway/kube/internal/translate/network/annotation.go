@@ -7,6 +7,7 @@ import (
 	"time"
 
 	networkingv1 "k8s.io/api/networking/v1"
+	"k8s.io/apimachinery/pkg/util/validation/field"
 
 	"github.com/muster/muster/gateway/kube/internal/translate/objects"
 	"github.com/muster/muster/gateway/kube/internal/translate/verdict"
@@ -47,6 +48,11 @@ func parseAnnotations(ingress *networkingv1.Ingress, bare []rule, set *objects.S
 	s.hasProtocol = ingress.Annotations[ownProtocol] != "" || ingress.Annotations[nginxProtocol] != ""
 	if !set.NoRouteOptions {
 		s.applyOptions(bare, set, r)
+	}
+	// A request header may be a credential that only the admitted clients should get.
+	if len(s.route.GetRequestHeaders()) > 0 && len(Unenforced(ingress, true)) > 0 {
+		s.route.RequestHeaders = nil
+		r.Warn(field.NewPath("metadata", "annotations"), "the request headers are not set while a restriction is neither enforced nor waived")
 	}
 	if routeopt.RatePeriod(s.route) == time.Minute && s.nginx("limit-rps") != "" && s.nginx("limit-rpm") != "" {
 		r.Warn(annotationPath(nginxPrefix+"limit-rps"), "ignored: a route has one rate limit, and limit-rpm is lower")

@@ -29,7 +29,7 @@ type Routing struct {
 	// Unserved has the names of the Services with a route that only restricts or redirects a path, because the Service or
 	// its port is missing. Each maps to the names of the Ingresses of those routes.
 	Unserved map[string][]string
-	// WithOptions is the same for the routes that have options.
+	// WithOptions is the same for the routes that have options or force-ssl-redirect.
 	WithOptions map[string][]string
 }
 
@@ -185,7 +185,7 @@ func (out *Routing) add(r rule, svc *corev1.Service, source certificateSource) {
 		route.Secret = source.secret.GetSpec().GetName()
 		out.Secrets[route.GetSecret()] = source.secret
 	}
-	if HasOptions(route) {
+	if HasOptions(route) || r.nginx("force-ssl-redirect") != "" {
 		out.WithOptions[name] = append(out.WithOptions[name], r.ingress.Name)
 	}
 	out.Routes[name] = append(out.Routes[name], route)

@@ -124,6 +124,8 @@ func setAuthURL(s *settings, value string) error {
 	path := requestHost().ReplaceAllString(value, "/")
 	u, err := url.Parse(path)
 	switch {
+	case s.route.GetForwardAuth() != "" && value == s.nginx("auth-url"): // both annotations have the same URL
+		return nil
 	case routeopt.Authenticates(s.route):
 		return errSecondLogin
 	case strings.Contains(path, "$"):
@@ -184,10 +186,17 @@ func authServer(r rule, byHost map[string][]rule, set *objects.Set) string {
 	if server.protocol(port) == clusterpb.Route_PROTOCOL_HTTPS {
 		u.Scheme = "https"
 	}
-	if server.route.GetStripPath() {
-		u.Path = cmp.Or(strings.TrimPrefix(u.Path, server.route.GetPath()), "/")
-	}
+	u.Path = backendPath(server.route, u.Path)
 	return u.String()
+}
+
+// backendPath returns the path that the pods receive for a path that matches a route.
+func backendPath(route *clusterpb.Route, path string) string {
+	to, keepsRest := strings.CutSuffix(route.GetRewriteTo(), "/*")
+	if keepsRest || route.GetStripPath() {
+		return cmp.Or(to+strings.TrimPrefix(path, strings.TrimSuffix(route.GetPath(), "/")), "/")
+	}
+	return cmp.Or(to, path)
 }
 
 // bestMatch returns the rule that serves a path.

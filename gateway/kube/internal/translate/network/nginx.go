@@ -68,7 +68,8 @@ func nginxOptions() []option {
 			s.www, err = parseBool(value)
 			return err
 		}},
-		{nginxPrefix + "force-ssl-redirect", restricting, func(s *settings, value string) error {
+		// CheckRestrictions rejects force-ssl-redirect if a host still serves plain HTTP.
+		{nginxPrefix + "force-ssl-redirect", tuning, func(s *settings, value string) error {
 			forced, err := parseBool(value)
 			if forced && s.ingress.Annotations[ownPrefix+"redirect"] != "false" {
 				s.route.NoRedirect = false
@@ -124,8 +125,9 @@ func (s *settings) localName(reference string) (string, error) {
 
 func setSnippet(s *settings, value string) error {
 	request, response, ok := kubeaccess.SnippetHeaders(value)
-	if !ok {
-		return errors.New("use only more_set_headers, add_header and proxy_set_header, without variables")
+	if !ok && value != "false" {
+		return errors.New("use only more_set_headers, proxy_set_header and add_header, without variables; " +
+			"a route replaces headers, so set cookies, links, Vary, caching and content policies with more_set_headers")
 	}
 	s.route.RequestHeaders, s.route.ResponseHeaders = request, response
 	return nil

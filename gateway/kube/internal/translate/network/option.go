@@ -52,9 +52,10 @@ type option struct {
 type optionClass int
 
 const (
-	// tuning: the routes lack the option. An Ingress that already has the value can still be changed.
+	// tuning: the routes lack the option, and the write causes a warning.
 	tuning optionClass = iota
-	// restricting: the same, but a change of the Ingress's spec needs the waiver.
+	// restricting: the routes lack the option. The write needs the waiver, unless the stored Ingress has the same value
+	// and spec.
 	restricting
 	// login: the routes serve nobody.
 	login
@@ -155,11 +156,11 @@ func (s *settings) isWaived(key string) bool {
 	return slices.Contains(splitList(s.ingress.Annotations[kubeaccess.Waiver]), key)
 }
 
-// reportInvalid rejects an option, unless it is waived or an earlier release has stored it.
+// reportInvalid rejects an option, unless it is harmless or waived, or an earlier release has stored it.
 func (s *settings) reportInvalid(o option, err error, set *objects.Set, r *verdict.Report) {
 	path, reason := annotationPath(o.key), strings.TrimSuffix(err.Error(), ": "+errdefs.ErrInvalidArgument.Error())
 	switch {
-	case s.isWaived(o.key), s.isStored(o.key, set) && (o.class == tuning || o.class == restricting && exposesSame(s.ingress, set.Stored(s.ingress))):
+	case o.class == tuning, s.isWaived(o.key), o.class == restricting && s.isStored(o.key, set) && exposesSame(s.ingress, set.Stored(s.ingress)):
 		r.Warn(path, "ignored: %s", reason)
 	default:
 		r.Reject(path, "%s; or list %q in the annotation %s to serve without it", reason, o.key, kubeaccess.Waiver)

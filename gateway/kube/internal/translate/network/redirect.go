@@ -52,7 +52,8 @@ func setAppRoot(s *settings, value string) error {
 // appRootRoute returns the redirect for the root of a route's host. It keeps the route's restrictions.
 func (s *settings) appRootRoute(of *clusterpb.Route) *clusterpb.Route {
 	route := proto.CloneOf(of)
-	route.Path, route.Exact, route.StripPath, route.RedirectTo, route.RedirectStatus = "/", true, false, s.appRoot, http.StatusFound
+	route.Path, route.Exact, route.StripPath, route.RewriteTo = "/", true, false, ""
+	route.RedirectTo, route.RedirectStatus = s.appRoot, http.StatusFound
 	return route
 }
 

@@ -3,9 +3,7 @@ package network
 import (
 	"encoding/json"
 	"slices"
-	"strings"
 
-	"google.golang.org/protobuf/proto"
 	corev1 "k8s.io/api/core/v1"
 	networkingv1 "k8s.io/api/networking/v1"
 	"k8s.io/apimachinery/pkg/api/equality"
@@ -15,7 +13,6 @@ import (
 	"github.com/muster/muster/gateway/kube/internal/translate/objects"
 	"github.com/muster/muster/gateway/kube/internal/translate/verdict"
 	"github.com/muster/muster/internal/kubeaccess"
-	"github.com/muster/muster/internal/routeopt"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/spec"
 )
@@ -85,32 +82,13 @@ func LacksRestrictedRoute(ingress *networkingv1.Ingress, balancer func(namespace
 	})
 }
 
-// LacksOptions reports whether an Ingress was translated before state format 4, and has options that the janitor may
-// apply. set contains the objects of its namespace.
-//
-// The janitor writes as root, but only some users may name an authentication server outside their namespace. A namespace
-// with such a server therefore gets its options when a user next writes the Ingress.
-func LacksOptions(ingress *networkingv1.Ingress, set func() *objects.Set, balancer func(namespace, name string) *clusterpb.Balancer) bool {
-	list := rules(ingress, objects.New(ingress.Namespace, nil), &verdict.Report{})
-	if !slices.ContainsFunc(list, func(r rule) bool {
-		return r.www || r.headers != "" || HasOptions(r.route) && !HasOptions(liveRoute(r, balancer))
-	}) {
-		return false
-	}
-	routing, outdated := Route(set()), false
-	for name, routes := range routing.Routes {
-		live := balancer(ingress.Namespace, name).GetSpec().GetRoutes()
-		for _, route := range routes {
-			if !HasOptions(route) || slices.ContainsFunc(live, func(old *clusterpb.Route) bool { return proto.Equal(old, route) }) {
-				continue
-			}
-			if server := routeopt.AuthServer(route).Name; route.GetForwardAuth() != "" && !strings.HasPrefix(server, ingress.Namespace+"/") {
-				return false
-			}
-			outdated = outdated || slices.Contains(routing.WithOptions[name], ingress.Name)
-		}
-	}
-	return outdated
+// MayLackOptions reports whether the routes of an Ingress may have been translated before state format 4. It is much
+// cheaper than a translation of the namespace.
+func MayLackOptions(ingress *networkingv1.Ingress, balancer func(namespace, name string) *clusterpb.Balancer) bool {
+	return slices.ContainsFunc(rules(ingress, objects.New(ingress.Namespace, nil), &verdict.Report{}), func(r rule) bool {
+		live := liveRoute(r, balancer)
+		return r.www || r.headers != "" || HasOptions(r.route) && !HasOptions(live) || live.GetNoRedirect() && !r.route.GetNoRedirect()
+	})
 }
 
 // liveRoute returns the stored route of a rule, or nil.

@@ -16,12 +16,11 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
-const (
-	// cloudflareTTL is the shortest TTL that every plan allows.
-	cloudflareTTL = time.Minute
-	// identicalRecord is the error code for a record that already exists, as the library formats it.
-	identicalRecord = "Code:81058"
-)
+// cloudflareTTL is the shortest TTL that every plan allows.
+const cloudflareTTL = time.Minute
+
+// recordExists matches the error codes for a record that already exists, as the library formats them.
+var recordExists = lazyregexp.New(`Code:(81057|81058)\b`)
 
 var apiToken = lazyregexp.New(`^[\w.~+/-]+$`)
 
@@ -42,7 +41,7 @@ type cloudflareAPI struct {
 func (c cloudflareAPI) add(ctx context.Context, r *clusterpb.ChallengeRecord) error {
 	p := &cloudflare.Provider{APIToken: c.token, HTTPClient: c.client}
 	_, err := p.AppendRecords(ctx, r.GetZone(), libdnsRecords(r))
-	if err != nil && strings.Contains(err.Error(), identicalRecord) {
+	if err != nil && recordExists().MatchString(err.Error()) {
 		return nil
 	}
 	return c.explain(err)

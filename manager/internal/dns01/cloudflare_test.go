@@ -17,6 +17,8 @@ import (
 type fakeCloudflare struct {
 	records    []cloudflareRecord
 	searchDown bool
+	// existsCode is the error code for a duplicate record.
+	existsCode int
 }
 
 type cloudflareRecord struct {
@@ -59,7 +61,7 @@ func (f *fakeCloudflare) serve(r *http.Request) (result []byte, status, code int
 		}
 		record.ID, record.Name = strings.Trim(record.Content, `"`), strings.TrimSuffix(record.Name, ".example.org")+".example.org"
 		if slices.Contains(f.records, record) {
-			return []byte("An identical record already exists."), http.StatusBadRequest, 81058
+			return []byte("An identical record already exists."), http.StatusBadRequest, f.existsCode
 		}
 		f.records = append(f.records, record)
 		result, _ = json.Marshal(record)
@@ -74,7 +76,7 @@ func (f *fakeCloudflare) serve(r *http.Request) (result []byte, status, code int
 }
 
 func TestCloudflare(t *testing.T) {
-	api, token, ctx := new(fakeCloudflare), "\ufeffgood-token\r\n", t.Context()
+	api, token, ctx := &fakeCloudflare{existsCode: 81058}, "\ufeffgood-token\r\n", t.Context()
 	c := &Client{
 		Settings:   &clusterpb.ACMEDNS{Provider: clusterpb.ACMEDNS_PROVIDER_CLOUDFLARE, Secret: "token"},
 		Credential: func() ([]byte, error) { return []byte(token), nil }, HTTP: &http.Client{Transport: api},
@@ -82,6 +84,10 @@ func TestCloudflare(t *testing.T) {
 	err := errors.Join(c.Add(ctx, challenge("a")), c.Add(ctx, challenge("ab")), c.Add(ctx, challenge("ab")), c.Remove(ctx, challenge("a")), c.Remove(ctx, challenge("a")))
 	if want := []cloudflareRecord{{"ab", "TXT", "_acme-challenge.example.org", `"ab"`, 60}}; err != nil || !slices.Equal(api.records, want) {
 		t.Errorf("the records are %v: %v", api.records, err)
+	}
+	api.existsCode = 81057
+	if err := c.Add(ctx, challenge("ab")); err != nil {
+		t.Errorf("with the other code for a duplicate: %v", err)
 	}
 	api.searchDown = true
 	if err := c.Remove(ctx, challenge("ab")); err == nil || !strings.Contains(err.Error(), "429") {

@@ -98,6 +98,9 @@ func TestAwait(t *testing.T) {
 		"a slow secondary and a caching resolver": {func(z *dnstest.Zones) map[string]func() net.Conn {
 			return map[string]func() net.Conn{primary: lagging(z, 0), secondary: lagging(z, 40*time.Second), resolver: lagging(z, never)}
 		}, "40s <nil>"},
+		"a slow secondary and no resolver": {func(z *dnstest.Zones) map[string]func() net.Conn {
+			return map[string]func() net.Conn{primary: lagging(z, 0), secondary: lagging(z, 40*time.Second)}
+		}, "40s <nil>"},
 		"a zone that the resolver does not know": {func(z *dnstest.Zones) map[string]func() net.Conn {
 			return map[string]func() net.Conn{primary: lagging(z, 0), resolver: lagging(dnstest.New(), 0)}
 		}, "0s <nil>"},

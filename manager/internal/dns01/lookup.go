@@ -57,23 +57,29 @@ func (c *Client) serversOf(ctx context.Context, zone string) [][]string {
 }
 
 func (c *Client) authorities(ctx context.Context, zone string) (servers [][]string) {
-	reply, _ := c.query(ctx, c.resolvers(), zone, dns.TypeNS)
-	names := answers[*dns.NS](reply)
-	if primary := c.Settings.GetServer(); len(names) == 0 && primary != "" {
-		return [][]string{{primary}} // the zone is private
+	sources, primary := c.resolvers(), c.Settings.GetServer()
+	reply, err := c.query(ctx, sources, zone, dns.TypeNS)
+	if err != nil && primary != "" { // the zone may still have secondaries
+		sources = slices.Concat([]string{primary}, sources)
+		reply, _ = c.query(ctx, sources, zone, dns.TypeNS)
 	}
+	names := answers[*dns.NS](reply)
 	for _, ns := range names[:min(len(names), maxServers)] {
-		if addr := c.reach(ctx, zone, ns.Ns); addr != "" {
+		if addr := c.reach(ctx, sources, zone, ns.Ns); addr != "" {
 			servers = append(servers, []string{addr})
 		}
+	}
+	if len(servers) == 0 && primary != "" && (len(names) == 0 || err != nil) {
+		return [][]string{{primary}} // the zone is private
 	}
 	return servers
 }
 
-// reach returns an address at which a name server responds for a zone, or "". It tries one address of each family.
-func (c *Client) reach(ctx context.Context, zone, server string) string {
+// reach returns an address at which a name server responds for a zone, or "". It tries one address of each family,
+// which it looks up at sources.
+func (c *Client) reach(ctx context.Context, sources []string, zone, server string) string {
 	for _, qtype := range []uint16{dns.TypeA, dns.TypeAAAA} {
-		reply, _ := c.query(ctx, c.resolvers(), server, qtype)
+		reply, _ := c.query(ctx, sources, server, qtype)
 		records := answers[dns.RR](reply)
 		i := slices.IndexFunc(records, func(rr dns.RR) bool { return rr.Header().Rrtype == qtype })
 		if i < 0 {

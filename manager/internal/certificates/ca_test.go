@@ -39,6 +39,10 @@ type fakeCA struct {
 	// validate returns the reason why a challenge fails, or "".
 	validate func(host, kind, token string) string
 	lifetime time.Duration
+	// skew is added to the CA's clock when it signs a certificate.
+	skew time.Duration
+	// statuses are the reported statuses of challenges, by type.
+	statuses map[string]string
 	// window returns the start of the renewal window for the certificate of an order.
 	window func(order int) time.Time
 	// bindings are the unused key IDs for external account binding. If it is not nil, the CA requires a binding.
@@ -187,7 +191,7 @@ func (ca *fakeCA) serveOrder(w http.ResponseWriter, step string, n int, csr stri
 		var challenges []string
 		for _, kind := range []string{"dns-01", "tls-alpn-01", "http-01"} {
 			if kind == "dns-01" || !strings.HasPrefix(o.host, "*") {
-				challenges = append(challenges, fmt.Sprintf(`{"type":%q,"url":"%s/%[1]s/%[3]d","token":"token%[3]d","error":{"detail":%q}}`, kind, caURL, n, o.problem))
+				challenges = append(challenges, fmt.Sprintf(`{"type":%q,"url":"%s/%[1]s/%[3]d","token":"token%[3]d","error":{"detail":%q},"status":%q}`, kind, caURL, n, o.problem, ca.statuses[kind]))
 			}
 		}
 		fmt.Fprintf(w, `{"status":%q,"challenges":[%s]}`, strings.Replace(o.status, "ready", "valid", 1), strings.Join(challenges, ","))
@@ -197,7 +201,7 @@ func (ca *fakeCA) serveOrder(w http.ResponseWriter, step string, n int, csr stri
 	case "finalize":
 		request := must(x509.ParseCertificateRequest(must(base64.RawURLEncoding.DecodeString(csr))))
 		root, _ := pem.Decode(ca.keys.GetCa())
-		leaf := &x509.Certificate{SerialNumber: big.NewInt(int64(n + 1)), DNSNames: request.DNSNames, NotBefore: time.Now(), NotAfter: time.Now().Add(ca.lifetime)}
+		leaf := &x509.Certificate{SerialNumber: big.NewInt(int64(n + 1)), DNSNames: request.DNSNames, NotBefore: time.Now().Add(ca.skew), NotAfter: time.Now().Add(ca.skew + ca.lifetime)}
 		der := must(x509.CreateCertificate(rand.Reader, leaf, must(x509.ParseCertificate(root.Bytes)), request.PublicKey, parseKey(ca.keys.GetCaKey())))
 		o.status, o.chain = "valid", encodeChain(der)
 		fallthrough

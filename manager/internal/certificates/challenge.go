@@ -26,8 +26,11 @@ func (a *attempt) authorize(ctx context.Context, st *state.State, order acme.Ord
 		if err != nil {
 			return describe("get the authorization", err)
 		}
-		// If an earlier attempt has requested the validation, its response is still published.
-		i := slices.IndexFunc(authorization.Challenges, func(c acme.Challenge) bool { return c.Status == acme.StatusProcessing })
+		// If an earlier attempt has requested the validation, its response is still published, except for a DNS record
+		// after a long backoff.
+		i := slices.IndexFunc(authorization.Challenges, func(c acme.Challenge) bool {
+			return c.Status == acme.StatusProcessing && (c.Type != acme.ChallengeTypeDNS01 || a.current(st).GetRecord() != nil)
+		})
 		step := "validation"
 		if i >= 0 {
 			step = authorization.Challenges[i].Type + " challenge"

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/mholt/acmez/v3/acme"
@@ -19,12 +20,32 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// maxField is the maximum length in bytes of an order's URL and a challenge's token. Both are stored.
-const maxField = 2048
+const (
+	// maxField is the maximum length in bytes of an order's URL and a challenge's token. Both are stored.
+	maxField = 2048
+	// minFailuresToAbandon keeps an order for at least 85 minutes. With the backoff, a permanent fault then costs five
+	// certificates in the first week, which is the number of duplicates that Let's Encrypt allows.
+	minFailuresToAbandon = 5
+	// minFailuresToOmitReplaces is reached after five minutes.
+	minFailuresToOmitReplaces = 3
+	// clockSkew is how far in the future the validity of a replacement may start.
+	clockSkew = 5 * time.Minute
+)
 
 // finalError is a failure after which an order cannot yield a usable certificate. After any other failure, the next
 // attempt resumes the order.
 type finalError struct{ error }
+
+// finalIfRepeated makes err final if several attempts have failed, and the last one failed on the same order with the
+// same text before the first colon. st is the state at the start of the attempt.
+func (a *attempt) finalIfRepeated(st *state.State, err error) error {
+	before, now := a.current(st).GetOrder(), a.current(a.Store.State()).GetOrder()
+	kind, _, _ := strings.Cut(err.Error(), ":")
+	if before.GetFailures() >= minFailuresToAbandon && before.GetUrl() == now.GetUrl() && strings.HasPrefix(before.GetErr(), kind) {
+		return finalError{err}
+	}
+	return err
+}
 
 // obtain orders a certificate, or resumes the stored order. Each step follows the status that the CA reports, so it is
 // safe to repeat.
@@ -41,17 +62,33 @@ func (a *attempt) obtain(ctx context.Context, st *state.State) (*clusterpb.Certi
 			return nil, err
 		}
 	}
-	if order, err = a.finalize(ctx, order, key); err != nil {
+	if order, err = a.finalize(ctx, st, order, key); err != nil {
 		return nil, err
 	}
-	chains, err := a.ca.GetCertificateChain(ctx, a.ca.account, order.Certificate)
-	if err != nil {
+	return a.download(ctx, st, order.Certificate, key)
+}
+
+// download returns the certificate of a valid order, if it can replace the host's certificate.
+func (a *attempt) download(ctx context.Context, st *state.State, url string, key []byte) (*clusterpb.Certificate, error) {
+	chains, err := a.ca.GetCertificateChain(ctx, a.ca.account, url)
+	if err != nil && a.ca.isClientError(err) {
+		return nil, a.finalIfRepeated(st, describe("the CA rejects the download of the certificate", err))
+	} else if err != nil {
 		return nil, describe("download the certificate", err)
 	}
 	now := time.Now()
 	c, err := accept(a.host, a.ca.Directory, slices.Concat(chains[0].ChainPEM, key), now)
 	if err != nil {
-		return nil, finalError{err}
+		return nil, a.finalIfRepeated(st, err)
+	}
+	h := a.current(st)
+	start, end := c.GetNotBefore().AsTime(), h.GetCertificate().GetNotAfter().AsTime()
+	if start.Sub(now) > clockSkew && (now.Before(end) || len(h.GetInterim()) > 0) {
+		err := fmt.Errorf("the new certificate is not valid before %s: check the clocks of the leader and the CA", start.Format(time.RFC3339))
+		if start.Before(end) { // it becomes valid in time
+			return nil, err
+		}
+		return nil, a.finalIfRepeated(st, err)
 	}
 	// Ignore a window that has already started. Otherwise a CA that always suggests one would cause a loop of orders.
 	if info := chains[0].RenewalInfo; info != nil && info.SuggestedWindow.Start.After(now) && hasFormat4(st) {
@@ -95,9 +132,10 @@ func (a *attempt) create(ctx context.Context, st *state.State, old *clusterpb.Ce
 		replacement := request
 		replacement.Replaces, _ = acme.ARIUniqueIdentifier(leaf) // empty after an error
 		// The CA may have lost the certificate, or count it as replaced by an abandoned order. Pebble reports the first
-		// case as a server error.
+		// case as a server error, which may also be transient.
 		order, err := a.ca.NewOrder(ctx, a.ca.account, replacement)
-		if !a.ca.isRejection(err) && a.ca.status != http.StatusInternalServerError {
+		mayBeLost := a.ca.status == http.StatusInternalServerError && a.current(st).GetOrder().GetFailures() >= minFailuresToOmitReplaces
+		if !a.ca.isRejection(err) && !mayBeLost {
 			return order, err
 		}
 	}
@@ -109,7 +147,7 @@ func isStorable(s string) bool {
 }
 
 // finalize waits until an order is ready, sends the certificate request, and waits until the order is valid.
-func (a *attempt) finalize(ctx context.Context, order acme.Order, key []byte) (_ acme.Order, err error) {
+func (a *attempt) finalize(ctx context.Context, st *state.State, order acme.Order, key []byte) (_ acme.Order, err error) {
 	for polls := uint32(0); order.Status == acme.StatusPending || order.Status == acme.StatusProcessing; polls++ {
 		if polls > 0 {
 			wait.Sleep(ctx, wait.Delay(time.Second, 8*time.Second, polls))
@@ -125,6 +163,8 @@ func (a *attempt) finalize(ctx context.Context, order acme.Order, key []byte) (_
 	switch {
 	case order.Status == acme.StatusInvalid && order.Error != nil:
 		return order, finalError{describe("the order is invalid", *order.Error)}
+	case err != nil && a.ca.isClientError(err):
+		return order, a.finalIfRepeated(st, describe("the CA rejects the finalization of the order", err))
 	case err != nil && order.Status != acme.StatusInvalid:
 		return order, describe("finalize the order", err)
 	case order.Status != acme.StatusValid:

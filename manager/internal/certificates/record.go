@@ -24,6 +24,8 @@ const (
 	// A failed removal of a record is repeated after removalDelay, up to maxRemovals times in one term.
 	removalDelay = 15 * time.Minute
 	maxRemovals  = 100
+	// maxIdleRecord is the longest backoff during which a record stays published.
+	maxIdleRecord = 5 * time.Minute
 )
 
 // newDNSClient returns nil if the cluster has no DNS provider.
@@ -60,25 +62,32 @@ func (a *attempt) publishRecord(ctx context.Context, record *clusterpb.Challenge
 // validations spaces out the validations of one name, such as those of a domain and its wildcard. The CA's resolver may
 // have cached the name's records before the later value was added.
 type validations struct {
-	mu   sync.Mutex
-	next map[string]time.Time
+	mu sync.Mutex
+	// latest is the time of each name's latest validation, which may be in the future.
+	latest map[string]time.Time
 }
 
-// reserve returns the delay until a name may be validated, and delays the following validation by the gap.
+// reserve returns the delay until a published value may be validated. All values that wait for a name are validated
+// together, so the delay never exceeds the gap.
 func (v *validations) reserve(name string, gap time.Duration) time.Duration {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	now := time.Now()
-	maps.DeleteFunc(v.next, func(_ string, at time.Time) bool { return at.Before(now) })
-	delay := max(0, v.next[name].Sub(now))
-	v.next[name] = now.Add(delay + gap)
-	return delay
+	maps.DeleteFunc(v.latest, func(_ string, at time.Time) bool { return now.Sub(at) > gap })
+	if at, isRecent := v.latest[name]; !isRecent {
+		v.latest[name] = now
+	} else if !at.After(now) {
+		v.latest[name] = at.Add(gap)
+	}
+	return v.latest[name].Sub(now)
 }
 
-// hasObsoleteRecord reports whether a host has a record that no order needs. The record of a resumable order stays, so
-// that slow name servers get the time between two attempts.
-func hasObsoleteRecord(h *clusterpb.Host) bool {
-	return h.GetRecord() != nil && !state.IsOrdering(h) && h.GetOrder().GetUrl() == ""
+// hasObsoleteRecord reports whether a host has a record that no order needs. The record of a resumable order stays
+// during a short backoff, which gives slow name servers more time. It must not stay longer, because it can keep a
+// wildcard DNS record from matching the host.
+func hasObsoleteRecord(h *clusterpb.Host, now time.Time) bool {
+	isResumedSoon := h.GetOrder().GetUrl() != "" && h.GetOrder().GetRetryAt().AsTime().Sub(now) <= maxIdleRecord
+	return h.GetRecord() != nil && !state.IsOrdering(h) && !isResumedSoon
 }
 
 // removeRecord removes the record of a host from DNS, and then from the state. On the last try, or without a provider,

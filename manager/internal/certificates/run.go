@@ -4,6 +4,7 @@ import (
 	"context"
 	"log/slog"
 	"net"
+	"net/http"
 	"sync"
 	"time"
 
@@ -43,7 +44,7 @@ func Run(term context.Context, cfg Config) error {
 	g.Go(func() error { return control.Run(term, cfg.Store, cfg.Log, controller()) })
 	ctx := event.ByComponent(term, "certificates")
 	p := &pool{
-		Config: cfg, accounts: newAccounts(), validations: &validations{next: make(map[string]time.Time)},
+		Config: cfg, accounts: newAccounts(), validations: &validations{latest: make(map[string]time.Time)},
 		running: make(map[string]job), done: make(chan string, maxOrders), removals: make(map[string]removal),
 	}
 	g.Go(func() error {
@@ -68,6 +69,14 @@ type pool struct {
 	running  map[string]job
 	removals map[string]removal
 	done     chan string
+	outage   outage
+}
+
+// outage is a delay that the CA has demanded with status 503. It applies to all attempts with the same settings.
+type outage struct {
+	settings string
+	end      time.Time
+	err      error
 }
 
 type job struct {
@@ -107,11 +116,23 @@ func (p *pool) run(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case host := <-p.done:
+			p.recordOutage(p.running[host].attempt)
 			delete(p.running, host)
 		case <-changes.C:
 			changes.Take()
 		case <-retry:
 		}
+	}
+}
+
+// recordOutage shares the delay of a failed attempt with other hosts, for at most recheck. It ignores status 429,
+// because most rate limits apply to one domain. a may be nil.
+func (p *pool) recordOutage(a *attempt) {
+	if a == nil || a.ca.status != http.StatusServiceUnavailable {
+		return
+	}
+	if h, _ := p.Store.State().Host(a.host); h.GetOrder() != nil && time.Until(a.ca.notBefore) > 0 {
+		p.outage = outage{a.settings, time.Now().Add(min(time.Until(a.ca.notBefore), recheck)), a.ca.throttled}
 	}
 }
 
@@ -127,6 +148,9 @@ func (p *pool) startAttempts(ctx context.Context, st *state.State) {
 				Config: p.Config, accounts: p.accounts, validations: p.validations, host: h.GetId(), settings: h.GetOrder().GetSettings(),
 				ca: newSession(p.Config, st.Cluster().GetSpec()), dns: newDNSClient(p.Config, st),
 			}
+			if p.outage.settings == a.settings {
+				a.ca.notBefore, a.ca.throttled = p.outage.end, p.outage.err
+			}
 			p.start(ctx, h.GetId(), a, func(ctx context.Context) { a.run(ctx, st) })
 		}
 	}
@@ -136,7 +160,7 @@ func (p *pool) startRemovals(ctx context.Context, st *state.State) {
 	earlier, now := p.removals, time.Now()
 	p.removals = make(map[string]removal)
 	for h := range state.HostsWithRecord(st) {
-		if !hasObsoleteRecord(h) {
+		if !hasObsoleteRecord(h, now) {
 			continue
 		}
 		r := earlier[h.GetId()]

@@ -72,8 +72,14 @@ func (s *session) RoundTrip(r *http.Request) (*http.Response, error) {
 
 // isRejection reports whether the CA has rejected the last request itself, so that repeating it cannot help.
 func (s *session) isRejection(err error) bool {
-	problem, ok := errors.AsType[acme.Problem](err)
-	return ok && s.status/100 == 4 && s.status != http.StatusTooManyRequests && problem.Type != acme.ProblemTypeBadNonce
+	_, ok := errors.AsType[acme.Problem](err)
+	return ok && s.isClientError(err)
+}
+
+// isClientError is like isRejection, but also accepts a response without a problem document, as from a proxy.
+func (s *session) isClientError(err error) bool {
+	problem, _ := errors.AsType[acme.Problem](err)
+	return s.status/100 == 4 && s.status != http.StatusTooManyRequests && problem.Type != acme.ProblemTypeBadNonce
 }
 
 // describe prefixes an error of the library with the step that failed. It reduces a problem document to its detail.

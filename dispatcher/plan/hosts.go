@@ -118,11 +118,11 @@ func (b hostsBuilder) certificate(h *clusterpb.Host) []byte {
 	case source == nil:
 		return nil
 	case len(h.GetInterim()) > 0:
-		return spec.RepairPEM(h.GetInterim())
+		return servedPEM(h.GetInterim())
 	case name == "":
 		return h.GetCertificate().GetPem()
 	case b.secrets[name] == nil:
-		b.secrets[name] = spec.RepairPEM(state.RouteSecret(b.st, name))
+		b.secrets[name] = servedPEM(state.RouteSecret(b.st, name))
 	}
 	return b.secrets[name]
 }

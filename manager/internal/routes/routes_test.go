@@ -127,3 +127,13 @@ func TestExpiryOutranksFailedRenewal(t *testing.T) {
 		}
 	}
 }
+
+func TestExpiredCertificateMayLoseDamagedBlock(t *testing.T) {
+	certificate, key := keyPair(t, "a.org")
+	st := storetest.State(t, newCluster(""), putSecret(0, key+certificate+certificate[:100]), putRoutes(bySecret("a.org")))
+	f, _ := st.File("f")
+	synctest.Test(t, func(t *testing.T) {
+		time.Sleep(time.Until(storetest.Start().Add(2 * time.Hour)))
+		expect(t, Check(st, putSecret(f.GetVersion(), key+certificate)), "")
+	})
+}

@@ -1,7 +1,6 @@
 package routes
 
 import (
-	"bytes"
 	"fmt"
 	"time"
 
@@ -20,11 +19,12 @@ func checkValidity(before, after *state.State, r *clusterpb.HostRoute, now time.
 	next, _ := after.Host(r.GetRoute().GetHost())
 	name := state.Secured(next).GetSecret()
 	content := state.RouteSecret(after, name)
-	if name == "" || r.GetBalancer() && state.Secured(old) == nil || bytes.Equal(content, state.RouteSecret(before, state.Secured(old).GetSecret())) {
+	if name == "" || r.GetBalancer() && state.Secured(old) == nil {
 		return nil
 	}
 	switch leaf := firstCertificate(content); {
 	case leaf == nil: // checkSource reports the cause
+	case leaf.Equal(firstCertificate(state.RouteSecret(before, state.Secured(old).GetSecret()))):
 	case now.After(leaf.NotAfter):
 		return fmt.Errorf("the certificate in secret %s expired at %s", name, leaf.NotAfter.Format(time.RFC3339))
 	case now.Add(clockSkew).Before(leaf.NotBefore):

@@ -244,8 +244,8 @@ func keyPair(set *objects.Set, name string) *clusterpb.DeclaredFile {
 	if secret == nil {
 		return nil
 	}
-	content := keyPairContent(secret)
-	if _, err := spec.ParseKeyPair(content); err != nil {
+	content := servedContent(secret)
+	if content == nil {
 		return nil
 	}
 	return &clusterpb.DeclaredFile{

@@ -93,6 +93,7 @@ func (p *Plan) dirtyOf(refs map[state.Ref]struct{}, now View) dirtySet {
 	delete(d.nodes, "") // tasks that are not assigned yet
 	d.markSelecting(before, now)
 	d.markAuthentication(before, now)
+	d.markTrust(before, now)
 	delete(d.peers, "")
 	return d
 }

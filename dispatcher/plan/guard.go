@@ -1,9 +1,10 @@
 package plan
 
 import (
+	"net/netip"
 	"slices"
 
-	"github.com/muster/muster/internal/protocopy"
+	"github.com/muster/muster/internal/cidr"
 	"github.com/muster/muster/internal/routeopt"
 	"github.com/muster/muster/internal/textfile"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -14,19 +15,44 @@ import (
 // noClient is an address from which no TCP connection can come.
 const noClient = "255.255.255.255/32"
 
-// addGuard adds the guard to a route whose owner has authentication on any route. The owner's other routes get one too:
-// an older proxy would pass forged identity headers through them, and other spellings of a protected path.
+// addGuard adds the guard to a route whose owner has authentication on any route. The owner's other routes get one too,
+// because clients could pass forged identity headers through them.
 func (b hostsBuilder) addGuard(r *dispatchpb.MeshRoute) {
 	shared := b.guardOf(r.GetServiceId())
 	if shared == nil {
 		return
 	}
-	r.Guard = &dispatchpb.MeshGuard{Allow: r.GetRoute().GetAllow(), IdentityHeaders: shared.GetIdentityHeaders()}
+	r.Guard = &dispatchpb.MeshGuard{IdentityHeaders: shared.GetIdentityHeaders()}
 	if server := state.AuthServer(b.st, r.GetRoute()); server != nil {
 		r.Guard.Server = b.withEndpoints(server)
 	}
-	r.Route = protocopy.Shallow(r.GetRoute())
-	r.Route.Allow = []string{noClient}
+}
+
+// withBarrier puts a barrier before a host's routes if a proxy of release eb4b120e would admit too many clients. Such a
+// proxy ignores authentication, and applies an allow list to a trusted proxy instead of its clients. old is the host's
+// previous barrier, or nil.
+func (b hostsBuilder) withBarrier(routes []*dispatchpb.MeshRoute, old *dispatchpb.MeshRoute) []*dispatchpb.MeshRoute {
+	if !slices.ContainsFunc(routes, func(r *dispatchpb.MeshRoute) bool { return r.GetGuard() != nil || b.allowsProxy(r.GetRoute()) }) {
+		return routes
+	}
+	if old == nil {
+		old = &dispatchpb.MeshRoute{Barrier: true, Route: &clusterpb.Route{Allow: []string{noClient}}}
+	}
+	return slices.Insert(routes, 0, old)
+}
+
+// allowsProxy reports whether a route's allow list contains a trusted proxy.
+func (b hostsBuilder) allowsProxy(r *clusterpb.Route) bool {
+	return slices.ContainsFunc(cidr.ParseAll(r.GetAllow()), func(p netip.Prefix) bool { return slices.ContainsFunc(b.trusted, p.Overlaps) })
+}
+
+// markTrust marks all hosts if the trusted proxies have changed.
+func (d *dirtySet) markTrust(before, now View) {
+	if !slices.Equal(before.Cluster().GetSpec().GetTrustedProxies(), now.Cluster().GetSpec().GetTrustedProxies()) {
+		for h := range stateOf(now).Hosts() {
+			d.hosts = append(d.hosts, h.GetId())
+		}
+	}
 }
 
 func (b hostsBuilder) guardOf(owner string) *dispatchpb.MeshGuard {

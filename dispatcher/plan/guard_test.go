@@ -23,8 +23,8 @@ func TestGuards(t *testing.T) {
 		for _, p := range []*Plan{w.plan, First(w.st, w.st.Index)} {
 			got := ""
 			for _, h := range p.Set("n1").Full().GetHosts() {
-				r := h.GetRoutes()[0]
-				got += fmt.Sprintf("%s%s%v%v%v", h.GetName(), h.GetPasswords()["users"], r.GetRoute().GetAllow(), r.GetGuard().GetAllow(), r.GetGuard().GetIdentityHeaders())
+				first, r := h.GetRoutes()[0], h.GetRoutes()[len(h.GetRoutes())-1]
+				got += fmt.Sprintf("%s%s%v%v%v", h.GetName(), h.GetPasswords()["users"], first.GetRoute().GetAllow(), r.GetRoute().GetAllow(), r.GetGuard().GetIdentityHeaders())
 				for _, e := range r.GetGuard().GetServer().GetEndpoints() {
 					got += fmt.Sprintf("%s:%d", e.GetAddresses()[0], e.GetTarget())
 				}
@@ -39,13 +39,13 @@ func TestGuards(t *testing.T) {
 		old, _ := w.st.File("f")
 		w.apply(state.PutFile(&raftpb.PutFile{Id: "f", Version: old.GetVersion(), Spec: &clusterpb.FileSpec{Kind: file.Secret, Name: "users"}, Content: []byte(content)}))
 	}
-	// An older proxy sees only the first list, which must reject every client on every route of the service.
+	// An older proxy applies the first route's list, which must reject every client on every host of the service.
 	const closed = "[255.255.255.255/32]"
 	open := &clusterpb.Route{Host: "b", Port: 80, Allow: []string{"10.0.0.0/8"}}
 
 	putSecret("1")
 	w.setRoutes("web", open)
-	expect("no authentication", "b[10.0.0.0/8][][] ")
+	expect("no authentication", "b[10.0.0.0/8][10.0.0.0/8][] ")
 	w.setRoutes("web", open, &clusterpb.Route{Host: "a", Port: 80, BasicAuth: "users"})
 	expect("basic authentication", "a1"+closed+"[][] b"+closed+"[10.0.0.0/8][] ")
 	putSecret("2")
@@ -62,5 +62,10 @@ func TestGuards(t *testing.T) {
 	w.apply(state.DeleteService("login"))
 	expect("a removed server", a+b)
 	w.setRoutes("web", open)
-	expect("authentication removed", "b[10.0.0.0/8][][] ")
+	expect("authentication removed", "b[10.0.0.0/8][10.0.0.0/8][] ")
+
+	for _, tt := range [][2]string{{"192.0.2.0/24", "[10.0.0.0/8]"}, {"10.1.0.0/16", closed}} {
+		w.apply(state.PutClusterSpec(w.st.Cluster().GetVersion(), &clusterpb.ClusterSpec{TrustedProxies: tt[:1]}))
+		expect("the trusted proxy "+tt[0], "b"+tt[1]+"[10.0.0.0/8][] ")
+	}
 }

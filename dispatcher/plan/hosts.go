@@ -3,10 +3,12 @@ package plan
 import (
 	"bytes"
 	"maps"
+	"net/netip"
 	"slices"
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/muster/muster/internal/cidr"
 	"github.com/muster/muster/proto/autoscale"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
@@ -25,7 +27,8 @@ type hostsBuilder struct {
 	endpoints map[backend][]*dispatchpb.MeshEndpoint
 	secrets   map[string][]byte
 	// guards are the parts of a guard that all routes of an owner share. They are nil without authentication.
-	guards map[string]*dispatchpb.MeshGuard
+	guards  map[string]*dispatchpb.MeshGuard
+	trusted []netip.Prefix
 }
 
 // backend is a port of a service or balancer.
@@ -38,7 +41,7 @@ type backend struct {
 // hosts and on the hosts of the changed owners.
 func (m *mesh) withHosts(v View, d dirtySet) *mesh {
 	b := hostsBuilder{st: stateOf(v), owners: d.services, endpoints: make(map[backend][]*dispatchpb.MeshEndpoint), secrets: make(map[string][]byte)}
-	b.guards = make(map[string]*dispatchpb.MeshGuard)
+	b.guards, b.trusted = make(map[string]*dispatchpb.MeshGuard), cidr.ParseAll(v.Cluster().GetSpec().GetTrustedProxies())
 	names := make(map[string]struct{})
 	for _, name := range d.hosts {
 		names[name] = struct{}{}
@@ -76,6 +79,7 @@ func (b hostsBuilder) host(h *clusterpb.Host, old *dispatchpb.MeshHost) *dispatc
 	for _, r := range h.GetRoutes() {
 		now.Routes = append(now.GetRoutes(), b.route(r, had[spec.RouteName(r.GetRoute())]))
 	}
+	now.Routes = b.withBarrier(now.GetRoutes(), had[spec.RouteName(nil)])
 	if slices.Equal(old.GetRoutes(), now.GetRoutes()) && bytes.Equal(old.GetCertificate(), now.GetCertificate()) &&
 		maps.Equal(old.GetChallenges(), now.GetChallenges()) && maps.EqualFunc(old.GetPasswords(), now.GetPasswords(), bytes.Equal) {
 		return old
@@ -85,7 +89,9 @@ func (b hostsBuilder) host(h *clusterpb.Host, old *dispatchpb.MeshHost) *dispatc
 
 // route returns the entry of a route. It returns old if the entry is unchanged.
 func (b hostsBuilder) route(r *clusterpb.HostRoute, old *dispatchpb.MeshRoute) *dispatchpb.MeshRoute {
-	if _, dirty := b.owners[r.GetOwnerId()]; !dirty && old.GetRoute() == r.GetRoute() && old.GetServiceId() == r.GetOwnerId() {
+	_, dirty := b.owners[r.GetOwnerId()]
+	// The endpoints of an authentication server change independently of the route's owner.
+	if !dirty && r.GetRoute().GetForwardAuth() == "" && old.GetRoute() == r.GetRoute() && old.GetServiceId() == r.GetOwnerId() {
 		return old
 	}
 	now := b.withEndpoints(r)

@@ -71,8 +71,7 @@ func TestBasicAuth(t *testing.T) {
 // guarded returns a route as the managers send it for a service with forward authentication. server may be nil.
 func guarded(spec *clusterpb.Route, server, web *task) *dispatchpb.MeshRoute {
 	r := routeTo(spec, web)
-	r.Guard = &dispatchpb.MeshGuard{Allow: spec.GetAllow(), IdentityHeaders: []string{"Remote-Groups", "Remote-User"}}
-	spec.Allow = []string{"255.255.255.255/32"}
+	r.Guard = &dispatchpb.MeshGuard{IdentityHeaders: []string{"Remote-Groups", "Remote-User"}}
 	if server != nil {
 		r.Guard.Server = routeTo(&clusterpb.Route{}, server)
 	}
@@ -109,7 +108,8 @@ func TestForwardAuth(t *testing.T) {
 	signin.AuthSignin, office.Allow = "/oauth2/start?x=1", []string{"192.0.2.0/24"}
 	portal := spec("/portal", url)
 	portal.AuthSignin = "https://login.test/"
-	n.put(hostOf("shop.test", guarded(portal, server, web),
+	barrier := &dispatchpb.MeshRoute{Barrier: true, Route: &clusterpb.Route{Allow: []string{"255.255.255.255/32"}}}
+	n.put(hostOf("shop.test", barrier, guarded(portal, server, web),
 		guarded(spec("/app", url), server, web), guarded(signin, server, web), guarded(office, server, web),
 		guarded(spec("/removed", url), nil, web), guarded(spec("/local", server.server.URL), nil, web), guarded(&clusterpb.Route{}, nil, web)))
 	get := func(path, session, body string) reply {

@@ -1795,9 +1795,11 @@ type MeshRoute struct {
 	Endpoints []*MeshEndpoint `protobuf:"bytes,4,rep,name=endpoints,proto3" json:"endpoints,omitempty"`
 	// on_demand is as in MeshPort.
 	OnDemand bool `protobuf:"varint,5,opt,name=on_demand,json=onDemand,proto3" json:"on_demand,omitempty"`
-	// guard is set if any route of the service or balancer has authentication. route.allow then matches no client, so
-	// that a proxy that does not know this field rejects every request.
-	Guard         *MeshGuard `protobuf:"bytes,6,opt,name=guard,proto3" json:"guard,omitempty"`
+	// guard is set if any route of the service or balancer has authentication.
+	Guard *MeshGuard `protobuf:"bytes,6,opt,name=guard,proto3" json:"guard,omitempty"`
+	// barrier marks a first route that matches every request and allows no client. A proxy that knows this field skips
+	// the route. An older proxy, which would ignore the host's restrictions, rejects every request instead.
+	Barrier       bool `protobuf:"varint,7,opt,name=barrier,proto3" json:"barrier,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1874,15 +1876,20 @@ func (x *MeshRoute) GetGuard() *MeshGuard {
 	return nil
 }
 
+func (x *MeshRoute) GetBarrier() bool {
+	if x != nil {
+		return x.Barrier
+	}
+	return false
+}
+
 // MeshGuard completes a route of a service or balancer that has authentication.
 type MeshGuard struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// allow replaces Route.allow.
-	Allow []string `protobuf:"bytes,1,rep,name=allow,proto3" json:"allow,omitempty"`
 	// identity_headers are removed from requests. They include the auth_headers of the owner's other routes.
-	IdentityHeaders []string `protobuf:"bytes,2,rep,name=identity_headers,json=identityHeaders,proto3" json:"identity_headers,omitempty"`
+	IdentityHeaders []string `protobuf:"bytes,1,rep,name=identity_headers,json=identityHeaders,proto3" json:"identity_headers,omitempty"`
 	// server is the service or balancer that Route.forward_auth names. Its route has only a port and a protocol.
-	Server        *MeshRoute `protobuf:"bytes,3,opt,name=server,proto3" json:"server,omitempty"`
+	Server        *MeshRoute `protobuf:"bytes,2,opt,name=server,proto3" json:"server,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1915,13 +1922,6 @@ func (x *MeshGuard) ProtoReflect() protoreflect.Message {
 // Deprecated: Use MeshGuard.ProtoReflect.Descriptor instead.
 func (*MeshGuard) Descriptor() ([]byte, []int) {
 	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{26}
-}
-
-func (x *MeshGuard) GetAllow() []string {
-	if x != nil {
-		return x.Allow
-	}
-	return nil
 }
 
 func (x *MeshGuard) GetIdentityHeaders() []string {
@@ -3730,7 +3730,7 @@ const file_dispatch_v1_dispatch_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a<\n" +
 	"\x0ePasswordsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\fR\x05value:\x028\x01\"\xeb\x01\n" +
+	"\x05value\x18\x02 \x01(\fR\x05value:\x028\x01\"\x85\x02\n" +
 	"\tMeshRoute\x12'\n" +
 	"\x05route\x18\x01 \x01(\v2\x11.cluster.v1.RouteR\x05route\x12\x1d\n" +
 	"\n" +
@@ -3738,11 +3738,11 @@ const file_dispatch_v1_dispatch_proto_rawDesc = "" +
 	"\x04name\x18\x03 \x01(\tR\x04name\x127\n" +
 	"\tendpoints\x18\x04 \x03(\v2\x19.dispatch.v1.MeshEndpointR\tendpoints\x12\x1b\n" +
 	"\ton_demand\x18\x05 \x01(\bR\bonDemand\x12,\n" +
-	"\x05guard\x18\x06 \x01(\v2\x16.dispatch.v1.MeshGuardR\x05guard\"|\n" +
-	"\tMeshGuard\x12\x14\n" +
-	"\x05allow\x18\x01 \x03(\tR\x05allow\x12)\n" +
-	"\x10identity_headers\x18\x02 \x03(\tR\x0fidentityHeaders\x12.\n" +
-	"\x06server\x18\x03 \x01(\v2\x16.dispatch.v1.MeshRouteR\x06server\"\x89\x01\n" +
+	"\x05guard\x18\x06 \x01(\v2\x16.dispatch.v1.MeshGuardR\x05guard\x12\x18\n" +
+	"\abarrier\x18\a \x01(\bR\abarrier\"f\n" +
+	"\tMeshGuard\x12)\n" +
+	"\x10identity_headers\x18\x01 \x03(\tR\x0fidentityHeaders\x12.\n" +
+	"\x06server\x18\x02 \x01(\v2\x16.dispatch.v1.MeshRouteR\x06server\"\x89\x01\n" +
 	"\vImageOrders\x12.\n" +
 	"\x05fetch\x18\x01 \x03(\v2\x18.dispatch.v1.ImageSourceR\x05fetch\x12\x12\n" +
 	"\x04keep\x18\x02 \x03(\tR\x04keep\x126\n" +

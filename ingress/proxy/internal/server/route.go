@@ -90,7 +90,6 @@ func newRoute(m *dispatchpb.MeshRoute, previous *route) *route {
 
 // applyGuard completes a route of a service with authentication. previousServer may be nil.
 func (r *route) applyGuard(g *dispatchpb.MeshGuard, previousServer *route) {
-	r.allow = parsePrefixes(g.GetAllow())
 	r.authIsOutside = routeopt.AuthServer(r.spec).Name == ""
 	for _, name := range g.GetIdentityHeaders() {
 		r.identityHeaders = append(r.identityHeaders, hyphenate(name))

@@ -81,6 +81,9 @@ func newHost(m *dispatchpb.MeshHost, previous *host) *host {
 		earlier[r.routeKey] = r
 	}
 	for _, r := range m.GetRoutes() {
+		if r.GetBarrier() {
+			continue
+		}
 		next := newRoute(r, earlier[keyOf(r)])
 		if name := r.GetRoute().GetBasicAuth(); name != "" {
 			if h.passwords == nil {

@@ -48,7 +48,7 @@ func TestCORS(t *testing.T) {
 	t.Parallel()
 	n := newNode(t)
 	n.put(hostOf("shop.test",
-		routeTo(&clusterpb.Route{Path: "/any", Cors: []string{"*"}}, echo(t, "web")),
+		routeTo(&clusterpb.Route{Path: "/any", Cors: []string{"*"}, ResponseHeaders: []string{"Vary: Cookie"}}, echo(t, "web")),
 		routeTo(&clusterpb.Route{BasicAuth: "users", Cors: []string{"https://app.test", "https://*.shop.test"}})))
 	for request, want := range map[string]string{
 		"OPTIONS / https://app.test":        "204 [https://app.test] [PUT] [Origin]",
@@ -56,7 +56,7 @@ func TestCORS(t *testing.T) {
 		"OPTIONS / https://evilshop.test":   "204 [] [PUT] [Origin]",
 		"OPTIONS / http://app.test":         "204 [] [PUT] [Origin]",
 		"GET / https://app.test":            "401 [https://app.test] [] [Origin]",
-		"GET /any https://somewhere.test:1": "200 [*] [] [Origin]",
+		"GET /any https://somewhere.test:1": "200 [*] [] [Cookie Origin]",
 	} {
 		words := strings.Fields(request)
 		r, _ := http.NewRequestWithContext(t.Context(), words[0], "http://shop.test"+words[1], nil)

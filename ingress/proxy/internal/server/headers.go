@@ -102,13 +102,15 @@ func (x *exchange) decorate(h http.Header) {
 		h.Add("Set-Cookie", cookie)
 	}
 	if len(x.route.spec.GetCors()) > 0 {
-		h.Add("Vary", "Origin")
 		h["Access-Control-Allow-Origin"] = x.allowedOrigin()
 	}
 	if x.secure && x.route.spec.GetHsts() {
 		h.Set(hstsHeader, hstsPolicy)
 	}
 	override(h, x.route.responseHeaders)
+	if len(x.route.spec.GetCors()) > 0 {
+		h.Add("Vary", "Origin") // also if the route replaces Vary, or a cache would mix up the origins
+	}
 }
 
 // allowedOrigin returns the values of Access-Control-Allow-Origin: one, or none if the request's origin is not listed.

@@ -48,9 +48,6 @@ func parseRoute(s string) (*clusterpb.Route, error) {
 	r, given := NewRoute(), make(map[string]bool)
 	for i, field := range fields {
 		key, value, hasValue := strings.Cut(field, "=")
-		if i > 0 && strings.HasPrefix(field, " ") && !hasValue && strings.Contains(fields[i-1], "-header=") {
-			return nil, errorf(`has a comma in a header: put the whole field in quotes, as in "response-header=Vary: A, B"`)
-		}
 		if key = strings.ToLower(strings.TrimSpace(key)); given[key] && !isRouteList(key) {
 			return nil, errorf("has the key %s twice", key)
 		}
@@ -59,6 +56,9 @@ func parseRoute(s string) (*clusterpb.Route, error) {
 			value = "true"
 		}
 		if err := SetRouteKey(r, key, value); err != nil {
+			if i > 0 && !hasValue {
+				return nil, explainComma(fields[i-1], err)
+			}
 			return nil, err
 		}
 	}
@@ -66,6 +66,17 @@ func parseRoute(s string) (*clusterpb.Route, error) {
 		return nil, errorf("has no host: %s", routeForm())
 	}
 	return r, nil
+}
+
+// explainComma replaces the error for a field without a key, if a comma in the previous field is the likely cause.
+func explainComma(previous string, err error) error {
+	switch key, _, _ := strings.Cut(strings.ToLower(strings.TrimSpace(previous)), "="); {
+	case strings.HasSuffix(key, "-header"):
+		return errorf(`has a comma in a header: put the whole field in quotes, as in "response-header=Vary: A, B"`)
+	case isRouteList(key):
+		return errorf("has a comma in the list %s: separate its values with semicolons", key)
+	}
+	return err
 }
 
 // SetRouteKey sets one field of a route. The field is identified by its key in the [Route] syntax.

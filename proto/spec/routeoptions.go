@@ -56,7 +56,7 @@ func authProblem(r *clusterpb.Route) string {
 	}
 	u := parseTarget(r.GetForwardAuth())
 	if u == nil || u.Host == "" {
-		return "forward-auth " + text.Quote(r.GetForwardAuth()) + ": use a URL without a user, such as http://SERVICE:PORT/PATH"
+		return "forward-auth " + text.Quote(r.GetForwardAuth()) + ": use a URL such as http://SERVICE:PORT/PATH, with http or https, a port up to 65535, and without a user"
 	}
 	if a, err := netip.ParseAddr(u.Hostname()); err == nil && routeopt.IsHostLocal(a) || strings.EqualFold(u.Hostname(), "localhost") {
 		return "forward-auth cannot use the local address " + u.Hostname() + ": name the service instead"
@@ -119,7 +119,7 @@ func redirectProblem(r *clusterpb.Route) string {
 		return "redirect-status needs redirect-to"
 	case r.GetRedirectTo() == "":
 		return ""
-	case u == nil || strings.Contains(target, "*") || keepsPath && strings.ContainsAny(target, "?#"):
+	case u == nil || strings.ContainsAny(target, "*$") || keepsPath && strings.ContainsAny(target, "?#"):
 		return "redirect-to " + text.Quote(r.GetRedirectTo()) + ": use a URL or a path, which may end in /* to keep the rest of the path"
 	case status < http.StatusMovedPermanently || status > http.StatusPermanentRedirect || status > http.StatusSeeOther && status < http.StatusTemporaryRedirect:
 		return "redirect-status " + strconv.Itoa(status) + ": use 301, 302, 303, 307 or 308"
@@ -137,7 +137,7 @@ func rewriteProblem(r *clusterpb.Route) string {
 	case path == "":
 	case r.GetStripPath() || r.GetRedirectTo() != "":
 		return "rewrite-to cannot be used with strip-path or redirect-to"
-	case validateRoutePath(strings.TrimSuffix(path, "/*")) != nil || strings.HasSuffix(path, "//*"):
+	case validateRoutePath(strings.TrimSuffix(path, "/*")) != nil || strings.HasSuffix(path, "//*") || strings.Contains(path, "$"):
 		return "rewrite-to " + text.Quote(path) + ": use a plain path, which may end in /* to keep the rest of the path"
 	}
 	return ""

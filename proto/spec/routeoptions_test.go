@@ -50,6 +50,8 @@ func TestRouteOptionsAreValidated(t *testing.T) {
 		`rewrite_to:"/shop/*"`:                                              "",
 		`rewrite_to:"/a?b"`:                                                 "use a plain path",
 		`rewrite_to:"/a" strip_path:true`:                                   "cannot be used with",
+		`rewrite_to:"/$1"`:                                                  "may end in /*",
+		`redirect_to:"https://b.test/$1"`:                                   "may end in /*",
 		`rate_burst:5`:                                                      "need a rate-limit",
 		`rate_limit:1 rate_period{}`:                                        "use 1s to 24h",
 		`timeout{seconds:-1}`:                                               "use 1ms to 30d",

@@ -153,7 +153,7 @@ var causes = map[whypb.Cause]Explanation{
 		"Replace the certificate: muster secret update SECRET FILE",
 	}},
 	whypb.Cause_CAUSE_ROUTE_AUTH_SERVER_MISSING: {"authentication server missing", broken, []string{
-		"Create that service, or name another in the route's forward-auth.",
+		"Create or start that service, or name another in the route's forward-auth.",
 	}},
 	whypb.Cause_CAUSE_QUORUM_AT_RISK: {"quorum at risk", broken, []string{
 		"See the managers and their failure tolerance: muster swarm health",

@@ -178,7 +178,7 @@ const (
 	Cause_CAUSE_ROUTE_ORDER_FAILED         Cause = 48
 	Cause_CAUSE_ROUTE_CERTIFICATE_INVALID  Cause = 49
 	Cause_CAUSE_ROUTE_CERTIFICATE_EXPIRING Cause = 129
-	// The service that a route names in forward_auth does not exist.
+	// The service that a route names in forward_auth does not exist, or has no ready task.
 	Cause_CAUSE_ROUTE_AUTH_SERVER_MISSING Cause = 240
 	// The cause is in the cluster or its nodes.
 	Cause_CAUSE_NO_QUORUM               Cause = 50

@@ -8,6 +8,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/muster/muster/internal/routeopt"
 	"github.com/muster/muster/manager/api/service"
 	"github.com/muster/muster/proto/autoscale"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -200,6 +201,9 @@ func (p *planner) reportService(old, svc *clusterpb.Service) error {
 	}
 	for _, warning := range append(service.Warnings(p.trial, old, svc), anonymousWarnings(svc)...) {
 		p.warn("%s: %s", k, strings.TrimPrefix(warning, k.String()+" "))
+	}
+	if r := routeopt.LostLogin(old.GetSpec().GetRoutes(), svc.GetSpec().GetRoutes()); r != nil {
+		p.warn("%s: route %s no longer requires a login", k, r.GetHost()+r.GetPath())
 	}
 	if svc.GetPausedToZero() {
 		p.warn("%s is paused, and runs no task until it is resumed", k)

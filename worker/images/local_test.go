@@ -138,9 +138,9 @@ func TestRemoveSingleTagRejectsOnlyAnID(t *testing.T) {
 	s := store(t, nil)
 	id := importImage(t, s, "web:1")
 	must(0, images.Tag(t.Context(), s, id, "web:2"))
-	for _, name := range []string{id, strings.TrimPrefix(id, "sha256:")[:12]} {
-		if _, err := images.RemoveSingleTag(t.Context(), s, name, noUsers); !errdefs.IsFailedPrecondition(err) || len(listed(t, s)) != 2 {
-			t.Fatalf("%s: %v, and %q remain", name, err, listed(t, s))
+	for _, ref := range []string{id, strings.TrimPrefix(id, "sha256:")[:12]} {
+		if _, err := images.RemoveSingleTag(t.Context(), s, ref, noUsers); !errdefs.IsFailedPrecondition(err) || len(listed(t, s)) != 2 {
+			t.Fatalf("%s: %v, and %q remain", ref, err, listed(t, s))
 		}
 	}
 	if _, err := images.RemoveSingleTag(t.Context(), s, "web@"+id, noUsers); err != nil || len(listed(t, s)) != 0 {

@@ -53,7 +53,7 @@ func (c *Child) retire(ctx context.Context, pid int) (stop func()) {
 // handOver waits until the child with the given PID is ready, and then signals the previous child, if there is one.
 func (c *Child) handOver(ctx context.Context, pid int) error {
 	if _, err := os.Stat(c.previousPidFile()); err != nil {
-		return nil //nolint:nilerr // there is no previous child
+		return nil // there is no previous child
 	}
 	if err := c.cfg.Succeed(ctx, pid); err != nil {
 		return err

@@ -63,7 +63,7 @@ func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	x.out = recorder{ResponseWriter: w, multiplexed: r.ProtoMajor > 1}
 	// Use defer, because ReverseProxy panics if the task aborts its response.
 	defer x.finish(r.Context())
-	x.serve()
+	x.serve() //nolint:contextcheck // x.in has the context
 }
 
 // exchange is one request and its response.

@@ -26,7 +26,7 @@ var shownFields = strings.Fields( //nolint:gochecknoglobals // a constant
 	images issuer listen_addr name name_pattern names network network_id node node_id path pinned reference remote_addr
 	remove_labels revoked_ids schedule service services session_id signal source spread stack stop_signal subject subnet subnets subpath
 	taints target task task_id time_zone tls_sans to tolerations user username_claim version CreateDashboardLinkRequest.role
-	RemoveVolumeBackupsRequest.ids RetryCertificateRequest.host basic_auth trusted_proxies
+	RemoveVolumeBackupsRequest.ids RetryCertificateRequest.host trusted_proxies
 	StartRestoreRequest.backup StartRestoreRequest.new_name
 	snapshot from_snapshot CreateVolumeSnapshotRequest.volumes RemoveVolumeSnapshotRequest.volumes
 	RestoreVolumeSnapshotRequest.volumes RestoreVolumeSnapshotRequest.targets

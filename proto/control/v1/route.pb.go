@@ -512,9 +512,9 @@ const file_control_v1_route_proto_rawDesc = "" +
 	"\rSTATE_INVALID\x10\x05\"\x13\n" +
 	"\x11GetRouteCARequest\"(\n" +
 	"\x12GetRouteCAResponse\x12\x12\n" +
-	"\x04root\x18\x01 \x01(\fR\x04root\"-\n" +
-	"\x17RetryCertificateRequest\x12\x12\n" +
-	"\x04host\x18\x01 \x01(\tR\x04host\"\x1a\n" +
+	"\x04root\x18\x01 \x01(\fR\x04root\"3\n" +
+	"\x17RetryCertificateRequest\x12\x18\n" +
+	"\x04host\x18\x01 \x01(\tB\x04\xe0\xf3\x18\x01R\x04host\"\x1a\n" +
 	"\x18RetryCertificateResponse2\xf1\x02\n" +
 	"\fRouteService\x12o\n" +
 	"\n" +

@@ -12,7 +12,7 @@ import (
 func newProxiesCommand(env *command.Env) *cobra.Command {
 	return &cobra.Command{
 		Use:   "proxies [OPTIONS]",
-		Short: `Print the trusted proxies, which "swarm update --trusted-proxy" sets`,
+		Short: "Print the trusted load balancers and CDNs",
 		Args:  command.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			conn, err := env.Control()

@@ -68,14 +68,7 @@ func nginxOptions() []option {
 			s.www, err = parseBool(value)
 			return err
 		}},
-		// CheckRestrictions rejects force-ssl-redirect if a host still serves plain HTTP.
-		{nginxPrefix + "force-ssl-redirect", tuning, func(s *settings, value string) error {
-			forced, err := parseBool(value)
-			if forced && s.ingress.Annotations[ownPrefix+"redirect"] != "false" {
-				s.route.NoRedirect = false
-			}
-			return err
-		}},
+		{nginxPrefix + "force-ssl-redirect", tuning, forceRedirect},
 
 		{nginxPrefix + "proxy-body-size", tuning, setKey("max-body")},
 		{nginxPrefix + "limit-rps", restricting, setRate(time.Second)},
@@ -88,6 +81,15 @@ func nginxOptions() []option {
 		{nginxPrefix + "proxy-read-timeout", tuning, setTimeout(0)},
 		{nginxPrefix + "proxy-send-timeout", tuning, setTimeout(nginxTimeout)},
 	}
+}
+
+// forceRedirect overrides ssl-redirect. CheckRestrictions rejects the annotation if a host still serves plain HTTP.
+func forceRedirect(s *settings, value string) error {
+	forced, err := parseBool(value)
+	if forced && s.ingress.Annotations[ownPrefix+"redirect"] != "false" {
+		s.route.NoRedirect = false
+	}
+	return err
 }
 
 func parseBool(value string) (bool, error) {

@@ -91,13 +91,14 @@ func ExternalAccount(st *state.State) (keyID, key string, err error) {
 }
 
 func acmeSecret(st *state.State, flag, name string) ([]byte, error) {
-	switch f, exists := st.FileByName(file.Secret, name); {
-	case !exists:
+	if _, exists := st.FileByName(file.Secret, name); !exists {
 		return nil, fmt.Errorf("%s: there is no secret %s", flag, text.Quote(name))
-	case f.GetSpec().GetDriver() != "" || f.GetSpec().GetTemplate():
-		return nil, fmt.Errorf("%s: secret %s has a driver or is a template, so only tasks can read it", flag, name)
 	}
-	return state.RouteSecret(st, name), nil
+	content, err := readSecret(st, name)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", flag, err)
+	}
+	return content, nil
 }
 
 // checkWildcard rejects a wildcard host with tls=auto unless the cluster has a DNS provider. The host may be outside the

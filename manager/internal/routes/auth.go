@@ -64,14 +64,14 @@ func checkLogin(st *state.State, r *clusterpb.Route) error {
 		return fmt.Errorf("forward-auth: there is no service %s", name)
 	}
 	name := r.GetBasicAuth()
-	f, ok := st.FileByName(file.Secret, name)
-	switch {
-	case !ok:
+	if _, ok := st.FileByName(file.Secret, name); !ok {
 		return nil
-	case f.GetSpec().GetDriver() != "" || f.GetSpec().GetTemplate():
-		return fmt.Errorf("secret %s has a driver or is a template, so only tasks can read it", name)
 	}
-	if _, err := htpasswd.Parse(state.RouteSecret(st, name)); err != nil {
+	content, err := readSecret(st, name)
+	if err != nil {
+		return err
+	}
+	if _, err := htpasswd.Parse(content); err != nil {
 		return fmt.Errorf("secret %s is not an htpasswd file: %w", name, err)
 	}
 	return nil

@@ -105,12 +105,21 @@ func checkPublic(st *state.State, host string) error {
 	return nil
 }
 
-func parseSecret(st *state.State, name string) (*x509.Certificate, error) {
+// readSecret returns the content of a secret, unless only tasks can read it.
+func readSecret(st *state.State, name string) ([]byte, error) {
 	f, _ := st.FileByName(file.Secret, name)
 	if f.GetSpec().GetDriver() != "" || f.GetSpec().GetTemplate() {
 		return nil, fmt.Errorf("secret %s has a driver or is a template, so only tasks can read it", name)
 	}
-	leaf, err := spec.ParseKeyPair(state.RouteSecret(st, name))
+	return state.RouteSecret(st, name), nil
+}
+
+func parseSecret(st *state.State, name string) (*x509.Certificate, error) {
+	content, err := readSecret(st, name)
+	if err != nil {
+		return nil, err
+	}
+	leaf, err := spec.ParseKeyPair(content)
 	if err != nil {
 		return nil, fmt.Errorf("secret %s: %w", name, err)
 	}

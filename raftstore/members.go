@@ -40,7 +40,7 @@ func (s *Store) Bootstrap(ctx context.Context) error {
 		return err
 	}
 	s.log.InfoContext(ctx, "bootstrapped", "node", s.id, "addr", s.observedTransport.LocalAddr())
-	return nil
+	return s.elect.expire() // no other member can be the leader
 }
 
 // singleMemberConfig returns the membership of a single-member cluster.

@@ -6,11 +6,13 @@ import (
 	"slices"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/raft"
 
 	"github.com/muster/muster/raftstore"
+	"github.com/muster/muster/raftstore/storetest"
 )
 
 // distantTransport simulates TCP on a long link that loses 1% of the packets in each direction.
@@ -151,6 +153,16 @@ func TestOnlyVoterDoesNotWaitForALeader(t *testing.T) {
 		b.reconfigure(func(c *raftstore.Config) { c.Multiplier = 10 })
 		if took := time.Since(start); took > 600*time.Millisecond {
 			b.Errorf("the restart took %s", took)
+		}
+	})
+}
+
+func TestBootstrapDoesNotWaitForALeader(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		start := time.Now()
+		storetest.New(t)
+		if took := time.Since(start); took > 100*time.Millisecond {
+			t.Errorf("the first election took %s", took)
 		}
 	})
 }

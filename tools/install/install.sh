@@ -70,15 +70,16 @@ fetch() {
 # each_program FUNCTION calls FUNCTION FILE DIRECTORY for the unit and for each binary.
 each_program() {
   "$1" "$work/muster.service" "$units"
-  for program in "$work/$name"/lib/muster/*; do "$1" "$program" "$to/lib/muster"; done
+  for program in "$files"/lib/muster/*; do "$1" "$program" "$lib"; done
   # The muster binary is last, because once it is replaced, the node reports the new version as installed.
-  "$1" "$work/$name/bin/muster" "$to/bin"
+  "$1" "$files/bin/muster" "$to/bin"
 }
 
 # All files are staged before the first is renamed into place. A running daemon therefore never executes a partially
 # written binary, and a full disk does not leave a mix of two versions.
 stage() {
-  cp "$1" "$2/.${1##*/}.new"
+  # A link saves writing a file twice. In other directories, only a copy gets the right SELinux label.
+  if [ "$2" != "$lib" ] || ! ln -f "$1" "$2/.${1##*/}.new" 2>/dev/null; then cp "$1" "$2/.${1##*/}.new"; fi
   sync "$2/.${1##*/}.new"
 }
 replace() { mv -f "$2/.${1##*/}.new" "$2/${1##*/}"; }
@@ -87,27 +88,31 @@ unstage() { rm -f "$2/.${1##*/}.new" || true; }
 main() {
   parse "$@"
   name=muster-$version-linux-$(architecture)
-  to=${DESTDIR:-}$prefix units=${DESTDIR:-}/etc/systemd/system
+  to=${DESTDIR:-}$prefix lib=${DESTDIR:-}$prefix/lib/muster units=${DESTDIR:-}/etc/systemd/system
   [ -n "${DESTDIR:-}" ] || [ "$(id -u)" = 0 ] || fail "installation requires root"
   umask 022
   work=$(mktemp -d)
   trap 'rm -rf "$work"' EXIT
   trap 'exit 130' INT TERM
   fetch "$name.tar.gz"
-  tar -C "$work" -xzf "$work/$name.tar.gz"
 
-  mkdir -p "$to/bin" "$to/lib/muster" "$to/share" "$units"
-  sed "s|/usr/local|$prefix|g" "$work/$name/lib/systemd/system/muster.service" >"$work/muster.service"
-  trap 'each_program unstage; rm -rf "$work"' EXIT
+  mkdir -p "$to/bin" "$lib" "$to/share" "$units"
+  rm -rf "$lib"/.unpacked.* # left by a power loss
+  unpacked=$(mktemp -d "$lib/.unpacked.XXXXXX")
+  files=$unpacked/$name
+  trap 'each_program unstage; rm -rf "$work" "$unpacked"' EXIT
+  # The daemon detects a new binary by its modification time, so -m ignores the times in the tarball.
+  tar -C "$unpacked" -xzmf "$work/$name.tar.gz"
+  sed "s|/usr/local|$prefix|g" "$files/lib/systemd/system/muster.service" >"$work/muster.service"
   each_program stage
-  for part in "$work/$name"/share/*; do
+  for part in "$files"/share/*; do
     [ -d "$part" ] || continue
     mkdir -p "$to/share/${part##*/}" # it may be a symbolic link, as man is on some systems
     cp -R "$part"/* "$to/share/${part##*/}/"
   done
   # As with the packages, an upgrade keeps the user's changes to the ufw profile.
-  [ ! -e "${DESTDIR:-}/etc/ufw/applications.d/muster" ] || rm -r "$work/$name/etc/ufw"
-  cp -R "$work/$name"/etc/* "${DESTDIR:-}/etc/"
+  [ ! -e "${DESTDIR:-}/etc/ufw/applications.d/muster" ] || rm -r "$files/etc/ufw"
+  cp -R "$files"/etc/* "${DESTDIR:-}/etc/"
   each_program replace
 
   echo "Installed muster $version in $to."

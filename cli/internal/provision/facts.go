@@ -17,7 +17,7 @@ import (
 var probeScript string
 
 const (
-	// minFree is the disk space, in bytes, for the uploaded release, its unpacked copy and the installed programs.
+	// minFree is the disk space, in bytes, for the uploaded release, the installer's copy of it and the programs.
 	minFree = 1 << 30
 	// maxSkew is the clock difference that "swarm health" tolerates.
 	maxSkew = 5 * time.Second

@@ -63,6 +63,7 @@ func TestPackedInstallationInstalls(t *testing.T) {
 	for name := range strings.FieldsSeq(libPrograms) {
 		write(t, prefix+"/lib/muster/"+name, name)
 	}
+	write(t, root+"/opt/m/lib/muster/.unpacked.1/runc", "left by a power loss")
 	var scripts []string
 	for range 2 {
 		r, err := in.Pack()
@@ -78,6 +79,7 @@ func TestPackedInstallationInstalls(t *testing.T) {
 		scripts = append(scripts, string(content))
 		install := exec.Command("sh", "-ec", `sh "$0" --prefix /opt/m; cd "$DESTDIR"
 			diff -r "$1/lib" opt/m/lib; cmp "$1/bin/muster" opt/m/bin/muster; test -x opt/m/bin/muster -a -f etc/sysctl.d/60-muster.conf
+			test -z "$(find opt/m/bin opt/m/lib -mtime +0)"
 			grep -x 'ExecStart=/opt/m/bin/muster daemon' etc/systemd/system/muster.service`, script.Path, prefix)
 		install.Env = append(os.Environ(), "DESTDIR="+root)
 		if out, err := install.CombinedOutput(); err != nil {

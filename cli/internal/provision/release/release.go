@@ -58,7 +58,8 @@ type Release struct {
 	temp string
 }
 
-// Open reads the list of files in a directory or below an HTTP or HTTPS URL. The caller must close the release.
+// Open reads the list of files in a directory or below an HTTP or HTTPS URL. It starts to verify a directory's
+// tarballs, so that the caller can log in to the hosts meanwhile. The caller must close the release.
 func Open(ctx context.Context, from string) (*Release, error) {
 	r := &Release{Source: from, files: make(map[string]func(context.Context) (File, error))}
 	locate := func(_ context.Context, name string) (string, error) { return filepath.Join(from, name), nil }
@@ -72,6 +73,11 @@ func Open(ctx context.Context, from string) (*Release, error) {
 	if err := r.index(ctx, locate); err != nil {
 		r.Close()
 		return nil, fmt.Errorf("%s is not a release: %w", r.Source, err)
+	}
+	for name, get := range r.files {
+		if r.temp == "" && strings.HasSuffix(name, string(Tarball)) {
+			go func() { _, _ = get(ctx) }() // Get returns the result
+		}
 	}
 	return r, nil
 }
@@ -135,7 +141,7 @@ func (r *Release) Name(arch string, format Format) string {
 // Has reports whether the release lists a file.
 func (r *Release) Has(name string) bool { return r.files[name] != nil }
 
-// Get returns a file. The first call for a file downloads and verifies it.
+// Get returns a file. Each file is downloaded and verified once.
 func (r *Release) Get(ctx context.Context, name string) (File, error) {
 	if !r.Has(name) {
 		return File{}, fmt.Errorf("%s has no %s", r.Source, name)

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"slices"
 	"strings"
 	"time"
 
@@ -23,6 +24,7 @@ import (
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/lifecycle"
 	nodepb "github.com/muster/muster/proto/node/v1"
+	whypb "github.com/muster/muster/proto/why/v1"
 )
 
 // label is the node label that stores the node's SSH account, as [USER/]HOST[:PORT]. A label's value cannot contain @.
@@ -31,11 +33,19 @@ const label = "muster.ssh"
 // A new node's diagnosis is repeated for up to testTimeout, because the other nodes may not route to it yet.
 const testTimeout, testPeriod = 20 * time.Second, 500 * time.Millisecond
 
+// containerdTimeout limits the wait for containerd's first start, which takes a while on a slow host.
+const containerdTimeout = time.Minute
+
 func (h *host) local() nodepb.LocalServiceClient { return nodepb.NewLocalServiceClient(h.daemon) }
 
 // checkDaemon fails if the daemon's own checks of the kernel and the state directory have found an error.
-func checkDaemon(ctx context.Context, h *host) error {
-	status, err := h.local().GetStatus(ctx, &nodepb.GetStatusRequest{})
+func checkDaemon(ctx context.Context, h *host) error { return checkStatus(ctx, h.local()) }
+
+func checkStatus(ctx context.Context, daemon nodepb.LocalServiceClient) error {
+	status, err := daemon.GetStatus(ctx, &nodepb.GetStatusRequest{})
+	for start := time.Now(); awaitsContainerd(status) && time.Since(start) < containerdTimeout && wait.Sleep(ctx, testPeriod); {
+		status, err = daemon.GetStatus(ctx, &nodepb.GetStatusRequest{})
+	}
 	if err != nil || status.GetNodeId() != "" {
 		return err
 	}
@@ -43,6 +53,13 @@ func checkDaemon(ctx context.Context, h *host) error {
 		return errors.New("the host cannot run tasks: " + strings.Join(problems, " "))
 	}
 	return nil
+}
+
+// awaitsContainerd reports whether a daemon outside a cluster has not reached containerd, which may still be starting.
+func awaitsContainerd(status *nodepb.GetStatusResponse) bool {
+	return status.GetNodeId() == "" && slices.ContainsFunc(status.GetFindings(), func(f *clusterpb.Finding) bool {
+		return finding.CauseOf(f.GetCode()) == whypb.Cause_CAUSE_CONTAINERD_HUNG
+	})
 }
 
 // testDataPath runs the tests of "node doctor".

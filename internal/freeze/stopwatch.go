@@ -7,9 +7,6 @@ import (
 	"github.com/muster/muster/internal/wait"
 )
 
-// minExtension keeps a timeout that has almost expired from spinning during a freeze.
-const minExtension = 50 * time.Millisecond
-
 // Meter is an optional interface of a container runtime.
 type Meter interface {
 	// FrozenFor returns the total time for which snapshots have frozen a container's workload.
@@ -30,15 +27,5 @@ func WithTimeout(ctx context.Context, m Meter, containerID string, timeout time.
 	if m == nil {
 		return context.WithTimeout(ctx, timeout)
 	}
-	deadline, frozen := time.Now().Add(timeout), Stopwatch(m, containerID)
-	ctx, cancel := context.WithCancelCause(ctx)
-	go func() {
-		defer cancel(context.DeadlineExceeded)
-		for left := timeout; wait.Sleep(ctx, left); left = max(left, minExtension) {
-			if left = time.Until(deadline) + frozen(); left <= 0 {
-				return
-			}
-		}
-	}()
-	return ctx, func() { cancel(nil) }
+	return wait.WithTimeoutExcluding(ctx, timeout, Stopwatch(m, containerID))
 }

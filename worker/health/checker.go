@@ -17,7 +17,9 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 
+	"github.com/muster/muster/internal/execstart"
 	"github.com/muster/muster/internal/freeze"
+	"github.com/muster/muster/internal/wait"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/spec"
 )
@@ -85,11 +87,12 @@ func (c *Checker) Run(ctx context.Context, t *Tracker, changed func(*Tracker)) {
 }
 
 // runOnce performs one check within its timeout. ok is false if the runtime was unavailable, because a runtime outage
-// does not reflect the task's health. Nor does a failure during a freeze.
+// does not reflect the task's health. Nor does a failure during a freeze, or the time to start a command.
 func (c *Checker) runOnce(ctx context.Context) (r Result, ok bool) {
 	timeout := c.Check.GetTimeout().AsDuration()
 	frozen := freeze.Stopwatch(c.Freezes, c.TaskID)
-	ctx, cancel := freeze.WithTimeout(ctx, c.Freezes, c.TaskID, timeout)
+	ctx, starting := execstart.Measure(ctx)
+	ctx, cancel := wait.WithTimeoutExcluding(ctx, timeout, func() time.Duration { return frozen() + starting() })
 	defer cancel()
 	r.Start = time.Now()
 	code, output, err := c.perform(ctx)

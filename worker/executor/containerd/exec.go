@@ -15,6 +15,7 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/opencontainers/runtime-spec/specs-go"
 
+	"github.com/muster/muster/internal/execstart"
 	"github.com/muster/muster/internal/freeze"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/id"
@@ -28,6 +29,7 @@ const maxOutput = 4096
 // still starting at that point, Exec waits briefly, and the process is killed as soon as it has
 // started.
 func (x *Executor) Exec(ctx context.Context, taskID string, argv []string) (int32, string, error) {
+	execstart.Begin(ctx)
 	ctx = x.inNamespace(ctx)
 	spec, err := x.execSpec(ctx, taskID, argv)
 	if err != nil {
@@ -166,6 +168,7 @@ func startAndWait(ctx context.Context, gate *freeze.Gate, taskID string, p clien
 	defer cancel()
 	err = p.Start(detached)
 	leave()
+	execstart.End(ctx)
 	if err != nil {
 		return -1, fmt.Errorf("start process: %w", shortenError(err))
 	}

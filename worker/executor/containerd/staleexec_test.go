@@ -16,10 +16,14 @@ import (
 	"github.com/containerd/containerd/v2/pkg/namespaces"
 	"github.com/containerd/errdefs"
 	"github.com/containerd/errdefs/pkg/errgrpc"
+	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/muster/muster/integration/needs"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/id"
+	"github.com/muster/muster/worker/executor"
 	"github.com/muster/muster/worker/executor/containerd"
+	"github.com/muster/muster/worker/health"
 )
 
 // TestStaleHealthChecksAreCleanedUp checks that the next daemon cleans up health checks that were running
@@ -156,6 +160,28 @@ func TestHealthCheckTimeoutOnBusyHost(t *testing.T) {
 		t.Errorf("Exec = %v, want context.Canceled", err)
 	}
 	eventually(t, "the task's exec processes to exit", func() bool { return pids() == 1 })
+}
+
+func TestSlowRuntimeDoesNotFailHealthChecks(t *testing.T) {
+	n := startNodeReplacing(t, "exec", "sleep 3")
+	n.busybox(t, box)
+	one := task(box, "echo up; exec sleep 1000")
+	n.run(t, one)
+	n.awaitLine(t, one.GetId(), "up\n")
+	for line, want := range map[string]clusterpb.HealthStatus_State{
+		"true": clusterpb.HealthStatus_STATE_HEALTHY, "sleep 10": clusterpb.HealthStatus_STATE_UNHEALTHY,
+	} {
+		check := executor.MergeHealth(&clusterpb.HealthCheck{
+			Test: []string{"CMD-SHELL", line}, Retries: 1, Interval: durationpb.New(time.Millisecond), Timeout: durationpb.New(2 * time.Second),
+		}, nil)
+		ctx, stop := context.WithCancel(t.Context())
+		checker, tracker := health.Checker{TaskID: one.GetId(), Check: check, Exec: n.Exec}, health.NewTracker(check, time.Now())
+		checker.Run(ctx, tracker, func(*health.Tracker) { stop() })
+		stop()
+		if got := tracker.Status(); got.GetState() != want {
+			t.Errorf("%s: got %v, want %v", line, got, want)
+		}
+	}
 }
 
 // crashedCheck creates a health check process that no daemon will clean up.

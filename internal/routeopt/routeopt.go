@@ -15,6 +15,15 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
+// privateDomains are the top-level domains that are reserved, or withheld from delegation because intranets use them.
+const privateDomains = "alt arpa corp example home internal intranet invalid lan local localdomain localhost private test"
+
+// IsPrivateHost reports whether no public CA issues a certificate for a host name.
+func IsPrivateHost(host string) bool {
+	dot := strings.LastIndex(host, ".")
+	return dot < 0 || slices.Contains(strings.Fields(privateDomains), host[dot+1:])
+}
+
 // Secrets returns the names of the secrets that a route uses.
 func Secrets(r *clusterpb.Route) []string {
 	return slices.DeleteFunc([]string{r.GetSecret(), r.GetBasicAuth()}, func(name string) bool { return name == "" })

@@ -20,9 +20,6 @@ const (
 	secureEntryPoints = "websecure https secure web-secure"
 )
 
-// privateDomains are common top-level domains for which no public CA issues certificates.
-const privateDomains = "arpa example home internal lan local localdomain localhost test"
-
 // candidate is a route for one alternative of a router's rule.
 type candidate struct {
 	*clusterpb.Route
@@ -178,10 +175,10 @@ func (c *candidate) isShadowedBy(other *candidate) bool {
 // route returns the route with its TLS mode.
 func (c *candidate) route() *clusterpb.Route {
 	host := c.GetHost()
-	switch dot := strings.LastIndex(host, "."); {
+	switch {
 	case !c.secure:
 		c.Tls = clusterpb.Route_TLS_OFF
-	case dot < 0 || host[0] == '*' || isUnder(host[dot+1:], privateDomains):
+	case routeopt.IsPrivateHost(host) || host[0] == '*':
 		c.Tls = clusterpb.Route_TLS_INTERNAL
 	}
 	c.NoRedirect = c.secure && c.plain && !c.upgrades

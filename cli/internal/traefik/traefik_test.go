@@ -63,6 +63,8 @@ func TestRouters(t *testing.T) {
 		a + " ~ R.a.priority=99 ~ R.b.rule=Host('a.org') && PathPrefix('/b')":                     "a.org,tls=off a.org,path=/b,tls=off !the priority of router b",
 		secure + " ~ " + a + " ~ R.a.middlewares=m ~ M.m.ipallowlist.sourcerange=10.0.0.0/8":      "a.org !the difference between routers s and a",
 		"R.a.rule=Host('a.org') || Host('www.a.org') ~ R.a.tls=true ~ R.a.middlewares=m ~ " + www: "a.org www.a.org,redirect-to=https://a.org/*",
+
+		"R.a.rule=Host('a.corp') ~ R.a.tls=true": "a.corp,tls=internal",
 	} {
 		if got := summary(t, Translate(service(labels), nil)); got != want {
 			t.Errorf("%s:\n got %s\nwant %s", labels, got, want)

@@ -13,6 +13,7 @@ import (
 	"github.com/containerd/errdefs"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/muster/muster/internal/routeopt"
 	"github.com/muster/muster/internal/text"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/file"
@@ -21,9 +22,6 @@ import (
 	"github.com/muster/muster/raftstore"
 	"github.com/muster/muster/raftstore/state"
 )
-
-// privateDomains are the top-level domains that are reserved, or withheld from delegation because intranets use them.
-const privateDomains = "alt arpa corp example home internal intranet invalid lan local localdomain localhost private test"
 
 // Check rejects a change if a route's certificate source cannot provide the certificate, or if its authentication
 // cannot work. These rules are not part of the state machine, because the parsers and the list of domains may change
@@ -97,9 +95,7 @@ func checkSource(st *state.State, h *clusterpb.Host, balancer bool, leaves map[s
 }
 
 func checkPublic(st *state.State, host string) error {
-	dot := strings.LastIndex(host, ".")
-	isPrivate := dot < 0 || slices.Contains(strings.Fields(privateDomains), host[dot+1:])
-	if isPrivate && spec.ACMEDirectory(st.Cluster().GetSpec()) == spec.DefaultACMEDirectory {
+	if routeopt.IsPrivateHost(host) && spec.ACMEDirectory(st.Cluster().GetSpec()) == spec.DefaultACMEDirectory {
 		return fmt.Errorf("no public CA issues a certificate for %s; use tls=internal, tls=SECRET or tls=off, or a private CA (swarm update --acme-directory)", host)
 	}
 	return nil

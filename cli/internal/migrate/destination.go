@@ -64,7 +64,8 @@ func (d destination) isManager() bool { return len(d.nodes) > 0 }
 // inventory lists the objects whose names may collide with those of src.
 func (d destination) inventory(ctx context.Context, src plan.Source) (plan.Destination, error) {
 	dst := plan.Destination{
-		Manager: d.isManager(), Volumes: make(map[string]bool), Networks: make(map[string]bool), Secrets: make(map[string]bool),
+		Manager: d.isManager(), Volumes: make(map[string]bool), Mounted: make(map[string]bool),
+		Networks: make(map[string]bool), Secrets: make(map[string]bool),
 		Images: make(map[string]dockerimage.InspectResponse), Loaded: make(map[string]string), Configs: make(map[string][]byte),
 	}
 	volumes, err := catalog.NewVolumes(d.conn).List(ctx)
@@ -73,6 +74,7 @@ func (d destination) inventory(ctx context.Context, src plan.Source) (plan.Desti
 	}
 	for _, v := range volumes {
 		dst.Volumes[v.Name()] = len(v.GetHolders()) > 0 || v.Local.GetMountpoint() != "" || len(volume.Missing(v.GetVolume())) > 0
+		dst.Mounted[v.Name()] = isMounted(v)
 	}
 	networks, err := catalog.NewNetworks(d.conn).List(ctx)
 	if err != nil {
@@ -86,6 +88,8 @@ func (d destination) inventory(ctx context.Context, src plan.Source) (plan.Desti
 	}
 	return dst, d.readFiles(ctx, src, &dst)
 }
+
+func isMounted(v catalog.Volume) bool { return v.GetTasks() > 0 || v.Local.GetMounted() }
 
 func (d destination) readImages(ctx context.Context, src plan.Source, dst *plan.Destination) error {
 	for _, view := range d.nodes {

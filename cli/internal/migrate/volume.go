@@ -108,8 +108,8 @@ func (m migration) compareVolume(ctx context.Context, s plan.Step) (plan.Step, e
 	if !slices.ContainsFunc(existing.GetHolders(), func(h *controlpb.VolumeHolder) bool { return h.GetNodeId() == node }) {
 		node = ""
 	}
-	if existing.GetTasks() > 0 || existing.Local.GetMounted() {
-		s.Status, s.Detail = plan.Blocked, "muster already uses a volume with this name, so it was not compared: if that is the copy, use --skip"
+	if isMounted(existing) {
+		s.Status, s.Detail = plan.Blocked, plan.InUse
 		return s, nil
 	}
 	stored, err := m.readCopy(ctx, s.Target.GetName(), node)

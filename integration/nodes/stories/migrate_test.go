@@ -197,6 +197,7 @@ func TestMigrateSwarmWithWorker(t *testing.T) {
 	image.Config.Volumes = map[string]struct{}{"/cache": {}}
 	manager.startDocker("{}", image)
 	worker.startDocker("{}", image)
+	stop := manager.read("guides/from-swarm.md")[0][0]
 	shared := "shared=" + manager.dir + "\n"
 	manager.prelude, worker.prelude = manager.prelude+shared, worker.prelude+shared
 	manager.sh(`docker swarm init --advertise-addr ` + first.Addr.String() + `
@@ -234,10 +235,14 @@ func TestMigrateSwarmWithWorker(t *testing.T) {
 		remedy=$(muster migrate --plan shop_key | grep -o 'docker service create[^"]*')
 		eval "$(echo "$remedy" | sed 's/create/create --no-resolve-image -d/; s/busybox/app:1/')"
 		eventually muster migrate shop_key
-		docker node update --availability drain $(docker node ls -q -f role=worker)`)
+		muster migrate --plan shop | grep 'node .*manual.*runs service shop_db'
+		docker node update --label-add db=1 $(docker node ls -q -f role=manager)`)
+	worker.sh(`muster migrate --plan shop | grep -F '` + stop.Command + `'`)
+	manager.sh(stop.Command)
 	worker.sh(`eventually prints '' docker ps -q
 		anonymous=$(muster migrate --plan shop | grep -o '[0-9a-f]*=NAME')
-		muster migrate --node node2 --rename-volume ${anonymous%NAME}cache shop
+		fails 'another node may have newer data' muster migrate --node node2 --rename-volume ${anonymous%NAME}cache shop
+		muster migrate --node node2 shop_data
 		muster volume backup cache | tar -xO item | grep -x hot`)
 	manager.sh(`prints '*shop_data *present*' muster migrate shop
 		muster network create -d overlay proxy
@@ -246,7 +251,10 @@ func TestMigrateSwarmWithWorker(t *testing.T) {
 		muster stack deploy --quiet -c stack.yml shop
 		prints new,s3cret muster exec shop_db cat /srv/rows /etc/key
 		prints node2 running shop_db '{{.Node}}'
-		muster stack diff --exit-code -c stack.yml shop`)
+		muster stack diff --exit-code -c stack.yml shop
+		fails 'muster already uses' muster migrate shop
+		docker service rollback --detach shop_db
+		eventually prints 1/1 docker service ls -f name=shop_db --format '{{.Replicas}}'`)
 }
 
 // TestMoveFromK3s follows the guide's commands on muster. It creates the files that k3s would export.

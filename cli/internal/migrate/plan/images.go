@@ -3,6 +3,8 @@ package plan
 import (
 	"bytes"
 	"encoding/json"
+	"net"
+	"net/url"
 	"slices"
 	"strings"
 
@@ -91,7 +93,7 @@ func (p planner) absentImage(name, written string) Step {
 	case name == "" || strings.HasPrefix(written, "sha256:"):
 		s.Name = written
 		return s.with(Manual, `%s uses it by ID: name it with "docker tag"`, p.usersOf(Object{Image, written}))
-	case strings.Contains(written, "@"):
+	case strings.Contains(written, "@") && !hasLoopbackRegistry(name):
 		return s.with(Skipped, "nodes pull it from its registry")
 	case p.dst.Loaded[name] != "":
 		return s.with(Present, "not compared, because it is not on this host")
@@ -99,7 +101,14 @@ func (p planner) absentImage(name, written string) Step {
 	return s.with(Manual, "not on this host: unless a registry has it, run the command on a host that does")
 }
 
-// inRegistry reports whether Docker pulled an image from the repository of a name, or pushed it there. In the
+// hasLoopbackRegistry reports whether an image's registry is on the Docker host, where muster's nodes cannot reach it.
+func hasLoopbackRegistry(name string) bool {
+	ref, _ := image.Parse(name)
+	host := (&url.URL{Host: ref.Registry()}).Hostname()
+	return host == "localhost" || net.ParseIP(host).IsLoopback()
+}
+
+// inRegistry reports whether Docker pulled an image from the remote repository of a name, or pushed it there. In the
 // containerd store every image has a repository digest, so only its identity is evidence.
 func (p planner) inRegistry(i dockerimage.InspectResponse, name string) bool {
 	origins := i.RepoDigests
@@ -112,7 +121,7 @@ func (p planner) inRegistry(i dockerimage.InspectResponse, name string) bool {
 		}
 	}
 	ref, _ := image.Parse(name)
-	return slices.ContainsFunc(origins, func(origin string) bool {
+	return !hasLoopbackRegistry(name) && slices.ContainsFunc(origins, func(origin string) bool {
 		from, err := image.Parse(origin)
 		return err == nil && from.Repository == ref.Repository
 	})

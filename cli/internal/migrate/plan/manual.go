@@ -1,13 +1,12 @@
 package plan
 
 import (
-	"cmp"
 	"maps"
 	"path"
 	"slices"
 	"strings"
 
-	"github.com/muster/muster/proto/stack"
+	"github.com/moby/moby/api/types/swarm"
 )
 
 func (p planner) binds() (steps []Step) {
@@ -21,7 +20,7 @@ func (p planner) binds() (steps []Step) {
 	return steps
 }
 
-// networks lists the networks that no Compose file creates, and those that muster does not support.
+// networks lists the networks that no selected stack or project creates, and those that muster does not support.
 func (p planner) networks() (steps []Step) {
 	for _, n := range p.src.Networks {
 		s := Step{Object: Object{Network, n.Name}}
@@ -29,8 +28,20 @@ func (p planner) networks() (steps []Step) {
 		case len(p.users[s.Object]) == 0, n.Ingress, slices.Contains([]string{"bridge", "host", "none"}, n.Name), p.dst.Networks[n.Name]:
 		case n.Driver != "bridge" && n.Driver != "overlay":
 			steps = append(steps, s.with(Manual, "muster has no driver %s: publish ports, or use the host's network", n.Driver))
-		case cmp.Or(n.Labels[stack.Label], n.Labels[projectLabel]) == "":
+		case ownerOf(n.Labels) == "" || !p.owners[ownerOf(n.Labels)]:
 			steps = append(steps, s.with(Manual, `external %s network of %s: use "muster network create"`, n.Driver, p.usersOf(s.Object)))
+		}
+	}
+	return steps
+}
+
+// otherNodes lists the other nodes that run a selected service. Only a node's own daemon reports its anonymous volumes.
+func (p planner) otherNodes() (steps []Step) {
+	for _, n := range p.src.Nodes {
+		services := activeServices(p.src, func(t swarm.Task) bool { return t.NodeID == n.ID && p.services[t.ServiceID] })
+		if n.ID != p.src.Info.Swarm.NodeID && len(services) > 0 {
+			s := Step{Object: Object{Node, n.Description.Hostname}}
+			steps = append(steps, s.with(Manual, "runs %s: use --plan there to find anonymous volumes, which scaling down deletes", list(services)))
 		}
 	}
 	return steps

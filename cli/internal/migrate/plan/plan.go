@@ -40,8 +40,8 @@ type Source struct {
 type Destination struct {
 	// Manager is false for a worker, and for a node that is not in a cluster.
 	Manager bool
-	// Volumes contains the volumes that have data on some node.
-	Volumes map[string]bool
+	// Volumes contains the volumes that have data on some node, and Mounted those that a task or container uses.
+	Volumes, Mounted map[string]bool
 	// Images contains the images of the connected node that have the name of a source image.
 	Images map[string]image.InspectResponse
 	// Loaded maps the name of each image that was built or loaded in the cluster to a manager that has it.
@@ -140,7 +140,7 @@ func New(src Source, dst Destination, r Request) ([]Step, error) {
 	p := planner{src: src, dst: dst, selection: newSelection(src, r.Names), rename: r.Rename}
 	volumes := p.volumes()
 	var steps []Step
-	for _, kind := range [][]Step{p.secrets(), p.configs(), p.images(), volumes, p.binds(), p.networks(), p.nodes()} {
+	for _, kind := range [][]Step{p.secrets(), p.configs(), p.images(), volumes, p.binds(), p.networks(), append(p.nodes(), p.otherNodes()...)} {
 		slices.SortStableFunc(kind, func(a, b Step) int { return cmp.Compare(a.Name, b.Name) })
 		steps = append(steps, kind...)
 	}

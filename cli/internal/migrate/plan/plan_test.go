@@ -83,7 +83,8 @@ func shop() *fixture {
 	}}
 }
 
-func (f *fixture) scaleDown() { f.Tasks, f.Containers = nil, f.Containers[1:] }
+// scaleDown stops the service in a Swarm of one node.
+func (f *fixture) scaleDown() { f.Tasks, f.Containers, f.Nodes = nil, f.Containers[1:], f.Nodes[:1] }
 
 func (f *fixture) db() *swarm.TaskSpec { return &f.Services[0].Spec.TaskTemplate }
 
@@ -100,6 +101,24 @@ func (f *fixture) moveTask() {
 	f.Tasks[0].DesiredState, f.Containers[0].State = swarm.TaskStateShutdown, container.StateExited
 	f.Tasks = []swarm.Task{later, f.Tasks[0]}
 }
+
+// stopTasks applies stopCommand, which leaves a pending task.
+func (f *fixture) stopTasks() {
+	for i := range f.Tasks {
+		f.Tasks[i].DesiredState = swarm.TaskStateShutdown
+	}
+	f.Containers[0].State = container.StateExited
+	f.Tasks = append(f.Tasks, swarm.Task{ServiceID: "db", Slot: 1, Spec: *f.db(), DesiredState: swarm.TaskStateRunning})
+}
+
+// addReplica gives the service a second replica on the other node.
+func (f *fixture) addReplica() {
+	second := f.Tasks[0]
+	second.Slot, second.NodeID = 2, "there"
+	f.Tasks = append(f.Tasks, second)
+}
+
+func (f *fixture) hasCopy() { f.dst.Volumes = map[string]bool{"shop_data": true} }
 
 func (f *fixture) plan(t *testing.T) []Step {
 	t.Helper()
@@ -195,7 +214,7 @@ func TestDecisions(t *testing.T) {
 		"outdated copy":       {(*fixture).moveTask, "volume shop_data blocked its data is not on this host: run the command on w1"},
 		"named outdated copy": {func(f *fixture) { f.moveTask(); f.Names = []string{"shop_data"} }, "volume shop_data copy"},
 		"absent volume":       {func(f *fixture) { f.scaleDown(); f.Volumes = nil }, "volume shop_data blocked its data is not on this host"},
-		"copied elsewhere":    {func(f *fixture) { f.moveTask(); f.dst.Volumes = map[string]bool{"shop_data": true} }, "volume shop_data present not compared"},
+		"copied elsewhere":    {func(f *fixture) { f.moveTask(); f.stopTasks(); f.hasCopy() }, "volume shop_data present not compared"},
 		"remapped owners":     {func(f *fixture) { f.scaleDown(); f.Info.SecurityOptions = []string{"name=userns"} }, "volume shop_data blocked Docker remaps"},
 		"remote volume":       {func(f *fixture) { f.scaleDown(); f.Remote = "far away" }, "volume shop_data blocked far away"},
 		"plugin's volume":     {func(f *fixture) { f.Volumes[0].Driver = "rexray" }, "volume shop_data manual plugin rexray"},
@@ -223,12 +242,74 @@ func TestDecisions(t *testing.T) {
 	} {
 		f := shop()
 		test.change(f)
-		var rows strings.Builder
-		for _, s := range f.plan(t) {
-			fmt.Fprintf(&rows, "%s %s %s %s\n", s.Kind, s.Name, s.Status, s.Detail)
+		if rows := f.rows(t); !strings.Contains(rows, test.want) {
+			t.Errorf("%s: want %q in:\n%s", name, test.want, rows)
 		}
-		if !strings.Contains(rows.String(), test.want) {
-			t.Errorf("%s: want %q in:\n%s", name, test.want, &rows)
+	}
+}
+
+func (f *fixture) rows(t *testing.T) string {
+	t.Helper()
+	var rows strings.Builder
+	for _, s := range f.plan(t) {
+		fmt.Fprintf(&rows, "%s %s %s %s\n", s.Kind, s.Name, s.Status, s.Detail)
+	}
+	return rows.String()
+}
+
+// TestNothingIsLeftBehindSilently covers the objects that one host's inventory shows only in part.
+func TestNothingIsLeftBehindSilently(t *testing.T) {
+	const twin = "volume shop_data blocked another node may have newer data"
+	noHistory := func(f *fixture) { f.Tasks, f.Containers = nil, nil }
+	worker := func(f *fixture) { noHistory(f); f.Info.Swarm.ControlAvailable, f.Nodes, f.Services = false, nil, nil }
+	byName := func(f *fixture) { f.Names = []string{"shop_data"} }
+	unreadable := func(f *fixture) { f.Remote = "far away" }
+	mounted := func(f *fixture) { f.dst.Mounted = map[string]bool{"shop_data": true} }
+	loopback := func(f *fixture) { f.db().ContainerSpec.Image = "127.0.0.1:5000/db:1" + digest }
+	pushed := func(f *fixture) {
+		f.Images = []image.InspectResponse{{RepoTags: []string{"127.0.0.1:5000/db:1"}, RepoDigests: []string{"127.0.0.1:5000/db" + digest}}}
+	}
+	type changes []func(*fixture)
+	for name, test := range map[string]struct {
+		changes
+		want string
+	}{
+		"only writer":           {changes{(*fixture).stopTasks}, "volume shop_data copy"},
+		"several writers":       {changes{(*fixture).addReplica, (*fixture).stopTasks}, "volume shop_data blocked m1, w1 each have their own data"},
+		"chosen writer":         {changes{(*fixture).addReplica, (*fixture).stopTasks, byName}, "volume shop_data copy"},
+		"no history":            {changes{noHistory}, twin},
+		"chosen, no history":    {changes{noHistory, byName}, "volume shop_data copy"},
+		"copied, no history":    {changes{noHistory, (*fixture).hasCopy}, "volume shop_data compare"},
+		"worker":                {changes{worker}, twin},
+		"no service's volume":   {changes{worker, func(f *fixture) { f.Names = nil }}, "volume old copy"},
+		"written elsewhere":     {changes{(*fixture).moveTask, (*fixture).hasCopy}, "volume shop_data blocked service shop_db still writes to it on w1"},
+		"written, unreadable":   {changes{unreadable, (*fixture).hasCopy}, "volume shop_data blocked stop service shop_db"},
+		"copied, unreadable":    {changes{(*fixture).scaleDown, unreadable, (*fixture).hasCopy}, "volume shop_data present not compared"},
+		"deployed, unreadable":  {changes{(*fixture).scaleDown, unreadable, (*fixture).hasCopy, mounted}, "volume shop_data blocked " + InUse},
+		"deployed, elsewhere":   {changes{(*fixture).moveTask, (*fixture).stopTasks, (*fixture).hasCopy, mounted}, "volume shop_data blocked " + InUse},
+		"task on another node":  {changes{(*fixture).moveTask}, "node w1 manual runs service shop_db: use --plan there"},
+		"task's own volume":     {changes{func(f *fixture) { f.Containers[0].Mounts[0].Name = anonymous }}, stopCommand + " shop_db"},
+		"loopback registry":     {changes{loopback, pushed}, "image 127.0.0.1:5000/db:1 copy"},
+		"absent loopback image": {changes{loopback}, "image 127.0.0.1:5000/db:1 manual not on this host"},
+	} {
+		f := shop()
+		for _, change := range test.changes {
+			change(f)
+		}
+		if rows := f.rows(t); !strings.Contains(rows, test.want) {
+			t.Errorf("%s: want %q in:\n%s", name, test.want, rows)
+		}
+	}
+}
+
+func TestNetworkOfAnotherStackIsListed(t *testing.T) {
+	for owner, want := range map[string]bool{"traefik": true, "shop": false} {
+		f := shop()
+		f.Names = []string{"shop_db"}
+		f.Networks = []network.Summary{{Network: network.Network{ID: "n1", Name: "proxy", Driver: "overlay", Labels: map[string]string{stack.Label: owner}}}}
+		f.db().Networks = []swarm.NetworkAttachmentConfig{{Target: "n1"}}
+		if rows := f.rows(t); strings.Contains(rows, "network proxy manual") != want {
+			t.Errorf("a network of %s: want listed to be %t:\n%s", owner, want, rows)
 		}
 	}
 }

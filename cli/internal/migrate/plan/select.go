@@ -28,25 +28,38 @@ type selection struct {
 	// users lists the selected workloads that use an object, as in "service shop_db". Images are keyed by the
 	// reference in the workload.
 	users map[Object][]string
+	// services contains the IDs of the selected services, and owners the stacks and projects of all selected workloads.
+	services, owners map[string]bool
 }
 
 func newSelection(src Source, names []string) *selection {
-	s := &selection{names: names, matched: make(map[string]bool), users: make(map[Object][]string)}
+	s := &selection{
+		names: names, matched: make(map[string]bool), users: make(map[Object][]string),
+		services: make(map[string]bool), owners: make(map[string]bool),
+	}
 	networks := make(map[string]string)
 	for _, n := range src.Networks {
 		networks[n.ID] = n.Name
 	}
 	for _, svc := range src.Services {
 		if s.wants(svc.Spec.Name, svc.Spec.Labels) {
+			s.services[svc.ID] = true
+			s.owners[ownerOf(svc.Spec.Labels)] = true
 			s.addService(svc.Spec, networks)
 		}
 	}
 	for _, c := range src.Containers {
 		if s.wants(cmp.Or(c.Labels[serviceLabel], containerName(c)), c.Labels) {
+			s.owners[ownerOf(c.Labels)] = true
 			s.addContainer(c, src.Info.Swarm.ControlAvailable)
 		}
 	}
 	return s
+}
+
+// ownerOf returns the stack or project of an object, or "".
+func ownerOf(labels map[string]string) string {
+	return cmp.Or(labels[stack.Label], labels[projectLabel])
 }
 
 // named reports whether the user specified the name.

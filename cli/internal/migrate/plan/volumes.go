@@ -7,13 +7,12 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/mount"
 	"github.com/moby/moby/api/types/swarm"
 	"github.com/moby/moby/api/types/volume"
 
-	"github.com/muster/muster/internal/text"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/stack"
 )
 
 // The lengths of an anonymous volume's name, and of the prefix that a plan shows.
@@ -21,6 +20,15 @@ const (
 	anonymousLength = 64
 	shortLength     = 12
 )
+
+// InUse is the detail of a volume that cannot be compared with muster's.
+const InUse = "muster already uses a volume with this name, so it was not compared: if that is the copy, use --skip"
+
+const nameRemedy = "specify the volume's name on the node whose data you want"
+
+// stopCommand stops all tasks of a service, and keeps their containers and their history. Unlike a drain, it does not
+// start a replacement with empty volumes on another node.
+const stopCommand = "docker service update --detach --update-order stop-first --update-parallelism 0 --constraint-add node.id==none"
 
 func isAnonymous(v volume.Volume) bool {
 	_, labeled := v.Labels[anonymousLabel] // since Docker 23
@@ -84,7 +92,8 @@ func (p planner) volume(s Step, v volume.Volume, explicit bool) Step {
 	case v.Options["type"] != "" || v.Options["device"] != "":
 		return s.with(Manual, "its data is on %s: mount the same storage in muster", v.Options["device"])
 	}
-	if nodes := p.writingNodes(v.Name); !explicit && len(nodes) > 0 && !slices.Contains(nodes, p.src.Info.Swarm.NodeID) {
+	nodes := p.writingNodes(v.Name)
+	if !explicit && len(nodes) > 0 && !slices.Contains(nodes, p.src.Info.Swarm.NodeID) {
 		return p.elsewhere(s, nodes) // this host's copy is left from an earlier task
 	}
 	obstacle := p.unreadable()
@@ -99,27 +108,56 @@ func (p planner) volume(s Step, v volume.Volume, explicit bool) Step {
 		s.Target.Name, s.Target.Labels = name, nil // the labels tie the old name to its stack or project
 	}
 	switch exists, writers := p.dst.Volumes[s.Target.GetName()], Writers(p.src, v); {
-	case exists && obstacle != "":
-		return s.with(Present, "not compared, because its directory is not readable")
-	case obstacle != "":
+	case obstacle != "" && !exists:
 		return s.with(Blocked, "%s", obstacle)
+	case len(nodes) > 1 && !exists && !explicit:
+		return s.with(Blocked, "%s each have their own data: %s, and use --rename-volume on the others", p.hostnames(nodes), nameRemedy)
 	case writers != "" && isAnonymous(v):
 		return s.with(Blocked, `stop %s first, without removing its container`, writers)
 	case writers != "":
 		return s.with(Blocked, "stop %s first", writers)
+	case obstacle != "":
+		return p.uncompared(s, s.Target.GetName(), "its directory is not readable")
 	case exists:
 		return s.with(Compare, "")
+	case len(nodes) == 0 && !explicit && p.mayHaveTwin(v):
+		return s.with(Blocked, "another node may have newer data under this name: %s", nameRemedy)
 	}
 	return s.with(Copy, "")
+}
+
+// mayHaveTwin reports whether a Swarm's tasks may have created a volume of the same name on another node.
+func (p planner) mayHaveTwin(v volume.Volume) bool {
+	node := p.src.Info.Swarm
+	isWorker := node.LocalNodeState == swarm.LocalNodeStateActive && !node.ControlAvailable
+	return (isWorker || len(p.src.Nodes) > 1) && (v.Labels[stack.Label] != "" || p.serviceOf(v.Name) != "")
+}
+
+// serviceOf returns the name of a selected service that uses a volume, or "".
+func (p planner) serviceOf(volume string) string {
+	for _, user := range p.users[Object{Volume, volume}] {
+		if name, ok := strings.CutPrefix(user, "service "); ok {
+			return name
+		}
+	}
+	return ""
 }
 
 func (p planner) anonymousAdvice(short, name string) string {
 	users := p.usersOf(Object{Volume, name})
 	advice := fmt.Sprintf("anonymous, used by %s: to keep it, add --rename-volume %s=NAME", cmp.Or(users, "no container"), short)
-	if strings.HasPrefix(users, "service ") {
-		advice += "; stop its task by draining the node, because scaling down deletes the volume"
+	if service := p.serviceOf(name); service != "" {
+		advice += fmt.Sprintf(`; scaling down deletes it, so stop the service with "%s %s"`, stopCommand, service)
 	}
 	return advice
+}
+
+// uncompared plans a volume that muster has under the name target, and whose source the client cannot read.
+func (p planner) uncompared(s Step, target, reason string) Step {
+	if p.dst.Mounted[target] {
+		return s.with(Blocked, "%s", InUse)
+	}
+	return s.with(Present, "not compared, because %s", reason)
 }
 
 // unreadable returns the reason why the volumes' directories cannot be copied, or "".
@@ -134,17 +172,23 @@ func (p planner) unreadable() string {
 
 // elsewhere plans a volume whose data is on other nodes, if there is any.
 func (p planner) elsewhere(s Step, nodeIDs []string) Step {
-	if p.dst.Volumes[s.Name] {
-		return s.with(Present, "not compared, because its data is on another host")
+	switch writers := activeServices(p.src, func(t swarm.Task) bool { return writesTo(t, s.Name) }); {
+	case !p.dst.Volumes[s.Name]:
+		return s.with(Blocked, "its data is not on this host: run the command on %s", cmp.Or(p.hostnames(nodeIDs), "the node that has it"))
+	case len(writers) > 0:
+		return s.with(Blocked, "%s still writes to it on %s, so muster's volume is outdated", list(writers), p.hostnames(nodeIDs))
 	}
-	var hostnames []string
+	return p.uncompared(s, s.Name, "its data is on another host")
+}
+
+func (p planner) hostnames(nodeIDs []string) string {
+	var names []string
 	for _, n := range p.src.Nodes {
 		if slices.Contains(nodeIDs, n.ID) {
-			hostnames = append(hostnames, n.Description.Hostname)
+			names = append(names, n.Description.Hostname)
 		}
 	}
-	slices.Sort(hostnames)
-	return s.with(Blocked, "its data is not on this host: run the command on %s", cmp.Or(text.List(hostnames, 3), "the node that has it"))
+	return list(names)
 }
 
 // isExternal reports whether a service defines a volume with a plugin or a device.
@@ -158,63 +202,4 @@ func (p planner) isExternal(name string) bool {
 			return m.Source == name && (m.Type == mount.TypeCluster || cmp.Or(driver.Name, "local") != "local" || driver.Options["device"] != "")
 		})
 	})
-}
-
-func mountsIn(t swarm.TaskSpec) []mount.Mount {
-	if t.ContainerSpec == nil {
-		return nil
-	}
-	return t.ContainerSpec.Mounts
-}
-
-func writesTo(t swarm.Task, name string) bool {
-	return slices.ContainsFunc(mountsIn(t.Spec), func(m mount.Mount) bool { return m.Type == mount.TypeVolume && m.Source == name && !m.ReadOnly })
-}
-
-// writingNodes returns the IDs of the nodes on which each replica last wrote to a volume, according to the task history.
-func (p planner) writingNodes(name string) (ids []string) {
-	type replica struct {
-		service, node string
-		slot          int
-	}
-	latest := make(map[replica]swarm.Task)
-	for _, t := range p.src.Tasks {
-		r := replica{service: t.ServiceID, slot: t.Slot}
-		if t.Slot == 0 { // a global service
-			r.node = t.NodeID
-		}
-		started := t.Status.ContainerStatus != nil && t.Status.ContainerStatus.ContainerID != ""
-		if started && writesTo(t, name) && !t.CreatedAt.Before(latest[r].CreatedAt) {
-			latest[r] = t
-		}
-	}
-	for _, t := range latest {
-		ids = append(ids, t.NodeID)
-	}
-	return ids
-}
-
-// Writers lists the containers and services that can write to a volume now, or returns "". It includes a task that
-// waits for its restart, and a container that bind-mounts the volume's directory.
-func Writers(src Source, v volume.Volume) string {
-	var writers []string
-	for _, c := range src.Containers {
-		active := slices.Contains([]container.ContainerState{container.StateRunning, container.StatePaused, container.StateRestarting}, c.State)
-		if active && slices.ContainsFunc(c.Mounts, func(m container.MountPoint) bool {
-			return m.RW && (m.Name == v.Name || strings.HasPrefix(m.Source+"/", v.Mountpoint+"/"))
-		}) {
-			writers = append(writers, workloadOf(c))
-		}
-	}
-	for _, t := range src.Tasks {
-		wanted := t.DesiredState == swarm.TaskStateReady || t.DesiredState == swarm.TaskStateRunning
-		if !wanted || t.NodeID != src.Info.Swarm.NodeID || !writesTo(t, v.Name) {
-			continue
-		}
-		if i := slices.IndexFunc(src.Services, func(s swarm.Service) bool { return s.ID == t.ServiceID }); i >= 0 {
-			writers = append(writers, "service "+src.Services[i].Spec.Name)
-		}
-	}
-	slices.Sort(writers)
-	return text.List(slices.Compact(writers), 3)
 }

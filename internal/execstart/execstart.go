@@ -4,7 +4,7 @@ package execstart
 
 import (
 	"context"
-	"sync/atomic"
+	"sync"
 	"time"
 )
 
@@ -13,37 +13,42 @@ const Limit = 30 * time.Second
 
 type key struct{}
 
-// span has the times of Begin and End, which are nil until those calls.
-type span struct{ begin, end atomic.Pointer[time.Time] }
+// stopwatch adds up the periods between Begin and End.
+type stopwatch struct {
+	mu    sync.Mutex
+	total time.Duration
+	// begin is zero while the stopwatch is stopped.
+	begin time.Time
+}
 
 // Measure returns a context for one command, and a function that reports the duration of its start so far. That
 // duration is zero if the runtime does not call [Begin].
 func Measure(ctx context.Context) (_ context.Context, elapsed func() time.Duration) {
-	s := &span{}
-	return context.WithValue(ctx, key{}, s), s.elapsed
-}
-
-// Begin records that the runtime has received the command.
-func Begin(ctx context.Context) {
-	if s, ok := ctx.Value(key{}).(*span); ok {
-		s.begin.Store(new(time.Now()))
+	s := &stopwatch{}
+	return context.WithValue(ctx, key{}, s), func() time.Duration {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		return min(s.elapsed(), Limit)
 	}
 }
 
-// End records that the command is running.
-func End(ctx context.Context) {
-	if s, ok := ctx.Value(key{}).(*span); ok {
-		s.end.Store(new(time.Now()))
+// Begin starts or resumes the measurement.
+func Begin(ctx context.Context) { set(ctx, time.Now()) }
+
+// End stops the measurement, if it is running.
+func End(ctx context.Context) { set(ctx, time.Time{}) }
+
+func set(ctx context.Context, begin time.Time) {
+	if s, ok := ctx.Value(key{}).(*stopwatch); ok {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.total, s.begin = s.elapsed(), begin
 	}
 }
 
-func (s *span) elapsed() time.Duration {
-	switch begin, end := s.begin.Load(), s.end.Load(); {
-	case begin == nil:
-		return 0
-	case end == nil:
-		return min(time.Since(*begin), Limit)
-	default:
-		return min(end.Sub(*begin), Limit)
+func (s *stopwatch) elapsed() time.Duration {
+	if s.begin.IsZero() {
+		return s.total
 	}
+	return s.total + time.Since(s.begin)
 }

@@ -30,6 +30,7 @@ const maxOutput = 4096
 // started.
 func (x *Executor) Exec(ctx context.Context, taskID string, argv []string) (int32, string, error) {
 	execstart.Begin(ctx)
+	defer execstart.End(ctx)
 	ctx = x.inNamespace(ctx)
 	spec, err := x.execSpec(ctx, taskID, argv)
 	if err != nil {
@@ -160,10 +161,12 @@ func startAndWait(ctx context.Context, gate *freeze.Gate, taskID string, p clien
 	if ctx.Err() != nil {
 		return -1, context.Cause(ctx)
 	}
+	execstart.End(ctx) // the gate measures a freeze itself
 	leave, err := gate.Enter(ctx, taskID)
 	if err != nil {
 		return -1, err
 	}
+	execstart.Begin(ctx)
 	detached, cancel := detachedContext(ctx)
 	defer cancel()
 	err = p.Start(detached)

@@ -93,7 +93,7 @@ main() {
   umask 022
   work=$(mktemp -d)
   trap 'rm -rf "$work"' EXIT
-  trap 'exit 130' INT TERM
+  trap 'exit 130' HUP INT TERM
   fetch "$name.tar.gz"
 
   mkdir -p "$to/bin" "$lib" "$to/share" "$units"

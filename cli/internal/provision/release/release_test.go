@@ -91,7 +91,7 @@ func TestPackedInstallationInstalls(t *testing.T) {
 	}
 }
 
-func TestFullDiskKeepsTheInstalledPrograms(t *testing.T) {
+func TestFailedInstallationKeepsTheInstalledPrograms(t *testing.T) {
 	prefix, root, tools := t.TempDir(), t.TempDir(), t.TempDir()
 	write(t, prefix+"/bin/muster", "new")
 	for name := range strings.FieldsSeq(libPrograms) {
@@ -107,11 +107,13 @@ func TestFullDiskKeepsTheInstalledPrograms(t *testing.T) {
 		t.Fatal(err)
 	}
 	write(t, root+"/usr/local/lib/muster/runc", "old")
-	write(t, tools+"/sync", "#!/bin/sh\ncase $1 in */usr/local/bin/*) echo full; exit 1; esac")
-	install := exec.Command("sh", "-c", `sh "$0"; echo "status $?"; cd "$DESTDIR"; grep -r .`, script.Path)
-	install.Env = append(os.Environ(), "DESTDIR="+root, "PATH="+tools+":"+os.Getenv("PATH"))
-	if out, _ := install.CombinedOutput(); string(out) != "full\nstatus 1\nusr/local/lib/muster/runc:old\n" {
-		t.Errorf("the output and the files are:\n%.500s", out)
+	for failure, want := range map[string]string{"echo full; exit 1": "full\nstatus 1\n", "kill -HUP $PPID": "status 130\n"} {
+		write(t, tools+"/sync", "#!/bin/sh\ncase $1 in */usr/local/bin/*) "+failure+"; esac")
+		install := exec.Command("sh", "-c", `env --default-signal=HUP sh "$0"; echo "status $?"; cd "$DESTDIR"; grep -r .`, script.Path)
+		install.Env = append(os.Environ(), "DESTDIR="+root, "PATH="+tools+":"+os.Getenv("PATH"))
+		if out, _ := install.CombinedOutput(); string(out) != want+"usr/local/lib/muster/runc:old\n" {
+			t.Errorf("%s: the output and the files are:\n%.500s", failure, out)
+		}
 	}
 }
 

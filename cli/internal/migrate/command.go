@@ -21,7 +21,7 @@ const defaultDockerHost = "unix:///var/run/docker.sock"
 
 const long = `Copy the objects that Compose files do not contain from Docker to muster: images that are in no registry, the data of volumes, and a Swarm's secrets and configs. Run this command as root on the Docker host. Select another host's muster with --host or --context.
 
-NAME is a stack, Compose project, service, container, volume, secret, config or IMAGE:TAG. The default is everything on the host.
+NAME is a stack, Compose project, service, container, volume, secret, config or IMAGE:TAG. Write volume=NAME if a service or stack has the same name. The default is everything on the host.
 
 The command changes nothing in Docker, and overwrites nothing in muster, so you can repeat it. It can read a secret only while a container uses it, and a volume only while no container writes to it. For a stack, run it before and after you stop the services.
 

@@ -197,7 +197,8 @@ func TestMigrateSwarmWithWorker(t *testing.T) {
 	image.Config.Volumes = map[string]struct{}{"/cache": {}}
 	manager.startDocker("{}", image)
 	worker.startDocker("{}", image)
-	stop := manager.read("guides/from-swarm.md")[0][0]
+	steps := manager.read("guides/from-swarm.md")
+	stop, resume := steps[0][0], steps[1][0]
 	shared := "shared=" + manager.dir + "\n"
 	manager.prelude, worker.prelude = manager.prelude+shared, worker.prelude+shared
 	manager.sh(`docker swarm init --advertise-addr ` + first.Addr.String() + `
@@ -235,7 +236,7 @@ func TestMigrateSwarmWithWorker(t *testing.T) {
 		remedy=$(muster migrate --plan shop_key | grep -o 'docker service create[^"]*')
 		eval "$(echo "$remedy" | sed 's/create/create --no-resolve-image -d/; s/busybox/app:1/')"
 		eventually muster migrate shop_key
-		muster migrate --plan shop | grep 'node .*manual.*runs service shop_db'
+		muster migrate --plan shop | grep 'node .*manual.*has containers of shop_db'
 		docker node update --label-add db=1 $(docker node ls -q -f role=manager)`)
 	worker.sh(`muster migrate --plan shop | grep -F '` + stop.Command + `'`)
 	manager.sh(stop.Command)
@@ -253,8 +254,8 @@ func TestMigrateSwarmWithWorker(t *testing.T) {
 		prints node2 running shop_db '{{.Node}}'
 		muster stack diff --exit-code -c stack.yml shop
 		fails 'muster already uses' muster migrate shop
-		docker service rollback --detach shop_db
-		eventually prints 1/1 docker service ls -f name=shop_db --format '{{.Replicas}}'`)
+		` + strings.Replace(resume.Command, "node.hostname==w1", "node.role==worker", 1)) // both hosts have one hostname
+	worker.sh(`rows() { docker exec $(container shop_db) cat /srv/rows; }; eventually prints new rows`)
 }
 
 // TestMoveFromK3s follows the guide's commands on muster. It creates the files that k3s would export.

@@ -3,6 +3,7 @@ package plan
 import (
 	"bytes"
 	"encoding/json"
+	"fmt"
 	"net"
 	"net/url"
 	"slices"
@@ -40,10 +41,12 @@ func (p planner) images() (steps []Step) {
 	for _, i := range p.src.Images {
 		for _, tag := range i.RepoTags {
 			name := Tag(tag)
-			_, used := references[name]
+			written, used := references[name]
 			delete(references, name)
 			s, explicit := Step{Object: Object{Image, name}, Image: &i}, p.namedImage(name)
 			switch {
+			case !explicit && isLoopbackPin(written) && !hasDigest(i, written):
+				steps = append(steps, s.with(Blocked, "the service runs another version: %s", pullRemedy(name, written)))
 			case explicit, !p.inRegistry(i, name) && (p.wants("", labelsOf(i)) || used):
 				steps = append(steps, p.image(s))
 			case used:
@@ -93,10 +96,12 @@ func (p planner) absentImage(name, written string) Step {
 	case name == "" || strings.HasPrefix(written, "sha256:"):
 		s.Name = written
 		return s.with(Manual, `%s uses it by ID: name it with "docker tag"`, p.usersOf(Object{Image, written}))
-	case strings.Contains(written, "@") && !hasLoopbackRegistry(name):
+	case strings.Contains(written, "@") && !isLoopbackPin(written):
 		return s.with(Skipped, "nodes pull it from its registry")
 	case p.dst.Loaded[name] != "":
 		return s.with(Present, "not compared, because it is not on this host")
+	case isLoopbackPin(written):
+		return s.with(Blocked, "muster's nodes cannot reach its registry: %s", pullRemedy(name, written))
 	}
 	return s.with(Manual, "not on this host: unless a registry has it, run the command on a host that does")
 }
@@ -106,6 +111,20 @@ func hasLoopbackRegistry(name string) bool {
 	ref, _ := image.Parse(name)
 	host := (&url.URL{Host: ref.Registry()}).Hostname()
 	return host == "localhost" || net.ParseIP(host).IsLoopback()
+}
+
+// isLoopbackPin reports whether a reference has a digest in such a registry. A pull by digest moves no local tag.
+func isLoopbackPin(reference string) bool {
+	return strings.Contains(reference, "@") && hasLoopbackRegistry(reference)
+}
+
+func hasDigest(i dockerimage.InspectResponse, reference string) bool {
+	_, digest, _ := strings.Cut(reference, "@")
+	return slices.ContainsFunc(i.RepoDigests, func(d string) bool { return strings.HasSuffix(d, "@"+digest) })
+}
+
+func pullRemedy(name, reference string) string {
+	return fmt.Sprintf(`run "docker pull %s" and tag that image as %s`, reference, name)
 }
 
 // inRegistry reports whether Docker pulled an image from the remote repository of a name, or pushed it there. In the

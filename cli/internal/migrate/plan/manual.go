@@ -35,13 +35,15 @@ func (p planner) networks() (steps []Step) {
 	return steps
 }
 
-// otherNodes lists the other nodes that run a selected service. Only a node's own daemon reports its anonymous volumes.
+// otherNodes lists the other nodes with a selected service's task. Only a node's own daemon reports its anonymous volumes.
 func (p planner) otherNodes() (steps []Step) {
+	services := make(map[string][]string)
+	for _, t := range lastRuns(p.src.Tasks, func(t swarm.Task) bool { return p.services[t.ServiceID] != "" }) {
+		services[t.NodeID] = append(services[t.NodeID], p.services[t.ServiceID])
+	}
 	for _, n := range p.src.Nodes {
-		services := activeServices(p.src, func(t swarm.Task) bool { return t.NodeID == n.ID && p.services[t.ServiceID] })
-		if n.ID != p.src.Info.Swarm.NodeID && len(services) > 0 {
-			s := Step{Object: Object{Node, n.Description.Hostname}}
-			steps = append(steps, s.with(Manual, "runs %s: use --plan there to find anonymous volumes, which scaling down deletes", list(services)))
+		if s := (Step{Object: Object{Node, n.Description.Hostname}}); n.ID != p.src.Info.Swarm.NodeID && len(services[n.ID]) > 0 {
+			steps = append(steps, s.with(Manual, "has containers of %s: use --plan there to find anonymous volumes, which scaling down deletes", list(services[n.ID])))
 		}
 	}
 	return steps

@@ -263,6 +263,8 @@ func TestNothingIsLeftBehindSilently(t *testing.T) {
 	noHistory := func(f *fixture) { f.Tasks, f.Containers = nil, nil }
 	worker := func(f *fixture) { noHistory(f); f.Info.Swarm.ControlAvailable, f.Nodes, f.Services = false, nil, nil }
 	byName := func(f *fixture) { f.Names = []string{"shop_data"} }
+	all := func(f *fixture) { f.Names = nil }
+	sameName := func(f *fixture) { f.Services[0].Spec.Name = "shop_data" }
 	unreadable := func(f *fixture) { f.Remote = "far away" }
 	mounted := func(f *fixture) { f.dst.Mounted = map[string]bool{"shop_data": true} }
 	loopback := func(f *fixture) { f.db().ContainerSpec.Image = "127.0.0.1:5000/db:1" + digest }
@@ -274,23 +276,30 @@ func TestNothingIsLeftBehindSilently(t *testing.T) {
 		changes
 		want string
 	}{
-		"only writer":           {changes{(*fixture).stopTasks}, "volume shop_data copy"},
-		"several writers":       {changes{(*fixture).addReplica, (*fixture).stopTasks}, "volume shop_data blocked m1, w1 each have their own data"},
-		"chosen writer":         {changes{(*fixture).addReplica, (*fixture).stopTasks, byName}, "volume shop_data copy"},
-		"no history":            {changes{noHistory}, twin},
-		"chosen, no history":    {changes{noHistory, byName}, "volume shop_data copy"},
-		"copied, no history":    {changes{noHistory, (*fixture).hasCopy}, "volume shop_data compare"},
-		"worker":                {changes{worker}, twin},
-		"no service's volume":   {changes{worker, func(f *fixture) { f.Names = nil }}, "volume old copy"},
-		"written elsewhere":     {changes{(*fixture).moveTask, (*fixture).hasCopy}, "volume shop_data blocked service shop_db still writes to it on w1"},
-		"written, unreadable":   {changes{unreadable, (*fixture).hasCopy}, "volume shop_data blocked stop service shop_db"},
-		"copied, unreadable":    {changes{(*fixture).scaleDown, unreadable, (*fixture).hasCopy}, "volume shop_data present not compared"},
-		"deployed, unreadable":  {changes{(*fixture).scaleDown, unreadable, (*fixture).hasCopy, mounted}, "volume shop_data blocked " + InUse},
-		"deployed, elsewhere":   {changes{(*fixture).moveTask, (*fixture).stopTasks, (*fixture).hasCopy, mounted}, "volume shop_data blocked " + InUse},
-		"task on another node":  {changes{(*fixture).moveTask}, "node w1 manual runs service shop_db: use --plan there"},
-		"task's own volume":     {changes{func(f *fixture) { f.Containers[0].Mounts[0].Name = anonymous }}, stopCommand + " shop_db"},
-		"loopback registry":     {changes{loopback, pushed}, "image 127.0.0.1:5000/db:1 copy"},
-		"absent loopback image": {changes{loopback}, "image 127.0.0.1:5000/db:1 manual not on this host"},
+		"only writer":             {changes{(*fixture).stopTasks}, "volume shop_data copy"},
+		"several writers":         {changes{(*fixture).addReplica, (*fixture).stopTasks}, "volume shop_data blocked m1, w1 each have their own data"},
+		"chosen writer":           {changes{(*fixture).addReplica, (*fixture).stopTasks, byName}, "volume shop_data copy"},
+		"no history":              {changes{noHistory}, twin},
+		"chosen, no history":      {changes{noHistory, byName}, "volume shop_data copy"},
+		"copied, no history":      {changes{noHistory, (*fixture).hasCopy}, "volume shop_data compare"},
+		"worker":                  {changes{worker}, twin},
+		"worker's unused volume":  {changes{worker, all}, "volume old blocked another node"},
+		"worker's project":        {changes{worker, all, func(f *fixture) { f.Volumes[3].Labels = map[string]string{projectLabel: "blog"} }}, "volume old copy"},
+		"manager's unused volume": {changes{noHistory, all}, "volume old copy"},
+		"one of several copied":   {changes{(*fixture).addReplica, (*fixture).stopTasks, (*fixture).hasCopy}, "volume shop_data blocked m1, w1 each"},
+		"service's name":          {changes{(*fixture).moveTask, sameName, byName}, "volume shop_data blocked its data is not on this host"},
+		"qualified name":          {changes{(*fixture).moveTask, sameName, func(f *fixture) { f.Names = []string{"volume=shop_data"} }}, "volume shop_data copy"},
+		"stopped on another node": {changes{(*fixture).moveTask, (*fixture).stopTasks}, "node w1 manual has containers of shop_db"},
+		"outdated loopback tag":   {changes{loopback, pushed, func(f *fixture) { f.Images[0].RepoDigests = nil }}, "image 127.0.0.1:5000/db:1 blocked the service runs another"},
+		"written elsewhere":       {changes{(*fixture).moveTask, (*fixture).hasCopy}, "volume shop_data blocked service shop_db still writes to it on w1"},
+		"written, unreadable":     {changes{unreadable, (*fixture).hasCopy}, "volume shop_data blocked stop service shop_db"},
+		"copied, unreadable":      {changes{(*fixture).scaleDown, unreadable, (*fixture).hasCopy}, "volume shop_data present not compared"},
+		"deployed, unreadable":    {changes{(*fixture).scaleDown, unreadable, (*fixture).hasCopy, mounted}, "volume shop_data blocked " + InUse},
+		"deployed, elsewhere":     {changes{(*fixture).moveTask, (*fixture).stopTasks, (*fixture).hasCopy, mounted}, "volume shop_data blocked " + InUse},
+		"task on another node":    {changes{(*fixture).moveTask}, "node w1 manual has containers of shop_db: use --plan there"},
+		"task's own volume":       {changes{func(f *fixture) { f.Containers[0].Mounts[0].Name = anonymous }}, stopCommand + " shop_db"},
+		"loopback registry":       {changes{loopback, pushed}, "image 127.0.0.1:5000/db:1 copy"},
+		"absent loopback image":   {changes{loopback}, "image 127.0.0.1:5000/db:1 blocked muster's nodes cannot reach"},
 	} {
 		f := shop()
 		for _, change := range test.changes {

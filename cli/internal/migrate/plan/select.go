@@ -28,14 +28,16 @@ type selection struct {
 	// users lists the selected workloads that use an object, as in "service shop_db". Images are keyed by the
 	// reference in the workload.
 	users map[Object][]string
-	// services contains the IDs of the selected services, and owners the stacks and projects of all selected workloads.
-	services, owners map[string]bool
+	// services maps the IDs of the selected services to their names.
+	services map[string]string
+	// workloads contains the names of the selected services and containers, and owners those of their stacks and projects.
+	workloads, owners map[string]bool
 }
 
 func newSelection(src Source, names []string) *selection {
 	s := &selection{
 		names: names, matched: make(map[string]bool), users: make(map[Object][]string),
-		services: make(map[string]bool), owners: make(map[string]bool),
+		services: make(map[string]string), workloads: make(map[string]bool), owners: make(map[string]bool),
 	}
 	networks := make(map[string]string)
 	for _, n := range src.Networks {
@@ -43,13 +45,15 @@ func newSelection(src Source, names []string) *selection {
 	}
 	for _, svc := range src.Services {
 		if s.wants(svc.Spec.Name, svc.Spec.Labels) {
-			s.services[svc.ID] = true
+			s.services[svc.ID] = svc.Spec.Name
+			s.workloads[svc.Spec.Name] = true
 			s.owners[ownerOf(svc.Spec.Labels)] = true
 			s.addService(svc.Spec, networks)
 		}
 	}
 	for _, c := range src.Containers {
-		if s.wants(cmp.Or(c.Labels[serviceLabel], containerName(c)), c.Labels) {
+		if name := cmp.Or(c.Labels[serviceLabel], containerName(c)); s.wants(name, c.Labels) {
+			s.workloads[name] = true
 			s.owners[ownerOf(c.Labels)] = true
 			s.addContainer(c, src.Info.Swarm.ControlAvailable)
 		}
@@ -69,6 +73,11 @@ func (s *selection) named(name string) bool {
 	}
 	s.matched[name] = true
 	return true
+}
+
+// namedVolume reports whether the user specified a volume, and not a workload or stack that has the same name.
+func (s *selection) namedVolume(name string) bool {
+	return s.named(string(Volume)+"="+name) || !s.workloads[name] && !s.owners[name] && s.named(name)
 }
 
 // wants reports whether the user selected an object directly, or through its stack or project.

@@ -24,8 +24,6 @@ const (
 // InUse is the detail of a volume that cannot be compared with muster's.
 const InUse = "muster already uses a volume with this name, so it was not compared: if that is the copy, use --skip"
 
-const nameRemedy = "specify the volume's name on the node whose data you want"
-
 // stopCommand stops all tasks of a service, and keeps their containers and their history. Unlike a drain, it does not
 // start a replacement with empty volumes on another node.
 const stopCommand = "docker service update --detach --update-order stop-first --update-parallelism 0 --constraint-add node.id==none"
@@ -65,7 +63,7 @@ func (p planner) volumes() (steps []Step) {
 	for _, v := range p.src.Volumes {
 		onHost[v.Name] = true
 		s, used := Step{Object: Object{Volume, shortName(v)}}, len(p.users[Object{Volume, v.Name}]) > 0
-		explicit := p.named(s.Name) || p.named(v.Name) || p.rename[s.Name] != ""
+		explicit := p.namedVolume(s.Name) || p.namedVolume(v.Name) || p.rename[s.Name] != ""
 		if wanted := p.wants("", v.Labels); explicit || used || wanted && !isAnonymous(v) {
 			steps = append(steps, p.volume(s, v, explicit))
 		}
@@ -93,8 +91,8 @@ func (p planner) volume(s Step, v volume.Volume, explicit bool) Step {
 		return s.with(Manual, "its data is on %s: mount the same storage in muster", v.Options["device"])
 	}
 	nodes := p.writingNodes(v.Name)
-	if !explicit && len(nodes) > 0 && !slices.Contains(nodes, p.src.Info.Swarm.NodeID) {
-		return p.elsewhere(s, nodes) // this host's copy is left from an earlier task
+	if !explicit && slices.ContainsFunc(nodes, func(id string) bool { return id != p.src.Info.Swarm.NodeID }) {
+		return p.elsewhere(s, nodes) // this host's copy is left from an earlier task, or is one of several
 	}
 	obstacle := p.unreadable()
 	if obstacle == "" {
@@ -110,8 +108,6 @@ func (p planner) volume(s Step, v volume.Volume, explicit bool) Step {
 	switch exists, writers := p.dst.Volumes[s.Target.GetName()], Writers(p.src, v); {
 	case obstacle != "" && !exists:
 		return s.with(Blocked, "%s", obstacle)
-	case len(nodes) > 1 && !exists && !explicit:
-		return s.with(Blocked, "%s each have their own data: %s, and use --rename-volume on the others", p.hostnames(nodes), nameRemedy)
 	case writers != "" && isAnonymous(v):
 		return s.with(Blocked, `stop %s first, without removing its container`, writers)
 	case writers != "":
@@ -121,7 +117,7 @@ func (p planner) volume(s Step, v volume.Volume, explicit bool) Step {
 	case exists:
 		return s.with(Compare, "")
 	case len(nodes) == 0 && !explicit && p.mayHaveTwin(v):
-		return s.with(Blocked, "another node may have newer data under this name: %s", nameRemedy)
+		return s.with(Blocked, "another node may have newer data under this name: specify volume=%s on the node whose data you want", s.Name)
 	}
 	return s.with(Copy, "")
 }
@@ -129,8 +125,12 @@ func (p planner) volume(s Step, v volume.Volume, explicit bool) Step {
 // mayHaveTwin reports whether a Swarm's tasks may have created a volume of the same name on another node.
 func (p planner) mayHaveTwin(v volume.Volume) bool {
 	node := p.src.Info.Swarm
-	isWorker := node.LocalNodeState == swarm.LocalNodeStateActive && !node.ControlAvailable
-	return (isWorker || len(p.src.Nodes) > 1) && (v.Labels[stack.Label] != "" || p.serviceOf(v.Name) != "")
+	ofService := v.Labels[stack.Label] != "" || p.serviceOf(v.Name) != ""
+	if node.LocalNodeState != swarm.LocalNodeStateActive || node.ControlAvailable {
+		return ofService && len(p.src.Nodes) > 1
+	}
+	// A worker cannot list the services, so any volume without another user may belong to one.
+	return ofService || v.Labels[projectLabel] == "" && len(p.users[Object{Volume, v.Name}]) == 0
 }
 
 // serviceOf returns the name of a selected service that uses a volume, or "".
@@ -147,7 +147,7 @@ func (p planner) anonymousAdvice(short, name string) string {
 	users := p.usersOf(Object{Volume, name})
 	advice := fmt.Sprintf("anonymous, used by %s: to keep it, add --rename-volume %s=NAME", cmp.Or(users, "no container"), short)
 	if service := p.serviceOf(name); service != "" {
-		advice += fmt.Sprintf(`; scaling down deletes it, so stop the service with "%s %s"`, stopCommand, service)
+		advice += fmt.Sprintf(`; scaling down deletes it, so keep Swarm's task history limit above 1, and stop the service with "%s %s"`, stopCommand, service)
 	}
 	return advice
 }
@@ -173,12 +173,14 @@ func (p planner) unreadable() string {
 // elsewhere plans a volume whose data is on other nodes, if there is any.
 func (p planner) elsewhere(s Step, nodeIDs []string) Step {
 	switch writers := activeServices(p.src, func(t swarm.Task) bool { return writesTo(t, s.Name) }); {
+	case len(nodeIDs) > 1:
+		return s.with(Blocked, "%s each have their own data: copy one with volume=%s and any other with --rename-volume, and then use --skip", p.hostnames(nodeIDs), s.Name)
 	case !p.dst.Volumes[s.Name]:
 		return s.with(Blocked, "its data is not on this host: run the command on %s", cmp.Or(p.hostnames(nodeIDs), "the node that has it"))
 	case len(writers) > 0:
 		return s.with(Blocked, "%s still writes to it on %s, so muster's volume is outdated", list(writers), p.hostnames(nodeIDs))
 	}
-	return p.uncompared(s, s.Name, "its data is on another host")
+	return p.uncompared(s, s.Name, "its data is on "+cmp.Or(p.hostnames(nodeIDs), "another host"))
 }
 
 func (p planner) hostnames(nodeIDs []string) string {

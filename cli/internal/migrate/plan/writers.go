@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"maps"
 	"slices"
 	"strings"
 
@@ -25,26 +26,31 @@ func writesTo(t swarm.Task, name string) bool {
 
 // writingNodes returns the IDs of the nodes on which each replica last wrote to a volume, according to the task history.
 func (p planner) writingNodes(name string) (ids []string) {
+	for _, t := range lastRuns(p.src.Tasks, func(t swarm.Task) bool { return writesTo(t, name) }) {
+		ids = append(ids, t.NodeID)
+	}
+	slices.Sort(ids)
+	return slices.Compact(ids)
+}
+
+// lastRuns returns the latest matching task of each replica that has had a container.
+func lastRuns(tasks []swarm.Task, matches func(swarm.Task) bool) []swarm.Task {
 	type replica struct {
 		service, node string
 		slot          int
 	}
 	latest := make(map[replica]swarm.Task)
-	for _, t := range p.src.Tasks {
+	for _, t := range tasks {
 		r := replica{service: t.ServiceID, slot: t.Slot}
 		if t.Slot == 0 { // a global service
 			r.node = t.NodeID
 		}
 		started := t.Status.ContainerStatus != nil && t.Status.ContainerStatus.ContainerID != ""
-		if started && writesTo(t, name) && !t.CreatedAt.Before(latest[r].CreatedAt) {
+		if started && matches(t) && !t.CreatedAt.Before(latest[r].CreatedAt) {
 			latest[r] = t
 		}
 	}
-	for _, t := range latest {
-		ids = append(ids, t.NodeID)
-	}
-	slices.Sort(ids)
-	return slices.Compact(ids)
+	return slices.Collect(maps.Values(latest))
 }
 
 // Writers lists the containers and services that can write to a volume now, or returns "". It includes a task that

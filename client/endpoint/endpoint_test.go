@@ -49,7 +49,7 @@ func TestSSHArguments(t *testing.T) {
 	for addr, want := range map[string]string{
 		"m1":                     "=10 -- m1 muster --host unix:///run/muster/muster.sock system dial-stdio",
 		"m1/":                    "=10 -- m1 muster --host unix:///run/muster/muster.sock system dial-stdio",
-		"me@m1?sudo":             "-- m1 sudo -S -p muster-sudo-password: env PATH=/usr/local/bin:/usr/bin muster --host unix:///run/muster/muster.sock system dial-stdio",
+		"me@m1?sudo":             `-- m1 sudo -S -p muster-sudo-"password:" env PATH=/usr/local/bin:/usr/bin muster --host unix:///run/muster/muster.sock system dial-stdio`,
 		"me@corp@[::1]:22/tmp/s": "=10 -l me@corp -p 22 -- ::1 muster --host unix:///tmp/s system dial-stdio",
 	} {
 		if args, ok := sshArgs(addr); !ok || !strings.HasSuffix(strings.Join(args, " "), want) {
@@ -70,6 +70,8 @@ func TestSSHFailure(t *testing.T) {
 	for script, want := range map[string]string{
 		"echo Permission denied >&2; exit 255": "exit status 255: Permission denied",
 		"echo Welcome; read line":              "silence its start-up files",
+
+		`echo 'Please login as the user "ubuntu" rather than the user "root".'; read line`: "log in as ubuntu",
 	} {
 		dir := t.TempDir()
 		if err := os.WriteFile(filepath.Join(dir, "ssh"), []byte("#!/bin/sh\n"+script), 0o700); err != nil {

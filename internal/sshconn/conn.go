@@ -14,20 +14,36 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/muster/muster/internal/lazyregexp"
 	"github.com/muster/muster/internal/text"
 )
 
 const (
-	// Sudo is the prefix for a remote command whose password prompt [Start] responds to.
-	Sudo       = "sudo -S -p " + sudoPrompt
+	// Sudo is the prefix for a remote command whose password prompt [Start] responds to. The quotes keep the prompt
+	// out of ssh's debug log, which has the command and shares stderr with sudo.
+	Sudo       = `sudo -S -p muster-sudo-"password:"`
 	sudoPrompt = "muster-sudo-password:"
 
 	// grace is how long ssh may take to exit on its own once its connection is closed.
 	grace = time.Second
+	// instructionDelay is how long a login may take before ssh's messages are checked for instructions.
+	instructionDelay = 2 * time.Second
 )
+
+// loginAs matches the message that cloud-init prints in place of a disabled root login.
+var loginAs = lazyregexp.New(`^Please login as the user "([\w.-]+)"`)
 
 // PasswordFunc returns the sudo password of an account, [USER@]HOST[:PORT].
 type PasswordFunc func(ctx context.Context, account string) (string, error)
+
+// User is the user's side of a login. Both fields may be nil.
+type User struct {
+	// Password is called only if sudo prompts.
+	Password PasswordFunc
+	// Show is called with ssh's messages if the login waits, and they have a URL. A server may require a confirmation
+	// in a browser.
+	Show func(messages string)
+}
 
 // Conn is the input and output of an ssh process.
 type Conn struct {
@@ -40,7 +56,7 @@ type Conn struct {
 
 // Dial connects to the target's daemon; see [Start].
 func Dial(ctx context.Context, t Target, password PasswordFunc) (net.Conn, error) {
-	conn, err := Start(ctx, t, password, t.DaemonCommand()...)
+	conn, err := Start(ctx, t, User{Password: password}, t.DaemonCommand()...)
 	if err != nil {
 		return nil, err
 	}
@@ -49,8 +65,8 @@ func Dial(ctx context.Context, t Target, password PasswordFunc) (net.Conn, error
 
 // Start runs a remote command, and returns once that command has written a zero byte, which is left unread. A daemon
 // starts with that byte: an HTTP/2 frame starts with a 24-bit length, and the daemon's first frame is short. ctx limits
-// only that wait. password is called only if sudo prompts, and may be nil.
-func Start(ctx context.Context, t Target, password PasswordFunc, command ...string) (*Conn, error) {
+// only that wait.
+func Start(ctx context.Context, t Target, user User, command ...string) (*Conn, error) {
 	c := &Conn{cmd: exec.CommandContext(context.WithoutCancel(ctx), "ssh", t.Args(command...)...)}
 	c.stderr.prompts = make(chan struct{}, 1)
 	c.cmd.Stderr = &c.stderr
@@ -65,7 +81,7 @@ func Start(ctx context.Context, t Target, password PasswordFunc, command ...stri
 		_ = c.cmd.Process.Signal(syscall.SIGTERM)
 		c.Close()
 	})
-	err = c.logIn(ctx, t, password)
+	err = c.logIn(ctx, t, user)
 	if stop() && err == nil {
 		return c, nil
 	}
@@ -78,22 +94,28 @@ func Start(ctx context.Context, t Target, password PasswordFunc, command ...stri
 
 // logIn waits for the command's first byte. It sends the password only after a prompt, because the command would
 // otherwise receive it as input.
-func (c *Conn) logIn(ctx context.Context, t Target, password PasswordFunc) error {
+func (c *Conn) logIn(ctx context.Context, t Target, user User) error {
 	started := make(chan error, 1)
 	go func() { started <- c.AwaitZero() }()
-	for sent := false; ; sent = true {
+	for sent, show := false, user.Show; ; {
 		select {
 		case err := <-started:
 			return err
+		case <-time.After(instructionDelay):
+			if messages := c.stderr.String(); show != nil && strings.Contains(messages, "https://") {
+				show(messages)
+				show = nil
+			}
+			continue
 		case <-c.stderr.prompts:
 		}
 		switch {
 		case sent:
 			return errors.New("sudo rejected the password")
-		case password == nil:
+		case user.Password == nil:
 			return errors.New("sudo requires a password")
 		}
-		secret, err := password(ctx, t.Account())
+		secret, err := user.Password(ctx, t.Account())
 		if err != nil {
 			return err
 		}
@@ -101,6 +123,7 @@ func (c *Conn) logIn(ctx context.Context, t Target, password PasswordFunc) error
 			return errors.New("the sudo password contains a line break")
 		}
 		_, _ = io.WriteString(c, secret+"\n") // if ssh has exited, AwaitZero returns the cause
+		sent = true
 	}
 }
 
@@ -113,6 +136,9 @@ func (c *Conn) AwaitZero() error {
 	case first[0] != 0:
 		output, _ := c.in.Peek(c.in.Buffered())
 		output, _, _ = bytes.Cut(output, []byte{0})
+		if user := loginAs().FindSubmatch(output); user != nil {
+			return fmt.Errorf("the host does not allow logins to this account: log in as %s", user[1])
+		}
 		return fmt.Errorf("the remote shell writes %s to standard output when it starts: silence its start-up files", text.Quote(string(bytes.TrimSpace(output))))
 	}
 	return nil
@@ -121,7 +147,7 @@ func (c *Conn) AwaitZero() error {
 // ExitError closes the connection, and returns an error with ssh's exit status and the end of its stderr.
 func (c *Conn) ExitError() error {
 	c.Close()
-	return fmt.Errorf("ssh exited: %s: %s", c.cmd.ProcessState, bytes.TrimSpace(c.stderr.tail))
+	return fmt.Errorf("ssh exited: %s: %s", c.cmd.ProcessState, &c.stderr)
 }
 
 // ExitCode closes the connection, and returns the remote command's exit status. It is 255 if ssh itself has failed, and
@@ -175,11 +201,21 @@ func startPiped(cmd *exec.Cmd) (net.Conn, error) {
 
 // stderr keeps the last KiB that is written to it, and signals each of sudo's password prompts.
 type stderr struct {
-	tail    []byte
 	prompts chan struct{}
+
+	mu   sync.Mutex
+	tail []byte
+}
+
+func (w *stderr) String() string {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return string(bytes.TrimSpace(w.tail))
 }
 
 func (w *stderr) Write(p []byte) (int, error) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
 	before, after, prompted := bytes.Cut(append(w.tail, p...), []byte(sudoPrompt))
 	w.tail = append(before, after...)
 	w.tail = w.tail[max(len(w.tail)-1<<10, 0):]

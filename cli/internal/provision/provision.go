@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"runtime"
 	"slices"
+	"strings"
 	"sync"
 
 	"golang.org/x/sync/errgroup"
@@ -166,9 +167,18 @@ func (p *provisioner) logIn(ctx context.Context, h *host) (err error) {
 
 // openShell logs in to one host at a time if there is a terminal, on which ssh and sudo may prompt.
 func (p *provisioner) openShell(ctx context.Context, t sshconn.Target) (*shell, error) {
-	if p.env.AtTerminal() || p.env.Screen != nil {
+	hasTerminal := p.env.AtTerminal() || p.env.Screen != nil
+	if hasTerminal {
 		p.terminal.Lock()
 		defer p.terminal.Unlock()
 	}
-	return openShell(ctx, t, p.env.ClientConfig().SudoPassword)
+	return openShell(ctx, t, sshconn.User{Password: p.env.ClientConfig().SudoPassword, Show: func(messages string) {
+		if !hasTerminal {
+			p.terminal.Lock()
+			defer p.terminal.Unlock()
+		}
+		for line := range strings.Lines(messages) {
+			fmt.Fprintln(p.env.Err, command.Printable(t.Account()+": "+strings.TrimSpace(line)))
+		}
+	}})
 }

@@ -42,8 +42,8 @@ type shell struct {
 	lost atomic.Bool
 }
 
-func openShell(ctx context.Context, t sshconn.Target, password sshconn.PasswordFunc) (*shell, error) {
-	conn, err := sshconn.Start(ctx, t, password, rootShell)
+func openShell(ctx context.Context, t sshconn.Target, user sshconn.User) (*shell, error) {
+	conn, err := sshconn.Start(ctx, t, user, rootShell)
 	if err != nil {
 		return nil, explainLogin(t, err)
 	}

@@ -26,7 +26,7 @@ func localShell(t *testing.T) *shell {
 		}
 	}
 	t.Setenv("PATH", dir+":"+os.Getenv("PATH"))
-	s, err := openShell(t.Context(), sshconn.Target{Host: "h"}, nil)
+	s, err := openShell(t.Context(), sshconn.Target{Host: "h"}, sshconn.User{})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,0 +1,46 @@
+package sshconn
+
+import (
+	"context"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+)
+
+// fakeSSH replaces ssh with a script, and returns the script's directory.
+func fakeSSH(t *testing.T, script string) string {
+	t.Helper()
+	dir := t.TempDir()
+	if err := os.WriteFile(filepath.Join(dir, "ssh"), []byte("#!/bin/sh\n"+script), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	t.Setenv("PATH", dir+":"+os.Getenv("PATH"))
+	return dir
+}
+
+func TestDebugLogIsNotAPrompt(t *testing.T) {
+	fakeSSH(t, `echo "debug1: Sending command: $*" >&2; sleep 0.2; printf '\0'`)
+	conn, err := Dial(t.Context(), Target{Host: "h", Sudo: true}, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	conn.Close()
+}
+
+func TestLoginInstructionsAreShown(t *testing.T) {
+	const instruction = "To authenticate, visit: https://login.example/a"
+	dir := fakeSSH(t, `echo '`+instruction+`' >&2; until [ -e "${0%/*}/confirmed" ]; do sleep 0.05; done; printf '\0'`)
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	conn, err := Start(ctx, Target{Host: "h"}, User{Show: func(messages string) {
+		if !strings.Contains(messages, instruction) || os.WriteFile(filepath.Join(dir, "confirmed"), nil, 0o600) != nil {
+			cancel()
+		}
+	}}, "true")
+	if err != nil {
+		t.Fatal(err)
+	}
+	conn.Close()
+}

@@ -11,6 +11,8 @@ import (
 	"github.com/muster/muster/cli/internal/bytecount"
 	"github.com/muster/muster/cli/internal/provision/release"
 	"github.com/muster/muster/convert/human"
+	"github.com/muster/muster/internal/lazyregexp"
+	"github.com/muster/muster/internal/wait"
 )
 
 const (
@@ -18,7 +20,12 @@ const (
 	stagingDir = "/var/cache/muster-install"
 	// progressPeriod is the time between the progress lines of an upload.
 	progressPeriod = 5 * time.Second
+	// lockAttempts is how often an installation is repeated, once a second, while the package database is locked.
+	lockAttempts = 600
 )
+
+// packageLock matches the errors of dpkg and rpm for a locked database. Their exit statuses are not specific.
+var packageLock = lazyregexp.New(`locked by another process|can't create transaction lock`)
 
 // resumeScript prints the size and checksum of the part of the file $1 that was uploaded before. It replaces the file
 // with a copy, because the receiver of a lost connection may still append to the original.
@@ -136,11 +143,27 @@ func (p *provisioner) install(ctx context.Context, h *host) error {
 	} else {
 		p.printf(h, "installing, in place of version %s", h.facts.version)
 	}
-	if _, err := h.shell.run(ctx, installScript, append([]string{stagingDir}, installer...)...); err != nil {
+	if err := p.runInstaller(ctx, h, stagingDir, installer); err != nil {
 		return fmt.Errorf("install %s: %w", name, err)
 	}
 	h.facts.program, h.facts.version = prefix+programSuffix, p.release.Version
 	return nil
+}
+
+// runInstaller waits for a package manager that is in use, as it often is on a new server.
+func (p *provisioner) runInstaller(ctx context.Context, h *host, dir string, installer []string) error {
+	for attempt := 0; ; attempt++ {
+		_, err := h.shell.run(ctx, installScript, append([]string{dir}, installer...)...)
+		if err == nil || !packageLock().MatchString(err.Error()) || attempt == lockAttempts {
+			return err
+		}
+		if attempt == 0 {
+			p.printf(h, "waiting for another process to release the package manager")
+		}
+		if !wait.Sleep(ctx, time.Second) {
+			return ctx.Err()
+		}
+	}
 }
 
 // start makes the installed version run, unless the host is a cluster member, and then connects to the daemon.

@@ -41,6 +41,15 @@ func TestInstallerErrorIsReported(t *testing.T) {
 	}
 }
 
+func TestInstallationWaitsForThePackageManager(t *testing.T) {
+	var progress strings.Builder
+	p, h := &provisioner{env: &command.Env{Err: &progress}}, &host{shell: localShell(t)}
+	const installer = `[ -e tried ] || { touch tried; echo 'dpkg: error: dpkg frontend lock was locked by another process with pid 7'; exit 2; }`
+	if err := p.runInstaller(t.Context(), h, t.TempDir(), []string{"sh", "-c", installer}); err != nil || !strings.Contains(progress.String(), "waiting for") {
+		t.Errorf("got %v after %q", err, &progress)
+	}
+}
+
 func TestPlanRejectsADamagedRelease(t *testing.T) {
 	const name = "muster-1.2.0-linux-arm64.deb"
 	dir := t.TempDir()

@@ -198,6 +198,40 @@ func TestSSHUpgrade(t *testing.T) {
 	}
 }
 
+// TestSSHPackages installs and upgrades a release that has no tarball, while another process has the package manager.
+func TestSSHPackages(t *testing.T) {
+	needs.Long(t)
+	needs.Programs(t, "dpkg", "rpm", "rpm2archive", "python3")
+	needs.Runtime(t, "tools/nfpm")
+	current := filepath.Join(needs.Runtime(t, "muster"), "muster")
+	old := servers.Pack(t, releases.Binary(t, releases.Newest(t).Commit), "GZIP_LEVEL=1")
+	dist := servers.Pack(t, current, "GZIP_LEVEL=1")
+	mustRunAtRepoRoot(t, `sed -i /tar.gz/d "$1/SHA256SUMS" "$2/SHA256SUMS"`, old, dist)
+	for format, c := range map[string]struct{ prepare, lock, query string }{
+		"deb": {"touch /var/lib/dpkg/status", "/var/lib/dpkg/lock-frontend", "dpkg --search /usr/bin/muster"},
+		"rpm": {"mkdir /etc/rpm; echo '%_dbpath /var/lib/rpm' >/etc/rpm/macros; rpm --initdb", "/var/lib/rpm/.rpm.lock", "rpm --query --file /usr/bin/muster"},
+	} {
+		t.Run(format, func(t *testing.T) {
+			s := servers.Boot(t, 1)
+			n := s.Nodes[0]
+			s.On(n, c.prepare)
+			s.On(n, `python3 -c "$1" "$2" >/dev/null 2>&1 & echo $! >/run/locker; until [ -e /run/locked ]; do sleep 0.05; done`, holdLock, c.lock)
+			wantOutput(t, s.Must(`muster swarm init --from `+old+` root@$N1 2>&1 | tee progress &
+				until grep -qs 'waiting for another process' progress || ! kill -0 $!; do sleep 0.1; done
+				ssh root@$N1 'kill $(cat /run/locker)'; wait`), "waiting for another process", "Created a cluster")
+			wantOutput(t, s.Must("muster swarm upgrade --monitor 0s --from "+dist), "."+format, "All nodes run")
+			wantOutput(t, s.On(n, c.query+"; muster --version"), strings.TrimSpace(mustRunAtRepoRoot(t, `"$1" --version`, current)))
+		})
+	}
+}
+
+// holdLock is a Python program that keeps a POSIX lock on a file, as dpkg and rpm do.
+const holdLock = `import fcntl, signal, sys
+f = open(sys.argv[1], "w")
+fcntl.lockf(f, fcntl.LOCK_EX)
+open("/run/locked", "w").close()
+signal.pause()`
+
 // TestSSHFirewall answers the prompts on a terminal, downloads the release, and adds managers behind ufw.
 func TestSSHFirewall(t *testing.T) {
 	needs.Long(t)

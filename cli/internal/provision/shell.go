@@ -19,10 +19,11 @@ import (
 )
 
 // rootShell starts a root shell that reads commands from its input. The quoting works in every common login shell.
-const rootShell = `sh -c 'shell="head -c 1 /dev/zero; exec sh"; [ "$(id -u)" = 0 ] || exec ` + sshconn.Sudo + ` sh -c "$shell"; unset SUDO_UID; eval "$shell"'`
+const rootShell = `sh -c 'shell="head -c 1 /dev/zero; exec sh"; [ "$(id -u)" = 0 ] || exec ` +
+	sshconn.Sudo + ` env "SSH_CONNECTION=$SSH_CONNECTION" sh -c "$shell"; unset SUDO_UID; eval "$shell"'`
 
-// preamble replaces the settings that differ between accounts.
-const preamble = `export LC_ALL=C PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:$PATH; umask 022; cd /`
+// preamble replaces the settings that differ between accounts. Python, which runs ufw, prefers LANGUAGE to LC_ALL.
+const preamble = `export LC_ALL=C PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:$PATH; unset LANGUAGE; umask 022; cd /`
 
 // The limits for a script's output, in bytes, and for the part of it that an error quotes, in lines.
 const maxOutput, errorLines = 64 << 10, 5

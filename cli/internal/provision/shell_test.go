@@ -34,6 +34,13 @@ func localShell(t *testing.T) *shell {
 	return s
 }
 
+func TestShellIgnoresTheAccountsLanguage(t *testing.T) {
+	t.Setenv("LANGUAGE", "fr")
+	if got, err := localShell(t).run(t.Context(), `echo "$LANGUAGE$LC_ALL"`); err != nil || got != "C" {
+		t.Errorf("got %q, %v", got, err)
+	}
+}
+
 func TestShellRunsScripts(t *testing.T) {
 	s := localShell(t)
 	const hostile = "a 'b' \"$(c)\"\n`d` \\"

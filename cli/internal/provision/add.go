@@ -233,6 +233,8 @@ func (a *adder) join(ctx context.Context, h *host) error {
 		outcome = "is already"
 	case !a.firewalls && errdefs.IsUnavailable(err):
 		return fmt.Errorf("%s; if the managers run ufw or firewalld, use --open-firewall", command.Text(err))
+	case errdefs.IsUnavailable(err):
+		return fmt.Errorf("%s; if the host is behind NAT, specify it by its public IP address, so that the firewalls admit it", command.Text(err))
 	default:
 		return err
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/muster/muster/client/contexts"
 	"github.com/muster/muster/client/endpoint"
 	"github.com/muster/muster/internal/sshconn"
+	"github.com/muster/muster/proto/call"
 	nodepb "github.com/muster/muster/proto/node/v1"
 	"github.com/muster/muster/proto/spec"
 )
@@ -119,6 +120,10 @@ func (i initializer) create(ctx context.Context, h *host) error {
 	if err := store.Put(c); err != nil {
 		return err
 	}
+	if addr := loginAddress(h.facts, i.init.Request); addr != "" {
+		i.printf(h, "the host has several addresses: advertising %s, which received this login", addr)
+		i.init.Request.AdvertiseAddr = addr
+	}
 	r, err := h.local().InitCluster(ctx, i.init.Request)
 	switch {
 	case err == nil:
@@ -133,6 +138,16 @@ func (i initializer) create(ctx context.Context, h *host) error {
 		_ = store.Remove(c.Name) // the daemon's error matters more
 	}
 	return err
+}
+
+// loginAddress returns the address to advertise if the daemon could not choose one, or "".
+func loginAddress(f facts, r *nodepb.InitClusterRequest) string {
+	listensEverywhere := slices.Contains([]string{"", "0.0.0.0", "::"}, call.Host(r.GetListenAddr()))
+	undecided := f.nodeID == "" && r.GetAdvertiseAddr() == "" && r.GetDataPathAddr() == "" && listensEverywhere
+	if undecided && len(f.addresses) > 1 && slices.Contains(f.addresses, f.login) {
+		return f.login
+	}
+	return ""
 }
 
 // isStillMember reports whether a daemon rejected an init or a join because an earlier one has succeeded. The daemon

@@ -108,8 +108,11 @@ func TestSSH(t *testing.T) {
 	s.On(first, "rm /usr/local/bin/uname; test ! -e /oops -a ! -e /var/cache/muster-install -a ! -e /usr/local/bin/muster")
 	s.Must(`test "$(muster context ls -q)" = default`)
 
-	// The context needs sudo and its password too.
-	wantOutput(t, s.Must("muster swarm init --autolock"+from+"admin@$N1", sudoPassword), "Created a cluster", "Store the key", "testing the data path")
+	// The context needs sudo and its password too. ssh's debug log must not look like sudo's prompt.
+	s.On(first, "ip address add 10.19.0.6/16 dev eth0")
+	wantOutput(t, s.Must("muster swarm init --autolock"+from+"admin@$N1", sudoPassword),
+		"advertising "+first.Addr.String(), "Created a cluster", "Store the key", "testing the data path")
+	s.Must(`printf 'Host %s\n LogLevel DEBUG\n' $N1 >>ssh_config.test`)
 	wantOutput(t, s.Must("muster swarm init"+from+"admin@$N1", sudoPassword), "The cluster already exists")
 	failsWith(t, s.Run("muster node ls"), "sudo requires a password")
 	failsWith(t, s.Run("muster swarm init --context-name other root@$N1"), "the host is already a manager of cluster")

@@ -49,7 +49,7 @@ func TestSSHArguments(t *testing.T) {
 	for addr, want := range map[string]string{
 		"m1":                     "=10 -- m1 muster --host unix:///run/muster/muster.sock system dial-stdio",
 		"m1/":                    "=10 -- m1 muster --host unix:///run/muster/muster.sock system dial-stdio",
-		"me@m1?sudo":             `-- m1 sudo -S -p muster-sudo-"password:" env PATH=/usr/local/bin:/usr/bin muster --host unix:///run/muster/muster.sock system dial-stdio`,
+		"me@m1?sudo":             "-- m1 sudo -S -p muster-sudo%%password: env PATH=/usr/local/bin:/usr/bin muster --host unix:///run/muster/muster.sock system dial-stdio",
 		"me@corp@[::1]:22/tmp/s": "=10 -l me@corp -p 22 -- ::1 muster --host unix:///tmp/s system dial-stdio",
 	} {
 		if args, ok := sshArgs(addr); !ok || !strings.HasSuffix(strings.Join(args, " "), want) {

@@ -19,10 +19,10 @@ import (
 )
 
 const (
-	// Sudo is the prefix for a remote command whose password prompt [Start] responds to. The quotes keep the prompt
-	// out of ssh's debug log, which has the command and shares stderr with sudo.
-	Sudo       = `sudo -S -p muster-sudo-"password:"`
-	sudoPrompt = "muster-sudo-password:"
+	// Sudo is the prefix for a remote command whose password prompt [Start] responds to. sudo prints %% as %. The
+	// escape keeps the prompt out of ssh's debug log, which has the command and shares stderr with sudo.
+	Sudo       = "sudo -S -p muster-sudo%%password:"
+	sudoPrompt = "muster-sudo%password:"
 
 	// grace is how long ssh may take to exit on its own once its connection is closed.
 	grace = time.Second

@@ -20,6 +20,7 @@ import (
 	"github.com/muster/muster/client/endpoint"
 	"github.com/muster/muster/dispatcher/rpcerror"
 	"github.com/muster/muster/internal/errtext"
+	"github.com/muster/muster/internal/sshconn"
 	"github.com/muster/muster/proto/call"
 )
 
@@ -81,14 +82,19 @@ func connectTCP(ctx context.Context, cfg Config, c contexts.Context) (*grpc.Clie
 
 // connectSSH passes its first connection to gRPC, so that ssh prompts for a password only once.
 func connectSSH(ctx context.Context, cfg Config, to endpoint.Endpoint) (*grpc.ClientConn, error) {
-	first, err := endpoint.DialSSHWithPassword(ctx, to.Addr, cfg.SudoPassword)
+	target, ok := sshconn.Parse(to.Addr)
+	if !ok {
+		return nil, errtext.Invalidf("invalid SSH address %q", to.Addr)
+	}
+	user := sshconn.User{Password: cfg.SudoPassword, Show: func(line string) { fmt.Fprintln(cfg.notices(), line) }}
+	first, err := sshconn.Dial(ctx, target, user)
 	if err != nil {
 		return nil, unreachable(to, err)
 	}
 	var used atomic.Bool
 	conn, err := socketClient(cfg.notices(), func(ctx context.Context) (net.Conn, error) {
 		if used.Swap(true) {
-			return endpoint.DialSSHWithPassword(ctx, to.Addr, cfg.SudoPassword)
+			return sshconn.Dial(ctx, target, user)
 		}
 		return first, nil
 	}, userAgent(cfg), reconnectWithin(backoff.DefaultConfig.MaxDelay)) // long backoff: each attempt is an ssh login

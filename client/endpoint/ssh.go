@@ -10,15 +10,9 @@ import (
 // DialSSH runs the system's ssh for the Addr of an ssh endpoint, and returns once the daemon has
 // sent its first byte. ctx limits only that wait. The error quotes ssh's stderr.
 func DialSSH(ctx context.Context, addr string) (net.Conn, error) {
-	return DialSSHWithPassword(ctx, addr, nil)
-}
-
-// DialSSHWithPassword is like [DialSSH]. If addr ends in "?sudo" and sudo prompts for a password, it calls sudoPassword
-// with [USER@]HOST[:PORT].
-func DialSSHWithPassword(ctx context.Context, addr string, sudoPassword func(ctx context.Context, account string) (string, error)) (net.Conn, error) {
 	target, ok := sshconn.Parse(addr)
 	if !ok {
 		return nil, errSyntax
 	}
-	return sshconn.Dial(ctx, target, sudoPassword)
+	return sshconn.Dial(ctx, target, sshconn.User{})
 }

@@ -40,9 +40,9 @@ type PasswordFunc func(ctx context.Context, account string) (string, error)
 type User struct {
 	// Password is called only if sudo prompts.
 	Password PasswordFunc
-	// Show is called with ssh's messages if the login waits, and they have a URL. A server may require a confirmation
-	// in a browser.
-	Show func(messages string)
+	// Show is called with each line of ssh's messages, in printable form, if the login waits and they have a URL. A server
+	// may require a confirmation in a browser.
+	Show func(line string)
 }
 
 // Conn is the input and output of an ssh process.
@@ -55,8 +55,8 @@ type Conn struct {
 }
 
 // Dial connects to the target's daemon; see [Start].
-func Dial(ctx context.Context, t Target, password PasswordFunc) (net.Conn, error) {
-	conn, err := Start(ctx, t, User{Password: password}, t.DaemonCommand()...)
+func Dial(ctx context.Context, t Target, user User) (net.Conn, error) {
+	conn, err := Start(ctx, t, user, t.DaemonCommand()...)
 	if err != nil {
 		return nil, err
 	}
@@ -103,7 +103,9 @@ func (c *Conn) logIn(ctx context.Context, t Target, user User) error {
 			return err
 		case <-time.After(instructionDelay):
 			if messages := c.stderr.String(); show != nil && strings.Contains(messages, "https://") {
-				show(messages)
+				for line := range strings.Lines(messages) {
+					show(text.Printable(t.Account() + ": " + strings.TrimSpace(line)))
+				}
 				show = nil
 			}
 			continue

@@ -4,7 +4,6 @@ import (
 	"context"
 	"os"
 	"path/filepath"
-	"strings"
 	"testing"
 	"time"
 )
@@ -22,7 +21,7 @@ func fakeSSH(t *testing.T, script string) string {
 
 func TestDebugLogIsNotAPrompt(t *testing.T) {
 	fakeSSH(t, `echo "debug1: Sending command: $*" >&2; sleep 0.2; printf '\0'`)
-	conn, err := Dial(t.Context(), Target{Host: "h", Sudo: true}, nil)
+	conn, err := Dial(t.Context(), Target{Host: "h", Sudo: true}, User{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -34,8 +33,8 @@ func TestLoginInstructionsAreShown(t *testing.T) {
 	dir := fakeSSH(t, `echo '`+instruction+`' >&2; until [ -e "${0%/*}/confirmed" ]; do sleep 0.05; done; printf '\0'`)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	conn, err := Start(ctx, Target{Host: "h"}, User{Show: func(messages string) {
-		if !strings.Contains(messages, instruction) || os.WriteFile(filepath.Join(dir, "confirmed"), nil, 0o600) != nil {
+	conn, err := Start(ctx, Target{Host: "h"}, User{Show: func(line string) {
+		if line != "h: "+instruction || os.WriteFile(filepath.Join(dir, "confirmed"), nil, 0o600) != nil {
 			cancel()
 		}
 	}}, "true")

@@ -11,7 +11,6 @@ import (
 	"path/filepath"
 	"runtime"
 	"slices"
-	"strings"
 	"sync"
 
 	"golang.org/x/sync/errgroup"
@@ -172,13 +171,11 @@ func (p *provisioner) openShell(ctx context.Context, t sshconn.Target) (*shell, 
 		p.terminal.Lock()
 		defer p.terminal.Unlock()
 	}
-	return openShell(ctx, t, sshconn.User{Password: p.env.ClientConfig().SudoPassword, Show: func(messages string) {
+	return openShell(ctx, t, sshconn.User{Password: p.env.ClientConfig().SudoPassword, Show: func(line string) {
 		if !hasTerminal {
 			p.terminal.Lock()
 			defer p.terminal.Unlock()
 		}
-		for line := range strings.Lines(messages) {
-			fmt.Fprintln(p.env.Err, command.Printable(t.Account()+": "+strings.TrimSpace(line)))
-		}
+		fmt.Fprintln(p.env.Err, line)
 	}})
 }

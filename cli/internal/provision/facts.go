@@ -36,9 +36,8 @@ type facts struct {
 	sudo, systemd bool
 	missingTools  []string
 	firewall      firewall
-	// login is the address on which sshd accepted the connection, and addresses are the host's IPv4 addresses.
-	login     string
-	addresses []string
+	// login is the address on which sshd accepted the connection.
+	login string
 
 	// program and version describe the installed muster. version is empty if the installation is missing or incomplete.
 	program, version string
@@ -66,7 +65,7 @@ func parseFacts(output string) facts {
 	return facts{
 		instance: v["instance"], system: v["system"], machine: v["machine"], kernel: v["kernel"], time: time.Unix(seconds, 0), free: free << 10,
 		sudo: v["sudo"] != "", systemd: v["systemd"] != "", missingTools: strings.Fields(v["missing"]), firewall: firewall(v["firewall"]),
-		login: v["login"], addresses: strings.Fields(v["addresses"]),
+		login:   v["login"],
 		program: v["program"], version: v["version"], owner: release.Format(v["package"]), native: release.Format(v["native"]),
 		running: v["running"], pid: v["pid"], state: v["state"], nodeID: v["node"], clusterID: v["cluster"], role: v["role"],
 	}

@@ -13,11 +13,13 @@ import (
 	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/client/contexts"
 	"github.com/muster/muster/client/endpoint"
+	"github.com/muster/muster/internal/lazyregexp"
 	"github.com/muster/muster/internal/sshconn"
-	"github.com/muster/muster/proto/call"
 	nodepb "github.com/muster/muster/proto/node/v1"
 	"github.com/muster/muster/proto/spec"
 )
+
+var severalAddresses = lazyregexp.New(`this host has several addresses \(\[(.*?)\]\)`)
 
 // Init describes a new cluster on a remote host.
 type Init struct {
@@ -120,11 +122,12 @@ func (i initializer) create(ctx context.Context, h *host) error {
 	if err := store.Put(c); err != nil {
 		return err
 	}
-	if addr := loginAddress(h.facts, i.init.Request); addr != "" {
-		i.printf(h, "the host has several addresses: advertising %s, which received this login", addr)
-		i.init.Request.AdvertiseAddr = addr
-	}
 	r, err := h.local().InitCluster(ctx, i.init.Request)
+	if i.init.Request.GetAdvertiseAddr() == "" && offersAddress(err, h.facts.login) {
+		i.printf(h, "the host has several addresses: advertising %s, which received this login", h.facts.login)
+		i.init.Request.AdvertiseAddr = h.facts.login
+		r, err = h.local().InitCluster(ctx, i.init.Request)
+	}
 	switch {
 	case err == nil:
 		h.nodeID = r.GetNodeId()
@@ -140,14 +143,11 @@ func (i initializer) create(ctx context.Context, h *host) error {
 	return err
 }
 
-// loginAddress returns the address to advertise if the daemon could not choose one, or "".
-func loginAddress(f facts, r *nodepb.InitClusterRequest) string {
-	listensEverywhere := slices.Contains([]string{"", "0.0.0.0", "::"}, call.Host(r.GetListenAddr()))
-	undecided := f.nodeID == "" && r.GetAdvertiseAddr() == "" && r.GetDataPathAddr() == "" && listensEverywhere
-	if undecided && len(f.addresses) > 1 && slices.Contains(f.addresses, f.login) {
-		return f.login
-	}
-	return ""
+// offersAddress reports whether a daemon could not choose an address to advertise, and has addr among its candidates.
+// The daemon may be of an earlier release, so only the error's text has that list.
+func offersAddress(rejection error, addr string) bool {
+	m := severalAddresses().FindStringSubmatch(fmt.Sprint(rejection))
+	return m != nil && slices.Contains(strings.Fields(m[1]), addr)
 }
 
 // isStillMember reports whether a daemon rejected an init or a join because an earlier one has succeeded. The daemon

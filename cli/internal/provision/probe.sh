@@ -9,7 +9,6 @@ echo "machine=$(uname -m)"
 echo "kernel=$(uname -r)"
 echo "time=$(date +%s)"
 echo "login=$(echo "$SSH_CONNECTION" | cut -d' ' -f3)"
-echo "addresses=$(ip -o -4 address show scope global | sed 's|.* inet \([^/ ]*\).*|\1|' | tr '\n' ' ')"
 echo "sudo=${SUDO_UID:+yes}"
 echo "free=$(df -Pk /var/cache /var | awk 'NR == 2 { print $4 }')"
 [ -d /run/systemd/system ] && echo systemd=yes

@@ -100,6 +100,8 @@ func (p planner) absentImage(name, written string) Step {
 		return s.with(Skipped, "nodes pull it from its registry")
 	case p.dst.Loaded[name] != "":
 		return s.with(Present, "not compared, because it is not on this host")
+	case isLoopbackPin(name):
+		return s.with(Manual, "muster's nodes cannot reach its registry: tag it, copy that tag, and use it in the stack file")
 	case isLoopbackPin(written):
 		return s.with(Blocked, "muster's nodes cannot reach its registry: %s", pullRemedy(name, written))
 	}

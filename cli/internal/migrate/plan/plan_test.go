@@ -298,8 +298,16 @@ func TestNothingIsLeftBehindSilently(t *testing.T) {
 		"deployed, elsewhere":     {changes{(*fixture).moveTask, (*fixture).stopTasks, (*fixture).hasCopy, mounted}, "volume shop_data blocked " + InUse},
 		"task on another node":    {changes{(*fixture).moveTask}, "node w1 manual has containers of shop_db: use --plan there"},
 		"task's own volume":       {changes{func(f *fixture) { f.Containers[0].Mounts[0].Name = anonymous }}, stopCommand + " shop_db"},
-		"loopback registry":       {changes{loopback, pushed}, "image 127.0.0.1:5000/db:1 copy"},
-		"absent loopback image":   {changes{loopback}, "image 127.0.0.1:5000/db:1 blocked muster's nodes cannot reach"},
+		"untagged loopback image": {changes{func(f *fixture) { f.db().ContainerSpec.Image = "localhost/db" + digest }}, "manual muster's nodes cannot reach"},
+		"earlier task on a worker": {changes{worker, pushed, func(f *fixture) {
+			labels := map[string]string{stack.Label: "shop", serviceLabel: "shop_db"}
+			f.Containers = []container.Summary{
+				{Created: 2, Labels: labels, Image: "127.0.0.1:5000/db:1" + digest},
+				{Created: 1, Labels: labels, Image: "127.0.0.1:5000/db:1@sha256:" + anonymous},
+			}
+		}}, "image 127.0.0.1:5000/db:1 copy"},
+		"loopback registry":     {changes{loopback, pushed}, "image 127.0.0.1:5000/db:1 copy"},
+		"absent loopback image": {changes{loopback}, "image 127.0.0.1:5000/db:1 blocked muster's nodes cannot reach"},
 	} {
 		f := shop()
 		for _, change := range test.changes {

@@ -55,7 +55,7 @@ func newSelection(src Source, names []string) *selection {
 		if name := cmp.Or(c.Labels[serviceLabel], containerName(c)); s.wants(name, c.Labels) {
 			s.workloads[name] = true
 			s.owners[ownerOf(c.Labels)] = true
-			s.addContainer(c, src.Info.Swarm.ControlAvailable)
+			s.addContainer(c, isSuperseded(c, src))
 		}
 	}
 	return s
@@ -161,10 +161,18 @@ func (s *selection) addService(spec swarm.ServiceSpec, networks map[string]strin
 	}
 }
 
-// addContainer adds the objects of a container. On a manager, a task's container adds only its volumes, because the
-// service's spec is more recent than the containers of earlier tasks.
-func (s *selection) addContainer(c container.Summary, manager bool) {
-	user, onlyVolumes := workloadOf(c), manager && c.Labels[serviceLabel] != ""
+// isSuperseded reports whether the source has a more recent definition of a task's container: its service's spec on a
+// manager, or a later container of that service on a worker.
+func isSuperseded(c container.Summary, src Source) bool {
+	service := c.Labels[serviceLabel]
+	return service != "" && (src.Info.Swarm.ControlAvailable || slices.ContainsFunc(src.Containers, func(other container.Summary) bool {
+		return other.Labels[serviceLabel] == service && other.Created > c.Created
+	}))
+}
+
+// addContainer adds the objects of a container, or only its volumes.
+func (s *selection) addContainer(c container.Summary, onlyVolumes bool) {
+	user := workloadOf(c)
 	for _, m := range c.Mounts {
 		if m.Type == mount.TypeVolume || !onlyVolumes {
 			s.useMount(user, m.Type, m.Name, m.Source)

@@ -103,8 +103,8 @@ func hosts(t *clusterpb.Task) string {
 }
 
 // taskResolvConf returns the task's resolv.conf. The given server is normally its only name server. A task on the host
-// network uses the host's name servers unless its spec overrides them. The parameter "node" is the content of the
-// host's resolv.conf.
+// network uses the host's settings, including ndots, unless its spec overrides them. The parameter "node" is the
+// content of the host's resolv.conf.
 func taskResolvConf(t *clusterpb.Task, server, node string) string {
 	dns := t.GetSpec().GetDns()
 	switch {
@@ -112,10 +112,12 @@ func taskResolvConf(t *clusterpb.Task, server, node string) string {
 		return resolvConf([]string{server}, dns, node)
 	case dns == nil:
 		return node
-	case len(dns.GetServers()) == 0:
-		return resolvConf(parseResolvConf(node).GetServers(), dns, node)
 	}
-	return resolvConf(dns.GetServers(), dns, node)
+	host := parseResolvConf(node)
+	return formatResolvConf(&clusterpb.DNSConfig{
+		Servers: firstNonEmpty(dns.GetServers(), host.GetServers()),
+		Search:  firstNonEmpty(dns.GetSearch(), host.GetSearch()), Options: firstNonEmpty(dns.GetOptions(), host.GetOptions()),
+	})
 }
 
 // resolvConf returns the content of /etc/resolv.conf. The search domains and options come from the spec, or else from

@@ -25,17 +25,17 @@ func TestHostNetwork(t *testing.T) {
 // TestHostNetworkUsesHostDNS checks that a task in the host network uses the host's DNS settings unless its
 // service specifies its own.
 func TestHostNetworkUsesHostDNS(t *testing.T) {
-	const own = "# the node's\nnameserver 192.0.2.1\nsearch corp.example\n"
+	const own = "# the node's\nnameserver 192.0.2.1\nsearch corp.example\noptions ndots:5\n"
 	task := &clusterpb.Task{Id: "t", Spec: &clusterpb.TaskSpec{Networks: []*clusterpb.AttachmentSpec{{Network: "host"}}}}
 	if got := taskResolvConf(task, "127.0.0.11", own); got != own {
 		t.Errorf("%q, want the node's %q", got, own)
 	}
 	task.Spec.Dns = &clusterpb.DNSConfig{Servers: []string{"192.0.2.53"}, Search: []string{"example.org"}}
-	if got := taskResolvConf(task, "127.0.0.11", own); got != "nameserver 192.0.2.53\nsearch example.org\noptions ndots:0\n" {
+	if got := taskResolvConf(task, "127.0.0.11", own); got != "nameserver 192.0.2.53\nsearch example.org\noptions ndots:5\n" {
 		t.Errorf("got %q, want the service's DNS config", got)
 	}
 	task.Spec.Dns = &clusterpb.DNSConfig{Options: []string{"edns0"}}
-	if got := taskResolvConf(task, "127.0.0.11", own); got != "nameserver 192.0.2.1\nsearch corp.example\noptions ndots:0 edns0\n" {
+	if got := taskResolvConf(task, "127.0.0.11", own); got != "nameserver 192.0.2.1\nsearch corp.example\noptions edns0\n" {
 		t.Errorf("got %q, want the node's servers and search domains", got)
 	}
 	if got := hosts(task); !strings.HasPrefix(got, strings.TrimRight(readFile(hostsFile), "\n")) {

@@ -23,8 +23,8 @@ func (s Settings) mounts() (all []mount.Mount, err error) {
 		all = append(all, m)
 	}
 	for _, m := range s.HostConfig.Mounts {
-		if m.Type == "" || m.Type == mount.TypeCluster {
-			return nil, rest.Invalidf("invalid mount config for type %q: use the Type bind, volume, tmpfs or image", m.Type)
+		if problem := mountProblem(m); problem != "" {
+			return nil, rest.Invalidf("invalid mount config for type %q: %s", m.Type, problem)
 		}
 		if o := m.TmpfsOptions; o != nil {
 			m.TmpfsOptions = &mount.TmpfsOptions{SizeBytes: o.SizeBytes, Mode: o.Mode}

@@ -119,7 +119,8 @@ func Timeout(seconds int) *durationpb.Duration {
 
 func convertLog(c *converter, isDefault bool) {
 	log := c.spec.GetTask().GetLog()
-	c.rejectIf(!slices.Contains(logdriver.Names(), log.GetName()), "logger: no log driver named '%s' is registered", log.GetName())
+	c.rejectIf(!slices.Contains(logdriver.Names(), log.GetName()),
+		"failed to initialize logging driver: logger: no log driver named '%s' is registered", log.GetName())
 	for key := range log.GetCredentials() {
 		delete(c.HostConfig.LogConfig.Config, key)
 	}

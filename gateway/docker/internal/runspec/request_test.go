@@ -2,6 +2,7 @@ package runspec
 
 import (
 	"encoding/json"
+	"fmt"
 	"net/http"
 	"reflect"
 	"strings"
@@ -96,6 +97,9 @@ func TestConvertRejects(t *testing.T) {
 		`"HostConfig":{"Tmpfs":{"//":""}}`:     "destination can't be '/'",
 		`"HostConfig":{"CpusetCpus":"1-42,,"}`: "Invalid value 1-42,, for cpuset cpus",
 
+		`"HostConfig":{"Devices":[{"PathOnHost":"/etc"}]}`: `"/etc": not a device node`,
+		`"HostConfig":{"LogConfig":{"Type":"splunk"}}`:     "failed to initialize logging driver",
+
 		`"HostConfig":{"LogConfig":{"Config":{"color":"red"}}}`:                  "unknown log opt",
 		`"HostConfig":{"Binds":["/a:/b"],"Tmpfs":{"/b/":""}}`:                    "Duplicate mount point: /b",
 		`"HostConfig":{"NetworkMode":"container:a","PublishAllPorts":true}`:      "conflicting options",
@@ -108,6 +112,35 @@ func TestConvertRejects(t *testing.T) {
 	} {
 		if _, _, err := convert(fields); err == nil || rest.ErrorOf(err).Status != http.StatusBadRequest || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v, want 400 with %q", fields, err, want)
+		}
+	}
+}
+
+func TestInvalidMountsHaveDockersMessages(t *testing.T) {
+	const withOptions = `"Type":"volume","Target":"/a","VolumeOptions":{"DriverConfig":{"Options":`
+	for entry, want := range map[string]string{
+		`"Type":"cluster","Target":"/a"`:                  "mount type unknown",
+		`"Type":"volume"`:                                 "Target must not be empty",
+		`"Type":"bind","Target":"/a"`:                     "Source must not be empty",
+		`"Type":"tmpfs","Target":"/a","Source":"b"`:       "Source must not be specified",
+		`"Type":"tmpfs","Target":"/a","VolumeOptions":{}`: "VolumeOptions must not be specified",
+		withOptions + `{"speed":"1"}}}`:                   `invalid option: "speed"`,
+		withOptions + `{"type":"nfs"}}}`:                  `missing required option: "device"`,
+		withOptions + `{"size":"1g"}}}`:                   "<nil>",
+		`"Type":"Volume","Target":"/a"`:                   "<nil>",
+	} {
+		if _, _, err := convert(`"HostConfig":{"Mounts":[{` + entry + `}]}`); !strings.Contains(fmt.Sprint(err), want) {
+			t.Errorf("%s: %v, want %q", entry, err, want)
+		}
+	}
+}
+
+func TestUpdateRejectsASecondCPULimit(t *testing.T) {
+	s := Settings{HostConfig: container.HostConfig{Resources: container.Resources{NanoCPUs: 1e9}}}
+	for _, r := range []container.Resources{{CPUQuota: 50000}, {CPUPeriod: 50000}} {
+		_, _, err := Update(s, UpdateRequest{UpdateConfig: container.UpdateConfig{Resources: r}})
+		if err == nil || rest.ErrorOf(err).Status != http.StatusConflict {
+			t.Errorf("quota %d, period %d: %v, want 409", r.CPUQuota, r.CPUPeriod, err)
 		}
 	}
 }

@@ -81,6 +81,7 @@ func convertDevices(c *converter) {
 	for _, d := range c.HostConfig.Devices {
 		converted := &clusterpb.Device{Path: d.PathOnHost}
 		if !device.IsCDI(d.PathOnHost) {
+			c.rejectIf(!device.IsPath(d.PathOnHost), "device %q: not a device node in /dev, such as /dev/fuse", d.PathOnHost)
 			converted.Target, converted.Permissions = d.PathInContainer, d.CgroupPermissions
 		}
 		out.Devices = append(out.Devices, converted)

@@ -24,6 +24,10 @@ func Update(s Settings, r UpdateRequest) (*standalonepb.Spec, []string, error) {
 	switch {
 	case r.MemorySwap == 0 && h.MemorySwap > 0 && r.Memory > h.MemorySwap:
 		return nil, nil, rest.Errorf(http.StatusConflict, "Memory limit should be smaller than already set memoryswap limit, update the memoryswap at the same time")
+	case h.NanoCPUs > 0 && r.CPUPeriod > 0:
+		return nil, nil, rest.Errorf(http.StatusConflict, "Conflicting options: CPU Period cannot be updated as NanoCPUs has already been set")
+	case h.NanoCPUs > 0 && r.CPUQuota > 0:
+		return nil, nil, rest.Errorf(http.StatusConflict, "Conflicting options: CPU Quota cannot be updated as NanoCPUs has already been set")
 	case h.AutoRemove && !r.RestartPolicy.IsNone():
 		return nil, nil, rest.Errorf(http.StatusConflict, "Restart policy cannot be updated because AutoRemove is enabled for the container")
 	case r.RestartPolicy.Name != "":

@@ -50,7 +50,7 @@ func Routes(conn grpc.ClientConnInterface) []rest.Route {
 		{Pattern: "POST /containers/{id}/pause", Handle: a.on(a.setPaused(true))},
 		{Pattern: "POST /containers/{id}/unpause", Handle: a.on(a.setPaused(false))},
 		{Pattern: "POST /containers/{id}/wait", Handle: l.either(l.wait, a.wait), Stream: true},
-		{Pattern: "POST /containers/{id}/attach", Handle: a.on(a.attach), Stream: true},
+		{Pattern: "POST /containers/{id}/attach", Handle: rest.RawErrors(a.on(a.attach)), Stream: true},
 		{Pattern: "GET /containers/{id}/attach/ws", Handle: a.on(a.attach), Stream: true},
 		{Pattern: "POST /containers/{id}/resize", Handle: a.on(a.resize)},
 		{Pattern: "HEAD /containers/{id}/archive", Handle: a.on(a.statPath)},

@@ -43,7 +43,7 @@ func (s streams) only(client rest.Stdio) rest.Stdio {
 func parseDetachKeys(written string, tty bool) ([]byte, error) {
 	keys, err := flags.ParseKeys(cmp.Or(written, flags.DefaultDetachKeys))
 	if err != nil {
-		return nil, rest.Invalidf("invalid detach keys %s: %v", text.Quote(written), err)
+		return nil, rest.Invalidf("Invalid detach keys (%s) provided", written)
 	}
 	if !tty {
 		return nil, nil

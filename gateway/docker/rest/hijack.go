@@ -8,6 +8,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"strconv"
 	"time"
 
 	"github.com/moby/moby/api/pkg/stdcopy"
@@ -69,6 +70,22 @@ func (c *Call) Hijack(ctx context.Context, tty bool) (Stdio, error) {
 		Out: frame(conn, tty, stdcopy.Stdout), Err: frame(conn, tty, stdcopy.Stderr),
 		probe: new(func() error { return writeNothing(conn) }),
 	}, buffered.Flush()
+}
+
+// RawErrors returns a handler that sends an early error as Docker does for an attach: as the only line of a connection
+// that then closes. Older clients print that line, but discard the body of any other response.
+func RawErrors(handle func(context.Context, *Call) error) func(context.Context, *Call) error {
+	return func(ctx context.Context, c *Call) error {
+		err := handle(ctx, c)
+		if err == nil || c.finish != nil {
+			return err
+		}
+		e := ErrorOf(err)
+		c.Header().Set("Connection", "close")
+		c.Header().Set("Content-Length", strconv.Itoa(len(e.Message+"\r\n")))
+		_, err = io.WriteString(c.document(e.Status, "application/vnd.docker.raw-stream"), e.Message+"\r\n")
+		return err
+	}
 }
 
 // linger closes conn after the client has closed its side. Closing with unread input would reset

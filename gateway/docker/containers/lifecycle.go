@@ -116,6 +116,9 @@ func (l lifecycleAPI) update(ctx context.Context, c *rest.Call, containerID stri
 	if err := c.Decode(&request); err != nil {
 		return err
 	}
+	if c.Version < 40 {
+		request.PidsLimit = nil // those versions cannot update it, and their clients always send 0
+	}
 	for {
 		warnings, err := l.tryUpdate(ctx, containerID, request)
 		if err == nil {

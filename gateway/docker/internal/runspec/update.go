@@ -40,7 +40,11 @@ func Update(s Settings, r UpdateRequest) (*standalonepb.Spec, []string, error) {
 	h.Memory, h.MemorySwap = cmp.Or(r.Memory, h.Memory), cmp.Or(r.MemorySwap, h.MemorySwap)
 	h.MemoryReservation, h.PidsLimit = cmp.Or(r.MemoryReservation, h.MemoryReservation), cmp.Or(r.PidsLimit, h.PidsLimit)
 	h.BlkioWeight = cmp.Or(r.BlkioWeight, h.BlkioWeight)
+	hasPidsLimit := h.PidsLimit != nil
 	s.setDefaults()
+	if hasPidsLimit && h.PidsLimit == nil {
+		h.PidsLimit = new(int64(0)) // Docker reports a removed limit as 0
+	}
 
 	c := &converter{Settings: s, spec: &standalonepb.Spec{Task: new(clusterpb.TaskSpec), Runtime: new(standalonepb.Runtime)}}
 	lists := len(r.Devices) + len(r.DeviceCgroupRules) + len(r.DeviceRequests) + len(r.Ulimits) + len(r.BlkioWeightDevice) + len(blockLimits(r.Resources))

@@ -2,7 +2,9 @@ package containers
 
 import (
 	"context"
+	"fmt"
 	"net/http"
+	"slices"
 	"time"
 
 	"github.com/moby/moby/api/types/container"
@@ -45,8 +47,26 @@ type taskFields struct {
 func (a api) inspect(ctx context.Context, c *rest.Call, v view) error {
 	d := detailsOf(v)
 	d.ExecIDs = a.execs.runningIn(ctx, v.id())
-	v.resolve(newReferences(ctx, a.conn), d.Mounts, d.NetworkSettings.Networks)
+	refs := newReferences(ctx, a.conn)
+	v.resolve(refs, d.Mounts, d.NetworkSettings.Networks)
+	if c.Version >= 48 {
+		_, d.ImageManifestDescriptor = v.listedImage(refs)
+	}
+	if c.Version < 45 && v.GetStandalone() != nil {
+		addImplicitAliases(d)
+	}
 	return c.JSON(http.StatusOK, d)
+}
+
+// addImplicitAliases adds the names that later API versions report only in DNSNames.
+func addImplicitAliases(d details) {
+	for name, e := range d.NetworkSettings.Networks {
+		for _, alias := range []string{fmt.Sprintf("%.12s", d.ID), d.Config.Hostname} {
+			if container.NetworkMode(name).IsUserDefined() && !slices.Contains(e.Aliases, alias) {
+				e.Aliases = append(slices.Clip(e.Aliases), alias)
+			}
+		}
+	}
 }
 
 func detailsOf(v view) details {

@@ -169,6 +169,9 @@ func (k standaloneKind) mountPoints() []container.MountPoint {
 		if p.Type == mount.TypeBind {
 			p.Propagation = cmp.Or(p.Propagation, mount.PropagationRPrivate)
 		}
+		if p.Type == mount.TypeVolume && slices.ContainsFunc(s.HostConfig.Mounts, func(m mount.Mount) bool { return path.Clean(m.Target) == p.Destination }) {
+			p.Mode = "z"
+		}
 	}
 	for target := range s.HostConfig.Tmpfs {
 		list = slices.DeleteFunc(list, func(p container.MountPoint) bool { return p.Destination == path.Clean(target) })

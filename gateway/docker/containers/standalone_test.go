@@ -11,12 +11,14 @@ import (
 	"testing/synctest"
 
 	"github.com/containerd/errdefs"
+	"github.com/containerd/platforms"
 	"google.golang.org/grpc"
 
 	"github.com/muster/muster/gateway/docker/internal/runspec"
 	"github.com/muster/muster/gateway/docker/rest"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	containerspb "github.com/muster/muster/proto/containers/v1"
+	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/id"
 	standalonepb "github.com/muster/muster/proto/standalone/v1"
 )
@@ -35,8 +37,13 @@ type standaloneNode struct {
 
 func newStandaloneNode(t *testing.T) *standaloneNode {
 	t.Helper()
+	return newStandaloneNodeWith(t, `{"Image":"app"}`)
+}
+
+func newStandaloneNodeWith(t *testing.T, body string) *standaloneNode {
+	t.Helper()
 	var request runspec.Request
-	if err := rest.Unmarshal([]byte(`{"Image":"app"}`), &request); err != nil {
+	if err := rest.Unmarshal([]byte(body), &request); err != nil {
 		t.Fatal(err)
 	}
 	spec, _, err := runspec.Convert(request)
@@ -62,6 +69,9 @@ func (n *standaloneNode) Invoke(_ context.Context, _ string, request, response a
 		if n.samples--; n.samples < 0 {
 			return errdefs.ErrNotFound
 		}
+	case *controlpb.GetImageResponse:
+		r.Config = []byte("{}")
+		r.Images = []*controlpb.LocalImage{{Manifests: []*controlpb.ImageManifest{{Digest: "sha256:1", Platform: platforms.DefaultString(), Available: true}}}}
 	case *standalonepb.ListBridgesResponse:
 		r.Bridges = []*standalonepb.Bridge{{Id: "id-of-bridge", Spec: &standalonepb.BridgeSpec{Name: "bridge"}}}
 	}

@@ -77,9 +77,9 @@ func statsOf(v view, r *containerspb.MeasureContainerResponse, previous containe
 			Stats: map[string]uint64{"cache": 0, "inactive_file": 0},
 		},
 		PidsStats: container.PidsStats{Current: s.GetPids(), Limit: uint64(max(0, limits.GetPids()))},
-		BlkioStats: container.BlkioStats{IoServiceBytesRecursive: []container.BlkioStatEntry{
-			{Op: "read", Value: s.GetReadBytes()}, {Op: "write", Value: s.GetWrittenBytes()},
-		}},
+	}
+	if s.GetReadBytes()+s.GetWrittenBytes() > 0 { // the kernel, and therefore Docker, lists only the devices that were used
+		out.BlkioStats.IoServiceBytesRecursive = []container.BlkioStatEntry{{Op: "read", Value: s.GetReadBytes()}, {Op: "write", Value: s.GetWrittenBytes()}}
 	}
 	if len(v.GetTask().GetAttachments())+len(v.GetStandalone().GetNetwork().GetEndpoints()) > 0 {
 		out.Networks = map[string]container.NetworkStats{"eth0": {

@@ -25,8 +25,10 @@ func TestInspectFollowsTheVersion(t *testing.T) {
 		version, text string
 		want          bool
 	}{
-		{"1.44", aliases, true}, {"1.45", aliases, false},
-		{"1.47", "ImageManifestDescriptor", false}, {"1.48", "ImageManifestDescriptor", true},
+		{"1.44", aliases, true},
+		{"1.45", aliases, false},
+		{"1.47", "ImageManifestDescriptor", false},
+		{"1.48", "ImageManifestDescriptor", true},
 		{"1.51", `"Mode":"z"`, true},
 	} {
 		if got := node.call(http.MethodGet, "/v"+c.version+"/containers/{id}/json", "").Body.String(); strings.Contains(got, c.text) != c.want {

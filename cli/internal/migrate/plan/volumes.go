@@ -134,10 +134,10 @@ func (p planner) mayHaveTwin(v volume.Volume) bool {
 }
 
 // serviceOf returns the name of a selected service that uses a volume, or "".
-func (p planner) serviceOf(volume string) string {
-	for _, user := range p.users[Object{Volume, volume}] {
-		if name, ok := strings.CutPrefix(user, "service "); ok {
-			return name
+func (p planner) serviceOf(name string) string {
+	for _, user := range p.users[Object{Volume, name}] {
+		if service, ok := strings.CutPrefix(user, "service "); ok {
+			return service
 		}
 	}
 	return ""

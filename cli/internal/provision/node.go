@@ -43,6 +43,13 @@ func checkDaemon(ctx context.Context, h *host) error { return checkStatus(ctx, h
 
 func checkStatus(ctx context.Context, daemon nodepb.LocalServiceClient) error {
 	status, err := daemon.GetStatus(ctx, &nodepb.GetStatusRequest{})
+	if status.GetNodeId() == "" && len(describe(status.GetFindings(), finding.SeverityError)) > 0 {
+		// A diagnosis repeats the checks, whose results may predate a fix such as this command's firewall rules.
+		if _, err := daemon.Diagnose(ctx, &nodepb.DiagnoseRequest{}); err != nil {
+			return err
+		}
+		status, err = daemon.GetStatus(ctx, &nodepb.GetStatusRequest{})
+	}
 	for start := time.Now(); awaitsContainerd(status) && time.Since(start) < containerdTimeout && wait.Sleep(ctx, testPeriod); {
 		status, err = daemon.GetStatus(ctx, &nodepb.GetStatusRequest{})
 	}

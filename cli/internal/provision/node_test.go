@@ -21,14 +21,30 @@ type troubledDaemon struct {
 	nodepb.LocalServiceClient
 	cause whypb.Cause
 	until time.Time
+	// fixed is true if the cause is gone, which only a diagnosis detects.
+	fixed bool
 }
 
-func (d troubledDaemon) GetStatus(context.Context, *nodepb.GetStatusRequest, ...grpc.CallOption) (*nodepb.GetStatusResponse, error) {
+func (d *troubledDaemon) Diagnose(context.Context, *nodepb.DiagnoseRequest, ...grpc.CallOption) (*nodepb.DiagnoseResponse, error) {
+	if d.fixed {
+		d.until = time.Time{}
+	}
+	return &nodepb.DiagnoseResponse{}, nil
+}
+
+func (d *troubledDaemon) GetStatus(context.Context, *nodepb.GetStatusRequest, ...grpc.CallOption) (*nodepb.GetStatusResponse, error) {
 	status := &nodepb.GetStatusResponse{}
 	if time.Now().Before(d.until) {
 		status.Findings = []*clusterpb.Finding{{Code: finding.Code(d.cause), Severity: finding.SeverityError, Cause: "the cause"}}
 	}
 	return status, nil
+}
+
+func TestCheckIgnoresAnOutdatedFinding(t *testing.T) {
+	daemon := &troubledDaemon{cause: whypb.Cause_CAUSE_FORWARD_DROP, until: time.Now().Add(time.Hour), fixed: true}
+	if err := checkStatus(t.Context(), daemon); err != nil {
+		t.Error(err)
+	}
 }
 
 func TestCheckWaitsOnlyForContainerd(t *testing.T) {
@@ -43,7 +59,7 @@ func TestCheckWaitsOnlyForContainerd(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			start := time.Now()
-			err := checkStatus(t.Context(), troubledDaemon{cause: c.cause, until: start.Add(c.lasts)})
+			err := checkStatus(t.Context(), &troubledDaemon{cause: c.cause, until: start.Add(c.lasts)})
 			if took := time.Since(start); took != c.takes || !strings.Contains(fmt.Sprint(err), c.want) {
 				t.Errorf("%s: got %v after %s, want %q after %s", name, err, took, c.want, c.takes)
 			}

@@ -19,6 +19,8 @@ var probeScript string
 const (
 	// minFree is the disk space, in bytes, for the uploaded release, the installer's copy of it and the programs.
 	minFree = 1 << 30
+	// minFreePrefix is the disk space, in bytes, that the install script needs below the prefix.
+	minFreePrefix = 400 << 20
 	// maxSkew is the clock difference that "swarm health" tolerates.
 	maxSkew = 5 * time.Second
 	// programSuffix is the path of muster below an installation prefix.
@@ -31,11 +33,11 @@ type facts struct {
 	instance                string
 	system, machine, kernel string
 	time                    time.Time
-	// free is the available disk space in bytes.
-	free          int64
-	sudo, systemd bool
-	missingTools  []string
-	firewall      firewall
+	// free is the available disk space in /var, and freePrefix that for the programs, in bytes.
+	free, freePrefix int64
+	sudo, systemd    bool
+	missingTools     []string
+	firewall         firewall
 	// login is the address on which sshd accepted the connection.
 	login string
 
@@ -62,10 +64,11 @@ func parseFacts(output string) facts {
 	}
 	seconds, _ := strconv.ParseInt(v["time"], 10, 64)
 	free, _ := strconv.ParseInt(v["free"], 10, 64)
+	freePrefix, _ := strconv.ParseInt(v["free_prefix"], 10, 64)
 	return facts{
 		instance: v["instance"], system: v["system"], machine: v["machine"], kernel: v["kernel"], time: time.Unix(seconds, 0), free: free << 10,
 		sudo: v["sudo"] != "", systemd: v["systemd"] != "", missingTools: strings.Fields(v["missing"]), firewall: firewall(v["firewall"]),
-		login:   v["login"],
+		freePrefix: freePrefix << 10, login: v["login"],
 		program: v["program"], version: v["version"], owner: release.Format(v["package"]), native: release.Format(v["native"]),
 		running: v["running"], pid: v["pid"], state: v["state"], nodeID: v["node"], clusterID: v["cluster"], role: v["role"],
 	}
@@ -136,7 +139,10 @@ func (f facts) chooseFormat(has func(release.Format) bool) (release.Format, erro
 	case f.owner != "":
 		return f.owner, nil
 	case has(release.Tarball):
-		_, err := f.prefix()
+		prefix, err := f.prefix()
+		if err == nil && f.freePrefix < minFreePrefix {
+			err = fmt.Errorf("the host has %s free in %s, but the programs need %s", human.Memory(f.freePrefix), prefix, human.Memory(minFreePrefix))
+		}
 		return release.Tarball, err
 	case f.program == "" && has(f.native):
 		return f.native, nil

@@ -14,7 +14,7 @@ import (
 
 // emptyHost returns the facts of a suitable host without muster, with the given NAME=VALUE changes.
 func emptyHost(changes string) facts {
-	return parseFacts(strings.ReplaceAll("system=Linux machine=aarch64 kernel=6.1.0-9 time=1000 free=2000000 systemd=yes native=deb "+changes, " ", "\n"))
+	return parseFacts(strings.ReplaceAll("system=Linux machine=aarch64 kernel=6.1.0-9 time=1000 free=2000000 free_prefix=2000000 systemd=yes native=deb "+changes, " ", "\n"))
 }
 
 func TestHostChecks(t *testing.T) {
@@ -49,12 +49,19 @@ func TestChooseFormat(t *testing.T) {
 		{"program=/usr/local/bin/muster", "deb", "no tarball"},
 		{"program=/opt/muster", "tar.gz", "replace it manually"},
 		{"free=1000", "tar.gz", "has 1000KiB free"},
+		{"free_prefix=1000", "tar.gz", "has 1000KiB free in /usr/local"},
 		{"missing=tar", "tar.gz", "missing the commands tar"},
 	} {
 		format, err := emptyHost(tt.changes).chooseFormat(func(f release.Format) bool { return slices.Contains(strings.Fields(tt.formats), string(f)) })
 		if got := fmt.Sprint(format, " ", err); !strings.Contains(got, tt.want) {
 			t.Errorf("%+v: got %s", tt, got)
 		}
+	}
+}
+
+func TestProbeReportsFreeSpace(t *testing.T) {
+	if f := probeLocally(t, "/missing"); f.free == 0 || f.freePrefix == 0 {
+		t.Errorf("%d bytes in /var, and %d in the prefix", f.free, f.freePrefix)
 	}
 }
 

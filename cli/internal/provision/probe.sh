@@ -30,6 +30,7 @@ if dpkg-query --search "$program" | grep -q '^muster:'; then
 elif [ "$(rpm --query --file --queryformat '%{NAME}' "$program")" = muster ]; then
   echo package=rpm
 fi
+echo "free_prefix=$(df -Pk "$(dirname "${program:-/usr/local/muster}")" /usr | awk 'NR == 2 { print $4 }')"
 echo "pid=$(systemctl show --value -p MainPID muster)"
 echo "program=$program"
 echo "version=$version"

@@ -136,6 +136,9 @@ func (i initializer) create(ctx context.Context, h *host) error {
 		return nil
 	case i.resumable && isStillMember(ctx, h, err, ""):
 		fmt.Fprintf(i.env.Out, "The cluster already exists, with node %s as a manager. Its settings are unchanged.\n", h.nodeID)
+		if i.init.Request.GetAdvertiseAddr() != "" {
+			i.env.Warn(`--advertise-addr has no effect on an existing cluster: change a node's address with "muster swarm move"`)
+		}
 		return nil
 	case !i.resumable && !h.shell.lost.Load() && ctx.Err() == nil:
 		_ = store.Remove(c.Name) // the daemon's error matters more

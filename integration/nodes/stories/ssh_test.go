@@ -113,7 +113,7 @@ func TestSSH(t *testing.T) {
 	wantOutput(t, s.Must("muster swarm init --autolock"+from+"admin@$N1", sudoPassword),
 		"advertising "+first.Addr.String(), "Created a cluster", "Store the key", "testing the data path")
 	s.Must(`printf 'Host %s\n LogLevel DEBUG\n' $N1 >>ssh_config.test`)
-	wantOutput(t, s.Must("muster swarm init"+from+"admin@$N1", sudoPassword), "The cluster already exists")
+	wantOutput(t, s.Must("muster swarm init --advertise-addr 10.19.0.6"+from+"admin@$N1", sudoPassword), "The cluster already exists", "muster swarm move")
 	failsWith(t, s.Run("muster node ls"), "sudo requires a password")
 	failsWith(t, s.Run("muster swarm init --context-name other root@$N1"), "the host is already a manager of cluster")
 	s.On(first, "systemctl is-enabled muster; test ! -e /var/cache/muster-install")

@@ -70,6 +70,9 @@ func Open(ctx context.Context, from string) (*Release, error) {
 		}
 		r.Source, r.temp, locate = server.base.Redacted(), server.dir, server.download
 	}
+	if info, err := os.Stat(from); err == nil && !info.IsDir() {
+		return nil, fmt.Errorf("%s is a file: specify the release's directory, which also has %s", from, sumsFile)
+	}
 	if err := r.index(ctx, locate); err != nil {
 		r.Close()
 		return nil, fmt.Errorf("%s is not a release: %w", r.Source, err)
@@ -179,7 +182,7 @@ func stat(path string) (File, error) {
 func verify(path, want string) (File, error) {
 	f, err := stat(path)
 	if err != nil {
-		return f, err
+		return f, fmt.Errorf("the release on this computer is incomplete: %w", err)
 	}
 	sum, err := f.Sum(f.Size)
 	if err == nil && sum != want {

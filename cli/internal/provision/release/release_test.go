@@ -51,6 +51,22 @@ func TestOpen(t *testing.T) {
 	}
 }
 
+func TestIncompleteDirectory(t *testing.T) {
+	const name = "muster-1.2.0-linux-arm64.tar.gz"
+	dir := t.TempDir()
+	write(t, filepath.Join(dir, sumsFile), fmt.Sprintf("%064d  %s", 0, name))
+	if _, err := Open(t.Context(), filepath.Join(dir, sumsFile)); !strings.Contains(fmt.Sprint(err), "specify the release's directory") {
+		t.Errorf("a file: %v", err)
+	}
+	r, err := Open(t.Context(), dir)
+	if err == nil {
+		_, err = r.Get(t.Context(), name)
+	}
+	if !strings.Contains(fmt.Sprint(err), "on this computer is incomplete") {
+		t.Errorf("a missing tarball: %v", err)
+	}
+}
+
 // TestPackedInstallationInstalls also checks that packing is repeatable, which a resumed upload needs.
 func TestPackedInstallationInstalls(t *testing.T) {
 	prefix, root := t.TempDir(), t.TempDir()

@@ -33,6 +33,9 @@ const (
 // loginAs matches the message that cloud-init prints in place of a disabled root login.
 var loginAs = lazyregexp.New(`^Please login as the user "([\w.-]+)"`)
 
+// debugLine matches a line of ssh's debug log.
+var debugLine = lazyregexp.New(`(?m)^debug\d: .*\n`)
+
 // PasswordFunc returns the sudo password of an account, [USER@]HOST[:PORT].
 type PasswordFunc func(ctx context.Context, account string) (string, error)
 
@@ -201,7 +204,7 @@ func startPiped(cmd *exec.Cmd) (net.Conn, error) {
 	return ours, nil
 }
 
-// stderr keeps the last KiB that is written to it, and signals each of sudo's password prompts.
+// stderr keeps the last KiB that is written to it, apart from the debug log, and signals each of sudo's password prompts.
 type stderr struct {
 	prompts chan struct{}
 
@@ -219,7 +222,7 @@ func (w *stderr) Write(p []byte) (int, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	before, after, prompted := bytes.Cut(append(w.tail, p...), []byte(sudoPrompt))
-	w.tail = append(before, after...)
+	w.tail = debugLine().ReplaceAll(append(before, after...), nil)
 	w.tail = w.tail[max(len(w.tail)-1<<10, 0):]
 	if prompted {
 		select {

@@ -28,6 +28,13 @@ func TestDebugLogIsNotAPrompt(t *testing.T) {
 	conn.Close()
 }
 
+func TestErrorOmitsTheDebugLog(t *testing.T) {
+	fakeSSH(t, `printf 'debug1: a\r\nPermission denied\r\ndebug2: b\r\n' >&2; exit 255`)
+	if _, err := Dial(t.Context(), Target{Host: "h"}, User{}); err == nil || err.Error() != "ssh exited: exit status 255: Permission denied" {
+		t.Errorf("got %v", err)
+	}
+}
+
 func TestLoginInstructionsAreShown(t *testing.T) {
 	const instruction = "To authenticate, visit: https://login.example/a"
 	dir := fakeSSH(t, `echo '`+instruction+`' >&2; until [ -e "${0%/*}/confirmed" ]; do sleep 0.05; done; printf '\0'`)

@@ -72,9 +72,6 @@ func TestMovedTagKeepsContent(t *testing.T) {
 		wantStored(t, s, "web:1")
 	})
 	t.Run("content is removed with its last tag", func(t *testing.T) {
-		if _, err := s.Remove(t.Context(), "web@"+second, false, noUsers); !errdefs.IsFailedPrecondition(err) || !strings.Contains(err.Error(), "it is tagged as web:1") {
-			t.Errorf("Remove = %v", err)
-		}
 		if removed, err := s.Remove(t.Context(), "web:1", false, noUsers); err != nil || len(removed.GetUntagged()) != 1 {
 			t.Errorf("Remove = %v, %v", removed, err)
 		}

@@ -113,10 +113,14 @@ func taskResolvConf(t *clusterpb.Task, server, node string) string {
 	case dns == nil:
 		return node
 	}
-	host := parseResolvConf(node)
+	return mergeResolvConf(dns, parseResolvConf(node))
+}
+
+// mergeResolvConf returns a resolv.conf with the host's settings in place of those that a container leaves empty.
+func mergeResolvConf(own, host *clusterpb.DNSConfig) string {
 	return formatResolvConf(&clusterpb.DNSConfig{
-		Servers: firstNonEmpty(dns.GetServers(), host.GetServers()),
-		Search:  firstNonEmpty(dns.GetSearch(), host.GetSearch()), Options: firstNonEmpty(dns.GetOptions(), host.GetOptions()),
+		Servers: firstNonEmpty(own.GetServers(), host.GetServers()),
+		Search:  firstNonEmpty(own.GetSearch(), host.GetSearch()), Options: firstNonEmpty(own.GetOptions(), host.GetOptions()),
 	})
 }
 

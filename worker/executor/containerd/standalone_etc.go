@@ -11,7 +11,6 @@ import (
 	"slices"
 	"strings"
 
-	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/network"
 	"github.com/muster/muster/worker/runconfig"
 )
@@ -140,10 +139,8 @@ func directResolvConf(c Container, resolver, node, resolved string) string {
 			servers = append(servers, server)
 		}
 	}
-	return formatResolvConf(&clusterpb.DNSConfig{
-		Servers: firstNonEmpty(own.GetServers(), servers, []string{resolver}),
-		Search:  firstNonEmpty(own.GetSearch(), host.GetSearch()), Options: firstNonEmpty(own.GetOptions(), host.GetOptions()),
-	})
+	host.Servers = firstNonEmpty(servers, []string{resolver})
+	return mergeResolvConf(own, host)
 }
 
 func firstNonEmpty(lists ...[]string) []string {

@@ -6,6 +6,7 @@ import (
 	"io"
 	"os"
 	"path"
+	"sync"
 	"time"
 
 	"github.com/muster/muster/cli/internal/bytecount"
@@ -20,8 +21,8 @@ const (
 	stagingDir = "/var/cache/muster-install"
 	// progressPeriod is the time between the progress lines of an upload.
 	progressPeriod = 5 * time.Second
-	// lockAttempts is how often an installation is repeated, once a second, while the package database is locked.
-	lockAttempts = 600
+	// lockTimeout limits the wait for a locked package database.
+	lockTimeout = 10 * time.Minute
 )
 
 // packageLock matches the errors of dpkg and rpm for a locked database. Their exit statuses are not specific.
@@ -152,18 +153,16 @@ func (p *provisioner) install(ctx context.Context, h *host) error {
 
 // runInstaller waits for a package manager that is in use, as it often is on a new server.
 func (p *provisioner) runInstaller(ctx context.Context, h *host, dir string, installer []string) error {
-	for attempt := 0; ; attempt++ {
-		_, err := h.shell.run(ctx, installScript, append([]string{dir}, installer...)...)
-		if err == nil || !packageLock().MatchString(err.Error()) || attempt == lockAttempts {
-			return err
+	notify := sync.OnceFunc(func() { p.printf(h, "waiting for another process to release the package manager") })
+	_, err := wait.Retry(ctx, wait.Exact(time.Second, time.Second), lockTimeout, func() (string, error) {
+		output, err := h.shell.run(ctx, installScript, append([]string{dir}, installer...)...)
+		if err == nil || !packageLock().MatchString(err.Error()) {
+			return output, wait.Permanent(err)
 		}
-		if attempt == 0 {
-			p.printf(h, "waiting for another process to release the package manager")
-		}
-		if !wait.Sleep(ctx, time.Second) {
-			return ctx.Err()
-		}
-	}
+		notify()
+		return output, err
+	})
+	return err
 }
 
 // start makes the installed version run, unless the host is a cluster member, and then connects to the daemon.

@@ -3,9 +3,7 @@ package containers
 import (
 	"bytes"
 	"context"
-	"log/slog"
 	"net/http"
-	"net/http/httptest"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -91,9 +89,7 @@ func (n *standaloneNode) Invoke(_ context.Context, _ string, request, response a
 func TestConcurrentUpdatesAreBothApplied(t *testing.T) {
 	node := newStandaloneNode(t)
 	update := func(body string) {
-		r, w := httptest.NewRequest(http.MethodPost, "/containers/"+node.id+"/update", strings.NewReader(body)), httptest.NewRecorder()
-		r.Header.Set("Content-Type", "application/json")
-		if (rest.Handler{Routes: Routes(node), Log: slog.New(slog.DiscardHandler)}).ServeHTTP(w, r); w.Code != http.StatusOK {
+		if w := node.call(http.MethodPost, "/containers/{id}/update", body); w.Code != http.StatusOK {
 			t.Errorf("%s: status %d, %s", body, w.Code, w.Body)
 		}
 	}
@@ -113,9 +109,9 @@ func TestListHasTheNetworkIDsOfAStoppedContainer(t *testing.T) {
 
 func TestStatsOfARemovedContainerEndWithoutAnEmptySample(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		node, w := newStandaloneNode(t), httptest.NewRecorder()
+		node := newStandaloneNode(t)
 		node.samples = 2
-		rest.Handler{Routes: Routes(node), Log: slog.New(slog.DiscardHandler)}.ServeHTTP(w, httptest.NewRequest(http.MethodGet, "/containers/"+node.id+"/stats", nil))
+		w := node.call(http.MethodGet, "/containers/{id}/stats", "")
 		if got := strings.Count(w.Body.String(), "\n"); got != 2 {
 			t.Errorf("%d samples, want 2: %s", got, w.Body)
 		}

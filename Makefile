@@ -328,7 +328,7 @@ kube-diff: setup-tests build ## Run the same manifests and actions on muster and
 .PHONY: test-faults
 test-faults: fault-schedules setup-tests build $(PACKERS) $(TOOLS)/testcontainers $(TOOLS)/controller $(TOOLS)/nfpm ## Run the fault suite at length: the schedules, then all scenarios including the long ones, and the soak.
 	MUSTER_LONG=1 MUSTER_SOAK=$(or $(DURATION),15m) MUSTER_SEED=$(SEED) \
-		go test -vet=off -count=1 -p 1 -parallel 3 -timeout 48h ./internal/restic ./integration ./integration/nodes/stories ./integration/nodes/soak
+		go test -vet=off -count=1 -p 1 -parallel 3 -timeout 48h ./internal/volume/restic ./integration ./integration/nodes/stories ./integration/nodes/soak
 
 .PHONY: fault-schedules
 fault-schedules: ## Run SCHEDULES (1000) random schedules of faults in process, from SEED (random), COUNT (1) times.

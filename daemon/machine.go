@@ -16,7 +16,7 @@ import (
 	"github.com/muster/muster/ingress/traffic"
 	"github.com/muster/muster/ingress/wireguard"
 	"github.com/muster/muster/internal/histogram"
-	"github.com/muster/muster/internal/restic"
+	"github.com/muster/muster/internal/volume/restic"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/worker/describe"
 	"github.com/muster/muster/worker/diskusage"

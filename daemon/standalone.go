@@ -7,7 +7,7 @@ import (
 	"github.com/muster/muster/daemon/internal/imageservice"
 	"github.com/muster/muster/daemon/node"
 	"github.com/muster/muster/ingress"
-	"github.com/muster/muster/internal/freeze"
+	"github.com/muster/muster/internal/volume/freeze"
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
 	"github.com/muster/muster/standalone"
 	"github.com/muster/muster/worker/executor/containerd"

@@ -17,7 +17,7 @@ import (
 	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/convert/flags"
 	"github.com/muster/muster/convert/human"
-	"github.com/muster/muster/internal/archive"
+	"github.com/muster/muster/internal/volume/archive"
 	"github.com/muster/muster/proto/call"
 	insidepb "github.com/muster/muster/proto/inside/v1"
 )

@@ -7,8 +7,8 @@ import (
 	"io/fs"
 
 	"github.com/muster/muster/cli/command"
-	"github.com/muster/muster/internal/archive"
 	"github.com/muster/muster/internal/chunk"
+	"github.com/muster/muster/internal/volume/archive"
 	insidepb "github.com/muster/muster/proto/inside/v1"
 )
 

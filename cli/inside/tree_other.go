@@ -8,7 +8,7 @@ import (
 	"io/fs"
 	"os"
 
-	"github.com/muster/muster/internal/archive"
+	"github.com/muster/muster/internal/volume/archive"
 )
 
 type localTree struct{}

@@ -9,7 +9,7 @@ import (
 	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/cli/internal/volumedata"
 	"github.com/muster/muster/convert/flags"
-	"github.com/muster/muster/internal/snapshots"
+	"github.com/muster/muster/internal/volume/snapshots"
 	controlpb "github.com/muster/muster/proto/control/v1"
 )
 

@@ -15,7 +15,7 @@ import (
 	"github.com/muster/muster/client/catalog"
 	"github.com/muster/muster/convert/docker"
 	"github.com/muster/muster/convert/flags"
-	"github.com/muster/muster/internal/protection"
+	"github.com/muster/muster/internal/volume/protection"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/id"

@@ -18,7 +18,7 @@ import (
 	"github.com/muster/muster/client/catalog"
 	"github.com/muster/muster/convert/docker"
 	"github.com/muster/muster/convert/human"
-	"github.com/muster/muster/internal/protection"
+	"github.com/muster/muster/internal/volume/protection"
 	"github.com/muster/muster/proto/volume"
 )
 

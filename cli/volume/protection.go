@@ -7,7 +7,7 @@ import (
 
 	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/convert/flags"
-	"github.com/muster/muster/internal/protection"
+	"github.com/muster/muster/internal/volume/protection"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 )

@@ -10,7 +10,7 @@ import (
 
 	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/convert/flags"
-	"github.com/muster/muster/internal/snapshots"
+	"github.com/muster/muster/internal/volume/snapshots"
 	"github.com/muster/muster/proto/call"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	nodepb "github.com/muster/muster/proto/node/v1"

@@ -14,8 +14,8 @@ import (
 	"github.com/muster/muster/cli/internal/restorewatch"
 	"github.com/muster/muster/convert/flags"
 	"github.com/muster/muster/convert/human"
-	"github.com/muster/muster/internal/snapshots"
 	"github.com/muster/muster/internal/text"
+	"github.com/muster/muster/internal/volume/snapshots"
 	nodepb "github.com/muster/muster/proto/node/v1"
 )
 

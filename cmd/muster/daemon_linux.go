@@ -5,7 +5,7 @@ import (
 
 	"github.com/muster/muster/daemon"
 	"github.com/muster/muster/internal/crun"
-	"github.com/muster/muster/internal/freeze"
+	"github.com/muster/muster/internal/volume/freeze"
 )
 
 func daemonCommands() []*cobra.Command {

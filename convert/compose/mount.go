@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/muster/muster/convert/flags"
-	"github.com/muster/muster/internal/protection"
+	"github.com/muster/muster/internal/volume/protection"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/spec"
 	"github.com/muster/muster/proto/template"

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/muster/muster/internal/protection"
+	"github.com/muster/muster/internal/volume/protection"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/volume"
 )

@@ -20,7 +20,7 @@ import (
 	"github.com/muster/muster/ingress/traffic"
 	"github.com/muster/muster/internal/diskspace"
 	"github.com/muster/muster/internal/histogram"
-	"github.com/muster/muster/internal/restic"
+	"github.com/muster/muster/internal/volume/restic"
 	"github.com/muster/muster/manager/api/service"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"

@@ -8,7 +8,7 @@ import (
 	"github.com/containerd/errdefs"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/muster/muster/internal/snapshots"
+	"github.com/muster/muster/internal/volume/snapshots"
 	volumeapi "github.com/muster/muster/manager/api/volume"
 	"github.com/muster/muster/proto/access"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"

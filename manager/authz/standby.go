@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"fmt"
 
-	"github.com/muster/muster/internal/protection"
+	"github.com/muster/muster/internal/volume/protection"
 	volumeapi "github.com/muster/muster/manager/api/volume"
 	"github.com/muster/muster/manager/internal/protect"
 	"github.com/muster/muster/proto/access"

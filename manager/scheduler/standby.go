@@ -3,7 +3,7 @@ package scheduler
 import (
 	"slices"
 
-	"github.com/muster/muster/internal/protection"
+	"github.com/muster/muster/internal/volume/protection"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/pod"
 	"github.com/muster/muster/proto/spec"

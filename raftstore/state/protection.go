@@ -8,8 +8,8 @@ import (
 
 	"google.golang.org/protobuf/types/known/durationpb"
 
-	"github.com/muster/muster/internal/protection"
-	"github.com/muster/muster/internal/volumegroup"
+	"github.com/muster/muster/internal/volume/protection"
+	"github.com/muster/muster/internal/volume/volumegroup"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/format"
 	"github.com/muster/muster/proto/lifecycle"

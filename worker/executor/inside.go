@@ -6,7 +6,7 @@ import (
 	"net"
 	"syscall"
 
-	"github.com/muster/muster/internal/archive"
+	"github.com/muster/muster/internal/volume/archive"
 	insidepb "github.com/muster/muster/proto/inside/v1"
 )
 

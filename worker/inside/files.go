@@ -12,10 +12,10 @@ import (
 	"github.com/containerd/errdefs"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"github.com/muster/muster/internal/archive"
 	"github.com/muster/muster/internal/chunk"
 	"github.com/muster/muster/internal/dockererr"
 	"github.com/muster/muster/internal/text"
+	"github.com/muster/muster/internal/volume/archive"
 	"github.com/muster/muster/proto/call"
 	"github.com/muster/muster/proto/event"
 	insidepb "github.com/muster/muster/proto/inside/v1"

@@ -7,7 +7,7 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"github.com/muster/muster/internal/archive"
+	"github.com/muster/muster/internal/volume/archive"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	insidepb "github.com/muster/muster/proto/inside/v1"
 	"github.com/muster/muster/worker/executor"

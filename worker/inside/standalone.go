@@ -8,8 +8,8 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"github.com/muster/muster/internal/archive"
 	"github.com/muster/muster/internal/text"
+	"github.com/muster/muster/internal/volume/archive"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/event"
 	"github.com/muster/muster/proto/id"

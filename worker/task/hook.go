@@ -6,8 +6,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/muster/muster/internal/freeze"
 	"github.com/muster/muster/internal/text"
+	"github.com/muster/muster/internal/volume/freeze"
 	"github.com/muster/muster/internal/wait"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/pod"

@@ -8,7 +8,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"github.com/muster/muster/internal/restic"
+	"github.com/muster/muster/internal/volume/restic"
 	nodepb "github.com/muster/muster/proto/node/v1"
 )
 

@@ -12,8 +12,8 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"github.com/muster/muster/internal/protection"
-	"github.com/muster/muster/internal/volumegroup"
+	"github.com/muster/muster/internal/volume/protection"
+	"github.com/muster/muster/internal/volume/volumegroup"
 	"github.com/muster/muster/internal/wait"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/id"

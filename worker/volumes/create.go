@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/muster/muster/internal/kubename"
-	"github.com/muster/muster/internal/protection"
+	"github.com/muster/muster/internal/volume/protection"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/volume"
 )

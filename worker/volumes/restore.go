@@ -13,7 +13,7 @@ import (
 	"github.com/docker/go-units"
 
 	"github.com/muster/muster/internal/errtext"
-	"github.com/muster/muster/internal/restic"
+	"github.com/muster/muster/internal/volume/restic"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	nodepb "github.com/muster/muster/proto/node/v1"
 	"github.com/muster/muster/proto/spec"

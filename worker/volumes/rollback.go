@@ -8,7 +8,7 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"github.com/muster/muster/internal/snapshots"
+	"github.com/muster/muster/internal/volume/snapshots"
 	nodepb "github.com/muster/muster/proto/node/v1"
 	"github.com/muster/muster/proto/volume"
 )

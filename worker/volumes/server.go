@@ -11,9 +11,9 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"github.com/muster/muster/internal/archive"
 	"github.com/muster/muster/internal/chunk"
 	"github.com/muster/muster/internal/text"
+	"github.com/muster/muster/internal/volume/archive"
 	"github.com/muster/muster/internal/wait"
 	"github.com/muster/muster/proto/call"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"

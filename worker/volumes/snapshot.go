@@ -17,8 +17,8 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"github.com/muster/muster/internal/archive"
-	"github.com/muster/muster/internal/snapshots"
+	"github.com/muster/muster/internal/volume/archive"
+	"github.com/muster/muster/internal/volume/snapshots"
 	"github.com/muster/muster/proto/call"
 	"github.com/muster/muster/proto/id"
 	nodepb "github.com/muster/muster/proto/node/v1"

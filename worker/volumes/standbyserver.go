@@ -15,8 +15,8 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/muster/muster/internal/chunk"
-	"github.com/muster/muster/internal/protection"
 	"github.com/muster/muster/internal/text"
+	"github.com/muster/muster/internal/volume/protection"
 	"github.com/muster/muster/proto/call"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	nodepb "github.com/muster/muster/proto/node/v1"

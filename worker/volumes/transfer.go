@@ -13,9 +13,9 @@ import (
 	"golang.org/x/sys/unix"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/muster/muster/internal/archive"
 	"github.com/muster/muster/internal/chunk"
 	"github.com/muster/muster/internal/text"
+	"github.com/muster/muster/internal/volume/archive"
 	"github.com/muster/muster/internal/wait"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	nodepb "github.com/muster/muster/proto/node/v1"

@@ -8,8 +8,8 @@ import (
 	"slices"
 
 	"github.com/muster/muster/internal/errtext"
-	"github.com/muster/muster/internal/protection"
 	"github.com/muster/muster/internal/text"
+	"github.com/muster/muster/internal/volume/protection"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
 	"github.com/muster/muster/proto/pod"

@@ -15,7 +15,7 @@ import (
 	"github.com/moby/moby/api/types/system"
 
 	"github.com/muster/muster/cli/internal/migrate/plan"
-	"github.com/muster/muster/internal/archive"
+	"github.com/muster/muster/internal/volume/archive"
 	"github.com/muster/muster/proto/file"
 )
 

@@ -1,5 +1,5 @@
 // Package repositoryservice implements RepositoryService, which connects a node's volume and image stores to backup
-// repositories. See internal/restic/DESIGN.md.
+// repositories. See internal/volume/restic/DESIGN.md.
 package repositoryservice
 
 import (

@@ -22,7 +22,7 @@ import (
 	"github.com/muster/muster/gateway/docker/internal/form"
 	"github.com/muster/muster/gateway/docker/rest"
 	"github.com/muster/muster/internal/offline"
-	"github.com/muster/muster/internal/protection"
+	"github.com/muster/muster/internal/volume/protection"
 	"github.com/muster/muster/internal/wait"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/muster/muster/internal/chunk"
-	"github.com/muster/muster/internal/snapshots"
+	"github.com/muster/muster/internal/volume/snapshots"
 	"github.com/muster/muster/manager/api/lookup"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"

@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"context"
 
-	"github.com/muster/muster/internal/snapshots"
+	"github.com/muster/muster/internal/volume/snapshots"
 	"github.com/muster/muster/manager/api/once"
 	"github.com/muster/muster/proto/call"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"

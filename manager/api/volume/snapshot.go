@@ -11,8 +11,8 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/durationpb"
 
-	"github.com/muster/muster/internal/snapshots"
-	"github.com/muster/muster/internal/volumegroup"
+	"github.com/muster/muster/internal/volume/snapshots"
+	"github.com/muster/muster/internal/volume/volumegroup"
 	"github.com/muster/muster/manager/api/lookup"
 	"github.com/muster/muster/proto/call"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"

@@ -9,8 +9,8 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"github.com/muster/muster/internal/restic"
 	"github.com/muster/muster/internal/text"
+	"github.com/muster/muster/internal/volume/restic"
 	"github.com/muster/muster/manager/internal/repository"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	nodepb "github.com/muster/muster/proto/node/v1"

@@ -10,7 +10,7 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"github.com/muster/muster/internal/protection"
+	"github.com/muster/muster/internal/volume/protection"
 	"github.com/muster/muster/manager/api/lookup"
 	volumeapi "github.com/muster/muster/manager/api/volume"
 	"github.com/muster/muster/manager/scheduler"

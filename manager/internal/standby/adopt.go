@@ -3,7 +3,7 @@ package standby
 import (
 	"cmp"
 
-	"github.com/muster/muster/internal/protection"
+	"github.com/muster/muster/internal/volume/protection"
 	"github.com/muster/muster/manager/recovery"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/spec"

@@ -5,7 +5,7 @@ import (
 	"context"
 	"slices"
 
-	"github.com/muster/muster/internal/restic"
+	"github.com/muster/muster/internal/volume/restic"
 	"github.com/muster/muster/manager/internal/repository"
 	backuppb "github.com/muster/muster/proto/backup/v1"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"

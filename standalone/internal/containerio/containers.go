@@ -9,7 +9,7 @@ import (
 
 	"github.com/containerd/containerd/api/services/tasks/v1"
 
-	"github.com/muster/muster/internal/archive"
+	"github.com/muster/muster/internal/volume/archive"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	standalonepb "github.com/muster/muster/proto/standalone/v1"
 	statspb "github.com/muster/muster/proto/stats/v1"

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"github.com/muster/muster/internal/archive"
+	"github.com/muster/muster/internal/volume/archive"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	standalonepb "github.com/muster/muster/proto/standalone/v1"
 	statspb "github.com/muster/muster/proto/stats/v1"

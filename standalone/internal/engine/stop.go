@@ -11,7 +11,7 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"github.com/muster/muster/internal/freeze"
+	"github.com/muster/muster/internal/volume/freeze"
 	"github.com/muster/muster/proto/event"
 	"github.com/muster/muster/proto/pod"
 	"github.com/muster/muster/proto/spec"

@@ -10,8 +10,8 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/muster/muster/internal/snapshothook"
 	"github.com/muster/muster/internal/text"
+	"github.com/muster/muster/internal/volume/snapshothook"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/network"
 	"github.com/muster/muster/proto/pod"

@@ -16,7 +16,7 @@ import (
 	"github.com/opencontainers/runtime-spec/specs-go"
 
 	"github.com/muster/muster/internal/execstart"
-	"github.com/muster/muster/internal/freeze"
+	"github.com/muster/muster/internal/volume/freeze"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/id"
 	insidepb "github.com/muster/muster/proto/inside/v1"

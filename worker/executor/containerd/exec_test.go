@@ -9,7 +9,7 @@ import (
 
 	"github.com/containerd/containerd/v2/client"
 
-	"github.com/muster/muster/internal/freeze"
+	"github.com/muster/muster/internal/volume/freeze"
 )
 
 // earlyDeadlineProcess simulates a containerd that enforces a deadline just before the local context expires.

@@ -22,8 +22,8 @@ import (
 
 	"github.com/muster/muster/internal/cgroup"
 	"github.com/muster/muster/internal/crun"
-	"github.com/muster/muster/internal/freeze"
 	"github.com/muster/muster/internal/keylock"
+	"github.com/muster/muster/internal/volume/freeze"
 	"github.com/muster/muster/proto/id"
 	"github.com/muster/muster/proto/pod"
 	"github.com/muster/muster/proto/template"

@@ -15,8 +15,8 @@ import (
 	"google.golang.org/protobuf/types/known/emptypb"
 
 	"github.com/muster/muster/internal/cgroup"
-	"github.com/muster/muster/internal/freeze"
-	"github.com/muster/muster/internal/snapshothook"
+	"github.com/muster/muster/internal/volume/freeze"
+	"github.com/muster/muster/internal/volume/snapshothook"
 	"github.com/muster/muster/proto/pod"
 )
 

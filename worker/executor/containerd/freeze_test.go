@@ -8,7 +8,7 @@ import (
 	"github.com/containerd/containerd/api/services/tasks/v1"
 	"github.com/containerd/errdefs"
 
-	"github.com/muster/muster/internal/freeze"
+	"github.com/muster/muster/internal/volume/freeze"
 )
 
 // betweenRuns is a runtime whose containers are waiting for a restart.

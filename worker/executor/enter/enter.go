@@ -13,8 +13,8 @@ import (
 	"github.com/opencontainers/runtime-spec/specs-go"
 	"golang.org/x/sys/unix"
 
-	"github.com/muster/muster/internal/archive"
 	"github.com/muster/muster/internal/thread"
+	"github.com/muster/muster/internal/volume/archive"
 )
 
 // Container is a handle to a container, based on its main process.

@@ -12,8 +12,8 @@ import (
 	"github.com/moby/sys/user"
 	"github.com/opencontainers/runtime-spec/specs-go"
 
-	"github.com/muster/muster/internal/archive"
 	"github.com/muster/muster/internal/text"
+	"github.com/muster/muster/internal/volume/archive"
 )
 
 // maxAccounts limits the size of /etc/passwd and /etc/group, in bytes.

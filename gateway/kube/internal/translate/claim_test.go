@@ -7,7 +7,7 @@ import (
 	"github.com/muster/muster/gateway/kube/internal/kinds"
 	"github.com/muster/muster/gateway/kube/internal/kubetest"
 	"github.com/muster/muster/gateway/kube/internal/translate"
-	"github.com/muster/muster/internal/protection"
+	"github.com/muster/muster/internal/volume/protection"
 )
 
 func TestRetentionPolicyWaitsForOtherUsersOfAClaim(t *testing.T) {

@@ -10,7 +10,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/muster/muster/internal/kubename"
-	"github.com/muster/muster/internal/protection"
+	"github.com/muster/muster/internal/volume/protection"
 	volumeapi "github.com/muster/muster/manager/api/volume"
 	"github.com/muster/muster/manager/internal/protect"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"

@@ -9,7 +9,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/muster/muster/internal/archive"
+	"github.com/muster/muster/internal/volume/archive"
 )
 
 // The entries of a replica's directory. The directory of a round is named partialDir while it is received, then after its

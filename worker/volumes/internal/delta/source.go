@@ -15,7 +15,7 @@ import (
 	"github.com/klauspost/compress/zstd"
 	"golang.org/x/sys/unix"
 
-	"github.com/muster/muster/internal/archive"
+	"github.com/muster/muster/internal/volume/archive"
 )
 
 // Source is a tree that is sent to one replica.

@@ -21,7 +21,7 @@ import (
 
 	"github.com/muster/muster/integration/needs"
 	"github.com/muster/muster/internal/cgroup"
-	"github.com/muster/muster/internal/snapshothook"
+	"github.com/muster/muster/internal/volume/snapshothook"
 	"github.com/muster/muster/proto/pod"
 )
 

@@ -17,8 +17,8 @@ import (
 	"github.com/containerd/errdefs"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/muster/muster/internal/archive"
-	"github.com/muster/muster/internal/restic"
+	"github.com/muster/muster/internal/volume/archive"
+	"github.com/muster/muster/internal/volume/restic"
 	"github.com/muster/muster/internal/wait"
 	nodepb "github.com/muster/muster/proto/node/v1"
 )

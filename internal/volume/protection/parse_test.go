@@ -8,7 +8,7 @@ import (
 	"google.golang.org/protobuf/encoding/prototext"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/muster/muster/internal/protection"
+	"github.com/muster/muster/internal/volume/protection"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 

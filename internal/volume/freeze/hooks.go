@@ -8,8 +8,8 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"github.com/muster/muster/internal/snapshothook"
 	"github.com/muster/muster/internal/text"
+	"github.com/muster/muster/internal/volume/snapshothook"
 )
 
 // maxOutput limits the output of a hook in an error, in bytes.

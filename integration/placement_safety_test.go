@@ -10,7 +10,7 @@ import (
 
 	"github.com/muster/muster/integration/cluster"
 	"github.com/muster/muster/internal/finding"
-	"github.com/muster/muster/internal/kubename"
+	"github.com/muster/muster/internal/kube/kubename"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	kubepb "github.com/muster/muster/proto/kube/v1"
 	whypb "github.com/muster/muster/proto/why/v1"

@@ -8,7 +8,7 @@ import (
 
 	"github.com/muster/muster/ingress"
 	"github.com/muster/muster/ingress/dns/names"
-	"github.com/muster/muster/internal/kubename"
+	"github.com/muster/muster/internal/kube/kubename"
 	"github.com/muster/muster/internal/sharded"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"

@@ -15,7 +15,7 @@ import (
 	"github.com/mdlayher/netlink/nlenc"
 	"golang.org/x/sys/unix"
 
-	"github.com/muster/muster/internal/kubename"
+	"github.com/muster/muster/internal/kube/kubename"
 )
 
 // redirectTable is the nftables table in each task's network namespace. It redirects queries for 127.0.0.11:53 to our

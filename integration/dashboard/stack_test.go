@@ -17,7 +17,7 @@ import (
 	"github.com/muster/muster/gateway/dashboard/session"
 	"github.com/muster/muster/integration/cluster"
 	"github.com/muster/muster/integration/internal/visitor"
-	"github.com/muster/muster/internal/kubename"
+	"github.com/muster/muster/internal/kube/kubename"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	kubepb "github.com/muster/muster/proto/kube/v1"

@@ -6,7 +6,7 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"github.com/muster/muster/internal/kuberbac"
+	"github.com/muster/muster/internal/kube/kuberbac"
 	"github.com/muster/muster/manager/internal/accounts"
 	"github.com/muster/muster/proto/access"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"

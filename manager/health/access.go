@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/muster/muster/internal/kubeaccess"
+	"github.com/muster/muster/internal/kube/kubeaccess"
 	"github.com/muster/muster/internal/text"
 	"github.com/muster/muster/proto/format"
 	quorumpb "github.com/muster/muster/proto/quorum/v1"

@@ -1,7 +1,7 @@
 package scheduler
 
 import (
-	"github.com/muster/muster/internal/kubepod"
+	"github.com/muster/muster/internal/kube/kubepod"
 	"github.com/muster/muster/manager/orchestrator/slot"
 	"github.com/muster/muster/proto/constraint"
 	"github.com/muster/muster/proto/device"

@@ -3,7 +3,7 @@ package scheduler
 import (
 	"slices"
 
-	"github.com/muster/muster/internal/kubepod"
+	"github.com/muster/muster/internal/kube/kubepod"
 	"github.com/muster/muster/manager/orchestrator/slot"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/lifecycle"

@@ -5,8 +5,8 @@ import (
 	"net/netip"
 	"slices"
 
+	"github.com/muster/muster/internal/kube/selector"
 	"github.com/muster/muster/internal/lazyregexp"
-	"github.com/muster/muster/internal/selector"
 	"github.com/muster/muster/internal/text"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/network"

@@ -3,7 +3,7 @@ package spec
 import (
 	"slices"
 
-	"github.com/muster/muster/internal/selector"
+	"github.com/muster/muster/internal/kube/selector"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/network"
 	"github.com/muster/muster/proto/port"

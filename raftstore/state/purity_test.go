@@ -15,7 +15,7 @@ func TestImportsArePure(t *testing.T) {
 		"github.com/containerd/errdefs",
 		"github.com/google/btree",
 		"github.com/muster/muster/internal/inplace",
-		"github.com/muster/muster/internal/kubepod",
+		"github.com/muster/muster/internal/kube/kubepod",
 		"github.com/muster/muster/internal/volume/protection",
 		"github.com/muster/muster/internal/protocopy",
 		"github.com/muster/muster/internal/routeopt",

@@ -16,7 +16,7 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"github.com/muster/muster/internal/accountfiles"
+	"github.com/muster/muster/internal/kube/accountfiles"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/configtree"
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"

@@ -14,7 +14,7 @@ import (
 
 	"github.com/muster/muster/dispatcher/mtls"
 	"github.com/muster/muster/internal/errtext"
-	"github.com/muster/muster/internal/kubename"
+	"github.com/muster/muster/internal/kube/kubename"
 	"github.com/muster/muster/internal/wait"
 	"github.com/muster/muster/proto/audit"
 	"github.com/muster/muster/proto/call"

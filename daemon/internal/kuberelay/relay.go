@@ -16,7 +16,7 @@ import (
 
 	"github.com/muster/muster/dispatcher/agent"
 	"github.com/muster/muster/ingress/namespace"
-	"github.com/muster/muster/internal/kubename"
+	"github.com/muster/muster/internal/kube/kubename"
 	"github.com/muster/muster/internal/quota"
 	"github.com/muster/muster/internal/repeat"
 	"github.com/muster/muster/internal/wait"

@@ -8,7 +8,7 @@ import (
 
 	"github.com/miekg/dns"
 
-	"github.com/muster/muster/internal/kubename"
+	"github.com/muster/muster/internal/kube/kubename"
 )
 
 // answerDomain answers a question about a name in the Kubernetes domain. The name must be normalized. If the name does

@@ -10,7 +10,7 @@ import (
 	"github.com/containerd/errdefs"
 
 	"github.com/muster/muster/internal/cidr"
-	"github.com/muster/muster/internal/kubename"
+	"github.com/muster/muster/internal/kube/kubename"
 	"github.com/muster/muster/manager/allocator/ipam"
 	"github.com/muster/muster/manager/api/lookup"
 	"github.com/muster/muster/manager/api/once"

@@ -3,7 +3,7 @@ package stack
 import (
 	"testing"
 
-	"github.com/muster/muster/internal/kubename"
+	"github.com/muster/muster/internal/kube/kubename"
 	"github.com/muster/muster/manager/api/apitest"
 	"github.com/muster/muster/manager/api/stack/plan"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"

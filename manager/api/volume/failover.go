@@ -10,7 +10,7 @@ import (
 
 	"google.golang.org/protobuf/types/known/durationpb"
 
-	"github.com/muster/muster/internal/kubepod"
+	"github.com/muster/muster/internal/kube/kubepod"
 	"github.com/muster/muster/manager/api/once"
 	"github.com/muster/muster/manager/internal/standby"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"

@@ -8,8 +8,8 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"github.com/muster/muster/internal/kubename"
-	"github.com/muster/muster/internal/kubepod"
+	"github.com/muster/muster/internal/kube/kubename"
+	"github.com/muster/muster/internal/kube/kubepod"
 	"github.com/muster/muster/manager/internal/accounts"
 	"github.com/muster/muster/proto/access"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"

@@ -8,7 +8,7 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"github.com/muster/muster/internal/kubename"
+	"github.com/muster/muster/internal/kube/kubename"
 	"github.com/muster/muster/manager/api/once"
 	"github.com/muster/muster/manager/api/service"
 	"github.com/muster/muster/manager/api/stack/plan"

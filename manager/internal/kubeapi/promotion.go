@@ -7,8 +7,8 @@ import (
 	"github.com/containerd/errdefs"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/muster/muster/internal/kubename"
-	"github.com/muster/muster/internal/kuberbac"
+	"github.com/muster/muster/internal/kube/kubename"
+	"github.com/muster/muster/internal/kube/kuberbac"
 	"github.com/muster/muster/manager/internal/accounts"
 	"github.com/muster/muster/manager/internal/claims"
 	"github.com/muster/muster/proto/access"

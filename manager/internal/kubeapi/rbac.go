@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/muster/muster/internal/kuberbac"
+	"github.com/muster/muster/internal/kube/kuberbac"
 	"github.com/muster/muster/manager/internal/accounts"
 	"github.com/muster/muster/manager/internal/claims"
 	"github.com/muster/muster/proto/access"

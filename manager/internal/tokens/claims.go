@@ -10,8 +10,8 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/go-jose/go-jose/v4/jwt"
 
-	"github.com/muster/muster/internal/kubename"
-	"github.com/muster/muster/internal/kuberbac"
+	"github.com/muster/muster/internal/kube/kubename"
+	"github.com/muster/muster/internal/kube/kuberbac"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/id"
 	"github.com/muster/muster/proto/lifecycle"

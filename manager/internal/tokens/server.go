@@ -9,8 +9,8 @@ import (
 	"github.com/containerd/errdefs"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/muster/muster/internal/accountfiles"
-	"github.com/muster/muster/internal/kubename"
+	"github.com/muster/muster/internal/kube/accountfiles"
+	"github.com/muster/muster/internal/kube/kubename"
 	"github.com/muster/muster/proto/call"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	kubepb "github.com/muster/muster/proto/kube/v1"

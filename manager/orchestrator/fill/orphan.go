@@ -1,7 +1,7 @@
 package fill
 
 import (
-	"github.com/muster/muster/internal/kubepod"
+	"github.com/muster/muster/internal/kube/kubepod"
 	"github.com/muster/muster/manager/orchestrator/slot"
 	raftpb "github.com/muster/muster/proto/raft/v1"
 )

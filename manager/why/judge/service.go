@@ -7,7 +7,7 @@ import (
 	"time"
 
 	causes "github.com/muster/muster/internal/finding"
-	"github.com/muster/muster/internal/kubepod"
+	"github.com/muster/muster/internal/kube/kubepod"
 	"github.com/muster/muster/manager/internal/routetraffic"
 	"github.com/muster/muster/manager/orchestrator/slot"
 	"github.com/muster/muster/proto/autoscale"

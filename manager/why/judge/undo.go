@@ -10,7 +10,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	causes "github.com/muster/muster/internal/finding"
-	"github.com/muster/muster/internal/kubename"
+	"github.com/muster/muster/internal/kube/kubename"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/rollout"
 	"github.com/muster/muster/proto/spec"

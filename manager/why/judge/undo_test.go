@@ -3,7 +3,7 @@ package judge
 import (
 	"testing"
 
-	"github.com/muster/muster/internal/kubename"
+	"github.com/muster/muster/internal/kube/kubename"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/stack"
 	"github.com/muster/muster/raftstore/state"

@@ -8,7 +8,7 @@ import (
 
 	"github.com/muster/muster/client/converge"
 	"github.com/muster/muster/gateway/dashboard/internal/ui"
-	"github.com/muster/muster/internal/kubename"
+	"github.com/muster/muster/internal/kube/kubename"
 	"github.com/muster/muster/internal/text"
 	"github.com/muster/muster/proto/access"
 	"github.com/muster/muster/proto/autoscale"

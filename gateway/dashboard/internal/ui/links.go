@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"github.com/muster/muster/convert/human"
-	"github.com/muster/muster/internal/kubename"
+	"github.com/muster/muster/internal/kube/kubename"
 	"github.com/muster/muster/internal/text"
 	"github.com/muster/muster/proto/stack"
 )

@@ -5,7 +5,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
-	"github.com/muster/muster/internal/kubepod"
+	"github.com/muster/muster/internal/kube/kubepod"
 )
 
 // PodTolerations returns a template's tolerations with those that Kubernetes adds to the pods of a resource.

@@ -11,7 +11,7 @@ import (
 	"github.com/muster/muster/gateway/kube/internal/cache"
 	"github.com/muster/muster/gateway/kube/internal/kinds"
 	"github.com/muster/muster/internal/errtext"
-	"github.com/muster/muster/internal/kubename"
+	"github.com/muster/muster/internal/kube/kubename"
 	"github.com/muster/muster/proto/access"
 	accesspb "github.com/muster/muster/proto/access/v1"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"

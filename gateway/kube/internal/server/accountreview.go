@@ -13,7 +13,7 @@ import (
 	"k8s.io/apimachinery/pkg/runtime/schema"
 
 	"github.com/muster/muster/gateway/kube/internal/kinds"
-	"github.com/muster/muster/internal/kuberbac"
+	"github.com/muster/muster/internal/kube/kuberbac"
 	kubepb "github.com/muster/muster/proto/kube/v1"
 )
 

@@ -20,7 +20,7 @@ import (
 	"github.com/muster/muster/gateway/kube/internal/translate"
 	"github.com/muster/muster/gateway/kube/internal/translate/names"
 	"github.com/muster/muster/gateway/kube/internal/view"
-	"github.com/muster/muster/internal/kubename"
+	"github.com/muster/muster/internal/kube/kubename"
 )
 
 // deletion is a request to delete an object.

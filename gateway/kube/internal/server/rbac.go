@@ -14,8 +14,8 @@ import (
 	"github.com/muster/muster/gateway/kube/internal/cache"
 	"github.com/muster/muster/gateway/kube/internal/kinds"
 	"github.com/muster/muster/gateway/kube/internal/view"
-	"github.com/muster/muster/internal/kubename"
-	"github.com/muster/muster/internal/kuberbac"
+	"github.com/muster/muster/internal/kube/kubename"
+	"github.com/muster/muster/internal/kube/kuberbac"
 	kubepb "github.com/muster/muster/proto/kube/v1"
 )
 

@@ -20,7 +20,7 @@ import (
 	"github.com/muster/muster/gateway/kube/internal/kinds"
 	"github.com/muster/muster/gateway/kube/internal/kinds/openapi"
 	"github.com/muster/muster/gateway/kube/internal/streams"
-	"github.com/muster/muster/internal/kubename"
+	"github.com/muster/muster/internal/kube/kubename"
 	"github.com/muster/muster/internal/wait"
 	"github.com/muster/muster/proto/call"
 	kubepb "github.com/muster/muster/proto/kube/v1"

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/muster/muster/gateway/kube/internal/kubetest"
-	"github.com/muster/muster/internal/kubename"
+	"github.com/muster/muster/internal/kube/kubename"
 )
 
 func TestWatchStartsAndEnds(t *testing.T) {

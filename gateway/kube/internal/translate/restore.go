@@ -10,7 +10,7 @@ import (
 
 	"github.com/muster/muster/gateway/kube/internal/kinds"
 	"github.com/muster/muster/gateway/kube/internal/translate/network"
-	"github.com/muster/muster/internal/kubeaccess"
+	"github.com/muster/muster/internal/kube/kubeaccess"
 	"github.com/muster/muster/internal/routeopt"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/spec"

@@ -10,7 +10,7 @@ import (
 
 	"github.com/muster/muster/gateway/kube/internal/kinds"
 	"github.com/muster/muster/gateway/kube/internal/translate/podspec"
-	"github.com/muster/muster/internal/kubepod"
+	"github.com/muster/muster/internal/kube/kubepod"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/network"
 	"github.com/muster/muster/proto/pod"

@@ -7,7 +7,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation/field"
 
 	"github.com/muster/muster/gateway/kube/internal/translate/verdict"
-	"github.com/muster/muster/internal/kuberbac"
+	"github.com/muster/muster/internal/kube/kuberbac"
 )
 
 // checkSubjects warns about the subjects of a binding that gain nothing from it.

@@ -14,7 +14,7 @@ import (
 
 	"github.com/muster/muster/gateway/kube/internal/translate/names"
 	"github.com/muster/muster/internal/diskspace"
-	"github.com/muster/muster/internal/kubepod"
+	"github.com/muster/muster/internal/kube/kubepod"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/constraint"
 	"github.com/muster/muster/proto/id"

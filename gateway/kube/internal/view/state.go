@@ -14,7 +14,7 @@ import (
 	utiljson "k8s.io/apimachinery/pkg/util/json"
 
 	"github.com/muster/muster/gateway/kube/internal/kinds"
-	"github.com/muster/muster/internal/kuberbac"
+	"github.com/muster/muster/internal/kube/kuberbac"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	kubepb "github.com/muster/muster/proto/kube/v1"
 	"github.com/muster/muster/proto/lifecycle"

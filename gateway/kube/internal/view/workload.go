@@ -16,7 +16,7 @@ import (
 	utiljson "k8s.io/apimachinery/pkg/util/json"
 
 	"github.com/muster/muster/gateway/kube/internal/kinds"
-	"github.com/muster/muster/internal/kubename"
+	"github.com/muster/muster/internal/kube/kubename"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/lifecycle"
 	"github.com/muster/muster/proto/stack"

@@ -8,7 +8,7 @@ import (
 	"github.com/containerd/errdefs"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/muster/muster/internal/kubename"
+	"github.com/muster/muster/internal/kube/kubename"
 	"github.com/muster/muster/internal/lazyregexp"
 	"github.com/muster/muster/internal/text"
 	"github.com/muster/muster/manager/api/network"

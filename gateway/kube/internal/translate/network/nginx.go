@@ -15,7 +15,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation"
 
 	"github.com/muster/muster/convert/flags"
-	"github.com/muster/muster/internal/kubeaccess"
+	"github.com/muster/muster/internal/kube/kubeaccess"
 	"github.com/muster/muster/internal/routeopt"
 )
 

@@ -14,7 +14,7 @@ import (
 	"github.com/muster/muster/convert/flags"
 	"github.com/muster/muster/gateway/kube/internal/translate/objects"
 	"github.com/muster/muster/gateway/kube/internal/translate/verdict"
-	"github.com/muster/muster/internal/kubeaccess"
+	"github.com/muster/muster/internal/kube/kubeaccess"
 	"github.com/muster/muster/internal/routeopt"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/spec"

@@ -12,7 +12,7 @@ import (
 	"github.com/muster/muster/gateway/kube/internal/kinds"
 	"github.com/muster/muster/gateway/kube/internal/translate/objects"
 	"github.com/muster/muster/gateway/kube/internal/translate/verdict"
-	"github.com/muster/muster/internal/kubeaccess"
+	"github.com/muster/muster/internal/kube/kubeaccess"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/spec"
 )

@@ -7,7 +7,7 @@ import (
 
 	"github.com/muster/muster/gateway/kube/internal/kubetest"
 	"github.com/muster/muster/gateway/kube/internal/translate/podspec"
-	"github.com/muster/muster/internal/kubename"
+	"github.com/muster/muster/internal/kube/kubename"
 	"github.com/muster/muster/proto/configtree"
 	"github.com/muster/muster/proto/pod"
 )

@@ -6,7 +6,7 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"github.com/muster/muster/internal/selector"
+	"github.com/muster/muster/internal/kube/selector"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 

@@ -3,7 +3,7 @@
 package accountfiles
 
 import (
-	"github.com/muster/muster/internal/kubename"
+	"github.com/muster/muster/internal/kube/kubename"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 

@@ -4,8 +4,8 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/muster/muster/internal/kube/selector"
 	"github.com/muster/muster/internal/protocopy"
-	"github.com/muster/muster/internal/selector"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 

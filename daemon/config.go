@@ -20,7 +20,7 @@ import (
 	"github.com/muster/muster/daemon/internal/builder"
 	"github.com/muster/muster/daemon/metrics"
 	"github.com/muster/muster/daemon/program"
-	"github.com/muster/muster/internal/cgroup"
+	"github.com/muster/muster/internal/host/cgroup"
 	"github.com/muster/muster/internal/lazyregexp"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/resource"

@@ -5,9 +5,9 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/muster/muster/internal/diskspace"
 	"github.com/muster/muster/internal/diskwatch"
 	"github.com/muster/muster/internal/finding"
+	"github.com/muster/muster/internal/host/diskspace"
 	whypb "github.com/muster/muster/proto/why/v1"
 	"github.com/muster/muster/worker/images"
 	"github.com/muster/muster/worker/tasklog"

@@ -7,7 +7,7 @@ import (
 
 	"github.com/muster/muster/daemon/node"
 	"github.com/muster/muster/gateway/dashboard"
-	"github.com/muster/muster/internal/cgroup"
+	"github.com/muster/muster/internal/host/cgroup"
 	"github.com/muster/muster/manager/resolver"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"

@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"path/filepath"
 
-	"github.com/muster/muster/internal/cgroup"
-	"github.com/muster/muster/internal/crun"
+	"github.com/muster/muster/internal/host/cgroup"
+	"github.com/muster/muster/internal/host/crun"
 )
 
 // bundledRuntime is the default of --oci-runtime.

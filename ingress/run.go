@@ -20,8 +20,8 @@ import (
 	"github.com/muster/muster/ingress/internal/reserved"
 	"github.com/muster/muster/ingress/internal/watch"
 	"github.com/muster/muster/ingress/ruleset"
-	"github.com/muster/muster/internal/kernelnet"
-	"github.com/muster/muster/internal/sysctl"
+	"github.com/muster/muster/internal/host/kernelnet"
+	"github.com/muster/muster/internal/host/sysctl"
 	"github.com/muster/muster/internal/wait"
 )
 

@@ -6,7 +6,7 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"github.com/muster/muster/internal/nodeaddr"
+	"github.com/muster/muster/internal/host/nodeaddr"
 	"github.com/muster/muster/manager/ca"
 	capb "github.com/muster/muster/proto/ca/v1"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"

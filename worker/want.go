@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/muster/muster/ingress"
-	"github.com/muster/muster/internal/nodeaddr"
+	"github.com/muster/muster/internal/host/nodeaddr"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
 	"github.com/muster/muster/proto/network"

@@ -13,7 +13,7 @@ import (
 
 	"github.com/muster/muster/dispatcher/agent"
 	"github.com/muster/muster/ingress"
-	"github.com/muster/muster/internal/nodeaddr"
+	"github.com/muster/muster/internal/host/nodeaddr"
 	"github.com/muster/muster/internal/wait"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"

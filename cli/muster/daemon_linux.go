@@ -6,7 +6,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/muster/muster/daemon"
-	"github.com/muster/muster/internal/crun"
+	"github.com/muster/muster/internal/host/crun"
 	"github.com/muster/muster/internal/volume/freeze"
 )
 

@@ -9,7 +9,7 @@ import (
 	"github.com/containerd/errdefs"
 
 	"github.com/muster/muster/internal/cidr"
-	"github.com/muster/muster/internal/nodeaddr"
+	"github.com/muster/muster/internal/host/nodeaddr"
 )
 
 // AdvertisedDataPath returns the address to which other nodes send tunnel traffic.

@@ -5,9 +5,9 @@ import (
 
 	"github.com/muster/muster/dispatcher/mtls"
 	"github.com/muster/muster/ingress/dns"
-	"github.com/muster/muster/internal/diskspace"
 	"github.com/muster/muster/internal/finding"
 	"github.com/muster/muster/internal/histogram"
+	"github.com/muster/muster/internal/host/diskspace"
 	"github.com/muster/muster/internal/metric"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	statspb "github.com/muster/muster/proto/stats/v1"

@@ -21,7 +21,7 @@ import (
 	"github.com/muster/muster/daemon/metrics"
 	"github.com/muster/muster/dispatcher/listen"
 	"github.com/muster/muster/dispatcher/mtls"
-	"github.com/muster/muster/internal/diskspace"
+	"github.com/muster/muster/internal/host/diskspace"
 	"github.com/muster/muster/internal/wait"
 	"github.com/muster/muster/manager"
 	"github.com/muster/muster/manager/ca"

@@ -9,7 +9,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/muster/muster/daemon/internal/kuberelay"
-	"github.com/muster/muster/internal/nodeaddr"
+	"github.com/muster/muster/internal/host/nodeaddr"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
 	"github.com/muster/muster/proto/port"

@@ -13,7 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/muster/muster/integration/needs"
-	"github.com/muster/muster/internal/thread"
+	"github.com/muster/muster/internal/host/thread"
 )
 
 // hybridMount is where a host with cgroup v1 also mounts cgroup v2.

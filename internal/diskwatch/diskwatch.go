@@ -12,7 +12,7 @@ import (
 
 	"github.com/docker/go-units"
 
-	"github.com/muster/muster/internal/diskspace"
+	"github.com/muster/muster/internal/host/diskspace"
 	"github.com/muster/muster/internal/wait"
 )
 

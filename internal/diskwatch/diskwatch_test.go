@@ -15,7 +15,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/muster/muster/internal/diskspace"
+	"github.com/muster/muster/internal/host/diskspace"
 )
 
 const mib, gib = 1 << 20, 1 << 30

@@ -8,7 +8,7 @@ import (
 	"sync"
 
 	"github.com/muster/muster/internal/finding"
-	"github.com/muster/muster/internal/nodeaddr"
+	"github.com/muster/muster/internal/host/nodeaddr"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/lifecycle"
 	"github.com/muster/muster/proto/network"

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/muster/muster/internal/diskspace"
+	"github.com/muster/muster/internal/host/diskspace"
 	"github.com/muster/muster/internal/text"
 	"github.com/muster/muster/proto/format"
 	"github.com/muster/muster/proto/lifecycle"

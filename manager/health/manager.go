@@ -8,8 +8,8 @@ import (
 
 	"google.golang.org/protobuf/types/known/durationpb"
 
-	"github.com/muster/muster/internal/diskspace"
 	"github.com/muster/muster/internal/finding"
+	"github.com/muster/muster/internal/host/diskspace"
 	"github.com/muster/muster/manager/why/judge"
 	"github.com/muster/muster/proto/lifecycle"
 	quorumpb "github.com/muster/muster/proto/quorum/v1"

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/muster/muster/internal/diskspace"
+	"github.com/muster/muster/internal/host/diskspace"
 	"github.com/muster/muster/internal/reachability"
 	"github.com/muster/muster/manager/internal/claims"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"

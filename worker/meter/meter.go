@@ -14,7 +14,7 @@ import (
 	"github.com/containerd/cgroups/v3"
 	"golang.org/x/sys/unix"
 
-	"github.com/muster/muster/internal/cgroup"
+	"github.com/muster/muster/internal/host/cgroup"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/pod"
 	statspb "github.com/muster/muster/proto/stats/v1"

@@ -15,7 +15,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/muster/muster/internal/cgroup"
+	"github.com/muster/muster/internal/host/cgroup"
 	"github.com/muster/muster/internal/wait"
 )
 

@@ -12,7 +12,7 @@ import (
 	"github.com/containerd/errdefs"
 	"golang.org/x/sys/unix"
 
-	"github.com/muster/muster/internal/diskspace"
+	"github.com/muster/muster/internal/host/diskspace"
 	nodepb "github.com/muster/muster/proto/node/v1"
 	"github.com/muster/muster/proto/volume"
 	"github.com/muster/muster/worker/volumes/internal/delta"

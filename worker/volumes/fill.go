@@ -13,7 +13,7 @@ import (
 	continuity "github.com/containerd/continuity/fs"
 	"golang.org/x/sys/unix"
 
-	"github.com/muster/muster/internal/thread"
+	"github.com/muster/muster/internal/host/thread"
 	"github.com/muster/muster/internal/treesync"
 	"github.com/muster/muster/proto/volume"
 )

@@ -9,7 +9,7 @@ import (
 	"github.com/docker/go-units"
 	"golang.org/x/sys/unix"
 
-	"github.com/muster/muster/internal/diskspace"
+	"github.com/muster/muster/internal/host/diskspace"
 )
 
 // Kernel provides the host operations that a store needs beyond ordinary file access.

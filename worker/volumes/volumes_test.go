@@ -13,7 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/muster/muster/integration/needs"
-	"github.com/muster/muster/internal/thread"
+	"github.com/muster/muster/internal/host/thread"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 

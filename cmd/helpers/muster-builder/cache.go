@@ -15,7 +15,7 @@ import (
 
 	"github.com/muster/muster/internal/atomicfile"
 	"github.com/muster/muster/internal/buildconfig"
-	"github.com/muster/muster/internal/diskspace"
+	"github.com/muster/muster/internal/host/diskspace"
 	"github.com/muster/muster/internal/text"
 	standalonepb "github.com/muster/muster/proto/standalone/v1"
 )

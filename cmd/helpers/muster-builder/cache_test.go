@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"github.com/muster/muster/internal/buildconfig"
-	"github.com/muster/muster/internal/diskspace"
+	"github.com/muster/muster/internal/host/diskspace"
 )
 
 func TestCacheLeavesAFifthOfASmallDiskAvailable(t *testing.T) {

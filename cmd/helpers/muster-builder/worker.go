@@ -18,7 +18,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/muster/muster/internal/buildconfig"
-	"github.com/muster/muster/internal/diskspace"
+	"github.com/muster/muster/internal/host/diskspace"
 	"github.com/muster/muster/internal/registryhosts"
 	standalonepb "github.com/muster/muster/proto/standalone/v1"
 )

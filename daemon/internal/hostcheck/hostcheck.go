@@ -16,8 +16,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/muster/muster/internal/finding"
-	"github.com/muster/muster/internal/kernelfeature"
-	"github.com/muster/muster/internal/kernelnet"
+	"github.com/muster/muster/internal/host/kernelfeature"
+	"github.com/muster/muster/internal/host/kernelnet"
 	"github.com/muster/muster/internal/wait"
 	whypb "github.com/muster/muster/proto/why/v1"
 	"github.com/muster/muster/worker/executor/confinement"

@@ -10,7 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/muster/muster/internal/kernelnet"
+	"github.com/muster/muster/internal/host/kernelnet"
 	"github.com/muster/muster/worker/executor/confinement"
 )
 

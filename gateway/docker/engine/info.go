@@ -24,7 +24,7 @@ import (
 	"github.com/muster/muster/gateway/docker/rest"
 	"github.com/muster/muster/internal/errtext"
 	"github.com/muster/muster/internal/finding"
-	"github.com/muster/muster/internal/kernelfeature"
+	"github.com/muster/muster/internal/host/kernelfeature"
 	"github.com/muster/muster/internal/offline"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"

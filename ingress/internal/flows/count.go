@@ -12,7 +12,7 @@ import (
 	"github.com/muster/muster/ingress/conntrack"
 	"github.com/muster/muster/ingress/internal/kernel"
 	"github.com/muster/muster/ingress/internal/set"
-	"github.com/muster/muster/internal/sysctl"
+	"github.com/muster/muster/internal/host/sysctl"
 )
 
 // CountConnections counts the TCP connections to each address. A connection belongs to the address that its replies

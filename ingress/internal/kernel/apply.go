@@ -15,7 +15,7 @@ import (
 	"github.com/muster/muster/ingress/internal/reserved"
 	"github.com/muster/muster/ingress/internal/set"
 	"github.com/muster/muster/ingress/ruleset"
-	"github.com/muster/muster/internal/sysctl"
+	"github.com/muster/muster/internal/host/sysctl"
 )
 
 // Apply changes the kernel from the current state (have) to the desired state (want). The tables argument has the

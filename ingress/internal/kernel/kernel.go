@@ -17,7 +17,7 @@ import (
 	"github.com/muster/muster/ingress/internal/cidr"
 	"github.com/muster/muster/ingress/internal/reserved"
 	"github.com/muster/muster/ingress/namespace"
-	"github.com/muster/muster/internal/kernelnet"
+	"github.com/muster/muster/internal/host/kernelnet"
 )
 
 // Handle reads and writes the network state of the calling thread's network namespace.

@@ -14,7 +14,7 @@ import (
 	"github.com/muster/muster/ingress/internal/netstate"
 	"github.com/muster/muster/ingress/internal/reserved"
 	"github.com/muster/muster/ingress/ruleset"
-	"github.com/muster/muster/internal/sysctl"
+	"github.com/muster/muster/internal/host/sysctl"
 )
 
 // Read returns the kernel state that muster owns. It reads only the sysctls in want.

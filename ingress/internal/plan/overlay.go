@@ -11,7 +11,7 @@ import (
 	"github.com/muster/muster/ingress/internal/netstate"
 	"github.com/muster/muster/ingress/internal/reserved"
 	"github.com/muster/muster/ingress/wireguard"
-	"github.com/muster/muster/internal/sysctl"
+	"github.com/muster/muster/internal/host/sysctl"
 )
 
 // Overlay is one of the node's VXLAN devices. The first device carries the traffic of published ports and unencrypted

@@ -13,7 +13,7 @@ import (
 	"github.com/muster/muster/ingress/internal/reserved"
 	"github.com/muster/muster/ingress/ruleset"
 	"github.com/muster/muster/ingress/wireguard"
-	"github.com/muster/muster/internal/sysctl"
+	"github.com/muster/muster/internal/host/sysctl"
 )
 
 // Facts are the node properties that a plan depends on.

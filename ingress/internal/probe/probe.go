@@ -24,7 +24,7 @@ import (
 	"github.com/muster/muster/ingress/internal/tunnel"
 	"github.com/muster/muster/ingress/namespace"
 	"github.com/muster/muster/ingress/wireguard"
-	"github.com/muster/muster/internal/sysctl"
+	"github.com/muster/muster/internal/host/sysctl"
 )
 
 const (

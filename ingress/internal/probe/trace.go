@@ -18,7 +18,7 @@ import (
 	"github.com/muster/muster/ingress/internal/hostfw"
 	"github.com/muster/muster/ingress/internal/kernel"
 	"github.com/muster/muster/ingress/ruleset"
-	"github.com/muster/muster/internal/sysctl"
+	"github.com/muster/muster/internal/host/sysctl"
 )
 
 // Packets are processed during the system call that sends them, unless the kernel defers them to another CPU. Packets

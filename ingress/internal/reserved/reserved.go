@@ -13,7 +13,7 @@ import (
 	"strings"
 
 	"github.com/muster/muster/ingress/wireguard"
-	"github.com/muster/muster/internal/nodeaddr"
+	"github.com/muster/muster/internal/host/nodeaddr"
 )
 
 // The names and numbers that the data plane reserves in the kernel. Nothing else on the node may

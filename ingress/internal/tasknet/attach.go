@@ -21,8 +21,8 @@ import (
 	"github.com/muster/muster/ingress/internal/kernel"
 	"github.com/muster/muster/ingress/internal/netstate"
 	"github.com/muster/muster/ingress/internal/reserved"
-	"github.com/muster/muster/internal/kernelnet"
-	"github.com/muster/muster/internal/sysctl"
+	"github.com/muster/muster/internal/host/kernelnet"
+	"github.com/muster/muster/internal/host/sysctl"
 )
 
 // taskDevice is the name of a task's device in its network namespace.

@@ -12,7 +12,7 @@ import (
 	"github.com/muster/muster/ingress/internal/kernel"
 	"github.com/muster/muster/ingress/internal/reserved"
 	"github.com/muster/muster/ingress/internal/set"
-	"github.com/muster/muster/internal/sysctl"
+	"github.com/muster/muster/internal/host/sysctl"
 )
 
 // Inspect reports which tasks have an intact veth, with routes to exactly their addresses. The extra result lists any

@@ -16,7 +16,7 @@ import (
 	"github.com/muster/muster/integration/nodes/fleet"
 	"github.com/muster/muster/integration/nodes/kubectl"
 	"github.com/muster/muster/integration/pack"
-	"github.com/muster/muster/internal/cgroup"
+	"github.com/muster/muster/internal/host/cgroup"
 )
 
 // slowToCopy keeps changing a large file, so that a freeze lasts long enough to be interrupted.

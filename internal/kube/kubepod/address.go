@@ -4,7 +4,7 @@ import (
 	"net/netip"
 	"slices"
 
-	"github.com/muster/muster/internal/nodeaddr"
+	"github.com/muster/muster/internal/host/nodeaddr"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 

@@ -8,7 +8,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/muster/muster/internal/thread"
+	"github.com/muster/muster/internal/host/thread"
 )
 
 // IDRange is the UID and GID mapping of a user namespace: the IDs 0 to Size-1 map to the host IDs that

@@ -12,7 +12,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/muster/muster/internal/cgroup"
+	"github.com/muster/muster/internal/host/cgroup"
 	"github.com/muster/muster/internal/keylock"
 	"github.com/muster/muster/internal/volume/snapshothook"
 	"github.com/muster/muster/internal/wait"

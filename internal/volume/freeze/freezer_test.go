@@ -20,7 +20,7 @@ import (
 	"github.com/containerd/errdefs"
 
 	"github.com/muster/muster/integration/needs"
-	"github.com/muster/muster/internal/cgroup"
+	"github.com/muster/muster/internal/host/cgroup"
 	"github.com/muster/muster/internal/volume/snapshothook"
 	"github.com/muster/muster/proto/pod"
 )

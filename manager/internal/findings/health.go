@@ -6,8 +6,8 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/muster/muster/internal/diskspace"
 	"github.com/muster/muster/internal/finding"
+	"github.com/muster/muster/internal/host/diskspace"
 	"github.com/muster/muster/manager/why/judge"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	quorumpb "github.com/muster/muster/proto/quorum/v1"

@@ -8,8 +8,8 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/muster/muster/internal/diskspace"
 	causes "github.com/muster/muster/internal/finding"
+	"github.com/muster/muster/internal/host/diskspace"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/constraint"
 	"github.com/muster/muster/proto/lifecycle"

@@ -4,7 +4,7 @@ import (
 	"errors"
 	"testing"
 
-	"github.com/muster/muster/internal/sysctl"
+	"github.com/muster/muster/internal/host/sysctl"
 )
 
 func TestHostBecomesARouterOnlyForTheFamiliesInUse(t *testing.T) {

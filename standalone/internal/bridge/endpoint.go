@@ -10,8 +10,8 @@ import (
 	"github.com/containerd/errdefs"
 
 	"github.com/muster/muster/internal/dockererr"
+	"github.com/muster/muster/internal/host/sysctl"
 	"github.com/muster/muster/internal/lazyregexp"
-	"github.com/muster/muster/internal/sysctl"
 	"github.com/muster/muster/proto/id"
 	standalonepb "github.com/muster/muster/proto/standalone/v1"
 )

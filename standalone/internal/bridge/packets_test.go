@@ -20,7 +20,7 @@ import (
 	"github.com/muster/muster/ingress"
 	"github.com/muster/muster/ingress/dns/names"
 	"github.com/muster/muster/ingress/namespace"
-	"github.com/muster/muster/internal/sysctl"
+	"github.com/muster/muster/internal/host/sysctl"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	standalonepb "github.com/muster/muster/proto/standalone/v1"
 )

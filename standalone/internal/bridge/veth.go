@@ -15,7 +15,7 @@ import (
 
 	"github.com/muster/muster/ingress/namespace"
 	"github.com/muster/muster/ingress/ruleset"
-	"github.com/muster/muster/internal/sysctl"
+	"github.com/muster/muster/internal/host/sysctl"
 	"github.com/muster/muster/internal/wait"
 )
 

@@ -11,7 +11,7 @@ import (
 	"github.com/containerd/containerd/v2/pkg/cap"
 	"github.com/containerd/errdefs"
 
-	"github.com/muster/muster/internal/kernelfeature"
+	"github.com/muster/muster/internal/host/kernelfeature"
 	"github.com/muster/muster/proto/spec"
 )
 

@@ -12,7 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/muster/muster/internal/cgroup"
+	"github.com/muster/muster/internal/host/cgroup"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/pod"
 	"github.com/muster/muster/proto/spec"

@@ -11,8 +11,8 @@ import (
 	"github.com/containerd/typeurl/v2"
 	"github.com/opencontainers/runtime-spec/specs-go"
 
-	"github.com/muster/muster/internal/apparmor"
-	"github.com/muster/muster/internal/cgroup"
+	"github.com/muster/muster/internal/host/apparmor"
+	"github.com/muster/muster/internal/host/cgroup"
 	"github.com/muster/muster/proto/pod"
 	"github.com/muster/muster/worker/executor/userns"
 	"github.com/muster/muster/worker/internal/withhold"

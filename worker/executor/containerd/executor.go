@@ -20,8 +20,8 @@ import (
 	"github.com/opencontainers/runtime-spec/specs-go"
 	"google.golang.org/grpc/status"
 
-	"github.com/muster/muster/internal/cgroup"
-	"github.com/muster/muster/internal/crun"
+	"github.com/muster/muster/internal/host/cgroup"
+	"github.com/muster/muster/internal/host/crun"
 	"github.com/muster/muster/internal/keylock"
 	"github.com/muster/muster/internal/volume/freeze"
 	"github.com/muster/muster/proto/id"

@@ -14,7 +14,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/types/known/emptypb"
 
-	"github.com/muster/muster/internal/cgroup"
+	"github.com/muster/muster/internal/host/cgroup"
 	"github.com/muster/muster/internal/volume/freeze"
 	"github.com/muster/muster/internal/volume/snapshothook"
 	"github.com/muster/muster/proto/pod"

@@ -17,7 +17,7 @@ import (
 	"github.com/containerd/containerd/api/services/tasks/v1"
 	taskpb "github.com/containerd/containerd/api/types/task"
 
-	"github.com/muster/muster/internal/cgroup"
+	"github.com/muster/muster/internal/host/cgroup"
 )
 
 // hierarchies lists the cgroup mount points: one for v2, one per controller for v1.

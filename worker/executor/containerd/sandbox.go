@@ -12,7 +12,7 @@ import (
 	"github.com/opencontainers/runtime-spec/specs-go"
 	"golang.org/x/sys/unix"
 
-	"github.com/muster/muster/internal/thread"
+	"github.com/muster/muster/internal/host/thread"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/pod"
 	"github.com/muster/muster/worker/executor/userns"

@@ -15,7 +15,7 @@ import (
 	"github.com/muster/muster/worker/executor/confinement"
 	"github.com/muster/muster/worker/images"
 
-	"github.com/muster/muster/internal/cgroup"
+	"github.com/muster/muster/internal/host/cgroup"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/network"
 	"github.com/muster/muster/proto/pod"

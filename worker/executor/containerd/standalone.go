@@ -18,7 +18,7 @@ import (
 	"github.com/opencontainers/runtime-spec/specs-go"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/muster/muster/internal/crun"
+	"github.com/muster/muster/internal/host/crun"
 	"github.com/muster/muster/internal/volume/snapshothook"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/pod"

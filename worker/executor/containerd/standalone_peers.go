@@ -12,7 +12,7 @@ import (
 	"github.com/opencontainers/runtime-spec/specs-go"
 	"golang.org/x/sys/unix"
 
-	"github.com/muster/muster/internal/thread"
+	"github.com/muster/muster/internal/host/thread"
 )
 
 // shmPath is the mount point of shared memory in a container.

@@ -13,7 +13,7 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/opencontainers/runtime-spec/specs-go"
 
-	"github.com/muster/muster/internal/kernelfeature"
+	"github.com/muster/muster/internal/host/kernelfeature"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/pod"
 	"github.com/muster/muster/proto/spec"

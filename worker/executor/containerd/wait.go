@@ -11,7 +11,7 @@ import (
 	"github.com/containerd/containerd/v2/core/mount"
 	"github.com/containerd/errdefs"
 
-	"github.com/muster/muster/internal/crun"
+	"github.com/muster/muster/internal/host/crun"
 	"github.com/muster/muster/internal/wait"
 	"github.com/muster/muster/worker/executor"
 	"github.com/muster/muster/worker/executor/program"

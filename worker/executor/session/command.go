@@ -17,7 +17,7 @@ import (
 	"github.com/containerd/fifo"
 	"golang.org/x/sys/unix"
 
-	"github.com/muster/muster/internal/crun"
+	"github.com/muster/muster/internal/host/crun"
 	"github.com/muster/muster/worker/executor"
 )
 

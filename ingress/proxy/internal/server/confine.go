@@ -8,7 +8,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/muster/muster/ingress/ruleset"
-	"github.com/muster/muster/internal/thread"
+	"github.com/muster/muster/internal/host/thread"
 )
 
 // nobody is the UID and GID of the confined proxy. The data plane recognizes the proxy's connections by this UID.

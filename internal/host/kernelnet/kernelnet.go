@@ -13,7 +13,7 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
-	"github.com/muster/muster/internal/thread"
+	"github.com/muster/muster/internal/host/thread"
 )
 
 // Use is a part of muster that needs a feature.

@@ -12,7 +12,7 @@ import (
 	"github.com/muster/muster/cli/noun"
 	"github.com/muster/muster/cli/render"
 	"github.com/muster/muster/convert/human"
-	"github.com/muster/muster/internal/healthreport"
+	"github.com/muster/muster/internal/finding/healthreport"
 	quorumpb "github.com/muster/muster/proto/quorum/v1"
 )
 

@@ -4,8 +4,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/muster/muster/internal/finding/reachability"
 	"github.com/muster/muster/internal/host/diskspace"
-	"github.com/muster/muster/internal/reachability"
 	"github.com/muster/muster/manager/internal/claims"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/constraint"

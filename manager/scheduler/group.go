@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/muster/muster/internal/finding/reachability"
 	"github.com/muster/muster/internal/kube/kubepod"
-	"github.com/muster/muster/internal/reachability"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/constraint"
 	"github.com/muster/muster/proto/lifecycle"

@@ -1,7 +1,7 @@
 package scheduler
 
 import (
-	"github.com/muster/muster/internal/reachability"
+	"github.com/muster/muster/internal/finding/reachability"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 

@@ -8,7 +8,7 @@ import (
 
 	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/cli/noun"
-	"github.com/muster/muster/internal/receiver"
+	"github.com/muster/muster/internal/finding/receiver"
 	controlpb "github.com/muster/muster/proto/control/v1"
 )
 

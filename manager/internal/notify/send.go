@@ -13,7 +13,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/muster/muster/internal/receiver"
+	"github.com/muster/muster/internal/finding/receiver"
 	"github.com/muster/muster/internal/retryafter"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )

@@ -8,8 +8,8 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/muster/muster/internal/clustersize"
+	"github.com/muster/muster/internal/finding/reachability"
 	"github.com/muster/muster/internal/pacing"
-	"github.com/muster/muster/internal/reachability"
 	"github.com/muster/muster/manager/control"
 	"github.com/muster/muster/manager/orchestrator/slot"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"

@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/muster/muster/internal/finding/probation"
 	"github.com/muster/muster/internal/inplace"
-	"github.com/muster/muster/internal/probation"
 	"github.com/muster/muster/manager/orchestrator/slot"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/lifecycle"

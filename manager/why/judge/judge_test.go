@@ -12,7 +12,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	causes "github.com/muster/muster/internal/finding"
-	"github.com/muster/muster/internal/probation"
+	"github.com/muster/muster/internal/finding/probation"
 	"github.com/muster/muster/internal/servicetest"
 	"github.com/muster/muster/manager/control/controltest"
 	"github.com/muster/muster/manager/orchestrator/slot"

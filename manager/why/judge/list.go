@@ -9,7 +9,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	causes "github.com/muster/muster/internal/finding"
-	"github.com/muster/muster/internal/probation"
+	"github.com/muster/muster/internal/finding/probation"
 	"github.com/muster/muster/manager/orchestrator/slot"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/job"

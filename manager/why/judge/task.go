@@ -9,8 +9,8 @@ import (
 
 	"github.com/docker/go-units"
 
+	"github.com/muster/muster/internal/finding/probation"
 	"github.com/muster/muster/internal/listening"
-	"github.com/muster/muster/internal/probation"
 	"github.com/muster/muster/manager/orchestrator/restart"
 	"github.com/muster/muster/manager/orchestrator/slot"
 	"github.com/muster/muster/manager/scheduler"

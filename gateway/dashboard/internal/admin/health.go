@@ -12,7 +12,7 @@ import (
 
 	"github.com/muster/muster/convert/human"
 	"github.com/muster/muster/gateway/dashboard/internal/ui"
-	"github.com/muster/muster/internal/healthreport"
+	"github.com/muster/muster/internal/finding/healthreport"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/event"
 	quorumpb "github.com/muster/muster/proto/quorum/v1"

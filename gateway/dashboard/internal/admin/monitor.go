@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/muster/muster/gateway/dashboard/internal/ui"
-	"github.com/muster/muster/internal/healthreport"
+	"github.com/muster/muster/internal/finding/healthreport"
 	"github.com/muster/muster/proto/access"
 )
 

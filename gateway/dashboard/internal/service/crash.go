@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/muster/muster/gateway/dashboard/internal/ui"
-	"github.com/muster/muster/internal/probation"
+	"github.com/muster/muster/internal/finding/probation"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/lifecycle"
 )

@@ -13,7 +13,7 @@ import (
 	"github.com/muster/muster/convert/human"
 	"github.com/muster/muster/convert/text"
 	"github.com/muster/muster/gateway/dashboard/internal/ui"
-	"github.com/muster/muster/internal/probation"
+	"github.com/muster/muster/internal/finding/probation"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/job"

@@ -71,7 +71,7 @@ var limitRows = map[string]string{
 	"Path of a route":                      "size(proto/spec.maxRoutePath)",
 	"Certificate chain and key":            "size(proto/spec.MaxKeyPair)",
 	"Route option":                         "count(proto/spec.maxOptionValues) values of size(proto/spec.maxOptionLength)",
-	"htpasswd file":                        "size(internal/htpasswd.MaxSize); passwords of count(internal/htpasswd.maxPassword) bytes",
+	"htpasswd file":                        "size(internal/route/htpasswd.MaxSize); passwords of count(internal/route/htpasswd.maxPassword) bytes",
 	"Trusted proxies":                      "count(proto/spec.maxAllowed) prefixes",
 	"Concurrent ACME orders":               "count(manager/internal/certificates.maxOrders)",
 	"Client connections per port and node": "count(ingress/proxy/internal/server.maxConnections), and count(ingress/proxy/internal/server.maxConnectionsEach) per address that is not a trusted proxy",

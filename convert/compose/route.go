@@ -5,7 +5,7 @@ import (
 
 	"github.com/muster/muster/convert/flags"
 	"github.com/muster/muster/internal/protocopy"
-	"github.com/muster/muster/internal/routeopt"
+	"github.com/muster/muster/internal/route/routeopt"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/spec"
 )

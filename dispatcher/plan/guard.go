@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/muster/muster/internal/cidr"
-	"github.com/muster/muster/internal/routeopt"
+	"github.com/muster/muster/internal/route/routeopt"
 	"github.com/muster/muster/internal/textfile"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"

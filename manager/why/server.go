@@ -10,7 +10,7 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"github.com/muster/muster/internal/routestats"
+	"github.com/muster/muster/internal/route/routestats"
 	"github.com/muster/muster/internal/wait"
 	"github.com/muster/muster/manager/api/lookup"
 	"github.com/muster/muster/manager/internal/routetraffic"

@@ -7,7 +7,7 @@ import (
 	"github.com/containerd/errdefs"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/muster/muster/internal/routeopt"
+	"github.com/muster/muster/internal/route/routeopt"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"unicode"
 
-	"github.com/muster/muster/internal/routeopt"
+	"github.com/muster/muster/internal/route/routeopt"
 	"github.com/muster/muster/internal/text"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/network"

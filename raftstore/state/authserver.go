@@ -4,7 +4,7 @@ import (
 	"iter"
 	"strings"
 
-	"github.com/muster/muster/internal/routeopt"
+	"github.com/muster/muster/internal/route/routeopt"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 

@@ -18,7 +18,7 @@ func TestImportsArePure(t *testing.T) {
 		"github.com/muster/muster/internal/kube/kubepod",
 		"github.com/muster/muster/internal/volume/protection",
 		"github.com/muster/muster/internal/protocopy",
-		"github.com/muster/muster/internal/routeopt",
+		"github.com/muster/muster/internal/route/routeopt",
 		"github.com/muster/muster/internal/volume/volumegroup",
 		"github.com/muster/muster/proto/cluster/v1",
 		"github.com/muster/muster/proto/constraint",

@@ -16,7 +16,7 @@ import (
 	"github.com/muster/muster/cli/logprint"
 	"github.com/muster/muster/cli/render"
 	"github.com/muster/muster/convert/flags"
-	"github.com/muster/muster/internal/routestats"
+	"github.com/muster/muster/internal/route/routestats"
 	"github.com/muster/muster/internal/wait"
 	routestatspb "github.com/muster/muster/proto/routestats/v1"
 )

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/muster/muster/internal/lazyregexp"
-	"github.com/muster/muster/internal/routeopt"
+	"github.com/muster/muster/internal/route/routeopt"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/spec"
 	"github.com/muster/muster/raftstore/state"

@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/muster/muster/internal/routestats"
+	"github.com/muster/muster/internal/route/routestats"
 	"github.com/muster/muster/manager/internal/routetraffic"
 	"github.com/muster/muster/raftstore/state"
 )

@@ -11,8 +11,8 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/muster/muster/internal/errtext"
-	"github.com/muster/muster/internal/routeopt"
-	"github.com/muster/muster/internal/routestats"
+	"github.com/muster/muster/internal/route/routeopt"
+	"github.com/muster/muster/internal/route/routestats"
 	"github.com/muster/muster/internal/text"
 	"github.com/muster/muster/manager/api/once"
 	"github.com/muster/muster/manager/authz"

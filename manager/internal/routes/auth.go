@@ -7,8 +7,8 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"github.com/muster/muster/internal/htpasswd"
-	"github.com/muster/muster/internal/routeopt"
+	"github.com/muster/muster/internal/route/htpasswd"
+	"github.com/muster/muster/internal/route/routeopt"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/file"
 	raftpb "github.com/muster/muster/proto/raft/v1"

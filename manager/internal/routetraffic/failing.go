@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"github.com/muster/muster/dispatcher/plan"
-	"github.com/muster/muster/internal/routeopt"
-	"github.com/muster/muster/internal/routestats"
+	"github.com/muster/muster/internal/route/routeopt"
+	"github.com/muster/muster/internal/route/routestats"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	routestatspb "github.com/muster/muster/proto/routestats/v1"
 	"github.com/muster/muster/proto/spec"

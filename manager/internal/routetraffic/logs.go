@@ -10,7 +10,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"github.com/muster/muster/internal/routestats"
+	"github.com/muster/muster/internal/route/routestats"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/lifecycle"
 	routestatspb "github.com/muster/muster/proto/routestats/v1"

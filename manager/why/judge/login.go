@@ -2,7 +2,7 @@ package judge
 
 import (
 	"github.com/muster/muster/dispatcher/plan"
-	"github.com/muster/muster/internal/routeopt"
+	"github.com/muster/muster/internal/route/routeopt"
 	"github.com/muster/muster/proto/autoscale"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/spec"

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/muster/muster/internal/routeopt"
-	"github.com/muster/muster/internal/routestats"
+	"github.com/muster/muster/internal/route/routeopt"
+	"github.com/muster/muster/internal/route/routestats"
 	"github.com/muster/muster/manager/internal/routetraffic"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/spec"

@@ -8,7 +8,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/muster/muster/gateway/dashboard/internal/ui"
-	"github.com/muster/muster/internal/routestats"
+	"github.com/muster/muster/internal/route/routestats"
 	routestatspb "github.com/muster/muster/proto/routestats/v1"
 	"github.com/muster/muster/proto/spec"
 )

@@ -14,7 +14,7 @@ import (
 	"github.com/muster/muster/gateway/kube/internal/kinds"
 	"github.com/muster/muster/gateway/kube/internal/translate/network"
 	"github.com/muster/muster/gateway/kube/internal/translate/objects"
-	"github.com/muster/muster/internal/routeopt"
+	"github.com/muster/muster/internal/route/routeopt"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/spec"
 )

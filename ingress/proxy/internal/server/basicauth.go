@@ -14,7 +14,7 @@ import (
 
 	"golang.org/x/sync/semaphore"
 
-	"github.com/muster/muster/internal/htpasswd"
+	"github.com/muster/muster/internal/route/htpasswd"
 )
 
 // userHeader passes the name of a user of basic authentication to the task.

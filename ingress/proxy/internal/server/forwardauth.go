@@ -13,7 +13,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/muster/muster/internal/routeopt"
+	"github.com/muster/muster/internal/route/routeopt"
 )
 
 const (

@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/muster/muster/internal/routeopt"
+	"github.com/muster/muster/internal/route/routeopt"
 )
 
 const (

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/muster/muster/internal/histogram"
-	"github.com/muster/muster/internal/routestats"
+	"github.com/muster/muster/internal/route/routestats"
 	routestatspb "github.com/muster/muster/proto/routestats/v1"
 )
 

@@ -4,7 +4,7 @@ import (
 	"encoding/hex"
 	"strings"
 
-	"github.com/muster/muster/internal/routeopt"
+	"github.com/muster/muster/internal/route/routeopt"
 )
 
 // maxDecodings is how often the servers behind the proxy are assumed to decode a path again.

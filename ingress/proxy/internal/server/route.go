@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/muster/muster/internal/histogram"
-	"github.com/muster/muster/internal/routeopt"
+	"github.com/muster/muster/internal/route/routeopt"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
 )

@@ -6,7 +6,7 @@ import (
 	"net/url"
 	"strings"
 
-	"github.com/muster/muster/internal/routeopt"
+	"github.com/muster/muster/internal/route/routeopt"
 )
 
 // rawPath returns the request's path as the client encoded it. url.URL.EscapedPath would encode the whole path again if

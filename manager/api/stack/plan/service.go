@@ -8,7 +8,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/muster/muster/internal/routeopt"
+	"github.com/muster/muster/internal/route/routeopt"
 	"github.com/muster/muster/manager/api/service"
 	"github.com/muster/muster/proto/autoscale"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"

@@ -16,7 +16,7 @@ import (
 
 	"github.com/muster/muster/convert/flags"
 	"github.com/muster/muster/internal/kube/kubeaccess"
-	"github.com/muster/muster/internal/routeopt"
+	"github.com/muster/muster/internal/route/routeopt"
 )
 
 // The defaults of ingress-nginx.

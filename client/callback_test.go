@@ -10,7 +10,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/muster/muster/client/converge"
-	"github.com/muster/muster/internal/servicetest"
+	"github.com/muster/muster/internal/task/servicetest"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	logspb "github.com/muster/muster/proto/logs/v1"
 )

@@ -9,7 +9,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/muster/muster/client/converge"
-	"github.com/muster/muster/internal/servicetest"
+	"github.com/muster/muster/internal/task/servicetest"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 

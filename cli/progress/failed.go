@@ -7,7 +7,7 @@ import (
 
 	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/client/converge"
-	"github.com/muster/muster/internal/stackplan"
+	"github.com/muster/muster/internal/task/stackplan"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/fields"
 	"github.com/muster/muster/proto/file"

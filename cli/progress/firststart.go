@@ -4,7 +4,7 @@ import (
 	"fmt"
 
 	"github.com/muster/muster/cli/command"
-	"github.com/muster/muster/internal/inplace"
+	"github.com/muster/muster/internal/task/inplace"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/pod"
 )

@@ -13,7 +13,7 @@ import (
 
 	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/client/converge"
-	"github.com/muster/muster/internal/servicetest"
+	"github.com/muster/muster/internal/task/servicetest"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/lifecycle"

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/muster/muster/cli/command"
-	"github.com/muster/muster/internal/servicetest"
+	"github.com/muster/muster/internal/task/servicetest"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/lifecycle"
 )

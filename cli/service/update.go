@@ -16,7 +16,7 @@ import (
 	"github.com/muster/muster/client/login"
 	"github.com/muster/muster/convert/edit"
 	"github.com/muster/muster/convert/flags"
-	"github.com/muster/muster/internal/redeploy"
+	"github.com/muster/muster/internal/task/redeploy"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/rollout"

@@ -14,7 +14,7 @@ import (
 	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/convert/compose"
 	"github.com/muster/muster/convert/flags"
-	"github.com/muster/muster/internal/stackplan"
+	"github.com/muster/muster/internal/task/stackplan"
 	"github.com/muster/muster/proto/configtree"
 	controlpb "github.com/muster/muster/proto/control/v1"
 )

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/muster/muster/cli/command"
-	"github.com/muster/muster/internal/stackplan"
+	"github.com/muster/muster/internal/task/stackplan"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/stack"
 )

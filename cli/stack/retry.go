@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/muster/muster/cli/command"
-	"github.com/muster/muster/internal/redeploy"
+	"github.com/muster/muster/internal/task/redeploy"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/rollout"
 	"github.com/muster/muster/proto/stack"

@@ -23,7 +23,7 @@ import (
 	"github.com/muster/muster/client/login"
 	"github.com/muster/muster/convert/compose"
 	"github.com/muster/muster/convert/flags"
-	"github.com/muster/muster/internal/stackplan"
+	"github.com/muster/muster/internal/task/stackplan"
 	"github.com/muster/muster/proto/call"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/configtree"

@@ -7,8 +7,8 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/muster/muster/internal/inplace"
-	"github.com/muster/muster/internal/listening"
+	"github.com/muster/muster/internal/task/inplace"
+	"github.com/muster/muster/internal/task/listening"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/id"
 	"github.com/muster/muster/proto/lifecycle"

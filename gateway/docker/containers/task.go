@@ -10,7 +10,7 @@ import (
 	dockernetwork "github.com/moby/moby/api/types/network"
 
 	"github.com/muster/muster/gateway/docker/rest"
-	"github.com/muster/muster/internal/inplace"
+	"github.com/muster/muster/internal/task/inplace"
 	"github.com/muster/muster/internal/text"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/id"

@@ -12,7 +12,7 @@ import (
 	"github.com/muster/muster/convert/docker/decode"
 	"github.com/muster/muster/gateway/docker/internal/form"
 	"github.com/muster/muster/gateway/docker/rest"
-	"github.com/muster/muster/internal/redeploy"
+	"github.com/muster/muster/internal/task/redeploy"
 	"github.com/muster/muster/internal/text"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"

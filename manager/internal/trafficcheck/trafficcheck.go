@@ -11,7 +11,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/muster/muster/internal/pacing"
+	"github.com/muster/muster/internal/task/pacing"
 	"github.com/muster/muster/internal/wait"
 	"github.com/muster/muster/manager/internal/nodepool"
 	"github.com/muster/muster/manager/internal/routetraffic"

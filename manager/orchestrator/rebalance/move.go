@@ -9,7 +9,7 @@ import (
 	timestamppb "google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/muster/muster/internal/finding/reachability"
-	"github.com/muster/muster/internal/inplace"
+	"github.com/muster/muster/internal/task/inplace"
 	"github.com/muster/muster/manager/orchestrator/slot"
 	"github.com/muster/muster/manager/scheduler"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"

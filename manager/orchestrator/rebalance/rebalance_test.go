@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/muster/muster/internal/servicetest"
+	"github.com/muster/muster/internal/task/servicetest"
 	"github.com/muster/muster/manager/control/controltest"
 	"github.com/muster/muster/manager/orchestrator/fill"
 	"github.com/muster/muster/manager/orchestrator/restart"

@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"github.com/muster/muster/internal/kube/kubepod"
-	"github.com/muster/muster/internal/listening"
+	"github.com/muster/muster/internal/task/listening"
 	"github.com/muster/muster/manager/orchestrator/slot"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/lifecycle"

@@ -9,7 +9,7 @@ import (
 
 	"github.com/muster/muster/internal/clustersize"
 	"github.com/muster/muster/internal/finding/reachability"
-	"github.com/muster/muster/internal/pacing"
+	"github.com/muster/muster/internal/task/pacing"
 	"github.com/muster/muster/manager/control"
 	"github.com/muster/muster/manager/orchestrator/slot"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/muster/muster/internal/finding/probation"
-	"github.com/muster/muster/internal/inplace"
+	"github.com/muster/muster/internal/task/inplace"
 	"github.com/muster/muster/manager/orchestrator/slot"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/lifecycle"

@@ -13,7 +13,7 @@ import (
 
 	causes "github.com/muster/muster/internal/finding"
 	"github.com/muster/muster/internal/finding/probation"
-	"github.com/muster/muster/internal/servicetest"
+	"github.com/muster/muster/internal/task/servicetest"
 	"github.com/muster/muster/manager/control/controltest"
 	"github.com/muster/muster/manager/orchestrator/slot"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"

@@ -3,7 +3,7 @@ package judge
 import (
 	"time"
 
-	"github.com/muster/muster/internal/listening"
+	"github.com/muster/muster/internal/task/listening"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/lifecycle"
 	"github.com/muster/muster/raftstore/state"

@@ -10,7 +10,7 @@ import (
 	"github.com/docker/go-units"
 
 	"github.com/muster/muster/internal/finding/probation"
-	"github.com/muster/muster/internal/listening"
+	"github.com/muster/muster/internal/task/listening"
 	"github.com/muster/muster/manager/orchestrator/restart"
 	"github.com/muster/muster/manager/orchestrator/slot"
 	"github.com/muster/muster/manager/scheduler"

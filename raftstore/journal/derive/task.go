@@ -5,7 +5,7 @@ import (
 	"maps"
 	"strings"
 
-	"github.com/muster/muster/internal/inplace"
+	"github.com/muster/muster/internal/task/inplace"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/event"
 	"github.com/muster/muster/proto/id"

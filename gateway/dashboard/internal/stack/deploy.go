@@ -17,7 +17,7 @@ import (
 	"github.com/muster/muster/gateway/dashboard/session"
 	"github.com/muster/muster/internal/errtext"
 	"github.com/muster/muster/internal/lazyregexp"
-	"github.com/muster/muster/internal/stackplan"
+	"github.com/muster/muster/internal/task/stackplan"
 	"github.com/muster/muster/internal/textfile"
 	"github.com/muster/muster/proto/call"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"

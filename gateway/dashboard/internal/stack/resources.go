@@ -11,7 +11,7 @@ import (
 
 	"github.com/muster/muster/client"
 	"github.com/muster/muster/gateway/dashboard/internal/ui"
-	"github.com/muster/muster/internal/stackplan"
+	"github.com/muster/muster/internal/task/stackplan"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/file"
 	"github.com/muster/muster/proto/spec"

@@ -97,7 +97,7 @@ var limitRows = map[string]string{
 	"External CAs":                                 "count(proto/spec.maxExternalCAs)",
 
 	"Concurrent pulls per node":                "count(worker/images.maxTransfers), with count(worker/images.maxBlobs) layers each",
-	"Stalled pull or push":                     "duration(internal/registryhosts.DefaultStall) by default",
+	"Stalled pull or push":                     "duration(internal/image/registryhosts.DefaultStall) by default",
 	"Task waiting for a rate-limited registry": "duration(worker/task.throttleTimeout)",
 	"Build cache":                              "size(daemon/internal/builder.DefaultCacheBytes) by default",
 	"Age of an unused cache record":            "duration(cmd/helpers/muster-builder.maxCacheAge)",

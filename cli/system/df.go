@@ -10,7 +10,7 @@ import (
 	"github.com/muster/muster/cli/render"
 	"github.com/muster/muster/convert/flags"
 	"github.com/muster/muster/convert/human"
-	"github.com/muster/muster/internal/layersize"
+	"github.com/muster/muster/internal/image/layersize"
 	systempb "github.com/muster/muster/proto/system/v1"
 )
 

@@ -20,7 +20,7 @@ import (
 	"github.com/muster/muster/client/filter"
 	"github.com/muster/muster/convert/flags"
 	"github.com/muster/muster/convert/human"
-	"github.com/muster/muster/internal/layersize"
+	"github.com/muster/muster/internal/image/layersize"
 	accesspb "github.com/muster/muster/proto/access/v1"
 	"github.com/muster/muster/proto/call"
 	"github.com/muster/muster/proto/image"

@@ -14,7 +14,7 @@ import (
 	"github.com/opencontainers/go-digest"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
-	"github.com/muster/muster/internal/registryhosts"
+	"github.com/muster/muster/internal/image/registryhosts"
 	"github.com/muster/muster/proto/credential"
 	"github.com/muster/muster/proto/image"
 )

@@ -13,7 +13,7 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/opencontainers/go-digest"
 
-	"github.com/muster/muster/internal/registryhosts"
+	"github.com/muster/muster/internal/image/registryhosts"
 	"github.com/muster/muster/internal/repeat"
 	"github.com/muster/muster/proto/call"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"

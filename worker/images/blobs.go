@@ -14,7 +14,7 @@ import (
 	"github.com/opencontainers/go-digest"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
-	"github.com/muster/muster/internal/thintar"
+	"github.com/muster/muster/internal/image/thintar"
 	"github.com/muster/muster/proto/id"
 )
 

@@ -14,7 +14,7 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/opencontainers/go-digest"
 
-	"github.com/muster/muster/internal/thintar"
+	"github.com/muster/muster/internal/image/thintar"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 

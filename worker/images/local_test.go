@@ -24,7 +24,7 @@ import (
 	"github.com/opencontainers/go-digest"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
-	"github.com/muster/muster/internal/thintar"
+	"github.com/muster/muster/internal/image/thintar"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	standalonepb "github.com/muster/muster/proto/standalone/v1"
 	"github.com/muster/muster/worker/images"

@@ -14,8 +14,8 @@ import (
 	"github.com/moby/locker"
 	"github.com/opencontainers/go-digest"
 
+	"github.com/muster/muster/internal/image/registryhosts"
 	"github.com/muster/muster/internal/keylock"
-	"github.com/muster/muster/internal/registryhosts"
 	"github.com/muster/muster/internal/wait"
 	"github.com/muster/muster/proto/image"
 	standalonepb "github.com/muster/muster/proto/standalone/v1"

@@ -15,7 +15,7 @@ import (
 	"github.com/opencontainers/image-spec/identity"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
-	"github.com/muster/muster/internal/snapshotdir"
+	"github.com/muster/muster/internal/image/snapshotdir"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/id"
 	"github.com/muster/muster/worker/images/internal/mend"

@@ -6,7 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/muster/muster/internal/registryhosts"
+	"github.com/muster/muster/internal/image/registryhosts"
 )
 
 func TestOnlyTheEntireTransferStalls(t *testing.T) {

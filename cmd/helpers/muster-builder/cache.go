@@ -14,8 +14,8 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/muster/muster/internal/atomicfile"
-	"github.com/muster/muster/internal/buildconfig"
 	"github.com/muster/muster/internal/host/diskspace"
+	"github.com/muster/muster/internal/image/buildconfig"
 	"github.com/muster/muster/internal/text"
 	standalonepb "github.com/muster/muster/proto/standalone/v1"
 )

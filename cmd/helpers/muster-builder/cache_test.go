@@ -3,8 +3,8 @@ package main
 import (
 	"testing"
 
-	"github.com/muster/muster/internal/buildconfig"
 	"github.com/muster/muster/internal/host/diskspace"
+	"github.com/muster/muster/internal/image/buildconfig"
 )
 
 func TestCacheLeavesAFifthOfASmallDiskAvailable(t *testing.T) {

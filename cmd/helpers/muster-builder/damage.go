@@ -12,7 +12,7 @@ import (
 	"github.com/moby/buildkit/util/leaseutil"
 
 	"github.com/muster/muster/internal/boltfile"
-	"github.com/muster/muster/internal/buildconfig"
+	"github.com/muster/muster/internal/image/buildconfig"
 )
 
 // BuildKit's databases in the state directory. BuildKit chooses the path of recordsFile.

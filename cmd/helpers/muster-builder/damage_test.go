@@ -12,7 +12,7 @@ import (
 	"github.com/moby/buildkit/util/leaseutil"
 	"go.etcd.io/bbolt"
 
-	"github.com/muster/muster/internal/buildconfig"
+	"github.com/muster/muster/internal/image/buildconfig"
 )
 
 func openDatabase(t *testing.T, path string) *bbolt.DB {

@@ -14,7 +14,7 @@ import (
 	"github.com/moby/buildkit/snapshot"
 	"google.golang.org/grpc"
 
-	"github.com/muster/muster/internal/snapshotdir"
+	"github.com/muster/muster/internal/image/snapshotdir"
 	"github.com/muster/muster/internal/treesync"
 )
 

@@ -16,9 +16,9 @@ import (
 	"github.com/moby/buildkit/solver/pb"
 	"github.com/moby/buildkit/worker/base"
 
-	"github.com/muster/muster/internal/buildconfig"
 	"github.com/muster/muster/internal/host/apparmor"
 	"github.com/muster/muster/internal/host/kernelfeature"
+	"github.com/muster/muster/internal/image/buildconfig"
 	standalonepb "github.com/muster/muster/proto/standalone/v1"
 )
 

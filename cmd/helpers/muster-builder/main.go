@@ -21,7 +21,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 
-	"github.com/muster/muster/internal/buildconfig"
+	"github.com/muster/muster/internal/image/buildconfig"
 	standalonepb "github.com/muster/muster/proto/standalone/v1"
 )
 

@@ -17,7 +17,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/muster/muster/internal/buildconfig"
+	"github.com/muster/muster/internal/image/buildconfig"
 	standalonepb "github.com/muster/muster/proto/standalone/v1"
 )
 

@@ -17,9 +17,9 @@ import (
 	"github.com/moby/buildkit/worker/label"
 	"google.golang.org/grpc"
 
-	"github.com/muster/muster/internal/buildconfig"
 	"github.com/muster/muster/internal/host/diskspace"
-	"github.com/muster/muster/internal/registryhosts"
+	"github.com/muster/muster/internal/image/buildconfig"
+	"github.com/muster/muster/internal/image/registryhosts"
 	standalonepb "github.com/muster/muster/proto/standalone/v1"
 )
 

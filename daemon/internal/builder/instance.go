@@ -14,7 +14,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/muster/muster/daemon/internal/child"
-	"github.com/muster/muster/internal/buildconfig"
+	"github.com/muster/muster/internal/image/buildconfig"
 	"github.com/muster/muster/proto/call"
 	standalonepb "github.com/muster/muster/proto/standalone/v1"
 )

@@ -12,7 +12,7 @@ import (
 	"github.com/containerd/errdefs"
 
 	"github.com/muster/muster/daemon/internal/child"
-	"github.com/muster/muster/internal/buildconfig"
+	"github.com/muster/muster/internal/image/buildconfig"
 )
 
 const (

@@ -19,8 +19,8 @@ import (
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/muster/muster/internal/buildconfig"
 	"github.com/muster/muster/internal/chunk"
+	"github.com/muster/muster/internal/image/buildconfig"
 	standalonepb "github.com/muster/muster/proto/standalone/v1"
 	"github.com/muster/muster/worker/images"
 )

@@ -14,7 +14,7 @@ import (
 	"github.com/containerd/errdefs"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
-	"github.com/muster/muster/internal/buildconfig"
+	"github.com/muster/muster/internal/image/buildconfig"
 	"github.com/muster/muster/internal/wait"
 	standalonepb "github.com/muster/muster/proto/standalone/v1"
 )

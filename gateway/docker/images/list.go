@@ -18,7 +18,7 @@ import (
 	"github.com/muster/muster/client/filter"
 	"github.com/muster/muster/convert/human"
 	"github.com/muster/muster/gateway/docker/rest"
-	"github.com/muster/muster/internal/layersize"
+	"github.com/muster/muster/internal/image/layersize"
 	controlpb "github.com/muster/muster/proto/control/v1"
 )
 

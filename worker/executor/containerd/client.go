@@ -12,7 +12,7 @@ import (
 	"google.golang.org/grpc/backoff"
 	"google.golang.org/grpc/connectivity"
 
-	"github.com/muster/muster/internal/snapshotdir"
+	"github.com/muster/muster/internal/image/snapshotdir"
 	"github.com/muster/muster/internal/wait"
 )
 

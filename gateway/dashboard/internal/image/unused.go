@@ -13,7 +13,7 @@ import (
 	"github.com/muster/muster/convert/human"
 	"github.com/muster/muster/gateway/dashboard/internal/ui"
 	"github.com/muster/muster/internal/errtext"
-	"github.com/muster/muster/internal/layersize"
+	"github.com/muster/muster/internal/image/layersize"
 	systempb "github.com/muster/muster/proto/system/v1"
 )
 

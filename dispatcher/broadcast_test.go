@@ -10,7 +10,7 @@ import (
 
 	"github.com/muster/muster/dispatcher/agent"
 	"github.com/muster/muster/dispatcher/dispatchertest"
-	"github.com/muster/muster/internal/clustersize"
+	"github.com/muster/muster/internal/dispatch/clustersize"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
 	"github.com/muster/muster/proto/lifecycle"

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/muster/muster/dispatcher/lease"
-	"github.com/muster/muster/internal/clustersize"
+	"github.com/muster/muster/internal/dispatch/clustersize"
 	"github.com/muster/muster/internal/wait"
 )
 

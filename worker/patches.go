@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"fmt"
 
-	"github.com/muster/muster/internal/meshpatch"
+	"github.com/muster/muster/internal/dispatch/meshpatch"
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
 	"github.com/muster/muster/proto/port"
 	"github.com/muster/muster/worker/state"

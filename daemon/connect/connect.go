@@ -18,7 +18,7 @@ import (
 	"github.com/muster/muster/dispatcher/listen"
 	"github.com/muster/muster/dispatcher/mtls"
 	"github.com/muster/muster/dispatcher/rpcerror"
-	"github.com/muster/muster/internal/clustersize"
+	"github.com/muster/muster/internal/dispatch/clustersize"
 	"github.com/muster/muster/proto/call"
 	nodepb "github.com/muster/muster/proto/node/v1"
 	"github.com/muster/muster/proto/role"

@@ -17,7 +17,7 @@ import (
 	"github.com/muster/muster/dispatcher/listen"
 	"github.com/muster/muster/dispatcher/mtls"
 	"github.com/muster/muster/dispatcher/rpcerror"
-	"github.com/muster/muster/internal/clustersize"
+	"github.com/muster/muster/internal/dispatch/clustersize"
 	"github.com/muster/muster/manager/authz"
 	"github.com/muster/muster/manager/forward"
 	autoscalepb "github.com/muster/muster/proto/autoscale/v1"

@@ -3,7 +3,7 @@ package plan
 import (
 	"sync"
 
-	"github.com/muster/muster/internal/meshpatch"
+	"github.com/muster/muster/internal/dispatch/meshpatch"
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
 	"github.com/muster/muster/proto/port"
 )

@@ -9,7 +9,7 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"github.com/muster/muster/internal/clustersize"
+	"github.com/muster/muster/internal/dispatch/clustersize"
 	"github.com/muster/muster/internal/wait"
 	"github.com/muster/muster/raftstore"
 	"github.com/muster/muster/raftstore/state"

@@ -13,7 +13,7 @@ import (
 
 	"github.com/muster/muster/integration/internal/simulated"
 	"github.com/muster/muster/integration/nodes"
-	"github.com/muster/muster/internal/clustersize"
+	"github.com/muster/muster/internal/dispatch/clustersize"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 

@@ -7,7 +7,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"github.com/muster/muster/internal/clustersize"
+	"github.com/muster/muster/internal/dispatch/clustersize"
 	"github.com/muster/muster/internal/finding/reachability"
 	"github.com/muster/muster/internal/task/pacing"
 	"github.com/muster/muster/manager/control"

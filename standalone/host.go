@@ -13,7 +13,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/muster/muster/ingress/dns/dnsfeed"
-	"github.com/muster/muster/internal/nodeevents"
+	"github.com/muster/muster/internal/api/nodeevents"
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
 	standalonepb "github.com/muster/muster/proto/standalone/v1"
 	"github.com/muster/muster/standalone/internal/bridge"

@@ -13,7 +13,7 @@ import (
 	"github.com/muster/muster/cli/logprint"
 	"github.com/muster/muster/cli/render"
 	"github.com/muster/muster/convert/flags"
-	"github.com/muster/muster/internal/auditmerge"
+	"github.com/muster/muster/internal/api/auditmerge"
 	"github.com/muster/muster/proto/audit"
 	auditpb "github.com/muster/muster/proto/audit/v1"
 )

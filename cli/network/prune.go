@@ -17,7 +17,7 @@ import (
 	"github.com/muster/muster/client/catalog"
 	"github.com/muster/muster/client/filter"
 	"github.com/muster/muster/convert/flags"
-	"github.com/muster/muster/internal/offline"
+	"github.com/muster/muster/internal/api/offline"
 )
 
 func newPruneCommand(env *command.Env) *cobra.Command {

@@ -11,7 +11,7 @@ import (
 
 	"github.com/muster/muster/convert/docker"
 	"github.com/muster/muster/convert/docker/decode"
-	"github.com/muster/muster/internal/offline"
+	"github.com/muster/muster/internal/api/offline"
 	"github.com/muster/muster/proto/call"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"

@@ -9,7 +9,7 @@ import (
 	"github.com/containerd/errdefs"
 
 	"github.com/muster/muster/client/filter"
-	"github.com/muster/muster/internal/offline"
+	"github.com/muster/muster/internal/api/offline"
 	"github.com/muster/muster/internal/wait"
 	"github.com/muster/muster/proto/call"
 )

@@ -16,7 +16,7 @@ import (
 	"github.com/muster/muster/client"
 	"github.com/muster/muster/client/filter"
 	"github.com/muster/muster/convert/docker/decode"
-	"github.com/muster/muster/internal/offline"
+	"github.com/muster/muster/internal/api/offline"
 	"github.com/muster/muster/proto/call"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"

@@ -8,7 +8,7 @@ import (
 	"github.com/containerd/errdefs"
 	"google.golang.org/grpc"
 
-	"github.com/muster/muster/internal/targets"
+	"github.com/muster/muster/internal/api/targets"
 	"github.com/muster/muster/manager/api/lookup"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	insidepb "github.com/muster/muster/proto/inside/v1"

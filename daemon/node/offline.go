@@ -7,7 +7,7 @@ import (
 	"github.com/containerd/errdefs"
 	"google.golang.org/grpc"
 
-	"github.com/muster/muster/internal/offline"
+	"github.com/muster/muster/internal/api/offline"
 	"github.com/muster/muster/internal/wait"
 	"github.com/muster/muster/proto/call"
 )

@@ -12,8 +12,8 @@ import (
 	"github.com/containerd/errdefs"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/muster/muster/internal/api/dockererr"
 	"github.com/muster/muster/internal/chunk"
-	"github.com/muster/muster/internal/dockererr"
 	"github.com/muster/muster/internal/text"
 	"github.com/muster/muster/internal/volume/archive"
 	"github.com/muster/muster/proto/call"

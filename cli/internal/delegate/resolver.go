@@ -10,7 +10,7 @@ import (
 
 	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/client"
-	"github.com/muster/muster/internal/targets"
+	"github.com/muster/muster/internal/api/targets"
 	"github.com/muster/muster/internal/text"
 	insidepb "github.com/muster/muster/proto/inside/v1"
 	nodepb "github.com/muster/muster/proto/node/v1"

@@ -5,7 +5,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/muster/muster/cli/command"
-	"github.com/muster/muster/internal/offline"
+	"github.com/muster/muster/internal/api/offline"
 )
 
 // Client is like [command.Client], but the client also works without a leader. See [offline.Conn].

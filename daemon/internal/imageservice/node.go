@@ -9,7 +9,7 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/opencontainers/go-digest"
 
-	"github.com/muster/muster/internal/nodeevents"
+	"github.com/muster/muster/internal/api/nodeevents"
 	"github.com/muster/muster/internal/text"
 	"github.com/muster/muster/manager/authz"
 	"github.com/muster/muster/proto/access"

@@ -16,8 +16,8 @@ import (
 	"github.com/moby/moby/api/types/container"
 
 	"github.com/muster/muster/gateway/docker/rest"
+	"github.com/muster/muster/internal/api/dockererr"
 	"github.com/muster/muster/internal/chunk"
-	"github.com/muster/muster/internal/dockererr"
 	"github.com/muster/muster/proto/call"
 	insidepb "github.com/muster/muster/proto/inside/v1"
 )

@@ -21,7 +21,7 @@ import (
 	"github.com/muster/muster/gateway/docker/internal/runspec"
 	"github.com/muster/muster/gateway/docker/removal"
 	"github.com/muster/muster/gateway/docker/rest"
-	"github.com/muster/muster/internal/offline"
+	"github.com/muster/muster/internal/api/offline"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/network"
 )

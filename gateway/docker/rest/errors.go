@@ -9,7 +9,7 @@ import (
 	"github.com/containerd/errdefs"
 
 	"github.com/muster/muster/client/filter"
-	"github.com/muster/muster/internal/dockererr"
+	"github.com/muster/muster/internal/api/dockererr"
 	"github.com/muster/muster/internal/errtext"
 	"github.com/muster/muster/internal/text"
 	"github.com/muster/muster/proto/call"

@@ -21,7 +21,7 @@ import (
 	"github.com/muster/muster/convert/docker/decode"
 	"github.com/muster/muster/gateway/docker/internal/form"
 	"github.com/muster/muster/gateway/docker/rest"
-	"github.com/muster/muster/internal/offline"
+	"github.com/muster/muster/internal/api/offline"
 	"github.com/muster/muster/internal/volume/protection"
 	"github.com/muster/muster/internal/wait"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"

@@ -9,7 +9,7 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"github.com/muster/muster/internal/dockererr"
+	"github.com/muster/muster/internal/api/dockererr"
 	"github.com/muster/muster/internal/host/sysctl"
 	"github.com/muster/muster/internal/lazyregexp"
 	"github.com/muster/muster/proto/id"

@@ -28,7 +28,7 @@ import (
 	"github.com/muster/muster/ingress/dns/upstream"
 	"github.com/muster/muster/ingress/namespace"
 	"github.com/muster/muster/integration/needs"
-	"github.com/muster/muster/internal/nodeevents"
+	"github.com/muster/muster/internal/api/nodeevents"
 	"github.com/muster/muster/proto/id"
 	standalonepb "github.com/muster/muster/proto/standalone/v1"
 )

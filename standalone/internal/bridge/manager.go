@@ -21,7 +21,7 @@ import (
 	"github.com/muster/muster/ingress"
 	"github.com/muster/muster/ingress/dns/names"
 	"github.com/muster/muster/ingress/ruleset"
-	"github.com/muster/muster/internal/nodeevents"
+	"github.com/muster/muster/internal/api/nodeevents"
 	"github.com/muster/muster/internal/wait"
 	"github.com/muster/muster/proto/event"
 	eventspb "github.com/muster/muster/proto/events/v1"

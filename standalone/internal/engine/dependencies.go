@@ -7,7 +7,7 @@ import (
 	"net/netip"
 	"syscall"
 
-	"github.com/muster/muster/internal/nodeevents"
+	"github.com/muster/muster/internal/api/nodeevents"
 	"github.com/muster/muster/internal/volume/freeze"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	standalonepb "github.com/muster/muster/proto/standalone/v1"

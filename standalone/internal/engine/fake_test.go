@@ -18,7 +18,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"github.com/muster/muster/internal/nodeevents"
+	"github.com/muster/muster/internal/api/nodeevents"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	standalonepb "github.com/muster/muster/proto/standalone/v1"
 	"github.com/muster/muster/worker/executor"

@@ -14,7 +14,7 @@ import (
 
 	"github.com/muster/muster/convert/flags"
 	"github.com/muster/muster/gateway/dashboard/internal/ui"
-	"github.com/muster/muster/internal/auditmerge"
+	"github.com/muster/muster/internal/api/auditmerge"
 	"github.com/muster/muster/internal/errtext"
 	"github.com/muster/muster/proto/audit"
 	auditpb "github.com/muster/muster/proto/audit/v1"

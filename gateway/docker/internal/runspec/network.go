@@ -11,7 +11,7 @@ import (
 
 	"github.com/moby/moby/api/types/network"
 
-	"github.com/muster/muster/internal/dockererr"
+	"github.com/muster/muster/internal/api/dockererr"
 	standalonepb "github.com/muster/muster/proto/standalone/v1"
 )
 

@@ -5,7 +5,7 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/muster/muster/internal/diskwatch"
+	"github.com/muster/muster/daemon/internal/diskwatch"
 	"github.com/muster/muster/internal/finding"
 	"github.com/muster/muster/internal/host/diskspace"
 	whypb "github.com/muster/muster/proto/why/v1"

@@ -17,11 +17,11 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 
-	"github.com/muster/muster/internal/execstart"
 	"github.com/muster/muster/internal/volume/freeze"
 	"github.com/muster/muster/internal/wait"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/spec"
+	"github.com/muster/muster/worker/internal/execstart"
 )
 
 // unknown is the exit code of a check that timed out or could not run.

@@ -8,9 +8,9 @@ import (
 
 	"google.golang.org/protobuf/types/known/durationpb"
 
-	"github.com/muster/muster/internal/execstart"
 	"github.com/muster/muster/internal/wait"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/worker/internal/execstart"
 )
 
 func TestTimeoutExcludesTheStartOfTheCommand(t *testing.T) {

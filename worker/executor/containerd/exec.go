@@ -15,11 +15,11 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/opencontainers/runtime-spec/specs-go"
 
-	"github.com/muster/muster/internal/execstart"
 	"github.com/muster/muster/internal/volume/freeze"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/id"
 	insidepb "github.com/muster/muster/proto/inside/v1"
+	"github.com/muster/muster/worker/internal/execstart"
 )
 
 // maxOutput is how much health check output is kept: 4 KiB, as in Docker.

@@ -6,7 +6,7 @@ import (
 
 	"github.com/muster/muster/internal/volume/protection"
 	volumeapi "github.com/muster/muster/manager/api/volume"
-	"github.com/muster/muster/manager/internal/protect"
+	"github.com/muster/muster/manager/internal/volume/protect"
 	"github.com/muster/muster/proto/access"
 	raftpb "github.com/muster/muster/proto/raft/v1"
 	"github.com/muster/muster/proto/template"

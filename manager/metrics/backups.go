@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"github.com/muster/muster/internal/metric"
-	"github.com/muster/muster/manager/internal/volumebackups"
+	"github.com/muster/muster/manager/internal/volume/volumebackups"
 	"github.com/muster/muster/proto/backup"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/raftstore/state"

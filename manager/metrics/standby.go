@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/muster/muster/internal/metric"
-	"github.com/muster/muster/manager/internal/standby"
+	"github.com/muster/muster/manager/internal/volume/standby"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/raftstore/state"
 )

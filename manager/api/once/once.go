@@ -11,8 +11,8 @@ import (
 
 	"github.com/muster/muster/manager/internal/claims"
 	"github.com/muster/muster/manager/internal/kubeowned"
-	"github.com/muster/muster/manager/internal/protect"
 	"github.com/muster/muster/manager/internal/routes"
+	"github.com/muster/muster/manager/internal/volume/protect"
 	"github.com/muster/muster/proto/audit"
 	"github.com/muster/muster/proto/call"
 	raftpb "github.com/muster/muster/proto/raft/v1"

@@ -12,7 +12,7 @@ import (
 	"github.com/muster/muster/manager/api/once"
 	"github.com/muster/muster/manager/api/volume"
 	"github.com/muster/muster/manager/authz"
-	"github.com/muster/muster/manager/internal/protect"
+	"github.com/muster/muster/manager/internal/volume/protect"
 	"github.com/muster/muster/proto/autoscale"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/muster/muster/manager/internal/protect"
+	"github.com/muster/muster/manager/internal/volume/protect"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/pod"
 	"github.com/muster/muster/proto/spec"

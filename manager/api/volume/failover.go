@@ -12,7 +12,7 @@ import (
 
 	"github.com/muster/muster/internal/kube/kubepod"
 	"github.com/muster/muster/manager/api/once"
-	"github.com/muster/muster/manager/internal/standby"
+	"github.com/muster/muster/manager/internal/volume/standby"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/format"

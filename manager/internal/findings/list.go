@@ -9,7 +9,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/muster/muster/internal/finding"
-	"github.com/muster/muster/manager/internal/volumebackups"
+	"github.com/muster/muster/manager/internal/volume/volumebackups"
 	"github.com/muster/muster/manager/why/judge"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/lifecycle"

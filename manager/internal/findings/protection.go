@@ -3,7 +3,7 @@ package findings
 import (
 	"strings"
 
-	"github.com/muster/muster/manager/internal/standby"
+	"github.com/muster/muster/manager/internal/volume/standby"
 	"github.com/muster/muster/manager/why/judge"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	whypb "github.com/muster/muster/proto/why/v1"

@@ -12,7 +12,7 @@ import (
 	"github.com/muster/muster/internal/kube/kubename"
 	"github.com/muster/muster/internal/volume/protection"
 	volumeapi "github.com/muster/muster/manager/api/volume"
-	"github.com/muster/muster/manager/internal/protect"
+	"github.com/muster/muster/manager/internal/volume/protect"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/fields"

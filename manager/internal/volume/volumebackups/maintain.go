@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/muster/muster/internal/volume/restic"
-	"github.com/muster/muster/manager/internal/repository"
+	"github.com/muster/muster/manager/internal/volume/repository"
 	backuppb "github.com/muster/muster/proto/backup/v1"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	nodepb "github.com/muster/muster/proto/node/v1"

@@ -13,7 +13,7 @@ import (
 	"github.com/muster/muster/internal/volume/restic"
 	"github.com/muster/muster/internal/wait"
 	volumeapi "github.com/muster/muster/manager/api/volume"
-	"github.com/muster/muster/manager/internal/repository"
+	"github.com/muster/muster/manager/internal/volume/repository"
 	backuppb "github.com/muster/muster/proto/backup/v1"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	nodepb "github.com/muster/muster/proto/node/v1"

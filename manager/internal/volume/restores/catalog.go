@@ -11,7 +11,7 @@ import (
 
 	"github.com/muster/muster/internal/text"
 	"github.com/muster/muster/internal/volume/restic"
-	"github.com/muster/muster/manager/internal/repository"
+	"github.com/muster/muster/manager/internal/volume/repository"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	nodepb "github.com/muster/muster/proto/node/v1"
 	raftpb "github.com/muster/muster/proto/raft/v1"

@@ -16,7 +16,7 @@ import (
 	"github.com/muster/muster/dispatcher/plan"
 	"github.com/muster/muster/internal/errtext"
 	"github.com/muster/muster/internal/text"
-	"github.com/muster/muster/manager/internal/repository"
+	"github.com/muster/muster/manager/internal/volume/repository"
 	"github.com/muster/muster/proto/backup"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/lifecycle"

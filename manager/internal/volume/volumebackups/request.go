@@ -14,7 +14,7 @@ import (
 
 	"github.com/muster/muster/internal/text"
 	volumeapi "github.com/muster/muster/manager/api/volume"
-	"github.com/muster/muster/manager/internal/repository"
+	"github.com/muster/muster/manager/internal/volume/repository"
 	"github.com/muster/muster/proto/access"
 	backuppb "github.com/muster/muster/proto/backup/v1"
 	"github.com/muster/muster/proto/call"

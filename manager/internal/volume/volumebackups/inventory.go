@@ -9,7 +9,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/muster/muster/dispatcher/plan"
-	"github.com/muster/muster/manager/internal/repository"
+	"github.com/muster/muster/manager/internal/volume/repository"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/lifecycle"
 	"github.com/muster/muster/proto/spec"

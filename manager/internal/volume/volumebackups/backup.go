@@ -15,7 +15,7 @@ import (
 	"github.com/containerd/errdefs"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"github.com/muster/muster/manager/internal/repository"
+	"github.com/muster/muster/manager/internal/volume/repository"
 	backuppb "github.com/muster/muster/proto/backup/v1"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/lifecycle"

@@ -34,8 +34,8 @@ import (
 	"github.com/muster/muster/manager/internal/routeapi"
 	"github.com/muster/muster/manager/internal/routetraffic"
 	"github.com/muster/muster/manager/internal/tokens"
-	"github.com/muster/muster/manager/internal/volume/restores"
-	"github.com/muster/muster/manager/internal/volume/volumebackups"
+	volumebackup "github.com/muster/muster/manager/internal/volume/backup"
+	"github.com/muster/muster/manager/internal/volume/restore"
 	"github.com/muster/muster/manager/logbroker"
 	"github.com/muster/muster/manager/login"
 	"github.com/muster/muster/manager/membership"
@@ -104,11 +104,11 @@ type Manager struct {
 	broker        *logbroker.Broker
 	autoscaler    *autoscale.Autoscaler
 	backups       *backups.Scheduler
-	volumeBackups *volumebackups.Scheduler
+	volumeBackups *volumebackup.Scheduler
 	findings      *findings.Server
 	proxies       *routetraffic.Nodes
 	notifier      *notify.Notifier
-	restores      *restores.Restorer
+	restores      *restore.Restorer
 	roles         *membership.Reconciler
 	inside        *forward.Inside // the leader-only services
 	director      director
@@ -134,14 +134,14 @@ func New(cfg Config) (*Manager, error) {
 		Store: cfg.Store, Connect: cfg.Connect, Hostname: cfg.Hostname, Version: cfg.Version, Log: cfg.Log.With("part", "backups"),
 		Prepare: func(ctx context.Context) error { return m.volumeBackups.Prepare(ctx) },
 	})
-	m.volumeBackups = volumebackups.New(volumebackups.Config{
+	m.volumeBackups = volumebackup.New(volumebackup.Config{
 		Store: cfg.Store, Cluster: m.backups, Self: cfg.Store.ID(), Node: cfg.Node, Log: cfg.Log.With("part", "backups"),
 	})
 	m.findings = findings.New(cfg.Store.State, cfg.Diagnoser)
 	m.proxies = routetraffic.NewNodes(cfg.Node)
 	m.findings.Proxies = m.proxies
 	m.notifier = notify.New(notify.Config{Store: cfg.Store, Connect: cfg.Connect, Log: cfg.Log.With("part", "notify")})
-	m.restores = restores.New(restores.Config{Store: cfg.Store, Node: cfg.Node, Log: cfg.Log.With("part", "restores")})
+	m.restores = restore.New(restore.Config{Store: cfg.Store, Node: cfg.Node, Log: cfg.Log.With("part", "restores")})
 	m.roles = &membership.Reconciler{Store: cfg.Store, Lock: membership.NewLock(), Log: cfg.Log.With("part", "roles")}
 	var err error
 	if m.inside, err = forward.NewInside(m.register, m.Standing, authz.Guard{Store: func() *raftstore.Store { return cfg.Store }}); err != nil {

@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"github.com/muster/muster/internal/metric"
-	"github.com/muster/muster/manager/internal/volume/volumebackups"
+	volumebackup "github.com/muster/muster/manager/internal/volume/backup"
 	"github.com/muster/muster/proto/backup"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/raftstore/state"
@@ -30,7 +30,7 @@ func collectVolumeBackups(out metric.Out, st *state.State) {
 		size     = out.Gauge("muster_volume_backup_last_size_bytes", "Size of the files in the last backup.", "volume")
 		check    = out.Gauge("muster_volume_backup_check_failed", "Whether the last check of the repository failed.", "volume")
 	)
-	for _, s := range metric.Limit(out, "backup", volumebackups.Statuses(st, time.Now())) {
+	for _, s := range metric.Limit(out, "backup", volumebackup.Statuses(st, time.Now())) {
 		overdue.Set(metric.Bool(s.Late), s.Name)
 		failures.Set(float64(s.Failures), s.Name)
 		last.Set(float64(s.LastSuccess.GetAt().GetSeconds()), s.Name)

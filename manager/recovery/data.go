@@ -25,7 +25,7 @@ const maxDataLines = 1000
 const composeProjectLabel = "com.docker.compose.project"
 
 // planData orders the restore of the volumes and images that only absent nodes have. See
-// manager/internal/volume/restores/DESIGN.md. It must follow the cancellation of the state's own volume orders.
+// manager/internal/volume/restore/DESIGN.md. It must follow the cancellation of the state's own volume orders.
 func (p *planner) planData() {
 	if p.Own != nil {
 		return

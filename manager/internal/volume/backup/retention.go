@@ -1,4 +1,4 @@
-package volumebackups
+package backup
 
 import (
 	"cmp"

@@ -1,5 +1,5 @@
-// Package restores restores volumes and images from their backups. It runs on the leader. See DESIGN.md.
-package restores
+// Package restore restores volumes and images from their backups. It runs on the leader. See DESIGN.md.
+package restore
 
 import (
 	"context"

@@ -1,6 +1,6 @@
-// Package volumebackups schedules the backups of volumes and images, applies their retention, and checks their
+// Package backup schedules the backups of volumes and images, applies their retention, and checks their
 // repositories. It runs on the leader, and the nodes transfer the data. See DESIGN.md.
-package volumebackups
+package backup
 
 import (
 	"context"

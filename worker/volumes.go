@@ -11,10 +11,10 @@ import (
 	"golang.org/x/sync/errgroup"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/muster/muster/internal/api/feature"
 	"github.com/muster/muster/internal/wait"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
-	stateformat "github.com/muster/muster/proto/format"
 	"github.com/muster/muster/proto/volume"
 )
 
@@ -117,7 +117,7 @@ func (r *volumeReporter) order(s *dispatchpb.Settings) {
 	if r.volumes == nil {
 		return
 	}
-	supported := s.GetFormat() >= stateformat.Fourth
+	supported := feature.StandaloneCopies.In(s)
 	if before := r.containerWrites.Swap(supported); before != supported {
 		r.relist.Notify()
 	}

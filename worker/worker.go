@@ -13,11 +13,11 @@ import (
 
 	"github.com/muster/muster/dispatcher/agent"
 	"github.com/muster/muster/ingress"
+	"github.com/muster/muster/internal/api/feature"
 	"github.com/muster/muster/internal/host/nodeaddr"
 	"github.com/muster/muster/internal/wait"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
-	stateformat "github.com/muster/muster/proto/format"
 	"github.com/muster/muster/worker/executor"
 	"github.com/muster/muster/worker/report"
 	"github.com/muster/muster/worker/runconfig"
@@ -112,7 +112,7 @@ func (w *Worker) newTasks(saved *state.Saved) *tasks {
 			Executor: w.cfg.Executor, Freezer: w.cfg.Freezer, Mesh: w.mesh, Log: w.cfg.Log,
 			Save: w.cfg.State.SaveStatus, Report: w.reports.Put,
 			Restarter: restarter, ReachesLeader: w.reachesLeader, SharesStorage: w.writers.sharesStorage,
-			RestartsEnabled: func() bool { return w.currentDesired().settings.GetFormat() >= stateformat.Fourth },
+			RestartsEnabled: func() bool { return feature.RestartInPlace.In(w.currentDesired().settings) },
 			HostStopping:    w.describer.stopping.closed,
 
 			Admit:   w.writers.admit,

@@ -15,11 +15,11 @@ import (
 	"github.com/muster/muster/cli/noun"
 	"github.com/muster/muster/convert/flags"
 	"github.com/muster/muster/convert/human"
+	"github.com/muster/muster/internal/api/feature"
 	"github.com/muster/muster/proto/backup"
 	backuppb "github.com/muster/muster/proto/backup/v1"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
-	"github.com/muster/muster/proto/format"
 )
 
 const (
@@ -68,7 +68,7 @@ func newRunCommand(env *command.Env) *cobra.Command {
 
 // backUpVolumes backs up the volumes and images that have a schedule.
 func backUpVolumes(ctx context.Context, env *command.Env, dueOnly bool) error {
-	if c, err := getCluster(ctx, env); err != nil || format.Of(c) < format.Fourth {
+	if c, err := getCluster(ctx, env); err != nil || !feature.VolumeProtection.In(c) {
 		return err
 	}
 	client, err := command.Client(env, backuppb.NewVolumeBackupServiceClient)()

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/muster/muster/daemon/keystore"
+	"github.com/muster/muster/internal/api/feature"
 	"github.com/muster/muster/internal/wait"
 	"github.com/muster/muster/manager/divergence"
 	backuppb "github.com/muster/muster/proto/backup/v1"
@@ -19,7 +20,6 @@ import (
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/event"
 	eventspb "github.com/muster/muster/proto/events/v1"
-	"github.com/muster/muster/proto/format"
 	nodepb "github.com/muster/muster/proto/node/v1"
 	recoverypb "github.com/muster/muster/proto/recovery/v1"
 	replicapb "github.com/muster/muster/proto/replica/v1"
@@ -64,7 +64,7 @@ func (g *stateGuard) run(ctx context.Context) error {
 	if store == nil {
 		g.keeper.Run(ctx, g.changed, func() (keystore.Policy, bool) {
 			settings, _ := g.member.gossip.last()
-			return keystore.Policy{Seal: settings.GetFormat() >= format.Second}, true
+			return keystore.Policy{Seal: feature.EncryptionAtRest.In(settings)}, true
 		})
 		return nil
 	}
@@ -86,7 +86,7 @@ func (g *stateGuard) run(ctx context.Context) error {
 
 func managerPolicy(st *state.State) (p keystore.Policy, known bool) {
 	return keystore.Policy{
-		Seal: format.Of(st.Cluster()) >= format.Second, UnlockKey: st.Secrets().GetUnlockKey(), Version: st.Secrets().GetVersion(),
+		Seal: feature.EncryptionAtRest.In(st.Cluster()), UnlockKey: st.Secrets().GetUnlockKey(), Version: st.Secrets().GetVersion(),
 	}, st.Secrets() != nil
 }
 

@@ -10,12 +10,12 @@ import (
 
 	"github.com/muster/muster/daemon/address"
 	"github.com/muster/muster/dispatcher/mtls"
+	"github.com/muster/muster/internal/api/feature"
 	"github.com/muster/muster/internal/wait"
 	capb "github.com/muster/muster/proto/ca/v1"
 	"github.com/muster/muster/proto/call"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
-	"github.com/muster/muster/proto/format"
 	memberpb "github.com/muster/muster/proto/member/v1"
 	nodepb "github.com/muster/muster/proto/node/v1"
 	"github.com/muster/muster/proto/role"
@@ -96,7 +96,7 @@ func (j *joiner) requestCertificate(ctx context.Context) (err error) {
 func (j *joiner) enroll(ctx context.Context) error {
 	j.from.format = j.cluster.GetFormat()
 	err := j.call(ctx, func(ctx context.Context, conn *grpc.ClientConn) error {
-		if j.credentials.Identity.Role == role.Manager && j.from.format >= format.Second {
+		if j.credentials.Identity.Role == role.Manager && feature.EncryptionAtRest.At(j.from.format) {
 			unlock, err := controlpb.NewClusterServiceClient(conn).GetUnlockKey(ctx, &controlpb.GetUnlockKeyRequest{})
 			if err != nil {
 				return err

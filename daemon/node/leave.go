@@ -10,9 +10,9 @@ import (
 
 	"github.com/containerd/errdefs"
 
+	"github.com/muster/muster/internal/api/feature"
 	"github.com/muster/muster/proto/call"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
-	"github.com/muster/muster/proto/format"
 	nodepb "github.com/muster/muster/proto/node/v1"
 	"github.com/muster/muster/proto/spec"
 	"github.com/muster/muster/proto/volume"
@@ -86,7 +86,7 @@ func volumeWarnings(n *Node) ([]string, error) {
 		return warnings, nil
 	}
 	settings, _ := m.gossip.last()
-	return append(warnings, volume.RemovalAdvice(settings.GetFormat() >= format.Third)), nil
+	return append(warnings, volume.RemovalAdvice(feature.VolumeCopies.In(settings))), nil
 }
 
 // volumeUsers maps volume names to services. On a worker, the result covers only the worker's own tasks.

@@ -9,10 +9,10 @@ import (
 	"github.com/containerd/errdefs"
 
 	"github.com/muster/muster/daemon/address"
+	"github.com/muster/muster/internal/api/feature"
 	"github.com/muster/muster/internal/atomicfile"
 	"github.com/muster/muster/manager/divergence"
 	"github.com/muster/muster/manager/recovery"
-	"github.com/muster/muster/proto/format"
 	"github.com/muster/muster/raftstore"
 )
 
@@ -48,7 +48,7 @@ func (c *Config) unmarkUnfinished() error { return os.RemoveAll(c.unfinishedFile
 // prepare creates a new member's data key and initial state.
 func (c *Config) prepare(from origin) error {
 	// With an older state format, create no data key, because the previous release must be able to read this disk.
-	if from.format >= format.Second {
+	if feature.EncryptionAtRest.At(from.format) {
 		if err := c.keys.Create(from.unlockKey); err != nil {
 			return err
 		}

@@ -4,9 +4,9 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/muster/muster/internal/api/feature"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
-	"github.com/muster/muster/proto/format"
 	"github.com/muster/muster/proto/lifecycle"
 	"github.com/muster/muster/proto/network"
 	"github.com/muster/muster/proto/port"
@@ -30,7 +30,7 @@ type blocks struct {
 // blocks, and would drop the packets from addresses that are not listed individually. Checking the state format is not
 // enough, because the format constrains only the managers' versions.
 func blockNetwork(v View) *clusterpb.Network {
-	if format.Of(v.Cluster()) < format.Third {
+	if !feature.AddressBlocks.In(v.Cluster()) {
 		return nil
 	}
 	for n := range v.Nodes() {

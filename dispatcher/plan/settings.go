@@ -5,10 +5,10 @@ import (
 
 	"google.golang.org/protobuf/types/known/durationpb"
 
+	"github.com/muster/muster/internal/api/feature"
 	"github.com/muster/muster/internal/dispatch/clustersize"
 	"github.com/muster/muster/internal/protocopy"
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
-	"github.com/muster/muster/proto/format"
 	"github.com/muster/muster/proto/lifecycle"
 	"github.com/muster/muster/proto/network"
 	"github.com/muster/muster/proto/role"
@@ -24,7 +24,7 @@ const maxRemovedNodes = 1000
 // settingsOf returns the settings that all nodes share.
 func settingsOf(v View) *dispatchpb.Settings {
 	c, nodes := v.Cluster(), state.NodeCount(stateOf(v))
-	if format.Of(c) < format.Third {
+	if !feature.ScaledHeartbeat.In(c) {
 		// Do not scale the heartbeat period with the cluster's size. The next leader may run an older release, whose
 		// leases assume the configured period.
 		nodes = 0

@@ -4,9 +4,9 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/muster/muster/internal/api/feature"
 	"github.com/muster/muster/internal/kube/kubeaccess"
 	"github.com/muster/muster/internal/text"
-	"github.com/muster/muster/proto/format"
 	quorumpb "github.com/muster/muster/proto/quorum/v1"
 	whypb "github.com/muster/muster/proto/why/v1"
 	"github.com/muster/muster/raftstore/state"
@@ -18,7 +18,7 @@ func (a *assessment) checkAccess() {
 	var messages []string
 	for stack := range state.Stacks(a.state) {
 		for d := range state.Documents(a.state, stack.GetId()) {
-			for _, s := range kubeaccess.Unenforced(d.GetResource(), d.GetContent(), format.Of(a.state.Cluster()) >= format.Fourth) {
+			for _, s := range kubeaccess.Unenforced(d.GetResource(), d.GetContent(), feature.RouteOptions.In(a.state.Cluster())) {
 				messages = append(messages, fmt.Sprintf("%s in namespace %s is served without %q, which may restrict access: %s",
 					text.Quote(d.GetResource()+"/"+d.GetName()), d.GetStack(), s.Name, kubeaccess.Remedy(d.GetResource(), s)))
 			}

@@ -7,8 +7,8 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/muster/muster/internal/api/feature"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
-	"github.com/muster/muster/proto/format"
 	"github.com/muster/muster/proto/lifecycle"
 	raftpb "github.com/muster/muster/proto/raft/v1"
 	"github.com/muster/muster/proto/role"
@@ -44,7 +44,7 @@ type step struct {
 // plan returns the next step for each node that needs one. The caller executes only one of the steps and then calls
 // plan again. The second result is the delay before replanning even if nothing changes, or 0 for never.
 func (v view) plan() (steps []*step, again time.Duration) {
-	if format.Of(v.state.Cluster()) < format.Second {
+	if !feature.RoleChanges.In(v.state.Cluster()) {
 		return nil, 0
 	}
 	for _, m := range v.members {

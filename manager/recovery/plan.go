@@ -13,10 +13,10 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/muster/muster/internal/api/feature"
 	"github.com/muster/muster/internal/text"
 	"github.com/muster/muster/proto/call"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
-	"github.com/muster/muster/proto/format"
 	raftpb "github.com/muster/muster/proto/raft/v1"
 	recoverypb "github.com/muster/muster/proto/recovery/v1"
 	"github.com/muster/muster/proto/role"
@@ -79,13 +79,13 @@ func Decide(st *state.State, c Case) (*Plan, error) {
 	p.Epoch = epochAfter(p.Kept, c.Found, c.Now)
 	p.Preview = &recoverypb.Preview{
 		ClusterId: st.Cluster().GetId(), LastWrite: timestamppb.New(st.Time), Volumes: state.VolumeOrders(st),
-		RaisesFormat: format.Of(st.Cluster()) < format.Second, UnknownTasks: unknownTasks(st, c.Found),
+		RaisesFormat: !feature.Recovery.In(st.Cluster()), UnknownTasks: unknownTasks(st, c.Found),
 	}
 	p.add(state.PauseVolumesOn(st, p.nodesWhere(func(nodeID string) bool { return p.removals[nodeID] != "" && !c.Isolated })...)...)
 	pending := p.planNodes()
 	p.assess()
 	p.add(
-		state.RaiseFormat(format.Second, []string{c.Self}),
+		state.RaiseFormat(uint32(feature.Recovery), []string{c.Self}),
 		state.CancelVolumeOrders(),
 		state.SetRecovery(&clusterpb.Recovery{Epoch: p.Epoch, At: timestamppb.New(c.Now), Pending: pending}),
 	)
@@ -101,7 +101,7 @@ func Decide(st *state.State, c Case) (*Plan, error) {
 			p.add(state.DeleteReceiver(r.GetSpec().GetName()))
 		}
 	}
-	if c.Isolated && format.Of(st.Cluster()) >= format.Third {
+	if c.Isolated && feature.CertificateOrders.In(st.Cluster()) {
 		p.add(stopOrders(st.Cluster()))
 	}
 	return &p.Plan, nil

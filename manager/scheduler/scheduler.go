@@ -9,10 +9,10 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/muster/muster/internal/api/feature"
 	"github.com/muster/muster/manager/allocator"
 	"github.com/muster/muster/manager/control"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
-	"github.com/muster/muster/proto/format"
 	"github.com/muster/muster/proto/lifecycle"
 	raftpb "github.com/muster/muster/proto/raft/v1"
 	"github.com/muster/muster/raftstore/state"
@@ -67,7 +67,7 @@ func plan(s *state.State, addresses *allocator.Allocator, now time.Time) (change
 		p.holdForRetries(level[0].priority)
 		start := len(changes)
 		for _, g := range level {
-			g.recordsCodes = format.Of(s.Cluster()) >= format.Third
+			g.recordsCodes = feature.ObstacleCodes.In(s.Cluster())
 			changes = append(changes, c.place(g, free, now)...)
 			changes = append(changes, c.overflow(s, g, free, now)...)
 		}

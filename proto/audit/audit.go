@@ -10,11 +10,11 @@ import (
 	"github.com/containerd/errdefs"
 	"google.golang.org/grpc"
 
+	"github.com/muster/muster/internal/api/feature"
 	auditpb "github.com/muster/muster/proto/audit/v1"
 	"github.com/muster/muster/proto/call"
 	callpb "github.com/muster/muster/proto/call/v1"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
-	"github.com/muster/muster/proto/format"
 )
 
 // The results of a record.
@@ -85,7 +85,7 @@ func Attribute(ctx context.Context, method string) *callpb.Attribution {
 // hold: ctx belongs to an audited call that the leader serves, and the cluster's state format supports attributions.
 func Proposer(ctx context.Context, c *clusterpb.Cluster) *callpb.Attribution {
 	method, _ := grpc.Method(ctx)
-	if rule, _ := call.Lookup(method); !rule.Audited || !rule.Leader || format.Of(c) < format.Second {
+	if rule, _ := call.Lookup(method); !rule.Audited || !rule.Leader || !feature.AuditAttribution.In(c) {
 		return nil
 	}
 	return Attribute(ctx, method)

@@ -8,9 +8,9 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/muster/muster/internal/api/feature"
 	"github.com/muster/muster/proto/access"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
-	"github.com/muster/muster/proto/format"
 )
 
 const (
@@ -60,7 +60,7 @@ func Login(c *clusterpb.Cluster, users iter.Seq[*clusterpb.User], claimed *clust
 // unchanged, or an error if the token's age has reached secondFormatMaxAge.
 func withStaleAt(c *clusterpb.Cluster, identity *clusterpb.Identity, now time.Time) (*clusterpb.Identity, error) {
 	issued := identity.GetIssuedAt().AsTime()
-	err := format.Require(c, format.Third, "an ID token that was issued 5 or more minutes ago")
+	err := feature.OldIDTokens.Require(c, "an ID token that was issued 5 or more minutes ago")
 	switch {
 	case err == nil:
 		identity = proto.CloneOf(identity)

@@ -9,6 +9,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/muster/muster/internal/api/feature"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/file"
 	"github.com/muster/muster/proto/format"
@@ -123,7 +124,7 @@ func raiseFormat(tx *tx, r *raftpb.RaiseFormat) error {
 	c := shallow(old)
 	c.Format, c.UpdatedAt = r.GetFormat(), timestamppb.New(tx.now)
 	set(tx, &tx.cluster, c)
-	if format.Of(old) < format.Fourth {
+	if !feature.ImageTags.In(old) {
 		for n := range tx.nodes.all() {
 			recordImageTags(tx, nil, n)
 		}
@@ -168,7 +169,7 @@ func finishRootRotation(tx *tx, f *raftpb.FinishRootRotation) error {
 	}
 	c, secrets := shallow(tx.cluster.one()), shallow(tx.secrets.one())
 	c.RootCa, c.CrossSigned, c.RootRotation = rootca.Signing(old), rootca.CrossSigned(old), nil
-	if c.GetBackups() != nil && format.Of(c) >= format.Third {
+	if c.GetBackups() != nil && feature.BackupAfterRotation.In(c) {
 		// Bumping the schedule's version cancels a backup attempt that still has the old root, and
 		// marks the last backup as outdated. See backup.Outdated.
 		c.Backups = shallow(c.GetBackups())

@@ -7,8 +7,8 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/muster/muster/internal/api/feature"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
-	"github.com/muster/muster/proto/format"
 	"github.com/muster/muster/proto/lifecycle"
 	raftpb "github.com/muster/muster/proto/raft/v1"
 	"github.com/muster/muster/proto/spec"
@@ -29,7 +29,7 @@ const (
 // RecordsCopies reports whether the cluster's state format has Volume.copies.
 func RecordsCopies(s *State) bool { return recordsCopies(objectsOf(s)) }
 
-func recordsCopies(o *objects) bool { return format.Of(o.cluster.one()) >= format.Third }
+func recordsCopies(o *objects) bool { return feature.VolumeCopies.In(o.cluster.one()) }
 
 // VolumeCopies returns the copies that may hold the current data of a volume. A copy qualifies if it was written to and
 // is not superseded, even if the copy is missing. Standalone copies qualify only if no other copy does.

@@ -3,8 +3,8 @@ package state
 import (
 	"slices"
 
+	"github.com/muster/muster/internal/api/feature"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
-	"github.com/muster/muster/proto/format"
 	"github.com/muster/muster/proto/lifecycle"
 	"github.com/muster/muster/proto/pod"
 	"github.com/muster/muster/proto/port"
@@ -19,7 +19,7 @@ const maxSiblings = 32
 // it covers the tasks of every controller.
 func setExpectations(tx *tx, t *clusterpb.Task) {
 	svc, ok := tx.services.get(t.GetServiceId())
-	if !ok || spec.IsJob(svc.GetSpec()) || format.Of(tx.cluster.one()) < format.Fifth {
+	if !ok || spec.IsJob(svc.GetSpec()) || !feature.UpdateWatch.In(tx.cluster.one()) {
 		return
 	}
 	t.ProgressDeadline = rollout.Config(svc).GetProgressDeadline()

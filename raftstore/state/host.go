@@ -5,10 +5,10 @@ import (
 	"slices"
 	"time"
 
+	"github.com/muster/muster/internal/api/feature"
 	"github.com/muster/muster/internal/route/routeopt"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/file"
-	"github.com/muster/muster/proto/format"
 	raftpb "github.com/muster/muster/proto/raft/v1"
 	"github.com/muster/muster/proto/spec"
 )
@@ -158,7 +158,7 @@ func setCertificate(tx *tx, c *raftpb.SetCertificate) {
 func updateInterim(tx *tx, h *clusterpb.Host) {
 	old, _ := tx.hosts.get(h.GetId())
 	switch source, name := Secured(h), Secured(old).GetSecret(); {
-	case format.Of(tx.cluster.one()) < format.Fourth:
+	case !feature.CertificateRenewal.In(tx.cluster.one()):
 	case source == nil || source.GetSecret() != "":
 		if len(h.GetInterim()) > 0 {
 			h.Version, h.Interim = tx.index, nil

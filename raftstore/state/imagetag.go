@@ -7,8 +7,8 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/muster/muster/internal/api/feature"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
-	"github.com/muster/muster/proto/format"
 	"github.com/muster/muster/proto/image"
 	raftpb "github.com/muster/muster/proto/raft/v1"
 )
@@ -43,7 +43,7 @@ func ImageTags(s *State) iter.Seq[*clusterpb.ImageTag] {
 }
 
 func setsImageTags(tx *tx, n *clusterpb.Node) bool {
-	return n.GetRole() == clusterpb.NodeRole_NODE_ROLE_MANAGER && format.Of(tx.cluster.one()) >= format.Fourth
+	return n.GetRole() == clusterpb.NodeRole_NODE_ROLE_MANAGER && feature.ImageTags.In(tx.cluster.one())
 }
 
 // recordImageTags applies the differences between two image reports of a node. old may be nil.

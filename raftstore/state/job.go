@@ -5,8 +5,8 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/muster/muster/internal/api/feature"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
-	"github.com/muster/muster/proto/format"
 	"github.com/muster/muster/proto/job"
 	raftpb "github.com/muster/muster/proto/raft/v1"
 	"github.com/muster/muster/proto/spec"
@@ -49,7 +49,7 @@ func jobAfterPut(tx *tx, old, svc *clusterpb.Service, rollback bool) *clusterpb.
 	restarted := svc.GetRestarts() != old.GetRestarts() && !rollback
 	switch {
 	case job.IsScheduled(svc.GetSpec()) && !restarted:
-	case rollback && svc.GetSpecVersion() != old.GetSpecVersion() && format.Of(tx.cluster.one()) >= format.Fifth:
+	case rollback && svc.GetSpecVersion() != old.GetSpecVersion() && feature.JobRollback.In(tx.cluster.one()):
 		closeForRollback(status, tx.now)
 	case old.GetSpec() == nil:
 		job.Begin(status, &clusterpb.JobRun{Trigger: clusterpb.JobRun_TRIGGER_CREATE}, tx.now)

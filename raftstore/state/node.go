@@ -10,9 +10,9 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/muster/muster/internal/api/feature"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/constraint"
-	"github.com/muster/muster/proto/format"
 	"github.com/muster/muster/proto/lifecycle"
 	raftpb "github.com/muster/muster/proto/raft/v1"
 	"github.com/muster/muster/proto/spec"
@@ -140,7 +140,7 @@ func (tx *tx) putNode(p *raftpb.PutNode) error {
 // taintTimes returns Node.tainted_at for a node whose spec has been replaced.
 func (tx *tx) taintTimes(n *clusterpb.Node) map[string]*timestamppb.Timestamp {
 	evicting := constraint.Expelling(constraint.Taints(n), nil)
-	if len(evicting) == 0 || format.Of(tx.cluster.one()) < format.Fourth {
+	if len(evicting) == 0 || !feature.PodTermination.In(tx.cluster.one()) {
 		return nil
 	}
 	times := make(map[string]*timestamppb.Timestamp)

@@ -6,9 +6,9 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/muster/muster/internal/api/feature"
 	"github.com/muster/muster/internal/kube/kubepod"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
-	"github.com/muster/muster/proto/format"
 	"github.com/muster/muster/proto/lifecycle"
 	"github.com/muster/muster/proto/pod"
 )
@@ -16,7 +16,7 @@ import (
 // propagateImages gives a bare Pod's new images to its task, whose node then restarts the changed containers. Before
 // format 4 a node cannot do that, so the task becomes out of date instead.
 func propagateImages(tx *tx, svc *clusterpb.Service) {
-	if !kubepod.IsBare(svc) || format.Of(tx.cluster.one()) < format.Fourth {
+	if !kubepod.IsBare(svc) || !feature.KubernetesWrites.In(tx.cluster.one()) {
 		return
 	}
 	want := svc.GetSpec().GetTask()

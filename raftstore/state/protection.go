@@ -8,10 +8,10 @@ import (
 
 	"google.golang.org/protobuf/types/known/durationpb"
 
+	"github.com/muster/muster/internal/api/feature"
 	"github.com/muster/muster/internal/volume/protection"
 	"github.com/muster/muster/internal/volume/volumegroup"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
-	"github.com/muster/muster/proto/format"
 	"github.com/muster/muster/proto/lifecycle"
 	"github.com/muster/muster/proto/pod"
 	"github.com/muster/muster/proto/spec"
@@ -167,12 +167,12 @@ func ResolveProtection(s *State, v *clusterpb.VolumeSpec, settings map[string]st
 	p, _ := protection.Parse(settings)
 	err := protection.Validate(v, settings)
 	if err == nil && protection.NeedsCluster(settings) {
-		err = format.Require(s.Cluster(), format.Fourth, "a backup or standby of a volume")
+		err = feature.VolumeProtection.Require(s.Cluster(), "a backup or standby of a volume")
 	}
 	if err != nil {
 		p.Problems = []string{err.Error()}
 	}
-	if volume.IsExternal(v) || format.Of(s.Cluster()) < format.Fourth {
+	if volume.IsExternal(v) || !feature.VolumeProtection.In(s.Cluster()) {
 		return &clusterpb.VolumeProtection{BackupOff: p.GetBackupOff(), MaxPause: p.GetMaxPause(), Problems: p.GetProblems()}
 	}
 	resolveBackup(p, s.Cluster().GetBackups().GetSpec(), settings)

@@ -14,6 +14,7 @@ func TestImportsArePure(t *testing.T) {
 		"bufio", "bytes", "cmp", "encoding/binary", "encoding/hex", "errors", "fmt", "io", "iter", "maps", "net/netip", "slices", "strconv", "strings", "time",
 		"github.com/containerd/errdefs",
 		"github.com/google/btree",
+		"github.com/muster/muster/internal/api/feature",
 		"github.com/muster/muster/internal/task/inplace",
 		"github.com/muster/muster/internal/kube/kubepod",
 		"github.com/muster/muster/internal/volume/protection",

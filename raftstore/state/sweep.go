@@ -4,8 +4,8 @@ import (
 	"iter"
 	"slices"
 
+	"github.com/muster/muster/internal/api/feature"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
-	"github.com/muster/muster/proto/format"
 	"github.com/muster/muster/proto/lifecycle"
 	raftpb "github.com/muster/muster/proto/raft/v1"
 	"github.com/muster/muster/proto/rollout"
@@ -98,7 +98,7 @@ func sweepVolume(tx *tx, s *clusterpb.Stack, name string) error {
 	}
 	if users := tx.VolumeUsers()[name]; len(users) > 0 {
 		exists := func(service string) bool { _, ok := tx.ServiceByName(service); return ok }
-		if format.Of(tx.cluster.one()) < format.Fourth || slices.ContainsFunc(users, exists) {
+		if !feature.ClaimSweeps.In(tx.cluster.one()) || slices.ContainsFunc(users, exists) {
 			return nil
 		}
 		return reject(precondition, "volume %s stays until all tasks have stopped", name)

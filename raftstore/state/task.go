@@ -9,8 +9,8 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/muster/muster/internal/api/feature"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
-	"github.com/muster/muster/proto/format"
 	"github.com/muster/muster/proto/lifecycle"
 	"github.com/muster/muster/proto/network"
 	"github.com/muster/muster/proto/pod"
@@ -285,7 +285,7 @@ func (tx *tx) assignTask(a *raftpb.AssignTask) error {
 	t.NodeId, t.Generic = n.GetId(), a.GetGeneric()
 	now := tx.stamp
 	t.Status = &clusterpb.TaskStatus{State: lifecycle.Assigned, At: now, AppliedAt: now}
-	if pod.IsKubernetes(t.GetSpec()) && format.Of(tx.cluster.one()) >= format.Fourth {
+	if pod.IsKubernetes(t.GetSpec()) && feature.PodTermination.In(tx.cluster.one()) {
 		t.AssignedAt = now
 	}
 	tx.setTask(t)

@@ -10,10 +10,10 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/muster/muster/internal/api/feature"
 	"github.com/muster/muster/internal/volume/protection"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/file"
-	"github.com/muster/muster/proto/format"
 	"github.com/muster/muster/proto/lifecycle"
 	raftpb "github.com/muster/muster/proto/raft/v1"
 	"github.com/muster/muster/proto/spec"
@@ -192,7 +192,7 @@ func editVolume(tx *tx, name string) (*clusterpb.Volume, error) {
 	disagrees := func(n *clusterpb.Node) bool {
 		return standbyOf(volume.On(n, name).GetSpec()) != standbyOf(nodeVolume.GetSpec())
 	}
-	if format.Of(tx.cluster.one()) >= format.Fourth && slices.ContainsFunc(holders, disagrees) { // see mergeSettings
+	if feature.VolumeProtection.In(tx.cluster.one()) && slices.ContainsFunc(holders, disagrees) { // see mergeSettings
 		delete(nodeVolume.GetSpec().GetLabels(), protection.StandbyLabel)
 	}
 	return &clusterpb.Volume{Id: name, CreatedAt: nodeVolume.GetCreatedAt(), Spec: nodeVolume.GetSpec()}, nil

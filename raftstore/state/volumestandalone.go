@@ -5,8 +5,8 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/muster/muster/internal/api/feature"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
-	"github.com/muster/muster/proto/format"
 	"github.com/muster/muster/proto/volume"
 )
 
@@ -15,7 +15,7 @@ import (
 // the cluster's own definition, which exempts the volume from the rule that only admins may use it. The arguments are
 // the old and the next version of the node. Call it after the node is changed in the state.
 func followStandaloneCopies(tx *tx, old, next *clusterpb.Node) {
-	if format.Of(tx.cluster.one()) < format.Fourth {
+	if !feature.StandaloneCopies.In(tx.cluster.one()) {
 		return
 	}
 	for _, before := range old.GetVolumes() {

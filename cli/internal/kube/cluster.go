@@ -17,10 +17,10 @@ import (
 	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/client"
 	"github.com/muster/muster/client/endpoint"
+	"github.com/muster/muster/internal/api/feature"
 	"github.com/muster/muster/proto/call"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
-	"github.com/muster/muster/proto/format"
 	"github.com/muster/muster/proto/lifecycle"
 	nodepb "github.com/muster/muster/proto/node/v1"
 	"github.com/muster/muster/proto/role"
@@ -50,7 +50,7 @@ func findCluster(ctx context.Context, env *command.Env, server string) (cluster,
 	if err != nil {
 		return cluster{}, err
 	}
-	if err := format.Require(got.GetCluster(), format.Third, "the Kubernetes API"); err != nil {
+	if err := feature.Kubernetes.Require(got.GetCluster(), "the Kubernetes API"); err != nil {
 		return cluster{}, err
 	}
 	addr, err := findAddress(ctx, env, conn)

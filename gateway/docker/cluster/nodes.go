@@ -9,9 +9,9 @@ import (
 	"github.com/muster/muster/client/filter"
 	"github.com/muster/muster/convert/docker"
 	"github.com/muster/muster/gateway/docker/rest"
+	"github.com/muster/muster/internal/api/feature"
 	"github.com/muster/muster/proto/call"
 	controlpb "github.com/muster/muster/proto/control/v1"
-	"github.com/muster/muster/proto/format"
 )
 
 func (h handlers) listNodes(ctx context.Context, c *rest.Call) error {
@@ -96,7 +96,7 @@ func (h handlers) updateNode(ctx context.Context, c *rest.Call) error {
 		if err != nil {
 			return err
 		}
-		if format.Of(cluster.GetCluster()) < format.Third {
+		if !feature.DockerFields.In(cluster.GetCluster()) {
 			// Drop the node's name, because the cluster's state format cannot store it yet. That is harmless, because
 			// muster's behavior does not depend on this field.
 			next.Name = ""

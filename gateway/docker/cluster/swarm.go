@@ -9,6 +9,7 @@ import (
 
 	"github.com/muster/muster/convert/docker"
 	"github.com/muster/muster/gateway/docker/rest"
+	"github.com/muster/muster/internal/api/feature"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/format"
@@ -58,7 +59,7 @@ func (h handlers) updateSwarm(ctx context.Context, c *rest.Call) error {
 	// Tools send Docker's default for this setting even if the user did not specify it. Drop that value if the
 	// cluster's state format cannot store it yet, so that the update does not fail.
 	const dockerSlowFollowerEntries = 500
-	if format.Of(current.GetCluster()) < format.Third && next.GetSlowFollowerEntries() == dockerSlowFollowerEntries {
+	if !feature.DockerFields.In(current.GetCluster()) && next.GetSlowFollowerEntries() == dockerSlowFollowerEntries {
 		next.SlowFollowerEntries = 0
 	}
 	// Check the state format here to get a clear error. A leader of an older release would report only unknown fields.

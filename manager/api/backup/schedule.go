@@ -8,13 +8,13 @@ import (
 
 	"github.com/containerd/errdefs"
 
+	"github.com/muster/muster/internal/api/feature"
 	"github.com/muster/muster/internal/s3"
 	"github.com/muster/muster/internal/text"
 	"github.com/muster/muster/manager/api/once"
 	"github.com/muster/muster/proto/backup"
 	backuppb "github.com/muster/muster/proto/backup/v1"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
-	"github.com/muster/muster/proto/format"
 	raftpb "github.com/muster/muster/proto/raft/v1"
 	"github.com/muster/muster/raftstore/state"
 )
@@ -65,9 +65,9 @@ func (s *Server) SetBackupSchedule(ctx context.Context, r *backuppb.SetBackupSch
 func check(st *state.State, spec *clusterpb.BackupSpec) error {
 	switch {
 	case spec.GetVolumes():
-		return cmp.Or(backup.ValidateSpec(spec), format.Require(st.Cluster(), format.Fourth, "a backup of volumes"), checkSecret(st, spec))
+		return cmp.Or(backup.ValidateSpec(spec), feature.VolumeProtection.Require(st.Cluster(), "a backup of volumes"), checkSecret(st, spec))
 	case spec != nil:
-		return cmp.Or(backup.ValidateSpec(spec), format.Require(st.Cluster(), format.Second, "a backup schedule"), checkSecret(st, spec))
+		return cmp.Or(backup.ValidateSpec(spec), feature.BackupSchedule.Require(st.Cluster(), "a backup schedule"), checkSecret(st, spec))
 	case st.Cluster().GetBackups() == nil:
 		return errdefs.ErrNotFound.WithMessage("there is no backup schedule")
 	}

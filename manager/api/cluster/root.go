@@ -4,11 +4,11 @@ import (
 	"cmp"
 	"context"
 
+	"github.com/muster/muster/internal/api/feature"
 	"github.com/muster/muster/manager/api/once"
 	"github.com/muster/muster/manager/ca"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
-	"github.com/muster/muster/proto/format"
 	"github.com/muster/muster/proto/oidc"
 	raftpb "github.com/muster/muster/proto/raft/v1"
 	"github.com/muster/muster/proto/spec"
@@ -22,7 +22,7 @@ func (s *Server) RotateRootCA(ctx context.Context, r *controlpb.RotateRootCARequ
 		Decide: func(st *state.State) (*raftpb.Change, error) {
 			next := cmp.Or(r.GetSpec(), st.Cluster().GetSpec())
 			err := cmp.Or(
-				format.Require(st.Cluster(), format.Second, "rotating the root certificate"),
+				feature.RootRotation.Require(st.Cluster(), "rotating the root certificate"),
 				once.CheckVersion("the cluster", st.Cluster().GetVersion(), r.GetVersion()),
 				spec.ValidateCluster(next),
 				oidc.Validate(next.GetOidc()),

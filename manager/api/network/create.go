@@ -9,6 +9,7 @@ import (
 
 	"github.com/containerd/errdefs"
 
+	"github.com/muster/muster/internal/api/feature"
 	"github.com/muster/muster/internal/cidr"
 	"github.com/muster/muster/internal/kube/kubename"
 	"github.com/muster/muster/manager/allocator/ipam"
@@ -16,7 +17,6 @@ import (
 	"github.com/muster/muster/manager/api/once"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
-	"github.com/muster/muster/proto/format"
 	"github.com/muster/muster/proto/id"
 	"github.com/muster/muster/proto/network"
 	raftpb "github.com/muster/muster/proto/raft/v1"
@@ -51,7 +51,7 @@ func Creation(st *state.State, want *clusterpb.NetworkSpec) (*raftpb.CreateNetwo
 	}
 	// Allow a dot only from state format 3 on. Older managers would reject services that use such a network.
 	if strings.Contains(want.GetName(), ".") {
-		if err := format.Require(st.Cluster(), format.Third, "a dot in the name of a network"); err != nil {
+		if err := feature.DottedNetworkNames.Require(st.Cluster(), "a dot in the name of a network"); err != nil {
 			return nil, err
 		}
 	}

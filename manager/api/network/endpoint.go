@@ -9,13 +9,13 @@ import (
 	"github.com/containerd/errdefs"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/muster/muster/internal/api/feature"
 	"github.com/muster/muster/manager/api/lookup"
 	"github.com/muster/muster/manager/api/once"
 	"github.com/muster/muster/proto/call"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
-	"github.com/muster/muster/proto/format"
 	"github.com/muster/muster/proto/id"
 	"github.com/muster/muster/proto/network"
 	raftpb "github.com/muster/muster/proto/raft/v1"
@@ -70,7 +70,7 @@ func attachable(st *state.State, nodeID, ref string) (*clusterpb.Network, error)
 	if err := hostOverlap(node, n); err != nil {
 		return nil, fmt.Errorf("the containers of this node cannot connect to network %s: %w", n.GetSpec().GetName(), err)
 	}
-	return n, format.Require(st.Cluster(), format.Third, "a standalone container in a network of the cluster")
+	return n, feature.ContainerEndpoints.Require(st.Cluster(), "a standalone container in a network of the cluster")
 }
 
 // PutEndpoint creates an endpoint of the calling node, or changes its names.

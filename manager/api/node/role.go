@@ -8,9 +8,9 @@ import (
 	"github.com/containerd/errdefs"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/muster/muster/internal/api/feature"
 	"github.com/muster/muster/internal/host/nodeaddr"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
-	"github.com/muster/muster/proto/format"
 	"github.com/muster/muster/proto/lifecycle"
 	raftpb "github.com/muster/muster/proto/raft/v1"
 	"github.com/muster/muster/proto/role"
@@ -31,7 +31,7 @@ func withRole(c *clusterpb.Cluster, n *clusterpb.Node, requested *clusterpb.Node
 	if requested.GetRole() == role.Manager && nodeaddr.IsTunneled(n.GetDescription().GetControlAddr()) {
 		return nil, fmt.Errorf("node %s has no inbound port, which a manager needs: choose another node: %w", lifecycle.NodeName(n), errdefs.ErrFailedPrecondition)
 	}
-	return requested, format.Require(c, format.Second, "changing the role of a node")
+	return requested, feature.RoleChanges.Require(c, "changing the role of a node")
 }
 
 // checkDemotion rejects a demotion that would lose the quorum, taking into account the demotions already in progress.

@@ -5,9 +5,9 @@ import (
 
 	"github.com/containerd/errdefs"
 
+	"github.com/muster/muster/internal/api/feature"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/file"
-	"github.com/muster/muster/proto/format"
 	"github.com/muster/muster/proto/spec"
 	"github.com/muster/muster/raftstore/state"
 )
@@ -51,5 +51,5 @@ func checkMountsInside(st *state.State, f *clusterpb.File, ref *clusterpb.FileRe
 		return fmt.Errorf("mount at %s: %s is a file at %s, and nothing can be mounted inside it: %w",
 			inside[0], file.Name(ref), file.Path(ref), errdefs.ErrInvalidArgument)
 	}
-	return format.Require(st.Cluster(), format.Third, "a mount inside a config tree")
+	return feature.ConfigTreeMounts.Require(st.Cluster(), "a mount inside a config tree")
 }

@@ -5,9 +5,9 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/muster/muster/internal/api/feature"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/constraint"
-	"github.com/muster/muster/proto/format"
 )
 
 // checkPlacementFormat rejects the keys that older managers cannot parse, until an upgrade is finalized. If such a
@@ -15,12 +15,12 @@ import (
 func checkPlacementFormat(c *clusterpb.Cluster, p *clusterpb.Placement) error {
 	for _, written := range slices.Concat(p.GetConstraints(), p.GetAffinities()) {
 		if a, err := constraint.ParseAffinity(written); err == nil && !strings.HasPrefix(strings.TrimSpace(written), a.Key) {
-			return format.Require(c, format.Fourth, fmt.Sprintf("upper case in the key of %q", written))
+			return feature.PlacementKeys.Require(c, fmt.Sprintf("upper case in the key of %q", written))
 		}
 	}
 	for _, key := range p.GetSpread() {
 		if !constraint.IsLabel(key) {
-			return format.Require(c, format.Fourth, fmt.Sprintf("the placement preference %q", key))
+			return feature.PlacementKeys.Require(c, fmt.Sprintf("the placement preference %q", key))
 		}
 	}
 	return nil

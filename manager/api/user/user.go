@@ -10,12 +10,12 @@ import (
 	"github.com/containerd/errdefs"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/muster/muster/internal/api/feature"
 	"github.com/muster/muster/internal/text"
 	"github.com/muster/muster/manager/api/once"
 	"github.com/muster/muster/proto/access"
 	accesspb "github.com/muster/muster/proto/access/v1"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
-	"github.com/muster/muster/proto/format"
 	"github.com/muster/muster/proto/page"
 	raftpb "github.com/muster/muster/proto/raft/v1"
 	"github.com/muster/muster/raftstore/state"
@@ -47,7 +47,7 @@ func (s *Server) GetUser(_ context.Context, r *accesspb.GetUserRequest) (*access
 func (s *Server) CreateUser(ctx context.Context, r *accesspb.CreateUserRequest) (*accesspb.CreateUserResponse, error) {
 	return &accesspb.CreateUserResponse{}, s.write(ctx, func(st *state.State) (*raftpb.Change, error) {
 		u := &clusterpb.User{Name: r.GetName()}
-		return state.PutUser(u), cmp.Or(grant(u, r.GetGrants()), format.Require(st.Cluster(), format.Second, "creating users"))
+		return state.PutUser(u), cmp.Or(grant(u, r.GetGrants()), feature.Users.Require(st.Cluster(), "creating users"))
 	})
 }
 

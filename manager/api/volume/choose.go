@@ -6,10 +6,10 @@ import (
 
 	"github.com/containerd/errdefs"
 
+	"github.com/muster/muster/internal/api/feature"
 	"github.com/muster/muster/manager/api/lookup"
 	"github.com/muster/muster/manager/api/once"
 	controlpb "github.com/muster/muster/proto/control/v1"
-	"github.com/muster/muster/proto/format"
 	"github.com/muster/muster/proto/lifecycle"
 	"github.com/muster/muster/proto/pod"
 	raftpb "github.com/muster/muster/proto/raft/v1"
@@ -28,14 +28,14 @@ func (s *Server) ChooseVolumeCopy(ctx context.Context, r *controlpb.ChooseVolume
 			if err != nil {
 				return nil, err
 			}
-			if err := format.Require(st.Cluster(), format.Third, "choosing a copy of a volume"); err != nil {
+			if err := feature.VolumeCopies.Require(st.Cluster(), "choosing a copy of a volume"); err != nil {
 				return nil, err
 			}
 			if volume.IsExternal(v.GetVolume().GetSpec()) && len(state.VolumeCopies(st, r.GetName())) == 0 {
 				return nil, precondition("volume %s is not stored on a node's disk, so it has no copies", r.GetName())
 			}
 			if onlyStandalone(state.VolumeHolders(st, r.GetName()), r.GetName()) && len(volume.Missing(v.GetVolume())) == 0 {
-				if err := format.Require(st.Cluster(), format.Fourth, "choosing among standalone volumes"); err != nil {
+				if err := feature.StandaloneCopies.Require(st.Cluster(), "choosing among standalone volumes"); err != nil {
 					return nil, err
 				}
 			}
@@ -59,8 +59,8 @@ func chooseNode(st *state.State, name, ref string) (*raftpb.Change, error) {
 		return nil, err
 	case nodeVolume == nil:
 		return nil, precondition(`node %s has no copy of volume %s: "muster volume inspect --pretty %[2]s" lists the copies`, lifecycle.NodeName(n), name)
-	case nodeVolume.GetStandalone() && format.Of(st.Cluster()) < format.Fourth:
-		return nil, format.Require(st.Cluster(), format.Fourth, "choosing a standalone volume")
+	case nodeVolume.GetStandalone() && !feature.StandaloneCopies.In(st.Cluster()):
+		return nil, feature.StandaloneCopies.Require(st.Cluster(), "choosing a standalone volume")
 	case !volume.HasData(nodeVolume):
 		return nil, precondition("no task has written to the copy of volume %s on node %s: use --empty to start without data", name, lifecycle.NodeName(n))
 	}

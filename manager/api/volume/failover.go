@@ -10,12 +10,12 @@ import (
 
 	"google.golang.org/protobuf/types/known/durationpb"
 
+	"github.com/muster/muster/internal/api/feature"
 	"github.com/muster/muster/internal/kube/kubepod"
 	"github.com/muster/muster/manager/api/once"
 	"github.com/muster/muster/manager/internal/volume/standby"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
-	"github.com/muster/muster/proto/format"
 	"github.com/muster/muster/proto/id"
 	"github.com/muster/muster/proto/image"
 	"github.com/muster/muster/proto/lifecycle"
@@ -109,7 +109,7 @@ func (s Failovers) plan(ctx context.Context, st *state.State, name string, force
 // newFailover finds the standby of a volume, and the other volumes of the same capture.
 func newFailover(st *state.State, name string) (*failover, error) {
 	v, err := find(st, name)
-	if err := cmp.Or(err, format.Require(st.Cluster(), format.Fourth, "a failover"), checkCopyable(v)); err != nil {
+	if err := cmp.Or(err, feature.VolumeProtection.Require(st.Cluster(), "a failover"), checkCopyable(v)); err != nil {
 		return nil, err
 	}
 	f := &failover{move: move{state: st}, sourceID: v.GetVolume().GetStandby().GetSource()}

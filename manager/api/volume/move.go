@@ -11,13 +11,13 @@ import (
 	"github.com/containerd/errdefs"
 	durationpb "google.golang.org/protobuf/types/known/durationpb"
 
+	"github.com/muster/muster/internal/api/feature"
 	"github.com/muster/muster/internal/kube/kubepod"
 	"github.com/muster/muster/manager/api/lookup"
 	"github.com/muster/muster/manager/api/once"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/dependency"
-	"github.com/muster/muster/proto/format"
 	"github.com/muster/muster/proto/id"
 	"github.com/muster/muster/proto/lifecycle"
 	"github.com/muster/muster/proto/pod"
@@ -126,7 +126,7 @@ func (m *move) checkHolder(v *controlpb.VolumeView) error {
 		return precondition("no node has created volume %s yet: there is nothing to move", name)
 	case source.GetId() == m.target.GetId():
 		return precondition("volume %s is already on node %s", name, lifecycle.NodeName(source))
-	case volume.Superseded(v.GetVolume(), m.target.GetId()) && format.Of(m.state.Cluster()) >= format.Fourth:
+	case volume.Superseded(v.GetVolume(), m.target.GetId()) && feature.VolumeCopyRemoval.In(m.state.Cluster()):
 		return precondition(`node %s has another copy of volume %s: delete it first with "muster volume rm --node %[1]s %[2]s"`, lifecycle.NodeName(m.target), name)
 	case onTarget.GetStandalone() && volume.HasData(onTarget):
 		return precondition(`containers on node %s have written to a separate volume %s: run "muster volume rm %[2]s" there first`, lifecycle.NodeName(m.target), name)

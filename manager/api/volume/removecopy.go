@@ -4,11 +4,11 @@ import (
 	"cmp"
 	"context"
 
+	"github.com/muster/muster/internal/api/feature"
 	"github.com/muster/muster/manager/api/lookup"
 	"github.com/muster/muster/manager/api/once"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
-	"github.com/muster/muster/proto/format"
 	"github.com/muster/muster/proto/lifecycle"
 	raftpb "github.com/muster/muster/proto/raft/v1"
 	"github.com/muster/muster/proto/volume"
@@ -25,7 +25,7 @@ func (s Failovers) RemoveVolumeCopy(ctx context.Context, r *controlpb.RemoveVolu
 	local, admin := localViews(ctx, s.Volumes.Node, []*clusterpb.Node{n}, name)[0], isAdmin(ctx, st)
 	_, err = once.Write[string]{Answer: once.ID, Decide: func(st *state.State) (*raftpb.Change, error) {
 		v, err := find(st, name)
-		switch err := cmp.Or(err, format.Require(st.Cluster(), format.Fourth, "removing one copy of a volume"), checkCopyable(v)); {
+		switch err := cmp.Or(err, feature.VolumeCopyRemoval.Require(st.Cluster(), "removing one copy of a volume"), checkCopyable(v)); {
 		case err != nil:
 			return nil, err
 		case !volume.Superseded(v.GetVolume(), n.GetId()):

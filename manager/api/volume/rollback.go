@@ -4,11 +4,11 @@ import (
 	"cmp"
 	"context"
 
+	"github.com/muster/muster/internal/api/feature"
 	"github.com/muster/muster/internal/volume/snapshots"
 	"github.com/muster/muster/manager/api/once"
 	"github.com/muster/muster/proto/call"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
-	"github.com/muster/muster/proto/format"
 	"github.com/muster/muster/proto/id"
 	"github.com/muster/muster/proto/lifecycle"
 	nodepb "github.com/muster/muster/proto/node/v1"
@@ -37,7 +37,7 @@ func (s *Server) RestoreVolumeSnapshot(ctx context.Context, r *nodepb.RestoreVol
 		}
 		busy = cmp.Or(busy, checkIdle(st, name, n, ""))
 	}
-	if busy != nil && len(r.GetTargets()) == 0 && format.Of(st.Cluster()) >= format.Fourth {
+	if busy != nil && len(r.GetTargets()) == 0 && feature.VolumeRestores.In(st.Cluster()) {
 		return s.orderRollback(ctx, r, n)
 	}
 	if busy != nil {

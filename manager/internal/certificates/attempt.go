@@ -8,6 +8,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/muster/muster/internal/api/feature"
 	"github.com/muster/muster/internal/text"
 	"github.com/muster/muster/internal/wait"
 	"github.com/muster/muster/manager/internal/dns01"
@@ -80,7 +81,7 @@ func (a *attempt) run(ctx context.Context, st *state.State) {
 	}
 	err := update(ctx, a.Store, a.current, func(next *raftpb.SetCertificate) {
 		if failure == nil {
-			install(next, c, hasFormat4(st))
+			install(next, c, feature.CertificateRenewal.In(st.Cluster()))
 		} else {
 			next.Order = failed(next.GetOrder(), next.GetCertificate(), failure, time.Now(), a.ca.notBefore)
 		}

@@ -14,6 +14,7 @@ import (
 	"github.com/mholt/acmez/v3/acme"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/muster/muster/internal/api/feature"
 	"github.com/muster/muster/internal/wait"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/spec"
@@ -91,7 +92,7 @@ func (a *attempt) download(ctx context.Context, st *state.State, url string, key
 		return nil, a.finalIfRepeated(st, err)
 	}
 	// Ignore a window that has already started. Otherwise a CA that always suggests one would cause a loop of orders.
-	if info := chains[0].RenewalInfo; info != nil && info.SuggestedWindow.Start.After(now) && hasFormat4(st) {
+	if info := chains[0].RenewalInfo; info != nil && info.SuggestedWindow.Start.After(now) && feature.CertificateRenewal.In(st.Cluster()) {
 		c.RenewAt = selectRenewal(c, *info)
 	}
 	return c, nil

@@ -13,11 +13,11 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/muster/muster/internal/api/feature"
 	"github.com/muster/muster/manager/control"
 	"github.com/muster/muster/manager/internal/routes"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/file"
-	"github.com/muster/muster/proto/format"
 	raftpb "github.com/muster/muster/proto/raft/v1"
 	"github.com/muster/muster/proto/spec"
 	"github.com/muster/muster/raftstore/state"
@@ -98,9 +98,9 @@ func planUsed(s *state.State, next *raftpb.SetCertificate, directory string, now
 		next.Order, next.Interim = nil, nil
 		return left
 	case spare >= 0:
-		install(next, next.GetSpares()[spare], hasFormat4(s))
+		install(next, next.GetSpares()[spare], feature.CertificateRenewal.In(s.Cluster()))
 	case directory == "":
-		install(next, issue(s.Secrets().GetRouteKeys(), next.GetHost(), now), hasFormat4(s))
+		install(next, issue(s.Secrets().GetRouteKeys(), next.GetHost(), now), feature.CertificateRenewal.In(s.Cluster()))
 	case directory == spec.NoACMEDirectory:
 		next.Order = nil
 	default:
@@ -165,9 +165,6 @@ func edited(h *clusterpb.Host, edit func(*raftpb.SetCertificate)) []*raftpb.Chan
 	}
 	return []*raftpb.Change{after}
 }
-
-// hasFormat4 reports whether the state can store spares and renewal information.
-func hasFormat4(s *state.State) bool { return format.Of(s.Cluster()) >= format.Fourth }
 
 // digest identifies the ACME settings of a cluster, including the revisions of their secrets. Without the settings of
 // format 4, it equals the digest of earlier releases.

@@ -10,6 +10,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/muster/muster/internal/api/feature"
 	"github.com/muster/muster/internal/text"
 	"github.com/muster/muster/internal/wait"
 	"github.com/muster/muster/manager/internal/routes"
@@ -70,7 +71,7 @@ func followRenewalInfo(ctx context.Context, cfg Config, accounts *accounts) {
 		for h := range st.Hosts() {
 			c, last := h.GetCertificate(), earlier[h.GetId()]
 			switch {
-			case !hasFormat4(st) || c.GetDirectory() != s.Directory || routes.Directory(st, h) == "" || h.GetOrder() != nil:
+			case !feature.CertificateRenewal.In(st.Cluster()) || c.GetDirectory() != s.Directory || routes.Directory(st, h) == "" || h.GetOrder() != nil:
 			case bytes.Equal(last.pem, c.GetPem()) && start.Before(last.next):
 				checks[h.GetId()] = last
 			case failures < maxInfoFailures && ctx.Err() == nil:

@@ -5,13 +5,13 @@ import (
 	"slices"
 	"time"
 
+	"github.com/muster/muster/internal/api/feature"
 	"github.com/muster/muster/internal/kube/kuberbac"
 	"github.com/muster/muster/manager/internal/accounts"
 	"github.com/muster/muster/manager/internal/claims"
 	"github.com/muster/muster/proto/access"
 	"github.com/muster/muster/proto/call"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
-	"github.com/muster/muster/proto/format"
 	raftpb "github.com/muster/muster/proto/raft/v1"
 	"github.com/muster/muster/raftstore"
 	"github.com/muster/muster/raftstore/state"
@@ -20,7 +20,7 @@ import (
 // endorse records the caller as the author of a change's workloads, roles and bindings, and checks what they grant.
 func endorse(ctx context.Context, st *state.State, c *raftpb.ChangeStack) (warnings []string, err error) {
 	grants := slices.ContainsFunc(c.GetDocuments(), func(d *clusterpb.Document) bool { return slices.Contains(kuberbac.Resources(), d.GetResource()) })
-	if format.Of(st.Cluster()) < format.Fourth {
+	if !feature.KubernetesRBAC.In(st.Cluster()) {
 		if grants {
 			warnings = []string{"roles and bindings grant nothing until the cluster's upgrade is complete: apply them again then"}
 		}

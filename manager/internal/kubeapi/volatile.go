@@ -7,9 +7,9 @@ import (
 
 	"github.com/containerd/errdefs"
 
+	"github.com/muster/muster/internal/api/feature"
 	"github.com/muster/muster/manager/api/once"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
-	"github.com/muster/muster/proto/format"
 	kubepb "github.com/muster/muster/proto/kube/v1"
 	raftpb "github.com/muster/muster/proto/raft/v1"
 	"github.com/muster/muster/raftstore/state"
@@ -46,7 +46,7 @@ func (s *VolatileServer) WriteVolatile(ctx context.Context, r *kubepb.WriteVolat
 		write.Keep = maxEvents
 	}
 	decide := func(st *state.State) (*raftpb.Change, error) {
-		return &raftpb.Change{Kind: &raftpb.Change_WriteVolatile{WriteVolatile: write}}, format.Require(st.Cluster(), format.Fourth, "writing "+d.GetResource())
+		return &raftpb.Change{Kind: &raftpb.Change_WriteVolatile{WriteVolatile: write}}, feature.KubernetesWrites.Require(st.Cluster(), "writing "+d.GetResource())
 	}
 	if r.GetDryRun() {
 		_, err := once.DryRun(ctx, s.Store.State(), decide)

@@ -7,11 +7,11 @@ import (
 
 	"github.com/containerd/errdefs"
 
+	"github.com/muster/muster/internal/api/feature"
 	"github.com/muster/muster/internal/finding/receiver"
 	"github.com/muster/muster/manager/api/once"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
-	"github.com/muster/muster/proto/format"
 	raftpb "github.com/muster/muster/proto/raft/v1"
 	"github.com/muster/muster/raftstore/state"
 )
@@ -19,7 +19,7 @@ import (
 // CreateReceiver adds a receiver.
 func (n *Notifier) CreateReceiver(ctx context.Context, r *controlpb.CreateReceiverRequest) (*controlpb.CreateReceiverResponse, error) {
 	_, err := once.Write[string]{Answer: once.ID, Decide: func(st *state.State) (*raftpb.Change, error) {
-		err := cmp.Or(receiver.Validate(r.GetSpec(), r.GetUrl()), format.Require(st.Cluster(), format.Fourth, "a receiver"))
+		err := cmp.Or(receiver.Validate(r.GetSpec(), r.GetUrl()), feature.Notifications.Require(st.Cluster(), "a receiver"))
 		return state.CreateReceiver(r.GetSpec(), r.GetUrl()), err
 	}}.Do(ctx, n.cfg.Store)
 	return &controlpb.CreateReceiverResponse{}, err

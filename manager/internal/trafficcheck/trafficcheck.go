@@ -11,12 +11,12 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/muster/muster/internal/api/feature"
 	"github.com/muster/muster/internal/task/pacing"
 	"github.com/muster/muster/internal/wait"
 	"github.com/muster/muster/manager/internal/nodepool"
 	"github.com/muster/muster/manager/internal/routetraffic"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
-	"github.com/muster/muster/proto/format"
 	"github.com/muster/muster/proto/lifecycle"
 	raftpb "github.com/muster/muster/proto/raft/v1"
 	"github.com/muster/muster/proto/rollout"
@@ -182,7 +182,7 @@ func pollInterval(u *clusterpb.UpdateStatus, now time.Time) time.Duration {
 func needsVerdict(st *state.State, serviceID string, now time.Time) bool {
 	svc, _ := st.Service(serviceID)
 	u := svc.GetUpdate()
-	if svc.GetSpec().GetUpdate().GetIgnoreTraffic() || format.Of(st.Cluster()) < format.Fifth {
+	if svc.GetSpec().GetUpdate().GetIgnoreTraffic() || !feature.UpdateWatch.In(st.Cluster()) {
 		return false
 	}
 	inProgress := rollout.IsUnderWay(u.GetState()) && !rollout.IsRollback(u.GetState()) && len(u.GetProgress()) > 0

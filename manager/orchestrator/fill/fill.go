@@ -4,11 +4,11 @@ import (
 	"slices"
 	"time"
 
+	"github.com/muster/muster/internal/api/feature"
 	"github.com/muster/muster/internal/finding/reachability"
 	"github.com/muster/muster/manager/control"
 	"github.com/muster/muster/manager/orchestrator/slot"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
-	stateformat "github.com/muster/muster/proto/format"
 	"github.com/muster/muster/proto/lifecycle"
 	raftpb "github.com/muster/muster/proto/raft/v1"
 	"github.com/muster/muster/proto/spec"
@@ -30,7 +30,7 @@ func ControllerSince(id func() string, elected time.Time) *control.Controller {
 				return removeAll(slices.Collect(s.TasksOf(key)), "its service was removed"), 0
 			}
 			p := planner{svc: svc, nodes: s, dates: slot.NewDates(svc, s.Node), paths: reachability.Lazy(s.Nodes()), id: id, now: now, elected: elected}
-			p.haltsPods = stateformat.Of(s.Cluster()) >= stateformat.Fourth
+			p.haltsPods = feature.PodTermination.In(s.Cluster())
 			tasks := slices.Collect(s.TasksOf(key))
 			return p.plan(tasks), sooner(p.nextGraceEnd(tasks, s.Task), p.nextPodTimer(tasks))
 		},

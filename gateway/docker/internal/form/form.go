@@ -7,9 +7,9 @@ import (
 
 	"google.golang.org/grpc"
 
+	"github.com/muster/muster/internal/api/feature"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
-	"github.com/muster/muster/proto/format"
 )
 
 // IfSupported returns f if the cluster's state format can store it, and otherwise nil. Until an upgrade is finalized,
@@ -19,7 +19,7 @@ func IfSupported(ctx context.Context, conn grpc.ClientConnInterface, f *clusterp
 		return f, nil
 	}
 	r, err := controlpb.NewClusterServiceClient(conn).GetCluster(ctx, &controlpb.GetClusterRequest{})
-	if format.Of(r.GetCluster()) < format.Third {
+	if !feature.DockerFields.In(r.GetCluster()) {
 		return nil, err
 	}
 	return f, nil

@@ -6,6 +6,7 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
 	"github.com/muster/muster/gateway/kube/internal/kinds"
+	"github.com/muster/muster/internal/api/feature"
 )
 
 // checkEndpoints rejects a write of the Endpoints and EndpointSlices that muster computes.
@@ -17,5 +18,5 @@ func (t *transaction) checkEndpoints(obj kinds.Object) error {
 		return apierrors.NewForbidden(t.resource.GroupResource(), t.key.Name,
 			errors.New("muster computes this object; you can write the endpoints of a Service that has no selector"))
 	}
-	return t.requireFourthFormat(obj, "writing "+t.key.Resource)
+	return t.require(obj, feature.KubernetesWrites, "writing "+t.key.Resource)
 }

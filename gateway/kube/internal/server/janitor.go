@@ -15,7 +15,7 @@ import (
 	"github.com/muster/muster/gateway/kube/internal/kinds"
 	"github.com/muster/muster/gateway/kube/internal/translate"
 	"github.com/muster/muster/gateway/kube/internal/view"
-	"github.com/muster/muster/proto/format"
+	"github.com/muster/muster/internal/api/feature"
 )
 
 // janitorInterval is the time between searches for due writes.
@@ -71,7 +71,7 @@ func (s janitor) commitDue(ctx context.Context) {
 		var due []translate.Write
 		s.cache.Read(func(state cache.Snapshot) {
 			t.index, due = state.Index, translate.Due(state.State)
-			if state.Format >= format.Fourth {
+			if feature.KubernetesWrites.At(state.Format) {
 				due = append(due, translate.Outdated(state.State)...)
 			}
 		})

@@ -24,10 +24,10 @@ import (
 	"github.com/muster/muster/gateway/kube/internal/translate"
 	"github.com/muster/muster/gateway/kube/internal/translate/names"
 	"github.com/muster/muster/gateway/kube/internal/view"
+	"github.com/muster/muster/internal/api/feature"
 	"github.com/muster/muster/internal/kube/kubepod"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
-	"github.com/muster/muster/proto/format"
 	"github.com/muster/muster/proto/lifecycle"
 )
 
@@ -69,7 +69,7 @@ func (d *deletion) requestGrace(seconds int64) error {
 		seconds = 1 // as in Kubernetes
 	}
 	d.server.cache.Read(func(state cache.Snapshot) {
-		if state.Format >= format.Fourth {
+		if feature.PodTermination.At(state.Format) {
 			d.grace = &durationpb.Duration{Seconds: seconds}
 		}
 	})
@@ -85,7 +85,7 @@ func (d *deletion) stopRequest(t *clusterpb.Task) *controlpb.StopTaskRequest {
 	immediate := d.options.GracePeriodSeconds != nil && *d.options.GracePeriodSeconds == 0
 	d.server.cache.Read(func(state cache.Snapshot) {
 		r.Force = immediate && state.IsUnreachable(t.GetNodeId())
-		r.Eviction = d.eviction && t.GetRun() > 0 && state.Format >= format.Fourth
+		r.Eviction = d.eviction && t.GetRun() > 0 && feature.PodTermination.At(state.Format)
 	})
 	return r
 }
@@ -96,7 +96,7 @@ func (t *transaction) checkEndingField(obj kinds.Object) error {
 	if name == "" {
 		return nil
 	}
-	return t.requireFourthFormat(obj, name)
+	return t.require(obj, feature.KubernetesWrites, name)
 }
 
 // checkNewImage rejects a new image that would cost a Pod its emptyDir, because nothing restarts in place during an
@@ -111,7 +111,7 @@ func (t *transaction) checkNewImage(obj kinds.Object) error {
 	if slices.EqualFunc(old.Spec.Containers, pod.Spec.Containers, same) && slices.EqualFunc(old.Spec.InitContainers, pod.Spec.InitContainers, same) {
 		return nil
 	}
-	return t.requireFourthFormat(obj, "changing the image of a Pod with an emptyDir")
+	return t.require(obj, feature.KubernetesWrites, "changing the image of a Pod with an emptyDir")
 }
 
 // removeRun deletes a Job of a CronJob.

@@ -10,9 +10,9 @@ import (
 
 	"github.com/muster/muster/gateway/kube/internal/cache"
 	"github.com/muster/muster/gateway/kube/internal/kinds"
+	"github.com/muster/muster/internal/api/feature"
 	"github.com/muster/muster/internal/kube/kubename"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
-	"github.com/muster/muster/proto/format"
 )
 
 // checkStorage rejects a write of the built-in StorageClass. It also rejects PersistentVolumes and StorageClasses during
@@ -24,18 +24,14 @@ func (t *transaction) checkStorage(obj kinds.Object) error {
 	if t.live != nil && t.stored == nil {
 		return apierrors.NewForbidden(t.resource.GroupResource(), t.key.Name, errors.New("the built-in class is read-only"))
 	}
-	return t.requireFourthFormat(obj, "a "+kinds.Of(obj).Kind)
+	return t.require(obj, feature.KubernetesWrites, "a "+kinds.Of(obj).Kind)
 }
 
-// requireFourthFormat rejects a write of obj until the upgrade from release eb4b120e is finalized.
-func (t *transaction) requireFourthFormat(obj kinds.Object, feature string) error {
-	return t.requireFormat(obj, format.Fourth, feature)
-}
-
-func (t *transaction) requireFormat(obj kinds.Object, needed uint32, feature string) error {
+// require rejects a write of obj until the cluster has a feature.
+func (t *transaction) require(obj kinds.Object, gate feature.Gate, subject string) error {
 	var cluster clusterpb.Cluster
 	t.server.cache.Read(func(state cache.Snapshot) { cluster.Format = state.Format })
-	if err := format.Require(&cluster, needed, feature); err != nil {
+	if err := gate.Require(&cluster, subject); err != nil {
 		return invalidTranslation(obj, err)
 	}
 	return nil

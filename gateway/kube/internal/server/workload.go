@@ -13,26 +13,26 @@ import (
 	"github.com/muster/muster/gateway/kube/internal/cache"
 	"github.com/muster/muster/gateway/kube/internal/kinds"
 	"github.com/muster/muster/gateway/kube/internal/translate"
-	"github.com/muster/muster/proto/format"
+	"github.com/muster/muster/internal/api/feature"
 )
 
 // checkWorkload rejects the writes of workloads and their pods that the cluster's state format cannot store.
 func (t *transaction) checkWorkload(write translate.Write) error {
 	switch {
 	case translate.TunesUpdateWatch(write.Object):
-		return t.requireFormat(write.Object, format.Fifth, "an annotation for the traffic check or the bake time")
+		return t.require(write.Object, feature.UpdateWatch, "an annotation for the traffic check or the bake time")
 	case write.Orphan:
-		return t.requireFourthFormat(write.Object, "orphaning pods")
+		return t.require(write.Object, feature.KubernetesWrites, "orphaning pods")
 	case translate.ProbesOtherHost(write.Object):
-		return t.requireFourthFormat(write.Object, "the host of a probe or hook")
+		return t.require(write.Object, feature.KubernetesWrites, "the host of a probe or hook")
 	case write.Task != nil:
-		return t.requireFourthFormat(write.Object, "editing a workload's pod")
+		return t.require(write.Object, feature.KubernetesWrites, "editing a workload's pod")
 	case translate.SkipsPods(write.Object):
-		return t.requireFourthFormat(write.Object, "OnDelete or a partition")
+		return t.require(write.Object, feature.KubernetesWrites, "OnDelete or a partition")
 	case translate.SharesProcesses(write.Object):
-		return t.requireFourthFormat(write.Object, "shareProcessNamespace")
+		return t.require(write.Object, feature.KubernetesWrites, "shareProcessNamespace")
 	case translate.ProjectsToken(write.Object):
-		return t.requireFourthFormat(write.Object, "a serviceAccountToken projection")
+		return t.require(write.Object, feature.KubernetesWrites, "a serviceAccountToken projection")
 	}
 	return nil
 }

@@ -15,10 +15,10 @@ import (
 	"github.com/muster/muster/client"
 	"github.com/muster/muster/gateway/kube/internal/translate/names"
 	"github.com/muster/muster/gateway/kube/internal/view"
+	"github.com/muster/muster/internal/api/feature"
 	"github.com/muster/muster/internal/task/inplace"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
-	"github.com/muster/muster/proto/format"
 	logspb "github.com/muster/muster/proto/logs/v1"
 	"github.com/muster/muster/proto/pod"
 )
@@ -51,7 +51,7 @@ func (h *Handler) Log(w http.ResponseWriter, r *http.Request, namespace, name st
 	}
 	options.Container = names.Container(p.Spec, container)
 	options.Follow = options.GetFollow() && p.ContainerState(container).Running != nil && !previous
-	options.OneProcess = p.Format >= format.Fourth // an older leader rejects the field
+	options.OneProcess = feature.RestartInPlace.At(p.Format) // an older leader rejects the field
 	inplace.SelectProcess(options, pod.StatusAt(task.GetStatus(), p.ContainerIndex(container)), previous && task == p.Task)
 	request := &controlpb.SubscribeLogsRequest{TaskIds: []string{task.GetId()}, Options: options}
 	err = client.FollowLogs(r.Context(), controlpb.NewLogServiceClient(h.conn), request, nil, out.write, nil)

@@ -9,9 +9,9 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/muster/muster/gateway/kube/internal/kinds"
+	"github.com/muster/muster/internal/api/feature"
 	"github.com/muster/muster/internal/kube/kuberbac"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
-	"github.com/muster/muster/proto/format"
 )
 
 // updatePolicy computes the policy again if the batch changes a role, a binding or the state format.
@@ -76,7 +76,7 @@ func completeRBAC(s *State, key Key, obj kinds.Object) {
 func markInactive(s *State, key Key, subjects []rbacv1.Subject) []rbacv1.Subject {
 	marker := rbacv1.Subject{Kind: rbacv1.GroupKind, APIGroup: rbacv1.GroupName, Name: kuberbac.InactiveGroup}
 	author := s.policyDocuments[key.Namespace+"/"+key.Resource+"/"+key.Name].GetAuthor()
-	if author != nil || s.Format < format.Fourth || len(subjects) == 0 || slices.Contains(subjects, marker) {
+	if author != nil || !feature.KubernetesRBAC.At(s.Format) || len(subjects) == 0 || slices.Contains(subjects, marker) {
 		return subjects
 	}
 	return append(slices.Clip(subjects), marker)

@@ -9,12 +9,12 @@ import (
 
 	"github.com/muster/muster/gateway/kube/internal/kinds"
 	"github.com/muster/muster/gateway/kube/internal/translate/network"
+	"github.com/muster/muster/internal/api/feature"
 	"github.com/muster/muster/internal/kube/kubeaccess"
-	"github.com/muster/muster/proto/format"
 )
 
 // HasRouteOptions reports whether the cluster's state format can store the options of routes.
-func (s *State) HasRouteOptions() bool { return s.Format >= format.Fourth }
+func (s *State) HasRouteOptions() bool { return feature.RouteOptions.At(s.Format) }
 
 // markIngresses marks all Ingresses if the state format changes, because the format determines which of their
 // restrictions are enforced.

@@ -8,6 +8,7 @@ import (
 	"github.com/containerd/errdefs"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/muster/muster/internal/api/feature"
 	"github.com/muster/muster/internal/kube/kubename"
 	"github.com/muster/muster/internal/lazyregexp"
 	"github.com/muster/muster/internal/text"
@@ -18,7 +19,6 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/file"
-	"github.com/muster/muster/proto/format"
 	"github.com/muster/muster/proto/id"
 	kubepb "github.com/muster/muster/proto/kube/v1"
 	raftpb "github.com/muster/muster/proto/raft/v1"
@@ -59,7 +59,7 @@ func Documents(st *state.State, stored StoredImages, r *kubepb.WriteDocumentsReq
 			TaskMetadata: r.GetTaskMetadata(), StopGrace: r.GetStopGrace(),
 		},
 	}}
-	err = cmp.Or(format.Require(st.Cluster(), format.Third, "the Kubernetes API"), state.CheckDocuments(st, r.GetStack(), r.GetIndex()), p.planDocuments())
+	err = cmp.Or(feature.Kubernetes.Require(st.Cluster(), "the Kubernetes API"), state.CheckDocuments(st, r.GetStack(), r.GetIndex()), p.planDocuments())
 	switch {
 	case err != nil:
 	case r.GetStack() != "":

@@ -4,8 +4,8 @@ import (
 	"cmp"
 	"slices"
 
+	"github.com/muster/muster/internal/api/feature"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
-	"github.com/muster/muster/proto/format"
 	"github.com/muster/muster/proto/image"
 	"github.com/muster/muster/proto/pod"
 	raftpb "github.com/muster/muster/proto/raft/v1"
@@ -74,7 +74,7 @@ func (p partial) writtenRevision(s *clusterpb.ServiceSpec) *clusterpb.Document {
 // recordImages stores a service's images in its revision, which retains them for an undo.
 func (p partial) recordImages(put *raftpb.PutService) {
 	revision := p.writtenRevision(put.GetSpec())
-	if revision == nil || format.Of(p.before.Cluster()) < format.Fourth {
+	if revision == nil || !feature.RevisionImages.In(p.before.Cluster()) {
 		return
 	}
 	recorded := &clusterpb.ResolvedImages{}

@@ -10,9 +10,9 @@ import (
 
 	"github.com/containerd/errdefs"
 
+	"github.com/muster/muster/internal/api/feature"
 	"github.com/muster/muster/internal/volume/protection"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
-	"github.com/muster/muster/proto/format"
 	"github.com/muster/muster/proto/pod"
 	raftpb "github.com/muster/muster/proto/raft/v1"
 	"github.com/muster/muster/proto/volume"
@@ -92,7 +92,7 @@ func Check(st *state.State, c *raftpb.Change) error {
 		changed := e.changed()
 		err := protection.Validate(e.Volume, changed)
 		if err == nil && protection.NeedsCluster(changed) {
-			err = format.Require(st.Cluster(), format.Fourth, "a backup or standby")
+			err = feature.VolumeProtection.Require(st.Cluster(), "a backup or standby")
 		}
 		if err == nil && len(changed) > 0 && (c.GetCreateVolume() != nil || c.GetUpdateVolume() != nil) {
 			err = checkEffect(st, c, e)

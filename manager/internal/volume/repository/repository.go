@@ -11,8 +11,8 @@ import (
 
 	"github.com/containerd/errdefs"
 
+	"github.com/muster/muster/internal/api/feature"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
-	"github.com/muster/muster/proto/format"
 	nodepb "github.com/muster/muster/proto/node/v1"
 	"github.com/muster/muster/proto/spec"
 	"github.com/muster/muster/raftstore/state"
@@ -20,7 +20,7 @@ import (
 
 // Check returns an error unless the cluster can have repositories at the destination.
 func Check(st *state.State, destination *clusterpb.BackupSpec) error {
-	if err := format.Require(st.Cluster(), format.Fourth, "a backup of volumes"); err != nil {
+	if err := feature.VolumeProtection.Require(st.Cluster(), "a backup of volumes"); err != nil {
 		return err
 	}
 	if destination == nil {

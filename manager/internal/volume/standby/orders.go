@@ -11,9 +11,9 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/muster/muster/internal/api/feature"
 	"github.com/muster/muster/manager/control"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
-	"github.com/muster/muster/proto/format"
 	"github.com/muster/muster/proto/lifecycle"
 	"github.com/muster/muster/proto/pod"
 	raftpb "github.com/muster/muster/proto/raft/v1"
@@ -56,7 +56,7 @@ func hasOrders(s *state.State) bool {
 }
 
 func plan(s *state.State, _ string, now time.Time) (changes []*raftpb.Change, _ time.Duration) {
-	if format.Of(s.Cluster()) < format.Fourth {
+	if !feature.VolumeProtection.In(s.Cluster()) {
 		return nil, 0
 	}
 	wanted, frozen := wantedOrders(s), frozenGroups(s)

@@ -1,0 +1,67 @@
+// Package feature names the behaviors that must wait until a cluster's upgrade is finalized.
+//
+// A new stored field needs no gate: [format.Check] rejects it. A gate is for a decision that managers of two releases
+// must make alike, or for an error that is clearer than the name of a field.
+package feature
+
+import (
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/format"
+)
+
+// A Gate is the state format that introduced a feature.
+type Gate uint32
+
+// The gates. A gate's format never changes after its release.
+const (
+	AuditAttribution = Gate(format.Second)
+	BackupSchedule   = Gate(format.Second)
+	EncryptionAtRest = Gate(format.Second)
+	Recovery         = Gate(format.Second)
+	RoleChanges      = Gate(format.Second)
+	RootRotation     = Gate(format.Second)
+	Users            = Gate(format.Second)
+
+	AddressBlocks       = Gate(format.Third)
+	BackupAfterRotation = Gate(format.Third)
+	CertificateOrders   = Gate(format.Third)
+	ConfigTreeMounts    = Gate(format.Third)
+	ContainerEndpoints  = Gate(format.Third)
+	DockerFields        = Gate(format.Third) // stored only for the Engine API's clients
+	DottedNetworkNames  = Gate(format.Third)
+	Kubernetes          = Gate(format.Third)
+	ObstacleCodes       = Gate(format.Third)
+	OldIDTokens         = Gate(format.Third)
+	ScaledHeartbeat     = Gate(format.Third)
+	VolumeCopies        = Gate(format.Third)
+
+	CertificateRenewal = Gate(format.Fourth) // spare and interim certificates, and renewal information
+	ClaimSweeps        = Gate(format.Fourth)
+	ImageTags          = Gate(format.Fourth)
+	KubernetesRBAC     = Gate(format.Fourth)
+	KubernetesWrites   = Gate(format.Fourth) // more kinds, fields of pods, and edits of running pods
+	Notifications      = Gate(format.Fourth)
+	PlacementKeys      = Gate(format.Fourth)
+	PodTermination     = Gate(format.Fourth) // grace periods, evictions, deadlines and taints
+	RestartInPlace     = Gate(format.Fourth)
+	RevisionImages     = Gate(format.Fourth)
+	RouteOptions       = Gate(format.Fourth)
+	StandaloneCopies   = Gate(format.Fourth)
+	VolumeCopyRemoval  = Gate(format.Fourth)
+	VolumeProtection   = Gate(format.Fourth) // backups, standbys and failovers
+	VolumeRestores     = Gate(format.Fourth)
+
+	JobRollback = Gate(format.Fifth)
+	UpdateWatch = Gate(format.Fifth) // the traffic check, the bake time and a task's expectations
+)
+
+// In reports whether a cluster has the feature. The argument is the cluster, or a message that repeats its format.
+func (g Gate) In(c interface{ GetFormat() uint32 }) bool { return g.At(c.GetFormat()) }
+
+// At reports whether a state format has the feature.
+func (g Gate) At(stateFormat uint32) bool { return stateFormat >= uint32(g) }
+
+// Require returns an error of kind FailedPrecondition unless a cluster has the feature. The message begins with subject.
+func (g Gate) Require(c *clusterpb.Cluster, subject string) error {
+	return format.Require(c, uint32(g), subject)
+}

@@ -9,7 +9,7 @@ import (
 	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/cli/internal/volumedata"
 	"github.com/muster/muster/convert/flags"
-	"github.com/muster/muster/internal/volume/snapshots"
+	"github.com/muster/muster/internal/volume/policy"
 	controlpb "github.com/muster/muster/proto/control/v1"
 )
 
@@ -35,7 +35,7 @@ func newBackupCommand(env *command.Env) *cobra.Command {
 }
 
 func backup(ctx context.Context, env *command.Env, r *controlpb.BackupVolumeRequest, w io.Writer) error {
-	if err := snapshots.ValidateExport(volumedata.ExportRequest(r)); err != nil {
+	if err := policy.ValidateExport(volumedata.ExportRequest(r)); err != nil {
 		return err
 	}
 	if r.GetFromSnapshot() != "" { // an older daemon would ignore the field

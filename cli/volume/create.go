@@ -15,7 +15,7 @@ import (
 	"github.com/muster/muster/client/catalog"
 	"github.com/muster/muster/convert/docker"
 	"github.com/muster/muster/convert/flags"
-	"github.com/muster/muster/internal/volume/protection"
+	"github.com/muster/muster/internal/volume/policy"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/id"
@@ -23,7 +23,7 @@ import (
 )
 
 func newCreateCommand(env *command.Env) *cobra.Command {
-	v, policy := &clusterpb.VolumeSpec{}, &clusterpb.VolumePolicy{}
+	v, usage := &clusterpb.VolumeSpec{}, &clusterpb.VolumePolicy{}
 	cmd := &cobra.Command{
 		Use:   "create [OPTIONS] [VOLUME]",
 		Short: "Create a volume",
@@ -34,37 +34,37 @@ func newCreateCommand(env *command.Env) *cobra.Command {
 			if len(args) > 0 {
 				v.Name = args[0]
 			}
-			return runCreate(cmd.Context(), env, v, policy)
+			return runCreate(cmd.Context(), env, v, usage)
 		},
 	}
 	fs := cmd.Flags()
 	flags.Default(flags.Var(fs, "driver", "d", "driver: "+docker.VolumeDriver, flags.OneOf([]string{docker.VolumeDriver}, map[string]bool{docker.VolumeDriver: true}), func(bool) {}), docker.VolumeDriver)
 	flags.Repeatable(flags.Var(fs, "label", "", "volume label", flags.Label, put(&v.Labels)))
 	flags.Repeatable(flags.Var(fs, "opt", "o", "mount option as in mount(8): type=TYPE, device=DEVICE and o=OPTIONS; or size=BYTES to limit the size", flags.Pair, put(&v.Options)))
-	policyFlags(cmd, v, policy)
+	policyFlags(cmd, v, usage)
 	protectionFlags(cmd, &v.Labels, new([]string))
 	return cmd
 }
 
-func runCreate(ctx context.Context, env *command.Env, v *clusterpb.VolumeSpec, policy *clusterpb.VolumePolicy) error {
-	if err := cmp.Or(spec.ValidateVolume(v), spec.ValidateVolumePolicy(v, policy)); err != nil {
+func runCreate(ctx context.Context, env *command.Env, v *clusterpb.VolumeSpec, usage *clusterpb.VolumePolicy) error {
+	if err := cmp.Or(spec.ValidateVolume(v), spec.ValidateVolumePolicy(v, usage)); err != nil {
 		return err
 	}
 	volumes, err := local.Client(env, catalog.NewVolumes)()
 	if err != nil {
 		return err
 	}
-	created, err := volumes.Create(ctx, &controlpb.CreateVolumeRequest{Spec: v, Policy: policy})
+	created, err := volumes.Create(ctx, &controlpb.CreateVolumeRequest{Spec: v, Policy: usage})
 	if err == nil && created.InCluster {
 		err = checkApplied(env, created.VolumeView, v.GetLabels())
 	}
 	if err != nil {
 		return err
 	}
-	if !created.InCluster && protection.NeedsCluster(v.GetLabels()) {
+	if !created.InCluster && policy.NeedsCluster(v.GetLabels()) {
 		env.Warn(`no manager has checked the backup and standby settings yet: see "muster volume inspect --pretty ` + v.GetName() + `" on a manager`)
 	}
-	for _, secret := range slices.Compact(slices.Sorted(maps.Values(policy.GetSecrets()))) {
+	for _, secret := range slices.Compact(slices.Sorted(maps.Values(usage.GetSecrets()))) {
 		noun.WarnIfMounted(ctx, env, secret)
 	}
 	fmt.Fprintln(env.Out, v.GetName())

@@ -18,7 +18,7 @@ import (
 	"github.com/muster/muster/client/catalog"
 	"github.com/muster/muster/convert/docker"
 	"github.com/muster/muster/convert/human"
-	"github.com/muster/muster/internal/volume/protection"
+	"github.com/muster/muster/internal/volume/policy"
 	"github.com/muster/muster/proto/volume"
 )
 
@@ -68,7 +68,7 @@ func shape(v catalog.Volume) details {
 		StandbyInterval: p.GetStandbyInterval().AsDuration(), MaxPause: p.GetMaxPause().AsDuration(), Warnings: human.VolumeWarnings(v.VolumeView),
 	}}
 	if p.GetBackupSchedule() != "" {
-		out.Protection.BackupKeep = protection.FormatRetention(p.GetRetention())
+		out.Protection.BackupKeep = policy.FormatRetention(p.GetRetention())
 	}
 	if at := v.GetBackup().GetLastSuccess().GetAt(); at != nil {
 		out.Protection.LastBackup = at.AsTime()

@@ -7,7 +7,7 @@ import (
 
 	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/convert/flags"
-	"github.com/muster/muster/internal/volume/protection"
+	"github.com/muster/muster/internal/volume/policy"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 )
@@ -19,17 +19,17 @@ const unset = "default"
 // remove.
 func protectionFlags(cmd *cobra.Command, add *map[string]string, remove *[]string) {
 	for _, f := range []struct{ name, kind, label, usage string }{
-		{"backup", "schedule", protection.BackupLabel, "back up to the destination of the cluster's backups: hourly, daily, weekly, a cron expression, or off"},
-		{"backup-keep", "rules", protection.KeepLabel, "backups to keep: a count, all, or a list such as daily=7,weekly=4; overrides the --keep of the cluster's schedule"},
-		{"standby", "node", protection.StandbyLabel, "node that keeps a copy for a failover, or off"},
-		{"standby-interval", "duration", protection.IntervalLabel, "time between two refreshes of the standby (default 1m)"},
-		{"max-pause", "duration", protection.MaxPauseLabel, "longest time that a snapshot, backup or standby may freeze the writers (default 30s)"},
+		{"backup", "schedule", policy.BackupLabel, "back up to the destination of the cluster's backups: hourly, daily, weekly, a cron expression, or off"},
+		{"backup-keep", "rules", policy.KeepLabel, "backups to keep: a count, all, or a list such as daily=7,weekly=4; overrides the --keep of the cluster's schedule"},
+		{"standby", "node", policy.StandbyLabel, "node that keeps a copy for a failover, or off"},
+		{"standby-interval", "duration", policy.IntervalLabel, "time between two refreshes of the standby (default 1m)"},
+		{"max-pause", "duration", policy.MaxPauseLabel, "longest time that a snapshot, backup or standby may freeze the writers (default 30s)"},
 	} {
 		kind := flags.Kind[string]{Name: f.kind, Parse: func(value string) (string, error) {
 			if value == unset {
 				return value, nil
 			}
-			return value, protection.Set(&clusterpb.VolumeProtection{}, f.label, value)
+			return value, policy.Set(&clusterpb.VolumeProtection{}, f.label, value)
 		}}
 		flags.Var(cmd.Flags(), f.name, "", f.usage, kind, func(value string) {
 			if value != unset {
@@ -40,13 +40,13 @@ func protectionFlags(cmd *cobra.Command, add *map[string]string, remove *[]strin
 			*remove = append(*remove, f.label)
 		})
 	}
-	command.CompleteFlag(cmd, "backup", "hourly", "daily", "weekly", "monthly", protection.Off, unset)
+	command.CompleteFlag(cmd, "backup", "hourly", "daily", "weekly", "monthly", policy.Off, unset)
 }
 
 // checkApplied warns about a volume's settings without effect. It fails if the leader took the written settings for
 // ordinary labels.
 func checkApplied(env *command.Env, v *controlpb.VolumeView, written map[string]string) error {
-	if v.GetProtection() == nil && protection.NeedsCluster(written) {
+	if v.GetProtection() == nil && policy.NeedsCluster(written) {
 		return errors.New(`the labels are stored, but the leader's version has no volume backups or standbys: run "muster swarm upgrade"`)
 	}
 	for _, problem := range v.GetProtection().GetProblems() {

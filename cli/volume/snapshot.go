@@ -10,7 +10,7 @@ import (
 
 	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/convert/flags"
-	"github.com/muster/muster/internal/volume/snapshots"
+	"github.com/muster/muster/internal/volume/policy"
 	"github.com/muster/muster/proto/call"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	nodepb "github.com/muster/muster/proto/node/v1"
@@ -59,11 +59,11 @@ func listSnapshots(ctx context.Context, env *command.Env, name, node string) ([]
 }
 
 func findSnapshot(ctx context.Context, env *command.Env, name, node, ref string) (*nodepb.VolumeSnapshot, error) {
-	if err := snapshots.ValidateVolumes([]string{name}); err != nil {
+	if err := policy.ValidateVolumes([]string{name}); err != nil {
 		return nil, err
 	}
 	list, listErr := listSnapshots(ctx, env, name, node)
-	found, err := snapshots.Find(list, name, ref)
+	found, err := policy.FindSnapshot(list, name, ref)
 	if err != nil && listErr != nil {
 		return nil, listErr
 	}

@@ -15,7 +15,7 @@ import (
 	"github.com/muster/muster/convert/flags"
 	"github.com/muster/muster/convert/human"
 	"github.com/muster/muster/internal/text"
-	"github.com/muster/muster/internal/volume/snapshots"
+	"github.com/muster/muster/internal/volume/policy"
 	nodepb "github.com/muster/muster/proto/node/v1"
 )
 
@@ -72,7 +72,7 @@ func (o snapshotRestore) run(ctx context.Context, env *command.Env, name, ref st
 			env.Warn(fmt.Sprintf("the snapshot also has volume %s: restore it with --to %[1]s=NAME", other))
 		}
 	}
-	for _, target := range snapshots.Targets(r) {
+	for _, target := range policy.RestoreTargets(r) {
 		fmt.Fprintln(env.Out, command.Printable(target))
 	}
 	return nil

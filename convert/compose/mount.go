@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/muster/muster/convert/flags"
-	"github.com/muster/muster/internal/volume/protection"
+	"github.com/muster/muster/internal/volume/policy"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/spec"
 	"github.com/muster/muster/proto/template"
@@ -93,7 +93,7 @@ func readVolumeMount(p *project, v value) *clusterpb.VolumeMount {
 	}
 	if !template.Has(m.GetVolume().GetName()) {
 		// The declared volume has these settings. In the mount, a change to them would replace the tasks.
-		maps.DeleteFunc(m.GetVolume().GetLabels(), func(key, _ string) bool { return protection.IsSetting(key) })
+		maps.DeleteFunc(m.GetVolume().GetLabels(), func(key, _ string) bool { return policy.IsSetting(key) })
 	}
 	putPairs(&m.Volume.Labels, options.Get("labels"))
 	putPairs(&m.Volume.Options, v.Get(extension, "driver_opts"))

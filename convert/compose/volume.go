@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/muster/muster/internal/volume/protection"
+	"github.com/muster/muster/internal/volume/policy"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/pod"
 	"github.com/muster/muster/proto/spec"
@@ -41,15 +41,15 @@ func unmountedExternal(p *project, services []*clusterpb.DeclaredService) (names
 }
 
 func validateVolume(v *clusterpb.DeclaredVolume) error {
-	return cmp.Or(spec.ValidateVolume(v.GetSpec()), spec.ValidateVolumePolicy(v.GetSpec(), v.GetPolicy()), protection.Validate(v.GetSpec(), v.GetSpec().GetLabels()))
+	return cmp.Or(spec.ValidateVolume(v.GetSpec()), spec.ValidateVolumePolicy(v.GetSpec(), v.GetPolicy()), policy.Validate(v.GetSpec(), v.GetSpec().GetLabels()))
 }
 
 func readVolume(p *project, v value) *clusterpb.DeclaredVolume {
-	policy := orNil(decode(&clusterpb.VolumePolicy{}, v.Get(extension)))
+	usage := orNil(decode(&clusterpb.VolumePolicy{}, v.Get(extension)))
 	for _, ref := range v.Get(extension, "secrets").Pairs() {
-		policy.Secrets[ref.Key()] = p.objectName(p.declaration("secrets", ref.Text(), ref))
+		usage.Secrets[ref.Key()] = p.objectName(p.declaration("secrets", ref.Text(), ref))
 	}
-	return &clusterpb.DeclaredVolume{Spec: readVolumeSpec(p, v), Policy: policy}
+	return &clusterpb.DeclaredVolume{Spec: readVolumeSpec(p, v), Policy: usage}
 }
 
 func readVolumeSpec(p *project, v value) *clusterpb.VolumeSpec {

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/muster/muster/internal/volume/protection"
+	"github.com/muster/muster/internal/volume/policy"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/volume"
 )
@@ -23,7 +23,7 @@ func VolumeBackup(v *controlpb.VolumeView, now time.Time) string {
 	case age != "":
 		return age + " (not scheduled)"
 	case v.GetProtection().GetBackupOff():
-		return protection.Off
+		return policy.Off
 	}
 	return ""
 }
@@ -52,7 +52,7 @@ func VolumeProtection(v *controlpb.VolumeView, now time.Time) [][2]string {
 	var backups, interval, transfer, pause string
 	p := v.GetProtection()
 	if p.GetBackupSchedule() != "" {
-		backups = strings.TrimPrefix(p.GetBackupSchedule(), "@") + ", keep " + protection.FormatRetention(p.GetRetention())
+		backups = strings.TrimPrefix(p.GetBackupSchedule(), "@") + ", keep " + policy.FormatRetention(p.GetRetention())
 	}
 	if d := v.GetVolume().GetStandby().GetInterval(); d != nil || p.GetStandby() != "" {
 		interval = cmp.Or(d, p.GetStandbyInterval()).AsDuration().String()

@@ -8,7 +8,7 @@ import (
 	"github.com/containerd/errdefs"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/muster/muster/internal/volume/snapshots"
+	"github.com/muster/muster/internal/volume/policy"
 	volumeapi "github.com/muster/muster/manager/api/volume"
 	"github.com/muster/muster/proto/access"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -25,19 +25,19 @@ func (s *Scope) snapshotRequest(p access.Permission, request proto.Message) erro
 		}
 		return check(r.GetName())
 	case *nodepb.CreateVolumeSnapshotRequest:
-		if err := cmp.Or(snapshots.ValidateVolumes(r.GetVolumes()), checkEach(r.GetVolumes(), check)); err != nil || r.GetOnly() {
+		if err := cmp.Or(policy.ValidateVolumes(r.GetVolumes()), checkEach(r.GetVolumes(), check)); err != nil || r.GetOnly() {
 			return err
 		}
 		return checkEach(r.GetVolumes(), func(name string) error { return s.snapshotGroup(name, check) })
 	case *nodepb.RemoveVolumeSnapshotRequest:
 		return checkEach(r.GetVolumes(), check)
 	case *nodepb.RestoreVolumeSnapshotRequest:
-		if err := cmp.Or(snapshots.ValidateRestore(r), checkEach(r.GetVolumes(), check)); err != nil {
+		if err := cmp.Or(policy.ValidateRestore(r), checkEach(r.GetVolumes(), check)); err != nil {
 			return err
 		}
 		return checkEach(r.GetTargets(), func(name string) error {
 			source := volumeapi.Named(s.st, r.GetVolumes()[slices.Index(r.GetTargets(), name)])
-			return s.restoredVolume(snapshots.CopySpec(source.GetSpec(), name))
+			return s.restoredVolume(policy.CopySpec(source.GetSpec(), name))
 		})
 	}
 	return errUnknownRequest

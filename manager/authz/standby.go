@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"fmt"
 
-	"github.com/muster/muster/internal/volume/protection"
+	"github.com/muster/muster/internal/volume/policy"
 	volumeapi "github.com/muster/muster/manager/api/volume"
 	"github.com/muster/muster/manager/internal/volume/protect"
 	"github.com/muster/muster/proto/access"
@@ -16,11 +16,11 @@ import (
 func checkStandbys(s *Scope, c *raftpb.Change) error {
 	return checkEach(protect.Edits(s.st, c), func(e protect.Edit) error {
 		kept := func(key string) bool { return e.Old[key] == e.Volume.GetLabels()[key] }
-		if kept(protection.StandbyLabel) && kept(protection.IntervalLabel) {
+		if kept(policy.StandbyLabel) && kept(policy.IntervalLabel) {
 			return nil
 		}
 		live := volumeapi.Named(s.st, e.Volume.GetName())
-		if live == nil && e.Old == nil && e.Volume.GetLabels()[protection.StandbyLabel] == protection.Off && !template.Has(e.Volume.GetName()) {
+		if live == nil && e.Old == nil && e.Volume.GetLabels()[policy.StandbyLabel] == policy.Off && !template.Has(e.Volume.GetName()) {
 			return nil
 		}
 		if err := s.check(access.MoveVolume, volumeObject(cmp.Or(live.GetSpec(), e.Volume))); err != nil {

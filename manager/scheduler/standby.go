@@ -3,7 +3,7 @@ package scheduler
 import (
 	"slices"
 
-	"github.com/muster/muster/internal/volume/protection"
+	"github.com/muster/muster/internal/volume/policy"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/pod"
 	"github.com/muster/muster/proto/spec"
@@ -14,7 +14,7 @@ import (
 // a volume has no standby order before its first task has created it.
 func standbyNodes(s *state.State, t *clusterpb.Task) (nodes []string) {
 	add := func(v *clusterpb.VolumeSpec) {
-		if node := v.GetLabels()[protection.StandbyLabel]; node != "" {
+		if node := v.GetLabels()[policy.StandbyLabel]; node != "" {
 			nodes = append(nodes, node)
 		}
 	}

@@ -9,8 +9,8 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/muster/muster/internal/api/feature"
-	"github.com/muster/muster/internal/volume/protection"
-	"github.com/muster/muster/internal/volume/volumegroup"
+	"github.com/muster/muster/internal/volume/group"
+	"github.com/muster/muster/internal/volume/policy"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/lifecycle"
 	"github.com/muster/muster/proto/pod"
@@ -53,13 +53,13 @@ func VolumeProtections(s *State) map[string]*clusterpb.VolumeProtection {
 // hasVolumeSettings reports whether any record or copy of a volume has a setting.
 func hasVolumeSettings(s *State) bool {
 	for v := range s.Volumes() {
-		if protection.Settings(v.GetSpec().GetLabels()) != nil {
+		if policy.Settings(v.GetSpec().GetLabels()) != nil {
 			return true
 		}
 	}
 	for n := range s.Nodes() {
 		for _, v := range n.GetVolumes() {
-			if protection.Settings(v.GetSpec().GetLabels()) != nil {
+			if policy.Settings(v.GetSpec().GetLabels()) != nil {
 				return true
 			}
 		}
@@ -75,7 +75,7 @@ func VolumeProtection(s *State, name string) *clusterpb.VolumeProtection {
 // inheritBackups extends a volume's backup settings to the volumes that the same tasks write, because a database's
 // files are useless without its log.
 func inheritBackups(s *State, specs map[string]*clusterpb.VolumeSpec, settings map[string]map[string]string) {
-	groups := make(volumegroup.Groups)
+	groups := make(group.Groups)
 	for svc := range s.Services() {
 		if len(pod.Mounts(svc.GetSpec().GetTask())) < 2 {
 			continue
@@ -87,13 +87,13 @@ func inheritBackups(s *State, specs map[string]*clusterpb.VolumeSpec, settings m
 	}
 	for _, name := range slices.Sorted(maps.Keys(settings)) {
 		inherited := maps.Clone(settings[name])
-		maps.DeleteFunc(inherited, func(key, _ string) bool { return key != protection.BackupLabel && key != protection.KeepLabel })
-		if schedule := inherited[protection.BackupLabel]; schedule == "" || schedule == protection.Off {
+		maps.DeleteFunc(inherited, func(key, _ string) bool { return key != policy.BackupLabel && key != policy.KeepLabel })
+		if schedule := inherited[policy.BackupLabel]; schedule == "" || schedule == policy.Off {
 			continue
 		}
 		for _, other := range groups[name] {
-			if settings[other][protection.BackupLabel] == "" {
-				settings[other] = protection.Settings(inherited, settings[other])
+			if settings[other][policy.BackupLabel] == "" {
+				settings[other] = policy.Settings(inherited, settings[other])
 			}
 		}
 	}
@@ -120,7 +120,7 @@ func mountSettings(s *State) map[string][]map[string]string {
 	all := make(map[string][]map[string]string)
 	for svc := range s.Services() {
 		for _, m := range pod.Mounts(svc.GetSpec().GetTask()) {
-			settings := protection.Settings(m.GetVolume().GetVolume().GetLabels())
+			settings := policy.Settings(m.GetVolume().GetVolume().GetLabels())
 			if settings == nil {
 				continue
 			}
@@ -143,30 +143,30 @@ func mergeSettings(record *clusterpb.Volume, copies []*clusterpb.VolumeSpec, mou
 	own := record.GetSpec().GetLabels()
 	if record == nil {
 		for _, c := range copies {
-			own = protection.Settings(own, c.GetLabels())
+			own = policy.Settings(own, c.GetLabels())
 		}
 		// Otherwise any node could obtain a volume's data by reporting a copy that names the node as the standby.
 		if slices.ContainsFunc(copies, func(c *clusterpb.VolumeSpec) bool { return standbyOf(c) != standbyOf(copies[0]) }) {
-			delete(own, protection.StandbyLabel)
-			problems = append(problems, fmt.Sprintf(conflict, "copies", protection.StandbyLabel))
+			delete(own, policy.StandbyLabel)
+			problems = append(problems, fmt.Sprintf(conflict, "copies", policy.StandbyLabel))
 		}
 	}
-	settings = protection.Settings(mounts...)
+	settings = policy.Settings(mounts...)
 	for _, key := range slices.Sorted(maps.Keys(settings)) {
 		if own[key] == "" && slices.ContainsFunc(mounts, func(m map[string]string) bool { return m[key] != "" && m[key] != settings[key] }) {
 			problems = append(problems, fmt.Sprintf(conflict, "mounts", key))
 		}
 	}
-	return protection.Settings(settings, own), problems
+	return policy.Settings(settings, own), problems
 }
 
-func standbyOf(v *clusterpb.VolumeSpec) string { return v.GetLabels()[protection.StandbyLabel] }
+func standbyOf(v *clusterpb.VolumeSpec) string { return v.GetLabels()[policy.StandbyLabel] }
 
 // ResolveProtection returns the policy that the volume v has with the given settings.
 func ResolveProtection(s *State, v *clusterpb.VolumeSpec, settings map[string]string) *clusterpb.VolumeProtection {
-	p, _ := protection.Parse(settings)
-	err := protection.Validate(v, settings)
-	if err == nil && protection.NeedsCluster(settings) {
+	p, _ := policy.Parse(settings)
+	err := policy.Validate(v, settings)
+	if err == nil && policy.NeedsCluster(settings) {
 		err = feature.VolumeProtection.Require(s.Cluster(), "a backup or standby of a volume")
 	}
 	if err != nil {
@@ -179,7 +179,7 @@ func ResolveProtection(s *State, v *clusterpb.VolumeSpec, settings map[string]st
 	switch {
 	case p.GetStandby() != "":
 		resolveStandby(p, s)
-	case p.GetStandbyInterval() != nil && settings[protection.StandbyLabel] == "":
+	case p.GetStandbyInterval() != nil && settings[policy.StandbyLabel] == "":
 		p.Problems = append(p.Problems, "it has a standby interval but no standby: set --standby (label muster.standby), or remove the interval")
 	}
 	return p
@@ -189,7 +189,7 @@ func resolveBackup(p *clusterpb.VolumeProtection, cluster *clusterpb.BackupSpec,
 	if cluster.GetVolumes() && !p.GetBackupOff() {
 		p.BackupSchedule = cmp.Or(p.GetBackupSchedule(), cluster.GetSchedule())
 	}
-	switch _, ownRetention := settings[protection.KeepLabel]; {
+	switch _, ownRetention := settings[policy.KeepLabel]; {
 	case p.GetBackupSchedule() == "":
 		if ownRetention && !p.GetBackupOff() {
 			p.Problems = append(p.Problems, "it has a retention but no backups: set --backup (label muster.backup), or remove the retention")
@@ -203,7 +203,7 @@ func resolveBackup(p *clusterpb.VolumeProtection, cluster *clusterpb.BackupSpec,
 }
 
 func resolveStandby(p *clusterpb.VolumeProtection, s *State) {
-	p.StandbyInterval = cmp.Or(p.GetStandbyInterval(), durationpb.New(protection.DefaultInterval))
+	p.StandbyInterval = cmp.Or(p.GetStandbyInterval(), durationpb.New(policy.DefaultInterval))
 	var matches []string
 	for n := range s.Nodes() {
 		if n.GetId() == p.GetStandby() {

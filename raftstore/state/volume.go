@@ -11,7 +11,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/muster/muster/internal/api/feature"
-	"github.com/muster/muster/internal/volume/protection"
+	"github.com/muster/muster/internal/volume/policy"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/file"
 	"github.com/muster/muster/proto/lifecycle"
@@ -193,7 +193,7 @@ func editVolume(tx *tx, name string) (*clusterpb.Volume, error) {
 		return standbyOf(volume.On(n, name).GetSpec()) != standbyOf(nodeVolume.GetSpec())
 	}
 	if feature.VolumeProtection.In(tx.cluster.one()) && slices.ContainsFunc(holders, disagrees) { // see mergeSettings
-		delete(nodeVolume.GetSpec().GetLabels(), protection.StandbyLabel)
+		delete(nodeVolume.GetSpec().GetLabels(), policy.StandbyLabel)
 	}
 	return &clusterpb.Volume{Id: name, CreatedAt: nodeVolume.GetCreatedAt(), Spec: nodeVolume.GetSpec()}, nil
 }

@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/muster/muster/internal/volume/volumegroup"
+	"github.com/muster/muster/internal/volume/group"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/lifecycle"
 	"github.com/muster/muster/proto/spec"
@@ -15,7 +15,7 @@ import (
 // directly or not. They include the volume itself. The future tasks of a stopped service count as writers. The caller
 // must not modify the slices.
 func VolumeGroups(s *State, n *clusterpb.Node) map[string][]string {
-	groups := make(volumegroup.Groups)
+	groups := make(group.Groups)
 	for _, v := range n.GetVolumes() {
 		if v.GetTransfer() == nil && !volume.IsExternal(v.GetSpec()) {
 			groups.Join([]string{v.GetSpec().GetName()})

@@ -12,8 +12,8 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"github.com/muster/muster/internal/volume/protection"
-	"github.com/muster/muster/internal/volume/volumegroup"
+	"github.com/muster/muster/internal/volume/group"
+	"github.com/muster/muster/internal/volume/policy"
 	"github.com/muster/muster/internal/wait"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/id"
@@ -137,8 +137,8 @@ func (s *Store) freeze(ctx context.Context, c *capture, names []string, limit ti
 func (s *Store) maxPause(names []string) (limit time.Duration) {
 	for _, name := range names {
 		stored, _ := s.named(name).spec()
-		policy, _ := protection.Parse(cmp.Or(s.ordered(name).GetSpec(), stored).GetLabels()) // invalid labels set no limit
-		if d := policy.GetMaxPause().AsDuration(); d > 0 {
+		p, _ := policy.Parse(cmp.Or(s.ordered(name).GetSpec(), stored).GetLabels()) // invalid labels set no limit
+		if d := p.GetMaxPause().AsDuration(); d > 0 {
 			limit = min(cmp.Or(limit, d), d)
 		}
 	}
@@ -204,7 +204,7 @@ func (s *Store) group(names ...string) []string {
 			active[name] = active[name] || u.running
 		}
 	}
-	groups := make(volumegroup.Groups)
+	groups := make(group.Groups)
 	for _, u := range s.Users.byID {
 		written := slices.DeleteFunc(u.written(), func(name string) bool { return Server{Store: s}.check(name, true) != nil })
 		if u.running || !slices.ContainsFunc(written, func(name string) bool { return active[name] }) {

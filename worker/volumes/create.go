@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/muster/muster/internal/kube/kubename"
-	"github.com/muster/muster/internal/volume/protection"
+	"github.com/muster/muster/internal/volume/policy"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/volume"
 )
@@ -45,13 +45,13 @@ func creationSpec(want *clusterpb.VolumeSpec, order *clusterpb.Volume) *clusterp
 		return order.GetSpec()
 	}
 	// The managers read a mount's backup and standby settings from the service. Stored here, they would override its updates.
-	return &clusterpb.VolumeSpec{Name: want.GetName(), Labels: protection.Replace(want.GetLabels(), nil), Options: want.GetOptions()}
+	return &clusterpb.VolumeSpec{Name: want.GetName(), Labels: policy.Replace(want.GetLabels(), nil), Options: want.GetOptions()}
 }
 
 // createVolume creates an empty volume, and calls finish before the volume becomes visible. It returns false and no
 // error if a concurrent call created the volume first.
-func createVolume(s *Store, v directory, want *clusterpb.VolumeSpec, policy *clusterpb.VolumePolicy, finish func(directory) error) (bool, error) {
-	next, err := s.draft(want, policy)
+func createVolume(s *Store, v directory, want *clusterpb.VolumeSpec, usage *clusterpb.VolumePolicy, finish func(directory) error) (bool, error) {
+	next, err := s.draft(want, usage)
 	if err != nil {
 		return false, err
 	}
@@ -73,11 +73,11 @@ func createVolume(s *Store, v directory, want *clusterpb.VolumeSpec, policy *clu
 
 // draft creates an empty volume under a hidden name and syncs it to disk. The caller renames or
 // removes it.
-func (s *Store) draft(want *clusterpb.VolumeSpec, policy *clusterpb.VolumePolicy) (_ directory, err error) {
+func (s *Store) draft(want *clusterpb.VolumeSpec, usage *clusterpb.VolumePolicy) (_ directory, err error) {
 	if err := os.MkdirAll(s.dir, 0o700); err != nil {
 		return "", err
 	}
-	if err := checkFree(s.dir, policy.GetRequiredBytes()); err != nil {
+	if err := checkFree(s.dir, usage.GetRequiredBytes()); err != nil {
 		return "", err
 	}
 	dir, err := os.MkdirTemp(s.dir, s.drafts)

@@ -9,7 +9,7 @@ import (
 	"github.com/containerd/errdefs"
 
 	"github.com/muster/muster/internal/text"
-	"github.com/muster/muster/internal/volume/protection"
+	"github.com/muster/muster/internal/volume/policy"
 	"github.com/muster/muster/internal/wait"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/event"
@@ -67,12 +67,12 @@ func (l Local) Ensure(ctx context.Context, want *clusterpb.VolumeSpec) (created 
 
 // checkProtection rejects invalid backup and standby settings, and those that no manager would receive.
 func (l Local) checkProtection(want *clusterpb.VolumeSpec) error {
-	if err := protection.Validate(want, want.GetLabels()); err != nil {
+	if err := policy.Validate(want, want.GetLabels()); err != nil {
 		return err
 	}
 	l.Store.mu.Lock()
 	defer l.Store.mu.Unlock()
-	if l.Store.orders == nil && protection.NeedsCluster(want.GetLabels()) {
+	if l.Store.orders == nil && policy.NeedsCluster(want.GetLabels()) {
 		return fmt.Errorf(`scheduled backups and standbys need a cluster: run "muster swarm init", or set them to off: %w`, errdefs.ErrFailedPrecondition)
 	}
 	return nil

@@ -8,17 +8,17 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"github.com/muster/muster/internal/volume/snapshots"
+	"github.com/muster/muster/internal/volume/policy"
 	nodepb "github.com/muster/muster/proto/node/v1"
 	"github.com/muster/muster/proto/volume"
 )
 
 // RestoreVolumeSnapshot copies a snapshot of volumes into hidden volumes, syncs them, and installs all of them or none.
 func (s Server) RestoreVolumeSnapshot(ctx context.Context, r *nodepb.RestoreVolumeSnapshotRequest) (*nodepb.RestoreVolumeSnapshotResponse, error) {
-	if err := snapshots.ValidateRestore(r); err != nil {
+	if err := policy.ValidateRestore(r); err != nil {
 		return nil, err
 	}
-	targets := snapshots.Targets(r)
+	targets := policy.RestoreTargets(r)
 	for _, name := range targets {
 		if len(r.GetTargets()) == 0 && !s.Standalone {
 			s.awaitRelease(ctx, name)
@@ -65,7 +65,7 @@ func (s Server) draftLike(source, target string) (directory, error) {
 	case order != nil:
 		want = order.GetSpec()
 	default:
-		want = snapshots.CopySpec(cmp.Or(s.Store.ordered(source).GetSpec(), want), target)
+		want = policy.CopySpec(cmp.Or(s.Store.ordered(source).GetSpec(), want), target)
 	}
 	if volume.IsExternal(want) {
 		return "", fmt.Errorf("volume %s is not on the node's disk: %w", target, errdefs.ErrFailedPrecondition)
@@ -89,7 +89,7 @@ func (s Server) ifRestorable(r *nodepb.RestoreVolumeSnapshotRequest, f func() er
 	if _, err := s.Store.findSnapshots(r.GetVolumes(), r.GetSnapshot()); err != nil {
 		return err
 	}
-	for _, name := range snapshots.Targets(r) {
+	for _, name := range policy.RestoreTargets(r) {
 		switch v, running := s.Store.orders[name], s.Store.Users.runningContainers(name); {
 		case v.GetRemoved() || volume.Transferring(v.GetMove()) || volume.Restoring(v) && s.Standalone: // a manager has newer records
 			return fmt.Errorf("volume %s is being moved, restored or removed: %w", name, errdefs.ErrFailedPrecondition)

@@ -18,7 +18,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/muster/muster/internal/volume/archive"
-	"github.com/muster/muster/internal/volume/snapshots"
+	"github.com/muster/muster/internal/volume/policy"
 	"github.com/muster/muster/proto/call"
 	"github.com/muster/muster/proto/id"
 	nodepb "github.com/muster/muster/proto/node/v1"
@@ -33,7 +33,7 @@ func (s *Store) snapshotDir(name, snapshotID string) directory {
 
 // snapshots returns the snapshots of a volume, oldest first.
 func (s *Store) snapshots(name string) (list []*nodepb.VolumeSnapshot, err error) {
-	if err := snapshots.ValidateVolumes([]string{name}); err != nil {
+	if err := policy.ValidateVolumes([]string{name}); err != nil {
 		return nil, err
 	}
 	dirs, err := readDir(s.captureDir(name, forSnapshot))
@@ -47,7 +47,7 @@ func (s *Store) snapshots(name string) (list []*nodepb.VolumeSnapshot, err error
 		v.Group = slices.DeleteFunc(v.GetGroup(), func(member string) bool { return !exists(string(s.snapshotDir(member, v.GetId()))) })
 		list = append(list, v)
 	}
-	slices.SortStableFunc(list, snapshots.Compare)
+	slices.SortStableFunc(list, policy.CompareSnapshots)
 	return list, err
 }
 
@@ -58,7 +58,7 @@ func (s *Store) findSnapshots(names []string, ref string) (found []*nodepb.Volum
 		if err != nil {
 			return nil, err
 		}
-		v, err := snapshots.Find(list, name, ref)
+		v, err := policy.FindSnapshot(list, name, ref)
 		if err != nil {
 			return nil, err
 		}
@@ -155,7 +155,7 @@ func (s *Store) recordSnapshot(dir directory, v *nodepb.VolumeSnapshot) error {
 
 // CreateVolumeSnapshot captures volumes. A retry of a request returns the snapshot of the first attempt.
 func (s Server) CreateVolumeSnapshot(ctx context.Context, r *nodepb.CreateVolumeSnapshotRequest) (*nodepb.CreateVolumeSnapshotResponse, error) {
-	if err := snapshots.ValidateCreate(r); err != nil {
+	if err := policy.ValidateSnapshot(r); err != nil {
 		return nil, err
 	}
 	names := slices.Sorted(slices.Values(r.GetVolumes()))
@@ -193,7 +193,7 @@ func (s Server) ListVolumeSnapshots(_ context.Context, r *nodepb.ListVolumeSnaps
 
 // RemoveVolumeSnapshot deletes a snapshot of volumes. It works on a full disk.
 func (s Server) RemoveVolumeSnapshot(_ context.Context, r *nodepb.RemoveVolumeSnapshotRequest) (*nodepb.RemoveVolumeSnapshotResponse, error) {
-	if err := snapshots.ValidateVolumes(r.GetVolumes()); err != nil {
+	if err := policy.ValidateVolumes(r.GetVolumes()); err != nil {
 		return nil, err
 	}
 	s.Store.mu.Lock()
@@ -212,7 +212,7 @@ func (s Server) RemoveVolumeSnapshot(_ context.Context, r *nodepb.RemoveVolumeSn
 
 // exportSnapshot writes an existing or a temporary snapshot as an archive.
 func (s Server) exportSnapshot(ctx context.Context, w io.Writer, r *nodepb.ExportVolumeRequest) error {
-	if err := snapshots.ValidateExport(r); err != nil {
+	if err := policy.ValidateExport(r); err != nil {
 		return err
 	}
 	if !r.GetSnapshot() {

@@ -16,7 +16,7 @@ import (
 
 	"github.com/muster/muster/internal/chunk"
 	"github.com/muster/muster/internal/text"
-	"github.com/muster/muster/internal/volume/protection"
+	"github.com/muster/muster/internal/volume/policy"
 	"github.com/muster/muster/proto/call"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	nodepb "github.com/muster/muster/proto/node/v1"
@@ -74,7 +74,7 @@ func (s StandbyServer) needsStandby(name string) bool {
 	writes := func(u *user) bool { return u.isContainer() && u.Volumes[name] }
 	s.Store.mu.Lock()
 	defer s.Store.mu.Unlock()
-	return !anonymous && labels[protection.StandbyLabel] != protection.Off && slices.ContainsFunc(s.Store.Users.sorted(), writes)
+	return !anonymous && labels[policy.StandbyLabel] != policy.Off && slices.ContainsFunc(s.Store.Users.sorted(), writes)
 }
 
 func (s StandbyServer) orderedGroup(member string) (names []string) {

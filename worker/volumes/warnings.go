@@ -9,7 +9,7 @@ import (
 
 	"github.com/muster/muster/internal/errtext"
 	"github.com/muster/muster/internal/text"
-	"github.com/muster/muster/internal/volume/protection"
+	"github.com/muster/muster/internal/volume/policy"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
 	"github.com/muster/muster/proto/pod"
@@ -40,11 +40,11 @@ func (r *Users) Warnings(ctx context.Context, c *clusterpb.Task) []string {
 func protectionWarnings(s *Store, c *clusterpb.Task) (warnings []string) {
 	for _, m := range pod.Mounts(c.GetSpec()) {
 		want := m.GetVolume().GetVolume()
-		if protection.Settings(want.GetLabels()) == nil {
+		if policy.Settings(want.GetLabels()) == nil {
 			continue
 		}
 		v, err := Local{s}.Get(want.GetName())
-		if err == nil && len(protection.Changed(cmp.Or(s.ordered(want.GetName()).GetSpec(), v.GetSpec()).GetLabels(), want.GetLabels())) > 0 {
+		if err == nil && len(policy.Changed(cmp.Or(s.ordered(want.GetName()).GetSpec(), v.GetSpec()).GetLabels(), want.GetLabels())) > 0 {
 			warnings = append(warnings, fmt.Sprintf(`volume %s exists and keeps its backup and standby settings: change them with "muster volume update"`, want.GetName()))
 		}
 	}

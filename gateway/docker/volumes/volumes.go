@@ -22,7 +22,7 @@ import (
 	"github.com/muster/muster/gateway/docker/internal/form"
 	"github.com/muster/muster/gateway/docker/rest"
 	"github.com/muster/muster/internal/api/offline"
-	"github.com/muster/muster/internal/volume/protection"
+	"github.com/muster/muster/internal/volume/policy"
 	"github.com/muster/muster/internal/wait"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
@@ -90,7 +90,7 @@ func (a api) create(ctx context.Context, c *rest.Call) error {
 func satisfies(existing catalog.Volume, r *controlpb.CreateVolumeRequest) bool {
 	v := existing.GetVolume()
 	if !existing.InCluster || existing.Local.GetStandalone() {
-		return len(protection.Changed(v.GetSpec().GetLabels(), r.GetSpec().GetLabels())) == 0
+		return len(policy.Changed(v.GetSpec().GetLabels(), r.GetSpec().GetLabels())) == 0
 	}
 	merged := proto.CloneOf(v.GetSpec())
 	proto.Merge(merged, r.GetSpec())

@@ -14,7 +14,7 @@ import (
 
 	"github.com/muster/muster/internal/host/cgroup"
 	"github.com/muster/muster/internal/keylock"
-	"github.com/muster/muster/internal/volume/snapshothook"
+	"github.com/muster/muster/internal/volume/policy/snapshothook"
 	"github.com/muster/muster/internal/wait"
 )
 

@@ -21,7 +21,7 @@ import (
 
 	"github.com/muster/muster/integration/needs"
 	"github.com/muster/muster/internal/host/cgroup"
-	"github.com/muster/muster/internal/volume/snapshothook"
+	"github.com/muster/muster/internal/volume/policy/snapshothook"
 	"github.com/muster/muster/proto/pod"
 )
 

@@ -15,7 +15,7 @@ import (
 	"github.com/containerd/errdefs"
 
 	"github.com/muster/muster/internal/host/cgroup"
-	"github.com/muster/muster/internal/volume/snapshothook"
+	"github.com/muster/muster/internal/volume/policy/snapshothook"
 )
 
 // guardGrace is how much longer than its limit a guard may run, including its startup, before the daemon kills it.

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/muster/muster/internal/chunk"
-	"github.com/muster/muster/internal/volume/snapshots"
+	"github.com/muster/muster/internal/volume/policy"
 	"github.com/muster/muster/manager/api/lookup"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
@@ -42,7 +42,7 @@ func (s *Server) BackupVolume(r *controlpb.BackupVolumeRequest, out controlpb.Vo
 	case !r.GetLive():
 		err = checkIdle(st, r.GetName(), n, ", use --snapshot, or copy files that may be changing with --live")
 	}
-	if err := cmp.Or(snapshots.ValidateExport(export), err); err != nil {
+	if err := cmp.Or(policy.ValidateExport(export), err); err != nil {
 		return err
 	}
 	return s.onNode(n, func(node nodepb.VolumeDataServiceClient) error {

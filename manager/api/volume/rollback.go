@@ -5,7 +5,7 @@ import (
 	"context"
 
 	"github.com/muster/muster/internal/api/feature"
-	"github.com/muster/muster/internal/volume/snapshots"
+	"github.com/muster/muster/internal/volume/policy"
 	"github.com/muster/muster/manager/api/once"
 	"github.com/muster/muster/proto/call"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -19,7 +19,7 @@ import (
 
 // RestoreVolumeSnapshot restores a snapshot on its node.
 func (s *Server) RestoreVolumeSnapshot(ctx context.Context, r *nodepb.RestoreVolumeSnapshotRequest) (*nodepb.RestoreVolumeSnapshotResponse, error) {
-	if err := snapshots.ValidateRestore(r); err != nil {
+	if err := policy.ValidateRestore(r); err != nil {
 		return nil, err
 	}
 	st := s.Store.State()
@@ -31,7 +31,7 @@ func (s *Server) RestoreVolumeSnapshot(ctx context.Context, r *nodepb.RestoreVol
 		return s.orderRollback(ctx, r, n)
 	}
 	var busy error
-	for _, name := range snapshots.Targets(r) {
+	for _, name := range policy.RestoreTargets(r) {
 		if err := checkSnapshotTarget(st, name, n, len(r.GetTargets()) == 0); err != nil {
 			return nil, err
 		}

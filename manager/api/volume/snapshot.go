@@ -11,8 +11,8 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/durationpb"
 
-	"github.com/muster/muster/internal/volume/snapshots"
-	"github.com/muster/muster/internal/volume/volumegroup"
+	"github.com/muster/muster/internal/volume/group"
+	"github.com/muster/muster/internal/volume/policy"
 	"github.com/muster/muster/manager/api/lookup"
 	"github.com/muster/muster/proto/call"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -29,7 +29,7 @@ const (
 
 // CreateVolumeSnapshot captures volumes on their node.
 func (s *Server) CreateVolumeSnapshot(ctx context.Context, r *nodepb.CreateVolumeSnapshotRequest) (resp *nodepb.CreateVolumeSnapshotResponse, err error) {
-	if err := snapshots.ValidateCreate(r); err != nil {
+	if err := policy.ValidateSnapshot(r); err != nil {
 		return nil, err
 	}
 	st := s.Store.State()
@@ -39,7 +39,7 @@ func (s *Server) CreateVolumeSnapshot(ctx context.Context, r *nodepb.CreateVolum
 	}
 	r = proto.CloneOf(r)
 	if !r.GetOnly() {
-		r.Volumes = volumegroup.Groups(state.VolumeGroups(st, n)).Join(r.GetVolumes())
+		r.Volumes = group.Groups(state.VolumeGroups(st, n)).Join(r.GetVolumes())
 		r.Only = !isAdmin(ctx, st) // the node would add the volumes of standalone containers
 	}
 	if r.GetMaxPause() == nil {
@@ -120,7 +120,7 @@ func (s *Server) ListVolumeSnapshots(ctx context.Context, r *nodepb.ListVolumeSn
 		})
 	}
 	err = queries.Wait()
-	slices.SortStableFunc(resp.GetSnapshots(), snapshots.Compare)
+	slices.SortStableFunc(resp.GetSnapshots(), policy.CompareSnapshots)
 	slices.Sort(resp.GetUnreachable())
 	return &resp, err
 }
@@ -160,12 +160,12 @@ func (s *Server) findSnapshot(ctx context.Context, n *clusterpb.Node, name, ref 
 	if err != nil {
 		return nil, err
 	}
-	return snapshots.Find(list, name, ref)
+	return policy.FindSnapshot(list, name, ref)
 }
 
 // RemoveVolumeSnapshot deletes a snapshot on its node.
 func (s *Server) RemoveVolumeSnapshot(ctx context.Context, r *nodepb.RemoveVolumeSnapshotRequest) (*nodepb.RemoveVolumeSnapshotResponse, error) {
-	if err := snapshots.ValidateVolumes(r.GetVolumes()); err != nil {
+	if err := policy.ValidateVolumes(r.GetVolumes()); err != nil {
 		return nil, err
 	}
 	n, err := holderOf(s.Store.State(), r.GetVolumes(), r.GetNode())

@@ -16,7 +16,7 @@ import (
 
 	"github.com/muster/muster/internal/host/cgroup"
 	"github.com/muster/muster/internal/volume/freeze"
-	"github.com/muster/muster/internal/volume/snapshothook"
+	"github.com/muster/muster/internal/volume/policy/snapshothook"
 	"github.com/muster/muster/proto/pod"
 )
 

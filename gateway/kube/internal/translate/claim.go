@@ -19,7 +19,7 @@ import (
 	"github.com/muster/muster/gateway/kube/internal/translate/podspec"
 	"github.com/muster/muster/gateway/kube/internal/translate/verdict"
 	"github.com/muster/muster/internal/kube/kubename"
-	"github.com/muster/muster/internal/volume/protection"
+	"github.com/muster/muster/internal/volume/policy"
 	"github.com/muster/muster/proto/autoscale"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/pod"
@@ -46,8 +46,8 @@ func putClaim(p *planner, claim *corev1.PersistentVolumeClaim) *corev1.Persisten
 		p.report.Reject(path, "volumeName and storageClassName cannot be added to a claim: create a new claim")
 	case binding.IsStatic(old):
 		claim.Status, claim.Spec.StorageClassName = old.Status, old.Spec.StorageClassName
-		changed := protection.Changed(protection.Settings(old.Labels, old.Annotations), protection.Settings(claim.Labels, claim.Annotations))
-		p.report.Check(field.NewPath("metadata"), protection.Validate(binding.Placeholder(claim).GetSpec(), changed))
+		changed := policy.Changed(policy.Settings(old.Labels, old.Annotations), policy.Settings(claim.Labels, claim.Annotations))
+		p.report.Check(field.NewPath("metadata"), policy.Validate(binding.Placeholder(claim).GetSpec(), changed))
 	default:
 		declareClaim(p, claim, false)
 	}
@@ -65,7 +65,7 @@ func declareClaim(p *planner, claim *corev1.PersistentVolumeClaim, static bool) 
 		claim.Status.Phase = corev1.ClaimPending
 		v = binding.Placeholder(claim)
 	}
-	maps.Copy(v.GetSpec().GetLabels(), protection.Settings(claim.Labels, claim.Annotations))
+	maps.Copy(v.GetSpec().GetLabels(), policy.Settings(claim.Labels, claim.Annotations))
 	p.declared().Volumes = append(p.declared().Volumes, v)
 }
 
@@ -103,7 +103,7 @@ func checkStatefulSet(set *appsv1.StatefulSet, r *verdict.Report) {
 		r.Errors = append(r.Errors, field.TooLong(field.NewPath("metadata", "name"), set.Name, maxStatefulSetName))
 	}
 	for i, template := range set.Spec.VolumeClaimTemplates { // a StatefulSet without pods creates no claim
-		_, err := protection.Parse(protection.Settings(template.Labels, template.Annotations))
+		_, err := policy.Parse(policy.Settings(template.Labels, template.Annotations))
 		r.Check(field.NewPath("spec", "volumeClaimTemplates").Index(i).Child("metadata"), err)
 	}
 }

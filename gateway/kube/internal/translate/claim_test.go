@@ -7,7 +7,7 @@ import (
 	"github.com/muster/muster/gateway/kube/internal/kinds"
 	"github.com/muster/muster/gateway/kube/internal/kubetest"
 	"github.com/muster/muster/gateway/kube/internal/translate"
-	"github.com/muster/muster/internal/volume/protection"
+	"github.com/muster/muster/internal/volume/policy"
 )
 
 func TestRetentionPolicyWaitsForOtherUsersOfAClaim(t *testing.T) {
@@ -38,7 +38,7 @@ func TestOnlyTheClaimThatAVolumeNamesWaitsForIt(t *testing.T) {
 func TestClaimsPassProtectionSettingsToTheirVolumes(t *testing.T) {
 	c := newCluster(t)
 	settings := func() string {
-		return fmt.Sprint(protection.Settings(c.last.Request.GetObjects().GetVolumes()[0].GetSpec().GetLabels()))
+		return fmt.Sprint(policy.Settings(c.last.Request.GetObjects().GetVolumes()[0].GetSpec().GetLabels()))
 	}
 	const metadata = "metadata: {name: data, labels: {muster.standby: w2}, annotations: {muster.backup: 0 3 * * *}}"
 	const want = "map[muster.backup:0 3 * * * muster.standby:w2]"

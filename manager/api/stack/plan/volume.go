@@ -10,7 +10,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/muster/muster/internal/kube/kubename"
-	"github.com/muster/muster/internal/volume/protection"
+	"github.com/muster/muster/internal/volume/policy"
 	volumeapi "github.com/muster/muster/manager/api/volume"
 	"github.com/muster/muster/manager/internal/volume/protect"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -54,7 +54,7 @@ func (p *planner) planVolume(want *clusterpb.DeclaredVolume) error {
 	base := cmp.Or(find(p.base.GetObjects().GetVolumes(), volumeKey, k), live)
 	from, to, manual := mutableFields(base, v), mutableFields(want, v), manualSettings(p, v, want)
 	for _, s := range []*clusterpb.VolumeSpec{from.GetSpec(), to.GetSpec()} {
-		s.Labels = protection.Replace(s.GetLabels(), protection.Settings(s.GetLabels(), manual))
+		s.Labels = policy.Replace(s.GetLabels(), policy.Settings(s.GetLabels(), manual))
 	}
 	updateVolume(p, o, v, reconcile(p, o, from, mutableFields(live, v), to))
 	return nil
@@ -64,8 +64,8 @@ func (p *planner) planVolume(want *clusterpb.DeclaredVolume) error {
 // They are not drift, so that a deploy never ends the backups that a user has enabled with "volume update".
 func manualSettings(p *planner, v *clusterpb.Volume, want *clusterpb.DeclaredVolume) map[string]string {
 	base := find(p.base.GetObjects().GetVolumes(), volumeKey, volumeKey(want.GetSpec()))
-	manual := protection.Settings(v.GetSpec().GetLabels())
-	for label := range protection.Settings(base.GetSpec().GetLabels(), storedClaimSettings(p, want), want.GetSpec().GetLabels()) {
+	manual := policy.Settings(v.GetSpec().GetLabels())
+	for label := range policy.Settings(base.GetSpec().GetLabels(), storedClaimSettings(p, want), want.GetSpec().GetLabels()) {
 		delete(manual, label)
 	}
 	return manual
@@ -81,13 +81,13 @@ func storedClaimSettings(p *planner, v *clusterpb.DeclaredVolume) map[string]str
 	if json.Unmarshal(stored.GetContent(), &claim) != nil {
 		return nil
 	}
-	return protection.Settings(claim.Metadata.Labels, claim.Metadata.Annotations)
+	return policy.Settings(claim.Metadata.Labels, claim.Metadata.Annotations)
 }
 
 // withProtection returns the mutable fields of v, with only the backup and standby settings of a declaration.
 func withProtection(p *planner, v *clusterpb.Volume, want *clusterpb.DeclaredVolume) *clusterpb.DeclaredVolume {
 	next := mutableFields(&clusterpb.DeclaredVolume{}, v)
-	next.Spec.Labels = protection.Replace(v.GetSpec().GetLabels(), protection.Settings(manualSettings(p, v, want), want.GetSpec().GetLabels()))
+	next.Spec.Labels = policy.Replace(v.GetSpec().GetLabels(), policy.Settings(manualSettings(p, v, want), want.GetSpec().GetLabels()))
 	return next
 }
 

@@ -11,7 +11,7 @@ import (
 	"github.com/containerd/errdefs"
 
 	"github.com/muster/muster/internal/api/feature"
-	"github.com/muster/muster/internal/volume/protection"
+	"github.com/muster/muster/internal/volume/policy"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/pod"
 	raftpb "github.com/muster/muster/proto/raft/v1"
@@ -28,7 +28,7 @@ type Edit struct {
 	Old map[string]string
 }
 
-func (e Edit) changed() map[string]string { return protection.Changed(e.Old, e.Volume.GetLabels()) }
+func (e Edit) changed() map[string]string { return policy.Changed(e.Old, e.Volume.GetLabels()) }
 
 // Edits returns the volumes and mounts that a change writes.
 func Edits(st *state.State, c *raftpb.Change) (edits []Edit) {
@@ -70,7 +70,7 @@ func mountSettings(s *clusterpb.ServiceSpec) map[string]map[string]string {
 	byName := make(map[string]map[string]string)
 	for _, m := range pod.Mounts(s.GetTask()) {
 		v := m.GetVolume().GetVolume()
-		byName[v.GetName()] = protection.Settings(byName[v.GetName()], v.GetLabels())
+		byName[v.GetName()] = policy.Settings(byName[v.GetName()], v.GetLabels())
 	}
 	return byName
 }
@@ -90,8 +90,8 @@ func existing(st *state.State, name string) *clusterpb.VolumeSpec {
 func Check(st *state.State, c *raftpb.Change) error {
 	for _, e := range Edits(st, c) {
 		changed := e.changed()
-		err := protection.Validate(e.Volume, changed)
-		if err == nil && protection.NeedsCluster(changed) {
+		err := policy.Validate(e.Volume, changed)
+		if err == nil && policy.NeedsCluster(changed) {
 			err = feature.VolumeProtection.Require(st.Cluster(), "a backup or standby")
 		}
 		if err == nil && len(changed) > 0 && (c.GetCreateVolume() != nil || c.GetUpdateVolume() != nil) {
@@ -118,7 +118,7 @@ func checkEffect(st *state.State, c *raftpb.Change, e Edit) error {
 	}
 	record, _ := after.Volume(name)
 	switch target, ok := after.Node(next.GetStandbyNodeId()); {
-	case !ok || e.changed()[protection.StandbyLabel] == "":
+	case !ok || e.changed()[policy.StandbyLabel] == "":
 	case state.SoleVolumeHolder(after, name).GetId() == target.GetId():
 		return fmt.Errorf("its data is on node %s: choose another node for the standby: %w", next.GetStandby(), errdefs.ErrFailedPrecondition)
 	case !volume.Accessible(record, target):
@@ -129,7 +129,7 @@ func checkEffect(st *state.State, c *raftpb.Change, e Edit) error {
 
 // Warnings describes the settings of a declared volume that have no effect.
 func Warnings(st *state.State, v *clusterpb.VolumeSpec) (warnings []string) {
-	for _, problem := range state.ResolveProtection(st, v, protection.Settings(v.GetLabels())).GetProblems() {
+	for _, problem := range state.ResolveProtection(st, v, policy.Settings(v.GetLabels())).GetProblems() {
 		warnings = append(warnings, fmt.Sprintf("volume %s: %s", v.GetName(), problem))
 	}
 	return warnings
@@ -137,7 +137,7 @@ func Warnings(st *state.State, v *clusterpb.VolumeSpec) (warnings []string) {
 
 // ServiceWarnings describes the new settings of a service that have no effect. old may be nil.
 func ServiceWarnings(st *state.State, old, next *clusterpb.ServiceSpec) (warnings []string) {
-	if protection.NeedsCluster(protection.Changed(old.GetLabels(), next.GetLabels())) {
+	if policy.NeedsCluster(policy.Changed(old.GetLabels(), next.GetLabels())) {
 		warnings = append(warnings, "the labels muster.backup and muster.standby have no effect on a service: put them on its volumes")
 	}
 	for _, e := range mountEdits(old, next) {
@@ -147,7 +147,7 @@ func ServiceWarnings(st *state.State, old, next *clusterpb.ServiceSpec) (warning
 				warnings = append(warnings, fmt.Sprintf(`volume %s: its own label %s overrides the mount's: run "muster volume update --label-rm %[2]s %[1]s"`, v.GetName(), key))
 			}
 		}
-		v.Labels = protection.Settings(e.Volume.GetLabels(), v.GetLabels())
+		v.Labels = policy.Settings(e.Volume.GetLabels(), v.GetLabels())
 		warnings = append(warnings, Warnings(st, v)...)
 	}
 	return warnings

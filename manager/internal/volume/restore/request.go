@@ -10,7 +10,7 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"github.com/muster/muster/internal/volume/protection"
+	"github.com/muster/muster/internal/volume/policy"
 	"github.com/muster/muster/manager/api/lookup"
 	volumeapi "github.com/muster/muster/manager/api/volume"
 	"github.com/muster/muster/manager/scheduler"
@@ -152,7 +152,7 @@ func newSpec(st *state.State, name, source string, b *nodepb.RepositoryBackup) *
 		}
 	}
 	if name != source {
-		labels = protection.Replace(labels, nil)
+		labels = policy.Replace(labels, nil)
 	}
 	s := &clusterpb.VolumeSpec{Name: name, Labels: maps.Clone(labels)}
 	maps.DeleteFunc(s.GetLabels(), func(key, _ string) bool { return strings.HasPrefix(key, "muster.kube.") })

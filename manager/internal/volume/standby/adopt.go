@@ -3,7 +3,7 @@ package standby
 import (
 	"cmp"
 
-	"github.com/muster/muster/internal/volume/protection"
+	"github.com/muster/muster/internal/volume/policy"
 	"github.com/muster/muster/manager/recovery"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/spec"
@@ -62,7 +62,7 @@ func mayAdopt(s *state.State, name string, lost, wanted *clusterpb.VolumeStandby
 func hasWorkingSetting(s *state.State, name string, wanted *clusterpb.VolumeStandby) bool {
 	v, _ := s.Volume(name)
 	source := state.SoleVolumeHolder(s, name)
-	set := wanted.GetTarget() != "" || v.GetSpec().GetLabels()[protection.StandbyLabel] == protection.Off
+	set := wanted.GetTarget() != "" || v.GetSpec().GetLabels()[policy.StandbyLabel] == policy.Off
 	return set && isReachable(source) && !recovery.Untold(s, source.GetId())
 }
 

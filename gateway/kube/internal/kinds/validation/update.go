@@ -13,7 +13,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/validation/field"
 
-	"github.com/muster/muster/internal/volume/snapshothook"
+	"github.com/muster/muster/internal/volume/policy/snapshothook"
 )
 
 const frozen = "field is immutable when `immutable` is set"

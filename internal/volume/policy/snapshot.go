@@ -1,5 +1,4 @@
-// Package snapshots has the rules for volume snapshots that nodes, managers and clients share.
-package snapshots
+package policy
 
 import (
 	"cmp"
@@ -13,19 +12,18 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/muster/muster/internal/text"
-	"github.com/muster/muster/internal/volume/protection"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	nodepb "github.com/muster/muster/proto/node/v1"
 	"github.com/muster/muster/proto/spec"
 )
 
-// Compare orders snapshots by volume, oldest first.
-func Compare(a, b *nodepb.VolumeSnapshot) int {
+// CompareSnapshots orders snapshots by volume, oldest first.
+func CompareSnapshots(a, b *nodepb.VolumeSnapshot) int {
 	return cmp.Or(cmp.Compare(a.GetVolume(), b.GetVolume()), a.GetCreatedAt().AsTime().Compare(b.GetCreatedAt().AsTime()))
 }
 
-// Find returns the snapshot with a name or ID among those of a volume.
-func Find(list []*nodepb.VolumeSnapshot, volume, ref string) (found *nodepb.VolumeSnapshot, err error) {
+// FindSnapshot returns the snapshot with a name or ID among those of a volume.
+func FindSnapshot(list []*nodepb.VolumeSnapshot, volume, ref string) (found *nodepb.VolumeSnapshot, err error) {
 	for _, v := range list {
 		if v.GetId() != ref && v.GetName() != ref {
 			continue
@@ -42,8 +40,8 @@ func Find(list []*nodepb.VolumeSnapshot, volume, ref string) (found *nodepb.Volu
 	return found, nil
 }
 
-// Targets returns the volumes that a restore writes.
-func Targets(r *nodepb.RestoreVolumeSnapshotRequest) []string {
+// RestoreTargets returns the volumes that a restore writes.
+func RestoreTargets(r *nodepb.RestoreVolumeSnapshotRequest) []string {
 	if len(r.GetTargets()) == 0 {
 		return r.GetVolumes()
 	}
@@ -53,7 +51,7 @@ func Targets(r *nodepb.RestoreVolumeSnapshotRequest) []string {
 // CopySpec returns the spec of a volume that is created from a snapshot. It has the source's size limit, and the labels
 // that keep it in the source's scope. It belongs to no claim or Compose project, and has no backup or standby settings.
 func CopySpec(source *clusterpb.VolumeSpec, name string) *clusterpb.VolumeSpec {
-	labels := maps.Clone(protection.Replace(source.GetLabels(), nil))
+	labels := maps.Clone(Replace(source.GetLabels(), nil))
 	maps.DeleteFunc(labels, func(key, _ string) bool {
 		return slices.ContainsFunc([]string{"muster.kube.", "com.docker.compose.", "com.docker.volume."},
 			func(prefix string) bool { return strings.HasPrefix(key, prefix) })
@@ -80,8 +78,8 @@ func ValidateVolumes(names []string) error {
 	return nil
 }
 
-// ValidateCreate checks a request for a snapshot.
-func ValidateCreate(r *nodepb.CreateVolumeSnapshotRequest) error {
+// ValidateSnapshot checks a request for a snapshot.
+func ValidateSnapshot(r *nodepb.CreateVolumeSnapshotRequest) error {
 	if name := r.GetSnapshot(); name != "" && ValidateVolumes([]string{name}) != nil {
 		return fmt.Errorf("snapshot name %s: use 1 to 255 letters, digits, hyphens, underscores and dots, starting with a letter or digit: %w",
 			text.Quote(name), errdefs.ErrInvalidArgument)
@@ -91,10 +89,10 @@ func ValidateCreate(r *nodepb.CreateVolumeSnapshotRequest) error {
 
 // ValidateRestore checks a request for a restore.
 func ValidateRestore(r *nodepb.RestoreVolumeSnapshotRequest) error {
-	if len(Targets(r)) != len(r.GetVolumes()) {
+	if len(RestoreTargets(r)) != len(r.GetVolumes()) {
 		return fmt.Errorf("%d targets for %d volumes: specify one for each volume, or none: %w", len(r.GetTargets()), len(r.GetVolumes()), errdefs.ErrInvalidArgument)
 	}
-	return cmp.Or(ValidateVolumes(r.GetVolumes()), ValidateVolumes(Targets(r)))
+	return cmp.Or(ValidateVolumes(r.GetVolumes()), ValidateVolumes(RestoreTargets(r)))
 }
 
 // ValidateExport checks the options of a backup.

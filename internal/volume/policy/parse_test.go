@@ -1,4 +1,4 @@
-package protection_test
+package policy_test
 
 import (
 	"strings"
@@ -8,13 +8,13 @@ import (
 	"google.golang.org/protobuf/encoding/prototext"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/muster/muster/internal/volume/protection"
+	"github.com/muster/muster/internal/volume/policy"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
 func parse(label string) (*clusterpb.VolumeProtection, error) {
 	key, value, _ := strings.Cut(label, "=")
-	return protection.Parse(map[string]string{"muster." + key: value})
+	return policy.Parse(map[string]string{"muster." + key: value})
 }
 
 func TestParse(t *testing.T) {
@@ -60,7 +60,7 @@ func FuzzParse(f *testing.F) {
 	f.Add("backup=@every 1h")
 	f.Fuzz(func(t *testing.T, label string) {
 		p, _ := parse(label)
-		again, err := parse("backup.keep=" + protection.FormatRetention(p.GetRetention()))
+		again, err := parse("backup.keep=" + policy.FormatRetention(p.GetRetention()))
 		if err != nil || !proto.Equal(again.GetRetention(), p.GetRetention()) {
 			t.Errorf("%v became %v: %v", p, again, err)
 		}

@@ -1,5 +1,5 @@
-// Package volumegroup finds the volumes that must be captured at one instant because they share a writer.
-package volumegroup
+// Package group finds the volumes that must be captured at one instant because they share a writer.
+package group
 
 import "slices"
 
@@ -8,12 +8,12 @@ type Groups map[string][]string
 
 // Join merges the groups of the given volumes, and returns the result.
 func (g Groups) Join(names []string) []string {
-	group := slices.Clone(names)
+	merged := slices.Clone(names)
 	for _, name := range names {
-		group = append(group, g[name]...)
+		merged = append(merged, g[name]...)
 	}
-	slices.Sort(group)
-	group = slices.Clip(slices.Compact(group))
+	slices.Sort(merged)
+	merged = slices.Clip(slices.Compact(merged))
 	for _, name := range group {
 		g[name] = group
 	}

@@ -1,6 +1,6 @@
-// Package protection defines the volume labels that configure backups, standbys and snapshots. Labels are the only
-// store of these settings, because every interface can already write them. See manager/volumes/DESIGN.md.
-package protection
+// Package policy has the rules for the backups, standbys and snapshots of a volume. The settings are labels, because
+// every interface can already write those. See ../DESIGN.md.
+package policy
 
 import (
 	"maps"

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/muster/muster/internal/errtext"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/constraint"
 	"github.com/muster/muster/proto/resource"
@@ -37,7 +38,7 @@ func trimErrorPrefix[T any](kind string, parse func(string) (T, error)) func(str
 	return func(s string) (T, error) {
 		t, err := parse(s)
 		if err != nil {
-			return t, errors.New(strings.TrimPrefix(reason(err), fmt.Sprintf("%s %q: ", kind, s)))
+			return t, errors.New(strings.TrimPrefix(errtext.Line(err), fmt.Sprintf("%s %q: ", kind, s)))
 		}
 		return t, nil
 	}

@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/muster/muster/internal/errtext"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/port"
 )
@@ -68,7 +69,7 @@ func parseHostIP(s string) (string, error) {
 		s = a.String()
 	}
 	if _, err := port.ParseHostIP(s); err != nil {
-		return "", errors.New(reason(err))
+		return "", errors.New(errtext.Line(err))
 	}
 	return s, nil
 }

@@ -137,7 +137,7 @@ func parseRouteHost(s string) (string, error) {
 		name = "*." + name
 	}
 	if err := spec.ValidateRouteHost(name); err != nil {
-		return "", errors.New(reason(err))
+		return "", err
 	}
 	return name, nil
 }

@@ -9,7 +9,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/containerd/errdefs"
 	"github.com/docker/go-units"
 	"google.golang.org/protobuf/types/known/durationpb"
 
@@ -18,12 +17,6 @@ import (
 )
 
 func errorf(format string, args ...any) error { return fmt.Errorf(format, args...) }
-
-// reason returns an error's message without the "invalid argument" suffix. The message is embedded in a flag error,
-// which has its own error class.
-func reason(err error) string {
-	return strings.TrimSuffix(err.Error(), ": "+errdefs.ErrInvalidArgument.Error())
-}
 
 func anyText(s string) (string, error) { return s, nil }
 

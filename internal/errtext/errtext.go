@@ -18,11 +18,27 @@ type invalidError struct{ error }
 // Is makes the error match errdefs.ErrInvalidArgument.
 func (invalidError) Is(target error) bool { return target == errdefs.ErrInvalidArgument }
 
+// InvalidParameter makes errdefs.Resolve, which selects the gRPC code, ignore the kind of the cause.
+func (invalidError) InvalidParameter() {}
+
 // Unwrap returns the cause.
 func (e invalidError) Unwrap() error { return e.error }
 
 // Invalidf returns an error that matches errdefs.ErrInvalidArgument and has exactly the given message.
 func Invalidf(format string, args ...any) error { return invalidError{fmt.Errorf(format, args...)} }
+
+// Preconditionf returns an error that matches errdefs.ErrFailedPrecondition and has exactly the given message.
+func Preconditionf(format string, args ...any) error {
+	return errdefs.ErrFailedPrecondition.WithMessage(fmt.Sprintf(format, args...))
+}
+
+// Brief returns the [Line] of err, limited to a size that the state may store. It returns "" for nil.
+func Brief(err error) string {
+	if err == nil {
+		return ""
+	}
+	return text.Clean(Line(err), 1<<10)
+}
 
 // Line returns the message of err as one printable line. It omits the name of an error kind if that name only
 // repeats the rest of the message.

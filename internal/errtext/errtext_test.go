@@ -16,7 +16,7 @@ func TestLineIsPrintable(t *testing.T) {
 
 func TestInvalidfKeepsMessageAndCause(t *testing.T) {
 	err := Invalidf("--file: %w", io.EOF)
-	if err.Error() != "--file: EOF" || !errdefs.IsInvalidArgument(err) || !errors.Is(err, io.EOF) {
+	if err.Error() != "--file: EOF" || !errdefs.IsInvalidArgument(err) || !errdefs.IsInvalidArgument(errdefs.Resolve(err)) || !errors.Is(err, io.EOF) {
 		t.Errorf("got %v, want an invalid argument that wraps EOF", err)
 	}
 }

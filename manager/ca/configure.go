@@ -11,6 +11,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/muster/muster/dispatcher/mtls"
+	"github.com/muster/muster/internal/errtext"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/rootca"
 )
@@ -24,7 +25,7 @@ func FirstRoot(clusterID string, s *clusterpb.ClusterSpec) (certPEM, keyPEM []by
 	}
 	first := s.GetExternalCas()[0]
 	if len(first.GetCaCert()) == 0 {
-		return nil, nil, invalid("external CA %s: a new cluster needs this CA's root certificate; add cacert=FILE",
+		return nil, nil, errtext.Invalidf("external CA %s: a new cluster needs this CA's root certificate; add cacert=FILE",
 			first.GetUrl())
 	}
 	r, err := parseRoot(first.GetCaCert(), nil)
@@ -64,7 +65,7 @@ func assignRoots(s *clusterpb.ClusterSpec, roots ...[]byte) error {
 			return fmt.Errorf("external CA %s: %w", e.GetUrl(), err)
 		}
 		if !slices.ContainsFunc(roots, func(known []byte) bool { return bytes.Equal(known, r.pem) }) {
-			return invalid(`external CA %s signs with %q, which is not the cluster's root; "muster swarm ca --rotate --ca-cert" changes the root`,
+			return errtext.Invalidf(`external CA %s signs with %q, which is not the cluster's root; "muster swarm ca --rotate --ca-cert" changes the root`,
 				e.GetUrl(), r.cert.Subject)
 		}
 		e.CaCert = r.pem
@@ -105,7 +106,7 @@ func (a Authority) issueTestCertificate(ctx context.Context) error {
 	}
 	for _, cert := range roots {
 		if err := (root{cert: cert}).verify(chain); err != nil {
-			return invalid("nodes that trust the root %q would reject the new certificates: %v", cert.Subject, err)
+			return errtext.Invalidf("nodes that trust the root %q would reject the new certificates: %v", cert.Subject, err)
 		}
 	}
 	return nil

@@ -15,9 +15,8 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/containerd/errdefs"
-
 	"github.com/muster/muster/dispatcher/mtls"
+	"github.com/muster/muster/internal/errtext"
 	"github.com/muster/muster/proto/id"
 )
 
@@ -81,16 +80,16 @@ type root struct {
 func parseRoot(certPEM, keyPEM []byte) (root, error) {
 	certs, err := mtls.ParseCertificates(certPEM)
 	if err != nil {
-		return root{}, invalid("root certificate: %v", err)
+		return root{}, errtext.Invalidf("root certificate: %v", err)
 	}
 	if len(certs) > 1 {
-		return root{}, invalid("root certificate: there are %d certificates; provide only the root", len(certs))
+		return root{}, errtext.Invalidf("root certificate: there are %d certificates; provide only the root", len(certs))
 	}
 	r := root{cert: certs[0], pem: encodeCertificate(certs[0].Raw)}
 	if len(keyPEM) > 0 {
 		pair, err := tls.X509KeyPair(r.pem, keyPEM)
 		if err != nil {
-			return root{}, invalid("root key: it must match the certificate, in PEM and without a passphrase (%v)", err)
+			return root{}, errtext.Invalidf("root key: it must match the certificate, in PEM and without a passphrase (%v)", err)
 		}
 		r.key = pair.PrivateKey
 	}
@@ -103,7 +102,7 @@ func (r root) check(now time.Time) error {
 	var problem string
 	switch public, isRSA := c.PublicKey.(*rsa.PublicKey); {
 	case len(c.Raw) > maxRootSize:
-		return invalid("root certificate has %d bytes: the limit is %d", len(c.Raw), maxRootSize)
+		return errtext.Invalidf("root certificate has %d bytes: the limit is %d", len(c.Raw), maxRootSize)
 	case !c.IsCA:
 		problem = "is not a CA certificate: it needs the basic constraint CA:TRUE"
 	case isRSA && public.N.BitLen() < minRSABits:
@@ -119,14 +118,14 @@ func (r root) check(now time.Time) error {
 	default:
 		return nil
 	}
-	return invalid("root certificate %q %s", c.Subject, problem)
+	return errtext.Invalidf("root certificate %q %s", c.Subject, problem)
 }
 
 // sign issues a PEM certificate for the template and its public key. The certificate does not
 // outlive the root.
 func (r root) sign(template *x509.Certificate) ([]byte, error) {
 	if r.key == nil {
-		return nil, invalid("the managers have no key for the root %q: provide its key, or an external CA that signs with it", r.cert.Subject)
+		return nil, errtext.Invalidf("the managers have no key for the root %q: provide its key, or an external CA that signs with it", r.cert.Subject)
 	}
 	if r.cert.NotAfter.Before(template.NotAfter) {
 		template.NotAfter = r.cert.NotAfter
@@ -158,8 +157,4 @@ func (r root) sameIssuer(other root) bool {
 
 func encodeCertificate(der []byte) []byte {
 	return pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})
-}
-
-func invalid(format string, args ...any) error {
-	return errdefs.ErrInvalidArgument.WithMessage(fmt.Sprintf(format, args...))
 }

@@ -14,6 +14,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/muster/muster/dispatcher/mtls"
+	"github.com/muster/muster/internal/errtext"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	raftpb "github.com/muster/muster/proto/raft/v1"
 	"github.com/muster/muster/proto/rootca"
@@ -28,7 +29,7 @@ func (a Authority) Rotate(ctx context.Context, s *clusterpb.ClusterSpec, certPEM
 	if len(certPEM) == 0 {
 		rootless := func(e *clusterpb.ExternalCA) bool { return len(e.GetCaCert()) == 0 }
 		if len(keyPEM) > 0 || slices.ContainsFunc(s.GetExternalCas(), rootless) {
-			return nil, invalid("a key or an external CA must be specified together with its root certificate")
+			return nil, errtext.Invalidf("a key or an external CA must be specified together with its root certificate")
 		}
 		if certPEM, keyPEM, err = NewRoot(a.cluster.GetId()); err != nil {
 			return nil, err
@@ -79,7 +80,7 @@ func (a Authority) checkSuccessor(next root) error {
 			return err
 		}
 		if cross[0].CheckSignatureFrom(next.cert) == nil {
-			return invalid("root certificate %q has cross-signed a successor, which would stay valid: rotate to a root with a new key", next.cert.Subject)
+			return errtext.Invalidf("root certificate %q has cross-signed a successor, which would stay valid: rotate to a root with a new key", next.cert.Subject)
 		}
 	}
 	return next.check(time.Now())
@@ -109,7 +110,7 @@ func (a Authority) crossSign(ctx context.Context, next root) ([]byte, error) {
 		return old.sign(template)
 	}
 	if next.key == nil {
-		return nil, invalid(`one external CA cannot cross-sign another: run "muster swarm ca --rotate" first, then rotate to the new one`)
+		return nil, errtext.Invalidf(`one external CA cannot cross-sign another: run "muster swarm ca --rotate" first, then rotate to the new one`)
 	}
 	csr, err := x509.CreateCertificateRequest(rand.Reader, &x509.CertificateRequest{RawSubject: next.cert.RawSubject}, next.key)
 	if err != nil {

@@ -7,6 +7,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/muster/muster/internal/errtext"
 	"github.com/muster/muster/internal/text"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
@@ -46,7 +47,7 @@ func ParseRole(name string) (clusterpb.Role, error) {
 			return r, nil
 		}
 	}
-	return noRole, invalid("role %s: use viewer, deployer, operator or admin, or network-user", text.Quote(name))
+	return noRole, errtext.Invalidf("role %s: use viewer, deployer, operator or admin, or network-user", text.Quote(name))
 }
 
 // ParseGrant reads ROLE[,stack=PATTERN][,name=PATTERN][,label=KEY=VALUE]... The error is
@@ -69,7 +70,7 @@ func ParseGrant(s string) (*clusterpb.Grant, error) {
 		case field == "label" && labelValue != "" && g.GetLabels()[key] == "":
 			g.Labels[key] = labelValue
 		default:
-			return nil, invalid("scope %s: use stack=PATTERN, name=PATTERN or label=KEY=VALUE, each once", text.Quote(part))
+			return nil, errtext.Invalidf("scope %s: use stack=PATTERN, name=PATTERN or label=KEY=VALUE, each once", text.Quote(part))
 		}
 	}
 	return g, ValidateGrant(g)
@@ -110,19 +111,19 @@ func ValidateGrant(g *clusterpb.Grant) error {
 		return err
 	}
 	if g.GetRole() == Admin && !unscoped(g) {
-		return invalid("the role admin cannot have a scope, since an admin could remove it: use operator or deployer")
+		return errtext.Invalidf("the role admin cannot have a scope, since an admin could remove it: use operator or deployer")
 	}
 	if n := len(FormatGrant(g)); n > maxGrant {
-		return invalid("role and scope are %d bytes long: at most %d are allowed", n, maxGrant)
+		return errtext.Invalidf("role and scope are %d bytes long: at most %d are allowed", n, maxGrant)
 	}
 	for _, pattern := range []string{g.GetStack(), g.GetNamePattern()} {
 		if pattern != "" && !isWord(pattern, "_.-*") {
-			return invalid("pattern %s: use letters, digits and _.-, and * for any characters", text.Quote(pattern))
+			return errtext.Invalidf("pattern %s: use letters, digits and _.-, and * for any characters", text.Quote(pattern))
 		}
 	}
 	for _, key := range slices.Sorted(maps.Keys(g.GetLabels())) {
 		if value := g.GetLabels()[key]; !isWord(key, "_.-/:@") || !isWord(value, "_.-/:@") {
-			return invalid("label %s: use KEY=VALUE, both of letters, digits and _.-/:@", text.Quote(key+"="+value))
+			return errtext.Invalidf("label %s: use KEY=VALUE, both of letters, digits and _.-/:@", text.Quote(key+"="+value))
 		}
 	}
 	return nil

@@ -4,13 +4,11 @@
 package access
 
 import (
-	"fmt"
 	"maps"
 	"slices"
 	"strings"
 
-	"github.com/containerd/errdefs"
-
+	"github.com/muster/muster/internal/errtext"
 	"github.com/muster/muster/internal/text"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
@@ -171,11 +169,7 @@ func ParsePermission(verb, kind string) (Permission, error) {
 	}
 	all := Verbs(Admin)
 	if verbs, ok := all[kind]; ok {
-		return "", invalid("verb %s: for kind %s, use one of %s", text.Quote(verb), kind, strings.Join(verbs, ", "))
+		return "", errtext.Invalidf("verb %s: for kind %s, use one of %s", text.Quote(verb), kind, strings.Join(verbs, ", "))
 	}
-	return "", invalid("object kind %s: use one of %s", text.Quote(kind), strings.Join(slices.Sorted(maps.Keys(all)), ", "))
-}
-
-func invalid(format string, args ...any) error {
-	return fmt.Errorf("%s: %w", fmt.Sprintf(format, args...), errdefs.ErrInvalidArgument)
+	return "", errtext.Invalidf("object kind %s: use one of %s", text.Quote(kind), strings.Join(slices.Sorted(maps.Keys(all)), ", "))
 }

@@ -10,6 +10,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/muster/muster/internal/errtext"
 	"github.com/muster/muster/internal/text"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/userkey"
@@ -32,13 +33,13 @@ const (
 func ValidateUser(u *clusterpb.User) error {
 	switch name := u.GetName(); {
 	case len(name) > maxName || !isWord(name, "_.@:+-") || !isWord(name[:1], ""):
-		return invalid("user name %s: use 1 to %d letters, digits and _.@:+-, starting with a letter or digit", text.Quote(name), maxName)
+		return errtext.Invalidf("user name %s: use 1 to %d letters, digits and _.@:+-, starting with a letter or digit", text.Quote(name), maxName)
 	case name == "root" || name == "manager" || strings.HasPrefix(name, "root@") || strings.HasPrefix(name, "cert:"):
-		return invalid("user name %s is reserved: events use it for callers that are not users", text.Quote(name))
+		return errtext.Invalidf("user name %s is reserved: events use it for callers that are not users", text.Quote(name))
 	case strings.HasPrefix(name, ProviderPrefix) != (u.GetIdentity() != nil):
-		return invalid("user name %s: %s is reserved for users who log in through an identity provider", text.Quote(name), text.Quote(ProviderPrefix))
+		return errtext.Invalidf("user name %s: %s is reserved for users who log in through an identity provider", text.Quote(name), text.Quote(ProviderPrefix))
 	case len(u.GetGrants()) > maxGrants && u.GetIdentity() == nil: // for an OIDC user, the OIDC settings limit the number of grants
-		return invalid("user %s would have %d roles: at most %d are allowed", name, len(u.GetGrants()), maxGrants)
+		return errtext.Invalidf("user %s would have %d roles: at most %d are allowed", name, len(u.GetGrants()), maxGrants)
 	}
 	for _, g := range u.GetGrants() {
 		if err := ValidateGrant(g); err != nil {
@@ -53,13 +54,13 @@ func ValidateUser(u *clusterpb.User) error {
 func WithCredential(u *clusterpb.User, c *clusterpb.Credential, ttl time.Duration, now time.Time) (*clusterpb.User, error) {
 	switch {
 	case !userkey.IsID(c.GetId()):
-		return nil, invalid("the id of a credential must be the SHA-256 of its public key, in lower-case hex")
+		return nil, errtext.Invalidf("the id of a credential must be the SHA-256 of its public key, in lower-case hex")
 	case c.GetKind() != clusterpb.Credential_KIND_TOKEN && c.GetKind() != clusterpb.Credential_KIND_CERTIFICATE:
-		return nil, invalid("credential kind %s: use token or certificate", c.GetKind())
+		return nil, errtext.Invalidf("credential kind %s: use token or certificate", c.GetKind())
 	case len(c.GetDescription()) > maxDescription:
-		return nil, invalid("description is %d bytes long: at most %d are allowed", len(c.GetDescription()), maxDescription)
+		return nil, errtext.Invalidf("description is %d bytes long: at most %d are allowed", len(c.GetDescription()), maxDescription)
 	case ttl < time.Second || ttl > maxTTL:
-		return nil, invalid("ttl %s: use 1s to %dh", ttl, maxTTL/time.Hour)
+		return nil, errtext.Invalidf("ttl %s: use 1s to %dh", ttl, maxTTL/time.Hour)
 	}
 	u, c = proto.CloneOf(u), proto.CloneOf(c)
 	c.CreatedAt, c.ExpiresAt = timestamppb.New(now), timestamppb.New(now.Add(ttl))

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/durationpb"
 
+	"github.com/muster/muster/internal/errtext"
 	"github.com/muster/muster/internal/text"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/network"
@@ -29,7 +30,7 @@ const (
 // Validate returns InvalidArgument if a policy is invalid or cannot scale a service with that spec.
 func Validate(p *clusterpb.AutoscalePolicy, s *clusterpb.ServiceSpec) error {
 	if s.GetReplicated() == nil {
-		return invalid("service %s is %s: only a replicated service can be autoscaled", s.GetName(), spec.Mode(s))
+		return errtext.Invalidf("service %s is %s: only a replicated service can be autoscaled", s.GetName(), spec.Mode(s))
 	}
 	return cmp.Or(
 		text.Check(p),
@@ -69,18 +70,18 @@ func CheckScale(svc *clusterpb.Service) error {
 func validateBounds(p *clusterpb.AutoscalePolicy) error {
 	switch {
 	case p.GetMax() == 0:
-		return invalid("autoscale max 0: set --max to 1 or more")
+		return errtext.Invalidf("autoscale max 0: set --max to 1 or more")
 	case p.GetMin() > p.GetMax():
-		return invalid("autoscale min %d: must not be above max %d", p.GetMin(), p.GetMax())
+		return errtext.Invalidf("autoscale min %d: must not be above max %d", p.GetMin(), p.GetMax())
 	case len(Targets(p)) == 0 && (p.GetMin() != 0 || p.GetMax() != 1):
-		return invalid("autoscale has no target: set --cpu, --memory, --connections or --metric; only --min 0 --max 1 needs none")
+		return errtext.Invalidf("autoscale has no target: set --cpu, --memory, --connections or --metric; only --min 0 --max 1 needs none")
 	}
 	return nil
 }
 
 func validateDuration(field string, d *durationpb.Duration, least time.Duration) error {
 	if d != nil && (d.AsDuration() < least || d.AsDuration() > maxDuration) {
-		return invalid("autoscale %s %s: must be from %s to %s", field, d.AsDuration(), least, maxDuration)
+		return errtext.Invalidf("autoscale %s %s: must be from %s to %s", field, d.AsDuration(), least, maxDuration)
 	}
 	return nil
 }
@@ -91,13 +92,13 @@ func validateMetric(m *clusterpb.ExternalMetric) error {
 	}
 	switch u, err := url.Parse(m.GetServer()); {
 	case strings.TrimSpace(m.GetQuery()) == "" || len(m.GetQuery()) > maxText:
-		return invalid("autoscale metric %s: set --metric to a PromQL query of at most %d bytes", text.Quote(m.GetQuery()), maxText)
+		return errtext.Invalidf("autoscale metric %s: set --metric to a PromQL query of at most %d bytes", text.Quote(m.GetQuery()), maxText)
 	case err == nil && (u.User != nil || u.RawQuery != ""):
-		return invalid("autoscale metric server: the URL must have no user, password or query, since it is shown with the service")
+		return errtext.Invalidf("autoscale metric server: the URL must have no user, password or query, since it is shown with the service")
 	case err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Hostname() == "" || len(m.GetServer()) > maxText:
-		return invalid("autoscale metric server %s: set --metric-server to a URL such as http://192.0.2.5:9090", text.Quote(m.GetServer()))
+		return errtext.Invalidf("autoscale metric server %s: set --metric-server to a URL such as http://192.0.2.5:9090", text.Quote(m.GetServer()))
 	case m.GetTarget() <= 0 || math.IsNaN(m.GetTarget()) || math.IsInf(m.GetTarget(), 0):
-		return invalid("autoscale metric target %v: set --metric-target to the target value per replica, a number above 0", m.GetTarget())
+		return errtext.Invalidf("autoscale metric target %v: set --metric-target to the target value per replica, a number above 0", m.GetTarget())
 	}
 	return cmp.Or(text.CheckLine("autoscale metric", m.GetQuery()), text.CheckLine("autoscale metric server", m.GetServer()))
 }
@@ -105,11 +106,11 @@ func validateMetric(m *clusterpb.ExternalMetric) error {
 func validateCompatible(p *clusterpb.AutoscalePolicy, s *clusterpb.ServiceSpec) error {
 	switch instead := network.Instead(s.GetTask()); {
 	case p.GetMemoryPercent() > 0 && FullMemory(s.GetTask()) == 0:
-		return invalid("autoscale memory %d%%: service %s needs --limit-memory or --reserve-memory as the base of the percentage", p.GetMemoryPercent(), s.GetName())
+		return errtext.Invalidf("autoscale memory %d%%: service %s needs --limit-memory or --reserve-memory as the base of the percentage", p.GetMemoryPercent(), s.GetName())
 	case p.GetConnections() > 0 && instead != "":
-		return invalid("autoscale connections %d: connections are not counted for tasks on network %s", p.GetConnections(), instead)
+		return errtext.Invalidf("autoscale connections %d: connections are not counted for tasks on network %s", p.GetConnections(), instead)
 	case p.GetMin() == 0 && p.GetMetric() == nil && !hasStableAddress(s):
-		return invalid("autoscale min 0: nothing would scale service %s up from zero: it needs a port published in mode ingress, a route, a network in endpoint mode vip, or --metric", s.GetName())
+		return errtext.Invalidf("autoscale min 0: nothing would scale service %s up from zero: it needs a port published in mode ingress, a route, a network in endpoint mode vip, or --metric", s.GetName())
 	}
 	largest := proto.CloneOf(s)
 	spec.SetReplicas(largest, p.GetMax())
@@ -117,8 +118,4 @@ func validateCompatible(p *clusterpb.AutoscalePolicy, s *clusterpb.ServiceSpec) 
 		return fmt.Errorf("autoscale max %d: %w", p.GetMax(), err)
 	}
 	return nil
-}
-
-func invalid(format string, args ...any) error {
-	return fmt.Errorf("%s: %w", fmt.Sprintf(format, args...), errdefs.ErrInvalidArgument)
 }

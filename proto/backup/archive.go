@@ -16,6 +16,8 @@ import (
 
 	"github.com/containerd/errdefs"
 	"github.com/klauspost/compress/zstd"
+
+	"github.com/muster/muster/internal/errtext"
 )
 
 // Magic is the prefix of an archive. The version and a newline follow.
@@ -120,7 +122,7 @@ func read(from io.Reader, limit int64, readState func(Manifest, io.Reader) error
 	case src.err != nil:
 		return Manifest{}, src.err
 	case snapshot.N == 0:
-		return Manifest{}, invalid("the state in the backup exceeds the limit of %d bytes", limit)
+		return Manifest{}, errtext.Invalidf("the state in the backup exceeds the limit of %d bytes", limit)
 	case err != nil || !in.intact():
 		return Manifest{}, errCorrupt()
 	case rejection != nil:
@@ -129,11 +131,7 @@ func read(from io.Reader, limit int64, readState func(Manifest, io.Reader) error
 	return m, nil
 }
 
-func invalid(format string, args ...any) error {
-	return errdefs.ErrInvalidArgument.WithMessage(fmt.Sprintf(format, args...))
-}
-
-func errCorrupt() error { return invalid("the backup is corrupt or truncated") }
+func errCorrupt() error { return errtext.Invalidf("the backup is corrupt or truncated") }
 
 // source records the first error of a reader, to distinguish I/O errors from corruption.
 type source struct {
@@ -164,7 +162,7 @@ func (c *content) header() (m Manifest, err error) {
 	line, err := c.line()
 	number, ours := strings.CutPrefix(line, Magic)
 	if !ours {
-		return m, invalid("this is not a backup of a muster cluster")
+		return m, errtext.Invalidf("this is not a backup of a muster cluster")
 	}
 	v, malformed := strconv.ParseUint(number, 10, 32)
 	if err != nil || malformed != nil || v == 0 {

@@ -7,6 +7,7 @@ import (
 
 	"filippo.io/age"
 
+	"github.com/muster/muster/internal/errtext"
 	"github.com/muster/muster/internal/text"
 )
 
@@ -17,7 +18,7 @@ const maxRecipients = 20
 // Errors are of kind InvalidArgument and never contain a private key.
 func ParseRecipients(keys []string) ([]age.Recipient, error) {
 	if len(keys) == 0 || len(keys) > maxRecipients {
-		return nil, invalid("%d recipients: a backup is encrypted to between 1 and %d public keys", len(keys), maxRecipients)
+		return nil, errtext.Invalidf("%d recipients: a backup is encrypted to between 1 and %d public keys", len(keys), maxRecipients)
 	}
 	var recipients []age.Recipient
 	for _, key := range keys {
@@ -26,13 +27,13 @@ func ParseRecipients(keys []string) ([]age.Recipient, error) {
 			return nil, err
 		}
 		if postQuantum(key) != postQuantum(keys[0]) {
-			return nil, invalid("post-quantum recipients (age1pq1...) cannot be mixed with others")
+			return nil, errtext.Invalidf("post-quantum recipients (age1pq1...) cannot be mixed with others")
 		}
 		recipients = append(recipients, r)
 	}
 	// Some keys parse but cannot be used for encryption, such as low-order points.
 	if _, err := age.Encrypt(io.Discard, recipients...); err != nil {
-		return nil, invalid("the recipients cannot be used: %v", err)
+		return nil, errtext.Invalidf("the recipients cannot be used: %v", err)
 	}
 	return recipients, nil
 }
@@ -42,14 +43,14 @@ func postQuantum(key string) bool { return strings.HasPrefix(key, "age1pq1") }
 func parseRecipient(key string) (r age.Recipient, err error) {
 	switch {
 	case strings.Contains(strings.ToUpper(key), "AGE-SECRET-KEY-"):
-		return nil, invalid("a recipient is a private key: use its public key, which begins with age1")
+		return nil, errtext.Invalidf("a recipient is a private key: use its public key, which begins with age1")
 	case postQuantum(key):
 		r, err = age.ParseHybridRecipient(key)
 	default:
 		r, err = age.ParseX25519Recipient(key)
 	}
 	if err != nil {
-		return nil, invalid(`recipient %s is not an age public key (age1...): create one with "muster swarm backup keygen"`, text.Quote(key))
+		return nil, errtext.Invalidf(`recipient %s is not an age public key (age1...): create one with "muster swarm backup keygen"`, text.Quote(key))
 	}
 	return r, nil
 }

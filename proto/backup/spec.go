@@ -8,6 +8,7 @@ import (
 	"regexp"
 	"strings"
 
+	"github.com/muster/muster/internal/errtext"
 	"github.com/muster/muster/internal/lazyregexp"
 	"github.com/muster/muster/internal/text"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -46,7 +47,7 @@ func ValidateSpec(s *clusterpb.BackupSpec) error {
 		return err
 	}
 	if strings.TrimSpace(s.GetSchedule()) == schedule.Manual {
-		return invalid(`schedule %s would never take a backup: use a cron expression, or "muster swarm backup FILE"`, schedule.Manual)
+		return errtext.Invalidf(`schedule %s would never take a backup: use a cron expression, or "muster swarm backup FILE"`, schedule.Manual)
 	}
 	_, err := schedule.Parse(s.GetSchedule(), s.GetTimeZone())
 	return cmp.Or(err, text.Check(s), text.CheckLine("schedule", s.GetSchedule()), validateDestination(s))
@@ -57,17 +58,17 @@ func validateDestination(s *clusterpb.BackupSpec) error {
 	_, _, isS3 := S3Location(to)
 	switch {
 	case len(to) > maxLocation:
-		return invalid("destination %s: use at most %d bytes", text.Quote(to), maxLocation)
+		return errtext.Invalidf("destination %s: use at most %d bytes", text.Quote(to), maxLocation)
 	case !isS3 && !path.IsAbs(to):
-		return invalid("destination %s: use an absolute directory or s3://BUCKET[/PREFIX]", text.Quote(to))
+		return errtext.Invalidf("destination %s: use an absolute directory or s3://BUCKET[/PREFIX]", text.Quote(to))
 	case !isS3 && (s.GetS3Endpoint()+s.GetS3Region()+s.GetS3Secret() != "" || s.GetS3VirtualHosted()):
-		return invalid("destination %s is a directory: an S3 endpoint, region or secret requires s3://BUCKET[/PREFIX]", text.Quote(to))
+		return errtext.Invalidf("destination %s is a directory: an S3 endpoint, region or secret requires s3://BUCKET[/PREFIX]", text.Quote(to))
 	case !isS3:
 		return text.CheckLine("destination", to)
 	}
 	err := ValidateS3(s, "store the access key in a secret and specify it with --s3-secret")
 	if err == nil && s.GetS3Secret() == "" {
-		return invalid("destination %s needs an access key: specify the secret that contains it with --s3-secret", text.Quote(to))
+		return errtext.Invalidf("destination %s needs an access key: specify the secret that contains it with --s3-secret", text.Quote(to))
 	}
 	return err
 }
@@ -78,15 +79,15 @@ func ValidateS3(s *clusterpb.BackupSpec, keyRemedy string) error {
 	bucket, prefix, _ := S3Location(s.GetDestination())
 	switch {
 	case strings.Contains(s.GetDestination(), "@"): // do not quote the destination, which may contain a password
-		return invalid("the destination contains an @: %s", keyRemedy)
+		return errtext.Invalidf("the destination contains an @: %s", keyRemedy)
 	case strings.Contains(s.GetS3Endpoint(), "@"):
-		return invalid("the S3 endpoint contains an @: %s", keyRemedy)
+		return errtext.Invalidf("the S3 endpoint contains an @: %s", keyRemedy)
 	case !bucketName.MatchString(bucket):
-		return invalid("bucket %s: use 3 to 255 letters, digits, dots, dashes and underscores; specify the server with --s3-endpoint", text.Quote(bucket))
+		return errtext.Invalidf("bucket %s: use 3 to 255 letters, digits, dots, dashes and underscores; specify the server with --s3-endpoint", text.Quote(bucket))
 	case !keyPrefix.MatchString(prefix):
-		return invalid("prefix %s: use names of letters, digits, dots, dashes and underscores, separated by slashes", text.Quote(prefix))
+		return errtext.Invalidf("prefix %s: use names of letters, digits, dots, dashes and underscores, separated by slashes", text.Quote(prefix))
 	case !regionName.MatchString(s.GetS3Region()):
-		return invalid("S3 region %s: use a name such as eu-central-1", text.Quote(s.GetS3Region()))
+		return errtext.Invalidf("S3 region %s: use a name such as eu-central-1", text.Quote(s.GetS3Region()))
 	}
 	return validateEndpoint(s.GetS3Endpoint(), s.GetS3VirtualHosted())
 }
@@ -94,13 +95,13 @@ func ValidateS3(s *clusterpb.BackupSpec, keyRemedy string) error {
 func validateEndpoint(endpoint string, virtualHosted bool) error {
 	switch u, err := url.Parse(endpoint); {
 	case endpoint == "" && virtualHosted:
-		return invalid("--s3-virtual-hosted requires --s3-endpoint")
+		return errtext.Invalidf("--s3-virtual-hosted requires --s3-endpoint")
 	case endpoint == "":
 	case err != nil || len(endpoint) > maxLocation || u.Hostname() == "" || u.Scheme != "http" && u.Scheme != "https" ||
 		strings.TrimSuffix(endpoint, "/") != u.Scheme+"://"+u.Host:
-		return invalid("S3 endpoint %s: use https://HOST[:PORT] or http://HOST[:PORT]", text.Quote(endpoint))
+		return errtext.Invalidf("S3 endpoint %s: use https://HOST[:PORT] or http://HOST[:PORT]", text.Quote(endpoint))
 	case virtualHosted && net.ParseIP(u.Hostname()) != nil:
-		return invalid("S3 endpoint %s: --s3-virtual-hosted requires a hostname, not an IP address", text.Quote(endpoint))
+		return errtext.Invalidf("S3 endpoint %s: --s3-virtual-hosted requires a hostname, not an IP address", text.Quote(endpoint))
 	}
 	return nil
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/containerd/errdefs"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/muster/muster/internal/errtext"
 	"github.com/muster/muster/internal/text"
 	"github.com/muster/muster/proto/access"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -55,7 +56,7 @@ func (c Claims) User(o *clusterpb.OIDC, credentialID string, now time.Time) (*cl
 		Issuer: o.GetIssuer(), Subject: c.text("sub"), Groups: c.groups(GroupsClaim(o)), IssuedAt: timestamppb.New(c.issuedAt()), Settings: digest(o),
 	}}
 	if err := cmp.Or(checkText("subject", c.text("sub")), access.ValidateUser(u)); err != nil {
-		return nil, errUnauthenticated("the ID token does not map to a valid user: %s", strings.TrimSuffix(err.Error(), ": "+errdefs.ErrInvalidArgument.Error()))
+		return nil, errUnauthenticated("the ID token does not map to a valid user: %s", errtext.Line(err))
 	}
 	if len(grantsOf(u.GetIdentity(), o)) == 0 {
 		return nil, errdefs.ErrPermissionDenied.WithMessage(fmt.Sprintf("user %s is not in any group that has a role: %s",

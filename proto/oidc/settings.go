@@ -15,6 +15,7 @@ import (
 
 	"github.com/containerd/errdefs"
 
+	"github.com/muster/muster/internal/errtext"
 	"github.com/muster/muster/internal/text"
 	"github.com/muster/muster/proto/access"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -78,17 +79,17 @@ func Validate(o *clusterpb.OIDC) error {
 	}
 	switch u, err := url.Parse(o.GetIssuer()); {
 	case err == nil && u.User != nil:
-		return invalid("issuer at %s: its URL must not contain credentials", text.Quote(u.Host))
+		return errtext.Invalidf("issuer at %s: its URL must not contain credentials", text.Quote(u.Host))
 	case err != nil || u.Scheme != "https" || u.Hostname() == "" || strings.ContainsAny(o.GetIssuer(), "?#"):
-		return invalid("issuer %s: use an https URL without a query, such as https://login.example.com", text.Quote(o.GetIssuer()))
+		return errtext.Invalidf("issuer %s: use an https URL without a query, such as https://login.example.com", text.Quote(o.GetIssuer()))
 	case len(o.GetCa()) > MaxCA || len(o.GetCa()) > 0 && !x509.NewCertPool().AppendCertsFromPEM(o.GetCa()):
-		return invalid("provider CA: use certificates in PEM format, at most %d KiB", MaxCA>>10)
+		return errtext.Invalidf("provider CA: use certificates in PEM format, at most %d KiB", MaxCA>>10)
 	case strings.Contains(string(o.GetCa()), "PRIVATE KEY"):
-		return invalid("provider CA: it contains a private key, and this setting is public: use only the certificates")
+		return errtext.Invalidf("provider CA: it contains a private key, and this setting is public: use only the certificates")
 	case TTL(o) < minTTL || TTL(o) > maxTTL:
-		return invalid("login ttl %s: use 1m to %dh", TTL(o), maxTTL/time.Hour)
+		return errtext.Invalidf("login ttl %s: use 1m to %dh", TTL(o), maxTTL/time.Hour)
 	case o.GetClientSecret() != "" && checkText("client secret", o.GetClientSecret()) != nil:
-		return invalid("client secret: use one line of at most %d bytes", maxText)
+		return errtext.Invalidf("client secret: use one line of at most %d bytes", maxText)
 	}
 	return cmp.Or(
 		checkText("issuer", o.GetIssuer()), checkText("client id", o.GetClientId()),
@@ -99,11 +100,11 @@ func Validate(o *clusterpb.OIDC) error {
 
 func validateScopes(scopes []string) error {
 	if len(scopes) > maxScopes {
-		return invalid("%d scopes: at most %d are allowed", len(scopes), maxScopes)
+		return errtext.Invalidf("%d scopes: at most %d are allowed", len(scopes), maxScopes)
 	}
 	for _, scope := range scopes {
 		if strings.Contains(scope, " ") {
-			return invalid("scope %s: specify each scope separately", text.Quote(scope))
+			return errtext.Invalidf("scope %s: specify each scope separately", text.Quote(scope))
 		}
 		if err := checkText("scope", scope); err != nil {
 			return err
@@ -114,7 +115,7 @@ func validateScopes(scopes []string) error {
 
 func validateGroups(groups []*clusterpb.GroupGrant) error {
 	if len(groups) > maxGroups {
-		return invalid("groups would have %d roles: at most %d are allowed", len(groups), maxGroups)
+		return errtext.Invalidf("groups would have %d roles: at most %d are allowed", len(groups), maxGroups)
 	}
 	for _, g := range groups {
 		if err := cmp.Or(checkText("group", g.GetGroup()), access.ValidateGrant(g.GetGrant())); err != nil {
@@ -126,11 +127,7 @@ func validateGroups(groups []*clusterpb.GroupGrant) error {
 
 func checkText(field, s string) error {
 	if s == "" || len(s) > maxText {
-		return invalid("%s %s: use 1 to %d bytes", field, text.Quote(s), maxText)
+		return errtext.Invalidf("%s %s: use 1 to %d bytes", field, text.Quote(s), maxText)
 	}
 	return text.CheckLine(field, s)
-}
-
-func invalid(format string, args ...any) error {
-	return fmt.Errorf("%s: %w", fmt.Sprintf(format, args...), errdefs.ErrInvalidArgument)
 }

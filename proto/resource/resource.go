@@ -1,13 +1,11 @@
 package resource
 
 import (
-	"fmt"
 	"slices"
 	"strconv"
 	"strings"
 
-	"github.com/containerd/errdefs"
-
+	"github.com/muster/muster/internal/errtext"
 	"github.com/muster/muster/internal/lazyregexp"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
@@ -29,19 +27,15 @@ const (
 	nameRule = "1 to 128 letters, digits and . _ : / @ + -, starting with a letter, a digit or /"
 )
 
-func invalid(format string, args ...any) error {
-	return fmt.Errorf("%s: %w", fmt.Sprintf(format, args...), errdefs.ErrInvalidArgument)
-}
-
 // Parse parses a service's request, KIND=AMOUNT. An error is errdefs.ErrInvalidArgument.
 func Parse(s string) (*clusterpb.GenericResource, error) {
 	kind, value, ok := split(s)
 	if !ok {
-		return nil, invalid("generic resource %q: use KIND=AMOUNT, such as gpu=2", s)
+		return nil, errtext.Invalidf("generic resource %q: use KIND=AMOUNT, such as gpu=2", s)
 	}
 	amount, err := strconv.ParseInt(value, 10, 64)
 	if err != nil {
-		return nil, invalid("generic resource %q: use an amount, such as %s=1: a service cannot request a resource by name",
+		return nil, errtext.Invalidf("generic resource %q: use an amount, such as %s=1: a service cannot request a resource by name",
 			s, kind)
 	}
 	r := &clusterpb.GenericResource{Kind: kind, Amount: amount}
@@ -54,7 +48,7 @@ func ParseOffer(list []string) (offer []*clusterpb.GenericResource, err error) {
 	for _, s := range list {
 		kind, value, ok := split(s)
 		if !ok {
-			return nil, invalid("generic resource %q: use KIND=AMOUNT, or KIND=NAME for each instance", s)
+			return nil, errtext.Invalidf("generic resource %q: use KIND=AMOUNT, or KIND=NAME for each instance", s)
 		}
 		amount, notAmount := strconv.ParseInt(value, 10, 64)
 		r := find(offer, kind)
@@ -64,7 +58,7 @@ func ParseOffer(list []string) (offer []*clusterpb.GenericResource, err error) {
 		case r == nil:
 			offer = append(offer, &clusterpb.GenericResource{Kind: kind, Names: []string{value}})
 		case notAmount == nil || len(r.GetNames()) == 0:
-			return nil, invalid("generic resource %q: %s is already defined: use a single amount, or a non-numeric name for each resource", s, kind)
+			return nil, errtext.Invalidf("generic resource %q: %s is already defined: use a single amount, or a non-numeric name for each resource", s, kind)
 		default:
 			r.Names = append(r.Names, value)
 		}
@@ -83,7 +77,7 @@ func split(s string) (kind, value string, ok bool) {
 func CheckReserved(list []*clusterpb.GenericResource) error {
 	for _, r := range list {
 		if len(r.GetNames()) > 0 {
-			return invalid("generic resource %s: use an amount: a service cannot request a resource by name", Format(r))
+			return errtext.Invalidf("generic resource %s: use an amount: a service cannot request a resource by name", Format(r))
 		}
 	}
 	return check(list)
@@ -93,14 +87,14 @@ func CheckReserved(list []*clusterpb.GenericResource) error {
 func CheckOffer(list []*clusterpb.GenericResource) error {
 	for _, r := range list {
 		if len(r.GetNames()) > maxNames {
-			return invalid("generic resource %s has %d names: at most %d", r.GetKind(), len(r.GetNames()), maxNames)
+			return errtext.Invalidf("generic resource %s has %d names: at most %d", r.GetKind(), len(r.GetNames()), maxNames)
 		}
 		for i, name := range r.GetNames() {
 			if !nameForm.MatchString(name) {
-				return invalid("generic resource %s=%q: use %s for its name", r.GetKind(), name, nameRule)
+				return errtext.Invalidf("generic resource %s=%q: use %s for its name", r.GetKind(), name, nameRule)
 			}
 			if slices.Contains(r.GetNames()[:i], name) {
-				return invalid("generic resource %s=%s is given twice", r.GetKind(), name)
+				return errtext.Invalidf("generic resource %s=%s is given twice", r.GetKind(), name)
 			}
 		}
 	}
@@ -109,26 +103,26 @@ func CheckOffer(list []*clusterpb.GenericResource) error {
 
 func check(list []*clusterpb.GenericResource) error {
 	if len(list) > maxKinds {
-		return invalid("%d kinds of generic resources: at most %d", len(list), maxKinds)
+		return errtext.Invalidf("%d kinds of generic resources: at most %d", len(list), maxKinds)
 	}
 	seen := make(map[string]string)
 	for _, r := range list {
 		if !kindForm.MatchString(r.GetKind()) {
-			return invalid("generic resource %q: use %s for its kind", r.GetKind(), kindRule)
+			return errtext.Invalidf("generic resource %q: use %s for its kind", r.GetKind(), kindRule)
 		}
 		if kind := r.GetKind(); kind == "cpu" || kind == "memory" {
-			return invalid("generic resource %s: this resource is built in; use --reserve-%s", kind, kind)
+			return errtext.Invalidf("generic resource %s: this resource is built in; use --reserve-%s", kind, kind)
 		}
 		// The environment variable is upper case, so kinds must differ in more than case.
 		if other, twice := seen[variable(r.GetKind())]; twice {
-			return invalid("generic resources %s and %s: specify each kind only once, in one spelling", other, r.GetKind())
+			return errtext.Invalidf("generic resources %s and %s: specify each kind only once, in one spelling", other, r.GetKind())
 		}
 		seen[variable(r.GetKind())] = r.GetKind()
 		if len(r.GetNames()) > 0 && r.GetAmount() == 0 {
 			continue
 		}
 		if len(r.GetNames()) > 0 || r.GetAmount() < 1 || r.GetAmount() > maxAmount {
-			return invalid("generic resource %s=%d: use a number from 1 to %d", r.GetKind(), r.GetAmount(), int64(maxAmount))
+			return errtext.Invalidf("generic resource %s=%d: use a number from 1 to %d", r.GetKind(), r.GetAmount(), int64(maxAmount))
 		}
 	}
 	return nil

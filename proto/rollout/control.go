@@ -1,13 +1,12 @@
 package rollout
 
 import (
-	"fmt"
 	"time"
 
-	"github.com/containerd/errdefs"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/muster/muster/internal/errtext"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
@@ -20,9 +19,9 @@ const pausedByUser = "paused by the user"
 func Pause(svc *clusterpb.Service) (*clusterpb.UpdateStatus, error) {
 	switch state := svc.GetUpdate().GetState(); {
 	case IsPaused(state):
-		return nil, errPrecondition("the rollout is already paused")
+		return nil, errtext.Preconditionf("the rollout is already paused")
 	case !IsUnderWay(state):
-		return nil, errPrecondition("no rollout is in progress to pause")
+		return nil, errtext.Preconditionf("no rollout is in progress to pause")
 	}
 	return pause(svc.GetUpdate(), pausedByUser), nil
 }
@@ -32,7 +31,7 @@ func Pause(svc *clusterpb.Service) (*clusterpb.UpdateStatus, error) {
 // again.
 func Resume(svc *clusterpb.Service, now time.Time) (*clusterpb.UpdateStatus, error) {
 	if !IsPaused(svc.GetUpdate().GetState()) {
-		return nil, errPrecondition("no rollout is paused")
+		return nil, errtext.Preconditionf("no rollout is paused")
 	}
 	next := proto.CloneOf(svc.GetUpdate())
 	next.State, next.PausedFrom = pausedFrom(next), never
@@ -66,16 +65,12 @@ func Promote(svc *clusterpb.Service) (*clusterpb.UpdateStatus, error) {
 	switch state := svc.GetUpdate().GetState(); {
 	case AwaitsPromotion(state):
 	case IsUnderWay(state) && IsAtCanaries(svc):
-		return nil, errPrecondition("its canaries have not all run for long enough yet")
+		return nil, errtext.Preconditionf("its canaries have not all run for long enough yet")
 	default:
-		return nil, errPrecondition("no canary is awaiting promotion")
+		return nil, errtext.Preconditionf("no canary is awaiting promotion")
 	}
 	next := proto.CloneOf(svc.GetUpdate())
 	next.Promoted = true
 	next.Message = "promoted by the user"
 	return next, nil
-}
-
-func errPrecondition(reason string) error {
-	return fmt.Errorf("%s: %w", reason, errdefs.ErrFailedPrecondition)
 }

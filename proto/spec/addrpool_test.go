@@ -68,7 +68,7 @@ func TestNewAddrPools(t *testing.T) {
 			}
 			got := strings.Join(texts, ", ")
 			if err != nil {
-				got = strings.TrimSuffix(err.Error(), ": invalid argument")
+				got = err.Error()
 			}
 			if got != tt.want {
 				t.Errorf("got %s, want %s", got, tt.want)

@@ -1,11 +1,8 @@
 package spec
 
 import (
-	"fmt"
 	"slices"
 	"strings"
-
-	"github.com/containerd/errdefs"
 
 	"github.com/muster/muster/internal/text"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -46,7 +43,7 @@ func Capability(name string) (string, error) {
 		full = "CAP_" + full
 	}
 	if !slices.Contains(Capabilities(), full) {
-		return "", fmt.Errorf("capability %s: not a Linux capability; use one such as NET_ADMIN, or ALL: %w", text.Quote(name), errdefs.ErrInvalidArgument)
+		return "", invalid("capability %s: not a Linux capability; use one such as NET_ADMIN, or ALL", text.Quote(name))
 	}
 	return full, nil
 }
@@ -59,7 +56,7 @@ func validateCapabilities(names ...string) error {
 			return err
 		}
 		if full != name {
-			return fmt.Errorf("capability %s: use the name %s: %w", text.Quote(name), full, errdefs.ErrInvalidArgument)
+			return invalid("capability %s: use the name %s", text.Quote(name), full)
 		}
 	}
 	return nil
@@ -70,10 +67,10 @@ func validateUlimits(limits []*clusterpb.Ulimit) error {
 	const names = "core cpu data fsize locks memlock msgqueue nice nofile nproc rss rtprio rttime sigpending stack"
 	for _, l := range limits {
 		if !slices.Contains(strings.Fields(names), l.GetName()) {
-			return fmt.Errorf("ulimit %s: use one of %s: %w", text.Quote(l.GetName()), names, errdefs.ErrInvalidArgument)
+			return invalid("ulimit %s: use one of %s", text.Quote(l.GetName()), names)
 		}
 		if soft, hard := uint64(l.GetSoft()), uint64(l.GetHard()); soft > hard { // -1 is unlimited
-			return fmt.Errorf("ulimit %s: the soft limit %d must not be above the hard limit %d: %w", l.GetName(), l.GetSoft(), l.GetHard(), errdefs.ErrInvalidArgument)
+			return invalid("ulimit %s: the soft limit %d must not be above the hard limit %d", l.GetName(), l.GetSoft(), l.GetHard())
 		}
 	}
 	return nil

@@ -1,13 +1,11 @@
 package spec
 
 import (
-	"fmt"
 	"slices"
 	"strings"
 	"time"
 
-	"github.com/containerd/errdefs"
-
+	"github.com/muster/muster/internal/errtext"
 	"github.com/muster/muster/internal/lazyregexp"
 	"github.com/muster/muster/internal/volume/policy/snapshothook"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -34,9 +32,7 @@ const MaxReplicas = 65_533
 var objectName = lazyregexp.New(`^[a-zA-Z0-9]([-_a-zA-Z0-9]*[a-zA-Z0-9])?$`)
 
 // invalid returns an InvalidArgument error.
-func invalid(format string, args ...any) error {
-	return fmt.Errorf("%s: %w", fmt.Sprintf(format, args...), errdefs.ErrInvalidArgument)
-}
+func invalid(format string, args ...any) error { return errtext.Invalidf(format, args...) }
 
 // ValidateService rejects a spec that could never run. The error names the value and the allowed
 // values.

@@ -2,33 +2,27 @@ package inside
 
 import (
 	"cmp"
-	"fmt"
 	"math"
 	"path"
 	"strings"
 
-	"github.com/containerd/errdefs"
-
+	"github.com/muster/muster/internal/errtext"
 	"github.com/muster/muster/internal/text"
 	insidepb "github.com/muster/muster/proto/inside/v1"
 )
-
-func invalid(format string, args ...any) error {
-	return fmt.Errorf("%s: %w", fmt.Sprintf(format, args...), errdefs.ErrInvalidArgument)
-}
 
 // checkStart rejects a session request that is invalid for any container.
 func checkStart(start *insidepb.Start) error {
 	exec, debug := start.GetExec(), start.GetDebug()
 	switch args := exec.GetCommand().GetArgs(); {
 	case start.GetKind() == nil:
-		return invalid("the first message of a session must start an exec, attach or debug")
+		return errtext.Invalidf("the first message of a session must start an exec, attach or debug")
 	case exec != nil && (len(args) == 0 || args[0] == ""):
-		return invalid("exec needs a command")
+		return errtext.Invalidf("exec needs a command")
 	case exec.GetDetached() && start.GetStdin():
-		return invalid("a detached command cannot use stdin")
+		return errtext.Invalidf("a detached command cannot use stdin")
 	case debug != nil && debug.GetImage().GetReference() == "":
-		return invalid("debug needs an image")
+		return errtext.Invalidf("debug needs an image")
 	}
 	return cmp.Or(checkCommand(commandOf(start)), checkSize(start.GetSize()))
 }
@@ -40,11 +34,11 @@ func commandOf(start *insidepb.Start) *insidepb.Command {
 
 func checkCommand(c *insidepb.Command) error {
 	if c.GetDir() != "" && !path.IsAbs(c.GetDir()) {
-		return invalid("working directory %s: use an absolute path", text.Quote(c.GetDir()))
+		return errtext.Invalidf("working directory %s: use an absolute path", text.Quote(c.GetDir()))
 	}
 	for _, entry := range c.GetEnv() {
 		if strings.Index(entry, "=") < 1 {
-			return invalid("environment variable %s: use KEY=VALUE", text.Quote(entry))
+			return errtext.Invalidf("environment variable %s: use KEY=VALUE", text.Quote(entry))
 		}
 	}
 	return nil
@@ -52,7 +46,7 @@ func checkCommand(c *insidepb.Command) error {
 
 func checkSize(s *insidepb.Size) error {
 	if max(s.GetColumns(), s.GetRows()) > math.MaxUint16 {
-		return invalid("terminal size %dx%d: at most %d in each dimension", s.GetColumns(), s.GetRows(), math.MaxUint16)
+		return errtext.Invalidf("terminal size %dx%d: at most %d in each dimension", s.GetColumns(), s.GetRows(), math.MaxUint16)
 	}
 	return nil
 }

@@ -14,6 +14,7 @@ import (
 
 	"github.com/muster/muster/internal/api/dockererr"
 	"github.com/muster/muster/internal/chunk"
+	"github.com/muster/muster/internal/errtext"
 	"github.com/muster/muster/internal/text"
 	"github.com/muster/muster/internal/volume/archive"
 	"github.com/muster/muster/proto/call"
@@ -73,7 +74,7 @@ func (s *Server) ResolveUser(ctx context.Context, r *insidepb.ResolveUserRequest
 // ReadArchive streams a file or a directory of a container.
 func (s *Server) ReadArchive(r *insidepb.ReadArchiveRequest, stream insidepb.InsideService_ReadArchiveServer) error {
 	if r.GetName() == ".." || strings.Contains(r.GetName(), "/") {
-		return invalid(`name %s: use a single path element, or "."`, text.Quote(r.GetName()))
+		return errtext.Invalidf(`name %s: use a single path element, or "."`, text.Quote(r.GetName()))
 	}
 	ctx := stream.Context()
 	return s.withRoot(ctx, r.GetContainerId(), r.GetPath(), func(c container, root archive.Root) error {
@@ -90,7 +91,7 @@ func (s *Server) WriteArchive(stream insidepb.InsideService_WriteArchiveServer) 
 		return err
 	}
 	if r.GetPath() == "" || len(r.GetData()) > 0 {
-		return invalid("the first message of an archive must have a path and no data")
+		return errtext.Invalidf("the first message of an archive must have a path and no data")
 	}
 	ctx := stream.Context()
 	err = s.withRoot(ctx, r.GetContainerId(), r.GetPath(), func(c container, root archive.Root) error {

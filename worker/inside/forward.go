@@ -14,6 +14,7 @@ import (
 	"github.com/containerd/errdefs"
 
 	"github.com/muster/muster/internal/chunk"
+	"github.com/muster/muster/internal/errtext"
 	"github.com/muster/muster/proto/call"
 	"github.com/muster/muster/proto/event"
 	insidepb "github.com/muster/muster/proto/inside/v1"
@@ -28,7 +29,7 @@ func (s *Server) ForwardPort(stream insidepb.InsideService_ForwardPortServer) er
 		return err
 	}
 	if r.GetPort() == 0 || r.GetPort() > port.Max || len(r.GetData()) > 0 {
-		return invalid("port %d: the first message must have a port from 1 to %d and no data", r.GetPort(), port.Max)
+		return errtext.Invalidf("port %d: the first message must have a port from 1 to %d and no data", r.GetPort(), port.Max)
 	}
 	conn, err := s.dial(stream.Context(), r.GetContainerId(), strconv.Itoa(int(r.GetPort())))
 	if err != nil {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/containerd/errdefs"
 
+	"github.com/muster/muster/internal/errtext"
 	"github.com/muster/muster/internal/text"
 	"github.com/muster/muster/proto/call"
 	"github.com/muster/muster/proto/event"
@@ -183,7 +184,7 @@ func (s *session) feed(stream insidepb.InsideService_OpenSessionServer) error {
 		case r.GetDetach() && s.start.GetDebug() == nil:
 			return nil
 		default:
-			return invalid("a started session accepts only input (if stdin was requested) and detach (except in a debug session)")
+			return errtext.Invalidf("a started session accepts only input (if stdin was requested) and detach (except in a debug session)")
 		}
 	}
 }

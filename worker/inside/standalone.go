@@ -8,6 +8,7 @@ import (
 
 	"github.com/containerd/errdefs"
 
+	"github.com/muster/muster/internal/errtext"
 	"github.com/muster/muster/internal/text"
 	"github.com/muster/muster/internal/volume/archive"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -95,7 +96,7 @@ func (k standaloneKind) admit(start *insidepb.Start) (c container, sessionID str
 	}
 	switch execID := start.GetExec().GetId(); {
 	case execID != "" && !id.IsStandalone(execID):
-		err = invalid("exec id %s: must be 64 hexadecimal digits", text.Quote(execID))
+		err = errtext.Invalidf("exec id %s: must be 64 hexadecimal digits", text.Quote(execID))
 	case err != nil:
 	case start.GetDebug() != nil:
 		err = fmt.Errorf("%s is a standalone container: instead of debug, run a container with --pid container:%[1]s --network container:%[1]s: %w", c, errdefs.ErrFailedPrecondition)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/containerd/errdefs"
 
+	"github.com/muster/muster/internal/errtext"
 	"github.com/muster/muster/internal/text"
 	"github.com/muster/muster/internal/volume/archive"
 	"github.com/muster/muster/internal/wait"
@@ -79,7 +80,7 @@ func (k taskKind) admit(start *insidepb.Start) (container, string, error) {
 	c, err := k.running(start.GetContainerId())
 	switch attach := start.GetAttach() != nil; {
 	case start.GetExec().GetId() != "":
-		err = invalid("exec id %s: allowed only for a standalone container", text.Quote(start.GetExec().GetId()))
+		err = errtext.Invalidf("exec id %s: allowed only for a standalone container", text.Quote(start.GetExec().GetId()))
 	case err != nil:
 	case start.GetDebug() != nil: // a debug container has its own cgroup, which is not frozen
 	case attach && !spec.KeepsLogs(c.task.GetSpec()):

@@ -10,6 +10,7 @@ import (
 
 	"github.com/muster/muster/ingress/dns/names"
 	"github.com/muster/muster/ingress/namespace"
+	"github.com/muster/muster/internal/errtext"
 	standalonepb "github.com/muster/muster/proto/standalone/v1"
 )
 
@@ -178,7 +179,7 @@ func (m *Manager) allocatePorts(ctx context.Context, s *sandbox, ports []*standa
 			return err
 		}
 		if v6 := b.hostIP.Is6(); b.protocol != "tcp" && b.hostIP.IsValid() && (s.gateway(v6) == nil || v6 && b.hostIP.IsLoopback()) {
-			return invalid("cannot publish %s port %d on %s: use a host address other than ::1, in an IP family for which the container has an address", b.protocol, b.target, b.hostIP)
+			return errtext.Invalidf("cannot publish %s port %d on %s: use a host address other than ::1, in an IP family for which the container has an address", b.protocol, b.target, b.hostIP)
 		}
 		if err := m.ports.allocate(ctx, b, given, m.cfg.Cluster(), m.proxyTarget(s.id)); err != nil {
 			return err

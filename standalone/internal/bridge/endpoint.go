@@ -10,6 +10,7 @@ import (
 	"github.com/containerd/errdefs"
 
 	"github.com/muster/muster/internal/api/dockererr"
+	"github.com/muster/muster/internal/errtext"
 	"github.com/muster/muster/internal/host/sysctl"
 	"github.com/muster/muster/internal/lazyregexp"
 	"github.com/muster/muster/proto/id"
@@ -50,32 +51,32 @@ func parseRequest(n *network, spec *standalonepb.EndpointSpec) (r request, err e
 	r.ref = spec.GetNetwork()
 	switch {
 	case r.isOverlay() && (spec.GetMacAddress() != "" || len(spec.GetLinkLocalAddresses()) > 0 || spec.GetOptions()[optionSysctls] != ""):
-		return r, invalid("network %s belongs to the cluster: MAC addresses, link-local addresses and interface sysctls need a bridge network created with --scope local", n.name)
+		return r, errtext.Invalidf("network %s belongs to the cluster: MAC addresses, link-local addresses and interface sysctls need a bridge network created with --scope local", n.name)
 	case n.isDefault() && len(spec.GetAddresses()) > 0:
-		return r, invalid(dockererr.AddressNeedsUserNetwork)
+		return r, errtext.Invalidf(dockererr.AddressNeedsUserNetwork)
 	case n.isDefault() && len(spec.GetAliases()) > 0:
-		return r, invalid(dockererr.AliasNeedsUserNetwork)
+		return r, errtext.Invalidf(dockererr.AliasNeedsUserNetwork)
 	}
 	for _, text := range spec.GetAddresses() {
 		a, err := parseAddr(text)
 		if err != nil || !slices.ContainsFunc(n.subnets, func(s subnet) bool { return s.isHost(a) }) {
-			return r, invalid("invalid address %q: no configured subnet of network %s contains it", text, n.name)
+			return r, errtext.Invalidf("invalid address %q: no configured subnet of network %s contains it", text, n.name)
 		}
 		if slices.ContainsFunc(r.static, func(other netip.Addr) bool { return other.Is4() == a.Is4() }) {
-			return r, invalid("invalid address %s: specify at most one address per family", a)
+			return r, errtext.Invalidf("invalid address %s: specify at most one address per family", a)
 		}
 		r.static = append(r.static, a)
 	}
 	for _, text := range spec.GetLinkLocalAddresses() {
 		a, err := parseAddr(text)
 		if err != nil || !a.IsLinkLocalUnicast() {
-			return r, invalid("invalid link-local IP address %q", text)
+			return r, errtext.Invalidf("invalid link-local IP address %q", text)
 		}
 		r.linkLocal = append(r.linkLocal, netip.PrefixFrom(a, a.BitLen()/2))
 	}
 	if text := spec.GetMacAddress(); text != "" {
 		if r.mac, err = net.ParseMAC(text); err != nil || len(r.mac) != 6 || r.mac[0]&1 != 0 || [6]byte(r.mac) == [6]byte{} {
-			return r, invalid("invalid MAC address %q: use a unicast address, such as 02:42:ac:11:00:02", text)
+			return r, errtext.Invalidf("invalid MAC address %q: use a unicast address, such as 02:42:ac:11:00:02", text)
 		}
 	}
 	return r, r.setOptions(spec.GetOptions())
@@ -83,12 +84,12 @@ func parseRequest(n *network, spec *standalonepb.EndpointSpec) (r request, err e
 
 func (r *request) setOptions(options map[string]string) error {
 	if r.iface = options[optionInterface]; r.iface != "" && (!deviceName().MatchString(r.iface) || r.iface == "lo") {
-		return invalid("invalid value %q for option %s: use a device name of at most 15 characters", r.iface, optionInterface)
+		return errtext.Invalidf("invalid value %q for option %s: use a device name of at most 15 characters", r.iface, optionInterface)
 	}
 	for text := range strings.FieldsFuncSeq(options[optionSysctls], func(c rune) bool { return c == ',' }) {
 		m := interfaceSysctl().FindStringSubmatch(text)
 		if m == nil {
-			return invalid("invalid value %q for option %s: use the form net.ipv4.conf.IFNAME.log_martians=1", text, optionSysctls)
+			return errtext.Invalidf("invalid value %q for option %s: use the form net.ipv4.conf.IFNAME.log_martians=1", text, optionSysctls)
 		}
 		r.sysctls = append(r.sysctls, sysctl.Setting{Path: "net/" + m[1] + "/" + m[2] + "/%s/" + m[3], Value: m[4]})
 	}

@@ -11,6 +11,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/muster/muster/ingress"
+	"github.com/muster/muster/internal/errtext"
 	"github.com/muster/muster/internal/lazyregexp"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/id"
@@ -59,7 +60,7 @@ func parseNetwork(record *standalonepb.Bridge) (*network, error) {
 		device: devicePrefix + id.Short(record.GetId()), mtu: defaultMTU, icc: true, masquerade: true,
 	}
 	if strings.TrimSpace(n.name) == "" || len(n.name) > maxNameLength || strings.ContainsFunc(n.name, unicode.IsControl) {
-		return nil, invalid("invalid network name %q: use 1 to %d printable characters", n.name, maxNameLength)
+		return nil, errtext.Invalidf("invalid network name %q: use 1 to %d printable characters", n.name, maxNameLength)
 	}
 	for _, given := range record.GetSubnets() {
 		s, err := parseSubnet(given)
@@ -71,7 +72,7 @@ func parseNetwork(record *standalonepb.Bridge) (*network, error) {
 	}
 	for key, value := range spec.GetOptions() {
 		if want := n.setOption(key, value); want != "" {
-			return nil, invalid("invalid value %q for option %s: use %s", value, key, want)
+			return nil, errtext.Invalidf("invalid value %q for option %s: use %s", value, key, want)
 		}
 	}
 	return n, nil
@@ -122,7 +123,7 @@ func checkRestrictions(spec *standalonepb.BridgeSpec) error {
 		name, _ := strings.CutPrefix(key, "com.docker.network.bridge.")
 		enabled, _ := strconv.ParseBool(value)
 		if name == "inhibit_ipv4" && enabled || strings.HasPrefix(name, "gateway_mode_") && (value == "isolated" || value == "routed") {
-			return invalid("option %s=%s is not supported: remove it to let containers reach the host and publish ports on its addresses", key, value)
+			return errtext.Invalidf("option %s=%s is not supported: remove it to let containers reach the host and publish ports on its addresses", key, value)
 		}
 	}
 	return nil
@@ -158,7 +159,7 @@ func planSubnets(record *standalonepb.Bridge, pools []Pool, taken []netip.Prefix
 			slot = &v6
 		}
 		if *slot != nil {
-			return nil, invalid("bridge driver doesn't support multiple subnets of one address family")
+			return nil, errtext.Invalidf("bridge driver doesn't support multiple subnets of one address family")
 		}
 		*slot = proto.CloneOf(given)
 	}
@@ -176,7 +177,7 @@ func planSubnets(record *standalonepb.Bridge, pools []Pool, taken []netip.Prefix
 		subnets = append(subnets, cmp.Or(v6, &standalonepb.Subnet{Subnet: uniqueLocalSubnet(record.GetId()).String()}))
 	}
 	if len(subnets) == 0 {
-		return nil, invalid("IPv4 or IPv6 must be enabled")
+		return nil, errtext.Invalidf("IPv4 or IPv6 must be enabled")
 	}
 	return subnets, nil
 }

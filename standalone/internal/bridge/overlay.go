@@ -11,6 +11,7 @@ import (
 	"github.com/containerd/errdefs"
 
 	"github.com/muster/muster/ingress"
+	"github.com/muster/muster/internal/errtext"
 	"github.com/muster/muster/internal/wait"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/id"
@@ -97,7 +98,7 @@ func (c *Connector) resolveOverlays(ctx context.Context, s *sandbox, specs []*st
 		case err != nil:
 			return nil, err
 		case n.overlay != nil && s.isLease():
-			return nil, invalid("network %s belongs to the cluster: a build needs a bridge network created with --scope local", n.name)
+			return nil, errtext.Invalidf("network %s belongs to the cluster: a build needs a bridge network created with --scope local", n.name)
 		case n.overlay != nil:
 			overlays[spec.GetNetwork()] = n
 		}

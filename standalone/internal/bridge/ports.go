@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/muster/muster/ingress"
+	"github.com/muster/muster/internal/errtext"
 	"github.com/muster/muster/proto/port"
 	standalonepb "github.com/muster/muster/proto/standalone/v1"
 )
@@ -42,15 +43,15 @@ func ipProtocol(name string) byte {
 func parseBinding(given *standalonepb.PortBinding, defaultIP netip.Addr) (b *binding, err error) {
 	b = &binding{hostPort: hostPort{cmp.Or(given.GetProtocol(), "tcp"), uint16(given.GetPublished())}, hostIP: defaultIP, target: uint16(given.GetTarget())}
 	if !slices.Contains([]string{"tcp", "udp", "sctp"}, b.protocol) {
-		return nil, invalid("invalid protocol %q: use tcp, udp or sctp", b.protocol)
+		return nil, errtext.Invalidf("invalid protocol %q: use tcp, udp or sctp", b.protocol)
 	}
 	first, last := given.GetPublished(), cmp.Or(given.GetPublishedEnd(), given.GetPublished())
 	if given.GetTarget() == 0 || max(given.GetTarget(), last) > port.Max || first > last {
-		return nil, invalid("invalid port mapping %s:%d: use ports from 1 to %d", port.Range{First: first, Last: last}, given.GetTarget(), port.Max)
+		return nil, errtext.Invalidf("invalid port mapping %s:%d: use ports from 1 to %d", port.Range{First: first, Last: last}, given.GetTarget(), port.Max)
 	}
 	if given.GetHostIp() != "" {
 		if b.hostIP, err = parseAddr(given.GetHostIp()); err != nil {
-			return nil, invalid("invalid host address %q of a published port", given.GetHostIp())
+			return nil, errtext.Invalidf("invalid host address %q of a published port", given.GetHostIp())
 		}
 	}
 	return b, nil

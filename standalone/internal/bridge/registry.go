@@ -20,6 +20,7 @@ import (
 
 	"github.com/muster/muster/ingress"
 	"github.com/muster/muster/internal/atomicfile"
+	"github.com/muster/muster/internal/errtext"
 	"github.com/muster/muster/proto/id"
 	standalonepb "github.com/muster/muster/proto/standalone/v1"
 )
@@ -142,7 +143,7 @@ func (r *registry) find(ref string) (*network, error) {
 	case 1:
 		return matches[0], nil
 	default:
-		return nil, invalid("network %s is ambiguous: %d IDs have that prefix", ref, len(matches))
+		return nil, errtext.Invalidf("network %s is ambiguous: %d IDs have that prefix", ref, len(matches))
 	}
 }
 

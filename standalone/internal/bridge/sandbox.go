@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/muster/muster/internal/errtext"
 	"github.com/muster/muster/proto/id"
 	standalonepb "github.com/muster/muster/proto/standalone/v1"
 )
@@ -27,7 +28,7 @@ func newSandbox(c *standalonepb.Container, netns string) (*sandbox, error) {
 	for _, text := range task.GetDns().GetServers() {
 		a, err := netip.ParseAddr(text)
 		if err != nil {
-			return s, invalid("invalid DNS server %q: use an IP address", text)
+			return s, errtext.Invalidf("invalid DNS server %q: use an IP address", text)
 		}
 		s.upstreams = append(s.upstreams, netip.AddrPortFrom(a, 53))
 	}
@@ -64,7 +65,7 @@ func bridged(endpoints []*endpoint) []*endpoint {
 func (s *sandbox) connect(requests []request, previous *sandbox, used map[netip.Addr]bool) error {
 	for _, r := range requests {
 		if s.in(r.network.id) != nil {
-			return invalid("container %s is connected to network %s more than once", s.name, r.network.name)
+			return errtext.Invalidf("container %s is connected to network %s more than once", s.name, r.network.name)
 		}
 		if old := previous.in(r.network.id); old != nil {
 			kept := *old
@@ -86,7 +87,7 @@ func (s *sandbox) nameInterfaces() error {
 	taken := make(map[string]bool)
 	for _, e := range s.endpoints {
 		if e.iface != "" && taken[e.iface] {
-			return invalid("container %s has more than one interface named %s", s.name, e.iface)
+			return errtext.Invalidf("container %s has more than one interface named %s", s.name, e.iface)
 		}
 		taken[e.iface] = true
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/containerd/errdefs"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/muster/muster/internal/errtext"
 	"github.com/muster/muster/internal/lazyregexp"
 	"github.com/muster/muster/proto/id"
 	standalonepb "github.com/muster/muster/proto/standalone/v1"
@@ -36,7 +37,7 @@ func (s *Service) CreateBridge(_ context.Context, r *standalonepb.CreateBridgeRe
 		return nil, fmt.Errorf("operation is not permitted on predefined %s network: %w", name, errdefs.ErrPermissionDenied)
 	}
 	if !validID().MatchString(networkID) {
-		return nil, invalid("invalid network ID %q: use 12 to 64 lowercase letters and digits", networkID)
+		return nil, errtext.Invalidf("invalid network ID %q: use 12 to 64 lowercase letters and digits", networkID)
 	}
 	claims, err := foreignClaims(s.m.cfg.Cluster(), networkID)
 	if err != nil {

@@ -10,6 +10,7 @@ import (
 	"github.com/containerd/errdefs"
 
 	"github.com/muster/muster/internal/cidr"
+	"github.com/muster/muster/internal/errtext"
 	standalonepb "github.com/muster/muster/proto/standalone/v1"
 )
 
@@ -30,14 +31,14 @@ func parseSubnet(given *standalonepb.Subnet) (s subnet, err error) {
 		return s, err
 	}
 	if a := s.prefix.Addr(); !a.IsGlobalUnicast() && !a.IsLinkLocalUnicast() || s.prefix.Bits() > a.BitLen()-2 {
-		return s, invalid("invalid subnet %s: use unicast addresses and a prefix of at most /%d, or /%d for IPv6", s.prefix, maxPrefix4, maxPrefix6)
+		return s, errtext.Invalidf("invalid subnet %s: use unicast addresses and a prefix of at most /%d, or /%d for IPv6", s.prefix, maxPrefix4, maxPrefix6)
 	}
 	if s.dynamic = s.prefix; given.GetRange() != "" {
 		if s.dynamic, err = parsePrefix("ip-range", given.GetRange()); err != nil {
 			return s, err
 		}
 		if !s.prefix.Contains(s.dynamic.Addr()) || s.dynamic.Bits() < s.prefix.Bits() {
-			return s, invalid("invalid ip-range %s: it is not within subnet %s", s.dynamic, s.prefix)
+			return s, errtext.Invalidf("invalid ip-range %s: it is not within subnet %s", s.dynamic, s.prefix)
 		}
 	}
 	s.reserved = make(map[netip.Addr]bool)
@@ -51,7 +52,7 @@ func parseSubnet(given *standalonepb.Subnet) (s subnet, err error) {
 	if given.GetGateway() != "" {
 		s.gateway, err = s.parseHost("gateway", given.GetGateway())
 	} else if s.gateway = s.firstFree(nil); !s.gateway.IsValid() {
-		err = invalid("invalid subnet %s: no address is left for the gateway", s.dynamic)
+		err = errtext.Invalidf("invalid subnet %s: no address is left for the gateway", s.dynamic)
 	}
 	return s, err
 }
@@ -60,9 +61,9 @@ func parsePrefix(field, text string) (netip.Prefix, error) {
 	p, err := netip.ParsePrefix(text)
 	switch {
 	case err != nil || p.Addr().Is4In6():
-		return p, invalid("invalid %s %q: use CIDR notation, such as 172.28.0.0/16", field, text)
+		return p, errtext.Invalidf("invalid %s %q: use CIDR notation, such as 172.28.0.0/16", field, text)
 	case p != p.Masked():
-		return p, invalid("invalid %s %s: it should be %s", field, p, p.Masked())
+		return p, errtext.Invalidf("invalid %s %s: it should be %s", field, p, p.Masked())
 	}
 	return p, nil
 }
@@ -71,7 +72,7 @@ func parsePrefix(field, text string) (netip.Prefix, error) {
 func (s subnet) parseHost(field, text string) (netip.Addr, error) {
 	a, err := netip.ParseAddr(text)
 	if err != nil || !s.isHost(a) {
-		return a, invalid("invalid %s %q: it is not a host address in subnet %s", field, text, s.prefix)
+		return a, errtext.Invalidf("invalid %s %q: it is not a host address in subnet %s", field, text, s.prefix)
 	}
 	return a, nil
 }
@@ -110,11 +111,11 @@ func ParsePool(text string) (p Pool, err error) {
 		case "size":
 			p.Size, _ = strconv.Atoi(value)
 		default:
-			return p, invalid("address pool %q: unknown key %q: use base and size", text, key)
+			return p, errtext.Invalidf("address pool %q: unknown key %q: use base and size", text, key)
 		}
 	}
 	if a := p.Base.Addr(); !a.Is4() || !a.IsGlobalUnicast() || p.Base != p.Base.Masked() || p.Size < p.Base.Bits() || p.Size > maxPrefix4 {
-		return p, invalid("address pool %q: base must be an IPv4 prefix, and size must be between its prefix length and %d, as in base=172.80.0.0/16,size=24", text, maxPrefix4)
+		return p, errtext.Invalidf("address pool %q: base must be an IPv4 prefix, and size must be between its prefix length and %d, as in base=172.80.0.0/16,size=24", text, maxPrefix4)
 	}
 	return p, nil
 }
@@ -146,8 +147,4 @@ func uniqueLocalSubnet(networkID string) netip.Prefix {
 	sum := sha256.Sum256([]byte(networkID))
 	sum[0] = 0xfd
 	return netip.PrefixFrom(netip.AddrFrom16([16]byte(sum[:16])), 64).Masked()
-}
-
-func invalid(format string, args ...any) error {
-	return fmt.Errorf("%s: %w", fmt.Sprintf(format, args...), errdefs.ErrInvalidArgument)
 }

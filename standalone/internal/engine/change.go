@@ -10,6 +10,7 @@ import (
 	"github.com/containerd/errdefs"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/muster/muster/internal/errtext"
 	"github.com/muster/muster/proto/event"
 	standalonepb "github.com/muster/muster/proto/standalone/v1"
 )
@@ -27,7 +28,7 @@ func (e *Engine) change(ctx context.Context, id string, f func(context.Context, 
 	}
 	defer unlock()
 	if c.get().GetState() == removing {
-		return conflict("container %s is marked for removal and cannot be changed", id)
+		return errtext.Preconditionf("container %s is marked for removal and cannot be changed", id)
 	}
 	return f(context.WithoutCancel(ctx), c)
 }
@@ -59,7 +60,7 @@ func rename(ctx context.Context, c *container, name string) (err error) {
 		return err
 	}
 	if name == old {
-		return invalid("Renaming a container with the same name as its current name")
+		return errtext.Invalidf("Renaming a container with the same name as its current name")
 	}
 	if s.Name, err = c.e.reserveName(c.id, name); err != nil {
 		return err
@@ -163,7 +164,7 @@ func disconnect(ctx context.Context, c *container, network string) error {
 		at = endpointIndex(ctx, c, networkID)
 	}
 	if at < 0 {
-		return conflict("container %s is not connected to the network %s", c.id, network)
+		return errtext.Preconditionf("container %s is not connected to the network %s", c.id, network)
 	}
 	s.Spec.Endpoints = slices.Delete(s.Spec.Endpoints, at, at+1)
 	return commit(ctx, c, s, reattach)

@@ -156,13 +156,3 @@ func hasProcess(s *standalonepb.Container) bool {
 
 // isActive reports whether a container has a process or is about to be restarted.
 func isActive(s *standalonepb.Container) bool { return hasProcess(s) || s.GetState() == restarting }
-
-// conflict returns the error for a request that the container's state does not allow.
-func conflict(format string, args ...any) error {
-	return fmt.Errorf("%s: %w", fmt.Sprintf(format, args...), errdefs.ErrFailedPrecondition)
-}
-
-// invalid returns an InvalidArgument error.
-func invalid(format string, args ...any) error {
-	return fmt.Errorf("%s: %w", fmt.Sprintf(format, args...), errdefs.ErrInvalidArgument)
-}

@@ -11,6 +11,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/muster/muster/internal/errtext"
 	"github.com/muster/muster/internal/text"
 	"github.com/muster/muster/proto/access"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -27,7 +28,7 @@ func (e *Engine) create(ctx context.Context, name string, s *standalonepb.Spec) 
 		return "", nil, err
 	}
 	if name != "" && s.GetNetworkContainer() == name {
-		return "", nil, invalid("cannot join own network namespace: specify another container than %s", text.Quote(name))
+		return "", nil, errtext.Invalidf("cannot join own network namespace: specify another container than %s", text.Quote(name))
 	}
 	if err := await(ctx, e.restored); err != nil {
 		return "", nil, err
@@ -70,7 +71,7 @@ func resolve(ctx context.Context, e *Engine, s *standalonepb.Spec) (record, erro
 	}
 	// The command "" fails only at the start, so that files can be copied from an image without a command.
 	if entrypoint, command := runconfig.Command(main, &img.Config); len(entrypoint)+len(command) == 0 {
-		return record{}, invalid("no command specified")
+		return record{}, errtext.Invalidf("no command specified")
 	}
 	// As in Docker, references to other containers are stored as IDs, so that they survive a rename.
 	for _, ref := range []*string{&s.NetworkContainer, &s.PidContainer, &s.IpcContainer} {
@@ -103,7 +104,7 @@ func checkAuthor(s *standalonepb.Spec, author string) error {
 	if required == "" || author == "" {
 		return nil
 	}
-	return invalid(`%s needs an image that an admin chose, but %s is from %s: pull it, or accept it with "muster image tag %[2]s %[2]s"`,
+	return errtext.Invalidf(`%s needs an image that an admin chose, but %s is from %s: pull it, or accept it with "muster image tag %[2]s %[2]s"`,
 		required, pod.Main(s.GetTask()).GetImage(), author)
 }
 
@@ -111,7 +112,7 @@ func checkAuthor(s *standalonepb.Spec, author string) error {
 // image whenever a create request returns NotFound.
 func asInvalid(err error) error {
 	if errdefs.IsNotFound(err) {
-		return withKind(err, errdefs.ErrInvalidArgument)
+		return errtext.Invalidf("%s", withoutKind(err))
 	}
 	return err
 }
@@ -125,7 +126,7 @@ func checkEndpoints(ctx context.Context, e *Engine, endpoints []*standalonepb.En
 			return err
 		}
 		if slices.Contains(networks, networkID) {
-			return invalid("network %s is specified more than once", endpoint.GetNetwork())
+			return errtext.Invalidf("network %s is specified more than once", endpoint.GetNetwork())
 		}
 		networks = append(networks, networkID)
 		nameDefaultBridge(ctx, e, endpoint, networkID)

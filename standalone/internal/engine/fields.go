@@ -8,6 +8,7 @@ import (
 	"google.golang.org/protobuf/reflect/protorange"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
+	"github.com/muster/muster/internal/errtext"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
@@ -45,7 +46,7 @@ func isSupported(field protoreflect.FieldDescriptor) bool {
 func validateFields(t *clusterpb.TaskSpec) error {
 	return protorange.Options{Stable: true}.Range(t.ProtoReflect(), func(at protopath.Values) error {
 		if field := at.Path.Index(-1).FieldDescriptor(); field != nil && !isSupported(field) {
-			return invalid("the setting task%s is available only to services", at.Path[1:])
+			return errtext.Invalidf("the setting task%s is available only to services", at.Path[1:])
 		}
 		return nil
 	}, nil)

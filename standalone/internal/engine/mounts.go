@@ -12,6 +12,7 @@ import (
 	"github.com/containerd/errdefs"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/muster/muster/internal/errtext"
 	"github.com/muster/muster/internal/text"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/event"
@@ -73,7 +74,7 @@ func resolveSource(ctx context.Context, e *Engine, s *standalonepb.Spec, m *clus
 		b := from.Bind
 		b.CreateSource = b.GetCreateSource() || slices.Contains(s.GetCreateBindSources(), b.GetSource())
 		if _, err := os.Stat(b.GetSource()); errors.Is(err, fs.ErrNotExist) && !b.GetCreateSource() {
-			return invalid(`invalid mount config for type "bind": bind source path does not exist: %s`, b.GetSource())
+			return errtext.Invalidf(`invalid mount config for type "bind": bind source path does not exist: %s`, b.GetSource())
 		}
 	case *clusterpb.Mount_Image:
 		_, err := e.cfg.Runtime.Image(ctx, from.Image.GetImage(), "")
@@ -87,7 +88,7 @@ func volumesFrom(e *Engine, entries []string) (list []*clusterpb.Mount, err erro
 	for _, entry := range slices.Backward(entries) {
 		ref, mode, _ := strings.Cut(entry, ":")
 		if mode != "" && mode != "ro" && mode != "rw" {
-			return nil, invalid("invalid mode: %s: use ro or rw for the volumes from %s", text.Clean(mode, maxEcho), ref)
+			return nil, errtext.Invalidf("invalid mode: %s: use ro or rw for the volumes from %s", text.Clean(mode, maxEcho), ref)
 		}
 		other, err := e.Find(ref)
 		if err != nil {

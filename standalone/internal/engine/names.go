@@ -8,6 +8,7 @@ import (
 
 	"github.com/containerd/errdefs"
 
+	"github.com/muster/muster/internal/errtext"
 	"github.com/muster/muster/internal/lazyregexp"
 	"github.com/muster/muster/internal/text"
 )
@@ -37,7 +38,7 @@ func cleanName(name string) (string, error) {
 	if clean := strings.TrimPrefix(name, "/"); len(clean) <= maxName && validName().MatchString(clean) {
 		return clean, nil
 	}
-	return "", invalid("Invalid container name (%s), only %s are allowed, at most %d of them", text.Clean(name, maxName), nameChars, maxName)
+	return "", errtext.Invalidf("Invalid container name (%s), only %s are allowed, at most %d of them", text.Clean(name, maxName), nameChars, maxName)
 }
 
 // reserveName reserves a name for a container. It generates one if name is empty.

@@ -14,6 +14,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/muster/muster/internal/api/dockererr"
+	"github.com/muster/muster/internal/errtext"
 	"github.com/muster/muster/proto/call"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/id"
@@ -101,11 +102,11 @@ func joinPeers(e *Engine, s *standalonepb.Spec, d *containerd.Container) (err er
 		case failed != nil:
 			err = fmt.Errorf("cannot join %s namespace: %w", kind, asInvalid(failed))
 		case !hasProcess(peer) && kind == "PID":
-			err = call.WithReason(conflict("failed to join PID namespace of %s: container %s is not running", peer.GetName(), peer.GetId()), dockererr.PIDOwnerStopped)
+			err = call.WithReason(errtext.Preconditionf("failed to join PID namespace of %s: container %s is not running", peer.GetName(), peer.GetId()), dockererr.PIDOwnerStopped)
 		case !hasProcess(peer):
-			err = conflict("cannot join %s namespace of a non running container: container %s is %s", kind, peer.GetName(), stateName(peer))
+			err = errtext.Preconditionf("cannot join %s namespace of a non running container: container %s is %s", kind, peer.GetName(), stateName(peer))
 		case kind == "IPC" && (spec.GetIpcPrivate() || spec.GetTask().GetIpc() == clusterpb.NamespaceMode_NAMESPACE_MODE_NONE):
-			err = invalid("cannot join IPC namespace: container %s has a non-shareable IPC namespace: create it with --ipc shareable", peer.GetName())
+			err = errtext.Invalidf("cannot join IPC namespace: container %s has a non-shareable IPC namespace: create it with --ipc shareable", peer.GetName())
 		}
 		return &containerd.Peer{ID: containerID, Pid: peer.GetStatus().GetPid()}, peer
 	}
@@ -231,11 +232,11 @@ func applyLink(e *Engine, s *standalonepb.Container, link string, t *clusterpb.T
 	})
 	switch {
 	case !hasProcess(peer):
-		return conflict("Cannot link to a non running container: /%s AS %s", peer.GetName(), name)
+		return errtext.Preconditionf("Cannot link to a non running container: /%s AS %s", peer.GetName(), name)
 	case owner.GetSpec().GetNetworkMode() == hostNetwork:
-		return conflict("Cannot link to /%s: conflicting options: host type networking can't be used with links. This would result in undefined behavior", peer.GetName())
+		return errtext.Preconditionf("Cannot link to /%s: conflicting options: host type networking can't be used with links. This would result in undefined behavior", peer.GetName())
 	case at < 0:
-		return conflict("Cannot link to /%s, as it does not belong to the default network", peer.GetName())
+		return errtext.Preconditionf("Cannot link to /%s, as it does not belong to the default network", peer.GetName())
 	}
 	addrs, hostname := addresses(owner.GetNetwork().GetEndpoints()[at]), runconfig.Hostname(Task(owner))
 	names := alias + " " + hostname

@@ -8,6 +8,7 @@ import (
 
 	"github.com/containerd/errdefs"
 
+	"github.com/muster/muster/internal/errtext"
 	"github.com/muster/muster/proto/event"
 )
 
@@ -21,9 +22,9 @@ func (c *container) remove(ctx context.Context, force, volumes bool) error {
 				return fmt.Errorf("cannot remove container %q: %w", s.GetName(), err)
 			}
 		case s.GetState() == paused:
-			return conflict("cannot remove container %q: container is paused and must be unpaused first", s.GetName())
+			return errtext.Preconditionf("cannot remove container %q: container is paused and must be unpaused first", s.GetName())
 		case isActive(s):
-			return conflict("cannot remove container %q: container is %s: stop the container before removing or force remove", s.GetName(), stateName(s))
+			return errtext.Preconditionf("cannot remove container %q: container is %s: stop the container before removing or force remove", s.GetName(), stateName(s))
 		}
 		// The container may start again before removeInactive takes the locks. The loop then repeats.
 		if done, err := removeInactive(ctx, c, volumes); done || err != nil {

@@ -10,6 +10,7 @@ import (
 	"github.com/containerd/errdefs"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/muster/muster/internal/errtext"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/pod"
 	standalonepb "github.com/muster/muster/proto/standalone/v1"
@@ -36,9 +37,9 @@ func (c *container) start(ctx context.Context) (unchanged bool, err error) {
 	s := c.edit()
 	switch {
 	case s.GetState() == paused:
-		return false, conflict("cannot start a paused container, try unpause instead")
+		return false, errtext.Preconditionf("cannot start a paused container, try unpause instead")
 	case s.GetState() == removing:
-		return false, conflict("container is marked for removal and cannot be started")
+		return false, errtext.Preconditionf("container is marked for removal and cannot be started")
 	case isActive(s):
 		return true, nil
 	case c.damage != nil:
@@ -69,7 +70,7 @@ func (c *container) launch(ctx context.Context, s *standalonepb.Container) error
 			c.retry(ctx, s, err)
 			return err
 		}
-		if s.Status.ExitCode, s.Status.Err = code, strings.TrimSuffix(err.Error(), ": "+errdefs.Resolve(err).Error()); wasRestarting {
+		if s.Status.ExitCode, s.Status.Err = code, withoutKind(err); wasRestarting {
 			s.State = exited
 		}
 		c.record(ctx, s)
@@ -123,9 +124,7 @@ func startProcess(ctx context.Context, c *container, s *standalonepb.Container) 
 // same words to choose its own exit status.
 func classify(err error) (int32, error) {
 	has := func(words string) bool { return strings.Contains(strings.ToLower(err.Error()), words) }
-	explain := func(more string) error {
-		return invalid("%s%s", strings.TrimSuffix(err.Error(), ": "+errdefs.Resolve(err).Error()), more)
-	}
+	explain := func(more string) error { return errtext.Invalidf("%s%s", withoutKind(err), more) }
 	switch {
 	case has(syscall.EACCES.Error()):
 		return executor.ExitNotExecutable, explain("")
@@ -137,6 +136,10 @@ func classify(err error) (int32, error) {
 		return executor.ExitNotFound, explain("")
 	}
 	return exitFailed, err
+}
+
+func withoutKind(err error) string {
+	return strings.TrimSuffix(err.Error(), ": "+errdefs.Resolve(err).Error())
 }
 
 // demand keeps the logger and the resolver running until the container's resources are freed.

@@ -11,6 +11,7 @@ import (
 
 	"github.com/containerd/errdefs"
 
+	"github.com/muster/muster/internal/errtext"
 	"github.com/muster/muster/internal/volume/freeze"
 	"github.com/muster/muster/proto/event"
 	"github.com/muster/muster/proto/pod"
@@ -41,7 +42,7 @@ func (e *Engine) Kill(ctx context.Context, id string, sig syscall.Signal) error 
 	return nil
 }
 
-func errNotRunning(id string) error { return conflict("container %s is not running", id) }
+func errNotRunning(id string) error { return errtext.Preconditionf("container %s is not running", id) }
 
 // stopSignal returns the spec's stop signal, or else the image's. The default is SIGTERM.
 func stopSignal(c *container) syscall.Signal {
@@ -181,9 +182,9 @@ func (e *Engine) Pause(ctx context.Context, id string) error {
 	return e.change(ctx, id, func(ctx context.Context, c *container) error {
 		switch s := c.get(); {
 		case s.GetState() == paused:
-			return conflict("container %s is already paused", id)
+			return errtext.Preconditionf("container %s is already paused", id)
 		case s.GetState() == restarting:
-			return conflict("Container %s is restarting, wait until the container is running", id)
+			return errtext.Preconditionf("Container %s is restarting, wait until the container is running", id)
 		case s.GetState() != running:
 			return errNotRunning(id)
 		}
@@ -195,7 +196,7 @@ func (e *Engine) Pause(ctx context.Context, id string) error {
 func (e *Engine) Unpause(ctx context.Context, id string) error {
 	return e.change(ctx, id, func(ctx context.Context, c *container) error {
 		if c.get().GetState() != paused {
-			return conflict("Container %s is not paused", id)
+			return errtext.Preconditionf("Container %s is not paused", id)
 		}
 		return setPaused(ctx, c, false)
 	})

@@ -2,14 +2,13 @@ package engine
 
 import (
 	"cmp"
-	"errors"
-	"fmt"
 	"net/netip"
 	"runtime"
 	"strings"
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/muster/muster/internal/errtext"
 	"github.com/muster/muster/internal/text"
 	"github.com/muster/muster/internal/volume/policy/snapshothook"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -44,23 +43,23 @@ const (
 func validate(s *standalonepb.Spec) error {
 	t := s.GetTask()
 	if len(t.GetContainers()) != 1 {
-		return invalid("the spec has %d containers: it needs exactly one", len(t.GetContainers()))
+		return errtext.Invalidf("the spec has %d containers: it needs exactly one", len(t.GetContainers()))
 	}
 	main := pod.Main(t)
 	if main.GetImage() == "" {
-		return invalid("the container has no image")
+		return errtext.Invalidf("the container has no image")
 	}
 	if err := validateFields(t); err != nil {
 		return err
 	}
 	for _, entry := range main.GetEnv() {
 		if entry == "" || entry[0] == '=' {
-			return invalid("invalid environment variable: %s", text.Clean(entry, maxEcho))
+			return errtext.Invalidf("invalid environment variable: %s", text.Clean(entry, maxEcho))
 		}
 	}
 	for _, name := range []string{t.GetHostname(), s.GetDomainName()} {
 		if len(name) > maxHostname || strings.ContainsFunc(name, func(r rune) bool { return r <= ' ' }) {
-			return invalid("hostname or domain name %s: use at most %d bytes without spaces", text.Quote(name), maxHostname)
+			return errtext.Invalidf("hostname or domain name %s: use at most %d bytes without spaces", text.Quote(name), maxHostname)
 		}
 	}
 	return cmp.Or(validateRestart(s), validateLimits(s), validateSharing(s), validatePorts(s), spec.ValidateService(asService(s)))
@@ -114,9 +113,9 @@ func taskSpec(s *standalonepb.Spec, mounts []*clusterpb.Mount) *clusterpb.TaskSp
 func validateRestart(s *standalonepb.Spec) error {
 	switch r := s.GetRestart(); {
 	case r.GetMaxAttempts() > 0 && r.GetCondition() != standalonepb.RestartPolicy_CONDITION_ON_FAILURE:
-		return invalid("invalid restart policy: maximum retry count can only be used with 'on-failure'")
+		return errtext.Invalidf("invalid restart policy: maximum retry count can only be used with 'on-failure'")
 	case s.GetAutoRemove() && r.GetCondition() != standalonepb.RestartPolicy_CONDITION_UNSPECIFIED:
-		return invalid("can't create 'AutoRemove' container with restart policy")
+		return errtext.Invalidf("can't create 'AutoRemove' container with restart policy")
 	}
 	return nil
 }
@@ -126,21 +125,21 @@ func validateLimits(s *standalonepb.Spec) error {
 	memory, period, quota := limits.GetMemoryBytes(), r.GetCpuPeriod(), r.GetCpuQuota()
 	switch {
 	case memory != 0 && memory < minMemory:
-		return invalid("Minimum memory limit allowed is 6MB")
+		return errtext.Invalidf("Minimum memory limit allowed is 6MB")
 	case memory != 0 && memory < s.GetTask().GetReservations().GetMemoryBytes():
-		return invalid("Minimum memory limit can not be less than memory reservation limit")
+		return errtext.Invalidf("Minimum memory limit can not be less than memory reservation limit")
 	case limits.GetNanoCpus() > int64(runtime.NumCPU())*1e9:
-		return invalid("range of CPUs is from 0.01 to %[1]d.00, as there are only %[1]d CPUs available", runtime.NumCPU())
+		return errtext.Invalidf("range of CPUs is from 0.01 to %[1]d.00, as there are only %[1]d CPUs available", runtime.NumCPU())
 	case limits.GetNanoCpus() > 0 && period > 0:
-		return invalid("Conflicting options: Nano CPUs and CPU Period cannot both be set")
+		return errtext.Invalidf("Conflicting options: Nano CPUs and CPU Period cannot both be set")
 	case limits.GetNanoCpus() > 0 && quota > 0:
-		return invalid("Conflicting options: Nano CPUs and CPU Quota cannot both be set")
+		return errtext.Invalidf("Conflicting options: Nano CPUs and CPU Quota cannot both be set")
 	case period != 0 && (period < minCFS || period > maxCFSPeriod):
-		return invalid("CPU cfs period can not be less than 1ms (i.e. %d) or larger than 1s (i.e. %d)", minCFS, maxCFSPeriod)
+		return errtext.Invalidf("CPU cfs period can not be less than 1ms (i.e. %d) or larger than 1s (i.e. %d)", minCFS, maxCFSPeriod)
 	case quota > 0 && quota < minCFS:
-		return invalid("CPU cfs quota can not be less than 1ms (i.e. %d)", minCFS)
+		return errtext.Invalidf("CPU cfs quota can not be less than 1ms (i.e. %d)", minCFS)
 	case r.GetCpuRealtimePeriod() != 0 && r.GetCpuRealtimeRuntime() > r.GetCpuRealtimePeriod():
-		return invalid("cpu real-time runtime cannot be higher than cpu real-time period")
+		return errtext.Invalidf("cpu real-time runtime cannot be higher than cpu real-time period")
 	}
 	return text.CheckLine("cgroup parent", r.GetCgroupParent())
 }
@@ -151,30 +150,30 @@ func validateSharing(s *standalonepb.Spec) error {
 	isPrivate := func(m clusterpb.NamespaceMode) bool { return m <= clusterpb.NamespaceMode_NAMESPACE_MODE_PRIVATE }
 	switch {
 	case joins != (s.GetNetworkContainer() != ""):
-		return invalid("invalid network mode: invalid container format container:<name|id>")
+		return errtext.Invalidf("invalid network mode: invalid container format container:<name|id>")
 	case s.GetNetworkMode() != ownNetwork && len(s.GetEndpoints()) > 0:
 		return errNoEndpoints(s)
 	case joins && t.GetHostname() != "":
-		return invalid("conflicting options: hostname and the network mode")
+		return errtext.Invalidf("conflicting options: hostname and the network mode")
 	case joins && len(t.GetDns().GetServers()) > 0:
-		return invalid("conflicting options: dns and the network mode")
+		return errtext.Invalidf("conflicting options: dns and the network mode")
 	case joins && len(t.GetHosts()) > 0:
-		return invalid("conflicting options: custom host-to-IP mapping and the network mode")
+		return errtext.Invalidf("conflicting options: custom host-to-IP mapping and the network mode")
 	case joins && (len(s.GetPorts()) > 0 || s.GetPublishAll()):
-		return invalid("conflicting options: port publishing and the container type network mode")
+		return errtext.Invalidf("conflicting options: port publishing and the container type network mode")
 	case t.GetUts() == clusterpb.NamespaceMode_NAMESPACE_MODE_HOST && t.GetHostname() != "":
-		return invalid("conflicting options: hostname and the UTS mode")
+		return errtext.Invalidf("conflicting options: hostname and the UTS mode")
 	case s.GetPidContainer() != "" && !isPrivate(t.GetPid()), s.GetIpcContainer() != "" && !isPrivate(t.GetIpc()):
-		return invalid("conflicting options: a PID or IPC namespace cannot both be shared with another container and have a mode other than private")
+		return errtext.Invalidf("conflicting options: a PID or IPC namespace cannot both be shared with another container and have a mode other than private")
 	}
 	return nil
 }
 
 func errNoEndpoints(s *standalonepb.Spec) error {
 	if s.GetNetworkMode() == noNetwork {
-		return invalid("container cannot be connected to multiple networks with one of the networks in private (none) mode")
+		return errtext.Invalidf("container cannot be connected to multiple networks with one of the networks in private (none) mode")
 	}
-	return invalid("container sharing network namespace with another container or host cannot be connected to any other network")
+	return errtext.Invalidf("container sharing network namespace with another container or host cannot be connected to any other network")
 }
 
 func validatePorts(s *standalonepb.Spec) error {
@@ -182,25 +181,14 @@ func validatePorts(s *standalonepb.Spec) error {
 		_, errIP := netip.ParseAddr(cmp.Or(p.GetHostIp(), "::"))
 		switch last := cmp.Or(p.GetPublishedEnd(), p.GetPublished()); {
 		case !isProtocol(p.GetProtocol()):
-			return invalid("port protocol %s: use tcp, udp or sctp", text.Quote(p.GetProtocol()))
+			return errtext.Invalidf("port protocol %s: use tcp, udp or sctp", text.Quote(p.GetProtocol()))
 		case p.GetTarget() < 1 || p.GetTarget() > port.Max || last > port.Max || last < p.GetPublished():
-			return invalid("invalid port specification %d:%d: use ports from 1 to %d", last, p.GetTarget(), port.Max)
+			return errtext.Invalidf("invalid port specification %d:%d: use ports from 1 to %d", last, p.GetTarget(), port.Max)
 		case errIP != nil:
-			return invalid("host address %s of port %d: use an IP address", text.Quote(p.GetHostIp()), p.GetTarget())
+			return errtext.Invalidf("host address %s of port %d: use an IP address", text.Quote(p.GetHostIp()), p.GetTarget())
 		}
 	}
 	return nil
 }
 
 func isProtocol(name string) bool { return name == "tcp" || name == "udp" || name == "sctp" }
-
-// withKind returns an error with the message of err, and with another kind.
-func withKind(err, kind error) error {
-	message := err.Error()
-	for cause := errors.Unwrap(err); cause != nil; cause = errors.Unwrap(cause) {
-		if errors.Unwrap(cause) == nil {
-			message = strings.TrimSuffix(message, ": "+cause.Error())
-		}
-	}
-	return fmt.Errorf("%s: %w", message, kind)
-}

@@ -3,9 +3,9 @@ package confinement
 import (
 	"context"
 
-	"github.com/containerd/containerd/v2/pkg/oci"
 	"github.com/opencontainers/runtime-spec/specs-go"
 
+	"github.com/muster/muster/internal/errtext"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/pod"
 	"github.com/muster/muster/proto/spec"
@@ -65,7 +65,7 @@ func setAppArmor(s *specs.Spec, c *clusterpb.ContainerSpec, m Machine) error {
 	case name == "" || name == spec.DefaultAppArmor:
 		s.Process.ApparmorProfile = m.DefaultAppArmor
 	case !m.AppArmor:
-		return errUnsupported("the container requests the AppArmor profile %s, and this node's kernel has no AppArmor", name)
+		return errtext.Invalidf("the container requests the AppArmor profile %s, and this node's kernel has no AppArmor", name)
 	default:
 		s.Process.ApparmorProfile = name
 	}

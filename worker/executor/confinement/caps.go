@@ -5,6 +5,7 @@ import (
 
 	"github.com/opencontainers/runtime-spec/specs-go"
 
+	"github.com/muster/muster/internal/errtext"
 	"github.com/muster/muster/proto/spec"
 )
 
@@ -22,7 +23,7 @@ func mergeCaps(known, add, drop []string) ([]string, error) {
 	}
 	for _, name := range add {
 		if name != spec.AllCapabilities && !slices.Contains(known, name) {
-			return nil, errUnsupported("the container requests %s, which is not available on this node", name)
+			return nil, errtext.Invalidf("the container requests %s, which is not available on this node", name)
 		}
 	}
 	var have []string

@@ -11,6 +11,7 @@ import (
 	"github.com/containerd/containerd/v2/pkg/oci"
 	"github.com/opencontainers/runtime-spec/specs-go"
 
+	"github.com/muster/muster/internal/errtext"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/device"
 	"github.com/muster/muster/proto/spec"
@@ -33,7 +34,7 @@ func devices(ctx context.Context, s *specs.Spec, c *clusterpb.ContainerSpec) err
 		}
 		err = applyOpts(ctx, s, oci.WithDevices(path, spec.DeviceTarget(d), spec.DevicePermissions(d)))
 		if errors.Is(err, oci.ErrNotADevice) {
-			return errUnsupported("%s on this node is not a device", d.GetPath())
+			return errtext.Invalidf("%s on this node is not a device", d.GetPath())
 		}
 		if err != nil {
 			return err
@@ -49,7 +50,7 @@ func devices(ctx context.Context, s *specs.Spec, c *clusterpb.ContainerSpec) err
 func resolveDevice(name string) (path string, err error) {
 	path, err = filepath.EvalSymlinks(name)
 	if errors.Is(err, fs.ErrNotExist) {
-		return "", errUnsupported("this node has no device %s", name)
+		return "", errtext.Invalidf("this node has no device %s", name)
 	}
 	return path, err
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/opencontainers/runtime-spec/specs-go"
 	"golang.org/x/sys/unix"
 
+	"github.com/muster/muster/internal/errtext"
 	"github.com/muster/muster/internal/host/kernelfeature"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/spec"
@@ -36,14 +37,14 @@ func setLimits(s *specs.Spec, l *clusterpb.Resources, m Machine) (err error) {
 func memory(l *clusterpb.Resources, m Machine) (*specs.LinuxMemory, error) {
 	out := &specs.LinuxMemory{}
 	if m.Unified && l.GetOomKillDisable() {
-		return nil, errUnsupported("the container disables the OOM killer, which this node does not support: it uses cgroup v2")
+		return nil, errtext.Invalidf("the container disables the OOM killer, which this node does not support: it uses cgroup v2")
 	}
 	if l.GetOomKillDisable() {
 		out.DisableOOMKiller = new(true)
 	}
 	if l != nil && l.Swappiness != nil {
 		if m.Unified {
-			return nil, errUnsupported("the container sets memory swappiness, which this node does not support: it uses cgroup v2")
+			return nil, errtext.Invalidf("the container sets memory swappiness, which this node does not support: it uses cgroup v2")
 		}
 		out.Swappiness = new(uint64(l.GetSwappiness()))
 	}
@@ -54,7 +55,7 @@ func memory(l *clusterpb.Resources, m Machine) (*specs.LinuxMemory, error) {
 	switch {
 	case bytes == 0 || !m.Swap && swap <= 0 || m.Missing.Includes(kernelfeature.Memory):
 	case !m.Swap:
-		return nil, errUnsupported("the container sets a swap limit, which this node's kernel does not support")
+		return nil, errtext.Invalidf("the container sets a swap limit, which this node's kernel does not support")
 	case swap < 0:
 		out.Swap = new(int64(-1))
 	default:
@@ -90,7 +91,7 @@ func cpu(l *clusterpb.Resources, m Machine) (*specs.LinuxCPU, error) {
 		have, ok := spec.Numbers(set.have)
 		for n := range want {
 			if ok && set.have != "" && !have[n] {
-				return nil, errUnsupported("the container is pinned to %s %s, but this node has %s", set.label, set.want, set.have)
+				return nil, errtext.Invalidf("the container is pinned to %s %s, but this node has %s", set.label, set.want, set.have)
 			}
 		}
 	}
@@ -153,11 +154,11 @@ func deviceNumbers(device string) (major, minor int64, err error) {
 		return 0, 0, fmt.Errorf("stat %s: %w", device, err)
 	}
 	if stat.Mode&unix.S_IFMT != unix.S_IFBLK {
-		return 0, 0, errUnsupported("%s on this node is not a block device", device)
+		return 0, 0, errtext.Invalidf("%s on this node is not a block device", device)
 	}
 	major, minor = int64(unix.Major(stat.Rdev)), int64(unix.Minor(stat.Rdev))
 	if exists(fmt.Sprintf("/sys/dev/block/%d:%d/partition", major, minor)) {
-		return 0, 0, errUnsupported("%s on this node is a partition, and only whole disks can be limited", device)
+		return 0, 0, errtext.Invalidf("%s on this node is a partition, and only whole disks can be limited", device)
 	}
 	return major, minor, nil
 }

@@ -1,7 +1,6 @@
 package confinement
 
 import (
-	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -9,7 +8,6 @@ import (
 
 	"github.com/containerd/cgroups/v3"
 	"github.com/containerd/containerd/v2/pkg/cap"
-	"github.com/containerd/errdefs"
 
 	"github.com/muster/muster/internal/host/kernelfeature"
 	"github.com/muster/muster/proto/spec"
@@ -82,9 +80,4 @@ func exists(path string) bool {
 func read(path string) string {
 	raw, _ := os.ReadFile(path)
 	return strings.TrimSpace(string(raw))
-}
-
-// errUnsupported returns an error for a feature that a service needs and the node does not provide.
-func errUnsupported(format string, args ...any) error {
-	return fmt.Errorf("%s: %w", fmt.Sprintf(format, args...), errdefs.ErrInvalidArgument)
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/moby/profiles/seccomp"
 	"github.com/opencontainers/runtime-spec/specs-go"
 
+	"github.com/muster/muster/internal/errtext"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/spec"
 )
@@ -22,11 +23,11 @@ func seccompProfile(s *specs.Spec, c *clusterpb.ContainerSpec, m Machine) (*spec
 	case own == "":
 		return defaultFilter(s)
 	case !m.Seccomp:
-		return nil, errUnsupported("the container has a seccomp profile, but this node's kernel does not support seccomp")
+		return nil, errtext.Invalidf("the container has a seccomp profile, but this node's kernel does not support seccomp")
 	default:
 		profile, err := seccomp.LoadProfile(own, s)
 		if err != nil {
-			return nil, errUnsupported("seccomp profile of the container: %v", err)
+			return nil, errtext.Invalidf("seccomp profile of the container: %v", err)
 		}
 		return profile, nil
 	}

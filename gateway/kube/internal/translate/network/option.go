@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/containerd/errdefs"
 	"google.golang.org/protobuf/proto"
 	networkingv1 "k8s.io/api/networking/v1"
 	"k8s.io/apimachinery/pkg/util/validation/field"
@@ -14,6 +13,7 @@ import (
 	"github.com/muster/muster/convert/flags"
 	"github.com/muster/muster/gateway/kube/internal/translate/objects"
 	"github.com/muster/muster/gateway/kube/internal/translate/verdict"
+	"github.com/muster/muster/internal/errtext"
 	"github.com/muster/muster/internal/kube/kubeaccess"
 	"github.com/muster/muster/internal/route/routeopt"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -158,7 +158,7 @@ func (s *settings) isWaived(key string) bool {
 
 // reportInvalid rejects an option, unless it is harmless or waived, or an earlier release has stored it.
 func (s *settings) reportInvalid(o option, err error, set *objects.Set, r *verdict.Report) {
-	path, reason := annotationPath(o.key), strings.TrimSuffix(err.Error(), ": "+errdefs.ErrInvalidArgument.Error())
+	path, reason := annotationPath(o.key), errtext.Line(err)
 	switch {
 	case o.class == tuning, s.isWaived(o.key), o.class == restricting && s.isStored(o.key, set) && exposesSame(s.ingress, set.Stored(s.ingress)):
 		r.Warn(path, "ignored: %s", reason)

@@ -3,10 +3,10 @@ package verdict
 import (
 	"fmt"
 	"slices"
-	"strings"
 
-	"github.com/containerd/errdefs"
 	"k8s.io/apimachinery/pkg/util/validation/field"
+
+	"github.com/muster/muster/internal/errtext"
 )
 
 // Report collects the errors and warnings about one object.
@@ -23,7 +23,7 @@ func (r *Report) Reject(path *field.Path, format string, args ...any) {
 // Check rejects a field if err, the result of one of muster's own validators, is not nil.
 func (r *Report) Check(path *field.Path, err error) {
 	if err != nil {
-		r.Reject(path, "%s", strings.TrimSuffix(err.Error(), ": "+errdefs.ErrInvalidArgument.Error()))
+		r.Reject(path, "%s", errtext.Line(err))
 	}
 }
 

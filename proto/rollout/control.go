@@ -23,7 +23,9 @@ func Pause(svc *clusterpb.Service) (*clusterpb.UpdateStatus, error) {
 	case !IsUnderWay(state):
 		return nil, errtext.Preconditionf("no rollout is in progress to pause")
 	}
-	return pause(svc.GetUpdate(), pausedByUser), nil
+	next := pause(svc.GetUpdate(), pausedByUser)
+	next.PausedByUser = true
+	return next, nil
 }
 
 // Resume returns the rollout to the state it was paused in. If failed slots caused the pause, those slots are
@@ -34,7 +36,7 @@ func Resume(svc *clusterpb.Service, now time.Time) (*clusterpb.UpdateStatus, err
 		return nil, errtext.Preconditionf("no rollout is paused")
 	}
 	next := proto.CloneOf(svc.GetUpdate())
-	next.State, next.PausedFrom = pausedFrom(next), never
+	next.State, next.PausedFrom, next.PausedByUser = pausedFrom(next), never, false
 	next.Message, next.ResumedAt = "resumed by the user"+rollbackCause(svc.GetUpdate()), timestamppb.New(now)
 	if !IsRollback(next.GetState()) {
 		next.Traffic, next.BakeEndsAt = nil, nil // the traffic check and the bake time start again

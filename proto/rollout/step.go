@@ -86,7 +86,7 @@ func GiveUp(u *clusterpb.UpdateStatus, reason string) *clusterpb.UpdateStatus {
 
 // The status message of an automatic rollback contains the failure that caused it. Initially the message is
 // rollbackPrefix followed by the failure. A later step that replaces the message appends causeSeparator and the
-// failure. This message is the only stored evidence that a rollback was automatic.
+// failure.
 const (
 	rollbackPrefix = "rolled back: "
 	causeSeparator = ", after: "
@@ -107,14 +107,17 @@ func rollbackCause(u *clusterpb.UpdateStatus) string {
 
 // HasFailed reports whether a rollout was paused or rolled back because of failures, rather than by a user.
 func HasFailed(u *clusterpb.UpdateStatus) bool {
-	return rollbackCause(u) != "" || IsPaused(u.GetState()) && u.GetMessage() != pausedByUser
+	// Before state format 5, only the message records the cause.
+	automatic := u.GetAutomaticRollback() || rollbackCause(u) != ""
+	byUser := u.GetPausedByUser() || u.GetMessage() == pausedByUser
+	return automatic || IsPaused(u.GetState()) && !byUser
 }
 
 // TurnBack returns the status of a rollback that replaces the failed rollout u. The status carries the
 // version of u, so that it is stored only if u has not changed meanwhile.
 func TurnBack(u *clusterpb.UpdateStatus, reason string, now time.Time) *clusterpb.UpdateStatus {
 	return &clusterpb.UpdateStatus{
-		State: rollbackStarted, StartedAt: timestamppb.New(now), Message: rollbackPrefix + reason, Version: u.GetVersion(),
+		State: rollbackStarted, AutomaticRollback: true, StartedAt: timestamppb.New(now), Message: rollbackPrefix + reason, Version: u.GetVersion(),
 	}
 }
 
@@ -123,7 +126,7 @@ func TurnBack(u *clusterpb.UpdateStatus, reason string, now time.Time) *clusterp
 func Strand(u *clusterpb.UpdateStatus, cause error) *clusterpb.UpdateStatus {
 	next := proto.CloneOf(u)
 	next.State, next.PausedFrom = paused, updating // the service still has the new spec, so only the update can resume
-	next.Message = "cannot roll back: " + cause.Error()
+	next.AutomaticRollback, next.Message = false, "cannot roll back: "+cause.Error()
 	return next
 }
 

@@ -13,6 +13,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/format"
 	"github.com/muster/muster/proto/rollout"
 )
 
@@ -70,10 +71,10 @@ func TestSteps(t *testing.T) {
 		"turn back": {
 			&clusterpb.UpdateStatus{State: updating, Version: 7, Slots: 3, StartedAt: before, Progress: []*clusterpb.SlotUpdate{{Slot: 1}}},
 			func(u *clusterpb.UpdateStatus) *clusterpb.UpdateStatus { return rollout.TurnBack(u, "slot 1", now) },
-			&clusterpb.UpdateStatus{State: rollbackStarted, Version: 7, StartedAt: timestamppb.New(now), Message: "rolled back: slot 1"},
+			&clusterpb.UpdateStatus{State: rollbackStarted, AutomaticRollback: true, Version: 7, StartedAt: timestamppb.New(now), Message: "rolled back: slot 1"},
 		},
 		"strand": {
-			&clusterpb.UpdateStatus{State: rollbackStarted, Version: 7},
+			&clusterpb.UpdateStatus{State: rollbackStarted, AutomaticRollback: true, Version: 7},
 			func(u *clusterpb.UpdateStatus) *clusterpb.UpdateStatus {
 				return rollout.Strand(u, errors.New("port 80/tcp is taken"))
 			},
@@ -150,6 +151,28 @@ func TestRespecified(t *testing.T) {
 }
 
 func complete(u *clusterpb.UpdateStatus) *clusterpb.UpdateStatus { return rollout.Complete(u, now) }
+
+func TestHasFailedReadsTheCodeOrTheMessageOfAnEarlierFormat(t *testing.T) {
+	pause := func(u *clusterpb.UpdateStatus) *clusterpb.UpdateStatus {
+		next, _ := rollout.Pause(&clusterpb.Service{Update: u})
+		return next
+	}
+	started := rollout.Begin(false, "", now)
+	automatic := rollout.TurnBack(started, "slot 1", now)
+	resumed, _ := rollout.Resume(&clusterpb.Service{Update: pause(started)}, now)
+	for u, want := range map[*clusterpb.UpdateStatus]bool{
+		started: false, pause(started): false, complete(rollout.Begin(true, "", now)): false,
+		automatic: true, pause(automatic): true, complete(automatic): true, rollout.GiveUp(resumed, "slot 1"): true,
+	} {
+		reworded := proto.CloneOf(u)
+		reworded.Message = "other words"
+		for _, stored := range []*clusterpb.UpdateStatus{reworded, format.Strip(&clusterpb.Cluster{Format: format.Fourth}, u)} {
+			if rollout.HasFailed(stored) != want {
+				t.Errorf("HasFailed(%v) = %t", stored, !want)
+			}
+		}
+	}
+}
 
 func TestPause(t *testing.T) {
 	for n := range clusterpb.UpdateStatus_State_name {

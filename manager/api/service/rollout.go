@@ -9,6 +9,7 @@ import (
 
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
+	"github.com/muster/muster/proto/format"
 	"github.com/muster/muster/proto/lifecycle"
 	raftpb "github.com/muster/muster/proto/raft/v1"
 	"github.com/muster/muster/proto/rollout"
@@ -62,7 +63,7 @@ func (s *Server) applyAction(ctx context.Context, ref string, action controlpb.C
 		if action == controlpb.ControlRolloutRequest_ACTION_RESUME {
 			monitorAgain(st, svc, status)
 		}
-		return state.SetUpdateStatus(svc, status), nil
+		return state.SetUpdateStatus(svc, format.Strip(st.Cluster(), status)), nil
 	})
 }
 

@@ -14,6 +14,7 @@ import (
 	"github.com/muster/muster/manager/orchestrator/slot"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/dependency"
+	"github.com/muster/muster/proto/format"
 	raftpb "github.com/muster/muster/proto/raft/v1"
 	"github.com/muster/muster/proto/rollout"
 	"github.com/muster/muster/proto/spec"
@@ -49,6 +50,9 @@ func Controller(id func() string, since time.Time) *control.Controller {
 			period := clustersize.HeartbeatPeriod(spec.HeartbeatPeriod(s.Cluster().GetSpec()), state.NodeCount(s))
 			p.reportDelay = max(p.reportDelay, nodeReportPeriods*period)
 			p.plan()
+			if p.back != nil { // the status of a rollback has a code that earlier formats lack
+				p.status = format.Strip(s.Cluster(), p.status)
+			}
 			return p.result()
 		},
 	}

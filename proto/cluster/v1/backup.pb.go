@@ -24,6 +24,60 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+type BackupAttempt_Failure int32
+
+const (
+	BackupAttempt_FAILURE_UNSPECIFIED BackupAttempt_Failure = 0
+	BackupAttempt_FAILURE_OTHER       BackupAttempt_Failure = 1
+	// VANISHED: the repository with the earlier backups is gone.
+	BackupAttempt_FAILURE_VANISHED BackupAttempt_Failure = 2
+	// UNVERIFIED: the backup was stored in a repository that fails its check.
+	BackupAttempt_FAILURE_UNVERIFIED BackupAttempt_Failure = 3
+)
+
+// Enum value maps for BackupAttempt_Failure.
+var (
+	BackupAttempt_Failure_name = map[int32]string{
+		0: "FAILURE_UNSPECIFIED",
+		1: "FAILURE_OTHER",
+		2: "FAILURE_VANISHED",
+		3: "FAILURE_UNVERIFIED",
+	}
+	BackupAttempt_Failure_value = map[string]int32{
+		"FAILURE_UNSPECIFIED": 0,
+		"FAILURE_OTHER":       1,
+		"FAILURE_VANISHED":    2,
+		"FAILURE_UNVERIFIED":  3,
+	}
+)
+
+func (x BackupAttempt_Failure) Enum() *BackupAttempt_Failure {
+	p := new(BackupAttempt_Failure)
+	*p = x
+	return p
+}
+
+func (x BackupAttempt_Failure) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (BackupAttempt_Failure) Descriptor() protoreflect.EnumDescriptor {
+	return file_cluster_v1_backup_proto_enumTypes[0].Descriptor()
+}
+
+func (BackupAttempt_Failure) Type() protoreflect.EnumType {
+	return &file_cluster_v1_backup_proto_enumTypes[0]
+}
+
+func (x BackupAttempt_Failure) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use BackupAttempt_Failure.Descriptor instead.
+func (BackupAttempt_Failure) EnumDescriptor() ([]byte, []int) {
+	return file_cluster_v1_backup_proto_rawDescGZIP(), []int{2, 0}
+}
+
 // BackupSchedule contains the configuration and the results of the leader's automatic backups.
 type BackupSchedule struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -243,7 +297,9 @@ type BackupAttempt struct {
 	// err is the reason for a failure. It is empty on success.
 	Err string `protobuf:"bytes,5,opt,name=err,proto3" json:"err,omitempty"`
 	// interim is true for a backup that does not count toward retention, because the next backup replaces it.
-	Interim       bool `protobuf:"varint,6,opt,name=interim,proto3" json:"interim,omitempty"`
+	Interim bool `protobuf:"varint,6,opt,name=interim,proto3" json:"interim,omitempty"`
+	// failure classifies err. It is set only in a BackupSet.
+	Failure       BackupAttempt_Failure `protobuf:"varint,20,opt,name=failure,proto3,enum=cluster.v1.BackupAttempt_Failure" json:"failure,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -318,6 +374,13 @@ func (x *BackupAttempt) GetInterim() bool {
 		return x.Interim
 	}
 	return false
+}
+
+func (x *BackupAttempt) GetFailure() BackupAttempt_Failure {
+	if x != nil {
+		return x.Failure
+	}
+	return BackupAttempt_FAILURE_UNSPECIFIED
 }
 
 // Recovery describes the cluster's most recent recovery, either from a backup or from one manager after a
@@ -481,7 +544,7 @@ const file_cluster_v1_backup_proto_rawDesc = "" +
 	"\ts3_secret\x18\b \x01(\tR\bs3Secret\x120\n" +
 	"\x11s3_virtual_hosted\x18\t \x01(\bB\x04\xe0\xf9\x18\x03R\x0fs3VirtualHosted\x12\x1e\n" +
 	"\avolumes\x18\n" +
-	" \x01(\bB\x04\xe0\xf9\x18\x04R\avolumes\"\xbc\x01\n" +
+	" \x01(\bB\x04\xe0\xf9\x18\x04R\avolumes\"\xe4\x02\n" +
 	"\rBackupAttempt\x12*\n" +
 	"\x02at\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x02at\x12\x1a\n" +
 	"\bhostname\x18\x02 \x01(\tR\bhostname\x12\x12\n" +
@@ -489,7 +552,13 @@ const file_cluster_v1_backup_proto_rawDesc = "" +
 	"\n" +
 	"size_bytes\x18\x04 \x01(\x03R\tsizeBytes\x12\x10\n" +
 	"\x03err\x18\x05 \x01(\tR\x03err\x12\x1e\n" +
-	"\ainterim\x18\x06 \x01(\bB\x04\xe0\xf9\x18\x04R\ainterim\"~\n" +
+	"\ainterim\x18\x06 \x01(\bB\x04\xe0\xf9\x18\x04R\ainterim\x12A\n" +
+	"\afailure\x18\x14 \x01(\x0e2!.cluster.v1.BackupAttempt.FailureB\x04\xe0\xf9\x18\x05R\afailure\"c\n" +
+	"\aFailure\x12\x17\n" +
+	"\x13FAILURE_UNSPECIFIED\x10\x00\x12\x11\n" +
+	"\rFAILURE_OTHER\x10\x01\x12\x14\n" +
+	"\x10FAILURE_VANISHED\x10\x02\x12\x16\n" +
+	"\x12FAILURE_UNVERIFIED\x10\x03\"~\n" +
 	"\bRecovery\x12\x14\n" +
 	"\x05epoch\x18\x01 \x01(\x04R\x05epoch\x12*\n" +
 	"\x02at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x02at\x120\n" +
@@ -517,29 +586,32 @@ func file_cluster_v1_backup_proto_rawDescGZIP() []byte {
 }
 
 var (
-	file_cluster_v1_backup_proto_msgTypes = make([]protoimpl.MessageInfo, 5)
-	file_cluster_v1_backup_proto_goTypes  = []any{
-		(*BackupSchedule)(nil),        // 0: cluster.v1.BackupSchedule
-		(*BackupSpec)(nil),            // 1: cluster.v1.BackupSpec
-		(*BackupAttempt)(nil),         // 2: cluster.v1.BackupAttempt
-		(*Recovery)(nil),              // 3: cluster.v1.Recovery
-		(*FormerNode)(nil),            // 4: cluster.v1.FormerNode
-		(*timestamppb.Timestamp)(nil), // 5: google.protobuf.Timestamp
+	file_cluster_v1_backup_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
+	file_cluster_v1_backup_proto_msgTypes  = make([]protoimpl.MessageInfo, 5)
+	file_cluster_v1_backup_proto_goTypes   = []any{
+		BackupAttempt_Failure(0),      // 0: cluster.v1.BackupAttempt.Failure
+		(*BackupSchedule)(nil),        // 1: cluster.v1.BackupSchedule
+		(*BackupSpec)(nil),            // 2: cluster.v1.BackupSpec
+		(*BackupAttempt)(nil),         // 3: cluster.v1.BackupAttempt
+		(*Recovery)(nil),              // 4: cluster.v1.Recovery
+		(*FormerNode)(nil),            // 5: cluster.v1.FormerNode
+		(*timestamppb.Timestamp)(nil), // 6: google.protobuf.Timestamp
 	}
 )
 
 var file_cluster_v1_backup_proto_depIdxs = []int32{
-	1, // 0: cluster.v1.BackupSchedule.spec:type_name -> cluster.v1.BackupSpec
-	2, // 1: cluster.v1.BackupSchedule.last_success:type_name -> cluster.v1.BackupAttempt
-	2, // 2: cluster.v1.BackupSchedule.last_failure:type_name -> cluster.v1.BackupAttempt
-	5, // 3: cluster.v1.BackupAttempt.at:type_name -> google.protobuf.Timestamp
-	5, // 4: cluster.v1.Recovery.at:type_name -> google.protobuf.Timestamp
-	4, // 5: cluster.v1.Recovery.pending:type_name -> cluster.v1.FormerNode
-	6, // [6:6] is the sub-list for method output_type
-	6, // [6:6] is the sub-list for method input_type
-	6, // [6:6] is the sub-list for extension type_name
-	6, // [6:6] is the sub-list for extension extendee
-	0, // [0:6] is the sub-list for field type_name
+	2, // 0: cluster.v1.BackupSchedule.spec:type_name -> cluster.v1.BackupSpec
+	3, // 1: cluster.v1.BackupSchedule.last_success:type_name -> cluster.v1.BackupAttempt
+	3, // 2: cluster.v1.BackupSchedule.last_failure:type_name -> cluster.v1.BackupAttempt
+	6, // 3: cluster.v1.BackupAttempt.at:type_name -> google.protobuf.Timestamp
+	0, // 4: cluster.v1.BackupAttempt.failure:type_name -> cluster.v1.BackupAttempt.Failure
+	6, // 5: cluster.v1.Recovery.at:type_name -> google.protobuf.Timestamp
+	5, // 6: cluster.v1.Recovery.pending:type_name -> cluster.v1.FormerNode
+	7, // [7:7] is the sub-list for method output_type
+	7, // [7:7] is the sub-list for method input_type
+	7, // [7:7] is the sub-list for extension type_name
+	7, // [7:7] is the sub-list for extension extendee
+	0, // [0:7] is the sub-list for field type_name
 }
 
 func init() { file_cluster_v1_backup_proto_init() }
@@ -552,13 +624,14 @@ func file_cluster_v1_backup_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_cluster_v1_backup_proto_rawDesc), len(file_cluster_v1_backup_proto_rawDesc)),
-			NumEnums:      0,
+			NumEnums:      1,
 			NumMessages:   5,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
 		GoTypes:           file_cluster_v1_backup_proto_goTypes,
 		DependencyIndexes: file_cluster_v1_backup_proto_depIdxs,
+		EnumInfos:         file_cluster_v1_backup_proto_enumTypes,
 		MessageInfos:      file_cluster_v1_backup_proto_msgTypes,
 	}.Build()
 	File_cluster_v1_backup_proto = out.File

@@ -24,7 +24,7 @@ const (
 )
 
 // BackupSet is the managers' record of one repository. It outlives its volume, and is not sent to nodes. Only the
-// repository lists all backups. See manager/internal/volume/volumebackups/DESIGN.md.
+// repository lists all backups. See manager/internal/volume/backup/DESIGN.md.
 type BackupSet struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// name is the volume's name, or "@images".

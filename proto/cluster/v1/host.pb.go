@@ -24,6 +24,65 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+type CertificateOrder_Failure int32
+
+const (
+	CertificateOrder_FAILURE_UNSPECIFIED           CertificateOrder_Failure = 0
+	CertificateOrder_FAILURE_OTHER                 CertificateOrder_Failure = 1
+	CertificateOrder_FAILURE_FINALIZATION_REJECTED CertificateOrder_Failure = 2
+	CertificateOrder_FAILURE_DOWNLOAD_REJECTED     CertificateOrder_Failure = 3
+	// UNUSABLE: the certificate does not match the host or the key, or is already due for renewal.
+	CertificateOrder_FAILURE_UNUSABLE      CertificateOrder_Failure = 4
+	CertificateOrder_FAILURE_NOT_YET_VALID CertificateOrder_Failure = 5
+)
+
+// Enum value maps for CertificateOrder_Failure.
+var (
+	CertificateOrder_Failure_name = map[int32]string{
+		0: "FAILURE_UNSPECIFIED",
+		1: "FAILURE_OTHER",
+		2: "FAILURE_FINALIZATION_REJECTED",
+		3: "FAILURE_DOWNLOAD_REJECTED",
+		4: "FAILURE_UNUSABLE",
+		5: "FAILURE_NOT_YET_VALID",
+	}
+	CertificateOrder_Failure_value = map[string]int32{
+		"FAILURE_UNSPECIFIED":           0,
+		"FAILURE_OTHER":                 1,
+		"FAILURE_FINALIZATION_REJECTED": 2,
+		"FAILURE_DOWNLOAD_REJECTED":     3,
+		"FAILURE_UNUSABLE":              4,
+		"FAILURE_NOT_YET_VALID":         5,
+	}
+)
+
+func (x CertificateOrder_Failure) Enum() *CertificateOrder_Failure {
+	p := new(CertificateOrder_Failure)
+	*p = x
+	return p
+}
+
+func (x CertificateOrder_Failure) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (CertificateOrder_Failure) Descriptor() protoreflect.EnumDescriptor {
+	return file_cluster_v1_host_proto_enumTypes[0].Descriptor()
+}
+
+func (CertificateOrder_Failure) Type() protoreflect.EnumType {
+	return &file_cluster_v1_host_proto_enumTypes[0]
+}
+
+func (x CertificateOrder_Failure) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use CertificateOrder_Failure.Descriptor instead.
+func (CertificateOrder_Failure) EnumDescriptor() ([]byte, []int) {
+	return file_cluster_v1_host_proto_rawDescGZIP(), []int{4, 0}
+}
+
 // Host is a host name with its routes and its certificate. The state machine creates the Host with the first route,
 // and deletes the Host when no route, certificate or DNS record remains. A Host contains private keys, so the API never
 // returns it.
@@ -372,7 +431,9 @@ type CertificateOrder struct {
 	Url string `protobuf:"bytes,5,opt,name=url,proto3" json:"url,omitempty"`
 	Key []byte `protobuf:"bytes,6,opt,name=key,proto3" json:"key,omitempty"`
 	// challenges are as in MeshHost.
-	Challenges    map[string]string `protobuf:"bytes,7,rep,name=challenges,proto3" json:"challenges,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	Challenges map[string]string `protobuf:"bytes,7,rep,name=challenges,proto3" json:"challenges,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	// failure classifies err.
+	Failure       CertificateOrder_Failure `protobuf:"varint,8,opt,name=failure,proto3,enum=cluster.v1.CertificateOrder_Failure" json:"failure,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -456,6 +517,13 @@ func (x *CertificateOrder) GetChallenges() map[string]string {
 	return nil
 }
 
+func (x *CertificateOrder) GetFailure() CertificateOrder_Failure {
+	if x != nil {
+		return x.Failure
+	}
+	return CertificateOrder_FAILURE_UNSPECIFIED
+}
+
 var File_cluster_v1_host_proto protoreflect.FileDescriptor
 
 const file_cluster_v1_host_proto_rawDesc = "" +
@@ -488,7 +556,7 @@ const file_cluster_v1_host_proto_rawDesc = "" +
 	"\n" +
 	"not_before\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\tnotBefore\x127\n" +
 	"\tnot_after\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\bnotAfter\x12;\n" +
-	"\brenew_at\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampB\x04\xe0\xf9\x18\x04R\arenewAt\"\xc9\x02\n" +
+	"\brenew_at\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampB\x04\xe0\xf9\x18\x04R\arenewAt\"\xba\x04\n" +
 	"\x10CertificateOrder\x12\x1a\n" +
 	"\bsettings\x18\x01 \x01(\tR\bsettings\x12\x1a\n" +
 	"\bfailures\x18\x02 \x01(\rR\bfailures\x12\x10\n" +
@@ -498,10 +566,18 @@ const file_cluster_v1_host_proto_rawDesc = "" +
 	"\x03key\x18\x06 \x01(\fB\x03\x80\x01\x01R\x03key\x12L\n" +
 	"\n" +
 	"challenges\x18\a \x03(\v2,.cluster.v1.CertificateOrder.ChallengesEntryR\n" +
-	"challenges\x1a=\n" +
+	"challenges\x12D\n" +
+	"\afailure\x18\b \x01(\x0e2$.cluster.v1.CertificateOrder.FailureB\x04\xe0\xf9\x18\x05R\afailure\x1a=\n" +
 	"\x0fChallengesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\x99\x01\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xa8\x01\n" +
+	"\aFailure\x12\x17\n" +
+	"\x13FAILURE_UNSPECIFIED\x10\x00\x12\x11\n" +
+	"\rFAILURE_OTHER\x10\x01\x12!\n" +
+	"\x1dFAILURE_FINALIZATION_REJECTED\x10\x02\x12\x1d\n" +
+	"\x19FAILURE_DOWNLOAD_REJECTED\x10\x03\x12\x14\n" +
+	"\x10FAILURE_UNUSABLE\x10\x04\x12\x19\n" +
+	"\x15FAILURE_NOT_YET_VALID\x10\x05B\x99\x01\n" +
 	"\x0ecom.cluster.v1B\tHostProtoP\x01Z3github.com/muster/muster/proto/cluster/v1;clusterv1\xa2\x02\x03CXX\xaa\x02\n" +
 	"Cluster.V1\xca\x02\n" +
 	"Cluster\\V1\xe2\x02\x16Cluster\\V1\\GPBMetadata\xea\x02\vCluster::V1b\x06proto3"
@@ -519,36 +595,39 @@ func file_cluster_v1_host_proto_rawDescGZIP() []byte {
 }
 
 var (
-	file_cluster_v1_host_proto_msgTypes = make([]protoimpl.MessageInfo, 6)
-	file_cluster_v1_host_proto_goTypes  = []any{
-		(*Host)(nil),                  // 0: cluster.v1.Host
-		(*ChallengeRecord)(nil),       // 1: cluster.v1.ChallengeRecord
-		(*HostRoute)(nil),             // 2: cluster.v1.HostRoute
-		(*Certificate)(nil),           // 3: cluster.v1.Certificate
-		(*CertificateOrder)(nil),      // 4: cluster.v1.CertificateOrder
-		nil,                           // 5: cluster.v1.CertificateOrder.ChallengesEntry
-		(*Route)(nil),                 // 6: cluster.v1.Route
-		(*timestamppb.Timestamp)(nil), // 7: google.protobuf.Timestamp
+	file_cluster_v1_host_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
+	file_cluster_v1_host_proto_msgTypes  = make([]protoimpl.MessageInfo, 6)
+	file_cluster_v1_host_proto_goTypes   = []any{
+		CertificateOrder_Failure(0),   // 0: cluster.v1.CertificateOrder.Failure
+		(*Host)(nil),                  // 1: cluster.v1.Host
+		(*ChallengeRecord)(nil),       // 2: cluster.v1.ChallengeRecord
+		(*HostRoute)(nil),             // 3: cluster.v1.HostRoute
+		(*Certificate)(nil),           // 4: cluster.v1.Certificate
+		(*CertificateOrder)(nil),      // 5: cluster.v1.CertificateOrder
+		nil,                           // 6: cluster.v1.CertificateOrder.ChallengesEntry
+		(*Route)(nil),                 // 7: cluster.v1.Route
+		(*timestamppb.Timestamp)(nil), // 8: google.protobuf.Timestamp
 	}
 )
 
 var file_cluster_v1_host_proto_depIdxs = []int32{
-	2,  // 0: cluster.v1.Host.routes:type_name -> cluster.v1.HostRoute
-	3,  // 1: cluster.v1.Host.certificate:type_name -> cluster.v1.Certificate
-	4,  // 2: cluster.v1.Host.order:type_name -> cluster.v1.CertificateOrder
-	3,  // 3: cluster.v1.Host.spares:type_name -> cluster.v1.Certificate
-	1,  // 4: cluster.v1.Host.record:type_name -> cluster.v1.ChallengeRecord
-	6,  // 5: cluster.v1.HostRoute.route:type_name -> cluster.v1.Route
-	7,  // 6: cluster.v1.Certificate.not_before:type_name -> google.protobuf.Timestamp
-	7,  // 7: cluster.v1.Certificate.not_after:type_name -> google.protobuf.Timestamp
-	7,  // 8: cluster.v1.Certificate.renew_at:type_name -> google.protobuf.Timestamp
-	7,  // 9: cluster.v1.CertificateOrder.retry_at:type_name -> google.protobuf.Timestamp
-	5,  // 10: cluster.v1.CertificateOrder.challenges:type_name -> cluster.v1.CertificateOrder.ChallengesEntry
-	11, // [11:11] is the sub-list for method output_type
-	11, // [11:11] is the sub-list for method input_type
-	11, // [11:11] is the sub-list for extension type_name
-	11, // [11:11] is the sub-list for extension extendee
-	0,  // [0:11] is the sub-list for field type_name
+	3,  // 0: cluster.v1.Host.routes:type_name -> cluster.v1.HostRoute
+	4,  // 1: cluster.v1.Host.certificate:type_name -> cluster.v1.Certificate
+	5,  // 2: cluster.v1.Host.order:type_name -> cluster.v1.CertificateOrder
+	4,  // 3: cluster.v1.Host.spares:type_name -> cluster.v1.Certificate
+	2,  // 4: cluster.v1.Host.record:type_name -> cluster.v1.ChallengeRecord
+	7,  // 5: cluster.v1.HostRoute.route:type_name -> cluster.v1.Route
+	8,  // 6: cluster.v1.Certificate.not_before:type_name -> google.protobuf.Timestamp
+	8,  // 7: cluster.v1.Certificate.not_after:type_name -> google.protobuf.Timestamp
+	8,  // 8: cluster.v1.Certificate.renew_at:type_name -> google.protobuf.Timestamp
+	8,  // 9: cluster.v1.CertificateOrder.retry_at:type_name -> google.protobuf.Timestamp
+	6,  // 10: cluster.v1.CertificateOrder.challenges:type_name -> cluster.v1.CertificateOrder.ChallengesEntry
+	0,  // 11: cluster.v1.CertificateOrder.failure:type_name -> cluster.v1.CertificateOrder.Failure
+	12, // [12:12] is the sub-list for method output_type
+	12, // [12:12] is the sub-list for method input_type
+	12, // [12:12] is the sub-list for extension type_name
+	12, // [12:12] is the sub-list for extension extendee
+	0,  // [0:12] is the sub-list for field type_name
 }
 
 func init() { file_cluster_v1_host_proto_init() }
@@ -562,13 +641,14 @@ func file_cluster_v1_host_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_cluster_v1_host_proto_rawDesc), len(file_cluster_v1_host_proto_rawDesc)),
-			NumEnums:      0,
+			NumEnums:      1,
 			NumMessages:   6,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
 		GoTypes:           file_cluster_v1_host_proto_goTypes,
 		DependencyIndexes: file_cluster_v1_host_proto_depIdxs,
+		EnumInfos:         file_cluster_v1_host_proto_enumTypes,
 		MessageInfos:      file_cluster_v1_host_proto_msgTypes,
 	}.Build()
 	File_cluster_v1_host_proto = out.File

@@ -93,7 +93,7 @@ func (VolumeRestore_Phase) EnumDescriptor() ([]byte, []int) {
 	return file_cluster_v1_restore_proto_rawDescGZIP(), []int{0, 0}
 }
 
-// VolumeRestore is the restore of a volume from a backup. See manager/internal/volume/restores/DESIGN.md.
+// VolumeRestore is the restore of a volume from a backup. See manager/internal/volume/restore/DESIGN.md.
 type VolumeRestore struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// id is shared by the volumes that are restored together. They have the same phase and node.

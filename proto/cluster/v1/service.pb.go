@@ -4241,7 +4241,11 @@ type UpdateStatus struct {
 	// It stays unset if the check is off or no route leads to the service.
 	Traffic *TrafficVerdict `protobuf:"bytes,16,opt,name=traffic,proto3" json:"traffic,omitempty"`
 	// bake_ends_at is set while all slots are done and the update waits for the end of UpdateConfig.bake.
-	BakeEndsAt    *timestamppb.Timestamp `protobuf:"bytes,17,opt,name=bake_ends_at,json=bakeEndsAt,proto3" json:"bake_ends_at,omitempty"`
+	BakeEndsAt *timestamppb.Timestamp `protobuf:"bytes,17,opt,name=bake_ends_at,json=bakeEndsAt,proto3" json:"bake_ends_at,omitempty"`
+	// automatic_rollback is true for a rollback that a failed update has caused.
+	AutomaticRollback bool `protobuf:"varint,20,opt,name=automatic_rollback,json=automaticRollback,proto3" json:"automatic_rollback,omitempty"`
+	// paused_by_user is true during a pause that no failure has caused.
+	PausedByUser  bool `protobuf:"varint,21,opt,name=paused_by_user,json=pausedByUser,proto3" json:"paused_by_user,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4365,6 +4369,20 @@ func (x *UpdateStatus) GetBakeEndsAt() *timestamppb.Timestamp {
 		return x.BakeEndsAt
 	}
 	return nil
+}
+
+func (x *UpdateStatus) GetAutomaticRollback() bool {
+	if x != nil {
+		return x.AutomaticRollback
+	}
+	return false
+}
+
+func (x *UpdateStatus) GetPausedByUser() bool {
+	if x != nil {
+		return x.PausedByUser
+	}
+	return false
 }
 
 // TrafficVerdict compares the HTTP responses of an update's new tasks with those of the previous tasks.
@@ -5196,7 +5214,7 @@ const file_cluster_v1_service_proto_rawDesc = "" +
 	"\x13PROMOTE_UNSPECIFIED\x10\x00\x12\x12\n" +
 	"\x0ePROMOTE_MANUAL\x10\x01\x12\x10\n" +
 	"\fPROMOTE_AUTO\x10\x02B\x0e\n" +
-	"\f_parallelism\"\xb1\x06\n" +
+	"\f_parallelism\"\x92\a\n" +
 	"\fUpdateStatus\x124\n" +
 	"\x05state\x18\x01 \x01(\x0e2\x1e.cluster.v1.UpdateStatus.StateR\x05state\x129\n" +
 	"\n" +
@@ -5215,7 +5233,9 @@ const file_cluster_v1_service_proto_rawDesc = "" +
 	"\ablocked\x18\x0f \x01(\tR\ablocked\x12:\n" +
 	"\atraffic\x18\x10 \x01(\v2\x1a.cluster.v1.TrafficVerdictB\x04\xe0\xf9\x18\x05R\atraffic\x12B\n" +
 	"\fbake_ends_at\x18\x11 \x01(\v2\x1a.google.protobuf.TimestampB\x04\xe0\xf9\x18\x05R\n" +
-	"bakeEndsAt\"\xc0\x01\n" +
+	"bakeEndsAt\x123\n" +
+	"\x12automatic_rollback\x18\x14 \x01(\bB\x04\xe0\xf9\x18\x05R\x11automaticRollback\x12*\n" +
+	"\x0epaused_by_user\x18\x15 \x01(\bB\x04\xe0\xf9\x18\x05R\fpausedByUser\"\xc0\x01\n" +
 	"\x05State\x12\x15\n" +
 	"\x11STATE_UNSPECIFIED\x10\x00\x12\x12\n" +
 	"\x0eSTATE_UPDATING\x10\x01\x12\x10\n" +

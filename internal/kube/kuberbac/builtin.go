@@ -90,7 +90,7 @@ func clusterRole(name, partOf string, rules ...Rule) object {
 		o.Metadata.Labels[aggregateLabel+partOf] = "true"
 	}
 	if rules == nil {
-		o.AggregationRule = &aggregation{[]selector{{MatchLabels: map[string]string{aggregateLabel + name: "true"}}}}
+		o.AggregationRule = &aggregation{[]labelSelector{{MatchLabels: map[string]string{aggregateLabel + name: "true"}}}}
 	}
 	return o
 }

@@ -3,8 +3,8 @@ package kuberbac
 import (
 	"cmp"
 	"encoding/json"
-	"slices"
 
+	"github.com/muster/muster/internal/kube/selector"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
@@ -42,10 +42,10 @@ type key struct{ resource, namespace, name string }
 type subject struct{ Kind, Namespace, Name string }
 
 type aggregation struct {
-	Selectors []selector `json:"clusterRoleSelectors"`
+	Selectors []labelSelector `json:"clusterRoleSelectors"`
 }
 
-type selector struct {
+type labelSelector struct {
 	MatchLabels      map[string]string `json:"matchLabels"`
 	MatchExpressions []struct {
 		Key, Operator string
@@ -85,18 +85,13 @@ func (s subject) normalize(namespace string) subject {
 
 func groupSubject(name string) subject { return subject{Kind: "Group", Name: name} }
 
-func (o object) isSelectedBy(s selector) bool {
-	for name, want := range s.MatchLabels {
-		if value, set := o.Metadata.Labels[name]; !set || value != want {
-			return false
-		}
+func (o object) isSelectedBy(s labelSelector) bool {
+	var list []*clusterpb.Requirement
+	for name, value := range s.MatchLabels {
+		list = append(list, selector.Requirement(name, "In", value))
 	}
 	for _, e := range s.MatchExpressions {
-		value, set := o.Metadata.Labels[e.Key]
-		listed := set && slices.Contains(e.Values, value)
-		if !map[string]bool{"In": listed, "NotIn": !listed, "Exists": set, "DoesNotExist": !set}[e.Operator] {
-			return false
-		}
+		list = append(list, selector.Requirement(e.Key, e.Operator, e.Values...))
 	}
-	return true
+	return selector.Matches(&clusterpb.Selector{Requirements: list}, o.Metadata.Labels)
 }

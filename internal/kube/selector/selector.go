@@ -19,6 +19,19 @@ const (
 	maxValues       = 1000
 )
 
+// Requirement converts an expression of a label or node selector. No labels meet an unknown operator.
+func Requirement(key, operator string, values ...string) *clusterpb.Requirement {
+	op, known := map[string]clusterpb.Requirement_Operator{
+		"In": clusterpb.Requirement_OPERATOR_IN, "NotIn": clusterpb.Requirement_OPERATOR_NOT_IN,
+		"Exists": clusterpb.Requirement_OPERATOR_EXISTS, "DoesNotExist": clusterpb.Requirement_OPERATOR_DOES_NOT_EXIST,
+		"Gt": clusterpb.Requirement_OPERATOR_GREATER, "Lt": clusterpb.Requirement_OPERATOR_LESS,
+	}[operator]
+	if !known {
+		values = nil
+	}
+	return &clusterpb.Requirement{Key: key, Operator: op, Values: values}
+}
+
 // Matches reports whether the labels meet all requirements. An empty or nil selector matches all labels.
 func Matches(s *clusterpb.Selector, labels map[string]string) bool {
 	return MatchesFunc(s, func(key string) (string, bool) {

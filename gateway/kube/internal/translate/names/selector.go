@@ -7,6 +7,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/muster/muster/internal/kube/selector"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
@@ -24,24 +25,6 @@ func NamespaceLabels(namespace string, labels map[string]string) map[string]stri
 	return out
 }
 
-// Operator converts the operator of a label or node selector.
-func Operator(name string) clusterpb.Requirement_Operator {
-	switch corev1.NodeSelectorOperator(name) {
-	case corev1.NodeSelectorOpNotIn:
-		return clusterpb.Requirement_OPERATOR_NOT_IN
-	case corev1.NodeSelectorOpExists:
-		return clusterpb.Requirement_OPERATOR_EXISTS
-	case corev1.NodeSelectorOpDoesNotExist:
-		return clusterpb.Requirement_OPERATOR_DOES_NOT_EXIST
-	case corev1.NodeSelectorOpGt:
-		return clusterpb.Requirement_OPERATOR_GREATER
-	case corev1.NodeSelectorOpLt:
-		return clusterpb.Requirement_OPERATOR_LESS
-	default:
-		return clusterpb.Requirement_OPERATOR_IN
-	}
-}
-
 // Selector returns the selector of the tasks that match both selectors. A nil selector matches everything.
 func Selector(pods, namespaces *metav1.LabelSelector) *clusterpb.Selector {
 	return &clusterpb.Selector{Requirements: slices.Concat(requirements("", pods), requirements(namespacePrefix, namespaces))}
@@ -52,10 +35,10 @@ func requirements(prefix string, s *metav1.LabelSelector) (list []*clusterpb.Req
 		return nil
 	}
 	for _, key := range slices.Sorted(maps.Keys(s.MatchLabels)) {
-		list = append(list, &clusterpb.Requirement{Key: prefix + key, Operator: clusterpb.Requirement_OPERATOR_IN, Values: []string{s.MatchLabels[key]}})
+		list = append(list, selector.Requirement(prefix+key, "In", s.MatchLabels[key]))
 	}
 	for _, e := range s.MatchExpressions {
-		list = append(list, &clusterpb.Requirement{Key: prefix + e.Key, Operator: Operator(string(e.Operator)), Values: e.Values})
+		list = append(list, selector.Requirement(prefix+e.Key, string(e.Operator), e.Values...))
 	}
 	return list
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/muster/muster/gateway/kube/internal/kinds"
 	"github.com/muster/muster/gateway/kube/internal/translate/names"
 	"github.com/muster/muster/gateway/kube/internal/translate/verdict"
+	"github.com/muster/muster/internal/kube/selector"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/constraint"
 )
@@ -103,14 +104,14 @@ func VolumeSelectors(a *corev1.VolumeNodeAffinity, node string) []*clusterpb.Sel
 func nodeSelector(term corev1.NodeSelectorTerm) *clusterpb.Selector {
 	s := &clusterpb.Selector{}
 	for _, e := range term.MatchExpressions {
-		r := &clusterpb.Requirement{Key: names.NodeKey(e.Key), Operator: names.Operator(string(e.Operator)), Values: e.Values}
+		r := selector.Requirement(names.NodeKey(e.Key), string(e.Operator), e.Values...)
 		if r.GetKey() == names.RoleKey {
 			r = roleRequirement(e)
 		}
 		s.Requirements = append(s.Requirements, r)
 	}
 	for _, e := range term.MatchFields { // the only field is the node's name
-		s.Requirements = append(s.Requirements, &clusterpb.Requirement{Key: names.HostnameKey, Operator: names.Operator(string(e.Operator)), Values: e.Values})
+		s.Requirements = append(s.Requirements, selector.Requirement(names.HostnameKey, string(e.Operator), e.Values...))
 	}
 	if len(s.GetRequirements()) == 0 {
 		s.Requirements = []*clusterpb.Requirement{{Key: names.RoleKey, Operator: clusterpb.Requirement_OPERATOR_DOES_NOT_EXIST}}

@@ -11,6 +11,7 @@ import (
 	"github.com/muster/muster/manager/control"
 	"github.com/muster/muster/manager/gossipkeys"
 	"github.com/muster/muster/manager/internal/certificates"
+	"github.com/muster/muster/manager/internal/tokens"
 	"github.com/muster/muster/manager/internal/trafficcheck"
 	"github.com/muster/muster/manager/internal/volume/standby"
 	"github.com/muster/muster/manager/login"
@@ -53,6 +54,7 @@ func controllers() []*control.Controller {
 		login.Controller(),                       // deletes expired logins
 		gossipkeys.Controller(),                  // rotates the gossip keys
 		ca.Controller(),                          // finishes a rotation of the root certificate
+		tokens.Controller(),                      // replaces the key for pods' tokens along with the root
 	}
 }
 

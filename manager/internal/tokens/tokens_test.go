@@ -75,9 +75,14 @@ func (c *cluster) putAccount(uid string) {
 	}}))
 }
 
+// rotateRoot starts a rotation and runs the controller. No pod requests a token.
 func (c *cluster) rotateRoot() {
 	c.apply(state.StartRootRotation(&raftpb.StartRootRotation{Version: c.st.Cluster().GetVersion(), Rotation: &clusterpb.RootRotation{RootCa: []byte("B")}}))
-	c.token(forAPI)
+	controller := Controller()
+	for _, key := range controller.KeysOf(c.st, state.Ref{Kind: state.KindCluster}) {
+		changes, _ := controller.Plan(c.st, key, time.Now())
+		c.apply(changes...)
+	}
 }
 
 func (c *cluster) endPod() {
@@ -157,6 +162,14 @@ func TestValidity(t *testing.T) {
 		if got := review(c.st, r, time.Now().Add(test.age)).GetError(); (got == "") != (test.want == "") || !strings.Contains(got, test.want) {
 			t.Errorf("%s: got %q, want %q", name, got, test.want)
 		}
+	}
+}
+
+func TestRotationCreatesNoFirstKey(t *testing.T) {
+	c := newCluster(t)
+	c.rotateRoot()
+	if c.st.Secrets().GetTokenKeys() != nil {
+		t.Error("a cluster without pods has a key, which an earlier state format cannot store")
 	}
 }
 

@@ -299,7 +299,9 @@ type BackupAttempt struct {
 	// interim is true for a backup that does not count toward retention, because the next backup replaces it.
 	Interim bool `protobuf:"varint,6,opt,name=interim,proto3" json:"interim,omitempty"`
 	// failure classifies err. It is set only in a BackupSet.
-	Failure       BackupAttempt_Failure `protobuf:"varint,20,opt,name=failure,proto3,enum=cluster.v1.BackupAttempt_Failure" json:"failure,omitempty"`
+	Failure BackupAttempt_Failure `protobuf:"varint,20,opt,name=failure,proto3,enum=cluster.v1.BackupAttempt_Failure" json:"failure,omitempty"`
+	// consistency is set for a successful backup of a volume.
+	Consistency   Consistency `protobuf:"varint,7,opt,name=consistency,proto3,enum=cluster.v1.Consistency" json:"consistency,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -381,6 +383,13 @@ func (x *BackupAttempt) GetFailure() BackupAttempt_Failure {
 		return x.Failure
 	}
 	return BackupAttempt_FAILURE_UNSPECIFIED
+}
+
+func (x *BackupAttempt) GetConsistency() Consistency {
+	if x != nil {
+		return x.Consistency
+	}
+	return Consistency_CONSISTENCY_UNSPECIFIED
 }
 
 // Recovery describes the cluster's most recent recovery, either from a backup or from one manager after a
@@ -522,7 +531,7 @@ var File_cluster_v1_backup_proto protoreflect.FileDescriptor
 const file_cluster_v1_backup_proto_rawDesc = "" +
 	"\n" +
 	"\x17cluster/v1/backup.proto\x12\n" +
-	"cluster.v1\x1a\x13call/v1/since.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xee\x01\n" +
+	"cluster.v1\x1a\x13call/v1/since.proto\x1a\x1bcluster/v1/protection.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xee\x01\n" +
 	"\x0eBackupSchedule\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\x04R\aversion\x12*\n" +
 	"\x04spec\x18\x02 \x01(\v2\x16.cluster.v1.BackupSpecR\x04spec\x12<\n" +
@@ -544,7 +553,7 @@ const file_cluster_v1_backup_proto_rawDesc = "" +
 	"\ts3_secret\x18\b \x01(\tR\bs3Secret\x120\n" +
 	"\x11s3_virtual_hosted\x18\t \x01(\bB\x04\xe0\xf9\x18\x03R\x0fs3VirtualHosted\x12\x1e\n" +
 	"\avolumes\x18\n" +
-	" \x01(\bB\x04\xe0\xf9\x18\x04R\avolumes\"\xe4\x02\n" +
+	" \x01(\bB\x04\xe0\xf9\x18\x04R\avolumes\"\xa5\x03\n" +
 	"\rBackupAttempt\x12*\n" +
 	"\x02at\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x02at\x12\x1a\n" +
 	"\bhostname\x18\x02 \x01(\tR\bhostname\x12\x12\n" +
@@ -553,7 +562,8 @@ const file_cluster_v1_backup_proto_rawDesc = "" +
 	"size_bytes\x18\x04 \x01(\x03R\tsizeBytes\x12\x10\n" +
 	"\x03err\x18\x05 \x01(\tR\x03err\x12\x1e\n" +
 	"\ainterim\x18\x06 \x01(\bB\x04\xe0\xf9\x18\x04R\ainterim\x12A\n" +
-	"\afailure\x18\x14 \x01(\x0e2!.cluster.v1.BackupAttempt.FailureB\x04\xe0\xf9\x18\x05R\afailure\"c\n" +
+	"\afailure\x18\x14 \x01(\x0e2!.cluster.v1.BackupAttempt.FailureB\x04\xe0\xf9\x18\x05R\afailure\x12?\n" +
+	"\vconsistency\x18\a \x01(\x0e2\x17.cluster.v1.ConsistencyB\x04\xe0\xf9\x18\x05R\vconsistency\"c\n" +
 	"\aFailure\x12\x17\n" +
 	"\x13FAILURE_UNSPECIFIED\x10\x00\x12\x11\n" +
 	"\rFAILURE_OTHER\x10\x01\x12\x14\n" +
@@ -596,6 +606,7 @@ var (
 		(*Recovery)(nil),              // 4: cluster.v1.Recovery
 		(*FormerNode)(nil),            // 5: cluster.v1.FormerNode
 		(*timestamppb.Timestamp)(nil), // 6: google.protobuf.Timestamp
+		Consistency(0),                // 7: cluster.v1.Consistency
 	}
 )
 
@@ -605,13 +616,14 @@ var file_cluster_v1_backup_proto_depIdxs = []int32{
 	3, // 2: cluster.v1.BackupSchedule.last_failure:type_name -> cluster.v1.BackupAttempt
 	6, // 3: cluster.v1.BackupAttempt.at:type_name -> google.protobuf.Timestamp
 	0, // 4: cluster.v1.BackupAttempt.failure:type_name -> cluster.v1.BackupAttempt.Failure
-	6, // 5: cluster.v1.Recovery.at:type_name -> google.protobuf.Timestamp
-	5, // 6: cluster.v1.Recovery.pending:type_name -> cluster.v1.FormerNode
-	7, // [7:7] is the sub-list for method output_type
-	7, // [7:7] is the sub-list for method input_type
-	7, // [7:7] is the sub-list for extension type_name
-	7, // [7:7] is the sub-list for extension extendee
-	0, // [0:7] is the sub-list for field type_name
+	7, // 5: cluster.v1.BackupAttempt.consistency:type_name -> cluster.v1.Consistency
+	6, // 6: cluster.v1.Recovery.at:type_name -> google.protobuf.Timestamp
+	5, // 7: cluster.v1.Recovery.pending:type_name -> cluster.v1.FormerNode
+	8, // [8:8] is the sub-list for method output_type
+	8, // [8:8] is the sub-list for method input_type
+	8, // [8:8] is the sub-list for extension type_name
+	8, // [8:8] is the sub-list for extension extendee
+	0, // [0:8] is the sub-list for field type_name
 }
 
 func init() { file_cluster_v1_backup_proto_init() }
@@ -619,6 +631,7 @@ func file_cluster_v1_backup_proto_init() {
 	if File_cluster_v1_backup_proto != nil {
 		return
 	}
+	file_cluster_v1_protection_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

@@ -23,6 +23,59 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+// Consistency describes how the writers were prepared for a capture. A greater value is worse.
+type Consistency int32
+
+const (
+	// All writers were frozen, or an earlier release took the capture.
+	Consistency_CONSISTENCY_UNSPECIFIED Consistency = 0
+	// A writer kept running, but ran a pre hook first.
+	Consistency_CONSISTENCY_HOOKED Consistency = 1
+	// A writer kept running, and had no pre hook.
+	Consistency_CONSISTENCY_UNPREPARED Consistency = 2
+)
+
+// Enum value maps for Consistency.
+var (
+	Consistency_name = map[int32]string{
+		0: "CONSISTENCY_UNSPECIFIED",
+		1: "CONSISTENCY_HOOKED",
+		2: "CONSISTENCY_UNPREPARED",
+	}
+	Consistency_value = map[string]int32{
+		"CONSISTENCY_UNSPECIFIED": 0,
+		"CONSISTENCY_HOOKED":      1,
+		"CONSISTENCY_UNPREPARED":  2,
+	}
+)
+
+func (x Consistency) Enum() *Consistency {
+	p := new(Consistency)
+	*p = x
+	return p
+}
+
+func (x Consistency) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (Consistency) Descriptor() protoreflect.EnumDescriptor {
+	return file_cluster_v1_protection_proto_enumTypes[0].Descriptor()
+}
+
+func (Consistency) Type() protoreflect.EnumType {
+	return &file_cluster_v1_protection_proto_enumTypes[0]
+}
+
+func (x Consistency) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use Consistency.Descriptor instead.
+func (Consistency) EnumDescriptor() ([]byte, []int) {
+	return file_cluster_v1_protection_proto_rawDescGZIP(), []int{0}
+}
+
 // VolumeProtection is the effective backup and standby policy of a volume. It is not stored: it is derived from the
 // muster.backup, muster.standby and muster.snapshot labels of the volume and of its mounts, and from BackupSpec.
 type VolumeProtection struct {
@@ -43,7 +96,10 @@ type VolumeProtection struct {
 	// max_pause limits how long a capture freezes the volume's writers. If it is unset, the node's default applies.
 	MaxPause *durationpb.Duration `protobuf:"bytes,7,opt,name=max_pause,json=maxPause,proto3" json:"max_pause,omitempty"`
 	// problems describe the settings that have no effect, each with its remedy.
-	Problems      []string `protobuf:"bytes,8,rep,name=problems,proto3" json:"problems,omitempty"`
+	Problems []string                  `protobuf:"bytes,8,rep,name=problems,proto3" json:"problems,omitempty"`
+	UserSet  *VolumeProtection_UserSet `protobuf:"bytes,9,opt,name=user_set,json=userSet,proto3" json:"user_set,omitempty"`
+	// consistency is what the labels of the services that write to the volume allow.
+	Consistency   Consistency `protobuf:"varint,10,opt,name=consistency,proto3,enum=cluster.v1.Consistency" json:"consistency,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -134,6 +190,20 @@ func (x *VolumeProtection) GetProblems() []string {
 	return nil
 }
 
+func (x *VolumeProtection) GetUserSet() *VolumeProtection_UserSet {
+	if x != nil {
+		return x.UserSet
+	}
+	return nil
+}
+
+func (x *VolumeProtection) GetConsistency() Consistency {
+	if x != nil {
+		return x.Consistency
+	}
+	return Consistency_CONSISTENCY_UNSPECIFIED
+}
+
 // BackupRetention selects the backups to keep. A backup is kept if any field selects it.
 type BackupRetention struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -221,12 +291,90 @@ func (x *BackupRetention) GetYearly() uint32 {
 	return 0
 }
 
+// UserSet is true for each value that a user set on the volume, on a mount or on another volume of its group. The
+// other values are defaults.
+type VolumeProtection_UserSet struct {
+	state           protoimpl.MessageState `protogen:"open.v1"`
+	BackupSchedule  bool                   `protobuf:"varint,1,opt,name=backup_schedule,json=backupSchedule,proto3" json:"backup_schedule,omitempty"`
+	Retention       bool                   `protobuf:"varint,2,opt,name=retention,proto3" json:"retention,omitempty"`
+	Standby         bool                   `protobuf:"varint,3,opt,name=standby,proto3" json:"standby,omitempty"`
+	StandbyInterval bool                   `protobuf:"varint,4,opt,name=standby_interval,json=standbyInterval,proto3" json:"standby_interval,omitempty"`
+	MaxPause        bool                   `protobuf:"varint,5,opt,name=max_pause,json=maxPause,proto3" json:"max_pause,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
+}
+
+func (x *VolumeProtection_UserSet) Reset() {
+	*x = VolumeProtection_UserSet{}
+	mi := &file_cluster_v1_protection_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *VolumeProtection_UserSet) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*VolumeProtection_UserSet) ProtoMessage() {}
+
+func (x *VolumeProtection_UserSet) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_v1_protection_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use VolumeProtection_UserSet.ProtoReflect.Descriptor instead.
+func (*VolumeProtection_UserSet) Descriptor() ([]byte, []int) {
+	return file_cluster_v1_protection_proto_rawDescGZIP(), []int{0, 0}
+}
+
+func (x *VolumeProtection_UserSet) GetBackupSchedule() bool {
+	if x != nil {
+		return x.BackupSchedule
+	}
+	return false
+}
+
+func (x *VolumeProtection_UserSet) GetRetention() bool {
+	if x != nil {
+		return x.Retention
+	}
+	return false
+}
+
+func (x *VolumeProtection_UserSet) GetStandby() bool {
+	if x != nil {
+		return x.Standby
+	}
+	return false
+}
+
+func (x *VolumeProtection_UserSet) GetStandbyInterval() bool {
+	if x != nil {
+		return x.StandbyInterval
+	}
+	return false
+}
+
+func (x *VolumeProtection_UserSet) GetMaxPause() bool {
+	if x != nil {
+		return x.MaxPause
+	}
+	return false
+}
+
 var File_cluster_v1_protection_proto protoreflect.FileDescriptor
 
 const file_cluster_v1_protection_proto_rawDesc = "" +
 	"\n" +
 	"\x1bcluster/v1/protection.proto\x12\n" +
-	"cluster.v1\x1a\x1egoogle/protobuf/duration.proto\"\xf1\x02\n" +
+	"cluster.v1\x1a\x1egoogle/protobuf/duration.proto\"\xa2\x05\n" +
 	"\x10VolumeProtection\x12'\n" +
 	"\x0fbackup_schedule\x18\x01 \x01(\tR\x0ebackupSchedule\x12\x1d\n" +
 	"\n" +
@@ -236,14 +384,27 @@ const file_cluster_v1_protection_proto_rawDesc = "" +
 	"\x0fstandby_node_id\x18\x05 \x01(\tR\rstandbyNodeId\x12D\n" +
 	"\x10standby_interval\x18\x06 \x01(\v2\x19.google.protobuf.DurationR\x0fstandbyInterval\x126\n" +
 	"\tmax_pause\x18\a \x01(\v2\x19.google.protobuf.DurationR\bmaxPause\x12\x1a\n" +
-	"\bproblems\x18\b \x03(\tR\bproblems\"\x9d\x01\n" +
+	"\bproblems\x18\b \x03(\tR\bproblems\x12?\n" +
+	"\buser_set\x18\t \x01(\v2$.cluster.v1.VolumeProtection.UserSetR\auserSet\x129\n" +
+	"\vconsistency\x18\n" +
+	" \x01(\x0e2\x17.cluster.v1.ConsistencyR\vconsistency\x1a\xb2\x01\n" +
+	"\aUserSet\x12'\n" +
+	"\x0fbackup_schedule\x18\x01 \x01(\bR\x0ebackupSchedule\x12\x1c\n" +
+	"\tretention\x18\x02 \x01(\bR\tretention\x12\x18\n" +
+	"\astandby\x18\x03 \x01(\bR\astandby\x12)\n" +
+	"\x10standby_interval\x18\x04 \x01(\bR\x0fstandbyInterval\x12\x1b\n" +
+	"\tmax_pause\x18\x05 \x01(\bR\bmaxPause\"\x9d\x01\n" +
 	"\x0fBackupRetention\x12\x12\n" +
 	"\x04last\x18\x01 \x01(\rR\x04last\x12\x16\n" +
 	"\x06hourly\x18\x02 \x01(\rR\x06hourly\x12\x14\n" +
 	"\x05daily\x18\x03 \x01(\rR\x05daily\x12\x16\n" +
 	"\x06weekly\x18\x04 \x01(\rR\x06weekly\x12\x18\n" +
 	"\amonthly\x18\x05 \x01(\rR\amonthly\x12\x16\n" +
-	"\x06yearly\x18\x06 \x01(\rR\x06yearlyB\x9f\x01\n" +
+	"\x06yearly\x18\x06 \x01(\rR\x06yearly*^\n" +
+	"\vConsistency\x12\x1b\n" +
+	"\x17CONSISTENCY_UNSPECIFIED\x10\x00\x12\x16\n" +
+	"\x12CONSISTENCY_HOOKED\x10\x01\x12\x1a\n" +
+	"\x16CONSISTENCY_UNPREPARED\x10\x02B\x9f\x01\n" +
 	"\x0ecom.cluster.v1B\x0fProtectionProtoP\x01Z3github.com/muster/muster/proto/cluster/v1;clusterv1\xa2\x02\x03CXX\xaa\x02\n" +
 	"Cluster.V1\xca\x02\n" +
 	"Cluster\\V1\xe2\x02\x16Cluster\\V1\\GPBMetadata\xea\x02\vCluster::V1b\x06proto3"
@@ -261,23 +422,28 @@ func file_cluster_v1_protection_proto_rawDescGZIP() []byte {
 }
 
 var (
-	file_cluster_v1_protection_proto_msgTypes = make([]protoimpl.MessageInfo, 2)
-	file_cluster_v1_protection_proto_goTypes  = []any{
-		(*VolumeProtection)(nil),    // 0: cluster.v1.VolumeProtection
-		(*BackupRetention)(nil),     // 1: cluster.v1.BackupRetention
-		(*durationpb.Duration)(nil), // 2: google.protobuf.Duration
+	file_cluster_v1_protection_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
+	file_cluster_v1_protection_proto_msgTypes  = make([]protoimpl.MessageInfo, 3)
+	file_cluster_v1_protection_proto_goTypes   = []any{
+		Consistency(0),                   // 0: cluster.v1.Consistency
+		(*VolumeProtection)(nil),         // 1: cluster.v1.VolumeProtection
+		(*BackupRetention)(nil),          // 2: cluster.v1.BackupRetention
+		(*VolumeProtection_UserSet)(nil), // 3: cluster.v1.VolumeProtection.UserSet
+		(*durationpb.Duration)(nil),      // 4: google.protobuf.Duration
 	}
 )
 
 var file_cluster_v1_protection_proto_depIdxs = []int32{
-	1, // 0: cluster.v1.VolumeProtection.retention:type_name -> cluster.v1.BackupRetention
-	2, // 1: cluster.v1.VolumeProtection.standby_interval:type_name -> google.protobuf.Duration
-	2, // 2: cluster.v1.VolumeProtection.max_pause:type_name -> google.protobuf.Duration
-	3, // [3:3] is the sub-list for method output_type
-	3, // [3:3] is the sub-list for method input_type
-	3, // [3:3] is the sub-list for extension type_name
-	3, // [3:3] is the sub-list for extension extendee
-	0, // [0:3] is the sub-list for field type_name
+	2, // 0: cluster.v1.VolumeProtection.retention:type_name -> cluster.v1.BackupRetention
+	4, // 1: cluster.v1.VolumeProtection.standby_interval:type_name -> google.protobuf.Duration
+	4, // 2: cluster.v1.VolumeProtection.max_pause:type_name -> google.protobuf.Duration
+	3, // 3: cluster.v1.VolumeProtection.user_set:type_name -> cluster.v1.VolumeProtection.UserSet
+	0, // 4: cluster.v1.VolumeProtection.consistency:type_name -> cluster.v1.Consistency
+	5, // [5:5] is the sub-list for method output_type
+	5, // [5:5] is the sub-list for method input_type
+	5, // [5:5] is the sub-list for extension type_name
+	5, // [5:5] is the sub-list for extension extendee
+	0, // [0:5] is the sub-list for field type_name
 }
 
 func init() { file_cluster_v1_protection_proto_init() }
@@ -290,13 +456,14 @@ func file_cluster_v1_protection_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_cluster_v1_protection_proto_rawDesc), len(file_cluster_v1_protection_proto_rawDesc)),
-			NumEnums:      0,
-			NumMessages:   2,
+			NumEnums:      1,
+			NumMessages:   3,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
 		GoTypes:           file_cluster_v1_protection_proto_goTypes,
 		DependencyIndexes: file_cluster_v1_protection_proto_depIdxs,
+		EnumInfos:         file_cluster_v1_protection_proto_enumTypes,
 		MessageInfos:      file_cluster_v1_protection_proto_msgTypes,
 	}.Build()
 	File_cluster_v1_protection_proto = out.File

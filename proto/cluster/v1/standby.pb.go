@@ -11,6 +11,7 @@ import (
 	sync "sync"
 	unsafe "unsafe"
 
+	_ "github.com/muster/muster/proto/call/v1"
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	durationpb "google.golang.org/protobuf/types/known/durationpb"
@@ -147,6 +148,7 @@ type StandbyRound struct {
 	// duration is how long the round took.
 	Duration      *durationpb.Duration `protobuf:"bytes,5,opt,name=duration,proto3" json:"duration,omitempty"`
 	ReceivedBytes int64                `protobuf:"varint,6,opt,name=received_bytes,json=receivedBytes,proto3" json:"received_bytes,omitempty"`
+	Consistency   Consistency          `protobuf:"varint,7,opt,name=consistency,proto3,enum=cluster.v1.Consistency" json:"consistency,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -223,12 +225,19 @@ func (x *StandbyRound) GetReceivedBytes() int64 {
 	return 0
 }
 
+func (x *StandbyRound) GetConsistency() Consistency {
+	if x != nil {
+		return x.Consistency
+	}
+	return Consistency_CONSISTENCY_UNSPECIFIED
+}
+
 var File_cluster_v1_standby_proto protoreflect.FileDescriptor
 
 const file_cluster_v1_standby_proto_rawDesc = "" +
 	"\n" +
 	"\x18cluster/v1/standby.proto\x12\n" +
-	"cluster.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xc1\x02\n" +
+	"cluster.v1\x1a\x13call/v1/since.proto\x1a\x1bcluster/v1/protection.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xc1\x02\n" +
 	"\rVolumeStandby\x129\n" +
 	"\n" +
 	"created_at\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\tcreatedAt\x12\x16\n" +
@@ -240,7 +249,7 @@ const file_cluster_v1_standby_proto_rawDesc = "" +
 	"\binterval\x18\x06 \x01(\v2\x19.google.protobuf.DurationR\binterval\x126\n" +
 	"\tmax_pause\x18\a \x01(\v2\x19.google.protobuf.DurationR\bmaxPause\x12\x1f\n" +
 	"\vservice_ids\x18\b \x03(\tR\n" +
-	"serviceIds\"\xb4\x02\n" +
+	"serviceIds\"\xf5\x02\n" +
 	"\fStandbyRound\x129\n" +
 	"\n" +
 	"ordered_at\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\torderedAt\x12\x1d\n" +
@@ -250,7 +259,8 @@ const file_cluster_v1_standby_proto_rawDesc = "" +
 	"capturedAt\x12/\n" +
 	"\x05pause\x18\x04 \x01(\v2\x19.google.protobuf.DurationR\x05pause\x125\n" +
 	"\bduration\x18\x05 \x01(\v2\x19.google.protobuf.DurationR\bduration\x12%\n" +
-	"\x0ereceived_bytes\x18\x06 \x01(\x03R\rreceivedBytesB\x9c\x01\n" +
+	"\x0ereceived_bytes\x18\x06 \x01(\x03R\rreceivedBytes\x12?\n" +
+	"\vconsistency\x18\a \x01(\x0e2\x17.cluster.v1.ConsistencyB\x04\xe0\xf9\x18\x05R\vconsistencyB\x9c\x01\n" +
 	"\x0ecom.cluster.v1B\fStandbyProtoP\x01Z3github.com/muster/muster/proto/cluster/v1;clusterv1\xa2\x02\x03CXX\xaa\x02\n" +
 	"Cluster.V1\xca\x02\n" +
 	"Cluster\\V1\xe2\x02\x16Cluster\\V1\\GPBMetadata\xea\x02\vCluster::V1b\x06proto3"
@@ -274,6 +284,7 @@ var (
 		(*StandbyRound)(nil),          // 1: cluster.v1.StandbyRound
 		(*timestamppb.Timestamp)(nil), // 2: google.protobuf.Timestamp
 		(*durationpb.Duration)(nil),   // 3: google.protobuf.Duration
+		Consistency(0),                // 4: cluster.v1.Consistency
 	}
 )
 
@@ -285,11 +296,12 @@ var file_cluster_v1_standby_proto_depIdxs = []int32{
 	2, // 4: cluster.v1.StandbyRound.captured_at:type_name -> google.protobuf.Timestamp
 	3, // 5: cluster.v1.StandbyRound.pause:type_name -> google.protobuf.Duration
 	3, // 6: cluster.v1.StandbyRound.duration:type_name -> google.protobuf.Duration
-	7, // [7:7] is the sub-list for method output_type
-	7, // [7:7] is the sub-list for method input_type
-	7, // [7:7] is the sub-list for extension type_name
-	7, // [7:7] is the sub-list for extension extendee
-	0, // [0:7] is the sub-list for field type_name
+	4, // 7: cluster.v1.StandbyRound.consistency:type_name -> cluster.v1.Consistency
+	8, // [8:8] is the sub-list for method output_type
+	8, // [8:8] is the sub-list for method input_type
+	8, // [8:8] is the sub-list for extension type_name
+	8, // [8:8] is the sub-list for extension extendee
+	0, // [0:8] is the sub-list for field type_name
 }
 
 func init() { file_cluster_v1_standby_proto_init() }
@@ -297,6 +309,7 @@ func file_cluster_v1_standby_proto_init() {
 	if File_cluster_v1_standby_proto != nil {
 		return
 	}
+	file_cluster_v1_protection_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

@@ -909,9 +909,12 @@ type NodeVolume struct {
 	// transfer is set if the entry is an incoming copy that is not yet a volume.
 	Transfer *VolumeTransfer `protobuf:"bytes,4,opt,name=transfer,proto3" json:"transfer,omitempty"`
 	// standalone is set if the node created the volume for its standalone containers and no task has mounted it.
-	Standalone    bool `protobuf:"varint,5,opt,name=standalone,proto3" json:"standalone,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Standalone bool `protobuf:"varint,5,opt,name=standalone,proto3" json:"standalone,omitempty"`
+	// container_group is equal for the volumes that the node's standalone containers write together. It is the name of
+	// one of them, or empty if there is no other.
+	ContainerGroup string `protobuf:"bytes,6,opt,name=container_group,json=containerGroup,proto3" json:"container_group,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *NodeVolume) Reset() {
@@ -977,6 +980,13 @@ func (x *NodeVolume) GetStandalone() bool {
 		return x.Standalone
 	}
 	return false
+}
+
+func (x *NodeVolume) GetContainerGroup() string {
+	if x != nil {
+		return x.ContainerGroup
+	}
+	return ""
 }
 
 // VolumeSpec specifies how a volume is created.
@@ -1150,7 +1160,7 @@ const file_cluster_v1_volume_proto_rawDesc = "" +
 	"\bfinished\x18\x02 \x01(\x0e2\x1c.cluster.v1.VolumeMove.PhaseR\bfinished\x12%\n" +
 	"\x0ereceived_bytes\x18\x03 \x01(\x03R\rreceivedBytes\x12\x10\n" +
 	"\x03err\x18\x04 \x01(\tR\x03err\x128\n" +
-	"\astandby\x18\x05 \x01(\v2\x18.cluster.v1.StandbyRoundB\x04\xe0\xf9\x18\x04R\astandby\"\x86\x02\n" +
+	"\astandby\x18\x05 \x01(\v2\x18.cluster.v1.StandbyRoundB\x04\xe0\xf9\x18\x04R\astandby\"\xb5\x02\n" +
 	"\n" +
 	"NodeVolume\x12*\n" +
 	"\x04spec\x18\x01 \x01(\v2\x16.cluster.v1.VolumeSpecR\x04spec\x129\n" +
@@ -1160,7 +1170,8 @@ const file_cluster_v1_volume_proto_rawDesc = "" +
 	"\btransfer\x18\x04 \x01(\v2\x1a.cluster.v1.VolumeTransferR\btransfer\x12$\n" +
 	"\n" +
 	"standalone\x18\x05 \x01(\bB\x04\xe0\xf9\x18\x03R\n" +
-	"standalone\"\x92\x02\n" +
+	"standalone\x12-\n" +
+	"\x0fcontainer_group\x18\x06 \x01(\tB\x04\xe0\xf9\x18\x05R\x0econtainerGroup\"\x92\x02\n" +
 	"\n" +
 	"VolumeSpec\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12:\n" +

@@ -122,6 +122,7 @@ type RepositoryBackup struct {
 	Series string `protobuf:"bytes,12,opt,name=series,proto3" json:"series,omitempty"`
 	// volume_spec is the spec of a volume's copy on the node.
 	VolumeSpec    *v1.VolumeSpec `protobuf:"bytes,11,opt,name=volume_spec,json=volumeSpec,proto3" json:"volume_spec,omitempty"`
+	Consistency   v1.Consistency `protobuf:"varint,13,opt,name=consistency,proto3,enum=cluster.v1.Consistency" json:"consistency,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -238,6 +239,13 @@ func (x *RepositoryBackup) GetVolumeSpec() *v1.VolumeSpec {
 		return x.VolumeSpec
 	}
 	return nil
+}
+
+func (x *RepositoryBackup) GetConsistency() v1.Consistency {
+	if x != nil {
+		return x.Consistency
+	}
+	return v1.Consistency(0)
 }
 
 // RepositoryProgress is sent about once per second during a transfer.
@@ -1318,13 +1326,13 @@ var File_node_v1_repository_proto protoreflect.FileDescriptor
 
 const file_node_v1_repository_proto_rawDesc = "" +
 	"\n" +
-	"\x18node/v1/repository.proto\x12\anode.v1\x1a\x12call/v1/call.proto\x1a\x17cluster/v1/backup.proto\x1a\x15cluster/v1/node.proto\x1a\x17cluster/v1/volume.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x89\x01\n" +
+	"\x18node/v1/repository.proto\x12\anode.v1\x1a\x12call/v1/call.proto\x1a\x17cluster/v1/backup.proto\x1a\x15cluster/v1/node.proto\x1a\x1bcluster/v1/protection.proto\x1a\x17cluster/v1/volume.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x89\x01\n" +
 	"\n" +
 	"Repository\x12*\n" +
 	"\x04spec\x18\x01 \x01(\v2\x16.cluster.v1.BackupSpecR\x04spec\x12\x12\n" +
 	"\x04path\x18\x02 \x01(\tR\x04path\x12\x1f\n" +
 	"\bpassword\x18\x03 \x01(\tB\x03\x80\x01\x01R\bpassword\x12\x1a\n" +
-	"\x06s3_key\x18\x04 \x01(\fB\x03\x80\x01\x01R\x05s3Key\"\x93\x03\n" +
+	"\x06s3_key\x18\x04 \x01(\fB\x03\x80\x01\x01R\x05s3Key\"\xce\x03\n" +
 	"\x10RepositoryBackup\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12*\n" +
 	"\x02at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x02at\x12\x1a\n" +
@@ -1344,7 +1352,8 @@ const file_node_v1_repository_proto_rawDesc = "" +
 	"imageNames\x12\x16\n" +
 	"\x06series\x18\f \x01(\tR\x06series\x127\n" +
 	"\vvolume_spec\x18\v \x01(\v2\x16.cluster.v1.VolumeSpecR\n" +
-	"volumeSpec\"h\n" +
+	"volumeSpec\x129\n" +
+	"\vconsistency\x18\r \x01(\x0e2\x17.cluster.v1.ConsistencyR\vconsistency\"h\n" +
 	"\x12RepositoryProgress\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1d\n" +
 	"\n" +
@@ -1478,10 +1487,11 @@ var (
 		(*v1.BackupSpec)(nil),                // 22: cluster.v1.BackupSpec
 		(*timestamppb.Timestamp)(nil),        // 23: google.protobuf.Timestamp
 		(*v1.VolumeSpec)(nil),                // 24: cluster.v1.VolumeSpec
-		(*durationpb.Duration)(nil),          // 25: google.protobuf.Duration
-		(*v1.NodeVolume)(nil),                // 26: cluster.v1.NodeVolume
-		(*v1.NodeImage)(nil),                 // 27: cluster.v1.NodeImage
-		(*v1.Volume)(nil),                    // 28: cluster.v1.Volume
+		v1.Consistency(0),                    // 25: cluster.v1.Consistency
+		(*durationpb.Duration)(nil),          // 26: google.protobuf.Duration
+		(*v1.NodeVolume)(nil),                // 27: cluster.v1.NodeVolume
+		(*v1.NodeImage)(nil),                 // 28: cluster.v1.NodeImage
+		(*v1.Volume)(nil),                    // 29: cluster.v1.Volume
 	}
 )
 
@@ -1489,51 +1499,52 @@ var file_node_v1_repository_proto_depIdxs = []int32{
 	22, // 0: node.v1.Repository.spec:type_name -> cluster.v1.BackupSpec
 	23, // 1: node.v1.RepositoryBackup.at:type_name -> google.protobuf.Timestamp
 	24, // 2: node.v1.RepositoryBackup.volume_spec:type_name -> cluster.v1.VolumeSpec
-	1,  // 3: node.v1.RepositoryResult.backup:type_name -> node.v1.RepositoryBackup
-	20, // 4: node.v1.BackUpVolumesRequest.volumes:type_name -> node.v1.BackUpVolumesRequest.Source
-	25, // 5: node.v1.BackUpVolumesRequest.max_pause:type_name -> google.protobuf.Duration
-	2,  // 6: node.v1.BackUpVolumesResponse.progress:type_name -> node.v1.RepositoryProgress
-	3,  // 7: node.v1.BackUpVolumesResponse.result:type_name -> node.v1.RepositoryResult
-	25, // 8: node.v1.BackUpVolumesResponse.pause:type_name -> google.protobuf.Duration
-	21, // 9: node.v1.RestoreVolumesRequest.volumes:type_name -> node.v1.RestoreVolumesRequest.Target
-	2,  // 10: node.v1.RestoreVolumesResponse.progress:type_name -> node.v1.RepositoryProgress
-	26, // 11: node.v1.RestoreVolumesResponse.volumes:type_name -> cluster.v1.NodeVolume
-	0,  // 12: node.v1.BackUpImagesRequest.repository:type_name -> node.v1.Repository
-	27, // 13: node.v1.BackUpImagesRequest.images:type_name -> cluster.v1.NodeImage
-	2,  // 14: node.v1.BackUpImagesResponse.progress:type_name -> node.v1.RepositoryProgress
-	3,  // 15: node.v1.BackUpImagesResponse.result:type_name -> node.v1.RepositoryResult
-	0,  // 16: node.v1.RestoreImagesRequest.repository:type_name -> node.v1.Repository
-	27, // 17: node.v1.RestoreImagesRequest.images:type_name -> cluster.v1.NodeImage
-	2,  // 18: node.v1.RestoreImagesResponse.progress:type_name -> node.v1.RepositoryProgress
-	3,  // 19: node.v1.RestoreImagesResponse.result:type_name -> node.v1.RepositoryResult
-	0,  // 20: node.v1.ListRepositoryRequest.repository:type_name -> node.v1.Repository
-	1,  // 21: node.v1.ListRepositoryResponse.backups:type_name -> node.v1.RepositoryBackup
-	0,  // 22: node.v1.PruneRepositoryRequest.repository:type_name -> node.v1.Repository
-	0,  // 23: node.v1.CheckRepositoryRequest.repository:type_name -> node.v1.Repository
-	0,  // 24: node.v1.BackUpVolumesRequest.Source.repository:type_name -> node.v1.Repository
-	28, // 25: node.v1.RestoreVolumesRequest.Target.volume:type_name -> cluster.v1.Volume
-	0,  // 26: node.v1.RestoreVolumesRequest.Target.repository:type_name -> node.v1.Repository
-	4,  // 27: node.v1.RepositoryService.BackUpVolumes:input_type -> node.v1.BackUpVolumesRequest
-	6,  // 28: node.v1.RepositoryService.TrimBackupStaging:input_type -> node.v1.TrimBackupStagingRequest
-	8,  // 29: node.v1.RepositoryService.RestoreVolumes:input_type -> node.v1.RestoreVolumesRequest
-	10, // 30: node.v1.RepositoryService.BackUpImages:input_type -> node.v1.BackUpImagesRequest
-	12, // 31: node.v1.RepositoryService.RestoreImages:input_type -> node.v1.RestoreImagesRequest
-	14, // 32: node.v1.RepositoryService.ListRepository:input_type -> node.v1.ListRepositoryRequest
-	16, // 33: node.v1.RepositoryService.PruneRepository:input_type -> node.v1.PruneRepositoryRequest
-	18, // 34: node.v1.RepositoryService.CheckRepository:input_type -> node.v1.CheckRepositoryRequest
-	5,  // 35: node.v1.RepositoryService.BackUpVolumes:output_type -> node.v1.BackUpVolumesResponse
-	7,  // 36: node.v1.RepositoryService.TrimBackupStaging:output_type -> node.v1.TrimBackupStagingResponse
-	9,  // 37: node.v1.RepositoryService.RestoreVolumes:output_type -> node.v1.RestoreVolumesResponse
-	11, // 38: node.v1.RepositoryService.BackUpImages:output_type -> node.v1.BackUpImagesResponse
-	13, // 39: node.v1.RepositoryService.RestoreImages:output_type -> node.v1.RestoreImagesResponse
-	15, // 40: node.v1.RepositoryService.ListRepository:output_type -> node.v1.ListRepositoryResponse
-	17, // 41: node.v1.RepositoryService.PruneRepository:output_type -> node.v1.PruneRepositoryResponse
-	19, // 42: node.v1.RepositoryService.CheckRepository:output_type -> node.v1.CheckRepositoryResponse
-	35, // [35:43] is the sub-list for method output_type
-	27, // [27:35] is the sub-list for method input_type
-	27, // [27:27] is the sub-list for extension type_name
-	27, // [27:27] is the sub-list for extension extendee
-	0,  // [0:27] is the sub-list for field type_name
+	25, // 3: node.v1.RepositoryBackup.consistency:type_name -> cluster.v1.Consistency
+	1,  // 4: node.v1.RepositoryResult.backup:type_name -> node.v1.RepositoryBackup
+	20, // 5: node.v1.BackUpVolumesRequest.volumes:type_name -> node.v1.BackUpVolumesRequest.Source
+	26, // 6: node.v1.BackUpVolumesRequest.max_pause:type_name -> google.protobuf.Duration
+	2,  // 7: node.v1.BackUpVolumesResponse.progress:type_name -> node.v1.RepositoryProgress
+	3,  // 8: node.v1.BackUpVolumesResponse.result:type_name -> node.v1.RepositoryResult
+	26, // 9: node.v1.BackUpVolumesResponse.pause:type_name -> google.protobuf.Duration
+	21, // 10: node.v1.RestoreVolumesRequest.volumes:type_name -> node.v1.RestoreVolumesRequest.Target
+	2,  // 11: node.v1.RestoreVolumesResponse.progress:type_name -> node.v1.RepositoryProgress
+	27, // 12: node.v1.RestoreVolumesResponse.volumes:type_name -> cluster.v1.NodeVolume
+	0,  // 13: node.v1.BackUpImagesRequest.repository:type_name -> node.v1.Repository
+	28, // 14: node.v1.BackUpImagesRequest.images:type_name -> cluster.v1.NodeImage
+	2,  // 15: node.v1.BackUpImagesResponse.progress:type_name -> node.v1.RepositoryProgress
+	3,  // 16: node.v1.BackUpImagesResponse.result:type_name -> node.v1.RepositoryResult
+	0,  // 17: node.v1.RestoreImagesRequest.repository:type_name -> node.v1.Repository
+	28, // 18: node.v1.RestoreImagesRequest.images:type_name -> cluster.v1.NodeImage
+	2,  // 19: node.v1.RestoreImagesResponse.progress:type_name -> node.v1.RepositoryProgress
+	3,  // 20: node.v1.RestoreImagesResponse.result:type_name -> node.v1.RepositoryResult
+	0,  // 21: node.v1.ListRepositoryRequest.repository:type_name -> node.v1.Repository
+	1,  // 22: node.v1.ListRepositoryResponse.backups:type_name -> node.v1.RepositoryBackup
+	0,  // 23: node.v1.PruneRepositoryRequest.repository:type_name -> node.v1.Repository
+	0,  // 24: node.v1.CheckRepositoryRequest.repository:type_name -> node.v1.Repository
+	0,  // 25: node.v1.BackUpVolumesRequest.Source.repository:type_name -> node.v1.Repository
+	29, // 26: node.v1.RestoreVolumesRequest.Target.volume:type_name -> cluster.v1.Volume
+	0,  // 27: node.v1.RestoreVolumesRequest.Target.repository:type_name -> node.v1.Repository
+	4,  // 28: node.v1.RepositoryService.BackUpVolumes:input_type -> node.v1.BackUpVolumesRequest
+	6,  // 29: node.v1.RepositoryService.TrimBackupStaging:input_type -> node.v1.TrimBackupStagingRequest
+	8,  // 30: node.v1.RepositoryService.RestoreVolumes:input_type -> node.v1.RestoreVolumesRequest
+	10, // 31: node.v1.RepositoryService.BackUpImages:input_type -> node.v1.BackUpImagesRequest
+	12, // 32: node.v1.RepositoryService.RestoreImages:input_type -> node.v1.RestoreImagesRequest
+	14, // 33: node.v1.RepositoryService.ListRepository:input_type -> node.v1.ListRepositoryRequest
+	16, // 34: node.v1.RepositoryService.PruneRepository:input_type -> node.v1.PruneRepositoryRequest
+	18, // 35: node.v1.RepositoryService.CheckRepository:input_type -> node.v1.CheckRepositoryRequest
+	5,  // 36: node.v1.RepositoryService.BackUpVolumes:output_type -> node.v1.BackUpVolumesResponse
+	7,  // 37: node.v1.RepositoryService.TrimBackupStaging:output_type -> node.v1.TrimBackupStagingResponse
+	9,  // 38: node.v1.RepositoryService.RestoreVolumes:output_type -> node.v1.RestoreVolumesResponse
+	11, // 39: node.v1.RepositoryService.BackUpImages:output_type -> node.v1.BackUpImagesResponse
+	13, // 40: node.v1.RepositoryService.RestoreImages:output_type -> node.v1.RestoreImagesResponse
+	15, // 41: node.v1.RepositoryService.ListRepository:output_type -> node.v1.ListRepositoryResponse
+	17, // 42: node.v1.RepositoryService.PruneRepository:output_type -> node.v1.PruneRepositoryResponse
+	19, // 43: node.v1.RepositoryService.CheckRepository:output_type -> node.v1.CheckRepositoryResponse
+	36, // [36:44] is the sub-list for method output_type
+	28, // [28:36] is the sub-list for method input_type
+	28, // [28:28] is the sub-list for extension type_name
+	28, // [28:28] is the sub-list for extension extendee
+	0,  // [0:28] is the sub-list for field type_name
 }
 
 func init() { file_node_v1_repository_proto_init() }

@@ -12,6 +12,7 @@ import (
 	unsafe "unsafe"
 
 	_ "github.com/muster/muster/proto/call/v1"
+	v1 "github.com/muster/muster/proto/cluster/v1"
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	durationpb "google.golang.org/protobuf/types/known/durationpb"
@@ -42,8 +43,9 @@ type VolumeSnapshot struct {
 	// reflink is true if the snapshot shares its blocks with the volume.
 	Reflink bool `protobuf:"varint,8,opt,name=reflink,proto3" json:"reflink,omitempty"`
 	// node_id and hostname are set only by a manager.
-	NodeId        string `protobuf:"bytes,9,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
-	Hostname      string `protobuf:"bytes,10,opt,name=hostname,proto3" json:"hostname,omitempty"`
+	NodeId        string         `protobuf:"bytes,9,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
+	Hostname      string         `protobuf:"bytes,10,opt,name=hostname,proto3" json:"hostname,omitempty"`
+	Consistency   v1.Consistency `protobuf:"varint,11,opt,name=consistency,proto3,enum=cluster.v1.Consistency" json:"consistency,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -146,6 +148,13 @@ func (x *VolumeSnapshot) GetHostname() string {
 		return x.Hostname
 	}
 	return ""
+}
+
+func (x *VolumeSnapshot) GetConsistency() v1.Consistency {
+	if x != nil {
+		return x.Consistency
+	}
+	return v1.Consistency(0)
 }
 
 type CreateVolumeSnapshotRequest struct {
@@ -597,7 +606,7 @@ var File_node_v1_snapshot_proto protoreflect.FileDescriptor
 
 const file_node_v1_snapshot_proto_rawDesc = "" +
 	"\n" +
-	"\x16node/v1/snapshot.proto\x12\anode.v1\x1a\x12call/v1/call.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xbc\x02\n" +
+	"\x16node/v1/snapshot.proto\x12\anode.v1\x1a\x12call/v1/call.proto\x1a\x1bcluster/v1/protection.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xf7\x02\n" +
 	"\x0eVolumeSnapshot\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x16\n" +
@@ -611,7 +620,8 @@ const file_node_v1_snapshot_proto_rawDesc = "" +
 	"\areflink\x18\b \x01(\bR\areflink\x12\x17\n" +
 	"\anode_id\x18\t \x01(\tR\x06nodeId\x12\x1a\n" +
 	"\bhostname\x18\n" +
-	" \x01(\tR\bhostname\"\xb9\x01\n" +
+	" \x01(\tR\bhostname\x129\n" +
+	"\vconsistency\x18\v \x01(\x0e2\x17.cluster.v1.ConsistencyR\vconsistency\"\xb9\x01\n" +
 	"\x1bCreateVolumeSnapshotRequest\x12\x1e\n" +
 	"\avolumes\x18\x01 \x03(\tB\x04\xe0\xf3\x18\x01R\avolumes\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12\x1a\n" +
@@ -667,20 +677,22 @@ var (
 		(*RestoreVolumeSnapshotResponse)(nil), // 8: node.v1.RestoreVolumeSnapshotResponse
 		(*timestamppb.Timestamp)(nil),         // 9: google.protobuf.Timestamp
 		(*durationpb.Duration)(nil),           // 10: google.protobuf.Duration
+		v1.Consistency(0),                     // 11: cluster.v1.Consistency
 	}
 )
 
 var file_node_v1_snapshot_proto_depIdxs = []int32{
 	9,  // 0: node.v1.VolumeSnapshot.created_at:type_name -> google.protobuf.Timestamp
 	10, // 1: node.v1.VolumeSnapshot.pause:type_name -> google.protobuf.Duration
-	10, // 2: node.v1.CreateVolumeSnapshotRequest.max_pause:type_name -> google.protobuf.Duration
-	0,  // 3: node.v1.CreateVolumeSnapshotResponse.snapshots:type_name -> node.v1.VolumeSnapshot
-	0,  // 4: node.v1.ListVolumeSnapshotsResponse.snapshots:type_name -> node.v1.VolumeSnapshot
-	5,  // [5:5] is the sub-list for method output_type
-	5,  // [5:5] is the sub-list for method input_type
-	5,  // [5:5] is the sub-list for extension type_name
-	5,  // [5:5] is the sub-list for extension extendee
-	0,  // [0:5] is the sub-list for field type_name
+	11, // 2: node.v1.VolumeSnapshot.consistency:type_name -> cluster.v1.Consistency
+	10, // 3: node.v1.CreateVolumeSnapshotRequest.max_pause:type_name -> google.protobuf.Duration
+	0,  // 4: node.v1.CreateVolumeSnapshotResponse.snapshots:type_name -> node.v1.VolumeSnapshot
+	0,  // 5: node.v1.ListVolumeSnapshotsResponse.snapshots:type_name -> node.v1.VolumeSnapshot
+	6,  // [6:6] is the sub-list for method output_type
+	6,  // [6:6] is the sub-list for method input_type
+	6,  // [6:6] is the sub-list for extension type_name
+	6,  // [6:6] is the sub-list for extension extendee
+	0,  // [0:6] is the sub-list for field type_name
 }
 
 func init() { file_node_v1_snapshot_proto_init() }

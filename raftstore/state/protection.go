@@ -72,26 +72,17 @@ func VolumeProtection(s *State, name string) *clusterpb.VolumeProtection {
 	return VolumeProtections(s)[name]
 }
 
-// inheritBackups extends a volume's backup settings to the volumes that the same tasks write, because a database's
-// files are useless without its log.
+// inheritBackups extends a volume's backup settings to the volumes of its group, because a database's files are useless
+// without its log.
 func inheritBackups(s *State, specs map[string]*clusterpb.VolumeSpec, settings map[string]map[string]string) {
-	groups := make(group.Groups)
-	for svc := range s.Services() {
-		if len(pod.Mounts(svc.GetSpec().GetTask())) < 2 {
-			continue
-		}
-		for t := range spec.NextTasks(svc, s.TasksOf(svc.GetId()), s.Nodes()) {
-			n, _ := s.Node(cmp.Or(t.GetNodeId(), t.GetSlotNodeId()))
-			groups.Join(slices.DeleteFunc(spec.WritableVolumes(t, n), func(name string) bool { return specs[name] == nil || volume.IsExternal(specs[name]) }))
-		}
-	}
+	writers := volumeWriters(s, nil, func(name string) bool { return specs[name] != nil && !volume.IsExternal(specs[name]) })
 	for _, name := range slices.Sorted(maps.Keys(settings)) {
 		inherited := maps.Clone(settings[name])
 		maps.DeleteFunc(inherited, func(key, _ string) bool { return key != policy.BackupLabel && key != policy.KeepLabel })
 		if schedule := inherited[policy.BackupLabel]; schedule == "" || schedule == policy.Off {
 			continue
 		}
-		for _, other := range groups[name] {
+		for _, other := range group.Of(writers, name) {
 			if settings[other][policy.BackupLabel] == "" {
 				settings[other] = policy.Settings(inherited, settings[other])
 			}

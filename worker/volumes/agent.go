@@ -50,7 +50,9 @@ func (a *Agent) Held() ([]*clusterpb.NodeVolume, error) {
 	if err != nil {
 		return nil, err
 	}
-	list = append(slices.DeleteFunc(list, a.isPrivate), a.standbys.report()...)
+	list = slices.DeleteFunc(list, a.isPrivate)
+	a.store.markContainerGroups(list)
+	list = append(list, a.standbys.report()...)
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	for name, t := range a.transfers {

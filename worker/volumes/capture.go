@@ -12,7 +12,6 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"github.com/muster/muster/internal/volume/group"
 	"github.com/muster/muster/internal/volume/policy"
 	"github.com/muster/muster/internal/wait"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -191,25 +190,4 @@ func (s *Store) tryLock(names []string, p purpose) bool {
 		s.locked[captureKey{name, p}] = true
 	}
 	return true
-}
-
-// group returns the given volumes and all volumes on the disk that share a writer with them, sorted. A stopped container
-// counts unless one of its volumes has a running writer.
-func (s *Store) group(names ...string) []string {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	active := make(map[string]bool)
-	for _, u := range s.Users.byID {
-		for _, name := range u.written() {
-			active[name] = active[name] || u.running
-		}
-	}
-	groups := make(group.Groups)
-	for _, u := range s.Users.byID {
-		written := slices.DeleteFunc(u.written(), func(name string) bool { return Server{Store: s}.check(name, true) != nil })
-		if u.running || !slices.ContainsFunc(written, func(name string) bool { return active[name] }) {
-			groups.Join(written)
-		}
-	}
-	return groups.Join(names)
 }

@@ -16,6 +16,7 @@ import (
 
 	"github.com/muster/muster/internal/chunk"
 	"github.com/muster/muster/internal/text"
+	"github.com/muster/muster/internal/volume/group"
 	"github.com/muster/muster/internal/volume/policy"
 	"github.com/muster/muster/proto/call"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -50,20 +51,14 @@ func (s StandbyServer) GetStandbyGroup(ctx context.Context, r *nodepb.GetStandby
 	if _, err := s.order(ctx, r.GetName()); err != nil {
 		return nil, err
 	}
-	names := []string{r.GetName()}
-	for i := 0; i < len(names); i++ {
-		for _, name := range append(s.Store.group(names[i]), s.orderedGroup(names[i])...) {
-			if _, err := s.order(ctx, name); err == nil && !slices.Contains(names, name) {
-				names = append(names, name)
-			}
-		}
+	writers := s.Store.writersOnDisk(true)
+	for _, names := range s.orderedGroups() {
+		writers.Add(names...)
 	}
-	for _, name := range s.Store.group(names...) {
-		if !slices.Contains(names, name) && s.needsStandby(name) {
-			names = append(names, name)
-		}
-	}
-	slices.Sort(names)
+	names := slices.DeleteFunc(group.Of(writers, r.GetName()), func(name string) bool {
+		_, err := s.order(ctx, name)
+		return err != nil && !s.needsStandby(name)
+	})
 	return &nodepb.GetStandbyGroupResponse{Names: names}, nil
 }
 
@@ -77,15 +72,16 @@ func (s StandbyServer) needsStandby(name string) bool {
 	return !anonymous && labels[policy.StandbyLabel] != policy.Off && slices.ContainsFunc(s.Store.Users.sorted(), writes)
 }
 
-func (s StandbyServer) orderedGroup(member string) (names []string) {
+func (s StandbyServer) orderedGroups() map[string][]string {
 	s.Store.mu.Lock()
 	defer s.Store.mu.Unlock()
+	groups := make(map[string][]string)
 	for name, v := range s.Store.orders {
-		if v.GetStandby().GetGroup() == s.Store.orders[member].GetStandby().GetGroup() {
-			names = append(names, name)
+		if key := v.GetStandby().GetGroup(); key != "" {
+			groups[key] = append(groups[key], name)
 		}
 	}
-	return names
+	return groups
 }
 
 // FetchStandby captures a group, and streams the changes of each volume.

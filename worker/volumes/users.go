@@ -59,7 +59,15 @@ func (r *Users) put(u *user) error {
 		return fmt.Errorf("record the storage of %s: %w", u, err)
 	}
 	r.byID[u.id] = u
+	r.regroup(u)
 	return nil
+}
+
+// regroup triggers a report if the start or the end of a user, which may be nil, can change the groups of volumes.
+func (r *Users) regroup(u *user) {
+	if u != nil && len(u.written()) > 0 {
+		r.store.changed.Notify()
+	}
 }
 
 // writeRecord skips an unchanged record, so that a container can restart on a full disk.
@@ -133,12 +141,14 @@ func (r *Users) ContainerExited(containerID string) {
 	defer r.store.mu.Unlock()
 	if u := r.byID[containerID]; u != nil {
 		u.running = false
+		r.regroup(u)
 	}
 }
 
 func (r *Users) remove(userID string) {
 	r.store.mu.Lock()
 	defer r.store.mu.Unlock()
+	r.regroup(r.byID[userID])
 	delete(r.byID, userID)
 }
 

@@ -39,8 +39,8 @@ func (s *Server) CreateVolumeSnapshot(ctx context.Context, r *nodepb.CreateVolum
 	}
 	r = proto.CloneOf(r)
 	if !r.GetOnly() {
-		r.Volumes = group.Groups(state.VolumeGroups(st, n)).Join(r.GetVolumes())
-		r.Only = !isAdmin(ctx, st) // the node would add the volumes of standalone containers
+		r.Volumes = group.Of(state.VolumeGroups(st, n), r.GetVolumes()...)
+		r.Only = !isAdmin(ctx, st) // the node could add volumes that the request was not authorized for
 	}
 	if r.GetMaxPause() == nil {
 		r.MaxPause = maxPause(st, r.GetVolumes()...)

@@ -72,9 +72,8 @@ func (s *Scheduler) backUp(ctx context.Context, planned *inventory, first *sourc
 	return updates, s.recordVolumes(ctx, inv, group, updates, started)
 }
 
-// groupOf returns the names to capture with a source. The state has no standalone containers, so the node reports which
-// volumes share a writer. Those may belong to the cluster, as they do after a failover. After an error, the result has
-// only the source's own group.
+// groupOf returns the names to capture with a source. The state may lack the node's containers, so the node reports its
+// current writers. After an error, the result has only the source's own group.
 func (s *Scheduler) groupOf(ctx context.Context, inv *inventory, first *source) ([]string, error) {
 	others := slices.DeleteFunc(inv.scheduled(), func(o *source) bool {
 		return o.node != first.node || slices.Contains(first.group, o.name) || o.checkReady(inv.st) != nil

@@ -1,9 +1,11 @@
 package standby
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 
+	"github.com/muster/muster/internal/volume/group"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/spec"
 	"github.com/muster/muster/proto/volume"
@@ -16,25 +18,23 @@ func wantedOrders(s *state.State) map[string]*clusterpb.VolumeStandby {
 	orders, protections := make(map[string]*clusterpb.VolumeStandby), state.VolumeProtections(s)
 	for name, p := range protections {
 		if p.GetStandby() != "" && isOnDisk(s, name) {
-			orders[name] = &clusterpb.VolumeStandby{Target: p.GetStandbyNodeId(), Group: name, Interval: p.GetStandbyInterval()}
+			orders[name] = &clusterpb.VolumeStandby{Target: p.GetStandbyNodeId(), Interval: p.GetStandbyInterval()}
 		}
 	}
 	if len(orders) == 0 {
 		return orders
 	}
 	needs, services := dependencies(s)
-	for queue := slices.Sorted(maps.Keys(orders)); len(queue) > 0; queue = queue[1:] {
-		name, order := queue[0], orders[queue[0]]
-		order.MaxPause, order.ServiceIds = protections[name].GetMaxPause(), services[name]
-		for _, needed := range needs[name] {
-			switch other := orders[needed]; {
-			case other == nil && isOnDisk(s, needed):
-				orders[needed] = &clusterpb.VolumeStandby{Target: order.GetTarget(), Group: order.GetGroup(), Interval: order.GetInterval()}
-				queue = append(queue, needed)
-			case other != nil && other.GetGroup() != order.GetGroup():
-				regroup(orders, other.GetGroup(), order.GetGroup())
-			}
+	rounds := make(group.Writers) // groups that need the same volume share their rounds
+	for _, name := range slices.Sorted(maps.Keys(orders)) {
+		members := group.Of(needs, name)
+		rounds.Add(members...)
+		for _, member := range members {
+			orders[member] = cmp.Or(orders[member], &clusterpb.VolumeStandby{Target: orders[name].GetTarget(), Interval: orders[name].GetInterval()})
 		}
+	}
+	for name, order := range orders {
+		order.Group, order.MaxPause, order.ServiceIds = group.Of(rounds, name)[0], protections[name].GetMaxPause(), services[name]
 	}
 	return orders
 }
@@ -56,14 +56,6 @@ func Conflicts(s *state.State) map[string][]string {
 	return conflicts
 }
 
-func regroup(orders map[string]*clusterpb.VolumeStandby, from, to string) {
-	for _, order := range orders {
-		if order.GetGroup() == from {
-			order.Group = to
-		}
-	}
-}
-
 // isOnDisk reports whether a node stores a volume, or has stored it since it got a standby.
 func isOnDisk(s *state.State, name string) bool {
 	v, _ := s.Volume(name)
@@ -71,10 +63,10 @@ func isOnDisk(s *state.State, name string) bool {
 	return !v.GetRemoved() && (v.GetStandby() != nil || slices.ContainsFunc(state.VolumeHolders(s, name), stores))
 }
 
-// dependencies returns, for each volume, the volumes that its writers need on the same node, and the sorted IDs of the
-// services that follow it.
-func dependencies(s *state.State) (needs, services map[string][]string) {
-	needs, services = make(map[string][]string), make(map[string][]string)
+// dependencies returns the tasks, each with the volumes that bind it to a node. It also returns the sorted IDs of the
+// services that follow each volume.
+func dependencies(s *state.State) (needs group.Writers, services map[string][]string) {
+	needs, services = make(group.Writers), make(map[string][]string)
 	for svc := range s.Services() {
 		for t := range spec.NextTasks(svc, s.TasksOf(svc.GetId()), s.Nodes()) {
 			var followed []string
@@ -84,9 +76,7 @@ func dependencies(s *state.State) (needs, services map[string][]string) {
 					services[name] = slices.Compact(append(services[name], svc.GetId()))
 				}
 			}
-			for _, name := range spec.WritableVolumes(t, nil) {
-				needs[name] = append(needs[name], followed...)
-			}
+			needs.AddDependent(spec.WritableVolumes(t, nil), slices.DeleteFunc(followed, func(name string) bool { return !isOnDisk(s, name) }))
 		}
 	}
 	return needs, services

@@ -6,8 +6,6 @@ import (
 	"maps"
 	"slices"
 
-	"google.golang.org/protobuf/types/known/durationpb"
-
 	"github.com/muster/muster/internal/api/feature"
 	"github.com/muster/muster/internal/volume/group"
 	"github.com/muster/muster/internal/volume/policy"
@@ -166,35 +164,14 @@ func ResolveProtection(s *State, v *clusterpb.VolumeSpec, settings map[string]st
 	if volume.IsExternal(v) || !feature.VolumeProtection.In(s.Cluster()) {
 		return &clusterpb.VolumeProtection{BackupOff: p.GetBackupOff(), MaxPause: p.GetMaxPause(), Problems: p.GetProblems()}
 	}
-	resolveBackup(p, s.Cluster().GetBackups().GetSpec(), settings)
-	switch {
-	case p.GetStandby() != "":
-		resolveStandby(p, s)
-	case p.GetStandbyInterval() != nil && settings[policy.StandbyLabel] == "":
-		p.Problems = append(p.Problems, "it has a standby interval but no standby: set --standby (label muster.standby), or remove the interval")
+	policy.Resolve(p, settings, s.Cluster().GetBackups().GetSpec())
+	if p.GetStandby() != "" {
+		findStandbyNode(p, s)
 	}
 	return p
 }
 
-func resolveBackup(p *clusterpb.VolumeProtection, cluster *clusterpb.BackupSpec, settings map[string]string) {
-	if cluster.GetVolumes() && !p.GetBackupOff() {
-		p.BackupSchedule = cmp.Or(p.GetBackupSchedule(), cluster.GetSchedule())
-	}
-	switch _, ownRetention := settings[policy.KeepLabel]; {
-	case p.GetBackupSchedule() == "":
-		if ownRetention && !p.GetBackupOff() {
-			p.Problems = append(p.Problems, "it has a retention but no backups: set --backup (label muster.backup), or remove the retention")
-		}
-	case cluster == nil:
-		p.BackupSchedule = ""
-		p.Problems = append(p.Problems, `its backups have no destination: an admin must run "muster swarm backup schedule set"`)
-	case !ownRetention && cluster.GetKeep() > 0:
-		p.Retention = &clusterpb.BackupRetention{Last: cluster.GetKeep()}
-	}
-}
-
-func resolveStandby(p *clusterpb.VolumeProtection, s *State) {
-	p.StandbyInterval = cmp.Or(p.GetStandbyInterval(), durationpb.New(policy.DefaultInterval))
+func findStandbyNode(p *clusterpb.VolumeProtection, s *State) {
 	var matches []string
 	for n := range s.Nodes() {
 		if n.GetId() == p.GetStandby() {

@@ -21,8 +21,8 @@ import (
 	"github.com/muster/muster/proto/volume"
 )
 
-// DefaultInterval is the time between two rounds of a standby without IntervalLabel.
-const DefaultInterval = time.Minute
+// defaultInterval is the time between two rounds of a standby without IntervalLabel.
+const defaultInterval = time.Minute
 
 // anonymousLabel marks a volume whose name was generated. Nodes do not report such a volume.
 const anonymousLabel = "com.docker.volume.anonymous"

@@ -1,12 +1,9 @@
 package backup
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"time"
-
-	"google.golang.org/protobuf/proto"
 
 	"github.com/muster/muster/dispatcher/plan"
 	"github.com/muster/muster/proto/backup"
@@ -26,11 +23,9 @@ type rule struct {
 // other volumes, because a restore needs the whole capture, but the default never extends an explicit retention.
 func (inv *inventory) rules(s *source, latest *nodepb.RepositoryBackup) (rules []rule) {
 	group := inv.on(s.node.GetId(), latest.GetGroup())
-	isDefault := func(m *source) bool {
-		return proto.Equal(cmp.Or(m.policy.GetRetention(), new(clusterpb.BackupRetention)), &clusterpb.BackupRetention{Last: destination(inv.st).GetKeep()})
-	}
+	userSet := func(m *source) bool { return m.policy.GetUserSet().GetRetention() }
 	for _, member := range append([]*source{s}, group...) {
-		if member != s && (!member.scheduled() || isDefault(member) && !isDefault(s)) {
+		if member != s && (!member.scheduled() || !userSet(member) && userSet(s)) {
 			continue
 		}
 		own := inv.ownRules(member, group)

@@ -66,7 +66,7 @@ func TestGroupKeepsTheHistoryOfEachSchedule(t *testing.T) {
 }
 
 func TestRetentionKeepsTheCapturesOfTheGroup(t *testing.T) {
-	for keep, want := range map[string]string{"1": "5/00", "4": "2/00 3/00 4/00 5/00", "all": "1/00 2/00 3/00 4/00 5/00"} {
+	for keep, want := range map[string]string{"1": "5/00", "2": "4/00 5/00", "4": "2/00 3/00 4/00 5/00", "all": "1/00 2/00 3/00 4/00 5/00"} {
 		inScene(t, func(s *scene) {
 			for name, value := range map[string]string{"db": keep, "cache": "1"} {
 				s.propose(state.CreateVolume(&clusterpb.VolumeSpec{Name: name, Labels: map[string]string{"muster.backup.keep": value}}, nil))

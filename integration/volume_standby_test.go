@@ -10,8 +10,6 @@ import (
 	"github.com/containerd/errdefs"
 
 	"github.com/muster/muster/integration/cluster"
-	clusterpb "github.com/muster/muster/proto/cluster/v1"
-	"github.com/muster/muster/proto/id"
 	nodepb "github.com/muster/muster/proto/node/v1"
 	"github.com/muster/muster/raftstore/state"
 )
@@ -215,11 +213,7 @@ func TestStandbyRecoversFromLostFiles(t *testing.T) {
 func TestStandbyReportsOmittedVolumesOfAContainer(t *testing.T) {
 	withStandby(t, 1, func(o standbyOperator) {
 		o.do("service rm db")
-		c := new(clusterpb.ContainerSpec)
-		for _, name := range []string{"data", "wal"} {
-			c.Mounts = append(c.Mounts, &clusterpb.Mount{Source: &clusterpb.Mount_Volume{Volume: &clusterpb.VolumeMount{Volume: &clusterpb.VolumeSpec{Name: name}}}})
-		}
-		cluster.RecordContainer(o.Nodes["w1"], &clusterpb.Task{Id: id.NewStandalone(), Spec: &clusterpb.TaskSpec{Containers: []*clusterpb.ContainerSpec{c}}})
+		cluster.RecordContainer(o.Nodes["w1"], containerWith("data", "wal"))
 		for _, setting := range []string{"default", "off", "default", "w2"} {
 			o.do("volume update wal --standby " + setting)
 			time.Sleep(2 * time.Minute)

@@ -43,13 +43,13 @@ func protectionFlags(cmd *cobra.Command, add *map[string]string, remove *[]strin
 	command.CompleteFlag(cmd, "backup", "hourly", "daily", "weekly", "monthly", policy.Off, unset)
 }
 
-// checkApplied warns about a volume's settings without effect. It fails if the leader took the written settings for
-// ordinary labels.
+// checkApplied warns about a volume's settings without effect, and its torn copies. It fails if the leader took the
+// written settings for ordinary labels.
 func checkApplied(env *command.Env, v *controlpb.VolumeView, written map[string]string) error {
 	if v.GetProtection() == nil && policy.NeedsCluster(written) {
 		return errors.New(`the labels are stored, but the leader's version has no volume backups or standbys: run "muster swarm upgrade"`)
 	}
-	for _, problem := range v.GetProtection().GetProblems() {
+	for _, problem := range append(policy.TornCopies(v.GetProtection(), nil, nil).Warnings(), v.GetProtection().GetProblems()...) {
 		env.Warn("volume " + name(v) + ": " + problem)
 	}
 	return nil

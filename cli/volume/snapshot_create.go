@@ -9,6 +9,8 @@ import (
 
 	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/convert/flags"
+	"github.com/muster/muster/internal/volume/policy"
+	"github.com/muster/muster/internal/volume/policy/snapshothook"
 	nodepb "github.com/muster/muster/proto/node/v1"
 )
 
@@ -35,6 +37,9 @@ func newSnapshotCreateCommand(env *command.Env) *cobra.Command {
 		}
 		v := resp.GetSnapshots()[0]
 		fmt.Fprintln(env.Out, command.Printable(v.GetName()))
+		if v.GetConsistency() == snapshothook.Unprepared {
+			env.Warn("the snapshot " + policy.NotFrozen)
+		}
 		if !quiet {
 			fmt.Fprintf(env.Err, "captured %s with a pause of %s\n", command.Printable(strings.Join(v.GetGroup(), ", ")), snapshotPause(v))
 		}

@@ -18,6 +18,8 @@ func VolumeBackup(v *controlpb.VolumeView, now time.Time) string {
 	switch scheduled := v.GetProtection().GetBackupSchedule() != ""; {
 	case scheduled && v.GetBackup().GetFailures() > 0:
 		return cmp.Or(age, "none") + " (failing)"
+	case tornCopies(v).Backup:
+		return cmp.Or(age, "none yet") + mayBeTorn
 	case scheduled:
 		return cmp.Or(age, "none yet")
 	case age != "":
@@ -44,7 +46,16 @@ func VolumeStandby(v *controlpb.VolumeView, now time.Time) string {
 	if s.GetStale() {
 		status += " (stale)"
 	}
+	if tornCopies(v).Standby {
+		status += mayBeTorn
+	}
 	return status
+}
+
+const mayBeTorn = " (may be torn)"
+
+func tornCopies(v *controlpb.VolumeView) policy.Torn {
+	return policy.TornCopies(v.GetProtection(), v.GetStandby().GetRound(), v.GetBackup().GetLastSuccess())
 }
 
 // VolumeProtection returns the titles and values that describe a volume's backups and standby. Values may be empty.
@@ -91,7 +102,7 @@ func volumeRestore(v *controlpb.VolumeView, now time.Time) string {
 
 // VolumeWarnings returns the reasons why a volume's backups or standby do not work.
 func VolumeWarnings(v *controlpb.VolumeView) (warnings []string) {
-	warnings = append(warnings, v.GetProtection().GetProblems()...)
+	warnings = append(tornCopies(v).Warnings(), v.GetProtection().GetProblems()...)
 	if b := v.GetBackup(); b.GetFailures() > 0 {
 		warnings = append(warnings, "the last backup failed: "+Printable(b.GetLastFailure().GetErr()))
 	}

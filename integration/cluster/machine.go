@@ -35,7 +35,7 @@ func (l *daemonRun) machine(applied, named func(index uint64)) (*node.Machine, e
 	n.Names.serve(named)
 	kept := volumes.New(filepath.Join(n.dir, "volumes"))
 	kept.Kernel = volumeKernel{n, l.host.dead}
-	n.volumeUsers.Store(kept.Users)
+	n.volumeStore.Store(kept)
 	kept.Fetch = func(ctx context.Context, r *dispatchpb.FetchFileRequest) (*dispatchpb.FetchFileResponse, error) {
 		return node.FetchFile(ctx, l.node, r)
 	}

@@ -57,7 +57,7 @@ type Node struct {
 	RouteTraffic atomic.Pointer[[]*routestatspb.RouteTraffic]
 
 	diskDelay   atomic.Int64 // a time.Duration
-	volumeUsers atomic.Pointer[volumes.Users]
+	volumeStore atomic.Pointer[volumes.Store]
 	cluster     *Cluster
 	addr        netip.Addr
 	role        clusterpb.NodeRole // unspecified while in no cluster

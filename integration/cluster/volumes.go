@@ -21,7 +21,10 @@ func VolumeDir(n *Node, name string) string { return filepath.Join(n.dir, "volum
 func SetDiskDelay(n *Node, d time.Duration) { n.diskDelay.Store(int64(d)) }
 
 // RecordContainer makes a node's volume store assume that a standalone container is running.
-func RecordContainer(n *Node, c *clusterpb.Task) { n.volumeUsers.Load().ResumeContainer(c) }
+func RecordContainer(n *Node, c *clusterpb.Task) { n.volumeStore.Load().Users.ResumeContainer(c) }
+
+// SetFreezer gives a node's daemon a freezer. Call it before the node's first capture.
+func SetFreezer(n *Node, f volumes.Freezer) { n.volumeStore.Load().Freezer = f }
 
 // mountVolumes acquires a task's named volumes.
 func mountVolumes(ctx context.Context, s *volumes.Store, t *clusterpb.Task, hostname string) error {

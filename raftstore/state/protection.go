@@ -9,6 +9,7 @@ import (
 	"github.com/muster/muster/internal/api/feature"
 	"github.com/muster/muster/internal/volume/group"
 	"github.com/muster/muster/internal/volume/policy"
+	"github.com/muster/muster/internal/volume/policy/snapshothook"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/lifecycle"
 	"github.com/muster/muster/proto/pod"
@@ -39,9 +40,9 @@ func VolumeProtections(s *State) map[string]*clusterpb.VolumeProtection {
 	if cluster != nil && !cluster.GetVolumes() && len(settings) > 0 {
 		inheritBackups(s, specs, settings)
 	}
-	all := make(map[string]*clusterpb.VolumeProtection, len(settings))
+	all, consistencies := make(map[string]*clusterpb.VolumeProtection, len(settings)), writerConsistencies(s)
 	for name := range settings {
-		p := ResolveProtection(s, specs[name], settings[name])
+		p := resolveProtection(s, specs[name], settings[name], consistencies[name])
 		p.Problems = append(p.Problems, conflicts[name]...)
 		all[name] = p
 	}
@@ -126,6 +127,24 @@ func mountSettings(s *State) map[string][]map[string]string {
 	return all
 }
 
+// writerConsistencies returns the worst consistency of each volume that a service writes to without being frozen.
+func writerConsistencies(s *State) map[string]clusterpb.Consistency {
+	all := make(map[string]clusterpb.Consistency)
+	for svc := range s.Services() {
+		c := snapshothook.TaskConsistency(svc.GetSpec().GetTask())
+		if c == snapshothook.Frozen {
+			continue
+		}
+		for t := range spec.NextTasks(svc, s.TasksOf(svc.GetId()), s.Nodes()) {
+			n, _ := s.Node(cmp.Or(t.GetNodeId(), t.GetSlotNodeId()))
+			for _, name := range spec.WritableVolumes(t, n) {
+				all[name] = max(all[name], c)
+			}
+		}
+	}
+	return all
+}
+
 // mergeSettings combines the settings of a volume and of its mounts. Without a record, the copies' labels apply.
 func mergeSettings(record *clusterpb.Volume, copies []*clusterpb.VolumeSpec, mounts []map[string]string) (settings map[string]string, problems []string) {
 	const conflict = `its %s have different values for %s: choose one with "muster volume update"`
@@ -153,7 +172,12 @@ func standbyOf(v *clusterpb.VolumeSpec) string { return v.GetLabels()[policy.Sta
 
 // ResolveProtection returns the policy that the volume v has with the given settings.
 func ResolveProtection(s *State, v *clusterpb.VolumeSpec, settings map[string]string) *clusterpb.VolumeProtection {
+	return resolveProtection(s, v, settings, writerConsistencies(s)[v.GetName()])
+}
+
+func resolveProtection(s *State, v *clusterpb.VolumeSpec, settings map[string]string, c clusterpb.Consistency) *clusterpb.VolumeProtection {
 	p, _ := policy.Parse(settings)
+	p.Consistency = c
 	err := policy.Validate(v, settings)
 	if err == nil && policy.NeedsCluster(settings) {
 		err = feature.VolumeProtection.Require(s.Cluster(), "a backup or standby of a volume")

@@ -18,6 +18,7 @@ func TestImportsArePure(t *testing.T) {
 		"github.com/muster/muster/internal/task/inplace",
 		"github.com/muster/muster/internal/kube/kubepod",
 		"github.com/muster/muster/internal/volume/policy",
+		"github.com/muster/muster/internal/volume/policy/snapshothook",
 		"github.com/muster/muster/internal/protocopy",
 		"github.com/muster/muster/internal/route/routeopt",
 		"github.com/muster/muster/internal/volume/group",

@@ -41,7 +41,7 @@ func (s BackupServer) BackUpVolumes(r *nodepb.BackUpVolumesRequest, stream nodep
 		name := v.GetName()
 		description := &nodepb.RepositoryBackup{
 			At: timestamppb.New(c.At), Hostname: s.Hostname, CaptureId: c.ID, Group: names, Series: v.GetSeries(),
-			VolumeSpec: s.Store.named(name).report().GetSpec(),
+			VolumeSpec: s.Store.named(name).report().GetSpec(), Consistency: c.Consistency,
 		}
 		b, err := s.Repositories.Backup(ctx, v.GetRepository(), c.Dir(name), description, func(done, total int64) error {
 			return stream.Send(&nodepb.BackUpVolumesResponse{Progress: &nodepb.RepositoryProgress{Name: name, DoneBytes: done, TotalBytes: total}})

@@ -47,9 +47,10 @@ type captureKey struct {
 
 // capture is a copy of volumes at one instant. See DESIGN.md.
 type capture struct {
-	ID    string
-	At    time.Time
-	Pause time.Duration
+	ID          string
+	At          time.Time
+	Pause       time.Duration
+	Consistency clusterpb.Consistency
 	// Release must be called once, after the last use of the copies.
 	Release func()
 
@@ -127,6 +128,11 @@ func (s *Store) freeze(ctx context.Context, c *capture, names []string, limit ti
 	writers := s.Users.writerIDs(names)
 	if len(writers) == 0 || s.Freezer == nil {
 		return c.finish(ctx)
+	}
+	if f, ok := s.Freezer.(assessor); ok {
+		if c.Consistency, err = f.Consistency(ctx, writers); err != nil {
+			return err
+		}
 	}
 	c.Pause, err = s.Freezer.Freeze(ctx, writers, limit, c.catchUp, c.finish)
 	return err

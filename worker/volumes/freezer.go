@@ -3,6 +3,8 @@ package volumes
 import (
 	"context"
 	"time"
+
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
 // Freezer suspends the tasks and standalone containers that write to volumes.
@@ -11,4 +13,9 @@ type Freezer interface {
 	// limit, it resumes them, cancels the call, waits for it and returns an error. If hooks run before the writers are
 	// suspended, Freeze calls catchUp after those hooks.
 	Freeze(ctx context.Context, writerIDs []string, limit time.Duration, catchUp, frozen func(context.Context) error) (time.Duration, error)
+}
+
+// assessor is a [Freezer] that lets some writers keep running.
+type assessor interface {
+	Consistency(ctx context.Context, writerIDs []string) (clusterpb.Consistency, error)
 }

@@ -125,7 +125,7 @@ func (s *Store) createSnapshot(ctx context.Context, names []string, snapshotID, 
 		renames = append(renames, rename{From: draft, To: s.snapshotDir(name, snapshotID)})
 		if err := s.recordSnapshot(draft, &nodepb.VolumeSnapshot{
 			Name: snapshot, Volume: name, Group: names, CreatedAt: timestamppb.New(c.At), Pause: durationpb.New(c.Pause),
-			SizeBytes: c.stats[name].Bytes, Reflink: c.stats[name].Reflink,
+			SizeBytes: c.stats[name].Bytes, Reflink: c.stats[name].Reflink, Consistency: c.Consistency,
 		}); err != nil {
 			return err
 		}

@@ -130,7 +130,8 @@ func (s StandbyServer) send(stream nodepb.StandbyService_FetchStandbyServer, c *
 		return err
 	}
 	return stream.Send(&nodepb.FetchStandbyResponse{
-		Round: &clusterpb.StandbyRound{CaptureId: c.ID, CapturedAt: timestamppb.New(c.At), Pause: durationpb.New(c.Pause)}, Origin: origin,
+		Round:  &clusterpb.StandbyRound{CaptureId: c.ID, CapturedAt: timestamppb.New(c.At), Pause: durationpb.New(c.Pause), Consistency: c.Consistency},
+		Origin: origin,
 	})
 }
 

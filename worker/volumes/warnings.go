@@ -10,6 +10,7 @@ import (
 	"github.com/muster/muster/internal/errtext"
 	"github.com/muster/muster/internal/text"
 	"github.com/muster/muster/internal/volume/policy"
+	"github.com/muster/muster/internal/volume/policy/snapshothook"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
 	"github.com/muster/muster/proto/pod"
@@ -36,16 +37,23 @@ func (r *Users) Warnings(ctx context.Context, c *clusterpb.Task) []string {
 	return warnings
 }
 
-// protectionWarnings reports the backup and standby settings of mounts whose volume exists with other labels.
+// protectionWarnings reports the backup and standby settings of mounts whose volume exists with other labels, and the
+// copies that the container may tear.
 func protectionWarnings(s *Store, c *clusterpb.Task) (warnings []string) {
 	for _, m := range pod.Mounts(c.GetSpec()) {
 		want := m.GetVolume().GetVolume()
-		if policy.Settings(want.GetLabels()) == nil {
+		if want.GetName() == "" {
 			continue
 		}
-		v, err := Local{s}.Get(want.GetName())
-		if err == nil && len(policy.Changed(cmp.Or(s.ordered(want.GetName()).GetSpec(), v.GetSpec()).GetLabels(), want.GetLabels())) > 0 {
+		labels := cmp.Or(s.ordered(want.GetName()).GetSpec(), s.named(want.GetName()).report().GetSpec(), want).GetLabels()
+		if len(policy.Changed(labels, want.GetLabels())) > 0 {
 			warnings = append(warnings, fmt.Sprintf(`volume %s exists and keeps its backup and standby settings: change them with "muster volume update"`, want.GetName()))
+		}
+		if p, _ := policy.Parse(labels); !m.GetReadOnly() {
+			p.Consistency = snapshothook.TaskConsistency(c.GetSpec())
+			for _, warning := range policy.TornCopies(p, nil, nil).Warnings() {
+				warnings = append(warnings, "volume "+want.GetName()+": "+warning)
+			}
 		}
 	}
 	return warnings

@@ -51,8 +51,9 @@ const (
 	VolumeProtection   = Gate(format.Fourth) // backups, standbys and failovers
 	VolumeRestores     = Gate(format.Fourth)
 
-	JobRollback = Gate(format.Fifth)
-	UpdateWatch = Gate(format.Fifth) // the traffic check, the bake time and a task's expectations
+	BackupConsistency = Gate(format.Fifth)
+	JobRollback       = Gate(format.Fifth)
+	UpdateWatch       = Gate(format.Fifth) // the traffic check, the bake time and a task's expectations
 )
 
 // In reports whether a cluster has the feature. The argument is the cluster, or a message that repeats its format.

@@ -16,6 +16,7 @@ import (
 	"github.com/muster/muster/internal/keylock"
 	"github.com/muster/muster/internal/volume/policy/snapshothook"
 	"github.com/muster/muster/internal/wait"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
 // closeTimeout limits the wait for the runtime before a freeze. Operations on the workloads are blocked meanwhile.
@@ -80,6 +81,22 @@ func (f *Freezer) Freeze(ctx context.Context, workloads []string, limit time.Dur
 		return err
 	})
 	return pause, err
+}
+
+// Consistency returns the worst consistency that the containers of the workloads allow.
+func (f *Freezer) Consistency(ctx context.Context, workloads []string) (worst clusterpb.Consistency, err error) {
+	for _, id := range workloads {
+		containers, err := f.Runtime.Containers(ctx, id)
+		if err != nil {
+			return worst, fmt.Errorf("find the writers: %w", err)
+		}
+		var settings []snapshothook.Settings
+		for _, c := range containers {
+			settings = append(settings, c.Settings)
+		}
+		worst = max(worst, snapshothook.Consistency(settings))
+	}
+	return worst, nil
 }
 
 func (f *Freezer) whileFrozen(ctx context.Context, workloads []string, limit time.Duration, capture func(context.Context) error) (time.Duration, error) {

@@ -22,6 +22,7 @@ import (
 	"github.com/muster/muster/integration/needs"
 	"github.com/muster/muster/internal/host/cgroup"
 	"github.com/muster/muster/internal/volume/policy/snapshothook"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/pod"
 )
 
@@ -101,6 +102,19 @@ func must(t *testing.T, err error) {
 	t.Helper()
 	if err != nil {
 		t.Fatal(err)
+	}
+}
+
+func TestConsistencyIsThatOfTheWorstWorkload(t *testing.T) {
+	n := newNode(t, "frozen", "pod", "pod.side", "exempt")
+	n.containers[1].Settings = snapshothook.Settings{Pre: []string{"dump"}}
+	n.containers[2].Settings.Freeze, n.containers[3].Settings.Freeze = false, false
+	for want, workloads := range map[clusterpb.Consistency][]string{
+		snapshothook.Frozen: {"frozen", "stopped"}, snapshothook.Hooked: {"pod", "frozen"}, snapshothook.Unprepared: {"exempt", "pod"},
+	} {
+		if got, err := n.Consistency(t.Context(), workloads); got != want || err != nil {
+			t.Errorf("%v: %v, %v; want %v", workloads, got, err, want)
+		}
 	}
 }
 

@@ -25,16 +25,17 @@ const timeLayout = time.DateTime + ".999999999"
 
 // A tag of a snapshot is KEY=VALUE, with one of these keys.
 const (
-	contentsTag = "contents"
-	diskTag     = "disk"
-	captureTag  = "capture"
-	seriesTag   = "series"
-	groupTag    = "group"
-	volumeTag   = "volume"
-	labelTag    = "label"
-	optionTag   = "option"
-	digestTag   = "digest"
-	imageTag    = "image"
+	contentsTag    = "contents"
+	diskTag        = "disk"
+	captureTag     = "capture"
+	seriesTag      = "series"
+	groupTag       = "group"
+	volumeTag      = "volume"
+	labelTag       = "label"
+	optionTag      = "option"
+	digestTag      = "digest"
+	imageTag       = "image"
+	consistencyTag = "consistency" // absent if the writers were frozen
 )
 
 // contents counts the regular files and the directories of a tree, and the length of the files.
@@ -155,6 +156,9 @@ func tagsOf(b *nodepb.RepositoryBackup, c contents) (tags []string) {
 	add(digestTag, b.GetImageDigest())
 	add(contentsTag, c.String())
 	add(diskTag, strconv.FormatInt(b.GetDiskBytes(), 10))
+	if b.GetConsistency() != clusterpb.Consistency_CONSISTENCY_UNSPECIFIED {
+		add(consistencyTag, b.GetConsistency().String())
+	}
 	for name, v := range b.GetVolumeSpec().GetLabels() {
 		add(labelTag, name+"="+v)
 	}
@@ -170,6 +174,7 @@ func (s snapshot) backup() *nodepb.RepositoryBackup {
 		Id: s.ID, At: timestamppb.New(s.Time), Hostname: s.Hostname, SizeBytes: s.Summary.Bytes, AddedBytes: s.Summary.AddedBytes,
 		CaptureId: s.value(captureTag), Series: s.value(seriesTag), Group: s.values(groupTag),
 		ImageDigest: s.value(digestTag), ImageNames: s.values(imageTag),
+		Consistency: clusterpb.Consistency(clusterpb.Consistency_value[s.value(consistencyTag)]),
 	}
 	b.DiskBytes, _ = strconv.ParseInt(s.value(diskTag), 10, 64) // 0 means unknown
 	if name := s.value(volumeTag); name != "" {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/muster/muster/internal/api/feature"
 	"github.com/muster/muster/internal/kube/kubepod"
+	"github.com/muster/muster/internal/volume/policy"
 	"github.com/muster/muster/manager/api/once"
 	"github.com/muster/muster/manager/internal/volume/standby"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -101,6 +102,10 @@ func (s Failovers) plan(ctx context.Context, st *state.State, name string, force
 	}
 	if standby.IsPartial(st, name) {
 		f.warnings = append(f.warnings, "the standby lacks other volumes of the same container, which do not fail over")
+	}
+	protections := state.VolumeProtections(st)
+	if slices.ContainsFunc(f.names, func(member string) bool { return policy.TornCopies(protections[member], f.round, nil).Standby }) {
+		f.warnings = append(f.warnings, "the standby "+policy.NotFrozen)
 	}
 	f.warnings = append(f.warnings, f.objections...)
 	return f, nil

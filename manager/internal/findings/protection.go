@@ -1,8 +1,10 @@
 package findings
 
 import (
+	"slices"
 	"strings"
 
+	"github.com/muster/muster/internal/volume/policy"
 	"github.com/muster/muster/manager/internal/volume/standby"
 	"github.com/muster/muster/manager/why/judge"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -10,11 +12,13 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// protectionFindings reports the volumes with a backup or standby setting that has no effect.
+// protectionFindings reports the volumes with a backup or standby setting that has no effect, or whose copies may be torn.
 func protectionFindings(st *state.State) (found []*clusterpb.Finding) {
 	all := standby.Problems(st)
 	for name, p := range state.VolumeProtections(st) {
-		all[name] = append(all[name], p.GetProblems()...)
+		_, round := state.Standby(st, name)
+		torn := policy.TornCopies(p, round, state.VolumeBackupStatus(st, name).GetLastSuccess())
+		all[name] = slices.Concat(all[name], p.GetProblems(), torn.Warnings())
 	}
 	for name, problems := range all {
 		if len(problems) > 0 {

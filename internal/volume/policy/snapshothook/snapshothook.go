@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/containerd/errdefs"
+
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
 // The labels.
@@ -35,6 +37,38 @@ type Settings struct {
 	// Timeout limits each of the commands.
 	Timeout time.Duration
 	Freeze  bool
+}
+
+// The consistencies of a capture, from best to worst.
+const (
+	Frozen     = clusterpb.Consistency_CONSISTENCY_UNSPECIFIED
+	Hooked     = clusterpb.Consistency_CONSISTENCY_HOOKED
+	Unprepared = clusterpb.Consistency_CONSISTENCY_UNPREPARED
+)
+
+// Consistency returns the consistency that the containers of one workload allow. One container's hook serves all.
+func Consistency(containers []Settings) clusterpb.Consistency {
+	switch {
+	case !slices.ContainsFunc(containers, func(s Settings) bool { return !s.Freeze }):
+		return Frozen
+	case slices.ContainsFunc(containers, func(s Settings) bool { return s.Pre != nil }):
+		return Hooked
+	}
+	return Unprepared
+}
+
+// TaskConsistency is like [Consistency] for a spec, which lacks the labels of its images.
+func TaskConsistency(t *clusterpb.TaskSpec) clusterpb.Consistency {
+	var containers []Settings
+	for _, c := range t.GetContainers() {
+		if c.GetLabels()[FreezeLabel]+c.GetLabels()[PreLabel] == "" {
+			continue
+		}
+		if s, err := Parse(c.GetLabels()); err == nil {
+			containers = append(containers, s)
+		}
+	}
+	return Consistency(containers)
 }
 
 // Select returns the labels that have Prefix. The result is never nil.

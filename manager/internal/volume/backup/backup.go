@@ -15,6 +15,7 @@ import (
 	"github.com/containerd/errdefs"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/muster/muster/internal/api/feature"
 	"github.com/muster/muster/manager/internal/volume/repository"
 	backuppb "github.com/muster/muster/proto/backup/v1"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -191,6 +192,9 @@ func (s *Scheduler) recordVolumes(ctx context.Context, inv *inventory, group []*
 		if a.Err = r.GetErr(); a.GetErr() == "" {
 			a.At, a.Name, a.SizeBytes = started, r.GetBackup().GetId(), r.GetBackup().GetSizeBytes()
 			a.Interim = slices.ContainsFunc(updates, failed)
+			if feature.BackupConsistency.In(inv.st.Cluster()) {
+				a.Consistency = r.GetBackup().GetConsistency()
+			}
 		}
 		if err := s.update(ctx, inv.st, m.name, func(set *clusterpb.BackupSet) { inv.recordBackup(set, m, a) }); err != nil {
 			return err

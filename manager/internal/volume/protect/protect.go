@@ -12,9 +12,11 @@ import (
 
 	"github.com/muster/muster/internal/api/feature"
 	"github.com/muster/muster/internal/volume/policy"
+	"github.com/muster/muster/internal/volume/policy/snapshothook"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/pod"
 	raftpb "github.com/muster/muster/proto/raft/v1"
+	"github.com/muster/muster/proto/spec"
 	"github.com/muster/muster/proto/volume"
 	"github.com/muster/muster/raftstore"
 	"github.com/muster/muster/raftstore/state"
@@ -127,15 +129,17 @@ func checkEffect(st *state.State, c *raftpb.Change, e Edit) error {
 	return nil
 }
 
-// Warnings describes the settings of a declared volume that have no effect.
+// Warnings describes the settings of a declared volume that have no effect, and its copies that may be torn.
 func Warnings(st *state.State, v *clusterpb.VolumeSpec) (warnings []string) {
-	for _, problem := range state.ResolveProtection(st, v, policy.Settings(v.GetLabels())).GetProblems() {
+	p := state.ResolveProtection(st, v, policy.Settings(v.GetLabels()))
+	for _, problem := range append(p.GetProblems(), policy.TornCopies(p, nil, nil).Warnings()...) {
 		warnings = append(warnings, fmt.Sprintf("volume %s: %s", v.GetName(), problem))
 	}
 	return warnings
 }
 
-// ServiceWarnings describes the new settings of a service that have no effect. old may be nil.
+// ServiceWarnings describes the new settings of a service that have no effect, and the copies that it may tear. old may
+// be nil.
 func ServiceWarnings(st *state.State, old, next *clusterpb.ServiceSpec) (warnings []string) {
 	if policy.NeedsCluster(policy.Changed(old.GetLabels(), next.GetLabels())) {
 		warnings = append(warnings, "the labels muster.backup and muster.standby have no effect on a service: put them on its volumes")
@@ -149,6 +153,22 @@ func ServiceWarnings(st *state.State, old, next *clusterpb.ServiceSpec) (warning
 		}
 		v.Labels = policy.Settings(e.Volume.GetLabels(), v.GetLabels())
 		warnings = append(warnings, Warnings(st, v)...)
+	}
+	return append(warnings, slices.DeleteFunc(tornWarnings(st, next), func(w string) bool { return slices.Contains(warnings, w) })...)
+}
+
+func tornWarnings(st *state.State, s *clusterpb.ServiceSpec) (warnings []string) {
+	consistency := snapshothook.TaskConsistency(s.GetTask())
+	if consistency == snapshothook.Frozen {
+		return nil
+	}
+	protections := state.VolumeProtections(st)
+	for _, name := range spec.WritableVolumes(&clusterpb.Task{ServiceName: s.GetName(), ServiceLabels: s.GetLabels(), Slot: 1, Spec: s.GetTask()}, nil) {
+		p := cmp.Or(protections[name], new(clusterpb.VolumeProtection))
+		p.Consistency = consistency // the state of a dry run lacks the spec
+		for _, warning := range policy.TornCopies(p, nil, nil).Warnings() {
+			warnings = append(warnings, fmt.Sprintf("volume %s: %s", name, warning))
+		}
 	}
 	return warnings
 }

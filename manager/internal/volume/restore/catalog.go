@@ -10,6 +10,8 @@ import (
 	"github.com/containerd/errdefs"
 
 	"github.com/muster/muster/internal/text"
+	"github.com/muster/muster/internal/volume/policy"
+	"github.com/muster/muster/internal/volume/policy/snapshothook"
 	"github.com/muster/muster/internal/volume/restic"
 	"github.com/muster/muster/manager/internal/volume/repository"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -166,6 +168,14 @@ func (c catalog) omittedPeers(name string) []string {
 		return nil
 	}
 	return []string{fmt.Sprintf("a volume that other backups captured together with %s is not in this backup, and keeps its content (restore it too if they must match)", name)}
+}
+
+// torn returns a note if the writers kept running during the capture that a restore uses.
+func (c catalog) torn(name string) []string {
+	if set, _ := c.newest(name); set[name].GetConsistency() == snapshothook.Frozen {
+		return nil
+	}
+	return []string{"this backup " + policy.NotFrozen}
 }
 
 // assign sets the backup of a restore.

@@ -37,7 +37,7 @@ func (s *Restorer) StartRestore(ctx context.Context, r *controlpb.StartRestoreRe
 			return nil, err
 		}
 		change, losses, err = planRequest(st, r, c, restoreID, time.Now())
-		notes = append(c.otherCopies(r.GetName()), c.omittedPeers(r.GetName())...)
+		notes = slices.Concat(c.otherCopies(r.GetName()), c.omittedPeers(r.GetName()), c.torn(r.GetName()))
 		if len(losses) > 0 {
 			losses = append(losses, notes...)
 		}

@@ -1,0 +1,103 @@
+package integration
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/muster/muster/integration/cluster"
+	"github.com/muster/muster/internal/volume/policy/snapshothook"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/id"
+)
+
+// containerWith returns a standalone container that writes to volumes.
+func containerWith(names ...string) *clusterpb.Task {
+	c := new(clusterpb.ContainerSpec)
+	for _, name := range names {
+		c.Mounts = append(c.Mounts, &clusterpb.Mount{Source: &clusterpb.Mount_Volume{Volume: &clusterpb.VolumeMount{Volume: &clusterpb.VolumeSpec{Name: name}}}})
+	}
+	return &clusterpb.Task{Id: id.NewStandalone(), Spec: &clusterpb.TaskSpec{Containers: []*clusterpb.ContainerSpec{c}}}
+}
+
+func TestBackupIncludesTheOtherVolumesOfAContainer(t *testing.T) {
+	withBackups(t, 1, func(o backupOperator) {
+		o.schedule("--keep 2", "a")
+		o.do("service create -q --name db --mount source=data,target=/d --mount source=wal,target=/w --mount source=cache,target=/c redis")
+		o.awaitRunningOn("db", "w1")
+		o.do("service rm db")
+		time.Sleep(time.Minute)
+		cluster.RecordContainer(o.Nodes["w1"], containerWith("data", "wal", "cache"))
+		time.Sleep(5 * time.Second)
+		o.do("volume update --backup off cache", "volume update --backup daily data")
+		o.backUp("data", 3)
+		o.expectBackups("data", "w1:current w1:current")
+		o.expectBackups("wal", "w1:current w1:current")
+		o.expectBackups("cache", "")
+		for _, b := range o.Repositories.Backups("/data") {
+			if !slices.Equal(b.GetGroup(), []string{"data", "wal"}) {
+				o.T().Errorf("data was captured with %v", b.GetGroup())
+			}
+		}
+		if out := o.expect("swarm backup schedule show", 0, "Unprotected: .*volume cache"); strings.Contains(out, "volume wal") {
+			o.T().Errorf("wal counts as unprotected: %s", out)
+		}
+	})
+}
+
+// expectTorn checks whether the output of each command reports a torn copy.
+func (o volumeOperator) expectTorn(want bool, lines ...string) {
+	o.T().Helper()
+	for _, line := range lines {
+		if r := o.Leader().Muster(o.T().Context(), strings.Fields(line)...); strings.Contains(r.Out+r.Err, "may be torn") != want {
+			o.T().Errorf("%s: torn is %t: %+v", line, !want, r)
+		}
+	}
+}
+
+var standbyViews = []string{"findings --format json", "volume ls --protection", "volume inspect --pretty data", "volume failover data"}
+
+func TestStandbyOfAServiceThatIsNotFrozen(t *testing.T) {
+	withStandby(t, 1, func(o standbyOperator) {
+		o.expectTorn(false, standbyViews...)
+		o.expectTorn(true, "service update -d --container-label-add muster.snapshot.freeze=false --container-label-add muster.snapshot.pre=sync db",
+			"volume update --standby-interval 20s data",
+			"service create -d --name new --container-label muster.snapshot.freeze=false --mount source=new,target=/d,volume-label=muster.standby=w2 redis")
+		o.expectTorn(false, "service create -d --name reader --container-label muster.snapshot.freeze=false --mount source=data,target=/d,readonly redis")
+		o.do("service rm new reader")
+		time.Sleep(time.Minute)
+		o.expectTorn(true, standbyViews...)
+		o.expectTorn(false, "service update -d --container-label-rm muster.snapshot.freeze db")
+		time.Sleep(time.Minute)
+		o.expectTorn(false, standbyViews...)
+	})
+}
+
+// noFreezer lets all writers keep running, as a label of their image can.
+type noFreezer struct{}
+
+func (noFreezer) Freeze(ctx context.Context, _ []string, _ time.Duration, _, capture func(context.Context) error) (time.Duration, error) {
+	return 0, capture(ctx)
+}
+
+func (noFreezer) Consistency(context.Context, []string) (clusterpb.Consistency, error) {
+	return snapshothook.Unprepared, nil
+}
+
+func TestCapturesRecordThatWritersWereNotFrozen(t *testing.T) {
+	withBackups(t, 1, func(o backupOperator) {
+		cluster.SetFreezer(o.Nodes["w1"], noFreezer{})
+		o.createDB()
+		o.schedule("--volumes", "a")
+		time.Sleep(time.Minute)
+		o.expectTorn(true, "findings --format json", "volume ls --protection", "volume snapshot create data", "volume backups restore --to copy data")
+		o.do("volume update --backup off data", "volume update --backup off wal")
+		time.Sleep(time.Minute)
+		o.expectTorn(false, "findings --format json", "volume ls --protection")
+		o.do("volume update --standby w2 data")
+		time.Sleep(time.Minute)
+		o.expectTorn(true, standbyViews...)
+	})
+}

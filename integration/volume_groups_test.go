@@ -1,7 +1,8 @@
-package integration
+package integration_test
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -11,6 +12,7 @@ import (
 	"github.com/muster/muster/internal/volume/policy/snapshothook"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/id"
+	"github.com/muster/muster/raftstore/state"
 )
 
 // containerWith returns a standalone container that writes to volumes.
@@ -43,6 +45,31 @@ func TestBackupIncludesTheOtherVolumesOfAContainer(t *testing.T) {
 		}
 		if out := o.expect("swarm backup schedule show", 0, "Unprotected: .*volume cache"); strings.Contains(out, "volume wal") {
 			o.T().Errorf("wal counts as unprotected: %s", out)
+		}
+	})
+}
+
+// TestStrayCopyPassesOnNoSettings runs a container on another node than the one that has the data of the volume wal.
+func TestStrayCopyPassesOnNoSettings(t *testing.T) {
+	withRestores(t, 1, func(o *restoreOperator) {
+		o.fillInContainer("w2", nil, "box", "box-wal", "wal")
+		cluster.RecordContainer(o.Nodes["w2"], containerWith("box", "box-wal", "wal"))
+		time.Sleep(5 * time.Second)
+		if got := state.VolumeGroups(o.State(), state.SoleVolumeHolder(o.State(), "box"))["box"]; !slices.Equal(got, []string{"box", "box-wal"}) {
+			o.T().Errorf("the group of box is %v", got)
+		}
+	})
+}
+
+func TestDeployWarnsOfAStandbyThatMayBeTorn(t *testing.T) {
+	withData(t, 1, func(o volumeOperator) {
+		const file = `{services: {db: {image: redis, volumes: ["data:/d"], labels: {muster.snapshot.freeze: "false"}}}, volumes: {data: {labels: {%s}}}}`
+		const deploy, warning = "stack deploy -d -c - ", "its standby may be torn"
+		if out := o.runWithInput("m1", fmt.Sprintf(file, ""), deploy+"old", 0, ""); strings.Contains(out, warning) {
+			o.T().Errorf("a volume without a standby got a warning: %s", out)
+		}
+		for _, stack := range []string{"old", "new"} {
+			o.runWithInput("m1", fmt.Sprintf(file, "muster.standby: w2"), deploy+stack, 0, warning)
 		}
 	})
 }

@@ -27,7 +27,7 @@ func containerWith(names ...string) *clusterpb.Task {
 func TestBackupIncludesTheOtherVolumesOfAContainer(t *testing.T) {
 	withBackups(t, 1, func(o backupOperator) {
 		o.schedule("--keep 2", "a")
-		o.do("service create -q --name db --mount source=data,target=/d --mount source=wal,target=/w --mount source=cache,target=/c redis")
+		o.do("service create -q --name db --constraint node.hostname==w1 --mount source=data,target=/d --mount source=wal,target=/w --mount source=cache,target=/c redis")
 		o.awaitRunningOn("db", "w1")
 		o.do("service rm db")
 		time.Sleep(time.Minute)
@@ -120,7 +120,7 @@ func TestCapturesRecordThatWritersWereNotFrozen(t *testing.T) {
 		o.schedule("--volumes", "a")
 		time.Sleep(time.Minute)
 		o.expectTorn(true, "findings --format json", "volume ls --protection", "volume snapshot create data", "volume backups restore --to copy data")
-		o.do("volume update --backup off data", "volume update --backup off wal")
+		o.do("volume update --backup off data")
 		time.Sleep(time.Minute)
 		o.expectTorn(false, "findings --format json", "volume ls --protection")
 		o.do("volume update --standby w2 data")

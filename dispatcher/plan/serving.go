@@ -3,7 +3,9 @@ package plan
 import (
 	"iter"
 	"slices"
+	"sync"
 
+	"github.com/muster/muster/internal/task/listening"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/lifecycle"
 	"github.com/muster/muster/proto/network"
@@ -24,12 +26,24 @@ func servingTasks(v View, svc *clusterpb.Service, id string) iter.Seq[*clusterpb
 	}
 }
 
-// servingIn returns a function that reports whether a task of svc on node n may receive new connections.
+// servingIn returns a function that reports whether a task of svc on node n may receive new connections. A task that
+// has closed its ports gets none, unless all tasks have: the first to listen again must not wait for its node's report.
 func servingIn(v View, svc *clusterpb.Service) func(t *clusterpb.Task, n *clusterpb.Node) bool {
 	failed, withdrawn := failedVersion(svc)
 	withdrawn = withdrawn && canSpare(v, svc, failed)
-	return func(t *clusterpb.Task, n *clusterpb.Node) bool {
+	isEligible := func(t *clusterpb.Task, n *clusterpb.Node) bool {
 		return lifecycle.TakesConnections(t, n) && !rollout.IsOnTrial(svc, t) && (!withdrawn || t.GetSpecVersion() != failed)
+	}
+	anyListens := sync.OnceValue(func() bool {
+		for t := range v.TasksOf(svc.GetId()) {
+			if n, _ := v.Node(t.GetNodeId()); isEligible(t, n) && !listening.Stopped(t) {
+				return true
+			}
+		}
+		return false
+	})
+	return func(t *clusterpb.Task, n *clusterpb.Node) bool {
+		return isEligible(t, n) && (!listening.Stopped(t) || !anyListens())
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/muster/muster/internal/kube/kubepod"
+	"github.com/muster/muster/internal/task/pacing"
 	"github.com/muster/muster/manager/orchestrator/slot"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/lifecycle"
@@ -91,7 +92,7 @@ func (c *cluster) stopForAddress(t *clusterpb.Task) []*raftpb.Change {
 
 // stopOutgoing stops an outgoing task, unless failures have paused its service's rollout.
 func (c *cluster) stopOutgoing(old *clusterpb.Task) []*raftpb.Change {
-	if svc, _ := c.service(old.GetServiceId()); slot.Halted(svc.GetUpdate()) {
+	if svc, _ := c.service(old.GetServiceId()); pacing.IsHalted(svc.GetUpdate()) {
 		return nil
 	}
 	return []*raftpb.Change{slot.Desire(old, lifecycle.Shutdown, kubepod.OutOfDate)}

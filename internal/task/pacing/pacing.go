@@ -84,6 +84,14 @@ func (p Pace) Room(u *clusterpb.UpdateStatus, replicas int) int {
 	return room
 }
 
+// IsRecreated reports whether a replicated service stops all old tasks before it starts a new one, like a Kubernetes
+// Deployment with the Recreate strategy.
+func IsRecreated(svc *clusterpb.Service) bool {
+	cfg := rollout.Config(svc)
+	return svc.GetSpec().GetReplicated() != nil && cfg.GetFailureAction() == clusterpb.UpdateConfig_FAILURE_ACTION_WAIT &&
+		cfg.GetOrder() != clusterpb.UpdateConfig_ORDER_START_FIRST && spec.Parallelism(cfg) == 0 && cfg.GetCanary() == 0
+}
+
 // passTimes returns the times at which slots passed their monitor period, sorted. No slot of u may have failed.
 func passTimes(u *clusterpb.UpdateStatus) (times []time.Time) {
 	for _, e := range u.GetProgress() {

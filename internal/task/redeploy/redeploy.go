@@ -8,6 +8,7 @@ import (
 
 	"github.com/containerd/errdefs"
 
+	"github.com/muster/muster/internal/task/pacing"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/job"
@@ -25,7 +26,7 @@ func Pending(svc *clusterpb.Service) string {
 		return ""
 	case run.GetState() == job.Failed:
 		return fmt.Sprintf("job %s, whose run %d did not complete", name, run.GetNumber())
-	case !rollout.IsPaused(u.GetState()) || !rollout.HasFailed(u):
+	case !pacing.IsHalted(u):
 		return ""
 	case rollout.IsRollback(u.GetState()):
 		return "the failed rollback of " + name

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/muster/muster/internal/task/pacing"
 	"github.com/muster/muster/manager/orchestrator/slot"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/lifecycle"
@@ -76,9 +77,8 @@ func (p planner) updatesSlot(t, old *clusterpb.Task) bool {
 // isAbandoned reports whether t is a failed update's replacement that has no node. Once the old task cannot stay, t must
 // make way for another task of the old spec.
 func (p planner) isAbandoned(t *clusterpb.Task) bool {
-	u := p.svc.GetUpdate()
-	return t.GetHold() && slot.Unplaceable(t) && t.GetSpecVersion() == p.svc.GetSpecVersion() && slot.Halted(u) &&
-		!rollout.IsRollback(u.GetState()) && rollout.Progress(u, t.GetSlot()).GetFailed()
+	return t.GetHold() && slot.Unplaceable(t) && t.GetSpecVersion() == p.svc.GetSpecVersion() &&
+		pacing.IsHaltedAt(p.svc.GetUpdate(), t.GetSlot())
 }
 
 // graceLeft returns how much of returnGrace is left for the node of a task, or 0 if the node is down.

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/muster/muster/internal/kube/kubepod"
+	"github.com/muster/muster/internal/task/pacing"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/rollout"
 	"github.com/muster/muster/proto/spec"
@@ -43,16 +44,10 @@ func TemplateFor(svc *clusterpb.Service, s Slot) Template {
 	return lastGoodTemplate(svc)
 }
 
-// Halted reports whether failures have paused a rollout.
-func Halted(u *clusterpb.UpdateStatus) bool {
-	return rollout.IsPaused(u.GetState()) && rollout.HasFailed(u)
-}
-
 // hasKeptOldSpec reports whether a halted update has failed a slot before it replaced the slot's old task. No task of the
 // new spec has then been allowed to start.
 func hasKeptOldSpec(svc *clusterpb.Service, s Slot) bool {
-	u := svc.GetUpdate()
-	if !Halted(u) || rollout.IsRollback(u.GetState()) || !rollout.Progress(u, s.Number).GetFailed() {
+	if !pacing.IsHaltedAt(svc.GetUpdate(), s.Number) {
 		return false
 	}
 	return !slices.ContainsFunc(s.Tasks, func(t *clusterpb.Task) bool {

@@ -6,10 +6,10 @@ import (
 	"slices"
 
 	"github.com/muster/muster/internal/kube/kubepod"
+	"github.com/muster/muster/internal/task/pacing"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/file"
 	"github.com/muster/muster/proto/lifecycle"
-	"github.com/muster/muster/proto/rollout"
 	"github.com/muster/muster/proto/spec"
 )
 
@@ -39,7 +39,7 @@ func Obsolete(svc *clusterpb.Service, t *clusterpb.Task) bool {
 // In a service that is being recreated, an up-to-date task waits for all outdated tasks. The scheduler applies these
 // rules, so that they cover the tasks of every orchestrator.
 func Exclusion(svc *clusterpb.Service, tasks iter.Seq[*clusterpb.Task], nodes Nodes) func(*clusterpb.Task) string {
-	ordered, recreates := spec.IsOrdered(svc.GetSpec()) || kubepod.IsBare(svc), IsRecreated(svc)
+	ordered, recreates := spec.IsOrdered(svc.GetSpec()) || kubepod.IsBare(svc), pacing.IsRecreated(svc)
 	if !ordered && !recreates {
 		return func(*clusterpb.Task) string { return "" }
 	}
@@ -69,12 +69,4 @@ func Exclusion(svc *clusterpb.Service, tasks iter.Seq[*clusterpb.Task], nodes No
 		}
 		return ""
 	}
-}
-
-// IsRecreated reports whether a replicated service stops all old tasks before it starts a new one, like a Kubernetes
-// Deployment with the Recreate strategy.
-func IsRecreated(svc *clusterpb.Service) bool {
-	cfg := rollout.Config(svc)
-	return svc.GetSpec().GetReplicated() != nil && cfg.GetFailureAction() == clusterpb.UpdateConfig_FAILURE_ACTION_WAIT &&
-		cfg.GetOrder() != clusterpb.UpdateConfig_ORDER_START_FIRST && spec.Parallelism(cfg) == 0 && cfg.GetCanary() == 0
 }

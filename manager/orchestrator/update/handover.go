@@ -5,6 +5,7 @@ import (
 
 	"github.com/muster/muster/internal/kube/kubepod"
 	"github.com/muster/muster/internal/task/listening"
+	"github.com/muster/muster/internal/task/pacing"
 	"github.com/muster/muster/manager/orchestrator/slot"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/lifecycle"
@@ -42,7 +43,7 @@ func (p *planner) succeeds(s slot.Slot, t *clusterpb.Task, old []*clusterpb.Task
 		return false
 	case slices.ContainsFunc(old, func(o *clusterpb.Task) bool { return slot.StandsBy(t, o) }):
 		// Stop-first. A rollout that failures have paused gives up no further serving task.
-		return !slot.Halted(p.status) && t.GetStatus().GetState() == lifecycle.Ready && slot.Lost(t, p.nodes.Node) == ""
+		return !pacing.IsHalted(p.status) && t.GetStatus().GetState() == lifecycle.Ready && slot.Lost(t, p.nodes.Node) == ""
 	case !works(t), p.pausedByTraffic():
 		return false
 	}
@@ -88,7 +89,7 @@ func (p *planner) taskToKeep(s slot.Slot) *clusterpb.Task {
 	old := p.outdated(s)
 	kept := mostProven(withoutLost(old, p.nodes.Node))
 	switch {
-	case slot.IsRecreated(p.svc):
+	case pacing.IsRecreated(p.svc):
 		return nil
 	case !pod.IsKubernetes(p.svc.GetSpec().GetTask()):
 		return kept

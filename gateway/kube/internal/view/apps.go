@@ -13,6 +13,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/muster/muster/internal/kube/kubepod"
+	"github.com/muster/muster/internal/task/pacing"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/rollout"
 )
@@ -72,9 +73,7 @@ func (w *workload) hash() string { return hashOf(w.service.GetSpec().GetTask()) 
 func (w *workload) rolling() bool { return !rollout.IsOver(w.service.GetUpdate().GetState()) }
 
 // hasFailed reports whether the rollout is paused because it failed, as after a failed traffic check.
-func (w *workload) hasFailed() bool {
-	return rollout.IsPaused(w.service.GetUpdate().GetState()) && rollout.HasFailed(w.service.GetUpdate())
-}
+func (w *workload) hasFailed() bool { return pacing.IsHalted(w.service.GetUpdate()) }
 
 // isUnproven reports whether the rollout is unfinished even if all pods are updated and ready: it has failed, or its
 // bake time is not over. This includes the moment before the updater starts the bake time.

@@ -13,6 +13,7 @@ import (
 
 // BenchmarkBadRelease counts the requests that fail when a default update deploys a version that responds with 500. One
 // client sends 20 requests a second to three replicas. Every other round kills the leader's daemon at the first failure.
+// The client uses the other two nodes, because the proxy of a node without a daemon keeps its last routes.
 func BenchmarkBadRelease(b *testing.B) {
 	const releases, pausedStatus = 10, 4
 	c := fleet.Start(b, 3, 3)
@@ -27,7 +28,7 @@ func BenchmarkBadRelease(b *testing.B) {
 		user, name := others[0], fmt.Sprint("web", i)
 		user.MustMuster("service", "create", "-q", "--name", name, "--replicas=3", "--route=host="+name+".test,port=8080,tls=off", "faulty:latest")
 		visitor := load.Start(load.Config{
-			URLs: []string{"http://" + name + ".test:80/"}, Dial: fleet.RoundRobin(&c.Clients[0].Namespace, c.Nodes...), Pause: 48 * time.Millisecond,
+			URLs: []string{"http://" + name + ".test:80/"}, Dial: fleet.RoundRobin(&c.Clients[0].Namespace, others...), Pause: 48 * time.Millisecond,
 		})
 		time.Sleep(3 * time.Second)
 		user.MustMuster("service", "update", "-d", "--env-add=FAULT=500", name)

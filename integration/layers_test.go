@@ -46,6 +46,10 @@ var forbidden = []struct{ from, imports, reason string }{
 // own messages, which the node passes on unchanged.
 const routeProxy = "ingress/proxy"
 
+// features are the directories of internal that hold the rules which several components share.
+const features = "internal/api internal/dispatch internal/finding internal/host internal/image internal/kube internal/route " +
+	"internal/task internal/volume"
+
 // importError returns the reason why the package in dir may not import another package of this
 // module, or "".
 func importError(dir, imported string) string {
@@ -53,6 +57,9 @@ func importError(dir, imported string) string {
 		if within(dir, rule.from) && within(imported, rule.imports) && !within(dir, routeProxy) {
 			return rule.reason
 		}
+	}
+	if path.Dir(dir) == "internal" && within(imported, "proto") && !within(dir, features) {
+		return "only utilities are directly in internal; a rule belongs in internal/FEATURE/"
 	}
 	top, _, _ := strings.Cut(dir, "/")
 	switch allowed, ok := layers[top]; {
@@ -113,6 +120,8 @@ func TestImportError(t *testing.T) {
 		"standalone worker/volumes":                true,
 		"standalone raftstore/state":               false,
 		"worker standalone":                        false,
+		"internal/volume/group proto/spec":         true,
+		"internal/volumegroup proto/spec":          false,
 		"newdirectory proto":                       false,
 	} {
 		dir, imported, _ := strings.Cut(pair, " ")

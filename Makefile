@@ -204,7 +204,7 @@ WITH_RACE := env CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 MUSTER_TEST_SEED=$${MUST
 .PHONY: race race-cluster race-packages race-compile
 race: race-cluster race-packages ## Run the unit tests of concurrent code with the race detector, in random order.
 
-# "make unit" runs all scenarios of the in-process cluster, so "make check" repeats only one of SHARDS shards.
+# "make unit" runs all scenarios of the in-process cluster, so CI and "make check" repeat only one of SHARDS shards.
 SHARDS ?= 1
 IN_PROCESS := ./integration ./integration/dashboard
 race-cluster:
@@ -224,13 +224,14 @@ bulk: setup-tests $(RUNTIME) ## Run the largest and the seeded unit tests withou
 
 # One package and three scenarios at a time: real nodes share one host, and a starved node looks like a failed one.
 ON_REAL_NODES := go test -vet=off -ldflags '-s -w' -count=1 -p 1 -parallel 3 -timeout 60m
+STORIES := ./integration/nodes/stories
 
 .PHONY: root-test
 root-test: main-scenarios other-scenarios short-soak ## Run all tests on real nodes. Needs root.
 
 .PHONY: main-scenarios other-scenarios short-soak
 main-scenarios: setup build
-	$(ON_REAL_NODES) -run '^TestSmoke' ./integration/nodes/stories
+	$(ON_REAL_NODES) -run '^TestSmoke' $(STORIES)
 
 other-scenarios: setup-tests build $(PACKERS) $(TOOLS)/testcontainers $(TOOLS)/controller
 	$(PACKAGES) scenarios | xargs $(ON_REAL_NODES) -skip '^TestSmoke'
@@ -283,7 +284,7 @@ test-wine: setup build client-windows-amd64 .cache/wine ## Run the Windows clien
 # "make test" runs the short form, with fewer requests.
 .PHONY: zero
 zero: setup build ## Send REQUESTS (200000) requests, and 2.5 times as many with keep-alive, during each planned action. Takes 90 minutes on two cores.
-	MUSTER_REQUESTS=$(or $(REQUESTS),200000) go test -count=1 -timeout 3h -v -run 'Test(SmokePlannedActions|Routes)DropNothing' ./integration/nodes/stories
+	MUSTER_REQUESTS=$(or $(REQUESTS),200000) go test -count=1 -timeout 3h -v -run 'Test(SmokePlannedActions|Routes)DropNothing' $(STORIES)
 
 # "make check" runs six minutes of it. MUSTER_SEED repeats the choices of a run, and MUSTER_HARM limits them to the
 # named actions.
@@ -299,41 +300,55 @@ handover: setup-tests build ## Hand a database's volume from each interface to e
 # "make check" takes three snapshots.
 .PHONY: snapshots
 snapshots: setup-tests build ## Recover Postgres, MariaDB and SQLite from 20 snapshots each, on ext4 and on XFS.
-	MUSTER_LONG=1 $(ON_REAL_NODES) -v -run '^TestDatabaseSnapshots$$' ./integration/nodes/stories
+	MUSTER_LONG=1 $(ON_REAL_NODES) -v -run '^TestDatabaseSnapshots$$' $(STORIES)
 
 .PHONY: no-false-findings
 no-false-findings: setup build ## Check that a healthy cluster under load has no finding for 30 minutes.
-	MUSTER_LONG=1 $(ON_REAL_NODES) -v -run TestNoFalseFindings ./integration/nodes/stories
+	MUSTER_LONG=1 $(ON_REAL_NODES) -v -run TestNoFalseFindings $(STORIES)
 
 .PHONY: topologies
 topologies: setup-tests build ## Run clusters behind NAT, over narrow and slow paths, and on IPv6, in network namespaces.
-	MUSTER_LONG=1 $(ON_REAL_NODES) -v -run TestTopology ./integration/nodes/stories
+	MUSTER_LONG=1 $(ON_REAL_NODES) -v -run TestTopology $(STORIES)
 
 # "make check" runs two of the breakages.
 .PHONY: breakages
 breakages: setup-tests build ## Break real clusters in many ways, and check each view, notification and remedy.
-	MUSTER_LONG=1 $(ON_REAL_NODES) -parallel 4 -v -run '^TestBreakages$$' ./integration/nodes/stories
+	MUSTER_LONG=1 $(ON_REAL_NODES) -parallel 4 -v -run '^TestBreakages$$' $(STORIES)
 
 # "make check" deploys a third of the kinds, each through one interface.
 .PHONY: bad-releases
 bad-releases: setup-tests build ## Deploy each kind of bad release through service update, a stack, Docker's CLI and kubectl.
-	MUSTER_LONG=1 $(ON_REAL_NODES) -parallel 6 -v -run '^TestBadReleases$$' ./integration/nodes/stories
+	MUSTER_LONG=1 $(ON_REAL_NODES) -parallel 6 -v -run '^TestBadReleases$$' $(STORIES)
 
 # "make check" runs the cases that are marked as short.
 .PHONY: kube-diff
 kube-diff: setup-tests build ## Run the same manifests and actions on muster and on a real Kubernetes node, and compare the results.
 	MUSTER_LONG=1 $(ON_REAL_NODES) -v ./integration/nodes/kubediff
 
-# integration/FAULTS.md describes these suites. The unit tests include twenty schedules.
-.PHONY: test-faults
-test-faults: fault-schedules setup-tests build $(PACKERS) $(TOOLS)/testcontainers $(TOOLS)/controller $(TOOLS)/nfpm ## Run the fault suite at length: the schedules, then all scenarios including the long ones, and the soak.
-	MUSTER_LONG=1 MUSTER_SOAK=$(or $(DURATION),15m) MUSTER_SEED=$(SEED) \
-		go test -vet=off -count=1 -p 1 -parallel 3 -timeout 48h ./internal/volume/restic ./integration ./integration/nodes/stories ./integration/nodes/soak
-
+# integration/FAULTS.md describes the schedules. The unit tests and "make bulk" include a share of them.
 .PHONY: fault-schedules
-fault-schedules: ## Run SCHEDULES (1000) random schedules of faults in process, from SEED (random), COUNT (1) times.
-	CGO_ENABLED=1 MUSTER_TEST_SEED=$(SEED) MUSTER_SCHEDULES=$(or $(SCHEDULES),1000) \
-		go test -vet=off -race -count=$(or $(COUNT),1) -timeout 12h -v ./integration/faults
+fault-schedules: ## Run SCHEDULES (1000) random schedules of each kind in process, from SEED (random), COUNT (1) times.
+	MUSTER_TEST_SEED=$(SEED) MUSTER_SCHEDULES=$(or $(SCHEDULES),1000) \
+		$(GO_TEST) -count=$(or $(COUNT),1) -timeout 12h -v ./integration/faults
+
+# Each part is a target of its own, and takes less than an hour on two cores.
+LONG_SCENARIOS := long-scenarios-0 long-scenarios-1 long-scenarios-2 long-scenarios-3
+LONG_PARTS := race-cluster race-packages fault-schedules long-packages $(LONG_SCENARIOS) kube-diff long-soak \
+	test-vm test-debian13 test-arm64 test-wine unit-arm64 fuzz
+
+.PHONY: long-tests long-packages long-soak $(LONG_SCENARIOS)
+long-tests: ## Run every test that CI omits, even if a part fails. PARTS selects parts. Needs root, and takes hours.
+	$(MAKE) --keep-going $(or $(PARTS),$(LONG_PARTS))
+
+long-packages long-soak $(LONG_SCENARIOS): export MUSTER_LONG := 1
+long-packages: setup-tests build
+	$(GO_TEST) -count=1 -timeout 60m ./internal/volume/restic ./integration
+
+long-soak: setup-tests build
+	MUSTER_SOAK=15m $(ON_REAL_NODES) ./integration/nodes/soak
+
+$(LONG_SCENARIOS): long-scenarios-%: setup-tests build $(PACKERS) $(TOOLS)/testcontainers $(TOOLS)/controller $(TOOLS)/nfpm
+	tests=$$(SHARD=$* tools/test-shard $(words $(LONG_SCENARIOS)) $(STORIES)); $(ON_REAL_NODES) -run "$$tests" $(STORIES)
 
 .PHONY: fuzz
 fuzz: ## Fuzz every parser for FUZZTIME (10s) each.
@@ -424,7 +439,7 @@ audit: ## Check every module for known vulnerabilities, and list newer patch rel
 
 .PHONY: golden
 golden: setup-tests ## Have the newest release in RELEASES write its golden state directories, backup and contexts: needs root.
-	MUSTER_WRITE_GOLDEN=1 go test -vet=off -count=1 -timeout 30m -v -run '^TestWriteGolden$$' ./integration/nodes/stories
+	MUSTER_WRITE_GOLDEN=1 go test -vet=off -count=1 -timeout 30m -v -run '^TestWriteGolden$$' $(STORIES)
 
 .PHONY: $(PACKERS) $(TOOLS)/compat $(TOOLS)/forward
 $(PACKERS) $(TOOLS)/compat $(TOOLS)/forward: $(TOOLS)/%:

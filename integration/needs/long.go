@@ -9,6 +9,6 @@ import (
 func Long(t testing.TB) {
 	t.Helper()
 	if os.Getenv("MUSTER_LONG") != "1" {
-		t.Skip(`long test: run "make test-faults", or set MUSTER_LONG=1`)
+		t.Skip(`long test: run "make long-tests", or set MUSTER_LONG=1`)
 	}
 }

@@ -206,7 +206,7 @@ race: race-cluster race-packages ## Run the unit tests of concurrent code with t
 
 # "make unit" runs all scenarios of the in-process cluster, so CI and "make check" repeat only one of SHARDS shards.
 SHARDS ?= 1
-IN_PROCESS := ./integration ./integration/dashboard
+IN_PROCESS := ./integration ./integration/dashboard ./integration/faults
 race-cluster:
 	tests=$$(tools/test-shard $(SHARDS) $(IN_PROCESS)); $(WITH_RACE) -run "$$tests" $(IN_PROCESS)
 

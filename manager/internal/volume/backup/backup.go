@@ -7,8 +7,6 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
-	"io"
-	"maps"
 	"slices"
 	"time"
 
@@ -16,6 +14,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/muster/muster/internal/api/feature"
+	"github.com/muster/muster/internal/errtext"
 	"github.com/muster/muster/manager/internal/volume/repository"
 	backuppb "github.com/muster/muster/proto/backup/v1"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -35,7 +34,7 @@ func (s *Scheduler) backUp(ctx context.Context, planned *inventory, first *sourc
 		return nil, err
 	}
 	names, groupErr := s.groupOf(ctx, planned, first)
-	release, err := s.acquire(ctx, opBackUp, append(slices.Clone(names), nodeKey(first.node.GetId()))...)
+	release, err := s.runner.Acquire(ctx, s.transfers, append(slices.Clone(names), nodeKey(first.node.GetId()))...)
 	if err != nil {
 		return nil, err
 	}
@@ -141,7 +140,7 @@ func (t transfer) outcome(name string, err error) *backuppb.TransferUpdate {
 }
 
 func failure(name string, err error) *backuppb.TransferUpdate {
-	return &backuppb.TransferUpdate{Result: &nodepb.RepositoryResult{Name: name, Err: cmp.Or(oneLine(err), "unknown error")}}
+	return &backuppb.TransferUpdate{Result: &nodepb.RepositoryResult{Name: name, Err: cmp.Or(errtext.Brief(err), "unknown error")}}
 }
 
 func failed(u *backuppb.TransferUpdate) bool { return u.GetResult().GetErr() != "" }
@@ -158,31 +157,18 @@ func (s *Scheduler) sendVolumes(ctx context.Context, st *state.State, n *cluster
 		if limit := m.policy.GetMaxPause(); limit != nil && (request.GetMaxPause() == nil || limit.AsDuration() < request.GetMaxPause().AsDuration()) {
 			request.MaxPause = limit
 		}
-		defer s.setProgress(m.name, nil)
+		defer s.nodes.SetProgress(m.name, nil)
 	}
 	if len(request.GetVolumes()) < len(group) { // a capture of the others would pass for a complete one
 		return errors.New("another volume of its group cannot be backed up")
 	}
-	return s.onNode(n, func(node nodepb.RepositoryServiceClient) error {
-		stream, err := node.BackUpVolumes(ctx, request)
-		for err == nil {
-			var r *nodepb.BackUpVolumesResponse
-			r, err = stream.Recv()
-			name := cmp.Or(r.GetResult().GetName(), r.GetProgress().GetName())
-			if t[name].GetResult() == nil && slices.ContainsFunc(group, func(m *source) bool { return m.name == name }) {
-				s.setProgress(name, r.GetProgress())
-				t[name] = &backuppb.TransferUpdate{Result: r.GetResult(), Pause: r.GetPause()}
-			}
+	return repository.Stream(ctx, s.nodes, n, nodepb.RepositoryServiceClient.BackUpVolumes, request, func(r *nodepb.BackUpVolumesResponse) {
+		name := cmp.Or(r.GetResult().GetName(), r.GetProgress().GetName())
+		if t[name].GetResult() == nil && slices.ContainsFunc(group, func(m *source) bool { return m.name == name }) {
+			s.nodes.SetProgress(name, r.GetProgress())
+			t[name] = &backuppb.TransferUpdate{Result: r.GetResult(), Pause: r.GetPause()}
 		}
-		return unlessEOF(err)
 	})
-}
-
-func unlessEOF(err error) error {
-	if errors.Is(err, io.EOF) {
-		return nil
-	}
-	return err
 }
 
 // recordVolumes marks the backups of an incomplete group as interim, so that its retries expire no complete one.
@@ -201,19 +187,4 @@ func (s *Scheduler) recordVolumes(ctx context.Context, inv *inventory, group []*
 		}
 	}
 	return nil
-}
-
-func (s *Scheduler) setProgress(name string, p *nodepb.RepositoryProgress) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.progress[name] = p
-	if p == nil {
-		delete(s.progress, name)
-	}
-}
-
-func (s *Scheduler) currentProgress() map[string]*nodepb.RepositoryProgress {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return maps.Clone(s.progress)
 }

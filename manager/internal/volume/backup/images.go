@@ -8,6 +8,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/muster/muster/manager/internal/volume/repository"
 	backuppb "github.com/muster/muster/proto/backup/v1"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/image"
@@ -80,22 +81,17 @@ func (s *Scheduler) sendImages(ctx context.Context, st *state.State, images *sou
 	}
 	ctx, stop := s.while(ctx, st, func(st *state.State) error { return checkUp(st, n) })
 	defer stop()
-	defer s.setProgress(images.name, nil)
-	err = s.onNode(n, func(node nodepb.RepositoryServiceClient) error {
-		stream, err := node.BackUpImages(ctx, &nodepb.BackUpImagesRequest{Repository: repo, Images: list})
-		for err == nil {
-			var r *nodepb.BackUpImagesResponse
-			r, err = stream.Recv()
-			for _, i := range list {
-				switch i.GetDigest() {
-				case r.GetResult().GetName():
-					t[i.GetDigest()] = &backuppb.TransferUpdate{Result: r.GetResult()}
-				case r.GetProgress().GetName():
-					s.setProgress(images.name, &nodepb.RepositoryProgress{Name: i.GetName(), DoneBytes: r.GetProgress().GetDoneBytes(), TotalBytes: r.GetProgress().GetTotalBytes()})
-				}
+	defer s.nodes.SetProgress(images.name, nil)
+	request := &nodepb.BackUpImagesRequest{Repository: repo, Images: list}
+	err = repository.Stream(ctx, s.nodes, n, nodepb.RepositoryServiceClient.BackUpImages, request, func(r *nodepb.BackUpImagesResponse) {
+		for _, i := range list {
+			switch i.GetDigest() {
+			case r.GetResult().GetName():
+				t[i.GetDigest()] = &backuppb.TransferUpdate{Result: r.GetResult()}
+			case r.GetProgress().GetName():
+				s.nodes.SetProgress(images.name, &nodepb.RepositoryProgress{Name: i.GetName(), DoneBytes: r.GetProgress().GetDoneBytes(), TotalBytes: r.GetProgress().GetTotalBytes()})
 			}
 		}
-		return unlessEOF(err)
 	})
 	return cmp.Or(context.Cause(ctx), err)
 }

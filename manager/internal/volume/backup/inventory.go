@@ -1,14 +1,13 @@
 package backup
 
 import (
-	"fmt"
 	"maps"
 	"slices"
 
-	"github.com/containerd/errdefs"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/muster/muster/dispatcher/plan"
+	"github.com/muster/muster/internal/errtext"
 	"github.com/muster/muster/manager/internal/volume/repository"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/lifecycle"
@@ -160,7 +159,7 @@ func (inv *inventory) on(nodeID string, names []string) (list []*source) {
 func (s *source) checkReady(st *state.State) error {
 	for _, name := range s.group {
 		if v, _ := st.Volume(name); volume.Transferring(v.GetMove()) {
-			return precondition("volume %s is being moved", name)
+			return errtext.Preconditionf("volume %s is being moved", name)
 		}
 		if err := checkNotRestoring(st, name); err != nil {
 			return err
@@ -173,14 +172,14 @@ func (s *source) checkReady(st *state.State) error {
 	n, _ := st.Node(s.node.GetId())
 	same := proto.Equal(volume.On(n, s.name).GetCreatedAt(), s.copy.GetCreatedAt())
 	if !same || v.GetRemoved() || volume.Superseded(v, n.GetId()) || !volume.Allows(v.GetMove(), n.GetId()) {
-		return precondition("volume %s was removed or replaced", s.name)
+		return errtext.Preconditionf("volume %s was removed or replaced", s.name)
 	}
 	return checkUp(st, s.node)
 }
 
 func checkUp(st *state.State, n *clusterpb.Node) error {
 	if current, ok := st.Node(n.GetId()); !ok || lifecycle.Down(current) {
-		return precondition("node %s is down", lifecycle.NodeName(n))
+		return errtext.Preconditionf("node %s is down", lifecycle.NodeName(n))
 	}
 	return nil
 }
@@ -188,14 +187,10 @@ func checkUp(st *state.State, n *clusterpb.Node) error {
 // checkNotRestoring rejects data that a restore is about to replace.
 func checkNotRestoring(st *state.State, name string) error {
 	if name == state.ImageBackups && len(st.Secrets().GetDataRestore().GetImages()) > 0 {
-		return precondition("the images are being restored")
+		return errtext.Preconditionf("the images are being restored")
 	}
 	if v, _ := st.Volume(name); volume.Restoring(v) {
-		return precondition("volume %s is being restored", name)
+		return errtext.Preconditionf("volume %s is being restored", name)
 	}
 	return nil
-}
-
-func precondition(message string, args ...any) error {
-	return errdefs.ErrFailedPrecondition.WithMessage(fmt.Sprintf(message, args...))
 }

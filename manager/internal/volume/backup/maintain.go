@@ -5,6 +5,8 @@ import (
 	"context"
 	"slices"
 
+	"golang.org/x/sync/semaphore"
+
 	"github.com/muster/muster/internal/volume/restic"
 	"github.com/muster/muster/manager/internal/volume/repository"
 	backuppb "github.com/muster/muster/proto/backup/v1"
@@ -26,8 +28,8 @@ type maintenance struct {
 }
 
 // maintain calls f while it has a repository's lock. A restore from the repository cancels a cleanup.
-func (s *Scheduler) maintain(ctx context.Context, op operation, name string, f func(context.Context, maintenance) error) error {
-	release, err := s.acquire(ctx, op, name)
+func (s *Scheduler) maintain(ctx context.Context, slots *semaphore.Weighted, name string, f func(context.Context, maintenance) error) error {
+	release, err := s.runner.Acquire(ctx, slots, name)
 	if err != nil {
 		return err
 	}
@@ -39,7 +41,7 @@ func (s *Scheduler) maintain(ctx context.Context, op operation, name string, f f
 	m.set, _ = state.BackupSet(m.st, name)
 	m.node = cmp.Or(m.maintainer(name), s.self(m.st))
 	ctx, stop := s.while(ctx, m.st, func(st *state.State) error {
-		if op == opCleanUp {
+		if slots == s.cleanups {
 			return cmp.Or(checkUnread(st, name), checkUp(st, m.node))
 		}
 		return checkUp(st, m.node)
@@ -53,7 +55,7 @@ func (s *Scheduler) maintain(ctx context.Context, op operation, name string, f f
 
 // check verifies a repository, and records and returns the result.
 func (s *Scheduler) check(ctx context.Context, name string, percent uint32) (a *clusterpb.BackupAttempt, _ error) {
-	err := s.maintain(ctx, opCheck, name, func(ctx context.Context, m maintenance) (err error) {
+	err := s.maintain(ctx, s.checks, name, func(ctx context.Context, m maintenance) (err error) {
 		a, err = s.checkLocked(ctx, m, percent)
 		return err
 	})
@@ -65,7 +67,7 @@ func (s *Scheduler) checkLocked(ctx context.Context, m maintenance, percent uint
 	if repeated {
 		percent = fullPercent
 	}
-	a := attemptOn(m.node, s.onNode(m.node, func(node nodepb.RepositoryServiceClient) error {
+	a := attemptOn(m.node, s.nodes.Call(m.node, func(node nodepb.RepositoryServiceClient) error {
 		_, err := node.CheckRepository(ctx, &nodepb.CheckRepositoryRequest{Repository: m.repo, ReadPercent: percent})
 		return err
 	}))
@@ -77,7 +79,7 @@ func (s *Scheduler) checkLocked(ctx context.Context, m maintenance, percent uint
 
 // cleanUp encrypts a repository's password to the current recipients, deletes expired backups, and records the result.
 func (s *Scheduler) cleanUp(ctx context.Context, name string) error {
-	return s.maintain(ctx, opCleanUp, name, func(ctx context.Context, m maintenance) (err error) {
+	return s.maintain(ctx, s.cleanups, name, func(ctx context.Context, m maintenance) (err error) {
 		if !m.needsCleanup(m.set) {
 			return nil
 		}
@@ -132,7 +134,7 @@ func (s *Scheduler) prune(ctx context.Context, m maintenance, list []*nodepb.Rep
 	if err != nil {
 		return err
 	}
-	return s.onNode(m.node, func(node nodepb.RepositoryServiceClient) error {
+	return s.nodes.Call(m.node, func(node nodepb.RepositoryServiceClient) error {
 		_, err := node.PruneRepository(ctx, &nodepb.PruneRepositoryRequest{Repository: m.repo, BackupIds: ids})
 		return err
 	})
@@ -140,10 +142,6 @@ func (s *Scheduler) prune(ctx context.Context, m maintenance, list []*nodepb.Rep
 
 // list returns the backups that a node can read.
 func (s *Scheduler) list(ctx context.Context, n *clusterpb.Node, repo *nodepb.Repository) ([]*nodepb.RepositoryBackup, error) {
-	var r *nodepb.ListRepositoryResponse
-	err := s.onNode(n, func(node nodepb.RepositoryServiceClient) (err error) {
-		r, err = node.ListRepository(ctx, &nodepb.ListRepositoryRequest{Repository: repo})
-		return err
-	})
-	return slices.DeleteFunc(r.GetBackups(), restic.Unreadable), err
+	list, err := s.nodes.List(ctx, n, repo)
+	return slices.DeleteFunc(list, restic.Unreadable), err
 }

@@ -2,13 +2,16 @@ package backup
 
 import (
 	"cmp"
+	"context"
 	"crypto/sha256"
 	"encoding/hex"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/muster/muster/internal/errtext"
 	"github.com/muster/muster/internal/wait"
+	"github.com/muster/muster/manager/internal/job"
 	"github.com/muster/muster/proto/backup"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/lifecycle"
@@ -24,50 +27,40 @@ const (
 	lateAfter = time.Hour
 )
 
-type operation int
-
-const (
-	opBackUp operation = iota
-	opCleanUp
-	opCheck
-	opTrim
-)
-
-// queue identifies jobs that run one at a time.
-type queue struct {
-	operation operation
-	nodeID    string
-}
-
-// job is an operation on the repository with the given name.
-type job struct {
-	queue
-	name string
-	due  time.Time
-}
-
-// jobs returns the next jobs that can run, earliest first.
-func (inv *inventory) jobs() []job {
-	jobs := inv.trimJobs()
-	if destination(inv.st) == nil {
-		return jobs
+// plan returns the next jobs that can run, earliest first. A job fails only if it has no outcome, or cannot record it.
+func (s *Scheduler) plan(st *state.State) ([]job.Job, time.Duration) {
+	inv := takeInventory(st)
+	if len(inv.registrations(nil)) > 0 {
+		return []job.Job{{Queue: "register", Run: s.Prepare}}, 0
 	}
-	for _, s := range inv.scheduled() {
-		if s.checkReady(inv.st) == nil && (s.node == nil || lifecycle.Connected(s.node)) {
-			jobs = append(jobs, job{queue{opBackUp, s.node.GetId()}, s.name, inv.nextBackup(s)})
+	jobs := s.trimJobs(inv)
+	if destination(st) == nil {
+		return jobs, 0
+	}
+	for _, m := range inv.scheduled() {
+		if m.checkReady(st) == nil && (m.node == nil || lifecycle.Connected(m.node)) {
+			jobs = append(jobs, job.Job{Queue: "back up " + m.node.GetId(), Due: inv.nextBackup(m), Run: func(ctx context.Context) error {
+				_, err := s.backUp(ctx, inv, m, true)
+				return err
+			}})
 		}
 	}
-	for set := range state.BackupSets(inv.st) {
+	for set := range state.BackupSets(st) {
 		name := set.GetName()
-		if inv.needsCleanup(set) && checkUnread(inv.st, name) == nil {
-			jobs = append(jobs, job{queue{opCleanUp, inv.maintainer(name).GetId()}, name, nextRetry(set.GetCleanup())})
+		if inv.needsCleanup(set) && checkUnread(st, name) == nil {
+			jobs = append(jobs, job.Job{Queue: "clean up " + inv.maintainer(name).GetId(), Due: nextRetry(set.GetCleanup()), Run: func(ctx context.Context) error {
+				return s.cleanUp(ctx, name)
+			}})
 		}
-		if len(inv.sources[name]) > 0 && hasBackups(set) && checkNotRestoring(inv.st, name) == nil {
-			jobs = append(jobs, job{queue{operation: opCheck}, name, nextCheck(set)})
+		if len(inv.sources[name]) > 0 && hasBackups(set) && checkNotRestoring(st, name) == nil {
+			jobs = append(jobs, job.Job{Queue: "check", Due: nextCheck(set), Run: func(ctx context.Context) error {
+				_, err := s.check(ctx, name, samplePercent)
+				return err
+			}})
 		}
 	}
-	slices.SortStableFunc(jobs, func(a, b job) int { return a.due.Compare(b.due) })
-	return jobs
+	slices.SortStableFunc(jobs, func(a, b job.Job) int { return a.Due.Compare(b.Due) })
+	return jobs, 0
 }
 
 // schedule returns a source's schedule in the form that the timing rules of cluster backups take.
@@ -121,7 +114,7 @@ func (inv *inventory) needsCleanup(set *clusterpb.BackupSet) bool {
 func checkUnread(st *state.State, name string) error {
 	for v := range st.Volumes() {
 		if volume.Restoring(v) && v.GetRestore().GetSource() == name {
-			return precondition("a backup of volume %s is being restored", name)
+			return errtext.Preconditionf("a backup of volume %s is being restored", name)
 		}
 	}
 	return checkNotRestoring(st, name)

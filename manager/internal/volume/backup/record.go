@@ -15,7 +15,6 @@ import (
 
 	"github.com/muster/muster/dispatcher/plan"
 	"github.com/muster/muster/internal/errtext"
-	"github.com/muster/muster/internal/text"
 	"github.com/muster/muster/manager/internal/volume/repository"
 	"github.com/muster/muster/proto/backup"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -24,9 +23,6 @@ import (
 	"github.com/muster/muster/proto/volume"
 	"github.com/muster/muster/raftstore/state"
 )
-
-// maxErr is the maximum length of an error message in the state, in bytes.
-const maxErr = 1 << 10
 
 // Prepare creates the backup key, and registers the data that is about to be backed up. It precedes each cluster
 // backup, which can then restore that data.
@@ -149,7 +145,7 @@ func (s *Scheduler) update(ctx context.Context, began *state.State, name string,
 
 // attemptOn describes an attempt that has just ended.
 func attemptOn(n *clusterpb.Node, err error) *clusterpb.BackupAttempt {
-	return &clusterpb.BackupAttempt{At: timestamppb.Now(), Hostname: lifecycle.NodeName(n), Err: oneLine(err)}
+	return &clusterpb.BackupAttempt{At: timestamppb.Now(), Hostname: lifecycle.NodeName(n), Err: errtext.Brief(err)}
 }
 
 func withAttempt(old *clusterpb.BackupStatus, a *clusterpb.BackupAttempt) *clusterpb.BackupStatus {
@@ -178,11 +174,4 @@ func (inv *inventory) recordBackup(set *clusterpb.BackupSet, s *source, a *clust
 	_, _, isS3 := backup.S3Location(destination(inv.st).GetDestination())
 	unusedImages := slices.ContainsFunc(slices.Collect(maps.Values(set.GetImages())), func(since uint64) bool { return since > 0 })
 	set.CleanupDue = set.GetCleanupDue() || !isS3 || previous.GetInterim() || s.policy.GetRetention() != nil || unusedImages
-}
-
-func oneLine(err error) string {
-	if err == nil {
-		return ""
-	}
-	return text.Clean(errtext.Line(err), maxErr)
 }

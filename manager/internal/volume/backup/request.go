@@ -12,6 +12,7 @@ import (
 
 	"github.com/containerd/errdefs"
 
+	"github.com/muster/muster/internal/errtext"
 	"github.com/muster/muster/internal/text"
 	volumeapi "github.com/muster/muster/manager/api/volume"
 	"github.com/muster/muster/manager/internal/volume/repository"
@@ -53,7 +54,7 @@ func (s *Scheduler) checkContainerGroups(ctx context.Context, inv *inventory, so
 	for _, m := range sources {
 		names, err := s.groupOf(ctx, inv, m)
 		if err != nil {
-			return precondition("%s", oneLine(err))
+			return errtext.Preconditionf("%s", errtext.Brief(err))
 		}
 		if len(names) > len(m.group) {
 			return access.CheckAdmin(user, "backing up "+m.name+" with the other volumes of a standalone container")
@@ -65,15 +66,15 @@ func (s *Scheduler) checkContainerGroups(ctx context.Context, inv *inventory, so
 func errNoSource(st *state.State, name string) error {
 	switch v := volumeapi.Named(st, name); {
 	case name == state.ImageBackups:
-		return precondition("no image is to be backed up: that needs a built or loaded image in a service, and scheduled backups of volumes")
+		return errtext.Preconditionf("no image is to be backed up: that needs a built or loaded image in a service, and scheduled backups of volumes")
 	case v == nil || v.GetRemoved():
 		return fmt.Errorf("no volume %s: %w", text.Quote(name), errdefs.ErrNotFound)
 	case volume.IsExternal(v.GetSpec()):
-		return precondition("volume %s only mounts %s: back up the data there", name, v.GetSpec().GetOptions()["device"])
+		return errtext.Preconditionf("volume %s only mounts %s: back up the data there", name, v.GetSpec().GetOptions()["device"])
 	case len(state.VolumeCopies(st, name)) > 0:
-		return precondition(`the current copy of volume %s is missing or ambiguous: see "muster volume inspect %[1]s"`, name)
+		return errtext.Preconditionf(`the current copy of volume %s is missing or ambiguous: see "muster volume inspect %[1]s"`, name)
 	}
-	return precondition("nothing has written to volume %s yet: there is nothing to back up", name)
+	return errtext.Preconditionf("nothing has written to volume %s yet: there is nothing to back up", name)
 }
 
 // RunVolumeBackups backs up all sources that have a schedule.
@@ -126,8 +127,8 @@ func (s *Scheduler) serve(ctx context.Context, inv *inventory, sources []*source
 			}
 			err = cmp.Or(err, send(u))
 		case <-time.After(pollPeriod):
-			for name, p := range s.currentProgress() {
-				if watched[name] {
+			for name := range watched {
+				if p := s.nodes.Progress(name); p != nil {
 					err = cmp.Or(err, send(&backuppb.TransferUpdate{Progress: p, Image: name == state.ImageBackups}))
 				}
 			}

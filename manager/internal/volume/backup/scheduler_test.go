@@ -12,6 +12,7 @@ import (
 	"github.com/containerd/errdefs"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/muster/muster/manager/internal/job"
 	backuppb "github.com/muster/muster/proto/backup/v1"
 	"github.com/muster/muster/proto/call"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -114,7 +115,7 @@ func TestConcurrencyIsLimited(t *testing.T) {
 		for i := range 10 {
 			s.report(fmt.Sprint("w", i), fmt.Sprint("db", i))
 		}
-		expect(maxRunning, 13)
+		expect(job.MaxRunning, 13)
 	})
 }
 

@@ -9,6 +9,7 @@ import (
 
 	"github.com/containerd/errdefs"
 
+	"github.com/muster/muster/internal/errtext"
 	"github.com/muster/muster/internal/text"
 	"github.com/muster/muster/internal/volume/restic"
 	"github.com/muster/muster/internal/wait"
@@ -113,7 +114,7 @@ func (s *Scheduler) CheckVolumeBackups(r *backuppb.CheckVolumeBackupsRequest, ou
 		return err
 	}
 	if a.GetErr() != "" {
-		return precondition("the check of the backups of %s failed: %s", label(r.GetName()), a.GetErr())
+		return errtext.Preconditionf("the check of the backups of %s failed: %s", label(r.GetName()), a.GetErr())
 	}
 	return out.Send(&backuppb.CheckVolumeBackupsResponse{Attempt: a})
 }
@@ -126,7 +127,7 @@ func (s *Scheduler) RemoveVolumeBackups(r *backuppb.RemoveVolumeBackupsRequest, 
 	if err := s.checkExists(out.Context(), r.GetName()); err != nil {
 		return err
 	}
-	return s.maintain(out.Context(), opCleanUp, r.GetName(), func(ctx context.Context, m maintenance) error {
+	return s.maintain(out.Context(), s.cleanups, r.GetName(), func(ctx context.Context, m maintenance) error {
 		list, err := s.list(ctx, s.self(m.st), m.repo)
 		if err != nil {
 			return err

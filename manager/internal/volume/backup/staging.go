@@ -4,18 +4,23 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/containerd/errdefs"
 
+	"github.com/muster/muster/internal/wait"
+	"github.com/muster/muster/manager/internal/job"
 	"github.com/muster/muster/proto/lifecycle"
 	nodepb "github.com/muster/muster/proto/node/v1"
 	"github.com/muster/muster/proto/volume"
 	"github.com/muster/muster/raftstore/state"
 )
 
-// trimJobs returns a job for each node that may have staging copies that no schedule needs. A job's name changes
-// whenever it has to run again.
-func (inv *inventory) trimJobs() (jobs []job) {
+// trimRetryDelay is long, because a failed trim only wastes space.
+const trimRetryDelay = 15 * time.Minute
+
+// trimJobs returns a job for each node that may have staging copies that no schedule needs.
+func (s *Scheduler) trimJobs(inv *inventory) (jobs []job.Job) {
 	unscheduled := make(map[string][]string)
 	for set := range state.BackupSets(inv.st) {
 		for _, series := range set.GetSeries() {
@@ -27,14 +32,17 @@ func (inv *inventory) trimJobs() (jobs []job) {
 		}
 	}
 	for nodeID, sets := range unscheduled {
-		jobs = append(jobs, job{queue: queue{opTrim, nodeID}, name: digest(sets...)})
+		jobs = append(jobs, job.Job{
+			Queue: "trim " + nodeID, Version: digest(sets...), Retry: wait.Exact(trimRetryDelay, trimRetryDelay),
+			Run: func(ctx context.Context) error { return s.trim(ctx, nodeID) },
+		})
 	}
 	return jobs
 }
 
 // trim removes those copies. Nodes cannot do that on their own, because they do not receive the policies.
 func (s *Scheduler) trim(ctx context.Context, nodeID string) error {
-	release, err := s.acquire(ctx, opCleanUp, nodeKey(nodeID))
+	release, err := s.runner.Acquire(ctx, s.cleanups, nodeKey(nodeID))
 	if err != nil {
 		return err
 	}
@@ -48,7 +56,7 @@ func (s *Scheduler) trim(ctx context.Context, nodeID string) error {
 	n, _ := inv.st.Node(nodeID)
 	ctx, stop := s.while(ctx, inv.st, func(st *state.State) error { return checkUp(st, n) })
 	defer stop()
-	return s.onNode(n, func(node nodepb.RepositoryServiceClient) error {
+	return s.nodes.Call(n, func(node nodepb.RepositoryServiceClient) error {
 		if _, err := node.TrimBackupStaging(ctx, request); !errdefs.IsNotImplemented(err) {
 			return err
 		}

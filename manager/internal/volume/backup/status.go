@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/muster/muster/internal/errtext"
 	"github.com/muster/muster/manager/why/judge"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	whypb "github.com/muster/muster/proto/why/v1"
@@ -75,7 +76,7 @@ func (inv *inventory) backupFinding(s *source, now time.Time) *clusterpb.Finding
 		f.Cause += " (" + last + ")"
 		return f
 	case inv.late(s, now) && checkNotRestoring(inv.st, s.name) == nil:
-		reason := cmp.Or(oneLine(s.checkReady(inv.st)), "it is queued or still running")
+		reason := cmp.Or(errtext.Brief(s.checkReady(inv.st)), "it is queued or still running")
 		return newFinding(s.name, whypb.Cause_CAUSE_VOLUME_BACKUP_LATE, fmt.Sprintf("the backup of %s is late: %s (%s)", label(s.name), reason, last))
 	}
 	return nil

@@ -1,5 +1,5 @@
 // Package repository derives the locations and passwords of the backup repositories from the cluster's backup key.
-// Stored backups depend on both derivations, so neither may change.
+// Stored backups depend on both derivations, so neither may change. A [Client] lets nodes work on the repositories.
 package repository
 
 import (

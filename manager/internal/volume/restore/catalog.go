@@ -9,6 +9,7 @@ import (
 
 	"github.com/containerd/errdefs"
 
+	"github.com/muster/muster/internal/errtext"
 	"github.com/muster/muster/internal/text"
 	"github.com/muster/muster/internal/volume/policy"
 	"github.com/muster/muster/internal/volume/policy/snapshothook"
@@ -59,14 +60,12 @@ func (s *Restorer) list(ctx context.Context, st *state.State, nodeID, name strin
 		places = []bool{true, false}
 	}
 	var errs []error
+	n, _ := st.Node(nodeID)
 	for _, fromOrigin := range places {
-		var resp *nodepb.ListRepositoryResponse
+		resp := new(nodepb.ListRepositoryResponse)
 		r, err := repositoryOf(st, name, fromOrigin)
 		if err == nil {
-			err = s.onNode(st, nodeID, func(node nodepb.RepositoryServiceClient) (err error) {
-				resp, err = node.ListRepository(ctx, &nodepb.ListRepositoryRequest{Repository: r})
-				return err
-			})
+			resp.Backups, err = s.nodes.List(ctx, n, r)
 		}
 		if len(resp.GetBackups()) > 0 {
 			text.CleanMessage(resp)
@@ -111,7 +110,7 @@ type catalog map[string]listing
 func (c catalog) checkReadable() error {
 	for _, name := range slices.Sorted(maps.Keys(c)) {
 		if damaged := c[name].unreadable; damaged != "" {
-			return precondition(`backup %.8s of volume %s is damaged, and may be the newest: `+
+			return errtext.Preconditionf(`backup %.8s of volume %s is damaged, and may be the newest: `+
 				`select one from "muster volume backups ls %[2]s", and run "muster volume backups restore %[2]s BACKUP"`, damaged, name)
 		}
 	}
@@ -144,7 +143,7 @@ func (c catalog) newest(name string) (map[string]*nodepb.RepositoryBackup, error
 		if lacking == "" {
 			return set, nil
 		}
-		err = precondition("volume %s was captured together with volume %s, which has no backup of that instant: --to restores %[1]s alone, under a new name", name, lacking)
+		err = errtext.Preconditionf("volume %s was captured together with volume %s, which has no backup of that instant: --to restores %[1]s alone, under a new name", name, lacking)
 	}
 	return nil, err
 }
@@ -184,25 +183,25 @@ func (l listing) assign(r *clusterpb.VolumeRestore, b *nodepb.RepositoryBackup) 
 }
 
 // selectBackups returns the change that gives each volume of an automatic restore its backup.
-func (j job) selectBackups(st *state.State, c catalog) *raftpb.Change {
+func (op operation) selectBackups(st *state.State, c catalog) *raftpb.Change {
 	if err := c.checkReadable(); err != nil {
-		return j.fail(err.Error())
+		return op.fail(errtext.Brief(err))
 	}
 	selected := make(map[string]*nodepb.RepositoryBackup)
-	for _, v := range j {
+	for _, v := range op {
 		name := v.GetId()
 		set, err := c.newest(name)
 		switch {
 		case errdefs.IsNotFound(err) && state.VolumeBackupStatus(st, name).GetLastSuccess() != nil:
-			return j.fail(fmt.Sprintf(`the backups of volume %s are not at the destination: set their location with "muster swarm backup schedule set"`, name))
+			return op.fail(fmt.Sprintf(`the backups of volume %s are not at the destination: set their location with "muster swarm backup schedule set"`, name))
 		case err != nil:
-			return job{v}.enter(volume.RestoreFailed, err.Error())
+			return operation{v}.enter(volume.RestoreFailed, errtext.Brief(err))
 		case predates(st, v, set[name]):
-			return job{v}.enter(volume.RestoreFailed, "the backups are those of an earlier volume with that name")
+			return operation{v}.enter(volume.RestoreFailed, "the backups are those of an earlier volume with that name")
 		}
 		selected[name] = set[name]
 	}
-	return j.update(func(name string, r *clusterpb.VolumeRestore) { c[name].assign(r, selected[name]) })
+	return op.update(func(name string, r *clusterpb.VolumeRestore) { c[name].assign(r, selected[name]) })
 }
 
 // predates reports whether a backup belongs to a removed volume whose name v has taken.

@@ -41,7 +41,7 @@ func TestNewestCaptureIsComplete(t *testing.T) {
 func TestAutomaticRestoreFailsWithoutOwnBackup(t *testing.T) {
 	v := &clusterpb.Volume{Id: "data", CreatedAt: timestamppb.Now(), Restore: &clusterpb.VolumeRestore{Automatic: true, Phase: volume.RestoreDownloading}}
 	for ids, want := range map[string]string{"": "has no backup", "a": "an earlier volume"} {
-		change := job{v}.selectBackups(storetest.State(t), catalog{"data": captures(ids)})
+		change := operation{v}.selectBackups(storetest.State(t), catalog{"data": captures(ids)})
 		if to := change.GetPutVolumeRestores().GetItems()[0].GetTo(); to.GetPhase() != volume.RestoreFailed || !strings.Contains(to.GetErr(), want) {
 			t.Errorf("backups %q: %v, want a failure with %q", ids, to, want)
 		}
@@ -50,7 +50,7 @@ func TestAutomaticRestoreFailsWithoutOwnBackup(t *testing.T) {
 
 func TestAutomaticRestoreSkipsNoUnreadableBackup(t *testing.T) {
 	v := &clusterpb.Volume{Id: "data", Restore: &clusterpb.VolumeRestore{Automatic: true, Phase: volume.RestoreDownloading}}
-	change := job{v}.selectBackups(storetest.State(t), catalog{"data": {backups: captures("a").backups, unreadable: "b"}})
+	change := operation{v}.selectBackups(storetest.State(t), catalog{"data": {backups: captures("a").backups, unreadable: "b"}})
 	if to := change.GetPutVolumeRestores().GetItems()[0].GetTo(); !strings.Contains(to.GetErr(), "backup b of volume data is damaged") {
 		t.Errorf("got %v, want an error", to)
 	}

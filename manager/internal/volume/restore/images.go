@@ -9,7 +9,9 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/muster/muster/internal/errtext"
 	"github.com/muster/muster/internal/wait"
+	"github.com/muster/muster/manager/internal/volume/repository"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/lifecycle"
 	nodepb "github.com/muster/muster/proto/node/v1"
@@ -22,7 +24,7 @@ const maxUnusedAttempts = 10
 
 // finishRecovery restores the images that the restore of the cluster has listed. It then deletes the origin's access
 // key once no volume needs it. Only a recovery creates the record, so the record exists from the start of a term.
-func (s *Restorer) finishRecovery(term context.Context) {
+func (s *Restorer) finishRecovery(term context.Context) error {
 	delays, attempts, notBefore := wait.Jittered(retryMin, retryMax), 0, time.Time{}
 	for s.cfg.Store.State().Secrets().GetDataRestore() != nil {
 		st := s.cfg.Store.State()
@@ -34,20 +36,20 @@ func (s *Restorer) finishRecovery(term context.Context) {
 		case len(next.GetImages()) == 0 && !slices.ContainsFunc(slices.Collect(st.Volumes()), needsOrigin):
 			next = nil
 		case len(next.GetImages()) > 0 && lifecycle.Connected(self) && time.Now().After(notBefore):
-			next.ImagesErr = ""
-			if err := s.restoreImages(term, st, next); err != nil {
-				next.ImagesErr = oneLine(err.Error())
-			}
+			next.ImagesErr = errtext.Brief(s.restoreImages(term, st, next))
 			attempts++
 			notBefore = time.Now().Add(delays.Next())
 		}
 		if !proto.Equal(next, st.Secrets().GetDataRestore()) {
-			s.propose(term, state.SetDataRestore(next))
+			if err := s.propose(term, state.SetDataRestore(next)); err != nil {
+				return err
+			}
 		}
 		if !wait.Sleep(term, time.Second) {
-			return
+			break
 		}
 	}
+	return nil
 }
 
 func isStored(st *state.State, i *clusterpb.NodeImage) bool {
@@ -77,19 +79,15 @@ func (s *Restorer) restoreImages(ctx context.Context, st *state.State, d *cluste
 	if err != nil || len(d.GetImages()) == 0 {
 		return err
 	}
-	defer s.setProgress(state.ImageBackups, nil)
-	return s.onNode(st, s.cfg.Store.ID(), func(node nodepb.RepositoryServiceClient) error {
-		stream, err := node.RestoreImages(ctx, &nodepb.RestoreImagesRequest{Repository: r, Images: d.GetImages()})
-		if err != nil {
-			return err
+	defer s.nodes.SetProgress(state.ImageBackups, nil)
+	var failed error
+	self, _ := st.Node(s.cfg.Store.ID())
+	request := &nodepb.RestoreImagesRequest{Repository: r, Images: d.GetImages()}
+	err = repository.Stream(ctx, s.nodes, self, nodepb.RepositoryServiceClient.RestoreImages, request, func(resp *nodepb.RestoreImagesResponse) {
+		s.nodes.SetProgress(state.ImageBackups, resp.GetProgress())
+		if result := resp.GetResult(); result.GetErr() != "" {
+			failed = fmt.Errorf("image %s: %s", result.GetName(), result.GetErr())
 		}
-		var failed error
-		err = receive(stream, func(resp *nodepb.RestoreImagesResponse) {
-			s.setProgress(state.ImageBackups, resp.GetProgress())
-			if result := resp.GetResult(); result.GetErr() != "" {
-				failed = fmt.Errorf("image %s: %s", result.GetName(), result.GetErr())
-			}
-		})
-		return cmp.Or(err, failed)
 	})
+	return cmp.Or(err, failed)
 }

@@ -2,15 +2,15 @@ package restore
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
 	"time"
 
-	"github.com/containerd/errdefs"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/muster/muster/internal/text"
+	"github.com/muster/muster/internal/errtext"
 	"github.com/muster/muster/manager/recovery"
 	"github.com/muster/muster/manager/scheduler"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -20,46 +20,54 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-const (
-	// reportDelay is how long the nodes have to report their volumes after a recovery.
-	reportDelay = 10 * time.Second
-	// maxErr is the maximum length of an error message in the state, in bytes.
-	maxErr = 1 << 10
-)
+// reportDelay is how long the nodes have to report their volumes after a recovery.
+const reportDelay = 10 * time.Second
 
-// job is a restore: the volumes with one restore ID, ordered by name. It is never empty.
-type job []*clusterpb.Volume
+// operation is a restore: the volumes with one restore ID, ordered by name. It is never empty.
+type operation []*clusterpb.Volume
 
-// activeJobs returns the restores in progress, by ID.
-func activeJobs(st *state.State) map[string]job {
-	jobs := make(map[string]job)
+// activeOperations returns the restores in progress, by ID.
+func activeOperations(st *state.State) map[string]operation {
+	operations := make(map[string]operation)
 	for v := range st.Volumes() {
 		if restoreID := v.GetRestore().GetId(); volume.Restoring(v) {
-			jobs[restoreID] = append(jobs[restoreID], v)
+			operations[restoreID] = append(operations[restoreID], v)
 		}
 	}
-	return jobs
+	return operations
 }
 
 // record returns the first volume's restore, for the fields that all volumes share.
-func (j job) record() *clusterpb.VolumeRestore { return j[0].GetRestore() }
+func (op operation) record() *clusterpb.VolumeRestore { return op[0].GetRestore() }
 
-func (j job) names() (names []string) {
-	for _, v := range j {
+func (op operation) names() (names []string) {
+	for _, v := range op {
 		names = append(names, v.GetId())
 	}
 	return names
 }
 
-func (j job) equal(other job) bool {
-	return slices.EqualFunc(j, other, func(a, b *clusterpb.Volume) bool { return proto.Equal(a.GetRestore(), b.GetRestore()) })
+// checkCurrent returns an error if a state has other records.
+func (op operation) checkCurrent(st *state.State) error {
+	for _, v := range op {
+		if current, _ := st.Volume(v.GetId()); !proto.Equal(current.GetRestore(), v.GetRestore()) {
+			return errors.New("the restore has changed")
+		}
+	}
+	return nil
+}
+
+// isPending reports whether the restore waits for a node in a state, which may be newer than the restore.
+func (op operation) isPending(st *state.State) bool {
+	v, _ := st.Volume(op[0].GetId())
+	return v.GetRestore().GetPhase() == volume.RestorePending
 }
 
 // update returns the change that edits each volume's restore and clears its obstacle, or nil if nothing changes.
-func (j job) update(edit func(name string, r *clusterpb.VolumeRestore)) *raftpb.Change {
+func (op operation) update(edit func(name string, r *clusterpb.VolumeRestore)) *raftpb.Change {
 	var items []*raftpb.PutVolumeRestores_Item
 	changed := false
-	for _, v := range j {
+	for _, v := range op {
 		to := proto.CloneOf(v.GetRestore())
 		to.Obstacle = ""
 		edit(v.GetId(), to)
@@ -72,23 +80,21 @@ func (j job) update(edit func(name string, r *clusterpb.VolumeRestore)) *raftpb.
 	return state.PutVolumeRestores(items...)
 }
 
-func (j job) enter(phase clusterpb.VolumeRestore_Phase, reason string) *raftpb.Change {
-	return j.update(func(_ string, r *clusterpb.VolumeRestore) { r.Phase, r.Err = phase, oneLine(reason) })
+func (op operation) enter(phase clusterpb.VolumeRestore_Phase, reason string) *raftpb.Change {
+	return op.update(func(_ string, r *clusterpb.VolumeRestore) { r.Phase, r.Err = phase, reason })
 }
 
-func (j job) setObstacle(obstacle string) *raftpb.Change {
-	return j.update(func(_ string, r *clusterpb.VolumeRestore) { r.Obstacle = obstacle })
+func (op operation) setObstacle(obstacle string) *raftpb.Change {
+	return op.update(func(_ string, r *clusterpb.VolumeRestore) { r.Obstacle = obstacle })
 }
 
 // fail ends an attempt that has installed nothing.
-func (j job) fail(reason string) *raftpb.Change {
-	if j.record().GetAutomatic() {
-		return j.enter(volume.RestorePending, reason)
+func (op operation) fail(reason string) *raftpb.Change {
+	if op.record().GetAutomatic() {
+		return op.enter(volume.RestorePending, reason)
 	}
-	return j.enter(volume.RestoreFailed, reason)
+	return op.enter(volume.RestoreFailed, reason)
 }
-
-func oneLine(s string) string { return strings.ReplaceAll(text.Clean(s, maxErr), "\n", " ") }
 
 // reachable reports whether a node is connected. A restored state shows lost nodes as connected for a few seconds.
 func reachable(st *state.State, n *clusterpb.Node) bool {
@@ -112,32 +118,32 @@ func holders(st *state.State, names ...string) (up, down []*clusterpb.Node) {
 }
 
 // next returns the change that follows from the state alone, or nil.
-func (j job) next(st *state.State) *raftpb.Change {
-	r := j.record()
+func (op operation) next(st *state.State) *raftpb.Change {
+	r := op.record()
 	if r.GetAutomatic() && r.GetPhase() < volume.RestoreInstalling {
-		if up, _ := holders(st, j.names()...); len(up) > 0 {
-			return j.enter(volume.RestoreCanceled, fmt.Sprintf("node %s has the data", lifecycle.NodeName(up[0])))
+		if up, _ := holders(st, op.names()...); len(up) > 0 {
+			return op.enter(volume.RestoreCanceled, fmt.Sprintf("node %s has the data", lifecycle.NodeName(up[0])))
 		}
 	}
 	switch n, member := st.Node(r.GetNodeId()); {
 	case r.GetPhase() == volume.RestorePending:
 		return nil
 	case !member:
-		return j.fail("its node was removed")
+		return op.fail("its node was removed")
 	case lifecycle.Down(n) && r.GetPhase() == volume.RestoreInstalling:
-		return j.setObstacle(fmt.Sprintf(`node %s went down during the installation: start it, or run "muster node rm --force %s"`, lifecycle.NodeName(n), n.GetId()))
+		return op.setObstacle(fmt.Sprintf(`node %s went down during the installation: start it, or run "muster node rm --force %s"`, lifecycle.NodeName(n), n.GetId()))
 	case lifecycle.Down(n):
-		return j.fail(fmt.Sprintf("node %s is down", lifecycle.NodeName(n)))
-	case r.GetPhase() == volume.RestoreStopping && !j.inUse(st):
-		return j.enter(volume.RestoreInstalling, "")
+		return op.fail(fmt.Sprintf("node %s is down", lifecycle.NodeName(n)))
+	case r.GetPhase() == volume.RestoreStopping && !op.inUse(st):
+		return op.enter(volume.RestoreInstalling, "")
 	}
-	return j.setObstacle("")
+	return op.setObstacle("")
 }
 
 // inUse reports whether a task may be using one of the volumes on a node that is not down.
-func (j job) inUse(st *state.State) bool {
+func (op operation) inUse(st *state.State) bool {
 	tasks := state.VolumeTasks(st)
-	for _, v := range j {
+	for _, v := range op {
 		for _, t := range tasks[v.GetId()] {
 			if n, _ := st.Node(t.GetNodeId()); !lifecycle.Down(n) {
 				return true
@@ -148,31 +154,31 @@ func (j job) inUse(st *state.State) bool {
 }
 
 // start returns the change that gives a pending restore a node, or records why it waits.
-func (j job) start(st *state.State, now time.Time) *raftpb.Change {
-	if obstacle := j.newerData(st); obstacle != "" {
-		return j.setObstacle(obstacle)
+func (op operation) start(st *state.State, now time.Time) *raftpb.Change {
+	if obstacle := op.newerData(st); obstacle != "" {
+		return op.setObstacle(obstacle)
 	}
 	if awaitsReports(st, now) {
-		return j.setObstacle("")
+		return op.setObstacle("")
 	}
-	able, err := place(st, j.names(), now)
+	able, err := place(st, op.names(), now)
 	if err != nil {
-		return j.setObstacle(oneLine(err.Error()))
+		return op.setObstacle(errtext.Brief(err))
 	}
 	// Try the nodes in turn, because the last attempt may have failed for lack of space.
-	last := slices.IndexFunc(able, func(n *clusterpb.Node) bool { return n.GetId() == j.record().GetNodeId() })
+	last := slices.IndexFunc(able, func(n *clusterpb.Node) bool { return n.GetId() == op.record().GetNodeId() })
 	target := able[(last+1)%len(able)]
-	hasEmptyCopy := slices.ContainsFunc(j.names(), func(name string) bool { return volume.On(target, name) != nil })
-	return j.update(func(_ string, r *clusterpb.VolumeRestore) {
+	hasEmptyCopy := slices.ContainsFunc(op.names(), func(name string) bool { return volume.On(target, name) != nil })
+	return op.update(func(_ string, r *clusterpb.VolumeRestore) {
 		r.Phase, r.NodeId, r.Replace, r.BackupId = volume.RestoreDownloading, target.GetId(), hasEmptyCopy, ""
 	})
 }
 
 // newerData describes a node that may have newer data than the backups, or returns "". A standby counts, because its
 // next round would overwrite it with the restored data.
-func (j job) newerData(st *state.State) string {
-	_, down := holders(st, j.names()...)
-	for _, name := range j.names() {
+func (op operation) newerData(st *state.State) string {
+	_, down := holders(st, op.names()...)
+	for _, name := range op.names() {
 		switch n, round := state.Standby(st, name); {
 		case n != nil && !reachable(st, n):
 			down = append(down, n)
@@ -203,12 +209,8 @@ func place(st *state.State, names []string, now time.Time) ([]*clusterpb.Node, e
 	})
 	able, objections := scheduler.PlaceVolumes(st, names, candidates, now)
 	if len(able) == 0 {
-		return nil, precondition("no node can take volume %s: %s: join or update a node", strings.Join(names, ", "),
+		return nil, errtext.Preconditionf("no node can take volume %s: %s: join or update a node", strings.Join(names, ", "),
 			cmp.Or(objections, "all are down, or have a copy that only --node replaces"))
 	}
 	return able, nil
-}
-
-func precondition(message string, args ...any) error {
-	return errdefs.ErrFailedPrecondition.WithMessage(fmt.Sprintf(message, args...))
 }

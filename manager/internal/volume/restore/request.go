@@ -10,6 +10,7 @@ import (
 
 	"github.com/containerd/errdefs"
 
+	"github.com/muster/muster/internal/errtext"
 	"github.com/muster/muster/internal/volume/policy"
 	"github.com/muster/muster/manager/api/lookup"
 	volumeapi "github.com/muster/muster/manager/api/volume"
@@ -35,7 +36,7 @@ func checkRequest(st *state.State, r *controlpb.StartRestoreRequest) error {
 		return fmt.Errorf("there is already a volume %s: choose another name: %w", v.GetId(), errdefs.ErrAlreadyExists)
 	}
 	if copies := state.VolumeCopies(st, r.GetName()); len(copies) > 1 && r.GetBackup() == "" {
-		return precondition(`%d nodes have a separate copy of volume %s: specify one of the backups that "muster volume backups ls %[2]s" lists`, len(copies), r.GetName())
+		return errtext.Preconditionf(`%d nodes have a separate copy of volume %s: specify one of the backups that "muster volume backups ls %[2]s" lists`, len(copies), r.GetName())
 	}
 	return nil
 }
@@ -88,9 +89,9 @@ func planRequest(st *state.State, r *controlpb.StartRestoreRequest, c catalog, r
 func checkRestorable(v *clusterpb.Volume) error {
 	switch r := v.GetRestore(); {
 	case volume.IsExternal(v.GetSpec()):
-		return precondition("volume %s is not stored on a node's disk: restore it under a new name with --to", v.GetId())
+		return errtext.Preconditionf("volume %s is not stored on a node's disk: restore it under a new name with --to", v.GetId())
 	case volume.Restoring(v) && (!r.GetAutomatic() || r.GetPhase() == volume.RestoreInstalling):
-		return precondition(`volume %s is already being restored: wait, or run "muster volume backups restore --cancel %[1]s"`, v.GetId())
+		return errtext.Preconditionf(`volume %s is already being restored: wait, or run "muster volume backups restore --cancel %[1]s"`, v.GetId())
 	}
 	return nil
 }
@@ -104,7 +105,7 @@ func targetOf(st *state.State, names []string, ref, formerHost string, now time.
 	case len(up) == 1:
 		return up[0], nil
 	case len(up) > 1:
-		return nil, precondition("several nodes have volume %s: specify one with --node", strings.Join(names, ", "))
+		return nil, errtext.Preconditionf("several nodes have volume %s: specify one with --node", strings.Join(names, ", "))
 	default:
 		able, err := place(st, names, now)
 		if err != nil {
@@ -118,7 +119,7 @@ func targetOf(st *state.State, names []string, ref, formerHost string, now time.
 		return n, err
 	}
 	if able, objections := scheduler.PlaceVolumes(st, names, []*clusterpb.Node{n}, now); len(able) == 0 {
-		return nil, precondition("volume %s cannot be used on node %s", strings.Join(names, ", "), objections)
+		return nil, errtext.Preconditionf("volume %s cannot be used on node %s", strings.Join(names, ", "), objections)
 	}
 	return n, nil
 }

@@ -2,27 +2,22 @@
 package restore
 
 import (
+	"cmp"
 	"context"
-	"fmt"
+	"errors"
 	"log/slog"
-	"maps"
-	"slices"
-	"sync"
 	"time"
 
-	"github.com/containerd/errdefs"
 	"golang.org/x/sync/semaphore"
 	"google.golang.org/grpc"
 
 	"github.com/muster/muster/internal/wait"
-	"github.com/muster/muster/proto/call"
+	"github.com/muster/muster/manager/internal/job"
+	"github.com/muster/muster/manager/internal/volume/repository"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/event"
-	"github.com/muster/muster/proto/lifecycle"
-	nodepb "github.com/muster/muster/proto/node/v1"
 	raftpb "github.com/muster/muster/proto/raft/v1"
-	"github.com/muster/muster/proto/volume"
 	"github.com/muster/muster/raftstore"
 	"github.com/muster/muster/raftstore/state"
 )
@@ -34,8 +29,6 @@ const (
 	reportPeriod = 10 * time.Millisecond
 	// retryMin and retryMax limit the delay before an automatic restore is repeated.
 	retryMin, retryMax = 5 * time.Second, 2 * time.Minute
-	// maxDownloads limits the concurrent downloads of volumes, each of which runs restic on a node.
-	maxDownloads = 4
 )
 
 // Config configures a Restorer. All fields are required.
@@ -50,132 +43,83 @@ type Config struct {
 type Restorer struct {
 	controlpb.UnimplementedRestoreServiceServer
 
-	cfg       Config
-	downloads *semaphore.Weighted
-
-	mu       sync.Mutex
-	progress map[string]*nodepb.RepositoryProgress // by volume, or state.ImageBackups
+	cfg    Config
+	runner *job.Runner
+	nodes  *repository.Client
+	// Restores select their nodes one at a time, so that each selection accounts for the earlier ones.
+	placement, downloads *semaphore.Weighted
 }
 
 // New returns a restorer that does nothing until Lead is called.
 func New(cfg Config) *Restorer {
-	return &Restorer{cfg: cfg, downloads: semaphore.NewWeighted(maxDownloads), progress: make(map[string]*nodepb.RepositoryProgress)}
+	return &Restorer{
+		cfg: cfg, runner: job.NewRunner(cfg.Store, cfg.Log, state.KindVolume), nodes: &repository.Client{Dial: cfg.Node},
+		placement: semaphore.NewWeighted(1), downloads: job.NewLimit(),
+	}
 }
 
 // Lead carries out restores until the term ends, and then returns nil.
 func (s *Restorer) Lead(term context.Context) error {
-	term = event.ByComponent(term, "restores")
-	changed := s.cfg.Store.SubscribeTo(func(r state.Ref) bool { return r.Kind == state.KindVolume })
-	defer changed.Close()
-	var running sync.WaitGroup
-	defer running.Wait()
-	running.Go(func() { s.finishRecovery(term) })
-	runs := make(map[string]*run)
-	for term.Err() == nil {
-		s.reconcile(term, runs, &running)
-		var poll <-chan time.Time
-		if len(runs) > 0 {
-			poll = time.After(pollPeriod)
-		}
-		select {
-		case <-term.Done():
-		case <-poll:
-		case <-changed.C:
-			changed.Take()
-		}
-	}
+	s.runner.Lead(event.ByComponent(term, "restores"), s.plan)
 	return nil
 }
 
-// run is the leader's memory of a restore.
-type run struct {
-	job  job // as of the start of the current step; nil if there is none
-	stop context.CancelFunc
-	// A pending restore starts no earlier than notBefore.
-	notBefore time.Time
-	delays    *wait.Backoff
-}
-
-// reconcile advances each restore, and keeps one step running for each. Nodes are selected here, one restore at a time,
-// so that each selection accounts for the earlier ones.
-func (s *Restorer) reconcile(term context.Context, runs map[string]*run, running *sync.WaitGroup) {
-	jobs := activeJobs(s.cfg.Store.State())
-	for restoreID, r := range runs {
-		j := jobs[restoreID]
-		if r.job != nil && !r.job.equal(j) {
-			r.stop()
-			r.job = nil
-			if j != nil && j.record().GetPhase() == volume.RestorePending {
-				r.notBefore = time.Now().Add(r.delays.Next())
-			}
-		}
-		if j == nil {
-			delete(runs, restoreID)
-		}
+// plan returns the next job of each restore. A change that follows from the state has its own queue, so that it can
+// interrupt a step or its retry delay.
+func (s *Restorer) plan(st *state.State) (jobs []job.Job, again time.Duration) {
+	if st.Secrets().GetDataRestore() != nil {
+		jobs = append(jobs, job.Job{Queue: state.ImageBackups, Run: s.finishRecovery})
 	}
-	for _, restoreID := range slices.Sorted(maps.Keys(jobs)) {
-		if runs[restoreID] == nil {
-			runs[restoreID] = &run{delays: wait.Jittered(retryMin, retryMax)}
-		}
-		st, j, r := s.cfg.Store.State(), jobs[restoreID], runs[restoreID]
-		switch change, pending := j.next(st), j.record().GetPhase() == volume.RestorePending; {
+	for restoreID, op := range activeOperations(st) {
+		j := job.Job{Queue: restoreID, Retry: wait.Jittered(retryMin, retryMax)}
+		switch change := op.next(st); {
 		case change != nil:
-			s.propose(term, change)
-		case pending && time.Now().After(r.notBefore):
-			s.propose(term, j.start(st, time.Now()))
-			r.notBefore = time.Now().Add(time.Second)
-		case !pending && r.job == nil:
-			var ctx context.Context
-			ctx, r.stop = context.WithCancel(term)
-			r.job = j
-			running.Go(func() { s.propose(ctx, s.step(ctx, j)) })
+			j = job.Job{Queue: "record " + restoreID, Retry: wait.Exact(pollPeriod, retryMin)}
+			j.Run = func(ctx context.Context) error { return s.propose(ctx, change) }
+		case op.isPending(st):
+			j.Run = func(ctx context.Context) error { return s.start(ctx, op) }
+		default:
+			j.Run = func(ctx context.Context) error { return s.advance(ctx, op) }
 		}
+		jobs, again = append(jobs, j), pollPeriod
 	}
+	return jobs, again
 }
 
-// propose commits a change, which may be nil. It gives up if the change is rejected or ctx is done.
-func (s *Restorer) propose(ctx context.Context, change *raftpb.Change) {
-	for change != nil && ctx.Err() == nil {
-		err := s.cfg.Store.Propose(ctx, change)
-		if err == nil || ctx.Err() != nil || errdefs.IsConflict(err) || errdefs.IsNotFound(err) || errdefs.IsFailedPrecondition(err) {
-			return
-		}
-		s.cfg.Log.WarnContext(ctx, "cannot record the progress of a restore: will retry", "err", err)
-		wait.Sleep(ctx, retryMin)
-	}
-}
-
-func (s *Restorer) onNode(st *state.State, nodeID string, f func(nodepb.RepositoryServiceClient) error) error {
-	n, _ := st.Node(nodeID)
-	conn, err := s.cfg.Node(nodeID, n.GetDescription().GetControlAddr())
-	if err != nil {
+// start gives a pending restore a node. If there is none, it waits a second.
+func (s *Restorer) start(ctx context.Context, op operation) error {
+	if err := s.placement.Acquire(ctx, 1); err != nil {
 		return err
 	}
-	defer conn.Close()
-	switch err := f(nodepb.NewRepositoryServiceClient(conn)); {
-	case call.IsUnknownMethod(err):
-		return precondition("node %s cannot restore backups: upgrade it", lifecycle.NodeName(n))
-	case err != nil:
-		return fmt.Errorf("node %s: %w", lifecycle.NodeName(n), err)
+	err := s.propose(ctx, op.start(s.cfg.Store.State(), time.Now()))
+	s.placement.Release(1)
+	if op.isPending(s.cfg.Store.State()) {
+		wait.Sleep(ctx, time.Second)
+	}
+	return err
+}
+
+// advance runs the step of a restore's phase until its records change. It fails unless the restore has moved on.
+func (s *Restorer) advance(ctx context.Context, op operation) error {
+	ctx, stop := s.runner.While(ctx, op.checkCurrent)
+	defer stop()
+	err := s.propose(ctx, s.step(ctx, op))
+	if st := s.cfg.Store.State(); op.checkCurrent(st) == nil || op.isPending(st) {
+		return cmp.Or(err, errors.New("the attempt has failed"))
 	}
 	return nil
 }
 
-// setProgress stores the progress of a download. nil deletes it.
-func (s *Restorer) setProgress(name string, p *nodepb.RepositoryProgress) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if p == nil {
-		delete(s.progress, name)
-	} else {
-		s.progress[name] = p
+// propose commits a change, unless it is nil or ctx is done.
+func (s *Restorer) propose(ctx context.Context, change *raftpb.Change) error {
+	if change == nil || ctx.Err() != nil {
+		return nil
 	}
+	return s.cfg.Store.Propose(ctx, change)
 }
 
 // view returns a restore with its progress.
 func (s *Restorer) view(st *state.State, name string, r *clusterpb.VolumeRestore) *controlpb.RestoreView {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	p := s.progress[name]
+	p := s.nodes.Progress(name)
 	return &controlpb.RestoreView{Name: name, Restore: r, Hostname: state.NodeName(st, r.GetNodeId()), DoneBytes: p.GetDoneBytes(), TotalBytes: p.GetTotalBytes()}
 }

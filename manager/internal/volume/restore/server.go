@@ -11,6 +11,7 @@ import (
 
 	"github.com/containerd/errdefs"
 
+	"github.com/muster/muster/internal/errtext"
 	"github.com/muster/muster/internal/text"
 	"github.com/muster/muster/manager/api/once"
 	volumeapi "github.com/muster/muster/manager/api/volume"
@@ -45,7 +46,7 @@ func (s *Restorer) StartRestore(ctx context.Context, r *controlpb.StartRestoreRe
 	}
 	confirmed := func(context.Context, *state.State, *raftpb.Change) error {
 		if len(losses) > 0 && !r.GetForce() {
-			return precondition("if the backup is restored, %s: add --force to continue, or restore under a new name with --to", strings.Join(losses, "; "))
+			return errtext.Preconditionf("if the backup is restored, %s: add --force to continue, or restore under a new name with --to", strings.Join(losses, "; "))
 		}
 		return nil
 	}
@@ -54,7 +55,7 @@ func (s *Restorer) StartRestore(ctx context.Context, r *controlpb.StartRestoreRe
 		if r.GetDryRun() {
 			resp.Losses = losses
 		}
-		for _, v := range jobOf(st, cmp.Or(r.GetNewName(), r.GetName())) {
+		for _, v := range operationOf(st, cmp.Or(r.GetNewName(), r.GetName())) {
 			resp.Volumes = append(resp.Volumes, s.view(st, v.GetId(), v.GetRestore()))
 		}
 		return resp, nil
@@ -69,15 +70,15 @@ func (s *Restorer) StartRestore(ctx context.Context, r *controlpb.StartRestoreRe
 	return answer(after, "")
 }
 
-// jobOf returns the volumes that share the last restore of a volume and its phase, or nil.
-func jobOf(st *state.State, name string) (j job) {
+// operationOf returns the volumes that share the last restore of a volume and its phase, or nil.
+func operationOf(st *state.State, name string) (op operation) {
 	named, _ := st.Volume(name)
 	for v := range st.Volumes() {
 		if r := v.GetRestore(); r != nil && r.GetId() == named.GetRestore().GetId() && r.GetPhase() == named.GetRestore().GetPhase() {
-			j = append(j, v)
+			op = append(op, v)
 		}
 	}
-	return j
+	return op
 }
 
 // catalogFor lists the backups that a request may mean, and those of the volumes that were captured with them. It omits
@@ -133,12 +134,12 @@ func (s *Restorer) CancelRestore(ctx context.Context, r *controlpb.CancelRestore
 			case v == nil:
 				return nil, fmt.Errorf("no volume %s: %w", text.Quote(r.GetName()), errdefs.ErrNotFound)
 			case v.GetRestore().GetPhase() == volume.RestoreInstalling:
-				return nil, precondition("node %s is already installing the data of volume %s: wait, or remove that node if it is lost",
+				return nil, errtext.Preconditionf("node %s is already installing the data of volume %s: wait, or remove that node if it is lost",
 					state.NodeName(st, v.GetRestore().GetNodeId()), v.GetId())
 			case !volume.Restoring(v) && v.GetRestore().GetPhase() != volume.RestoreFailed:
-				return nil, precondition("volume %s is not being restored", v.GetId())
+				return nil, errtext.Preconditionf("volume %s is not being restored", v.GetId())
 			}
-			return jobOf(st, r.GetName()).enter(volume.RestoreCanceled, ""), nil
+			return operationOf(st, r.GetName()).enter(volume.RestoreCanceled, ""), nil
 		},
 		Answer: once.ID,
 	}.Do(ctx, s.cfg.Store)

@@ -2,10 +2,10 @@ package backups
 
 import (
 	"context"
-	"fmt"
 
 	"github.com/containerd/errdefs"
 
+	"github.com/muster/muster/internal/errtext"
 	backuppb "github.com/muster/muster/proto/backup/v1"
 	"github.com/muster/muster/raftstore/state"
 )
@@ -63,5 +63,5 @@ func (s *Scheduler) destinationError(ctx context.Context, st *state.State, err e
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
-	return fmt.Errorf("%s on %s: %s: %w", st.Cluster().GetBackups().GetSpec().GetDestination(), s.cfg.Hostname, oneLine(err), errdefs.ErrFailedPrecondition)
+	return errtext.Preconditionf("%s on %s: %s", st.Cluster().GetBackups().GetSpec().GetDestination(), s.cfg.Hostname, errtext.Brief(err))
 }

@@ -4,32 +4,24 @@ package backups
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"log/slog"
 	"net"
 	"net/http"
-	"strings"
 	"time"
 
 	"golang.org/x/sync/semaphore"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"github.com/muster/muster/internal/text"
-	"github.com/muster/muster/internal/wait"
+	"github.com/muster/muster/internal/errtext"
+	"github.com/muster/muster/manager/internal/job"
 	"github.com/muster/muster/proto/backup"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/event"
 	raftpb "github.com/muster/muster/proto/raft/v1"
 	"github.com/muster/muster/raftstore"
 	"github.com/muster/muster/raftstore/state"
-)
-
-const (
-	// longestSleep is the maximum duration of one wait, because timers ignore jumps of the wall clock.
-	longestSleep = time.Minute
-	// storeRetryDelay is the delay after a raft failure. A leader without a quorum soon steps down.
-	storeRetryDelay = 5 * time.Second
-	// maxErr is the maximum length of an error message in the state, in bytes.
-	maxErr = 1 << 10
 )
 
 // Store is the part of the replicated state that the scheduler uses.
@@ -54,16 +46,17 @@ type Config struct {
 
 // Scheduler takes backups while its manager is the leader.
 type Scheduler struct {
-	cfg   Config
-	web   *http.Transport
-	disks directoryQueue
+	cfg    Config
+	runner *job.Runner
+	web    *http.Transport
+	disks  directoryQueue
 	// turn is held while a backup is taken and recorded.
 	turn *semaphore.Weighted
 }
 
 // New returns a scheduler that does nothing until Lead is called.
 func New(cfg Config) *Scheduler {
-	return &Scheduler{cfg: cfg, turn: semaphore.NewWeighted(1), web: &http.Transport{
+	return &Scheduler{cfg: cfg, runner: job.NewRunner(cfg.Store, cfg.Log, state.KindCluster), turn: semaphore.NewWeighted(1), web: &http.Transport{
 		Proxy:       http.ProxyFromEnvironment,
 		DialContext: func(ctx context.Context, _, addr string) (net.Conn, error) { return cfg.Connect(ctx, addr) },
 		// The handshake needs its own timeout, because a dial outlives the request that started it.
@@ -74,65 +67,40 @@ func New(cfg Config) *Scheduler {
 // Lead takes backups until the term ends, and then returns nil. An attempt is canceled when its
 // schedule is replaced or removed, or when a CA rotation ends.
 func (s *Scheduler) Lead(term context.Context) error {
-	term = event.ByComponent(term, "backups")
-	changed := s.cfg.Store.SubscribeTo(func(r state.Ref) bool { return r.Kind == state.KindCluster })
-	defer changed.Close()
-	for term.Err() == nil {
-		version := s.schedule().GetVersion()
-		ctx, stop := context.WithCancel(term)
-		done := make(chan struct{})
-		go func() {
-			defer close(done)
-			s.follow(ctx, version)
-		}()
-		for term.Err() == nil && s.schedule().GetVersion() == version {
-			select {
-			case <-term.Done():
-			case <-changed.C:
-				changed.Take()
-			}
-		}
-		stop()
-		<-done
-	}
+	s.runner.Lead(event.ByComponent(term, "backups"), s.plan)
 	return nil
 }
 
-func (s *Scheduler) schedule() *clusterpb.BackupSchedule {
-	return s.cfg.Store.State().Cluster().GetBackups()
-}
-
-// follow runs the backup attempts for one version of the schedule.
-func (s *Scheduler) follow(ctx context.Context, version uint64) {
-	for ctx.Err() == nil {
-		c := s.cfg.Store.State().Cluster()
-		if c.GetBackups() == nil || c.GetBackups().GetVersion() != version {
-			return
-		}
-		delay := time.Until(backup.NextAttemptIn(c))
-		if delay <= 0 {
-			if err := s.attempt(ctx, version); err != nil && ctx.Err() == nil {
-				s.cfg.Log.Warn("could not take or record a scheduled backup", "err", err)
-				delay = storeRetryDelay
-			}
-		}
-		wait.Sleep(ctx, min(delay, longestSleep))
+func (s *Scheduler) plan(st *state.State) (jobs []job.Job, _ time.Duration) {
+	if b := st.Cluster().GetBackups(); b != nil {
+		jobs = append(jobs, job.Job{Queue: fmt.Sprint("schedule ", b.GetVersion()), Due: backup.NextAttemptIn(st.Cluster()), Run: func(ctx context.Context) error {
+			return s.attempt(ctx, b.GetVersion())
+		}})
 	}
+	return jobs, 0
 }
 
-// attempt takes a backup and records the outcome. It returns only raft and context errors.
+// attempt takes a backup for one version of the schedule, and records the outcome. It fails if there is none to record.
 func (s *Scheduler) attempt(ctx context.Context, version uint64) error {
+	checkCurrent := func(st *state.State) error {
+		if st.Cluster().GetBackups().GetVersion() != version {
+			return errors.New("the schedule was replaced")
+		}
+		return nil
+	}
+	ctx, stop := s.runner.While(ctx, checkCurrent)
+	defer stop()
 	st, err := s.begin(ctx)
 	if err != nil {
 		return err
 	}
 	defer s.turn.Release(1)
-	if st.Cluster().GetBackups().GetVersion() != version {
-		return nil
+	if err := checkCurrent(st); err != nil {
+		return err
 	}
 	stored, err := s.take(ctx, st, scheduled)
 	if ctx.Err() != nil {
-		return ctx.Err() // not a failure of the destination
+		return context.Cause(ctx) // not a failure of the destination
 	}
 	return s.cfg.Store.Propose(ctx, state.RecordBackup(version, s.outcome(stored, err)))
 }
@@ -157,12 +125,10 @@ func (s *Scheduler) begin(ctx context.Context) (*state.State, error) {
 func (s *Scheduler) outcome(stored file, err error) *clusterpb.BackupAttempt {
 	a := &clusterpb.BackupAttempt{At: timestamppb.Now(), Hostname: s.cfg.Hostname, Name: stored.name, SizeBytes: stored.size}
 	if err != nil {
-		a.Err = oneLine(err)
+		a.Err = errtext.Brief(err)
 		s.cfg.Log.Warn("a scheduled backup failed", "err", a.GetErr())
 	} else {
 		s.cfg.Log.Info("stored a scheduled backup", "file", stored.name, "bytes", stored.size)
 	}
 	return a
 }
-
-func oneLine(err error) string { return strings.ReplaceAll(text.Clean(err.Error(), maxErr), "\n", " ") }

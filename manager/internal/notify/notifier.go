@@ -3,15 +3,16 @@ package notify
 
 import (
 	"context"
+	"fmt"
 	"log/slog"
 	"net"
 	"net/http"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/muster/muster/internal/wait"
 	"github.com/muster/muster/manager/internal/findings"
+	"github.com/muster/muster/manager/internal/job"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/raftstore"
@@ -45,32 +46,25 @@ func New(cfg Config) *Notifier {
 
 // Lead queues and delivers notifications until the term ends, and then returns nil.
 func (n *Notifier) Lead(term context.Context, poll func(context.Context) findings.Snapshot) error {
-	changes := n.cfg.Store.SubscribeTo(func(r state.Ref) bool { return r.Kind == state.KindReceiver })
-	defer changes.Close()
-	var senders sync.WaitGroup
-	defer senders.Wait()
 	damping := make(damper)
-	var started uint64 // the receivers that were created up to this log index have a sender
-	for term.Err() == nil {
-		changes.Take()
-		st := n.cfg.Store.State()
+	job.NewRunner(n.cfg.Store, n.cfg.Log, state.KindReceiver).Lead(term, func(st *state.State) (jobs []job.Job, _ time.Duration) {
 		receivers := slices.Collect(state.Receivers(st))
-		if len(receivers) == 0 {
-			select {
-			case <-term.Done():
-			case <-changes.C:
-			}
-			continue
-		}
 		for _, r := range receivers {
-			if r.GetVersion() > started {
-				senders.Go(func() { n.deliver(term, r.GetSpec().GetName(), r.GetVersion()) })
-			}
+			name, version := r.GetSpec().GetName(), r.GetVersion()
+			jobs = append(jobs, job.Job{Queue: fmt.Sprint(name, " ", version), Run: func(ctx context.Context) error {
+				n.deliver(ctx, name, version)
+				return nil
+			}})
 		}
-		started = st.Index
-		n.enqueue(term, receivers, damping, poll(term))
-		wait.Sleep(term, pollInterval)
-	}
+		if len(receivers) > 0 {
+			jobs = append(jobs, job.Job{Queue: "findings", Run: func(ctx context.Context) error {
+				n.enqueue(ctx, receivers, damping, poll(ctx))
+				wait.Sleep(ctx, pollInterval)
+				return nil
+			}})
+		}
+		return jobs, 0
+	})
 	return nil
 }
 

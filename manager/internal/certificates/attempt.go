@@ -1,6 +1,7 @@
 package certificates
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"time"
@@ -13,6 +14,7 @@ import (
 	"github.com/muster/muster/internal/wait"
 	"github.com/muster/muster/manager/internal/dns01"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/format"
 	raftpb "github.com/muster/muster/proto/raft/v1"
 	"github.com/muster/muster/raftstore/state"
 )
@@ -83,7 +85,7 @@ func (a *attempt) run(ctx context.Context, st *state.State) {
 		if failure == nil {
 			install(next, c, feature.CertificateRenewal.In(st.Cluster()))
 		} else {
-			next.Order = failed(next.GetOrder(), next.GetCertificate(), failure, time.Now(), a.ca.notBefore)
+			next.Order = format.Strip(st.Cluster(), failed(next.GetOrder(), next.GetCertificate(), failure, time.Now(), a.ca.notBefore))
 		}
 	})
 	if err != nil && ctx.Err() == nil {
@@ -103,7 +105,8 @@ func failed(before *clusterpb.CertificateOrder, served *clusterpb.Certificate, e
 	if _, isFinal := errors.AsType[finalError](err); isFinal {
 		order.Url, order.Key, order.Challenges = "", nil, nil
 	}
-	order.Failures, order.Err = before.GetFailures()+1, text.Clean(err.Error(), maxErr)
+	coded, _ := errors.AsType[codedError](err)
+	order.Failures, order.Err, order.Failure = before.GetFailures()+1, text.Clean(err.Error(), maxErr), cmp.Or(coded.code, clusterpb.CertificateOrder_FAILURE_OTHER)
 	order.RetryAt = timestamppb.New(now.Add(max(delay, notBefore.Sub(now))))
 	return order
 }

@@ -11,6 +11,9 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/format"
 )
 
 // seventhAttempt is the time of the first attempt after an abandoned order.
@@ -78,19 +81,25 @@ func TestWaitingValuesAreValidatedTogether(t *testing.T) {
 
 func TestRejectedOrderIsAbandoned(t *testing.T) {
 	for step, status := range map[string]int{"finalize": http.StatusBadRequest, "certificate": http.StatusNotFound} {
-		withRig(t, func(r *rig) {
-			r.failWith(step, func() int {
-				if len(r.ca.created(r.start)) == 1 {
-					return status
+		for _, stateFormat := range []uint32{format.Fourth, format.Newest} {
+			withFormat(t, stateFormat, func(r *rig) {
+				r.failWith(step, func() int {
+					if len(r.ca.created(r.start)) == 1 {
+						return status
+					}
+					return 0
+				})
+				r.startTerm()
+				r.route(0, shop)
+				time.Sleep(time.Minute)
+				if order := r.host(shop).GetOrder(); (order.GetFailure() > clusterpb.CertificateOrder_FAILURE_OTHER) != (stateFormat > format.Fourth) {
+					t.Errorf("state format %d has the code %s", stateFormat, order.GetFailure())
 				}
-				return 0
+				time.Sleep(day)
+				r.expectOrders(0, seventhAttempt)
+				r.verify(shop, r.ca.keys.GetCa())
 			})
-			r.startTerm()
-			r.route(0, shop)
-			time.Sleep(day)
-			r.expectOrders(0, seventhAttempt)
-			r.verify(shop, r.ca.keys.GetCa())
-		})
+		}
 	}
 }
 

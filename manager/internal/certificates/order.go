@@ -37,15 +37,25 @@ const (
 // attempt resumes the order.
 type finalError struct{ error }
 
-// finalIfRepeated makes err final if several attempts have failed, and the last one failed on the same order with the
-// same text before the first colon. st is the state at the start of the attempt.
-func (a *attempt) finalIfRepeated(st *state.State, err error) error {
+// codedError is a failure that may be permanent for an order.
+type codedError struct {
+	error
+	code clusterpb.CertificateOrder_Failure
+}
+
+// finalIfRepeated makes err final if several attempts have failed, and the last one failed on the same order in the same
+// way. st is the state at the start of the attempt.
+func (a *attempt) finalIfRepeated(st *state.State, err error, code clusterpb.CertificateOrder_Failure) error {
 	before, now := a.current(st).GetOrder(), a.current(a.Store.State()).GetOrder()
-	kind, _, _ := strings.Cut(err.Error(), ":")
-	if before.GetFailures() >= minFailuresToAbandon && before.GetUrl() == now.GetUrl() && strings.HasPrefix(before.GetErr(), kind) {
+	same := before.GetFailure() == code
+	if before.GetFailure() == clusterpb.CertificateOrder_FAILURE_UNSPECIFIED { // before state format 5
+		kind, _, _ := strings.Cut(err.Error(), ":")
+		same = strings.HasPrefix(before.GetErr(), kind)
+	}
+	if same && before.GetFailures() >= minFailuresToAbandon && before.GetUrl() == now.GetUrl() {
 		return finalError{err}
 	}
-	return err
+	return codedError{err, code}
 }
 
 // obtain orders a certificate, or resumes the stored order. Each step follows the status that the CA reports, so it is
@@ -73,23 +83,23 @@ func (a *attempt) obtain(ctx context.Context, st *state.State) (*clusterpb.Certi
 func (a *attempt) download(ctx context.Context, st *state.State, url string, key []byte) (*clusterpb.Certificate, error) {
 	chains, err := a.ca.GetCertificateChain(ctx, a.ca.account, url)
 	if err != nil && a.ca.isClientError(err) {
-		return nil, a.finalIfRepeated(st, describe("the CA rejects the download of the certificate", err))
+		return nil, a.finalIfRepeated(st, describe("the CA rejects the download of the certificate", err), clusterpb.CertificateOrder_FAILURE_DOWNLOAD_REJECTED)
 	} else if err != nil {
 		return nil, describe("download the certificate", err)
 	}
 	now := time.Now()
 	c, err := accept(a.host, a.ca.Directory, slices.Concat(chains[0].ChainPEM, key), now)
 	if err != nil {
-		return nil, a.finalIfRepeated(st, err)
+		return nil, a.finalIfRepeated(st, err, clusterpb.CertificateOrder_FAILURE_UNUSABLE)
 	}
 	h := a.current(st)
 	start, end := c.GetNotBefore().AsTime(), h.GetCertificate().GetNotAfter().AsTime()
 	if start.Sub(now) > clockSkew && (now.Before(end) || len(h.GetInterim()) > 0) {
 		err := fmt.Errorf("the new certificate is not valid before %s: check the clocks of the leader and the CA", start.Format(time.RFC3339))
 		if start.Before(end) { // it becomes valid in time
-			return nil, err
+			return nil, codedError{err, clusterpb.CertificateOrder_FAILURE_NOT_YET_VALID}
 		}
-		return nil, a.finalIfRepeated(st, err)
+		return nil, a.finalIfRepeated(st, err, clusterpb.CertificateOrder_FAILURE_NOT_YET_VALID)
 	}
 	// Ignore a window that has already started. Otherwise a CA that always suggests one would cause a loop of orders.
 	if info := chains[0].RenewalInfo; info != nil && info.SuggestedWindow.Start.After(now) && feature.CertificateRenewal.In(st.Cluster()) {
@@ -165,7 +175,7 @@ func (a *attempt) finalize(ctx context.Context, st *state.State, order acme.Orde
 	case order.Status == acme.StatusInvalid && order.Error != nil:
 		return order, finalError{describe("the order is invalid", *order.Error)}
 	case err != nil && a.ca.isClientError(err):
-		return order, a.finalIfRepeated(st, describe("the CA rejects the finalization of the order", err))
+		return order, a.finalIfRepeated(st, describe("the CA rejects the finalization of the order", err), clusterpb.CertificateOrder_FAILURE_FINALIZATION_REJECTED)
 	case err != nil && order.Status != acme.StatusInvalid:
 		return order, describe("finalize the order", err)
 	case order.Status != acme.StatusValid:

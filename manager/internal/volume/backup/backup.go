@@ -29,7 +29,7 @@ const containersTimeout = time.Minute
 
 // backUp backs up a source with its group, and records and returns the results. With dueOnly, it does nothing if the
 // backup is no longer due once its turn has come.
-func (s *Scheduler) backUp(ctx context.Context, planned *inventory, first *source, dueOnly bool) ([]*backuppb.TransferUpdate, error) {
+func (s *Scheduler) backUp(ctx context.Context, planned *inventory, first *source, dueOnly bool) ([]result, error) {
 	if err := first.checkReady(s.cfg.Store.State()); err != nil {
 		return nil, err
 	}
@@ -59,7 +59,7 @@ func (s *Scheduler) backUp(ctx context.Context, planned *inventory, first *sourc
 	if err = groupErr; err == nil {
 		err = s.sendVolumes(ctx, inv.st, first.node, group, t)
 	}
-	var updates []*backuppb.TransferUpdate
+	var updates []result
 	for _, m := range group {
 		u := t.outcome(m.name, err)
 		if !failed(u) {
@@ -123,27 +123,33 @@ func (s *Scheduler) storePassword(ctx context.Context, st *state.State, name str
 	return repo, s.cfg.Cluster.PutEncrypted(ctx, st, repository.PasswordFile(repo), repo.GetPassword()+"\n")
 }
 
+// result is the outcome of one backup. err is nil if it has succeeded.
+type result struct {
+	*backuppb.TransferUpdate
+	err error
+}
+
 // transfer has the results that a node has sent, by name.
-type transfer map[string]*backuppb.TransferUpdate
+type transfer map[string]result
 
 // outcome returns the result for a name. err is the error of the whole transfer.
-func (t transfer) outcome(name string, err error) *backuppb.TransferUpdate {
+func (t transfer) outcome(name string, err error) result {
 	r := t[name].GetResult()
 	_, invalid := hex.DecodeString(r.GetBackup().GetId())
 	switch {
 	case r.GetErr() != "":
-		return failure(name, errors.New(r.GetErr()))
+		return failure(name, cmp.Or(t[name].err, errors.New(r.GetErr())))
 	case invalid != nil || len(r.GetBackup().GetId()) != 2*sha256.Size:
 		return failure(name, cmp.Or(err, errors.New("the node reported no backup")))
 	}
 	return t[name]
 }
 
-func failure(name string, err error) *backuppb.TransferUpdate {
-	return &backuppb.TransferUpdate{Result: &nodepb.RepositoryResult{Name: name, Err: cmp.Or(errtext.Brief(err), "unknown error")}}
+func failure(name string, err error) result {
+	return result{&backuppb.TransferUpdate{Result: &nodepb.RepositoryResult{Name: name, Err: cmp.Or(errtext.Brief(err), "unknown error")}}, err}
 }
 
-func failed(u *backuppb.TransferUpdate) bool { return u.GetResult().GetErr() != "" }
+func failed(r result) bool { return r.err != nil }
 
 func (s *Scheduler) sendVolumes(ctx context.Context, st *state.State, n *clusterpb.Node, group []*source, t transfer) error {
 	request := new(nodepb.BackUpVolumesRequest)
@@ -166,15 +172,15 @@ func (s *Scheduler) sendVolumes(ctx context.Context, st *state.State, n *cluster
 		name := cmp.Or(r.GetResult().GetName(), r.GetProgress().GetName())
 		if t[name].GetResult() == nil && slices.ContainsFunc(group, func(m *source) bool { return m.name == name }) {
 			s.nodes.SetProgress(name, r.GetProgress())
-			t[name] = &backuppb.TransferUpdate{Result: r.GetResult(), Pause: r.GetPause()}
+			t[name] = result{TransferUpdate: &backuppb.TransferUpdate{Result: r.GetResult(), Pause: r.GetPause()}}
 		}
 	})
 }
 
 // recordVolumes marks the backups of an incomplete group as interim, so that its retries expire no complete one.
-func (s *Scheduler) recordVolumes(ctx context.Context, inv *inventory, group []*source, updates []*backuppb.TransferUpdate, started *timestamppb.Timestamp) error {
+func (s *Scheduler) recordVolumes(ctx context.Context, inv *inventory, group []*source, updates []result, started *timestamppb.Timestamp) error {
 	for i, m := range group {
-		r, a := updates[i].GetResult(), attemptOn(m.node, nil)
+		r, a := updates[i].GetResult(), attemptOn(m.node, updates[i].err)
 		if a.Err = r.GetErr(); a.GetErr() == "" {
 			a.At, a.Name, a.SizeBytes = started, r.GetBackup().GetId(), r.GetBackup().GetSizeBytes()
 			a.Interim = slices.ContainsFunc(updates, failed)

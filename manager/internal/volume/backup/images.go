@@ -19,7 +19,7 @@ import (
 
 // backUpImages stores the inventory's images. It also requests those that are recorded as stored: a node skips them,
 // unless they have been deleted from the repository.
-func (s *Scheduler) backUpImages(ctx context.Context, inv *inventory, images *source, scheduled bool) (updates []*backuppb.TransferUpdate, _ error) {
+func (s *Scheduler) backUpImages(ctx context.Context, inv *inventory, images *source, scheduled bool) (updates []result, _ error) {
 	byNode := make(map[*clusterpb.Node][]*clusterpb.NodeImage)
 	for _, i := range inv.images {
 		if n := imageSender(inv.st, i, images.series(inv.st).GetStatus().GetFailures()); !lifecycle.Down(n) || !state.ImageBackedUp(inv.st, i.GetDigest()) {
@@ -36,7 +36,7 @@ func (s *Scheduler) backUpImages(ctx context.Context, inv *inventory, images *so
 			u.Image, u.Result.Name = true, i.GetName()
 			updates = append(updates, u)
 			if failed(u) {
-				firstErr = cmp.Or(firstErr, fmt.Errorf("image %s: %s", i.GetName(), u.GetResult().GetErr()))
+				firstErr = cmp.Or(firstErr, fmt.Errorf("image %s: %w", i.GetName(), u.err))
 			} else {
 				stored[i.GetDigest()] = 0
 			}
@@ -44,7 +44,7 @@ func (s *Scheduler) backUpImages(ctx context.Context, inv *inventory, images *so
 	}
 	if len(stored) > 0 {
 		if err := s.verify(ctx, inv, images, scheduled); err != nil {
-			updates, firstErr, stored = []*backuppb.TransferUpdate{failure(images.name, err)}, err, nil
+			updates, firstErr, stored = []result{failure(images.name, err)}, err, nil
 		}
 	}
 	return updates, s.update(ctx, inv.st, images.name, func(set *clusterpb.BackupSet) {
@@ -87,7 +87,7 @@ func (s *Scheduler) sendImages(ctx context.Context, st *state.State, images *sou
 		for _, i := range list {
 			switch i.GetDigest() {
 			case r.GetResult().GetName():
-				t[i.GetDigest()] = &backuppb.TransferUpdate{Result: r.GetResult()}
+				t[i.GetDigest()] = result{TransferUpdate: &backuppb.TransferUpdate{Result: r.GetResult()}}
 			case r.GetProgress().GetName():
 				s.nodes.SetProgress(images.name, &nodepb.RepositoryProgress{Name: i.GetName(), DoneBytes: r.GetProgress().GetDoneBytes(), TotalBytes: r.GetProgress().GetTotalBytes()})
 			}

@@ -17,9 +17,25 @@ var (
 	errUnverified = errors.New("the backup was stored, but may not be restorable")
 )
 
-// failedWith reports whether the last attempt has failed with an error, of which the state has only the text.
+func classify(err error) clusterpb.BackupAttempt_Failure {
+	switch {
+	case err == nil:
+		return clusterpb.BackupAttempt_FAILURE_UNSPECIFIED
+	case errors.Is(err, errVanished):
+		return clusterpb.BackupAttempt_FAILURE_VANISHED
+	case errors.Is(err, errUnverified):
+		return clusterpb.BackupAttempt_FAILURE_UNVERIFIED
+	}
+	return clusterpb.BackupAttempt_FAILURE_OTHER
+}
+
+// failedWith reports whether the last attempt has failed with an error.
 func failedWith(status *clusterpb.BackupStatus, err error) bool {
-	return status.GetFailures() > 0 && strings.Contains(status.GetLastFailure().GetErr(), err.Error())
+	a := status.GetLastFailure()
+	if a.GetFailure() == clusterpb.BackupAttempt_FAILURE_UNSPECIFIED { // state format 4 has only the text
+		return status.GetFailures() > 0 && strings.Contains(a.GetErr(), err.Error())
+	}
+	return status.GetFailures() > 0 && a.GetFailure() == classify(err)
 }
 
 // checkPresent returns errVanished if a repository with recorded backups is gone. A backup would create an empty one,

@@ -18,6 +18,7 @@ import (
 	"github.com/muster/muster/manager/internal/volume/repository"
 	"github.com/muster/muster/proto/backup"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/format"
 	"github.com/muster/muster/proto/lifecycle"
 	raftpb "github.com/muster/muster/proto/raft/v1"
 	"github.com/muster/muster/proto/volume"
@@ -136,7 +137,7 @@ func (s *Scheduler) update(ctx context.Context, began *state.State, name string,
 		}
 		set := proto.CloneOf(old)
 		edit(set)
-		if err := s.cfg.Store.Propose(ctx, state.PutBackupSet(set)); !errdefs.IsConflict(err) {
+		if err := s.cfg.Store.Propose(ctx, state.PutBackupSet(format.Strip(began.Cluster(), set))); !errdefs.IsConflict(err) {
 			return err
 		}
 	}
@@ -145,7 +146,7 @@ func (s *Scheduler) update(ctx context.Context, began *state.State, name string,
 
 // attemptOn describes an attempt that has just ended.
 func attemptOn(n *clusterpb.Node, err error) *clusterpb.BackupAttempt {
-	return &clusterpb.BackupAttempt{At: timestamppb.Now(), Hostname: lifecycle.NodeName(n), Err: errtext.Brief(err)}
+	return &clusterpb.BackupAttempt{At: timestamppb.Now(), Hostname: lifecycle.NodeName(n), Err: errtext.Brief(err), Failure: classify(err)}
 }
 
 func withAttempt(old *clusterpb.BackupStatus, a *clusterpb.BackupAttempt) *clusterpb.BackupStatus {

@@ -91,7 +91,7 @@ func (s *Scheduler) RunVolumeBackups(r *backuppb.RunVolumeBackupsRequest, out ba
 	send := func(u *backuppb.TransferUpdate) error { return out.Send(&backuppb.RunVolumeBackupsResponse{Update: u}) }
 	for _, name := range slices.Sorted(maps.Keys(inv.policies)) {
 		if inv.policies[name].GetBackupSchedule() != "" && len(inv.sources[name]) == 0 && len(state.VolumeCopies(inv.st, name)) > 0 {
-			if err := send(failure(name, errNoSource(inv.st, name))); err != nil {
+			if err := send(failure(name, errNoSource(inv.st, name)).TransferUpdate); err != nil {
 				return err
 			}
 		}
@@ -149,30 +149,30 @@ func (s *Scheduler) backUpEach(ctx context.Context, inv *inventory, sources []*s
 		// A request does not wait for the backoff: the user may just have corrected the cause.
 		updates, err := s.backUp(ctx, inv, m, dueOnly && m.series(inv.st).GetStatus().GetFailures() == 0)
 		if err != nil {
-			updates = []*backuppb.TransferUpdate{failure(m.name, err)}
+			updates = []result{failure(m.name, err)}
 		} else if len(updates) == 0 {
 			updates = inv.recordedResults(m, m.series(s.cfg.Store.State()).GetStatus())
 		}
 		for _, u := range updates {
 			done[u.GetResult().GetName()] = true
-			results <- u
+			results <- u.TransferUpdate
 		}
 	}
 }
 
 // recordedResults describes the last attempt to back up a source.
-func (inv *inventory) recordedResults(m *source, status *clusterpb.BackupStatus) (updates []*backuppb.TransferUpdate) {
+func (inv *inventory) recordedResults(m *source, status *clusterpb.BackupStatus) (updates []result) {
 	switch {
 	case status.GetFailures() > 0:
 		return append(updates, failure(m.name, errors.New(status.GetLastFailure().GetErr())))
 	case status.GetLastSuccess() == nil:
 		return append(updates, failure(m.name, errors.New("the volume or its schedule was changed meanwhile")))
 	case m.name != state.ImageBackups:
-		return append(updates, &backuppb.TransferUpdate{Result: &nodepb.RepositoryResult{Name: m.name, Backup: backupOf(status.GetLastSuccess())}})
+		return append(updates, result{TransferUpdate: &backuppb.TransferUpdate{Result: &nodepb.RepositoryResult{Name: m.name, Backup: backupOf(status.GetLastSuccess())}}})
 	}
 	for _, i := range inv.images {
 		b := &nodepb.RepositoryBackup{ImageDigest: i.GetDigest(), SizeBytes: i.GetSizeBytes()}
-		updates = append(updates, &backuppb.TransferUpdate{Image: true, Result: &nodepb.RepositoryResult{Name: i.GetName(), Backup: b}})
+		updates = append(updates, result{TransferUpdate: &backuppb.TransferUpdate{Image: true, Result: &nodepb.RepositoryResult{Name: i.GetName(), Backup: b}}})
 	}
 	return updates
 }

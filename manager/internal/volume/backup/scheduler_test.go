@@ -92,11 +92,27 @@ func TestUnverifiedBackupsExpireNothing(t *testing.T) {
 		s.pass(checkPeriod + 2*day + time.Hour)
 		s.expectFindings("volume-backup-failed", "backup-check-failed")
 		s.expectStored("db", "7/00 8/00 9/00 10/00")
+		if a := state.VolumeBackupStatus(s.store.State(), "db").GetLastFailure(); a.GetFailure() != clusterpb.BackupAttempt_FAILURE_UNVERIFIED {
+			s.Errorf("last failure: %v", a)
+		}
 		s.locked(func() { s.damaged = false })
 		s.pass(checkPeriod + 2*day)
 		s.expectFindings()
 		s.expectStored("db", "18/00 19/00")
 	})
+}
+
+func TestGuardsReadTheTextOnlyWithoutACode(t *testing.T) {
+	for a, want := range map[*clusterpb.BackupAttempt]bool{
+		{Err: "other words", Failure: clusterpb.BackupAttempt_FAILURE_VANISHED}:                           true,
+		{Err: "node w1: the earlier backups are missing", Failure: clusterpb.BackupAttempt_FAILURE_OTHER}: false,
+		{Err: "the earlier backups are missing from /mnt"}:                                                true,
+		{Err: "broken"}: false,
+	} {
+		if failedWith(&clusterpb.BackupStatus{LastFailure: a, Failures: 1}, errVanished) != want {
+			t.Errorf("%v: want %t", a, want)
+		}
+	}
 }
 
 func TestConcurrencyIsLimited(t *testing.T) {

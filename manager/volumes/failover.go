@@ -1,6 +1,7 @@
 package volumes
 
 import (
+	"slices"
 	"time"
 
 	"google.golang.org/protobuf/proto"
@@ -45,13 +46,13 @@ func orphan(t *clusterpb.Task) *raftpb.Change {
 	return state.ObserveTask(t.GetId(), status)
 }
 
-// nextPhase returns the phase that follows the current one.
+// nextPhase returns the phase that follows the current one. A failover has no source to sync from or to clean.
 func (m move) nextPhase() clusterpb.VolumeMove_Phase {
-	next := m.GetPhase() + 1
-	if m.GetFailover() && (next == volume.Syncing || next == volume.Cleaning) {
-		return next + 1
+	phases := []clusterpb.VolumeMove_Phase{volume.Copying, volume.Stopping, volume.Syncing, volume.Switching, volume.Cleaning, volume.Done}
+	if m.GetFailover() {
+		phases = []clusterpb.VolumeMove_Phase{volume.Copying, volume.Stopping, volume.Switching, volume.Done}
 	}
-	return next
+	return phases[slices.IndexFunc(phases, func(p clusterpb.VolumeMove_Phase) bool { return p > m.GetPhase() })]
 }
 
 // awaitsContainers reports whether a node of a failover has yet to confirm that no standalone container uses a volume.

@@ -2,7 +2,6 @@ package authz
 
 import (
 	"slices"
-	"strings"
 
 	"github.com/muster/muster/internal/finding"
 	"github.com/muster/muster/proto/access"
@@ -44,10 +43,11 @@ func summarizeFinding(f *clusterpb.Finding) {
 	}
 }
 
-// summarizeProblem summarizes the node's finding that a problem's message consists of. The messages of the managers'
-// check quote only a node's status, which [filter.nodeWarnings] covers.
+// summarizeProblem summarizes a problem that consists of a node's finding. The failures of the managers' check quote
+// only a node's status, which [filter.nodeWarnings] covers.
 func summarizeProblem(p *quorumpb.Problem) {
-	if name, text, _ := strings.Cut(p.GetMessage(), ": "); p.GetNodeId() != "" && p.GetCheck() >= quorumpb.Problem_CHECK_NODE {
-		p.Message = name + ": " + summarize(text)
+	fromNode := p.GetCheck() >= quorumpb.Problem_CHECK_NODE || p.GetCheck() == quorumpb.Problem_CHECK_MANAGER && p.GetWarning()
+	if f := p.GetFinding(); fromNode && f.GetSubject().GetKind() == clusterpb.FindingSubject_KIND_NODE {
+		p.Message = f.GetSubject().GetName() + ": " + summarize(f.GetCause())
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"google.golang.org/protobuf/types/known/durationpb"
@@ -79,10 +80,12 @@ func (a *assessment) checkManager(m *quorumpb.Manager) {
 	}
 	switch message := n.GetStatus().GetMessage(); {
 	case message == "":
+	case lifecycle.Connected(n) && len(n.GetDescription().GetTroubles()) > 0: // the message also has the warnings
+		a.failf(quorumpb.Problem_CHECK_MANAGER, id, "%s", strings.Join(n.GetDescription().GetTroubles(), "; "))
 	case !lifecycle.Well(n):
 		a.failf(quorumpb.Problem_CHECK_MANAGER, id, "%s", message)
 	case diskspace.Pressure(n) != "": // once the disk is full, the manager cannot commit
-		a.failf(quorumpb.Problem_CHECK_DISK, id, `%s; see "muster node why %s"`, message, m.GetHostname())
+		a.failf(quorumpb.Problem_CHECK_DISK, id, `%s: %s; see "muster node why %s"`, diskspace.Check, diskspace.Pressure(n), m.GetHostname())
 	default:
 		a.warnf(quorumpb.Problem_CHECK_MANAGER, id, "%s", message)
 	}

@@ -2,62 +2,45 @@ package findings
 
 import (
 	"slices"
-	"strings"
 
 	"google.golang.org/protobuf/proto"
 
 	"github.com/muster/muster/internal/finding"
-	"github.com/muster/muster/internal/host/diskspace"
 	"github.com/muster/muster/manager/why/judge"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	quorumpb "github.com/muster/muster/proto/quorum/v1"
 	whypb "github.com/muster/muster/proto/why/v1"
-	"github.com/muster/muster/raftstore/state"
 )
 
 // withFindings returns a copy of the managers' health in which each finding has one problem.
 func withFindings(l list) *quorumpb.GetHealthResponse {
 	h, unmatched := proto.CloneOf(l.survey.health), byID(l.findings)
+	statuses := make(map[string]*quorumpb.Problem) // the problems that repeat a manager's status message, by node
 	for _, p := range h.GetProblems() {
+		if p.GetFinding() == nil && p.GetNodeId() != "" && p.GetCheck() != quorumpb.Problem_CHECK_ROLE {
+			statuses[p.GetNodeId()] = p
+		}
 		p.Finding = unmatched[finding.ID(p.GetFinding())]
 		delete(unmatched, finding.ID(p.GetFinding()))
 	}
-	own := h.GetProblems()
 	for _, f := range l.findings {
-		if unmatched[finding.ID(f)] == nil {
-			continue
-		}
 		added := problemOf(f)
-		// The managers' check already quotes a manager's status message.
-		i := slices.IndexFunc(own, func(p *quorumpb.Problem) bool {
-			return p.GetFinding() == nil && p.GetNodeId() == added.GetNodeId() && quotes(p, f)
-		})
-		if i < 0 {
-			h.Problems = append(h.Problems, added)
+		switch status := statuses[added.GetNodeId()]; {
+		case unmatched[finding.ID(f)] == nil:
 			continue
+		case isCauseOf(status, f):
+			status.Finding = f
+			continue
+		case status.GetWarning() && added.GetWarning():
+			added.Check = status.GetCheck()
 		}
-		own[i].Finding = f
-		narrow(l.state, own[i])
-		if own[i].GetWarning() && !added.GetWarning() {
-			own[i].Check, own[i].Warning = added.GetCheck(), false
-		}
+		h.Problems = append(h.Problems, added)
 	}
 	h.Problems = slices.DeleteFunc(h.GetProblems(), l.supersedes)
 	failures := slices.DeleteFunc(slices.Clone(h.GetProblems()), (*quorumpb.Problem).GetWarning)
 	warnings := slices.DeleteFunc(h.GetProblems(), func(p *quorumpb.Problem) bool { return !p.GetWarning() })
 	h.Healthy, h.Problems = len(failures) == 0, slices.Concat(failures, warnings)
 	return h
-}
-
-// narrow reduces a manager's status message to the conditions of the problem's finding. It keeps their exact texts,
-// by which they are redacted for scoped users.
-func narrow(st *state.State, p *quorumpb.Problem) {
-	n, _ := st.Node(p.GetNodeId())
-	all := slices.Concat(n.GetDescription().GetTroubles(), n.GetDescription().GetWarnings())
-	own := slices.DeleteFunc(slices.Clone(all), func(text string) bool { return !strings.Contains(p.GetFinding().GetCause(), text) })
-	if len(own) > 0 && len(own) < len(all) {
-		p.Message = state.NodeName(st, n.GetId()) + ": " + strings.Join(own, "; ")
-	}
 }
 
 // supersedes reports whether a problem only repeats a manager's warnings, which the list has folded into their causes.
@@ -67,12 +50,15 @@ func (l list) supersedes(p *quorumpb.Problem) bool {
 	return isStatus && len(n.GetDescription().GetWarnings()) > 0 && !l.survey.lacksQuorum()
 }
 
-// quotes reports whether a problem's message contains all parts of a finding's cause, in any order.
-func quotes(p *quorumpb.Problem, f *clusterpb.Finding) bool {
-	if p.GetCheck() == quorumpb.Problem_CHECK_DISK && !strings.Contains(f.GetCause(), diskspace.Check) {
-		return false // the problem is about another part of the status
+// isCauseOf reports whether a manager's finding is the first one that explains why its status fails the check.
+func isCauseOf(status *quorumpb.Problem, f *clusterpb.Finding) bool {
+	switch {
+	case status == nil || status.GetWarning() || status.GetFinding() != nil:
+		return false
+	case status.GetCheck() == quorumpb.Problem_CHECK_DISK:
+		return finding.CauseOf(f.GetCode()) == whypb.Cause_CAUSE_DISK_PRESSURE
 	}
-	return !slices.ContainsFunc(strings.Split(f.GetCause(), "; "), func(part string) bool { return !strings.Contains(p.GetMessage(), part) })
+	return judge.DisablesNode(f) && f.GetKey() != finding.KeyDown
 }
 
 // problemOf rates a finding for the cluster as a whole. The cluster works around a failed worker, and a failing service

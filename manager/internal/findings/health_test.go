@@ -27,6 +27,22 @@ func TestMergedFindingOfAManagerIsOneProblem(t *testing.T) {
 	}
 }
 
+func TestStatusOfAManagerIsPairedByCode(t *testing.T) {
+	var found []*clusterpb.Finding
+	for _, code := range []string{"forward-drop", "containerd-hung", "disk-pressure"} {
+		found = append(found, &clusterpb.Finding{Code: code, Cause: "same words", Subject: &clusterpb.FindingSubject{Kind: clusterpb.FindingSubject_KIND_NODE, Id: "m"}})
+	}
+	for check, want := range map[quorumpb.Problem_Check]string{
+		quorumpb.Problem_CHECK_MANAGER: "containerd-hung", quorumpb.Problem_CHECK_DISK: "disk-pressure", quorumpb.Problem_CHECK_ROLE: "",
+	} {
+		managers := &quorumpb.GetHealthResponse{Problems: []*quorumpb.Problem{{Check: check, NodeId: "m", Message: "m: same words"}}}
+		got := withFindings(list{state: state.NewState(), survey: &survey{health: managers}, findings: found}).GetProblems()
+		if got[0].GetCheck() != check || got[0].GetFinding().GetCode() != want {
+			t.Errorf("%s: got %v", check, got)
+		}
+	}
+}
+
 func TestHealthHasOneProblemPerFault(t *testing.T) {
 	w, v := controltest.New(t), &survey{health: &quorumpb.GetHealthResponse{}}
 	silent := func(peer string) *clusterpb.Finding {

@@ -131,6 +131,9 @@ func classify(text string, disabling bool) whypb.Cause {
 	return whypb.Cause_CAUSE_NODE_WARNING
 }
 
+// DisablesNode reports whether a node's finding keeps the node from running tasks.
+func DisablesNode(f *clusterpb.Finding) bool { return disables(nodeCause(f)) }
+
 // BreaksTraffic reports whether a finding is an error in a node's data path.
 func BreaksTraffic(f *clusterpb.Finding) bool {
 	if f.GetSeverity() != causes.SeverityError || f.GetKey() == causes.KeyDown {

@@ -3,7 +3,6 @@ package node
 import (
 	"cmp"
 	"slices"
-	"strings"
 
 	"github.com/muster/muster/convert/human"
 	"github.com/muster/muster/gateway/dashboard/internal/ui"
@@ -22,7 +21,12 @@ type condition struct {
 }
 
 // conditionsOf returns the problems of a node. For a scoped user, the cluster has already removed their details.
-func conditionsOf(v *controlpb.NodeView) (all []condition) {
+func conditionsOf(v *controlpb.NodeView) []condition {
+	d := v.GetNode().GetDescription()
+	return conditionsWith(v, d.GetTroubles(), d.GetWarnings())
+}
+
+func conditionsWith(v *controlpb.NodeView, troubles, warnings []string) (all []condition) {
 	n := v.GetNode()
 	add := func(tone ui.Tone, texts ...string) {
 		for _, text := range texts {
@@ -30,8 +34,8 @@ func conditionsOf(v *controlpb.NodeView) (all []condition) {
 		}
 	}
 	if d := n.GetDescription(); lifecycle.Connected(n) && !d.GetStopping() {
-		add(ui.Bad, d.GetTroubles()...)
-		add(ui.Warn, d.GetWarnings()...)
+		add(ui.Bad, troubles...)
+		add(ui.Warn, warnings...)
 		if v.GetManager() == controlpb.NodeView_REACHABILITY_UNREACHABLE {
 			add(ui.Warn, "the other managers cannot reach this manager")
 		}
@@ -71,13 +75,18 @@ func WarningsOf(nodes []Row) Warnings {
 // WarningsExcept is like [WarningsOf], but omits the findings that the page already shows for their node or its peer.
 func WarningsExcept(nodes []Row, shown func(nodeID, code string) bool) Warnings {
 	nodes = slices.Clone(nodes)
-	for i := range nodes {
-		n := nodes[i].View.GetNode()
-		nodes[i].conditions = slices.DeleteFunc(slices.Clone(nodes[i].conditions), func(c condition) bool {
-			return slices.ContainsFunc(n.GetDescription().GetFindings(), func(f *clusterpb.Finding) bool {
-				return strings.Contains(f.GetCause(), c.Text) && (shown(n.GetId(), f.GetCode()) || shown(f.GetPeerId(), f.GetCode()))
-			})
-		})
+	for i, row := range nodes {
+		n, causes, omitted := row.View.GetNode(), make(map[clusterpb.Finding_Severity][]string), false
+		for _, f := range n.GetDescription().GetFindings() {
+			if shown(n.GetId(), f.GetCode()) || shown(f.GetPeerId(), f.GetCode()) {
+				omitted = true
+			} else {
+				causes[f.GetSeverity()] = append(causes[f.GetSeverity()], f.GetCause())
+			}
+		}
+		if omitted {
+			nodes[i].conditions = conditionsWith(row.View, causes[clusterpb.Finding_SEVERITY_ERROR], causes[clusterpb.Finding_SEVERITY_WARNING])
+		}
 	}
 	return WarningsOf(nodes)
 }

@@ -11,7 +11,9 @@ func TestShownFindingsAreNotRepeated(t *testing.T) {
 	v := &controlpb.NodeView{Node: &clusterpb.Node{
 		Id: "a", Status: &clusterpb.NodeStatus{State: clusterpb.NodeStatus_STATE_READY},
 		Description: &clusterpb.NodeDescription{Warnings: []string{"drops", "silent", "low"}, Findings: []*clusterpb.Finding{
-			{Code: "forward-drop", Cause: "drops"}, {Code: "tunnel-closed", Cause: "silent", PeerId: "b"}, {Code: "disk-pressure", Cause: "low"},
+			{Code: "forward-drop", Cause: "drops below the low limit"},
+			{Code: "tunnel-closed", Cause: "silent", PeerId: "b"},
+			{Code: "disk-pressure", Cause: "low", Severity: clusterpb.Finding_SEVERITY_WARNING},
 		}},
 	}}
 	shown := map[string]string{"a": "forward-drop", "b": "tunnel-closed", "c": "disk-pressure"}

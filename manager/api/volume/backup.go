@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/muster/muster/internal/chunk"
+	"github.com/muster/muster/internal/errtext"
 	"github.com/muster/muster/internal/volume/policy"
 	"github.com/muster/muster/manager/api/lookup"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -27,7 +28,7 @@ func (s *Server) BackupVolume(r *controlpb.BackupVolumeRequest, out controlpb.Vo
 		return err
 	}
 	if len(v.GetHolders()) == 0 {
-		return cmp.Or(checkCopyable(v), precondition("no node has created volume %s yet: there is nothing to back up", r.GetName()))
+		return cmp.Or(checkCopyable(v), errtext.Preconditionf("no node has created volume %s yet: there is nothing to back up", r.GetName()))
 	}
 	n, err := nodeOf(st, v, r.GetNode())
 	if err != nil {
@@ -67,9 +68,9 @@ func nodeOf(st *state.State, v *controlpb.VolumeView, ref string) (*clusterpb.No
 	case sole != nil:
 		ref = sole.GetId()
 	case len(holders) == 0:
-		return nil, precondition("no node has a volume %s yet: choose one with --node", name)
+		return nil, errtext.Preconditionf("no node has a volume %s yet: choose one with --node", name)
 	case len(holders) > 1:
-		return nil, precondition("nodes %s each have a volume %s: choose one with --node", holderNames(v), name)
+		return nil, errtext.Preconditionf("nodes %s each have a volume %s: choose one with --node", holderNames(v), name)
 	default:
 		ref = holders[0].GetNodeId()
 	}
@@ -79,9 +80,9 @@ func nodeOf(st *state.State, v *controlpb.VolumeView, ref string) (*clusterpb.No
 		return nil, err
 	case volume.On(n, name) == nil && slices.ContainsFunc(holders, func(h *controlpb.VolumeHolder) bool { return isCurrent(v, h) }),
 		!volume.Allows(v.GetVolume().GetMove(), n.GetId()):
-		return nil, precondition("volume %s is on node %s, not on %s%s", name, holderNames(v), state.NodeName(st, n.GetId()), lostHolderAdvice(v))
+		return nil, errtext.Preconditionf("volume %s is on node %s, not on %s%s", name, holderNames(v), state.NodeName(st, n.GetId()), lostHolderAdvice(v))
 	case lifecycle.Down(n):
-		return nil, precondition("volume %s: node %s is down%s", name, state.NodeName(st, n.GetId()), lostHolderAdvice(v))
+		return nil, errtext.Preconditionf("volume %s: node %s is down%s", name, state.NodeName(st, n.GetId()), lostHolderAdvice(v))
 	}
 	return n, nil
 }
@@ -115,7 +116,7 @@ func checkIdle(st *state.State, name string, n *clusterpb.Node, alternative stri
 	for _, t := range state.VolumeTasks(st)[name] {
 		on, _ := st.Node(t.GetNodeId())
 		if on == n || volume.On(n, name) == nil && slices.Contains(spec.WritableVolumes(t, on), name) {
-			return precondition(`volume %s is in use by task %s: stop it with "muster volume update --availability drain %s"%s`, name, pod.ShortName(t), name, alternative)
+			return errtext.Preconditionf(`volume %s is in use by task %s: stop it with "muster volume update --availability drain %s"%s`, name, pod.ShortName(t), name, alternative)
 		}
 	}
 	return nil

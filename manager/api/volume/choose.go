@@ -7,6 +7,7 @@ import (
 	"github.com/containerd/errdefs"
 
 	"github.com/muster/muster/internal/api/feature"
+	"github.com/muster/muster/internal/errtext"
 	"github.com/muster/muster/manager/api/lookup"
 	"github.com/muster/muster/manager/api/once"
 	controlpb "github.com/muster/muster/proto/control/v1"
@@ -32,7 +33,7 @@ func (s *Server) ChooseVolumeCopy(ctx context.Context, r *controlpb.ChooseVolume
 				return nil, err
 			}
 			if volume.IsExternal(v.GetVolume().GetSpec()) && len(state.VolumeCopies(st, r.GetName())) == 0 {
-				return nil, precondition("volume %s is not stored on a node's disk, so it has no copies", r.GetName())
+				return nil, errtext.Preconditionf("volume %s is not stored on a node's disk, so it has no copies", r.GetName())
 			}
 			if onlyStandalone(state.VolumeHolders(st, r.GetName()), r.GetName()) && len(volume.Missing(v.GetVolume())) == 0 {
 				if err := feature.StandaloneCopies.Require(st.Cluster(), "choosing among standalone volumes"); err != nil {
@@ -58,11 +59,11 @@ func chooseNode(st *state.State, name, ref string) (*raftpb.Change, error) {
 	case err != nil:
 		return nil, err
 	case nodeVolume == nil:
-		return nil, precondition(`node %s has no copy of volume %s: "muster volume inspect --pretty %[2]s" lists the copies`, lifecycle.NodeName(n), name)
+		return nil, errtext.Preconditionf(`node %s has no copy of volume %s: "muster volume inspect --pretty %[2]s" lists the copies`, lifecycle.NodeName(n), name)
 	case nodeVolume.GetStandalone() && !feature.StandaloneCopies.In(st.Cluster()):
 		return nil, feature.StandaloneCopies.Require(st.Cluster(), "choosing a standalone volume")
 	case !volume.HasData(nodeVolume):
-		return nil, precondition("no task has written to the copy of volume %s on node %s: use --empty to start without data", name, lifecycle.NodeName(n))
+		return nil, errtext.Preconditionf("no task has written to the copy of volume %s on node %s: use --empty to start without data", name, lifecycle.NodeName(n))
 	}
 	return state.ChooseVolumeCopy(name, n.GetId()), nil
 }
@@ -74,7 +75,7 @@ func checkUnused(st *state.State, name string) error {
 	for _, t := range state.VolumeTasks(st)[name] {
 		n, _ := st.Node(t.GetNodeId())
 		if lifecycle.Wanted(t) && !lifecycle.Down(n) && volume.HasData(volume.On(n, name)) && !volume.Superseded(v, n.GetId()) {
-			return precondition("volume %s is in use by task %s on node %s: keep that copy with --node, or stop the service first", name, pod.ShortName(t), lifecycle.NodeName(n))
+			return errtext.Preconditionf("volume %s is in use by task %s on node %s: keep that copy with --node, or stop the service first", name, pod.ShortName(t), lifecycle.NodeName(n))
 		}
 	}
 	return nil

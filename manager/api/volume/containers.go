@@ -10,6 +10,7 @@ import (
 
 	"google.golang.org/grpc"
 
+	"github.com/muster/muster/internal/errtext"
 	"github.com/muster/muster/internal/text"
 	"github.com/muster/muster/proto/access"
 	"github.com/muster/muster/proto/call"
@@ -65,7 +66,7 @@ func CheckContainers(ctx context.Context, st *state.State, dial func(id, addr st
 			return err
 		}
 		if v.GetStandalone() {
-			return precondition("volume %s belongs to node %s, not to the cluster: only \"muster volume rm\" on that node removes it", name, lifecycle.NodeName(holders[i]))
+			return errtext.Preconditionf("volume %s belongs to node %s, not to the cluster: only \"muster volume rm\" on that node removes it", name, lifecycle.NodeName(holders[i]))
 		}
 	}
 	return nil
@@ -80,7 +81,7 @@ func checkSource(ctx context.Context, st *state.State, dial dialer, name string)
 	}
 	v := localViews(ctx, dial, []*clusterpb.Node{source}, name)[0]
 	if !admin && (v.GetStandalone() || volume.On(source, name).GetStandalone()) {
-		return precondition("volume %s belongs to node %s, not to the cluster: only an admin can move it", name, lifecycle.NodeName(source))
+		return errtext.Preconditionf("volume %s belongs to node %s, not to the cluster: only an admin can move it", name, lifecycle.NodeName(source))
 	}
 	return checkUnreferenced(v, name, source, admin)
 }
@@ -90,9 +91,9 @@ func checkUnreferenced(v *standalonepb.LocalVolume, name string, n *clusterpb.No
 	case len(v.GetContainers()) == 0:
 		return nil
 	case !admin:
-		return precondition("volume %s is in use by a standalone container on node %s", name, lifecycle.NodeName(n))
+		return errtext.Preconditionf("volume %s is in use by a standalone container on node %s", name, lifecycle.NodeName(n))
 	}
-	return precondition("volume %s is in use by container %s on node %s", name, containerNames(v.GetContainers()), lifecycle.NodeName(n))
+	return errtext.Preconditionf("volume %s is in use by container %s on node %s", name, containerNames(v.GetContainers()), lifecycle.NodeName(n))
 }
 
 func containerNames(names []string) string {

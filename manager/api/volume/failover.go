@@ -11,6 +11,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/muster/muster/internal/api/feature"
+	"github.com/muster/muster/internal/errtext"
 	"github.com/muster/muster/internal/kube/kubepod"
 	"github.com/muster/muster/internal/volume/policy"
 	"github.com/muster/muster/manager/api/once"
@@ -55,7 +56,7 @@ func (s Failovers) StartFailover(ctx context.Context, r *controlpb.StartFailover
 				return nil, err
 			}
 			if !slices.Equal(f.names, r.GetNames()) {
-				return nil, precondition("the failover covers other volumes than those specified: plan it again")
+				return nil, errtext.Preconditionf("the failover covers other volumes than those specified: plan it again")
 			}
 			return state.StartVolumeMove(f.names, &clusterpb.VolumeMove{
 				Id: id.New(), Failover: true, Source: f.sourceID, Target: f.target.GetId(), MaxDowntime: durationpb.New(volume.DefaultMaxDowntime),
@@ -95,7 +96,7 @@ func (s Failovers) plan(ctx context.Context, st *state.State, name string, force
 		}
 	}
 	if len(f.objections) > 0 && !force {
-		return nil, precondition("%s; change that first, or use --force", strings.Join(f.objections, "; "))
+		return nil, errtext.Preconditionf("%s; change that first, or use --force", strings.Join(f.objections, "; "))
 	}
 	if lifecycle.Connected(f.source) && f.source != f.target && volume.On(f.source, name) != nil {
 		f.warnings = append(f.warnings, fmt.Sprintf(`node %s is not marked down: if it works, "muster volume move" loses no writes`, lifecycle.NodeName(f.source)))
@@ -122,13 +123,13 @@ func newFailover(st *state.State, name string) (*failover, error) {
 	f.target, f.round = state.Standby(st, name)
 	switch hostname := lifecycle.NodeName(f.target); {
 	case f.target == nil:
-		return nil, precondition(`volume %s has no standby: "muster volume update --standby NODE %[1]s" creates one`, name)
+		return nil, errtext.Preconditionf(`volume %s has no standby: "muster volume update --standby NODE %[1]s" creates one`, name)
 	case f.round == nil:
-		return nil, precondition("volume %s has no complete standby on node %s: %s", name, hostname, cmp.Or(v.GetStandby().GetProblem(), "the first round is in progress"))
+		return nil, errtext.Preconditionf("volume %s has no complete standby on node %s: %s", name, hostname, cmp.Or(v.GetStandby().GetProblem(), "the first round is in progress"))
 	case !lifecycle.Connected(f.target):
-		return nil, precondition("the standby of volume %s is on node %s, which is down or disconnected", name, hostname)
+		return nil, errtext.Preconditionf("the standby of volume %s is on node %s, which is down or disconnected", name, hostname)
 	case !lifecycle.Active(f.target):
-		return nil, precondition(`the standby of volume %s is on node %s, which accepts no tasks: run "muster node update --availability active %[2]s"`, name, hostname)
+		return nil, errtext.Preconditionf(`the standby of volume %s is on node %s, which accepts no tasks: run "muster node update --availability active %[2]s"`, name, hostname)
 	}
 	for other := range st.Volumes() {
 		if n, round := state.Standby(st, other.GetId()); n == f.target && round.GetCaptureId() == f.round.GetCaptureId() {
@@ -148,11 +149,11 @@ func (f *failover) checkVolume(name string, admin bool) error {
 	case volume.Moving(v.GetVolume().GetMove()):
 		return errCleaning(v)
 	case volume.Restoring(v.GetVolume()):
-		return precondition(`volume %s is being restored: cancel that first with "muster volume backups restore --cancel %[1]s"`, name)
+		return errtext.Preconditionf(`volume %s is being restored: cancel that first with "muster volume backups restore --cancel %[1]s"`, name)
 	case !admin && (replaced.GetStandalone() || volume.On(f.source, name).GetStandalone()):
-		return precondition("a copy of volume %s belongs to a node, not to the cluster: only an admin can replace it", name)
+		return errtext.Preconditionf("a copy of volume %s belongs to a node, not to the cluster: only an admin can replace it", name)
 	case volume.IsExternal(replaced.GetSpec()):
-		return precondition("node %s has another volume %s, which is not on its disk: remove it there first", lifecycle.NodeName(f.target), name)
+		return errtext.Preconditionf("node %s has another volume %s, which is not on its disk: remove it there first", lifecycle.NodeName(f.target), name)
 	case volume.HasData(replaced):
 		f.warnings = append(f.warnings, fmt.Sprintf(`node %s has another copy of volume %s, which becomes a snapshot: see "muster volume snapshot ls %[2]s"`, lifecycle.NodeName(f.target), name))
 	}

@@ -12,6 +12,7 @@ import (
 	durationpb "google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/muster/muster/internal/api/feature"
+	"github.com/muster/muster/internal/errtext"
 	"github.com/muster/muster/internal/kube/kubepod"
 	"github.com/muster/muster/manager/api/lookup"
 	"github.com/muster/muster/manager/api/once"
@@ -75,7 +76,7 @@ func (s *Server) checkNoSnapshots(ctx context.Context, names []string) error {
 			continue
 		}
 		if list, _ := s.snapshotsOn(ctx, source, name); len(list) > 0 {
-			return precondition(`volume %s has snapshots, which do not move: save them with "muster volume backup --from-snapshot" if necessary, and add --discard-snapshots`, name)
+			return errtext.Preconditionf(`volume %s has snapshots, which do not move: save them with "muster volume backup --from-snapshot" if necessary, and add --discard-snapshots`, name)
 		}
 	}
 	return nil
@@ -106,7 +107,7 @@ func newMove(st *state.State, names []string, to string) (*move, error) {
 		m.source = state.SoleVolumeHolder(st, name)
 	}
 	if !lifecycle.TakesTasks(target) {
-		return nil, precondition("node %s does not accept tasks: choose a target node that is ready and active",
+		return nil, errtext.Preconditionf("node %s does not accept tasks: choose a target node that is ready and active",
 			state.NodeName(st, target.GetId()))
 	}
 	return m, nil
@@ -119,36 +120,36 @@ func (m *move) checkHolder(v *controlpb.VolumeView) error {
 	case volume.Moving(v.GetVolume().GetMove()):
 		return errCleaning(v)
 	case len(volume.Missing(v.GetVolume())) > 0:
-		return precondition(`the copy of volume %s on node %s is missing: restore it, or discard it with "muster volume choose"`, name, volume.Missing(v.GetVolume())[0].GetHostname())
+		return errtext.Preconditionf(`the copy of volume %s on node %s is missing: restore it, or discard it with "muster volume choose"`, name, volume.Missing(v.GetVolume())[0].GetHostname())
 	case source == nil && len(v.GetHolders()) > 1:
-		return precondition(`nodes %s each have a volume %s of their own: copy one with backup and restore, or select one with "muster volume choose"`, holderNames(v), name)
+		return errtext.Preconditionf(`nodes %s each have a volume %s of their own: copy one with backup and restore, or select one with "muster volume choose"`, holderNames(v), name)
 	case source == nil:
-		return precondition("no node has created volume %s yet: there is nothing to move", name)
+		return errtext.Preconditionf("no node has created volume %s yet: there is nothing to move", name)
 	case source.GetId() == m.target.GetId():
-		return precondition("volume %s is already on node %s", name, lifecycle.NodeName(source))
+		return errtext.Preconditionf("volume %s is already on node %s", name, lifecycle.NodeName(source))
 	case volume.Superseded(v.GetVolume(), m.target.GetId()) && feature.VolumeCopyRemoval.In(m.state.Cluster()):
-		return precondition(`node %s has another copy of volume %s: delete it first with "muster volume rm --node %[1]s %[2]s"`, lifecycle.NodeName(m.target), name)
+		return errtext.Preconditionf(`node %s has another copy of volume %s: delete it first with "muster volume rm --node %[1]s %[2]s"`, lifecycle.NodeName(m.target), name)
 	case onTarget.GetStandalone() && volume.HasData(onTarget):
-		return precondition(`containers on node %s have written to a separate volume %s: run "muster volume rm %[2]s" there first`, lifecycle.NodeName(m.target), name)
+		return errtext.Preconditionf(`containers on node %s have written to a separate volume %s: run "muster volume rm %[2]s" there first`, lifecycle.NodeName(m.target), name)
 	case onTarget != nil && !onTarget.GetStandalone(): // the target deletes an empty standalone copy
-		return precondition("node %s has another copy of volume %s: delete its directory there and restart the daemon first", lifecycle.NodeName(m.target), name)
+		return errtext.Preconditionf("node %s has another copy of volume %s: delete its directory there and restart the daemon first", lifecycle.NodeName(m.target), name)
 	case lifecycle.Down(source):
-		return precondition("volume %s is on node %s, which is down", name, lifecycle.NodeName(source))
+		return errtext.Preconditionf("volume %s is on node %s, which is down", name, lifecycle.NodeName(source))
 	case m.source != nil && source.GetId() != m.source.GetId():
-		return precondition("volumes %s and %s are on different nodes: move them one after the other", m.names[0], name)
+		return errtext.Preconditionf("volumes %s and %s are on different nodes: move them one after the other", m.names[0], name)
 	}
 	return nil
 }
 
 func errCleaning(v *controlpb.VolumeView) error {
-	return precondition("node %s has yet to remove its old copy of volume %s: wait for it, or remove that node", v.GetMoveSource(), v.GetVolume().GetId())
+	return errtext.Preconditionf("node %s has yet to remove its old copy of volume %s: wait for it, or remove that node", v.GetMoveSource(), v.GetVolume().GetId())
 }
 
 // checkServices rejects a move if a task that uses the volumes could not run on the target node.
 func (s *Server) checkServices(m *move) error {
 	for t := range m.state.TasksOn(m.source.GetId()) {
 		if svc, _ := m.state.Service(t.GetServiceId()); kubepod.IsBare(svc) && lifecycle.Wanted(t) && slices.ContainsFunc(spec.VolumesOf(t, m.source), m.has) {
-			return precondition("service %s is a bare Pod, which cannot follow its volume to another node: delete the Pod first", t.GetServiceName())
+			return errtext.Preconditionf("service %s is a bare Pod, which cannot follow its volume to another node: delete the Pod first", t.GetServiceName())
 		}
 	}
 	for svc := range m.state.Services() {
@@ -166,7 +167,7 @@ func (s *Server) checkServices(m *move) error {
 			continue
 		}
 		if objections := s.Objections(m.state, svc, m.target, time.Now()); len(objections) > 0 {
-			return precondition("service %s could not run on node %s: %s", svc.GetSpec().GetName(), state.NodeName(m.state, m.target.GetId()), strings.Join(objections, "; "))
+			return errtext.Preconditionf("service %s could not run on node %s: %s", svc.GetSpec().GetName(), state.NodeName(m.state, m.target.GetId()), strings.Join(objections, "; "))
 		}
 	}
 	return nil
@@ -192,14 +193,14 @@ func (m *move) checkRestarts(operation string) error {
 		}
 		svc, _ := m.state.Service(t.GetServiceId())
 		if kubepod.IsBare(svc) {
-			return precondition("service %s is a bare Pod, which could not start again after the %s: delete the Pod first", t.GetServiceName(), operation)
+			return errtext.Preconditionf("service %s is a bare Pod, which could not start again after the %s: delete the Pod first", t.GetServiceName(), operation)
 		}
 		if reason := dependency.Unmet(svc.GetSpec(), m.state); reason != "" {
-			return precondition("task %s could not start again after the %s: it would be %s", pod.ShortName(t), operation, reason)
+			return errtext.Preconditionf("task %s could not start again after the %s: it would be %s", pod.ShortName(t), operation, reason)
 		}
 		for _, name := range names {
 			if v, _ := m.state.Volume(name); volume.Availability(v) == volume.Pause {
-				return precondition("task %s could not start again after the %s: its volume %s is paused", pod.ShortName(t), operation, name)
+				return errtext.Preconditionf("task %s could not start again after the %s: its volume %s is paused", pod.ShortName(t), operation, name)
 			}
 		}
 	}
@@ -216,9 +217,9 @@ func (m *move) checkTask(svc *clusterpb.Service, t *clusterpb.Task) error {
 		binds := !spec.IsGlobal(svc.GetSpec()) && spec.FollowsVolume(svc, t, name, v)
 		switch nodeVolume := volume.On(m.source, name); {
 		case m.has(name) && !binds:
-			return precondition("service %s uses a separate volume %s on each node, so its task would not move with the volume", t.GetServiceName(), name)
+			return errtext.Preconditionf("service %s uses a separate volume %s on each node, so its task would not move with the volume", t.GetServiceName(), name)
 		case !m.has(name) && binds && nodeVolume != nil && (!volume.IsExternal(nodeVolume.GetSpec()) || volume.HasData(nodeVolume)):
-			return precondition("service %s needs volume %s on the same node: specify it too", t.GetServiceName(), name)
+			return errtext.Preconditionf("service %s needs volume %s on the same node: specify it too", t.GetServiceName(), name)
 		}
 		if err := checkTopology(v, m.target); err != nil {
 			return err
@@ -237,9 +238,9 @@ func (s *Server) CancelVolumeMove(ctx context.Context, r *controlpb.CancelVolume
 			case err != nil:
 				return nil, err
 			case !volume.Moving(m):
-				return nil, precondition("volume %s is not being moved", r.GetName())
+				return nil, errtext.Preconditionf("volume %s is not being moved", r.GetName())
 			case !volume.Reversible(m):
-				return nil, precondition("volume %s has been handed over to node %s: move it back afterwards, or remove that node if it is lost", r.GetName(), v.GetMoveTarget())
+				return nil, errtext.Preconditionf("volume %s has been handed over to node %s: move it back afterwards, or remove that node if it is lost", r.GetName(), v.GetMoveTarget())
 			}
 			return state.AdvanceVolumeMove(m, volume.Failed, "it was cancelled"), nil
 		},

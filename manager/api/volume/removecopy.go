@@ -5,6 +5,7 @@ import (
 	"context"
 
 	"github.com/muster/muster/internal/api/feature"
+	"github.com/muster/muster/internal/errtext"
 	"github.com/muster/muster/manager/api/lookup"
 	"github.com/muster/muster/manager/api/once"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -29,9 +30,9 @@ func (s Failovers) RemoveVolumeCopy(ctx context.Context, r *controlpb.RemoveVolu
 		case err != nil:
 			return nil, err
 		case !volume.Superseded(v.GetVolume(), n.GetId()):
-			return nil, precondition(`node %s has no superseded copy of volume %s: "muster volume inspect --pretty %[2]s" lists the copies`, lifecycle.NodeName(n), name)
+			return nil, errtext.Preconditionf(`node %s has no superseded copy of volume %s: "muster volume inspect --pretty %[2]s" lists the copies`, lifecycle.NodeName(n), name)
 		case !admin && volume.On(n, name).GetStandalone():
-			return nil, precondition("the copy of volume %s belongs to node %s, not to the cluster: only an admin can remove it", name, lifecycle.NodeName(n))
+			return nil, errtext.Preconditionf("the copy of volume %s belongs to node %s, not to the cluster: only an admin can remove it", name, lifecycle.NodeName(n))
 		}
 		return state.RemoveVolumeCopy(name, n.GetId()), checkUnreferenced(local, name, n, admin)
 	}}.Do(ctx, s.Volumes.Store)

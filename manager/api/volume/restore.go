@@ -11,6 +11,7 @@ import (
 	"github.com/containerd/errdefs"
 
 	"github.com/muster/muster/internal/chunk"
+	"github.com/muster/muster/internal/errtext"
 	"github.com/muster/muster/internal/wait"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
@@ -92,14 +93,14 @@ func restoreTarget(st *state.State, r *controlpb.RestoreVolumeRequest) (*cluster
 	}
 	v := cmp.Or(view(st, name), &controlpb.VolumeView{Volume: plain})
 	if volume.Restoring(v.GetVolume()) {
-		return nil, nil, precondition(`volume %s is already being restored: wait, or run "muster volume backups restore --cancel %[1]s"`, name)
+		return nil, nil, errtext.Preconditionf(`volume %s is already being restored: wait, or run "muster volume backups restore --cancel %[1]s"`, name)
 	}
 	n, err := nodeOf(st, v, r.GetNode())
 	if err != nil {
 		return nil, nil, err
 	}
 	if volume.On(n, name) != nil && !r.GetReplace() {
-		return nil, nil, precondition("volume %s exists on node %s: --force replaces all of its contents", name, state.NodeName(st, n.GetId()))
+		return nil, nil, errtext.Preconditionf("volume %s exists on node %s: --force replaces all of its contents", name, state.NodeName(st, n.GetId()))
 	}
 	return v.GetVolume(), n, cmp.Or(checkIdle(st, name, n, ""), checkTopology(v.GetVolume(), n))
 }
@@ -114,7 +115,7 @@ func (s *Server) awaitReport(ctx context.Context, nodeID, name string, standalon
 			return nil
 		}
 		if !wait.Sleep(ctx, reportPeriod) {
-			return precondition(`volume %s was restored, but its node has not reported it: use it once "muster volume ls" shows the node`, name)
+			return errtext.Preconditionf(`volume %s was restored, but its node has not reported it: use it once "muster volume ls" shows the node`, name)
 		}
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 
 	"github.com/muster/muster/internal/api/feature"
+	"github.com/muster/muster/internal/errtext"
 	"github.com/muster/muster/internal/volume/policy"
 	"github.com/muster/muster/manager/api/once"
 	"github.com/muster/muster/proto/call"
@@ -95,11 +96,11 @@ func checkSnapshotTarget(st *state.State, name string, n *clusterpb.Node, inPlac
 	v := view(st, name)
 	switch {
 	case volume.Restoring(v.GetVolume()):
-		return precondition("volume %s is already being restored", name)
+		return errtext.Preconditionf("volume %s is already being restored", name)
 	case inPlace && volume.Superseded(v.GetVolume(), n.GetId()):
-		return precondition(`the copy of volume %s on node %s is superseded: restore to a new volume with --to, or run "muster volume choose" first`, name, lifecycle.NodeName(n))
+		return errtext.Preconditionf(`the copy of volume %s on node %s is superseded: restore to a new volume with --to, or run "muster volume choose" first`, name, lifecycle.NodeName(n))
 	case !inPlace && len(v.GetHolders())+len(v.GetVolume().GetCopies()) > 0:
-		return precondition("volume %s already exists: choose another name", name)
+		return errtext.Preconditionf("volume %s already exists: choose another name", name)
 	}
 	return cmp.Or(checkCopyable(v), checkTopology(v.GetVolume(), n))
 }

@@ -11,6 +11,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/durationpb"
 
+	"github.com/muster/muster/internal/errtext"
 	"github.com/muster/muster/internal/volume/group"
 	"github.com/muster/muster/internal/volume/policy"
 	"github.com/muster/muster/manager/api/lookup"
@@ -72,7 +73,7 @@ func holderOf(st *state.State, names []string, ref string) (n *clusterpb.Node, e
 			return nil, err
 		}
 		if len(v.GetHolders()) == 0 && ref == "" && checkCopyable(v) == nil {
-			return nil, precondition("no node has a copy of volume %s", name)
+			return nil, errtext.Preconditionf("no node has a copy of volume %s", name)
 		}
 		if n, err = nodeOf(st, v, ref); err != nil {
 			return nil, err
@@ -84,7 +85,7 @@ func holderOf(st *state.State, names []string, ref string) (n *clusterpb.Node, e
 
 func explainOldNode(err error) error {
 	if errdefs.IsNotImplemented(err) {
-		return precondition("its release has no volume snapshots: upgrade the node")
+		return errtext.Preconditionf("its release has no volume snapshots: upgrade the node")
 	}
 	return err
 }
@@ -140,7 +141,7 @@ func nodesToList(st *state.State, r *nodepb.ListVolumeSnapshotsRequest) ([]*clus
 
 func (s *Server) snapshotsOn(ctx context.Context, n *clusterpb.Node, name string) (list []*nodepb.VolumeSnapshot, err error) {
 	if lifecycle.Down(n) {
-		return nil, precondition("node %s is down", lifecycle.NodeName(n))
+		return nil, errtext.Preconditionf("node %s is down", lifecycle.NodeName(n))
 	}
 	ctx, cancel := context.WithTimeout(ctx, listTimeout)
 	defer cancel()

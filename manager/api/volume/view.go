@@ -11,6 +11,7 @@ import (
 	"github.com/containerd/errdefs"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/muster/muster/internal/errtext"
 	"github.com/muster/muster/internal/text"
 	"github.com/muster/muster/manager/internal/volume/standby"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -136,11 +137,11 @@ func holderNames(v *controlpb.VolumeView) string {
 func checkCopyable(v *controlpb.VolumeView) error {
 	switch s := v.GetVolume().GetSpec(); {
 	case v.GetVolume().GetRemoved():
-		return precondition("volume %s is being removed", s.GetName())
+		return errtext.Preconditionf("volume %s is being removed", s.GetName())
 	case volume.Transferring(v.GetVolume().GetMove()):
-		return precondition("volume %s is being moved to node %s", s.GetName(), v.GetMoveTarget())
+		return errtext.Preconditionf("volume %s is being moved to node %s", s.GetName(), v.GetMoveTarget())
 	case volume.IsExternal(s):
-		return precondition("volume %s only mounts %s: copy the data there", s.GetName(), s.GetOptions()["device"])
+		return errtext.Preconditionf("volume %s only mounts %s: copy the data there", s.GetName(), s.GetOptions()["device"])
 	}
 	return nil
 }
@@ -148,11 +149,7 @@ func checkCopyable(v *controlpb.VolumeView) error {
 // checkTopology rejects a node on which no task could use the volume.
 func checkTopology(v *clusterpb.Volume, n *clusterpb.Node) error {
 	if !volume.Accessible(v, n) {
-		return precondition("node %s is not in the topology that volume %s requires", n.GetDescription().GetHostname(), v.GetId())
+		return errtext.Preconditionf("node %s is not in the topology that volume %s requires", n.GetDescription().GetHostname(), v.GetId())
 	}
 	return nil
-}
-
-func precondition(format string, args ...any) error {
-	return fmt.Errorf("%s: %w", fmt.Sprintf(format, args...), errdefs.ErrFailedPrecondition)
 }

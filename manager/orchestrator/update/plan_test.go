@@ -137,7 +137,7 @@ func TestPlan(t *testing.T) {
 			w.Apply(state.SetUpdateStatus(svc, status))
 			changes, _ := Controller(w.ID, time.Time{}).Plan(w.State, "web", w.Now)
 			w.Apply(changes...)
-			if got := strings.TrimSpace(format(changes)) + "; " + formatStatus(w.Service("web").GetUpdate()); got != tt.want {
+			if got := strings.TrimSpace(formatChanges(changes)) + "; " + formatStatus(w.Service("web").GetUpdate()); got != tt.want {
 				t.Errorf("plan(%q, %q) = %q, want %q", tt.progress, tt.have, got, tt.want)
 			}
 			// Planning again must yield no changes, except for completing the rollout. A rollout completes only after
@@ -147,7 +147,7 @@ func TestPlan(t *testing.T) {
 				if len(changes) == 0 {
 					return
 				}
-				if text := strings.TrimSpace(format(changes)); text != "" {
+				if text := strings.TrimSpace(formatChanges(changes)); text != "" {
 					t.Errorf("planning again gave %q, want nothing", text)
 				}
 				w.Apply(changes...)
@@ -202,7 +202,7 @@ func parseProgress(t *testing.T, now time.Time, text string) (out []*clusterpb.S
 	return out
 }
 
-func format(changes []*raftpb.Change) string {
+func formatChanges(changes []*raftpb.Change) string {
 	var out []string
 	for _, c := range changes {
 		switch k := c.GetKind().(type) {

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/rollout"
 )
 
 // failTraffic stores the verdict that the traffic check gives a version that responds with 500.
@@ -29,7 +30,7 @@ func TestFailedTrafficTriggersTheFailureAction(t *testing.T) {
 		"failure_action: FAILURE_ACTION_WAIT order: ORDER_START_FIRST": {paused, "3 v1, 1 v2", cause},
 	} {
 		t.Run(cfg, func(t *testing.T) {
-			s := start(t, 3, withText(t, &clusterpb.UpdateConfig{}, cfg))
+			s := start(t, 3, withText(t, &clusterpb.UpdateConfig{}, cfg)).withNewestFormat()
 			s.image("v2")
 			s.pace(2, listens)
 			s.failTraffic()
@@ -88,5 +89,21 @@ func TestBakeExtendsTheWatch(t *testing.T) {
 				t.Errorf("the rollout is over, but still bakes: %v", s.status())
 			}
 		})
+	}
+}
+
+func TestAutomaticRollbackHasACodeIfTheFormatAllows(t *testing.T) {
+	for _, newest := range []bool{false, true} {
+		s := start(t, 3, &clusterpb.UpdateConfig{FailureAction: clusterpb.UpdateConfig_FAILURE_ACTION_ROLLBACK})
+		if newest {
+			s.withNewestFormat()
+		}
+		s.image("v2")
+		s.pace(2, listens)
+		s.failTraffic()
+		s.pace(60, listens)
+		if u := s.status(); !rollout.HasFailed(u) || u.GetAutomaticRollback() != newest {
+			t.Errorf("newest format: %t, status: %v", newest, u)
+		}
 	}
 }

@@ -61,3 +61,79 @@ func TestReplacedWriterIsNotRestarted(t *testing.T) {
 		}
 	})
 }
+
+// bootCutOff boots a node that cannot reach a manager, and returns how many containers it runs five minutes later.
+func bootCutOff(c *cluster.Cluster, n *cluster.Node) int {
+	m := c.Nodes["m1"]
+	c.Isolate(m) // because Restart reconnects the node
+	c.Restart(n)
+	c.Isolate(n)
+	c.Heal(m)
+	time.Sleep(5 * time.Minute)
+	return len(n.Runtime.Running())
+}
+
+// TestOldNodeStartsNoWriterAfterFailover covers a reboot and a crash, with and without restarts in place.
+func TestOldNodeStartsNoWriterAfterFailover(t *testing.T) {
+	for _, inPlace := range []string{"false", "true"} {
+		for _, event := range []string{"reboot", "crash"} {
+			t.Run(event+" in place "+inPlace, func(t *testing.T) {
+				withStandby(t, 1, func(o standbyOperator) {
+					old := o.Nodes["w1"]
+					o.do("service update -q --restart-in-place=" + inPlace + " db")
+					o.awaitRunningOn("db", "w1")
+					o.awaitRound()
+					task := o.Serving("db")[0].GetId()
+					o.Isolate(old)
+					if event == "reboot" {
+						o.PowerOff(old)
+					}
+					o.failOver("w2", "first")
+					if event == "reboot" {
+						bootCutOff(o.Cluster, old)
+					} else {
+						old.Runtime.End(task, exit(1))
+						time.Sleep(5 * time.Minute)
+					}
+					if running := old.Runtime.Running(); len(running) > 0 {
+						t.Errorf("the old node runs %v", running)
+					}
+					o.runWithInput("w1", "", "node doctor", 1, "no writer starts until this node reaches a leader: volume data has a standby")
+					o.Heal(old)
+					time.Sleep(time.Minute)
+					if starts := old.Runtime.Count("Start", task); starts != 1 {
+						t.Errorf("the old task was started %d times", starts)
+					}
+				})
+			})
+		}
+	}
+}
+
+func TestWriterWithStandbyStartsOnceLeaderIsBack(t *testing.T) {
+	withStandby(t, 1, func(o standbyOperator) {
+		w1 := o.Nodes["w1"]
+		o.PowerOff(w1)
+		if bootCutOff(o.Cluster, w1) != 0 {
+			t.Error("the writer started without a leader")
+		}
+		o.Heal(w1)
+		o.Within(time.Minute, "the writer", func() bool { return len(w1.Runtime.Running()) == 1 })
+		o.awaitRunningOn("db", "w1")
+	})
+}
+
+// TestWriterWithoutStandbyStartsWithoutLeader also covers the target of a failover, which has no standby of its own yet.
+func TestWriterWithoutStandbyStartsWithoutLeader(t *testing.T) {
+	for node, command := range map[string]string{"w1": "volume update --standby off data", "w2": "volume failover --yes data"} {
+		withStandby(t, 1, func(o standbyOperator) {
+			o.do(command)
+			o.awaitRunningOn("db", node)
+			time.Sleep(10 * time.Second)
+			o.PowerOff(o.Nodes[node])
+			if running := bootCutOff(o.Cluster, o.Nodes[node]); running != 1 {
+				t.Errorf("after %q, %s runs %d containers", command, node, running)
+			}
+		})
+	}
+}

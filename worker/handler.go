@@ -50,6 +50,7 @@ func newInstance() string { return id.New() }
 
 // Connected implements agent.Handler.
 func (h *handler) Connected(ctx context.Context, conn grpc.ClientConnInterface) {
+	h.assigned.Store(false) // first, for hasLeader
 	h.mu.Lock()
 	h.acked, h.applied, h.rejection, h.sessionEnded = 0, 0, nil, ctx.Done()
 	h.disconnectedAt = time.Time{}
@@ -61,7 +62,6 @@ func (h *handler) Connected(ctx context.Context, conn grpc.ClientConnInterface) 
 			h.disconnectedAt = time.Now()
 		}
 	})
-	h.assigned.Store(false)
 	h.session.set()
 	if h.inventory.sent.Load() {
 		h.inventory.open.set()

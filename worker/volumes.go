@@ -125,6 +125,6 @@ func (r *volumeReporter) order(s *dispatchpb.Settings) {
 		v.SetEpoch(s.GetEpoch())
 	}
 	if err := r.volumes.Order(s.GetVolumes()); err != nil {
-		r.log.Warn("a volume cannot be removed", "err", err)
+		r.log.Warn("the volume records cannot be applied", "err", err)
 	}
 }

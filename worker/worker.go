@@ -111,9 +111,9 @@ func (w *Worker) newTasks(saved *state.Saved) *tasks {
 		cfg: task.Config{
 			Executor: w.cfg.Executor, Freezer: w.cfg.Freezer, Mesh: w.mesh, Log: w.cfg.Log,
 			Save: w.cfg.State.SaveStatus, Report: w.reports.Put,
-			Restarter: restarter, ReachesLeader: w.reachesLeader, SharesStorage: w.writers.sharesStorage,
 			RestartsEnabled: func() bool { return feature.RestartInPlace.In(w.currentDesired().settings) },
-			HostStopping:    w.describer.stopping.closed,
+			Restarter:       restarter, ReachesLeader: w.reachesLeader, SharesStorage: w.writers.sharesStorage, Copies: w.writers.copies,
+			HostStopping: w.describer.stopping.closed,
 
 			Admit:   w.writers.admit,
 			Nodes:   func() int { return len(w.currentDesired().peers) + 1 },
@@ -177,7 +177,7 @@ func (w *Worker) Run(ctx context.Context) error {
 	w.noInbound = nodeaddr.IsTunneled(desc.GetControlAddr())
 	node := runconfig.Node(desc.GetHostname())
 	node.IP = w.dataAddr
-	w.writers.resume(node)
+	w.writers.resume(node, w.hasLeader)
 	w.forwardSettings(w.currentDesired())
 	if w.cfg.RelayKube != nil {
 		defer w.cfg.RelayKube(nil, nil)

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/muster/muster/internal/volume/writer"
 	"github.com/muster/muster/internal/wait"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/lifecycle"
@@ -55,11 +56,12 @@ func newWriterGate(cfg Config, tasks func() map[string]task.Snapshot) *writerGat
 }
 
 // resume prepares the gate before the tasks run, and records the tasks that an earlier daemon started.
-func (g *writerGate) resume(node template.Node) {
+func (g *writerGate) resume(node template.Node, hasLeader func() bool) {
 	g.node = node
 	if g.users == nil {
 		return
 	}
+	g.users.SetLeaderCheck(hasLeader)
 	var started []*clusterpb.Task
 	for _, s := range g.tasks() {
 		if state := s.Status.GetState(); state >= lifecycle.Starting && !lifecycle.Ended(state) {
@@ -165,7 +167,18 @@ func (g *writerGate) writesTo(t *clusterpb.Task, w writable.Mount) bool {
 
 // sharesStorage implements task.Config.SharesStorage.
 func (g *writerGate) sharesStorage(t *clusterpb.Task) bool {
-	return slices.ContainsFunc(writable.Of(writable.Containers(t, g.node), g.locate), writable.Mount.IsShared)
+	return writable.IsSharedWithReplacement(t, writable.Of(writable.Containers(t, g.node), g.locate))
+}
+
+// copies implements task.Config.Copies.
+func (g *writerGate) copies(t *clusterpb.Task) (list []writer.Copy) {
+	if g.users == nil || len(g.users.Copies()) == 0 {
+		return nil
+	}
+	for _, w := range writable.Of(writable.Containers(t, g.node), g.locate) {
+		list = append(list, g.users.Copies()[w.Volume])
+	}
+	return list
 }
 
 // resolve finds and caches the storage of a task.

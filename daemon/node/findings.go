@@ -4,12 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
 	"time"
 
 	"github.com/muster/muster/internal/finding"
+	"github.com/muster/muster/internal/volume/writer"
 	"github.com/muster/muster/proto/call"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	nodepb "github.com/muster/muster/proto/node/v1"
@@ -61,10 +63,24 @@ func failOn(warnings func() []string) func(context.Context) error {
 func newIsolationWatch(n *Node) *trouble.Watch {
 	return trouble.New(n.log, trouble.Check{Name: "cluster", Before: trouble.Status, Look: func(context.Context) error {
 		if cause, err := checkMembership(n); err != nil {
-			return &finding.Error{Cause: cause, Text: err.Error()}
+			return &finding.Error{Cause: cause, Text: err.Error() + blockedWriters(n.member.Load())}
 		}
 		return nil
 	}})
+}
+
+// blockedWriters returns a suffix that names a volume whose writers need a leader, or "". m may be nil.
+func blockedWriters(m *member) string {
+	if m == nil {
+		return ""
+	}
+	copies := m.machine.Volumes.Users.Copies()
+	for _, name := range slices.Sorted(maps.Keys(copies)) {
+		if refused := writer.Check(writer.Start{Writes: []writer.Copy{copies[name]}}); refused.Reason != "" {
+			return "; " + refused.Reason
+		}
+	}
+	return ""
 }
 
 func checkMembership(n *Node) (whypb.Cause, error) {

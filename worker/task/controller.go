@@ -11,6 +11,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/muster/muster/internal/text"
+	"github.com/muster/muster/internal/volume/writer"
 	"github.com/muster/muster/internal/wait"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
@@ -60,7 +61,7 @@ type Config struct {
 	Nodes func() int
 	// NodeIP returns the node's data path address, for templates. It may be nil.
 	NodeIP func() string
-	// Restarter restarts containers in place. If it is nil, none is restarted, and the next three fields are unused.
+	// Restarter restarts containers in place. If it is nil, none is restarted, and the next four fields are unused.
 	Restarter executor.Restarter
 	// RestartsEnabled reports whether the cluster can record restarts in place.
 	RestartsEnabled func() bool
@@ -69,6 +70,8 @@ type Config struct {
 	ReachesLeader func(ctx context.Context, taskID string) bool
 	// SharesStorage reports whether a task writes to storage that other nodes may also have mounted.
 	SharesStorage func(t *clusterpb.Task) bool
+	// Copies returns the status of the node's copies of the volumes that a task writes to. It may be nil.
+	Copies func(t *clusterpb.Task) []writer.Copy
 	// HostStopping is closed once the host shuts down. It may be nil.
 	HostStopping <-chan struct{}
 	Log          *slog.Logger

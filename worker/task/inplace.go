@@ -8,6 +8,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/muster/muster/internal/task/restartdelay"
+	"github.com/muster/muster/internal/volume/writer"
 	"github.com/muster/muster/internal/wait"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/lifecycle"
@@ -21,13 +22,17 @@ const leaderPoll = time.Second
 // canRestart reports whether this node restarts containers in place at all.
 func (cfg Config) canRestart() bool { return cfg.Restarter != nil && cfg.RestartsEnabled() }
 
-// needsLeader reports whether a restart of container i would do harm if the managers have replaced the task on another
-// node. It could repeat the replacement's work, or write to the same files.
-func needsLeader(cfg Config, t *clusterpb.Task, i int) bool {
+// needsLeader returns the reason why container i must not restart without a leader, or "". If the managers have replaced
+// the task on another node, a restart could repeat the replacement's work, or add a writer.
+func needsLeader(cfg Config, t *clusterpb.Task, i int) string {
 	if isJob(t) && !isNativeSidecar(t.GetSpec(), i) {
-		return true
+		return "no job restarts until this node reaches a leader"
 	}
-	return t.GetSlotNodeId() == "" && cfg.SharesStorage(t)
+	start := writer.Start{SharedStorage: t.GetSlotNodeId() == "" && cfg.SharesStorage(t)}
+	if cfg.Copies != nil {
+		start.Writes = cfg.Copies(t)
+	}
+	return writer.Check(start).Reason
 }
 
 // restartsHere reports whether a restart that the policy allows is up to this node instead of the managers.
@@ -41,7 +46,14 @@ func (w *watcher) restartsHere(ctx context.Context, i int) bool {
 		return false
 	}
 	w.setLeaving(true)
-	return !w.cfg.ReachesLeader(ctx, w.id) && ctx.Err() == nil && !needsLeader(w.cfg, w.of, i)
+	if w.cfg.ReachesLeader(ctx, w.id) || ctx.Err() != nil {
+		return false
+	}
+	reason := needsLeader(w.cfg, w.of, i)
+	if reason != "" {
+		w.log.Warn("leaving a restart to the managers", "reason", reason)
+	}
+	return reason == ""
 }
 
 // scheduleRestart reports whether container i will be restarted in place. If so, it records the exit with edit.
@@ -75,9 +87,17 @@ func (w *watcher) awaitRestart(ctx context.Context, i int, resumed bool) {
 
 // awaitLeader waits for a leader if container i needs one. Otherwise it checks once if "resumed" is set.
 func (w *watcher) awaitLeader(ctx context.Context, i int, resumed bool) {
-	required := needsLeader(w.cfg, w.of, i)
-	for (required || resumed) && !w.cfg.ReachesLeader(ctx, w.id) {
-		if !required || !wait.Sleep(ctx, leaderPoll) {
+	reason := needsLeader(w.cfg, w.of, i)
+	if reason == "" && !resumed {
+		return
+	}
+	if w.cfg.ReachesLeader(ctx, w.id) || reason == "" || ctx.Err() != nil {
+		return
+	}
+	w.log.Warn("delaying a restart", "reason", reason)
+	w.amend(func(s *clusterpb.TaskStatus) { s.Message = reason })
+	for wait.Sleep(ctx, leaderPoll) {
+		if w.cfg.ReachesLeader(ctx, w.id) {
 			return
 		}
 	}

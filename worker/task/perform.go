@@ -172,10 +172,11 @@ func startFirstContainer(ctx context.Context, c *Controller, t *clusterpb.Task) 
 		wanted, cancel := cancelOnClose(ctx, c.unwanted)
 		defer cancel()
 		err := c.cfg.Admit(wanted, t, func(reason string) {
+			c.log.Info("delaying a start", "reason", reason)
 			c.report(lifecycle.Ready, func(s *clusterpb.TaskStatus) { s.Message, s.Err = reason, reason })
 		})
-		if err != nil {
-			return nil, err
+		if err != nil || c.stopping() { // the assignments that end the wait may withdraw the task
+			return nil, cmp.Or(err, context.Canceled)
 		}
 	}
 	first, w := pod.StartOrder(t.GetSpec())[0], watcher{Controller: c, of: t}

@@ -25,10 +25,12 @@ const (
 	orderDelay = 2 * time.Second
 	// handoverTimeout is how long a container waits for a stopping task.
 	handoverTimeout = 2 * time.Minute
+	// leaderTimeout is how long a container waits for an election, or for the first session after a boot.
+	leaderTimeout = 15 * time.Second
 )
 
-// AdmitTask waits until no standalone container blocks a task, and records the task as running. It passes each new
-// reason for the wait to the callback.
+// AdmitTask waits until the node may start a task and no standalone container blocks it, and records the task as running.
+// It passes each new reason for the wait to the callback.
 func (r *Users) AdmitTask(ctx context.Context, t *clusterpb.Task, node template.Node, waiting func(reason string)) error {
 	u := taskUser(r.store, t, node)
 	if !u.hasStorage() {
@@ -53,7 +55,7 @@ func (r *Users) AdmitTask(ctx context.Context, t *clusterpb.Task, node template.
 func (r *Users) tryTask(task *user) (reason string, err error) {
 	r.store.mu.Lock()
 	defer r.store.mu.Unlock()
-	if reason := r.frozen(task); reason != "" {
+	if reason := cmp.Or(r.checkWriter(task, r.hasLeader()).Reason, r.frozen(task)); reason != "" {
 		return reason, nil
 	}
 	orders := r.store.orders
@@ -94,8 +96,9 @@ type refusal struct {
 }
 
 // AdmitContainer records a container as running, after waiting for the stopping tasks that write to its storage. It
-// returns FailedPrecondition if a task or a volume's policy excludes the container. automatic is true if the restart
-// policy starts the container. The call then does not wait, and returns Unavailable if it should be repeated.
+// returns FailedPrecondition if a task, a volume's policy or [writer.Check] excludes the container. automatic is true
+// if the restart policy starts the container. The call then does not wait, and returns Unavailable if it should be
+// repeated.
 func (r *Users) AdmitContainer(ctx context.Context, c *clusterpb.Task, automatic bool) error {
 	u := containerUser(r.store, c)
 	if !u.hasStorage() {
@@ -132,6 +135,14 @@ func (r *Users) tryContainer(c *user, automatic bool) (refusal, error) {
 	}
 	if reason := r.frozen(c); reason != "" {
 		return refusal{reason, handoverTimeout, true}, nil
+	}
+	leader := r.hasLeader()
+	if refused := r.checkWriter(c, leader); refused.Reason != "" {
+		timeout := leaderTimeout
+		if leader {
+			timeout = orderDelay
+		}
+		return refusal{refused.Reason, timeout, !refused.Final}, nil
 	}
 	if reason := forbidden(c, r.store.orders); reason != "" {
 		return refusal{reason, orderDelay, true}, nil

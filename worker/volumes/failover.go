@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto/rand"
 	"errors"
-	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -125,30 +124,6 @@ func recordedCopy(s *Store, v *clusterpb.Volume) *clusterpb.VolumeCopy {
 		}
 	}
 	return nil
-}
-
-// fenced returns the reason why a failover keeps a standalone container from a volume, or "". The store's orders list only
-// the node's own copies.
-func fenced(v *clusterpb.Volume, writes bool) string {
-	switch {
-	case volume.FailingOver(v) && volume.Frozen(v.GetMove()):
-		return fmt.Sprintf("volume %s is failing over", v.GetId())
-	case writes && slices.ContainsFunc(v.GetCopies(), func(c *clusterpb.VolumeCopy) bool { return c.GetFenced() && !c.GetMissing() }):
-		return fmt.Sprintf(`a failover has superseded this node's copy of volume %s: mount it read-only, or select it with "muster volume choose"`, v.GetId())
-	}
-	return ""
-}
-
-// evictFenced stops the running containers that a failover has fenced. The store must be locked.
-func (r *Users) evictFenced() {
-	for _, u := range r.byID {
-		for name, writes := range u.Volumes {
-			if u.running && u.isContainer() && !u.evicted && fenced(r.store.orders[name], writes) != "" {
-				u.evicted = true
-				r.Evict(u.id)
-			}
-		}
-	}
 }
 
 // hasContainer reports whether a running container uses a volume.

@@ -7,8 +7,11 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 	"time"
+
+	"github.com/containerd/errdefs"
 
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/volume"
@@ -82,4 +85,40 @@ func TestFailoverAppliesACommittedRound(t *testing.T) {
 	if rows, err := os.ReadFile(filepath.Join(next.dir.data(), "rows")); string(rows) != "1" {
 		t.Errorf("the volume has %q, %v", rows, err)
 	}
+}
+
+// TestWriterOfStandbySourceNeedsLeader restarts the daemon, whose containers then start before it has any orders.
+func TestWriterOfStandbySourceNeedsLeader(t *testing.T) {
+	withUsers(t, func(r *usersRig) {
+		c, err := r.run(database + writesData)
+		must(r.T, err)
+		restart := func() error { return r.store.Users.AdmitContainer(r.Context(), c, true) }
+		v := &clusterpb.Volume{Id: "data", Spec: &clusterpb.VolumeSpec{Name: "data"}, Standby: &clusterpb.VolumeStandby{Source: "a", Target: "b"}}
+		must(r.T, r.store.Order([]*clusterpb.Volume{v}))
+		r.restartDaemon()
+		if err := restart(); !errdefs.IsUnavailable(err) || !strings.Contains(err.Error(), "volume data has a standby") {
+			r.Errorf("restart without a leader: %v", err)
+		}
+		if _, err := r.run(database + writesData); !errdefs.IsFailedPrecondition(err) {
+			r.Errorf("new container without a leader: %v", err)
+		}
+		if reason := r.startTask(database + writesData); !strings.Contains(reason, "volume data has a standby") {
+			r.Errorf("a task without a leader waits for %q", reason)
+		}
+		_, err = r.run(archiver + readsData)
+		must(r.T, err)
+		r.store.Users.SetLeaderCheck(func() bool { return true })
+		must(r.T, restart())
+
+		v.Standby, v.Copies = nil, []*clusterpb.VolumeCopy{{Superseded: true, Fenced: true}}
+		must(r.T, r.store.Order([]*clusterpb.Volume{v}))
+		r.restartDaemon()
+		if err := restart(); !errdefs.IsFailedPrecondition(err) {
+			r.Errorf("restart on a fenced copy: %v", err)
+		}
+		Local{r.store}.Leave()
+		must(r.T, restart())
+		r.restartDaemon()
+		must(r.T, restart())
+	})
 }

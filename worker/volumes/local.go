@@ -131,8 +131,11 @@ func (l Local) List() (list []*standalonepb.LocalVolume, err error) {
 func (l Local) Resume(member bool) {
 	l.Store.mu.Lock()
 	defer l.Store.mu.Unlock()
+	l.Store.Users.loadCopies()
 	if member {
 		l.Store.orders = make(map[string]*clusterpb.Volume)
+	} else {
+		_ = l.Store.Users.updateCopies() // on failure, only the file is outdated
 	}
 	l.Store.finishRenames()
 	go l.Store.sweep()
@@ -144,6 +147,7 @@ func (l Local) Leave() {
 	defer l.Store.mu.Unlock()
 	l.Store.orders = nil
 	clear(l.Store.listed)
+	_ = l.Store.Users.updateCopies() // on failure, the next daemon clears the file
 }
 
 // describe implements Get. The store must be locked.

@@ -101,6 +101,7 @@ func (s *Store) Order(list []*clusterpb.Volume) (err error) {
 			err = errors.Join(err, s.discard(s.named(name)))
 		}
 	}
+	err = errors.Join(err, s.Users.updateCopies())
 	s.Users.evictFenced()
 	return errors.Join(err, s.dropDownloads())
 }

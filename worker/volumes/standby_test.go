@@ -5,6 +5,7 @@ import (
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/muster/muster/internal/volume/writer"
 	"github.com/muster/muster/internal/wait"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/volume"
@@ -16,7 +17,7 @@ func TestFailoverFencesNoThirdNode(t *testing.T) {
 		Move:    &clusterpb.VolumeMove{Failover: true, Source: "a", Target: "b", Phase: volume.Stopping},
 	}
 	for node, want := range map[string]bool{"a": true, "b": true, "c": false} {
-		if got := fenced((&Agent{nodeID: node}).ownPart(v), true) != ""; got != want {
+		if _, got := writer.CopyOf((&Agent{nodeID: node}).ownPart(v)); got != want {
 			t.Errorf("node %s: fenced is %t, want %t", node, got, want)
 		}
 	}

@@ -42,6 +42,8 @@ type user struct {
 	running bool
 	// hasRun is true if the container was started before.
 	hasRun bool
+	// sharesStorage is as in writer.Start.
+	sharesStorage bool
 	// evicted is true once a failover has requested the container's stop.
 	evicted bool
 }
@@ -77,7 +79,7 @@ func newUser(s *Store, userID, name string, containers []*clusterpb.ContainerSpe
 
 func taskUser(s *Store, t *clusterpb.Task, node template.Node) *user {
 	u := newUser(s, t.GetId(), pod.ShortName(t), writable.Containers(t, node))
-	u.Service = t.GetServiceName()
+	u.Service, u.sharesStorage = t.GetServiceName(), writable.IsSharedWithReplacement(t, u.Writes)
 	return u
 }
 
@@ -134,8 +136,6 @@ func forbidden(container *user, orders map[string]*clusterpb.Volume) string {
 			return fmt.Sprintf("volume %s %s", name, volume.AwaitsRestore(v))
 		case volume.Availability(v) != volume.Active:
 			return fmt.Sprintf(`volume %s %s: "muster volume update --availability active %[1]s" releases it`, name, volume.Unavailable(v))
-		case fenced(v, container.Volumes[name]) != "":
-			return fenced(v, container.Volumes[name])
 		case container.Volumes[name] && v.GetPolicy().GetSharing() == clusterpb.VolumePolicy_SHARING_READONLY:
 			return fmt.Sprintf("volume %s has sharing readonly: mount it read-only", name)
 		}

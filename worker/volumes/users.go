@@ -9,8 +9,10 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"sync/atomic"
 
 	"github.com/muster/muster/internal/atomicfile"
+	"github.com/muster/muster/internal/volume/writer"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/id"
 	"github.com/muster/muster/proto/template"
@@ -34,11 +36,18 @@ type Users struct {
 	stopping func(taskID string) bool
 	// resumed is true once the worker runs.
 	resumed bool
+	// hasLeader is the function of SetLeaderCheck.
+	hasLeader func() bool
+	// copies may be read without the lock. unsaved is true if copiesFile differs from it.
+	copies  atomic.Pointer[map[string]writer.Copy]
+	unsaved bool
 }
 
 // loadUsers reads the stored records. It skips a damaged record, which is rebuilt when its user is resumed.
 func loadUsers(s *Store) *Users {
 	r := &Users{Evict: func(string) {}, store: s, byID: make(map[string]*user), stopping: func(string) bool { return false }}
+	r.hasLeader = func() bool { return s.orders == nil } // outside a cluster, the node needs none
+	r.copies.Store(new(map[string]writer.Copy))
 	ids, _ := s.Tasks()
 	for _, userID := range ids {
 		u := &user{id: userID, running: !id.IsStandalone(userID)}
@@ -126,7 +135,9 @@ func (r *Users) ResumeContainer(c *clusterpb.Task) {
 		u.Joined = r.usedByTasks(u)
 	}
 	r.adopt(u)
-	r.evictFenced()
+	if len(r.store.orders) > 0 { // before the first orders, Evict may not be set yet
+		r.evictFenced()
+	}
 }
 
 // usedByTasks returns the volumes of a container that a task has ever mounted. A container that an earlier release

@@ -66,13 +66,7 @@ func TestFailoverAfterPowerCut(t *testing.T) {
 		manager.MustMuster("volume", "update", "--standby", "node1", "--standby-interval", "5s", name)
 	}
 	for _, name := range volumes {
-		c.Eventually("a round of "+name, fleet.Converge, func() error {
-			out := manager.MustMuster("volume", "inspect", "--format", "{{json .Protection.StandbyCapturedAt}}", name)
-			if at, _ := time.Parse(`"`+time.RFC3339+`"`, strings.TrimSpace(out)); !at.After(since) {
-				return fmt.Errorf("%s", manager.MustMuster("volume", "inspect", "--pretty", name))
-			}
-			return nil
-		})
+		awaitStandbyRound(c, name, since)
 	}
 
 	old.Kill()
@@ -105,4 +99,80 @@ func TestFailoverAfterPowerCut(t *testing.T) {
 	manager.MustMuster("volume", "choose", "--node", old.Name, "shop_data")
 	c.AwaitRunning("shop_db", 1, manager)
 	db.Check(last)
+}
+
+// TestBootWhileCutOff fails over the volumes of a service and of a standalone container, and then boots their node where
+// it cannot reach the manager. The node starts only the writers of volumes without a standby.
+func TestBootWhileCutOff(t *testing.T) {
+	t.Parallel()
+	rack := nodes.Build(t, nodes.Config{Nodes: 2, Disk: 2 << 30})
+	rack.Start()
+	c := fleet.Make(rack, t, 1)
+	manager, old := c.Nodes[0], c.Nodes[1]
+	c.Load(pack.Busybox("busybox:latest"))
+	manager.MustMuster("node", "update", "--availability", "pause", manager.Name)
+	for _, name := range []string{"db", "plaindb"} {
+		manager.MustMuster("service", "create", "-q", "--name", name, "--mount", "source="+name+",target=/d", "busybox", "sh", "-c", failoverWriter)
+	}
+	manager.MustMuster("node", "update", "--availability", "active", manager.Name)
+	for _, name := range []string{"box", "plainbox"} {
+		old.MustMuster("run", "-d", "--name", name, "--restart", "always", "-v", name+":/d", "busybox", "sh", "-c", failoverWriter)
+	}
+	// expectStarts waits until the copies on the old node have recorded these numbers of starts.
+	expectStarts := func(want map[string]int) {
+		t.Helper()
+		c.Eventually("the starts on the old node", fleet.Converge, func() error {
+			for name, starts := range want {
+				if out := old.Muster("run", "--rm", "--network", "none", "-v", name+":/d:ro", "busybox", "cat", "/d/log").Stdout; strings.Count(out, "start") != starts {
+					return fmt.Errorf("volume %s has %q, want %d starts", name, out, starts)
+				}
+			}
+			return nil
+		})
+	}
+	expectStarts(map[string]int{"db": 1, "box": 1, "plaindb": 1, "plainbox": 1})
+	since := time.Now()
+	for _, name := range []string{"db", "box"} {
+		manager.MustMuster("volume", "update", "--standby", manager.Name, "--standby-interval", "5s", name)
+		awaitStandbyRound(c, name, since)
+	}
+
+	old.Kill()
+	manager.MustMuster("volume", "failover", "--yes", "db")
+	manager.MustMuster("volume", "failover", "--yes", "box")
+	c.AwaitRunning("db", 1, manager)
+	manager.Isolate()
+	old.Start()
+	after := map[string]int{"db": 1, "box": 1, "plaindb": 2, "plainbox": 2}
+	expectStarts(after)
+	const reason = "no writer starts until this node reaches a leader: volume box has a standby"
+	if r := old.Muster("run", "--rm", "-v", "box:/d", "busybox", "sh", "-c", "echo start >>/d/log"); r.Exit == 0 || !strings.Contains(r.Stderr, reason) {
+		t.Errorf("a new writer: %+v", r)
+	}
+	for _, args := range [][]string{{"inspect", "box"}, {"node", "doctor"}} {
+		if r := old.Muster(args...); !strings.Contains(r.Stdout, reason) {
+			t.Errorf("%v does not explain the wait: %+v", args, r)
+		}
+	}
+	expectStarts(after)
+
+	manager.Heal()
+	c.Eventually("the container to stop waiting", fleet.Converge, func() error {
+		if out := old.MustMuster("inspect", "--format", "{{.State.Status}}: {{.State.Error}}", "box"); !strings.HasPrefix(out, "exited: a failover has superseded") {
+			return fmt.Errorf("its state is %s", out)
+		}
+		return nil
+	})
+	expectStarts(map[string]int{"db": 1, "box": 1})
+}
+
+// awaitStandbyRound waits until a volume's standby has data from after a time.
+func awaitStandbyRound(c *fleet.Fleet, name string, since time.Time) {
+	c.Eventually("a round of "+name, fleet.Converge, func() error {
+		out := c.Nodes[0].MustMuster("volume", "inspect", "--format", "{{json .Protection.StandbyCapturedAt}}", name)
+		if at, _ := time.Parse(`"`+time.RFC3339+`"`, strings.TrimSpace(out)); !at.After(since) {
+			return fmt.Errorf("%s", c.Nodes[0].MustMuster("volume", "inspect", "--pretty", name))
+		}
+		return nil
+	})
 }

@@ -44,8 +44,11 @@ type Mount struct {
 	local bool
 }
 
-// IsShared reports whether other nodes may be able to write to the same files.
-func (w Mount) IsShared() bool { return !w.local }
+// IsSharedWithReplacement reports whether a task's replacement on another node may be able to write to the same files. A
+// global task has no such replacement.
+func IsSharedWithReplacement(t *clusterpb.Task, mounts []Mount) bool {
+	return t.GetSlotNodeId() == "" && slices.ContainsFunc(mounts, func(w Mount) bool { return !w.local })
+}
 
 // isSharedPath reports whether an element of Mount.Paths is an export, a block device, or a path on a network or cluster
 // file system.

@@ -41,6 +41,8 @@ type command struct {
 	privateCache bool
 	// background lowers the CPU priority.
 	background bool
+	// started receives the PID, and may be nil.
+	started func(pid int)
 }
 
 // run runs restic until it exits, reports an error or stalls.
@@ -107,6 +109,9 @@ func (p *process) run(ctx context.Context, c command) error {
 	}
 	if err := p.cmd.Start(); err != nil {
 		return fmt.Errorf("start restic: %w", err)
+	}
+	if c.started != nil {
+		c.started(p.cmd.Process.Pid)
 	}
 	proc := fmt.Sprintf("/proc/%d/", p.cmd.Process.Pid)
 	// The OOM killer must prefer a backup to the database. The write fails if the process has already exited.

@@ -120,12 +120,28 @@ func TestStaleLocks(t *testing.T) {
 	for l, want := range map[lock]bool{
 		{time.Now(), "other", 1}:                 false,
 		{time.Now().Add(-time.Hour), "other", 1}: true,
-		{time.Now(), here, 1}:                    true, // another program has the PID
-		{time.Now(), here, 1 << 30}:              true,
+		{time.Now(), here, 1}:                    true,
+		{time.Now(), here, 1 << 30}:              false, // another host has the same name
 	} {
-		if l.isStale() != want {
+		if l.isStale([]string{"1"}) != want {
 			t.Errorf("%v: want stale to be %t", l, want)
 		}
+	}
+}
+
+// TestOnlyOwnLockIsRemoved has one lock of a killed process of this node, and one of a host with the same name.
+func TestOnlyOwnLockIsRemoved(t *testing.T) {
+	f := newFixture(t, "")
+	f.script(`REPO=${2#--repo=}; for last; do :; done; case "$*" in *" cat "*) exec cat "$REPO/locks/$last";; esac
+		mkdir -p "$REPO/locks"; cd "$REPO/locks"; test -e other && exit 11
+		lock() { printf '{"time":"%s","hostname":"%s","pid":%d}' "$(date -u +%FT%TZ)" "$(uname -n)" "$2" >"$1"; }
+		lock own $$; lock other 1073741824; kill -KILL $$`)
+	for _, want := range []string{"killed", "expires after 30 minutes"} {
+		f.fails(f.write(t.Context(), f.repo, func(r *repository) error { return r.runLocking(t.Context(), command{args: []string{"prune"}}) }), want)
+		f.Program = New(f.Program.dir, f.locate) // the daemon restarts
+	}
+	if left := strings.TrimSpace(f.sh(`ls "$REPO/locks"`)); left != "other" {
+		t.Errorf("the remaining locks are %q", left)
 	}
 }
 

@@ -19,6 +19,7 @@ import (
 	"github.com/muster/muster/worker/executor/containerd"
 	"github.com/muster/muster/worker/logship"
 	"github.com/muster/muster/worker/trouble"
+	"github.com/muster/muster/worker/volumes"
 )
 
 // scanPeriod is how often the node reads the host's routes, firewalls and CDI specs. With the probe that confirms a
@@ -38,6 +39,7 @@ func (r *runtime) hostChecks() []trouble.Check {
 		{Name: "containerd", Look: r.checkContainerd, Cause: whypb.Cause_CAUSE_CONTAINERD_HUNG},
 		{Name: "state directory", Look: r.checkWritable, Cause: whypb.Cause_CAUSE_STATE_UNWRITABLE},
 		{Name: "run directory", Look: r.sock.condition, Cause: whypb.Cause_CAUSE_SOCKET_LOST},
+		incidental("volumes", volumes.Local{Store: r.volumes}.Damage, whypb.Cause_CAUSE_RECORD_DAMAGED),
 		scan(incidental("CDI specs", r.cfg.catalog().Check, whypb.Cause_CAUSE_CDI_SPEC_INVALID)),
 	}, r.standalone.Checks(r.member.Load))
 }

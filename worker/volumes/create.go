@@ -12,10 +12,8 @@ import (
 	"github.com/muster/muster/internal/volume/policy"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/volume"
+	"github.com/muster/muster/worker/volumes/internal/swap"
 )
-
-// draftDir is the name prefix of directories that contain a volume being created.
-const draftDir = ".new-"
 
 // ensure creates a volume unless it exists, and returns the spec it was created with. It uses the service's options if
 // there are any, and otherwise the spec that a user has defined for the volume. An existing volume with different
@@ -51,57 +49,37 @@ func creationSpec(want *clusterpb.VolumeSpec, order *clusterpb.Volume) *clusterp
 // createVolume creates an empty volume, and calls finish before the volume becomes visible. It returns false and no
 // error if a concurrent call created the volume first.
 func createVolume(s *Store, v directory, want *clusterpb.VolumeSpec, usage *clusterpb.VolumePolicy, finish func(directory) error) (bool, error) {
-	next, err := s.draft(want, usage)
+	next, err := s.draft(want, usage, func(next directory) error { return prepareClaim(next, want) }, finish)
 	if err != nil {
 		return false, err
 	}
 	defer os.RemoveAll(string(next))
-	if err := prepareClaim(next, want); err != nil {
-		return false, err
-	}
-	if err := finish(next); err != nil {
-		return false, err
-	}
 	if err := os.Chtimes(string(next), time.Time{}, volume.NeverWritten()); err != nil {
 		return false, err
 	}
-	if err = next.rename(v, 0); errors.Is(err, fs.ErrExist) {
+	if err = swap.Move(string(next), string(v), 0); errors.Is(err, fs.ErrExist) {
 		return false, nil
 	}
 	return err == nil, err
 }
 
-// draft creates an empty volume under a hidden name and syncs it to disk. The caller renames or
-// removes it.
-func (s *Store) draft(want *clusterpb.VolumeSpec, usage *clusterpb.VolumePolicy) (_ directory, err error) {
-	if err := os.MkdirAll(s.dir, 0o700); err != nil {
-		return "", err
-	}
-	if err := checkFree(s.dir, usage.GetRequiredBytes()); err != nil {
-		return "", err
-	}
-	dir, err := os.MkdirTemp(s.dir, s.drafts)
-	if err != nil {
-		return "", err
-	}
-	defer func() {
-		if err != nil {
-			_ = os.RemoveAll(dir)
+// draft durably creates an empty volume under a hidden name, and then applies the steps. After a success, the caller
+// renames or removes it.
+func (s *Store) draft(want *clusterpb.VolumeSpec, usage *clusterpb.VolumePolicy, steps ...func(directory) error) (directory, error) {
+	dir, err := s.swap.Build(func(dir string) error {
+		err := checkFree(dir, usage.GetRequiredBytes())
+		if size := volume.Limit(want); err == nil && size > 0 {
+			err = s.Kernel.Limit(dir, size)
 		}
-	}()
-	if size := volume.Limit(want); size > 0 {
-		if err := s.Kernel.Limit(dir, size); err != nil {
-			return "", err
+		if err == nil {
+			err = directory(dir).init(want)
 		}
-	}
-	return directory(dir), directory(dir).init(want)
-}
-
-// install renames a complete volume into place. The flags are those of renameat2(2).
-func (s *Store) install(next directory, name string, flags uint) error {
-	defer s.changed.Notify()
-	next.markInstalled()
-	return next.rename(s.named(name), flags)
+		for i := 0; err == nil && i < len(steps); i++ {
+			err = steps[i](directory(dir))
+		}
+		return err
+	})
+	return directory(dir), err
 }
 
 // checkPresent returns an error if a volume with data has disappeared from the disk, so that the volume is

@@ -10,7 +10,6 @@ import (
 	"path/filepath"
 	"time"
 
-	"golang.org/x/sys/unix"
 	"google.golang.org/protobuf/encoding/protojson"
 
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -130,14 +129,6 @@ func (v directory) markWritten() error {
 		return nil
 	}
 	return cmp.Or(os.Chtimes(string(v), time.Time{}, time.Now()), syncPath(string(v)))
-}
-
-// rename moves the volume durably, so that a power failure does not undo it. The flags are passed to renameat2(2).
-func (v directory) rename(to directory, flags uint) error {
-	if err := unix.Renameat2(unix.AT_FDCWD, string(v), unix.AT_FDCWD, string(to), flags); err != nil {
-		return &os.LinkError{Op: "rename", Old: string(v), New: string(to), Err: err}
-	}
-	return syncPath(filepath.Dir(string(to)))
 }
 
 // syncPath syncs a file or directory to disk.

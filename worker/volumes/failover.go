@@ -14,13 +14,14 @@ import (
 	"github.com/muster/muster/proto/id"
 	nodepb "github.com/muster/muster/proto/node/v1"
 	"github.com/muster/muster/proto/volume"
+	"github.com/muster/muster/worker/volumes/internal/swap"
 )
 
 // failOver does the node's part in the current phase of a failover. The source takes part only in Stopping.
 func (t *transfer) failOver(ctx context.Context) error {
 	s, name, phase := t.agent.store, t.volume.GetId(), t.volume.GetMove().GetPhase()
 	if phase == volume.Stopping { // Store.Order has evicted the containers
-		for s.Users.hasContainer(name) {
+		for len(s.Users.containersOf(name)) > 0 {
 			if !wait.Sleep(ctx, releasePeriod) {
 				return ctx.Err()
 			}
@@ -42,7 +43,7 @@ func (t *transfer) failOver(ctx context.Context) error {
 	if err := t.checkOutStandby(ctx, saved.Version); err != nil || phase == volume.Copying {
 		return err
 	}
-	return t.activateStandby()
+	return t.activateStandby(ctx)
 }
 
 // checkOutStandby builds the volume under a hidden name, so that a damaged standby is found before any task stops.
@@ -55,40 +56,26 @@ func (t *transfer) checkOutStandby(ctx context.Context, version string) error {
 	if err := replica.Commit(version); err != nil {
 		return err
 	}
-	next, err := s.draft(t.volume.GetSpec(), nil) // the data already has its disk space
-	if err != nil {
-		return err
-	}
-	defer os.RemoveAll(string(next))
-	if err := s.checkout(ctx, replica, next); err != nil {
-		return err
-	}
-	if err := os.MkdirAll(filepath.Dir(string(t.dir)), 0o700); err != nil {
-		return err
-	}
-	return next.rename(t.dir, 0)
+	return t.stage(nil, func(next directory) error { return s.checkout(ctx, replica, next) }) // the data already has its disk space
 }
 
 // activateStandby installs the volume. The same atomic step keeps an older copy as a snapshot, and discards the replica,
 // which shares its files with the volume.
-func (t *transfer) activateStandby() error {
+func (t *transfer) activateStandby(ctx context.Context) error {
 	s, name := t.agent.store, t.volume.GetId()
 	renames, err := t.retireOlderCopy()
 	if err != nil {
 		return err
 	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	defer s.changed.Notify()
-	t.dir.markInstalled()
-	gone := filepath.Join(s.dir, goneDir+rand.Text())
-	err = s.renameAll(append(renames, rename{From: t.dir, To: s.named(name)}, rename{From: directory(t.agent.standbys.path(name)), To: directory(gone)}))
+	discard := swap.Rename{From: t.agent.standbys.path(name), To: filepath.Join(s.dir, goneDir+rand.Text())}
+	request := swap.Request{MoveID: t.volume.GetMove().GetId(), Replace: renames != nil, First: append(renames, discard)}
+	err = s.install(ctx, request, map[string]directory{name: t.dir})
 	go s.sweep()
 	return err
 }
 
 // retireOlderCopy returns the rename that turns the node's own copy of the volume into a snapshot, if there is a copy.
-func (t *transfer) retireOlderCopy() ([]rename, error) {
+func (t *transfer) retireOlderCopy() ([]swap.Rename, error) {
 	s, name, m := t.agent.store, t.volume.GetId(), t.volume.GetMove()
 	if !exists(string(s.named(name))) {
 		return nil, nil
@@ -113,7 +100,7 @@ func (t *transfer) retireOlderCopy() ([]rename, error) {
 	if err := os.MkdirAll(s.captureDir(name, forSnapshot), 0o700); err != nil {
 		return nil, err
 	}
-	return []rename{{From: s.named(name), To: s.snapshotDir(name, m.GetId())}}, s.Kernel.Sync(s.dir)
+	return []swap.Rename{{From: string(s.named(name)), To: string(s.snapshotDir(name, m.GetId()))}}, s.Kernel.Sync(s.dir)
 }
 
 // recordedCopy returns the entry of a volume's record that describes the node's copy, or nil.
@@ -124,14 +111,4 @@ func recordedCopy(s *Store, v *clusterpb.Volume) *clusterpb.VolumeCopy {
 		}
 	}
 	return nil
-}
-
-// hasContainer reports whether a running container uses a volume.
-func (r *Users) hasContainer(name string) bool {
-	r.store.mu.Lock()
-	defer r.store.mu.Unlock()
-	return slices.ContainsFunc(r.sorted(), func(u *user) bool {
-		_, uses := u.Volumes[name]
-		return uses && u.running && u.isContainer()
-	})
 }

@@ -3,7 +3,6 @@ package volumes
 import (
 	"context"
 	"fmt"
-	"strings"
 	"time"
 
 	"github.com/containerd/errdefs"
@@ -17,6 +16,7 @@ import (
 	"github.com/muster/muster/proto/spec"
 	standalonepb "github.com/muster/muster/proto/standalone/v1"
 	"github.com/muster/muster/proto/volume"
+	"github.com/muster/muster/worker/volumes/internal/swap"
 )
 
 // AnonymousLabel marks a volume whose name was generated, as in Docker.
@@ -88,7 +88,7 @@ func (l Local) Remove(name string) error {
 	case err != nil:
 		return err
 	case len(v.GetContainers()) > 0:
-		return errInUse(name, v.GetContainers())
+		return swap.InUse(name, v.GetContainers(), true)
 	case v.GetMounted():
 		return fmt.Errorf("volume %s is in use by a task: %w", name, errdefs.ErrFailedPrecondition)
 	case s.orders != nil && !v.GetStandalone(), volume.Transferring(s.orders[name].GetMove()):
@@ -137,9 +137,12 @@ func (l Local) Resume(member bool) {
 	} else {
 		_ = l.Store.Users.updateCopies() // on failure, only the file is outdated
 	}
-	l.Store.finishRenames()
+	_ = l.Store.swap.Recover() // see Damage
 	go l.Store.sweep()
 }
+
+// Damage returns the error that keeps all volumes from being used, if the recovery from a crash has failed.
+func (l Local) Damage(context.Context) error { return l.Store.swap.Recover() }
 
 // Leave drops the orders of a cluster that the node has left. All volumes then belong to the node.
 func (l Local) Leave() {
@@ -174,8 +177,4 @@ func (l Local) view(nodeVolume *clusterpb.NodeVolume, claims map[string]bool) *s
 
 func (l Local) publish(action string, v *clusterpb.VolumeSpec) {
 	l.Store.Publish(&eventspb.Event{Type: event.Volume, Action: action, Id: v.GetName(), Name: v.GetName(), Attributes: map[string]string{"driver": "local"}})
-}
-
-func errInUse(name string, containers []string) error {
-	return fmt.Errorf("volume %s is in use by container %s: %w", name, strings.Join(containers, ", "), errdefs.ErrFailedPrecondition)
 }

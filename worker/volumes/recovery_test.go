@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"github.com/containerd/errdefs"
+
+	"github.com/muster/muster/worker/volumes/internal/swap"
 )
 
 // TestDamagedVolumeIsStillReported checks that a damaged volume is still reported. Otherwise its task
@@ -52,7 +54,7 @@ func TestVolumesInUseAreProtected(t *testing.T) {
 	acquireVolume(t, s, "a", 0, named("data"))
 	next, err := s.draft(nil, nil)
 	must(t, err)
-	if err := server.commit(next, "data", true); !errdefs.IsFailedPrecondition(err) {
+	if err := s.install(t.Context(), swap.Request{Replace: true}, map[string]directory{"data": next}); !errdefs.IsFailedPrecondition(err) {
 		t.Errorf("restore while a task uses the volume: %v", err)
 	}
 	release(t, s, "a")

@@ -143,8 +143,7 @@ func (s *Store) sweep() {
 	dirs, _ := readDir(s.dir) // retried when the next volume is discarded
 	for _, d := range dirs {
 		gone := filepath.Join(s.dir, d.Name())
-		stale := strings.HasPrefix(d.Name(), draftDir) && !strings.HasPrefix(d.Name(), s.drafts)
-		if stale || strings.HasPrefix(d.Name(), goneDir) && directory(filepath.Join(gone, ownDir)).remove() == nil && directory(gone).remove() == nil {
+		if s.swap.IsLeftover(d.Name()) || strings.HasPrefix(d.Name(), goneDir) && directory(filepath.Join(gone, ownDir)).remove() == nil && directory(gone).remove() == nil {
 			_ = os.RemoveAll(gone)
 		}
 	}

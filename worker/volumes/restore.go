@@ -18,6 +18,7 @@ import (
 	nodepb "github.com/muster/muster/proto/node/v1"
 	"github.com/muster/muster/proto/spec"
 	"github.com/muster/muster/proto/volume"
+	"github.com/muster/muster/worker/volumes/internal/swap"
 )
 
 const forRestore purpose = "restore" // only a lock
@@ -54,7 +55,8 @@ func (s BackupServer) RestoreVolumes(r *nodepb.RestoreVolumesRequest, stream nod
 		if s.Store.named(name).isRestoredBy(r.GetRestoreId()) {
 			continue
 		}
-		if err := s.checkNoContainer(name); err != nil {
+		// Avoid a download that could not be installed. The managers stop only tasks.
+		if err := (swap.Request{}).Check(swap.Target{Name: name, Containers: s.Store.Users.containersOf(name)}); err != nil {
 			return err
 		}
 		d, err := s.download(ctx, r, r.GetVolumes()[i], func(done, total int64) error {
@@ -73,9 +75,6 @@ func (s BackupServer) RestoreVolumes(r *nodepb.RestoreVolumesRequest, stream nod
 	if r.GetDownloadOnly() {
 		return nil
 	}
-	for name := range ready {
-		Server{Store: s.Store}.awaitRelease(ctx, name)
-	}
 	if err := s.Store.installDownloads(ctx, ready, r.GetReplace()); err != nil {
 		return err
 	}
@@ -84,21 +83,6 @@ func (s BackupServer) RestoreVolumes(r *nodepb.RestoreVolumesRequest, stream nod
 		installed = append(installed, s.Store.named(name).report())
 	}
 	return stream.Send(&nodepb.RestoreVolumesResponse{Volumes: installed})
-}
-
-// checkNoContainer avoids a download that could not be installed, because managers stop only tasks.
-func (s BackupServer) checkNoContainer(name string) error {
-	s.Store.mu.Lock()
-	defer s.Store.mu.Unlock()
-	if running := s.Store.Users.runningContainers(name); len(running) > 0 {
-		return Server{Store: s.Store}.stopFirst(name, running)
-	}
-	return nil
-}
-
-// stopFirst returns the error for a restore of a volume that running containers mount.
-func (s Server) stopFirst(name string, containers []string) error {
-	return fmt.Errorf("stop the container first, or restore to a new volume with --to: %w", s.inUse(name, containers))
 }
 
 // restoredNames validates a request, and returns the names of its volumes.
@@ -136,26 +120,15 @@ func (s BackupServer) download(ctx context.Context, r *nodepb.RestoreVolumesRequ
 		return d, fmt.Errorf("the backup has %s, which exceeds the volume's size limit of %s: %w",
 			units.BytesSize(float64(t.GetDiskBytes())), units.BytesSize(float64(limit)), errdefs.ErrFailedPrecondition)
 	}
-	if d.dir, err = s.Store.draft(want, t.GetVolume().GetPolicy()); err != nil {
-		return d, err
-	}
-	defer func() {
-		if err != nil {
-			_ = os.RemoveAll(string(d.dir)) // otherwise the next daemon removes it
+	fill := func(next directory) error {
+		if r.GetFromSnapshot() {
+			return s.Store.copySnapshot(ctx, want.GetName(), t.GetBackupId(), next)
 		}
-	}()
-	if r.GetFromSnapshot() {
-		err = s.Store.copySnapshot(ctx, want.GetName(), t.GetBackupId(), d.dir)
-	} else {
-		err = s.fill(ctx, d.dir, t, progress)
+		return s.fill(ctx, next, t, progress)
 	}
-	if err != nil {
-		return d, err
-	}
-	if err := os.WriteFile(d.dir.restoreFile(), []byte(d.restoreID), 0o600); err != nil {
-		return d, err
-	}
-	return d, s.Store.Kernel.Sync(string(d.dir))
+	mark := func(next directory) error { return os.WriteFile(next.restoreFile(), []byte(d.restoreID), 0o600) }
+	d.dir, err = s.Store.draft(want, t.GetVolume().GetPolicy(), fill, mark, s.Store.sync)
+	return d, err
 }
 
 // fill replaces a draft's content directory with that of a backup. Nothing else in the backup reaches the volume.
@@ -187,19 +160,12 @@ func (s BackupServer) fill(ctx context.Context, next directory, t *nodepb.Restor
 
 // installDownloads installs all downloads and empties the map, or installs none.
 func (s *Store) installDownloads(ctx context.Context, ready map[string]download, replace bool) error {
-	s.mu.Lock()
-	defer s.mu.Unlock()
 	drafts := make(map[string]directory)
 	for name, d := range ready {
-		if err := (Server{Store: s}).checkReplaceable(name, replace); err != nil {
-			return err
-		}
+		Server{Store: s}.awaitRelease(ctx, name)
 		drafts[name] = d.dir
 	}
-	if err := context.Cause(ctx); err != nil {
-		return err
-	}
-	if err := s.installAll(drafts); err != nil {
+	if err := s.install(ctx, swap.Request{Replace: replace}, drafts); err != nil {
 		return err
 	}
 	clear(ready)
@@ -207,15 +173,6 @@ func (s *Store) installDownloads(ctx context.Context, ready map[string]download,
 		_ = s.trash(string(old)) // otherwise the next daemon removes it
 	}
 	return nil
-}
-
-// checkReplaceable is like checkInstall, but accepts stopped containers, which mount the volume again when they start.
-// The store must be locked.
-func (s Server) checkReplaceable(name string, replace bool) error {
-	if running := s.Store.Users.runningContainers(name); len(running) > 0 {
-		return s.stopFirst(name, running)
-	}
-	return s.checkTarget(name, replace, !claimedByTasks(s.Store)[name])
 }
 
 // takeDownload hands a kept download to the caller if it has the wanted IDs. Otherwise it returns "".

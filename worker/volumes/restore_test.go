@@ -67,7 +67,7 @@ func (r *restoreRig) order(phase clusterpb.VolumeRestore_Phase) {
 func (r *restoreRig) expect(want string) {
 	r.t.Helper()
 	synctest.Wait()
-	drafts, _ := filepath.Glob(filepath.Join(r.Store.dir, draftDir+"*"))
+	drafts, _ := filepath.Glob(filepath.Join(r.Store.dir, ".new-*"))
 	got := fmt.Sprintf("%s %s, %d drafts", read(r.t, r.Store.named("db").data(), "rows"), read(r.t, r.Store.named("wal").data(), "rows"), len(drafts))
 	if got != want {
 		r.t.Errorf("got %s, want %s", got, want)

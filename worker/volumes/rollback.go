@@ -11,6 +11,7 @@ import (
 	"github.com/muster/muster/internal/volume/policy"
 	nodepb "github.com/muster/muster/proto/node/v1"
 	"github.com/muster/muster/proto/volume"
+	"github.com/muster/muster/worker/volumes/internal/swap"
 )
 
 // RestoreVolumeSnapshot copies a snapshot of volumes into hidden volumes, syncs them, and installs all of them or none.
@@ -24,37 +25,27 @@ func (s Server) RestoreVolumeSnapshot(ctx context.Context, r *nodepb.RestoreVolu
 			s.awaitRelease(ctx, name)
 		}
 	}
-	if err := s.ifRestorable(r, func() error { return nil }); err != nil {
+	if _, err := s.Store.findSnapshots(r.GetVolumes(), r.GetSnapshot()); err != nil {
+		return nil, err
+	}
+	request := swap.Request{Replace: len(r.GetTargets()) == 0, Local: s.Standalone}
+	if err := s.Store.checkInstall(request, targets...); err != nil {
 		return nil, err
 	}
 	drafts := make(map[string]directory)
 	for i, source := range r.GetVolumes() {
-		next, err := s.draftLike(source, targets[i])
+		next, err := s.draftFromSnapshot(ctx, source, r.GetSnapshot(), targets[i])
 		if err != nil {
 			return nil, err
 		}
 		defer os.RemoveAll(string(next)) // contains the old content after a replacement
 		drafts[targets[i]] = next
-		if err := s.Store.copySnapshot(ctx, source, r.GetSnapshot(), next); err != nil {
-			return nil, err
-		}
-		if s.Store.named(source).isStandalone() || s.Standalone && source != targets[i] {
-			if err := next.markStandalone(); err != nil {
-				return nil, err
-			}
-		}
 	}
-	if err := s.Store.Kernel.Sync(s.Store.dir); err != nil {
-		return nil, err
-	}
-	if ctx.Err() != nil {
-		return nil, context.Cause(ctx)
-	}
-	return &nodepb.RestoreVolumeSnapshotResponse{}, s.ifRestorable(r, func() error { return s.Store.installAll(drafts) })
+	return &nodepb.RestoreVolumeSnapshotResponse{}, s.Store.install(ctx, request, drafts)
 }
 
-// draftLike creates the draft of a restore. The managers' definition of a new volume takes precedence.
-func (s Server) draftLike(source, target string) (directory, error) {
+// draftFromSnapshot builds the draft of a restore. The managers' definition of a new volume takes precedence.
+func (s Server) draftFromSnapshot(ctx context.Context, source, ref, target string) (directory, error) {
 	want, err := s.Store.named(source).spec()
 	if err != nil && exists(s.Store.named(source).specFile()) {
 		return "", err
@@ -70,7 +61,9 @@ func (s Server) draftLike(source, target string) (directory, error) {
 	if volume.IsExternal(want) {
 		return "", fmt.Errorf("volume %s is not on the node's disk: %w", target, errdefs.ErrFailedPrecondition)
 	}
-	return s.Store.draft(want, order.GetPolicy())
+	fill := func(next directory) error { return s.Store.copySnapshot(ctx, source, ref, next) }
+	standalone := s.Store.named(source).isStandalone() || s.Standalone && source != target
+	return s.Store.draft(want, order.GetPolicy(), fill, markStandaloneIf(standalone), s.Store.sync)
 }
 
 // copySnapshot fills a draft with the content of a snapshot.
@@ -79,27 +72,4 @@ func (s *Store) copySnapshot(ctx context.Context, name, ref string, next directo
 		_, err := s.newMirror(dir, next).Finish(ctx)
 		return err
 	})
-}
-
-// ifRestorable calls f with the store locked, unless a target of a restore may not be written. A stopped container is no
-// obstacle, because it mounts the volume again when it starts.
-func (s Server) ifRestorable(r *nodepb.RestoreVolumeSnapshotRequest, f func() error) error {
-	s.Store.mu.Lock()
-	defer s.Store.mu.Unlock()
-	if _, err := s.Store.findSnapshots(r.GetVolumes(), r.GetSnapshot()); err != nil {
-		return err
-	}
-	for _, name := range policy.RestoreTargets(r) {
-		switch v, running := s.Store.orders[name], s.Store.Users.runningContainers(name); {
-		case v.GetRemoved() || volume.Transferring(v.GetMove()) || volume.Restoring(v) && s.Standalone: // a manager has newer records
-			return fmt.Errorf("volume %s is being moved, restored or removed: %w", name, errdefs.ErrFailedPrecondition)
-		case len(r.GetTargets()) > 0 && exists(string(s.Store.named(name))):
-			return fmt.Errorf("the node already has a volume %s: %w", name, errdefs.ErrAlreadyExists)
-		case len(running) > 0:
-			return s.stopFirst(name, running)
-		case claimedByTasks(s.Store)[name]:
-			return fmt.Errorf("a task is using volume %s: restore the snapshot on a manager, which restarts the task: %w", name, errdefs.ErrFailedPrecondition)
-		}
-	}
-	return f()
 }

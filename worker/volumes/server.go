@@ -20,6 +20,7 @@ import (
 	nodepb "github.com/muster/muster/proto/node/v1"
 	"github.com/muster/muster/proto/spec"
 	"github.com/muster/muster/proto/volume"
+	"github.com/muster/muster/worker/volumes/internal/swap"
 )
 
 // Server implements VolumeDataService for the volumes of a store.
@@ -82,7 +83,7 @@ func (s Server) FetchVolume(r *nodepb.FetchVolumeRequest, stream nodepb.VolumeDa
 		return fmt.Errorf("this node has no matching move of volume %s to the caller: %w", text.Quote(r.GetName()), errdefs.ErrFailedPrecondition)
 	}
 	if containers := s.Store.Containers(r.GetName()); len(containers) > 0 {
-		return s.inUse(r.GetName(), containers)
+		return swap.InUse(r.GetName(), containers, s.Standalone)
 	}
 	send := func(data []byte) error { return stream.Send(&nodepb.FetchVolumeResponse{Data: data}) }
 	if r.GetChangedBlocks() {
@@ -147,10 +148,13 @@ func (s Server) read(name string, live bool, f func(dir string) error) error {
 // check rejects a volume that is not on the node's disk. If live is false, it also rejects a volume that a
 // task is using. The store must be locked.
 func (s Server) check(name string, live bool) error {
+	if err := s.Store.swap.Recover(); err != nil {
+		return err
+	}
 	switch stored, err := s.Store.named(name).spec(); {
 	case !live && s.Store.isClaimed(name):
 		if containers := s.Store.Containers(name); len(containers) > 0 {
-			return s.inUse(name, containers)
+			return swap.InUse(name, containers, s.Standalone)
 		}
 		return fmt.Errorf("a task is using volume %s: %w", name, errdefs.ErrFailedPrecondition)
 	case errors.Is(err, fs.ErrNotExist):
@@ -160,16 +164,6 @@ func (s Server) check(name string, live bool) error {
 	default:
 		return err
 	}
-}
-
-// inUse returns the error for a volume that standalone containers use. It names the containers only to the
-// node's own users. For any other caller, a manager relays the error, and the recipient may not be allowed to
-// see those containers.
-func (s Server) inUse(name string, containers []string) error {
-	if s.Standalone {
-		return errInUse(name, containers)
-	}
-	return fmt.Errorf("volume %s is in use by a standalone container: %w", name, errdefs.ErrFailedPrecondition)
 }
 
 // ImportVolume creates a hidden volume from an archive, syncs it to disk, and then atomically
@@ -189,54 +183,17 @@ func (s Server) ImportVolume(stream nodepb.VolumeDataService_ImportVolumeServer)
 		standalone = standalone && old.isStandalone()
 	}
 	s.awaitRelease(stream.Context(), want.GetName())
-	next, err := s.Store.draft(want, r.GetVolume().GetPolicy())
+	extract := func(next directory) error {
+		return archive.Extract(stream.Context(), chunk.Receive(stream.Recv), next.data(), "")
+	}
+	next, err := s.Store.draft(want, r.GetVolume().GetPolicy(), extract, markStandaloneIf(standalone), s.Store.sync)
 	if err != nil {
 		return err
 	}
 	defer os.RemoveAll(string(next)) // contains the old content after a replacement
-	if err := archive.Extract(stream.Context(), chunk.Receive(stream.Recv), next.data(), ""); err != nil {
-		return err
-	}
-	if standalone {
-		if err := next.markStandalone(); err != nil {
-			return err
-		}
-	}
-	if err := s.Store.Kernel.Sync(string(next)); err != nil {
-		return err
-	}
-	if err := s.commit(next, want.GetName(), r.GetReplace()); err != nil {
+	request := swap.Request{Replace: r.GetReplace(), Local: s.Standalone}
+	if err := s.Store.install(stream.Context(), request, map[string]directory{want.GetName(): next}); err != nil {
 		return err
 	}
 	return stream.SendAndClose(&nodepb.ImportVolumeResponse{})
-}
-
-func (s Server) commit(next directory, name string, replace bool) error {
-	s.Store.mu.Lock()
-	defer s.Store.mu.Unlock()
-	if err := s.checkInstall(name, replace); err != nil {
-		return err
-	}
-	return s.Store.installAll(map[string]directory{name: next})
-}
-
-// checkInstall returns an error if a restored volume may not take a name. The store must be locked.
-func (s Server) checkInstall(name string, replace bool) error {
-	return s.checkTarget(name, replace, false)
-}
-
-// checkTarget implements checkInstall. With claimsAllowed, it accepts a volume that is in use.
-func (s Server) checkTarget(name string, replace, claimsAllowed bool) error {
-	if v := s.Store.orders[name]; v.GetRemoved() || volume.Transferring(v.GetMove()) {
-		return fmt.Errorf("volume %s is being moved or removed: %w", name, errdefs.ErrFailedPrecondition)
-	}
-	switch err := s.check(name, claimsAllowed); {
-	case errdefs.IsNotFound(err):
-		return nil
-	case err != nil:
-		return err
-	case !replace:
-		return fmt.Errorf("the node already has a volume %s: %w", name, errdefs.ErrAlreadyExists)
-	}
-	return nil
 }

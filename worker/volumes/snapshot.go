@@ -22,6 +22,7 @@ import (
 	"github.com/muster/muster/proto/call"
 	"github.com/muster/muster/proto/id"
 	nodepb "github.com/muster/muster/proto/node/v1"
+	"github.com/muster/muster/worker/volumes/internal/swap"
 )
 
 // snapshotFile is the record of a snapshot. It is next to the content, so that both appear in one rename.
@@ -84,7 +85,7 @@ func (s *Store) readSnapshot(name, ref string, f func(directory) error) error {
 func (s *Store) captureDrafts(ctx context.Context, names []string, maxPause time.Duration) (*capture, error) {
 	c := newCapture()
 	for _, name := range names {
-		c.copies[name] = s.newMirror(s.named(name), directory(filepath.Join(s.dir, s.drafts+id.New())))
+		c.copies[name] = s.newMirror(s.named(name), directory(s.swap.DraftPath()))
 	}
 	c.Release = func() {
 		for _, name := range names {
@@ -119,10 +120,10 @@ func (s *Store) createSnapshot(ctx context.Context, names []string, snapshotID, 
 		return err
 	}
 	defer c.Release()
-	var renames []rename
+	var renames []swap.Rename
 	for _, name := range names {
 		draft := directory(filepath.Dir(c.Dir(name)))
-		renames = append(renames, rename{From: draft, To: s.snapshotDir(name, snapshotID)})
+		renames = append(renames, swap.Rename{From: string(draft), To: string(s.snapshotDir(name, snapshotID))})
 		if err := s.recordSnapshot(draft, &nodepb.VolumeSnapshot{
 			Name: snapshot, Volume: name, Group: names, CreatedAt: timestamppb.New(c.At), Pause: durationpb.New(c.Pause),
 			SizeBytes: c.stats[name].Bytes, Reflink: c.stats[name].Reflink, Consistency: c.Consistency,
@@ -138,7 +139,7 @@ func (s *Store) createSnapshot(ctx context.Context, names []string, snapshotID, 
 	if i := slices.IndexFunc(names, func(name string) bool { return !exists(s.named(name).specFile()) }); i >= 0 {
 		return fmt.Errorf("volume %s was removed during the snapshot: %w", names[i], errdefs.ErrFailedPrecondition)
 	}
-	return s.renameAll(renames)
+	return s.swap.RenameAll(renames)
 }
 
 // recordSnapshot prepares a directory for its rename to snapshotDir. The caller syncs the disk.

@@ -2,11 +2,12 @@ package volumes
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -180,31 +181,33 @@ func TestStagingCopyIsStableUntilReleased(t *testing.T) {
 	})
 }
 
-func TestGroupIsInstalledAtomically(t *testing.T) {
-	for done := range 3 {
-		withSnapshotNode(t, func(n *snapshotNode) {
-			var renames []rename
-			for _, name := range []string{"data", "wal"} {
-				next, err := n.Store.draft(named(name).GetVolume(), nil)
-				n.must(err)
-				write(n.t, next.data(), "f", "2")
-				renames = append(renames, rename{From: next, To: n.Store.named("missing/" + name)})
+// TestDamagedJournalBlocksVolumes starts a daemon after a crash between the renames of a group.
+func TestDamagedJournalBlocksVolumes(t *testing.T) {
+	withSnapshotNode(t, func(n *snapshotNode) {
+		n.must(n.create("first"))
+		n.Store.Users.ContainerExited(n.writer)
+		draft, err := n.Store.draft(named("wal").GetVolume(), nil)
+		n.must(err)
+		write(n.t, n.Store.dir, ".renames", `[{"from":`)
+		n.Store = New(n.Store.dir)
+		n.Store.Kernel, n.Store.DiskReserve = n, 1
+		Local{n.Store}.Resume(false)
+		synctest.Wait()
+		_, errMount := n.Store.Volume(n.t.Context(), "task", 0, named("data"))
+		_, errCapture := n.CreateVolumeSnapshot(n.t.Context(), &nodepb.CreateVolumeSnapshotRequest{Volumes: []string{"data"}})
+		for _, err := range []error{errMount, errCapture, n.restore(), Local{n.Store}.Damage(n.t.Context())} {
+			if !strings.Contains(fmt.Sprint(err), "delete that file, and repeat the restore") {
+				t.Errorf("with a damaged journal: %v", err)
 			}
-			renames[0].To = n.Store.named("data")
-			if n.Store.renameAll(renames) == nil {
-				t.Error("the second rename succeeded")
-			}
-			n.expect("11")
-
-			renames[1].To = n.Store.named("wal")
-			raw, err := json.Marshal(renames)
-			n.must(err)
-			n.must(os.WriteFile(filepath.Join(n.Store.dir, journalFile), raw, 0o600))
-			n.must(applyRenames(renames[:done])) // the daemon crashes here
-			Local{New(n.Store.dir)}.Resume(false)
-			n.expect("22")
-		})
-	}
+		}
+		if !exists(string(draft)) {
+			t.Error("the other half of the group was deleted")
+		}
+		n.must(os.Remove(filepath.Join(n.Store.dir, ".renames")))
+		n.must(n.restore())
+		acquireVolume(n.t, n.Store, "task", 0, named("data"))
+		n.Store.sweep()
+	})
 }
 
 func TestMoveKeepsEmptyVolumeWithSnapshots(t *testing.T) {

@@ -22,6 +22,7 @@ import (
 	"github.com/muster/muster/proto/id"
 	"github.com/muster/muster/proto/volume"
 	"github.com/muster/muster/worker/volumes/internal/mirror"
+	"github.com/muster/muster/worker/volumes/internal/swap"
 )
 
 // Store manages the volumes of a node. Its methods may be called concurrently for different tasks,
@@ -45,8 +46,8 @@ type Store struct {
 	Containers func(volume string) []string
 	Publish    func(*eventspb.Event)
 
-	dir    string
-	drafts string // name prefix of volumes being created; drafts with another prefix are crash leftovers
+	dir  string
+	swap *swap.Dir
 
 	devices, fills singleflight.Group // by volume; a server may take minutes to respond
 	changed        wait.Signal        // signals changes to the volumes or their users
@@ -68,7 +69,7 @@ func Dir(stateDir string) string { return filepath.Join(stateDir, "volumes") }
 func New(dir string) *Store {
 	s := &Store{
 		Kernel: linux{}, Containers: func(string) []string { return nil }, Publish: func(*eventspb.Event) {},
-		dir: dir, drafts: draftDir + id.New(), changed: wait.NewSignal(), listed: make(map[string]*clusterpb.NodeVolume),
+		dir: dir, swap: swap.New(dir), changed: wait.NewSignal(), listed: make(map[string]*clusterpb.NodeVolume),
 		locked: make(map[captureKey]bool), staging: make(map[captureKey]*mirror.Mirror), downloads: make(map[string]download),
 	}
 	s.Users = loadUsers(s)
@@ -149,6 +150,9 @@ func (s *Store) acquire(ctx context.Context, taskID string, n int, m *clusterpb.
 func (s *Store) claim(at, name string, writable, standalone bool) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if err := s.swap.Recover(); err != nil {
+		return err
+	}
 	if reason := volume.AwaitsRestore(s.orders[name]); reason != "" && !volume.HasData(s.named(name).report()) {
 		return fmt.Errorf("volume %s %s: %w", name, reason, errdefs.ErrFailedPrecondition)
 	}

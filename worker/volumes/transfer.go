@@ -20,6 +20,7 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	nodepb "github.com/muster/muster/proto/node/v1"
 	"github.com/muster/muster/proto/volume"
+	"github.com/muster/muster/worker/volumes/internal/swap"
 )
 
 // A volume that moves to this node is assembled in incomingDir/MOVE/NAME. The data arrives in passes: a full copy, and
@@ -137,7 +138,7 @@ func (t *transfer) work(ctx context.Context) error {
 	if err := t.receive(ctx); err != nil || phase < volume.Switching {
 		return err
 	}
-	return s.install(t.dir, name, unix.RENAME_NOREPLACE)
+	return s.install(ctx, swap.Request{MoveID: t.volume.GetMove().GetId()}, map[string]directory{name: t.dir})
 }
 
 func isDiskFull(err error) bool { return errors.Is(err, unix.ENOSPC) || errors.Is(err, unix.EDQUOT) }
@@ -179,15 +180,20 @@ func (t *transfer) prepare() error {
 	if exists(string(t.dir)) {
 		return nil
 	}
-	next, err := t.agent.store.draft(t.volume.GetSpec(), t.volume.GetPolicy())
+	return t.stage(t.volume.GetPolicy(), func(next directory) error { return errors.Join(os.Remove(next.data()), syncPath(string(next))) })
+}
+
+// stage builds a draft and moves it to t.dir, where it outlives the daemon.
+func (t *transfer) stage(usage *clusterpb.VolumePolicy, steps ...func(directory) error) error {
+	next, err := t.agent.store.draft(t.volume.GetSpec(), usage, steps...)
 	if err != nil {
 		return err
 	}
 	defer os.RemoveAll(string(next))
-	if err := errors.Join(os.Remove(next.data()), os.MkdirAll(filepath.Dir(string(t.dir)), 0o700), syncPath(string(next))); err != nil {
+	if err := os.MkdirAll(filepath.Dir(string(t.dir)), 0o700); err != nil {
 		return err
 	}
-	return os.Rename(string(next), string(t.dir))
+	return swap.Move(string(next), string(t.dir), 0)
 }
 
 // fetch receives one pass and extracts it to the directory in the parameter "into", unless that directory

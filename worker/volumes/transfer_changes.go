@@ -13,6 +13,7 @@ import (
 	"github.com/muster/muster/proto/volume"
 	"github.com/muster/muster/worker/volumes/internal/delta"
 	"github.com/muster/muster/worker/volumes/internal/mirror"
+	"github.com/muster/muster/worker/volumes/internal/swap"
 )
 
 // While the tasks run, a pass that exceeded both longPass and largePass is followed by another one, up to maxLivePasses.
@@ -84,10 +85,7 @@ func (t *transfer) copyStandby(ctx context.Context, to string) error {
 	if err := os.MkdirAll(filepath.Dir(to), 0o700); err != nil {
 		return err
 	}
-	partial, err := os.MkdirTemp(s.dir, s.drafts)
-	if err != nil {
-		return err
-	}
+	partial := s.swap.DraftPath()
 	defer os.RemoveAll(partial)
 	if _, err := (&mirror.Mirror{Source: standby.Dir, Target: partial, CheckSpace: s.checkSpace}).Finish(ctx); err != nil {
 		return err
@@ -106,9 +104,9 @@ func (t *transfer) receiveFinalChanges(ctx context.Context, r delta.Replica) err
 	if err != nil {
 		return err
 	}
-	draft := filepath.Join(t.agent.store.dir, t.agent.store.drafts+version)
+	draft := t.agent.store.swap.DraftPath()
 	defer os.RemoveAll(draft)
-	if err := directory(r.Dir).rename(directory(draft), 0); err != nil {
+	if err := swap.Move(r.Dir, draft, 0); err != nil {
 		return err
 	}
 	r.Dir = draft

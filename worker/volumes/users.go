@@ -201,6 +201,13 @@ func (r *Users) runningContainers(name string) (names []string) {
 	return names
 }
 
+// containersOf is like runningContainers, but locks the store.
+func (r *Users) containersOf(name string) []string {
+	r.store.mu.Lock()
+	defer r.store.mu.Unlock()
+	return r.runningContainers(name)
+}
+
 // evict stops the containers that use a volume. The store must be locked.
 func (r *Users) evict(name string) {
 	for _, u := range r.byID {

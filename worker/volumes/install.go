@@ -1,0 +1,60 @@
+package volumes
+
+import (
+	"context"
+
+	"github.com/containerd/errdefs"
+
+	"github.com/muster/muster/worker/volumes/internal/swap"
+)
+
+// install replaces the content of volumes with synced drafts; see [swap.Dir.Install]. It is the only such path.
+func (s *Store) install(ctx context.Context, r swap.Request, drafts map[string]directory) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if err := context.Cause(ctx); err != nil {
+		return err
+	}
+	defer s.changed.Notify()
+	paths := make(map[string]string)
+	for name, next := range drafts {
+		next.markInstalled()
+		paths[name] = string(next)
+	}
+	return s.swap.Install(r, paths, s.target)
+}
+
+// checkInstall avoids building drafts that install would reject.
+func (s *Store) checkInstall(r swap.Request, names ...string) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, name := range names {
+		if err := r.Check(s.target(name)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// target describes a volume that is about to be replaced. The store must be locked.
+func (s *Store) target(name string) swap.Target {
+	v := s.named(name)
+	t := swap.Target{
+		Name: name, Record: s.orders[name], Exists: exists(v.specFile()) || exists(v.data()) && !isEmptyDir(v.data()),
+		Containers: s.Users.runningContainers(name), Task: claimedByTasks(s)[name],
+	}
+	if err := (Server{Store: s}).check(name, true); !errdefs.IsNotFound(err) {
+		t.Unusable = err
+	}
+	return t
+}
+
+// sync is the last step of a filled draft.
+func (s *Store) sync(next directory) error { return s.Kernel.Sync(string(next)) }
+
+func markStandaloneIf(standalone bool) func(directory) error {
+	if standalone {
+		return directory.markStandalone
+	}
+	return func(directory) error { return nil }
+}

@@ -1,0 +1,105 @@
+package swap
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/volume"
+)
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// group returns the volumes data and wal with the content 1, and the renames of their drafts with the content 2.
+func group(t *testing.T) (d *Dir, renames []Rename) {
+	t.Helper()
+	d = New(t.TempDir())
+	for _, name := range []string{"data", "wal"} {
+		draft, err := d.Build(func(draft string) error { return os.WriteFile(filepath.Join(draft, "f"), []byte("2"), 0o600) })
+		must(t, err)
+		r := Rename{From: draft, To: filepath.Join(d.path, name)}
+		must(t, os.Mkdir(r.To, 0o700))
+		must(t, os.WriteFile(filepath.Join(r.To, "f"), []byte("1"), 0o600))
+		renames = append(renames, r)
+	}
+	return d, renames
+}
+
+func expect(t *testing.T, d *Dir, want string) {
+	t.Helper()
+	data, _ := os.ReadFile(filepath.Join(d.path, "data/f"))
+	if wal, _ := os.ReadFile(filepath.Join(d.path, "wal/f")); string(data)+string(wal) != want {
+		t.Errorf("the volumes have %s and %s, want %s", data, wal, want)
+	}
+}
+
+func TestGroupIsInstalledAtomically(t *testing.T) {
+	for done := range 3 {
+		d, renames := group(t)
+		wal := renames[1].To
+		renames[1].To = filepath.Join(d.path, "missing/wal")
+		if d.RenameAll(renames) == nil {
+			t.Error("the second rename succeeded")
+		}
+		expect(t, d, "11")
+
+		renames[1].To = wal
+		raw, err := json.Marshal(renames)
+		must(t, err)
+		must(t, os.WriteFile(d.journal(), raw, 0o600))
+		must(t, errors.Join(applyAll(renames[:done]))) // the daemon crashes here
+		must(t, New(d.path).Recover())
+		expect(t, d, "22")
+	}
+}
+
+func TestOneUsedVolumeKeepsTheGroup(t *testing.T) {
+	d, renames := group(t)
+	drafts := map[string]string{"data": renames[0].From, "wal": renames[1].From}
+	for _, step := range []struct{ used, want string }{{"data", "11"}, {"wal", "11"}, {"", "22"}} {
+		err := d.Install(Request{Replace: true}, drafts, func(name string) Target { return Target{Name: name, Exists: true, Task: name == step.used} })
+		if (err == nil) != (step.used == "") {
+			t.Errorf("with a task on %q: %v", step.used, err)
+		}
+		expect(t, d, step.want)
+	}
+}
+
+func TestCheck(t *testing.T) {
+	moving := &clusterpb.Volume{Move: &clusterpb.VolumeMove{Id: "m", Phase: volume.Switching}}
+	restoring := &clusterpb.Volume{Restore: &clusterpb.VolumeRestore{Phase: volume.RestoreInstalling}}
+	damaged := errors.New("damaged")
+	for _, tt := range []struct {
+		r    Request
+		t    Target
+		want string
+	}{
+		{Request{}, Target{}, "<nil>"},
+		{Request{}, Target{Exists: true}, "already has"},
+		{Request{Replace: true}, Target{Exists: true}, "<nil>"},
+		{Request{Replace: true}, Target{Exists: true, Unusable: damaged}, "damaged"},
+		{Request{Replace: true, MoveID: "m"}, Target{Exists: true, Unusable: damaged}, "<nil>"},
+		{Request{}, Target{Record: &clusterpb.Volume{Removed: true}}, "is being"},
+		{Request{}, Target{Record: moving}, "is being"},
+		{Request{MoveID: "m"}, Target{Record: moving}, "<nil>"},
+		{Request{MoveID: "m"}, Target{Record: moving, Task: true}, "a task is using"},
+		{Request{}, Target{Record: restoring}, "<nil>"},
+		{Request{Local: true}, Target{Record: restoring}, "is being"},
+		{Request{}, Target{Containers: []string{"db"}}, "in use by a standalone container"},
+		{Request{Local: true}, Target{Containers: []string{"db"}}, "in use by container db"},
+	} {
+		if err := tt.r.Check(tt.t); !strings.Contains(fmt.Sprint(err), tt.want) {
+			t.Errorf("%+v on %+v: got %v, want %q", tt.r, tt.t, err, tt.want)
+		}
+	}
+}

@@ -126,14 +126,37 @@ func TestWriterWithStandbyStartsOnceLeaderIsBack(t *testing.T) {
 // TestWriterWithoutStandbyStartsWithoutLeader also covers the target of a failover, which has no standby of its own yet.
 func TestWriterWithoutStandbyStartsWithoutLeader(t *testing.T) {
 	for node, command := range map[string]string{"w1": "volume update --standby off data", "w2": "volume failover --yes data"} {
-		withStandby(t, 1, func(o standbyOperator) {
-			o.do(command)
-			o.awaitRunningOn("db", node)
-			time.Sleep(10 * time.Second)
-			o.PowerOff(o.Nodes[node])
-			if running := bootCutOff(o.Cluster, o.Nodes[node]); running != 1 {
-				t.Errorf("after %q, %s runs %d containers", command, node, running)
-			}
+		t.Run(node, func(t *testing.T) {
+			withStandby(t, 1, func(o standbyOperator) {
+				o.do(command)
+				o.awaitRunningOn("db", node)
+				time.Sleep(10 * time.Second)
+				o.PowerOff(o.Nodes[node])
+				if running := bootCutOff(o.Cluster, o.Nodes[node]); running != 1 {
+					t.Errorf("after %q, %s runs %d containers", command, node, running)
+				}
+			})
 		})
 	}
+}
+
+// TestChoiceFencesOldNodeOnceItReturns checks the limit of the rule: nothing notifies a node that is cut off.
+func TestChoiceFencesOldNodeOnceItReturns(t *testing.T) {
+	withData(t, 1, func(o volumeOperator) {
+		old := o.Nodes["w1"]
+		o.createDB()
+		o.PowerOff(old)
+		time.Sleep(10 * time.Second)
+		o.runWithInput("m1", "", "volume choose --empty data", 0, "node w1 is down, and can still write to its copy of volume data")
+		o.awaitRunningOn("db", "w2")
+		if bootCutOff(o.Cluster, old) != 1 {
+			t.Error("a writer without a standby did not start")
+		}
+		o.Heal(old)
+		o.Within(time.Minute, "the old writer to stop", func() bool { return len(old.Runtime.Running()) == 0 })
+		o.PowerOff(old)
+		if bootCutOff(o.Cluster, old) != 0 || !o.hasRows("w1", "data") {
+			t.Error("the superseded copy has a writer, or is gone")
+		}
+	})
 }

@@ -7,7 +7,9 @@ import (
 
 	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/convert/flags"
+	"github.com/muster/muster/internal/volume/writer"
 	controlpb "github.com/muster/muster/proto/control/v1"
+	"github.com/muster/muster/proto/volume"
 )
 
 func newChooseCommand(env *command.Env) *cobra.Command {
@@ -36,6 +38,11 @@ func newChooseCommand(env *command.Env) *cobra.Command {
 		}
 		for _, c := range resp.GetVolume().GetVolume().GetCopies() {
 			env.Warn(fmt.Sprintf("the copy on node %s is superseded; it is not deleted", command.Printable(c.GetHostname())))
+		}
+		for _, h := range resp.GetVolume().GetHolders() {
+			if h.GetDown() && volume.Superseded(resp.GetVolume().GetVolume(), h.GetNodeId()) {
+				env.Warn(writer.UnreachableWarning(r.GetName(), command.Printable(h.GetHostname())))
+			}
 		}
 		fmt.Fprintln(env.Out, r.GetName())
 		return nil

@@ -89,3 +89,9 @@ func Check(s Start) Refusal {
 func needsLeader(cause string) Refusal {
 	return Refusal{Reason: "no writer starts until this node reaches a leader: " + cause}
 }
+
+// UnreachableWarning returns the warning for a command that supersedes the copy on a node that is down. Unless the copy
+// has a standby, [Check] allows its writers there.
+func UnreachableWarning(name, node string) string {
+	return fmt.Sprintf("node %s is down, and can still write to its copy of volume %s until it reaches a manager: keep it powered off while it is cut off", node, name)
+}

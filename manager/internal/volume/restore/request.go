@@ -12,6 +12,7 @@ import (
 
 	"github.com/muster/muster/internal/errtext"
 	"github.com/muster/muster/internal/volume/policy"
+	"github.com/muster/muster/internal/volume/writer"
 	"github.com/muster/muster/manager/api/lookup"
 	volumeapi "github.com/muster/muster/manager/api/volume"
 	"github.com/muster/muster/manager/scheduler"
@@ -138,6 +139,9 @@ func lossesOf(st *state.State, name string, target *clusterpb.Node) (losses []st
 	}
 	for _, n := range slices.Concat(up, down) {
 		losses = append(losses, fmt.Sprintf("the copy of volume %s on node %s, which may be newer, is kept but no longer used", name, lifecycle.NodeName(n)))
+	}
+	for _, n := range down {
+		losses = append(losses, writer.UnreachableWarning(name, lifecycle.NodeName(n)))
 	}
 	return losses
 }

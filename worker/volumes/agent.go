@@ -16,7 +16,11 @@ import (
 	"github.com/muster/muster/internal/wait"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/volume"
+	"github.com/muster/muster/worker/volumes/internal/standby"
 )
+
+// standbyDir contains the standbys that the node keeps.
+const standbyDir = ".standby"
 
 // Agent wraps the volume store of a node in a cluster. It also performs the node's part of the volume
 // moves that the managers order, and reports their progress along with the node's volumes.
@@ -27,7 +31,7 @@ type Agent struct {
 	log    *slog.Logger
 	wake   wait.Signal
 
-	standbys *standbys
+	standbys *standby.Keeper
 
 	mu        sync.Mutex
 	incoming  map[string]*clusterpb.Volume // volumes moving to this node or failing over from it, by name
@@ -39,7 +43,10 @@ type Agent struct {
 // NewAgent returns the agent of a node. dial connects to another node's control port.
 func NewAgent(s *Store, nodeID string, dial func(nodeID, addr string) (*grpc.ClientConn, error), log *slog.Logger) *Agent {
 	a := &Agent{store: s, nodeID: nodeID, dial: dial, log: log, wake: wait.NewSignal(), transfers: make(map[string]*transfer)}
-	a.standbys = newStandbys(a)
+	a.standbys = standby.New(standby.Config{
+		Dir: filepath.Join(s.dir, standbyDir), NodeID: nodeID, Dial: dial, Log: log, Replica: s.replica, Trash: s.trash, Changed: s.changed.Notify,
+		Lock: func(ctx context.Context, names []string) (func(), error) { return s.lock(ctx, names, forReplica) },
+	})
 	return a
 }
 
@@ -52,7 +59,7 @@ func (a *Agent) Held() ([]*clusterpb.NodeVolume, error) {
 	}
 	list = slices.DeleteFunc(list, a.isPrivate)
 	a.store.markContainerGroups(list)
-	list = append(list, a.standbys.report()...)
+	list = append(list, a.standbys.Report()...)
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	for name, t := range a.transfers {
@@ -78,12 +85,12 @@ func (a *Agent) isPrivate(v *clusterpb.NodeVolume) bool {
 func (a *Agent) Changed() <-chan struct{} { return a.store.Changed() }
 
 // SetEpoch sets the recovery epoch of the records that later calls of Order pass.
-func (a *Agent) SetEpoch(epoch uint64) { a.standbys.nextEpoch.Store(epoch) }
+func (a *Agent) SetEpoch(epoch uint64) { a.standbys.SetEpoch(epoch) }
 
 // Order applies the volume records as Store.Order does. If a volume has moved to another node, this node deletes its
 // copy as if a user had removed the volume.
 func (a *Agent) Order(list []*clusterpb.Volume) (err error) {
-	a.standbys.order(list) // first, so that no round starts once a failover has
+	a.standbys.Order(list) // first, so that no round starts once a failover has
 	list = slices.Clone(list)
 	incoming := make(map[string]*clusterpb.Volume)
 	sending := false
@@ -148,7 +155,7 @@ func (a *Agent) releaseMoved(v *clusterpb.Volume) error {
 func (a *Agent) Run(ctx context.Context) error {
 	var running sync.WaitGroup
 	defer running.Wait()
-	running.Go(func() { a.standbys.run(ctx) })
+	running.Go(func() { a.standbys.Run(ctx) })
 	defer a.stopExcept(nil)
 	for {
 		select {

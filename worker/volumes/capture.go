@@ -15,19 +15,13 @@ import (
 	"github.com/muster/muster/internal/volume/policy"
 	"github.com/muster/muster/internal/wait"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
-	"github.com/muster/muster/proto/id"
 	"github.com/muster/muster/proto/spec"
+	"github.com/muster/muster/worker/volumes/internal/capture"
 	"github.com/muster/muster/worker/volumes/internal/mirror"
 )
 
-const (
-	defaultMaxPause = 30 * time.Second
-	// Passes over live volumes are repeated up to maxPasses times, until one takes less than shortPass.
-	maxPasses = 6
-	shortPass = 50 * time.Millisecond
-	// lockPeriod is the interval at which a capture checks whether another one has ended.
-	lockPeriod = 20 * time.Millisecond
-)
+// lockPeriod is the interval at which a capture checks whether another one has ended.
+const lockPeriod = 20 * time.Millisecond
 
 // purpose is the reason for a capture. It names a subdirectory of the volume's directory in capturesDir.
 type purpose string
@@ -36,7 +30,10 @@ const (
 	forSnapshot purpose = "snapshots"
 	forBackup   purpose = "backup"
 	forStandby  purpose = "standby"
-	forFreeze   purpose = "freeze" // only a lock
+	// These purposes are only locks.
+	forFreeze  purpose = "freeze"
+	forReplica purpose = "replica"
+	forRestore purpose = "restore"
 )
 
 // captureKey identifies a lock or a staging copy.
@@ -45,70 +42,21 @@ type captureKey struct {
 	purpose purpose
 }
 
-// capture is a copy of volumes at one instant. See DESIGN.md.
-type capture struct {
-	ID          string
-	At          time.Time
-	Pause       time.Duration
-	Consistency clusterpb.Consistency
-	// Release must be called once, after the last use of the copies.
-	Release func()
-
-	copies map[string]*mirror.Mirror // by volume
-	stats  map[string]mirror.Stats
-}
-
-func newCapture() *capture {
-	return &capture{ID: id.New(), copies: make(map[string]*mirror.Mirror), stats: make(map[string]mirror.Stats)}
-}
-
-// Dir returns the directory with the content of a volume.
-func (c *capture) Dir(name string) string { return c.copies[name].Target }
-
-// catchUp copies the live volumes for as long as each pass is clearly shorter than the previous one.
-func (c *capture) catchUp(ctx context.Context) error {
-	var previous time.Duration
-	for i := range maxPasses {
-		start := time.Now()
-		for name, m := range c.copies {
-			if err := m.CatchUp(ctx); err != nil {
-				return fmt.Errorf("volume %s: %w", name, err)
-			}
-		}
-		took := time.Since(start)
-		if took < shortPass || i > 0 && took > previous*3/4 {
-			break
-		}
-		previous = took
-	}
-	return nil
-}
-
-func (c *capture) finish(ctx context.Context) (err error) {
-	c.At = time.Now()
-	for name, m := range c.copies {
-		if c.stats[name], err = m.Finish(ctx); err != nil {
-			return fmt.Errorf("volume %s: %w", name, err)
-		}
-	}
-	return nil
-}
-
 func (s *Store) newMirror(source, target directory) *mirror.Mirror {
 	return &mirror.Mirror{Source: source.data(), Target: target.data(), TrustChangeTimes: stampsMappedWrites(s.dir), CheckSpace: s.checkSpace}
 }
 
 // take brings the copies of a capture to one instant. If maxPause is 0, the volumes' labels or the default apply.
-func (s *Store) take(ctx context.Context, c *capture, maxPause time.Duration) error {
-	names := slices.Sorted(maps.Keys(c.copies))
+func (s *Store) take(ctx context.Context, c *capture.Capture, maxPause time.Duration) error {
+	names := slices.Sorted(maps.Keys(c.Copies))
 	before, err := s.statCapturable(names)
 	if err != nil {
 		return err
 	}
-	if err := c.catchUp(ctx); err != nil {
+	if err := c.CatchUp(ctx); err != nil {
 		return err
 	}
-	if err := s.freeze(ctx, c, names, cmp.Or(maxPause, s.maxPause(names), defaultMaxPause)); err != nil {
+	if err := s.freeze(ctx, c, names, cmp.Or(maxPause, s.maxPause(names), capture.DefaultMaxPause)); err != nil {
 		return err
 	}
 	after, err := s.statCapturable(names)
@@ -119,7 +67,7 @@ func (s *Store) take(ctx context.Context, c *capture, maxPause time.Duration) er
 }
 
 // freeze runs the last pass, while no writer runs or starts.
-func (s *Store) freeze(ctx context.Context, c *capture, names []string, limit time.Duration) error {
+func (s *Store) freeze(ctx context.Context, c *capture.Capture, names []string, limit time.Duration) error {
 	unlock, err := s.lock(ctx, names, forFreeze)
 	if err != nil {
 		return err
@@ -127,14 +75,14 @@ func (s *Store) freeze(ctx context.Context, c *capture, names []string, limit ti
 	defer unlock()
 	writers := s.Users.writerIDs(names)
 	if len(writers) == 0 || s.Freezer == nil {
-		return c.finish(ctx)
+		return c.Finish(ctx)
 	}
 	if f, ok := s.Freezer.(assessor); ok {
 		if c.Consistency, err = f.Consistency(ctx, writers); err != nil {
 			return err
 		}
 	}
-	c.Pause, err = s.Freezer.Freeze(ctx, writers, limit, c.catchUp, c.finish)
+	c.Pause, err = s.Freezer.Freeze(ctx, writers, limit, c.CatchUp, c.Finish)
 	return err
 }
 

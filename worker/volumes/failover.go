@@ -33,7 +33,7 @@ func (t *transfer) failOver(ctx context.Context) error {
 		return err
 	}
 	defer unlock()
-	_, saved := t.agent.standbys.last(name)
+	_, saved := t.agent.standbys.Last(name)
 	if saved.Round == nil {
 		if phase == volume.Switching && exists(s.named(name).installedFile()) && recordedCopy(s, t.volume) == nil {
 			return syncPath(s.dir) // an earlier try activated it
@@ -52,7 +52,7 @@ func (t *transfer) checkOutStandby(ctx context.Context, version string) error {
 		return nil
 	}
 	s := t.agent.store
-	replica := s.replica(t.agent.standbys.path(t.volume.GetId()))
+	replica := s.replica(t.agent.standbys.Path(t.volume.GetId()))
 	if err := replica.Commit(version); err != nil {
 		return err
 	}
@@ -67,7 +67,7 @@ func (t *transfer) activateStandby(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	discard := swap.Rename{From: t.agent.standbys.path(name), To: filepath.Join(s.dir, goneDir+rand.Text())}
+	discard := swap.Rename{From: t.agent.standbys.Path(name), To: filepath.Join(s.dir, goneDir+rand.Text())}
 	request := swap.Request{MoveID: t.volume.GetMove().GetId(), Replace: renames != nil, First: append(renames, discard)}
 	err = s.install(ctx, request, map[string]directory{name: t.dir})
 	go s.sweep()

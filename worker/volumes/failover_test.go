@@ -13,9 +13,11 @@ import (
 
 	"github.com/containerd/errdefs"
 
+	"github.com/muster/muster/internal/volume/writer"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/volume"
 	"github.com/muster/muster/worker/volumes/internal/delta"
+	"github.com/muster/muster/worker/volumes/internal/standby"
 )
 
 func TestFailoverWaitsForTheContainersOfTheSource(t *testing.T) {
@@ -75,9 +77,9 @@ func TestFailoverAppliesACommittedRound(t *testing.T) {
 	must(t, os.WriteFile(filepath.Join(src.Dir, "rows"), []byte("1"), 0o600))
 	var changes bytes.Buffer
 	must(t, s.sendChanges(t.Context(), &changes, src, "", false))
-	version, err := s.replica(k.path("data")).Receive(t.Context(), &changes)
+	version, err := s.replica(k.Path("data")).Receive(t.Context(), &changes)
 	must(t, err)
-	must(t, k.save(map[string]savedRound{"data": {Round: &clusterpb.StandbyRound{CaptureId: "c"}, Version: version}}))
+	must(t, k.Save(map[string]standby.SavedRound{"data": {Round: &clusterpb.StandbyRound{CaptureId: "c"}, Version: version}}))
 
 	v := &clusterpb.Volume{Id: "data", Spec: &clusterpb.VolumeSpec{Name: "data"}, Move: &clusterpb.VolumeMove{Failover: true, Phase: volume.Copying}}
 	next := &transfer{agent: NewAgent(s, "target", nil, log), volume: v, dir: s.named(".next")}
@@ -121,4 +123,16 @@ func TestWriterOfStandbySourceNeedsLeader(t *testing.T) {
 		r.restartDaemon()
 		must(r.T, restart())
 	})
+}
+
+func TestFailoverFencesNoThirdNode(t *testing.T) {
+	v := &clusterpb.Volume{
+		Standby: &clusterpb.VolumeStandby{Source: "a", Target: "b"},
+		Move:    &clusterpb.VolumeMove{Failover: true, Source: "a", Target: "b", Phase: volume.Stopping},
+	}
+	for node, want := range map[string]bool{"a": true, "b": true, "c": false} {
+		if _, got := writer.CopyOf((&Agent{nodeID: node}).ownPart(v)); got != want {
+			t.Errorf("node %s: fenced is %t, want %t", node, got, want)
+		}
+	}
 }

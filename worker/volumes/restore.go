@@ -21,8 +21,6 @@ import (
 	"github.com/muster/muster/worker/volumes/internal/swap"
 )
 
-const forRestore purpose = "restore" // only a lock
-
 // restoreFile returns the path of the file with the ID of the restore that created this copy.
 func (v directory) restoreFile() string { return filepath.Join(string(v), "restore") }
 

@@ -22,6 +22,7 @@ import (
 	"github.com/muster/muster/proto/call"
 	"github.com/muster/muster/proto/id"
 	nodepb "github.com/muster/muster/proto/node/v1"
+	"github.com/muster/muster/worker/volumes/internal/capture"
 	"github.com/muster/muster/worker/volumes/internal/swap"
 )
 
@@ -82,10 +83,10 @@ func (s *Store) readSnapshot(name, ref string, f func(directory) error) error {
 }
 
 // captureDrafts captures volumes into new directories, which Release deletes.
-func (s *Store) captureDrafts(ctx context.Context, names []string, maxPause time.Duration) (*capture, error) {
-	c := newCapture()
+func (s *Store) captureDrafts(ctx context.Context, names []string, maxPause time.Duration) (*capture.Capture, error) {
+	c := capture.New()
 	for _, name := range names {
-		c.copies[name] = s.newMirror(s.named(name), directory(s.swap.DraftPath()))
+		c.Copies[name] = s.newMirror(s.named(name), directory(s.swap.DraftPath()))
 	}
 	c.Release = func() {
 		for _, name := range names {
@@ -126,7 +127,7 @@ func (s *Store) createSnapshot(ctx context.Context, names []string, snapshotID, 
 		renames = append(renames, swap.Rename{From: string(draft), To: string(s.snapshotDir(name, snapshotID))})
 		if err := s.recordSnapshot(draft, &nodepb.VolumeSnapshot{
 			Name: snapshot, Volume: name, Group: names, CreatedAt: timestamppb.New(c.At), Pause: durationpb.New(c.Pause),
-			SizeBytes: c.stats[name].Bytes, Reflink: c.stats[name].Reflink, Consistency: c.Consistency,
+			SizeBytes: c.Stats[name].Bytes, Reflink: c.Stats[name].Reflink, Consistency: c.Consistency,
 		}); err != nil {
 			return err
 		}

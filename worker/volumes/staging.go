@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/muster/muster/worker/volumes/internal/capture"
 )
 
 // capturesDir has a directory for each volume with snapshots or staging copies. They are outside the volume's own
@@ -21,7 +23,7 @@ func (s *Store) captureDir(name string, p purpose) string {
 
 // capture refreshes the staging copies that volumes have for a purpose. It waits for the release of an earlier capture.
 // The copies are not synced: after a restart of the daemon, all their files are compared again.
-func (s *Store) capture(ctx context.Context, names []string, p purpose, maxPause time.Duration) (*capture, error) {
+func (s *Store) capture(ctx context.Context, names []string, p purpose, maxPause time.Duration) (*capture.Capture, error) {
 	if _, err := s.statCapturable(names); err != nil {
 		return nil, err
 	}
@@ -29,14 +31,14 @@ func (s *Store) capture(ctx context.Context, names []string, p purpose, maxPause
 	if err != nil {
 		return nil, err
 	}
-	c := newCapture()
+	c := capture.New()
 	s.mu.Lock()
 	for _, name := range names {
 		key := captureKey{name, p}
 		if s.staging[key] == nil {
 			s.staging[key] = s.newMirror(s.named(name), directory(s.captureDir(name, p)))
 		}
-		c.copies[name] = s.staging[key]
+		c.Copies[name] = s.staging[key]
 	}
 	s.mu.Unlock()
 	err = s.take(ctx, c, maxPause)

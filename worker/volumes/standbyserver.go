@@ -21,6 +21,7 @@ import (
 	"github.com/muster/muster/proto/call"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	nodepb "github.com/muster/muster/proto/node/v1"
+	"github.com/muster/muster/worker/volumes/internal/capture"
 	"github.com/muster/muster/worker/volumes/internal/delta"
 )
 
@@ -119,7 +120,7 @@ func (s StandbyServer) FetchStandby(r *nodepb.FetchStandbyRequest, stream nodepb
 	return nil
 }
 
-func (s StandbyServer) send(stream nodepb.StandbyService_FetchStandbyServer, c *capture, base *nodepb.StandbyBase) error {
+func (s StandbyServer) send(stream nodepb.StandbyService_FetchStandbyServer, c *capture.Capture, base *nodepb.StandbyBase) error {
 	src := delta.Source{Dir: c.Dir(base.GetName()), Index: s.Store.standbyIndex(base.GetName())}
 	origin, err := s.origin(base, src.Dir)
 	if err != nil {

@@ -20,6 +20,7 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	nodepb "github.com/muster/muster/proto/node/v1"
 	"github.com/muster/muster/proto/volume"
+	"github.com/muster/muster/worker/volumes/internal/standby"
 	"github.com/muster/muster/worker/volumes/internal/swap"
 )
 
@@ -35,14 +36,9 @@ const (
 	baseDir     = "base"
 )
 
-const (
-	// transferTries is how many times a phase may fail, over about 20 s, before the failure is reported.
-	// Retries are needed because the source may receive a phase change later than this node, or its daemon
-	// may restart.
-	transferTries = 12
-	// progressPeriod is the minimum interval between progress reports, each of which is a raft write.
-	progressPeriod = 2 * time.Second
-)
+// transferTries is how many times a phase may fail, over about 20 s, before the failure is reported. Retries are needed
+// because the source may receive a phase change later than this node, or its daemon may restart.
+const transferTries = 12
 
 // transfer is the work that the target node does for one volume in one phase of its move.
 type transfer struct {
@@ -110,7 +106,7 @@ func (t *transfer) Write(p []byte) (int, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.status.ReceivedBytes += int64(len(p))
-	if time.Since(t.reported) >= progressPeriod {
+	if time.Since(t.reported) >= standby.ProgressPeriod {
 		t.reported = time.Now()
 		t.agent.store.changed.Notify()
 	}

@@ -78,8 +78,8 @@ func (t *transfer) copyStandby(ctx context.Context, to string) error {
 		return err
 	}
 	defer unlock()
-	standby := s.replica(t.agent.standbys.path(name))
-	if version, err := standby.Base(); version == "" || exists(to) {
+	kept := s.replica(t.agent.standbys.Path(name))
+	if version, err := kept.Base(); version == "" || exists(to) {
 		return err
 	}
 	if err := os.MkdirAll(filepath.Dir(to), 0o700); err != nil {
@@ -87,7 +87,7 @@ func (t *transfer) copyStandby(ctx context.Context, to string) error {
 	}
 	partial := s.swap.DraftPath()
 	defer os.RemoveAll(partial)
-	if _, err := (&mirror.Mirror{Source: standby.Dir, Target: partial, CheckSpace: s.checkSpace}).Finish(ctx); err != nil {
+	if _, err := (&mirror.Mirror{Source: kept.Dir, Target: partial, CheckSpace: s.checkSpace}).Finish(ctx); err != nil {
 		return err
 	}
 	if err := s.Kernel.Sync(partial); err != nil {

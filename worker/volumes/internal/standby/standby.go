@@ -1,4 +1,6 @@
-package volumes
+// Package standby keeps the standbys that the managers order on a node: it schedules their rounds, and records the last
+// complete one. See manager/volumes/DESIGN.md.
+package standby
 
 import (
 	"cmp"
@@ -22,19 +24,14 @@ import (
 	"github.com/muster/muster/internal/wait"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/volume"
+	"github.com/muster/muster/worker/volumes/internal/delta"
 )
 
-const (
-	// standbyDir contains a replica for each standby, and roundsFile.
-	standbyDir = ".standby"
-	// roundsFile has the last round of each standby. Writing it commits a round for all volumes of a group.
-	roundsFile = ".rounds.json"
-	// forReplica locks the replica of a standby.
-	forReplica purpose = "replica"
-)
+// roundsFile has the last round of each standby. Writing it commits a round for all volumes of a group.
+const roundsFile = ".rounds.json"
 
-// savedRound is an entry of roundsFile.
-type savedRound struct {
+// SavedRound is an entry of roundsFile.
+type SavedRound struct {
 	Round *clusterpb.StandbyRound `json:"round"`
 	// Version and Origin are as in StandbyBase.
 	Version string                 `json:"version"`
@@ -47,14 +44,26 @@ type savedRound struct {
 	Partial bool `json:"partial,omitempty"`
 }
 
-// standbys keeps the standbys that the managers order on a node. See manager/volumes/DESIGN.md.
-type standbys struct {
-	store  *Store
-	nodeID string
-	dial   func(nodeID, addr string) (*grpc.ClientConn, error)
-	log    *slog.Logger
-	wake   wait.Signal
+// Config connects a Keeper to its node.
+type Config struct {
+	// Dir contains a replica for each standby.
+	Dir    string
+	NodeID string
+	Dial   func(nodeID, addr string) (*grpc.ClientConn, error)
+	Log    *slog.Logger
+	// Replica opens the replica in a directory, and Trash deletes it. Lock reserves the replicas of volumes.
+	Replica func(dir string) delta.Replica
+	Trash   func(dir string) error
+	Lock    func(ctx context.Context, names []string) (unlock func(), err error)
+	// Changed signals that the result of Report may have changed.
+	Changed func()
+}
 
+// Keeper keeps the standbys of a node.
+type Keeper struct {
+	Config
+
+	wake      wait.Signal
 	saving    sync.Mutex    // serializes the writes of roundsFile
 	nextEpoch atomic.Uint64 // becomes epoch with the next orders
 
@@ -63,29 +72,39 @@ type standbys struct {
 	// confirmed is true once the managers have sent orders. The first ones are from the node's disk, and may be lost.
 	confirmed bool
 	epoch     uint64                // the recovery epoch of orders
-	rounds    map[string]savedRound // never modified
+	rounds    map[string]SavedRound // never modified
 	attempts  map[string]attempt
 }
 
-func newStandbys(a *Agent) *standbys {
-	k := &standbys{store: a.store, nodeID: a.nodeID, dial: a.dial, log: a.log, wake: wait.NewSignal(), attempts: make(map[string]attempt)}
-	if raw, err := os.ReadFile(k.path(roundsFile)); err == nil && json.Unmarshal(raw, &k.rounds) != nil {
-		k.log.Warn("the record of the standbys is damaged, so each needs a new round", "file", k.path(roundsFile))
+// New loads the standbys in cfg.Dir.
+func New(cfg Config) *Keeper {
+	k := &Keeper{Config: cfg, wake: wait.NewSignal(), attempts: make(map[string]attempt)}
+	if raw, err := os.ReadFile(k.Path(roundsFile)); err == nil && json.Unmarshal(raw, &k.rounds) != nil {
+		k.Log.Warn("the record of the standbys is damaged, so each needs a new round", "file", k.Path(roundsFile))
 		k.rounds = nil
 	}
 	return k
 }
 
-func (k *standbys) path(name string) string { return filepath.Join(k.store.dir, standbyDir, name) }
+// Path returns the directory of a volume's replica.
+func (k *Keeper) Path(name string) string { return filepath.Join(k.Dir, name) }
+
+func (k *Keeper) hasReplica(name string) bool {
+	_, err := os.Lstat(k.Path(name))
+	return err == nil
+}
+
+// SetEpoch sets the recovery epoch of the records that later calls of Order pass.
+func (k *Keeper) SetEpoch(epoch uint64) { k.nextEpoch.Store(epoch) }
 
 // applies reports whether a volume's order concerns this node. k.mu must be held.
-func (k *standbys) applies(v *clusterpb.Volume) bool {
+func (k *Keeper) applies(v *clusterpb.Volume) bool {
 	switch o, last := v.GetStandby(), k.rounds[v.GetId()].Round; {
 	case o == nil:
 		return false
 	case k.orders == nil && last.GetOrderedAt().AsTime().After(o.GetCreatedAt().AsTime()):
 		return false // the orders on the node's disk are outdated
-	case o.GetTarget() == k.nodeID:
+	case o.GetTarget() == k.NodeID:
 		return true
 	default: // this host may have joined again under a new ID, so it keeps a standby that no other node can replace
 		return last != nil && (o.GetTarget() == "" || o.GetSourceAddr() == "")
@@ -94,13 +113,13 @@ func (k *standbys) applies(v *clusterpb.Volume) bool {
 
 // unclaimed reports whether the node has a standby from before a recovery that is not for the given order, which may be nil.
 // It may be the newest copy, so it is neither refreshed nor deleted. k.mu must be held.
-func (k *standbys) unclaimed(name string, order *clusterpb.VolumeStandby) bool {
+func (k *Keeper) unclaimed(name string, order *clusterpb.VolumeStandby) bool {
 	saved, ok := k.rounds[name]
-	return ok && saved.Epoch < k.epoch && !proto.Equal(saved.Round.GetOrderedAt(), order.GetCreatedAt()) && exists(k.path(name))
+	return ok && saved.Epoch < k.epoch && !proto.Equal(saved.Round.GetOrderedAt(), order.GetCreatedAt()) && k.hasReplica(name)
 }
 
-// order selects this node's orders.
-func (k *standbys) order(list []*clusterpb.Volume) {
+// Order selects this node's orders.
+func (k *Keeper) Order(list []*clusterpb.Volume) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if epoch := k.nextEpoch.Load(); epoch != k.epoch {
@@ -114,7 +133,7 @@ func (k *standbys) order(list []*clusterpb.Volume) {
 		}
 		o := v.GetStandby()
 		own := &clusterpb.VolumeStandby{CreatedAt: o.GetCreatedAt(), Source: o.GetSource(), Group: o.GetGroup(), Interval: o.GetInterval(), MaxPause: o.GetMaxPause()}
-		if o.GetTarget() == k.nodeID && !volume.Transferring(v.GetMove()) {
+		if o.GetTarget() == k.NodeID && !volume.Transferring(v.GetMove()) {
 			own.SourceAddr = o.GetSourceAddr()
 		}
 		orders[v.GetId()] = own
@@ -125,23 +144,23 @@ func (k *standbys) order(list []*clusterpb.Volume) {
 	k.orders, k.confirmed = orders, k.orders != nil
 }
 
-// last returns a volume's order, and the last round for that order.
-func (k *standbys) last(name string) (*clusterpb.VolumeStandby, savedRound) {
+// Last returns a volume's order, and the last round for that order.
+func (k *Keeper) Last(name string) (*clusterpb.VolumeStandby, SavedRound) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return k.orders[name], k.current(name)
 }
 
 // current returns the last round of a volume, unless it was for another order or its replica is gone. k.mu must be held.
-func (k *standbys) current(name string) savedRound {
-	if saved := k.rounds[name]; proto.Equal(saved.Round.GetOrderedAt(), k.orders[name].GetCreatedAt()) && exists(k.path(name)) {
+func (k *Keeper) current(name string) SavedRound {
+	if saved := k.rounds[name]; proto.Equal(saved.Round.GetOrderedAt(), k.orders[name].GetCreatedAt()) && k.hasReplica(name) {
 		return saved
 	}
-	return savedRound{}
+	return SavedRound{}
 }
 
-// report returns the status of each ordered or unclaimed standby.
-func (k *standbys) report() (list []*clusterpb.NodeVolume) {
+// Report returns the status of each ordered or unclaimed standby.
+func (k *Keeper) Report() (list []*clusterpb.NodeVolume) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	for name, order := range k.orders {
@@ -166,10 +185,10 @@ func (k *standbys) report() (list []*clusterpb.NodeVolume) {
 }
 
 // merge returns the last rounds after a change. Those with an order get the current epoch.
-func (k *standbys) merge(changed map[string]savedRound) (map[string]savedRound, error) {
+func (k *Keeper) merge(changed map[string]SavedRound) (map[string]SavedRound, error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	rounds := make(map[string]savedRound)
+	rounds := make(map[string]SavedRound)
 	maps.Copy(rounds, k.rounds)
 	maps.Copy(rounds, changed)
 	for name, saved := range rounds {
@@ -183,15 +202,15 @@ func (k *standbys) merge(changed map[string]savedRound) (map[string]savedRound, 
 	return rounds, nil
 }
 
-// save durably replaces the last rounds of volumes, all or none. It also drops the entries of deleted replicas.
-func (k *standbys) save(changed map[string]savedRound) error {
+// Save durably replaces the last rounds of volumes, all or none. It also drops the entries of deleted replicas.
+func (k *Keeper) Save(changed map[string]SavedRound) error {
 	k.saving.Lock()
 	defer k.saving.Unlock()
 	rounds, err := k.merge(changed)
 	if err != nil {
 		return err
 	}
-	maps.DeleteFunc(rounds, func(name string, _ savedRound) bool { return !exists(k.path(name)) })
+	maps.DeleteFunc(rounds, func(name string, _ SavedRound) bool { return !k.hasReplica(name) })
 	if maps.Equal(rounds, k.rounds) {
 		return nil
 	}
@@ -199,10 +218,10 @@ func (k *standbys) save(changed map[string]savedRound) error {
 	if err != nil {
 		return err
 	}
-	if err := os.MkdirAll(k.path(""), 0o700); err != nil {
+	if err := os.MkdirAll(k.Dir, 0o700); err != nil {
 		return err
 	}
-	if err := atomicfile.Write(k.path(roundsFile), raw); err != nil {
+	if err := atomicfile.Write(k.Path(roundsFile), raw); err != nil {
 		return err
 	}
 	k.mu.Lock()
@@ -211,8 +230,8 @@ func (k *standbys) save(changed map[string]savedRound) error {
 	return nil
 }
 
-// run keeps one goroutine for each standby, and replaces it when its order changes.
-func (k *standbys) run(ctx context.Context) {
+// Run keeps one goroutine for each standby, and replaces it when its order changes.
+func (k *Keeper) Run(ctx context.Context) {
 	var running sync.WaitGroup
 	defer running.Wait()
 	var started map[string]*clusterpb.VolumeStandby
@@ -223,8 +242,8 @@ func (k *standbys) run(ctx context.Context) {
 			return
 		case <-k.wake:
 		}
-		if err := k.save(nil); err != nil {
-			k.log.WarnContext(ctx, "cannot update the record of the standbys", "err", err)
+		if err := k.Save(nil); err != nil {
+			k.Log.WarnContext(ctx, "cannot update the record of the standbys", "err", err)
 		}
 		orders, names := k.pending()
 		for name, cancel := range cancels {
@@ -239,7 +258,7 @@ func (k *standbys) run(ctx context.Context) {
 				ctx, cancel := context.WithCancel(ctx)
 				cancels[name] = cancel
 				running.Go(func() { k.keep(ctx, name) })
-				k.store.changed.Notify()
+				k.Changed()
 			}
 		}
 		started = orders
@@ -247,8 +266,8 @@ func (k *standbys) run(ctx context.Context) {
 }
 
 // pending returns the orders, and the names of the standbys to refresh or to delete.
-func (k *standbys) pending() (map[string]*clusterpb.VolumeStandby, []string) {
-	dirs, _ := readDir(k.path("")) // an unreadable directory fails the next round
+func (k *Keeper) pending() (map[string]*clusterpb.VolumeStandby, []string) {
+	dirs, _ := os.ReadDir(k.Dir) // an unreadable directory fails the next round
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	names := slices.Collect(maps.Keys(k.orders))
@@ -261,21 +280,21 @@ func (k *standbys) pending() (map[string]*clusterpb.VolumeStandby, []string) {
 }
 
 // keep carries out the order for one volume until ctx is done.
-func (k *standbys) keep(ctx context.Context, name string) {
+func (k *Keeper) keep(ctx context.Context, name string) {
 	if err := k.dropObsolete(ctx, name); err != nil && ctx.Err() == nil {
-		k.log.WarnContext(ctx, "cannot delete a standby", "volume", name, "err", err)
+		k.Log.WarnContext(ctx, "cannot delete a standby", "volume", name, "err", err)
 	}
-	order, _ := k.last(name)
+	order, _ := k.Last(name)
 	for order.GetSourceAddr() != "" && ctx.Err() == nil && wait.Sleep(ctx, k.untilDue(name)) {
 		if k.untilDue(name) <= 0 {
-			(&round{standbys: k, order: order, names: []string{name}}).run(ctx)
+			(&round{Keeper: k, order: order, names: []string{name}}).run(ctx)
 		}
 	}
 }
 
 // dropObsolete deletes a replica that the current order does not cover.
-func (k *standbys) dropObsolete(ctx context.Context, name string) error {
-	unlock, err := k.store.lock(ctx, []string{name}, forReplica)
+func (k *Keeper) dropObsolete(ctx context.Context, name string) error {
+	unlock, err := k.Lock(ctx, []string{name})
 	if err != nil {
 		return err
 	}
@@ -287,8 +306,8 @@ func (k *standbys) dropObsolete(ctx context.Context, name string) error {
 	if !obsolete || unclaimed {
 		return nil
 	}
-	if err := k.store.trash(k.path(name)); err != nil && !errors.Is(err, os.ErrNotExist) {
+	if err := k.Trash(k.Path(name)); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return err
 	}
-	return k.save(nil)
+	return k.Save(nil)
 }

@@ -1,4 +1,4 @@
-package volumes
+package standby
 
 import (
 	"cmp"
@@ -18,6 +18,7 @@ import (
 	"github.com/muster/muster/internal/wait"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	nodepb "github.com/muster/muster/proto/node/v1"
+	"github.com/muster/muster/worker/volumes/internal/capture"
 )
 
 const (
@@ -28,6 +29,8 @@ const (
 	quietFailures = 1
 	// If rounds keep exceeding the pause limit, the writers run overrunRest times as long as they were frozen.
 	overrunRest = 20
+	// ProgressPeriod is the minimum interval between progress reports, each of which is a raft write.
+	ProgressPeriod = 2 * time.Second
 )
 
 // attempt is the status of a standby since its last complete round.
@@ -39,7 +42,7 @@ type attempt struct {
 }
 
 // update edits and reports the status of standbys.
-func (k *standbys) update(names []string, edit func(*attempt)) {
+func (k *Keeper) update(names []string, edit func(*attempt)) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	for _, name := range names {
@@ -50,12 +53,12 @@ func (k *standbys) update(names []string, edit func(*attempt)) {
 			delete(k.attempts, name)
 		}
 	}
-	k.store.changed.Notify()
+	k.Changed()
 }
 
 // untilDue returns the time until a standby's next round. However short the interval is, the writers run for at least as
 // long as they were frozen.
-func (k *standbys) untilDue(name string) time.Duration {
+func (k *Keeper) untilDue(name string) time.Duration {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	saved, retry := k.current(name), time.Until(k.attempts[name].retryAt)
@@ -68,7 +71,7 @@ func (k *standbys) untilDue(name string) time.Duration {
 
 // inseparable returns the volumes of a standby's last capture that the next one must include. If one of them is lost, the
 // others must stay at its instant.
-func (k *standbys) inseparable(member string) (names []string) {
+func (k *Keeper) inseparable(member string) (names []string) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	last := k.current(member).Round
@@ -83,7 +86,7 @@ func (k *standbys) inseparable(member string) (names []string) {
 
 // round is one refresh of the standbys of a group.
 type round struct {
-	*standbys
+	*Keeper
 
 	order   *clusterpb.VolumeStandby
 	names   []string // the volume that is due, and then its group
@@ -94,7 +97,7 @@ type round struct {
 // run refreshes the group, unless another member has done so meanwhile, and records the outcome.
 func (r *round) run(ctx context.Context) {
 	r.started = time.Now()
-	conn, err := r.dial(r.order.GetSource(), r.order.GetSourceAddr())
+	conn, err := r.Dial(r.order.GetSource(), r.order.GetSourceAddr())
 	if err != nil {
 		r.conclude(ctx, err)
 		return
@@ -107,12 +110,12 @@ func (r *round) run(ctx context.Context) {
 		return
 	}
 	ordered := slices.DeleteFunc(slices.Clone(group.GetNames()), func(name string) bool {
-		order, _ := r.last(name)
+		order, _ := r.Last(name)
 		return order.GetSourceAddr() == "" || order.GetSource() != r.order.GetSource()
 	})
 	r.partial = len(ordered) < len(group.GetNames())
 	r.names = slices.Compact(slices.Sorted(slices.Values(slices.Concat(r.names, ordered, r.inseparable(due)))))
-	unlock, err := r.store.lock(ctx, r.names, forReplica)
+	unlock, err := r.Lock(ctx, r.names)
 	if err != nil {
 		return
 	}
@@ -144,7 +147,7 @@ func (r *round) retryDelay(failures uint32, err error) time.Duration {
 	if failures < quietFailures || !errdefs.IsConflict(err) { // the freezer's Aborted arrives as a conflict
 		return delay
 	}
-	pause := min(took, cmp.Or(r.order.GetMaxPause().AsDuration(), defaultMaxPause))
+	pause := min(took, cmp.Or(r.order.GetMaxPause().AsDuration(), capture.DefaultMaxPause))
 	return max(delay, overrunRest*pause)
 }
 
@@ -162,7 +165,7 @@ func (r *round) fetch(ctx context.Context, source nodepb.StandbyServiceClient) e
 	if err != nil {
 		return err
 	}
-	staged := make(map[string]savedRound)
+	staged := make(map[string]SavedRound)
 	for _, name := range r.names {
 		if staged[name], err = r.receive(ctx, stream, name); err != nil {
 			return err
@@ -171,22 +174,22 @@ func (r *round) fetch(ctx context.Context, source nodepb.StandbyServiceClient) e
 	for _, saved := range staged {
 		saved.Round.Duration = durationpb.New(time.Since(r.started))
 	}
-	if err := r.save(staged); err != nil {
+	if err := r.Save(staged); err != nil {
 		return err
 	}
 	for name, saved := range staged {
-		err = errors.Join(err, r.store.replica(r.path(name)).Commit(saved.Version))
+		err = errors.Join(err, r.Replica(r.Path(name)).Commit(saved.Version))
 	}
 	return err
 }
 
 // base applies a committed round that a crash has interrupted, and describes the standby's content.
 func (r *round) base(name string) (*nodepb.StandbyBase, error) {
-	order, saved := r.last(name)
+	order, saved := r.Last(name)
 	if order.GetSource() != r.order.GetSource() || order.GetSourceAddr() == "" {
 		return nil, errors.New("it belongs to the same round, but its data is not available on the source")
 	}
-	replica := r.store.replica(r.path(name))
+	replica := r.Replica(r.Path(name))
 	if saved.Round != nil {
 		if err := replica.Commit(saved.Version); err != nil && !errors.Is(err, fs.ErrNotExist) { // the round replaces a lost version
 			return nil, err
@@ -197,26 +200,26 @@ func (r *round) base(name string) (*nodepb.StandbyBase, error) {
 }
 
 // receive stages the changes of the stream's next volume.
-func (r *round) receive(ctx context.Context, stream nodepb.StandbyService_FetchStandbyClient, name string) (savedRound, error) {
+func (r *round) receive(ctx context.Context, stream nodepb.StandbyService_FetchStandbyClient, name string) (SavedRound, error) {
 	var last *nodepb.FetchStandbyResponse
 	received, reported := int64(0), time.Now()
-	order, _ := r.last(name)
-	version, err := r.store.replica(r.path(name)).Receive(ctx, chunk.Receive(func() (_ *nodepb.FetchStandbyResponse, err error) {
+	order, _ := r.Last(name)
+	version, err := r.Replica(r.Path(name)).Receive(ctx, chunk.Receive(func() (_ *nodepb.FetchStandbyResponse, err error) {
 		if last, err = stream.Recv(); last.GetRound() != nil {
 			return nil, io.EOF
 		}
-		if received += int64(len(last.GetData())); time.Since(reported) >= progressPeriod {
+		if received += int64(len(last.GetData())); time.Since(reported) >= ProgressPeriod {
 			reported = time.Now()
 			r.update([]string{name}, func(a *attempt) { a.received = received })
 		}
 		return last, err
 	}))
 	if err != nil {
-		return savedRound{}, err
+		return SavedRound{}, err
 	}
 	if last.GetRound() == nil {
-		return savedRound{}, io.ErrUnexpectedEOF
+		return SavedRound{}, io.ErrUnexpectedEOF
 	}
 	last.Round.OrderedAt, last.Round.ReceivedBytes = order.GetCreatedAt(), received
-	return savedRound{Round: last.GetRound(), Version: version, Origin: last.GetOrigin(), Started: r.started, Partial: r.partial}, nil
+	return SavedRound{Round: last.GetRound(), Version: version, Origin: last.GetOrigin(), Started: r.started, Partial: r.partial}, nil
 }

@@ -1,4 +1,4 @@
-package volumes
+package standby
 
 import (
 	"testing"
@@ -19,9 +19,9 @@ func TestRoundsOverPauseLimitAreRare(t *testing.T) {
 			errdefs.ErrAborted:     {interval, 10 * time.Minute},
 			errdefs.ErrUnavailable: {interval, interval},
 		} {
-			k := newStandbys(&Agent{store: New(t.TempDir())})
+			k := New(Config{Dir: t.TempDir(), Changed: func() {}})
 			for _, want := range delays {
-				r := &round{standbys: k, order: &clusterpb.VolumeStandby{Interval: durationpb.New(interval)}, names: []string{"data"}, started: time.Now()}
+				r := &round{Keeper: k, order: &clusterpb.VolumeStandby{Interval: durationpb.New(interval)}, names: []string{"data"}, started: time.Now()}
 				time.Sleep(time.Minute)
 				r.conclude(t.Context(), rpcerror.FromWire(rpcerror.ToWire(cause)))
 				if got := k.untilDue("data"); got != want {

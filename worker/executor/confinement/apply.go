@@ -3,6 +3,7 @@ package confinement
 import (
 	"context"
 
+	"github.com/containerd/containerd/v2/pkg/oci"
 	"github.com/opencontainers/runtime-spec/specs-go"
 
 	"github.com/muster/muster/internal/errtext"

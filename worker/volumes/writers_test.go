@@ -4,9 +4,13 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/muster/muster/internal/volume/freeze"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/id"
 )
+
+// The store finds this method by a type assertion.
+var _ assessor = (*freeze.Freezer)(nil)
 
 func TestReportHasTheGroupsOfContainers(t *testing.T) {
 	withSnapshotNode(t, func(n *snapshotNode) {

@@ -15,6 +15,7 @@ import (
 
 	"github.com/muster/muster/internal/api/feature"
 	"github.com/muster/muster/internal/errtext"
+	"github.com/muster/muster/internal/volume/group"
 	"github.com/muster/muster/manager/internal/volume/repository"
 	backuppb "github.com/muster/muster/proto/backup/v1"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -43,8 +44,8 @@ func (s *Scheduler) backUp(ctx context.Context, planned *inventory, first *sourc
 	if err != nil {
 		return nil, err
 	}
-	group := inv.on(first.node.GetId(), names)
-	if dueOnly && !slices.ContainsFunc(group, func(m *source) bool { return m.scheduled() && !inv.nextBackup(m).After(time.Now()) }) {
+	members := inv.on(first.node.GetId(), names)
+	if dueOnly && !slices.ContainsFunc(members, func(m *source) bool { return m.scheduled() && !inv.nextBackup(m).After(time.Now()) }) {
 		return nil, nil
 	}
 	ctx, stop := s.while(ctx, planned.st, first.checkReady)
@@ -57,10 +58,10 @@ func (s *Scheduler) backUp(ctx context.Context, planned *inventory, first *sourc
 	}
 	started, t := timestamppb.Now(), make(transfer)
 	if err = groupErr; err == nil {
-		err = s.sendVolumes(ctx, inv.st, first.node, group, t)
+		err = s.sendVolumes(ctx, inv.st, first.node, members, t)
 	}
 	var updates []result
-	for _, m := range group {
+	for _, m := range members {
 		u := t.outcome(m.name, err)
 		if !failed(u) {
 			if err := s.verify(ctx, inv, m, dueOnly); err != nil {
@@ -69,15 +70,18 @@ func (s *Scheduler) backUp(ctx context.Context, planned *inventory, first *sourc
 		}
 		updates = append(updates, u)
 	}
-	return updates, s.recordVolumes(ctx, inv, group, updates, started)
+	return updates, s.recordVolumes(ctx, inv, members, updates, started)
 }
 
 // groupOf returns the names to capture with a source. The state may lack the node's containers, so the node reports its
 // current writers. After an error, the result has only the source's own group.
 func (s *Scheduler) groupOf(ctx context.Context, inv *inventory, first *source) ([]string, error) {
-	others := slices.DeleteFunc(inv.scheduled(), func(o *source) bool {
-		return o.node != first.node || slices.Contains(first.group, o.name) || o.checkReady(inv.st) != nil
-	})
+	others := make(group.Writers)
+	for _, o := range inv.scheduled() {
+		if o.node == first.node && !slices.Contains(first.group, o.name) && o.checkReady(inv.st) == nil {
+			others[o.name] = o.group
+		}
+	}
 	if len(others) == 0 {
 		return first.group, nil
 	}
@@ -92,14 +96,8 @@ func (s *Scheduler) groupOf(ctx context.Context, inv *inventory, first *source) 
 	if err != nil && !errdefs.IsNotFound(err) && !errdefs.IsNotImplemented(err) { // the backup itself reports those
 		return first.group, fmt.Errorf("list the containers on node %s: %w", lifecycle.NodeName(first.node), err)
 	}
-	group := slices.Clone(first.group)
-	for _, o := range others {
-		if slices.Contains(r.GetVolume().GetGroup(), o.name) {
-			group = append(group, o.group...)
-		}
-	}
-	slices.Sort(group)
-	return slices.Compact(group), nil
+	shared := slices.DeleteFunc(r.GetVolume().GetGroup(), func(name string) bool { return others[name] == nil })
+	return group.Of(others, append(shared, first.group...)...), nil
 }
 
 // open returns a source's repository, once the destination has a cluster backup that knows it, and its password.
@@ -151,9 +149,9 @@ func failure(name string, err error) result {
 
 func failed(r result) bool { return r.err != nil }
 
-func (s *Scheduler) sendVolumes(ctx context.Context, st *state.State, n *clusterpb.Node, group []*source, t transfer) error {
+func (s *Scheduler) sendVolumes(ctx context.Context, st *state.State, n *clusterpb.Node, members []*source, t transfer) error {
 	request := new(nodepb.BackUpVolumesRequest)
-	for _, m := range group {
+	for _, m := range members {
 		repo, err := s.open(ctx, st, m)
 		if err != nil {
 			t[m.name] = failure(m.name, err)
@@ -165,12 +163,12 @@ func (s *Scheduler) sendVolumes(ctx context.Context, st *state.State, n *cluster
 		}
 		defer s.nodes.SetProgress(m.name, nil)
 	}
-	if len(request.GetVolumes()) < len(group) { // a capture of the others would pass for a complete one
+	if len(request.GetVolumes()) < len(members) { // a capture of the others would pass for a complete one
 		return errors.New("another volume of its group cannot be backed up")
 	}
 	return repository.Stream(ctx, s.nodes, n, nodepb.RepositoryServiceClient.BackUpVolumes, request, func(r *nodepb.BackUpVolumesResponse) {
 		name := cmp.Or(r.GetResult().GetName(), r.GetProgress().GetName())
-		if t[name].GetResult() == nil && slices.ContainsFunc(group, func(m *source) bool { return m.name == name }) {
+		if t[name].GetResult() == nil && slices.ContainsFunc(members, func(m *source) bool { return m.name == name }) {
 			s.nodes.SetProgress(name, r.GetProgress())
 			t[name] = result{TransferUpdate: &backuppb.TransferUpdate{Result: r.GetResult(), Pause: r.GetPause()}}
 		}
@@ -178,8 +176,8 @@ func (s *Scheduler) sendVolumes(ctx context.Context, st *state.State, n *cluster
 }
 
 // recordVolumes marks the backups of an incomplete group as interim, so that its retries expire no complete one.
-func (s *Scheduler) recordVolumes(ctx context.Context, inv *inventory, group []*source, updates []result, started *timestamppb.Timestamp) error {
-	for i, m := range group {
+func (s *Scheduler) recordVolumes(ctx context.Context, inv *inventory, members []*source, updates []result, started *timestamppb.Timestamp) error {
+	for i, m := range members {
 		r, a := updates[i].GetResult(), attemptOn(m.node, updates[i].err)
 		if a.Err = r.GetErr(); a.GetErr() == "" {
 			a.At, a.Name, a.SizeBytes = started, r.GetBackup().GetId(), r.GetBackup().GetSizeBytes()

@@ -67,13 +67,16 @@ func TestRejectedCreationNamesTheCause(t *testing.T) {
 			"without spaces":                  r.spec(`domain_name:"a b"`),
 			"maximum retry count":             policy(always, 3),
 			"use ro or rw":                    r.spec(`volumes_from:"db:z"`),
-			"No such container: db: invalid":  r.spec(`volumes_from:"db"`),
+			"No such container: db":           r.spec(`volumes_from:"db"`),
 			"bind source path does not exist": r.main(fmt.Sprintf(`mounts{target:"/a" bind{source:%q}}`, filepath.Join(r.dir, "missing"))),
 			"image other":                     r.main(`mounts{target:"/a" image{image:"other"}}`),
 			"could not get container for db":  func(s *standalonepb.Spec) { s.Endpoints[0].Links = []string{"db:sql"} },
 		} {
 			_, err := r.CreateContainer(r.Context(), &standalonepb.CreateContainerRequest{Spec: newSpec(edit)})
 			r.expectError(err, errdefs.ErrInvalidArgument, want)
+			if errdefs.IsNotFound(err) || strings.HasSuffix(fmt.Sprint(err), ": not found") {
+				r.Errorf("%v: a client would pull the image", err)
+			}
 		}
 		r.expectNothingLeft()
 	})

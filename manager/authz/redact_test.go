@@ -90,3 +90,14 @@ func TestStatusWarningsAreSummarized(t *testing.T) {
 		t.Errorf("got %v, %v; want only the name of the check", r, err)
 	}
 }
+
+func TestProblemsWithTheFindingOfANodeAreSummarized(t *testing.T) {
+	s := NewScope(apitest.New(t).State(), parse(t, new(clusterpb.User), `name:"alice" grants{role:ROLE_VIEWER stack:"shop"}`))
+	for _, check := range []string{"CHECK_NODE", "CHECK_MANAGER"} {
+		h := parse(t, new(quorumpb.GetHealthResponse), `problems{check:`+check+` warning:true node_id:"m" message:"m1: log drivers: dial 198.51.100.7:514"
+			finding{subject{kind:KIND_NODE id:"m" name:"m1"} cause:"log drivers: dial 198.51.100.7:514"}}`)
+		if err := s.Response(h); err != nil || h.GetProblems()[0].GetMessage() != "m1: log drivers: "+withheld {
+			t.Errorf("got %v, %v; want only the name of the check", h, err)
+		}
+	}
+}

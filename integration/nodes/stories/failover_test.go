@@ -105,9 +105,7 @@ func TestFailoverAfterPowerCut(t *testing.T) {
 // it cannot reach the manager. The node starts only the writers of volumes without a standby.
 func TestBootWhileCutOff(t *testing.T) {
 	t.Parallel()
-	rack := nodes.Build(t, nodes.Config{Nodes: 2, Disk: 2 << 30})
-	rack.Start()
-	c := fleet.Make(rack, t, 1)
+	c := fleet.Make(nodes.Build(t, nodes.Config{Nodes: 2, Disk: 2 << 30}), t, 1)
 	manager, old := c.Nodes[0], c.Nodes[1]
 	c.Load(pack.Busybox("busybox:latest"))
 	manager.MustMuster("node", "update", "--availability", "pause", manager.Name)
@@ -140,7 +138,7 @@ func TestBootWhileCutOff(t *testing.T) {
 	old.Kill()
 	manager.MustMuster("volume", "failover", "--yes", "db")
 	manager.MustMuster("volume", "failover", "--yes", "box")
-	c.AwaitRunning("db", 1, manager)
+	c.AwaitRunning("db", 1, old)
 	manager.Isolate()
 	old.Start()
 	after := map[string]int{"db": 1, "box": 1, "plaindb": 2, "plainbox": 2}

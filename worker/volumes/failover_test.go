@@ -54,16 +54,16 @@ func TestFailoverWaitsForTheContainersOfTheSource(t *testing.T) {
 func TestFencedCopyStopsResumedWriters(t *testing.T) {
 	for _, isFenced := range []bool{false, true} {
 		withUsers(t, func(r *usersRig) {
-			writer, _ := r.run(database + writesData)
+			db, _ := r.run(database + writesData)
 			reader, _ := r.run(archiver + readsData)
 			r.restartDaemon()
 			var evicted []string
 			r.store.Users.Evict = func(containerID string) { evicted = append(evicted, containerID) }
 			copies := []*clusterpb.VolumeCopy{{Superseded: true, Fenced: isFenced}}
 			must(r.T, r.store.Order([]*clusterpb.Volume{{Id: "data", Spec: &clusterpb.VolumeSpec{Name: "data"}, Copies: copies}}))
-			r.store.Users.ResumeContainer(writer)
+			r.store.Users.ResumeContainer(db)
 			r.store.Users.ResumeContainer(reader)
-			if slices.Equal(evicted, []string{writer.GetId()}) != isFenced {
+			if slices.Equal(evicted, []string{db.GetId()}) != isFenced {
 				r.Errorf("fenced: %t; evicted %q", isFenced, evicted)
 			}
 		})

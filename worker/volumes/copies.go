@@ -28,12 +28,20 @@ func (r *Users) SetLeaderCheck(hasLeader func() bool) {
 	r.hasLeader = hasLeader
 }
 
-// loadCopies reads copiesFile. If the file is damaged, the next orders replace it. The store must be locked.
+// loadCopies reads copiesFile. The file may be damaged, outdated after a failed write, or missing after an upgrade, so
+// the index of a sent round also counts as a standby. The next orders repair the file. The store must be locked.
 func (r *Users) loadCopies() {
 	var saved map[string]writer.Copy
 	raw, err := os.ReadFile(filepath.Join(r.store.dir, copiesFile))
 	r.unsaved = !errors.Is(err, fs.ErrNotExist) && json.Unmarshal(raw, &saved) != nil
-	r.copies.Store(&saved)
+	copies := make(map[string]writer.Copy)
+	indexes, _ := readDir(r.store.standbyIndex("")) // only a fallback
+	for _, d := range indexes {
+		copies[d.Name()] = writer.Copy{Volume: d.Name(), HasStandby: true}
+	}
+	maps.Copy(copies, saved)
+	r.unsaved = r.unsaved || len(copies) > len(saved)
+	r.copies.Store(&copies)
 }
 
 // updateCopies derives the status of the copies from the orders, and saves it. The store must be locked.

@@ -3,6 +3,7 @@ package volumes
 import (
 	"bytes"
 	"context"
+	"errors"
 	"log/slog"
 	"os"
 	"path/filepath"
@@ -15,6 +16,7 @@ import (
 
 	"github.com/muster/muster/internal/volume/writer"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/template"
 	"github.com/muster/muster/proto/volume"
 	"github.com/muster/muster/worker/volumes/internal/delta"
 	"github.com/muster/muster/worker/volumes/internal/standby"
@@ -134,5 +136,33 @@ func TestFailoverFencesNoThirdNode(t *testing.T) {
 		if _, got := writer.CopyOf((&Agent{nodeID: node}).ownPart(v)); got != want {
 			t.Errorf("node %s: fenced is %t, want %t", node, got, want)
 		}
+	}
+}
+
+func TestStandbyOutlivesTheLossOfAFile(t *testing.T) {
+	sent := func(s *Store) error { return os.MkdirAll(s.standbyIndex("data"), 0o700) }
+	for name, lose := range map[string]func(s *Store) error{
+		"upgrade": func(s *Store) error { return errors.Join(sent(s), os.Remove(filepath.Join(s.dir, copiesFile))) },
+		"damage": func(s *Store) error {
+			return errors.Join(sent(s), os.WriteFile(filepath.Join(s.dir, copiesFile), []byte("{"), 0o600))
+		},
+		"worker state": func(*Store) error { return nil },
+	} {
+		withUsers(t, func(r *usersRig) {
+			v := &clusterpb.Volume{Id: "data", Spec: &clusterpb.VolumeSpec{Name: "data"}, Standby: &clusterpb.VolumeStandby{Source: "a", Target: "b"}}
+			must(r.T, r.store.Order([]*clusterpb.Volume{v}))
+			must(r.T, lose(r.store))
+			r.restartDaemon()
+			must(r.T, r.store.Order(nil))
+			if _, err := r.run(database + writesData); !errdefs.IsFailedPrecondition(err) {
+				r.Errorf("%s: start without a leader: %v", name, err)
+			}
+
+			r.store.Users.ResumeTasks(nil, template.Node{}, func(string) bool { return false })
+			must(r.T, NewAgent(r.store, "a", nil, slog.New(slog.DiscardHandler)).Order(nil)) // the volume has no record anymore
+			r.restartDaemon()
+			_, err := r.run(database + writesData)
+			must(r.T, err)
+		})
 	}
 }

@@ -101,7 +101,9 @@ func (s *Store) Order(list []*clusterpb.Volume) (err error) {
 			err = errors.Join(err, s.discard(s.named(name)))
 		}
 	}
-	err = errors.Join(err, s.Users.updateCopies())
+	if len(list) > 0 || s.Users.resumed { // a worker that has lost its saved state starts with an empty list
+		err = errors.Join(err, s.Users.updateCopies())
+	}
 	s.Users.evictFenced()
 	return errors.Join(err, s.dropDownloads())
 }

@@ -60,7 +60,7 @@ func (t *transfer) checkOutStandby(ctx context.Context, version string) error {
 }
 
 // activateStandby installs the volume. The same atomic step keeps an older copy as a snapshot, and discards the replica,
-// which shares its files with the volume.
+// which shares its files with the volume. The replica goes last, so that a lost journal leaves one of the two in place.
 func (t *transfer) activateStandby(ctx context.Context) error {
 	s, name := t.agent.store, t.volume.GetId()
 	renames, err := t.retireOlderCopy()
@@ -68,7 +68,7 @@ func (t *transfer) activateStandby(ctx context.Context) error {
 		return err
 	}
 	discard := swap.Rename{From: t.agent.standbys.Path(name), To: filepath.Join(s.dir, goneDir+rand.Text())}
-	request := swap.Request{MoveID: t.volume.GetMove().GetId(), Replace: renames != nil, First: append(renames, discard)}
+	request := swap.Request{MoveID: t.volume.GetMove().GetId(), Replace: renames != nil, First: renames, Last: []swap.Rename{discard}}
 	err = s.install(ctx, request, map[string]directory{name: t.dir})
 	go s.sweep()
 	return err

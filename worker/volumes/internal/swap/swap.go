@@ -61,8 +61,8 @@ type Request struct {
 	Local bool
 	// MoveID is set for a move or a failover.
 	MoveID string
-	// First are renames that precede those of the drafts, in the same atomic step.
-	First []Rename
+	// First and Last are renames that precede and follow those of the drafts, in the same atomic step.
+	First, Last []Rename
 }
 
 // Target is the current state of a volume on the node.
@@ -121,5 +121,5 @@ func (d *Dir) Install(r Request, drafts map[string]string, inspect func(name str
 		}
 		renames = append(renames, Rename{From: draft, To: filepath.Join(d.path, name)})
 	}
-	return d.RenameAll(renames)
+	return d.RenameAll(append(renames, r.Last...))
 }

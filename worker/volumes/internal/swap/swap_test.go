@@ -103,3 +103,15 @@ func TestCheck(t *testing.T) {
 		}
 	}
 }
+
+func TestOtherRenamesSurroundTheDrafts(t *testing.T) {
+	d, renames := group(t)
+	data, wal, old := renames[0].To, renames[1].To, filepath.Join(d.path, "old")
+	r := Request{First: []Rename{{From: data, To: old}}, Last: []Rename{{From: wal, To: filepath.Join(data, "wal")}}}
+	must(t, d.Install(r, map[string]string{"data": renames[0].From}, func(string) Target { return Target{} }))
+	for file, want := range map[string]string{"old/f": "1", "data/f": "2", "data/wal/f": "1"} {
+		if got, err := os.ReadFile(filepath.Join(d.path, file)); string(got) != want {
+			t.Errorf("%s has %q (%v), want %s", file, got, err, want)
+		}
+	}
+}

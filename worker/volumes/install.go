@@ -8,12 +8,18 @@ import (
 	"github.com/muster/muster/worker/volumes/internal/swap"
 )
 
-// install replaces the content of volumes with synced drafts; see [swap.Dir.Install]. It is the only such path.
-func (s *Store) install(ctx context.Context, r swap.Request, drafts map[string]directory) error {
+// install replaces the content of volumes with synced drafts; see [swap.Dir.Install]. It is the only such path. The
+// preconditions are called with the store locked.
+func (s *Store) install(ctx context.Context, r swap.Request, drafts map[string]directory, preconditions ...func() error) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if err := context.Cause(ctx); err != nil {
 		return err
+	}
+	for _, check := range preconditions {
+		if err := check(); err != nil {
+			return err
+		}
 	}
 	defer s.changed.Notify()
 	paths := make(map[string]string)

@@ -25,7 +25,11 @@ func (s Server) RestoreVolumeSnapshot(ctx context.Context, r *nodepb.RestoreVolu
 			s.awaitRelease(ctx, name)
 		}
 	}
-	if _, err := s.Store.findSnapshots(r.GetVolumes(), r.GetSnapshot()); err != nil {
+	hasSnapshots := func() error { // the removal of a volume deletes them, and must not be undone
+		_, err := s.Store.findSnapshots(r.GetVolumes(), r.GetSnapshot())
+		return err
+	}
+	if err := hasSnapshots(); err != nil {
 		return nil, err
 	}
 	request := swap.Request{Replace: len(r.GetTargets()) == 0, Local: s.Standalone}
@@ -41,7 +45,7 @@ func (s Server) RestoreVolumeSnapshot(ctx context.Context, r *nodepb.RestoreVolu
 		defer os.RemoveAll(string(next)) // contains the old content after a replacement
 		drafts[targets[i]] = next
 	}
-	return &nodepb.RestoreVolumeSnapshotResponse{}, s.Store.install(ctx, request, drafts)
+	return &nodepb.RestoreVolumeSnapshotResponse{}, s.Store.install(ctx, request, drafts, hasSnapshots)
 }
 
 // draftFromSnapshot builds the draft of a restore. The managers' definition of a new volume takes precedence.

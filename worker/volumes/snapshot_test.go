@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -219,5 +220,17 @@ func TestMoveKeepsEmptyVolumeWithSnapshots(t *testing.T) {
 		n.must(discardEmpty(n.Store, "data"))
 		n.must(n.restore())
 		n.expect("11")
+	})
+}
+
+func TestRestoreDoesNotUndoARemoval(t *testing.T) {
+	withSnapshotNode(t, func(n *snapshotNode) {
+		n.must(n.create("first"))
+		n.Store.Users.ContainerExited(n.writer)
+		n.onSync = sync.OnceValue(func() error { return Local{n.Store}.Remove("data") }) // its snapshot has been copied
+		if err := n.restore(); !errdefs.IsNotFound(err) {
+			t.Errorf("restore: %v", err)
+		}
+		n.expectNone("data")
 	})
 }

@@ -66,20 +66,25 @@ func createVolume(s *Store, v directory, want *clusterpb.VolumeSpec, usage *clus
 // draft durably creates an empty volume under a hidden name, and then applies the steps. After a success, the caller
 // renames or removes it.
 func (s *Store) draft(want *clusterpb.VolumeSpec, usage *clusterpb.VolumePolicy, steps ...func(directory) error) (directory, error) {
-	dir, err := s.swap.Build(func(dir string) error {
-		err := checkFree(dir, usage.GetRequiredBytes())
-		if size := volume.Limit(want); err == nil && size > 0 {
-			err = s.Kernel.Limit(dir, size)
-		}
-		if err == nil {
-			err = directory(dir).init(want)
-		}
-		for i := 0; err == nil && i < len(steps); i++ {
-			err = steps[i](directory(dir))
-		}
-		return err
-	})
-	return directory(dir), err
+	next := directory(s.swap.DraftPath())
+	if err := os.MkdirAll(string(next), 0o700); err != nil {
+		return "", err
+	}
+	err := checkFree(s.dir, usage.GetRequiredBytes())
+	if size := volume.Limit(want); err == nil && size > 0 {
+		err = s.Kernel.Limit(string(next), size)
+	}
+	if err == nil {
+		err = next.init(want)
+	}
+	for i := 0; err == nil && i < len(steps); i++ {
+		err = steps[i](next)
+	}
+	if err != nil {
+		_ = os.RemoveAll(string(next)) // otherwise the next daemon removes it
+		return "", err
+	}
+	return next, nil
 }
 
 // checkPresent returns an error if a volume with data has disappeared from the disk, so that the volume is

@@ -4,7 +4,6 @@ package swap
 
 import (
 	"fmt"
-	"os"
 	"path/filepath"
 	"strings"
 	"sync"
@@ -33,19 +32,6 @@ func New(path string) *Dir { return &Dir{path: path, drafts: draftPrefix + id.Ne
 
 // DraftPath returns an unused path for a draft.
 func (d *Dir) DraftPath() string { return filepath.Join(d.path, d.drafts+id.New()) }
-
-// Build creates a draft and passes it to fill. After a success, the caller installs or removes the draft.
-func (d *Dir) Build(fill func(draft string) error) (string, error) {
-	draft := d.DraftPath()
-	if err := os.MkdirAll(draft, 0o700); err != nil {
-		return "", err
-	}
-	if err := fill(draft); err != nil {
-		_ = os.RemoveAll(draft) // otherwise the next daemon removes it
-		return "", err
-	}
-	return draft, nil
-}
 
 // IsLeftover reports whether an entry of the directory is an earlier daemon's draft that may be deleted. While the journal
 // is damaged, a draft may be the missing half of a group.

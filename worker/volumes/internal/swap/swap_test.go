@@ -25,11 +25,11 @@ func group(t *testing.T) (d *Dir, renames []Rename) {
 	t.Helper()
 	d = New(t.TempDir())
 	for _, name := range []string{"data", "wal"} {
-		draft, err := d.Build(func(draft string) error { return os.WriteFile(filepath.Join(draft, "f"), []byte("2"), 0o600) })
-		must(t, err)
-		r := Rename{From: draft, To: filepath.Join(d.path, name)}
-		must(t, os.Mkdir(r.To, 0o700))
-		must(t, os.WriteFile(filepath.Join(r.To, "f"), []byte("1"), 0o600))
+		r := Rename{From: d.DraftPath(), To: filepath.Join(d.path, name)}
+		for dir, content := range map[string]string{r.To: "1", r.From: "2"} {
+			must(t, os.Mkdir(dir, 0o700))
+			must(t, os.WriteFile(filepath.Join(dir, "f"), []byte(content), 0o600))
+		}
 		renames = append(renames, r)
 	}
 	return d, renames

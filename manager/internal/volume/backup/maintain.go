@@ -7,6 +7,7 @@ import (
 
 	"golang.org/x/sync/semaphore"
 
+	"github.com/muster/muster/internal/errtext"
 	"github.com/muster/muster/internal/volume/restic"
 	"github.com/muster/muster/manager/internal/volume/repository"
 	backuppb "github.com/muster/muster/proto/backup/v1"
@@ -134,14 +135,22 @@ func (s *Scheduler) prune(ctx context.Context, m maintenance, list []*nodepb.Rep
 	if err != nil {
 		return err
 	}
-	return s.nodes.Call(m.node, func(node nodepb.RepositoryServiceClient) error {
+	return asPrecondition(s.nodes.Call(m.node, func(node nodepb.RepositoryServiceClient) error {
 		_, err := node.PruneRepository(ctx, &nodepb.PruneRepositoryRequest{Repository: m.repo, BackupIds: ids})
 		return err
-	})
+	}))
 }
 
 // list returns the backups that a node can read.
 func (s *Scheduler) list(ctx context.Context, n *clusterpb.Node, repo *nodepb.Repository) ([]*nodepb.RepositoryBackup, error) {
 	list, err := s.nodes.List(ctx, n, repo)
-	return slices.DeleteFunc(list, restic.Unreadable), err
+	return slices.DeleteFunc(list, restic.Unreadable), asPrecondition(err)
+}
+
+// asPrecondition replaces the kind of a node's error, because clients would take Unavailable for an election.
+func asPrecondition(err error) error {
+	if err == nil {
+		return nil
+	}
+	return errtext.Preconditionf("%s", errtext.Brief(err))
 }

@@ -3,10 +3,10 @@ package repository
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"sync"
 
-	"github.com/containerd/errdefs"
 	"google.golang.org/grpc"
 
 	"github.com/muster/muster/internal/errtext"
@@ -24,33 +24,20 @@ type Client struct {
 	progress sync.Map // *nodepb.RepositoryProgress, by name
 }
 
-// interruptedError is the error of a call that ended without the node's response.
-type interruptedError struct{ error }
-
-// Unwrap returns the cause.
-func (e interruptedError) Unwrap() error { return e.error }
-
-// Interrupted reports whether a call ended without the node's response. The node may have done the work.
-func Interrupted(err error) bool { return errors.As(err, new(interruptedError)) }
-
-// Call calls f with a client of a node. An error is FailedPrecondition: users' clients would take Unavailable for an
-// election.
+// Call calls f with a client of a node. An error names the node, and keeps its kind.
 func (c *Client) Call(n *clusterpb.Node, f func(nodepb.RepositoryServiceClient) error) error {
 	conn, err := c.Dial(n.GetId(), n.GetDescription().GetControlAddr())
 	if err == nil {
 		defer conn.Close()
 		err = f(nodepb.NewRepositoryServiceClient(conn))
 	}
-	switch failed := errtext.Preconditionf("node %s: %s", lifecycle.NodeName(n), errtext.Brief(err)); {
-	case err == nil:
-		return nil
+	switch {
 	case call.IsUnknownMethod(err):
 		return errtext.Preconditionf("node %s runs an older version of muster: upgrade it", lifecycle.NodeName(n))
-	case errdefs.IsUnavailable(err), errdefs.IsCanceled(err):
-		return interruptedError{failed}
-	default:
-		return failed
+	case err != nil:
+		return fmt.Errorf("node %s: %w", lifecycle.NodeName(n), err)
 	}
+	return nil
 }
 
 // List returns the backups that a node finds in a repository, including unreadable ones.

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/containerd/errdefs"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/muster/muster/internal/errtext"
@@ -56,16 +57,19 @@ func (s *Restorer) download(ctx context.Context, op operation) *raftpb.Change {
 		switch _, err := s.transfer(ctx, op); {
 		case err == nil:
 			return op.enter(volume.RestoreStopping, "")
-		case !repository.Interrupted(err) || try == maxInterruptions || !wait.Sleep(ctx, time.Second):
+		case !interrupted(err) || try == maxInterruptions || !wait.Sleep(ctx, time.Second):
 			return op.fail(errtext.Brief(err))
 		}
 	}
 }
 
+// interrupted reports whether a call ended without the node's response.
+func interrupted(err error) bool { return errdefs.IsUnavailable(err) || errdefs.IsCanceled(err) }
+
 // install repeats the installation until the node has responded, because an interrupted call may have installed the data.
 func (s *Restorer) install(ctx context.Context, op operation) *raftpb.Change {
 	installed, err := s.transfer(ctx, op)
-	for repository.Interrupted(err) && wait.Sleep(ctx, time.Second) {
+	for interrupted(err) && wait.Sleep(ctx, time.Second) {
 		installed, err = s.transfer(ctx, op)
 	}
 	if err != nil {

@@ -31,8 +31,11 @@ func withFindings(l list) *quorumpb.GetHealthResponse {
 		case isCauseOf(status, f):
 			status.Finding = f
 			continue
-		case status.GetWarning() && added.GetWarning():
-			added.Check = status.GetCheck()
+		case status.GetWarning(): // the first finding takes the place of the status
+			delete(statuses, added.GetNodeId())
+			if added.GetWarning() {
+				added.Check = status.GetCheck()
+			}
 		}
 		h.Problems = append(h.Problems, added)
 	}

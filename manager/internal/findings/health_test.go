@@ -43,6 +43,20 @@ func TestStatusOfAManagerIsPairedByCode(t *testing.T) {
 	}
 }
 
+func TestOnlyTheFirstWarningOfAManagerHasItsCheck(t *testing.T) {
+	found := finding.OfNode("m", "m", []*clusterpb.Finding{{Code: "disk-pressure", Cause: "low"}, {Code: "node-warning", Cause: "odd"}})
+	managers := &quorumpb.GetHealthResponse{Problems: []*quorumpb.Problem{{Check: quorumpb.Problem_CHECK_MANAGER, NodeId: "m", Warning: true}}}
+	var got []quorumpb.Problem_Check
+	for _, p := range withFindings(list{state: state.NewState(), survey: &survey{health: managers}, findings: found}).GetProblems() {
+		if p.GetFinding() != nil {
+			got = append(got, p.GetCheck())
+		}
+	}
+	if want := []quorumpb.Problem_Check{quorumpb.Problem_CHECK_MANAGER, quorumpb.Problem_CHECK_NODE}; !slices.Equal(got, want) {
+		t.Errorf("got %v, want %v", got, want)
+	}
+}
+
 func TestHealthHasOneProblemPerFault(t *testing.T) {
 	w, v := controltest.New(t), &survey{health: &quorumpb.GetHealthResponse{}}
 	silent := func(peer string) *clusterpb.Finding {

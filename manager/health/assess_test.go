@@ -114,6 +114,10 @@ func TestAssess(t *testing.T) {
 		{"b: no containerd", false, 1, func(s *scene) {
 			s.seen["b"].Status = &clusterpb.NodeStatus{State: clusterpb.NodeStatus_STATE_UNWELL, Message: "no containerd"}
 		}},
+		{"b: its host is shutting down", false, 1, func(s *scene) {
+			s.seen["b"].Description.Stopping, s.seen["b"].Description.Troubles = true, []string{"no containerd"}
+			s.seen["b"].Status = &clusterpb.NodeStatus{State: clusterpb.NodeStatus_STATE_UNWELL, Message: "its host is shutting down"}
+		}},
 		{"c: its role change is not complete: it is not a raft voter", false, 0, func(s *scene) { s.Voters, s.nodes["c"].RaftAddr = s.Voters[:2], "" }},
 		{"2 managers tolerate no more failures than 1", true, 0, func(s *scene) { s.Voters = s.Voters[:2]; delete(s.Reports, "c") }},
 		{"the root certificate is valid only until 2030-02-01", true, 1, func(s *scene) { s.cluster.RootCa = rootFor(t, 31*day) }},

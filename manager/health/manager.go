@@ -78,10 +78,10 @@ func (a *assessment) checkManager(m *quorumpb.Manager) {
 			p.list(whypb.Cause_CAUSE_ROLE_CHANGE_STUCK, "")
 		}
 	}
-	switch message := n.GetStatus().GetMessage(); {
+	switch message, d := n.GetStatus().GetMessage(), n.GetDescription(); {
 	case message == "":
-	case lifecycle.Connected(n) && len(n.GetDescription().GetTroubles()) > 0: // the message also has the warnings
-		a.failf(quorumpb.Problem_CHECK_MANAGER, id, "%s", strings.Join(n.GetDescription().GetTroubles(), "; "))
+	case lifecycle.Connected(n) && !d.GetStopping() && len(d.GetTroubles()) > 0: // the message also has the warnings
+		a.failf(quorumpb.Problem_CHECK_MANAGER, id, "%s", strings.Join(d.GetTroubles(), "; "))
 	case !lifecycle.Well(n):
 		a.failf(quorumpb.Problem_CHECK_MANAGER, id, "%s", message)
 	case diskspace.Pressure(n) != "": // once the disk is full, the manager cannot commit

@@ -91,6 +91,9 @@ func (o object) isSelectedBy(s labelSelector) bool {
 		list = append(list, selector.Requirement(name, "In", value))
 	}
 	for _, e := range s.MatchExpressions {
+		if e.Operator == "Gt" || e.Operator == "Lt" { // only node selectors compare numbers
+			return false
+		}
 		list = append(list, selector.Requirement(e.Key, e.Operator, e.Values...))
 	}
 	return selector.Matches(&clusterpb.Selector{Requirements: list}, o.Metadata.Labels)

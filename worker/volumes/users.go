@@ -72,10 +72,14 @@ func (r *Users) put(u *user) error {
 	return nil
 }
 
-// regroup triggers a report if the start or the end of a user, which may be nil, can change the groups of volumes.
+// regroup triggers a report if the start or the end of a user can change the group of a standalone container. Each
+// report is a raft write.
 func (r *Users) regroup(u *user) {
-	if u != nil && len(u.written()) > 0 {
-		r.store.changed.Notify()
+	written := u.written()
+	for _, c := range r.byID {
+		if c.isContainer() && len(c.Volumes) > 1 && slices.ContainsFunc(written, func(name string) bool { return c.Volumes[name] }) {
+			r.store.changed.Notify()
+		}
 	}
 }
 
@@ -159,7 +163,9 @@ func (r *Users) ContainerExited(containerID string) {
 func (r *Users) remove(userID string) {
 	r.store.mu.Lock()
 	defer r.store.mu.Unlock()
-	r.regroup(r.byID[userID])
+	if u := r.byID[userID]; u != nil {
+		r.regroup(u)
+	}
 	delete(r.byID, userID)
 }
 

@@ -1,15 +1,20 @@
 package backup
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/muster/muster/dispatcher/plan"
+	"github.com/muster/muster/internal/volume/policy"
 	"github.com/muster/muster/proto/backup"
 	backuppb "github.com/muster/muster/proto/backup/v1"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	nodepb "github.com/muster/muster/proto/node/v1"
+	"github.com/muster/muster/proto/volume"
 	"github.com/muster/muster/raftstore/state"
 )
 
@@ -20,12 +25,13 @@ type rule struct {
 }
 
 // rules returns a source's retention rules. Without any, all backups are kept. They include the rules of the group's
-// other volumes, because a restore needs the whole capture, but the default never extends an explicit retention.
+// other volumes, because a restore needs the whole capture, but the default never overrides an explicit retention.
 func (inv *inventory) rules(s *source, latest *nodepb.RepositoryBackup) (rules []rule) {
 	group := inv.on(s.node.GetId(), latest.GetGroup())
 	userSet := func(m *source) bool { return m.policy.GetUserSet().GetRetention() }
 	for _, member := range append([]*source{s}, group...) {
-		if member != s && (!member.scheduled() || !userSet(member) && userSet(s)) {
+		overridden := userSet(s) && !userSet(member) && !proto.Equal(s.policy.GetRetention(), member.policy.GetRetention())
+		if member != s && (!member.scheduled() || overridden) {
 			continue
 		}
 		own := inv.ownRules(member, group)
@@ -104,10 +110,22 @@ func (inv *inventory) expiredVolumes(set *clusterpb.BackupSet, list []*nodepb.Re
 		case i < 0:
 			return nil, fmt.Errorf("the leader cannot find the backup that node %s stored: all nodes must share the destination", last.GetHostname())
 		case !last.GetInterim():
-			ids = append(ids, expired(list[:i+1], inv.rules(s, list[i]))...)
+			exempt := func(b *nodepb.RepositoryBackup) bool {
+				return b != list[i] && len(b.GetGroup()) < 2 && inv.inheritsFromContainer(s)
+			}
+			ids = append(ids, expired(slices.DeleteFunc(slices.Clone(list[:i+1]), exempt), inv.rules(s, list[i]))...)
 		}
 	}
 	return ids, nil
+}
+
+// inheritsFromContainer reports whether a source may owe its schedule to a standalone container. The container may only
+// copy files, so the inherited retention must not delete the backups that a user took of this volume alone.
+func (inv *inventory) inheritsFromContainer(s *source) bool {
+	record, _ := inv.st.Volume(s.name)
+	reported := volume.On(s.node, s.name)
+	own := cmp.Or(record.GetSpec(), reported.GetSpec()).GetLabels()[policy.BackupLabel]
+	return own == "" && reported.GetContainerGroup() != "" && !destination(inv.st).GetVolumes()
 }
 
 // expiredImages returns the IDs of the images that were already unused in the oldest of the cluster's backups. It keeps

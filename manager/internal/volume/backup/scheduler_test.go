@@ -66,6 +66,17 @@ func TestGroupKeepsTheHistoryOfEachSchedule(t *testing.T) {
 	})
 }
 
+func TestRetentionThatEqualsTheDefaultKeepsTheGroupsHistory(t *testing.T) {
+	inScene(t, func(s *scene) {
+		s.propose(state.CreateVolume(&clusterpb.VolumeSpec{Name: "wal", Labels: map[string]string{"muster.backup": "hourly", "muster.backup.keep": "2"}}, nil))
+		s.deploy("redis", "db", "wal")
+		s.report("w1", "db", "wal=hourly")
+		s.pass(day + 5*time.Hour)
+		s.expectStored("db", "1/23 2/04 2/05")
+		s.expectStored("wal", "1/23 2/04 2/05")
+	})
+}
+
 func TestRetentionKeepsTheCapturesOfTheGroup(t *testing.T) {
 	for keep, want := range map[string]string{"1": "5/00", "2": "4/00 5/00", "4": "2/00 3/00 4/00 5/00", "all": "1/00 2/00 3/00 4/00 5/00"} {
 		inScene(t, func(s *scene) {

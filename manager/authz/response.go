@@ -193,6 +193,12 @@ func (f filter) volumeView(v *controlpb.VolumeView) access.Object {
 		svc, _ := f.st.ServiceByName(name)
 		return f.canRead(serviceObject(svc))
 	})
+	for _, h := range v.GetHolders() {
+		if f.scoped() && h.GetVolume().GetContainerGroup() != "" { // it can be the name of another volume
+			h.Volume = proto.CloneOf(h.GetVolume())
+			h.Volume.ContainerGroup = ""
+		}
+	}
 	return volumeObject(v.GetVolume().GetSpec())
 }
 

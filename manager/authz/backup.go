@@ -54,8 +54,10 @@ func (s *Scope) backupRequest(p access.Permission, request proto.Message) error 
 		if err := s.volume(p, r.GetName()); err != nil {
 			return err
 		}
+		policies := state.VolumeProtections(s.st)
+		denied := func(name string) bool { return !policies[name].GetBackupOff() && s.volume(p, name) != nil }
 		for _, n := range state.VolumeHolders(s.st, r.GetName()) {
-			if checkEach(state.VolumeGroups(s.st, n)[r.GetName()], func(name string) error { return s.volume(p, name) }) != nil {
+			if slices.ContainsFunc(state.VolumeGroups(s.st, n)[r.GetName()], denied) {
 				return fmt.Errorf("volume %s is backed up together with a volume that you may not use: %w", r.GetName(), errdefs.ErrPermissionDenied)
 			}
 		}

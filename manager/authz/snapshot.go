@@ -10,6 +10,7 @@ import (
 
 	"github.com/muster/muster/internal/volume/policy"
 	volumeapi "github.com/muster/muster/manager/api/volume"
+	"github.com/muster/muster/manager/internal/volume/protect"
 	"github.com/muster/muster/proto/access"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	nodepb "github.com/muster/muster/proto/node/v1"
@@ -46,7 +47,7 @@ func (s *Scope) snapshotRequest(p access.Permission, request proto.Message) erro
 // snapshotGroup checks the volumes that are captured together with a volume. The error does not name them.
 func (s *Scope) snapshotGroup(name string, check func(string) error) error {
 	for _, n := range state.VolumeHolders(s.st, name) {
-		if checkEach(state.VolumeGroups(s.st, n)[name], check) != nil {
+		if checkEach(protect.TaskGroups(s.st, n)[name], check) != nil {
 			return fmt.Errorf("volume %s shares a writer with a volume that you may not use: omit that volume with --only: %w", name, errdefs.ErrPermissionDenied)
 		}
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/muster/muster/internal/volume/group"
 	"github.com/muster/muster/internal/volume/policy"
 	"github.com/muster/muster/manager/api/lookup"
+	"github.com/muster/muster/manager/internal/volume/protect"
 	"github.com/muster/muster/proto/call"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/lifecycle"
@@ -40,8 +41,11 @@ func (s *Server) CreateVolumeSnapshot(ctx context.Context, r *nodepb.CreateVolum
 	}
 	r = proto.CloneOf(r)
 	if !r.GetOnly() {
-		r.Volumes = group.Of(state.VolumeGroups(st, n), r.GetVolumes()...)
-		r.Only = !isAdmin(ctx, st) // the node could add volumes that the request was not authorized for
+		groups := state.VolumeGroups
+		if !isAdmin(ctx, st) { // the request was not authorized for the volumes of standalone containers
+			groups, r.Only = protect.TaskGroups, true
+		}
+		r.Volumes = group.Of(groups(st, n), r.GetVolumes()...)
 	}
 	if r.GetMaxPause() == nil {
 		r.MaxPause = maxPause(st, r.GetVolumes()...)

@@ -11,6 +11,7 @@ import (
 	"github.com/muster/muster/integration/cluster"
 	"github.com/muster/muster/internal/volume/policy/snapshothook"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/format"
 	"github.com/muster/muster/proto/id"
 	"github.com/muster/muster/raftstore/state"
 )
@@ -24,15 +25,89 @@ func containerWith(names ...string) *clusterpb.Task {
 	return &clusterpb.Task{Id: id.NewStandalone(), Spec: &clusterpb.TaskSpec{Containers: []*clusterpb.ContainerSpec{c}}}
 }
 
+// createIdleVolumes leaves the volumes data, wal and cache on w1, without a writer.
+func (o volumeOperator) createIdleVolumes() {
+	o.T().Helper()
+	o.do("service create -q --name db --constraint node.hostname==w1 --mount source=data,target=/d --mount source=wal,target=/w --mount source=cache,target=/c redis")
+	o.awaitRunningOn("db", "w1")
+	o.do("service rm db")
+	time.Sleep(time.Minute)
+}
+
+// runContainer records a standalone container on w1, and waits for the node's report.
+func (o volumeOperator) runContainer(volumes ...string) {
+	cluster.RecordContainer(o.Nodes["w1"], containerWith(volumes...))
+	time.Sleep(5 * time.Second)
+}
+
+func TestContainerGroupsAreReportedAfterAnUpgrade(t *testing.T) {
+	withData(t, 1, func(o volumeOperator) {
+		o.StopGracefully(o.Nodes["m1"])
+		cluster.FoundedWithFormat(o.Nodes["m1"], format.Fourth)
+		o.Restart(o.Nodes["m1"])
+		o.awaitSessions(time.Minute, "w1", "w2")
+		o.createIdleVolumes()
+		o.runContainer("data", "wal")
+		expect := func(want ...string) {
+			o.T().Helper()
+			if got := state.VolumeGroups(o.State(), state.SoleVolumeHolder(o.State(), "data"))["data"]; !slices.Equal(got, want) {
+				o.T().Errorf("the group of data is %v, want %v", got, want)
+			}
+		}
+		expect("data")
+		o.do("swarm upgrade --finalize")
+		time.Sleep(5 * time.Second)
+		expect("data", "wal")
+	})
+}
+
+func TestContainerWithOneVolumeCausesNoReport(t *testing.T) {
+	withData(t, 1, func(o volumeOperator) {
+		o.createIdleVolumes()
+		before := o.State().Index
+		if o.runContainer("data"); o.State().Index != before {
+			o.T().Errorf("the container caused %d writes", o.State().Index-before)
+		}
+	})
+}
+
+func TestInheritedRetentionKeepsSeparateBackups(t *testing.T) {
+	withBackups(t, 1, func(o backupOperator) {
+		o.schedule("--keep 1", "a")
+		o.createIdleVolumes()
+		o.backUp("wal", 2)
+		o.runContainer("data", "wal")
+		o.do("volume update --backup daily data")
+		o.backUp("data", 2)
+		o.expectBackups("data", "w1:current")
+		o.expectBackups("wal", "w1:current w1:current w1:current")
+	})
+}
+
+func TestContainerWithVolumesOfTwoScopes(t *testing.T) {
+	withBackups(t, 1, func(o backupOperator) {
+		ctx := o.T().Context()
+		o.schedule("", "a")
+		o.createIdleVolumes()
+		o.do("volume update --label-add com.docker.stack.namespace=a data")
+		o.runContainer("data", "cache")
+		o.expect("volume snapshot create data", 0, "captured cache, data")
+		ci := connectUser(ctx, o.Cluster, "ci-a", "deployer,stack=a")
+		defer ci.Close()
+		ci.expect(ctx, `GetVolume name:"data"`, succeeds, "!cache")
+		ci.expect(ctx, "ListVolumes", succeeds, "!cache")
+		ci.expect(ctx, `CreateVolumeSnapshot volumes:"data"`, succeeds, "!cache")
+		ci.expect(ctx, `CreateVolumeBackup name:"data"`, "a volume that you may not use: permission denied", "!cache")
+		o.do("volume update --backup off cache")
+		ci.expect(ctx, `CreateVolumeBackup name:"data"`, succeeds, "!cache")
+	})
+}
+
 func TestBackupIncludesTheOtherVolumesOfAContainer(t *testing.T) {
 	withBackups(t, 1, func(o backupOperator) {
 		o.schedule("--keep 2", "a")
-		o.do("service create -q --name db --constraint node.hostname==w1 --mount source=data,target=/d --mount source=wal,target=/w --mount source=cache,target=/c redis")
-		o.awaitRunningOn("db", "w1")
-		o.do("service rm db")
-		time.Sleep(time.Minute)
-		cluster.RecordContainer(o.Nodes["w1"], containerWith("data", "wal", "cache"))
-		time.Sleep(5 * time.Second)
+		o.createIdleVolumes()
+		o.runContainer("data", "wal", "cache")
 		o.do("volume update --backup off cache", "volume update --backup daily data")
 		o.backUp("data", 3)
 		o.expectBackups("data", "w1:current w1:current")

@@ -179,12 +179,23 @@ func (t *Tracker) evaluate(svc *clusterpb.Service, full, gaveUp bool, ids string
 // current returns a predicate for tasks that run the desired spec.
 func current(svc *clusterpb.Service) func(*clusterpb.Task) bool {
 	return func(task *clusterpb.Task) bool {
-		// A task also counts as current if its spec differs only in placement. A rollout does not replace such a task
-		// if the task's node is still eligible.
-		return task.GetSpecVersion() == svc.GetSpecVersion() ||
-			task.GetRestarts() == svc.GetRestarts() && spec.SamePorts(task.GetPorts(), svc.GetPorts()) && file.Same(task.GetFiles(), svc.GetFiles()) &&
-				spec.SameButPlacement(task.GetSpec(), svc.GetSpec().GetTask(), task.GetImages(), svc.GetImages())
+		if task.GetSpecVersion() == svc.GetSpecVersion() {
+			return true
+		}
+		same := spec.SameButPlacement
+		if mayMove(svc.GetUpdate(), task) {
+			same = spec.SameTask
+		}
+		return task.GetRestarts() == svc.GetRestarts() && spec.SamePorts(task.GetPorts(), svc.GetPorts()) && file.Same(task.GetFiles(), svc.GetFiles()) &&
+			same(task.GetSpec(), svc.GetSpec().GetTask(), task.GetImages(), svc.GetImages())
 	}
+}
+
+// mayMove reports whether the rollout may still replace a task whose spec differs only in placement. It keeps such a task
+// if the node is still eligible. A view has no nodes, so that is known only once the rollout has started all its slots.
+func mayMove(u *clusterpb.UpdateStatus, task *clusterpb.Task) bool {
+	allStarted := u.GetSlots() > 0 && len(u.GetProgress()) >= int(u.GetSlots())
+	return !rollout.IsOver(u.GetState()) && (!allStarted || rollout.Progress(u, task.GetSlot()) != nil)
 }
 
 // rolloutProgress measures the progress within a rollout phase.

@@ -276,3 +276,28 @@ func TestAfterIgnoresOlderViews(t *testing.T) {
 		}
 	}
 }
+
+func TestChangeOfPlacementCountsOnlyMovedAndKeptSlots(t *testing.T) {
+	first, both := []*clusterpb.SlotUpdate{{Slot: 1}}, []*clusterpb.SlotUpdate{{Slot: 1}, {Slot: 2}}
+	for _, tt := range []struct {
+		state           clusterpb.UpdateStatus_State
+		progress        []*clusterpb.SlotUpdate
+		tasks           string
+		updated, before int
+	}{
+		{updating, nil, "1:running@1 2:running@1 3:running@1", 0, 3},
+		{updating, first, "1:running@2 2:running@1 3:running@1", 1, 2},
+		{updating, both, "1:running@2 2:running@1 2:starting@2 3:running@1", 2, 1},
+		{completed, both, "1:running@2 2:running@2 3:running@1", 3, 0},
+	} {
+		svc, tasks := servicetest.Service(3, 2, tt.state), servicetest.ParseTasks(t, tt.tasks)
+		svc.Spec.Task.Placement = &clusterpb.Placement{Constraints: []string{"node.role==worker"}}
+		svc.Update.Slots, svc.Update.Progress = 2, tt.progress
+		for _, task := range tasks {
+			task.Restarts = svc.GetRestarts()
+		}
+		if r := NewTracker(Goal{}).Look(servicetest.Routed(svc, tasks), servicetest.Start); r.Running != tt.updated || r.Before != tt.before {
+			t.Errorf("%s: %d slots are updated and %d are not, want %d and %d", tt.tasks, r.Running, r.Before, tt.updated, tt.before)
+		}
+	}
+}

@@ -30,6 +30,8 @@ func Differ(svc *clusterpb.Service, slots []Slot, nodes Cluster) (gone []Slot, m
 	}
 	replicas := spec.Replicas(svc.GetSpec())
 	switch {
+	case len(slots) < int(replicas) && completedBeforeRollback(svc):
+		return nil, nil
 	case len(slots) < int(replicas):
 	case spec.IsJob(svc.GetSpec()):
 		return surplusOfJob(svc, slots, replicas), nil

@@ -18,6 +18,20 @@ func InRun(t *clusterpb.Task, svc *clusterpb.Service) bool {
 	return t.GetRun() == job.Current(svc.GetJob()).GetNumber()
 }
 
+// completedBeforeRollback reports whether a rollback restored the job's task spec and its current run has completed. The
+// run then gains no slots for the restored replica count. A later scale reopens the run, so this no longer applies.
+func completedBeforeRollback(svc *clusterpb.Service) bool {
+	if job.Current(svc.GetJob()).GetState() != job.Completed {
+		return false
+	}
+	for _, r := range slices.Backward(svc.GetHistory()) {
+		if r.GetSpecVersion() != svc.GetSpecVersion() {
+			return r.GetOutcome() == clusterpb.SpecRecord_OUTCOME_ROLLED_BACK
+		}
+	}
+	return false
+}
+
 // Begun reports whether the slot has a task in the job's current run.
 func (s Slot) Begun(svc *clusterpb.Service) bool { return InRun(s.Newest(), svc) }
 

@@ -10,6 +10,7 @@ import (
 	"github.com/muster/muster/proto/lifecycle"
 	raftpb "github.com/muster/muster/proto/raft/v1"
 	"github.com/muster/muster/proto/rollout"
+	"github.com/muster/muster/proto/stack"
 	whypb "github.com/muster/muster/proto/why/v1"
 	"github.com/muster/muster/raftstore/state"
 )
@@ -43,9 +44,6 @@ func unblocked(s *state.State, groups []*group, now time.Time) (ready []*group, 
 // no obstacle, the result's text is empty.
 func gate(s *state.State, svc *clusterpb.Service) func(*clusterpb.Task) Obstacle {
 	unmet, excluded := dependency.Unmet(svc.GetSpec(), s), slot.Exclusion(svc, s.TasksOf(svc.GetId()), s.Node)
-	if phase := svc.GetUpdate().GetState(); rollout.IsRollback(phase) && !rollout.IsOver(phase) {
-		unmet = "" // a rollback waits for no dependency, even in the slots that it adds
-	}
 	return func(t *clusterpb.Task) Obstacle {
 		if cause := slot.Blocked(svc, t); cause != "" {
 			return Obstacle{Cause: whypb.Cause_CAUSE_BLOCKED, Text: cause}
@@ -53,11 +51,30 @@ func gate(s *state.State, svc *clusterpb.Service) func(*clusterpb.Task) Obstacle
 		if cause := awaitedImage(s, t); cause != "" {
 			return Obstacle{Cause: whypb.Cause_CAUSE_STARTING, Text: cause}
 		}
-		if unmet != "" && dependency.Gates(t, s.Task) {
+		if unmet != "" && dependency.Gates(t, s.Task) && !isPartOfRollback(s, svc, t) {
 			return Obstacle{Cause: whypb.Cause_CAUSE_DEPENDENCY, Text: unmet}
 		}
 		return Obstacle{Cause: whypb.Cause_CAUSE_STARTING, Text: excluded(t)}
 	}
+}
+
+// isPartOfRollback reports whether a rollback needs the task, which then waits for no dependency. The rollout's state is
+// not enough. A rollback may complete before the slots that it adds are placed, and a stack's rollback starts no rollout
+// if it only scales or recreates the service. The tasks of a later scale, node or job run wait as usual.
+func isPartOfRollback(s *state.State, svc *clusterpb.Service, t *clusterpb.Task) bool {
+	phase, updatedAt := svc.GetUpdate().GetState(), svc.GetUpdatedAt().AsTime()
+	if rollout.IsRollback(phase) && !rollout.IsOver(phase) {
+		return true
+	}
+	if n, ok := s.Node(t.GetSlotNodeId()); t.GetRun() != 0 || ok && n.GetCreatedAt().AsTime().After(updatedAt) {
+		return false
+	}
+	if rollout.IsRollback(phase) && svc.GetVersion() == svc.GetSpecVersion() {
+		return true
+	}
+	owner, _ := state.Stack(s, stack.Of(svc.GetSpec()))
+	revision := stack.Present(owner)
+	return revision.GetRollbackTo() != 0 && revision.GetCreatedAt().AsTime().Equal(updatedAt) && svc.GetVersion() <= owner.GetVersion()
 }
 
 // mayUnblock reports whether the task's progress may satisfy a dependency of another service.

@@ -26,6 +26,8 @@ var errDependency = errors.New("a service that it depends on has failed")
 type Target struct {
 	Service *clusterpb.Service
 	Goal    converge.Goal
+	// Stack is set if a revision of that stack requested the goal. Messages then name the stack's rollback command.
+	Stack string
 }
 
 // FollowAll is [Follow] for several services concurrently. When a service fails, FollowAll keeps waiting for the
@@ -47,7 +49,7 @@ func FollowAll(ctx context.Context, env *command.Env, targets []Target, wait Wai
 		own, giveUp := context.WithCancelCause(waiting)
 		defer giveUp(nil)
 		for _, d := range t.Service.GetSpec().GetDependsOn() {
-			if !rollout.IsRollback(t.Service.GetUpdate().GetState()) { // a rollback waits for no dependency
+			if !t.Goal.Rollback && !rollout.IsRollback(t.Service.GetUpdate().GetState()) { // a rollback waits for no dependency
 				dependents[d.GetService()] = append(dependents[d.GetService()], giveUp)
 			}
 		}
@@ -75,6 +77,7 @@ func FollowAll(ctx context.Context, env *command.Env, targets []Target, wait Wai
 func (b *board) follow(ctx context.Context, api clients, i int, t Target, wait Wait) error {
 	var outcome strings.Builder
 	f := newFollower(&command.Env{Err: &outcome}, api, t.Service, Options{Goal: t.Goal, Quiet: wait.Quiet, Timeout: wait.Timeout})
+	f.stack = t.Stack
 	if wait.Timeout == 0 {
 		f.placementTimeout = placementTimeout
 	}

@@ -54,11 +54,23 @@ func (f *follower) message() string {
 // remedies names the commands that end a pause, the safe one first. If the paused rollout is itself a rollback, no
 // earlier spec is known to work, so the user has to choose one from the history.
 func (f *follower) remedies() string {
-	back := fmt.Sprintf(`roll back with "muster service rollback %s"`, f.name)
-	if rollout.IsRollback(f.report.Phase) {
+	back := fmt.Sprintf("roll back with %q", f.rollbackCommand())
+	switch {
+	case !rollout.IsRollback(f.report.Phase):
+	case f.stack != "":
+		back = fmt.Sprintf(`choose a revision from "muster stack history %s" for "muster stack rollback --to",`, f.stack)
+	default:
 		back = fmt.Sprintf(`choose a spec from "muster service history %s" for "muster service rollback --to",`, f.name)
 	}
 	return fmt.Sprintf(`%s or continue with "muster service resume %s"`, back, f.name)
+}
+
+// rollbackCommand returns the command that undoes the requested change.
+func (f *follower) rollbackCommand() string {
+	if f.stack != "" {
+		return "muster stack rollback " + f.stack
+	}
+	return "muster service rollback " + f.name
 }
 
 // successor describes the change that has superseded a goal. Except for the image and the replica count, it omits the

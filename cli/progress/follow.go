@@ -80,6 +80,7 @@ type follower struct {
 	api      clients
 	opts     Options
 	id, name string
+	stack    string // as in Target
 	drawer   drawer
 	nodes    map[string]string // host names by id
 

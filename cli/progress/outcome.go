@@ -58,7 +58,7 @@ func (f *follower) outcome(ctx context.Context) error {
 			summary = "it has no replicas, so its canaries start once it is scaled up; continue the update without them"
 		}
 		if !f.opts.Quiet {
-			fmt.Fprintf(f.env.Err, "%s: %s with \"muster service promote %s\", or roll back with \"muster service rollback %s\"\n", f.name, summary, f.name, f.name)
+			fmt.Fprintf(f.env.Err, "%s: %s with \"muster service promote %s\", or roll back with %q\n", f.name, summary, f.name, f.rollbackCommand())
 		}
 		return nil
 	case converge.RolledBack:

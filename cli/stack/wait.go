@@ -48,6 +48,7 @@ func targets(plan *controlpb.StackPlan, services []*controlpb.ServiceView, rollb
 			continue
 		}
 		t := target(v.GetService(), p.GetSpecVersion() != 0)
+		t.Stack = stack.Of(v.GetService().GetSpec())
 		t.Goal.Rollback = t.Goal.Rollback || rollback
 		if version := p.GetSpecVersion(); version != 0 && version != v.GetService().GetSpecVersion() {
 			t.Goal.Service = &clusterpb.Service{SpecVersion: version, Spec: new(clusterpb.ServiceSpec)} // already replaced or rolled back

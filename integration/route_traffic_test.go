@@ -84,7 +84,7 @@ func logRequest(c *cluster.Cluster, node, service, path string, status int) {
 func TestRouteLogsMergeTheNodes(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 1, Workers: 2}, func(ctx context.Context, c *cluster.Cluster) {
 		t, o, m1 := c.T(), operator{c}, c.Nodes["m1"]
-		runOnM1(ctx, c, "service create -q --name shop --route a.test,tls=off nginx")
+		runOnM1(ctx, c, "service create -q --name shop --route a.test,tls=off --route *.wild.test,tls=off nginx")
 		// The first node has more than one page.
 		var all strings.Builder
 		for i := range 1500 {
@@ -93,7 +93,7 @@ func TestRouteLogsMergeTheNodes(t *testing.T) {
 		}
 		for options, want := range map[string]string{
 			"--tail all": all.String(), "--since 1h": all.String(), "-n 3": "/1497\n/1498\n/1499\n", "--status 5xx": "/1498\n/1499\n",
-			"-n 1 --service shop A.test": "/1499\n", "b.test": "", "-n 0": "",
+			"-n 1 --service shop A.test": "/1499\n", "-n 1 *.test": "/1499\n", "x.wild.test": "", "-n 0": "",
 		} {
 			if got := m1.Muster(ctx, strings.Fields("route logs --format {{.Path}} "+options)...); got.Out != want || got.Status != 0 {
 				t.Errorf("%s: got %.200q, %q", options, got.Out, got.Err)
@@ -101,6 +101,7 @@ func TestRouteLogsMergeTheNodes(t *testing.T) {
 		}
 		for line, status := range map[string]int{
 			"logs --status 50": 2, "logs -n 1001": 2, "logs --format {{.Nope}}": 2, "logs --service nope": 1, "stats --window 2h": 2, "stats b.test": 1,
+			"logs b.test": 1, "logs a.test *.b.test": 1,
 		} {
 			o.run(m1, "route "+line, status, "")
 		}

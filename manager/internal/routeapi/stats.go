@@ -61,8 +61,14 @@ func (s *StatsServer) ReadRouteLogs(ctx context.Context, r *routestatspb.ReadRou
 	for _, host := range r.GetHosts() {
 		request.Hosts = append(request.Hosts, strings.ToLower(strings.TrimSuffix(host, ".")))
 	}
+	readable, isScoped := authz.ReadableRoutes(ctx, st, all(st))
+	if len(r.GetCursors()) == 0 { // a reader that follows the log outlasts the removal of a route
+		if err := checkHosts(readable, request.GetHosts()); err != nil {
+			return nil, err
+		}
+	}
 	// The nodes apply the scope, because tail must count only the entries that the caller may read.
-	if readable, isScoped := authz.ReadableRoutes(ctx, st, all(st)); isScoped || len(r.GetServices()) > 0 {
+	if isScoped || len(r.GetServices()) > 0 {
 		var err error
 		if request.Services, err = selectOwners(st, readable, r.GetServices()); err != nil {
 			return nil, err
@@ -86,6 +92,19 @@ func checkLogsRequest(r *routestatspb.ReadRouteLogsRequest) error {
 	for _, status := range r.GetStatuses() {
 		if err := routestats.CheckStatus(status); err != nil {
 			return err
+		}
+	}
+	return nil
+}
+
+// checkHosts returns NotFound for a host that matches no route. Either side may be a wildcard.
+func checkHosts(routes []*clusterpb.HostRoute, hosts []string) error {
+	for _, host := range hosts {
+		matches := func(r *clusterpb.HostRoute) bool {
+			return routestats.MatchesHost(host, r.GetRoute().GetHost()) || routestats.MatchesHost(r.GetRoute().GetHost(), host)
+		}
+		if !slices.ContainsFunc(routes, matches) {
+			return fmt.Errorf(`no route has the host %s; see "muster route ls", or omit the host to see all requests: %w`, text.Quote(host), errdefs.ErrNotFound)
 		}
 	}
 	return nil

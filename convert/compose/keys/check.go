@@ -14,6 +14,9 @@ import (
 type node struct {
 	row      *Row
 	children map[string]*node
+	// extension has muster's additional keys for a mapping under "deploy". extensionPath is its path within a service.
+	extension     *node
+	extensionPath string
 }
 
 var tree = sync.OnceValue(func() *node {
@@ -26,6 +29,10 @@ var tree = sync.OnceValue(func() *node {
 				}
 			}
 		}
+	}
+	service := root.add("services.*")
+	for key, n := range service.add("deploy").children {
+		n.extension, n.extensionPath = service.add(Extension).children[key], Extension+"."+key
 	}
 	return root
 })
@@ -74,9 +81,9 @@ func (r *Row) check(v model.Value) {
 	}
 }
 
-// hint suggests keys for an unknown key, in this order: the same key in the usual spelling, the same key one level
-// deeper, the keys that differ by one typo, the keys with the same first letters, and all keys at this level if there
-// are few.
+// hint suggests keys for an unknown key, in this order: the same key in the usual spelling, the same key in the
+// extension or one level deeper, the keys that differ by one typo, the keys with the same first letters, and all keys at
+// this level if there are few.
 func (n *node) hint(unknown string) string {
 	const few, alike = 12, 2
 	if unknown = strings.ToLower(unknown); !strings.HasPrefix(unknown, "x-") {
@@ -88,6 +95,9 @@ func (n *node) hint(unknown string) string {
 	}
 	if n.children[unknown] != nil {
 		return "did you mean " + unknown + "?"
+	}
+	if n.extension != nil && n.extension.children[unknown] != nil {
+		return "did you mean to put it under the service's " + n.extensionPath + "?"
 	}
 	if parents := matching(func(key string) bool { return n.children[key].children[unknown] != nil }); len(parents) > 0 {
 		return "did you mean to put it under " + strings.Join(parents, " or ") + "?"

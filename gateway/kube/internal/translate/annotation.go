@@ -1,7 +1,10 @@
 package translate
 
 import (
+	"maps"
+	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"google.golang.org/protobuf/types/known/durationpb"
@@ -9,6 +12,7 @@ import (
 
 	"github.com/muster/muster/gateway/kube/internal/kinds"
 	"github.com/muster/muster/gateway/kube/internal/translate/verdict"
+	"github.com/muster/muster/internal/kube/kubeaccess"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/spec"
 )
@@ -18,6 +22,20 @@ const (
 	trafficCheckAnnotation = "muster.kubernetes.io/update-traffic-check"
 	bakeAnnotation         = "muster.kubernetes.io/update-bake"
 )
+
+// checkAnnotations warns of the unknown annotations with muster's prefix, on an object and on its pod template.
+func checkAnnotations(obj kinds.Object, r *verdict.Report) {
+	known := []string{trafficCheckAnnotation, bakeAnnotation, kubeaccess.Waiver}
+	keys := slices.Sorted(maps.Keys(obj.GetAnnotations()))
+	if w, ok := asWorkload(obj); ok {
+		keys = append(keys, slices.Sorted(maps.Keys(w.Template.Annotations))...)
+	}
+	for _, key := range keys {
+		if strings.HasPrefix(key, "muster.kubernetes.io/") && !slices.Contains(known, key) && key != kubeaccess.PendingRoutes {
+			r.Warn(field.NewPath("metadata", "annotations").Key(key), "ignored: unknown annotation; the known ones are %s", strings.Join(known, ", "))
+		}
+	}
+}
 
 // annotateUpdate applies a workload's annotations to its service, and warns of those that have no effect.
 func annotateUpdate(s *clusterpb.ServiceSpec, w workload, r *verdict.Report) {

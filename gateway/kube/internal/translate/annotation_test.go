@@ -38,3 +38,18 @@ func TestUpdateAnnotations(t *testing.T) {
 		}
 	}
 }
+
+func TestMistypedAnnotationCausesAWarning(t *testing.T) {
+	for _, path := range []string{"metadata", "spec.template.metadata"} {
+		for key, warns := range map[string]bool{
+			"muster.kubernetes.io/bake": true, "muster.kubernetes.io/update-bake": false, "example.com/bake": false,
+		} {
+			c := newCluster(t)
+			c.put(kubetest.Manifest(t, kinds.Deployments, kubetest.Nest(path+".annotations", key+": 5m")))
+			want := key + "]: ignored: unknown annotation; the known ones are muster.kubernetes.io/update-traffic-check, muster.kubernetes.io/update-bake"
+			if strings.Contains(strings.Join(c.last.Warnings, " "), want) != warns {
+				t.Errorf("%s in %s: got the warnings %q", key, path, c.last.Warnings)
+			}
+		}
+	}
+}

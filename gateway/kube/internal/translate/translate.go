@@ -154,6 +154,7 @@ func (p *planner) put(obj kinds.Object) kinds.Object {
 	old := p.objects.Stored(obj)
 	verdict.Check(obj, &p.report)
 	network.CheckRestrictions(obj, old, !p.objects.NoRouteOptions, &p.report)
+	checkAnnotations(obj, &p.report)
 	p.checkObject(obj, old)
 	if len(p.report.Errors) > 0 {
 		return nil

@@ -5,7 +5,7 @@ import (
 	"net/netip"
 	"slices"
 
-	"github.com/muster/muster/internal/route/routeopt"
+	"github.com/muster/muster/internal/route/bypass"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/port"
 	"github.com/muster/muster/proto/spec"
@@ -16,25 +16,17 @@ import (
 func bypassWarnings(s *clusterpb.ServiceSpec) (warnings []string) {
 	for _, p := range s.GetPorts() {
 		i := slices.IndexFunc(s.GetRoutes(), func(r *clusterpb.Route) bool {
-			return r.GetPort() == p.GetTarget() && r.GetRedirectTo() == "" && (routeopt.Authenticates(r) || restricts(r.GetAllow()))
+			return r.GetPort() == p.GetTarget() && bypass.Restriction(r, p.GetAllow()) != ""
 		})
-		if addr, _ := netip.ParseAddr(p.GetHostIp()); i < 0 || !port.IsTCP(p) || addr.IsLoopback() || restricts(p.GetAllow()) {
+		if addr, _ := netip.ParseAddr(p.GetHostIp()); i < 0 || !port.IsTCP(p) || addr.IsLoopback() {
 			continue
 		}
-		published, restriction := "", "allow list"
+		published, restriction := "", bypass.Restriction(s.GetRoutes()[i], p.GetAllow())
 		if p.GetPublished() != 0 {
 			published = fmt.Sprint(" as ", p.GetPublished())
-		}
-		if routeopt.Authenticates(s.GetRoutes()[i]) {
-			restriction = "login"
 		}
 		warnings = append(warnings, fmt.Sprintf("port %d is also published%s, which bypasses the %s of route %s: remove the published port, or give it an allow list",
 			p.GetTarget(), published, restriction, spec.RouteName(s.GetRoutes()[i])))
 	}
 	return warnings
-}
-
-// restricts reports whether an allow list excludes some clients of each address family.
-func restricts(allow []string) bool {
-	return len(allow) > 0 && !slices.Contains(allow, "0.0.0.0/0") && !slices.Contains(allow, "::/0")
 }

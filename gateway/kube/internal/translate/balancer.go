@@ -39,7 +39,9 @@ func (p *planner) updateBalancers(before *network.Routing, written kinds.Object)
 		return
 	}
 	after := network.Route(p.objects)
-	p.declareBalancers(before, after, changedBalancers(before, after, written))
+	changed := changedBalancers(before, after, written)
+	p.declareBalancers(before, after, changed)
+	network.CheckBypasses(p.objects, after, changed, &p.report)
 }
 
 // declareBalancers adds the named balancers to the request, and the secrets that differ between two routings.

@@ -63,6 +63,7 @@ func TestAddresses(t *testing.T) {
 func TestMemberAddresses(t *testing.T) {
 	h := Host{Interfaces: map[string][]netip.Addr{
 		"eth0": {netip.MustParseAddr("192.0.2.7")}, "eth1": {netip.MustParseAddr("198.51.100.7")},
+		"eth2": {netip.MustParseAddr("2001:db8::7")},
 	}}
 	tests := map[string]struct {
 		advertise, listen, dataPath string
@@ -76,6 +77,7 @@ func TestMemberAddresses(t *testing.T) {
 		"wildcard data path address":            {"eth0", "", "0.0.0.0", "", "--data-path-addr: address 0.0.0.0: it is not routable"},
 		"different advertised and listen ports": {"192.0.2.7:6", "eth0:5", "", "192.0.2.7:6 192.0.2.7:5 192.0.2.7", ""},
 		"data path on another interface":        {"eth0", "", "eth1", "192.0.2.7:2377 [::]:2377 198.51.100.7", ""},
+		"data path address in brackets":         {"eth0", "", "[2001:db8::7]", "192.0.2.7:2377 [::]:2377 2001:db8::7", ""},
 		"router's address":                      {"203.0.113.1", "", "eth0", "203.0.113.1:2377 [::]:2377 192.0.2.7", ""},
 		"advertised address not on this host":   {"203.0.113.1", "", "", "", "--advertise-addr 203.0.113.1 is not assigned to an interface"},
 		"data path address not on this host":    {"192.0.2.7", "", "203.0.113.1", "", "--data-path-addr 203.0.113.1 is not assigned to an interface"},

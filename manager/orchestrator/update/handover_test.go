@@ -3,6 +3,7 @@ package update_test
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -168,19 +169,44 @@ func TestGrownSuccessorPreemptsOnlyWhatItNeedsInAddition(t *testing.T) {
 	s.expect(completed, "3 v1", "")
 }
 
+// closeTunnel makes the nodes a and b report that they cannot reach c.
+func (s *scenario) closeTunnel() {
+	for _, id := range []string{"a", "b"} {
+		n, _ := s.State.Node(id)
+		description := withText(s.t, proto.CloneOf(n.GetDescription()), `findings {code: "tunnel-closed" peer_id: "c"}`)
+		s.Apply(state.ObserveNode(&raftpb.ObserveNode{Id: id, Description: description}))
+	}
+}
+
+func withRoute(spec *clusterpb.ServiceSpec) {
+	spec.Routes = []*clusterpb.Route{{Host: "web.test", Port: 80}}
+}
+
 func TestSuccessorBehindAClosedTunnelDoesNotTakeOver(t *testing.T) {
 	for _, order := range []clusterpb.UpdateConfig_Order{0, startFirst} {
-		s := start(t, 1, &clusterpb.UpdateConfig{Order: order}, func(spec *clusterpb.ServiceSpec) {
-			spec.Routes = []*clusterpb.Route{{Host: "web.test", Port: 80}}
-		})
-		for _, id := range []string{"a", "b"} {
-			n, _ := s.State.Node(id)
-			description := withText(t, proto.CloneOf(n.GetDescription()), `findings {code: "tunnel-closed" peer_id: "c"}`)
-			s.Apply(state.ObserveNode(&raftpb.ObserveNode{Id: id, Description: description}))
-		}
+		s := start(t, 1, &clusterpb.UpdateConfig{Order: order}, withRoute)
+		s.closeTunnel()
 		s.editTask(`placement {constraints: "node.id==c"}`)
 		s.run()
 		if s.status().GetState() != paused || s.serving("v1") != 1 {
+			t.Errorf("%s: %d old tasks serve, and the rollout is %v", order, s.serving("v1"), s.status())
+		}
+	}
+}
+
+// The scheduler has already assigned the successor, so only the updater can keep the old task.
+func TestTunnelClosesAfterTheSuccessorIsAssigned(t *testing.T) {
+	for _, order := range []clusterpb.UpdateConfig_Order{0, startFirst} {
+		s := start(t, 1, &clusterpb.UpdateConfig{Order: order}, withRoute)
+		s.behave = func(task *clusterpb.Task, next clusterpb.TaskState) clusterpb.TaskState {
+			if task.GetNodeId() == "c" && task.GetStatus().GetState() == lifecycle.Assigned {
+				s.closeTunnel()
+			}
+			return next
+		}
+		s.editTask(`placement {constraints: "node.id==c"}`)
+		s.run()
+		if s.status().GetState() != paused || s.serving("v1") != 1 || !strings.Contains(s.status().GetMessage(), "the tunnel of node") {
 			t.Errorf("%s: %d old tasks serve, and the rollout is %v", order, s.serving("v1"), s.status())
 		}
 	}

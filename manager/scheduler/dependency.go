@@ -59,8 +59,8 @@ func gate(s *state.State, svc *clusterpb.Service) func(*clusterpb.Task) Obstacle
 }
 
 // isPartOfRollback reports whether a rollback needs the task, which then waits for no dependency. The rollout's state is
-// not enough. A rollback may complete before the slots that it adds are placed, and a stack's rollback starts no rollout
-// if it only scales or recreates the service. The tasks of a later scale, node or job run wait as usual.
+// not enough, because a stack's rollback starts no rollout if it only scales or recreates the service. The tasks of a
+// later scale, node or job run wait as usual.
 func isPartOfRollback(s *state.State, svc *clusterpb.Service, t *clusterpb.Task) bool {
 	phase, updatedAt := svc.GetUpdate().GetState(), svc.GetUpdatedAt().AsTime()
 	if rollout.IsRollback(phase) && !rollout.IsOver(phase) {
@@ -68,9 +68,6 @@ func isPartOfRollback(s *state.State, svc *clusterpb.Service, t *clusterpb.Task)
 	}
 	if n, ok := s.Node(t.GetSlotNodeId()); t.GetRun() != 0 || ok && n.GetCreatedAt().AsTime().After(updatedAt) {
 		return false
-	}
-	if rollout.IsRollback(phase) && svc.GetVersion() == svc.GetSpecVersion() {
-		return true
 	}
 	owner, _ := state.Stack(s, stack.Of(svc.GetSpec()))
 	revision := stack.Present(owner)

@@ -46,7 +46,7 @@ func (l *daemonRun) machine(applied, named func(index uint64)) (*node.Machine, e
 		Names: &resolver{Names: n.Names, dead: l.host.dead},
 		Executor: &runtime{
 			fake: n.Runtime, volumes: kept, dead: l.host.dead, signal: func(t *clusterpb.Task) { n.cluster.signalled(n, t) },
-			fetch: kept.Fetch, hostname: n.Name,
+			fetch: kept.Fetch, hostname: n.Name, starts: &n.starts,
 		},
 		Inside:   executortest.Inside{Fake: n.Runtime, Dir: filepath.Join(n.dir, "containers")},
 		Traffic:  n.Kernel.traffic,

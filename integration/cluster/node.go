@@ -58,6 +58,7 @@ type Node struct {
 
 	diskDelay   atomic.Int64 // a time.Duration
 	volumeStore atomic.Pointer[volumes.Store]
+	starts      startLog
 	cluster     *Cluster
 	addr        netip.Addr
 	role        clusterpb.NodeRole // unspecified while in no cluster

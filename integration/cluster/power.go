@@ -159,6 +159,12 @@ func (c *Cluster) Restart(n *Node) {
 	}
 }
 
+// BootCutOff turns on a host that [Cluster.PowerOff] has stopped, and leaves it isolated.
+func BootCutOff(n *Node) {
+	n.cluster.t.Helper()
+	n.cluster.must(n.start())
+}
+
 // Up reports whether the node's daemon is running.
 func (c *Cluster) Up(n *Node) bool { return n.current() != nil }
 

@@ -18,6 +18,7 @@ import (
 type runtime struct {
 	fake     *executortest.Fake
 	volumes  *volumes.Store
+	starts   *startLog
 	hostname string
 	dead     <-chan struct{}
 	// signal is called before each stop signal.
@@ -65,7 +66,11 @@ func (r *runtime) Start(ctx context.Context, t *clusterpb.Task) (*clusterpb.Cont
 	if err := r.alive(ctx); err != nil {
 		return nil, err
 	}
-	return r.fake.Start(ctx, t)
+	status, err := r.fake.Start(ctx, t)
+	if err == nil {
+		r.starts.record(t, status.GetPid())
+	}
+	return status, err
 }
 
 // Wait implements executor.Executor.

@@ -1,0 +1,64 @@
+package cluster
+
+import (
+	"net/netip"
+	"sync"
+	"time"
+
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+)
+
+// Container is one run of a task's container. A restart in place starts another run.
+type Container struct {
+	Task      *clusterpb.Task
+	Pid       uint32
+	StartedAt time.Time
+}
+
+// startLog records the last run of each container on a node.
+type startLog struct {
+	mu   sync.Mutex
+	last map[string]Container // by ID
+}
+
+// record ignores a process that a new daemon adopts.
+func (l *startLog) record(t *clusterpb.Task, pid uint32) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.last == nil {
+		l.last = make(map[string]Container)
+	}
+	if l.last[t.GetId()].Pid != pid {
+		l.last[t.GetId()] = Container{t, pid, time.Now()}
+	}
+}
+
+// Containers returns the containers that run on a host, regardless of the managers' state.
+func Containers(n *Node) (running []Container) {
+	n.starts.mu.Lock()
+	defer n.starts.mu.Unlock()
+	for _, id := range n.Runtime.Running() {
+		if c, ok := n.starts.last[id]; ok {
+			running = append(running, c)
+		}
+	}
+	return running
+}
+
+// Endpoints returns the task addresses to which a host's kernel sends new connections to a published port.
+func Endpoints(n *Node, published uint16) (addrs []netip.Addr) {
+	n.Kernel.mu.Lock()
+	defer n.Kernel.mu.Unlock()
+	if n.Kernel.programmed == nil {
+		return nil
+	}
+	for _, p := range n.Kernel.programmed.Ports {
+		if p.Published != published {
+			continue
+		}
+		for _, e := range p.Endpoints {
+			addrs = append(addrs, e.Addr4.Addr())
+		}
+	}
+	return addrs
+}

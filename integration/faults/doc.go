@@ -1,4 +1,23 @@
-// Package faults is the fault injection suite. It applies random fault schedules to an in-process
-// cluster while clients read and write, and checks that the responses are linearizable.
-// integration/FAULTS.md describes how to run it, what it checks and what a seed determines.
+// Package faults is the fault injection suite for the in-process cluster. integration/FAULTS.md describes how to run it
+// and what a seed determines. It has two kinds of random schedule.
+//
+// TestSchedules and TestSchedulesWithDatabase inject faults into processes, disks, links and clocks while clients read
+// and write, and check that the responses are linearizable.
+//
+// TestBulkOperatorSchedules (operator_*_test.go) acts like the operator of a website and a database: it deploys good and
+// bad releases, loses and adds nodes, takes snapshots and backups, fails over, restores, and lets months pass. After each
+// step it checks four rules, through commands, the API and clients only:
+//
+//  1. If a command succeeded, what it requested is true: that version serves through every node, that backup restores,
+//     and that standby can take over.
+//  2. If clients cannot use a service for a minute, a finding names it. If nothing is broken, there is no error. A
+//     notification with the status "ended" means that the subject works.
+//  3. Every acknowledged row is in a copy that muster lists, unless a command or a setting gave it up. A volume has one
+//     writer, on either side of a partition.
+//  4. A client that follows events, and resumes through any manager, ends with the same objects as a list.
+//
+// A failure prints its history as commands, after reruns have removed the steps that do not matter. The test also fails
+// if it never reaches an action or a marked branch. The variable knownFaults lists the violations that are tolerated.
+//
+// To cover a new feature, add an action that runs its command and records the expected result in the operator.
 package faults

@@ -11,6 +11,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/muster/muster/internal/finding/reachability"
+	"github.com/muster/muster/internal/kube/kubepod"
 	"github.com/muster/muster/manager/control/controltest"
 	"github.com/muster/muster/manager/orchestrator/slot"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -266,5 +267,34 @@ func TestWaitingReplacementHasReason(t *testing.T) {
 	last, _ := w.State.Task(newest.GetId())
 	if got, want := last.GetDesiredReason(), "exit status 1 (not restarted: used up all 3 restart attempts)"; got != want {
 		t.Errorf("reason %q, want %q", got, want)
+	}
+}
+
+// The removal of a failed update's replacement must not lead to another replacement of the same spec.
+func TestHaltedSlotSettlesWithoutNodes(t *testing.T) {
+	w := world(t)
+	w.Put("web", func(*clusterpb.ServiceSpec) {})
+	addTasks(t, w, "1:running@down")
+	w.Put("web", func(s *clusterpb.ServiceSpec) { pod.Main(s.Task).Image = "v2" })
+	svc := w.Service("web")
+	w.Apply(state.SetUpdateStatus(svc, &clusterpb.UpdateStatus{
+		State: clusterpb.UpdateStatus_STATE_PAUSED, Progress: []*clusterpb.SlotUpdate{{Slot: 1, Failed: true}},
+	}))
+	old, _ := w.State.Task("t1")
+	w.Apply(slot.Desire(old, lifecycle.Shutdown, kubepod.OutOfDate))
+	for id, status := range map[string]*clusterpb.TaskStatus{"rejected": {State: lifecycle.Rejected}, "pending": {State: lifecycle.Pending, Err: "no suitable node"}} {
+		task := &clusterpb.Task{Id: id, ServiceId: "web", Slot: 1, SpecVersion: svc.GetSpecVersion(), Predecessor: "t1", Desired: lifecycle.Shutdown, Status: status}
+		if id == "pending" {
+			task.Desired, task.Hold = lifecycle.Ready, true
+		}
+		w.Apply(state.CreateTask(task))
+	}
+	c := Controller(w.ID)
+	w.Turn(c)
+	w.Turn(c)
+	for task := range w.State.TasksOf("web") {
+		if task.GetId() != "pending" && lifecycle.Wanted(task) && task.GetSpecVersion() == svc.GetSpecVersion() {
+			t.Errorf("the replacement was removed, and created again as %s", task.GetId())
+		}
 	}
 }

@@ -40,7 +40,7 @@ func (p planner) reconcileSlot(s slot.Slot) (changes []*raftpb.Change) {
 			placed = append(placed, t)
 		}
 	}
-	if len(placed) == 1 && p.isAbandoned(placed[0]) { // the next plan refills the slot
+	if len(placed) == 1 && p.isAbandoned(placed[0], s) { // the next plan refills the slot
 		return append(changes, slot.Desire(placed[0], lifecycle.Remove, "its update has failed"))
 	}
 	placed, recalled := p.withoutStandby(placed)

@@ -75,10 +75,10 @@ func (p planner) updatesSlot(t, old *clusterpb.Task) bool {
 }
 
 // isAbandoned reports whether t is a failed update's replacement that has no node. Once the old task cannot stay, t must
-// make way for another task of the old spec.
-func (p planner) isAbandoned(t *clusterpb.Task) bool {
+// make way for another task of the old spec. If the slot would get t's spec again, t stays, or the plans would never end.
+func (p planner) isAbandoned(t *clusterpb.Task, s slot.Slot) bool {
 	return t.GetHold() && slot.Unplaceable(t) && t.GetSpecVersion() == p.svc.GetSpecVersion() &&
-		pacing.IsHaltedAt(p.svc.GetUpdate(), t.GetSlot())
+		pacing.IsHaltedAt(p.svc.GetUpdate(), t.GetSlot()) && slot.TemplateFor(p.svc, s).SpecVersion != t.GetSpecVersion()
 }
 
 // graceLeft returns how much of returnGrace is left for the node of a task, or 0 if the node is down.

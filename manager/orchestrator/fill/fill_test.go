@@ -298,3 +298,28 @@ func TestHaltedSlotSettlesWithoutNodes(t *testing.T) {
 		}
 	}
 }
+
+func TestFailedSlotKeepsTheOldSpecIfItsOldTaskIsLost(t *testing.T) {
+	w := world(t)
+	w.Put("web", func(*clusterpb.ServiceSpec) {})
+	addTasks(t, w, "1:running@down")
+	w.Put("web", func(s *clusterpb.ServiceSpec) { pod.Main(s.Task).Image = "v2" })
+	svc := w.Service("web")
+	w.Apply(state.SetUpdateStatus(svc, &clusterpb.UpdateStatus{
+		State: clusterpb.UpdateStatus_STATE_PAUSED, Progress: []*clusterpb.SlotUpdate{{Slot: 1, Failed: true}},
+	}))
+	w.Apply(state.CreateTask(&clusterpb.Task{
+		Id: "crashed", ServiceId: "web", Slot: 1, SpecVersion: svc.GetSpecVersion(), Desired: lifecycle.Shutdown,
+		Status: &clusterpb.TaskStatus{State: lifecycle.Failed},
+	}))
+	w.Turn(Controller(w.ID))
+	var images []string
+	for task := range w.State.TasksOf("web") {
+		if task.GetId() != "t1" && lifecycle.Wanted(task) {
+			images = append(images, pod.Main(task.GetSpec()).GetImage())
+		}
+	}
+	if len(images) != 1 || images[0] == "v2" {
+		t.Errorf("the replacements have the images %q", images)
+	}
+}

@@ -6,6 +6,7 @@ import (
 	"github.com/muster/muster/internal/kube/kubepod"
 	"github.com/muster/muster/internal/task/pacing"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/lifecycle"
 	"github.com/muster/muster/proto/rollout"
 	"github.com/muster/muster/proto/spec"
 )
@@ -44,15 +45,21 @@ func TemplateFor(svc *clusterpb.Service, s Slot) Template {
 	return lastGoodTemplate(svc)
 }
 
-// hasKeptOldSpec reports whether a halted update has failed a slot before it replaced the slot's old task. No task of the
-// new spec has then been allowed to start.
+// hasKeptOldSpec reports whether a halted update has failed a slot before it replaced the slot's old task. Either no
+// task of the new spec has been allowed to start, or the old task ran beside them and the update has not stopped it.
 func hasKeptOldSpec(svc *clusterpb.Service, s Slot) bool {
 	if !pacing.IsHaltedAt(svc.GetUpdate(), s.Number) {
 		return false
 	}
-	return !slices.ContainsFunc(s.Tasks, func(t *clusterpb.Task) bool {
-		return t.GetSpecVersion() == svc.GetSpecVersion() && (!t.GetHold() || len(t.GetStatus().GetContainers()) > 0 || t.GetRunningAt() != nil)
-	})
+	isNew := func(t *clusterpb.Task) bool { return t.GetSpecVersion() == svc.GetSpecVersion() }
+	wasStarted := func(t *clusterpb.Task) bool {
+		return isNew(t) && (!t.GetHold() || len(t.GetStatus().GetContainers()) > 0 || t.GetRunningAt() != nil)
+	}
+	began := rollout.Progress(svc.GetUpdate(), s.Number).GetStartedAt().AsTime()
+	wasKept := func(t *clusterpb.Task) bool {
+		return !isNew(t) && (lifecycle.Wanted(t) || t.GetDesiredAt().AsTime().After(began) && t.GetDesiredReason() != kubepod.OutOfDate)
+	}
+	return !slices.ContainsFunc(s.Tasks, wasStarted) || slices.ContainsFunc(s.Tasks, wasKept)
 }
 
 // TemplateForNew returns the template for the first task of a new slot, given the existing slots. During a rollout,

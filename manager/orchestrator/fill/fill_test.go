@@ -11,7 +11,6 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/muster/muster/internal/finding/reachability"
-	"github.com/muster/muster/internal/kube/kubepod"
 	"github.com/muster/muster/manager/control/controltest"
 	"github.com/muster/muster/manager/orchestrator/slot"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -280,8 +279,6 @@ func TestHaltedSlotSettlesWithoutNodes(t *testing.T) {
 	w.Apply(state.SetUpdateStatus(svc, &clusterpb.UpdateStatus{
 		State: clusterpb.UpdateStatus_STATE_PAUSED, Progress: []*clusterpb.SlotUpdate{{Slot: 1, Failed: true}},
 	}))
-	old, _ := w.State.Task("t1")
-	w.Apply(slot.Desire(old, lifecycle.Shutdown, kubepod.OutOfDate))
 	for id, status := range map[string]*clusterpb.TaskStatus{"rejected": {State: lifecycle.Rejected}, "pending": {State: lifecycle.Pending, Err: "no suitable node"}} {
 		task := &clusterpb.Task{Id: id, ServiceId: "web", Slot: 1, SpecVersion: svc.GetSpecVersion(), Predecessor: "t1", Desired: lifecycle.Shutdown, Status: status}
 		if id == "pending" {

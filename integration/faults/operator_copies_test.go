@@ -28,6 +28,8 @@ type protection struct {
 	// backups is the last list of the backups of data, oldest first. logBackups has the IDs of those of wal, by capture.
 	backups    []*nodepb.RepositoryBackup
 	logBackups map[string]string
+	// former has the IDs of the backups of replaced copies, which must not expire.
+	former map[string]bool
 	// verified is true if the copies on the nodes were read since the last repair, return of a host or change of the data.
 	verified bool
 	// survivor is the best copy that was left after the volume was emptied or lost.
@@ -193,6 +195,7 @@ func (o *operator) backupsOf(name string) (list []*nodepb.RepositoryBackup, _ er
 		page, err = stream.Recv()
 		for _, b := range page.GetBackups() {
 			list = append(list, b.GetBackup())
+			o.data.former[b.GetBackup().GetId()] = b.GetFormer()
 		}
 	}
 	if !errors.Is(err, io.EOF) {
@@ -221,6 +224,9 @@ func (o *operator) listBackups() error {
 			continue
 		}
 		o.reach(backupExpired)
+		if o.data.former[old.GetId()] {
+			o.report(violation(errRowsLost, "backup %.8s of a replaced copy has expired", old.GetId()))
+		}
 		if len(list) < keptBackups || !list[len(list)-keptBackups].GetAt().AsTime().After(old.GetAt().AsTime()) {
 			o.report(violation(errRowsLost, "backup %.8s has expired, although it was among the newest %d; %d backups lack a volume", old.GetId(), keptBackups, partial))
 		}

@@ -36,6 +36,10 @@ func (list findings) String() string {
 	return fmt.Sprintf("%q", lines)
 }
 
+func (list findings) errors() findings {
+	return slices.DeleteFunc(slices.Clone(list), func(f *clusterpb.Finding) bool { return f.GetSeverity() != finding.SeverityError })
+}
+
 // about reports whether a finding has the subject, and one of the codes if any are given.
 func (list findings) about(subject string, codes ...string) bool {
 	return slices.ContainsFunc(list, func(f *clusterpb.Finding) bool {
@@ -46,8 +50,8 @@ func (list findings) about(subject string, codes ...string) bool {
 // name reports whether an error names a service, as its subject or in its cause.
 func (list findings) name(service string) bool {
 	word := regexp.MustCompile(`\b` + service + `\b`)
-	return slices.ContainsFunc(list, func(f *clusterpb.Finding) bool {
-		return f.GetSeverity() == finding.SeverityError && word.MatchString(f.GetSubject().GetName()+" "+f.GetCause())
+	return slices.ContainsFunc(list.errors(), func(f *clusterpb.Finding) bool {
+		return word.MatchString(f.GetSubject().GetName() + " " + f.GetCause())
 	})
 }
 
@@ -59,10 +63,10 @@ func (o *operator) listFindings() (findings, error) {
 	return list.GetFindings(), nil
 }
 
-func (o *operator) expectFinding(subject, code string) error {
+func (o *operator) expectFinding(subject string, codes ...string) error {
 	list, err := o.listFindings()
-	if err == nil && !list.about(subject, code) {
-		return violation(errUnreported, "want %s of %s among %s", code, subject, list)
+	if err == nil && !list.about(subject, codes...) {
+		return violation(errUnreported, "want a finding %v of %s among %s", codes, subject, list)
 	}
 	return err
 }
@@ -90,7 +94,7 @@ func (o *operator) checkReported(list findings) error {
 		}
 	}
 	for _, h := range o.hosts().where((*host).isAway) {
-		if !list.about(h.Name) {
+		if !list.errors().about(h.Name) {
 			return violation(errUnreported, "%s is away, and the findings are %s", h.Name, list)
 		}
 	}

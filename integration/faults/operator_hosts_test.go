@@ -18,19 +18,25 @@ var hostActions = []action{
 	{"a worker's daemon dies", 2, hasWorkerToSpare, func(o *operator) { o.fail(o.victim(), daemonDown) }},
 	{"the leader fails", 5, func(o *operator) bool { return len(o.managers.where((*host).isOnline)) == 3 }, (*operator).failLeader},
 	{"all managers reboot", 2, always, (*operator).rebootManagers},
-	{"a worker boots while cut off", 24, func(o *operator) bool { return len(o.workers.where((*host).isUnreachable)) > 0 }, (*operator).bootCutOff},
+	{"a worker boots while cut off", 24, func(o *operator) bool { return hasUnreachableWorker(o) && !o.hasJust("a worker boots while cut off") }, (*operator).bootCutOff},
 	{"a host returns", 8, func(o *operator) bool { return !o.allOnline() }, func(o *operator) { o.bringBack(pick(o.rand, o.hosts().where((*host).isAway))) }},
 	{"reboot a worker", 2, hasWorkerToSpare, (*operator).reboot},
 	{"restart a daemon", 2, (*operator).allOnline, (*operator).restartDaemon},
 	{"a container crashes", 4, always, (*operator).crashContainer},
 	{"drain a worker", 4, hasWorkerToSpare, (*operator).drain},
+	{"switch off a drained worker", 30, func(o *operator) bool { return len(o.workers.where((*host).isDrained)) > 0 }, func(o *operator) {
+		time.Sleep(detectionTime)
+		o.fail(pick(o.rand, o.workers.where((*host).isDrained)), poweredOff)
+	}},
 	{"add a worker", 6, func(o *operator) bool { return len(o.workers.where((*host).isSpare)) > 0 }, (*operator).addNode},
-	{"a worker is lost for good", 14, func(o *operator) bool { return len(o.workers.where((*host).isUnreachable)) > 0 }, (*operator).loseNode},
+	{"a worker is lost for good", 14, hasUnreachableWorker, (*operator).loseNode},
 	{"rotate the CA", 2, (*operator).allOnline, (*operator).rotateCA},
 	{"months pass", 3, (*operator).allOnline, (*operator).passMonths},
 }
 
 func hasWorkerToSpare(o *operator) bool { return len(o.workers.where((*host).takesTasks)) > 1 }
+
+func hasUnreachableWorker(o *operator) bool { return len(o.workers.where((*host).isUnreachable)) > 0 }
 
 type hostState string
 
@@ -73,6 +79,7 @@ func (h *host) isOnline() bool      { return h.is(online) }
 func (h *host) isSpare() bool       { return h.is(spare) }
 func (h *host) isAway() bool        { return h.is(poweredOff, cutOff, daemonDown) }
 func (h *host) isUnreachable() bool { return h.is(poweredOff, cutOff) }
+func (h *host) isDrained() bool     { return h.isOnline() && h.drained }
 func (h *host) takesTasks() bool    { return h.isOnline() && !h.drained }
 
 // wasAway reports whether the host was away at any time between from and to.
@@ -187,7 +194,7 @@ func (o *operator) bootCutOff() {
 	if old := o.db.oldCopy(h); old != nil && old.fenced {
 		o.reach(oldHomeBoots)
 	}
-	time.Sleep(30 * time.Second) // a new daemon first waits for the managers
+	time.Sleep(25 * time.Second) // a new daemon first waits for the managers
 }
 
 func (o *operator) reboot() {
@@ -292,6 +299,7 @@ func (o *operator) passMonths() {
 	pause := time.Until(expiry) - 5*24*time.Hour - upTo(o.rand, 24*time.Hour)
 	o.notef("# all hosts are off for %.0f days", pause.Hours()/24)
 	time.Sleep(pause)
+	booted := time.Now()
 	for _, i := range o.rand.Perm(len(members)) {
 		o.reconnect(members[i])
 	}
@@ -307,6 +315,9 @@ func (o *operator) passMonths() {
 		o.reach(certificateRenewed)
 		return nil
 	})
+	if homeIsOnline(o) {
+		o.await(func() error { return o.checkBackupSince(booted) })
+	}
 }
 
 // expiry returns the end of the certificate that a host presents.

@@ -63,9 +63,9 @@ type website struct {
 	replicas        int
 	// broken is true if the service's spec is a bad release, or its rollout is paused.
 	broken, paused bool
-	// overlaps is true if a new task starts before the old one stops.
-	overlaps bool
-	builds   int
+	// overlaps is true if a new task starts before the old one stops. canaries is true if an update starts with canaries.
+	overlaps, canaries bool
+	builds             int
 }
 
 // build returns the image of a new release.
@@ -97,6 +97,7 @@ func (o *operator) createWebsite(options string) {
 		"--update-canary 1 --update-promote auto", "--update-canary 4 --update-promote auto",
 	})
 	o.web.image, o.web.replicas, o.web.overlaps = o.build(works), 2, strings.Contains(strategy, "start-first")
+	o.web.canaries = strings.Contains(strategy, "canary")
 	o.must("service create -q --name web --replicas 2 -p %d:80 --health-start-period 10s --health-start-interval 1s --update-progress-deadline 30s %s %s %s",
 		ports["web"], strategy, options, o.web.image)
 }
@@ -113,7 +114,8 @@ func (o *operator) expectNoFailedRequest() func() {
 }
 
 func (o *operator) deploy(q quality) {
-	image, start, before := o.build(q), time.Now(), o.web
+	image, before := o.build(q), o.web
+	o.traffic.takeFewest()
 	onFailure := pick(o.rand, []string{"pause", "rollback"})
 	if q == works {
 		defer o.expectNoFailedRequest()()
@@ -130,19 +132,36 @@ func (o *operator) deploy(q quality) {
 		o.reach(rolloutPaused)
 		o.web.fallback, o.web.broken, o.web.paused = before.image, true, true
 	}
-	_, outages := o.traffic.history("web")
+	if !o.interrupted && o.allOnline() && !before.broken && q != crashesLater {
+		o.checkPace(before, image)
+	}
 	switch {
 	case q == works:
 		o.succeeded(out)
 		o.expectServing(out)
-	case q == crashesLater, q == crashes && o.interrupted: // a silent node cannot report a crash within the monitor period
+	case q == crashesLater:
+		if status == 0 && o.rand.IntN(2) == 0 {
+			o.await(func() error { return o.expectFinding("web") })
+		}
+	case q == crashes && o.interrupted: // a silent node cannot report a crash within the monitor period
 	case status == 0:
 		o.report(violation(errNotDone, "the rollout of %s has completed", image))
 	case o.interrupted:
-	case onFailure == "rollback" && status != statusRolledBack:
-		o.report(violation(errNotDone, "the rollout of %s was not rolled back", image))
-	case o.allOnline() && !before.broken && before.replicas > 1 && outages.overlap(start.Add(tickPeriod), time.Now()):
-		o.report(violation(errDisrupted, "the rollout of %s took all replicas down", image))
+	case (onFailure == "rollback" || o.web.canaries) != (status == statusRolledBack):
+		o.report(violation(errNotDone, "the rollout of %s has ignored its failure action", image))
+	default:
+		o.await(func() error { return o.expectFinding("web") })
+	}
+}
+
+// checkPace checks that a rollout has taken at most one replica out of service, and none if its tasks overlap.
+func (o *operator) checkPace(before website, image string) {
+	want := before.replicas - 1
+	if before.overlaps || before.canaries && qualityOf(image) != works {
+		want = before.replicas
+	}
+	if got := o.traffic.takeFewest(); got < want {
+		o.report(violation(errDisrupted, "the rollout of %s left %d of %d replicas", image, got, before.replicas))
 	}
 }
 

@@ -134,7 +134,8 @@ func operatorConfig(r *rand.Rand) cluster.Config {
 
 func newOperator(ctx context.Context, c *cluster.Cluster, r *rand.Rand, j *journal) *operator {
 	o := &operator{journal: j, cluster: c, ctx: ctx, rand: r}
-	o.crashedAt, o.data.snapshots = make(map[string]time.Time), make(map[string]snapshot)
+	o.crashedAt = make(map[string]time.Time)
+	o.data = protection{snapshots: make(map[string]snapshot), former: make(map[string]bool)}
 	for _, n := range c.Managers() {
 		o.managers = append(o.managers, &host{Node: n})
 	}
@@ -226,6 +227,11 @@ func (o *operator) take(t turn) {
 	o.check()
 }
 
+// hasJust reports whether the current or last turn has the named action.
+func (o *operator) hasJust(name string) bool {
+	return len(o.turns) > 0 && o.turns[len(o.turns)-1].action.name == name
+}
+
 // check checks the four rules.
 func (o *operator) check() {
 	time.Sleep(tickPeriod + upTo(o.rand, tickPeriod))
@@ -304,7 +310,7 @@ func (o *operator) succeeded(out cluster.Output) bool {
 
 // risk runs a command, and sometimes takes a host away for a while during its first seconds.
 func (o *operator) risk(duration time.Duration, format string, args ...any) cluster.Output {
-	if o.rand.IntN(3) > 0 || o.turns[len(o.turns)-1].action.name == "repair" {
+	if o.rand.IntN(3) > 0 || o.hasJust("repair") {
 		return o.muster(format, args...)
 	}
 	o.interrupted = true

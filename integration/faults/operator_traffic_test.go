@@ -1,6 +1,7 @@
 package faults
 
 import (
+	"math"
 	"slices"
 	"sync"
 	"time"
@@ -53,6 +54,8 @@ type traffic struct {
 	// failures are the periods in which some request to a service failed. outages are those in which all did.
 	failures, outages map[string]*periods
 	pids              map[string]uint32 // by task
+	// fewest is the lowest number of web's replicas that have responded through a node since the last takeFewest.
+	fewest int
 }
 
 func newTraffic(j *journal, all hosts) *traffic {
@@ -99,8 +102,10 @@ func (t *traffic) tick() {
 	for service := range ports {
 		some, all := false, true
 		for _, responses := range t.request(service) {
-			for _, r := range responses {
-				some, all = some || r == noResponse, all && r == noResponse
+			good := len(responses) - count(responses, noResponse)
+			some, all = some || good < len(responses), all && good == 0
+			if service == "web" {
+				t.fewest = min(t.fewest, good)
 			}
 		}
 		t.failures[service].record(some)
@@ -114,6 +119,17 @@ func (t *traffic) tick() {
 			t.pids[c.Task.GetId()] = c.Pid
 		}
 	}
+}
+
+func count(responses []string, response string) int {
+	return len(slices.DeleteFunc(slices.Clone(responses), func(r string) bool { return r != response }))
+}
+
+func (t *traffic) takeFewest() (n int) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	n, t.fewest = t.fewest, math.MaxInt
+	return n
 }
 
 // reset ends the current outages, because no client was running.

@@ -17,6 +17,11 @@ const standbyInterval = 30 * time.Second
 
 var volumeActions = []action{
 	{"update the database", 2, (*operator).databaseCanRun, func(o *operator) { o.must("service update -q --force db") }},
+	{"stop and start the database", 2, (*operator).databaseCanRun, func(o *operator) {
+		o.must("service scale -d db=0")
+		o.must("service scale db=1")
+	}},
+	{"mistype a command", 6, homeIsOnline, (*operator).mistype},
 	{"pin the database to its node", 2, func(o *operator) bool { return o.databaseCanRun() && o.data.pinned == nil }, (*operator).pin},
 	{"take a snapshot", 4, homeIsOnline, (*operator).takeSnapshot},
 	{"restore a snapshot", 12, func(o *operator) bool { return len(o.snapshotsAtHome()) > 0 }, (*operator).restoreSnapshot},
@@ -95,6 +100,27 @@ func (o *operator) pin() {
 	o.must("service update -q --constraint-add node.hostname==%s db", o.data.pinned.Name)
 }
 
+// mistype runs commands that would destroy or split the data, without the options that permit it.
+func (o *operator) mistype() {
+	o.must("volume prune --all --force")
+	lines := []string{"volume rm data", "volume rm --node " + o.db.node().Name + " data", "volume backups restore data", "volume failover data"}
+	for _, h := range o.otherWorkers() {
+		lines = append(lines, "volume move --discard-snapshots --to "+h.Name+" data")
+		if o.db.oldCopy(h) != nil || len(o.snapshotsAtHome()) > 0 {
+			lines = append(lines, "volume move --to "+h.Name+" data wal")
+		}
+	}
+	for _, id := range o.snapshotsAtHome() {
+		lines = append(lines, "volume snapshot restore "+o.nodeFlag()+" data "+id)
+	}
+	for _, line := range lines {
+		if o.muster("%s", line).Status == 0 {
+			o.report(violation(errRowsLost, "%q was accepted", line))
+		}
+	}
+	o.data.verified = false
+}
+
 func (o *operator) emptyVolumes() {
 	o.notef("# all files in data and wal are deleted")
 	if err := o.db.deleteFiles(); err != nil {
@@ -115,7 +141,7 @@ func (o *operator) repairDatabase() {
 	case canFailOver(o):
 		o.failOver()
 	default:
-		o.restoreBackup(best, o.db.node())
+		o.restoreBackup(best, cmp.Or(o.db.node(), o.workers.where((*host).takesTasks)[0]))
 	}
 	if isEmptied(o) {
 		o.initializeDatabase()
@@ -176,13 +202,17 @@ func (o *operator) backUp() {
 	if !o.succeeded(o.risk(3*time.Second, "volume backups create %s", pick(o.rand, volumes))) {
 		return
 	}
-	if err := o.listBackups(); err != nil {
-		o.report(violation(errRowsLost, "%v", err))
-	} else if newest := o.data.backups[len(o.data.backups)-1]; newest.GetAt().AsTime().Before(start) {
-		o.report(violation(errNotDone, "the newest backup is from %s", newest.GetAt().AsTime()))
-	} else if canDeploy(o) {
-		o.rehearse(newest)
+	if o.report(o.checkBackupSince(start)); canDeploy(o) && !o.failed() {
+		o.rehearse(o.data.backups[len(o.data.backups)-1])
 	}
+}
+
+func (o *operator) checkBackupSince(start time.Time) error {
+	err := o.listBackups()
+	if !slices.ContainsFunc(o.data.backups, func(b *nodepb.RepositoryBackup) bool { return !b.GetAt().AsTime().Before(start) }) {
+		return violation(errNotDone, "there is no backup since %s: %v", start.Format(time.Stamp), err)
+	}
+	return nil
 }
 
 func (o *operator) backUpRepeatedly() {
@@ -228,7 +258,11 @@ func (o *operator) restoreBackup(b *nodepb.RepositoryBackup, on *host) {
 }
 
 func (o *operator) restoreElsewhere() {
-	o.restoreBackup(pick(o.rand, o.data.backups), pick(o.rand, append(o.otherHomes(), nil)))
+	targets := o.otherHomes()
+	if len(o.moveTargets()) > 0 { // the cluster does not select a node that has a superseded copy
+		targets = append(targets, nil)
+	}
+	o.restoreBackup(pick(o.rand, o.data.backups), pick(o.rand, targets))
 }
 
 func (o *operator) setStandby() {
@@ -305,6 +339,7 @@ func (o *operator) chooseOldCopy() {
 func (o *operator) replace(of *offer, command func() cluster.Output) {
 	wasLost, wasEmpty := o.db.node() == nil, isEmptied(o)
 	of.at, o.data.verified = time.Now(), false
+	clear(o.data.former)
 	o.db.update(func() { o.db.offer = of })
 	defer o.db.update(func() { o.db.offer = nil })
 	ok := o.succeeded(command())

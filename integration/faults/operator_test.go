@@ -314,8 +314,7 @@ func (o *operator) risk(duration time.Duration, format string, args ...any) clus
 		return o.muster(format, args...)
 	}
 	o.interrupted = true
-	victims := o.hosts().where(func(h *host) bool { return h.isOnline() && (hasWorkerToSpare(o) || !slices.Contains(o.workers, h)) })
-	on, victim := pick(o.rand, o.managers.where((*host).isOnline)), pick(o.rand, victims)
+	on, victim := pick(o.rand, o.managers.where((*host).isOnline)), pick(o.rand, o.hosts().where((*host).isOnline))
 	state, after, length := pick(o.rand, []hostState{daemonDown, cutOff, poweredOff}), upTo(o.rand, duration), upTo(o.rand, 2*detectionTime)
 	var wg sync.WaitGroup
 	wg.Go(func() {

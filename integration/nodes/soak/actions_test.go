@@ -37,7 +37,8 @@ func plannedActions() []action {
 		{name: "update", planned: true, do: func(s *soak, n *nodes.Node) {
 			s.version++
 			order := []string{"start-first", "stop-first"}[s.rand.IntN(2)]
-			s.manager(n).MustMuster("service", "update", "-q", "--update-order", order, "--env-add", fmt.Sprintf("V=%d", s.version), "web")
+			s.manager(n).MustMuster("service", "update", "-q", "--update-order", order, "--hostname", s.hostname(), "web")
+			s.must(s.checkReplicasRespond())
 		}},
 		{name: "scale", planned: true, do: func(s *soak, n *nodes.Node) {
 			s.replicas = 3 + s.rand.IntN(8)
@@ -147,6 +148,7 @@ func faults() []action {
 		}},
 		{name: "build an image and cut the power of", on: (*soak).follower, do: cutPowerAfterBuild},
 		{name: "interrupt a pod on", do: interruptPod},
+		{name: "cut off the database for a minute on", on: func(s *soak) *nodes.Node { return s.db.node }, do: longOutage},
 		{name: "wipe", do: wipe},
 		{name: "clone", do: clone},
 		{name: "churn networks and services by", do: churn},

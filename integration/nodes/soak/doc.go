@@ -9,4 +9,9 @@
 // The database moves between a service, a stack, a standalone container, a Compose
 // project, a Deployment and a StatefulSet. A failover or the restore of a snapshot may
 // lose only the rows that the old server acknowledged after the capture.
+//
+// The rules of the operator's schedules in integration/faults apply here too. An update that has
+// succeeded serves through every node. A database that is unusable for a minute is named by a finding,
+// which does not end meanwhile, and a recovered cluster has no error. Clients that follow events or a
+// Kubernetes watch, and resume through any manager, end with the same objects as a list.
 package soak

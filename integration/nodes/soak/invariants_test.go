@@ -40,7 +40,10 @@ func (s *soak) checkNodesReady() error {
 	return nil
 }
 
-// checkReplicasRespond returns nil if exactly the expected replicas respond through every node.
+// hostname returns the hostname template of web, by which a response reveals its version.
+func (s *soak) hostname() string { return fmt.Sprintf("v%d-{{.Task.ID}}", s.version) }
+
+// checkReplicasRespond returns nil if exactly the expected replicas respond through every node, with the last version.
 func (s *soak) checkReplicasRespond() error {
 	for _, n := range s.Nodes {
 		responses, err := fleet.Ask(&s.Clients[0].Namespace, fmt.Sprintf("http://%s:%d/whoami", n.Addr, port), 3*s.replicas)
@@ -49,6 +52,11 @@ func (s *soak) checkReplicasRespond() error {
 		}
 		if have := fleet.Replicas(responses); have != s.replicas {
 			return fmt.Errorf("%d replicas respond through %s, want %d", have, n.Name, s.replicas)
+		}
+		for _, r := range responses {
+			if !strings.HasPrefix(r.Replica, fmt.Sprintf("v%d-", s.version)) {
+				return fmt.Errorf("replica %s responds through %s, want version %d", r.Replica, n.Name, s.version)
+			}
 		}
 	}
 	return nil

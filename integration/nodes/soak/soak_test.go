@@ -43,6 +43,8 @@ type soak struct {
 	writes   []*writer
 	db       *database
 	memory   memory
+	inbox    *inbox
+	views    []view
 }
 
 // TestSoak runs for the duration in MUSTER_SOAK, by default 6 minutes. Set MUSTER_SEED to repeat the
@@ -110,10 +112,11 @@ func start(t *testing.T, random *rand.Rand) *soak {
 // serve creates the workloads. The service "web" receives requests, and the writers update the service "ledger".
 func (s *soak) serve() {
 	first := s.Nodes[0]
+	s.inbox, s.views = newInbox(s), []view{newEventView(), &watchView{resource: "pods"}, &watchView{resource: "nodes"}}
 	first.MustMuster("network", "create", "back")
 	first.MustMuster("service", "create", "-q", "--replicas", strconv.Itoa(s.replicas), "--name", "web", "--network", "back", "-p", fmt.Sprintf("%d:80", port),
 		"--health-http", "80", "--health-start-interval", "200ms", "--health-start-period", "10s",
-		"--restart-delay", "0s", "--update-monitor", "0s", "--drain-timeout", "2s", "nginx:latest")
+		"--hostname", s.hostname(), "--restart-delay", "0s", "--update-monitor", "0s", "--drain-timeout", "2s", "nginx:latest")
 	first.MustMuster("service", "create", "-q", "--name", "ledger", "--network", "back", "--update-monitor", "0s", "--stop-grace-period", "1s", "--restart-delay", "0s", "busybox:latest", "sleep", "1000000")
 	jobs{s}.create()
 	first.MustMuster("volume", "create", s.db.volume()) // a claim could not use a stack's own volume
@@ -151,6 +154,8 @@ func (s *soak) try(a action) {
 	s.db.awaitCommit(committed)
 	stopCommits()
 	s.db.verify()
+	s.Eventually("no finding to be an error", recoveryTimeout, s.checkNoErrors)
+	s.checkViews()
 	s.t.Logf("%s %s: %s, recovered after %s; %s; %d rows committed (%s)", a.name, n.Name, did.Round(10*time.Millisecond),
 		time.Since(started).Round(10*time.Millisecond), s.writeSummary(), s.db.commits.count(), s.db.workload.name)
 	s.memory.sample(s.t, s.Nodes)

@@ -18,7 +18,10 @@ var hostActions = []action{
 	{"a worker's daemon dies", 2, hasWorkerToSpare, func(o *operator) { o.fail(o.victim(), daemonDown) }},
 	{"the leader fails", 5, func(o *operator) bool { return len(o.managers.where((*host).isOnline)) == 3 }, (*operator).failLeader},
 	{"all managers reboot", 2, always, (*operator).rebootManagers},
-	{"a worker boots while cut off", 24, func(o *operator) bool { return hasUnreachableWorker(o) && !o.hasJust("a worker boots while cut off") }, (*operator).bootCutOff},
+	{"a worker boots while cut off", 12, hasUnreachableWorker, (*operator).bootCutOff},
+	{"a worker boots while cut off, after a failover", 120, func(o *operator) bool {
+		return hasUnreachableWorker(o) && o.hasJust("fail over during an outage")
+	}, (*operator).bootCutOff},
 	{"a host returns", 8, func(o *operator) bool { return !o.allOnline() }, func(o *operator) { o.bringBack(pick(o.rand, o.hosts().where((*host).isAway))) }},
 	{"reboot a worker", 2, hasWorkerToSpare, (*operator).reboot},
 	{"restart a daemon", 2, (*operator).allOnline, (*operator).restartDaemon},

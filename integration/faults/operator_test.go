@@ -152,7 +152,7 @@ func newOperator(ctx context.Context, c *cluster.Cluster, r *rand.Rand, j *journ
 func (o *operator) setUp() {
 	inPlace := func() string { return pick(o.rand, []string{"", "--restart-in-place"}) }
 	o.cluster.Script("postgres", executortest.Behaviour{StopDelay: stopTime})
-	o.cluster.Repositories.Delay(2 * time.Second)
+	o.cluster.Repositories.Delay(transferTime)
 	for _, h := range o.workers {
 		cluster.SetDiskDelay(h.Node, 100*time.Millisecond)
 	}
@@ -313,9 +313,14 @@ func (o *operator) risk(duration time.Duration, format string, args ...any) clus
 	if o.rand.IntN(3) > 0 || o.hasJust("repair") {
 		return o.muster(format, args...)
 	}
+	return o.interrupt(upTo(o.rand, duration), pick(o.rand, o.hosts().where((*host).isOnline)), fmt.Sprintf(format, args...))
+}
+
+// interrupt runs a command, and after a delay takes a host away for a while.
+func (o *operator) interrupt(after time.Duration, victim *host, line string) cluster.Output {
 	o.interrupted = true
-	on, victim := pick(o.rand, o.managers.where((*host).isOnline)), pick(o.rand, o.hosts().where((*host).isOnline))
-	state, after, length := pick(o.rand, []hostState{daemonDown, cutOff, poweredOff}), upTo(o.rand, duration), upTo(o.rand, 2*detectionTime)
+	on := pick(o.rand, o.managers.where((*host).isOnline))
+	state, length := pick(o.rand, []hostState{daemonDown, cutOff, poweredOff}), upTo(o.rand, 2*detectionTime)
 	var wg sync.WaitGroup
 	wg.Go(func() {
 		time.Sleep(after)
@@ -323,7 +328,7 @@ func (o *operator) risk(duration time.Duration, format string, args ...any) clus
 		time.Sleep(length)
 		o.reconnect(victim)
 	})
-	out := o.musterOn(on, fmt.Sprintf(format, args...))
+	out := o.musterOn(on, line)
 	wg.Wait()
 	o.await(o.checkNodes)
 	if out.Status == 0 {

@@ -13,7 +13,11 @@ import (
 	"github.com/muster/muster/proto/volume"
 )
 
-const standbyInterval = 30 * time.Second
+const (
+	standbyInterval = 30 * time.Second
+	// transferTime is how long the backup or restore of one volume takes.
+	transferTime = 2 * time.Second
+)
 
 var volumeActions = []action{
 	{"update the database", 2, (*operator).databaseCanRun, func(o *operator) { o.must("service update -q --force db") }},
@@ -27,6 +31,10 @@ var volumeActions = []action{
 	{"restore a snapshot", 12, func(o *operator) bool { return len(o.snapshotsAtHome()) > 0 }, (*operator).restoreSnapshot},
 	{"remove a snapshot", 4, func(o *operator) bool { return len(o.snapshotsAtHome()) > 0 }, (*operator).removeSnapshot},
 	{"back up", 4, homeIsOnline, (*operator).backUp},
+	{"the database's node fails during a backup", 2, homeIsOnline, func(o *operator) {
+		o.interrupt(upTo(o.rand, 2*transferTime), o.db.node(), "volume backups create data")
+		o.backUp()
+	}},
 	{"back up while the bucket fails", 1, homeIsOnline, (*operator).failBackup},
 	{"rehearse a restore", 2, canDeploy, func(o *operator) { o.rehearse(pick(o.rand, o.data.backups)) }},
 	{"restore a backup", 3, homeIsOnline, func(o *operator) { o.restoreBackup(pick(o.rand, o.data.backups), o.db.node()) }},
@@ -39,7 +47,7 @@ var volumeActions = []action{
 	{"fail over during an outage", 60, func(o *operator) bool { return canFailOver(o) && !homeIsOnline(o) }, (*operator).failOver},
 	{"move the volumes", 5, func(o *operator) bool { return homeIsOnline(o) && len(o.moveTargets()) > 0 }, (*operator).move},
 	{"remove a superseded copy", 3, hasOldCopy, (*operator).removeOldCopy},
-	{"return to a superseded copy", 3, func(o *operator) bool { return hasOldCopy(o) && homeIsOnline(o) && o.data.pinned == nil }, (*operator).chooseOldCopy},
+	{"return to a superseded copy", 5, func(o *operator) bool { return hasOldCopy(o) && homeIsOnline(o) && o.data.pinned == nil }, (*operator).chooseOldCopy},
 }
 
 func homeIsOnline(o *operator) bool { return o.db.node().isOnline() }

@@ -16,8 +16,8 @@ import (
 )
 
 const (
-	// reconnectTime limits how long a node that has returned may keep an old writer running.
-	reconnectTime = 30 * time.Second
+	// handoverTime limits how long a node that reaches the managers may keep an old writer running.
+	handoverTime = 30 * time.Second
 	// stopTime is how long a server continues to commit after the stop signal.
 	stopTime = 2 * tickPeriod
 )
@@ -177,9 +177,9 @@ func (l *ledger) checkWriters() {
 	var writers []string
 	for p := range l.servers {
 		switch old := l.superseded[p.host]; {
-		case old != nil && p.host.wasAway(time.Now().Add(-reconnectTime), time.Now()):
+		case old != nil && p.host.wasAway(time.Now().Add(-handoverTime), time.Now()):
 			l.journal.reach(oldWriterRuns)
-		case old != nil && !old.fenced && time.Since(old.since) <= stopTime+tickPeriod:
+		case old != nil && !old.fenced && time.Since(old.since) <= handoverTime:
 			l.journal.report(violation(errSecondWriter, "the server on the superseded copy on %s is still stopping", p.host.Name))
 		case p.host != l.home:
 			l.journal.report(violation(errSecondWriter, "a server still runs on %s, but %s", p.host.Name, l.describe()))

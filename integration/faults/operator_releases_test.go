@@ -107,8 +107,9 @@ func (o *operator) createWebsite(options string) {
 func (o *operator) expectNoFailedRequest() func() {
 	start, applies := time.Now(), o.allOnline() && !o.web.broken && (o.web.replicas > 1 || o.web.overlaps)
 	return func() {
-		if failures, _ := o.traffic.history("web"); applies && !o.interrupted && failures.overlap(start.Add(tickPeriod), time.Now()) {
-			o.report(violation(errDisrupted, "requests to web failed from %s", failures[len(failures)-1].start.Format(time.TimeOnly)))
+		failures, _ := o.traffic.history("web")
+		if i := slices.IndexFunc(failures, func(p period) bool { return p.start.After(start) }); i >= 0 && applies && !o.interrupted {
+			o.report(violation(errDisrupted, "requests to web failed from %s", failures[i].start.Format(time.TimeOnly)))
 		}
 	}
 }

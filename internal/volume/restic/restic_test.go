@@ -138,7 +138,7 @@ func TestOnlyOwnLockIsRemoved(t *testing.T) {
 		lock own $$; lock other 1073741824; kill -KILL $$`)
 	for _, want := range []string{"killed", "expires after 30 minutes"} {
 		f.fails(f.write(t.Context(), f.repo, func(r *repository) error { return r.runLocking(t.Context(), command{args: []string{"prune"}}) }), want)
-		f.Program = New(f.Program.dir, f.locate) // the daemon restarts
+		f.Program = New(f.dir, f.locate) // the daemon restarts
 	}
 	if left := strings.TrimSpace(f.sh(`ls "$REPO/locks"`)); left != "other" {
 		t.Errorf("the remaining locks are %q", left)

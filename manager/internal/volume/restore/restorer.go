@@ -104,7 +104,8 @@ func (s *Restorer) advance(ctx context.Context, op operation) error {
 	ctx, stop := s.runner.While(ctx, op.checkCurrent)
 	defer stop()
 	err := s.propose(ctx, s.step(ctx, op))
-	if st := s.cfg.Store.State(); op.checkCurrent(st) == nil || op.isPending(st) {
+	st := s.cfg.Store.State()
+	if isCurrent := op.checkCurrent(st) == nil; isCurrent || op.isPending(st) {
 		return cmp.Or(err, errors.New("the attempt has failed"))
 	}
 	return nil

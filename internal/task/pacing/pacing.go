@@ -109,10 +109,3 @@ func passedCheck(t *clusterpb.Task) bool {
 	healthy := status.GetHealth().GetState() == clusterpb.HealthStatus_STATE_HEALTHY && !c.GetHealth().GetAssumeHealthy()
 	return healthy || spec.Readiness(c) != nil || spec.Startup(c) != nil
 }
-
-// IsDoubtful reports whether most responses of a new version are errors, unlike the previous version's, but too few for a
-// verdict. The rollout then waits for more.
-func IsDoubtful(v *clusterpb.TrafficVerdict) bool {
-	return v.GetResult() != clusterpb.TrafficVerdict_RESULT_FAILED && v.GetErrors() > 0 && 2*v.GetErrors() >= v.GetRequests() &&
-		4*v.GetPreviousErrors() <= v.GetPreviousRequests()
-}

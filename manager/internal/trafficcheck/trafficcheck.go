@@ -148,7 +148,7 @@ func nextVerdict(st *state.State, svc *clusterpb.Service, byVersion map[uint64][
 		return v
 	}
 	v := judge(e)
-	same := v.GetResult() == stored.GetResult() && pacing.IsDoubtful(v) == pacing.IsDoubtful(stored)
+	same := v.GetResult() == stored.GetResult() && pacing.VerdictWait(v) == pacing.VerdictWait(stored)
 	if same && (v.GetRequests() == 0 || v.GetRequests() < 2*stored.GetRequests()) {
 		return nil
 	}

@@ -9,23 +9,21 @@ import (
 	"github.com/muster/muster/proto/rollout"
 )
 
-// maxDoubt is how long after its first new task began to serve an update may wait for a verdict on its traffic.
-const maxDoubt = 30 * time.Second
-
-// awaitsVerdict reports whether the update holds still because its first responses were errors. A fast rollout could
-// otherwise replace every task before there are enough requests for a verdict.
+// awaitsVerdict reports whether the update holds still for more responses. A fast rollout could otherwise replace every
+// task before there are enough requests for a verdict.
 func (p *planner) awaitsVerdict() bool {
-	if !pacing.IsDoubtful(p.status.GetTraffic()) || p.cfg.GetIgnoreTraffic() {
+	limit := pacing.VerdictWait(p.status.GetTraffic())
+	if limit == 0 || p.cfg.GetIgnoreTraffic() {
 		return false
 	}
-	first := p.now
+	var first time.Time
 	for _, e := range p.status.GetProgress() {
-		if at := e.GetRunningAt(); at != nil && at.AsTime().Before(first) {
+		if at := e.GetRunningAt(); at != nil && (first.IsZero() || at.AsTime().Before(first)) {
 			first = at.AsTime()
 		}
 	}
-	end := latest(first, p.status.GetResumedAt().AsTime()).Add(maxDoubt)
-	if first.Equal(p.now) || !end.After(p.now) {
+	end := latest(first, p.status.GetResumedAt().AsTime()).Add(limit)
+	if first.IsZero() || !end.After(p.now) {
 		return false
 	}
 	p.wake(end)

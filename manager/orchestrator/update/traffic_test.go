@@ -59,6 +59,21 @@ func TestFirstErrorsHoldTheUpdateForAVerdict(t *testing.T) {
 	}
 }
 
+func TestBusyServiceKeepsItsOldTasksForTheFirstResponses(t *testing.T) {
+	cfg := waitConfig(clusterpb.UpdateConfig_ORDER_START_FIRST, 1)
+	cfg.Monitor = seconds(0)
+	s := start(t, 2, cfg)
+	s.image("v2")
+	s.pace(0, listens)
+	s.changeStatus(func(u *clusterpb.UpdateStatus) {
+		u.Traffic = &clusterpb.TrafficVerdict{Result: clusterpb.TrafficVerdict_RESULT_NOT_JUDGED, PreviousRequests: 100}
+	})
+	s.pace(3, listens)
+	s.expect(updating, "2 v1, 1 v2", "")
+	s.pace(5, listens) // no further request arrives
+	s.expect(completed, "2 v2", "")
+}
+
 func TestBakeExtendsTheWatch(t *testing.T) {
 	const rolled, bake = 3 + 5 + 5, 600
 	for name, tt := range map[string]struct {

@@ -104,8 +104,7 @@ func (s *Restorer) advance(ctx context.Context, op operation) error {
 	ctx, stop := s.runner.While(ctx, op.checkCurrent)
 	defer stop()
 	err := s.propose(ctx, s.step(ctx, op))
-	st := s.cfg.Store.State()
-	if isCurrent := op.checkCurrent(st) == nil; isCurrent || op.isPending(st) {
+	if st := s.cfg.Store.State(); op.checkCurrent(st) == nil || op.isPending(st) {
 		return cmp.Or(err, errors.New("the attempt has failed"))
 	}
 	return nil
@@ -114,7 +113,7 @@ func (s *Restorer) advance(ctx context.Context, op operation) error {
 // propose commits a change, unless it is nil or ctx is done.
 func (s *Restorer) propose(ctx context.Context, change *raftpb.Change) error {
 	if change == nil || ctx.Err() != nil {
-		return nil
+		return nil //nolint:nilerr // a canceled step has no outcome to record
 	}
 	return s.cfg.Store.Propose(ctx, change)
 }

@@ -206,7 +206,6 @@ func play(t *testing.T, seed uint64, turns []turn) outcome {
 func withOperator(t *testing.T, seed uint64, f func(*operator)) (result outcome) {
 	t.Helper()
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
-	defer debug.SetGCPercent(debug.SetGCPercent(800))
 	t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 		cryptotest.SetGlobalRandom(t, seed)
 		legacyrand.Seed(int64(seed)) //nolint:staticcheck // raft uses the global source

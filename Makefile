@@ -331,7 +331,7 @@ fault-schedules: ## Run SCHEDULES (1000) random schedules of each kind in proces
 	MUSTER_TEST_SEED=$(SEED) MUSTER_SCHEDULES=$(or $(SCHEDULES),1000) \
 		$(GO_TEST) -count=$(or $(COUNT),1) -timeout 12h -v ./integration/faults
 
-# Each part is a target of its own, and takes less than an hour on two cores.
+# Each part is a target of its own, and is meant to take less than an hour on two cores.
 LONG_SCENARIOS := long-scenarios-0 long-scenarios-1 long-scenarios-2 long-scenarios-3
 LONG_PARTS := race-cluster race-packages fault-schedules long-packages $(LONG_SCENARIOS) kube-diff long-soak \
 	test-vm test-debian13 test-arm64 test-wine unit-arm64 fuzz

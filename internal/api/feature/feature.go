@@ -52,6 +52,7 @@ const (
 	VolumeRestores     = Gate(format.Fourth)
 
 	BackupConsistency = Gate(format.Fifth)
+	BackupKeyRotation = Gate(format.Fifth)
 	JobRollback       = Gate(format.Fifth)
 	UpdateWatch       = Gate(format.Fifth) // the traffic check, the bake time and a task's expectations
 )

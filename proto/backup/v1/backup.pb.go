@@ -148,7 +148,9 @@ func (*CreateStaleBackupRequest) Descriptor() ([]byte, []int) {
 type SetBackupScheduleRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// spec is the new schedule. Leave it unset to remove the schedule.
-	Spec          *v1.BackupSpec `protobuf:"bytes,1,opt,name=spec,proto3" json:"spec,omitempty"`
+	Spec *v1.BackupSpec `protobuf:"bytes,1,opt,name=spec,proto3" json:"spec,omitempty"`
+	// rotate_key replaces the key of the volume and image backups. The removal of a recipient does so too.
+	RotateKey     bool `protobuf:"varint,10,opt,name=rotate_key,json=rotateKey,proto3" json:"rotate_key,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -190,9 +192,20 @@ func (x *SetBackupScheduleRequest) GetSpec() *v1.BackupSpec {
 	return nil
 }
 
+func (x *SetBackupScheduleRequest) GetRotateKey() bool {
+	if x != nil {
+		return x.RotateKey
+	}
+	return false
+}
+
 type SetBackupScheduleResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Schedule      *v1.BackupSchedule     `protobuf:"bytes,1,opt,name=schedule,proto3" json:"schedule,omitempty"`
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Schedule *v1.BackupSchedule     `protobuf:"bytes,1,opt,name=schedule,proto3" json:"schedule,omitempty"`
+	// key_rotated is true if the call has replaced the key of the volume and image backups.
+	KeyRotated bool `protobuf:"varint,10,opt,name=key_rotated,json=keyRotated,proto3" json:"key_rotated,omitempty"`
+	// hazards describe settings that endanger the backups, such as a lifecycle rule of the bucket.
+	Hazards       []string `protobuf:"bytes,11,rep,name=hazards,proto3" json:"hazards,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -230,6 +243,20 @@ func (*SetBackupScheduleResponse) Descriptor() ([]byte, []int) {
 func (x *SetBackupScheduleResponse) GetSchedule() *v1.BackupSchedule {
 	if x != nil {
 		return x.Schedule
+	}
+	return nil
+}
+
+func (x *SetBackupScheduleResponse) GetKeyRotated() bool {
+	if x != nil {
+		return x.KeyRotated
+	}
+	return false
+}
+
+func (x *SetBackupScheduleResponse) GetHazards() []string {
+	if x != nil {
+		return x.Hazards
 	}
 	return nil
 }
@@ -627,11 +654,18 @@ const file_backup_v1_backup_proto_rawDesc = "" +
 	"\x05Chunk\x12\x17\n" +
 	"\x04data\x18\x01 \x01(\fB\x03\x80\x01\x01R\x04data\"\x15\n" +
 	"\x13CreateBackupRequest\"\x1a\n" +
-	"\x18CreateStaleBackupRequest\"F\n" +
+	"\x18CreateStaleBackupRequest\"e\n" +
 	"\x18SetBackupScheduleRequest\x12*\n" +
-	"\x04spec\x18\x01 \x01(\v2\x16.cluster.v1.BackupSpecR\x04spec\"S\n" +
+	"\x04spec\x18\x01 \x01(\v2\x16.cluster.v1.BackupSpecR\x04spec\x12\x1d\n" +
+	"\n" +
+	"rotate_key\x18\n" +
+	" \x01(\bR\trotateKey\"\x8e\x01\n" +
 	"\x19SetBackupScheduleResponse\x126\n" +
-	"\bschedule\x18\x01 \x01(\v2\x1a.cluster.v1.BackupScheduleR\bschedule\"\x1a\n" +
+	"\bschedule\x18\x01 \x01(\v2\x1a.cluster.v1.BackupScheduleR\bschedule\x12\x1f\n" +
+	"\vkey_rotated\x18\n" +
+	" \x01(\bR\n" +
+	"keyRotated\x12\x18\n" +
+	"\ahazards\x18\v \x03(\tR\ahazards\"\x1a\n" +
 	"\x18RunBackupScheduleRequest\"r\n" +
 	"\x19RunBackupScheduleResponse\x123\n" +
 	"\aattempt\x18\x01 \x01(\v2\x19.cluster.v1.BackupAttemptR\aattempt\x12 \n" +

@@ -33,21 +33,25 @@ const (
 	BackupAttempt_FAILURE_VANISHED BackupAttempt_Failure = 2
 	// UNVERIFIED: the backup was stored in a repository that fails its check.
 	BackupAttempt_FAILURE_UNVERIFIED BackupAttempt_Failure = 3
+	// INCONCLUSIVE: a check could not read the repository, and has found no damage.
+	BackupAttempt_FAILURE_INCONCLUSIVE BackupAttempt_Failure = 10
 )
 
 // Enum value maps for BackupAttempt_Failure.
 var (
 	BackupAttempt_Failure_name = map[int32]string{
-		0: "FAILURE_UNSPECIFIED",
-		1: "FAILURE_OTHER",
-		2: "FAILURE_VANISHED",
-		3: "FAILURE_UNVERIFIED",
+		0:  "FAILURE_UNSPECIFIED",
+		1:  "FAILURE_OTHER",
+		2:  "FAILURE_VANISHED",
+		3:  "FAILURE_UNVERIFIED",
+		10: "FAILURE_INCONCLUSIVE",
 	}
 	BackupAttempt_Failure_value = map[string]int32{
-		"FAILURE_UNSPECIFIED": 0,
-		"FAILURE_OTHER":       1,
-		"FAILURE_VANISHED":    2,
-		"FAILURE_UNVERIFIED":  3,
+		"FAILURE_UNSPECIFIED":  0,
+		"FAILURE_OTHER":        1,
+		"FAILURE_VANISHED":     2,
+		"FAILURE_UNVERIFIED":   3,
+		"FAILURE_INCONCLUSIVE": 10,
 	}
 )
 
@@ -553,7 +557,7 @@ const file_cluster_v1_backup_proto_rawDesc = "" +
 	"\ts3_secret\x18\b \x01(\tR\bs3Secret\x120\n" +
 	"\x11s3_virtual_hosted\x18\t \x01(\bB\x04\xe0\xf9\x18\x03R\x0fs3VirtualHosted\x12\x1e\n" +
 	"\avolumes\x18\n" +
-	" \x01(\bB\x04\xe0\xf9\x18\x04R\avolumes\"\xa5\x03\n" +
+	" \x01(\bB\x04\xe0\xf9\x18\x04R\avolumes\"\xbf\x03\n" +
 	"\rBackupAttempt\x12*\n" +
 	"\x02at\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x02at\x12\x1a\n" +
 	"\bhostname\x18\x02 \x01(\tR\bhostname\x12\x12\n" +
@@ -563,12 +567,14 @@ const file_cluster_v1_backup_proto_rawDesc = "" +
 	"\x03err\x18\x05 \x01(\tR\x03err\x12\x1e\n" +
 	"\ainterim\x18\x06 \x01(\bB\x04\xe0\xf9\x18\x04R\ainterim\x12A\n" +
 	"\afailure\x18\x14 \x01(\x0e2!.cluster.v1.BackupAttempt.FailureB\x04\xe0\xf9\x18\x05R\afailure\x12?\n" +
-	"\vconsistency\x18\a \x01(\x0e2\x17.cluster.v1.ConsistencyB\x04\xe0\xf9\x18\x05R\vconsistency\"c\n" +
+	"\vconsistency\x18\a \x01(\x0e2\x17.cluster.v1.ConsistencyB\x04\xe0\xf9\x18\x05R\vconsistency\"}\n" +
 	"\aFailure\x12\x17\n" +
 	"\x13FAILURE_UNSPECIFIED\x10\x00\x12\x11\n" +
 	"\rFAILURE_OTHER\x10\x01\x12\x14\n" +
 	"\x10FAILURE_VANISHED\x10\x02\x12\x16\n" +
-	"\x12FAILURE_UNVERIFIED\x10\x03\"~\n" +
+	"\x12FAILURE_UNVERIFIED\x10\x03\x12\x18\n" +
+	"\x14FAILURE_INCONCLUSIVE\x10\n" +
+	"\"~\n" +
 	"\bRecovery\x12\x14\n" +
 	"\x05epoch\x18\x01 \x01(\x04R\x05epoch\x12*\n" +
 	"\x02at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x02at\x120\n" +

@@ -898,8 +898,12 @@ type ClusterSecrets struct {
 	RouteKeys *RouteKeys `protobuf:"bytes,90,opt,name=route_keys,json=routeKeys,proto3" json:"route_keys,omitempty"`
 	// token_keys is unset until a pod needs a service account token.
 	TokenKeys *TokenKeys `protobuf:"bytes,95,opt,name=token_keys,json=tokenKeys,proto3" json:"token_keys,omitempty"`
-	// backup_key is the key from which the passwords of the volume and image backups are derived. It never changes.
+	// backup_key is the key from which the passwords of the volume and image backups are derived.
 	BackupKey []byte `protobuf:"bytes,96,opt,name=backup_key,json=backupKey,proto3" json:"backup_key,omitempty"`
+	// former_backup_keys are the keys that backup_key has replaced, oldest first. They open the older backups.
+	FormerBackupKeys [][]byte `protobuf:"bytes,97,rep,name=former_backup_keys,json=formerBackupKeys,proto3" json:"former_backup_keys,omitempty"`
+	// backup_key_index is the log index of the last replacement of backup_key, or 0.
+	BackupKeyIndex uint64 `protobuf:"varint,98,opt,name=backup_key_index,json=backupKeyIndex,proto3" json:"backup_key_index,omitempty"`
 	// data_restore is set from the restore of a cluster until its volumes and images are restored.
 	DataRestore   *DataRestore `protobuf:"bytes,110,opt,name=data_restore,json=dataRestore,proto3" json:"data_restore,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -1018,6 +1022,20 @@ func (x *ClusterSecrets) GetBackupKey() []byte {
 		return x.BackupKey
 	}
 	return nil
+}
+
+func (x *ClusterSecrets) GetFormerBackupKeys() [][]byte {
+	if x != nil {
+		return x.FormerBackupKeys
+	}
+	return nil
+}
+
+func (x *ClusterSecrets) GetBackupKeyIndex() uint64 {
+	if x != nil {
+		return x.BackupKeyIndex
+	}
+	return 0
 }
 
 func (x *ClusterSecrets) GetDataRestore() *DataRestore {
@@ -1324,7 +1342,7 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\vRemovedNode\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x129\n" +
 	"\n" +
-	"expires_at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\texpiresAt\"\xfb\x04\n" +
+	"expires_at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\texpiresAt\"\xe2\x05\n" +
 	"\x0eClusterSecrets\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\x04R\aversion\x12#\n" +
 	"\vroot_ca_key\x18\x02 \x01(\fB\x03\x80\x01\x01R\trootCaKey\x120\n" +
@@ -1342,7 +1360,9 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\n" +
 	"token_keys\x18_ \x01(\v2\x15.cluster.v1.TokenKeysB\x04\xe0\xf9\x18\x04R\ttokenKeys\x12&\n" +
 	"\n" +
-	"backup_key\x18` \x01(\fB\a\xe0\xf9\x18\x04\x80\x01\x01R\tbackupKey\x12@\n" +
+	"backup_key\x18` \x01(\fB\a\xe0\xf9\x18\x04\x80\x01\x01R\tbackupKey\x125\n" +
+	"\x12former_backup_keys\x18a \x03(\fB\a\xe0\xf9\x18\x05\x80\x01\x01R\x10formerBackupKeys\x12.\n" +
+	"\x10backup_key_index\x18b \x01(\x04B\x04\xe0\xf9\x18\x05R\x0ebackupKeyIndex\x12@\n" +
 	"\fdata_restore\x18n \x01(\v2\x17.cluster.v1.DataRestoreB\x04\xe0\xf9\x18\x04R\vdataRestore\"\xaf\x01\n" +
 	"\vDataRestore\x12.\n" +
 	"\x06origin\x18\x01 \x01(\v2\x16.cluster.v1.BackupSpecR\x06origin\x12\"\n" +

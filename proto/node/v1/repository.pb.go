@@ -35,7 +35,10 @@ type Repository struct {
 	Path     string `protobuf:"bytes,2,opt,name=path,proto3" json:"path,omitempty"`
 	Password string `protobuf:"bytes,3,opt,name=password,proto3" json:"password,omitempty"`
 	// s3_key is the content of the secret that spec names.
-	S3Key         []byte `protobuf:"bytes,4,opt,name=s3_key,json=s3Key,proto3" json:"s3_key,omitempty"`
+	S3Key []byte `protobuf:"bytes,4,opt,name=s3_key,json=s3Key,proto3" json:"s3_key,omitempty"`
+	// former are the repositories of replaced backup keys, newest first. They need not exist. They get no new backups,
+	// but listings, restores, prunes and checks include them.
+	Former        []*Repository_Former `protobuf:"bytes,10,rep,name=former,proto3" json:"former,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -98,6 +101,13 @@ func (x *Repository) GetS3Key() []byte {
 	return nil
 }
 
+func (x *Repository) GetFormer() []*Repository_Former {
+	if x != nil {
+		return x.Former
+	}
+	return nil
+}
+
 // RepositoryBackup is a complete backup of one volume or image.
 type RepositoryBackup struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -121,8 +131,10 @@ type RepositoryBackup struct {
 	// series is the value from BackUpVolumesRequest.
 	Series string `protobuf:"bytes,12,opt,name=series,proto3" json:"series,omitempty"`
 	// volume_spec is the spec of a volume's copy on the node.
-	VolumeSpec    *v1.VolumeSpec `protobuf:"bytes,11,opt,name=volume_spec,json=volumeSpec,proto3" json:"volume_spec,omitempty"`
-	Consistency   v1.Consistency `protobuf:"varint,13,opt,name=consistency,proto3,enum=cluster.v1.Consistency" json:"consistency,omitempty"`
+	VolumeSpec  *v1.VolumeSpec `protobuf:"bytes,11,opt,name=volume_spec,json=volumeSpec,proto3" json:"volume_spec,omitempty"`
+	Consistency v1.Consistency `protobuf:"varint,13,opt,name=consistency,proto3,enum=cluster.v1.Consistency" json:"consistency,omitempty"`
+	// former_key is true if the backup is in one of Repository.former.
+	FormerKey     bool `protobuf:"varint,30,opt,name=former_key,json=formerKey,proto3" json:"former_key,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -246,6 +258,13 @@ func (x *RepositoryBackup) GetConsistency() v1.Consistency {
 		return x.Consistency
 	}
 	return v1.Consistency(0)
+}
+
+func (x *RepositoryBackup) GetFormerKey() bool {
+	if x != nil {
+		return x.FormerKey
+	}
+	return false
 }
 
 // RepositoryProgress is sent about once per second during a transfer.
@@ -1182,6 +1201,58 @@ func (*CheckRepositoryResponse) Descriptor() ([]byte, []int) {
 	return file_node_v1_repository_proto_rawDescGZIP(), []int{19}
 }
 
+type Repository_Former struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Path          string                 `protobuf:"bytes,1,opt,name=path,proto3" json:"path,omitempty"`
+	Password      string                 `protobuf:"bytes,2,opt,name=password,proto3" json:"password,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Repository_Former) Reset() {
+	*x = Repository_Former{}
+	mi := &file_node_v1_repository_proto_msgTypes[20]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Repository_Former) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Repository_Former) ProtoMessage() {}
+
+func (x *Repository_Former) ProtoReflect() protoreflect.Message {
+	mi := &file_node_v1_repository_proto_msgTypes[20]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Repository_Former.ProtoReflect.Descriptor instead.
+func (*Repository_Former) Descriptor() ([]byte, []int) {
+	return file_node_v1_repository_proto_rawDescGZIP(), []int{0, 0}
+}
+
+func (x *Repository_Former) GetPath() string {
+	if x != nil {
+		return x.Path
+	}
+	return ""
+}
+
+func (x *Repository_Former) GetPassword() string {
+	if x != nil {
+		return x.Password
+	}
+	return ""
+}
+
 type BackUpVolumesRequest_Source struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	Name       string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
@@ -1194,7 +1265,7 @@ type BackUpVolumesRequest_Source struct {
 
 func (x *BackUpVolumesRequest_Source) Reset() {
 	*x = BackUpVolumesRequest_Source{}
-	mi := &file_node_v1_repository_proto_msgTypes[20]
+	mi := &file_node_v1_repository_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1206,7 +1277,7 @@ func (x *BackUpVolumesRequest_Source) String() string {
 func (*BackUpVolumesRequest_Source) ProtoMessage() {}
 
 func (x *BackUpVolumesRequest_Source) ProtoReflect() protoreflect.Message {
-	mi := &file_node_v1_repository_proto_msgTypes[20]
+	mi := &file_node_v1_repository_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1259,7 +1330,7 @@ type RestoreVolumesRequest_Target struct {
 
 func (x *RestoreVolumesRequest_Target) Reset() {
 	*x = RestoreVolumesRequest_Target{}
-	mi := &file_node_v1_repository_proto_msgTypes[21]
+	mi := &file_node_v1_repository_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1271,7 +1342,7 @@ func (x *RestoreVolumesRequest_Target) String() string {
 func (*RestoreVolumesRequest_Target) ProtoMessage() {}
 
 func (x *RestoreVolumesRequest_Target) ProtoReflect() protoreflect.Message {
-	mi := &file_node_v1_repository_proto_msgTypes[21]
+	mi := &file_node_v1_repository_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1326,13 +1397,18 @@ var File_node_v1_repository_proto protoreflect.FileDescriptor
 
 const file_node_v1_repository_proto_rawDesc = "" +
 	"\n" +
-	"\x18node/v1/repository.proto\x12\anode.v1\x1a\x12call/v1/call.proto\x1a\x17cluster/v1/backup.proto\x1a\x15cluster/v1/node.proto\x1a\x1bcluster/v1/protection.proto\x1a\x17cluster/v1/volume.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x89\x01\n" +
+	"\x18node/v1/repository.proto\x12\anode.v1\x1a\x12call/v1/call.proto\x1a\x17cluster/v1/backup.proto\x1a\x15cluster/v1/node.proto\x1a\x1bcluster/v1/protection.proto\x1a\x17cluster/v1/volume.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xfc\x01\n" +
 	"\n" +
 	"Repository\x12*\n" +
 	"\x04spec\x18\x01 \x01(\v2\x16.cluster.v1.BackupSpecR\x04spec\x12\x12\n" +
 	"\x04path\x18\x02 \x01(\tR\x04path\x12\x1f\n" +
 	"\bpassword\x18\x03 \x01(\tB\x03\x80\x01\x01R\bpassword\x12\x1a\n" +
-	"\x06s3_key\x18\x04 \x01(\fB\x03\x80\x01\x01R\x05s3Key\"\xce\x03\n" +
+	"\x06s3_key\x18\x04 \x01(\fB\x03\x80\x01\x01R\x05s3Key\x122\n" +
+	"\x06former\x18\n" +
+	" \x03(\v2\x1a.node.v1.Repository.FormerR\x06former\x1a=\n" +
+	"\x06Former\x12\x12\n" +
+	"\x04path\x18\x01 \x01(\tR\x04path\x12\x1f\n" +
+	"\bpassword\x18\x02 \x01(\tB\x03\x80\x01\x01R\bpassword\"\xed\x03\n" +
 	"\x10RepositoryBackup\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12*\n" +
 	"\x02at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x02at\x12\x1a\n" +
@@ -1353,7 +1429,9 @@ const file_node_v1_repository_proto_rawDesc = "" +
 	"\x06series\x18\f \x01(\tR\x06series\x127\n" +
 	"\vvolume_spec\x18\v \x01(\v2\x16.cluster.v1.VolumeSpecR\n" +
 	"volumeSpec\x129\n" +
-	"\vconsistency\x18\r \x01(\x0e2\x17.cluster.v1.ConsistencyR\vconsistency\"h\n" +
+	"\vconsistency\x18\r \x01(\x0e2\x17.cluster.v1.ConsistencyR\vconsistency\x12\x1d\n" +
+	"\n" +
+	"former_key\x18\x1e \x01(\bR\tformerKey\"h\n" +
 	"\x12RepositoryProgress\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1d\n" +
 	"\n" +
@@ -1460,7 +1538,7 @@ func file_node_v1_repository_proto_rawDescGZIP() []byte {
 }
 
 var (
-	file_node_v1_repository_proto_msgTypes = make([]protoimpl.MessageInfo, 22)
+	file_node_v1_repository_proto_msgTypes = make([]protoimpl.MessageInfo, 23)
 	file_node_v1_repository_proto_goTypes  = []any{
 		(*Repository)(nil),                   // 0: node.v1.Repository
 		(*RepositoryBackup)(nil),             // 1: node.v1.RepositoryBackup
@@ -1482,69 +1560,71 @@ var (
 		(*PruneRepositoryResponse)(nil),      // 17: node.v1.PruneRepositoryResponse
 		(*CheckRepositoryRequest)(nil),       // 18: node.v1.CheckRepositoryRequest
 		(*CheckRepositoryResponse)(nil),      // 19: node.v1.CheckRepositoryResponse
-		(*BackUpVolumesRequest_Source)(nil),  // 20: node.v1.BackUpVolumesRequest.Source
-		(*RestoreVolumesRequest_Target)(nil), // 21: node.v1.RestoreVolumesRequest.Target
-		(*v1.BackupSpec)(nil),                // 22: cluster.v1.BackupSpec
-		(*timestamppb.Timestamp)(nil),        // 23: google.protobuf.Timestamp
-		(*v1.VolumeSpec)(nil),                // 24: cluster.v1.VolumeSpec
-		v1.Consistency(0),                    // 25: cluster.v1.Consistency
-		(*durationpb.Duration)(nil),          // 26: google.protobuf.Duration
-		(*v1.NodeVolume)(nil),                // 27: cluster.v1.NodeVolume
-		(*v1.NodeImage)(nil),                 // 28: cluster.v1.NodeImage
-		(*v1.Volume)(nil),                    // 29: cluster.v1.Volume
+		(*Repository_Former)(nil),            // 20: node.v1.Repository.Former
+		(*BackUpVolumesRequest_Source)(nil),  // 21: node.v1.BackUpVolumesRequest.Source
+		(*RestoreVolumesRequest_Target)(nil), // 22: node.v1.RestoreVolumesRequest.Target
+		(*v1.BackupSpec)(nil),                // 23: cluster.v1.BackupSpec
+		(*timestamppb.Timestamp)(nil),        // 24: google.protobuf.Timestamp
+		(*v1.VolumeSpec)(nil),                // 25: cluster.v1.VolumeSpec
+		v1.Consistency(0),                    // 26: cluster.v1.Consistency
+		(*durationpb.Duration)(nil),          // 27: google.protobuf.Duration
+		(*v1.NodeVolume)(nil),                // 28: cluster.v1.NodeVolume
+		(*v1.NodeImage)(nil),                 // 29: cluster.v1.NodeImage
+		(*v1.Volume)(nil),                    // 30: cluster.v1.Volume
 	}
 )
 
 var file_node_v1_repository_proto_depIdxs = []int32{
-	22, // 0: node.v1.Repository.spec:type_name -> cluster.v1.BackupSpec
-	23, // 1: node.v1.RepositoryBackup.at:type_name -> google.protobuf.Timestamp
-	24, // 2: node.v1.RepositoryBackup.volume_spec:type_name -> cluster.v1.VolumeSpec
-	25, // 3: node.v1.RepositoryBackup.consistency:type_name -> cluster.v1.Consistency
-	1,  // 4: node.v1.RepositoryResult.backup:type_name -> node.v1.RepositoryBackup
-	20, // 5: node.v1.BackUpVolumesRequest.volumes:type_name -> node.v1.BackUpVolumesRequest.Source
-	26, // 6: node.v1.BackUpVolumesRequest.max_pause:type_name -> google.protobuf.Duration
-	2,  // 7: node.v1.BackUpVolumesResponse.progress:type_name -> node.v1.RepositoryProgress
-	3,  // 8: node.v1.BackUpVolumesResponse.result:type_name -> node.v1.RepositoryResult
-	26, // 9: node.v1.BackUpVolumesResponse.pause:type_name -> google.protobuf.Duration
-	21, // 10: node.v1.RestoreVolumesRequest.volumes:type_name -> node.v1.RestoreVolumesRequest.Target
-	2,  // 11: node.v1.RestoreVolumesResponse.progress:type_name -> node.v1.RepositoryProgress
-	27, // 12: node.v1.RestoreVolumesResponse.volumes:type_name -> cluster.v1.NodeVolume
-	0,  // 13: node.v1.BackUpImagesRequest.repository:type_name -> node.v1.Repository
-	28, // 14: node.v1.BackUpImagesRequest.images:type_name -> cluster.v1.NodeImage
-	2,  // 15: node.v1.BackUpImagesResponse.progress:type_name -> node.v1.RepositoryProgress
-	3,  // 16: node.v1.BackUpImagesResponse.result:type_name -> node.v1.RepositoryResult
-	0,  // 17: node.v1.RestoreImagesRequest.repository:type_name -> node.v1.Repository
-	28, // 18: node.v1.RestoreImagesRequest.images:type_name -> cluster.v1.NodeImage
-	2,  // 19: node.v1.RestoreImagesResponse.progress:type_name -> node.v1.RepositoryProgress
-	3,  // 20: node.v1.RestoreImagesResponse.result:type_name -> node.v1.RepositoryResult
-	0,  // 21: node.v1.ListRepositoryRequest.repository:type_name -> node.v1.Repository
-	1,  // 22: node.v1.ListRepositoryResponse.backups:type_name -> node.v1.RepositoryBackup
-	0,  // 23: node.v1.PruneRepositoryRequest.repository:type_name -> node.v1.Repository
-	0,  // 24: node.v1.CheckRepositoryRequest.repository:type_name -> node.v1.Repository
-	0,  // 25: node.v1.BackUpVolumesRequest.Source.repository:type_name -> node.v1.Repository
-	29, // 26: node.v1.RestoreVolumesRequest.Target.volume:type_name -> cluster.v1.Volume
-	0,  // 27: node.v1.RestoreVolumesRequest.Target.repository:type_name -> node.v1.Repository
-	4,  // 28: node.v1.RepositoryService.BackUpVolumes:input_type -> node.v1.BackUpVolumesRequest
-	6,  // 29: node.v1.RepositoryService.TrimBackupStaging:input_type -> node.v1.TrimBackupStagingRequest
-	8,  // 30: node.v1.RepositoryService.RestoreVolumes:input_type -> node.v1.RestoreVolumesRequest
-	10, // 31: node.v1.RepositoryService.BackUpImages:input_type -> node.v1.BackUpImagesRequest
-	12, // 32: node.v1.RepositoryService.RestoreImages:input_type -> node.v1.RestoreImagesRequest
-	14, // 33: node.v1.RepositoryService.ListRepository:input_type -> node.v1.ListRepositoryRequest
-	16, // 34: node.v1.RepositoryService.PruneRepository:input_type -> node.v1.PruneRepositoryRequest
-	18, // 35: node.v1.RepositoryService.CheckRepository:input_type -> node.v1.CheckRepositoryRequest
-	5,  // 36: node.v1.RepositoryService.BackUpVolumes:output_type -> node.v1.BackUpVolumesResponse
-	7,  // 37: node.v1.RepositoryService.TrimBackupStaging:output_type -> node.v1.TrimBackupStagingResponse
-	9,  // 38: node.v1.RepositoryService.RestoreVolumes:output_type -> node.v1.RestoreVolumesResponse
-	11, // 39: node.v1.RepositoryService.BackUpImages:output_type -> node.v1.BackUpImagesResponse
-	13, // 40: node.v1.RepositoryService.RestoreImages:output_type -> node.v1.RestoreImagesResponse
-	15, // 41: node.v1.RepositoryService.ListRepository:output_type -> node.v1.ListRepositoryResponse
-	17, // 42: node.v1.RepositoryService.PruneRepository:output_type -> node.v1.PruneRepositoryResponse
-	19, // 43: node.v1.RepositoryService.CheckRepository:output_type -> node.v1.CheckRepositoryResponse
-	36, // [36:44] is the sub-list for method output_type
-	28, // [28:36] is the sub-list for method input_type
-	28, // [28:28] is the sub-list for extension type_name
-	28, // [28:28] is the sub-list for extension extendee
-	0,  // [0:28] is the sub-list for field type_name
+	23, // 0: node.v1.Repository.spec:type_name -> cluster.v1.BackupSpec
+	20, // 1: node.v1.Repository.former:type_name -> node.v1.Repository.Former
+	24, // 2: node.v1.RepositoryBackup.at:type_name -> google.protobuf.Timestamp
+	25, // 3: node.v1.RepositoryBackup.volume_spec:type_name -> cluster.v1.VolumeSpec
+	26, // 4: node.v1.RepositoryBackup.consistency:type_name -> cluster.v1.Consistency
+	1,  // 5: node.v1.RepositoryResult.backup:type_name -> node.v1.RepositoryBackup
+	21, // 6: node.v1.BackUpVolumesRequest.volumes:type_name -> node.v1.BackUpVolumesRequest.Source
+	27, // 7: node.v1.BackUpVolumesRequest.max_pause:type_name -> google.protobuf.Duration
+	2,  // 8: node.v1.BackUpVolumesResponse.progress:type_name -> node.v1.RepositoryProgress
+	3,  // 9: node.v1.BackUpVolumesResponse.result:type_name -> node.v1.RepositoryResult
+	27, // 10: node.v1.BackUpVolumesResponse.pause:type_name -> google.protobuf.Duration
+	22, // 11: node.v1.RestoreVolumesRequest.volumes:type_name -> node.v1.RestoreVolumesRequest.Target
+	2,  // 12: node.v1.RestoreVolumesResponse.progress:type_name -> node.v1.RepositoryProgress
+	28, // 13: node.v1.RestoreVolumesResponse.volumes:type_name -> cluster.v1.NodeVolume
+	0,  // 14: node.v1.BackUpImagesRequest.repository:type_name -> node.v1.Repository
+	29, // 15: node.v1.BackUpImagesRequest.images:type_name -> cluster.v1.NodeImage
+	2,  // 16: node.v1.BackUpImagesResponse.progress:type_name -> node.v1.RepositoryProgress
+	3,  // 17: node.v1.BackUpImagesResponse.result:type_name -> node.v1.RepositoryResult
+	0,  // 18: node.v1.RestoreImagesRequest.repository:type_name -> node.v1.Repository
+	29, // 19: node.v1.RestoreImagesRequest.images:type_name -> cluster.v1.NodeImage
+	2,  // 20: node.v1.RestoreImagesResponse.progress:type_name -> node.v1.RepositoryProgress
+	3,  // 21: node.v1.RestoreImagesResponse.result:type_name -> node.v1.RepositoryResult
+	0,  // 22: node.v1.ListRepositoryRequest.repository:type_name -> node.v1.Repository
+	1,  // 23: node.v1.ListRepositoryResponse.backups:type_name -> node.v1.RepositoryBackup
+	0,  // 24: node.v1.PruneRepositoryRequest.repository:type_name -> node.v1.Repository
+	0,  // 25: node.v1.CheckRepositoryRequest.repository:type_name -> node.v1.Repository
+	0,  // 26: node.v1.BackUpVolumesRequest.Source.repository:type_name -> node.v1.Repository
+	30, // 27: node.v1.RestoreVolumesRequest.Target.volume:type_name -> cluster.v1.Volume
+	0,  // 28: node.v1.RestoreVolumesRequest.Target.repository:type_name -> node.v1.Repository
+	4,  // 29: node.v1.RepositoryService.BackUpVolumes:input_type -> node.v1.BackUpVolumesRequest
+	6,  // 30: node.v1.RepositoryService.TrimBackupStaging:input_type -> node.v1.TrimBackupStagingRequest
+	8,  // 31: node.v1.RepositoryService.RestoreVolumes:input_type -> node.v1.RestoreVolumesRequest
+	10, // 32: node.v1.RepositoryService.BackUpImages:input_type -> node.v1.BackUpImagesRequest
+	12, // 33: node.v1.RepositoryService.RestoreImages:input_type -> node.v1.RestoreImagesRequest
+	14, // 34: node.v1.RepositoryService.ListRepository:input_type -> node.v1.ListRepositoryRequest
+	16, // 35: node.v1.RepositoryService.PruneRepository:input_type -> node.v1.PruneRepositoryRequest
+	18, // 36: node.v1.RepositoryService.CheckRepository:input_type -> node.v1.CheckRepositoryRequest
+	5,  // 37: node.v1.RepositoryService.BackUpVolumes:output_type -> node.v1.BackUpVolumesResponse
+	7,  // 38: node.v1.RepositoryService.TrimBackupStaging:output_type -> node.v1.TrimBackupStagingResponse
+	9,  // 39: node.v1.RepositoryService.RestoreVolumes:output_type -> node.v1.RestoreVolumesResponse
+	11, // 40: node.v1.RepositoryService.BackUpImages:output_type -> node.v1.BackUpImagesResponse
+	13, // 41: node.v1.RepositoryService.RestoreImages:output_type -> node.v1.RestoreImagesResponse
+	15, // 42: node.v1.RepositoryService.ListRepository:output_type -> node.v1.ListRepositoryResponse
+	17, // 43: node.v1.RepositoryService.PruneRepository:output_type -> node.v1.PruneRepositoryResponse
+	19, // 44: node.v1.RepositoryService.CheckRepository:output_type -> node.v1.CheckRepositoryResponse
+	37, // [37:45] is the sub-list for method output_type
+	29, // [29:37] is the sub-list for method input_type
+	29, // [29:29] is the sub-list for extension type_name
+	29, // [29:29] is the sub-list for extension extendee
+	0,  // [0:29] is the sub-list for field type_name
 }
 
 func init() { file_node_v1_repository_proto_init() }
@@ -1558,7 +1638,7 @@ func file_node_v1_repository_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_node_v1_repository_proto_rawDesc), len(file_node_v1_repository_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   22,
+			NumMessages:   23,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -2004,8 +2004,10 @@ func (x *DeleteUser) GetName() string {
 // PutBackupSpec replaces the backup schedule, or removes it if spec is unset. It is rejected if the
 // referenced secret does not exist.
 type PutBackupSpec struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Spec          *v12.BackupSpec        `protobuf:"bytes,1,opt,name=spec,proto3" json:"spec,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Spec  *v12.BackupSpec        `protobuf:"bytes,1,opt,name=spec,proto3" json:"spec,omitempty"`
+	// backup_key, if set, replaces ClusterSecrets.backup_key. No state has the new key with the old recipients.
+	BackupKey     []byte `protobuf:"bytes,10,opt,name=backup_key,json=backupKey,proto3" json:"backup_key,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2043,6 +2045,13 @@ func (*PutBackupSpec) Descriptor() ([]byte, []int) {
 func (x *PutBackupSpec) GetSpec() *v12.BackupSpec {
 	if x != nil {
 		return x.Spec
+	}
+	return nil
+}
+
+func (x *PutBackupSpec) GetBackupKey() []byte {
+	if x != nil {
+		return x.BackupKey
 	}
 	return nil
 }
@@ -5280,9 +5289,12 @@ const file_raft_v1_command_proto_rawDesc = "" +
 	"\x04user\x18\x01 \x01(\v2\x10.cluster.v1.UserR\x04user\" \n" +
 	"\n" +
 	"DeleteUser\x12\x12\n" +
-	"\x04name\x18\x01 \x01(\tR\x04name\";\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\"c\n" +
 	"\rPutBackupSpec\x12*\n" +
-	"\x04spec\x18\x01 \x01(\v2\x16.cluster.v1.BackupSpecR\x04spec\"]\n" +
+	"\x04spec\x18\x01 \x01(\v2\x16.cluster.v1.BackupSpecR\x04spec\x12&\n" +
+	"\n" +
+	"backup_key\x18\n" +
+	" \x01(\fB\a\xe0\xf9\x18\x05\x80\x01\x01R\tbackupKey\"]\n" +
 	"\fRecordBackup\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\x04R\aversion\x123\n" +
 	"\aattempt\x18\x02 \x01(\v2\x19.cluster.v1.BackupAttemptR\aattempt\"(\n" +

@@ -48,6 +48,9 @@ var causes = map[whypb.Cause]Explanation{
 	whypb.Cause_CAUSE_BLOCKED: {"blocked", broken, []string{
 		"Create the missing Kubernetes object, or remove the reference to it. The tasks then start automatically.",
 	}},
+	whypb.Cause_CAUSE_REHEARSAL: {"rehearsal", waiting, []string{
+		"End the rehearsal on each of its nodes: muster swarm leave --force",
+	}},
 	whypb.Cause_CAUSE_NO_CAPACITY: {"no capacity", broken, []string{
 		"Reserve less (--reserve-cpu, --reserve-memory), allow more replicas per node, scale down, or add a node.",
 		"See which resources each node is missing: muster service explain {service}",

@@ -404,7 +404,9 @@ type Recovery struct {
 	Epoch uint64                 `protobuf:"varint,1,opt,name=epoch,proto3" json:"epoch,omitempty"`
 	At    *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=at,proto3" json:"at,omitempty"`
 	// pending are the nodes that have not been notified of the recovery yet.
-	Pending       []*FormerNode `protobuf:"bytes,3,rep,name=pending,proto3" json:"pending,omitempty"`
+	Pending []*FormerNode `protobuf:"bytes,3,rep,name=pending,proto3" json:"pending,omitempty"`
+	// rehearsal is set if the cluster is a copy that tests a recovery while the original may still run.
+	Rehearsal     *Rehearsal `protobuf:"bytes,10,opt,name=rehearsal,proto3" json:"rehearsal,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -460,6 +462,68 @@ func (x *Recovery) GetPending() []*FormerNode {
 	return nil
 }
 
+func (x *Recovery) GetRehearsal() *Rehearsal {
+	if x != nil {
+		return x.Rehearsal
+	}
+	return nil
+}
+
+// Rehearsal contains the settings of a rehearsal. They never change.
+type Rehearsal struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// allow_egress lets containers reach hosts outside the cluster.
+	AllowEgress bool `protobuf:"varint,1,opt,name=allow_egress,json=allowEgress,proto3" json:"allow_egress,omitempty"`
+	// source is the original's backup schedule, if it had one. Its destination is only read.
+	Source        *BackupSpec `protobuf:"bytes,2,opt,name=source,proto3" json:"source,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Rehearsal) Reset() {
+	*x = Rehearsal{}
+	mi := &file_cluster_v1_backup_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Rehearsal) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Rehearsal) ProtoMessage() {}
+
+func (x *Rehearsal) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_v1_backup_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Rehearsal.ProtoReflect.Descriptor instead.
+func (*Rehearsal) Descriptor() ([]byte, []int) {
+	return file_cluster_v1_backup_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *Rehearsal) GetAllowEgress() bool {
+	if x != nil {
+		return x.AllowEgress
+	}
+	return false
+}
+
+func (x *Rehearsal) GetSource() *BackupSpec {
+	if x != nil {
+		return x.Source
+	}
+	return nil
+}
+
 // FormerNode is a node as it was before a recovery.
 type FormerNode struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
@@ -474,7 +538,7 @@ type FormerNode struct {
 
 func (x *FormerNode) Reset() {
 	*x = FormerNode{}
-	mi := &file_cluster_v1_backup_proto_msgTypes[4]
+	mi := &file_cluster_v1_backup_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -486,7 +550,7 @@ func (x *FormerNode) String() string {
 func (*FormerNode) ProtoMessage() {}
 
 func (x *FormerNode) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_backup_proto_msgTypes[4]
+	mi := &file_cluster_v1_backup_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -499,7 +563,7 @@ func (x *FormerNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FormerNode.ProtoReflect.Descriptor instead.
 func (*FormerNode) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_backup_proto_rawDescGZIP(), []int{4}
+	return file_cluster_v1_backup_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *FormerNode) GetId() string {
@@ -574,11 +638,16 @@ const file_cluster_v1_backup_proto_rawDesc = "" +
 	"\x10FAILURE_VANISHED\x10\x02\x12\x16\n" +
 	"\x12FAILURE_UNVERIFIED\x10\x03\x12\x18\n" +
 	"\x14FAILURE_INCONCLUSIVE\x10\n" +
-	"\"~\n" +
+	"\"\xb9\x01\n" +
 	"\bRecovery\x12\x14\n" +
 	"\x05epoch\x18\x01 \x01(\x04R\x05epoch\x12*\n" +
 	"\x02at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x02at\x120\n" +
-	"\apending\x18\x03 \x03(\v2\x16.cluster.v1.FormerNodeR\apending\"f\n" +
+	"\apending\x18\x03 \x03(\v2\x16.cluster.v1.FormerNodeR\apending\x129\n" +
+	"\trehearsal\x18\n" +
+	" \x01(\v2\x15.cluster.v1.RehearsalB\x04\xe0\xf9\x18\x05R\trehearsal\"^\n" +
+	"\tRehearsal\x12!\n" +
+	"\fallow_egress\x18\x01 \x01(\bR\vallowEgress\x12.\n" +
+	"\x06source\x18\x02 \x01(\v2\x16.cluster.v1.BackupSpecR\x06source\"f\n" +
 	"\n" +
 	"FormerNode\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1a\n" +
@@ -603,33 +672,36 @@ func file_cluster_v1_backup_proto_rawDescGZIP() []byte {
 
 var (
 	file_cluster_v1_backup_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-	file_cluster_v1_backup_proto_msgTypes  = make([]protoimpl.MessageInfo, 5)
+	file_cluster_v1_backup_proto_msgTypes  = make([]protoimpl.MessageInfo, 6)
 	file_cluster_v1_backup_proto_goTypes   = []any{
 		BackupAttempt_Failure(0),      // 0: cluster.v1.BackupAttempt.Failure
 		(*BackupSchedule)(nil),        // 1: cluster.v1.BackupSchedule
 		(*BackupSpec)(nil),            // 2: cluster.v1.BackupSpec
 		(*BackupAttempt)(nil),         // 3: cluster.v1.BackupAttempt
 		(*Recovery)(nil),              // 4: cluster.v1.Recovery
-		(*FormerNode)(nil),            // 5: cluster.v1.FormerNode
-		(*timestamppb.Timestamp)(nil), // 6: google.protobuf.Timestamp
-		Consistency(0),                // 7: cluster.v1.Consistency
+		(*Rehearsal)(nil),             // 5: cluster.v1.Rehearsal
+		(*FormerNode)(nil),            // 6: cluster.v1.FormerNode
+		(*timestamppb.Timestamp)(nil), // 7: google.protobuf.Timestamp
+		Consistency(0),                // 8: cluster.v1.Consistency
 	}
 )
 
 var file_cluster_v1_backup_proto_depIdxs = []int32{
-	2, // 0: cluster.v1.BackupSchedule.spec:type_name -> cluster.v1.BackupSpec
-	3, // 1: cluster.v1.BackupSchedule.last_success:type_name -> cluster.v1.BackupAttempt
-	3, // 2: cluster.v1.BackupSchedule.last_failure:type_name -> cluster.v1.BackupAttempt
-	6, // 3: cluster.v1.BackupAttempt.at:type_name -> google.protobuf.Timestamp
-	0, // 4: cluster.v1.BackupAttempt.failure:type_name -> cluster.v1.BackupAttempt.Failure
-	7, // 5: cluster.v1.BackupAttempt.consistency:type_name -> cluster.v1.Consistency
-	6, // 6: cluster.v1.Recovery.at:type_name -> google.protobuf.Timestamp
-	5, // 7: cluster.v1.Recovery.pending:type_name -> cluster.v1.FormerNode
-	8, // [8:8] is the sub-list for method output_type
-	8, // [8:8] is the sub-list for method input_type
-	8, // [8:8] is the sub-list for extension type_name
-	8, // [8:8] is the sub-list for extension extendee
-	0, // [0:8] is the sub-list for field type_name
+	2,  // 0: cluster.v1.BackupSchedule.spec:type_name -> cluster.v1.BackupSpec
+	3,  // 1: cluster.v1.BackupSchedule.last_success:type_name -> cluster.v1.BackupAttempt
+	3,  // 2: cluster.v1.BackupSchedule.last_failure:type_name -> cluster.v1.BackupAttempt
+	7,  // 3: cluster.v1.BackupAttempt.at:type_name -> google.protobuf.Timestamp
+	0,  // 4: cluster.v1.BackupAttempt.failure:type_name -> cluster.v1.BackupAttempt.Failure
+	8,  // 5: cluster.v1.BackupAttempt.consistency:type_name -> cluster.v1.Consistency
+	7,  // 6: cluster.v1.Recovery.at:type_name -> google.protobuf.Timestamp
+	6,  // 7: cluster.v1.Recovery.pending:type_name -> cluster.v1.FormerNode
+	5,  // 8: cluster.v1.Recovery.rehearsal:type_name -> cluster.v1.Rehearsal
+	2,  // 9: cluster.v1.Rehearsal.source:type_name -> cluster.v1.BackupSpec
+	10, // [10:10] is the sub-list for method output_type
+	10, // [10:10] is the sub-list for method input_type
+	10, // [10:10] is the sub-list for extension type_name
+	10, // [10:10] is the sub-list for extension extendee
+	0,  // [0:10] is the sub-list for field type_name
 }
 
 func init() { file_cluster_v1_backup_proto_init() }
@@ -644,7 +716,7 @@ func file_cluster_v1_backup_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_cluster_v1_backup_proto_rawDesc), len(file_cluster_v1_backup_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   5,
+			NumMessages:   6,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -17,6 +17,7 @@ import (
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	durationpb "google.golang.org/protobuf/types/known/durationpb"
+	timestamppb "google.golang.org/protobuf/types/known/timestamppb"
 )
 
 const (
@@ -3284,8 +3285,10 @@ type Settings struct {
 	SelfNatAddr string `protobuf:"bytes,145,opt,name=self_nat_addr,json=selfNatAddr,proto3" json:"self_nat_addr,omitempty"`
 	// trusted_proxies are as in ClusterSpec.
 	TrustedProxies []string `protobuf:"bytes,150,rep,name=trusted_proxies,json=trustedProxies,proto3" json:"trusted_proxies,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// rehearsal_started_at is set if the cluster is a rehearsal.
+	RehearsalStartedAt *timestamppb.Timestamp `protobuf:"bytes,160,opt,name=rehearsal_started_at,json=rehearsalStartedAt,proto3" json:"rehearsal_started_at,omitempty"`
+	unknownFields      protoimpl.UnknownFields
+	sizeCache          protoimpl.SizeCache
 }
 
 func (x *Settings) Reset() {
@@ -3458,6 +3461,13 @@ func (x *Settings) GetTrustedProxies() []string {
 	return nil
 }
 
+func (x *Settings) GetRehearsalStartedAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.RehearsalStartedAt
+	}
+	return nil
+}
+
 // ImageSource lists the other nodes that store an image.
 type ImageSource struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -3616,7 +3626,7 @@ var File_dispatch_v1_dispatch_proto protoreflect.FileDescriptor
 
 const file_dispatch_v1_dispatch_proto_rawDesc = "" +
 	"\n" +
-	"\x1adispatch/v1/dispatch.proto\x12\vdispatch.v1\x1a\x13call/v1/audit.proto\x1a\x12call/v1/call.proto\x1a\x18cluster/v1/network.proto\x1a\x15cluster/v1/node.proto\x1a\x16cluster/v1/route.proto\x1a\x18cluster/v1/service.proto\x1a\x15cluster/v1/task.proto\x1a\x17cluster/v1/volume.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x12logs/v1/logs.proto\"f\n" +
+	"\x1adispatch/v1/dispatch.proto\x12\vdispatch.v1\x1a\x13call/v1/audit.proto\x1a\x12call/v1/call.proto\x1a\x18cluster/v1/network.proto\x1a\x15cluster/v1/node.proto\x1a\x16cluster/v1/route.proto\x1a\x18cluster/v1/service.proto\x1a\x15cluster/v1/task.proto\x1a\x17cluster/v1/volume.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x12logs/v1/logs.proto\"f\n" +
 	"\x10FetchFileRequest\x12\x1d\n" +
 	"\afile_id\x18\x01 \x01(\tB\x04\xe0\xf3\x18\x01R\x06fileId\x12\x1a\n" +
 	"\brevision\x18\x02 \x01(\x04R\brevision\x12\x17\n" +
@@ -3875,7 +3885,7 @@ const file_dispatch_v1_dispatch_proto_rawDesc = "" +
 	"\tencrypted\x18\a \x01(\bR\tencrypted\x1a:\n" +
 	"\fOptionsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x92\x06\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xe1\x06\n" +
 	"\bSettings\x12\x1d\n" +
 	"\n" +
 	"self_index\x18\x01 \x01(\rR\tselfIndex\x120\n" +
@@ -3901,7 +3911,8 @@ const file_dispatch_v1_dispatch_proto_rawDesc = "" +
 	"\tendpoints\x18Z \x03(\v2\x18.cluster.v1.NodeEndpointR\tendpoints\x12#\n" +
 	"\rkube_managers\x18_ \x03(\tR\fkubeManagers\x12#\n" +
 	"\rself_nat_addr\x18\x91\x01 \x01(\tR\vselfNatAddr\x12(\n" +
-	"\x0ftrusted_proxies\x18\x96\x01 \x03(\tR\x0etrustedProxies\"\x93\x01\n" +
+	"\x0ftrusted_proxies\x18\x96\x01 \x03(\tR\x0etrustedProxies\x12M\n" +
+	"\x14rehearsal_started_at\x18\xa0\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x12rehearsalStartedAt\"\x93\x01\n" +
 	"\vImageSource\x12\x14\n" +
 	"\x05image\x18\x01 \x01(\tR\x05image\x12\x16\n" +
 	"\x06digest\x18\x02 \x01(\tR\x06digest\x12\x14\n" +
@@ -3995,7 +4006,8 @@ var (
 		v1.Port_Protocol(0),            // 56: cluster.v1.Port.Protocol
 		(*v1.Volume)(nil),              // 57: cluster.v1.Volume
 		(*v1.NodeEndpoint)(nil),        // 58: cluster.v1.NodeEndpoint
-		(*v11.LogOptions)(nil),         // 59: logs.v1.LogOptions
+		(*timestamppb.Timestamp)(nil),  // 59: google.protobuf.Timestamp
+		(*v11.LogOptions)(nil),         // 60: logs.v1.LogOptions
 	}
 )
 
@@ -4074,20 +4086,21 @@ var file_dispatch_v1_dispatch_proto_depIdxs = []int32{
 	50, // 71: dispatch.v1.Settings.reconnect_window:type_name -> google.protobuf.Duration
 	57, // 72: dispatch.v1.Settings.volumes:type_name -> cluster.v1.Volume
 	58, // 73: dispatch.v1.Settings.endpoints:type_name -> cluster.v1.NodeEndpoint
-	59, // 74: dispatch.v1.LogSubscription.options:type_name -> logs.v1.LogOptions
-	7,  // 75: dispatch.v1.DispatcherService.Session:input_type -> dispatch.v1.SessionRequest
-	2,  // 76: dispatch.v1.InventoryService.FindImageUsers:input_type -> dispatch.v1.FindImageUsersRequest
-	4,  // 77: dispatch.v1.InventoryService.FindVolumeData:input_type -> dispatch.v1.FindVolumeDataRequest
-	0,  // 78: dispatch.v1.InventoryService.FetchFile:input_type -> dispatch.v1.FetchFileRequest
-	8,  // 79: dispatch.v1.DispatcherService.Session:output_type -> dispatch.v1.SessionResponse
-	3,  // 80: dispatch.v1.InventoryService.FindImageUsers:output_type -> dispatch.v1.FindImageUsersResponse
-	5,  // 81: dispatch.v1.InventoryService.FindVolumeData:output_type -> dispatch.v1.FindVolumeDataResponse
-	1,  // 82: dispatch.v1.InventoryService.FetchFile:output_type -> dispatch.v1.FetchFileResponse
-	79, // [79:83] is the sub-list for method output_type
-	75, // [75:79] is the sub-list for method input_type
-	75, // [75:75] is the sub-list for extension type_name
-	75, // [75:75] is the sub-list for extension extendee
-	0,  // [0:75] is the sub-list for field type_name
+	59, // 74: dispatch.v1.Settings.rehearsal_started_at:type_name -> google.protobuf.Timestamp
+	60, // 75: dispatch.v1.LogSubscription.options:type_name -> logs.v1.LogOptions
+	7,  // 76: dispatch.v1.DispatcherService.Session:input_type -> dispatch.v1.SessionRequest
+	2,  // 77: dispatch.v1.InventoryService.FindImageUsers:input_type -> dispatch.v1.FindImageUsersRequest
+	4,  // 78: dispatch.v1.InventoryService.FindVolumeData:input_type -> dispatch.v1.FindVolumeDataRequest
+	0,  // 79: dispatch.v1.InventoryService.FetchFile:input_type -> dispatch.v1.FetchFileRequest
+	8,  // 80: dispatch.v1.DispatcherService.Session:output_type -> dispatch.v1.SessionResponse
+	3,  // 81: dispatch.v1.InventoryService.FindImageUsers:output_type -> dispatch.v1.FindImageUsersResponse
+	5,  // 82: dispatch.v1.InventoryService.FindVolumeData:output_type -> dispatch.v1.FindVolumeDataResponse
+	1,  // 83: dispatch.v1.InventoryService.FetchFile:output_type -> dispatch.v1.FetchFileResponse
+	80, // [80:84] is the sub-list for method output_type
+	76, // [76:80] is the sub-list for method input_type
+	76, // [76:76] is the sub-list for extension type_name
+	76, // [76:76] is the sub-list for extension extendee
+	0,  // [0:76] is the sub-list for field type_name
 }
 
 func init() { file_dispatch_v1_dispatch_proto_init() }

@@ -233,8 +233,12 @@ type RestoreOptions struct {
 	// remove_unreachable removes the nodes that do not respond, so that their volumes are restored from backups.
 	RemoveUnreachable bool `protobuf:"varint,8,opt,name=remove_unreachable,json=removeUnreachable,proto3" json:"remove_unreachable,omitempty"`
 	// origin and origin_key are as in cluster.v1.DataRestore.
-	Origin        *v1.BackupSpec `protobuf:"bytes,9,opt,name=origin,proto3" json:"origin,omitempty"`
-	OriginKey     []byte         `protobuf:"bytes,10,opt,name=origin_key,json=originKey,proto3" json:"origin_key,omitempty"`
+	Origin    *v1.BackupSpec `protobuf:"bytes,9,opt,name=origin,proto3" json:"origin,omitempty"`
+	OriginKey []byte         `protobuf:"bytes,10,opt,name=origin_key,json=originKey,proto3" json:"origin_key,omitempty"`
+	// rehearse is like isolated, but the copy restores its volumes and images, and runs its services.
+	Rehearse bool `protobuf:"varint,20,opt,name=rehearse,proto3" json:"rehearse,omitempty"`
+	// allow_egress is as in cluster.v1.Rehearsal. It requires rehearse.
+	AllowEgress   bool `protobuf:"varint,21,opt,name=allow_egress,json=allowEgress,proto3" json:"allow_egress,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -337,6 +341,20 @@ func (x *RestoreOptions) GetOriginKey() []byte {
 		return x.OriginKey
 	}
 	return nil
+}
+
+func (x *RestoreOptions) GetRehearse() bool {
+	if x != nil {
+		return x.Rehearse
+	}
+	return false
+}
+
+func (x *RestoreOptions) GetAllowEgress() bool {
+	if x != nil {
+		return x.AllowEgress
+	}
+	return false
 }
 
 type RestoreResponse struct {
@@ -1005,7 +1023,7 @@ const file_recovery_v1_recovery_proto_rawDesc = "" +
 	"\anode_id\x18\x02 \x01(\tR\x06nodeId\"`\n" +
 	"\x0eRestoreRequest\x125\n" +
 	"\aoptions\x18\x01 \x01(\v2\x1b.recovery.v1.RestoreOptionsR\aoptions\x12\x17\n" +
-	"\x04data\x18\x02 \x01(\fB\x03\x80\x01\x01R\x04data\"\x93\x03\n" +
+	"\x04data\x18\x02 \x01(\fB\x03\x80\x01\x01R\x04data\"\xd2\x03\n" +
 	"\x0eRestoreOptions\x12%\n" +
 	"\x0eadvertise_addr\x18\x01 \x01(\tR\radvertiseAddr\x12\x1f\n" +
 	"\vlisten_addr\x18\x02 \x01(\tR\n" +
@@ -1019,7 +1037,9 @@ const file_recovery_v1_recovery_proto_rawDesc = "" +
 	"\x06origin\x18\t \x01(\v2\x16.cluster.v1.BackupSpecR\x06origin\x12\"\n" +
 	"\n" +
 	"origin_key\x18\n" +
-	" \x01(\fB\x03\x80\x01\x01R\toriginKey\"v\n" +
+	" \x01(\fB\x03\x80\x01\x01R\toriginKey\x12\x1a\n" +
+	"\brehearse\x18\x14 \x01(\bR\brehearse\x12!\n" +
+	"\fallow_egress\x18\x15 \x01(\bR\vallowEgress\"v\n" +
 	"\x0fRestoreResponse\x12.\n" +
 	"\apreview\x18\x01 \x01(\v2\x14.recovery.v1.PreviewR\apreview\x12\x17\n" +
 	"\anode_id\x18\x02 \x01(\tR\x06nodeId\x12\x1a\n" +

@@ -153,6 +153,8 @@ const (
 	Cause_CAUSE_VOLUME_UNAVAILABLE Cause = 15
 	Cause_CAUSE_NOT_PLACED         Cause = 16
 	Cause_CAUSE_BLOCKED            Cause = 17
+	// The cluster is a rehearsal of a recovery, which starts no task that could affect the original.
+	Cause_CAUSE_REHEARSAL Cause = 310
 	// A task does not start, or does not stay up.
 	Cause_CAUSE_IMAGE_MISSING        Cause = 20
 	Cause_CAUSE_REGISTRY_REFUSES     Cause = 21
@@ -268,6 +270,7 @@ var (
 		15:  "CAUSE_VOLUME_UNAVAILABLE",
 		16:  "CAUSE_NOT_PLACED",
 		17:  "CAUSE_BLOCKED",
+		310: "CAUSE_REHEARSAL",
 		20:  "CAUSE_IMAGE_MISSING",
 		21:  "CAUSE_REGISTRY_REFUSES",
 		22:  "CAUSE_REGISTRY_UNREACHABLE",
@@ -370,6 +373,7 @@ var (
 		"CAUSE_VOLUME_UNAVAILABLE":         15,
 		"CAUSE_NOT_PLACED":                 16,
 		"CAUSE_BLOCKED":                    17,
+		"CAUSE_REHEARSAL":                  310,
 		"CAUSE_IMAGE_MISSING":              20,
 		"CAUSE_REGISTRY_REFUSES":           21,
 		"CAUSE_REGISTRY_UNREACHABLE":       22,
@@ -733,7 +737,7 @@ const file_why_v1_why_proto_rawDesc = "" +
 	"\n" +
 	"VERDICT_OK\x10\x01\x12\x13\n" +
 	"\x0fVERDICT_WAITING\x10\x02\x12\x12\n" +
-	"\x0eVERDICT_BROKEN\x10\x03*\xe6\x14\n" +
+	"\x0eVERDICT_BROKEN\x10\x03*\xfc\x14\n" +
 	"\x05Cause\x12\x15\n" +
 	"\x11CAUSE_UNSPECIFIED\x10\x00\x12\x0e\n" +
 	"\n" +
@@ -750,7 +754,8 @@ const file_why_v1_why_proto_rawDesc = "" +
 	"\x16CAUSE_VOLUME_ELSEWHERE\x10\x0e\x12\x1c\n" +
 	"\x18CAUSE_VOLUME_UNAVAILABLE\x10\x0f\x12\x14\n" +
 	"\x10CAUSE_NOT_PLACED\x10\x10\x12\x11\n" +
-	"\rCAUSE_BLOCKED\x10\x11\x12\x17\n" +
+	"\rCAUSE_BLOCKED\x10\x11\x12\x14\n" +
+	"\x0fCAUSE_REHEARSAL\x10\xb6\x02\x12\x17\n" +
 	"\x13CAUSE_IMAGE_MISSING\x10\x14\x12\x1a\n" +
 	"\x16CAUSE_REGISTRY_REFUSES\x10\x15\x12\x1e\n" +
 	"\x1aCAUSE_REGISTRY_UNREACHABLE\x10\x16\x12\x17\n" +

@@ -54,6 +54,7 @@ const (
 	BackupConsistency = Gate(format.Fifth)
 	BackupKeyRotation = Gate(format.Fifth)
 	JobRollback       = Gate(format.Fifth)
+	StandbySwap       = Gate(format.Fifth) // a move to the standby's node makes the source the standby
 	UpdateWatch       = Gate(format.Fifth) // the traffic check, the bake time and a task's expectations
 )
 

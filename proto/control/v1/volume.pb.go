@@ -17,6 +17,7 @@ import (
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	durationpb "google.golang.org/protobuf/types/known/durationpb"
+	timestamppb "google.golang.org/protobuf/types/known/timestamppb"
 )
 
 const (
@@ -25,6 +26,65 @@ const (
 	// Verify that runtime/protoimpl is sufficiently up-to-date.
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
+
+type ListedCopy_Kind int32
+
+const (
+	ListedCopy_KIND_UNSPECIFIED ListedCopy_Kind = 0
+	// VOLUME: a directory that may have the current data.
+	ListedCopy_KIND_VOLUME     ListedCopy_Kind = 1
+	ListedCopy_KIND_SUPERSEDED ListedCopy_Kind = 2
+	ListedCopy_KIND_STANDBY    ListedCopy_Kind = 3
+	ListedCopy_KIND_SNAPSHOT   ListedCopy_Kind = 4
+	ListedCopy_KIND_BACKUP     ListedCopy_Kind = 5
+)
+
+// Enum value maps for ListedCopy_Kind.
+var (
+	ListedCopy_Kind_name = map[int32]string{
+		0: "KIND_UNSPECIFIED",
+		1: "KIND_VOLUME",
+		2: "KIND_SUPERSEDED",
+		3: "KIND_STANDBY",
+		4: "KIND_SNAPSHOT",
+		5: "KIND_BACKUP",
+	}
+	ListedCopy_Kind_value = map[string]int32{
+		"KIND_UNSPECIFIED": 0,
+		"KIND_VOLUME":      1,
+		"KIND_SUPERSEDED":  2,
+		"KIND_STANDBY":     3,
+		"KIND_SNAPSHOT":    4,
+		"KIND_BACKUP":      5,
+	}
+)
+
+func (x ListedCopy_Kind) Enum() *ListedCopy_Kind {
+	p := new(ListedCopy_Kind)
+	*p = x
+	return p
+}
+
+func (x ListedCopy_Kind) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (ListedCopy_Kind) Descriptor() protoreflect.EnumDescriptor {
+	return file_control_v1_volume_proto_enumTypes[0].Descriptor()
+}
+
+func (ListedCopy_Kind) Type() protoreflect.EnumType {
+	return &file_control_v1_volume_proto_enumTypes[0]
+}
+
+func (x ListedCopy_Kind) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use ListedCopy_Kind.Descriptor instead.
+func (ListedCopy_Kind) EnumDescriptor() ([]byte, []int) {
+	return file_control_v1_volume_proto_rawDescGZIP(), []int{4, 0}
+}
 
 type ListVolumesRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -162,7 +222,9 @@ type VolumeView struct {
 	// backup has the results of the current copy's backups. If there are several copies, it describes the least protected.
 	Backup *v1.BackupStatus `protobuf:"bytes,20,opt,name=backup,proto3" json:"backup,omitempty"`
 	// standby is set if a node is ordered to keep a standby.
-	Standby       *StandbyView `protobuf:"bytes,11,opt,name=standby,proto3" json:"standby,omitempty"`
+	Standby *StandbyView `protobuf:"bytes,11,opt,name=standby,proto3" json:"standby,omitempty"`
+	// warnings describe the weaknesses of a standby that the request has set. Only CreateVolume and UpdateVolume set them.
+	Warnings      []string `protobuf:"bytes,30,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -281,6 +343,13 @@ func (x *VolumeView) GetStandby() *StandbyView {
 	return nil
 }
 
+func (x *VolumeView) GetWarnings() []string {
+	if x != nil {
+		return x.Warnings
+	}
+	return nil
+}
+
 // StandbyView is the status of a volume's standby.
 type StandbyView struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -293,7 +362,9 @@ type StandbyView struct {
 	// problem is the reason why the standby is not being refreshed.
 	Problem string `protobuf:"bytes,4,opt,name=problem,proto3" json:"problem,omitempty"`
 	// stale is true if a round is overdue.
-	Stale         bool `protobuf:"varint,5,opt,name=stale,proto3" json:"stale,omitempty"`
+	Stale bool `protobuf:"varint,5,opt,name=stale,proto3" json:"stale,omitempty"`
+	// obstacle is the reason why a failover would be rejected although the standby's node works.
+	Obstacle      string `protobuf:"bytes,6,opt,name=obstacle,proto3" json:"obstacle,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -363,6 +434,121 @@ func (x *StandbyView) GetStale() bool {
 	return false
 }
 
+func (x *StandbyView) GetObstacle() string {
+	if x != nil {
+		return x.Obstacle
+	}
+	return ""
+}
+
+// ListedCopy is a copy of a volume's data, with the command that makes tasks use it.
+type ListedCopy struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Kind  ListedCopy_Kind        `protobuf:"varint,1,opt,name=kind,proto3,enum=control.v1.ListedCopy_Kind" json:"kind,omitempty"`
+	// hostname is empty for a backup.
+	Hostname string `protobuf:"bytes,2,opt,name=hostname,proto3" json:"hostname,omitempty"`
+	// at is the time of the data. For a directory that is not in use, it is an estimate.
+	At *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=at,proto3" json:"at,omitempty"`
+	// text describes the copy, with its time and age.
+	Text string `protobuf:"bytes,4,opt,name=text,proto3" json:"text,omitempty"`
+	// unreachable is true if the copy's node is down or removed, or no longer reports the copy.
+	Unreachable bool `protobuf:"varint,5,opt,name=unreachable,proto3" json:"unreachable,omitempty"`
+	// newest is true for the newest copy that is not unreachable.
+	Newest bool `protobuf:"varint,6,opt,name=newest,proto3" json:"newest,omitempty"`
+	// command is empty if the copy is unreachable, or if tasks already use it.
+	Command string `protobuf:"bytes,7,opt,name=command,proto3" json:"command,omitempty"`
+	// obstacle is the reason why the command would be rejected.
+	Obstacle      string `protobuf:"bytes,8,opt,name=obstacle,proto3" json:"obstacle,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListedCopy) Reset() {
+	*x = ListedCopy{}
+	mi := &file_control_v1_volume_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListedCopy) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListedCopy) ProtoMessage() {}
+
+func (x *ListedCopy) ProtoReflect() protoreflect.Message {
+	mi := &file_control_v1_volume_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListedCopy.ProtoReflect.Descriptor instead.
+func (*ListedCopy) Descriptor() ([]byte, []int) {
+	return file_control_v1_volume_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *ListedCopy) GetKind() ListedCopy_Kind {
+	if x != nil {
+		return x.Kind
+	}
+	return ListedCopy_KIND_UNSPECIFIED
+}
+
+func (x *ListedCopy) GetHostname() string {
+	if x != nil {
+		return x.Hostname
+	}
+	return ""
+}
+
+func (x *ListedCopy) GetAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.At
+	}
+	return nil
+}
+
+func (x *ListedCopy) GetText() string {
+	if x != nil {
+		return x.Text
+	}
+	return ""
+}
+
+func (x *ListedCopy) GetUnreachable() bool {
+	if x != nil {
+		return x.Unreachable
+	}
+	return false
+}
+
+func (x *ListedCopy) GetNewest() bool {
+	if x != nil {
+		return x.Newest
+	}
+	return false
+}
+
+func (x *ListedCopy) GetCommand() string {
+	if x != nil {
+		return x.Command
+	}
+	return ""
+}
+
+func (x *ListedCopy) GetObstacle() string {
+	if x != nil {
+		return x.Obstacle
+	}
+	return ""
+}
+
 // VolumeHolder is a node that stores a volume.
 type VolumeHolder struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
@@ -377,7 +563,7 @@ type VolumeHolder struct {
 
 func (x *VolumeHolder) Reset() {
 	*x = VolumeHolder{}
-	mi := &file_control_v1_volume_proto_msgTypes[4]
+	mi := &file_control_v1_volume_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -389,7 +575,7 @@ func (x *VolumeHolder) String() string {
 func (*VolumeHolder) ProtoMessage() {}
 
 func (x *VolumeHolder) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_volume_proto_msgTypes[4]
+	mi := &file_control_v1_volume_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -402,7 +588,7 @@ func (x *VolumeHolder) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VolumeHolder.ProtoReflect.Descriptor instead.
 func (*VolumeHolder) Descriptor() ([]byte, []int) {
-	return file_control_v1_volume_proto_rawDescGZIP(), []int{4}
+	return file_control_v1_volume_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *VolumeHolder) GetNodeId() string {
@@ -434,15 +620,19 @@ func (x *VolumeHolder) GetVolume() *v1.NodeVolume {
 }
 
 type GetVolumeRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// copies requests GetVolumeResponse.copies, without snapshots.
+	Copies bool `protobuf:"varint,2,opt,name=copies,proto3" json:"copies,omitempty"`
+	// snapshots adds the snapshots to the copies. It omits those of a node that does not respond within two seconds.
+	Snapshots     bool `protobuf:"varint,3,opt,name=snapshots,proto3" json:"snapshots,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *GetVolumeRequest) Reset() {
 	*x = GetVolumeRequest{}
-	mi := &file_control_v1_volume_proto_msgTypes[5]
+	mi := &file_control_v1_volume_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -454,7 +644,7 @@ func (x *GetVolumeRequest) String() string {
 func (*GetVolumeRequest) ProtoMessage() {}
 
 func (x *GetVolumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_volume_proto_msgTypes[5]
+	mi := &file_control_v1_volume_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -467,7 +657,7 @@ func (x *GetVolumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetVolumeRequest.ProtoReflect.Descriptor instead.
 func (*GetVolumeRequest) Descriptor() ([]byte, []int) {
-	return file_control_v1_volume_proto_rawDescGZIP(), []int{5}
+	return file_control_v1_volume_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *GetVolumeRequest) GetName() string {
@@ -477,16 +667,32 @@ func (x *GetVolumeRequest) GetName() string {
 	return ""
 }
 
+func (x *GetVolumeRequest) GetCopies() bool {
+	if x != nil {
+		return x.Copies
+	}
+	return false
+}
+
+func (x *GetVolumeRequest) GetSnapshots() bool {
+	if x != nil {
+		return x.Snapshots
+	}
+	return false
+}
+
 type GetVolumeResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Volume        *VolumeView            `protobuf:"bytes,1,opt,name=volume,proto3" json:"volume,omitempty"`
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Volume *VolumeView            `protobuf:"bytes,1,opt,name=volume,proto3" json:"volume,omitempty"`
+	// copies are ordered by time, newest first. Of the backups, they include only the newest.
+	Copies        []*ListedCopy `protobuf:"bytes,2,rep,name=copies,proto3" json:"copies,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *GetVolumeResponse) Reset() {
 	*x = GetVolumeResponse{}
-	mi := &file_control_v1_volume_proto_msgTypes[6]
+	mi := &file_control_v1_volume_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -498,7 +704,7 @@ func (x *GetVolumeResponse) String() string {
 func (*GetVolumeResponse) ProtoMessage() {}
 
 func (x *GetVolumeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_volume_proto_msgTypes[6]
+	mi := &file_control_v1_volume_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -511,12 +717,19 @@ func (x *GetVolumeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetVolumeResponse.ProtoReflect.Descriptor instead.
 func (*GetVolumeResponse) Descriptor() ([]byte, []int) {
-	return file_control_v1_volume_proto_rawDescGZIP(), []int{6}
+	return file_control_v1_volume_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *GetVolumeResponse) GetVolume() *VolumeView {
 	if x != nil {
 		return x.Volume
+	}
+	return nil
+}
+
+func (x *GetVolumeResponse) GetCopies() []*ListedCopy {
+	if x != nil {
+		return x.Copies
 	}
 	return nil
 }
@@ -533,7 +746,7 @@ type CreateVolumeRequest struct {
 
 func (x *CreateVolumeRequest) Reset() {
 	*x = CreateVolumeRequest{}
-	mi := &file_control_v1_volume_proto_msgTypes[7]
+	mi := &file_control_v1_volume_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -545,7 +758,7 @@ func (x *CreateVolumeRequest) String() string {
 func (*CreateVolumeRequest) ProtoMessage() {}
 
 func (x *CreateVolumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_volume_proto_msgTypes[7]
+	mi := &file_control_v1_volume_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -558,7 +771,7 @@ func (x *CreateVolumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateVolumeRequest.ProtoReflect.Descriptor instead.
 func (*CreateVolumeRequest) Descriptor() ([]byte, []int) {
-	return file_control_v1_volume_proto_rawDescGZIP(), []int{7}
+	return file_control_v1_volume_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *CreateVolumeRequest) GetSpec() *v1.VolumeSpec {
@@ -591,7 +804,7 @@ type CreateVolumeResponse struct {
 
 func (x *CreateVolumeResponse) Reset() {
 	*x = CreateVolumeResponse{}
-	mi := &file_control_v1_volume_proto_msgTypes[8]
+	mi := &file_control_v1_volume_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -603,7 +816,7 @@ func (x *CreateVolumeResponse) String() string {
 func (*CreateVolumeResponse) ProtoMessage() {}
 
 func (x *CreateVolumeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_volume_proto_msgTypes[8]
+	mi := &file_control_v1_volume_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -616,7 +829,7 @@ func (x *CreateVolumeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateVolumeResponse.ProtoReflect.Descriptor instead.
 func (*CreateVolumeResponse) Descriptor() ([]byte, []int) {
-	return file_control_v1_volume_proto_rawDescGZIP(), []int{8}
+	return file_control_v1_volume_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *CreateVolumeResponse) GetVolume() *VolumeView {
@@ -635,7 +848,7 @@ type RemoveVolumeRequest struct {
 
 func (x *RemoveVolumeRequest) Reset() {
 	*x = RemoveVolumeRequest{}
-	mi := &file_control_v1_volume_proto_msgTypes[9]
+	mi := &file_control_v1_volume_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -647,7 +860,7 @@ func (x *RemoveVolumeRequest) String() string {
 func (*RemoveVolumeRequest) ProtoMessage() {}
 
 func (x *RemoveVolumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_volume_proto_msgTypes[9]
+	mi := &file_control_v1_volume_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -660,7 +873,7 @@ func (x *RemoveVolumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveVolumeRequest.ProtoReflect.Descriptor instead.
 func (*RemoveVolumeRequest) Descriptor() ([]byte, []int) {
-	return file_control_v1_volume_proto_rawDescGZIP(), []int{9}
+	return file_control_v1_volume_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *RemoveVolumeRequest) GetName() string {
@@ -680,7 +893,7 @@ type RemoveVolumeResponse struct {
 
 func (x *RemoveVolumeResponse) Reset() {
 	*x = RemoveVolumeResponse{}
-	mi := &file_control_v1_volume_proto_msgTypes[10]
+	mi := &file_control_v1_volume_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -692,7 +905,7 @@ func (x *RemoveVolumeResponse) String() string {
 func (*RemoveVolumeResponse) ProtoMessage() {}
 
 func (x *RemoveVolumeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_volume_proto_msgTypes[10]
+	mi := &file_control_v1_volume_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -705,7 +918,7 @@ func (x *RemoveVolumeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveVolumeResponse.ProtoReflect.Descriptor instead.
 func (*RemoveVolumeResponse) Descriptor() ([]byte, []int) {
-	return file_control_v1_volume_proto_rawDescGZIP(), []int{10}
+	return file_control_v1_volume_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *RemoveVolumeResponse) GetDown() []string {
@@ -729,7 +942,7 @@ type UpdateVolumeRequest struct {
 
 func (x *UpdateVolumeRequest) Reset() {
 	*x = UpdateVolumeRequest{}
-	mi := &file_control_v1_volume_proto_msgTypes[11]
+	mi := &file_control_v1_volume_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -741,7 +954,7 @@ func (x *UpdateVolumeRequest) String() string {
 func (*UpdateVolumeRequest) ProtoMessage() {}
 
 func (x *UpdateVolumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_volume_proto_msgTypes[11]
+	mi := &file_control_v1_volume_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -754,7 +967,7 @@ func (x *UpdateVolumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateVolumeRequest.ProtoReflect.Descriptor instead.
 func (*UpdateVolumeRequest) Descriptor() ([]byte, []int) {
-	return file_control_v1_volume_proto_rawDescGZIP(), []int{11}
+	return file_control_v1_volume_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *UpdateVolumeRequest) GetName() string {
@@ -794,7 +1007,7 @@ type UpdateVolumeResponse struct {
 
 func (x *UpdateVolumeResponse) Reset() {
 	*x = UpdateVolumeResponse{}
-	mi := &file_control_v1_volume_proto_msgTypes[12]
+	mi := &file_control_v1_volume_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -806,7 +1019,7 @@ func (x *UpdateVolumeResponse) String() string {
 func (*UpdateVolumeResponse) ProtoMessage() {}
 
 func (x *UpdateVolumeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_volume_proto_msgTypes[12]
+	mi := &file_control_v1_volume_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -819,7 +1032,7 @@ func (x *UpdateVolumeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateVolumeResponse.ProtoReflect.Descriptor instead.
 func (*UpdateVolumeResponse) Descriptor() ([]byte, []int) {
-	return file_control_v1_volume_proto_rawDescGZIP(), []int{12}
+	return file_control_v1_volume_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *UpdateVolumeResponse) GetVolume() *VolumeView {
@@ -846,7 +1059,7 @@ type MoveVolumesRequest struct {
 
 func (x *MoveVolumesRequest) Reset() {
 	*x = MoveVolumesRequest{}
-	mi := &file_control_v1_volume_proto_msgTypes[13]
+	mi := &file_control_v1_volume_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -858,7 +1071,7 @@ func (x *MoveVolumesRequest) String() string {
 func (*MoveVolumesRequest) ProtoMessage() {}
 
 func (x *MoveVolumesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_volume_proto_msgTypes[13]
+	mi := &file_control_v1_volume_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -871,7 +1084,7 @@ func (x *MoveVolumesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveVolumesRequest.ProtoReflect.Descriptor instead.
 func (*MoveVolumesRequest) Descriptor() ([]byte, []int) {
-	return file_control_v1_volume_proto_rawDescGZIP(), []int{13}
+	return file_control_v1_volume_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *MoveVolumesRequest) GetNames() []string {
@@ -911,7 +1124,7 @@ type MoveVolumesResponse struct {
 
 func (x *MoveVolumesResponse) Reset() {
 	*x = MoveVolumesResponse{}
-	mi := &file_control_v1_volume_proto_msgTypes[14]
+	mi := &file_control_v1_volume_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -923,7 +1136,7 @@ func (x *MoveVolumesResponse) String() string {
 func (*MoveVolumesResponse) ProtoMessage() {}
 
 func (x *MoveVolumesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_volume_proto_msgTypes[14]
+	mi := &file_control_v1_volume_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -936,7 +1149,7 @@ func (x *MoveVolumesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveVolumesResponse.ProtoReflect.Descriptor instead.
 func (*MoveVolumesResponse) Descriptor() ([]byte, []int) {
-	return file_control_v1_volume_proto_rawDescGZIP(), []int{14}
+	return file_control_v1_volume_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *MoveVolumesResponse) GetMoveId() string {
@@ -956,7 +1169,7 @@ type CancelVolumeMoveRequest struct {
 
 func (x *CancelVolumeMoveRequest) Reset() {
 	*x = CancelVolumeMoveRequest{}
-	mi := &file_control_v1_volume_proto_msgTypes[15]
+	mi := &file_control_v1_volume_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -968,7 +1181,7 @@ func (x *CancelVolumeMoveRequest) String() string {
 func (*CancelVolumeMoveRequest) ProtoMessage() {}
 
 func (x *CancelVolumeMoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_volume_proto_msgTypes[15]
+	mi := &file_control_v1_volume_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -981,7 +1194,7 @@ func (x *CancelVolumeMoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelVolumeMoveRequest.ProtoReflect.Descriptor instead.
 func (*CancelVolumeMoveRequest) Descriptor() ([]byte, []int) {
-	return file_control_v1_volume_proto_rawDescGZIP(), []int{15}
+	return file_control_v1_volume_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *CancelVolumeMoveRequest) GetName() string {
@@ -999,7 +1212,7 @@ type CancelVolumeMoveResponse struct {
 
 func (x *CancelVolumeMoveResponse) Reset() {
 	*x = CancelVolumeMoveResponse{}
-	mi := &file_control_v1_volume_proto_msgTypes[16]
+	mi := &file_control_v1_volume_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1011,7 +1224,7 @@ func (x *CancelVolumeMoveResponse) String() string {
 func (*CancelVolumeMoveResponse) ProtoMessage() {}
 
 func (x *CancelVolumeMoveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_volume_proto_msgTypes[16]
+	mi := &file_control_v1_volume_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1024,7 +1237,7 @@ func (x *CancelVolumeMoveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelVolumeMoveResponse.ProtoReflect.Descriptor instead.
 func (*CancelVolumeMoveResponse) Descriptor() ([]byte, []int) {
-	return file_control_v1_volume_proto_rawDescGZIP(), []int{16}
+	return file_control_v1_volume_proto_rawDescGZIP(), []int{17}
 }
 
 // ChooseVolumeCopyRequest must set either the "node" field or the "empty" field.
@@ -1041,7 +1254,7 @@ type ChooseVolumeCopyRequest struct {
 
 func (x *ChooseVolumeCopyRequest) Reset() {
 	*x = ChooseVolumeCopyRequest{}
-	mi := &file_control_v1_volume_proto_msgTypes[17]
+	mi := &file_control_v1_volume_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1053,7 +1266,7 @@ func (x *ChooseVolumeCopyRequest) String() string {
 func (*ChooseVolumeCopyRequest) ProtoMessage() {}
 
 func (x *ChooseVolumeCopyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_volume_proto_msgTypes[17]
+	mi := &file_control_v1_volume_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1066,7 +1279,7 @@ func (x *ChooseVolumeCopyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChooseVolumeCopyRequest.ProtoReflect.Descriptor instead.
 func (*ChooseVolumeCopyRequest) Descriptor() ([]byte, []int) {
-	return file_control_v1_volume_proto_rawDescGZIP(), []int{17}
+	return file_control_v1_volume_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *ChooseVolumeCopyRequest) GetName() string {
@@ -1099,7 +1312,7 @@ type ChooseVolumeCopyResponse struct {
 
 func (x *ChooseVolumeCopyResponse) Reset() {
 	*x = ChooseVolumeCopyResponse{}
-	mi := &file_control_v1_volume_proto_msgTypes[18]
+	mi := &file_control_v1_volume_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1111,7 +1324,7 @@ func (x *ChooseVolumeCopyResponse) String() string {
 func (*ChooseVolumeCopyResponse) ProtoMessage() {}
 
 func (x *ChooseVolumeCopyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_volume_proto_msgTypes[18]
+	mi := &file_control_v1_volume_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1124,7 +1337,7 @@ func (x *ChooseVolumeCopyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChooseVolumeCopyResponse.ProtoReflect.Descriptor instead.
 func (*ChooseVolumeCopyResponse) Descriptor() ([]byte, []int) {
-	return file_control_v1_volume_proto_rawDescGZIP(), []int{18}
+	return file_control_v1_volume_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *ChooseVolumeCopyResponse) GetVolume() *VolumeView {
@@ -1151,7 +1364,7 @@ type BackupVolumeRequest struct {
 
 func (x *BackupVolumeRequest) Reset() {
 	*x = BackupVolumeRequest{}
-	mi := &file_control_v1_volume_proto_msgTypes[19]
+	mi := &file_control_v1_volume_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1163,7 +1376,7 @@ func (x *BackupVolumeRequest) String() string {
 func (*BackupVolumeRequest) ProtoMessage() {}
 
 func (x *BackupVolumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_volume_proto_msgTypes[19]
+	mi := &file_control_v1_volume_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1176,7 +1389,7 @@ func (x *BackupVolumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupVolumeRequest.ProtoReflect.Descriptor instead.
 func (*BackupVolumeRequest) Descriptor() ([]byte, []int) {
-	return file_control_v1_volume_proto_rawDescGZIP(), []int{19}
+	return file_control_v1_volume_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *BackupVolumeRequest) GetName() string {
@@ -1223,7 +1436,7 @@ type BackupVolumeResponse struct {
 
 func (x *BackupVolumeResponse) Reset() {
 	*x = BackupVolumeResponse{}
-	mi := &file_control_v1_volume_proto_msgTypes[20]
+	mi := &file_control_v1_volume_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1235,7 +1448,7 @@ func (x *BackupVolumeResponse) String() string {
 func (*BackupVolumeResponse) ProtoMessage() {}
 
 func (x *BackupVolumeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_volume_proto_msgTypes[20]
+	mi := &file_control_v1_volume_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1248,7 +1461,7 @@ func (x *BackupVolumeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupVolumeResponse.ProtoReflect.Descriptor instead.
 func (*BackupVolumeResponse) Descriptor() ([]byte, []int) {
-	return file_control_v1_volume_proto_rawDescGZIP(), []int{20}
+	return file_control_v1_volume_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *BackupVolumeResponse) GetData() []byte {
@@ -1274,7 +1487,7 @@ type RestoreVolumeRequest struct {
 
 func (x *RestoreVolumeRequest) Reset() {
 	*x = RestoreVolumeRequest{}
-	mi := &file_control_v1_volume_proto_msgTypes[21]
+	mi := &file_control_v1_volume_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1286,7 +1499,7 @@ func (x *RestoreVolumeRequest) String() string {
 func (*RestoreVolumeRequest) ProtoMessage() {}
 
 func (x *RestoreVolumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_volume_proto_msgTypes[21]
+	mi := &file_control_v1_volume_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1299,7 +1512,7 @@ func (x *RestoreVolumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreVolumeRequest.ProtoReflect.Descriptor instead.
 func (*RestoreVolumeRequest) Descriptor() ([]byte, []int) {
-	return file_control_v1_volume_proto_rawDescGZIP(), []int{21}
+	return file_control_v1_volume_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *RestoreVolumeRequest) GetName() string {
@@ -1338,7 +1551,7 @@ type RestoreVolumeResponse struct {
 
 func (x *RestoreVolumeResponse) Reset() {
 	*x = RestoreVolumeResponse{}
-	mi := &file_control_v1_volume_proto_msgTypes[22]
+	mi := &file_control_v1_volume_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1350,7 +1563,7 @@ func (x *RestoreVolumeResponse) String() string {
 func (*RestoreVolumeResponse) ProtoMessage() {}
 
 func (x *RestoreVolumeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_volume_proto_msgTypes[22]
+	mi := &file_control_v1_volume_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1363,7 +1576,7 @@ func (x *RestoreVolumeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreVolumeResponse.ProtoReflect.Descriptor instead.
 func (*RestoreVolumeResponse) Descriptor() ([]byte, []int) {
-	return file_control_v1_volume_proto_rawDescGZIP(), []int{22}
+	return file_control_v1_volume_proto_rawDescGZIP(), []int{23}
 }
 
 var File_control_v1_volume_proto protoreflect.FileDescriptor
@@ -1371,14 +1584,14 @@ var File_control_v1_volume_proto protoreflect.FileDescriptor
 const file_control_v1_volume_proto_rawDesc = "" +
 	"\n" +
 	"\x17control/v1/volume.proto\x12\n" +
-	"control.v1\x1a\x12call/v1/call.proto\x1a\x1acluster/v1/backupset.proto\x1a\x17cluster/v1/docker.proto\x1a\x1bcluster/v1/protection.proto\x1a\x18cluster/v1/standby.proto\x1a\x17cluster/v1/volume.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x16node/v1/snapshot.proto\"P\n" +
+	"control.v1\x1a\x12call/v1/call.proto\x1a\x1acluster/v1/backupset.proto\x1a\x17cluster/v1/docker.proto\x1a\x1bcluster/v1/protection.proto\x1a\x18cluster/v1/standby.proto\x1a\x17cluster/v1/volume.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x16node/v1/snapshot.proto\"P\n" +
 	"\x12ListVolumesRequest\x12\x1b\n" +
 	"\tpage_size\x18\x01 \x01(\x05R\bpageSize\x12\x1d\n" +
 	"\n" +
 	"page_token\x18\x02 \x01(\tR\tpageToken\"o\n" +
 	"\x13ListVolumesResponse\x120\n" +
 	"\avolumes\x18\x01 \x03(\v2\x16.control.v1.VolumeViewR\avolumes\x12&\n" +
-	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"\x8a\x04\n" +
+	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"\xa6\x04\n" +
 	"\n" +
 	"VolumeView\x12*\n" +
 	"\x06volume\x18\x01 \x01(\v2\x12.cluster.v1.VolumeR\x06volume\x122\n" +
@@ -1397,22 +1610,44 @@ const file_control_v1_volume_proto_rawDesc = "" +
 	" \x01(\v2\x1c.cluster.v1.VolumeProtectionR\n" +
 	"protection\x120\n" +
 	"\x06backup\x18\x14 \x01(\v2\x18.cluster.v1.BackupStatusR\x06backup\x121\n" +
-	"\astandby\x18\v \x01(\v2\x17.control.v1.StandbyViewR\astandby\"\xb0\x01\n" +
+	"\astandby\x18\v \x01(\v2\x17.control.v1.StandbyViewR\astandby\x12\x1a\n" +
+	"\bwarnings\x18\x1e \x03(\tR\bwarnings\"\xcc\x01\n" +
 	"\vStandbyView\x12\x1a\n" +
 	"\bhostname\x18\x01 \x01(\tR\bhostname\x12.\n" +
 	"\x05round\x18\x02 \x01(\v2\x18.cluster.v1.StandbyRoundR\x05round\x12%\n" +
 	"\x0ereceived_bytes\x18\x03 \x01(\x03R\rreceivedBytes\x12\x18\n" +
 	"\aproblem\x18\x04 \x01(\tR\aproblem\x12\x14\n" +
-	"\x05stale\x18\x05 \x01(\bR\x05stale\"\x87\x01\n" +
+	"\x05stale\x18\x05 \x01(\bR\x05stale\x12\x1a\n" +
+	"\bobstacle\x18\x06 \x01(\tR\bobstacle\"\x83\x03\n" +
+	"\n" +
+	"ListedCopy\x12/\n" +
+	"\x04kind\x18\x01 \x01(\x0e2\x1b.control.v1.ListedCopy.KindR\x04kind\x12\x1a\n" +
+	"\bhostname\x18\x02 \x01(\tR\bhostname\x12*\n" +
+	"\x02at\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\x02at\x12\x12\n" +
+	"\x04text\x18\x04 \x01(\tR\x04text\x12 \n" +
+	"\vunreachable\x18\x05 \x01(\bR\vunreachable\x12\x16\n" +
+	"\x06newest\x18\x06 \x01(\bR\x06newest\x12\x18\n" +
+	"\acommand\x18\a \x01(\tR\acommand\x12\x1a\n" +
+	"\bobstacle\x18\b \x01(\tR\bobstacle\"x\n" +
+	"\x04Kind\x12\x14\n" +
+	"\x10KIND_UNSPECIFIED\x10\x00\x12\x0f\n" +
+	"\vKIND_VOLUME\x10\x01\x12\x13\n" +
+	"\x0fKIND_SUPERSEDED\x10\x02\x12\x10\n" +
+	"\fKIND_STANDBY\x10\x03\x12\x11\n" +
+	"\rKIND_SNAPSHOT\x10\x04\x12\x0f\n" +
+	"\vKIND_BACKUP\x10\x05\"\x87\x01\n" +
 	"\fVolumeHolder\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x12\x1a\n" +
 	"\bhostname\x18\x02 \x01(\tR\bhostname\x12\x12\n" +
 	"\x04down\x18\x03 \x01(\bR\x04down\x12.\n" +
-	"\x06volume\x18\x04 \x01(\v2\x16.cluster.v1.NodeVolumeR\x06volume\",\n" +
+	"\x06volume\x18\x04 \x01(\v2\x16.cluster.v1.NodeVolumeR\x06volume\"b\n" +
 	"\x10GetVolumeRequest\x12\x18\n" +
-	"\x04name\x18\x01 \x01(\tB\x04\xe0\xf3\x18\x01R\x04name\"C\n" +
+	"\x04name\x18\x01 \x01(\tB\x04\xe0\xf3\x18\x01R\x04name\x12\x16\n" +
+	"\x06copies\x18\x02 \x01(\bR\x06copies\x12\x1c\n" +
+	"\tsnapshots\x18\x03 \x01(\bR\tsnapshots\"s\n" +
 	"\x11GetVolumeResponse\x12.\n" +
-	"\x06volume\x18\x01 \x01(\v2\x16.control.v1.VolumeViewR\x06volume\"\xb2\x01\n" +
+	"\x06volume\x18\x01 \x01(\v2\x16.control.v1.VolumeViewR\x06volume\x12.\n" +
+	"\x06copies\x18\x02 \x03(\v2\x16.control.v1.ListedCopyR\x06copies\"\xb2\x01\n" +
 	"\x13CreateVolumeRequest\x120\n" +
 	"\x04spec\x18\x01 \x01(\v2\x16.cluster.v1.VolumeSpecB\x04\xe0\xf3\x18\x01R\x04spec\x120\n" +
 	"\x06policy\x18\x02 \x01(\v2\x18.cluster.v1.VolumePolicyR\x06policy\x127\n" +
@@ -1502,107 +1737,114 @@ func file_control_v1_volume_proto_rawDescGZIP() []byte {
 }
 
 var (
-	file_control_v1_volume_proto_msgTypes = make([]protoimpl.MessageInfo, 24)
-	file_control_v1_volume_proto_goTypes  = []any{
-		(*ListVolumesRequest)(nil),                // 0: control.v1.ListVolumesRequest
-		(*ListVolumesResponse)(nil),               // 1: control.v1.ListVolumesResponse
-		(*VolumeView)(nil),                        // 2: control.v1.VolumeView
-		(*StandbyView)(nil),                       // 3: control.v1.StandbyView
-		(*VolumeHolder)(nil),                      // 4: control.v1.VolumeHolder
-		(*GetVolumeRequest)(nil),                  // 5: control.v1.GetVolumeRequest
-		(*GetVolumeResponse)(nil),                 // 6: control.v1.GetVolumeResponse
-		(*CreateVolumeRequest)(nil),               // 7: control.v1.CreateVolumeRequest
-		(*CreateVolumeResponse)(nil),              // 8: control.v1.CreateVolumeResponse
-		(*RemoveVolumeRequest)(nil),               // 9: control.v1.RemoveVolumeRequest
-		(*RemoveVolumeResponse)(nil),              // 10: control.v1.RemoveVolumeResponse
-		(*UpdateVolumeRequest)(nil),               // 11: control.v1.UpdateVolumeRequest
-		(*UpdateVolumeResponse)(nil),              // 12: control.v1.UpdateVolumeResponse
-		(*MoveVolumesRequest)(nil),                // 13: control.v1.MoveVolumesRequest
-		(*MoveVolumesResponse)(nil),               // 14: control.v1.MoveVolumesResponse
-		(*CancelVolumeMoveRequest)(nil),           // 15: control.v1.CancelVolumeMoveRequest
-		(*CancelVolumeMoveResponse)(nil),          // 16: control.v1.CancelVolumeMoveResponse
-		(*ChooseVolumeCopyRequest)(nil),           // 17: control.v1.ChooseVolumeCopyRequest
-		(*ChooseVolumeCopyResponse)(nil),          // 18: control.v1.ChooseVolumeCopyResponse
-		(*BackupVolumeRequest)(nil),               // 19: control.v1.BackupVolumeRequest
-		(*BackupVolumeResponse)(nil),              // 20: control.v1.BackupVolumeResponse
-		(*RestoreVolumeRequest)(nil),              // 21: control.v1.RestoreVolumeRequest
-		(*RestoreVolumeResponse)(nil),             // 22: control.v1.RestoreVolumeResponse
-		nil,                                       // 23: control.v1.UpdateVolumeRequest.AddLabelsEntry
-		(*v1.Volume)(nil),                         // 24: cluster.v1.Volume
-		(*v1.VolumeTransfer)(nil),                 // 25: cluster.v1.VolumeTransfer
-		(*v1.VolumeProtection)(nil),               // 26: cluster.v1.VolumeProtection
-		(*v1.BackupStatus)(nil),                   // 27: cluster.v1.BackupStatus
-		(*v1.StandbyRound)(nil),                   // 28: cluster.v1.StandbyRound
-		(*v1.NodeVolume)(nil),                     // 29: cluster.v1.NodeVolume
-		(*v1.VolumeSpec)(nil),                     // 30: cluster.v1.VolumeSpec
-		(*v1.VolumePolicy)(nil),                   // 31: cluster.v1.VolumePolicy
-		(*v1.DockerForm)(nil),                     // 32: cluster.v1.DockerForm
-		v1.VolumePolicy_Availability(0),           // 33: cluster.v1.VolumePolicy.Availability
-		(*durationpb.Duration)(nil),               // 34: google.protobuf.Duration
-		(*v11.CreateVolumeSnapshotRequest)(nil),   // 35: node.v1.CreateVolumeSnapshotRequest
-		(*v11.ListVolumeSnapshotsRequest)(nil),    // 36: node.v1.ListVolumeSnapshotsRequest
-		(*v11.RemoveVolumeSnapshotRequest)(nil),   // 37: node.v1.RemoveVolumeSnapshotRequest
-		(*v11.RestoreVolumeSnapshotRequest)(nil),  // 38: node.v1.RestoreVolumeSnapshotRequest
-		(*v11.CreateVolumeSnapshotResponse)(nil),  // 39: node.v1.CreateVolumeSnapshotResponse
-		(*v11.ListVolumeSnapshotsResponse)(nil),   // 40: node.v1.ListVolumeSnapshotsResponse
-		(*v11.RemoveVolumeSnapshotResponse)(nil),  // 41: node.v1.RemoveVolumeSnapshotResponse
-		(*v11.RestoreVolumeSnapshotResponse)(nil), // 42: node.v1.RestoreVolumeSnapshotResponse
+	file_control_v1_volume_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
+	file_control_v1_volume_proto_msgTypes  = make([]protoimpl.MessageInfo, 25)
+	file_control_v1_volume_proto_goTypes   = []any{
+		ListedCopy_Kind(0),                        // 0: control.v1.ListedCopy.Kind
+		(*ListVolumesRequest)(nil),                // 1: control.v1.ListVolumesRequest
+		(*ListVolumesResponse)(nil),               // 2: control.v1.ListVolumesResponse
+		(*VolumeView)(nil),                        // 3: control.v1.VolumeView
+		(*StandbyView)(nil),                       // 4: control.v1.StandbyView
+		(*ListedCopy)(nil),                        // 5: control.v1.ListedCopy
+		(*VolumeHolder)(nil),                      // 6: control.v1.VolumeHolder
+		(*GetVolumeRequest)(nil),                  // 7: control.v1.GetVolumeRequest
+		(*GetVolumeResponse)(nil),                 // 8: control.v1.GetVolumeResponse
+		(*CreateVolumeRequest)(nil),               // 9: control.v1.CreateVolumeRequest
+		(*CreateVolumeResponse)(nil),              // 10: control.v1.CreateVolumeResponse
+		(*RemoveVolumeRequest)(nil),               // 11: control.v1.RemoveVolumeRequest
+		(*RemoveVolumeResponse)(nil),              // 12: control.v1.RemoveVolumeResponse
+		(*UpdateVolumeRequest)(nil),               // 13: control.v1.UpdateVolumeRequest
+		(*UpdateVolumeResponse)(nil),              // 14: control.v1.UpdateVolumeResponse
+		(*MoveVolumesRequest)(nil),                // 15: control.v1.MoveVolumesRequest
+		(*MoveVolumesResponse)(nil),               // 16: control.v1.MoveVolumesResponse
+		(*CancelVolumeMoveRequest)(nil),           // 17: control.v1.CancelVolumeMoveRequest
+		(*CancelVolumeMoveResponse)(nil),          // 18: control.v1.CancelVolumeMoveResponse
+		(*ChooseVolumeCopyRequest)(nil),           // 19: control.v1.ChooseVolumeCopyRequest
+		(*ChooseVolumeCopyResponse)(nil),          // 20: control.v1.ChooseVolumeCopyResponse
+		(*BackupVolumeRequest)(nil),               // 21: control.v1.BackupVolumeRequest
+		(*BackupVolumeResponse)(nil),              // 22: control.v1.BackupVolumeResponse
+		(*RestoreVolumeRequest)(nil),              // 23: control.v1.RestoreVolumeRequest
+		(*RestoreVolumeResponse)(nil),             // 24: control.v1.RestoreVolumeResponse
+		nil,                                       // 25: control.v1.UpdateVolumeRequest.AddLabelsEntry
+		(*v1.Volume)(nil),                         // 26: cluster.v1.Volume
+		(*v1.VolumeTransfer)(nil),                 // 27: cluster.v1.VolumeTransfer
+		(*v1.VolumeProtection)(nil),               // 28: cluster.v1.VolumeProtection
+		(*v1.BackupStatus)(nil),                   // 29: cluster.v1.BackupStatus
+		(*v1.StandbyRound)(nil),                   // 30: cluster.v1.StandbyRound
+		(*timestamppb.Timestamp)(nil),             // 31: google.protobuf.Timestamp
+		(*v1.NodeVolume)(nil),                     // 32: cluster.v1.NodeVolume
+		(*v1.VolumeSpec)(nil),                     // 33: cluster.v1.VolumeSpec
+		(*v1.VolumePolicy)(nil),                   // 34: cluster.v1.VolumePolicy
+		(*v1.DockerForm)(nil),                     // 35: cluster.v1.DockerForm
+		v1.VolumePolicy_Availability(0),           // 36: cluster.v1.VolumePolicy.Availability
+		(*durationpb.Duration)(nil),               // 37: google.protobuf.Duration
+		(*v11.CreateVolumeSnapshotRequest)(nil),   // 38: node.v1.CreateVolumeSnapshotRequest
+		(*v11.ListVolumeSnapshotsRequest)(nil),    // 39: node.v1.ListVolumeSnapshotsRequest
+		(*v11.RemoveVolumeSnapshotRequest)(nil),   // 40: node.v1.RemoveVolumeSnapshotRequest
+		(*v11.RestoreVolumeSnapshotRequest)(nil),  // 41: node.v1.RestoreVolumeSnapshotRequest
+		(*v11.CreateVolumeSnapshotResponse)(nil),  // 42: node.v1.CreateVolumeSnapshotResponse
+		(*v11.ListVolumeSnapshotsResponse)(nil),   // 43: node.v1.ListVolumeSnapshotsResponse
+		(*v11.RemoveVolumeSnapshotResponse)(nil),  // 44: node.v1.RemoveVolumeSnapshotResponse
+		(*v11.RestoreVolumeSnapshotResponse)(nil), // 45: node.v1.RestoreVolumeSnapshotResponse
 	}
 )
 
 var file_control_v1_volume_proto_depIdxs = []int32{
-	2,  // 0: control.v1.ListVolumesResponse.volumes:type_name -> control.v1.VolumeView
-	24, // 1: control.v1.VolumeView.volume:type_name -> cluster.v1.Volume
-	4,  // 2: control.v1.VolumeView.holders:type_name -> control.v1.VolumeHolder
-	25, // 3: control.v1.VolumeView.transfer:type_name -> cluster.v1.VolumeTransfer
-	26, // 4: control.v1.VolumeView.protection:type_name -> cluster.v1.VolumeProtection
-	27, // 5: control.v1.VolumeView.backup:type_name -> cluster.v1.BackupStatus
-	3,  // 6: control.v1.VolumeView.standby:type_name -> control.v1.StandbyView
-	28, // 7: control.v1.StandbyView.round:type_name -> cluster.v1.StandbyRound
-	29, // 8: control.v1.VolumeHolder.volume:type_name -> cluster.v1.NodeVolume
-	2,  // 9: control.v1.GetVolumeResponse.volume:type_name -> control.v1.VolumeView
-	30, // 10: control.v1.CreateVolumeRequest.spec:type_name -> cluster.v1.VolumeSpec
-	31, // 11: control.v1.CreateVolumeRequest.policy:type_name -> cluster.v1.VolumePolicy
-	32, // 12: control.v1.CreateVolumeRequest.docker_form:type_name -> cluster.v1.DockerForm
-	2,  // 13: control.v1.CreateVolumeResponse.volume:type_name -> control.v1.VolumeView
-	33, // 14: control.v1.UpdateVolumeRequest.availability:type_name -> cluster.v1.VolumePolicy.Availability
-	23, // 15: control.v1.UpdateVolumeRequest.add_labels:type_name -> control.v1.UpdateVolumeRequest.AddLabelsEntry
-	2,  // 16: control.v1.UpdateVolumeResponse.volume:type_name -> control.v1.VolumeView
-	34, // 17: control.v1.MoveVolumesRequest.max_downtime:type_name -> google.protobuf.Duration
-	2,  // 18: control.v1.ChooseVolumeCopyResponse.volume:type_name -> control.v1.VolumeView
-	0,  // 19: control.v1.VolumeService.ListVolumes:input_type -> control.v1.ListVolumesRequest
-	5,  // 20: control.v1.VolumeService.GetVolume:input_type -> control.v1.GetVolumeRequest
-	7,  // 21: control.v1.VolumeService.CreateVolume:input_type -> control.v1.CreateVolumeRequest
-	9,  // 22: control.v1.VolumeService.RemoveVolume:input_type -> control.v1.RemoveVolumeRequest
-	11, // 23: control.v1.VolumeService.UpdateVolume:input_type -> control.v1.UpdateVolumeRequest
-	13, // 24: control.v1.VolumeService.MoveVolumes:input_type -> control.v1.MoveVolumesRequest
-	15, // 25: control.v1.VolumeService.CancelVolumeMove:input_type -> control.v1.CancelVolumeMoveRequest
-	17, // 26: control.v1.VolumeService.ChooseVolumeCopy:input_type -> control.v1.ChooseVolumeCopyRequest
-	19, // 27: control.v1.VolumeService.BackupVolume:input_type -> control.v1.BackupVolumeRequest
-	21, // 28: control.v1.VolumeService.RestoreVolume:input_type -> control.v1.RestoreVolumeRequest
-	35, // 29: control.v1.VolumeService.CreateVolumeSnapshot:input_type -> node.v1.CreateVolumeSnapshotRequest
-	36, // 30: control.v1.VolumeService.ListVolumeSnapshots:input_type -> node.v1.ListVolumeSnapshotsRequest
-	37, // 31: control.v1.VolumeService.RemoveVolumeSnapshot:input_type -> node.v1.RemoveVolumeSnapshotRequest
-	38, // 32: control.v1.VolumeService.RestoreVolumeSnapshot:input_type -> node.v1.RestoreVolumeSnapshotRequest
-	1,  // 33: control.v1.VolumeService.ListVolumes:output_type -> control.v1.ListVolumesResponse
-	6,  // 34: control.v1.VolumeService.GetVolume:output_type -> control.v1.GetVolumeResponse
-	8,  // 35: control.v1.VolumeService.CreateVolume:output_type -> control.v1.CreateVolumeResponse
-	10, // 36: control.v1.VolumeService.RemoveVolume:output_type -> control.v1.RemoveVolumeResponse
-	12, // 37: control.v1.VolumeService.UpdateVolume:output_type -> control.v1.UpdateVolumeResponse
-	14, // 38: control.v1.VolumeService.MoveVolumes:output_type -> control.v1.MoveVolumesResponse
-	16, // 39: control.v1.VolumeService.CancelVolumeMove:output_type -> control.v1.CancelVolumeMoveResponse
-	18, // 40: control.v1.VolumeService.ChooseVolumeCopy:output_type -> control.v1.ChooseVolumeCopyResponse
-	20, // 41: control.v1.VolumeService.BackupVolume:output_type -> control.v1.BackupVolumeResponse
-	22, // 42: control.v1.VolumeService.RestoreVolume:output_type -> control.v1.RestoreVolumeResponse
-	39, // 43: control.v1.VolumeService.CreateVolumeSnapshot:output_type -> node.v1.CreateVolumeSnapshotResponse
-	40, // 44: control.v1.VolumeService.ListVolumeSnapshots:output_type -> node.v1.ListVolumeSnapshotsResponse
-	41, // 45: control.v1.VolumeService.RemoveVolumeSnapshot:output_type -> node.v1.RemoveVolumeSnapshotResponse
-	42, // 46: control.v1.VolumeService.RestoreVolumeSnapshot:output_type -> node.v1.RestoreVolumeSnapshotResponse
-	33, // [33:47] is the sub-list for method output_type
-	19, // [19:33] is the sub-list for method input_type
-	19, // [19:19] is the sub-list for extension type_name
-	19, // [19:19] is the sub-list for extension extendee
-	0,  // [0:19] is the sub-list for field type_name
+	3,  // 0: control.v1.ListVolumesResponse.volumes:type_name -> control.v1.VolumeView
+	26, // 1: control.v1.VolumeView.volume:type_name -> cluster.v1.Volume
+	6,  // 2: control.v1.VolumeView.holders:type_name -> control.v1.VolumeHolder
+	27, // 3: control.v1.VolumeView.transfer:type_name -> cluster.v1.VolumeTransfer
+	28, // 4: control.v1.VolumeView.protection:type_name -> cluster.v1.VolumeProtection
+	29, // 5: control.v1.VolumeView.backup:type_name -> cluster.v1.BackupStatus
+	4,  // 6: control.v1.VolumeView.standby:type_name -> control.v1.StandbyView
+	30, // 7: control.v1.StandbyView.round:type_name -> cluster.v1.StandbyRound
+	0,  // 8: control.v1.ListedCopy.kind:type_name -> control.v1.ListedCopy.Kind
+	31, // 9: control.v1.ListedCopy.at:type_name -> google.protobuf.Timestamp
+	32, // 10: control.v1.VolumeHolder.volume:type_name -> cluster.v1.NodeVolume
+	3,  // 11: control.v1.GetVolumeResponse.volume:type_name -> control.v1.VolumeView
+	5,  // 12: control.v1.GetVolumeResponse.copies:type_name -> control.v1.ListedCopy
+	33, // 13: control.v1.CreateVolumeRequest.spec:type_name -> cluster.v1.VolumeSpec
+	34, // 14: control.v1.CreateVolumeRequest.policy:type_name -> cluster.v1.VolumePolicy
+	35, // 15: control.v1.CreateVolumeRequest.docker_form:type_name -> cluster.v1.DockerForm
+	3,  // 16: control.v1.CreateVolumeResponse.volume:type_name -> control.v1.VolumeView
+	36, // 17: control.v1.UpdateVolumeRequest.availability:type_name -> cluster.v1.VolumePolicy.Availability
+	25, // 18: control.v1.UpdateVolumeRequest.add_labels:type_name -> control.v1.UpdateVolumeRequest.AddLabelsEntry
+	3,  // 19: control.v1.UpdateVolumeResponse.volume:type_name -> control.v1.VolumeView
+	37, // 20: control.v1.MoveVolumesRequest.max_downtime:type_name -> google.protobuf.Duration
+	3,  // 21: control.v1.ChooseVolumeCopyResponse.volume:type_name -> control.v1.VolumeView
+	1,  // 22: control.v1.VolumeService.ListVolumes:input_type -> control.v1.ListVolumesRequest
+	7,  // 23: control.v1.VolumeService.GetVolume:input_type -> control.v1.GetVolumeRequest
+	9,  // 24: control.v1.VolumeService.CreateVolume:input_type -> control.v1.CreateVolumeRequest
+	11, // 25: control.v1.VolumeService.RemoveVolume:input_type -> control.v1.RemoveVolumeRequest
+	13, // 26: control.v1.VolumeService.UpdateVolume:input_type -> control.v1.UpdateVolumeRequest
+	15, // 27: control.v1.VolumeService.MoveVolumes:input_type -> control.v1.MoveVolumesRequest
+	17, // 28: control.v1.VolumeService.CancelVolumeMove:input_type -> control.v1.CancelVolumeMoveRequest
+	19, // 29: control.v1.VolumeService.ChooseVolumeCopy:input_type -> control.v1.ChooseVolumeCopyRequest
+	21, // 30: control.v1.VolumeService.BackupVolume:input_type -> control.v1.BackupVolumeRequest
+	23, // 31: control.v1.VolumeService.RestoreVolume:input_type -> control.v1.RestoreVolumeRequest
+	38, // 32: control.v1.VolumeService.CreateVolumeSnapshot:input_type -> node.v1.CreateVolumeSnapshotRequest
+	39, // 33: control.v1.VolumeService.ListVolumeSnapshots:input_type -> node.v1.ListVolumeSnapshotsRequest
+	40, // 34: control.v1.VolumeService.RemoveVolumeSnapshot:input_type -> node.v1.RemoveVolumeSnapshotRequest
+	41, // 35: control.v1.VolumeService.RestoreVolumeSnapshot:input_type -> node.v1.RestoreVolumeSnapshotRequest
+	2,  // 36: control.v1.VolumeService.ListVolumes:output_type -> control.v1.ListVolumesResponse
+	8,  // 37: control.v1.VolumeService.GetVolume:output_type -> control.v1.GetVolumeResponse
+	10, // 38: control.v1.VolumeService.CreateVolume:output_type -> control.v1.CreateVolumeResponse
+	12, // 39: control.v1.VolumeService.RemoveVolume:output_type -> control.v1.RemoveVolumeResponse
+	14, // 40: control.v1.VolumeService.UpdateVolume:output_type -> control.v1.UpdateVolumeResponse
+	16, // 41: control.v1.VolumeService.MoveVolumes:output_type -> control.v1.MoveVolumesResponse
+	18, // 42: control.v1.VolumeService.CancelVolumeMove:output_type -> control.v1.CancelVolumeMoveResponse
+	20, // 43: control.v1.VolumeService.ChooseVolumeCopy:output_type -> control.v1.ChooseVolumeCopyResponse
+	22, // 44: control.v1.VolumeService.BackupVolume:output_type -> control.v1.BackupVolumeResponse
+	24, // 45: control.v1.VolumeService.RestoreVolume:output_type -> control.v1.RestoreVolumeResponse
+	42, // 46: control.v1.VolumeService.CreateVolumeSnapshot:output_type -> node.v1.CreateVolumeSnapshotResponse
+	43, // 47: control.v1.VolumeService.ListVolumeSnapshots:output_type -> node.v1.ListVolumeSnapshotsResponse
+	44, // 48: control.v1.VolumeService.RemoveVolumeSnapshot:output_type -> node.v1.RemoveVolumeSnapshotResponse
+	45, // 49: control.v1.VolumeService.RestoreVolumeSnapshot:output_type -> node.v1.RestoreVolumeSnapshotResponse
+	36, // [36:50] is the sub-list for method output_type
+	22, // [22:36] is the sub-list for method input_type
+	22, // [22:22] is the sub-list for extension type_name
+	22, // [22:22] is the sub-list for extension extendee
+	0,  // [0:22] is the sub-list for field type_name
 }
 
 func init() { file_control_v1_volume_proto_init() }
@@ -1615,13 +1857,14 @@ func file_control_v1_volume_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_control_v1_volume_proto_rawDesc), len(file_control_v1_volume_proto_rawDesc)),
-			NumEnums:      0,
-			NumMessages:   24,
+			NumEnums:      1,
+			NumMessages:   25,
 			NumExtensions: 0,
 			NumServices:   1,
 		},
 		GoTypes:           file_control_v1_volume_proto_goTypes,
 		DependencyIndexes: file_control_v1_volume_proto_depIdxs,
+		EnumInfos:         file_control_v1_volume_proto_enumTypes,
 		MessageInfos:      file_control_v1_volume_proto_msgTypes,
 	}.Build()
 	File_control_v1_volume_proto = out.File

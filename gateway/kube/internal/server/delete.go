@@ -64,6 +64,7 @@ func (s *Server) delete(ctx context.Context, r *request) error {
 	if err := d.execute(ctx); err != nil {
 		return err
 	}
+	d.awaitQuickReplacement(ctx)
 	// kube-apiserver returns the objects of these resources, and a Status for the others.
 	if d.finalizing || slices.Contains([]string{kinds.Pods, kinds.Services, kinds.Namespaces, kinds.PersistentVolumeClaims, kinds.PersistentVolumes, kinds.ServiceAccounts}, r.resource.Plural) {
 		return r.respond(http.StatusOK, d.entry)

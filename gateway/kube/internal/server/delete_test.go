@@ -5,6 +5,7 @@ import (
 	"net/http/httptest"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/containerd/errdefs"
 	"google.golang.org/protobuf/proto"
@@ -14,6 +15,7 @@ import (
 	"github.com/muster/muster/gateway/kube/internal/translate/names"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
+	kubepb "github.com/muster/muster/proto/kube/v1"
 	"github.com/muster/muster/proto/lifecycle"
 )
 
@@ -80,6 +82,27 @@ func TestForegroundDeletionWaitsForPods(t *testing.T) {
 		run(t, func(c apiClient) {
 			c.startPod("metadata: {finalizers: ["+tt.finalizers+"]}", tt.task)
 			expectWarning(c.t, c.expect("DELETE "+deployments+"/web", tt.options, 200), tt.warning)
+		})
+	}
+}
+
+func TestDeletionOfAStatefulPodWaitsForAQuickStop(t *testing.T) {
+	for _, tt := range []struct {
+		stop, response time.Duration
+		status         int
+	}{
+		{30 * time.Millisecond, 30 * time.Millisecond, 404},
+		{time.Second, quickStop, 200},
+	} {
+		run(t, func(c apiClient) {
+			c.expect("POST /apis/apps/v1/namespaces/default/statefulsets", web, 201)
+			task := c.daemon.start("default_web_sts", 1)
+			stop := time.AfterFunc(tt.stop, func() { c.commit(&kubepb.FollowDocumentsResponse{GoneTasks: []string{task.GetId()}}) })
+			defer stop.Stop()
+			start := time.Now()
+			c.expect("DELETE "+pods+"/web-0", "", 200)
+			kubetest.Equal(c.t, "the time until the response", time.Since(start), tt.response)
+			c.expect("GET "+pods+"/web-0", "", tt.status)
 		})
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"google.golang.org/protobuf/types/known/durationpb"
 	batchv1 "k8s.io/api/batch/v1"
@@ -58,6 +59,27 @@ func (d *deletion) stopPod(ctx context.Context) error {
 	// Wait for the cache, because the next eviction must see the reduced disruption budget.
 	_, err := d.server.catchUp(ctx)
 	return err
+}
+
+// quickStop is the time in which a pod stops if it does not use its grace period, which is a whole number of seconds.
+const quickStop = 500 * time.Millisecond
+
+// awaitQuickReplacement delays the response to the deletion of a StatefulSet's pod until the pod is gone, for at most
+// quickStop. After the response, kubectl 1.34 gets the pod and then lists it. If a new pod takes the name between these
+// requests, kubectl waits for that pod's deletion forever, and a pod that stops at once is replaced just then. See
+// https://github.com/kubernetes/kubernetes/issues/135562.
+func (d *deletion) awaitQuickReplacement(ctx context.Context) {
+	owner := metav1.GetControllerOf(d.live)
+	if d.dryRun || d.key.Resource != kinds.Pods || owner == nil || owner.Kind != "StatefulSet" {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, quickStop)
+	defer cancel()
+	// The deletion has succeeded, even if the pod is still terminating.
+	_ = d.server.cache.Await(ctx, func(state cache.Snapshot) bool {
+		pod, ok := state.Pod(d.key.Namespace, d.key.Name)
+		return !ok || pod.Task.GetId() != string(d.live.GetUID())
+	})
 }
 
 // requestGrace replaces the pod's terminationGracePeriodSeconds for this deletion.

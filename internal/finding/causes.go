@@ -72,6 +72,9 @@ var causes = map[whypb.Cause]Explanation{
 	whypb.Cause_CAUSE_VOLUME_UNAVAILABLE: {"volume unavailable", broken, []string{
 		"See its location, tasks and access mode: muster volume inspect --pretty VOLUME",
 	}},
+	whypb.Cause_CAUSE_DATA_SPLIT: {"data split", waiting, []string{
+		"Keep the tasks on the node with the right data, or accept separate data with the service label muster.allow-split=true.",
+	}},
 	whypb.Cause_CAUSE_RESTORE_FAILED: {"restore incomplete", waiting, []string{
 		"Remove the cause, or select another backup or node: muster volume backups restore [--node NODE] VOLUME [BACKUP]",
 		"Or give up the restore: muster volume backups restore --cancel VOLUME",

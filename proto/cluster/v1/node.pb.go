@@ -123,7 +123,7 @@ func (x NodeSpec_Availability) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use NodeSpec_Availability.Descriptor instead.
 func (NodeSpec_Availability) EnumDescriptor() ([]byte, []int) {
-	return file_cluster_v1_node_proto_rawDescGZIP(), []int{2, 0}
+	return file_cluster_v1_node_proto_rawDescGZIP(), []int{3, 0}
 }
 
 type NodeStatus_State int32
@@ -185,7 +185,7 @@ func (x NodeStatus_State) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use NodeStatus_State.Descriptor instead.
 func (NodeStatus_State) EnumDescriptor() ([]byte, []int) {
-	return file_cluster_v1_node_proto_rawDescGZIP(), []int{4, 0}
+	return file_cluster_v1_node_proto_rawDescGZIP(), []int{5, 0}
 }
 
 // Node is a host in the cluster.
@@ -217,7 +217,10 @@ type Node struct {
 	// endpoints connect the node's standalone containers to networks of the cluster.
 	Endpoints []*NodeEndpoint `protobuf:"bytes,14,rep,name=endpoints,proto3" json:"endpoints,omitempty"`
 	// tainted_at maps the key of each no-execute taint to the time when it was added. Set by the state machine.
-	TaintedAt     map[string]*timestamppb.Timestamp `protobuf:"bytes,20,rep,name=tainted_at,json=taintedAt,proto3" json:"tainted_at,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	TaintedAt map[string]*timestamppb.Timestamp `protobuf:"bytes,20,rep,name=tainted_at,json=taintedAt,proto3" json:"tainted_at,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	// written_binds are the host paths in which tasks may have stored data, oldest first. They outlive the tasks and
+	// their services. Set by the state machine.
+	WrittenBinds  []*WrittenBind `protobuf:"bytes,30,rep,name=written_binds,json=writtenBinds,proto3" json:"written_binds,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -357,6 +360,77 @@ func (x *Node) GetTaintedAt() map[string]*timestamppb.Timestamp {
 	return nil
 }
 
+func (x *Node) GetWrittenBinds() []*WrittenBind {
+	if x != nil {
+		return x.WrittenBinds
+	}
+	return nil
+}
+
+// WrittenBind records that a task has started on a node with a writable bind mount.
+type WrittenBind struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// service is the name of the task's service.
+	Service string `protobuf:"bytes,1,opt,name=service,proto3" json:"service,omitempty"`
+	// source is the host path. Its templates are not expanded.
+	Source string `protobuf:"bytes,2,opt,name=source,proto3" json:"source,omitempty"`
+	// slot is the task's slot if the path depends on it, and otherwise 0.
+	Slot          uint32 `protobuf:"varint,3,opt,name=slot,proto3" json:"slot,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *WrittenBind) Reset() {
+	*x = WrittenBind{}
+	mi := &file_cluster_v1_node_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *WrittenBind) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*WrittenBind) ProtoMessage() {}
+
+func (x *WrittenBind) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_v1_node_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use WrittenBind.ProtoReflect.Descriptor instead.
+func (*WrittenBind) Descriptor() ([]byte, []int) {
+	return file_cluster_v1_node_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *WrittenBind) GetService() string {
+	if x != nil {
+		return x.Service
+	}
+	return ""
+}
+
+func (x *WrittenBind) GetSource() string {
+	if x != nil {
+		return x.Source
+	}
+	return ""
+}
+
+func (x *WrittenBind) GetSlot() uint32 {
+	if x != nil {
+		return x.Slot
+	}
+	return 0
+}
+
 // NodeEndpoint is the connection of a running standalone container to a network of the cluster.
 type NodeEndpoint struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -374,7 +448,7 @@ type NodeEndpoint struct {
 
 func (x *NodeEndpoint) Reset() {
 	*x = NodeEndpoint{}
-	mi := &file_cluster_v1_node_proto_msgTypes[1]
+	mi := &file_cluster_v1_node_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -386,7 +460,7 @@ func (x *NodeEndpoint) String() string {
 func (*NodeEndpoint) ProtoMessage() {}
 
 func (x *NodeEndpoint) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_node_proto_msgTypes[1]
+	mi := &file_cluster_v1_node_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -399,7 +473,7 @@ func (x *NodeEndpoint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeEndpoint.ProtoReflect.Descriptor instead.
 func (*NodeEndpoint) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_node_proto_rawDescGZIP(), []int{1}
+	return file_cluster_v1_node_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *NodeEndpoint) GetId() string {
@@ -455,7 +529,7 @@ type NodeSpec struct {
 
 func (x *NodeSpec) Reset() {
 	*x = NodeSpec{}
-	mi := &file_cluster_v1_node_proto_msgTypes[2]
+	mi := &file_cluster_v1_node_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -467,7 +541,7 @@ func (x *NodeSpec) String() string {
 func (*NodeSpec) ProtoMessage() {}
 
 func (x *NodeSpec) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_node_proto_msgTypes[2]
+	mi := &file_cluster_v1_node_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -480,7 +554,7 @@ func (x *NodeSpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeSpec.ProtoReflect.Descriptor instead.
 func (*NodeSpec) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_node_proto_rawDescGZIP(), []int{2}
+	return file_cluster_v1_node_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *NodeSpec) GetLabels() map[string]string {
@@ -586,7 +660,7 @@ type NodeDescription struct {
 
 func (x *NodeDescription) Reset() {
 	*x = NodeDescription{}
-	mi := &file_cluster_v1_node_proto_msgTypes[3]
+	mi := &file_cluster_v1_node_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -598,7 +672,7 @@ func (x *NodeDescription) String() string {
 func (*NodeDescription) ProtoMessage() {}
 
 func (x *NodeDescription) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_node_proto_msgTypes[3]
+	mi := &file_cluster_v1_node_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -611,7 +685,7 @@ func (x *NodeDescription) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeDescription.ProtoReflect.Descriptor instead.
 func (*NodeDescription) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_node_proto_rawDescGZIP(), []int{3}
+	return file_cluster_v1_node_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *NodeDescription) GetHostname() string {
@@ -820,7 +894,7 @@ type NodeStatus struct {
 
 func (x *NodeStatus) Reset() {
 	*x = NodeStatus{}
-	mi := &file_cluster_v1_node_proto_msgTypes[4]
+	mi := &file_cluster_v1_node_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -832,7 +906,7 @@ func (x *NodeStatus) String() string {
 func (*NodeStatus) ProtoMessage() {}
 
 func (x *NodeStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_node_proto_msgTypes[4]
+	mi := &file_cluster_v1_node_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -845,7 +919,7 @@ func (x *NodeStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeStatus.ProtoReflect.Descriptor instead.
 func (*NodeStatus) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_node_proto_rawDescGZIP(), []int{4}
+	return file_cluster_v1_node_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *NodeStatus) GetState() NodeStatus_State {
@@ -908,7 +982,7 @@ type NodeImage struct {
 
 func (x *NodeImage) Reset() {
 	*x = NodeImage{}
-	mi := &file_cluster_v1_node_proto_msgTypes[5]
+	mi := &file_cluster_v1_node_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -920,7 +994,7 @@ func (x *NodeImage) String() string {
 func (*NodeImage) ProtoMessage() {}
 
 func (x *NodeImage) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_node_proto_msgTypes[5]
+	mi := &file_cluster_v1_node_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -933,7 +1007,7 @@ func (x *NodeImage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeImage.ProtoReflect.Descriptor instead.
 func (*NodeImage) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_node_proto_rawDescGZIP(), []int{5}
+	return file_cluster_v1_node_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *NodeImage) GetName() string {
@@ -1004,7 +1078,7 @@ type ImageTag struct {
 
 func (x *ImageTag) Reset() {
 	*x = ImageTag{}
-	mi := &file_cluster_v1_node_proto_msgTypes[6]
+	mi := &file_cluster_v1_node_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1016,7 +1090,7 @@ func (x *ImageTag) String() string {
 func (*ImageTag) ProtoMessage() {}
 
 func (x *ImageTag) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_node_proto_msgTypes[6]
+	mi := &file_cluster_v1_node_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1029,7 +1103,7 @@ func (x *ImageTag) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageTag.ProtoReflect.Descriptor instead.
 func (*ImageTag) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_node_proto_rawDescGZIP(), []int{6}
+	return file_cluster_v1_node_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *ImageTag) GetName() string {
@@ -1065,7 +1139,7 @@ var File_cluster_v1_node_proto protoreflect.FileDescriptor
 const file_cluster_v1_node_proto_rawDesc = "" +
 	"\n" +
 	"\x15cluster/v1/node.proto\x12\n" +
-	"cluster.v1\x1a\x13call/v1/since.proto\x1a\x18cluster/v1/finding.proto\x1a\x18cluster/v1/service.proto\x1a\x17cluster/v1/volume.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xf1\x05\n" +
+	"cluster.v1\x1a\x13call/v1/since.proto\x1a\x18cluster/v1/finding.proto\x1a\x18cluster/v1/service.proto\x1a\x17cluster/v1/volume.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xb5\x06\n" +
 	"\x04Node\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\x04R\aversion\x129\n" +
@@ -1085,10 +1159,15 @@ const file_cluster_v1_node_proto_rawDesc = "" +
 	"\avolumes\x18\r \x03(\v2\x16.cluster.v1.NodeVolumeR\avolumes\x12<\n" +
 	"\tendpoints\x18\x0e \x03(\v2\x18.cluster.v1.NodeEndpointB\x04\xe0\xf9\x18\x03R\tendpoints\x12D\n" +
 	"\n" +
-	"tainted_at\x18\x14 \x03(\v2\x1f.cluster.v1.Node.TaintedAtEntryB\x04\xe0\xf9\x18\x04R\ttaintedAt\x1aX\n" +
+	"tainted_at\x18\x14 \x03(\v2\x1f.cluster.v1.Node.TaintedAtEntryB\x04\xe0\xf9\x18\x04R\ttaintedAt\x12B\n" +
+	"\rwritten_binds\x18\x1e \x03(\v2\x17.cluster.v1.WrittenBindB\x04\xe0\xf9\x18\x05R\fwrittenBinds\x1aX\n" +
 	"\x0eTaintedAtEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x120\n" +
-	"\x05value\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x05value:\x028\x01\"\x94\x01\n" +
+	"\x05value\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x05value:\x028\x01\"S\n" +
+	"\vWrittenBind\x12\x18\n" +
+	"\aservice\x18\x01 \x01(\tR\aservice\x12\x16\n" +
+	"\x06source\x18\x02 \x01(\tR\x06source\x12\x12\n" +
+	"\x04slot\x18\x03 \x01(\rR\x04slot\"\x94\x01\n" +
 	"\fNodeEndpoint\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12!\n" +
 	"\fcontainer_id\x18\x02 \x01(\tR\vcontainerId\x12\x1d\n" +
@@ -1195,57 +1274,59 @@ func file_cluster_v1_node_proto_rawDescGZIP() []byte {
 
 var (
 	file_cluster_v1_node_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-	file_cluster_v1_node_proto_msgTypes  = make([]protoimpl.MessageInfo, 10)
+	file_cluster_v1_node_proto_msgTypes  = make([]protoimpl.MessageInfo, 11)
 	file_cluster_v1_node_proto_goTypes   = []any{
 		NodeRole(0),                   // 0: cluster.v1.NodeRole
 		NodeSpec_Availability(0),      // 1: cluster.v1.NodeSpec.Availability
 		NodeStatus_State(0),           // 2: cluster.v1.NodeStatus.State
 		(*Node)(nil),                  // 3: cluster.v1.Node
-		(*NodeEndpoint)(nil),          // 4: cluster.v1.NodeEndpoint
-		(*NodeSpec)(nil),              // 5: cluster.v1.NodeSpec
-		(*NodeDescription)(nil),       // 6: cluster.v1.NodeDescription
-		(*NodeStatus)(nil),            // 7: cluster.v1.NodeStatus
-		(*NodeImage)(nil),             // 8: cluster.v1.NodeImage
-		(*ImageTag)(nil),              // 9: cluster.v1.ImageTag
-		nil,                           // 10: cluster.v1.Node.TaintedAtEntry
-		nil,                           // 11: cluster.v1.NodeSpec.LabelsEntry
-		nil,                           // 12: cluster.v1.NodeDescription.LabelsEntry
-		(*timestamppb.Timestamp)(nil), // 13: google.protobuf.Timestamp
-		(*NodeVolume)(nil),            // 14: cluster.v1.NodeVolume
-		(*Platform)(nil),              // 15: cluster.v1.Platform
-		(*Resources)(nil),             // 16: cluster.v1.Resources
-		(*Finding)(nil),               // 17: cluster.v1.Finding
+		(*WrittenBind)(nil),           // 4: cluster.v1.WrittenBind
+		(*NodeEndpoint)(nil),          // 5: cluster.v1.NodeEndpoint
+		(*NodeSpec)(nil),              // 6: cluster.v1.NodeSpec
+		(*NodeDescription)(nil),       // 7: cluster.v1.NodeDescription
+		(*NodeStatus)(nil),            // 8: cluster.v1.NodeStatus
+		(*NodeImage)(nil),             // 9: cluster.v1.NodeImage
+		(*ImageTag)(nil),              // 10: cluster.v1.ImageTag
+		nil,                           // 11: cluster.v1.Node.TaintedAtEntry
+		nil,                           // 12: cluster.v1.NodeSpec.LabelsEntry
+		nil,                           // 13: cluster.v1.NodeDescription.LabelsEntry
+		(*timestamppb.Timestamp)(nil), // 14: google.protobuf.Timestamp
+		(*NodeVolume)(nil),            // 15: cluster.v1.NodeVolume
+		(*Platform)(nil),              // 16: cluster.v1.Platform
+		(*Resources)(nil),             // 17: cluster.v1.Resources
+		(*Finding)(nil),               // 18: cluster.v1.Finding
 	}
 )
 
 var file_cluster_v1_node_proto_depIdxs = []int32{
-	13, // 0: cluster.v1.Node.created_at:type_name -> google.protobuf.Timestamp
-	13, // 1: cluster.v1.Node.updated_at:type_name -> google.protobuf.Timestamp
-	5,  // 2: cluster.v1.Node.spec:type_name -> cluster.v1.NodeSpec
+	14, // 0: cluster.v1.Node.created_at:type_name -> google.protobuf.Timestamp
+	14, // 1: cluster.v1.Node.updated_at:type_name -> google.protobuf.Timestamp
+	6,  // 2: cluster.v1.Node.spec:type_name -> cluster.v1.NodeSpec
 	0,  // 3: cluster.v1.Node.role:type_name -> cluster.v1.NodeRole
-	6,  // 4: cluster.v1.Node.description:type_name -> cluster.v1.NodeDescription
-	7,  // 5: cluster.v1.Node.status:type_name -> cluster.v1.NodeStatus
-	8,  // 6: cluster.v1.Node.images:type_name -> cluster.v1.NodeImage
-	14, // 7: cluster.v1.Node.volumes:type_name -> cluster.v1.NodeVolume
-	4,  // 8: cluster.v1.Node.endpoints:type_name -> cluster.v1.NodeEndpoint
-	10, // 9: cluster.v1.Node.tainted_at:type_name -> cluster.v1.Node.TaintedAtEntry
-	11, // 10: cluster.v1.NodeSpec.labels:type_name -> cluster.v1.NodeSpec.LabelsEntry
-	1,  // 11: cluster.v1.NodeSpec.availability:type_name -> cluster.v1.NodeSpec.Availability
-	0,  // 12: cluster.v1.NodeSpec.role:type_name -> cluster.v1.NodeRole
-	15, // 13: cluster.v1.NodeDescription.platform:type_name -> cluster.v1.Platform
-	16, // 14: cluster.v1.NodeDescription.resources:type_name -> cluster.v1.Resources
-	12, // 15: cluster.v1.NodeDescription.labels:type_name -> cluster.v1.NodeDescription.LabelsEntry
-	17, // 16: cluster.v1.NodeDescription.findings:type_name -> cluster.v1.Finding
-	2,  // 17: cluster.v1.NodeStatus.state:type_name -> cluster.v1.NodeStatus.State
-	13, // 18: cluster.v1.NodeStatus.since:type_name -> google.protobuf.Timestamp
-	15, // 19: cluster.v1.NodeImage.platforms:type_name -> cluster.v1.Platform
-	8,  // 20: cluster.v1.ImageTag.image:type_name -> cluster.v1.NodeImage
-	13, // 21: cluster.v1.Node.TaintedAtEntry.value:type_name -> google.protobuf.Timestamp
-	22, // [22:22] is the sub-list for method output_type
-	22, // [22:22] is the sub-list for method input_type
-	22, // [22:22] is the sub-list for extension type_name
-	22, // [22:22] is the sub-list for extension extendee
-	0,  // [0:22] is the sub-list for field type_name
+	7,  // 4: cluster.v1.Node.description:type_name -> cluster.v1.NodeDescription
+	8,  // 5: cluster.v1.Node.status:type_name -> cluster.v1.NodeStatus
+	9,  // 6: cluster.v1.Node.images:type_name -> cluster.v1.NodeImage
+	15, // 7: cluster.v1.Node.volumes:type_name -> cluster.v1.NodeVolume
+	5,  // 8: cluster.v1.Node.endpoints:type_name -> cluster.v1.NodeEndpoint
+	11, // 9: cluster.v1.Node.tainted_at:type_name -> cluster.v1.Node.TaintedAtEntry
+	4,  // 10: cluster.v1.Node.written_binds:type_name -> cluster.v1.WrittenBind
+	12, // 11: cluster.v1.NodeSpec.labels:type_name -> cluster.v1.NodeSpec.LabelsEntry
+	1,  // 12: cluster.v1.NodeSpec.availability:type_name -> cluster.v1.NodeSpec.Availability
+	0,  // 13: cluster.v1.NodeSpec.role:type_name -> cluster.v1.NodeRole
+	16, // 14: cluster.v1.NodeDescription.platform:type_name -> cluster.v1.Platform
+	17, // 15: cluster.v1.NodeDescription.resources:type_name -> cluster.v1.Resources
+	13, // 16: cluster.v1.NodeDescription.labels:type_name -> cluster.v1.NodeDescription.LabelsEntry
+	18, // 17: cluster.v1.NodeDescription.findings:type_name -> cluster.v1.Finding
+	2,  // 18: cluster.v1.NodeStatus.state:type_name -> cluster.v1.NodeStatus.State
+	14, // 19: cluster.v1.NodeStatus.since:type_name -> google.protobuf.Timestamp
+	16, // 20: cluster.v1.NodeImage.platforms:type_name -> cluster.v1.Platform
+	9,  // 21: cluster.v1.ImageTag.image:type_name -> cluster.v1.NodeImage
+	14, // 22: cluster.v1.Node.TaintedAtEntry.value:type_name -> google.protobuf.Timestamp
+	23, // [23:23] is the sub-list for method output_type
+	23, // [23:23] is the sub-list for method input_type
+	23, // [23:23] is the sub-list for extension type_name
+	23, // [23:23] is the sub-list for extension extendee
+	0,  // [0:23] is the sub-list for field type_name
 }
 
 func init() { file_cluster_v1_node_proto_init() }
@@ -1262,7 +1343,7 @@ func file_cluster_v1_node_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_cluster_v1_node_proto_rawDesc), len(file_cluster_v1_node_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   10,
+			NumMessages:   11,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

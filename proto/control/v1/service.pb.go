@@ -1415,8 +1415,10 @@ func (x *ScaleServiceRequest) GetReplicas() uint32 {
 }
 
 type ScaleServiceResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Service       *v1.Service            `protobuf:"bytes,1,opt,name=service,proto3" json:"service,omitempty"`
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Service *v1.Service            `protobuf:"bytes,1,opt,name=service,proto3" json:"service,omitempty"`
+	// warnings are as in UpdateServiceResponse.
+	Warnings      []string `protobuf:"bytes,2,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1454,6 +1456,13 @@ func (*ScaleServiceResponse) Descriptor() ([]byte, []int) {
 func (x *ScaleServiceResponse) GetService() *v1.Service {
 	if x != nil {
 		return x.Service
+	}
+	return nil
+}
+
+func (x *ScaleServiceResponse) GetWarnings() []string {
+	if x != nil {
+		return x.Warnings
 	}
 	return nil
 }
@@ -2227,9 +2236,10 @@ const file_control_v1_service_proto_rawDesc = "" +
 	"\anode_id\x18\x04 \x01(\tR\x06nodeId\"Q\n" +
 	"\x13ScaleServiceRequest\x12\x1e\n" +
 	"\aservice\x18\x01 \x01(\tB\x04\xe0\xf3\x18\x01R\aservice\x12\x1a\n" +
-	"\breplicas\x18\x02 \x01(\rR\breplicas\"E\n" +
+	"\breplicas\x18\x02 \x01(\rR\breplicas\"a\n" +
 	"\x14ScaleServiceResponse\x12-\n" +
-	"\aservice\x18\x01 \x01(\v2\x13.cluster.v1.ServiceR\aservice\"b\n" +
+	"\aservice\x18\x01 \x01(\v2\x13.cluster.v1.ServiceR\aservice\x12\x1a\n" +
+	"\bwarnings\x18\x02 \x03(\tR\bwarnings\"b\n" +
 	"\x16RollbackServiceRequest\x12\x1e\n" +
 	"\aservice\x18\x01 \x01(\tB\x04\xe0\xf3\x18\x01R\aservice\x12\x0e\n" +
 	"\x02to\x18\x02 \x01(\x04R\x02to\x12\x18\n" +

@@ -934,8 +934,10 @@ type UpdateVolumeRequest struct {
 	// availability is left unchanged if it is unspecified.
 	Availability v1.VolumePolicy_Availability `protobuf:"varint,2,opt,name=availability,proto3,enum=cluster.v1.VolumePolicy_Availability" json:"availability,omitempty"`
 	// add_labels are applied after remove_labels.
-	AddLabels     map[string]string `protobuf:"bytes,3,rep,name=add_labels,json=addLabels,proto3" json:"add_labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	RemoveLabels  []string          `protobuf:"bytes,4,rep,name=remove_labels,json=removeLabels,proto3" json:"remove_labels,omitempty"`
+	AddLabels    map[string]string `protobuf:"bytes,3,rep,name=add_labels,json=addLabels,proto3" json:"add_labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	RemoveLabels []string          `protobuf:"bytes,4,rep,name=remove_labels,json=removeLabels,proto3" json:"remove_labels,omitempty"`
+	// scope is SINGLE, or unspecified to leave it unchanged. At most one node may have data of the volume.
+	Scope         v1.VolumePolicy_Scope `protobuf:"varint,10,opt,name=scope,proto3,enum=cluster.v1.VolumePolicy_Scope" json:"scope,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -996,6 +998,13 @@ func (x *UpdateVolumeRequest) GetRemoveLabels() []string {
 		return x.RemoveLabels
 	}
 	return nil
+}
+
+func (x *UpdateVolumeRequest) GetScope() v1.VolumePolicy_Scope {
+	if x != nil {
+		return x.Scope
+	}
+	return v1.VolumePolicy_Scope(0)
 }
 
 type UpdateVolumeResponse struct {
@@ -1658,13 +1667,15 @@ const file_control_v1_volume_proto_rawDesc = "" +
 	"\x13RemoveVolumeRequest\x12\x18\n" +
 	"\x04name\x18\x01 \x01(\tB\x04\xe0\xf3\x18\x01R\x04name\"*\n" +
 	"\x14RemoveVolumeResponse\x12\x12\n" +
-	"\x04down\x18\x01 \x03(\tR\x04down\"\xac\x02\n" +
+	"\x04down\x18\x01 \x03(\tR\x04down\"\xe2\x02\n" +
 	"\x13UpdateVolumeRequest\x12\x18\n" +
 	"\x04name\x18\x01 \x01(\tB\x04\xe0\xf3\x18\x01R\x04name\x12I\n" +
 	"\favailability\x18\x02 \x01(\x0e2%.cluster.v1.VolumePolicy.AvailabilityR\favailability\x12M\n" +
 	"\n" +
 	"add_labels\x18\x03 \x03(\v2..control.v1.UpdateVolumeRequest.AddLabelsEntryR\taddLabels\x12#\n" +
-	"\rremove_labels\x18\x04 \x03(\tR\fremoveLabels\x1a<\n" +
+	"\rremove_labels\x18\x04 \x03(\tR\fremoveLabels\x124\n" +
+	"\x05scope\x18\n" +
+	" \x01(\x0e2\x1e.cluster.v1.VolumePolicy.ScopeR\x05scope\x1a<\n" +
 	"\x0eAddLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"F\n" +
@@ -1777,15 +1788,16 @@ var (
 		(*v1.VolumePolicy)(nil),                   // 34: cluster.v1.VolumePolicy
 		(*v1.DockerForm)(nil),                     // 35: cluster.v1.DockerForm
 		v1.VolumePolicy_Availability(0),           // 36: cluster.v1.VolumePolicy.Availability
-		(*durationpb.Duration)(nil),               // 37: google.protobuf.Duration
-		(*v11.CreateVolumeSnapshotRequest)(nil),   // 38: node.v1.CreateVolumeSnapshotRequest
-		(*v11.ListVolumeSnapshotsRequest)(nil),    // 39: node.v1.ListVolumeSnapshotsRequest
-		(*v11.RemoveVolumeSnapshotRequest)(nil),   // 40: node.v1.RemoveVolumeSnapshotRequest
-		(*v11.RestoreVolumeSnapshotRequest)(nil),  // 41: node.v1.RestoreVolumeSnapshotRequest
-		(*v11.CreateVolumeSnapshotResponse)(nil),  // 42: node.v1.CreateVolumeSnapshotResponse
-		(*v11.ListVolumeSnapshotsResponse)(nil),   // 43: node.v1.ListVolumeSnapshotsResponse
-		(*v11.RemoveVolumeSnapshotResponse)(nil),  // 44: node.v1.RemoveVolumeSnapshotResponse
-		(*v11.RestoreVolumeSnapshotResponse)(nil), // 45: node.v1.RestoreVolumeSnapshotResponse
+		v1.VolumePolicy_Scope(0),                  // 37: cluster.v1.VolumePolicy.Scope
+		(*durationpb.Duration)(nil),               // 38: google.protobuf.Duration
+		(*v11.CreateVolumeSnapshotRequest)(nil),   // 39: node.v1.CreateVolumeSnapshotRequest
+		(*v11.ListVolumeSnapshotsRequest)(nil),    // 40: node.v1.ListVolumeSnapshotsRequest
+		(*v11.RemoveVolumeSnapshotRequest)(nil),   // 41: node.v1.RemoveVolumeSnapshotRequest
+		(*v11.RestoreVolumeSnapshotRequest)(nil),  // 42: node.v1.RestoreVolumeSnapshotRequest
+		(*v11.CreateVolumeSnapshotResponse)(nil),  // 43: node.v1.CreateVolumeSnapshotResponse
+		(*v11.ListVolumeSnapshotsResponse)(nil),   // 44: node.v1.ListVolumeSnapshotsResponse
+		(*v11.RemoveVolumeSnapshotResponse)(nil),  // 45: node.v1.RemoveVolumeSnapshotResponse
+		(*v11.RestoreVolumeSnapshotResponse)(nil), // 46: node.v1.RestoreVolumeSnapshotResponse
 	}
 )
 
@@ -1809,42 +1821,43 @@ var file_control_v1_volume_proto_depIdxs = []int32{
 	3,  // 16: control.v1.CreateVolumeResponse.volume:type_name -> control.v1.VolumeView
 	36, // 17: control.v1.UpdateVolumeRequest.availability:type_name -> cluster.v1.VolumePolicy.Availability
 	25, // 18: control.v1.UpdateVolumeRequest.add_labels:type_name -> control.v1.UpdateVolumeRequest.AddLabelsEntry
-	3,  // 19: control.v1.UpdateVolumeResponse.volume:type_name -> control.v1.VolumeView
-	37, // 20: control.v1.MoveVolumesRequest.max_downtime:type_name -> google.protobuf.Duration
-	3,  // 21: control.v1.ChooseVolumeCopyResponse.volume:type_name -> control.v1.VolumeView
-	1,  // 22: control.v1.VolumeService.ListVolumes:input_type -> control.v1.ListVolumesRequest
-	7,  // 23: control.v1.VolumeService.GetVolume:input_type -> control.v1.GetVolumeRequest
-	9,  // 24: control.v1.VolumeService.CreateVolume:input_type -> control.v1.CreateVolumeRequest
-	11, // 25: control.v1.VolumeService.RemoveVolume:input_type -> control.v1.RemoveVolumeRequest
-	13, // 26: control.v1.VolumeService.UpdateVolume:input_type -> control.v1.UpdateVolumeRequest
-	15, // 27: control.v1.VolumeService.MoveVolumes:input_type -> control.v1.MoveVolumesRequest
-	17, // 28: control.v1.VolumeService.CancelVolumeMove:input_type -> control.v1.CancelVolumeMoveRequest
-	19, // 29: control.v1.VolumeService.ChooseVolumeCopy:input_type -> control.v1.ChooseVolumeCopyRequest
-	21, // 30: control.v1.VolumeService.BackupVolume:input_type -> control.v1.BackupVolumeRequest
-	23, // 31: control.v1.VolumeService.RestoreVolume:input_type -> control.v1.RestoreVolumeRequest
-	38, // 32: control.v1.VolumeService.CreateVolumeSnapshot:input_type -> node.v1.CreateVolumeSnapshotRequest
-	39, // 33: control.v1.VolumeService.ListVolumeSnapshots:input_type -> node.v1.ListVolumeSnapshotsRequest
-	40, // 34: control.v1.VolumeService.RemoveVolumeSnapshot:input_type -> node.v1.RemoveVolumeSnapshotRequest
-	41, // 35: control.v1.VolumeService.RestoreVolumeSnapshot:input_type -> node.v1.RestoreVolumeSnapshotRequest
-	2,  // 36: control.v1.VolumeService.ListVolumes:output_type -> control.v1.ListVolumesResponse
-	8,  // 37: control.v1.VolumeService.GetVolume:output_type -> control.v1.GetVolumeResponse
-	10, // 38: control.v1.VolumeService.CreateVolume:output_type -> control.v1.CreateVolumeResponse
-	12, // 39: control.v1.VolumeService.RemoveVolume:output_type -> control.v1.RemoveVolumeResponse
-	14, // 40: control.v1.VolumeService.UpdateVolume:output_type -> control.v1.UpdateVolumeResponse
-	16, // 41: control.v1.VolumeService.MoveVolumes:output_type -> control.v1.MoveVolumesResponse
-	18, // 42: control.v1.VolumeService.CancelVolumeMove:output_type -> control.v1.CancelVolumeMoveResponse
-	20, // 43: control.v1.VolumeService.ChooseVolumeCopy:output_type -> control.v1.ChooseVolumeCopyResponse
-	22, // 44: control.v1.VolumeService.BackupVolume:output_type -> control.v1.BackupVolumeResponse
-	24, // 45: control.v1.VolumeService.RestoreVolume:output_type -> control.v1.RestoreVolumeResponse
-	42, // 46: control.v1.VolumeService.CreateVolumeSnapshot:output_type -> node.v1.CreateVolumeSnapshotResponse
-	43, // 47: control.v1.VolumeService.ListVolumeSnapshots:output_type -> node.v1.ListVolumeSnapshotsResponse
-	44, // 48: control.v1.VolumeService.RemoveVolumeSnapshot:output_type -> node.v1.RemoveVolumeSnapshotResponse
-	45, // 49: control.v1.VolumeService.RestoreVolumeSnapshot:output_type -> node.v1.RestoreVolumeSnapshotResponse
-	36, // [36:50] is the sub-list for method output_type
-	22, // [22:36] is the sub-list for method input_type
-	22, // [22:22] is the sub-list for extension type_name
-	22, // [22:22] is the sub-list for extension extendee
-	0,  // [0:22] is the sub-list for field type_name
+	37, // 19: control.v1.UpdateVolumeRequest.scope:type_name -> cluster.v1.VolumePolicy.Scope
+	3,  // 20: control.v1.UpdateVolumeResponse.volume:type_name -> control.v1.VolumeView
+	38, // 21: control.v1.MoveVolumesRequest.max_downtime:type_name -> google.protobuf.Duration
+	3,  // 22: control.v1.ChooseVolumeCopyResponse.volume:type_name -> control.v1.VolumeView
+	1,  // 23: control.v1.VolumeService.ListVolumes:input_type -> control.v1.ListVolumesRequest
+	7,  // 24: control.v1.VolumeService.GetVolume:input_type -> control.v1.GetVolumeRequest
+	9,  // 25: control.v1.VolumeService.CreateVolume:input_type -> control.v1.CreateVolumeRequest
+	11, // 26: control.v1.VolumeService.RemoveVolume:input_type -> control.v1.RemoveVolumeRequest
+	13, // 27: control.v1.VolumeService.UpdateVolume:input_type -> control.v1.UpdateVolumeRequest
+	15, // 28: control.v1.VolumeService.MoveVolumes:input_type -> control.v1.MoveVolumesRequest
+	17, // 29: control.v1.VolumeService.CancelVolumeMove:input_type -> control.v1.CancelVolumeMoveRequest
+	19, // 30: control.v1.VolumeService.ChooseVolumeCopy:input_type -> control.v1.ChooseVolumeCopyRequest
+	21, // 31: control.v1.VolumeService.BackupVolume:input_type -> control.v1.BackupVolumeRequest
+	23, // 32: control.v1.VolumeService.RestoreVolume:input_type -> control.v1.RestoreVolumeRequest
+	39, // 33: control.v1.VolumeService.CreateVolumeSnapshot:input_type -> node.v1.CreateVolumeSnapshotRequest
+	40, // 34: control.v1.VolumeService.ListVolumeSnapshots:input_type -> node.v1.ListVolumeSnapshotsRequest
+	41, // 35: control.v1.VolumeService.RemoveVolumeSnapshot:input_type -> node.v1.RemoveVolumeSnapshotRequest
+	42, // 36: control.v1.VolumeService.RestoreVolumeSnapshot:input_type -> node.v1.RestoreVolumeSnapshotRequest
+	2,  // 37: control.v1.VolumeService.ListVolumes:output_type -> control.v1.ListVolumesResponse
+	8,  // 38: control.v1.VolumeService.GetVolume:output_type -> control.v1.GetVolumeResponse
+	10, // 39: control.v1.VolumeService.CreateVolume:output_type -> control.v1.CreateVolumeResponse
+	12, // 40: control.v1.VolumeService.RemoveVolume:output_type -> control.v1.RemoveVolumeResponse
+	14, // 41: control.v1.VolumeService.UpdateVolume:output_type -> control.v1.UpdateVolumeResponse
+	16, // 42: control.v1.VolumeService.MoveVolumes:output_type -> control.v1.MoveVolumesResponse
+	18, // 43: control.v1.VolumeService.CancelVolumeMove:output_type -> control.v1.CancelVolumeMoveResponse
+	20, // 44: control.v1.VolumeService.ChooseVolumeCopy:output_type -> control.v1.ChooseVolumeCopyResponse
+	22, // 45: control.v1.VolumeService.BackupVolume:output_type -> control.v1.BackupVolumeResponse
+	24, // 46: control.v1.VolumeService.RestoreVolume:output_type -> control.v1.RestoreVolumeResponse
+	43, // 47: control.v1.VolumeService.CreateVolumeSnapshot:output_type -> node.v1.CreateVolumeSnapshotResponse
+	44, // 48: control.v1.VolumeService.ListVolumeSnapshots:output_type -> node.v1.ListVolumeSnapshotsResponse
+	45, // 49: control.v1.VolumeService.RemoveVolumeSnapshot:output_type -> node.v1.RemoveVolumeSnapshotResponse
+	46, // 50: control.v1.VolumeService.RestoreVolumeSnapshot:output_type -> node.v1.RestoreVolumeSnapshotResponse
+	37, // [37:51] is the sub-list for method output_type
+	23, // [23:37] is the sub-list for method input_type
+	23, // [23:23] is the sub-list for extension type_name
+	23, // [23:23] is the sub-list for extension extendee
+	0,  // [0:23] is the sub-list for field type_name
 }
 
 func init() { file_control_v1_volume_proto_init() }

@@ -2486,9 +2486,11 @@ type UpdateVolume struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	// version is the version to update. It is 0 for a volume that only nodes have reported.
-	Version       uint64                        `protobuf:"varint,2,opt,name=version,proto3" json:"version,omitempty"`
-	Labels        map[string]string             `protobuf:"bytes,3,rep,name=labels,proto3" json:"labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	Availability  v12.VolumePolicy_Availability `protobuf:"varint,4,opt,name=availability,proto3,enum=cluster.v1.VolumePolicy_Availability" json:"availability,omitempty"`
+	Version      uint64                        `protobuf:"varint,2,opt,name=version,proto3" json:"version,omitempty"`
+	Labels       map[string]string             `protobuf:"bytes,3,rep,name=labels,proto3" json:"labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	Availability v12.VolumePolicy_Availability `protobuf:"varint,4,opt,name=availability,proto3,enum=cluster.v1.VolumePolicy_Availability" json:"availability,omitempty"`
+	// scope is left unchanged if it is absent.
+	Scope         *v12.VolumePolicy_Scope `protobuf:"varint,10,opt,name=scope,proto3,enum=cluster.v1.VolumePolicy_Scope,oneof" json:"scope,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2549,6 +2551,13 @@ func (x *UpdateVolume) GetAvailability() v12.VolumePolicy_Availability {
 		return x.Availability
 	}
 	return v12.VolumePolicy_Availability(0)
+}
+
+func (x *UpdateVolume) GetScope() v12.VolumePolicy_Scope {
+	if x != nil && x.Scope != nil {
+		return *x.Scope
+	}
+	return v12.VolumePolicy_Scope(0)
 }
 
 // SetVolumeStatus replaces one of the fields of a volume's record that the managers maintain. It creates the record of
@@ -5319,15 +5328,18 @@ const file_raft_v1_command_proto_rawDesc = "" +
 	"\x04spec\x18\x01 \x01(\v2\x16.cluster.v1.VolumeSpecR\x04spec\x120\n" +
 	"\x06policy\x18\x02 \x01(\v2\x18.cluster.v1.VolumePolicyR\x06policy\x12=\n" +
 	"\vdocker_form\x18) \x01(\v2\x16.cluster.v1.DockerFormB\x04\xe0\xf9\x18\x03R\n" +
-	"dockerForm\"\xfd\x01\n" +
+	"dockerForm\"\xc8\x02\n" +
 	"\fUpdateVolume\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\x04R\aversion\x129\n" +
 	"\x06labels\x18\x03 \x03(\v2!.raft.v1.UpdateVolume.LabelsEntryR\x06labels\x12I\n" +
-	"\favailability\x18\x04 \x01(\x0e2%.cluster.v1.VolumePolicy.AvailabilityR\favailability\x1a9\n" +
+	"\favailability\x18\x04 \x01(\x0e2%.cluster.v1.VolumePolicy.AvailabilityR\favailability\x12?\n" +
+	"\x05scope\x18\n" +
+	" \x01(\x0e2\x1e.cluster.v1.VolumePolicy.ScopeB\x04\xe0\xf9\x18\x05H\x00R\x05scope\x88\x01\x01\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x91\x01\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\b\n" +
+	"\x06_scope\"\x91\x01\n" +
 	"\x0fSetVolumeStatus\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1d\n" +
 	"\aversion\x18\x02 \x01(\x04H\x01R\aversion\x88\x01\x01\x125\n" +
@@ -5649,38 +5661,39 @@ var (
 		(*v12.VolumeSpec)(nil),           // 92: cluster.v1.VolumeSpec
 		(*v12.VolumePolicy)(nil),         // 93: cluster.v1.VolumePolicy
 		v12.VolumePolicy_Availability(0), // 94: cluster.v1.VolumePolicy.Availability
-		(*v12.VolumeStandby)(nil),        // 95: cluster.v1.VolumeStandby
-		(*v12.VolumeMove)(nil),           // 96: cluster.v1.VolumeMove
-		v12.VolumeMove_Phase(0),          // 97: cluster.v1.VolumeMove.Phase
-		(*v12.DataRestore)(nil),          // 98: cluster.v1.DataRestore
-		(*v12.NodeSpec)(nil),             // 99: cluster.v1.NodeSpec
-		(*v12.NodeDescription)(nil),      // 100: cluster.v1.NodeDescription
-		(*v12.NodeStatus)(nil),           // 101: cluster.v1.NodeStatus
-		(*v12.NodeImage)(nil),            // 102: cluster.v1.NodeImage
-		(*v12.NodeVolume)(nil),           // 103: cluster.v1.NodeVolume
-		(*v12.ServiceSpec)(nil),          // 104: cluster.v1.ServiceSpec
-		(*v12.Port)(nil),                 // 105: cluster.v1.Port
-		(*v12.ResolvedImage)(nil),        // 106: cluster.v1.ResolvedImage
-		(*v12.ResolvedFile)(nil),         // 107: cluster.v1.ResolvedFile
-		(*v12.AutoscalePolicy)(nil),      // 108: cluster.v1.AutoscalePolicy
-		(*v12.JobStatus)(nil),            // 109: cluster.v1.JobStatus
-		(*v12.UpdateStatus)(nil),         // 110: cluster.v1.UpdateStatus
-		(*v12.RebalanceStatus)(nil),      // 111: cluster.v1.RebalanceStatus
-		(*v12.StackRevision)(nil),        // 112: cluster.v1.StackRevision
-		(*v12.ObjectRef)(nil),            // 113: cluster.v1.ObjectRef
-		(*v12.Document)(nil),             // 114: cluster.v1.Document
-		(*durationpb.Duration)(nil),      // 115: google.protobuf.Duration
-		(*v12.BalancerSpec)(nil),         // 116: cluster.v1.BalancerSpec
-		(*v12.Task)(nil),                 // 117: cluster.v1.Task
-		(*v12.Attachment)(nil),           // 118: cluster.v1.Attachment
-		(*v12.GenericResource)(nil),      // 119: cluster.v1.GenericResource
-		(*v12.NodeEndpoint)(nil),         // 120: cluster.v1.NodeEndpoint
-		v12.TaskState(0),                 // 121: cluster.v1.TaskState
-		(*v12.TaskStatus)(nil),           // 122: cluster.v1.TaskStatus
-		(*v12.ReceiverSpec)(nil),         // 123: cluster.v1.ReceiverSpec
-		(*v12.Notification)(nil),         // 124: cluster.v1.Notification
-		(*v12.VolumeRestore)(nil),        // 125: cluster.v1.VolumeRestore
-		(*v12.TaskMetadata)(nil),         // 126: cluster.v1.TaskMetadata
+		v12.VolumePolicy_Scope(0),        // 95: cluster.v1.VolumePolicy.Scope
+		(*v12.VolumeStandby)(nil),        // 96: cluster.v1.VolumeStandby
+		(*v12.VolumeMove)(nil),           // 97: cluster.v1.VolumeMove
+		v12.VolumeMove_Phase(0),          // 98: cluster.v1.VolumeMove.Phase
+		(*v12.DataRestore)(nil),          // 99: cluster.v1.DataRestore
+		(*v12.NodeSpec)(nil),             // 100: cluster.v1.NodeSpec
+		(*v12.NodeDescription)(nil),      // 101: cluster.v1.NodeDescription
+		(*v12.NodeStatus)(nil),           // 102: cluster.v1.NodeStatus
+		(*v12.NodeImage)(nil),            // 103: cluster.v1.NodeImage
+		(*v12.NodeVolume)(nil),           // 104: cluster.v1.NodeVolume
+		(*v12.ServiceSpec)(nil),          // 105: cluster.v1.ServiceSpec
+		(*v12.Port)(nil),                 // 106: cluster.v1.Port
+		(*v12.ResolvedImage)(nil),        // 107: cluster.v1.ResolvedImage
+		(*v12.ResolvedFile)(nil),         // 108: cluster.v1.ResolvedFile
+		(*v12.AutoscalePolicy)(nil),      // 109: cluster.v1.AutoscalePolicy
+		(*v12.JobStatus)(nil),            // 110: cluster.v1.JobStatus
+		(*v12.UpdateStatus)(nil),         // 111: cluster.v1.UpdateStatus
+		(*v12.RebalanceStatus)(nil),      // 112: cluster.v1.RebalanceStatus
+		(*v12.StackRevision)(nil),        // 113: cluster.v1.StackRevision
+		(*v12.ObjectRef)(nil),            // 114: cluster.v1.ObjectRef
+		(*v12.Document)(nil),             // 115: cluster.v1.Document
+		(*durationpb.Duration)(nil),      // 116: google.protobuf.Duration
+		(*v12.BalancerSpec)(nil),         // 117: cluster.v1.BalancerSpec
+		(*v12.Task)(nil),                 // 118: cluster.v1.Task
+		(*v12.Attachment)(nil),           // 119: cluster.v1.Attachment
+		(*v12.GenericResource)(nil),      // 120: cluster.v1.GenericResource
+		(*v12.NodeEndpoint)(nil),         // 121: cluster.v1.NodeEndpoint
+		v12.TaskState(0),                 // 122: cluster.v1.TaskState
+		(*v12.TaskStatus)(nil),           // 123: cluster.v1.TaskStatus
+		(*v12.ReceiverSpec)(nil),         // 124: cluster.v1.ReceiverSpec
+		(*v12.Notification)(nil),         // 125: cluster.v1.Notification
+		(*v12.VolumeRestore)(nil),        // 126: cluster.v1.VolumeRestore
+		(*v12.TaskMetadata)(nil),         // 127: cluster.v1.TaskMetadata
 	}
 )
 
@@ -5774,71 +5787,72 @@ var file_raft_v1_command_proto_depIdxs = []int32{
 	81,  // 86: raft.v1.CreateVolume.docker_form:type_name -> cluster.v1.DockerForm
 	65,  // 87: raft.v1.UpdateVolume.labels:type_name -> raft.v1.UpdateVolume.LabelsEntry
 	94,  // 88: raft.v1.UpdateVolume.availability:type_name -> cluster.v1.VolumePolicy.Availability
-	95,  // 89: raft.v1.SetVolumeStatus.standby:type_name -> cluster.v1.VolumeStandby
-	96,  // 90: raft.v1.StartVolumeMove.move:type_name -> cluster.v1.VolumeMove
-	97,  // 91: raft.v1.AdvanceVolumeMove.from:type_name -> cluster.v1.VolumeMove.Phase
-	97,  // 92: raft.v1.AdvanceVolumeMove.to:type_name -> cluster.v1.VolumeMove.Phase
-	66,  // 93: raft.v1.PutVolumeRestores.items:type_name -> raft.v1.PutVolumeRestores.Item
-	98,  // 94: raft.v1.SetDataRestore.restore:type_name -> cluster.v1.DataRestore
-	99,  // 95: raft.v1.PutNode.spec:type_name -> cluster.v1.NodeSpec
-	78,  // 96: raft.v1.PutNode.role:type_name -> cluster.v1.NodeRole
-	100, // 97: raft.v1.ObserveNode.description:type_name -> cluster.v1.NodeDescription
-	101, // 98: raft.v1.ObserveNode.status:type_name -> cluster.v1.NodeStatus
-	37,  // 99: raft.v1.ObserveNode.images:type_name -> raft.v1.NodeImages
-	36,  // 100: raft.v1.ObserveNode.found:type_name -> raft.v1.NodeAddresses
-	38,  // 101: raft.v1.ObserveNode.volumes:type_name -> raft.v1.NodeVolumes
-	102, // 102: raft.v1.NodeImages.images:type_name -> cluster.v1.NodeImage
-	103, // 103: raft.v1.NodeVolumes.volumes:type_name -> cluster.v1.NodeVolume
-	71,  // 104: raft.v1.DeleteNode.expires_at:type_name -> google.protobuf.Timestamp
-	104, // 105: raft.v1.PutService.spec:type_name -> cluster.v1.ServiceSpec
-	105, // 106: raft.v1.PutService.ports:type_name -> cluster.v1.Port
-	106, // 107: raft.v1.PutService.images:type_name -> cluster.v1.ResolvedImage
-	107, // 108: raft.v1.PutService.files:type_name -> cluster.v1.ResolvedFile
-	81,  // 109: raft.v1.PutService.docker_form:type_name -> cluster.v1.DockerForm
-	108, // 110: raft.v1.AutoscaleService.policy:type_name -> cluster.v1.AutoscalePolicy
-	109, // 111: raft.v1.SetJobStatus.status:type_name -> cluster.v1.JobStatus
-	110, // 112: raft.v1.SetUpdateStatus.status:type_name -> cluster.v1.UpdateStatus
-	104, // 113: raft.v1.SetUpdateStatus.spec:type_name -> cluster.v1.ServiceSpec
-	106, // 114: raft.v1.SetUpdateStatus.images:type_name -> cluster.v1.ResolvedImage
-	107, // 115: raft.v1.SetUpdateStatus.files:type_name -> cluster.v1.ResolvedFile
-	111, // 116: raft.v1.SetRebalanceStatus.status:type_name -> cluster.v1.RebalanceStatus
-	112, // 117: raft.v1.ChangeStack.revisions:type_name -> cluster.v1.StackRevision
-	113, // 118: raft.v1.ChangeStack.retired:type_name -> cluster.v1.ObjectRef
-	10,  // 119: raft.v1.ChangeStack.networks:type_name -> raft.v1.CreateNetwork
-	12,  // 120: raft.v1.ChangeStack.files:type_name -> raft.v1.PutFile
-	24,  // 121: raft.v1.ChangeStack.new_volumes:type_name -> raft.v1.CreateVolume
-	25,  // 122: raft.v1.ChangeStack.volumes:type_name -> raft.v1.UpdateVolume
-	40,  // 123: raft.v1.ChangeStack.services:type_name -> raft.v1.PutService
-	67,  // 124: raft.v1.ChangeStack.policies:type_name -> raft.v1.ChangeStack.PoliciesEntry
-	114, // 125: raft.v1.ChangeStack.documents:type_name -> cluster.v1.Document
-	49,  // 126: raft.v1.ChangeStack.balancers:type_name -> raft.v1.PutBalancer
-	68,  // 127: raft.v1.ChangeStack.paused:type_name -> raft.v1.ChangeStack.PausedEntry
-	69,  // 128: raft.v1.ChangeStack.successors:type_name -> raft.v1.ChangeStack.SuccessorsEntry
-	70,  // 129: raft.v1.ChangeStack.task_metadata:type_name -> raft.v1.ChangeStack.TaskMetadataEntry
-	115, // 130: raft.v1.ChangeStack.stop_grace:type_name -> google.protobuf.Duration
-	114, // 131: raft.v1.WriteVolatile.document:type_name -> cluster.v1.Document
-	116, // 132: raft.v1.PutBalancer.spec:type_name -> cluster.v1.BalancerSpec
-	117, // 133: raft.v1.CreateTask.task:type_name -> cluster.v1.Task
-	118, // 134: raft.v1.AssignTask.attachments:type_name -> cluster.v1.Attachment
-	119, // 135: raft.v1.AssignTask.generic:type_name -> cluster.v1.GenericResource
-	120, // 136: raft.v1.PutEndpoint.endpoint:type_name -> cluster.v1.NodeEndpoint
-	121, // 137: raft.v1.SetDesired.desired:type_name -> cluster.v1.TaskState
-	115, // 138: raft.v1.SetDesired.stop_grace:type_name -> google.protobuf.Duration
-	122, // 139: raft.v1.ObserveTask.status:type_name -> cluster.v1.TaskStatus
-	123, // 140: raft.v1.CreateReceiver.spec:type_name -> cluster.v1.ReceiverSpec
-	124, // 141: raft.v1.QueueNotifications.notifications:type_name -> cluster.v1.Notification
-	115, // 142: raft.v1.RecordDelivery.retry_after:type_name -> google.protobuf.Duration
-	92,  // 143: raft.v1.PutVolumeRestores.Item.spec:type_name -> cluster.v1.VolumeSpec
-	125, // 144: raft.v1.PutVolumeRestores.Item.from:type_name -> cluster.v1.VolumeRestore
-	125, // 145: raft.v1.PutVolumeRestores.Item.to:type_name -> cluster.v1.VolumeRestore
-	108, // 146: raft.v1.ChangeStack.PoliciesEntry.value:type_name -> cluster.v1.AutoscalePolicy
-	24,  // 147: raft.v1.ChangeStack.SuccessorsEntry.value:type_name -> raft.v1.CreateVolume
-	126, // 148: raft.v1.ChangeStack.TaskMetadataEntry.value:type_name -> cluster.v1.TaskMetadata
-	149, // [149:149] is the sub-list for method output_type
-	149, // [149:149] is the sub-list for method input_type
-	149, // [149:149] is the sub-list for extension type_name
-	149, // [149:149] is the sub-list for extension extendee
-	0,   // [0:149] is the sub-list for field type_name
+	95,  // 89: raft.v1.UpdateVolume.scope:type_name -> cluster.v1.VolumePolicy.Scope
+	96,  // 90: raft.v1.SetVolumeStatus.standby:type_name -> cluster.v1.VolumeStandby
+	97,  // 91: raft.v1.StartVolumeMove.move:type_name -> cluster.v1.VolumeMove
+	98,  // 92: raft.v1.AdvanceVolumeMove.from:type_name -> cluster.v1.VolumeMove.Phase
+	98,  // 93: raft.v1.AdvanceVolumeMove.to:type_name -> cluster.v1.VolumeMove.Phase
+	66,  // 94: raft.v1.PutVolumeRestores.items:type_name -> raft.v1.PutVolumeRestores.Item
+	99,  // 95: raft.v1.SetDataRestore.restore:type_name -> cluster.v1.DataRestore
+	100, // 96: raft.v1.PutNode.spec:type_name -> cluster.v1.NodeSpec
+	78,  // 97: raft.v1.PutNode.role:type_name -> cluster.v1.NodeRole
+	101, // 98: raft.v1.ObserveNode.description:type_name -> cluster.v1.NodeDescription
+	102, // 99: raft.v1.ObserveNode.status:type_name -> cluster.v1.NodeStatus
+	37,  // 100: raft.v1.ObserveNode.images:type_name -> raft.v1.NodeImages
+	36,  // 101: raft.v1.ObserveNode.found:type_name -> raft.v1.NodeAddresses
+	38,  // 102: raft.v1.ObserveNode.volumes:type_name -> raft.v1.NodeVolumes
+	103, // 103: raft.v1.NodeImages.images:type_name -> cluster.v1.NodeImage
+	104, // 104: raft.v1.NodeVolumes.volumes:type_name -> cluster.v1.NodeVolume
+	71,  // 105: raft.v1.DeleteNode.expires_at:type_name -> google.protobuf.Timestamp
+	105, // 106: raft.v1.PutService.spec:type_name -> cluster.v1.ServiceSpec
+	106, // 107: raft.v1.PutService.ports:type_name -> cluster.v1.Port
+	107, // 108: raft.v1.PutService.images:type_name -> cluster.v1.ResolvedImage
+	108, // 109: raft.v1.PutService.files:type_name -> cluster.v1.ResolvedFile
+	81,  // 110: raft.v1.PutService.docker_form:type_name -> cluster.v1.DockerForm
+	109, // 111: raft.v1.AutoscaleService.policy:type_name -> cluster.v1.AutoscalePolicy
+	110, // 112: raft.v1.SetJobStatus.status:type_name -> cluster.v1.JobStatus
+	111, // 113: raft.v1.SetUpdateStatus.status:type_name -> cluster.v1.UpdateStatus
+	105, // 114: raft.v1.SetUpdateStatus.spec:type_name -> cluster.v1.ServiceSpec
+	107, // 115: raft.v1.SetUpdateStatus.images:type_name -> cluster.v1.ResolvedImage
+	108, // 116: raft.v1.SetUpdateStatus.files:type_name -> cluster.v1.ResolvedFile
+	112, // 117: raft.v1.SetRebalanceStatus.status:type_name -> cluster.v1.RebalanceStatus
+	113, // 118: raft.v1.ChangeStack.revisions:type_name -> cluster.v1.StackRevision
+	114, // 119: raft.v1.ChangeStack.retired:type_name -> cluster.v1.ObjectRef
+	10,  // 120: raft.v1.ChangeStack.networks:type_name -> raft.v1.CreateNetwork
+	12,  // 121: raft.v1.ChangeStack.files:type_name -> raft.v1.PutFile
+	24,  // 122: raft.v1.ChangeStack.new_volumes:type_name -> raft.v1.CreateVolume
+	25,  // 123: raft.v1.ChangeStack.volumes:type_name -> raft.v1.UpdateVolume
+	40,  // 124: raft.v1.ChangeStack.services:type_name -> raft.v1.PutService
+	67,  // 125: raft.v1.ChangeStack.policies:type_name -> raft.v1.ChangeStack.PoliciesEntry
+	115, // 126: raft.v1.ChangeStack.documents:type_name -> cluster.v1.Document
+	49,  // 127: raft.v1.ChangeStack.balancers:type_name -> raft.v1.PutBalancer
+	68,  // 128: raft.v1.ChangeStack.paused:type_name -> raft.v1.ChangeStack.PausedEntry
+	69,  // 129: raft.v1.ChangeStack.successors:type_name -> raft.v1.ChangeStack.SuccessorsEntry
+	70,  // 130: raft.v1.ChangeStack.task_metadata:type_name -> raft.v1.ChangeStack.TaskMetadataEntry
+	116, // 131: raft.v1.ChangeStack.stop_grace:type_name -> google.protobuf.Duration
+	115, // 132: raft.v1.WriteVolatile.document:type_name -> cluster.v1.Document
+	117, // 133: raft.v1.PutBalancer.spec:type_name -> cluster.v1.BalancerSpec
+	118, // 134: raft.v1.CreateTask.task:type_name -> cluster.v1.Task
+	119, // 135: raft.v1.AssignTask.attachments:type_name -> cluster.v1.Attachment
+	120, // 136: raft.v1.AssignTask.generic:type_name -> cluster.v1.GenericResource
+	121, // 137: raft.v1.PutEndpoint.endpoint:type_name -> cluster.v1.NodeEndpoint
+	122, // 138: raft.v1.SetDesired.desired:type_name -> cluster.v1.TaskState
+	116, // 139: raft.v1.SetDesired.stop_grace:type_name -> google.protobuf.Duration
+	123, // 140: raft.v1.ObserveTask.status:type_name -> cluster.v1.TaskStatus
+	124, // 141: raft.v1.CreateReceiver.spec:type_name -> cluster.v1.ReceiverSpec
+	125, // 142: raft.v1.QueueNotifications.notifications:type_name -> cluster.v1.Notification
+	116, // 143: raft.v1.RecordDelivery.retry_after:type_name -> google.protobuf.Duration
+	92,  // 144: raft.v1.PutVolumeRestores.Item.spec:type_name -> cluster.v1.VolumeSpec
+	126, // 145: raft.v1.PutVolumeRestores.Item.from:type_name -> cluster.v1.VolumeRestore
+	126, // 146: raft.v1.PutVolumeRestores.Item.to:type_name -> cluster.v1.VolumeRestore
+	109, // 147: raft.v1.ChangeStack.PoliciesEntry.value:type_name -> cluster.v1.AutoscalePolicy
+	24,  // 148: raft.v1.ChangeStack.SuccessorsEntry.value:type_name -> raft.v1.CreateVolume
+	127, // 149: raft.v1.ChangeStack.TaskMetadataEntry.value:type_name -> cluster.v1.TaskMetadata
+	150, // [150:150] is the sub-list for method output_type
+	150, // [150:150] is the sub-list for method input_type
+	150, // [150:150] is the sub-list for extension type_name
+	150, // [150:150] is the sub-list for extension extendee
+	0,   // [0:150] is the sub-list for field type_name
 }
 
 func init() { file_raft_v1_command_proto_init() }
@@ -5908,6 +5922,7 @@ func file_raft_v1_command_proto_init() {
 		(*Change_PutBackupSet)(nil),
 		(*Change_Note)(nil),
 	}
+	file_raft_v1_command_proto_msgTypes[25].OneofWrappers = []any{}
 	file_raft_v1_command_proto_msgTypes[26].OneofWrappers = []any{
 		(*SetVolumeStatus_Standby)(nil),
 	}

@@ -192,6 +192,10 @@ var causes = map[whypb.Cause]Explanation{
 	whypb.Cause_CAUSE_VOLUME_BACKUP_LATE: {"volume backup late", broken, []string{
 		"Store a backup, and follow its progress: muster volume backups create VOLUME",
 	}},
+	whypb.Cause_CAUSE_VOLUME_BACKUP_SHRUNK: {"volume backup shrunk", broken, []string{
+		"If data was lost, restore the held backup: muster volume backups restore VOLUME BACKUP",
+		"If the change was intended: muster volume backups accept VOLUME",
+	}},
 	whypb.Cause_CAUSE_BACKUP_CHECK_FAILED: {"backup check failed", broken, []string{
 		"Repair a damaged repository with restic, or move it away. For its location: muster volume backups key VOLUME",
 		"Then store a backup, which repeats the check: muster volume backups create VOLUME",

@@ -8,13 +8,11 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
-// Resolve completes the result of [Parse] with the defaults. A value can equal its default, so it also records which
-// values the settings specify. cluster is nil if the cluster has no backup schedule.
+// Resolve completes the result of [Parse] with the defaults. A value can equal its default, so it also records whether
+// the settings specify the retention. cluster is nil if the cluster has no backup schedule.
 func Resolve(p *clusterpb.VolumeProtection, settings map[string]string, cluster *clusterpb.BackupSpec) {
 	has := func(label string) bool { _, ok := settings[label]; return ok }
-	p.UserSet = &clusterpb.VolumeProtection_UserSet{
-		BackupSchedule: has(BackupLabel), Retention: has(KeepLabel), Standby: has(StandbyLabel), StandbyInterval: has(IntervalLabel), MaxPause: has(MaxPauseLabel),
-	}
+	p.UserSet = &clusterpb.VolumeProtection_UserSet{Retention: has(KeepLabel)}
 	if cluster.GetVolumes() && !p.GetBackupOff() {
 		p.BackupSchedule = cmp.Or(p.GetBackupSchedule(), cluster.GetSchedule())
 	}

@@ -34,7 +34,9 @@ type TransferUpdate struct {
 	// pause is the time for which the volume's writers were frozen.
 	Pause *durationpb.Duration `protobuf:"bytes,3,opt,name=pause,proto3" json:"pause,omitempty"`
 	// image is true if the name in progress or result is the name of an image.
-	Image         bool `protobuf:"varint,4,opt,name=image,proto3" json:"image,omitempty"`
+	Image bool `protobuf:"varint,4,opt,name=image,proto3" json:"image,omitempty"`
+	// drop is set with a result if the volume's backups have a drop that no user has accepted.
+	Drop          *v11.BackupDrop `protobuf:"bytes,10,opt,name=drop,proto3" json:"drop,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -97,9 +99,18 @@ func (x *TransferUpdate) GetImage() bool {
 	return false
 }
 
+func (x *TransferUpdate) GetDrop() *v11.BackupDrop {
+	if x != nil {
+		return x.Drop
+	}
+	return nil
+}
+
 type CreateVolumeBackupRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// backup_name optionally names the backup. A named backup does not expire.
+	BackupName    string `protobuf:"bytes,2,opt,name=backup_name,json=backupName,proto3" json:"backup_name,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -137,6 +148,13 @@ func (*CreateVolumeBackupRequest) Descriptor() ([]byte, []int) {
 func (x *CreateVolumeBackupRequest) GetName() string {
 	if x != nil {
 		return x.Name
+	}
+	return ""
+}
+
+func (x *CreateVolumeBackupRequest) GetBackupName() string {
+	if x != nil {
+		return x.BackupName
 	}
 	return ""
 }
@@ -369,7 +387,10 @@ type VolumeBackup struct {
 	Name   string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	Backup *v1.RepositoryBackup   `protobuf:"bytes,2,opt,name=backup,proto3" json:"backup,omitempty"`
 	// former is true for a backup of a copy that was since removed or replaced. Such a backup does not expire.
-	Former        bool `protobuf:"varint,3,opt,name=former,proto3" json:"former,omitempty"`
+	Former bool `protobuf:"varint,3,opt,name=former,proto3" json:"former,omitempty"`
+	// reasons are the reasons why retention keeps the backup, such as "daily" or "held", or "expired" if it has none. The
+	// list is empty for images, and unless the request names a volume.
+	Reasons       []string `protobuf:"bytes,10,rep,name=reasons,proto3" json:"reasons,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -423,6 +444,13 @@ func (x *VolumeBackup) GetFormer() bool {
 		return x.Former
 	}
 	return false
+}
+
+func (x *VolumeBackup) GetReasons() []string {
+	if x != nil {
+		return x.Reasons
+	}
+	return nil
 }
 
 type CheckVolumeBackupsRequest struct {
@@ -514,12 +542,101 @@ func (x *CheckVolumeBackupsResponse) GetAttempt() *v11.BackupAttempt {
 	return nil
 }
 
+type AcceptVolumeBackupsRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AcceptVolumeBackupsRequest) Reset() {
+	*x = AcceptVolumeBackupsRequest{}
+	mi := &file_backup_v1_volume_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AcceptVolumeBackupsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AcceptVolumeBackupsRequest) ProtoMessage() {}
+
+func (x *AcceptVolumeBackupsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_backup_v1_volume_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AcceptVolumeBackupsRequest.ProtoReflect.Descriptor instead.
+func (*AcceptVolumeBackupsRequest) Descriptor() ([]byte, []int) {
+	return file_backup_v1_volume_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *AcceptVolumeBackupsRequest) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+// AcceptVolumeBackupsResponse is sent for each drop that the request has accepted.
+type AcceptVolumeBackupsResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Drop          *v11.BackupDrop        `protobuf:"bytes,1,opt,name=drop,proto3" json:"drop,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AcceptVolumeBackupsResponse) Reset() {
+	*x = AcceptVolumeBackupsResponse{}
+	mi := &file_backup_v1_volume_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AcceptVolumeBackupsResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AcceptVolumeBackupsResponse) ProtoMessage() {}
+
+func (x *AcceptVolumeBackupsResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_backup_v1_volume_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AcceptVolumeBackupsResponse.ProtoReflect.Descriptor instead.
+func (*AcceptVolumeBackupsResponse) Descriptor() ([]byte, []int) {
+	return file_backup_v1_volume_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *AcceptVolumeBackupsResponse) GetDrop() *v11.BackupDrop {
+	if x != nil {
+		return x.Drop
+	}
+	return nil
+}
+
 type RemoveVolumeBackupsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	// ids are backup IDs or unique prefixes. Either ids or former must be set.
+	// ids are backup names, IDs or unique prefixes of IDs. Either ids or former must be set.
 	Ids []string `protobuf:"bytes,2,rep,name=ids,proto3" json:"ids,omitempty"`
-	// former selects all backups of copies that were removed or replaced.
+	// former selects all backups of copies that were removed or replaced, except named and held ones.
 	Former        bool `protobuf:"varint,3,opt,name=former,proto3" json:"former,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -527,7 +644,7 @@ type RemoveVolumeBackupsRequest struct {
 
 func (x *RemoveVolumeBackupsRequest) Reset() {
 	*x = RemoveVolumeBackupsRequest{}
-	mi := &file_backup_v1_volume_proto_msgTypes[10]
+	mi := &file_backup_v1_volume_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -539,7 +656,7 @@ func (x *RemoveVolumeBackupsRequest) String() string {
 func (*RemoveVolumeBackupsRequest) ProtoMessage() {}
 
 func (x *RemoveVolumeBackupsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_backup_v1_volume_proto_msgTypes[10]
+	mi := &file_backup_v1_volume_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -552,7 +669,7 @@ func (x *RemoveVolumeBackupsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveVolumeBackupsRequest.ProtoReflect.Descriptor instead.
 func (*RemoveVolumeBackupsRequest) Descriptor() ([]byte, []int) {
-	return file_backup_v1_volume_proto_rawDescGZIP(), []int{10}
+	return file_backup_v1_volume_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *RemoveVolumeBackupsRequest) GetName() string {
@@ -586,7 +703,7 @@ type RemoveVolumeBackupsResponse struct {
 
 func (x *RemoveVolumeBackupsResponse) Reset() {
 	*x = RemoveVolumeBackupsResponse{}
-	mi := &file_backup_v1_volume_proto_msgTypes[11]
+	mi := &file_backup_v1_volume_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -598,7 +715,7 @@ func (x *RemoveVolumeBackupsResponse) String() string {
 func (*RemoveVolumeBackupsResponse) ProtoMessage() {}
 
 func (x *RemoveVolumeBackupsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_backup_v1_volume_proto_msgTypes[11]
+	mi := &file_backup_v1_volume_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -611,7 +728,7 @@ func (x *RemoveVolumeBackupsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveVolumeBackupsResponse.ProtoReflect.Descriptor instead.
 func (*RemoveVolumeBackupsResponse) Descriptor() ([]byte, []int) {
-	return file_backup_v1_volume_proto_rawDescGZIP(), []int{11}
+	return file_backup_v1_volume_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *RemoveVolumeBackupsResponse) GetId() string {
@@ -630,7 +747,7 @@ type GetVolumeBackupKeyRequest struct {
 
 func (x *GetVolumeBackupKeyRequest) Reset() {
 	*x = GetVolumeBackupKeyRequest{}
-	mi := &file_backup_v1_volume_proto_msgTypes[12]
+	mi := &file_backup_v1_volume_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -642,7 +759,7 @@ func (x *GetVolumeBackupKeyRequest) String() string {
 func (*GetVolumeBackupKeyRequest) ProtoMessage() {}
 
 func (x *GetVolumeBackupKeyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_backup_v1_volume_proto_msgTypes[12]
+	mi := &file_backup_v1_volume_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -655,7 +772,7 @@ func (x *GetVolumeBackupKeyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetVolumeBackupKeyRequest.ProtoReflect.Descriptor instead.
 func (*GetVolumeBackupKeyRequest) Descriptor() ([]byte, []int) {
-	return file_backup_v1_volume_proto_rawDescGZIP(), []int{12}
+	return file_backup_v1_volume_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *GetVolumeBackupKeyRequest) GetName() string {
@@ -676,7 +793,7 @@ type GetVolumeBackupKeyResponse struct {
 
 func (x *GetVolumeBackupKeyResponse) Reset() {
 	*x = GetVolumeBackupKeyResponse{}
-	mi := &file_backup_v1_volume_proto_msgTypes[13]
+	mi := &file_backup_v1_volume_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -688,7 +805,7 @@ func (x *GetVolumeBackupKeyResponse) String() string {
 func (*GetVolumeBackupKeyResponse) ProtoMessage() {}
 
 func (x *GetVolumeBackupKeyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_backup_v1_volume_proto_msgTypes[13]
+	mi := &file_backup_v1_volume_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -701,7 +818,7 @@ func (x *GetVolumeBackupKeyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetVolumeBackupKeyResponse.ProtoReflect.Descriptor instead.
 func (*GetVolumeBackupKeyResponse) Descriptor() ([]byte, []int) {
-	return file_backup_v1_volume_proto_rawDescGZIP(), []int{13}
+	return file_backup_v1_volume_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *GetVolumeBackupKeyResponse) GetRepository() string {
@@ -722,14 +839,18 @@ var File_backup_v1_volume_proto protoreflect.FileDescriptor
 
 const file_backup_v1_volume_proto_rawDesc = "" +
 	"\n" +
-	"\x16backup/v1/volume.proto\x12\tbackup.v1\x1a\x12call/v1/call.proto\x1a\x17cluster/v1/backup.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x18node/v1/repository.proto\"\xc3\x01\n" +
+	"\x16backup/v1/volume.proto\x12\tbackup.v1\x1a\x12call/v1/call.proto\x1a\x17cluster/v1/backup.proto\x1a\x1acluster/v1/backupset.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x18node/v1/repository.proto\"\xef\x01\n" +
 	"\x0eTransferUpdate\x127\n" +
 	"\bprogress\x18\x01 \x01(\v2\x1b.node.v1.RepositoryProgressR\bprogress\x121\n" +
 	"\x06result\x18\x02 \x01(\v2\x19.node.v1.RepositoryResultR\x06result\x12/\n" +
 	"\x05pause\x18\x03 \x01(\v2\x19.google.protobuf.DurationR\x05pause\x12\x14\n" +
-	"\x05image\x18\x04 \x01(\bR\x05image\"5\n" +
+	"\x05image\x18\x04 \x01(\bR\x05image\x12*\n" +
+	"\x04drop\x18\n" +
+	" \x01(\v2\x16.cluster.v1.BackupDropR\x04drop\"V\n" +
 	"\x19CreateVolumeBackupRequest\x12\x18\n" +
-	"\x04name\x18\x01 \x01(\tB\x04\xe0\xf3\x18\x01R\x04name\"O\n" +
+	"\x04name\x18\x01 \x01(\tB\x04\xe0\xf3\x18\x01R\x04name\x12\x1f\n" +
+	"\vbackup_name\x18\x02 \x01(\tR\n" +
+	"backupName\"O\n" +
 	"\x1aCreateVolumeBackupResponse\x121\n" +
 	"\x06update\x18\x01 \x01(\v2\x19.backup.v1.TransferUpdateR\x06update\"4\n" +
 	"\x17RunVolumeBackupsRequest\x12\x19\n" +
@@ -739,15 +860,21 @@ const file_backup_v1_volume_proto_rawDesc = "" +
 	"\x18ListVolumeBackupsRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\"N\n" +
 	"\x19ListVolumeBackupsResponse\x121\n" +
-	"\abackups\x18\x01 \x03(\v2\x17.backup.v1.VolumeBackupR\abackups\"m\n" +
+	"\abackups\x18\x01 \x03(\v2\x17.backup.v1.VolumeBackupR\abackups\"\x87\x01\n" +
 	"\fVolumeBackup\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x121\n" +
 	"\x06backup\x18\x02 \x01(\v2\x19.node.v1.RepositoryBackupR\x06backup\x12\x16\n" +
-	"\x06former\x18\x03 \x01(\bR\x06former\"5\n" +
+	"\x06former\x18\x03 \x01(\bR\x06former\x12\x18\n" +
+	"\areasons\x18\n" +
+	" \x03(\tR\areasons\"5\n" +
 	"\x19CheckVolumeBackupsRequest\x12\x18\n" +
 	"\x04name\x18\x01 \x01(\tB\x04\xe0\xf3\x18\x01R\x04name\"Q\n" +
 	"\x1aCheckVolumeBackupsResponse\x123\n" +
-	"\aattempt\x18\x01 \x01(\v2\x19.cluster.v1.BackupAttemptR\aattempt\"`\n" +
+	"\aattempt\x18\x01 \x01(\v2\x19.cluster.v1.BackupAttemptR\aattempt\"6\n" +
+	"\x1aAcceptVolumeBackupsRequest\x12\x18\n" +
+	"\x04name\x18\x01 \x01(\tB\x04\xe0\xf3\x18\x01R\x04name\"I\n" +
+	"\x1bAcceptVolumeBackupsResponse\x12*\n" +
+	"\x04drop\x18\x01 \x01(\v2\x16.cluster.v1.BackupDropR\x04drop\"`\n" +
 	"\x1aRemoveVolumeBackupsRequest\x12\x18\n" +
 	"\x04name\x18\x01 \x01(\tB\x04\xe0\xf3\x18\x01R\x04name\x12\x10\n" +
 	"\x03ids\x18\x02 \x03(\tR\x03ids\x12\x16\n" +
@@ -760,13 +887,15 @@ const file_backup_v1_volume_proto_rawDesc = "" +
 	"\n" +
 	"repository\x18\x01 \x01(\tR\n" +
 	"repository\x12\x1f\n" +
-	"\bpassword\x18\x02 \x01(\tB\x03\x80\x01\x01R\bpassword2\xb0\x06\n" +
+	"\bpassword\x18\x02 \x01(\tB\x03\x80\x01\x01R\bpassword2\xb7\a\n" +
 	"\x13VolumeBackupService\x12\x81\x01\n" +
 	"\x12CreateVolumeBackup\x12$.backup.v1.CreateVolumeBackupRequest\x1a%.backup.v1.CreateVolumeBackupResponse\"\x1c\xc8\xf3\x18\x02\xd0\xf3\x18\x01\xda\xf3\x18\x02\x03\x04\xe2\xf4\x18\n" +
 	"use volume0\x01\x12\x7f\n" +
 	"\x10RunVolumeBackups\x12\".backup.v1.RunVolumeBackupsRequest\x1a#.backup.v1.RunVolumeBackupsResponse\" \xc8\xf3\x18\x02\xd0\xf3\x18\x01\xda\xf3\x18\x02\x03\x04\xe2\xf4\x18\x0emanage cluster0\x01\x12\x7f\n" +
 	"\x11ListVolumeBackups\x12#.backup.v1.ListVolumeBackupsRequest\x1a$.backup.v1.ListVolumeBackupsResponse\"\x1d\xc8\xf3\x18\x01\xd0\xf3\x18\x01\xda\xf3\x18\x02\x03\x04\xe2\xf4\x18\vread volume0\x01\x12\x81\x01\n" +
 	"\x12CheckVolumeBackups\x12$.backup.v1.CheckVolumeBackupsRequest\x1a%.backup.v1.CheckVolumeBackupsResponse\"\x1c\xc8\xf3\x18\x02\xd0\xf3\x18\x01\xda\xf3\x18\x02\x03\x04\xe2\xf4\x18\n" +
+	"use volume0\x01\x12\x84\x01\n" +
+	"\x13AcceptVolumeBackups\x12%.backup.v1.AcceptVolumeBackupsRequest\x1a&.backup.v1.AcceptVolumeBackupsResponse\"\x1c\xc8\xf3\x18\x02\xd0\xf3\x18\x01\xda\xf3\x18\x02\x03\x04\xe2\xf4\x18\n" +
 	"use volume0\x01\x12\x88\x01\n" +
 	"\x13RemoveVolumeBackups\x12%.backup.v1.RemoveVolumeBackupsRequest\x1a&.backup.v1.RemoveVolumeBackupsResponse\" \xc8\xf3\x18\x02\xd0\xf3\x18\x01\xda\xf3\x18\x02\x03\x04\xe2\xf4\x18\x0emanage cluster0\x01\x12\x83\x01\n" +
 	"\x12GetVolumeBackupKey\x12$.backup.v1.GetVolumeBackupKeyRequest\x1a%.backup.v1.GetVolumeBackupKeyResponse\" \xc8\xf3\x18\x01\xd0\xf3\x18\x01\xda\xf3\x18\x02\x03\x04\xe2\xf4\x18\x0emanage clusterB\x94\x01\n" +
@@ -786,7 +915,7 @@ func file_backup_v1_volume_proto_rawDescGZIP() []byte {
 }
 
 var (
-	file_backup_v1_volume_proto_msgTypes = make([]protoimpl.MessageInfo, 14)
+	file_backup_v1_volume_proto_msgTypes = make([]protoimpl.MessageInfo, 16)
 	file_backup_v1_volume_proto_goTypes  = []any{
 		(*TransferUpdate)(nil),              // 0: backup.v1.TransferUpdate
 		(*CreateVolumeBackupRequest)(nil),   // 1: backup.v1.CreateVolumeBackupRequest
@@ -798,44 +927,51 @@ var (
 		(*VolumeBackup)(nil),                // 7: backup.v1.VolumeBackup
 		(*CheckVolumeBackupsRequest)(nil),   // 8: backup.v1.CheckVolumeBackupsRequest
 		(*CheckVolumeBackupsResponse)(nil),  // 9: backup.v1.CheckVolumeBackupsResponse
-		(*RemoveVolumeBackupsRequest)(nil),  // 10: backup.v1.RemoveVolumeBackupsRequest
-		(*RemoveVolumeBackupsResponse)(nil), // 11: backup.v1.RemoveVolumeBackupsResponse
-		(*GetVolumeBackupKeyRequest)(nil),   // 12: backup.v1.GetVolumeBackupKeyRequest
-		(*GetVolumeBackupKeyResponse)(nil),  // 13: backup.v1.GetVolumeBackupKeyResponse
-		(*v1.RepositoryProgress)(nil),       // 14: node.v1.RepositoryProgress
-		(*v1.RepositoryResult)(nil),         // 15: node.v1.RepositoryResult
-		(*durationpb.Duration)(nil),         // 16: google.protobuf.Duration
-		(*v1.RepositoryBackup)(nil),         // 17: node.v1.RepositoryBackup
-		(*v11.BackupAttempt)(nil),           // 18: cluster.v1.BackupAttempt
+		(*AcceptVolumeBackupsRequest)(nil),  // 10: backup.v1.AcceptVolumeBackupsRequest
+		(*AcceptVolumeBackupsResponse)(nil), // 11: backup.v1.AcceptVolumeBackupsResponse
+		(*RemoveVolumeBackupsRequest)(nil),  // 12: backup.v1.RemoveVolumeBackupsRequest
+		(*RemoveVolumeBackupsResponse)(nil), // 13: backup.v1.RemoveVolumeBackupsResponse
+		(*GetVolumeBackupKeyRequest)(nil),   // 14: backup.v1.GetVolumeBackupKeyRequest
+		(*GetVolumeBackupKeyResponse)(nil),  // 15: backup.v1.GetVolumeBackupKeyResponse
+		(*v1.RepositoryProgress)(nil),       // 16: node.v1.RepositoryProgress
+		(*v1.RepositoryResult)(nil),         // 17: node.v1.RepositoryResult
+		(*durationpb.Duration)(nil),         // 18: google.protobuf.Duration
+		(*v11.BackupDrop)(nil),              // 19: cluster.v1.BackupDrop
+		(*v1.RepositoryBackup)(nil),         // 20: node.v1.RepositoryBackup
+		(*v11.BackupAttempt)(nil),           // 21: cluster.v1.BackupAttempt
 	}
 )
 
 var file_backup_v1_volume_proto_depIdxs = []int32{
-	14, // 0: backup.v1.TransferUpdate.progress:type_name -> node.v1.RepositoryProgress
-	15, // 1: backup.v1.TransferUpdate.result:type_name -> node.v1.RepositoryResult
-	16, // 2: backup.v1.TransferUpdate.pause:type_name -> google.protobuf.Duration
-	0,  // 3: backup.v1.CreateVolumeBackupResponse.update:type_name -> backup.v1.TransferUpdate
-	0,  // 4: backup.v1.RunVolumeBackupsResponse.update:type_name -> backup.v1.TransferUpdate
-	7,  // 5: backup.v1.ListVolumeBackupsResponse.backups:type_name -> backup.v1.VolumeBackup
-	17, // 6: backup.v1.VolumeBackup.backup:type_name -> node.v1.RepositoryBackup
-	18, // 7: backup.v1.CheckVolumeBackupsResponse.attempt:type_name -> cluster.v1.BackupAttempt
-	1,  // 8: backup.v1.VolumeBackupService.CreateVolumeBackup:input_type -> backup.v1.CreateVolumeBackupRequest
-	3,  // 9: backup.v1.VolumeBackupService.RunVolumeBackups:input_type -> backup.v1.RunVolumeBackupsRequest
-	5,  // 10: backup.v1.VolumeBackupService.ListVolumeBackups:input_type -> backup.v1.ListVolumeBackupsRequest
-	8,  // 11: backup.v1.VolumeBackupService.CheckVolumeBackups:input_type -> backup.v1.CheckVolumeBackupsRequest
-	10, // 12: backup.v1.VolumeBackupService.RemoveVolumeBackups:input_type -> backup.v1.RemoveVolumeBackupsRequest
-	12, // 13: backup.v1.VolumeBackupService.GetVolumeBackupKey:input_type -> backup.v1.GetVolumeBackupKeyRequest
-	2,  // 14: backup.v1.VolumeBackupService.CreateVolumeBackup:output_type -> backup.v1.CreateVolumeBackupResponse
-	4,  // 15: backup.v1.VolumeBackupService.RunVolumeBackups:output_type -> backup.v1.RunVolumeBackupsResponse
-	6,  // 16: backup.v1.VolumeBackupService.ListVolumeBackups:output_type -> backup.v1.ListVolumeBackupsResponse
-	9,  // 17: backup.v1.VolumeBackupService.CheckVolumeBackups:output_type -> backup.v1.CheckVolumeBackupsResponse
-	11, // 18: backup.v1.VolumeBackupService.RemoveVolumeBackups:output_type -> backup.v1.RemoveVolumeBackupsResponse
-	13, // 19: backup.v1.VolumeBackupService.GetVolumeBackupKey:output_type -> backup.v1.GetVolumeBackupKeyResponse
-	14, // [14:20] is the sub-list for method output_type
-	8,  // [8:14] is the sub-list for method input_type
-	8,  // [8:8] is the sub-list for extension type_name
-	8,  // [8:8] is the sub-list for extension extendee
-	0,  // [0:8] is the sub-list for field type_name
+	16, // 0: backup.v1.TransferUpdate.progress:type_name -> node.v1.RepositoryProgress
+	17, // 1: backup.v1.TransferUpdate.result:type_name -> node.v1.RepositoryResult
+	18, // 2: backup.v1.TransferUpdate.pause:type_name -> google.protobuf.Duration
+	19, // 3: backup.v1.TransferUpdate.drop:type_name -> cluster.v1.BackupDrop
+	0,  // 4: backup.v1.CreateVolumeBackupResponse.update:type_name -> backup.v1.TransferUpdate
+	0,  // 5: backup.v1.RunVolumeBackupsResponse.update:type_name -> backup.v1.TransferUpdate
+	7,  // 6: backup.v1.ListVolumeBackupsResponse.backups:type_name -> backup.v1.VolumeBackup
+	20, // 7: backup.v1.VolumeBackup.backup:type_name -> node.v1.RepositoryBackup
+	21, // 8: backup.v1.CheckVolumeBackupsResponse.attempt:type_name -> cluster.v1.BackupAttempt
+	19, // 9: backup.v1.AcceptVolumeBackupsResponse.drop:type_name -> cluster.v1.BackupDrop
+	1,  // 10: backup.v1.VolumeBackupService.CreateVolumeBackup:input_type -> backup.v1.CreateVolumeBackupRequest
+	3,  // 11: backup.v1.VolumeBackupService.RunVolumeBackups:input_type -> backup.v1.RunVolumeBackupsRequest
+	5,  // 12: backup.v1.VolumeBackupService.ListVolumeBackups:input_type -> backup.v1.ListVolumeBackupsRequest
+	8,  // 13: backup.v1.VolumeBackupService.CheckVolumeBackups:input_type -> backup.v1.CheckVolumeBackupsRequest
+	10, // 14: backup.v1.VolumeBackupService.AcceptVolumeBackups:input_type -> backup.v1.AcceptVolumeBackupsRequest
+	12, // 15: backup.v1.VolumeBackupService.RemoveVolumeBackups:input_type -> backup.v1.RemoveVolumeBackupsRequest
+	14, // 16: backup.v1.VolumeBackupService.GetVolumeBackupKey:input_type -> backup.v1.GetVolumeBackupKeyRequest
+	2,  // 17: backup.v1.VolumeBackupService.CreateVolumeBackup:output_type -> backup.v1.CreateVolumeBackupResponse
+	4,  // 18: backup.v1.VolumeBackupService.RunVolumeBackups:output_type -> backup.v1.RunVolumeBackupsResponse
+	6,  // 19: backup.v1.VolumeBackupService.ListVolumeBackups:output_type -> backup.v1.ListVolumeBackupsResponse
+	9,  // 20: backup.v1.VolumeBackupService.CheckVolumeBackups:output_type -> backup.v1.CheckVolumeBackupsResponse
+	11, // 21: backup.v1.VolumeBackupService.AcceptVolumeBackups:output_type -> backup.v1.AcceptVolumeBackupsResponse
+	13, // 22: backup.v1.VolumeBackupService.RemoveVolumeBackups:output_type -> backup.v1.RemoveVolumeBackupsResponse
+	15, // 23: backup.v1.VolumeBackupService.GetVolumeBackupKey:output_type -> backup.v1.GetVolumeBackupKeyResponse
+	17, // [17:24] is the sub-list for method output_type
+	10, // [10:17] is the sub-list for method input_type
+	10, // [10:10] is the sub-list for extension type_name
+	10, // [10:10] is the sub-list for extension extendee
+	0,  // [0:10] is the sub-list for field type_name
 }
 
 func init() { file_backup_v1_volume_proto_init() }
@@ -849,7 +985,7 @@ func file_backup_v1_volume_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_backup_v1_volume_proto_rawDesc), len(file_backup_v1_volume_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   14,
+			NumMessages:   16,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

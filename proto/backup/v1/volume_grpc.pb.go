@@ -24,6 +24,7 @@ const (
 	VolumeBackupService_RunVolumeBackups_FullMethodName    = "/backup.v1.VolumeBackupService/RunVolumeBackups"
 	VolumeBackupService_ListVolumeBackups_FullMethodName   = "/backup.v1.VolumeBackupService/ListVolumeBackups"
 	VolumeBackupService_CheckVolumeBackups_FullMethodName  = "/backup.v1.VolumeBackupService/CheckVolumeBackups"
+	VolumeBackupService_AcceptVolumeBackups_FullMethodName = "/backup.v1.VolumeBackupService/AcceptVolumeBackups"
 	VolumeBackupService_RemoveVolumeBackups_FullMethodName = "/backup.v1.VolumeBackupService/RemoveVolumeBackups"
 	VolumeBackupService_GetVolumeBackupKey_FullMethodName  = "/backup.v1.VolumeBackupService/GetVolumeBackupKey"
 )
@@ -43,6 +44,8 @@ type VolumeBackupServiceClient interface {
 	ListVolumeBackups(ctx context.Context, in *ListVolumeBackupsRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ListVolumeBackupsResponse], error)
 	// CheckVolumeBackups reads and verifies all data of a repository, and records the result.
 	CheckVolumeBackups(ctx context.Context, in *CheckVolumeBackupsRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[CheckVolumeBackupsResponse], error)
+	// AcceptVolumeBackups accepts the size of a volume's newest backup, so that the larger ones before it can expire.
+	AcceptVolumeBackups(ctx context.Context, in *AcceptVolumeBackupsRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[AcceptVolumeBackupsResponse], error)
 	// RemoveVolumeBackups deletes backups.
 	RemoveVolumeBackups(ctx context.Context, in *RemoveVolumeBackupsRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[RemoveVolumeBackupsResponse], error)
 	// GetVolumeBackupKey returns the location and the password of a repository.
@@ -133,9 +136,28 @@ func (c *volumeBackupServiceClient) CheckVolumeBackups(ctx context.Context, in *
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type VolumeBackupService_CheckVolumeBackupsClient = grpc.ServerStreamingClient[CheckVolumeBackupsResponse]
 
+func (c *volumeBackupServiceClient) AcceptVolumeBackups(ctx context.Context, in *AcceptVolumeBackupsRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[AcceptVolumeBackupsResponse], error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	stream, err := c.cc.NewStream(ctx, &VolumeBackupService_ServiceDesc.Streams[4], VolumeBackupService_AcceptVolumeBackups_FullMethodName, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	x := &grpc.GenericClientStream[AcceptVolumeBackupsRequest, AcceptVolumeBackupsResponse]{ClientStream: stream}
+	if err := x.ClientStream.SendMsg(in); err != nil {
+		return nil, err
+	}
+	if err := x.ClientStream.CloseSend(); err != nil {
+		return nil, err
+	}
+	return x, nil
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type VolumeBackupService_AcceptVolumeBackupsClient = grpc.ServerStreamingClient[AcceptVolumeBackupsResponse]
+
 func (c *volumeBackupServiceClient) RemoveVolumeBackups(ctx context.Context, in *RemoveVolumeBackupsRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[RemoveVolumeBackupsResponse], error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	stream, err := c.cc.NewStream(ctx, &VolumeBackupService_ServiceDesc.Streams[4], VolumeBackupService_RemoveVolumeBackups_FullMethodName, cOpts...)
+	stream, err := c.cc.NewStream(ctx, &VolumeBackupService_ServiceDesc.Streams[5], VolumeBackupService_RemoveVolumeBackups_FullMethodName, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -177,6 +199,8 @@ type VolumeBackupServiceServer interface {
 	ListVolumeBackups(*ListVolumeBackupsRequest, grpc.ServerStreamingServer[ListVolumeBackupsResponse]) error
 	// CheckVolumeBackups reads and verifies all data of a repository, and records the result.
 	CheckVolumeBackups(*CheckVolumeBackupsRequest, grpc.ServerStreamingServer[CheckVolumeBackupsResponse]) error
+	// AcceptVolumeBackups accepts the size of a volume's newest backup, so that the larger ones before it can expire.
+	AcceptVolumeBackups(*AcceptVolumeBackupsRequest, grpc.ServerStreamingServer[AcceptVolumeBackupsResponse]) error
 	// RemoveVolumeBackups deletes backups.
 	RemoveVolumeBackups(*RemoveVolumeBackupsRequest, grpc.ServerStreamingServer[RemoveVolumeBackupsResponse]) error
 	// GetVolumeBackupKey returns the location and the password of a repository.
@@ -205,6 +229,10 @@ func (UnimplementedVolumeBackupServiceServer) ListVolumeBackups(*ListVolumeBacku
 
 func (UnimplementedVolumeBackupServiceServer) CheckVolumeBackups(*CheckVolumeBackupsRequest, grpc.ServerStreamingServer[CheckVolumeBackupsResponse]) error {
 	return status.Error(codes.Unimplemented, "method CheckVolumeBackups not implemented")
+}
+
+func (UnimplementedVolumeBackupServiceServer) AcceptVolumeBackups(*AcceptVolumeBackupsRequest, grpc.ServerStreamingServer[AcceptVolumeBackupsResponse]) error {
+	return status.Error(codes.Unimplemented, "method AcceptVolumeBackups not implemented")
 }
 
 func (UnimplementedVolumeBackupServiceServer) RemoveVolumeBackups(*RemoveVolumeBackupsRequest, grpc.ServerStreamingServer[RemoveVolumeBackupsResponse]) error {
@@ -279,6 +307,17 @@ func _VolumeBackupService_CheckVolumeBackups_Handler(srv interface{}, stream grp
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type VolumeBackupService_CheckVolumeBackupsServer = grpc.ServerStreamingServer[CheckVolumeBackupsResponse]
 
+func _VolumeBackupService_AcceptVolumeBackups_Handler(srv interface{}, stream grpc.ServerStream) error {
+	m := new(AcceptVolumeBackupsRequest)
+	if err := stream.RecvMsg(m); err != nil {
+		return err
+	}
+	return srv.(VolumeBackupServiceServer).AcceptVolumeBackups(m, &grpc.GenericServerStream[AcceptVolumeBackupsRequest, AcceptVolumeBackupsResponse]{ServerStream: stream})
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type VolumeBackupService_AcceptVolumeBackupsServer = grpc.ServerStreamingServer[AcceptVolumeBackupsResponse]
+
 func _VolumeBackupService_RemoveVolumeBackups_Handler(srv interface{}, stream grpc.ServerStream) error {
 	m := new(RemoveVolumeBackupsRequest)
 	if err := stream.RecvMsg(m); err != nil {
@@ -339,6 +378,11 @@ var VolumeBackupService_ServiceDesc = grpc.ServiceDesc{
 		{
 			StreamName:    "CheckVolumeBackups",
 			Handler:       _VolumeBackupService_CheckVolumeBackups_Handler,
+			ServerStreams: true,
+		},
+		{
+			StreamName:    "AcceptVolumeBackups",
+			Handler:       _VolumeBackupService_AcceptVolumeBackups_Handler,
 			ServerStreams: true,
 		},
 		{

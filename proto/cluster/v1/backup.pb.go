@@ -183,7 +183,9 @@ type BackupSpec struct {
 	// s3_virtual_hosted puts the bucket name into the hostname of s3_endpoint instead of the path.
 	S3VirtualHosted bool `protobuf:"varint,9,opt,name=s3_virtual_hosted,json=s3VirtualHosted,proto3" json:"s3_virtual_hosted,omitempty"`
 	// volumes also backs up the images that are in no registry, and every volume that has no backup setting of its own.
-	Volumes       bool `protobuf:"varint,10,opt,name=volumes,proto3" json:"volumes,omitempty"`
+	Volumes bool `protobuf:"varint,10,opt,name=volumes,proto3" json:"volumes,omitempty"`
+	// retention is an alternative to keep, with calendar rules. At most one of them is set.
+	Retention     *BackupRetention `protobuf:"bytes,15,opt,name=retention,proto3" json:"retention,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -288,6 +290,13 @@ func (x *BackupSpec) GetVolumes() bool {
 	return false
 }
 
+func (x *BackupSpec) GetRetention() *BackupRetention {
+	if x != nil {
+		return x.Retention
+	}
+	return nil
+}
+
 // BackupAttempt is the outcome of one scheduled backup.
 type BackupAttempt struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -305,7 +314,9 @@ type BackupAttempt struct {
 	// failure classifies err. It is set only in a BackupSet.
 	Failure BackupAttempt_Failure `protobuf:"varint,20,opt,name=failure,proto3,enum=cluster.v1.BackupAttempt_Failure" json:"failure,omitempty"`
 	// consistency is set for a successful backup of a volume.
-	Consistency   Consistency `protobuf:"varint,7,opt,name=consistency,proto3,enum=cluster.v1.Consistency" json:"consistency,omitempty"`
+	Consistency Consistency `protobuf:"varint,7,opt,name=consistency,proto3,enum=cluster.v1.Consistency" json:"consistency,omitempty"`
+	// files is the number of regular files in a successful backup of a volume.
+	Files         int64 `protobuf:"varint,15,opt,name=files,proto3" json:"files,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -394,6 +405,13 @@ func (x *BackupAttempt) GetConsistency() Consistency {
 		return x.Consistency
 	}
 	return Consistency_CONSISTENCY_UNSPECIFIED
+}
+
+func (x *BackupAttempt) GetFiles() int64 {
+	if x != nil {
+		return x.Files
+	}
+	return 0
 }
 
 // Recovery describes the cluster's most recent recovery, either from a backup or from one manager after a
@@ -605,7 +623,7 @@ const file_cluster_v1_backup_proto_rawDesc = "" +
 	"\x04spec\x18\x02 \x01(\v2\x16.cluster.v1.BackupSpecR\x04spec\x12<\n" +
 	"\flast_success\x18\x03 \x01(\v2\x19.cluster.v1.BackupAttemptR\vlastSuccess\x12<\n" +
 	"\flast_failure\x18\x04 \x01(\v2\x19.cluster.v1.BackupAttemptR\vlastFailure\x12\x1a\n" +
-	"\bfailures\x18\x05 \x01(\rR\bfailures\"\xc8\x02\n" +
+	"\bfailures\x18\x05 \x01(\rR\bfailures\"\x89\x03\n" +
 	"\n" +
 	"BackupSpec\x12\x1a\n" +
 	"\bschedule\x18\x01 \x01(\tR\bschedule\x12\x1b\n" +
@@ -621,7 +639,8 @@ const file_cluster_v1_backup_proto_rawDesc = "" +
 	"\ts3_secret\x18\b \x01(\tR\bs3Secret\x120\n" +
 	"\x11s3_virtual_hosted\x18\t \x01(\bB\x04\xe0\xf9\x18\x03R\x0fs3VirtualHosted\x12\x1e\n" +
 	"\avolumes\x18\n" +
-	" \x01(\bB\x04\xe0\xf9\x18\x04R\avolumes\"\xbf\x03\n" +
+	" \x01(\bB\x04\xe0\xf9\x18\x04R\avolumes\x12?\n" +
+	"\tretention\x18\x0f \x01(\v2\x1b.cluster.v1.BackupRetentionB\x04\xe0\xf9\x18\x05R\tretention\"\xdb\x03\n" +
 	"\rBackupAttempt\x12*\n" +
 	"\x02at\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x02at\x12\x1a\n" +
 	"\bhostname\x18\x02 \x01(\tR\bhostname\x12\x12\n" +
@@ -631,7 +650,8 @@ const file_cluster_v1_backup_proto_rawDesc = "" +
 	"\x03err\x18\x05 \x01(\tR\x03err\x12\x1e\n" +
 	"\ainterim\x18\x06 \x01(\bB\x04\xe0\xf9\x18\x04R\ainterim\x12A\n" +
 	"\afailure\x18\x14 \x01(\x0e2!.cluster.v1.BackupAttempt.FailureB\x04\xe0\xf9\x18\x05R\afailure\x12?\n" +
-	"\vconsistency\x18\a \x01(\x0e2\x17.cluster.v1.ConsistencyB\x04\xe0\xf9\x18\x05R\vconsistency\"}\n" +
+	"\vconsistency\x18\a \x01(\x0e2\x17.cluster.v1.ConsistencyB\x04\xe0\xf9\x18\x05R\vconsistency\x12\x1a\n" +
+	"\x05files\x18\x0f \x01(\x03B\x04\xe0\xf9\x18\x05R\x05files\"}\n" +
 	"\aFailure\x12\x17\n" +
 	"\x13FAILURE_UNSPECIFIED\x10\x00\x12\x11\n" +
 	"\rFAILURE_OTHER\x10\x01\x12\x14\n" +
@@ -681,8 +701,9 @@ var (
 		(*Recovery)(nil),              // 4: cluster.v1.Recovery
 		(*Rehearsal)(nil),             // 5: cluster.v1.Rehearsal
 		(*FormerNode)(nil),            // 6: cluster.v1.FormerNode
-		(*timestamppb.Timestamp)(nil), // 7: google.protobuf.Timestamp
-		Consistency(0),                // 8: cluster.v1.Consistency
+		(*BackupRetention)(nil),       // 7: cluster.v1.BackupRetention
+		(*timestamppb.Timestamp)(nil), // 8: google.protobuf.Timestamp
+		Consistency(0),                // 9: cluster.v1.Consistency
 	}
 )
 
@@ -690,18 +711,19 @@ var file_cluster_v1_backup_proto_depIdxs = []int32{
 	2,  // 0: cluster.v1.BackupSchedule.spec:type_name -> cluster.v1.BackupSpec
 	3,  // 1: cluster.v1.BackupSchedule.last_success:type_name -> cluster.v1.BackupAttempt
 	3,  // 2: cluster.v1.BackupSchedule.last_failure:type_name -> cluster.v1.BackupAttempt
-	7,  // 3: cluster.v1.BackupAttempt.at:type_name -> google.protobuf.Timestamp
-	0,  // 4: cluster.v1.BackupAttempt.failure:type_name -> cluster.v1.BackupAttempt.Failure
-	8,  // 5: cluster.v1.BackupAttempt.consistency:type_name -> cluster.v1.Consistency
-	7,  // 6: cluster.v1.Recovery.at:type_name -> google.protobuf.Timestamp
-	6,  // 7: cluster.v1.Recovery.pending:type_name -> cluster.v1.FormerNode
-	5,  // 8: cluster.v1.Recovery.rehearsal:type_name -> cluster.v1.Rehearsal
-	2,  // 9: cluster.v1.Rehearsal.source:type_name -> cluster.v1.BackupSpec
-	10, // [10:10] is the sub-list for method output_type
-	10, // [10:10] is the sub-list for method input_type
-	10, // [10:10] is the sub-list for extension type_name
-	10, // [10:10] is the sub-list for extension extendee
-	0,  // [0:10] is the sub-list for field type_name
+	7,  // 3: cluster.v1.BackupSpec.retention:type_name -> cluster.v1.BackupRetention
+	8,  // 4: cluster.v1.BackupAttempt.at:type_name -> google.protobuf.Timestamp
+	0,  // 5: cluster.v1.BackupAttempt.failure:type_name -> cluster.v1.BackupAttempt.Failure
+	9,  // 6: cluster.v1.BackupAttempt.consistency:type_name -> cluster.v1.Consistency
+	8,  // 7: cluster.v1.Recovery.at:type_name -> google.protobuf.Timestamp
+	6,  // 8: cluster.v1.Recovery.pending:type_name -> cluster.v1.FormerNode
+	5,  // 9: cluster.v1.Recovery.rehearsal:type_name -> cluster.v1.Rehearsal
+	2,  // 10: cluster.v1.Rehearsal.source:type_name -> cluster.v1.BackupSpec
+	11, // [11:11] is the sub-list for method output_type
+	11, // [11:11] is the sub-list for method input_type
+	11, // [11:11] is the sub-list for extension type_name
+	11, // [11:11] is the sub-list for extension extendee
+	0,  // [0:11] is the sub-list for field type_name
 }
 
 func init() { file_cluster_v1_backup_proto_init() }

@@ -11,6 +11,7 @@ import (
 	sync "sync"
 	unsafe "unsafe"
 
+	_ "github.com/muster/muster/proto/call/v1"
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	timestamppb "google.golang.org/protobuf/types/known/timestamppb"
@@ -48,7 +49,9 @@ type BackupSet struct {
 	RecipientsDigest string `protobuf:"bytes,10,opt,name=recipients_digest,json=recipientsDigest,proto3" json:"recipients_digest,omitempty"`
 	// images has the digests of the stored images. The value is the log index at which the image was found to be unused,
 	// or 0 while it is in use.
-	Images        map[string]uint64 `protobuf:"bytes,11,rep,name=images,proto3" json:"images,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
+	Images map[string]uint64 `protobuf:"bytes,11,rep,name=images,proto3" json:"images,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
+	// accepted_at is the capture time of the newest backup whose size a user has accepted.
+	AcceptedAt    *timestamppb.Timestamp `protobuf:"bytes,15,opt,name=accepted_at,json=acceptedAt,proto3" json:"accepted_at,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -160,6 +163,13 @@ func (x *BackupSet) GetImages() map[string]uint64 {
 	return nil
 }
 
+func (x *BackupSet) GetAcceptedAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.AcceptedAt
+	}
+	return nil
+}
+
 // BackupSeries describes the backups of one copy of a volume. It follows the copy when the volume is moved.
 type BackupSeries struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -171,9 +181,11 @@ type BackupSeries struct {
 	Hostname  string                 `protobuf:"bytes,4,opt,name=hostname,proto3" json:"hostname,omitempty"`
 	CreatedAt *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=created_at,json=createdAt,proto3" json:"created_at,omitempty"`
 	// labels and standalone describe the volume as of its last backup. They determine who may access the backups.
-	Labels        map[string]string `protobuf:"bytes,6,rep,name=labels,proto3" json:"labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	Standalone    bool              `protobuf:"varint,7,opt,name=standalone,proto3" json:"standalone,omitempty"`
-	Status        *BackupStatus     `protobuf:"bytes,8,opt,name=status,proto3" json:"status,omitempty"`
+	Labels     map[string]string `protobuf:"bytes,6,rep,name=labels,proto3" json:"labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	Standalone bool              `protobuf:"varint,7,opt,name=standalone,proto3" json:"standalone,omitempty"`
+	Status     *BackupStatus     `protobuf:"bytes,8,opt,name=status,proto3" json:"status,omitempty"`
+	// drop is the largest drop that no user has accepted. It is only reported: retention reads the repository.
+	Drop          *BackupDrop `protobuf:"bytes,15,opt,name=drop,proto3" json:"drop,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -264,6 +276,67 @@ func (x *BackupSeries) GetStatus() *BackupStatus {
 	return nil
 }
 
+func (x *BackupSeries) GetDrop() *BackupDrop {
+	if x != nil {
+		return x.Drop
+	}
+	return nil
+}
+
+// BackupDrop describes a backup that is empty, or far smaller than an earlier one.
+type BackupDrop struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// before is the held backup, and after is the smaller one. Both have only "at", "name", "size_bytes" and "files".
+	Before        *BackupAttempt `protobuf:"bytes,1,opt,name=before,proto3" json:"before,omitempty"`
+	After         *BackupAttempt `protobuf:"bytes,2,opt,name=after,proto3" json:"after,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *BackupDrop) Reset() {
+	*x = BackupDrop{}
+	mi := &file_cluster_v1_backupset_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *BackupDrop) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*BackupDrop) ProtoMessage() {}
+
+func (x *BackupDrop) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_v1_backupset_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use BackupDrop.ProtoReflect.Descriptor instead.
+func (*BackupDrop) Descriptor() ([]byte, []int) {
+	return file_cluster_v1_backupset_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *BackupDrop) GetBefore() *BackupAttempt {
+	if x != nil {
+		return x.Before
+	}
+	return nil
+}
+
+func (x *BackupDrop) GetAfter() *BackupAttempt {
+	if x != nil {
+		return x.After
+	}
+	return nil
+}
+
 // BackupStatus has the latest results of a recurring operation on a repository. In a successful backup, "at" is the
 // start of the attempt, and "name" is the backup's ID.
 type BackupStatus struct {
@@ -278,7 +351,7 @@ type BackupStatus struct {
 
 func (x *BackupStatus) Reset() {
 	*x = BackupStatus{}
-	mi := &file_cluster_v1_backupset_proto_msgTypes[2]
+	mi := &file_cluster_v1_backupset_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -290,7 +363,7 @@ func (x *BackupStatus) String() string {
 func (*BackupStatus) ProtoMessage() {}
 
 func (x *BackupStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_backupset_proto_msgTypes[2]
+	mi := &file_cluster_v1_backupset_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -303,7 +376,7 @@ func (x *BackupStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupStatus.ProtoReflect.Descriptor instead.
 func (*BackupStatus) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_backupset_proto_rawDescGZIP(), []int{2}
+	return file_cluster_v1_backupset_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *BackupStatus) GetLastSuccess() *BackupAttempt {
@@ -332,7 +405,7 @@ var File_cluster_v1_backupset_proto protoreflect.FileDescriptor
 const file_cluster_v1_backupset_proto_rawDesc = "" +
 	"\n" +
 	"\x1acluster/v1/backupset.proto\x12\n" +
-	"cluster.v1\x1a\x17cluster/v1/backup.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x8d\x04\n" +
+	"cluster.v1\x1a\x13call/v1/since.proto\x1a\x17cluster/v1/backup.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xd0\x04\n" +
 	"\tBackupSet\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\x04R\aversion\x12\x1a\n" +
@@ -347,10 +420,12 @@ const file_cluster_v1_backupset_proto_rawDesc = "" +
 	"\freplaced_ids\x18\t \x03(\tR\vreplacedIds\x12+\n" +
 	"\x11recipients_digest\x18\n" +
 	" \x01(\tR\x10recipientsDigest\x129\n" +
-	"\x06images\x18\v \x03(\v2!.cluster.v1.BackupSet.ImagesEntryR\x06images\x1a9\n" +
+	"\x06images\x18\v \x03(\v2!.cluster.v1.BackupSet.ImagesEntryR\x06images\x12A\n" +
+	"\vaccepted_at\x18\x0f \x01(\v2\x1a.google.protobuf.TimestampB\x04\xe0\xf9\x18\x05R\n" +
+	"acceptedAt\x1a9\n" +
 	"\vImagesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"\xef\x02\n" +
+	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"\xa1\x03\n" +
 	"\fBackupSeries\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\x04R\x05index\x12\x17\n" +
@@ -362,10 +437,15 @@ const file_cluster_v1_backupset_proto_rawDesc = "" +
 	"\n" +
 	"standalone\x18\a \x01(\bR\n" +
 	"standalone\x120\n" +
-	"\x06status\x18\b \x01(\v2\x18.cluster.v1.BackupStatusR\x06status\x1a9\n" +
+	"\x06status\x18\b \x01(\v2\x18.cluster.v1.BackupStatusR\x06status\x120\n" +
+	"\x04drop\x18\x0f \x01(\v2\x16.cluster.v1.BackupDropB\x04\xe0\xf9\x18\x05R\x04drop\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xa6\x01\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"p\n" +
+	"\n" +
+	"BackupDrop\x121\n" +
+	"\x06before\x18\x01 \x01(\v2\x19.cluster.v1.BackupAttemptR\x06before\x12/\n" +
+	"\x05after\x18\x02 \x01(\v2\x19.cluster.v1.BackupAttemptR\x05after\"\xa6\x01\n" +
 	"\fBackupStatus\x12<\n" +
 	"\flast_success\x18\x01 \x01(\v2\x19.cluster.v1.BackupAttemptR\vlastSuccess\x12<\n" +
 	"\flast_failure\x18\x02 \x01(\v2\x19.cluster.v1.BackupAttemptR\vlastFailure\x12\x1a\n" +
@@ -387,34 +467,39 @@ func file_cluster_v1_backupset_proto_rawDescGZIP() []byte {
 }
 
 var (
-	file_cluster_v1_backupset_proto_msgTypes = make([]protoimpl.MessageInfo, 5)
+	file_cluster_v1_backupset_proto_msgTypes = make([]protoimpl.MessageInfo, 6)
 	file_cluster_v1_backupset_proto_goTypes  = []any{
 		(*BackupSet)(nil),             // 0: cluster.v1.BackupSet
 		(*BackupSeries)(nil),          // 1: cluster.v1.BackupSeries
-		(*BackupStatus)(nil),          // 2: cluster.v1.BackupStatus
-		nil,                           // 3: cluster.v1.BackupSet.ImagesEntry
-		nil,                           // 4: cluster.v1.BackupSeries.LabelsEntry
-		(*timestamppb.Timestamp)(nil), // 5: google.protobuf.Timestamp
-		(*BackupAttempt)(nil),         // 6: cluster.v1.BackupAttempt
+		(*BackupDrop)(nil),            // 2: cluster.v1.BackupDrop
+		(*BackupStatus)(nil),          // 3: cluster.v1.BackupStatus
+		nil,                           // 4: cluster.v1.BackupSet.ImagesEntry
+		nil,                           // 5: cluster.v1.BackupSeries.LabelsEntry
+		(*timestamppb.Timestamp)(nil), // 6: google.protobuf.Timestamp
+		(*BackupAttempt)(nil),         // 7: cluster.v1.BackupAttempt
 	}
 )
 
 var file_cluster_v1_backupset_proto_depIdxs = []int32{
-	5,  // 0: cluster.v1.BackupSet.created_at:type_name -> google.protobuf.Timestamp
+	6,  // 0: cluster.v1.BackupSet.created_at:type_name -> google.protobuf.Timestamp
 	1,  // 1: cluster.v1.BackupSet.series:type_name -> cluster.v1.BackupSeries
-	2,  // 2: cluster.v1.BackupSet.check:type_name -> cluster.v1.BackupStatus
-	2,  // 3: cluster.v1.BackupSet.cleanup:type_name -> cluster.v1.BackupStatus
-	3,  // 4: cluster.v1.BackupSet.images:type_name -> cluster.v1.BackupSet.ImagesEntry
-	5,  // 5: cluster.v1.BackupSeries.created_at:type_name -> google.protobuf.Timestamp
-	4,  // 6: cluster.v1.BackupSeries.labels:type_name -> cluster.v1.BackupSeries.LabelsEntry
-	2,  // 7: cluster.v1.BackupSeries.status:type_name -> cluster.v1.BackupStatus
-	6,  // 8: cluster.v1.BackupStatus.last_success:type_name -> cluster.v1.BackupAttempt
-	6,  // 9: cluster.v1.BackupStatus.last_failure:type_name -> cluster.v1.BackupAttempt
-	10, // [10:10] is the sub-list for method output_type
-	10, // [10:10] is the sub-list for method input_type
-	10, // [10:10] is the sub-list for extension type_name
-	10, // [10:10] is the sub-list for extension extendee
-	0,  // [0:10] is the sub-list for field type_name
+	3,  // 2: cluster.v1.BackupSet.check:type_name -> cluster.v1.BackupStatus
+	3,  // 3: cluster.v1.BackupSet.cleanup:type_name -> cluster.v1.BackupStatus
+	4,  // 4: cluster.v1.BackupSet.images:type_name -> cluster.v1.BackupSet.ImagesEntry
+	6,  // 5: cluster.v1.BackupSet.accepted_at:type_name -> google.protobuf.Timestamp
+	6,  // 6: cluster.v1.BackupSeries.created_at:type_name -> google.protobuf.Timestamp
+	5,  // 7: cluster.v1.BackupSeries.labels:type_name -> cluster.v1.BackupSeries.LabelsEntry
+	3,  // 8: cluster.v1.BackupSeries.status:type_name -> cluster.v1.BackupStatus
+	2,  // 9: cluster.v1.BackupSeries.drop:type_name -> cluster.v1.BackupDrop
+	7,  // 10: cluster.v1.BackupDrop.before:type_name -> cluster.v1.BackupAttempt
+	7,  // 11: cluster.v1.BackupDrop.after:type_name -> cluster.v1.BackupAttempt
+	7,  // 12: cluster.v1.BackupStatus.last_success:type_name -> cluster.v1.BackupAttempt
+	7,  // 13: cluster.v1.BackupStatus.last_failure:type_name -> cluster.v1.BackupAttempt
+	14, // [14:14] is the sub-list for method output_type
+	14, // [14:14] is the sub-list for method input_type
+	14, // [14:14] is the sub-list for extension type_name
+	14, // [14:14] is the sub-list for extension extendee
+	0,  // [0:14] is the sub-list for field type_name
 }
 
 func init() { file_cluster_v1_backupset_proto_init() }
@@ -429,7 +514,7 @@ func file_cluster_v1_backupset_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_cluster_v1_backupset_proto_rawDesc), len(file_cluster_v1_backupset_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   5,
+			NumMessages:   6,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -99,7 +99,9 @@ type VolumeProtection struct {
 	Problems []string                  `protobuf:"bytes,8,rep,name=problems,proto3" json:"problems,omitempty"`
 	UserSet  *VolumeProtection_UserSet `protobuf:"bytes,9,opt,name=user_set,json=userSet,proto3" json:"user_set,omitempty"`
 	// consistency is what the labels of the services that write to the volume allow.
-	Consistency   Consistency `protobuf:"varint,10,opt,name=consistency,proto3,enum=cluster.v1.Consistency" json:"consistency,omitempty"`
+	Consistency Consistency `protobuf:"varint,10,opt,name=consistency,proto3,enum=cluster.v1.Consistency" json:"consistency,omitempty"`
+	// allow_shrink is true if a backup that is empty or far smaller than an earlier one needs no acceptance.
+	AllowShrink   bool `protobuf:"varint,15,opt,name=allow_shrink,json=allowShrink,proto3" json:"allow_shrink,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -204,6 +206,13 @@ func (x *VolumeProtection) GetConsistency() Consistency {
 	return Consistency_CONSISTENCY_UNSPECIFIED
 }
 
+func (x *VolumeProtection) GetAllowShrink() bool {
+	if x != nil {
+		return x.AllowShrink
+	}
+	return false
+}
+
 // BackupRetention selects the backups to keep. A backup is kept if any field selects it.
 type BackupRetention struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -291,17 +300,13 @@ func (x *BackupRetention) GetYearly() uint32 {
 	return 0
 }
 
-// UserSet is true for each value that a user set on the volume, on a mount or on another volume of its group. The
-// other values are defaults.
+// UserSet is true for a value that a user set on the volume, on a mount or on another volume of its group. Otherwise
+// the value is a default.
 type VolumeProtection_UserSet struct {
-	state           protoimpl.MessageState `protogen:"open.v1"`
-	BackupSchedule  bool                   `protobuf:"varint,1,opt,name=backup_schedule,json=backupSchedule,proto3" json:"backup_schedule,omitempty"`
-	Retention       bool                   `protobuf:"varint,2,opt,name=retention,proto3" json:"retention,omitempty"`
-	Standby         bool                   `protobuf:"varint,3,opt,name=standby,proto3" json:"standby,omitempty"`
-	StandbyInterval bool                   `protobuf:"varint,4,opt,name=standby_interval,json=standbyInterval,proto3" json:"standby_interval,omitempty"`
-	MaxPause        bool                   `protobuf:"varint,5,opt,name=max_pause,json=maxPause,proto3" json:"max_pause,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Retention     bool                   `protobuf:"varint,2,opt,name=retention,proto3" json:"retention,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *VolumeProtection_UserSet) Reset() {
@@ -334,37 +339,9 @@ func (*VolumeProtection_UserSet) Descriptor() ([]byte, []int) {
 	return file_cluster_v1_protection_proto_rawDescGZIP(), []int{0, 0}
 }
 
-func (x *VolumeProtection_UserSet) GetBackupSchedule() bool {
-	if x != nil {
-		return x.BackupSchedule
-	}
-	return false
-}
-
 func (x *VolumeProtection_UserSet) GetRetention() bool {
 	if x != nil {
 		return x.Retention
-	}
-	return false
-}
-
-func (x *VolumeProtection_UserSet) GetStandby() bool {
-	if x != nil {
-		return x.Standby
-	}
-	return false
-}
-
-func (x *VolumeProtection_UserSet) GetStandbyInterval() bool {
-	if x != nil {
-		return x.StandbyInterval
-	}
-	return false
-}
-
-func (x *VolumeProtection_UserSet) GetMaxPause() bool {
-	if x != nil {
-		return x.MaxPause
 	}
 	return false
 }
@@ -374,7 +351,7 @@ var File_cluster_v1_protection_proto protoreflect.FileDescriptor
 const file_cluster_v1_protection_proto_rawDesc = "" +
 	"\n" +
 	"\x1bcluster/v1/protection.proto\x12\n" +
-	"cluster.v1\x1a\x1egoogle/protobuf/duration.proto\"\xa2\x05\n" +
+	"cluster.v1\x1a\x1egoogle/protobuf/duration.proto\"\xb9\x04\n" +
 	"\x10VolumeProtection\x12'\n" +
 	"\x0fbackup_schedule\x18\x01 \x01(\tR\x0ebackupSchedule\x12\x1d\n" +
 	"\n" +
@@ -387,13 +364,10 @@ const file_cluster_v1_protection_proto_rawDesc = "" +
 	"\bproblems\x18\b \x03(\tR\bproblems\x12?\n" +
 	"\buser_set\x18\t \x01(\v2$.cluster.v1.VolumeProtection.UserSetR\auserSet\x129\n" +
 	"\vconsistency\x18\n" +
-	" \x01(\x0e2\x17.cluster.v1.ConsistencyR\vconsistency\x1a\xb2\x01\n" +
-	"\aUserSet\x12'\n" +
-	"\x0fbackup_schedule\x18\x01 \x01(\bR\x0ebackupSchedule\x12\x1c\n" +
-	"\tretention\x18\x02 \x01(\bR\tretention\x12\x18\n" +
-	"\astandby\x18\x03 \x01(\bR\astandby\x12)\n" +
-	"\x10standby_interval\x18\x04 \x01(\bR\x0fstandbyInterval\x12\x1b\n" +
-	"\tmax_pause\x18\x05 \x01(\bR\bmaxPause\"\x9d\x01\n" +
+	" \x01(\x0e2\x17.cluster.v1.ConsistencyR\vconsistency\x12!\n" +
+	"\fallow_shrink\x18\x0f \x01(\bR\vallowShrink\x1a'\n" +
+	"\aUserSet\x12\x1c\n" +
+	"\tretention\x18\x02 \x01(\bR\tretention\"\x9d\x01\n" +
 	"\x0fBackupRetention\x12\x12\n" +
 	"\x04last\x18\x01 \x01(\rR\x04last\x12\x16\n" +
 	"\x06hourly\x18\x02 \x01(\rR\x06hourly\x12\x14\n" +

@@ -1008,8 +1008,10 @@ func (x *UpdateVolumeRequest) GetScope() v1.VolumePolicy_Scope {
 }
 
 type UpdateVolumeResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Volume        *VolumeView            `protobuf:"bytes,1,opt,name=volume,proto3" json:"volume,omitempty"`
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Volume *VolumeView            `protobuf:"bytes,1,opt,name=volume,proto3" json:"volume,omitempty"`
+	// warnings describe the histories of backups that the update shortens.
+	Warnings      []string `protobuf:"bytes,5,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1047,6 +1049,13 @@ func (*UpdateVolumeResponse) Descriptor() ([]byte, []int) {
 func (x *UpdateVolumeResponse) GetVolume() *VolumeView {
 	if x != nil {
 		return x.Volume
+	}
+	return nil
+}
+
+func (x *UpdateVolumeResponse) GetWarnings() []string {
+	if x != nil {
+		return x.Warnings
 	}
 	return nil
 }
@@ -1678,9 +1687,10 @@ const file_control_v1_volume_proto_rawDesc = "" +
 	" \x01(\x0e2\x1e.cluster.v1.VolumePolicy.ScopeR\x05scope\x1a<\n" +
 	"\x0eAddLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"F\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"b\n" +
 	"\x14UpdateVolumeResponse\x12.\n" +
-	"\x06volume\x18\x01 \x01(\v2\x16.control.v1.VolumeViewR\x06volume\"\xb5\x01\n" +
+	"\x06volume\x18\x01 \x01(\v2\x16.control.v1.VolumeViewR\x06volume\x12\x1a\n" +
+	"\bwarnings\x18\x05 \x03(\tR\bwarnings\"\xb5\x01\n" +
 	"\x12MoveVolumesRequest\x12\x1a\n" +
 	"\x05names\x18\x01 \x03(\tB\x04\xe0\xf3\x18\x01R\x05names\x12\x18\n" +
 	"\x04node\x18\x02 \x01(\tB\x04\xe0\xf3\x18\x01R\x04node\x12<\n" +

@@ -133,6 +133,11 @@ type RepositoryBackup struct {
 	// volume_spec is the spec of a volume's copy on the node.
 	VolumeSpec  *v1.VolumeSpec `protobuf:"bytes,11,opt,name=volume_spec,json=volumeSpec,proto3" json:"volume_spec,omitempty"`
 	Consistency v1.Consistency `protobuf:"varint,13,opt,name=consistency,proto3,enum=cluster.v1.Consistency" json:"consistency,omitempty"`
+	// files is the number of regular files.
+	Files int64 `protobuf:"varint,20,opt,name=files,proto3" json:"files,omitempty"`
+	// manual and name are the values from BackUpVolumesRequest.
+	Manual bool   `protobuf:"varint,21,opt,name=manual,proto3" json:"manual,omitempty"`
+	Name   string `protobuf:"bytes,22,opt,name=name,proto3" json:"name,omitempty"`
 	// former_key is true if the backup is in one of Repository.former.
 	FormerKey     bool `protobuf:"varint,30,opt,name=former_key,json=formerKey,proto3" json:"former_key,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -258,6 +263,27 @@ func (x *RepositoryBackup) GetConsistency() v1.Consistency {
 		return x.Consistency
 	}
 	return v1.Consistency(0)
+}
+
+func (x *RepositoryBackup) GetFiles() int64 {
+	if x != nil {
+		return x.Files
+	}
+	return 0
+}
+
+func (x *RepositoryBackup) GetManual() bool {
+	if x != nil {
+		return x.Manual
+	}
+	return false
+}
+
+func (x *RepositoryBackup) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
 }
 
 func (x *RepositoryBackup) GetFormerKey() bool {
@@ -396,7 +422,10 @@ type BackUpVolumesRequest struct {
 	state   protoimpl.MessageState         `protogen:"open.v1"`
 	Volumes []*BackUpVolumesRequest_Source `protobuf:"bytes,1,rep,name=volumes,proto3" json:"volumes,omitempty"`
 	// max_pause limits the time for which the writers are frozen. If it is unset, the node's default applies.
-	MaxPause      *durationpb.Duration `protobuf:"bytes,2,opt,name=max_pause,json=maxPause,proto3" json:"max_pause,omitempty"`
+	MaxPause *durationpb.Duration `protobuf:"bytes,2,opt,name=max_pause,json=maxPause,proto3" json:"max_pause,omitempty"`
+	// manual is true if a user has requested the backups. name is the name that the user gave them, if any.
+	Manual        bool   `protobuf:"varint,5,opt,name=manual,proto3" json:"manual,omitempty"`
+	Name          string `protobuf:"bytes,6,opt,name=name,proto3" json:"name,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -443,6 +472,20 @@ func (x *BackUpVolumesRequest) GetMaxPause() *durationpb.Duration {
 		return x.MaxPause
 	}
 	return nil
+}
+
+func (x *BackUpVolumesRequest) GetManual() bool {
+	if x != nil {
+		return x.Manual
+	}
+	return false
+}
+
+func (x *BackUpVolumesRequest) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
 }
 
 // BackUpVolumesResponse has either progress, or result and pause.
@@ -1408,7 +1451,7 @@ const file_node_v1_repository_proto_rawDesc = "" +
 	" \x03(\v2\x1a.node.v1.Repository.FormerR\x06former\x1a=\n" +
 	"\x06Former\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12\x1f\n" +
-	"\bpassword\x18\x02 \x01(\tB\x03\x80\x01\x01R\bpassword\"\xed\x03\n" +
+	"\bpassword\x18\x02 \x01(\tB\x03\x80\x01\x01R\bpassword\"\xaf\x04\n" +
 	"\x10RepositoryBackup\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12*\n" +
 	"\x02at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x02at\x12\x1a\n" +
@@ -1429,7 +1472,10 @@ const file_node_v1_repository_proto_rawDesc = "" +
 	"\x06series\x18\f \x01(\tR\x06series\x127\n" +
 	"\vvolume_spec\x18\v \x01(\v2\x16.cluster.v1.VolumeSpecR\n" +
 	"volumeSpec\x129\n" +
-	"\vconsistency\x18\r \x01(\x0e2\x17.cluster.v1.ConsistencyR\vconsistency\x12\x1d\n" +
+	"\vconsistency\x18\r \x01(\x0e2\x17.cluster.v1.ConsistencyR\vconsistency\x12\x14\n" +
+	"\x05files\x18\x14 \x01(\x03R\x05files\x12\x16\n" +
+	"\x06manual\x18\x15 \x01(\bR\x06manual\x12\x12\n" +
+	"\x04name\x18\x16 \x01(\tR\x04name\x12\x1d\n" +
 	"\n" +
 	"former_key\x18\x1e \x01(\bR\tformerKey\"h\n" +
 	"\x12RepositoryProgress\x12\x12\n" +
@@ -1441,10 +1487,12 @@ const file_node_v1_repository_proto_rawDesc = "" +
 	"\x10RepositoryResult\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x121\n" +
 	"\x06backup\x18\x02 \x01(\v2\x19.node.v1.RepositoryBackupR\x06backup\x12\x10\n" +
-	"\x03err\x18\x03 \x01(\tR\x03err\"\xf9\x01\n" +
+	"\x03err\x18\x03 \x01(\tR\x03err\"\xa5\x02\n" +
 	"\x14BackUpVolumesRequest\x12>\n" +
 	"\avolumes\x18\x01 \x03(\v2$.node.v1.BackUpVolumesRequest.SourceR\avolumes\x126\n" +
-	"\tmax_pause\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\bmaxPause\x1ai\n" +
+	"\tmax_pause\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\bmaxPause\x12\x16\n" +
+	"\x06manual\x18\x05 \x01(\bR\x06manual\x12\x12\n" +
+	"\x04name\x18\x06 \x01(\tR\x04name\x1ai\n" +
 	"\x06Source\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x123\n" +
 	"\n" +

@@ -200,6 +200,13 @@ var causes = map[whypb.Cause]Explanation{
 		"Repair a damaged repository with restic, or move it away. For its location: muster volume backups key VOLUME",
 		"Then store a backup, which repeats the check: muster volume backups create VOLUME",
 	}},
+	whypb.Cause_CAUSE_BACKUP_TEST_FAILED: {"backup test failed", broken, []string{
+		"Check the live data and the test's command. Then store another backup: muster volume backups create VOLUME",
+		"Test that backup: muster volume backups test VOLUME",
+	}},
+	whypb.Cause_CAUSE_BACKUP_TEST_BLOCKED: {"backup test blocked", broken, []string{
+		"The backup may be intact, and the leader keeps trying. After the repair, test it: muster volume backups test VOLUME",
+	}},
 	whypb.Cause_CAUSE_BACKUP_CLEANUP_FAILED: {"backup cleanup failed", broken, []string{
 		"The leader keeps trying. Check that all nodes can read and delete at the destination: muster swarm backup schedule show",
 	}},

@@ -55,6 +55,7 @@ const (
 	BackupKeyRotation = Gate(format.Fifth)
 	DataPlacement     = Gate(format.Fifth) // the record of bind mounts, changes of a volume's scope, and retained claims
 	BackupRetention   = Gate(format.Fifth) // named backups, accepted drops and the calendar rules of the schedule
+	BackupTests       = Gate(format.Fifth)
 	JobRollback       = Gate(format.Fifth)
 	StandbySwap       = Gate(format.Fifth) // a move to the standby's node makes the source the standby
 	UpdateWatch       = Gate(format.Fifth) // the traffic check, the bake time and a task's expectations

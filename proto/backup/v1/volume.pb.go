@@ -17,6 +17,7 @@ import (
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	durationpb "google.golang.org/protobuf/types/known/durationpb"
+	timestamppb "google.golang.org/protobuf/types/known/timestamppb"
 )
 
 const (
@@ -390,7 +391,11 @@ type VolumeBackup struct {
 	Former bool `protobuf:"varint,3,opt,name=former,proto3" json:"former,omitempty"`
 	// reasons are the reasons why retention keeps the backup, such as "daily" or "held", or "expired" if it has none. The
 	// list is empty for images, and unless the request names a volume.
-	Reasons       []string `protobuf:"bytes,10,rep,name=reasons,proto3" json:"reasons,omitempty"`
+	Reasons []string `protobuf:"bytes,10,rep,name=reasons,proto3" json:"reasons,omitempty"`
+	// test_passed_at and test_failed_at are set if this backup is the last one that passed or failed a backup test. In the
+	// list of each volume's last backup, they also refer to the earlier backups of the same copy.
+	TestPassedAt  *timestamppb.Timestamp `protobuf:"bytes,30,opt,name=test_passed_at,json=testPassedAt,proto3" json:"test_passed_at,omitempty"`
+	TestFailedAt  *timestamppb.Timestamp `protobuf:"bytes,31,opt,name=test_failed_at,json=testFailedAt,proto3" json:"test_failed_at,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -449,6 +454,20 @@ func (x *VolumeBackup) GetFormer() bool {
 func (x *VolumeBackup) GetReasons() []string {
 	if x != nil {
 		return x.Reasons
+	}
+	return nil
+}
+
+func (x *VolumeBackup) GetTestPassedAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.TestPassedAt
+	}
+	return nil
+}
+
+func (x *VolumeBackup) GetTestFailedAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.TestFailedAt
 	}
 	return nil
 }
@@ -839,7 +858,7 @@ var File_backup_v1_volume_proto protoreflect.FileDescriptor
 
 const file_backup_v1_volume_proto_rawDesc = "" +
 	"\n" +
-	"\x16backup/v1/volume.proto\x12\tbackup.v1\x1a\x12call/v1/call.proto\x1a\x17cluster/v1/backup.proto\x1a\x1acluster/v1/backupset.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x18node/v1/repository.proto\"\xef\x01\n" +
+	"\x16backup/v1/volume.proto\x12\tbackup.v1\x1a\x12call/v1/call.proto\x1a\x17cluster/v1/backup.proto\x1a\x1acluster/v1/backupset.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18node/v1/repository.proto\"\xef\x01\n" +
 	"\x0eTransferUpdate\x127\n" +
 	"\bprogress\x18\x01 \x01(\v2\x1b.node.v1.RepositoryProgressR\bprogress\x121\n" +
 	"\x06result\x18\x02 \x01(\v2\x19.node.v1.RepositoryResultR\x06result\x12/\n" +
@@ -860,13 +879,15 @@ const file_backup_v1_volume_proto_rawDesc = "" +
 	"\x18ListVolumeBackupsRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\"N\n" +
 	"\x19ListVolumeBackupsResponse\x121\n" +
-	"\abackups\x18\x01 \x03(\v2\x17.backup.v1.VolumeBackupR\abackups\"\x87\x01\n" +
+	"\abackups\x18\x01 \x03(\v2\x17.backup.v1.VolumeBackupR\abackups\"\x8b\x02\n" +
 	"\fVolumeBackup\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x121\n" +
 	"\x06backup\x18\x02 \x01(\v2\x19.node.v1.RepositoryBackupR\x06backup\x12\x16\n" +
 	"\x06former\x18\x03 \x01(\bR\x06former\x12\x18\n" +
 	"\areasons\x18\n" +
-	" \x03(\tR\areasons\"5\n" +
+	" \x03(\tR\areasons\x12@\n" +
+	"\x0etest_passed_at\x18\x1e \x01(\v2\x1a.google.protobuf.TimestampR\ftestPassedAt\x12@\n" +
+	"\x0etest_failed_at\x18\x1f \x01(\v2\x1a.google.protobuf.TimestampR\ftestFailedAt\"5\n" +
 	"\x19CheckVolumeBackupsRequest\x12\x18\n" +
 	"\x04name\x18\x01 \x01(\tB\x04\xe0\xf3\x18\x01R\x04name\"Q\n" +
 	"\x1aCheckVolumeBackupsResponse\x123\n" +
@@ -938,7 +959,8 @@ var (
 		(*durationpb.Duration)(nil),         // 18: google.protobuf.Duration
 		(*v11.BackupDrop)(nil),              // 19: cluster.v1.BackupDrop
 		(*v1.RepositoryBackup)(nil),         // 20: node.v1.RepositoryBackup
-		(*v11.BackupAttempt)(nil),           // 21: cluster.v1.BackupAttempt
+		(*timestamppb.Timestamp)(nil),       // 21: google.protobuf.Timestamp
+		(*v11.BackupAttempt)(nil),           // 22: cluster.v1.BackupAttempt
 	}
 )
 
@@ -951,27 +973,29 @@ var file_backup_v1_volume_proto_depIdxs = []int32{
 	0,  // 5: backup.v1.RunVolumeBackupsResponse.update:type_name -> backup.v1.TransferUpdate
 	7,  // 6: backup.v1.ListVolumeBackupsResponse.backups:type_name -> backup.v1.VolumeBackup
 	20, // 7: backup.v1.VolumeBackup.backup:type_name -> node.v1.RepositoryBackup
-	21, // 8: backup.v1.CheckVolumeBackupsResponse.attempt:type_name -> cluster.v1.BackupAttempt
-	19, // 9: backup.v1.AcceptVolumeBackupsResponse.drop:type_name -> cluster.v1.BackupDrop
-	1,  // 10: backup.v1.VolumeBackupService.CreateVolumeBackup:input_type -> backup.v1.CreateVolumeBackupRequest
-	3,  // 11: backup.v1.VolumeBackupService.RunVolumeBackups:input_type -> backup.v1.RunVolumeBackupsRequest
-	5,  // 12: backup.v1.VolumeBackupService.ListVolumeBackups:input_type -> backup.v1.ListVolumeBackupsRequest
-	8,  // 13: backup.v1.VolumeBackupService.CheckVolumeBackups:input_type -> backup.v1.CheckVolumeBackupsRequest
-	10, // 14: backup.v1.VolumeBackupService.AcceptVolumeBackups:input_type -> backup.v1.AcceptVolumeBackupsRequest
-	12, // 15: backup.v1.VolumeBackupService.RemoveVolumeBackups:input_type -> backup.v1.RemoveVolumeBackupsRequest
-	14, // 16: backup.v1.VolumeBackupService.GetVolumeBackupKey:input_type -> backup.v1.GetVolumeBackupKeyRequest
-	2,  // 17: backup.v1.VolumeBackupService.CreateVolumeBackup:output_type -> backup.v1.CreateVolumeBackupResponse
-	4,  // 18: backup.v1.VolumeBackupService.RunVolumeBackups:output_type -> backup.v1.RunVolumeBackupsResponse
-	6,  // 19: backup.v1.VolumeBackupService.ListVolumeBackups:output_type -> backup.v1.ListVolumeBackupsResponse
-	9,  // 20: backup.v1.VolumeBackupService.CheckVolumeBackups:output_type -> backup.v1.CheckVolumeBackupsResponse
-	11, // 21: backup.v1.VolumeBackupService.AcceptVolumeBackups:output_type -> backup.v1.AcceptVolumeBackupsResponse
-	13, // 22: backup.v1.VolumeBackupService.RemoveVolumeBackups:output_type -> backup.v1.RemoveVolumeBackupsResponse
-	15, // 23: backup.v1.VolumeBackupService.GetVolumeBackupKey:output_type -> backup.v1.GetVolumeBackupKeyResponse
-	17, // [17:24] is the sub-list for method output_type
-	10, // [10:17] is the sub-list for method input_type
-	10, // [10:10] is the sub-list for extension type_name
-	10, // [10:10] is the sub-list for extension extendee
-	0,  // [0:10] is the sub-list for field type_name
+	21, // 8: backup.v1.VolumeBackup.test_passed_at:type_name -> google.protobuf.Timestamp
+	21, // 9: backup.v1.VolumeBackup.test_failed_at:type_name -> google.protobuf.Timestamp
+	22, // 10: backup.v1.CheckVolumeBackupsResponse.attempt:type_name -> cluster.v1.BackupAttempt
+	19, // 11: backup.v1.AcceptVolumeBackupsResponse.drop:type_name -> cluster.v1.BackupDrop
+	1,  // 12: backup.v1.VolumeBackupService.CreateVolumeBackup:input_type -> backup.v1.CreateVolumeBackupRequest
+	3,  // 13: backup.v1.VolumeBackupService.RunVolumeBackups:input_type -> backup.v1.RunVolumeBackupsRequest
+	5,  // 14: backup.v1.VolumeBackupService.ListVolumeBackups:input_type -> backup.v1.ListVolumeBackupsRequest
+	8,  // 15: backup.v1.VolumeBackupService.CheckVolumeBackups:input_type -> backup.v1.CheckVolumeBackupsRequest
+	10, // 16: backup.v1.VolumeBackupService.AcceptVolumeBackups:input_type -> backup.v1.AcceptVolumeBackupsRequest
+	12, // 17: backup.v1.VolumeBackupService.RemoveVolumeBackups:input_type -> backup.v1.RemoveVolumeBackupsRequest
+	14, // 18: backup.v1.VolumeBackupService.GetVolumeBackupKey:input_type -> backup.v1.GetVolumeBackupKeyRequest
+	2,  // 19: backup.v1.VolumeBackupService.CreateVolumeBackup:output_type -> backup.v1.CreateVolumeBackupResponse
+	4,  // 20: backup.v1.VolumeBackupService.RunVolumeBackups:output_type -> backup.v1.RunVolumeBackupsResponse
+	6,  // 21: backup.v1.VolumeBackupService.ListVolumeBackups:output_type -> backup.v1.ListVolumeBackupsResponse
+	9,  // 22: backup.v1.VolumeBackupService.CheckVolumeBackups:output_type -> backup.v1.CheckVolumeBackupsResponse
+	11, // 23: backup.v1.VolumeBackupService.AcceptVolumeBackups:output_type -> backup.v1.AcceptVolumeBackupsResponse
+	13, // 24: backup.v1.VolumeBackupService.RemoveVolumeBackups:output_type -> backup.v1.RemoveVolumeBackupsResponse
+	15, // 25: backup.v1.VolumeBackupService.GetVolumeBackupKey:output_type -> backup.v1.GetVolumeBackupKeyResponse
+	19, // [19:26] is the sub-list for method output_type
+	12, // [12:19] is the sub-list for method input_type
+	12, // [12:12] is the sub-list for extension type_name
+	12, // [12:12] is the sub-list for extension extendee
+	0,  // [0:12] is the sub-list for field type_name
 }
 
 func init() { file_backup_v1_volume_proto_init() }

@@ -287,8 +287,9 @@ func (x *BackupSeries) GetDrop() *BackupDrop {
 type BackupDrop struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// before is the held backup, and after is the smaller one. Both have only "at", "name", "size_bytes" and "files".
-	Before        *BackupAttempt `protobuf:"bytes,1,opt,name=before,proto3" json:"before,omitempty"`
-	After         *BackupAttempt `protobuf:"bytes,2,opt,name=after,proto3" json:"after,omitempty"`
+	Before        *BackupAttempt    `protobuf:"bytes,1,opt,name=before,proto3" json:"before,omitempty"`
+	After         *BackupAttempt    `protobuf:"bytes,2,opt,name=after,proto3" json:"after,omitempty"`
+	Test          *BackupTestStatus `protobuf:"bytes,30,opt,name=test,proto3" json:"test,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -333,6 +334,13 @@ func (x *BackupDrop) GetBefore() *BackupAttempt {
 func (x *BackupDrop) GetAfter() *BackupAttempt {
 	if x != nil {
 		return x.After
+	}
+	return nil
+}
+
+func (x *BackupDrop) GetTest() *BackupTestStatus {
+	if x != nil {
+		return x.Test
 	}
 	return nil
 }
@@ -405,7 +413,7 @@ var File_cluster_v1_backupset_proto protoreflect.FileDescriptor
 const file_cluster_v1_backupset_proto_rawDesc = "" +
 	"\n" +
 	"\x1acluster/v1/backupset.proto\x12\n" +
-	"cluster.v1\x1a\x13call/v1/since.proto\x1a\x17cluster/v1/backup.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xd0\x04\n" +
+	"cluster.v1\x1a\x13call/v1/since.proto\x1a\x17cluster/v1/backup.proto\x1a\x1bcluster/v1/backuptest.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xd0\x04\n" +
 	"\tBackupSet\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\x04R\aversion\x12\x1a\n" +
@@ -441,11 +449,12 @@ const file_cluster_v1_backupset_proto_rawDesc = "" +
 	"\x04drop\x18\x0f \x01(\v2\x16.cluster.v1.BackupDropB\x04\xe0\xf9\x18\x05R\x04drop\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"p\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xa8\x01\n" +
 	"\n" +
 	"BackupDrop\x121\n" +
 	"\x06before\x18\x01 \x01(\v2\x19.cluster.v1.BackupAttemptR\x06before\x12/\n" +
-	"\x05after\x18\x02 \x01(\v2\x19.cluster.v1.BackupAttemptR\x05after\"\xa6\x01\n" +
+	"\x05after\x18\x02 \x01(\v2\x19.cluster.v1.BackupAttemptR\x05after\x126\n" +
+	"\x04test\x18\x1e \x01(\v2\x1c.cluster.v1.BackupTestStatusB\x04\xe0\xf9\x18\x05R\x04test\"\xa6\x01\n" +
 	"\fBackupStatus\x12<\n" +
 	"\flast_success\x18\x01 \x01(\v2\x19.cluster.v1.BackupAttemptR\vlastSuccess\x12<\n" +
 	"\flast_failure\x18\x02 \x01(\v2\x19.cluster.v1.BackupAttemptR\vlastFailure\x12\x1a\n" +
@@ -477,6 +486,7 @@ var (
 		nil,                           // 5: cluster.v1.BackupSeries.LabelsEntry
 		(*timestamppb.Timestamp)(nil), // 6: google.protobuf.Timestamp
 		(*BackupAttempt)(nil),         // 7: cluster.v1.BackupAttempt
+		(*BackupTestStatus)(nil),      // 8: cluster.v1.BackupTestStatus
 	}
 )
 
@@ -493,13 +503,14 @@ var file_cluster_v1_backupset_proto_depIdxs = []int32{
 	2,  // 9: cluster.v1.BackupSeries.drop:type_name -> cluster.v1.BackupDrop
 	7,  // 10: cluster.v1.BackupDrop.before:type_name -> cluster.v1.BackupAttempt
 	7,  // 11: cluster.v1.BackupDrop.after:type_name -> cluster.v1.BackupAttempt
-	7,  // 12: cluster.v1.BackupStatus.last_success:type_name -> cluster.v1.BackupAttempt
-	7,  // 13: cluster.v1.BackupStatus.last_failure:type_name -> cluster.v1.BackupAttempt
-	14, // [14:14] is the sub-list for method output_type
-	14, // [14:14] is the sub-list for method input_type
-	14, // [14:14] is the sub-list for extension type_name
-	14, // [14:14] is the sub-list for extension extendee
-	0,  // [0:14] is the sub-list for field type_name
+	8,  // 12: cluster.v1.BackupDrop.test:type_name -> cluster.v1.BackupTestStatus
+	7,  // 13: cluster.v1.BackupStatus.last_success:type_name -> cluster.v1.BackupAttempt
+	7,  // 14: cluster.v1.BackupStatus.last_failure:type_name -> cluster.v1.BackupAttempt
+	15, // [15:15] is the sub-list for method output_type
+	15, // [15:15] is the sub-list for method input_type
+	15, // [15:15] is the sub-list for extension type_name
+	15, // [15:15] is the sub-list for extension extendee
+	0,  // [0:15] is the sub-list for field type_name
 }
 
 func init() { file_cluster_v1_backupset_proto_init() }
@@ -508,6 +519,7 @@ func file_cluster_v1_backupset_proto_init() {
 		return
 	}
 	file_cluster_v1_backup_proto_init()
+	file_cluster_v1_backuptest_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

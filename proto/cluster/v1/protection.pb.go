@@ -101,9 +101,15 @@ type VolumeProtection struct {
 	// consistency is what the labels of the services that write to the volume allow.
 	Consistency Consistency `protobuf:"varint,10,opt,name=consistency,proto3,enum=cluster.v1.Consistency" json:"consistency,omitempty"`
 	// allow_shrink is true if a backup that is empty or far smaller than an earlier one needs no acceptance.
-	AllowShrink   bool `protobuf:"varint,15,opt,name=allow_shrink,json=allowShrink,proto3" json:"allow_shrink,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	AllowShrink bool `protobuf:"varint,15,opt,name=allow_shrink,json=allowShrink,proto3" json:"allow_shrink,omitempty"`
+	// backup_test is true if the backups are tested every week.
+	BackupTest bool `protobuf:"varint,30,opt,name=backup_test,json=backupTest,proto3" json:"backup_test,omitempty"`
+	// backup_test_command is a shell command that a test runs in the service. If it is empty, the service must become ready.
+	BackupTestCommand string `protobuf:"bytes,31,opt,name=backup_test_command,json=backupTestCommand,proto3" json:"backup_test_command,omitempty"`
+	// backup_test_service is the name of the service that a test starts. If it is empty, the leader selects one.
+	BackupTestService string `protobuf:"bytes,32,opt,name=backup_test_service,json=backupTestService,proto3" json:"backup_test_service,omitempty"`
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *VolumeProtection) Reset() {
@@ -211,6 +217,27 @@ func (x *VolumeProtection) GetAllowShrink() bool {
 		return x.AllowShrink
 	}
 	return false
+}
+
+func (x *VolumeProtection) GetBackupTest() bool {
+	if x != nil {
+		return x.BackupTest
+	}
+	return false
+}
+
+func (x *VolumeProtection) GetBackupTestCommand() string {
+	if x != nil {
+		return x.BackupTestCommand
+	}
+	return ""
+}
+
+func (x *VolumeProtection) GetBackupTestService() string {
+	if x != nil {
+		return x.BackupTestService
+	}
+	return ""
 }
 
 // BackupRetention selects the backups to keep. A backup is kept if any field selects it.
@@ -351,7 +378,7 @@ var File_cluster_v1_protection_proto protoreflect.FileDescriptor
 const file_cluster_v1_protection_proto_rawDesc = "" +
 	"\n" +
 	"\x1bcluster/v1/protection.proto\x12\n" +
-	"cluster.v1\x1a\x1egoogle/protobuf/duration.proto\"\xb9\x04\n" +
+	"cluster.v1\x1a\x1egoogle/protobuf/duration.proto\"\xba\x05\n" +
 	"\x10VolumeProtection\x12'\n" +
 	"\x0fbackup_schedule\x18\x01 \x01(\tR\x0ebackupSchedule\x12\x1d\n" +
 	"\n" +
@@ -365,7 +392,11 @@ const file_cluster_v1_protection_proto_rawDesc = "" +
 	"\buser_set\x18\t \x01(\v2$.cluster.v1.VolumeProtection.UserSetR\auserSet\x129\n" +
 	"\vconsistency\x18\n" +
 	" \x01(\x0e2\x17.cluster.v1.ConsistencyR\vconsistency\x12!\n" +
-	"\fallow_shrink\x18\x0f \x01(\bR\vallowShrink\x1a'\n" +
+	"\fallow_shrink\x18\x0f \x01(\bR\vallowShrink\x12\x1f\n" +
+	"\vbackup_test\x18\x1e \x01(\bR\n" +
+	"backupTest\x12.\n" +
+	"\x13backup_test_command\x18\x1f \x01(\tR\x11backupTestCommand\x12.\n" +
+	"\x13backup_test_service\x18  \x01(\tR\x11backupTestService\x1a'\n" +
 	"\aUserSet\x12\x1c\n" +
 	"\tretention\x18\x02 \x01(\bR\tretention\"\x9d\x01\n" +
 	"\x0fBackupRetention\x12\x12\n" +

@@ -221,6 +221,8 @@ type VolumeView struct {
 	Protection *v1.VolumeProtection `protobuf:"bytes,10,opt,name=protection,proto3" json:"protection,omitempty"`
 	// backup has the results of the current copy's backups. If there are several copies, it describes the least protected.
 	Backup *v1.BackupStatus `protobuf:"bytes,20,opt,name=backup,proto3" json:"backup,omitempty"`
+	// backup_test has the tests of the current copy's backups. If there are several copies, it describes the least proven.
+	BackupTest *v1.BackupTestStatus `protobuf:"bytes,45,opt,name=backup_test,json=backupTest,proto3" json:"backup_test,omitempty"`
 	// standby is set if a node is ordered to keep a standby.
 	Standby *StandbyView `protobuf:"bytes,11,opt,name=standby,proto3" json:"standby,omitempty"`
 	// warnings describe the weaknesses of a standby that the request has set. Only CreateVolume and UpdateVolume set them.
@@ -332,6 +334,13 @@ func (x *VolumeView) GetProtection() *v1.VolumeProtection {
 func (x *VolumeView) GetBackup() *v1.BackupStatus {
 	if x != nil {
 		return x.Backup
+	}
+	return nil
+}
+
+func (x *VolumeView) GetBackupTest() *v1.BackupTestStatus {
+	if x != nil {
+		return x.BackupTest
 	}
 	return nil
 }
@@ -1602,14 +1611,14 @@ var File_control_v1_volume_proto protoreflect.FileDescriptor
 const file_control_v1_volume_proto_rawDesc = "" +
 	"\n" +
 	"\x17control/v1/volume.proto\x12\n" +
-	"control.v1\x1a\x12call/v1/call.proto\x1a\x1acluster/v1/backupset.proto\x1a\x17cluster/v1/docker.proto\x1a\x1bcluster/v1/protection.proto\x1a\x18cluster/v1/standby.proto\x1a\x17cluster/v1/volume.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x16node/v1/snapshot.proto\"P\n" +
+	"control.v1\x1a\x12call/v1/call.proto\x1a\x1acluster/v1/backupset.proto\x1a\x1bcluster/v1/backuptest.proto\x1a\x17cluster/v1/docker.proto\x1a\x1bcluster/v1/protection.proto\x1a\x18cluster/v1/standby.proto\x1a\x17cluster/v1/volume.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x16node/v1/snapshot.proto\"P\n" +
 	"\x12ListVolumesRequest\x12\x1b\n" +
 	"\tpage_size\x18\x01 \x01(\x05R\bpageSize\x12\x1d\n" +
 	"\n" +
 	"page_token\x18\x02 \x01(\tR\tpageToken\"o\n" +
 	"\x13ListVolumesResponse\x120\n" +
 	"\avolumes\x18\x01 \x03(\v2\x16.control.v1.VolumeViewR\avolumes\x12&\n" +
-	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"\xa6\x04\n" +
+	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"\xe5\x04\n" +
 	"\n" +
 	"VolumeView\x12*\n" +
 	"\x06volume\x18\x01 \x01(\v2\x12.cluster.v1.VolumeR\x06volume\x122\n" +
@@ -1627,7 +1636,9 @@ const file_control_v1_volume_proto_rawDesc = "" +
 	"protection\x18\n" +
 	" \x01(\v2\x1c.cluster.v1.VolumeProtectionR\n" +
 	"protection\x120\n" +
-	"\x06backup\x18\x14 \x01(\v2\x18.cluster.v1.BackupStatusR\x06backup\x121\n" +
+	"\x06backup\x18\x14 \x01(\v2\x18.cluster.v1.BackupStatusR\x06backup\x12=\n" +
+	"\vbackup_test\x18- \x01(\v2\x1c.cluster.v1.BackupTestStatusR\n" +
+	"backupTest\x121\n" +
 	"\astandby\x18\v \x01(\v2\x17.control.v1.StandbyViewR\astandby\x12\x1a\n" +
 	"\bwarnings\x18\x1e \x03(\tR\bwarnings\"\xcc\x01\n" +
 	"\vStandbyView\x12\x1a\n" +
@@ -1791,23 +1802,24 @@ var (
 		(*v1.VolumeTransfer)(nil),                 // 27: cluster.v1.VolumeTransfer
 		(*v1.VolumeProtection)(nil),               // 28: cluster.v1.VolumeProtection
 		(*v1.BackupStatus)(nil),                   // 29: cluster.v1.BackupStatus
-		(*v1.StandbyRound)(nil),                   // 30: cluster.v1.StandbyRound
-		(*timestamppb.Timestamp)(nil),             // 31: google.protobuf.Timestamp
-		(*v1.NodeVolume)(nil),                     // 32: cluster.v1.NodeVolume
-		(*v1.VolumeSpec)(nil),                     // 33: cluster.v1.VolumeSpec
-		(*v1.VolumePolicy)(nil),                   // 34: cluster.v1.VolumePolicy
-		(*v1.DockerForm)(nil),                     // 35: cluster.v1.DockerForm
-		v1.VolumePolicy_Availability(0),           // 36: cluster.v1.VolumePolicy.Availability
-		v1.VolumePolicy_Scope(0),                  // 37: cluster.v1.VolumePolicy.Scope
-		(*durationpb.Duration)(nil),               // 38: google.protobuf.Duration
-		(*v11.CreateVolumeSnapshotRequest)(nil),   // 39: node.v1.CreateVolumeSnapshotRequest
-		(*v11.ListVolumeSnapshotsRequest)(nil),    // 40: node.v1.ListVolumeSnapshotsRequest
-		(*v11.RemoveVolumeSnapshotRequest)(nil),   // 41: node.v1.RemoveVolumeSnapshotRequest
-		(*v11.RestoreVolumeSnapshotRequest)(nil),  // 42: node.v1.RestoreVolumeSnapshotRequest
-		(*v11.CreateVolumeSnapshotResponse)(nil),  // 43: node.v1.CreateVolumeSnapshotResponse
-		(*v11.ListVolumeSnapshotsResponse)(nil),   // 44: node.v1.ListVolumeSnapshotsResponse
-		(*v11.RemoveVolumeSnapshotResponse)(nil),  // 45: node.v1.RemoveVolumeSnapshotResponse
-		(*v11.RestoreVolumeSnapshotResponse)(nil), // 46: node.v1.RestoreVolumeSnapshotResponse
+		(*v1.BackupTestStatus)(nil),               // 30: cluster.v1.BackupTestStatus
+		(*v1.StandbyRound)(nil),                   // 31: cluster.v1.StandbyRound
+		(*timestamppb.Timestamp)(nil),             // 32: google.protobuf.Timestamp
+		(*v1.NodeVolume)(nil),                     // 33: cluster.v1.NodeVolume
+		(*v1.VolumeSpec)(nil),                     // 34: cluster.v1.VolumeSpec
+		(*v1.VolumePolicy)(nil),                   // 35: cluster.v1.VolumePolicy
+		(*v1.DockerForm)(nil),                     // 36: cluster.v1.DockerForm
+		v1.VolumePolicy_Availability(0),           // 37: cluster.v1.VolumePolicy.Availability
+		v1.VolumePolicy_Scope(0),                  // 38: cluster.v1.VolumePolicy.Scope
+		(*durationpb.Duration)(nil),               // 39: google.protobuf.Duration
+		(*v11.CreateVolumeSnapshotRequest)(nil),   // 40: node.v1.CreateVolumeSnapshotRequest
+		(*v11.ListVolumeSnapshotsRequest)(nil),    // 41: node.v1.ListVolumeSnapshotsRequest
+		(*v11.RemoveVolumeSnapshotRequest)(nil),   // 42: node.v1.RemoveVolumeSnapshotRequest
+		(*v11.RestoreVolumeSnapshotRequest)(nil),  // 43: node.v1.RestoreVolumeSnapshotRequest
+		(*v11.CreateVolumeSnapshotResponse)(nil),  // 44: node.v1.CreateVolumeSnapshotResponse
+		(*v11.ListVolumeSnapshotsResponse)(nil),   // 45: node.v1.ListVolumeSnapshotsResponse
+		(*v11.RemoveVolumeSnapshotResponse)(nil),  // 46: node.v1.RemoveVolumeSnapshotResponse
+		(*v11.RestoreVolumeSnapshotResponse)(nil), // 47: node.v1.RestoreVolumeSnapshotResponse
 	}
 )
 
@@ -1818,56 +1830,57 @@ var file_control_v1_volume_proto_depIdxs = []int32{
 	27, // 3: control.v1.VolumeView.transfer:type_name -> cluster.v1.VolumeTransfer
 	28, // 4: control.v1.VolumeView.protection:type_name -> cluster.v1.VolumeProtection
 	29, // 5: control.v1.VolumeView.backup:type_name -> cluster.v1.BackupStatus
-	4,  // 6: control.v1.VolumeView.standby:type_name -> control.v1.StandbyView
-	30, // 7: control.v1.StandbyView.round:type_name -> cluster.v1.StandbyRound
-	0,  // 8: control.v1.ListedCopy.kind:type_name -> control.v1.ListedCopy.Kind
-	31, // 9: control.v1.ListedCopy.at:type_name -> google.protobuf.Timestamp
-	32, // 10: control.v1.VolumeHolder.volume:type_name -> cluster.v1.NodeVolume
-	3,  // 11: control.v1.GetVolumeResponse.volume:type_name -> control.v1.VolumeView
-	5,  // 12: control.v1.GetVolumeResponse.copies:type_name -> control.v1.ListedCopy
-	33, // 13: control.v1.CreateVolumeRequest.spec:type_name -> cluster.v1.VolumeSpec
-	34, // 14: control.v1.CreateVolumeRequest.policy:type_name -> cluster.v1.VolumePolicy
-	35, // 15: control.v1.CreateVolumeRequest.docker_form:type_name -> cluster.v1.DockerForm
-	3,  // 16: control.v1.CreateVolumeResponse.volume:type_name -> control.v1.VolumeView
-	36, // 17: control.v1.UpdateVolumeRequest.availability:type_name -> cluster.v1.VolumePolicy.Availability
-	25, // 18: control.v1.UpdateVolumeRequest.add_labels:type_name -> control.v1.UpdateVolumeRequest.AddLabelsEntry
-	37, // 19: control.v1.UpdateVolumeRequest.scope:type_name -> cluster.v1.VolumePolicy.Scope
-	3,  // 20: control.v1.UpdateVolumeResponse.volume:type_name -> control.v1.VolumeView
-	38, // 21: control.v1.MoveVolumesRequest.max_downtime:type_name -> google.protobuf.Duration
-	3,  // 22: control.v1.ChooseVolumeCopyResponse.volume:type_name -> control.v1.VolumeView
-	1,  // 23: control.v1.VolumeService.ListVolumes:input_type -> control.v1.ListVolumesRequest
-	7,  // 24: control.v1.VolumeService.GetVolume:input_type -> control.v1.GetVolumeRequest
-	9,  // 25: control.v1.VolumeService.CreateVolume:input_type -> control.v1.CreateVolumeRequest
-	11, // 26: control.v1.VolumeService.RemoveVolume:input_type -> control.v1.RemoveVolumeRequest
-	13, // 27: control.v1.VolumeService.UpdateVolume:input_type -> control.v1.UpdateVolumeRequest
-	15, // 28: control.v1.VolumeService.MoveVolumes:input_type -> control.v1.MoveVolumesRequest
-	17, // 29: control.v1.VolumeService.CancelVolumeMove:input_type -> control.v1.CancelVolumeMoveRequest
-	19, // 30: control.v1.VolumeService.ChooseVolumeCopy:input_type -> control.v1.ChooseVolumeCopyRequest
-	21, // 31: control.v1.VolumeService.BackupVolume:input_type -> control.v1.BackupVolumeRequest
-	23, // 32: control.v1.VolumeService.RestoreVolume:input_type -> control.v1.RestoreVolumeRequest
-	39, // 33: control.v1.VolumeService.CreateVolumeSnapshot:input_type -> node.v1.CreateVolumeSnapshotRequest
-	40, // 34: control.v1.VolumeService.ListVolumeSnapshots:input_type -> node.v1.ListVolumeSnapshotsRequest
-	41, // 35: control.v1.VolumeService.RemoveVolumeSnapshot:input_type -> node.v1.RemoveVolumeSnapshotRequest
-	42, // 36: control.v1.VolumeService.RestoreVolumeSnapshot:input_type -> node.v1.RestoreVolumeSnapshotRequest
-	2,  // 37: control.v1.VolumeService.ListVolumes:output_type -> control.v1.ListVolumesResponse
-	8,  // 38: control.v1.VolumeService.GetVolume:output_type -> control.v1.GetVolumeResponse
-	10, // 39: control.v1.VolumeService.CreateVolume:output_type -> control.v1.CreateVolumeResponse
-	12, // 40: control.v1.VolumeService.RemoveVolume:output_type -> control.v1.RemoveVolumeResponse
-	14, // 41: control.v1.VolumeService.UpdateVolume:output_type -> control.v1.UpdateVolumeResponse
-	16, // 42: control.v1.VolumeService.MoveVolumes:output_type -> control.v1.MoveVolumesResponse
-	18, // 43: control.v1.VolumeService.CancelVolumeMove:output_type -> control.v1.CancelVolumeMoveResponse
-	20, // 44: control.v1.VolumeService.ChooseVolumeCopy:output_type -> control.v1.ChooseVolumeCopyResponse
-	22, // 45: control.v1.VolumeService.BackupVolume:output_type -> control.v1.BackupVolumeResponse
-	24, // 46: control.v1.VolumeService.RestoreVolume:output_type -> control.v1.RestoreVolumeResponse
-	43, // 47: control.v1.VolumeService.CreateVolumeSnapshot:output_type -> node.v1.CreateVolumeSnapshotResponse
-	44, // 48: control.v1.VolumeService.ListVolumeSnapshots:output_type -> node.v1.ListVolumeSnapshotsResponse
-	45, // 49: control.v1.VolumeService.RemoveVolumeSnapshot:output_type -> node.v1.RemoveVolumeSnapshotResponse
-	46, // 50: control.v1.VolumeService.RestoreVolumeSnapshot:output_type -> node.v1.RestoreVolumeSnapshotResponse
-	37, // [37:51] is the sub-list for method output_type
-	23, // [23:37] is the sub-list for method input_type
-	23, // [23:23] is the sub-list for extension type_name
-	23, // [23:23] is the sub-list for extension extendee
-	0,  // [0:23] is the sub-list for field type_name
+	30, // 6: control.v1.VolumeView.backup_test:type_name -> cluster.v1.BackupTestStatus
+	4,  // 7: control.v1.VolumeView.standby:type_name -> control.v1.StandbyView
+	31, // 8: control.v1.StandbyView.round:type_name -> cluster.v1.StandbyRound
+	0,  // 9: control.v1.ListedCopy.kind:type_name -> control.v1.ListedCopy.Kind
+	32, // 10: control.v1.ListedCopy.at:type_name -> google.protobuf.Timestamp
+	33, // 11: control.v1.VolumeHolder.volume:type_name -> cluster.v1.NodeVolume
+	3,  // 12: control.v1.GetVolumeResponse.volume:type_name -> control.v1.VolumeView
+	5,  // 13: control.v1.GetVolumeResponse.copies:type_name -> control.v1.ListedCopy
+	34, // 14: control.v1.CreateVolumeRequest.spec:type_name -> cluster.v1.VolumeSpec
+	35, // 15: control.v1.CreateVolumeRequest.policy:type_name -> cluster.v1.VolumePolicy
+	36, // 16: control.v1.CreateVolumeRequest.docker_form:type_name -> cluster.v1.DockerForm
+	3,  // 17: control.v1.CreateVolumeResponse.volume:type_name -> control.v1.VolumeView
+	37, // 18: control.v1.UpdateVolumeRequest.availability:type_name -> cluster.v1.VolumePolicy.Availability
+	25, // 19: control.v1.UpdateVolumeRequest.add_labels:type_name -> control.v1.UpdateVolumeRequest.AddLabelsEntry
+	38, // 20: control.v1.UpdateVolumeRequest.scope:type_name -> cluster.v1.VolumePolicy.Scope
+	3,  // 21: control.v1.UpdateVolumeResponse.volume:type_name -> control.v1.VolumeView
+	39, // 22: control.v1.MoveVolumesRequest.max_downtime:type_name -> google.protobuf.Duration
+	3,  // 23: control.v1.ChooseVolumeCopyResponse.volume:type_name -> control.v1.VolumeView
+	1,  // 24: control.v1.VolumeService.ListVolumes:input_type -> control.v1.ListVolumesRequest
+	7,  // 25: control.v1.VolumeService.GetVolume:input_type -> control.v1.GetVolumeRequest
+	9,  // 26: control.v1.VolumeService.CreateVolume:input_type -> control.v1.CreateVolumeRequest
+	11, // 27: control.v1.VolumeService.RemoveVolume:input_type -> control.v1.RemoveVolumeRequest
+	13, // 28: control.v1.VolumeService.UpdateVolume:input_type -> control.v1.UpdateVolumeRequest
+	15, // 29: control.v1.VolumeService.MoveVolumes:input_type -> control.v1.MoveVolumesRequest
+	17, // 30: control.v1.VolumeService.CancelVolumeMove:input_type -> control.v1.CancelVolumeMoveRequest
+	19, // 31: control.v1.VolumeService.ChooseVolumeCopy:input_type -> control.v1.ChooseVolumeCopyRequest
+	21, // 32: control.v1.VolumeService.BackupVolume:input_type -> control.v1.BackupVolumeRequest
+	23, // 33: control.v1.VolumeService.RestoreVolume:input_type -> control.v1.RestoreVolumeRequest
+	40, // 34: control.v1.VolumeService.CreateVolumeSnapshot:input_type -> node.v1.CreateVolumeSnapshotRequest
+	41, // 35: control.v1.VolumeService.ListVolumeSnapshots:input_type -> node.v1.ListVolumeSnapshotsRequest
+	42, // 36: control.v1.VolumeService.RemoveVolumeSnapshot:input_type -> node.v1.RemoveVolumeSnapshotRequest
+	43, // 37: control.v1.VolumeService.RestoreVolumeSnapshot:input_type -> node.v1.RestoreVolumeSnapshotRequest
+	2,  // 38: control.v1.VolumeService.ListVolumes:output_type -> control.v1.ListVolumesResponse
+	8,  // 39: control.v1.VolumeService.GetVolume:output_type -> control.v1.GetVolumeResponse
+	10, // 40: control.v1.VolumeService.CreateVolume:output_type -> control.v1.CreateVolumeResponse
+	12, // 41: control.v1.VolumeService.RemoveVolume:output_type -> control.v1.RemoveVolumeResponse
+	14, // 42: control.v1.VolumeService.UpdateVolume:output_type -> control.v1.UpdateVolumeResponse
+	16, // 43: control.v1.VolumeService.MoveVolumes:output_type -> control.v1.MoveVolumesResponse
+	18, // 44: control.v1.VolumeService.CancelVolumeMove:output_type -> control.v1.CancelVolumeMoveResponse
+	20, // 45: control.v1.VolumeService.ChooseVolumeCopy:output_type -> control.v1.ChooseVolumeCopyResponse
+	22, // 46: control.v1.VolumeService.BackupVolume:output_type -> control.v1.BackupVolumeResponse
+	24, // 47: control.v1.VolumeService.RestoreVolume:output_type -> control.v1.RestoreVolumeResponse
+	44, // 48: control.v1.VolumeService.CreateVolumeSnapshot:output_type -> node.v1.CreateVolumeSnapshotResponse
+	45, // 49: control.v1.VolumeService.ListVolumeSnapshots:output_type -> node.v1.ListVolumeSnapshotsResponse
+	46, // 50: control.v1.VolumeService.RemoveVolumeSnapshot:output_type -> node.v1.RemoveVolumeSnapshotResponse
+	47, // 51: control.v1.VolumeService.RestoreVolumeSnapshot:output_type -> node.v1.RestoreVolumeSnapshotResponse
+	38, // [38:52] is the sub-list for method output_type
+	24, // [24:38] is the sub-list for method input_type
+	24, // [24:24] is the sub-list for extension type_name
+	24, // [24:24] is the sub-list for extension extendee
+	0,  // [0:24] is the sub-list for field type_name
 }
 
 func init() { file_control_v1_volume_proto_init() }

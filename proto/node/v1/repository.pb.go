@@ -13,6 +13,7 @@ import (
 
 	_ "github.com/muster/muster/proto/call/v1"
 	v1 "github.com/muster/muster/proto/cluster/v1"
+	v11 "github.com/muster/muster/proto/dispatch/v1"
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	durationpb "google.golang.org/protobuf/types/known/durationpb"
@@ -765,6 +766,123 @@ func (x *RestoreVolumesResponse) GetVolumes() []*v1.NodeVolume {
 	return nil
 }
 
+type TestBackupRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// assignment has a task that is not in the cluster's state. Each of its named volumes is a scratch copy.
+	Assignment *v11.TaskAssignment `protobuf:"bytes,1,opt,name=assignment,proto3" json:"assignment,omitempty"`
+	// volumes are restored before the task starts. The first is the tested volume, which must not be empty.
+	Volumes []*RestoreVolumesRequest_Target `protobuf:"bytes,2,rep,name=volumes,proto3" json:"volumes,omitempty"`
+	// command is a shell command that runs when the task is ready. It may be empty.
+	Command       string `protobuf:"bytes,3,opt,name=command,proto3" json:"command,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TestBackupRequest) Reset() {
+	*x = TestBackupRequest{}
+	mi := &file_node_v1_repository_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TestBackupRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TestBackupRequest) ProtoMessage() {}
+
+func (x *TestBackupRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_node_v1_repository_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TestBackupRequest.ProtoReflect.Descriptor instead.
+func (*TestBackupRequest) Descriptor() ([]byte, []int) {
+	return file_node_v1_repository_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *TestBackupRequest) GetAssignment() *v11.TaskAssignment {
+	if x != nil {
+		return x.Assignment
+	}
+	return nil
+}
+
+func (x *TestBackupRequest) GetVolumes() []*RestoreVolumesRequest_Target {
+	if x != nil {
+		return x.Volumes
+	}
+	return nil
+}
+
+func (x *TestBackupRequest) GetCommand() string {
+	if x != nil {
+		return x.Command
+	}
+	return ""
+}
+
+// TestBackupResponse has either message or result.
+type TestBackupResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// message describes the step that has begun.
+	Message       string                     `protobuf:"bytes,1,opt,name=message,proto3" json:"message,omitempty"`
+	Result        *TestBackupResponse_Result `protobuf:"bytes,2,opt,name=result,proto3" json:"result,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TestBackupResponse) Reset() {
+	*x = TestBackupResponse{}
+	mi := &file_node_v1_repository_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TestBackupResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TestBackupResponse) ProtoMessage() {}
+
+func (x *TestBackupResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_node_v1_repository_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TestBackupResponse.ProtoReflect.Descriptor instead.
+func (*TestBackupResponse) Descriptor() ([]byte, []int) {
+	return file_node_v1_repository_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *TestBackupResponse) GetMessage() string {
+	if x != nil {
+		return x.Message
+	}
+	return ""
+}
+
+func (x *TestBackupResponse) GetResult() *TestBackupResponse_Result {
+	if x != nil {
+		return x.Result
+	}
+	return nil
+}
+
 type BackUpImagesRequest struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	Repository *Repository            `protobuf:"bytes,1,opt,name=repository,proto3" json:"repository,omitempty"`
@@ -776,7 +894,7 @@ type BackUpImagesRequest struct {
 
 func (x *BackUpImagesRequest) Reset() {
 	*x = BackUpImagesRequest{}
-	mi := &file_node_v1_repository_proto_msgTypes[10]
+	mi := &file_node_v1_repository_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -788,7 +906,7 @@ func (x *BackUpImagesRequest) String() string {
 func (*BackUpImagesRequest) ProtoMessage() {}
 
 func (x *BackUpImagesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_node_v1_repository_proto_msgTypes[10]
+	mi := &file_node_v1_repository_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -801,7 +919,7 @@ func (x *BackUpImagesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackUpImagesRequest.ProtoReflect.Descriptor instead.
 func (*BackUpImagesRequest) Descriptor() ([]byte, []int) {
-	return file_node_v1_repository_proto_rawDescGZIP(), []int{10}
+	return file_node_v1_repository_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *BackUpImagesRequest) GetRepository() *Repository {
@@ -829,7 +947,7 @@ type BackUpImagesResponse struct {
 
 func (x *BackUpImagesResponse) Reset() {
 	*x = BackUpImagesResponse{}
-	mi := &file_node_v1_repository_proto_msgTypes[11]
+	mi := &file_node_v1_repository_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -841,7 +959,7 @@ func (x *BackUpImagesResponse) String() string {
 func (*BackUpImagesResponse) ProtoMessage() {}
 
 func (x *BackUpImagesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_node_v1_repository_proto_msgTypes[11]
+	mi := &file_node_v1_repository_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -854,7 +972,7 @@ func (x *BackUpImagesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackUpImagesResponse.ProtoReflect.Descriptor instead.
 func (*BackUpImagesResponse) Descriptor() ([]byte, []int) {
-	return file_node_v1_repository_proto_rawDescGZIP(), []int{11}
+	return file_node_v1_repository_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *BackUpImagesResponse) GetProgress() *RepositoryProgress {
@@ -882,7 +1000,7 @@ type RestoreImagesRequest struct {
 
 func (x *RestoreImagesRequest) Reset() {
 	*x = RestoreImagesRequest{}
-	mi := &file_node_v1_repository_proto_msgTypes[12]
+	mi := &file_node_v1_repository_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -894,7 +1012,7 @@ func (x *RestoreImagesRequest) String() string {
 func (*RestoreImagesRequest) ProtoMessage() {}
 
 func (x *RestoreImagesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_node_v1_repository_proto_msgTypes[12]
+	mi := &file_node_v1_repository_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -907,7 +1025,7 @@ func (x *RestoreImagesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreImagesRequest.ProtoReflect.Descriptor instead.
 func (*RestoreImagesRequest) Descriptor() ([]byte, []int) {
-	return file_node_v1_repository_proto_rawDescGZIP(), []int{12}
+	return file_node_v1_repository_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *RestoreImagesRequest) GetRepository() *Repository {
@@ -935,7 +1053,7 @@ type RestoreImagesResponse struct {
 
 func (x *RestoreImagesResponse) Reset() {
 	*x = RestoreImagesResponse{}
-	mi := &file_node_v1_repository_proto_msgTypes[13]
+	mi := &file_node_v1_repository_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -947,7 +1065,7 @@ func (x *RestoreImagesResponse) String() string {
 func (*RestoreImagesResponse) ProtoMessage() {}
 
 func (x *RestoreImagesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_node_v1_repository_proto_msgTypes[13]
+	mi := &file_node_v1_repository_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -960,7 +1078,7 @@ func (x *RestoreImagesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreImagesResponse.ProtoReflect.Descriptor instead.
 func (*RestoreImagesResponse) Descriptor() ([]byte, []int) {
-	return file_node_v1_repository_proto_rawDescGZIP(), []int{13}
+	return file_node_v1_repository_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *RestoreImagesResponse) GetProgress() *RepositoryProgress {
@@ -986,7 +1104,7 @@ type ListRepositoryRequest struct {
 
 func (x *ListRepositoryRequest) Reset() {
 	*x = ListRepositoryRequest{}
-	mi := &file_node_v1_repository_proto_msgTypes[14]
+	mi := &file_node_v1_repository_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -998,7 +1116,7 @@ func (x *ListRepositoryRequest) String() string {
 func (*ListRepositoryRequest) ProtoMessage() {}
 
 func (x *ListRepositoryRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_node_v1_repository_proto_msgTypes[14]
+	mi := &file_node_v1_repository_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1011,7 +1129,7 @@ func (x *ListRepositoryRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRepositoryRequest.ProtoReflect.Descriptor instead.
 func (*ListRepositoryRequest) Descriptor() ([]byte, []int) {
-	return file_node_v1_repository_proto_rawDescGZIP(), []int{14}
+	return file_node_v1_repository_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *ListRepositoryRequest) GetRepository() *Repository {
@@ -1031,7 +1149,7 @@ type ListRepositoryResponse struct {
 
 func (x *ListRepositoryResponse) Reset() {
 	*x = ListRepositoryResponse{}
-	mi := &file_node_v1_repository_proto_msgTypes[15]
+	mi := &file_node_v1_repository_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1043,7 +1161,7 @@ func (x *ListRepositoryResponse) String() string {
 func (*ListRepositoryResponse) ProtoMessage() {}
 
 func (x *ListRepositoryResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_node_v1_repository_proto_msgTypes[15]
+	mi := &file_node_v1_repository_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1056,7 +1174,7 @@ func (x *ListRepositoryResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRepositoryResponse.ProtoReflect.Descriptor instead.
 func (*ListRepositoryResponse) Descriptor() ([]byte, []int) {
-	return file_node_v1_repository_proto_rawDescGZIP(), []int{15}
+	return file_node_v1_repository_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *ListRepositoryResponse) GetBackups() []*RepositoryBackup {
@@ -1077,7 +1195,7 @@ type PruneRepositoryRequest struct {
 
 func (x *PruneRepositoryRequest) Reset() {
 	*x = PruneRepositoryRequest{}
-	mi := &file_node_v1_repository_proto_msgTypes[16]
+	mi := &file_node_v1_repository_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1089,7 +1207,7 @@ func (x *PruneRepositoryRequest) String() string {
 func (*PruneRepositoryRequest) ProtoMessage() {}
 
 func (x *PruneRepositoryRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_node_v1_repository_proto_msgTypes[16]
+	mi := &file_node_v1_repository_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1102,7 +1220,7 @@ func (x *PruneRepositoryRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PruneRepositoryRequest.ProtoReflect.Descriptor instead.
 func (*PruneRepositoryRequest) Descriptor() ([]byte, []int) {
-	return file_node_v1_repository_proto_rawDescGZIP(), []int{16}
+	return file_node_v1_repository_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *PruneRepositoryRequest) GetRepository() *Repository {
@@ -1127,7 +1245,7 @@ type PruneRepositoryResponse struct {
 
 func (x *PruneRepositoryResponse) Reset() {
 	*x = PruneRepositoryResponse{}
-	mi := &file_node_v1_repository_proto_msgTypes[17]
+	mi := &file_node_v1_repository_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1139,7 +1257,7 @@ func (x *PruneRepositoryResponse) String() string {
 func (*PruneRepositoryResponse) ProtoMessage() {}
 
 func (x *PruneRepositoryResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_node_v1_repository_proto_msgTypes[17]
+	mi := &file_node_v1_repository_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1152,7 +1270,7 @@ func (x *PruneRepositoryResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PruneRepositoryResponse.ProtoReflect.Descriptor instead.
 func (*PruneRepositoryResponse) Descriptor() ([]byte, []int) {
-	return file_node_v1_repository_proto_rawDescGZIP(), []int{17}
+	return file_node_v1_repository_proto_rawDescGZIP(), []int{19}
 }
 
 type CheckRepositoryRequest struct {
@@ -1166,7 +1284,7 @@ type CheckRepositoryRequest struct {
 
 func (x *CheckRepositoryRequest) Reset() {
 	*x = CheckRepositoryRequest{}
-	mi := &file_node_v1_repository_proto_msgTypes[18]
+	mi := &file_node_v1_repository_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1178,7 +1296,7 @@ func (x *CheckRepositoryRequest) String() string {
 func (*CheckRepositoryRequest) ProtoMessage() {}
 
 func (x *CheckRepositoryRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_node_v1_repository_proto_msgTypes[18]
+	mi := &file_node_v1_repository_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1191,7 +1309,7 @@ func (x *CheckRepositoryRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckRepositoryRequest.ProtoReflect.Descriptor instead.
 func (*CheckRepositoryRequest) Descriptor() ([]byte, []int) {
-	return file_node_v1_repository_proto_rawDescGZIP(), []int{18}
+	return file_node_v1_repository_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *CheckRepositoryRequest) GetRepository() *Repository {
@@ -1216,7 +1334,7 @@ type CheckRepositoryResponse struct {
 
 func (x *CheckRepositoryResponse) Reset() {
 	*x = CheckRepositoryResponse{}
-	mi := &file_node_v1_repository_proto_msgTypes[19]
+	mi := &file_node_v1_repository_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1228,7 +1346,7 @@ func (x *CheckRepositoryResponse) String() string {
 func (*CheckRepositoryResponse) ProtoMessage() {}
 
 func (x *CheckRepositoryResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_node_v1_repository_proto_msgTypes[19]
+	mi := &file_node_v1_repository_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1241,7 +1359,7 @@ func (x *CheckRepositoryResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckRepositoryResponse.ProtoReflect.Descriptor instead.
 func (*CheckRepositoryResponse) Descriptor() ([]byte, []int) {
-	return file_node_v1_repository_proto_rawDescGZIP(), []int{19}
+	return file_node_v1_repository_proto_rawDescGZIP(), []int{21}
 }
 
 type Repository_Former struct {
@@ -1254,7 +1372,7 @@ type Repository_Former struct {
 
 func (x *Repository_Former) Reset() {
 	*x = Repository_Former{}
-	mi := &file_node_v1_repository_proto_msgTypes[20]
+	mi := &file_node_v1_repository_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1266,7 +1384,7 @@ func (x *Repository_Former) String() string {
 func (*Repository_Former) ProtoMessage() {}
 
 func (x *Repository_Former) ProtoReflect() protoreflect.Message {
-	mi := &file_node_v1_repository_proto_msgTypes[20]
+	mi := &file_node_v1_repository_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1308,7 +1426,7 @@ type BackUpVolumesRequest_Source struct {
 
 func (x *BackUpVolumesRequest_Source) Reset() {
 	*x = BackUpVolumesRequest_Source{}
-	mi := &file_node_v1_repository_proto_msgTypes[21]
+	mi := &file_node_v1_repository_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1320,7 +1438,7 @@ func (x *BackUpVolumesRequest_Source) String() string {
 func (*BackUpVolumesRequest_Source) ProtoMessage() {}
 
 func (x *BackUpVolumesRequest_Source) ProtoReflect() protoreflect.Message {
-	mi := &file_node_v1_repository_proto_msgTypes[21]
+	mi := &file_node_v1_repository_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1373,7 +1491,7 @@ type RestoreVolumesRequest_Target struct {
 
 func (x *RestoreVolumesRequest_Target) Reset() {
 	*x = RestoreVolumesRequest_Target{}
-	mi := &file_node_v1_repository_proto_msgTypes[22]
+	mi := &file_node_v1_repository_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1385,7 +1503,7 @@ func (x *RestoreVolumesRequest_Target) String() string {
 func (*RestoreVolumesRequest_Target) ProtoMessage() {}
 
 func (x *RestoreVolumesRequest_Target) ProtoReflect() protoreflect.Message {
-	mi := &file_node_v1_repository_proto_msgTypes[22]
+	mi := &file_node_v1_repository_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1436,11 +1554,64 @@ func (x *RestoreVolumesRequest_Target) GetStandalone() bool {
 	return false
 }
 
+type TestBackupResponse_Result struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// err is empty if the backup has passed.
+	Err           string `protobuf:"bytes,1,opt,name=err,proto3" json:"err,omitempty"`
+	Output        string `protobuf:"bytes,2,opt,name=output,proto3" json:"output,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TestBackupResponse_Result) Reset() {
+	*x = TestBackupResponse_Result{}
+	mi := &file_node_v1_repository_proto_msgTypes[25]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TestBackupResponse_Result) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TestBackupResponse_Result) ProtoMessage() {}
+
+func (x *TestBackupResponse_Result) ProtoReflect() protoreflect.Message {
+	mi := &file_node_v1_repository_proto_msgTypes[25]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TestBackupResponse_Result.ProtoReflect.Descriptor instead.
+func (*TestBackupResponse_Result) Descriptor() ([]byte, []int) {
+	return file_node_v1_repository_proto_rawDescGZIP(), []int{11, 0}
+}
+
+func (x *TestBackupResponse_Result) GetErr() string {
+	if x != nil {
+		return x.Err
+	}
+	return ""
+}
+
+func (x *TestBackupResponse_Result) GetOutput() string {
+	if x != nil {
+		return x.Output
+	}
+	return ""
+}
+
 var File_node_v1_repository_proto protoreflect.FileDescriptor
 
 const file_node_v1_repository_proto_rawDesc = "" +
 	"\n" +
-	"\x18node/v1/repository.proto\x12\anode.v1\x1a\x12call/v1/call.proto\x1a\x17cluster/v1/backup.proto\x1a\x15cluster/v1/node.proto\x1a\x1bcluster/v1/protection.proto\x1a\x17cluster/v1/volume.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xfc\x01\n" +
+	"\x18node/v1/repository.proto\x12\anode.v1\x1a\x12call/v1/call.proto\x1a\x17cluster/v1/backup.proto\x1a\x15cluster/v1/node.proto\x1a\x1bcluster/v1/protection.proto\x1a\x17cluster/v1/volume.proto\x1a\x1adispatch/v1/dispatch.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xfc\x01\n" +
 	"\n" +
 	"Repository\x12*\n" +
 	"\x04spec\x18\x01 \x01(\v2\x16.cluster.v1.BackupSpecR\x04spec\x12\x12\n" +
@@ -1526,7 +1697,19 @@ const file_node_v1_repository_proto_rawDesc = "" +
 	"standalone\"\x83\x01\n" +
 	"\x16RestoreVolumesResponse\x127\n" +
 	"\bprogress\x18\x01 \x01(\v2\x1b.node.v1.RepositoryProgressR\bprogress\x120\n" +
-	"\avolumes\x18\x02 \x03(\v2\x16.cluster.v1.NodeVolumeR\avolumes\"\x7f\n" +
+	"\avolumes\x18\x02 \x03(\v2\x16.cluster.v1.NodeVolumeR\avolumes\"\xb7\x01\n" +
+	"\x11TestBackupRequest\x12A\n" +
+	"\n" +
+	"assignment\x18\x01 \x01(\v2\x1b.dispatch.v1.TaskAssignmentB\x04\xe0\xf3\x18\x01R\n" +
+	"assignment\x12E\n" +
+	"\avolumes\x18\x02 \x03(\v2%.node.v1.RestoreVolumesRequest.TargetB\x04\xe0\xf3\x18\x01R\avolumes\x12\x18\n" +
+	"\acommand\x18\x03 \x01(\tR\acommand\"\x9e\x01\n" +
+	"\x12TestBackupResponse\x12\x18\n" +
+	"\amessage\x18\x01 \x01(\tR\amessage\x12:\n" +
+	"\x06result\x18\x02 \x01(\v2\".node.v1.TestBackupResponse.ResultR\x06result\x1a2\n" +
+	"\x06Result\x12\x10\n" +
+	"\x03err\x18\x01 \x01(\tR\x03err\x12\x16\n" +
+	"\x06output\x18\x02 \x01(\tR\x06output\"\x7f\n" +
 	"\x13BackUpImagesRequest\x129\n" +
 	"\n" +
 	"repository\x18\x01 \x01(\v2\x13.node.v1.RepositoryB\x04\xe0\xf3\x18\x01R\n" +
@@ -1561,11 +1744,13 @@ const file_node_v1_repository_proto_rawDesc = "" +
 	"repository\x18\x01 \x01(\v2\x13.node.v1.RepositoryB\x04\xe0\xf3\x18\x01R\n" +
 	"repository\x12!\n" +
 	"\fread_percent\x18\x02 \x01(\rR\vreadPercent\"\x19\n" +
-	"\x17CheckRepositoryResponse2\xae\x06\n" +
+	"\x17CheckRepositoryResponse2\x86\a\n" +
 	"\x11RepositoryService\x12_\n" +
 	"\rBackUpVolumes\x12\x1d.node.v1.BackUpVolumesRequest\x1a\x1e.node.v1.BackUpVolumesResponse\"\r\xc8\xf3\x18\x02\xd0\xf3\x18\x02\xda\xf3\x18\x01\x030\x01\x12i\n" +
 	"\x11TrimBackupStaging\x12!.node.v1.TrimBackupStagingRequest\x1a\".node.v1.TrimBackupStagingResponse\"\r\xc8\xf3\x18\x02\xd0\xf3\x18\x02\xda\xf3\x18\x01\x03\x12b\n" +
-	"\x0eRestoreVolumes\x12\x1e.node.v1.RestoreVolumesRequest\x1a\x1f.node.v1.RestoreVolumesResponse\"\r\xc8\xf3\x18\x02\xd0\xf3\x18\x02\xda\xf3\x18\x01\x030\x01\x12\\\n" +
+	"\x0eRestoreVolumes\x12\x1e.node.v1.RestoreVolumesRequest\x1a\x1f.node.v1.RestoreVolumesResponse\"\r\xc8\xf3\x18\x02\xd0\xf3\x18\x02\xda\xf3\x18\x01\x030\x01\x12V\n" +
+	"\n" +
+	"TestBackup\x12\x1a.node.v1.TestBackupRequest\x1a\x1b.node.v1.TestBackupResponse\"\r\xc8\xf3\x18\x02\xd0\xf3\x18\x02\xda\xf3\x18\x01\x030\x01\x12\\\n" +
 	"\fBackUpImages\x12\x1c.node.v1.BackUpImagesRequest\x1a\x1d.node.v1.BackUpImagesResponse\"\r\xc8\xf3\x18\x02\xd0\xf3\x18\x02\xda\xf3\x18\x01\x030\x01\x12_\n" +
 	"\rRestoreImages\x12\x1d.node.v1.RestoreImagesRequest\x1a\x1e.node.v1.RestoreImagesResponse\"\r\xc8\xf3\x18\x02\xd0\xf3\x18\x02\xda\xf3\x18\x01\x030\x01\x12`\n" +
 	"\x0eListRepository\x12\x1e.node.v1.ListRepositoryRequest\x1a\x1f.node.v1.ListRepositoryResponse\"\r\xc8\xf3\x18\x01\xd0\xf3\x18\x02\xda\xf3\x18\x01\x03\x12c\n" +
@@ -1586,7 +1771,7 @@ func file_node_v1_repository_proto_rawDescGZIP() []byte {
 }
 
 var (
-	file_node_v1_repository_proto_msgTypes = make([]protoimpl.MessageInfo, 23)
+	file_node_v1_repository_proto_msgTypes = make([]protoimpl.MessageInfo, 26)
 	file_node_v1_repository_proto_goTypes  = []any{
 		(*Repository)(nil),                   // 0: node.v1.Repository
 		(*RepositoryBackup)(nil),             // 1: node.v1.RepositoryBackup
@@ -1598,81 +1783,90 @@ var (
 		(*TrimBackupStagingResponse)(nil),    // 7: node.v1.TrimBackupStagingResponse
 		(*RestoreVolumesRequest)(nil),        // 8: node.v1.RestoreVolumesRequest
 		(*RestoreVolumesResponse)(nil),       // 9: node.v1.RestoreVolumesResponse
-		(*BackUpImagesRequest)(nil),          // 10: node.v1.BackUpImagesRequest
-		(*BackUpImagesResponse)(nil),         // 11: node.v1.BackUpImagesResponse
-		(*RestoreImagesRequest)(nil),         // 12: node.v1.RestoreImagesRequest
-		(*RestoreImagesResponse)(nil),        // 13: node.v1.RestoreImagesResponse
-		(*ListRepositoryRequest)(nil),        // 14: node.v1.ListRepositoryRequest
-		(*ListRepositoryResponse)(nil),       // 15: node.v1.ListRepositoryResponse
-		(*PruneRepositoryRequest)(nil),       // 16: node.v1.PruneRepositoryRequest
-		(*PruneRepositoryResponse)(nil),      // 17: node.v1.PruneRepositoryResponse
-		(*CheckRepositoryRequest)(nil),       // 18: node.v1.CheckRepositoryRequest
-		(*CheckRepositoryResponse)(nil),      // 19: node.v1.CheckRepositoryResponse
-		(*Repository_Former)(nil),            // 20: node.v1.Repository.Former
-		(*BackUpVolumesRequest_Source)(nil),  // 21: node.v1.BackUpVolumesRequest.Source
-		(*RestoreVolumesRequest_Target)(nil), // 22: node.v1.RestoreVolumesRequest.Target
-		(*v1.BackupSpec)(nil),                // 23: cluster.v1.BackupSpec
-		(*timestamppb.Timestamp)(nil),        // 24: google.protobuf.Timestamp
-		(*v1.VolumeSpec)(nil),                // 25: cluster.v1.VolumeSpec
-		v1.Consistency(0),                    // 26: cluster.v1.Consistency
-		(*durationpb.Duration)(nil),          // 27: google.protobuf.Duration
-		(*v1.NodeVolume)(nil),                // 28: cluster.v1.NodeVolume
-		(*v1.NodeImage)(nil),                 // 29: cluster.v1.NodeImage
-		(*v1.Volume)(nil),                    // 30: cluster.v1.Volume
+		(*TestBackupRequest)(nil),            // 10: node.v1.TestBackupRequest
+		(*TestBackupResponse)(nil),           // 11: node.v1.TestBackupResponse
+		(*BackUpImagesRequest)(nil),          // 12: node.v1.BackUpImagesRequest
+		(*BackUpImagesResponse)(nil),         // 13: node.v1.BackUpImagesResponse
+		(*RestoreImagesRequest)(nil),         // 14: node.v1.RestoreImagesRequest
+		(*RestoreImagesResponse)(nil),        // 15: node.v1.RestoreImagesResponse
+		(*ListRepositoryRequest)(nil),        // 16: node.v1.ListRepositoryRequest
+		(*ListRepositoryResponse)(nil),       // 17: node.v1.ListRepositoryResponse
+		(*PruneRepositoryRequest)(nil),       // 18: node.v1.PruneRepositoryRequest
+		(*PruneRepositoryResponse)(nil),      // 19: node.v1.PruneRepositoryResponse
+		(*CheckRepositoryRequest)(nil),       // 20: node.v1.CheckRepositoryRequest
+		(*CheckRepositoryResponse)(nil),      // 21: node.v1.CheckRepositoryResponse
+		(*Repository_Former)(nil),            // 22: node.v1.Repository.Former
+		(*BackUpVolumesRequest_Source)(nil),  // 23: node.v1.BackUpVolumesRequest.Source
+		(*RestoreVolumesRequest_Target)(nil), // 24: node.v1.RestoreVolumesRequest.Target
+		(*TestBackupResponse_Result)(nil),    // 25: node.v1.TestBackupResponse.Result
+		(*v1.BackupSpec)(nil),                // 26: cluster.v1.BackupSpec
+		(*timestamppb.Timestamp)(nil),        // 27: google.protobuf.Timestamp
+		(*v1.VolumeSpec)(nil),                // 28: cluster.v1.VolumeSpec
+		v1.Consistency(0),                    // 29: cluster.v1.Consistency
+		(*durationpb.Duration)(nil),          // 30: google.protobuf.Duration
+		(*v1.NodeVolume)(nil),                // 31: cluster.v1.NodeVolume
+		(*v11.TaskAssignment)(nil),           // 32: dispatch.v1.TaskAssignment
+		(*v1.NodeImage)(nil),                 // 33: cluster.v1.NodeImage
+		(*v1.Volume)(nil),                    // 34: cluster.v1.Volume
 	}
 )
 
 var file_node_v1_repository_proto_depIdxs = []int32{
-	23, // 0: node.v1.Repository.spec:type_name -> cluster.v1.BackupSpec
-	20, // 1: node.v1.Repository.former:type_name -> node.v1.Repository.Former
-	24, // 2: node.v1.RepositoryBackup.at:type_name -> google.protobuf.Timestamp
-	25, // 3: node.v1.RepositoryBackup.volume_spec:type_name -> cluster.v1.VolumeSpec
-	26, // 4: node.v1.RepositoryBackup.consistency:type_name -> cluster.v1.Consistency
+	26, // 0: node.v1.Repository.spec:type_name -> cluster.v1.BackupSpec
+	22, // 1: node.v1.Repository.former:type_name -> node.v1.Repository.Former
+	27, // 2: node.v1.RepositoryBackup.at:type_name -> google.protobuf.Timestamp
+	28, // 3: node.v1.RepositoryBackup.volume_spec:type_name -> cluster.v1.VolumeSpec
+	29, // 4: node.v1.RepositoryBackup.consistency:type_name -> cluster.v1.Consistency
 	1,  // 5: node.v1.RepositoryResult.backup:type_name -> node.v1.RepositoryBackup
-	21, // 6: node.v1.BackUpVolumesRequest.volumes:type_name -> node.v1.BackUpVolumesRequest.Source
-	27, // 7: node.v1.BackUpVolumesRequest.max_pause:type_name -> google.protobuf.Duration
+	23, // 6: node.v1.BackUpVolumesRequest.volumes:type_name -> node.v1.BackUpVolumesRequest.Source
+	30, // 7: node.v1.BackUpVolumesRequest.max_pause:type_name -> google.protobuf.Duration
 	2,  // 8: node.v1.BackUpVolumesResponse.progress:type_name -> node.v1.RepositoryProgress
 	3,  // 9: node.v1.BackUpVolumesResponse.result:type_name -> node.v1.RepositoryResult
-	27, // 10: node.v1.BackUpVolumesResponse.pause:type_name -> google.protobuf.Duration
-	22, // 11: node.v1.RestoreVolumesRequest.volumes:type_name -> node.v1.RestoreVolumesRequest.Target
+	30, // 10: node.v1.BackUpVolumesResponse.pause:type_name -> google.protobuf.Duration
+	24, // 11: node.v1.RestoreVolumesRequest.volumes:type_name -> node.v1.RestoreVolumesRequest.Target
 	2,  // 12: node.v1.RestoreVolumesResponse.progress:type_name -> node.v1.RepositoryProgress
-	28, // 13: node.v1.RestoreVolumesResponse.volumes:type_name -> cluster.v1.NodeVolume
-	0,  // 14: node.v1.BackUpImagesRequest.repository:type_name -> node.v1.Repository
-	29, // 15: node.v1.BackUpImagesRequest.images:type_name -> cluster.v1.NodeImage
-	2,  // 16: node.v1.BackUpImagesResponse.progress:type_name -> node.v1.RepositoryProgress
-	3,  // 17: node.v1.BackUpImagesResponse.result:type_name -> node.v1.RepositoryResult
-	0,  // 18: node.v1.RestoreImagesRequest.repository:type_name -> node.v1.Repository
-	29, // 19: node.v1.RestoreImagesRequest.images:type_name -> cluster.v1.NodeImage
-	2,  // 20: node.v1.RestoreImagesResponse.progress:type_name -> node.v1.RepositoryProgress
-	3,  // 21: node.v1.RestoreImagesResponse.result:type_name -> node.v1.RepositoryResult
-	0,  // 22: node.v1.ListRepositoryRequest.repository:type_name -> node.v1.Repository
-	1,  // 23: node.v1.ListRepositoryResponse.backups:type_name -> node.v1.RepositoryBackup
-	0,  // 24: node.v1.PruneRepositoryRequest.repository:type_name -> node.v1.Repository
-	0,  // 25: node.v1.CheckRepositoryRequest.repository:type_name -> node.v1.Repository
-	0,  // 26: node.v1.BackUpVolumesRequest.Source.repository:type_name -> node.v1.Repository
-	30, // 27: node.v1.RestoreVolumesRequest.Target.volume:type_name -> cluster.v1.Volume
-	0,  // 28: node.v1.RestoreVolumesRequest.Target.repository:type_name -> node.v1.Repository
-	4,  // 29: node.v1.RepositoryService.BackUpVolumes:input_type -> node.v1.BackUpVolumesRequest
-	6,  // 30: node.v1.RepositoryService.TrimBackupStaging:input_type -> node.v1.TrimBackupStagingRequest
-	8,  // 31: node.v1.RepositoryService.RestoreVolumes:input_type -> node.v1.RestoreVolumesRequest
-	10, // 32: node.v1.RepositoryService.BackUpImages:input_type -> node.v1.BackUpImagesRequest
-	12, // 33: node.v1.RepositoryService.RestoreImages:input_type -> node.v1.RestoreImagesRequest
-	14, // 34: node.v1.RepositoryService.ListRepository:input_type -> node.v1.ListRepositoryRequest
-	16, // 35: node.v1.RepositoryService.PruneRepository:input_type -> node.v1.PruneRepositoryRequest
-	18, // 36: node.v1.RepositoryService.CheckRepository:input_type -> node.v1.CheckRepositoryRequest
-	5,  // 37: node.v1.RepositoryService.BackUpVolumes:output_type -> node.v1.BackUpVolumesResponse
-	7,  // 38: node.v1.RepositoryService.TrimBackupStaging:output_type -> node.v1.TrimBackupStagingResponse
-	9,  // 39: node.v1.RepositoryService.RestoreVolumes:output_type -> node.v1.RestoreVolumesResponse
-	11, // 40: node.v1.RepositoryService.BackUpImages:output_type -> node.v1.BackUpImagesResponse
-	13, // 41: node.v1.RepositoryService.RestoreImages:output_type -> node.v1.RestoreImagesResponse
-	15, // 42: node.v1.RepositoryService.ListRepository:output_type -> node.v1.ListRepositoryResponse
-	17, // 43: node.v1.RepositoryService.PruneRepository:output_type -> node.v1.PruneRepositoryResponse
-	19, // 44: node.v1.RepositoryService.CheckRepository:output_type -> node.v1.CheckRepositoryResponse
-	37, // [37:45] is the sub-list for method output_type
-	29, // [29:37] is the sub-list for method input_type
-	29, // [29:29] is the sub-list for extension type_name
-	29, // [29:29] is the sub-list for extension extendee
-	0,  // [0:29] is the sub-list for field type_name
+	31, // 13: node.v1.RestoreVolumesResponse.volumes:type_name -> cluster.v1.NodeVolume
+	32, // 14: node.v1.TestBackupRequest.assignment:type_name -> dispatch.v1.TaskAssignment
+	24, // 15: node.v1.TestBackupRequest.volumes:type_name -> node.v1.RestoreVolumesRequest.Target
+	25, // 16: node.v1.TestBackupResponse.result:type_name -> node.v1.TestBackupResponse.Result
+	0,  // 17: node.v1.BackUpImagesRequest.repository:type_name -> node.v1.Repository
+	33, // 18: node.v1.BackUpImagesRequest.images:type_name -> cluster.v1.NodeImage
+	2,  // 19: node.v1.BackUpImagesResponse.progress:type_name -> node.v1.RepositoryProgress
+	3,  // 20: node.v1.BackUpImagesResponse.result:type_name -> node.v1.RepositoryResult
+	0,  // 21: node.v1.RestoreImagesRequest.repository:type_name -> node.v1.Repository
+	33, // 22: node.v1.RestoreImagesRequest.images:type_name -> cluster.v1.NodeImage
+	2,  // 23: node.v1.RestoreImagesResponse.progress:type_name -> node.v1.RepositoryProgress
+	3,  // 24: node.v1.RestoreImagesResponse.result:type_name -> node.v1.RepositoryResult
+	0,  // 25: node.v1.ListRepositoryRequest.repository:type_name -> node.v1.Repository
+	1,  // 26: node.v1.ListRepositoryResponse.backups:type_name -> node.v1.RepositoryBackup
+	0,  // 27: node.v1.PruneRepositoryRequest.repository:type_name -> node.v1.Repository
+	0,  // 28: node.v1.CheckRepositoryRequest.repository:type_name -> node.v1.Repository
+	0,  // 29: node.v1.BackUpVolumesRequest.Source.repository:type_name -> node.v1.Repository
+	34, // 30: node.v1.RestoreVolumesRequest.Target.volume:type_name -> cluster.v1.Volume
+	0,  // 31: node.v1.RestoreVolumesRequest.Target.repository:type_name -> node.v1.Repository
+	4,  // 32: node.v1.RepositoryService.BackUpVolumes:input_type -> node.v1.BackUpVolumesRequest
+	6,  // 33: node.v1.RepositoryService.TrimBackupStaging:input_type -> node.v1.TrimBackupStagingRequest
+	8,  // 34: node.v1.RepositoryService.RestoreVolumes:input_type -> node.v1.RestoreVolumesRequest
+	10, // 35: node.v1.RepositoryService.TestBackup:input_type -> node.v1.TestBackupRequest
+	12, // 36: node.v1.RepositoryService.BackUpImages:input_type -> node.v1.BackUpImagesRequest
+	14, // 37: node.v1.RepositoryService.RestoreImages:input_type -> node.v1.RestoreImagesRequest
+	16, // 38: node.v1.RepositoryService.ListRepository:input_type -> node.v1.ListRepositoryRequest
+	18, // 39: node.v1.RepositoryService.PruneRepository:input_type -> node.v1.PruneRepositoryRequest
+	20, // 40: node.v1.RepositoryService.CheckRepository:input_type -> node.v1.CheckRepositoryRequest
+	5,  // 41: node.v1.RepositoryService.BackUpVolumes:output_type -> node.v1.BackUpVolumesResponse
+	7,  // 42: node.v1.RepositoryService.TrimBackupStaging:output_type -> node.v1.TrimBackupStagingResponse
+	9,  // 43: node.v1.RepositoryService.RestoreVolumes:output_type -> node.v1.RestoreVolumesResponse
+	11, // 44: node.v1.RepositoryService.TestBackup:output_type -> node.v1.TestBackupResponse
+	13, // 45: node.v1.RepositoryService.BackUpImages:output_type -> node.v1.BackUpImagesResponse
+	15, // 46: node.v1.RepositoryService.RestoreImages:output_type -> node.v1.RestoreImagesResponse
+	17, // 47: node.v1.RepositoryService.ListRepository:output_type -> node.v1.ListRepositoryResponse
+	19, // 48: node.v1.RepositoryService.PruneRepository:output_type -> node.v1.PruneRepositoryResponse
+	21, // 49: node.v1.RepositoryService.CheckRepository:output_type -> node.v1.CheckRepositoryResponse
+	41, // [41:50] is the sub-list for method output_type
+	32, // [32:41] is the sub-list for method input_type
+	32, // [32:32] is the sub-list for extension type_name
+	32, // [32:32] is the sub-list for extension extendee
+	0,  // [0:32] is the sub-list for field type_name
 }
 
 func init() { file_node_v1_repository_proto_init() }
@@ -1686,7 +1880,7 @@ func file_node_v1_repository_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_node_v1_repository_proto_rawDesc), len(file_node_v1_repository_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   23,
+			NumMessages:   26,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -23,6 +23,7 @@ const (
 	RepositoryService_BackUpVolumes_FullMethodName     = "/node.v1.RepositoryService/BackUpVolumes"
 	RepositoryService_TrimBackupStaging_FullMethodName = "/node.v1.RepositoryService/TrimBackupStaging"
 	RepositoryService_RestoreVolumes_FullMethodName    = "/node.v1.RepositoryService/RestoreVolumes"
+	RepositoryService_TestBackup_FullMethodName        = "/node.v1.RepositoryService/TestBackup"
 	RepositoryService_BackUpImages_FullMethodName      = "/node.v1.RepositoryService/BackUpImages"
 	RepositoryService_RestoreImages_FullMethodName     = "/node.v1.RepositoryService/RestoreImages"
 	RepositoryService_ListRepository_FullMethodName    = "/node.v1.RepositoryService/ListRepository"
@@ -44,6 +45,9 @@ type RepositoryServiceClient interface {
 	TrimBackupStaging(ctx context.Context, in *TrimBackupStagingRequest, opts ...grpc.CallOption) (*TrimBackupStagingResponse, error)
 	// RestoreVolumes downloads all volumes, and then installs each atomically. The volumes must not be in use.
 	RestoreVolumes(ctx context.Context, in *RestoreVolumesRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[RestoreVolumesResponse], error)
+	// TestBackup restores backups to scratch copies, runs a task on them, and removes the task and the copies, also if the
+	// call is canceled. An error means that the test could not run.
+	TestBackup(ctx context.Context, in *TestBackupRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[TestBackupResponse], error)
 	// BackUpImages stores one backup per digest, unless the repository already has one.
 	BackUpImages(ctx context.Context, in *BackUpImagesRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[BackUpImagesResponse], error)
 	// RestoreImages adds images to the node's store.
@@ -112,9 +116,28 @@ func (c *repositoryServiceClient) RestoreVolumes(ctx context.Context, in *Restor
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type RepositoryService_RestoreVolumesClient = grpc.ServerStreamingClient[RestoreVolumesResponse]
 
+func (c *repositoryServiceClient) TestBackup(ctx context.Context, in *TestBackupRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[TestBackupResponse], error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	stream, err := c.cc.NewStream(ctx, &RepositoryService_ServiceDesc.Streams[2], RepositoryService_TestBackup_FullMethodName, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	x := &grpc.GenericClientStream[TestBackupRequest, TestBackupResponse]{ClientStream: stream}
+	if err := x.ClientStream.SendMsg(in); err != nil {
+		return nil, err
+	}
+	if err := x.ClientStream.CloseSend(); err != nil {
+		return nil, err
+	}
+	return x, nil
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type RepositoryService_TestBackupClient = grpc.ServerStreamingClient[TestBackupResponse]
+
 func (c *repositoryServiceClient) BackUpImages(ctx context.Context, in *BackUpImagesRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[BackUpImagesResponse], error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	stream, err := c.cc.NewStream(ctx, &RepositoryService_ServiceDesc.Streams[2], RepositoryService_BackUpImages_FullMethodName, cOpts...)
+	stream, err := c.cc.NewStream(ctx, &RepositoryService_ServiceDesc.Streams[3], RepositoryService_BackUpImages_FullMethodName, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -133,7 +156,7 @@ type RepositoryService_BackUpImagesClient = grpc.ServerStreamingClient[BackUpIma
 
 func (c *repositoryServiceClient) RestoreImages(ctx context.Context, in *RestoreImagesRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[RestoreImagesResponse], error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	stream, err := c.cc.NewStream(ctx, &RepositoryService_ServiceDesc.Streams[3], RepositoryService_RestoreImages_FullMethodName, cOpts...)
+	stream, err := c.cc.NewStream(ctx, &RepositoryService_ServiceDesc.Streams[4], RepositoryService_RestoreImages_FullMethodName, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -194,6 +217,9 @@ type RepositoryServiceServer interface {
 	TrimBackupStaging(context.Context, *TrimBackupStagingRequest) (*TrimBackupStagingResponse, error)
 	// RestoreVolumes downloads all volumes, and then installs each atomically. The volumes must not be in use.
 	RestoreVolumes(*RestoreVolumesRequest, grpc.ServerStreamingServer[RestoreVolumesResponse]) error
+	// TestBackup restores backups to scratch copies, runs a task on them, and removes the task and the copies, also if the
+	// call is canceled. An error means that the test could not run.
+	TestBackup(*TestBackupRequest, grpc.ServerStreamingServer[TestBackupResponse]) error
 	// BackUpImages stores one backup per digest, unless the repository already has one.
 	BackUpImages(*BackUpImagesRequest, grpc.ServerStreamingServer[BackUpImagesResponse]) error
 	// RestoreImages adds images to the node's store.
@@ -224,6 +250,10 @@ func (UnimplementedRepositoryServiceServer) TrimBackupStaging(context.Context, *
 
 func (UnimplementedRepositoryServiceServer) RestoreVolumes(*RestoreVolumesRequest, grpc.ServerStreamingServer[RestoreVolumesResponse]) error {
 	return status.Error(codes.Unimplemented, "method RestoreVolumes not implemented")
+}
+
+func (UnimplementedRepositoryServiceServer) TestBackup(*TestBackupRequest, grpc.ServerStreamingServer[TestBackupResponse]) error {
+	return status.Error(codes.Unimplemented, "method TestBackup not implemented")
 }
 
 func (UnimplementedRepositoryServiceServer) BackUpImages(*BackUpImagesRequest, grpc.ServerStreamingServer[BackUpImagesResponse]) error {
@@ -305,6 +335,17 @@ func _RepositoryService_RestoreVolumes_Handler(srv interface{}, stream grpc.Serv
 
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type RepositoryService_RestoreVolumesServer = grpc.ServerStreamingServer[RestoreVolumesResponse]
+
+func _RepositoryService_TestBackup_Handler(srv interface{}, stream grpc.ServerStream) error {
+	m := new(TestBackupRequest)
+	if err := stream.RecvMsg(m); err != nil {
+		return err
+	}
+	return srv.(RepositoryServiceServer).TestBackup(m, &grpc.GenericServerStream[TestBackupRequest, TestBackupResponse]{ServerStream: stream})
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type RepositoryService_TestBackupServer = grpc.ServerStreamingServer[TestBackupResponse]
 
 func _RepositoryService_BackUpImages_Handler(srv interface{}, stream grpc.ServerStream) error {
 	m := new(BackUpImagesRequest)
@@ -415,6 +456,11 @@ var RepositoryService_ServiceDesc = grpc.ServiceDesc{
 		{
 			StreamName:    "RestoreVolumes",
 			Handler:       _RepositoryService_RestoreVolumes_Handler,
+			ServerStreams: true,
+		},
+		{
+			StreamName:    "TestBackup",
+			Handler:       _RepositoryService_TestBackup_Handler,
 			ServerStreams: true,
 		},
 		{

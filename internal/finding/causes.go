@@ -210,6 +210,14 @@ var causes = map[whypb.Cause]Explanation{
 	whypb.Cause_CAUSE_BACKUP_CLEANUP_FAILED: {"backup cleanup failed", broken, []string{
 		"The leader keeps trying. Check that all nodes can read and delete at the destination: muster swarm backup schedule show",
 	}},
+	whypb.Cause_CAUSE_BACKUP_DESTINATION_SHARED: {"backup destination shared", broken, []string{
+		"Shut down the cluster that is only a copy, or remove its schedule there: muster swarm backup schedule rm",
+		"Then, on the cluster that stays: muster swarm backup schedule run --acknowledge",
+	}},
+	whypb.Cause_CAUSE_BACKUP_MISSING: {"backup missing", broken, []string{
+		"Find what deletes backups, such as a lifecycle rule, a script, a lost mount or a copy of this cluster.",
+		"Then store new backups: muster swarm backup schedule run --acknowledge",
+	}},
 	whypb.Cause_CAUSE_BACKUP_FAILED: {"backup failed", broken, []string{
 		"Check the destination and the time of the next attempt: muster swarm backup schedule show",
 		"After the repair, store a backup: muster swarm backup schedule run",

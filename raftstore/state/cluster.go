@@ -243,6 +243,11 @@ func RecordBackup(version uint64, attempt *clusterpb.BackupAttempt) *raftpb.Chan
 	return &raftpb.Change{Kind: &raftpb.Change_RecordBackup{RecordBackup: &raftpb.RecordBackup{Version: version, Attempt: attempt}}}
 }
 
+// RecordBackupSurvey records the problems at the destination. It is skipped if the schedule's version has changed.
+func RecordBackupSurvey(version uint64, survey *clusterpb.BackupSurvey) *raftpb.Change {
+	return &raftpb.Change{Kind: &raftpb.Change_RecordBackup{RecordBackup: &raftpb.RecordBackup{Version: version, Survey: survey}}}
+}
+
 // IsBackupSecret reports whether f is the secret that the backup schedule names.
 func IsBackupSecret(c *clusterpb.Cluster, f *clusterpb.File) bool {
 	return f.GetSpec().GetKind() == clusterpb.FileKind_FILE_KIND_SECRET && f.GetSpec().GetName() == c.GetBackups().GetSpec().GetS3Secret()
@@ -272,6 +277,9 @@ func putBackupSpec(tx *tx, next *clusterpb.BackupSpec) error {
 	if next != nil {
 		c.Backups = &clusterpb.BackupSchedule{Version: tx.index, Spec: next}
 	}
+	if s := old.GetBackups().GetSurvey(); s != nil && next != nil && BackupLocation(c) == BackupLocation(old) {
+		c.Backups.Survey = &clusterpb.BackupSurvey{OtherFile: s.GetOtherFile(), AcknowledgedFile: s.GetAcknowledgedFile()}
+	}
 	set(tx, &tx.cluster, c)
 	if next != nil {
 		resetBackupSets(tx)
@@ -285,9 +293,12 @@ func recordBackup(tx *tx, r *raftpb.RecordBackup) {
 		return
 	}
 	c, b := shallow(old), shallow(old.GetBackups())
-	if r.GetAttempt().GetErr() == "" {
+	switch {
+	case r.GetSurvey() != nil:
+		b.Survey = r.GetSurvey()
+	case r.GetAttempt().GetErr() == "":
 		b.LastSuccess, b.Failures = r.GetAttempt(), 0
-	} else {
+	default:
 		b.LastFailure, b.Failures = r.GetAttempt(), b.GetFailures()+1
 	}
 	c.Backups = b

@@ -56,6 +56,7 @@ const (
 	DataPlacement     = Gate(format.Fifth) // the record of bind mounts, changes of a volume's scope, and retained claims
 	BackupRetention   = Gate(format.Fifth) // named backups, accepted drops and the calendar rules of the schedule
 	BackupTests       = Gate(format.Fifth)
+	BackupSurveys     = Gate(format.Fifth) // missing backups, and those of other copies of the cluster
 	JobRollback       = Gate(format.Fifth)
 	StandbySwap       = Gate(format.Fifth) // a move to the standby's node makes the source the standby
 	UpdateWatch       = Gate(format.Fifth) // the traffic check, the bake time and a task's expectations

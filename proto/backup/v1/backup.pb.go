@@ -262,7 +262,9 @@ func (x *SetBackupScheduleResponse) GetHazards() []string {
 }
 
 type RunBackupScheduleRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// acknowledge ends the findings about missing backups, and about the backups that another cluster has stored so far.
+	Acknowledge   bool `protobuf:"varint,1,opt,name=acknowledge,proto3" json:"acknowledge,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -295,6 +297,13 @@ func (x *RunBackupScheduleRequest) ProtoReflect() protoreflect.Message {
 // Deprecated: Use RunBackupScheduleRequest.ProtoReflect.Descriptor instead.
 func (*RunBackupScheduleRequest) Descriptor() ([]byte, []int) {
 	return file_backup_v1_backup_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *RunBackupScheduleRequest) GetAcknowledge() bool {
+	if x != nil {
+		return x.Acknowledge
+	}
+	return false
 }
 
 type RunBackupScheduleResponse struct {
@@ -596,8 +605,10 @@ func (x *ListBackupsResponse) GetFiles() []*File {
 type File struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// name is muster-CLUSTER-TIME-INDEX.age.
-	Name          string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	SizeBytes     int64  `protobuf:"varint,2,opt,name=size_bytes,json=sizeBytes,proto3" json:"size_bytes,omitempty"`
+	Name      string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	SizeBytes int64  `protobuf:"varint,2,opt,name=size_bytes,json=sizeBytes,proto3" json:"size_bytes,omitempty"`
+	// other_cluster is true if another running copy of the cluster has stored the file.
+	OtherCluster  bool `protobuf:"varint,3,opt,name=other_cluster,json=otherCluster,proto3" json:"other_cluster,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -646,6 +657,13 @@ func (x *File) GetSizeBytes() int64 {
 	return 0
 }
 
+func (x *File) GetOtherCluster() bool {
+	if x != nil {
+		return x.OtherCluster
+	}
+	return false
+}
+
 var File_backup_v1_backup_proto protoreflect.FileDescriptor
 
 const file_backup_v1_backup_proto_rawDesc = "" +
@@ -665,8 +683,9 @@ const file_backup_v1_backup_proto_rawDesc = "" +
 	"\vkey_rotated\x18\n" +
 	" \x01(\bR\n" +
 	"keyRotated\x12\x18\n" +
-	"\ahazards\x18\v \x03(\tR\ahazards\"\x1a\n" +
-	"\x18RunBackupScheduleRequest\"r\n" +
+	"\ahazards\x18\v \x03(\tR\ahazards\"<\n" +
+	"\x18RunBackupScheduleRequest\x12 \n" +
+	"\vacknowledge\x18\x01 \x01(\bR\vacknowledge\"r\n" +
 	"\x19RunBackupScheduleResponse\x123\n" +
 	"\aattempt\x18\x01 \x01(\v2\x19.cluster.v1.BackupAttemptR\aattempt\x12 \n" +
 	"\vdestination\x18\x02 \x01(\tR\vdestination\"\x18\n" +
@@ -681,11 +700,12 @@ const file_backup_v1_backup_proto_rawDesc = "" +
 	"\x06reason\x18\x04 \x01(\tR\x06reason\"\x14\n" +
 	"\x12ListBackupsRequest\"<\n" +
 	"\x13ListBackupsResponse\x12%\n" +
-	"\x05files\x18\x01 \x03(\v2\x0f.backup.v1.FileR\x05files\"9\n" +
+	"\x05files\x18\x01 \x03(\v2\x0f.backup.v1.FileR\x05files\"^\n" +
 	"\x04File\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1d\n" +
 	"\n" +
-	"size_bytes\x18\x02 \x01(\x03R\tsizeBytes2\xe9\x04\n" +
+	"size_bytes\x18\x02 \x01(\x03R\tsizeBytes\x12#\n" +
+	"\rother_cluster\x18\x03 \x01(\bR\fotherCluster2\xe9\x04\n" +
 	"\rBackupService\x12d\n" +
 	"\fCreateBackup\x12\x1e.backup.v1.CreateBackupRequest\x1a\x10.backup.v1.Chunk\" \xc8\xf3\x18\x01\xd0\xf3\x18\x01\xda\xf3\x18\x02\x03\x04\xe2\xf4\x18\x0emanage cluster0\x01\x12\x80\x01\n" +
 	"\x11SetBackupSchedule\x12#.backup.v1.SetBackupScheduleRequest\x1a$.backup.v1.SetBackupScheduleResponse\" \xc8\xf3\x18\x02\xd0\xf3\x18\x01\xda\xf3\x18\x02\x03\x04\xe2\xf4\x18\x0emanage cluster\x12\x80\x01\n" +

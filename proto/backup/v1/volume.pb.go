@@ -389,6 +389,8 @@ type VolumeBackup struct {
 	Backup *v1.RepositoryBackup   `protobuf:"bytes,2,opt,name=backup,proto3" json:"backup,omitempty"`
 	// former is true for a backup of a copy that was since removed or replaced. Such a backup does not expire.
 	Former bool `protobuf:"varint,3,opt,name=former,proto3" json:"former,omitempty"`
+	// other_cluster is true for a former backup that another running copy of the cluster has stored.
+	OtherCluster bool `protobuf:"varint,40,opt,name=other_cluster,json=otherCluster,proto3" json:"other_cluster,omitempty"`
 	// reasons are the reasons why retention keeps the backup, such as "daily" or "held", or "expired" if it has none. The
 	// list is empty for images, and unless the request names a volume.
 	Reasons []string `protobuf:"bytes,10,rep,name=reasons,proto3" json:"reasons,omitempty"`
@@ -447,6 +449,13 @@ func (x *VolumeBackup) GetBackup() *v1.RepositoryBackup {
 func (x *VolumeBackup) GetFormer() bool {
 	if x != nil {
 		return x.Former
+	}
+	return false
+}
+
+func (x *VolumeBackup) GetOtherCluster() bool {
+	if x != nil {
+		return x.OtherCluster
 	}
 	return false
 }
@@ -879,11 +888,12 @@ const file_backup_v1_volume_proto_rawDesc = "" +
 	"\x18ListVolumeBackupsRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\"N\n" +
 	"\x19ListVolumeBackupsResponse\x121\n" +
-	"\abackups\x18\x01 \x03(\v2\x17.backup.v1.VolumeBackupR\abackups\"\x8b\x02\n" +
+	"\abackups\x18\x01 \x03(\v2\x17.backup.v1.VolumeBackupR\abackups\"\xb0\x02\n" +
 	"\fVolumeBackup\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x121\n" +
 	"\x06backup\x18\x02 \x01(\v2\x19.node.v1.RepositoryBackupR\x06backup\x12\x16\n" +
-	"\x06former\x18\x03 \x01(\bR\x06former\x12\x18\n" +
+	"\x06former\x18\x03 \x01(\bR\x06former\x12#\n" +
+	"\rother_cluster\x18( \x01(\bR\fotherCluster\x12\x18\n" +
 	"\areasons\x18\n" +
 	" \x03(\tR\areasons\x12@\n" +
 	"\x0etest_passed_at\x18\x1e \x01(\v2\x1a.google.protobuf.TimestampR\ftestPassedAt\x12@\n" +

@@ -79,7 +79,7 @@ func (x BackupAttempt_Failure) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use BackupAttempt_Failure.Descriptor instead.
 func (BackupAttempt_Failure) EnumDescriptor() ([]byte, []int) {
-	return file_cluster_v1_backup_proto_rawDescGZIP(), []int{2, 0}
+	return file_cluster_v1_backup_proto_rawDescGZIP(), []int{3, 0}
 }
 
 // BackupSchedule contains the configuration and the results of the leader's automatic backups.
@@ -92,7 +92,8 @@ type BackupSchedule struct {
 	LastSuccess *BackupAttempt `protobuf:"bytes,3,opt,name=last_success,json=lastSuccess,proto3" json:"last_success,omitempty"`
 	LastFailure *BackupAttempt `protobuf:"bytes,4,opt,name=last_failure,json=lastFailure,proto3" json:"last_failure,omitempty"`
 	// failures counts the attempts that have failed since the last success.
-	Failures      uint32 `protobuf:"varint,5,opt,name=failures,proto3" json:"failures,omitempty"`
+	Failures      uint32        `protobuf:"varint,5,opt,name=failures,proto3" json:"failures,omitempty"`
+	Survey        *BackupSurvey `protobuf:"bytes,6,opt,name=survey,proto3" json:"survey,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -162,6 +163,85 @@ func (x *BackupSchedule) GetFailures() uint32 {
 	return 0
 }
 
+func (x *BackupSchedule) GetSurvey() *BackupSurvey {
+	if x != nil {
+		return x.Survey
+	}
+	return nil
+}
+
+// BackupSurvey has the problems that the leader has found in the list of the destination's files.
+type BackupSurvey struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// other_file is the newest backup that another running copy of the cluster has stored.
+	OtherFile string `protobuf:"bytes,1,opt,name=other_file,json=otherFile,proto3" json:"other_file,omitempty"`
+	// missing_file is a recorded backup that has disappeared.
+	MissingFile string `protobuf:"bytes,2,opt,name=missing_file,json=missingFile,proto3" json:"missing_file,omitempty"`
+	// acknowledged_file is other_file as of a user's last acknowledgment, and acknowledged_index is that log index.
+	AcknowledgedFile  string `protobuf:"bytes,3,opt,name=acknowledged_file,json=acknowledgedFile,proto3" json:"acknowledged_file,omitempty"`
+	AcknowledgedIndex uint64 `protobuf:"varint,4,opt,name=acknowledged_index,json=acknowledgedIndex,proto3" json:"acknowledged_index,omitempty"`
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
+}
+
+func (x *BackupSurvey) Reset() {
+	*x = BackupSurvey{}
+	mi := &file_cluster_v1_backup_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *BackupSurvey) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*BackupSurvey) ProtoMessage() {}
+
+func (x *BackupSurvey) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_v1_backup_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use BackupSurvey.ProtoReflect.Descriptor instead.
+func (*BackupSurvey) Descriptor() ([]byte, []int) {
+	return file_cluster_v1_backup_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *BackupSurvey) GetOtherFile() string {
+	if x != nil {
+		return x.OtherFile
+	}
+	return ""
+}
+
+func (x *BackupSurvey) GetMissingFile() string {
+	if x != nil {
+		return x.MissingFile
+	}
+	return ""
+}
+
+func (x *BackupSurvey) GetAcknowledgedFile() string {
+	if x != nil {
+		return x.AcknowledgedFile
+	}
+	return ""
+}
+
+func (x *BackupSurvey) GetAcknowledgedIndex() uint64 {
+	if x != nil {
+		return x.AcknowledgedIndex
+	}
+	return 0
+}
+
 // BackupSpec is the user-defined backup configuration. It contains no secrets.
 type BackupSpec struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -192,7 +272,7 @@ type BackupSpec struct {
 
 func (x *BackupSpec) Reset() {
 	*x = BackupSpec{}
-	mi := &file_cluster_v1_backup_proto_msgTypes[1]
+	mi := &file_cluster_v1_backup_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -204,7 +284,7 @@ func (x *BackupSpec) String() string {
 func (*BackupSpec) ProtoMessage() {}
 
 func (x *BackupSpec) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_backup_proto_msgTypes[1]
+	mi := &file_cluster_v1_backup_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -217,7 +297,7 @@ func (x *BackupSpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupSpec.ProtoReflect.Descriptor instead.
 func (*BackupSpec) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_backup_proto_rawDescGZIP(), []int{1}
+	return file_cluster_v1_backup_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *BackupSpec) GetSchedule() string {
@@ -323,7 +403,7 @@ type BackupAttempt struct {
 
 func (x *BackupAttempt) Reset() {
 	*x = BackupAttempt{}
-	mi := &file_cluster_v1_backup_proto_msgTypes[2]
+	mi := &file_cluster_v1_backup_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -335,7 +415,7 @@ func (x *BackupAttempt) String() string {
 func (*BackupAttempt) ProtoMessage() {}
 
 func (x *BackupAttempt) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_backup_proto_msgTypes[2]
+	mi := &file_cluster_v1_backup_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -348,7 +428,7 @@ func (x *BackupAttempt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupAttempt.ProtoReflect.Descriptor instead.
 func (*BackupAttempt) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_backup_proto_rawDescGZIP(), []int{2}
+	return file_cluster_v1_backup_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *BackupAttempt) GetAt() *timestamppb.Timestamp {
@@ -423,6 +503,8 @@ type Recovery struct {
 	At    *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=at,proto3" json:"at,omitempty"`
 	// pending are the nodes that have not been notified of the recovery yet.
 	Pending []*FormerNode `protobuf:"bytes,3,rep,name=pending,proto3" json:"pending,omitempty"`
+	// earlier has the value of "at" of each earlier recovery in the state's history, oldest first.
+	Earlier []*timestamppb.Timestamp `protobuf:"bytes,4,rep,name=earlier,proto3" json:"earlier,omitempty"`
 	// rehearsal is set if the cluster is a copy that tests a recovery while the original may still run.
 	Rehearsal     *Rehearsal `protobuf:"bytes,10,opt,name=rehearsal,proto3" json:"rehearsal,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -431,7 +513,7 @@ type Recovery struct {
 
 func (x *Recovery) Reset() {
 	*x = Recovery{}
-	mi := &file_cluster_v1_backup_proto_msgTypes[3]
+	mi := &file_cluster_v1_backup_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -443,7 +525,7 @@ func (x *Recovery) String() string {
 func (*Recovery) ProtoMessage() {}
 
 func (x *Recovery) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_backup_proto_msgTypes[3]
+	mi := &file_cluster_v1_backup_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -456,7 +538,7 @@ func (x *Recovery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Recovery.ProtoReflect.Descriptor instead.
 func (*Recovery) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_backup_proto_rawDescGZIP(), []int{3}
+	return file_cluster_v1_backup_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *Recovery) GetEpoch() uint64 {
@@ -476,6 +558,13 @@ func (x *Recovery) GetAt() *timestamppb.Timestamp {
 func (x *Recovery) GetPending() []*FormerNode {
 	if x != nil {
 		return x.Pending
+	}
+	return nil
+}
+
+func (x *Recovery) GetEarlier() []*timestamppb.Timestamp {
+	if x != nil {
+		return x.Earlier
 	}
 	return nil
 }
@@ -500,7 +589,7 @@ type Rehearsal struct {
 
 func (x *Rehearsal) Reset() {
 	*x = Rehearsal{}
-	mi := &file_cluster_v1_backup_proto_msgTypes[4]
+	mi := &file_cluster_v1_backup_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -512,7 +601,7 @@ func (x *Rehearsal) String() string {
 func (*Rehearsal) ProtoMessage() {}
 
 func (x *Rehearsal) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_backup_proto_msgTypes[4]
+	mi := &file_cluster_v1_backup_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -525,7 +614,7 @@ func (x *Rehearsal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Rehearsal.ProtoReflect.Descriptor instead.
 func (*Rehearsal) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_backup_proto_rawDescGZIP(), []int{4}
+	return file_cluster_v1_backup_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *Rehearsal) GetAllowEgress() bool {
@@ -556,7 +645,7 @@ type FormerNode struct {
 
 func (x *FormerNode) Reset() {
 	*x = FormerNode{}
-	mi := &file_cluster_v1_backup_proto_msgTypes[5]
+	mi := &file_cluster_v1_backup_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -568,7 +657,7 @@ func (x *FormerNode) String() string {
 func (*FormerNode) ProtoMessage() {}
 
 func (x *FormerNode) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_backup_proto_msgTypes[5]
+	mi := &file_cluster_v1_backup_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -581,7 +670,7 @@ func (x *FormerNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FormerNode.ProtoReflect.Descriptor instead.
 func (*FormerNode) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_backup_proto_rawDescGZIP(), []int{5}
+	return file_cluster_v1_backup_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *FormerNode) GetId() string {
@@ -617,13 +706,20 @@ var File_cluster_v1_backup_proto protoreflect.FileDescriptor
 const file_cluster_v1_backup_proto_rawDesc = "" +
 	"\n" +
 	"\x17cluster/v1/backup.proto\x12\n" +
-	"cluster.v1\x1a\x13call/v1/since.proto\x1a\x1bcluster/v1/protection.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xee\x01\n" +
+	"cluster.v1\x1a\x13call/v1/since.proto\x1a\x1bcluster/v1/protection.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xa6\x02\n" +
 	"\x0eBackupSchedule\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\x04R\aversion\x12*\n" +
 	"\x04spec\x18\x02 \x01(\v2\x16.cluster.v1.BackupSpecR\x04spec\x12<\n" +
 	"\flast_success\x18\x03 \x01(\v2\x19.cluster.v1.BackupAttemptR\vlastSuccess\x12<\n" +
 	"\flast_failure\x18\x04 \x01(\v2\x19.cluster.v1.BackupAttemptR\vlastFailure\x12\x1a\n" +
-	"\bfailures\x18\x05 \x01(\rR\bfailures\"\x89\x03\n" +
+	"\bfailures\x18\x05 \x01(\rR\bfailures\x126\n" +
+	"\x06survey\x18\x06 \x01(\v2\x18.cluster.v1.BackupSurveyB\x04\xe0\xf9\x18\x05R\x06survey\"\xac\x01\n" +
+	"\fBackupSurvey\x12\x1d\n" +
+	"\n" +
+	"other_file\x18\x01 \x01(\tR\totherFile\x12!\n" +
+	"\fmissing_file\x18\x02 \x01(\tR\vmissingFile\x12+\n" +
+	"\x11acknowledged_file\x18\x03 \x01(\tR\x10acknowledgedFile\x12-\n" +
+	"\x12acknowledged_index\x18\x04 \x01(\x04R\x11acknowledgedIndex\"\x89\x03\n" +
 	"\n" +
 	"BackupSpec\x12\x1a\n" +
 	"\bschedule\x18\x01 \x01(\tR\bschedule\x12\x1b\n" +
@@ -658,11 +754,12 @@ const file_cluster_v1_backup_proto_rawDesc = "" +
 	"\x10FAILURE_VANISHED\x10\x02\x12\x16\n" +
 	"\x12FAILURE_UNVERIFIED\x10\x03\x12\x18\n" +
 	"\x14FAILURE_INCONCLUSIVE\x10\n" +
-	"\"\xb9\x01\n" +
+	"\"\xf5\x01\n" +
 	"\bRecovery\x12\x14\n" +
 	"\x05epoch\x18\x01 \x01(\x04R\x05epoch\x12*\n" +
 	"\x02at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x02at\x120\n" +
-	"\apending\x18\x03 \x03(\v2\x16.cluster.v1.FormerNodeR\apending\x129\n" +
+	"\apending\x18\x03 \x03(\v2\x16.cluster.v1.FormerNodeR\apending\x12:\n" +
+	"\aearlier\x18\x04 \x03(\v2\x1a.google.protobuf.TimestampB\x04\xe0\xf9\x18\x05R\aearlier\x129\n" +
 	"\trehearsal\x18\n" +
 	" \x01(\v2\x15.cluster.v1.RehearsalB\x04\xe0\xf9\x18\x05R\trehearsal\"^\n" +
 	"\tRehearsal\x12!\n" +
@@ -692,38 +789,41 @@ func file_cluster_v1_backup_proto_rawDescGZIP() []byte {
 
 var (
 	file_cluster_v1_backup_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-	file_cluster_v1_backup_proto_msgTypes  = make([]protoimpl.MessageInfo, 6)
+	file_cluster_v1_backup_proto_msgTypes  = make([]protoimpl.MessageInfo, 7)
 	file_cluster_v1_backup_proto_goTypes   = []any{
 		BackupAttempt_Failure(0),      // 0: cluster.v1.BackupAttempt.Failure
 		(*BackupSchedule)(nil),        // 1: cluster.v1.BackupSchedule
-		(*BackupSpec)(nil),            // 2: cluster.v1.BackupSpec
-		(*BackupAttempt)(nil),         // 3: cluster.v1.BackupAttempt
-		(*Recovery)(nil),              // 4: cluster.v1.Recovery
-		(*Rehearsal)(nil),             // 5: cluster.v1.Rehearsal
-		(*FormerNode)(nil),            // 6: cluster.v1.FormerNode
-		(*BackupRetention)(nil),       // 7: cluster.v1.BackupRetention
-		(*timestamppb.Timestamp)(nil), // 8: google.protobuf.Timestamp
-		Consistency(0),                // 9: cluster.v1.Consistency
+		(*BackupSurvey)(nil),          // 2: cluster.v1.BackupSurvey
+		(*BackupSpec)(nil),            // 3: cluster.v1.BackupSpec
+		(*BackupAttempt)(nil),         // 4: cluster.v1.BackupAttempt
+		(*Recovery)(nil),              // 5: cluster.v1.Recovery
+		(*Rehearsal)(nil),             // 6: cluster.v1.Rehearsal
+		(*FormerNode)(nil),            // 7: cluster.v1.FormerNode
+		(*BackupRetention)(nil),       // 8: cluster.v1.BackupRetention
+		(*timestamppb.Timestamp)(nil), // 9: google.protobuf.Timestamp
+		Consistency(0),                // 10: cluster.v1.Consistency
 	}
 )
 
 var file_cluster_v1_backup_proto_depIdxs = []int32{
-	2,  // 0: cluster.v1.BackupSchedule.spec:type_name -> cluster.v1.BackupSpec
-	3,  // 1: cluster.v1.BackupSchedule.last_success:type_name -> cluster.v1.BackupAttempt
-	3,  // 2: cluster.v1.BackupSchedule.last_failure:type_name -> cluster.v1.BackupAttempt
-	7,  // 3: cluster.v1.BackupSpec.retention:type_name -> cluster.v1.BackupRetention
-	8,  // 4: cluster.v1.BackupAttempt.at:type_name -> google.protobuf.Timestamp
-	0,  // 5: cluster.v1.BackupAttempt.failure:type_name -> cluster.v1.BackupAttempt.Failure
-	9,  // 6: cluster.v1.BackupAttempt.consistency:type_name -> cluster.v1.Consistency
-	8,  // 7: cluster.v1.Recovery.at:type_name -> google.protobuf.Timestamp
-	6,  // 8: cluster.v1.Recovery.pending:type_name -> cluster.v1.FormerNode
-	5,  // 9: cluster.v1.Recovery.rehearsal:type_name -> cluster.v1.Rehearsal
-	2,  // 10: cluster.v1.Rehearsal.source:type_name -> cluster.v1.BackupSpec
-	11, // [11:11] is the sub-list for method output_type
-	11, // [11:11] is the sub-list for method input_type
-	11, // [11:11] is the sub-list for extension type_name
-	11, // [11:11] is the sub-list for extension extendee
-	0,  // [0:11] is the sub-list for field type_name
+	3,  // 0: cluster.v1.BackupSchedule.spec:type_name -> cluster.v1.BackupSpec
+	4,  // 1: cluster.v1.BackupSchedule.last_success:type_name -> cluster.v1.BackupAttempt
+	4,  // 2: cluster.v1.BackupSchedule.last_failure:type_name -> cluster.v1.BackupAttempt
+	2,  // 3: cluster.v1.BackupSchedule.survey:type_name -> cluster.v1.BackupSurvey
+	8,  // 4: cluster.v1.BackupSpec.retention:type_name -> cluster.v1.BackupRetention
+	9,  // 5: cluster.v1.BackupAttempt.at:type_name -> google.protobuf.Timestamp
+	0,  // 6: cluster.v1.BackupAttempt.failure:type_name -> cluster.v1.BackupAttempt.Failure
+	10, // 7: cluster.v1.BackupAttempt.consistency:type_name -> cluster.v1.Consistency
+	9,  // 8: cluster.v1.Recovery.at:type_name -> google.protobuf.Timestamp
+	7,  // 9: cluster.v1.Recovery.pending:type_name -> cluster.v1.FormerNode
+	9,  // 10: cluster.v1.Recovery.earlier:type_name -> google.protobuf.Timestamp
+	6,  // 11: cluster.v1.Recovery.rehearsal:type_name -> cluster.v1.Rehearsal
+	3,  // 12: cluster.v1.Rehearsal.source:type_name -> cluster.v1.BackupSpec
+	13, // [13:13] is the sub-list for method output_type
+	13, // [13:13] is the sub-list for method input_type
+	13, // [13:13] is the sub-list for extension type_name
+	13, // [13:13] is the sub-list for extension extendee
+	0,  // [0:13] is the sub-list for field type_name
 }
 
 func init() { file_cluster_v1_backup_proto_init() }
@@ -738,7 +838,7 @@ func file_cluster_v1_backup_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_cluster_v1_backup_proto_rawDesc), len(file_cluster_v1_backup_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   6,
+			NumMessages:   7,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -50,6 +50,9 @@ type BackupSet struct {
 	// images has the digests of the stored images. The value is the log index at which the image was found to be unused,
 	// or 0 while it is in use.
 	Images map[string]uint64 `protobuf:"bytes,11,rep,name=images,proto3" json:"images,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
+	// missing_id is the last recorded backup that has disappeared. missing_index is the log index of the discovery.
+	MissingId    string `protobuf:"bytes,40,opt,name=missing_id,json=missingId,proto3" json:"missing_id,omitempty"`
+	MissingIndex uint64 `protobuf:"varint,41,opt,name=missing_index,json=missingIndex,proto3" json:"missing_index,omitempty"`
 	// accepted_at is the capture time of the newest backup whose size a user has accepted.
 	AcceptedAt    *timestamppb.Timestamp `protobuf:"bytes,15,opt,name=accepted_at,json=acceptedAt,proto3" json:"accepted_at,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -161,6 +164,20 @@ func (x *BackupSet) GetImages() map[string]uint64 {
 		return x.Images
 	}
 	return nil
+}
+
+func (x *BackupSet) GetMissingId() string {
+	if x != nil {
+		return x.MissingId
+	}
+	return ""
+}
+
+func (x *BackupSet) GetMissingIndex() uint64 {
+	if x != nil {
+		return x.MissingIndex
+	}
+	return 0
 }
 
 func (x *BackupSet) GetAcceptedAt() *timestamppb.Timestamp {
@@ -413,7 +430,7 @@ var File_cluster_v1_backupset_proto protoreflect.FileDescriptor
 const file_cluster_v1_backupset_proto_rawDesc = "" +
 	"\n" +
 	"\x1acluster/v1/backupset.proto\x12\n" +
-	"cluster.v1\x1a\x13call/v1/since.proto\x1a\x17cluster/v1/backup.proto\x1a\x1bcluster/v1/backuptest.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xd0\x04\n" +
+	"cluster.v1\x1a\x13call/v1/since.proto\x1a\x17cluster/v1/backup.proto\x1a\x1bcluster/v1/backuptest.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xa0\x05\n" +
 	"\tBackupSet\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\x04R\aversion\x12\x1a\n" +
@@ -428,7 +445,10 @@ const file_cluster_v1_backupset_proto_rawDesc = "" +
 	"\freplaced_ids\x18\t \x03(\tR\vreplacedIds\x12+\n" +
 	"\x11recipients_digest\x18\n" +
 	" \x01(\tR\x10recipientsDigest\x129\n" +
-	"\x06images\x18\v \x03(\v2!.cluster.v1.BackupSet.ImagesEntryR\x06images\x12A\n" +
+	"\x06images\x18\v \x03(\v2!.cluster.v1.BackupSet.ImagesEntryR\x06images\x12#\n" +
+	"\n" +
+	"missing_id\x18( \x01(\tB\x04\xe0\xf9\x18\x05R\tmissingId\x12)\n" +
+	"\rmissing_index\x18) \x01(\x04B\x04\xe0\xf9\x18\x05R\fmissingIndex\x12A\n" +
 	"\vaccepted_at\x18\x0f \x01(\v2\x1a.google.protobuf.TimestampB\x04\xe0\xf9\x18\x05R\n" +
 	"acceptedAt\x1a9\n" +
 	"\vImagesEntry\x12\x10\n" +

@@ -2058,9 +2058,11 @@ func (x *PutBackupSpec) GetBackupKey() []byte {
 
 // RecordBackup records a backup attempt. It is skipped unless the schedule has the given version.
 type RecordBackup struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Version       uint64                 `protobuf:"varint,1,opt,name=version,proto3" json:"version,omitempty"`
-	Attempt       *v12.BackupAttempt     `protobuf:"bytes,2,opt,name=attempt,proto3" json:"attempt,omitempty"`
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Version uint64                 `protobuf:"varint,1,opt,name=version,proto3" json:"version,omitempty"`
+	Attempt *v12.BackupAttempt     `protobuf:"bytes,2,opt,name=attempt,proto3" json:"attempt,omitempty"`
+	// survey, if set, is recorded instead of an attempt.
+	Survey        *v12.BackupSurvey `protobuf:"bytes,3,opt,name=survey,proto3" json:"survey,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2105,6 +2107,13 @@ func (x *RecordBackup) GetVersion() uint64 {
 func (x *RecordBackup) GetAttempt() *v12.BackupAttempt {
 	if x != nil {
 		return x.Attempt
+	}
+	return nil
+}
+
+func (x *RecordBackup) GetSurvey() *v12.BackupSurvey {
+	if x != nil {
+		return x.Survey
 	}
 	return nil
 }
@@ -5303,10 +5312,11 @@ const file_raft_v1_command_proto_rawDesc = "" +
 	"\x04spec\x18\x01 \x01(\v2\x16.cluster.v1.BackupSpecR\x04spec\x12&\n" +
 	"\n" +
 	"backup_key\x18\n" +
-	" \x01(\fB\a\xe0\xf9\x18\x05\x80\x01\x01R\tbackupKey\"]\n" +
+	" \x01(\fB\a\xe0\xf9\x18\x05\x80\x01\x01R\tbackupKey\"\x95\x01\n" +
 	"\fRecordBackup\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\x04R\aversion\x123\n" +
-	"\aattempt\x18\x02 \x01(\v2\x19.cluster.v1.BackupAttemptR\aattempt\"(\n" +
+	"\aattempt\x18\x02 \x01(\v2\x19.cluster.v1.BackupAttemptR\aattempt\x126\n" +
+	"\x06survey\x18\x03 \x01(\v2\x18.cluster.v1.BackupSurveyB\x04\xe0\xf9\x18\x05R\x06survey\"(\n" +
 	"\x0fCreateBackupKey\x12\x15\n" +
 	"\x03key\x18\x01 \x01(\fB\x03\x80\x01\x01R\x03key\"7\n" +
 	"\fPutBackupSet\x12'\n" +
@@ -5652,48 +5662,49 @@ var (
 		(*v12.User)(nil),                 // 83: cluster.v1.User
 		(*v12.BackupSpec)(nil),           // 84: cluster.v1.BackupSpec
 		(*v12.BackupAttempt)(nil),        // 85: cluster.v1.BackupAttempt
-		(*v12.BackupSet)(nil),            // 86: cluster.v1.BackupSet
-		(*v12.RouteKeys)(nil),            // 87: cluster.v1.RouteKeys
-		(*v12.Certificate)(nil),          // 88: cluster.v1.Certificate
-		(*v12.CertificateOrder)(nil),     // 89: cluster.v1.CertificateOrder
-		(*v12.ChallengeRecord)(nil),      // 90: cluster.v1.ChallengeRecord
-		(*v12.Recovery)(nil),             // 91: cluster.v1.Recovery
-		(*v12.VolumeSpec)(nil),           // 92: cluster.v1.VolumeSpec
-		(*v12.VolumePolicy)(nil),         // 93: cluster.v1.VolumePolicy
-		v12.VolumePolicy_Availability(0), // 94: cluster.v1.VolumePolicy.Availability
-		v12.VolumePolicy_Scope(0),        // 95: cluster.v1.VolumePolicy.Scope
-		(*v12.VolumeStandby)(nil),        // 96: cluster.v1.VolumeStandby
-		(*v12.VolumeMove)(nil),           // 97: cluster.v1.VolumeMove
-		v12.VolumeMove_Phase(0),          // 98: cluster.v1.VolumeMove.Phase
-		(*v12.DataRestore)(nil),          // 99: cluster.v1.DataRestore
-		(*v12.NodeSpec)(nil),             // 100: cluster.v1.NodeSpec
-		(*v12.NodeDescription)(nil),      // 101: cluster.v1.NodeDescription
-		(*v12.NodeStatus)(nil),           // 102: cluster.v1.NodeStatus
-		(*v12.NodeImage)(nil),            // 103: cluster.v1.NodeImage
-		(*v12.NodeVolume)(nil),           // 104: cluster.v1.NodeVolume
-		(*v12.ServiceSpec)(nil),          // 105: cluster.v1.ServiceSpec
-		(*v12.Port)(nil),                 // 106: cluster.v1.Port
-		(*v12.ResolvedImage)(nil),        // 107: cluster.v1.ResolvedImage
-		(*v12.ResolvedFile)(nil),         // 108: cluster.v1.ResolvedFile
-		(*v12.AutoscalePolicy)(nil),      // 109: cluster.v1.AutoscalePolicy
-		(*v12.JobStatus)(nil),            // 110: cluster.v1.JobStatus
-		(*v12.UpdateStatus)(nil),         // 111: cluster.v1.UpdateStatus
-		(*v12.RebalanceStatus)(nil),      // 112: cluster.v1.RebalanceStatus
-		(*v12.StackRevision)(nil),        // 113: cluster.v1.StackRevision
-		(*v12.ObjectRef)(nil),            // 114: cluster.v1.ObjectRef
-		(*v12.Document)(nil),             // 115: cluster.v1.Document
-		(*durationpb.Duration)(nil),      // 116: google.protobuf.Duration
-		(*v12.BalancerSpec)(nil),         // 117: cluster.v1.BalancerSpec
-		(*v12.Task)(nil),                 // 118: cluster.v1.Task
-		(*v12.Attachment)(nil),           // 119: cluster.v1.Attachment
-		(*v12.GenericResource)(nil),      // 120: cluster.v1.GenericResource
-		(*v12.NodeEndpoint)(nil),         // 121: cluster.v1.NodeEndpoint
-		v12.TaskState(0),                 // 122: cluster.v1.TaskState
-		(*v12.TaskStatus)(nil),           // 123: cluster.v1.TaskStatus
-		(*v12.ReceiverSpec)(nil),         // 124: cluster.v1.ReceiverSpec
-		(*v12.Notification)(nil),         // 125: cluster.v1.Notification
-		(*v12.VolumeRestore)(nil),        // 126: cluster.v1.VolumeRestore
-		(*v12.TaskMetadata)(nil),         // 127: cluster.v1.TaskMetadata
+		(*v12.BackupSurvey)(nil),         // 86: cluster.v1.BackupSurvey
+		(*v12.BackupSet)(nil),            // 87: cluster.v1.BackupSet
+		(*v12.RouteKeys)(nil),            // 88: cluster.v1.RouteKeys
+		(*v12.Certificate)(nil),          // 89: cluster.v1.Certificate
+		(*v12.CertificateOrder)(nil),     // 90: cluster.v1.CertificateOrder
+		(*v12.ChallengeRecord)(nil),      // 91: cluster.v1.ChallengeRecord
+		(*v12.Recovery)(nil),             // 92: cluster.v1.Recovery
+		(*v12.VolumeSpec)(nil),           // 93: cluster.v1.VolumeSpec
+		(*v12.VolumePolicy)(nil),         // 94: cluster.v1.VolumePolicy
+		v12.VolumePolicy_Availability(0), // 95: cluster.v1.VolumePolicy.Availability
+		v12.VolumePolicy_Scope(0),        // 96: cluster.v1.VolumePolicy.Scope
+		(*v12.VolumeStandby)(nil),        // 97: cluster.v1.VolumeStandby
+		(*v12.VolumeMove)(nil),           // 98: cluster.v1.VolumeMove
+		v12.VolumeMove_Phase(0),          // 99: cluster.v1.VolumeMove.Phase
+		(*v12.DataRestore)(nil),          // 100: cluster.v1.DataRestore
+		(*v12.NodeSpec)(nil),             // 101: cluster.v1.NodeSpec
+		(*v12.NodeDescription)(nil),      // 102: cluster.v1.NodeDescription
+		(*v12.NodeStatus)(nil),           // 103: cluster.v1.NodeStatus
+		(*v12.NodeImage)(nil),            // 104: cluster.v1.NodeImage
+		(*v12.NodeVolume)(nil),           // 105: cluster.v1.NodeVolume
+		(*v12.ServiceSpec)(nil),          // 106: cluster.v1.ServiceSpec
+		(*v12.Port)(nil),                 // 107: cluster.v1.Port
+		(*v12.ResolvedImage)(nil),        // 108: cluster.v1.ResolvedImage
+		(*v12.ResolvedFile)(nil),         // 109: cluster.v1.ResolvedFile
+		(*v12.AutoscalePolicy)(nil),      // 110: cluster.v1.AutoscalePolicy
+		(*v12.JobStatus)(nil),            // 111: cluster.v1.JobStatus
+		(*v12.UpdateStatus)(nil),         // 112: cluster.v1.UpdateStatus
+		(*v12.RebalanceStatus)(nil),      // 113: cluster.v1.RebalanceStatus
+		(*v12.StackRevision)(nil),        // 114: cluster.v1.StackRevision
+		(*v12.ObjectRef)(nil),            // 115: cluster.v1.ObjectRef
+		(*v12.Document)(nil),             // 116: cluster.v1.Document
+		(*durationpb.Duration)(nil),      // 117: google.protobuf.Duration
+		(*v12.BalancerSpec)(nil),         // 118: cluster.v1.BalancerSpec
+		(*v12.Task)(nil),                 // 119: cluster.v1.Task
+		(*v12.Attachment)(nil),           // 120: cluster.v1.Attachment
+		(*v12.GenericResource)(nil),      // 121: cluster.v1.GenericResource
+		(*v12.NodeEndpoint)(nil),         // 122: cluster.v1.NodeEndpoint
+		v12.TaskState(0),                 // 123: cluster.v1.TaskState
+		(*v12.TaskStatus)(nil),           // 124: cluster.v1.TaskStatus
+		(*v12.ReceiverSpec)(nil),         // 125: cluster.v1.ReceiverSpec
+		(*v12.Notification)(nil),         // 126: cluster.v1.Notification
+		(*v12.VolumeRestore)(nil),        // 127: cluster.v1.VolumeRestore
+		(*v12.TaskMetadata)(nil),         // 128: cluster.v1.TaskMetadata
 	}
 )
 
@@ -5775,84 +5786,85 @@ var file_raft_v1_command_proto_depIdxs = []int32{
 	83,  // 74: raft.v1.PutUser.user:type_name -> cluster.v1.User
 	84,  // 75: raft.v1.PutBackupSpec.spec:type_name -> cluster.v1.BackupSpec
 	85,  // 76: raft.v1.RecordBackup.attempt:type_name -> cluster.v1.BackupAttempt
-	86,  // 77: raft.v1.PutBackupSet.set:type_name -> cluster.v1.BackupSet
-	87,  // 78: raft.v1.CreateRouteKeys.keys:type_name -> cluster.v1.RouteKeys
-	88,  // 79: raft.v1.SetCertificate.certificate:type_name -> cluster.v1.Certificate
-	89,  // 80: raft.v1.SetCertificate.order:type_name -> cluster.v1.CertificateOrder
-	88,  // 81: raft.v1.SetCertificate.spares:type_name -> cluster.v1.Certificate
-	90,  // 82: raft.v1.SetCertificate.record:type_name -> cluster.v1.ChallengeRecord
-	91,  // 83: raft.v1.SetRecovery.recovery:type_name -> cluster.v1.Recovery
-	92,  // 84: raft.v1.CreateVolume.spec:type_name -> cluster.v1.VolumeSpec
-	93,  // 85: raft.v1.CreateVolume.policy:type_name -> cluster.v1.VolumePolicy
-	81,  // 86: raft.v1.CreateVolume.docker_form:type_name -> cluster.v1.DockerForm
-	65,  // 87: raft.v1.UpdateVolume.labels:type_name -> raft.v1.UpdateVolume.LabelsEntry
-	94,  // 88: raft.v1.UpdateVolume.availability:type_name -> cluster.v1.VolumePolicy.Availability
-	95,  // 89: raft.v1.UpdateVolume.scope:type_name -> cluster.v1.VolumePolicy.Scope
-	96,  // 90: raft.v1.SetVolumeStatus.standby:type_name -> cluster.v1.VolumeStandby
-	97,  // 91: raft.v1.StartVolumeMove.move:type_name -> cluster.v1.VolumeMove
-	98,  // 92: raft.v1.AdvanceVolumeMove.from:type_name -> cluster.v1.VolumeMove.Phase
-	98,  // 93: raft.v1.AdvanceVolumeMove.to:type_name -> cluster.v1.VolumeMove.Phase
-	66,  // 94: raft.v1.PutVolumeRestores.items:type_name -> raft.v1.PutVolumeRestores.Item
-	99,  // 95: raft.v1.SetDataRestore.restore:type_name -> cluster.v1.DataRestore
-	100, // 96: raft.v1.PutNode.spec:type_name -> cluster.v1.NodeSpec
-	78,  // 97: raft.v1.PutNode.role:type_name -> cluster.v1.NodeRole
-	101, // 98: raft.v1.ObserveNode.description:type_name -> cluster.v1.NodeDescription
-	102, // 99: raft.v1.ObserveNode.status:type_name -> cluster.v1.NodeStatus
-	37,  // 100: raft.v1.ObserveNode.images:type_name -> raft.v1.NodeImages
-	36,  // 101: raft.v1.ObserveNode.found:type_name -> raft.v1.NodeAddresses
-	38,  // 102: raft.v1.ObserveNode.volumes:type_name -> raft.v1.NodeVolumes
-	103, // 103: raft.v1.NodeImages.images:type_name -> cluster.v1.NodeImage
-	104, // 104: raft.v1.NodeVolumes.volumes:type_name -> cluster.v1.NodeVolume
-	71,  // 105: raft.v1.DeleteNode.expires_at:type_name -> google.protobuf.Timestamp
-	105, // 106: raft.v1.PutService.spec:type_name -> cluster.v1.ServiceSpec
-	106, // 107: raft.v1.PutService.ports:type_name -> cluster.v1.Port
-	107, // 108: raft.v1.PutService.images:type_name -> cluster.v1.ResolvedImage
-	108, // 109: raft.v1.PutService.files:type_name -> cluster.v1.ResolvedFile
-	81,  // 110: raft.v1.PutService.docker_form:type_name -> cluster.v1.DockerForm
-	109, // 111: raft.v1.AutoscaleService.policy:type_name -> cluster.v1.AutoscalePolicy
-	110, // 112: raft.v1.SetJobStatus.status:type_name -> cluster.v1.JobStatus
-	111, // 113: raft.v1.SetUpdateStatus.status:type_name -> cluster.v1.UpdateStatus
-	105, // 114: raft.v1.SetUpdateStatus.spec:type_name -> cluster.v1.ServiceSpec
-	107, // 115: raft.v1.SetUpdateStatus.images:type_name -> cluster.v1.ResolvedImage
-	108, // 116: raft.v1.SetUpdateStatus.files:type_name -> cluster.v1.ResolvedFile
-	112, // 117: raft.v1.SetRebalanceStatus.status:type_name -> cluster.v1.RebalanceStatus
-	113, // 118: raft.v1.ChangeStack.revisions:type_name -> cluster.v1.StackRevision
-	114, // 119: raft.v1.ChangeStack.retired:type_name -> cluster.v1.ObjectRef
-	10,  // 120: raft.v1.ChangeStack.networks:type_name -> raft.v1.CreateNetwork
-	12,  // 121: raft.v1.ChangeStack.files:type_name -> raft.v1.PutFile
-	24,  // 122: raft.v1.ChangeStack.new_volumes:type_name -> raft.v1.CreateVolume
-	25,  // 123: raft.v1.ChangeStack.volumes:type_name -> raft.v1.UpdateVolume
-	40,  // 124: raft.v1.ChangeStack.services:type_name -> raft.v1.PutService
-	67,  // 125: raft.v1.ChangeStack.policies:type_name -> raft.v1.ChangeStack.PoliciesEntry
-	115, // 126: raft.v1.ChangeStack.documents:type_name -> cluster.v1.Document
-	49,  // 127: raft.v1.ChangeStack.balancers:type_name -> raft.v1.PutBalancer
-	68,  // 128: raft.v1.ChangeStack.paused:type_name -> raft.v1.ChangeStack.PausedEntry
-	69,  // 129: raft.v1.ChangeStack.successors:type_name -> raft.v1.ChangeStack.SuccessorsEntry
-	70,  // 130: raft.v1.ChangeStack.task_metadata:type_name -> raft.v1.ChangeStack.TaskMetadataEntry
-	116, // 131: raft.v1.ChangeStack.stop_grace:type_name -> google.protobuf.Duration
-	115, // 132: raft.v1.WriteVolatile.document:type_name -> cluster.v1.Document
-	117, // 133: raft.v1.PutBalancer.spec:type_name -> cluster.v1.BalancerSpec
-	118, // 134: raft.v1.CreateTask.task:type_name -> cluster.v1.Task
-	119, // 135: raft.v1.AssignTask.attachments:type_name -> cluster.v1.Attachment
-	120, // 136: raft.v1.AssignTask.generic:type_name -> cluster.v1.GenericResource
-	121, // 137: raft.v1.PutEndpoint.endpoint:type_name -> cluster.v1.NodeEndpoint
-	122, // 138: raft.v1.SetDesired.desired:type_name -> cluster.v1.TaskState
-	116, // 139: raft.v1.SetDesired.stop_grace:type_name -> google.protobuf.Duration
-	123, // 140: raft.v1.ObserveTask.status:type_name -> cluster.v1.TaskStatus
-	124, // 141: raft.v1.CreateReceiver.spec:type_name -> cluster.v1.ReceiverSpec
-	125, // 142: raft.v1.QueueNotifications.notifications:type_name -> cluster.v1.Notification
-	116, // 143: raft.v1.RecordDelivery.retry_after:type_name -> google.protobuf.Duration
-	92,  // 144: raft.v1.PutVolumeRestores.Item.spec:type_name -> cluster.v1.VolumeSpec
-	126, // 145: raft.v1.PutVolumeRestores.Item.from:type_name -> cluster.v1.VolumeRestore
-	126, // 146: raft.v1.PutVolumeRestores.Item.to:type_name -> cluster.v1.VolumeRestore
-	109, // 147: raft.v1.ChangeStack.PoliciesEntry.value:type_name -> cluster.v1.AutoscalePolicy
-	24,  // 148: raft.v1.ChangeStack.SuccessorsEntry.value:type_name -> raft.v1.CreateVolume
-	127, // 149: raft.v1.ChangeStack.TaskMetadataEntry.value:type_name -> cluster.v1.TaskMetadata
-	150, // [150:150] is the sub-list for method output_type
-	150, // [150:150] is the sub-list for method input_type
-	150, // [150:150] is the sub-list for extension type_name
-	150, // [150:150] is the sub-list for extension extendee
-	0,   // [0:150] is the sub-list for field type_name
+	86,  // 77: raft.v1.RecordBackup.survey:type_name -> cluster.v1.BackupSurvey
+	87,  // 78: raft.v1.PutBackupSet.set:type_name -> cluster.v1.BackupSet
+	88,  // 79: raft.v1.CreateRouteKeys.keys:type_name -> cluster.v1.RouteKeys
+	89,  // 80: raft.v1.SetCertificate.certificate:type_name -> cluster.v1.Certificate
+	90,  // 81: raft.v1.SetCertificate.order:type_name -> cluster.v1.CertificateOrder
+	89,  // 82: raft.v1.SetCertificate.spares:type_name -> cluster.v1.Certificate
+	91,  // 83: raft.v1.SetCertificate.record:type_name -> cluster.v1.ChallengeRecord
+	92,  // 84: raft.v1.SetRecovery.recovery:type_name -> cluster.v1.Recovery
+	93,  // 85: raft.v1.CreateVolume.spec:type_name -> cluster.v1.VolumeSpec
+	94,  // 86: raft.v1.CreateVolume.policy:type_name -> cluster.v1.VolumePolicy
+	81,  // 87: raft.v1.CreateVolume.docker_form:type_name -> cluster.v1.DockerForm
+	65,  // 88: raft.v1.UpdateVolume.labels:type_name -> raft.v1.UpdateVolume.LabelsEntry
+	95,  // 89: raft.v1.UpdateVolume.availability:type_name -> cluster.v1.VolumePolicy.Availability
+	96,  // 90: raft.v1.UpdateVolume.scope:type_name -> cluster.v1.VolumePolicy.Scope
+	97,  // 91: raft.v1.SetVolumeStatus.standby:type_name -> cluster.v1.VolumeStandby
+	98,  // 92: raft.v1.StartVolumeMove.move:type_name -> cluster.v1.VolumeMove
+	99,  // 93: raft.v1.AdvanceVolumeMove.from:type_name -> cluster.v1.VolumeMove.Phase
+	99,  // 94: raft.v1.AdvanceVolumeMove.to:type_name -> cluster.v1.VolumeMove.Phase
+	66,  // 95: raft.v1.PutVolumeRestores.items:type_name -> raft.v1.PutVolumeRestores.Item
+	100, // 96: raft.v1.SetDataRestore.restore:type_name -> cluster.v1.DataRestore
+	101, // 97: raft.v1.PutNode.spec:type_name -> cluster.v1.NodeSpec
+	78,  // 98: raft.v1.PutNode.role:type_name -> cluster.v1.NodeRole
+	102, // 99: raft.v1.ObserveNode.description:type_name -> cluster.v1.NodeDescription
+	103, // 100: raft.v1.ObserveNode.status:type_name -> cluster.v1.NodeStatus
+	37,  // 101: raft.v1.ObserveNode.images:type_name -> raft.v1.NodeImages
+	36,  // 102: raft.v1.ObserveNode.found:type_name -> raft.v1.NodeAddresses
+	38,  // 103: raft.v1.ObserveNode.volumes:type_name -> raft.v1.NodeVolumes
+	104, // 104: raft.v1.NodeImages.images:type_name -> cluster.v1.NodeImage
+	105, // 105: raft.v1.NodeVolumes.volumes:type_name -> cluster.v1.NodeVolume
+	71,  // 106: raft.v1.DeleteNode.expires_at:type_name -> google.protobuf.Timestamp
+	106, // 107: raft.v1.PutService.spec:type_name -> cluster.v1.ServiceSpec
+	107, // 108: raft.v1.PutService.ports:type_name -> cluster.v1.Port
+	108, // 109: raft.v1.PutService.images:type_name -> cluster.v1.ResolvedImage
+	109, // 110: raft.v1.PutService.files:type_name -> cluster.v1.ResolvedFile
+	81,  // 111: raft.v1.PutService.docker_form:type_name -> cluster.v1.DockerForm
+	110, // 112: raft.v1.AutoscaleService.policy:type_name -> cluster.v1.AutoscalePolicy
+	111, // 113: raft.v1.SetJobStatus.status:type_name -> cluster.v1.JobStatus
+	112, // 114: raft.v1.SetUpdateStatus.status:type_name -> cluster.v1.UpdateStatus
+	106, // 115: raft.v1.SetUpdateStatus.spec:type_name -> cluster.v1.ServiceSpec
+	108, // 116: raft.v1.SetUpdateStatus.images:type_name -> cluster.v1.ResolvedImage
+	109, // 117: raft.v1.SetUpdateStatus.files:type_name -> cluster.v1.ResolvedFile
+	113, // 118: raft.v1.SetRebalanceStatus.status:type_name -> cluster.v1.RebalanceStatus
+	114, // 119: raft.v1.ChangeStack.revisions:type_name -> cluster.v1.StackRevision
+	115, // 120: raft.v1.ChangeStack.retired:type_name -> cluster.v1.ObjectRef
+	10,  // 121: raft.v1.ChangeStack.networks:type_name -> raft.v1.CreateNetwork
+	12,  // 122: raft.v1.ChangeStack.files:type_name -> raft.v1.PutFile
+	24,  // 123: raft.v1.ChangeStack.new_volumes:type_name -> raft.v1.CreateVolume
+	25,  // 124: raft.v1.ChangeStack.volumes:type_name -> raft.v1.UpdateVolume
+	40,  // 125: raft.v1.ChangeStack.services:type_name -> raft.v1.PutService
+	67,  // 126: raft.v1.ChangeStack.policies:type_name -> raft.v1.ChangeStack.PoliciesEntry
+	116, // 127: raft.v1.ChangeStack.documents:type_name -> cluster.v1.Document
+	49,  // 128: raft.v1.ChangeStack.balancers:type_name -> raft.v1.PutBalancer
+	68,  // 129: raft.v1.ChangeStack.paused:type_name -> raft.v1.ChangeStack.PausedEntry
+	69,  // 130: raft.v1.ChangeStack.successors:type_name -> raft.v1.ChangeStack.SuccessorsEntry
+	70,  // 131: raft.v1.ChangeStack.task_metadata:type_name -> raft.v1.ChangeStack.TaskMetadataEntry
+	117, // 132: raft.v1.ChangeStack.stop_grace:type_name -> google.protobuf.Duration
+	116, // 133: raft.v1.WriteVolatile.document:type_name -> cluster.v1.Document
+	118, // 134: raft.v1.PutBalancer.spec:type_name -> cluster.v1.BalancerSpec
+	119, // 135: raft.v1.CreateTask.task:type_name -> cluster.v1.Task
+	120, // 136: raft.v1.AssignTask.attachments:type_name -> cluster.v1.Attachment
+	121, // 137: raft.v1.AssignTask.generic:type_name -> cluster.v1.GenericResource
+	122, // 138: raft.v1.PutEndpoint.endpoint:type_name -> cluster.v1.NodeEndpoint
+	123, // 139: raft.v1.SetDesired.desired:type_name -> cluster.v1.TaskState
+	117, // 140: raft.v1.SetDesired.stop_grace:type_name -> google.protobuf.Duration
+	124, // 141: raft.v1.ObserveTask.status:type_name -> cluster.v1.TaskStatus
+	125, // 142: raft.v1.CreateReceiver.spec:type_name -> cluster.v1.ReceiverSpec
+	126, // 143: raft.v1.QueueNotifications.notifications:type_name -> cluster.v1.Notification
+	117, // 144: raft.v1.RecordDelivery.retry_after:type_name -> google.protobuf.Duration
+	93,  // 145: raft.v1.PutVolumeRestores.Item.spec:type_name -> cluster.v1.VolumeSpec
+	127, // 146: raft.v1.PutVolumeRestores.Item.from:type_name -> cluster.v1.VolumeRestore
+	127, // 147: raft.v1.PutVolumeRestores.Item.to:type_name -> cluster.v1.VolumeRestore
+	110, // 148: raft.v1.ChangeStack.PoliciesEntry.value:type_name -> cluster.v1.AutoscalePolicy
+	24,  // 149: raft.v1.ChangeStack.SuccessorsEntry.value:type_name -> raft.v1.CreateVolume
+	128, // 150: raft.v1.ChangeStack.TaskMetadataEntry.value:type_name -> cluster.v1.TaskMetadata
+	151, // [151:151] is the sub-list for method output_type
+	151, // [151:151] is the sub-list for method input_type
+	151, // [151:151] is the sub-list for extension type_name
+	151, // [151:151] is the sub-list for extension extendee
+	0,   // [0:151] is the sub-list for field type_name
 }
 
 func init() { file_raft_v1_command_proto_init() }

@@ -448,7 +448,9 @@ type Preview struct {
 	// unprotected describe the volumes and images of unreachable or removed nodes that have no recorded backup.
 	Unprotected []string `protobuf:"bytes,12,rep,name=unprotected,proto3" json:"unprotected,omitempty"`
 	// awaited_nodes are the IDs of the unreachable nodes whose volumes are restored only after these nodes are removed.
-	AwaitedNodes  []string `protobuf:"bytes,13,rep,name=awaited_nodes,json=awaitedNodes,proto3" json:"awaited_nodes,omitempty"`
+	AwaitedNodes []string `protobuf:"bytes,13,rep,name=awaited_nodes,json=awaitedNodes,proto3" json:"awaited_nodes,omitempty"`
+	// backup_ages describe the time of the backup that each volume in restores gets.
+	BackupAges    []string `protobuf:"bytes,40,rep,name=backup_ages,json=backupAges,proto3" json:"backup_ages,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -570,6 +572,13 @@ func (x *Preview) GetUnprotected() []string {
 func (x *Preview) GetAwaitedNodes() []string {
 	if x != nil {
 		return x.AwaitedNodes
+	}
+	return nil
+}
+
+func (x *Preview) GetBackupAges() []string {
+	if x != nil {
+		return x.BackupAges
 	}
 	return nil
 }
@@ -1043,7 +1052,7 @@ const file_recovery_v1_recovery_proto_rawDesc = "" +
 	"\x0fRestoreResponse\x12.\n" +
 	"\apreview\x18\x01 \x01(\v2\x14.recovery.v1.PreviewR\apreview\x12\x17\n" +
 	"\anode_id\x18\x02 \x01(\tR\x06nodeId\x12\x1a\n" +
-	"\bautolock\x18\x03 \x01(\bR\bautolock\"\xc7\x04\n" +
+	"\bautolock\x18\x03 \x01(\bR\bautolock\"\xe8\x04\n" +
 	"\aPreview\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x129\n" +
@@ -1060,7 +1069,9 @@ const file_recovery_v1_recovery_proto_rawDesc = "" +
 	" \x03(\tR\x0evolumeWarnings\x12\x1a\n" +
 	"\brestores\x18\v \x03(\tR\brestores\x12 \n" +
 	"\vunprotected\x18\f \x03(\tR\vunprotected\x12#\n" +
-	"\rawaited_nodes\x18\r \x03(\tR\fawaitedNodes\x1a?\n" +
+	"\rawaited_nodes\x18\r \x03(\tR\fawaitedNodes\x12\x1f\n" +
+	"\vbackup_ages\x18( \x03(\tR\n" +
+	"backupAges\x1a?\n" +
 	"\x11UnknownTasksEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\rR\x05value:\x028\x01\"\xa6\x01\n" +

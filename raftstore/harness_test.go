@@ -107,7 +107,9 @@ func heal(ms []*member) {
 // leader waits until a quorum confirms a member of ms as the leader.
 func leader(t testing.TB, ms []*member) (l *member) {
 	t.Helper()
-	eventually(t, "a leader", func() bool {
+	// Election timeouts scale with the multiplier, and double after each split vote.
+	limit := time.Duration(max(ms[0].config.Multiplier, 1)) * time.Minute
+	within(t, limit, "a leader", func() bool {
 		for _, m := range ms {
 			if m.IsLeader() && m.VerifyLeader(t.Context()) == nil {
 				l = m
@@ -122,9 +124,14 @@ func leader(t testing.TB, ms []*member) (l *member) {
 // eventually fails the test unless ok becomes true within a (fake) minute.
 func eventually(t testing.TB, desc string, ok func() bool) {
 	t.Helper()
+	within(t, time.Minute, desc, ok)
+}
+
+func within(t testing.TB, limit time.Duration, desc string, ok func() bool) {
+	t.Helper()
 	for start := time.Now(); !ok(); time.Sleep(10 * time.Millisecond) {
-		if time.Since(start) > time.Minute {
-			t.Fatalf("timed out after a minute waiting for: %s", desc)
+		if time.Since(start) > limit {
+			t.Fatalf("timed out after %s waiting for: %s", limit, desc)
 		}
 	}
 }

@@ -839,7 +839,9 @@ type RebalanceServiceResponse struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Service *v1.Service            `protobuf:"bytes,1,opt,name=service,proto3" json:"service,omitempty"`
 	// plan is set if it was requested. It contains at most 1,000 moves, in order.
-	Plan          []*PlannedMove `protobuf:"bytes,2,rep,name=plan,proto3" json:"plan,omitempty"`
+	Plan []*PlannedMove `protobuf:"bytes,2,rep,name=plan,proto3" json:"plan,omitempty"`
+	// warnings are as in UpdateServiceResponse.
+	Warnings      []string `protobuf:"bytes,3,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -884,6 +886,13 @@ func (x *RebalanceServiceResponse) GetService() *v1.Service {
 func (x *RebalanceServiceResponse) GetPlan() []*PlannedMove {
 	if x != nil {
 		return x.Plan
+	}
+	return nil
+}
+
+func (x *RebalanceServiceResponse) GetWarnings() []string {
+	if x != nil {
+		return x.Warnings
 	}
 	return nil
 }
@@ -2184,10 +2193,11 @@ const file_control_v1_service_proto_rawDesc = "" +
 	"\x03why\x18\x05 \x03(\tR\x03why\"M\n" +
 	"\x17RebalanceServiceRequest\x12\x1e\n" +
 	"\aservice\x18\x01 \x01(\tB\x04\xe0\xf3\x18\x01R\aservice\x12\x12\n" +
-	"\x04plan\x18\x02 \x01(\bR\x04plan\"v\n" +
+	"\x04plan\x18\x02 \x01(\bR\x04plan\"\x92\x01\n" +
 	"\x18RebalanceServiceResponse\x12-\n" +
 	"\aservice\x18\x01 \x01(\v2\x13.cluster.v1.ServiceR\aservice\x12+\n" +
-	"\x04plan\x18\x02 \x03(\v2\x17.control.v1.PlannedMoveR\x04plan\"z\n" +
+	"\x04plan\x18\x02 \x03(\v2\x17.control.v1.PlannedMoveR\x04plan\x12\x1a\n" +
+	"\bwarnings\x18\x03 \x03(\tR\bwarnings\"z\n" +
 	"\vPlannedMove\x12\x12\n" +
 	"\x04slot\x18\x01 \x01(\rR\x04slot\x12\x17\n" +
 	"\atask_id\x18\x02 \x01(\tR\x06taskId\x12 \n" +

@@ -1,5 +1,5 @@
 // Package s3 puts, gets, lists and deletes objects on a server that implements the Amazon S3 protocol:
-// https://docs.aws.amazon.com/AmazonS3/latest/API/. The package needs only these four requests, so it does not link an
+// https://docs.aws.amazon.com/AmazonS3/latest/API/. The package needs only a few requests, so it does not link an
 // SDK into the binary; only request signing uses Amazon's library.
 package s3
 
@@ -17,11 +17,12 @@ import (
 	"net/http"
 	"net/url"
 	"strings"
+	"time"
 
 	"github.com/aws/smithy-go/aws-http-auth/sigv4"
 	v4 "github.com/aws/smithy-go/aws-http-auth/v4"
 
-	"github.com/muster/muster/internal/text"
+	"github.com/muster/muster/internal/wait"
 )
 
 const (
@@ -31,9 +32,13 @@ const (
 	maxObjectBytes = 5 << 30
 	// maxPages and maxObjects limit a listing.
 	maxPages, maxObjects = 1000, 100_000
+	// A request is sent up to maxAttempts times, with delays that double from firstRetry to longestRetry.
+	maxAttempts              = 5
+	firstRetry, longestRetry = 250 * time.Millisecond, 2 * time.Second
 )
 
-// Bucket is one bucket on a server. Calls are limited by their contexts and are not retried.
+// Bucket is one bucket on a server. Calls are limited by their contexts, and retry transient errors for a few
+// seconds.
 type Bucket struct {
 	// Transport sends the requests. Redirects are not followed, because a signature is valid for one
 	// host.
@@ -54,18 +59,18 @@ type Object struct {
 
 // Put stores an object atomically. Keys must not need URL escaping.
 func (b Bucket) Put(ctx context.Context, key string, data []byte) error {
-	_, err := b.do(ctx, http.MethodPut, key, nil, data)
+	_, err := b.do(ctx, request{action: ActionPut, method: http.MethodPut, key: key, body: data})
 	return err
 }
 
 // Get returns the content of an object.
 func (b Bucket) Get(ctx context.Context, key string) ([]byte, error) {
-	return b.do(ctx, http.MethodGet, key, nil, nil)
+	return b.do(ctx, request{action: ActionGet, key: key})
 }
 
 // Delete removes an object. A missing object is not an error.
 func (b Bucket) Delete(ctx context.Context, key string) error {
-	_, err := b.do(ctx, http.MethodDelete, key, nil, nil)
+	_, err := b.do(ctx, request{action: ActionDelete, method: http.MethodDelete, key: key})
 	if r, ok := errors.AsType[*responseError](err); ok && r.Code == "NoSuchKey" {
 		return nil
 	}
@@ -76,7 +81,7 @@ func (b Bucket) Delete(ctx context.Context, key string) error {
 func (b Bucket) List(ctx context.Context, prefix string) (objects []Object, err error) {
 	query := url.Values{"list-type": {"2"}, "prefix": {prefix}}
 	for pages := 0; pages < maxPages && len(objects) < maxObjects; pages++ {
-		resp, err := b.do(ctx, http.MethodGet, "", query, nil)
+		resp, err := b.do(ctx, request{action: ActionList, query: query})
 		if err != nil {
 			return nil, err
 		}
@@ -112,79 +117,87 @@ func (b Bucket) Resolved() Bucket {
 	return b
 }
 
-// url returns the URL of an object.
+// url returns the URL of an object. Only Amazon's dual-stack endpoints, which restic also selects, have IPv6 addresses.
 func (b Bucket) url(key string) string {
-	b = b.Resolved()
+	isAmazon := b.Endpoint == ""
+	if b = b.Resolved(); isAmazon {
+		b.Endpoint = "https://s3.dualstack." + b.Region + ".amazonaws.com"
+	}
 	if b.VirtualHosted {
 		return strings.Replace(b.Endpoint, "://", "://"+b.Name+".", 1) + "/" + key
 	}
 	return b.Endpoint + "/" + b.Name + "/" + key
 }
 
-// do sends a request and returns the body of a successful response.
-func (b Bucket) do(ctx context.Context, method, key string, query url.Values, body []byte) ([]byte, error) {
-	request, err := http.NewRequestWithContext(ctx, method, b.url(key), bytes.NewReader(body))
+// request is idempotent, so it can be repeated after a lost response.
+type request struct {
+	// action is the permission that the request needs. method is GET if empty.
+	action, method, key string
+	query               url.Values
+	body                []byte
+}
+
+// do sends a request, repeats it after transient errors, and returns the body of a successful response.
+func (b Bucket) do(ctx context.Context, r request) ([]byte, error) {
+	attempts := 0
+	data, err := wait.Retry(ctx, wait.Exact(firstRetry, longestRetry).WithJitter(0.25), 0, func() ([]byte, error) {
+		data, err := b.send(ctx, r)
+		if attempts++; err != nil && (attempts == maxAttempts || ctx.Err() != nil || !isTransient(err)) {
+			return nil, wait.Permanent(err)
+		}
+		return data, err
+	})
+	if ignored := b.Ignored(); err != nil && ignored != "" {
+		err = fmt.Errorf("%w; %s", err, ignored)
+	}
+	return data, err
+}
+
+func (b Bucket) send(ctx context.Context, r request) ([]byte, error) {
+	req, err := http.NewRequestWithContext(ctx, cmp.Or(r.method, http.MethodGet), b.url(r.key), bytes.NewReader(r.body))
 	if err != nil {
 		return nil, err
 	}
-	request.URL.RawQuery = strings.ReplaceAll(query.Encode(), "+", "%20") // match the encoding that is signed
-	if err := b.sign(request, body); err != nil {
+	req.URL.RawQuery = strings.ReplaceAll(r.query.Encode(), "+", "%20") // match the encoding that is signed
+	if err := b.sign(req, r.body); err != nil {
 		return nil, fmt.Errorf("sign the request: %w", err)
 	}
-	response, err := b.Transport.RoundTrip(request)
+	response, err := b.Transport.RoundTrip(req)
 	if err != nil {
-		return nil, fmt.Errorf("ask %s: %w", request.URL.Host, err)
+		return nil, fmt.Errorf("ask %s: %w", req.URL.Host, err)
 	}
 	defer response.Body.Close()
 	limit := int64(maxResponseBytes)
-	if method == http.MethodGet && key != "" && response.StatusCode == http.StatusOK {
+	if r.action == ActionGet && response.StatusCode == http.StatusOK {
 		limit = maxObjectBytes
 	}
 	data, err := io.ReadAll(http.MaxBytesReader(nil, response.Body, limit))
 	if response.StatusCode/100 != 2 {
-		r := &responseError{host: request.URL.Host, status: response.StatusCode}
+		failure := &responseError{host: req.URL.Host, status: response.StatusCode, action: r.action, region: b.region()}
 		// A proxy's error response may not be XML. The status code is then sufficient.
-		_ = xml.Unmarshal(data, r)
-		return nil, r
+		_ = xml.Unmarshal(data, failure)
+		failure.Region = cmp.Or(response.Header.Get("X-Amz-Bucket-Region"), failure.Region)
+		return nil, failure
 	}
 	if err != nil {
-		return nil, fmt.Errorf("read the response from %s: %w", request.URL.Host, err)
+		return nil, fmt.Errorf("read the response from %s: %w", req.URL.Host, err)
 	}
 	return data, nil
 }
 
-func (b Bucket) sign(request *http.Request, body []byte) error {
-	if request.Method == http.MethodPut {
+func (b Bucket) sign(r *http.Request, body []byte) error {
+	if r.Method == http.MethodPut {
 		sum := md5.Sum(body) //nolint:gosec // buckets with Object Lock require it
-		request.Header.Set("Content-MD5", base64.StdEncoding.EncodeToString(sum[:]))
+		r.Header.Set("Content-MD5", base64.StdEncoding.EncodeToString(sum[:]))
 	}
 	sum := sha256.Sum256(body)
 	signer := sigv4.New(func(o *v4.SignerOptions) {
 		o.DisableDoublePathEscape, o.AddPayloadHashHeader, o.HeaderRules = true, true, allHeaders{}
 	})
-	return signer.SignRequest(&sigv4.SignRequestInput{Request: request, PayloadHash: sum[:], Credentials: b.Key.credentials, Service: "s3", Region: b.region()})
+	return signer.SignRequest(&sigv4.SignRequestInput{Request: r, PayloadHash: sum[:], Credentials: b.Key.credentials, Service: "s3", Region: b.region()})
 }
 
 type allHeaders struct{}
 
 // IsSigned implements v4.SignedHeaderRules.
 func (allHeaders) IsSigned(string) bool { return true }
-
-// responseError is an error response.
-type responseError struct {
-	host          string
-	status        int
-	Code, Message string
-}
-
-// Error implements error.
-func (r *responseError) Error() string {
-	s := fmt.Sprintf("%s returned HTTP status %d", r.host, r.status)
-	if r.Code != "" {
-		s += ": " + strings.Join(strings.Fields(text.Clean(r.Code+": "+r.Message, 300)), " ")
-	}
-	if r.Code == "SecondLevelDomainForbidden" || r.Code == "PathStyleDomainForbidden" { // Alibaba OSS and Tencent COS
-		s += " (specify --s3-virtual-hosted)"
-	}
-	return s
-}

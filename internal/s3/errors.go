@@ -1,0 +1,82 @@
+package s3
+
+import (
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"net"
+	"net/http"
+	"strings"
+
+	"github.com/muster/muster/internal/text"
+)
+
+// The actions of a bucket policy that the requests need.
+const (
+	ActionGet    = "s3:GetObject"
+	ActionPut    = "s3:PutObject"
+	ActionDelete = "s3:DeleteObject"
+	ActionList   = "s3:ListBucket"
+
+	actionGetLifecycle = "s3:GetLifecycleConfiguration"
+)
+
+// Needs returns the remedy for a denied action.
+func Needs(action string) string { return "the access key needs the permission " + action }
+
+// responseError is an error response.
+type responseError struct {
+	host   string
+	status int
+	// action and region are those of the request.
+	action, region string
+	// Region and Endpoint are those of the bucket, if the server has sent them.
+	Code, Message, Region, Endpoint string
+}
+
+// Error implements error.
+func (r *responseError) Error() string {
+	s := fmt.Sprintf("%s returned HTTP status %d", r.host, r.status)
+	if r.Code != "" {
+		s += ": " + oneLine(r.Code+": "+r.Message, 300)
+	}
+	if remedy := r.remedy(); remedy != "" {
+		s += " (" + remedy + ")"
+	}
+	return s
+}
+
+func (r *responseError) remedy() string {
+	// Servers that accept any region also name theirs in unrelated errors.
+	misdirected := r.status/100 == 3 || r.status == http.StatusBadRequest
+	switch {
+	case r.Code == "SecondLevelDomainForbidden" || r.Code == "PathStyleDomainForbidden": // Alibaba OSS and Tencent COS
+		return "specify --s3-virtual-hosted"
+	case misdirected && r.Region != "" && r.Region != r.region:
+		return fmt.Sprintf("the bucket is not in %s: specify --s3-region %s", r.region, oneLine(r.Region, 63))
+	case r.Endpoint != "":
+		return "the bucket is at " + oneLine(r.Endpoint, 300) + ": correct --s3-region or --s3-endpoint"
+	case r.status == http.StatusForbidden && (r.Code == "AccessDenied" || r.Code == ""):
+		return Needs(r.action)
+	}
+	return ""
+}
+
+func oneLine(s string, limit int) string {
+	return strings.Join(strings.Fields(text.Clean(s, limit)), " ")
+}
+
+// isTransient reports whether the same request may succeed in a few seconds.
+func isTransient(err error) bool {
+	if r, ok := errors.AsType[*responseError](err); ok {
+		return r.status == http.StatusTooManyRequests || r.status == http.StatusRequestTimeout || r.Code == "RequestTimeout" ||
+			r.status >= http.StatusInternalServerError && r.status != http.StatusNotImplemented
+	}
+	if e, ok := errors.AsType[net.Error](err); ok && e.Timeout() { // it has already taken long
+		return false
+	}
+	dns, isDNS := errors.AsType[*net.DNSError](err)
+	_, untrusted := errors.AsType[*tls.CertificateVerificationError](err)
+	_, tooLarge := errors.AsType[*http.MaxBytesError](err)
+	return !untrusted && !tooLarge && (!isDNS || !dns.IsNotFound)
+}

@@ -1,7 +1,7 @@
 // Package archive writes a directory as a tar archive and extracts an archive into a directory. It
 // preserves numeric owners, modes, modification times, extended attributes, hard and symbolic
-// links, FIFOs and devices. Sockets and SELinux labels, which belong to a process or a host, are
-// omitted.
+// links, FIFOs and devices. Sockets, which belong to a process, and the attributes that belong to a host
+// (package hostattr) are omitted.
 //
 // The package runs as root and trusts neither directories nor archives: a container may change the directory while it
 // is read, and an archive may come from anyone.
@@ -32,5 +32,3 @@ const (
 	xattrRecord = "SCHILY.xattr." // followed by the attribute name, as in GNU tar
 	stampRecord = "MUSTER.stamp"
 )
-
-const selinuxLabel = "security.selinux"

@@ -18,6 +18,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/muster/muster/internal/text"
+	"github.com/muster/muster/internal/volume/hostattr"
 )
 
 // ErrNoBase indicates that an archive refers to a file that the first pass did not transfer.
@@ -170,7 +171,7 @@ func (x *extractor) clearXattrs(at string) error {
 		return err
 	}
 	for name := range strings.SplitSeq(string(x.buf[:n]), "\x00") {
-		if name != "" && name != selinuxLabel {
+		if name != "" && !hostattr.Is(name) {
 			_ = unix.Lremovexattr(at, name) // a security module may protect its own attributes
 		}
 	}
@@ -206,7 +207,7 @@ func setAttributes(at string, h *tar.Header) error {
 		return err
 	}
 	for key, value := range h.PAXRecords {
-		if name, is := strings.CutPrefix(key, xattrRecord); is && name != selinuxLabel {
+		if name, is := strings.CutPrefix(key, xattrRecord); is && !hostattr.Is(name) {
 			if err := unix.Lsetxattr(at, name, []byte(value), 0); err != nil {
 				return fmt.Errorf("set attribute %s: %w", text.Quote(name), err)
 			}

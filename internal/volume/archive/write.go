@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/muster/muster/internal/text"
+	"github.com/muster/muster/internal/volume/hostattr"
 )
 
 // Write writes dir as an archive. If the since parameter is zero, it writes an ordinary archive. Otherwise, files that
@@ -152,7 +153,7 @@ func (w *writer) xattrs(e *entry) (map[string]string, error) {
 		return nil, fmt.Errorf("list attributes: %w", err)
 	}
 	for name := range strings.SplitSeq(string(w.buf[:n]), "\x00") {
-		if name == "" || name == selinuxLabel {
+		if name == "" || hostattr.Is(name) {
 			continue
 		}
 		switch n, err := unix.Getxattr(procFDPath(e.fd), name, w.buf); {

@@ -14,6 +14,7 @@ import (
 	"github.com/containerd/errdefs"
 
 	"github.com/muster/muster/internal/lazyregexp"
+	"github.com/muster/muster/internal/s3"
 	"github.com/muster/muster/internal/text"
 )
 
@@ -60,7 +61,11 @@ func messages(f func(message) error) func(io.Reader) error {
 	}
 }
 
+var errWrongPassword = fmt.Errorf("the password is wrong, or the repository's key file is damaged: %w", errdefs.ErrFailedPrecondition)
+
 var (
+	// denial is the message of S3's error AccessDenied, in which Amazon may name the action.
+	denial      = lazyregexp.New(`Access Denied|is not authorized to perform`)
 	retryNotice = lazyregexp.New(`returned error, retrying after (\S+): (.*)`)
 	// damageSigns selects the kind of an error, because restic has no exit status for damage.
 	damageSigns = lazyregexp.New(`repository contains errors|ciphertext verification failed|invalid data returned|` +
@@ -100,7 +105,7 @@ func (d *diagnostics) read(r io.Reader, maxDelay time.Duration) error {
 func (d *diagnostics) exitError(exit *os.ProcessState) error {
 	switch exit.ExitCode() {
 	case exitWrongPassword:
-		return fmt.Errorf("the password is wrong, or the repository's key file is damaged: %w", errdefs.ErrFailedPrecondition)
+		return errWrongPassword
 	case exitLocked:
 		holder, _, _ := strings.Cut(d.fatal, " storage ID")
 		return fmt.Errorf("%s; the lock of a dead host expires after %.0f minutes: %w", holder, lockLifetime.Minutes(), errdefs.ErrAborted)
@@ -113,10 +118,24 @@ func (d *diagnostics) exitError(exit *os.ProcessState) error {
 }
 
 func failure(reason string) error {
+	if denial.MatchString(reason) { // a check counts each file that it may not read as damaged
+		return fmt.Errorf("%s (%s)", reason, s3.Needs(deniedAction(reason)))
+	}
 	if damageSigns.MatchString(reason) {
 		return fmt.Errorf("it is damaged: %s: %w", reason, errdefs.ErrDataLoss)
 	}
 	return errors.New(reason)
+}
+
+// deniedAction derives the action from the name of the failed call, which restic includes in its message.
+func deniedAction(reason string) string {
+	switch {
+	case strings.Contains(reason, "PutObject"):
+		return s3.ActionPut
+	case strings.Contains(reason, "RemoveObject"):
+		return s3.ActionDelete
+	}
+	return s3.ActionGet // the node has listed the repository before it started restic
 }
 
 // oneLine reduces a message to a line without restic's prefix and stack trace.

@@ -84,10 +84,11 @@ func (p *Program) repository(r *nodepb.Repository) (*repository, error) {
 	if err != nil {
 		return nil, errtext.Invalidf("S3 access key: %w", err)
 	}
-	b := s3.Bucket{
+	direct := s3.Bucket{
 		Transport: http.DefaultTransport, Name: name, Key: key,
 		Endpoint: spec.GetS3Endpoint(), Region: spec.GetS3Region(), VirtualHosted: spec.GetS3VirtualHosted(),
-	}.Resolved()
+	}
+	b := direct.Resolved()
 	lookup := "path"
 	if b.VirtualHosted {
 		lookup = "dns"
@@ -95,11 +96,11 @@ func (p *Program) repository(r *nodepb.Repository) (*repository, error) {
 	repo.location = "s3:" + b.Endpoint + "/" + name + "/" + prefix + r.GetPath()
 	repo.options = []string{"--option=s3.region=" + b.Region, "--option=s3.bucket-lookup=" + lookup}
 	repo.env = append(repo.env, key.Environment()...)
-	repo.files = bucket{b, prefix + r.GetPath() + "/"}
+	repo.files = bucket{direct, prefix + r.GetPath() + "/"}
 	return repo, nil
 }
 
-// probe checks that the repository is reachable and initialized. It fails immediately where restic would retry for
+// probe checks that the repository is reachable and initialized. It fails within seconds where restic would retry for
 // 15 minutes, such as for a refused connection or a missing bucket.
 func (r *repository) probe(ctx context.Context) error {
 	names, err := r.list(ctx, configFile)

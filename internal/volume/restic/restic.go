@@ -18,6 +18,7 @@ import (
 	"github.com/muster/muster/internal/keylock"
 	"github.com/muster/muster/internal/lazyregexp"
 	"github.com/muster/muster/internal/text"
+	"github.com/muster/muster/internal/volume/hostattr"
 	nodepb "github.com/muster/muster/proto/node/v1"
 )
 
@@ -146,8 +147,12 @@ func (p *Program) Restore(ctx context.Context, r *nodepb.Repository, id, parent 
 		if len(found) == 0 {
 			return fmt.Errorf("it has no backup %.8s: %w", id, errdefs.ErrNotFound)
 		}
+		args := []string{"restore", "--no-lock", "--sparse", "--target=" + parent}
+		for _, pattern := range hostattr.Patterns() { // restic would also remove those that the backup lacks
+			args = append(args, "--exclude-xattr="+pattern)
+		}
 		return repo.run(ctx, command{
-			args:   []string{"restore", "--no-lock", "--sparse", "--target=" + parent, id},
+			args:   append(args, id),
 			stdout: messages(func(m message) error { return progress(m.BytesRestored, m.TotalBytes) }),
 		})
 	})
@@ -206,7 +211,11 @@ func (p *Program) Check(ctx context.Context, r *nodepb.Repository, percent uint3
 		if err := repo.probe(ctx); err != nil {
 			return err
 		}
-		return repo.runLocking(ctx, command{args: args, privateCache: true})
+		err := repo.runLocking(ctx, command{args: args, privateCache: true})
+		if errors.Is(err, errWrongPassword) { // the password is derived, so it cannot be mistyped
+			return fmt.Errorf("it is damaged: its key file does not match the password: %w", errdefs.ErrDataLoss)
+		}
+		return err
 	})
 }
 

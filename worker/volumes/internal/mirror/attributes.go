@@ -8,6 +8,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/muster/muster/internal/text"
+	"github.com/muster/muster/internal/volume/hostattr"
 )
 
 // maxXattr is the kernel's limit for an extended attribute, and for the list of their names.
@@ -77,8 +78,7 @@ func (p *pass) xattrs(file string, list func(string, []byte) (int, error), get f
 		return nil, fmt.Errorf("list attributes: %w", err)
 	}
 	for name := range strings.SplitSeq(string(p.buf[:n]), "\x00") {
-		// The label belongs to the host. XFS lists each ACL a second time, in its own format.
-		if name == "" || name == "security.selinux" || strings.HasPrefix(name, "trusted.SGI_ACL_") {
+		if name == "" || hostattr.Is(name) {
 			continue
 		}
 		switch n, err := get(file, name, p.buf); {

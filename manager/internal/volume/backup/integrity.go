@@ -5,16 +5,23 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
+	"github.com/containerd/errdefs"
+
+	"github.com/muster/muster/internal/finding"
 	"github.com/muster/muster/manager/internal/volume/repository"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	nodepb "github.com/muster/muster/proto/node/v1"
+	whypb "github.com/muster/muster/proto/why/v1"
 	"github.com/muster/muster/raftstore/state"
 )
 
 var (
-	errVanished   = errors.New("the earlier backups are missing")
-	errUnverified = errors.New("the backup was stored, but may not be restorable")
+	errVanished     = errors.New("the earlier backups are missing")
+	errUnverified   = errors.New("the backup was stored, but may not be restorable")
+	errInconclusive = errors.New("the repository could not be read")
 )
 
 func classify(err error) clusterpb.BackupAttempt_Failure {
@@ -25,6 +32,8 @@ func classify(err error) clusterpb.BackupAttempt_Failure {
 		return clusterpb.BackupAttempt_FAILURE_VANISHED
 	case errors.Is(err, errUnverified):
 		return clusterpb.BackupAttempt_FAILURE_UNVERIFIED
+	case errors.Is(err, errInconclusive):
+		return clusterpb.BackupAttempt_FAILURE_INCONCLUSIVE
 	}
 	return clusterpb.BackupAttempt_FAILURE_OTHER
 }
@@ -38,6 +47,32 @@ func failedWith(status *clusterpb.BackupStatus, err error) bool {
 	return status.GetFailures() > 0 && a.GetFailure() == classify(err)
 }
 
+// isDamaged reports whether a check has found damage, and none has passed since.
+func isDamaged(set *clusterpb.BackupSet) bool {
+	return set.GetCheck().GetFailures() > 0 && !failedWith(set.GetCheck(), errInconclusive)
+}
+
+// checkResult marks the error of a check that has found no damage. Such a check does not refute earlier damage.
+func checkResult(set *clusterpb.BackupSet, err error) error {
+	switch {
+	case err == nil || errdefs.IsDataLoss(err) || errdefs.IsNotFound(err):
+		return err
+	case isDamaged(set):
+		return fmt.Errorf("an earlier check has found damage, and this one did not finish: %w", err)
+	}
+	return fmt.Errorf("%w: %w", errInconclusive, err)
+}
+
+// checkFinding advises a repair only for damage.
+func checkFinding(set *clusterpb.BackupSet) *clusterpb.Finding {
+	f := failureFinding(set.GetName(), whypb.Cause_CAUSE_BACKUP_CHECK_FAILED, "the check of the backups", set.GetCheck())
+	if !isDamaged(set) {
+		f.Severity = finding.SeverityWarning
+		f.Remedy = "No damage was found, and the leader keeps trying. To repeat the check now: muster volume backups check " + set.GetName()
+	}
+	return f
+}
+
 // checkPresent returns errVanished if a repository with recorded backups is gone. A backup would create an empty one,
 // possibly on the disk below a lost mount.
 func (s *Scheduler) checkPresent(ctx context.Context, st *state.State, m *source) error {
@@ -47,14 +82,18 @@ func (s *Scheduler) checkPresent(ctx context.Context, st *state.State, m *source
 		return err
 	}
 	evidence := repo.GetPath() + "/config"
-	if set.GetCheck().GetFailures() > 0 && !failedWith(m.series(st).GetStatus(), errVanished) {
+	if isDamaged(set) && !failedWith(m.series(st).GetStatus(), errVanished) {
 		evidence = repository.PasswordFile(repo) // the user may have moved a damaged repository away
 	}
 	if found, err := s.cfg.Cluster.Has(ctx, st, evidence); err != nil || found {
 		return err
 	}
-	// The volume's node may still have the mount that the leader has lost.
-	if list, err := s.list(ctx, cmp.Or(m.node, s.self(st)), repo); err != nil || len(list) > 0 {
+	// The volume's node may still have the mount that the leader has lost. And a new key has no repository yet, so the
+	// last backup is in a former one.
+	isEvidence := func(b *nodepb.RepositoryBackup) bool {
+		return !b.GetFormerKey() || b.GetId() == lastBackup(set).GetStatus().GetLastSuccess().GetName() || state.ImageBackedUp(st, b.GetImageDigest())
+	}
+	if list, err := s.list(ctx, cmp.Or(m.node, s.self(st)), repo); err != nil || slices.ContainsFunc(list, isEvidence) {
 		return err
 	}
 	return fmt.Errorf(`%w from %s: mount or restore the destination, or repeat "muster swarm backup schedule set" to start without them`,
@@ -92,15 +131,15 @@ func clearResults(set *clusterpb.BackupSet) {
 // awaitsRepair reports whether a source's last backup is unverified, and no check has passed since.
 func (s *source) awaitsRepair(st *state.State) bool {
 	set, _ := state.BackupSet(st, s.name)
-	return set.GetCheck().GetFailures() > 0 && failedWith(s.series(st).GetStatus(), errUnverified)
+	return isDamaged(set) && failedWith(s.series(st).GetStatus(), errUnverified)
 }
 
-// verify repeats a failed check after a backup, which may have reused damaged data. Only the first of several scheduled
-// backups does, because the check downloads the whole repository. The caller has the repository's lock.
+// verify repeats the check of a damaged repository after a backup, which may have reused its data. Only the first of
+// several scheduled backups does, because the check downloads everything. The caller has the repository's lock.
 func (s *Scheduler) verify(ctx context.Context, inv *inventory, m *source, scheduled bool) error {
 	set, _ := state.BackupSet(inv.st, m.name)
 	repo, err := repository.Of(inv.st, destination(inv.st), m.name)
-	if err != nil || set.GetCheck().GetFailures() == 0 {
+	if err != nil || !isDamaged(set) {
 		return err
 	}
 	a := set.GetCheck().GetLastFailure()

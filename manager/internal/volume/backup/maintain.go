@@ -16,8 +16,8 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// A periodic check reads a sample of the data. A requested check reads everything, and so does the check after a
-// failure, because another sample could miss the damage.
+// A periodic check reads a sample of the data. A requested check reads everything, and so does the check of a damaged
+// repository, because another sample could miss the damage.
 const samplePercent, fullPercent = 10, 100
 
 // maintenance is exclusive access to a repository.
@@ -64,15 +64,15 @@ func (s *Scheduler) check(ctx context.Context, name string, percent uint32) (a *
 }
 
 func (s *Scheduler) checkLocked(ctx context.Context, m maintenance, percent uint32) (*clusterpb.BackupAttempt, error) {
-	repeated := m.set.GetCheck().GetFailures() > 0
-	if repeated {
+	if isDamaged(m.set) {
 		percent = fullPercent
 	}
-	a := attemptOn(m.node, s.nodes.Call(m.node, func(node nodepb.RepositoryServiceClient) error {
+	err := s.nodes.Call(m.node, func(node nodepb.RepositoryServiceClient) error {
 		_, err := node.CheckRepository(ctx, &nodepb.CheckRepositoryRequest{Repository: m.repo, ReadPercent: percent})
 		return err
-	}))
-	if !repeated && !hasBackups(m.set) { // the repository need not exist
+	})
+	a := attemptOn(m.node, checkResult(m.set, err))
+	if m.set.GetCheck().GetFailures() == 0 && !hasBackups(m.set) { // the repository need not exist
 		return a, nil
 	}
 	return a, s.update(ctx, m.st, m.set.GetName(), func(set *clusterpb.BackupSet) { set.Check = withAttempt(set.GetCheck(), a) })

@@ -16,11 +16,13 @@ import (
 	"time"
 
 	"filippo.io/age"
+	"github.com/containerd/errdefs"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/test/bufconn"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/muster/muster/dispatcher/rpcerror"
 	"github.com/muster/muster/internal/wait"
 	"github.com/muster/muster/manager/backups"
 	"github.com/muster/muster/manager/control/controltest"
@@ -49,8 +51,8 @@ type scene struct {
 	checks map[string][]uint32
 	// sharingWriter has the volumes that standalone containers connect.
 	sharingWriter []string
-	// damaged fails only the checks.
-	damaged bool
+	// damaged and unreachable fail only the checks.
+	damaged, unreachable bool
 	// unshared hides new backups from the leader.
 	unshared                bool
 	delay                   time.Duration
@@ -70,13 +72,13 @@ func inScene(t *testing.T, f func(*scene)) {
 			Schedule: "@daily", Destination: t.TempDir(), Recipients: []string{key.Recipient().String()}, Keep: 2, Volumes: true,
 		}))
 		s.report("m1")
-		listener, server, log := bufconn.Listen(1<<12), grpc.NewServer(), slog.New(slog.DiscardHandler)
+		listener, server, log := bufconn.Listen(1<<12), grpc.NewServer(rpcerror.ServerOptions()...), slog.New(slog.DiscardHandler)
 		nodepb.RegisterRepositoryServiceServer(server, s)
 		standalonepb.RegisterStorageServiceServer(server, s)
 		files := backups.New(backups.Config{Store: s.store, Log: log})
 		s.scheduler = New(Config{Store: s.store, Cluster: files, Self: "m1", Log: log, Node: func(_, _ string) (*grpc.ClientConn, error) {
-			return grpc.NewClient("passthrough:node", grpc.WithTransportCredentials(insecure.NewCredentials()),
-				grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) { return listener.DialContext(ctx) }))
+			return grpc.NewClient("passthrough:node", append(rpcerror.DialOptions(), grpc.WithTransportCredentials(insecure.NewCredentials()),
+				grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) { return listener.DialContext(ctx) }))...)
 		}})
 		term, resign := context.WithCancel(t.Context())
 		var running sync.WaitGroup
@@ -241,8 +243,11 @@ func (s *scene) CheckRepository(_ context.Context, r *nodepb.CheckRepositoryRequ
 	defer s.mu.Unlock()
 	key := path.Base(r.GetRepository().GetPath())
 	s.checks[key] = append(s.checks[key], r.GetReadPercent())
-	if s.broken[key] || s.damaged {
-		return nil, errors.New("broken")
+	switch {
+	case s.unreachable:
+		return nil, errors.New("HTTP status 503")
+	case s.broken[key] || s.damaged:
+		return nil, errdefs.ErrDataLoss.WithMessage("broken")
 	}
 	return &nodepb.CheckRepositoryResponse{}, nil
 }

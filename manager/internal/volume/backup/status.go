@@ -56,7 +56,7 @@ func Findings(st *state.State, now time.Time) (found []*clusterpb.Finding) {
 			continue
 		}
 		if set.GetCheck().GetFailures() > 0 && hasBackups(set) {
-			found = append(found, failureFinding(name, whypb.Cause_CAUSE_BACKUP_CHECK_FAILED, "the check of the backups", set.GetCheck()))
+			found = append(found, checkFinding(set))
 		}
 		if set.GetCleanup().GetFailures() > 0 {
 			found = append(found, failureFinding(name, whypb.Cause_CAUSE_BACKUP_CLEANUP_FAILED, "the cleanup of the backups", set.GetCleanup()))

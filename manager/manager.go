@@ -175,7 +175,7 @@ func (m *Manager) register(s grpc.ServiceRegistrar) {
 	upgradepb.RegisterFormatServiceServer(s, &upgrade.Server{Store: m.cfg.Store, Ask: upgrade.AskOver(m.cfg.Node)})
 	backuppb.RegisterBackupServiceServer(s, &backup.Server{
 		Store: m.cfg.Store, Taker: backup.Taker{Hostname: m.cfg.Hostname, Version: m.cfg.Version, Log: m.cfg.Log.With("part", "backups")},
-		Scheduler: m.backups,
+		Scheduler: m.backups, Inspector: m.backups,
 	})
 	backuppb.RegisterVolumeBackupServiceServer(s, m.volumeBackups)
 	controlpb.RegisterLogServiceServer(s, m.broker)

@@ -31,13 +31,13 @@ const (
 )
 
 func newScheduleCommand(env *command.Env) *cobra.Command {
-	return command.Group("schedule", "Manage scheduled backups", newRunCommand(env), newSetCommand(env), newShowCommand(env), &cobra.Command{
+	return command.Group("schedule", "Manage scheduled backups", newRotateKeyCommand(env), newRunCommand(env), newSetCommand(env), newShowCommand(env), &cobra.Command{
 		Use:     "rm",
 		Aliases: []string{"remove"},
 		Short:   "Remove the schedule and keep existing backups",
 		Args:    command.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			_, err := putSchedule(cmd.Context(), env, nil)
+			_, err := putSchedule(cmd.Context(), env, new(backuppb.SetBackupScheduleRequest))
 			return err
 		},
 	})
@@ -96,7 +96,8 @@ func newSetCommand(env *command.Env) *cobra.Command {
 		Use:   "set [OPTIONS] DESTINATION",
 		Short: "Create or replace the schedule, and take the first backup",
 		Long: "Schedule backups, which the leader stores at DESTINATION: an absolute directory path on the leader's host, or s3://BUCKET[/PREFIX]. " +
-			"They are encrypted to public keys, so the cluster cannot read them. For backups of volumes, all nodes must be able to reach DESTINATION. " +
+			"They are encrypted to public keys, so the cluster cannot read them. Removing a recipient also replaces the key of the volume and image backups. " +
+			"For backups of volumes, all nodes must be able to reach DESTINATION. " +
 			"The first backup is taken immediately; if it fails, the exit status is 1 and the schedule stays in place.",
 		Args: command.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
@@ -128,14 +129,21 @@ func runSet(ctx context.Context, env *command.Env, spec *clusterpb.BackupSpec, d
 	if err := backup.ValidateSpec(spec); err != nil {
 		return err
 	}
-	b, err := putSchedule(ctx, env, spec)
+	r, err := putSchedule(ctx, env, &backuppb.SetBackupScheduleRequest{Spec: spec})
 	if err == nil && spec.GetS3Secret() != "" {
 		noun.WarnIfMounted(ctx, env, spec.GetS3Secret())
 	}
 	if err != nil || detach {
 		return err
 	}
-	if b, err = awaitFirst(ctx, env, b); err != nil {
+	return followFirst(ctx, env, r)
+}
+
+// followFirst reports the first backups of a new schedule.
+func followFirst(ctx context.Context, env *command.Env, r *backuppb.SetBackupScheduleResponse) error {
+	spec := r.GetSchedule().GetSpec()
+	b, err := awaitFirst(ctx, env, r.GetSchedule())
+	if err != nil {
 		return err
 	}
 	first := b.GetLastSuccess()
@@ -144,7 +152,7 @@ func runSet(ctx context.Context, env *command.Env, spec *clusterpb.BackupSpec, d
 	}
 	printStored(env, first, spec.GetDestination())
 	fmt.Fprintf(env.Out, "The next backup is due at %s.\n", inZone(spec, backup.NextAttempt(b)))
-	return backUpVolumes(ctx, env, true)
+	return backUpVolumes(ctx, env, !r.GetKeyRotated())
 }
 
 // awaitFirst returns the schedule once its first backup has succeeded or failed.
@@ -168,13 +176,19 @@ func awaitFirst(ctx context.Context, env *command.Env, b *clusterpb.BackupSchedu
 	return nil, errors.New("the schedule was replaced or removed before its first backup finished")
 }
 
-func putSchedule(ctx context.Context, env *command.Env, spec *clusterpb.BackupSpec) (*clusterpb.BackupSchedule, error) {
+func putSchedule(ctx context.Context, env *command.Env, request *backuppb.SetBackupScheduleRequest) (*backuppb.SetBackupScheduleResponse, error) {
 	client, err := command.Client(env, backuppb.NewBackupServiceClient)()
 	if err != nil {
 		return nil, err
 	}
-	r, err := client.SetBackupSchedule(ctx, &backuppb.SetBackupScheduleRequest{Spec: spec})
-	return r.GetSchedule(), err
+	r, err := client.SetBackupSchedule(ctx, request)
+	if r.GetKeyRotated() {
+		printRotated(env)
+	}
+	for _, hazard := range r.GetHazards() {
+		env.Warn(command.Printable(hazard))
+	}
+	return r, err
 }
 
 // getSchedule returns the backup schedule, or nil if none is set.

@@ -90,6 +90,7 @@ func newBackupsListCommand(env *command.Env) *cobra.Command {
 			return render.Row{
 				"ID": backupprogress.ShortID(b), "Name": cmp.Or(strings.Join(b.GetImageNames(), ", "), v.GetName()),
 				"Taken": b.GetAt().AsTime().Format(time.RFC3339), "Node": b.GetHostname(), "Size": human.Size(b.GetSizeBytes()), "Copy": of,
+				"Key": map[bool]string{false: "current", true: "former"}[b.GetFormerKey()],
 			}
 		}),
 	}.Command(env, &cobra.Command{

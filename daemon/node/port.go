@@ -18,6 +18,7 @@ import (
 	"github.com/muster/muster/dispatcher/mtls"
 	"github.com/muster/muster/dispatcher/rpcerror"
 	"github.com/muster/muster/internal/dispatch/clustersize"
+	"github.com/muster/muster/internal/volume/restic"
 	"github.com/muster/muster/manager/authz"
 	"github.com/muster/muster/manager/forward"
 	autoscalepb "github.com/muster/muster/proto/autoscale/v1"
@@ -198,7 +199,7 @@ func (m controlPort) server(limits []grpc.ServerOption) *grpc.Server {
 	recoverypb.RegisterSurvivorServiceServer(s, m.recoveryPeer)
 	if m.machine.Repositories != nil {
 		nodepb.RegisterRepositoryServiceServer(s, repositoryservice.Server{
-			BackupServer: volumes.BackupServer{Store: m.machine.Volumes, Repositories: m.machine.Repositories, Hostname: m.node.cfg.Name},
+			BackupServer: volumes.BackupServer{Store: m.machine.Volumes, Repositories: restic.WithFormer(m.machine.Repositories), Hostname: m.node.cfg.Name},
 			Images:       m.machine.ImageArchives,
 		})
 	}

@@ -41,7 +41,7 @@ type action struct {
 }
 
 var (
-	actions      = slices.Concat(hostActions, releaseActions, volumeActions)
+	actions      = slices.Concat(hostActions, keyActions, releaseActions, volumeActions)
 	repairAction = &action{"repair", 0, always, (*operator).repair}
 )
 

@@ -103,7 +103,7 @@ func (tx *tx) apply(c *raftpb.Change) error { //nolint:funlen // one case per ki
 	case *raftpb.Change_DeleteUser:
 		return deleteUser(tx, k.DeleteUser.GetName())
 	case *raftpb.Change_PutBackupSpec:
-		return putBackupSpec(tx, k.PutBackupSpec.GetSpec())
+		return putBackupSpec(tx, k.PutBackupSpec.GetSpec(), k.PutBackupSpec.GetBackupKey())
 	case *raftpb.Change_RecordBackup:
 		recordBackup(tx, k.RecordBackup)
 		return nil

@@ -132,6 +132,16 @@ func createBackupKey(tx *tx, key []byte) error {
 	return nil
 }
 
+// replaceBackupKey keeps the old key and the backup sets, because the older backups remain in use.
+func replaceBackupKey(tx *tx, key []byte) {
+	next := shallow(tx.secrets.one())
+	if old := next.GetBackupKey(); len(old) > 0 {
+		next.FormerBackupKeys = append(slices.Clone(next.GetFormerBackupKeys()), old)
+	}
+	next.BackupKey, next.BackupKeyIndex = key, tx.index
+	tx.setSecrets(next)
+}
+
 func putBackupSet(tx *tx, next *clusterpb.BackupSet) error {
 	if name := next.GetName(); name == "" || strings.ContainsRune(name, 0) {
 		return reject(invalid, "a backup set needs a name")

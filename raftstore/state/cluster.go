@@ -262,7 +262,7 @@ func BackupSecret(s *State, b *clusterpb.BackupSpec) (content []byte, exists boo
 }
 
 // putBackupSpec does not change the cluster's version, which tracks only the cluster spec.
-func putBackupSpec(tx *tx, next *clusterpb.BackupSpec) error {
+func putBackupSpec(tx *tx, next *clusterpb.BackupSpec, key []byte) error {
 	old := tx.cluster.one()
 	if old == nil {
 		return noCluster()
@@ -283,6 +283,9 @@ func putBackupSpec(tx *tx, next *clusterpb.BackupSpec) error {
 	set(tx, &tx.cluster, c)
 	if next != nil {
 		resetBackupSets(tx)
+	}
+	if len(key) > 0 {
+		replaceBackupKey(tx, key)
 	}
 	return nil
 }

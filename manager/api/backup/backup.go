@@ -39,6 +39,10 @@ type Server struct {
 	Store     once.Store
 	Taker     Taker
 	Scheduler Scheduler
+	// Inspector describes the settings of the destination that endanger the backups. It may be nil.
+	Inspector interface {
+		Hazards(context.Context) []string
+	}
 }
 
 // CreateBackup sends the leader's state. That state is current, because a quorum confirms the leader

@@ -52,12 +52,18 @@ func (s *Server) ListBackups(_ *backuppb.ListBackupsRequest, out backuppb.Backup
 // SetBackupSchedule replaces or removes the schedule. Removing a schedule that does not exist
 // returns NotFound.
 func (s *Server) SetBackupSchedule(ctx context.Context, r *backuppb.SetBackupScheduleRequest) (*backuppb.SetBackupScheduleResponse, error) {
+	var hazards []string
 	return once.Write[*backuppb.SetBackupScheduleResponse]{
-		Decide: func(st *state.State) (*raftpb.Change, error) {
-			return state.PutBackupSpec(r.GetSpec()), check(st, r.GetSpec())
+		Decide: func(st *state.State) (change *raftpb.Change, err error) {
+			change, hazards, err = planSchedule(st, r)
+			return change, err
 		},
 		Answer: func(st *state.State, _ string) (*backuppb.SetBackupScheduleResponse, error) {
-			return &backuppb.SetBackupScheduleResponse{Schedule: st.Cluster().GetBackups()}, nil
+			if s.Inspector != nil {
+				hazards = append(hazards, s.Inspector.Hazards(ctx)...)
+			}
+			b := st.Cluster().GetBackups()
+			return &backuppb.SetBackupScheduleResponse{Schedule: b, Hazards: hazards, KeyRotated: b != nil && b.GetVersion() == st.Secrets().GetBackupKeyIndex()}, nil
 		},
 	}.Do(ctx, s.Store)
 }

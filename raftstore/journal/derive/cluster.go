@@ -46,6 +46,9 @@ func keyEvents(d *diff, old, now *clusterpb.ClusterSecrets) {
 	if old.GetUnlockKey() != now.GetUnlockKey() && now.GetUnlockKey() != "" {
 		d.add(s, "rotate: unlock-key", "", nil)
 	}
+	if old.GetBackupKeyIndex() != now.GetBackupKeyIndex() {
+		d.add(s, "rotate: backup-key", "", nil)
+	}
 	if !slices.EqualFunc(old.GetGossipKeys(), now.GetGossipKeys(), bytes.Equal) {
 		d.add(s, "rotate: gossip-keys", "", nil)
 	}

@@ -120,7 +120,7 @@ func (d *diff) object(key object) *auditpb.Object {
 		describe(o, d.before.Cluster(), d.after.Cluster(), "spec format root_ca root_rotation backups recovery")
 	case state.KindSecrets:
 		o.Type, o.Id = event.Cluster, d.after.Cluster().GetId()
-		describe(o, d.before.Secrets(), d.after.Secrets(), "root_ca_key next_root_ca_key worker_secret manager_secret unlock_key")
+		describe(o, d.before.Secrets(), d.after.Secrets(), "root_ca_key next_root_ca_key worker_secret manager_secret unlock_key backup_key")
 	case state.KindFile:
 		spec := describeBy(d, o, (*state.State).File, "spec revisions").GetSpec()
 		o.Type, o.Name = file.Word(spec.GetKind()), spec.GetName()

@@ -105,20 +105,12 @@ func (s *Scheduler) open(ctx context.Context, st *state.State, m *source) (*node
 	if err := s.checkPresent(ctx, st, m); err != nil {
 		return nil, err
 	}
-	if m.series(st).GetStatus().GetLastSuccess() == nil {
-		if err := s.cfg.Cluster.Cover(ctx, m.series(st).GetIndex()); err != nil {
+	if rotated := st.Secrets().GetBackupKeyIndex(); rotated > 0 || m.series(st).GetStatus().GetLastSuccess() == nil {
+		if err := s.cfg.Cluster.Cover(ctx, max(rotated, m.series(st).GetIndex())); err != nil {
 			return nil, fmt.Errorf("back up the cluster first: %w", err)
 		}
 	}
 	return s.storePassword(ctx, st, m.name)
-}
-
-func (s *Scheduler) storePassword(ctx context.Context, st *state.State, name string) (*nodepb.Repository, error) {
-	repo, err := repository.Of(st, destination(st), name)
-	if err != nil {
-		return nil, err
-	}
-	return repo, s.cfg.Cluster.PutEncrypted(ctx, st, repository.PasswordFile(repo), repo.GetPassword()+"\n")
 }
 
 // result is the outcome of one backup. err is nil if it has succeeded.

@@ -12,6 +12,7 @@ import (
 	"github.com/muster/muster/internal/errtext"
 	"github.com/muster/muster/internal/wait"
 	"github.com/muster/muster/manager/internal/job"
+	"github.com/muster/muster/manager/internal/volume/repository"
 	"github.com/muster/muster/proto/backup"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/lifecycle"
@@ -144,7 +145,7 @@ func lastBackup(set *clusterpb.BackupSet) (newest *clusterpb.BackupSeries) {
 	return newest
 }
 
-func recipientsDigest(st *state.State) string { return digest(destination(st).GetRecipients()...) }
+func recipientsDigest(st *state.State) string { return repository.RecipientsDigest(destination(st)) }
 
 func digest(parts ...string) string {
 	sum := sha256.Sum256([]byte(strings.Join(parts, "\n")))

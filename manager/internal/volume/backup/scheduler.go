@@ -64,11 +64,14 @@ func (s *Scheduler) Lead(term context.Context) error {
 // nodeKey sorts after all names, so that the wait for a repository does not block the node.
 func nodeKey(nodeID string) string { return "~" + nodeID }
 
-// while returns a context that is canceled once check fails, or the destination differs from that of the given state.
+// while returns a context that is canceled once check fails, or the destination or key differs from the given state's.
 func (s *Scheduler) while(ctx context.Context, began *state.State, check func(*state.State) error) (context.Context, func()) {
 	return s.runner.While(ctx, func(st *state.State) error {
 		if state.BackupLocation(st.Cluster()) != state.BackupLocation(began.Cluster()) {
 			return errtext.Preconditionf("the backup destination was changed or removed")
+		}
+		if st.Secrets().GetBackupKeyIndex() != began.Secrets().GetBackupKeyIndex() {
+			return errtext.Preconditionf("the backup key was replaced")
 		}
 		return check(st)
 	})

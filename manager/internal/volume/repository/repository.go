@@ -7,6 +7,7 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/containerd/errdefs"
@@ -46,16 +47,25 @@ func Of(st *state.State, destination *clusterpb.BackupSpec, name string) (*nodep
 	if len(key) == 0 {
 		return nil, errdefs.ErrNotFound.WithMessage("the cluster has no backups of volumes or images yet")
 	}
-	password, err := hkdf.Expand(sha256.New, key, dir, sha256.Size)
-	if err != nil {
-		return nil, err
+	var all []*nodepb.Repository_Former // newest first
+	for _, key := range slices.Backward(slices.Concat(st.Secrets().GetFormerBackupKeys(), [][]byte{key})) {
+		password, err := hkdf.Expand(sha256.New, key, dir, sha256.Size)
+		if err != nil {
+			return nil, err
+		}
+		// Each key has its own repositories, because a new password would leave restic's master key unchanged. Also, a
+		// cluster that is restored from a backup without a key gets another key, and must not touch the old repositories.
+		keyID := sha256.Sum256(key)
+		all = append(all, &nodepb.Repository_Former{Path: fmt.Sprintf("%s-%x/%s", st.Cluster().GetId(), keyID[:4], dir), Password: hex.EncodeToString(password)})
 	}
-	// A cluster that is restored from a backup without a key gets another key, and must not touch the old repositories.
-	keyID := sha256.Sum256(key)
 	s3Key, _ := state.BackupSecret(st, destination)
-	return &nodepb.Repository{
-		Spec: destination, Path: fmt.Sprintf("%s-%x/%s", st.Cluster().GetId(), keyID[:4], dir), Password: hex.EncodeToString(password), S3Key: s3Key,
-	}, nil
+	return &nodepb.Repository{Spec: destination, Path: all[0].GetPath(), Password: all[0].GetPassword(), S3Key: s3Key, Former: all[1:]}, nil
+}
+
+// RecipientsDigest identifies the public keys that passwords are encrypted to.
+func RecipientsDigest(destination *clusterpb.BackupSpec) string {
+	sum := sha256.Sum256([]byte(strings.Join(destination.GetRecipients(), "\n")))
+	return hex.EncodeToString(sum[:8])
 }
 
 // PasswordFile returns the path of a repository's encrypted password, relative to the destination.

@@ -1,0 +1,194 @@
+package stories
+
+import (
+	"bytes"
+	"crypto/md5"
+	"crypto/sha256"
+	"encoding/base64"
+	"encoding/json"
+	"encoding/xml"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/aws/smithy-go/aws-http-auth/credentials"
+	"github.com/aws/smithy-go/aws-http-auth/sigv4"
+	v4 "github.com/aws/smithy-go/aws-http-auth/v4"
+
+	"github.com/muster/muster/integration/internal/manual"
+	"github.com/muster/muster/integration/needs"
+	"github.com/muster/muster/integration/nodes"
+	"github.com/muster/muster/integration/nodes/fleet"
+	"github.com/muster/muster/integration/pack"
+)
+
+// minioClient sends the requests that muster has no use for.
+type minioClient struct {
+	t        *testing.T
+	web      *http.Client
+	endpoint string
+	key      credentials.Credentials
+}
+
+// send returns the status and body of the response. header has pairs of names and values.
+func (c minioClient) send(service, method, path, body string, header ...string) (int, []byte) {
+	c.t.Helper()
+	r := try(http.NewRequest(method, c.endpoint+path, strings.NewReader(body))).must(c.t)
+	digest, sum := md5.Sum([]byte(body)), sha256.Sum256([]byte(body))
+	r.Header.Set("Content-MD5", base64.StdEncoding.EncodeToString(digest[:]))
+	for ; len(header) > 0; header = header[2:] {
+		r.Header.Set(header[0], header[1])
+	}
+	signer := sigv4.New(func(o *v4.SignerOptions) { o.DisableDoublePathEscape, o.AddPayloadHashHeader = true, true })
+	if err := signer.SignRequest(&sigv4.SignRequestInput{Request: r, PayloadHash: sum[:], Credentials: c.key, Service: service, Region: "us-east-1"}); err != nil {
+		c.t.Fatal(err)
+	}
+	response := try(c.web.Do(r)).must(c.t)
+	defer response.Body.Close()
+	return response.StatusCode, try(io.ReadAll(response.Body)).must(c.t)
+}
+
+func (c minioClient) expect(succeeds bool, method, path, body string, header ...string) []byte {
+	c.t.Helper()
+	status, response := c.send("s3", method, path, body, header...)
+	if (status/100 == 2) != succeeds {
+		c.t.Fatalf("%s %s %v: status %d: %s", method, path, header, status, response)
+	}
+	return response
+}
+
+// limitedTo returns a client whose key has a policy, and writes the key to a file.
+func (c minioClient) limitedTo(policy, keyFile string) minioClient {
+	c.t.Helper()
+	form := url.Values{"Action": {"AssumeRole"}, "Version": {"2011-06-15"}, "Policy": {policy}}
+	_, body := c.send("sts", http.MethodPost, "/", form.Encode(), "Content-Type", "application/x-www-form-urlencoded")
+	var issued struct {
+		ID     string `xml:"AssumeRoleResult>Credentials>AccessKeyId"`
+		Secret string `xml:"AssumeRoleResult>Credentials>SecretAccessKey"`
+		Token  string `xml:"AssumeRoleResult>Credentials>SessionToken"`
+	}
+	if err := xml.Unmarshal(body, &issued); err != nil || issued.ID == "" {
+		c.t.Fatalf("%v: %s", err, body)
+	}
+	c.key = credentials.Credentials{AccessKeyID: issued.ID, SecretAccessKey: issued.Secret, SessionToken: issued.Token}
+	content := fmt.Appendf(nil, "AWS_ACCESS_KEY_ID=%s\nAWS_SECRET_ACCESS_KEY=%s\nAWS_SESSION_TOKEN=%s\n", issued.ID, issued.Secret, issued.Token)
+	if err := os.WriteFile(keyFile, content, 0o600); err != nil {
+		c.t.Fatal(err)
+	}
+	return c
+}
+
+// lifecycleXML converts the rules from the format of Amazon's command-line client.
+func lifecycleXML(t *testing.T, text string) string {
+	t.Helper()
+	var configuration struct {
+		XMLName xml.Name `json:"-" xml:"LifecycleConfiguration"`
+		Rules   []struct {
+			ID, Status                  string
+			Filter                      struct{ Prefix string }
+			NoncurrentVersionExpiration struct{ NoncurrentDays int }
+			Expiration                  struct{ ExpiredObjectDeleteMarker bool }
+		} `xml:"Rule"`
+	}
+	decoder := json.NewDecoder(strings.NewReader(text))
+	decoder.DisallowUnknownFields()
+	if err := decoder.Decode(&configuration); err != nil {
+		t.Fatal(err)
+	}
+	return string(try(xml.Marshal(configuration)).must(t))
+}
+
+// TestBucketPolicies uses the guide's policies and lifecycle rule. The cluster's access key then deletes every backup,
+// the cluster is lost, and the guide's commands bring the data back.
+func TestBucketPolicies(t *testing.T) {
+	needs.Long(t)
+	t.Parallel()
+	program := needs.Cached(t, "minio/bin/minio")
+	w := workflow{t: t, dir: t.TempDir(), bin: needs.Runtime(t, "restic") + ":" + needs.Cached(t, "rclone/bin")}
+	var recovery []manual.Example
+	for _, b := range blocksOf(t, "guides/backup-and-recovery.md", t.Name()) {
+		if recovery = append(recovery, b.Commands...); b.File != "" {
+			b.Write(t, w.dir)
+		}
+	}
+	rack := nodes.Build(t, nodes.Config{Nodes: 1, Spare: 1})
+	endpoint, c := startMinIO(t, program, rack), fleet.Make(rack, t, 1)
+	w.node = c.Nodes[0]
+	admin := minioClient{t, rack.Clients[0].HTTP(false), endpoint, credentials.Credentials{AccessKeyID: minioUser, SecretAccessKey: minioPassword}}
+	file := func(name string) string { return string(try(os.ReadFile(filepath.Join(w.dir, name))).must(t)) }
+	admin.expect(true, http.MethodDelete, "/acme", "")
+	admin.expect(true, http.MethodPut, "/acme", "", "X-Amz-Bucket-Object-Lock-Enabled", "true")
+	own := admin.limitedTo(file("cluster-policy.json"), filepath.Join(w.dir, "s3.env"))
+	admin.limitedTo(file("read-only-policy.json"), filepath.Join(w.dir, "read-only.env"))
+
+	c.Load(pack.Busybox("busybox:latest"))
+	w.must(`muster service create -q --name db --init --mount src=db,dst=/data busybox:latest sleep 1d && muster exec db sh -c 'echo first >/data/rows' &&
+		muster swarm backup keygen backup.key && muster secret create s3 s3.env`)
+	set := "muster swarm backup schedule set -R backup.key.pub --schedule '@every 3650d' --keep 1 --s3-secret s3 --s3-endpoint " + endpoint + " s3://acme/prod 2>&1"
+	const harmful = `<LifecycleConfiguration><Rule><ID>month</ID><Status>Enabled</Status><Filter><Prefix>prod/</Prefix></Filter><Expiration><Days>30</Days></Expiration></Rule></LifecycleConfiguration>`
+	admin.expect(true, http.MethodPut, "/acme?lifecycle=", harmful)
+	if r := w.run(set); r.Exit != 0 || !strings.Contains(r.Stdout, `lifecycle rule "month"`) {
+		t.Errorf("with a rule that expires current objects: %+v", r)
+	}
+	admin.expect(true, http.MethodPut, "/acme?lifecycle=", lifecycleXML(t, file("lifecycle.json")))
+	if r := w.run(set + " --volumes"); r.Exit != 0 || strings.Contains(r.Stdout, "warning") {
+		t.Fatalf("with the guide's settings: %+v", r)
+	}
+
+	for action, command := range map[string]string{
+		"s3:ListBucket": "volume backups ls db", "s3:GetObject": "volume backups check db", "s3:PutObject": "volume backups check db", "s3:DeleteObject": "swarm backup schedule run",
+	} {
+		admin.limitedTo(strings.Replace(file("cluster-policy.json"), `"`+action+`"`, `"s3:GetBucketLocation"`, 1), filepath.Join(w.dir, "lacking.env"))
+		w.must("muster secret update s3 lacking.env")
+		w.mustFail("muster "+command, 1, "needs the permission "+action)
+	}
+	w.must(`muster secret update s3 s3.env && muster volume backups check db && muster exec db sh -c 'echo second >/data/rows' && muster swarm backup schedule run`)
+	c.Eventually("retention to delete the first backup", fleet.Converge, func() error {
+		if r := w.run(`test "$(muster volume backups ls -q db | wc -l)" = 1 && muster volume backups check db`); r.Exit != 0 {
+			return fmt.Errorf("%+v", r)
+		}
+		return nil
+	})
+	w.node.Kill()
+
+	before := time.Now().Add(time.Second).Truncate(time.Second)
+	time.Sleep(time.Until(before.Add(10 * time.Millisecond))) // the guide's time has whole seconds
+	var listing struct {
+		Version []struct {
+			Key string
+			ID  string `xml:"VersionId"`
+		}
+	}
+	if err := xml.Unmarshal(admin.expect(true, http.MethodGet, "/acme?versions=", ""), &listing); err != nil {
+		t.Fatal(err)
+	}
+	own.expect(false, http.MethodPut, "/acme?versioning=", `<VersioningConfiguration><Status>Suspended</Status></VersioningConfiguration>`)
+	own.expect(false, http.MethodPut, "/acme?lifecycle=", harmful)
+	for _, v := range listing.Version {
+		own.expect(false, http.MethodDelete, "/acme/"+v.Key+"?versionId="+v.ID, "")
+		own.expect(false, http.MethodDelete, "/acme/"+v.Key, "", "X-Minio-Force-Delete", "true")
+		own.expect(true, http.MethodPut, "/acme/"+v.Key, "overwritten")
+		own.expect(true, http.MethodDelete, "/acme/"+v.Key, "")
+	}
+	if left := own.expect(true, http.MethodGet, "/acme?list-type=2", ""); bytes.Contains(left, []byte("<Key>")) {
+		t.Fatalf("not everything was deleted: %s", left)
+	}
+
+	w.node = c.Spare[0]
+	w.node.Start()
+	remote := fmt.Sprintf("export RCLONE_CONFIG=$PWD/rclone.conf; printf '[backups]\\ntype=s3\\nprovider=Minio\\nendpoint=%s\\naccess_key_id=%s\\nsecret_access_key=%s\\n' >rclone.conf\n",
+		endpoint, minioUser, minioPassword)
+	here := strings.NewReplacer("2026-01-05T03:00:00Z", before.UTC().Format(time.RFC3339), "https://s3.example.com", endpoint,
+		"swarm restore", "swarm restore --yes --advertise-addr "+w.node.Addr.String())
+	for _, e := range recovery {
+		r := w.run("exec 2>&1\n" + remote + here.Replace(e.Command))
+		e.Check(t, r.Exit, r.Stdout)
+	}
+	w.must(`muster service wait -q db && test "$(muster exec db cat /data/rows)" = second`)
+}

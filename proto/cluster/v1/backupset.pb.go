@@ -202,7 +202,8 @@ type BackupSeries struct {
 	Standalone bool              `protobuf:"varint,7,opt,name=standalone,proto3" json:"standalone,omitempty"`
 	Status     *BackupStatus     `protobuf:"bytes,8,opt,name=status,proto3" json:"status,omitempty"`
 	// drop is the largest drop that no user has accepted. It is only reported: retention reads the repository.
-	Drop          *BackupDrop `protobuf:"bytes,15,opt,name=drop,proto3" json:"drop,omitempty"`
+	Drop          *BackupDrop       `protobuf:"bytes,15,opt,name=drop,proto3" json:"drop,omitempty"`
+	Test          *BackupTestStatus `protobuf:"bytes,30,opt,name=test,proto3" json:"test,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -300,13 +301,19 @@ func (x *BackupSeries) GetDrop() *BackupDrop {
 	return nil
 }
 
+func (x *BackupSeries) GetTest() *BackupTestStatus {
+	if x != nil {
+		return x.Test
+	}
+	return nil
+}
+
 // BackupDrop describes a backup that is empty, or far smaller than an earlier one.
 type BackupDrop struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// before is the held backup, and after is the smaller one. Both have only "at", "name", "size_bytes" and "files".
-	Before        *BackupAttempt    `protobuf:"bytes,1,opt,name=before,proto3" json:"before,omitempty"`
-	After         *BackupAttempt    `protobuf:"bytes,2,opt,name=after,proto3" json:"after,omitempty"`
-	Test          *BackupTestStatus `protobuf:"bytes,30,opt,name=test,proto3" json:"test,omitempty"`
+	Before        *BackupAttempt `protobuf:"bytes,1,opt,name=before,proto3" json:"before,omitempty"`
+	After         *BackupAttempt `protobuf:"bytes,2,opt,name=after,proto3" json:"after,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -351,13 +358,6 @@ func (x *BackupDrop) GetBefore() *BackupAttempt {
 func (x *BackupDrop) GetAfter() *BackupAttempt {
 	if x != nil {
 		return x.After
-	}
-	return nil
-}
-
-func (x *BackupDrop) GetTest() *BackupTestStatus {
-	if x != nil {
-		return x.Test
 	}
 	return nil
 }
@@ -453,7 +453,7 @@ const file_cluster_v1_backupset_proto_rawDesc = "" +
 	"acceptedAt\x1a9\n" +
 	"\vImagesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"\xa1\x03\n" +
+	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"\xd9\x03\n" +
 	"\fBackupSeries\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\x04R\x05index\x12\x17\n" +
@@ -466,15 +466,15 @@ const file_cluster_v1_backupset_proto_rawDesc = "" +
 	"standalone\x18\a \x01(\bR\n" +
 	"standalone\x120\n" +
 	"\x06status\x18\b \x01(\v2\x18.cluster.v1.BackupStatusR\x06status\x120\n" +
-	"\x04drop\x18\x0f \x01(\v2\x16.cluster.v1.BackupDropB\x04\xe0\xf9\x18\x05R\x04drop\x1a9\n" +
+	"\x04drop\x18\x0f \x01(\v2\x16.cluster.v1.BackupDropB\x04\xe0\xf9\x18\x05R\x04drop\x126\n" +
+	"\x04test\x18\x1e \x01(\v2\x1c.cluster.v1.BackupTestStatusB\x04\xe0\xf9\x18\x05R\x04test\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xa8\x01\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"p\n" +
 	"\n" +
 	"BackupDrop\x121\n" +
 	"\x06before\x18\x01 \x01(\v2\x19.cluster.v1.BackupAttemptR\x06before\x12/\n" +
-	"\x05after\x18\x02 \x01(\v2\x19.cluster.v1.BackupAttemptR\x05after\x126\n" +
-	"\x04test\x18\x1e \x01(\v2\x1c.cluster.v1.BackupTestStatusB\x04\xe0\xf9\x18\x05R\x04test\"\xa6\x01\n" +
+	"\x05after\x18\x02 \x01(\v2\x19.cluster.v1.BackupAttemptR\x05after\"\xa6\x01\n" +
 	"\fBackupStatus\x12<\n" +
 	"\flast_success\x18\x01 \x01(\v2\x19.cluster.v1.BackupAttemptR\vlastSuccess\x12<\n" +
 	"\flast_failure\x18\x02 \x01(\v2\x19.cluster.v1.BackupAttemptR\vlastFailure\x12\x1a\n" +
@@ -505,8 +505,8 @@ var (
 		nil,                           // 4: cluster.v1.BackupSet.ImagesEntry
 		nil,                           // 5: cluster.v1.BackupSeries.LabelsEntry
 		(*timestamppb.Timestamp)(nil), // 6: google.protobuf.Timestamp
-		(*BackupAttempt)(nil),         // 7: cluster.v1.BackupAttempt
-		(*BackupTestStatus)(nil),      // 8: cluster.v1.BackupTestStatus
+		(*BackupTestStatus)(nil),      // 7: cluster.v1.BackupTestStatus
+		(*BackupAttempt)(nil),         // 8: cluster.v1.BackupAttempt
 	}
 )
 
@@ -521,11 +521,11 @@ var file_cluster_v1_backupset_proto_depIdxs = []int32{
 	5,  // 7: cluster.v1.BackupSeries.labels:type_name -> cluster.v1.BackupSeries.LabelsEntry
 	3,  // 8: cluster.v1.BackupSeries.status:type_name -> cluster.v1.BackupStatus
 	2,  // 9: cluster.v1.BackupSeries.drop:type_name -> cluster.v1.BackupDrop
-	7,  // 10: cluster.v1.BackupDrop.before:type_name -> cluster.v1.BackupAttempt
-	7,  // 11: cluster.v1.BackupDrop.after:type_name -> cluster.v1.BackupAttempt
-	8,  // 12: cluster.v1.BackupDrop.test:type_name -> cluster.v1.BackupTestStatus
-	7,  // 13: cluster.v1.BackupStatus.last_success:type_name -> cluster.v1.BackupAttempt
-	7,  // 14: cluster.v1.BackupStatus.last_failure:type_name -> cluster.v1.BackupAttempt
+	7,  // 10: cluster.v1.BackupSeries.test:type_name -> cluster.v1.BackupTestStatus
+	8,  // 11: cluster.v1.BackupDrop.before:type_name -> cluster.v1.BackupAttempt
+	8,  // 12: cluster.v1.BackupDrop.after:type_name -> cluster.v1.BackupAttempt
+	8,  // 13: cluster.v1.BackupStatus.last_success:type_name -> cluster.v1.BackupAttempt
+	8,  // 14: cluster.v1.BackupStatus.last_failure:type_name -> cluster.v1.BackupAttempt
 	15, // [15:15] is the sub-list for method output_type
 	15, // [15:15] is the sub-list for method input_type
 	15, // [15:15] is the sub-list for extension type_name

@@ -6,6 +6,7 @@ import (
 	"github.com/containerd/errdefs"
 
 	"github.com/muster/muster/internal/errtext"
+	"github.com/muster/muster/internal/volume/lineage"
 	backuppb "github.com/muster/muster/proto/backup/v1"
 	"github.com/muster/muster/raftstore/state"
 )
@@ -36,25 +37,11 @@ func (s *Scheduler) Run(ctx context.Context) (*backuppb.RunBackupScheduleRespons
 
 // List returns the cluster's backups at the schedule's destination.
 func (s *Scheduler) List(ctx context.Context) (files []*backuppb.File, _ error) {
-	st := s.cfg.Store.State()
-	if st.Cluster().GetBackups() == nil {
-		return nil, errNoSchedule
+	l, err := s.list(ctx)
+	for _, f := range l.backups {
+		files = append(files, &backuppb.File{Name: f.String(), SizeBytes: f.SizeBytes, OtherCluster: l.origin(f) == lineage.Other})
 	}
-	defer s.web.CloseIdleConnections()
-	to, err := s.destinationOf(st)
-	if err != nil {
-		return nil, s.destinationError(ctx, st, err)
-	}
-	listed, err := to.list(ctx, prefixOf(st.Cluster().GetId()))
-	if err != nil {
-		return nil, s.destinationError(ctx, st, err)
-	}
-	for _, f := range listed {
-		if _, ours := parse(st.Cluster().GetId(), f.name); ours {
-			files = append(files, &backuppb.File{Name: f.name, SizeBytes: f.size})
-		}
-	}
-	return files, nil
+	return files, err
 }
 
 // destinationError strips the error kind (such as Unavailable) from err, so that a client does not retry as if the

@@ -9,6 +9,7 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"sync"
 	"time"
 
 	"golang.org/x/sync/semaphore"
@@ -67,7 +68,11 @@ func New(cfg Config) *Scheduler {
 // Lead takes backups until the term ends, and then returns nil. An attempt is canceled when its
 // schedule is replaced or removed, or when a CA rotation ends.
 func (s *Scheduler) Lead(term context.Context) error {
-	s.runner.Lead(event.ByComponent(term, "backups"), s.plan)
+	term = event.ByComponent(term, "backups")
+	var watching sync.WaitGroup
+	defer watching.Wait()
+	watching.Go(func() { s.watch(term) })
+	s.runner.Lead(term, s.plan)
 	return nil
 }
 

@@ -7,6 +7,7 @@ import (
 	"io"
 	"time"
 
+	"github.com/muster/muster/internal/volume/lineage"
 	archive "github.com/muster/muster/proto/backup"
 	"github.com/muster/muster/raftstore/backup"
 	"github.com/muster/muster/raftstore/state"
@@ -32,7 +33,12 @@ func (s *Scheduler) take(ctx context.Context, st *state.State, why occasion) (fi
 		return file{}, err
 	}
 	// The backup proceeds if listing fails, for example with a write-only key.
-	listed, listErr := to.list(ctx, prefixOf(clusterID))
+	all, listErr := to.list(ctx, prefixOf(clusterID))
+	l := newListing(st, all)
+	if listErr == nil {
+		s.record(ctx, l)
+	}
+	listed := l.managed(now)
 	lastFailure := file{b.GetLastFailure().GetName(), b.GetLastFailure().GetSizeBytes()}
 	stored, found := currentBackup(append(listed, lastFailure), st, now)
 	if !found || why != scheduled {
@@ -47,10 +53,15 @@ func (s *Scheduler) take(ctx context.Context, st *state.State, why occasion) (fi
 			return file{}, fmt.Errorf("store the backup: %w", err)
 		}
 	}
+	if line := lineage.ID(st.Cluster().GetRecovery()); line != "" && l.marker(stored.name) == "" {
+		if err := to.put(ctx, lineage.Marker(stored.name, line), nil); err != nil {
+			return stored, fmt.Errorf("the backup is stored, but not its marker: %w", err)
+		}
+	}
 	if listErr != nil && b.GetSpec().GetKeep() > 0 {
 		return stored, fmt.Errorf("the backup is stored, but the older ones cannot be listed: %w", listErr)
 	}
-	for _, name := range obsolete(listed, st.Cluster(), stored.name, why) {
+	for _, name := range l.withMarkers(obsolete(listed, st.Cluster(), stored.name, why)) {
 		if err := to.remove(ctx, name); err != nil {
 			return stored, fmt.Errorf("the backup is stored, but the older %s cannot be deleted: %w", name, err)
 		}

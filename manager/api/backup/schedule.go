@@ -31,8 +31,19 @@ type Scheduler interface {
 }
 
 // RunBackupSchedule stores a backup at the schedule's destination.
-func (s *Server) RunBackupSchedule(ctx context.Context, _ *backuppb.RunBackupScheduleRequest) (*backuppb.RunBackupScheduleResponse, error) {
-	return s.Scheduler.Run(ctx)
+func (s *Server) RunBackupSchedule(ctx context.Context, r *backuppb.RunBackupScheduleRequest) (*backuppb.RunBackupScheduleResponse, error) {
+	resp, err := s.Scheduler.Run(ctx)
+	if err == nil && r.GetAcknowledge() { // after the backup, whose survey may have found more
+		_, err = once.Write[string]{Decide: acknowledge, Answer: once.ID}.Do(ctx, s.Store)
+	}
+	return resp, err
+}
+
+func acknowledge(st *state.State) (*raftpb.Change, error) {
+	b := st.Cluster().GetBackups()
+	other := b.GetSurvey().GetOtherFile()
+	return state.RecordBackupSurvey(b.GetVersion(), &clusterpb.BackupSurvey{OtherFile: other, AcknowledgedFile: other, AcknowledgedIndex: st.Index}),
+		feature.BackupSurveys.Require(st.Cluster(), "an acknowledgment")
 }
 
 // ListBackups sends the backups at the schedule's destination.

@@ -87,6 +87,9 @@ func newBackupsListCommand(env *command.Env) *cobra.Command {
 			if v.GetFormer() {
 				of = "former"
 			}
+			if v.GetOtherCluster() {
+				of = "other"
+			}
 			return render.Row{
 				"ID": backupprogress.ShortID(b), "Name": cmp.Or(strings.Join(b.GetImageNames(), ", "), v.GetName()),
 				"Taken": b.GetAt().AsTime().Format(time.RFC3339), "Node": b.GetHostname(), "Size": human.Size(b.GetSizeBytes()), "Copy": of,

@@ -87,7 +87,7 @@ func Decide(st *state.State, c Case) (*Plan, error) {
 	p.add(
 		state.RaiseFormat(uint32(feature.Recovery), []string{c.Self}),
 		state.CancelVolumeOrders(),
-		state.SetRecovery(&clusterpb.Recovery{Epoch: p.Epoch, At: timestamppb.New(c.Now), Pending: pending}),
+		state.SetRecovery(&clusterpb.Recovery{Epoch: p.Epoch, At: timestamppb.New(c.Now), Pending: pending, Earlier: earlierRecoveries(st.Cluster())}),
 	)
 	p.planData()
 	p.warnOfVolumes()
@@ -105,6 +105,14 @@ func Decide(st *state.State, c Case) (*Plan, error) {
 		p.add(stopOrders(st.Cluster()))
 	}
 	return &p.Plan, nil
+}
+
+// earlierRecoveries returns the times of a cluster's recoveries, if its state format can store them.
+func earlierRecoveries(c *clusterpb.Cluster) []*timestamppb.Timestamp {
+	if r := c.GetRecovery(); r.GetAt() != nil && feature.BackupSurveys.In(c) {
+		return append(slices.Clone(r.GetEarlier()), r.GetAt())
+	}
+	return nil
 }
 
 // Changes adapts [Decide] for [raftstore.Recovery].

@@ -56,6 +56,9 @@ func (s *Scheduler) backUp(ctx context.Context, planned *inventory, first *sourc
 	if first.name == state.ImageBackups {
 		return s.backUpImages(ctx, inv, first, dueOnly)
 	}
+	for _, m := range members {
+		_ = s.confirmLast(ctx, inv, m) // the backup fails for the same reasons
+	}
 	started, t := timestamppb.Now(), make(transfer)
 	if err = groupErr; err == nil {
 		err = s.sendVolumes(ctx, inv.st, first.node, members, t)

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"time"
 
 	"golang.org/x/sync/semaphore"
 
@@ -107,6 +108,7 @@ func (s *Scheduler) expire(ctx context.Context, m maintenance) error {
 	var ids []string
 	if m.set.GetName() != state.ImageBackups {
 		ids, err = m.expiredVolumes(m.set, list)
+		ids, _ = ownOnly(m.st, m.set.GetName(), list, ids, time.Now())
 	} else if destination(m.st).GetKeep() > 0 {
 		var files []*backuppb.File
 		files, err = s.cfg.Cluster.List(ctx)

@@ -15,6 +15,7 @@ import (
 
 	"github.com/muster/muster/dispatcher/plan"
 	"github.com/muster/muster/internal/errtext"
+	"github.com/muster/muster/internal/volume/lineage"
 	"github.com/muster/muster/manager/internal/volume/repository"
 	"github.com/muster/muster/proto/backup"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -81,7 +82,7 @@ func putSeries(st *state.State, set *clusterpb.BackupSet, s *source) {
 	series := state.BackupSeriesOf(set, s.copy)
 	if series == nil {
 		series = &clusterpb.BackupSeries{
-			Id:     digest(s.node.GetId(), s.copy.GetCreatedAt().AsTime().Format(time.RFC3339Nano)),
+			Id:     lineage.SeriesID(digest(s.node.GetId(), s.copy.GetCreatedAt().AsTime().Format(time.RFC3339Nano)), st.Cluster().GetRecovery()),
 			NodeId: s.node.GetId(), Hostname: s.copy.GetHostname(), CreatedAt: s.copy.GetCreatedAt(),
 		}
 		set.Series = append(set.Series, series)

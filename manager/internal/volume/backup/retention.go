@@ -137,7 +137,7 @@ func expiredImages(st *state.State, list []*nodepb.RepositoryBackup, files []*ba
 		unusedAt := set.GetImages()[b.GetImageDigest()]
 		mayUse := func(f *backuppb.File) bool {
 			name, _ := backup.ParseFileName(f.GetName())
-			return name.Index < unusedAt
+			return name.Index < unusedAt || f.GetOtherCluster() && !b.GetAt().AsTime().Truncate(time.Second).After(name.At)
 		}
 		inUse := used[b.GetImageDigest()] || slices.ContainsFunc(b.GetImageNames(), func(name string) bool { return used[name] })
 		if unusedAt > 0 && !inUse && len(files) > 0 && !slices.ContainsFunc(files, mayUse) {

@@ -5,6 +5,7 @@ package backup
 import (
 	"context"
 	"log/slog"
+	"sync"
 	"time"
 
 	"golang.org/x/sync/semaphore"
@@ -57,7 +58,11 @@ func New(cfg Config) *Scheduler {
 
 // Lead runs the jobs that are due until the term ends, and then returns nil.
 func (s *Scheduler) Lead(term context.Context) error {
-	s.runner.Lead(event.ByComponent(term, "backups"), s.plan)
+	term = event.ByComponent(term, "backups")
+	var watching sync.WaitGroup
+	defer watching.Wait()
+	watching.Go(func() { s.watchPresence(term) })
+	s.runner.Lead(term, s.plan)
 	return nil
 }
 

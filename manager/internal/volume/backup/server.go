@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/muster/muster/internal/errtext"
 	"github.com/muster/muster/internal/text"
+	"github.com/muster/muster/internal/volume/lineage"
 	"github.com/muster/muster/internal/volume/restic"
 	"github.com/muster/muster/internal/wait"
 	volumeapi "github.com/muster/muster/manager/api/volume"
@@ -65,6 +67,9 @@ func (s *Scheduler) backupsOf(ctx context.Context, name string) ([]*backuppb.Vol
 	if err == nil && len(list) == 0 && !isKnown(st, name) {
 		err = errdefs.ErrNotFound.WithMessage(fmt.Sprintf("no volume %s, and no backup of one", text.Quote(name)))
 	}
+	if err == nil {
+		s.confirmListed(ctx, st, name, list)
+	}
 	return describe(s.cfg.Store.State(), name, list), err
 }
 
@@ -87,11 +92,12 @@ func isKnown(st *state.State, name string) bool {
 
 func describe(st *state.State, name string, list []*nodepb.RepositoryBackup) (found []*backuppb.VolumeBackup) {
 	set, _ := state.BackupSet(st, name)
-	current := currentSeries(st, set)
+	current, of := currentSeries(st, set), origins(st, name, list)
 	for _, b := range list {
 		text.CleanMessage(b)
 		b.VolumeSpec = nil // its labels may be large, and only a restore needs them
 		found = append(found, &backuppb.VolumeBackup{Name: name, Backup: b, Former: name != state.ImageBackups && !current[b.GetSeries()]})
+		found[len(found)-1].OtherCluster = of[b.GetId()] == lineage.Other
 	}
 	return found
 }
@@ -113,6 +119,7 @@ func (s *Scheduler) CheckVolumeBackups(r *backuppb.CheckVolumeBackupsRequest, ou
 	if err != nil {
 		return err
 	}
+	s.confirmAll(out.Context(), takeInventory(s.cfg.Store.State()), r.GetName())
 	if a.GetErr() != "" {
 		return errtext.Preconditionf("the check of the backups of %s failed: %s", label(r.GetName()), a.GetErr())
 	}
@@ -134,6 +141,10 @@ func (s *Scheduler) RemoveVolumeBackups(r *backuppb.RemoveVolumeBackupsRequest, 
 		}
 		found := describe(m.st, r.GetName(), list)
 		ids, err := selectBackups(found, r)
+		var withheld error
+		if r.GetFormer() {
+			ids, withheld = ownOnly(m.st, r.GetName(), list, ids, time.Now())
+		}
 		if err == nil && len(ids) > 0 {
 			err = s.prune(ctx, m, list, ids)
 		}
@@ -149,7 +160,7 @@ func (s *Scheduler) RemoveVolumeBackups(r *backuppb.RemoveVolumeBackupsRequest, 
 		for ; err == nil && len(ids) > 0; ids = ids[1:] {
 			err = out.Send(&backuppb.RemoveVolumeBackupsResponse{Id: ids[0]})
 		}
-		return err
+		return cmp.Or(err, withheld)
 	})
 }
 

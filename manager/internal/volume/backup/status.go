@@ -62,7 +62,7 @@ func Findings(st *state.State, now time.Time) (found []*clusterpb.Finding) {
 			found = append(found, failureFinding(name, whypb.Cause_CAUSE_BACKUP_CLEANUP_FAILED, "the cleanup of the backups", set.GetCleanup()))
 		}
 	}
-	return found
+	return append(found, missingFindings(st)...)
 }
 
 func (inv *inventory) backupFinding(s *source, now time.Time) *clusterpb.Finding {

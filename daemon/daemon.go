@@ -120,6 +120,7 @@ func newNode(cfg Config, installed program.Installed, self *local, exporter *met
 		GossipPort:   cfg.GossipPort,
 		Gossip:       func(c gossip.Config) (node.Gossip, error) { return gossip.New(c) },
 		Machine:      r.machine,
+		Repositories: r.repositories(),
 		Troubles:     r.troubles,
 		Metrics:      exporter,
 		HTTPPorts:    cfg.httpPorts(),

@@ -64,7 +64,7 @@ func (r *runtime) machine(applied, named func(index uint64)) (*node.Machine, err
 		DNSStats:  names.Stats,
 		DiskUsage: r.diskWatch.Usage,
 
-		Repositories:  restic.New(filepath.Join(volumes.Dir(r.cfg.StateDir), ".restic"), func() (string, error) { return helperBinary(r.cfg, "restic") }),
+		Repositories:  r.repositories(),
 		ImageArchives: images.Archives{Store: r.images},
 
 		RouteTraffic: routes.Traffic, AccessLog: accessLog(r.cfg),
@@ -75,6 +75,10 @@ func (r *runtime) machine(applied, named func(index uint64)) (*node.Machine, err
 			return lines
 		},
 	}, nil
+}
+
+func (r *runtime) repositories() restic.Engine {
+	return restic.New(filepath.Join(volumes.Dir(r.cfg.StateDir), ".restic"), func() (string, error) { return helperBinary(r.cfg, "restic") })
 }
 
 // newExecutor creates the executor for the tasks on a data plane or, if tasks is nil, for standalone containers.

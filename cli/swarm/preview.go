@@ -36,6 +36,7 @@ func writePreview(w io.Writer, p *recoverypb.Preview) error {
 	writeList(w, "Tasks that are newer than this state are removed", tasks)
 	writeList(w, "Moves and removals of these volumes are cancelled", p.GetVolumes())
 	writeLines(w, "This data is restored from its newest backup", p.GetRestores())
+	writeLines(w, "The volumes' backups were taken at", p.GetBackupAges())
 	writeLines(w, "This data is not restored", p.GetUnprotected())
 	writeLines(w, "Unreachable or removed nodes have volume data", p.GetVolumeWarnings())
 	var unconfirmed []string

@@ -75,6 +75,8 @@ type Config struct {
 	// data plane must call "applied" with the index of each [ingress.Want] that it has programmed in the kernel. The
 	// DNS resolver must call "named" with the index of each update that it serves.
 	Machine func(applied, named func(index uint64)) (*Machine, error)
+	// Repositories reads the backups of volumes for the preview of a restore; may be nil.
+	Repositories restic.Engine
 	// Troubles has the checks that need no cluster. The node runs it, and attaches the checks of each membership. It
 	// may be nil.
 	Troubles *trouble.Watch

@@ -15,6 +15,7 @@ import (
 	"github.com/muster/muster/daemon/address"
 	"github.com/muster/muster/internal/chunk"
 	"github.com/muster/muster/internal/text"
+	"github.com/muster/muster/manager"
 	"github.com/muster/muster/manager/ca"
 	"github.com/muster/muster/manager/recovery"
 	"github.com/muster/muster/proto/call"
@@ -181,6 +182,7 @@ func (r recoverer) preview(ctx context.Context, st *state.State, c recovery.Case
 	if err := recovery.Refusal(plan.Preview); err != nil && !opts.GetDryRun() && !opts.GetForce() {
 		return *plan, err
 	}
+	manager.AddBackupAges(ctx, plan, st, r.node.cfg.Repositories, c.Now)
 	if plan.Longest != nil {
 		if plan.Preview.Lost, err = recovery.LostEvents(ctx, dial, plan.Longest, plan.Kept); err != nil {
 			r.node.log.WarnContext(ctx, "cannot list the events lost in the recovery", "node", plan.Longest.GetId(), "err", err)

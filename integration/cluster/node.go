@@ -192,15 +192,16 @@ func (l *daemonRun) config() node.Config {
 	n := l.of
 	return node.Config{
 		Name: n.Name, Version: n.Program.get().GetVersion(), Installed: &n.Program, Generic: n.genericResources(), StateDir: n.dir, Memory: n.disk,
-		Raft:       l.raftConfig(),
-		Network:    l.host,
-		GossipPort: gossipPort,
-		Gossip:     n.gossip,
-		Machine:    l.machine,
-		KeepStats:  n.cluster.cfg.KeepStats,
-		Content:    emptyPeerService{},
-		Services:   registerStandalone,
-		Images:     n.cluster.Registry,
-		Log:        l.logger(),
+		Raft:         l.raftConfig(),
+		Network:      l.host,
+		GossipPort:   gossipPort,
+		Gossip:       n.gossip,
+		Machine:      l.machine,
+		Repositories: n.cluster.Repositories,
+		KeepStats:    n.cluster.cfg.KeepStats,
+		Content:      emptyPeerService{},
+		Services:     registerStandalone,
+		Images:       n.cluster.Registry,
+		Log:          l.logger(),
 	}
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/muster/muster/internal/errtext"
 	"github.com/muster/muster/internal/text"
+	"github.com/muster/muster/internal/volume/lineage"
 	"github.com/muster/muster/internal/volume/policy"
 	"github.com/muster/muster/internal/volume/policy/snapshothook"
 	"github.com/muster/muster/internal/volume/restic"
@@ -46,6 +47,8 @@ func needsOrigin(v *clusterpb.Volume) bool {
 type listing struct {
 	backups    []*nodepb.RepositoryBackup
 	fromOrigin bool
+	// others are the backups of other copies of the cluster, which only an ID selects.
+	others []*nodepb.RepositoryBackup
 	// unreadable is the ID of a damaged backup of unknown age, if there is one.
 	unreadable string
 	// peers are the existing volumes that any backup was captured with. Only a restore in place sets them.
@@ -55,17 +58,26 @@ type listing struct {
 // list reads a repository on a node. Data that the restore of the cluster has left behind is read from the origin, unless
 // the origin has no backup of it.
 func (s *Restorer) list(ctx context.Context, st *state.State, nodeID, name string) (listing, error) {
+	n, _ := st.Node(nodeID)
+	return readListing(ctx, st, name, func(ctx context.Context, r *nodepb.Repository) ([]*nodepb.RepositoryBackup, error) {
+		return s.nodes.List(ctx, n, r)
+	})
+}
+
+// lister returns the backups in a repository.
+type lister func(context.Context, *nodepb.Repository) ([]*nodepb.RepositoryBackup, error)
+
+func readListing(ctx context.Context, st *state.State, name string, list lister) (listing, error) {
 	places := []bool{false}
 	if v, _ := st.Volume(name); st.Secrets().GetDataRestore().GetOrigin() != nil && (name == state.ImageBackups || needsOrigin(v)) {
 		places = []bool{true, false}
 	}
 	var errs []error
-	n, _ := st.Node(nodeID)
 	for _, fromOrigin := range places {
 		resp := new(nodepb.ListRepositoryResponse)
 		r, err := repositoryOf(st, name, fromOrigin)
 		if err == nil {
-			resp.Backups, err = s.nodes.List(ctx, n, r)
+			resp.Backups, err = list(ctx, r)
 		}
 		if len(resp.GetBackups()) > 0 {
 			text.CleanMessage(resp)
@@ -74,13 +86,37 @@ func (s *Restorer) list(ctx context.Context, st *state.State, nodeID, name strin
 			if first := resp.GetBackups()[0]; restic.Unreadable(first) {
 				l.unreadable = first.GetId()
 			}
-			l.backups = preferCurrent(slices.DeleteFunc(resp.GetBackups(), restic.Unreadable), set, state.VolumeCopies(st, name))
+			l.backups, l.others = byLine(st.Cluster().GetRecovery(), slices.DeleteFunc(resp.GetBackups(), restic.Unreadable), set, state.VolumeCopies(st, name))
 			return l, nil
 		}
 		errs = append(errs, err)
 	}
 	slices.Reverse(errs) // a user can repair only the schedule
 	return listing{}, cmp.Or(errs...)
+}
+
+// byLine separates the backups of other copies of the cluster, and orders the rest by preference. Once the cluster has
+// backed up the current copy, no other series can be newer than the state.
+func byLine(r *clusterpb.Recovery, all []*nodepb.RepositoryBackup, set *clusterpb.BackupSet, copies []*clusterpb.VolumeCopy) (backups, others []*nodepb.RepositoryBackup) {
+	current := make(map[string]bool)
+	for _, c := range copies {
+		if series := state.BackupSeriesOf(set, c); series != nil {
+			current[series.GetId()] = true
+		}
+	}
+	origins := lineage.Origins(r, set, current, all)
+	var preferred []*nodepb.RepositoryBackup
+	for _, b := range all {
+		switch {
+		case origins[b.GetId()] == lineage.Other:
+			others = append(others, b)
+		case len(copies) == 1 && current[b.GetSeries()] && lineage.Continued(state.BackupSeriesOf(set, copies[0]), r):
+			preferred = append(preferred, b)
+		default:
+			backups = append(backups, b)
+		}
+	}
+	return preferCurrent(append(backups, preferred...), set, copies), others
 }
 
 // preferCurrent reorders a list that ends with the newest backup. If that backup is the last recorded one of a copy that
@@ -126,11 +162,12 @@ func (c catalog) capture(name string, b *nodepb.RepositoryBackup) (set map[strin
 		if !listed || member == name {
 			continue
 		}
-		i := slices.IndexFunc(l.backups, func(other *nodepb.RepositoryBackup) bool { return other.GetCaptureId() == b.GetCaptureId() })
+		all := slices.Concat(l.backups, l.others)
+		i := slices.IndexFunc(all, func(other *nodepb.RepositoryBackup) bool { return other.GetCaptureId() == b.GetCaptureId() })
 		if i < 0 {
 			return nil, member
 		}
-		set[member] = l.backups[i]
+		set[member] = all[i]
 	}
 	return set, ""
 }
@@ -138,6 +175,9 @@ func (c catalog) capture(name string, b *nodepb.RepositoryBackup) (set map[strin
 // newest returns the newest complete capture that includes a volume.
 func (c catalog) newest(name string) (map[string]*nodepb.RepositoryBackup, error) {
 	err := errdefs.ErrNotFound.WithMessage(fmt.Sprintf("volume %s has no backup", name))
+	if len(c[name].others) > 0 {
+		err = errtext.Preconditionf(`only another copy of this cluster has backed up volume %s: to use its data, specify an ID from "muster volume backups ls %[1]s"`, name)
+	}
 	for _, b := range slices.Backward(c[name].backups) {
 		set, lacking := c.capture(name, b)
 		if lacking == "" {
@@ -152,6 +192,9 @@ func (c catalog) newest(name string) (map[string]*nodepb.RepositoryBackup, error
 // the newest backup is that of the new copy, which may be empty.
 func (c catalog) otherCopies(name string) []string {
 	backups := c[name].backups
+	if len(backups) == 1 && slices.Contains(c[name].others, backups[0]) {
+		return []string{"another copy of this cluster has stored this backup"}
+	}
 	if !slices.ContainsFunc(backups, func(b *nodepb.RepositoryBackup) bool { return b.GetSeries() != backups[0].GetSeries() }) {
 		return nil
 	}

@@ -92,6 +92,9 @@ func (s *Restorer) catalogFor(ctx context.Context, st *state.State, r *controlpb
 	if r.GetNewName() == "" {
 		l.peers = existingMembers(st, l.backups)
 	}
+	if r.GetBackup() != "" {
+		l.backups = slices.Concat(l.others, l.backups)
+	}
 	l.backups = slices.DeleteFunc(l.backups, func(b *nodepb.RepositoryBackup) bool { return !strings.HasPrefix(b.GetId(), r.GetBackup()) })
 	switch listed := fmt.Sprintf(`"muster volume backups ls %s" lists them`, name); {
 	case r.GetBackup() == "":

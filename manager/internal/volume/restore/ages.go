@@ -1,0 +1,65 @@
+package restore
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/muster/muster/proto/volume"
+	"github.com/muster/muster/raftstore/state"
+)
+
+const (
+	// A slow destination must not delay a recovery by more than agesTimeout. Each listing is a restic process.
+	agesTimeout      = 10 * time.Second
+	parallelListings = 4
+)
+
+// Ages describes the backup that each automatic restore in a state would select now. If a repository cannot be read in
+// time, it describes the last backup that the state records.
+func Ages(ctx context.Context, st *state.State, list lister, now time.Time) (lines []string) {
+	ctx, cancel := context.WithTimeout(ctx, agesTimeout)
+	defer cancel()
+	var names []string
+	for v := range st.Volumes() {
+		if volume.Restoring(v) && v.GetRestore().GetAutomatic() {
+			names = append(names, v.GetId())
+		}
+	}
+	listings, errs := make([]listing, len(names)), make([]error, len(names))
+	var running errgroup.Group
+	running.SetLimit(parallelListings)
+	for i, name := range names {
+		running.Go(func() error {
+			listings[i], errs[i] = readListing(ctx, st, name, list)
+			return nil
+		})
+	}
+	_ = running.Wait() // the errors are in errs
+	c := make(catalog)
+	for i, name := range names {
+		if errs[i] == nil {
+			c[name] = listings[i]
+		}
+	}
+	for i, name := range names {
+		set, err := c.newest(name)
+		age := "no usable backup was found"
+		switch recorded := state.VolumeBackupStatus(st, name).GetLastSuccess().GetAt(); {
+		case err == nil:
+			age = describeAge(set[name].GetAt().AsTime(), now)
+		case errs[i] != nil && recorded != nil:
+			age = describeAge(recorded.AsTime(), now) + " or later; the repository could not be read"
+		case errs[i] != nil:
+			age = "unknown; the repository could not be read"
+		}
+		lines = append(lines, name+": "+age)
+	}
+	return lines
+}
+
+func describeAge(at, now time.Time) string {
+	return fmt.Sprintf("%s (%s ago)", at.Format(time.RFC3339), now.Sub(at).Round(time.Second))
+}

@@ -13,6 +13,7 @@ import (
 	"github.com/muster/muster/client"
 	"github.com/muster/muster/client/filter"
 	"github.com/muster/muster/convert/human"
+	"github.com/muster/muster/internal/volume/lineage"
 	"github.com/muster/muster/proto/backup"
 	backuppb "github.com/muster/muster/proto/backup/v1"
 )
@@ -42,7 +43,8 @@ func newListCommand(env *command.Env) *cobra.Command {
 			}
 			return listScheduled(ctx, env)
 		},
-		Compare: backupstore.Compare,
+		Compare: lineage.Compare,
+		Notes:   backupstore.Forks,
 		Rows: noun.Each(func(f backupstore.File) render.Row {
 			return render.Row{"Name": f.String(), "Taken": f.At.Format(time.RFC3339), "Size": human.Size(f.SizeBytes)}
 		}),

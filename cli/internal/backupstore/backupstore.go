@@ -3,7 +3,6 @@ package backupstore
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -17,27 +16,20 @@ import (
 	"github.com/muster/muster/cli/backupfile"
 	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/internal/text"
+	"github.com/muster/muster/internal/volume/lineage"
 	"github.com/muster/muster/proto/backup"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
 // FileHelp describes the names that [Options.Open] accepts.
-const FileHelp = "FILE may also be s3://BUCKET/KEY.age. A directory or s3://BUCKET[/PREFIX] selects the newest scheduled backup there."
+const FileHelp = "FILE may also be s3://BUCKET/KEY.age. A directory or s3://BUCKET[/PREFIX] selects the newest scheduled backup there. " +
+	"If several copies of the cluster have stored backups there at the same time, you must choose one."
 
 // maxClustersNamed limits the cluster IDs in an error message.
 const maxClustersNamed = 5
 
 // File is a scheduled backup.
-type File struct {
-	backup.FileName
-	SizeBytes int64
-}
-
-// Compare orders the backups of a cluster from the oldest state to the newest. It compares log indexes before times. A
-// clock may be wrong, and managers that missed a recovery may still take new backups of an older state.
-func Compare(a, b File) int {
-	return cmp.Or(strings.Compare(a.ClusterID, b.ClusterID), cmp.Compare(a.Index, b.Index), a.At.Compare(b.At))
-}
+type File = lineage.File
 
 // List returns the backups of all clusters in a directory or at s3://BUCKET[/PREFIX].
 func (o *Options) List(ctx context.Context, env *command.Env, destination string) ([]File, error) {
@@ -54,15 +46,15 @@ func (o *Options) List(ctx context.Context, env *command.Env, destination string
 	return from.list(ctx)
 }
 
-func listDirectory(dir string) (files []File, _ error) {
+func listDirectory(dir string) ([]File, error) {
 	entries, err := os.ReadDir(dir)
+	sizes := make(map[string]int64)
 	for _, e := range entries {
-		name, ok := backup.ParseFileName(e.Name())
-		if info, err := e.Info(); ok && err == nil { // an error means that the file was just deleted
-			files = append(files, File{name, info.Size()})
+		if info, err := e.Info(); err == nil { // an error means that the file was just deleted
+			sizes[e.Name()] = info.Size()
 		}
 	}
-	return files, err
+	return lineage.Files(sizes), err
 }
 
 // Open is like [backupfile.Decryption.Open], but name may also be an object in S3. If name is a directory or a
@@ -85,7 +77,7 @@ func (o *Options) Open(ctx context.Context, env *command.Env, keys *backupfile.D
 		if err != nil {
 			return nil, err
 		}
-		file, err := newest(env, name, files)
+		file, err := newest(ctx, env, name, files)
 		if err != nil {
 			return nil, err
 		}
@@ -114,10 +106,10 @@ func (o *Options) Origin(env *command.Env, name string) (origin *clusterpb.Backu
 	return &clusterpb.BackupSpec{Destination: dir}, nil
 }
 
-// newest returns the name of the newest backup among the files of a destination.
-func newest(env *command.Env, destination string, files []File) (string, error) {
+// newest returns the name of the newest backup among the ordered files of a destination. A forked history needs the
+// user's choice.
+func newest(ctx context.Context, env *command.Env, destination string, files []File) (string, error) {
 	var clusters []string
-	slices.SortFunc(files, Compare)
 	for _, f := range files {
 		clusters = append(clusters, f.ClusterID)
 	}
@@ -128,7 +120,11 @@ func newest(env *command.Env, destination string, files []File) (string, error) 
 		return "", command.Misusef(`%s contains backups of several clusters (%s): specify a file that "muster swarm backup ls %[1]s" lists`,
 			destination, text.List(clusters, maxClustersNamed))
 	}
-	name := files[len(files)-1].String()
+	heads := lineage.Heads(lineage.Lines(files))
+	if len(heads) > 1 {
+		return choose(ctx, env, destination, heads)
+	}
+	name := heads[0].Newest().String()
 	fmt.Fprintf(env.Err, "Using the newest backup, %s.\n", name)
 	return name, nil
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/convert/flags"
 	"github.com/muster/muster/internal/s3"
+	"github.com/muster/muster/internal/volume/lineage"
 	"github.com/muster/muster/proto/backup"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
@@ -107,18 +108,18 @@ func (o *Options) key(env *command.Env) (s3.Key, error) {
 	return key, nil
 }
 
-func (l location) list(ctx context.Context) (files []File, _ error) {
+func (l location) list(ctx context.Context) ([]File, error) {
 	objects, err := l.bucket.List(ctx, l.prefix+backup.FilePrefix)
 	if err != nil {
 		return nil, fmt.Errorf("list s3://%s/%s: %w", l.bucket.Name, l.prefix, err)
 	}
+	sizes := make(map[string]int64)
 	for _, object := range objects {
-		rest, inside := strings.CutPrefix(object.Key, l.prefix)
-		if name, ok := backup.ParseFileName(rest); ok && inside {
-			files = append(files, File{name, object.Size})
+		if name, inside := strings.CutPrefix(object.Key, l.prefix); inside {
+			sizes[name] = object.Size
 		}
 	}
-	return files, nil
+	return lineage.Files(sizes), nil
 }
 
 // download returns the object at url if its name ends in .age, and otherwise the newest backup with that prefix.
@@ -133,7 +134,7 @@ func (o *Options) download(ctx context.Context, env *command.Env, url string) ([
 		if err != nil {
 			return nil, err
 		}
-		name, err := newest(env, url, files)
+		name, err := newest(ctx, env, url, files)
 		if err != nil {
 			return nil, err
 		}

@@ -54,7 +54,7 @@ func rotateKey(ctx context.Context, env *command.Env, recipients *backupfile.Rec
 	if !recipients.Given() {
 		env.Warn("the recipients are unchanged, so their private keys open the new backups too: if one was leaked, repeat this with --recipients-file")
 	}
-	return followFirst(ctx, env, r)
+	return followFirst(ctx, env, r, nil)
 }
 
 func printRotated(env *command.Env) {

@@ -44,8 +44,9 @@ func newScheduleCommand(env *command.Env) *cobra.Command {
 }
 
 func newRunCommand(env *command.Env) *cobra.Command {
-	return &cobra.Command{
-		Use:        "run",
+	request := new(backuppb.RunBackupScheduleRequest)
+	cmd := &cobra.Command{
+		Use:        "run [OPTIONS]",
 		SuggestFor: []string{"now", "trigger"},
 		Short:      "Store a backup at the schedule's destination now",
 		Long:       "Back up the cluster, and the volumes and images that have scheduled backups, and wait for the results. The backups count toward retention.",
@@ -55,19 +56,21 @@ func newRunCommand(env *command.Env) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			r, err := client.RunBackupSchedule(cmd.Context(), &backuppb.RunBackupScheduleRequest{})
+			r, err := client.RunBackupSchedule(cmd.Context(), request)
 			if err != nil {
 				return err
 			}
 			printStored(env, r.GetAttempt(), r.GetDestination())
-			return backUpVolumes(cmd.Context(), env, false)
+			return backUpVolumes(cmd.Context(), env, false, nil)
 		},
 		PostRun: func(cmd *cobra.Command, _ []string) { warnUnprotected(env, listUnprotected(cmd.Context(), env)) },
 	}
+	flags.On(cmd.Flags(), &request.Acknowledge, "acknowledge", "", "end the findings about missing backups, and about those that another copy of the cluster has stored so far")
+	return cmd
 }
 
-// backUpVolumes backs up the volumes and images that have a schedule.
-func backUpVolumes(ctx context.Context, env *command.Env, dueOnly bool) error {
+// backUpVolumes backs up the volumes and images that have a schedule. earlier has the IDs of backups that already exist.
+func backUpVolumes(ctx context.Context, env *command.Env, dueOnly bool, earlier map[string]bool) error {
 	if c, err := getCluster(ctx, env); err != nil || !feature.VolumeProtection.In(c) {
 		return err
 	}
@@ -79,7 +82,7 @@ func backUpVolumes(ctx context.Context, env *command.Env, dueOnly bool) error {
 	if err != nil {
 		return err
 	}
-	return backupprogress.Follow(env, stream.Recv, false)
+	return backupprogress.Follow(env, withoutEarlier(env, stream.Recv, earlier), false)
 }
 
 func printStored(env *command.Env, a *clusterpb.BackupAttempt, destination string) {
@@ -108,6 +111,11 @@ func newSetCommand(env *command.Env) *cobra.Command {
 			if spec.Recipients, err = recipients.Keys(env); err != nil {
 				return err
 			}
+			if !cmd.Flags().Changed("volumes") {
+				if spec.Volumes, err = keepsVolumes(cmd.Context(), env); err != nil {
+					return err
+				}
+			}
 			return runSet(cmd.Context(), env, spec, detach)
 		},
 		PostRun: func(cmd *cobra.Command, _ []string) { warnUnprotected(env, listUnprotected(cmd.Context(), env)) },
@@ -119,7 +127,7 @@ func newSetCommand(env *command.Env) *cobra.Command {
 	flags.Default(flags.Var(fs, "keep", "", "number of backups to keep; older ones are deleted", flags.Count, flags.Into(&spec.Keep)), "all")
 	flags.Var(fs, "s3-secret", "", "secret that contains AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY", flags.Name, flags.Into(&spec.S3Secret))
 	backupstore.AddServerFlags(fs, spec)
-	flags.On(fs, &spec.Volumes, "volumes", "", "also back up all volumes, and the images that are in no registry")
+	flags.On(fs, &spec.Volumes, "volumes", "", "also back up all volumes, and the images that are in no registry; stays on until you specify --volumes=false")
 	flags.On(fs, &detach, "detach", "d", "do not wait for the first backup")
 	return cmd
 }
@@ -129,6 +137,7 @@ func runSet(ctx context.Context, env *command.Env, spec *clusterpb.BackupSpec, d
 	if err := backup.ValidateSpec(spec); err != nil {
 		return err
 	}
+	earlier := lastVolumeBackups(ctx, env)
 	r, err := putSchedule(ctx, env, &backuppb.SetBackupScheduleRequest{Spec: spec})
 	if err == nil && spec.GetS3Secret() != "" {
 		noun.WarnIfMounted(ctx, env, spec.GetS3Secret())
@@ -136,11 +145,11 @@ func runSet(ctx context.Context, env *command.Env, spec *clusterpb.BackupSpec, d
 	if err != nil || detach {
 		return err
 	}
-	return followFirst(ctx, env, r)
+	return followFirst(ctx, env, r, earlier)
 }
 
 // followFirst reports the first backups of a new schedule.
-func followFirst(ctx context.Context, env *command.Env, r *backuppb.SetBackupScheduleResponse) error {
+func followFirst(ctx context.Context, env *command.Env, r *backuppb.SetBackupScheduleResponse, earlier map[string]bool) error {
 	spec := r.GetSchedule().GetSpec()
 	b, err := awaitFirst(ctx, env, r.GetSchedule())
 	if err != nil {
@@ -152,7 +161,7 @@ func followFirst(ctx context.Context, env *command.Env, r *backuppb.SetBackupSch
 	}
 	printStored(env, first, spec.GetDestination())
 	fmt.Fprintf(env.Out, "The next backup is due at %s.\n", inZone(spec, backup.NextAttempt(b)))
-	return backUpVolumes(ctx, env, !r.GetKeyRotated())
+	return backUpVolumes(ctx, env, !r.GetKeyRotated(), earlier)
 }
 
 // awaitFirst returns the schedule once its first backup has succeeded or failed.

@@ -1,0 +1,53 @@
+package backup
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/cli/internal/backupprogress"
+	"github.com/muster/muster/convert/human"
+	backuppb "github.com/muster/muster/proto/backup/v1"
+)
+
+// keepsVolumes reports whether the schedule that is being replaced backs up all volumes. An omitted flag must not end that.
+func keepsVolumes(ctx context.Context, env *command.Env) (bool, error) {
+	b, err := getSchedule(ctx, env)
+	if b.GetSpec().GetVolumes() {
+		fmt.Fprintln(env.Err, "The schedule still backs up all volumes. To stop that, specify --volumes=false.")
+	}
+	return b.GetSpec().GetVolumes(), err
+}
+
+// lastVolumeBackups returns the ID of each volume's last backup. It ignores errors, because only a message depends on it.
+func lastVolumeBackups(ctx context.Context, env *command.Env) map[string]bool {
+	ids := make(map[string]bool)
+	client, err := command.Client(env, backuppb.NewVolumeBackupServiceClient)()
+	if err != nil {
+		return ids
+	}
+	stream, err := client.ListVolumeBackups(ctx, &backuppb.ListVolumeBackupsRequest{})
+	for err == nil {
+		var r *backuppb.ListVolumeBackupsResponse
+		r, err = stream.Recv()
+		for _, v := range r.GetBackups() {
+			ids[v.GetBackup().GetId()] = true
+		}
+	}
+	return ids
+}
+
+// withoutEarlier prints the results that name an earlier backup, and passes on all other responses.
+func withoutEarlier(env *command.Env, receive func() (*backuppb.RunVolumeBackupsResponse, error), earlier map[string]bool) func() (*backuppb.RunVolumeBackupsResponse, error) {
+	return func() (*backuppb.RunVolumeBackupsResponse, error) {
+		for {
+			r, err := receive()
+			result := r.GetUpdate().GetResult()
+			if b := result.GetBackup(); err != nil || !earlier[b.GetId()] {
+				return r, err
+			}
+			fmt.Fprintf(env.Out, "No backup of volume %s is due: its last one is %s (%s).\n",
+				command.Printable(result.GetName()), backupprogress.ShortID(result.GetBackup()), human.Ago(result.GetBackup().GetAt(), env.Now()))
+		}
+	}
+}

@@ -194,6 +194,9 @@ func (o *operator) backupsOf(name string) (list []*nodepb.RepositoryBackup, _ er
 		var page *backuppb.ListVolumeBackupsResponse
 		page, err = stream.Recv()
 		for _, b := range page.GetBackups() {
+			if b.GetOtherCluster() {
+				continue
+			}
 			list = append(list, b.GetBackup())
 			o.data.former[b.GetBackup().GetId()] = b.GetFormer()
 		}

@@ -41,7 +41,7 @@ type action struct {
 }
 
 var (
-	actions      = slices.Concat(hostActions, keyActions, releaseActions, volumeActions)
+	actions      = slices.Concat(forkActions, hostActions, keyActions, releaseActions, volumeActions)
 	repairAction = &action{"repair", 0, always, (*operator).repair}
 )
 
@@ -124,10 +124,11 @@ func violation(kind error, format string, args ...any) error {
 	return fmt.Errorf("%w: %s", kind, fmt.Sprintf(format, args...))
 }
 
-// operatorConfig returns a cluster with two workers, a spare host, and a host for the receiver of notifications.
+// operatorConfig returns a cluster with two workers, a spare host, and hosts for the receiver of notifications and for
+// a second cluster.
 func operatorConfig(r *rand.Rand) cluster.Config {
 	return cluster.Config{
-		Managers: pick(r, []int{1, 1, 1, 3}), Workers: 2, Idle: 2, RaftMultiplier: 3, Seed: r.Uint64(),
+		Managers: pick(r, []int{1, 1, 1, 3}), Workers: 2, Idle: 3, RaftMultiplier: 3, Seed: r.Uint64(),
 		Spec: &clusterpb.ClusterSpec{HeartbeatPeriod: durationpb.New(heartbeatPeriod)},
 	}
 }
@@ -143,6 +144,7 @@ func newOperator(ctx context.Context, c *cluster.Cluster, r *rand.Rand, j *journ
 	o.db, o.traffic = newLedger(o.journal, o.workers), newTraffic(o.journal, o.hosts())
 	o.inbox = newInbox(c, c.Nodes["i2"])
 	c.StopGracefully(c.Nodes["i1"])
+	c.StopGracefully(c.Nodes[copyHost])
 	o.events = newFollower(o)
 	o.startClients()
 	return o

@@ -205,7 +205,7 @@ func (f filter) volumeView(v *controlpb.VolumeView) access.Object {
 func (f filter) nodeView(v *controlpb.NodeView) {
 	if f.scoped() {
 		v.Node = proto.CloneOf(v.GetNode())
-		v.Node.Images, v.Node.Volumes, v.Node.Endpoints = nil, nil, nil
+		v.Node.Images, v.Node.Volumes, v.Node.Endpoints, v.Node.WrittenBinds = nil, nil, nil, nil
 	}
 }
 

@@ -21,6 +21,7 @@ func TestImportsArePure(t *testing.T) {
 		"github.com/muster/muster/internal/volume/policy/snapshothook",
 		"github.com/muster/muster/internal/protocopy",
 		"github.com/muster/muster/internal/route/routeopt",
+		"github.com/muster/muster/internal/volume/hostdata",
 		"github.com/muster/muster/internal/volume/group",
 		"github.com/muster/muster/proto/cluster/v1",
 		"github.com/muster/muster/proto/constraint",

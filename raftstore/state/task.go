@@ -391,6 +391,7 @@ func (tx *tx) observeTask(o *raftpb.ObserveTask) error {
 		t.RunningAt = tx.stamp
 	}
 	recordCrashes(t, old, tx.stamp)
+	recordBinds(tx, t)
 	tx.setTask(t)
 	return nil
 }

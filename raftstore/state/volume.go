@@ -116,7 +116,7 @@ func CreateVolume(s *clusterpb.VolumeSpec, p *clusterpb.VolumePolicy) *raftpb.Ch
 	return &raftpb.Change{Kind: &raftpb.Change_CreateVolume{CreateVolume: &raftpb.CreateVolume{Spec: s, Policy: p}}}
 }
 
-// UpdateVolume replaces the labels and the availability of a volume.
+// UpdateVolume replaces the labels and the availability of a volume, and optionally its scope.
 func UpdateVolume(u *raftpb.UpdateVolume) *raftpb.Change {
 	return &raftpb.Change{Kind: &raftpb.Change_UpdateVolume{UpdateVolume: u}}
 }
@@ -208,6 +208,9 @@ func updateVolume(tx *tx, u *raftpb.UpdateVolume) error {
 	}
 	v.Policy = cmp.Or(v.GetPolicy(), new(clusterpb.VolumePolicy))
 	v.Spec.Labels, v.Policy.Availability = u.GetLabels(), u.GetAvailability()
+	if u.Scope != nil {
+		v.Policy.Scope = u.GetScope()
+	}
 	putVolume(tx, v)
 	return nil
 }

@@ -1,0 +1,62 @@
+// Package hostdata identifies the bind mounts that tie a task to data on its node.
+package hostdata
+
+import (
+	"path"
+	"slices"
+	"strings"
+
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/pod"
+	"github.com/muster/muster/proto/spec"
+)
+
+const (
+	// AllowSplitLabel is the label of a service whose tasks may have other data on each node. Its value is "true", or a
+	// comma-separated list of the targets of bind mounts and volumes.
+	AllowSplitLabel = "muster.allow-split"
+	// AllowSplitAnnotation sets AllowSplitLabel for a Kubernetes workload.
+	AllowSplitAnnotation = "muster.kubernetes.io/allow-split"
+)
+
+// hostPaths describe the host itself. Files often mount them without ":ro".
+const hostPaths = "/ /tmp /etc/group /etc/hostname /etc/hosts /etc/localtime /etc/machine-id /etc/passwd /etc/resolv.conf /etc/ssl/certs " +
+	"/etc/timezone /lib/modules /usr/bin/docker /usr/share/zoneinfo /var/lib/docker /var/lib/docker/containers /var/lib/docker/volumes /var/log"
+
+// Dir identifies the directory in which a task stores data through a bind mount. It is comparable.
+type Dir struct {
+	// Source is the host path, with its templates.
+	Source string
+	// Slot is 0 unless the path depends on the task's slot.
+	Slot uint32
+}
+
+// Of returns the directories that a task writes to and that its replacement needs. A global task has none, because it
+// never changes its node.
+func Of(t *clusterpb.Task) (all []Dir) {
+	if t.GetSlotNodeId() != "" {
+		return nil
+	}
+	for _, source := range spec.WritableBinds(t.GetSpec()) {
+		uses := func(field string) bool { return strings.Contains(source, field) }
+		switch {
+		case slices.Contains(strings.Fields(hostPaths), source):
+		case slices.ContainsFunc([]string{".Node.", ".Task.ID", ".Task.Name", ".Task.ShortID", ".Task.IP"}, uses):
+		case uses(".Task."):
+			all = append(all, Dir{source, t.GetSlot()})
+		default:
+			all = append(all, Dir{Source: source})
+		}
+	}
+	return all
+}
+
+// IsSourceOf reports whether a mount is a bind mount of the directory.
+func (d Dir) IsSourceOf(m *clusterpb.Mount) bool {
+	return m.GetBind() != nil && path.Clean(m.GetBind().GetSource()) == d.Source
+}
+
+// Started reports whether a task has run a process, and may therefore have written to its mounts.
+func Started(t *clusterpb.Task) bool {
+	return t.GetRunningAt() != nil || pod.MainStatus(t.GetStatus()).GetStartedAt() != nil
+}

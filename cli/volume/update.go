@@ -9,6 +9,7 @@ import (
 
 	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/convert/flags"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/volume"
 )
@@ -33,6 +34,7 @@ func newUpdateCommand(env *command.Env) *cobra.Command {
 	}
 	fs := cmd.Flags()
 	availabilityFlag(cmd, &r.Availability)
+	wordFlag(cmd, "scope", "keep all tasks that use the volume on its node", &r.Scope, clusterpb.VolumePolicy_SCOPE_SINGLE)
 	protectionFlags(cmd, &r.AddLabels, &r.RemoveLabels)
 	flags.Repeatable(flags.Var(fs, "label-add", "", "add or replace a volume label", flags.Label, put(&r.AddLabels)))
 	flags.Repeatable(flags.Var(fs, "label-rm", "", "remove a volume label by its key", flags.Name, flags.Append(&r.RemoveLabels)))

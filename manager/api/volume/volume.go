@@ -81,7 +81,7 @@ func (s *Server) CreateVolume(ctx context.Context, r *controlpb.CreateVolumeRequ
 	return &controlpb.CreateVolumeResponse{Volume: v}, nil
 }
 
-// UpdateVolume changes labels and availability.
+// UpdateVolume changes labels, availability and scope.
 func (s *Server) UpdateVolume(ctx context.Context, r *controlpb.UpdateVolumeRequest) (*controlpb.UpdateVolumeResponse, error) {
 	v, err := once.Write[*controlpb.VolumeView]{
 		Decide: func(st *state.State) (*raftpb.Change, error) {
@@ -95,10 +95,14 @@ func (s *Server) UpdateVolume(ctx context.Context, r *controlpb.UpdateVolumeRequ
 				delete(next.GetLabels(), key)
 			}
 			maps.Copy(next.GetLabels(), r.GetAddLabels())
-			return state.UpdateVolume(&raftpb.UpdateVolume{
+			update := &raftpb.UpdateVolume{
 				Name: r.GetName(), Version: v.GetVolume().GetVersion(), Labels: next.GetLabels(),
 				Availability: cmp.Or(r.GetAvailability(), volume.Availability(v.GetVolume())),
-			}), cmp.Or(text.Check(r), spec.ValidateVolume(next))
+			}
+			if scope := r.GetScope(); scope != clusterpb.VolumePolicy_SCOPE_UNSPECIFIED && scope != v.GetVolume().GetPolicy().GetScope() {
+				update.Scope, err = &scope, CheckScope(st, v.GetVolume(), scope)
+			}
+			return state.UpdateVolume(update), cmp.Or(text.Check(r), spec.ValidateVolume(next), err)
 		},
 		Answer: findWithUsers,
 	}.Do(ctx, s.Store)

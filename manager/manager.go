@@ -185,7 +185,7 @@ func (m *Manager) register(s grpc.ServiceRegistrar) {
 	dispatchpb.RegisterEndpointServiceServer(s, &network.Endpoints{Store: m.cfg.Store})
 	kubepb.RegisterVolatileServiceServer(s, &kubeapi.VolatileServer{Store: m.cfg.Store})
 	kubepb.RegisterTokenServiceServer(s, tokens.Server{Store: m.cfg.Store})
-	kubepb.RegisterKubeServiceServer(s, &kubeapi.Server{Store: m.cfg.Store, Images: m.cfg.Images, Findings: judge.Warnings, Fit: scheduler.FitWarnings})
+	kubepb.RegisterKubeServiceServer(s, &kubeapi.Server{Store: m.cfg.Store, Images: m.cfg.Images, Findings: judge.Warnings, Fit: placementWarnings})
 	memberpb.RegisterMemberServiceServer(s, &membership.Server{Store: m.cfg.Store, Dial: m.cfg.Connect, Node: m.cfg.Node, Nodes: users, Lock: m.roles.Lock})
 	oidcpb.RegisterLoginServiceServer(s, login.NewServer(m.cfg.Store, m.cfg.Connect, m.cfg.Log.With("part", "login")))
 	quorumpb.RegisterLeaderServiceServer(s, &node.LeaderServer{Store: m.cfg.Store})
@@ -209,7 +209,11 @@ func preview(st *state.State, svc, next *clusterpb.Service) []*controlpb.Planned
 
 // serviceWarnings describes the problems of the cluster that will keep services from starting or being reached.
 func serviceWarnings(st *state.State, services ...*clusterpb.Service) []string {
-	return append(scheduler.FitWarnings(st, services...), judge.Warnings(st, services...)...)
+	return append(placementWarnings(st, services...), judge.Warnings(st, services...)...)
+}
+
+func placementWarnings(st *state.State, services ...*clusterpb.Service) []string {
+	return append(scheduler.FitWarnings(st, services...), scheduler.DataWarnings(st, services...)...)
 }
 
 func namedImages(st *state.State) map[string]bool { return plan.NamedImages(st) }

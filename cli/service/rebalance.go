@@ -61,6 +61,7 @@ func runRebalance(ctx context.Context, env *command.Env, service string, opts re
 	if err != nil {
 		return err
 	}
+	warn(env, response.GetWarnings())
 	if opts.plan {
 		return showMoves(ctx, env, controlpb.NewNodeServiceClient(conn), response.GetPlan())
 	}

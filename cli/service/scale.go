@@ -63,6 +63,7 @@ func runScale(ctx context.Context, env *command.Env, opts scaleOptions) error {
 			return fmt.Errorf("%s: %w", t.service, err)
 		}
 		fmt.Fprintf(env.Out, "%s scaled to %d\n", t.service, t.replicas)
+		warn(env, response.GetWarnings())
 		scaled = append(scaled, response.GetService())
 		return nil
 	})

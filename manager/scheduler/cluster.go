@@ -7,6 +7,7 @@ import (
 	"github.com/muster/muster/internal/finding/reachability"
 	"github.com/muster/muster/internal/host/diskspace"
 	"github.com/muster/muster/manager/internal/claims"
+	"github.com/muster/muster/manager/internal/volume/split"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/constraint"
 	"github.com/muster/muster/proto/lifecycle"
@@ -37,6 +38,7 @@ type cluster struct {
 	volume       func(name string) (*clusterpb.Volume, bool)
 	uses         volumeUses
 	scopes       claims.Gate
+	data         map[string]*split.Service // by service; see localData
 	// neighborhoods has the task affinity state of the groups in this pass. attracted is the subset whose groups have
 	// task affinities.
 	neighborhoods, attracted []*neighborhood
@@ -64,7 +66,7 @@ type host struct {
 func newCluster(s *state.State, groups []*group, now time.Time) *cluster {
 	c := &cluster{
 		byID: make(map[string]*host, state.NodeCount(s)), copies: make(map[string]map[*host]int),
-		task: s.Task, service: s.Service, volume: s.Volume, failureLimit: failureLimit,
+		task: s.Task, service: s.Service, volume: s.Volume, failureLimit: failureLimit, data: make(map[string]*split.Service),
 	}
 	c.uses = volumeUses{state: s, hosts: c.byID, last: make(map[string]map[string]*clusterpb.Task)}
 	c.scopes = claims.NewGate(s)

@@ -185,6 +185,12 @@ func (g *group) choose(t *clusterpb.Task, c *cluster) (h *host, waits pendingRea
 		return h, waits
 	}
 	if t.GetSlotNodeId() == "" {
+		if h, _ = g.nodeWithData(t, c); h != nil {
+			if len(g.unplaced) == 0 { // the tree counts only its own choices, so rebuild it unless it is exhausted
+				g.tree, g.rejections = nil, make(map[reason]int)
+			}
+			return h, pendingReason{}
+		}
 		if h = g.nodeWithReaders(t, c); h != nil {
 			return h, pendingReason{}
 		}

@@ -70,7 +70,7 @@ func newBalance(s *state.State, svc *clusterpb.Service, now time.Time) *balance 
 }
 
 // movable returns, by node, the serving tasks that are alone in their slots. It excludes tasks
-// bound to a volume or its topology, and tasks on a paused node. It also excludes the service's
+// bound to a volume, its topology or their own bind mount, and tasks on a paused node. It also excludes the service's
 // only serving task if that task would have to stop before its replacement starts.
 func (c *cluster) movable(svc *clusterpb.Service, slots []slot.Slot) map[*host][]*clusterpb.Task {
 	slots = slices.DeleteFunc(slots, func(s slot.Slot) bool { return s.Serving() == nil })
@@ -80,7 +80,7 @@ func (c *cluster) movable(svc *clusterpb.Service, slots []slot.Slot) map[*host][
 	tasks := make(map[*host][]*clusterpb.Task)
 	for _, s := range slots {
 		t := s.Serving()
-		if _, tied := withTopology(c.uses.state, t); tied != "" {
+		if _, tied := withTopology(c.uses.state, t); tied != "" || c.ownsLocalData(t) {
 			continue
 		}
 		home, waits := c.home(t)

@@ -47,6 +47,12 @@ func Explain(s *state.State, svc *clusterpb.Service, now time.Time) []*controlpb
 	if svc.GetPausedToZero() {
 		waits = "the service is paused"
 	}
+	var homeReason string
+	if home != nil {
+		homeReason = g.describeHome(next, home)
+	} else if h, of := g.nodeWithData(next, c); h != nil {
+		home, homeReason = h, fmt.Sprintf("the data of its %s is on node %s", of, hostname(h))
+	}
 	first := g.tree.best()
 	for place := uint32(1); ; g.tree.drop() {
 		s := g.tree.best()
@@ -61,13 +67,17 @@ func Explain(s *state.State, svc *clusterpb.Service, now time.Time) []*controlpb
 			v.Place, v.Why = place, []string{g.compare(s, first)}
 			place++
 		case home == s.host:
-			v.Place, v.Why = 1, []string{"takes the next task: " + g.describeHome(next, home)}
+			v.Place, v.Why = 1, []string{"takes the next task: " + homeReason}
 		default:
-			v.Why = []string{g.describeHome(next, home)}
+			v.Why = []string{homeReason}
 		}
 	}
-	list := make([]*controlpb.NodeVerdict, 0, len(c.hosts))
-	for _, h := range c.hosts {
+	return sortVerdicts(c.hosts, verdicts)
+}
+
+func sortVerdicts(hosts []*host, verdicts map[*host]*controlpb.NodeVerdict) []*controlpb.NodeVerdict {
+	list := make([]*controlpb.NodeVerdict, 0, len(hosts))
+	for _, h := range hosts {
 		slices.Sort(verdicts[h].Tasks)
 		list = append(list, verdicts[h])
 	}

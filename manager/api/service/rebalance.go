@@ -6,6 +6,7 @@ import (
 
 	"github.com/muster/muster/internal/kube/kubepod"
 	"github.com/muster/muster/manager/api/once"
+	"github.com/muster/muster/manager/internal/volume/split"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	raftpb "github.com/muster/muster/proto/raft/v1"
@@ -24,6 +25,7 @@ func (s *Server) RebalanceService(ctx context.Context, r *controlpb.RebalanceSer
 		if planned, err = s.planRebalance(st, r.GetService()); err != nil {
 			return nil, err
 		}
+		planned.Warnings = moveWarnings(st, planned)
 		return state.SetRebalanceStatus(planned.GetService(), &clusterpb.RebalanceStatus{Planned: uint32(len(planned.GetPlan()))}), nil
 	}
 	if r.GetPlan() {
@@ -36,7 +38,18 @@ func (s *Server) RebalanceService(ctx context.Context, r *controlpb.RebalanceSer
 	if err != nil {
 		return nil, err
 	}
-	return &controlpb.RebalanceServiceResponse{Service: svc}, nil
+	return &controlpb.RebalanceServiceResponse{Service: svc, Warnings: planned.GetWarnings()}, nil
+}
+
+// moveWarnings warns if the moved tasks will not see the data that they leave behind.
+func moveWarnings(st *state.State, planned *controlpb.RebalanceServiceResponse) []string {
+	data := split.For(st, planned.GetService())
+	var usage split.Usage
+	for _, m := range planned.GetPlan() {
+		t, _ := st.Task(m.GetTaskId())
+		usage.Add(data.Of(t), m.GetToNodeId())
+	}
+	return data.Warnings(usage)
 }
 
 func (s *Server) planRebalance(st *state.State, ref string) (*controlpb.RebalanceServiceResponse, error) {

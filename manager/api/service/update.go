@@ -150,7 +150,7 @@ func (s *Server) ScaleService(ctx context.Context, r *controlpb.ScaleServiceRequ
 	if err != nil {
 		return nil, err
 	}
-	return &controlpb.ScaleServiceResponse{Service: svc}, nil
+	return &controlpb.ScaleServiceResponse{Service: svc, Warnings: s.Findings.Warnings(s.Store.State(), svc)}, nil
 }
 
 // RollbackService restores an earlier spec. By default, it restores the latest fully rolled out spec whose tasks would

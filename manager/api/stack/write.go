@@ -130,7 +130,7 @@ func (s *Server) write(ctx context.Context, name string, onlyPlan bool, decide f
 		}
 		p.Report.Warnings = append(p.Report.GetWarnings(), s.Listeners.Warnings(ctx, st, ports)...)
 		p.Report.Warnings = append(p.Report.GetWarnings(), volume.ContainerWarnings(ctx, st, s.Listeners.Node, state.StackServices(p.After, name)...)...)
-		p.Report.Warnings = append(p.Report.GetWarnings(), s.Findings.Warnings(st, state.StackServices(p.After, name)...)...)
+		p.Report.Warnings = append(p.Report.GetWarnings(), s.Findings.Warnings(p.After, state.StackServices(p.After, name)...)...)
 		return s.preview(st, p), nil
 	}
 	return once.Write[*controlpb.StackPlan]{

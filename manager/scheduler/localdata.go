@@ -1,0 +1,144 @@
+package scheduler
+
+import (
+	"cmp"
+	"slices"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/muster/muster/manager/internal/volume/split"
+	"github.com/muster/muster/manager/orchestrator/slot"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/lifecycle"
+	"github.com/muster/muster/proto/spec"
+	"github.com/muster/muster/raftstore/state"
+)
+
+// localData returns the view of a service's bind mounts and shared volumes.
+func (c *cluster) localData(serviceID string) *split.Service {
+	if c.data[serviceID] == nil {
+		svc, _ := c.service(serviceID)
+		c.data[serviceID] = split.For(c.uses.state, svc)
+	}
+	return c.data[serviceID]
+}
+
+// unboundStorage returns the storage that does not bind a task to its node.
+func unboundStorage(data *split.Service, t *clusterpb.Task) []split.Storage {
+	return slices.DeleteFunc(data.Of(t), func(of split.Storage) bool { return of.Followed })
+}
+
+// nodeWithData returns a node that can take a task and has data of the returned storage, or nil. The node on which the
+// slot last ran comes first. Any other node counts only if it runs no replica that uses the data, so that additional
+// replicas still spread.
+func (g *group) nodeWithData(t *clusterpb.Task, c *cluster) (*host, split.Storage) {
+	data := c.localData(g.service)
+	storage := unboundStorage(data, t)
+	old, _ := c.task(t.GetPredecessor())
+	fits := func(h *host) bool {
+		return h != nil && (g.rejectionReason(h) == "" || old.GetNodeId() == h.node.GetId() && g.inherit(t, c) == h)
+	}
+	for _, of := range storage {
+		if h := c.byID[data.LastNode(t.GetSlot(), of)]; fits(h) {
+			return h, of
+		}
+	}
+	for _, of := range storage {
+		for _, id := range data.Nodes(of) {
+			if h := c.byID[id]; (!of.Shared || g.copies[h] == 0) && fits(h) {
+				return h, of
+			}
+		}
+	}
+	return nil, split.Storage{}
+}
+
+// ownsLocalData reports whether a task is the only user of the data in a bind mount.
+func (c *cluster) ownsLocalData(t *clusterpb.Task) bool {
+	return slices.ContainsFunc(c.localData(t.GetServiceId()).Of(t), func(of split.Storage) bool { return !of.Shared && of.Volume == "" })
+}
+
+// DataWarnings returns a warning for each service whose tasks will not all see its existing data, or will write
+// separate data on several nodes. The services need not be in s.
+func DataWarnings(s *state.State, services ...*clusterpb.Service) (warnings []string) {
+	for _, svc := range services {
+		if limit := svc.GetAutoscale().GetPolicy().GetMax(); limit > spec.Replicas(svc.GetSpec()) {
+			svc = proto.CloneOf(svc)
+			spec.SetReplicas(svc.GetSpec(), limit)
+		}
+		data := split.For(s, svc)
+		if len(unboundStorage(data, slot.Current(svc).Task("", slot.Slot{Number: 1}, s.Time))) > 0 {
+			warnings = append(warnings, data.Warnings(predictUsage(s, svc, data))...)
+		}
+	}
+	return warnings
+}
+
+// predictUsage places the tasks that a service's spec requires, as the following passes will if nothing else changes.
+func predictUsage(s *state.State, svc *clusterpb.Service, data *split.Service) (usage split.Usage) {
+	template, dates := slot.Current(svc), slot.NewDates(svc, s.Node)
+	g := newGroup(template.Task("", slot.Slot{Number: 1}, s.Time))
+	g.volumes, _ = withTopology(s, g.sample)
+	g.standbys = standbyNodes(s, g.sample)
+	c := newCluster(s, []*group{g}, s.Time)
+	c.service = func(id string) (*clusterpb.Service, bool) {
+		if id == svc.GetId() {
+			return svc, true
+		}
+		return s.Service(id)
+	}
+	c.data[svc.GetId()] = data
+	for _, own := range futureSlots(s, svc) {
+		t := template.Task("", own, s.Time)
+		old := cmp.Or(slices.DeleteFunc(own.Wanted(), func(t *clusterpb.Task) bool { return c.byID[t.GetNodeId()] == nil })...)
+		if old != nil && !dates.OutOfDate(old) {
+			usage.Add(data.Of(t), old.GetNodeId())
+			continue
+		}
+		if svc.GetSpec().GetUpdate().GetOrder() != clusterpb.UpdateConfig_ORDER_START_FIRST || slot.HostPorts(svc.GetPorts()) {
+			slot.HoldBack(t)
+		}
+		if h := c.tryReplacement(g, t, old); h != nil {
+			usage.Add(data.Of(t), h.node.GetId())
+		}
+	}
+	return usage
+}
+
+// tryReplacement accounts for a hypothetical task, and returns its node or nil. old is the task that it replaces, or nil.
+func (c *cluster) tryReplacement(g *group, t, old *clusterpb.Task) *host {
+	t.Predecessor = old.GetId()
+	c.countOutgoing(t, -1)
+	h, waits := g.requiredNode(t, c)
+	if h == nil && waits == "" {
+		h, _ = g.choose(t, c)
+	}
+	if h == nil || waits != "" {
+		return nil
+	}
+	h.take(t)
+	c.uses.add(t, h)
+	g.placed(h)
+	if from := c.byID[old.GetNodeId()]; from != nil && !t.GetHold() { // old stops before the next slot is updated
+		from.release(old)
+		g.copies[from]--
+		g.tree = nil
+	}
+	return h
+}
+
+// futureSlots returns as many slots as a service's spec requires: the occupied ones, and then the lowest free numbers.
+func futureSlots(s *state.State, svc *clusterpb.Service) (slots []slot.Slot) {
+	taken, want := make(map[uint32]bool), int(spec.Replicas(svc.GetSpec()))
+	for _, own := range slot.Group(s.TasksOf(svc.GetId())) {
+		if slices.ContainsFunc(own.Tasks, lifecycle.Wanted) {
+			slots, taken[own.Number] = append(slots, own), true
+		}
+	}
+	for number := uint32(1); len(slots) < want; number++ {
+		if !taken[number] {
+			slots = append(slots, slot.Slot{Number: number})
+		}
+	}
+	return slots[:want]
+}

@@ -19,6 +19,7 @@ import (
 	"github.com/muster/muster/convert/docker"
 	"github.com/muster/muster/convert/human"
 	"github.com/muster/muster/internal/volume/policy"
+	"github.com/muster/muster/internal/volume/separate"
 	"github.com/muster/muster/proto/volume"
 )
 
@@ -125,6 +126,9 @@ func pretty(w io.Writer, v catalog.Volume, now time.Time) {
 	}
 	for _, c := range volume.Missing(v.GetVolume()) {
 		line("Missing copy", fmt.Sprintf("last seen on %s, used %s", c.GetHostname(), human.Ago(c.GetUsedAt(), now)))
+	}
+	if separate.Note(v.VolumeView) != "" {
+		line("Warning", "each node has its own copy, and copies are not synchronized")
 	}
 	line("Move", human.VolumeMove(v.VolumeView))
 	for _, field := range human.VolumeProtection(v.VolumeView, now) {

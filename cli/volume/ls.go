@@ -19,6 +19,7 @@ import (
 	"github.com/muster/muster/convert/docker"
 	"github.com/muster/muster/convert/flags"
 	"github.com/muster/muster/convert/human"
+	"github.com/muster/muster/internal/volume/separate"
 	"github.com/muster/muster/proto/volume"
 )
 
@@ -104,7 +105,7 @@ func row(v catalog.Volume, now time.Time) render.Row {
 		"ID":           shown.Name,
 		"Driver":       shown.Driver,
 		"Name":         shown.Name,
-		"Nodes":        strings.Join(nodes, ", "),
+		"Nodes":        strings.Join(nodes, ", ") + separate.Note(v.VolumeView),
 		"Services":     services,
 		"LastBackup":   human.VolumeBackup(v.VolumeView, now),
 		"Standby":      human.VolumeStandby(v.VolumeView, now),

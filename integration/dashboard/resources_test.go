@@ -174,7 +174,7 @@ func (p resourcePages) volumes(ctx context.Context) {
 		p.T().Fatal(err)
 	}
 	time.Sleep(time.Minute)
-	p.viewer.Expect("GET /volumes", 200, "cache in use w. , w. agent", "shop_data in use w1 shop_db", `share pending creation //nas/&lt;b&gt; \(type cifs\)`, "!hunter2")
+	p.viewer.Expect("GET /volumes", 200, `cache in use w. \(separate copy\) , w. \(separate copy\) agent`, "shop_data in use w1 shop_db", `share pending creation //nas/&lt;b&gt; \(type cifs\)`, "!hunter2")
 	p.viewer.Expect("GET /volumes/share", 200, "!hunter2")
 	p.deployer.Expect("GET /volumes", 200, "shop_data", "!cache|share|Measure")
 	runOnM1(ctx, p.Cluster, "volume create --backup off --standby w2 spare")

@@ -10,6 +10,7 @@ import (
 	"github.com/muster/muster/convert/human"
 	"github.com/muster/muster/gateway/dashboard/internal/ui"
 	"github.com/muster/muster/internal/text"
+	"github.com/muster/muster/internal/volume/separate"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/file"
@@ -23,13 +24,13 @@ const maxNamed = 5
 // mountedVolumes describes the named volumes of a service.
 type mountedVolumes struct {
 	names []string
-	// nodes maps each of the first maxNamed volume names to the nodes that store the volume. It covers only the volumes
-	// that the user may read.
-	nodes map[string][]string
+	// nodes maps each of the first maxNamed volume names to a text that lists the volume's nodes. It covers only the
+	// volumes that the user may read.
+	nodes map[string]string
 }
 
 func volumesOf(ctx context.Context, r *ui.Request, s *ui.Subject) mountedVolumes {
-	m := mountedVolumes{nodes: make(map[string][]string)}
+	m := mountedVolumes{nodes: make(map[string]string)}
 	for t := range spec.NextTasks(s.Service, slices.Values(s.Tasks), slices.Values([]*clusterpb.Node{})) {
 		m.names = append(m.names, spec.VolumesOf(t, nil)...)
 	}
@@ -38,19 +39,18 @@ func volumesOf(ctx context.Context, r *ui.Request, s *ui.Subject) mountedVolumes
 	for _, name := range ui.First(maxNamed, m.names) {
 		// On an error, the volume is shown without nodes.
 		found, _ := controlpb.NewVolumeServiceClient(r.Conn).GetVolume(ctx, &controlpb.GetVolumeRequest{Name: name})
+		var nodes []string
 		for _, holder := range found.GetVolume().GetHolders() {
-			m.nodes[name] = append(m.nodes[name], holder.GetHostname())
+			nodes = append(nodes, holder.GetHostname())
+		}
+		if len(nodes) > 0 {
+			m.nodes[name] = " (on " + text.List(nodes, maxNamed) + ")" + separate.Note(found.GetVolume())
 		}
 	}
 	return m
 }
 
-func (m mountedVolumes) describe(name string) string {
-	if len(m.nodes[name]) == 0 {
-		return name
-	}
-	return name + " (on " + text.List(m.nodes[name], maxNamed) + ")"
-}
+func (m mountedVolumes) describe(name string) string { return name + m.nodes[name] }
 
 func facts(row Row, volumes mountedVolumes) []ui.Fact {
 	svc := row.View.GetService()

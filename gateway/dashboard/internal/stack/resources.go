@@ -12,6 +12,7 @@ import (
 	"github.com/muster/muster/client"
 	"github.com/muster/muster/gateway/dashboard/internal/ui"
 	"github.com/muster/muster/internal/task/stackplan"
+	"github.com/muster/muster/internal/volume/separate"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/file"
 	"github.com/muster/muster/proto/spec"
@@ -123,7 +124,7 @@ func dataLocation(v *controlpb.VolumeView) string {
 	if len(nodes) == 0 {
 		return "no data yet"
 	}
-	return "data on " + stackplan.List(nodes)
+	return "data on " + stackplan.List(nodes) + separate.Note(v)
 }
 
 func loadResources(ctx context.Context, r *ui.Request, s *ui.Subject) (any, error) {

@@ -12,6 +12,7 @@ import (
 	"github.com/muster/muster/client/catalog"
 	"github.com/muster/muster/convert/human"
 	"github.com/muster/muster/gateway/dashboard/internal/ui"
+	"github.com/muster/muster/internal/volume/separate"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/volume"
 )
@@ -98,6 +99,8 @@ func locations(v catalog.Volume) ui.Links {
 			superseded = append(superseded, ui.Link{Text: l.Text + " (superseded)", Path: l.Path})
 		case h.GetDown():
 			urgent = append(urgent, ui.Link{Text: l.Text + " (down)", Path: l.Path})
+		case volume.HasData(h.GetVolume()) && separate.Note(v.VolumeView) != "":
+			current = append(current, ui.Link{Text: l.Text + " (separate copy)", Path: l.Path})
 		default:
 			current = append(current, l)
 		}

@@ -8,6 +8,12 @@ const (
 	CreateLabel = "muster.kube.create-directory"
 	// LocalLabel marks the volume of a local PersistentVolume, to which a pod's fsGroup applies.
 	LocalLabel = "muster.kube.local"
+	// ReclaimLabel is the reclaim policy of a claim's own volume. With the value Retain, the volume outlives the claim and
+	// its namespace.
+	ReclaimLabel = "muster.kube.reclaim-policy"
+	// Retain is a value of ReclaimLabel.
+	Retain = "Retain"
+
 	// UnboundType is the mount type of the placeholder volume of a claim that waits for a PersistentVolume.
 	UnboundType = "unbound"
 	// DirectoryType is the mount type of a hostPath or local PersistentVolume.
@@ -16,6 +22,9 @@ const (
 
 // IsStatic reports whether the labels of a claim's mount contain StaticLabel.
 func IsStatic(labels map[string]string) bool { return Claim(labels) != "" && labels[StaticLabel] != "" }
+
+// IsRetained reports whether a volume with these labels outlives its claim.
+func IsRetained(labels map[string]string) bool { return labels[ReclaimLabel] == Retain }
 
 // IsUnbound reports whether a volume with these options is a placeholder.
 func IsUnbound(options map[string]string) bool { return options["type"] == UnboundType }

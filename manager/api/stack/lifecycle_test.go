@@ -196,7 +196,7 @@ func TestRemove(t *testing.T) {
 			f := deployed(t)
 			f.set.Volumes, mainOf(f.web).Mounts[0].GetVolume().Volume.Labels = nil, nil
 			f.apply("change data, change web [task.mounts./data.volume.volume.labels." + stack.Label + "]")
-			equal(t, "removal", remove(f, volumes), "5 0 <nil>")
+			equal(t, "removal", remove(f, volumes), map[bool]string{false: "5 0 <nil>", true: "5 1 <nil>"}[volumes])
 			f.sweep("volume")
 			equal(t, "again", remove(f, true), `0 0 no stack "shop": not found`)
 			f.sweep("volume")

@@ -13,6 +13,7 @@ import (
 	"github.com/muster/muster/manager/api/service"
 	"github.com/muster/muster/manager/api/stack/plan"
 	"github.com/muster/muster/manager/authz"
+	"github.com/muster/muster/manager/internal/volume/protect"
 	"github.com/muster/muster/manager/resolver"
 	kubepb "github.com/muster/muster/proto/kube/v1"
 	raftpb "github.com/muster/muster/proto/raft/v1"
@@ -27,7 +28,7 @@ type Server struct {
 	Images service.Images
 	// Findings warns of the findings that will break a service.
 	Findings service.FindingCheck
-	// Fit warns of the services that fit on no node.
+	// Fit warns of the services that fit on no node, or whose tasks will be separated from their data.
 	Fit service.FindingCheck
 }
 
@@ -35,7 +36,9 @@ type Server struct {
 // changes go into one log entry.
 func (s *Server) WriteDocuments(ctx context.Context, r *kubepb.WriteDocumentsRequest) (*kubepb.WriteDocumentsResponse, error) {
 	resp := &kubepb.WriteDocumentsResponse{}
+	var before *state.State // nil for a repeated request
 	decide := authz.WithTagCheck(ctx, func(st *state.State) (change *raftpb.Change, err error) {
+		before = st
 		change, resp.Warnings, err = plan.Documents(st, resolver.Stored, r)
 		if err == nil && r.GetUndo() {
 			err = service.CheckRollback(ctx, s.Images, st, change.GetChangeStack().GetServices()...)
@@ -60,6 +63,9 @@ func (s *Server) WriteDocuments(ctx context.Context, r *kubepb.WriteDocumentsReq
 			if svc, ok := st.ServiceByName(want.GetSpec().GetName()); ok {
 				resp.Warnings = append(resp.Warnings, s.Fit.Warnings(st, svc)...)
 			}
+		}
+		if before != nil && len(r.GetObjects().GetVolumes()) > 0 {
+			resp.Warnings = append(resp.Warnings, protect.Losses(before, st)...)
 		}
 		resp.Index, err = strconv.ParseUint(index, 10, 64)
 		return resp, err

@@ -186,7 +186,15 @@ func (p partial) retire(k key) {
 	if !owned || k.kind == stack.Network {
 		return
 	}
-	if v, _ := p.before.Volume(k.name); k.kind == stack.Volume && v.GetSuccessor() != nil {
+	v, _ := p.before.Volume(k.name)
+	if k.kind == stack.Volume && !v.GetRemoved() && !p.isRetired(k, live) && kubename.IsRetained(v.GetSpec().GetLabels()) {
+		warning := fmt.Sprintf(`%s is retained: a new claim with the same name gets its data, and "muster volume rm %s" deletes it`, k, k.name)
+		if !slices.Contains(p.warnings, warning) { // the deletion of a namespace names it twice
+			p.warn("%s", warning)
+		}
+		return
+	}
+	if k.kind == stack.Volume && v.GetSuccessor() != nil {
 		p.change.Successors[k.name] = &raftpb.CreateVolume{}
 	}
 	if !p.isRetired(k, live) {
@@ -273,14 +281,20 @@ func (p partial) planClaim(want *clusterpb.DeclaredVolume) error {
 		return fmt.Errorf(`%s already exists and is not the storage that the claim requests: rename the claim, or run "muster volume rm %s": %w`,
 			k, k.name, errdefs.ErrFailedPrecondition)
 	case stack.Of(live.GetSpec()) != "" && !volume.SingleNode(live):
-		// A StatefulSet's pod created the volume before its claim existed. Change only its protection, because a
-		// policy cannot be added to an existing volume.
-		next := withProtection(p.planner, live, want)
+		// A StatefulSet's pod created the volume before its claim existed. Change only its protection and its reclaim
+		// policy, because a sharing mode cannot be added to an existing volume.
+		next := withSettings(live, &clusterpb.DeclaredVolume{Spec: want.GetSpec()}, manualSettings(p.planner, live, want))
+		if reclaim := want.GetSpec().GetLabels()[kubename.ReclaimLabel]; reclaim != "" {
+			next.Spec.Labels[kubename.ReclaimLabel] = reclaim
+		}
 		if p.pausedByDeletion(live, want) {
 			next.Policy.Availability = volume.Active
 		}
 		updateVolume(p.planner, p.list(k, live, stack.Keep), live, next)
 		return nil
+	}
+	if kubename.IsRetained(live.GetSpec().GetLabels()) {
+		want = p.reuseRetained(want)
 	}
 	if p.pausedByDeletion(live, want) {
 		want = proto.CloneOf(want)
@@ -289,6 +303,18 @@ func (p partial) planClaim(want *clusterpb.DeclaredVolume) error {
 	// An earlier volume of this name may be gone but still listed for removal. Cancel that removal.
 	p.cancelRemoval(k)
 	return p.planVolume(want)
+}
+
+// reuseRetained returns the declaration of a claim whose volume is retained. The volume keeps that policy unless the claim
+// sets another.
+func (p partial) reuseRetained(want *clusterpb.DeclaredVolume) *clusterpb.DeclaredVolume {
+	want = proto.CloneOf(want)
+	labels := want.GetSpec().GetLabels()
+	labels[kubename.ReclaimLabel] = cmp.Or(labels[kubename.ReclaimLabel], kubename.Retain)
+	if !state.HasDocument(p.before, p.write.GetStack(), kubename.Owner(labels)) {
+		p.warn("%s was retained from a deleted claim: the new claim has its data", volumeKey(want.GetSpec()))
+	}
+	return want
 }
 
 // pausedByDeletion reports whether a new claim finds its volume paused. The deletion of an earlier claim has then paused

@@ -13,6 +13,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/muster/muster/manager/api/service"
+	"github.com/muster/muster/manager/internal/volume/protect"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/file"
@@ -125,6 +126,7 @@ func (p *planner) finish() (*Plan, error) {
 	if err != nil {
 		return nil, err
 	}
+	report.Warnings = append(report.GetWarnings(), protect.Losses(p.before, after)...)
 	return &Plan{Change: change, Report: report, After: after}, nil
 }
 

@@ -8,8 +8,10 @@ import (
 	"github.com/muster/muster/internal/kube/kubename"
 	"github.com/muster/muster/internal/text"
 	"github.com/muster/muster/manager/api/service"
+	volumeapi "github.com/muster/muster/manager/api/volume"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	raftpb "github.com/muster/muster/proto/raft/v1"
+	"github.com/muster/muster/proto/spec"
 	"github.com/muster/muster/proto/stack"
 	"github.com/muster/muster/proto/volume"
 	"github.com/muster/muster/raftstore/state"
@@ -49,6 +51,9 @@ func Remove(st *state.State, name string, volumes bool) (change *raftpb.ChangeSt
 		}
 	}
 	warnings = append(warnings, dataWarnings(st, members.volumes, change)...)
+	if volumes {
+		warnings = append(warnings, foreignVolumeWarnings(st, record, members)...)
+	}
 	for _, f := range members.files {
 		retire(fileKey(f.GetSpec()), f, fileUser(rest, f, change.GetRetired()))
 	}
@@ -56,6 +61,27 @@ func Remove(st *state.State, name string, volumes bool) (change *raftpb.ChangeSt
 		retire(networkKey(n.GetSpec()), n, firstUser(rest.ServicesIn(n.GetSpec().GetName())))
 	}
 	return change, warnings, nil
+}
+
+// foreignVolumeWarnings lists the volumes that a stack declares or mounts, but does not own.
+func foreignVolumeWarnings(st *state.State, record *clusterpb.Stack, members Members) (warnings []string) {
+	used := make(map[string]string) // the stack that uses each volume
+	for _, v := range stack.Present(record).GetObjects().GetVolumes() {
+		used[v.GetSpec().GetName()] = record.GetId()
+	}
+	for _, svc := range members.services {
+		for t := range spec.NextTasks(svc, st.TasksOf(svc.GetId()), st.Nodes()) {
+			for _, name := range spec.VolumesOf(t, nil) {
+				used[name] = stack.Of(svc.GetSpec())
+			}
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(used)) {
+		if v := volumeapi.Named(st, name); v != nil && !v.GetRemoved() && stack.Of(v.GetSpec()) != used[name] {
+			warnings = append(warnings, fmt.Sprintf(`volume %s stays, because it does not belong to the stack: to delete its data, run "muster volume rm %[1]s"`, name))
+		}
+	}
+	return warnings
 }
 
 // dataWarnings lists the volumes whose data a removal deletes or leaves behind. It names the services and nodes of each

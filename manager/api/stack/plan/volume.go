@@ -4,11 +4,13 @@ import (
 	"cmp"
 	"encoding/json"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/containerd/errdefs"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/muster/muster/internal/errtext"
 	"github.com/muster/muster/internal/kube/kubename"
 	"github.com/muster/muster/internal/volume/policy"
 	volumeapi "github.com/muster/muster/manager/api/volume"
@@ -23,7 +25,7 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// planVolume creates a volume or changes its labels and availability. Any other change would
+// planVolume creates a volume or changes its labels, availability and scope. Any other change would
 // require a new volume and lose the data.
 func (p *planner) planVolume(want *clusterpb.DeclaredVolume) error {
 	k := volumeKey(want.GetSpec())
@@ -36,11 +38,8 @@ func (p *planner) planVolume(want *clusterpb.DeclaredVolume) error {
 		p.change.NewVolumes = append(p.change.NewVolumes, &raftpb.CreateVolume{Spec: want.GetSpec(), Policy: want.GetPolicy()})
 		return nil
 	}
-	if stack.Of(v.GetSpec()) == "" { // for example, a volume that was restored from a backup
-		if find(p.base.GetObjects().GetVolumes(), volumeKey, k) == nil {
-			p.warn("%s already exists and belongs to no stack: it is used as is", k)
-		}
-		updateVolume(p, o, v, withProtection(p, v, want))
+	if stack.Of(v.GetSpec()) == "" {
+		p.planAdopted(o, v, want)
 		return nil
 	}
 	if err := checkOwner(k, stack.Of(v.GetSpec()), p.request.GetStack()); err != nil {
@@ -56,8 +55,49 @@ func (p *planner) planVolume(want *clusterpb.DeclaredVolume) error {
 	for _, s := range []*clusterpb.VolumeSpec{from.GetSpec(), to.GetSpec()} {
 		s.Labels = policy.Replace(s.GetLabels(), policy.Settings(s.GetLabels(), manual))
 	}
-	updateVolume(p, o, v, reconcile(p, o, from, mutableFields(live, v), to))
-	return nil
+	next := reconcile(p, o, from, mutableFields(live, v), to)
+	scope, err := nextScope(p, v, want)
+	next.Policy.Scope = scope
+	updateVolume(p, o, v, next)
+	return err
+}
+
+// planAdopted applies the backup and standby settings, the availability and the scope of a declaration to a volume that
+// belongs to no stack, such as one that Compose created or that was restored from a backup.
+func (p *planner) planAdopted(o *controlpb.PlannedObject, v *clusterpb.Volume, want *clusterpb.DeclaredVolume) {
+	k, live := volumeKey(want.GetSpec()), &clusterpb.DeclaredVolume{Spec: v.GetSpec(), Policy: v.GetPolicy()}
+	base := find(p.base.GetObjects().GetVolumes(), volumeKey, k)
+	if base == nil {
+		p.warn("%s already exists and belongs to no stack: it is used as is", k)
+	}
+	if base == nil || v.GetVersion() == 0 || v.GetCreatedAt().AsTime().After(p.base.GetCreatedAt().AsTime()) {
+		base = live // no deploy has written to this volume
+	}
+	manual := manualSettings(p, v, want)
+	next := reconcile(p, o, withSettings(v, base, manual), mutableFields(live, v), withSettings(v, want, manual))
+	scope, err := nextScope(p, v, want)
+	if next.Policy.Scope = scope; err != nil {
+		p.warn("%s keeps its scope: %s", k, errtext.Line(err))
+	}
+	ignored := fields.Diff(immutableFields(live), immutableFields(want))
+	if ignored = slices.DeleteFunc(ignored, func(c *controlpb.FieldChange) bool { return c.GetTo() == "" }); len(ignored) > 0 {
+		p.warn("%s existed before the stack, so these settings are ignored: %s", k, fieldNames(ignored))
+	}
+	updateVolume(p, o, v, next)
+}
+
+// nextScope returns the scope that a declaration gives to v. A scope that no declaration has set is kept. With an error,
+// it returns the current scope.
+func nextScope(p *planner, v *clusterpb.Volume, want *clusterpb.DeclaredVolume) (clusterpb.VolumePolicy_Scope, error) {
+	current, next := v.GetPolicy().GetScope(), want.GetPolicy().GetScope()
+	base := find(p.base.GetObjects().GetVolumes(), volumeKey, volumeKey(want.GetSpec()))
+	if next == current || cmp.Or(next, base.GetPolicy().GetScope()) == clusterpb.VolumePolicy_SCOPE_UNSPECIFIED {
+		return current, nil
+	}
+	if err := volumeapi.CheckScope(p.before, v, next); err != nil {
+		return current, err
+	}
+	return next, nil
 }
 
 // manualSettings returns the backup and standby settings of v that neither the previous nor the new declaration has.
@@ -84,30 +124,32 @@ func storedClaimSettings(p *planner, v *clusterpb.DeclaredVolume) map[string]str
 	return policy.Settings(claim.Metadata.Labels, claim.Metadata.Annotations)
 }
 
-// withProtection returns the mutable fields of v, with only the backup and standby settings of a declaration.
-func withProtection(p *planner, v *clusterpb.Volume, want *clusterpb.DeclaredVolume) *clusterpb.DeclaredVolume {
-	next := mutableFields(&clusterpb.DeclaredVolume{}, v)
-	next.Spec.Labels = policy.Replace(v.GetSpec().GetLabels(), policy.Settings(manualSettings(p, v, want), want.GetSpec().GetLabels()))
+// withSettings returns the mutable fields of v, with the manual settings and those of the declaration d.
+func withSettings(v *clusterpb.Volume, d *clusterpb.DeclaredVolume, manual map[string]string) *clusterpb.DeclaredVolume {
+	next := mutableFields(d, v)
+	next.Spec.Labels = policy.Replace(v.GetSpec().GetLabels(), policy.Settings(manual, d.GetSpec().GetLabels()))
 	return next
 }
 
 // updateVolume gives v the mutable fields of next.
 func updateVolume(p *planner, o *controlpb.PlannedObject, v *clusterpb.Volume, next *clusterpb.DeclaredVolume) {
 	p.warnings = append(p.warnings, protect.Warnings(p.before, &clusterpb.VolumeSpec{Name: v.GetId(), Labels: next.GetSpec().GetLabels()})...)
-	if o.Fields = fields.Diff(mutableFields(&clusterpb.DeclaredVolume{Spec: v.GetSpec()}, v), next); len(o.GetFields()) > 0 {
-		o.Action = stack.Change
-		p.change.Volumes = append(p.change.Volumes, &raftpb.UpdateVolume{
-			Name: v.GetId(), Version: v.GetVersion(), Labels: next.GetSpec().GetLabels(), Availability: next.GetPolicy().GetAvailability(),
-		})
+	if o.Fields = fields.Diff(mutableFields(&clusterpb.DeclaredVolume{Spec: v.GetSpec()}, v), next); len(o.GetFields()) == 0 {
+		return
 	}
+	update := &raftpb.UpdateVolume{Name: v.GetId(), Version: v.GetVersion(), Labels: next.GetSpec().GetLabels(), Availability: next.GetPolicy().GetAvailability()}
+	if scope := next.GetPolicy().GetScope(); scope != v.GetPolicy().GetScope() {
+		update.Scope = &scope
+	}
+	o.Action, p.change.Volumes = stack.Change, append(p.change.Volumes, update)
 }
 
 // mutableFields returns the mutable fields of volume v. If the declaration omits the availability, the volume keeps its
-// current availability.
+// current availability. The scope is the current one; see nextScope.
 func mutableFields(d *clusterpb.DeclaredVolume, v *clusterpb.Volume) *clusterpb.DeclaredVolume {
 	return &clusterpb.DeclaredVolume{
 		Spec:   &clusterpb.VolumeSpec{Labels: d.GetSpec().GetLabels()},
-		Policy: &clusterpb.VolumePolicy{Availability: cmp.Or(d.GetPolicy().GetAvailability(), volume.Availability(v))},
+		Policy: &clusterpb.VolumePolicy{Availability: cmp.Or(d.GetPolicy().GetAvailability(), volume.Availability(v)), Scope: v.GetPolicy().GetScope()},
 	}
 }
 
@@ -115,9 +157,8 @@ func mutableFields(d *clusterpb.DeclaredVolume, v *clusterpb.Volume) *clusterpb.
 func immutableFields(d *clusterpb.DeclaredVolume) *clusterpb.DeclaredVolume {
 	d = proto.CloneOf(d)
 	d.Spec.Labels = nil
-	if d.GetPolicy() != nil {
-		d.Policy.Availability = clusterpb.VolumePolicy_AVAILABILITY_UNSPECIFIED
-	}
+	d.Policy = cmp.Or(d.GetPolicy(), new(clusterpb.VolumePolicy))
+	d.Policy.Availability, d.Policy.Scope = clusterpb.VolumePolicy_AVAILABILITY_UNSPECIFIED, clusterpb.VolumePolicy_SCOPE_UNSPECIFIED
 	return d
 }
 

@@ -10,6 +10,7 @@ import (
 
 	"github.com/muster/muster/gateway/kube/internal/cache"
 	"github.com/muster/muster/gateway/kube/internal/kinds"
+	"github.com/muster/muster/gateway/kube/internal/translate"
 	"github.com/muster/muster/internal/api/feature"
 	"github.com/muster/muster/internal/kube/kubename"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -18,6 +19,11 @@ import (
 // checkStorage rejects a write of the built-in StorageClass. It also rejects PersistentVolumes and StorageClasses during
 // an upgrade, because an older leader does not reserve them for admins.
 func (t *transaction) checkStorage(obj kinds.Object) error {
+	if translate.RetainsVolumes(obj) { // an older leader would delete the volume
+		if err := t.require(obj, feature.DataPlacement, "the reclaim policy Retain"); err != nil {
+			return err
+		}
+	}
 	if !kubename.DefinesStorage(t.key.Resource) {
 		return nil
 	}

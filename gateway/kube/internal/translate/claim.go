@@ -64,6 +64,8 @@ func declareClaim(p *planner, claim *corev1.PersistentVolumeClaim, static bool) 
 	if static {
 		claim.Status.Phase = corev1.ClaimPending
 		v = binding.Placeholder(claim)
+	} else {
+		recordReclaimPolicy(p, claim, v.GetSpec())
 	}
 	maps.Copy(v.GetSpec().GetLabels(), policy.Settings(claim.Labels, claim.Annotations))
 	p.declared().Volumes = append(p.declared().Volumes, v)
@@ -79,8 +81,10 @@ func checkClaim(inv *binding.Inventory, claim *corev1.PersistentVolumeClaim, pat
 	case static && v.Spec.NFS != nil:
 		return
 	case static:
-	case binding.Class(claim) != verdict.StorageClass:
-		r.Warn(path.Child("storageClassName"), "ignored: the volume is a directory on a node's disk")
+	case !inv.HasProvisioner(claim) && claim.Annotations[reclaimAnnotation] == kubename.Retain:
+	case !inv.HasProvisioner(claim):
+		r.Warn(path.Child("storageClassName"), "ignored: the volume is a directory on a node's disk, and its data is deleted with the claim; "+
+			"to keep it, create the StorageClass with provisioner rancher.io/local-path and reclaimPolicy Retain")
 	case claim.Spec.StorageClassName == nil:
 		if other := inv.Match(withoutClass(claim)); other != nil {
 			r.Warn(path.Child("storageClassName"), `the claim has a volume of its own: to use the PersistentVolume %s, create the claim with the class ""`, other.Name)

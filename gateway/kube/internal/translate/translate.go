@@ -73,7 +73,7 @@ type Write struct {
 // Due returns the writes that the state requires although no user requests them. Each is planned from s, so call Due
 // again after one of them has been committed.
 func Due(s State) []Write {
-	return slices.Concat(unsafeRollouts(s), bindings(s), emptyOrphans(s), longHistories(s))
+	return slices.Concat(unsafeRollouts(s), bindings(s), unrecordedPolicies(s), emptyOrphans(s), longHistories(s))
 }
 
 // Result is a planned write.
@@ -262,11 +262,14 @@ func (p *planner) discard(obj kinds.Object) {
 	p.objects.Delete(obj)
 	p.cancelPut(obj)
 	p.request.Delete = append(p.request.Delete, &clusterpb.Document{Resource: kinds.Of(obj).Plural, Name: obj.GetName()})
-	switch obj.(type) {
+	switch obj := obj.(type) {
 	case *corev1.Service:
 		p.remove(clusterpb.ObjectRef_KIND_BALANCER, obj.GetName())
 	case *corev1.PersistentVolumeClaim:
-		p.remove(clusterpb.ObjectRef_KIND_VOLUME, names.Volume(p.objects.Namespace, obj.GetName()))
+		// The leader keeps a volume that has the policy Retain, but a new class may not be recorded in the volume yet.
+		if _, recorded := obj.Annotations[reclaimAnnotation]; recorded || binding.IsStatic(obj) || !p.storage().Retains(obj) {
+			p.remove(clusterpb.ObjectRef_KIND_VOLUME, names.Volume(p.objects.Namespace, obj.GetName()))
+		}
 	}
 	if w, ok := asWorkload(obj); ok {
 		p.remove(clusterpb.ObjectRef_KIND_SERVICE, w.service())

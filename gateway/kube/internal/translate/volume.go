@@ -65,15 +65,17 @@ func checkClaimsOf(inv *binding.Inventory, v, old *corev1.PersistentVolume, r *v
 }
 
 func checkClass(class *storagev1.StorageClass, r *verdict.Report) {
-	const isDefault = "storageclass.kubernetes.io/is-default-class"
-	if class.Annotations[isDefault] == "true" {
-		r.Warn(field.NewPath("metadata", "annotations").Key(isDefault), "ignored: a claim without a storageClassName gets a new, empty volume")
+	switch provisions := binding.Provisions(class); {
+	case provisions && len(class.Parameters)+len(class.MountOptions)+len(class.AllowedTopologies) > 0:
+		r.Warn(field.NewPath("provisioner"), "parameters, mountOptions and allowedTopologies are ignored: a volume is a directory in a node's state directory")
+	case !provisions && class.Annotations[binding.DefaultAnnotation] == "true":
+		r.Warn(field.NewPath("metadata", "annotations").Key(binding.DefaultAnnotation), "ignored: a claim without a storageClassName gets a new, empty volume")
 	}
 }
 
-// AffectsBindings reports whether a write of a resource's object usually needs a call of [Due] to bind claims.
+// AffectsBindings reports whether a write of a resource's object usually needs a call of [Due] to bind or update claims.
 func AffectsBindings(resource string) bool {
-	return resource == kinds.PersistentVolumes || resource == kinds.PersistentVolumeClaims || resource == kinds.StatefulSets
+	return resource == kinds.StorageClasses || resource == kinds.PersistentVolumes || resource == kinds.PersistentVolumeClaims || resource == kinds.StatefulSets
 }
 
 // bindings returns the next step for each claim that has a matching PersistentVolume.

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	corev1 "k8s.io/api/core/v1"
+	storagev1 "k8s.io/api/storage/v1"
 	"k8s.io/utils/ptr"
 
 	"github.com/muster/muster/gateway/kube/internal/kinds"
@@ -27,6 +28,8 @@ type Inventory struct {
 	volumes []*volume // best match first
 	// classes contains the storage classes that have no provisioner.
 	classes map[string]bool
+	// provisioned contains the classes whose claims get a volume of their own, by name.
+	provisioned map[string]*storagev1.StorageClass
 	// bound contains the names of the volumes that a claim is bound to.
 	bound map[string]bool
 }
@@ -35,6 +38,7 @@ type Inventory struct {
 func New(list func(resource string) []kinds.Object) *Inventory {
 	// Kubernetes' documentation uses the two named classes for existing data, and manifests copy them from there.
 	inv := &Inventory{classes: map[string]bool{"": true, "manual": true, "local-storage": true}, bound: make(map[string]bool)}
+	inv.provisioned = make(map[string]*storagev1.StorageClass)
 	for _, obj := range slices.Concat(list(kinds.PersistentVolumeClaims), list(kinds.PersistentVolumes), list(kinds.StorageClasses)) {
 		switch obj := obj.(type) {
 		case *claim:
@@ -45,8 +49,10 @@ func New(list func(resource string) []kinds.Object) *Inventory {
 		case *volume:
 			inv.volumes = append(inv.volumes, obj)
 			inv.classes[obj.Spec.StorageClassName] = true
-		default:
-			inv.classes[obj.GetName()] = true
+		case *storagev1.StorageClass: // after the volumes, so that it overrides their entries
+			if inv.classes[obj.Name] = !Provisions(obj); Provisions(obj) {
+				inv.provisioned[obj.Name] = obj
+			}
 		}
 	}
 	delete(inv.classes, verdict.StorageClass)
@@ -72,6 +78,34 @@ func IsBound(c *claim) bool { return c.Status.Phase == corev1.ClaimBound }
 
 // Class returns the storage class of a claim.
 func Class(c *claim) string { return ptr.Deref(c.Spec.StorageClassName, verdict.StorageClass) }
+
+// DefaultAnnotation marks the class of the claims that name none.
+const DefaultAnnotation = "storageclass.kubernetes.io/is-default-class"
+
+// Provisions reports whether the claims of a class get a volume of their own.
+func Provisions(class *storagev1.StorageClass) bool {
+	return class.Provisioner != verdict.NoProvisioner
+}
+
+// IsRetaining reports whether the volumes of a class outlive their claims.
+func IsRetaining(class *storagev1.StorageClass) bool {
+	return Provisions(class) && ptr.Deref(class.ReclaimPolicy, "") == corev1.PersistentVolumeReclaimRetain
+}
+
+// HasProvisioner reports whether a claim names the built-in class, or a stored class with a provisioner.
+func (inv *Inventory) HasProvisioner(c *claim) bool {
+	return Class(c) == verdict.StorageClass || inv.provisioned[Class(c)] != nil
+}
+
+// Retains reports whether the class of a claim retains its volume.
+func (inv *Inventory) Retains(c *claim) bool {
+	for name, class := range inv.provisioned {
+		if IsRetaining(class) && (name == Class(c) || c.Spec.StorageClassName == nil && class.Annotations[DefaultAnnotation] == "true") {
+			return true
+		}
+	}
+	return false
+}
 
 // Requests reports whether a new claim requests a PersistentVolume instead of a new, empty volume.
 func (inv *Inventory) Requests(c *claim) bool {

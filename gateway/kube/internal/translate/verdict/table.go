@@ -131,12 +131,17 @@ func storage() []section {
 		of[corev1.LocalVolumeSource](support("path"), ignore("fsType", "the path must be a directory")),
 		of[corev1.VolumeNodeAffinity](support("required")),
 		object[storagev1.StorageClass](
-			reject("provisioner", "omit the class to get a directory on a node's disk, or use kubernetes.io/no-provisioner").unless("kubernetes.io/no-provisioner"),
-			accept("parameters reclaimPolicy mountOptions allowVolumeExpansion allowedTopologies"), // only a provisioner reads them
+			reject("provisioner", "omit the class to get a directory on a node's disk, or use rancher.io/local-path or kubernetes.io/no-provisioner").
+				unless("rancher.io/local-path", "muster/volume", NoProvisioner),
+			limit("reclaimPolicy", "with Retain, the volume of a deleted claim is kept for the next claim of that name"),
+			accept("parameters mountOptions allowVolumeExpansion allowedTopologies"), // checkClass warns if there is a provisioner
 			ignore("volumeBindingMode", "a claim is bound immediately, and its pods follow the volume").unless("Immediate"),
 		),
 	}
 }
+
+// NoProvisioner is the provisioner of a StorageClass whose claims wait for a PersistentVolume.
+const NoProvisioner = "kubernetes.io/no-provisioner"
 
 // The names of muster's built-in StorageClass and IngressClass.
 const (

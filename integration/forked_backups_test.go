@@ -105,6 +105,7 @@ func TestRecoveryAfterAnUnnoticedDrill(t *testing.T) {
 		o.destroyCopy("i2")
 		time.Sleep(5 * time.Minute)
 		o.expectCodes("backup-destination-shared")
+		o.muster("swarm backup schedule show", 0, "Warning: +another copy of this cluster")
 		file := strings.TrimSpace(o.muster("swarm backup schedule show --format {{.LastSuccess.File}}", 0, ""))
 		o.loseAll()
 		o.runWithInput("i1", "", "swarm restore -i key --remove-unreachable bucket", 2, "is forked")

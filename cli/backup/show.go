@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -13,6 +14,7 @@ import (
 	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/cli/render"
 	"github.com/muster/muster/convert/human"
+	"github.com/muster/muster/internal/volume/lineage"
 	"github.com/muster/muster/proto/backup"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
@@ -75,11 +77,12 @@ type attempt struct {
 func reportOf(c *clusterpb.Cluster, now time.Time) report {
 	b := c.GetBackups()
 	s := b.GetSpec()
+	shared, missing := lineage.Warnings(b)
 	return report{
 		Schedule: s.GetSchedule(), TimeZone: s.GetTimeZone(), Destination: s.GetDestination(), Recipients: s.GetRecipients(), Keep: s.GetKeep(),
 		S3Endpoint: s.GetS3Endpoint(), S3Region: s.GetS3Region(), S3Secret: s.GetS3Secret(), S3VirtualHosted: s.GetS3VirtualHosted(),
 		LastSuccess: attemptOf(b.GetLastSuccess()), LastFailure: attemptOf(b.GetLastFailure()), Failures: b.GetFailures(),
-		Overdue: backup.Overdue(b, now), NextAttempt: backup.NextAttemptIn(c).UTC(), Warning: backup.Outdated(c), Volumes: s.GetVolumes(),
+		Overdue: backup.Overdue(b, now), NextAttempt: backup.NextAttemptIn(c).UTC(), Warning: cmp.Or(backup.Outdated(c), missing, shared), Volumes: s.GetVolumes(),
 	}
 }
 
@@ -119,7 +122,10 @@ func writeSchedule(w io.Writer, c *clusterpb.Cluster, now time.Time) {
 	if a := b.GetLastSuccess(); a != nil {
 		field("Last success", fmt.Sprintf("%s: %s (%s)", formatAttempt(a), a.GetName(), human.Size(a.GetSizeBytes())))
 	}
-	field("Warning", backup.Outdated(c))
+	shared, missing := lineage.Warnings(b)
+	for _, warning := range []string{backup.Outdated(c), missing, shared} {
+		field("Warning", warning)
+	}
 	if a := b.GetLastFailure(); a != nil {
 		field("Last failure", formatAttempt(a)+": "+command.Printable(a.GetErr()))
 	}

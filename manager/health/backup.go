@@ -3,6 +3,7 @@ package health
 import (
 	"time"
 
+	"github.com/muster/muster/internal/volume/lineage"
 	"github.com/muster/muster/proto/backup"
 	quorumpb "github.com/muster/muster/proto/quorum/v1"
 	whypb "github.com/muster/muster/proto/why/v1"
@@ -21,12 +22,12 @@ func (a *assessment) checkBackups() {
 	if reason := backup.Outdated(a.state.Cluster()); reason != "" {
 		a.warnf(check, "", "%s: nodes would reject a cluster restored from it, so a new backup is due", reason)
 	}
-	if s := b.GetSurvey(); s.GetOtherFile() != "" && s.GetOtherFile() != s.GetAcknowledgedFile() {
-		a.warnf(check, "", "another copy of this cluster also stores backups in %s, most recently %s: a restore must choose between them",
-			to, s.GetOtherFile()).list(whypb.Cause_CAUSE_BACKUP_DESTINATION_SHARED, "")
+	shared, missing := lineage.Warnings(b)
+	if shared != "" {
+		a.warnf(check, "", "%s", shared).list(whypb.Cause_CAUSE_BACKUP_DESTINATION_SHARED, "")
 	}
-	if name := b.GetSurvey().GetMissingFile(); name != "" {
-		a.warnf(check, "", "the backup %s has disappeared from %s", name, to).list(whypb.Cause_CAUSE_BACKUP_MISSING, "")
+	if missing != "" {
+		a.warnf(check, "", "%s", missing).list(whypb.Cause_CAUSE_BACKUP_MISSING, "")
 	}
 	switch {
 	case b.GetFailures() > 0:

@@ -3,6 +3,7 @@
 package lineage
 
 import (
+	"fmt"
 	"time"
 
 	"github.com/muster/muster/proto/backup"
@@ -41,4 +42,16 @@ func ID(r *clusterpb.Recovery) string {
 func SettledAt(c *clusterpb.Cluster) time.Time {
 	at, spec := c.GetRecovery().GetAt().AsTime(), c.GetBackups().GetSpec()
 	return backup.DueAfter(spec, backup.DueAfter(spec, at.Add(silence)))
+}
+
+// Warnings describes the problems at a schedule's destination that no user has acknowledged. Either may be empty.
+func Warnings(b *clusterpb.BackupSchedule) (shared, missing string) {
+	s, destination := b.GetSurvey(), b.GetSpec().GetDestination()
+	if s.GetOtherFile() != "" && s.GetOtherFile() != s.GetAcknowledgedFile() {
+		shared = fmt.Sprintf("another copy of this cluster also stores backups in %s, most recently %s", destination, s.GetOtherFile())
+	}
+	if s.GetMissingFile() != "" {
+		missing = fmt.Sprintf("the backup %s has disappeared from %s", s.GetMissingFile(), destination)
+	}
+	return shared, missing
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/muster/muster/client"
 	"github.com/muster/muster/convert/human"
 	"github.com/muster/muster/gateway/dashboard/internal/ui"
+	"github.com/muster/muster/internal/volume/lineage"
 	"github.com/muster/muster/proto/backup"
 	backuppb "github.com/muster/muster/proto/backup/v1"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -65,6 +66,7 @@ func backupStatus(c *clusterpb.Cluster, now time.Time) (_ ui.Status, warning str
 	if at := b.GetLastSuccess().GetAt(); at != nil {
 		last = "the last backup succeeded " + human.Ago(at, now)
 	}
+	shared, missing := lineage.Warnings(b)
 	switch overdue := backup.Overdue(b, now); {
 	case b == nil:
 		return ui.Status{Text: "not scheduled", Tone: ui.Warn}, "no backups are scheduled: without a backup, losing all managers loses the cluster's services and secrets"
@@ -78,6 +80,10 @@ func backupStatus(c *clusterpb.Cluster, now time.Time) (_ ui.Status, warning str
 		return ui.Status{Text: "overdue", Tone: ui.Bad}, "the scheduled backup is overdue: " + last
 	case b.GetLastSuccess() == nil:
 		return ui.Status{Text: "pending", Tone: ui.Warn}, "the first scheduled backup has not finished yet"
+	case missing != "":
+		return ui.Status{Text: "backup missing", Tone: ui.Warn}, missing
+	case shared != "":
+		return ui.Status{Text: "destination shared", Tone: ui.Warn}, shared
 	case backup.Outdated(c) != "":
 		return ui.Status{Text: "outdated", Tone: ui.Warn}, backup.Outdated(c) + ": nodes would reject a cluster restored from it"
 	case now.Sub(b.GetLastSuccess().GetAt().AsTime()) > oldBackup:

@@ -654,8 +654,11 @@ type NodeDescription struct {
 	RoutesBlocks bool `protobuf:"varint,96,opt,name=routes_blocks,json=routesBlocks,proto3" json:"routes_blocks,omitempty"`
 	// reflects_probes is true if the node's kernel returns the probes with which its peers monitor each tunnel.
 	ReflectsProbes bool `protobuf:"varint,145,opt,name=reflects_probes,json=reflectsProbes,proto3" json:"reflects_probes,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// compares_volumes is true if the node cannot rely on change times, so that each capture reads the entire volume
+	// while its writers are frozen.
+	ComparesVolumes bool `protobuf:"varint,190,opt,name=compares_volumes,json=comparesVolumes,proto3" json:"compares_volumes,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *NodeDescription) Reset() {
@@ -873,6 +876,13 @@ func (x *NodeDescription) GetRoutesBlocks() bool {
 func (x *NodeDescription) GetReflectsProbes() bool {
 	if x != nil {
 		return x.ReflectsProbes
+	}
+	return false
+}
+
+func (x *NodeDescription) GetComparesVolumes() bool {
+	if x != nil {
+		return x.ComparesVolumes
 	}
 	return false
 }
@@ -1188,7 +1198,7 @@ const file_cluster_v1_node_proto_rawDesc = "" +
 	"\x18AVAILABILITY_UNSPECIFIED\x10\x00\x12\x17\n" +
 	"\x13AVAILABILITY_ACTIVE\x10\x01\x12\x16\n" +
 	"\x12AVAILABILITY_PAUSE\x10\x02\x12\x16\n" +
-	"\x12AVAILABILITY_DRAIN\x10\x03\"\x9d\b\n" +
+	"\x12AVAILABILITY_DRAIN\x10\x03\"\xcf\b\n" +
 	"\x0fNodeDescription\x12\x1a\n" +
 	"\bhostname\x18\x01 \x01(\tR\bhostname\x120\n" +
 	"\bplatform\x18\x02 \x01(\v2\x14.cluster.v1.PlatformR\bplatform\x123\n" +
@@ -1219,7 +1229,8 @@ const file_cluster_v1_node_proto_rawDesc = "" +
 	"\fruns_manager\x18P \x01(\bB\x04\xe0\xf9\x18\x02R\vrunsManager\x12!\n" +
 	"\tkube_addr\x18_ \x01(\tB\x04\xe0\xf9\x18\x03R\bkubeAddr\x12)\n" +
 	"\rroutes_blocks\x18` \x01(\bB\x04\xe0\xf9\x18\x03R\froutesBlocks\x12.\n" +
-	"\x0freflects_probes\x18\x91\x01 \x01(\bB\x04\xe0\xf9\x18\x04R\x0ereflectsProbes\x1a9\n" +
+	"\x0freflects_probes\x18\x91\x01 \x01(\bB\x04\xe0\xf9\x18\x04R\x0ereflectsProbes\x120\n" +
+	"\x10compares_volumes\x18\xbe\x01 \x01(\bB\x04\xe0\xf9\x18\x05R\x0fcomparesVolumes\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xba\x02\n" +

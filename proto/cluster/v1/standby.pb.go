@@ -29,7 +29,7 @@ const (
 // protection. See manager/volumes/DESIGN.md.
 type VolumeStandby struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// created_at identifies the order. The target deletes a copy that it keeps for another order.
+	// created_at identifies the order. The target deletes a copy that it keeps for another order of this cluster.
 	CreatedAt *timestamppb.Timestamp `protobuf:"bytes,1,opt,name=created_at,json=createdAt,proto3" json:"created_at,omitempty"`
 	// target is the ID of the node that keeps the standby.
 	Target string `protobuf:"bytes,2,opt,name=target,proto3" json:"target,omitempty"`

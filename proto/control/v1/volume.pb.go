@@ -226,7 +226,9 @@ type VolumeView struct {
 	// standby is set if a node is ordered to keep a standby.
 	Standby *StandbyView `protobuf:"bytes,11,opt,name=standby,proto3" json:"standby,omitempty"`
 	// warnings describe the weaknesses of a standby that the request has set. Only CreateVolume and UpdateVolume set them.
-	Warnings      []string `protobuf:"bytes,30,rep,name=warnings,proto3" json:"warnings,omitempty"`
+	Warnings []string `protobuf:"bytes,30,rep,name=warnings,proto3" json:"warnings,omitempty"`
+	// pause_warning is set if the volume has backups or a standby, and each capture compares all of its data.
+	PauseWarning  string `protobuf:"bytes,50,opt,name=pause_warning,json=pauseWarning,proto3" json:"pause_warning,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -357,6 +359,13 @@ func (x *VolumeView) GetWarnings() []string {
 		return x.Warnings
 	}
 	return nil
+}
+
+func (x *VolumeView) GetPauseWarning() string {
+	if x != nil {
+		return x.PauseWarning
+	}
+	return ""
 }
 
 // StandbyView is the status of a volume's standby.
@@ -1618,7 +1627,7 @@ const file_control_v1_volume_proto_rawDesc = "" +
 	"page_token\x18\x02 \x01(\tR\tpageToken\"o\n" +
 	"\x13ListVolumesResponse\x120\n" +
 	"\avolumes\x18\x01 \x03(\v2\x16.control.v1.VolumeViewR\avolumes\x12&\n" +
-	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"\xe5\x04\n" +
+	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"\x8a\x05\n" +
 	"\n" +
 	"VolumeView\x12*\n" +
 	"\x06volume\x18\x01 \x01(\v2\x12.cluster.v1.VolumeR\x06volume\x122\n" +
@@ -1640,7 +1649,8 @@ const file_control_v1_volume_proto_rawDesc = "" +
 	"\vbackup_test\x18- \x01(\v2\x1c.cluster.v1.BackupTestStatusR\n" +
 	"backupTest\x121\n" +
 	"\astandby\x18\v \x01(\v2\x17.control.v1.StandbyViewR\astandby\x12\x1a\n" +
-	"\bwarnings\x18\x1e \x03(\tR\bwarnings\"\xcc\x01\n" +
+	"\bwarnings\x18\x1e \x03(\tR\bwarnings\x12#\n" +
+	"\rpause_warning\x182 \x01(\tR\fpauseWarning\"\xcc\x01\n" +
 	"\vStandbyView\x12\x1a\n" +
 	"\bhostname\x18\x01 \x01(\tR\bhostname\x12.\n" +
 	"\x05round\x18\x02 \x01(\v2\x18.cluster.v1.StandbyRoundR\x05round\x12%\n" +

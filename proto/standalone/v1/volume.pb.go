@@ -471,11 +471,377 @@ func (*RemoveLocalVolumeResponse) Descriptor() ([]byte, []int) {
 	return file_standalone_v1_volume_proto_rawDescGZIP(), []int{8}
 }
 
+// LocalStandby is a standby as its host sees it.
+type LocalStandby struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// id is the volume's name. It has the form NAME@SUFFIX if another cluster's standby has taken that name.
+	Id     string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	Volume string `protobuf:"bytes,2,opt,name=volume,proto3" json:"volume,omitempty"`
+	// cluster_id identifies the cluster that made the standby. It is empty if that is not recorded.
+	ClusterId string `protobuf:"bytes,3,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
+	// round is the last complete round. It is empty if its record is lost.
+	Round *v1.StandbyRound `protobuf:"bytes,4,opt,name=round,proto3" json:"round,omitempty"`
+	// ordered is true if the node's cluster orders the standby.
+	Ordered bool `protobuf:"varint,5,opt,name=ordered,proto3" json:"ordered,omitempty"`
+	// group has the sorted IDs of the standbys with the same capture, including this one.
+	Group []string `protobuf:"bytes,6,rep,name=group,proto3" json:"group,omitempty"`
+	// partial is true if the capture lacks another volume of a standalone container.
+	Partial bool `protobuf:"varint,7,opt,name=partial,proto3" json:"partial,omitempty"`
+	// size_bytes is the disk usage.
+	SizeBytes     int64 `protobuf:"varint,8,opt,name=size_bytes,json=sizeBytes,proto3" json:"size_bytes,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LocalStandby) Reset() {
+	*x = LocalStandby{}
+	mi := &file_standalone_v1_volume_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LocalStandby) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LocalStandby) ProtoMessage() {}
+
+func (x *LocalStandby) ProtoReflect() protoreflect.Message {
+	mi := &file_standalone_v1_volume_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LocalStandby.ProtoReflect.Descriptor instead.
+func (*LocalStandby) Descriptor() ([]byte, []int) {
+	return file_standalone_v1_volume_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *LocalStandby) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *LocalStandby) GetVolume() string {
+	if x != nil {
+		return x.Volume
+	}
+	return ""
+}
+
+func (x *LocalStandby) GetClusterId() string {
+	if x != nil {
+		return x.ClusterId
+	}
+	return ""
+}
+
+func (x *LocalStandby) GetRound() *v1.StandbyRound {
+	if x != nil {
+		return x.Round
+	}
+	return nil
+}
+
+func (x *LocalStandby) GetOrdered() bool {
+	if x != nil {
+		return x.Ordered
+	}
+	return false
+}
+
+func (x *LocalStandby) GetGroup() []string {
+	if x != nil {
+		return x.Group
+	}
+	return nil
+}
+
+func (x *LocalStandby) GetPartial() bool {
+	if x != nil {
+		return x.Partial
+	}
+	return false
+}
+
+func (x *LocalStandby) GetSizeBytes() int64 {
+	if x != nil {
+		return x.SizeBytes
+	}
+	return 0
+}
+
+type ListLocalStandbysRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListLocalStandbysRequest) Reset() {
+	*x = ListLocalStandbysRequest{}
+	mi := &file_standalone_v1_volume_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListLocalStandbysRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListLocalStandbysRequest) ProtoMessage() {}
+
+func (x *ListLocalStandbysRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_standalone_v1_volume_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListLocalStandbysRequest.ProtoReflect.Descriptor instead.
+func (*ListLocalStandbysRequest) Descriptor() ([]byte, []int) {
+	return file_standalone_v1_volume_proto_rawDescGZIP(), []int{10}
+}
+
+type ListLocalStandbysResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Standbys      []*LocalStandby        `protobuf:"bytes,1,rep,name=standbys,proto3" json:"standbys,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListLocalStandbysResponse) Reset() {
+	*x = ListLocalStandbysResponse{}
+	mi := &file_standalone_v1_volume_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListLocalStandbysResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListLocalStandbysResponse) ProtoMessage() {}
+
+func (x *ListLocalStandbysResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_standalone_v1_volume_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListLocalStandbysResponse.ProtoReflect.Descriptor instead.
+func (*ListLocalStandbysResponse) Descriptor() ([]byte, []int) {
+	return file_standalone_v1_volume_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *ListLocalStandbysResponse) GetStandbys() []*LocalStandby {
+	if x != nil {
+		return x.Standbys
+	}
+	return nil
+}
+
+type RestoreLocalStandbyRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Id    string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	// targets has the names of the new volumes, by the name of the original. The other volumes keep their names.
+	Targets       map[string]string `protobuf:"bytes,2,rep,name=targets,proto3" json:"targets,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RestoreLocalStandbyRequest) Reset() {
+	*x = RestoreLocalStandbyRequest{}
+	mi := &file_standalone_v1_volume_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RestoreLocalStandbyRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RestoreLocalStandbyRequest) ProtoMessage() {}
+
+func (x *RestoreLocalStandbyRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_standalone_v1_volume_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RestoreLocalStandbyRequest.ProtoReflect.Descriptor instead.
+func (*RestoreLocalStandbyRequest) Descriptor() ([]byte, []int) {
+	return file_standalone_v1_volume_proto_rawDescGZIP(), []int{12}
+}
+
+func (x *RestoreLocalStandbyRequest) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *RestoreLocalStandbyRequest) GetTargets() map[string]string {
+	if x != nil {
+		return x.Targets
+	}
+	return nil
+}
+
+type RestoreLocalStandbyResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// volumes are the sorted names of the new volumes.
+	Volumes       []string `protobuf:"bytes,1,rep,name=volumes,proto3" json:"volumes,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RestoreLocalStandbyResponse) Reset() {
+	*x = RestoreLocalStandbyResponse{}
+	mi := &file_standalone_v1_volume_proto_msgTypes[13]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RestoreLocalStandbyResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RestoreLocalStandbyResponse) ProtoMessage() {}
+
+func (x *RestoreLocalStandbyResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_standalone_v1_volume_proto_msgTypes[13]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RestoreLocalStandbyResponse.ProtoReflect.Descriptor instead.
+func (*RestoreLocalStandbyResponse) Descriptor() ([]byte, []int) {
+	return file_standalone_v1_volume_proto_rawDescGZIP(), []int{13}
+}
+
+func (x *RestoreLocalStandbyResponse) GetVolumes() []string {
+	if x != nil {
+		return x.Volumes
+	}
+	return nil
+}
+
+type RemoveLocalStandbyRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RemoveLocalStandbyRequest) Reset() {
+	*x = RemoveLocalStandbyRequest{}
+	mi := &file_standalone_v1_volume_proto_msgTypes[14]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RemoveLocalStandbyRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RemoveLocalStandbyRequest) ProtoMessage() {}
+
+func (x *RemoveLocalStandbyRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_standalone_v1_volume_proto_msgTypes[14]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RemoveLocalStandbyRequest.ProtoReflect.Descriptor instead.
+func (*RemoveLocalStandbyRequest) Descriptor() ([]byte, []int) {
+	return file_standalone_v1_volume_proto_rawDescGZIP(), []int{14}
+}
+
+func (x *RemoveLocalStandbyRequest) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+type RemoveLocalStandbyResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RemoveLocalStandbyResponse) Reset() {
+	*x = RemoveLocalStandbyResponse{}
+	mi := &file_standalone_v1_volume_proto_msgTypes[15]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RemoveLocalStandbyResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RemoveLocalStandbyResponse) ProtoMessage() {}
+
+func (x *RemoveLocalStandbyResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_standalone_v1_volume_proto_msgTypes[15]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RemoveLocalStandbyResponse.ProtoReflect.Descriptor instead.
+func (*RemoveLocalStandbyResponse) Descriptor() ([]byte, []int) {
+	return file_standalone_v1_volume_proto_rawDescGZIP(), []int{15}
+}
+
 var File_standalone_v1_volume_proto protoreflect.FileDescriptor
 
 const file_standalone_v1_volume_proto_rawDesc = "" +
 	"\n" +
-	"\x1astandalone/v1/volume.proto\x12\rstandalone.v1\x1a\x13call/v1/audit.proto\x1a\x12call/v1/call.proto\x1a\x17cluster/v1/volume.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x16node/v1/snapshot.proto\x1a\x14node/v1/volume.proto\x1a\x16system/v1/system.proto\"\x9e\x02\n" +
+	"\x1astandalone/v1/volume.proto\x12\rstandalone.v1\x1a\x13call/v1/audit.proto\x1a\x12call/v1/call.proto\x1a\x18cluster/v1/standby.proto\x1a\x17cluster/v1/volume.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x16node/v1/snapshot.proto\x1a\x14node/v1/volume.proto\x1a\x16system/v1/system.proto\"\x9e\x02\n" +
 	"\vLocalVolume\x12*\n" +
 	"\x04spec\x18\x01 \x01(\v2\x16.cluster.v1.VolumeSpecR\x04spec\x129\n" +
 	"\n" +
@@ -505,7 +871,32 @@ const file_standalone_v1_volume_proto_rawDesc = "" +
 	"\x06volume\x18\x01 \x01(\v2\x1a.standalone.v1.LocalVolumeR\x06volume\"4\n" +
 	"\x18RemoveLocalVolumeRequest\x12\x18\n" +
 	"\x04name\x18\x01 \x01(\tB\x04\xe0\xf3\x18\x01R\x04name\"\x1b\n" +
-	"\x19RemoveLocalVolumeResponse2\xd3\v\n" +
+	"\x19RemoveLocalVolumeResponse\"\xee\x01\n" +
+	"\fLocalStandby\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
+	"\x06volume\x18\x02 \x01(\tR\x06volume\x12\x1d\n" +
+	"\n" +
+	"cluster_id\x18\x03 \x01(\tR\tclusterId\x12.\n" +
+	"\x05round\x18\x04 \x01(\v2\x18.cluster.v1.StandbyRoundR\x05round\x12\x18\n" +
+	"\aordered\x18\x05 \x01(\bR\aordered\x12\x14\n" +
+	"\x05group\x18\x06 \x03(\tR\x05group\x12\x18\n" +
+	"\apartial\x18\a \x01(\bR\apartial\x12\x1d\n" +
+	"\n" +
+	"size_bytes\x18\b \x01(\x03R\tsizeBytes\"\x1a\n" +
+	"\x18ListLocalStandbysRequest\"T\n" +
+	"\x19ListLocalStandbysResponse\x127\n" +
+	"\bstandbys\x18\x01 \x03(\v2\x1b.standalone.v1.LocalStandbyR\bstandbys\"\xc0\x01\n" +
+	"\x1aRestoreLocalStandbyRequest\x12\x14\n" +
+	"\x02id\x18\x01 \x01(\tB\x04\xe0\xf3\x18\x01R\x02id\x12P\n" +
+	"\atargets\x18\x02 \x03(\v26.standalone.v1.RestoreLocalStandbyRequest.TargetsEntryR\atargets\x1a:\n" +
+	"\fTargetsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"7\n" +
+	"\x1bRestoreLocalStandbyResponse\x12\x18\n" +
+	"\avolumes\x18\x01 \x03(\tR\avolumes\"1\n" +
+	"\x19RemoveLocalStandbyRequest\x12\x14\n" +
+	"\x02id\x18\x01 \x01(\tB\x04\xe0\xf3\x18\x01R\x02id\"\x1c\n" +
+	"\x1aRemoveLocalStandbyResponse2\x84\x0f\n" +
 	"\x0eStorageService\x12\x8e\x01\n" +
 	"\x10ListLocalVolumes\x12&.standalone.v1.ListLocalVolumesRequest\x1a'.standalone.v1.ListLocalVolumesResponse\")\xc8\xf3\x18\x01\xd0\xf3\x18\x02\xda\xf3\x18\x01\x04\xe2\xf4\x18\x10manage container\x80\xf6\x18\x00\x88\xf6\x18\x01\x12\x89\x01\n" +
 	"\x0eGetLocalVolume\x12$.standalone.v1.GetLocalVolumeRequest\x1a%.standalone.v1.GetLocalVolumeResponse\"*\xc8\xf3\x18\x01\xd0\xf3\x18\x02\xda\xf3\x18\x02\x03\x04\xe2\xf4\x18\x10manage container\x80\xf6\x18\x00\x88\xf6\x18\x01\x12\x89\x01\n" +
@@ -517,7 +908,10 @@ const file_standalone_v1_volume_proto_rawDesc = "" +
 	"\x14CreateVolumeSnapshot\x12$.node.v1.CreateVolumeSnapshotRequest\x1a%.node.v1.CreateVolumeSnapshotResponse\"!\xc8\xf3\x18\x02\xd0\xf3\x18\x02\xda\xf3\x18\x01\x04\xe2\xf4\x18\x10manage container\x12\x87\x01\n" +
 	"\x13ListVolumeSnapshots\x12#.node.v1.ListVolumeSnapshotsRequest\x1a$.node.v1.ListVolumeSnapshotsResponse\"%\xc8\xf3\x18\x01\xd0\xf3\x18\x02\xda\xf3\x18\x01\x04\xe2\xf4\x18\x10manage container\x80\xf6\x18\x00\x12\x86\x01\n" +
 	"\x14RemoveVolumeSnapshot\x12$.node.v1.RemoveVolumeSnapshotRequest\x1a%.node.v1.RemoveVolumeSnapshotResponse\"!\xc8\xf3\x18\x02\xd0\xf3\x18\x02\xda\xf3\x18\x01\x04\xe2\xf4\x18\x10manage container\x12\x89\x01\n" +
-	"\x15RestoreVolumeSnapshot\x12%.node.v1.RestoreVolumeSnapshotRequest\x1a&.node.v1.RestoreVolumeSnapshotResponse\"!\xc8\xf3\x18\x02\xd0\xf3\x18\x02\xda\xf3\x18\x01\x04\xe2\xf4\x18\x10manage containerB\xb0\x01\n" +
+	"\x15RestoreVolumeSnapshot\x12%.node.v1.RestoreVolumeSnapshotRequest\x1a&.node.v1.RestoreVolumeSnapshotResponse\"!\xc8\xf3\x18\x02\xd0\xf3\x18\x02\xda\xf3\x18\x01\x04\xe2\xf4\x18\x10manage container\x12\x8d\x01\n" +
+	"\x11ListLocalStandbys\x12'.standalone.v1.ListLocalStandbysRequest\x1a(.standalone.v1.ListLocalStandbysResponse\"%\xc8\xf3\x18\x01\xd0\xf3\x18\x02\xda\xf3\x18\x01\x04\xe2\xf4\x18\x10manage container\x80\xf6\x18\x00\x12\x8f\x01\n" +
+	"\x13RestoreLocalStandby\x12).standalone.v1.RestoreLocalStandbyRequest\x1a*.standalone.v1.RestoreLocalStandbyResponse\"!\xc8\xf3\x18\x02\xd0\xf3\x18\x02\xda\xf3\x18\x01\x04\xe2\xf4\x18\x10manage container\x12\x8c\x01\n" +
+	"\x12RemoveLocalStandby\x12(.standalone.v1.RemoveLocalStandbyRequest\x1a).standalone.v1.RemoveLocalStandbyResponse\"!\xc8\xf3\x18\x02\xd0\xf3\x18\x02\xda\xf3\x18\x01\x04\xe2\xf4\x18\x10manage containerB\xb0\x01\n" +
 	"\x11com.standalone.v1B\vVolumeProtoP\x01Z9github.com/muster/muster/proto/standalone/v1;standalonev1\xa2\x02\x03SXX\xaa\x02\rStandalone.V1\xca\x02\rStandalone\\V1\xe2\x02\x19Standalone\\V1\\GPBMetadata\xea\x02\x0eStandalone::V1b\x06proto3"
 
 var (
@@ -533,7 +927,7 @@ func file_standalone_v1_volume_proto_rawDescGZIP() []byte {
 }
 
 var (
-	file_standalone_v1_volume_proto_msgTypes = make([]protoimpl.MessageInfo, 9)
+	file_standalone_v1_volume_proto_msgTypes = make([]protoimpl.MessageInfo, 17)
 	file_standalone_v1_volume_proto_goTypes  = []any{
 		(*LocalVolume)(nil),                       // 0: standalone.v1.LocalVolume
 		(*ListLocalVolumesRequest)(nil),           // 1: standalone.v1.ListLocalVolumesRequest
@@ -544,59 +938,77 @@ var (
 		(*CreateLocalVolumeResponse)(nil),         // 6: standalone.v1.CreateLocalVolumeResponse
 		(*RemoveLocalVolumeRequest)(nil),          // 7: standalone.v1.RemoveLocalVolumeRequest
 		(*RemoveLocalVolumeResponse)(nil),         // 8: standalone.v1.RemoveLocalVolumeResponse
-		(*v1.VolumeSpec)(nil),                     // 9: cluster.v1.VolumeSpec
-		(*timestamppb.Timestamp)(nil),             // 10: google.protobuf.Timestamp
-		(*v11.ExportVolumeRequest)(nil),           // 11: node.v1.ExportVolumeRequest
-		(*v11.ImportVolumeRequest)(nil),           // 12: node.v1.ImportVolumeRequest
-		(*v12.MeasureItemsRequest)(nil),           // 13: system.v1.MeasureItemsRequest
-		(*v11.CreateVolumeSnapshotRequest)(nil),   // 14: node.v1.CreateVolumeSnapshotRequest
-		(*v11.ListVolumeSnapshotsRequest)(nil),    // 15: node.v1.ListVolumeSnapshotsRequest
-		(*v11.RemoveVolumeSnapshotRequest)(nil),   // 16: node.v1.RemoveVolumeSnapshotRequest
-		(*v11.RestoreVolumeSnapshotRequest)(nil),  // 17: node.v1.RestoreVolumeSnapshotRequest
-		(*v11.ExportVolumeResponse)(nil),          // 18: node.v1.ExportVolumeResponse
-		(*v11.ImportVolumeResponse)(nil),          // 19: node.v1.ImportVolumeResponse
-		(*v12.MeasureItemsResponse)(nil),          // 20: system.v1.MeasureItemsResponse
-		(*v11.CreateVolumeSnapshotResponse)(nil),  // 21: node.v1.CreateVolumeSnapshotResponse
-		(*v11.ListVolumeSnapshotsResponse)(nil),   // 22: node.v1.ListVolumeSnapshotsResponse
-		(*v11.RemoveVolumeSnapshotResponse)(nil),  // 23: node.v1.RemoveVolumeSnapshotResponse
-		(*v11.RestoreVolumeSnapshotResponse)(nil), // 24: node.v1.RestoreVolumeSnapshotResponse
+		(*LocalStandby)(nil),                      // 9: standalone.v1.LocalStandby
+		(*ListLocalStandbysRequest)(nil),          // 10: standalone.v1.ListLocalStandbysRequest
+		(*ListLocalStandbysResponse)(nil),         // 11: standalone.v1.ListLocalStandbysResponse
+		(*RestoreLocalStandbyRequest)(nil),        // 12: standalone.v1.RestoreLocalStandbyRequest
+		(*RestoreLocalStandbyResponse)(nil),       // 13: standalone.v1.RestoreLocalStandbyResponse
+		(*RemoveLocalStandbyRequest)(nil),         // 14: standalone.v1.RemoveLocalStandbyRequest
+		(*RemoveLocalStandbyResponse)(nil),        // 15: standalone.v1.RemoveLocalStandbyResponse
+		nil,                                       // 16: standalone.v1.RestoreLocalStandbyRequest.TargetsEntry
+		(*v1.VolumeSpec)(nil),                     // 17: cluster.v1.VolumeSpec
+		(*timestamppb.Timestamp)(nil),             // 18: google.protobuf.Timestamp
+		(*v1.StandbyRound)(nil),                   // 19: cluster.v1.StandbyRound
+		(*v11.ExportVolumeRequest)(nil),           // 20: node.v1.ExportVolumeRequest
+		(*v11.ImportVolumeRequest)(nil),           // 21: node.v1.ImportVolumeRequest
+		(*v12.MeasureItemsRequest)(nil),           // 22: system.v1.MeasureItemsRequest
+		(*v11.CreateVolumeSnapshotRequest)(nil),   // 23: node.v1.CreateVolumeSnapshotRequest
+		(*v11.ListVolumeSnapshotsRequest)(nil),    // 24: node.v1.ListVolumeSnapshotsRequest
+		(*v11.RemoveVolumeSnapshotRequest)(nil),   // 25: node.v1.RemoveVolumeSnapshotRequest
+		(*v11.RestoreVolumeSnapshotRequest)(nil),  // 26: node.v1.RestoreVolumeSnapshotRequest
+		(*v11.ExportVolumeResponse)(nil),          // 27: node.v1.ExportVolumeResponse
+		(*v11.ImportVolumeResponse)(nil),          // 28: node.v1.ImportVolumeResponse
+		(*v12.MeasureItemsResponse)(nil),          // 29: system.v1.MeasureItemsResponse
+		(*v11.CreateVolumeSnapshotResponse)(nil),  // 30: node.v1.CreateVolumeSnapshotResponse
+		(*v11.ListVolumeSnapshotsResponse)(nil),   // 31: node.v1.ListVolumeSnapshotsResponse
+		(*v11.RemoveVolumeSnapshotResponse)(nil),  // 32: node.v1.RemoveVolumeSnapshotResponse
+		(*v11.RestoreVolumeSnapshotResponse)(nil), // 33: node.v1.RestoreVolumeSnapshotResponse
 	}
 )
 
 var file_standalone_v1_volume_proto_depIdxs = []int32{
-	9,  // 0: standalone.v1.LocalVolume.spec:type_name -> cluster.v1.VolumeSpec
-	10, // 1: standalone.v1.LocalVolume.created_at:type_name -> google.protobuf.Timestamp
+	17, // 0: standalone.v1.LocalVolume.spec:type_name -> cluster.v1.VolumeSpec
+	18, // 1: standalone.v1.LocalVolume.created_at:type_name -> google.protobuf.Timestamp
 	0,  // 2: standalone.v1.ListLocalVolumesResponse.volumes:type_name -> standalone.v1.LocalVolume
 	0,  // 3: standalone.v1.GetLocalVolumeResponse.volume:type_name -> standalone.v1.LocalVolume
-	9,  // 4: standalone.v1.CreateLocalVolumeRequest.spec:type_name -> cluster.v1.VolumeSpec
+	17, // 4: standalone.v1.CreateLocalVolumeRequest.spec:type_name -> cluster.v1.VolumeSpec
 	0,  // 5: standalone.v1.CreateLocalVolumeResponse.volume:type_name -> standalone.v1.LocalVolume
-	1,  // 6: standalone.v1.StorageService.ListLocalVolumes:input_type -> standalone.v1.ListLocalVolumesRequest
-	3,  // 7: standalone.v1.StorageService.GetLocalVolume:input_type -> standalone.v1.GetLocalVolumeRequest
-	5,  // 8: standalone.v1.StorageService.CreateLocalVolume:input_type -> standalone.v1.CreateLocalVolumeRequest
-	7,  // 9: standalone.v1.StorageService.RemoveLocalVolume:input_type -> standalone.v1.RemoveLocalVolumeRequest
-	11, // 10: standalone.v1.StorageService.ExportVolume:input_type -> node.v1.ExportVolumeRequest
-	12, // 11: standalone.v1.StorageService.ImportVolume:input_type -> node.v1.ImportVolumeRequest
-	13, // 12: standalone.v1.StorageService.MeasureItems:input_type -> system.v1.MeasureItemsRequest
-	14, // 13: standalone.v1.StorageService.CreateVolumeSnapshot:input_type -> node.v1.CreateVolumeSnapshotRequest
-	15, // 14: standalone.v1.StorageService.ListVolumeSnapshots:input_type -> node.v1.ListVolumeSnapshotsRequest
-	16, // 15: standalone.v1.StorageService.RemoveVolumeSnapshot:input_type -> node.v1.RemoveVolumeSnapshotRequest
-	17, // 16: standalone.v1.StorageService.RestoreVolumeSnapshot:input_type -> node.v1.RestoreVolumeSnapshotRequest
-	2,  // 17: standalone.v1.StorageService.ListLocalVolumes:output_type -> standalone.v1.ListLocalVolumesResponse
-	4,  // 18: standalone.v1.StorageService.GetLocalVolume:output_type -> standalone.v1.GetLocalVolumeResponse
-	6,  // 19: standalone.v1.StorageService.CreateLocalVolume:output_type -> standalone.v1.CreateLocalVolumeResponse
-	8,  // 20: standalone.v1.StorageService.RemoveLocalVolume:output_type -> standalone.v1.RemoveLocalVolumeResponse
-	18, // 21: standalone.v1.StorageService.ExportVolume:output_type -> node.v1.ExportVolumeResponse
-	19, // 22: standalone.v1.StorageService.ImportVolume:output_type -> node.v1.ImportVolumeResponse
-	20, // 23: standalone.v1.StorageService.MeasureItems:output_type -> system.v1.MeasureItemsResponse
-	21, // 24: standalone.v1.StorageService.CreateVolumeSnapshot:output_type -> node.v1.CreateVolumeSnapshotResponse
-	22, // 25: standalone.v1.StorageService.ListVolumeSnapshots:output_type -> node.v1.ListVolumeSnapshotsResponse
-	23, // 26: standalone.v1.StorageService.RemoveVolumeSnapshot:output_type -> node.v1.RemoveVolumeSnapshotResponse
-	24, // 27: standalone.v1.StorageService.RestoreVolumeSnapshot:output_type -> node.v1.RestoreVolumeSnapshotResponse
-	17, // [17:28] is the sub-list for method output_type
-	6,  // [6:17] is the sub-list for method input_type
-	6,  // [6:6] is the sub-list for extension type_name
-	6,  // [6:6] is the sub-list for extension extendee
-	0,  // [0:6] is the sub-list for field type_name
+	19, // 6: standalone.v1.LocalStandby.round:type_name -> cluster.v1.StandbyRound
+	9,  // 7: standalone.v1.ListLocalStandbysResponse.standbys:type_name -> standalone.v1.LocalStandby
+	16, // 8: standalone.v1.RestoreLocalStandbyRequest.targets:type_name -> standalone.v1.RestoreLocalStandbyRequest.TargetsEntry
+	1,  // 9: standalone.v1.StorageService.ListLocalVolumes:input_type -> standalone.v1.ListLocalVolumesRequest
+	3,  // 10: standalone.v1.StorageService.GetLocalVolume:input_type -> standalone.v1.GetLocalVolumeRequest
+	5,  // 11: standalone.v1.StorageService.CreateLocalVolume:input_type -> standalone.v1.CreateLocalVolumeRequest
+	7,  // 12: standalone.v1.StorageService.RemoveLocalVolume:input_type -> standalone.v1.RemoveLocalVolumeRequest
+	20, // 13: standalone.v1.StorageService.ExportVolume:input_type -> node.v1.ExportVolumeRequest
+	21, // 14: standalone.v1.StorageService.ImportVolume:input_type -> node.v1.ImportVolumeRequest
+	22, // 15: standalone.v1.StorageService.MeasureItems:input_type -> system.v1.MeasureItemsRequest
+	23, // 16: standalone.v1.StorageService.CreateVolumeSnapshot:input_type -> node.v1.CreateVolumeSnapshotRequest
+	24, // 17: standalone.v1.StorageService.ListVolumeSnapshots:input_type -> node.v1.ListVolumeSnapshotsRequest
+	25, // 18: standalone.v1.StorageService.RemoveVolumeSnapshot:input_type -> node.v1.RemoveVolumeSnapshotRequest
+	26, // 19: standalone.v1.StorageService.RestoreVolumeSnapshot:input_type -> node.v1.RestoreVolumeSnapshotRequest
+	10, // 20: standalone.v1.StorageService.ListLocalStandbys:input_type -> standalone.v1.ListLocalStandbysRequest
+	12, // 21: standalone.v1.StorageService.RestoreLocalStandby:input_type -> standalone.v1.RestoreLocalStandbyRequest
+	14, // 22: standalone.v1.StorageService.RemoveLocalStandby:input_type -> standalone.v1.RemoveLocalStandbyRequest
+	2,  // 23: standalone.v1.StorageService.ListLocalVolumes:output_type -> standalone.v1.ListLocalVolumesResponse
+	4,  // 24: standalone.v1.StorageService.GetLocalVolume:output_type -> standalone.v1.GetLocalVolumeResponse
+	6,  // 25: standalone.v1.StorageService.CreateLocalVolume:output_type -> standalone.v1.CreateLocalVolumeResponse
+	8,  // 26: standalone.v1.StorageService.RemoveLocalVolume:output_type -> standalone.v1.RemoveLocalVolumeResponse
+	27, // 27: standalone.v1.StorageService.ExportVolume:output_type -> node.v1.ExportVolumeResponse
+	28, // 28: standalone.v1.StorageService.ImportVolume:output_type -> node.v1.ImportVolumeResponse
+	29, // 29: standalone.v1.StorageService.MeasureItems:output_type -> system.v1.MeasureItemsResponse
+	30, // 30: standalone.v1.StorageService.CreateVolumeSnapshot:output_type -> node.v1.CreateVolumeSnapshotResponse
+	31, // 31: standalone.v1.StorageService.ListVolumeSnapshots:output_type -> node.v1.ListVolumeSnapshotsResponse
+	32, // 32: standalone.v1.StorageService.RemoveVolumeSnapshot:output_type -> node.v1.RemoveVolumeSnapshotResponse
+	33, // 33: standalone.v1.StorageService.RestoreVolumeSnapshot:output_type -> node.v1.RestoreVolumeSnapshotResponse
+	11, // 34: standalone.v1.StorageService.ListLocalStandbys:output_type -> standalone.v1.ListLocalStandbysResponse
+	13, // 35: standalone.v1.StorageService.RestoreLocalStandby:output_type -> standalone.v1.RestoreLocalStandbyResponse
+	15, // 36: standalone.v1.StorageService.RemoveLocalStandby:output_type -> standalone.v1.RemoveLocalStandbyResponse
+	23, // [23:37] is the sub-list for method output_type
+	9,  // [9:23] is the sub-list for method input_type
+	9,  // [9:9] is the sub-list for extension type_name
+	9,  // [9:9] is the sub-list for extension extendee
+	0,  // [0:9] is the sub-list for field type_name
 }
 
 func init() { file_standalone_v1_volume_proto_init() }
@@ -610,7 +1022,7 @@ func file_standalone_v1_volume_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_standalone_v1_volume_proto_rawDesc), len(file_standalone_v1_volume_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   9,
+			NumMessages:   17,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

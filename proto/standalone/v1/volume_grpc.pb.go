@@ -33,6 +33,9 @@ const (
 	StorageService_ListVolumeSnapshots_FullMethodName   = "/standalone.v1.StorageService/ListVolumeSnapshots"
 	StorageService_RemoveVolumeSnapshot_FullMethodName  = "/standalone.v1.StorageService/RemoveVolumeSnapshot"
 	StorageService_RestoreVolumeSnapshot_FullMethodName = "/standalone.v1.StorageService/RestoreVolumeSnapshot"
+	StorageService_ListLocalStandbys_FullMethodName     = "/standalone.v1.StorageService/ListLocalStandbys"
+	StorageService_RestoreLocalStandby_FullMethodName   = "/standalone.v1.StorageService/RestoreLocalStandby"
+	StorageService_RemoveLocalStandby_FullMethodName    = "/standalone.v1.StorageService/RemoveLocalStandby"
 )
 
 // StorageServiceClient is the client API for StorageService service.
@@ -65,6 +68,13 @@ type StorageServiceClient interface {
 	RemoveVolumeSnapshot(ctx context.Context, in *v1.RemoveVolumeSnapshotRequest, opts ...grpc.CallOption) (*v1.RemoveVolumeSnapshotResponse, error)
 	// RestoreVolumeSnapshot replaces the content of volumes with a snapshot, or creates volumes from it.
 	RestoreVolumeSnapshot(ctx context.Context, in *v1.RestoreVolumeSnapshotRequest, opts ...grpc.CallOption) (*v1.RestoreVolumeSnapshotResponse, error)
+	// ListLocalStandbys lists the complete standbys on the disk, ordered by ID.
+	ListLocalStandbys(ctx context.Context, in *ListLocalStandbysRequest, opts ...grpc.CallOption) (*ListLocalStandbysResponse, error)
+	// RestoreLocalStandby turns a standby, and those that were captured with it, into standalone volumes: all or none.
+	// It returns FailedPrecondition for a standby that a reachable leader orders.
+	RestoreLocalStandby(ctx context.Context, in *RestoreLocalStandbyRequest, opts ...grpc.CallOption) (*RestoreLocalStandbyResponse, error)
+	// RemoveLocalStandby deletes a standby. It returns FailedPrecondition for one that a reachable leader orders.
+	RemoveLocalStandby(ctx context.Context, in *RemoveLocalStandbyRequest, opts ...grpc.CallOption) (*RemoveLocalStandbyResponse, error)
 }
 
 type storageServiceClient struct {
@@ -206,6 +216,36 @@ func (c *storageServiceClient) RestoreVolumeSnapshot(ctx context.Context, in *v1
 	return out, nil
 }
 
+func (c *storageServiceClient) ListLocalStandbys(ctx context.Context, in *ListLocalStandbysRequest, opts ...grpc.CallOption) (*ListLocalStandbysResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ListLocalStandbysResponse)
+	err := c.cc.Invoke(ctx, StorageService_ListLocalStandbys_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *storageServiceClient) RestoreLocalStandby(ctx context.Context, in *RestoreLocalStandbyRequest, opts ...grpc.CallOption) (*RestoreLocalStandbyResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(RestoreLocalStandbyResponse)
+	err := c.cc.Invoke(ctx, StorageService_RestoreLocalStandby_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *storageServiceClient) RemoveLocalStandby(ctx context.Context, in *RemoveLocalStandbyRequest, opts ...grpc.CallOption) (*RemoveLocalStandbyResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(RemoveLocalStandbyResponse)
+	err := c.cc.Invoke(ctx, StorageService_RemoveLocalStandby_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // StorageServiceServer is the server API for StorageService service.
 // All implementations must embed UnimplementedStorageServiceServer
 // for forward compatibility.
@@ -236,6 +276,13 @@ type StorageServiceServer interface {
 	RemoveVolumeSnapshot(context.Context, *v1.RemoveVolumeSnapshotRequest) (*v1.RemoveVolumeSnapshotResponse, error)
 	// RestoreVolumeSnapshot replaces the content of volumes with a snapshot, or creates volumes from it.
 	RestoreVolumeSnapshot(context.Context, *v1.RestoreVolumeSnapshotRequest) (*v1.RestoreVolumeSnapshotResponse, error)
+	// ListLocalStandbys lists the complete standbys on the disk, ordered by ID.
+	ListLocalStandbys(context.Context, *ListLocalStandbysRequest) (*ListLocalStandbysResponse, error)
+	// RestoreLocalStandby turns a standby, and those that were captured with it, into standalone volumes: all or none.
+	// It returns FailedPrecondition for a standby that a reachable leader orders.
+	RestoreLocalStandby(context.Context, *RestoreLocalStandbyRequest) (*RestoreLocalStandbyResponse, error)
+	// RemoveLocalStandby deletes a standby. It returns FailedPrecondition for one that a reachable leader orders.
+	RemoveLocalStandby(context.Context, *RemoveLocalStandbyRequest) (*RemoveLocalStandbyResponse, error)
 	mustEmbedUnimplementedStorageServiceServer()
 }
 
@@ -288,6 +335,18 @@ func (UnimplementedStorageServiceServer) RemoveVolumeSnapshot(context.Context, *
 
 func (UnimplementedStorageServiceServer) RestoreVolumeSnapshot(context.Context, *v1.RestoreVolumeSnapshotRequest) (*v1.RestoreVolumeSnapshotResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method RestoreVolumeSnapshot not implemented")
+}
+
+func (UnimplementedStorageServiceServer) ListLocalStandbys(context.Context, *ListLocalStandbysRequest) (*ListLocalStandbysResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ListLocalStandbys not implemented")
+}
+
+func (UnimplementedStorageServiceServer) RestoreLocalStandby(context.Context, *RestoreLocalStandbyRequest) (*RestoreLocalStandbyResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method RestoreLocalStandby not implemented")
+}
+
+func (UnimplementedStorageServiceServer) RemoveLocalStandby(context.Context, *RemoveLocalStandbyRequest) (*RemoveLocalStandbyResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method RemoveLocalStandby not implemented")
 }
 func (UnimplementedStorageServiceServer) mustEmbedUnimplementedStorageServiceServer() {}
 func (UnimplementedStorageServiceServer) testEmbeddedByValue()                        {}
@@ -483,6 +542,60 @@ func _StorageService_RestoreVolumeSnapshot_Handler(srv interface{}, ctx context.
 	return interceptor(ctx, in, info, handler)
 }
 
+func _StorageService_ListLocalStandbys_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ListLocalStandbysRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(StorageServiceServer).ListLocalStandbys(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: StorageService_ListLocalStandbys_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(StorageServiceServer).ListLocalStandbys(ctx, req.(*ListLocalStandbysRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _StorageService_RestoreLocalStandby_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(RestoreLocalStandbyRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(StorageServiceServer).RestoreLocalStandby(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: StorageService_RestoreLocalStandby_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(StorageServiceServer).RestoreLocalStandby(ctx, req.(*RestoreLocalStandbyRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _StorageService_RemoveLocalStandby_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(RemoveLocalStandbyRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(StorageServiceServer).RemoveLocalStandby(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: StorageService_RemoveLocalStandby_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(StorageServiceServer).RemoveLocalStandby(ctx, req.(*RemoveLocalStandbyRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // StorageService_ServiceDesc is the grpc.ServiceDesc for StorageService service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -521,6 +634,18 @@ var StorageService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "RestoreVolumeSnapshot",
 			Handler:    _StorageService_RestoreVolumeSnapshot_Handler,
+		},
+		{
+			MethodName: "ListLocalStandbys",
+			Handler:    _StorageService_ListLocalStandbys_Handler,
+		},
+		{
+			MethodName: "RestoreLocalStandby",
+			Handler:    _StorageService_RestoreLocalStandby_Handler,
+		},
+		{
+			MethodName: "RemoveLocalStandby",
+			Handler:    _StorageService_RemoveLocalStandby_Handler,
 		},
 	},
 	Streams: []grpc.StreamDesc{

@@ -257,6 +257,8 @@ const (
 	Cause_CAUSE_RESTORE_FAILED             Cause = 190
 	Cause_CAUSE_VOLUME_PROTECTION_UNUSABLE Cause = 178
 	Cause_CAUSE_STANDBY_STALE              Cause = 197
+	Cause_CAUSE_STANDBY_ORPHANED           Cause = 290
+	Cause_CAUSE_STAGING_SPACE_LOW          Cause = 291
 )
 
 // Enum value maps for Cause.
@@ -369,6 +371,8 @@ var (
 		190: "CAUSE_RESTORE_FAILED",
 		178: "CAUSE_VOLUME_PROTECTION_UNUSABLE",
 		197: "CAUSE_STANDBY_STALE",
+		290: "CAUSE_STANDBY_ORPHANED",
+		291: "CAUSE_STAGING_SPACE_LOW",
 	}
 	Cause_value = map[string]int32{
 		"CAUSE_UNSPECIFIED":                0,
@@ -478,6 +482,8 @@ var (
 		"CAUSE_RESTORE_FAILED":             190,
 		"CAUSE_VOLUME_PROTECTION_UNUSABLE": 178,
 		"CAUSE_STANDBY_STALE":              197,
+		"CAUSE_STANDBY_ORPHANED":           290,
+		"CAUSE_STAGING_SPACE_LOW":          291,
 	}
 )
 
@@ -755,7 +761,7 @@ const file_why_v1_why_proto_rawDesc = "" +
 	"\n" +
 	"VERDICT_OK\x10\x01\x12\x13\n" +
 	"\x0fVERDICT_WAITING\x10\x02\x12\x12\n" +
-	"\x0eVERDICT_BROKEN\x10\x03*\xb4\x16\n" +
+	"\x0eVERDICT_BROKEN\x10\x03*\xef\x16\n" +
 	"\x05Cause\x12\x15\n" +
 	"\x11CAUSE_UNSPECIFIED\x10\x00\x12\x0e\n" +
 	"\n" +
@@ -865,7 +871,9 @@ const file_why_v1_why_proto_rawDesc = "" +
 	"\x19CAUSE_BACKUP_TEST_BLOCKED\x10\xda\x02\x12\x19\n" +
 	"\x14CAUSE_RESTORE_FAILED\x10\xbe\x01\x12%\n" +
 	" CAUSE_VOLUME_PROTECTION_UNUSABLE\x10\xb2\x01\x12\x18\n" +
-	"\x13CAUSE_STANDBY_STALE\x10\xc5\x012\\\n" +
+	"\x13CAUSE_STANDBY_STALE\x10\xc5\x01\x12\x1b\n" +
+	"\x16CAUSE_STANDBY_ORPHANED\x10\xa2\x02\x12\x1c\n" +
+	"\x17CAUSE_STAGING_SPACE_LOW\x10\xa3\x022\\\n" +
 	"\n" +
 	"WhyService\x12N\n" +
 	"\x03Why\x12\x12.why.v1.WhyRequest\x1a\x13.why.v1.WhyResponse\"\x1e\xc8\xf3\x18\x01\xd0\xf3\x18\x03\xda\xf3\x18\x02\x03\x04\xe2\xf4\x18\fread serviceB|\n" +

@@ -196,6 +196,9 @@ func (a *Agent) stopExcept(incoming map[string]*clusterpb.Volume) {
 
 // removeCopiesExcept removes the data received for moves that are over.
 func (a *Agent) removeCopiesExcept(incoming map[string]*clusterpb.Volume) error {
+	if err := a.store.swap.Recover(); err != nil { // an unfinished failover needs its data
+		return err
+	}
 	wanted := make(map[string]bool)
 	for _, v := range incoming {
 		wanted[v.GetMove().GetId()] = true

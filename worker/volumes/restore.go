@@ -164,6 +164,9 @@ func (s *Store) installDownloads(ctx context.Context, ready map[string]download,
 		drafts[name] = d.dir
 	}
 	if err := s.install(ctx, swap.Request{Replace: replace}, drafts); err != nil {
+		if errors.Is(err, swap.ErrUnfinished) { // the drafts now belong to the journal
+			clear(ready)
+		}
 		return err
 	}
 	clear(ready)

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"os"
 
 	"github.com/containerd/errdefs"
 
@@ -42,7 +41,7 @@ func (s Server) RestoreVolumeSnapshot(ctx context.Context, r *nodepb.RestoreVolu
 		if err != nil {
 			return nil, err
 		}
-		defer os.RemoveAll(string(next)) // contains the old content after a replacement
+		defer s.Store.swap.Discard(string(next)) // contains the old content after a replacement
 		drafts[targets[i]] = next
 	}
 	return &nodepb.RestoreVolumeSnapshotResponse{}, s.Store.install(ctx, request, drafts, hasSnapshots)

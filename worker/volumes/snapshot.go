@@ -90,7 +90,7 @@ func (s *Store) captureDrafts(ctx context.Context, names []string, maxPause time
 	}
 	c.Release = func() {
 		for _, name := range names {
-			_ = os.RemoveAll(filepath.Dir(c.Dir(name))) // the next daemon sweeps what remains
+			s.swap.Discard(filepath.Dir(c.Dir(name)))
 		}
 	}
 	if err := s.take(ctx, c, maxPause); err != nil {

@@ -17,6 +17,9 @@ import (
 // journalFile lists the renames of a group while they are in progress.
 const journalFile = ".renames"
 
+// ErrUnfinished marks a group whose renames could be neither completed nor undone. Its drafts may have either content.
+var ErrUnfinished = errors.New("only some of the volumes were replaced")
+
 // Rename moves a directory into place, or exchanges it with the directory that is there.
 type Rename struct {
 	From string `json:"from"`
@@ -47,7 +50,7 @@ func Move(from, to string, flags uint) error {
 	return atomicfile.SyncDir(filepath.Dir(to))
 }
 
-// RenameAll applies all renames or none. After a crash, Recover applies the rest.
+// RenameAll applies all renames or none. After a crash or [ErrUnfinished], Recover applies the rest.
 func (d *Dir) RenameAll(renames []Rename) error {
 	if err := d.Recover(); err != nil {
 		return err
@@ -68,10 +71,22 @@ func (d *Dir) RenameAll(renames []Rename) error {
 	if err != nil {
 		return err
 	}
+	var errUndo error
 	if err = atomicfile.Write(d.journal(), raw); err == nil {
-		err = errors.Join(applyAll(renames))
+		err, errUndo = applyAll(renames)
+	}
+	if errUndo != nil {
+		d.recovered = false
+		return errors.Join(ErrUnfinished, err, errUndo)
 	}
 	return errors.Join(err, d.removeJournal())
+}
+
+// Discard deletes a draft, unless an unfinished group may need it. The next daemon deletes any draft that remains.
+func (d *Dir) Discard(draft string) {
+	if d.Recover() == nil {
+		_ = os.RemoveAll(draft)
+	}
 }
 
 // applyAll undoes all renames if one fails.

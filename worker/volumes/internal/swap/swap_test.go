@@ -115,3 +115,24 @@ func TestOtherRenamesSurroundTheDrafts(t *testing.T) {
 		}
 	}
 }
+
+func TestFailedUndoKeepsTheJournalAndTheDrafts(t *testing.T) {
+	d, renames := group(t)
+	// The first draft's path leads through its own content, so it no longer resolves after the exchange.
+	data, wal, parent := renames[0].From, renames[1].From, filepath.Join(d.path, "missing")
+	must(t, os.Mkdir(filepath.Join(data, "sub"), 0o700))
+	renames[0].From, renames[1].To = data+"/sub/../../"+filepath.Base(data), filepath.Join(parent, "wal")
+	if err := d.RenameAll(renames); !errors.Is(err, ErrUnfinished) {
+		t.Errorf("the renames: %v", err)
+	}
+	d.Discard(wal)
+	for name, dir := range map[string]*Dir{"this daemon": d, "the next daemon": New(d.path)} {
+		if dir.Recover() == nil {
+			t.Errorf("%s would use the half replaced group", name)
+		}
+	}
+	must(t, os.Mkdir(parent, 0o700))
+	must(t, d.Recover())
+	must(t, os.Rename(filepath.Join(parent, "wal/f"), filepath.Join(d.path, "wal/f")))
+	expect(t, d, "22")
+}

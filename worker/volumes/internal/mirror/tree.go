@@ -133,13 +133,30 @@ func (p *pass) copyDir(ctx context.Context, e *entry) error {
 			return e.annotate(err)
 		}
 	}
-	if err := eachName(ctx, e.fd, func(name string) error { return p.visit(ctx, dir, name) }); err != nil {
+	sameNames := unchanged && e.have.Mtim == e.want.Mtim
+	if err := eachName(ctx, e.fd, func(name string) error {
+		if sameNames && p.skip(dir, name) {
+			return nil
+		}
+		return p.visit(ctx, dir, name)
+	}); err != nil {
 		return err
 	}
 	if err := e.statTarget(); err != nil || unchanged && e.have.Mtim == e.want.Mtim {
 		return e.annotate(err)
 	}
 	return e.annotate(p.copyAttributes(e))
+}
+
+// skip counts a regular file and returns true, if the file has not changed since it was copied. The names in its
+// directory must not have changed either. Most files take this path while the writers are frozen, so it is one system call.
+func (p *pass) skip(dir *directory, name string) bool {
+	var st unix.Stat_t
+	if unix.Fstatat(dir.source, name, &st, unix.AT_SYMLINK_NOFOLLOW) != nil || kind(&st) != unix.S_IFREG || st.Nlink > 1 || !settled(&st, p.started) {
+		return false
+	}
+	p.bytes += st.Blocks * statBlock
+	return true
 }
 
 // eachName calls f with each name in a directory.

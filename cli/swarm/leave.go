@@ -21,7 +21,7 @@ func newLeaveCommand(env *command.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "leave [OPTIONS]",
 		Short: "Remove this node from its cluster",
-		Long: "Remove this node from its cluster. Its volumes stay on its disk, and the command lists them first. " +
+		Long: "Remove this node from its cluster. Its volumes and standbys stay on its disk, and the command lists them first. " +
 			`A service that needs one of them waits until this host rejoins, or until "muster volume choose" selects another copy or an empty volume.`,
 		Args: command.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {

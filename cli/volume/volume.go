@@ -15,7 +15,7 @@ func New(env *command.Env) *cobra.Command {
 		newBackupsCommand(env),
 		newChooseCommand(env),
 		newCreateCommand(env),
-		newFailoverCommand(env),
+		withStandbyHint(env, newFailoverCommand(env)),
 		newInspectCommand(env),
 		newListCommand(env),
 		newMoveCommand(env),
@@ -23,6 +23,7 @@ func New(env *command.Env) *cobra.Command {
 		newRemoveCommand(env),
 		newRestoreCommand(env),
 		newSnapshotCommand(env),
+		newStandbyCommand(env),
 		newUpdateCommand(env),
 	)
 }

@@ -17,6 +17,7 @@ import (
 	nodepb "github.com/muster/muster/proto/node/v1"
 	whypb "github.com/muster/muster/proto/why/v1"
 	"github.com/muster/muster/worker/trouble"
+	"github.com/muster/muster/worker/volumes"
 )
 
 // disconnectedLimit is how long a node may be without a session before that is a finding. An election takes less.
@@ -45,6 +46,7 @@ func memberChecks(m *member) *trouble.Watch {
 		check("promotion", whypb.Cause_CAUSE_PROMOTION_FAILED, m.roles.check),
 		check("keys", whypb.Cause_CAUSE_REKEY_FAILED, failOn(m.guard.keeper.Warnings)),
 		check("raft", whypb.Cause_CAUSE_STATE_DIVERGED, failOn(m.guard.watcher.Warnings)),
+		check("standby", whypb.Cause_CAUSE_STANDBY_ORPHANED, volumes.Local{Store: m.machine.Volumes}.ForeignStandbys),
 	)
 }
 

@@ -46,7 +46,7 @@ func (n *Node) leave(ctx context.Context, force bool) error {
 	if err := n.prepareLeave(ctx, m, force); err != nil {
 		return err
 	}
-	for _, warning := range warnings {
+	for _, warning := range append(standbyWarnings(ctx, n), warnings...) {
 		n.log.WarnContext(ctx, "leaving the cluster with data on this node", "detail", warning)
 	}
 	n.member.Store(nil)
@@ -54,10 +54,27 @@ func (n *Node) leave(ctx context.Context, force bool) error {
 	return errors.Join(m.stop(), removeContainers(ctx, m.machine), m.machine.Plane.Remove(ctx), n.cfg.wipe())
 }
 
-// PreviewLeave lists the volumes with data on this node, and their services.
-func (l *Local) PreviewLeave(context.Context, *nodepb.PreviewLeaveRequest) (*nodepb.PreviewLeaveResponse, error) {
+// PreviewLeave lists the standbys and the volumes with data on this node, and the volumes' services.
+func (l *Local) PreviewLeave(ctx context.Context, _ *nodepb.PreviewLeaveRequest) (*nodepb.PreviewLeaveResponse, error) {
 	warnings, err := volumeWarnings(l.Node)
-	return &nodepb.PreviewLeaveResponse{Warnings: warnings}, err
+	return &nodepb.PreviewLeaveResponse{Warnings: append(standbyWarnings(ctx, l.Node), warnings...)}, err
+}
+
+// standbyWarnings names the standbys that stay on the disk.
+func standbyWarnings(ctx context.Context, n *Node) (warnings []string) {
+	if n.member.Load() == nil && n.halted.err() == nil {
+		return nil
+	}
+	list, _ := volumes.Local{Store: volumes.New(volumes.Dir(n.cfg.StateDir))}.Standbys(ctx, false) // only measuring can fail
+	for _, s := range list {
+		age := ""
+		if at := s.GetRound().GetCapturedAt(); at != nil {
+			age = " from " + at.AsTime().Format(time.RFC3339)
+		}
+		warnings = append(warnings, fmt.Sprintf(`the standby of volume %s%s stays on this host: "muster volume standby restore %s" turns it into a volume, `+
+			`and "muster volume standby rm %[3]s" deletes it`, s.GetVolume(), age, s.GetId()))
+	}
+	return warnings
 }
 
 // volumeWarnings returns the warnings for PreviewLeave. It uses only local information, because the node may be

@@ -32,7 +32,7 @@ func (m *member) newWorker(db *state.DB) (*worker.Worker, error) {
 		Names:    m.machine.Names,
 		Proxy:    m.machine.Proxy,
 		Images:   m.machine.Images,
-		Volumes:  volumes.NewAgent(m.machine.Volumes, m.identity().NodeID, m.connect.Node, m.log.With("part", "volumes")),
+		Volumes:  volumes.NewAgent(m.machine.Volumes, m.identity().NodeID, m.connect.Node, m.log.With("part", "volumes")).InCluster(m.identity().ClusterID),
 		Logs:     m.machine.Logs,
 		Managers: m.settings.Managers,
 		Recovery: m.recoveryPeer.recovery, Announced: m.recoveryPeer.announced,

@@ -36,6 +36,7 @@ func (l *daemonRun) machine(applied, named func(index uint64)) (*node.Machine, e
 	kept := volumes.New(filepath.Join(n.dir, "volumes"))
 	kept.Kernel = volumeKernel{n, l.host.dead}
 	n.volumeStore.Store(kept)
+	l.store.Store(kept)
 	kept.Fetch = func(ctx context.Context, r *dispatchpb.FetchFileRequest) (*dispatchpb.FetchFileResponse, error) {
 		return node.FetchFile(ctx, l.node, r)
 	}
@@ -56,7 +57,7 @@ func (l *daemonRun) machine(applied, named func(index uint64)) (*node.Machine, e
 		Describe: l.describeMachine,
 		Troubles: trouble.New(slog.New(slog.DiscardHandler), trouble.Check{Name: "log drivers", Look: l.checkLogDrivers, Warning: true}),
 		Run:      untilDone,
-		Release:  func(context.Context) error { return nil },
+		Release:  func(context.Context) error { l.store.Store(nil); return nil },
 
 		Responses:     n.Responses.sample,
 		Repositories:  n.cluster.Repositories,

@@ -71,6 +71,8 @@ type Node struct {
 
 // daemonRun is one run of a node's daemon.
 type daemonRun struct {
+	store atomic.Pointer[volumes.Store] // nil outside a cluster
+
 	images imageStore
 	of     *Node
 	host   *host
@@ -200,7 +202,7 @@ func (l *daemonRun) config() node.Config {
 		Repositories: n.cluster.Repositories,
 		KeepStats:    n.cluster.cfg.KeepStats,
 		Content:      emptyPeerService{},
-		Services:     registerStandalone,
+		Services:     l.registerStandalone,
 		Images:       n.cluster.Registry,
 		Log:          l.logger(),
 	}

@@ -351,6 +351,10 @@ var causes = map[whypb.Cause]Explanation{
 		"Remove the cause, or choose another node: muster volume update --standby NODE VOLUME",
 		"If the volume's node or data is lost: muster volume failover VOLUME",
 	}},
+	whypb.Cause_CAUSE_STANDBY_ORPHANED: {"orphaned standby", waiting, []string{
+		"On {node}, turn it into a volume before a service starts without its data: muster volume standby restore STANDBY",
+		"If the data is not needed, on {node}: muster volume standby rm STANDBY",
+	}},
 	whypb.Cause_CAUSE_NODE_INACTIVE: {"not active", verdictOK, []string{
 		"To give it tasks again: muster node update --availability active {node}",
 	}},

@@ -32,6 +32,7 @@ type Agent struct {
 	wake   wait.Signal
 
 	standbys *standby.Keeper
+	enter    sync.Once // calls Store.enterCluster
 
 	mu        sync.Mutex
 	incoming  map[string]*clusterpb.Volume // volumes moving to this node or failing over from it, by name
@@ -43,10 +44,15 @@ type Agent struct {
 // NewAgent returns the agent of a node. dial connects to another node's control port.
 func NewAgent(s *Store, nodeID string, dial func(nodeID, addr string) (*grpc.ClientConn, error), log *slog.Logger) *Agent {
 	a := &Agent{store: s, nodeID: nodeID, dial: dial, log: log, wake: wait.NewSignal(), transfers: make(map[string]*transfer)}
-	a.standbys = standby.New(standby.Config{
-		Dir: filepath.Join(s.dir, standbyDir), NodeID: nodeID, Dial: dial, Log: log, Replica: s.replica, Trash: s.trash, Changed: s.changed.Notify,
-		Lock: func(ctx context.Context, names []string) (func(), error) { return s.lock(ctx, names, forReplica) },
-	})
+	a.standbys = s.newKeeper(standby.Config{NodeID: nodeID, Dial: dial, Log: log})
+	s.keeper.Store(a.standbys)
+	return a
+}
+
+// InCluster sets the ID of the node's cluster, and returns a. The agent then keeps the copies that other clusters have
+// left on the disk. It must precede all other calls.
+func (a *Agent) InCluster(clusterID string) *Agent {
+	a.standbys.ClusterID = clusterID
 	return a
 }
 
@@ -109,6 +115,9 @@ func (a *Agent) Order(list []*clusterpb.Volume) (err error) {
 			err = errors.Join(err, a.releaseMoved(v))
 		}
 	}
+	if len(list) > 0 || a.hasOrders() { // the first list is from the disk, and a new member has none
+		a.enter.Do(func() { err = errors.Join(err, a.store.enterCluster(a.standbys.ClusterID, list)) })
+	}
 	err = errors.Join(err, a.store.Order(list))
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -120,6 +129,12 @@ func (a *Agent) Order(list []*clusterpb.Volume) (err error) {
 	}
 	a.incoming, a.sending, a.sources = incoming, sending, sources
 	return err
+}
+
+func (a *Agent) hasOrders() bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.incoming != nil
 }
 
 // ownPart returns a record with only this node's copies. It has a standby order only if this node is its source.

@@ -149,6 +149,7 @@ func (l Local) Leave() {
 	l.Store.mu.Lock()
 	defer l.Store.mu.Unlock()
 	l.Store.orders = nil
+	l.Store.keeper.Store(nil)
 	clear(l.Store.listed)
 	_ = l.Store.Users.updateCopies() // on failure, the next daemon clears the file
 }

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/containerd/containerd/v2/core/mount"
@@ -22,6 +23,7 @@ import (
 	"github.com/muster/muster/proto/id"
 	"github.com/muster/muster/proto/volume"
 	"github.com/muster/muster/worker/volumes/internal/mirror"
+	"github.com/muster/muster/worker/volumes/internal/standby"
 	"github.com/muster/muster/worker/volumes/internal/swap"
 )
 
@@ -48,6 +50,8 @@ type Store struct {
 
 	dir  string
 	swap *swap.Dir
+	// keeper is that of the Agent. It is nil outside a cluster.
+	keeper atomic.Pointer[standby.Keeper]
 
 	devices, fills singleflight.Group // by volume; a server may take minutes to respond
 	changed        wait.Signal        // signals changes to the volumes or their users

@@ -32,7 +32,7 @@ var (
 var placeholders = map[string]source{
 	"BACKUP": from(backupIDs), "CONFIG": configs, "CONTEXT": from(plain(contextcmd.Names)), "IMAGE": images, "JOB": from(jobNames),
 	"NETWORK": networks, "NODE": nodesAndSelf, "ROLE": roles, "SECRET": secrets, "SERVICE": services, "SNAPSHOT": from(snapshotNames),
-	"STACK": stacks, "TARGET": targets, "TASK": tasks, "USER": users, "VOLUME": volumes,
+	"STACK": stacks, "STANDBY": from(standbyIDs), "TARGET": targets, "TASK": tasks, "USER": users, "VOLUME": volumes,
 
 	"DESTINATION": files, "DIRECTORY": files, "FILE": files,
 

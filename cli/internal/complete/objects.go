@@ -110,6 +110,15 @@ func snapshotNames(ctx context.Context, env *command.Env, args []string) ([]stri
 	return each(r.GetSnapshots(), (*nodepb.VolumeSnapshot).GetName), err
 }
 
+func standbyIDs(ctx context.Context, env *command.Env, _ []string) ([]string, error) {
+	node, err := command.Client(env, standalonepb.NewStorageServiceClient)()
+	if err != nil {
+		return nil, err
+	}
+	r, err := node.ListLocalStandbys(ctx, &standalonepb.ListLocalStandbysRequest{})
+	return each(r.GetStandbys(), (*standalonepb.LocalStandby).GetId), err
+}
+
 // backupIDs lists the backups of the volume that the first argument names.
 func backupIDs(ctx context.Context, env *command.Env, args []string) (ids []string, _ error) {
 	api, err := command.Client(env, backuppb.NewVolumeBackupServiceClient)()

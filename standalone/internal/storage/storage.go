@@ -83,6 +83,23 @@ func (s Server) RestoreVolumeSnapshot(ctx context.Context, r *nodepb.RestoreVolu
 	return s.data().RestoreVolumeSnapshot(ctx, r)
 }
 
+// ListLocalStandbys lists the standbys on the disk.
+func (s Server) ListLocalStandbys(ctx context.Context, _ *standalonepb.ListLocalStandbysRequest) (*standalonepb.ListLocalStandbysResponse, error) {
+	list, err := s.local().Standbys(ctx, true)
+	return &standalonepb.ListLocalStandbysResponse{Standbys: list}, err
+}
+
+// RestoreLocalStandby turns standbys into volumes.
+func (s Server) RestoreLocalStandby(ctx context.Context, r *standalonepb.RestoreLocalStandbyRequest) (*standalonepb.RestoreLocalStandbyResponse, error) {
+	names, err := s.local().RestoreStandby(ctx, r.GetId(), r.GetTargets())
+	return &standalonepb.RestoreLocalStandbyResponse{Volumes: names}, err
+}
+
+// RemoveLocalStandby deletes a standby.
+func (s Server) RemoveLocalStandby(ctx context.Context, r *standalonepb.RemoveLocalStandbyRequest) (*standalonepb.RemoveLocalStandbyResponse, error) {
+	return &standalonepb.RemoveLocalStandbyResponse{}, s.local().RemoveStandby(ctx, r.GetId())
+}
+
 // MeasureItems lists the items of a kind, with their sizes.
 func (s Server) MeasureItems(r *systempb.MeasureItemsRequest, stream standalonepb.StorageService_MeasureItemsServer) error {
 	return s.Disk.MeasureItems(r, stream)

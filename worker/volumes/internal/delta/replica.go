@@ -38,6 +38,11 @@ type Replica struct {
 
 func (r Replica) path(name string) string { return filepath.Join(r.Dir, name) }
 
+// HasContent reports whether a round was ever committed. It changes nothing, so it needs no serialization.
+func (r Replica) HasContent() bool {
+	return exists(r.path(manifestFile)) || exists(r.path(committedDir))
+}
+
 // Base returns the argument for the next [Source.Send]. It is empty if the replica is empty or damaged.
 func (r Replica) Base() (string, error) {
 	version, err := r.version()

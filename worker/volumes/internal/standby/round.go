@@ -189,6 +189,9 @@ func (r *round) base(name string) (*nodepb.StandbyBase, error) {
 	if order.GetSource() != r.order.GetSource() || order.GetSourceAddr() == "" {
 		return nil, errors.New("it belongs to the same round, but its data is not available on the source")
 	}
+	if err := r.setAside(name); err != nil {
+		return nil, fmt.Errorf("keep the standby of another cluster: %w", err)
+	}
 	replica := r.Replica(r.Path(name))
 	if saved.Round != nil {
 		if err := replica.Commit(saved.Version); err != nil && !errors.Is(err, fs.ErrNotExist) { // the round replaces a lost version

@@ -42,6 +42,11 @@ type SavedRound struct {
 	Epoch uint64 `json:"epoch,omitempty"`
 	// Partial is as in volume.StandbyPartial.
 	Partial bool `json:"partial,omitempty"`
+	// Cluster and Node are the IDs under which the host last had the round's order. Release 0.4.0 recorded neither.
+	Cluster string `json:"cluster,omitempty"`
+	Node    string `json:"node,omitempty"`
+	// Size is the volume's size option.
+	Size string `json:"size,omitempty"`
 }
 
 // Config connects a Keeper to its node.
@@ -49,8 +54,10 @@ type Config struct {
 	// Dir contains a replica for each standby.
 	Dir    string
 	NodeID string
-	Dial   func(nodeID, addr string) (*grpc.ClientConn, error)
-	Log    *slog.Logger
+	// ClusterID may be set until the first call of Order.
+	ClusterID string
+	Dial      func(nodeID, addr string) (*grpc.ClientConn, error)
+	Log       *slog.Logger
 	// Replica opens the replica in a directory, and Trash deletes it. Lock reserves the replicas of volumes.
 	Replica func(dir string) delta.Replica
 	Trash   func(dir string) error
@@ -74,15 +81,19 @@ type Keeper struct {
 	epoch     uint64                // the recovery epoch of orders
 	rounds    map[string]SavedRound // never modified
 	attempts  map[string]attempt
+	// claimed has the standbys that were made under another ID, and whose order this node has received.
+	claimed map[string]bool
+	sizes   map[string]string // the size options of the ordered volumes
 }
 
 // New loads the standbys in cfg.Dir.
 func New(cfg Config) *Keeper {
-	k := &Keeper{Config: cfg, wake: wait.NewSignal(), attempts: make(map[string]attempt)}
+	k := &Keeper{Config: cfg, wake: wait.NewSignal(), attempts: make(map[string]attempt), claimed: make(map[string]bool)}
 	if raw, err := os.ReadFile(k.Path(roundsFile)); err == nil && json.Unmarshal(raw, &k.rounds) != nil {
 		k.Log.Warn("the record of the standbys is damaged, so each needs a new round", "file", k.Path(roundsFile))
 		k.rounds = nil
 	}
+	k.addUnrecorded()
 	return k
 }
 
@@ -99,7 +110,7 @@ func (k *Keeper) SetEpoch(epoch uint64) { k.nextEpoch.Store(epoch) }
 
 // applies reports whether a volume's order concerns this node. k.mu must be held.
 func (k *Keeper) applies(v *clusterpb.Volume) bool {
-	switch o, last := v.GetStandby(), k.rounds[v.GetId()].Round; {
+	switch o, last := v.GetStandby(), k.own(v.GetId()).Round; {
 	case o == nil:
 		return false
 	case k.orders == nil && last.GetOrderedAt().AsTime().After(o.GetCreatedAt().AsTime()):
@@ -114,8 +125,8 @@ func (k *Keeper) applies(v *clusterpb.Volume) bool {
 // unclaimed reports whether the node has a standby from before a recovery that is not for the given order, which may be nil.
 // It may be the newest copy, so it is neither refreshed nor deleted. k.mu must be held.
 func (k *Keeper) unclaimed(name string, order *clusterpb.VolumeStandby) bool {
-	saved, ok := k.rounds[name]
-	return ok && saved.Epoch < k.epoch && !proto.Equal(saved.Round.GetOrderedAt(), order.GetCreatedAt()) && k.hasReplica(name)
+	saved := k.own(name)
+	return saved.Round != nil && saved.Epoch < k.epoch && !proto.Equal(saved.Round.GetOrderedAt(), order.GetCreatedAt()) && k.hasReplica(name)
 }
 
 // Order selects this node's orders.
@@ -127,7 +138,9 @@ func (k *Keeper) Order(list []*clusterpb.Volume) {
 		k.wake.Notify()
 	}
 	orders := make(map[string]*clusterpb.VolumeStandby)
+	k.sizes = make(map[string]string)
 	for _, v := range list {
+		k.claim(v)
 		if !k.applies(v) || k.unclaimed(v.GetId(), v.GetStandby()) {
 			continue
 		}
@@ -136,7 +149,7 @@ func (k *Keeper) Order(list []*clusterpb.Volume) {
 		if o.GetTarget() == k.NodeID && !volume.Transferring(v.GetMove()) {
 			own.SourceAddr = o.GetSourceAddr()
 		}
-		orders[v.GetId()] = own
+		orders[v.GetId()], k.sizes[v.GetId()] = own, v.GetSpec().GetOptions()[volume.SizeOption]
 	}
 	if !k.confirmed || !maps.EqualFunc(k.orders, orders, func(a, b *clusterpb.VolumeStandby) bool { return proto.Equal(a, b) }) {
 		k.wake.Notify()
@@ -153,7 +166,7 @@ func (k *Keeper) Last(name string) (*clusterpb.VolumeStandby, SavedRound) {
 
 // current returns the last round of a volume, unless it was for another order or its replica is gone. k.mu must be held.
 func (k *Keeper) current(name string) SavedRound {
-	if saved := k.rounds[name]; proto.Equal(saved.Round.GetOrderedAt(), k.orders[name].GetCreatedAt()) && k.hasReplica(name) {
+	if saved := k.own(name); proto.Equal(saved.Round.GetOrderedAt(), k.orders[name].GetCreatedAt()) && k.hasReplica(name) {
 		return saved
 	}
 	return SavedRound{}
@@ -184,7 +197,7 @@ func (k *Keeper) Report() (list []*clusterpb.NodeVolume) {
 	return list
 }
 
-// merge returns the last rounds after a change. Those with an order get the current epoch.
+// merge returns the last rounds after a change. Those with an order get the current epoch and IDs.
 func (k *Keeper) merge(changed map[string]SavedRound) (map[string]SavedRound, error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -192,8 +205,12 @@ func (k *Keeper) merge(changed map[string]SavedRound) (map[string]SavedRound, er
 	maps.Copy(rounds, k.rounds)
 	maps.Copy(rounds, changed)
 	for name, saved := range rounds {
+		if k.foreign(name) {
+			continue
+		}
 		if !k.unclaimed(name, k.orders[name]) {
-			saved.Epoch = max(saved.Epoch, k.epoch)
+			saved.Epoch, saved.Cluster, saved.Node = max(saved.Epoch, k.epoch), k.ClusterID, k.NodeID
+			saved.Size = cmp.Or(k.sizes[name], saved.Size)
 			rounds[name] = saved
 		} else if changed[name].Round != nil {
 			return nil, errors.New("the cluster was recovered during the round")
@@ -292,7 +309,7 @@ func (k *Keeper) keep(ctx context.Context, name string) {
 	}
 }
 
-// dropObsolete deletes a replica that the current order does not cover.
+// dropObsolete deletes a replica of this cluster that the current order does not cover.
 func (k *Keeper) dropObsolete(ctx context.Context, name string) error {
 	unlock, err := k.Lock(ctx, []string{name})
 	if err != nil {
@@ -301,9 +318,9 @@ func (k *Keeper) dropObsolete(ctx context.Context, name string) error {
 	defer unlock()
 	k.mu.Lock()
 	obsolete := k.orders[name] == nil || k.rounds[name].Round != nil && k.current(name).Round == nil
-	unclaimed := k.unclaimed(name, k.orders[name])
+	kept := k.foreign(name) || k.unclaimed(name, k.orders[name])
 	k.mu.Unlock()
-	if !obsolete || unclaimed {
+	if !obsolete || kept {
 		return nil
 	}
 	if err := k.Trash(k.Path(name)); err != nil && !errors.Is(err, os.ErrNotExist) {

@@ -47,6 +47,7 @@ func memberChecks(m *member) *trouble.Watch {
 		check("keys", whypb.Cause_CAUSE_REKEY_FAILED, failOn(m.guard.keeper.Warnings)),
 		check("raft", whypb.Cause_CAUSE_STATE_DIVERGED, failOn(m.guard.watcher.Warnings)),
 		check("standby", whypb.Cause_CAUSE_STANDBY_ORPHANED, volumes.Local{Store: m.machine.Volumes}.ForeignStandbys),
+		check("staging", whypb.Cause_CAUSE_STAGING_SPACE_LOW, volumes.Local{Store: m.machine.Volumes}.StagingSpace),
 	)
 }
 

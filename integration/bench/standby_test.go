@@ -37,7 +37,7 @@ func BenchmarkStandby(b *testing.B) {
 			stop := db.Pgbench()
 
 			sourcePeak, targetPeak := watchPeak(b, source), watchPeak(b, target)
-			staging, before := filepath.Join(source.StateDir(), "volumes/.captures/db/standby/_data"), filepath.Join(b.TempDir(), "before")
+			staging, before := filepath.Join(source.StateDir(), "volumes/.captures/db/backup/_data"), filepath.Join(b.TempDir(), "before")
 			first := standbyRound(b, target, time.Hour, nil)
 			if _, err := nodes.Output(b.Context(), "cp", "-a", staging, before); err != nil {
 				b.Fatal(err)

@@ -355,6 +355,11 @@ var causes = map[whypb.Cause]Explanation{
 		"On {node}, turn it into a volume before a service starts without its data: muster volume standby restore STANDBY",
 		"If the data is not needed, on {node}: muster volume standby rm STANDBY",
 	}},
+	whypb.Cause_CAUSE_STAGING_SPACE_LOW: {"little space for backups", waiting, []string{
+		"Free space on {node}, or put its state directory on a larger disk, or on XFS or Btrfs, where the copy needs no space.",
+		"Or move the volume to another node: muster volume move --to NODE VOLUME",
+		"Or back up only a dump that a muster.snapshot.pre hook writes to another volume.",
+	}},
 	whypb.Cause_CAUSE_NODE_INACTIVE: {"not active", verdictOK, []string{
 		"To give it tasks again: muster node update --availability active {node}",
 	}},

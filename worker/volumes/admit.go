@@ -65,6 +65,9 @@ func (r *Users) tryTask(task *user) (reason string, err error) {
 			return volume.ContainerWait(c.Name, storage), nil
 		}
 	}
+	if reason := r.store.cancelReaders(task.written()...); reason != "" {
+		return reason, nil
+	}
 	for _, c := range containers {
 		if storage := contested(c, task, orders); storage != "" {
 			c.Displaced = fmt.Sprintf("service %s has taken over %s", task.Service, storage)
@@ -151,6 +154,9 @@ func (r *Users) tryContainer(c *user, automatic bool) (refusal, error) {
 		if refused := r.conflict(c, other); refused.reason != "" {
 			return refused, nil
 		}
+	}
+	if reason := r.store.cancelReaders(c.written()...); reason != "" {
+		return refusal{reason, handoverTimeout, true}, nil
 	}
 	return refusal{}, r.put(c)
 }

@@ -171,6 +171,7 @@ func (a *Agent) Run(ctx context.Context) error {
 	var running sync.WaitGroup
 	defer running.Wait()
 	running.Go(func() { a.standbys.Run(ctx) })
+	running.Go(func() { a.store.watchSpace(ctx) })
 	defer a.stopExcept(nil)
 	for {
 		select {

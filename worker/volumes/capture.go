@@ -28,12 +28,14 @@ type purpose string
 
 const (
 	forSnapshot purpose = "snapshots"
-	forBackup   purpose = "backup"
-	forStandby  purpose = "standby"
+	// forBackup is the staging copy, which standby rounds share. forStandby is their substitute during a long backup.
+	forBackup  purpose = "backup"
+	forStandby purpose = "standby"
 	// These purposes are only locks.
 	forFreeze  purpose = "freeze"
 	forReplica purpose = "replica"
 	forRestore purpose = "restore"
+	forRound   purpose = "round"
 )
 
 // captureKey identifies a lock or a staging copy.

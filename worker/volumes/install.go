@@ -24,6 +24,7 @@ func (s *Store) install(ctx context.Context, r swap.Request, drafts map[string]d
 	defer s.changed.Notify()
 	paths := make(map[string]string)
 	for name, next := range drafts {
+		s.cancelReaders(name)
 		next.markInstalled()
 		paths[name] = string(next)
 	}

@@ -148,9 +148,10 @@ func (l Local) Damage(context.Context) error { return l.Store.swap.Recover() }
 func (l Local) Leave() {
 	l.Store.mu.Lock()
 	defer l.Store.mu.Unlock()
-	l.Store.orders = nil
+	l.Store.orders, l.Store.spaceWarning = nil, nil
 	l.Store.keeper.Store(nil)
 	clear(l.Store.listed)
+	clear(l.Store.unstaged)
 	_ = l.Store.Users.updateCopies() // on failure, the next daemon clears the file
 }
 

@@ -118,6 +118,8 @@ func isDueForRemoval(s *Store, name string) bool {
 // discard hides a volume by renaming it, and deletes it in the background. Its name may be reused
 // before the deletion finishes.
 func (s *Store) discard(v directory) error {
+	s.cancelReaders(filepath.Base(string(v)))
+	delete(s.unstaged, filepath.Base(string(v)))
 	// Drop the snapshots first, so that a later volume with this name cannot inherit them.
 	if err := s.dropCaptures(filepath.Base(string(v)), forSnapshot, forBackup, forStandby); err != nil {
 		return err

@@ -4,18 +4,26 @@ import (
 	"context"
 	"crypto/rand"
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"time"
 
 	"golang.org/x/sys/unix"
 
+	"github.com/muster/muster/internal/volume/policy/snapshothook"
 	"github.com/muster/muster/worker/volumes/internal/capture"
 )
 
 // capturesDir has a directory for each volume with snapshots or staging copies. They are outside the volume's own
 // directory, so that they survive a restore and do not count towards its size limit.
 const capturesDir = ".captures"
+
+// stagingTimeout is how long a standby round waits for a backup. It is less than the delay that makes a standby stale.
+const stagingTimeout = 15 * time.Second
+
+const stagingRemedy = "free space, put the state directory on XFS or Btrfs or a larger disk, move the volume, " +
+	"stop its writers during the backup, or back up only a dump that a " + snapshothook.PreLabel + " hook writes to another volume"
 
 func (s *Store) captureDir(name string, p purpose) string {
 	return filepath.Join(s.dir, capturesDir, name, string(p))
@@ -31,6 +39,32 @@ func (s *Store) capture(ctx context.Context, names []string, p purpose, maxPause
 	if err != nil {
 		return nil, err
 	}
+	return s.refresh(ctx, names, p, maxPause, unlock)
+}
+
+// captureForRound captures volumes for a standby round. An upload can occupy their staging copies for hours, so the round
+// then uses second copies, if they fit.
+func (s *Store) captureForRound(ctx context.Context, names []string, maxPause time.Duration) (*capture.Capture, error) {
+	timeout := stagingTimeout
+	if exists(s.captureDir(names[0], forStandby)) {
+		timeout = 0
+	}
+	waiting, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	if unlock, err := s.lock(waiting, names, forBackup); err == nil {
+		for _, name := range names {
+			_ = s.dropStaging(name, forStandby) // the next round tries again
+		}
+		return s.refresh(ctx, names, forBackup, maxPause, unlock)
+	}
+	if c, err := s.capture(ctx, names, forStandby, maxPause); !errors.Is(err, unix.ENOSPC) {
+		return c, err
+	}
+	return s.capture(ctx, names, forBackup, maxPause)
+}
+
+// refresh implements capture for locked staging copies.
+func (s *Store) refresh(ctx context.Context, names []string, p purpose, maxPause time.Duration, unlock func()) (*capture.Capture, error) {
 	c := capture.New()
 	s.mu.Lock()
 	for _, name := range names {
@@ -41,7 +75,7 @@ func (s *Store) capture(ctx context.Context, names []string, p purpose, maxPause
 		c.Copies[name] = s.staging[key]
 	}
 	s.mu.Unlock()
-	err = s.take(ctx, c, maxPause)
+	err := s.take(ctx, c, maxPause)
 	c.Release = func() {
 		unlock()
 		for _, name := range names {
@@ -50,11 +84,14 @@ func (s *Store) capture(ctx context.Context, names []string, p purpose, maxPause
 			}
 		}
 	}
-	if err != nil {
-		c.Release()
-		return nil, err
+	if err == nil {
+		return c, nil
 	}
-	return c, nil
+	c.Release()
+	if errors.Is(err, unix.ENOSPC) {
+		return nil, fmt.Errorf("no space for a staging copy: %w; %s", err, stagingRemedy)
+	}
+	return nil, err
 }
 
 // staged returns the volumes that have a directory for a purpose, sorted.

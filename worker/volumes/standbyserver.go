@@ -106,28 +106,50 @@ func (s StandbyServer) FetchStandby(r *nodepb.FetchStandbyRequest, stream nodepb
 			maxPause = min(cmp.Or(maxPause, limit), limit)
 		}
 	}
-	defer func() { _ = dropUnsent(s.Store) }() // an order may end during the round; the next order reports an error
-	c, err := s.Store.capture(stream.Context(), names, forStandby, maxPause)
+	return s.sendRound(r, stream, names, maxPause)
+}
+
+func (s StandbyServer) sendRound(r *nodepb.FetchStandbyRequest, stream nodepb.StandbyService_FetchStandbyServer, names []string, maxPause time.Duration) error {
+	defer func() { _ = dropUnsent(s.Store, names...) }() // an order may end during the round; the next order reports an error
+	unlock, err := s.Store.lock(stream.Context(), names, forRound)
+	if err != nil {
+		return err
+	}
+	defer unlock()
+	started := false
+	sendAll := func(ctx context.Context, c *capture.Capture) error {
+		started = true
+		for _, base := range r.GetVolumes() {
+			if err := s.send(ctx, stream, c, base); err != nil {
+				return err
+			}
+		}
+		return nil
+	}
+	if err := s.Store.readInPlace(stream.Context(), names, sendAll); started || !errors.Is(err, errHasWriter) {
+		return err // the target repeats a round that a writer has interrupted
+	}
+	for _, name := range names {
+		if err := os.MkdirAll(s.Store.standbyIndex(name), 0o700); err != nil { // dropUnsent then finds the copy of a failed round
+			return err
+		}
+	}
+	c, err := s.Store.captureForRound(stream.Context(), names, maxPause)
 	if err != nil {
 		return err
 	}
 	defer c.Release()
-	for _, base := range r.GetVolumes() {
-		if err := s.send(stream, c, base); err != nil {
-			return err
-		}
-	}
-	return nil
+	return sendAll(stream.Context(), c)
 }
 
-func (s StandbyServer) send(stream nodepb.StandbyService_FetchStandbyServer, c *capture.Capture, base *nodepb.StandbyBase) error {
+func (s StandbyServer) send(ctx context.Context, stream nodepb.StandbyService_FetchStandbyServer, c *capture.Capture, base *nodepb.StandbyBase) error {
 	src := delta.Source{Dir: c.Dir(base.GetName()), Index: s.Store.standbyIndex(base.GetName())}
 	origin, err := s.origin(base, src.Dir)
 	if err != nil {
 		return err
 	}
 	w := chunk.Writer(func(data []byte) error { return stream.Send(&nodepb.FetchStandbyResponse{Data: data}) })
-	if err := s.Store.sendChanges(stream.Context(), w, src, base.GetVersion(), false); err != nil {
+	if err := s.Store.sendChanges(ctx, w, src, base.GetVersion(), false); err != nil {
 		return err
 	}
 	return stream.Send(&nodepb.FetchStandbyResponse{
@@ -151,16 +173,17 @@ func (s StandbyServer) origin(base *nodepb.StandbyBase, content string) (origin 
 		base.GetName(), loss, errdefs.ErrFailedPrecondition)
 }
 
-// dropUnsent deletes the staging copies and indexes of the volumes that the node no longer sends to a standby.
-func dropUnsent(s *Store) error {
-	names := s.staged(forStandby)
+// dropUnsent deletes the staging copies and indexes of the volumes that the node no longer sends to a standby. It
+// checks the given volumes and those with an index. A scheduled backup creates the staging copy again.
+func dropUnsent(s *Store, names ...string) error {
+	names = append(s.staged(forStandby), names...)
 	indexes, err := readDir(s.standbyIndex(""))
 	for _, d := range indexes {
 		names = append(names, d.Name())
 	}
 	for _, name := range names {
 		if s.ordered(name).GetStandby() == nil {
-			err = errors.Join(err, s.dropStaging(name, forStandby), os.RemoveAll(s.standbyIndex(name)))
+			err = errors.Join(err, s.dropStaging(name, forBackup), s.dropStaging(name, forStandby), os.RemoveAll(s.standbyIndex(name)))
 		}
 	}
 	return err

@@ -60,8 +60,13 @@ type Store struct {
 	orders map[string]*clusterpb.Volume     // nil outside a cluster
 	listed map[string]*clusterpb.NodeVolume // the volumes with data that Held has returned, by name
 
-	locked  map[captureKey]bool // guarded by mu, like staging
+	locked  map[captureKey]bool // guarded by mu, like the next three
 	staging map[captureKey]*mirror.Mirror
+	readers []*reader
+	// unstaged has the volumes that were backed up in place, and that need a staging copy once they have a writer.
+	unstaged map[string]bool
+
+	spaceWarning error // guarded by mu
 
 	downloads map[string]download // by volume; guarded by mu
 }
@@ -75,6 +80,7 @@ func New(dir string) *Store {
 		Kernel: linux{}, Containers: func(string) []string { return nil }, Publish: func(*eventspb.Event) {},
 		dir: dir, swap: swap.New(dir), changed: wait.NewSignal(), listed: make(map[string]*clusterpb.NodeVolume),
 		locked: make(map[captureKey]bool), staging: make(map[captureKey]*mirror.Mirror), downloads: make(map[string]download),
+		unstaged: make(map[string]bool),
 	}
 	s.Users = loadUsers(s)
 	return s
@@ -123,6 +129,11 @@ func (s *Store) acquire(ctx context.Context, taskID string, n int, m *clusterpb.
 	if name != "" {
 		v = s.named(name)
 		if err := s.claim(at, name, writable, standalone); err != nil {
+			return "", err
+		}
+	}
+	if name != "" && writable { // the caller may fill the volume or change its group before a process starts
+		if err := s.stopReaders(ctx, name); err != nil {
 			return "", err
 		}
 	}

@@ -101,6 +101,7 @@ func writeRecord(dir string, raw []byte) error {
 // adopt records a user that is already running. The store must be locked.
 func (r *Users) adopt(u *user) {
 	if u.hasStorage() {
+		r.store.cancelReaders(u.written()...)
 		r.byID[u.id] = u
 		_ = r.put(u) // the user runs regardless, and the next daemon adopts it again
 	}

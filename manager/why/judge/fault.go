@@ -53,6 +53,7 @@ func depth(cause whypb.Cause) int {
 		whypb.Cause_CAUSE_CDI_SPEC_INVALID,
 		whypb.Cause_CAUSE_RECORD_DAMAGED,
 		whypb.Cause_CAUSE_STANDBY_ORPHANED,
+		whypb.Cause_CAUSE_STAGING_SPACE_LOW,
 		whypb.Cause_CAUSE_GOSSIP_FAILED,
 		whypb.Cause_CAUSE_PROMOTION_FAILED,
 		whypb.Cause_CAUSE_REKEY_FAILED,

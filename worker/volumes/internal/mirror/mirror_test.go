@@ -211,3 +211,20 @@ func TestTreeThatCannotFitIsNotCopied(t *testing.T) {
 		finish(t, &Mirror{Source: m.Source, Target: m.Target, CheckSpace: m.CheckSpace})
 	})
 }
+
+// BenchmarkUnchangedFiles measures the pause for 50,000 files that have not changed.
+func BenchmarkUnchangedFiles(b *testing.B) {
+	m := &Mirror{Source: b.TempDir(), Target: b.TempDir(), TrustChangeTimes: true, CheckSpace: func(int64) error { return nil }}
+	if out, err := exec.Command("sh", "-ec", `cd "$0"; seq 50000 | xargs touch`, m.Source).CombinedOutput(); err != nil {
+		b.Fatalf("%v: %s", err, out)
+	}
+	settle()
+	if err := m.CatchUp(b.Context()); err != nil {
+		b.Fatal(err)
+	}
+	for b.Loop() {
+		if _, err := m.Finish(b.Context()); err != nil {
+			b.Fatal(err)
+		}
+	}
+}

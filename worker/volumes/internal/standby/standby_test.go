@@ -27,3 +27,34 @@ func TestOrdersForAnExistingStandby(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyItsOwnClusterMayDeleteAStandby(t *testing.T) {
+	ordered := &timestamppb.Timestamp{Seconds: 1}
+	for name, tt := range map[string]struct {
+		saved         SavedRound
+		epoch         uint64
+		hasOrder, own bool
+	}{
+		"same node":                         {SavedRound{Cluster: "c", Node: "n"}, 0, false, true},
+		"joined again":                      {SavedRound{Cluster: "c", Node: "former"}, 0, false, true},
+		"before a recovery":                 {SavedRound{Cluster: "c", Node: "former", Epoch: 5}, 9, false, true},
+		"another recovery of the backup":    {SavedRound{Cluster: "c", Node: "former", Epoch: 9}, 9, false, false},
+		"joined again after a recovery":     {SavedRound{Cluster: "c", Node: "former", Epoch: 9}, 9, true, true},
+		"another cluster":                   {SavedRound{Cluster: "other", Node: "former"}, 0, true, false},
+		"another cluster, in a later epoch": {SavedRound{Cluster: "other", Node: "former"}, 9, false, false},
+		"no cluster recorded":               {SavedRound{}, 0, false, false},
+		"no cluster recorded, same order":   {SavedRound{}, 0, true, true},
+	} {
+		tt.saved.Round = &clusterpb.StandbyRound{OrderedAt: ordered}
+		k := New(Config{Dir: t.TempDir(), NodeID: "n", ClusterID: "c"})
+		k.rounds["data"] = tt.saved
+		v := &clusterpb.Volume{Id: "data"}
+		if tt.hasOrder {
+			v.Standby = &clusterpb.VolumeStandby{CreatedAt: ordered, Target: "n"}
+		}
+		k.SetEpoch(tt.epoch)
+		if k.Order([]*clusterpb.Volume{v}); k.foreign("data") == tt.own {
+			t.Errorf("%s: foreign is %t", name, tt.own)
+		}
+	}
+}

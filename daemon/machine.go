@@ -149,7 +149,12 @@ func (r *runtime) describe(ctx context.Context, given describe.Given) (*clusterp
 	if plain, encrypted, err := ingress.TaskMTU(underlay); err == nil {
 		given.MTU, given.EncryptedMTU = uint32(max(0, plain)), uint32(max(0, encrypted))
 	}
-	return describe.Node(given)
+	d, err := describe.Node(given)
+	if err != nil {
+		return nil, err
+	}
+	d.ComparesVolumes = volumes.Local{Store: r.volumes}.ComparesVolumes()
+	return d, nil
 }
 
 // release frees the resources that only containers need, after the node has left its cluster. containerd keeps running

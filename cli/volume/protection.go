@@ -49,6 +49,9 @@ func checkApplied(env *command.Env, v *controlpb.VolumeView, written map[string]
 	if v.GetProtection() == nil && policy.NeedsCluster(written) {
 		return errors.New(`the labels are stored, but the leader's version has no volume backups or standbys: run "muster swarm upgrade"`)
 	}
+	if v.GetPauseWarning() != "" && policy.NeedsCluster(written) {
+		env.Warn("volume " + name(v) + ": " + command.Printable(v.GetPauseWarning()))
+	}
 	for _, problem := range append(policy.TornCopies(v.GetProtection(), nil, nil).Warnings(), v.GetProtection().GetProblems()...) {
 		env.Warn("volume " + name(v) + ": " + problem)
 	}

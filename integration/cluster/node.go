@@ -56,7 +56,10 @@ type Node struct {
 	// RouteTraffic is the traffic that the node's proxy reports, for any window; nil for none.
 	RouteTraffic atomic.Pointer[[]*routestatspb.RouteTraffic]
 
-	diskDelay   atomic.Int64 // a time.Duration
+	diskDelay atomic.Int64 // a time.Duration
+	// ComparesVolumes is part of the description that the next daemon reports.
+	ComparesVolumes atomic.Bool
+
 	volumeStore atomic.Pointer[volumes.Store]
 	starts      startLog
 	cluster     *Cluster

@@ -60,6 +60,9 @@ func (s *Store) checkSpace(need int64) error {
 	return nil
 }
 
+// ComparesVolumes reports whether each capture reads all data while the writers are frozen.
+func (l Local) ComparesVolumes() bool { return !stampsMappedWrites(l.Store.dir) }
+
 // stampsMappedWrites reports whether the file system of dir is known to update a file's change time when a process
 // writes to a clean page through mmap(2). tmpfs does not update the change time.
 func stampsMappedWrites(dir string) bool {

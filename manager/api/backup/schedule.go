@@ -12,6 +12,7 @@ import (
 	"github.com/muster/muster/internal/s3"
 	"github.com/muster/muster/internal/text"
 	"github.com/muster/muster/manager/api/once"
+	"github.com/muster/muster/manager/internal/volume/protect"
 	"github.com/muster/muster/proto/backup"
 	backuppb "github.com/muster/muster/proto/backup/v1"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -73,6 +74,7 @@ func (s *Server) SetBackupSchedule(ctx context.Context, r *backuppb.SetBackupSch
 			if s.Inspector != nil {
 				hazards = append(hazards, s.Inspector.Hazards(ctx)...)
 			}
+			hazards = append(hazards, protect.ScheduleWarnings(st)...)
 			b := st.Cluster().GetBackups()
 			return &backuppb.SetBackupScheduleResponse{Schedule: b, Hazards: hazards, KeyRotated: b != nil && b.GetVersion() == st.Secrets().GetBackupKeyIndex()}, nil
 		},

@@ -13,6 +13,7 @@ import (
 
 	"github.com/muster/muster/internal/errtext"
 	"github.com/muster/muster/internal/text"
+	"github.com/muster/muster/manager/internal/volume/protect"
 	"github.com/muster/muster/manager/internal/volume/standby"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
@@ -115,6 +116,7 @@ func usersOf(st *state.State) func(*controlpb.VolumeView) *controlpb.VolumeView 
 	services, tasks, protections := st.VolumeUsers(), state.VolumeTasks(st), state.VolumeProtections(st)
 	return func(v *controlpb.VolumeView) *controlpb.VolumeView {
 		v.Services, v.Protection = services[v.GetVolume().GetId()], protections[v.GetVolume().GetId()]
+		v.PauseWarning = protect.PauseWarning(st, v.GetVolume().GetId(), v.GetProtection())
 		for _, t := range tasks[v.GetVolume().GetId()] {
 			if n, _ := st.Node(t.GetNodeId()); !lifecycle.Down(n) {
 				v.Tasks++

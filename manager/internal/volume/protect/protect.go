@@ -132,6 +132,9 @@ func checkEffect(st *state.State, c *raftpb.Change, e Edit) error {
 // Warnings describes the settings of a declared volume that have no effect, and its copies that may be torn.
 func Warnings(st *state.State, v *clusterpb.VolumeSpec) (warnings []string) {
 	p := state.ResolveProtection(st, v, policy.Settings(v.GetLabels()))
+	if pause := PauseWarning(st, v.GetName(), p); pause != "" && policy.NeedsCluster(v.GetLabels()) {
+		warnings = append(warnings, fmt.Sprintf("volume %s: %s", v.GetName(), pause))
+	}
 	for _, problem := range append(p.GetProblems(), policy.TornCopies(p, nil, nil).Warnings()...) {
 		warnings = append(warnings, fmt.Sprintf("volume %s: %s", v.GetName(), problem))
 	}

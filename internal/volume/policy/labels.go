@@ -12,6 +12,7 @@ import (
 const (
 	BackupLabel   = "muster.backup"
 	KeepLabel     = "muster.backup.keep"
+	ShrinkLabel   = "muster.backup.shrink"
 	StandbyLabel  = "muster.standby"
 	IntervalLabel = "muster.standby.interval"
 	MaxPauseLabel = "muster.snapshot.max-pause"

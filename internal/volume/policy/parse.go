@@ -65,6 +65,10 @@ func Set(p *clusterpb.VolumeProtection, key, value string) (err error) {
 		}
 	case KeepLabel:
 		p.Retention, err = parseRetention(value)
+	case ShrinkLabel:
+		if p.AllowShrink = value == "allow"; !p.GetAllowShrink() && value != "hold" {
+			return errors.New("use hold or allow")
+		}
 	case StandbyLabel:
 		if !nodeName.MatchString(value) {
 			return errors.New("use a node's hostname or ID, or off")
@@ -77,7 +81,7 @@ func Set(p *clusterpb.VolumeProtection, key, value string) (err error) {
 	case MaxPauseLabel:
 		p.MaxPause, err = parseDuration(value, time.Millisecond, time.Hour, "1ms to 1h, such as 10s")
 	default:
-		err = fmt.Errorf("unknown setting: use %s, %s, %s, %s or %s", BackupLabel, KeepLabel, StandbyLabel, IntervalLabel, MaxPauseLabel)
+		err = fmt.Errorf("unknown setting: use %s, %s, %s, %s, %s or %s", BackupLabel, KeepLabel, ShrinkLabel, StandbyLabel, IntervalLabel, MaxPauseLabel)
 	}
 	return err
 }
@@ -107,10 +111,19 @@ const keepAll = "all"
 type rule struct {
 	name  string
 	count *uint32
+	// hours is the length of its periods.
+	hours float64
 }
 
 func rulesOf(r *clusterpb.BackupRetention) []rule {
-	return []rule{{"last", &r.Last}, {"hourly", &r.Hourly}, {"daily", &r.Daily}, {"weekly", &r.Weekly}, {"monthly", &r.Monthly}, {"yearly", &r.Yearly}}
+	return []rule{
+		{"last", &r.Last, 0},
+		{"hourly", &r.Hourly, 1},
+		{"daily", &r.Daily, day},
+		{"weekly", &r.Weekly, week},
+		{"monthly", &r.Monthly, month},
+		{"yearly", &r.Yearly, year},
+	}
 }
 
 func parseRetention(value string) (*clusterpb.BackupRetention, error) {

@@ -24,8 +24,8 @@ func Resolve(p *clusterpb.VolumeProtection, settings map[string]string, cluster 
 	case cluster == nil:
 		p.BackupSchedule = ""
 		p.Problems = append(p.Problems, `its backups have no destination: an admin must run "muster swarm backup schedule set"`)
-	case !has(KeepLabel) && cluster.GetKeep() > 0:
-		p.Retention = &clusterpb.BackupRetention{Last: cluster.GetKeep()}
+	case !has(KeepLabel):
+		p.Retention = defaultRetention(p.GetBackupSchedule(), cluster)
 	}
 	switch {
 	case p.GetStandby() != "":

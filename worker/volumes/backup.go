@@ -43,7 +43,7 @@ func (s BackupServer) BackUpVolumes(r *nodepb.BackUpVolumesRequest, stream nodep
 	}
 	defer c.Release()
 	for _, v := range r.GetVolumes() {
-		if err := stream.Send(s.upload(ctx, c, names, v, stream)); err != nil {
+		if err := stream.Send(s.upload(ctx, c, names, r, v, stream)); err != nil {
 			return err
 		}
 	}
@@ -83,12 +83,13 @@ func (s BackupServer) backUpInPlace(r *nodepb.BackUpVolumesRequest, names []stri
 
 // upload stores one volume of a capture, sends the progress, and returns the result.
 func (s BackupServer) upload(
-	ctx context.Context, c *capture.Capture, group []string, v *nodepb.BackUpVolumesRequest_Source, stream nodepb.RepositoryService_BackUpVolumesServer,
+	ctx context.Context, c *capture.Capture, group []string, r *nodepb.BackUpVolumesRequest, v *nodepb.BackUpVolumesRequest_Source,
+	stream nodepb.RepositoryService_BackUpVolumesServer,
 ) *nodepb.BackUpVolumesResponse {
 	name := v.GetName()
 	description := &nodepb.RepositoryBackup{
 		At: timestamppb.New(c.At), Hostname: s.Hostname, CaptureId: c.ID, Group: group, Series: v.GetSeries(),
-		VolumeSpec: s.Store.named(name).report().GetSpec(), Consistency: c.Consistency,
+		VolumeSpec: s.Store.named(name).report().GetSpec(), Consistency: c.Consistency, Manual: r.GetManual(), Name: r.GetName(),
 	}
 	b, err := s.Repositories.Backup(ctx, v.GetRepository(), c.Dir(name), description, func(done, total int64) error {
 		return stream.Send(&nodepb.BackUpVolumesResponse{Progress: &nodepb.RepositoryProgress{Name: name, DoneBytes: done, TotalBytes: total}})

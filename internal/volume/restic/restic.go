@@ -100,7 +100,7 @@ func (p *Program) Backup(ctx context.Context, r *nodepb.Repository, dir string, 
 		return nil, err
 	}
 	b := proto.CloneOf(description)
-	b.SizeBytes, b.DiskBytes = want.bytes, diskBytes
+	b.SizeBytes, b.Files, b.DiskBytes = want.bytes, want.files, diskBytes
 	args := []string{"backup", "--no-scan", "--group-by=host", "--host=" + b.GetHostname(), "--time=" + b.GetAt().AsTime().Format(timeLayout)}
 	for _, tag := range tagsOf(b, want) {
 		args = append(args, "--tag="+tag)

@@ -35,6 +35,8 @@ const (
 	optionTag      = "option"
 	digestTag      = "digest"
 	imageTag       = "image"
+	nameTag        = "name"
+	manualTag      = "manual"      // absent for a scheduled backup
 	consistencyTag = "consistency" // absent if the writers were frozen
 )
 
@@ -151,6 +153,10 @@ func tagsOf(b *nodepb.RepositoryBackup, c contents) (tags []string) {
 	add(volumeTag, b.GetVolumeSpec().GetName())
 	add(captureTag, b.GetCaptureId())
 	add(seriesTag, b.GetSeries())
+	add(nameTag, b.GetName())
+	if b.GetManual() {
+		add(manualTag, "true")
+	}
 	add(groupTag, b.GetGroup()...)
 	add(imageTag, b.GetImageNames()...)
 	add(digestTag, b.GetImageDigest())
@@ -173,6 +179,7 @@ func (s snapshot) backup() *nodepb.RepositoryBackup {
 	b := &nodepb.RepositoryBackup{
 		Id: s.ID, At: timestamppb.New(s.Time), Hostname: s.Hostname, SizeBytes: s.Summary.Bytes, AddedBytes: s.Summary.AddedBytes,
 		CaptureId: s.value(captureTag), Series: s.value(seriesTag), Group: s.values(groupTag),
+		Files: s.Summary.Files, Name: s.value(nameTag), Manual: s.value(manualTag) != "",
 		ImageDigest: s.value(digestTag), ImageNames: s.values(imageTag),
 		Consistency: clusterpb.Consistency(clusterpb.Consistency_value[s.value(consistencyTag)]),
 	}

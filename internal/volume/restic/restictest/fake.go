@@ -145,7 +145,10 @@ func (f *Fake) Backup(ctx context.Context, r *nodepb.Repository, dir string, des
 		return nil, err
 	}
 	b, size := proto.CloneOf(description), int64(tar.Len())
-	b.SizeBytes, b.DiskBytes, b.AddedBytes = size, size, size
+	b.DiskBytes, b.AddedBytes = size, size
+	if err := measure(dir, b); err != nil {
+		return nil, err
+	}
 	if err := f.transfer(ctx, size, progress); err != nil {
 		return nil, err
 	}
@@ -154,6 +157,18 @@ func (f *Fake) Backup(ctx context.Context, r *nodepb.Repository, dir string, des
 		b.Id = fmt.Sprintf("%x", sha256.Sum256(fmt.Append(nil, f.stored)))
 		r.backups = append(r.backups, backup{proto.CloneOf(b), filepath.Base(dir), tar.Bytes()})
 		return nil
+	})
+}
+
+// measure sets the number and the total length of a backup's files.
+func measure(dir string, b *nodepb.RepositoryBackup) error {
+	b.SizeBytes, b.Files = 0, 0
+	return filepath.Walk(dir, func(_ string, info os.FileInfo, err error) error {
+		if err == nil && info.Mode().IsRegular() {
+			b.SizeBytes += info.Size()
+			b.Files++
+		}
+		return err
 	})
 }
 
@@ -175,7 +190,7 @@ func (f *Fake) Restore(ctx context.Context, r *nodepb.Repository, id, parent str
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return err
 	}
-	if err := f.transfer(ctx, found.GetSizeBytes(), progress); err != nil {
+	if err := f.transfer(ctx, found.GetDiskBytes(), progress); err != nil {
 		return err
 	}
 	return archive.Extract(ctx, bytes.NewReader(found.tar), dir, "")

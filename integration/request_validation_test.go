@@ -97,6 +97,7 @@ var optional = map[string]string{
 	"TransferLeadershipRequest.from":        "whoever leads",
 	"TransferLeadershipRequest.to":          "any other manager",
 	"RunServiceRequest.args":                "the job's own",
+	"CreateVolumeBackupRequest.backup_name": "a backup that expires",
 	"ListVolumeBackupsRequest.name":         "the last backup of each volume",
 	"RemoveVolumeBackupsRequest.ids":        "the request has former set",
 	"SetBackupScheduleRequest.spec":         "the schedule is removed",

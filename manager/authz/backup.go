@@ -49,6 +49,8 @@ func (s *Scope) backupRequest(p access.Permission, request proto.Message) error 
 		return s.backups(p, r.GetName())
 	case *backuppb.CheckVolumeBackupsRequest:
 		return s.backups(p, r.GetName())
+	case *backuppb.AcceptVolumeBackupsRequest:
+		return s.backups(p, r.GetName())
 	case *backuppb.CreateVolumeBackupRequest:
 		// A backup pauses the writers of the whole group, and expires older backups of each member.
 		if err := s.volume(p, r.GetName()); err != nil {

@@ -27,7 +27,7 @@ var shownFields = strings.Fields( //nolint:gochecknoglobals // a constant
 	remove_labels revoked_ids schedule service services session_id signal source spread stack stop_signal subject subnet subnets subpath
 	taints target task task_id time_zone tls_sans to tolerations user username_claim version CreateDashboardLinkRequest.role
 	RemoveVolumeBackupsRequest.ids RetryCertificateRequest.host trusted_proxies
-	StartRestoreRequest.backup StartRestoreRequest.new_name
+	CreateVolumeBackupRequest.backup_name StartRestoreRequest.backup StartRestoreRequest.new_name
 	snapshot from_snapshot CreateVolumeSnapshotRequest.volumes RemoveVolumeSnapshotRequest.volumes
 	RestoreVolumeSnapshotRequest.volumes RestoreVolumeSnapshotRequest.targets
 	Grant.labels NodeSpec.labels AuthorizeRequest.resource Document.resource Action.verb Action.resource Action.namespace`)

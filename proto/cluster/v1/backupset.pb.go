@@ -51,10 +51,8 @@ type BackupSet struct {
 	// or 0 while it is in use.
 	Images map[string]uint64 `protobuf:"bytes,11,rep,name=images,proto3" json:"images,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
 	// missing_id is the last recorded backup that has disappeared. missing_index is the log index of the discovery.
-	MissingId    string `protobuf:"bytes,40,opt,name=missing_id,json=missingId,proto3" json:"missing_id,omitempty"`
-	MissingIndex uint64 `protobuf:"varint,41,opt,name=missing_index,json=missingIndex,proto3" json:"missing_index,omitempty"`
-	// accepted_at is the capture time of the newest backup whose size a user has accepted.
-	AcceptedAt    *timestamppb.Timestamp `protobuf:"bytes,15,opt,name=accepted_at,json=acceptedAt,proto3" json:"accepted_at,omitempty"`
+	MissingId     string `protobuf:"bytes,40,opt,name=missing_id,json=missingId,proto3" json:"missing_id,omitempty"`
+	MissingIndex  uint64 `protobuf:"varint,41,opt,name=missing_index,json=missingIndex,proto3" json:"missing_index,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -180,13 +178,6 @@ func (x *BackupSet) GetMissingIndex() uint64 {
 	return 0
 }
 
-func (x *BackupSet) GetAcceptedAt() *timestamppb.Timestamp {
-	if x != nil {
-		return x.AcceptedAt
-	}
-	return nil
-}
-
 // BackupSeries describes the backups of one copy of a volume. It follows the copy when the volume is moved.
 type BackupSeries struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -202,8 +193,10 @@ type BackupSeries struct {
 	Standalone bool              `protobuf:"varint,7,opt,name=standalone,proto3" json:"standalone,omitempty"`
 	Status     *BackupStatus     `protobuf:"bytes,8,opt,name=status,proto3" json:"status,omitempty"`
 	// drop is the largest drop that no user has accepted. It is only reported: retention reads the repository.
-	Drop          *BackupDrop       `protobuf:"bytes,15,opt,name=drop,proto3" json:"drop,omitempty"`
-	Test          *BackupTestStatus `protobuf:"bytes,30,opt,name=test,proto3" json:"test,omitempty"`
+	Drop *BackupDrop       `protobuf:"bytes,15,opt,name=drop,proto3" json:"drop,omitempty"`
+	Test *BackupTestStatus `protobuf:"bytes,30,opt,name=test,proto3" json:"test,omitempty"`
+	// accepted_at is the capture time of the newest backup whose size a user has accepted. A new series inherits it.
+	AcceptedAt    *timestamppb.Timestamp `protobuf:"bytes,16,opt,name=accepted_at,json=acceptedAt,proto3" json:"accepted_at,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -304,6 +297,13 @@ func (x *BackupSeries) GetDrop() *BackupDrop {
 func (x *BackupSeries) GetTest() *BackupTestStatus {
 	if x != nil {
 		return x.Test
+	}
+	return nil
+}
+
+func (x *BackupSeries) GetAcceptedAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.AcceptedAt
 	}
 	return nil
 }
@@ -430,7 +430,7 @@ var File_cluster_v1_backupset_proto protoreflect.FileDescriptor
 const file_cluster_v1_backupset_proto_rawDesc = "" +
 	"\n" +
 	"\x1acluster/v1/backupset.proto\x12\n" +
-	"cluster.v1\x1a\x13call/v1/since.proto\x1a\x17cluster/v1/backup.proto\x1a\x1bcluster/v1/backuptest.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xa0\x05\n" +
+	"cluster.v1\x1a\x13call/v1/since.proto\x1a\x17cluster/v1/backup.proto\x1a\x1bcluster/v1/backuptest.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xdd\x04\n" +
 	"\tBackupSet\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\x04R\aversion\x12\x1a\n" +
@@ -448,12 +448,10 @@ const file_cluster_v1_backupset_proto_rawDesc = "" +
 	"\x06images\x18\v \x03(\v2!.cluster.v1.BackupSet.ImagesEntryR\x06images\x12#\n" +
 	"\n" +
 	"missing_id\x18( \x01(\tB\x04\xe0\xf9\x18\x05R\tmissingId\x12)\n" +
-	"\rmissing_index\x18) \x01(\x04B\x04\xe0\xf9\x18\x05R\fmissingIndex\x12A\n" +
-	"\vaccepted_at\x18\x0f \x01(\v2\x1a.google.protobuf.TimestampB\x04\xe0\xf9\x18\x05R\n" +
-	"acceptedAt\x1a9\n" +
+	"\rmissing_index\x18) \x01(\x04B\x04\xe0\xf9\x18\x05R\fmissingIndex\x1a9\n" +
 	"\vImagesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"\xd9\x03\n" +
+	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"\x9c\x04\n" +
 	"\fBackupSeries\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\x04R\x05index\x12\x17\n" +
@@ -467,7 +465,9 @@ const file_cluster_v1_backupset_proto_rawDesc = "" +
 	"standalone\x120\n" +
 	"\x06status\x18\b \x01(\v2\x18.cluster.v1.BackupStatusR\x06status\x120\n" +
 	"\x04drop\x18\x0f \x01(\v2\x16.cluster.v1.BackupDropB\x04\xe0\xf9\x18\x05R\x04drop\x126\n" +
-	"\x04test\x18\x1e \x01(\v2\x1c.cluster.v1.BackupTestStatusB\x04\xe0\xf9\x18\x05R\x04test\x1a9\n" +
+	"\x04test\x18\x1e \x01(\v2\x1c.cluster.v1.BackupTestStatusB\x04\xe0\xf9\x18\x05R\x04test\x12A\n" +
+	"\vaccepted_at\x18\x10 \x01(\v2\x1a.google.protobuf.TimestampB\x04\xe0\xf9\x18\x05R\n" +
+	"acceptedAt\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"p\n" +
@@ -516,12 +516,12 @@ var file_cluster_v1_backupset_proto_depIdxs = []int32{
 	3,  // 2: cluster.v1.BackupSet.check:type_name -> cluster.v1.BackupStatus
 	3,  // 3: cluster.v1.BackupSet.cleanup:type_name -> cluster.v1.BackupStatus
 	4,  // 4: cluster.v1.BackupSet.images:type_name -> cluster.v1.BackupSet.ImagesEntry
-	6,  // 5: cluster.v1.BackupSet.accepted_at:type_name -> google.protobuf.Timestamp
-	6,  // 6: cluster.v1.BackupSeries.created_at:type_name -> google.protobuf.Timestamp
-	5,  // 7: cluster.v1.BackupSeries.labels:type_name -> cluster.v1.BackupSeries.LabelsEntry
-	3,  // 8: cluster.v1.BackupSeries.status:type_name -> cluster.v1.BackupStatus
-	2,  // 9: cluster.v1.BackupSeries.drop:type_name -> cluster.v1.BackupDrop
-	7,  // 10: cluster.v1.BackupSeries.test:type_name -> cluster.v1.BackupTestStatus
+	6,  // 5: cluster.v1.BackupSeries.created_at:type_name -> google.protobuf.Timestamp
+	5,  // 6: cluster.v1.BackupSeries.labels:type_name -> cluster.v1.BackupSeries.LabelsEntry
+	3,  // 7: cluster.v1.BackupSeries.status:type_name -> cluster.v1.BackupStatus
+	2,  // 8: cluster.v1.BackupSeries.drop:type_name -> cluster.v1.BackupDrop
+	7,  // 9: cluster.v1.BackupSeries.test:type_name -> cluster.v1.BackupTestStatus
+	6,  // 10: cluster.v1.BackupSeries.accepted_at:type_name -> google.protobuf.Timestamp
 	8,  // 11: cluster.v1.BackupDrop.before:type_name -> cluster.v1.BackupAttempt
 	8,  // 12: cluster.v1.BackupDrop.after:type_name -> cluster.v1.BackupAttempt
 	8,  // 13: cluster.v1.BackupStatus.last_success:type_name -> cluster.v1.BackupAttempt

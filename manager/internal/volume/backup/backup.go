@@ -28,9 +28,17 @@ import (
 // containersTimeout limits the query for the volumes that share a writer.
 const containersTimeout = time.Minute
 
-// backUp backs up a source with its group, and records and returns the results. With dueOnly, it does nothing if the
-// backup is no longer due once its turn has come.
-func (s *Scheduler) backUp(ctx context.Context, planned *inventory, first *source, dueOnly bool) ([]result, error) {
+// occasion describes why a backup is taken.
+type occasion struct {
+	// dueOnly skips a backup that is no longer due once its turn has come.
+	dueOnly bool
+	// manual is true for an extra backup that a user has requested, which may have a name.
+	manual bool
+	name   string
+}
+
+// backUp backs up a source with its group, and records and returns the results.
+func (s *Scheduler) backUp(ctx context.Context, planned *inventory, first *source, why occasion) ([]result, error) {
 	if err := first.checkReady(s.cfg.Store.State()); err != nil {
 		return nil, err
 	}
@@ -45,7 +53,7 @@ func (s *Scheduler) backUp(ctx context.Context, planned *inventory, first *sourc
 		return nil, err
 	}
 	members := inv.on(first.node.GetId(), names)
-	if dueOnly && !slices.ContainsFunc(members, func(m *source) bool { return m.scheduled() && !inv.nextBackup(m).After(time.Now()) }) {
+	if why.dueOnly && !slices.ContainsFunc(members, func(m *source) bool { return m.scheduled() && !inv.nextBackup(m).After(time.Now()) }) {
 		return nil, nil
 	}
 	ctx, stop := s.while(ctx, planned.st, first.checkReady)
@@ -54,20 +62,20 @@ func (s *Scheduler) backUp(ctx context.Context, planned *inventory, first *sourc
 		return nil, context.Cause(ctx)
 	}
 	if first.name == state.ImageBackups {
-		return s.backUpImages(ctx, inv, first, dueOnly)
+		return s.backUpImages(ctx, inv, first, why.dueOnly)
 	}
 	for _, m := range members {
 		_ = s.confirmLast(ctx, inv, m) // the backup fails for the same reasons
 	}
 	started, t := timestamppb.Now(), make(transfer)
 	if err = groupErr; err == nil {
-		err = s.sendVolumes(ctx, inv.st, first.node, members, t)
+		err = s.sendVolumes(ctx, inv.st, first.node, members, why, t)
 	}
 	var updates []result
 	for _, m := range members {
 		u := t.outcome(m.name, err)
 		if !failed(u) {
-			if err := s.verify(ctx, inv, m, dueOnly); err != nil {
+			if err := s.verify(ctx, inv, m, why.dueOnly); err != nil {
 				u = failure(m.name, err)
 			}
 		}
@@ -144,8 +152,8 @@ func failure(name string, err error) result {
 
 func failed(r result) bool { return r.err != nil }
 
-func (s *Scheduler) sendVolumes(ctx context.Context, st *state.State, n *clusterpb.Node, members []*source, t transfer) error {
-	request := new(nodepb.BackUpVolumesRequest)
+func (s *Scheduler) sendVolumes(ctx context.Context, st *state.State, n *clusterpb.Node, members []*source, why occasion, t transfer) error {
+	request := &nodepb.BackUpVolumesRequest{Manual: why.manual, Name: why.name}
 	for _, m := range members {
 		repo, err := s.open(ctx, st, m)
 		if err != nil {
@@ -176,7 +184,7 @@ func (s *Scheduler) recordVolumes(ctx context.Context, inv *inventory, members [
 		r, a := updates[i].GetResult(), attemptOn(m.node, updates[i].err)
 		if a.Err = r.GetErr(); a.GetErr() == "" {
 			a.At, a.Name, a.SizeBytes = started, r.GetBackup().GetId(), r.GetBackup().GetSizeBytes()
-			a.Interim = slices.ContainsFunc(updates, failed)
+			a.Files, a.Interim = r.GetBackup().GetFiles(), slices.ContainsFunc(updates, failed)
 			if feature.BackupConsistency.In(inv.st.Cluster()) {
 				a.Consistency = r.GetBackup().GetConsistency()
 			}

@@ -4,11 +4,11 @@ import (
 	"cmp"
 	"context"
 	"slices"
-	"time"
 
 	"golang.org/x/sync/semaphore"
 
 	"github.com/muster/muster/internal/errtext"
+	"github.com/muster/muster/internal/volume/policy"
 	"github.com/muster/muster/internal/volume/restic"
 	"github.com/muster/muster/manager/internal/volume/repository"
 	backuppb "github.com/muster/muster/proto/backup/v1"
@@ -107,9 +107,8 @@ func (s *Scheduler) expire(ctx context.Context, m maintenance) error {
 	}
 	var ids []string
 	if m.set.GetName() != state.ImageBackups {
-		ids, err = m.expiredVolumes(m.set, list)
-		ids, _ = ownOnly(m.st, m.set.GetName(), list, ids, time.Now())
-	} else if destination(m.st).GetKeep() > 0 {
+		ids, err = s.expiredVolumes(ctx, m, list)
+	} else if policy.ClusterRetention(destination(m.st)) != nil {
 		var files []*backuppb.File
 		files, err = s.cfg.Cluster.List(ctx)
 		ids = expiredImages(m.st, list, files)

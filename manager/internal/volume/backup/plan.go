@@ -41,7 +41,7 @@ func (s *Scheduler) plan(st *state.State) ([]job.Job, time.Duration) {
 	for _, m := range inv.scheduled() {
 		if m.checkReady(st) == nil && (m.node == nil || lifecycle.Connected(m.node)) {
 			jobs = append(jobs, job.Job{Queue: "back up " + m.node.GetId(), Due: inv.nextBackup(m), Run: func(ctx context.Context) error {
-				_, err := s.backUp(ctx, inv, m, true)
+				_, err := s.backUp(ctx, inv, m, occasion{dueOnly: true})
 				return err
 			}})
 		}

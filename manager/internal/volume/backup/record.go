@@ -85,6 +85,11 @@ func putSeries(st *state.State, set *clusterpb.BackupSet, s *source) {
 			Id:     lineage.SeriesID(digest(s.node.GetId(), s.copy.GetCreatedAt().AsTime().Format(time.RFC3339Nano)), st.Cluster().GetRecovery()),
 			NodeId: s.node.GetId(), Hostname: s.copy.GetHostname(), CreatedAt: s.copy.GetCreatedAt(),
 		}
+		for _, earlier := range set.GetSeries() { // its record may be compacted
+			if earlier.GetAcceptedAt().AsTime().After(series.GetAcceptedAt().AsTime()) {
+				series.AcceptedAt = earlier.GetAcceptedAt()
+			}
+		}
 		set.Series = append(set.Series, series)
 	}
 	record, _ := st.Volume(s.name)
@@ -163,7 +168,7 @@ func (inv *inventory) recordBackup(set *clusterpb.BackupSet, s *source, a *clust
 	if series == nil {
 		return
 	}
-	previous := series.GetStatus().GetLastSuccess()
+	previous, smaller := series.GetStatus().GetLastSuccess(), mayDrop(set, s, a.GetSizeBytes(), a.GetFiles())
 	series.Status = withAttempt(series.GetStatus(), a)
 	if a.GetErr() != "" {
 		return
@@ -175,5 +180,5 @@ func (inv *inventory) recordBackup(set *clusterpb.BackupSet, s *source, a *clust
 	// A cleanup also verifies that a directory is shared.
 	_, _, isS3 := backup.S3Location(destination(inv.st).GetDestination())
 	unusedImages := slices.ContainsFunc(slices.Collect(maps.Values(set.GetImages())), func(since uint64) bool { return since > 0 })
-	set.CleanupDue = set.GetCleanupDue() || !isS3 || previous.GetInterim() || s.policy.GetRetention() != nil || unusedImages
+	set.CleanupDue = set.GetCleanupDue() || !isS3 || previous.GetInterim() || s.policy.GetRetention() != nil || unusedImages || smaller
 }

@@ -12,8 +12,10 @@ import (
 
 	"github.com/containerd/errdefs"
 
+	"github.com/muster/muster/internal/api/feature"
 	"github.com/muster/muster/internal/errtext"
 	"github.com/muster/muster/internal/text"
+	"github.com/muster/muster/internal/volume/retention"
 	volumeapi "github.com/muster/muster/manager/api/volume"
 	"github.com/muster/muster/manager/internal/volume/repository"
 	"github.com/muster/muster/proto/access"
@@ -38,9 +40,37 @@ func (s *Scheduler) CreateVolumeBackup(r *backuppb.CreateVolumeBackupRequest, ou
 	if err := s.checkContainerGroups(out.Context(), inv, sources); err != nil {
 		return err
 	}
-	return s.serve(out.Context(), inv, sources, false, func(u *backuppb.TransferUpdate) error {
+	if err := s.checkName(out.Context(), inv, sources, r.GetBackupName()); err != nil {
+		return err
+	}
+	return s.serve(out.Context(), inv, sources, occasion{manual: true, name: r.GetBackupName()}, func(u *backuppb.TransferUpdate) error {
 		return out.Send(&backuppb.CreateVolumeBackupResponse{Update: u})
 	})
+}
+
+// checkName rejects a backup name that is invalid, or that a volume of the group already has.
+func (s *Scheduler) checkName(ctx context.Context, inv *inventory, sources []*source, name string) error {
+	if name == "" {
+		return nil
+	}
+	if err := cmp.Or(retention.ValidateName(name), feature.BackupRetention.Require(inv.st.Cluster(), "a named backup")); err != nil {
+		return err
+	}
+	for _, m := range sources {
+		if m.name == state.ImageBackups {
+			return errtext.Invalidf("the backups of images cannot be named")
+		}
+		for _, member := range m.group {
+			list, err := s.listVolume(ctx, inv.st, member)
+			if err != nil {
+				return err
+			}
+			if slices.ContainsFunc(list, func(b *nodepb.RepositoryBackup) bool { return b.GetName() == name }) {
+				return fmt.Errorf(`volume %s already has a backup %s: choose another name, or run "muster volume backups rm %[1]s %[2]s": %w`, member, name, errdefs.ErrAlreadyExists)
+			}
+		}
+	}
+	return nil
 }
 
 // checkContainerGroups requires an admin if a standalone container adds volumes to a backup. The backup counts toward
@@ -96,11 +126,11 @@ func (s *Scheduler) RunVolumeBackups(r *backuppb.RunVolumeBackupsRequest, out ba
 			}
 		}
 	}
-	return s.serve(out.Context(), inv, inv.scheduled(), dueOnly, send)
+	return s.serve(out.Context(), inv, inv.scheduled(), occasion{dueOnly: dueOnly, manual: !r.GetDueOnly()}, send)
 }
 
 // serve backs up sources, and sends the results. The progress includes scheduled jobs that the request waits for.
-func (s *Scheduler) serve(ctx context.Context, inv *inventory, sources []*source, dueOnly bool, send func(*backuppb.TransferUpdate) error) (err error) {
+func (s *Scheduler) serve(ctx context.Context, inv *inventory, sources []*source, why occasion, send func(*backuppb.TransferUpdate) error) (err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	byNode, watched := make(map[string][]*source), make(map[string]bool)
@@ -113,7 +143,7 @@ func (s *Scheduler) serve(ctx context.Context, inv *inventory, sources []*source
 	results := make(chan *backuppb.TransferUpdate)
 	var nodes sync.WaitGroup
 	for _, list := range byNode {
-		nodes.Go(func() { s.backUpEach(ctx, inv, list, dueOnly, results) })
+		nodes.Go(func() { s.backUpEach(ctx, inv, list, why, results) })
 	}
 	go func() {
 		nodes.Wait()
@@ -140,14 +170,16 @@ func (s *Scheduler) serve(ctx context.Context, inv *inventory, sources []*source
 }
 
 // backUpEach backs up each group among the sources of one node once.
-func (s *Scheduler) backUpEach(ctx context.Context, inv *inventory, sources []*source, dueOnly bool, results chan<- *backuppb.TransferUpdate) {
+func (s *Scheduler) backUpEach(ctx context.Context, inv *inventory, sources []*source, why occasion, results chan<- *backuppb.TransferUpdate) {
 	done := make(map[string]bool)
 	for _, m := range sources {
 		if done[m.name] {
 			continue
 		}
 		// A request does not wait for the backoff: the user may just have corrected the cause.
-		updates, err := s.backUp(ctx, inv, m, dueOnly && m.series(inv.st).GetStatus().GetFailures() == 0)
+		this := why
+		this.dueOnly = why.dueOnly && m.series(inv.st).GetStatus().GetFailures() == 0
+		updates, err := s.backUp(ctx, inv, m, this)
 		if err != nil {
 			updates = []result{failure(m.name, err)}
 		} else if len(updates) == 0 {
@@ -155,6 +187,9 @@ func (s *Scheduler) backUpEach(ctx context.Context, inv *inventory, sources []*s
 		}
 		for _, u := range updates {
 			done[u.GetResult().GetName()] = true
+			if !failed(u) && !u.GetImage() {
+				u.Drop = s.dropAfter(ctx, inv, m.node.GetId(), u.GetResult())
+			}
 			results <- u.TransferUpdate
 		}
 	}
@@ -178,5 +213,5 @@ func (inv *inventory) recordedResults(m *source, status *clusterpb.BackupStatus)
 }
 
 func backupOf(a *clusterpb.BackupAttempt) *nodepb.RepositoryBackup {
-	return &nodepb.RepositoryBackup{Id: a.GetName(), At: a.GetAt(), Hostname: a.GetHostname(), SizeBytes: a.GetSizeBytes()}
+	return &nodepb.RepositoryBackup{Id: a.GetName(), At: a.GetAt(), Hostname: a.GetHostname(), SizeBytes: a.GetSizeBytes(), Files: a.GetFiles()}
 }

@@ -2,14 +2,19 @@ package backup
 
 import (
 	"cmp"
+	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
 	"google.golang.org/protobuf/proto"
 
 	"github.com/muster/muster/dispatcher/plan"
+	"github.com/muster/muster/internal/volume/lineage"
 	"github.com/muster/muster/internal/volume/policy"
+	"github.com/muster/muster/internal/volume/retention"
+	"github.com/muster/muster/manager/internal/volume/repository"
 	"github.com/muster/muster/proto/backup"
 	backuppb "github.com/muster/muster/proto/backup/v1"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -18,15 +23,9 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// rule keeps the newest backup in each of the latest periods that have one.
-type rule struct {
-	periods uint32
-	period  func(*nodepb.RepositoryBackup) string
-}
-
 // rules returns a source's retention rules. Without any, all backups are kept. They include the rules of the group's
 // other volumes, because a restore needs the whole capture, but the default never overrides an explicit retention.
-func (inv *inventory) rules(s *source, latest *nodepb.RepositoryBackup) (rules []rule) {
+func (inv *inventory) rules(s *source, latest *nodepb.RepositoryBackup) (rules []retention.Rule) {
 	group := inv.on(s.node.GetId(), latest.GetGroup())
 	userSet := func(m *source) bool { return m.policy.GetUserSet().GetRetention() }
 	for _, member := range append([]*source{s}, group...) {
@@ -43,77 +42,132 @@ func (inv *inventory) rules(s *source, latest *nodepb.RepositoryBackup) (rules [
 	return rules
 }
 
-func (inv *inventory) ownRules(s *source, group []*source) []rule {
+func (inv *inventory) ownRules(s *source, group []*source) []retention.Rule {
 	keep := s.policy.GetRetention()
-	rules := calendarRules(keep, destination(inv.st).GetTimeZone())
+	rules := retention.Rules(keep, destination(inv.st).GetTimeZone())
 	// The backups for another volume's shorter period must not shorten this volume's history.
 	differs := func(other *source) bool { return other.policy.GetBackupSchedule() != s.policy.GetBackupSchedule() }
-	if s.scheduled() && slices.ContainsFunc(group, differs) {
-		rules = append(rules, rule{keep.GetLast(), func(b *nodepb.RepositoryBackup) string {
-			return backup.DueAfter(inv.schedule(s), b.GetAt().AsTime()).String()
+	if s.scheduled() && keep.GetLast() > 0 && slices.ContainsFunc(group, differs) {
+		rules = append(rules, retention.Rule{Reason: "period", Periods: keep.GetLast(), Period: func(t time.Time) string {
+			return backup.DueAfter(inv.schedule(s), t).String()
 		}})
 	}
-	return slices.DeleteFunc(rules, func(r rule) bool { return r.periods == 0 })
+	return rules
 }
 
-func calendarRules(keep *clusterpb.BackupRetention, timeZone string) []rule {
-	zone, err := time.LoadLocation(timeZone)
-	if err != nil {
-		zone = time.UTC
+// history returns a source's part of a repository's list, without the backups of other current copies and other clusters.
+func (inv *inventory) history(set *clusterpb.BackupSet, s *source, list []*nodepb.RepositoryBackup) retention.History {
+	if s.name == state.ImageBackups { // its backups are different images, not versions of one content
+		return retention.History{}
 	}
-	by := func(layout string) func(*nodepb.RepositoryBackup) string {
-		return func(b *nodepb.RepositoryBackup) string { return b.GetAt().AsTime().In(zone).Format(layout) }
-	}
-	return []rule{
-		{keep.GetLast(), (*nodepb.RepositoryBackup).GetId},
-		{keep.GetHourly(), by("2006-01-02 15 -0700")},
-		{keep.GetDaily(), by(time.DateOnly)},
-		{keep.GetWeekly(), func(b *nodepb.RepositoryBackup) string { return fmt.Sprint(b.GetAt().AsTime().In(zone).ISOWeek()) }},
-		{keep.GetMonthly(), by("2006-01")},
-		{keep.GetYearly(), by("2006")},
-	}
+	current, series := currentSeries(inv.st, set), state.BackupSeriesOf(set, s.copy)
+	h := retention.History{Series: series.GetId(), AcceptedAt: series.GetAcceptedAt().AsTime(), AllowShrink: s.policy.GetAllowShrink()}
+	of := origins(inv.st, s.name, list)
+	h.Backups = slices.DeleteFunc(slices.Clone(list), func(b *nodepb.RepositoryBackup) bool {
+		return current[b.GetSeries()] && b.GetSeries() != h.Series || of[b.GetId()] == lineage.Other
+	})
+	return h
 }
 
-// expired returns the IDs of the backups that no rule keeps. The list is ordered by time, and ends with the latest
-// recorded backup of a series. Other series are unaffected.
-func expired(list []*nodepb.RepositoryBackup, rules []rule) (ids []string) {
-	if len(rules) == 0 {
-		return nil
+// planRetention returns the backups of a volume that stay. It also lists the repositories of the volume's groups.
+func (s *Scheduler) planRetention(ctx context.Context, inv *inventory, name string, list []*nodepb.RepositoryBackup) (retention.Kept, error) {
+	set, _ := state.BackupSet(inv.st, name)
+	kept, planned := make(retention.Kept), make(map[string]bool)
+	for _, m := range inv.sources[name] {
+		h, recorded := inv.history(set, m, list), m.series(inv.st).GetStatus().GetLastSuccess().GetName()
+		in := retention.Input{
+			Name: name, Volumes: map[string]retention.History{name: h},
+			Recorded: recorded, Retried: set.GetReplacedIds(), KeepSingles: inv.inheritsFromContainer(m),
+		}
+		for _, b := range h.Backups {
+			if b.GetId() == recorded {
+				in.Rules = inv.rules(m, b)
+			}
+			if b.GetSeries() != h.Series {
+				continue
+			}
+			if err := s.addHistories(ctx, inv, in.Volumes, inv.on(m.node.GetId(), b.GetGroup())); err != nil {
+				return nil, err
+			}
+		}
+		maps.Copy(kept, retention.Plan(in))
+		planned[h.Series] = true
 	}
-	kept := make([][]string, len(rules)) // the periods of each rule
-	for _, b := range slices.Backward(list) {
-		if b.GetSeries() != list[len(list)-1].GetSeries() {
+	var expired []string
+	for _, b := range list {
+		switch {
+		case kept[b.GetId()] != nil:
+		case planned[b.GetSeries()]:
+			kept[b.GetId()], expired = []retention.Reason{retention.Shared}, append(expired, b.GetId())
+		default:
+			kept[b.GetId()] = unplannedReasons(b, currentSeries(inv.st, set))
+		}
+	}
+	own, _ := ownOnly(inv.st, name, list, expired, time.Now())
+	for _, id := range own {
+		delete(kept, id)
+	}
+	return kept, nil
+}
+
+// unplannedReasons returns the reasons of a backup whose copy is missing, or whose volume has no copy.
+func unplannedReasons(b *nodepb.RepositoryBackup, current map[string]bool) (reasons []retention.Reason) {
+	if b.GetName() != "" {
+		reasons = append(reasons, retention.Named)
+	}
+	if current[b.GetSeries()] {
+		return append(reasons, retention.All)
+	}
+	return append(reasons, retention.Replaced)
+}
+
+// addHistories reads the repositories of the sources that have no history yet.
+func (s *Scheduler) addHistories(ctx context.Context, inv *inventory, histories map[string]retention.History, sources []*source) error {
+	for _, m := range sources {
+		if _, listed := histories[m.name]; listed {
 			continue
 		}
-		needed := false
-		for i, r := range rules {
-			if period := r.period(b); uint32(len(kept[i])) < r.periods && !slices.Contains(kept[i], period) {
-				kept[i], needed = append(kept[i], period), true
-			}
+		list, err := s.listVolume(ctx, inv.st, m.name)
+		if err != nil {
+			return fmt.Errorf("list the backups of another volume of its group: %w", err)
 		}
-		if !needed {
-			ids = append(ids, b.GetId())
-		}
+		set, _ := state.BackupSet(inv.st, m.name)
+		histories[m.name] = inv.history(set, m, list)
 	}
-	return ids
+	return nil
 }
 
-// expiredVolumes returns the IDs to delete from a volume's repository. It fails if the list lacks the latest backup.
-func (inv *inventory) expiredVolumes(set *clusterpb.BackupSet, list []*nodepb.RepositoryBackup) ([]string, error) {
-	ids := slices.Clone(set.GetReplacedIds())
-	list = slices.DeleteFunc(slices.Clone(list), func(b *nodepb.RepositoryBackup) bool { return slices.Contains(ids, b.GetId()) })
-	for _, s := range inv.sources[set.GetName()] {
-		last := s.series(inv.st).GetStatus().GetLastSuccess()
-		i := slices.IndexFunc(list, func(b *nodepb.RepositoryBackup) bool { return b.GetId() == last.GetName() })
-		switch {
-		case last == nil:
-		case i < 0:
+// listVolume returns the backups of a volume that the leader can read.
+func (s *Scheduler) listVolume(ctx context.Context, st *state.State, name string) ([]*nodepb.RepositoryBackup, error) {
+	repo, err := repository.Of(st, destination(st), name)
+	if err != nil {
+		return nil, err
+	}
+	return s.list(ctx, s.self(st), repo)
+}
+
+// expiredVolumes records a volume's drops, and returns the IDs to delete from its repository. It fails if the list
+// lacks the latest backup.
+func (s *Scheduler) expiredVolumes(ctx context.Context, m maintenance, list []*nodepb.RepositoryBackup) (ids []string, _ error) {
+	name, failing := m.set.GetName(), make(map[string]bool)
+	for _, src := range m.sources[name] {
+		series := src.series(m.st)
+		last := series.GetStatus().GetLastSuccess()
+		if last != nil && !slices.ContainsFunc(list, func(b *nodepb.RepositoryBackup) bool { return b.GetId() == last.GetName() }) {
 			return nil, fmt.Errorf("the leader cannot find the backup that node %s stored: all nodes must share the destination", last.GetHostname())
-		case !last.GetInterim():
-			exempt := func(b *nodepb.RepositoryBackup) bool {
-				return b != list[i] && len(b.GetGroup()) < 2 && inv.inheritsFromContainer(s)
-			}
-			ids = append(ids, expired(slices.DeleteFunc(slices.Clone(list[:i+1]), exempt), inv.rules(s, list[i]))...)
+		}
+		failing[series.GetId()] = last.GetInterim()
+	}
+	if err := s.recordDrops(ctx, m.inventory, name, list); err != nil {
+		return nil, err
+	}
+	kept, err := s.planRetention(ctx, m.inventory, name, list)
+	if err != nil {
+		return nil, err
+	}
+	for _, b := range list {
+		if kept[b.GetId()] == nil && (!failing[b.GetSeries()] || slices.Contains(m.set.GetReplacedIds(), b.GetId())) {
+			ids = append(ids, b.GetId())
 		}
 	}
 	return ids, nil

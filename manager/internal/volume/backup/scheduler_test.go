@@ -4,19 +4,15 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strconv"
-	"strings"
 	"testing"
 	"time"
 
 	"github.com/containerd/errdefs"
-	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/muster/muster/manager/internal/job"
 	backuppb "github.com/muster/muster/proto/backup/v1"
 	"github.com/muster/muster/proto/call"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
-	nodepb "github.com/muster/muster/proto/node/v1"
 	raftpb "github.com/muster/muster/proto/raft/v1"
 	"github.com/muster/muster/proto/volume"
 	"github.com/muster/muster/raftstore/state"
@@ -246,21 +242,6 @@ func TestImagesOutliveTheClusterBackupsThatUseThem(t *testing.T) {
 		s.expectStored("images", "")
 		s.expectFindings()
 	})
-}
-
-func TestCalendarRetention(t *testing.T) {
-	var list []*nodepb.RepositoryBackup
-	for _, text := range []string{"2025-12-20 12", "2025-12-31 12", "2026-01-04 12", "2026-01-04 23", "2026-01-05 12", "2026-01-05 13"} {
-		at, _ := time.Parse("2006-01-02 15", text)
-		list = append(list, &nodepb.RepositoryBackup{Id: strconv.Itoa(len(list)), At: timestamppb.New(at)})
-	}
-	for keep, want := range map[*clusterpb.BackupRetention]string{
-		{Last: 2}: "3210", {Hourly: 3}: "210", {Daily: 2}: "4310", {Weekly: 3}: "431", {Monthly: 5}: "4320", {Last: 2, Yearly: 2}: "320",
-	} {
-		if got := strings.Join(expired(list, calendarRules(keep, "Europe/Berlin")), ""); got != want {
-			t.Errorf("%v expires %s, want %s", keep, got, want)
-		}
-	}
 }
 
 func TestContainersConnectVolumes(t *testing.T) {

@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/containerd/errdefs"
@@ -14,6 +13,7 @@ import (
 	"github.com/muster/muster/internal/text"
 	"github.com/muster/muster/internal/volume/lineage"
 	"github.com/muster/muster/internal/volume/restic"
+	"github.com/muster/muster/internal/volume/retention"
 	"github.com/muster/muster/internal/wait"
 	volumeapi "github.com/muster/muster/manager/api/volume"
 	"github.com/muster/muster/manager/internal/volume/repository"
@@ -67,10 +67,34 @@ func (s *Scheduler) backupsOf(ctx context.Context, name string) ([]*backuppb.Vol
 	if err == nil && len(list) == 0 && !isKnown(st, name) {
 		err = errdefs.ErrNotFound.WithMessage(fmt.Sprintf("no volume %s, and no backup of one", text.Quote(name)))
 	}
-	if err == nil {
-		s.confirmListed(ctx, st, name, list)
+	if err != nil {
+		return nil, err
 	}
-	return describe(s.cfg.Store.State(), name, list), err
+	s.confirmListed(ctx, st, name, list)
+	// The list is needed most when something is broken, so an error only omits the reasons.
+	found, _ := s.explain(ctx, takeInventory(s.cfg.Store.State()), name, list)
+	return found, nil
+}
+
+// explain describes backups. Unless it fails, each backup of a volume has the reasons why it stays.
+func (s *Scheduler) explain(ctx context.Context, inv *inventory, name string, list []*nodepb.RepositoryBackup) ([]*backuppb.VolumeBackup, error) {
+	found := describe(inv.st, name, list)
+	if name == state.ImageBackups {
+		return found, nil
+	}
+	kept, err := s.planRetention(ctx, inv, name, list)
+	if err != nil {
+		return found, err
+	}
+	for _, b := range found {
+		for _, reason := range kept[b.GetBackup().GetId()] {
+			b.Reasons = append(b.Reasons, string(reason))
+		}
+		if len(b.GetReasons()) == 0 {
+			b.Reasons = []string{"expired"}
+		}
+	}
+	return found, nil
 }
 
 func (s *Scheduler) awaitCleanup(ctx context.Context, name string) {
@@ -140,13 +164,17 @@ func (s *Scheduler) RemoveVolumeBackups(r *backuppb.RemoveVolumeBackupsRequest, 
 			return err
 		}
 		found := describe(m.st, r.GetName(), list)
-		ids, err := selectBackups(found, r)
+		ids, err := selectBackups(found, r, m.held(r.GetName(), list))
 		var withheld error
 		if r.GetFormer() {
 			ids, withheld = ownOnly(m.st, r.GetName(), list, ids, time.Now())
 		}
 		if err == nil && len(ids) > 0 {
 			err = s.prune(ctx, m, list, ids)
+		}
+		if err == nil {
+			left := slices.DeleteFunc(slices.Clone(list), func(b *nodepb.RepositoryBackup) bool { return slices.Contains(ids, b.GetId()) })
+			err = s.recordDrops(ctx, m.inventory, r.GetName(), left)
 		}
 		remains := func(b *backuppb.VolumeBackup) bool {
 			return b.GetFormer() && !slices.Contains(ids, b.GetBackup().GetId())
@@ -164,13 +192,14 @@ func (s *Scheduler) RemoveVolumeBackups(r *backuppb.RemoveVolumeBackupsRequest, 
 	})
 }
 
-func selectBackups(found []*backuppb.VolumeBackup, r *backuppb.RemoveVolumeBackupsRequest) (ids []string, _ error) {
+// selectBackups returns the IDs that a request selects. A named or held backup must be selected explicitly.
+func selectBackups(found []*backuppb.VolumeBackup, r *backuppb.RemoveVolumeBackupsRequest, held []string) (ids []string, _ error) {
 	matches := make(map[string]int)
 	prefixes := slices.Compact(slices.Sorted(slices.Values(r.GetIds())))
 	for _, b := range found {
-		selected := r.GetFormer() && b.GetFormer()
+		selected := r.GetFormer() && b.GetFormer() && b.GetBackup().GetName() == "" && !slices.Contains(held, b.GetBackup().GetId())
 		for _, prefix := range prefixes {
-			if prefix != "" && strings.HasPrefix(b.GetBackup().GetId(), prefix) {
+			if prefix != "" && retention.Matches(b.GetBackup(), prefix) {
 				matches[prefix]++
 				selected = true
 			}
@@ -184,7 +213,7 @@ func selectBackups(found []*backuppb.VolumeBackup, r *backuppb.RemoveVolumeBacku
 			return nil, errdefs.ErrNotFound.WithMessage(fmt.Sprintf("no backup %s of %s", text.Quote(prefix), label(r.GetName())))
 		}
 		if matches[prefix] > 1 {
-			return nil, fmt.Errorf("%d backups have the ID prefix %s: use more digits: %w", matches[prefix], text.Quote(prefix), errdefs.ErrInvalidArgument)
+			return nil, fmt.Errorf("%d backups have the name or ID prefix %s: use more digits of the ID: %w", matches[prefix], text.Quote(prefix), errdefs.ErrInvalidArgument)
 		}
 	}
 	return ids, nil

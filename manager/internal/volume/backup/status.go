@@ -55,6 +55,7 @@ func Findings(st *state.State, now time.Time) (found []*clusterpb.Finding) {
 		if len(inv.sources[name]) == 0 {
 			continue
 		}
+		found = append(found, inv.dropFindings(name)...)
 		if set.GetCheck().GetFailures() > 0 && hasBackups(set) {
 			found = append(found, checkFinding(set))
 		}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/muster/muster/internal/errtext"
 	"github.com/muster/muster/internal/text"
+	"github.com/muster/muster/internal/volume/retention"
 	"github.com/muster/muster/manager/api/once"
 	volumeapi "github.com/muster/muster/manager/api/volume"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -38,7 +39,7 @@ func (s *Restorer) StartRestore(ctx context.Context, r *controlpb.StartRestoreRe
 			return nil, err
 		}
 		change, losses, err = planRequest(st, r, c, restoreID, time.Now())
-		notes = slices.Concat(c.otherCopies(r.GetName()), c.omittedPeers(r.GetName()), c.torn(r.GetName()))
+		notes = slices.Concat(c.otherCopies(r.GetName()), c.omittedPeers(r.GetName()), c.torn(r.GetName()), c.shrunk(st, r.GetName()))
 		if len(losses) > 0 {
 			losses = append(losses, notes...)
 		}
@@ -95,7 +96,7 @@ func (s *Restorer) catalogFor(ctx context.Context, st *state.State, r *controlpb
 	if r.GetBackup() != "" {
 		l.backups = slices.Concat(l.others, l.backups)
 	}
-	l.backups = slices.DeleteFunc(l.backups, func(b *nodepb.RepositoryBackup) bool { return !strings.HasPrefix(b.GetId(), r.GetBackup()) })
+	l.backups = slices.DeleteFunc(l.backups, func(b *nodepb.RepositoryBackup) bool { return !retention.Matches(b, r.GetBackup()) })
 	switch listed := fmt.Sprintf(`"muster volume backups ls %s" lists them`, name); {
 	case r.GetBackup() == "":
 	case len(l.backups) == 0:

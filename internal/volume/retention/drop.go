@@ -1,0 +1,145 @@
+package retention
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/docker/go-units"
+
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	nodepb "github.com/muster/muster/proto/node/v1"
+)
+
+// peakLifetime is how long the largest backup is kept during a decline that is not a drop yet.
+const peakLifetime = 30 * 24 * time.Hour
+
+// A measure is one way to compare the sizes of backups.
+type measure struct {
+	of func(*nodepb.RepositoryBackup) int64
+	// A drop divides the value by more than factor, and lowers it by at least floor.
+	factor, floor int64
+	// zeroIsDrop makes the value 0 a drop from any other value.
+	zeroIsDrop bool
+}
+
+// measures is more tolerant of a lower file count, because storage engines merge their files.
+func measures() []measure {
+	return []measure{
+		{of: (*nodepb.RepositoryBackup).GetSizeBytes, factor: 2, floor: 1 << 20, zeroIsDrop: true},
+		{of: (*nodepb.RepositoryBackup).GetFiles, factor: 4, floor: 20},
+	}
+}
+
+func (m measure) drops(from, to *nodepb.RepositoryBackup) bool {
+	was, is := m.of(from), m.of(to)
+	return is*m.factor < was && (was-is >= m.floor || is == 0 && m.zeroIsDrop)
+}
+
+// declines reports whether a backup is more than a tenth smaller than one that is large enough to drop.
+func (m measure) declines(from, to *nodepb.RepositoryBackup) bool {
+	return m.of(from) >= m.floor && m.of(to) < m.of(from)-m.of(from)/10
+}
+
+// A Drop is a backup that is empty, or far smaller than the largest one since the last drop or acceptance.
+type Drop struct {
+	// Before is the backup to restore if data was lost, and After is the smaller one.
+	Before, After *nodepb.RepositoryBackup
+	// held has the largest backup, and the last one before the drop.
+	held []*nodepb.RepositoryBackup
+}
+
+// Drop returns the copy's largest drop that no user has accepted, or nil.
+func (h History) Drop() *clusterpb.BackupDrop {
+	drops, _ := h.scan()
+	if len(drops) == 0 {
+		return nil
+	}
+	describe := func(b *nodepb.RepositoryBackup) *clusterpb.BackupAttempt {
+		return &clusterpb.BackupAttempt{At: b.GetAt(), Name: b.GetId(), SizeBytes: b.GetSizeBytes(), Files: b.GetFiles()}
+	}
+	d := largestDrop(drops)
+	return &clusterpb.BackupDrop{Before: describe(d.Before), After: describe(d.After)}
+}
+
+// Describe returns a sentence about a drop, without a subject: "backup 1a2b3c4d has 0B in 0 files, but …".
+func Describe(d *clusterpb.BackupDrop) string {
+	size := func(a *clusterpb.BackupAttempt) string {
+		files := fmt.Sprint(a.GetFiles(), " files")
+		if a.GetFiles() == 1 {
+			files = "1 file"
+		}
+		return units.HumanSizeWithPrecision(float64(a.GetSizeBytes()), 3) + " in " + files
+	}
+	return fmt.Sprintf("backup %.8s has %s, but backup %.8s of %s has %s",
+		d.GetAfter().GetName(), size(d.GetAfter()), d.GetBefore().GetName(), d.GetBefore().GetAt().AsTime().Format(time.RFC3339), size(d.GetBefore()))
+}
+
+// largestDrop prefers the earlier of two drops from the same size.
+func largestDrop(drops []Drop) Drop {
+	return slices.MaxFunc(drops, func(a, b Drop) int { return cmp.Compare(a.Before.GetSizeBytes(), b.Before.GetSizeBytes()) })
+}
+
+// Newest returns the copy's newest backup, or nil.
+func (h History) Newest() *nodepb.RepositoryBackup {
+	for _, b := range slices.Backward(h.Backups) {
+		if b.GetSeries() == h.Series {
+			return b
+		}
+	}
+	return nil
+}
+
+// sequence returns the backups of the copy, after those of its predecessors. It omits those before the accepted one.
+func (h History) sequence() []*nodepb.RepositoryBackup {
+	own := func(b *nodepb.RepositoryBackup) bool { return b.GetSeries() == h.Series }
+	first := slices.IndexFunc(h.Backups, own)
+	if first < 0 || h.AllowShrink {
+		return nil
+	}
+	return where(slices.Concat(h.Backups[:first], where(h.Backups[first:], own)), func(b *nodepb.RepositoryBackup) bool {
+		return !timeOf(b).Before(h.AcceptedAt)
+	})
+}
+
+// scan returns the copy's drops, and the backups that a continued decline would hold.
+func (h History) scan() (drops []Drop, largest []*nodepb.RepositoryBackup) {
+	var previous *nodepb.RepositoryBackup
+	all := measures()
+	peaks := make([]*nodepb.RepositoryBackup, len(all))
+	restart := func(from *nodepb.RepositoryBackup) {
+		previous, peaks = from, slices.Repeat([]*nodepb.RepositoryBackup{from}, len(all))
+	}
+	for _, b := range h.sequence() {
+		// A new copy may have any size, unless its predecessor had a drop: a recovery restores the newest backup.
+		if b.GetSeries() != previous.GetSeries() {
+			restart(nil)
+			if len(drops) > 0 {
+				restart(largestDrop(drops).Before)
+			}
+			drops = nil
+		}
+		d := Drop{After: b}
+		for i, m := range all {
+			switch peak := peaks[i]; {
+			case m.of(b) >= m.of(peak):
+				peaks[i] = b
+			case m.drops(peak, b) && m.declines(peak, previous):
+				d.Before, d.held = peak, append(d.held, peak, previous)
+			case m.drops(peak, b):
+				d.Before, d.held = cmp.Or(d.Before, previous), append(d.held, peak, previous)
+			}
+		}
+		if previous = b; d.Before != nil {
+			drops = append(drops, d)
+			restart(b)
+		}
+	}
+	for i, m := range all {
+		if m.declines(peaks[i], previous) && timeOf(previous).Sub(timeOf(peaks[i])) <= peakLifetime {
+			largest = append(largest, peaks[i])
+		}
+	}
+	return drops, largest
+}

@@ -54,6 +54,9 @@ func runUpdate(ctx context.Context, env *command.Env, r *controlpb.UpdateVolumeR
 	if err := checkApplied(env, updated.GetVolume(), r.GetAddLabels()); err != nil {
 		return err
 	}
+	for _, warning := range updated.GetWarnings() {
+		env.Warn(command.Printable(warning))
+	}
 	fmt.Fprintln(env.Out, r.GetName())
 	if detach || r.GetAvailability() != volume.Drain {
 		return nil

@@ -31,11 +31,14 @@ func (s *Server) UpdateService(ctx context.Context, r *controlpb.UpdateServiceRe
 	// Ignore the error: the write below reports a missing service.
 	before, _ := lookup.Service(s.Store.State(), r.GetService())
 	var (
-		unresolved []string
-		err        error
+		unresolved, shortened []string
+		err                   error
 	)
 	decide := func(st *state.State) (*raftpb.Change, error) {
 		_, put, err := s.next(ctx, st, r, &unresolved)
+		if err == nil {
+			shortened = protect.HistoryWarnings(st, state.PutService(put))
+		}
 		return state.PutService(put), err
 	}
 	if r.GetPlan() {
@@ -46,7 +49,7 @@ func (s *Server) UpdateService(ctx context.Context, r *controlpb.UpdateServiceRe
 	if err != nil {
 		return nil, err
 	}
-	resp.Warnings = slices.Concat(unresolved, resp.GetWarnings(), volumeWarnings(before, resp.GetService()), emptyCopyWarnings(s.Store.State(), before, resp.GetService()))
+	resp.Warnings = slices.Concat(unresolved, shortened, resp.GetWarnings(), volumeWarnings(before, resp.GetService()), emptyCopyWarnings(s.Store.State(), before, resp.GetService()))
 	resp.Warnings = append(resp.Warnings, protect.ServiceWarnings(s.Store.State(), before.GetSpec(), resp.GetService().GetSpec())...)
 	resp.Warnings = append(resp.Warnings, aliasWarnings(s.Store.State(), before, resp.GetService())...)
 	resp.Warnings = append(resp.Warnings, s.Listeners.Warnings(ctx, s.Store.State(), NewPorts(before, resp.GetService()))...)

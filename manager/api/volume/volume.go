@@ -14,6 +14,7 @@ import (
 	"github.com/muster/muster/internal/text"
 	"github.com/muster/muster/manager/api/once"
 	"github.com/muster/muster/manager/internal/retained"
+	"github.com/muster/muster/manager/internal/volume/protect"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/page"
@@ -83,6 +84,7 @@ func (s *Server) CreateVolume(ctx context.Context, r *controlpb.CreateVolumeRequ
 
 // UpdateVolume changes labels, availability and scope.
 func (s *Server) UpdateVolume(ctx context.Context, r *controlpb.UpdateVolumeRequest) (*controlpb.UpdateVolumeResponse, error) {
+	var warnings []string
 	v, err := once.Write[*controlpb.VolumeView]{
 		Decide: func(st *state.State) (*raftpb.Change, error) {
 			v, err := find(st, r.GetName())
@@ -102,6 +104,7 @@ func (s *Server) UpdateVolume(ctx context.Context, r *controlpb.UpdateVolumeRequ
 			if scope := r.GetScope(); scope != clusterpb.VolumePolicy_SCOPE_UNSPECIFIED && scope != v.GetVolume().GetPolicy().GetScope() {
 				update.Scope, err = &scope, CheckScope(st, v.GetVolume(), scope)
 			}
+			warnings = protect.HistoryWarnings(st, state.UpdateVolume(update))
 			return state.UpdateVolume(update), cmp.Or(text.Check(r), spec.ValidateVolume(next), err)
 		},
 		Answer: findWithUsers,
@@ -109,7 +112,7 @@ func (s *Server) UpdateVolume(ctx context.Context, r *controlpb.UpdateVolumeRequ
 	if err != nil {
 		return nil, err
 	}
-	return &controlpb.UpdateVolumeResponse{Volume: v}, nil
+	return &controlpb.UpdateVolumeResponse{Volume: v, Warnings: warnings}, nil
 }
 
 // RemoveVolume removes an unused volume from its nodes.

@@ -127,6 +127,7 @@ func (p *planner) finish() (*Plan, error) {
 		return nil, err
 	}
 	report.Warnings = append(report.GetWarnings(), protect.Losses(p.before, after)...)
+	report.Warnings = append(report.Warnings, protect.HistoryWarnings(p.before, change)...)
 	return &Plan{Change: change, Report: report, After: after}, nil
 }
 

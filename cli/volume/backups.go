@@ -20,11 +20,13 @@ import (
 	"github.com/muster/muster/client/filter"
 	"github.com/muster/muster/convert/flags"
 	"github.com/muster/muster/convert/human"
+	"github.com/muster/muster/internal/volume/retention"
 	backuppb "github.com/muster/muster/proto/backup/v1"
 )
 
 func newBackupsCommand(env *command.Env) *cobra.Command {
 	return command.Group("backups", "Manage the backups of volumes at the cluster's backup destination",
+		newBackupsAcceptCommand(env),
 		newBackupsCheckCommand(env),
 		newBackupsCreateCommand(env),
 		newBackupsKeyCommand(env),
@@ -48,24 +50,42 @@ func withBackups(ctx context.Context, env *command.Env, f func(backuppb.VolumeBa
 
 func newBackupsCreateCommand(env *command.Env) *cobra.Command {
 	var quiet bool
+	r := new(backuppb.CreateVolumeBackupRequest)
 	cmd := &cobra.Command{
 		Use:   "create [OPTIONS] VOLUME",
 		Short: "Back up a volume now",
 		Long: "Back up a volume now, together with the other volumes that its workload writes to, and wait for the result. " +
-			"The workload keeps running, apart from a short pause. The backup counts toward the volume's retention.",
+			"The workload keeps running, apart from a short pause. The backup displaces no scheduled one. It expires unless it has a name.",
 		Args: command.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return withBackups(cmd.Context(), env, func(api backuppb.VolumeBackupServiceClient) error {
-				stream, err := api.CreateVolumeBackup(cmd.Context(), &backuppb.CreateVolumeBackupRequest{Name: args[0]})
-				if err != nil {
-					return err
-				}
-				return backupprogress.Follow(env, stream.Recv, quiet)
-			})
+			r.Name = args[0]
+			return createBackup(cmd.Context(), env, r, quiet)
 		},
 	}
+	name := flags.Kind[string]{Name: "string", Parse: func(s string) (string, error) { return s, retention.ValidateName(s) }}
+	flags.Var(cmd.Flags(), "name", "", "name the backup, and keep it until it is removed", name, flags.Into(&r.BackupName))
 	flags.On(cmd.Flags(), &quiet, "quiet", "q", "show only IDs")
 	return cmd
+}
+
+func createBackup(ctx context.Context, env *command.Env, r *backuppb.CreateVolumeBackupRequest, quiet bool) error {
+	var unnamed bool
+	err := withBackups(ctx, env, func(api backuppb.VolumeBackupServiceClient) error {
+		stream, err := api.CreateVolumeBackup(ctx, r)
+		if err != nil {
+			return err
+		}
+		return backupprogress.Follow(env, func() (*backuppb.CreateVolumeBackupResponse, error) {
+			resp, err := stream.Recv()
+			b := resp.GetUpdate().GetResult().GetBackup()
+			unnamed = unnamed || b != nil && b.GetName() != r.GetBackupName()
+			return resp, err
+		}, quiet)
+	})
+	if err == nil && unnamed {
+		return errors.New(`the backup is stored without its name, and will expire: the leader or the volume's node runs an older version: run "muster swarm upgrade"`)
+	}
+	return err
 }
 
 func newBackupsListCommand(env *command.Env) *cobra.Command {
@@ -79,6 +99,10 @@ func newBackupsListCommand(env *command.Env) *cobra.Command {
 				{Field: "Node", Header: "NODE"},
 				{Field: "Size", Header: "SIZE"},
 				{Field: "Copy", Header: "COPY"},
+				{Field: "Kept", Header: "KEPT"},
+				{Field: "BackupName", Header: "BACKUP NAME"},
+				{Field: "Files", Header: "FILES", Hidden: true},
+				{Field: "Manual", Header: "MANUAL", Hidden: true},
 			}
 		},
 		Find: listBackups,
@@ -93,14 +117,16 @@ func newBackupsListCommand(env *command.Env) *cobra.Command {
 			return render.Row{
 				"ID": backupprogress.ShortID(b), "Name": cmp.Or(strings.Join(b.GetImageNames(), ", "), v.GetName()),
 				"Taken": b.GetAt().AsTime().Format(time.RFC3339), "Node": b.GetHostname(), "Size": human.Size(b.GetSizeBytes()), "Copy": of,
-				"Key": map[bool]string{false: "current", true: "former"}[b.GetFormerKey()],
+				"Key":  map[bool]string{false: "current", true: "former"}[b.GetFormerKey()],
+				"Kept": strings.Join(v.GetReasons(), ","), "BackupName": b.GetName(), "Files": b.GetFiles(), "Manual": b.GetManual(),
 			}
 		}),
 	}.Command(env, &cobra.Command{
 		Use:     "ls [OPTIONS] [VOLUME]",
 		Aliases: []string{"list"},
 		Short:   "List backups",
-		Long: "List the backups of a volume, oldest first, even if the volume was removed. The name @images lists the stored images. " +
+		Long: "List the backups of a volume, oldest first, even if the volume was removed. KEPT shows why retention keeps each backup. " +
+			"The name @images lists the stored images. " +
 			"Without VOLUME, list the last backup of each volume.",
 		Args: command.MaxArgs(1),
 	})
@@ -149,8 +175,9 @@ func newBackupsRemoveCommand(env *command.Env) *cobra.Command {
 		Use:     "rm [OPTIONS] VOLUME [BACKUP...]",
 		Aliases: []string{"remove"},
 		Short:   "Delete backups",
-		Long:    "Delete backups and free their space. Retention never deletes the backups of a copy that was removed, restored over or otherwise replaced.",
-		Args:    command.MinArgs(1),
+		Long: "Delete backups by name or ID, and free their space. " +
+			"Retention never deletes the backups of a copy that was removed, restored over or otherwise replaced.",
+		Args: command.MinArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			r.Name, r.Ids = args[0], args[1:]
 			return withBackups(cmd.Context(), env, func(api backuppb.VolumeBackupServiceClient) error {
@@ -164,9 +191,25 @@ func newBackupsRemoveCommand(env *command.Env) *cobra.Command {
 				return err
 			})
 		},
+		PostRun: func(cmd *cobra.Command, args []string) {
+			if r.GetFormer() {
+				warnSpared(cmd.Context(), env, args[0])
+			}
+		},
 	}
-	flags.On(cmd.Flags(), &r.Former, "former", "", "delete all backups of the volume's removed and replaced copies")
+	flags.On(cmd.Flags(), &r.Former, "former", "", "delete all backups of the volume's removed and replaced copies, except named and held ones")
 	return cmd
+}
+
+// warnSpared names the backups that "rm --former" has left.
+func warnSpared(ctx context.Context, env *command.Env, name string) {
+	left, _ := listBackups(ctx, env, []string{name}, nil) // a removed volume without backups is not found
+	for _, v := range left {
+		if b := v.GetBackup(); v.GetFormer() && (b.GetName() != "" || slices.Contains(v.GetReasons(), string(retention.Held))) {
+			ref := command.Printable(cmp.Or(b.GetName(), backupprogress.ShortID(b)))
+			env.Warn(fmt.Sprintf(`backup %s is named or held, and stays: to delete it, run "muster volume backups rm %s %[1]s"`, ref, name))
+		}
+	}
 }
 
 func newBackupsKeyCommand(env *command.Env) *cobra.Command {

@@ -43,7 +43,7 @@ func newBackupsRestoreCommand(env *command.Env) *cobra.Command {
 		case status:
 			return restorewatch.Follow(cmd.Context(), env, "", quiet)
 		case len(args) == 0 || slices.Contains(args, ""):
-			return command.Misusef("specify a volume, and optionally the ID of a backup")
+			return command.Misusef("specify a volume, and optionally the name or ID of a backup")
 		case cancel && starts:
 			return command.Misusef("--cancel takes only the name of a volume")
 		case len(args) > 1:

@@ -10,6 +10,7 @@ import (
 
 	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/convert/human"
+	"github.com/muster/muster/internal/volume/retention"
 	backuppb "github.com/muster/muster/proto/backup/v1"
 	nodepb "github.com/muster/muster/proto/node/v1"
 )
@@ -40,6 +41,7 @@ func Follow[R interface {
 			return errors.Join(append(failures, err)...)
 		}
 		u := r.GetUpdate()
+		warnDrop(env, u)
 		switch name, result := subject(u), u.GetResult(); {
 		case result.GetErr() != "":
 			failures = append(failures, fmt.Errorf("cannot back up %s: %s", name, result.GetErr()))
@@ -51,6 +53,13 @@ func Follow[R interface {
 			shown[name] = env.Now()
 			fmt.Fprintf(env.Err, "%s: %s of %s\n", name, human.Size(u.GetProgress().GetDoneBytes()), human.Size(u.GetProgress().GetTotalBytes()))
 		}
+	}
+}
+
+func warnDrop(env *command.Env, u *backuppb.TransferUpdate) {
+	if drop := u.GetDrop(); drop != nil {
+		env.Warn(command.Printable(fmt.Sprintf(`%s may have lost data: %s, and is held: restore it, or run "muster volume backups accept %s"`,
+			subject(u), retention.Describe(drop), u.GetResult().GetName())))
 	}
 }
 

@@ -130,6 +130,11 @@ func backupIDs(ctx context.Context, env *command.Env, args []string) (ids []stri
 		var r *backuppb.ListVolumeBackupsResponse
 		r, err = stream.Recv()
 		ids = append(ids, each(r.GetBackups(), func(b *backuppb.VolumeBackup) string { return backupprogress.ShortID(b.GetBackup()) })...)
+		for _, b := range r.GetBackups() {
+			if name := b.GetBackup().GetName(); name != "" {
+				ids = append(ids, name)
+			}
+		}
 	}
 	if errors.Is(err, io.EOF) {
 		return ids, nil

@@ -49,7 +49,7 @@ func newRunCommand(env *command.Env) *cobra.Command {
 		Use:        "run [OPTIONS]",
 		SuggestFor: []string{"now", "trigger"},
 		Short:      "Store a backup at the schedule's destination now",
-		Long:       "Back up the cluster, and the volumes and images that have scheduled backups, and wait for the results. The backups count toward retention.",
+		Long:       "Back up the cluster, and the volumes and images that have scheduled backups, and wait for the results. The backups displace no scheduled ones.",
 		Args:       command.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			client, err := command.Client(env, backuppb.NewBackupServiceClient)()
@@ -124,7 +124,8 @@ func newSetCommand(env *command.Env) *cobra.Command {
 	recipients.AddFlags(fs)
 	flags.Default(flags.Var(fs, "schedule", "", `backup schedule: a cron expression, @hourly, @daily or "@every DURATION"`, flags.Name, flags.Into(&spec.Schedule)), spec.GetSchedule())
 	flags.Default(flags.Var(fs, "time-zone", "", "time zone of the schedule, such as Europe/Berlin", flags.Name, flags.Into(&spec.TimeZone)), "UTC")
-	flags.Default(flags.Var(fs, "keep", "", "number of backups to keep; older ones are deleted", flags.Count, flags.Into(&spec.Keep)), "all")
+	flags.Default(flags.Var(fs, "keep", "", "backups to keep: a count, all, or a list such as daily=7,weekly=4; older ones are deleted", keepRules,
+		func(k *clusterpb.BackupSpec) { spec.Keep, spec.Retention = k.GetKeep(), k.GetRetention() }), "all")
 	flags.Var(fs, "s3-secret", "", "secret that contains AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY", flags.Name, flags.Into(&spec.S3Secret))
 	backupstore.AddServerFlags(fs, spec)
 	flags.On(fs, &spec.Volumes, "volumes", "", "also back up all volumes, and the images that are in no registry; stays on until you specify --volumes=false")
@@ -138,6 +139,9 @@ func runSet(ctx context.Context, env *command.Env, spec *clusterpb.BackupSpec, d
 		return err
 	}
 	earlier := lastVolumeBackups(ctx, env)
+	if warning := shortening(ctx, env, spec); warning != "" {
+		env.Warn(warning)
+	}
 	r, err := putSchedule(ctx, env, &backuppb.SetBackupScheduleRequest{Spec: spec})
 	if err == nil && spec.GetS3Secret() != "" {
 		noun.WarnIfMounted(ctx, env, spec.GetS3Secret())

@@ -15,6 +15,7 @@ import (
 	"github.com/muster/muster/cli/render"
 	"github.com/muster/muster/convert/human"
 	"github.com/muster/muster/internal/volume/lineage"
+	"github.com/muster/muster/internal/volume/policy"
 	"github.com/muster/muster/proto/backup"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
@@ -57,6 +58,7 @@ type report struct {
 	Schedule, TimeZone, Destination string
 	Recipients                      []string
 	Keep                            uint32
+	KeepRules                       string `json:",omitempty"`
 	S3Endpoint, S3Region, S3Secret  string `json:",omitempty"`
 	S3VirtualHosted                 bool   `json:",omitempty"`
 	Volumes                         bool   `json:",omitempty"`
@@ -78,8 +80,12 @@ func reportOf(c *clusterpb.Cluster, now time.Time) report {
 	b := c.GetBackups()
 	s := b.GetSpec()
 	shared, missing := lineage.Warnings(b)
+	var rules string
+	if s.GetRetention() != nil {
+		rules = policy.FormatRetention(s.GetRetention())
+	}
 	return report{
-		Schedule: s.GetSchedule(), TimeZone: s.GetTimeZone(), Destination: s.GetDestination(), Recipients: s.GetRecipients(), Keep: s.GetKeep(),
+		Schedule: s.GetSchedule(), TimeZone: s.GetTimeZone(), Destination: s.GetDestination(), Recipients: s.GetRecipients(), Keep: s.GetKeep(), KeepRules: rules,
 		S3Endpoint: s.GetS3Endpoint(), S3Region: s.GetS3Region(), S3Secret: s.GetS3Secret(), S3VirtualHosted: s.GetS3VirtualHosted(),
 		LastSuccess: attemptOf(b.GetLastSuccess()), LastFailure: attemptOf(b.GetLastFailure()), Failures: b.GetFailures(),
 		Overdue: backup.Overdue(b, now), NextAttempt: backup.NextAttemptIn(c).UTC(), Warning: cmp.Or(backup.Outdated(c), missing, shared), Volumes: s.GetVolumes(),
@@ -108,7 +114,7 @@ func writeSchedule(w io.Writer, c *clusterpb.Cluster, now time.Time) {
 	if s.GetKeep() > 0 {
 		field("Keep", s.GetKeep())
 	} else {
-		field("Keep", "all")
+		field("Keep", policy.FormatRetention(s.GetRetention()))
 	}
 	if s.GetVolumes() {
 		field("Volumes", "all")

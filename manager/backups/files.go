@@ -65,7 +65,7 @@ func retentionCount(c *clusterpb.Cluster) uint32 {
 	if last, _ := parse(c.GetId(), b.GetLastSuccess().GetName()); cmp.Or(last.index, b.GetVersion()) < epoch {
 		return 0
 	}
-	return b.GetSpec().GetKeep()
+	return newestCount(b.GetSpec())
 }
 
 // obsolete returns the expired files, and the interim backup that the latest one replaces.
@@ -78,7 +78,7 @@ func obsolete(files []file, c *clusterpb.Cluster, latest string, why occasion) (
 	if why == interim {
 		return names
 	}
-	return append(names, expired(files, c.GetId(), latest, keep)...)
+	return append(names, spareHistory(expired(files, c.GetId(), latest, keep), files, c, latest)...)
 }
 
 // expired returns the files to delete after the latest backup is stored, including temporary files left by a crash. The

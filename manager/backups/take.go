@@ -58,7 +58,7 @@ func (s *Scheduler) take(ctx context.Context, st *state.State, why occasion) (fi
 			return stored, fmt.Errorf("the backup is stored, but not its marker: %w", err)
 		}
 	}
-	if listErr != nil && b.GetSpec().GetKeep() > 0 {
+	if listErr != nil && newestCount(b.GetSpec()) > 0 {
 		return stored, fmt.Errorf("the backup is stored, but the older ones cannot be listed: %w", listErr)
 	}
 	for _, name := range l.withMarkers(obsolete(listed, st.Cluster(), stored.name, why)) {

@@ -49,6 +49,9 @@ func ValidateSpec(s *clusterpb.BackupSpec) error {
 	if strings.TrimSpace(s.GetSchedule()) == schedule.Manual {
 		return errtext.Invalidf(`schedule %s would never take a backup: use a cron expression, or "muster swarm backup FILE"`, schedule.Manual)
 	}
+	if s.GetKeep() > 0 && s.GetRetention() != nil {
+		return errtext.Invalidf("specify either keep or retention")
+	}
 	_, err := schedule.Parse(s.GetSchedule(), s.GetTimeZone())
 	return cmp.Or(err, text.Check(s), text.CheckLine("schedule", s.GetSchedule()), validateDestination(s))
 }

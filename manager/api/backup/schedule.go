@@ -83,6 +83,8 @@ func (s *Server) SetBackupSchedule(ctx context.Context, r *backuppb.SetBackupSch
 
 func check(st *state.State, spec *clusterpb.BackupSpec) error {
 	switch {
+	case spec.GetRetention() != nil:
+		return cmp.Or(backup.ValidateSpec(spec), feature.BackupRetention.Require(st.Cluster(), "a schedule with retention rules"), checkSecret(st, spec))
 	case spec.GetVolumes():
 		return cmp.Or(backup.ValidateSpec(spec), feature.VolumeProtection.Require(st.Cluster(), "a backup of volumes"), checkSecret(st, spec))
 	case spec != nil:

@@ -3,6 +3,7 @@ package derive
 import (
 	"strconv"
 
+	"github.com/muster/muster/internal/volume/policy"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
@@ -18,6 +19,9 @@ func backupEvents(d *diff, s subject, old, now *clusterpb.BackupSchedule, rotate
 		d.add(s, "backup: due", "the root certificate was replaced", a)
 	case now.GetVersion() != old.GetVersion():
 		a["schedule"], a["keep"] = now.GetSpec().GetSchedule(), number(now.GetSpec().GetKeep())
+		if rules := now.GetSpec().GetRetention(); rules != nil {
+			a["keep"] = policy.FormatRetention(rules)
+		}
 		d.add(s, "backup: scheduled", "", a)
 	case now.GetFailures() > old.GetFailures():
 		a["failures"] = number(now.GetFailures())

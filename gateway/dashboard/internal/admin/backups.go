@@ -16,6 +16,7 @@ import (
 	"github.com/muster/muster/convert/human"
 	"github.com/muster/muster/gateway/dashboard/internal/ui"
 	"github.com/muster/muster/internal/volume/lineage"
+	"github.com/muster/muster/internal/volume/policy"
 	"github.com/muster/muster/proto/backup"
 	backuppb "github.com/muster/muster/proto/backup/v1"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -112,8 +113,7 @@ func loadBackups(ctx context.Context, r *ui.Request, s *ui.Subject) (any, error)
 	files, err := listBackups(ctx, r)
 	run := ui.Action{Label: "Back up now", Path: "/backups/run"}
 	if keep := int(b.GetSpec().GetKeep()); keep > 0 && len(files) >= keep {
-		run.Confirm = fmt.Sprintf("Back up now?\nThe schedule keeps the newest %d, so the backup of %s and all older ones are deleted.",
-			keep, human.InZone(files[keep-1].Taken, "UTC"))
+		run.Confirm = fmt.Sprintf("Back up now?\nThe schedule keeps the newest %d besides the scheduled ones, so an earlier extra backup may be deleted.", keep)
 	}
 	s.Actions = []ui.Action{run}
 	if v.ListErr = err; err == nil {
@@ -123,7 +123,7 @@ func loadBackups(ctx context.Context, r *ui.Request, s *ui.Subject) (any, error)
 }
 
 func scheduleFacts(c *clusterpb.Cluster) []ui.Fact {
-	spec, keep, next, addressing := c.GetBackups().GetSpec(), "all", "now", ""
+	spec, keep, next, addressing := c.GetBackups().GetSpec(), policy.FormatRetention(c.GetBackups().GetSpec().GetRetention()), "now", ""
 	if spec.GetKeep() > 0 {
 		keep = strconv.Itoa(int(spec.GetKeep()))
 	}

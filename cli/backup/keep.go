@@ -1,0 +1,29 @@
+package backup
+
+import (
+	"context"
+
+	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/convert/flags"
+	"github.com/muster/muster/internal/volume/policy"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+)
+
+// keepRules parses the value of --keep into the retention fields of a spec. A plain count works in every state format.
+var keepRules = flags.Kind[*clusterpb.BackupSpec]{Name: "rules", Parse: func(value string) (*clusterpb.BackupSpec, error) {
+	if n, err := flags.Count.Parse(value); err == nil {
+		return &clusterpb.BackupSpec{Keep: n}, nil
+	}
+	p := new(clusterpb.VolumeProtection)
+	err := policy.Set(p, policy.KeepLabel, value)
+	return &clusterpb.BackupSpec{Retention: p.GetRetention()}, err
+}}
+
+// shortening describes how spec would shorten the history of the current schedule, or returns "".
+func shortening(ctx context.Context, env *command.Env, spec *clusterpb.BackupSpec) string {
+	old, _ := getSchedule(ctx, env) // the write reports an error
+	history := func(s *clusterpb.BackupSpec) *clusterpb.VolumeProtection {
+		return &clusterpb.VolumeProtection{BackupSchedule: s.GetSchedule(), Retention: policy.ClusterRetention(s)}
+	}
+	return policy.Shortening(history(old.GetSpec()), history(spec))
+}

@@ -34,6 +34,8 @@ type protection struct {
 	verified bool
 	// survivor is the best copy that was left after the volume was emptied or lost.
 	survivor listedCopy
+	// emptied is true if a backup may have lost the rows since the last acceptance.
+	emptied bool
 	// retired are the superseded copies on nodes that a failover has since returned to.
 	retired []version
 	names   int

@@ -121,6 +121,8 @@ func (o *operator) justifies(f *clusterpb.Finding) bool {
 		return o.hosts().named(name).isAway()
 	case f.GetCode() == "standby-stale", f.GetCode() == "volume-protection-unusable":
 		return !o.allOnline() || isEmptied(o) || o.data.standby != nil && !canFailOver(o)
+	case f.GetCode() == "volume-backup-shrunk":
+		return o.data.emptied || isEmptied(o)
 	case kind == clusterpb.FindingSubject_KIND_VOLUME:
 		return !o.allOnline() || isEmptied(o) || o.db.node() == nil
 	case kind != clusterpb.FindingSubject_KIND_SERVICE:

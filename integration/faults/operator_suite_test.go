@@ -54,10 +54,6 @@ var (
 // knownFaults are the violations that the product still has. Delete an entry together with its fault.
 var knownFaults = []knownFault{
 	{
-		"backups of an emptied volume expire the last good backup",
-		errRowsLost, regexp.MustCompile(`survived an accident in a backup`),
-	},
-	{
 		"a standby counts as healthy although the service could not run on its node",
 		errStandbyUseless, regexp.MustCompile(`service db could not run on node|node update --availability active`),
 	},
@@ -72,10 +68,6 @@ var knownFaults = []knownFault{
 	{
 		`after "volume choose", the new server starts before the one on the other copy has exited`,
 		errSecondWriter, regexp.MustCompile(`is still stopping`),
-	},
-	{
-		"an interrupted backup that lacks a volume of its group counts toward retention, and expires a complete one",
-		errRowsLost, regexp.MustCompile(`has expired, .*; [1-9]\d* backups lack a volume`),
 	},
 }
 

@@ -131,6 +131,7 @@ func (o *operator) mistype() {
 
 func (o *operator) emptyVolumes() {
 	o.notef("# all files in data and wal are deleted")
+	o.data.emptied = true
 	if err := o.db.deleteFiles(); err != nil {
 		o.report(violation(errWrongData, "%v", err))
 	}
@@ -157,6 +158,7 @@ func (o *operator) repairDatabase() {
 	if pinned != nil {
 		o.must("service wait -q db")
 	}
+	o.acceptLoss()
 }
 
 func (o *operator) compareBackups(a, b *nodepb.RepositoryBackup) int {
@@ -227,6 +229,7 @@ func (o *operator) backUpRepeatedly() {
 	for range 1 + o.rand.IntN(keptBackups+1) {
 		o.must("swarm backup schedule run")
 	}
+	o.expectDrop()
 }
 
 func (o *operator) failBackup() {
@@ -360,7 +363,7 @@ func (o *operator) replace(of *offer, command func() cluster.Output) {
 	}
 	switch {
 	case isEmptied(o):
-		if !wasEmpty {
+		if o.data.emptied = true; !wasEmpty {
 			o.giveUpCopiesOn(nil)
 		}
 		return

@@ -71,7 +71,7 @@ func TestRestoreFromS3(t *testing.T) {
 	stored := manager.MustMuster("swarm", "backup", "schedule", "run")
 	listed := manager.MustMuster("swarm", "backup", "ls", "--format", "{{.Name}}")
 	names := strings.Fields(listed)
-	if len(names) != 2 || !strings.Contains(stored, names[1]) {
+	if len(names) != 3 || !strings.Contains(stored, names[2]) { // the scheduled one, and the newest two
 		t.Fatalf("after %q, the backups are %q", stored, names)
 	}
 	manager.Kill()

@@ -115,8 +115,10 @@ func (a *Agent) Order(list []*clusterpb.Volume) (err error) {
 			err = errors.Join(err, a.releaseMoved(v))
 		}
 	}
-	if len(list) > 0 || a.hasOrders() { // the first list is from the disk, and a new member has none
+	if a.hasOrders() {
 		a.enter.Do(func() { err = errors.Join(err, a.store.enterCluster(a.standbys.ClusterID, list)) })
+	} else if len(list) > 0 { // the first list is from the disk, so the host was a member before
+		a.enter.Do(func() { err = errors.Join(err, a.store.enterCluster(a.standbys.ClusterID, nil)) })
 	}
 	err = errors.Join(err, a.store.Order(list))
 	a.mu.Lock()

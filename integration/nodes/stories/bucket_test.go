@@ -148,9 +148,10 @@ func TestBucketPolicies(t *testing.T) {
 		w.must("muster secret update s3 lacking.env")
 		w.mustFail("muster "+command, 1, "needs the permission "+action)
 	}
-	w.must(`muster secret update s3 s3.env && muster volume backups check db && muster exec db sh -c 'echo second >/data/rows' && muster swarm backup schedule run`)
-	c.Eventually("retention to delete the first backup", fleet.Converge, func() error {
-		if r := w.run(`test "$(muster volume backups ls -q db | wc -l)" = 1 && muster volume backups check db`); r.Exit != 0 {
+	w.must(`muster secret update s3 s3.env && muster volume backups check db && muster exec db sh -c 'echo second >/data/rows' &&
+		muster swarm backup schedule run && muster swarm backup schedule run`)
+	c.Eventually("retention to delete the first of the two manual backups", fleet.Converge, func() error {
+		if r := w.run(`test "$(muster volume backups ls -q db | wc -l)" = 2 && muster volume backups check db`); r.Exit != 0 {
 			return fmt.Errorf("%+v", r)
 		}
 		return nil

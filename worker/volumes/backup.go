@@ -57,7 +57,7 @@ func (s BackupServer) backUpInPlace(r *nodepb.BackUpVolumesRequest, names []stri
 	err := s.Store.readInPlace(stream.Context(), names, func(ctx context.Context, c *capture.Capture) error {
 		before, failed := s.Store.lastChange(ctx, names), false
 		for _, v := range r.GetVolumes() {
-			result := s.upload(ctx, c, names, v, stream)
+			result := s.upload(ctx, c, names, r, v, stream)
 			results, failed = append(results, result), failed || result.GetResult().GetErr() != ""
 		}
 		if failed && ctx.Err() == nil && s.Store.lastChange(ctx, names) != before {

@@ -207,6 +207,19 @@ func TestRecreatedClaimWarnsOnlyIfItStartsEmpty(t *testing.T) {
 	}
 }
 
+func TestClaimWarnsOfAShorterHistory(t *testing.T) {
+	create := state.CreateCluster(&raftpb.CreateCluster{Id: "c", Format: format.Newest})
+	f := fixture{apitest.New(t, create, state.PutBackupSpec(&clusterpb.BackupSpec{Schedule: "@daily", Destination: "/backups"})), t}
+	claim := func(schedule string) string {
+		return `objects{volumes{spec{name:"shop_data" labels{key:"muster.kube.owner" value:"persistentvolumeclaims/data"} ` +
+			`labels{key:"muster.backup.keep" value:"14"} labels{key:"muster.backup" value:"` + schedule + `"}}}}`
+	}
+	f.write(claim("daily"))
+	if resp, err := f.send(f.request(claim("hourly"))); err != nil || !strings.Contains(fmt.Sprint(resp.GetWarnings()), "from 14 days to 14 hours") {
+		t.Errorf("%v, %v", resp, err)
+	}
+}
+
 // TestLargestSecret uses dry runs, which check the size of the log entry in the same way as real writes.
 func TestLargestSecret(t *testing.T) {
 	f := newFixture(t)

@@ -1,6 +1,7 @@
 package retention
 
 import (
+	"slices"
 	"strings"
 
 	"github.com/muster/muster/internal/errtext"
@@ -25,4 +26,12 @@ func ValidateName(name string) error {
 // Matches reports whether ref is a backup's name, or a prefix of its ID.
 func Matches(b *nodepb.RepositoryBackup, ref string) bool {
 	return strings.HasPrefix(b.GetId(), ref) || b.GetName() == ref
+}
+
+// AreAttempts reports whether all backups have a name and belong to one copy. A node stores such duplicates if it has to
+// repeat the backup of a group.
+func AreAttempts(list []*nodepb.RepositoryBackup, name string) bool {
+	return !slices.ContainsFunc(list, func(b *nodepb.RepositoryBackup) bool {
+		return b.GetName() != name || b.GetSeries() != list[0].GetSeries()
+	})
 }

@@ -212,8 +212,8 @@ func selectBackups(found []*backuppb.VolumeBackup, r *backuppb.RemoveVolumeBacku
 		if matches[prefix] == 0 {
 			return nil, errdefs.ErrNotFound.WithMessage(fmt.Sprintf("no backup %s of %s", text.Quote(prefix), label(r.GetName())))
 		}
-		if matches[prefix] > 1 {
-			return nil, fmt.Errorf("%d backups have the name or ID prefix %s: use more digits of the ID: %w", matches[prefix], text.Quote(prefix), errdefs.ErrInvalidArgument)
+		if matches[prefix] > 1 && retention.ValidateName(prefix) != nil { // a name selects the backups of all copies
+			return nil, fmt.Errorf("%d backups have the ID prefix %s: use more digits: %w", matches[prefix], text.Quote(prefix), errdefs.ErrInvalidArgument)
 		}
 	}
 	return ids, nil

@@ -101,7 +101,7 @@ func (s *Restorer) catalogFor(ctx context.Context, st *state.State, r *controlpb
 	case r.GetBackup() == "":
 	case len(l.backups) == 0:
 		return nil, fmt.Errorf("%s is not among the backups of volume %s: %s: %w", text.Quote(r.GetBackup()), name, listed, errdefs.ErrNotFound)
-	case len(l.backups) > 1:
+	case len(l.backups) > 1 && !retention.AreAttempts(l.backups, r.GetBackup()):
 		return nil, fmt.Errorf("%s matches %d backups of volume %s: %s: %w", text.Quote(r.GetBackup()), len(l.backups), name, listed, errdefs.ErrInvalidArgument)
 	}
 	c := catalog{name: l}

@@ -40,6 +40,7 @@ func shiftBackupSet(old *clusterpb.BackupSet, by time.Duration) *clusterpb.Backu
 	statuses := []*clusterpb.BackupStatus{b.GetCheck(), b.GetCleanup()}
 	for _, series := range b.GetSeries() {
 		statuses = append(statuses, series.GetStatus())
+		shiftBackupTests(series.GetTest(), by)
 	}
 	for _, status := range statuses {
 		for _, a := range []*clusterpb.BackupAttempt{status.GetLastSuccess(), status.GetLastFailure()} {
@@ -178,6 +179,7 @@ func resetBackupSets(tx *tx) {
 		}
 		b := &clusterpb.BackupSet{Name: old.GetName(), Series: proto.CloneOf(old).GetSeries()}
 		for _, series := range b.GetSeries() {
+			series.Test = nil
 			series.Status = nil
 		}
 		storeBackupSet(tx, b)

@@ -158,6 +158,13 @@ func mergeSettings(record *clusterpb.Volume, copies []*clusterpb.VolumeSpec, mou
 			delete(own, policy.StandbyLabel)
 			problems = append(problems, fmt.Sprintf(conflict, "copies", policy.StandbyLabel))
 		}
+		// Likewise, a node must not choose a command that runs with a service's secrets.
+		if policy.Tested(own) && !policy.Tested(policy.Settings(mounts...)) {
+			problems = append(problems, `a backup test needs a service, and does not start standalone containers: `+
+				`deploy the volume in a stack, or run "muster volume update --backup-test off"`)
+		}
+		delete(own, policy.TestLabel)
+		delete(own, policy.TestServiceLabel)
 	}
 	settings = policy.Settings(mounts...)
 	for _, key := range slices.Sorted(maps.Keys(settings)) {

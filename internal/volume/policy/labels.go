@@ -16,9 +16,12 @@ const (
 	StandbyLabel  = "muster.standby"
 	IntervalLabel = "muster.standby.interval"
 	MaxPauseLabel = "muster.snapshot.max-pause"
+
+	TestLabel        = "muster.backup.test"
+	TestServiceLabel = "muster.backup.test.service"
 )
 
-// Off is the value of BackupLabel or StandbyLabel that disables the feature.
+// Off is the value of BackupLabel, StandbyLabel or TestLabel that disables the feature.
 const Off = "off"
 
 // IsSetting reports whether a label is one of the settings, or a misspelling that [Parse] rejects.
@@ -78,8 +81,8 @@ func Replace(labels, settings map[string]string) map[string]string {
 	return next
 }
 
-// NeedsCluster reports whether labels request a backup or a standby.
+// NeedsCluster reports whether labels request a backup, a backup test or a standby.
 func NeedsCluster(labels map[string]string) bool {
-	return labels[BackupLabel] != Off && labels[BackupLabel]+labels[KeepLabel] != "" ||
+	return Tested(labels) || labels[BackupLabel] != Off && labels[BackupLabel]+labels[KeepLabel] != "" ||
 		labels[StandbyLabel] != Off && labels[StandbyLabel]+labels[IntervalLabel] != ""
 }

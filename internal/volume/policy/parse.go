@@ -78,10 +78,14 @@ func Set(p *clusterpb.VolumeProtection, key, value string) (err error) {
 		}
 	case IntervalLabel:
 		p.StandbyInterval, err = parseDuration(value, time.Second, 7*24*time.Hour, "1s to 7d, such as 5m")
+	case TestLabel:
+		err = setTest(p, value)
+	case TestServiceLabel:
+		err = setTestService(p, value)
 	case MaxPauseLabel:
 		p.MaxPause, err = parseDuration(value, time.Millisecond, time.Hour, "1ms to 1h, such as 10s")
 	default:
-		err = fmt.Errorf("unknown setting: use %s, %s, %s, %s, %s or %s", BackupLabel, KeepLabel, ShrinkLabel, StandbyLabel, IntervalLabel, MaxPauseLabel)
+		err = fmt.Errorf("unknown setting: use %s, %s, %s, %s, %s, %s or %s", BackupLabel, KeepLabel, ShrinkLabel, TestLabel, StandbyLabel, IntervalLabel, MaxPauseLabel)
 	}
 	return err
 }

@@ -27,6 +27,9 @@ func Resolve(p *clusterpb.VolumeProtection, settings map[string]string, cluster 
 	case !has(KeepLabel):
 		p.Retention = defaultRetention(p.GetBackupSchedule(), cluster)
 	}
+	if p.GetBackupTest() && cluster == nil && len(p.GetProblems()) == 0 {
+		p.Problems = append(p.Problems, `its backup test has no backups to read: an admin must run "muster swarm backup schedule set"`)
+	}
 	switch {
 	case p.GetStandby() != "":
 		p.StandbyInterval = cmp.Or(p.GetStandbyInterval(), durationpb.New(defaultInterval))

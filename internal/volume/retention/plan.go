@@ -33,6 +33,8 @@ const (
 	Unconfirmed Reason = "unconfirmed"
 	// Shared is a backup that another copy of the cluster may need. The caller of [Plan] adds this reason.
 	Shared Reason = "shared"
+	// Tested is part of the last capture that has passed a backup test. The caller of [Plan] adds this reason.
+	Tested Reason = "tested"
 	// Replaced is a backup of a copy that was removed or replaced.
 	Replaced Reason = "replaced"
 )

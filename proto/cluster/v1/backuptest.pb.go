@@ -23,7 +23,7 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// BackupTestStatus has the latest backup tests of one copy of a volume. See manager/internal/volume/backuptest/DESIGN.md.
+// BackupTestStatus has the latest backup tests of one copy of a volume. See manager/internal/volume/testrun/DESIGN.md.
 type BackupTestStatus struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// passed is the last test that passed. Retention keeps its backups.

@@ -96,6 +96,9 @@ func Check(st *state.State, c *raftpb.Change) error {
 		if err == nil && policy.NeedsCluster(changed) {
 			err = feature.VolumeProtection.Require(st.Cluster(), "a backup or standby")
 		}
+		if err == nil && policy.Tested(changed) {
+			err = feature.BackupTests.Require(st.Cluster(), "a backup test")
+		}
 		if err == nil && len(changed) > 0 && (c.GetCreateVolume() != nil || c.GetUpdateVolume() != nil) {
 			err = checkEffect(st, c, e)
 		}
@@ -117,6 +120,9 @@ func checkEffect(st *state.State, c *raftpb.Change, e Edit) error {
 		if !slices.Contains(old.GetProblems(), problem) {
 			return errdefs.ErrFailedPrecondition.WithMessage(problem)
 		}
+	}
+	if policy.Tested(e.changed()) && volume.On(state.SoleVolumeHolder(after, name), name).GetStandalone() && len(after.VolumeUsers()[name]) == 0 {
+		return errdefs.ErrFailedPrecondition.WithMessage("a backup test needs a service, and does not start standalone containers: deploy the volume in a stack")
 	}
 	record, _ := after.Volume(name)
 	switch target, ok := after.Node(next.GetStandbyNodeId()); {

@@ -1,0 +1,46 @@
+package policy
+
+import (
+	"errors"
+	"strings"
+
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+)
+
+// Ready is the value of TestLabel for a test without a command.
+const Ready = "ready"
+
+// maxTestCommand is the length of the longest command, in bytes.
+const maxTestCommand = 4096
+
+// Tested reports whether labels request backup tests.
+func Tested(labels map[string]string) bool {
+	command, ok := labels[TestLabel]
+	return ok && command != Off
+}
+
+// SameTest reports whether two sets of labels run the same command in the same service.
+func SameTest(a, b map[string]string) bool {
+	return Tested(a) == Tested(b) && a[TestLabel] == b[TestLabel] && a[TestServiceLabel] == b[TestServiceLabel]
+}
+
+func setTest(p *clusterpb.VolumeProtection, value string) error {
+	if len(value) > maxTestCommand || strings.ContainsRune(value, 0) {
+		return errors.New("use a shell command of at most 4096 bytes, ready or off")
+	}
+	p.BackupTest = value != Off
+	switch strings.TrimSpace(value) {
+	case Off, Ready, "", "true": // the command "true" would pass before a service without a health check has started
+	default:
+		p.BackupTestCommand = value
+	}
+	return nil
+}
+
+func setTestService(p *clusterpb.VolumeProtection, value string) error {
+	if !nodeName.MatchString(value) {
+		return errors.New("use the name of a service that mounts the volume")
+	}
+	p.BackupTestService = value
+	return nil
+}

@@ -4,7 +4,11 @@ import (
 	"context"
 	"errors"
 
+	"github.com/vishvananda/netlink"
+
 	"github.com/muster/muster/ingress"
+	"github.com/muster/muster/ingress/namespace"
+	"github.com/muster/muster/internal/volume/scratch"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/worker"
 	"github.com/muster/muster/worker/executor"
@@ -15,11 +19,14 @@ type network struct{ plane *ingress.Plane }
 
 var _ executor.Network = network{}
 
-// Attach implements executor.Network.
+// Attach implements executor.Network. The task of a backup test gets only the loopback device.
 func (n network) Attach(ctx context.Context, taskID string, attachments []*clusterpb.Attachment) (string, error) {
 	path, err := n.plane.CreateNetns(taskID)
 	if err != nil {
 		return "", err
+	}
+	if scratch.IsTask(taskID) {
+		return path, namespace.In(path, func() error { return netlink.LinkSetUp(&netlink.Device{LinkAttrs: netlink.LinkAttrs{Name: "lo"}}) })
 	}
 	return path, n.plane.Attach(ctx, ingress.Task{ID: taskID, Attachments: worker.Attachments(attachments)})
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"log/slog"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/containerd/errdefs"
@@ -21,6 +22,7 @@ type sweeper struct {
 	executor executor.Executor
 	log      *slog.Logger
 	due      wait.Signal // signaled when managers have sent a full set of assignments
+	spared   sync.Map    // the IDs of the tasks of running backup tests
 }
 
 func (s *sweeper) run(ctx context.Context) error {
@@ -56,7 +58,8 @@ func (s *sweeper) sweep(ctx context.Context) error {
 		// so if the listing includes it, it is known by now. A task that was known only before the listing is being
 		// removed by its controller.
 		id := pod.TaskID(f.TaskID)
-		if _, was := before[id]; was || stuck[id] || s.tasks.has(id) {
+		_, spared := s.spared.Load(id)
+		if _, was := before[id]; was || spared || stuck[id] || s.tasks.has(id) {
 			continue
 		}
 		s.log.InfoContext(ctx, "removing a task that is unknown to the managers", "task", f.TaskID, "running", f.Running)

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/muster/muster/internal/volume/scratch"
 	"github.com/muster/muster/internal/volume/writer"
 	"github.com/muster/muster/internal/wait"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -242,7 +243,7 @@ func (g *writerGate) findStray(ctx context.Context) (reason string) {
 	}
 	tasks := g.tasks()
 	for _, f := range found {
-		if _, known := tasks[pod.TaskID(f.TaskID)]; f.Running && !known {
+		if _, known := tasks[pod.TaskID(f.TaskID)]; f.Running && !known && !scratch.IsTask(f.TaskID) {
 			return fmt.Sprintf("waiting for leftover container %s to stop: it may write to the same storage", f.TaskID)
 		}
 	}

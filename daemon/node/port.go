@@ -201,6 +201,7 @@ func (m controlPort) server(limits []grpc.ServerOption) *grpc.Server {
 		nodepb.RegisterRepositoryServiceServer(s, repositoryservice.Server{
 			BackupServer: volumes.BackupServer{Store: m.machine.Volumes, Repositories: restic.WithFormer(m.machine.Repositories), Hostname: m.node.cfg.Name},
 			Images:       m.machine.ImageArchives,
+			Worker:       m.worker,
 		})
 	}
 	if m.node.cfg.ImageService != nil {

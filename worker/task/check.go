@@ -11,6 +11,7 @@ import (
 
 	"github.com/muster/muster/internal/kube/kubename"
 	"github.com/muster/muster/internal/text"
+	"github.com/muster/muster/internal/volume/scratch"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/network"
 	"github.com/muster/muster/proto/pod"
@@ -189,7 +190,11 @@ func newChecker(run executor.Executor, t *clusterpb.Task, i int, check *clusterp
 		},
 		FollowRedirects: pod.IsKubernetes(t.GetSpec()), Freezes: freezesOf(run),
 	}
-	if host := check.GetHost(); host != "" {
+	host := check.GetHost()
+	if scratch.IsTask(t.GetId()) { // the node has no route to it
+		host = scratch.Address
+	}
+	if host != "" {
 		// Connect from the container, so that the check reaches nothing that the task cannot reach.
 		c.Addresses = []string{host}
 		c.Dial = func(ctx context.Context, _, addr string) (net.Conn, error) {

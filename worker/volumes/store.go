@@ -17,6 +17,7 @@ import (
 	"github.com/containerd/errdefs"
 	"golang.org/x/sync/singleflight"
 
+	"github.com/muster/muster/internal/volume/scratch"
 	"github.com/muster/muster/internal/wait"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	eventspb "github.com/muster/muster/proto/events/v1"
@@ -126,6 +127,13 @@ func (s *Store) acquire(ctx context.Context, taskID string, n int, m *clusterpb.
 	}
 	v := directory(filepath.Join(at, ownDir))
 	want, standalone := m.GetVolume(), id.IsStandalone(taskID)
+	if name != "" && scratch.IsTask(taskID) {
+		private, err := s.scratchCopy(taskID, name)
+		if err != nil {
+			return "", err
+		}
+		v, name, want = private, "", &clusterpb.VolumeSpec{Labels: want.GetLabels()}
+	}
 	if name != "" {
 		v = s.named(name)
 		if err := s.claim(at, name, writable, standalone); err != nil {

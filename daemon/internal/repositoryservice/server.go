@@ -7,6 +7,7 @@ import (
 
 	"github.com/muster/muster/internal/errtext"
 	nodepb "github.com/muster/muster/proto/node/v1"
+	"github.com/muster/muster/worker"
 	"github.com/muster/muster/worker/volumes"
 )
 
@@ -15,6 +16,12 @@ type Server struct {
 	volumes.BackupServer
 
 	Images Images
+	Worker *worker.Worker
+}
+
+// TestBackup implements RepositoryService.
+func (s Server) TestBackup(r *nodepb.TestBackupRequest, stream nodepb.RepositoryService_TestBackupServer) error {
+	return s.Worker.TestBackup(s.BackupServer, r, stream)
 }
 
 // ListRepository implements RepositoryService.

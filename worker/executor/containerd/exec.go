@@ -16,6 +16,7 @@ import (
 	"github.com/opencontainers/runtime-spec/specs-go"
 
 	"github.com/muster/muster/internal/volume/freeze"
+	"github.com/muster/muster/internal/volume/scratch"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/id"
 	insidepb "github.com/muster/muster/proto/inside/v1"
@@ -36,7 +37,7 @@ func (x *Executor) Exec(ctx context.Context, taskID string, argv []string) (int3
 	if err != nil {
 		return -1, "", err
 	}
-	return awaitCheck(ctx, x, taskID, spec, &boundedBuffer{})
+	return awaitCheck(ctx, x, taskID, spec, &boundedBuffer{tail: scratch.IsTask(taskID)}) // a backup test reports the last output
 }
 
 // RunHook implements executor.HookRunner.

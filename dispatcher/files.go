@@ -3,9 +3,12 @@ package dispatcher
 import (
 	"context"
 	"fmt"
+	"iter"
+	"slices"
 
 	"github.com/containerd/errdefs"
 
+	"github.com/muster/muster/internal/volume/scratch"
 	"github.com/muster/muster/proto/call"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
@@ -26,7 +29,7 @@ func (i *Inventory) FetchFile(ctx context.Context, r *dispatchpb.FetchFileReques
 	}
 	st := i.Store.State()
 	f, _ := st.File(r.GetFileId())
-	for t := range st.TasksOn(nodeID) {
+	for t := range i.tasksOn(st, nodeID) {
 		if lifecycle.Ended(t.GetStatus().GetState()) {
 			continue
 		}
@@ -43,10 +46,20 @@ func (i *Inventory) FetchFile(ctx context.Context, r *dispatchpb.FetchFileReques
 	return nil, fmt.Errorf("revision %d of secret or config %.64q: no task on node %s uses it: %w", r.GetRevision(), r.GetFileId(), nodeID, errdefs.ErrPermissionDenied)
 }
 
+func (i *Inventory) tasksOn(st *state.State, nodeID string) iter.Seq[*clusterpb.Task] {
+	if i.ScratchTasks == nil {
+		return st.TasksOn(nodeID)
+	}
+	return slices.Values(slices.AppendSeq(i.ScratchTasks(nodeID), st.TasksOn(nodeID)))
+}
+
 // revisionFor returns the revision that a node may fetch on behalf of task t, or 0 if there is none.
 func revisionFor(st *state.State, t *clusterpb.Task, r *dispatchpb.FetchFileRequest) uint64 {
 	if file.Has(t.GetFiles(), r.GetFileId(), r.GetRevision()) {
 		return r.GetRevision()
+	}
+	if scratch.IsTask(t.GetId()) { // its volumes have no options
+		return 0
 	}
 	n, _ := st.Node(t.GetNodeId())
 	for _, name := range spec.VolumesOf(t, n) {

@@ -27,6 +27,8 @@ type Inventory struct {
 	Store Store
 	// Driver fetches a secret's content for a task from the secret driver.
 	Driver func(context.Context, *clusterpb.FileSpec, *clusterpb.Service, *clusterpb.Task) ([]byte, error)
+	// ScratchTasks returns the tasks of the backup tests on a node, which are not in the state. It may be nil.
+	ScratchTasks func(nodeID string) []*clusterpb.Task
 }
 
 var _ dispatchpb.InventoryServiceServer = (*Inventory)(nil)

@@ -36,6 +36,7 @@ import (
 	"github.com/muster/muster/manager/internal/tokens"
 	volumebackup "github.com/muster/muster/manager/internal/volume/backup"
 	"github.com/muster/muster/manager/internal/volume/restore"
+	"github.com/muster/muster/manager/internal/volume/testrun"
 	"github.com/muster/muster/manager/logbroker"
 	"github.com/muster/muster/manager/login"
 	"github.com/muster/muster/manager/membership"
@@ -109,6 +110,7 @@ type Manager struct {
 	proxies       *routetraffic.Nodes
 	notifier      *notify.Notifier
 	restores      *restore.Restorer
+	backupTests   *testrun.Tester
 	roles         *membership.Reconciler
 	inside        *forward.Inside // the leader-only services
 	director      director
@@ -142,6 +144,9 @@ func New(cfg Config) (*Manager, error) {
 	m.findings.Proxies = m.proxies
 	m.notifier = notify.New(notify.Config{Store: cfg.Store, Connect: cfg.Connect, Log: cfg.Log.With("part", "notify")})
 	m.restores = restore.New(restore.Config{Store: cfg.Store, Node: cfg.Node, Log: cfg.Log.With("part", "restores")})
+	m.backupTests = testrun.New(testrun.Config{
+		Store: cfg.Store, NewestCapture: m.restores.NewestCapture, Node: cfg.Node, Log: cfg.Log.With("part", "backup tests"),
+	})
 	m.roles = &membership.Reconciler{Store: cfg.Store, Lock: membership.NewLock(), Log: cfg.Log.With("part", "roles")}
 	var err error
 	if m.inside, err = forward.NewInside(m.register, m.Standing, authz.Guard{Store: func() *raftstore.Store { return cfg.Store }}); err != nil {
@@ -178,10 +183,11 @@ func (m *Manager) register(s grpc.ServiceRegistrar) {
 		Scheduler: m.backups, Inspector: m.backups,
 	})
 	backuppb.RegisterVolumeBackupServiceServer(s, m.volumeBackups)
+	backuppb.RegisterBackupTestServiceServer(s, m.backupTests)
 	controlpb.RegisterLogServiceServer(s, m.broker)
 	logspb.RegisterLogsServiceServer(s, m.broker)
 	capb.RegisterCAServiceServer(s, ca.NewService(caState{m.cfg.Store}, m.cfg.ExternalCA, m.cfg.Log.With("part", "ca")))
-	dispatchpb.RegisterInventoryServiceServer(s, &dispatcher.Inventory{Store: m.cfg.Store, Driver: secretdriver.In(m.cfg.PluginDir).Get})
+	dispatchpb.RegisterInventoryServiceServer(s, &dispatcher.Inventory{Store: m.cfg.Store, Driver: secretdriver.In(m.cfg.PluginDir).Get, ScratchTasks: m.backupTests.TasksOn})
 	dispatchpb.RegisterEndpointServiceServer(s, &network.Endpoints{Store: m.cfg.Store})
 	kubepb.RegisterVolatileServiceServer(s, &kubeapi.VolatileServer{Store: m.cfg.Store})
 	kubepb.RegisterTokenServiceServer(s, tokens.Server{Store: m.cfg.Store})

@@ -26,7 +26,7 @@ import (
 // view returns a volume for display, without its users. It returns nil if the volume does not
 // exist.
 func view(st *state.State, name string) *controlpb.VolumeView {
-	v := &controlpb.VolumeView{Backup: state.VolumeBackupStatus(st, name)}
+	v := &controlpb.VolumeView{Backup: state.VolumeBackupStatus(st, name), BackupTest: state.VolumeBackupTest(st, name)}
 	for _, n := range state.VolumeHolders(st, name) {
 		v.Holders = append(v.Holders, &controlpb.VolumeHolder{
 			NodeId: n.GetId(), Hostname: state.NodeName(st, n.GetId()), Down: lifecycle.Down(n), Volume: volume.On(n, name),

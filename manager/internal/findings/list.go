@@ -11,6 +11,7 @@ import (
 	"github.com/muster/muster/internal/finding"
 	"github.com/muster/muster/manager/internal/volume/backup"
 	"github.com/muster/muster/manager/internal/volume/split"
+	"github.com/muster/muster/manager/internal/volume/testrun"
 	"github.com/muster/muster/manager/why/judge"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/lifecycle"
@@ -72,7 +73,8 @@ func derive(st *state.State, v *survey, now time.Time) []*clusterpb.Finding {
 			f.GetSubject().GetKind() == clusterpb.FindingSubject_KIND_NODE && (!lifecycle.Well(n) || n.GetStatus().GetSince().AsTime().After(v.started))
 	})
 	return slices.Concat(nodes, managers, protectionFindings(st), split.Findings(st), v.skews(), judge.ServiceFindings(st, now), judge.RouteFindings(st, now), receiverFindings(st),
-		backup.Findings(st, now), restoreFindings(st), standbyFindings(st, now), judge.TrafficFindings(st, v.routes.traffic, now))
+		backup.Findings(st, now), restoreFindings(st), standbyFindings(st, now), judge.TrafficFindings(st, v.routes.traffic, now),
+		testrun.Findings(st))
 }
 
 // findings returns copies of the findings of the managers' health check.

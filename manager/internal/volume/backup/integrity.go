@@ -124,6 +124,7 @@ func (s *Scheduler) forgetVanished(ctx context.Context) (found bool, _ error) {
 func clearResults(set *clusterpb.BackupSet) {
 	set.Check, set.Cleanup, set.CleanupDue, set.ReplacedIds, set.Images = nil, nil, false, nil, nil
 	for _, series := range set.GetSeries() {
+		series.Test = nil
 		series.Status = nil
 	}
 }

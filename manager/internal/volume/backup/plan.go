@@ -118,6 +118,9 @@ func checkUnread(st *state.State, name string) error {
 			return errtext.Preconditionf("a backup of volume %s is being restored", name)
 		}
 	}
+	if state.BackupUnderTest(st, name) {
+		return errtext.Preconditionf("a backup of volume %s is being tested", name)
+	}
 	return checkNotRestoring(st, name)
 }
 

@@ -107,6 +107,9 @@ func (s *Scheduler) planRetention(ctx context.Context, inv *inventory, name stri
 	for _, id := range own {
 		delete(kept, id)
 	}
+	for _, id := range state.PassedBackups(inv.st, name) {
+		kept[id] = append(kept[id], retention.Tested)
+	}
 	return kept, nil
 }
 

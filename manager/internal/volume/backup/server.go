@@ -37,6 +37,7 @@ func (s *Scheduler) ListVolumeBackups(r *backuppb.ListVolumeBackupsRequest, out 
 	} else if found, err = s.backupsOf(out.Context(), r.GetName()); err != nil {
 		return err
 	}
+	addTestResults(s.cfg.Store.State(), found, r.GetName() == "")
 	for page := range slices.Chunk(found, backupsPerResponse) {
 		if err := out.Send(&backuppb.ListVolumeBackupsResponse{Backups: page}); err != nil {
 			return err

@@ -1,0 +1,29 @@
+package backup
+
+import (
+	"cmp"
+
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	backuppb "github.com/muster/muster/proto/backup/v1"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/raftstore/state"
+)
+
+// addTestResults marks the backups that have last passed or failed a test. In an overview, which has only the last backup
+// of each volume, that backup also gets the results of the earlier backups of its copy.
+func addTestResults(st *state.State, found []*backuppb.VolumeBackup, overview bool) {
+	for _, b := range found {
+		set, _ := state.BackupSet(st, b.GetName())
+		for _, series := range set.GetSeries() {
+			at := func(t *clusterpb.BackupTest) *timestamppb.Timestamp {
+				if t.GetBackupIds()[b.GetName()] == b.GetBackup().GetId() || overview && series == lastBackup(set) {
+					return t.GetAt()
+				}
+				return nil
+			}
+			b.TestPassedAt = cmp.Or(b.GetTestPassedAt(), at(series.GetTest().GetPassed()))
+			b.TestFailedAt = cmp.Or(b.GetTestFailedAt(), at(series.GetTest().GetFailed()))
+		}
+	}
+}

@@ -1,0 +1,48 @@
+package testrun
+
+import (
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/muster/muster/manager/why/judge"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	whypb "github.com/muster/muster/proto/why/v1"
+	"github.com/muster/muster/raftstore/state"
+)
+
+const (
+	// minBlocked is the number of tests that must be unable to run for a finding. One may have met a node's restart.
+	minBlocked = 2
+	// maxQuoted limits the output in a finding, in bytes, so that its end fits into the finding's line.
+	maxQuoted = 300
+)
+
+// Findings reports the backups that have failed their tests, and the scheduled tests that cannot run. Without a
+// schedule, a failure is reported until there is a newer backup, because nothing would repeat the test.
+func Findings(st *state.State) (found []*clusterpb.Finding) {
+	for _, s := range allSubjects(st) {
+		status, scheduled := s.series.GetTest(), s.policy.GetBackupTest()
+		if t := status.GetFailed(); t != nil && (scheduled || s.isCurrent(t)) {
+			last := "none has passed"
+			if passed := status.GetPassed(); passed != nil {
+				last = fmt.Sprintf("backup %.8s of %s passed", passed.GetBackupIds()[s.name], passed.GetCapturedAt().AsTime().Format(time.RFC3339))
+			}
+			message := fmt.Sprintf("the backup of volume %s failed its test (%s): %s", s.name, last, t.GetErr())
+			if t.GetOutput() != "" {
+				message += "; last output: " + tail(t.GetOutput(), maxQuoted)
+			}
+			found = append(found, s.finding(whypb.Cause_CAUSE_BACKUP_TEST_FAILED, t, message))
+		}
+		if t := status.GetBlocked(); scheduled && status.GetBlockedCount() >= minBlocked {
+			found = append(found, s.finding(whypb.Cause_CAUSE_BACKUP_TEST_BLOCKED, t, fmt.Sprintf("the backup of volume %s cannot be tested: %s", s.name, t.GetErr())))
+		}
+	}
+	return found
+}
+
+func (s subject) finding(cause whypb.Cause, t *clusterpb.BackupTest, message string) *clusterpb.Finding {
+	f := judge.NewFinding(&clusterpb.FindingSubject{Kind: clusterpb.FindingSubject_KIND_VOLUME, Id: s.name, Name: s.name}, cause, message)
+	f.Key, f.StartedAt, f.Remedy = s.series.GetNodeId(), t.GetAt(), strings.ReplaceAll(f.GetRemedy(), "VOLUME", s.name)
+	return f
+}

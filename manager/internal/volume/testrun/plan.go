@@ -1,0 +1,102 @@
+package testrun
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/muster/muster/internal/wait"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/raftstore/state"
+)
+
+const (
+	period = 7 * 24 * time.Hour
+	// failedPeriod replaces period after a failure, once there is a newer backup.
+	failedPeriod = 6 * time.Hour
+	// firstRetry and longestRetry limit the delay after a test that could not run.
+	firstRetry, longestRetry = time.Minute, 6 * time.Hour
+	// initialPeriod is the age up to which a new volume's backup is not tested unless a user requests it. The schedule
+	// backs up a volume as soon as it exists, which is before its service has stored anything.
+	initialPeriod = 10 * time.Second
+)
+
+// subject is a current copy of a volume that has a backup.
+type subject struct {
+	name   string
+	series *clusterpb.BackupSeries
+	policy *clusterpb.VolumeProtection
+}
+
+// subjectsOf returns the subjects among the series of a set.
+func subjectsOf(st *state.State, set *clusterpb.BackupSet, policy *clusterpb.VolumeProtection) (subjects []subject) {
+	if v, _ := st.Volume(set.GetName()); v.GetRemoved() {
+		return nil
+	}
+	for _, c := range state.VolumeCopies(st, set.GetName()) {
+		if series := state.BackupSeriesOf(set, c); series.GetStatus().GetLastSuccess() != nil {
+			subjects = append(subjects, subject{set.GetName(), series, policy})
+		}
+	}
+	return subjects
+}
+
+// allSubjects returns the subjects that have a test or a result, ordered by name.
+func allSubjects(st *state.State) (subjects []subject) {
+	policies := sync.OnceValue(func() map[string]*clusterpb.VolumeProtection { return state.VolumeProtections(st) })
+	hasResult := func(series *clusterpb.BackupSeries) bool { return series.GetTest() != nil }
+	for set := range state.BackupSets(st) {
+		if policy := policies()[set.GetName()]; policy.GetBackupTest() || slices.ContainsFunc(set.GetSeries(), hasResult) {
+			subjects = append(subjects, subjectsOf(st, set, policy)...)
+		}
+	}
+	return subjects
+}
+
+// settings returns the value of BackupTest.settings for a test that starts now.
+func (s subject) settings() string {
+	return fmt.Sprintf("%.8x", sha256.Sum256([]byte(s.policy.GetBackupTestService()+" "+s.policy.GetBackupTestCommand())))
+}
+
+// verdict returns the last test that has passed or failed, or nil.
+func (s subject) verdict() *clusterpb.BackupTest {
+	return cmp.Or(s.series.GetTest().GetFailed(), s.series.GetTest().GetPassed())
+}
+
+// isCurrent reports whether a test had the newest backup and the current settings.
+func (s subject) isCurrent(t *clusterpb.BackupTest) bool {
+	return t.GetSettings() == s.settings() && t.GetBackupIds()[s.name] == s.series.GetStatus().GetLastSuccess().GetName()
+}
+
+// due returns the time of the next scheduled test. ok is false if there is none.
+func (s subject) due() (_ time.Time, ok bool) {
+	status, last := s.series.GetTest(), s.verdict()
+	age := s.series.GetStatus().GetLastSuccess().GetAt().AsTime().Sub(s.series.GetCreatedAt().AsTime())
+	switch blocked := status.GetBlocked(); {
+	case !s.policy.GetBackupTest(), status == nil && age.Abs() < initialPeriod:
+		return time.Time{}, false
+	case blocked.GetSettings() == s.settings():
+		return blocked.GetAt().AsTime().Add(wait.Delay(firstRetry, longestRetry, status.GetBlockedCount())), true
+	case blocked != nil, last.GetSettings() != s.settings():
+		return time.Time{}, true
+	case last.GetErr() != "" && !s.isCurrent(last):
+		return last.GetAt().AsTime().Add(failedPeriod), true
+	}
+	return last.GetAt().AsTime().Add(period), true
+}
+
+// record adds a test that has ended to a status. A test that could not run leaves the last verdict.
+func record(status *clusterpb.BackupTestStatus, t *clusterpb.BackupTest, blocked bool) {
+	status.Running = nil
+	switch {
+	case blocked:
+		status.Blocked, status.BlockedCount = t, status.GetBlockedCount()+1
+	case t.GetErr() != "":
+		status.Failed, status.Blocked, status.BlockedCount = t, nil, 0
+	default:
+		status.Passed, status.Failed, status.Blocked, status.BlockedCount = t, nil, nil, 0
+	}
+}

@@ -1,0 +1,160 @@
+package testrun
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/containerd/errdefs"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/muster/muster/dispatcher/plan"
+	"github.com/muster/muster/internal/errtext"
+	"github.com/muster/muster/internal/text"
+	"github.com/muster/muster/internal/volume/scratch"
+	"github.com/muster/muster/manager/internal/volume/repository"
+	"github.com/muster/muster/manager/scheduler"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
+	"github.com/muster/muster/proto/lifecycle"
+	nodepb "github.com/muster/muster/proto/node/v1"
+	"github.com/muster/muster/proto/pod"
+	"github.com/muster/muster/proto/spec"
+	"github.com/muster/muster/raftstore/state"
+)
+
+const (
+	// maxNodes is the number of nodes on which a test is tried. Only a node can tell whether its disk has room.
+	maxNodes = 3
+	// maxText limits the stored reason and output, in bytes.
+	maxText = 1024
+)
+
+// test runs and records a test. blocked is true if it could not run. An error means that nothing was recorded.
+func (s *Tester) test(ctx context.Context, st *state.State, sub subject, progress func(string)) (t *clusterpb.BackupTest, blocked bool, _ error) {
+	t = &clusterpb.BackupTest{Settings: sub.settings()}
+	if err := s.run(ctx, st, sub, t, progress); err != nil {
+		t.Err, blocked = errtext.Brief(err), !errdefs.IsDataLoss(err)
+	}
+	t.At = timestamppb.Now()
+	return t, blocked, s.update(ctx, st, sub, func(status *clusterpb.BackupTestStatus) { record(status, t, blocked) })
+}
+
+// run fills in the description of a test as far as the test gets.
+func (s *Tester) run(ctx context.Context, st *state.State, sub subject, t *clusterpb.BackupTest, progress func(string)) error {
+	task, err := sub.task(st, time.Now())
+	if err != nil {
+		return err
+	}
+	nodes, err := sub.place(st, task, time.Now())
+	if err != nil {
+		return err
+	}
+	capture, err := s.cfg.NewestCapture(ctx, st, sub.name, sub.series.GetId())
+	if err != nil {
+		return err
+	}
+	t.At, t.Service, t.CapturedAt, t.BackupIds = timestamppb.Now(), task.GetServiceName(), capture[sub.name].GetAt(), make(map[string]string)
+	for name, b := range capture {
+		t.BackupIds[name] = b.GetId()
+	}
+	volumes, err := sub.targets(st, task, capture)
+	if err != nil {
+		return err
+	}
+	if err := s.update(ctx, st, sub, func(status *clusterpb.BackupTestStatus) { status.Running = proto.CloneOf(t) }); err != nil {
+		return err
+	}
+	var first error
+	for _, n := range nodes {
+		t.Hostname = lifecycle.NodeName(n)
+		r := &nodepb.TestBackupRequest{Assignment: assign(st, task, n), Volumes: volumes, Command: sub.policy.GetBackupTestCommand()}
+		result, err := s.runOn(ctx, n, r, progress)
+		if err == nil || errdefs.IsDataLoss(err) || ctx.Err() != nil {
+			t.Err, t.Output = text.Clean(result.GetErr(), maxText), tail(result.GetOutput(), maxText)
+			return err
+		}
+		progress(errtext.Brief(err))
+		first = cmp.Or(first, err)
+	}
+	return first
+}
+
+// place returns the nodes to try. The copy's own node comes first, because it already has the image, the host's files,
+// the secrets and the repository's password.
+func (s subject) place(st *state.State, task *clusterpb.Task, now time.Time) ([]*clusterpb.Node, error) {
+	able, objections := scheduler.PlaceScratch(st, task, now)
+	if len(able) == 0 {
+		return nil, errtext.Preconditionf("no node can run another task of service %s: %s", task.GetServiceName(), objections)
+	}
+	if i := slices.Index(able, s.home(st)); i > 0 {
+		able = slices.Concat(able[i:i+1], able[:i], able[i+1:])
+	}
+	return able[:min(len(able), maxNodes)], nil
+}
+
+// targets returns the backups of a capture that a task mounts, starting with the subject's.
+func (s subject) targets(st *state.State, task *clusterpb.Task, capture map[string]*nodepb.RepositoryBackup) (targets []*nodepb.RestoreVolumesRequest_Target, _ error) {
+	others := slices.DeleteFunc(spec.VolumesOf(task, nil), func(name string) bool { return name == s.name || capture[name] == nil })
+	for _, name := range append([]string{s.name}, others...) {
+		b := capture[name]
+		set, _ := state.BackupSet(st, name)
+		// The backup of an earlier volume with that name may belong to another team.
+		if !slices.ContainsFunc(subjectsOf(st, set, nil), func(own subject) bool { return own.series.GetId() == b.GetSeries() }) {
+			return nil, errtext.Preconditionf(`volume %s was replaced after the backup: run "muster volume backups create %s"`, name, s.name)
+		}
+		repo, err := repository.Of(st, st.Cluster().GetBackups().GetSpec(), name)
+		if err != nil {
+			return nil, err
+		}
+		targets = append(targets, &nodepb.RestoreVolumesRequest_Target{
+			Volume: &clusterpb.Volume{Spec: &clusterpb.VolumeSpec{Name: name}}, Repository: repo, BackupId: b.GetId(), DiskBytes: b.GetDiskBytes(),
+		})
+	}
+	return targets, nil
+}
+
+// assign returns a copy of a task for one attempt on a node.
+func assign(st *state.State, task *clusterpb.Task, n *clusterpb.Node) *dispatchpb.TaskAssignment {
+	a := &dispatchpb.TaskAssignment{Task: proto.CloneOf(task)}
+	a.Task.Id, a.Task.NodeId = scratch.NewTaskID(), n.GetId()
+	for name := range pod.Images(task.GetSpec()) {
+		if source := plan.ImageSource(st.Nodes(), n.GetId(), pod.Pinned(task.GetImages(), name)); source != nil {
+			a.Sources = append(a.Sources, source)
+		}
+	}
+	return a
+}
+
+// runOn runs a test on a node, until that node goes down.
+func (s *Tester) runOn(ctx context.Context, n *clusterpb.Node, r *nodepb.TestBackupRequest, progress func(string)) (result *nodepb.TestBackupResponse_Result, _ error) {
+	ctx, stop := s.runner.While(ctx, func(st *state.State) error {
+		if current, ok := st.Node(n.GetId()); !ok || lifecycle.Down(current) {
+			return errtext.Preconditionf("node %s is down", lifecycle.NodeName(n))
+		}
+		return nil
+	})
+	defer stop()
+	task := r.GetAssignment().GetTask()
+	s.tasks.Store(task.GetId(), task)
+	defer s.tasks.Delete(task.GetId())
+	err := repository.Stream(ctx, s.nodes, n, nodepb.RepositoryServiceClient.TestBackup, r, func(resp *nodepb.TestBackupResponse) {
+		if result = resp.GetResult(); result == nil {
+			progress("node " + lifecycle.NodeName(n) + ": " + text.Clean(resp.GetMessage(), maxText))
+		}
+	})
+	if err != nil || result == nil {
+		return nil, cmp.Or(context.Cause(ctx), err, errors.New("the node has sent no result"))
+	}
+	return result, nil
+}
+
+// tail returns the end of an output as valid text of at most limit bytes.
+func tail(output string, limit int) string {
+	output = strings.TrimSpace(output)
+	return text.Clean(strings.ToValidUTF8(output[max(0, len(output)-limit):], ""), limit)
+}

@@ -121,6 +121,7 @@ var optional = map[string]string{
 	"RestoreImagesRequest.images":       "nothing to restore",
 	"RestoreVolumesRequest.restore_id":  "the node rejects the request",
 	"RestoreVolumesRequest.volumes":     "the node rejects the request",
+	"TestBackupRequest.command":         "the service must become ready",
 	"TrimBackupStagingRequest.keep":     "no volume",
 
 	"BackupVolumeRequest.from_snapshot":     "the volume itself",

@@ -1,6 +1,7 @@
 package authz
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -47,6 +48,8 @@ func (s *Scope) backupRequest(p access.Permission, request proto.Message) error 
 			return nil // the response is filtered
 		}
 		return s.backups(p, r.GetName())
+	case *backuppb.TestVolumeBackupRequest:
+		return cmp.Or(s.volume(p, r.GetName()), s.backupTest(r.GetName()))
 	case *backuppb.CheckVolumeBackupsRequest:
 		return s.backups(p, r.GetName())
 	case *backuppb.AcceptVolumeBackupsRequest:

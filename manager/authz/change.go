@@ -39,6 +39,9 @@ func (s *Scope) Change(p access.Permission, change *raftpb.Change) error {
 	if err := cmp.Or(checkSuccessors(s, change.GetChangeStack()), checkStandbys(s, change), checkRestores(s, change.GetPutVolumeRestores())); err != nil {
 		return err
 	}
+	if err := checkEach(outcome.Touched, d.backupTests); err != nil {
+		return err
+	}
 	// Stopping or deleting a task starts a new task in the same slot, so authorize that start too.
 	if t, ok := s.st.Task(cmp.Or(change.GetSetDesired().GetId(), change.GetDeleteTask().GetId(), change.GetObserveTask().GetId())); ok {
 		svc, _ := s.st.Service(t.GetServiceId())

@@ -109,6 +109,8 @@ func filterVolumes(s *Scope, response proto.Message) error {
 		filterSnapshots(f, r)
 	case *backuppb.ListVolumeBackupsResponse:
 		keep(&r.Backups, f.volumeBackup)
+	case *backuppb.TestVolumeBackupResponse:
+		r.Result = f.backupTestStatus(&clusterpb.BackupTestStatus{Passed: r.GetResult()}).GetPassed()
 	case *controlpb.ListRestoresResponse:
 		filterRestores(f, r)
 	}
@@ -193,6 +195,7 @@ func (f filter) volumeView(v *controlpb.VolumeView) access.Object {
 		svc, _ := f.st.ServiceByName(name)
 		return f.canRead(serviceObject(svc))
 	})
+	v.BackupTest = f.backupTestStatus(v.GetBackupTest())
 	for _, h := range v.GetHolders() {
 		if f.scoped() && h.GetVolume().GetContainerGroup() != "" { // it can be the name of another volume
 			h.Volume = proto.CloneOf(h.GetVolume())

@@ -33,6 +33,7 @@ func newBackupsCommand(env *command.Env) *cobra.Command {
 		newBackupsListCommand(env),
 		newBackupsRemoveCommand(env),
 		newBackupsRestoreCommand(env),
+		newBackupsTestCommand(env),
 	)
 }
 
@@ -101,6 +102,7 @@ func newBackupsListCommand(env *command.Env) *cobra.Command {
 				{Field: "Copy", Header: "COPY"},
 				{Field: "Kept", Header: "KEPT"},
 				{Field: "BackupName", Header: "BACKUP NAME"},
+				{Field: "Test", Header: "TEST"},
 				{Field: "Files", Header: "FILES", Hidden: true},
 				{Field: "Manual", Header: "MANUAL", Hidden: true},
 			}
@@ -119,6 +121,7 @@ func newBackupsListCommand(env *command.Env) *cobra.Command {
 				"Taken": b.GetAt().AsTime().Format(time.RFC3339), "Node": b.GetHostname(), "Size": human.Size(b.GetSizeBytes()), "Copy": of,
 				"Key":  map[bool]string{false: "current", true: "former"}[b.GetFormerKey()],
 				"Kept": strings.Join(v.GetReasons(), ","), "BackupName": b.GetName(), "Files": b.GetFiles(), "Manual": b.GetManual(),
+				"Test": testResult(v, env.Now()),
 			}
 		}),
 	}.Command(env, &cobra.Command{

@@ -60,6 +60,9 @@ type protectionDetails struct {
 	LastBackup, StandbyCapturedAt       time.Time     `json:",omitzero"`
 	StandbyInterval, MaxPause           time.Duration `json:",omitempty"`
 	Warnings                            []string      `json:",omitempty"`
+
+	BackupTest, BackupTestService string    `json:",omitempty"`
+	BackupTestPassedAt            time.Time `json:",omitzero"`
 }
 
 func shape(v catalog.Volume) details {
@@ -73,6 +76,12 @@ func shape(v catalog.Volume) details {
 	}
 	if at := v.GetBackup().GetLastSuccess().GetAt(); at != nil {
 		out.Protection.LastBackup = at.AsTime()
+	}
+	if p.GetBackupTest() {
+		out.Protection.BackupTest, out.Protection.BackupTestService = cmp.Or(p.GetBackupTestCommand(), policy.Ready), p.GetBackupTestService()
+	}
+	if at := v.GetBackupTest().GetPassed().GetAt(); at != nil {
+		out.Protection.BackupTestPassedAt = at.AsTime()
 	}
 	if at := v.GetStandby().GetRound().GetCapturedAt(); at != nil {
 		out.Protection.StandbyCapturedAt = at.AsTime()

@@ -41,7 +41,7 @@ func newListCommand(env *command.Env) *cobra.Command {
 		Args:    command.NoArgs,
 	})
 	flags.On(cmd.Flags(), &asCluster, "cluster", "", "show group, availability and status, as Docker does for cluster volumes")
-	flags.On(cmd.Flags(), &withProtection, "protection", "", "show the age of the last backup and of the standby")
+	flags.On(cmd.Flags(), &withProtection, "protection", "", "show the age of the last backup, of the standby and of the last passed backup test")
 	return cmd
 }
 
@@ -71,6 +71,7 @@ func table(asCluster, withProtection bool) render.Table {
 		{Field: "Services", Header: "SERVICES", Hidden: asCluster},
 		{Field: "LastBackup", Header: "LAST BACKUP", Hidden: !withProtection},
 		{Field: "Standby", Header: "STANDBY", Hidden: !withProtection},
+		{Field: "TestPassed", Header: "TEST PASSED", Hidden: !withProtection},
 		{Field: "ID", Header: "ID", Hidden: true}, // the name, printed by --quiet
 		{Field: "Labels", Header: "LABELS", Hidden: true},
 		{Field: "Scope", Header: "SCOPE", Hidden: true},
@@ -109,6 +110,7 @@ func row(v catalog.Volume, now time.Time) render.Row {
 		"Services":     services,
 		"LastBackup":   human.VolumeBackup(v.VolumeView, now),
 		"Standby":      human.VolumeStandby(v.VolumeView, now),
+		"TestPassed":   human.VolumeBackupTest(v.VolumeView, now),
 		"Group":        shown.ClusterVolume.Spec.Group,
 		"Availability": string(shown.ClusterVolume.Spec.Availability),
 		"Status":       status(v),

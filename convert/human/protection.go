@@ -80,6 +80,8 @@ func VolumeProtection(v *controlpb.VolumeView, now time.Time) [][2]string {
 	return [][2]string{
 		{"Backups", backups},
 		{"Last backup", VolumeBackup(v, now)},
+		{"Backup test", backupTestSetting(p)},
+		{"Last test passed", VolumeBackupTest(v, now)},
 		{"Standby", VolumeStandby(v, now)},
 		{"Standby interval", interval},
 		{"Standby round", transfer},
@@ -106,6 +108,7 @@ func VolumeWarnings(v *controlpb.VolumeView) (warnings []string) {
 	if b := v.GetBackup(); b.GetFailures() > 0 {
 		warnings = append(warnings, "the last backup failed: "+Printable(b.GetLastFailure().GetErr()))
 	}
+	warnings = append(warnings, backupTestWarnings(v)...)
 	if problem := v.GetStandby().GetProblem(); problem != "" {
 		warnings = append(warnings, "the standby is not being refreshed: "+Printable(problem))
 	}

@@ -23,16 +23,16 @@ var list = ui.Content{Template: templates.Named("volumes"), Load: loadList, Refr
 const thisManager = "the connected manager"
 
 type row struct {
-	Volume                  ui.Link
-	Status, Backup, Standby ui.Status
-	Nodes, Services         ui.Links
-	Limit                   string
-	Created                 *timestamppb.Timestamp
-	labels                  []string
+	Volume                        ui.Link
+	Status, Backup, Standby, Test ui.Status
+	Nodes, Services               ui.Links
+	Limit                         string
+	Created                       *timestamppb.Timestamp
+	labels                        []string
 }
 
 func (r row) Texts() []string {
-	return slices.Concat([]string{r.Volume.Text, r.Status.Text, r.Backup.Text, r.Standby.Text}, r.Nodes.Texts(), r.Services.Texts(), r.labels)
+	return slices.Concat([]string{r.Volume.Text, r.Status.Text, r.Backup.Text, r.Standby.Text, r.Test.Text}, r.Nodes.Texts(), r.Services.Texts(), r.labels)
 }
 
 func loadList(ctx context.Context, r *ui.Request, _ *ui.Subject) (any, error) {
@@ -45,7 +45,7 @@ func loadList(ctx context.Context, r *ui.Request, _ *ui.Subject) (any, error) {
 		spec := v.GetVolume().GetSpec()
 		rows = append(rows, row{
 			Volume: link(v.Name()), Status: status(v), Nodes: locations(v), Services: ui.ServiceLinks(v.GetServices()),
-			Backup: backupStatus(v), Standby: standbyStatus(v),
+			Backup: backupStatus(v), Standby: standbyStatus(v), Test: testStatus(v),
 			Limit: limit(v), Created: v.GetVolume().GetCreatedAt(), labels: human.Pairs(spec.GetLabels()),
 		})
 	}
@@ -62,6 +62,20 @@ func backupStatus(v catalog.Volume) ui.Status {
 		s.Tone = ui.Bad
 	case v.GetBackup().GetLastSuccess() == nil:
 		s.Tone = ui.Warn
+	}
+	return s
+}
+
+func testStatus(v catalog.Volume) ui.Status {
+	s := ui.Status{Text: human.VolumeBackupTest(v.VolumeView, time.Now()), Tone: ui.Idle}
+	switch t := v.GetBackupTest(); {
+	case t.GetFailed() != nil:
+		s.Tone = ui.Bad
+	case !v.GetProtection().GetBackupTest():
+	case t.GetBlocked() != nil, t.GetPassed() == nil:
+		s.Tone = ui.Warn
+	default:
+		s.Tone = ui.Good
 	}
 	return s
 }

@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/muster/muster/internal/volume/scratch"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
@@ -33,12 +34,12 @@ func (l *startLog) record(t *clusterpb.Task, pid uint32) {
 	}
 }
 
-// Containers returns the containers that run on a host, regardless of the managers' state.
+// Containers returns the containers that run on a host, regardless of the managers' state. It omits backup tests.
 func Containers(n *Node) (running []Container) {
 	n.starts.mu.Lock()
 	defer n.starts.mu.Unlock()
 	for _, id := range n.Runtime.Running() {
-		if c, ok := n.starts.last[id]; ok {
+		if c, ok := n.starts.last[id]; ok && !scratch.IsTask(id) {
 			running = append(running, c)
 		}
 	}

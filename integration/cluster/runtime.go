@@ -2,9 +2,11 @@ package cluster
 
 import (
 	"context"
+	"slices"
 
 	"github.com/containerd/errdefs"
 
+	"github.com/muster/muster/internal/volume/scratch"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
 	"github.com/muster/muster/worker/executor"
@@ -150,7 +152,14 @@ func (r *runtime) List(ctx context.Context) ([]executor.Found, error) {
 	if err := r.alive(ctx); err != nil {
 		return nil, err
 	}
-	return r.fake.List(ctx)
+	found, err := r.fake.List(ctx)
+	mounting, _ := r.volumes.Tasks()
+	for _, id := range mounting { // a backup test has its copies before it has a container
+		if scratch.IsTask(id) && !slices.ContainsFunc(found, func(f executor.Found) bool { return f.TaskID == id }) {
+			found = append(found, executor.Found{TaskID: id})
+		}
+	}
+	return found, err
 }
 
 // HealthCheck implements executor.Prober.

@@ -19,6 +19,7 @@ import (
 	"github.com/muster/muster/manager/ca"
 	"github.com/muster/muster/manager/recovery"
 	"github.com/muster/muster/proto/call"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/format"
 	"github.com/muster/muster/proto/id"
 	"github.com/muster/muster/proto/lifecycle"
@@ -269,10 +270,7 @@ func (r recoverer) Restore(stream recoverypb.RecoveryService_RestoreServer) erro
 		return err
 	}
 	opts := first.GetOptions()
-	if opts.GetIsolated() && opts.GetAvailability() != 0 {
-		return fmt.Errorf("the node of an isolated copy is always drained: omit the availability: %w", errdefs.ErrInvalidArgument)
-	}
-	if err := cmp.Or(text.Check(opts), r.node.checkNotMember()); err != nil {
+	if err := cmp.Or(checkRestoreOptions(opts), text.Check(opts), r.node.checkNotMember()); err != nil {
 		return err
 	}
 	// Read the archive before calling begin, so that a slow client cannot keep the daemon from
@@ -287,6 +285,18 @@ func (r recoverer) Restore(stream recoverypb.RecoveryService_RestoreServer) erro
 		return err
 	}
 	return stream.SendAndClose(resp)
+}
+
+func checkRestoreOptions(opts *recoverypb.RestoreOptions) error {
+	switch {
+	case opts.GetIsolated() && opts.GetAvailability() != 0:
+		return fmt.Errorf("the node of an isolated copy is always drained: omit the availability: %w", errdefs.ErrInvalidArgument)
+	case opts.GetRehearse() && (opts.GetIsolated() || opts.GetAvailability() != 0):
+		return fmt.Errorf("a rehearsal runs its services on this node: omit isolated and the availability: %w", errdefs.ErrInvalidArgument)
+	case opts.GetAllowEgress() && !opts.GetRehearse():
+		return fmt.Errorf("only a rehearsal blocks egress: add rehearse: %w", errdefs.ErrInvalidArgument)
+	}
+	return nil
 }
 
 // restore restores from an archive whose checksum has been verified. head is the result of [backup.ReadHead] for the
@@ -304,6 +314,9 @@ func (r recoverer) restore(ctx context.Context, head *state.State, archive io.Re
 	}
 	c := recoveryCase(id.New(), s)
 	c.Availability, c.Isolated = opts.GetAvailability(), opts.GetIsolated()
+	if opts.GetRehearse() {
+		c.Isolated, c.Rehearsal = true, &clusterpb.Rehearsal{AllowEgress: opts.GetAllowEgress()}
+	}
 	c.RemoveUnreachable, c.Origin, c.OriginKey = opts.GetRemoveUnreachable(), opts.GetOrigin(), opts.GetOriginKey()
 	if c.Volumes, err = volumes.New(volumes.Dir(n.cfg.StateDir)).Held(); err != nil {
 		n.log.WarnContext(ctx, "cannot list this host's volumes for the preview", "err", err)

@@ -54,7 +54,7 @@ func (a Announcer) round(ctx context.Context, first bool) error {
 		_, err := c.Announce(ctx, &recoverypb.AnnounceRequest{Epoch: r.GetEpoch(), At: r.GetAt(), Managers: managers, Removed: !stays})
 		return err
 	})
-	next := &clusterpb.Recovery{Epoch: r.GetEpoch(), At: r.GetAt(), Earlier: r.GetEarlier()}
+	next := &clusterpb.Recovery{Epoch: r.GetEpoch(), At: r.GetAt(), Earlier: r.GetEarlier(), Rehearsal: r.GetRehearsal()}
 	for i, n := range nodes {
 		if errs[i] == nil {
 			a.Log.InfoContext(ctx, "notified a node of the recovery", "node", n.GetId(), "hostname", n.GetHostname())

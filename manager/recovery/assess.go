@@ -7,6 +7,7 @@ import (
 
 	"github.com/containerd/errdefs"
 
+	"github.com/muster/muster/internal/volume/rehearsal"
 	"github.com/muster/muster/proto/call"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	recoverypb "github.com/muster/muster/proto/recovery/v1"
@@ -50,6 +51,9 @@ func (p *planner) assess() {
 
 func (p *planner) assessRestore(managers []Finding) {
 	if len(managers) == 0 {
+		if rehearsal.Of(p.state.Cluster()) != nil && !p.Isolated {
+			p.Preview.Refusal = "this is a backup of a rehearsal, without the backup schedule and the receivers: restore a backup of the original"
+		}
 		if n := p.rejectingNode(); n != nil {
 			p.Preview.Refusal = fmt.Sprintf("%s does not trust the CA of this backup, which was probably rotated since: restore a later backup", nameOf(n))
 		}
@@ -61,7 +65,7 @@ func (p *planner) assessRestore(managers []Finding) {
 	}
 	p.Preview.Refusal = fmt.Sprintf(`the cluster still has manager %s, without a quorum: run "muster swarm recover" there to keep its state`, nameOf(best.Node))
 	if i := slices.IndexFunc(managers, hasLeader); i >= 0 {
-		p.Preview.Refusal = fmt.Sprintf("the cluster still works, with manager %s: add --isolated to inspect a copy", nameOf(managers[i].Node))
+		p.Preview.Refusal = fmt.Sprintf("the cluster still works, with manager %s: add --isolated to inspect a copy, or --rehearse to run one", nameOf(managers[i].Node))
 	}
 }
 

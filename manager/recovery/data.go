@@ -31,7 +31,7 @@ func (p *planner) planData() {
 		return
 	}
 	var record *clusterpb.DataRestore
-	if !p.Isolated {
+	if p.runsTasks() {
 		absent := p.absentNodes()
 		volumes, images := p.planVolumes(absent), p.planImages(absent)
 		if len(volumes) > 0 {

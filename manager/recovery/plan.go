@@ -15,6 +15,7 @@ import (
 
 	"github.com/muster/muster/internal/api/feature"
 	"github.com/muster/muster/internal/text"
+	"github.com/muster/muster/internal/volume/rehearsal"
 	"github.com/muster/muster/proto/call"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	raftpb "github.com/muster/muster/proto/raft/v1"
@@ -37,6 +38,8 @@ type Case struct {
 	// Availability and Isolated are as in [recoverypb.RestoreOptions].
 	Availability clusterpb.NodeSpec_Availability
 	Isolated     bool
+	// Rehearsal makes an isolated copy restore its data and run its services. The plan fills in its source.
+	Rehearsal *clusterpb.Rehearsal
 	// RemoveUnreachable, Origin and OriginKey are as in [recoverypb.RestoreOptions].
 	RemoveUnreachable bool
 	Origin            *clusterpb.BackupSpec
@@ -74,6 +77,9 @@ func Decide(st *state.State, c Case) (*Plan, error) {
 		return nil, fmt.Errorf("the state has log index %d, which is implausibly high: %w", st.Index, errdefs.ErrFailedPrecondition)
 	}
 	p := &planner{Case: c, state: st}
+	if err := p.checkSpareHost(); err != nil {
+		return nil, err
+	}
 	p.removals, p.unconfirmed = removalsOf(st, c)
 	p.Kept = max(st.Index, c.Own.GetIndex())
 	p.Epoch = epochAfter(p.Kept, c.Found, c.Now)
@@ -81,13 +87,15 @@ func Decide(st *state.State, c Case) (*Plan, error) {
 		ClusterId: st.Cluster().GetId(), LastWrite: timestamppb.New(st.Time), Volumes: state.VolumeOrders(st),
 		RaisesFormat: !feature.Recovery.In(st.Cluster()), UnknownTasks: unknownTasks(st, c.Found),
 	}
-	p.add(state.PauseVolumesOn(st, p.nodesWhere(func(nodeID string) bool { return p.removals[nodeID] != "" && !c.Isolated })...)...)
+	p.add(state.PauseVolumesOn(st, p.nodesWhere(func(nodeID string) bool { return p.removals[nodeID] != "" && p.runsTasks() })...)...)
 	pending := p.planNodes()
 	p.assess()
 	p.add(
-		state.RaiseFormat(uint32(feature.Recovery), []string{c.Self}),
+		state.RaiseFormat(uint32(p.format()), []string{c.Self}),
 		state.CancelVolumeOrders(),
-		state.SetRecovery(&clusterpb.Recovery{Epoch: p.Epoch, At: timestamppb.New(c.Now), Pending: pending, Earlier: earlierRecoveries(st.Cluster())}),
+		state.SetRecovery(&clusterpb.Recovery{
+			Epoch: p.Epoch, At: timestamppb.New(c.Now), Pending: pending, Earlier: earlierRecoveries(st.Cluster()), Rehearsal: p.rehearsal(),
+		}),
 	)
 	p.planData()
 	p.warnOfVolumes()
@@ -101,7 +109,7 @@ func Decide(st *state.State, c Case) (*Plan, error) {
 			p.add(state.DeleteReceiver(r.GetSpec().GetName()))
 		}
 	}
-	if c.Isolated && feature.CertificateOrders.In(st.Cluster()) {
+	if c.Rehearsal != nil || c.Isolated && feature.CertificateOrders.In(st.Cluster()) {
 		p.add(stopOrders(st.Cluster()))
 	}
 	return &p.Plan, nil
@@ -328,8 +336,11 @@ func (p *planner) self() *raftpb.Change {
 	}
 	spec := specOf(like)
 	spec.Role, spec.Availability = role.Manager, cmp.Or(p.Availability, spec.GetAvailability())
-	if p.Isolated {
+	if !p.runsTasks() {
 		spec.Availability = clusterpb.NodeSpec_AVAILABILITY_DRAIN
+	}
+	if p.Rehearsal != nil {
+		spec.Labels = map[string]string{rehearsal.StandInLabel: "true"}
 	}
 	return state.PutNode(&raftpb.PutNode{Id: p.Self, Version: n.GetVersion(), Spec: spec, Role: role.Manager, RaftAddr: p.Addr})
 }

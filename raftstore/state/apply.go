@@ -56,6 +56,9 @@ func Note(n *eventspb.Note) *raftpb.Change {
 
 func (tx *tx) applyAll(changes []*raftpb.Change) error {
 	for _, c := range changes {
+		if err := checkRehearsal(tx, c); err != nil {
+			return err
+		}
 		if err := tx.apply(c); err != nil {
 			return err
 		}

@@ -31,7 +31,7 @@ type list struct {
 
 // next returns the list that follows l.
 func (l list) next(st *state.State, v *survey, now time.Time) list {
-	found := derive(st, v, now)
+	found := inRehearsal(st, derive(st, v, now))
 	slices.SortStableFunc(found, func(a, b *clusterpb.Finding) int {
 		return cmp.Or(
 			cmp.Compare(b.GetSeverity(), a.GetSeverity()), cmp.Compare(a.GetSubject().GetKind(), b.GetSubject().GetKind()),

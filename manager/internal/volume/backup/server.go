@@ -59,7 +59,7 @@ func lastBackups(st *state.State) (found []*backuppb.VolumeBackup) {
 
 func (s *Scheduler) backupsOf(ctx context.Context, name string) ([]*backuppb.VolumeBackup, error) {
 	st := s.cfg.Store.State()
-	repo, err := repository.Of(st, destination(st), name)
+	repo, err := repository.ToRead(st, name)
 	if err != nil {
 		return nil, err
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/containerd/errdefs"
 
 	"github.com/muster/muster/internal/api/feature"
+	"github.com/muster/muster/internal/volume/rehearsal"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	nodepb "github.com/muster/muster/proto/node/v1"
 	"github.com/muster/muster/proto/spec"
@@ -23,6 +24,9 @@ import (
 func Check(st *state.State, destination *clusterpb.BackupSpec) error {
 	if err := feature.VolumeProtection.Require(st.Cluster(), "a backup of volumes"); err != nil {
 		return err
+	}
+	if destination == nil && rehearsal.Of(st.Cluster()) != nil {
+		return errdefs.ErrFailedPrecondition.WithMessage("this cluster is a rehearsal, which only lists and restores backups")
 	}
 	if destination == nil {
 		return errdefs.ErrFailedPrecondition.WithMessage(`there is no backup destination: set one with "muster swarm backup schedule set"`)

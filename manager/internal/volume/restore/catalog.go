@@ -27,14 +27,9 @@ import (
 // schedule's destination.
 func repositoryOf(st *state.State, name string, fromOrigin bool) (*nodepb.Repository, error) {
 	if !fromOrigin {
-		return repository.Of(st, st.Cluster().GetBackups().GetSpec(), name)
+		return repository.ToRead(st, name)
 	}
-	d := st.Secrets().GetDataRestore()
-	r, err := repository.Of(st, d.GetOrigin(), name)
-	if err == nil {
-		r.S3Key = d.GetOriginKey()
-	}
-	return r, err
+	return repository.AtOrigin(st, name)
 }
 
 // needsOrigin reports whether a volume has yet to get its data after the restore of the cluster.

@@ -10,6 +10,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/muster/muster/internal/errtext"
+	"github.com/muster/muster/internal/volume/rehearsal"
 	"github.com/muster/muster/internal/wait"
 	"github.com/muster/muster/manager/internal/volume/repository"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -33,6 +34,7 @@ func (s *Restorer) finishRecovery(term context.Context) error {
 			return isStored(st, i) || attempts >= maxUnusedAttempts && !isUsed(st, i)
 		})
 		switch self, _ := st.Node(s.cfg.Store.ID()); {
+		case len(next.GetImages()) == 0 && rehearsal.Of(st.Cluster()) != nil: // keep the origin for later restores
 		case len(next.GetImages()) == 0 && !slices.ContainsFunc(slices.Collect(st.Volumes()), needsOrigin):
 			next = nil
 		case len(next.GetImages()) > 0 && lifecycle.Connected(self) && time.Now().After(notBefore):

@@ -48,6 +48,9 @@ func gate(s *state.State, svc *clusterpb.Service) func(*clusterpb.Task) Obstacle
 		if cause := slot.Blocked(svc, t); cause != "" {
 			return Obstacle{Cause: whypb.Cause_CAUSE_BLOCKED, Text: cause}
 		}
+		if cause := escapesRehearsal(s, t); cause != "" {
+			return Obstacle{Cause: whypb.Cause_CAUSE_REHEARSAL, Text: cause}
+		}
 		if cause := awaitedImage(s, t); cause != "" {
 			return Obstacle{Cause: whypb.Cause_CAUSE_STARTING, Text: cause}
 		}

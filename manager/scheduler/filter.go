@@ -2,6 +2,7 @@ package scheduler
 
 import (
 	"github.com/muster/muster/internal/kube/kubepod"
+	"github.com/muster/muster/internal/volume/rehearsal"
 	"github.com/muster/muster/manager/orchestrator/slot"
 	"github.com/muster/muster/proto/constraint"
 	"github.com/muster/muster/proto/device"
@@ -123,7 +124,7 @@ func selectors(g *group, h *host) reason {
 
 // neighbors checks the required task affinities.
 func neighbors(g *group, h *host) reason {
-	if g.resumes {
+	if g.resumes || rehearsal.StandsIn(h.node) {
 		return ""
 	}
 	cause, _ := g.neighborhood.check(h.node)
@@ -166,7 +167,7 @@ func hostPorts(g *group, h *host) reason {
 
 // maxPerNode enforces the service's maximum number of replicas per node.
 func maxPerNode(g *group, h *host) reason {
-	if g.maxPerNode > 0 && g.copies[h] >= g.maxPerNode {
+	if g.maxPerNode > 0 && g.copies[h] >= g.maxPerNode && !rehearsal.StandsIn(h.node) {
 		return tooMany
 	}
 	return ""

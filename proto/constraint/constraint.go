@@ -8,6 +8,7 @@ import (
 
 	"github.com/containerd/errdefs"
 
+	"github.com/muster/muster/internal/volume/rehearsal"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
@@ -154,8 +155,10 @@ func parsePrefix(s string) (netip.Prefix, error) {
 	return netip.PrefixFrom(a, a.BitLen()), nil
 }
 
-// Match reports whether n meets the constraint.
-func (c Constraint) Match(n *clusterpb.Node) bool { return c.matchesValue(n) != c.Not }
+// Match reports whether n meets the constraint. The node of a rehearsal meets all, except those on its platform.
+func (c Constraint) Match(n *clusterpb.Node) bool {
+	return c.matchesValue(n) != c.Not || rehearsal.StandsIn(n) && c.Key != keyOS && c.Key != keyArch
+}
 
 // MatchAll reports whether n meets every constraint of the list.
 func MatchAll(list []Constraint, n *clusterpb.Node) bool {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/muster/muster/internal/kube/selector"
 	"github.com/muster/muster/internal/text"
+	"github.com/muster/muster/internal/volume/rehearsal"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
@@ -50,5 +51,5 @@ func Selects(s *clusterpb.Selector, n *clusterpb.Node) bool {
 // has no selectors.
 func Selected(p *clusterpb.Placement, n *clusterpb.Node) bool {
 	list := p.GetNodeSelectors()
-	return len(list) == 0 || slices.ContainsFunc(list, func(s *clusterpb.Selector) bool { return Selects(s, n) })
+	return len(list) == 0 || rehearsal.StandsIn(n) || slices.ContainsFunc(list, func(s *clusterpb.Selector) bool { return Selects(s, n) })
 }

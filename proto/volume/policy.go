@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/muster/muster/internal/volume/rehearsal"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/constraint"
 )
@@ -64,7 +65,7 @@ func Excludes(v *clusterpb.Volume, oneWrites, otherWrites bool) bool {
 func Accessible(v *clusterpb.Volume, n *clusterpb.Node) bool {
 	required := v.GetPolicy().GetRequired()
 	selected := constraint.Selected(&clusterpb.Placement{NodeSelectors: v.GetPolicy().GetNodeSelectors()}, n)
-	return selected && (len(required) == 0 || rank(required, n) > 0)
+	return selected && (len(required) == 0 || rehearsal.StandsIn(n) || rank(required, n) > 0)
 }
 
 // Preference scores a node for a volume. The score is 0 if the node is in no preferred topology. Otherwise the first

@@ -6,6 +6,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/muster/muster/internal/volume/rehearsal"
 	"github.com/muster/muster/manager/control"
 	"github.com/muster/muster/manager/orchestrator/slot"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -25,6 +26,8 @@ type planner struct {
 	svc    *clusterpb.Service
 	policy *clusterpb.JobPolicy
 	now    time.Time
+	// rehearsing is set in a rehearsal, where only a user starts a scheduled job.
+	rehearsing bool
 
 	// status starts as a copy of the service's job status and is edited into the new one.
 	status *clusterpb.JobStatus
@@ -37,6 +40,9 @@ func plan(s *state.State, key string, now time.Time) ([]*raftpb.Change, time.Dur
 		return nil, 0
 	}
 	p := &planner{svc: svc, policy: svc.GetSpec().GetJob(), now: now, status: job.Clone(svc.GetJob())}
+	if p.rehearsing = rehearsal.Of(s.Cluster()) != nil; p.rehearsing {
+		p.dropScheduledRuns()
+	}
 	busy := p.updateCurrentRun(s) || job.Dequeue(p.status, now)
 	if job.IsScheduled(svc.GetSpec()) {
 		p.followSchedule(busy)
@@ -54,7 +60,7 @@ func plan(s *state.State, key string, now time.Time) ([]*raftpb.Change, time.Dur
 // updateCurrentRun records the state of the current run and reports whether it is active. A run is not active if it is
 // waiting only for nodes that are down. Otherwise a dead node would block the next run on all the other nodes.
 func (p *planner) updateCurrentRun(s *state.State) (busy bool) {
-	if !job.IsOpen(p.svc) {
+	if !job.IsOpen(p.svc) || job.Current(p.status).GetState() == job.Replaced {
 		return false
 	}
 	slots, to := slot.ProgressOf(p.svc, s.TasksOf(p.svc.GetId()), s), job.Completed

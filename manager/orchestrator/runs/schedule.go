@@ -1,6 +1,7 @@
 package runs
 
 import (
+	"slices"
 	"time"
 
 	"google.golang.org/protobuf/types/known/timestamppb"
@@ -65,10 +66,21 @@ func (p *planner) isDue(at time.Time) bool { return !at.IsZero() && !at.After(p.
 func (p *planner) fire(at time.Time, busy bool) {
 	run := &clusterpb.JobRun{Trigger: clusterpb.JobRun_TRIGGER_SCHEDULE, ScheduledAt: timestamppb.New(at)}
 	skipped := "the cluster had no leader"
-	if p.now.Sub(at) <= grace || p.policy.GetMissed() != clusterpb.JobPolicy_MISSED_SKIP {
+	if p.rehearsing {
+		skipped = "the cluster is a rehearsal"
+	} else if p.now.Sub(at) <= grace || p.policy.GetMissed() != clusterpb.JobPolicy_MISSED_SKIP {
 		skipped = job.Submit(p.status, run, p.policy.GetOverlap(), busy, p.now)
 	}
 	if skipped != "" {
 		p.status.SkippedAt, p.status.SkippedReason = run.GetScheduledAt(), skipped
+	}
+}
+
+// dropScheduledRuns ends the runs that the schedule had started or queued when the state was backed up.
+func (p *planner) dropScheduledRuns() {
+	isScheduled := func(r *clusterpb.JobRun) bool { return r.GetTrigger() == clusterpb.JobRun_TRIGGER_SCHEDULE }
+	p.status.Queue = slices.DeleteFunc(p.status.GetQueue(), isScheduled)
+	if run := job.Current(p.status); isScheduled(run) && run.GetState() == job.Running {
+		job.SetState(run, job.Replaced, p.now)
 	}
 }

@@ -15,7 +15,7 @@ func (r *runtime) connectImages(n *node.Node) {
 	r.imageTags.Node = n
 	s := &r.imageService
 	s.Store, s.Events, s.Registries = r.images, &r.events, &resolver.Resolver{HostsDir: r.cfg.HostsDir}
-	s.Standalone = r.standalone.List
+	s.Standalone, s.DeniesEgress = r.standalone.List, r.standalone.DeniesEgress
 	s.InCluster = func() bool { return n.Role() != clusterpb.NodeRole_NODE_ROLE_UNSPECIFIED }
 	s.Users = func(ctx context.Context, r *dispatchpb.FindImageUsersRequest) (*dispatchpb.FindImageUsersResponse, error) {
 		return node.ImageUsers(ctx, n, r)

@@ -284,7 +284,7 @@ func (p *Plane) facts(k *kernel.Handle, w *Want) (plan.Facts, error) {
 	f := plan.Facts{
 		Underlay: dev.Name, MTU: dev.MTU, IPv6: k.IPv6, Zones: !p.noZones, StrictRPFilter: filter == "1",
 		NoPickup: unknown == nil && loose == "0", Proxy: w.Proxy, VNI: p.cfg.VNI, Port: desired.VXLANPort(w, p.cfg.Port),
-		Perimeter: p.perimeter.Load(),
+		Perimeter: p.perimeter.Load(), DenyEgress: w.DenyEgress,
 	}
 	f.IPv6 = plan.HasIPv6(w, f)
 	k.IPv6 = f.IPv6

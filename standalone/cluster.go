@@ -27,4 +27,11 @@ func (h *Host) LeaveCluster(ctx context.Context) {
 	h.cluster.want.Store(nil)
 	h.cluster.plane.Store(nil)
 	h.bridges.Connector.Leave(ctx)
+	h.bridges.Connector.Changed()
+}
+
+// DeniesEgress reports whether the node's cluster is a rehearsal that blocks its containers from other hosts.
+func (h *Host) DeniesEgress() bool {
+	w := h.cluster.want.Load()
+	return w != nil && w.DenyEgress
 }

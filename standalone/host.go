@@ -94,6 +94,7 @@ func New(ctx context.Context, cfg Config) (*Host, error) {
 
 		ImageWarnings:  cfg.ImageWarnings,
 		BridgeWarnings: h.bridgeWarnings,
+		DeniesEgress:   h.DeniesEgress,
 	})
 	if err != nil {
 		return nil, err

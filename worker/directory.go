@@ -70,7 +70,7 @@ func directoryOf(h *desiredState, tasks map[string]task.Snapshot, nodeID, dataAd
 			continue
 		}
 		c := d.client(t.Task)
-		c.Netns, c.Hosts = netns(taskID), hosts
+		c.Netns, c.Hosts, c.Internal = netns(taskID), hosts, c.Internal || h.settings.GetDenyEgress()
 		d.clients[taskID] = c
 		if c.Stack != "" {
 			d.stacks[c.Stack] = true

@@ -28,6 +28,7 @@ func wantOf(h *desiredState, tasks map[string]task.Snapshot, nodeID, dataAddr st
 		Index: h.index,
 		Proxy: h.hosts.Len() > 0,
 
+		DenyEgress:    h.settings.GetDenyEgress(),
 		EncryptedPort: port.Wireguard,
 	}
 	w.Self.NAT = parseAddr(h.settings.GetSelfNatAddr())

@@ -96,6 +96,7 @@ func (b hostsBuilder) route(r *clusterpb.HostRoute, old *dispatchpb.MeshRoute) *
 	}
 	now := b.withEndpoints(r)
 	b.addGuard(now)
+	now.Route = confineRoute(b.st.Cluster(), now.GetRoute())
 	if proto.Equal(old, now) {
 		return old
 	}

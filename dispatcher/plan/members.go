@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/muster/muster/internal/kube/kubepod"
+	"github.com/muster/muster/internal/volume/rehearsal"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/lifecycle"
 	"github.com/muster/muster/proto/network"
@@ -98,7 +99,7 @@ func listedMembers(v View, b *clusterpb.BalancerSpec, in *clusterpb.Network) (me
 	return members
 }
 
-// isOutside reports whether ip is a routable address that is in no network of the cluster.
+// isOutside reports whether ip is a routable address that is in no network of the cluster, and that tasks may reach.
 func isOutside(v View, ip string) bool {
 	for n := range v.Networks() {
 		if kubepod.InNetwork(n, ip) {
@@ -106,5 +107,5 @@ func isOutside(v View, ip string) bool {
 		}
 	}
 	addr, err := netip.ParseAddr(ip)
-	return err == nil && addr.IsGlobalUnicast()
+	return err == nil && addr.IsGlobalUnicast() && !rehearsal.DeniesEgress(v.Cluster())
 }

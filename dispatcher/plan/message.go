@@ -101,7 +101,7 @@ func (s *Set) tasksSince(old *Set) (updated []*dispatchpb.TaskAssignment, gone [
 
 func (s *Set) assignments(tasks []*clusterpb.Task) (list []*dispatchpb.TaskAssignment) {
 	for _, t := range tasks {
-		list = append(list, &dispatchpb.TaskAssignment{Task: t, Sources: s.sources[t.GetId()]})
+		list = append(list, &dispatchpb.TaskAssignment{Task: s.confineTask(t), Sources: s.sources[t.GetId()]})
 	}
 	return list
 }

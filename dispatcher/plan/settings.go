@@ -8,6 +8,7 @@ import (
 	"github.com/muster/muster/internal/api/feature"
 	"github.com/muster/muster/internal/dispatch/clustersize"
 	"github.com/muster/muster/internal/protocopy"
+	"github.com/muster/muster/internal/volume/rehearsal"
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
 	"github.com/muster/muster/proto/lifecycle"
 	"github.com/muster/muster/proto/network"
@@ -44,6 +45,9 @@ func settingsOf(v View) *dispatchpb.Settings {
 	if roots := rootca.Trusted(c); len(roots) > 0 {
 		s.RootsDigest, s.TlsSans = rootca.Digest(roots), c.GetSpec().GetTlsSans()
 	}
+	if rehearsal.Of(c) != nil {
+		s.RehearsalStartedAt, s.DenyEgress = c.GetRecovery().GetAt(), rehearsal.DeniesEgress(c)
+	}
 	removed := c.GetRemovedNodes()
 	for _, r := range removed[max(0, len(removed)-maxRemovedNodes):] {
 		s.RemovedNodes = append(s.RemovedNodes, r.GetId())
@@ -51,7 +55,7 @@ func settingsOf(v View) *dispatchpb.Settings {
 	s.Volumes = slices.Collect(v.Volumes())
 	for n := range v.Networks() {
 		s.Networks = append(s.Networks, &dispatchpb.Network{
-			Id: n.GetId(), Subnets: network.Subnets(n), Name: n.GetSpec().GetName(), Internal: n.GetSpec().GetInternal(),
+			Id: n.GetId(), Subnets: network.Subnets(n), Name: n.GetSpec().GetName(), Internal: n.GetSpec().GetInternal() || rehearsal.DeniesEgress(c),
 			Options: n.GetSpec().GetOptions(), Encrypted: n.GetEncrypted(), Local: n.GetSpec().GetLocal(),
 		})
 	}

@@ -167,3 +167,11 @@ func dropFramesFromBridges(f family, n Names) (rules []Rule) {
 	}
 	return rules
 }
+
+// denyBridgeEgress is in the cluster's table, so that the restriction ends when the node leaves the cluster.
+func denyBridgeEgress(f family, n Names) []Rule {
+	if !n.DenyEgress {
+		return nil
+	}
+	return []Rule{rule(f.nft, "reject container egress", fromBridges(), ifgroup(expr.MetaKeyOIFGROUP, expr.CmpOpNeq, BridgeGroup), f.prohibit())}
+}

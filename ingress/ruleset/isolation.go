@@ -35,7 +35,7 @@ func forward(f family, n Names) []Rule {
 		rule(f.nft, "accept same network", iif(n.Tasks), f.pair(), []expr.Any{in(Together, false)}, accept),
 		rule(f.nft, "accept same network", n.fromNodes(), f.pair(), []expr.Any{in(Together, false)}, accept),
 		rule(f.nft, "accept task to remote node", iif(n.Tasks), n.toNodes(), []expr.Any{f.addr(true, 0)}, inMap(Machines), accept),
-	}, reflectProbes(f, n), []Rule{
+	}, reflectProbes(f, n), denyBridgeEgress(f, n), []Rule{
 		rule(f.nft, "isolate networks", iif(n.Tasks), f.prohibit()),
 		rule(f.nft, "isolate networks", n.fromNodes(), counter(), drop),
 	})

@@ -36,6 +36,8 @@ type Names struct {
 	NoPickup bool
 	// Proxy is true if tasks may connect to the node's HTTP proxy.
 	Proxy bool
+	// DenyEgress is true if the containers in bridge networks may not connect to other hosts.
+	DenyEgress bool
 	// Probes are the ranges of the nodes' IPv4 addresses on the two overlays.
 	Probes [2]netip.Prefix
 	// MSS6 limits the TCP segments of IPv6 connections between nodes, in bytes. 0 means no limit.

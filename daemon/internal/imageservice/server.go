@@ -15,6 +15,7 @@ import (
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
 	"github.com/muster/muster/internal/chunk"
+	"github.com/muster/muster/internal/errtext"
 	"github.com/muster/muster/manager/authz"
 	"github.com/muster/muster/manager/resolver"
 	"github.com/muster/muster/proto/call"
@@ -33,6 +34,8 @@ type Server struct {
 	Store      *images.Store
 	Users      images.Users
 	Registries *resolver.Resolver
+	// DeniesEgress reports whether the node is in a rehearsal that must not push images; may be nil.
+	DeniesEgress func() bool
 }
 
 // ListImages returns one page of this node's images.
@@ -122,6 +125,9 @@ func (s *Server) PullImage(r *controlpb.PullImageRequest, stream controlpb.Image
 
 // PushImage sends an image to its registry.
 func (s *Server) PushImage(r *controlpb.PushImageRequest, stream controlpb.ImageService_PushImageServer) error {
+	if s.DeniesEgress != nil && s.DeniesEgress() {
+		return errtext.Preconditionf("this node is in a rehearsal, which pushes images only with --allow-egress")
+	}
 	p := newProgress(func(p *controlpb.ImageProgress) error {
 		return stream.Send(&controlpb.PushImageResponse{Progress: p})
 	})

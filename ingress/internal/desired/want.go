@@ -40,6 +40,8 @@ type Want struct {
 	Outside []Target
 	// Proxy is true if the HTTP proxy runs on this node. Tasks may then connect to the node's ports 80 and 443.
 	Proxy bool
+	// DenyEgress blocks the containers in bridge networks from other hosts. Network.Internal does so for tasks.
+	DenyEgress bool
 	// Port is the UDP port of VXLAN, the same on all nodes; Config.Port if zero.
 	Port uint16
 	// EncryptedPort is the UDP port of WireGuard, the same on all nodes.

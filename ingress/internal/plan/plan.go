@@ -28,10 +28,10 @@ type Facts struct {
 	StrictRPFilter bool
 	// NoPickup is ruleset.Names.NoPickup.
 	NoPickup bool
-	// Proxy is ruleset.Names.Proxy.
-	Proxy bool
-	VNI   int
-	Port  int
+	// Proxy and DenyEgress are as in ruleset.Names.
+	Proxy, DenyEgress bool
+	VNI               int
+	Port              int
 	// Perimeter may be nil. It is a pointer so that Facts are comparable, and is replaced only if it changes.
 	Perimeter *ruleset.Perimeter
 }
@@ -103,7 +103,7 @@ func names(w *desired.Want, f Facts) ruleset.Names {
 		Overlay: reserved.Overlay, OverlayGroup: reserved.OverlayGroup, Tasks: reserved.TaskLinkPrefix + "*", Wireguard: wireguard.Device,
 		MarkTag: reserved.MarkTag, MarkTagMask: reserved.MarkTagMask, HostAccessGroup: reserved.HostAccessGroup,
 		VNI: uint32(f.VNI), EncryptedVNI: uint32(encryptedVNI(f)), VXLANPort: uint16(f.Port), NoPickup: f.NoPickup, Proxy: f.Proxy,
-		Underlay: w.Self.Underlay.Unmap(), Public: w.Self.Public,
+		Underlay: w.Self.Underlay.Unmap(), Public: w.Self.Public, DenyEgress: f.DenyEgress,
 		Probes: [2]netip.Prefix{reserved.OverlayRange(reserved.Overlay), reserved.OverlayRange(reserved.EncryptedOverlay)}, MSS6: mss6(w, f),
 	}
 	if desired.AllEncrypted(w.Networks) { // there is only one device, and its encrypted frames use the first VNI

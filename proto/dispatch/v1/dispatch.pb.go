@@ -3287,8 +3287,10 @@ type Settings struct {
 	TrustedProxies []string `protobuf:"bytes,150,rep,name=trusted_proxies,json=trustedProxies,proto3" json:"trusted_proxies,omitempty"`
 	// rehearsal_started_at is set if the cluster is a rehearsal.
 	RehearsalStartedAt *timestamppb.Timestamp `protobuf:"bytes,160,opt,name=rehearsal_started_at,json=rehearsalStartedAt,proto3" json:"rehearsal_started_at,omitempty"`
-	unknownFields      protoimpl.UnknownFields
-	sizeCache          protoimpl.SizeCache
+	// deny_egress blocks the node's containers from other hosts. All networks are then internal too.
+	DenyEgress    bool `protobuf:"varint,161,opt,name=deny_egress,json=denyEgress,proto3" json:"deny_egress,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Settings) Reset() {
@@ -3466,6 +3468,13 @@ func (x *Settings) GetRehearsalStartedAt() *timestamppb.Timestamp {
 		return x.RehearsalStartedAt
 	}
 	return nil
+}
+
+func (x *Settings) GetDenyEgress() bool {
+	if x != nil {
+		return x.DenyEgress
+	}
+	return false
 }
 
 // ImageSource lists the other nodes that store an image.
@@ -3885,7 +3894,7 @@ const file_dispatch_v1_dispatch_proto_rawDesc = "" +
 	"\tencrypted\x18\a \x01(\bR\tencrypted\x1a:\n" +
 	"\fOptionsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xe1\x06\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x83\a\n" +
 	"\bSettings\x12\x1d\n" +
 	"\n" +
 	"self_index\x18\x01 \x01(\rR\tselfIndex\x120\n" +
@@ -3912,7 +3921,9 @@ const file_dispatch_v1_dispatch_proto_rawDesc = "" +
 	"\rkube_managers\x18_ \x03(\tR\fkubeManagers\x12#\n" +
 	"\rself_nat_addr\x18\x91\x01 \x01(\tR\vselfNatAddr\x12(\n" +
 	"\x0ftrusted_proxies\x18\x96\x01 \x03(\tR\x0etrustedProxies\x12M\n" +
-	"\x14rehearsal_started_at\x18\xa0\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x12rehearsalStartedAt\"\x93\x01\n" +
+	"\x14rehearsal_started_at\x18\xa0\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x12rehearsalStartedAt\x12 \n" +
+	"\vdeny_egress\x18\xa1\x01 \x01(\bR\n" +
+	"denyEgress\"\x93\x01\n" +
 	"\vImageSource\x12\x14\n" +
 	"\x05image\x18\x01 \x01(\tR\x05image\x12\x16\n" +
 	"\x06digest\x18\x02 \x01(\tR\x06digest\x12\x14\n" +

@@ -239,6 +239,8 @@ func (m *Manager) finish(ctx context.Context, sandboxID string, from, to *sandbo
 // in effect. m.mu must be held.
 func (m *Manager) sendNames() <-chan struct{} {
 	applied, d := make(chan struct{}), planDirectory(m.sandboxes)
+	w := m.cfg.Cluster()
+	d.denyEgress(w != nil && w.DenyEgress)
 	if err := m.cfg.Resolver.Send(names.Standalone, d.since(m.directory), func() { close(applied) }); err != nil {
 		m.cfg.Log.Warn("some names are omitted from the DNS table", "err", err)
 	}

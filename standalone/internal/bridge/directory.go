@@ -15,6 +15,16 @@ type directory struct {
 	networks map[string]names.Network
 	services map[names.Key]names.Service
 	clients  map[string]names.Client
+	// confined is set if no query is forwarded.
+	confined bool
+}
+
+func (d *directory) denyEgress(deny bool) {
+	d.confined = deny
+	for id, c := range d.clients {
+		c.Internal = c.Internal || deny
+		d.clients[id] = c
+	}
 }
 
 // planDirectory returns the entries for the sandboxes.

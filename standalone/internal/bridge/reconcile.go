@@ -51,6 +51,9 @@ func (c *Connector) reconcile(ctx context.Context, unverified map[string]*endpoi
 	w, settled, pending := c.m.cfg.Cluster(), maps.Clone(c.m.sandboxes), overlayEndpoints(c.m.pending)
 	maps.DeleteFunc(settled, func(sandboxID string, _ *sandbox) bool { return c.m.pending[sandboxID] != nil })
 	current := overlayEndpoints(c.m.sandboxes)
+	if c.m.directory != nil && c.m.directory.confined != (w != nil && w.DenyEgress) {
+		c.m.sendNames()
+	}
 	c.m.mu.Unlock()
 	if w == nil {
 		return nil

@@ -13,6 +13,7 @@ import (
 
 	"github.com/muster/muster/internal/errtext"
 	"github.com/muster/muster/internal/text"
+	"github.com/muster/muster/internal/volume/rehearsal"
 	"github.com/muster/muster/proto/access"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/event"
@@ -26,6 +27,9 @@ import (
 func (e *Engine) create(ctx context.Context, name string, s *standalonepb.Spec) (containerID string, warnings []string, err error) {
 	if err := validate(s); err != nil {
 		return "", nil, err
+	}
+	if e.cfg.DeniesEgress != nil && e.cfg.DeniesEgress() && (s.GetNetworkMode() == hostNetwork || rehearsal.ShipsLogs(s.GetTask())) {
+		return "", nil, errtext.Preconditionf("this node is in a rehearsal, which allows the host's network and remote log drivers only with --allow-egress")
 	}
 	if name != "" && s.GetNetworkContainer() == name {
 		return "", nil, errtext.Invalidf("cannot join own network namespace: specify another container than %s", text.Quote(name))

@@ -32,7 +32,9 @@ type Config struct {
 	ImageWarnings func(name string) []string
 	// BridgeWarnings describes the node's findings that break bridge networks; may be nil.
 	BridgeWarnings func(context.Context) []string
-	Log            *slog.Logger
+	// DeniesEgress reports whether containers must not reach other hosts; may be nil.
+	DeniesEgress func() bool
+	Log          *slog.Logger
 }
 
 // Runtime runs containers. [containerd.Standalone] implements it and documents its methods.

@@ -51,7 +51,7 @@ func (n *Node) leave(ctx context.Context, force bool) error {
 	}
 	n.member.Store(nil)
 	ctx = context.WithoutCancel(ctx) // do not stop halfway through leaving
-	return errors.Join(m.stop(), removeContainers(ctx, m.machine), m.machine.Plane.Remove(ctx), n.cfg.wipe())
+	return errors.Join(m.stop(), removeContainers(ctx, m.machine), m.machine.Plane.Remove(ctx), endRehearsal(m), n.cfg.wipe())
 }
 
 // PreviewLeave lists the standbys and the volumes with data on this node, and the volumes' services.
@@ -90,7 +90,7 @@ func volumeWarnings(n *Node) ([]string, error) {
 	}
 	var names []string
 	for _, v := range stored {
-		if volume.HasData(v) {
+		if volume.HasData(v) && !belongsToRehearsal(m, v) {
 			names = append(names, v.GetSpec().GetName())
 		}
 	}

@@ -23,11 +23,11 @@ import (
 
 type restoreOptions struct {
 	recoveryOptions
-	decryption                backupfile.Decryption
-	store                     backupstore.Options
-	isolated                  bool
-	removeUnreachable, detach bool
-	availability              clusterpb.NodeSpec_Availability
+	decryption                      backupfile.Decryption
+	store                           backupstore.Options
+	isolated, rehearse, allowEgress bool
+	removeUnreachable, detach       bool
+	availability                    clusterpb.NodeSpec_Availability
 }
 
 func newRestoreCommand(env *command.Env) *cobra.Command {
@@ -41,6 +41,8 @@ The command verifies the entire backup, queries every node for the latest state 
 
 Images and volumes that no reachable node has are restored from their backups, and their services wait for them. An unreachable node may have newer data, so its volumes are restored only after it is removed. If all nodes are lost, add --remove-unreachable.
 
+To practice a recovery while the cluster runs, use --rehearse on a spare host. The rehearsal restores all data and runs the services on that host. It only reads the backups, contacts no node, and runs no scheduled job. The exit status is 0 if every backup was restored and the services run.
+
 ` + backupstore.FileHelp,
 		Args: command.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error { return runRestore(cmd.Context(), env, opts, args[0]) },
@@ -50,15 +52,29 @@ Images and volumes that no reachable node has are restored from their backups, a
 	opts.decryption.AddFlags(fs)
 	opts.store.AddFlags(fs)
 	flags.On(fs, &opts.isolated, "isolated", "", "restore a copy for inspection, which runs no tasks and never contacts the cluster's nodes")
+	flags.On(fs, &opts.rehearse, "rehearse", "", "restore a copy that runs the services on their data, without affecting the cluster or its backups")
+	flags.On(fs, &opts.allowEgress, "allow-egress", "", "let the containers of a rehearsal reach other hosts, including production systems")
 	flags.On(fs, &opts.removeUnreachable, "remove-unreachable", "", "remove the nodes that do not respond, and restore their volumes from backups")
 	flags.On(fs, &opts.detach, "detach", "d", "do not wait for the restore of volumes and images")
 	flags.Var(fs, "availability", "", "node availability: active, pause or drain (default the availability of the node that had this address, or active)", flags.Availability, flags.Into(&opts.availability))
 	return cmd
 }
 
-func runRestore(ctx context.Context, env *command.Env, opts *restoreOptions, name string) error {
-	if opts.isolated && opts.removeUnreachable {
+func (o *restoreOptions) check() error {
+	switch {
+	case o.isolated && o.removeUnreachable:
 		return command.Misusef("an isolated copy has no other nodes and restores no volumes: omit --remove-unreachable")
+	case o.rehearse && (o.isolated || o.availability != 0):
+		return command.Misusef("a rehearsal runs its services on this node: omit --isolated and --availability")
+	case o.allowEgress && !o.rehearse:
+		return command.Misusef("--allow-egress requires --rehearse")
+	}
+	return nil
+}
+
+func runRestore(ctx context.Context, env *command.Env, opts *restoreOptions, name string) error {
+	if err := opts.check(); err != nil {
+		return err
 	}
 	client, err := recoveryClient(env)
 	if err != nil {
@@ -80,30 +96,41 @@ func runRestore(ctx context.Context, env *command.Env, opts *restoreOptions, nam
 		r, err = restore(ctx, client, archive, &recoverypb.RestoreOptions{
 			AdvertiseAddr: opts.advertise, ListenAddr: opts.listen, DataPathAddr: opts.dataPath,
 			DryRun: dryRun, Force: opts.force, Isolated: opts.isolated, Availability: opts.availability,
-			RemoveUnreachable: opts.removeUnreachable, Origin: origin, OriginKey: key,
+			RemoveUnreachable: opts.removeUnreachable, Origin: origin, OriginKey: key, Rehearse: opts.rehearse, AllowEgress: opts.allowEgress,
 		})
 		return r.GetPreview(), err
 	})
 	if !done {
 		return err
 	}
-	if opts.isolated {
-		fmt.Fprintf(env.Out, "Restored an isolated copy with node %s as its manager. \"muster swarm leave --force\" discards it.\n", r.GetNodeId())
-	} else {
-		next := afterRecoveryMessage
-		if opts.removeUnreachable {
-			next = "Add hosts with \"muster swarm join-token\", and give them the labels of the removed nodes.\n"
-		}
-		fmt.Fprintf(env.Out, "Restored the cluster with node %s as its only manager.\n%s", r.GetNodeId(), next)
-		fmt.Fprintln(env.Out, "Join tokens and credentials were restored from the backup: repeat any rotation or revocation made since.")
-	}
+	fmt.Fprint(env.Out, opts.result(r.GetNodeId()))
 	// Show the unlock key, because the key restored from the backup may not be the user's latest one.
 	if r.GetAutolock() {
 		if err := confirmAutolock(ctx, env); err != nil {
 			return err
 		}
 	}
+	if opts.rehearse && !opts.detach {
+		return awaitRehearsal(ctx, env, r.GetPreview())
+	}
 	return awaitData(ctx, env, r.GetPreview(), opts.detach)
+}
+
+// result describes the restored cluster, and the next steps.
+func (o *restoreOptions) result(nodeID string) string {
+	next := afterRecoveryMessage
+	switch {
+	case o.isolated:
+		return fmt.Sprintf("Restored an isolated copy with node %s as its manager. \"muster swarm leave --force\" discards it.\n", nodeID)
+	case o.rehearse && o.allowEgress:
+		return fmt.Sprintf("Started a rehearsal on node %s. Its containers can reach other hosts.\n%s", nodeID, endRehearsalMessage)
+	case o.rehearse:
+		return fmt.Sprintf("Started a rehearsal on node %s. No container on this host can reach another host.\n%s", nodeID, endRehearsalMessage)
+	case o.removeUnreachable:
+		next = "Add hosts with \"muster swarm join-token\", and give them the labels of the removed nodes.\n"
+	}
+	return fmt.Sprintf("Restored the cluster with node %s as its only manager.\n%s", nodeID, next) +
+		"Join tokens and credentials were restored from the backup: repeat any rotation or revocation made since.\n"
 }
 
 // awaitData follows the restore of the volumes and images for as long as it needs no further command.
@@ -129,6 +156,9 @@ func restore(ctx context.Context, client recoverypb.RecoveryServiceClient, archi
 	r, err := sendRestore(ctx, client, archive, opts)
 	if !errdefs.IsInvalidArgument(err) || !strings.Contains(err.Error(), "unknown to this version") {
 		return r, err
+	}
+	if opts.GetRehearse() {
+		return nil, errors.New("the daemon does not support --rehearse: upgrade it")
 	}
 	if opts.GetRemoveUnreachable() {
 		return nil, errors.New("the daemon does not support --remove-unreachable: upgrade it")

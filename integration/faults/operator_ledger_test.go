@@ -180,7 +180,7 @@ func (l *ledger) checkWriters() {
 		case old != nil && p.host.wasAway(time.Now().Add(-handoverTime), time.Now()):
 			l.journal.reach(oldWriterRuns)
 		case old != nil && !old.fenced && time.Since(old.since) <= handoverTime:
-			l.journal.report(violation(errSecondWriter, "the server on the superseded copy on %s is still stopping", p.host.Name))
+			writers = append(writers, p.host.Name) // it is stopping, so its successor must wait
 		case p.host != l.home:
 			l.journal.report(violation(errSecondWriter, "a server still runs on %s, but %s", p.host.Name, l.describe()))
 		default:

@@ -58,6 +58,9 @@ func (c *cluster) home(t *clusterpb.Task) (at *host, cause string) {
 // the node of a global task, or nil. A volume without data binds the task to the node where a writer is about to
 // create it. If such a volume has scope "single", the task is bound to the node where the volume is in use.
 func (c *cluster) locate(t *clusterpb.Task, on *clusterpb.Node, name string, v *clusterpb.Volume) (at *host, cause string) {
+	if cause := c.supersededWriter(v); cause != "" {
+		return nil, cause
+	}
 	if copies := state.VolumeCopies(c.uses.state, name); len(copies) > 0 {
 		switch current := c.currentCopy(t, name, copies); {
 		case current == nil:

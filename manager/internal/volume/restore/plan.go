@@ -11,6 +11,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/muster/muster/internal/errtext"
+	"github.com/muster/muster/internal/text"
 	"github.com/muster/muster/manager/recovery"
 	"github.com/muster/muster/manager/scheduler"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -22,6 +23,9 @@ import (
 
 // reportDelay is how long the nodes have to report their volumes after a recovery.
 const reportDelay = 10 * time.Second
+
+// maxNamedCopies limits how many nodes with another copy an error names.
+const maxNamedCopies = 3
 
 // operation is a restore: the volumes with one restore ID, ordered by name. It is never empty.
 type operation []*clusterpb.Volume
@@ -183,8 +187,8 @@ func (op operation) newerData(st *state.State) string {
 		case n != nil && !reachable(st, n):
 			down = append(down, n)
 		case round != nil:
-			return fmt.Sprintf(`node %s has a standby: to use it, run "muster volume backups restore --cancel %s" and "muster volume failover %[2]s"; `+
-				`to use the backup, run "muster volume backups restore %[2]s"`, lifecycle.NodeName(n), name)
+			return fmt.Sprintf(`node %s has a standby from %s: to use it, run "muster volume backups restore --cancel %s" and "muster volume failover %[3]s"; `+
+				`to use the backup, run "muster volume backups restore %[3]s"`, lifecycle.NodeName(n), round.GetCapturedAt().AsTime().Format(time.RFC3339), name)
 		}
 	}
 	if len(down) == 0 {
@@ -204,13 +208,24 @@ func awaitsReports(st *state.State, now time.Time) bool {
 
 // place returns the nodes that the volumes can be restored to without deleting data, best node first.
 func place(st *state.State, names []string, now time.Time) ([]*clusterpb.Node, error) {
-	candidates := slices.DeleteFunc(slices.Collect(st.Nodes()), func(n *clusterpb.Node) bool {
-		return !reachable(st, n) || slices.ContainsFunc(names, func(name string) bool { return volume.HasData(volume.On(n, name)) })
-	})
+	var (
+		candidates []*clusterpb.Node
+		occupied   []string
+	)
+	for n := range st.Nodes() {
+		switch {
+		case !reachable(st, n):
+		case slices.ContainsFunc(names, func(name string) bool { return volume.HasData(volume.On(n, name)) }):
+			occupied = append(occupied, fmt.Sprintf("%s (it has another copy, which --node %[1]s deletes)", lifecycle.NodeName(n)))
+		default:
+			candidates = append(candidates, n)
+		}
+	}
 	able, objections := scheduler.PlaceVolumes(st, names, candidates, now)
 	if len(able) == 0 {
-		return nil, errtext.Preconditionf("no node can take volume %s: %s: join or update a node", strings.Join(names, ", "),
-			cmp.Or(objections, "all are down, or have a copy that only --node replaces"))
+		slices.Sort(occupied)
+		reasons := strings.Trim(text.List(occupied, maxNamedCopies)+", "+objections, ", ")
+		return nil, errtext.Preconditionf("no node can take volume %s: %s: join or update a node", strings.Join(names, ", "), cmp.Or(reasons, "all are down"))
 	}
 	return able, nil
 }

@@ -175,7 +175,7 @@ func TestStandbyFollowsMovesAndRestores(t *testing.T) {
 
 func TestStandbyIsCleanedUp(t *testing.T) {
 	for name, line := range map[string]string{
-		"unset": "volume update --standby off data", "moved to the standby": "volume move --to w2 data wal", "removed": "volume rm data wal",
+		"unset": "volume update --standby off data", "removed": "volume rm data wal",
 	} {
 		t.Run(name, func(t *testing.T) {
 			withStandby(t, 1, func(o standbyOperator) {

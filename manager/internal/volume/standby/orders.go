@@ -112,6 +112,9 @@ func nextOrder(s *state.State, name string, wanted *clusterpb.VolumeStandby, now
 	_, hasTarget := s.Node(old.GetTarget())
 	if hasTarget && !isAdopted(old) { // a mistyped or ambiguous hostname must not delete the standby
 		next.Target = cmp.Or(next.GetTarget(), old.GetTarget())
+		if next.GetTarget() == source.GetId() && feature.StandbySwap.In(s.Cluster()) {
+			next.Target = swappedTarget(s, v)
+		}
 	}
 	next.CreatedAt, next.Source, next.SourceAddr = old.GetCreatedAt(), cmp.Or(source.GetId(), old.GetSource()), ""
 	// The order outlives a removed target, whose host may have joined again with the standby.
@@ -124,4 +127,16 @@ func nextOrder(s *state.State, name string, wanted *clusterpb.VolumeStandby, now
 		next.SourceAddr = source.GetDescription().GetControlAddr()
 	}
 	return next
+}
+
+// swappedTarget returns the node for the standby of a volume whose setting names its own node. After a move to the
+// standby's node, that is the move's source. The order then keeps this target, because a later move replaces the record.
+func swappedTarget(s *state.State, v *clusterpb.Volume) string {
+	old, m := v.GetStandby(), v.GetMove()
+	_, hasSource := s.Node(m.GetSource())
+	arrived := m.GetPhase() == volume.Done && m.GetTarget() == old.GetTarget() && m.GetStartedAt().AsTime().After(old.GetCreatedAt().AsTime())
+	if arrived && hasSource && !m.GetFailover() {
+		return m.GetSource()
+	}
+	return old.GetTarget()
 }

@@ -35,7 +35,9 @@ import (
 	"github.com/muster/muster/manager/internal/routetraffic"
 	"github.com/muster/muster/manager/internal/tokens"
 	volumebackup "github.com/muster/muster/manager/internal/volume/backup"
+	"github.com/muster/muster/manager/internal/volume/failover"
 	"github.com/muster/muster/manager/internal/volume/restore"
+	"github.com/muster/muster/manager/internal/volume/standby"
 	"github.com/muster/muster/manager/internal/volume/testrun"
 	"github.com/muster/muster/manager/logbroker"
 	"github.com/muster/muster/manager/login"
@@ -191,7 +193,7 @@ func (m *Manager) register(s grpc.ServiceRegistrar) {
 	dispatchpb.RegisterEndpointServiceServer(s, &network.Endpoints{Store: m.cfg.Store})
 	kubepb.RegisterVolatileServiceServer(s, &kubeapi.VolatileServer{Store: m.cfg.Store})
 	kubepb.RegisterTokenServiceServer(s, tokens.Server{Store: m.cfg.Store})
-	kubepb.RegisterKubeServiceServer(s, &kubeapi.Server{Store: m.cfg.Store, Images: m.cfg.Images, Findings: judge.Warnings, Fit: placementWarnings})
+	kubepb.RegisterKubeServiceServer(s, &kubeapi.Server{Store: m.cfg.Store, Images: m.cfg.Images, Findings: findingWarnings, Fit: placementWarnings})
 	memberpb.RegisterMemberServiceServer(s, &membership.Server{Store: m.cfg.Store, Dial: m.cfg.Connect, Node: m.cfg.Node, Nodes: users, Lock: m.roles.Lock})
 	oidcpb.RegisterLoginServiceServer(s, login.NewServer(m.cfg.Store, m.cfg.Connect, m.cfg.Log.With("part", "login")))
 	quorumpb.RegisterLeaderServiceServer(s, &node.LeaderServer{Store: m.cfg.Store})
@@ -215,11 +217,16 @@ func preview(st *state.State, svc, next *clusterpb.Service) []*controlpb.Planned
 
 // serviceWarnings describes the problems of the cluster that will keep services from starting or being reached.
 func serviceWarnings(st *state.State, services ...*clusterpb.Service) []string {
-	return append(placementWarnings(st, services...), judge.Warnings(st, services...)...)
+	return append(placementWarnings(st, services...), findingWarnings(st, services...)...)
 }
 
 func placementWarnings(st *state.State, services ...*clusterpb.Service) []string {
 	return append(scheduler.FitWarnings(st, services...), scheduler.DataWarnings(st, services...)...)
+}
+
+func findingWarnings(st *state.State, services ...*clusterpb.Service) []string {
+	check := failover.Checker{State: st, Now: time.Now(), Objections: scheduler.Objections}
+	return append(judge.Warnings(st, services...), standby.ServiceWarnings(check, services...)...)
 }
 
 func namedImages(st *state.State) map[string]bool { return plan.NamedImages(st) }

@@ -46,6 +46,9 @@ func VolumeStandby(v *controlpb.VolumeView, now time.Time) string {
 	if s.GetStale() {
 		status += " (stale)"
 	}
+	if s.GetObstacle() != "" {
+		status += " (unusable)"
+	}
 	if tornCopies(v).Standby {
 		status += mayBeTorn
 	}
@@ -111,6 +114,9 @@ func VolumeWarnings(v *controlpb.VolumeView) (warnings []string) {
 	warnings = append(warnings, backupTestWarnings(v)...)
 	if problem := v.GetStandby().GetProblem(); problem != "" {
 		warnings = append(warnings, "the standby is not being refreshed: "+Printable(problem))
+	}
+	if obstacle := v.GetStandby().GetObstacle(); obstacle != "" {
+		warnings = append(warnings, "a failover to the standby would be rejected: "+Printable(obstacle))
 	}
 	return warnings
 }

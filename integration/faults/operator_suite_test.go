@@ -54,20 +54,12 @@ var (
 // knownFaults are the violations that the product still has. Delete an entry together with its fault.
 var knownFaults = []knownFault{
 	{
-		"a standby counts as healthy although the service could not run on its node",
-		errStandbyUseless, regexp.MustCompile(`service db could not run on node|node update --availability active`),
-	},
-	{
 		"a service's finding is announced as ended when the finding of a down node absorbs it",
 		errFalseEnd, regexp.MustCompile(`of service .* while node \w+ was away`),
 	},
 	{
 		"tasks that were lost with their host count as a crash loop",
 		errFalseFinding, regexp.MustCompile(`(crash-loop|exits-at-once) of .* the host rebooted`),
-	},
-	{
-		`after "volume choose", the new server starts before the one on the other copy has exited`,
-		errSecondWriter, regexp.MustCompile(`is still stopping`),
 	},
 }
 

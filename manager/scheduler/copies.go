@@ -149,7 +149,10 @@ func (c *cluster) onlyCopyMissing(t *clusterpb.Task, on *clusterpb.Node, v *clus
 }
 
 func (c *cluster) missing(name string, cp *clusterpb.VolumeCopy) string {
-	const giveUp = `or give up the data with "muster volume choose --empty %[1]s"`
+	giveUp := `or give up the data with "muster volume choose --empty %[1]s"`
+	if _, round := state.Standby(c.uses.state, name); round != nil || state.VolumeBackupStatus(c.uses.state, name).GetLastSuccess() != nil {
+		giveUp = `or continue with one of the copies that "muster service why" lists`
+	}
 	if c.byID[cp.GetNodeId()] != nil {
 		return fmt.Sprintf("its volume %s has disappeared from node %s: put it back and restart the daemon there, "+giveUp, name, cp.GetHostname())
 	}

@@ -4,6 +4,7 @@ package node
 import (
 	"cmp"
 	"context"
+	"time"
 
 	"github.com/muster/muster/manager/api/lookup"
 	"github.com/muster/muster/manager/api/once"
@@ -36,6 +37,8 @@ type Server struct {
 	Members Members
 	// Gossip returns the gossip membership status of each node, by node ID.
 	Gossip func() map[string]string
+	// Objections is as in the server of volumes.
+	Objections func(st *state.State, svc *clusterpb.Service, n *clusterpb.Node, now time.Time) []string
 }
 
 var _ controlpb.NodeServiceServer = (*Server)(nil)

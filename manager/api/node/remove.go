@@ -9,6 +9,8 @@ import (
 
 	"github.com/muster/muster/manager/api/lookup"
 	"github.com/muster/muster/manager/api/once"
+	"github.com/muster/muster/manager/internal/volume/copies"
+	"github.com/muster/muster/manager/internal/volume/failover"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/id"
@@ -19,7 +21,10 @@ import (
 
 // RemoveNode deletes a node and revokes its certificate.
 func (s *Server) RemoveNode(ctx context.Context, r *controlpb.RemoveNodeRequest) (*controlpb.RemoveNodeResponse, error) {
-	var warnings []string
+	var (
+		warnings, left []string
+		hostname       string
+	)
 	nodeID, err := once.Write[string]{
 		Decide: func(st *state.State) (*raftpb.Change, error) {
 			n, err := lookup.Node(st, r.GetNode())
@@ -30,7 +35,7 @@ func (s *Server) RemoveNode(ctx context.Context, r *controlpb.RemoveNodeRequest)
 			if err := checkRemovable(n, n.GetId() == leader, r.GetForce()); err != nil {
 				return nil, err
 			}
-			warnings = state.RemovalWarnings(st, n)
+			warnings, left, hostname = state.RemovalWarnings(st, n), state.DataOn(st, n), lifecycle.NodeName(n)
 			return state.ForgetNode(st, n.GetId(), time.Now()), nil
 		},
 		Before: s.prepareRemoval,
@@ -38,6 +43,10 @@ func (s *Server) RemoveNode(ctx context.Context, r *controlpb.RemoveNodeRequest)
 	}.Do(ctx, s.Store)
 	if err != nil {
 		return nil, err
+	}
+	check := failover.Checker{State: s.Store.State(), Now: time.Now(), Objections: s.Objections}
+	if summary, advice := copies.Survey(check, left, hostname); advice != "" {
+		warnings = append(warnings, summary, advice)
 	}
 	return &controlpb.RemoveNodeResponse{Id: nodeID, Warnings: warnings}, nil
 }

@@ -12,17 +12,24 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/muster/muster/internal/text"
+	"github.com/muster/muster/internal/volume/policy"
 	"github.com/muster/muster/manager/api/once"
 	"github.com/muster/muster/manager/internal/retained"
+	"github.com/muster/muster/manager/internal/volume/copies"
 	"github.com/muster/muster/manager/internal/volume/protect"
+	"github.com/muster/muster/manager/internal/volume/standby"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
+	nodepb "github.com/muster/muster/proto/node/v1"
 	"github.com/muster/muster/proto/page"
 	raftpb "github.com/muster/muster/proto/raft/v1"
 	"github.com/muster/muster/proto/spec"
 	"github.com/muster/muster/proto/volume"
 	"github.com/muster/muster/raftstore/state"
 )
+
+// snapshotWait limits how long a lost node that is not marked down yet can delay the list of a volume's copies.
+const snapshotWait = 2 * time.Second
 
 // Server implements VolumeService.
 type Server struct {
@@ -47,7 +54,7 @@ func (s *Server) ListVolumes(_ context.Context, r *controlpb.ListVolumesRequest)
 	st := s.Store.State()
 	resp, withUsers := &controlpb.ListVolumesResponse{}, usersOf(st)
 	resp.Volumes, resp.NextPageToken = page.Cut(p, slices.Values(Names(st, func(*clusterpb.VolumeSpec) bool { return true })),
-		func(name string) string { return name }, func(name string) *controlpb.VolumeView { return withUsers(view(st, name)) })
+		func(name string) string { return name }, func(name string) *controlpb.VolumeView { return s.withObstacle(st, withUsers(view(st, name))) })
 	needed := retained.Volumes(st)
 	for _, v := range resp.GetVolumes() {
 		v.KeptForRollback = len(v.GetServices()) == 0 && needed[v.GetVolume().GetId()]
@@ -56,12 +63,31 @@ func (s *Server) ListVolumes(_ context.Context, r *controlpb.ListVolumesRequest)
 }
 
 // GetVolume returns a volume, the nodes that store it, and its users.
-func (s *Server) GetVolume(_ context.Context, r *controlpb.GetVolumeRequest) (*controlpb.GetVolumeResponse, error) {
-	v, err := findWithUsers(s.Store.State(), r.GetName())
+func (s *Server) GetVolume(ctx context.Context, r *controlpb.GetVolumeRequest) (*controlpb.GetVolumeResponse, error) {
+	st := s.Store.State()
+	v, err := findWithUsers(st, r.GetName())
 	if err != nil {
 		return nil, err
 	}
-	return &controlpb.GetVolumeResponse{Volume: v}, nil
+	resp := &controlpb.GetVolumeResponse{Volume: s.withObstacle(st, v)}
+	var found *nodepb.ListVolumeSnapshotsResponse
+	if r.GetSnapshots() {
+		ctx, cancel := context.WithTimeout(ctx, snapshotWait)
+		defer cancel()
+		found, _ = s.ListVolumeSnapshots(ctx, &nodepb.ListVolumeSnapshotsRequest{Name: r.GetName()}) // a partial list is valid
+	}
+	if r.GetCopies() || r.GetSnapshots() {
+		resp.Copies = copies.List(s.checker(st), r.GetName(), found.GetSnapshots())
+	}
+	return resp, nil
+}
+
+// withWarnings adds the warnings about a standby, if the written labels set one.
+func (s *Server) withWarnings(v *controlpb.VolumeView, written map[string]string) *controlpb.VolumeView {
+	if written[policy.StandbyLabel] != "" {
+		v.Warnings = standby.Warnings(s.checker(s.Store.State()), v.GetVolume().GetId())
+	}
+	return v
 }
 
 // CreateVolume stores the spec from which nodes create a volume.
@@ -79,7 +105,7 @@ func (s *Server) CreateVolume(ctx context.Context, r *controlpb.CreateVolumeRequ
 	if err != nil {
 		return nil, err
 	}
-	return &controlpb.CreateVolumeResponse{Volume: v}, nil
+	return &controlpb.CreateVolumeResponse{Volume: s.withWarnings(v, r.GetSpec().GetLabels())}, nil
 }
 
 // UpdateVolume changes labels, availability and scope.
@@ -112,7 +138,7 @@ func (s *Server) UpdateVolume(ctx context.Context, r *controlpb.UpdateVolumeRequ
 	if err != nil {
 		return nil, err
 	}
-	return &controlpb.UpdateVolumeResponse{Volume: v, Warnings: warnings}, nil
+	return &controlpb.UpdateVolumeResponse{Volume: s.withWarnings(v, r.GetAddLabels()), Warnings: warnings}, nil
 }
 
 // RemoveVolume removes an unused volume from its nodes.

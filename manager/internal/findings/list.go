@@ -72,7 +72,7 @@ func derive(st *state.State, v *survey, now time.Time) []*clusterpb.Finding {
 		return reported[finding.ID(f)] != nil ||
 			f.GetSubject().GetKind() == clusterpb.FindingSubject_KIND_NODE && (!lifecycle.Well(n) || n.GetStatus().GetSince().AsTime().After(v.started))
 	})
-	return slices.Concat(nodes, managers, protectionFindings(st), split.Findings(st), v.skews(), judge.ServiceFindings(st, now), judge.RouteFindings(st, now), receiverFindings(st),
+	return slices.Concat(nodes, managers, protectionFindings(st, now), split.Findings(st), v.skews(), judge.ServiceFindings(st, now), judge.RouteFindings(st, now), receiverFindings(st),
 		backup.Findings(st, now), restoreFindings(st), standbyFindings(st, now), judge.TrafficFindings(st, v.routes.traffic, now),
 		testrun.Findings(st))
 }

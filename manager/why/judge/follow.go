@@ -86,9 +86,12 @@ func (c *Case) followStart(t *clusterpb.Task, cause whypb.Cause) {
 		c.chain.addf("start", true, "%s", status.GetErr())
 		return
 	}
-	if lifecycle.Ended(status.GetState()) {
+	switch lost := slot.Lost(t, c.state.Node); {
+	case lifecycle.Ended(status.GetState()):
 		c.chain.addf("state", causes.Explain(cause).Verdict == broken, "ended %s ago%s: %s", formatDuration(c.now.Sub(slot.EndedAt(t))), lifetimeSuffix(t), slot.Cause(t))
-	} else {
+	case lost != "":
+		c.chain.addf("state", true, "unknown: %s", lost)
+	default:
 		c.chain.addf("state", false, "%s", stateOf(t, c.now))
 	}
 }

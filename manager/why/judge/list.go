@@ -230,7 +230,11 @@ func (l *serviceLister) unplaced(t *clusterpb.Task, name string, since *timestam
 	if mayPass || causes.Explain(f.cause).Verdict != broken || l.isDisabled(f.awaitedNode()) {
 		return nil
 	}
-	return l.entry(f.finding, since)
+	e := l.entry(f.finding, since)
+	if f.cause == whypb.Cause_CAUSE_VOLUME_UNAVAILABLE {
+		e.Remedy = cmp.Or(addCopies(e, l.state, l.lostVolumes(), "", l.now), e.GetRemedy())
+	}
+	return e
 }
 
 // isStopping reports whether a task of the service is about to release its ports, volumes and reservations.

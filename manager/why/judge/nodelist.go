@@ -41,6 +41,14 @@ func Outage(st *state.State, n *clusterpb.Node, r Report, now time.Time) *cluste
 	}
 	f := NewFinding(NodeSubject(st, n.GetId()), cause, text)
 	f.Key, f.StartedAt = causes.KeyDown, n.GetStatus().GetSince()
+	if advice := addCopies(f, st, state.DataOn(st, n), f.GetSubject().GetName(), now); advice != "" {
+		lines := remedies(finding{cause: cause, node: f.GetSubject().GetName()}, "", "")
+		at := len(lines)
+		if cause == whypb.Cause_CAUSE_NODE_UNREACHABLE {
+			at-- // the node's removal brings no data back
+		}
+		f.Remedy = causes.JoinRemedies(slices.Insert(lines, at, advice))
+	}
 	return f
 }
 

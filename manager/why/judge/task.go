@@ -74,6 +74,8 @@ func diagnoseTask(st *state.State, t *clusterpb.Task, now time.Time) taskDiagnos
 		f.cause, f.text = whypb.Cause_CAUSE_NOT_READY, name+" gets no connections"+detail(status.GetMessage())
 	case lacksListener(st, t, now):
 		f.cause, f.text = whypb.Cause_CAUSE_NOT_LISTENING, name+" accepts no connections on "+listening.Format(listening.Silent(t))
+	case lifecycle.Serving(t) && slot.Lost(t, st.Node) != "": // the node's fault is the cause
+		f.cause, f.text = whypb.Cause_CAUSE_STARTING, name+" is unreachable"+detail(slot.Lost(t, st.Node))
 	case lifecycle.Serving(t):
 		f.cause, f.text = whypb.Cause_CAUSE_NONE, fmt.Sprintf("%s has been running for %s", name, formatDuration(slot.Uptime(t, now)))
 	default:

@@ -1,10 +1,15 @@
 package judge
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
 
+	causes "github.com/muster/muster/internal/finding"
+	"github.com/muster/muster/manager/internal/volume/copies"
+	"github.com/muster/muster/manager/internal/volume/failover"
+	"github.com/muster/muster/manager/scheduler"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/lifecycle"
 	"github.com/muster/muster/proto/spec"
@@ -13,8 +18,8 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// volumeRemedies returns the commands that unblock the task being diagnosed, if that task is waiting for a volume's
-// data. If the remedies for the given cause remove a node from the cluster, volumeRemedies also explains how that
+// volumeRemedies returns the commands that unblock the task being diagnosed, and the other tasks whose volume is
+// lost. If the remedies for the given cause remove a node from the cluster, volumeRemedies also explains how that
 // removal affects volumes.
 func (c *Case) volumeRemedies(cause whypb.Cause) (lines []string) {
 	var names []string
@@ -35,49 +40,80 @@ func (c *Case) volumeRemedies(cause whypb.Cause) (lines []string) {
 			}
 		}
 	}
-	for _, name := range names {
-		lines = slices.Concat(lines, failoverRemedy(c.state, name), copyRemedies(c.state, name))
+	if causes.Explain(cause).Verdict != verdictOK {
+		names = append(names, c.lostVolumes()...)
 	}
-	lines = lines[:min(len(lines), maxListed)]
+	slices.Sort(names)
+	names = slices.Compact(names)
+	for _, name := range names[:min(len(names), maxListed)] {
+		lines = append(lines, c.copyRemedies(name)...)
+	}
 	for i, line := range lines {
 		lines[i] = oneLine(line)
 	}
 	return lines
 }
 
-// failoverRemedy offers the standby of a volume whose data is unreachable.
-func failoverRemedy(st *state.State, name string) []string {
-	target, round := state.Standby(st, name)
-	if round == nil || lifecycle.Well(state.SoleVolumeHolder(st, name)) {
+// lostVolumes returns the sorted names of the volumes that bind the service's tasks to a lost node. A task may still be
+// assigned there: a StatefulSet's pod is not replaced while its node is down.
+func (c *Case) lostVolumes() (names []string) {
+	if c.service == nil {
 		return nil
 	}
-	return []string{fmt.Sprintf("Continue with the standby on %s, without the writes after %s: muster volume failover %s",
-		lifecycle.NodeName(target), round.GetCapturedAt().AsTime().Format(time.RFC3339), name)}
+	for t := range spec.NextTasks(c.service, c.state.TasksOf(c.service.GetId()), c.state.Nodes()) {
+		for _, name := range spec.VolumesOf(t, nil) {
+			if v, _ := c.state.Volume(name); spec.FollowsVolume(c.service, t, name, v) && copies.Lost(c.state, name) {
+				names = append(names, name)
+			}
+		}
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
 }
 
-func copyRemedies(st *state.State, name string) []string {
-	copies := state.VolumeCopies(st, name)
-	unreachable := func(c *clusterpb.VolumeCopy) bool {
-		n, _ := st.Node(c.GetNodeId())
-		return c.GetMissing() || lifecycle.Down(n)
-	}
-	switch v, _ := st.Volume(name); {
+func (c *Case) copyRemedies(name string) (lines []string) {
+	candidates, lost := state.VolumeCopies(c.state, name), copies.Lost(c.state, name)
+	v, _ := c.state.Volume(name)
+	switch {
 	case volume.Restoring(v):
-		return []string{"Follow the restore: muster volume backups restore --status"}
-	case !state.RecordsCopies(st): // the task's status names the remedy
+		lines = []string{"Follow the restore: muster volume backups restore --status"}
+	case !state.RecordsCopies(c.state): // the task's status names the remedy
 		return nil
-	case len(copies) > 1:
-		return []string{fmt.Sprintf("Select the copy of volume %s to use; the others are kept, but not used: muster volume choose --node NODE %[1]s", name)}
-	case !slices.ContainsFunc(copies, unreachable):
+	case len(candidates) > 1:
+		lines = []string{fmt.Sprintf("Select the copy of volume %s to use; the others are kept, but not used: muster volume choose --node NODE %[1]s", name)}
+	case lost:
+		restore := fmt.Sprintf("If that node is permanently lost, remove it and then restore a backup: muster volume restore --node NODE %s < FILE", name)
+		if _, ok := state.BackupSet(c.state, name); ok {
+			restore = "If that node is permanently lost, restore the newest backup: muster volume backups restore " + name
+		}
+		_, advice := copies.Survey(failovers(c.state, c.now), []string{name}, "")
+		lines = []string{
+			fmt.Sprintf("The data of volume %s was last on %s. The task starts when a node reports it again, under any ID or hostname.", name, candidates[0].GetHostname()),
+			cmp.Or(advice, restore),
+		}
+	case lifecycle.Well(state.SoleVolumeHolder(c.state, name)):
 		return nil
 	}
-	restore := fmt.Sprintf("remove it and then restore a backup: muster volume restore --node NODE %s < FILE", name)
-	if _, ok := state.BackupSet(st, name); ok {
-		restore = "restore the newest backup: muster volume backups restore " + name
+	if all := copies.List(failovers(c.state, c.now), name, nil); len(all) > 1 {
+		for _, listed := range all[:min(len(all), maxListed)] {
+			lines = append(lines, fmt.Sprintf("Copy of %s: %s%s", name, listed.GetText(), detail(listed.GetCommand())))
+		}
 	}
-	return []string{
-		fmt.Sprintf("The data of volume %s was last on %s. The task starts when a node reports it again, under any ID or hostname.", name, copies[0].GetHostname()),
-		"If that node is permanently lost, " + restore,
-		"Or give up the data and start empty: muster volume choose --empty " + name,
+	if lost && len(candidates) == 1 && !volume.Restoring(v) {
+		lines = append(lines, "Or give up the data and start empty: muster volume choose --empty "+name)
 	}
+	return lines
+}
+
+// addCopies adds the remaining copies of lost volumes to a finding, and returns the advice for them, or "".
+func addCopies(f *clusterpb.Finding, st *state.State, names []string, node string, now time.Time) string {
+	summary, advice := copies.Survey(failovers(st, now), names, node)
+	if advice != "" {
+		f.Cause += "; " + summary
+	}
+	return advice
+}
+
+func failovers(st *state.State, now time.Time) failover.Checker {
+	return failover.Checker{State: st, Now: now, Objections: scheduler.Objections}
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/muster/muster/internal/text"
+	"github.com/muster/muster/manager/internal/volume/failover"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/lifecycle"
@@ -35,9 +36,13 @@ func View(s *state.State, v *clusterpb.Volume, now time.Time) *controlpb.Standby
 }
 
 // Problems describes, by name, the standbys that a failover cannot use, or that are not sufficient for one.
-func Problems(s *state.State) map[string][]string {
+func Problems(c failover.Checker) map[string][]string {
+	s := c.State
 	all := Conflicts(s)
 	for v := range s.Volumes() {
+		if obstacle := Obstacle(c, v); obstacle != "" {
+			all[v.GetId()] = append(all[v.GetId()], unusable+obstacle)
+		}
 		if IsPartial(s, v.GetId()) {
 			all[v.GetId()] = append(all[v.GetId()], "its standby lacks other volumes of the same container: set --standby on each, to the same node or to off")
 		}

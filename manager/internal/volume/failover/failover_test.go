@@ -1,4 +1,4 @@
-package volume
+package failover
 
 import (
 	"strings"
@@ -26,11 +26,11 @@ func TestFailoverChecksImages(t *testing.T) {
 		"pulled, on a down node": {holder: clusterpb.NodeStatus_STATE_DOWN, warnings: 1},
 	} {
 		images := &raftpb.NodeImages{Images: []*clusterpb.NodeImage{{Name: "db", Digest: digest, Loaded: tt.built}}}
-		f := failover{move: move{state: storetest.State(t,
+		f := Plan{state: storetest.State(t,
 			state.PutNode(&raftpb.PutNode{Id: "a", Spec: &clusterpb.NodeSpec{}}),
-			state.ObserveNode(&raftpb.ObserveNode{Id: "a", Status: &clusterpb.NodeStatus{State: tt.holder}, Images: images}))}}
-		if f.checkImages(svc); len(f.objections) != tt.objections || len(f.warnings) != tt.warnings {
-			t.Errorf("%s: objections %q, warnings %q", name, f.objections, f.warnings)
+			state.ObserveNode(&raftpb.ObserveNode{Id: "a", Status: &clusterpb.NodeStatus{State: tt.holder}, Images: images}))}
+		if f.checkImages(svc); len(f.Objections) != tt.objections || len(f.Warnings) != tt.warnings {
+			t.Errorf("%s: objections %q, warnings %q", name, f.Objections, f.Warnings)
 		}
 	}
 }

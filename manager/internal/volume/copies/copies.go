@@ -1,0 +1,222 @@
+// Package copies lists the copies of a volume's data, and selects the newest one. Findings, diagnoses and prompts share
+// this list. See "Listing the copies" in manager/volumes/DESIGN.md.
+package copies
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/muster/muster/manager/internal/volume/failover"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	controlpb "github.com/muster/muster/proto/control/v1"
+	"github.com/muster/muster/proto/lifecycle"
+	nodepb "github.com/muster/muster/proto/node/v1"
+	"github.com/muster/muster/proto/pod"
+	"github.com/muster/muster/proto/spec"
+	"github.com/muster/muster/proto/volume"
+	"github.com/muster/muster/raftstore/state"
+)
+
+const (
+	kindVolume     = controlpb.ListedCopy_KIND_VOLUME
+	kindSuperseded = controlpb.ListedCopy_KIND_SUPERSEDED
+	kindStandby    = controlpb.ListedCopy_KIND_STANDBY
+	kindSnapshot   = controlpb.ListedCopy_KIND_SNAPSHOT
+	kindBackup     = controlpb.ListedCopy_KIND_BACKUP
+)
+
+// List returns the copies of a volume, newest first. The state has no snapshots, so the caller supplies them, if any.
+func List(check failover.Checker, name string, snapshots []*nodepb.VolumeSnapshot) []*controlpb.ListedCopy {
+	st := check.State
+	l := lister{Checker: check, name: name, candidates: state.VolumeCopies(st, name)}
+	l.volume, _ = st.Volume(name)
+	l.set, _ = state.BackupSet(st, name)
+	for _, c := range l.candidates {
+		l.addDirectory(c)
+	}
+	for _, c := range l.volume.GetCopies() {
+		if c.GetSuperseded() && !c.GetMissing() && !c.GetRemoved() {
+			l.addDirectory(c)
+		}
+	}
+	l.addStandby()
+	for _, s := range snapshots {
+		l.addSnapshot(s)
+	}
+	l.addBackups()
+	// The sort is stable, because a directory has at least the data of a capture from the same time.
+	slices.SortStableFunc(l.list, func(a, b *controlpb.ListedCopy) int { return l.timeOf(b).Compare(l.timeOf(a)) })
+	if i := slices.IndexFunc(l.list, isAvailable); i >= 0 {
+		l.list[i].Newest = true
+		l.list[i].Text += ", the newest available"
+	}
+	for _, c := range l.list {
+		if c.GetObstacle() != "" {
+			c.Text += ", but blocked (" + c.GetObstacle() + ")"
+		}
+	}
+	return l.list
+}
+
+func isAvailable(c *controlpb.ListedCopy) bool {
+	return c.GetCommand() != "" || c.GetKind() == kindVolume && !c.GetUnreachable()
+}
+
+// Lost reports whether a volume has data, but only on nodes that are down, removed or no longer report it.
+func Lost(st *state.State, name string) bool {
+	candidates := state.VolumeCopies(st, name)
+	return len(candidates) > 0 && !slices.ContainsFunc(candidates, func(c *clusterpb.VolumeCopy) bool {
+		n, _ := st.Node(c.GetNodeId())
+		return !c.GetMissing() && !lifecycle.Down(n)
+	})
+}
+
+type lister struct {
+	failover.Checker
+
+	name       string
+	volume     *clusterpb.Volume
+	set        *clusterpb.BackupSet
+	candidates []*clusterpb.VolumeCopy
+
+	list []*controlpb.ListedCopy
+}
+
+// timeOf sorts a missing volume first. The time of its loss is not recorded, but its other copies were taken from it.
+func (l *lister) timeOf(c *controlpb.ListedCopy) time.Time {
+	if c.GetAt() == nil {
+		return l.Now
+	}
+	return c.GetAt().AsTime()
+}
+
+func (l *lister) when(at *timestamppb.Timestamp) string {
+	return fmt.Sprintf("%s (%s ago)", at.AsTime().Format(time.RFC3339), age(at, l.Now))
+}
+
+func age(at *timestamppb.Timestamp, now time.Time) time.Duration {
+	return max(now.Sub(at.AsTime()), 0).Round(time.Second)
+}
+
+func (l *lister) addDirectory(c *clusterpb.VolumeCopy) {
+	n, _ := l.State.Node(c.GetNodeId())
+	listed := &controlpb.ListedCopy{Kind: kindVolume, Hostname: c.GetHostname(), Unreachable: c.GetMissing() || lifecycle.Down(n)}
+	title, m := "volume", l.volume.GetMove()
+	if c.GetSuperseded() {
+		listed.Kind, title = kindSuperseded, "superseded copy"
+	}
+	var status string
+	switch {
+	case c.GetMissing():
+		status = "missing"
+	case !c.GetSuperseded() && lifecycle.Down(n):
+		listed.At = n.GetStatus().GetSince()
+		status = "in use until " + l.when(listed.GetAt())
+	case !c.GetSuperseded() && len(l.candidates) == 1:
+		listed.At, status = timestamppb.New(l.Now), "current"
+	case c.GetFenced() && m.GetFailover() && m.GetPhase() == volume.Done && m.GetSource() == n.GetId():
+		listed.At = m.GetStoppedAt()
+		status = "in use until the failover at " + l.when(listed.GetAt())
+	default:
+		listed.At = l.lastWrite(c, n)
+		status = "in use until at least " + l.when(listed.GetAt())
+	}
+	listed.Text = fmt.Sprintf("%s on node %s%s, %s", title, c.GetHostname(), downNote(n), status)
+	if !listed.GetUnreachable() && (c.GetSuperseded() || len(l.candidates) > 1) {
+		listed.Command = fmt.Sprintf("muster volume choose --node %s %s", c.GetHostname(), l.name)
+	}
+	l.list = append(l.list, listed)
+}
+
+func downNote(n *clusterpb.Node) string {
+	if lifecycle.Down(n) {
+		return " (down)"
+	}
+	return ""
+}
+
+// lastWrite returns the last time at which a directory is known to have been in use. A node reports only when a writer
+// last mounted it.
+func (l *lister) lastWrite(c *clusterpb.VolumeCopy, n *clusterpb.Node) *timestamppb.Timestamp {
+	times := []time.Time{c.GetUsedAt().AsTime(), state.BackupSeriesOf(l.set, c).GetStatus().GetLastSuccess().GetAt().AsTime()}
+	for t := range l.State.TasksOn(n.GetId()) {
+		switch status := t.GetStatus(); {
+		case !slices.Contains(spec.WritableVolumes(t, n), l.name):
+		case status.GetState() == lifecycle.Running && !lifecycle.Down(n):
+			times = append(times, l.Now)
+		default:
+			times = append(times, pod.StatusAt(status, 0).GetFinishedAt().AsTime())
+		}
+	}
+	return timestamppb.New(slices.MaxFunc(times, time.Time.Compare))
+}
+
+func (l *lister) addStandby() {
+	n, round := state.Standby(l.State, l.name)
+	if round == nil {
+		return
+	}
+	listed := &controlpb.ListedCopy{Kind: kindStandby, Hostname: lifecycle.NodeName(n), At: round.GetCapturedAt(), Unreachable: lifecycle.Down(n)}
+	listed.Text = fmt.Sprintf("standby on node %s%s, from %s", listed.GetHostname(), downNote(n), l.when(listed.GetAt()))
+	if !listed.GetUnreachable() {
+		listed.Command, listed.Obstacle = "muster volume failover "+l.name, l.Obstacle(l.name)
+	}
+	l.list = append(l.list, listed)
+}
+
+func (l *lister) addSnapshot(s *nodepb.VolumeSnapshot) {
+	ref, options := cmp.Or(s.GetName(), s.GetId()), "--node "+s.GetHostname()
+	if volume.Superseded(l.volume, s.GetNodeId()) {
+		options += " --to NAME"
+	}
+	l.list = append(l.list, &controlpb.ListedCopy{
+		Kind: kindSnapshot, Hostname: s.GetHostname(), At: s.GetCreatedAt(),
+		Text:    fmt.Sprintf("snapshot %s on node %s, from %s", ref, s.GetHostname(), l.when(s.GetCreatedAt())),
+		Command: fmt.Sprintf("muster volume snapshot restore %s %s %s", options, l.name, ref),
+	})
+}
+
+// addBackups adds the last backup of the current copy, and the last one of another copy if that is newer. It omits the
+// backups of a removed volume with the same name, which may have belonged to another team. A backup that has lost much
+// of the data gets no command, so that the advice leads to the one before it.
+func (l *lister) addBackups() {
+	var current *clusterpb.BackupSeries
+	if len(l.candidates) == 1 {
+		current = state.BackupSeriesOf(l.set, l.candidates[0])
+	}
+	newest := current.GetStatus().GetLastSuccess()
+	if newest != nil {
+		listed := l.addBackup(newest, "", "")
+		if drop := current.GetDrop(); drop != nil {
+			listed.Text += ", far smaller than an earlier one"
+			listed.Command = ""
+			l.addBackup(drop.GetBefore(), "", drop.GetBefore().GetName())
+		}
+	}
+	for _, series := range l.set.GetSeries() {
+		last := series.GetStatus().GetLastSuccess()
+		owned := slices.ContainsFunc(slices.Concat(l.candidates, l.volume.GetCopies()), func(c *clusterpb.VolumeCopy) bool { return state.BackupSeriesOf(l.set, c) == series })
+		owned = owned || l.volume != nil && last.GetAt().AsTime().After(l.volume.GetCreatedAt().AsTime())
+		if owned && last.GetAt().AsTime().After(newest.GetAt().AsTime()) {
+			newest = last
+		}
+	}
+	if newest != current.GetStatus().GetLastSuccess() {
+		l.addBackup(newest, " of another copy", newest.GetName())
+	}
+}
+
+// addBackup adds a backup. Without an ID in the command, a restore selects the current copy's last complete capture.
+func (l *lister) addBackup(b *clusterpb.BackupAttempt, note, id string) *controlpb.ListedCopy {
+	listed := &controlpb.ListedCopy{
+		Kind: kindBackup, At: b.GetAt(), Text: fmt.Sprintf("backup %.8s%s, from %s", b.GetName(), note, l.when(b.GetAt())),
+		Command: strings.TrimSpace(fmt.Sprintf("muster volume backups restore %s %.8s", l.name, id)),
+	}
+	l.list = append(l.list, listed)
+	return listed
+}

@@ -83,7 +83,7 @@ func testStatus(v catalog.Volume) ui.Status {
 func standbyStatus(v catalog.Volume) ui.Status {
 	s := ui.Status{Text: human.VolumeStandby(v.VolumeView, time.Now()), Tone: ui.Good}
 	switch {
-	case v.GetStandby().GetStale():
+	case v.GetStandby().GetStale(), v.GetStandby().GetObstacle() != "":
 		s.Tone = ui.Bad
 	case v.GetStandby().GetRound() == nil:
 		s.Tone = ui.Warn

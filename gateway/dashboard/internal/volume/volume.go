@@ -16,6 +16,7 @@ import (
 	"github.com/muster/muster/internal/kube/kubename"
 	"github.com/muster/muster/internal/text"
 	"github.com/muster/muster/proto/access"
+	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/event"
 	"github.com/muster/muster/proto/volume"
 )
@@ -43,7 +44,7 @@ func find(ctx context.Context, r *ui.Request) (s *ui.Subject, err error) {
 	}
 	if obstacle(v) == "" {
 		s.Actions = []ui.Action{{
-			Label: "Remove", Path: s.Path + "/remove", Field: "data", Value: dataOf(v), Confirm: confirmation(v), Destructive: true,
+			Label: "Remove", Path: s.Path + "/remove", Field: "data", Value: dataOf(v), Confirm: confirmation(v) + removalNotes(listCopies(ctx, r)), Destructive: true,
 		}}
 	}
 	return s, nil
@@ -136,6 +137,8 @@ type details struct {
 	Missing, HasCopy, Down, Diverged bool
 	Obstacle                         string
 	Warnings                         []string
+	// Alternatives lists all copies while the volume's data is unreachable.
+	Alternatives []*controlpb.ListedCopy
 }
 
 type copyRow struct {
@@ -144,13 +147,16 @@ type copyRow struct {
 	Created, Used *timestamppb.Timestamp
 }
 
-func loadCopies(_ context.Context, r *ui.Request, s *ui.Subject) (any, error) {
+func loadCopies(ctx context.Context, r *ui.Request, s *ui.Subject) (any, error) {
 	v := s.Volume
 	all, down := countCopies(v)
 	data := details{
 		Name: v.Name(), Copies: ui.Paginate(r, copyRows(v)), Services: ui.ServiceLinks(v.GetServices()), Obstacle: obstacle(v),
 		Missing: len(volume.Missing(v.GetVolume())) > 0, HasCopy: len(v.GetHolders()) > 0, Down: down > 0, Diverged: all > 1,
 		Warnings: human.VolumeWarnings(v.VolumeView),
+	}
+	if data.Missing || data.Down {
+		data.Alternatives = listCopies(ctx, r)
 	}
 	switch m := v.GetVolume().GetMove(); {
 	case volume.Moving(m):

@@ -66,6 +66,11 @@ func newBackupsRestoreCommand(env *command.Env) *cobra.Command {
 }
 
 func restoreBackup(ctx context.Context, env *command.Env, client controlpb.RestoreServiceClient, r *controlpb.StartRestoreRequest, detach, quiet bool) error {
+	if r.GetNewName() == "" {
+		list := listCopies(ctx, env, r.GetName(), !r.GetForce())
+		list.show(env)
+		list.warnOfNewer(env, controlpb.ListedCopy_KIND_BACKUP)
+	}
 	if !r.GetForce() && r.GetNewName() == "" && env.AtTerminal() {
 		if err := confirmBackupRestore(ctx, env, client, r); err != nil {
 			return err

@@ -32,9 +32,14 @@ func newChooseCommand(env *command.Env) *cobra.Command {
 			return err
 		}
 		r.Name = args[0]
+		list := listCopies(cmd.Context(), env, r.GetName(), true)
+		list.show(env)
 		resp, err := volumes.ChooseVolumeCopy(cmd.Context(), r)
 		if err != nil {
 			return err
+		}
+		if r.GetEmpty() {
+			list.warnOfNewer(env, controlpb.ListedCopy_KIND_UNSPECIFIED)
 		}
 		for _, c := range resp.GetVolume().GetVolume().GetCopies() {
 			env.Warn(fmt.Sprintf("the copy on node %s is superseded; it is not deleted", command.Printable(c.GetHostname())))

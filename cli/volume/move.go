@@ -20,7 +20,8 @@ func newMoveCommand(env *command.Env) *cobra.Command {
 		Use:   "move [OPTIONS] VOLUME [VOLUME...]",
 		Short: "Move volumes and their tasks to another node",
 		Long: "Move volumes to another node. Their tasks keep running while most of the data is copied, stop for the final sync, and start on the new node. " +
-			"The move continues if this command is interrupted. If the move fails, the volumes and tasks stay on the original node.",
+			"The move continues if this command is interrupted. If the move fails, the volumes and tasks stay on the original node. " +
+			"After a move to the node of a volume's standby, the original node keeps the standby.",
 		Args: command.MinArgs(1),
 	}
 	r := &controlpb.MoveVolumesRequest{}

@@ -59,5 +59,8 @@ func checkApplied(env *command.Env, v *controlpb.VolumeView, written map[string]
 	for _, problem := range append(policy.TornCopies(v.GetProtection(), nil, nil).Warnings(), v.GetProtection().GetProblems()...) {
 		env.Warn("volume " + name(v) + ": " + problem)
 	}
+	for _, warning := range v.GetWarnings() {
+		env.Warn(command.Printable(warning))
+	}
 	return nil
 }

@@ -47,6 +47,9 @@ func restore(ctx context.Context, env *command.Env, r *controlpb.RestoreVolumeRe
 	if f, ok := in.(*os.File); ok && term.IsTerminal(int(f.Fd())) {
 		return command.Misusef("standard input is a terminal: specify a file with --input, or pipe one in")
 	}
+	if r.GetReplace() {
+		listCopies(ctx, env, r.GetName(), true).show(env)
+	}
 	if err := volumedata.Restore(ctx, env, r, &clusterpb.VolumeSpec{Name: r.GetName()}, in); err != nil {
 		return err
 	}

@@ -55,6 +55,7 @@ func removeCopy(ctx context.Context, env *command.Env, name, node string) error 
 	if err != nil {
 		return err
 	}
+	listCopies(ctx, env, name, true).show(env)
 	resp, err := failovers.RemoveVolumeCopy(ctx, &controlpb.RemoveVolumeCopyRequest{Name: name, Node: node})
 	if err != nil {
 		return err
@@ -80,10 +81,15 @@ func removeCopy(ctx context.Context, env *command.Env, name, node string) error 
 
 func remove(ctx context.Context, env *command.Env, volumes catalog.Volumes, name string) error {
 	before, _ := volumes.Get(ctx, name) // Remove reports the error
+	var list copyList
+	if before.InCluster && !before.Local.GetStandalone() {
+		list = listCopies(ctx, env, name, true)
+	}
 	down, err := volumes.Remove(ctx, name)
 	if err != nil {
 		return err
 	}
+	list.reportRemoval(env)
 	for _, h := range before.GetHolders() {
 		if h.GetVolume().GetStandalone() && !before.Local.GetStandalone() {
 			env.Warn(fmt.Sprintf("a standalone copy of volume %s stays on node %s, and a new service would use it", name, h.GetHostname()))

@@ -56,6 +56,9 @@ func (o snapshotRestore) run(ctx context.Context, env *command.Env, name, ref st
 	if err != nil {
 		return err
 	}
+	if len(o.to) == 0 {
+		listCopies(ctx, env, name, true).show(env)
+	}
 	action := fmt.Sprintf("The snapshot was taken %s. These volumes lose all later changes, and their tasks are restarted:", strings.ToLower(human.Ago(v.GetCreatedAt(), time.Now())))
 	if len(o.to) == 0 && !o.force && !env.Agreed(ctx, action, r.GetVolumes(), "Restore them?") {
 		return errors.New("not confirmed: nothing was changed; --force skips the question")

@@ -280,6 +280,10 @@ func (o *operator) setStandby() {
 	start := time.Now()
 	o.data.standby = pick(o.rand, o.otherWorkers())
 	o.must("volume update --standby %s --standby-interval %s data", o.data.standby.Name, standbyInterval)
+	o.awaitRound(start)
+}
+
+func (o *operator) awaitRound(start time.Time) {
 	o.await(func() error {
 		for _, name := range volumes {
 			view, err := o.inspect(name)
@@ -298,15 +302,17 @@ func (o *operator) removeStandby() {
 	o.giveUpCopiesOn(nil)
 }
 
-// failOver may lose only the rows after the standby's listed time.
-func (o *operator) failOver() {
+func (o *operator) failOver() { o.failOverBy(pick(o.rand, volumes)) }
+
+// failOverBy may lose only the rows after the standby's listed time. The selector is a volume or an option.
+func (o *operator) failOverBy(selector string) {
 	view, err := o.inspect("data")
 	o.report(err)
 	captured, to := view.GetStandby().GetRound().GetCapturedAt().AsTime(), o.data.standby
 	older := o.db.oldCopy(to)
 	accepts := func(v version) bool { return slices.Contains(o.db.wasHead(captured, time.Now()), v) }
 	o.replace(&offer{node: to, accepts: accepts, fences: true}, func() cluster.Output {
-		return o.risk(2*time.Second, "volume failover -q --yes %s", pick(o.rand, volumes))
+		return o.risk(2*time.Second, "volume failover -q --yes %s", selector)
 	})
 	if older != nil && o.db.node() == to {
 		o.data.retired = append(o.data.retired, older.version)
@@ -314,12 +320,15 @@ func (o *operator) failOver() {
 	}
 }
 
-func (o *operator) move() {
-	from, to := o.db.node(), pick(o.rand, o.moveTargets())
+func (o *operator) move() { o.moveTo(pick(o.rand, o.moveTargets())) }
+
+func (o *operator) moveTo(to *host) {
+	from, start := o.db.node(), time.Now()
 	o.replace(&offer{node: to, accepts: func(v version) bool { return v == o.db.head }, moves: true}, func() cluster.Output {
 		return o.risk(4*time.Second, "volume move -q --discard-snapshots --to %s data wal", to.Name)
 	})
 	if o.db.node() == to {
+		o.expectSwap(from, start)
 		o.giveUpCopiesOn(from)
 	}
 }

@@ -107,6 +107,11 @@ func TestMoveToStandbySwapsRoles(t *testing.T) {
 		o.awaitRound()
 		o.PowerOff(o.Nodes["w2"])
 		o.failOver("w1", "on w2")
+		o.Restart(o.Nodes["w2"])
+		o.awaitRound()
+		o.do("volume rm --node w2 data wal", "volume move data wal --to w2")
+		o.awaitRound()
+		o.expect("volume update --standby off data", 0, "deletes its standby on node w1")
 	})
 }
 

@@ -5,6 +5,8 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/muster/muster/internal/api/feature"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/lifecycle"
 	"github.com/muster/muster/raftstore/state"
 )
@@ -22,7 +24,7 @@ func Losses(before, after *state.State) (warnings []string) {
 			continue
 		}
 		n, round := state.Standby(before, name)
-		if round != nil && old[name].GetStandbyNodeId() == n.GetId() && next[name].GetStandbyNodeId() != n.GetId() {
+		if round != nil && keepsStandby(before, name, old[name], n) && !keepsStandby(before, name, next[name], n) {
 			warnings = append(warnings, fmt.Sprintf("volume %s: this change deletes its standby on node %s", name, lifecycle.NodeName(n)))
 		}
 		if old[name].GetBackupSchedule() != "" && next[name].GetBackupSchedule() == "" {
@@ -30,4 +32,11 @@ func Losses(before, after *state.State) (warnings []string) {
 		}
 	}
 	return warnings
+}
+
+// keepsStandby reports whether a policy keeps a volume's standby on n. A setting that names the volume's own node keeps
+// any standby, as after a move that has swapped the roles.
+func keepsStandby(s *state.State, name string, p *clusterpb.VolumeProtection, n *clusterpb.Node) bool {
+	target, ok := s.Node(p.GetStandbyNodeId())
+	return ok && (target == n || target == state.SoleVolumeHolder(s, name) && feature.StandbySwap.In(s.Cluster()))
 }

@@ -72,7 +72,9 @@ func TestDropOutlastsARestoreOfTheEmptyBackup(t *testing.T) {
 		o.awaitBackups("data")
 		o.awaitFindings("volume-backup-shrunk:data")
 		o.muster("volume backups rm --former data", 0, "backup "+held+" is named or held")
+		o.do("volume backups create data")
 		o.muster("volume backups ls data", 0, held)
+		o.awaitFindings("volume-backup-shrunk:data")
 	})
 }
 

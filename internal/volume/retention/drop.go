@@ -46,7 +46,7 @@ func (m measure) declines(from, to *nodepb.RepositoryBackup) bool {
 type Drop struct {
 	// Before is the backup to restore if data was lost, and After is the smaller one.
 	Before, After *nodepb.RepositoryBackup
-	// held has the largest backup, and the last one before the drop.
+	// held has the largest backup, the last one before the drop, and the evidence of a former copy's drop.
 	held []*nodepb.RepositoryBackup
 }
 
@@ -81,6 +81,28 @@ func largestDrop(drops []Drop) Drop {
 	return slices.MaxFunc(drops, func(a, b Drop) int { return cmp.Compare(a.Before.GetSizeBytes(), b.Before.GetSizeBytes()) })
 }
 
+// handOver returns the backup that the next copy is compared with, and all backups that the drops depend on.
+func handOver(drops []Drop) (from *nodepb.RepositoryBackup, evidence []*nodepb.RepositoryBackup) {
+	for _, d := range drops {
+		evidence = append(append(evidence, d.held...), d.After)
+	}
+	if len(drops) > 0 {
+		from = largestDrop(drops).Before
+	}
+	return from, evidence
+}
+
+// Held returns the IDs of the backups that the copy's drops hold, including those of former copies.
+func (h History) Held() (ids []string) {
+	drops, _ := h.scan()
+	for _, d := range drops {
+		for _, b := range d.held {
+			ids = append(ids, b.GetId())
+		}
+	}
+	return ids
+}
+
 // Newest returns the copy's newest backup, or nil.
 func (h History) Newest() *nodepb.RepositoryBackup {
 	for _, b := range slices.Backward(h.Backups) {
@@ -105,7 +127,10 @@ func (h History) sequence() []*nodepb.RepositoryBackup {
 
 // scan returns the copy's drops, and the backups that a continued decline would hold.
 func (h History) scan() (drops []Drop, largest []*nodepb.RepositoryBackup) {
-	var previous *nodepb.RepositoryBackup
+	var (
+		previous  *nodepb.RepositoryBackup
+		inherited []*nodepb.RepositoryBackup
+	)
 	all := measures()
 	peaks := make([]*nodepb.RepositoryBackup, len(all))
 	restart := func(from *nodepb.RepositoryBackup) {
@@ -114,13 +139,12 @@ func (h History) scan() (drops []Drop, largest []*nodepb.RepositoryBackup) {
 	for _, b := range h.sequence() {
 		// A new copy may have any size, unless its predecessor had a drop: a recovery restores the newest backup.
 		if b.GetSeries() != previous.GetSeries() {
-			restart(nil)
-			if len(drops) > 0 {
-				restart(largestDrop(drops).Before)
-			}
+			var from *nodepb.RepositoryBackup
+			from, inherited = handOver(drops)
+			restart(from)
 			drops = nil
 		}
-		d := Drop{After: b}
+		d := Drop{After: b, held: slices.Clip(inherited)}
 		for i, m := range all {
 			switch peak := peaks[i]; {
 			case m.of(b) >= m.of(peak):
@@ -132,7 +156,7 @@ func (h History) scan() (drops []Drop, largest []*nodepb.RepositoryBackup) {
 			}
 		}
 		if previous = b; d.Before != nil {
-			drops = append(drops, d)
+			drops, inherited = append(drops, d), nil
 			restart(b)
 		}
 	}

@@ -42,10 +42,11 @@ func (s *Scheduler) recordDrops(ctx context.Context, inv *inventory, name string
 	return s.update(ctx, inv.st, name, assess)
 }
 
-// held returns the IDs of the backups to restore if the drops of a volume's current copies have lost data.
+// held returns the IDs of the backups that the drops of a volume's current copies hold.
 func (inv *inventory) held(name string, list []*nodepb.RepositoryBackup) (ids []string) {
-	for _, drop := range inv.drops(name, list) {
-		ids = append(ids, drop.GetBefore().GetName())
+	set, _ := state.BackupSet(inv.st, name)
+	for _, s := range inv.sources[name] {
+		ids = append(ids, inv.history(set, s, list).Held()...)
 	}
 	return ids
 }

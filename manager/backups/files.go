@@ -78,7 +78,7 @@ func obsolete(files []file, c *clusterpb.Cluster, latest string, why occasion) (
 	if why == interim {
 		return names
 	}
-	return append(names, spareHistory(expired(files, c.GetId(), latest, keep), files, c, latest)...)
+	return append(names, spareHistory(expired(files, c.GetId(), latest, keep), files, c, latest, why)...)
 }
 
 // expired returns the files to delete after the latest backup is stored, including temporary files left by a crash. The

@@ -20,7 +20,7 @@ func newestCount(spec *clusterpb.BackupSpec) uint32 {
 
 // spareHistory returns the candidates for deletion that the schedule's rules do not keep. A name does not show whether
 // a user requested the backup, so the first file in each period of the schedule counts as the scheduled one.
-func spareHistory(candidates []string, files []file, c *clusterpb.Cluster, latest string) []string {
+func spareHistory(candidates []string, files []file, c *clusterpb.Cluster, latest string, why occasion) []string {
 	spec := c.GetBackups().GetSpec()
 	newest, _ := parse(c.GetId(), latest)
 	all := []parsedName{newest}
@@ -30,13 +30,16 @@ func spareHistory(candidates []string, files []file, c *clusterpb.Cluster, lates
 		}
 	}
 	slices.SortFunc(all, parsedName.compare)
-	scheduled := slices.CompactFunc(slices.Clone(all), func(a, b parsedName) bool {
+	regular := slices.CompactFunc(slices.Clone(all), func(a, b parsedName) bool {
 		return backup.DueAfter(spec, a.at).Equal(backup.DueAfter(spec, b.at))
 	})
+	if why == scheduled { // a new schedule has stored another file in the same period
+		regular[len(regular)-1] = newest
+	}
 	kept := make(map[string]bool)
 	at := func(p parsedName) time.Time { return p.at }
 	for _, r := range retention.Rules(policy.ClusterRetention(spec), spec.GetTimeZone()) {
-		for _, p := range slices.Concat(retention.Select(r, all, at), retention.Select(r, scheduled, at)) {
+		for _, p := range slices.Concat(retention.Select(r, all, at), retention.Select(r, regular, at)) {
 			kept[p.name] = true
 		}
 	}

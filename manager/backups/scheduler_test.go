@@ -291,16 +291,16 @@ func TestRunAndList(t *testing.T) {
 				s.Fatalf("%v, %v", r, err)
 			}
 		}
-		s.expect(3, 2, 0, "")
+		s.expect(3, 3, 0, "") // the scheduled one stays
 
 		s.fail(http.MethodPut, hangs)
 		if _, err := s.scheduler.Run(s.Context()); !errdefs.IsFailedPrecondition(err) || errdefs.IsDeadlineExceeded(err) {
 			s.Errorf("with a hanging server: %v", err)
 		}
-		s.expect(4, 3, 0, "") // the failure does not affect the schedule
+		s.expect(4, 4, 0, "") // the failure does not affect the schedule
 
 		s.objects["prod/muster-c2-20260101T000000Z-1.age"], s.objects["prod/muster-c1-notes"] = nil, nil
-		if files, err := s.scheduler.List(s.Context()); err != nil || len(files) != 3 {
+		if files, err := s.scheduler.List(s.Context()); err != nil || len(files) != 4 {
 			s.Errorf("listed %v, %v", files, err)
 		}
 		s.fail(http.MethodGet, denies)

@@ -98,6 +98,7 @@ var optional = map[string]string{
 	"TransferLeadershipRequest.to":          "any other manager",
 	"RunServiceRequest.args":                "the job's own",
 	"CreateVolumeBackupRequest.backup_name": "a backup that expires",
+	"BackUpVolumesRequest.name":             "backups that expire",
 	"ListVolumeBackupsRequest.name":         "the last backup of each volume",
 	"RemoveVolumeBackupsRequest.ids":        "the request has former set",
 	"SetBackupScheduleRequest.spec":         "the schedule is removed",

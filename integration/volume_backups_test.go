@@ -85,17 +85,18 @@ func TestVolumeBackupsSurviveLeaderChange(t *testing.T) {
 	})
 }
 
+// TestVolumeRetentionStaysWithinOneCopy expects one scheduled and two manual backups of each copy.
 func TestVolumeRetentionStaysWithinOneCopy(t *testing.T) {
 	withBackups(t, 1, func(o backupOperator) {
 		o.createDB()
 		o.schedule("--volumes --keep 2", "a")
-		o.backUp("data", 2)
+		o.backUp("data", 3)
 		id := strings.Fields(o.expect("volume backups ls -q data", 0, ""))[0]
 		o.expect("__complete volume backups restore data "+id[:2], 0, id+"\n")
-		o.expectBackups("data", "w1:current w1:current")
+		o.expectBackups("data", "w1:current w1:current w1:current")
 		o.do("volume move --to w2 data")
 		o.backUp("data", 1)
-		o.expectBackups("data", "w1:current w2:current")
+		o.expectBackups("data", "w1:current w1:current w2:current")
 
 		// The superseded copy on w2 gets no more backups, and the empty one displaces none.
 		o.do("node update --availability drain w2", "service scale db=0")
@@ -103,13 +104,13 @@ func TestVolumeRetentionStaysWithinOneCopy(t *testing.T) {
 		o.do("volume choose --empty data", "service scale db=1")
 		o.awaitRunningOn("db", "w1")
 		o.backUp("data", 3)
-		o.expectBackups("data", "w1:current w1:current w1:former w2:former")
+		o.expectBackups("data", "w1:current w1:current w1:current w1:former w1:former w2:former")
 		o.do("volume backups rm --former data", "service rm db")
 		o.retry("volume rm data")
-		o.expectBackups("data", "w1:former w1:former")
+		o.expectBackups("data", "w1:former w1:former w1:former")
 		o.do("volume backups check data", "volume backups key data", createDB)
 		o.backUp("data", 3)
-		o.expectBackups("data", "w1:current w1:current w1:former w1:former")
+		o.expectBackups("data", "w1:current w1:current w1:current w1:former w1:former w1:former")
 	})
 }
 
@@ -120,8 +121,8 @@ func TestVolumeBackupsOfGroupsAndCopies(t *testing.T) {
 		o.do("service create -q --name db --mode global --mount source=data,target=/d,volume-label=muster.backup=daily " +
 			"--mount source=wal,target=/w --mount source=cache,target=/c,volume-label=muster.backup=off redis")
 		o.backUp("data", 2)
-		o.expectBackups("data", "w1:current w2:current")
-		o.expectBackups("wal", "w1:current w2:current")
+		o.expectBackups("data", "w1:current w1:current w2:current w2:current") // one scheduled and one manual each
+		o.expectBackups("wal", "w1:current w1:current w2:current w2:current")
 		o.expectBackups("cache", "")
 		if out := o.expect("swarm backup schedule show", 0, "Unprotected: .*volume cache"); strings.Contains(out, "volume wal") {
 			o.T().Errorf("wal counts as unprotected: %s", out)

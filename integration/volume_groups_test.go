@@ -79,8 +79,8 @@ func TestInheritedRetentionKeepsSeparateBackups(t *testing.T) {
 		o.runContainer("data", "wal")
 		o.do("volume update --backup daily data")
 		o.backUp("data", 2)
-		o.expectBackups("data", "w1:current")
-		o.expectBackups("wal", "w1:current w1:current w1:current")
+		o.expectBackups("data", "w1:current w1:current") // one scheduled and one manual
+		o.expectBackups("wal", "w1:current w1:current w1:current w1:current")
 	})
 }
 
@@ -110,8 +110,8 @@ func TestBackupIncludesTheOtherVolumesOfAContainer(t *testing.T) {
 		o.runContainer("data", "wal", "cache")
 		o.do("volume update --backup off cache", "volume update --backup daily data")
 		o.backUp("data", 3)
-		o.expectBackups("data", "w1:current w1:current")
-		o.expectBackups("wal", "w1:current w1:current")
+		o.expectBackups("data", "w1:current w1:current w1:current") // one scheduled and two manual
+		o.expectBackups("wal", "w1:current w1:current w1:current")
 		o.expectBackups("cache", "")
 		for _, b := range o.Repositories.Backups("/data") {
 			if !slices.Equal(b.GetGroup(), []string{"data", "wal"}) {

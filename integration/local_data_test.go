@@ -71,7 +71,6 @@ func TestLocalDataKeepsATaskWithItsBindMount(t *testing.T) {
 				}
 				o.expectNodes("db", "w2")
 				o.expectSplit("")
-				o.runWithInput("m1", "", "service explain db", 0, "the data of its bind mount /srv/db is on node w2")
 			})
 		})
 	}
@@ -80,6 +79,7 @@ func TestLocalDataKeepsATaskWithItsBindMount(t *testing.T) {
 func TestLocalDataThatIsLeftBehindIsReported(t *testing.T) {
 	withData(t, 1, func(o volumeOperator) {
 		o.onW2(func() { o.do("service create -q --name db " + dataBind + " redis") })
+		o.runWithInput("m1", "", "service explain db", 0, "the data of its bind mount /srv/db is on node w2")
 		o.do("node update --availability pause w2")
 		o.runWithInput("m1", "", "service update --plan --env-add A=1 db", 0, "tasks on node w1 do not see the data that bind mount /srv/db has on node w2")
 		o.do("node update --availability drain w2")

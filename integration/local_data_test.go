@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/muster/muster/integration/cluster"
 )
 
 const (
@@ -67,7 +69,9 @@ func TestLocalDataKeepsATaskWithItsBindMount(t *testing.T) {
 				o.onW2(func() { o.quietly("", create) })
 				for _, line := range lines {
 					o.quietly("", line)
-					time.Sleep(time.Minute)
+					if time.Sleep(time.Minute); len(cluster.Containers(o.Nodes["w1"])) > 0 {
+						o.T().Fatalf("%s moved db to w1", line)
+					}
 				}
 				o.expectNodes("db", "w2")
 				o.expectSplit("")
@@ -174,7 +178,7 @@ func TestAdoptedVolumeHasTheStacksSafeguards(t *testing.T) {
 		o.write("w2", "s_uploads")
 		file := strings.Replace(uploadsFile, "uploads: {}", "uploads: {labels: {muster.standby: w1}, x-muster: {scope: single, group: a}}", 1)
 		o.runWithInput("m1", file, "stack deploy -c - s", 0, "these settings are ignored: policy.group")
-		o.expectNodes("s_web", "w2 w2")
+		o.runWithInput("m1", "", "volume inspect --pretty s_uploads", 0, `Scope:\s+single`)
 
 		o.do("volume update --standby m1 s_uploads")
 		time.Sleep(2 * time.Minute)

@@ -124,6 +124,9 @@ func (r *volumeReporter) order(s *dispatchpb.Settings) {
 	if v, ok := r.volumes.(interface{ SetEpoch(epoch uint64) }); ok {
 		v.SetEpoch(s.GetEpoch())
 	}
+	if v, ok := r.volumes.(interface{ Rehearse() }); ok && s.GetRehearsalStartedAt() != nil {
+		v.Rehearse()
+	}
 	if err := r.volumes.Order(s.GetVolumes()); err != nil {
 		r.log.Warn("the volume records cannot be applied", "err", err)
 	}

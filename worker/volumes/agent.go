@@ -93,6 +93,9 @@ func (a *Agent) Changed() <-chan struct{} { return a.store.Changed() }
 // SetEpoch sets the recovery epoch of the records that later calls of Order pass.
 func (a *Agent) SetEpoch(epoch uint64) { a.standbys.SetEpoch(epoch) }
 
+// Rehearse records that the cluster is a rehearsal. It has the original's ID and orders, but did not make its standbys.
+func (a *Agent) Rehearse() { a.standbys.Rehearse() }
+
 // Order applies the volume records as Store.Order does. If a volume has moved to another node, this node deletes its
 // copy as if a user had removed the volume.
 func (a *Agent) Order(list []*clusterpb.Volume) (err error) {

@@ -22,8 +22,15 @@ const asideMark = "@"
 // recoveries from one backup have the same cluster ID, and may have the same epoch. k.mu must be held.
 func (k *Keeper) foreign(id string) bool {
 	saved, ok := k.rounds[id]
-	otherRecovery := saved.Node != k.NodeID && saved.Epoch >= max(k.epoch, 1)
+	otherRecovery := saved.Node != k.NodeID && (k.rehearsal || saved.Epoch >= max(k.epoch, 1))
 	return strings.Contains(id, asideMark) || ok && !k.claimed[id] && (saved.Cluster != k.ClusterID || otherRecovery)
+}
+
+// Rehearse makes all standbys foreign that this node has not received itself. It precedes the orders.
+func (k *Keeper) Rehearse() {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.rehearsal = true
 }
 
 // own returns the last round of a standby, unless the standby is foreign. k.mu must be held.
@@ -38,7 +45,7 @@ func (k *Keeper) own(name string) SavedRound {
 func (k *Keeper) claim(v *clusterpb.Volume) {
 	name, at := v.GetId(), v.GetStandby().GetCreatedAt()
 	saved := k.rounds[name]
-	if k.foreign(name) && at != nil && proto.Equal(at, saved.Round.GetOrderedAt()) && (saved.Cluster == "" || saved.Cluster == k.ClusterID) {
+	if k.foreign(name) && !k.rehearsal && at != nil && proto.Equal(at, saved.Round.GetOrderedAt()) && (saved.Cluster == "" || saved.Cluster == k.ClusterID) {
 		k.claimed[name] = true
 		k.wake.Notify()
 	}

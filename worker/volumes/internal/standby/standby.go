@@ -82,8 +82,9 @@ type Keeper struct {
 	rounds    map[string]SavedRound // never modified
 	attempts  map[string]attempt
 	// claimed has the standbys that were made under another ID, and whose order this node has received.
-	claimed map[string]bool
-	sizes   map[string]string // the size options of the ordered volumes
+	claimed   map[string]bool
+	rehearsal bool
+	sizes     map[string]string // the size options of the ordered volumes
 }
 
 // New loads the standbys in cfg.Dir.
@@ -209,8 +210,10 @@ func (k *Keeper) merge(changed map[string]SavedRound) (map[string]SavedRound, er
 			continue
 		}
 		if !k.unclaimed(name, k.orders[name]) {
-			saved.Epoch, saved.Cluster, saved.Node = max(saved.Epoch, k.epoch), k.ClusterID, k.NodeID
-			saved.Size = cmp.Or(k.sizes[name], saved.Size)
+			saved.Epoch = max(saved.Epoch, k.epoch)
+			if k.orders[name] != nil || changed[name].Round != nil {
+				saved.Cluster, saved.Node, saved.Size = k.ClusterID, k.NodeID, cmp.Or(k.sizes[name], saved.Size)
+			}
 			rounds[name] = saved
 		} else if changed[name].Round != nil {
 			return nil, errors.New("the cluster was recovered during the round")

@@ -56,5 +56,11 @@ func TestOnlyItsOwnClusterMayDeleteAStandby(t *testing.T) {
 		if k.Order([]*clusterpb.Volume{v}); k.foreign("data") == tt.own {
 			t.Errorf("%s: foreign is %t", name, tt.own)
 		}
+		rehearsal := New(k.Config)
+		rehearsal.rounds["data"] = tt.saved
+		rehearsal.Rehearse()
+		if rehearsal.Order([]*clusterpb.Volume{v}); rehearsal.foreign("data") == (tt.saved.Node == "n") {
+			t.Errorf("%s: in a rehearsal, foreign is %t", name, rehearsal.foreign("data"))
+		}
 	}
 }

@@ -65,7 +65,13 @@ func (l copyList) warnOfNewer(env *command.Env, used controlpb.ListedCopy_Kind) 
 }
 
 // reportRemoval names the copies that the removal of the volume has deleted besides its data, and the backup that remains.
+// It prints nothing if no such copy was deleted.
 func (l copyList) reportRemoval(env *command.Env) {
+	if !slices.ContainsFunc(l.copies, func(c *controlpb.ListedCopy) bool {
+		return c.GetKind() != controlpb.ListedCopy_KIND_VOLUME && c.GetKind() != controlpb.ListedCopy_KIND_BACKUP
+	}) {
+		return
+	}
 	for _, c := range l.copies {
 		switch c.GetKind() {
 		case controlpb.ListedCopy_KIND_VOLUME:

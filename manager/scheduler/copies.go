@@ -151,7 +151,7 @@ func (c *cluster) onlyCopyMissing(t *clusterpb.Task, on *clusterpb.Node, v *clus
 func (c *cluster) missing(name string, cp *clusterpb.VolumeCopy) string {
 	giveUp := `or give up the data with "muster volume choose --empty %[1]s"`
 	if _, round := state.Standby(c.uses.state, name); round != nil || state.VolumeBackupStatus(c.uses.state, name).GetLastSuccess() != nil {
-		giveUp = `or continue with one of the copies that "muster service why" lists`
+		giveUp = `continue with a standby or backup that "muster service why" lists, ` + giveUp
 	}
 	if c.byID[cp.GetNodeId()] != nil {
 		return fmt.Sprintf("its volume %s has disappeared from node %s: put it back and restart the daemon there, "+giveUp, name, cp.GetHostname())

@@ -62,7 +62,7 @@ func (c *Case) lostVolumes() (names []string) {
 	}
 	for t := range spec.NextTasks(c.service, c.state.TasksOf(c.service.GetId()), c.state.Nodes()) {
 		for _, name := range spec.VolumesOf(t, nil) {
-			if v, _ := c.state.Volume(name); spec.FollowsVolume(c.service, t, name, v) && copies.Lost(c.state, name) {
+			if v, _ := c.state.Volume(name); (len(volume.Missing(v)) > 0 || spec.FollowsVolume(c.service, t, name, v)) && copies.Lost(c.state, name) {
 				names = append(names, name)
 			}
 		}

@@ -7,6 +7,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/format"
 	raftpb "github.com/muster/muster/proto/raft/v1"
 	"github.com/muster/muster/raftstore/state"
 )
@@ -15,7 +16,7 @@ import (
 func TestTaskOnDownNodeGetsTheCopies(t *testing.T) {
 	s := newScene(t)
 	data, now := &clusterpb.VolumeSpec{Name: "data"}, timestamppb.New(s.Now)
-	s.Apply(state.DeleteService("web"))
+	s.Apply(state.CreateCluster(&raftpb.CreateCluster{Id: "c", Format: format.Fourth}), state.DeleteService("web"))
 	s.Put("web", func(spec *clusterpb.ServiceSpec) {
 		spec.Task.Containers[0].Mounts = []*clusterpb.Mount{{Target: "/d", Source: &clusterpb.Mount_Volume{Volume: &clusterpb.VolumeMount{Volume: data}}}}
 	})

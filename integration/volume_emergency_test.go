@@ -3,6 +3,7 @@ package integration_test
 import (
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -46,7 +47,7 @@ func TestAdviceLeadsToNewestCopy(t *testing.T) {
 		r.muster("volume backups restore data", 1, `backup \w+, from [^\n]*newest.*standby on node w2, from`)
 		r.muster("node rm --force w1", 0, copies+".*later writes: "+restore)
 		time.Sleep(time.Minute)
-		o.expectFindings("volume-unavailable", copies, restore, "!--empty", "!volume failover")
+		o.expectFindings("volume-unavailable", copies, "later writes: "+restore, "!volume failover")
 		r.muster("volume choose --empty wal", 0, "volume on node w1, missing.*does not use the newest copy of volume wal")
 		o.do("volume backups restore -f data")
 		r.expectDB("w2", "newest")
@@ -97,7 +98,7 @@ func TestMoveToStandbySwapsRoles(t *testing.T) {
 			o.put(move[0], "on "+move[0])
 			o.awaitRound()
 			o.awaitRound()
-			o.expect("volume ls --protection", 0, `data .* `+move[1]+`, .* ago\n`)
+			o.expect("volume ls --protection", 0, `data .* `+move[1]+`, .* ago\s+\n`)
 			o.expectFindings("!standby")
 		}
 		// A failed move replaces the record from which the swap was derived.
@@ -111,7 +112,8 @@ func TestMoveToStandbySwapsRoles(t *testing.T) {
 		o.awaitRound()
 		o.do("volume rm --node w2 data wal", "volume move data wal --to w2")
 		o.awaitRound()
-		o.expect("volume update --standby off data", 0, "deletes its standby on node w1")
+		const file = `{services: {a: {image: redis, volumes: ["data:/d:ro"]}}, volumes: {data: {name: data, labels: {muster.standby: m1}}}}`
+		o.runWithInput("m1", file, "stack deploy --plan --on-drift overwrite -c - s", 0, "deletes its standby on node w1")
 	})
 }
 
@@ -153,30 +155,33 @@ func TestStandbyOfTheOnlyManagerNeedsBackups(t *testing.T) {
 }
 
 func TestChosenCopyWaitsForTheOldWriter(t *testing.T) {
-	withData(t, 1, func(o volumeOperator) {
-		o.Script("redis", executortest.Behaviour{StopDelay: 5 * time.Second})
-		o.createDB()
-		o.do("volume update --standby w2 data")
-		o.Eventually("a round", func() bool {
-			_, round := state.Standby(o.State(), "data")
-			return round != nil
-		})
-		o.do("volume failover --yes data")
-		o.awaitRunningOn("db", "w2")
-		o.runWithInput("m1", "", "volume choose --node w1 data", 0, `superseded copy on node w1, in use until the failover at .*\n +muster volume choose --node w1 data`)
-		o.awaitRunningOn("db", "w1")
-		for s := range o.History() {
-			running := 0
-			for _, t := range state.VolumeTasks(s)["data"] {
-				if t.GetStatus().GetState() == lifecycle.Running {
-					running++
+	const create = "service create -q --name db --mount source=data,target=/d --mount source=wal,target=/w redis"
+	for name, tt := range map[string]struct{ before, after string }{
+		"replaced":     {"service ls", "service ls"},
+		"scaled again": {"service scale -d db=0", "service scale -d db=1"},
+		"re-created":   {"service rm db", create},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withData(t, 1, func(v volumeOperator) {
+				o := standbyOperator{v}
+				o.Script("redis", executortest.Behaviour{StopDelay: 5 * time.Second})
+				o.do("volume create --standby w2 --standby-interval 10s data", create)
+				o.put("w1", "first")
+				o.awaitRound()
+				o.failOver("w2", "first")
+				o.do(tt.before)
+				o.expect("volume choose --node w1 data", 0, `superseded copy on node w1, in use until the failover at .*\n +muster volume choose --node w1 data`)
+				o.do("volume choose --node w1 wal", tt.after)
+				o.awaitRunningOn("db", "w1")
+				for s := range o.History() {
+					running := slices.DeleteFunc(state.VolumeTasks(s)["data"], func(t *clusterpb.Task) bool { return t.GetStatus().GetState() != lifecycle.Running })
+					if len(running) > 1 {
+						o.T().Fatalf("two writers run at index %d", s.Index)
+					}
 				}
-			}
-			if running > 1 {
-				o.T().Fatalf("two writers run at index %d", s.Index)
-			}
-		}
-	})
+			})
+		})
+	}
 }
 
 func TestRemovalNamesTheOtherCopies(t *testing.T) {

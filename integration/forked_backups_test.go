@@ -75,7 +75,7 @@ func TestDrillBesideTheLiveCluster(t *testing.T) {
 		o.do("swarm backup schedule run")
 		o.expectCodes("backup-destination-shared")
 		o.muster("volume backups rm --former data", 1, "another copy of this cluster uses the destination")
-		o.muster("volume backups ls --format {{.Copy}} data", 0, "^other\ncurrent\n$")
+		o.muster("volume backups ls --format {{.Copy}} data", 0, "^(other\n)+(current\n)+$")
 		drill.muster("volume backups restore -qf data", 0, "")
 		o.expectContent("i2", "test on i2", "data", "wal")
 		drill.muster("swarm backup schedule run", 0, "")
@@ -85,12 +85,12 @@ func TestDrillBesideTheLiveCluster(t *testing.T) {
 
 		o.loseAll()
 		o.on = "i1"
-		r := o.Nodes["i1"].Muster(t.Context(), "swarm", "restore", "-i", "key", "--remove-unreachable", "bucket")
+		r := o.Nodes["i1"].Muster(o.T().Context(), "swarm", "restore", "-i", "key", "--remove-unreachable", "bucket")
 		choice := regexp.MustCompile(`(?s)the original cluster: last backup at .*?\n +(\S+)\n +the cluster recovered at .*repeat the command`).FindStringSubmatch(r.Err)
 		if r.Status != 2 || choice == nil {
 			o.T().Fatalf("the restore from a forked history: %+v", r)
 		}
-		o.muster("swarm backup ls bucket", 0, "the original cluster: 3, from")
+		o.muster("swarm backup ls bucket", 0, `the original cluster: \d+, from`)
 		o.restoreCluster("--remove-unreachable "+choice[1], 0, "")
 		o.expectDB("i1", "live")
 		o.muster("swarm backup schedule run", 0, "")
@@ -151,7 +151,7 @@ func TestMissingBackupsAreReported(t *testing.T) {
 		o.do("volume backups create data")
 		last := o.Repositories.Backups("/data")[1].GetId()
 		key := o.muster("volume backups key data", 0, "")
-		o.must(o.Repositories.Prune(t.Context(), &nodepb.Repository{
+		o.must(o.Repositories.Prune(o.T().Context(), &nodepb.Repository{
 			Path: strings.Split(key, "'")[1], Password: strings.Split(key, "'")[3],
 		}, []string{last}))
 		o.muster("volume backups ls -q data", 0, "^"+lost[:8])

@@ -4,6 +4,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"testing"
 	"time"
 
 	"github.com/muster/muster/integration/cluster"
@@ -61,4 +62,12 @@ func (o *operator) fork() {
 	}
 	o.report(o.listBackups())
 	o.must("swarm backup schedule run --acknowledge")
+}
+
+// TestOperatorForks runs the action twice, because the second copy inherits a forked history.
+func TestOperatorForks(t *testing.T) {
+	fork := &forkActions[0]
+	if r := play(t, 1, []turn{{fork, 1}, {fork, 2}, {repairAction, 3}}); r.violation != nil || r.reached[fork.name] != 2 {
+		t.Error(r)
+	}
 }

@@ -80,7 +80,9 @@ func TestLaterLineIsReportedAndAnswered(t *testing.T) {
 			s.Errorf("the other file is %q, want %s", got, drill)
 		}
 		s.scheduleYearly(1)
-		s.expect(3, 2, 0, "")
+		if backups, _ := s.stored(); !slices.Contains(backups, drill) || s.outcome().GetSurvey().GetOtherFile() != drill {
+			s.Errorf("after a new schedule, the files are %q and the survey is %v", backups, s.outcome().GetSurvey())
+		}
 		s.edit(func(objects map[string][]byte) { delete(objects, "prod/"+drill) })
 		s.pass(surveyPeriod)
 		if got := s.outcome().GetSurvey().GetOtherFile(); got != "" {

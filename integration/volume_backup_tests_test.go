@@ -11,6 +11,7 @@ import (
 
 	"github.com/muster/muster/integration/cluster"
 	"github.com/muster/muster/internal/volume/scratch"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/format"
 	"github.com/muster/muster/raftstore/state"
 	"github.com/muster/muster/worker/executor"
@@ -76,7 +77,7 @@ func TestBackupTestVerdicts(t *testing.T) {
 		o.Script("redis", executortest.Behaviour{PrepareErr: errors.New("no such image")})
 		o.do("volume update --backup-test ready data")
 		o.expect("volume backups test data", 1, "cannot test the backup of volume data: node w1: .*no such image")
-		o.awaitFindings("backup-test-blocked:data backup-test-failed:data")
+		o.awaitFindings("backup-test-failed:data backup-test-blocked:data")
 
 		o.Script("redis", executortest.Behaviour{ExitAfter: 2 * time.Second, Exit: executor.Exit{Code: 1}})
 		o.expect("volume backups test data", 1, "failed its test: the service stopped: exit status 1")
@@ -112,24 +113,21 @@ func TestBackupTestWaitsForTheHealthCheck(t *testing.T) {
 func TestLastPassedBackupIsKept(t *testing.T) {
 	withBackups(t, 1, func(o backupOperator) {
 		o.startTestedDB("")
+		o.backUp("data", 1)
 		o.do("volume backups test data")
-		stored := func(name, id string) bool {
-			return strings.Contains(o.expect("volume backups ls -q "+name, 0, ""), id[:8])
-		}
-		rotate := func() {
-			for range 2 {
-				time.Sleep(time.Second)
-				o.do("swarm backup schedule run")
+		passed := state.VolumeBackupTest(o.State(), "data").GetPassed().GetBackupIds()
+		expectReasons := func(want string) {
+			o.backUp("data", 2)
+			for _, name := range []string{"data", "wal"} {
+				_, rest, _ := strings.Cut(o.expect("volume backups ls --format {{.ID}}={{.Kept}} "+name, 0, ""), passed[name][:8]+"=")
+				if got, _, _ := strings.Cut(rest, "\n"); got != want {
+					o.T().Fatalf("the backup of %s that passed first is kept as %q, want %q", name, got, want)
+				}
 			}
 		}
-		passed := state.VolumeBackupTest(o.State(), "data").GetPassed().GetBackupIds()
-		if rotate(); !stored("data", passed["data"]) || !stored("wal", passed["wal"]) {
-			o.T().Fatal("the capture that passed has expired")
-		}
+		expectReasons("tested")
 		o.do("volume backups test data")
-		if rotate(); stored("data", passed["data"]) || stored("wal", passed["wal"]) {
-			o.T().Fatal("the capture stays, although a newer one has passed")
-		}
+		expectReasons("")
 	})
 }
 
@@ -215,8 +213,9 @@ func TestBackupTestIsAuthorizedLikeAnExec(t *testing.T) {
 		}
 
 		o.T().Log("the output of that service stays hidden")
-		o.Script("redis", executortest.Behaviour{ExitAfter: time.Second, Exit: executor.Exit{Code: 1, Reason: "hunter2"}})
+		o.Script("redis", executortest.Behaviour{Health: &clusterpb.HealthCheck{Test: []string{"CMD", "ping"}}, Failing: "ping", Output: "hunter2"})
 		o.expect("volume backups test data", 1, "hunter2")
+		o.awaitFindings("backup-test-failed:data")
 		o.expect("findings", 0, "hunter2")
 		ci.expect(ctx, `GetVolume name:"data"`, "failed", "!hunter2")
 		ci.expect(ctx, `ListFindings`, succeeds, "!hunter2")

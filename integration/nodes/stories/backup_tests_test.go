@@ -103,7 +103,7 @@ func TestBackupTestOfDatabases(t *testing.T) {
 // isolationCheck runs in the scratch task. It fails unless the task has its data, secret and environment, and has only
 // the loopback device. It also writes to each mount.
 const isolationCheck = `set -ex; test "$(cat /d/rows /w/log /run/secrets/password /etc/app.conf)" = rowloghunter2conf; test "$MODE" = primary
-test "$(ls /sys/class/net/*/operstate | xargs grep -l -v down)" = /sys/class/net/lo/operstate; test -z "$(ip route)"; nc -z db 80
+test "$(ls /sys/class/net/*/operstate | xargs grep -l -v down)" = /sys/class/net/lo/operstate; test -z "$(ip route)"; nc db 80 </dev/null
 test -z "$(ls /cache)$(ls /host)"; for dir in /d /w /cache /host; do echo scratch >$dir/scratch; done; ! echo scratch >/etc/app.conf`
 
 func TestBackupTestIsIsolated(t *testing.T) {

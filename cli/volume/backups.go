@@ -105,6 +105,7 @@ func newBackupsListCommand(env *command.Env) *cobra.Command {
 				{Field: "Test", Header: "TEST"},
 				{Field: "Files", Header: "FILES", Hidden: true},
 				{Field: "Manual", Header: "MANUAL", Hidden: true},
+				{Field: "Key", Header: "KEY", Hidden: true},
 			}
 		},
 		Find: listBackups,

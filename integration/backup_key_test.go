@@ -69,9 +69,10 @@ func TestRetentionContinuesAcrossKeys(t *testing.T) {
 		o.muster("swarm backup schedule rotate-key", 0, "Backed up volume data")
 		o.muster("swarm backup schedule rotate-key", 0, "recipients are unchanged")
 		o.expectKeys("former former current")
-		time.Sleep(time.Second)
 		o.do("swarm backup schedule run")
-		o.expectKeys("former current current")
+		o.expectKeys("former former current current")
+		o.do("swarm backup schedule run") // the oldest manual backup expires, and the scheduled one stays
+		o.expectKeys("former current current current")
 
 		// The backups of former keys do not hide the loss of the newer ones.
 		location := strings.Split(o.muster("volume backups key data", 0, ""), "'")[1]

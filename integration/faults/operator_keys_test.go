@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-var keyActions = []action{{"replace the backup key", 2, homeIsOnline, (*operator).replaceBackupKey}}
+var keyActions = []action{{"replace the backup key", 4, homeIsOnline, (*operator).replaceBackupKey}}
 
 // replaceBackupKey relies on checkCopies to notice if older backups are abandoned, and restores the oldest.
 func (o *operator) replaceBackupKey() {

@@ -104,8 +104,8 @@ func lifecycleXML(t *testing.T, text string) string {
 	return string(try(xml.Marshal(configuration)).must(t))
 }
 
-// TestBucketPolicies uses the guide's policies and lifecycle rule. The cluster's access key then deletes every backup,
-// the cluster is lost, and the guide's commands bring the data back.
+// TestBucketPolicies uses the guide's policies and lifecycle rule, and replaces the backup key. The cluster's access key
+// then deletes every backup, the cluster is lost, and the guide's commands bring the data back.
 func TestBucketPolicies(t *testing.T) {
 	needs.Long(t)
 	t.Parallel()
@@ -130,6 +130,12 @@ func TestBucketPolicies(t *testing.T) {
 	c.Load(pack.Busybox("busybox:latest"))
 	w.must(`muster service create -q --name db --init --mount src=db,dst=/data busybox:latest sleep 1d && muster exec db sh -c 'echo first >/data/rows' &&
 		muster swarm backup keygen backup.key && muster secret create s3 s3.env`)
+	c.Eventually("the node to report the volume", fleet.Converge, func() error {
+		if r := w.run("muster volume ls --format {{.Nodes}} | grep " + w.node.Name); r.Exit != 0 {
+			return fmt.Errorf("%+v", r)
+		}
+		return nil
+	})
 	set := "muster swarm backup schedule set -R backup.key.pub --schedule '@every 3650d' --keep 1 --s3-secret s3 --s3-endpoint " + endpoint + " s3://acme/prod 2>&1"
 	const harmful = `<LifecycleConfiguration><Rule><ID>month</ID><Status>Enabled</Status><Filter><Prefix>prod/</Prefix></Filter><Expiration><Days>30</Days></Expiration></Rule></LifecycleConfiguration>`
 	admin.expect(true, http.MethodPut, "/acme?lifecycle=", harmful)
@@ -137,7 +143,7 @@ func TestBucketPolicies(t *testing.T) {
 		t.Errorf("with a rule that expires current objects: %+v", r)
 	}
 	admin.expect(true, http.MethodPut, "/acme?lifecycle=", lifecycleXML(t, file("lifecycle.json")))
-	if r := w.run(set + " --volumes"); r.Exit != 0 || strings.Contains(r.Stdout, "warning") {
+	if r := w.run(set + " --volumes"); r.Exit != 0 || strings.Contains(r.Stdout, "warning") || !strings.Contains(r.Stdout, "Backed up volume db") {
 		t.Fatalf("with the guide's settings: %+v", r)
 	}
 
@@ -148,14 +154,23 @@ func TestBucketPolicies(t *testing.T) {
 		w.must("muster secret update s3 lacking.env")
 		w.mustFail("muster "+command, 1, "needs the permission "+action)
 	}
-	w.must(`muster secret update s3 s3.env && muster volume backups check db && muster exec db sh -c 'echo second >/data/rows' &&
-		muster swarm backup schedule run && muster swarm backup schedule run`)
-	c.Eventually("retention to delete the first of the two manual backups", fleet.Converge, func() error {
-		if r := w.run(`test "$(muster volume backups ls -q db | wc -l)" = 2 && muster volume backups check db`); r.Exit != 0 {
+	w.must(`muster secret update s3 s3.env && muster volume backups create db && muster volume backups key db >leaked.sh &&
+		test "$(muster volume backups ls -q db | wc -l)" = 2`)
+
+	// The retention that follows the new key's first backup deletes from the former repository.
+	w.must(`muster exec db sh -c 'echo second >/data/rows' && muster swarm backup keygen new.key && muster swarm backup schedule rotate-key -R new.key.pub &&
+		mv new.key backup.key`)
+	c.Eventually("retention to delete the extra backup", fleet.Converge, func() error {
+		if r := w.run(`muster volume backups ls --format {{.Key}}:{{.Manual}} db`); r.Stdout != "former:false\ncurrent:true\n" {
 			return fmt.Errorf("%+v", r)
 		}
 		return nil
 	})
+	w.must(`muster volume backups check db && muster volume backups restore -f db $(muster volume backups ls -q db | head -1) &&
+		muster service wait -q db && test "$(muster exec db cat /data/rows)" = first`)
+	w.mustFail(`set -a; . ./s3.env; . ./leaked.sh; leaked=$RESTIC_PASSWORD; restic --no-cache --no-lock cat config >/dev/null || exit 1
+		eval "$(muster volume backups key db)"; RESTIC_PASSWORD=$leaked restic --no-cache --no-lock cat config`, 12, "wrong password")
+	w.must(`muster exec db sh -c 'echo third >/data/rows' && muster swarm backup schedule run && muster volume backups check db`)
 	w.node.Kill()
 
 	before := time.Now().Add(time.Second).Truncate(time.Second)
@@ -191,5 +206,5 @@ func TestBucketPolicies(t *testing.T) {
 		r := w.run("exec 2>&1\n" + remote + here.Replace(e.Command))
 		e.Check(t, r.Exit, r.Stdout)
 	}
-	w.must(`muster service wait -q db && test "$(muster exec db cat /data/rows)" = second`)
+	w.must(`muster service wait -q db && test "$(muster exec db cat /data/rows)" = third`)
 }

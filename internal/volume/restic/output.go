@@ -110,6 +110,9 @@ func (d *diagnostics) exitError(exit *os.ProcessState) error {
 		holder, _, _ := strings.Cut(d.fatal, " storage ID")
 		return fmt.Errorf("%s; the lock of a dead host expires after %.0f minutes: %w", holder, lockLifetime.Minutes(), errdefs.ErrAborted)
 	}
+	if denial.MatchString(d.first) { // the verdict of a check would be "repository contains errors"
+		return failure(d.first)
+	}
 	reason := cmp.Or(d.fatal, "restic failed: "+exit.String())
 	if d.first != "" {
 		reason += " (" + d.first + ")"

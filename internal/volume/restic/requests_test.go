@@ -15,7 +15,7 @@ func TestDeniedCheckIsNotDamage(t *testing.T) {
 	f := withScript(t, `echo '{"message_type":"error","message":"Load(<data/1>): Access Denied."}' >&2
 		echo '{"message_type":"exit_error","message":"Fatal: repository contains errors"}' >&2; exit 1`)
 	err := f.Check(t.Context(), f.repo, 10)
-	if f.fails(err, "needs the permission s3:GetObject"); errdefs.IsDataLoss(err) {
+	if f.fails(err, "needs the permission s3:GetObject"); errdefs.IsDataLoss(err) || strings.Contains(err.Error(), "contains errors") {
 		t.Errorf("%v counts as damage", err)
 	}
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/muster/muster/internal/finding/reachability"
 	"github.com/muster/muster/internal/kube/kubepod"
+	"github.com/muster/muster/manager/internal/volume/split"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/constraint"
 	"github.com/muster/muster/proto/lifecycle"
@@ -48,6 +49,8 @@ type group struct {
 	neighborhood *neighborhood
 
 	tree *branch
+	// dataCursor counts the nodes with a storage's data that were ruled out for the rest of the pass.
+	dataCursor map[split.Storage]int
 	// rejections counts nodes by the reason why they cannot take a task.
 	rejections map[reason]int
 	// unplaced are the tasks that no node took.
@@ -141,7 +144,7 @@ func newGroup(t *clusterpb.Task) *group {
 		sample: t, service: t.GetServiceId(), version: t.GetSpecVersion(), spec: t.GetSpec(), images: t.GetImages(),
 		tolerated:  constraint.Tolerations(t.GetSpec().GetPlacement()),
 		maxPerNode: int(t.GetSpec().GetPlacement().GetMaxPerNode()),
-		failures:   make(map[*host]int), rejections: make(map[reason]int),
+		failures:   make(map[*host]int), rejections: make(map[reason]int), dataCursor: make(map[split.Storage]int),
 		neighborhood: newNeighborhood(t), global: t.GetSlotNodeId() != "",
 	}
 	for _, p := range t.GetPorts() {

@@ -49,6 +49,7 @@ func TestTasksArePlacedWithTheirVolumes(t *testing.T) {
 			return s
 		}(), "c"},
 		"shared by replicas":       {"a b", "b:data", 2, mounting("data"), "b a"},
+		"shared on two nodes":      {"a b c", "c:data b:data", 3, mounting("data"), "b c a"},
 		"volume per slot":          {"a b c", "c:data-1 b:data-2", 3, mounting("data-{{.Task.Slot}}"), "c b a"},
 		"volume per node":          {"a b", "b:data-b", 1, mounting("data-{{.Node.Hostname}}"), "a"},
 		"volume on a file server":  {"a b", "b:nfs", 1, mounting("nfs"), "a"},

@@ -44,10 +44,11 @@ func (g *group) nodeWithData(t *clusterpb.Task, c *cluster) (*host, split.Storag
 		}
 	}
 	for _, of := range storage {
-		for _, id := range data.Nodes(of) {
+		for _, id := range data.Nodes(of)[g.dataCursor[of]:] {
 			if h := c.byID[id]; (!of.Shared || g.copies[h] == 0) && fits(h) {
 				return h, of
 			}
+			g.dataCursor[of]++
 		}
 	}
 	return nil, split.Storage{}
@@ -79,7 +80,7 @@ func predictUsage(s *state.State, svc *clusterpb.Service, data *split.Service) (
 	template, dates := slot.Current(svc), slot.NewDates(svc, s.Node)
 	g := newGroup(template.Task("", slot.Slot{Number: 1}, s.Time))
 	g.volumes, _ = withTopology(s, g.sample)
-	g.standbys = standbyNodes(s, g.sample)
+	g.superseded, g.standbys = supersededOn(s, g.sample), standbyNodes(s, g.sample)
 	c := newCluster(s, []*group{g}, s.Time)
 	c.service = func(id string) (*clusterpb.Service, bool) {
 		if id == svc.GetId() {
@@ -127,9 +128,12 @@ func (c *cluster) tryReplacement(g *group, t, old *clusterpb.Task) *host {
 	return h
 }
 
+// maxPredictedSlots limits the work of a prediction, which runs in an API call.
+const maxPredictedSlots = 1000
+
 // futureSlots returns as many slots as a service's spec requires: the occupied ones, and then the lowest free numbers.
 func futureSlots(s *state.State, svc *clusterpb.Service) (slots []slot.Slot) {
-	taken, want := make(map[uint32]bool), int(spec.Replicas(svc.GetSpec()))
+	taken, want := make(map[uint32]bool), int(min(spec.Replicas(svc.GetSpec()), maxPredictedSlots))
 	for _, own := range slot.Group(s.TasksOf(svc.GetId())) {
 		if slices.ContainsFunc(own.Tasks, lifecycle.Wanted) {
 			slots, taken[own.Number] = append(slots, own), true

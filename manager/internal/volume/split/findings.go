@@ -39,7 +39,7 @@ func Findings(st *state.State) (found []*clusterpb.Finding) {
 }
 
 // Usage has the IDs of the nodes on which tasks use each storage.
-type Usage map[Storage][]string
+type Usage map[Storage]map[string]bool
 
 // Add records that a task uses its storage on a node.
 func (u *Usage) Add(storage []Storage, nodeID string) {
@@ -47,9 +47,10 @@ func (u *Usage) Add(storage []Storage, nodeID string) {
 		if *u == nil {
 			*u = make(Usage)
 		}
-		if !slices.Contains((*u)[of], nodeID) {
-			(*u)[of] = append((*u)[of], nodeID)
+		if (*u)[of] == nil {
+			(*u)[of] = make(map[string]bool)
 		}
+		(*u)[of][nodeID] = true
 	}
 }
 
@@ -68,7 +69,10 @@ func (s *Service) Warnings(u Usage) []string {
 // problems describes the split storage among u. The remedy is that of the first problem.
 func (s *Service) problems(u Usage) (problems []string, remedy string) {
 	for _, of := range slices.SortedFunc(maps.Keys(u), func(a, b Storage) int { return strings.Compare(a.String(), b.String()) }) {
-		if problem := s.describe(of, u[of]); problem != "" && len(problems) < maxProblems {
+		if len(problems) == maxProblems {
+			break
+		}
+		if problem := s.describe(of, u[of]); problem != "" {
 			problems, remedy = append(problems, problem), cmp.Or(remedy, s.remedy(of))
 		}
 	}

@@ -5,6 +5,7 @@ package split
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -51,16 +52,29 @@ func (s Storage) String() string {
 type Service struct {
 	state   *state.State
 	service *clusterpb.Service
-	volumes map[string][]string // the nodes with a copy
+	// external has an entry for each volume that was looked up. It is true if the volume is on a file server.
+	external map[string]bool
+	// nodes and holds are the same relation, in order and as a set.
+	nodes map[source][]string
+	holds map[holding]bool
+	// started has each slot's tasks, newest first. It is set by load.
+	started map[uint32][]*clusterpb.Task
+}
 
-	// started and binds are set by load.
-	started map[uint32][]*clusterpb.Task // by slot, newest first
-	binds   map[hostdata.Dir][]string
+// source identifies a [Storage], regardless of how it is used.
+type source struct {
+	bind   hostdata.Dir
+	volume string
+}
+
+type holding struct {
+	source source
+	nodeID string
 }
 
 // For returns the view of a service, which need not be in the state.
 func For(st *state.State, svc *clusterpb.Service) *Service {
-	return &Service{state: st, service: svc, volumes: make(map[string][]string)}
+	return &Service{state: st, service: svc, external: make(map[string]bool), nodes: make(map[source][]string), holds: make(map[holding]bool)}
 }
 
 // Of returns the storage of a task, except the storage that the user allows to be split.
@@ -81,7 +95,8 @@ func (s *Service) Of(t *clusterpb.Task) (all []Storage) {
 		return volume.IsExternal(m.GetVolume().GetVolume()) || strings.Contains(m.GetVolume().GetVolume().GetName(), ".Task.")
 	})}}}
 	for _, name := range spec.VolumesOf(local, nil) {
-		if v, _ := s.state.Volume(name); !s.isExternal(name, v) {
+		if s.loadVolume(name); !s.external[name] {
+			v, _ := s.state.Volume(name)
 			readOnly := !slices.Contains(spec.WritableVolumes(local, nil), name)
 			all = append(all, Storage{Volume: name, ReadOnly: readOnly, Shared: shared, Followed: spec.FollowsVolume(s.service, t, name, v)})
 		}
@@ -95,37 +110,55 @@ func (s *Service) allowsSplit(m *clusterpb.Mount) bool {
 	})
 }
 
-func (s *Service) isExternal(name string, v *clusterpb.Volume) bool {
-	if volume.IsExternal(v.GetSpec()) {
-		return true
+// loadVolume locates a volume once, because that visits every node.
+func (s *Service) loadVolume(name string) {
+	if _, known := s.external[name]; known {
+		return
 	}
-	return len(s.Nodes(Storage{Volume: name})) == 0 && slices.ContainsFunc(state.VolumeHolders(s.state, name), func(n *clusterpb.Node) bool {
+	of := source{volume: name}
+	for _, c := range state.VolumeCopies(s.state, name) {
+		if !c.GetMissing() {
+			s.add(of, c.GetNodeId())
+		}
+	}
+	v, _ := s.state.Volume(name)
+	s.external[name] = volume.IsExternal(v.GetSpec()) || len(s.nodes[of]) == 0 && slices.ContainsFunc(state.VolumeHolders(s.state, name), func(n *clusterpb.Node) bool {
 		return volume.IsExternal(volume.On(n, name).GetSpec())
 	})
 }
 
-// Nodes returns the IDs of the nodes that may have data of the storage. The result must not be modified.
-func (s *Service) Nodes(of Storage) []string {
+func (s *Service) add(of source, nodeID string) {
+	if h := (holding{of, nodeID}); !s.holds[h] {
+		s.holds[h], s.nodes[of] = true, append(s.nodes[of], nodeID)
+	}
+}
+
+// locate loads the nodes of a storage, and returns their key.
+func (s *Service) locate(of Storage) source {
 	if of.Volume == "" {
 		s.load()
-		return s.binds[of.Bind]
+	} else {
+		s.loadVolume(of.Volume)
 	}
-	if _, known := s.volumes[of.Volume]; !known {
-		s.volumes[of.Volume] = nil
-		for _, c := range state.VolumeCopies(s.state, of.Volume) {
-			if !c.GetMissing() {
-				s.volumes[of.Volume] = append(s.volumes[of.Volume], c.GetNodeId())
-			}
-		}
-	}
-	return s.volumes[of.Volume]
+	return source{of.Bind, of.Volume}
+}
+
+func (s *Service) has(of Storage, nodeID string) bool {
+	key := s.locate(of)
+	return s.holds[holding{key, nodeID}]
+}
+
+// Nodes returns the IDs of the nodes that may have data of the storage. The result must not be modified.
+func (s *Service) Nodes(of Storage) []string {
+	key := s.locate(of)
+	return s.nodes[key]
 }
 
 // LastNode returns the ID of the node on which a slot last ran with the storage's data, or "".
 func (s *Service) LastNode(number uint32, of Storage) string {
 	s.load()
 	for _, t := range s.started[number] {
-		if slices.Contains(s.Nodes(of), t.GetNodeId()) {
+		if s.has(of, t.GetNodeId()) {
 			return t.GetNodeId()
 		}
 	}
@@ -134,36 +167,31 @@ func (s *Service) LastNode(number uint32, of Storage) string {
 
 // load reads the task history and the nodes' records. The history covers the tasks from before state format 5.
 func (s *Service) load() {
-	if s.binds != nil {
+	if s.started != nil {
 		return
 	}
-	s.started, s.binds = make(map[uint32][]*clusterpb.Task), make(map[hostdata.Dir][]string)
-	add := func(d hostdata.Dir, nodeID string) {
-		if !slices.Contains(s.binds[d], nodeID) {
-			s.binds[d] = append(s.binds[d], nodeID)
-		}
-	}
+	s.started = make(map[uint32][]*clusterpb.Task)
 	for _, t := range slices.SortedFunc(s.state.TasksOf(s.service.GetId()), lifecycle.NewestFirst) {
 		if _, exists := s.state.Node(t.GetNodeId()); exists && hostdata.Started(t) {
 			s.started[t.GetSlot()] = append(s.started[t.GetSlot()], t)
 			for _, d := range hostdata.Of(t) {
-				add(d, t.GetNodeId())
+				s.add(source{bind: d}, t.GetNodeId())
 			}
 		}
 	}
 	for n := range s.state.Nodes() {
 		for _, b := range n.GetWrittenBinds() {
 			if b.GetService() == s.service.GetSpec().GetName() {
-				add(hostdata.Dir{Source: b.GetSource(), Slot: b.GetSlot()}, n.GetId())
+				s.add(source{bind: hostdata.Dir{Source: b.GetSource(), Slot: b.GetSlot()}}, n.GetId())
 			}
 		}
 	}
 }
 
 // describe returns the problem that arises if tasks use the storage on the given nodes, or "" if there is none.
-func (s *Service) describe(of Storage, used []string) string {
+func (s *Service) describe(of Storage, used map[string]bool) string {
 	data := s.Nodes(of)
-	empty := slices.DeleteFunc(slices.Clone(used), func(id string) bool { return of.Followed || slices.Contains(data, id) })
+	empty := slices.DeleteFunc(slices.Collect(maps.Keys(used)), func(id string) bool { return of.Followed || s.has(of, id) })
 	switch all := slices.Concat(data, empty); {
 	case len(empty) > 0 && len(data) > 0:
 		return fmt.Sprintf("tasks on %s do not see the data that %s has on %s", s.names(empty), of, s.names(data))

@@ -34,6 +34,8 @@ func TestClassRetainsVolumes(t *testing.T) {
 		c.expectReclaimPolicy("default_data-db-1", "Retain")
 		c.expectReclaimPolicy("default_early", "Retain")
 		c.expectReclaimPolicy("default_plain", "")
+		c.expect("PATCH "+claims+"/early", `{"metadata":{"annotations":{"muster.kubernetes.io/reclaim-policy":""}}}`, 200)
+		c.expectReclaimPolicy("default_early", "Retain")
 
 		c.expect("DELETE "+classes+"/keep", "", 200)
 		c.expect("PATCH "+claims+"/early", `{"metadata":{"labels":{"a":"b"}}}`, 200)

@@ -3,7 +3,6 @@ package translate
 import (
 	corev1 "k8s.io/api/core/v1"
 	storagev1 "k8s.io/api/storage/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/validation/field"
 
 	"github.com/muster/muster/gateway/kube/internal/kinds"
@@ -18,7 +17,7 @@ const reclaimAnnotation = "muster.kubernetes.io/reclaim-policy"
 
 // reclaimPolicy returns the policy that a claim or its class sets, or "".
 func reclaimPolicy(inv *binding.Inventory, claim *corev1.PersistentVolumeClaim) string {
-	if policy, ok := claim.Annotations[reclaimAnnotation]; ok || !inv.Retains(claim) {
+	if policy := claim.Annotations[reclaimAnnotation]; policy != "" || !inv.Retains(claim) {
 		return policy
 	}
 	return kubename.Retain
@@ -40,7 +39,7 @@ func recordReclaimPolicy(p *planner, claim *corev1.PersistentVolumeClaim, v *clu
 func unrecordedPolicies(s State) (writes []Write) {
 	inv := binding.New(s.List)
 	for _, claim := range inv.Claims {
-		if !binding.IsStatic(claim) && !metav1.HasAnnotation(claim.ObjectMeta, reclaimAnnotation) && inv.Retains(claim) {
+		if !binding.IsStatic(claim) && claim.Annotations[reclaimAnnotation] == "" && inv.Retains(claim) {
 			writes = append(writes, Write{Object: claim.DeepCopy()})
 		}
 	}

@@ -267,7 +267,7 @@ func (p *planner) discard(obj kinds.Object) {
 		p.remove(clusterpb.ObjectRef_KIND_BALANCER, obj.GetName())
 	case *corev1.PersistentVolumeClaim:
 		// The leader keeps a volume that has the policy Retain, but a new class may not be recorded in the volume yet.
-		if _, recorded := obj.Annotations[reclaimAnnotation]; recorded || binding.IsStatic(obj) || !p.storage().Retains(obj) {
+		if obj.Annotations[reclaimAnnotation] != "" || binding.IsStatic(obj) || !p.storage().Retains(obj) {
 			p.remove(clusterpb.ObjectRef_KIND_VOLUME, names.Volume(p.objects.Namespace, obj.GetName()))
 		}
 	}

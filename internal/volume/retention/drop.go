@@ -24,10 +24,12 @@ type measure struct {
 	zeroIsDrop bool
 }
 
-// measures is more tolerant of a lower file count, because storage engines merge their files.
+// measures is more tolerant of a lower file count, because storage engines merge their files. A small volume, such as
+// one with a SQLite database, must lose nearly everything.
 func measures() []measure {
 	return []measure{
 		{of: (*nodepb.RepositoryBackup).GetSizeBytes, factor: 2, floor: 1 << 20, zeroIsDrop: true},
+		{of: (*nodepb.RepositoryBackup).GetSizeBytes, factor: 10, floor: 64 << 10},
 		{of: (*nodepb.RepositoryBackup).GetFiles, factor: 4, floor: 20},
 	}
 }

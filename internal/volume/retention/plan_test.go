@@ -144,7 +144,9 @@ func TestDrops(t *testing.T) {
 		"declining":           {sized(100*mb, 80*mb, 70*mb), "0:largest 2:last", ""},
 		"growing":             {sized(0, mb, 50*mb), "2:last", ""},
 		"always empty":        {sized(0, 0), "1:last", ""},
-		"tiny":                {sized(900<<10, 10, 4096, 1), "3:last", ""},
+		"tiny":                {sized(60<<10, 10, 4096, 1), "3:last", ""},
+		"small and wiped":     {sized(900<<10, 4096, 4096), "0:held 1:shrunk 2:last", "0"},
+		"small and halved":    {sized(900<<10, 300<<10), "0:largest 1:last", ""},
 		"few files":           {counted(19, 1), "1:last", ""},
 		"fluctuating":         {sized(100*mb, 95*mb, 99*mb, 92*mb), "3:last", ""},
 	} {

@@ -21,6 +21,9 @@ func newestCount(spec *clusterpb.BackupSpec) uint32 {
 // spareHistory returns the candidates for deletion that the schedule's rules do not keep. A name does not show whether
 // a user requested the backup, so the first file in each period of the schedule counts as the scheduled one.
 func spareHistory(candidates []string, files []file, c *clusterpb.Cluster, latest string, why occasion) []string {
+	if len(candidates) == 0 { // a schedule that keeps everything may have thousands of files
+		return nil
+	}
 	spec := c.GetBackups().GetSpec()
 	newest, _ := parse(c.GetId(), latest)
 	all := []parsedName{newest}

@@ -147,6 +147,8 @@ func TestBucketPolicies(t *testing.T) {
 		t.Fatalf("with the guide's settings: %+v", r)
 	}
 
+	// A manual backup displaces only a manual one, so the next run needs this one to delete. ls waits for the cleanup.
+	w.must("muster swarm backup schedule run && muster volume backups ls db")
 	for action, command := range map[string]string{
 		"s3:ListBucket": "volume backups ls db", "s3:GetObject": "volume backups check db", "s3:PutObject": "volume backups check db", "s3:DeleteObject": "swarm backup schedule run",
 	} {

@@ -66,6 +66,7 @@ func TestRestoreFromS3(t *testing.T) {
 	manager.MustMuster("secret", "create", "s3", s3Key)
 	manager.MustMuster("swarm", "backup", "schedule", "set", "-R", key+".pub", "--schedule", "@every 3650d", "--keep", "2",
 		"--s3-secret", "s3", "--s3-endpoint", endpoint, "s3://acme/prod")
+	manager.MustMuster("swarm", "backup", "schedule", "run") // expires
 	manager.MustMuster("swarm", "backup", "schedule", "run")
 	manager.MustMuster("network", "create", "--driver", "overlay", "newest")
 	stored := manager.MustMuster("swarm", "backup", "schedule", "run")

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io/fs"
+	"os"
 	"path/filepath"
 	"slices"
 	"time"
@@ -52,6 +53,23 @@ func (s *Store) readInPlace(ctx context.Context, names []string, f func(context.
 		return err
 	}
 	return errHasWriter
+}
+
+// sendInPlace is readInPlace for a standby round, and reports whether it has called f. A frequent job could interrupt
+// every round, so an interruption creates an empty staging copy, and later rounds use that as long as it fits.
+func (s *Store) sendInPlace(ctx context.Context, names []string, f func(context.Context, *capture.Capture) error) (started bool, _ error) {
+	staging := s.captureDir(names[0], forBackup)
+	if exists(staging) {
+		return false, errHasWriter
+	}
+	err := s.readInPlace(ctx, names, func(ctx context.Context, c *capture.Capture) error {
+		started = true
+		return f(ctx, c)
+	})
+	if started && errors.Is(err, errHasWriter) {
+		_ = os.MkdirAll(staging, 0o700) // on failure, the next round is in place again
+	}
+	return started, err
 }
 
 // addReader records a reader, unless one of its volumes has a writer.

@@ -183,6 +183,26 @@ func TestLongBackupDoesNotStopTheStandby(t *testing.T) {
 	})
 }
 
+func TestShortWritersCannotInterruptEveryRound(t *testing.T) {
+	withSnapshotNode(t, func(n *snapshotNode) {
+		ctx, s := n.t.Context(), n.Store
+		s.Users.ContainerExited(n.writer)
+		n.must(orderStandby(s, &clusterpb.VolumeStandby{}))
+		n.onSync = func() error { // a job starts during each round
+			s.mu.Lock()
+			defer s.mu.Unlock()
+			s.cancelReaders("data")
+			return nil
+		}
+		if err := sendRound(ctx, s); !errors.Is(err, errHasWriter) {
+			n.t.Errorf("the round in place: %v, want an interruption", err)
+		}
+		n.must(sendRound(ctx, s))
+		n.must(orderStandby(s, nil))
+		n.expectNone(".captures/*")
+	})
+}
+
 // smallDisk is a store on its own file system, with the volume data.
 type smallDisk struct {
 	*Store

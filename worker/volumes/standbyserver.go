@@ -116,9 +116,7 @@ func (s StandbyServer) sendRound(r *nodepb.FetchStandbyRequest, stream nodepb.St
 		return err
 	}
 	defer unlock()
-	started := false
 	sendAll := func(ctx context.Context, c *capture.Capture) error {
-		started = true
 		for _, base := range r.GetVolumes() {
 			if err := s.send(ctx, stream, c, base); err != nil {
 				return err
@@ -126,7 +124,7 @@ func (s StandbyServer) sendRound(r *nodepb.FetchStandbyRequest, stream nodepb.St
 		}
 		return nil
 	}
-	if err := s.Store.readInPlace(stream.Context(), names, sendAll); started || !errors.Is(err, errHasWriter) {
+	if started, err := s.Store.sendInPlace(stream.Context(), names, sendAll); started || !errors.Is(err, errHasWriter) {
 		return err // the target repeats a round that a writer has interrupted
 	}
 	for _, name := range names {

@@ -18,7 +18,7 @@ func TestFailoverAndBack(t *testing.T) {
 		o.put("w1", "given up")
 		o.Isolate(o.Nodes["w1"])
 		o.expect("volume failover data", 1, `(?s)The standby of data, wal on node w2 is \ds old.*not confirmed`)
-		o.runWithInput("m1", "y\n", "volume failover -d wal", 0, "")
+		o.runWithInput("m1", "y\n", "volume failover -d wal", 0, "--standby NODE wal")
 		o.Within(5*time.Second, "the task on w2", func() bool {
 			serving := o.Serving("db")
 			return len(serving) == 1 && serving[0].GetNodeId() == o.Nodes["w2"].ID

@@ -26,6 +26,12 @@ type failoverOptions struct {
 	yes, force, detach, quiet bool
 }
 
+// failoverGroup is a requested volume, and all volumes that fail over with it.
+type failoverGroup struct {
+	name    string
+	members []string
+}
+
 func newFailoverCommand(env *command.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "failover [OPTIONS] [VOLUME]",
@@ -116,22 +122,22 @@ func (o failoverOptions) run(ctx context.Context, env *command.Env, names []stri
 		return errors.New("not confirmed: nothing was changed; use --yes to skip the prompt")
 	}
 	moves := make([]string, len(groups))
-	for i, members := range groups {
-		started, err := failovers.StartFailover(ctx, &controlpb.StartFailoverRequest{Names: members, Force: o.force})
+	for i, g := range groups {
+		started, err := failovers.StartFailover(ctx, &controlpb.StartFailoverRequest{Names: g.members, Force: o.force})
 		moves[i], errs = started.GetMoveId(), append(errs, err)
 	}
-	for i, members := range groups {
+	for i, g := range groups {
 		if moves[i] != "" {
-			errs = append(errs, o.await(ctx, env, members, moves[i]))
+			errs = append(errs, o.await(ctx, env, g, moves[i]))
 		}
 	}
 	return errors.Join(errs...)
 }
 
 // plan describes the failovers of volumes, and returns the volumes of each.
-func (o failoverOptions) plan(ctx context.Context, env *command.Env, failovers controlpb.FailoverServiceClient, names []string) (groups [][]string, errs []error) {
+func (o failoverOptions) plan(ctx context.Context, env *command.Env, failovers controlpb.FailoverServiceClient, names []string) (groups []failoverGroup, errs []error) {
 	for _, name := range names {
-		if slices.Contains(slices.Concat(groups...), name) {
+		if slices.ContainsFunc(groups, func(g failoverGroup) bool { return slices.Contains(g.members, name) }) {
 			continue
 		}
 		plan, err := failovers.PlanFailover(ctx, &controlpb.PlanFailoverRequest{Name: name, Force: o.force})
@@ -147,18 +153,18 @@ func (o failoverOptions) plan(ctx context.Context, env *command.Env, failovers c
 			env.Warn(warning)
 		}
 		list.warnOfNewer(env, controlpb.ListedCopy_KIND_STANDBY)
-		groups = append(groups, plan.GetNames())
+		groups = append(groups, failoverGroup{name, plan.GetNames()})
 	}
 	return groups, errs
 }
 
-func (o failoverOptions) await(ctx context.Context, env *command.Env, members []string, moveID string) error {
+func (o failoverOptions) await(ctx context.Context, env *command.Env, g failoverGroup, moveID string) error {
 	if !o.detach {
-		if err := awaitMove(ctx, env, members[0], moveID, o.quiet); err != nil {
+		if err := awaitMove(ctx, env, g.name, moveID, o.quiet); err != nil {
 			return err
 		}
 	}
-	env.Warn(fmt.Sprintf(`a failover uses up the standby: "muster volume update --standby NODE %s" creates another`, members[0]))
-	fmt.Fprintln(env.Out, strings.Join(members, "\n"))
+	env.Warn(fmt.Sprintf(`a failover uses up the standby: "muster volume update --standby NODE %s" creates another`, g.name))
+	fmt.Fprintln(env.Out, strings.Join(g.members, "\n"))
 	return nil
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/muster/muster/proto/lifecycle"
 	"github.com/muster/muster/proto/pod"
 	"github.com/muster/muster/proto/spec"
+	"github.com/muster/muster/proto/template"
 	"github.com/muster/muster/proto/volume"
 	"github.com/muster/muster/raftstore/state"
 )
@@ -101,12 +102,20 @@ func (p *Plan) check(c Checker) error {
 		}
 	}
 	for svc := range p.state.Services() {
-		if p.checkTasks(svc) {
+		if p.mayMount(svc) && p.checkTasks(svc) {
 			p.object(svc, c.Objections(p.state, svc, p.Target, c.Now)...)
 			p.checkImages(svc)
 		}
 	}
 	return nil
+}
+
+// mayMount excludes most services without a walk of their tasks. The findings check every standby.
+func (p *Plan) mayMount(svc *clusterpb.Service) bool {
+	return slices.ContainsFunc(pod.Mounts(svc.GetSpec().GetTask()), func(m *clusterpb.Mount) bool {
+		name := m.GetVolume().GetVolume().GetName()
+		return p.has(name) || template.Has(name)
+	})
 }
 
 func (p *Plan) object(svc *clusterpb.Service, reasons ...string) {

@@ -106,7 +106,9 @@ func TestVolumeRetentionStaysWithinOneCopy(t *testing.T) {
 		o.backUp("data", 3)
 		o.expectBackups("data", "w1:current w1:current w1:current w1:former w1:former w2:former")
 		o.do("volume backups rm --former data", "service rm db")
-		o.retry("volume rm data")
+		o.Eventually("the removal, which warns of the superseded copy", func() bool {
+			return o.Nodes["m1"].Muster(o.T().Context(), "volume", "rm", "data").Status == 0
+		})
 		o.expectBackups("data", "w1:former w1:former w1:former")
 		o.do("volume backups check data", "volume backups key data", createDB)
 		o.backUp("data", 3)

@@ -156,8 +156,8 @@ func TestBucketPolicies(t *testing.T) {
 		w.must("muster secret update s3 lacking.env")
 		w.mustFail("muster "+command, 1, "needs the permission "+action)
 	}
-	w.must(`muster secret update s3 s3.env && muster volume backups create db && muster volume backups key db >leaked.sh &&
-		test "$(muster volume backups ls -q db | wc -l)" = 2`)
+	w.must(`muster secret update s3 s3.env && muster volume backups create db && muster volume backups key db >leaked.sh`)
+	w.must(`timeout 120 sh -c 'until test "$(muster volume backups ls -q db | wc -l)" = 2; do sleep 1; done'`) // the first manual one expires
 
 	// The retention that follows the new key's first backup deletes from the former repository.
 	w.must(`muster exec db sh -c 'echo second >/data/rows' && muster swarm backup keygen new.key && muster swarm backup schedule rotate-key -R new.key.pub &&

@@ -80,3 +80,8 @@ func isTransient(err error) bool {
 	_, tooLarge := errors.AsType[*http.MaxBytesError](err)
 	return !untrusted && !tooLarge && (!isDNS || !dns.IsNotFound)
 }
+
+func isDialError(err error) bool {
+	e, ok := errors.AsType[*net.OpError](err)
+	return ok && e.Op == "dial"
+}

@@ -134,3 +134,29 @@ func TestDestructiveRules(t *testing.T) {
 		}
 	}
 }
+
+// ipv6Only can connect only to dual-stack endpoints. It records the URLs of the requests.
+type ipv6Only struct{ urls []string }
+
+func (h *ipv6Only) RoundTrip(r *http.Request) (*http.Response, error) {
+	h.urls = append(h.urls, r.URL.String())
+	if !strings.Contains(r.URL.Host, ".dualstack.") {
+		return nil, &net.OpError{Op: "dial", Err: syscall.ENETUNREACH}
+	}
+	return server(func(http.ResponseWriter, *http.Request) {}).RoundTrip(r)
+}
+
+func TestOnlyTheDefaultEndpointFallsBackToDualStack(t *testing.T) {
+	for endpoint, want := range map[string][]string{
+		"":            {"https://bucket.s3.us-east-1.amazonaws.com/a", "https://bucket.s3.dualstack.us-east-1.amazonaws.com/a"},
+		"http://host": {"http://host/bucket/a"},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			h := new(ipv6Only)
+			err := Bucket{Endpoint: endpoint, Name: "bucket", Transport: h}.Put(t.Context(), "a", nil)
+			if got := slices.Compact(h.urls); !slices.Equal(got, want) || (err == nil) != (endpoint == "") {
+				t.Errorf("endpoint %q: requested %v, want %v: %v", endpoint, got, want, err)
+			}
+		})
+	}
+}

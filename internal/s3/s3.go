@@ -117,12 +117,17 @@ func (b Bucket) Resolved() Bucket {
 	return b
 }
 
-// url returns the URL of an object. Only Amazon's dual-stack endpoints, which restic also selects, have IPv6 addresses.
+// dualStack returns a bucket at Amazon with the endpoint that also has IPv6 addresses. It is not the default, because
+// allow lists and the private DNS of a VPC endpoint may cover only the other hostname.
+func (b Bucket) dualStack() Bucket {
+	b = b.Resolved()
+	b.Endpoint = "https://s3.dualstack." + b.Region + ".amazonaws.com"
+	return b
+}
+
+// url returns the URL of an object.
 func (b Bucket) url(key string) string {
-	isAmazon := b.Endpoint == ""
-	if b = b.Resolved(); isAmazon {
-		b.Endpoint = "https://s3.dualstack." + b.Region + ".amazonaws.com"
-	}
+	b = b.Resolved()
 	if b.VirtualHosted {
 		return strings.Replace(b.Endpoint, "://", "://"+b.Name+".", 1) + "/" + key
 	}
@@ -142,6 +147,11 @@ func (b Bucket) do(ctx context.Context, r request) ([]byte, error) {
 	attempts := 0
 	data, err := wait.Retry(ctx, wait.Exact(firstRetry, longestRetry).WithJitter(0.25), 0, func() ([]byte, error) {
 		data, err := b.send(ctx, r)
+		if b.Endpoint == "" && isDialError(err) { // the host may have only IPv6
+			if fallback, fallbackErr := b.dualStack().send(ctx, r); !isDialError(fallbackErr) {
+				data, err = fallback, fallbackErr
+			}
+		}
 		if attempts++; err != nil && (attempts == maxAttempts || ctx.Err() != nil || !isTransient(err)) {
 			return nil, wait.Permanent(err)
 		}

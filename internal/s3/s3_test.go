@@ -47,10 +47,10 @@ func TestParseKey(t *testing.T) {
 
 func TestPut(t *testing.T) {
 	for want, b := range map[string]Bucket{
-		"http://minio:9000/bucket/a/b":                               {Endpoint: "http://minio:9000/", Name: "bucket"},
-		"https://bucket.oss.example:8443/a/b":                        {Endpoint: "https://oss.example:8443/", Name: "bucket", VirtualHosted: true},
-		"https://bucket.s3.dualstack.us-east-1.amazonaws.com/a/b":    {Name: "bucket"},
-		"https://s3.dualstack.eu-west-1.amazonaws.com/my.bucket/a/b": {Name: "my.bucket", Region: "eu-west-1"},
+		"http://minio:9000/bucket/a/b":                     {Endpoint: "http://minio:9000/", Name: "bucket"},
+		"https://bucket.oss.example:8443/a/b":              {Endpoint: "https://oss.example:8443/", Name: "bucket", VirtualHosted: true},
+		"https://bucket.s3.us-east-1.amazonaws.com/a/b":    {Name: "bucket"},
+		"https://s3.eu-west-1.amazonaws.com/my.bucket/a/b": {Name: "my.bucket", Region: "eu-west-1"},
 	} {
 		b.Transport = server(func(_ http.ResponseWriter, r *http.Request) {
 			body, _ := io.ReadAll(r.Body)

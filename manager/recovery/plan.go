@@ -93,9 +93,7 @@ func Decide(st *state.State, c Case) (*Plan, error) {
 	p.add(
 		state.RaiseFormat(uint32(p.format()), []string{c.Self}),
 		state.CancelVolumeOrders(),
-		state.SetRecovery(&clusterpb.Recovery{
-			Epoch: p.Epoch, At: timestamppb.New(c.Now), Pending: pending, Earlier: earlierRecoveries(st.Cluster()), Rehearsal: p.rehearsal(),
-		}),
+		state.SetRecovery(p.record(pending)),
 	)
 	p.planData()
 	p.warnOfVolumes()
@@ -113,6 +111,16 @@ func Decide(st *state.State, c Case) (*Plan, error) {
 		p.add(stopOrders(st.Cluster()))
 	}
 	return &p.Plan, nil
+}
+
+// record describes this recovery. A rehearsal that recovers its quorum keeps its start time, which identifies its volumes.
+func (p *planner) record(pending []*clusterpb.FormerNode) *clusterpb.Recovery {
+	c := p.state.Cluster()
+	r := &clusterpb.Recovery{Epoch: p.Epoch, At: timestamppb.New(p.Now), Pending: pending, Earlier: earlierRecoveries(c), Rehearsal: p.rehearsal()}
+	if p.Own != nil && r.GetRehearsal() != nil {
+		r.At, r.Earlier = c.GetRecovery().GetAt(), c.GetRecovery().GetEarlier()
+	}
+	return r
 }
 
 // earlierRecoveries returns the times of a cluster's recoveries, if its state format can store them.

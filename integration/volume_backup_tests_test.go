@@ -168,6 +168,21 @@ func TestBackupTestNeedsRoomAndAService(t *testing.T) {
 	})
 }
 
+func TestBackupTestsPauseWithoutADestination(t *testing.T) {
+	withBackups(t, 1, func(o backupOperator) {
+		o.startTestedDB("")
+		o.Script("redis", executortest.Behaviour{ExecDelay: 10 * time.Second})
+		o.do("volume update --backup-test query data")
+		time.Sleep(3 * time.Second)
+		o.do("volume update --backup-test query2 data", "swarm backup schedule rm")
+		time.Sleep(5 * time.Minute)
+		if status := state.VolumeBackupTest(o.State(), "data"); status.GetRunning() != nil || status.GetBlocked() != nil {
+			o.T().Errorf("without a destination, the tests are %v", status)
+		}
+		o.expectNoScratch()
+	})
+}
+
 func TestBackupTestOfAStandaloneVolumeIsRejected(t *testing.T) {
 	withBackups(t, 1, func(o backupOperator) {
 		o.writeInContainer("w1")

@@ -29,6 +29,8 @@ type subject struct {
 	name   string
 	series *clusterpb.BackupSeries
 	policy *clusterpb.VolumeProtection
+	// location is the destination of the series' backups.
+	location string
 }
 
 // subjectsOf returns the subjects among the series of a set.
@@ -38,14 +40,17 @@ func subjectsOf(st *state.State, set *clusterpb.BackupSet, policy *clusterpb.Vol
 	}
 	for _, c := range state.VolumeCopies(st, set.GetName()) {
 		if series := state.BackupSeriesOf(set, c); series.GetStatus().GetLastSuccess() != nil {
-			subjects = append(subjects, subject{set.GetName(), series, policy})
+			subjects = append(subjects, subject{set.GetName(), series, policy, set.GetLocation()})
 		}
 	}
 	return subjects
 }
 
-// allSubjects returns the subjects that have a test or a result, ordered by name.
+// allSubjects returns the subjects that have a test or a result, ordered by name. There are none without a destination.
 func allSubjects(st *state.State) (subjects []subject) {
+	if st.Cluster().GetBackups().GetSpec() == nil {
+		return nil
+	}
 	policies := sync.OnceValue(func() map[string]*clusterpb.VolumeProtection { return state.VolumeProtections(st) })
 	hasResult := func(series *clusterpb.BackupSeries) bool { return series.GetTest() != nil }
 	for set := range state.BackupSets(st) {

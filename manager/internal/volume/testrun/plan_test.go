@@ -40,7 +40,7 @@ func TestDue(t *testing.T) {
 		s := subject{"db", &clusterpb.BackupSeries{
 			CreatedAt: timestamppb.New(created), Test: c.status,
 			Status: &clusterpb.BackupStatus{LastSuccess: &clusterpb.BackupAttempt{Name: "new", At: timestamppb.New(created.Add(c.age))}},
-		}, policy}
+		}, policy, ""}
 		if got, ok := s.due(); !got.Equal(c.want) || ok == c.never {
 			t.Errorf("%s: due at %s, %t; want %s", name, got, ok, c.want)
 		}

@@ -41,7 +41,7 @@ func (s *Tester) test(ctx context.Context, st *state.State, sub subject, progres
 		t.Err, blocked = errtext.Brief(err), !errdefs.IsDataLoss(err)
 	}
 	t.At = timestamppb.Now()
-	return t, blocked, s.update(ctx, st, sub, func(status *clusterpb.BackupTestStatus) { record(status, t, blocked) })
+	return t, blocked, s.update(ctx, sub, func(status *clusterpb.BackupTestStatus) { record(status, t, blocked) })
 }
 
 // run fills in the description of a test as far as the test gets.
@@ -66,7 +66,7 @@ func (s *Tester) run(ctx context.Context, st *state.State, sub subject, t *clust
 	if err != nil {
 		return err
 	}
-	if err := s.update(ctx, st, sub, func(status *clusterpb.BackupTestStatus) { status.Running = proto.CloneOf(t) }); err != nil {
+	if err := s.update(ctx, sub, func(status *clusterpb.BackupTestStatus) { status.Running = proto.CloneOf(t) }); err != nil {
 		return err
 	}
 	var first error

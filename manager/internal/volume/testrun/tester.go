@@ -80,7 +80,7 @@ func (s *Tester) plan(st *state.State) (jobs []job.Job, _ time.Duration) {
 		for _, series := range set.GetSeries() {
 			if series.GetTest().GetRunning() != nil {
 				jobs = append(jobs, job.Job{Queue: "end " + set.GetName(), Run: func(ctx context.Context) error {
-					return s.endInterrupted(ctx, subject{name: set.GetName(), series: series})
+					return s.endInterrupted(ctx, subject{name: set.GetName(), series: series, location: set.GetLocation()})
 				}})
 			}
 		}
@@ -100,7 +100,7 @@ func (s *Tester) endInterrupted(ctx context.Context, sub subject) error {
 		return err
 	}
 	defer release()
-	return s.update(ctx, s.cfg.Store.State(), sub, func(status *clusterpb.BackupTestStatus) { status.Running = nil })
+	return s.update(ctx, sub, func(status *clusterpb.BackupTestStatus) { status.Running = nil })
 }
 
 // locked calls f with the volume's lock, and with the subject as of then. It does nothing if the copy is no longer current.
@@ -170,13 +170,13 @@ func (s *Tester) TestVolumeBackup(r *backuppb.TestVolumeBackupRequest, out backu
 	return nil
 }
 
-// update edits the status of a subject's tests, unless the destination differs from that of the given state.
-func (s *Tester) update(ctx context.Context, began *state.State, sub subject, edit func(*clusterpb.BackupTestStatus)) error {
+// update edits the status of a subject's tests, unless its backup set has another destination by now.
+func (s *Tester) update(ctx context.Context, sub subject, edit func(*clusterpb.BackupTestStatus)) error {
 	for ctx.Err() == nil { // a canceled test has no result
 		old, _ := state.BackupSet(s.cfg.Store.State(), sub.name)
 		set := proto.CloneOf(old)
 		for _, series := range set.GetSeries() {
-			if series.GetId() == sub.series.GetId() && set.GetLocation() == state.BackupLocation(began.Cluster()) {
+			if series.GetId() == sub.series.GetId() && set.GetLocation() == sub.location {
 				series.Test = cmp.Or(series.GetTest(), new(clusterpb.BackupTestStatus))
 				edit(series.GetTest())
 			}

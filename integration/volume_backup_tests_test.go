@@ -215,7 +215,12 @@ func TestBackupTestIsAuthorizedLikeAnExec(t *testing.T) {
 
 		o.T().Log("another team's service mounts the volume later")
 		o.startTestedDB("")
-		o.expect("volume backups test data", 1, "may not execute commands in service db")
+		for range 2 {
+			o.expect("volume backups test data", 1, "may not execute commands in service db")
+		}
+		o.awaitFindings("backup-test-blocked:data")
+		ci.expect(ctx, `GetVolume name:"data"`, "blocked", "!service db")
+		ci.expect(ctx, `ListFindings`, succeeds, "!service db")
 		o.do("volume update --backup-test default data")
 		for _, write := range []string{
 			`UpdateVolume name:"data" add_labels` + command,

@@ -17,6 +17,7 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	kubepb "github.com/muster/muster/proto/kube/v1"
 	"github.com/muster/muster/proto/stack"
+	whypb "github.com/muster/muster/proto/why/v1"
 	"github.com/muster/muster/raftstore/state"
 )
 
@@ -96,11 +97,13 @@ func (f filter) backupTestStatus(status *clusterpb.BackupTestStatus) *clusterpb.
 	return status
 }
 
-// canReadTestFinding reports whether the user may read the output that the finding about a failed test quotes.
-func (f filter) canReadTestFinding(name string) bool {
+// canReadQuotedTest reports whether the user may read the test that a volume's finding quotes, if there is one.
+func (f filter) canReadQuotedTest(cause whypb.Cause, name string) bool {
 	set, _ := state.BackupSet(f.st, name)
 	return !slices.ContainsFunc(set.GetSeries(), func(series *clusterpb.BackupSeries) bool {
-		failed := series.GetTest().GetFailed()
-		return failed.GetService() != "" && !f.canReadTestOutput(failed)
+		quoted := map[whypb.Cause]*clusterpb.BackupTest{
+			whypb.Cause_CAUSE_BACKUP_TEST_FAILED: series.GetTest().GetFailed(), whypb.Cause_CAUSE_BACKUP_TEST_BLOCKED: series.GetTest().GetBlocked(),
+		}[cause]
+		return quoted.GetService() != "" && !f.canReadTestOutput(quoted)
 	})
 }

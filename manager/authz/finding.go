@@ -23,8 +23,7 @@ func (f filter) canReadFinding(found *clusterpb.Finding) bool {
 	case clusterpb.FindingSubject_KIND_SERVICE:
 		return f.canReadService(subject.GetId())
 	case clusterpb.FindingSubject_KIND_VOLUME:
-		quotesOutput := finding.CauseOf(found.GetCode()) == whypb.Cause_CAUSE_BACKUP_TEST_FAILED
-		return f.volume(access.ReadVolume, subject.GetId()) == nil && (!quotesOutput || f.canReadTestFinding(subject.GetId()))
+		return f.volume(access.ReadVolume, subject.GetId()) == nil && f.canReadQuotedTest(finding.CauseOf(found.GetCode()), subject.GetId())
 	case clusterpb.FindingSubject_KIND_ROUTE:
 		h, _ := f.st.Host(subject.GetId())
 		return slices.ContainsFunc(h.GetRoutes(), func(r *clusterpb.HostRoute) bool {

@@ -46,7 +46,12 @@ func (s *Tester) test(ctx context.Context, st *state.State, sub subject, progres
 
 // run fills in the description of a test as far as the test gets.
 func (s *Tester) run(ctx context.Context, st *state.State, sub subject, t *clusterpb.BackupTest, progress func(string)) error {
-	task, err := sub.task(st, time.Now())
+	svc, next, err := sub.service(st)
+	if err != nil {
+		return err
+	}
+	t.Service = svc.GetSpec().GetName() // it determines who may read the errors below
+	task, err := sub.task(st, svc, next, time.Now())
 	if err != nil {
 		return err
 	}
@@ -58,7 +63,7 @@ func (s *Tester) run(ctx context.Context, st *state.State, sub subject, t *clust
 	if err != nil {
 		return err
 	}
-	t.At, t.Service, t.CapturedAt, t.BackupIds = timestamppb.Now(), task.GetServiceName(), capture[sub.name].GetAt(), make(map[string]string)
+	t.At, t.CapturedAt, t.BackupIds = timestamppb.Now(), capture[sub.name].GetAt(), make(map[string]string)
 	for name, b := range capture {
 		t.BackupIds[name] = b.GetId()
 	}

@@ -70,12 +70,8 @@ func (s subject) checkAuthors(st *state.State, svc *clusterpb.Service) error {
 	return nil
 }
 
-// task returns the scratch task of a subject. It has no node yet.
-func (s subject) task(st *state.State, now time.Time) (*clusterpb.Task, error) {
-	svc, next, err := s.service(st)
-	if err != nil {
-		return nil, err
-	}
+// task returns the scratch task for the next task of a service. It has no node yet.
+func (s subject) task(st *state.State, svc *clusterpb.Service, next *clusterpb.Task, now time.Time) (*clusterpb.Task, error) {
 	if err := s.checkAuthors(st, svc); err != nil {
 		return nil, err
 	}

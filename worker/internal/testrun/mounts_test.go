@@ -13,8 +13,8 @@ import (
 )
 
 func TestBindMountsCannotChangeTheHost(t *testing.T) {
-	dir := t.TempDir()
-	file, pipe := filepath.Join(dir, "my.cnf"), filepath.Join(dir, "pipe")
+	dir, run := t.TempDir(), t.TempDir()
+	file, pipe := filepath.Join(dir, "my.cnf"), filepath.Join(run, "pipe")
 	if err := os.WriteFile(file, nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -26,9 +26,10 @@ func TestBindMountsCannotChangeTheHost(t *testing.T) {
 	}
 	spec := &clusterpb.TaskSpec{Containers: []*clusterpb.ContainerSpec{{Mounts: []*clusterpb.Mount{
 		bind("/file", file, false), bind("/config", dir, true), bind("/data", dir, false), bind("/pipe", pipe, true),
+		bind("/run", run, true), bind("/var", filepath.Dir(run), true),
 	}}}}
 	empty, err := isolateMounts(spec, nil)
-	if err != nil || !slices.Equal(empty, []string{"/data", "/pipe"}) {
+	if err != nil || !slices.Equal(empty, []string{"/data", "/pipe", "/run", "/var"}) {
 		t.Errorf("the empty mounts are %v, %v", empty, err)
 	}
 	for _, m := range pod.Mounts(spec) {

@@ -97,12 +97,13 @@ func putSeries(st *state.State, set *clusterpb.BackupSet, s *source) {
 	series.Labels, series.Standalone = cmp.Or(record.GetSpec(), reported.GetSpec()).GetLabels(), reported.GetStandalone()
 }
 
-// compactSeries keeps one former series for each owner, and the series with the last backup.
+// compactSeries keeps one former series for each owner, the series with the last backup, and the series with the last
+// backup to pass a test.
 func compactSeries(st *state.State, set *clusterpb.BackupSet) {
-	current, last := currentSeries(st, set), lastBackup(set)
+	current, last, passed := currentSeries(st, set), lastBackup(set), lastPassed(set)
 	var owners []*clusterpb.BackupSeries
 	set.Series = slices.DeleteFunc(set.GetSeries(), func(series *clusterpb.BackupSeries) bool {
-		if current[series.GetId()] || series == last {
+		if current[series.GetId()] || series == last || series == passed {
 			return false
 		}
 		repeated := slices.ContainsFunc(owners, func(o *clusterpb.BackupSeries) bool {

@@ -27,3 +27,13 @@ func addTestResults(st *state.State, found []*backuppb.VolumeBackup, overview bo
 		}
 	}
 }
+
+// lastPassed returns the series with the last test to pass, or nil.
+func lastPassed(set *clusterpb.BackupSet) (newest *clusterpb.BackupSeries) {
+	for _, series := range set.GetSeries() {
+		if series.GetTest().GetPassed().GetAt().AsTime().After(newest.GetTest().GetPassed().GetAt().AsTime()) {
+			newest = series
+		}
+	}
+	return newest
+}

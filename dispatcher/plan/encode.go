@@ -99,7 +99,10 @@ func (r response) MarshalParts() ([][]byte, error) {
 	parts, meshErr := r.delta.partsFor(r.set.nodeID)
 	settings, settingsErr := r.set.shared.encoded()
 	if s := a.GetSettings(); s != nil {
-		a.Settings = &dispatchpb.Settings{SelfIndex: s.GetSelfIndex(), Endpoints: s.GetEndpoints(), SelfNatAddr: s.GetSelfNatAddr()}
+		a.Settings = &dispatchpb.Settings{
+			SelfIndex: s.GetSelfIndex(), Endpoints: s.GetEndpoints(), SelfNatAddr: s.GetSelfNatAddr(),
+			RehearsalStartedAt: s.GetRehearsalStartedAt(),
+		}
 		parts = append(parts, settings)
 	}
 	own, ownErr := proto.Marshal(a)

@@ -22,7 +22,7 @@ type Plan struct {
 	imagePlacement *imagePlacement
 	rollouts       *rollouts
 	standbys       *standbyServices
-	// settings are the same for every node, except for self_index and endpoints.
+	// settings are the same for every node, except for the fields that settingsFor sets.
 	settings *sharedSettings
 }
 

@@ -3,8 +3,11 @@ package plan
 import (
 	"testing"
 
+	"google.golang.org/protobuf/types/known/timestamppb"
+
 	"github.com/muster/muster/internal/route/routeopt"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
 	"github.com/muster/muster/raftstore/state"
 )
 
@@ -27,6 +30,24 @@ func TestRehearsalSendsNoTrafficOutside(t *testing.T) {
 		}
 		if confineRoute(c, inside) != inside {
 			t.Errorf("rehearsal %v: an authentication server in the cluster was replaced", r)
+		}
+	}
+}
+
+type viewOfNode struct {
+	*state.State
+	node *clusterpb.Node
+}
+
+func (v viewOfNode) Node(string) (*clusterpb.Node, bool) { return v.node, true }
+
+func TestRehearsalStartsOnANodeWhenItJoins(t *testing.T) {
+	shared := shareSettings(&dispatchpb.Settings{RehearsalStartedAt: &timestamppb.Timestamp{Seconds: 100}})
+	for joined, want := range map[int64]int64{50: 100, 200: 200} {
+		n := &clusterpb.Node{Index: 1, CreatedAt: &timestamppb.Timestamp{Seconds: joined}}
+		p := &Plan{view: viewOfNode{state.NewState(), n}, settings: shared}
+		if got := p.settingsFor("n").GetRehearsalStartedAt().GetSeconds(); got != want {
+			t.Errorf("a node that joined at %d deletes the volumes from %d on, want %d", joined, got, want)
 		}
 	}
 }

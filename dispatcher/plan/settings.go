@@ -87,5 +87,9 @@ func (p *Plan) settingsFor(nodeID string) *dispatchpb.Settings {
 	own := protocopy.Shallow(p.settings.Settings)
 	own.SelfIndex, own.Endpoints = n.GetIndex(), withoutNames(n.GetEndpoints())
 	own.SelfNatAddr = natAddrOf(n)
+	// A node deletes the volumes from after this time when it leaves, so spare those that it had when it joined.
+	if start := own.GetRehearsalStartedAt(); start != nil && n.GetCreatedAt().AsTime().After(start.AsTime()) {
+		own.RehearsalStartedAt = n.GetCreatedAt()
+	}
 	return own
 }

@@ -16,7 +16,13 @@ const maxTestCommand = 4096
 // Tested reports whether labels request backup tests.
 func Tested(labels map[string]string) bool {
 	command, ok := labels[TestLabel]
-	return ok && command != Off
+	return ok && !disablesTest(command)
+}
+
+// disablesTest accepts "false" too, which YAML users write, and which as a command could never pass.
+func disablesTest(value string) bool {
+	value = strings.TrimSpace(value)
+	return strings.EqualFold(value, Off) || strings.EqualFold(value, "false")
 }
 
 // SameTest reports whether two sets of labels run the same command in the same service.
@@ -28,9 +34,12 @@ func setTest(p *clusterpb.VolumeProtection, value string) error {
 	if len(value) > maxTestCommand || strings.ContainsRune(value, 0) {
 		return errors.New("use a shell command of at most 4096 bytes, ready or off")
 	}
-	p.BackupTest = value != Off
-	switch strings.TrimSpace(value) {
-	case Off, Ready, "", "true": // the command "true" would pass before a service without a health check has started
+	if disablesTest(value) {
+		return nil
+	}
+	p.BackupTest = true
+	switch strings.ToLower(strings.TrimSpace(value)) {
+	case Ready, "", "true": // the command "true" would pass before a service without a health check has started
 	default:
 		p.BackupTestCommand = value
 	}

@@ -137,7 +137,7 @@ func TestRehearsalSelectsTasks(t *testing.T) {
 				o.restoreCluster("--rehearse bucket "+flag, 0, `Not started in a rehearsal:.*service pruner: .* could write to the backups.*service report: it is a scheduled job`)
 				time.Sleep(150 * time.Second)
 				if got := o.servicesOn("i1"); !slices.Equal(got, want) {
-					o.T().Errorf("the rehearsal runs %v, want %v", got, want)
+					o.T().Errorf("the rehearsal runs %v, want %v:\n%s", got, want, o.muster("node ps", 0, ""))
 				}
 				for _, c := range cluster.Containers(o.Nodes["i1"]) {
 					if c.Task.GetServiceName() == "logged" && (c.Task.GetSpec().GetLog() == nil) != (flag == "") {

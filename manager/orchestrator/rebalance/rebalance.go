@@ -5,6 +5,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/muster/muster/internal/volume/rehearsal"
 	"github.com/muster/muster/manager/control"
 	"github.com/muster/muster/manager/scheduler"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -50,7 +51,7 @@ func rebalanceIfOverLimit(s *state.State, svc *clusterpb.Service, now time.Time)
 	}
 	serving, most := make(map[string]uint32), uint32(0)
 	for t := range s.TasksOf(svc.GetId()) {
-		if lifecycle.Serving(t) {
+		if n, _ := s.Node(t.GetNodeId()); lifecycle.Serving(t) && !rehearsal.StandsIn(n) {
 			serving[t.GetNodeId()]++
 			most = max(most, serving[t.GetNodeId()])
 		}

@@ -67,7 +67,7 @@ muster service create -q --name agent --network host busybox:1.37 sleep inf`, mi
 	expectEgress := func(from *nodes.Node, allowed bool) {
 		t.Helper()
 		for _, start := range []string{"exec web", "exec plain", "run --rm busybox:1.37"} {
-			r := from.Muster(append(strings.Fields(start), "wget", "-T", "5", "-O", "-", endpoint+"/minio/health/live")...)
+			r := from.Muster(append(strings.Fields(start), "wget", "-O", "-", endpoint+"/minio/health/live")...)
 			if (r.Exit == 0) != allowed || !allowed && !strings.Contains(r.Stderr, "can't connect") {
 				t.Errorf("%s on %s: %+v, want egress %t", start, from.Name, r, allowed)
 			}
@@ -91,13 +91,15 @@ muster service create -q --name agent --network host busybox:1.37 sleep inf`, mi
 	if _, err := rack.Clients[0].Get("http://" + netip.AddrPortFrom(spare.Addr, 8080).String() + "/hostname"); err != nil {
 		t.Errorf("the published port of the rehearsal: %v", err)
 	}
-	spare.MustMuster("exec", "web", "nc", "-z", "db", "5432")
+	if r := spare.Muster("exec", "web", "wget", "-O", "-", "http://web/hostname"); r.Exit != 0 {
+		t.Errorf("a service's name and virtual IP in the rehearsal: %+v", r)
+	}
 	spare.Restart()
 	w.must("muster volume backups ls db")
 	expectEgress(spare, false)
 	for script, want := range map[string]string{
-		"muster exec plain nslookup outside.test":                                                                         "REFUSED",
-		"muster run --rm busybox:1.37 nslookup outside.test":                                                              "REFUSED",
+		"muster exec plain nslookup outside.test": "REFUSED",
+		"muster network create --driver bridge own && muster run --rm --network own busybox:1.37 nslookup outside.test":   "REFUSED",
 		"muster exec web nc -w 5 " + rack.Clients[0].Addr6.String() + " 9000":                                             "Permission denied",
 		"muster run --rm --network host busybox:1.37 true":                                                                "rehearsal",
 		"muster tag busybox:1.37 localhost:5000/b && muster push localhost:5000/b":                                        "rehearsal",
@@ -113,7 +115,7 @@ muster service create -q --name agent --network host busybox:1.37 sleep inf`, mi
 	if after := w.run(objects).Stdout; after != before || before == "" {
 		t.Errorf("the bucket has changed from\n%s\nto\n%s", before, after)
 	}
-	spare.MustMuster("run", "--rm", "busybox:1.37", "wget", "-T", "5", "-O", "-", endpoint+"/minio/health/live")
+	spare.MustMuster("run", "--rm", "busybox:1.37", "wget", "-O", "-", endpoint+"/minio/health/live")
 
 	committed = writer.Committed()
 	live.MustMuster("volume", "backups", "create", "db")

@@ -55,7 +55,7 @@ func TestTotalLossNamesTheNextCommand(t *testing.T) {
 		time.Sleep(time.Second)
 		o.do("swarm backup schedule run")
 		o.loseAll()
-		out := o.restoreCluster("bucket", 0, `after node w1 is removed, with data from \S+ or later.*volume scratch \(service cache\) has no backup`)
+		out := o.restoreCluster("bucket", 0, `after node w1 is removed.*were taken at:\n  \w+: \S+ .*volume scratch \(service cache\) has no backup`)
 		o.expectBlocked("readers", "being restored")
 		o.muster("service why db", 6, "node rm --force "+o.Nodes["w1"].ID)
 

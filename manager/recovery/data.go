@@ -6,7 +6,6 @@ import (
 	"maps"
 	"slices"
 	"strings"
-	"time"
 
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
@@ -125,7 +124,7 @@ func (p *planner) planVolumes(absent map[string]bool) (items []*raftpb.PutVolume
 			addLine(&p.Preview.Unprotected, fmt.Sprintf(`%s has %d separate copies: restore each with "muster volume backups restore --node NODE %s BACKUP"`, line, len(copies), name))
 			continue
 		}
-		addLine(&p.Preview.Restores, line+p.conditions(name, copies[0], absent)+backupTime(p.state, name))
+		addLine(&p.Preview.Restores, line+p.conditions(name, copies[0], absent))
 		p.restored = append(p.restored, name)
 		if !volume.Restoring(v) {
 			ids[lost[name]] = cmp.Or(ids[lost[name]], fmt.Sprintf("%019d%06d", p.Epoch, i))
@@ -135,15 +134,6 @@ func (p *planner) planVolumes(absent map[string]bool) (items []*raftpb.PutVolume
 		}
 	}
 	return items
-}
-
-// backupTime describes the last backup of a volume that the state has recorded. The destination may have a newer one.
-func backupTime(st *state.State, name string) string {
-	at := state.VolumeBackupStatus(st, name).GetLastSuccess().GetAt()
-	if at == nil {
-		return ""
-	}
-	return ", with data from " + at.AsTime().Format(time.RFC3339) + " or later"
 }
 
 // conditions describes the nodes that delay the restore of a volume, and adds the unreachable ones to the preview.

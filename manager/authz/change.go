@@ -47,41 +47,44 @@ func (s *Scope) Change(p access.Permission, change *raftpb.Change) error {
 		svc, _ := s.st.Service(t.GetServiceId())
 		return cmp.Or(d.task(t.GetId()), s.checkStart(svc))
 	}
-	return checkEach(outcome.Touched, func(ref state.Ref) error {
-		switch ref.Kind {
-		case state.KindService:
-			return d.service(ref.ID)
-		case state.KindTask:
-			return d.task(ref.ID)
-		case state.KindFile:
-			return d.file(ref.ID)
-		case state.KindFileContent:
-			return nil // the content is authorized together with its secret or config
-		case state.KindNetwork:
-			return d.network(ref.ID)
-		case state.KindVolume:
-			return d.volume(ref.ID)
-		case state.KindStack:
-			return d.stack(ref.ID)
-		case state.KindDocument:
-			return d.document(ref.ID)
-		case state.KindBalancer:
-			return d.balancer(ref.ID)
-		case state.KindHost:
-			return d.host(ref.ID)
-		case state.KindNode:
-			return d.node(ref.ID)
-		default:
-			if p == access.RevokeSelf && ref.Kind == state.KindUser && ref.ID == s.user.GetName() {
-				return nil
-			}
-			return access.CheckAdmin(s.user, "a change of the "+string(ref.Kind))
-		}
-	})
+	return checkEach(outcome.Touched, func(ref state.Ref) error { return d.object(p, ref) })
 }
 
 // diff holds the user's scope before and after a change. A changed object must be in scope both before and after.
 type diff struct{ before, after *Scope }
+
+// object authorizes the change of one object.
+func (d diff) object(p access.Permission, ref state.Ref) error {
+	switch ref.Kind {
+	case state.KindService:
+		return d.service(ref.ID)
+	case state.KindTask:
+		return d.task(ref.ID)
+	case state.KindFile:
+		return d.file(ref.ID)
+	case state.KindFileContent:
+		return nil // the content is authorized together with its secret or config
+	case state.KindNetwork:
+		return d.network(ref.ID)
+	case state.KindVolume:
+		return d.volume(ref.ID)
+	case state.KindStack:
+		return d.stack(ref.ID)
+	case state.KindDocument:
+		return d.document(ref.ID)
+	case state.KindBalancer:
+		return d.balancer(ref.ID)
+	case state.KindHost:
+		return d.host(ref.ID)
+	case state.KindNode:
+		return d.node(ref.ID)
+	default:
+		if p == access.RevokeSelf && ref.Kind == state.KindUser && ref.ID == d.before.user.GetName() {
+			return nil
+		}
+		return access.CheckAdmin(d.before.user, "a change of the "+string(ref.Kind))
+	}
+}
 
 // checkVersions returns the versions of an object before and after the change, and checks the permission for
 // each. A version that does not exist is nil.

@@ -3,6 +3,7 @@ package testrun
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -129,7 +130,7 @@ func (s *service) runCommand(ctx context.Context, containerID string, retryPerio
 	for began, delays := time.Now(), wait.Exact(exitDelay, 2*time.Second); ; {
 		limited, cancel := context.WithTimeout(ctx, commandTimeout)
 		code, output, err := prober.Exec(limited, containerID, []string{"/bin/sh", "-c", s.Request.GetCommand()})
-		timedOut := limited.Err() != nil
+		timedOut := errors.Is(limited.Err(), context.DeadlineExceeded)
 		cancel()
 		if err == nil && code == 0 {
 			return &result{Output: output}, nil

@@ -49,7 +49,10 @@ func (c minioClient) send(service, method, path, body string, header ...string) 
 	if err := signer.SignRequest(&sigv4.SignRequestInput{Request: r, PayloadHash: sum[:], Credentials: c.key, Service: service, Region: "us-east-1"}); err != nil {
 		c.t.Fatal(err)
 	}
-	response := try(c.web.Do(r)).must(c.t)
+	response, err := c.web.Do(r)
+	if err != nil {
+		c.t.Fatal(err)
+	}
 	defer response.Body.Close()
 	return response.StatusCode, try(io.ReadAll(response.Body)).must(c.t)
 }

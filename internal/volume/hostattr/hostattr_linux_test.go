@@ -88,7 +88,7 @@ func expectVolume(t *testing.T, dir string, uid uint32) {
 
 func newDir(t *testing.T, disk string) string {
 	t.Helper()
-	dir, err := os.MkdirTemp(disk, "")
+	dir, err := os.MkdirTemp(disk, "") //nolint:usetesting // the directory must be on this file system
 	must(t, err)
 	return dir
 }

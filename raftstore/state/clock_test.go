@@ -19,6 +19,11 @@ var unshiftedTimes = []string{
 	"cluster.created_at", "cluster.updated_at", "cluster.recovery.at",
 	"cluster.removed_nodes.expires_at", // fixed by the certificate
 	"backup_set.series.created_at",     // identifies a copy
+	"cluster.recovery.earlier",         // identify the lines of history
+	// These are the times of backups, and are compared with those in the repository.
+	"backup_set.series.accepted_at", "backup_set.series.drop.before.at", "backup_set.series.drop.after.at",
+	"backup_set.series.test.passed.captured_at", "backup_set.series.test.failed.captured_at",
+	"backup_set.series.test.blocked.captured_at", "backup_set.series.test.running.captured_at",
 	"balancer.created_at",
 	"receiver.status.last_success_at", "receiver.status.failing_since", "receiver.queue.finding.started_at", "receiver.queue.ended_at",
 	"host.certificate.not_before", "host.certificate.not_after", "host.spares.not_before", "host.spares.not_after", // fixed by the certificate

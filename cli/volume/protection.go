@@ -21,9 +21,9 @@ func protectionFlags(cmd *cobra.Command, add *map[string]string, remove *[]strin
 	for _, f := range []struct{ name, kind, label, usage string }{
 		{"backup", "schedule", policy.BackupLabel, "back up to the destination of the cluster's backups: hourly, daily, weekly, a cron expression, or off"},
 		{"backup-keep", "rules", policy.KeepLabel, "backups to keep: a count, all, or a list such as daily=7,weekly=4; overrides the --keep of the cluster's schedule"},
-		{"backup-shrink", "mode", policy.ShrinkLabel, "after an empty or far smaller backup: hold the one before it and report a finding (default), or allow it"},
+		{"backup-shrink", "mode", policy.ShrinkLabel, "after an empty or far smaller backup: hold the one before it and report a finding, or allow it (default hold)"},
 		{"backup-test", "command", policy.TestLabel, "test the newest backup every week: a shell command that runs in a copy of the service, ready (no command), or off"},
-		{"backup-test-service", "service", policy.TestServiceLabel, "service that a backup test starts (default: the oldest that writes to the volume)"},
+		{"backup-test-service", "service", policy.TestServiceLabel, "service that a backup test starts (default the oldest that writes to the volume)"},
 		{"standby", "node", policy.StandbyLabel, "node that keeps a copy for a failover, or off"},
 		{"standby-interval", "duration", policy.IntervalLabel, "time between two refreshes of the standby (default 1m)"},
 		{"max-pause", "duration", policy.MaxPauseLabel, "longest time that a snapshot, backup or standby may freeze the writers (default 30s)"},

@@ -102,7 +102,7 @@ func newStandbyListCommand(env *command.Env) *cobra.Command {
 			}
 		}),
 	}.Command(env, &cobra.Command{
-		Use: "ls [OPTIONS]", Aliases: []string{"list"}, Short: "List the standbys on this host, including those of former clusters", Args: command.NoArgs,
+		Use: "ls [OPTIONS]", Aliases: []string{"list"}, Short: "List this host's standbys, including those of former clusters", Args: command.NoArgs,
 	})
 }
 

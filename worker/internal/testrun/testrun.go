@@ -42,8 +42,11 @@ type Test struct {
 // run. Unless removed is true, the caller must remove the task.
 func (t Test) Run(ctx context.Context) (removed bool, _ error) {
 	own := t.Request.GetAssignment().GetTask()
-	if !scratch.IsTask(own.GetId()) || pod.Main(own.GetSpec()) == nil || len(t.Request.GetVolumes()) == 0 {
-		return true, errtext.Invalidf("a backup test needs a scratch task and a volume")
+	if len(t.Request.GetVolumes()) == 0 {
+		return true, errtext.Invalidf("cannot test a backup: the list of volumes is empty")
+	}
+	if !scratch.IsTask(own.GetId()) || pod.Main(own.GetSpec()) == nil {
+		return true, errtext.Invalidf("a backup test needs a scratch task")
 	}
 	outcome, err := t.run(ctx)
 	removed = true

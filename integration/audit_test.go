@@ -288,9 +288,9 @@ func TestAuditLogContainsNoSecrets(t *testing.T) {
 				fillWithCanaries(request, 0)
 				_ = callMethod(ctx, c.On(m1), name, request)
 				called = append(called, path.Base(name))
+				time.Sleep(time.Second) // the log limits a caller's failures per minute
 			}
 		})
-		time.Sleep(time.Second)
 		written := auditFiles(c, m1)
 		for _, name := range called {
 			if !strings.Contains(written, `"method":"`+name+`"`) {

@@ -55,6 +55,8 @@ var optional = map[string]string{
 	"MoveVolumesRequest.max_downtime":       "10 minutes",
 	"UpdateVolumeRequest.add_labels":        "none",
 	"UpdateVolumeRequest.remove_labels":     "none",
+	"UpdateVolumeRequest.scope":             "unchanged",
+	"RestoreLocalStandbyRequest.targets":    "the original names",
 	"CheckWaysRequest.node_ids":             "no tunnel, but what this node forwards",
 	"ConnectTaskRequest.addresses":          "free ones",
 	"ConnectTaskRequest.aliases":            "no further name",

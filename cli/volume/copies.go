@@ -30,12 +30,27 @@ func listCopies(ctx context.Context, env *command.Env, name string, snapshots bo
 	return copyList{name, resp.GetCopies()}
 }
 
+// isSplit reports whether several nodes have their own data in the volume.
+func (l copyList) isSplit() bool {
+	volumes := 0
+	for _, c := range l.copies {
+		if c.GetKind() == controlpb.ListedCopy_KIND_VOLUME {
+			volumes++
+		}
+	}
+	return volumes > 1
+}
+
 // show prints the list, unless the volume itself is the only copy.
 func (l copyList) show(env *command.Env) {
 	if len(l.copies) == 0 || len(l.copies) == 1 && l.copies[0].GetKind() == controlpb.ListedCopy_KIND_VOLUME {
 		return
 	}
-	fmt.Fprintf(env.Err, "Copies of volume %s, newest first:\n", command.Printable(l.name))
+	if l.isSplit() {
+		fmt.Fprintf(env.Err, "Volume %s has separate data on several nodes, so a later time does not mean better data:\n", command.Printable(l.name))
+	} else {
+		fmt.Fprintf(env.Err, "Copies of volume %s, newest first:\n", command.Printable(l.name))
+	}
 	snapshots := 0
 	for _, c := range l.copies {
 		if c.GetKind() == controlpb.ListedCopy_KIND_SNAPSHOT {
@@ -59,7 +74,7 @@ func (l copyList) warnOfNewer(env *command.Env, used controlpb.ListedCopy_Kind) 
 	i := slices.IndexFunc(l.copies, func(c *controlpb.ListedCopy) bool {
 		return c.GetCommand() != "" || c.GetNewest() && used != controlpb.ListedCopy_KIND_STANDBY
 	})
-	if i >= 0 && l.copies[i].GetKind() != used && l.copies[i].GetCommand() != "" {
+	if i >= 0 && !l.isSplit() && l.copies[i].GetKind() != used && l.copies[i].GetCommand() != "" {
 		env.Warn(command.Printable(fmt.Sprintf("this does not use the newest copy of volume %s; to use it: %s", l.name, l.copies[i].GetCommand())))
 	}
 }

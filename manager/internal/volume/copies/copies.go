@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/docker/go-units"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/muster/muster/manager/internal/volume/failover"
@@ -31,6 +32,7 @@ const (
 )
 
 // List returns the copies of a volume, newest first. The state has no snapshots, so the caller supplies them, if any.
+// If the volume has separate copies, none is marked as the newest, because they are not versions of each other.
 func List(check failover.Checker, name string, snapshots []*nodepb.VolumeSnapshot) []*controlpb.ListedCopy {
 	st := check.State
 	l := lister{Checker: check, name: name, candidates: state.VolumeCopies(st, name)}
@@ -51,7 +53,7 @@ func List(check failover.Checker, name string, snapshots []*nodepb.VolumeSnapsho
 	l.addBackups()
 	// The sort is stable, because a directory has at least the data of a capture from the same time.
 	slices.SortStableFunc(l.list, func(a, b *controlpb.ListedCopy) int { return l.timeOf(b).Compare(l.timeOf(a)) })
-	if i := slices.IndexFunc(l.list, isAvailable); i >= 0 {
+	if i := slices.IndexFunc(l.list, isAvailable); i >= 0 && len(l.candidates) <= 1 {
 		l.list[i].Newest = true
 		l.list[i].Text += ", the newest available"
 	}
@@ -185,6 +187,12 @@ func (l *lister) addSnapshot(s *nodepb.VolumeSnapshot) {
 // backups of a removed volume with the same name, which may have belonged to another team. A backup that has lost much
 // of the data gets no command, so that the advice leads to the one before it.
 func (l *lister) addBackups() {
+	if len(l.candidates) > 1 {
+		for _, c := range l.candidates {
+			l.addSeparateBackups(c)
+		}
+		return
+	}
 	var current *clusterpb.BackupSeries
 	if len(l.candidates) == 1 {
 		current = state.BackupSeriesOf(l.set, l.candidates[0])
@@ -208,6 +216,30 @@ func (l *lister) addBackups() {
 	}
 	if newest != current.GetStatus().GetLastSuccess() {
 		l.addBackup(newest, " of another copy", newest.GetName())
+	}
+}
+
+// addSeparateBackups adds the last backup of one of several separate copies, and the one before a drop in size.
+func (l *lister) addSeparateBackups(c *clusterpb.VolumeCopy) {
+	series, target := state.BackupSeriesOf(l.set, c), c.GetHostname()
+	if n, _ := l.State.Node(c.GetNodeId()); c.GetMissing() || lifecycle.Down(n) {
+		target = "NODE"
+	}
+	add := func(b *clusterpb.BackupAttempt) *controlpb.ListedCopy {
+		size := units.HumanSizeWithPrecision(float64(b.GetSizeBytes()), 3)
+		listed := l.addBackup(b, fmt.Sprintf(" of the copy on node %s, %s", c.GetHostname(), size), "")
+		listed.Command = fmt.Sprintf("muster volume backups restore --node %s %s %.8s", target, l.name, b.GetName())
+		return listed
+	}
+	last := series.GetStatus().GetLastSuccess()
+	if last == nil {
+		return
+	}
+	listed := add(last)
+	if drop := series.GetDrop(); drop != nil {
+		listed.Text += ", far smaller than an earlier one"
+		listed.Command = ""
+		add(drop.GetBefore())
 	}
 }
 

@@ -299,6 +299,20 @@ func checkRestoreOptions(opts *recoverypb.RestoreOptions) error {
 	return nil
 }
 
+// storedVolumes returns the volumes on the host's disk, and the last round of each standby there.
+func storedVolumes(ctx context.Context, stateDir string) ([]*clusterpb.NodeVolume, map[string]*clusterpb.StandbyRound, error) {
+	store, rounds := volumes.New(volumes.Dir(stateDir)), make(map[string]*clusterpb.StandbyRound)
+	held, err := store.Held()
+	if err != nil {
+		return nil, nil, err
+	}
+	standbys, err := volumes.Local{Store: store}.Standbys(ctx, false)
+	for _, s := range standbys {
+		rounds[s.GetId()] = s.GetRound()
+	}
+	return held, rounds, err
+}
+
 // restore restores from an archive whose checksum has been verified. head is the result of [backup.ReadHead] for the
 // archive.
 func (r recoverer) restore(ctx context.Context, head *state.State, archive io.Reader, opts *recoverypb.RestoreOptions) (*recoverypb.RestoreResponse, error) {
@@ -318,7 +332,7 @@ func (r recoverer) restore(ctx context.Context, head *state.State, archive io.Re
 		c.Isolated, c.Rehearsal = true, &clusterpb.Rehearsal{AllowEgress: opts.GetAllowEgress()}
 	}
 	c.RemoveUnreachable, c.Origin, c.OriginKey = opts.GetRemoveUnreachable(), opts.GetOrigin(), opts.GetOriginKey()
-	if c.Volumes, err = volumes.New(volumes.Dir(n.cfg.StateDir)).Held(); err != nil {
+	if c.Volumes, c.Standbys, err = storedVolumes(ctx, n.cfg.StateDir); err != nil {
 		n.log.WarnContext(ctx, "cannot list this host's volumes for the preview", "err", err)
 	}
 	credentials, err := ca.AuthorityOf(head.Cluster(), head.Secrets()).Via(ca.Client{Dial: n.cfg.Network.Dial}).Issue(ctx, c.Self, role.Manager)

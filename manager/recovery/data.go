@@ -156,6 +156,9 @@ func (p *planner) conditions(name string, c *clusterpb.VolumeCopy, absent map[st
 			}
 		}
 	}
+	if p.ownStandby(name) != nil {
+		clauses.WriteString(", unless the standby on this host is used")
+	}
 	return clauses.String()
 }
 

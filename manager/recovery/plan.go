@@ -47,6 +47,8 @@ type Case struct {
 	// Volumes are the volumes on a restoring host's disk. The state may still list these volumes under the host's
 	// previous node ID.
 	Volumes []*clusterpb.NodeVolume
+	// Standbys has the last round of each standby on that disk, by volume name.
+	Standbys map[string]*clusterpb.StandbyRound
 
 	// Found is the result of a [Survey]. An isolated restore runs no survey.
 	Found []Finding
@@ -284,7 +286,8 @@ func (p *planner) warnOfVolumes() {
 			nodes[i].Volumes = slices.DeleteFunc(nodes[i].GetVolumes(), func(v *clusterpb.NodeVolume) bool { return slices.Contains(p.restored, v.GetSpec().GetName()) })
 		}
 	}
-	p.Preview.VolumeWarnings = state.RemovalWarnings(p.state, nodes...)
+	st, kept := p.withoutOwnStandbys(absent)
+	p.Preview.VolumeWarnings = append(state.RemovalWarnings(st, nodes...), kept...)
 }
 
 // withoutCopies returns n without the volume copies that the "own" argument lists. A different copy with the same

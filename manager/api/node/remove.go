@@ -11,6 +11,7 @@ import (
 	"github.com/muster/muster/manager/api/once"
 	"github.com/muster/muster/manager/internal/volume/copies"
 	"github.com/muster/muster/manager/internal/volume/failover"
+	"github.com/muster/muster/manager/internal/volume/restore"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/id"
@@ -22,8 +23,8 @@ import (
 // RemoveNode deletes a node and revokes its certificate.
 func (s *Server) RemoveNode(ctx context.Context, r *controlpb.RemoveNodeRequest) (*controlpb.RemoveNodeResponse, error) {
 	var (
-		warnings, left []string
-		hostname       string
+		before  *state.State
+		removed *clusterpb.Node
 	)
 	nodeID, err := once.Write[string]{
 		Decide: func(st *state.State) (*raftpb.Change, error) {
@@ -35,7 +36,7 @@ func (s *Server) RemoveNode(ctx context.Context, r *controlpb.RemoveNodeRequest)
 			if err := checkRemovable(n, n.GetId() == leader, r.GetForce()); err != nil {
 				return nil, err
 			}
-			warnings, left, hostname = state.RemovalWarnings(st, n), state.DataOn(st, n), lifecycle.NodeName(n)
+			before, removed = st, n
 			return state.ForgetNode(st, n.GetId(), time.Now()), nil
 		},
 		Before: s.prepareRemoval,
@@ -44,8 +45,12 @@ func (s *Server) RemoveNode(ctx context.Context, r *controlpb.RemoveNodeRequest)
 	if err != nil {
 		return nil, err
 	}
+	if removed == nil { // an earlier attempt of this request has removed the node
+		return &controlpb.RemoveNodeResponse{Id: nodeID}, nil
+	}
 	check := failover.Checker{State: s.Store.State(), Now: time.Now(), Objections: s.Objections}
-	if summary, advice := copies.Survey(check, left, hostname); advice != "" {
+	warnings := restore.RemovalWarnings(before, check.State, removed)
+	if summary, advice := copies.Survey(check, state.DataOn(before, removed), lifecycle.NodeName(removed)); advice != "" {
 		warnings = append(warnings, summary, advice)
 	}
 	return &controlpb.RemoveNodeResponse{Id: nodeID, Warnings: warnings}, nil

@@ -150,13 +150,16 @@ func (s *Scheduler) listVolume(ctx context.Context, st *state.State, name string
 }
 
 // expiredVolumes records a volume's drops, and returns the IDs to delete from its repository. It fails if the list
-// lacks the latest backup.
+// lacks the latest backup. If only a restored state records that backup, nothing expires until the next one.
 func (s *Scheduler) expiredVolumes(ctx context.Context, m maintenance, list []*nodepb.RepositoryBackup) (ids []string, _ error) {
 	name, failing := m.set.GetName(), make(map[string]bool)
 	for _, src := range m.sources[name] {
 		series := src.series(m.st)
 		last := series.GetStatus().GetLastSuccess()
 		if last != nil && !slices.ContainsFunc(list, func(b *nodepb.RepositoryBackup) bool { return b.GetId() == last.GetName() }) {
+			if outdatedByRecovery(m.st, series, list) {
+				return nil, nil
+			}
 			return nil, fmt.Errorf("the leader cannot find the backup that node %s stored: all nodes must share the destination", last.GetHostname())
 		}
 		failing[series.GetId()] = last.GetInterim()
@@ -174,6 +177,15 @@ func (s *Scheduler) expiredVolumes(ctx context.Context, m maintenance, list []*n
 		}
 	}
 	return ids, nil
+}
+
+// outdatedByRecovery reports whether a series has later backups than the one that a restored state records. The original
+// cluster may have deleted the recorded backup, and the later ones prove that the destination is shared.
+func outdatedByRecovery(st *state.State, series *clusterpb.BackupSeries, list []*nodepb.RepositoryBackup) bool {
+	recordedAt := series.GetStatus().GetLastSuccess().GetAt().AsTime()
+	return !lineage.Continued(series, st.Cluster().GetRecovery()) && slices.ContainsFunc(list, func(b *nodepb.RepositoryBackup) bool {
+		return b.GetSeries() == series.GetId() && b.GetAt().AsTime().After(recordedAt)
+	})
 }
 
 // inheritsFromContainer reports whether a source may owe its schedule to a standalone container. The container may only

@@ -14,7 +14,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/muster/muster/internal/chunk"
-	"github.com/muster/muster/internal/text"
+	"github.com/muster/muster/internal/errtext"
 	"github.com/muster/muster/internal/wait"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	nodepb "github.com/muster/muster/proto/node/v1"
@@ -134,7 +134,7 @@ func (r *round) conclude(ctx context.Context, err error) {
 		}
 		*a = attempt{failures: a.failures + 1, retryAt: time.Now().Add(r.retryDelay(a.failures, err))}
 		if a.failures > quietFailures {
-			a.err = text.Clean(err.Error(), 1<<10)
+			a.err = errtext.Brief(err)
 		}
 	})
 }

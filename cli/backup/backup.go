@@ -71,6 +71,6 @@ func (o *options) run(ctx context.Context, env *command.Env, name string) error 
 	if name != backupfile.Stdio {
 		fmt.Fprintf(env.Out, "Saved cluster %s at log index %d in %s.\n", command.Printable(m.ClusterID), m.Index, name)
 	}
-	warnUnprotected(env, m.Unprotected)
+	warnUnprotected(ctx, env, m.Unprotected, m.Stale)
 	return nil
 }

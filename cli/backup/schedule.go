@@ -63,7 +63,9 @@ func newRunCommand(env *command.Env) *cobra.Command {
 			printStored(env, r.GetAttempt(), r.GetDestination())
 			return backUpVolumes(cmd.Context(), env, false, nil)
 		},
-		PostRun: func(cmd *cobra.Command, _ []string) { warnUnprotected(env, listUnprotected(cmd.Context(), env)) },
+		PostRun: func(cmd *cobra.Command, _ []string) {
+			warnUnprotected(cmd.Context(), env, listUnprotected(cmd.Context(), env), false)
+		},
 	}
 	flags.On(cmd.Flags(), &request.Acknowledge, "acknowledge", "", "end the findings about missing backups, and about those that another copy of the cluster has stored so far")
 	return cmd
@@ -118,7 +120,9 @@ func newSetCommand(env *command.Env) *cobra.Command {
 			}
 			return runSet(cmd.Context(), env, spec, detach)
 		},
-		PostRun: func(cmd *cobra.Command, _ []string) { warnUnprotected(env, listUnprotected(cmd.Context(), env)) },
+		PostRun: func(cmd *cobra.Command, _ []string) {
+			warnUnprotected(cmd.Context(), env, listUnprotected(cmd.Context(), env), false)
+		},
 	}
 	fs := cmd.Flags()
 	recipients.AddFlags(fs)

@@ -28,8 +28,8 @@ func listUnprotected(ctx context.Context, env *command.Env) *backup.Unprotected 
 	return backup.UnprotectedOf(r)
 }
 
-// warnUnprotected prints a list, which may be nil.
-func warnUnprotected(env *command.Env, u *backup.Unprotected) {
+// warnUnprotected prints a list, which may be nil. A stale list comes from a cluster that may have no leader to query.
+func warnUnprotected(ctx context.Context, env *command.Env, u *backup.Unprotected, stale bool) {
 	if u == nil {
 		return
 	}
@@ -37,9 +37,15 @@ func warnUnprotected(env *command.Env, u *backup.Unprotected) {
 	for _, line := range u.Lines() {
 		fmt.Fprintln(env.Err, "  "+line)
 	}
-	if slices.ContainsFunc(u.Items, func(i backup.UnprotectedItem) bool { return i.Kind != "bind mount" }) {
+	if slices.ContainsFunc(u.Items, func(i backup.UnprotectedItem) bool { return i.Kind != "bind mount" }) && (stale || !schedulesVolumes(ctx, env)) {
 		fmt.Fprintln(env.Err, `"muster swarm backup schedule set --volumes" backs up volumes and images.`)
 	}
+}
+
+// schedulesVolumes reports whether the schedule has --volumes. It ignores errors, because only a hint depends on it.
+func schedulesVolumes(ctx context.Context, env *command.Env) bool {
+	b, _ := getSchedule(ctx, env)
+	return b.GetSpec().GetVolumes()
 }
 
 // writeUnprotected adds a list, which may be nil, to the fields of a detail view.

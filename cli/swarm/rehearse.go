@@ -14,6 +14,7 @@ import (
 	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/cli/internal/restorewatch"
 	"github.com/muster/muster/client"
+	"github.com/muster/muster/internal/volume/doubt"
 	"github.com/muster/muster/internal/wait"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/job"
@@ -38,7 +39,8 @@ type rehearsalReport struct {
 	starting bool
 }
 
-// awaitRehearsal waits for the data and the services, and prints the outcome. It fails unless all of them are back.
+// awaitRehearsal waits for the data and the services, and prints the outcome. It fails unless all of them are back,
+// and no backup is doubtful.
 func awaitRehearsal(ctx context.Context, env *command.Env, p *recoverypb.Preview) error {
 	conn, err := env.Control()
 	if err != nil {
@@ -69,9 +71,14 @@ func awaitRehearsal(ctx context.Context, env *command.Env, p *recoverypb.Preview
 	writeLines(env.Out, "Not started in a rehearsal", r.skipped)
 	writeLines(env.Out, "Not restored", p.GetUnprotected())
 	writeLines(env.Out, "Failed", r.failed)
+	doubts := doubt.Warnings(p.GetBackupAges())
+	writeLines(env.Out, "Doubtful backups", doubts)
 	fmt.Fprint(env.Out, "\n"+endRehearsalMessage)
 	if len(r.failed) > 0 {
 		return errors.New(`the rehearsal did not bring everything back: it continues, and "muster findings" shows the remedies`)
+	}
+	if len(doubts) > 0 {
+		return errors.New("the rehearsal restored a doubtful backup, as a recovery would: it continues, so you can check the data")
 	}
 	return nil
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/muster/muster/cli/internal/restorewatch"
 	"github.com/muster/muster/convert/flags"
 	"github.com/muster/muster/internal/chunk"
+	"github.com/muster/muster/internal/volume/doubt"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	recoverypb "github.com/muster/muster/proto/recovery/v1"
 )
@@ -41,7 +42,7 @@ The command verifies the entire backup, queries every node for the latest state 
 
 Images and volumes that no reachable node has are restored from their backups, and their services wait for them. An unreachable node may have newer data, so its volumes are restored only after it is removed. If all nodes are lost, add --remove-unreachable.
 
-To practice a recovery while the cluster runs, use --rehearse on a spare host. The rehearsal restores all data and runs the services on that host. It only reads the backups, contacts no node, and runs no scheduled job. The exit status is 0 if every backup was restored and the services run.
+To practice a recovery while the cluster runs, use --rehearse on a spare host. The rehearsal restores all data and runs the services on that host. It only reads the backups, contacts no node, and runs no scheduled job. The exit status is 0 if every backup was restored, none is doubtful, and the services run. A backup is doubtful after a drop in size or a failed backup test.
 
 ` + backupstore.FileHelp,
 		Args: command.ExactArgs(1),
@@ -141,6 +142,9 @@ func awaitData(ctx context.Context, env *command.Env, p *recoverypb.Preview, det
 	if awaited := p.GetAwaitedNodes(); len(awaited) > 0 && (detach || err != nil) {
 		fmt.Fprintf(env.Out, "\nUnreachable nodes may have newer volume data than the backups. If they are permanently lost, restore their volumes:\n"+
 			"  muster node rm --force %s\n", command.Printable(strings.Join(awaited, " ")))
+	}
+	for _, warning := range doubt.Warnings(p.GetBackupAges()) {
+		env.Warn(command.Printable(warning))
 	}
 	switch {
 	case errors.Is(err, restorewatch.ErrBlocked):

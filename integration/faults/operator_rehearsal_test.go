@@ -5,6 +5,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"github.com/muster/muster/integration/cluster"
 	nodepb "github.com/muster/muster/proto/node/v1"
@@ -20,7 +21,8 @@ func (o *operator) rehearseTotalLoss() {
 	h, file := &host{Node: o.cluster.Nodes["i2"]}, fmt.Sprint("cluster", o.data.names, ".age")
 	o.must("swarm backup -R key.pub %s", file)
 	o.cluster.Restart(h.Node)
-	if o.succeeded(o.musterOn(h, "swarm restore --rehearse -i key "+file)) {
+	out := o.musterOn(h, "swarm restore --rehearse -i key "+file)
+	if strings.Contains(out.Err, "restored a doubtful backup") && o.justifiesDoubt() || o.succeeded(out) {
 		o.report(o.checkRehearsedData(h))
 	}
 	for _, line := range []string{"volume backups create data", "swarm backup schedule set --volumes -R key.pub " + filepath.Join(o.cluster.WorkDir, "bucket")} {
@@ -30,6 +32,14 @@ func (o *operator) rehearseTotalLoss() {
 	}
 	o.succeeded(o.musterOn(h, "swarm leave --force"))
 	o.cluster.StopGracefully(h.Node)
+}
+
+// justifiesDoubt reports whether the backups may have a drop, or have failed their test.
+func (o *operator) justifiesDoubt() bool {
+	view, err := o.inspect("data")
+	o.report(err)
+	isEmpty := func(b *nodepb.RepositoryBackup) bool { return b.GetSizeBytes() == 0 }
+	return o.data.emptied || view.GetBackupTest().GetFailed() != nil || slices.ContainsFunc(o.cluster.Repositories.Backups("/data"), isEmpty)
 }
 
 func (o *operator) checkRehearsedData(h *host) (err error) {

@@ -7,6 +7,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/muster/muster/internal/volume/doubt"
 	"github.com/muster/muster/proto/volume"
 	"github.com/muster/muster/raftstore/state"
 )
@@ -18,7 +19,8 @@ const (
 )
 
 // Ages describes the backup that each automatic restore in a state would select now. If a repository cannot be read in
-// time, it describes the last backup that the state records.
+// time, it describes the last backup that the state records. Doubtful backups come first, because the caller may
+// shorten the list.
 func Ages(ctx context.Context, st *state.State, list lister, now time.Time) (lines []string) {
 	ctx, cancel := context.WithTimeout(ctx, agesTimeout)
 	defer cancel()
@@ -44,20 +46,28 @@ func Ages(ctx context.Context, st *state.State, list lister, now time.Time) (lin
 			c[name] = listings[i]
 		}
 	}
+	var doubtful []string
 	for i, name := range names {
 		set, err := c.newest(name)
+		var notes []string
 		age := "no usable backup was found"
 		switch recorded := state.VolumeBackupStatus(st, name).GetLastSuccess().GetAt(); {
 		case err == nil:
 			age = describeAge(set[name].GetAt().AsTime(), now)
+			notes = c.doubts(st, name)
 		case errs[i] != nil && recorded != nil:
 			age = describeAge(recorded.AsTime(), now) + " or later; the repository could not be read"
+			notes = recordedDoubts(st, name)
 		case errs[i] != nil:
 			age = "unknown; the repository could not be read"
 		}
-		lines = append(lines, name+": "+age)
+		if line := doubt.Line(name, age, notes); len(notes) > 0 {
+			doubtful = append(doubtful, line)
+		} else {
+			lines = append(lines, line)
+		}
 	}
-	return lines
+	return append(doubtful, lines...)
 }
 
 func describeAge(at, now time.Time) string {

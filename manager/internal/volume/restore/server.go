@@ -39,7 +39,7 @@ func (s *Restorer) StartRestore(ctx context.Context, r *controlpb.StartRestoreRe
 			return nil, err
 		}
 		change, losses, err = planRequest(st, r, c, restoreID, time.Now())
-		notes = slices.Concat(c.otherCopies(r.GetName()), c.omittedPeers(r.GetName()), c.torn(r.GetName()), c.shrunk(st, r.GetName()))
+		notes = slices.Concat(c.otherCopies(r.GetName()), c.omittedPeers(r.GetName()), c.torn(r.GetName()), c.doubts(st, r.GetName()))
 		if len(losses) > 0 {
 			losses = append(losses, notes...)
 		}

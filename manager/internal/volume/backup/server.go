@@ -175,7 +175,7 @@ func (s *Scheduler) RemoveVolumeBackups(r *backuppb.RemoveVolumeBackupsRequest, 
 		}
 		if err == nil {
 			left := slices.DeleteFunc(slices.Clone(list), func(b *nodepb.RepositoryBackup) bool { return slices.Contains(ids, b.GetId()) })
-			err = s.recordDrops(ctx, m.inventory, r.GetName(), left)
+			err = cmp.Or(s.recordDrops(ctx, m.inventory, r.GetName(), left), s.unlinkPassed(ctx, m.st, r.GetName(), ids))
 		}
 		remains := func(b *backuppb.VolumeBackup) bool {
 			return b.GetFormer() && !slices.Contains(ids, b.GetBackup().GetId())

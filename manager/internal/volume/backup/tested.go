@@ -2,6 +2,8 @@ package backup
 
 import (
 	"cmp"
+	"context"
+	"slices"
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
@@ -26,6 +28,23 @@ func addTestResults(st *state.State, found []*backuppb.VolumeBackup, overview bo
 			b.TestFailedAt = cmp.Or(b.GetTestFailedAt(), at(series.GetTest().GetFailed()))
 		}
 	}
+}
+
+// unlinkPassed removes deleted backups from a volume's passed tests, so that no finding recommends them.
+func (s *Scheduler) unlinkPassed(ctx context.Context, st *state.State, name string, deleted []string) error {
+	isDeleted := func(series *clusterpb.BackupSeries) bool {
+		return slices.Contains(deleted, series.GetTest().GetPassed().GetBackupIds()[name])
+	}
+	if set, _ := state.BackupSet(s.cfg.Store.State(), name); !slices.ContainsFunc(set.GetSeries(), isDeleted) {
+		return nil
+	}
+	return s.update(ctx, st, name, func(set *clusterpb.BackupSet) {
+		for _, series := range set.GetSeries() {
+			if isDeleted(series) {
+				delete(series.GetTest().GetPassed().GetBackupIds(), name)
+			}
+		}
+	})
 }
 
 // lastPassed returns the series with the last test to pass, or nil.

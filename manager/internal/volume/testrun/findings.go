@@ -5,6 +5,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/muster/muster/internal/volume/doubt"
 	"github.com/muster/muster/manager/why/judge"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	whypb "github.com/muster/muster/proto/why/v1"
@@ -24,21 +25,31 @@ func Findings(st *state.State) (found []*clusterpb.Finding) {
 	for _, s := range allSubjects(st) {
 		status, scheduled := s.series.GetTest(), s.policy.GetBackupTest()
 		if t := status.GetFailed(); t != nil && (scheduled || s.isCurrent(t)) {
-			last := "none has passed"
-			if passed := status.GetPassed(); passed != nil {
-				last = fmt.Sprintf("backup %.8s of %s passed", passed.GetBackupIds()[s.name], passed.GetCapturedAt().AsTime().Format(time.RFC3339))
-			}
-			message := fmt.Sprintf("the backup of volume %s failed its test (%s): %s", s.name, last, t.GetErr())
-			if t.GetOutput() != "" {
-				message += "; last output: " + tail(t.GetOutput(), maxQuoted)
-			}
-			found = append(found, s.finding(whypb.Cause_CAUSE_BACKUP_TEST_FAILED, t, message))
+			found = append(found, s.failure(status))
 		}
 		if t := status.GetBlocked(); scheduled && status.GetBlockedCount() >= minBlocked {
 			found = append(found, s.finding(whypb.Cause_CAUSE_BACKUP_TEST_BLOCKED, t, fmt.Sprintf("the backup of volume %s cannot be tested: %s", s.name, t.GetErr())))
 		}
 	}
 	return found
+}
+
+func (s subject) failure(status *clusterpb.BackupTestStatus) *clusterpb.Finding {
+	t, passed, last := status.GetFailed(), status.GetPassed(), "none has passed"
+	if id := passed.GetBackupIds()[s.name]; id != "" {
+		last = fmt.Sprintf("backup %.8s of %s passed", id, passed.GetCapturedAt().AsTime().Format(time.RFC3339))
+	} else if passed != nil {
+		last = "the last one that passed was deleted"
+	}
+	message := fmt.Sprintf("the backup of volume %s failed its test (%s): %s", s.name, last, t.GetErr())
+	if t.GetOutput() != "" {
+		message += "; last output: " + tail(t.GetOutput(), maxQuoted)
+	}
+	f := s.finding(whypb.Cause_CAUSE_BACKUP_TEST_FAILED, t, message)
+	if id := doubt.LastPassed(s.name, status); id != "" {
+		f.Remedy += "; If the live data is damaged, restore the last backup that passed: " + doubt.Command(s.name, id)
+	}
+	return f
 }
 
 func (s subject) finding(cause whypb.Cause, t *clusterpb.BackupTest, message string) *clusterpb.Finding {

@@ -174,16 +174,23 @@ func newBackupsCheckCommand(env *command.Env) *cobra.Command {
 }
 
 func newBackupsRemoveCommand(env *command.Env) *cobra.Command {
+	var force bool
 	r := new(backuppb.RemoveVolumeBackupsRequest)
 	cmd := &cobra.Command{
 		Use:     "rm [OPTIONS] VOLUME [BACKUP...]",
 		Aliases: []string{"remove"},
 		Short:   "Delete backups",
 		Long: "Delete backups by name or ID, and free their space. " +
-			"Retention never deletes the backups of a copy that was removed, restored over or otherwise replaced.",
+			"Retention never deletes the backups of a copy that was removed, restored over or otherwise replaced. " +
+			"Deleting a held backup, or the last one that passed before a test failed, needs a confirmation or --force.",
 		Args: command.MinArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			r.Name, r.Ids = args[0], args[1:]
+			if !force {
+				if err := confirmBackupRemoval(cmd.Context(), env, r); err != nil {
+					return err
+				}
+			}
 			return withBackups(cmd.Context(), env, func(api backuppb.VolumeBackupServiceClient) error {
 				stream, err := api.RemoveVolumeBackups(cmd.Context(), r)
 				for err == nil {
@@ -202,6 +209,7 @@ func newBackupsRemoveCommand(env *command.Env) *cobra.Command {
 		},
 	}
 	flags.On(cmd.Flags(), &r.Former, "former", "", "delete all backups of the volume's removed and replaced copies, except named and held ones")
+	flags.On(cmd.Flags(), &force, "force", "f", "delete a backup that may be the last good one without prompting")
 	return cmd
 }
 

@@ -1,0 +1,84 @@
+package integration_test
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/muster/muster/worker/executor/executortest"
+)
+
+// withFailedTest runs f after a backup of the volume data has passed its test, and the next one has failed.
+func withFailedTest(t *testing.T, f func(o *restoreOperator, passed string)) {
+	t.Helper()
+	withRestores(t, 1, func(o *restoreOperator) {
+		o.fill("w1", "latest", "data", "wal")
+		passed := strings.Fields(o.muster("volume backups create -q data", 0, ""))[0]
+		o.do("volume backups test data")
+		o.fill("w1", "broken", "data", "wal")
+		o.do("volume backups create data")
+		o.Script("redis", executortest.Behaviour{Failing: "query"})
+		o.do("volume update --backup-test query data")
+		o.muster("volume backups test data", 1, "failed its test")
+		o.awaitFindings("backup-test-failed:data")
+		f(o, passed)
+	})
+}
+
+func TestClusterRestoreWarnsOfDoubtfulBackup(t *testing.T) {
+	for name, with := range map[string]func(*testing.T, func(*restoreOperator, string)){"drop": withEmptiedVolume, "failed test": withFailedTest} {
+		t.Run(name, func(t *testing.T) {
+			with(t, func(o *restoreOperator, good string) {
+				o.do("swarm backup -R key.pub cluster.age")
+				remedy := "volume backups restore data " + good
+				note := `the newest backup may [^\n]*` + remedy
+				o.restoreCluster("--rehearse cluster.age", 1, `\n  data: [^\n]*; warning: `+note+`.*Doubtful backups:\n  volume data: `+note)
+				o.muster(remedy+" --force", 0, "")
+				o.expectContent("i1", "latest", "data", "wal")
+				o.muster("swarm leave --force", 0, "")
+
+				o.loseAll()
+				o.restoreCluster("--remove-unreachable cluster.age", 0, "muster: warning: volume data: "+note)
+				o.muster(remedy+" --force", 0, "")
+				o.expectDB("i1", "latest")
+			})
+		})
+	}
+}
+
+func TestVolumeRestoreWarnsOfDoubtfulBackup(t *testing.T) {
+	withFailedTest(t, func(o *restoreOperator, passed string) {
+		remedy := "volume backups restore data " + passed
+		o.muster("findings --format json", 0, remedy)
+		o.muster("volume backups restore data", 1, "failed its test.*"+remedy)
+		o.do("volume backups create data")
+		o.muster("volume backups restore data", 1, "failed its test.*"+remedy)
+		o.muster("volume backups restore wal", 1, "failed its test.*volume backups restore wal ")
+		if out := o.muster(remedy+" --force", 0, ""); strings.Contains(out, "failed its test") {
+			o.T().Errorf("the restore of the backup that passed: %s", out)
+		}
+		o.expectDB("w1", "latest")
+	})
+}
+
+func TestRemovalOfHeldBackupNeedsForce(t *testing.T) {
+	withEmptiedVolume(t, func(o *restoreOperator, held string) {
+		o.muster("volume backups rm data "+held, 1, held+" is held.*--force")
+		o.muster("volume backups rm --force data "+held, 0, held)
+	})
+}
+
+func TestRemovalOfLastPassedBackupNeedsForce(t *testing.T) {
+	withFailedTest(t, func(o *restoreOperator, passed string) {
+		o.muster("volume backups rm data "+passed, 1, passed+" is the last that passed.*--force")
+		o.muster("volume backups rm --force data "+passed, 0, passed)
+		time.Sleep(time.Minute)
+		if out := o.muster("findings --format json", 0, "the last one that passed was deleted"); strings.Contains(out, passed) {
+			o.T().Errorf("the findings name the deleted backup: %s", out)
+		}
+
+		o.T().Log("without a failure, a tested backup needs no flag")
+		passed = strings.Fields(o.muster("volume backups create -q data", 0, ""))[0]
+		o.do("volume update --backup-test ready data", "volume backups test data", "volume backups rm data "+passed)
+	})
+}

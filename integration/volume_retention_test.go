@@ -139,7 +139,7 @@ func TestRetentionDuringAnUpgrade(t *testing.T) {
 		o.createDB()
 		o.fill("w1", "saved", "data")
 		set := "swarm backup schedule set --volumes -R key.pub " + filepath.Join(o.WorkDir, "bucket")
-		o.muster(set+" --keep daily=7", 1, "retention rules")
+		o.muster(set+" --keep-rules daily=7", 1, "retention rules")
 		o.do(set + " --keep 1")
 		o.muster("volume backups create --name first data", 1, "a named backup")
 		o.fill("w1", "", "data")

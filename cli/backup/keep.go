@@ -9,14 +9,11 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
-// keepRules parses the value of --keep into the retention fields of a spec. A plain count works in every state format.
-var keepRules = flags.Kind[*clusterpb.BackupSpec]{Name: "rules", Parse: func(value string) (*clusterpb.BackupSpec, error) {
-	if n, err := flags.Count.Parse(value); err == nil {
-		return &clusterpb.BackupSpec{Keep: n}, nil
-	}
+// keepRules parses the value of --keep-rules like a volume's --backup-keep.
+var keepRules = flags.Kind[*clusterpb.BackupRetention]{Name: "rules", Parse: func(value string) (*clusterpb.BackupRetention, error) {
 	p := new(clusterpb.VolumeProtection)
 	err := policy.Set(p, policy.KeepLabel, value)
-	return &clusterpb.BackupSpec{Retention: p.GetRetention()}, err
+	return p.GetRetention(), err
 }}
 
 // shortening describes how spec would shorten the history of the current schedule, or returns "".

@@ -109,6 +109,9 @@ func newSetCommand(env *command.Env) *cobra.Command {
 			if !recipients.Given() {
 				return command.Misusef(`scheduled backups are encrypted to a public key: specify --recipient or --recipients-file; "muster swarm backup keygen" generates a key pair`)
 			}
+			if cmd.Flags().Changed("keep") && cmd.Flags().Changed("keep-rules") {
+				return command.Misusef("specify either --keep or --keep-rules; the rule last=N equals --keep N")
+			}
 			spec.Destination = args[0]
 			if spec.Recipients, err = recipients.Keys(env); err != nil {
 				return err
@@ -128,8 +131,8 @@ func newSetCommand(env *command.Env) *cobra.Command {
 	recipients.AddFlags(fs)
 	flags.Default(flags.Var(fs, "schedule", "", `backup schedule: a cron expression, @hourly, @daily or "@every DURATION"`, flags.Name, flags.Into(&spec.Schedule)), spec.GetSchedule())
 	flags.Default(flags.Var(fs, "time-zone", "", "time zone of the schedule, such as Europe/Berlin", flags.Name, flags.Into(&spec.TimeZone)), "UTC")
-	flags.Default(flags.Var(fs, "keep", "", "backups to keep: a count, all, or a list such as daily=7,weekly=4; older ones are deleted", keepRules,
-		func(k *clusterpb.BackupSpec) { spec.Keep, spec.Retention = k.GetKeep(), k.GetRetention() }), "all")
+	flags.Default(flags.Var(fs, "keep", "", "number of backups to keep; older ones are deleted", flags.Count, flags.Into(&spec.Keep)), "all")
+	flags.Var(fs, "keep-rules", "", "backups to keep, instead of --keep: a list such as daily=7,weekly=4", keepRules, flags.Into(&spec.Retention))
 	flags.Var(fs, "s3-secret", "", "secret that contains AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY", flags.Name, flags.Into(&spec.S3Secret))
 	backupstore.AddServerFlags(fs, spec)
 	flags.On(fs, &spec.Volumes, "volumes", "", "also back up all volumes, and the images that are in no registry; stays on until you specify --volumes=false")

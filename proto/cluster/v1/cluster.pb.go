@@ -750,7 +750,10 @@ type ACMEDNS struct {
 	Server string `protobuf:"bytes,4,opt,name=server,proto3" json:"server,omitempty"`
 	// resolvers find CNAME records and the zones' name servers. Each is HOST:PORT. The default is Cloudflare's public
 	// resolver for CLOUDFLARE, and otherwise the resolvers of the leader's host.
-	Resolvers     []string `protobuf:"bytes,5,rep,name=resolvers,proto3" json:"resolvers,omitempty"`
+	Resolvers []string `protobuf:"bytes,5,rep,name=resolvers,proto3" json:"resolvers,omitempty"`
+	// publish selects the hosts of routes whose A and AAAA records the cluster maintains. A leading "*." matches one
+	// label, and the wildcard host itself.
+	Publish       []string `protobuf:"bytes,20,rep,name=publish,proto3" json:"publish,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -816,6 +819,13 @@ func (x *ACMEDNS) GetServer() string {
 func (x *ACMEDNS) GetResolvers() []string {
 	if x != nil {
 		return x.Resolvers
+	}
+	return nil
+}
+
+func (x *ACMEDNS) GetPublish() []string {
+	if x != nil {
+		return x.Publish
 	}
 	return nil
 }
@@ -905,9 +915,12 @@ type ClusterSecrets struct {
 	// backup_key_index is the log index of the last replacement of backup_key, or 0.
 	BackupKeyIndex uint64 `protobuf:"varint,98,opt,name=backup_key_index,json=backupKeyIndex,proto3" json:"backup_key_index,omitempty"`
 	// data_restore is set from the restore of a cluster until its volumes and images are restored.
-	DataRestore   *DataRestore `protobuf:"bytes,110,opt,name=data_restore,json=dataRestore,proto3" json:"data_restore,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	DataRestore *DataRestore `protobuf:"bytes,110,opt,name=data_restore,json=dataRestore,proto3" json:"data_restore,omitempty"`
+	// published_hosts maps each host that may have address records of the cluster to its current error, or to "". A host
+	// is added before its first record, and is deleted after its last.
+	PublishedHosts map[string]string `protobuf:"bytes,130,rep,name=published_hosts,json=publishedHosts,proto3" json:"published_hosts,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *ClusterSecrets) Reset() {
@@ -1041,6 +1054,13 @@ func (x *ClusterSecrets) GetBackupKeyIndex() uint64 {
 func (x *ClusterSecrets) GetDataRestore() *DataRestore {
 	if x != nil {
 		return x.DataRestore
+	}
+	return nil
+}
+
+func (x *ClusterSecrets) GetPublishedHosts() map[string]string {
+	if x != nil {
+		return x.PublishedHosts
 	}
 	return nil
 }
@@ -1328,13 +1348,14 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\aprofile\x18\x04 \x01(\tB\x04\xe0\xf9\x18\x04R\aprofile\x12#\n" +
 	"\n" +
 	"eab_secret\x18\x05 \x01(\tB\x04\xe0\xf9\x18\x04R\teabSecret\x12+\n" +
-	"\x03dns\x18\x06 \x01(\v2\x13.cluster.v1.ACMEDNSB\x04\xe0\xf9\x18\x04R\x03dns\"\xfc\x01\n" +
+	"\x03dns\x18\x06 \x01(\v2\x13.cluster.v1.ACMEDNSB\x04\xe0\xf9\x18\x04R\x03dns\"\x9c\x02\n" +
 	"\aACMEDNS\x128\n" +
 	"\bprovider\x18\x01 \x01(\x0e2\x1c.cluster.v1.ACMEDNS.ProviderR\bprovider\x12\x16\n" +
 	"\x06secret\x18\x02 \x01(\tR\x06secret\x12\x14\n" +
 	"\x05zones\x18\x03 \x03(\tR\x05zones\x12\x16\n" +
 	"\x06server\x18\x04 \x01(\tR\x06server\x12\x1c\n" +
-	"\tresolvers\x18\x05 \x03(\tR\tresolvers\"S\n" +
+	"\tresolvers\x18\x05 \x03(\tR\tresolvers\x12\x1e\n" +
+	"\apublish\x18\x14 \x03(\tB\x04\xe0\xf9\x18\x05R\apublish\"S\n" +
 	"\bProvider\x12\x18\n" +
 	"\x14PROVIDER_UNSPECIFIED\x10\x00\x12\x14\n" +
 	"\x10PROVIDER_RFC2136\x10\x01\x12\x17\n" +
@@ -1342,7 +1363,7 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\vRemovedNode\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x129\n" +
 	"\n" +
-	"expires_at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\texpiresAt\"\xe2\x05\n" +
+	"expires_at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\texpiresAt\"\x85\a\n" +
 	"\x0eClusterSecrets\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\x04R\aversion\x12#\n" +
 	"\vroot_ca_key\x18\x02 \x01(\fB\x03\x80\x01\x01R\trootCaKey\x120\n" +
@@ -1363,7 +1384,11 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"backup_key\x18` \x01(\fB\a\xe0\xf9\x18\x04\x80\x01\x01R\tbackupKey\x125\n" +
 	"\x12former_backup_keys\x18a \x03(\fB\a\xe0\xf9\x18\x05\x80\x01\x01R\x10formerBackupKeys\x12.\n" +
 	"\x10backup_key_index\x18b \x01(\x04B\x04\xe0\xf9\x18\x05R\x0ebackupKeyIndex\x12@\n" +
-	"\fdata_restore\x18n \x01(\v2\x17.cluster.v1.DataRestoreB\x04\xe0\xf9\x18\x04R\vdataRestore\"\xaf\x01\n" +
+	"\fdata_restore\x18n \x01(\v2\x17.cluster.v1.DataRestoreB\x04\xe0\xf9\x18\x04R\vdataRestore\x12^\n" +
+	"\x0fpublished_hosts\x18\x82\x01 \x03(\v2..cluster.v1.ClusterSecrets.PublishedHostsEntryB\x04\xe0\xf9\x18\x05R\x0epublishedHosts\x1aA\n" +
+	"\x13PublishedHostsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xaf\x01\n" +
 	"\vDataRestore\x12.\n" +
 	"\x06origin\x18\x01 \x01(\v2\x16.cluster.v1.BackupSpecR\x06origin\x12\"\n" +
 	"\n" +
@@ -1400,7 +1425,7 @@ func file_cluster_v1_cluster_proto_rawDescGZIP() []byte {
 
 var (
 	file_cluster_v1_cluster_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-	file_cluster_v1_cluster_proto_msgTypes  = make([]protoimpl.MessageInfo, 14)
+	file_cluster_v1_cluster_proto_msgTypes  = make([]protoimpl.MessageInfo, 15)
 	file_cluster_v1_cluster_proto_goTypes   = []any{
 		ACMEDNS_Provider(0),           // 0: cluster.v1.ACMEDNS.Provider
 		(*Cluster)(nil),               // 1: cluster.v1.Cluster
@@ -1417,50 +1442,52 @@ var (
 		(*TokenKeys)(nil),             // 12: cluster.v1.TokenKeys
 		nil,                           // 13: cluster.v1.ExternalCA.OptionsEntry
 		nil,                           // 14: cluster.v1.ClusterSpec.LabelsEntry
-		(*timestamppb.Timestamp)(nil), // 15: google.protobuf.Timestamp
-		(*BackupSchedule)(nil),        // 16: cluster.v1.BackupSchedule
-		(*Recovery)(nil),              // 17: cluster.v1.Recovery
-		(*durationpb.Duration)(nil),   // 18: google.protobuf.Duration
-		(*OIDC)(nil),                  // 19: cluster.v1.OIDC
-		(*BackupSpec)(nil),            // 20: cluster.v1.BackupSpec
-		(*NodeImage)(nil),             // 21: cluster.v1.NodeImage
+		nil,                           // 15: cluster.v1.ClusterSecrets.PublishedHostsEntry
+		(*timestamppb.Timestamp)(nil), // 16: google.protobuf.Timestamp
+		(*BackupSchedule)(nil),        // 17: cluster.v1.BackupSchedule
+		(*Recovery)(nil),              // 18: cluster.v1.Recovery
+		(*durationpb.Duration)(nil),   // 19: google.protobuf.Duration
+		(*OIDC)(nil),                  // 20: cluster.v1.OIDC
+		(*BackupSpec)(nil),            // 21: cluster.v1.BackupSpec
+		(*NodeImage)(nil),             // 22: cluster.v1.NodeImage
 	}
 )
 
 var file_cluster_v1_cluster_proto_depIdxs = []int32{
-	15, // 0: cluster.v1.Cluster.created_at:type_name -> google.protobuf.Timestamp
-	15, // 1: cluster.v1.Cluster.updated_at:type_name -> google.protobuf.Timestamp
+	16, // 0: cluster.v1.Cluster.created_at:type_name -> google.protobuf.Timestamp
+	16, // 1: cluster.v1.Cluster.updated_at:type_name -> google.protobuf.Timestamp
 	5,  // 2: cluster.v1.Cluster.spec:type_name -> cluster.v1.ClusterSpec
 	2,  // 3: cluster.v1.Cluster.root_rotation:type_name -> cluster.v1.RootRotation
-	16, // 4: cluster.v1.Cluster.backups:type_name -> cluster.v1.BackupSchedule
-	17, // 5: cluster.v1.Cluster.recovery:type_name -> cluster.v1.Recovery
-	15, // 6: cluster.v1.Cluster.spent_id_tokens:type_name -> google.protobuf.Timestamp
+	17, // 4: cluster.v1.Cluster.backups:type_name -> cluster.v1.BackupSchedule
+	18, // 5: cluster.v1.Cluster.recovery:type_name -> cluster.v1.Recovery
+	16, // 6: cluster.v1.Cluster.spent_id_tokens:type_name -> google.protobuf.Timestamp
 	8,  // 7: cluster.v1.Cluster.removed_nodes:type_name -> cluster.v1.RemovedNode
-	18, // 8: cluster.v1.Cluster.longest_cert_expiry:type_name -> google.protobuf.Duration
+	19, // 8: cluster.v1.Cluster.longest_cert_expiry:type_name -> google.protobuf.Duration
 	4,  // 9: cluster.v1.Cluster.addr_pools:type_name -> cluster.v1.AddrPool
 	13, // 10: cluster.v1.ExternalCA.options:type_name -> cluster.v1.ExternalCA.OptionsEntry
-	18, // 11: cluster.v1.ClusterSpec.heartbeat_period:type_name -> google.protobuf.Duration
-	18, // 12: cluster.v1.ClusterSpec.cert_expiry:type_name -> google.protobuf.Duration
+	19, // 11: cluster.v1.ClusterSpec.heartbeat_period:type_name -> google.protobuf.Duration
+	19, // 12: cluster.v1.ClusterSpec.cert_expiry:type_name -> google.protobuf.Duration
 	3,  // 13: cluster.v1.ClusterSpec.external_cas:type_name -> cluster.v1.ExternalCA
-	19, // 14: cluster.v1.ClusterSpec.oidc:type_name -> cluster.v1.OIDC
-	18, // 15: cluster.v1.ClusterSpec.dead_manager_timeout:type_name -> google.protobuf.Duration
+	20, // 14: cluster.v1.ClusterSpec.oidc:type_name -> cluster.v1.OIDC
+	19, // 15: cluster.v1.ClusterSpec.dead_manager_timeout:type_name -> google.protobuf.Duration
 	14, // 16: cluster.v1.ClusterSpec.labels:type_name -> cluster.v1.ClusterSpec.LabelsEntry
 	6,  // 17: cluster.v1.ClusterSpec.acme:type_name -> cluster.v1.ACME
 	7,  // 18: cluster.v1.ACME.dns:type_name -> cluster.v1.ACMEDNS
 	0,  // 19: cluster.v1.ACMEDNS.provider:type_name -> cluster.v1.ACMEDNS.Provider
-	15, // 20: cluster.v1.RemovedNode.expires_at:type_name -> google.protobuf.Timestamp
-	15, // 21: cluster.v1.ClusterSecrets.gossip_keys_at:type_name -> google.protobuf.Timestamp
+	16, // 20: cluster.v1.RemovedNode.expires_at:type_name -> google.protobuf.Timestamp
+	16, // 21: cluster.v1.ClusterSecrets.gossip_keys_at:type_name -> google.protobuf.Timestamp
 	11, // 22: cluster.v1.ClusterSecrets.route_keys:type_name -> cluster.v1.RouteKeys
 	12, // 23: cluster.v1.ClusterSecrets.token_keys:type_name -> cluster.v1.TokenKeys
 	10, // 24: cluster.v1.ClusterSecrets.data_restore:type_name -> cluster.v1.DataRestore
-	20, // 25: cluster.v1.DataRestore.origin:type_name -> cluster.v1.BackupSpec
-	21, // 26: cluster.v1.DataRestore.images:type_name -> cluster.v1.NodeImage
-	15, // 27: cluster.v1.TokenKeys.previous_until:type_name -> google.protobuf.Timestamp
-	28, // [28:28] is the sub-list for method output_type
-	28, // [28:28] is the sub-list for method input_type
-	28, // [28:28] is the sub-list for extension type_name
-	28, // [28:28] is the sub-list for extension extendee
-	0,  // [0:28] is the sub-list for field type_name
+	15, // 25: cluster.v1.ClusterSecrets.published_hosts:type_name -> cluster.v1.ClusterSecrets.PublishedHostsEntry
+	21, // 26: cluster.v1.DataRestore.origin:type_name -> cluster.v1.BackupSpec
+	22, // 27: cluster.v1.DataRestore.images:type_name -> cluster.v1.NodeImage
+	16, // 28: cluster.v1.TokenKeys.previous_until:type_name -> google.protobuf.Timestamp
+	29, // [29:29] is the sub-list for method output_type
+	29, // [29:29] is the sub-list for method input_type
+	29, // [29:29] is the sub-list for extension type_name
+	29, // [29:29] is the sub-list for extension extendee
+	0,  // [0:29] is the sub-list for field type_name
 }
 
 func init() { file_cluster_v1_cluster_proto_init() }
@@ -1478,7 +1505,7 @@ func file_cluster_v1_cluster_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_cluster_v1_cluster_proto_rawDesc), len(file_cluster_v1_cluster_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   14,
+			NumMessages:   15,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -3288,7 +3288,10 @@ type Settings struct {
 	// rehearsal_started_at is set if the cluster is a rehearsal.
 	RehearsalStartedAt *timestamppb.Timestamp `protobuf:"bytes,160,opt,name=rehearsal_started_at,json=rehearsalStartedAt,proto3" json:"rehearsal_started_at,omitempty"`
 	// deny_egress blocks the node's containers from other hosts. All networks are then internal too.
-	DenyEgress    bool `protobuf:"varint,161,opt,name=deny_egress,json=denyEgress,proto3" json:"deny_egress,omitempty"`
+	DenyEgress bool `protobuf:"varint,161,opt,name=deny_egress,json=denyEgress,proto3" json:"deny_egress,omitempty"`
+	// dns_linger is how long clients may still resolve a route's host to a node that has announced its departure. It is
+	// unset if the cluster publishes no address records.
+	DnsLinger     *durationpb.Duration `protobuf:"bytes,230,opt,name=dns_linger,json=dnsLinger,proto3" json:"dns_linger,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3475,6 +3478,13 @@ func (x *Settings) GetDenyEgress() bool {
 		return x.DenyEgress
 	}
 	return false
+}
+
+func (x *Settings) GetDnsLinger() *durationpb.Duration {
+	if x != nil {
+		return x.DnsLinger
+	}
+	return nil
 }
 
 // ImageSource lists the other nodes that store an image.
@@ -3894,7 +3904,7 @@ const file_dispatch_v1_dispatch_proto_rawDesc = "" +
 	"\tencrypted\x18\a \x01(\bR\tencrypted\x1a:\n" +
 	"\fOptionsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x83\a\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xbe\a\n" +
 	"\bSettings\x12\x1d\n" +
 	"\n" +
 	"self_index\x18\x01 \x01(\rR\tselfIndex\x120\n" +
@@ -3923,7 +3933,9 @@ const file_dispatch_v1_dispatch_proto_rawDesc = "" +
 	"\x0ftrusted_proxies\x18\x96\x01 \x03(\tR\x0etrustedProxies\x12M\n" +
 	"\x14rehearsal_started_at\x18\xa0\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x12rehearsalStartedAt\x12 \n" +
 	"\vdeny_egress\x18\xa1\x01 \x01(\bR\n" +
-	"denyEgress\"\x93\x01\n" +
+	"denyEgress\x129\n" +
+	"\n" +
+	"dns_linger\x18\xe6\x01 \x01(\v2\x19.google.protobuf.DurationR\tdnsLinger\"\x93\x01\n" +
 	"\vImageSource\x12\x14\n" +
 	"\x05image\x18\x01 \x01(\tR\x05image\x12\x16\n" +
 	"\x06digest\x18\x02 \x01(\tR\x06digest\x12\x14\n" +
@@ -4098,20 +4110,21 @@ var file_dispatch_v1_dispatch_proto_depIdxs = []int32{
 	57, // 72: dispatch.v1.Settings.volumes:type_name -> cluster.v1.Volume
 	58, // 73: dispatch.v1.Settings.endpoints:type_name -> cluster.v1.NodeEndpoint
 	59, // 74: dispatch.v1.Settings.rehearsal_started_at:type_name -> google.protobuf.Timestamp
-	60, // 75: dispatch.v1.LogSubscription.options:type_name -> logs.v1.LogOptions
-	7,  // 76: dispatch.v1.DispatcherService.Session:input_type -> dispatch.v1.SessionRequest
-	2,  // 77: dispatch.v1.InventoryService.FindImageUsers:input_type -> dispatch.v1.FindImageUsersRequest
-	4,  // 78: dispatch.v1.InventoryService.FindVolumeData:input_type -> dispatch.v1.FindVolumeDataRequest
-	0,  // 79: dispatch.v1.InventoryService.FetchFile:input_type -> dispatch.v1.FetchFileRequest
-	8,  // 80: dispatch.v1.DispatcherService.Session:output_type -> dispatch.v1.SessionResponse
-	3,  // 81: dispatch.v1.InventoryService.FindImageUsers:output_type -> dispatch.v1.FindImageUsersResponse
-	5,  // 82: dispatch.v1.InventoryService.FindVolumeData:output_type -> dispatch.v1.FindVolumeDataResponse
-	1,  // 83: dispatch.v1.InventoryService.FetchFile:output_type -> dispatch.v1.FetchFileResponse
-	80, // [80:84] is the sub-list for method output_type
-	76, // [76:80] is the sub-list for method input_type
-	76, // [76:76] is the sub-list for extension type_name
-	76, // [76:76] is the sub-list for extension extendee
-	0,  // [0:76] is the sub-list for field type_name
+	50, // 75: dispatch.v1.Settings.dns_linger:type_name -> google.protobuf.Duration
+	60, // 76: dispatch.v1.LogSubscription.options:type_name -> logs.v1.LogOptions
+	7,  // 77: dispatch.v1.DispatcherService.Session:input_type -> dispatch.v1.SessionRequest
+	2,  // 78: dispatch.v1.InventoryService.FindImageUsers:input_type -> dispatch.v1.FindImageUsersRequest
+	4,  // 79: dispatch.v1.InventoryService.FindVolumeData:input_type -> dispatch.v1.FindVolumeDataRequest
+	0,  // 80: dispatch.v1.InventoryService.FetchFile:input_type -> dispatch.v1.FetchFileRequest
+	8,  // 81: dispatch.v1.DispatcherService.Session:output_type -> dispatch.v1.SessionResponse
+	3,  // 82: dispatch.v1.InventoryService.FindImageUsers:output_type -> dispatch.v1.FindImageUsersResponse
+	5,  // 83: dispatch.v1.InventoryService.FindVolumeData:output_type -> dispatch.v1.FindVolumeDataResponse
+	1,  // 84: dispatch.v1.InventoryService.FetchFile:output_type -> dispatch.v1.FetchFileResponse
+	81, // [81:85] is the sub-list for method output_type
+	77, // [77:81] is the sub-list for method input_type
+	77, // [77:77] is the sub-list for extension type_name
+	77, // [77:77] is the sub-list for extension extendee
+	0,  // [0:77] is the sub-list for field type_name
 }
 
 func init() { file_dispatch_v1_dispatch_proto_init() }

@@ -179,6 +179,7 @@ type Change struct {
 	//	*Change_DeleteEndpoint
 	//	*Change_CreateRouteKeys
 	//	*Change_SetCertificate
+	//	*Change_SetPublishedHost
 	//	*Change_ChangeStack
 	//	*Change_SweepStack
 	//	*Change_WriteVolatile
@@ -681,6 +682,15 @@ func (x *Change) GetSetCertificate() *SetCertificate {
 	return nil
 }
 
+func (x *Change) GetSetPublishedHost() *SetPublishedHost {
+	if x != nil {
+		if x, ok := x.Kind.(*Change_SetPublishedHost); ok {
+			return x.SetPublishedHost
+		}
+	}
+	return nil
+}
+
 func (x *Change) GetChangeStack() *ChangeStack {
 	if x != nil {
 		if x, ok := x.Kind.(*Change_ChangeStack); ok {
@@ -975,6 +985,10 @@ type Change_SetCertificate struct {
 	SetCertificate *SetCertificate `protobuf:"bytes,211,opt,name=set_certificate,json=setCertificate,proto3,oneof"`
 }
 
+type Change_SetPublishedHost struct {
+	SetPublishedHost *SetPublishedHost `protobuf:"bytes,430,opt,name=set_published_host,json=setPublishedHost,proto3,oneof"`
+}
+
 type Change_ChangeStack struct {
 	ChangeStack *ChangeStack `protobuf:"bytes,28,opt,name=change_stack,json=changeStack,proto3,oneof"`
 }
@@ -1116,6 +1130,8 @@ func (*Change_CreateRouteKeys) isChange_Kind() {}
 
 func (*Change_SetCertificate) isChange_Kind() {}
 
+func (*Change_SetPublishedHost) isChange_Kind() {}
+
 func (*Change_ChangeStack) isChange_Kind() {}
 
 func (*Change_SweepStack) isChange_Kind() {}
@@ -1135,6 +1151,67 @@ func (*Change_CreateBackupKey) isChange_Kind() {}
 func (*Change_PutBackupSet) isChange_Kind() {}
 
 func (*Change_Note) isChange_Kind() {}
+
+// SetPublishedHost sets or deletes an entry of ClusterSecrets.published_hosts.
+type SetPublishedHost struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Host          string                 `protobuf:"bytes,1,opt,name=host,proto3" json:"host,omitempty"`
+	Err           string                 `protobuf:"bytes,2,opt,name=err,proto3" json:"err,omitempty"`
+	Delete        bool                   `protobuf:"varint,3,opt,name=delete,proto3" json:"delete,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SetPublishedHost) Reset() {
+	*x = SetPublishedHost{}
+	mi := &file_raft_v1_command_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SetPublishedHost) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SetPublishedHost) ProtoMessage() {}
+
+func (x *SetPublishedHost) ProtoReflect() protoreflect.Message {
+	mi := &file_raft_v1_command_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SetPublishedHost.ProtoReflect.Descriptor instead.
+func (*SetPublishedHost) Descriptor() ([]byte, []int) {
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *SetPublishedHost) GetHost() string {
+	if x != nil {
+		return x.Host
+	}
+	return ""
+}
+
+func (x *SetPublishedHost) GetErr() string {
+	if x != nil {
+		return x.Err
+	}
+	return ""
+}
+
+func (x *SetPublishedHost) GetDelete() bool {
+	if x != nil {
+		return x.Delete
+	}
+	return false
+}
 
 // CreateCluster bootstraps the cluster and its secrets. It is rejected if the cluster already exists.
 type CreateCluster struct {
@@ -1158,7 +1235,7 @@ type CreateCluster struct {
 
 func (x *CreateCluster) Reset() {
 	*x = CreateCluster{}
-	mi := &file_raft_v1_command_proto_msgTypes[2]
+	mi := &file_raft_v1_command_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1170,7 +1247,7 @@ func (x *CreateCluster) String() string {
 func (*CreateCluster) ProtoMessage() {}
 
 func (x *CreateCluster) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[2]
+	mi := &file_raft_v1_command_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1183,7 +1260,7 @@ func (x *CreateCluster) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateCluster.ProtoReflect.Descriptor instead.
 func (*CreateCluster) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{2}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *CreateCluster) GetId() string {
@@ -1277,7 +1354,7 @@ type RaiseFormat struct {
 
 func (x *RaiseFormat) Reset() {
 	*x = RaiseFormat{}
-	mi := &file_raft_v1_command_proto_msgTypes[3]
+	mi := &file_raft_v1_command_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1289,7 +1366,7 @@ func (x *RaiseFormat) String() string {
 func (*RaiseFormat) ProtoMessage() {}
 
 func (x *RaiseFormat) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[3]
+	mi := &file_raft_v1_command_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1302,7 +1379,7 @@ func (x *RaiseFormat) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaiseFormat.ProtoReflect.Descriptor instead.
 func (*RaiseFormat) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{3}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *RaiseFormat) GetFormat() uint32 {
@@ -1332,7 +1409,7 @@ type PutClusterSpec struct {
 
 func (x *PutClusterSpec) Reset() {
 	*x = PutClusterSpec{}
-	mi := &file_raft_v1_command_proto_msgTypes[4]
+	mi := &file_raft_v1_command_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1344,7 +1421,7 @@ func (x *PutClusterSpec) String() string {
 func (*PutClusterSpec) ProtoMessage() {}
 
 func (x *PutClusterSpec) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[4]
+	mi := &file_raft_v1_command_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1357,7 +1434,7 @@ func (x *PutClusterSpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutClusterSpec.ProtoReflect.Descriptor instead.
 func (*PutClusterSpec) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{4}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *PutClusterSpec) GetVersion() uint64 {
@@ -1392,7 +1469,7 @@ type PutTokenKeys struct {
 
 func (x *PutTokenKeys) Reset() {
 	*x = PutTokenKeys{}
-	mi := &file_raft_v1_command_proto_msgTypes[5]
+	mi := &file_raft_v1_command_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1404,7 +1481,7 @@ func (x *PutTokenKeys) String() string {
 func (*PutTokenKeys) ProtoMessage() {}
 
 func (x *PutTokenKeys) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[5]
+	mi := &file_raft_v1_command_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1417,7 +1494,7 @@ func (x *PutTokenKeys) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutTokenKeys.ProtoReflect.Descriptor instead.
 func (*PutTokenKeys) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{5}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *PutTokenKeys) GetVersion() uint64 {
@@ -1445,7 +1522,7 @@ type RotateJoinSecret struct {
 
 func (x *RotateJoinSecret) Reset() {
 	*x = RotateJoinSecret{}
-	mi := &file_raft_v1_command_proto_msgTypes[6]
+	mi := &file_raft_v1_command_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1457,7 +1534,7 @@ func (x *RotateJoinSecret) String() string {
 func (*RotateJoinSecret) ProtoMessage() {}
 
 func (x *RotateJoinSecret) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[6]
+	mi := &file_raft_v1_command_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1470,7 +1547,7 @@ func (x *RotateJoinSecret) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateJoinSecret.ProtoReflect.Descriptor instead.
 func (*RotateJoinSecret) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{6}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *RotateJoinSecret) GetRole() v12.NodeRole {
@@ -1499,7 +1576,7 @@ type RotateGossipKeys struct {
 
 func (x *RotateGossipKeys) Reset() {
 	*x = RotateGossipKeys{}
-	mi := &file_raft_v1_command_proto_msgTypes[7]
+	mi := &file_raft_v1_command_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1511,7 +1588,7 @@ func (x *RotateGossipKeys) String() string {
 func (*RotateGossipKeys) ProtoMessage() {}
 
 func (x *RotateGossipKeys) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[7]
+	mi := &file_raft_v1_command_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1524,7 +1601,7 @@ func (x *RotateGossipKeys) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateGossipKeys.ProtoReflect.Descriptor instead.
 func (*RotateGossipKeys) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{7}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *RotateGossipKeys) GetVersion() uint64 {
@@ -1556,7 +1633,7 @@ type StartRootRotation struct {
 
 func (x *StartRootRotation) Reset() {
 	*x = StartRootRotation{}
-	mi := &file_raft_v1_command_proto_msgTypes[8]
+	mi := &file_raft_v1_command_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1568,7 +1645,7 @@ func (x *StartRootRotation) String() string {
 func (*StartRootRotation) ProtoMessage() {}
 
 func (x *StartRootRotation) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[8]
+	mi := &file_raft_v1_command_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1581,7 +1658,7 @@ func (x *StartRootRotation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartRootRotation.ProtoReflect.Descriptor instead.
 func (*StartRootRotation) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{8}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *StartRootRotation) GetVersion() uint64 {
@@ -1624,7 +1701,7 @@ type FinishRootRotation struct {
 
 func (x *FinishRootRotation) Reset() {
 	*x = FinishRootRotation{}
-	mi := &file_raft_v1_command_proto_msgTypes[9]
+	mi := &file_raft_v1_command_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1636,7 +1713,7 @@ func (x *FinishRootRotation) String() string {
 func (*FinishRootRotation) ProtoMessage() {}
 
 func (x *FinishRootRotation) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[9]
+	mi := &file_raft_v1_command_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1649,7 +1726,7 @@ func (x *FinishRootRotation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishRootRotation.ProtoReflect.Descriptor instead.
 func (*FinishRootRotation) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{9}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *FinishRootRotation) GetWorkerSecret() string {
@@ -1681,7 +1758,7 @@ type CreateNetwork struct {
 
 func (x *CreateNetwork) Reset() {
 	*x = CreateNetwork{}
-	mi := &file_raft_v1_command_proto_msgTypes[10]
+	mi := &file_raft_v1_command_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1693,7 +1770,7 @@ func (x *CreateNetwork) String() string {
 func (*CreateNetwork) ProtoMessage() {}
 
 func (x *CreateNetwork) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[10]
+	mi := &file_raft_v1_command_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1706,7 +1783,7 @@ func (x *CreateNetwork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateNetwork.ProtoReflect.Descriptor instead.
 func (*CreateNetwork) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{10}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *CreateNetwork) GetId() string {
@@ -1748,7 +1825,7 @@ type DeleteNetwork struct {
 
 func (x *DeleteNetwork) Reset() {
 	*x = DeleteNetwork{}
-	mi := &file_raft_v1_command_proto_msgTypes[11]
+	mi := &file_raft_v1_command_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1760,7 +1837,7 @@ func (x *DeleteNetwork) String() string {
 func (*DeleteNetwork) ProtoMessage() {}
 
 func (x *DeleteNetwork) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[11]
+	mi := &file_raft_v1_command_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1773,7 +1850,7 @@ func (x *DeleteNetwork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteNetwork.ProtoReflect.Descriptor instead.
 func (*DeleteNetwork) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{11}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *DeleteNetwork) GetId() string {
@@ -1800,7 +1877,7 @@ type PutFile struct {
 
 func (x *PutFile) Reset() {
 	*x = PutFile{}
-	mi := &file_raft_v1_command_proto_msgTypes[12]
+	mi := &file_raft_v1_command_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1812,7 +1889,7 @@ func (x *PutFile) String() string {
 func (*PutFile) ProtoMessage() {}
 
 func (x *PutFile) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[12]
+	mi := &file_raft_v1_command_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1825,7 +1902,7 @@ func (x *PutFile) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutFile.ProtoReflect.Descriptor instead.
 func (*PutFile) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{12}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *PutFile) GetId() string {
@@ -1874,7 +1951,7 @@ type DeleteFile struct {
 
 func (x *DeleteFile) Reset() {
 	*x = DeleteFile{}
-	mi := &file_raft_v1_command_proto_msgTypes[13]
+	mi := &file_raft_v1_command_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1886,7 +1963,7 @@ func (x *DeleteFile) String() string {
 func (*DeleteFile) ProtoMessage() {}
 
 func (x *DeleteFile) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[13]
+	mi := &file_raft_v1_command_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1899,7 +1976,7 @@ func (x *DeleteFile) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteFile.ProtoReflect.Descriptor instead.
 func (*DeleteFile) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{13}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *DeleteFile) GetId() string {
@@ -1921,7 +1998,7 @@ type PutUser struct {
 
 func (x *PutUser) Reset() {
 	*x = PutUser{}
-	mi := &file_raft_v1_command_proto_msgTypes[14]
+	mi := &file_raft_v1_command_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1933,7 +2010,7 @@ func (x *PutUser) String() string {
 func (*PutUser) ProtoMessage() {}
 
 func (x *PutUser) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[14]
+	mi := &file_raft_v1_command_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1946,7 +2023,7 @@ func (x *PutUser) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutUser.ProtoReflect.Descriptor instead.
 func (*PutUser) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{14}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *PutUser) GetUser() *v12.User {
@@ -1966,7 +2043,7 @@ type DeleteUser struct {
 
 func (x *DeleteUser) Reset() {
 	*x = DeleteUser{}
-	mi := &file_raft_v1_command_proto_msgTypes[15]
+	mi := &file_raft_v1_command_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1978,7 +2055,7 @@ func (x *DeleteUser) String() string {
 func (*DeleteUser) ProtoMessage() {}
 
 func (x *DeleteUser) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[15]
+	mi := &file_raft_v1_command_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1991,7 +2068,7 @@ func (x *DeleteUser) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteUser.ProtoReflect.Descriptor instead.
 func (*DeleteUser) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{15}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *DeleteUser) GetName() string {
@@ -2014,7 +2091,7 @@ type PutBackupSpec struct {
 
 func (x *PutBackupSpec) Reset() {
 	*x = PutBackupSpec{}
-	mi := &file_raft_v1_command_proto_msgTypes[16]
+	mi := &file_raft_v1_command_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2026,7 +2103,7 @@ func (x *PutBackupSpec) String() string {
 func (*PutBackupSpec) ProtoMessage() {}
 
 func (x *PutBackupSpec) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[16]
+	mi := &file_raft_v1_command_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2039,7 +2116,7 @@ func (x *PutBackupSpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutBackupSpec.ProtoReflect.Descriptor instead.
 func (*PutBackupSpec) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{16}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *PutBackupSpec) GetSpec() *v12.BackupSpec {
@@ -2069,7 +2146,7 @@ type RecordBackup struct {
 
 func (x *RecordBackup) Reset() {
 	*x = RecordBackup{}
-	mi := &file_raft_v1_command_proto_msgTypes[17]
+	mi := &file_raft_v1_command_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2081,7 +2158,7 @@ func (x *RecordBackup) String() string {
 func (*RecordBackup) ProtoMessage() {}
 
 func (x *RecordBackup) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[17]
+	mi := &file_raft_v1_command_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2094,7 +2171,7 @@ func (x *RecordBackup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordBackup.ProtoReflect.Descriptor instead.
 func (*RecordBackup) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{17}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *RecordBackup) GetVersion() uint64 {
@@ -2128,7 +2205,7 @@ type CreateBackupKey struct {
 
 func (x *CreateBackupKey) Reset() {
 	*x = CreateBackupKey{}
-	mi := &file_raft_v1_command_proto_msgTypes[18]
+	mi := &file_raft_v1_command_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2140,7 +2217,7 @@ func (x *CreateBackupKey) String() string {
 func (*CreateBackupKey) ProtoMessage() {}
 
 func (x *CreateBackupKey) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[18]
+	mi := &file_raft_v1_command_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2153,7 +2230,7 @@ func (x *CreateBackupKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateBackupKey.ProtoReflect.Descriptor instead.
 func (*CreateBackupKey) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{18}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *CreateBackupKey) GetKey() []byte {
@@ -2173,7 +2250,7 @@ type PutBackupSet struct {
 
 func (x *PutBackupSet) Reset() {
 	*x = PutBackupSet{}
-	mi := &file_raft_v1_command_proto_msgTypes[19]
+	mi := &file_raft_v1_command_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2185,7 +2262,7 @@ func (x *PutBackupSet) String() string {
 func (*PutBackupSet) ProtoMessage() {}
 
 func (x *PutBackupSet) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[19]
+	mi := &file_raft_v1_command_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2198,7 +2275,7 @@ func (x *PutBackupSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutBackupSet.ProtoReflect.Descriptor instead.
 func (*PutBackupSet) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{19}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *PutBackupSet) GetSet() *v12.BackupSet {
@@ -2218,7 +2295,7 @@ type CreateRouteKeys struct {
 
 func (x *CreateRouteKeys) Reset() {
 	*x = CreateRouteKeys{}
-	mi := &file_raft_v1_command_proto_msgTypes[20]
+	mi := &file_raft_v1_command_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2230,7 +2307,7 @@ func (x *CreateRouteKeys) String() string {
 func (*CreateRouteKeys) ProtoMessage() {}
 
 func (x *CreateRouteKeys) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[20]
+	mi := &file_raft_v1_command_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2243,7 +2320,7 @@ func (x *CreateRouteKeys) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateRouteKeys.ProtoReflect.Descriptor instead.
 func (*CreateRouteKeys) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{20}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *CreateRouteKeys) GetKeys() *v12.RouteKeys {
@@ -2269,7 +2346,7 @@ type SetCertificate struct {
 
 func (x *SetCertificate) Reset() {
 	*x = SetCertificate{}
-	mi := &file_raft_v1_command_proto_msgTypes[21]
+	mi := &file_raft_v1_command_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2281,7 +2358,7 @@ func (x *SetCertificate) String() string {
 func (*SetCertificate) ProtoMessage() {}
 
 func (x *SetCertificate) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[21]
+	mi := &file_raft_v1_command_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2294,7 +2371,7 @@ func (x *SetCertificate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetCertificate.ProtoReflect.Descriptor instead.
 func (*SetCertificate) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{21}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *SetCertificate) GetHost() string {
@@ -2356,7 +2433,7 @@ type SetRecovery struct {
 
 func (x *SetRecovery) Reset() {
 	*x = SetRecovery{}
-	mi := &file_raft_v1_command_proto_msgTypes[22]
+	mi := &file_raft_v1_command_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2368,7 +2445,7 @@ func (x *SetRecovery) String() string {
 func (*SetRecovery) ProtoMessage() {}
 
 func (x *SetRecovery) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[22]
+	mi := &file_raft_v1_command_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2381,7 +2458,7 @@ func (x *SetRecovery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetRecovery.ProtoReflect.Descriptor instead.
 func (*SetRecovery) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{22}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *SetRecovery) GetRecovery() *v12.Recovery {
@@ -2401,7 +2478,7 @@ type CancelVolumeOrders struct {
 
 func (x *CancelVolumeOrders) Reset() {
 	*x = CancelVolumeOrders{}
-	mi := &file_raft_v1_command_proto_msgTypes[23]
+	mi := &file_raft_v1_command_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2413,7 +2490,7 @@ func (x *CancelVolumeOrders) String() string {
 func (*CancelVolumeOrders) ProtoMessage() {}
 
 func (x *CancelVolumeOrders) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[23]
+	mi := &file_raft_v1_command_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2426,7 +2503,7 @@ func (x *CancelVolumeOrders) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelVolumeOrders.ProtoReflect.Descriptor instead.
 func (*CancelVolumeOrders) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{23}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{24}
 }
 
 // CreateVolume defines how nodes create a volume. It is rejected if the name is in use.
@@ -2441,7 +2518,7 @@ type CreateVolume struct {
 
 func (x *CreateVolume) Reset() {
 	*x = CreateVolume{}
-	mi := &file_raft_v1_command_proto_msgTypes[24]
+	mi := &file_raft_v1_command_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2453,7 +2530,7 @@ func (x *CreateVolume) String() string {
 func (*CreateVolume) ProtoMessage() {}
 
 func (x *CreateVolume) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[24]
+	mi := &file_raft_v1_command_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2466,7 +2543,7 @@ func (x *CreateVolume) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateVolume.ProtoReflect.Descriptor instead.
 func (*CreateVolume) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{24}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *CreateVolume) GetSpec() *v12.VolumeSpec {
@@ -2506,7 +2583,7 @@ type UpdateVolume struct {
 
 func (x *UpdateVolume) Reset() {
 	*x = UpdateVolume{}
-	mi := &file_raft_v1_command_proto_msgTypes[25]
+	mi := &file_raft_v1_command_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2518,7 +2595,7 @@ func (x *UpdateVolume) String() string {
 func (*UpdateVolume) ProtoMessage() {}
 
 func (x *UpdateVolume) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[25]
+	mi := &file_raft_v1_command_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2531,7 +2608,7 @@ func (x *UpdateVolume) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateVolume.ProtoReflect.Descriptor instead.
 func (*UpdateVolume) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{25}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *UpdateVolume) GetName() string {
@@ -2588,7 +2665,7 @@ type SetVolumeStatus struct {
 
 func (x *SetVolumeStatus) Reset() {
 	*x = SetVolumeStatus{}
-	mi := &file_raft_v1_command_proto_msgTypes[26]
+	mi := &file_raft_v1_command_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2600,7 +2677,7 @@ func (x *SetVolumeStatus) String() string {
 func (*SetVolumeStatus) ProtoMessage() {}
 
 func (x *SetVolumeStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[26]
+	mi := &file_raft_v1_command_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2613,7 +2690,7 @@ func (x *SetVolumeStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetVolumeStatus.ProtoReflect.Descriptor instead.
 func (*SetVolumeStatus) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{26}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *SetVolumeStatus) GetName() string {
@@ -2668,7 +2745,7 @@ type StartVolumeMove struct {
 
 func (x *StartVolumeMove) Reset() {
 	*x = StartVolumeMove{}
-	mi := &file_raft_v1_command_proto_msgTypes[27]
+	mi := &file_raft_v1_command_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2680,7 +2757,7 @@ func (x *StartVolumeMove) String() string {
 func (*StartVolumeMove) ProtoMessage() {}
 
 func (x *StartVolumeMove) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[27]
+	mi := &file_raft_v1_command_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2693,7 +2770,7 @@ func (x *StartVolumeMove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartVolumeMove.ProtoReflect.Descriptor instead.
 func (*StartVolumeMove) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{27}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *StartVolumeMove) GetNames() []string {
@@ -2724,7 +2801,7 @@ type AdvanceVolumeMove struct {
 
 func (x *AdvanceVolumeMove) Reset() {
 	*x = AdvanceVolumeMove{}
-	mi := &file_raft_v1_command_proto_msgTypes[28]
+	mi := &file_raft_v1_command_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2736,7 +2813,7 @@ func (x *AdvanceVolumeMove) String() string {
 func (*AdvanceVolumeMove) ProtoMessage() {}
 
 func (x *AdvanceVolumeMove) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[28]
+	mi := &file_raft_v1_command_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2749,7 +2826,7 @@ func (x *AdvanceVolumeMove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AdvanceVolumeMove.ProtoReflect.Descriptor instead.
 func (*AdvanceVolumeMove) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{28}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *AdvanceVolumeMove) GetId() string {
@@ -2790,7 +2867,7 @@ type PutVolumeRestores struct {
 
 func (x *PutVolumeRestores) Reset() {
 	*x = PutVolumeRestores{}
-	mi := &file_raft_v1_command_proto_msgTypes[29]
+	mi := &file_raft_v1_command_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2802,7 +2879,7 @@ func (x *PutVolumeRestores) String() string {
 func (*PutVolumeRestores) ProtoMessage() {}
 
 func (x *PutVolumeRestores) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[29]
+	mi := &file_raft_v1_command_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2815,7 +2892,7 @@ func (x *PutVolumeRestores) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutVolumeRestores.ProtoReflect.Descriptor instead.
 func (*PutVolumeRestores) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{29}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *PutVolumeRestores) GetItems() []*PutVolumeRestores_Item {
@@ -2835,7 +2912,7 @@ type SetDataRestore struct {
 
 func (x *SetDataRestore) Reset() {
 	*x = SetDataRestore{}
-	mi := &file_raft_v1_command_proto_msgTypes[30]
+	mi := &file_raft_v1_command_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2847,7 +2924,7 @@ func (x *SetDataRestore) String() string {
 func (*SetDataRestore) ProtoMessage() {}
 
 func (x *SetDataRestore) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[30]
+	mi := &file_raft_v1_command_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2860,7 +2937,7 @@ func (x *SetDataRestore) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetDataRestore.ProtoReflect.Descriptor instead.
 func (*SetDataRestore) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{30}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *SetDataRestore) GetRestore() *v12.DataRestore {
@@ -2882,7 +2959,7 @@ type ChooseVolumeCopy struct {
 
 func (x *ChooseVolumeCopy) Reset() {
 	*x = ChooseVolumeCopy{}
-	mi := &file_raft_v1_command_proto_msgTypes[31]
+	mi := &file_raft_v1_command_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2894,7 +2971,7 @@ func (x *ChooseVolumeCopy) String() string {
 func (*ChooseVolumeCopy) ProtoMessage() {}
 
 func (x *ChooseVolumeCopy) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[31]
+	mi := &file_raft_v1_command_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2907,7 +2984,7 @@ func (x *ChooseVolumeCopy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChooseVolumeCopy.ProtoReflect.Descriptor instead.
 func (*ChooseVolumeCopy) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{31}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *ChooseVolumeCopy) GetName() string {
@@ -2935,7 +3012,7 @@ type RemoveVolumeCopy struct {
 
 func (x *RemoveVolumeCopy) Reset() {
 	*x = RemoveVolumeCopy{}
-	mi := &file_raft_v1_command_proto_msgTypes[32]
+	mi := &file_raft_v1_command_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2947,7 +3024,7 @@ func (x *RemoveVolumeCopy) String() string {
 func (*RemoveVolumeCopy) ProtoMessage() {}
 
 func (x *RemoveVolumeCopy) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[32]
+	mi := &file_raft_v1_command_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2960,7 +3037,7 @@ func (x *RemoveVolumeCopy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveVolumeCopy.ProtoReflect.Descriptor instead.
 func (*RemoveVolumeCopy) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{32}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *RemoveVolumeCopy) GetName() string {
@@ -2988,7 +3065,7 @@ type RemoveVolume struct {
 
 func (x *RemoveVolume) Reset() {
 	*x = RemoveVolume{}
-	mi := &file_raft_v1_command_proto_msgTypes[33]
+	mi := &file_raft_v1_command_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3000,7 +3077,7 @@ func (x *RemoveVolume) String() string {
 func (*RemoveVolume) ProtoMessage() {}
 
 func (x *RemoveVolume) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[33]
+	mi := &file_raft_v1_command_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3013,7 +3090,7 @@ func (x *RemoveVolume) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveVolume.ProtoReflect.Descriptor instead.
 func (*RemoveVolume) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{33}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *RemoveVolume) GetName() string {
@@ -3038,7 +3115,7 @@ type PutNode struct {
 
 func (x *PutNode) Reset() {
 	*x = PutNode{}
-	mi := &file_raft_v1_command_proto_msgTypes[34]
+	mi := &file_raft_v1_command_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3050,7 +3127,7 @@ func (x *PutNode) String() string {
 func (*PutNode) ProtoMessage() {}
 
 func (x *PutNode) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[34]
+	mi := &file_raft_v1_command_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3063,7 +3140,7 @@ func (x *PutNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutNode.ProtoReflect.Descriptor instead.
 func (*PutNode) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{34}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *PutNode) GetId() string {
@@ -3118,7 +3195,7 @@ type ObserveNode struct {
 
 func (x *ObserveNode) Reset() {
 	*x = ObserveNode{}
-	mi := &file_raft_v1_command_proto_msgTypes[35]
+	mi := &file_raft_v1_command_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3130,7 +3207,7 @@ func (x *ObserveNode) String() string {
 func (*ObserveNode) ProtoMessage() {}
 
 func (x *ObserveNode) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[35]
+	mi := &file_raft_v1_command_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3143,7 +3220,7 @@ func (x *ObserveNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ObserveNode.ProtoReflect.Descriptor instead.
 func (*ObserveNode) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{35}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *ObserveNode) GetId() string {
@@ -3205,7 +3282,7 @@ type NodeAddresses struct {
 
 func (x *NodeAddresses) Reset() {
 	*x = NodeAddresses{}
-	mi := &file_raft_v1_command_proto_msgTypes[36]
+	mi := &file_raft_v1_command_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3217,7 +3294,7 @@ func (x *NodeAddresses) String() string {
 func (*NodeAddresses) ProtoMessage() {}
 
 func (x *NodeAddresses) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[36]
+	mi := &file_raft_v1_command_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3230,7 +3307,7 @@ func (x *NodeAddresses) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeAddresses.ProtoReflect.Descriptor instead.
 func (*NodeAddresses) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{36}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *NodeAddresses) GetAddresses() []string {
@@ -3250,7 +3327,7 @@ type NodeImages struct {
 
 func (x *NodeImages) Reset() {
 	*x = NodeImages{}
-	mi := &file_raft_v1_command_proto_msgTypes[37]
+	mi := &file_raft_v1_command_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3262,7 +3339,7 @@ func (x *NodeImages) String() string {
 func (*NodeImages) ProtoMessage() {}
 
 func (x *NodeImages) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[37]
+	mi := &file_raft_v1_command_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3275,7 +3352,7 @@ func (x *NodeImages) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeImages.ProtoReflect.Descriptor instead.
 func (*NodeImages) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{37}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *NodeImages) GetImages() []*v12.NodeImage {
@@ -3295,7 +3372,7 @@ type NodeVolumes struct {
 
 func (x *NodeVolumes) Reset() {
 	*x = NodeVolumes{}
-	mi := &file_raft_v1_command_proto_msgTypes[38]
+	mi := &file_raft_v1_command_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3307,7 +3384,7 @@ func (x *NodeVolumes) String() string {
 func (*NodeVolumes) ProtoMessage() {}
 
 func (x *NodeVolumes) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[38]
+	mi := &file_raft_v1_command_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3320,7 +3397,7 @@ func (x *NodeVolumes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeVolumes.ProtoReflect.Descriptor instead.
 func (*NodeVolumes) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{38}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *NodeVolumes) GetVolumes() []*v12.NodeVolume {
@@ -3342,7 +3419,7 @@ type DeleteNode struct {
 
 func (x *DeleteNode) Reset() {
 	*x = DeleteNode{}
-	mi := &file_raft_v1_command_proto_msgTypes[39]
+	mi := &file_raft_v1_command_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3354,7 +3431,7 @@ func (x *DeleteNode) String() string {
 func (*DeleteNode) ProtoMessage() {}
 
 func (x *DeleteNode) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[39]
+	mi := &file_raft_v1_command_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3367,7 +3444,7 @@ func (x *DeleteNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteNode.ProtoReflect.Descriptor instead.
 func (*DeleteNode) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{39}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *DeleteNode) GetId() string {
@@ -3413,7 +3490,7 @@ type PutService struct {
 
 func (x *PutService) Reset() {
 	*x = PutService{}
-	mi := &file_raft_v1_command_proto_msgTypes[40]
+	mi := &file_raft_v1_command_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3425,7 +3502,7 @@ func (x *PutService) String() string {
 func (*PutService) ProtoMessage() {}
 
 func (x *PutService) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[40]
+	mi := &file_raft_v1_command_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3438,7 +3515,7 @@ func (x *PutService) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutService.ProtoReflect.Descriptor instead.
 func (*PutService) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{40}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *PutService) GetId() string {
@@ -3524,7 +3601,7 @@ type DeleteService struct {
 
 func (x *DeleteService) Reset() {
 	*x = DeleteService{}
-	mi := &file_raft_v1_command_proto_msgTypes[41]
+	mi := &file_raft_v1_command_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3536,7 +3613,7 @@ func (x *DeleteService) String() string {
 func (*DeleteService) ProtoMessage() {}
 
 func (x *DeleteService) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[41]
+	mi := &file_raft_v1_command_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3549,7 +3626,7 @@ func (x *DeleteService) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteService.ProtoReflect.Descriptor instead.
 func (*DeleteService) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{41}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *DeleteService) GetId() string {
@@ -3578,7 +3655,7 @@ type PauseService struct {
 
 func (x *PauseService) Reset() {
 	*x = PauseService{}
-	mi := &file_raft_v1_command_proto_msgTypes[42]
+	mi := &file_raft_v1_command_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3590,7 +3667,7 @@ func (x *PauseService) String() string {
 func (*PauseService) ProtoMessage() {}
 
 func (x *PauseService) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[42]
+	mi := &file_raft_v1_command_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3603,7 +3680,7 @@ func (x *PauseService) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseService.ProtoReflect.Descriptor instead.
 func (*PauseService) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{42}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *PauseService) GetId() string {
@@ -3643,7 +3720,7 @@ type AutoscaleService struct {
 
 func (x *AutoscaleService) Reset() {
 	*x = AutoscaleService{}
-	mi := &file_raft_v1_command_proto_msgTypes[43]
+	mi := &file_raft_v1_command_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3655,7 +3732,7 @@ func (x *AutoscaleService) String() string {
 func (*AutoscaleService) ProtoMessage() {}
 
 func (x *AutoscaleService) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[43]
+	mi := &file_raft_v1_command_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3668,7 +3745,7 @@ func (x *AutoscaleService) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AutoscaleService.ProtoReflect.Descriptor instead.
 func (*AutoscaleService) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{43}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *AutoscaleService) GetId() string {
@@ -3718,7 +3795,7 @@ type SetJobStatus struct {
 
 func (x *SetJobStatus) Reset() {
 	*x = SetJobStatus{}
-	mi := &file_raft_v1_command_proto_msgTypes[44]
+	mi := &file_raft_v1_command_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3730,7 +3807,7 @@ func (x *SetJobStatus) String() string {
 func (*SetJobStatus) ProtoMessage() {}
 
 func (x *SetJobStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[44]
+	mi := &file_raft_v1_command_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3743,7 +3820,7 @@ func (x *SetJobStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetJobStatus.ProtoReflect.Descriptor instead.
 func (*SetJobStatus) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{44}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *SetJobStatus) GetServiceId() string {
@@ -3786,7 +3863,7 @@ type SetUpdateStatus struct {
 
 func (x *SetUpdateStatus) Reset() {
 	*x = SetUpdateStatus{}
-	mi := &file_raft_v1_command_proto_msgTypes[45]
+	mi := &file_raft_v1_command_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3798,7 +3875,7 @@ func (x *SetUpdateStatus) String() string {
 func (*SetUpdateStatus) ProtoMessage() {}
 
 func (x *SetUpdateStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[45]
+	mi := &file_raft_v1_command_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3811,7 +3888,7 @@ func (x *SetUpdateStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetUpdateStatus.ProtoReflect.Descriptor instead.
 func (*SetUpdateStatus) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{45}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *SetUpdateStatus) GetServiceId() string {
@@ -3882,7 +3959,7 @@ type SetRebalanceStatus struct {
 
 func (x *SetRebalanceStatus) Reset() {
 	*x = SetRebalanceStatus{}
-	mi := &file_raft_v1_command_proto_msgTypes[46]
+	mi := &file_raft_v1_command_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3894,7 +3971,7 @@ func (x *SetRebalanceStatus) String() string {
 func (*SetRebalanceStatus) ProtoMessage() {}
 
 func (x *SetRebalanceStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[46]
+	mi := &file_raft_v1_command_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3907,7 +3984,7 @@ func (x *SetRebalanceStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetRebalanceStatus.ProtoReflect.Descriptor instead.
 func (*SetRebalanceStatus) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{46}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *SetRebalanceStatus) GetServiceId() string {
@@ -3967,7 +4044,7 @@ type ChangeStack struct {
 
 func (x *ChangeStack) Reset() {
 	*x = ChangeStack{}
-	mi := &file_raft_v1_command_proto_msgTypes[47]
+	mi := &file_raft_v1_command_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3979,7 +4056,7 @@ func (x *ChangeStack) String() string {
 func (*ChangeStack) ProtoMessage() {}
 
 func (x *ChangeStack) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[47]
+	mi := &file_raft_v1_command_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3992,7 +4069,7 @@ func (x *ChangeStack) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeStack.ProtoReflect.Descriptor instead.
 func (*ChangeStack) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{47}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *ChangeStack) GetName() string {
@@ -4143,7 +4220,7 @@ type WriteVolatile struct {
 
 func (x *WriteVolatile) Reset() {
 	*x = WriteVolatile{}
-	mi := &file_raft_v1_command_proto_msgTypes[48]
+	mi := &file_raft_v1_command_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4155,7 +4232,7 @@ func (x *WriteVolatile) String() string {
 func (*WriteVolatile) ProtoMessage() {}
 
 func (x *WriteVolatile) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[48]
+	mi := &file_raft_v1_command_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4168,7 +4245,7 @@ func (x *WriteVolatile) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WriteVolatile.ProtoReflect.Descriptor instead.
 func (*WriteVolatile) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{48}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *WriteVolatile) GetDocument() *v12.Document {
@@ -4204,7 +4281,7 @@ type PutBalancer struct {
 
 func (x *PutBalancer) Reset() {
 	*x = PutBalancer{}
-	mi := &file_raft_v1_command_proto_msgTypes[49]
+	mi := &file_raft_v1_command_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4216,7 +4293,7 @@ func (x *PutBalancer) String() string {
 func (*PutBalancer) ProtoMessage() {}
 
 func (x *PutBalancer) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[49]
+	mi := &file_raft_v1_command_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4229,7 +4306,7 @@ func (x *PutBalancer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutBalancer.ProtoReflect.Descriptor instead.
 func (*PutBalancer) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{49}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *PutBalancer) GetId() string {
@@ -4257,7 +4334,7 @@ type SweepStack struct {
 
 func (x *SweepStack) Reset() {
 	*x = SweepStack{}
-	mi := &file_raft_v1_command_proto_msgTypes[50]
+	mi := &file_raft_v1_command_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4269,7 +4346,7 @@ func (x *SweepStack) String() string {
 func (*SweepStack) ProtoMessage() {}
 
 func (x *SweepStack) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[50]
+	mi := &file_raft_v1_command_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4282,7 +4359,7 @@ func (x *SweepStack) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SweepStack.ProtoReflect.Descriptor instead.
 func (*SweepStack) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{50}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *SweepStack) GetName() string {
@@ -4302,7 +4379,7 @@ type CreateTask struct {
 
 func (x *CreateTask) Reset() {
 	*x = CreateTask{}
-	mi := &file_raft_v1_command_proto_msgTypes[51]
+	mi := &file_raft_v1_command_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4314,7 +4391,7 @@ func (x *CreateTask) String() string {
 func (*CreateTask) ProtoMessage() {}
 
 func (x *CreateTask) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[51]
+	mi := &file_raft_v1_command_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4327,7 +4404,7 @@ func (x *CreateTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateTask.ProtoReflect.Descriptor instead.
 func (*CreateTask) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{51}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *CreateTask) GetTask() *v12.Task {
@@ -4353,7 +4430,7 @@ type AssignTask struct {
 
 func (x *AssignTask) Reset() {
 	*x = AssignTask{}
-	mi := &file_raft_v1_command_proto_msgTypes[52]
+	mi := &file_raft_v1_command_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4365,7 +4442,7 @@ func (x *AssignTask) String() string {
 func (*AssignTask) ProtoMessage() {}
 
 func (x *AssignTask) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[52]
+	mi := &file_raft_v1_command_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4378,7 +4455,7 @@ func (x *AssignTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AssignTask.ProtoReflect.Descriptor instead.
 func (*AssignTask) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{52}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *AssignTask) GetId() string {
@@ -4423,7 +4500,7 @@ type ConnectTask struct {
 
 func (x *ConnectTask) Reset() {
 	*x = ConnectTask{}
-	mi := &file_raft_v1_command_proto_msgTypes[53]
+	mi := &file_raft_v1_command_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4435,7 +4512,7 @@ func (x *ConnectTask) String() string {
 func (*ConnectTask) ProtoMessage() {}
 
 func (x *ConnectTask) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[53]
+	mi := &file_raft_v1_command_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4448,7 +4525,7 @@ func (x *ConnectTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConnectTask.ProtoReflect.Descriptor instead.
 func (*ConnectTask) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{53}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *ConnectTask) GetId() string {
@@ -4490,7 +4567,7 @@ type DisconnectTask struct {
 
 func (x *DisconnectTask) Reset() {
 	*x = DisconnectTask{}
-	mi := &file_raft_v1_command_proto_msgTypes[54]
+	mi := &file_raft_v1_command_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4502,7 +4579,7 @@ func (x *DisconnectTask) String() string {
 func (*DisconnectTask) ProtoMessage() {}
 
 func (x *DisconnectTask) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[54]
+	mi := &file_raft_v1_command_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4515,7 +4592,7 @@ func (x *DisconnectTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DisconnectTask.ProtoReflect.Descriptor instead.
 func (*DisconnectTask) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{54}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *DisconnectTask) GetId() string {
@@ -4544,7 +4621,7 @@ type PutEndpoint struct {
 
 func (x *PutEndpoint) Reset() {
 	*x = PutEndpoint{}
-	mi := &file_raft_v1_command_proto_msgTypes[55]
+	mi := &file_raft_v1_command_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4556,7 +4633,7 @@ func (x *PutEndpoint) String() string {
 func (*PutEndpoint) ProtoMessage() {}
 
 func (x *PutEndpoint) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[55]
+	mi := &file_raft_v1_command_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4569,7 +4646,7 @@ func (x *PutEndpoint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutEndpoint.ProtoReflect.Descriptor instead.
 func (*PutEndpoint) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{55}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *PutEndpoint) GetNodeId() string {
@@ -4597,7 +4674,7 @@ type DeleteEndpoint struct {
 
 func (x *DeleteEndpoint) Reset() {
 	*x = DeleteEndpoint{}
-	mi := &file_raft_v1_command_proto_msgTypes[56]
+	mi := &file_raft_v1_command_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4609,7 +4686,7 @@ func (x *DeleteEndpoint) String() string {
 func (*DeleteEndpoint) ProtoMessage() {}
 
 func (x *DeleteEndpoint) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[56]
+	mi := &file_raft_v1_command_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4622,7 +4699,7 @@ func (x *DeleteEndpoint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteEndpoint.ProtoReflect.Descriptor instead.
 func (*DeleteEndpoint) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{56}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *DeleteEndpoint) GetNodeId() string {
@@ -4657,7 +4734,7 @@ type SetDesired struct {
 
 func (x *SetDesired) Reset() {
 	*x = SetDesired{}
-	mi := &file_raft_v1_command_proto_msgTypes[57]
+	mi := &file_raft_v1_command_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4669,7 +4746,7 @@ func (x *SetDesired) String() string {
 func (*SetDesired) ProtoMessage() {}
 
 func (x *SetDesired) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[57]
+	mi := &file_raft_v1_command_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4682,7 +4759,7 @@ func (x *SetDesired) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetDesired.ProtoReflect.Descriptor instead.
 func (*SetDesired) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{57}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *SetDesired) GetId() string {
@@ -4732,7 +4809,7 @@ type ObserveTask struct {
 
 func (x *ObserveTask) Reset() {
 	*x = ObserveTask{}
-	mi := &file_raft_v1_command_proto_msgTypes[58]
+	mi := &file_raft_v1_command_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4744,7 +4821,7 @@ func (x *ObserveTask) String() string {
 func (*ObserveTask) ProtoMessage() {}
 
 func (x *ObserveTask) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[58]
+	mi := &file_raft_v1_command_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4757,7 +4834,7 @@ func (x *ObserveTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ObserveTask.ProtoReflect.Descriptor instead.
 func (*ObserveTask) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{58}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *ObserveTask) GetId() string {
@@ -4784,7 +4861,7 @@ type DeleteTask struct {
 
 func (x *DeleteTask) Reset() {
 	*x = DeleteTask{}
-	mi := &file_raft_v1_command_proto_msgTypes[59]
+	mi := &file_raft_v1_command_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4796,7 +4873,7 @@ func (x *DeleteTask) String() string {
 func (*DeleteTask) ProtoMessage() {}
 
 func (x *DeleteTask) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[59]
+	mi := &file_raft_v1_command_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4809,7 +4886,7 @@ func (x *DeleteTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteTask.ProtoReflect.Descriptor instead.
 func (*DeleteTask) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{59}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *DeleteTask) GetId() string {
@@ -4829,7 +4906,7 @@ type SetClock struct {
 
 func (x *SetClock) Reset() {
 	*x = SetClock{}
-	mi := &file_raft_v1_command_proto_msgTypes[60]
+	mi := &file_raft_v1_command_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4841,7 +4918,7 @@ func (x *SetClock) String() string {
 func (*SetClock) ProtoMessage() {}
 
 func (x *SetClock) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[60]
+	mi := &file_raft_v1_command_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4854,7 +4931,7 @@ func (x *SetClock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetClock.ProtoReflect.Descriptor instead.
 func (*SetClock) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{60}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{61}
 }
 
 // CreateReceiver adds a receiver of notifications. It is rejected if the name is in use.
@@ -4868,7 +4945,7 @@ type CreateReceiver struct {
 
 func (x *CreateReceiver) Reset() {
 	*x = CreateReceiver{}
-	mi := &file_raft_v1_command_proto_msgTypes[61]
+	mi := &file_raft_v1_command_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4880,7 +4957,7 @@ func (x *CreateReceiver) String() string {
 func (*CreateReceiver) ProtoMessage() {}
 
 func (x *CreateReceiver) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[61]
+	mi := &file_raft_v1_command_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4893,7 +4970,7 @@ func (x *CreateReceiver) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateReceiver.ProtoReflect.Descriptor instead.
 func (*CreateReceiver) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{61}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *CreateReceiver) GetSpec() *v12.ReceiverSpec {
@@ -4920,7 +4997,7 @@ type DeleteReceiver struct {
 
 func (x *DeleteReceiver) Reset() {
 	*x = DeleteReceiver{}
-	mi := &file_raft_v1_command_proto_msgTypes[62]
+	mi := &file_raft_v1_command_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4932,7 +5009,7 @@ func (x *DeleteReceiver) String() string {
 func (*DeleteReceiver) ProtoMessage() {}
 
 func (x *DeleteReceiver) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[62]
+	mi := &file_raft_v1_command_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4945,7 +5022,7 @@ func (x *DeleteReceiver) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteReceiver.ProtoReflect.Descriptor instead.
 func (*DeleteReceiver) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{62}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *DeleteReceiver) GetName() string {
@@ -4967,7 +5044,7 @@ type QueueNotifications struct {
 
 func (x *QueueNotifications) Reset() {
 	*x = QueueNotifications{}
-	mi := &file_raft_v1_command_proto_msgTypes[63]
+	mi := &file_raft_v1_command_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4979,7 +5056,7 @@ func (x *QueueNotifications) String() string {
 func (*QueueNotifications) ProtoMessage() {}
 
 func (x *QueueNotifications) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[63]
+	mi := &file_raft_v1_command_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4992,7 +5069,7 @@ func (x *QueueNotifications) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueNotifications.ProtoReflect.Descriptor instead.
 func (*QueueNotifications) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{63}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *QueueNotifications) GetReceiver() string {
@@ -5026,7 +5103,7 @@ type RecordDelivery struct {
 
 func (x *RecordDelivery) Reset() {
 	*x = RecordDelivery{}
-	mi := &file_raft_v1_command_proto_msgTypes[64]
+	mi := &file_raft_v1_command_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5038,7 +5115,7 @@ func (x *RecordDelivery) String() string {
 func (*RecordDelivery) ProtoMessage() {}
 
 func (x *RecordDelivery) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[64]
+	mi := &file_raft_v1_command_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5051,7 +5128,7 @@ func (x *RecordDelivery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordDelivery.ProtoReflect.Descriptor instead.
 func (*RecordDelivery) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{64}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *RecordDelivery) GetReceiver() string {
@@ -5109,7 +5186,7 @@ type PutVolumeRestores_Item struct {
 
 func (x *PutVolumeRestores_Item) Reset() {
 	*x = PutVolumeRestores_Item{}
-	mi := &file_raft_v1_command_proto_msgTypes[66]
+	mi := &file_raft_v1_command_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5121,7 +5198,7 @@ func (x *PutVolumeRestores_Item) String() string {
 func (*PutVolumeRestores_Item) ProtoMessage() {}
 
 func (x *PutVolumeRestores_Item) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[66]
+	mi := &file_raft_v1_command_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5134,7 +5211,7 @@ func (x *PutVolumeRestores_Item) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutVolumeRestores_Item.ProtoReflect.Descriptor instead.
 func (*PutVolumeRestores_Item) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{29, 0}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{30, 0}
 }
 
 func (x *PutVolumeRestores_Item) GetSpec() *v12.VolumeSpec {
@@ -5173,7 +5250,7 @@ const file_raft_v1_command_proto_rawDesc = "" +
 	"request_of\x18\x04 \x01(\tR\trequestOf\x12)\n" +
 	"\x06origin\x18\x05 \x01(\v2\x11.events.v1.OriginR\x06origin\x12.\n" +
 	"\x04call\x18\n" +
-	" \x01(\v2\x14.call.v1.AttributionB\x04\xe0\xf9\x18\x02R\x04call\"\xe3\x1f\n" +
+	" \x01(\v2\x14.call.v1.AttributionB\x04\xe0\xf9\x18\x02R\x04call\"\xb5 \n" +
 	"\x06Change\x12?\n" +
 	"\x0ecreate_cluster\x18\x01 \x01(\v2\x16.raft.v1.CreateClusterH\x00R\rcreateCluster\x12C\n" +
 	"\x10put_cluster_spec\x18\x02 \x01(\v2\x17.raft.v1.PutClusterSpecH\x00R\x0eputClusterSpec\x12?\n" +
@@ -5233,7 +5310,8 @@ const file_raft_v1_command_proto_rawDesc = "" +
 	"\fput_endpoint\x18\xbe\x01 \x01(\v2\x14.raft.v1.PutEndpointB\x04\xe0\xf9\x18\x03H\x00R\vputEndpoint\x12I\n" +
 	"\x0fdelete_endpoint\x18\xbf\x01 \x01(\v2\x17.raft.v1.DeleteEndpointB\x04\xe0\xf9\x18\x03H\x00R\x0edeleteEndpoint\x12M\n" +
 	"\x11create_route_keys\x18\xd2\x01 \x01(\v2\x18.raft.v1.CreateRouteKeysB\x04\xe0\xf9\x18\x03H\x00R\x0fcreateRouteKeys\x12I\n" +
-	"\x0fset_certificate\x18\xd3\x01 \x01(\v2\x17.raft.v1.SetCertificateB\x04\xe0\xf9\x18\x03H\x00R\x0esetCertificate\x129\n" +
+	"\x0fset_certificate\x18\xd3\x01 \x01(\v2\x17.raft.v1.SetCertificateB\x04\xe0\xf9\x18\x03H\x00R\x0esetCertificate\x12P\n" +
+	"\x12set_published_host\x18\xae\x03 \x01(\v2\x19.raft.v1.SetPublishedHostB\x04\xe0\xf9\x18\x05H\x00R\x10setPublishedHost\x129\n" +
 	"\fchange_stack\x18\x1c \x01(\v2\x14.raft.v1.ChangeStackH\x00R\vchangeStack\x126\n" +
 	"\vsweep_stack\x18\x1d \x01(\v2\x13.raft.v1.SweepStackH\x00R\n" +
 	"sweepStack\x12F\n" +
@@ -5245,7 +5323,11 @@ const file_raft_v1_command_proto_rawDesc = "" +
 	"\x11create_backup_key\x18\xde\x02 \x01(\v2\x18.raft.v1.CreateBackupKeyB\x04\xe0\xf9\x18\x04H\x00R\x0fcreateBackupKey\x12D\n" +
 	"\x0eput_backup_set\x18\xdf\x02 \x01(\v2\x15.raft.v1.PutBackupSetB\x04\xe0\xf9\x18\x04H\x00R\fputBackupSet\x12%\n" +
 	"\x04note\x18( \x01(\v2\x0f.events.v1.NoteH\x00R\x04noteB\x06\n" +
-	"\x04kind\"\xa7\x03\n" +
+	"\x04kind\"P\n" +
+	"\x10SetPublishedHost\x12\x12\n" +
+	"\x04host\x18\x01 \x01(\tR\x04host\x12\x10\n" +
+	"\x03err\x18\x02 \x01(\tR\x03err\x12\x16\n" +
+	"\x06delete\x18\x03 \x01(\bR\x06delete\"\xa7\x03\n" +
 	"\rCreateCluster\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12+\n" +
 	"\x04spec\x18\x02 \x01(\v2\x17.cluster.v1.ClusterSpecR\x04spec\x12\x17\n" +
@@ -5574,297 +5656,299 @@ func file_raft_v1_command_proto_rawDescGZIP() []byte {
 }
 
 var (
-	file_raft_v1_command_proto_msgTypes = make([]protoimpl.MessageInfo, 71)
+	file_raft_v1_command_proto_msgTypes = make([]protoimpl.MessageInfo, 72)
 	file_raft_v1_command_proto_goTypes  = []any{
 		(*Command)(nil),                  // 0: raft.v1.Command
 		(*Change)(nil),                   // 1: raft.v1.Change
-		(*CreateCluster)(nil),            // 2: raft.v1.CreateCluster
-		(*RaiseFormat)(nil),              // 3: raft.v1.RaiseFormat
-		(*PutClusterSpec)(nil),           // 4: raft.v1.PutClusterSpec
-		(*PutTokenKeys)(nil),             // 5: raft.v1.PutTokenKeys
-		(*RotateJoinSecret)(nil),         // 6: raft.v1.RotateJoinSecret
-		(*RotateGossipKeys)(nil),         // 7: raft.v1.RotateGossipKeys
-		(*StartRootRotation)(nil),        // 8: raft.v1.StartRootRotation
-		(*FinishRootRotation)(nil),       // 9: raft.v1.FinishRootRotation
-		(*CreateNetwork)(nil),            // 10: raft.v1.CreateNetwork
-		(*DeleteNetwork)(nil),            // 11: raft.v1.DeleteNetwork
-		(*PutFile)(nil),                  // 12: raft.v1.PutFile
-		(*DeleteFile)(nil),               // 13: raft.v1.DeleteFile
-		(*PutUser)(nil),                  // 14: raft.v1.PutUser
-		(*DeleteUser)(nil),               // 15: raft.v1.DeleteUser
-		(*PutBackupSpec)(nil),            // 16: raft.v1.PutBackupSpec
-		(*RecordBackup)(nil),             // 17: raft.v1.RecordBackup
-		(*CreateBackupKey)(nil),          // 18: raft.v1.CreateBackupKey
-		(*PutBackupSet)(nil),             // 19: raft.v1.PutBackupSet
-		(*CreateRouteKeys)(nil),          // 20: raft.v1.CreateRouteKeys
-		(*SetCertificate)(nil),           // 21: raft.v1.SetCertificate
-		(*SetRecovery)(nil),              // 22: raft.v1.SetRecovery
-		(*CancelVolumeOrders)(nil),       // 23: raft.v1.CancelVolumeOrders
-		(*CreateVolume)(nil),             // 24: raft.v1.CreateVolume
-		(*UpdateVolume)(nil),             // 25: raft.v1.UpdateVolume
-		(*SetVolumeStatus)(nil),          // 26: raft.v1.SetVolumeStatus
-		(*StartVolumeMove)(nil),          // 27: raft.v1.StartVolumeMove
-		(*AdvanceVolumeMove)(nil),        // 28: raft.v1.AdvanceVolumeMove
-		(*PutVolumeRestores)(nil),        // 29: raft.v1.PutVolumeRestores
-		(*SetDataRestore)(nil),           // 30: raft.v1.SetDataRestore
-		(*ChooseVolumeCopy)(nil),         // 31: raft.v1.ChooseVolumeCopy
-		(*RemoveVolumeCopy)(nil),         // 32: raft.v1.RemoveVolumeCopy
-		(*RemoveVolume)(nil),             // 33: raft.v1.RemoveVolume
-		(*PutNode)(nil),                  // 34: raft.v1.PutNode
-		(*ObserveNode)(nil),              // 35: raft.v1.ObserveNode
-		(*NodeAddresses)(nil),            // 36: raft.v1.NodeAddresses
-		(*NodeImages)(nil),               // 37: raft.v1.NodeImages
-		(*NodeVolumes)(nil),              // 38: raft.v1.NodeVolumes
-		(*DeleteNode)(nil),               // 39: raft.v1.DeleteNode
-		(*PutService)(nil),               // 40: raft.v1.PutService
-		(*DeleteService)(nil),            // 41: raft.v1.DeleteService
-		(*PauseService)(nil),             // 42: raft.v1.PauseService
-		(*AutoscaleService)(nil),         // 43: raft.v1.AutoscaleService
-		(*SetJobStatus)(nil),             // 44: raft.v1.SetJobStatus
-		(*SetUpdateStatus)(nil),          // 45: raft.v1.SetUpdateStatus
-		(*SetRebalanceStatus)(nil),       // 46: raft.v1.SetRebalanceStatus
-		(*ChangeStack)(nil),              // 47: raft.v1.ChangeStack
-		(*WriteVolatile)(nil),            // 48: raft.v1.WriteVolatile
-		(*PutBalancer)(nil),              // 49: raft.v1.PutBalancer
-		(*SweepStack)(nil),               // 50: raft.v1.SweepStack
-		(*CreateTask)(nil),               // 51: raft.v1.CreateTask
-		(*AssignTask)(nil),               // 52: raft.v1.AssignTask
-		(*ConnectTask)(nil),              // 53: raft.v1.ConnectTask
-		(*DisconnectTask)(nil),           // 54: raft.v1.DisconnectTask
-		(*PutEndpoint)(nil),              // 55: raft.v1.PutEndpoint
-		(*DeleteEndpoint)(nil),           // 56: raft.v1.DeleteEndpoint
-		(*SetDesired)(nil),               // 57: raft.v1.SetDesired
-		(*ObserveTask)(nil),              // 58: raft.v1.ObserveTask
-		(*DeleteTask)(nil),               // 59: raft.v1.DeleteTask
-		(*SetClock)(nil),                 // 60: raft.v1.SetClock
-		(*CreateReceiver)(nil),           // 61: raft.v1.CreateReceiver
-		(*DeleteReceiver)(nil),           // 62: raft.v1.DeleteReceiver
-		(*QueueNotifications)(nil),       // 63: raft.v1.QueueNotifications
-		(*RecordDelivery)(nil),           // 64: raft.v1.RecordDelivery
-		nil,                              // 65: raft.v1.UpdateVolume.LabelsEntry
-		(*PutVolumeRestores_Item)(nil),   // 66: raft.v1.PutVolumeRestores.Item
-		nil,                              // 67: raft.v1.ChangeStack.PoliciesEntry
-		nil,                              // 68: raft.v1.ChangeStack.PausedEntry
-		nil,                              // 69: raft.v1.ChangeStack.SuccessorsEntry
-		nil,                              // 70: raft.v1.ChangeStack.TaskMetadataEntry
-		(*timestamppb.Timestamp)(nil),    // 71: google.protobuf.Timestamp
-		(*v1.Origin)(nil),                // 72: events.v1.Origin
-		(*v11.Attribution)(nil),          // 73: call.v1.Attribution
-		(*v1.Note)(nil),                  // 74: events.v1.Note
-		(*v12.ClusterSpec)(nil),          // 75: cluster.v1.ClusterSpec
-		(*v12.AddrPool)(nil),             // 76: cluster.v1.AddrPool
-		(*v12.TokenKeys)(nil),            // 77: cluster.v1.TokenKeys
-		v12.NodeRole(0),                  // 78: cluster.v1.NodeRole
-		(*v12.RootRotation)(nil),         // 79: cluster.v1.RootRotation
-		(*v12.NetworkSpec)(nil),          // 80: cluster.v1.NetworkSpec
-		(*v12.DockerForm)(nil),           // 81: cluster.v1.DockerForm
-		(*v12.FileSpec)(nil),             // 82: cluster.v1.FileSpec
-		(*v12.User)(nil),                 // 83: cluster.v1.User
-		(*v12.BackupSpec)(nil),           // 84: cluster.v1.BackupSpec
-		(*v12.BackupAttempt)(nil),        // 85: cluster.v1.BackupAttempt
-		(*v12.BackupSurvey)(nil),         // 86: cluster.v1.BackupSurvey
-		(*v12.BackupSet)(nil),            // 87: cluster.v1.BackupSet
-		(*v12.RouteKeys)(nil),            // 88: cluster.v1.RouteKeys
-		(*v12.Certificate)(nil),          // 89: cluster.v1.Certificate
-		(*v12.CertificateOrder)(nil),     // 90: cluster.v1.CertificateOrder
-		(*v12.ChallengeRecord)(nil),      // 91: cluster.v1.ChallengeRecord
-		(*v12.Recovery)(nil),             // 92: cluster.v1.Recovery
-		(*v12.VolumeSpec)(nil),           // 93: cluster.v1.VolumeSpec
-		(*v12.VolumePolicy)(nil),         // 94: cluster.v1.VolumePolicy
-		v12.VolumePolicy_Availability(0), // 95: cluster.v1.VolumePolicy.Availability
-		v12.VolumePolicy_Scope(0),        // 96: cluster.v1.VolumePolicy.Scope
-		(*v12.VolumeStandby)(nil),        // 97: cluster.v1.VolumeStandby
-		(*v12.VolumeMove)(nil),           // 98: cluster.v1.VolumeMove
-		v12.VolumeMove_Phase(0),          // 99: cluster.v1.VolumeMove.Phase
-		(*v12.DataRestore)(nil),          // 100: cluster.v1.DataRestore
-		(*v12.NodeSpec)(nil),             // 101: cluster.v1.NodeSpec
-		(*v12.NodeDescription)(nil),      // 102: cluster.v1.NodeDescription
-		(*v12.NodeStatus)(nil),           // 103: cluster.v1.NodeStatus
-		(*v12.NodeImage)(nil),            // 104: cluster.v1.NodeImage
-		(*v12.NodeVolume)(nil),           // 105: cluster.v1.NodeVolume
-		(*v12.ServiceSpec)(nil),          // 106: cluster.v1.ServiceSpec
-		(*v12.Port)(nil),                 // 107: cluster.v1.Port
-		(*v12.ResolvedImage)(nil),        // 108: cluster.v1.ResolvedImage
-		(*v12.ResolvedFile)(nil),         // 109: cluster.v1.ResolvedFile
-		(*v12.AutoscalePolicy)(nil),      // 110: cluster.v1.AutoscalePolicy
-		(*v12.JobStatus)(nil),            // 111: cluster.v1.JobStatus
-		(*v12.UpdateStatus)(nil),         // 112: cluster.v1.UpdateStatus
-		(*v12.RebalanceStatus)(nil),      // 113: cluster.v1.RebalanceStatus
-		(*v12.StackRevision)(nil),        // 114: cluster.v1.StackRevision
-		(*v12.ObjectRef)(nil),            // 115: cluster.v1.ObjectRef
-		(*v12.Document)(nil),             // 116: cluster.v1.Document
-		(*durationpb.Duration)(nil),      // 117: google.protobuf.Duration
-		(*v12.BalancerSpec)(nil),         // 118: cluster.v1.BalancerSpec
-		(*v12.Task)(nil),                 // 119: cluster.v1.Task
-		(*v12.Attachment)(nil),           // 120: cluster.v1.Attachment
-		(*v12.GenericResource)(nil),      // 121: cluster.v1.GenericResource
-		(*v12.NodeEndpoint)(nil),         // 122: cluster.v1.NodeEndpoint
-		v12.TaskState(0),                 // 123: cluster.v1.TaskState
-		(*v12.TaskStatus)(nil),           // 124: cluster.v1.TaskStatus
-		(*v12.ReceiverSpec)(nil),         // 125: cluster.v1.ReceiverSpec
-		(*v12.Notification)(nil),         // 126: cluster.v1.Notification
-		(*v12.VolumeRestore)(nil),        // 127: cluster.v1.VolumeRestore
-		(*v12.TaskMetadata)(nil),         // 128: cluster.v1.TaskMetadata
+		(*SetPublishedHost)(nil),         // 2: raft.v1.SetPublishedHost
+		(*CreateCluster)(nil),            // 3: raft.v1.CreateCluster
+		(*RaiseFormat)(nil),              // 4: raft.v1.RaiseFormat
+		(*PutClusterSpec)(nil),           // 5: raft.v1.PutClusterSpec
+		(*PutTokenKeys)(nil),             // 6: raft.v1.PutTokenKeys
+		(*RotateJoinSecret)(nil),         // 7: raft.v1.RotateJoinSecret
+		(*RotateGossipKeys)(nil),         // 8: raft.v1.RotateGossipKeys
+		(*StartRootRotation)(nil),        // 9: raft.v1.StartRootRotation
+		(*FinishRootRotation)(nil),       // 10: raft.v1.FinishRootRotation
+		(*CreateNetwork)(nil),            // 11: raft.v1.CreateNetwork
+		(*DeleteNetwork)(nil),            // 12: raft.v1.DeleteNetwork
+		(*PutFile)(nil),                  // 13: raft.v1.PutFile
+		(*DeleteFile)(nil),               // 14: raft.v1.DeleteFile
+		(*PutUser)(nil),                  // 15: raft.v1.PutUser
+		(*DeleteUser)(nil),               // 16: raft.v1.DeleteUser
+		(*PutBackupSpec)(nil),            // 17: raft.v1.PutBackupSpec
+		(*RecordBackup)(nil),             // 18: raft.v1.RecordBackup
+		(*CreateBackupKey)(nil),          // 19: raft.v1.CreateBackupKey
+		(*PutBackupSet)(nil),             // 20: raft.v1.PutBackupSet
+		(*CreateRouteKeys)(nil),          // 21: raft.v1.CreateRouteKeys
+		(*SetCertificate)(nil),           // 22: raft.v1.SetCertificate
+		(*SetRecovery)(nil),              // 23: raft.v1.SetRecovery
+		(*CancelVolumeOrders)(nil),       // 24: raft.v1.CancelVolumeOrders
+		(*CreateVolume)(nil),             // 25: raft.v1.CreateVolume
+		(*UpdateVolume)(nil),             // 26: raft.v1.UpdateVolume
+		(*SetVolumeStatus)(nil),          // 27: raft.v1.SetVolumeStatus
+		(*StartVolumeMove)(nil),          // 28: raft.v1.StartVolumeMove
+		(*AdvanceVolumeMove)(nil),        // 29: raft.v1.AdvanceVolumeMove
+		(*PutVolumeRestores)(nil),        // 30: raft.v1.PutVolumeRestores
+		(*SetDataRestore)(nil),           // 31: raft.v1.SetDataRestore
+		(*ChooseVolumeCopy)(nil),         // 32: raft.v1.ChooseVolumeCopy
+		(*RemoveVolumeCopy)(nil),         // 33: raft.v1.RemoveVolumeCopy
+		(*RemoveVolume)(nil),             // 34: raft.v1.RemoveVolume
+		(*PutNode)(nil),                  // 35: raft.v1.PutNode
+		(*ObserveNode)(nil),              // 36: raft.v1.ObserveNode
+		(*NodeAddresses)(nil),            // 37: raft.v1.NodeAddresses
+		(*NodeImages)(nil),               // 38: raft.v1.NodeImages
+		(*NodeVolumes)(nil),              // 39: raft.v1.NodeVolumes
+		(*DeleteNode)(nil),               // 40: raft.v1.DeleteNode
+		(*PutService)(nil),               // 41: raft.v1.PutService
+		(*DeleteService)(nil),            // 42: raft.v1.DeleteService
+		(*PauseService)(nil),             // 43: raft.v1.PauseService
+		(*AutoscaleService)(nil),         // 44: raft.v1.AutoscaleService
+		(*SetJobStatus)(nil),             // 45: raft.v1.SetJobStatus
+		(*SetUpdateStatus)(nil),          // 46: raft.v1.SetUpdateStatus
+		(*SetRebalanceStatus)(nil),       // 47: raft.v1.SetRebalanceStatus
+		(*ChangeStack)(nil),              // 48: raft.v1.ChangeStack
+		(*WriteVolatile)(nil),            // 49: raft.v1.WriteVolatile
+		(*PutBalancer)(nil),              // 50: raft.v1.PutBalancer
+		(*SweepStack)(nil),               // 51: raft.v1.SweepStack
+		(*CreateTask)(nil),               // 52: raft.v1.CreateTask
+		(*AssignTask)(nil),               // 53: raft.v1.AssignTask
+		(*ConnectTask)(nil),              // 54: raft.v1.ConnectTask
+		(*DisconnectTask)(nil),           // 55: raft.v1.DisconnectTask
+		(*PutEndpoint)(nil),              // 56: raft.v1.PutEndpoint
+		(*DeleteEndpoint)(nil),           // 57: raft.v1.DeleteEndpoint
+		(*SetDesired)(nil),               // 58: raft.v1.SetDesired
+		(*ObserveTask)(nil),              // 59: raft.v1.ObserveTask
+		(*DeleteTask)(nil),               // 60: raft.v1.DeleteTask
+		(*SetClock)(nil),                 // 61: raft.v1.SetClock
+		(*CreateReceiver)(nil),           // 62: raft.v1.CreateReceiver
+		(*DeleteReceiver)(nil),           // 63: raft.v1.DeleteReceiver
+		(*QueueNotifications)(nil),       // 64: raft.v1.QueueNotifications
+		(*RecordDelivery)(nil),           // 65: raft.v1.RecordDelivery
+		nil,                              // 66: raft.v1.UpdateVolume.LabelsEntry
+		(*PutVolumeRestores_Item)(nil),   // 67: raft.v1.PutVolumeRestores.Item
+		nil,                              // 68: raft.v1.ChangeStack.PoliciesEntry
+		nil,                              // 69: raft.v1.ChangeStack.PausedEntry
+		nil,                              // 70: raft.v1.ChangeStack.SuccessorsEntry
+		nil,                              // 71: raft.v1.ChangeStack.TaskMetadataEntry
+		(*timestamppb.Timestamp)(nil),    // 72: google.protobuf.Timestamp
+		(*v1.Origin)(nil),                // 73: events.v1.Origin
+		(*v11.Attribution)(nil),          // 74: call.v1.Attribution
+		(*v1.Note)(nil),                  // 75: events.v1.Note
+		(*v12.ClusterSpec)(nil),          // 76: cluster.v1.ClusterSpec
+		(*v12.AddrPool)(nil),             // 77: cluster.v1.AddrPool
+		(*v12.TokenKeys)(nil),            // 78: cluster.v1.TokenKeys
+		v12.NodeRole(0),                  // 79: cluster.v1.NodeRole
+		(*v12.RootRotation)(nil),         // 80: cluster.v1.RootRotation
+		(*v12.NetworkSpec)(nil),          // 81: cluster.v1.NetworkSpec
+		(*v12.DockerForm)(nil),           // 82: cluster.v1.DockerForm
+		(*v12.FileSpec)(nil),             // 83: cluster.v1.FileSpec
+		(*v12.User)(nil),                 // 84: cluster.v1.User
+		(*v12.BackupSpec)(nil),           // 85: cluster.v1.BackupSpec
+		(*v12.BackupAttempt)(nil),        // 86: cluster.v1.BackupAttempt
+		(*v12.BackupSurvey)(nil),         // 87: cluster.v1.BackupSurvey
+		(*v12.BackupSet)(nil),            // 88: cluster.v1.BackupSet
+		(*v12.RouteKeys)(nil),            // 89: cluster.v1.RouteKeys
+		(*v12.Certificate)(nil),          // 90: cluster.v1.Certificate
+		(*v12.CertificateOrder)(nil),     // 91: cluster.v1.CertificateOrder
+		(*v12.ChallengeRecord)(nil),      // 92: cluster.v1.ChallengeRecord
+		(*v12.Recovery)(nil),             // 93: cluster.v1.Recovery
+		(*v12.VolumeSpec)(nil),           // 94: cluster.v1.VolumeSpec
+		(*v12.VolumePolicy)(nil),         // 95: cluster.v1.VolumePolicy
+		v12.VolumePolicy_Availability(0), // 96: cluster.v1.VolumePolicy.Availability
+		v12.VolumePolicy_Scope(0),        // 97: cluster.v1.VolumePolicy.Scope
+		(*v12.VolumeStandby)(nil),        // 98: cluster.v1.VolumeStandby
+		(*v12.VolumeMove)(nil),           // 99: cluster.v1.VolumeMove
+		v12.VolumeMove_Phase(0),          // 100: cluster.v1.VolumeMove.Phase
+		(*v12.DataRestore)(nil),          // 101: cluster.v1.DataRestore
+		(*v12.NodeSpec)(nil),             // 102: cluster.v1.NodeSpec
+		(*v12.NodeDescription)(nil),      // 103: cluster.v1.NodeDescription
+		(*v12.NodeStatus)(nil),           // 104: cluster.v1.NodeStatus
+		(*v12.NodeImage)(nil),            // 105: cluster.v1.NodeImage
+		(*v12.NodeVolume)(nil),           // 106: cluster.v1.NodeVolume
+		(*v12.ServiceSpec)(nil),          // 107: cluster.v1.ServiceSpec
+		(*v12.Port)(nil),                 // 108: cluster.v1.Port
+		(*v12.ResolvedImage)(nil),        // 109: cluster.v1.ResolvedImage
+		(*v12.ResolvedFile)(nil),         // 110: cluster.v1.ResolvedFile
+		(*v12.AutoscalePolicy)(nil),      // 111: cluster.v1.AutoscalePolicy
+		(*v12.JobStatus)(nil),            // 112: cluster.v1.JobStatus
+		(*v12.UpdateStatus)(nil),         // 113: cluster.v1.UpdateStatus
+		(*v12.RebalanceStatus)(nil),      // 114: cluster.v1.RebalanceStatus
+		(*v12.StackRevision)(nil),        // 115: cluster.v1.StackRevision
+		(*v12.ObjectRef)(nil),            // 116: cluster.v1.ObjectRef
+		(*v12.Document)(nil),             // 117: cluster.v1.Document
+		(*durationpb.Duration)(nil),      // 118: google.protobuf.Duration
+		(*v12.BalancerSpec)(nil),         // 119: cluster.v1.BalancerSpec
+		(*v12.Task)(nil),                 // 120: cluster.v1.Task
+		(*v12.Attachment)(nil),           // 121: cluster.v1.Attachment
+		(*v12.GenericResource)(nil),      // 122: cluster.v1.GenericResource
+		(*v12.NodeEndpoint)(nil),         // 123: cluster.v1.NodeEndpoint
+		v12.TaskState(0),                 // 124: cluster.v1.TaskState
+		(*v12.TaskStatus)(nil),           // 125: cluster.v1.TaskStatus
+		(*v12.ReceiverSpec)(nil),         // 126: cluster.v1.ReceiverSpec
+		(*v12.Notification)(nil),         // 127: cluster.v1.Notification
+		(*v12.VolumeRestore)(nil),        // 128: cluster.v1.VolumeRestore
+		(*v12.TaskMetadata)(nil),         // 129: cluster.v1.TaskMetadata
 	}
 )
 
 var file_raft_v1_command_proto_depIdxs = []int32{
-	71,  // 0: raft.v1.Command.proposed_at:type_name -> google.protobuf.Timestamp
+	72,  // 0: raft.v1.Command.proposed_at:type_name -> google.protobuf.Timestamp
 	1,   // 1: raft.v1.Command.changes:type_name -> raft.v1.Change
-	72,  // 2: raft.v1.Command.origin:type_name -> events.v1.Origin
-	73,  // 3: raft.v1.Command.call:type_name -> call.v1.Attribution
-	2,   // 4: raft.v1.Change.create_cluster:type_name -> raft.v1.CreateCluster
-	4,   // 5: raft.v1.Change.put_cluster_spec:type_name -> raft.v1.PutClusterSpec
-	3,   // 6: raft.v1.Change.raise_format:type_name -> raft.v1.RaiseFormat
-	6,   // 7: raft.v1.Change.rotate_join_secret:type_name -> raft.v1.RotateJoinSecret
-	7,   // 8: raft.v1.Change.rotate_gossip_keys:type_name -> raft.v1.RotateGossipKeys
-	5,   // 9: raft.v1.Change.put_token_keys:type_name -> raft.v1.PutTokenKeys
-	8,   // 10: raft.v1.Change.start_root_rotation:type_name -> raft.v1.StartRootRotation
-	9,   // 11: raft.v1.Change.finish_root_rotation:type_name -> raft.v1.FinishRootRotation
-	34,  // 12: raft.v1.Change.put_node:type_name -> raft.v1.PutNode
-	35,  // 13: raft.v1.Change.observe_node:type_name -> raft.v1.ObserveNode
-	39,  // 14: raft.v1.Change.delete_node:type_name -> raft.v1.DeleteNode
-	40,  // 15: raft.v1.Change.put_service:type_name -> raft.v1.PutService
-	41,  // 16: raft.v1.Change.delete_service:type_name -> raft.v1.DeleteService
-	45,  // 17: raft.v1.Change.set_update_status:type_name -> raft.v1.SetUpdateStatus
-	46,  // 18: raft.v1.Change.set_rebalance_status:type_name -> raft.v1.SetRebalanceStatus
-	44,  // 19: raft.v1.Change.set_job_status:type_name -> raft.v1.SetJobStatus
-	42,  // 20: raft.v1.Change.pause_service:type_name -> raft.v1.PauseService
-	43,  // 21: raft.v1.Change.autoscale_service:type_name -> raft.v1.AutoscaleService
-	51,  // 22: raft.v1.Change.create_task:type_name -> raft.v1.CreateTask
-	52,  // 23: raft.v1.Change.assign_task:type_name -> raft.v1.AssignTask
-	57,  // 24: raft.v1.Change.set_desired:type_name -> raft.v1.SetDesired
-	58,  // 25: raft.v1.Change.observe_task:type_name -> raft.v1.ObserveTask
-	59,  // 26: raft.v1.Change.delete_task:type_name -> raft.v1.DeleteTask
-	10,  // 27: raft.v1.Change.create_network:type_name -> raft.v1.CreateNetwork
-	60,  // 28: raft.v1.Change.set_clock:type_name -> raft.v1.SetClock
-	11,  // 29: raft.v1.Change.delete_network:type_name -> raft.v1.DeleteNetwork
-	12,  // 30: raft.v1.Change.put_file:type_name -> raft.v1.PutFile
-	13,  // 31: raft.v1.Change.delete_file:type_name -> raft.v1.DeleteFile
-	14,  // 32: raft.v1.Change.put_user:type_name -> raft.v1.PutUser
-	15,  // 33: raft.v1.Change.delete_user:type_name -> raft.v1.DeleteUser
-	53,  // 34: raft.v1.Change.connect_task:type_name -> raft.v1.ConnectTask
-	54,  // 35: raft.v1.Change.disconnect_task:type_name -> raft.v1.DisconnectTask
-	16,  // 36: raft.v1.Change.put_backup_spec:type_name -> raft.v1.PutBackupSpec
-	17,  // 37: raft.v1.Change.record_backup:type_name -> raft.v1.RecordBackup
-	22,  // 38: raft.v1.Change.set_recovery:type_name -> raft.v1.SetRecovery
-	23,  // 39: raft.v1.Change.cancel_volume_orders:type_name -> raft.v1.CancelVolumeOrders
-	24,  // 40: raft.v1.Change.create_volume:type_name -> raft.v1.CreateVolume
-	33,  // 41: raft.v1.Change.remove_volume:type_name -> raft.v1.RemoveVolume
-	25,  // 42: raft.v1.Change.update_volume:type_name -> raft.v1.UpdateVolume
-	27,  // 43: raft.v1.Change.start_volume_move:type_name -> raft.v1.StartVolumeMove
-	28,  // 44: raft.v1.Change.advance_volume_move:type_name -> raft.v1.AdvanceVolumeMove
-	31,  // 45: raft.v1.Change.choose_volume_copy:type_name -> raft.v1.ChooseVolumeCopy
-	26,  // 46: raft.v1.Change.set_volume_status:type_name -> raft.v1.SetVolumeStatus
-	29,  // 47: raft.v1.Change.put_volume_restores:type_name -> raft.v1.PutVolumeRestores
-	30,  // 48: raft.v1.Change.set_data_restore:type_name -> raft.v1.SetDataRestore
-	32,  // 49: raft.v1.Change.remove_volume_copy:type_name -> raft.v1.RemoveVolumeCopy
-	55,  // 50: raft.v1.Change.put_endpoint:type_name -> raft.v1.PutEndpoint
-	56,  // 51: raft.v1.Change.delete_endpoint:type_name -> raft.v1.DeleteEndpoint
-	20,  // 52: raft.v1.Change.create_route_keys:type_name -> raft.v1.CreateRouteKeys
-	21,  // 53: raft.v1.Change.set_certificate:type_name -> raft.v1.SetCertificate
-	47,  // 54: raft.v1.Change.change_stack:type_name -> raft.v1.ChangeStack
-	50,  // 55: raft.v1.Change.sweep_stack:type_name -> raft.v1.SweepStack
-	48,  // 56: raft.v1.Change.write_volatile:type_name -> raft.v1.WriteVolatile
-	61,  // 57: raft.v1.Change.create_receiver:type_name -> raft.v1.CreateReceiver
-	62,  // 58: raft.v1.Change.delete_receiver:type_name -> raft.v1.DeleteReceiver
-	63,  // 59: raft.v1.Change.queue_notifications:type_name -> raft.v1.QueueNotifications
-	64,  // 60: raft.v1.Change.record_delivery:type_name -> raft.v1.RecordDelivery
-	18,  // 61: raft.v1.Change.create_backup_key:type_name -> raft.v1.CreateBackupKey
-	19,  // 62: raft.v1.Change.put_backup_set:type_name -> raft.v1.PutBackupSet
-	74,  // 63: raft.v1.Change.note:type_name -> events.v1.Note
-	75,  // 64: raft.v1.CreateCluster.spec:type_name -> cluster.v1.ClusterSpec
-	76,  // 65: raft.v1.CreateCluster.addr_pools:type_name -> cluster.v1.AddrPool
-	75,  // 66: raft.v1.PutClusterSpec.spec:type_name -> cluster.v1.ClusterSpec
-	77,  // 67: raft.v1.PutTokenKeys.keys:type_name -> cluster.v1.TokenKeys
-	78,  // 68: raft.v1.RotateJoinSecret.role:type_name -> cluster.v1.NodeRole
-	75,  // 69: raft.v1.StartRootRotation.spec:type_name -> cluster.v1.ClusterSpec
-	79,  // 70: raft.v1.StartRootRotation.rotation:type_name -> cluster.v1.RootRotation
-	80,  // 71: raft.v1.CreateNetwork.spec:type_name -> cluster.v1.NetworkSpec
-	81,  // 72: raft.v1.CreateNetwork.docker_form:type_name -> cluster.v1.DockerForm
-	82,  // 73: raft.v1.PutFile.spec:type_name -> cluster.v1.FileSpec
-	83,  // 74: raft.v1.PutUser.user:type_name -> cluster.v1.User
-	84,  // 75: raft.v1.PutBackupSpec.spec:type_name -> cluster.v1.BackupSpec
-	85,  // 76: raft.v1.RecordBackup.attempt:type_name -> cluster.v1.BackupAttempt
-	86,  // 77: raft.v1.RecordBackup.survey:type_name -> cluster.v1.BackupSurvey
-	87,  // 78: raft.v1.PutBackupSet.set:type_name -> cluster.v1.BackupSet
-	88,  // 79: raft.v1.CreateRouteKeys.keys:type_name -> cluster.v1.RouteKeys
-	89,  // 80: raft.v1.SetCertificate.certificate:type_name -> cluster.v1.Certificate
-	90,  // 81: raft.v1.SetCertificate.order:type_name -> cluster.v1.CertificateOrder
-	89,  // 82: raft.v1.SetCertificate.spares:type_name -> cluster.v1.Certificate
-	91,  // 83: raft.v1.SetCertificate.record:type_name -> cluster.v1.ChallengeRecord
-	92,  // 84: raft.v1.SetRecovery.recovery:type_name -> cluster.v1.Recovery
-	93,  // 85: raft.v1.CreateVolume.spec:type_name -> cluster.v1.VolumeSpec
-	94,  // 86: raft.v1.CreateVolume.policy:type_name -> cluster.v1.VolumePolicy
-	81,  // 87: raft.v1.CreateVolume.docker_form:type_name -> cluster.v1.DockerForm
-	65,  // 88: raft.v1.UpdateVolume.labels:type_name -> raft.v1.UpdateVolume.LabelsEntry
-	95,  // 89: raft.v1.UpdateVolume.availability:type_name -> cluster.v1.VolumePolicy.Availability
-	96,  // 90: raft.v1.UpdateVolume.scope:type_name -> cluster.v1.VolumePolicy.Scope
-	97,  // 91: raft.v1.SetVolumeStatus.standby:type_name -> cluster.v1.VolumeStandby
-	98,  // 92: raft.v1.StartVolumeMove.move:type_name -> cluster.v1.VolumeMove
-	99,  // 93: raft.v1.AdvanceVolumeMove.from:type_name -> cluster.v1.VolumeMove.Phase
-	99,  // 94: raft.v1.AdvanceVolumeMove.to:type_name -> cluster.v1.VolumeMove.Phase
-	66,  // 95: raft.v1.PutVolumeRestores.items:type_name -> raft.v1.PutVolumeRestores.Item
-	100, // 96: raft.v1.SetDataRestore.restore:type_name -> cluster.v1.DataRestore
-	101, // 97: raft.v1.PutNode.spec:type_name -> cluster.v1.NodeSpec
-	78,  // 98: raft.v1.PutNode.role:type_name -> cluster.v1.NodeRole
-	102, // 99: raft.v1.ObserveNode.description:type_name -> cluster.v1.NodeDescription
-	103, // 100: raft.v1.ObserveNode.status:type_name -> cluster.v1.NodeStatus
-	37,  // 101: raft.v1.ObserveNode.images:type_name -> raft.v1.NodeImages
-	36,  // 102: raft.v1.ObserveNode.found:type_name -> raft.v1.NodeAddresses
-	38,  // 103: raft.v1.ObserveNode.volumes:type_name -> raft.v1.NodeVolumes
-	104, // 104: raft.v1.NodeImages.images:type_name -> cluster.v1.NodeImage
-	105, // 105: raft.v1.NodeVolumes.volumes:type_name -> cluster.v1.NodeVolume
-	71,  // 106: raft.v1.DeleteNode.expires_at:type_name -> google.protobuf.Timestamp
-	106, // 107: raft.v1.PutService.spec:type_name -> cluster.v1.ServiceSpec
-	107, // 108: raft.v1.PutService.ports:type_name -> cluster.v1.Port
-	108, // 109: raft.v1.PutService.images:type_name -> cluster.v1.ResolvedImage
-	109, // 110: raft.v1.PutService.files:type_name -> cluster.v1.ResolvedFile
-	81,  // 111: raft.v1.PutService.docker_form:type_name -> cluster.v1.DockerForm
-	110, // 112: raft.v1.AutoscaleService.policy:type_name -> cluster.v1.AutoscalePolicy
-	111, // 113: raft.v1.SetJobStatus.status:type_name -> cluster.v1.JobStatus
-	112, // 114: raft.v1.SetUpdateStatus.status:type_name -> cluster.v1.UpdateStatus
-	106, // 115: raft.v1.SetUpdateStatus.spec:type_name -> cluster.v1.ServiceSpec
-	108, // 116: raft.v1.SetUpdateStatus.images:type_name -> cluster.v1.ResolvedImage
-	109, // 117: raft.v1.SetUpdateStatus.files:type_name -> cluster.v1.ResolvedFile
-	113, // 118: raft.v1.SetRebalanceStatus.status:type_name -> cluster.v1.RebalanceStatus
-	114, // 119: raft.v1.ChangeStack.revisions:type_name -> cluster.v1.StackRevision
-	115, // 120: raft.v1.ChangeStack.retired:type_name -> cluster.v1.ObjectRef
-	10,  // 121: raft.v1.ChangeStack.networks:type_name -> raft.v1.CreateNetwork
-	12,  // 122: raft.v1.ChangeStack.files:type_name -> raft.v1.PutFile
-	24,  // 123: raft.v1.ChangeStack.new_volumes:type_name -> raft.v1.CreateVolume
-	25,  // 124: raft.v1.ChangeStack.volumes:type_name -> raft.v1.UpdateVolume
-	40,  // 125: raft.v1.ChangeStack.services:type_name -> raft.v1.PutService
-	67,  // 126: raft.v1.ChangeStack.policies:type_name -> raft.v1.ChangeStack.PoliciesEntry
-	116, // 127: raft.v1.ChangeStack.documents:type_name -> cluster.v1.Document
-	49,  // 128: raft.v1.ChangeStack.balancers:type_name -> raft.v1.PutBalancer
-	68,  // 129: raft.v1.ChangeStack.paused:type_name -> raft.v1.ChangeStack.PausedEntry
-	69,  // 130: raft.v1.ChangeStack.successors:type_name -> raft.v1.ChangeStack.SuccessorsEntry
-	70,  // 131: raft.v1.ChangeStack.task_metadata:type_name -> raft.v1.ChangeStack.TaskMetadataEntry
-	117, // 132: raft.v1.ChangeStack.stop_grace:type_name -> google.protobuf.Duration
-	116, // 133: raft.v1.WriteVolatile.document:type_name -> cluster.v1.Document
-	118, // 134: raft.v1.PutBalancer.spec:type_name -> cluster.v1.BalancerSpec
-	119, // 135: raft.v1.CreateTask.task:type_name -> cluster.v1.Task
-	120, // 136: raft.v1.AssignTask.attachments:type_name -> cluster.v1.Attachment
-	121, // 137: raft.v1.AssignTask.generic:type_name -> cluster.v1.GenericResource
-	122, // 138: raft.v1.PutEndpoint.endpoint:type_name -> cluster.v1.NodeEndpoint
-	123, // 139: raft.v1.SetDesired.desired:type_name -> cluster.v1.TaskState
-	117, // 140: raft.v1.SetDesired.stop_grace:type_name -> google.protobuf.Duration
-	124, // 141: raft.v1.ObserveTask.status:type_name -> cluster.v1.TaskStatus
-	125, // 142: raft.v1.CreateReceiver.spec:type_name -> cluster.v1.ReceiverSpec
-	126, // 143: raft.v1.QueueNotifications.notifications:type_name -> cluster.v1.Notification
-	117, // 144: raft.v1.RecordDelivery.retry_after:type_name -> google.protobuf.Duration
-	93,  // 145: raft.v1.PutVolumeRestores.Item.spec:type_name -> cluster.v1.VolumeSpec
-	127, // 146: raft.v1.PutVolumeRestores.Item.from:type_name -> cluster.v1.VolumeRestore
-	127, // 147: raft.v1.PutVolumeRestores.Item.to:type_name -> cluster.v1.VolumeRestore
-	110, // 148: raft.v1.ChangeStack.PoliciesEntry.value:type_name -> cluster.v1.AutoscalePolicy
-	24,  // 149: raft.v1.ChangeStack.SuccessorsEntry.value:type_name -> raft.v1.CreateVolume
-	128, // 150: raft.v1.ChangeStack.TaskMetadataEntry.value:type_name -> cluster.v1.TaskMetadata
-	151, // [151:151] is the sub-list for method output_type
-	151, // [151:151] is the sub-list for method input_type
-	151, // [151:151] is the sub-list for extension type_name
-	151, // [151:151] is the sub-list for extension extendee
-	0,   // [0:151] is the sub-list for field type_name
+	73,  // 2: raft.v1.Command.origin:type_name -> events.v1.Origin
+	74,  // 3: raft.v1.Command.call:type_name -> call.v1.Attribution
+	3,   // 4: raft.v1.Change.create_cluster:type_name -> raft.v1.CreateCluster
+	5,   // 5: raft.v1.Change.put_cluster_spec:type_name -> raft.v1.PutClusterSpec
+	4,   // 6: raft.v1.Change.raise_format:type_name -> raft.v1.RaiseFormat
+	7,   // 7: raft.v1.Change.rotate_join_secret:type_name -> raft.v1.RotateJoinSecret
+	8,   // 8: raft.v1.Change.rotate_gossip_keys:type_name -> raft.v1.RotateGossipKeys
+	6,   // 9: raft.v1.Change.put_token_keys:type_name -> raft.v1.PutTokenKeys
+	9,   // 10: raft.v1.Change.start_root_rotation:type_name -> raft.v1.StartRootRotation
+	10,  // 11: raft.v1.Change.finish_root_rotation:type_name -> raft.v1.FinishRootRotation
+	35,  // 12: raft.v1.Change.put_node:type_name -> raft.v1.PutNode
+	36,  // 13: raft.v1.Change.observe_node:type_name -> raft.v1.ObserveNode
+	40,  // 14: raft.v1.Change.delete_node:type_name -> raft.v1.DeleteNode
+	41,  // 15: raft.v1.Change.put_service:type_name -> raft.v1.PutService
+	42,  // 16: raft.v1.Change.delete_service:type_name -> raft.v1.DeleteService
+	46,  // 17: raft.v1.Change.set_update_status:type_name -> raft.v1.SetUpdateStatus
+	47,  // 18: raft.v1.Change.set_rebalance_status:type_name -> raft.v1.SetRebalanceStatus
+	45,  // 19: raft.v1.Change.set_job_status:type_name -> raft.v1.SetJobStatus
+	43,  // 20: raft.v1.Change.pause_service:type_name -> raft.v1.PauseService
+	44,  // 21: raft.v1.Change.autoscale_service:type_name -> raft.v1.AutoscaleService
+	52,  // 22: raft.v1.Change.create_task:type_name -> raft.v1.CreateTask
+	53,  // 23: raft.v1.Change.assign_task:type_name -> raft.v1.AssignTask
+	58,  // 24: raft.v1.Change.set_desired:type_name -> raft.v1.SetDesired
+	59,  // 25: raft.v1.Change.observe_task:type_name -> raft.v1.ObserveTask
+	60,  // 26: raft.v1.Change.delete_task:type_name -> raft.v1.DeleteTask
+	11,  // 27: raft.v1.Change.create_network:type_name -> raft.v1.CreateNetwork
+	61,  // 28: raft.v1.Change.set_clock:type_name -> raft.v1.SetClock
+	12,  // 29: raft.v1.Change.delete_network:type_name -> raft.v1.DeleteNetwork
+	13,  // 30: raft.v1.Change.put_file:type_name -> raft.v1.PutFile
+	14,  // 31: raft.v1.Change.delete_file:type_name -> raft.v1.DeleteFile
+	15,  // 32: raft.v1.Change.put_user:type_name -> raft.v1.PutUser
+	16,  // 33: raft.v1.Change.delete_user:type_name -> raft.v1.DeleteUser
+	54,  // 34: raft.v1.Change.connect_task:type_name -> raft.v1.ConnectTask
+	55,  // 35: raft.v1.Change.disconnect_task:type_name -> raft.v1.DisconnectTask
+	17,  // 36: raft.v1.Change.put_backup_spec:type_name -> raft.v1.PutBackupSpec
+	18,  // 37: raft.v1.Change.record_backup:type_name -> raft.v1.RecordBackup
+	23,  // 38: raft.v1.Change.set_recovery:type_name -> raft.v1.SetRecovery
+	24,  // 39: raft.v1.Change.cancel_volume_orders:type_name -> raft.v1.CancelVolumeOrders
+	25,  // 40: raft.v1.Change.create_volume:type_name -> raft.v1.CreateVolume
+	34,  // 41: raft.v1.Change.remove_volume:type_name -> raft.v1.RemoveVolume
+	26,  // 42: raft.v1.Change.update_volume:type_name -> raft.v1.UpdateVolume
+	28,  // 43: raft.v1.Change.start_volume_move:type_name -> raft.v1.StartVolumeMove
+	29,  // 44: raft.v1.Change.advance_volume_move:type_name -> raft.v1.AdvanceVolumeMove
+	32,  // 45: raft.v1.Change.choose_volume_copy:type_name -> raft.v1.ChooseVolumeCopy
+	27,  // 46: raft.v1.Change.set_volume_status:type_name -> raft.v1.SetVolumeStatus
+	30,  // 47: raft.v1.Change.put_volume_restores:type_name -> raft.v1.PutVolumeRestores
+	31,  // 48: raft.v1.Change.set_data_restore:type_name -> raft.v1.SetDataRestore
+	33,  // 49: raft.v1.Change.remove_volume_copy:type_name -> raft.v1.RemoveVolumeCopy
+	56,  // 50: raft.v1.Change.put_endpoint:type_name -> raft.v1.PutEndpoint
+	57,  // 51: raft.v1.Change.delete_endpoint:type_name -> raft.v1.DeleteEndpoint
+	21,  // 52: raft.v1.Change.create_route_keys:type_name -> raft.v1.CreateRouteKeys
+	22,  // 53: raft.v1.Change.set_certificate:type_name -> raft.v1.SetCertificate
+	2,   // 54: raft.v1.Change.set_published_host:type_name -> raft.v1.SetPublishedHost
+	48,  // 55: raft.v1.Change.change_stack:type_name -> raft.v1.ChangeStack
+	51,  // 56: raft.v1.Change.sweep_stack:type_name -> raft.v1.SweepStack
+	49,  // 57: raft.v1.Change.write_volatile:type_name -> raft.v1.WriteVolatile
+	62,  // 58: raft.v1.Change.create_receiver:type_name -> raft.v1.CreateReceiver
+	63,  // 59: raft.v1.Change.delete_receiver:type_name -> raft.v1.DeleteReceiver
+	64,  // 60: raft.v1.Change.queue_notifications:type_name -> raft.v1.QueueNotifications
+	65,  // 61: raft.v1.Change.record_delivery:type_name -> raft.v1.RecordDelivery
+	19,  // 62: raft.v1.Change.create_backup_key:type_name -> raft.v1.CreateBackupKey
+	20,  // 63: raft.v1.Change.put_backup_set:type_name -> raft.v1.PutBackupSet
+	75,  // 64: raft.v1.Change.note:type_name -> events.v1.Note
+	76,  // 65: raft.v1.CreateCluster.spec:type_name -> cluster.v1.ClusterSpec
+	77,  // 66: raft.v1.CreateCluster.addr_pools:type_name -> cluster.v1.AddrPool
+	76,  // 67: raft.v1.PutClusterSpec.spec:type_name -> cluster.v1.ClusterSpec
+	78,  // 68: raft.v1.PutTokenKeys.keys:type_name -> cluster.v1.TokenKeys
+	79,  // 69: raft.v1.RotateJoinSecret.role:type_name -> cluster.v1.NodeRole
+	76,  // 70: raft.v1.StartRootRotation.spec:type_name -> cluster.v1.ClusterSpec
+	80,  // 71: raft.v1.StartRootRotation.rotation:type_name -> cluster.v1.RootRotation
+	81,  // 72: raft.v1.CreateNetwork.spec:type_name -> cluster.v1.NetworkSpec
+	82,  // 73: raft.v1.CreateNetwork.docker_form:type_name -> cluster.v1.DockerForm
+	83,  // 74: raft.v1.PutFile.spec:type_name -> cluster.v1.FileSpec
+	84,  // 75: raft.v1.PutUser.user:type_name -> cluster.v1.User
+	85,  // 76: raft.v1.PutBackupSpec.spec:type_name -> cluster.v1.BackupSpec
+	86,  // 77: raft.v1.RecordBackup.attempt:type_name -> cluster.v1.BackupAttempt
+	87,  // 78: raft.v1.RecordBackup.survey:type_name -> cluster.v1.BackupSurvey
+	88,  // 79: raft.v1.PutBackupSet.set:type_name -> cluster.v1.BackupSet
+	89,  // 80: raft.v1.CreateRouteKeys.keys:type_name -> cluster.v1.RouteKeys
+	90,  // 81: raft.v1.SetCertificate.certificate:type_name -> cluster.v1.Certificate
+	91,  // 82: raft.v1.SetCertificate.order:type_name -> cluster.v1.CertificateOrder
+	90,  // 83: raft.v1.SetCertificate.spares:type_name -> cluster.v1.Certificate
+	92,  // 84: raft.v1.SetCertificate.record:type_name -> cluster.v1.ChallengeRecord
+	93,  // 85: raft.v1.SetRecovery.recovery:type_name -> cluster.v1.Recovery
+	94,  // 86: raft.v1.CreateVolume.spec:type_name -> cluster.v1.VolumeSpec
+	95,  // 87: raft.v1.CreateVolume.policy:type_name -> cluster.v1.VolumePolicy
+	82,  // 88: raft.v1.CreateVolume.docker_form:type_name -> cluster.v1.DockerForm
+	66,  // 89: raft.v1.UpdateVolume.labels:type_name -> raft.v1.UpdateVolume.LabelsEntry
+	96,  // 90: raft.v1.UpdateVolume.availability:type_name -> cluster.v1.VolumePolicy.Availability
+	97,  // 91: raft.v1.UpdateVolume.scope:type_name -> cluster.v1.VolumePolicy.Scope
+	98,  // 92: raft.v1.SetVolumeStatus.standby:type_name -> cluster.v1.VolumeStandby
+	99,  // 93: raft.v1.StartVolumeMove.move:type_name -> cluster.v1.VolumeMove
+	100, // 94: raft.v1.AdvanceVolumeMove.from:type_name -> cluster.v1.VolumeMove.Phase
+	100, // 95: raft.v1.AdvanceVolumeMove.to:type_name -> cluster.v1.VolumeMove.Phase
+	67,  // 96: raft.v1.PutVolumeRestores.items:type_name -> raft.v1.PutVolumeRestores.Item
+	101, // 97: raft.v1.SetDataRestore.restore:type_name -> cluster.v1.DataRestore
+	102, // 98: raft.v1.PutNode.spec:type_name -> cluster.v1.NodeSpec
+	79,  // 99: raft.v1.PutNode.role:type_name -> cluster.v1.NodeRole
+	103, // 100: raft.v1.ObserveNode.description:type_name -> cluster.v1.NodeDescription
+	104, // 101: raft.v1.ObserveNode.status:type_name -> cluster.v1.NodeStatus
+	38,  // 102: raft.v1.ObserveNode.images:type_name -> raft.v1.NodeImages
+	37,  // 103: raft.v1.ObserveNode.found:type_name -> raft.v1.NodeAddresses
+	39,  // 104: raft.v1.ObserveNode.volumes:type_name -> raft.v1.NodeVolumes
+	105, // 105: raft.v1.NodeImages.images:type_name -> cluster.v1.NodeImage
+	106, // 106: raft.v1.NodeVolumes.volumes:type_name -> cluster.v1.NodeVolume
+	72,  // 107: raft.v1.DeleteNode.expires_at:type_name -> google.protobuf.Timestamp
+	107, // 108: raft.v1.PutService.spec:type_name -> cluster.v1.ServiceSpec
+	108, // 109: raft.v1.PutService.ports:type_name -> cluster.v1.Port
+	109, // 110: raft.v1.PutService.images:type_name -> cluster.v1.ResolvedImage
+	110, // 111: raft.v1.PutService.files:type_name -> cluster.v1.ResolvedFile
+	82,  // 112: raft.v1.PutService.docker_form:type_name -> cluster.v1.DockerForm
+	111, // 113: raft.v1.AutoscaleService.policy:type_name -> cluster.v1.AutoscalePolicy
+	112, // 114: raft.v1.SetJobStatus.status:type_name -> cluster.v1.JobStatus
+	113, // 115: raft.v1.SetUpdateStatus.status:type_name -> cluster.v1.UpdateStatus
+	107, // 116: raft.v1.SetUpdateStatus.spec:type_name -> cluster.v1.ServiceSpec
+	109, // 117: raft.v1.SetUpdateStatus.images:type_name -> cluster.v1.ResolvedImage
+	110, // 118: raft.v1.SetUpdateStatus.files:type_name -> cluster.v1.ResolvedFile
+	114, // 119: raft.v1.SetRebalanceStatus.status:type_name -> cluster.v1.RebalanceStatus
+	115, // 120: raft.v1.ChangeStack.revisions:type_name -> cluster.v1.StackRevision
+	116, // 121: raft.v1.ChangeStack.retired:type_name -> cluster.v1.ObjectRef
+	11,  // 122: raft.v1.ChangeStack.networks:type_name -> raft.v1.CreateNetwork
+	13,  // 123: raft.v1.ChangeStack.files:type_name -> raft.v1.PutFile
+	25,  // 124: raft.v1.ChangeStack.new_volumes:type_name -> raft.v1.CreateVolume
+	26,  // 125: raft.v1.ChangeStack.volumes:type_name -> raft.v1.UpdateVolume
+	41,  // 126: raft.v1.ChangeStack.services:type_name -> raft.v1.PutService
+	68,  // 127: raft.v1.ChangeStack.policies:type_name -> raft.v1.ChangeStack.PoliciesEntry
+	117, // 128: raft.v1.ChangeStack.documents:type_name -> cluster.v1.Document
+	50,  // 129: raft.v1.ChangeStack.balancers:type_name -> raft.v1.PutBalancer
+	69,  // 130: raft.v1.ChangeStack.paused:type_name -> raft.v1.ChangeStack.PausedEntry
+	70,  // 131: raft.v1.ChangeStack.successors:type_name -> raft.v1.ChangeStack.SuccessorsEntry
+	71,  // 132: raft.v1.ChangeStack.task_metadata:type_name -> raft.v1.ChangeStack.TaskMetadataEntry
+	118, // 133: raft.v1.ChangeStack.stop_grace:type_name -> google.protobuf.Duration
+	117, // 134: raft.v1.WriteVolatile.document:type_name -> cluster.v1.Document
+	119, // 135: raft.v1.PutBalancer.spec:type_name -> cluster.v1.BalancerSpec
+	120, // 136: raft.v1.CreateTask.task:type_name -> cluster.v1.Task
+	121, // 137: raft.v1.AssignTask.attachments:type_name -> cluster.v1.Attachment
+	122, // 138: raft.v1.AssignTask.generic:type_name -> cluster.v1.GenericResource
+	123, // 139: raft.v1.PutEndpoint.endpoint:type_name -> cluster.v1.NodeEndpoint
+	124, // 140: raft.v1.SetDesired.desired:type_name -> cluster.v1.TaskState
+	118, // 141: raft.v1.SetDesired.stop_grace:type_name -> google.protobuf.Duration
+	125, // 142: raft.v1.ObserveTask.status:type_name -> cluster.v1.TaskStatus
+	126, // 143: raft.v1.CreateReceiver.spec:type_name -> cluster.v1.ReceiverSpec
+	127, // 144: raft.v1.QueueNotifications.notifications:type_name -> cluster.v1.Notification
+	118, // 145: raft.v1.RecordDelivery.retry_after:type_name -> google.protobuf.Duration
+	94,  // 146: raft.v1.PutVolumeRestores.Item.spec:type_name -> cluster.v1.VolumeSpec
+	128, // 147: raft.v1.PutVolumeRestores.Item.from:type_name -> cluster.v1.VolumeRestore
+	128, // 148: raft.v1.PutVolumeRestores.Item.to:type_name -> cluster.v1.VolumeRestore
+	111, // 149: raft.v1.ChangeStack.PoliciesEntry.value:type_name -> cluster.v1.AutoscalePolicy
+	25,  // 150: raft.v1.ChangeStack.SuccessorsEntry.value:type_name -> raft.v1.CreateVolume
+	129, // 151: raft.v1.ChangeStack.TaskMetadataEntry.value:type_name -> cluster.v1.TaskMetadata
+	152, // [152:152] is the sub-list for method output_type
+	152, // [152:152] is the sub-list for method input_type
+	152, // [152:152] is the sub-list for extension type_name
+	152, // [152:152] is the sub-list for extension extendee
+	0,   // [0:152] is the sub-list for field type_name
 }
 
 func init() { file_raft_v1_command_proto_init() }
@@ -5923,6 +6007,7 @@ func file_raft_v1_command_proto_init() {
 		(*Change_DeleteEndpoint)(nil),
 		(*Change_CreateRouteKeys)(nil),
 		(*Change_SetCertificate)(nil),
+		(*Change_SetPublishedHost)(nil),
 		(*Change_ChangeStack)(nil),
 		(*Change_SweepStack)(nil),
 		(*Change_WriteVolatile)(nil),
@@ -5934,18 +6019,18 @@ func file_raft_v1_command_proto_init() {
 		(*Change_PutBackupSet)(nil),
 		(*Change_Note)(nil),
 	}
-	file_raft_v1_command_proto_msgTypes[25].OneofWrappers = []any{}
-	file_raft_v1_command_proto_msgTypes[26].OneofWrappers = []any{
+	file_raft_v1_command_proto_msgTypes[26].OneofWrappers = []any{}
+	file_raft_v1_command_proto_msgTypes[27].OneofWrappers = []any{
 		(*SetVolumeStatus_Standby)(nil),
 	}
-	file_raft_v1_command_proto_msgTypes[47].OneofWrappers = []any{}
+	file_raft_v1_command_proto_msgTypes[48].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_raft_v1_command_proto_rawDesc), len(file_raft_v1_command_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   71,
+			NumMessages:   72,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -184,6 +184,8 @@ const (
 	Cause_CAUSE_ROUTE_AUTH_SERVER_MISSING Cause = 240
 	// Most recent requests of a route have failed.
 	Cause_CAUSE_ROUTE_FAILING Cause = 241
+	// The cluster cannot maintain the A and AAAA records of a route's host.
+	Cause_CAUSE_ROUTE_DNS_FAILED Cause = 430
 	// The cause is in the cluster or its nodes.
 	Cause_CAUSE_NO_QUORUM               Cause = 50
 	Cause_CAUSE_CERTIFICATE_EXPIRED     Cause = 51
@@ -302,6 +304,7 @@ var (
 		129: "CAUSE_ROUTE_CERTIFICATE_EXPIRING",
 		240: "CAUSE_ROUTE_AUTH_SERVER_MISSING",
 		241: "CAUSE_ROUTE_FAILING",
+		430: "CAUSE_ROUTE_DNS_FAILED",
 		50:  "CAUSE_NO_QUORUM",
 		51:  "CAUSE_CERTIFICATE_EXPIRED",
 		52:  "CAUSE_CERTIFICATE_REFUSED",
@@ -413,6 +416,7 @@ var (
 		"CAUSE_ROUTE_CERTIFICATE_EXPIRING": 129,
 		"CAUSE_ROUTE_AUTH_SERVER_MISSING":  240,
 		"CAUSE_ROUTE_FAILING":              241,
+		"CAUSE_ROUTE_DNS_FAILED":           430,
 		"CAUSE_NO_QUORUM":                  50,
 		"CAUSE_CERTIFICATE_EXPIRED":        51,
 		"CAUSE_CERTIFICATE_REFUSED":        52,
@@ -761,7 +765,7 @@ const file_why_v1_why_proto_rawDesc = "" +
 	"\n" +
 	"VERDICT_OK\x10\x01\x12\x13\n" +
 	"\x0fVERDICT_WAITING\x10\x02\x12\x12\n" +
-	"\x0eVERDICT_BROKEN\x10\x03*\xef\x16\n" +
+	"\x0eVERDICT_BROKEN\x10\x03*\x8c\x17\n" +
 	"\x05Cause\x12\x15\n" +
 	"\x11CAUSE_UNSPECIFIED\x10\x00\x12\x0e\n" +
 	"\n" +
@@ -802,7 +806,8 @@ const file_why_v1_why_proto_rawDesc = "" +
 	"\x1fCAUSE_ROUTE_CERTIFICATE_INVALID\x101\x12%\n" +
 	" CAUSE_ROUTE_CERTIFICATE_EXPIRING\x10\x81\x01\x12$\n" +
 	"\x1fCAUSE_ROUTE_AUTH_SERVER_MISSING\x10\xf0\x01\x12\x18\n" +
-	"\x13CAUSE_ROUTE_FAILING\x10\xf1\x01\x12\x13\n" +
+	"\x13CAUSE_ROUTE_FAILING\x10\xf1\x01\x12\x1b\n" +
+	"\x16CAUSE_ROUTE_DNS_FAILED\x10\xae\x03\x12\x13\n" +
 	"\x0fCAUSE_NO_QUORUM\x102\x12\x1d\n" +
 	"\x19CAUSE_CERTIFICATE_EXPIRED\x103\x12\x1d\n" +
 	"\x19CAUSE_CERTIFICATE_REFUSED\x104\x12\x18\n" +

@@ -664,8 +664,10 @@ type RemoveVolumeBackupsRequest struct {
 	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	// ids are backup names, IDs or unique prefixes of IDs. Either ids or former must be set.
 	Ids []string `protobuf:"bytes,2,rep,name=ids,proto3" json:"ids,omitempty"`
-	// former selects all backups of copies that were removed or replaced, except named and held ones.
-	Former        bool `protobuf:"varint,3,opt,name=former,proto3" json:"former,omitempty"`
+	// former selects all backups of copies that were removed or replaced, except named ones and those that need force.
+	Former bool `protobuf:"varint,3,opt,name=former,proto3" json:"former,omitempty"`
+	// force allows ids to select a held backup, or the last one that passed its test before another one failed.
+	Force         bool `protobuf:"varint,4,opt,name=force,proto3" json:"force,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -717,6 +719,13 @@ func (x *RemoveVolumeBackupsRequest) GetIds() []string {
 func (x *RemoveVolumeBackupsRequest) GetFormer() bool {
 	if x != nil {
 		return x.Former
+	}
+	return false
+}
+
+func (x *RemoveVolumeBackupsRequest) GetForce() bool {
+	if x != nil {
+		return x.Force
 	}
 	return false
 }
@@ -905,11 +914,12 @@ const file_backup_v1_volume_proto_rawDesc = "" +
 	"\x1aAcceptVolumeBackupsRequest\x12\x18\n" +
 	"\x04name\x18\x01 \x01(\tB\x04\xe0\xf3\x18\x01R\x04name\"I\n" +
 	"\x1bAcceptVolumeBackupsResponse\x12*\n" +
-	"\x04drop\x18\x01 \x01(\v2\x16.cluster.v1.BackupDropR\x04drop\"`\n" +
+	"\x04drop\x18\x01 \x01(\v2\x16.cluster.v1.BackupDropR\x04drop\"v\n" +
 	"\x1aRemoveVolumeBackupsRequest\x12\x18\n" +
 	"\x04name\x18\x01 \x01(\tB\x04\xe0\xf3\x18\x01R\x04name\x12\x10\n" +
 	"\x03ids\x18\x02 \x03(\tR\x03ids\x12\x16\n" +
-	"\x06former\x18\x03 \x01(\bR\x06former\"-\n" +
+	"\x06former\x18\x03 \x01(\bR\x06former\x12\x14\n" +
+	"\x05force\x18\x04 \x01(\bR\x05force\"-\n" +
 	"\x1bRemoveVolumeBackupsResponse\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\"5\n" +
 	"\x19GetVolumeBackupKeyRequest\x12\x18\n" +

@@ -450,7 +450,9 @@ type Preview struct {
 	// awaited_nodes are the IDs of the unreachable nodes whose volumes are restored only after these nodes are removed.
 	AwaitedNodes []string `protobuf:"bytes,13,rep,name=awaited_nodes,json=awaitedNodes,proto3" json:"awaited_nodes,omitempty"`
 	// backup_ages describe the time of the backup that each volume in restores gets.
-	BackupAges    []string `protobuf:"bytes,40,rep,name=backup_ages,json=backupAges,proto3" json:"backup_ages,omitempty"`
+	BackupAges []string `protobuf:"bytes,40,rep,name=backup_ages,json=backupAges,proto3" json:"backup_ages,omitempty"`
+	// backup_doubts describe the backups in backup_ages that may lack data or be unusable.
+	BackupDoubts  []string `protobuf:"bytes,41,rep,name=backup_doubts,json=backupDoubts,proto3" json:"backup_doubts,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -579,6 +581,13 @@ func (x *Preview) GetAwaitedNodes() []string {
 func (x *Preview) GetBackupAges() []string {
 	if x != nil {
 		return x.BackupAges
+	}
+	return nil
+}
+
+func (x *Preview) GetBackupDoubts() []string {
+	if x != nil {
+		return x.BackupDoubts
 	}
 	return nil
 }
@@ -1052,7 +1061,7 @@ const file_recovery_v1_recovery_proto_rawDesc = "" +
 	"\x0fRestoreResponse\x12.\n" +
 	"\apreview\x18\x01 \x01(\v2\x14.recovery.v1.PreviewR\apreview\x12\x17\n" +
 	"\anode_id\x18\x02 \x01(\tR\x06nodeId\x12\x1a\n" +
-	"\bautolock\x18\x03 \x01(\bR\bautolock\"\xe8\x04\n" +
+	"\bautolock\x18\x03 \x01(\bR\bautolock\"\x8d\x05\n" +
 	"\aPreview\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x129\n" +
@@ -1071,7 +1080,8 @@ const file_recovery_v1_recovery_proto_rawDesc = "" +
 	"\vunprotected\x18\f \x03(\tR\vunprotected\x12#\n" +
 	"\rawaited_nodes\x18\r \x03(\tR\fawaitedNodes\x12\x1f\n" +
 	"\vbackup_ages\x18( \x03(\tR\n" +
-	"backupAges\x1a?\n" +
+	"backupAges\x12#\n" +
+	"\rbackup_doubts\x18) \x03(\tR\fbackupDoubts\x1a?\n" +
 	"\x11UnknownTasksEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\rR\x05value:\x028\x01\"\xa6\x01\n" +

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	backuppb "github.com/muster/muster/proto/backup/v1"
 	"github.com/muster/muster/worker/executor/executortest"
 )
 
@@ -80,5 +81,38 @@ func TestRemovalOfLastPassedBackupNeedsForce(t *testing.T) {
 		o.T().Log("without a failure, a tested backup needs no flag")
 		passed = strings.Fields(o.muster("volume backups create -q data", 0, ""))[0]
 		o.do("volume update --backup-test ready data", "volume backups test data", "volume backups rm data "+passed)
+	})
+}
+
+func TestAPIRejectsRemovalOfHeldBackup(t *testing.T) {
+	withEmptiedVolume(t, func(o *restoreOperator, held string) {
+		request := &backuppb.RemoveVolumeBackupsRequest{Name: "data", Ids: []string{held}}
+		stream, err := backuppb.NewVolumeBackupServiceClient(o.Control()).RemoveVolumeBackups(o.T().Context(), request)
+		o.must(err)
+		if _, err := stream.Recv(); err == nil || !strings.Contains(err.Error(), held+" is held") {
+			o.T().Errorf("got %v, want a rejection", err)
+		}
+		o.muster("volume backups ls data", 0, held)
+	})
+}
+
+func TestHoldRemainsUntilARestoredCopyHasABackup(t *testing.T) {
+	withEmptiedVolume(t, func(o *restoreOperator, held string) {
+		o.do("volume update --backup off data", "volume update --backup off wal", "volume backups restore --force data")
+		time.Sleep(5 * time.Second)
+		for range 2 { // the first removal must also leave the evidence of the drop
+			o.muster("volume backups rm --former data", 0, "backup "+held+" is named or held")
+			o.muster("volume backups rm --former wal", 0, "is named or held")
+		}
+		o.do("volume backups restore --force data " + held)
+		o.expectContent("w1", "latest", "data", "wal")
+	})
+}
+
+func TestLastPassedBackupOutlastsARestoreOfTheFailedOne(t *testing.T) {
+	withFailedTest(t, func(o *restoreOperator, passed string) {
+		o.do("volume update --backup-test off data", "volume backups restore --force data")
+		o.awaitBackups("data")
+		o.muster("volume backups rm --former data", 0, "backup "+passed+" is named or held")
 	})
 }

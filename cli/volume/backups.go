@@ -174,7 +174,6 @@ func newBackupsCheckCommand(env *command.Env) *cobra.Command {
 }
 
 func newBackupsRemoveCommand(env *command.Env) *cobra.Command {
-	var force bool
 	r := new(backuppb.RemoveVolumeBackupsRequest)
 	cmd := &cobra.Command{
 		Use:     "rm [OPTIONS] VOLUME [BACKUP...]",
@@ -182,15 +181,10 @@ func newBackupsRemoveCommand(env *command.Env) *cobra.Command {
 		Short:   "Delete backups",
 		Long: "Delete backups by name or ID, and free their space. " +
 			"Retention never deletes the backups of a copy that was removed, restored over or otherwise replaced. " +
-			"Deleting a held backup, or the last one that passed before a test failed, needs a confirmation or --force.",
+			"Deleting a held backup, or the last one that passed before a test failed, needs --force.",
 		Args: command.MinArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			r.Name, r.Ids = args[0], args[1:]
-			if !force {
-				if err := confirmBackupRemoval(cmd.Context(), env, r); err != nil {
-					return err
-				}
-			}
 			return withBackups(cmd.Context(), env, func(api backuppb.VolumeBackupServiceClient) error {
 				stream, err := api.RemoveVolumeBackups(cmd.Context(), r)
 				for err == nil {
@@ -209,7 +203,7 @@ func newBackupsRemoveCommand(env *command.Env) *cobra.Command {
 		},
 	}
 	flags.On(cmd.Flags(), &r.Former, "former", "", "delete all backups of the volume's removed and replaced copies, except named and held ones")
-	flags.On(cmd.Flags(), &force, "force", "f", "delete a backup that may be the last good one without prompting")
+	flags.On(cmd.Flags(), &r.Force, "force", "f", "delete a specified backup even if it may be the last good one")
 	return cmd
 }
 
@@ -217,9 +211,9 @@ func newBackupsRemoveCommand(env *command.Env) *cobra.Command {
 func warnSpared(ctx context.Context, env *command.Env, name string) {
 	left, _ := listBackups(ctx, env, []string{name}, nil) // a removed volume without backups is not found
 	for _, v := range left {
-		if b := v.GetBackup(); v.GetFormer() && (b.GetName() != "" || slices.Contains(v.GetReasons(), string(retention.Held))) {
+		if b := v.GetBackup(); v.GetFormer() {
 			ref := command.Printable(cmp.Or(b.GetName(), backupprogress.ShortID(b)))
-			env.Warn(fmt.Sprintf(`backup %s is named or held, and stays: to delete it, run "muster volume backups rm %s %[1]s"`, ref, name))
+			env.Warn(fmt.Sprintf(`backup %s is named or held, or the last that passed a test, and stays: to delete it, run "muster volume backups rm %s %[1]s"`, ref, name))
 		}
 	}
 }

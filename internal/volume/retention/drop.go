@@ -94,17 +94,6 @@ func handOver(drops []Drop) (from *nodepb.RepositoryBackup, evidence []*nodepb.R
 	return from, evidence
 }
 
-// Held returns the IDs of the backups that the copy's drops hold, including those of former copies.
-func (h History) Held() (ids []string) {
-	drops, _ := h.scan()
-	for _, d := range drops {
-		for _, b := range d.held {
-			ids = append(ids, b.GetId())
-		}
-	}
-	return ids
-}
-
 // Newest returns the copy's newest backup, or nil.
 func (h History) Newest() *nodepb.RepositoryBackup {
 	for _, b := range slices.Backward(h.Backups) {

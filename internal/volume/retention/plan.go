@@ -151,6 +151,12 @@ func (h History) pins(complete func(*nodepb.RepositoryBackup) bool) Kept {
 		kept.add(Shrunk, d.After) // the evidence, in case the volume grows again
 	}
 	pin(Largest, largest)
+	if h.Newest() == nil && len(h.Backups) > 0 { // only the copy's first backup shows whether it has inherited a drop
+		h.Series = h.Backups[len(h.Backups)-1].GetSeries()
+		drops, _ = h.scan()
+		_, evidence := handOver(drops)
+		pin(Held, evidence)
+	}
 	return kept
 }
 

@@ -239,3 +239,16 @@ func TestValidateName(t *testing.T) {
 		}
 	}
 }
+
+func TestHoldRemainsUntilTheNextCopyHasABackup(t *testing.T) {
+	r := newRepositories(&clusterpb.BackupRetention{Last: 1})
+	r.daily(sized(8*mb, 0)...)
+	r.edit("db", func(h *retention.History) { h.Series = "b" })
+	if kept := r.plan("db"); !slices.Contains(kept["0"], retention.Held) || !slices.Contains(kept["1"], retention.Held) {
+		t.Errorf("got %v, want a hold on the good backup and on the evidence", kept)
+	}
+	r.daily(sized(8 * mb)...)
+	if kept := r.plan("db"); slices.Contains(kept["0"], retention.Held) {
+		t.Errorf("got %v after a backup of the full size", kept)
+	}
+}

@@ -42,15 +42,6 @@ func (s *Scheduler) recordDrops(ctx context.Context, inv *inventory, name string
 	return s.update(ctx, inv.st, name, assess)
 }
 
-// held returns the IDs of the backups that the drops of a volume's current copies hold.
-func (inv *inventory) held(name string, list []*nodepb.RepositoryBackup) (ids []string) {
-	set, _ := state.BackupSet(inv.st, name)
-	for _, s := range inv.sources[name] {
-		ids = append(ids, inv.history(set, s, list).Held()...)
-	}
-	return ids
-}
-
 // drops returns the largest drop of each current copy of a volume that has one.
 func (inv *inventory) drops(name string, list []*nodepb.RepositoryBackup) (drops []*clusterpb.BackupDrop) {
 	set, _ := state.BackupSet(inv.st, name)

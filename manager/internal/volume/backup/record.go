@@ -84,17 +84,23 @@ func putSeries(st *state.State, set *clusterpb.BackupSet, s *source) {
 		series = &clusterpb.BackupSeries{
 			Id:     lineage.SeriesID(digest(s.node.GetId(), s.copy.GetCreatedAt().AsTime().Format(time.RFC3339Nano)), st.Cluster().GetRecovery()),
 			NodeId: s.node.GetId(), Hostname: s.copy.GetHostname(), CreatedAt: s.copy.GetCreatedAt(),
-		}
-		for _, earlier := range set.GetSeries() { // its record may be compacted
-			if earlier.GetAcceptedAt().AsTime().After(series.GetAcceptedAt().AsTime()) {
-				series.AcceptedAt = earlier.GetAcceptedAt()
-			}
+			AcceptedAt: lastAccepted(set).GetAcceptedAt(), // that series may be compacted
 		}
 		set.Series = append(set.Series, series)
 	}
 	record, _ := st.Volume(s.name)
 	reported := volume.On(s.node, s.name)
 	series.Labels, series.Standalone = cmp.Or(record.GetSpec(), reported.GetSpec()).GetLabels(), reported.GetStandalone()
+}
+
+// lastAccepted returns the series with the last acceptance of a drop, or nil.
+func lastAccepted(set *clusterpb.BackupSet) (last *clusterpb.BackupSeries) {
+	for _, series := range set.GetSeries() {
+		if series.GetAcceptedAt().AsTime().After(last.GetAcceptedAt().AsTime()) {
+			last = series
+		}
+	}
+	return last
 }
 
 // compactSeries keeps one former series for each owner, the series with the last backup, and the series with the last

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"maps"
 	"slices"
 	"time"
 
@@ -61,7 +60,7 @@ func (inv *inventory) history(set *clusterpb.BackupSet, s *source, list []*nodep
 		return retention.History{}
 	}
 	current, series := currentSeries(inv.st, set), state.BackupSeriesOf(set, s.copy)
-	h := retention.History{Series: series.GetId(), AcceptedAt: series.GetAcceptedAt().AsTime(), AllowShrink: s.policy.GetAllowShrink()}
+	h := retention.History{Series: series.GetId(), AcceptedAt: cmp.Or(series, lastAccepted(set)).GetAcceptedAt().AsTime(), AllowShrink: s.policy.GetAllowShrink()}
 	of := origins(inv.st, s.name, list)
 	h.Backups = slices.DeleteFunc(slices.Clone(list), func(b *nodepb.RepositoryBackup) bool {
 		return current[b.GetSeries()] && b.GetSeries() != h.Series || of[b.GetId()] == lineage.Other
@@ -83,14 +82,16 @@ func (s *Scheduler) planRetention(ctx context.Context, inv *inventory, name stri
 			if b.GetId() == recorded {
 				in.Rules = inv.rules(m, b)
 			}
-			if b.GetSeries() != h.Series {
+			if b.GetSeries() != h.Series && h.Newest() != nil {
 				continue
 			}
 			if err := s.addHistories(ctx, inv, in.Volumes, inv.on(m.node.GetId(), b.GetGroup())); err != nil {
 				return nil, err
 			}
 		}
-		maps.Copy(kept, retention.Plan(in))
+		for id, reasons := range retention.Plan(in) { // a former copy's backup is in the plan of each current copy
+			kept[id] = append(kept[id], slices.DeleteFunc(reasons, func(r retention.Reason) bool { return slices.Contains(kept[id], r) })...)
+		}
 		planned[h.Series] = true
 	}
 	var expired []string

@@ -20,6 +20,7 @@ func AddBackupAges(ctx context.Context, p *recovery.Plan, st *state.State, repos
 		return
 	}
 	recovered, _ := st.Apply(p.Epoch, &raftpb.Command{ProposedAt: timestamppb.New(now), Changes: p.Changes})
-	ages := restore.Ages(ctx, recovered, restic.WithFormer(repositories).List, now)
+	ages, doubts := restore.Ages(ctx, recovered, restic.WithFormer(repositories).List, now)
 	p.Preview.BackupAges = ages[:min(len(ages), len(p.Preview.GetRestores()))] // that list has a size limit
+	p.Preview.BackupDoubts = doubts
 }

@@ -14,7 +14,6 @@ import (
 	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/cli/internal/restorewatch"
 	"github.com/muster/muster/client"
-	"github.com/muster/muster/internal/volume/doubt"
 	"github.com/muster/muster/internal/wait"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/job"
@@ -71,7 +70,7 @@ func awaitRehearsal(ctx context.Context, env *command.Env, p *recoverypb.Preview
 	writeLines(env.Out, "Not started in a rehearsal", r.skipped)
 	writeLines(env.Out, "Not restored", p.GetUnprotected())
 	writeLines(env.Out, "Failed", r.failed)
-	doubts := doubt.Warnings(p.GetBackupAges())
+	doubts := p.GetBackupDoubts()
 	writeLines(env.Out, "Doubtful backups", doubts)
 	fmt.Fprint(env.Out, "\n"+endRehearsalMessage)
 	if len(r.failed) > 0 {

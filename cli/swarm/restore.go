@@ -17,7 +17,6 @@ import (
 	"github.com/muster/muster/cli/internal/restorewatch"
 	"github.com/muster/muster/convert/flags"
 	"github.com/muster/muster/internal/chunk"
-	"github.com/muster/muster/internal/volume/doubt"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	recoverypb "github.com/muster/muster/proto/recovery/v1"
 )
@@ -143,7 +142,7 @@ func awaitData(ctx context.Context, env *command.Env, p *recoverypb.Preview, det
 		fmt.Fprintf(env.Out, "\nUnreachable nodes may have newer volume data than the backups. If they are permanently lost, restore their volumes:\n"+
 			"  muster node rm --force %s\n", command.Printable(strings.Join(awaited, " ")))
 	}
-	for _, warning := range doubt.Warnings(p.GetBackupAges()) {
+	for _, warning := range p.GetBackupDoubts() {
 		env.Warn(command.Printable(warning))
 	}
 	switch {

@@ -4,15 +4,11 @@ package doubt
 
 import (
 	"fmt"
-	"strings"
 	"time"
 
 	"github.com/muster/muster/internal/volume/retention"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
-
-// separator precedes the notes in a line of a restore's preview.
-const separator = "; warning: "
 
 // LastPassed returns the ID of a volume's backup that has passed its test before another one failed, or "".
 func LastPassed(name string, tests *clusterpb.BackupTestStatus) string {
@@ -39,20 +35,4 @@ func Notes(name string, drop *clusterpb.BackupDrop, tests *clusterpb.BackupTestS
 			tests.GetFailed().GetBackupIds()[name], id, tests.GetPassed().GetCapturedAt().AsTime().Format(time.RFC3339), Command(name, id)))
 	}
 	return notes
-}
-
-// Line returns a volume's line in the preview of a cluster's restore.
-func Line(name, age string, notes []string) string {
-	return strings.Join(append([]string{name + ": " + age}, notes...), separator)
-}
-
-// Warnings returns the notes in the results of [Line], each with its volume.
-func Warnings(lines []string) (warnings []string) {
-	for _, line := range lines {
-		name, _, _ := strings.Cut(line, ": ")
-		for _, note := range strings.Split(line, separator)[1:] {
-			warnings = append(warnings, "volume "+name+": "+note)
-		}
-	}
-	return warnings
 }

@@ -7,7 +7,6 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/muster/muster/internal/volume/doubt"
 	"github.com/muster/muster/proto/volume"
 	"github.com/muster/muster/raftstore/state"
 )
@@ -20,8 +19,8 @@ const (
 
 // Ages describes the backup that each automatic restore in a state would select now. If a repository cannot be read in
 // time, it describes the last backup that the state records. Doubtful backups come first, because the caller may
-// shorten the list.
-func Ages(ctx context.Context, st *state.State, list lister, now time.Time) (lines []string) {
+// shorten the lines. doubts has the reasons to doubt those backups.
+func Ages(ctx context.Context, st *state.State, list lister, now time.Time) (lines, doubts []string) {
 	ctx, cancel := context.WithTimeout(ctx, agesTimeout)
 	defer cancel()
 	var names []string
@@ -61,13 +60,17 @@ func Ages(ctx context.Context, st *state.State, list lister, now time.Time) (lin
 		case errs[i] != nil:
 			age = "unknown; the repository could not be read"
 		}
-		if line := doubt.Line(name, age, notes); len(notes) > 0 {
+		for _, note := range notes {
+			doubts = append(doubts, "volume "+name+": "+note)
+			age += "; warning: " + note
+		}
+		if line := name + ": " + age; len(notes) > 0 {
 			doubtful = append(doubtful, line)
 		} else {
 			lines = append(lines, line)
 		}
 	}
-	return append(doubtful, lines...)
+	return append(doubtful, lines...), doubts
 }
 
 func describeAge(at, now time.Time) string {

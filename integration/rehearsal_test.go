@@ -172,3 +172,12 @@ func TestRehearsalReportsFailures(t *testing.T) {
 		})
 	}
 }
+
+func TestOnlyARehearsalHasStandIns(t *testing.T) {
+	withRestores(t, 1, func(o *restoreOperator) {
+		o.muster("node update --label-add muster.stand-in=true w2", 1, "only allowed in a rehearsal")
+		o.do("swarm backup -R key.pub cluster.age")
+		o.restoreCluster("--rehearse cluster.age", 0, "")
+		o.muster("node update --label-add muster.stand-in=true --label-add spare=yes i1", 0, "")
+	})
+}

@@ -352,6 +352,8 @@ func (p *planner) self() *raftpb.Change {
 	}
 	if p.Rehearsal != nil {
 		spec.Labels = map[string]string{rehearsal.StandInLabel: "true"}
+	} else if p.rehearsal() == nil { // the backup may be of a rehearsal
+		delete(spec.GetLabels(), rehearsal.StandInLabel)
 	}
 	return state.PutNode(&raftpb.PutNode{Id: p.Self, Version: n.GetVersion(), Spec: spec, Role: role.Manager, RaftAddr: p.Addr})
 }

@@ -6,6 +6,8 @@ import (
 	"context"
 	"time"
 
+	"github.com/muster/muster/internal/errtext"
+	"github.com/muster/muster/internal/volume/rehearsal"
 	"github.com/muster/muster/manager/api/lookup"
 	"github.com/muster/muster/manager/api/once"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -91,6 +93,9 @@ func (s *Server) UpdateNode(ctx context.Context, r *controlpb.UpdateNodeRequest)
 			}
 			if err := spec.ValidateNode(r.GetSpec()); err != nil {
 				return nil, err
+			}
+			if rehearsal.Of(st.Cluster()) == nil && rehearsal.StandsIn(&clusterpb.Node{Spec: r.GetSpec()}) {
+				return nil, errtext.Preconditionf("the label %s lifts placement constraints, and is only allowed in a rehearsal", rehearsal.StandInLabel)
 			}
 			next, err := withRole(st.Cluster(), n, r.GetSpec())
 			if err != nil {

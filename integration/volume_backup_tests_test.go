@@ -160,7 +160,10 @@ func TestBackupTestNeedsRoomAndAService(t *testing.T) {
 		o.do("node update --availability pause w2")
 		o.expect("volume backups test data", 1, "cannot test .*no node can run another task of service db")
 		o.expect("volume backups test nope", 1, "no volume")
-		o.do("volume update --backup-test-service web data")
+		if out := o.expect("volume update --backup-test-service db data", 0, ""); strings.Contains(out, "no service") {
+			o.T().Errorf("for the volume's own service: %s", out)
+		}
+		o.expect("volume update --backup-test-service web data", 0, "warning: volume data: no service web mounts the volume")
 		o.expect("volume backups test data", 1, "no service web mounts the volume")
 		o.do("volume update --backup-test-service default data", "service rm db")
 		o.expect("volume backups test data", 1, "no service mounts the volume")

@@ -82,10 +82,15 @@ func (s *Server) GetVolume(ctx context.Context, r *controlpb.GetVolumeRequest) (
 	return resp, nil
 }
 
-// withWarnings adds the warnings about a standby, if the written labels set one.
+// withWarnings adds the warnings about a standby or the service of a backup test, if the written labels set one.
 func (s *Server) withWarnings(v *controlpb.VolumeView, written map[string]string) *controlpb.VolumeView {
 	if written[policy.StandbyLabel] != "" {
 		v.Warnings = standby.Warnings(s.checker(s.Store.State()), v.GetVolume().GetId())
+	}
+	if st, name, wanted := s.Store.State(), v.GetVolume().GetId(), written[policy.TestServiceLabel]; wanted != "" {
+		if _, _, err := TestedService(st, name, wanted, state.SoleVolumeHolder(st, name)); err != nil {
+			v.Warnings = append(v.Warnings, "volume "+name+": "+err.Error())
+		}
 	}
 	return v
 }

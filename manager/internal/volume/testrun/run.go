@@ -16,6 +16,7 @@ import (
 	"github.com/muster/muster/internal/errtext"
 	"github.com/muster/muster/internal/text"
 	"github.com/muster/muster/internal/volume/scratch"
+	volumeapi "github.com/muster/muster/manager/api/volume"
 	"github.com/muster/muster/manager/internal/volume/repository"
 	"github.com/muster/muster/manager/scheduler"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -46,7 +47,7 @@ func (s *Tester) test(ctx context.Context, st *state.State, sub subject, progres
 
 // run fills in the description of a test as far as the test gets.
 func (s *Tester) run(ctx context.Context, st *state.State, sub subject, t *clusterpb.BackupTest, progress func(string)) error {
-	svc, next, err := sub.service(st)
+	svc, next, err := volumeapi.TestedService(st, sub.name, sub.policy.GetBackupTestService(), sub.home(st))
 	if err != nil {
 		return err
 	}

@@ -30,32 +30,6 @@ func (s subject) home(st *state.State) *clusterpb.Node {
 	return cmp.Or(n, &clusterpb.Node{Id: s.series.GetNodeId(), Description: &clusterpb.NodeDescription{Hostname: s.series.GetHostname()}})
 }
 
-// service returns the volume's own service, and the slot that mounts the volume. Writers come first, and then older
-// services. A job does not count, because it never becomes ready.
-func (s subject) service(st *state.State) (*clusterpb.Service, *clusterpb.Task, error) {
-	wanted := s.policy.GetBackupTestService()
-	services := slices.DeleteFunc(slices.Collect(st.Services()), func(svc *clusterpb.Service) bool {
-		name := svc.GetSpec().GetName()
-		return spec.IsJob(svc.GetSpec()) || wanted != "" && name != wanted && !strings.HasSuffix(name, "_"+wanted)
-	})
-	slices.SortFunc(services, func(a, b *clusterpb.Service) int {
-		return cmp.Or(a.GetCreatedAt().AsTime().Compare(b.GetCreatedAt().AsTime()), cmp.Compare(a.GetSpec().GetName(), b.GetSpec().GetName()))
-	})
-	for _, volumesOf := range []func(*clusterpb.Task, *clusterpb.Node) []string{spec.WritableVolumes, spec.VolumesOf} {
-		for _, svc := range services {
-			for t := range spec.NextTasks(svc, st.TasksOf(svc.GetId()), st.Nodes()) {
-				if slices.Contains(volumesOf(t, s.home(st)), s.name) {
-					return svc, t, nil
-				}
-			}
-		}
-	}
-	if wanted != "" {
-		return nil, nil, errtext.Preconditionf("no service %s mounts the volume: correct --backup-test-service", wanted)
-	}
-	return nil, nil, errtext.Preconditionf("no service mounts the volume, and a test starts neither jobs nor standalone containers")
-}
-
 // checkAuthors rejects a command that a user could have set who may not execute commands in the service. The service may
 // have mounted the volume after the command was authorized, and the state does not record the author.
 func (s subject) checkAuthors(st *state.State, svc *clusterpb.Service) error {

@@ -13,7 +13,6 @@ import (
 	"github.com/containerd/errdefs"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"github.com/muster/muster/internal/api/feature"
 	"github.com/muster/muster/internal/errtext"
 	"github.com/muster/muster/internal/volume/group"
 	"github.com/muster/muster/manager/internal/volume/repository"
@@ -185,9 +184,7 @@ func (s *Scheduler) recordVolumes(ctx context.Context, inv *inventory, members [
 		if a.Err = r.GetErr(); a.GetErr() == "" {
 			a.At, a.Name, a.SizeBytes = started, r.GetBackup().GetId(), r.GetBackup().GetSizeBytes()
 			a.Files, a.Interim = r.GetBackup().GetFiles(), slices.ContainsFunc(updates, failed)
-			if feature.BackupConsistency.In(inv.st.Cluster()) {
-				a.Consistency = r.GetBackup().GetConsistency()
-			}
+			a.Consistency = r.GetBackup().GetConsistency()
 		}
 		if err := s.update(ctx, inv.st, m.name, func(set *clusterpb.BackupSet) { inv.recordBackup(set, m, a) }); err != nil {
 			return err

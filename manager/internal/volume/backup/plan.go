@@ -3,10 +3,7 @@ package backup
 import (
 	"cmp"
 	"context"
-	"crypto/sha256"
-	"encoding/hex"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/muster/muster/internal/errtext"
@@ -149,8 +146,3 @@ func lastBackup(set *clusterpb.BackupSet) (newest *clusterpb.BackupSeries) {
 }
 
 func recipientsDigest(st *state.State) string { return repository.RecipientsDigest(destination(st)) }
-
-func digest(parts ...string) string {
-	sum := sha256.Sum256([]byte(strings.Join(parts, "\n")))
-	return hex.EncodeToString(sum[:8])
-}

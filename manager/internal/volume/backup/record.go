@@ -82,7 +82,7 @@ func putSeries(st *state.State, set *clusterpb.BackupSet, s *source) {
 	series := state.BackupSeriesOf(set, s.copy)
 	if series == nil {
 		series = &clusterpb.BackupSeries{
-			Id:     lineage.SeriesID(digest(s.node.GetId(), s.copy.GetCreatedAt().AsTime().Format(time.RFC3339Nano)), st.Cluster().GetRecovery()),
+			Id:     lineage.SeriesID(repository.Digest(s.node.GetId(), s.copy.GetCreatedAt().AsTime().Format(time.RFC3339Nano)), st.Cluster().GetRecovery()),
 			NodeId: s.node.GetId(), Hostname: s.copy.GetHostname(), CreatedAt: s.copy.GetCreatedAt(),
 			AcceptedAt: lastAccepted(set).GetAcceptedAt(), // that series may be compacted
 		}

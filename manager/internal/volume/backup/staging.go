@@ -10,6 +10,7 @@ import (
 
 	"github.com/muster/muster/internal/wait"
 	"github.com/muster/muster/manager/internal/job"
+	"github.com/muster/muster/manager/internal/volume/repository"
 	"github.com/muster/muster/proto/lifecycle"
 	nodepb "github.com/muster/muster/proto/node/v1"
 	"github.com/muster/muster/proto/volume"
@@ -33,7 +34,7 @@ func (s *Scheduler) trimJobs(inv *inventory) (jobs []job.Job) {
 	}
 	for nodeID, sets := range unscheduled {
 		jobs = append(jobs, job.Job{
-			Queue: "trim " + nodeID, Version: digest(sets...), Retry: wait.Exact(trimRetryDelay, trimRetryDelay),
+			Queue: "trim " + nodeID, Version: repository.Digest(sets...), Retry: wait.Exact(trimRetryDelay, trimRetryDelay),
 			Run: func(ctx context.Context) error { return s.trim(ctx, nodeID) },
 		})
 	}

@@ -68,7 +68,12 @@ func Of(st *state.State, destination *clusterpb.BackupSpec, name string) (*nodep
 
 // RecipientsDigest identifies the public keys that passwords are encrypted to.
 func RecipientsDigest(destination *clusterpb.BackupSpec) string {
-	sum := sha256.Sum256([]byte(strings.Join(destination.GetRecipients(), "\n")))
+	return Digest(destination.GetRecipients()...)
+}
+
+// Digest returns a short hash of a list. The state stores its results.
+func Digest(parts ...string) string {
+	sum := sha256.Sum256([]byte(strings.Join(parts, "\n")))
 	return hex.EncodeToString(sum[:8])
 }
 

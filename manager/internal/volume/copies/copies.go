@@ -198,14 +198,7 @@ func (l *lister) addBackups() {
 		current = state.BackupSeriesOf(l.set, l.candidates[0])
 	}
 	newest := current.GetStatus().GetLastSuccess()
-	if newest != nil {
-		listed := l.addBackup(newest, "", "")
-		if drop := current.GetDrop(); drop != nil {
-			listed.Text += ", far smaller than an earlier one"
-			listed.Command = ""
-			l.addBackup(drop.GetBefore(), "", drop.GetBefore().GetName())
-		}
-	}
+	addLast(current, func(b *clusterpb.BackupAttempt, id string) *controlpb.ListedCopy { return l.addBackup(b, "", id) })
 	for _, series := range l.set.GetSeries() {
 		last := series.GetStatus().GetLastSuccess()
 		owned := slices.ContainsFunc(slices.Concat(l.candidates, l.volume.GetCopies()), func(c *clusterpb.VolumeCopy) bool { return state.BackupSeriesOf(l.set, c) == series })
@@ -225,21 +218,25 @@ func (l *lister) addSeparateBackups(c *clusterpb.VolumeCopy) {
 	if n, _ := l.State.Node(c.GetNodeId()); c.GetMissing() || lifecycle.Down(n) {
 		target = "NODE"
 	}
-	add := func(b *clusterpb.BackupAttempt) *controlpb.ListedCopy {
+	addLast(series, func(b *clusterpb.BackupAttempt, _ string) *controlpb.ListedCopy {
 		size := units.HumanSizeWithPrecision(float64(b.GetSizeBytes()), 3)
 		listed := l.addBackup(b, fmt.Sprintf(" of the copy on node %s, %s", c.GetHostname(), size), "")
 		listed.Command = fmt.Sprintf("muster volume backups restore --node %s %s %.8s", target, l.name, b.GetName())
 		return listed
-	}
+	})
+}
+
+// addLast adds the last backup of a series, and the one before a drop. The id that add receives is empty for the last one.
+func addLast(series *clusterpb.BackupSeries, add func(b *clusterpb.BackupAttempt, id string) *controlpb.ListedCopy) {
 	last := series.GetStatus().GetLastSuccess()
 	if last == nil {
 		return
 	}
-	listed := add(last)
+	listed := add(last, "")
 	if drop := series.GetDrop(); drop != nil {
 		listed.Text += ", far smaller than an earlier one"
 		listed.Command = ""
-		add(drop.GetBefore())
+		add(drop.GetBefore(), drop.GetBefore().GetName())
 	}
 }
 

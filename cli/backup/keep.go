@@ -1,9 +1,6 @@
 package backup
 
 import (
-	"context"
-
-	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/convert/flags"
 	"github.com/muster/muster/internal/volume/policy"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -16,11 +13,10 @@ var keepRules = flags.Kind[*clusterpb.BackupRetention]{Name: "rules", Parse: fun
 	return p.GetRetention(), err
 }}
 
-// shortening describes how spec would shorten the history of the current schedule, or returns "".
-func shortening(ctx context.Context, env *command.Env, spec *clusterpb.BackupSpec) string {
-	old, _ := getSchedule(ctx, env) // the write reports an error
+// shortening describes how spec would shorten the history of old, or returns "".
+func shortening(old, spec *clusterpb.BackupSpec) string {
 	history := func(s *clusterpb.BackupSpec) *clusterpb.VolumeProtection {
 		return &clusterpb.VolumeProtection{BackupSchedule: s.GetSchedule(), Retention: policy.ClusterRetention(s)}
 	}
-	return policy.Shortening(history(old.GetSpec()), history(spec))
+	return policy.Shortening(history(old), history(spec))
 }

@@ -10,15 +10,6 @@ import (
 	backuppb "github.com/muster/muster/proto/backup/v1"
 )
 
-// keepsVolumes reports whether the schedule that is being replaced backs up all volumes. An omitted flag must not end that.
-func keepsVolumes(ctx context.Context, env *command.Env) (bool, error) {
-	b, err := getSchedule(ctx, env)
-	if b.GetSpec().GetVolumes() {
-		fmt.Fprintln(env.Err, "The schedule still backs up all volumes. To stop that, specify --volumes=false.")
-	}
-	return b.GetSpec().GetVolumes(), err
-}
-
 // lastVolumeBackups returns the ID of each volume's last backup. It ignores errors, because only a message depends on it.
 func lastVolumeBackups(ctx context.Context, env *command.Env) map[string]bool {
 	ids := make(map[string]bool)

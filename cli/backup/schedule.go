@@ -116,12 +116,7 @@ func newSetCommand(env *command.Env) *cobra.Command {
 			if spec.Recipients, err = recipients.Keys(env); err != nil {
 				return err
 			}
-			if !cmd.Flags().Changed("volumes") {
-				if spec.Volumes, err = keepsVolumes(cmd.Context(), env); err != nil {
-					return err
-				}
-			}
-			return runSet(cmd.Context(), env, spec, detach)
+			return runSet(cmd.Context(), env, spec, cmd.Flags().Changed("volumes"), detach)
 		},
 		PostRun: func(cmd *cobra.Command, _ []string) {
 			warnUnprotected(cmd.Context(), env, listUnprotected(cmd.Context(), env), false)
@@ -140,13 +135,21 @@ func newSetCommand(env *command.Env) *cobra.Command {
 	return cmd
 }
 
-func runSet(ctx context.Context, env *command.Env, spec *clusterpb.BackupSpec, detach bool) error {
+func runSet(ctx context.Context, env *command.Env, spec *clusterpb.BackupSpec, volumesSet, detach bool) error {
 	// Also validate on the client, so that a private key passed by mistake does not leave this host.
 	if err := backup.ValidateSpec(spec); err != nil {
 		return err
 	}
+	old, err := getSchedule(ctx, env)
+	if err != nil && !volumesSet {
+		return err
+	}
+	if !volumesSet && old.GetSpec().GetVolumes() { // an omitted flag must not end the backups of volumes
+		spec.Volumes = true
+		fmt.Fprintln(env.Err, "The schedule still backs up all volumes. To stop that, specify --volumes=false.")
+	}
 	earlier := lastVolumeBackups(ctx, env)
-	if warning := shortening(ctx, env, spec); warning != "" {
+	if warning := shortening(old.GetSpec(), spec); warning != "" {
 		env.Warn(warning)
 	}
 	r, err := putSchedule(ctx, env, &backuppb.SetBackupScheduleRequest{Spec: spec})

@@ -20,8 +20,9 @@ const (
 )
 
 // hostPaths describe the host itself. Files often mount them without ":ro".
-const hostPaths = "/ /tmp /etc/group /etc/hostname /etc/hosts /etc/localtime /etc/machine-id /etc/passwd /etc/resolv.conf /etc/ssl/certs " +
-	"/etc/timezone /lib/modules /usr/bin/docker /usr/share/zoneinfo /var/lib/docker /var/lib/docker/containers /var/lib/docker/volumes /var/log"
+var hostPaths = strings.Fields( //nolint:gochecknoglobals // a constant
+	"/ /tmp /etc/group /etc/hostname /etc/hosts /etc/localtime /etc/machine-id /etc/passwd /etc/resolv.conf /etc/ssl/certs " +
+		"/etc/timezone /lib/modules /usr/bin/docker /usr/share/zoneinfo /var/lib/docker /var/lib/docker/containers /var/lib/docker/volumes /var/log")
 
 // Dir identifies the directory in which a task stores data through a bind mount. It is comparable.
 type Dir struct {
@@ -40,7 +41,7 @@ func Of(t *clusterpb.Task) (all []Dir) {
 	for _, source := range spec.WritableBinds(t.GetSpec()) {
 		uses := func(field string) bool { return strings.Contains(source, field) }
 		switch {
-		case slices.Contains(strings.Fields(hostPaths), source):
+		case slices.Contains(hostPaths, source):
 		case slices.ContainsFunc([]string{".Node.", ".Task.ID", ".Task.Name", ".Task.ShortID", ".Task.IP"}, uses):
 		case uses(".Task."):
 			all = append(all, Dir{source, t.GetSlot()})

@@ -136,7 +136,7 @@ func pretty(w io.Writer, v catalog.Volume, now time.Time) {
 	for _, c := range volume.Missing(v.GetVolume()) {
 		line("Missing copy", fmt.Sprintf("last seen on %s, used %s", c.GetHostname(), human.Ago(c.GetUsedAt(), now)))
 	}
-	if separate.Note(v.VolumeView) != "" {
+	if separate.HasCopies(v.VolumeView) {
 		line("Warning", "each node has its own copy, and copies are not synchronized")
 	}
 	line("Move", human.VolumeMove(v.VolumeView))

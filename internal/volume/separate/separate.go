@@ -6,15 +6,20 @@ import (
 	"github.com/muster/muster/proto/volume"
 )
 
-// Note returns the text to append to the list, or "" unless several nodes have their own current data.
-func Note(v *controlpb.VolumeView) string {
+// HasCopies reports whether several nodes have their own current data.
+func HasCopies(v *controlpb.VolumeView) bool {
 	copies := 0
 	for _, h := range v.GetHolders() {
 		if volume.HasData(h.GetVolume()) && !volume.Superseded(v.GetVolume(), h.GetNodeId()) {
 			copies++
 		}
 	}
-	if copies < 2 {
+	return copies > 1
+}
+
+// Note returns the text to append to the list, which may be empty.
+func Note(v *controlpb.VolumeView) string {
+	if !HasCopies(v) {
 		return ""
 	}
 	return " (separate copies)"

@@ -113,7 +113,7 @@ func locations(v catalog.Volume) ui.Links {
 			superseded = append(superseded, ui.Link{Text: l.Text + " (superseded)", Path: l.Path})
 		case h.GetDown():
 			urgent = append(urgent, ui.Link{Text: l.Text + " (down)", Path: l.Path})
-		case volume.HasData(h.GetVolume()) && separate.Note(v.VolumeView) != "":
+		case volume.HasData(h.GetVolume()) && separate.HasCopies(v.VolumeView):
 			current = append(current, ui.Link{Text: l.Text + " (separate copy)", Path: l.Path})
 		default:
 			current = append(current, l)

@@ -155,5 +155,6 @@ func TestAttacks(t *testing.T) {
 var openToWorkers = []string{
 	"DeleteEndpoint", "DialBack", "Drain", "FetchBlob", "FetchFile", "FetchStandby", "FetchVolume", "FindImageUsers", "FindNetwork", "FindVolumeData",
 	"GetRootCA", "GetStandbyGroup", "Introduce",
-	"IssueNodeCertificate", "IssueToken", "Leave", "PublishLogs", "PutEndpoint", "ReportEvents", "Session", "WakeServices", "WatchEvents",
+	"IssueNodeCertificate", "IssueToken", "Leave", "PublishLogs", "PutEndpoint", "RenewLeaderLease", "RenewStandbyLease",
+	"ReportEvents", "Session", "WakeServices", "WatchEvents",
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/muster/muster/internal/volume/lease"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/lifecycle"
 	raftpb "github.com/muster/muster/proto/raft/v1"
@@ -19,6 +20,21 @@ func Standby(s *State, name string) (*clusterpb.Node, *clusterpb.StandbyRound) {
 		return n, round
 	}
 	return n, nil
+}
+
+// FenceArmed reports whether both nodes of a volume's standby take part in its current lease, which an automatic failover
+// requires. The obstacle is the source's reason why a writer cannot be fenced. It is empty if a report is only missing.
+func FenceArmed(s *State, name string) (armed bool, obstacle string) {
+	return fenceArmed(objectsOf(s), name)
+}
+
+func fenceArmed(o *objects, name string) (armed bool, obstacle string) {
+	v, _ := o.Volume(name)
+	source, _ := o.nodes.get(v.GetStandby().GetSource())
+	target, _ := o.nodes.get(v.GetStandby().GetTarget())
+	epoch := o.cluster.one().GetRecovery().GetEpoch()
+	fence := lease.Report(v, source, epoch)
+	return fence != nil && fence.GetObstacle() == "" && source != target && lease.Report(v, target, epoch) != nil, fence.GetObstacle()
 }
 
 // standbyWarnings names the standbys that can replace the volumes of a node, and the standbys that are lost with it.
@@ -45,6 +61,9 @@ func startFailover(tx *tx, names []string, m *clusterpb.VolumeMove) error {
 		}
 		if volume.Moving(v.GetMove()) || volume.Restoring(v) || v.GetStandby().GetTarget() != m.GetTarget() {
 			return reject(conflict, "volume %s was changed meanwhile", name)
+		}
+		if armed, _ := fenceArmed(&tx.objects, name); m.GetAutomatic() && (!armed || v.GetStandby().GetSource() != m.GetSource()) {
+			return reject(conflict, "the fence of volume %s is not armed", name)
 		}
 		v.Move = m
 		putVolume(tx, v)

@@ -11,6 +11,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/muster/muster/internal/api/feature"
+	"github.com/muster/muster/internal/volume/lease"
 	"github.com/muster/muster/internal/volume/policy"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/file"
@@ -228,9 +229,11 @@ func setVolumeStatus(tx *tx, s *raftpb.SetVolumeStatus) error {
 	if s.Version != nil && v.GetVersion() != s.GetVersion() {
 		return reject(conflict, "volume %s was changed meanwhile", s.GetName())
 	}
+	old := v.GetStandby()
 	if v.Standby = s.GetStandby(); proto.Size(v.GetStandby()) == 0 {
 		v.Standby = nil
 	}
+	v.LeaseVersion = lease.NextVersion(v, old, tx.index)
 	putVolume(tx, v)
 	return nil
 }

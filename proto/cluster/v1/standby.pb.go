@@ -43,7 +43,10 @@ type VolumeStandby struct {
 	// max_pause limits how long a round freezes the writers. If it is unset, the default of snapshots applies.
 	MaxPause *durationpb.Duration `protobuf:"bytes,7,opt,name=max_pause,json=maxPause,proto3" json:"max_pause,omitempty"`
 	// service_ids are the sorted IDs of the services that would follow the volume. The target fetches their images.
-	ServiceIds    []string `protobuf:"bytes,8,rep,name=service_ids,json=serviceIds,proto3" json:"service_ids,omitempty"`
+	ServiceIds []string `protobuf:"bytes,8,rep,name=service_ids,json=serviceIds,proto3" json:"service_ids,omitempty"`
+	// lease is the time after the last grant by which the source's kernel has cut off the volume's writers. If it is
+	// unset, the writers are not fenced. See internal/volume/lease/DESIGN.md.
+	Lease         *durationpb.Duration `protobuf:"bytes,9,opt,name=lease,proto3" json:"lease,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -134,6 +137,77 @@ func (x *VolumeStandby) GetServiceIds() []string {
 	return nil
 }
 
+func (x *VolumeStandby) GetLease() *durationpb.Duration {
+	if x != nil {
+		return x.Lease
+	}
+	return nil
+}
+
+// VolumeFence is a node's part in the lease of a volume. The source reports it once all writers are behind the fence, or
+// with an obstacle. The standby's node reports it while it grants the lease.
+type VolumeFence struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// lease_version is Volume.lease_version, and epoch is the recovery epoch of that record.
+	LeaseVersion uint64 `protobuf:"varint,1,opt,name=lease_version,json=leaseVersion,proto3" json:"lease_version,omitempty"`
+	Epoch        uint64 `protobuf:"varint,2,opt,name=epoch,proto3" json:"epoch,omitempty"`
+	// obstacle is the reason why the source cannot fence a writer.
+	Obstacle      string `protobuf:"bytes,3,opt,name=obstacle,proto3" json:"obstacle,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *VolumeFence) Reset() {
+	*x = VolumeFence{}
+	mi := &file_cluster_v1_standby_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *VolumeFence) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*VolumeFence) ProtoMessage() {}
+
+func (x *VolumeFence) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_v1_standby_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use VolumeFence.ProtoReflect.Descriptor instead.
+func (*VolumeFence) Descriptor() ([]byte, []int) {
+	return file_cluster_v1_standby_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *VolumeFence) GetLeaseVersion() uint64 {
+	if x != nil {
+		return x.LeaseVersion
+	}
+	return 0
+}
+
+func (x *VolumeFence) GetEpoch() uint64 {
+	if x != nil {
+		return x.Epoch
+	}
+	return 0
+}
+
+func (x *VolumeFence) GetObstacle() string {
+	if x != nil {
+		return x.Obstacle
+	}
+	return ""
+}
+
 // StandbyRound is the last complete refresh of a standby. Only ordered_at is set before the first one.
 type StandbyRound struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -155,7 +229,7 @@ type StandbyRound struct {
 
 func (x *StandbyRound) Reset() {
 	*x = StandbyRound{}
-	mi := &file_cluster_v1_standby_proto_msgTypes[1]
+	mi := &file_cluster_v1_standby_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -167,7 +241,7 @@ func (x *StandbyRound) String() string {
 func (*StandbyRound) ProtoMessage() {}
 
 func (x *StandbyRound) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_standby_proto_msgTypes[1]
+	mi := &file_cluster_v1_standby_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -180,7 +254,7 @@ func (x *StandbyRound) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StandbyRound.ProtoReflect.Descriptor instead.
 func (*StandbyRound) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_standby_proto_rawDescGZIP(), []int{1}
+	return file_cluster_v1_standby_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *StandbyRound) GetOrderedAt() *timestamppb.Timestamp {
@@ -237,7 +311,7 @@ var File_cluster_v1_standby_proto protoreflect.FileDescriptor
 const file_cluster_v1_standby_proto_rawDesc = "" +
 	"\n" +
 	"\x18cluster/v1/standby.proto\x12\n" +
-	"cluster.v1\x1a\x13call/v1/since.proto\x1a\x1bcluster/v1/protection.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xc1\x02\n" +
+	"cluster.v1\x1a\x13call/v1/since.proto\x1a\x1bcluster/v1/protection.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xf8\x02\n" +
 	"\rVolumeStandby\x129\n" +
 	"\n" +
 	"created_at\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\tcreatedAt\x12\x16\n" +
@@ -249,7 +323,12 @@ const file_cluster_v1_standby_proto_rawDesc = "" +
 	"\binterval\x18\x06 \x01(\v2\x19.google.protobuf.DurationR\binterval\x126\n" +
 	"\tmax_pause\x18\a \x01(\v2\x19.google.protobuf.DurationR\bmaxPause\x12\x1f\n" +
 	"\vservice_ids\x18\b \x03(\tR\n" +
-	"serviceIds\"\xf5\x02\n" +
+	"serviceIds\x125\n" +
+	"\x05lease\x18\t \x01(\v2\x19.google.protobuf.DurationB\x04\xe0\xf9\x18\x05R\x05lease\"d\n" +
+	"\vVolumeFence\x12#\n" +
+	"\rlease_version\x18\x01 \x01(\x04R\fleaseVersion\x12\x14\n" +
+	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12\x1a\n" +
+	"\bobstacle\x18\x03 \x01(\tR\bobstacle\"\xf5\x02\n" +
 	"\fStandbyRound\x129\n" +
 	"\n" +
 	"ordered_at\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\torderedAt\x12\x1d\n" +
@@ -278,30 +357,32 @@ func file_cluster_v1_standby_proto_rawDescGZIP() []byte {
 }
 
 var (
-	file_cluster_v1_standby_proto_msgTypes = make([]protoimpl.MessageInfo, 2)
+	file_cluster_v1_standby_proto_msgTypes = make([]protoimpl.MessageInfo, 3)
 	file_cluster_v1_standby_proto_goTypes  = []any{
 		(*VolumeStandby)(nil),         // 0: cluster.v1.VolumeStandby
-		(*StandbyRound)(nil),          // 1: cluster.v1.StandbyRound
-		(*timestamppb.Timestamp)(nil), // 2: google.protobuf.Timestamp
-		(*durationpb.Duration)(nil),   // 3: google.protobuf.Duration
-		Consistency(0),                // 4: cluster.v1.Consistency
+		(*VolumeFence)(nil),           // 1: cluster.v1.VolumeFence
+		(*StandbyRound)(nil),          // 2: cluster.v1.StandbyRound
+		(*timestamppb.Timestamp)(nil), // 3: google.protobuf.Timestamp
+		(*durationpb.Duration)(nil),   // 4: google.protobuf.Duration
+		Consistency(0),                // 5: cluster.v1.Consistency
 	}
 )
 
 var file_cluster_v1_standby_proto_depIdxs = []int32{
-	2, // 0: cluster.v1.VolumeStandby.created_at:type_name -> google.protobuf.Timestamp
-	3, // 1: cluster.v1.VolumeStandby.interval:type_name -> google.protobuf.Duration
-	3, // 2: cluster.v1.VolumeStandby.max_pause:type_name -> google.protobuf.Duration
-	2, // 3: cluster.v1.StandbyRound.ordered_at:type_name -> google.protobuf.Timestamp
-	2, // 4: cluster.v1.StandbyRound.captured_at:type_name -> google.protobuf.Timestamp
-	3, // 5: cluster.v1.StandbyRound.pause:type_name -> google.protobuf.Duration
-	3, // 6: cluster.v1.StandbyRound.duration:type_name -> google.protobuf.Duration
-	4, // 7: cluster.v1.StandbyRound.consistency:type_name -> cluster.v1.Consistency
-	8, // [8:8] is the sub-list for method output_type
-	8, // [8:8] is the sub-list for method input_type
-	8, // [8:8] is the sub-list for extension type_name
-	8, // [8:8] is the sub-list for extension extendee
-	0, // [0:8] is the sub-list for field type_name
+	3, // 0: cluster.v1.VolumeStandby.created_at:type_name -> google.protobuf.Timestamp
+	4, // 1: cluster.v1.VolumeStandby.interval:type_name -> google.protobuf.Duration
+	4, // 2: cluster.v1.VolumeStandby.max_pause:type_name -> google.protobuf.Duration
+	4, // 3: cluster.v1.VolumeStandby.lease:type_name -> google.protobuf.Duration
+	3, // 4: cluster.v1.StandbyRound.ordered_at:type_name -> google.protobuf.Timestamp
+	3, // 5: cluster.v1.StandbyRound.captured_at:type_name -> google.protobuf.Timestamp
+	4, // 6: cluster.v1.StandbyRound.pause:type_name -> google.protobuf.Duration
+	4, // 7: cluster.v1.StandbyRound.duration:type_name -> google.protobuf.Duration
+	5, // 8: cluster.v1.StandbyRound.consistency:type_name -> cluster.v1.Consistency
+	9, // [9:9] is the sub-list for method output_type
+	9, // [9:9] is the sub-list for method input_type
+	9, // [9:9] is the sub-list for extension type_name
+	9, // [9:9] is the sub-list for extension extendee
+	0, // [0:9] is the sub-list for field type_name
 }
 
 func init() { file_cluster_v1_standby_proto_init() }
@@ -316,7 +397,7 @@ func file_cluster_v1_standby_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_cluster_v1_standby_proto_rawDesc), len(file_cluster_v1_standby_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   2,
+			NumMessages:   3,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -283,8 +283,10 @@ type Volume struct {
 	// restore is the restore in progress, or else the last restore.
 	Restore *VolumeRestore `protobuf:"bytes,12,opt,name=restore,proto3" json:"restore,omitempty"`
 	// standby is set while a node must keep a standby of the volume.
-	Standby    *VolumeStandby `protobuf:"bytes,13,opt,name=standby,proto3" json:"standby,omitempty"`
-	DockerForm *DockerForm    `protobuf:"bytes,41,opt,name=docker_form,json=dockerForm,proto3" json:"docker_form,omitempty"`
+	Standby *VolumeStandby `protobuf:"bytes,13,opt,name=standby,proto3" json:"standby,omitempty"`
+	// lease_version is the log index of the last change of the standby's lease, source or target. It is 0 without a lease.
+	LeaseVersion uint64      `protobuf:"varint,20,opt,name=lease_version,json=leaseVersion,proto3" json:"lease_version,omitempty"`
+	DockerForm   *DockerForm `protobuf:"bytes,41,opt,name=docker_form,json=dockerForm,proto3" json:"docker_form,omitempty"`
 	// successor replaces this record when the last copy of the removed volume is gone. Only the successor's spec and
 	// policy are set. A volume gets a successor when its Kubernetes claim is deleted and created again.
 	Successor     *Volume `protobuf:"bytes,42,opt,name=successor,proto3" json:"successor,omitempty"`
@@ -404,6 +406,13 @@ func (x *Volume) GetStandby() *VolumeStandby {
 		return x.Standby
 	}
 	return nil
+}
+
+func (x *Volume) GetLeaseVersion() uint64 {
+	if x != nil {
+		return x.LeaseVersion
+	}
+	return 0
 }
 
 func (x *Volume) GetDockerForm() *DockerForm {
@@ -711,7 +720,10 @@ type VolumeMove struct {
 	Err string `protobuf:"bytes,9,opt,name=err,proto3" json:"err,omitempty"`
 	// failover is true if the target activates its standby instead of fetching the data. The source may be down or
 	// removed, and keeps its copy. A failover skips SYNCING and CLEANING.
-	Failover      bool `protobuf:"varint,10,opt,name=failover,proto3" json:"failover,omitempty"`
+	Failover bool `protobuf:"varint,10,opt,name=failover,proto3" json:"failover,omitempty"`
+	// automatic is true for a failover that the leader started. It needs an armed fence, and stays in STOPPING until the
+	// source's lease has expired.
+	Automatic     bool `protobuf:"varint,11,opt,name=automatic,proto3" json:"automatic,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -816,6 +828,13 @@ func (x *VolumeMove) GetFailover() bool {
 	return false
 }
 
+func (x *VolumeMove) GetAutomatic() bool {
+	if x != nil {
+		return x.Automatic
+	}
+	return false
+}
+
 // VolumeTransfer is the progress of one volume on the target of a move, on either node of a failover, or on the node that
 // keeps its standby.
 type VolumeTransfer struct {
@@ -912,7 +931,8 @@ type NodeVolume struct {
 	Standalone bool `protobuf:"varint,5,opt,name=standalone,proto3" json:"standalone,omitempty"`
 	// container_group is equal for the volumes that the node's standalone containers write together. It is the name of
 	// one of them, or empty if there is no other.
-	ContainerGroup string `protobuf:"bytes,6,opt,name=container_group,json=containerGroup,proto3" json:"container_group,omitempty"`
+	ContainerGroup string       `protobuf:"bytes,6,opt,name=container_group,json=containerGroup,proto3" json:"container_group,omitempty"`
+	Fence          *VolumeFence `protobuf:"bytes,7,opt,name=fence,proto3" json:"fence,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -989,6 +1009,13 @@ func (x *NodeVolume) GetContainerGroup() string {
 	return ""
 }
 
+func (x *NodeVolume) GetFence() *VolumeFence {
+	if x != nil {
+		return x.Fence
+	}
+	return nil
+}
+
 // VolumeSpec specifies how a volume is created.
 type VolumeSpec struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1059,7 +1086,7 @@ var File_cluster_v1_volume_proto protoreflect.FileDescriptor
 const file_cluster_v1_volume_proto_rawDesc = "" +
 	"\n" +
 	"\x17cluster/v1/volume.proto\x12\n" +
-	"cluster.v1\x1a\x13call/v1/since.proto\x1a\x17cluster/v1/docker.proto\x1a\x18cluster/v1/restore.proto\x1a\x19cluster/v1/selector.proto\x1a\x18cluster/v1/standby.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xef\x05\n" +
+	"cluster.v1\x1a\x13call/v1/since.proto\x1a\x17cluster/v1/docker.proto\x1a\x18cluster/v1/restore.proto\x1a\x19cluster/v1/selector.proto\x1a\x18cluster/v1/standby.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x9a\x06\n" +
 	"\x06Volume\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\x04R\aversion\x129\n" +
@@ -1076,7 +1103,8 @@ const file_cluster_v1_volume_proto_rawDesc = "" +
 	"\x06copies\x18\n" +
 	" \x03(\v2\x16.cluster.v1.VolumeCopyB\x04\xe0\xf9\x18\x03R\x06copies\x129\n" +
 	"\arestore\x18\f \x01(\v2\x19.cluster.v1.VolumeRestoreB\x04\xe0\xf9\x18\x04R\arestore\x129\n" +
-	"\astandby\x18\r \x01(\v2\x19.cluster.v1.VolumeStandbyB\x04\xe0\xf9\x18\x04R\astandby\x12=\n" +
+	"\astandby\x18\r \x01(\v2\x19.cluster.v1.VolumeStandbyB\x04\xe0\xf9\x18\x04R\astandby\x12)\n" +
+	"\rlease_version\x18\x14 \x01(\x04B\x04\xe0\xf9\x18\x05R\fleaseVersion\x12=\n" +
 	"\vdocker_form\x18) \x01(\v2\x16.cluster.v1.DockerFormB\x04\xe0\xf9\x18\x03R\n" +
 	"dockerForm\x126\n" +
 	"\tsuccessor\x18* \x01(\v2\x12.cluster.v1.VolumeB\x04\xe0\xf9\x18\x03R\tsuccessor\x1a<\n" +
@@ -1128,7 +1156,7 @@ const file_cluster_v1_volume_proto_rawDesc = "" +
 	"\x06labels\x18\x01 \x03(\v2 .cluster.v1.Topology.LabelsEntryR\x06labels\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xaf\x04\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xd3\x04\n" +
 	"\n" +
 	"VolumeMove\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
@@ -1144,7 +1172,8 @@ const file_cluster_v1_volume_proto_rawDesc = "" +
 	"\fmax_downtime\x18\b \x01(\v2\x19.google.protobuf.DurationR\vmaxDowntime\x12\x10\n" +
 	"\x03err\x18\t \x01(\tR\x03err\x12 \n" +
 	"\bfailover\x18\n" +
-	" \x01(\bB\x04\xe0\xf9\x18\x04R\bfailover\"\xa3\x01\n" +
+	" \x01(\bB\x04\xe0\xf9\x18\x04R\bfailover\x12\"\n" +
+	"\tautomatic\x18\v \x01(\bB\x04\xe0\xf9\x18\x05R\tautomatic\"\xa3\x01\n" +
 	"\x05Phase\x12\x15\n" +
 	"\x11PHASE_UNSPECIFIED\x10\x00\x12\x11\n" +
 	"\rPHASE_COPYING\x10\x01\x12\x12\n" +
@@ -1160,7 +1189,7 @@ const file_cluster_v1_volume_proto_rawDesc = "" +
 	"\bfinished\x18\x02 \x01(\x0e2\x1c.cluster.v1.VolumeMove.PhaseR\bfinished\x12%\n" +
 	"\x0ereceived_bytes\x18\x03 \x01(\x03R\rreceivedBytes\x12\x10\n" +
 	"\x03err\x18\x04 \x01(\tR\x03err\x128\n" +
-	"\astandby\x18\x05 \x01(\v2\x18.cluster.v1.StandbyRoundB\x04\xe0\xf9\x18\x04R\astandby\"\xb5\x02\n" +
+	"\astandby\x18\x05 \x01(\v2\x18.cluster.v1.StandbyRoundB\x04\xe0\xf9\x18\x04R\astandby\"\xea\x02\n" +
 	"\n" +
 	"NodeVolume\x12*\n" +
 	"\x04spec\x18\x01 \x01(\v2\x16.cluster.v1.VolumeSpecR\x04spec\x129\n" +
@@ -1171,7 +1200,8 @@ const file_cluster_v1_volume_proto_rawDesc = "" +
 	"\n" +
 	"standalone\x18\x05 \x01(\bB\x04\xe0\xf9\x18\x03R\n" +
 	"standalone\x12-\n" +
-	"\x0fcontainer_group\x18\x06 \x01(\tB\x04\xe0\xf9\x18\x05R\x0econtainerGroup\"\x92\x02\n" +
+	"\x0fcontainer_group\x18\x06 \x01(\tB\x04\xe0\xf9\x18\x05R\x0econtainerGroup\x123\n" +
+	"\x05fence\x18\a \x01(\v2\x17.cluster.v1.VolumeFenceB\x04\xe0\xf9\x18\x05R\x05fence\"\x92\x02\n" +
 	"\n" +
 	"VolumeSpec\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12:\n" +
@@ -1227,6 +1257,7 @@ var (
 		(*Selector)(nil),              // 21: cluster.v1.Selector
 		(*durationpb.Duration)(nil),   // 22: google.protobuf.Duration
 		(*StandbyRound)(nil),          // 23: cluster.v1.StandbyRound
+		(*VolumeFence)(nil),           // 24: cluster.v1.VolumeFence
 	}
 )
 
@@ -1262,13 +1293,14 @@ var file_cluster_v1_volume_proto_depIdxs = []int32{
 	17, // 28: cluster.v1.NodeVolume.created_at:type_name -> google.protobuf.Timestamp
 	17, // 29: cluster.v1.NodeVolume.used_at:type_name -> google.protobuf.Timestamp
 	9,  // 30: cluster.v1.NodeVolume.transfer:type_name -> cluster.v1.VolumeTransfer
-	15, // 31: cluster.v1.VolumeSpec.labels:type_name -> cluster.v1.VolumeSpec.LabelsEntry
-	16, // 32: cluster.v1.VolumeSpec.options:type_name -> cluster.v1.VolumeSpec.OptionsEntry
-	33, // [33:33] is the sub-list for method output_type
-	33, // [33:33] is the sub-list for method input_type
-	33, // [33:33] is the sub-list for extension type_name
-	33, // [33:33] is the sub-list for extension extendee
-	0,  // [0:33] is the sub-list for field type_name
+	24, // 31: cluster.v1.NodeVolume.fence:type_name -> cluster.v1.VolumeFence
+	15, // 32: cluster.v1.VolumeSpec.labels:type_name -> cluster.v1.VolumeSpec.LabelsEntry
+	16, // 33: cluster.v1.VolumeSpec.options:type_name -> cluster.v1.VolumeSpec.OptionsEntry
+	34, // [34:34] is the sub-list for method output_type
+	34, // [34:34] is the sub-list for method input_type
+	34, // [34:34] is the sub-list for extension type_name
+	34, // [34:34] is the sub-list for extension extendee
+	0,  // [0:34] is the sub-list for field type_name
 }
 
 func init() { file_cluster_v1_volume_proto_init() }

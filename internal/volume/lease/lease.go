@@ -1,0 +1,60 @@
+// Package lease has the rules that cut off the writers of a volume before an automatic failover replaces them. See
+// DESIGN.md.
+package lease
+
+import (
+	"slices"
+	"time"
+
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/network"
+	"github.com/muster/muster/proto/spec"
+)
+
+// Of returns the duration of a volume's lease, or 0 if it has none.
+func Of(v *clusterpb.Volume) time.Duration { return v.GetStandby().GetLease().AsDuration() }
+
+// NextVersion returns Volume.lease_version after the log entry with the given index has replaced the old order.
+func NextVersion(v *clusterpb.Volume, old *clusterpb.VolumeStandby, index uint64) uint64 {
+	switch next := v.GetStandby(); {
+	case Of(v) == 0:
+		return 0
+	case Of(v) == old.GetLease().AsDuration() && next.GetSource() == old.GetSource() && next.GetTarget() == old.GetTarget():
+		return v.GetLeaseVersion()
+	}
+	return index
+}
+
+// Report returns a node's report for the current lease of a volume, or nil. The epoch is the cluster's recovery epoch.
+func Report(v *clusterpb.Volume, n *clusterpb.Node, epoch uint64) *clusterpb.VolumeFence {
+	for _, reported := range n.GetVolumes() {
+		f := reported.GetFence()
+		if Of(v) > 0 && f != nil && reported.GetSpec().GetName() == v.GetId() && f.GetLeaseVersion() == v.GetLeaseVersion() && f.GetEpoch() == epoch {
+			return f
+		}
+	}
+	return nil
+}
+
+// Obstacle returns the reason why a task could bypass the fence, such as "it uses the host's network", or "".
+func Obstacle(t *clusterpb.TaskSpec) string {
+	if network.Instead(t) == network.Host {
+		return "it uses the host's network"
+	}
+	for _, c := range t.GetContainers() {
+		if c.GetPrivileged() || slices.ContainsFunc(spec.HookCommands(c), (*clusterpb.HookCommand).GetPrivileged) {
+			return "it is privileged"
+		}
+		for _, name := range c.GetCapAdd() {
+			if slices.Contains([]string{spec.AllCapabilities, "CAP_NET_ADMIN", "CAP_SYS_ADMIN", "CAP_SYS_MODULE"}, name) {
+				return "it has the capability " + name
+			}
+		}
+		for _, m := range c.GetMounts() {
+			if m.GetBind() != nil && !m.GetReadOnly() {
+				return "it has a writable bind mount, through which it could serve a Unix socket"
+			}
+		}
+	}
+	return ""
+}

@@ -753,7 +753,9 @@ type ACMEDNS struct {
 	Resolvers []string `protobuf:"bytes,5,rep,name=resolvers,proto3" json:"resolvers,omitempty"`
 	// publish selects the hosts of routes whose A and AAAA records the cluster maintains. A leading "*." matches one
 	// label, and the wildcard host itself.
-	Publish       []string `protobuf:"bytes,20,rep,name=publish,proto3" json:"publish,omitempty"`
+	Publish []string `protobuf:"bytes,20,rep,name=publish,proto3" json:"publish,omitempty"`
+	// wait is the delay between the time when the name servers have a record and its validation. The default is 10 s.
+	Wait          *durationpb.Duration `protobuf:"bytes,6,opt,name=wait,proto3" json:"wait,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -826,6 +828,13 @@ func (x *ACMEDNS) GetResolvers() []string {
 func (x *ACMEDNS) GetPublish() []string {
 	if x != nil {
 		return x.Publish
+	}
+	return nil
+}
+
+func (x *ACMEDNS) GetWait() *durationpb.Duration {
+	if x != nil {
+		return x.Wait
 	}
 	return nil
 }
@@ -1348,14 +1357,15 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\aprofile\x18\x04 \x01(\tB\x04\xe0\xf9\x18\x04R\aprofile\x12#\n" +
 	"\n" +
 	"eab_secret\x18\x05 \x01(\tB\x04\xe0\xf9\x18\x04R\teabSecret\x12+\n" +
-	"\x03dns\x18\x06 \x01(\v2\x13.cluster.v1.ACMEDNSB\x04\xe0\xf9\x18\x04R\x03dns\"\x9c\x02\n" +
+	"\x03dns\x18\x06 \x01(\v2\x13.cluster.v1.ACMEDNSB\x04\xe0\xf9\x18\x04R\x03dns\"\xd1\x02\n" +
 	"\aACMEDNS\x128\n" +
 	"\bprovider\x18\x01 \x01(\x0e2\x1c.cluster.v1.ACMEDNS.ProviderR\bprovider\x12\x16\n" +
 	"\x06secret\x18\x02 \x01(\tR\x06secret\x12\x14\n" +
 	"\x05zones\x18\x03 \x03(\tR\x05zones\x12\x16\n" +
 	"\x06server\x18\x04 \x01(\tR\x06server\x12\x1c\n" +
 	"\tresolvers\x18\x05 \x03(\tR\tresolvers\x12\x1e\n" +
-	"\apublish\x18\x14 \x03(\tB\x04\xe0\xf9\x18\x05R\apublish\"S\n" +
+	"\apublish\x18\x14 \x03(\tB\x04\xe0\xf9\x18\x05R\apublish\x123\n" +
+	"\x04wait\x18\x06 \x01(\v2\x19.google.protobuf.DurationB\x04\xe0\xf9\x18\x05R\x04wait\"S\n" +
 	"\bProvider\x12\x18\n" +
 	"\x14PROVIDER_UNSPECIFIED\x10\x00\x12\x14\n" +
 	"\x10PROVIDER_RFC2136\x10\x01\x12\x17\n" +
@@ -1474,20 +1484,21 @@ var file_cluster_v1_cluster_proto_depIdxs = []int32{
 	6,  // 17: cluster.v1.ClusterSpec.acme:type_name -> cluster.v1.ACME
 	7,  // 18: cluster.v1.ACME.dns:type_name -> cluster.v1.ACMEDNS
 	0,  // 19: cluster.v1.ACMEDNS.provider:type_name -> cluster.v1.ACMEDNS.Provider
-	16, // 20: cluster.v1.RemovedNode.expires_at:type_name -> google.protobuf.Timestamp
-	16, // 21: cluster.v1.ClusterSecrets.gossip_keys_at:type_name -> google.protobuf.Timestamp
-	11, // 22: cluster.v1.ClusterSecrets.route_keys:type_name -> cluster.v1.RouteKeys
-	12, // 23: cluster.v1.ClusterSecrets.token_keys:type_name -> cluster.v1.TokenKeys
-	10, // 24: cluster.v1.ClusterSecrets.data_restore:type_name -> cluster.v1.DataRestore
-	15, // 25: cluster.v1.ClusterSecrets.published_hosts:type_name -> cluster.v1.ClusterSecrets.PublishedHostsEntry
-	21, // 26: cluster.v1.DataRestore.origin:type_name -> cluster.v1.BackupSpec
-	22, // 27: cluster.v1.DataRestore.images:type_name -> cluster.v1.NodeImage
-	16, // 28: cluster.v1.TokenKeys.previous_until:type_name -> google.protobuf.Timestamp
-	29, // [29:29] is the sub-list for method output_type
-	29, // [29:29] is the sub-list for method input_type
-	29, // [29:29] is the sub-list for extension type_name
-	29, // [29:29] is the sub-list for extension extendee
-	0,  // [0:29] is the sub-list for field type_name
+	19, // 20: cluster.v1.ACMEDNS.wait:type_name -> google.protobuf.Duration
+	16, // 21: cluster.v1.RemovedNode.expires_at:type_name -> google.protobuf.Timestamp
+	16, // 22: cluster.v1.ClusterSecrets.gossip_keys_at:type_name -> google.protobuf.Timestamp
+	11, // 23: cluster.v1.ClusterSecrets.route_keys:type_name -> cluster.v1.RouteKeys
+	12, // 24: cluster.v1.ClusterSecrets.token_keys:type_name -> cluster.v1.TokenKeys
+	10, // 25: cluster.v1.ClusterSecrets.data_restore:type_name -> cluster.v1.DataRestore
+	15, // 26: cluster.v1.ClusterSecrets.published_hosts:type_name -> cluster.v1.ClusterSecrets.PublishedHostsEntry
+	21, // 27: cluster.v1.DataRestore.origin:type_name -> cluster.v1.BackupSpec
+	22, // 28: cluster.v1.DataRestore.images:type_name -> cluster.v1.NodeImage
+	16, // 29: cluster.v1.TokenKeys.previous_until:type_name -> google.protobuf.Timestamp
+	30, // [30:30] is the sub-list for method output_type
+	30, // [30:30] is the sub-list for method input_type
+	30, // [30:30] is the sub-list for extension type_name
+	30, // [30:30] is the sub-list for extension extendee
+	0,  // [0:30] is the sub-list for field type_name
 }
 
 func init() { file_cluster_v1_cluster_proto_init() }

@@ -1,6 +1,7 @@
 package dns01
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -18,6 +19,9 @@ import (
 
 // cloudflareTTL is the shortest TTL that every plan allows.
 const cloudflareTTL = time.Minute
+
+// zoneMissing is in the library's error for a zone that the API does not list.
+const zoneMissing = "expected 1 zone, got 0"
 
 // recordExists matches the error codes for a record that already exists, as the library formats them.
 var recordExists = lazyregexp.New(`Code:(81057|81058)\b`)
@@ -39,33 +43,41 @@ type cloudflareAPI struct {
 }
 
 func (c cloudflareAPI) add(ctx context.Context, r *clusterpb.ChallengeRecord) error {
-	p := &cloudflare.Provider{APIToken: c.token, HTTPClient: c.client}
-	_, err := p.AppendRecords(ctx, r.GetZone(), libdnsRecords(r))
-	if err != nil && recordExists().MatchString(err.Error()) {
-		return nil
-	}
-	return c.explain(err)
+	return c.inZone(r.GetZone(), func(p *cloudflare.Provider, zone string) error {
+		_, err := p.AppendRecords(ctx, zone, libdnsRecords(r, zone))
+		return err
+	})
 }
 
 func (c cloudflareAPI) remove(ctx context.Context, r *clusterpb.ChallengeRecord) error {
-	client := &observedClient{Client: c.client}
-	p := &cloudflare.Provider{APIToken: c.token, HTTPClient: client}
-	if _, err := p.DeleteRecords(ctx, r.GetZone(), libdnsRecords(r)); err != nil {
-		return c.explain(err)
-	}
-	return c.explain(client.failure)
+	return c.inZone(r.GetZone(), func(p *cloudflare.Provider, zone string) error {
+		_, err := p.DeleteRecords(ctx, zone, libdnsRecords(r, zone))
+		return err
+	})
 }
 
-// explain removes the token from an error, which may quote a response.
-func (c cloudflareAPI) explain(err error) error {
-	if err == nil {
-		return nil
+// inZone calls update with the account's zone that contains a domain, which is the domain itself or its closest parent.
+// A record that already exists is not an error. The error omits the token, which a response may quote.
+func (c cloudflareAPI) inZone(domain string, update func(p *cloudflare.Provider, zone string) error) error {
+	for zone := domain; strings.Contains(zone, "."); _, zone, _ = strings.Cut(zone, ".") {
+		client := &observedClient{Client: c.client}
+		err := update(&cloudflare.Provider{APIToken: c.token, HTTPClient: client}, zone)
+		if err = cmp.Or(err, client.failure); err == nil || recordExists().MatchString(err.Error()) {
+			return nil
+		}
+		message := strings.ReplaceAll(err.Error(), c.token, "TOKEN")
+		if client.isDenied {
+			message += "; the token needs the permissions Zone:Read and DNS:Edit"
+		}
+		if !strings.Contains(err.Error(), zoneMissing) {
+			return fmt.Errorf("Cloudflare: %s", message) //nolint:staticcheck // a name
+		}
 	}
-	return fmt.Errorf("Cloudflare: %s; the token needs the permissions Zone:Read and DNS:Edit", strings.ReplaceAll(err.Error(), c.token, "TOKEN")) //nolint:staticcheck // a name
+	return fmt.Errorf("the token can read no Cloudflare zone that contains %s: check --acme-dns-zone, and the token's zones", domain)
 }
 
-func libdnsRecords(r *clusterpb.ChallengeRecord) []libdns.Record {
-	return []libdns.Record{libdns.TXT{Name: libdns.RelativeName(r.GetName(), r.GetZone()), TTL: cloudflareTTL, Text: r.GetValue()}}
+func libdnsRecords(r *clusterpb.ChallengeRecord, zone string) []libdns.Record {
+	return []libdns.Record{libdns.TXT{Name: libdns.RelativeName(r.GetName(), zone), TTL: cloudflareTTL, Text: r.GetValue()}}
 }
 
 // observedClient stores the last failure of a request. If the search for a TXT record fails, the library reports a
@@ -73,7 +85,8 @@ func libdnsRecords(r *clusterpb.ChallengeRecord) []libdns.Record {
 type observedClient struct {
 	*http.Client
 
-	failure error
+	failure  error
+	isDenied bool
 }
 
 // Do implements [cloudflare.HTTPClient].
@@ -83,6 +96,7 @@ func (c *observedClient) Do(r *http.Request) (*http.Response, error) {
 		c.failure = err
 	} else if response.StatusCode >= http.StatusBadRequest {
 		c.failure = errors.New(response.Status)
+		c.isDenied = response.StatusCode == http.StatusUnauthorized || response.StatusCode == http.StatusForbidden
 	}
 	return response, err
 }

@@ -48,6 +48,8 @@ func (f *fakeCloudflare) serve(r *http.Request) (result []byte, status, code int
 		return []byte("Invalid access token " + r.Header.Get("Authorization")), http.StatusForbidden, 9109
 	case call == "GET api.cloudflare.com/client/v4/zones" && q.Get("name") == "example.org":
 		result = []byte(`[{"id":"z1","name":"example.org"}]`)
+	case call == "GET api.cloudflare.com/client/v4/zones":
+		result = []byte(`[]`)
 	case call == "GET "+records && f.searchDown:
 		return []byte("Please wait and consider throttling your request speed"), http.StatusTooManyRequests, 971
 	case call == "GET "+records:
@@ -90,7 +92,7 @@ func TestCloudflare(t *testing.T) {
 		t.Errorf("with the other code for a duplicate: %v", err)
 	}
 	api.searchDown = true
-	if err := c.Remove(ctx, challenge("ab")); err == nil || !strings.Contains(err.Error(), "429") {
+	if err := c.Remove(ctx, challenge("ab")); err == nil || !strings.Contains(err.Error(), "429") || strings.Contains(err.Error(), "permissions") {
 		t.Errorf("while the search fails, the removal returns %v", err)
 	}
 	for content, want := range map[string]string{"bad-token": "Invalid access token", "CF_API_TOKEN=bad-token": "secret token: it must contain a Cloudflare API token"} {
@@ -98,5 +100,25 @@ func TestCloudflare(t *testing.T) {
 		if err := c.Add(ctx, challenge("c")); err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "bad-token") {
 			t.Errorf("%s: got %v, want %q", content, err, want)
 		}
+	}
+}
+
+func TestCloudflareFindsTheZoneOfASubdomain(t *testing.T) {
+	api, ctx := &fakeCloudflare{}, t.Context()
+	c := cloudflareAPI{token: "good-token", client: &http.Client{Transport: api}}
+	r := &clusterpb.ChallengeRecord{Zone: "apps.example.org", Name: "_acme-challenge.apps.example.org", Value: "a"}
+	if err := c.add(ctx, r); err != nil || len(api.records) != 1 || api.records[0].Name != r.GetName() {
+		t.Errorf("the records are %v: %v", api.records, err)
+	}
+	if err := c.remove(ctx, r); err != nil || len(api.records) != 0 {
+		t.Errorf("after the removal, the records are %v: %v", api.records, err)
+	}
+	r.Zone = "apps.example.net"
+	if err := c.add(ctx, r); err == nil || !strings.Contains(err.Error(), "no Cloudflare zone that contains apps.example.net") {
+		t.Errorf("for an unknown zone: %v", err)
+	}
+	c.token = "bad-token"
+	if err := c.add(ctx, r); err == nil || !strings.Contains(err.Error(), "needs the permissions") {
+		t.Errorf("with a rejected token: %v", err)
 	}
 }

@@ -48,6 +48,8 @@ type fakeCA struct {
 	// bindings are the unused key IDs for external account binding. If it is not nil, the CA requires a binding.
 	bindings        map[string]bool
 	rejectsReplaces bool
+	// staysPending keeps an authorization pending after a failed validation, as step-ca does.
+	staysPending bool
 
 	mu         sync.Mutex
 	orders     []*fakeOrder
@@ -185,6 +187,9 @@ func (ca *fakeCA) serveOrder(w http.ResponseWriter, step string, n int, csr stri
 		o.status = "ready"
 		if o.problem = ca.validate(o.host, step, fmt.Sprint("token", n)); o.problem != "" {
 			o.status = "invalid"
+			if ca.staysPending {
+				o.status = "pending"
+			}
 		}
 		fmt.Fprint(w, "{}")
 	case "authorization":

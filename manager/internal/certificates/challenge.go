@@ -19,6 +19,9 @@ import (
 // because the CA might not connect to the lagging node.
 const spreadTimeout = 30 * time.Second
 
+// pollRound is the interval at which the challenges of a pending authorization are checked for errors.
+const pollRound = 10 * time.Second
+
 // authorize proves control of the host for each pending authorization of the order.
 func (a *attempt) authorize(ctx context.Context, st *state.State, order acme.Order) error {
 	for _, url := range order.Authorizations {
@@ -44,14 +47,39 @@ func (a *attempt) authorize(ctx context.Context, st *state.State, order acme.Ord
 				return describe(step, err)
 			}
 		}
-		switch result, err := a.ca.PollAuthorization(ctx, a.ca.account, authorization); {
-		case err != nil && result.Status != acme.StatusPending:
-			return finalError{describe(step, err)}
-		case err != nil:
-			return describe(step, err)
+		if err := a.awaitValidation(ctx, step, authorization); err != nil {
+			return err
 		}
 	}
 	return nil
+}
+
+// awaitValidation polls an authorization until it is final, or until a challenge has an error. A CA may leave a failed
+// challenge pending, and validate it again later or on request (RFC 8555, 8.2), so such an error keeps the order.
+func (a *attempt) awaitValidation(ctx context.Context, step string, authorization acme.Authorization) error {
+	for {
+		round, cancel := context.WithTimeout(ctx, pollRound)
+		result, err := a.ca.PollAuthorization(round, a.ca.account, authorization)
+		isOver := round.Err() != nil && ctx.Err() == nil
+		cancel()
+		switch {
+		case err == nil:
+			return nil
+		case result.Status != acme.StatusPending:
+			return finalError{describe(step, err)}
+		}
+		if isOver { // a round may be shorter than the CA's response time
+			authorization, err = a.ca.GetAuthorization(ctx, a.ca.account, authorization.Location)
+		}
+		if err != nil {
+			return describe(step, err)
+		}
+		for _, c := range authorization.Challenges {
+			if authorization.Status == acme.StatusPending && c.Error != nil && c.Error.Detail+c.Error.Type != "" && strings.HasPrefix(step, c.Type) {
+				return describe(step, *c.Error)
+			}
+		}
+	}
 }
 
 // choose selects DNS-01 if the provider can publish the host's record, and then also returns that record. Otherwise it

@@ -199,3 +199,20 @@ func TestServerErrorKeepsReplaces(t *testing.T) {
 		})
 	}
 }
+
+func TestErrorOfAPendingChallengeEndsTheAttempt(t *testing.T) {
+	withRig(t, func(r *rig) {
+		r.ca.staysPending = true
+		r.ca.validate = func(_, _, _ string) string { return "could not connect" }
+		r.startTerm()
+		r.route(0, shop)
+		time.Sleep(pollRound + time.Second)
+		if err := r.host(shop).GetOrder().GetErr(); err != "http-01 challenge: could not connect" {
+			t.Errorf("the error is %q", err)
+		}
+		r.editCA(func() { r.ca.validate = func(_, _, _ string) string { return "" } })
+		time.Sleep(time.Minute)
+		r.verify(shop, r.ca.keys.GetCa())
+		r.expectOrders(0)
+	})
+}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/pflag"
 	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/cli/noun"
@@ -68,6 +69,9 @@ func (s *settings) addACMEDNSFlags(fs *pflag.FlagSet) {
 	flags.Var(fs, "acme-dns-server", "", "primary DNS server that receives the updates of rfc2136, as HOST[:PORT]", flags.Text, func(addr string) {
 		edit(func(d *clusterpb.ACMEDNS) { d.Server = dnsAddr(addr) })
 	})
+	flags.Default(flags.Var(fs, "acme-dns-wait", "", "time for a DNS record to reach the CA after the name servers have it", flags.Duration, func(wait *durationpb.Duration) {
+		edit(func(d *clusterpb.ACMEDNS) { d.Wait = wait })
+	}), "10s")
 	var zones, resolvers []string
 	flags.Repeatable(flags.Var(fs, "acme-dns-zone", "", "zone that the DNS provider may update; replaces the previous list", flags.Name, func(list string) {
 		zones = appendList(zones, list, func(zone string) string { return strings.ToLower(strings.TrimSuffix(zone, ".")) })

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/muster/muster/internal/text"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -27,6 +28,8 @@ const (
 	maxACMERoots = 64 << 10
 	// maxACMEZones and maxACMEResolvers limit the lists of a DNS provider.
 	maxACMEZones, maxACMEResolvers = 1000, 8
+	// maxACMEWait limits the wait before a validation, which occupies one of the few workers.
+	maxACMEWait = 30 * time.Minute
 )
 
 // ACMEDirectory returns the URL of the cluster's ACME directory.
@@ -76,6 +79,8 @@ func validateACMEProvider(d *clusterpb.ACMEDNS) error {
 		return invalid("the DNS provider rfc2136 requires --acme-dns-server, and other providers do not allow it")
 	case len(d.GetResolvers()) > maxACMEResolvers:
 		return invalid("%d DNS resolvers: at most %d", len(d.GetResolvers()), maxACMEResolvers)
+	case d.GetWait().AsDuration() < 0 || d.GetWait().AsDuration() > maxACMEWait:
+		return invalid("--acme-dns-wait %s: use 0s to %s", d.GetWait().AsDuration(), maxACMEWait)
 	}
 	addrs := d.GetResolvers()
 	if d.GetServer() != "" {

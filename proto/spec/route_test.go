@@ -71,6 +71,7 @@ func TestValidateACME(t *testing.T) {
 		dns(rfc2136 + `server:"ns.a.org:53"`):                          "",
 		dns(`secret:"s"`):                                              "set --acme-dns to",
 		dns(`provider:PROVIDER_CLOUDFLARE`):                            "--acme-dns-secret",
+		dns(cloudflare + ` wait:{seconds:3600}`):                       "--acme-dns-wait",
 		dns(cloudflare):                                                "--acme-dns-zone",
 		dns(cloudflare + `zones:"*.a.org"`):                            "DNS zone",
 		dns(rfc2136):                                                   "--acme-dns-server",

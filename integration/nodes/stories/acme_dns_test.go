@@ -49,7 +49,7 @@ func TestWildcardFromPebble(t *testing.T) {
 	writeSecret("create", "tsig", "muster:d3Jvbmcga2V5")
 	survivor.MustMuster("swarm", "update", "--acme-directory", "https://"+ca.host.Addr.String()+":14001/dir", "--acme-ca", ca.path("server.pem"),
 		"--acme-email", "admin@example.test", "--acme-eab-secret", "eab", "--acme-profile", "long", "--acme-dns", "rfc2136", "--acme-dns-secret", "tsig",
-		"--acme-dns-zone", "example.test", "--acme-dns-server", ca.host.Addr.String(), "--acme-dns-resolver", ca.host.Addr.String())
+		"--acme-dns-wait", "1s", "--acme-dns-zone", "example.test", "--acme-dns-server", ca.host.Addr.String(), "--acme-dns-resolver", ca.host.Addr.String())
 	survivor.MustMuster("service", "create", "-q", "--name", "web", "--constraint", "node.hostname=="+other.Name, "--update-monitor", "1ms",
 		"--route", "*.example.test", "nginx:latest")
 	message := func() error { return errors.New(survivor.MustMuster("route", "ls", "--format", "{{.Message}}")) }

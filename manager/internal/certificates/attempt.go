@@ -20,7 +20,7 @@ import (
 )
 
 const (
-	// attemptTimeout limits one attempt.
+	// attemptTimeout limits one attempt, apart from its wait for DNS propagation.
 	attemptTimeout = 5 * time.Minute
 	// The delay after a failed attempt is firstDelay, and grows by a factor of four up to maxDelay. That gives five
 	// attempts in the first hour, which is the number of failed validations that Let's Encrypt allows.
@@ -72,7 +72,7 @@ func (a *attempt) saveOrder(ctx context.Context, edit func(*clusterpb.Certificat
 
 // run carries out the attempt and stores its result. If ctx is canceled, the order stays in progress.
 func (a *attempt) run(ctx context.Context, st *state.State) {
-	limited, cancel := context.WithTimeout(ctx, attemptTimeout)
+	limited, cancel := context.WithTimeout(ctx, attemptTimeout+a.dnsWait(st))
 	defer cancel()
 	c, failure := a.obtain(limited, st)
 	if ctx.Err() != nil || a.current(a.Store.State()) == nil {

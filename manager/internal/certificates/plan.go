@@ -179,6 +179,9 @@ func digest(s *state.State) string {
 			settings = fmt.Appendln(settings, f.GetId(), file.Present(f).GetNumber())
 		}
 	}
+	if dns.GetWait() != nil {
+		settings = fmt.Appendln(settings, dns.GetWait().AsDuration())
+	}
 	sum := sha256.Sum256(settings)
 	return hex.EncodeToString(sum[:8])
 }

@@ -26,6 +26,8 @@ const (
 	maxRemovals  = 100
 	// maxIdleRecord is the longest backoff during which a record stays published.
 	maxIdleRecord = 5 * time.Minute
+	// defaultWait is the default of --acme-dns-wait. Failed attempts double the wait, up to maxGrownWait.
+	defaultWait, maxGrownWait = 10 * time.Second, 2 * time.Minute
 )
 
 // newDNSClient returns nil if the cluster has no DNS provider.
@@ -55,8 +57,26 @@ func (a *attempt) publishRecord(ctx context.Context, record *clusterpb.Challenge
 	if err := a.dns.Await(ctx, record); err != nil {
 		return err
 	}
+	wait.Sleep(ctx, a.dnsWait(a.Store.State()))
 	wait.Sleep(ctx, a.validations.reserve(record.GetName(), a.dns.TTL()+lookupDelay))
 	return ctx.Err()
+}
+
+// dnsWait returns how long a record must be visible before its validation. The CA may reach other sites of an
+// anycast name server than the leader does, and those sites may receive the record later.
+func (a *attempt) dnsWait(st *state.State) time.Duration {
+	if a.dns == nil {
+		return 0
+	}
+	settings, failures := a.dns.Settings, a.current(st).GetOrder().GetFailures()
+	first := defaultWait
+	if settings.GetWait() != nil {
+		first = settings.GetWait().AsDuration()
+	}
+	if failures == 0 {
+		return first
+	}
+	return max(first, wait.Delay(max(first, defaultWait), maxGrownWait, failures+1))
 }
 
 // validations spaces out the validations of one name, such as those of a domain and its wildcard. The CA's resolver may

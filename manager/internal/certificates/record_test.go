@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/mholt/acmez/v3/acme"
+	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/muster/muster/manager/internal/dns01/dnstest"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -31,6 +32,7 @@ func withDNS(t *testing.T, test func(r *rig, kinds map[string]string)) {
 		r.configure(func(a *clusterpb.ACME) {
 			a.Dns = &clusterpb.ACMEDNS{
 				Provider: clusterpb.ACMEDNS_PROVIDER_RFC2136, Secret: "tsig", Zones: []string{apex}, Server: "192.0.2.1:53", Resolvers: []string{"192.0.2.1:53"},
+				Wait: durationpb.New(0),
 			}
 		})
 		kinds, cache, expiry := make(map[string]string), make(map[string][]string), make(map[string]time.Time)
@@ -172,4 +174,34 @@ func TestCopyLeavesTheRecord(t *testing.T) {
 		time.Sleep(day)
 		r.expectRecords(1)
 	})
+}
+
+// TestValidationWaitsForTheCAsView has a CA that reaches a slower site of the name servers than the leader does.
+func TestValidationWaitsForTheCAsView(t *testing.T) {
+	for name, tt := range map[string]struct {
+		lag    time.Duration
+		wait   *durationpb.Duration
+		orders int
+	}{
+		"default":      {3 * time.Second, nil, 1},
+		"growing wait": {30 * time.Second, nil, 3},
+		"setting":      {6 * time.Minute, durationpb.New(7 * time.Minute), 1},
+	} {
+		withDNS(t, func(r *rig, _ map[string]string) {
+			r.configure(func(a *clusterpb.ACME) { a.Dns.Wait = tt.wait })
+			r.ca.validate = func(_, _, _ string) string {
+				if len(r.zones.TXT(challengeName, tt.lag)) == 0 {
+					return "NXDOMAIN"
+				}
+				return ""
+			}
+			r.startTerm()
+			r.route(0, wildcard)
+			time.Sleep(10 * time.Minute)
+			r.verify(wildcard, r.ca.keys.GetCa())
+			if got := r.ca.created(r.start); len(got) != tt.orders {
+				t.Errorf("%s: orders were created after %v, want %d", name, got, tt.orders)
+			}
+		})
+	}
 }

@@ -38,6 +38,7 @@ var unshiftedTimes = []string{
 	"volume.copies.created_at", "volume.copies.used_at", // by the node's clock, and compared with its reports
 	"volume.standby.created_at", "node.volumes.transfer.standby.ordered_at", // identify an order
 	"volume.restore.captured_at", "node.volumes.transfer.standby.captured_at", // by the node's clock
+	"volume.move.captured_at", "volume.move.lost_at", "volume.move.fenced_at", // the span that was reported to the user
 	"volume.move.started_at", // both passes of a move must use the same time
 	"service.created_at", "service.updated_at", "service.history.created_at",
 	"service.job.checked_at", "service.job.next_at", // calendar times, which must not fire twice

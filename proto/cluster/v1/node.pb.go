@@ -14,6 +14,7 @@ import (
 	_ "github.com/muster/muster/proto/call/v1"
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
+	durationpb "google.golang.org/protobuf/types/known/durationpb"
 	timestamppb "google.golang.org/protobuf/types/known/timestamppb"
 )
 
@@ -897,7 +898,11 @@ type NodeStatus struct {
 	Addr string `protobuf:"bytes,4,opt,name=addr,proto3" json:"addr,omitempty"`
 	// instance identifies the daemon process that owns the node's session; see dispatch.v1.Register. It is
 	// empty once the node is down or has disconnected gracefully.
-	Instance      string `protobuf:"bytes,5,opt,name=instance,proto3" json:"instance,omitempty"`
+	Instance string `protobuf:"bytes,5,opt,name=instance,proto3" json:"instance,omitempty"`
+	// silence is how long the leader had been waiting for a heartbeat when it marked the node down.
+	Silence *durationpb.Duration `protobuf:"bytes,20,opt,name=silence,proto3" json:"silence,omitempty"`
+	// announced is true if a down node had announced the stop of its daemon.
+	Announced     bool `protobuf:"varint,21,opt,name=announced,proto3" json:"announced,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -965,6 +970,20 @@ func (x *NodeStatus) GetInstance() string {
 		return x.Instance
 	}
 	return ""
+}
+
+func (x *NodeStatus) GetSilence() *durationpb.Duration {
+	if x != nil {
+		return x.Silence
+	}
+	return nil
+}
+
+func (x *NodeStatus) GetAnnounced() bool {
+	if x != nil {
+		return x.Announced
+	}
+	return false
 }
 
 // NodeImage is an image in a node's content store.
@@ -1149,7 +1168,7 @@ var File_cluster_v1_node_proto protoreflect.FileDescriptor
 const file_cluster_v1_node_proto_rawDesc = "" +
 	"\n" +
 	"\x15cluster/v1/node.proto\x12\n" +
-	"cluster.v1\x1a\x13call/v1/since.proto\x1a\x18cluster/v1/finding.proto\x1a\x18cluster/v1/service.proto\x1a\x17cluster/v1/volume.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xb5\x06\n" +
+	"cluster.v1\x1a\x13call/v1/since.proto\x1a\x18cluster/v1/finding.proto\x1a\x18cluster/v1/service.proto\x1a\x17cluster/v1/volume.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xb5\x06\n" +
 	"\x04Node\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\x04R\aversion\x129\n" +
@@ -1233,14 +1252,16 @@ const file_cluster_v1_node_proto_rawDesc = "" +
 	"\x10compares_volumes\x18\xbe\x01 \x01(\bB\x04\xe0\xf9\x18\x05R\x0fcomparesVolumes\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xba\x02\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x99\x03\n" +
 	"\n" +
 	"NodeStatus\x122\n" +
 	"\x05state\x18\x01 \x01(\x0e2\x1c.cluster.v1.NodeStatus.StateR\x05state\x12\x18\n" +
 	"\amessage\x18\x02 \x01(\tR\amessage\x120\n" +
 	"\x05since\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\x05since\x12\x12\n" +
 	"\x04addr\x18\x04 \x01(\tR\x04addr\x12\x1a\n" +
-	"\binstance\x18\x05 \x01(\tR\binstance\"|\n" +
+	"\binstance\x18\x05 \x01(\tR\binstance\x129\n" +
+	"\asilence\x18\x14 \x01(\v2\x19.google.protobuf.DurationB\x04\xe0\xf9\x18\x05R\asilence\x12\"\n" +
+	"\tannounced\x18\x15 \x01(\bB\x04\xe0\xf9\x18\x05R\tannounced\"|\n" +
 	"\x05State\x12\x15\n" +
 	"\x11STATE_UNSPECIFIED\x10\x00\x12\x11\n" +
 	"\rSTATE_UNKNOWN\x10\x01\x12\x0e\n" +
@@ -1306,6 +1327,7 @@ var (
 		(*Platform)(nil),              // 16: cluster.v1.Platform
 		(*Resources)(nil),             // 17: cluster.v1.Resources
 		(*Finding)(nil),               // 18: cluster.v1.Finding
+		(*durationpb.Duration)(nil),   // 19: google.protobuf.Duration
 	}
 )
 
@@ -1330,14 +1352,15 @@ var file_cluster_v1_node_proto_depIdxs = []int32{
 	18, // 17: cluster.v1.NodeDescription.findings:type_name -> cluster.v1.Finding
 	2,  // 18: cluster.v1.NodeStatus.state:type_name -> cluster.v1.NodeStatus.State
 	14, // 19: cluster.v1.NodeStatus.since:type_name -> google.protobuf.Timestamp
-	16, // 20: cluster.v1.NodeImage.platforms:type_name -> cluster.v1.Platform
-	9,  // 21: cluster.v1.ImageTag.image:type_name -> cluster.v1.NodeImage
-	14, // 22: cluster.v1.Node.TaintedAtEntry.value:type_name -> google.protobuf.Timestamp
-	23, // [23:23] is the sub-list for method output_type
-	23, // [23:23] is the sub-list for method input_type
-	23, // [23:23] is the sub-list for extension type_name
-	23, // [23:23] is the sub-list for extension extendee
-	0,  // [0:23] is the sub-list for field type_name
+	19, // 20: cluster.v1.NodeStatus.silence:type_name -> google.protobuf.Duration
+	16, // 21: cluster.v1.NodeImage.platforms:type_name -> cluster.v1.Platform
+	9,  // 22: cluster.v1.ImageTag.image:type_name -> cluster.v1.NodeImage
+	14, // 23: cluster.v1.Node.TaintedAtEntry.value:type_name -> google.protobuf.Timestamp
+	24, // [24:24] is the sub-list for method output_type
+	24, // [24:24] is the sub-list for method input_type
+	24, // [24:24] is the sub-list for extension type_name
+	24, // [24:24] is the sub-list for extension extendee
+	0,  // [0:24] is the sub-list for field type_name
 }
 
 func init() { file_cluster_v1_node_proto_init() }

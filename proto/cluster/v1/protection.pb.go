@@ -108,8 +108,14 @@ type VolumeProtection struct {
 	BackupTestCommand string `protobuf:"bytes,31,opt,name=backup_test_command,json=backupTestCommand,proto3" json:"backup_test_command,omitempty"`
 	// backup_test_service is the name of the service that a test starts. If it is empty, the leader selects one.
 	BackupTestService string `protobuf:"bytes,32,opt,name=backup_test_service,json=backupTestService,proto3" json:"backup_test_service,omitempty"`
-	unknownFields     protoimpl.UnknownFields
-	sizeCache         protoimpl.SizeCache
+	// standby_auto is true if the leader selects the standby's node. standby_node_id is then empty.
+	StandbyAuto bool `protobuf:"varint,40,opt,name=standby_auto,json=standbyAuto,proto3" json:"standby_auto,omitempty"`
+	// failover_after is how long the volume's node must be lost for an automatic failover. It is unset if that is off.
+	FailoverAfter *durationpb.Duration `protobuf:"bytes,41,opt,name=failover_after,json=failoverAfter,proto3" json:"failover_after,omitempty"`
+	// failover_max_age limits the standby's age at the time of that loss. It is set if failover_after is set.
+	FailoverMaxAge *durationpb.Duration `protobuf:"bytes,42,opt,name=failover_max_age,json=failoverMaxAge,proto3" json:"failover_max_age,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *VolumeProtection) Reset() {
@@ -238,6 +244,27 @@ func (x *VolumeProtection) GetBackupTestService() string {
 		return x.BackupTestService
 	}
 	return ""
+}
+
+func (x *VolumeProtection) GetStandbyAuto() bool {
+	if x != nil {
+		return x.StandbyAuto
+	}
+	return false
+}
+
+func (x *VolumeProtection) GetFailoverAfter() *durationpb.Duration {
+	if x != nil {
+		return x.FailoverAfter
+	}
+	return nil
+}
+
+func (x *VolumeProtection) GetFailoverMaxAge() *durationpb.Duration {
+	if x != nil {
+		return x.FailoverMaxAge
+	}
+	return nil
 }
 
 // BackupRetention selects the backups to keep. A backup is kept if any field selects it.
@@ -378,7 +405,7 @@ var File_cluster_v1_protection_proto protoreflect.FileDescriptor
 const file_cluster_v1_protection_proto_rawDesc = "" +
 	"\n" +
 	"\x1bcluster/v1/protection.proto\x12\n" +
-	"cluster.v1\x1a\x1egoogle/protobuf/duration.proto\"\xba\x05\n" +
+	"cluster.v1\x1a\x1egoogle/protobuf/duration.proto\"\xe4\x06\n" +
 	"\x10VolumeProtection\x12'\n" +
 	"\x0fbackup_schedule\x18\x01 \x01(\tR\x0ebackupSchedule\x12\x1d\n" +
 	"\n" +
@@ -396,7 +423,10 @@ const file_cluster_v1_protection_proto_rawDesc = "" +
 	"\vbackup_test\x18\x1e \x01(\bR\n" +
 	"backupTest\x12.\n" +
 	"\x13backup_test_command\x18\x1f \x01(\tR\x11backupTestCommand\x12.\n" +
-	"\x13backup_test_service\x18  \x01(\tR\x11backupTestService\x1a'\n" +
+	"\x13backup_test_service\x18  \x01(\tR\x11backupTestService\x12!\n" +
+	"\fstandby_auto\x18( \x01(\bR\vstandbyAuto\x12@\n" +
+	"\x0efailover_after\x18) \x01(\v2\x19.google.protobuf.DurationR\rfailoverAfter\x12C\n" +
+	"\x10failover_max_age\x18* \x01(\v2\x19.google.protobuf.DurationR\x0efailoverMaxAge\x1a'\n" +
 	"\aUserSet\x12\x1c\n" +
 	"\tretention\x18\x02 \x01(\bR\tretention\"\x9d\x01\n" +
 	"\x0fBackupRetention\x12\x12\n" +
@@ -444,11 +474,13 @@ var file_cluster_v1_protection_proto_depIdxs = []int32{
 	4, // 2: cluster.v1.VolumeProtection.max_pause:type_name -> google.protobuf.Duration
 	3, // 3: cluster.v1.VolumeProtection.user_set:type_name -> cluster.v1.VolumeProtection.UserSet
 	0, // 4: cluster.v1.VolumeProtection.consistency:type_name -> cluster.v1.Consistency
-	5, // [5:5] is the sub-list for method output_type
-	5, // [5:5] is the sub-list for method input_type
-	5, // [5:5] is the sub-list for extension type_name
-	5, // [5:5] is the sub-list for extension extendee
-	0, // [0:5] is the sub-list for field type_name
+	4, // 5: cluster.v1.VolumeProtection.failover_after:type_name -> google.protobuf.Duration
+	4, // 6: cluster.v1.VolumeProtection.failover_max_age:type_name -> google.protobuf.Duration
+	7, // [7:7] is the sub-list for method output_type
+	7, // [7:7] is the sub-list for method input_type
+	7, // [7:7] is the sub-list for extension type_name
+	7, // [7:7] is the sub-list for extension extendee
+	0, // [0:7] is the sub-list for field type_name
 }
 
 func init() { file_cluster_v1_protection_proto_init() }

@@ -723,7 +723,12 @@ type VolumeMove struct {
 	Failover bool `protobuf:"varint,10,opt,name=failover,proto3" json:"failover,omitempty"`
 	// automatic is true for a failover that the leader started. It needs an armed fence, and stays in STOPPING until the
 	// source's lease has expired.
-	Automatic     bool `protobuf:"varint,11,opt,name=automatic,proto3" json:"automatic,omitempty"`
+	Automatic bool `protobuf:"varint,11,opt,name=automatic,proto3" json:"automatic,omitempty"`
+	// An automatic failover gives up the writes between captured_at, the time of the standby's data, and fenced_at, the
+	// end of STOPPING. lost_at is the time of the source's last heartbeat.
+	CapturedAt    *timestamppb.Timestamp `protobuf:"bytes,20,opt,name=captured_at,json=capturedAt,proto3" json:"captured_at,omitempty"`
+	LostAt        *timestamppb.Timestamp `protobuf:"bytes,21,opt,name=lost_at,json=lostAt,proto3" json:"lost_at,omitempty"`
+	FencedAt      *timestamppb.Timestamp `protobuf:"bytes,22,opt,name=fenced_at,json=fencedAt,proto3" json:"fenced_at,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -833,6 +838,27 @@ func (x *VolumeMove) GetAutomatic() bool {
 		return x.Automatic
 	}
 	return false
+}
+
+func (x *VolumeMove) GetCapturedAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.CapturedAt
+	}
+	return nil
+}
+
+func (x *VolumeMove) GetLostAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.LostAt
+	}
+	return nil
+}
+
+func (x *VolumeMove) GetFencedAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.FencedAt
+	}
+	return nil
 }
 
 // VolumeTransfer is the progress of one volume on the target of a move, on either node of a failover, or on the node that
@@ -1156,7 +1182,7 @@ const file_cluster_v1_volume_proto_rawDesc = "" +
 	"\x06labels\x18\x01 \x03(\v2 .cluster.v1.Topology.LabelsEntryR\x06labels\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xd3\x04\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x90\x06\n" +
 	"\n" +
 	"VolumeMove\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
@@ -1173,7 +1199,11 @@ const file_cluster_v1_volume_proto_rawDesc = "" +
 	"\x03err\x18\t \x01(\tR\x03err\x12 \n" +
 	"\bfailover\x18\n" +
 	" \x01(\bB\x04\xe0\xf9\x18\x04R\bfailover\x12\"\n" +
-	"\tautomatic\x18\v \x01(\bB\x04\xe0\xf9\x18\x05R\tautomatic\"\xa3\x01\n" +
+	"\tautomatic\x18\v \x01(\bB\x04\xe0\xf9\x18\x05R\tautomatic\x12A\n" +
+	"\vcaptured_at\x18\x14 \x01(\v2\x1a.google.protobuf.TimestampB\x04\xe0\xf9\x18\x05R\n" +
+	"capturedAt\x129\n" +
+	"\alost_at\x18\x15 \x01(\v2\x1a.google.protobuf.TimestampB\x04\xe0\xf9\x18\x05R\x06lostAt\x12=\n" +
+	"\tfenced_at\x18\x16 \x01(\v2\x1a.google.protobuf.TimestampB\x04\xe0\xf9\x18\x05R\bfencedAt\"\xa3\x01\n" +
 	"\x05Phase\x12\x15\n" +
 	"\x11PHASE_UNSPECIFIED\x10\x00\x12\x11\n" +
 	"\rPHASE_COPYING\x10\x01\x12\x12\n" +
@@ -1287,20 +1317,23 @@ var file_cluster_v1_volume_proto_depIdxs = []int32{
 	17, // 22: cluster.v1.VolumeMove.started_at:type_name -> google.protobuf.Timestamp
 	17, // 23: cluster.v1.VolumeMove.stopped_at:type_name -> google.protobuf.Timestamp
 	22, // 24: cluster.v1.VolumeMove.max_downtime:type_name -> google.protobuf.Duration
-	3,  // 25: cluster.v1.VolumeTransfer.finished:type_name -> cluster.v1.VolumeMove.Phase
-	23, // 26: cluster.v1.VolumeTransfer.standby:type_name -> cluster.v1.StandbyRound
-	11, // 27: cluster.v1.NodeVolume.spec:type_name -> cluster.v1.VolumeSpec
-	17, // 28: cluster.v1.NodeVolume.created_at:type_name -> google.protobuf.Timestamp
-	17, // 29: cluster.v1.NodeVolume.used_at:type_name -> google.protobuf.Timestamp
-	9,  // 30: cluster.v1.NodeVolume.transfer:type_name -> cluster.v1.VolumeTransfer
-	24, // 31: cluster.v1.NodeVolume.fence:type_name -> cluster.v1.VolumeFence
-	15, // 32: cluster.v1.VolumeSpec.labels:type_name -> cluster.v1.VolumeSpec.LabelsEntry
-	16, // 33: cluster.v1.VolumeSpec.options:type_name -> cluster.v1.VolumeSpec.OptionsEntry
-	34, // [34:34] is the sub-list for method output_type
-	34, // [34:34] is the sub-list for method input_type
-	34, // [34:34] is the sub-list for extension type_name
-	34, // [34:34] is the sub-list for extension extendee
-	0,  // [0:34] is the sub-list for field type_name
+	17, // 25: cluster.v1.VolumeMove.captured_at:type_name -> google.protobuf.Timestamp
+	17, // 26: cluster.v1.VolumeMove.lost_at:type_name -> google.protobuf.Timestamp
+	17, // 27: cluster.v1.VolumeMove.fenced_at:type_name -> google.protobuf.Timestamp
+	3,  // 28: cluster.v1.VolumeTransfer.finished:type_name -> cluster.v1.VolumeMove.Phase
+	23, // 29: cluster.v1.VolumeTransfer.standby:type_name -> cluster.v1.StandbyRound
+	11, // 30: cluster.v1.NodeVolume.spec:type_name -> cluster.v1.VolumeSpec
+	17, // 31: cluster.v1.NodeVolume.created_at:type_name -> google.protobuf.Timestamp
+	17, // 32: cluster.v1.NodeVolume.used_at:type_name -> google.protobuf.Timestamp
+	9,  // 33: cluster.v1.NodeVolume.transfer:type_name -> cluster.v1.VolumeTransfer
+	24, // 34: cluster.v1.NodeVolume.fence:type_name -> cluster.v1.VolumeFence
+	15, // 35: cluster.v1.VolumeSpec.labels:type_name -> cluster.v1.VolumeSpec.LabelsEntry
+	16, // 36: cluster.v1.VolumeSpec.options:type_name -> cluster.v1.VolumeSpec.OptionsEntry
+	37, // [37:37] is the sub-list for method output_type
+	37, // [37:37] is the sub-list for method input_type
+	37, // [37:37] is the sub-list for extension type_name
+	37, // [37:37] is the sub-list for extension extendee
+	0,  // [0:37] is the sub-list for field type_name
 }
 
 func init() { file_cluster_v1_volume_proto_init() }

@@ -59,6 +59,7 @@ type Conn struct {
 
 // Dial connects to the target's daemon; see [Start].
 func Dial(ctx context.Context, t Target, user User) (net.Conn, error) {
+	t.control = controlPath(ctx, t, runtimeDir())
 	conn, err := Start(ctx, t, user, t.DaemonCommand()...)
 	if err != nil {
 		return nil, err

@@ -24,6 +24,9 @@ type Target struct {
 	Socket string
 	// Sudo is true if the account needs sudo to open the socket.
 	Sudo bool
+
+	// control is the socket of a shared connection, or "".
+	control string
 }
 
 // Parse parses [USER@]HOST[:PORT][/PATH][?sudo], and reports whether it is valid.
@@ -66,6 +69,10 @@ func (t Target) Args(command ...string) []string {
 	// terminal and the command that ssh_config may have for interactive logins.
 	args := []string{
 		"-T", "-a", "-x", "-o", "ClearAllForwardings=yes", "-o", "RemoteCommand=none", "-o", "ConnectTimeout=30", "-o", "ServerAliveInterval=10",
+	}
+	if t.control != "" {
+		// With this idle time, fewer than the six logins in 30 s occur that "ufw limit" rejects.
+		args = append(args, "-S", t.control, "-o", "ControlMaster=auto", "-o", "ControlPersist=10")
 	}
 	if t.User != "" {
 		args = append(args, "-l", t.User)

@@ -53,8 +53,9 @@ func (s *Server) checkClocks(ctx context.Context, managers judge.Evidence) map[s
 		check := clockCheck{at: time.Now()}
 		if f := judge.ClockFinding(reports[id], managers.Reports); f != nil {
 			check.skew = judge.NewFinding(judge.NodeSubject(st, id), whypb.Cause_CAUSE_CLOCK_SKEW, f.GetText())
-		} else if reports[id].Answer == nil {
-			check.skew = known[id].skew
+		} else if reports[id].Answer == nil && known[id].skew != nil {
+			// The amount may have changed. A large jump makes the node reject all certificates.
+			check.skew = judge.NewFinding(judge.NodeSubject(st, id), whypb.Cause_CAUSE_CLOCK_SKEW, "its clock was wrong at the last check, and it no longer responds to checks")
 		}
 		clocks[id] = check
 	}

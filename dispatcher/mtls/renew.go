@@ -42,6 +42,9 @@ type Renewer struct {
 	Soon <-chan struct{}
 	// Wanted triggers a renewal when the roots or the names change. It may be nil.
 	Wanted *Wanted
+
+	// wallClock replaces time.Now in tests of clock corrections.
+	wallClock func() time.Time
 }
 
 // Run renews until ctx is done. A failed renewal is retried with a backoff of 5 s to 1 h. The failure is only logged,
@@ -77,7 +80,7 @@ func (r *Renewer) Run(ctx context.Context, log *slog.Logger) error {
 // certificate's expiry, because a worker with an expired certificate needs an operator's help.
 func (r *Renewer) longestRetry() time.Duration {
 	c, limit := r.Holder.Current(), maxRenewRetry
-	if r.outdated() || !r.valid() && c.Identity.Role == clusterpb.NodeRole_NODE_ROLE_MANAGER {
+	if r.outdated() || time.Now().Before(c.Certificate.Leaf.NotBefore) || !r.valid() && c.Identity.Role == clusterpb.NodeRole_NODE_ROLE_MANAGER {
 		limit = maxUrgentRetry
 	}
 	if left := time.Until(c.NotAfter()); left > 0 {
@@ -125,18 +128,22 @@ func renewAt(notBefore, notAfter time.Time, random float64) time.Time {
 	return issued.Add(time.Duration((0.5 + 0.3*random) * float64(lifetime)))
 }
 
-// wait returns true at the given time, or earlier if a renewal is requested or the certificate
-// becomes invalid. It returns false when ctx is done.
+// wait returns true at the given time, or earlier if a renewal is requested, the certificate becomes invalid, or the
+// clock is set back. In the last case, the given time came from a wrong clock. It returns false when ctx is done.
 func (r *Renewer) wait(ctx context.Context, at time.Time) bool {
 	was := r.valid()
 	var changed <-chan struct{}
 	if r.Wanted != nil {
 		changed = r.Wanted.changed
 	}
-	for {
+	now := time.Now
+	if r.wallClock != nil {
+		now = r.wallClock
+	}
+	for start := now().Round(0); ; {
 		// Round strips the monotonic reading, because expiry follows the wall clock.
-		left := at.Round(0).Sub(time.Now().Round(0))
-		if left <= 0 {
+		left := at.Round(0).Sub(now().Round(0))
+		if left <= 0 || start.Sub(now()) > maxSleep {
 			return ctx.Err() == nil
 		}
 		timer := time.NewTimer(min(left, maxSleep))

@@ -64,8 +64,8 @@ func failOn(warnings func() []string) func(context.Context) error {
 // newIsolationWatch detects that the node is cut off from its cluster. The result is not sent to the managers, because
 // it would arrive only when it is outdated.
 func newIsolationWatch(n *Node) *trouble.Watch {
-	return trouble.New(n.log, trouble.Check{Name: "cluster", Before: trouble.Status, Look: func(context.Context) error {
-		if cause, err := checkMembership(n); err != nil {
+	return trouble.New(n.log, trouble.Check{Name: "cluster", Before: trouble.Status, Look: func(ctx context.Context) error {
+		if cause, err := checkMembership(ctx, n); err != nil {
 			return &finding.Error{Cause: cause, Text: err.Error() + blockedWriters(n.member.Load())}
 		}
 		return nil
@@ -86,7 +86,7 @@ func blockedWriters(m *member) string {
 	return ""
 }
 
-func checkMembership(n *Node) (whypb.Cause, error) {
+func checkMembership(ctx context.Context, n *Node) (whypb.Cause, error) {
 	m, halt := n.member.Load(), n.halted.err()
 	switch {
 	case call.IsLocked(halt):
@@ -96,14 +96,14 @@ func checkMembership(n *Node) (whypb.Cause, error) {
 	case m == nil:
 		return 0, nil
 	case m.condition() != nil:
-		return whypb.Cause_CAUSE_CERTIFICATE_EXPIRED, m.condition()
+		return m.blameClock(ctx, whypb.Cause_CAUSE_CERTIFICATE_EXPIRED, m.condition())
 	case m.worker.Refusal() != nil:
 		return whypb.Cause_CAUSE_NODE_EXCLUDED, m.worker.Refusal()
 	case m.worker.DisconnectedFor() < disconnectedLimit:
 		return 0, nil
 	case m.store != nil:
 		if leader, _ := m.store.Leader(); leader == "" {
-			return whypb.Cause_CAUSE_NO_QUORUM, errors.New("this manager has no leader")
+			return m.blameClock(ctx, whypb.Cause_CAUSE_NO_QUORUM, errors.New("this manager has no leader"))
 		}
 	}
 	return whypb.Cause_CAUSE_NODE_DISCONNECTED, fmt.Errorf("this node has no session with a manager (%s)", formatAddrs(m.managers()))

@@ -1,10 +1,10 @@
 package node
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/containerd/errdefs"
 	"google.golang.org/grpc"
@@ -13,6 +13,7 @@ import (
 	capb "github.com/muster/muster/proto/ca/v1"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	nodepb "github.com/muster/muster/proto/node/v1"
+	whypb "github.com/muster/muster/proto/why/v1"
 )
 
 // renewer returns the component that keeps the node's certificate valid.
@@ -29,12 +30,14 @@ func (m *member) renewer() *mtls.Renewer {
 
 // requestCertificate requests a certificate from a manager. Managers reject a node whose own certificate is
 // invalid. Such a node checks whether clock skew is the cause and, if it is a manager, reissues its
-// own certificate.
+// own certificate. A worker can replace a certificate from the future.
 func (m *member) requestCertificate(ctx context.Context, csr []byte) (resp *capb.IssueNodeCertificateResponse, err error) {
 	if m.condition() != nil {
 		skew := mtls.CheckClock(ctx, m.otherManagers(), grpc.WithContextDialer(m.connect.Dial))
-		if m.manager == nil {
-			return nil, cmp.Or(skew, errors.New("managers accept only a valid certificate"))
+		if m.manager == nil && skew != nil {
+			return nil, skew
+		} else if m.manager == nil {
+			return m.requestReplacement(ctx, csr)
 		}
 		if skew != nil {
 			// Only log the skew. It comes from an unauthenticated response, which must not be able to block the
@@ -48,6 +51,38 @@ func (m *member) requestCertificate(ctx context.Context, csr []byte) (resp *capb
 		return err
 	})
 	return resp, err
+}
+
+func (m *member) hasFutureCertificate() bool {
+	return time.Now().Before(m.holder.Current().Certificate.Leaf.NotBefore)
+}
+
+// requestReplacement requests a certificate for a worker whose certificate is invalid.
+func (m *member) requestReplacement(ctx context.Context, csr []byte) (resp *capb.IssueNodeCertificateResponse, err error) {
+	err = errors.New("managers accept only a valid certificate")
+	if !m.hasFutureCertificate() {
+		return nil, err
+	}
+	for _, addr := range m.otherManagers() {
+		if resp, err = m.holder.Current().RequestReplacement(ctx, addr, csr, grpc.WithContextDialer(m.connect.Dial)); err == nil {
+			break
+		}
+	}
+	return resp, err
+}
+
+// blameClock returns the skew of this node's clock if that explains a failure to reach the cluster. Otherwise it
+// returns the failure.
+func (m *member) blameClock(ctx context.Context, cause whypb.Cause, failure error) (whypb.Cause, error) {
+	ctx, cancel := context.WithTimeout(ctx, time.Second) // a status request waits for the result
+	defer cancel()
+	if skew := mtls.CheckClock(ctx, m.otherManagers(), grpc.WithContextDialer(m.connect.Dial)); skew != nil {
+		return whypb.Cause_CAUSE_CLOCK_SKEW, skew
+	}
+	if m.hasFutureCertificate() {
+		return whypb.Cause_CAUSE_CLOCK_SKEW, failure
+	}
+	return cause, failure
 }
 
 // rejoin uses a join token to get a new certificate for a member whose certificate is invalid. The node keeps its

@@ -164,11 +164,14 @@ func verifyChain(roots *x509.CertPool, chain []*x509.Certificate, now time.Time,
 	return err
 }
 
-// Pool returns a pool of the certificates.
+// Pool returns a pool of CA certificates. Verification ignores their NotBefore, which is in the future if the issuer's
+// clock was ahead. The leaf's own validity still applies.
 func Pool(certs ...*x509.Certificate) *x509.CertPool {
 	pool := x509.NewCertPool()
 	for _, cert := range certs {
-		pool.AddCert(cert)
+		undated := *cert
+		undated.NotBefore = time.Time{}
+		pool.AddCert(&undated)
 	}
 	return pool
 }

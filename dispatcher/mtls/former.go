@@ -1,14 +1,17 @@
 package mtls
 
 import (
+	"context"
 	"crypto"
 	"crypto/rand"
+	"crypto/tls"
 	"crypto/x509"
 	"errors"
 	"fmt"
 	"slices"
 
 	"github.com/containerd/errdefs"
+	"google.golang.org/grpc"
 
 	capb "github.com/muster/muster/proto/ca/v1"
 )
@@ -31,6 +34,28 @@ func (c *Credentials) ProveFormer(csrPEM []byte) (*capb.FormerIdentity, error) {
 		return nil, fmt.Errorf("sign with the node's key: %w", err)
 	}
 	return &capb.FormerIdentity{CertificatePem: marshalCertificates(trimChain(c.chain)), Signature: signature}, nil
+}
+
+// RequestReplacement requests a certificate from the manager at addr, for credentials that are not valid yet because
+// their issuer's clock was ahead. No TLS handshake accepts them, so the request contains the proof of their key.
+func (c *Credentials) RequestReplacement(ctx context.Context, addr string, csrPEM []byte, opts ...grpc.DialOption) (*capb.IssueNodeCertificateResponse, error) {
+	proof, err := c.ProveFormer(csrPEM)
+	if err != nil {
+		return nil, err
+	}
+	cc, err := dialJoin(addr, &tls.Config{
+		MinVersion:         tls.VersionTLS13,
+		NextProtos:         []string{"h2"},
+		InsecureSkipVerify: true, //nolint:gosec // see ClientTLS
+		VerifyConnection:   func(cs tls.ConnectionState) error { return verifyServer(c, AnyManager(), cs) },
+	}, opts)
+	if err != nil {
+		return nil, err
+	}
+	defer func() { _ = cc.Close() }()
+	ctx, cancel := context.WithTimeout(ctx, joinTimeout)
+	defer cancel()
+	return capb.NewCAServiceClient(cc).IssueNodeCertificate(ctx, &capb.IssueNodeCertificateRequest{CsrPem: csrPEM, Former: proof})
 }
 
 // VerifyFormer verifies the proof for this request and returns the signer's identity. The

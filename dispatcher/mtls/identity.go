@@ -115,7 +115,7 @@ func checkTime(cert *x509.Certificate, now time.Time) error {
 	}
 	if now.Before(cert.NotBefore) {
 		return errdefs.ErrPermissionDenied.WithMessage(fmt.Sprintf(
-			"certificate of node %s is not valid before %s, and the current time here is %s; correct the clock",
+			"certificate of node %s is not valid before %s, and the current time here is %s; correct the clock if it is wrong",
 			cert.Subject.CommonName, cert.NotBefore.UTC().Format(time.RFC3339), now.UTC().Format(time.RFC3339)))
 	}
 	return nil

@@ -70,10 +70,10 @@ func (c *certificate) name() string {
 
 // selfSigned loads the self-signed certificate from the given file. It reuses that certificate, so that a browser's
 // security exception stays valid across restarts. It generates a new certificate only if the stored one cannot be
-// loaded, is for another hostname, or is past half of its lifetime.
+// loaded, is for another hostname, is not valid yet, or is past half of its lifetime.
 func selfSigned(file, hostname string) (*certificate, error) {
 	c, err := loadCertificate(file, file)
-	if err == nil && c.name() == hostname && time.Until(c.leaf().NotAfter) > selfSignedLifetime/2 {
+	if err == nil && c.name() == hostname && time.Now().After(c.leaf().NotBefore) && time.Until(c.leaf().NotAfter) > selfSignedLifetime/2 {
 		return c, nil
 	}
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)

@@ -23,6 +23,8 @@ type Authority struct {
 	cluster *clusterpb.Cluster
 	secrets *clusterpb.ClusterSecrets
 	client  Client
+	// minNotAfter is the earliest expiry of a new certificate.
+	minNotAfter time.Time
 }
 
 // AuthorityOf returns the authority of a cluster.
@@ -56,6 +58,9 @@ func (a Authority) Sign(ctx context.Context, csrPEM []byte, nodeID string, role 
 		KeyUsage:              x509.KeyUsageDigitalSignature,
 		ExtKeyUsage:           []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth, x509.ExtKeyUsageServerAuth},
 		BasicConstraintsValid: true,
+	}
+	if template.NotAfter.Before(a.minNotAfter) {
+		template.NotAfter = a.minNotAfter
 	}
 	for _, name := range identity.Names(a.cluster.GetSpec().GetTlsSans()) {
 		if ip := net.ParseIP(name); ip != nil {

@@ -17,6 +17,7 @@ import (
 
 	"github.com/muster/muster/dispatcher/mtls"
 	"github.com/muster/muster/internal/errtext"
+	"github.com/muster/muster/manager/internal/validity"
 	"github.com/muster/muster/proto/id"
 )
 
@@ -44,14 +45,13 @@ func NewRoot(clusterID string) (certPEM, keyPEM []byte, err error) {
 	// cfssl uses this key ID when it cross-signs (RFC 5280, 4.2.1.2); Go would use a different one. The IDs must
 	// match: OpenSSL builds a chain only if the issuer's key ID equals the authority key ID in the leaf certificate.
 	keyID := sha1.Sum(point) //nolint:gosec // only an identifier, not security-sensitive
-	now := time.Now()
 	template := &x509.Certificate{
 		// Each root has a unique subject. Otherwise some TLS libraries would mistake a cross-signed
 		// certificate for a self-signed one.
 		Subject:               pkix.Name{CommonName: "muster-ca-" + id.New(), Organization: []string{clusterID}},
 		SubjectKeyId:          keyID[:],
-		NotBefore:             now.Add(-mtls.Backdate),
-		NotAfter:              now.Add(rootLifetime),
+		NotBefore:             validity.Start(),
+		NotAfter:              validity.End(time.Now(), rootLifetime),
 		KeyUsage:              x509.KeyUsageCertSign | x509.KeyUsageCRLSign,
 		BasicConstraintsValid: true,
 		IsCA:                  true,

@@ -15,6 +15,7 @@ import (
 
 	"github.com/muster/muster/dispatcher/mtls"
 	"github.com/muster/muster/internal/errtext"
+	"github.com/muster/muster/manager/internal/validity"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	raftpb "github.com/muster/muster/proto/raft/v1"
 	"github.com/muster/muster/proto/rootca"
@@ -99,7 +100,7 @@ func (a Authority) crossSign(ctx context.Context, next root) ([]byte, error) {
 		RawSubject:            next.cert.RawSubject,
 		SubjectKeyId:          next.cert.SubjectKeyId,
 		AuthorityKeyId:        old.cert.SubjectKeyId,
-		NotBefore:             time.Now().Add(-mtls.Backdate),
+		NotBefore:             validity.Start(),
 		NotAfter:              next.cert.NotAfter,
 		KeyUsage:              x509.KeyUsageCertSign | x509.KeyUsageCRLSign,
 		BasicConstraintsValid: true,

@@ -79,8 +79,12 @@ func (s *Service) IssueNodeCertificate(ctx context.Context, req *capb.IssueNodeC
 	}
 	var nodeID string
 	var role clusterpb.NodeRole
+	var minNotAfter time.Time
 	if req.GetToken() != "" {
 		nodeID, role, err = s.join(ctx, c, req)
+	} else if holder, notAfter, ok := futureHolder(c, req); ok {
+		minNotAfter = notAfter
+		nodeID, role, err = s.renew(call.NewContext(ctx, holder))
 	} else {
 		nodeID, role, err = s.renew(ctx)
 	}
@@ -92,6 +96,7 @@ func (s *Service) IssueNodeCertificate(ctx context.Context, req *capb.IssueNodeC
 	if c, err = s.cluster(); err != nil {
 		return nil, err
 	}
+	c.minNotAfter = minNotAfter
 	cert, err := c.Via(s.client).Sign(ctx, req.GetCsrPem(), nodeID, role)
 	if err != nil {
 		return nil, err
@@ -162,6 +167,17 @@ func (s *Service) rejoin(c Cluster, req *capb.IssueNodeCertificateRequest, invit
 			"node %s is a %s: it needs the %[2]s token to rejoin", former.NodeID, mtls.RoleName(role)))
 	}
 	return former.NodeID, role, nil
+}
+
+// futureHolder returns the node that a request proves to hold a certificate that is not valid yet, and that
+// certificate's expiry.
+func futureHolder(c Cluster, req *capb.IssueNodeCertificateRequest) (_ call.Principal, notAfter time.Time, ok bool) {
+	chain, err := mtls.ParseCertificates(req.GetFormer().GetCertificatePem())
+	if err != nil || !time.Now().Before(chain[0].NotBefore) {
+		return call.Principal{}, time.Time{}, false
+	}
+	id, err := mtls.VerifyFormer(req.GetFormer(), req.GetCsrPem(), rootca.Trusted(c.cluster))
+	return call.Principal{Kind: call.Worker, NodeID: id.NodeID}, chain[0].NotAfter, err == nil && id.ClusterID == c.cluster.GetId()
 }
 
 // renew identifies the calling node and returns the role that the state records for it, which may differ from the role

@@ -147,6 +147,15 @@ func TestCertificates(t *testing.T) {
 			return nil
 		})
 	})
+
+	t.Run("corrected clocks", func(t *testing.T) {
+		for _, n := range []*nodes.Node{manager, worker} {
+			skew(t, n, 0)
+			nodes.Eventually(t, n.Name+" to replace its certificate from the future", fleet.Converge, func() error {
+				return nodeIdentity(t, n).Check(time.Now())
+			})
+		}
+	})
 }
 
 func nodeIdentity(t *testing.T, n *nodes.Node) *mtls.Credentials {

@@ -12,6 +12,7 @@ import (
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/muster/muster/manager/internal/validity"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
@@ -28,7 +29,7 @@ func newKeys(clusterID string, now time.Time) *clusterpb.RouteKeys {
 	key := parseKey(keyPEM)
 	root := &x509.Certificate{
 		Subject:   pkix.Name{Organization: []string{"muster"}, CommonName: "muster routes " + clusterID},
-		NotBefore: now.Add(-backdate), NotAfter: now.Add(rootLifetime),
+		NotBefore: validity.Start(), NotAfter: validity.End(now, rootLifetime),
 		KeyUsage: x509.KeyUsageCertSign, BasicConstraintsValid: true, IsCA: true, MaxPathLenZero: true,
 	}
 	der := must(x509.CreateCertificate(rand.Reader, root, root, key.Public(), key))

@@ -39,42 +39,37 @@ func (r *runtime) hostChecks() []trouble.Check {
 		{Name: "containerd", Look: r.checkContainerd, Cause: whypb.Cause_CAUSE_CONTAINERD_HUNG},
 		{Name: "state directory", Look: r.checkWritable, Cause: whypb.Cause_CAUSE_STATE_UNWRITABLE},
 		{Name: "run directory", Look: r.sock.condition, Cause: whypb.Cause_CAUSE_SOCKET_LOST},
-		incidental("volumes", volumes.Local{Store: r.volumes}.Damage, whypb.Cause_CAUSE_RECORD_DAMAGED),
-		scan(incidental("CDI specs", r.cfg.catalog().Check, whypb.Cause_CAUSE_CDI_SPEC_INVALID)),
+		warning("volumes", volumes.Local{Store: r.volumes}.Damage, whypb.Cause_CAUSE_RECORD_DAMAGED),
+		scan(warning("CDI specs", r.cfg.catalog().Check, whypb.Cause_CAUSE_CDI_SPEC_INVALID)),
 	}, r.standalone.Checks(r.member.Load))
 }
 
 // memberChecks returns the checks that run while the node is in a cluster.
 func memberChecks(host *hostcheck.Host, plane *ingress.Plane, names resolverFeed, routes *routeProxy, x *containerd.Executor, logs *logship.Shipper) []trouble.Check {
 	hostNets := ingress.Neighbourhood{Plane: plane}
-	lost := incidental("tasks", func(ctx context.Context) error { return checkLost(ctx, x) }, whypb.Cause_CAUSE_TASKS_UNTRACKED)
+	lost := warning("tasks", func(ctx context.Context) error { return checkLost(ctx, x) }, whypb.Cause_CAUSE_TASKS_UNTRACKED)
 	lost.Period = lostPeriod
 	return []trouble.Check{
 		{Name: "data plane", Look: host.UnlessUnsupported(plane.Trouble), Cause: whypb.Cause_CAUSE_DATA_PLANE_FAILED},
 		{Name: "DNS", Look: names.Trouble, Cause: whypb.Cause_CAUSE_DNS_FAILED},
 		{Name: "network", Look: overlaps(hostNets.Overlapping, whypb.Cause_CAUSE_SUBNET_CONFLICT), Period: scanPeriod},
-		scan(trouble.Check{Name: "route", Look: overlaps(hostNets.Covering, whypb.Cause_CAUSE_SUBNET_OVERLAP), Warning: true, Incidental: true}),
-		incidental("excluded networks", hostNets.LeftOut, whypb.Cause_CAUSE_SUBNET_OVERLAP),
-		outage("encrypted networks", func(context.Context) error { return ingress.Unencrypted(plane) }, whypb.Cause_CAUSE_ENCRYPTION_FAILED),
-		outage("HTTP proxy", routes.Trouble, whypb.Cause_CAUSE_PROXY_FAILED),
-		outage("scale to zero", func(context.Context) error { return ingress.HoldTrouble(plane) }, whypb.Cause_CAUSE_WAKE_FAILED),
-		{Name: port.ConflictCheck, Look: plane.Shadowed, Period: listenerPeriod, Warning: true, Before: trouble.Doctor},
+		scan(trouble.Check{Name: "route", Look: overlaps(hostNets.Covering, whypb.Cause_CAUSE_SUBNET_OVERLAP), Warning: true}),
+		warning("excluded networks", hostNets.LeftOut, whypb.Cause_CAUSE_SUBNET_OVERLAP),
+		warning("encrypted networks", func(context.Context) error { return ingress.Unencrypted(plane) }, whypb.Cause_CAUSE_ENCRYPTION_FAILED),
+		warning("HTTP proxy", routes.Trouble, whypb.Cause_CAUSE_PROXY_FAILED),
+		warning("scale to zero", func(context.Context) error { return ingress.HoldTrouble(plane) }, whypb.Cause_CAUSE_WAKE_FAILED),
+		{Name: port.ConflictCheck, Look: plane.Shadowed, Period: listenerPeriod, Warning: true, Severity: finding.SeverityWarning, Before: trouble.Doctor},
 		{Name: "tunnel", Look: ingress.MonitorOf(plane).Trouble, Period: time.Second, Warning: true},
 		scan(trouble.Check{Name: "listeners", Look: ingress.MonitorOf(plane).Listeners, Warning: true}),
 		lost,
-		incidental("log drivers", logs.Trouble, whypb.Cause_CAUSE_LOG_DELIVERY_FAILED),
+		warning("log drivers", logs.Trouble, whypb.Cause_CAUSE_LOG_DELIVERY_FAILED),
 		scan(trouble.Check{Name: "firewall", Look: plane.Obstructed, Warning: true}),
 	}
 }
 
-// incidental returns a check for a problem that does not keep services from working.
-func incidental(name string, look func(context.Context) error, cause whypb.Cause) trouble.Check {
-	return trouble.Check{Name: name, Look: look, Cause: cause, Warning: true, Incidental: true}
-}
-
-// outage returns a check for a feature that fails while the node can still run tasks.
-func outage(name string, look func(context.Context) error, cause whypb.Cause) trouble.Check {
-	return trouble.Check{Name: name, Look: look, Cause: cause, Warning: true, Severity: finding.SeverityError}
+// warning returns a check for a problem despite which the node can run tasks.
+func warning(name string, look func(context.Context) error, cause whypb.Cause) trouble.Check {
+	return trouble.Check{Name: name, Look: look, Cause: cause, Warning: true}
 }
 
 // scan schedules a check that reads the host's configuration.

@@ -51,7 +51,7 @@ func storageChecks(r *runtime) (checks []trouble.Check) {
 func (r *runtime) checkSpace(ctx context.Context) error {
 	err, u := r.diskWatch.Pressure(ctx), r.diskWatch.Usage()
 	if err != nil && (u.Size > 0 && u.Available == 0 || u.Inodes > 0 && u.FreeInodes == 0) {
-		return &finding.Error{Cause: whypb.Cause_CAUSE_DISK_FULL, Severity: finding.SeverityError, Text: err.Error()}
+		return &finding.Error{Cause: whypb.Cause_CAUSE_DISK_FULL, Text: err.Error()}
 	}
 	return err
 }

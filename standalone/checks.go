@@ -23,7 +23,7 @@ const (
 // cluster. A member's firewall may block bridge networks as long as nothing uses them.
 func (h *Host) Checks(inCluster func() bool) []trouble.Check {
 	records := func(name string, damage func(context.Context) error) trouble.Check {
-		return trouble.Check{Name: name, Look: damage, Cause: whypb.Cause_CAUSE_RECORD_DAMAGED, Warning: true, Incidental: true, Before: trouble.Status}
+		return trouble.Check{Name: name, Look: damage, Cause: whypb.Cause_CAUSE_RECORD_DAMAGED, Warning: true, Before: trouble.Status}
 	}
 	firewall := func(context.Context) error {
 		requested := h.bridgeRequested.Load()
@@ -35,7 +35,7 @@ func (h *Host) Checks(inCluster func() bool) []trouble.Check {
 	routing := func(ctx context.Context) error {
 		err := h.bridges.Diverted(ctx)
 		if found, ok := errors.AsType[*finding.Error](err); ok { // any other error is a failure of the probe
-			found.Cause, found.Severity = whypb.Cause_CAUSE_ROUTE_DIVERTED, finding.SeverityError
+			found.Cause = whypb.Cause_CAUSE_ROUTE_DIVERTED
 		}
 		return err
 	}

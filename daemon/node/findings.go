@@ -39,7 +39,7 @@ func startChecks(ctx context.Context, n *Node) (stop func()) {
 // memberChecks returns the checks of a member's cluster components.
 func memberChecks(m *member) *trouble.Watch {
 	check := func(name string, cause whypb.Cause, look func(context.Context) error) trouble.Check {
-		return trouble.Check{Name: name, Look: look, Cause: cause, Warning: true, Incidental: true, Before: trouble.Doctor}
+		return trouble.Check{Name: name, Look: look, Cause: cause, Warning: true, Before: trouble.Doctor}
 	}
 	return trouble.New(m.log,
 		check("gossip", whypb.Cause_CAUSE_GOSSIP_FAILED, m.gossip.check),
@@ -155,12 +155,12 @@ func (l *Local) Diagnose(ctx context.Context, _ *nodepb.DiagnoseRequest) (resp *
 		resp.AppliedIndex, resp.Repairs = m.machine.Plane.Index(), m.machine.Plane.Repairs()
 	}
 	failures := failuresOf(ctx, l.Node, trouble.Any)
-	for _, p := range probed {
-		if !slices.ContainsFunc(failures, func(f trouble.Failure) bool { return f.Covers(p) }) {
-			failures = append(failures, trouble.Failure{Check: trouble.Check{Warning: p.GetIncidental()}, Since: time.Now(), Err: &finding.Error{
-				Cause: p.GetCause(), Text: p.GetText(), Key: p.GetText(), Commands: p.GetCommands(), PeerID: p.GetPeerId(),
-			}})
-		}
+	for _, p := range slices.DeleteFunc(probed, func(p *whypb.Finding) bool {
+		return slices.ContainsFunc(failures, func(f trouble.Failure) bool { return f.Covers(p) })
+	}) {
+		failures = append(failures, trouble.Failure{Check: trouble.Check{Warning: true}, Since: time.Now(), Err: &finding.Error{
+			Cause: p.GetCause(), Text: p.GetText(), Commands: p.GetCommands(), PeerID: p.GetPeerId(),
+		}})
 	}
 	resp.Details = append(findingsOf(l.Node, failures), surveyed...)
 	for _, f := range resp.GetDetails() {

@@ -30,7 +30,7 @@ const (
 	// slowDisk is the disk write latency at which users start to notice delays, because a command waits for several
 	// writes.
 	slowDisk = 100 * time.Millisecond
-	// roleGrace is how long a change of the managers may take before it is a finding.
+	// roleGrace is how long an even number of managers may last after a join before it is a finding.
 	roleGrace = time.Minute
 	// certificateNotice is the longest advance warning for the expiry of a node's certificate.
 	certificateNotice = 7 * day
@@ -74,9 +74,8 @@ func (a *assessment) checkManager(m *quorumpb.Manager) {
 	}
 	if pending := role.Pending(n); pending != "" {
 		p := a.failf(quorumpb.Problem_CHECK_ROLE, id, "its role change is not complete: %s", pending)
-		if a.now.Sub(n.GetUpdatedAt().AsTime()) >= roleGrace {
-			p.list(whypb.Cause_CAUSE_ROLE_CHANGE_STUCK, "")
-		}
+		p.list(whypb.Cause_CAUSE_ROLE_CHANGE_STUCK, "")
+		p.Finding.StartedAt = n.GetUpdatedAt()
 	}
 	switch message, d := n.GetStatus().GetMessage(), n.GetDescription(); {
 	case message == "":

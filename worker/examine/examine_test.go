@@ -63,15 +63,19 @@ func TestWithTroubles(t *testing.T) {
 	for _, f := range withFailures([]trouble.Failure{
 		{Check: trouble.Check{Name: "containerd", Cause: whypb.Cause_CAUSE_CONTAINERD_HUNG}, Err: errors.New("silent")},
 		{Check: trouble.Check{Name: "state"}, Err: fmt.Errorf("write: %w", syscall.ENOSPC)},
-		{Check: trouble.Check{Name: "names"}, Err: errors.New("no resolver")},
+		{Check: trouble.Check{Name: "names", Cause: whypb.Cause_CAUSE_DNS_FAILED}, Err: errors.New("no resolver")},
 		{Check: trouble.Check{Name: "route", Warning: true}, Err: errors.New("covered")},
 		{Check: trouble.Check{Name: "firewall", Warning: true}, Err: &ingress.Finding{Fault: ingress.ForwardDropped, Text: "drops"}},
-	}, []*whypb.Finding{{Text: "no resolver"}, {Text: "drops"}, {Cause: whypb.Cause_CAUSE_TUNNEL_CLOSED, Text: "closed"}}) {
+	}, []*whypb.Finding{
+		{Cause: whypb.Cause_CAUSE_LOOKUP_FAILED, Text: "an effect"},
+		{Cause: whypb.Cause_CAUSE_FORWARD_DROP, Text: "other words"},
+		{Cause: whypb.Cause_CAUSE_TUNNEL_CLOSED, Text: "closed", PeerId: "b"},
+	}) {
 		got = append(got, f.GetCause().String()+" "+f.GetText())
 	}
 	if diff := cmp.Diff([]string{
 		"CAUSE_CONTAINERD_HUNG containerd: silent", "CAUSE_DISK_FULL state: write: no space left on device",
-		"CAUSE_NODE_UNWELL names: no resolver", "CAUSE_NODE_WARNING route: covered", "CAUSE_FORWARD_DROP drops", "CAUSE_TUNNEL_CLOSED closed",
+		"CAUSE_DNS_FAILED names: no resolver", "CAUSE_NODE_WARNING route: covered", "CAUSE_FORWARD_DROP drops", "CAUSE_TUNNEL_CLOSED closed",
 	}, got); diff != "" {
 		t.Errorf("-want +got\n%s", diff)
 	}

@@ -28,7 +28,7 @@ func (s *Server) network(ctx context.Context) (findings []*whypb.Finding) {
 	}
 	if s.Names != nil {
 		for _, line := range s.Names.Probe(ctx) {
-			findings = append(findings, &whypb.Finding{Cause: whypb.Cause_CAUSE_NETWORK_FAULT, Text: line})
+			findings = append(findings, &whypb.Finding{Cause: whypb.Cause_CAUSE_LOOKUP_FAILED, Text: line})
 		}
 	}
 	if s.Recheck != nil {
@@ -53,7 +53,8 @@ func withFailures(failures []trouble.Failure, probed []*whypb.Finding) (all []*w
 func evidenceOf(failure trouble.Failure) *whypb.Finding {
 	f := failure.Finding()
 	e := &whypb.Finding{
-		Cause: finding.CauseOf(f.GetCode()), Text: f.GetCause(), PeerId: f.GetPeerId(), Commands: f.GetCommands(), Incidental: failure.Incidental,
+		Cause: finding.CauseOf(f.GetCode()), Text: f.GetCause(), PeerId: f.GetPeerId(), Commands: f.GetCommands(),
+		Incidental: failure.Incidental || finding.KindOf(f).Incidental,
 	}
 	if probed, ok := errors.AsType[*ingress.Finding](failure.Err); ok {
 		e.Text, e.Ports = probed.Text, probed.Ports

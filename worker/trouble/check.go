@@ -54,11 +54,11 @@ type Check struct {
 	Warning bool
 	// Cause classifies an error that has no cause of its own. It is unset if there is no specific cause.
 	Cause whypb.Cause
-	// Severity applies to an error that has no severity of its own. If it is unset, Warning determines it.
+	// Severity applies to an error that has no severity of its own. If it is unset, a warning has that of its cause.
 	Severity clusterpb.Finding_Severity
 	// Before selects the check for [Watch.Recheck]. Set it only if a single failure is conclusive.
 	Before Occasion
-	// Incidental is true if a failure does not explain the failure of a service.
+	// Incidental is true if a failure does not explain the failure of a service, although others with its cause may.
 	Incidental bool
 }
 

@@ -3,7 +3,7 @@ package trouble
 import (
 	"cmp"
 	"errors"
-	"strings"
+	"slices"
 	"syscall"
 	"time"
 
@@ -43,10 +43,11 @@ func (f Failure) Finding() *clusterpb.Finding {
 	}
 }
 
-// Covers reports whether the result of a one-time probe is the same problem as f.
+// Covers reports whether the result of a one-time probe is the same problem as f, or an effect of f on this node.
 func (f Failure) Covers(probed *whypb.Finding) bool {
 	d := f.classify()
-	return strings.HasSuffix(f.String(), probed.GetText()) || d.PeerID != "" && d.PeerID == probed.GetPeerId() && d.Cause == probed.GetCause()
+	return d.PeerID == probed.GetPeerId() &&
+		(d.Cause == probed.GetCause() || d.PeerID == "" && slices.Contains(finding.Explain(d.Cause).Explains, probed.GetCause()))
 }
 
 // Findings returns the failures as the findings of a node. nodeID is empty outside a cluster.
@@ -84,10 +85,11 @@ func (f Failure) classify() finding.Error {
 		d.Key = f.Name
 	}
 	cause, severity := whypb.Cause_CAUSE_NODE_UNWELL, finding.SeverityError
+	d.Cause = cmp.Or(d.Cause, f.Cause)
 	if f.Warning {
-		cause, severity = whypb.Cause_CAUSE_NODE_WARNING, finding.SeverityWarning
+		cause, severity = whypb.Cause_CAUSE_NODE_WARNING, cmp.Or(finding.Explain(d.Cause).Severity, finding.SeverityWarning)
 	}
-	d.Cause, d.Severity = cmp.Or(d.Cause, f.Cause, cause), cmp.Or(d.Severity, f.Severity, severity)
+	d.Cause, d.Severity = cmp.Or(d.Cause, cause), cmp.Or(d.Severity, f.Severity, severity)
 	return d
 }
 
@@ -123,32 +125,19 @@ func detailsOf(err error) (d finding.Error, ok bool) {
 	}
 	f, ok := errors.AsType[*ingress.Finding](err)
 	if ok {
-		d.Cause, d.Severity = faults(f.Fault)
-		d.PeerID, d.Commands = f.NodeID, f.Commands
+		d.Cause, d.PeerID, d.Commands = faults[f.Fault], f.NodeID, f.Commands
 	}
 	return d, ok
 }
 
-// faults classifies the faults of the data plane. A zero result selects the default of the check.
-func faults(f ingress.Fault) (whypb.Cause, clusterpb.Finding_Severity) {
-	switch f {
-	case ingress.TunnelSilent:
-		return whypb.Cause_CAUSE_TUNNEL_CLOSED, finding.SeverityError
-	case ingress.PathNarrow:
-		return whypb.Cause_CAUSE_MTU_TOO_LARGE, finding.SeverityWarning // tasks adapt their packet size
-	case ingress.BehindNAT:
-		return whypb.Cause_CAUSE_BEHIND_NAT, finding.SeverityError
-	case ingress.FamilyMismatch:
-		return whypb.Cause_CAUSE_ADDRESS_FAMILY, finding.SeverityError
-	case ingress.PeerUnreachable:
-		return whypb.Cause_CAUSE_PEER_UNREACHABLE, finding.SeverityError
-	case ingress.NotListening:
-		return whypb.Cause_CAUSE_NOT_LISTENING, finding.SeverityError
-	case ingress.ForwardDropped:
-		return whypb.Cause_CAUSE_FORWARD_DROP, finding.SeverityError
-	case ingress.PortShadowed:
-		return whypb.Cause_CAUSE_PORT_TAKEN, finding.SeverityWarning
-	case ingress.OtherFault:
-	}
-	return 0, 0
+// faults classifies the faults of the data plane. The others get the cause of their check.
+var faults = map[ingress.Fault]whypb.Cause{ //nolint:gochecknoglobals // a constant table
+	ingress.TunnelSilent:    whypb.Cause_CAUSE_TUNNEL_CLOSED,
+	ingress.PathNarrow:      whypb.Cause_CAUSE_MTU_TOO_LARGE,
+	ingress.BehindNAT:       whypb.Cause_CAUSE_BEHIND_NAT,
+	ingress.FamilyMismatch:  whypb.Cause_CAUSE_ADDRESS_FAMILY,
+	ingress.PeerUnreachable: whypb.Cause_CAUSE_PEER_UNREACHABLE,
+	ingress.NotListening:    whypb.Cause_CAUSE_NOT_LISTENING,
+	ingress.ForwardDropped:  whypb.Cause_CAUSE_FORWARD_DROP,
+	ingress.PortShadowed:    whypb.Cause_CAUSE_PORT_TAKEN,
 }

@@ -107,8 +107,8 @@ func (h *Host) Checks() []trouble.Check {
 	return []trouble.Check{
 		{Name: "kernel", Look: h.required, Before: views | trouble.Bridge},
 		{Name: "storage", Look: func(ctx context.Context) error { return h.await(ctx).overlay }, Before: views | trouble.Bridge},
-		{Name: "kernel", Look: bridges, Before: views | trouble.Bridge, Warning: true, Incidental: true},
-		{Name: "kernel", Look: h.degraded, Before: views, Warning: true, Incidental: true},
+		{Name: "kernel", Look: bridges, Before: views | trouble.Bridge, Warning: true},
+		{Name: "kernel", Look: h.degraded, Before: views, Warning: true},
 	}
 }
 

@@ -13,7 +13,6 @@ import (
 	"github.com/muster/muster/proto/lifecycle"
 	"github.com/muster/muster/proto/network"
 	"github.com/muster/muster/proto/port"
-	whypb "github.com/muster/muster/proto/why/v1"
 )
 
 // Level ranks a node by its tunnel. Lower is better.
@@ -93,9 +92,7 @@ func brokenPaths(reporters []*clusterpb.Node, present map[string]*clusterpb.Node
 
 // breaksPath reports whether a finding stops all traffic in the tunnel to a peer.
 func breaksPath(f *clusterpb.Finding) bool {
-	return f.GetPeerId() != "" && slices.Contains([]whypb.Cause{
-		whypb.Cause_CAUSE_TUNNEL_CLOSED, whypb.Cause_CAUSE_PEER_UNREACHABLE, whypb.Cause_CAUSE_BEHIND_NAT, whypb.Cause_CAUSE_ADDRESS_FAMILY,
-	}, finding.CauseOf(f.GetCode()))
+	return f.GetPeerId() != "" && finding.KindOf(f).CutsOff
 }
 
 // havePath reports whether two nodes, which may be nil, are expected to reach each other. Two workers without an

@@ -26,7 +26,8 @@ type list struct {
 	at     time.Time
 	cost   time.Duration
 
-	findings []*clusterpb.Finding
+	// derived has all findings. The field "findings" omits those whose delay has not passed, and those that another explains.
+	derived, findings []*clusterpb.Finding
 }
 
 // next returns the list that follows l.
@@ -38,15 +39,24 @@ func (l list) next(st *state.State, v *survey, now time.Time) list {
 			cmp.Compare(a.GetSubject().GetName(), b.GetSubject().GetName()),
 		)
 	})
-	earlier := byID(l.findings)
+	earlier := byID(l.derived)
+	var due []*clusterpb.Finding
 	for _, f := range found {
+		if f.GetStartedAt() == nil || hasLasted(f, now) {
+			due = append(due, f)
+		}
 		// The state forgets the first exits of a crash loop, so an earlier list has the better start time. After a long
 		// gap, however, that list may describe a previous occurrence.
 		if f.GetStartedAt() == nil || now.Sub(l.at) < maxAge {
 			f.StartedAt = cmp.Or(earlier[finding.ID(f)].GetStartedAt(), f.GetStartedAt(), timestamppb.New(now))
 		}
 	}
-	return list{state: st, survey: v, at: now, findings: found}
+	return list{state: st, survey: v, at: now, derived: found, findings: finding.Fold(due)}
+}
+
+// hasLasted reports whether the delay of a finding's kind has passed. The start may be from a clock that is ahead.
+func hasLasted(f *clusterpb.Finding, now time.Time) bool {
+	return now.Sub(f.GetStartedAt().AsTime()).Abs() >= finding.KindOf(f).Delay
 }
 
 // derive returns the findings of all sources.

@@ -57,7 +57,7 @@ func (w *Watcher) Poll(ctx context.Context) Snapshot {
 		if surveyed[finding.ID(f)] != nil && !l.survey.started.After(f.GetStartedAt().AsTime()) {
 			continue // one survey may have met an election or a stalled host
 		}
-		if l.mayBeRecovering(f) || l.mayBeOutage(f) {
+		if !hasLasted(f, time.Now()) || l.mayBeRecovering(f) || l.mayBeOutage(f) {
 			continue
 		}
 		confirmed = append(confirmed, f)

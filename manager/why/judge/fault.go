@@ -6,71 +6,16 @@ import (
 	"slices"
 	"time"
 
+	causes "github.com/muster/muster/internal/finding"
 	whypb "github.com/muster/muster/proto/why/v1"
 	"github.com/muster/muster/raftstore/state"
 )
 
-// depth ranks node faults so that a cause comes before its effects: a full disk stops containerd,
-// and a closed tunnel makes tasks unreachable. It returns -1 for a cause that is not a node fault.
-func depth(cause whypb.Cause) int {
-	return slices.Index([]whypb.Cause{
-		whypb.Cause_CAUSE_CERTIFICATE_EXPIRED,
-		whypb.Cause_CAUSE_CERTIFICATE_REFUSED,
-		whypb.Cause_CAUSE_DAEMON_STOPPED,
-		whypb.Cause_CAUSE_NODE_UNREACHABLE,
-		whypb.Cause_CAUSE_DISK_FULL,
-		whypb.Cause_CAUSE_KERNEL_UNSUPPORTED,
-		whypb.Cause_CAUSE_FILE_SYSTEM_UNSUPPORTED,
-		whypb.Cause_CAUSE_CONTAINERD_DAMAGED,
-		whypb.Cause_CAUSE_CONTAINERD_HUNG,
-		whypb.Cause_CAUSE_STATE_UNWRITABLE,
-		whypb.Cause_CAUSE_SOCKET_LOST,
-		whypb.Cause_CAUSE_SUBNET_CONFLICT,
-		whypb.Cause_CAUSE_DATA_PLANE_FAILED,
-		whypb.Cause_CAUSE_DNS_FAILED,
-		whypb.Cause_CAUSE_NODE_UNWELL,
-		whypb.Cause_CAUSE_NODE_DISCONNECTED, // the faults up to here disable a node
-		whypb.Cause_CAUSE_FORWARD_DROP,
-		whypb.Cause_CAUSE_ENCRYPTION_FAILED,
-		whypb.Cause_CAUSE_ROUTE_DIVERTED,
-		whypb.Cause_CAUSE_ADDRESS_FAMILY,
-		whypb.Cause_CAUSE_BEHIND_NAT,
-		whypb.Cause_CAUSE_TUNNEL_CLOSED,
-		whypb.Cause_CAUSE_PEER_UNREACHABLE,
-		whypb.Cause_CAUSE_MTU_TOO_LARGE,
-		whypb.Cause_CAUSE_CLOCK_SKEW,
-		whypb.Cause_CAUSE_PORT_TAKEN,
-		whypb.Cause_CAUSE_NOT_LISTENING,
-		whypb.Cause_CAUSE_MESH_DRIFT,
-		whypb.Cause_CAUSE_NETWORK_FAULT,
-		whypb.Cause_CAUSE_DISK_PRESSURE,
-		whypb.Cause_CAUSE_KERNEL_FEATURE_MISSING,
-		whypb.Cause_CAUSE_SUBNET_OVERLAP,
-		whypb.Cause_CAUSE_PROXY_FAILED,
-		whypb.Cause_CAUSE_WAKE_FAILED,
-		whypb.Cause_CAUSE_TASKS_UNTRACKED,
-		whypb.Cause_CAUSE_LOG_DELIVERY_FAILED,
-		whypb.Cause_CAUSE_CDI_SPEC_INVALID,
-		whypb.Cause_CAUSE_RECORD_DAMAGED,
-		whypb.Cause_CAUSE_STANDBY_ORPHANED,
-		whypb.Cause_CAUSE_STAGING_SPACE_LOW,
-		whypb.Cause_CAUSE_GOSSIP_FAILED,
-		whypb.Cause_CAUSE_PROMOTION_FAILED,
-		whypb.Cause_CAUSE_REKEY_FAILED,
-		whypb.Cause_CAUSE_STATE_DIVERGED,
-		whypb.Cause_CAUSE_NODE_WARNING,
-	}, cause)
-}
+// depth ranks node faults so that a cause comes before its effects. It is 0 for a cause that is not a node fault.
+func depth(cause whypb.Cause) int { return causes.Explain(cause).Depth }
 
 // disables reports whether a fault keeps a node from starting tasks.
-func disables(cause whypb.Cause) bool {
-	return depth(cause) <= depth(whypb.Cause_CAUSE_NODE_DISCONNECTED)
-}
-
-// cutsOff reports whether a fault stops all traffic in the tunnel to a peer.
-func cutsOff(cause whypb.Cause) bool {
-	return depth(whypb.Cause_CAUSE_ADDRESS_FAMILY) <= depth(cause) && depth(cause) <= depth(whypb.Cause_CAUSE_PEER_UNREACHABLE)
-}
+func disables(cause whypb.Cause) bool { return causes.Explain(cause).Disables }
 
 // fault aggregates one node's findings with the same cause.
 type fault struct {
@@ -80,6 +25,8 @@ type fault struct {
 	firstText string
 	// peers are the names of the other nodes involved.
 	peers []string
+	// harmless is set if the fault explains no symptom of the case, so that it is only evidence.
+	harmless bool
 }
 
 // ownFindings returns the faults that a node reports about itself, or none if it did not respond.
@@ -89,8 +36,8 @@ func ownFindings(a *whypb.ExamineResponse) (found []*whypb.Finding) {
 		if cutOff[f.GetPeerId()] {
 			continue
 		}
-		cutOff[f.GetPeerId()] = cutsOff(f.GetCause())
-		if depth(f.GetCause()) < 0 { // from a newer version, or not a node fault
+		cutOff[f.GetPeerId()] = causes.Explain(f.GetCause()).CutsOff
+		if depth(f.GetCause()) == 0 { // from a newer version, or not a node fault
 			f = &whypb.Finding{Cause: whypb.Cause_CAUSE_NODE_WARNING, Text: f.GetText()}
 		}
 		found = append(found, f)
@@ -143,20 +90,23 @@ func deepestFirst(a, b fault) int {
 
 // addFaults adds each cause to the chain of evidence. If several nodes report a cause, the chain shows the report from
 // the most likely source, and only names the other nodes. addFaults returns the findings of the chosen nodes, root
-// cause first.
+// cause first, except for the causes that are harmless on all nodes.
 func (c *chain) addFaults(faults []fault) (findings []finding) {
 	slices.SortStableFunc(faults, deepestFirst)
 	for len(faults) > 0 {
 		first := faults[0]
+		harmless := first.harmless
 		var others []string
 		for faults = faults[1:]; len(faults) > 0 && faults[0].cause == first.cause; faults = faults[1:] {
-			others = append(others, faults[0].node)
+			others, harmless = append(others, faults[0].node), harmless && faults[0].harmless
 		}
 		c.addf(stageOf(first.cause), true, "%s: %s", first.node, first.firstText)
 		if slices.Sort(others); len(others) > 0 {
 			c.addf(stageOf(first.cause), true, "also seen on %s", list(others))
 		}
-		findings = append(findings, first.finding)
+		if !harmless {
+			findings = append(findings, first.finding)
+		}
 	}
 	return findings
 }

@@ -178,7 +178,15 @@ func TestService(t *testing.T) {
 			s.run(0)
 			s.clock("b", minute, 0)
 		}, "exited: web.1 on b: exit status 1 after 1m0s"},
-		"its node is low on space":    {func(s *scene) { s.run(0); s.finds("b", whypb.Cause_CAUSE_DISK_PRESSURE, "") }, "disk nearly full: b: so it says"},
+		"its node is low on space":     {func(s *scene) { s.run(0); s.finds("b", whypb.Cause_CAUSE_DISK_PRESSURE, "") }, allWell},
+		"its node starts no tasks":     {func(s *scene) { s.run(0); s.finds("b", whypb.Cause_CAUSE_CONTAINERD_HUNG, "") }, allWell},
+		"a name server is silent":      {func(s *scene) { s.publish(); s.run(0); s.finds("b", whypb.Cause_CAUSE_LOOKUP_FAILED, "") }, allWell},
+		"a proxy that it does not use": {func(s *scene) { s.run(0); s.finds("b", whypb.Cause_CAUSE_PROXY_FAILED, "") }, allWell},
+		"starting despite a network fault": {func(s *scene) {
+			s.publish()
+			s.place(&clusterpb.TaskStatus{State: lifecycle.Preparing})
+			s.finds("b", whypb.Cause_CAUSE_NETWORK_FAULT, "")
+		}, "starting: web.1 on b is preparing (for 0s)"},
 		"node does not respond":       {func(s *scene) { s.run(0); s.silent("b") }, allWell + " (not everything could be checked)"},
 		"closed tunnel is irrelevant": {func(s *scene) { s.run(0); s.finds("b", closed, "c") }, allWell},
 		"blames the node with most unreachable peers": {func(s *scene) {
@@ -313,6 +321,9 @@ func TestEveryCauseIsExplained(t *testing.T) {
 		word := causes.Code(whypb.Cause(number))
 		if number != 0 && (c.Title == "" || c.Verdict != verdictOK && len(c.Remedies) == 0 || !strings.Contains(string(page), "`"+word+"`")) {
 			t.Errorf("%s needs a title and a remedy in internal/finding, and a row in docs/guides/troubleshooting.md", name)
+		}
+		if c.Verdict == broken && c.Severity == 0 {
+			t.Errorf("%s is broken, so it needs a severity for the list of findings", name)
 		}
 	}
 }

@@ -42,13 +42,8 @@ func NewFinding(subject *clusterpb.FindingSubject, cause whypb.Cause, text strin
 
 // entry converts f for the list of findings.
 func (f finding) entry(subject *clusterpb.FindingSubject, advice []string) *clusterpb.Finding {
-	e := &clusterpb.Finding{
-		Code: causes.Code(f.cause), Subject: subject, Severity: causes.SeverityError, Cause: oneLine(f.text), Remedy: causes.JoinRemedies(advice),
-	}
-	if causes.Explain(f.cause).Verdict != broken {
-		e.Severity = causes.SeverityWarning
-	}
-	return e
+	severity := cmp.Or(causes.Explain(f.cause).Severity, causes.SeverityWarning)
+	return &clusterpb.Finding{Code: causes.Code(f.cause), Subject: subject, Severity: severity, Cause: oneLine(f.text), Remedy: causes.JoinRemedies(advice)}
 }
 
 // ServiceFindings returns at most one finding per service. Unlike a diagnosis, it omits the states that a user has
@@ -226,7 +221,7 @@ func (l *serviceLister) unplaced(t *clusterpb.Task, name string, since *timestam
 		l.explained++
 		f = diagnoseUnplaced(l.state, t, name, l.now)
 	}
-	mayPass := f.cause == whypb.Cause_CAUSE_NOT_PLACED && (reason == "" || !l.lasted(since, longGrace))
+	mayPass := f.cause == whypb.Cause_CAUSE_NOT_PLACED && (reason == "" || !l.lasted(since, causes.Explain(f.cause).Delay))
 	if mayPass || causes.Explain(f.cause).Verdict != broken || l.isDisabled(f.awaitedNode()) {
 		return nil
 	}

@@ -100,7 +100,7 @@ func TestList(t *testing.T) {
 			s := newScene(t)
 			tt.stage(s)
 			var got []string
-			for _, f := range append(NodeFindings(s.State), ServiceFindings(s.State, s.Now)...) {
+			for _, f := range causes.Fold(append(NodeFindings(s.State), ServiceFindings(s.State, s.Now)...)) {
 				got = append(append(got, f.GetCode(), f.GetSubject().GetName()), f.GetCommands()...)
 			}
 			if strings.Join(got, " ") != tt.want {

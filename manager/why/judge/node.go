@@ -8,6 +8,8 @@ import (
 	"strings"
 	"time"
 
+	causes "github.com/muster/muster/internal/finding"
+	"github.com/muster/muster/proto/autoscale"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/lifecycle"
 	"github.com/muster/muster/proto/port"
@@ -50,7 +52,7 @@ func statusOf(n *clusterpb.Node, now time.Time) string {
 }
 
 // diagnoseNodes returns the faults of the relevant nodes. The "deeper" result lists the faults that are root causes of the
-// symptoms visible in the cluster state. The "others" result lists the remaining faults.
+// symptoms visible in the cluster state. The "others" result lists the remaining faults that explain a symptom.
 func (c *Case) diagnoseNodes(e Evidence, steps *chain) (deeper, others []finding) {
 	var all []fault
 	var healthy []string
@@ -72,6 +74,7 @@ func (c *Case) diagnoseNodes(e Evidence, steps *chain) (deeper, others []finding
 			if p.role == suspect && disables(f.cause) {
 				deeper = append(deeper, f.finding)
 			}
+			f.harmless = p.role != subject && !c.explainsSymptom(f, found)
 			all = append(all, f)
 		}
 	}
@@ -128,25 +131,42 @@ func (c *Case) concerns(r role, f *whypb.Finding) bool {
 	if r == subject {
 		return true
 	}
-	if f.GetIncidental() {
+	kind := causes.Explain(f.GetCause())
+	crossesNodes := c.isPublished() || len(c.service.GetSpec().GetTask().GetNetworks()) > 0
+	if f.GetIncidental() || kind.Incidental {
 		return false
 	}
-	ports := c.service.GetPorts()
-	crossesNodes := c.isPublished() || len(c.service.GetSpec().GetTask().GetNetworks()) > 0
-	switch f.GetCause() {
-	case whypb.Cause_CAUSE_NODE_WARNING:
-		return false
-	case whypb.Cause_CAUSE_FORWARD_DROP:
+	switch kind.Breaks {
+	case causes.ForwardedTraffic:
 		return true
-	case whypb.Cause_CAUSE_TUNNEL_CLOSED, whypb.Cause_CAUSE_MTU_TOO_LARGE, whypb.Cause_CAUSE_MESH_DRIFT,
-		whypb.Cause_CAUSE_ADDRESS_FAMILY, whypb.Cause_CAUSE_BEHIND_NAT, whypb.Cause_CAUSE_PEER_UNREACHABLE:
+	case causes.OverlayTraffic:
 		return crossesNodes
-	case whypb.Cause_CAUSE_PORT_TAKEN, whypb.Cause_CAUSE_NETWORK_FAULT, whypb.Cause_CAUSE_NOT_LISTENING:
+	case causes.PortTraffic:
 		return len(f.GetPorts()) == 0 && crossesNodes ||
-			slices.ContainsFunc(ports, func(p *clusterpb.Port) bool { return slices.Contains(f.GetPorts(), port.Of(p).String()) })
+			slices.ContainsFunc(c.service.GetPorts(), func(p *clusterpb.Port) bool { return slices.Contains(f.GetPorts(), port.Of(p).String()) })
+	case causes.RouteTraffic:
+		return len(c.routes)+len(c.service.GetSpec().GetRoutes()) > 0
+	case causes.WakeTraffic:
+		return autoscale.OnDemand(c.service)
 	default:
 		return r != entry
 	}
+}
+
+// explainsSymptom reports whether a relevant fault may be the verdict about a service or task: it keeps a task from
+// running on that node, or a probe has shown that it breaks the service's traffic. found has the fault's findings.
+func (c *Case) explainsSymptom(f fault, found []*whypb.Finding) bool {
+	kind := causes.Explain(f.cause)
+	isStalled := func(own finding) bool { return own.node == f.node && causes.Explain(own.cause).Verdict != verdictOK }
+	switch {
+	case kind.Disables && slices.ContainsFunc(c.findings, isStalled):
+		return true
+	case c.findings[0].cause == whypb.Cause_CAUSE_DEPENDENCY:
+		return false
+	case kind.Breaks == causes.PortTraffic:
+		return slices.ContainsFunc(found, func(one *whypb.Finding) bool { return one.GetCause() == f.cause && len(one.GetPorts()) > 0 })
+	}
+	return kind.Breaks != causes.NoTraffic
 }
 
 // Worker builds a worker's self-diagnosis without any cluster state. managers maps each manager

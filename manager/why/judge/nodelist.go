@@ -52,14 +52,14 @@ func Outage(st *state.State, n *clusterpb.Node, r Report, now time.Time) *cluste
 	return f
 }
 
-// NodeFindings returns the findings that the connected nodes report, with effects folded into their causes.
+// NodeFindings returns the findings that the connected nodes report, with the broken paths attributed to their sources.
 func NodeFindings(st *state.State) (found []*clusterpb.Finding) {
 	var paths []*clusterpb.Finding
 	for n := range st.Nodes() {
 		if !isPresent(n) {
 			continue
 		}
-		for _, f := range withoutDiskEffects(reportedBy(st, n)) {
+		for _, f := range reportedBy(st, n) {
 			if f.GetPeerId() == "" {
 				found = append(found, f)
 			} else if peer, _ := st.Node(f.GetPeerId()); isPresent(peer) {
@@ -98,20 +98,10 @@ func reportedBy(st *state.State, n *clusterpb.Node) (found []*clusterpb.Finding)
 		f.Key, _, _ = strings.Cut(text, ": ")
 		if disabling {
 			f.StartedAt = n.GetStatus().GetSince()
-		} else if !BreaksTraffic(f) {
-			f.Severity = causes.SeverityWarning
 		}
 		found = append(found, f)
 	}
 	return found
-}
-
-// withoutDiskEffects removes the findings of one node that its full disk explains.
-func withoutDiskEffects(found []*clusterpb.Finding) []*clusterpb.Finding {
-	isFull := slices.ContainsFunc(found, func(f *clusterpb.Finding) bool { return nodeCause(f) == whypb.Cause_CAUSE_DISK_FULL })
-	return slices.DeleteFunc(found, func(f *clusterpb.Finding) bool {
-		return isFull && (nodeCause(f) == whypb.Cause_CAUSE_DISK_PRESSURE || nodeCause(f) == whypb.Cause_CAUSE_CONTAINERD_HUNG)
-	})
 }
 
 // classify returns the cause of a node condition that is stored only as text, by an older node or in state format 3.
@@ -147,15 +137,8 @@ func BreaksTraffic(f *clusterpb.Finding) bool {
 	if f.GetSeverity() != causes.SeverityError || f.GetKey() == causes.KeyDown {
 		return false
 	}
-	switch cause := nodeCause(f); cause {
-	case whypb.Cause_CAUSE_SUBNET_CONFLICT, whypb.Cause_CAUSE_DATA_PLANE_FAILED, whypb.Cause_CAUSE_DNS_FAILED,
-		whypb.Cause_CAUSE_PROXY_FAILED, whypb.Cause_CAUSE_WAKE_FAILED:
-		return true
-	case whypb.Cause_CAUSE_CLOCK_SKEW, whypb.Cause_CAUSE_NOT_LISTENING:
-		return false
-	default:
-		return f.GetPeerId() != "" || !disables(cause) && depth(cause) <= depth(whypb.Cause_CAUSE_NETWORK_FAULT)
-	}
+	cause := nodeCause(f) // a task that does not listen is a fault of its service
+	return f.GetPeerId() != "" || causes.Explain(cause).Breaks != causes.NoTraffic && cause != whypb.Cause_CAUSE_NOT_LISTENING
 }
 
 // Warnings describes the findings that will break the traffic of services, for the response to a write.
@@ -171,7 +154,7 @@ func Warnings(st *state.State, services ...*clusterpb.Service) (lines []string) 
 		if len(lines) < maxListed && BreaksTraffic(f) && slices.ContainsFunc(services, breaks) {
 			// The node's own text is omitted, because it may name the tasks of other teams.
 			lines = append(lines, "node "+f.GetSubject().GetName()+" has a fault that breaks the traffic of tasks: "+
-				cmp.Or(causes.Explain(causes.CauseOf(f.GetCode())).Title, "unknown")+" ("+f.GetCode()+`); for the remedy, run "muster findings"`)
+				cmp.Or(causes.KindOf(f).Title, "unknown")+" ("+f.GetCode()+`); for the remedy, run "muster findings"`)
 		}
 	}
 	return lines
@@ -189,7 +172,7 @@ func asReport(f *clusterpb.Finding) *whypb.Finding {
 
 // nodeCause returns the cause of a node's finding. The result has a depth, even if the node has a newer version.
 func nodeCause(f *clusterpb.Finding) whypb.Cause {
-	if cause := causes.CauseOf(f.GetCode()); depth(cause) >= 0 {
+	if cause := causes.CauseOf(f.GetCode()); depth(cause) > 0 {
 		return cause
 	}
 	return whypb.Cause_CAUSE_NODE_WARNING

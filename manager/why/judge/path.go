@@ -7,7 +7,6 @@ import (
 
 	causes "github.com/muster/muster/internal/finding"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
-	whypb "github.com/muster/muster/proto/why/v1"
 	"github.com/muster/muster/raftstore/state"
 )
 
@@ -19,36 +18,31 @@ func pathOf(f *clusterpb.Finding) path {
 	return path{min(a, b), max(a, b)}
 }
 
-// unexplained keeps the reports with the deepest cause of each path, unless an end has a finding of its own that is as
-// deep. That finding then gets the other end as its peer, which records that it breaks a path.
+// unexplained keeps the reports with the deepest cause of each path, unless a finding of one of its ends explains them.
+// That finding then gets the other end as its peer, which records that it breaks a path.
 func unexplained(reports, own []*clusterpb.Finding) (kept []*clusterpb.Finding) {
 	byDepth := func(a, b *clusterpb.Finding) int {
 		return cmp.Or(cmp.Compare(b.GetSeverity(), a.GetSeverity()), cmp.Compare(depth(nodeCause(a)), depth(nodeCause(b))))
 	}
-	local := make(map[string]*clusterpb.Finding)
+	local := make(map[string][]*clusterpb.Finding)
 	for _, f := range slices.SortedStableFunc(slices.Values(own), byDepth) {
-		if id := f.GetSubject().GetId(); mayBreakPaths(f) {
-			local[id] = cmp.Or(local[id], f)
-		}
+		local[f.GetSubject().GetId()] = append(local[f.GetSubject().GetId()], f)
 	}
 	deepest := make(map[path]string)
 	for _, f := range slices.SortedStableFunc(slices.Values(reports), byDepth) {
 		p := pathOf(f)
 		deepest[p] = cmp.Or(deepest[p], f.GetCode())
-		end := slices.IndexFunc(p[:], func(id string) bool { return BreaksTraffic(f) && local[id] != nil && byDepth(local[id], f) <= 0 })
-		if end >= 0 {
-			local[p[end]].PeerId = p[1-end]
-		} else if deepest[p] == f.GetCode() {
+		ends := slices.Concat(local[p[0]], local[p[1]])
+		switch i := slices.IndexFunc(ends, func(end *clusterpb.Finding) bool { return causes.Explains(end, f) }); {
+		case i >= len(local[p[0]]):
+			ends[i].PeerId = p[0]
+		case i >= 0:
+			ends[i].PeerId = p[1]
+		case deepest[p] == f.GetCode():
 			kept = append(kept, f)
 		}
 	}
 	return kept
-}
-
-// mayBreakPaths reports whether a node's fault can make the probes between it and its peers fail.
-func mayBreakPaths(f *clusterpb.Finding) bool {
-	cause := nodeCause(f)
-	return BreaksTraffic(f) && cause != whypb.Cause_CAUSE_DNS_FAILED || cause == whypb.Cause_CAUSE_KERNEL_UNSUPPORTED
 }
 
 // pathEnd is a node at the end of paths with the same fault.

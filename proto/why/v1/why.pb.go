@@ -236,6 +236,7 @@ const (
 	Cause_CAUSE_BEHIND_NAT       Cause = 145
 	Cause_CAUSE_ADDRESS_FAMILY   Cause = 146
 	Cause_CAUSE_PEER_UNREACHABLE Cause = 147
+	Cause_CAUSE_LOOKUP_FAILED    Cause = 148
 	// The cause is in the managers or the cluster's configuration.
 	Cause_CAUSE_QUORUM_AT_RISK             Cause = 120
 	Cause_CAUSE_ROLE_CHANGE_STUCK          Cause = 121
@@ -352,6 +353,7 @@ var (
 		145: "CAUSE_BEHIND_NAT",
 		146: "CAUSE_ADDRESS_FAMILY",
 		147: "CAUSE_PEER_UNREACHABLE",
+		148: "CAUSE_LOOKUP_FAILED",
 		120: "CAUSE_QUORUM_AT_RISK",
 		121: "CAUSE_ROLE_CHANGE_STUCK",
 		122: "CAUSE_MANAGER_LAGGING",
@@ -464,6 +466,7 @@ var (
 		"CAUSE_BEHIND_NAT":                 145,
 		"CAUSE_ADDRESS_FAMILY":             146,
 		"CAUSE_PEER_UNREACHABLE":           147,
+		"CAUSE_LOOKUP_FAILED":              148,
 		"CAUSE_QUORUM_AT_RISK":             120,
 		"CAUSE_ROLE_CHANGE_STUCK":          121,
 		"CAUSE_MANAGER_LAGGING":            122,
@@ -765,7 +768,7 @@ const file_why_v1_why_proto_rawDesc = "" +
 	"\n" +
 	"VERDICT_OK\x10\x01\x12\x13\n" +
 	"\x0fVERDICT_WAITING\x10\x02\x12\x12\n" +
-	"\x0eVERDICT_BROKEN\x10\x03*\x8c\x17\n" +
+	"\x0eVERDICT_BROKEN\x10\x03*\xa6\x17\n" +
 	"\x05Cause\x12\x15\n" +
 	"\x11CAUSE_UNSPECIFIED\x10\x00\x12\x0e\n" +
 	"\n" +
@@ -855,6 +858,7 @@ const file_why_v1_why_proto_rawDesc = "" +
 	"\x10CAUSE_BEHIND_NAT\x10\x91\x01\x12\x19\n" +
 	"\x14CAUSE_ADDRESS_FAMILY\x10\x92\x01\x12\x1b\n" +
 	"\x16CAUSE_PEER_UNREACHABLE\x10\x93\x01\x12\x18\n" +
+	"\x13CAUSE_LOOKUP_FAILED\x10\x94\x01\x12\x18\n" +
 	"\x14CAUSE_QUORUM_AT_RISK\x10x\x12\x1b\n" +
 	"\x17CAUSE_ROLE_CHANGE_STUCK\x10y\x12\x19\n" +
 	"\x15CAUSE_MANAGER_LAGGING\x10z\x12\x16\n" +

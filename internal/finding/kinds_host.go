@@ -1,0 +1,65 @@
+package finding
+
+import whypb "github.com/muster/muster/proto/why/v1"
+
+// hostKinds are the other faults of a node that still runs tasks.
+var hostKinds = []Kind{ //nolint:gochecknoglobals // a constant table
+	{Cause: whypb.Cause_CAUSE_CLOCK_SKEW, Title: "clock skew", Severity: SeverityError, Remedies: []string{
+		"Synchronize the clock of {node}: timedatectl set-ntp true. Log ordering, schedules and certificates depend on it.",
+	}},
+	{Cause: whypb.Cause_CAUSE_DISK_PRESSURE, Title: "disk nearly full", Severity: SeverityWarning, Remedies: []string{
+		freeSpace,
+		findUsage,
+	}},
+	{Cause: whypb.Cause_CAUSE_KERNEL_FEATURE_MISSING, Title: "kernel feature missing", Severity: SeverityWarning, Incidental: true, Remedies: []string{
+		"Boot {node} with a kernel that has the feature.",
+	}},
+	{Cause: whypb.Cause_CAUSE_SUBNET_OVERLAP, Title: "subnet overlap", Severity: SeverityWarning, Incidental: true, Remedies: []string{
+		"On {node}, remove or narrow the overlapping address or route, or recreate the network with another --subnet.",
+	}},
+	{Cause: whypb.Cause_CAUSE_PROXY_FAILED, Title: "proxy failed", Severity: SeverityError, Breaks: RouteTraffic, Remedies: []string{
+		"On {node}, stop any other process that listens on port 80 or 443 (ss -ltnp). For other errors, read proxy.log in the state directory.",
+	}},
+	{Cause: whypb.Cause_CAUSE_WAKE_FAILED, Title: "wake-up failed", Severity: SeverityError, Breaks: WakeTraffic, Remedies: []string{
+		"On {node}, load the kernel modules (modprobe -a nfnetlink_queue nft_queue), and stop any other user of the netfilter queue.",
+	}},
+	{Cause: whypb.Cause_CAUSE_TASKS_UNTRACKED, Title: "tasks untracked", Severity: SeverityWarning, Incidental: true, Remedies: []string{
+		"List the tasks (muster node ps {node}), and replace them: muster service update --force SERVICE",
+	}},
+	{Cause: whypb.Cause_CAUSE_LOG_DELIVERY_FAILED, Title: "log delivery failed", Severity: SeverityWarning, Incidental: true, Remedies: []string{
+		"Start the log collector, or correct its address: muster service update --log-opt KEY=VALUE SERVICE",
+	}},
+	{Cause: whypb.Cause_CAUSE_CDI_SPEC_INVALID, Title: "CDI spec invalid", Severity: SeverityWarning, Incidental: true, Remedies: []string{
+		"On {node}, correct or delete the file.",
+	}},
+	{Cause: whypb.Cause_CAUSE_RECORD_DAMAGED, Title: "record damaged", Severity: SeverityWarning, Incidental: true, Remedies: []string{
+		"On {node}, restore the file and restart the daemon, or remove the container or network and create it again.",
+	}},
+	{Cause: whypb.Cause_CAUSE_STANDBY_ORPHANED, Title: "orphaned standby", Verdict: waiting, Severity: SeverityWarning, Incidental: true, Remedies: []string{
+		"On {node}, turn it into a volume before a service starts without its data: muster volume standby restore STANDBY",
+		"If the data is not needed, on {node}: muster volume standby rm STANDBY",
+	}},
+	{Cause: whypb.Cause_CAUSE_STAGING_SPACE_LOW, Title: "little space for backups", Verdict: waiting, Severity: SeverityWarning, Incidental: true, Remedies: []string{
+		"Free space on {node}, or put its state directory on a larger disk, or on XFS or Btrfs, where the copy needs no space.",
+		"Or move the volume to another node: muster volume move --to NODE VOLUME",
+		"Or back up only a dump that a muster.snapshot.pre hook writes to another volume.",
+	}},
+	{Cause: whypb.Cause_CAUSE_GOSSIP_FAILED, Title: "gossip failed", Severity: SeverityWarning, Incidental: true, Remedies: []string{
+		"On {node}, stop the process that uses the port (ss -ltunp), or start the daemon with another --gossip-port.",
+	}},
+	{Cause: whypb.Cause_CAUSE_GOSSIP_BLOCKED, Title: "gossip blocked", Severity: SeverityWarning, Incidental: true, Remedies: []string{
+		"Open the gossip port between the nodes, for TCP and UDP, in security groups too.",
+	}},
+	{Cause: whypb.Cause_CAUSE_PROMOTION_FAILED, Title: "promotion failed", Severity: SeverityWarning, Incidental: true, Remedies: []string{
+		"Let the other managers connect to the control port of {node}, or demote it: muster node demote {node}",
+	}},
+	{Cause: whypb.Cause_CAUSE_REKEY_FAILED, Title: "rekey failed", Severity: SeverityWarning, Incidental: true, Remedies: []string{
+		"Free space in the state directory of {node}. The daemon retries automatically, and logs the error: journalctl -u muster",
+	}},
+	{Cause: whypb.Cause_CAUSE_STATE_DIVERGED, Title: "state diverged", Severity: SeverityWarning, Incidental: true, Remedies: []string{
+		"Replace the manager that you trust less: demote it (muster node demote), and promote it again.",
+	}},
+	{Cause: whypb.Cause_CAUSE_NODE_WARNING, Title: "node warning", Severity: SeverityWarning, Incidental: true, Remedies: []string{
+		runDoctor,
+	}},
+}

@@ -1,0 +1,56 @@
+package finding
+
+import whypb "github.com/muster/muster/proto/why/v1"
+
+// volumeKinds are about volumes and backups.
+var volumeKinds = []Kind{ //nolint:gochecknoglobals // a constant table
+	{Cause: whypb.Cause_CAUSE_RESTORE_FAILED, Title: "restore incomplete", Verdict: waiting, Severity: SeverityWarning, Remedies: []string{
+		"Remove the cause, or select another backup or node: muster volume backups restore [--node NODE] VOLUME [BACKUP]",
+		"Or give up the restore: muster volume backups restore --cancel VOLUME",
+	}},
+	{Cause: whypb.Cause_CAUSE_VOLUME_PROTECTION_UNUSABLE, Title: "volume protection unusable", Severity: SeverityError, Remedies: []string{
+		"Correct or remove the setting; see which settings apply: muster volume inspect --pretty VOLUME",
+	}},
+	{
+		Cause: whypb.Cause_CAUSE_VOLUME_BACKUP_FAILED, Title: "volume backup failed", Severity: SeverityError,
+		Explains: []whypb.Cause{whypb.Cause_CAUSE_VOLUME_BACKUP_LATE},
+		Remedies: []string{"The leader keeps trying. After the repair, store a backup: muster volume backups create VOLUME"},
+	},
+	{Cause: whypb.Cause_CAUSE_VOLUME_BACKUP_LATE, Title: "volume backup late", Severity: SeverityError, Remedies: []string{
+		"Store a backup, and follow its progress: muster volume backups create VOLUME",
+	}},
+	{Cause: whypb.Cause_CAUSE_VOLUME_BACKUP_SHRUNK, Title: "volume backup shrunk", Severity: SeverityError, Remedies: []string{
+		"If data was lost, restore the held backup: muster volume backups restore VOLUME BACKUP",
+		"If the change was intended: muster volume backups accept VOLUME",
+	}},
+	{Cause: whypb.Cause_CAUSE_BACKUP_CHECK_FAILED, Title: "backup check failed", Severity: SeverityError, Remedies: []string{
+		"Repair a damaged repository with restic, or move it away. For its location: muster volume backups key VOLUME",
+		"Then store a backup, which repeats the check: muster volume backups create VOLUME",
+	}},
+	{Cause: whypb.Cause_CAUSE_BACKUP_TEST_FAILED, Title: "backup test failed", Severity: SeverityError, Remedies: []string{
+		"Check the live data and the test's command. Then store another backup: muster volume backups create VOLUME",
+		"Test that backup: muster volume backups test VOLUME",
+	}},
+	{Cause: whypb.Cause_CAUSE_BACKUP_TEST_BLOCKED, Title: "backup test blocked", Severity: SeverityError, Remedies: []string{
+		"The backup may be intact, and the leader keeps trying. After the repair, test it: muster volume backups test VOLUME",
+	}},
+	{Cause: whypb.Cause_CAUSE_BACKUP_CLEANUP_FAILED, Title: "backup cleanup failed", Severity: SeverityError, Remedies: []string{
+		"The leader keeps trying. Check that all nodes can read and delete at the destination: muster swarm backup schedule show",
+	}},
+	{Cause: whypb.Cause_CAUSE_BACKUP_DESTINATION_SHARED, Title: "backup destination shared", Severity: SeverityWarning, Remedies: []string{
+		"Shut down the cluster that is only a copy, or remove its schedule there: muster swarm backup schedule rm",
+		"Then, on the cluster that stays: muster swarm backup schedule run --acknowledge",
+	}},
+	{Cause: whypb.Cause_CAUSE_BACKUP_MISSING, Title: "backup missing", Severity: SeverityError, Remedies: []string{
+		"Find what deletes backups, such as a lifecycle rule, a script, a lost mount or a copy of this cluster.",
+		"Then store new backups: muster swarm backup schedule run --acknowledge",
+	}},
+	{Cause: whypb.Cause_CAUSE_BACKUP_FAILED, Title: "backup failed", Severity: SeverityError, Remedies: []string{
+		"Check the destination and the time of the next attempt: muster swarm backup schedule show",
+		"After the repair, store a backup: muster swarm backup schedule run",
+	}},
+	{Cause: whypb.Cause_CAUSE_STANDBY_STALE, Title: "stale standby", Verdict: waiting, Severity: SeverityWarning, Remedies: []string{
+		"Remove the cause, or choose another node: muster volume update --standby NODE VOLUME",
+		"If the volume's node or data is lost: muster volume failover VOLUME",
+	}},
+}

@@ -11,6 +11,7 @@ import (
 	"github.com/muster/muster/manager/control"
 	"github.com/muster/muster/manager/gossipkeys"
 	"github.com/muster/muster/manager/internal/certificates"
+	"github.com/muster/muster/manager/internal/dnsrecords"
 	"github.com/muster/muster/manager/internal/tokens"
 	"github.com/muster/muster/manager/internal/trafficcheck"
 	"github.com/muster/muster/manager/internal/volume/standby"
@@ -89,6 +90,9 @@ func (m *Manager) runAsLeader(term context.Context) error {
 		return certificates.Run(term, certificates.Config{
 			Store: m.cfg.Store, Connect: m.cfg.Connect, LowWaterMark: m.dispatcher.LowWaterMark, Log: m.cfg.Log.With("part", "certificates"),
 		})
+	})
+	g.Go(func() error {
+		return dnsrecords.Publisher{Store: m.cfg.Store, Connect: m.cfg.Connect, Log: m.cfg.Log}.Lead(term)
 	})
 	return g.Wait()
 }

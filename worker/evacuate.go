@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/muster/muster/internal/wait"
 	"github.com/muster/muster/proto/lifecycle"
 )
 
@@ -23,10 +24,12 @@ func (w *Worker) Evacuate(ctx context.Context) error {
 	w.describer.stopping.set()
 	tick := time.NewTicker(evacuationPeriod)
 	defer tick.Stop()
-	for progress := time.Now(); ; {
+	start := time.Now()
+	for progress := start; ; {
 		left, stopping := w.tasks.running()
 		switch {
 		case left == 0:
+			w.AwaitDNS(ctx, start)
 			return nil
 		case stopping > 0 || hasSession(w):
 			progress = time.Now()
@@ -37,6 +40,17 @@ func (w *Worker) Evacuate(ctx context.Context) error {
 		case <-tick.C:
 		case <-ctx.Done():
 			return fmt.Errorf("%d tasks are still running on this node: %w", left, context.Cause(ctx))
+		}
+	}
+}
+
+// AwaitDNS waits until cached address records of routes no longer name this node, which the leader has been removing
+// from them since start. It does not wait if the node is alone or has no session.
+func (w *Worker) AwaitDNS(ctx context.Context, start time.Time) {
+	desired := w.currentDesired()
+	for len(desired.peers) > 0 && time.Since(start) < desired.settings.GetDnsLinger().AsDuration() && hasSession(w) {
+		if !wait.Sleep(ctx, evacuationPeriod) {
+			return
 		}
 	}
 }

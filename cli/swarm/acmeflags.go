@@ -72,7 +72,11 @@ func (s *settings) addACMEDNSFlags(fs *pflag.FlagSet) {
 	flags.Default(flags.Var(fs, "acme-dns-wait", "", "time for a DNS record to reach the CA after the name servers have it", flags.Duration, func(wait *durationpb.Duration) {
 		edit(func(d *clusterpb.ACMEDNS) { d.Wait = wait })
 	}), "10s")
-	var zones, resolvers []string
+	var zones, resolvers, hosts []string
+	flags.Repeatable(flags.Var(fs, "acme-dns-publish", "", `route host or *.DOMAIN whose A and AAAA records follow the live nodes; replaces the previous list, "" clears it`, flags.Text, func(list string) {
+		hosts = appendList(hosts, list, func(host string) string { return strings.ToLower(strings.TrimSuffix(host, ".")) })
+		edit(func(d *clusterpb.ACMEDNS) { d.Publish = hosts })
+	}))
 	flags.Repeatable(flags.Var(fs, "acme-dns-zone", "", "zone that the DNS provider may update; replaces the previous list", flags.Name, func(list string) {
 		zones = appendList(zones, list, func(zone string) string { return strings.ToLower(strings.TrimSuffix(zone, ".")) })
 		edit(func(d *clusterpb.ACMEDNS) { d.Zones = zones })

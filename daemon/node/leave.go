@@ -135,7 +135,13 @@ func (n *Node) prepareLeave(ctx context.Context, m *member, force bool) error {
 		}
 		return nil
 	}
-	err := m.connect.Leave(ctx, m.otherManagers, m.resign, force)
+	start := time.Now()
+	err := m.connect.Leave(ctx, m.otherManagers, func(ctx context.Context) error {
+		if !force { // the node is drained by now
+			m.worker.AwaitDNS(ctx, start)
+		}
+		return m.resign(ctx)
+	}, force)
 	if err != nil && force {
 		n.log.WarnContext(ctx, "cannot notify the cluster that this node is leaving", "err", err)
 		return nil

@@ -9,6 +9,7 @@ import (
 	"github.com/muster/muster/internal/dispatch/clustersize"
 	"github.com/muster/muster/internal/protocopy"
 	"github.com/muster/muster/internal/volume/rehearsal"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
 	"github.com/muster/muster/proto/lifecycle"
 	"github.com/muster/muster/proto/network"
@@ -44,6 +45,9 @@ func settingsOf(v View) *dispatchpb.Settings {
 	}
 	if roots := rootca.Trusted(c); len(roots) > 0 {
 		s.RootsDigest, s.TlsSans = rootca.Digest(roots), c.GetSpec().GetTlsSans()
+	}
+	if dns := c.GetSpec().GetAcme().GetDns(); len(dns.GetPublish()) > 0 { // the TTL, and 3 s for the update
+		s.DnsLinger = &durationpb.Duration{Seconds: map[bool]int64{false: 8, true: 63}[dns.GetProvider() == clusterpb.ACMEDNS_PROVIDER_CLOUDFLARE]}
 	}
 	if rehearsal.Of(c) != nil {
 		s.RehearsalStartedAt, s.DenyEgress = c.GetRecovery().GetAt(), rehearsal.DeniesEgress(c)

@@ -104,6 +104,9 @@ var serviceKinds = []Kind{ //nolint:gochecknoglobals // a constant table
 	{Cause: whypb.Cause_CAUSE_ROUTE_CERTIFICATE_PENDING, Title: "certificate pending", Verdict: waiting, Remedies: []string{
 		"Wait, and watch it: muster route ls",
 	}},
+	{Cause: whypb.Cause_CAUSE_ROUTE_DNS_FAILED, Title: "DNS records not updated", Verdict: waiting, Severity: SeverityWarning, Remedies: []string{
+		"Correct the zone, the node labels or the --acme-dns settings of muster swarm update. The leader retries every minute.",
+	}},
 	{Cause: whypb.Cause_CAUSE_ROUTE_ORDER_FAILED, Title: "certificate order failed", Severity: SeverityError, Remedies: []string{
 		"Without a DNS challenge, the host must resolve to nodes of this cluster, and the certificate authority must reach their port 80 or 443.",
 		"The order is retried automatically. To retry it now: muster route retry HOST",

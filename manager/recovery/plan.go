@@ -111,6 +111,9 @@ func Decide(st *state.State, c Case) (*Plan, error) {
 	}
 	if c.Rehearsal != nil || c.Isolated && feature.CertificateOrders.In(st.Cluster()) {
 		p.add(stopOrders(st.Cluster()))
+		for host := range st.Secrets().GetPublishedHosts() { // otherwise the copy would remove their records
+			p.add(state.SetPublishedHost(&raftpb.SetPublishedHost{Host: host, Delete: true}))
+		}
 	}
 	return &p.Plan, nil
 }

@@ -147,6 +147,9 @@ func ValidateNode(n *clusterpb.NodeSpec) error {
 	if value, ok := n.GetLabels()[role.SpareLabel]; ok && value != role.SpareValue {
 		return invalid("label %s=%.64q: use %q, or remove the label", role.SpareLabel, value, role.SpareValue)
 	}
+	if _, _, err := DNSAddresses(n); err != nil {
+		return err
+	}
 	if name := n.GetName(); name != "" {
 		if err := validatePattern("node name", hostname, maxDomain, "letters, digits, hyphens, underscores and dots", name); err != nil {
 			return err
@@ -156,4 +159,17 @@ func ValidateNode(n *clusterpb.NodeSpec) error {
 		return err
 	}
 	return ValidateNodeLabels(n.GetLabels())
+}
+
+// DNSAddresses parses the label that replaces a node's advertised address in the DNS records of routes.
+func DNSAddresses(n *clusterpb.NodeSpec) (addrs []netip.Addr, isSet bool, err error) {
+	value, isSet := n.GetLabels()["muster.dns-address"]
+	for field := range strings.FieldsSeq(value) {
+		addr, err := netip.ParseAddr(field)
+		if err != nil || !addr.IsGlobalUnicast() || addr.Zone() != "" {
+			return nil, true, invalid("label muster.dns-address: use IP addresses with a space between them, or an empty value for none")
+		}
+		addrs = append(addrs, addr.Unmap())
+	}
+	return addrs, isSet, nil
 }

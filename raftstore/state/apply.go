@@ -147,6 +147,8 @@ func (tx *tx) apply(c *raftpb.Change) error { //nolint:funlen // one case per ki
 	case *raftpb.Change_CancelVolumeOrders:
 		cancelVolumeOrders(tx)
 		return nil
+	case *raftpb.Change_SetPublishedHost:
+		return setPublishedHost(tx, k.SetPublishedHost)
 	case *raftpb.Change_SetRecovery:
 		return setRecovery(tx, k.SetRecovery.GetRecovery())
 	case *raftpb.Change_PutNode:

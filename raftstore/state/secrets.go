@@ -2,6 +2,7 @@ package state
 
 import (
 	"cmp"
+	"maps"
 	"time"
 
 	"google.golang.org/protobuf/types/known/timestamppb"
@@ -136,4 +137,22 @@ func outdateGossipKeys(tx *tx) {
 func (tx *tx) setSecrets(s *clusterpb.ClusterSecrets) {
 	s.Version = tx.index
 	set(tx, &tx.secrets, s)
+}
+
+// SetPublishedHost records that a host may have address records of the cluster, or that it has none left.
+func SetPublishedHost(p *raftpb.SetPublishedHost) *raftpb.Change {
+	return &raftpb.Change{Kind: &raftpb.Change_SetPublishedHost{SetPublishedHost: p}}
+}
+
+func setPublishedHost(tx *tx, p *raftpb.SetPublishedHost) error {
+	if tx.secrets.one() == nil {
+		return noCluster()
+	}
+	next := shallow(tx.secrets.one())
+	next.PublishedHosts = maps.Collect(maps.All(next.GetPublishedHosts()))
+	if next.PublishedHosts[p.GetHost()] = p.GetErr(); p.GetDelete() {
+		delete(next.GetPublishedHosts(), p.GetHost())
+	}
+	tx.setSecrets(next)
+	return nil
 }

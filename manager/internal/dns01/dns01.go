@@ -45,6 +45,7 @@ type Client struct {
 
 // provider updates a zone. Both methods are idempotent, and leave the other values of a name alone.
 type provider interface {
+	Editor
 	add(ctx context.Context, r *clusterpb.ChallengeRecord) error
 	remove(ctx context.Context, r *clusterpb.ChallengeRecord) error
 }
@@ -109,7 +110,7 @@ func (c *Client) update(ctx context.Context, verb string, method func(provider, 
 func (c *Client) Locate(ctx context.Context, host string) (*clusterpb.ChallengeRecord, error) {
 	name, isForeign := challengeLabel+"."+strings.TrimPrefix(host, "*."), false
 	for range maxCNAMEs {
-		zone := c.zoneOf(name)
+		zone := c.ZoneOf(name)
 		target, isDelegated, err := c.alias(ctx, zone, name)
 		switch {
 		case err != nil && zone == "":
@@ -132,8 +133,8 @@ func (c *Client) Locate(ctx context.Context, host string) (*clusterpb.ChallengeR
 	return nil, fmt.Errorf("the CNAME records of %s form a loop or a chain of more than %d", name, maxCNAMEs)
 }
 
-// zoneOf returns the longest of the provider's zones that contains a name, or "".
-func (c *Client) zoneOf(name string) (longest string) {
+// ZoneOf returns the longest of the provider's zones that contains a name, or "".
+func (c *Client) ZoneOf(name string) (longest string) {
 	for _, zone := range c.Settings.GetZones() {
 		if len(zone) > len(longest) && dns.IsSubDomain(dns.Fqdn(zone), dns.Fqdn(name)) {
 			longest = zone

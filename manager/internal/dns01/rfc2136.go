@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"net"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/miekg/dns"
@@ -71,6 +72,11 @@ func (u updater) send(ctx context.Context, operation func(*dns.Msg, []dns.RR), r
 	m := new(dns.Msg).SetUpdate(dns.Fqdn(r.GetZone()))
 	header := dns.RR_Header{Name: dns.Fqdn(r.GetName()), Rrtype: dns.TypeTXT, Class: dns.ClassINET, Ttl: uint32(updateTTL.Seconds())}
 	operation(m, []dns.RR{&dns.TXT{Hdr: header, Txt: []string{r.GetValue()}}})
+	return u.submit(ctx, m)
+}
+
+// submit signs and sends an update.
+func (u updater) submit(ctx context.Context, m *dns.Msg) error {
 	m.SetTsig(u.key.name, u.key.algorithm, tsigFudge, time.Now().Unix())
 	reply, err := exchange(ctx, u.connect, u.server, &dns.Client{TsigSecret: map[string]string{u.key.name: u.key.secret}}, m)
 	switch {
@@ -78,9 +84,11 @@ func (u updater) send(ctx context.Context, operation func(*dns.Msg, []dns.RR), r
 		return fmt.Errorf("%s responds with BADTIME: its clock differs from the leader's", u.server)
 	case reply != nil && reply.IsTsig() != nil && reply.IsTsig().Error != 0:
 		return fmt.Errorf("%s responds with %s: check the name, algorithm and secret of the TSIG key", u.server, dns.RcodeToString[int(reply.IsTsig().Error)])
+	case reply != nil && reply.Rcode == dns.RcodeYXDomain:
+		return errNameInUse
 	case reply != nil && reply.Rcode != dns.RcodeSuccess:
 		return fmt.Errorf("%s responds with %s: check that it is the primary server of zone %s, and that the TSIG key may update this name",
-			u.server, dns.RcodeToString[reply.Rcode], r.GetZone())
+			u.server, dns.RcodeToString[reply.Rcode], strings.TrimSuffix(m.Question[0].Name, "."))
 	case err != nil:
 		return fmt.Errorf("%s: %w", u.server, err)
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/muster/muster/manager/internal/dns01"
 	"github.com/muster/muster/proto/file"
 	raftpb "github.com/muster/muster/proto/raft/v1"
+	"github.com/muster/muster/proto/spec"
 	"github.com/muster/muster/raftstore"
 	"github.com/muster/muster/raftstore/state"
 )
@@ -37,7 +38,10 @@ func checkACME(st *state.State, change *raftpb.Change) error {
 	checksEAB := next.GetEabSecret() != "" && (next.GetEabSecret() != old.GetEabSecret() || writes(next.GetEabSecret()))
 	checksDNS := dns != nil && (dns.GetSecret() != old.GetDns().GetSecret() || dns.GetProvider() != old.GetDns().GetProvider() || writes(dns.GetSecret()))
 	var err error
-	if dns == nil && old.GetDns() != nil {
+	if next != old {
+		err = checkPublished(st, &dns01.Client{Settings: dns})
+	}
+	if err == nil && dns == nil && old.GetDns() != nil {
 		err = checkNoWildcards(st)
 	}
 	if err != nil || !checksEAB && !checksDNS {
@@ -55,6 +59,21 @@ func checkACME(st *state.State, change *raftpb.Change) error {
 	}
 	if err != nil {
 		return fmt.Errorf("%w: %w", err, errdefs.ErrInvalidArgument)
+	}
+	return nil
+}
+
+// checkPublished requires a zone for each published host, unless its updates fail: the provider may be gone.
+func checkPublished(st *state.State, next *dns01.Client) error {
+	for _, host := range next.Settings.GetPublish() {
+		if spec.ValidateRouteHost(host) != nil || next.ZoneOf(host) == "" {
+			return fmt.Errorf("--acme-dns-publish %s: use HOST or *.DOMAIN in a zone of --acme-dns-zone: %w", text.Quote(host), errdefs.ErrInvalidArgument)
+		}
+	}
+	for host, err := range st.Secrets().GetPublishedHosts() {
+		if err == "" && next.ZoneOf(host) == "" {
+			return fmt.Errorf("host %s still has DNS records of the cluster; first remove it from --acme-dns-publish: %w", host, errdefs.ErrFailedPrecondition)
+		}
 	}
 	return nil
 }

@@ -55,8 +55,13 @@ func diagnoseHost(st *state.State, h *clusterpb.Host, now time.Time) (f finding,
 }
 
 // RouteFindings returns a finding for each host whose certificate is unusable or at risk, or whose authentication
-// server is missing. A failed renewal is a warning while the old certificate is valid.
+// server is missing, or whose DNS records fail. A failed renewal is a warning while the old certificate is valid.
 func RouteFindings(st *state.State, now time.Time) (found []*clusterpb.Finding) {
+	for host, err := range st.Secrets().GetPublishedHosts() {
+		if subject := (&clusterpb.FindingSubject{Kind: clusterpb.FindingSubject_KIND_ROUTE, Id: host, Name: host}); err != "" {
+			found = append(found, NewFinding(subject, whypb.Cause_CAUSE_ROUTE_DNS_FAILED, "cannot update the DNS records of "+host+": "+err))
+		}
+	}
 	for h := range st.Hosts() {
 		subject := &clusterpb.FindingSubject{Kind: clusterpb.FindingSubject_KIND_ROUTE, Id: h.GetId(), Name: h.GetId()}
 		if f, missing := diagnoseLogin(st, h, ""); missing {

@@ -80,6 +80,11 @@ func (z *Zones) update(m *dns.Msg, isSigned bool) (rcode int) {
 	}
 	z.mu.Lock()
 	defer z.mu.Unlock()
+	for _, unused := range m.Answer { // the only supported prerequisite
+		if slices.ContainsFunc(z.records, func(r record) bool { return r.Header().Name == unused.Header().Name }) {
+			return dns.RcodeYXDomain
+		}
+	}
 	for _, rr := range m.Ns {
 		adds := rr.Header().Class == dns.ClassINET
 		rr.Header().Class = dns.ClassINET
@@ -105,6 +110,9 @@ func (z *Zones) answer(m *dns.Msg, lag time.Duration) *dns.Msg {
 	if reply.Answer = z.find(q.Name, q.Qtype, lag); len(reply.Answer) == 0 {
 		_, parent, _ := strings.Cut(q.Name, ".")
 		reply.Answer = z.find("*."+parent, q.Qtype, lag)
+	}
+	for _, rr := range reply.Answer {
+		rr.Header().Name = q.Name
 	}
 	return reply
 }

@@ -1,0 +1,89 @@
+package dns01
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/libdns/cloudflare"
+	"github.com/libdns/libdns"
+	"github.com/miekg/dns"
+)
+
+var errNameInUse = errors.New("the name has records")
+
+// Record is a DNS record. Name has no trailing dot.
+type Record struct{ Name, Type, Value string }
+
+// Editor reads and writes records of any type. It is safe for concurrent use.
+type Editor interface {
+	// Read returns at least the A, AAAA, CNAME and TXT records of the names, but none that derive from a wildcard.
+	Read(ctx context.Context, zone string, names []string) ([]Record, error)
+	// Write adds a record with the shortest practical TTL, or removes it.
+	Write(ctx context.Context, zone string, r Record, removes bool) error
+}
+
+// Editor returns the provider's editor.
+func (c *Client) Editor() (Editor, error) { return c.provider() }
+
+func (c cloudflareAPI) Read(ctx context.Context, domain string, _ []string) (records []Record, err error) {
+	err = c.inZone(domain, func(p *cloudflare.Provider, zone string) error {
+		all, err := p.GetRecords(ctx, zone)
+		for _, r := range all {
+			records = append(records, Record{libdns.AbsoluteName(r.RR().Name, zone), r.RR().Type, r.RR().Data})
+		}
+		return err
+	})
+	return records, err
+}
+
+func (c cloudflareAPI) Write(ctx context.Context, domain string, r Record, removes bool) error {
+	return c.inZone(domain, func(p *cloudflare.Provider, zone string) error {
+		write := p.AppendRecords
+		if removes {
+			write = p.DeleteRecords
+		}
+		_, err := write(ctx, zone, []libdns.Record{libdns.RR{Name: libdns.RelativeName(r.Name, zone), Type: r.Type, TTL: cloudflareTTL, Data: r.Value}})
+		return err
+	})
+}
+
+func (u updater) Read(ctx context.Context, zone string, names []string) (records []Record, err error) {
+	for _, name := range names {
+		// Unlike a query, a prerequisite never matches a wildcard (RFC 2136, 1.1.3).
+		probe := new(dns.Msg).SetUpdate(dns.Fqdn(zone))
+		probe.NameNotUsed([]dns.RR{&dns.ANY{Hdr: dns.RR_Header{Name: dns.Fqdn(name)}}})
+		if err := u.submit(ctx, probe); err == nil {
+			continue
+		} else if !errors.Is(err, errNameInUse) {
+			return nil, err
+		}
+		for _, qtype := range []uint16{dns.TypeA, dns.TypeAAAA, dns.TypeTXT} { // each also returns a CNAME record
+			reply, err := (&Client{Connect: u.connect}).query(ctx, []string{u.server}, name, qtype)
+			if err != nil {
+				return nil, err
+			}
+			for _, rr := range reply.Answer {
+				if h := rr.Header(); strings.EqualFold(h.Name, dns.Fqdn(name)) {
+					records = append(records, Record{name, dns.TypeToString[h.Rrtype], dns.Field(rr, 1)})
+				}
+			}
+		}
+	}
+	return records, nil
+}
+
+func (u updater) Write(ctx context.Context, zone string, r Record, removes bool) error {
+	m := new(dns.Msg).SetUpdate(dns.Fqdn(zone))
+	write := m.Insert
+	if removes {
+		write = m.Remove
+	}
+	rr, err := dns.NewRR(fmt.Sprintf("%s. 5 %s %s", r.Name, r.Type, r.Value))
+	if err != nil {
+		return err
+	}
+	write([]dns.RR{rr})
+	return u.submit(ctx, m)
+}

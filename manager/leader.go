@@ -31,13 +31,14 @@ import (
 	"github.com/muster/muster/manager/whereabouts"
 	"github.com/muster/muster/proto/call"
 	"github.com/muster/muster/proto/id"
+	"github.com/muster/muster/raftstore/state"
 )
 
 // controllers returns the controllers for a new term, which together define the cluster's automatic
 // behavior. They run in turn in this order. Each sees a state that includes the previous
 // controller's proposals, so a new service is placed in one round. Correctness does not depend on
 // the order, except that the clock must come first.
-func controllers() []*control.Controller {
+func controllers(s *state.State) []*control.Controller {
 	return []*control.Controller{
 		clock.Controller(),                       // sets the clock back if the previous leader's clock was ahead
 		runs.Controller(),                        // starts and finishes job runs
@@ -47,7 +48,7 @@ func controllers() []*control.Controller {
 		enforce.Controller(id.New),               // moves tasks off nodes that have lost resources
 		rebalance.Controller(id.New),             // moves tasks to less loaded nodes
 		volumes.Controller(),                     // moves volumes; stops the tasks of moving or draining volumes
-		scheduler.Controller(),                   // places tasks and assigns their addresses
+		scheduler.ControllerSince(s, time.Now()), // places tasks and assigns their addresses
 		standby.Controller(),                     // orders nodes to keep standbys of volumes
 		reaper.Controller(),                      // deletes old task history
 		stacks.Controller(),                      // removes objects that stacks no longer need
@@ -65,7 +66,7 @@ func (m *Manager) runAsLeader(term context.Context) error {
 	// The node's context carries the values of the call with which the node joined the cluster. Events must not
 	// attribute the leader's actions to that caller.
 	term = call.NewContext(term, call.Principal{Kind: call.Anonymous})
-	running := controllers()
+	running := controllers(m.cfg.Store.State())
 	m.running.Store(&running)
 	g, term := errgroup.WithContext(term)
 	g.Go(func() error { return control.Run(term, m.cfg.Store, m.cfg.Log, running...) })

@@ -27,14 +27,26 @@ const onlyKey = "tasks"
 const reasonInterval = 5 * time.Second
 
 // Controller returns the scheduler.
-func Controller() *control.Controller {
+func Controller() *control.Controller { return newController(coldStart{}) }
+
+// ControllerSince is like Controller, for a leader that was elected at the given time and in the given state.
+func ControllerSince(s *state.State, elected time.Time) *control.Controller {
+	return newController(newColdStart(s, elected))
+}
+
+func newController(start coldStart) *control.Controller {
 	addresses := allocator.New()
 	return &control.Controller{
 		Name:   "scheduler",
 		Keys:   func(*state.State) []string { return []string{onlyKey} },
 		KeysOf: keysOf,
 		Plan: func(s *state.State, _ string, now time.Time) ([]*raftpb.Change, time.Duration) {
-			return plan(s, addresses, now)
+			groups, left := pendingGroups(s), start.remaining(s, now)
+			if left > 0 { // a task that is bound to its node gains nothing by waiting
+				groups = slices.DeleteFunc(groups, func(g *group) bool { return !g.global && !g.resumes })
+			}
+			changes, again := plan(s, groups, addresses, now)
+			return changes, min(cmp.Or(again, left), cmp.Or(left, again))
 		},
 	}
 }
@@ -55,9 +67,9 @@ func keysOf(s *state.State, ref state.Ref) []string {
 	return nil
 }
 
-// plan places every task that waits for a node, one priority after the other.
-func plan(s *state.State, addresses *allocator.Allocator, now time.Time) (changes []*raftpb.Change, again time.Duration) {
-	groups, changes, again := unblocked(s, pendingGroups(s), now)
+// plan places the pending tasks, one priority after the other.
+func plan(s *state.State, pending []*group, addresses *allocator.Allocator, now time.Time) (changes []*raftpb.Change, again time.Duration) {
+	groups, changes, again := unblocked(s, pending, now)
 	if len(groups) == 0 {
 		return changes, again
 	}

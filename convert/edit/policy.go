@@ -59,8 +59,8 @@ func (e *Edits) placement() {
 		flags.Spread,
 		func(s *Spec, v string) { exclude(&placementOf(s).Spread, v) })
 	listFlag(e, list{
-		"affinity", "", "prefer nodes: service==NAME (nodes that run that service), service!=NAME or a constraint; with ,weight=N a matching node gets N tasks before other nodes get one",
-		"add or update an affinity: service==NAME, service!=NAME or a constraint, with an optional ,weight=N", "remove an affinity",
+		"affinity", "", "prefer nodes: service==NAME (nodes that run that service), service!=NAME or a constraint; with ,weight=N a matching node gets N tasks before other nodes get one; ,required[,topology=KEY] makes an affinity to a service mandatory",
+		"add or update an affinity: service==NAME, service!=NAME or a constraint, with an optional ,weight=N or ,required[,topology=KEY]", "remove an affinity",
 	}, flags.Affinity,
 		func(s *Spec, v string) {
 			p := placementOf(s)

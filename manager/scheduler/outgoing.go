@@ -65,17 +65,52 @@ func (c *cluster) withOutgoingStopped(groups []*group) (restore func()) {
 // task can pass on its reservations, but not a volume on a file server or its place under an anti-affinity.
 func (g *group) stopIfInTheWay(t *clusterpb.Task, c *cluster) []*raftpb.Change {
 	old, at := c.outgoing(t)
+	if old == nil {
+		old, at = g.repellingPredecessor(t, c)
+	}
 	if old == nil || !c.keepsVolumeFrom(old, t) && !hasRequiredAntiAffinity(old) && !hasRequiredAntiAffinity(t) {
 		return nil
 	}
 	defer at.without([]*clusterpb.Task{old})()
 	fits := func(h *host) bool {
-		return g.first(h, ready, suitable, cpu, memory, generic, hostPorts, maxPerNode) == "" && g.strands(t, c, h) == ""
+		return g.first(h, ready, suitable, cpu, memory, generic, hostPorts, maxPerNode) == "" && g.strands(t, c, h) == "" &&
+			g.neighborhood.suitsOtherServices(h.node)
 	}
 	if !slices.ContainsFunc(c.hosts, fits) {
 		return nil
 	}
 	return c.stopOutgoing(old)
+}
+
+// repellingPredecessor returns the task that t replaces in a start-first update, and its node, if the service has a
+// required anti-affinity to itself. Without a spare node, such an update can only proceed stop-first. Both results are
+// nil while a stopping task of the service is about to free a node.
+func (g *group) repellingPredecessor(t *clusterpb.Task, c *cluster) (*clusterpb.Task, *host) {
+	old, _ := c.task(t.GetPredecessor())
+	at := c.byID[old.GetNodeId()]
+	repelsOwn := func(r *neighborRule) bool {
+		return r.service != "" && r.GetAnti() && r.selects(g.neighborhood.service, t)
+	}
+	if at == nil || t.GetHold() || t.GetCanary() || !lifecycle.Wanted(old) || old.GetSpecVersion() == t.GetSpecVersion() ||
+		slot.Emptied(at.node) != "" || !slices.ContainsFunc(slices.Concat(rulesOf(old), g.neighborhood.rules), repelsOwn) {
+		return nil, nil
+	}
+	for _, h := range c.hosts {
+		if ready(g, h) == "" && slices.ContainsFunc(h.stopping, func(s *clusterpb.Task) bool { return s.GetServiceId() == g.service }) {
+			return nil, nil
+		}
+	}
+	return old, at
+}
+
+// suitsOtherServices reports whether a node meets the required affinities that name other services. Stopping a task of
+// the group's own service would not change that.
+func (nb *neighborhood) suitsOtherServices(n *clusterpb.Node) bool {
+	others := neighborhood{rules: slices.DeleteFunc(slices.Clone(nb.rules), func(r *neighborRule) bool {
+		return r.service == "" || r.selects(nb.service, nb.task)
+	})}
+	cause, _ := others.check(n)
+	return cause == ""
 }
 
 // stopForAddress stops the outgoing task of a task that has a node but no address, if that frees one in each network.
@@ -109,7 +144,5 @@ func (c *cluster) keepsVolumeFrom(old, t *clusterpb.Task) bool {
 }
 
 func hasRequiredAntiAffinity(t *clusterpb.Task) bool {
-	return slices.ContainsFunc(t.GetSpec().GetPlacement().GetTaskAffinities(), func(a *clusterpb.TaskAffinity) bool {
-		return a.GetAnti() && a.GetWeight() == 0
-	})
+	return slices.ContainsFunc(rulesOf(t), func(r *neighborRule) bool { return r.GetAnti() && r.GetWeight() == 0 })
 }

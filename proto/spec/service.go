@@ -178,7 +178,7 @@ func validatePlacement(service string, p *clusterpb.Placement) error {
 		if err != nil {
 			return err
 		}
-		if a.Service() != "" && strings.EqualFold(a.Service(), service) {
+		if a.Service() != "" && a.Topology == "" && strings.EqualFold(a.Service(), service) {
 			return invalid("affinity %q: that is the service itself, whose tasks are spread anyway; use --replicas-max-per-node to keep them apart", s)
 		}
 	}

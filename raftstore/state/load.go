@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/constraint"
 	"github.com/muster/muster/proto/lifecycle"
 	"github.com/muster/muster/proto/pod"
 	"github.com/muster/muster/proto/port"
@@ -45,7 +46,8 @@ func isIrregular(t *clusterpb.Task) bool {
 		return t.GetDesired() == lifecycle.Pending
 	}
 	return !lifecycle.Ended(t.GetStatus().GetState()) && (t.GetDesired() > lifecycle.Running || len(t.GetGeneric()) > 0 ||
-		slices.ContainsFunc(t.GetPorts(), port.IsFixedOnHost) || len(t.GetSpec().GetPlacement().GetTaskAffinities()) > 0)
+		slices.ContainsFunc(t.GetPorts(), port.IsFixedOnHost) || len(t.GetSpec().GetPlacement().GetTaskAffinities()) > 0 ||
+		len(constraint.RequiredAffinities(t.GetSpec().GetPlacement().GetAffinities())) > 0)
 }
 
 func loadOf(t *clusterpb.Task) Load {

@@ -58,6 +58,7 @@ const (
 	BackupSurveys     = Gate(format.Fifth) // missing backups, and those of other copies of the cluster
 	JobRollback       = Gate(format.Fifth)
 	StandbySwap       = Gate(format.Fifth) // a move to the standby's node makes the source the standby
+	RequiredAffinity  = Gate(format.Fifth)
 	Rehearsal         = Gate(format.Fifth)
 	UpdateWatch       = Gate(format.Fifth) // the traffic check, the bake time and a task's expectations
 )

@@ -3624,6 +3624,7 @@ type Placement struct {
 	Tolerations []string `protobuf:"bytes,4,rep,name=tolerations,proto3" json:"tolerations,omitempty"`
 	// affinities are soft placement preferences, CONDITION[,weight=N]. A condition is a constraint,
 	// service==NAME or service!=NAME.
+	// With ,required[,topology=KEY] in place of the weight, a condition on a service is mandatory.
 	Affinities []string `protobuf:"bytes,5,rep,name=affinities,proto3" json:"affinities,omitempty"`
 	// node_selectors are combined with OR: if the list is not empty, a node must match at least one selector. Keys
 	// are the keys of constraints, such as node.hostname or node.labels.zone.

@@ -111,7 +111,7 @@ func isolate(t *clusterpb.Task) {
 		}
 	}
 	if p := s.GetPlacement(); p != nil { // the task is not a replica
-		p.MaxPerNode, p.TaskAffinities = 0, nil
+		p.MaxPerNode, p.TaskAffinities, p.Affinities = 0, nil, nil
 	}
 	if a := s.GetServiceAccount(); a != nil {
 		a.Automount = false

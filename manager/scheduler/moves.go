@@ -108,12 +108,17 @@ func (b *balance) domainsOf(h *host) []*domain {
 // compare orders two nodes by load, as placement does. The "taken" argument is the number of tasks to subtract from s
 // first.
 func (s *nodeLoad) compare(o *nodeLoad, taken int) int {
+	return cmp.Or(s.compareCopies(o, taken), cmp.Compare(s.host.tasks-taken, o.host.tasks))
+}
+
+// compareCopies is like compare, but ignores the tasks of other services.
+func (s *nodeLoad) compareCopies(o *nodeLoad, taken int) int {
 	for i, d := range s.domains {
 		if order := cmp.Compare(d.copies-taken, o.domains[i].copies); d != o.domains[i] && order != 0 {
 			return order
 		}
 	}
-	return cmp.Or(cmp.Compare(s.copies-s.affinityWeight-taken, o.copies-o.affinityWeight), cmp.Compare(s.host.tasks-taken, o.host.tasks))
+	return cmp.Compare(s.copies-s.affinityWeight-taken, o.copies-o.affinityWeight)
 }
 
 // next returns the source and destination of the next move, or nil. A node above the service's

@@ -8,6 +8,7 @@ import (
 	"github.com/containerd/errdefs"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/muster/muster/internal/task/spreading"
 	"github.com/muster/muster/manager/api/lookup"
 	"github.com/muster/muster/manager/api/once"
 	"github.com/muster/muster/manager/api/volume"
@@ -107,6 +108,9 @@ func Settle(st *state.State, svc *clusterpb.Service, want *clusterpb.ServiceSpec
 		return err
 	}
 	if err := spec.ValidateService(want); err != nil {
+		return err
+	}
+	if err := spreading.Validate(want); err != nil {
 		return err
 	}
 	if err := checkDependencies(st, want); err != nil {

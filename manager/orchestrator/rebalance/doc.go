@@ -1,7 +1,8 @@
 // Package rebalance moves tasks of a replicated service to less loaded nodes.
 //
-// Users start a rebalance. The cluster starts one automatically only if a node has more tasks than
-// the service's maximum per node, which can happen after a drain.
+// Users start a rebalance. The cluster starts one automatically if a node has more tasks than
+// the service's maximum per node, which can happen after a drain. It also starts one for a service
+// with the label muster.rebalance=auto, once for each return of a node.
 //
 // One task moves at a time. Its replacement starts on the other node, and must serve for the
 // service's update monitor period before the old task is stopped. If the replacement fails, it is

@@ -31,7 +31,10 @@ func Controller(id func() string) *control.Controller {
 		Plan: func(s *state.State, key string, now time.Time) ([]*raftpb.Change, time.Duration) {
 			svc, _ := s.Service(key)
 			if !rollout.IsRebalancing(svc) {
-				return rebalanceIfOverLimit(s, svc, now)
+				if changes, again := rebalanceIfOverLimit(s, svc, now); len(changes) > 0 || again > 0 {
+					return changes, again
+				}
+				return rebalanceIfUneven(s, svc, now)
 			}
 			p := planner{state: s, svc: svc, status: proto.CloneOf(svc.GetRebalance()), id: id, now: now}
 			if t, ok := s.Task(p.status.GetTaskId()); ok {

@@ -13,6 +13,7 @@ import (
 	"github.com/muster/muster/gateway/kube/internal/kinds"
 	"github.com/muster/muster/gateway/kube/internal/translate/verdict"
 	"github.com/muster/muster/internal/kube/kubeaccess"
+	"github.com/muster/muster/internal/task/spreading"
 	"github.com/muster/muster/internal/volume/hostdata"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/spec"
@@ -26,7 +27,7 @@ const (
 
 // checkAnnotations warns of the unknown annotations with muster's prefix, on an object and on its pod template.
 func checkAnnotations(obj kinds.Object, r *verdict.Report) {
-	known := []string{trafficCheckAnnotation, bakeAnnotation, kubeaccess.Waiver, reclaimAnnotation, hostdata.AllowSplitAnnotation}
+	known := []string{trafficCheckAnnotation, bakeAnnotation, kubeaccess.Waiver, reclaimAnnotation, hostdata.AllowSplitAnnotation, spreading.Annotation}
 	keys := slices.Sorted(maps.Keys(obj.GetAnnotations()))
 	if w, ok := asWorkload(obj); ok {
 		keys = append(keys, slices.Sorted(maps.Keys(w.Template.Annotations))...)

@@ -14,6 +14,7 @@ import (
 	"github.com/muster/muster/gateway/kube/internal/translate/objects"
 	"github.com/muster/muster/gateway/kube/internal/translate/podspec"
 	"github.com/muster/muster/gateway/kube/internal/translate/verdict"
+	"github.com/muster/muster/internal/task/spreading"
 	"github.com/muster/muster/internal/volume/hostdata"
 	"github.com/muster/muster/proto/autoscale"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -56,8 +57,10 @@ func (p *planner) declareService(w workload, written bool, r *verdict.Report) {
 	s.Task.Restart = restartPolicy(w.Template.Spec.RestartPolicy)
 	paused := p.setMode(s, w, r)
 	annotateUpdate(s, w, r)
-	if allowed := merge(w.Template.Annotations, w.object.GetAnnotations())[hostdata.AllowSplitAnnotation]; allowed != "" {
-		s.Labels[hostdata.AllowSplitLabel] = allowed
+	for annotation, label := range map[string]string{hostdata.AllowSplitAnnotation: hostdata.AllowSplitLabel, spreading.Annotation: spreading.Label} {
+		if value := merge(w.Template.Annotations, w.object.GetAnnotations())[annotation]; value != "" {
+			s.Labels[label] = value
+		}
 	}
 	if !written {
 		paused = live.GetPausedToZero()

@@ -38,7 +38,8 @@ type Config struct {
 	Timeout time.Duration
 	// Version is the client's version. The daemon includes it in the error for an unknown method.
 	Version string
-	// Notices receives one line when a call has waited for a leader for 2 s. Nil discards the line.
+	// Notices receives one line when a call has waited for a leader for 2 s, and when the first ssh host of a context
+	// is not usable. Nil discards the lines.
 	Notices io.Writer
 
 	// Dial connects to a daemon's socket or port. Nil means the host's network.

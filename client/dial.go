@@ -8,7 +8,6 @@ import (
 	"io"
 	"net"
 	"slices"
-	"sync/atomic"
 	"time"
 
 	"google.golang.org/grpc"
@@ -20,7 +19,6 @@ import (
 	"github.com/muster/muster/client/endpoint"
 	"github.com/muster/muster/dispatcher/rpcerror"
 	"github.com/muster/muster/internal/errtext"
-	"github.com/muster/muster/internal/sshconn"
 	"github.com/muster/muster/proto/call"
 )
 
@@ -50,13 +48,13 @@ func DialContext(ctx context.Context, cfg Config, c contexts.Context) (*grpc.Cli
 
 func connect(ctx context.Context, cfg Config, c contexts.Context) (*grpc.ClientConn, error) {
 	to := c.Hosts[0]
+	if to.Scheme == endpoint.SSH {
+		return connectSSH(ctx, cfg, c)
+	}
 	ctx, cancel := context.WithTimeout(ctx, cmp.Or(cfg.Timeout, timeoutOf(to)))
 	defer cancel()
-	switch to.Scheme {
-	case endpoint.TCP:
+	if to.Scheme == endpoint.TCP {
 		return connectTCP(ctx, cfg, c)
-	case endpoint.SSH:
-		return connectSSH(ctx, cfg, to)
 	}
 	if err := probe(ctx, cfg, to, insecure.NewCredentials()); err != nil {
 		return nil, unreachable(to, err)
@@ -78,31 +76,6 @@ func connectTCP(ctx context.Context, cfg Config, c contexts.Context) (*grpc.Clie
 		// Send keepalive pings to detect a dead manager. A manager that loses power does not close its connections.
 		grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: 10 * time.Second, Timeout: dialTimeout}),
 	)...)
-}
-
-// connectSSH passes its first connection to gRPC, so that ssh prompts for a password only once.
-func connectSSH(ctx context.Context, cfg Config, to endpoint.Endpoint) (*grpc.ClientConn, error) {
-	target, ok := sshconn.Parse(to.Addr)
-	if !ok {
-		return nil, errtext.Invalidf("invalid SSH address %q", to.Addr)
-	}
-	user := sshconn.User{Password: cfg.SudoPassword, Show: func(line string) { fmt.Fprintln(cfg.notices(), line) }}
-	first, err := sshconn.Dial(ctx, target, user)
-	if err != nil {
-		return nil, unreachable(to, err)
-	}
-	var used atomic.Bool
-	conn, err := socketClient(cfg.notices(), func(ctx context.Context) (net.Conn, error) {
-		if used.Swap(true) {
-			return sshconn.Dial(ctx, target, user)
-		}
-		return first, nil
-	}, userAgent(cfg), reconnectWithin(backoff.DefaultConfig.MaxDelay)) // long backoff: each attempt is an ssh login
-	if err != nil {
-		return nil, errors.Join(err, first.Close())
-	}
-	conn.Connect()
-	return conn, nil
 }
 
 // NewConn returns a connection to a daemon's socket. It dials on first use, so it suits a server that

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/cli/internal/provision"
 	"github.com/muster/muster/client/contexts"
 	"github.com/muster/muster/client/endpoint"
 	"github.com/muster/muster/convert/flags"
@@ -25,7 +26,7 @@ type edits struct {
 func (e *edits) addFlags(env *command.Env, fs *pflag.FlagSet) {
 	file := flags.Kind[string]{Name: "file", Parse: func(path string) (string, error) { return readFile(env, path) }}
 	flags.Var(fs, "description", "", "description of the context", flags.Text, func(s string) { e.description = &s })
-	addEndpointFlag(fs, &e.hosts, "tcp://HOST[:PORT] of a manager, or a single unix:// or ssh:// host")
+	addEndpointFlag(fs, &e.hosts, "tcp://HOST[:PORT] or ssh://[USER@]HOST of a manager, or a single unix:// host")
 	flags.Var(fs, "ca", "", "root certificate of the cluster, for tcp://", file, flags.Into(&e.ca))
 	flags.Var(fs, "token-file", "", "file with a user's token, or - for standard input", file, flags.Into(&e.credential.Token))
 	flags.Var(fs, "cert", "", "a user's certificate, instead of a token", file, flags.Into(&e.credential.Certificate))
@@ -41,6 +42,9 @@ func (e *edits) apply(c *contexts.Context) error {
 		c.Description = *e.description
 	}
 	if len(e.hosts) > 0 {
+		if !c.IsTCP() { // the new hosts may be in another cluster
+			c.Cluster = ""
+		}
 		c.Hosts = e.hosts
 	}
 	if e.ca != "" {
@@ -129,13 +133,17 @@ func refresh(ctx context.Context, env *command.Env, c *contexts.Context, parts c
 	if !parts.ca && !parts.hosts {
 		return nil
 	}
-	if !c.IsTCP() {
-		return command.Misusef("context %s points to %s: only a context with tcp:// hosts can be refreshed", c.Name, c.Hosts[0])
+	isSSH := c.Hosts[0].Scheme == endpoint.SSH
+	if !c.IsTCP() && (parts.ca || !isSSH) {
+		return command.Misusef("context %s points to %s: only a context with tcp:// hosts, or the endpoints of one with ssh:// hosts, can be refreshed", c.Name, c.Hosts[0])
 	}
 	conn, err := command.Connect(ctx, env, *c)
 	if err != nil {
 		return err
 	}
 	defer conn.Close()
+	if isSSH {
+		return provision.RefreshContext(ctx, conn, c)
+	}
 	return parts.fetch(ctx, conn, c)
 }

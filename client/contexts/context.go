@@ -30,7 +30,7 @@ type Context struct {
 	// Name is not stored in the file. The user chooses it on import.
 	Name        string `json:"-"`
 	Description string `json:"description,omitempty"`
-	// Hosts are the tcp addresses of managers, or one unix or ssh address.
+	// Hosts are the tcp or ssh addresses of managers, or one unix address.
 	Hosts []endpoint.Endpoint `json:"hosts"`
 	// CA holds the PEM roots that verify tcp hosts.
 	CA string `json:"ca,omitempty"`
@@ -38,6 +38,13 @@ type Context struct {
 	// because clusters may share a root CA.
 	Cluster string `json:"cluster,omitempty"`
 	Credential
+}
+
+// file is the stored form of a context. Earlier releases reject several ssh hosts, so all but the first are stored in a
+// field that those releases ignore.
+type file struct {
+	Context
+	FallbackHosts []endpoint.Endpoint `json:"fallbackHosts,omitempty"`
 }
 
 // Credential is a token, or a PEM certificate with its key. It is zero before a login.
@@ -63,9 +70,12 @@ func Parse(data []byte) (c Context, _ error) {
 	if !json.Valid(data) {
 		return c, errors.New(`not a context: expected the JSON that "muster context export" writes, optionally base64-encoded`)
 	}
-	if err := json.Unmarshal(data, &c); err != nil {
+	var f file
+	if err := json.Unmarshal(data, &f); err != nil {
 		return c, err
 	}
+	c = f.Context
+	c.Hosts = append(c.Hosts, f.FallbackHosts...)
 	return c, c.Validate()
 }
 
@@ -74,7 +84,11 @@ func (c Context) Marshal() ([]byte, error) {
 	if err := c.Validate(); err != nil {
 		return nil, err
 	}
-	data, err := json.MarshalIndent(c, "", "  ")
+	f := file{Context: c}
+	if !c.IsTCP() {
+		f.Hosts, f.FallbackHosts = c.Hosts[:1], c.Hosts[1:]
+	}
+	data, err := json.MarshalIndent(f, "", "  ")
 	return append(data, '\n'), err
 }
 
@@ -91,8 +105,8 @@ func (c Context) Validate() error {
 	case c.IsTCP():
 		_, err := c.TLS()
 		return err
-	case len(c.Hosts) > 1:
-		return errors.New("a context with several hosts can only have tcp:// hosts")
+	case len(c.Hosts) > 1 && slices.ContainsFunc(c.Hosts, func(e endpoint.Endpoint) bool { return e.Scheme != endpoint.SSH }):
+		return errors.New("a context with several hosts can only have tcp:// hosts, or only ssh:// hosts")
 	case c.CA != "" || c.HasCredential():
 		return errors.New("a root certificate and a credential are for tcp:// hosts only")
 	}

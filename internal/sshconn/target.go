@@ -24,6 +24,8 @@ type Target struct {
 	Socket string
 	// Sudo is true if the account needs sudo to open the socket.
 	Sudo bool
+	// HasFallback shortens the connect timeout, because the caller can try another host.
+	HasFallback bool
 
 	// control is the socket of a shared connection, or "".
 	control string
@@ -65,10 +67,14 @@ func (t Target) String() string {
 
 // Args returns ssh's arguments for a remote command.
 func (t Target) Args(command ...string) []string {
+	timeout := "ConnectTimeout=30"
+	if t.HasFallback {
+		timeout = "ConnectTimeout=5"
+	}
 	// Like scp, disable all forwarding regardless of ssh_config: an attacker may control the host. Also override the
 	// terminal and the command that ssh_config may have for interactive logins.
 	args := []string{
-		"-T", "-a", "-x", "-o", "ClearAllForwardings=yes", "-o", "RemoteCommand=none", "-o", "ConnectTimeout=30", "-o", "ServerAliveInterval=10",
+		"-T", "-a", "-x", "-o", "ClearAllForwardings=yes", "-o", "RemoteCommand=none", "-o", timeout, "-o", "ServerAliveInterval=10",
 	}
 	if t.control != "" {
 		// With this idle time, fewer than the six logins in 30 s occur that "ufw limit" rejects.

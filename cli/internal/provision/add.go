@@ -242,6 +242,9 @@ func (a *adder) join(ctx context.Context, h *host) error {
 	if err != nil {
 		return err
 	}
+	if c, err := a.env.Selected(); err == nil && a.add.Role == role.Manager {
+		addToContext(a.env, c.Name, a.cluster.GetId(), h)
+	}
 	a.reportMember(n, outcome)
 	return nil
 }

@@ -76,7 +76,7 @@ func contextRefersTo(store contexts.Store, name string, t sshconn.Target) (bool,
 	if err != nil {
 		return false, err
 	}
-	if stored, _ := sshconn.Parse(c.Hosts[0].Addr); c.Hosts[0].Scheme != endpoint.SSH || stored.Host != t.Host || stored.Port != t.Port {
+	if indexOfHost(c.Hosts, t) != 0 {
 		return false, fmt.Errorf("context %q already refers to %s: choose another name with --context-name", name, c.Hosts[0])
 	}
 	return true, nil
@@ -118,7 +118,14 @@ func (i initializer) create(ctx context.Context, h *host) error {
 	t.Sudo = h.facts.sudo
 	store := i.env.Contexts()
 	c, _ := store.Get(i.init.Context) // keep the description of an existing context
-	c.Name, c.Hosts = i.init.Context, []endpoint.Endpoint{{Scheme: endpoint.SSH, Addr: t.String()}}
+	others := c.Hosts[min(1, len(c.Hosts)):]
+	if c.Cluster != h.facts.clusterID {
+		if len(others) > 0 {
+			i.env.Warn(fmt.Sprintf("context %s no longer lists the managers of its previous cluster: %s", c.Name, others))
+		}
+		c.Cluster, others = "", nil
+	}
+	c.Name, c.Hosts = i.init.Context, append([]endpoint.Endpoint{{Scheme: endpoint.SSH, Addr: t.String()}}, others...)
 	if err := store.Put(c); err != nil {
 		return err
 	}
@@ -171,6 +178,11 @@ func (i initializer) finish(ctx context.Context, h *host) error {
 	if err := i.env.Contexts().Use(i.init.Context); err != nil {
 		return err
 	}
-	_, err := storeAccount(ctx, h.daemon, h)
+	status, err := h.local().GetStatus(ctx, &nodepb.GetStatusRequest{})
+	if err != nil {
+		return err
+	}
+	addToContext(i.env, i.init.Context, status.GetClusterId(), h)
+	_, err = storeAccount(ctx, h.daemon, h)
 	return err
 }

@@ -144,7 +144,7 @@ func (p *provisioner) membersAsHosts(ctx context.Context, nodes []*clusterpb.Nod
 	}
 	for _, n := range nodes {
 		h := &host{nodeID: n.GetId(), target: entry}
-		if n.GetId() != entryID || p.user != "" || n.GetSpec().GetLabels()[label] != "" {
+		if n.GetId() != entryID || len(selected.Hosts) > 1 || p.user != "" || n.GetSpec().GetLabels()[label] != "" {
 			h.target, h.err = accountOf(n, cmp.Or(p.user, entry.User, "root"))
 		}
 		hosts = append(hosts, h)

@@ -3,16 +3,22 @@ package dispatcher
 import (
 	"context"
 	"fmt"
+	"net"
 	"slices"
 	"time"
 
 	"github.com/containerd/errdefs"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/muster/muster/internal/errtext"
+	"github.com/muster/muster/internal/sshconn"
+	"github.com/muster/muster/proto/call"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
+	"github.com/muster/muster/proto/event"
 	"github.com/muster/muster/proto/format"
 	raftpb "github.com/muster/muster/proto/raft/v1"
+	"github.com/muster/muster/raftstore/state"
 )
 
 // register stores the node's ready status and its description.
@@ -28,6 +34,9 @@ func (t *term) register(ctx context.Context, nodeID string, reg *dispatchpb.Regi
 		return nil // a reconnect without changes needs no log entry
 	}
 	t.warnContested(ctx, n, reg.GetDescription())
+	if err := t.moveSSHLabel(ctx, n, reg.GetDescription()); err != nil {
+		return fmt.Errorf("update the label %s of node %s: %s: %w", sshconn.NodeLabel, nodeID, errtext.Line(err), errdefs.ErrUnavailable)
+	}
 	timeout := time.NewTimer(registerTimeout)
 	defer timeout.Stop()
 	select {
@@ -40,6 +49,22 @@ func (t *term) register(ctx context.Context, nodeID string, reg *dispatchpb.Regi
 	case <-timeout.C:
 		return fmt.Errorf("record node %s: no quorum of managers for %v: %w", nodeID, registerTimeout, errdefs.ErrUnavailable)
 	}
+}
+
+// moveSSHLabel updates a node's SSH account if it names the address that the node has given up. That address may soon
+// belong to another host.
+func (t *term) moveSSHLabel(ctx context.Context, n *clusterpb.Node, d *clusterpb.NodeDescription) error {
+	from, to := call.Host(n.GetDescription().GetControlAddr()), call.Host(d.GetControlAddr())
+	account, ok := sshconn.ParseLabel(n.GetSpec().GetLabels()[sshconn.NodeLabel])
+	if !ok || account.Host != from || from == to || net.ParseIP(to) == nil {
+		return nil
+	}
+	account.Host = to
+	moved := proto.CloneOf(n.GetSpec())
+	moved.Labels[sshconn.NodeLabel] = account.Label()
+	ctx, cancel := context.WithTimeout(event.ByComponent(ctx, "dispatcher"), registerTimeout)
+	defer cancel()
+	return t.cfg.Store.Propose(ctx, state.PutNode(&raftpb.PutNode{Id: n.GetId(), Version: n.GetVersion(), Spec: moved, Role: n.GetRole(), RaftAddr: n.GetRaftAddr()}))
 }
 
 // checkEpoch rejects a node whose recovery epoch is newer than this manager's.

@@ -12,6 +12,15 @@ import (
 // DefaultSocket is where a daemon listens for local clients.
 const DefaultSocket = "/run/muster/muster.sock"
 
+// NodeLabel stores a node's SSH account, as [USER/]HOST[:PORT]. A label's value cannot contain @.
+const NodeLabel = "muster.ssh"
+
+// ParseLabel parses a value of [NodeLabel].
+func ParseLabel(value string) (Target, bool) { return Parse(strings.ReplaceAll(value, "/", "@")) }
+
+// Label returns the account as a value of [NodeLabel].
+func (t Target) Label() string { return strings.ReplaceAll(t.Account(), "@", "/") }
+
 // addrPattern matches [USER@]HOST[:PORT][/PATH][?sudo]. No part can be interpreted as an option or as shell syntax. This
 // matters because ssh passes the path to the remote shell, and passes the user and host to the shell of a
 // ProxyCommand. An address may also come from an untrusted context file.

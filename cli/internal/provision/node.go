@@ -27,8 +27,7 @@ import (
 	whypb "github.com/muster/muster/proto/why/v1"
 )
 
-// label is the node label that stores the node's SSH account, as [USER/]HOST[:PORT]. A label's value cannot contain @.
-const label = "muster.ssh"
+const label = sshconn.NodeLabel
 
 // A new node's diagnosis is repeated for up to testTimeout, because the other nodes may not route to it yet.
 const testTimeout, testPeriod = 20 * time.Second, 500 * time.Millisecond
@@ -116,7 +115,7 @@ func storeAccount(ctx context.Context, managers grpc.ClientConnInterface, h *hos
 		n = current
 		s := &clusterpb.NodeSpec{Labels: make(map[string]string)}
 		proto.Merge(s, n.GetSpec())
-		if s.Labels[label] = strings.ReplaceAll(h.target.Account(), "@", "/"); maps.Equal(s.GetLabels(), n.GetSpec().GetLabels()) {
+		if s.Labels[label] = h.target.Label(); maps.Equal(s.GetLabels(), n.GetSpec().GetLabels()) {
 			return nil
 		}
 		_, err := api.UpdateNode(ctx, &controlpb.UpdateNodeRequest{Node: h.nodeID, Version: n.GetVersion(), Spec: s})
@@ -143,7 +142,7 @@ func (p *provisioner) membersAsHosts(ctx context.Context, nodes []*clusterpb.Nod
 		}
 	}
 	for _, n := range nodes {
-		h := &host{nodeID: n.GetId(), target: entry}
+		h := &host{nodeID: n.GetId(), target: entry, advertised: call.Host(n.GetDescription().GetControlAddr())}
 		if n.GetId() != entryID || len(selected.Hosts) > 1 || p.user != "" || n.GetSpec().GetLabels()[label] != "" {
 			h.target, h.err = accountOf(n, cmp.Or(p.user, entry.User, "root"))
 		}
@@ -158,7 +157,7 @@ func accountOf(n *clusterpb.Node, user string) (sshconn.Target, error) {
 		return sshconn.Target{Host: lifecycle.NodeName(n)}, fmt.Errorf(`the node has never connected: if its join was interrupted, run "muster node rm %s"`, n.GetId())
 	}
 	addr := cmp.Or(n.GetSpec().GetLabels()[label], sshconn.Target{User: user, Host: call.Host(n.GetDescription().GetControlAddr())}.Account())
-	t, ok := sshconn.Parse(strings.ReplaceAll(addr, "/", "@"))
+	t, ok := sshconn.ParseLabel(addr)
 	if !ok {
 		return sshconn.Target{Host: lifecycle.NodeName(n)}, fmt.Errorf("%.100q is not an SSH account: set the node label %s=USER/HOST", addr, label)
 	}
@@ -167,11 +166,15 @@ func accountOf(n *clusterpb.Node, user string) (sshconn.Target, error) {
 
 // logInToMember is like logIn, and checks that the account leads to the expected node.
 func (p *provisioner) logInToMember(ctx context.Context, h *host) error {
+	hint := ""
+	if h.advertised != h.target.Host {
+		hint = "; the node's address is " + h.advertised
+	}
 	if err := p.logIn(ctx, h); err != nil {
-		return fmt.Errorf("%w; --ssh-user or the node label %s=USER/HOST selects another account", err, label)
+		return fmt.Errorf("%w; --ssh-user or the node label %s=USER/HOST selects another account%s", err, label, hint)
 	}
 	if h.facts.nodeID != h.nodeID {
-		return fmt.Errorf("the host does not run node %s: correct that node's label %s=USER/HOST", h.nodeID, label)
+		return fmt.Errorf("the host does not run node %s: correct that node's label %s=USER/HOST%s", h.nodeID, label, hint)
 	}
 	return nil
 }

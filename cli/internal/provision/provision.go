@@ -49,7 +49,9 @@ type host struct {
 	daemon *grpc.ClientConn
 	// nodeID is set once the host is known to be in the cluster.
 	nodeID string
-	err    error
+	// advertised is the address of an existing member.
+	advertised string
+	err        error
 }
 
 func newProvisioner(ctx context.Context, env *command.Env, opts Options) (*provisioner, error) {

@@ -60,7 +60,7 @@ func connectSSH(ctx context.Context, cfg Config, c contexts.Context) (*grpc.Clie
 	}
 	if hosts[chosen] != c.Hosts[0] {
 		reason := cmp.Or(errors.Join(errs...), fmt.Errorf("%s is not a working manager", c.Hosts[0]))
-		fmt.Fprintf(cfg.notices(), "Using %s: %s\n", hosts[chosen], text.Printable(strings.ReplaceAll(reason.Error(), "\n", "; ")))
+		fmt.Fprintf(cfg.notices(), "muster: using %s: %s\n", hosts[chosen], text.Printable(strings.ReplaceAll(reason.Error(), "\n", "; ")))
 	}
 	return conns[chosen], nil
 }
@@ -77,7 +77,7 @@ func connectOnlyHost(ctx context.Context, cfg Config, c contexts.Context) (*grpc
 		return conn, nil
 	}
 	if _, err := checkMember(ctx, conn, c, c.Hosts[0]); err != nil {
-		fmt.Fprintf(cfg.notices(), "Warning: %s; %s, or run \"muster context update --endpoint URL %s\"\n", err, errOtherManager, c.Name)
+		fmt.Fprintf(cfg.notices(), "muster: warning: %s; %s, or run \"muster context update --endpoint URL %s\"\n", err, errOtherManager, c.Name)
 	}
 	return conn, nil
 }

@@ -117,3 +117,18 @@ func TestInvalidNamesAreRejected(t *testing.T) {
 		}
 	}
 }
+
+// Earlier releases reject a context whose field "hosts" has several ssh hosts.
+func TestSeveralSSHHostsAreStoredCompatibly(t *testing.T) {
+	c, err := Parse([]byte(`{"hosts":["ssh://a","ssh://b"]}`))
+	if err != nil {
+		t.Fatal(err)
+	}
+	data, _ := c.Marshal()
+	if got, want := strings.Join(strings.Fields(string(data)), ""), `{"hosts":["ssh://a"],"fallbackHosts":["ssh://b"]}`; got != want {
+		t.Errorf("stored as %s, want %s", got, want)
+	}
+	if c, err = Parse(data); err != nil || fmt.Sprint(c.Hosts) != "[ssh://a ssh://b]" {
+		t.Errorf("read back as %v, %v", c.Hosts, err)
+	}
+}

@@ -1,0 +1,96 @@
+package integration_test
+
+import (
+	"context"
+	"net/netip"
+	"testing"
+	"time"
+
+	"github.com/muster/muster/integration/cluster"
+)
+
+// nodesOfReplicas returns the number of nodes that run a serving task of the service.
+func nodesOfReplicas(c *cluster.Cluster, service string) int {
+	nodes := make(map[string]bool)
+	for _, t := range c.Serving(service) {
+		nodes[t.GetNodeId()] = true
+	}
+	return len(nodes)
+}
+
+func TestReplicasAreSpreadAfterAColdStart(t *testing.T) {
+	cluster.Run(t, cluster.Config{Managers: 1, Workers: 3}, func(_ context.Context, c *cluster.Cluster) {
+		operator{c}.awaitSessions(time.Minute, "w1", "w2", "w3")
+		c.CreateService("web", 3)
+		c.Eventually("three tasks", func() bool { return nodesOfReplicas(c, "web") == 3 })
+		for _, name := range []string{"w1", "w2", "w3", "m1"} {
+			_ = c.Nodes[name].ShutDown(15 * time.Second) // the last tasks have no node to move to
+		}
+		for _, name := range []string{"m1", "w1", "w2", "w3"} {
+			c.Restart(c.Nodes[name])
+			time.Sleep(4 * time.Second)
+		}
+		c.Eventually("a task on each of three nodes", func() bool { return nodesOfReplicas(c, "web") == 3 })
+	})
+}
+
+func TestReplicasOnOneNodeAreReportedOrRebalanced(t *testing.T) {
+	cluster.Run(t, cluster.Config{Managers: 1, Workers: 2}, func(_ context.Context, c *cluster.Cluster) {
+		o, m1, w2 := operator{c}, c.Nodes["m1"], c.Nodes["w2"]
+		o.awaitSessions(time.Minute, "w1", "w2")
+		const create = "service create -q --replicas 2 --constraint node.role==worker "
+		o.run(m1, create+"--name bad --label muster.rebalance=yes nginx", 2, "use auto or off")
+		o.run(m1, create+"--name manual nginx", 0, "")
+		o.run(m1, create+"--name auto --label muster.rebalance=auto nginx", 0, "")
+		c.PowerOff(w2)
+		time.Sleep(time.Minute)
+		o.run(m1, create+"--name files --mount type=bind,src=/srv/files,dst=/d nginx", 0, "")
+		c.Restart(w2)
+		time.Sleep(45 * time.Second)
+		o.keepFindings(time.Minute, "")
+		time.Sleep(30 * time.Second)
+		o.awaitFindings("replicas-on-one-node:manual")
+		o.run(m1, "findings", 0, "muster service rebalance manual")
+		o.run(m1, "service rebalance manual", 0, "1 of 1 tasks moved")
+		o.awaitFindings("")
+		if auto, files := nodesOfReplicas(c, "auto"), nodesOfReplicas(c, "files"); auto != 2 || files != 1 {
+			t.Errorf("auto runs on %d nodes and files on %d, want 2 and 1", auto, files)
+		}
+	})
+}
+
+func TestUpdateOfAServiceThatRepelsItself(t *testing.T) {
+	cluster.Run(t, cluster.Config{Managers: 1, Workers: 2}, func(_ context.Context, c *cluster.Cluster) {
+		o, m1 := operator{c}, c.Nodes["m1"]
+		o.awaitSessions(time.Minute, "w1", "w2")
+		o.run(m1, "service create -q --name web --replicas 2 --constraint node.role==worker --affinity service!=web,required nginx", 0, "")
+		for _, order := range []string{"start-first", "stop-first"} {
+			o.run(m1, "service update -q --timeout 2m --force --update-order "+order+" web", 0, "")
+			if got := nodesOfReplicas(c, "web"); got != 2 {
+				t.Errorf("%s: web runs on %d nodes, want 2", order, got)
+			}
+		}
+		// No task stops for a replacement that another rule keeps from every node.
+		o.run(m1, "service update -d --affinity-add service==absent,required web", 0, "")
+		time.Sleep(30 * time.Second)
+		o.run(m1, "service explain web", 0, "the required affinity to service absent")
+		if got := len(c.Serving("web")); got != 2 {
+			t.Errorf("%d tasks serve, want 2", got)
+		}
+	})
+}
+
+func TestSSHLabelFollowsTheAddress(t *testing.T) {
+	cluster.Run(t, cluster.Config{Managers: 1, Workers: 1}, func(_ context.Context, c *cluster.Cluster) {
+		o, w1 := operator{c}, c.Nodes["w1"]
+		o.awaitSessions(time.Minute, "w1")
+		old := netip.MustParseAddrPort(w1.ControlAddr()).Addr()
+		moved := old.Next().Next().Next()
+		o.run(c.Nodes["m1"], "node update --label-add muster.ssh=admin/"+old.String()+":2222 w1", 0, "")
+		w1.Readdress(moved)
+		c.Eventually("the label to have the new address", func() bool {
+			n, _ := c.State().Node(w1.ID)
+			return n.GetSpec().GetLabels()["muster.ssh"] == "admin/"+moved.String()+":2222"
+		})
+	})
+}

@@ -49,7 +49,7 @@ func TestRelayForSSH(t *testing.T) {
 func TestSSHContextSelectsAManager(t *testing.T) {
 	const active, manager = nodepb.GetStatusResponse_STATE_ACTIVE, clusterpb.NodeRole_NODE_ROLE_MANAGER
 	dir := t.TempDir()
-	script := fmt.Sprintf("#!/bin/sh\nuntil [ $1 = -- ]; do shift; done\nRELAY_SOCKET=%s/$2 exec %s -test.run=TestRelayForSSH", dir, os.Args[0])
+	script := fmt.Sprintf("#!/bin/sh\ncase $* in *-G*) exit 1; esac\nuntil [ $1 = -- ]; do shift; done\nRELAY_SOCKET=%s/$2 exec %s -test.run=TestRelayForSSH", dir, os.Args[0])
 	if err := os.WriteFile(filepath.Join(dir, "ssh"), []byte(script), 0o700); err != nil {
 		t.Fatal(err)
 	}

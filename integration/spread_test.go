@@ -81,16 +81,14 @@ func TestUpdateOfAServiceThatRepelsItself(t *testing.T) {
 }
 
 func TestSSHLabelFollowsTheAddress(t *testing.T) {
-	cluster.Run(t, cluster.Config{Managers: 1, Workers: 1}, func(_ context.Context, c *cluster.Cluster) {
-		o, w1 := operator{c}, c.Nodes["w1"]
-		o.awaitSessions(time.Minute, "w1")
-		old := netip.MustParseAddrPort(w1.ControlAddr()).Addr()
-		moved := old.Next().Next().Next()
-		o.run(c.Nodes["m1"], "node update --label-add muster.ssh=admin/"+old.String()+":2222 w1", 0, "")
-		w1.Readdress(moved)
+	cluster.Run(t, cluster.Config{Managers: 3}, func(_ context.Context, c *cluster.Cluster) {
+		o, m3 := operator{c}, c.Nodes["m3"]
+		old := netip.MustParseAddrPort(m3.ControlAddr()).Addr()
+		o.run(c.Nodes["m1"], "node update --label-add muster.ssh=admin/"+old.String()+":2222 m3", 0, "")
+		m3.Readdress(elsewhere)
 		c.Eventually("the label to have the new address", func() bool {
-			n, _ := c.State().Node(w1.ID)
-			return n.GetSpec().GetLabels()["muster.ssh"] == "admin/"+moved.String()+":2222"
+			n, _ := c.State().Node(m3.ID)
+			return n.GetSpec().GetLabels()["muster.ssh"] == "admin/"+elsewhere.String()+":2222"
 		})
 	})
 }

@@ -40,14 +40,20 @@ func newColdStart(s *state.State, elected time.Time) coldStart {
 			stopped = since
 		}
 	}
-	start, hasManager := coldStart{until: elected.Add(bootWait)}, false
+	// A manager without tasks stops before its shutdown is recorded. Pending tasks then distinguish it from a restart of
+	// its daemon.
+	start, isShutdown := coldStart{until: elected.Add(bootWait)}, false
+	for range s.UnassignedTasks() {
+		isShutdown = true
+		break
+	}
 	for n := range s.Nodes() {
 		if n.GetDescription().GetStopping() && stopped.Sub(n.GetStatus().GetSince().AsTime()) < shutdownWindow {
 			start.awaited = append(start.awaited, n.GetId())
-			hasManager = hasManager || n.GetRole() == clusterpb.NodeRole_NODE_ROLE_MANAGER
+			isShutdown = isShutdown || n.GetRole() == clusterpb.NodeRole_NODE_ROLE_MANAGER
 		}
 	}
-	if 2*away < managers || !hasManager {
+	if 2*away < managers || !isShutdown {
 		return coldStart{}
 	}
 	return start

@@ -40,6 +40,9 @@ var serviceKinds = []Kind{ //nolint:gochecknoglobals // a constant table
 	{Cause: whypb.Cause_CAUSE_DATA_SPLIT, Title: "data split", Verdict: waiting, Severity: SeverityWarning, Remedies: []string{
 		"Keep the tasks on the node with the right data, or accept separate data with the service label muster.allow-split=true.",
 	}},
+	{Cause: whypb.Cause_CAUSE_REPLICAS_ON_ONE_NODE, Title: "replicas on one node", Verdict: waiting, Severity: SeverityWarning, Remedies: []string{
+		"Rebalance the service. Its label muster.rebalance=auto does that whenever a node returns, and muster.rebalance=off accepts the risk.",
+	}},
 	{Cause: whypb.Cause_CAUSE_NOT_PLACED, Title: "not placed", Severity: SeverityError, Delay: time.Minute, Remedies: []string{
 		"See how the scheduler rates each node: muster service explain {service}",
 	}},

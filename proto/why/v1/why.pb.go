@@ -255,6 +255,7 @@ const (
 	Cause_CAUSE_BACKUP_DESTINATION_SHARED  Cause = 236
 	Cause_CAUSE_BACKUP_MISSING             Cause = 237
 	Cause_CAUSE_DATA_SPLIT                 Cause = 270
+	Cause_CAUSE_REPLICAS_ON_ONE_NODE       Cause = 580
 	Cause_CAUSE_VOLUME_BACKUP_SHRUNK       Cause = 263
 	Cause_CAUSE_BACKUP_TEST_FAILED         Cause = 345
 	Cause_CAUSE_BACKUP_TEST_BLOCKED        Cause = 346
@@ -372,6 +373,7 @@ var (
 		236: "CAUSE_BACKUP_DESTINATION_SHARED",
 		237: "CAUSE_BACKUP_MISSING",
 		270: "CAUSE_DATA_SPLIT",
+		580: "CAUSE_REPLICAS_ON_ONE_NODE",
 		263: "CAUSE_VOLUME_BACKUP_SHRUNK",
 		345: "CAUSE_BACKUP_TEST_FAILED",
 		346: "CAUSE_BACKUP_TEST_BLOCKED",
@@ -486,6 +488,7 @@ var (
 		"CAUSE_BACKUP_DESTINATION_SHARED":  236,
 		"CAUSE_BACKUP_MISSING":             237,
 		"CAUSE_DATA_SPLIT":                 270,
+		"CAUSE_REPLICAS_ON_ONE_NODE":       580,
 		"CAUSE_VOLUME_BACKUP_SHRUNK":       263,
 		"CAUSE_BACKUP_TEST_FAILED":         345,
 		"CAUSE_BACKUP_TEST_BLOCKED":        346,
@@ -771,7 +774,7 @@ const file_why_v1_why_proto_rawDesc = "" +
 	"\n" +
 	"VERDICT_OK\x10\x01\x12\x13\n" +
 	"\x0fVERDICT_WAITING\x10\x02\x12\x12\n" +
-	"\x0eVERDICT_BROKEN\x10\x03*\xc6\x17\n" +
+	"\x0eVERDICT_BROKEN\x10\x03*\xe7\x17\n" +
 	"\x05Cause\x12\x15\n" +
 	"\x11CAUSE_UNSPECIFIED\x10\x00\x12\x0e\n" +
 	"\n" +
@@ -879,6 +882,7 @@ const file_why_v1_why_proto_rawDesc = "" +
 	"\x1fCAUSE_BACKUP_DESTINATION_SHARED\x10\xec\x01\x12\x19\n" +
 	"\x14CAUSE_BACKUP_MISSING\x10\xed\x01\x12\x15\n" +
 	"\x10CAUSE_DATA_SPLIT\x10\x8e\x02\x12\x1f\n" +
+	"\x1aCAUSE_REPLICAS_ON_ONE_NODE\x10\xc4\x04\x12\x1f\n" +
 	"\x1aCAUSE_VOLUME_BACKUP_SHRUNK\x10\x87\x02\x12\x1d\n" +
 	"\x18CAUSE_BACKUP_TEST_FAILED\x10\xd9\x02\x12\x1e\n" +
 	"\x19CAUSE_BACKUP_TEST_BLOCKED\x10\xda\x02\x12\x19\n" +

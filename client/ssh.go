@@ -6,8 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"slices"
-	"strings"
 	"sync/atomic"
 
 	"google.golang.org/grpc"
@@ -30,39 +28,31 @@ func connectSSH(ctx context.Context, cfg Config, c contexts.Context) (*grpc.Clie
 		return connectOnlyHost(ctx, cfg, c)
 	}
 	var (
-		errs  []error
-		conns []*grpc.ClientConn // to the hosts that may be in the cluster
-		hosts []endpoint.Endpoint
+		errs []error
+		best *grpc.ClientConn
+		used endpoint.Endpoint
 	)
-	chosen := 0
-	for i, to := range c.Hosts {
-		conn, err := dialSSH(ctx, cfg, to, i < len(c.Hosts)-1)
+	for i, isManager := 0, false; i < len(c.Hosts) && !isManager; i++ {
+		conn, err := dialSSH(ctx, cfg, c.Hosts[i], i < len(c.Hosts)-1)
 		if err != nil {
 			errs = append(errs, err)
 			continue
 		}
-		isManager, err := checkMember(ctx, conn, c, to)
-		if err != nil {
-			errs = append(errs, errors.Join(err, conn.Close()))
-			continue
+		if isManager, err = checkMember(ctx, conn, c, c.Hosts[i]); isManager || err == nil && best == nil {
+			best, conn, used = conn, best, c.Hosts[i]
 		}
-		conns, hosts = append(conns, conn), append(hosts, to)
-		if isManager {
-			chosen = len(conns) - 1
-			break
+		if errs = append(errs, err); conn != nil {
+			conn.Close()
 		}
 	}
-	if len(conns) == 0 {
+	if best == nil {
 		return nil, errors.Join(append(errs, errOtherManager)...)
 	}
-	for _, unused := range slices.Concat(conns[:chosen], conns[chosen+1:]) {
-		unused.Close()
+	if used != c.Hosts[0] {
+		reason := cmp.Or(errs[0], fmt.Errorf("%s is not a working manager", c.Hosts[0]))
+		fmt.Fprintf(cfg.notices(), "muster: using %s: %s\n", used, text.Printable(errtext.Line(reason)))
 	}
-	if hosts[chosen] != c.Hosts[0] {
-		reason := cmp.Or(errors.Join(errs...), fmt.Errorf("%s is not a working manager", c.Hosts[0]))
-		fmt.Fprintf(cfg.notices(), "muster: using %s: %s\n", hosts[chosen], text.Printable(strings.ReplaceAll(reason.Error(), "\n", "; ")))
-	}
-	return conns[chosen], nil
+	return best, nil
 }
 
 var errOtherManager = errors.New("if the cluster has another manager, use -H ssh://USER@OTHER-MANAGER")

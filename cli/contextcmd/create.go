@@ -9,7 +9,6 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/muster/muster/cli/command"
-	"github.com/muster/muster/cli/internal/provision"
 	"github.com/muster/muster/client/contexts"
 	"github.com/muster/muster/client/endpoint"
 	"github.com/muster/muster/convert/flags"
@@ -133,17 +132,13 @@ func refresh(ctx context.Context, env *command.Env, c *contexts.Context, parts c
 	if !parts.ca && !parts.hosts {
 		return nil
 	}
-	isSSH := c.Hosts[0].Scheme == endpoint.SSH
-	if !c.IsTCP() && (parts.ca || !isSSH) {
-		return command.Misusef("context %s points to %s: only a context with tcp:// hosts, or the endpoints of one with ssh:// hosts, can be refreshed", c.Name, c.Hosts[0])
+	if !c.IsTCP() {
+		return command.Misusef("context %s points to %s: only a context with tcp:// hosts can be refreshed", c.Name, c.Hosts[0])
 	}
 	conn, err := command.Connect(ctx, env, *c)
 	if err != nil {
 		return err
 	}
 	defer conn.Close()
-	if isSSH {
-		return provision.RefreshContext(ctx, conn, c)
-	}
 	return parts.fetch(ctx, conn, c)
 }

@@ -28,3 +28,18 @@ func New(env *command.Env) *cobra.Command {
 		upgrade.New(env),
 	)
 }
+
+// onFirstHost keeps a command that changes one host from falling back to another ssh host of the context. Otherwise
+// "swarm leave" for a host that is down would remove a healthy manager.
+func onFirstHost(env *command.Env, cmd *cobra.Command) *cobra.Command {
+	run := cmd.RunE
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		// With a host as its argument, "swarm init" does not use the context.
+		usesContext := cmd.Name() != "init" || len(args) == 0
+		if c, err := env.Selected(); err == nil && usesContext && !c.IsTCP() && len(c.Hosts) > 1 {
+			env.Host, env.Context = c.Hosts[0].String(), ""
+		}
+		return run(cmd, args)
+	}
+	return cmd
+}

@@ -1,7 +1,6 @@
 package scheduler
 
 import (
-	"iter"
 	"time"
 
 	"github.com/muster/muster/internal/task/spreading"
@@ -55,26 +54,20 @@ func steadyReplicas(s *state.State, svc *clusterpb.Service) (serving []*clusterp
 	return serving
 }
 
-// Crowding is a service whose replicas all run on one node, although a rebalance would move some.
-type Crowding struct {
-	Service *clusterpb.Service
-	Node    *clusterpb.Node
-}
-
-// Crowded yields the services that have been crowded for a while, except those whose label accepts that.
-func Crowded(s *state.State, now time.Time) iter.Seq[Crowding] {
-	return func(yield func(Crowding) bool) {
-		planned := 0
-		for svc := range s.Services() {
-			n := onlyNode(s, svc, now.Add(-crowdingDelay))
-			if n == nil || spreading.Of(svc.GetSpec()) == spreading.Off || !hasAlternative(s, svc, n, now.Add(-crowdingDelay)) {
-				continue
-			}
-			if planned++; planned > maxCrowded || len(SpreadingMoves(s, svc, 1, now)) > 0 && !yield(Crowding{svc, n}) {
-				return
-			}
+// Crowded returns the services whose replicas have all run on one node for a while, although a rebalance would move
+// some. It maps each to that node, and omits those whose label accepts the risk.
+func Crowded(s *state.State, now time.Time) map[*clusterpb.Service]*clusterpb.Node {
+	crowded, planned, since := make(map[*clusterpb.Service]*clusterpb.Node), 0, now.Add(-crowdingDelay)
+	for svc := range s.Services() {
+		n := onlyNode(s, svc, since)
+		if n == nil || planned == maxCrowded || spreading.Of(svc.GetSpec()) == spreading.Off || !hasAlternative(s, svc, n, since) {
+			continue
+		}
+		if planned++; len(SpreadingMoves(s, svc, 1, now)) > 0 {
+			crowded[svc] = n
 		}
 	}
+	return crowded
 }
 
 // onlyNode returns the node that has run all replicas since the given time, or nil.

@@ -1,7 +1,6 @@
 package scheduler
 
 import (
-	"slices"
 	"testing"
 	"time"
 
@@ -32,10 +31,10 @@ func TestCrowded(t *testing.T) {
 				s.Task, s.Labels, s.GetReplicated().Replicas = tt.spec, map[string]string{spreading.Label: tt.label}, 2
 			})
 			addTasks(t, w, "web", tt.tasks, tt.spec)
-			if early := slices.Collect(Crowded(w.State, w.Now.Add(crowdingDelay-time.Second))); len(early) > 0 {
+			if early := Crowded(w.State, w.Now.Add(crowdingDelay-time.Second)); len(early) > 0 {
 				t.Error("crowded before the delay has passed")
 			}
-			if got := slices.Collect(Crowded(w.State, w.Now.Add(crowdingDelay))); len(got) > 0 != tt.want {
+			if got := Crowded(w.State, w.Now.Add(crowdingDelay)); len(got) > 0 != tt.want {
 				t.Errorf("got %v, want crowded: %t", got, tt.want)
 			}
 		})

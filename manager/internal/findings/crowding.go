@@ -14,11 +14,11 @@ import (
 
 // crowdingFindings reports the services that would lose all replicas with one node.
 func crowdingFindings(st *state.State, now time.Time) (found []*clusterpb.Finding) {
-	for c := range scheduler.Crowded(st, now) {
-		name := c.Service.GetSpec().GetName()
-		subject := &clusterpb.FindingSubject{Kind: clusterpb.FindingSubject_KIND_SERVICE, Id: c.Service.GetId(), Name: name}
+	for svc, n := range scheduler.Crowded(st, now) {
+		name := svc.GetSpec().GetName()
+		subject := &clusterpb.FindingSubject{Kind: clusterpb.FindingSubject_KIND_SERVICE, Id: svc.GetId(), Name: name}
 		f := judge.NewFinding(subject, whypb.Cause_CAUSE_REPLICAS_ON_ONE_NODE,
-			fmt.Sprintf("all replicas of service %s run on node %s, although another node could run some", name, lifecycle.NodeName(c.Node)))
+			fmt.Sprintf("all replicas of service %s run on node %s, although another node could run some", name, lifecycle.NodeName(n)))
 		f.Commands = []string{"muster service rebalance " + name}
 		found = append(found, f)
 	}

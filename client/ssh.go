@@ -15,7 +15,6 @@ import (
 	"github.com/muster/muster/client/endpoint"
 	"github.com/muster/muster/internal/errtext"
 	"github.com/muster/muster/internal/sshconn"
-	"github.com/muster/muster/internal/text"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	nodepb "github.com/muster/muster/proto/node/v1"
 )
@@ -50,7 +49,7 @@ func connectSSH(ctx context.Context, cfg Config, c contexts.Context) (*grpc.Clie
 	}
 	if used != c.Hosts[0] {
 		reason := cmp.Or(errs[0], fmt.Errorf("%s is not a working manager", c.Hosts[0]))
-		fmt.Fprintf(cfg.notices(), "muster: using %s: %s\n", used, text.Printable(errtext.Line(reason)))
+		fmt.Fprintf(cfg.notices(), "muster: using %s: %s\n", used, errtext.Line(reason))
 	}
 	return best, nil
 }

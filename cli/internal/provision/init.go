@@ -119,7 +119,7 @@ func (i initializer) create(ctx context.Context, h *host) error {
 	store := i.env.Contexts()
 	c, _ := store.Get(i.init.Context) // keep the description of an existing context
 	others := c.Hosts[min(1, len(c.Hosts)):]
-	if c.Cluster != h.facts.clusterID {
+	if c.Cluster != "" && c.Cluster != h.facts.clusterID {
 		if len(others) > 0 {
 			i.env.Warn(fmt.Sprintf("context %s no longer lists the managers of its previous cluster: %s", c.Name, others))
 		}

@@ -166,15 +166,11 @@ func accountOf(n *clusterpb.Node, user string) (sshconn.Target, error) {
 
 // logInToMember is like logIn, and checks that the account leads to the expected node.
 func (p *provisioner) logInToMember(ctx context.Context, h *host) error {
-	hint := ""
-	if h.advertised != h.target.Host {
-		hint = "; the node's address is " + h.advertised
-	}
 	if err := p.logIn(ctx, h); err != nil {
-		return fmt.Errorf("%w; --ssh-user or the node label %s=USER/HOST selects another account%s", err, label, hint)
+		return fmt.Errorf("%w; --ssh-user or the node label %s=USER/HOST selects another account (the node advertises %s)", err, label, h.advertised)
 	}
 	if h.facts.nodeID != h.nodeID {
-		return fmt.Errorf("the host does not run node %s: correct that node's label %s=USER/HOST%s", h.nodeID, label, hint)
+		return fmt.Errorf("the host does not run node %s: correct that node's label %s=USER/HOST (the node advertises %s)", h.nodeID, label, h.advertised)
 	}
 	return nil
 }

@@ -48,9 +48,8 @@ type host struct {
 	// daemon replaces the shell for the last steps.
 	daemon *grpc.ClientConn
 	// nodeID is set once the host is known to be in the cluster.
-	nodeID string
-	// advertised is the address of an existing member.
-	advertised string
+	nodeID     string
+	advertised string // the address of an existing member
 	err        error
 }
 

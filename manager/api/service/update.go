@@ -1,6 +1,7 @@
 package service
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -107,10 +108,7 @@ func Settle(st *state.State, svc *clusterpb.Service, want *clusterpb.ServiceSpec
 	if err := nameNetworks(st, want); err != nil {
 		return err
 	}
-	if err := spec.ValidateService(want); err != nil {
-		return err
-	}
-	if err := spreading.Validate(want); err != nil {
+	if err := cmp.Or(spec.ValidateService(want), spreading.Validate(want)); err != nil {
 		return err
 	}
 	if err := checkDependencies(st, want); err != nil {

@@ -26,3 +26,15 @@ func TestNewPlacementKeysNeedAFinalizedUpgrade(t *testing.T) {
 		}
 	})
 }
+
+func TestRequiredAffinityNeedsAFinalizedUpgrade(t *testing.T) {
+	withData(t, 1, func(o volumeOperator) {
+		o.StopGracefully(o.Nodes["m1"])
+		cluster.FoundedWithFormat(o.Nodes["m1"], format.Fourth)
+		o.Restart(o.Nodes["m1"])
+		o.awaitSessions(time.Minute, "w1", "w2")
+		const create = "service create --detach --name web --affinity service!=web,required app:1"
+		o.runWithInput("m1", "", create, 1, "needs state format 5")
+		o.do("swarm upgrade --finalize", create)
+	})
+}

@@ -34,7 +34,7 @@ func fenceArmed(o *objects, name string) (armed bool, obstacle string) {
 	target, _ := o.nodes.get(v.GetStandby().GetTarget())
 	epoch := o.cluster.one().GetRecovery().GetEpoch()
 	fence := lease.Report(v, source, epoch)
-	return fence != nil && fence.GetObstacle() == "" && source != target && lease.Report(v, target, epoch) != nil, fence.GetObstacle()
+	return fence != nil && fence.GetObstacle() == "" && lease.Report(v, target, epoch) != nil, fence.GetObstacle()
 }
 
 // standbyWarnings names the standbys that can replace the volumes of a node, and the standbys that are lost with it.

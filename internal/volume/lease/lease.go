@@ -11,8 +11,14 @@ import (
 	"github.com/muster/muster/proto/spec"
 )
 
-// Of returns the duration of a volume's lease, or 0 if it has none.
-func Of(v *clusterpb.Volume) time.Duration { return v.GetStandby().GetLease().AsDuration() }
+// Of returns the duration of a volume's lease, or 0 if it has none. An order without a second node has none, because the
+// writers would depend on the managers alone.
+func Of(v *clusterpb.Volume) time.Duration {
+	if order := v.GetStandby(); order.GetTarget() != "" && order.GetTarget() != order.GetSource() {
+		return order.GetLease().AsDuration()
+	}
+	return 0
+}
 
 // NextVersion returns Volume.lease_version after the log entry with the given index has replaced the old order.
 func NextVersion(v *clusterpb.Volume, old *clusterpb.VolumeStandby, index uint64) uint64 {

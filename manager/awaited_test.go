@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/muster/muster/internal/volume/lease/grant"
 	"github.com/muster/muster/manager/control/controltest"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	raftpb "github.com/muster/muster/proto/raft/v1"
@@ -23,7 +24,7 @@ func TestNodesThatNeverConnect(t *testing.T) {
 	}
 	put("worker", clusterpb.NodeRole_NODE_ROLE_WORKER)
 	put("manager", clusterpb.NodeRole_NODE_ROLE_MANAGER) // must not be removed, because it may be a voter
-	leaderControllers := controllers(w.State)
+	leaderControllers := controllers(w.State, grant.NewLedger())
 	start := time.Now()
 	late := start.Add(20 * time.Minute)
 	for _, tt := range []struct {

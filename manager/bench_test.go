@@ -13,6 +13,7 @@ import (
 	"github.com/muster/muster/dispatcher"
 	"github.com/muster/muster/dispatcher/agent"
 	"github.com/muster/muster/dispatcher/dispatchertest"
+	"github.com/muster/muster/internal/volume/lease/grant"
 	"github.com/muster/muster/manager/control"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
@@ -61,7 +62,7 @@ func hollowCluster(b *testing.B, nodes int) (store *raftstore.Store, stop func()
 	d := dispatcher.New(dispatcher.Config{Store: store, Leader: (&director{election: store}).remoteLeaderAddr, Log: log})
 	ctx, cancel := context.WithCancel(b.Context())
 	var g errgroup.Group
-	g.Go(func() error { return control.Run(ctx, store, log, controllers(store.State())...) })
+	g.Go(func() error { return control.Run(ctx, store, log, controllers(store.State(), grant.NewLedger())...) })
 	g.Go(func() error { return d.Lead(ctx) })
 	g.Go(func() error {
 		return network.Serve(ctx, "m1", func(s *grpc.Server) { dispatchpb.RegisterDispatcherServiceServer(s, d) })

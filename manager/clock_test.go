@@ -6,6 +6,7 @@ import (
 
 	"google.golang.org/protobuf/types/known/durationpb"
 
+	"github.com/muster/muster/internal/volume/lease/grant"
 	"github.com/muster/muster/manager/control"
 	"github.com/muster/muster/manager/control/controltest"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -25,7 +26,7 @@ type twoLeaders struct {
 
 func newClusterWithFastClock(t *testing.T) *twoLeaders {
 	t.Helper()
-	w := &twoLeaders{World: controltest.New(t), t: t, controllers: controllers(state.NewState())}
+	w := &twoLeaders{World: controltest.New(t), t: t, controllers: controllers(state.NewState(), grant.NewLedger())}
 	w.Now = time.Now().Add(24 * time.Hour)
 	w.Apply(state.CreateCluster(&raftpb.CreateCluster{Id: "c", GossipKeys: [][]byte{[]byte("a"), []byte("b")}}))
 	w.AddNode("n1")
@@ -35,7 +36,7 @@ func newClusterWithFastClock(t *testing.T) *twoLeaders {
 
 // correctClock switches to a new leader with a correct clock.
 func (w *twoLeaders) correctClock() {
-	w.controllers = controllers(w.State)
+	w.controllers = controllers(w.State, grant.NewLedger())
 	w.Now = time.Now()
 }
 

@@ -6,6 +6,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/muster/muster/internal/volume/lease/grant"
 	"github.com/muster/muster/manager/ca"
 	"github.com/muster/muster/manager/clock"
 	"github.com/muster/muster/manager/control"
@@ -38,7 +39,7 @@ import (
 // behavior. They run in turn in this order. Each sees a state that includes the previous
 // controller's proposals, so a new service is placed in one round. Correctness does not depend on
 // the order, except that the clock must come first.
-func controllers(s *state.State) []*control.Controller {
+func controllers(s *state.State, grants *grant.Ledger) []*control.Controller {
 	return []*control.Controller{
 		clock.Controller(),                       // sets the clock back if the previous leader's clock was ahead
 		runs.Controller(),                        // starts and finishes job runs
@@ -47,7 +48,7 @@ func controllers(s *state.State) []*control.Controller {
 		restart.Controller(),                     // starts replacements when they are due
 		enforce.Controller(id.New),               // moves tasks off nodes that have lost resources
 		rebalance.Controller(id.New),             // moves tasks to less loaded nodes
-		volumes.Controller(),                     // moves volumes; stops the tasks of moving or draining volumes
+		volumes.ControllerWith(grants),           // moves volumes; stops the tasks of moving or draining volumes
 		scheduler.ControllerSince(s, time.Now()), // places tasks and assigns their addresses
 		standby.Controller(),                     // orders nodes to keep standbys of volumes
 		reaper.Controller(),                      // deletes old task history
@@ -66,7 +67,8 @@ func (m *Manager) runAsLeader(term context.Context) error {
 	// The node's context carries the values of the call with which the node joined the cluster. Events must not
 	// attribute the leader's actions to that caller.
 	term = call.NewContext(term, call.Principal{Kind: call.Anonymous})
-	running := controllers(m.cfg.Store.State())
+	m.grants.Reset()
+	running := controllers(m.cfg.Store.State(), m.grants)
 	m.running.Store(&running)
 	g, term := errgroup.WithContext(term)
 	g.Go(func() error { return control.Run(term, m.cfg.Store, m.cfg.Log, running...) })

@@ -14,6 +14,7 @@ import (
 
 	"github.com/muster/muster/dispatcher"
 	"github.com/muster/muster/dispatcher/plan"
+	"github.com/muster/muster/internal/volume/lease/grant"
 	"github.com/muster/muster/internal/wait"
 	"github.com/muster/muster/manager/api"
 	"github.com/muster/muster/manager/api/backup"
@@ -59,6 +60,7 @@ import (
 	kubepb "github.com/muster/muster/proto/kube/v1"
 	logspb "github.com/muster/muster/proto/logs/v1"
 	memberpb "github.com/muster/muster/proto/member/v1"
+	nodepb "github.com/muster/muster/proto/node/v1"
 	oidcpb "github.com/muster/muster/proto/oidc/v1"
 	quorumpb "github.com/muster/muster/proto/quorum/v1"
 	routestatspb "github.com/muster/muster/proto/routestats/v1"
@@ -113,6 +115,7 @@ type Manager struct {
 	notifier      *notify.Notifier
 	restores      *restore.Restorer
 	backupTests   *testrun.Tester
+	grants        *grant.Ledger
 	roles         *membership.Reconciler
 	inside        *forward.Inside // the leader-only services
 	director      director
@@ -142,6 +145,7 @@ func New(cfg Config) (*Manager, error) {
 		Store: cfg.Store, Cluster: m.backups, Self: cfg.Store.ID(), Node: cfg.Node, Log: cfg.Log.With("part", "backups"),
 	})
 	m.findings = findings.New(cfg.Store.State, cfg.Diagnoser)
+	m.grants = grant.NewLedger()
 	m.proxies = routetraffic.NewNodes(cfg.Node)
 	m.findings.Proxies = m.proxies
 	m.notifier = notify.New(notify.Config{Store: cfg.Store, Connect: cfg.Connect, Log: cfg.Log.With("part", "notify")})
@@ -190,6 +194,10 @@ func (m *Manager) register(s grpc.ServiceRegistrar) {
 	logspb.RegisterLogsServiceServer(s, m.broker)
 	capb.RegisterCAServiceServer(s, ca.NewService(caState{m.cfg.Store}, m.cfg.ExternalCA, m.cfg.Log.With("part", "ca")))
 	dispatchpb.RegisterInventoryServiceServer(s, &dispatcher.Inventory{Store: m.cfg.Store, Driver: secretdriver.In(m.cfg.PluginDir).Get, ScratchTasks: m.backupTests.TasksOn})
+	nodepb.RegisterLeaderLeaseServiceServer(s, grant.Server{Ledger: m.grants, Volume: func(name string) *clusterpb.Volume {
+		v, _ := m.cfg.Store.State().Volume(name)
+		return v
+	}})
 	dispatchpb.RegisterEndpointServiceServer(s, &network.Endpoints{Store: m.cfg.Store})
 	kubepb.RegisterVolatileServiceServer(s, &kubeapi.VolatileServer{Store: m.cfg.Store})
 	kubepb.RegisterTokenServiceServer(s, tokens.Server{Store: m.cfg.Store})

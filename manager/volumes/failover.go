@@ -59,3 +59,14 @@ func (m move) nextPhase() clusterpb.VolumeMove_Phase {
 func (m move) awaitsContainers(v *clusterpb.Volume, n *clusterpb.Node) bool {
 	return m.GetFailover() && n != nil && !lifecycle.Down(n) && volume.Transfer(v, n).GetFinished() < volume.Stopping
 }
+
+// leaseLeft returns how long an automatic failover must stay in Stopping for the leader's grants. The target waits for
+// its own grants before it reports that phase.
+func (m move) leaseLeft(remaining func(*clusterpb.Volume) time.Duration) (left time.Duration) {
+	if m.GetPhase() == volume.Stopping {
+		for _, v := range m.volumes {
+			left = max(left, remaining(v))
+		}
+	}
+	return left
+}

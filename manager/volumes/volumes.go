@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/muster/muster/internal/volume/lease/grant"
 	"github.com/muster/muster/manager/control"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/lifecycle"
@@ -25,12 +26,17 @@ import (
 const onlyKey = "volumes"
 
 // Controller returns the controller of volumes.
-func Controller() *control.Controller {
+func Controller() *control.Controller { return ControllerWith(grant.NewLedger()) }
+
+// ControllerWith is like [Controller], for a leader that grants leases. Automatic failovers wait for its grants.
+func ControllerWith(grants *grant.Ledger) *control.Controller {
 	return &control.Controller{
 		Name:   "volumes",
 		Keys:   func(*state.State) []string { return []string{onlyKey} },
 		KeysOf: keysOf,
-		Plan:   plan,
+		Plan: func(s *state.State, _ string, now time.Time) ([]*raftpb.Change, time.Duration) {
+			return plan(s, grants.Remaining, now)
+		},
 	}
 }
 
@@ -45,7 +51,7 @@ func keysOf(s *state.State, ref state.Ref) []string {
 	return []string{onlyKey}
 }
 
-func plan(s *state.State, _ string, now time.Time) (changes []*raftpb.Change, again time.Duration) {
+func plan(s *state.State, remaining func(*clusterpb.Volume) time.Duration, now time.Time) (changes []*raftpb.Change, again time.Duration) {
 	tasks := sync.OnceValue(func() map[string][]*clusterpb.Task { return state.VolumeTasks(s) })
 	moves := make(map[string][]*clusterpb.Volume)
 	for v := range s.Volumes() {
@@ -58,6 +64,8 @@ func plan(s *state.State, _ string, now time.Time) (changes []*raftpb.Change, ag
 		m := newMove(s, moves[moveID], tasks)
 		if reason := m.failure(now); reason != "" {
 			changes = append(changes, state.AdvanceVolumeMove(m.VolumeMove, volume.Failed, reason))
+		} else if left := m.leaseLeft(remaining); left > 0 {
+			again = min(cmp.Or(again, left), left)
 		} else if !slices.ContainsFunc(m.volumes, m.waitsFor) {
 			changes = append(changes, state.AdvanceVolumeMove(m.VolumeMove, m.nextPhase(), ""))
 		} else if left, bounded := m.downtimeLeft(now); bounded {

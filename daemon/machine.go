@@ -58,6 +58,7 @@ func (r *runtime) machine(applied, named func(index uint64)) (*node.Machine, err
 		Run:      func(ctx context.Context) error { return r.runMember(ctx, logs, routes) },
 		Release:  func(ctx context.Context) error { return errors.Join(routes.process.stop(ctx), r.release(ctx, x, logs)) },
 
+		Fence:     ingress.Fence{Plane: plane},
 		Paths:     ingress.MonitorOf(plane),
 		Conflicts: func(ports []ingress.Port) ([]string, error) { return ingress.Conflicts(plane, ports) },
 		MeshSyncs: func() histogram.Counts { return ingress.SyncTimes(plane) },

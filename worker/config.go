@@ -73,6 +73,10 @@ type Config struct {
 	LocateVolume func(want *clusterpb.VolumeSpec) (dir string, actual *clusterpb.VolumeSpec)
 	// VolumeUsers coordinates tasks with the node's standalone containers. It is nil if the node has no volume store.
 	VolumeUsers *volumes.Users
+	// Fence enforces the leases of volumes. It needs VolumeUsers, and DialNode, which connects to another node's control
+	// port. If Fence is nil, the node takes no part in automatic failovers.
+	Fence    Fence
+	DialNode func(nodeID, addr string) (*grpc.ClientConn, error)
 	// Logs reads the logs of the node's tasks. It is nil if the node stores no logs.
 	Logs Logs
 

@@ -62,6 +62,7 @@ func (h *handler) Connected(ctx context.Context, conn grpc.ClientConnInterface) 
 			h.disconnectedAt = time.Now()
 		}
 	})
+	h.leases.session.Store(&conn)
 	h.session.set()
 	if h.inventory.sent.Load() {
 		h.inventory.open.set()
@@ -158,6 +159,7 @@ func (h *handler) Assignments(a *dispatchpb.Assignments) error {
 	if h.inventory.isOpen() {
 		h.volumes.order(a.GetSettings())
 	}
+	h.leases.follow(next)
 	h.tasks.applyAssignments(a.GetTasks(), gone, next.ports, next.ownPorts(h.cfg.Own))
 	if a.GetFull() {
 		h.requeueStatuses(sent)

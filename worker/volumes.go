@@ -37,6 +37,9 @@ type volumeReporter struct {
 	log     *slog.Logger
 	changed func() // called when there is an update to report
 	relist  wait.Signal
+	// fence returns the node's part in a volume's lease, and fenced signals a change of it.
+	fence  func(name string) *clusterpb.VolumeFence
+	fenced wait.Signal
 	// containerWrites is true if the state format lets a standalone volume be reported as written.
 	containerWrites atomic.Bool
 
@@ -52,6 +55,9 @@ func (r *volumeReporter) list() ([]*clusterpb.NodeVolume, error) {
 	}
 	list, err := r.volumes.Held()
 	for _, v := range list {
+		if f := r.fence(v.GetSpec().GetName()); f != nil {
+			v.Fence = f
+		}
 		switch {
 		case !v.GetStandalone():
 		case !r.containerWrites.Load(): // an older manager would mistake the copy's removal for data loss
@@ -85,6 +91,7 @@ func (r *volumeReporter) watch(ctx context.Context) error {
 			return nil
 		case <-r.volumes.Changed():
 		case <-again:
+		case <-r.fenced:
 		case <-r.relist:
 			if list, err := r.list(); err == nil && !slices.ContainsFunc(list, (*clusterpb.NodeVolume).GetStandalone) {
 				continue

@@ -42,6 +42,7 @@ type Worker struct {
 	steering    steering
 	images      *imageReporter
 	volumes     *volumeReporter
+	leases      *leases
 	inventory   *inventoryGate
 	describer   *describer
 	logs        *logPublisher
@@ -86,7 +87,9 @@ func New(cfg Config) (*Worker, error) {
 	}
 	w.reports = report.New(w.due.Notify)
 	w.images = &imageReporter{images: cfg.Images, log: cfg.Log, changed: w.due.Notify}
-	w.volumes = &volumeReporter{volumes: cfg.Volumes, log: cfg.Log, changed: w.due.Notify, relist: wait.NewSignal()}
+	w.volumes = &volumeReporter{volumes: cfg.Volumes, log: cfg.Log, changed: w.due.Notify, relist: wait.NewSignal(), fenced: wait.NewSignal()}
+	w.leases = newLeases(w)
+	w.volumes.fence = w.leases.Report
 	w.volumes.order(w.desired.settings)
 	w.inventory = newInventoryGate(cfg.Provisional)
 	w.describer = &describer{describe: cfg.Describe, conditionsChanged: cfg.Troubles, renewed: cfg.Renewed, log: cfg.Log, changed: w.due.Notify, stopping: newLatch()}
@@ -116,6 +119,7 @@ func (w *Worker) newTasks(saved *state.Saved) *tasks {
 			HostStopping: w.describer.stopping.closed,
 
 			Admit:   w.writers.admit,
+			Fence:   w.leases.admit,
 			Nodes:   func() int { return len(w.currentDesired().peers) + 1 },
 			NodeIP:  func() string { return w.dataAddr },
 			Routed:  func(taskID string) bool { return len(w.currentDesired().routed[taskID]) > 0 },
@@ -192,6 +196,7 @@ func (w *Worker) Run(ctx context.Context) error {
 		l := &liveFiles{executor: x, tasks: w.tasks.snapshots, changed: w.files, renewed: w.cfg.Renewed, nodeIP: w.dataAddr, log: w.cfg.Log}
 		g.Go(func() error { return l.run(ctx) })
 	}
+	g.Go(func() error { return w.leases.Run(ctx) })
 	g.Go(func() error { return w.sweeper.run(ctx) })
 	g.Go(func() error { return w.inventory.whenOpen(ctx, w.images.run) })
 	g.Go(func() error { return w.inventory.whenOpen(ctx, w.images.runStore) })

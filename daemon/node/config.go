@@ -177,6 +177,8 @@ type Machine struct {
 	Tunnels func(ctx context.Context, nodeIDs []string) ([]ingress.Finding, error)
 	// Traffic measures the traffic to task addresses, as [traffic.Meter.Measure] does.
 	Traffic func(ctx context.Context, addrs []netip.Addr) (map[netip.Addr]traffic.Traffic, error)
+	// Fence enforces the leases of volumes; may be nil.
+	Fence worker.Fence
 	// Paths monitors the tunnels; may be nil.
 	Paths worker.Paths
 	// Conflicts checks ports against the node's listening sockets, as [ingress.Conflicts] does; may be nil.

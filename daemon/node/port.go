@@ -18,11 +18,13 @@ import (
 	"github.com/muster/muster/dispatcher/mtls"
 	"github.com/muster/muster/dispatcher/rpcerror"
 	"github.com/muster/muster/internal/dispatch/clustersize"
+	"github.com/muster/muster/internal/volume/lease/grant"
 	"github.com/muster/muster/internal/volume/restic"
 	"github.com/muster/muster/manager/authz"
 	"github.com/muster/muster/manager/forward"
 	autoscalepb "github.com/muster/muster/proto/autoscale/v1"
 	"github.com/muster/muster/proto/call"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	nodepb "github.com/muster/muster/proto/node/v1"
 	recoverypb "github.com/muster/muster/proto/recovery/v1"
@@ -32,6 +34,7 @@ import (
 	whypb "github.com/muster/muster/proto/why/v1"
 	"github.com/muster/muster/raftstore"
 	"github.com/muster/muster/raftstore/state"
+	"github.com/muster/muster/worker"
 	"github.com/muster/muster/worker/volumes"
 )
 
@@ -194,6 +197,9 @@ func (m controlPort) server(limits []grpc.ServerOption) *grpc.Server {
 	trafficpb.RegisterResponseServiceServer(s, responseServer{machine: m.machine})
 	routestatspb.RegisterProxyServiceServer(s, proxyservice.Server{Traffic: m.machine.RouteTraffic, AccessLog: m.machine.AccessLog})
 	nodepb.RegisterStandbyServiceServer(s, volumes.StandbyServer{Store: m.machine.Volumes})
+	nodepb.RegisterStandbyLeaseServiceServer(s, grant.Server{
+		Ledger: m.machine.Volumes.Grants, Volume: func(name string) *clusterpb.Volume { return worker.VolumeRecord(m.worker, name) },
+	})
 	nodepb.RegisterVolumeDataServiceServer(s, volumes.Server{Store: m.machine.Volumes})
 	systempb.RegisterDiskServiceServer(s, m.machine.Disk)
 	recoverypb.RegisterSurvivorServiceServer(s, m.recoveryPeer)

@@ -61,6 +61,7 @@ func (m *member) newWorker(db *state.DB) (*worker.Worker, error) {
 		cfg.PrivateAddr = m.settings.DataPath.String()
 	}
 	cfg.Provisional = m.joining
+	cfg.Fence, cfg.DialNode = m.machine.Fence, m.connect.Node
 	cfg.VolumeUsers = m.machine.Volumes.Users
 	cfg.LocateVolume = func(want *clusterpb.VolumeSpec) (string, *clusterpb.VolumeSpec) {
 		return volumes.Locate(m.machine.Volumes, want)

@@ -27,10 +27,12 @@ type Kernel struct {
 	services []ingress.Service
 	conns    map[netip.Addr]int
 	applied  func(index uint64)
+	// deadlines are the fences of tasks, by ID.
+	deadlines map[string]time.Time
 }
 
 func newKernel() *Kernel {
-	return &Kernel{delay: time.Millisecond, conns: make(map[netip.Addr]int)}
+	return &Kernel{delay: time.Millisecond, conns: make(map[netip.Addr]int), deadlines: make(map[string]time.Time)}
 }
 
 // set sets the desired state.

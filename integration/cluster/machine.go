@@ -42,6 +42,7 @@ func (l *daemonRun) machine(applied, named func(index uint64)) (*node.Machine, e
 	}
 	return &node.Machine{
 		Plane: &plane{Kernel: n.Kernel, dead: l.host.dead},
+		Fence: fence{n.Kernel, l.host.dead},
 		Trace: n.Kernel,
 		Meter: &n.Meter,
 		Names: &resolver{Names: n.Names, dead: l.host.dead},

@@ -76,6 +76,7 @@ func (c *Cluster) PowerOff(n *Node) {
 	c.Isolate(n)
 	c.Crash(n)
 	n.Runtime.Reboot()
+	n.Kernel.dropFences()
 }
 
 // Wipe erases all of a host's persistent state, like a new disk. Its daemon must be down. The host keeps its address.

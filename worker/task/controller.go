@@ -53,6 +53,9 @@ type Config struct {
 	// Admit blocks until the task may start its first container, or ctx is done. If the delay is noticeable, Admit
 	// passes the reason to the "waiting" callback. If Admit is nil, every task is admitted.
 	Admit func(ctx context.Context, t *clusterpb.Task, waiting func(reason string)) error
+	// Fence is called before each start of a container, once the task's network namespace exists. It may block until
+	// ctx is done, and an error fails the task. It may be nil.
+	Fence func(ctx context.Context, t *clusterpb.Task) error
 	// Links returns the value for [executor.Request.Links]. It may be nil.
 	Links func(t *clusterpb.Task) []string
 	// Routed reports whether the HTTP proxy may have connections to a task. It may be nil.

@@ -212,6 +212,11 @@ func (c *Controller) start(ctx context.Context, t *clusterpb.Task, i int) (edit 
 		return nil, err
 	}
 	c.setDetached(false)
+	if c.cfg.Fence != nil {
+		if err := c.cfg.Fence(wanted, t); err != nil {
+			return nil, err
+		}
+	}
 	if len(t.GetAttachments()) > 0 {
 		c.cfg.Mesh.Known(wanted, c.id) // many applications exit if their first DNS lookup fails
 	}

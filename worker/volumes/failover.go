@@ -21,7 +21,7 @@ import (
 func (t *transfer) failOver(ctx context.Context) error {
 	s, name, phase := t.agent.store, t.volume.GetId(), t.volume.GetMove().GetPhase()
 	if phase == volume.Stopping { // Store.Order has evicted the containers
-		for len(s.Users.containersOf(name)) > 0 {
+		for len(s.Users.containersOf(name)) > 0 || t.volume.GetMove().GetTarget() == t.agent.nodeID && s.Grants.Remaining(t.volume) > 0 {
 			if !wait.Sleep(ctx, releasePeriod) {
 				return ctx.Err()
 			}

@@ -17,6 +17,7 @@ import (
 	"github.com/containerd/errdefs"
 	"golang.org/x/sync/singleflight"
 
+	"github.com/muster/muster/internal/volume/lease/grant"
 	"github.com/muster/muster/internal/volume/scratch"
 	"github.com/muster/muster/internal/wait"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -43,6 +44,8 @@ type Store struct {
 	DiskReserve int64
 	// Users records the tasks and containers that use the volumes.
 	Users *Users
+	// Grants records the leases that the node has granted for its standbys.
+	Grants *grant.Ledger
 	// Containers returns the names of the standalone containers that reference a volume. It is called with the store
 	// locked. Publish receives the volume events that are not recorded by a cluster. Both fields may be replaced before
 	// the store is first used.
@@ -81,7 +84,7 @@ func New(dir string) *Store {
 		Kernel: linux{}, Containers: func(string) []string { return nil }, Publish: func(*eventspb.Event) {},
 		dir: dir, swap: swap.New(dir), changed: wait.NewSignal(), listed: make(map[string]*clusterpb.NodeVolume),
 		locked: make(map[captureKey]bool), staging: make(map[captureKey]*mirror.Mirror), downloads: make(map[string]download),
-		unstaged: make(map[string]bool),
+		unstaged: make(map[string]bool), Grants: grant.NewLedger(),
 	}
 	s.Users = loadUsers(s)
 	return s

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/muster/muster/internal/volume/lease"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/id"
 	"github.com/muster/muster/proto/pod"
@@ -138,6 +139,8 @@ func forbidden(container *user, orders map[string]*clusterpb.Volume) string {
 			return fmt.Sprintf(`volume %s %s: "muster volume update --availability active %[1]s" releases it`, name, volume.Unavailable(v))
 		case container.Volumes[name] && v.GetPolicy().GetSharing() == clusterpb.VolumePolicy_SHARING_READONLY:
 			return fmt.Sprintf("volume %s has sharing readonly: mount it read-only", name)
+		case container.Volumes[name] && lease.Of(v) > 0:
+			return fmt.Sprintf("volume %s fails over automatically, but a standalone container cannot be fenced: mount it read-only, or use a service", name)
 		}
 	}
 	return ""

@@ -1,0 +1,143 @@
+package worker
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"google.golang.org/grpc"
+
+	"github.com/muster/muster/internal/volume/lease"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
+	"github.com/muster/muster/proto/lifecycle"
+	nodepb "github.com/muster/muster/proto/node/v1"
+	"github.com/muster/muster/proto/pod"
+	"github.com/muster/muster/worker/internal/fence"
+	"github.com/muster/muster/worker/internal/writable"
+	"github.com/muster/muster/worker/volumes"
+)
+
+// Fence cuts tasks off from the network at a deadline, even if the daemon is down; ingress.Fence implements it.
+type Fence interface {
+	Set(taskID string, until time.Time) error
+	Remove(taskID string) error
+}
+
+// leases connects the holder of the volumes' leases to the worker. See internal/volume/lease/DESIGN.md.
+type leases struct {
+	*fence.Holder
+
+	w *Worker
+	// latest never returns to an older desired state, which a deposed leader may still send.
+	latest  atomic.Pointer[desiredState]
+	session atomic.Pointer[grpc.ClientConnInterface]
+}
+
+func newLeases(w *Worker) *leases {
+	l := &leases{w: w}
+	l.latest.Store(w.desired)
+	cfg := fence.Config{
+		NodeID: w.cfg.NodeID, Desired: l.desired, HasStrays: l.hasStrays, Changed: w.volumes.fenced.Notify,
+		Container: func(name string) string { return volumes.WritingContainer(w.cfg.VolumeUsers, name) },
+		Grantors:  []func(context.Context, *clusterpb.Volume) error{l.requestFromLeader, l.requestFromStandby},
+	}
+	if w.cfg.Fence != nil {
+		cfg.Set, cfg.Remove = w.cfg.Fence.Set, w.cfg.Fence.Remove
+	}
+	l.Holder = fence.New(cfg)
+	return l
+}
+
+// follow must be called after the volume store has the state's records, and before its tasks are created.
+func (l *leases) follow(next *desiredState) {
+	if old := l.latest.Load(); cmp.Or(cmp.Compare(next.settings.GetEpoch(), old.settings.GetEpoch()), cmp.Compare(next.index, old.index)) >= 0 {
+		l.latest.Store(next)
+		l.Notify()
+	}
+}
+
+func (l *leases) desired() (*dispatchpb.Settings, func() []fence.Writer) {
+	if l.w.cfg.Fence == nil {
+		return nil, func() []fence.Writer { return nil }
+	}
+	h := l.latest.Load()
+	return h.settings, func() []fence.Writer { return l.writers(h) }
+}
+
+func (l *leases) hasStrays() bool {
+	_, strays := l.w.writers.subscribe()
+	return strays != ""
+}
+
+func (l *leases) writers(h *desiredState) (writers []fence.Writer) {
+	for id, snapshot := range l.w.tasks.snapshots() {
+		if w := l.writerOf(snapshot.Task); len(w.Volumes) > 0 && !snapshot.Released {
+			assigned := h.tasks[id].GetTask()
+			w.Attached, w.Wanted = snapshot.Attached, assigned != nil && lifecycle.Wanted(assigned)
+			writers = append(writers, w)
+		}
+	}
+	slices.SortFunc(writers, func(a, b fence.Writer) int { return cmp.Compare(a.ID, b.ID) })
+	return writers
+}
+
+func (l *leases) writerOf(t *clusterpb.Task) fence.Writer {
+	w := fence.Writer{ID: t.GetId(), Name: pod.ShortName(t), Obstacle: lease.Obstacle(t.GetSpec()), Attached: len(t.GetAttachments()) > 0}
+	for _, c := range writable.Containers(t, l.w.writers.node) {
+		for _, m := range c.GetMounts() {
+			if name := m.GetVolume().GetVolume().GetName(); name != "" && !m.GetReadOnly() {
+				w.Volumes = append(w.Volumes, name)
+			}
+		}
+	}
+	return w
+}
+
+// admit implements task.Config.Fence.
+func (l *leases) admit(ctx context.Context, t *clusterpb.Task) error {
+	if w := l.writerOf(t); len(w.Volumes) > 0 {
+		return l.Admit(ctx, w)
+	}
+	return nil
+}
+
+func (l *leases) requestFromLeader(ctx context.Context, v *clusterpb.Volume) error {
+	conn := l.session.Load()
+	if conn == nil {
+		return errors.New("the node has no session")
+	}
+	_, err := nodepb.NewLeaderLeaseServiceClient(*conn).RenewLeaderLease(ctx, &nodepb.RenewLeaderLeaseRequest{Name: v.GetId()})
+	return err
+}
+
+// requestFromStandby uses a new connection, so that no backoff from an earlier partition delays the request.
+func (l *leases) requestFromStandby(ctx context.Context, v *clusterpb.Volume) error {
+	target := l.latest.Load().peers[v.GetStandby().GetTarget()]
+	if target == nil {
+		return errors.New("the standby's node is unknown")
+	}
+	conn, err := l.w.cfg.DialNode(target.GetId(), target.GetControlAddr())
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
+	_, err = nodepb.NewStandbyLeaseServiceClient(conn).RenewStandbyLease(ctx, &nodepb.RenewStandbyLeaseRequest{Name: v.GetId()})
+	return err
+}
+
+// VolumeRecord returns the latest record of a volume that the node has received, or nil.
+func VolumeRecord(w *Worker, name string) *clusterpb.Volume {
+	for _, v := range w.leases.latest.Load().settings.GetVolumes() {
+		if v.GetId() == name {
+			return v
+		}
+	}
+	return nil
+}
+
+// LeaseTrouble returns an error while the fence cuts off the writers of a volume, or cannot be updated.
+func LeaseTrouble(w *Worker) error { return w.leases.Trouble() }

@@ -1,0 +1,13 @@
+package volumes
+
+// WritingContainer returns the name of a running standalone container that can write to a volume, or "".
+func WritingContainer(r *Users, name string) string {
+	r.store.mu.Lock()
+	defer r.store.mu.Unlock()
+	for _, u := range r.sorted() {
+		if u.isContainer() && u.running && u.Volumes[name] {
+			return u.Name
+		}
+	}
+	return ""
+}

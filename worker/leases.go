@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -33,13 +34,15 @@ type leases struct {
 
 	w *Worker
 	// latest never returns to an older desired state, which a deposed leader may still send.
-	latest  atomic.Pointer[desiredState]
+	latest atomic.Pointer[desiredState]
+	// addrs has the control addresses of the standbys' nodes by ID. The desired state omits a node that is down.
+	addrs   sync.Map
 	session atomic.Pointer[grpc.ClientConnInterface]
 }
 
 func newLeases(w *Worker) *leases {
 	l := &leases{w: w}
-	l.latest.Store(w.desired)
+	l.store(w.desired)
 	cfg := fence.Config{
 		NodeID: w.cfg.NodeID, Desired: l.desired, HasStrays: l.hasStrays, Changed: w.volumes.fenced.Notify,
 		Container: func(name string) string { return volumes.WritingContainer(w.cfg.VolumeUsers, name) },
@@ -55,9 +58,18 @@ func newLeases(w *Worker) *leases {
 // follow must be called after the volume store has the state's records, and before its tasks are created.
 func (l *leases) follow(next *desiredState) {
 	if old := l.latest.Load(); cmp.Or(cmp.Compare(next.settings.GetEpoch(), old.settings.GetEpoch()), cmp.Compare(next.index, old.index)) >= 0 {
-		l.latest.Store(next)
+		l.store(next)
 		l.Notify()
 	}
+}
+
+func (l *leases) store(h *desiredState) {
+	for _, v := range h.settings.GetVolumes() {
+		if target := h.peers[v.GetStandby().GetTarget()]; target != nil {
+			l.addrs.Store(target.GetId(), target.GetControlAddr())
+		}
+	}
+	l.latest.Store(h)
 }
 
 func (l *leases) desired() (*dispatchpb.Settings, func() []fence.Writer) {
@@ -116,11 +128,12 @@ func (l *leases) requestFromLeader(ctx context.Context, v *clusterpb.Volume) err
 
 // requestFromStandby uses a new connection, so that no backoff from an earlier partition delays the request.
 func (l *leases) requestFromStandby(ctx context.Context, v *clusterpb.Volume) error {
-	target := l.latest.Load().peers[v.GetStandby().GetTarget()]
-	if target == nil {
-		return errors.New("the standby's node is unknown")
+	stored, _ := l.addrs.Load(v.GetStandby().GetTarget())
+	addr, ok := stored.(string)
+	if !ok {
+		return errors.New("the standby's node has no known address")
 	}
-	conn, err := l.w.cfg.DialNode(target.GetId(), target.GetControlAddr())
+	conn, err := l.w.cfg.DialNode(v.GetStandby().GetTarget(), addr)
 	if err != nil {
 		return err
 	}

@@ -16,6 +16,7 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	nodepb "github.com/muster/muster/proto/node/v1"
 	whypb "github.com/muster/muster/proto/why/v1"
+	"github.com/muster/muster/worker"
 	"github.com/muster/muster/worker/trouble"
 	"github.com/muster/muster/worker/volumes"
 )
@@ -48,6 +49,7 @@ func memberChecks(m *member) *trouble.Watch {
 		check("raft", whypb.Cause_CAUSE_STATE_DIVERGED, failOn(m.guard.watcher.Warnings)),
 		check("standby", whypb.Cause_CAUSE_STANDBY_ORPHANED, volumes.Local{Store: m.machine.Volumes}.ForeignStandbys),
 		check("staging", whypb.Cause_CAUSE_STAGING_SPACE_LOW, volumes.Local{Store: m.machine.Volumes}.StagingSpace),
+		check("lease", whypb.Cause_CAUSE_VOLUME_LEASE_EXPIRED, func(context.Context) error { return worker.LeaseTrouble(m.worker) }),
 	)
 }
 

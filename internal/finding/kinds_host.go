@@ -17,6 +17,10 @@ var hostKinds = []Kind{ //nolint:gochecknoglobals // a constant table
 	{Cause: whypb.Cause_CAUSE_SUBNET_OVERLAP, Title: "subnet overlap", Severity: SeverityWarning, Incidental: true, Remedies: []string{
 		"On {node}, remove or narrow the overlapping address or route, or recreate the network with another --subnet.",
 	}},
+	{Cause: whypb.Cause_CAUSE_VOLUME_LEASE_EXPIRED, Title: "volume lease expired", Severity: SeverityError, Remedies: []string{
+		"Restore the connection from {node} to the managers, or to the control port of the standby's node.",
+		"The writers then resume, unless the volume has failed over.",
+	}},
 	{Cause: whypb.Cause_CAUSE_PROXY_FAILED, Title: "proxy failed", Severity: SeverityError, Breaks: RouteTraffic, Remedies: []string{
 		"On {node}, stop any other process that listens on port 80 or 443 (ss -ltnp). For other errors, read proxy.log in the state directory.",
 	}},

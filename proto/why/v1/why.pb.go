@@ -264,6 +264,8 @@ const (
 	Cause_CAUSE_STANDBY_STALE              Cause = 197
 	Cause_CAUSE_STANDBY_ORPHANED           Cause = 290
 	Cause_CAUSE_STAGING_SPACE_LOW          Cause = 291
+	// A node cannot renew the lease of a volume with automatic failover.
+	Cause_CAUSE_VOLUME_LEASE_EXPIRED Cause = 470
 )
 
 // Enum value maps for Cause.
@@ -382,6 +384,7 @@ var (
 		197: "CAUSE_STANDBY_STALE",
 		290: "CAUSE_STANDBY_ORPHANED",
 		291: "CAUSE_STAGING_SPACE_LOW",
+		470: "CAUSE_VOLUME_LEASE_EXPIRED",
 	}
 	Cause_value = map[string]int32{
 		"CAUSE_UNSPECIFIED":                0,
@@ -497,6 +500,7 @@ var (
 		"CAUSE_STANDBY_STALE":              197,
 		"CAUSE_STANDBY_ORPHANED":           290,
 		"CAUSE_STAGING_SPACE_LOW":          291,
+		"CAUSE_VOLUME_LEASE_EXPIRED":       470,
 	}
 )
 
@@ -890,7 +894,8 @@ const file_why_v1_why_proto_rawDesc = "" +
 	" CAUSE_VOLUME_PROTECTION_UNUSABLE\x10\xb2\x01\x12\x18\n" +
 	"\x13CAUSE_STANDBY_STALE\x10\xc5\x01\x12\x1b\n" +
 	"\x16CAUSE_STANDBY_ORPHANED\x10\xa2\x02\x12\x1c\n" +
-	"\x17CAUSE_STAGING_SPACE_LOW\x10\xa3\x022\\\n" +
+	"\x17CAUSE_STAGING_SPACE_LOW\x10\xa3\x02\x12\x1f\n" +
+	"\x1aCAUSE_VOLUME_LEASE_EXPIRED\x10\xd6\x032\\\n" +
 	"\n" +
 	"WhyService\x12N\n" +
 	"\x03Why\x12\x12.why.v1.WhyRequest\x1a\x13.why.v1.WhyResponse\"\x1e\xc8\xf3\x18\x01\xd0\xf3\x18\x03\xda\xf3\x18\x02\x03\x04\xe2\xf4\x18\fread serviceB|\n" +

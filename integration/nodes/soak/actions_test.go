@@ -29,7 +29,7 @@ type action struct {
 }
 
 func actions() []action {
-	return slices.Concat(databaseActions(), protectionActions(), plannedActions(), faults())
+	return slices.Concat(databaseActions(), protectionActions(), fenceActions(), plannedActions(), faults())
 }
 
 func plannedActions() []action {

@@ -8,7 +8,8 @@
 // empty volume without an explicit command, and no acknowledged row is missing.
 // The database moves between a service, a stack, a standalone container, a Compose
 // project, a Deployment and a StatefulSet. A failover or the restore of a snapshot may
-// lose only the rows that the old server acknowledged after the capture.
+// lose only the rows that the old server acknowledged after the capture. In an automatic
+// failover, the old server acknowledges no row after the new one has started.
 //
 // The rules of the operator's schedules in integration/faults apply here too. An update that has
 // succeeded serves through every node. A database that is unusable for a minute is named by a finding,

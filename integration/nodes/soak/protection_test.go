@@ -118,14 +118,20 @@ func (d *database) awaitRound(since time.Time) (captured time.Time) {
 // reported capture may be lost. The old server must stop, and its copy must remain until it is removed.
 func (d *database) failOver(to *nodes.Node, repair func()) {
 	d.s.t.Helper()
-	old, by := d.node, d.s.manager(d.node)
 	d.commits.giveUp(d.awaitRound(time.Time{}))
-	by.MustMuster("volume", "failover", "--yes", d.volume())
+	d.s.manager(d.node).MustMuster("volume", "failover", "--yes", d.volume())
 	d.s.Eventually("the database to run on "+to.Name, recoveryTimeout, func() error {
 		_, err := d.query(to, "select from commits limit 0")
 		return err
 	})
 	repair()
+	d.finishFailover(to)
+}
+
+// finishFailover waits for the old server to stop, and removes its copy and the standby setting.
+func (d *database) finishFailover(to *nodes.Node) {
+	d.s.t.Helper()
+	old, by := d.node, d.s.manager(d.node)
 	d.s.Eventually("the old server to stop", recoveryTimeout, func() error {
 		if servers := d.s.PIDs(serverCommand); len(servers[old.Name]) > 0 {
 			return fmt.Errorf("servers: %v", servers)

@@ -233,8 +233,7 @@ func placementWarnings(st *state.State, services ...*clusterpb.Service) []string
 }
 
 func findingWarnings(st *state.State, services ...*clusterpb.Service) []string {
-	check := failover.Checker{State: st, Now: time.Now(), Objections: scheduler.Objections}
-	return append(judge.Warnings(st, services...), standby.ServiceWarnings(check, services...)...)
+	return append(judge.Warnings(st, services...), standby.ServiceWarnings(failover.At(st, time.Now()), services...)...)
 }
 
 func namedImages(st *state.State) map[string]bool { return plan.NamedImages(st) }

@@ -87,7 +87,7 @@ func New(c Config) *API {
 		cluster: &cluster.Server{Store: c.Store, ExternalCA: c.ExternalCA, Members: c.Members, Node: c.Node},
 		file:    &file.Server{Store: c.Store},
 		network: &network.Server{Store: c.Store, Node: c.Node},
-		node:    &node.Server{Store: c.Store, Members: c.Members, Gossip: c.Gossip, Objections: c.Objections},
+		node:    &node.Server{Store: c.Store, Members: c.Members, Gossip: c.Gossip},
 		service: &service.Server{
 			Store: c.Store, Images: c.Images, Preview: c.Preview, Explain: c.Explain, Moves: c.Moves, Tally: c.Tally, LowWaterMark: c.LowWaterMark,
 			Listeners: service.ListenerCheck{Node: c.Node}, Findings: c.Findings,

@@ -4,7 +4,6 @@ package node
 import (
 	"cmp"
 	"context"
-	"time"
 
 	"github.com/muster/muster/internal/errtext"
 	"github.com/muster/muster/internal/volume/rehearsal"
@@ -39,8 +38,6 @@ type Server struct {
 	Members Members
 	// Gossip returns the gossip membership status of each node, by node ID.
 	Gossip func() map[string]string
-	// Objections is as in the server of volumes.
-	Objections func(st *state.State, svc *clusterpb.Service, n *clusterpb.Node, now time.Time) []string
 }
 
 var _ controlpb.NodeServiceServer = (*Server)(nil)

@@ -48,7 +48,7 @@ func (s *Server) RemoveNode(ctx context.Context, r *controlpb.RemoveNodeRequest)
 	if removed == nil { // an earlier attempt of this request has removed the node
 		return &controlpb.RemoveNodeResponse{Id: nodeID}, nil
 	}
-	check := failover.Checker{State: s.Store.State(), Now: time.Now(), Objections: s.Objections}
+	check := failover.At(s.Store.State(), time.Now())
 	warnings := restore.RemovalWarnings(before, check.State, removed)
 	if summary, advice := copies.Survey(check, state.DataOn(before, removed), lifecycle.NodeName(removed)); advice != "" {
 		warnings = append(warnings, summary, advice)

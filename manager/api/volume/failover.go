@@ -67,14 +67,10 @@ func (s Failovers) StartFailover(ctx context.Context, r *controlpb.StartFailover
 	}.Do(ctx, s.Volumes.Store)
 }
 
-func (s *Server) checker(st *state.State) failover.Checker {
-	return failover.Checker{State: st, Now: time.Now(), Objections: s.Objections}
-}
-
 // withObstacle adds the reason why a volume's standby is unusable to its view.
 func (s *Server) withObstacle(st *state.State, v *controlpb.VolumeView) *controlpb.VolumeView {
 	if v.GetStandby() != nil {
-		v.Standby.Obstacle = standby.Obstacle(s.checker(st), v.GetVolume())
+		v.Standby.Obstacle = standby.Obstacle(failover.At(st, time.Now()), v.GetVolume())
 	}
 	return v
 }
@@ -88,7 +84,7 @@ func (s *Server) planFailover(ctx context.Context, st *state.State, name string,
 	if kept := v.GetStandby(); kept != nil && kept.GetRound() == nil {
 		return nil, errtext.Preconditionf("volume %s has no complete standby on node %s: %s", name, kept.GetHostname(), cmp.Or(kept.GetProblem(), "the first round is in progress"))
 	}
-	f, err := s.checker(st).Plan(name)
+	f, err := failover.At(st, time.Now()).Plan(name)
 	if err != nil {
 		return nil, err
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/muster/muster/manager/api/once"
 	"github.com/muster/muster/manager/internal/retained"
 	"github.com/muster/muster/manager/internal/volume/copies"
+	"github.com/muster/muster/manager/internal/volume/failover"
 	"github.com/muster/muster/manager/internal/volume/protect"
 	"github.com/muster/muster/manager/internal/volume/standby"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -77,7 +78,7 @@ func (s *Server) GetVolume(ctx context.Context, r *controlpb.GetVolumeRequest) (
 		found, _ = s.ListVolumeSnapshots(ctx, &nodepb.ListVolumeSnapshotsRequest{Name: r.GetName()}) // a partial list is valid
 	}
 	if r.GetCopies() || r.GetSnapshots() {
-		resp.Copies = copies.List(s.checker(st), r.GetName(), found.GetSnapshots())
+		resp.Copies = copies.List(failover.At(st, time.Now()), r.GetName(), found.GetSnapshots())
 	}
 	return resp, nil
 }
@@ -85,7 +86,7 @@ func (s *Server) GetVolume(ctx context.Context, r *controlpb.GetVolumeRequest) (
 // withWarnings adds the warnings about a standby or the service of a backup test, if the written labels set one.
 func (s *Server) withWarnings(v *controlpb.VolumeView, written map[string]string) *controlpb.VolumeView {
 	if written[policy.StandbyLabel] != "" {
-		v.Warnings = standby.Warnings(s.checker(s.Store.State()), v.GetVolume().GetId())
+		v.Warnings = standby.Warnings(failover.At(s.Store.State(), time.Now()), v.GetVolume().GetId())
 	}
 	if st, name, wanted := s.Store.State(), v.GetVolume().GetId(), written[policy.TestServiceLabel]; wanted != "" {
 		if _, _, err := TestedService(st, name, wanted, state.SoleVolumeHolder(st, name)); err != nil {

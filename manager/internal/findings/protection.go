@@ -8,7 +8,6 @@ import (
 	"github.com/muster/muster/internal/volume/policy"
 	"github.com/muster/muster/manager/internal/volume/failover"
 	"github.com/muster/muster/manager/internal/volume/standby"
-	"github.com/muster/muster/manager/scheduler"
 	"github.com/muster/muster/manager/why/judge"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	whypb "github.com/muster/muster/proto/why/v1"
@@ -17,7 +16,7 @@ import (
 
 // protectionFindings reports the volumes with a backup or standby setting that has no effect, or whose copies may be torn.
 func protectionFindings(st *state.State, now time.Time) (found []*clusterpb.Finding) {
-	all := standby.Problems(failovers(st, now))
+	all := standby.Problems(failover.At(st, now))
 	for name, p := range state.VolumeProtections(st) {
 		_, round := state.Standby(st, name)
 		torn := policy.TornCopies(p, round, state.VolumeBackupStatus(st, name).GetLastSuccess())
@@ -32,8 +31,4 @@ func protectionFindings(st *state.State, now time.Time) (found []*clusterpb.Find
 		}
 	}
 	return found
-}
-
-func failovers(st *state.State, now time.Time) failover.Checker {
-	return failover.Checker{State: st, Now: now, Objections: scheduler.Objections}
 }

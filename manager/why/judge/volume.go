@@ -9,7 +9,6 @@ import (
 	causes "github.com/muster/muster/internal/finding"
 	"github.com/muster/muster/manager/internal/volume/copies"
 	"github.com/muster/muster/manager/internal/volume/failover"
-	"github.com/muster/muster/manager/scheduler"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/lifecycle"
 	"github.com/muster/muster/proto/spec"
@@ -86,7 +85,7 @@ func (c *Case) copyRemedies(name string) (lines []string) {
 		if _, ok := state.BackupSet(c.state, name); ok {
 			restore = "If that node is permanently lost, restore the newest backup: muster volume backups restore " + name
 		}
-		_, advice := copies.Survey(failovers(c.state, c.now), []string{name}, "")
+		_, advice := copies.Survey(failover.At(c.state, c.now), []string{name}, "")
 		lines = []string{
 			fmt.Sprintf("The data of volume %s was last on %s. The task starts when a node reports it again, under any ID or hostname.", name, candidates[0].GetHostname()),
 			cmp.Or(advice, restore),
@@ -94,7 +93,7 @@ func (c *Case) copyRemedies(name string) (lines []string) {
 	case lifecycle.Well(state.SoleVolumeHolder(c.state, name)):
 		return nil
 	}
-	if all := copies.List(failovers(c.state, c.now), name, nil); len(all) > 1 {
+	if all := copies.List(failover.At(c.state, c.now), name, nil); len(all) > 1 {
 		for _, listed := range all[:min(len(all), maxListed)] {
 			lines = append(lines, fmt.Sprintf("Copy of %s: %s%s", name, listed.GetText(), detail(listed.GetCommand())))
 		}
@@ -107,13 +106,9 @@ func (c *Case) copyRemedies(name string) (lines []string) {
 
 // addCopies adds the remaining copies of lost volumes to a finding, and returns the advice for them, or "".
 func addCopies(f *clusterpb.Finding, st *state.State, names []string, node string, now time.Time) string {
-	summary, advice := copies.Survey(failovers(st, now), names, node)
+	summary, advice := copies.Survey(failover.At(st, now), names, node)
 	if advice != "" {
 		f.Cause += "; " + summary
 	}
 	return advice
-}
-
-func failovers(st *state.State, now time.Time) failover.Checker {
-	return failover.Checker{State: st, Now: now, Objections: scheduler.Objections}
 }

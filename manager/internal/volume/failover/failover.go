@@ -10,6 +10,7 @@ import (
 
 	"github.com/muster/muster/internal/errtext"
 	"github.com/muster/muster/internal/kube/kubepod"
+	"github.com/muster/muster/manager/scheduler"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/image"
 	"github.com/muster/muster/proto/lifecycle"
@@ -24,9 +25,10 @@ import (
 type Checker struct {
 	State *state.State
 	Now   time.Time
-	// Objections is scheduler.Objections, which the API's handlers may not import.
-	Objections func(*state.State, *clusterpb.Service, *clusterpb.Node, time.Time) []string
 }
+
+// At returns the checker of a state.
+func At(st *state.State, now time.Time) Checker { return Checker{State: st, Now: now} }
 
 // Plan describes the failover of the volumes of one capture.
 type Plan struct {
@@ -103,7 +105,7 @@ func (p *Plan) check(c Checker) error {
 	}
 	for svc := range p.state.Services() {
 		if p.mayMount(svc) && p.checkTasks(svc) {
-			p.object(svc, c.Objections(p.state, svc, p.Target, c.Now)...)
+			p.object(svc, scheduler.Objections(p.state, svc, p.Target, c.Now)...)
 			p.checkImages(svc)
 		}
 	}

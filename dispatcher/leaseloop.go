@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/muster/muster/dispatcher/lease"
+	"github.com/muster/muster/internal/api/feature"
 	"github.com/muster/muster/internal/wait"
 	"github.com/muster/muster/proto/event"
 	raftpb "github.com/muster/muster/proto/raft/v1"
@@ -42,7 +43,11 @@ func (t *term) expire(ctx context.Context, now time.Time) (next time.Time, err e
 	changes := make([]*raftpb.Change, 0, len(ids))
 	for _, id := range ids {
 		t.log.InfoContext(ctx, "node is down", "node", id)
-		changes = append(changes, lost(id, silence, now))
+		change := lost(id, silence, now)
+		if feature.AutomaticFailover.In(t.cfg.Store.State().Cluster()) {
+			t.nodes.describeAbsence(id, change.GetObserveNode().GetStatus())
+		}
+		changes = append(changes, change)
 	}
 	t.statuses.drop(ids)
 	ctx, cancel := context.WithTimeout(ctx, registerTimeout)

@@ -7,6 +7,8 @@ import (
 	"sync"
 	"time"
 
+	"google.golang.org/protobuf/types/known/durationpb"
+
 	"github.com/muster/muster/dispatcher/lease"
 	"github.com/muster/muster/dispatcher/plan"
 	"github.com/muster/muster/internal/wait"
@@ -256,6 +258,15 @@ func (r *sessionTable) expired(now time.Time) (ids []string, silence time.Durati
 		next = latest
 	}
 	return ids, silence, next
+}
+
+// describeAbsence completes the status of a node whose lease has expired.
+func (r *sessionTable) describeAbsence(id string, down *clusterpb.NodeStatus) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if since, announced := r.leases.Absence(id); !since.IsZero() {
+		down.Silence, down.Announced = durationpb.New(max(down.GetSince().AsTime().Sub(since), 0)), announced
+	}
 }
 
 // removeDown removes the leases and sessions of nodes that were marked down.

@@ -25,11 +25,15 @@ const (
 // lease records how long a node may stay silent.
 type lease struct {
 	until time.Time
+	// heard is the time of the node's last message, or a later time before which the leader could not receive one.
+	heard time.Time
 	// left is when the node disconnected gracefully, or zero.
 	left time.Time
 	// excused is the end time of an outage during which the node could not have announced a stop. It is
 	// zero if there was no outage, or if the node has since been seen running.
 	excused time.Time
+	// announced is set if the node itself reported its stop, so that left is not presumed.
+	announced bool
 	// connected is set while the node has a session.
 	connected bool
 	// awaited is set until the node connects for the first time in this term, or is suspected.
@@ -52,12 +56,12 @@ func New(nodes iter.Seq[*clusterpb.Node], period time.Duration, now time.Time) *
 	for n := range nodes {
 		switch s := n.GetStatus().GetState(); {
 		case lifecycle.Connected(n) || s == clusterpb.NodeStatus_STATE_UNKNOWN:
-			l.nodes[n.GetId()] = &lease{until: grace, awaited: true}
+			l.nodes[n.GetId()] = &lease{until: grace, heard: now, awaited: true}
 		case s == clusterpb.NodeStatus_STATE_DISCONNECTED:
 			// The previous leader's clock may have been ahead, so clamp the time to now.
 			away := max(0, now.Sub(n.GetStatus().GetSince().AsTime()))
 			left := now.Add(-away)
-			l.nodes[n.GetId()] = &lease{until: later(left.Add(GoodbyeGrace), grace), left: left}
+			l.nodes[n.GetId()] = &lease{until: later(left.Add(GoodbyeGrace), grace), heard: now, left: left, announced: true}
 		default: // already down, or never connected: the node has no lease
 		}
 	}
@@ -84,7 +88,7 @@ func (l *Table) Connect(id string, now time.Time) (back bool) {
 		n.awaited, l.leader.lastArrival = false, now
 	}
 	back = !n.left.IsZero()
-	n.connected, n.left, n.excused = true, time.Time{}, time.Time{}
+	n.connected, n.announced, n.left, n.excused = true, false, time.Time{}, time.Time{}
 	l.Heard(id, now)
 	return back
 }
@@ -95,7 +99,7 @@ func (l *Table) Heard(id string, now time.Time) {
 	if n == nil || !n.connected {
 		return
 	}
-	n.until, l.leader.lastAnyContact = now.Add(l.Silence()), now
+	n.until, n.heard, l.leader.lastAnyContact = now.Add(l.Silence()), now, now
 	switch {
 	case id == l.leader.id:
 		n.until, l.leader.lastSelfContact, l.leader.rejected = later(n.until, now.Add(leaderNodeLease)), now, false
@@ -112,7 +116,7 @@ func (l *Table) Heard(id string, now time.Time) {
 // is needed because a registration can be committed after its session has ended.
 func (l *Table) Expect(id string, now time.Time) {
 	if l.nodes[id] == nil && id != l.leader.id {
-		l.nodes[id] = &lease{until: now.Add(termLeases * l.Silence())}
+		l.nodes[id] = &lease{until: now.Add(termLeases * l.Silence()), heard: now}
 	}
 }
 
@@ -126,7 +130,7 @@ func (l *Table) Disconnect(id string) {
 // Goodbye grants a node the grace period for a daemon restart.
 func (l *Table) Goodbye(id string, now time.Time) {
 	if n := l.nodes[id]; n != nil {
-		n.left, n.until, n.excused = now, now.Add(GoodbyeGrace), time.Time{}
+		n.left, n.until, n.excused, n.announced = now, now.Add(GoodbyeGrace), time.Time{}, true
 	}
 }
 
@@ -171,6 +175,14 @@ func (l *Table) Expired(now time.Time) (ids []string, next time.Time) {
 	}
 	slices.Sort(ids)
 	return ids, next
+}
+
+// Absence returns the start of a node's silence, and whether the node has announced a stop.
+func (l *Table) Absence(id string) (since time.Time, announced bool) {
+	if n := l.nodes[id]; n != nil {
+		return n.heard, n.announced
+	}
+	return time.Time{}, false
 }
 
 // Forget deletes the lease of a node that was marked down or removed.

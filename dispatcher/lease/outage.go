@@ -23,8 +23,9 @@ func (l *Table) Postpone(now time.Time) map[string]time.Time {
 	stopped := make(map[string]time.Time)
 	for id, n := range l.nodes {
 		if !n.excused.IsZero() && !n.until.After(now) && n.excused.Add(GoodbyeGrace).After(now) {
-			stopped[id], n.connected = n.excused, false
+			stopped[id] = n.excused
 			l.Goodbye(id, n.excused)
+			n.connected, n.announced = false, false
 		}
 	}
 	return stopped

@@ -68,7 +68,7 @@ func (l *Table) Tick(now time.Time) (stall time.Duration) {
 	l.leader.recovered = now.Add(termLeases * l.Silence())
 	for id, n := range l.nodes {
 		if id != l.leader.id {
-			n.until = later(n.until, l.leader.recovered)
+			n.until, n.heard = later(n.until, l.leader.recovered), now
 		}
 	}
 	if stall > Outage {

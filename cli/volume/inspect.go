@@ -63,6 +63,9 @@ type protectionDetails struct {
 
 	BackupTest, BackupTestService string    `json:",omitempty"`
 	BackupTestPassedAt            time.Time `json:",omitzero"`
+
+	StandbyAuto                   bool          `json:",omitempty"`
+	FailoverAfter, FailoverMaxAge time.Duration `json:",omitempty"`
 }
 
 func shape(v catalog.Volume) details {
@@ -70,6 +73,7 @@ func shape(v catalog.Volume) details {
 	out := details{docker.VolumeOf(v.VolumeView), protectionDetails{
 		BackupSchedule: p.GetBackupSchedule(), Standby: cmp.Or(v.GetStandby().GetHostname(), p.GetStandby()),
 		StandbyInterval: p.GetStandbyInterval().AsDuration(), MaxPause: p.GetMaxPause().AsDuration(), Warnings: human.VolumeWarnings(v.VolumeView),
+		StandbyAuto: p.GetStandbyAuto(), FailoverAfter: p.GetFailoverAfter().AsDuration(), FailoverMaxAge: p.GetFailoverMaxAge().AsDuration(),
 	}}
 	if p.GetBackupSchedule() != "" {
 		out.Protection.BackupKeep = policy.FormatRetention(p.GetRetention())

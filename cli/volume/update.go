@@ -22,7 +22,7 @@ func newUpdateCommand(env *command.Env) *cobra.Command {
 		Short: "Update a volume's availability, labels, backups and standby",
 		Long: "Update a volume's availability, labels, backups and standby. New tasks cannot use a paused volume. " +
 			"Draining also stops the tasks that use the volume, and waits for them to stop; they start again when the volume is active.\n\n" +
-			`The backup, standby and pause options set labels and restart no task. The value "default" removes such a setting.`,
+			`The backup, standby, failover and pause options set labels and restart no task. The value "default" removes such a setting.`,
 		Args: command.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if proto.Size(r) == 0 {

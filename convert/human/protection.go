@@ -43,6 +43,9 @@ func VolumeStandby(v *controlpb.VolumeView, now time.Time) string {
 		}
 	}
 	status := node + ", " + cmp.Or(Ago(s.GetRound().GetCapturedAt(), now), "no copy yet")
+	if v.GetProtection().GetStandbyAuto() && s != nil {
+		status += " (auto)"
+	}
 	if s.GetStale() {
 		status += " (stale)"
 	}
@@ -63,7 +66,7 @@ func tornCopies(v *controlpb.VolumeView) policy.Torn {
 
 // VolumeProtection returns the titles and values that describe a volume's backups and standby. Values may be empty.
 func VolumeProtection(v *controlpb.VolumeView, now time.Time) [][2]string {
-	var backups, interval, transfer, pause string
+	var backups, interval, transfer, failover, pause string
 	p := v.GetProtection()
 	if p.GetBackupSchedule() != "" {
 		backups = strings.TrimPrefix(p.GetBackupSchedule(), "@") + ", keep " + policy.FormatRetention(p.GetRetention())
@@ -77,6 +80,11 @@ func VolumeProtection(v *controlpb.VolumeView, now time.Time) [][2]string {
 	case r != nil:
 		transfer = fmt.Sprintf("%s received, writers paused for %s", Memory(r.GetReceivedBytes()), r.GetPause().AsDuration().Round(time.Millisecond))
 	}
+	if p.GetFailoverAfter() != nil {
+		failover = fmt.Sprintf("automatic after %s, if the standby is at most %s old", p.GetFailoverAfter().AsDuration(), p.GetFailoverMaxAge().AsDuration())
+	} else if lease := v.GetVolume().GetStandby().GetLease(); lease != nil {
+		failover = fmt.Sprintf("automatic after %s, with the other volumes of its tasks", lease.AsDuration())
+	}
 	if p.GetMaxPause() != nil {
 		pause = p.GetMaxPause().AsDuration().String()
 	}
@@ -88,6 +96,7 @@ func VolumeProtection(v *controlpb.VolumeView, now time.Time) [][2]string {
 		{"Standby", VolumeStandby(v, now)},
 		{"Standby interval", interval},
 		{"Standby round", transfer},
+		{"Failover", failover},
 		{"Max pause", pause},
 		{"Restore", volumeRestore(v, now)},
 	}

@@ -199,6 +199,11 @@ func resolveProtection(s *State, v *clusterpb.VolumeSpec, settings map[string]st
 	if p.GetStandby() != "" {
 		findStandbyNode(p, s)
 	}
+	if p.GetStandbyAuto() || p.GetFailoverAfter() != nil {
+		if err := feature.AutomaticFailover.Require(s.Cluster(), "an automatic standby or failover"); err != nil {
+			p.StandbyAuto, p.FailoverAfter, p.FailoverMaxAge, p.Problems = false, nil, nil, append(p.Problems, err.Error())
+		}
+	}
 	return p
 }
 
@@ -215,6 +220,9 @@ func findStandbyNode(p *clusterpb.VolumeProtection, s *State) {
 	}
 	switch len(matches) {
 	case 0:
+		if p.StandbyAuto = p.GetStandby() == policy.Auto; p.GetStandbyAuto() {
+			return
+		}
 		p.Problems = append(p.Problems, fmt.Sprintf(`there is no node %s for its standby: use a hostname or a full ID from "muster node ls"`, p.GetStandby()))
 	case 1:
 		p.StandbyNodeId = matches[0]

@@ -22,7 +22,7 @@ var flagValues = map[string]source{
 	"--allow-from": services.or(networks), "--as": users, "--cap-add": capabilities, "--cap-drop": capabilities, "--config": configs,
 	"--container": from(specItems(containerNames)), "--depends-on": services, "--from-snapshot": from(snapshotNames), "--image": images,
 	"--ipc": words("private", "none", "host"), "--namespace": stacks, "--network": networks, "--node": nodes, "--secret": secrets,
-	"--signal": signals, "--standby": nodes.or(words("off")), "--stop-signal": signals,
+	"--signal": signals, "--standby": nodes.or(words("auto", "off")), "--stop-signal": signals,
 	"--acme-dns-secret": secrets, "--acme-eab-secret": secrets, "--s3-secret": secrets,
 
 	"--identity": files, "--input": files, "--output": files,

@@ -51,6 +51,7 @@ const (
 	VolumeProtection   = Gate(format.Fourth) // backups, standbys and failovers
 	VolumeRestores     = Gate(format.Fourth)
 
+	AutomaticFailover = Gate(format.Fifth)
 	BackupKeyRotation = Gate(format.Fifth)
 	DataPlacement     = Gate(format.Fifth) // the record of bind mounts, changes of a volume's scope, and retained claims
 	BackupRetention   = Gate(format.Fifth) // named backups, accepted drops and the calendar rules of the schedule

@@ -17,12 +17,17 @@ const (
 	IntervalLabel = "muster.standby.interval"
 	MaxPauseLabel = "muster.snapshot.max-pause"
 
+	// An earlier release rejects these labels, because of their prefix, instead of storing them without effect.
+	FailoverAfterLabel  = "muster.standby.failover-after"
+	FailoverMaxAgeLabel = "muster.standby.failover-max-age"
+
 	TestLabel        = "muster.backup.test"
 	TestServiceLabel = "muster.backup.test.service"
 )
 
-// Off is the value of BackupLabel, StandbyLabel or TestLabel that disables the feature.
-const Off = "off"
+// Off disables the feature of BackupLabel, StandbyLabel, FailoverAfterLabel or TestLabel. Auto lets the leader select the
+// node of StandbyLabel, unless a node has that name.
+const Off, Auto = "off", "auto"
 
 // IsSetting reports whether a label is one of the settings, or a misspelling that [Parse] rejects.
 func IsSetting(key string) bool {
@@ -31,7 +36,7 @@ func IsSetting(key string) bool {
 		return false
 	}
 	topic, _, _ := strings.Cut(strings.ToLower(key[len(prefix):]), ".")
-	return slices.ContainsFunc([]string{"backup", "standby", "snapshot", "max-pause"}, func(known string) bool {
+	return slices.ContainsFunc([]string{"backup", "standby", "snapshot", "max-pause", "failover"}, func(known string) bool {
 		return strings.HasPrefix(topic, known) || isTypo(topic, known)
 	})
 }
@@ -83,6 +88,6 @@ func Replace(labels, settings map[string]string) map[string]string {
 
 // NeedsCluster reports whether labels request a backup, a backup test or a standby.
 func NeedsCluster(labels map[string]string) bool {
-	return Tested(labels) || labels[BackupLabel] != Off && labels[BackupLabel]+labels[KeepLabel] != "" ||
+	return Tested(labels) || FailsOver(labels) || labels[BackupLabel] != Off && labels[BackupLabel]+labels[KeepLabel] != "" ||
 		labels[StandbyLabel] != Off && labels[StandbyLabel]+labels[IntervalLabel] != ""
 }

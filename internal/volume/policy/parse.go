@@ -71,13 +71,19 @@ func Set(p *clusterpb.VolumeProtection, key, value string) (err error) {
 		}
 	case StandbyLabel:
 		if !nodeName.MatchString(value) {
-			return errors.New("use a node's hostname or ID, or off")
+			return errors.New("use a node's hostname or ID, auto, or off")
 		}
 		if value != Off {
 			p.Standby = value
 		}
 	case IntervalLabel:
 		p.StandbyInterval, err = parseDuration(value, time.Second, 7*24*time.Hour, "1s to 7d, such as 5m")
+	case FailoverAfterLabel:
+		if value != Off {
+			p.FailoverAfter, err = parseDuration(value, 10*time.Second, 24*time.Hour, "10s to 1d, such as 30s, or off")
+		}
+	case FailoverMaxAgeLabel:
+		p.FailoverMaxAge, err = parseDuration(value, 2*time.Second, 30*24*time.Hour, "2s to 30d, such as 5m")
 	case TestLabel:
 		err = setTest(p, value)
 	case TestServiceLabel:
@@ -85,7 +91,8 @@ func Set(p *clusterpb.VolumeProtection, key, value string) (err error) {
 	case MaxPauseLabel:
 		p.MaxPause, err = parseDuration(value, time.Millisecond, time.Hour, "1ms to 1h, such as 10s")
 	default:
-		err = fmt.Errorf("unknown setting: use %s, %s, %s, %s, %s, %s or %s", BackupLabel, KeepLabel, ShrinkLabel, TestLabel, StandbyLabel, IntervalLabel, MaxPauseLabel)
+		err = fmt.Errorf("unknown setting: use %s, %s, %s, %s, %s, %s, %s, %s or %s",
+			BackupLabel, KeepLabel, ShrinkLabel, TestLabel, StandbyLabel, IntervalLabel, FailoverAfterLabel, FailoverMaxAgeLabel, MaxPauseLabel)
 	}
 	return err
 }

@@ -28,6 +28,9 @@ func TestParse(t *testing.T) {
 		"standby=w2.example.com":          `standby:"w2.example.com"`,
 		"standby=off":                     ``,
 		"standby.interval=1d":             `standby_interval{seconds:86400}`,
+		"standby.failover-after=10s":      `failover_after{seconds:10}`,
+		"standby.failover-after=off":      ``,
+		"standby.failover-max-age=5m":     `failover_max_age{seconds:300}`,
 		"snapshot.max-pause=2s":           `max_pause{seconds:2}`,
 		"backup.test=pg_isready":          `backup_test:true backup_test_command:"pg_isready"`,
 		"backup.test=True":                `backup_test:true`,
@@ -52,6 +55,7 @@ func TestInvalidSettingHasNoEffect(t *testing.T) {
 		"backup=", "backup=true", "backup=manual", "backup=0 0 31 2 *", "backups=daily", "bakup=daily", "Backup=daily", "stnadby=w1",
 		"backup-keep=1", "backup.keep=0", "backup.keep=1,2", "backup.keep=3,dayly=7", "backup.keep=-1", "standby=", "standby={{.Node.ID}}",
 		"standby.interval=0s", "standby.interval=5", "snapshot.pre=sync", "snapshot.max-pause=2h",
+		"standby.failover-after=9s", "standby.failover-after=", "standby.failover-max-age=off", "failover.after=30s", "failover-after=30s",
 	} {
 		if got, err := parse(label); !errdefs.IsInvalidArgument(err) || proto.Size(got) > 0 {
 			t.Errorf("%s: %v, %v", label, got, err)

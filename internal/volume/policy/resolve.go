@@ -2,6 +2,8 @@ package policy
 
 import (
 	"cmp"
+	"fmt"
+	"time"
 
 	"google.golang.org/protobuf/types/known/durationpb"
 
@@ -36,4 +38,30 @@ func Resolve(p *clusterpb.VolumeProtection, settings map[string]string, cluster 
 	case p.GetStandbyInterval() != nil && !has(StandbyLabel):
 		p.Problems = append(p.Problems, "it has a standby interval but no standby: set --standby (label muster.standby), or remove the interval")
 	}
+	resolveFailover(p, settings)
+}
+
+// defaultMaxAge applies without FailoverMaxAgeLabel, unless two intervals are longer.
+const defaultMaxAge = 5 * time.Minute
+
+// FailsOver reports whether labels request an automatic failover.
+func FailsOver(labels map[string]string) bool { return cmp.Or(labels[FailoverAfterLabel], Off) != Off }
+
+// resolveFailover completes the failover settings of a policy whose standby is resolved.
+func resolveFailover(p *clusterpb.VolumeProtection, settings map[string]string) {
+	interval := p.GetStandbyInterval().AsDuration()
+	switch {
+	case p.GetFailoverAfter() != nil && p.GetStandby() != "":
+		p.FailoverMaxAge = cmp.Or(p.GetFailoverMaxAge(), durationpb.New(max(defaultMaxAge, 2*interval)))
+		if age := p.GetFailoverMaxAge().AsDuration(); age <= interval {
+			p.Problems = append(p.Problems, fmt.Sprintf("its standby is refreshed every %s, so it cannot stay younger than %s: "+
+				"raise --failover-max-age, or lower --standby-interval", interval, age))
+		}
+		return
+	case p.GetFailoverAfter() != nil && settings[StandbyLabel] == "":
+		p.Problems = append(p.Problems, "it has an automatic failover but no standby: set --standby (label muster.standby), or --failover-after off")
+	case p.GetFailoverMaxAge() != nil && settings[FailoverAfterLabel] == "":
+		p.Problems = append(p.Problems, "it has a maximum age but no automatic failover: set --failover-after (label "+FailoverAfterLabel+"), or remove the age")
+	}
+	p.FailoverAfter, p.FailoverMaxAge = nil, nil
 }

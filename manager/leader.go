@@ -58,6 +58,8 @@ func controllers(s *state.State, grants *grant.Ledger) []*control.Controller {
 		gossipkeys.Controller(),                  // rotates the gossip keys
 		ca.Controller(),                          // finishes a rotation of the root certificate
 		tokens.Controller(),                      // replaces the key for pods' tokens along with the root
+
+		standby.FailoverController(id.New, time.Now()), // starts automatic failovers
 	}
 }
 

@@ -39,6 +39,8 @@ func (m move) failure(now time.Time) string {
 		return "the source node was removed"
 	case lifecycle.Down(m.source) && !m.GetFailover():
 		return "the source node is down"
+	case m.GetAutomatic() && m.GetPhase() == volume.Copying && lifecycle.Connected(m.source):
+		return "the source node has returned"
 	case lifecycle.Down(m.target):
 		return "the target node is down"
 	case !lifecycle.Active(m.target):

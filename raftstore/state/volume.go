@@ -285,6 +285,9 @@ func advanceVolumeMove(tx *tx, a *raftpb.AdvanceVolumeMove) error {
 		if a.GetTo() == volume.Stopping {
 			v.Move.StoppedAt = timestamppb.New(tx.now)
 		}
+		if a.GetTo() == volume.Switching && v.GetMove().GetAutomatic() {
+			v.Move.FencedAt = timestamppb.New(tx.now)
+		}
 		putVolume(tx, v)
 		if a.GetTo() == volume.Done && v.GetMove().GetFailover() {
 			if err := finishFailover(tx, v.GetId(), v.GetMove().GetTarget()); err != nil {

@@ -55,10 +55,7 @@ func (s Failovers) StartFailover(ctx context.Context, r *controlpb.StartFailover
 			if !slices.Equal(f.Names, r.GetNames()) {
 				return nil, errtext.Preconditionf("the failover covers other volumes than those specified: plan it again")
 			}
-			v, _ := st.Volume(cmp.Or(r.GetNames()...))
-			return state.StartVolumeMove(f.Names, &clusterpb.VolumeMove{
-				Id: id.New(), Failover: true, Source: v.GetStandby().GetSource(), Target: f.Target.GetId(), MaxDowntime: durationpb.New(volume.DefaultMaxDowntime),
-			}), nil
+			return state.StartVolumeMove(f.Names, f.Move(id.New())), nil
 		},
 		Answer: func(st *state.State, name string) (*controlpb.StartFailoverResponse, error) {
 			v, _ := st.Volume(name)
@@ -68,7 +65,7 @@ func (s Failovers) StartFailover(ctx context.Context, r *controlpb.StartFailover
 }
 
 // withObstacle adds the reason why a volume's standby is unusable to its view.
-func (s *Server) withObstacle(st *state.State, v *controlpb.VolumeView) *controlpb.VolumeView {
+func withObstacle(st *state.State, v *controlpb.VolumeView) *controlpb.VolumeView {
 	if v.GetStandby() != nil {
 		v.Standby.Obstacle = standby.Obstacle(failover.At(st, time.Now()), v.GetVolume())
 	}

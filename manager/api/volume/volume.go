@@ -55,7 +55,7 @@ func (s *Server) ListVolumes(_ context.Context, r *controlpb.ListVolumesRequest)
 	st := s.Store.State()
 	resp, withUsers := &controlpb.ListVolumesResponse{}, usersOf(st)
 	resp.Volumes, resp.NextPageToken = page.Cut(p, slices.Values(Names(st, func(*clusterpb.VolumeSpec) bool { return true })),
-		func(name string) string { return name }, func(name string) *controlpb.VolumeView { return s.withObstacle(st, withUsers(view(st, name))) })
+		func(name string) string { return name }, func(name string) *controlpb.VolumeView { return withObstacle(st, withUsers(view(st, name))) })
 	needed := retained.Volumes(st)
 	for _, v := range resp.GetVolumes() {
 		v.KeptForRollback = len(v.GetServices()) == 0 && needed[v.GetVolume().GetId()]
@@ -70,7 +70,7 @@ func (s *Server) GetVolume(ctx context.Context, r *controlpb.GetVolumeRequest) (
 	if err != nil {
 		return nil, err
 	}
-	resp := &controlpb.GetVolumeResponse{Volume: s.withObstacle(st, v)}
+	resp := &controlpb.GetVolumeResponse{Volume: withObstacle(st, v)}
 	var found *nodepb.ListVolumeSnapshotsResponse
 	if r.GetSnapshots() {
 		ctx, cancel := context.WithTimeout(ctx, snapshotWait)
@@ -85,7 +85,7 @@ func (s *Server) GetVolume(ctx context.Context, r *controlpb.GetVolumeRequest) (
 
 // withWarnings adds the warnings about a standby or the service of a backup test, if the written labels set one.
 func (s *Server) withWarnings(v *controlpb.VolumeView, written map[string]string) *controlpb.VolumeView {
-	if written[policy.StandbyLabel] != "" {
+	if written[policy.StandbyLabel] != "" || policy.FailsOver(written) {
 		v.Warnings = standby.Warnings(failover.At(s.Store.State(), time.Now()), v.GetVolume().GetId())
 	}
 	if st, name, wanted := s.Store.State(), v.GetVolume().GetId(), written[policy.TestServiceLabel]; wanted != "" {

@@ -262,6 +262,9 @@ const (
 	Cause_CAUSE_RESTORE_FAILED             Cause = 190
 	Cause_CAUSE_VOLUME_PROTECTION_UNUSABLE Cause = 178
 	Cause_CAUSE_STANDBY_STALE              Cause = 197
+	Cause_CAUSE_FAILOVER_NOT_READY         Cause = 630
+	Cause_CAUSE_FAILOVER_BLOCKED           Cause = 631
+	Cause_CAUSE_FAILED_OVER                Cause = 632
 	Cause_CAUSE_STANDBY_ORPHANED           Cause = 290
 	Cause_CAUSE_STAGING_SPACE_LOW          Cause = 291
 	// A node cannot renew the lease of a volume with automatic failover.
@@ -382,6 +385,9 @@ var (
 		190: "CAUSE_RESTORE_FAILED",
 		178: "CAUSE_VOLUME_PROTECTION_UNUSABLE",
 		197: "CAUSE_STANDBY_STALE",
+		630: "CAUSE_FAILOVER_NOT_READY",
+		631: "CAUSE_FAILOVER_BLOCKED",
+		632: "CAUSE_FAILED_OVER",
 		290: "CAUSE_STANDBY_ORPHANED",
 		291: "CAUSE_STAGING_SPACE_LOW",
 		470: "CAUSE_VOLUME_LEASE_EXPIRED",
@@ -498,6 +504,9 @@ var (
 		"CAUSE_RESTORE_FAILED":             190,
 		"CAUSE_VOLUME_PROTECTION_UNUSABLE": 178,
 		"CAUSE_STANDBY_STALE":              197,
+		"CAUSE_FAILOVER_NOT_READY":         630,
+		"CAUSE_FAILOVER_BLOCKED":           631,
+		"CAUSE_FAILED_OVER":                632,
 		"CAUSE_STANDBY_ORPHANED":           290,
 		"CAUSE_STAGING_SPACE_LOW":          291,
 		"CAUSE_VOLUME_LEASE_EXPIRED":       470,
@@ -778,7 +787,7 @@ const file_why_v1_why_proto_rawDesc = "" +
 	"\n" +
 	"VERDICT_OK\x10\x01\x12\x13\n" +
 	"\x0fVERDICT_WAITING\x10\x02\x12\x12\n" +
-	"\x0eVERDICT_BROKEN\x10\x03*\xe7\x17\n" +
+	"\x0eVERDICT_BROKEN\x10\x03*\xbb\x18\n" +
 	"\x05Cause\x12\x15\n" +
 	"\x11CAUSE_UNSPECIFIED\x10\x00\x12\x0e\n" +
 	"\n" +
@@ -892,7 +901,10 @@ const file_why_v1_why_proto_rawDesc = "" +
 	"\x19CAUSE_BACKUP_TEST_BLOCKED\x10\xda\x02\x12\x19\n" +
 	"\x14CAUSE_RESTORE_FAILED\x10\xbe\x01\x12%\n" +
 	" CAUSE_VOLUME_PROTECTION_UNUSABLE\x10\xb2\x01\x12\x18\n" +
-	"\x13CAUSE_STANDBY_STALE\x10\xc5\x01\x12\x1b\n" +
+	"\x13CAUSE_STANDBY_STALE\x10\xc5\x01\x12\x1d\n" +
+	"\x18CAUSE_FAILOVER_NOT_READY\x10\xf6\x04\x12\x1b\n" +
+	"\x16CAUSE_FAILOVER_BLOCKED\x10\xf7\x04\x12\x16\n" +
+	"\x11CAUSE_FAILED_OVER\x10\xf8\x04\x12\x1b\n" +
 	"\x16CAUSE_STANDBY_ORPHANED\x10\xa2\x02\x12\x1c\n" +
 	"\x17CAUSE_STAGING_SPACE_LOW\x10\xa3\x02\x12\x1f\n" +
 	"\x1aCAUSE_VOLUME_LEASE_EXPIRED\x10\xd6\x032\\\n" +

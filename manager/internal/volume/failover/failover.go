@@ -8,6 +8,8 @@ import (
 	"strings"
 	"time"
 
+	"google.golang.org/protobuf/types/known/durationpb"
+
 	"github.com/muster/muster/internal/errtext"
 	"github.com/muster/muster/internal/kube/kubepod"
 	"github.com/muster/muster/manager/scheduler"
@@ -68,20 +70,29 @@ func (c Checker) Plan(name string) (*Plan, error) {
 // Obstacle returns the reason why the failover of a volume would be rejected, or "".
 func (c Checker) Obstacle(name string) string {
 	p, err := c.Plan(name)
-	return p.obstacle(err)
+	return p.Obstacle(err)
 }
 
 // FutureObstacle is like [Checker.Obstacle], for volumes that have yet to get a standby on the target. The source may be nil.
 func (c Checker) FutureObstacle(names []string, source, target *clusterpb.Node) string {
 	p := &Plan{Names: names, Target: target, state: c.State, source: source}
-	return p.obstacle(p.check(c))
+	return p.Obstacle(p.check(c))
 }
 
-func (p *Plan) obstacle(err error) string {
+// Obstacle returns the error of [Checker.Plan] as text, or else the objections.
+func (p *Plan) Obstacle(err error) string {
 	if err != nil {
 		return errtext.Brief(err)
 	}
 	return strings.Join(p.Objections, "; ")
+}
+
+// Move returns the record that starts the failover.
+func (p *Plan) Move(id string) *clusterpb.VolumeMove {
+	v, _ := p.state.Volume(p.Names[0])
+	return &clusterpb.VolumeMove{
+		Id: id, Failover: true, Source: v.GetStandby().GetSource(), Target: p.Target.GetId(), MaxDowntime: durationpb.New(volume.DefaultMaxDowntime),
+	}
 }
 
 func (p *Plan) has(name string) bool { return slices.Contains(p.Names, name) }

@@ -38,5 +38,5 @@ func Losses(before, after *state.State) (warnings []string) {
 // any standby, as after a move that has swapped the roles.
 func keepsStandby(s *state.State, name string, p *clusterpb.VolumeProtection, n *clusterpb.Node) bool {
 	target, ok := s.Node(p.GetStandbyNodeId())
-	return ok && (target == n || target == state.SoleVolumeHolder(s, name) && feature.StandbySwap.In(s.Cluster()))
+	return p.GetStandbyAuto() || ok && (target == n || target == state.SoleVolumeHolder(s, name) && feature.StandbySwap.In(s.Cluster()))
 }

@@ -11,8 +11,11 @@ import (
 	"github.com/containerd/errdefs"
 
 	"github.com/muster/muster/internal/api/feature"
+	"github.com/muster/muster/internal/errtext"
+	"github.com/muster/muster/internal/volume/lease"
 	"github.com/muster/muster/internal/volume/policy"
 	"github.com/muster/muster/internal/volume/policy/snapshothook"
+	"github.com/muster/muster/manager/internal/volume/standby"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/pod"
 	raftpb "github.com/muster/muster/proto/raft/v1"
@@ -90,7 +93,8 @@ func existing(st *state.State, name string) *clusterpb.VolumeSpec {
 // Check rejects invalid settings. It also rejects the creation or update of a single volume with a setting that has no
 // effect in this cluster. Stacks, claims and mounts only get [Warnings] for that, so that one file fits several clusters.
 func Check(st *state.State, c *raftpb.Change) error {
-	for _, e := range Edits(st, c) {
+	edits := Edits(st, c)
+	for _, e := range edits {
 		changed := e.changed()
 		err := policy.Validate(e.Volume, changed)
 		if err == nil && policy.NeedsCluster(changed) {
@@ -99,6 +103,9 @@ func Check(st *state.State, c *raftpb.Change) error {
 		if err == nil && policy.Tested(changed) {
 			err = feature.BackupTests.Require(st.Cluster(), "a backup test")
 		}
+		if err == nil && policy.FailsOver(changed) {
+			err = feature.AutomaticFailover.Require(st.Cluster(), "an automatic failover")
+		}
 		if err == nil && len(changed) > 0 && (c.GetCreateVolume() != nil || c.GetUpdateVolume() != nil) {
 			err = checkEffect(st, c, e)
 		}
@@ -106,7 +113,7 @@ func Check(st *state.State, c *raftpb.Change) error {
 			return fmt.Errorf("volume %s: %w", cmp.Or(e.Volume.GetName(), "without a name"), err)
 		}
 	}
-	return nil
+	return checkFences(st, c, edits)
 }
 
 func checkEffect(st *state.State, c *raftpb.Change, e Edit) error {
@@ -121,8 +128,13 @@ func checkEffect(st *state.State, c *raftpb.Change, e Edit) error {
 			return errdefs.ErrFailedPrecondition.WithMessage(problem)
 		}
 	}
-	if policy.Tested(e.changed()) && volume.On(state.SoleVolumeHolder(after, name), name).GetStandalone() && len(after.VolumeUsers()[name]) == 0 {
+	switch standalone := volume.On(state.SoleVolumeHolder(after, name), name).GetStandalone() && len(after.VolumeUsers()[name]) == 0; {
+	case policy.Tested(e.changed()) && standalone:
 		return errdefs.ErrFailedPrecondition.WithMessage("a backup test needs a service, and does not start standalone containers: deploy the volume in a stack")
+	case policy.FailsOver(e.changed()) && standalone:
+		return errdefs.ErrFailedPrecondition.WithMessage("standalone containers cannot be fenced, and do not fail over: deploy the volume in a stack")
+	case policy.FailsOver(e.changed()) && next.GetStandby() == "":
+		return errdefs.ErrFailedPrecondition.WithMessage("an automatic failover needs a standby: set --standby")
 	}
 	record, _ := after.Volume(name)
 	switch target, ok := after.Node(next.GetStandbyNodeId()); {
@@ -180,4 +192,24 @@ func tornWarnings(st *state.State, s *clusterpb.ServiceSpec) (warnings []string)
 		}
 	}
 	return warnings
+}
+
+// checkFences rejects a write that combines an automatic failover with a service that cannot be fenced.
+func checkFences(st *state.State, c *raftpb.Change, edits []Edit) error {
+	bypasses := func(p *raftpb.PutService) bool { return lease.Obstacle(p.GetSpec().GetTask()) != "" }
+	enables := func(e Edit) bool { return policy.FailsOver(e.Volume.GetLabels()) }
+	if !slices.ContainsFunc(edits, enables) && !slices.ContainsFunc(append(nonNil(c.GetPutService()), c.GetChangeStack().GetServices()...), bypasses) {
+		return nil
+	}
+	after, err := raftstore.DryRun(st, c)
+	if err != nil {
+		return nil //nolint:nilerr // the write reports this error
+	}
+	old := standby.Unfenceable(st)
+	for _, problem := range standby.Unfenceable(after) {
+		if !slices.Contains(old, problem) {
+			return errtext.Preconditionf("%s; change the service, or set --failover-after off", problem)
+		}
+	}
+	return nil
 }

@@ -5,6 +5,8 @@ import (
 	"maps"
 	"slices"
 
+	"google.golang.org/protobuf/types/known/durationpb"
+
 	"github.com/muster/muster/internal/volume/group"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/spec"
@@ -12,17 +14,17 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// wantedOrders returns the settings of each volume's standby, by name. A task cannot fail over without all the volumes
-// that bind it to a node, so a standby extends to the other volumes of its writers.
-func wantedOrders(s *state.State) map[string]*clusterpb.VolumeStandby {
-	orders, protections := make(map[string]*clusterpb.VolumeStandby), state.VolumeProtections(s)
-	for name, p := range protections {
+// wantedOrders returns the settings of each volume's standby, and its policy, by name. A task cannot fail over without
+// all the volumes that bind it to a node, so a standby extends to the other volumes of its writers.
+func wantedOrders(s *state.State) (map[string]*clusterpb.VolumeStandby, protections) {
+	orders, policies := make(map[string]*clusterpb.VolumeStandby), state.VolumeProtections(s)
+	for name, p := range policies {
 		if p.GetStandby() != "" && isOnDisk(s, name) {
 			orders[name] = &clusterpb.VolumeStandby{Target: p.GetStandbyNodeId(), Interval: p.GetStandbyInterval()}
 		}
 	}
 	if len(orders) == 0 {
-		return orders
+		return orders, policies
 	}
 	needs, services := dependencies(s)
 	rounds := make(group.Writers) // groups that need the same volume share their rounds
@@ -34,9 +36,16 @@ func wantedOrders(s *state.State) map[string]*clusterpb.VolumeStandby {
 		}
 	}
 	for name, order := range orders {
-		order.Group, order.MaxPause, order.ServiceIds = group.Of(rounds, name)[0], protections[name].GetMaxPause(), services[name]
+		order.Group, order.MaxPause, order.ServiceIds = group.Of(rounds, name)[0], policies[name].GetMaxPause(), services[name]
 	}
-	return orders
+	for _, names := range groupsOf(orders) {
+		if after, _ := consent(policies, names); after > 0 {
+			for _, name := range names {
+				orders[name].Lease = durationpb.New(after)
+			}
+		}
+	}
+	return orders, policies
 }
 
 // Conflicts describes, by name, the volumes whose standby is on another node than that of their group's first volume.

@@ -1,6 +1,7 @@
 package standby
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -8,7 +9,6 @@ import (
 	"github.com/muster/muster/manager/internal/volume/failover"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/lifecycle"
-	"github.com/muster/muster/proto/role"
 	"github.com/muster/muster/proto/spec"
 	"github.com/muster/muster/proto/volume"
 	"github.com/muster/muster/raftstore/state"
@@ -36,11 +36,12 @@ func Warnings(c failover.Checker, names ...string) (warnings []string) {
 		return nil
 	}
 	s := c.State
-	protections, wanted := state.VolumeProtections(s), wantedOrders(s)
+	wanted, policies := wantedOrders(s)
+	selectTargets(s, wanted, policies, c.Now)
 	for _, name := range names {
 		source := state.SoleVolumeHolder(s, name)
-		target, ok := s.Node(protections[name].GetStandbyNodeId())
-		if v, _ := s.Volume(name); !ok || target == source || isBusy(v) {
+		target, ok := s.Node(cmp.Or(policies[name].GetStandbyNodeId(), wanted[name].GetTarget()))
+		if v, _ := s.Volume(name); !ok || policies[name].GetStandby() == "" || target == source || isBusy(v) {
 			continue
 		}
 		members := slices.DeleteFunc(slices.Sorted(maps.Keys(wanted)), func(other string) bool { return wanted[other].GetGroup() != wanted[name].GetGroup() })
@@ -50,6 +51,10 @@ func Warnings(c failover.Checker, names ...string) (warnings []string) {
 		if keeper, round := state.Standby(s, name); (keeper != target || round == nil) && endsWithSource(s, source, target) {
 			warnings = append(warnings, fmt.Sprintf(`volume %s: a failover needs a manager, but the only manager is the volume's own node, and the cluster has no backups: `+
 				`run "muster swarm backup schedule set", or use three managers`, name))
+		}
+		if policies[name].GetFailoverAfter() != nil && holdsQuorum(s, target) {
+			warnings = append(warnings, fmt.Sprintf("volume %s: the loss of node %s would cut off its writers, because the cluster has no leader without that node: "+
+				"use three managers, or keep the standby on a worker", name, lifecycle.NodeName(target)))
 		}
 	}
 	return warnings
@@ -70,7 +75,7 @@ func ServiceWarnings(c failover.Checker, services ...*clusterpb.Service) []strin
 // endsWithSource reports whether the cluster's state would be lost together with a volume's node. A nil source stands
 // for a new volume, which is not placed on its standby's node.
 func endsWithSource(s *state.State, source, target *clusterpb.Node) bool {
-	managers := slices.DeleteFunc(slices.Collect(s.Nodes()), func(n *clusterpb.Node) bool { return n.GetRole() != role.Manager })
+	managers := managersOf(s)
 	if len(managers) != 1 || s.Cluster().GetBackups().GetSpec() != nil {
 		return false
 	}

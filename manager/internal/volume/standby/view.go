@@ -43,6 +43,9 @@ func Problems(c failover.Checker) map[string][]string {
 		if obstacle := Obstacle(c, v); obstacle != "" {
 			all[v.GetId()] = append(all[v.GetId()], unusable+obstacle)
 		}
+		if n, _ := state.Standby(s, v.GetId()); n == nil && v.GetStandby() != nil && state.VolumeProtection(s, v.GetId()).GetStandbyAuto() {
+			all[v.GetId()] = append(all[v.GetId()], "no other node is eligible for its standby: add a node that can run its services")
+		}
 		if IsPartial(s, v.GetId()) {
 			all[v.GetId()] = append(all[v.GetId()], "its standby lacks other volumes of the same container: set --standby on each, to the same node or to off")
 		}

@@ -36,6 +36,8 @@ type protection struct {
 	survivor listedCopy
 	// emptied is true if a backup may have lost the rows since the last acceptance.
 	emptied bool
+	// failedOver is true after an automatic failover.
+	failedOver bool
 	// retired are the superseded copies on nodes that a failover has since returned to.
 	retired []version
 	names   int

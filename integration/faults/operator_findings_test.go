@@ -121,6 +121,8 @@ func (o *operator) justifies(f *clusterpb.Finding) bool {
 		return o.hosts().named(name).isAway()
 	case f.GetCode() == "standby-stale", f.GetCode() == "volume-protection-unusable":
 		return !o.allOnline() || isEmptied(o) || o.data.standby != nil && !canFailOver(o)
+	case f.GetCode() == failedOver:
+		return o.data.failedOver
 	case f.GetCode() == "volume-backup-shrunk":
 		return o.data.emptied || isEmptied(o)
 	case kind == clusterpb.FindingSubject_KIND_VOLUME:
@@ -137,6 +139,7 @@ func (o *operator) justifies(f *clusterpb.Finding) bool {
 
 // checkStandby checks that a standby is recent and can take over, unless a finding reports it.
 func (o *operator) checkStandby(list findings) error {
+	list = slices.DeleteFunc(slices.Clone(list), func(f *clusterpb.Finding) bool { return f.GetCode() == failedOver })
 	if o.data.standby == nil || o.data.standby == o.db.node() || list.about("data") {
 		if list.about("data", "standby-stale") {
 			o.reach(staleReported)

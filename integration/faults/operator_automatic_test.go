@@ -42,7 +42,8 @@ func (o *operator) returnInTime() {
 	time.Sleep(2 * failoverAfter)
 }
 
-// failOverAutomatically may lose only the rows within the span that the failover reports.
+// failOverAutomatically may lose only the rows within the span that the failover reports. The old server must be fenced
+// when the new one starts.
 func (o *operator) failOverAutomatically() {
 	defer o.arm()()
 	from, to, start := o.db.node(), o.data.standby, time.Now()
@@ -53,6 +54,11 @@ func (o *operator) failOverAutomatically() {
 	)
 	accepts := func(v version) bool {
 		taken = cmp.Or(taken, v)
+		for _, c := range cluster.Containers(from.Node) {
+			if c.Task.GetServiceName() == "db" && !cluster.Fenced(from.Node, c.Task.GetId()) {
+				o.report(violation(errSecondWriter, "a server starts on %s before the one on %s is fenced", to.Name, from.Name))
+			}
+		}
 		return slices.Contains(o.db.wasHead(start.Add(-staleAge), time.Now()), v)
 	}
 	o.data.failedOver = true

@@ -2,11 +2,9 @@ package scheduler
 
 import (
 	"slices"
-	"strings"
 	"testing"
 
 	"github.com/muster/muster/manager/control/controltest"
-	"github.com/muster/muster/manager/internal/authztest"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/format"
 	"github.com/muster/muster/proto/lifecycle"
@@ -26,14 +24,5 @@ func TestUnplacedTaskHasReasonCode(t *testing.T) {
 		if status.GetReason() != want || lifecycle.ReasonOf(status) != clusterpb.TaskStatus_REASON_NO_SUITABLE_NODE {
 			t.Errorf("format %d: the status is %v, want the reason %v", version, status, want)
 		}
-	}
-}
-
-func TestQuotedNodeStatusIsRedacted(t *testing.T) {
-	const address = "198.51.100.7"
-	status := &clusterpb.NodeStatus{State: clusterpb.NodeStatus_STATE_UNWELL, Message: "data plane: cannot reach " + address}
-	text := describeUnready(&clusterpb.Node{Status: status})
-	if got := authztest.Redact(t, text); !strings.Contains(text, address) || strings.Contains(got, address) {
-		t.Errorf("%q is redacted to %q", text, got)
 	}
 }

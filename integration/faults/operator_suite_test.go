@@ -54,10 +54,6 @@ var (
 // knownFaults are the violations that the product still has. Delete an entry together with its fault.
 var knownFaults = []knownFault{
 	{
-		"a service's finding is announced as ended when the finding of a down node absorbs it",
-		errFalseEnd, regexp.MustCompile(`of service .* while node \w+ was away`),
-	},
-	{
 		"tasks that were lost with their host count as a crash loop",
 		errFalseFinding, regexp.MustCompile(`(crash-loop|exits-at-once) of .* the host rebooted`),
 	},

@@ -7,6 +7,8 @@ import (
 
 	"github.com/muster/muster/internal/dispatch/clustersize"
 	"github.com/muster/muster/internal/finding"
+	"github.com/muster/muster/manager/internal/routetraffic"
+	"github.com/muster/muster/manager/why/judge"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/lifecycle"
 	"github.com/muster/muster/proto/spec"
@@ -32,7 +34,8 @@ type Watcher struct {
 type Snapshot struct {
 	// Findings are the confirmed findings. They must not be modified.
 	Findings []*clusterpb.Finding
-	// Unknown reports whether a finding that is not in Findings may nevertheless persist. It is valid until the next poll.
+	// Unknown reports whether a finding that is not in Findings may nevertheless persist, or its subject does not work
+	// yet. It is valid until the next poll.
 	Unknown func(*clusterpb.Finding) bool
 }
 
@@ -48,7 +51,7 @@ func (w *Watcher) Poll(ctx context.Context) Snapshot {
 		return Snapshot{Unknown: func(*clusterpb.Finding) bool { return true }}
 	}
 	var confirmed []*clusterpb.Finding
-	surveyed, listed := byID(l.survey.findings()), byID(l.findings)
+	surveyed, derived := byID(l.survey.findings()), byID(l.derived)
 	for _, f := range l.findings {
 		n, _ := l.state.Node(f.GetSubject().GetId())
 		if _, examined := l.survey.outages[outageOf(n)]; lifecycle.Down(n) && !examined {
@@ -65,7 +68,34 @@ func (w *Watcher) Poll(ctx context.Context) Snapshot {
 			w.instances[end.GetId()] = end.GetStatus().GetInstance()
 		}
 	}
-	return Snapshot{Findings: confirmed, Unknown: func(f *clusterpb.Finding) bool { return listed[finding.ID(f)] != nil || w.isUnknown(l, f) }}
+	return Snapshot{Findings: confirmed, Unknown: func(f *clusterpb.Finding) bool {
+		return derived[finding.ID(f)] != nil || l.isAbsorbed(f) || l.hasBrokenService(f) || w.isUnknown(l, f)
+	}}
+}
+
+// isAbsorbed reports whether another finding has taken the place of f. A service has only one finding, and a broken
+// path may be attributed to either end.
+func (l list) isAbsorbed(f *clusterpb.Finding) bool {
+	return slices.ContainsFunc(l.derived, func(other *clusterpb.Finding) bool {
+		if id := other.GetSubject().GetId(); id != f.GetSubject().GetId() && (id == "" || id != f.GetPeerId()) {
+			return false
+		}
+		isPath := f.GetKey() == finding.KeyPaths && other.GetKey() == finding.KeyPaths
+		isService := f.GetSubject().GetKind() == clusterpb.FindingSubject_KIND_SERVICE
+		return finding.Explains(other, f) || (isPath || isService) && other.GetSeverity() == finding.SeverityError
+	})
+}
+
+// hasBrokenService reports whether f is about a service that lacks tasks, or about the requests to such a service.
+func (l list) hasBrokenService(f *clusterpb.Finding) bool {
+	isBroken := func(svc *clusterpb.Service) bool { return !judge.Works(l.state, svc) }
+	if svc, ok := l.state.Service(f.GetSubject().GetId()); ok {
+		return isBroken(svc)
+	}
+	h, _ := l.state.Host(f.GetSubject().GetId())
+	return slices.ContainsFunc(h.GetRoutes(), func(r *clusterpb.HostRoute) bool {
+		return f.GetKey() == spec.RouteName(r.GetRoute()) && slices.ContainsFunc(routetraffic.Services(l.state, r), isBroken)
+	})
 }
 
 // mayBeRecovering reports whether f is a broken path that predates the recent return of one of its ends. The other end
@@ -87,7 +117,7 @@ func (l list) mayBeOutage(f *clusterpb.Finding) bool {
 func (w *Watcher) isUnknown(l list, f *clusterpb.Finding) bool {
 	for _, n := range l.nodesOf(f) {
 		restarted := n.GetStatus().GetInstance() != w.instances[n.GetId()] && time.Since(n.GetStatus().GetSince().AsTime()) < warmUp
-		if !lifecycle.Connected(n) || n.GetDescription().GetStopping() || restarted && f.GetKey() != finding.KeyDown {
+		if !lifecycle.Well(n) || n.GetDescription().GetStopping() || restarted && f.GetKey() != finding.KeyDown {
 			return true
 		}
 	}

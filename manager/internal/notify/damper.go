@@ -3,6 +3,7 @@ package notify
 import (
 	"crypto/sha256"
 	"encoding/hex"
+	"slices"
 	"time"
 
 	"github.com/muster/muster/internal/finding"
@@ -29,6 +30,8 @@ type history struct {
 	present, active bool
 	changedAt       time.Time
 	endHold         time.Duration
+	// unknownAt is the last time at which the finding was absent without having ended.
+	unknownAt time.Time
 }
 
 func (d damper) observe(findings []*clusterpb.Finding, unknown func(*clusterpb.Finding) bool, now time.Time) {
@@ -52,7 +55,9 @@ func (d damper) observe(findings []*clusterpb.Finding, unknown func(*clusterpb.F
 			h.endHold = min(max(h.endHold*holdFactor, minEndHold), maxEndHold)
 		case !h.present && unchanged >= flapWindow:
 			delete(d, id)
-		case !h.present && h.active && unchanged >= h.endHold && !unknown(h.finding):
+		case !h.present && h.active && unknown(h.finding):
+			h.unknownAt = now
+		case !h.present && h.active && unchanged >= h.endHold:
 			h.active = false
 		}
 	}
@@ -64,5 +69,5 @@ func (d damper) ended(id string, now time.Time) (time.Time, bool) {
 	if !ok {
 		return now, true
 	}
-	return h.changedAt, !h.present && now.Sub(h.changedAt) >= max(h.endHold, minEndHold)
+	return slices.MaxFunc([]time.Time{h.changedAt, h.unknownAt}, time.Time.Compare), !h.present && now.Sub(h.changedAt) >= max(h.endHold, minEndHold)
 }

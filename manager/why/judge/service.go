@@ -140,6 +140,14 @@ func (c *Case) count(slots []slot.Slot) finding {
 	return finding{cause: cause, text: svc.GetSpec().GetName() + " " + text}
 }
 
+// Works reports whether a service has all of its tasks. A global service without a node does not work.
+func Works(st *state.State, svc *clusterpb.Service) bool {
+	c := Case{state: st, service: svc}
+	cause := c.count(slot.Group(st.TasksOf(svc.GetId()))).cause
+	lacksNodes := cause == whypb.Cause_CAUSE_STOPPED && spec.IsGlobal(svc.GetSpec()) && !spec.IsJob(svc.GetSpec())
+	return svc.GetPausedToZero() || cause != whypb.Cause_CAUSE_STARTING && !lacksNodes
+}
+
 // rollout reports an update that is unfinished or was rolled back.
 func (c *Case) rollout() []finding {
 	u := c.service.GetUpdate()

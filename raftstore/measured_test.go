@@ -122,4 +122,7 @@ func TestLatestWrites(t *testing.T) {
 	if median, err := w.summary(); median != time.Second || err != nil {
 		t.Errorf("after mostly slow writes: %s, %v; want 1s and nil", median, err)
 	}
+	if median, _ := w.summarySince(time.Now().Add(time.Hour)); median != time.Millisecond {
+		t.Errorf("after the slow writes have expired: %s", median)
+	}
 }

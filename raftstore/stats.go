@@ -30,15 +30,15 @@ type Stats struct {
 	// Proposals is the latency of proposals. Writes is the latency of appending to the log and
 	// syncing it to disk.
 	Proposals, Writes histogram.Counts
-	// DiskLatency is the median of the latest Writes. DiskErr is set if a write hangs or the last
-	// write failed.
+	// DiskLatency is the median of the latest Writes, of which those older than 30 s count as the fastest so far. DiskErr
+	// is set if a write hangs or the last write failed.
 	DiskLatency time.Duration
 	DiskErr     error
 }
 
 // StatsOf returns the metrics of a member. It waits for neither raft nor the disk.
 func StatsOf(s *Store) Stats {
-	latency, err := s.compact.log.latest.summary()
+	latency, err := s.compact.log.latest.summarySince(time.Now().Add(-writeLifetime))
 	if _, hangs := s.stall.now(); hangs != nil {
 		err = hangs
 	}
@@ -67,25 +67,43 @@ func (p *proposals) begin() (done func()) {
 	}
 }
 
+// writeLifetime is how long a write shows the disk's latency. An idle cluster has no writes that replace the slow ones.
+const writeLifetime = 30 * time.Second
+
 // latestWrites tracks current disk latency, which a histogram of all writes does not show.
 type latestWrites struct {
-	mu    sync.Mutex
-	took  [15]time.Duration // ring buffer
-	count int
-	err   error
+	mu      sync.Mutex
+	took    [15]time.Duration // ring buffer
+	at      [15]time.Time
+	fastest time.Duration
+	count   int
+	err     error
 }
 
 func (w *latestWrites) record(took time.Duration, err error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.took[w.count%len(w.took)], w.err = took, err
+	i := w.count % len(w.took)
+	w.took[i], w.at[i], w.err = took, time.Now(), err
+	if w.count == 0 || took < w.fastest {
+		w.fastest = took
+	}
 	w.count++
 }
 
 func (w *latestWrites) summary() (median time.Duration, last error) {
+	return w.summarySince(time.Time{})
+}
+
+func (w *latestWrites) summarySince(start time.Time) (median time.Duration, last error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	took, n := w.took, min(w.count, len(w.took))
+	for i := range n {
+		if w.at[i].Before(start) {
+			took[i] = w.fastest
+		}
+	}
 	slices.Sort(took[:n])
 	return took[n/2], w.err
 }

@@ -7,11 +7,13 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/muster/muster/internal/finding"
 	"github.com/muster/muster/manager/why/judge"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/lifecycle"
 	"github.com/muster/muster/proto/role"
 	whypb "github.com/muster/muster/proto/why/v1"
+	"github.com/muster/muster/raftstore/state"
 )
 
 const (
@@ -25,6 +27,8 @@ const (
 type clockCheck struct {
 	at   time.Time
 	skew *clusterpb.Finding
+	// silent is set if the worker has not responded in time. It is then examined like a down node.
+	silent bool
 }
 
 // checkClocks compares the clocks of the least recently checked workers with those of the managers.
@@ -37,7 +41,7 @@ func (s *Server) checkClocks(ctx context.Context, managers judge.Evidence) map[s
 	for n := range st.Nodes() {
 		if id := n.GetId(); lifecycle.Connected(n) && n.GetRole() != role.Manager && role.Desired(n) != role.Manager {
 			clocks[id] = known[id]
-			skewed := known[id].skew != nil
+			skewed := known[id].skew != nil || known[id].silent
 			bySkew[skewed] = append(bySkew[skewed], id)
 		}
 	}
@@ -50,7 +54,7 @@ func (s *Server) checkClocks(ctx context.Context, managers judge.Evidence) map[s
 	defer cancel()
 	reports := s.nodes.Examine(ctx, due)
 	for _, id := range due {
-		check := clockCheck{at: time.Now()}
+		check := clockCheck{at: time.Now(), silent: reports[id].Failure != nil}
 		if f := judge.ClockFinding(reports[id], managers.Reports); f != nil {
 			check.skew = judge.NewFinding(judge.NodeSubject(st, id), whypb.Cause_CAUSE_CLOCK_SKEW, f.GetText())
 		} else if reports[id].Answer == nil && known[id].skew != nil {
@@ -67,6 +71,20 @@ func (v *survey) skews() (found []*clusterpb.Finding) {
 	for _, c := range v.clocks {
 		if c.skew != nil {
 			found = append(found, proto.CloneOf(c.skew))
+		}
+	}
+	return found
+}
+
+// unreachableWorkers warns of the workers that have a session, but accept no calls from this manager.
+func (v *survey) unreachableWorkers(st *state.State) (found []*clusterpb.Finding) {
+	for id, c := range v.clocks {
+		n, _ := st.Node(id)
+		if failure := v.outages[outageOf(n)].report.Failure; c.silent && failure != nil && lifecycle.Well(n) && !n.GetDescription().GetStopping() {
+			f := judge.NewFinding(judge.NodeSubject(st, id), whypb.Cause_CAUSE_NODE_UNREACHABLE, "it has a session, but accepts no calls: "+failure.GetText())
+			f.Key, f.Severity = finding.KeyDown, finding.SeverityWarning
+			f.Remedy = "Let the managers connect to its control port. Until then, exec, cp and the diagnosis of this node fail."
+			found = append(found, f)
 		}
 	}
 	return found

@@ -82,7 +82,8 @@ func derive(st *state.State, v *survey, now time.Time) []*clusterpb.Finding {
 		return reported[finding.ID(f)] != nil ||
 			f.GetSubject().GetKind() == clusterpb.FindingSubject_KIND_NODE && (!lifecycle.Well(n) || n.GetStatus().GetSince().AsTime().After(v.started))
 	})
-	return slices.Concat(nodes, managers, protectionFindings(st, now), split.Findings(st), v.skews(), judge.ServiceFindings(st, now), judge.RouteFindings(st, now), receiverFindings(st),
+	return slices.Concat(nodes, managers, protectionFindings(st, now), split.Findings(st), v.skews(), v.unreachableWorkers(st),
+		judge.ServiceFindings(st, now), judge.RouteFindings(st, now), receiverFindings(st),
 		backup.Findings(st, now), restoreFindings(st), standbyFindings(st, now), judge.TrafficFindings(st, v.routes.traffic, now),
 		failoverFindings(st, now), testrun.Findings(st), crowdingFindings(st, now), credentialFindings(st, now))
 }

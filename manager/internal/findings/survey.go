@@ -30,7 +30,7 @@ const (
 type survey struct {
 	started time.Time
 	health  *quorumpb.GetHealthResponse
-	// outages has an entry for each node that was down.
+	// outages has an entry for each node that was down or silent.
 	outages map[outageID]outage
 	// clocks has an entry for each connected worker, by ID.
 	clocks map[string]clockCheck
@@ -125,10 +125,11 @@ func (s *Server) runSurvey(ctx context.Context) (_ *survey, err error) {
 }
 
 func (s *Server) examineOutages(ctx context.Context) map[outageID]outage {
-	known, outages := s.latestSurvey().outages, make(map[outageID]outage)
+	last := s.latestSurvey()
+	known, outages := last.outages, make(map[outageID]outage)
 	var due []outageID
 	for n := range s.state().Nodes() {
-		if !lifecycle.Down(n) {
+		if !lifecycle.Down(n) && !last.clocks[n.GetId()].silent {
 			continue
 		}
 		id := outageOf(n)

@@ -10,6 +10,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/muster/muster/internal/finding"
 	"github.com/muster/muster/manager/control/controltest"
 	"github.com/muster/muster/manager/why/judge"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -28,6 +29,8 @@ type scene struct {
 	surveys  int
 	logBytes uint64
 	failure  whypb.Cause
+	// blocked makes the worker reject calls even while it is connected.
+	blocked bool
 }
 
 func (s *scene) Survey(context.Context) (*state.State, judge.Evidence, error) {
@@ -38,6 +41,9 @@ func (s *scene) Survey(context.Context) (*state.State, judge.Evidence, error) {
 }
 
 func (s *scene) Examine(context.Context, []string) map[string]judge.Report {
+	if w, _ := s.State.Node("w"); w.GetStatus().GetState() == ready && !s.blocked {
+		return nil
+	}
 	return map[string]judge.Report{"w": {Failure: &whypb.Finding{Cause: s.failure}}}
 }
 
@@ -146,5 +152,54 @@ func TestPathWaitsForTheLeaseOfItsNodes(t *testing.T) {
 		}}}))
 		s.expect(t, 25*time.Second, "")
 		s.expect(t, 2*time.Second, "tunnel-closed")
+	})
+}
+
+func TestWorkerThatAcceptsNoCallsIsListed(t *testing.T) {
+	runScene(t, func(t *testing.T, s *scene) {
+		t.Helper()
+		s.blocked = true
+		s.expect(t, time.Minute, "")
+		s.expect(t, surveyPeriod, "node-unreachable")
+		s.blocked = false
+		s.expect(t, surveyPeriod, "")
+	})
+}
+
+func TestEveryFaultOfANodeIsListedAndSent(t *testing.T) {
+	runScene(t, func(t *testing.T, s *scene) {
+		t.Helper()
+		for number := range whypb.Cause_name {
+			kind := finding.Explain(whypb.Cause(number))
+			if kind.Depth == 0 {
+				continue
+			}
+			code := finding.Code(kind.Cause)
+			reported := finding.OfNode("w", "w", []*clusterpb.Finding{{Code: code, Severity: kind.Severity, StartedAt: timestamppb.Now()}})
+			s.Apply(state.ObserveNode(&raftpb.ObserveNode{Id: "w", Description: &clusterpb.NodeDescription{Findings: reported}}))
+			if kind.Delay > surveyPeriod {
+				s.expect(t, surveyPeriod, "")
+			}
+			s.expect(t, surveyPeriod+kind.Delay, code)
+		}
+	})
+}
+
+func TestExplainedFindingStaysOpen(t *testing.T) {
+	runScene(t, func(t *testing.T, s *scene) {
+		t.Helper()
+		report := func(found ...*clusterpb.Finding) {
+			s.Apply(state.ObserveNode(&raftpb.ObserveNode{Id: "w", Description: &clusterpb.NodeDescription{Findings: finding.OfNode("w", "w", found)}}))
+		}
+		report(&clusterpb.Finding{Code: "disk-pressure"})
+		pressure := s.expect(t, warmUp, "disk-pressure").Findings[0]
+		report(&clusterpb.Finding{Code: "disk-full", Severity: finding.SeverityError})
+		if !s.expect(t, surveyPeriod, "disk-full").Unknown(pressure) {
+			t.Error("the warning has ended because the disk is full")
+		}
+		report()
+		if s.expect(t, surveyPeriod, "").Unknown(pressure) {
+			t.Error("the warning never ends")
+		}
 	})
 }

@@ -27,6 +27,8 @@ const (
 	longGrace = time.Minute
 	// rollbackNotice is how long an automatic rollback stays listed after it has completed.
 	rollbackNotice = time.Hour
+	// pauseGrace is the age from which a rollout that a user has paused is a warning.
+	pauseGrace = 10 * time.Minute
 	// maxExplained is the number of services in a list whose placement is explained. Each reads the whole state.
 	maxExplained = 32
 )
@@ -76,7 +78,7 @@ func (l *serviceLister) mainFinding() *clusterpb.Finding {
 	if update.GetSeverity() == causes.SeverityError && causes.CauseOf(tasks.GetCode()) != whypb.Cause_CAUSE_DISK_FULL {
 		return update
 	}
-	return cmp.Or(tasks, l.crashingUpdate(), l.regressedUpdate(), l.failedRun(), update)
+	return cmp.Or(tasks, l.crashingUpdate(), l.regressedUpdate(), l.failedRun(), l.silentPort(), l.forgottenPause(), update)
 }
 
 func (l *serviceLister) entry(f finding, since *timestamppb.Timestamp) *clusterpb.Finding {
@@ -100,6 +102,18 @@ func (l *serviceLister) failedRollout() *clusterpb.Finding {
 		f.cause = whypb.Cause_CAUSE_ROLLED_BACK
 	}
 	return l.entry(f, u.GetStartedAt())
+}
+
+func (l *serviceLister) forgottenPause() *clusterpb.Finding {
+	if u := l.service.GetUpdate(); rollout.IsPaused(u.GetState()) && l.lasted(u.GetStartedAt(), pauseGrace) {
+		return asWarning(l.entry(l.rollout()[0], u.GetStartedAt()))
+	}
+	return nil
+}
+
+func asWarning(f *clusterpb.Finding) *clusterpb.Finding {
+	f.Severity = causes.SeverityWarning
+	return f
 }
 
 // failedRun reports a job's failed run until a later run completes.

@@ -79,11 +79,15 @@ func TestList(t *testing.T) {
 			s.reports("b", "tunnel-closed>a")
 			s.SetNode("a", clusterpb.NodeStatus_STATE_DOWN)
 		}},
-		"about to listen":             {"", func(s *scene) { s.startSilent(lifecycle.Running, nil, 10*second) }},
-		"no listener":                 {"not-listening web", func(s *scene) { s.startSilent(lifecycle.Running, nil, listenerGrace) }},
-		"awaits a listener":           {"not-listening web", func(s *scene) { s.startSilent(lifecycle.Starting, nil, listenerGrace) }},
-		"closed listener":             {"not-listening web", func(s *scene) { s.startSilent(lifecycle.Running, []uint32{80}, second) }},
-		"one silent port":             {"", func(s *scene) { s.startSilent(lifecycle.Running, []uint32{443}, time.Hour) }},
+		"about to listen":   {"", func(s *scene) { s.startSilent(lifecycle.Running, nil, 10*second) }},
+		"no listener":       {"not-listening web", func(s *scene) { s.startSilent(lifecycle.Running, nil, listenerGrace) }},
+		"awaits a listener": {"not-listening web", func(s *scene) { s.startSilent(lifecycle.Starting, nil, listenerGrace) }},
+		"closed listener":   {"not-listening web", func(s *scene) { s.startSilent(lifecycle.Running, []uint32{80}, second) }},
+		"one silent port":   {"", func(s *scene) { s.startSilent(lifecycle.Running, []uint32{443}, time.Hour) }},
+		"one silent published port": {"not-listening web", func(s *scene) {
+			s.publish()
+			s.startSilent(lifecycle.Running, []uint32{443}, listenerGrace)
+		}},
 		"not ready after a slow pull": {"", func(s *scene) { s.startUnready(time.Hour, second) }},
 		"never ready":                 {"not-ready web", func(s *scene) { s.startUnready(second, longGrace) }},
 		"unwell without a reported reason": {"port-taken a node-unwell a", func(s *scene) {

@@ -1,11 +1,14 @@
 package judge
 
 import (
+	"slices"
 	"time"
 
 	"github.com/muster/muster/internal/task/listening"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/lifecycle"
+	"github.com/muster/muster/proto/pod"
+	whypb "github.com/muster/muster/proto/why/v1"
 	"github.com/muster/muster/raftstore/state"
 )
 
@@ -27,4 +30,17 @@ func lacksListener(st *state.State, t *clusterpb.Task, now time.Time) bool {
 		}
 	}
 	return true
+}
+
+// silentPort warns of a published port without a listener, in a task that serves on other ports.
+func (l *serviceLister) silentPort() *clusterpb.Finding {
+	for t := range l.state.TasksOf(l.service.GetId()) {
+		silent, since := pod.MainStatus(t.GetStatus()).GetSilentPorts(), t.GetStatus().GetAppliedAt()
+		isSilent := func(p *clusterpb.Port) bool { return slices.Contains(silent, p.GetTarget()) }
+		if lifecycle.Serving(t) && slices.ContainsFunc(t.GetPorts(), isSilent) && l.lasted(since, listenerGrace) {
+			text := taskName(l.state, t) + " accepts no connections on " + listening.Format(silent)
+			return asWarning(l.entry(finding{cause: whypb.Cause_CAUSE_NOT_LISTENING, text: text}, since))
+		}
+	}
+	return nil
 }

@@ -61,6 +61,10 @@ func memberChecks(host *hostcheck.Host, plane *ingress.Plane, names resolverFeed
 		{Name: port.ConflictCheck, Look: plane.Shadowed, Period: listenerPeriod, Warning: true, Severity: finding.SeverityWarning, Before: trouble.Doctor},
 		{Name: "tunnel", Look: ingress.MonitorOf(plane).Trouble, Period: time.Second, Warning: true},
 		scan(trouble.Check{Name: "listeners", Look: ingress.MonitorOf(plane).Listeners, Warning: true}),
+		{
+			Name: "forwarding", Look: ingress.MonitorOf(plane).Settings, Period: 3 * scanPeriod, Before: trouble.Doctor,
+			Warning: true, Cause: whypb.Cause_CAUSE_NETWORK_FAULT, Severity: finding.SeverityWarning,
+		},
 		lost,
 		warning("log drivers", logs.Trouble, whypb.Cause_CAUSE_LOG_DELIVERY_FAILED),
 		scan(trouble.Check{Name: "firewall", Look: plane.Obstructed, Warning: true}),

@@ -81,6 +81,19 @@ func (m *Monitor) Listeners(context.Context) error {
 	return m.listening.Check(w, m.plane.cfg.netns)
 }
 
+// Settings returns a [Finding] for each setting of the host that disturbs forwarding, joined into one error.
+func (m *Monitor) Settings(ctx context.Context) error {
+	if m.plane.mtu.Load() == 0 {
+		return nil // the plane has not enabled forwarding yet
+	}
+	findings, _ := m.plane.prober(m.plane.want.Load()).Devices(ctx) // the plane fails too if it cannot list devices
+	var errs []error
+	for _, f := range append(findings, networkdFindings(m.plane)...) {
+		errs = append(errs, &f)
+	}
+	return errors.Join(errs...)
+}
+
 // ping probes the tunnels in rounds until ctx is done.
 func (m *Monitor) ping(ctx context.Context) {
 	p := m.plane

@@ -59,11 +59,14 @@ func (p *Plane) Probe(ctx context.Context) []Finding {
 	if w == nil {
 		return nil
 	}
-	findings := p.prober(w).Run(ctx)
-	if p.lostRules.Load() {
-		findings = append(findings, probe.Networkd(os.DirFS("/"))...)
+	return append(p.prober(w).Run(ctx), networkdFindings(p)...)
+}
+
+func networkdFindings(p *Plane) []Finding {
+	if !p.lostRules.Load() {
+		return nil
 	}
-	return findings
+	return probe.Networkd(os.DirFS("/"))
 }
 
 // prober returns a prober for the paths of w.

@@ -44,6 +44,7 @@ func memberChecks(m *member) *trouble.Watch {
 	}
 	return trouble.New(m.log,
 		check("gossip", whypb.Cause_CAUSE_GOSSIP_FAILED, m.gossip.check),
+		check("probe", whypb.Cause_CAUSE_NODE_WARNING, m.followUp.Look),
 		check("promotion", whypb.Cause_CAUSE_PROMOTION_FAILED, m.roles.check),
 		check("keys", whypb.Cause_CAUSE_REKEY_FAILED, failOn(m.guard.keeper.Warnings)),
 		check("raft", whypb.Cause_CAUSE_STATE_DIVERGED, failOn(m.guard.watcher.Warnings)),
@@ -151,7 +152,6 @@ func (l *Local) Diagnose(ctx context.Context, _ *nodepb.DiagnoseRequest) (resp *
 		if resp.Differences, probed, err = diagnosisServer(m).Diagnose(ctx); err != nil {
 			return nil, err
 		}
-		probed = append(probed, m.gossip.probe()...)
 		resp.Notes = m.settings.Exposure(l.Node.cfg.GossipPort)
 		surveyed = surveyedFindings(ctx, m)
 		resp.AppliedIndex, resp.Repairs = m.machine.Plane.Index(), m.machine.Plane.Repairs()

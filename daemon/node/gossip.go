@@ -30,6 +30,7 @@ type gossiper struct {
 	mu       sync.Mutex
 	settings *dispatchpb.Settings
 	seeds    []string
+	peers    []*dispatchpb.Peer
 	running  Gossip
 	// started is when running was set, and broken is the error that stopped the previous attempt.
 	started time.Time
@@ -50,7 +51,7 @@ func (g *gossiper) update(s *dispatchpb.Settings, peers []*dispatchpb.Peer) {
 	}
 	g.mu.Lock()
 	changed := g.settings == nil || !slices.EqualFunc(g.settings.GetGossipKeys(), s.GetGossipKeys(), slices.Equal[[]byte])
-	g.settings, g.seeds = s, seeds
+	g.settings, g.seeds, g.peers = s, seeds, peers
 	g.mu.Unlock()
 	if changed {
 		g.changed.Notify()
@@ -106,6 +107,7 @@ func (g *gossiper) view() map[string]string {
 func (g *gossiper) probe() (findings []*whypb.Finding) {
 	g.mu.Lock()
 	running, ok := g.running.(interface{ Probe() []gossip.Blocked })
+	peers := g.peers
 	g.mu.Unlock()
 	if !ok {
 		return nil
@@ -113,7 +115,10 @@ func (g *gossiper) probe() (findings []*whypb.Finding) {
 	for _, b := range running.Probe() {
 		f := &whypb.Finding{Text: fmt.Sprintf("node %s does not respond to gossip over %s: port %d is blocked between this node and that one, or its daemon is not running",
 			b.Addr.Addr(), strings.ToUpper(strings.Join(b.Protocols, " and ")), b.Addr.Port())}
-		f.Cause, f.Incidental = whypb.Cause_CAUSE_GOSSIP_BLOCKED, true
+		f.Cause = whypb.Cause_CAUSE_GOSSIP_BLOCKED
+		if i := slices.IndexFunc(peers, func(p *dispatchpb.Peer) bool { return p.GetGossipAddr() == b.Addr.String() }); i >= 0 {
+			f.PeerId = peers[i].GetId()
+		}
 		for _, protocol := range b.Protocols {
 			f.Commands = append(f.Commands, ingress.OpenPort(b.Addr.Addr(), protocol, g.member.node.cfg.GossipPort)...)
 		}

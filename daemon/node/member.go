@@ -35,6 +35,7 @@ import (
 	"github.com/muster/muster/raftstore"
 	"github.com/muster/muster/raftstore/transport"
 	"github.com/muster/muster/worker"
+	"github.com/muster/muster/worker/examine"
 	"github.com/muster/muster/worker/inside"
 	"github.com/muster/muster/worker/notes"
 	"github.com/muster/muster/worker/state"
@@ -67,8 +68,9 @@ type member struct {
 	// Audit records and events have separate queues, so that neither delays the other.
 	events, records *notes.Recorder
 
-	stats *stats.Sampler
-	guard *stateGuard
+	stats    *stats.Sampler
+	guard    *stateGuard
+	followUp examine.FollowUp
 
 	recoveryPeer    *recoveryPeer
 	kubeCertificate kubeCertificate
@@ -238,6 +240,7 @@ func (m *member) run(ctx context.Context) error {
 	g.Go(func() error { return m.machine.Run(gctx) })
 	g.Go(func() error { return m.node.cfg.Troubles.Attach(gctx, m.machine.Troubles, memberChecks(m)) })
 	g.Go(func() error { return m.machine.Plane.Run(gctx) })
+	g.Go(func() error { return diagnosisServer(m).RepeatProbes(gctx) })
 	if m.node.cfg.KeepStats {
 		g.Go(func() error { return m.stats.Run(gctx) })
 	}

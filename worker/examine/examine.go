@@ -64,6 +64,9 @@ type Server struct {
 	Failures func() []trouble.Failure
 	// Recheck updates the result of Failures, as [trouble.Watch.Recheck] does; may be nil.
 	Recheck func(context.Context, trouble.Occasion) []trouble.Failure
+	// Gossip probes the gossip ports of the other nodes, for FollowUp and Diagnose. Both are set or nil.
+	Gossip   func() []*whypb.Finding
+	FollowUp *FollowUp
 	// Expires returns when the node's certificate expires.
 	Expires func() time.Time
 	// LeaderIndex returns the index of the node's state if the node is the leader, and 0 otherwise.
@@ -148,13 +151,19 @@ func (s *Server) probe(ctx context.Context, r *whypb.ExamineRequest, resp *whypb
 		return nil
 	}
 	differences, err := persistentDifferences(ctx, s.Plane.Diff)
-	resp.Findings = s.network(ctx)
-	if len(differences) > 0 {
-		resp.Findings = append(resp.Findings, &whypb.Finding{
-			Cause: whypb.Cause_CAUSE_MESH_DRIFT, Text: fmt.Sprintf("%s (difference 1 of %d)", differences[0], len(differences)),
-		})
+	costly := append(s.lookups(ctx), driftOf(differences)...)
+	if s.FollowUp != nil && len(costly) > 0 {
+		s.FollowUp.due.Store(true)
 	}
+	resp.Findings = append(s.network(ctx), costly...)
 	return err
+}
+
+func driftOf(differences []string) []*whypb.Finding {
+	if len(differences) == 0 {
+		return nil
+	}
+	return []*whypb.Finding{{Cause: whypb.Cause_CAUSE_MESH_DRIFT, Text: fmt.Sprintf("%s (difference 1 of %d)", differences[0], len(differences))}}
 }
 
 func (s *Server) lastLines(ctx context.Context, r *whypb.ExamineRequest, resp *whypb.ExamineResponse) error {

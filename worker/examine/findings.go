@@ -17,22 +17,31 @@ func (s *Server) Diagnose(ctx context.Context) (differences []string, findings [
 	if differences, err = persistentDifferences(ctx, s.Plane.Diff); err != nil {
 		return nil, nil, err
 	}
-	probed := s.network(ctx)
+	costly := s.lookups(ctx)
+	if s.FollowUp != nil {
+		costly = append(costly, s.Gossip()...)
+		s.FollowUp.due.Store(len(differences)+len(costly) > 0)
+	}
+	probed := append(s.network(ctx), costly...)
 	return differences, withFailures(s.Failures(), probed), nil
 }
 
-// network probes the data plane and the resolver. It then updates the node's failures, so that both agree.
+// network probes the data plane. It then updates the node's failures, so that both agree.
 func (s *Server) network(ctx context.Context) (findings []*whypb.Finding) {
 	for _, f := range s.Plane.Probe(ctx) {
 		findings = append(findings, evidenceOf(trouble.Failure{Check: trouble.Check{Cause: whypb.Cause_CAUSE_NETWORK_FAULT}, Err: &f}))
 	}
+	if s.Recheck != nil {
+		s.Recheck(ctx, trouble.Any)
+	}
+	return findings
+}
+
+func (s *Server) lookups(ctx context.Context) (findings []*whypb.Finding) {
 	if s.Names != nil {
 		for _, line := range s.Names.Probe(ctx) {
 			findings = append(findings, &whypb.Finding{Cause: whypb.Cause_CAUSE_LOOKUP_FAILED, Text: line})
 		}
-	}
-	if s.Recheck != nil {
-		s.Recheck(ctx, trouble.Any)
 	}
 	return findings
 }

@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -60,7 +61,7 @@ type Prober struct {
 // Run runs all probes and returns at most maxFindings findings, followed by a count of the rest.
 func (p Prober) Run(ctx context.Context) (findings []Finding) {
 	tasks := func(ctx context.Context) ([]Finding, error) { return p.tasks(ctx, findings) }
-	for _, check := range []func(context.Context) ([]Finding, error){p.tunnels, p.encrypted, tasks, p.devices} {
+	for _, check := range []func(context.Context) ([]Finding, error){p.tunnels, p.encrypted, tasks, p.Devices} {
 		found, err := check(ctx)
 		findings = appendError(append(findings, found...), err)
 	}
@@ -143,8 +144,12 @@ func endpointOn(w *desired.Want, n desired.Node) (e desired.Endpoint, published 
 	return desired.Endpoint{}, 0, false
 }
 
-// devices checks the devices on which client traffic may arrive.
-func (p Prober) devices(context.Context) (findings []Finding, err error) {
+// Devices checks the devices on which client traffic may arrive.
+func (p Prober) Devices(context.Context) (findings []Finding, err error) {
+	var published []string
+	for _, port := range p.Want.Ports {
+		published = append(published, desired.KeyOf(port).String())
+	}
 	err = kernel.In(p.Netns, func(k *kernel.Handle) error {
 		links, err := kernel.RetryDump(k.Netlink.LinkList)
 		if err != nil {
@@ -163,14 +168,15 @@ func (p Prober) devices(context.Context) (findings []Finding, err error) {
 				families[a.LinkIndex][map[bool]string{true: "ipv4", false: "ipv6"}[ip.Is4()]] = true
 			}
 		}
+		ipv6 := p.hasIPv6(k)
 		for _, l := range links {
 			name := l.Attrs().Name
-			for _, family := range []string{"ipv4", "ipv6"} {
+			for _, family := range slices.Sorted(maps.Keys(families[l.Attrs().Index])) {
 				path := "net/" + family + "/conf/" + name + "/forwarding"
-				if v, err := sysctl.Read(path); err == nil && v == "0" && families[l.Attrs().Index][family] && name != "lo" {
+				if v, err := sysctl.Read(path); err == nil && v == "0" && (ipv6 || family == "ipv4") && name != "lo" {
 					text := fmt.Sprintf("device %s does not forward: clients that connect through it cannot reach tasks; set %s to 1",
 						name, strings.ReplaceAll(path, "/", "."))
-					findings = append(findings, Finding{Text: text})
+					findings = append(findings, Finding{Text: text, Ports: published})
 				}
 			}
 		}

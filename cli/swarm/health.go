@@ -23,7 +23,8 @@ func newHealthCommand(env *command.Env) *cobra.Command {
 		SuggestFor: []string{"status"},
 		Short:      "Check the managers, the data path and the certificates",
 		Long: "Check the raft log, disk, certificate, clock and version of every manager, and report the cluster's findings. The command works without a leader. " +
-			"The exit status is 1 if the cluster is unhealthy; warnings do not count.",
+			"The exit status is 1 if the cluster is unhealthy; warnings and the errors of services, volumes and workers do not count. " +
+			`To test for any error, use "muster findings --exit-code".`,
 		Args: command.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return runHealth(cmd.Context(), env, format)
@@ -77,7 +78,9 @@ func writeHealth(w io.Writer, r healthreport.Report) error {
 			fmt.Fprintf(w, "  [%s] %s\n", command.Printable(p.Code), command.Printable(p.Remedy))
 		}
 	}
-	if r.Healthy {
+	if r.Healthy && healthreport.HasErrors(r) {
+		fmt.Fprintln(w, "The managers and the data path work, but the errors above need attention.")
+	} else if r.Healthy {
 		fmt.Fprintln(w, "The cluster is healthy.")
 	}
 	return nil

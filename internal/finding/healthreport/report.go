@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/muster/muster/internal/finding"
 	quorumpb "github.com/muster/muster/proto/quorum/v1"
 )
 
@@ -61,12 +62,17 @@ func Of(h *quorumpb.GetHealthResponse) Report {
 		one := Problem{Severity: "error", Check: strings.ToLower(strings.TrimPrefix(p.GetCheck().String(), "CHECK_")), NodeID: p.GetNodeId(), Message: p.GetMessage()}
 		f := p.GetFinding()
 		one.Code, one.Subject, one.Remedy, one.Commands = f.GetCode(), f.GetSubject().GetName(), f.GetRemedy(), f.GetCommands()
-		if p.GetWarning() {
+		if p.GetWarning() && f.GetSeverity() != finding.SeverityError {
 			one.Severity = "warning"
 		}
 		report.Problems = append(report.Problems, one)
 	}
 	return report
+}
+
+// HasErrors reports whether something is broken. That may be a service or a worker of a healthy cluster.
+func HasErrors(r Report) bool {
+	return slices.ContainsFunc(r.Problems, func(p Problem) bool { return p.Severity == "error" })
 }
 
 // HasQuorum reports whether the managers can commit writes.

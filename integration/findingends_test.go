@@ -30,3 +30,26 @@ func TestAbsorbedFindingEndsOnlyWhenItsServiceWorks(t *testing.T) {
 		}
 	})
 }
+
+func TestExitStatusTellsWhetherAnythingIsBroken(t *testing.T) {
+	cluster.Run(t, cluster.Config{Managers: 1, Workers: 1, Idle: 1}, func(ctx context.Context, c *cluster.Cluster) {
+		const stack = "services: {db: {image: nginx}, web: {image: nginx, deploy: {placement: {constraints: [node.labels.a==b]}}}}"
+		o, m1 := operator{c}, c.Nodes["m1"]
+		o.run(m1, "findings --exit-code", 0, "")
+		o.run(m1, "stack why shop", 1, "shop")
+		o.runWithInput("m1", stack, "stack deploy -d -c - shop", 0, "")
+		o.awaitFindings("no-node-fits:shop_web")
+		o.run(m1, "findings", 0, "no-node-fits")
+		o.run(m1, "findings --exit-code --format json", 6, "no-node-fits")
+		o.run(c.Nodes["w1"], "findings --exit-code", 1, "only a manager")
+		o.run(c.Nodes["i1"], "findings --exit-code", 1, "only a manager")
+		o.run(m1, "swarm health", 0, "error: shop_web.1 cannot be placed")
+		o.run(m1, "swarm health", 0, "the errors above need attention")
+		o.run(m1, "stack why shop", 6, "shop_web: no node fits")
+		o.run(m1, "stack why shop --format {{.Service}}={{.Verdict}}", 6, "shop_web=broken\nshop_db=ok\n")
+		runOnM1(ctx, c, "node update --label-add a=b m1")
+		o.awaitFindings("")
+		o.run(m1, "findings --exit-code", 0, "")
+		o.run(m1, "stack why shop", 0, "shop_web: ok")
+	})
+}

@@ -17,7 +17,7 @@ const (
 	ExitRolledBack  = 3   // the update failed and was rolled back
 	ExitPaused      = 4   // the update or rollback failed and is paused
 	ExitTimeout     = 5   // not converged before the timeout
-	ExitBroken      = 6   // a "why" command found a problem
+	ExitBroken      = 6   // a "why" command or "findings --exit-code" found a problem
 	ExitDiffers     = 7   // "stack diff --exit-code" found a difference
 	ExitInterrupted = 130 // 128 + SIGINT, as in shells
 )

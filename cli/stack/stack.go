@@ -10,8 +10,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/cli/why"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
+	whypb "github.com/muster/muster/proto/why/v1"
 )
 
 // New returns the stack command.
@@ -29,6 +31,13 @@ func New(env *command.Env) *cobra.Command {
 		newRemoveCommand(env),
 		newRollbackCommand(env),
 		newServicesCommand(env),
+		why.NewStackCommand(env, func(ctx context.Context, name string) (requests []*whypb.WhyRequest, _ error) {
+			services, err := members(ctx, env, name, nil)
+			for _, svc := range services {
+				requests = append(requests, &whypb.WhyRequest{Kind: whypb.Kind_KIND_SERVICE, Name: svc.GetSpec().GetName()})
+			}
+			return requests, err
+		}),
 	)
 }
 

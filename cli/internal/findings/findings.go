@@ -3,6 +3,7 @@ package findings
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -20,23 +21,31 @@ import (
 	whypb "github.com/muster/muster/proto/why/v1"
 )
 
+const exitHelp = `Exit status with --exit-code:
+    0  no finding is an error; there may be warnings
+    1  the request failed, or this node is not a manager and has no error itself
+    2  invalid flag, argument or value
+    6  a finding is an error`
+
 // NewCommand returns "muster findings".
 func NewCommand(env *command.Env) *cobra.Command {
 	var format string
+	var exitCode bool
 	cmd := &cobra.Command{
 		Use:        "findings [OPTIONS]",
 		SuggestFor: []string{"problems", "alerts"},
 		Short:      "List current problems with their causes and remedies",
 		Long: "List current problems with their causes and remedies. A manager lists the findings of the whole cluster, even without a quorum. " +
-			"Any other node lists its own.",
+			"Any other node lists its own.\n\n" + exitHelp,
 		Args: command.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error { return run(cmd.Context(), env, format) },
+		RunE: func(cmd *cobra.Command, _ []string) error { return run(cmd.Context(), env, format, exitCode) },
 	}
 	cmd.Flags().StringVar(&format, "format", "", `output format: table, "table TEMPLATE", json, raw or a Go template`)
+	cmd.Flags().BoolVar(&exitCode, "exit-code", false, "exit with status 6 if a finding is an error")
 	return cmd
 }
 
-func run(ctx context.Context, env *command.Env, format string) error {
+func run(ctx context.Context, env *command.Env, format string, exitCode bool) error {
 	if err := table.Check(format); err != nil {
 		return err
 	}
@@ -44,9 +53,23 @@ func run(ctx context.Context, env *command.Env, format string) error {
 	if err != nil {
 		return err
 	}
-	if err := table.Write(env.Out, format, noun.Each(row)(r.GetFindings())); err != nil || format != "" {
+	if err := table.Write(env.Out, format, noun.Each(row)(r.GetFindings())); err != nil {
 		return err
 	}
+	if format == "" {
+		showRemedies(env, r)
+	}
+	switch {
+	case !exitCode:
+	case slices.ContainsFunc(r.GetFindings(), func(f *clusterpb.Finding) bool { return f.GetSeverity() == finding.SeverityError }):
+		return command.Exit(command.ExitBroken)
+	case r.GetNodeOnly():
+		return errors.New("only a manager can tell whether the cluster works: run the command on a manager")
+	}
+	return nil
+}
+
+func showRemedies(env *command.Env, r *whypb.ListFindingsResponse) {
 	for _, f := range r.GetFindings() {
 		fmt.Fprintf(env.Out, "\n%s: %s\n", label(f), command.Printable(f.GetRemedy()))
 		for _, line := range f.GetCommands() {
@@ -56,7 +79,6 @@ func run(ctx context.Context, env *command.Env, format string) error {
 	if r.GetNodeOnly() {
 		fmt.Fprintln(env.Err, "This node is not a manager, so the list covers only this node.")
 	}
-	return nil
 }
 
 func list(ctx context.Context, env *command.Env, r *whypb.ListFindingsRequest) (*whypb.ListFindingsResponse, error) {

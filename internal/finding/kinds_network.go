@@ -19,27 +19,19 @@ var networkKinds = []Kind{ //nolint:gochecknoglobals // a constant table
 		"On {node}, delete the conflicting route, or give the routing rules of the VPN a priority number above 4793 (ip rule).",
 		runDoctor,
 	}},
-	{
-		Cause: whypb.Cause_CAUSE_ADDRESS_FAMILY, Title: "address families differ", Severity: SeverityError, Breaks: OverlayTraffic, CutsOff: true,
-		Explains: []whypb.Cause{whypb.Cause_CAUSE_GOSSIP_BLOCKED},
-		Remedies: []string{"Join the node again with --advertise-addr and --data-path-addr in the address family of the managers."},
-	},
-	{
-		Cause: whypb.Cause_CAUSE_BEHIND_NAT, Title: "behind NAT", Severity: SeverityError, Breaks: OverlayTraffic, CutsOff: true,
-		Explains: []whypb.Cause{whypb.Cause_CAUSE_GOSSIP_BLOCKED},
-		Remedies: []string{
-			"With 1:1 NAT, as in most clouds, join the translated node again with --advertise-addr and --data-path-addr set to its public address.",
-			"A node without inbound ports needs a cluster that was created with muster swarm init --encrypt-data-path.",
-		},
-	},
+	{Cause: whypb.Cause_CAUSE_ADDRESS_FAMILY, Title: "address families differ", Severity: SeverityError, Breaks: OverlayTraffic, CutsOff: true, Explains: []whypb.Cause{whypb.Cause_CAUSE_GOSSIP_BLOCKED}, Remedies: []string{
+		"Join the node again with --advertise-addr and --data-path-addr in the address family of the managers.",
+	}},
+	{Cause: whypb.Cause_CAUSE_BEHIND_NAT, Title: "behind NAT", Severity: SeverityError, Breaks: OverlayTraffic, CutsOff: true, Explains: []whypb.Cause{whypb.Cause_CAUSE_GOSSIP_BLOCKED}, Remedies: []string{
+		"With 1:1 NAT, as in most clouds, join the translated node again with --advertise-addr and --data-path-addr set to its public address.",
+		"A node without inbound ports needs a cluster that was created with muster swarm init --encrypt-data-path.",
+	}},
 	{Cause: whypb.Cause_CAUSE_TUNNEL_CLOSED, Title: "tunnel port closed", Severity: SeverityError, Breaks: OverlayTraffic, CutsOff: true, Remedies: []string{
 		"Open the port between the nodes, in both directions and for packets of any state, in security groups too.",
 	}},
-	{
-		Cause: whypb.Cause_CAUSE_PEER_UNREACHABLE, Title: "no path between nodes", Severity: SeverityError, Breaks: OverlayTraffic, CutsOff: true,
-		Explains: []whypb.Cause{whypb.Cause_CAUSE_GOSSIP_BLOCKED},
-		Remedies: []string{"Nodes do not relay traffic. Repair the route or firewall between the two, or give one of them a public address."},
-	},
+	{Cause: whypb.Cause_CAUSE_PEER_UNREACHABLE, Title: "no path between nodes", Severity: SeverityError, Breaks: OverlayTraffic, CutsOff: true, Explains: []whypb.Cause{whypb.Cause_CAUSE_GOSSIP_BLOCKED}, Remedies: []string{
+		"Nodes do not relay traffic. Repair the route or firewall between the two, or give one of them a public address.",
+	}},
 	{Cause: whypb.Cause_CAUSE_MTU_TOO_LARGE, Title: "MTU too large", Severity: SeverityWarning, Remedies: []string{
 		"Lower the MTU of the nodes' network devices to the path MTU (ip link set DEVICE mtu SIZE), or repair the path.",
 	}},

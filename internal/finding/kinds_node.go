@@ -19,19 +19,13 @@ var nodeKinds = []Kind{ //nolint:gochecknoglobals // a constant table
 		"Check power, network and firewall of {node}. If you can log in there: muster node why self",
 		removeNode,
 	}},
-	{
-		Cause: whypb.Cause_CAUSE_DISK_FULL, Title: "disk full", Severity: SeverityError, Disables: true,
-		Explains: []whypb.Cause{whypb.Cause_CAUSE_DISK_PRESSURE, whypb.Cause_CAUSE_CONTAINERD_HUNG},
-		Remedies: []string{
-			freeSpace,
-			findUsage,
-		},
-	},
-	{
-		Cause: whypb.Cause_CAUSE_KERNEL_UNSUPPORTED, Title: "kernel unsupported", Severity: SeverityError, Disables: true,
-		Explains: pathFaults,
-		Remedies: []string{"Install the missing modules on {node}, or boot a kernel that has them. If {node} is a container, load them on its host."},
-	},
+	{Cause: whypb.Cause_CAUSE_DISK_FULL, Title: "disk full", Severity: SeverityError, Disables: true, Explains: []whypb.Cause{whypb.Cause_CAUSE_DISK_PRESSURE, whypb.Cause_CAUSE_CONTAINERD_HUNG}, Remedies: []string{
+		freeSpace,
+		findUsage,
+	}},
+	{Cause: whypb.Cause_CAUSE_KERNEL_UNSUPPORTED, Title: "kernel unsupported", Severity: SeverityError, Disables: true, Explains: pathFaults, Remedies: []string{
+		"Install the missing modules on {node}, or boot a kernel that has them. If {node} is a container, load them on its host.",
+	}},
 	{Cause: whypb.Cause_CAUSE_FILE_SYSTEM_UNSUPPORTED, Title: "file system unsupported", Severity: SeverityError, Disables: true, Remedies: []string{
 		"Stop the daemon of {node}, move its state directory to ext4, XFS or Btrfs, and start it again.",
 	}},
@@ -49,24 +43,16 @@ var nodeKinds = []Kind{ //nolint:gochecknoglobals // a constant table
 	{Cause: whypb.Cause_CAUSE_SOCKET_LOST, Title: "socket lost", Severity: SeverityError, Disables: true, Remedies: []string{
 		"On {node}, make the run directory writable. The daemon then recreates its socket.",
 	}},
-	{
-		Cause: whypb.Cause_CAUSE_SUBNET_CONFLICT, Title: "subnet conflict", Severity: SeverityError, Disables: true, Breaks: TaskTraffic,
-		Explains: pathFaults,
-		Remedies: []string{"On {node}, remove the overlapping address or route (ip address del, ip route del)."},
-	},
-	{
-		Cause: whypb.Cause_CAUSE_DATA_PLANE_FAILED, Title: "data plane failed", Severity: SeverityError, Disables: true, Breaks: TaskTraffic,
-		Explains: pathFaults,
-		Remedies: []string{
-			"On {node}, free the port or device, or load the kernel module, that the error names. The daemon retries automatically.",
-			"If the address of the host has changed: muster swarm move --advertise-addr ADDRESS",
-		},
-	},
-	{
-		Cause: whypb.Cause_CAUSE_DNS_FAILED, Title: "DNS failed", Severity: SeverityError, Disables: true, Breaks: TaskTraffic,
-		Explains: []whypb.Cause{whypb.Cause_CAUSE_LOOKUP_FAILED},
-		Remedies: []string{"On {node}, read resolver.log in the state directory, then kill the process \"muster resolver\" with SIGKILL. The daemon restarts it."},
-	},
+	{Cause: whypb.Cause_CAUSE_SUBNET_CONFLICT, Title: "subnet conflict", Severity: SeverityError, Disables: true, Breaks: TaskTraffic, Explains: pathFaults, Remedies: []string{
+		"On {node}, remove the overlapping address or route (ip address del, ip route del).",
+	}},
+	{Cause: whypb.Cause_CAUSE_DATA_PLANE_FAILED, Title: "data plane failed", Severity: SeverityError, Disables: true, Breaks: TaskTraffic, Explains: pathFaults, Remedies: []string{
+		"On {node}, free the port or device, or load the kernel module, that the error names. The daemon retries automatically.",
+		"If the address of the host has changed: muster swarm move --advertise-addr ADDRESS",
+	}},
+	{Cause: whypb.Cause_CAUSE_DNS_FAILED, Title: "DNS failed", Severity: SeverityError, Disables: true, Breaks: TaskTraffic, Explains: []whypb.Cause{whypb.Cause_CAUSE_LOOKUP_FAILED}, Remedies: []string{
+		"On {node}, read resolver.log in the state directory, then kill the process \"muster resolver\" with SIGKILL. The daemon restarts it.",
+	}},
 	{Cause: whypb.Cause_CAUSE_NODE_UNWELL, Title: "node unwell", Severity: SeverityError, Disables: true, Remedies: []string{
 		"Fix it on {node}, which then recovers automatically. To move its tasks: muster node update --availability drain {node}",
 	}},

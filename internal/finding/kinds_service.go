@@ -115,11 +115,9 @@ var serviceKinds = []Kind{ //nolint:gochecknoglobals // a constant table
 		"The order is retried automatically. To retry it now: muster route retry HOST",
 		"For a host that is not public, use tls=internal or tls=SECRET.",
 	}},
-	{
-		Cause: whypb.Cause_CAUSE_ROUTE_CERTIFICATE_INVALID, Title: "route certificate invalid", Severity: SeverityError,
-		Explains: []whypb.Cause{whypb.Cause_CAUSE_ROUTE_CERTIFICATE_EXPIRING},
-		Remedies: []string{"Check the clock. If the certificate is in a secret, replace it: muster secret update SECRET FILE"},
-	},
+	{Cause: whypb.Cause_CAUSE_ROUTE_CERTIFICATE_INVALID, Title: "route certificate invalid", Severity: SeverityError, Explains: []whypb.Cause{whypb.Cause_CAUSE_ROUTE_CERTIFICATE_EXPIRING}, Remedies: []string{
+		"Check the clock. If the certificate is in a secret, replace it: muster secret update SECRET FILE",
+	}},
 	{Cause: whypb.Cause_CAUSE_ROUTE_CERTIFICATE_EXPIRING, Title: "route certificate expiring", Verdict: verdictOK, Severity: SeverityWarning, Remedies: []string{
 		"Replace the certificate: muster secret update SECRET FILE",
 	}},

@@ -11,11 +11,9 @@ var volumeKinds = []Kind{ //nolint:gochecknoglobals // a constant table
 	{Cause: whypb.Cause_CAUSE_VOLUME_PROTECTION_UNUSABLE, Title: "volume protection unusable", Severity: SeverityError, Remedies: []string{
 		"Correct or remove the setting; see which settings apply: muster volume inspect --pretty VOLUME",
 	}},
-	{
-		Cause: whypb.Cause_CAUSE_VOLUME_BACKUP_FAILED, Title: "volume backup failed", Severity: SeverityError,
-		Explains: []whypb.Cause{whypb.Cause_CAUSE_VOLUME_BACKUP_LATE},
-		Remedies: []string{"The leader keeps trying. After the repair, store a backup: muster volume backups create VOLUME"},
-	},
+	{Cause: whypb.Cause_CAUSE_VOLUME_BACKUP_FAILED, Title: "volume backup failed", Severity: SeverityError, Explains: []whypb.Cause{whypb.Cause_CAUSE_VOLUME_BACKUP_LATE}, Remedies: []string{
+		"The leader keeps trying. After the repair, store a backup: muster volume backups create VOLUME",
+	}},
 	{Cause: whypb.Cause_CAUSE_VOLUME_BACKUP_LATE, Title: "volume backup late", Severity: SeverityError, Remedies: []string{
 		"Store a backup, and follow its progress: muster volume backups create VOLUME",
 	}},

@@ -19,7 +19,7 @@ import (
 
 const (
 	// dropsShownFor is how long a service's drops are reported after its last drop.
-	dropsShownFor = time.Hour
+	dropsShownFor = 5 * time.Minute
 	// dropsLoggedEvery limits daemon log messages about dropped lines to one per minute for each service.
 	dropsLoggedEvery = time.Minute
 	// maxFindings is how many problems are listed. maxReason limits each reason, in bytes.
@@ -117,7 +117,7 @@ func (d *drops) String() string {
 }
 
 // Trouble returns an error that lists the services whose logs cannot currently be delivered, and
-// the drop counts of services that lost lines within the last hour. It returns nil if there are no
+// the drop counts of services that lost lines within dropsShownFor. It returns nil if there are no
 // problems.
 func (s *Shipper) Trouble(context.Context) error {
 	h := s.health

@@ -46,7 +46,7 @@ func (r *runtime) hostChecks() []trouble.Check {
 
 // memberChecks returns the checks that run while the node is in a cluster.
 func memberChecks(host *hostcheck.Host, plane *ingress.Plane, names resolverFeed, routes *routeProxy, x *containerd.Executor, logs *logship.Shipper) []trouble.Check {
-	hostNets := ingress.Neighbourhood{Plane: plane}
+	hostNets, monitor := ingress.Neighbourhood{Plane: plane}, ingress.MonitorOf(plane)
 	lost := warning("tasks", func(ctx context.Context) error { return checkLost(ctx, x) }, whypb.Cause_CAUSE_TASKS_UNTRACKED)
 	lost.Period = lostPeriod
 	return []trouble.Check{
@@ -59,12 +59,9 @@ func memberChecks(host *hostcheck.Host, plane *ingress.Plane, names resolverFeed
 		warning("HTTP proxy", routes.Trouble, whypb.Cause_CAUSE_PROXY_FAILED),
 		warning("scale to zero", func(context.Context) error { return ingress.HoldTrouble(plane) }, whypb.Cause_CAUSE_WAKE_FAILED),
 		{Name: port.ConflictCheck, Look: plane.Shadowed, Period: listenerPeriod, Warning: true, Severity: finding.SeverityWarning, Before: trouble.Doctor},
-		{Name: "tunnel", Look: ingress.MonitorOf(plane).Trouble, Period: time.Second, Warning: true},
-		scan(trouble.Check{Name: "listeners", Look: ingress.MonitorOf(plane).Listeners, Warning: true}),
-		{
-			Name: "forwarding", Look: ingress.MonitorOf(plane).Settings, Period: 3 * scanPeriod, Before: trouble.Doctor,
-			Warning: true, Cause: whypb.Cause_CAUSE_NETWORK_FAULT, Severity: finding.SeverityWarning,
-		},
+		{Name: "tunnel", Look: monitor.Trouble, Period: time.Second, Warning: true},
+		scan(trouble.Check{Name: "listeners", Look: monitor.Listeners, Warning: true}),
+		{Name: "forwarding", Look: monitor.Settings, Period: 3 * scanPeriod, Before: trouble.Doctor, Warning: true, Cause: whypb.Cause_CAUSE_NETWORK_FAULT, Severity: finding.SeverityWarning},
 		lost,
 		warning("log drivers", logs.Trouble, whypb.Cause_CAUSE_LOG_DELIVERY_FAILED),
 		scan(trouble.Check{Name: "firewall", Look: plane.Obstructed, Warning: true}),

@@ -41,7 +41,7 @@ func (e electionTimer) run(ctx context.Context) {
 // adapt sets the timeout of the next election. Raft also uses it for leadership transfers.
 func (e electionTimer) adapt(backoff *electionBackoff) error {
 	_, leader := e.store.raft.LeaderWithID()
-	latency, _ := e.store.compact.log.latest.summary()
+	latency, _ := e.store.compact.log.latest.summarySince(time.Time{})
 	timeout := backoff.next(e.store.raft.CurrentTerm(), leader != "", latency)
 	return e.config.change(func(c *raft.ReloadableConfig) { c.ElectionTimeout = timeout })
 }

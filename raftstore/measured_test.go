@@ -113,13 +113,13 @@ func TestLatestWrites(t *testing.T) {
 		w.record(time.Millisecond, nil)
 	}
 	w.record(time.Second, io.ErrShortWrite)
-	if median, err := w.summary(); median != time.Millisecond || !errors.Is(err, io.ErrShortWrite) {
+	if median, err := w.summarySince(time.Time{}); median != time.Millisecond || !errors.Is(err, io.ErrShortWrite) {
 		t.Errorf("after one bad write: %s, %v", median, err)
 	}
 	for range len(w.took) / 2 {
 		w.record(time.Second, nil)
 	}
-	if median, err := w.summary(); median != time.Second || err != nil {
+	if median, err := w.summarySince(time.Time{}); median != time.Second || err != nil {
 		t.Errorf("after mostly slow writes: %s, %v; want 1s and nil", median, err)
 	}
 	if median, _ := w.summarySince(time.Now().Add(time.Hour)); median != time.Millisecond {

@@ -91,10 +91,6 @@ func (w *latestWrites) record(took time.Duration, err error) {
 	w.count++
 }
 
-func (w *latestWrites) summary() (median time.Duration, last error) {
-	return w.summarySince(time.Time{})
-}
-
 func (w *latestWrites) summarySince(start time.Time) (median time.Duration, last error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -23,8 +23,7 @@ func newHealthCommand(env *command.Env) *cobra.Command {
 		SuggestFor: []string{"status"},
 		Short:      "Check the managers, the data path and the certificates",
 		Long: "Check the raft log, disk, certificate, clock and version of every manager, and report the cluster's findings. The command works without a leader. " +
-			"The exit status is 1 if the cluster is unhealthy; warnings and the errors of services, volumes and workers do not count. " +
-			`To test for any error, use "muster findings --exit-code".`,
+			"The exit status is 1 if the cluster is unhealthy; warnings and the errors of services, volumes and workers do not count, unlike in \"findings --exit-code\".",
 		Args: command.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return runHealth(cmd.Context(), env, format)

@@ -157,9 +157,10 @@ func (l *Local) Diagnose(ctx context.Context, _ *nodepb.DiagnoseRequest) (resp *
 		resp.AppliedIndex, resp.Repairs = m.machine.Plane.Index(), m.machine.Plane.Repairs()
 	}
 	failures := failuresOf(ctx, l.Node, trouble.Any)
-	for _, p := range slices.DeleteFunc(probed, func(p *whypb.Finding) bool {
+	isListed := func(p *whypb.Finding) bool {
 		return slices.ContainsFunc(failures, func(f trouble.Failure) bool { return f.Covers(p) })
-	}) {
+	}
+	for _, p := range slices.DeleteFunc(probed, isListed) {
 		failures = append(failures, trouble.Failure{Check: trouble.Check{Warning: true}, Since: time.Now(), Err: &finding.Error{
 			Cause: p.GetCause(), Text: p.GetText(), Commands: p.GetCommands(), PeerID: p.GetPeerId(),
 		}})

@@ -101,14 +101,12 @@ func Explains(cause, effect *clusterpb.Finding) bool {
 
 // Fold returns the findings that no other finding about the same subject explains.
 func Fold(list []*clusterpb.Finding) []*clusterpb.Finding {
+	subject := func(f *clusterpb.Finding) string { return KindName(f) + "/" + f.GetSubject().GetId() }
 	bySubject := make(map[string][]*clusterpb.Finding)
 	for _, f := range list {
-		bySubject[SubjectID(f)] = append(bySubject[SubjectID(f)], f)
+		bySubject[subject(f)] = append(bySubject[subject(f)], f)
 	}
 	return slices.DeleteFunc(slices.Clone(list), func(f *clusterpb.Finding) bool {
-		return slices.ContainsFunc(bySubject[SubjectID(f)], func(other *clusterpb.Finding) bool { return Explains(other, f) })
+		return slices.ContainsFunc(bySubject[subject(f)], func(other *clusterpb.Finding) bool { return Explains(other, f) })
 	})
 }
-
-// SubjectID identifies a finding's subject among those of all kinds.
-func SubjectID(f *clusterpb.Finding) string { return KindName(f) + "/" + f.GetSubject().GetId() }

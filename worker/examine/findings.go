@@ -62,8 +62,7 @@ func withFailures(failures []trouble.Failure, probed []*whypb.Finding) (all []*w
 func evidenceOf(failure trouble.Failure) *whypb.Finding {
 	f := failure.Finding()
 	e := &whypb.Finding{
-		Cause: finding.CauseOf(f.GetCode()), Text: f.GetCause(), PeerId: f.GetPeerId(), Commands: f.GetCommands(),
-		Incidental: failure.Incidental || finding.KindOf(f).Incidental,
+		Cause: finding.CauseOf(f.GetCode()), Text: f.GetCause(), PeerId: f.GetPeerId(), Commands: f.GetCommands(), Incidental: failure.Incidental || finding.KindOf(f).Incidental,
 	}
 	if probed, ok := errors.AsType[*ingress.Finding](failure.Err); ok {
 		e.Text, e.Ports = probed.Text, probed.Ports

@@ -25,10 +25,9 @@ const (
 
 // clockCheck is the latest check of a worker's clock. skew is nil if the clock is correct.
 type clockCheck struct {
-	at   time.Time
-	skew *clusterpb.Finding
-	// silent is set if the worker has not responded in time. It is then examined like a down node.
-	silent bool
+	at     time.Time
+	skew   *clusterpb.Finding
+	silent bool // the worker has not responded in time, so it is examined like a down node
 }
 
 // checkClocks compares the clocks of the least recently checked workers with those of the managers.

@@ -30,8 +30,7 @@ type history struct {
 	present, active bool
 	changedAt       time.Time
 	endHold         time.Duration
-	// unknownAt is the last time at which the finding was absent without having ended.
-	unknownAt time.Time
+	unknownAt       time.Time // when the finding was last absent without having ended
 }
 
 func (d damper) observe(findings []*clusterpb.Finding, unknown func(*clusterpb.Finding) bool, now time.Time) {

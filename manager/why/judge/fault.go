@@ -11,12 +11,6 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// depth ranks node faults so that a cause comes before its effects. It is 0 for a cause that is not a node fault.
-func depth(cause whypb.Cause) int { return causes.Explain(cause).Depth }
-
-// disables reports whether a fault keeps a node from starting tasks.
-func disables(cause whypb.Cause) bool { return causes.Explain(cause).Disables }
-
 // fault aggregates one node's findings with the same cause.
 type fault struct {
 	finding
@@ -37,7 +31,7 @@ func ownFindings(a *whypb.ExamineResponse) (found []*whypb.Finding) {
 			continue
 		}
 		cutOff[f.GetPeerId()] = causes.Explain(f.GetCause()).CutsOff
-		if depth(f.GetCause()) == 0 { // from a newer version, or not a node fault
+		if causes.Explain(f.GetCause()).Depth == 0 { // from a newer version, or not a node fault
 			f = &whypb.Finding{Cause: whypb.Cause_CAUSE_NODE_WARNING, Text: f.GetText()}
 		}
 		found = append(found, f)
@@ -85,7 +79,7 @@ func summarize(st *state.State, node string, found []*whypb.Finding) (faults []f
 // deepestFirst orders faults by depth, and then by the number of affected peers. Both ends of a broken path report
 // the fault, so the node with the most affected peers is the most likely source.
 func deepestFirst(a, b fault) int {
-	return cmp.Or(cmp.Compare(depth(a.cause), depth(b.cause)), cmp.Compare(len(b.peers), len(a.peers)))
+	return cmp.Or(cmp.Compare(causes.Explain(a.cause).Depth, causes.Explain(b.cause).Depth), cmp.Compare(len(b.peers), len(a.peers)))
 }
 
 // addFaults adds each cause to the chain of evidence. If several nodes report a cause, the chain shows the report from
@@ -131,7 +125,7 @@ func stageOf(cause whypb.Cause) string {
 		return "clock"
 	case cause == whypb.Cause_CAUSE_MESH_DRIFT, cause == whypb.Cause_CAUSE_PORT_TAKEN:
 		return "mesh"
-	case cause == whypb.Cause_CAUSE_NODE_WARNING, cause == whypb.Cause_CAUSE_DISK_PRESSURE, disables(cause):
+	case cause == whypb.Cause_CAUSE_NODE_WARNING, cause == whypb.Cause_CAUSE_DISK_PRESSURE, causes.Explain(cause).Disables:
 		return "node"
 	}
 	return "network"

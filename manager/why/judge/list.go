@@ -78,7 +78,7 @@ func (l *serviceLister) mainFinding() *clusterpb.Finding {
 	if update.GetSeverity() == causes.SeverityError && causes.CauseOf(tasks.GetCode()) != whypb.Cause_CAUSE_DISK_FULL {
 		return update
 	}
-	return cmp.Or(tasks, l.crashingUpdate(), l.regressedUpdate(), l.failedRun(), l.silentPort(), l.forgottenPause(), update)
+	return cmp.Or(tasks, l.crashingUpdate(), l.regressedUpdate(), l.failedRun(), l.silentPort(), update)
 }
 
 func (l *serviceLister) entry(f finding, since *timestamppb.Timestamp) *clusterpb.Finding {
@@ -94,6 +94,9 @@ func (l *serviceLister) lasted(since *timestamppb.Timestamp, d time.Duration) bo
 
 func (l *serviceLister) failedRollout() *clusterpb.Finding {
 	u := l.service.GetUpdate()
+	if !rollout.HasFailed(u) && rollout.IsPaused(u.GetState()) && l.lasted(u.GetStartedAt(), pauseGrace) {
+		return asWarning(l.entry(l.rollout()[0], u.GetStartedAt()))
+	}
 	if !rollout.HasFailed(u) || rollout.IsOver(u.GetState()) && l.lasted(u.GetCompletedAt(), rollbackNotice) {
 		return nil
 	}
@@ -102,13 +105,6 @@ func (l *serviceLister) failedRollout() *clusterpb.Finding {
 		f.cause = whypb.Cause_CAUSE_ROLLED_BACK
 	}
 	return l.entry(f, u.GetStartedAt())
-}
-
-func (l *serviceLister) forgottenPause() *clusterpb.Finding {
-	if u := l.service.GetUpdate(); rollout.IsPaused(u.GetState()) && l.lasted(u.GetStartedAt(), pauseGrace) {
-		return asWarning(l.entry(l.rollout()[0], u.GetStartedAt()))
-	}
-	return nil
 }
 
 func asWarning(f *clusterpb.Finding) *clusterpb.Finding {

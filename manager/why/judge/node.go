@@ -71,7 +71,7 @@ func (c *Case) diagnoseNodes(e Evidence, steps *chain) (deeper, others []finding
 			healthy = append(healthy, name)
 		}
 		for _, f := range summarize(c.state, name, found) {
-			if p.role == suspect && disables(f.cause) {
+			if p.role == suspect && causes.Explain(f.cause).Disables {
 				deeper = append(deeper, f.finding)
 			}
 			f.harmless = p.role != subject && !c.explainsSymptom(f, found)
@@ -104,7 +104,7 @@ func (c *Case) findingsOf(p involvedNode, e Evidence) []*whypb.Finding {
 			found = append(found, asReport(f))
 		}
 	}
-	if !lifecycle.Well(p.node) && !slices.ContainsFunc(found, func(f *whypb.Finding) bool { return disables(f.GetCause()) }) {
+	if !lifecycle.Well(p.node) && !slices.ContainsFunc(found, func(f *whypb.Finding) bool { return causes.Explain(f.GetCause()).Disables }) {
 		cause := whypb.Cause_CAUSE_NODE_UNWELL
 		if !lifecycle.Connected(p.node) {
 			cause = whypb.Cause_CAUSE_NODE_DISCONNECTED

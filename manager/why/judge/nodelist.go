@@ -130,7 +130,7 @@ func classify(text string, disabling bool) whypb.Cause {
 }
 
 // DisablesNode reports whether a node's finding keeps the node from running tasks.
-func DisablesNode(f *clusterpb.Finding) bool { return disables(nodeCause(f)) }
+func DisablesNode(f *clusterpb.Finding) bool { return causes.Explain(nodeCause(f)).Disables }
 
 // BreaksTraffic reports whether a finding is an error in a node's data path.
 func BreaksTraffic(f *clusterpb.Finding) bool {
@@ -172,7 +172,7 @@ func asReport(f *clusterpb.Finding) *whypb.Finding {
 
 // nodeCause returns the cause of a node's finding. The result has a depth, even if the node has a newer version.
 func nodeCause(f *clusterpb.Finding) whypb.Cause {
-	if cause := causes.CauseOf(f.GetCode()); depth(cause) > 0 {
+	if cause := causes.CauseOf(f.GetCode()); causes.Explain(cause).Depth > 0 {
 		return cause
 	}
 	return whypb.Cause_CAUSE_NODE_WARNING

@@ -22,7 +22,7 @@ func pathOf(f *clusterpb.Finding) path {
 // That finding then gets the other end as its peer, which records that it breaks a path.
 func unexplained(reports, own []*clusterpb.Finding) (kept []*clusterpb.Finding) {
 	byDepth := func(a, b *clusterpb.Finding) int {
-		return cmp.Or(cmp.Compare(b.GetSeverity(), a.GetSeverity()), cmp.Compare(depth(nodeCause(a)), depth(nodeCause(b))))
+		return cmp.Or(cmp.Compare(b.GetSeverity(), a.GetSeverity()), cmp.Compare(causes.Explain(nodeCause(a)).Depth, causes.Explain(nodeCause(b)).Depth))
 	}
 	local := make(map[string][]*clusterpb.Finding)
 	for _, f := range slices.SortedStableFunc(slices.Values(own), byDepth) {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	causes "github.com/muster/muster/internal/finding"
 	whypb "github.com/muster/muster/proto/why/v1"
 	"github.com/muster/muster/raftstore/state"
 )
@@ -23,7 +24,7 @@ func (c *Case) quorum(e Evidence, steps *chain) []finding {
 		case report.Answer == nil:
 			missing = append(missing, name)
 			steps.addf("quorum", true, "%s: %s", name, report.Failure.GetText())
-		case len(faults) > 0 && disables(faults[0].cause):
+		case len(faults) > 0 && causes.Explain(faults[0].cause).Disables:
 			steps.addf("quorum", true, "%s", faults[0].summary())
 		default:
 			steps.addf("quorum", false, "%s answers", name)

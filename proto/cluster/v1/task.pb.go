@@ -139,17 +139,22 @@ const (
 	TaskStatus_FAILURE_COMMAND TaskStatus_Failure = 4
 	// NO_SPACE: the node's disk is full.
 	TaskStatus_FAILURE_NO_SPACE TaskStatus_Failure = 5
+	// NODE_MEMORY: a container was OOM-killed below its own limit.
+	TaskStatus_FAILURE_NODE_MEMORY        TaskStatus_Failure = 20
+	TaskStatus_FAILURE_RUN_DIRECTORY_FULL TaskStatus_Failure = 21
 )
 
 // Enum value maps for TaskStatus_Failure.
 var (
 	TaskStatus_Failure_name = map[int32]string{
-		0: "FAILURE_UNSPECIFIED",
-		1: "FAILURE_IMAGE_NOT_FOUND",
-		2: "FAILURE_REGISTRY_DENIED",
-		3: "FAILURE_REGISTRY_UNAVAILABLE",
-		4: "FAILURE_COMMAND",
-		5: "FAILURE_NO_SPACE",
+		0:  "FAILURE_UNSPECIFIED",
+		1:  "FAILURE_IMAGE_NOT_FOUND",
+		2:  "FAILURE_REGISTRY_DENIED",
+		3:  "FAILURE_REGISTRY_UNAVAILABLE",
+		4:  "FAILURE_COMMAND",
+		5:  "FAILURE_NO_SPACE",
+		20: "FAILURE_NODE_MEMORY",
+		21: "FAILURE_RUN_DIRECTORY_FULL",
 	}
 	TaskStatus_Failure_value = map[string]int32{
 		"FAILURE_UNSPECIFIED":          0,
@@ -158,6 +163,8 @@ var (
 		"FAILURE_REGISTRY_UNAVAILABLE": 3,
 		"FAILURE_COMMAND":              4,
 		"FAILURE_NO_SPACE":             5,
+		"FAILURE_NODE_MEMORY":          20,
+		"FAILURE_RUN_DIRECTORY_FULL":   21,
 	}
 )
 
@@ -1534,7 +1541,7 @@ const file_cluster_v1_task_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a>\n" +
 	"\x10AnnotationsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xf0\x06\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xb5\a\n" +
 	"\n" +
 	"TaskStatus\x12+\n" +
 	"\x05state\x18\x01 \x01(\x0e2\x15.cluster.v1.TaskStateR\x05state\x12*\n" +
@@ -1554,14 +1561,16 @@ const file_cluster_v1_task_proto_rawDesc = "" +
 	"\afailure\x18\x1e \x01(\x0e2\x1e.cluster.v1.TaskStatus.FailureR\afailure\x12;\n" +
 	"\x06reason\x18F \x01(\x0e2\x1d.cluster.v1.TaskStatus.ReasonB\x04\xe0\xf9\x18\x03R\x06reason\x12\"\n" +
 	"\trestarted\x18K \x01(\rB\x04\xe0\xf9\x18\x04R\trestarted\x121\n" +
-	"\x11incomplete_volume\x18L \x01(\tB\x04\xe0\xf9\x18\x05R\x10incompleteVolume\"\xa9\x01\n" +
+	"\x11incomplete_volume\x18L \x01(\tB\x04\xe0\xf9\x18\x05R\x10incompleteVolume\"\xee\x01\n" +
 	"\aFailure\x12\x17\n" +
 	"\x13FAILURE_UNSPECIFIED\x10\x00\x12\x1b\n" +
 	"\x17FAILURE_IMAGE_NOT_FOUND\x10\x01\x12\x1b\n" +
 	"\x17FAILURE_REGISTRY_DENIED\x10\x02\x12 \n" +
 	"\x1cFAILURE_REGISTRY_UNAVAILABLE\x10\x03\x12\x13\n" +
 	"\x0fFAILURE_COMMAND\x10\x04\x12\x14\n" +
-	"\x10FAILURE_NO_SPACE\x10\x05\"V\n" +
+	"\x10FAILURE_NO_SPACE\x10\x05\x12\x1d\n" +
+	"\x13FAILURE_NODE_MEMORY\x10\x14\x1a\x04\xe8\xf9\x18\x05\x12$\n" +
+	"\x1aFAILURE_RUN_DIRECTORY_FULL\x10\x15\x1a\x04\xe8\xf9\x18\x05\"V\n" +
 	"\x06Reason\x12\x16\n" +
 	"\x12REASON_UNSPECIFIED\x10\x00\x12\x1b\n" +
 	"\x17REASON_NO_SUITABLE_NODE\x10\x01\x12\x17\n" +

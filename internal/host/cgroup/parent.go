@@ -124,6 +124,19 @@ func (p Parent) IDs(root string) (ids []string) {
 	return ids
 }
 
+// ContainerOf returns the ID of the container that a cgroup belongs to, or "".
+func (p Parent) ContainerOf(cgroup string) string {
+	rest, below := strings.CutPrefix(cgroup, p.Dir()+"/")
+	id, _, _ := strings.Cut(rest, "/")
+	if p.IsSlice() {
+		id = unescape(strings.TrimSuffix(id[strings.LastIndexByte(id, '-')+1:], ".slice"))
+	}
+	if !below || id == Builds || !strings.HasPrefix(cgroup, p.Outer(id)) {
+		return ""
+	}
+	return id
+}
+
 func (p Parent) slice(id string) string {
 	return strings.TrimSuffix(string(p), ".slice") + "-" + escape(id) + ".slice"
 }

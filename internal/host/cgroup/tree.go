@@ -10,7 +10,7 @@ import (
 	"github.com/coreos/go-systemd/v22/dbus"
 )
 
-// Tree manages the ancestors of the cgroups that runc creates. With cgroup v1 its methods have no effect.
+// Tree manages the ancestors of the cgroups that runc creates. With cgroup v1 only Reserve has an effect.
 type Tree struct {
 	root   string
 	parent Parent
@@ -20,7 +20,7 @@ type Tree struct {
 // NewTree returns the tree below parent in the hierarchy that is mounted at root.
 func NewTree(root string, parent Parent) Tree { return Tree{root: root, parent: parent, units: bus{}} }
 
-// protecting serializes the updates of a parent's memory.low, because tasks and standalone containers share the parent.
+// protecting serializes the updates of a parent's memory settings, because tasks and standalone containers share the parent.
 var protecting sync.Mutex //nolint:gochecknoglobals // it guards a file of the host
 
 // Create creates the slice for a container's scope. It first removes any slice from an earlier run, which resets the

@@ -3,6 +3,7 @@ package diskspace
 
 import (
 	"cmp"
+	"errors"
 	"strings"
 
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -17,6 +18,12 @@ const (
 	bytesPercent, maxBytes   = 10, 5 << 30
 	inodesPercent, maxInodes = 5, 100_000
 )
+
+// RunFloor and RunInodeFloor are the free bytes and inodes of the run directory that the start of a container needs.
+const RunFloor, RunInodeFloor = 128 << 10, 32
+
+// ErrRunDirFull is part of the error of a process that could not be started while the run directory was full.
+var ErrRunDirFull = errors.New("the run directory is full")
 
 // Usage describes a file system. Size or Inodes is 0 if the file system reports no such limit.
 type Usage struct {

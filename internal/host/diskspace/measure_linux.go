@@ -15,6 +15,16 @@ func Measure(path string) (Usage, error) {
 	return usageOf(&st), nil
 }
 
+// MeasureRunDir returns the usage of the run directory. It returns the zero value after an error, and if the directory
+// is on the disk of the state directory, which has its own findings.
+func MeasureRunDir(runDir, stateDir string) (u Usage) {
+	var run, state unix.Stat_t
+	if unix.Stat(runDir, &run) == nil && unix.Stat(stateDir, &state) == nil && run.Dev != state.Dev {
+		u, _ = Measure(runDir)
+	}
+	return u
+}
+
 func usageOf(st *unix.Statfs_t) Usage {
 	bytes := func(blocks uint64) int64 { return int64(blocks * uint64(st.Frsize)) } // Bsize is only the preferred I/O size
 	u := Usage{Size: bytes(st.Blocks - st.Bfree + st.Bavail), Available: bytes(st.Bavail), Withheld: bytes(st.Bfree - st.Bavail)}

@@ -75,6 +75,8 @@ type Request struct {
 type Exit struct {
 	Code      int32
 	OOMKilled bool
+	// NodeOOM is true if the process was OOM-killed below its own memory limit.
+	NodeOOM bool
 	// Reason is why the binary could not be executed, or "" if it was executed.
 	Reason string
 	// Message is from the container's termination log, if it has one.

@@ -203,6 +203,10 @@ func TestFinalStates(t *testing.T) {
 			executortest.Behaviour{ExitAfter: time.Second, Exit: executor.Exit{Code: 137, OOMKilled: true}},
 			"accepted preparing ready starting running failed", "exit status 137: OOM killed (memory limit reached)",
 		},
+		"the node is out of memory": {
+			executortest.Behaviour{ExitAfter: time.Second, Exit: executor.Exit{Code: 137, OOMKilled: true, NodeOOM: true}},
+			"accepted preparing ready starting running failed", "exit status 137: OOM killed (the node ran out of memory)",
+		},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {

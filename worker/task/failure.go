@@ -8,6 +8,7 @@ import (
 
 	"github.com/containerd/errdefs"
 
+	"github.com/muster/muster/internal/host/diskspace"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/image"
 	"github.com/muster/muster/worker/executor"
@@ -26,12 +27,16 @@ func failureOf(cause error) clusterpb.TaskStatus_Failure {
 	case errors.As(cause, &part):
 		return part.kind
 	case errors.As(cause, &healthErr): // match before the text checks: the message is the task's own output
+	case errors.As(cause, &exit) && exit.NodeOOM:
+		return clusterpb.TaskStatus_FAILURE_NODE_MEMORY
 	case errors.As(cause, &exit):
 		if exit.Reason != "" || exit.Code == executor.ExitNotExecutable || exit.Code == executor.ExitNotFound {
 			return clusterpb.TaskStatus_FAILURE_COMMAND
 		}
 	case errors.Is(cause, executor.ErrCommand):
 		return clusterpb.TaskStatus_FAILURE_COMMAND
+	case errors.Is(cause, diskspace.ErrRunDirFull):
+		return clusterpb.TaskStatus_FAILURE_RUN_DIRECTORY_FULL
 	case strings.Contains(cause.Error(), syscall.ENOSPC.Error()): // containerd's API carries no errno
 		return clusterpb.TaskStatus_FAILURE_NO_SPACE
 	case errors.Is(cause, executor.ErrPullForbidden):

@@ -36,6 +36,8 @@ type exitError struct{ executor.Exit }
 
 func (e exitError) Error() string {
 	switch {
+	case e.NodeOOM:
+		return fmt.Sprintf("exit status %d: OOM killed (the node ran out of memory)", e.Code)
 	case e.OOMKilled:
 		return fmt.Sprintf("exit status %d: OOM killed (memory limit reached)", e.Code)
 	case e.Code == 0:

@@ -50,7 +50,7 @@ func (in containerAccess) debug(ctx context.Context, sessionID string, start *in
 			CapAdd:     []string{"SYS_PTRACE"}, // for debuggers, and for the target's files at /proc/1/root
 		}},
 	}}}
-	return startSession(ctx, session.Config{
+	return startSession(ctx, in.x, session.Config{
 		Ref: in.ref(id, ""), Dir: execDir(in.x.cfg.RunDir, id), TTY: cmd.GetTty(), Stdin: start.GetStdin(),
 		Create: d.create, Delete: func(ctx context.Context) error { return in.x.Release(ctx, id) },
 	})

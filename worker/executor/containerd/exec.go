@@ -93,11 +93,14 @@ func runCheck(ctx context.Context, x *Executor, taskID string, spec *specs.Proce
 	p, err := task.Exec(detached, id.New(), spec,
 		cio.NewCreator(cio.WithStreams(nil, out, out), cio.WithFIFODir(execDir(x.cfg.RunDir, taskID))))
 	if err != nil {
-		return failed(fmt.Errorf("create process: %w", shortenError(err)))
+		return failed(fmt.Errorf("create process: %w", startError(x, err)))
 	}
 	code, err := startAndWait(ctx, x.cfg.Gate, taskID, p)
+	trimRuntimeLog(taskID, task.Pid())
 	if err == nil {
 		awaitOutput(ctx, p)
+	} else if ctx.Err() == nil {
+		err = startError(x, err)
 	}
 	if ctx.Err() != nil {
 		killGroup(ctx, x.tasks(), taskID, p.ID())

@@ -72,6 +72,8 @@ type Config struct {
 	// CgroupParent is the cgroup that tasks are put under: a path such as "/muster", or a systemd slice
 	// such as "muster.slice".
 	CgroupParent string
+	// MemoryReserve is the number of bytes of the host's memory that the containers below CgroupParent cannot use.
+	MemoryReserve int64
 	// AppArmorProfile is the default profile for containers. If it is empty, a container is unconfined unless it
 	// specifies a profile.
 	AppArmorProfile string

@@ -12,6 +12,7 @@ import (
 	"github.com/moby/sys/userns"
 	"golang.org/x/sys/unix"
 
+	"github.com/muster/muster/internal/host/cgroup"
 	"github.com/muster/muster/worker/executor/confinement"
 )
 
@@ -66,21 +67,13 @@ func exists(path string) bool {
 
 // oomKilled reports whether a process in the cgroup was OOM-killed. The counter exists until the
 // task is released and its cgroup removed, so no event can be missed.
-func (h host) oomKilled(cgroup string) bool {
-	path := filepath.Join(h.cgroups, "memory", cgroup, "memory.oom_control")
+func (h host) oomKilled(group string) bool {
+	path := filepath.Join(h.cgroups, "memory", group, "memory.oom_control")
 	if h.Unified {
-		path = filepath.Join(h.cgroups, cgroup, "memory.events")
+		path = filepath.Join(h.cgroups, group, "memory.events")
 	}
 	return oomKills(readFile(path)) > 0
 }
 
 // oomKills reads the counter oom_kill of memory.events or memory.oom_control.
-func oomKills(content string) uint64 {
-	for line := range strings.Lines(content) {
-		if key, value, ok := strings.Cut(strings.TrimSpace(line), " "); ok && key == "oom_kill" {
-			n, _ := strconv.ParseUint(value, 10, 64)
-			return n
-		}
-	}
-	return 0
-}
+func oomKills(content string) uint64 { return uint64(cgroup.Field(content, "oom_kill")) }

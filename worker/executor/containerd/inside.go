@@ -96,7 +96,10 @@ func (in containerAccess) exec(ctx context.Context, execID string, start *inside
 	if err != nil {
 		return nil, fmt.Errorf("encode the process: %w", err)
 	}
-	return startSession(ctx, session.Config{
+	if pid, err := in.pid(ctx, id); err == nil {
+		defer trimRuntimeLog(id, pid)
+	}
+	return startSession(ctx, in.x, session.Config{
 		Ref: in.ref(id, execID), TTY: p.Terminal, Stdin: start.GetStdin(), Detached: start.GetExec().GetDetached(),
 		Dir: filepath.Join(execDir(in.x.cfg.RunDir, id), execID), // staleExecs scans this directory
 		Create: func(ctx context.Context, io session.Stdio) error {
@@ -112,12 +115,12 @@ func (in containerAccess) exec(ctx context.Context, execID string, start *inside
 	})
 }
 
-func startSession(ctx context.Context, cfg session.Config) (executor.Process, error) {
+func startSession(ctx context.Context, x *Executor, cfg session.Config) (executor.Process, error) {
 	ctx, cancel := detachedContext(ctx)
 	defer cancel()
 	p, err := session.Start(ctx, cfg)
 	if err != nil {
-		return nil, shortenError(err)
+		return nil, startError(x, err)
 	}
 	return p, nil
 }

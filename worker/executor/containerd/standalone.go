@@ -195,7 +195,7 @@ func (s *Standalone) Load(ctx context.Context, c Container) (pid uint32, err err
 		}
 	}
 	if err != nil {
-		return 0, fmt.Errorf("create process: %w", shortenError(err))
+		return 0, fmt.Errorf("create process: %w", startError(x, err))
 	}
 	p, err := x.process(ctx, id)
 	return p.GetPid(), err

@@ -45,7 +45,7 @@ func (x *Executor) Start(ctx context.Context, t *clusterpb.Task) (*clusterpb.Con
 	}
 	err = withRetry(ctx, func() error { return x.createTask(ctx, t) })
 	if err != nil && !errdefs.IsAlreadyExists(err) {
-		return nil, fmt.Errorf("create process: %w", shortenError(err))
+		return nil, fmt.Errorf("create process: %w", startError(x, err))
 	}
 	status, err := x.run(ctx, t.GetId())
 	if err != nil {

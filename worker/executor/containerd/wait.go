@@ -11,6 +11,7 @@ import (
 	"github.com/containerd/containerd/v2/core/mount"
 	"github.com/containerd/errdefs"
 
+	"github.com/muster/muster/internal/host/cgroup"
 	"github.com/muster/muster/internal/host/crun"
 	"github.com/muster/muster/internal/wait"
 	"github.com/muster/muster/worker/executor"
@@ -42,6 +43,7 @@ func (x *Executor) Wait(ctx context.Context, taskID string) (executor.Exit, erro
 				// If only a child process was OOM-killed, the task does not count as OOM-killed.
 				OOMKilled: resp.GetExitStatus() == killed && oomKilled(x, taskID),
 			}
+			exit.NodeOOM = exit.OOMKilled && cgroup.KilledByNode(x.host.cgroups, currentParent(x, taskID).Outer(taskID))
 			exit.Reason = unexecutable(ctx, x, taskID, exit.Code)
 			exit.Message = terminationMessage(ctx, x, taskID, exit.Code)
 			return exit, nil

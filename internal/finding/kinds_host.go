@@ -2,6 +2,9 @@ package finding
 
 import whypb "github.com/muster/muster/proto/why/v1"
 
+// starved are the effects of a host on which processes cannot start or run.
+var starved = []whypb.Cause{whypb.Cause_CAUSE_CONTAINERD_HUNG} //nolint:gochecknoglobals // a constant table
+
 // hostKinds are the other faults of a node that still runs tasks.
 var hostKinds = []Kind{ //nolint:gochecknoglobals // a constant table
 	{Cause: whypb.Cause_CAUSE_CLOCK_SKEW, Title: "clock skew", Severity: SeverityError, Remedies: []string{
@@ -10,6 +13,24 @@ var hostKinds = []Kind{ //nolint:gochecknoglobals // a constant table
 	{Cause: whypb.Cause_CAUSE_DISK_PRESSURE, Title: "disk nearly full", Severity: SeverityWarning, Remedies: []string{
 		freeSpace,
 		findUsage,
+	}},
+	{Cause: whypb.Cause_CAUSE_RUN_DIRECTORY_PRESSURE, Title: "run directory pressure", Severity: SeverityWarning, Explains: starved, Remedies: []string{
+		"On {node}, delete files from that file system (du -x /run), or enlarge it: mount -o remount,size=SIZE,nr_inodes=N /run",
+	}},
+	{Cause: whypb.Cause_CAUSE_MEMORY_PRESSURE, Title: "memory pressure", Severity: SeverityWarning, Explains: starved, Remedies: []string{
+		"Limit or stop the largest users of memory on {node} (muster stats; muster service update --limit-memory SIZE SERVICE), or add memory.",
+	}},
+	{Cause: whypb.Cause_CAUSE_CONNTRACK_PRESSURE, Title: "conntrack pressure", Severity: SeverityWarning, Remedies: []string{
+		"On {node}, raise the limit (sysctl -w net.netfilter.nf_conntrack_max=N), and keep it in /etc/sysctl.d. Or make clients reuse connections.",
+	}},
+	{Cause: whypb.Cause_CAUSE_PID_PRESSURE, Title: "PID pressure", Severity: SeverityWarning, Explains: starved, Remedies: []string{
+		"Restart or limit the largest user (muster service update --limit-pids N SERVICE), or raise the limit on {node} with sysctl or TasksMax.",
+	}},
+	{Cause: whypb.Cause_CAUSE_OPEN_FILE_PRESSURE, Title: "open file pressure", Severity: SeverityWarning, Explains: starved, Remedies: []string{
+		"Restart the largest user, or raise the limit on {node}: sysctl -w fs.file-max=N, or LimitNOFILE in systemctl edit muster and a restart.",
+	}},
+	{Cause: whypb.Cause_CAUSE_INOTIFY_PRESSURE, Title: "inotify pressure", Severity: SeverityWarning, Remedies: []string{
+		"On {node}, raise the limit (sysctl -w NAME=N), and keep it in /etc/sysctl.d. Or restart the largest user.",
 	}},
 	{Cause: whypb.Cause_CAUSE_KERNEL_FEATURE_MISSING, Title: "kernel feature missing", Severity: SeverityWarning, Incidental: true, Remedies: []string{
 		"Boot {node} with a kernel that has the feature.",

@@ -110,7 +110,8 @@ func emptyHost(n *clusterpb.Node) host {
 	offered := n.GetDescription().GetResources()
 	return host{
 		node: n, taints: constraint.Taints(n), lowOnDisk: diskspace.Pressure(n) != "",
-		cpus: offered.GetNanoCpus(), memory: offered.GetMemoryBytes(), inventory: resource.NewStock(offered.GetGeneric()),
+		cpus: offered.GetNanoCpus(), inventory: resource.NewStock(offered.GetGeneric()),
+		memory: max(0, offered.GetMemoryBytes()-n.GetDescription().GetReservedMemoryBytes()),
 	}
 }
 
@@ -167,7 +168,8 @@ func countFailure(t *clusterpb.Task, h *host, groups []*group, now time.Time) {
 	weight := 1
 	// A single rejection reaches the limit, because its cause is often on the node, such as a missing bind source.
 	// So does a lack of space, which the node may not have reported yet.
-	if observed == lifecycle.Rejected || t.GetStatus().GetFailure() == clusterpb.TaskStatus_FAILURE_NO_SPACE {
+	failure := t.GetStatus().GetFailure()
+	if observed == lifecycle.Rejected || failure == clusterpb.TaskStatus_FAILURE_NO_SPACE || failure == clusterpb.TaskStatus_FAILURE_RUN_DIRECTORY_FULL {
 		weight = failureLimit
 	}
 	for _, g := range groups {

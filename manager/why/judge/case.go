@@ -79,6 +79,8 @@ type finding struct {
 	// rateLimited is set if a registry rejected a request because of its rate limit. That case has
 	// its own title and remedies.
 	rateLimited bool
+	// nodeMemory is set if a task was OOM-killed below its own limit, so that raising the limit does not help.
+	nodeMemory bool
 	// skipsPods is set for a rollout that does not complete by itself. That case has its own remedy.
 	skipsPods bool
 	// awaitsPromotion is set if a rollout waits for a user to promote its canaries.

@@ -25,6 +25,9 @@ func remedies(f finding, service, noRollback string) (lines []string) {
 	if f.awaitsPromotion {
 		advice = []string{causes.Promote}
 	}
+	if f.nodeMemory {
+		advice = causes.Explain(whypb.Cause_CAUSE_MEMORY_PRESSURE).Remedies
+	}
 	if f.rateLimited {
 		advice = []string{"Wait until the limit is reset, or use a registry mirror.", causes.LogIn}
 	}

@@ -125,7 +125,8 @@ func stageOf(cause whypb.Cause) string {
 		return "clock"
 	case cause == whypb.Cause_CAUSE_MESH_DRIFT, cause == whypb.Cause_CAUSE_PORT_TAKEN:
 		return "mesh"
-	case cause == whypb.Cause_CAUSE_NODE_WARNING, cause == whypb.Cause_CAUSE_DISK_PRESSURE, causes.Explain(cause).Disables:
+	case cause == whypb.Cause_CAUSE_NODE_WARNING, cause == whypb.Cause_CAUSE_DISK_PRESSURE, causes.Explain(cause).Disables,
+		cause >= whypb.Cause_CAUSE_RUN_DIRECTORY_PRESSURE && cause <= whypb.Cause_CAUSE_INOTIFY_PRESSURE:
 		return "node"
 	}
 	return "network"

@@ -128,6 +128,7 @@ func diagnoseExit(st *state.State, t *clusterpb.Task) finding {
 	switch f.cause {
 	case whypb.Cause_CAUSE_OUT_OF_MEMORY:
 		f.text += containerSuffix(t) + " was killed by the kernel after " + formatDuration(lifetime(t)) + memoryLimit(t)
+		f.nodeMemory = t.GetStatus().GetFailure() == clusterpb.TaskStatus_FAILURE_NODE_MEMORY
 	case whypb.Cause_CAUSE_UNHEALTHY:
 		f.text += containerSuffix(t) + " failed its health check" + lastResult(pod.Health(t.GetStatus(), culprit(t)))
 	default:
@@ -165,7 +166,9 @@ func causeOfEnd(t *clusterpb.Task, inARow int) whypb.Cause {
 		return whypb.Cause_CAUSE_WRONG_COMMAND
 	case clusterpb.TaskStatus_FAILURE_NO_SPACE:
 		return whypb.Cause_CAUSE_DISK_FULL
-	case clusterpb.TaskStatus_FAILURE_UNSPECIFIED:
+	case clusterpb.TaskStatus_FAILURE_RUN_DIRECTORY_FULL:
+		return whypb.Cause_CAUSE_RUN_DIRECTORY_PRESSURE
+	case clusterpb.TaskStatus_FAILURE_UNSPECIFIED, clusterpb.TaskStatus_FAILURE_NODE_MEMORY:
 	}
 	switch ofJob := t.GetRun() > 0; {
 	case status.GetState() == lifecycle.Complete && (ofJob || !restart.AfterSuccess(t.GetSpec().GetRestart())):
@@ -195,6 +198,9 @@ func lifetimeSuffix(t *clusterpb.Task) string {
 
 func memoryLimit(t *clusterpb.Task) string {
 	if limit := pod.NarrowSpec(t.GetSpec(), culprit(t)).GetLimits().GetMemoryBytes(); limit > 0 {
+		if t.GetStatus().GetFailure() == clusterpb.TaskStatus_FAILURE_NODE_MEMORY {
+			return "; it was below its limit, but the node ran out of memory"
+		}
 		return "; its limit is " + units.BytesSize(float64(limit))
 	}
 	return "; it has no limit, so the node ran out of memory"

@@ -101,11 +101,13 @@ func renderNode(n *clusterpb.Node, name string) *corev1.Node {
 	for _, g := range d.GetResources().GetGeneric() {
 		capacity[corev1.ResourceName(g.GetKind())] = *resource.NewQuantity(g.GetAmount()+int64(len(g.GetNames())), resource.DecimalSI)
 	}
+	allocatable := capacity.DeepCopy()
+	allocatable[corev1.ResourceMemory] = *resource.NewQuantity(max(0, d.GetResources().GetMemoryBytes()-d.GetReservedMemoryBytes()), resource.BinarySI)
 	out := &corev1.Node{
 		ObjectMeta: metav1.ObjectMeta{Name: name, UID: derivedUID(n.GetId()), CreationTimestamp: timeOf(n.GetCreatedAt()), Labels: names.NodeLabels(n)},
 		Spec:       corev1.NodeSpec{ProviderID: "muster://" + n.GetId(), Unschedulable: !lifecycle.Active(n)},
 		Status: corev1.NodeStatus{
-			Capacity: capacity, Allocatable: capacity, Conditions: []corev1.NodeCondition{nodeReady(n), diskPressure(n)},
+			Capacity: capacity, Allocatable: allocatable, Conditions: []corev1.NodeCondition{nodeReady(n), diskPressure(n)},
 			Addresses: []corev1.NodeAddress{{Type: corev1.NodeInternalIP, Address: kubepod.HostIP(n)}, {Type: corev1.NodeHostName, Address: d.GetHostname()}},
 			NodeInfo: corev1.NodeSystemInfo{
 				MachineID: n.GetId(), KernelVersion: d.GetKernel(), ContainerRuntimeVersion: "containerd://" + d.GetContainerdVersion(),

@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/muster/muster/daemon/internal/hostcheck"
+	"github.com/muster/muster/daemon/internal/hostwatch"
 	"github.com/muster/muster/ingress"
 	"github.com/muster/muster/internal/finding"
 	"github.com/muster/muster/proto/port"
@@ -39,6 +40,7 @@ func (r *runtime) hostChecks() []trouble.Check {
 		{Name: "containerd", Look: r.checkContainerd, Cause: whypb.Cause_CAUSE_CONTAINERD_HUNG},
 		{Name: "state directory", Look: r.checkWritable, Cause: whypb.Cause_CAUSE_STATE_UNWRITABLE},
 		{Name: "run directory", Look: r.sock.condition, Cause: whypb.Cause_CAUSE_SOCKET_LOST},
+		{Name: "host", Look: r.hostWatch.Check, Period: hostwatch.Period, Warning: true, Before: trouble.Doctor},
 		warning("volumes", volumes.Local{Store: r.volumes}.Damage, whypb.Cause_CAUSE_RECORD_DAMAGED),
 		scan(warning("CDI specs", r.cfg.catalog().Check, whypb.Cause_CAUSE_CDI_SPEC_INVALID)),
 	}, r.standalone.Checks(r.member.Load))

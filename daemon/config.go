@@ -83,6 +83,8 @@ type Config struct {
 	BuildCacheSize int64
 	// DiskReserve is the number of available bytes below which the disk is nearly full. 0 selects the default.
 	DiskReserve int64
+	// MemoryReserve is the number of bytes that containers cannot use. 0 selects the default; a negative value, none.
+	MemoryReserve int64
 	// Labels are NAME=VALUE, matched by engine.labels.NAME constraints.
 	Labels []string
 	// GenericResources are KIND=AMOUNT, or one KIND=NAME per named resource.
@@ -133,6 +135,8 @@ func (c *Config) AddFlags(set *pflag.FlagSet) {
 	flags.Default(flags.Var(set, "build-cache-max-size", "", "size of the build cache at which its least recently used records are removed", flags.Size, flags.Into(&c.BuildCacheSize)), "10g")
 	flags.Var(set, "disk-reserve", "", "free space below which the disk counts as nearly full (default 10% of the disk, at most 5g)", flags.Size,
 		func(n int64) { c.DiskReserve = max(n, 1) }) // an explicit 0 must not select the default
+	flags.Var(set, "memory-reserve", "", "memory that containers must leave available to the host, or 0 for none (default 3% of the memory, 128m to 512m)", flags.Size,
+		func(n int64) { c.MemoryReserve = cmp.Or(n, -1) })
 	set.StringArrayVar(&c.Labels, "label", nil, "label of this node for engine.labels.NAME constraints: `name=value` (repeatable)")
 	set.StringArrayVar(&c.AddressPools, "default-address-pool", nil,
 		"address pool for the subnets of bridge networks: `base=PREFIX,size=BITS` (repeatable; default Docker's pools)")
@@ -235,6 +239,9 @@ func (c *Config) Complete() (err error) {
 	c.CgroupParent = cmp.Or(c.CgroupParent, string(cgroup.Default()))
 	if err := cgroup.Parent(c.CgroupParent).Validate(); err != nil {
 		return fmt.Errorf("--cgroup-parent %q: %w", c.CgroupParent, err)
+	}
+	if total := cgroup.HostMemory("/proc").Total; c.MemoryReserve > total {
+		return fmt.Errorf("--memory-reserve %d: use less than the host's %d bytes: %w", c.MemoryReserve, total, errdefs.ErrInvalidArgument)
 	}
 	if c.GossipPort == 0 {
 		return fmt.Errorf("--gossip-port 0: use 1 to 65535: %w", errdefs.ErrInvalidArgument)

@@ -204,7 +204,7 @@ func TestEveryFlagHasEnvVarAndFileSetting(t *testing.T) {
 		"gossip-port": "1", "log-level": "warn", "log-format": "json", "task-log-max-size": "70000", "task-log-max-files": "7", "label": "a=1",
 		"node-generic-resource": "gpu=1", "cdi-spec-dir": "/d", "plugin-dir": "/p", "audit-max-size": "1g", "build-cache-max-size": "1g",
 		"default-address-pool": "base=10.9.0.0/16,size=24", "registry-stall-timeout": "1m", "kube-addr": ":1", "route-access-log": "false",
-		"disk-reserve": "0", "raft-multiplier": "5", "oci-runtime": "crun", "group": "docker", "mtu": "1380",
+		"disk-reserve": "0", "memory-reserve": "0", "raft-multiplier": "5", "oci-runtime": "crun", "group": "docker", "mtu": "1380",
 	}
 	fs := pflag.NewFlagSet("daemon", pflag.ContinueOnError)
 	(&Config{}).AddFlags(fs)

@@ -107,7 +107,7 @@ func (r *runtime) newExecutor(tasks executor.Network, logs *logship.Shipper) (*c
 		Init:         first,
 		Log:          r.log.With("part", "executor"),
 
-		AppArmorProfile: r.appArmor,
+		AppArmorProfile: r.appArmor, MemoryReserve: r.hostWatch.MemoryReserve,
 	}
 	if r.managed != nil {
 		cfg.ShimSocket = r.managed.ShimSocket
@@ -154,6 +154,7 @@ func (r *runtime) describe(ctx context.Context, given describe.Given) (*clusterp
 	if err != nil {
 		return nil, err
 	}
+	d.ReservedMemoryBytes = r.hostWatch.MemoryReserve
 	d.ComparesVolumes = volumes.Local{Store: r.volumes}.ComparesVolumes()
 	return d, nil
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/muster/muster/daemon/internal/builder"
 	"github.com/muster/muster/daemon/internal/diskwatch"
 	"github.com/muster/muster/daemon/internal/hostcheck"
+	"github.com/muster/muster/daemon/internal/hostwatch"
 	"github.com/muster/muster/daemon/internal/imageservice"
 	"github.com/muster/muster/daemon/node"
 	"github.com/muster/muster/ingress/dns/dnsfeed"
@@ -67,6 +68,7 @@ type runtime struct {
 	files        *files.Store
 	builder      *builder.Service
 	diskWatch    *diskwatch.Watch
+	hostWatch    *hostwatch.Watch
 	events       nodeevents.Log
 	names        *dnsfeed.Feed
 	standalone   *standalone.Host
@@ -141,7 +143,7 @@ func newRuntime(ctx context.Context, cfg Config, sock, dockerSock *socket, peers
 		Observer: &r.imageService.Node, Cluster: &r.imageTags, RegistryStall: cfg.RegistryStall,
 	})
 	r.builder = r.newBuilder()
-	r.diskWatch = newDiskWatch(r)
+	r.diskWatch, r.hostWatch = newDiskWatch(r), newHostWatch(r)
 	return r, r.initStandalone(ctx)
 }
 
@@ -195,6 +197,7 @@ func (r *runtime) run(ctx context.Context) error {
 	g.Go(func() error { return r.logs.Run(ctx) })
 	g.Go(func() error { return r.host.Run(ctx) })
 	g.Go(func() error { return r.diskWatch.Run(ctx) })
+	g.Go(func() error { return tuneHost(ctx, r) })
 	g.Go(func() error {
 		defer stop()
 		return r.standalone.Run(ctx)

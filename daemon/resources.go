@@ -1,0 +1,42 @@
+package daemon
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+
+	"github.com/prometheus/procfs"
+
+	"github.com/muster/muster/daemon/internal/hostwatch"
+	"github.com/muster/muster/internal/host/cgroup"
+	"github.com/muster/muster/internal/wait"
+)
+
+func newHostWatch(r *runtime) *hostwatch.Watch {
+	proc, _ := procfs.NewDefaultFS() // without it, nothing is measured
+	return &hostwatch.Watch{
+		Proc: proc, ProcDir: "/proc", CgroupDir: "/sys/fs/cgroup", RunDir: r.cfg.RunDir, StateDir: r.cfg.StateDir, Parent: cgroup.Parent(r.cfg.CgroupParent),
+		MemoryReserve: max(0, cmp.Or(r.cfg.MemoryReserve, cgroup.HostMemory("/proc").DefaultReserve())), Containerd: r.pid,
+		Describe: func(ctx context.Context, id string) string {
+			for _, c := range r.standalone.List() {
+				if c.GetId() == id {
+					return "container " + c.GetName()
+				}
+			}
+			c, _ := r.client.ContainerService().Get(ctx, id) // containerd may be starved
+			return fmt.Sprintf("task %.12s of %s", id, cmp.Or(c.Labels["io.muster.service"], "a service"))
+		},
+	}
+}
+
+// tuneHost keeps the containers' common memory limit current until ctx is done. It raises nf_conntrack_max only once,
+// so that an administrator's later change remains.
+func tuneHost(ctx context.Context, r *runtime) error {
+	for w, raised, running := r.hostWatch, false, true; running; running = wait.Sleep(ctx, hostwatch.Period) {
+		raised = raised || w.RaiseConntrackMax()
+		if err := cgroup.NewTree(w.CgroupDir, w.Parent).Reserve(ctx, w.MemoryReserve, w.ProcDir); err != nil {
+			r.log.WarnContext(ctx, "cannot limit the memory of all containers", "err", err)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,63 @@
+package bench
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/prometheus/procfs"
+
+	"github.com/muster/muster/integration/nodes"
+	"github.com/muster/muster/integration/nodes/fleet"
+	"github.com/muster/muster/integration/releases"
+)
+
+// BenchmarkIdleChecks compares the CPU time and memory of an idle node with those of release 0.4.0, which lacks the
+// checks of host resources and symptoms. Both run at the same time, alone and as the worker of a larger cluster. The
+// window includes one scan of all processes. Memory is anonymous memory, because nodes share their binaries' pages.
+func BenchmarkIdleChecks(b *testing.B) {
+	const settle, window = 30 * time.Second, 5 * time.Minute
+	sizes := []int{1, 4}
+	hosts := make(map[string]*nodes.Node)
+	for name, bin := range map[string]string{"release": releases.Programs(b, "3e329718"), "muster": binDir()} {
+		for _, n := range sizes {
+			rack := nodes.Build(b, nodes.Config{Nodes: n, Bin: bin})
+			fleet.Make(rack, b, 1)
+			hosts[fmt.Sprint(name, n)] = rack.Nodes[n-1]
+		}
+	}
+	time.Sleep(settle)
+	cpu, memory := make(map[string]float64), make(map[string]float64)
+	for name, host := range hosts {
+		cpu[name], _ = idleCost(b, host)
+	}
+	time.Sleep(window)
+	for name, host := range hosts {
+		seconds, megabytes := idleCost(b, host)
+		cpu[name], memory[name] = seconds-cpu[name], megabytes
+		b.ReportMetric(1000*cpu[name]/window.Seconds(), name+"-CPU-ms/s")
+		b.ReportMetric(megabytes, name+"-MB")
+	}
+	for _, n := range sizes {
+		ours, release := fmt.Sprint("muster", n), fmt.Sprint("release", n)
+		b.ReportMetric(cpu[ours]/cpu[release], "CPU-"+ours+"/"+release)
+		b.ReportMetric(memory[ours]/memory[release], "memory-"+ours+"/"+release)
+	}
+}
+
+// idleCost returns the CPU time and the anonymous memory of a host's processes.
+func idleCost(b *testing.B, host *nodes.Node) (seconds, megabytes float64) {
+	b.Helper()
+	processes, err := host.Processes()
+	if err != nil {
+		b.Fatal(err)
+	}
+	for _, p := range processes {
+		proc, _ := procfs.NewProc(p.PID) // a process that has exited counts as zero
+		stat, _ := proc.Stat()
+		status, _ := proc.NewStatus()
+		seconds += stat.CPUTime() + float64(stat.CUTime+stat.CSTime)/100
+		megabytes += float64(status.RssAnon) / 1e6
+	}
+	return seconds, megabytes
+}

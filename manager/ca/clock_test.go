@@ -1,11 +1,13 @@
 package ca_test
 
 import (
+	"bytes"
 	"crypto/rand"
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/pem"
 	"errors"
+	"log/slog"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -14,6 +16,7 @@ import (
 
 	"github.com/muster/muster/dispatcher/mtls"
 	"github.com/muster/muster/manager/ca"
+	capb "github.com/muster/muster/proto/ca/v1"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
@@ -88,11 +91,35 @@ func TestCertificateFromTheFutureIsReplaced(t *testing.T) {
 	if _, err := expired.RequestReplacement(t.Context(), addr, csr); !errdefs.IsPermissionDenied(err) {
 		t.Errorf("for an expired certificate: %v", err)
 	}
+	testBadProofs(t, s, future)
 	resp, err := future.RequestReplacement(t.Context(), addr, csr)
 	if err != nil {
 		t.Fatal(err)
 	}
 	if next, err := mtls.Accept(key, resp); err != nil || next.Identity != future.Identity || next.NotAfter().Before(future.NotAfter()) {
 		t.Errorf("the replacement is unusable, or expires too early: %v", err)
+	}
+}
+
+func testBadProofs(t *testing.T, s *state, future *mtls.Credentials) {
+	t.Helper()
+	_, csr, csrErr := mtls.NewRequest()
+	_, otherCSR, otherErr := mtls.NewRequest()
+	proof, err := future.ProveFormer(csr)
+	otherCluster, _ := serve(t)
+	foreign, foreignErr := issueAt(t, otherCluster, 48*time.Hour).ProveFormer(csr)
+	if err := errors.Join(csrErr, otherErr, err, foreignErr); err != nil {
+		t.Fatal(err)
+	}
+	long := &capb.FormerIdentity{CertificatePem: bytes.Repeat(proof.GetCertificatePem(), 100), Signature: proof.GetSignature()}
+	for name, req := range map[string]*capb.IssueNodeCertificateRequest{
+		"another request": {CsrPem: otherCSR, Former: proof},
+		"no signature":    {CsrPem: csr, Former: &capb.FormerIdentity{CertificatePem: proof.GetCertificatePem()}},
+		"another root":    {CsrPem: csr, Former: foreign},
+		"a long chain":    {CsrPem: csr, Former: long},
+	} {
+		if _, err := ca.NewService(s, ca.Client{}, slog.New(slog.DiscardHandler)).IssueNodeCertificate(t.Context(), req); !errdefs.IsPermissionDenied(err) {
+			t.Errorf("for a proof with %s: %v", name, err)
+		}
 	}
 }

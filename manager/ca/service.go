@@ -24,6 +24,9 @@ import (
 // guessed; the limit keeps a misconfigured host from wasting the leader's time.
 const attemptLimit, attemptPeriod = 10, time.Minute
 
+// maxFutureChain limits the PEM of an unauthenticated proof, in bytes. Verification with a huge RSA key takes seconds.
+const maxFutureChain = 16 << 10
+
 // Cluster holds the cluster data that the service needs.
 type Cluster struct {
 	Authority
@@ -172,8 +175,9 @@ func (s *Service) rejoin(c Cluster, req *capb.IssueNodeCertificateRequest, invit
 // futureHolder returns the node that a request proves to hold a certificate that is not valid yet, and that
 // certificate's expiry.
 func futureHolder(c Cluster, req *capb.IssueNodeCertificateRequest) (_ call.Principal, notAfter time.Time, ok bool) {
-	chain, err := mtls.ParseCertificates(req.GetFormer().GetCertificatePem())
-	if err != nil || !time.Now().Before(chain[0].NotBefore) {
+	pem := req.GetFormer().GetCertificatePem()
+	chain, err := mtls.ParseCertificates(pem)
+	if err != nil || len(pem) > maxFutureChain || !time.Now().Before(chain[0].NotBefore) {
 		return call.Principal{}, time.Time{}, false
 	}
 	id, err := mtls.VerifyFormer(req.GetFormer(), req.GetCsrPem(), rootca.Trusted(c.cluster))

@@ -4,16 +4,19 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/containerd/errdefs"
 	"google.golang.org/grpc"
 
 	"github.com/muster/muster/dispatcher/mtls"
+	"github.com/muster/muster/internal/finding"
 	capb "github.com/muster/muster/proto/ca/v1"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	nodepb "github.com/muster/muster/proto/node/v1"
 	whypb "github.com/muster/muster/proto/why/v1"
+	"github.com/muster/muster/worker/trouble"
 )
 
 // renewer returns the component that keeps the node's certificate valid.
@@ -55,6 +58,15 @@ func (m *member) requestCertificate(ctx context.Context, csr []byte) (resp *capb
 
 func (m *member) hasFutureCertificate() bool {
 	return time.Now().Before(m.holder.Current().Certificate.Leaf.NotBefore)
+}
+
+// failures returns the node's failing checks. A certificate from the future is one of them.
+func (m *member) failures() []trouble.Failure {
+	failures := m.node.cfg.Troubles.Failures()
+	if err := m.condition(); err != nil && m.hasFutureCertificate() {
+		return append(slices.Clip(failures), trouble.Failure{Err: &finding.Error{Cause: whypb.Cause_CAUSE_CLOCK_SKEW, Text: err.Error()}})
+	}
+	return failures
 }
 
 // requestReplacement requests a certificate for a worker whose certificate is invalid.

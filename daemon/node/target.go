@@ -113,7 +113,7 @@ func registerWhy(s grpc.ServiceRegistrar, m *member, nodes why.Nodes) {
 func diagnosisServer(m *member) *examine.Server {
 	s := &examine.Server{
 		Plane: m.machine.Plane, Names: m.machine.Names, Logs: m.machine.Logs, Conflicts: m.machine.Conflicts,
-		Failures: m.node.cfg.Troubles.Failures, Recheck: m.node.cfg.Troubles.Recheck, Gossip: m.gossip.probe, FollowUp: &m.followUp,
+		Failures: m.failures, Recheck: m.node.cfg.Troubles.Recheck, Gossip: m.gossip.probe, FollowUp: &m.followUp,
 		Expires: func() time.Time { return m.holder.Current().NotAfter() },
 		LeaderIndex: func() uint64 {
 			if m.store == nil || !m.store.IsLeader() {

@@ -131,6 +131,12 @@ func TestCertificates(t *testing.T) {
 		if r := join(); !strings.Contains(r.Stderr, named) {
 			t.Errorf("join: %+v", r)
 		}
+		if r := worker.Muster("node", "why", "self"); !strings.Contains(r.Stdout, "is not valid before") || strings.Contains(r.Stdout, "valid for another") {
+			t.Errorf("node why: %+v", r)
+		}
+		if r := worker.Muster("node", "doctor"); !strings.Contains(r.Stdout, "clock-skew") || !strings.Contains(r.Stdout, named) {
+			t.Errorf("doctor: %+v", r)
+		}
 	})
 
 	t.Run("a year later", func(t *testing.T) {

@@ -114,7 +114,8 @@ func (c *chain) addIncomplete(node string, a *whypb.ExamineResponse) {
 }
 
 func (c *chain) addCertificate(a *whypb.ExamineResponse) {
-	if left := validFor(a); left >= 0 {
+	isSkewed := slices.ContainsFunc(a.GetFindings(), func(f *whypb.Finding) bool { return f.GetCause() == whypb.Cause_CAUSE_CLOCK_SKEW })
+	if left := validFor(a); left >= 0 && !isSkewed {
 		c.addf("identity", false, "its certificate is valid for another %s", formatDuration(left))
 	}
 }

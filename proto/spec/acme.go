@@ -62,7 +62,7 @@ func validateACME(a *clusterpb.ACME) error {
 	if a.GetDns() == nil {
 		return nil
 	}
-	return cmp.Or(validateACMEProvider(a.GetDns()), validateACMEZones(a.GetDns().GetZones()))
+	return cmp.Or(validateACMEProvider(a.GetDns()), validateACMEZones(a.GetDns()))
 }
 
 func isACMEWord(s string) bool {
@@ -95,13 +95,19 @@ func validateACMEProvider(d *clusterpb.ACMEDNS) error {
 	return nil
 }
 
-func validateACMEZones(zones []string) error {
+func validateACMEZones(d *clusterpb.ACMEDNS) error {
+	zones := d.GetZones()
 	if len(zones) == 0 || len(zones) > maxACMEZones {
 		return invalid("DNS challenges need 1 to %d zones that the provider may update: set --acme-dns-zone", maxACMEZones)
 	}
 	for _, zone := range zones {
 		if strings.HasPrefix(zone, "*") || ValidateRouteHost(zone) != nil {
 			return invalid("DNS zone %s: use a name such as example.org", text.Quote(zone))
+		}
+	}
+	for _, host := range d.GetPublish() {
+		if ValidateRouteHost(host) != nil || !slices.ContainsFunc(zones, func(zone string) bool { return strings.HasSuffix("."+host, "."+zone) }) {
+			return invalid("--acme-dns-publish %s: use HOST or *.DOMAIN in a zone of --acme-dns-zone", text.Quote(host))
 		}
 	}
 	return nil

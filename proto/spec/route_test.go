@@ -57,6 +57,17 @@ func TestValidateRoutes(t *testing.T) {
 	}
 }
 
+func TestDNSAddressLabel(t *testing.T) {
+	for value, isValid := range map[string]bool{
+		"": true, "10.0.0.1": true, "203.0.113.7 2001:db8::7": true,
+		"a.org": false, "127.0.0.1": false, "0.0.0.0": false, "192.0.2.1,192.0.2.2": false,
+	} {
+		if err := ValidateNode(&clusterpb.NodeSpec{Labels: map[string]string{"muster.dns-address": value}}); (err == nil) != isValid {
+			t.Errorf("%q: %v", value, err)
+		}
+	}
+}
+
 func TestValidateACME(t *testing.T) {
 	dns := func(fields string) *clusterpb.ACME {
 		d := new(clusterpb.ACMEDNS)
@@ -76,6 +87,10 @@ func TestValidateACME(t *testing.T) {
 		dns(cloudflare + `zones:"*.a.org"`):                            "DNS zone",
 		dns(rfc2136):                                                   "--acme-dns-server",
 		dns(rfc2136 + `server:"ns.a.org:0"`):                           "DNS server",
+
+		dns(cloudflare + `zones:"a.org" publish:["a.org", "*.a.org"]`): "",
+		dns(cloudflare + `zones:"a.org" publish:"data.org"`):           "--acme-dns-publish",
+		dns(cloudflare + `zones:"a.org" publish:"b c.a.org"`):          "--acme-dns-publish",
 
 		{Directory: NoACMEDirectory}: "",
 		{Profile: "a b"}:             "ACME profile",

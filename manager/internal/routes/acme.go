@@ -16,7 +16,6 @@ import (
 	"github.com/muster/muster/manager/internal/dns01"
 	"github.com/muster/muster/proto/file"
 	raftpb "github.com/muster/muster/proto/raft/v1"
-	"github.com/muster/muster/proto/spec"
 	"github.com/muster/muster/raftstore"
 	"github.com/muster/muster/raftstore/state"
 )
@@ -65,11 +64,6 @@ func checkACME(st *state.State, change *raftpb.Change) error {
 
 // checkPublished requires a zone for each published host, unless its updates fail: the provider may be gone.
 func checkPublished(st *state.State, next *dns01.Client) error {
-	for _, host := range next.Settings.GetPublish() {
-		if spec.ValidateRouteHost(host) != nil || next.ZoneOf(host) == "" {
-			return fmt.Errorf("--acme-dns-publish %s: use HOST or *.DOMAIN in a zone of --acme-dns-zone: %w", text.Quote(host), errdefs.ErrInvalidArgument)
-		}
-	}
 	for host, err := range st.Secrets().GetPublishedHosts() {
 		if err == "" && next.ZoneOf(host) == "" {
 			return fmt.Errorf("host %s still has DNS records of the cluster; first remove it from --acme-dns-publish: %w", host, errdefs.ErrFailedPrecondition)

@@ -52,19 +52,19 @@ func (p Publisher) Lead(term context.Context) error {
 	var nextCheck atomic.Int64 // in Unix nanoseconds
 	var passed atomic.Value    // the inputs of the last pass
 	job.NewRunner(p.Store, p.Log, state.KindCluster, state.KindHost, state.KindNode).Lead(term, func(st *state.State) ([]job.Job, time.Duration) {
-		client, hosts := p.client(st), desiredHosts(st)
+		hosts := desiredHosts(st)
 		if len(hosts) == 0 || st.Cluster().GetRecovery().GetRehearsal() != nil {
 			nodes = nil
 			return nil, 0
 		}
 		var addrs []netip.Addr
 		addrs, nodes = selectAddresses(st, nodes, time.Now())
-		inputs := fmt.Sprint(hosts, addrs, client.Settings)
+		inputs := fmt.Sprint(hosts, addrs, st.Cluster().GetSpec().GetAcme().GetDns())
 		if passed.Load() == inputs && time.Now().UnixNano() < nextCheck.Load() {
 			return nil, time.Second
 		}
 		return []job.Job{{Run: func(ctx context.Context) error {
-			if err := p.pass(ctx, client, hosts, addrs, failures >= quietFailures); err != nil {
+			if err := p.pass(ctx, p.client(st), hosts, addrs, failures >= quietFailures); err != nil {
 				failures++
 				nextCheck.Store(time.Now().Add(wait.Delay(minRetry, maxRetry, failures)).UnixNano())
 			} else {
@@ -90,6 +90,9 @@ func desiredHosts(st *state.State) map[string]bool {
 	hosts, patterns := make(map[string]bool), st.Cluster().GetSpec().GetAcme().GetDns().GetPublish()
 	for host := range st.Secrets().GetPublishedHosts() {
 		hosts[host] = false
+	}
+	if len(patterns) == 0 {
+		return hosts
 	}
 	for h := range st.Hosts() {
 		if len(h.GetRoutes()) > 0 && (slices.Contains(patterns, h.GetId()) || slices.Contains(patterns, spec.Wildcard(h.GetId()))) {

@@ -18,6 +18,7 @@ import (
 	"github.com/muster/muster/manager/control/controltest"
 	"github.com/muster/muster/manager/internal/dns01/dnstest"
 	"github.com/muster/muster/manager/internal/routes"
+	"github.com/muster/muster/manager/why/judge"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/file"
 	"github.com/muster/muster/proto/format"
@@ -119,7 +120,13 @@ func (r *rig) expect(delay time.Duration, host string, want ...string) {
 
 func (r *rig) expectErr(host, want string) {
 	r.t.Helper()
-	if got := r.State().Secrets().GetPublishedHosts()[host]; !strings.Contains(got, want) || want == "" && got != "" {
+	var got string
+	for _, f := range judge.RouteFindings(r.State(), time.Now()) {
+		if f.GetCode() == "route-dns-failed" && f.GetSubject().GetName() == host {
+			got = f.GetCause()
+		}
+	}
+	if !strings.Contains(got, want) || want == "" && got != "" {
 		r.t.Errorf("the error of %s is %q, want %q", host, got, want)
 	}
 }

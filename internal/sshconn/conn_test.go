@@ -16,6 +16,7 @@ func fakeSSH(t *testing.T, script string) string {
 		t.Fatal(err)
 	}
 	t.Setenv("PATH", dir+":"+os.Getenv("PATH"))
+	t.Setenv("XDG_RUNTIME_DIR", "") // the script does not support "ssh -G"
 	return dir
 }
 

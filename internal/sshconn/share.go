@@ -35,20 +35,25 @@ func writable(dir string) string {
 }
 
 // controlPath returns the socket in dir through which consecutive commands share one login. Firewalls such as "ufw
-// limit" reject frequent logins. It returns "" if dir is "", or if the user has configured connection sharing.
+// limit" reject frequent logins. It returns "" if dir is "", or if the user has configured connection sharing or a
+// proxy. For a shared connection, ssh discards a proxy's errors and login instructions.
 func controlPath(ctx context.Context, t Target, dir string) string {
 	if dir == "" {
 		return ""
 	}
+	t.HasFallback = false // the connect timeout does not affect an established connection
 	settings := func(options ...string) string {
 		cmd := exec.CommandContext(ctx, "ssh", append(options, t.Args()...)...)
-		cmd.Stdin = strings.NewReader(sharingProbe)
+		cmd.Stdin, cmd.WaitDelay = strings.NewReader(sharingProbe), grace
 		out, _ := cmd.Output() // after a failure, the output has no settings
 		return string(out)
 	}
-	effective, probed := settings("-G"), settings("-G", "-F", "/dev/stdin")
+	effective := settings("-G")
 	if !strings.Contains(effective, "\ncontrolmaster false\n") || strings.Contains(effective, "\ncontrolpath ") ||
-		!strings.Contains(probed, "\ncontrolmaster auto\n") || !strings.Contains(probed, "\ncontrolpath /unset\n") {
+		strings.Contains(effective, "\nproxyjump ") || strings.Contains(effective, "\nproxycommand ") {
+		return ""
+	}
+	if probed := settings("-G", "-F", "/dev/stdin"); !strings.Contains(probed, "\ncontrolmaster auto\n") || !strings.Contains(probed, "\ncontrolpath /unset\n") {
 		return ""
 	}
 	// Logins are interchangeable only if all their settings and their agent are the same.

@@ -246,6 +246,29 @@ func TestIsolatedCopyOrdersNoCertificates(t *testing.T) {
 	}
 }
 
+func TestIsolatedCopyLeavesAddressRecordsAlone(t *testing.T) {
+	for isolated, want := range map[bool]int{true: 0, false: 1} {
+		st := cluster(t)
+		var managers []string
+		for n := range st.Nodes() {
+			managers = append(managers, n.GetId())
+		}
+		st = storetest.Apply(t, st, state.RaiseFormat(format.Newest, managers))
+		settings := &clusterpb.ClusterSpec{Acme: &clusterpb.ACME{Dns: &clusterpb.ACMEDNS{Publish: []string{"a.org"}}}}
+		st = storetest.Apply(t, st, state.PutClusterSpec(st.Cluster().GetVersion(), settings), state.SetPublishedHost(&raftpb.SetPublishedHost{Host: "a.org"}))
+		c := restore()
+		c.Isolated = isolated
+		p, err := recovery.Decide(st, c)
+		if err == nil {
+			st, err = apply(st, p, c)
+		}
+		listed, stored := st.Cluster().GetSpec().GetAcme().GetDns().GetPublish(), st.Secrets().GetPublishedHosts()
+		if err != nil || len(listed) != want || len(stored) != want {
+			t.Errorf("isolated=%t: the hosts are %v and %v: %v", isolated, listed, stored, err)
+		}
+	}
+}
+
 // FuzzRestore restores an arbitrary backup with a valid checksum, with a node that sends arbitrary
 // responses. The restored state must be readable at the next start.
 func FuzzRestore(f *testing.F) {

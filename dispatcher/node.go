@@ -103,7 +103,7 @@ func leaderWithoutWorker(id string, now time.Time) *raftpb.ObserveNode {
 	return &raftpb.ObserveNode{Id: id, Status: &clusterpb.NodeStatus{
 		State:   clusterpb.NodeStatus_STATE_UNWELL,
 		Since:   timestamppb.New(now),
-		Message: `its daemon is the leader but cannot register as a worker: run "muster doctor" there, and see its log`,
+		Message: `its daemon is the leader but cannot register as a worker: run "muster node doctor" there, and see its log`,
 	}}
 }
 

@@ -48,6 +48,7 @@ func newAddCommand(env *command.Env) *cobra.Command {
 	fs.StringVar(&urlFile, "url-file", "", "read the URL from a file, or from standard input with -")
 	flags.Default(flags.Var(fs, "format", "", "json, slack or ntfy", formats, flags.Into(&spec.Format)), "json, except for hooks.slack.com and ntfy.sh")
 	flags.Var(fs, "heartbeat", "", "also send a heartbeat at this interval", flags.Duration, flags.Into(&spec.Heartbeat))
+	fs.BoolVar(&spec.ErrorsOnly, "errors-only", false, "send errors and their ends, but no warnings")
 	return cmd
 }
 

@@ -28,6 +28,7 @@ func newListCommand(env *command.Env) *cobra.Command {
 				{Field: "Queued", Header: "QUEUED"},
 				{Field: "LastDelivery", Header: "LAST DELIVERY"},
 				{Field: "Error", Header: "ERROR"},
+				{Field: "ErrorsOnly", Header: "ERRORS ONLY", Hidden: true},
 				{Field: "ID", Header: "ID", Hidden: true}, // the name, printed by --quiet
 			}
 		},
@@ -41,7 +42,7 @@ func newListCommand(env *command.Env) *cobra.Command {
 				heartbeat = interval.AsDuration().String()
 			}
 			return render.Row{
-				"ID": r.GetSpec().GetName(), "Name": r.GetSpec().GetName(), "Heartbeat": heartbeat,
+				"ID": r.GetSpec().GetName(), "Name": r.GetSpec().GetName(), "Heartbeat": heartbeat, "ErrorsOnly": strconv.FormatBool(r.GetSpec().GetErrorsOnly()),
 				"Format": strings.ToLower(strings.TrimPrefix(r.GetFormat().String(), "FORMAT_")),
 				"Status": status(r.GetStatus()), "Queued": strconv.Itoa(int(r.GetQueued())),
 				"LastDelivery": human.Ago(r.GetStatus().GetLastSuccessAt(), env.Now()), "Error": r.GetStatus().GetErr(),

@@ -60,6 +60,7 @@ const (
 	JobRollback       = Gate(format.Fifth)
 	StandbySwap       = Gate(format.Fifth) // a move to the standby's node makes the source the standby
 	RequiredAffinity  = Gate(format.Fifth)
+	ReceiverOptions   = Gate(format.Fifth) // receivers of errors only
 	Rehearsal         = Gate(format.Fifth)
 	UpdateWatch       = Gate(format.Fifth) // the traffic check, the bake time and a task's expectations
 )

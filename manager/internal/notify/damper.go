@@ -11,7 +11,7 @@ import (
 )
 
 const (
-	// startHold is how long a finding must be present to start.
+	// startHold is how long a finding must be present to start, and how long a higher severity must last.
 	startHold = 2 * time.Second
 	// A finding must be absent for minEndHold to end. Each time it starts again within flapWindow, that time grows by
 	// holdFactor, up to maxEndHold.
@@ -26,6 +26,8 @@ type damper map[string]*history
 
 type history struct {
 	finding *clusterpb.Finding
+	// raisedAt is when the severity last rose.
+	raisedAt time.Time
 	// present is the last sample, which has been the same since changedAt. active is its damped value.
 	present, active bool
 	changedAt       time.Time
@@ -41,6 +43,9 @@ func (d damper) observe(findings []*clusterpb.Finding, unknown func(*clusterpb.F
 		present[id] = true
 		if d[id] == nil {
 			d[id] = new(history)
+		}
+		if f.GetSeverity() > d[id].finding.GetSeverity() {
+			d[id].raisedAt = now
 		}
 		d[id].finding = f
 	}

@@ -8,6 +8,7 @@ import (
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/muster/muster/internal/finding"
 	"github.com/muster/muster/internal/text"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
@@ -25,7 +26,9 @@ const (
 func plan(r *clusterpb.Receiver, d damper, unknown func(*clusterpb.Finding) bool, now time.Time) []*clusterpb.Notification {
 	var starts, ends []*clusterpb.Notification
 	for id, h := range d {
-		if h.active && h.present && h.finding.GetSeverity() > r.GetOpen()[id].GetSeverity() {
+		severity := h.finding.GetSeverity()
+		wanted := severity == finding.SeverityError || !r.GetSpec().GetErrorsOnly()
+		if wanted && h.active && h.present && severity > r.GetOpen()[id].GetSeverity() && now.Sub(h.raisedAt) >= startHold {
 			starts = append(starts, &clusterpb.Notification{FindingId: id, Finding: h.finding})
 		}
 	}

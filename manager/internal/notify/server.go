@@ -20,6 +20,9 @@ import (
 func (n *Notifier) CreateReceiver(ctx context.Context, r *controlpb.CreateReceiverRequest) (*controlpb.CreateReceiverResponse, error) {
 	_, err := once.Write[string]{Answer: once.ID, Decide: func(st *state.State) (*raftpb.Change, error) {
 		err := cmp.Or(receiver.Validate(r.GetSpec(), r.GetUrl()), feature.Notifications.Require(st.Cluster(), "a receiver"))
+		if r.GetSpec().GetErrorsOnly() {
+			err = cmp.Or(err, feature.ReceiverOptions.Require(st.Cluster(), "a receiver of errors only"))
+		}
 		return state.CreateReceiver(r.GetSpec(), r.GetUrl()), err
 	}}.Do(ctx, n.cfg.Store)
 	return &controlpb.CreateReceiverResponse{}, err

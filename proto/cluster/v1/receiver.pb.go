@@ -11,6 +11,7 @@ import (
 	sync "sync"
 	unsafe "unsafe"
 
+	_ "github.com/muster/muster/proto/call/v1"
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	durationpb "google.golang.org/protobuf/types/known/durationpb"
@@ -27,11 +28,13 @@ const (
 type ReceiverSpec_Format int32
 
 const (
-	// UNSPECIFIED selects the format by the URL's host: SLACK for hooks.slack.com, NTFY for ntfy.sh, otherwise JSON.
+	// UNSPECIFIED selects the format by the URL's host: SLACK for hooks.slack.com, NTFY for ntfy.sh, DISCORD for
+	// Discord's hosts, otherwise JSON.
 	ReceiverSpec_FORMAT_UNSPECIFIED ReceiverSpec_Format = 0
 	ReceiverSpec_FORMAT_JSON        ReceiverSpec_Format = 1
 	ReceiverSpec_FORMAT_SLACK       ReceiverSpec_Format = 2
 	ReceiverSpec_FORMAT_NTFY        ReceiverSpec_Format = 3
+	ReceiverSpec_FORMAT_DISCORD     ReceiverSpec_Format = 4
 )
 
 // Enum value maps for ReceiverSpec_Format.
@@ -41,12 +44,14 @@ var (
 		1: "FORMAT_JSON",
 		2: "FORMAT_SLACK",
 		3: "FORMAT_NTFY",
+		4: "FORMAT_DISCORD",
 	}
 	ReceiverSpec_Format_value = map[string]int32{
 		"FORMAT_UNSPECIFIED": 0,
 		"FORMAT_JSON":        1,
 		"FORMAT_SLACK":       2,
 		"FORMAT_NTFY":        3,
+		"FORMAT_DISCORD":     4,
 	}
 )
 
@@ -180,7 +185,9 @@ type ReceiverSpec struct {
 	Name   string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	Format ReceiverSpec_Format    `protobuf:"varint,2,opt,name=format,proto3,enum=cluster.v1.ReceiverSpec_Format" json:"format,omitempty"`
 	// heartbeat is the interval between heartbeats. Without it, none are sent.
-	Heartbeat     *durationpb.Duration `protobuf:"bytes,3,opt,name=heartbeat,proto3" json:"heartbeat,omitempty"`
+	Heartbeat *durationpb.Duration `protobuf:"bytes,3,opt,name=heartbeat,proto3" json:"heartbeat,omitempty"`
+	// errors_only omits the findings that are never more than a warning.
+	ErrorsOnly    bool `protobuf:"varint,4,opt,name=errors_only,json=errorsOnly,proto3" json:"errors_only,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -234,6 +241,13 @@ func (x *ReceiverSpec) GetHeartbeat() *durationpb.Duration {
 		return x.Heartbeat
 	}
 	return nil
+}
+
+func (x *ReceiverSpec) GetErrorsOnly() bool {
+	if x != nil {
+		return x.ErrorsOnly
+	}
+	return false
 }
 
 // ReceiverStatus contains the results of the deliveries to a receiver.
@@ -391,7 +405,7 @@ var File_cluster_v1_receiver_proto protoreflect.FileDescriptor
 const file_cluster_v1_receiver_proto_rawDesc = "" +
 	"\n" +
 	"\x19cluster/v1/receiver.proto\x12\n" +
-	"cluster.v1\x1a\x18cluster/v1/finding.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xed\x02\n" +
+	"cluster.v1\x1a\x13call/v1/since.proto\x1a\x18cluster/v1/finding.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xed\x02\n" +
 	"\bReceiver\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\x04R\aversion\x12,\n" +
 	"\x04spec\x18\x02 \x01(\v2\x18.cluster.v1.ReceiverSpecR\x04spec\x12\x15\n" +
@@ -402,16 +416,19 @@ const file_cluster_v1_receiver_proto_rawDesc = "" +
 	"\tdelivered\x18\a \x01(\x04R\tdelivered\x1aL\n" +
 	"\tOpenEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12)\n" +
-	"\x05value\x18\x02 \x01(\v2\x13.cluster.v1.FindingR\x05value:\x028\x01\"\xea\x01\n" +
+	"\x05value\x18\x02 \x01(\v2\x13.cluster.v1.FindingR\x05value:\x028\x01\"\xab\x02\n" +
 	"\fReceiverSpec\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x127\n" +
 	"\x06format\x18\x02 \x01(\x0e2\x1f.cluster.v1.ReceiverSpec.FormatR\x06format\x127\n" +
-	"\theartbeat\x18\x03 \x01(\v2\x19.google.protobuf.DurationR\theartbeat\"T\n" +
+	"\theartbeat\x18\x03 \x01(\v2\x19.google.protobuf.DurationR\theartbeat\x12%\n" +
+	"\verrors_only\x18\x04 \x01(\bB\x04\xe0\xf9\x18\x05R\n" +
+	"errorsOnly\"n\n" +
 	"\x06Format\x12\x16\n" +
 	"\x12FORMAT_UNSPECIFIED\x10\x00\x12\x0f\n" +
 	"\vFORMAT_JSON\x10\x01\x12\x10\n" +
 	"\fFORMAT_SLACK\x10\x02\x12\x0f\n" +
-	"\vFORMAT_NTFY\x10\x03\"\xc2\x02\n" +
+	"\vFORMAT_NTFY\x10\x03\x12\x18\n" +
+	"\x0eFORMAT_DISCORD\x10\x04\x1a\x04\xe8\xf9\x18\x05\"\xc2\x02\n" +
 	"\x0eReceiverStatus\x12B\n" +
 	"\x0flast_success_at\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\rlastSuccessAt\x12F\n" +
 	"\x11last_heartbeat_at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x0flastHeartbeatAt\x12\x1a\n" +

@@ -1056,7 +1056,9 @@ type ContainerStatus struct {
 	SilentPorts   []uint32 `protobuf:"varint,23,rep,packed,name=silent_ports,json=silentPorts,proto3" json:"silent_ports,omitempty"`
 	// new_volume is the target of a writable volume or bind mount that was empty when the container was created. It is
 	// cleared once the container is healthy or RUNNING. Kubernetes pods do not have it.
-	NewVolume     string `protobuf:"bytes,24,opt,name=new_volume,json=newVolume,proto3" json:"new_volume,omitempty"`
+	NewVolume string `protobuf:"bytes,24,opt,name=new_volume,json=newVolume,proto3" json:"new_volume,omitempty"`
+	// rebooted is true if the process ended with a reboot of its host, which is not a crash.
+	Rebooted      bool `protobuf:"varint,30,opt,name=rebooted,proto3" json:"rebooted,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1231,6 +1233,13 @@ func (x *ContainerStatus) GetNewVolume() string {
 	return ""
 }
 
+func (x *ContainerStatus) GetRebooted() bool {
+	if x != nil {
+		return x.Rebooted
+	}
+	return false
+}
+
 // ContainerExit describes an earlier process of a container. Its fields are as in ContainerStatus.
 type ContainerExit struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
@@ -1246,6 +1255,7 @@ type ContainerExit struct {
 	Failure TaskStatus_Failure `protobuf:"varint,10,opt,name=failure,proto3,enum=cluster.v1.TaskStatus_Failure" json:"failure,omitempty"`
 	// unhealthy is true if the node stopped the process because its liveness or startup check failed.
 	Unhealthy     bool `protobuf:"varint,11,opt,name=unhealthy,proto3" json:"unhealthy,omitempty"`
+	Rebooted      bool `protobuf:"varint,12,opt,name=rebooted,proto3" json:"rebooted,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1332,6 +1342,13 @@ func (x *ContainerExit) GetFailure() TaskStatus_Failure {
 func (x *ContainerExit) GetUnhealthy() bool {
 	if x != nil {
 		return x.Unhealthy
+	}
+	return false
+}
+
+func (x *ContainerExit) GetRebooted() bool {
+	if x != nil {
+		return x.Rebooted
 	}
 	return false
 }
@@ -1574,7 +1591,7 @@ const file_cluster_v1_task_proto_rawDesc = "" +
 	"\x06Reason\x12\x16\n" +
 	"\x12REASON_UNSPECIFIED\x10\x00\x12\x1b\n" +
 	"\x17REASON_NO_SUITABLE_NODE\x10\x01\x12\x17\n" +
-	"\x13REASON_RATE_LIMITED\x10\x02\"\xc6\a\n" +
+	"\x13REASON_RATE_LIMITED\x10\x02\"\xe8\a\n" +
 	"\x0fContainerStatus\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x10\n" +
 	"\x03pid\x18\x02 \x01(\rR\x03pid\x12\x1b\n" +
@@ -1602,13 +1619,14 @@ const file_cluster_v1_task_proto_rawDesc = "" +
 	"\x0elistened_ports\x18\x16 \x03(\rB\x04\xe0\xf9\x18\x05R\rlistenedPorts\x12'\n" +
 	"\fsilent_ports\x18\x17 \x03(\rB\x04\xe0\xf9\x18\x05R\vsilentPorts\x12#\n" +
 	"\n" +
-	"new_volume\x18\x18 \x01(\tB\x04\xe0\xf9\x18\x05R\tnewVolume\"j\n" +
+	"new_volume\x18\x18 \x01(\tB\x04\xe0\xf9\x18\x05R\tnewVolume\x12 \n" +
+	"\brebooted\x18\x1e \x01(\bB\x04\xe0\xf9\x18\x05R\brebooted\"j\n" +
 	"\x05State\x12\x15\n" +
 	"\x11STATE_UNSPECIFIED\x10\x00\x12\x12\n" +
 	"\x0eSTATE_STARTING\x10\x01\x12\x11\n" +
 	"\rSTATE_RUNNING\x10\x02\x12\x10\n" +
 	"\fSTATE_EXITED\x10\x03\x12\x11\n" +
-	"\rSTATE_STOPPED\x10\x04\"\xde\x02\n" +
+	"\rSTATE_STOPPED\x10\x04\"\x80\x03\n" +
 	"\rContainerExit\x12\x1b\n" +
 	"\texit_code\x18\x01 \x01(\x05R\bexitCode\x12\x1d\n" +
 	"\n" +
@@ -1621,7 +1639,8 @@ const file_cluster_v1_task_proto_rawDesc = "" +
 	"\x13termination_message\x18\x06 \x01(\tR\x12terminationMessage\x128\n" +
 	"\afailure\x18\n" +
 	" \x01(\x0e2\x1e.cluster.v1.TaskStatus.FailureR\afailure\x12\x1c\n" +
-	"\tunhealthy\x18\v \x01(\bR\tunhealthy\"\xf3\x01\n" +
+	"\tunhealthy\x18\v \x01(\bR\tunhealthy\x12 \n" +
+	"\brebooted\x18\f \x01(\bB\x04\xe0\xf9\x18\x05R\brebooted\"\xf3\x01\n" +
 	"\fHealthStatus\x124\n" +
 	"\x05state\x18\x01 \x01(\x0e2\x1e.cluster.v1.HealthStatus.StateR\x05state\x12%\n" +
 	"\x0efailing_streak\x18\x02 \x01(\rR\rfailingStreak\x12*\n" +

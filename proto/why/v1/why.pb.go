@@ -191,6 +191,7 @@ const (
 	Cause_CAUSE_CERTIFICATE_EXPIRED     Cause = 51
 	Cause_CAUSE_CERTIFICATE_REFUSED     Cause = 52
 	Cause_CAUSE_DAEMON_STOPPED          Cause = 53
+	Cause_CAUSE_HOST_SHUT_DOWN          Cause = 411
 	Cause_CAUSE_NODE_UNREACHABLE        Cause = 54
 	Cause_CAUSE_NODE_DISCONNECTED       Cause = 55
 	Cause_CAUSE_DISK_FULL               Cause = 56
@@ -323,6 +324,7 @@ var (
 		51:  "CAUSE_CERTIFICATE_EXPIRED",
 		52:  "CAUSE_CERTIFICATE_REFUSED",
 		53:  "CAUSE_DAEMON_STOPPED",
+		411: "CAUSE_HOST_SHUT_DOWN",
 		54:  "CAUSE_NODE_UNREACHABLE",
 		55:  "CAUSE_NODE_DISCONNECTED",
 		56:  "CAUSE_DISK_FULL",
@@ -448,6 +450,7 @@ var (
 		"CAUSE_CERTIFICATE_EXPIRED":        51,
 		"CAUSE_CERTIFICATE_REFUSED":        52,
 		"CAUSE_DAEMON_STOPPED":             53,
+		"CAUSE_HOST_SHUT_DOWN":             411,
 		"CAUSE_NODE_UNREACHABLE":           54,
 		"CAUSE_NODE_DISCONNECTED":          55,
 		"CAUSE_DISK_FULL":                  56,
@@ -805,7 +808,7 @@ const file_why_v1_why_proto_rawDesc = "" +
 	"\n" +
 	"VERDICT_OK\x10\x01\x12\x13\n" +
 	"\x0fVERDICT_WAITING\x10\x02\x12\x12\n" +
-	"\x0eVERDICT_BROKEN\x10\x03*\x8f\x1a\n" +
+	"\x0eVERDICT_BROKEN\x10\x03*\xaa\x1a\n" +
 	"\x05Cause\x12\x15\n" +
 	"\x11CAUSE_UNSPECIFIED\x10\x00\x12\x0e\n" +
 	"\n" +
@@ -851,7 +854,8 @@ const file_why_v1_why_proto_rawDesc = "" +
 	"\x0fCAUSE_NO_QUORUM\x102\x12\x1d\n" +
 	"\x19CAUSE_CERTIFICATE_EXPIRED\x103\x12\x1d\n" +
 	"\x19CAUSE_CERTIFICATE_REFUSED\x104\x12\x18\n" +
-	"\x14CAUSE_DAEMON_STOPPED\x105\x12\x1a\n" +
+	"\x14CAUSE_DAEMON_STOPPED\x105\x12\x19\n" +
+	"\x14CAUSE_HOST_SHUT_DOWN\x10\x9b\x03\x12\x1a\n" +
 	"\x16CAUSE_NODE_UNREACHABLE\x106\x12\x1b\n" +
 	"\x17CAUSE_NODE_DISCONNECTED\x107\x12\x13\n" +
 	"\x0fCAUSE_DISK_FULL\x108\x12\x19\n" +

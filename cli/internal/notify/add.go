@@ -37,6 +37,10 @@ func newAddCommand(env *command.Env) *cobra.Command {
 			if err := cmp.Or(err, receiver.Validate(spec, url)); err != nil {
 				return err
 			}
+			if interval := receiver.Heartbeat(spec, url); interval != nil && receiver.Format(spec, url) == clusterpb.ReceiverSpec_FORMAT_NTFY {
+				env.Warn(fmt.Sprintf("a heartbeat is sent every %s and counts toward the server's message quota, but ntfy does not detect a missing one: "+
+					"send heartbeats to a separate receiver that monitors them", interval.AsDuration()))
+			}
 			return forEach(env, args, func(c receiverClient, _ string) error {
 				_, err := c.CreateReceiver(cmd.Context(), &controlpb.CreateReceiverRequest{Spec: spec, Url: url})
 				return err

@@ -11,6 +11,8 @@ import (
 	"unicode"
 	"unicode/utf8"
 
+	"google.golang.org/protobuf/types/known/durationpb"
+
 	"github.com/muster/muster/internal/errtext"
 	"github.com/muster/muster/internal/lazyregexp"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -21,6 +23,8 @@ const (
 	MaxURL = 4096
 	// minHeartbeat limits the rate of raft writes, because each heartbeat is one.
 	minHeartbeat = 5 * time.Second
+	// minNtfyHeartbeat leaves about 200 of the 250 daily messages of ntfy.sh's free plan to findings.
+	minNtfyHeartbeat = 30 * time.Minute
 )
 
 var validName = lazyregexp.New(`^[a-zA-Z0-9][-_.a-zA-Z0-9]{0,62}$`)
@@ -67,13 +71,27 @@ func isPort(s string) bool {
 // Format returns the format of a receiver's messages.
 func Format(spec *clusterpb.ReceiverSpec, rawURL string) clusterpb.ReceiverSpec_Format {
 	var byHost clusterpb.ReceiverSpec_Format
-	if u, err := url.Parse(rawURL); err == nil {
-		switch strings.ToLower(u.Hostname()) {
-		case "hooks.slack.com":
-			byHost = clusterpb.ReceiverSpec_FORMAT_SLACK
-		case "ntfy.sh":
-			byHost = clusterpb.ReceiverSpec_FORMAT_NTFY
-		}
+	switch hostOf(rawURL) {
+	case "hooks.slack.com":
+		byHost = clusterpb.ReceiverSpec_FORMAT_SLACK
+	case "ntfy.sh":
+		byHost = clusterpb.ReceiverSpec_FORMAT_NTFY
 	}
 	return cmp.Or(spec.GetFormat(), byHost, clusterpb.ReceiverSpec_FORMAT_JSON)
+}
+
+// Heartbeat returns the interval at which heartbeats are sent, or nil if there are none.
+func Heartbeat(spec *clusterpb.ReceiverSpec, rawURL string) *durationpb.Duration {
+	if h := spec.GetHeartbeat(); h != nil && h.AsDuration() < minNtfyHeartbeat && hostOf(rawURL) == "ntfy.sh" {
+		return durationpb.New(minNtfyHeartbeat)
+	}
+	return spec.GetHeartbeat()
+}
+
+func hostOf(rawURL string) string {
+	u, err := url.Parse(rawURL)
+	if err != nil {
+		return ""
+	}
+	return strings.ToLower(u.Hostname())
 }

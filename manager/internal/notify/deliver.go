@@ -10,6 +10,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/durationpb"
 
+	"github.com/muster/muster/internal/finding/receiver"
 	"github.com/muster/muster/internal/wait"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	raftpb "github.com/muster/muster/proto/raft/v1"
@@ -33,6 +34,7 @@ const (
 func (n *Notifier) deliver(ctx context.Context, name string, version uint64) {
 	limiter := rate.NewLimiter(rate.Every(messageInterval), messageBurst)
 	batch := maxBatch
+	var heartbeatRetry time.Time
 	for wait.Sleep(ctx, time.Second) {
 		r, _ := state.Receiver(n.cfg.Store.State(), name)
 		if r.GetVersion() != version {
@@ -42,7 +44,7 @@ func (n *Notifier) deliver(ctx context.Context, name string, version uint64) {
 			batch = maxBatch
 		}
 		m, due := nextMessage(r, batch, limiter.Tokens() >= 1, time.Now())
-		if !due {
+		if !due || m.kind == kindHeartbeat && r.GetStatus().GetFailures() > 0 && time.Now().Before(heartbeatRetry) {
 			continue
 		}
 		retryAfter, err := n.sendOrAbridge(ctx, r, m)
@@ -57,6 +59,7 @@ func (n *Notifier) deliver(ctx context.Context, name string, version uint64) {
 		if rejectsContent(err) {
 			batch = max(1, len(m.notifications)/2)
 		}
+		heartbeatRetry = time.Now().Add(heartbeatDelay(r, retryAfter, err))
 		// Without the record, the message would be sent again.
 		for n.cfg.Store.Propose(ctx, record(r, m, retryAfter, err)) != nil {
 			if !wait.Sleep(ctx, minRetry) {
@@ -86,7 +89,7 @@ func rejectsContent(err error) bool {
 }
 
 func nextMessage(r *clusterpb.Receiver, batch int, withinRate bool, now time.Time) (m message, due bool) {
-	switch status, queue, interval := r.GetStatus(), r.GetQueue(), r.GetSpec().GetHeartbeat(); {
+	switch status, queue, interval := r.GetStatus(), r.GetQueue(), receiver.Heartbeat(r.GetSpec(), r.GetUrl()); {
 	case now.Before(status.GetRetryAt().AsTime()):
 		return message{}, false
 	case len(queue) > 0 && withinRate:
@@ -103,9 +106,23 @@ func record(r *clusterpb.Receiver, m message, retryAfter time.Duration, err erro
 		Delivered: r.GetDelivered() + uint64(len(m.notifications)), Heartbeat: m.kind == kindHeartbeat,
 	}
 	if err != nil {
-		backoff := wait.Delay(minRetry, maxRetry, r.GetStatus().GetFailures()+1)
 		d.Err = err.Error()
-		d.RetryAfter = durationpb.New(max(backoff, min(retryAfter, maxRetryAfter)))
+	}
+	if err != nil && m.kind != kindHeartbeat { // a heartbeat's backoff must not delay findings
+		d.RetryAfter = durationpb.New(retryDelay(r, retryAfter))
 	}
 	return state.RecordDelivery(d)
+}
+
+func retryDelay(r *clusterpb.Receiver, retryAfter time.Duration) time.Duration {
+	return max(wait.Delay(minRetry, maxRetry, r.GetStatus().GetFailures()+1), min(retryAfter, maxRetryAfter))
+}
+
+// heartbeatDelay returns the delay between a failure and the next heartbeat. Retries under a rate limit would use up the
+// quota as fast as it is replenished.
+func heartbeatDelay(r *clusterpb.Receiver, retryAfter time.Duration, err error) time.Duration {
+	if errors.Is(err, statusError(http.StatusTooManyRequests)) {
+		retryAfter = max(retryAfter, receiver.Heartbeat(r.GetSpec(), r.GetUrl()).AsDuration())
+	}
+	return retryDelay(r, retryAfter)
 }

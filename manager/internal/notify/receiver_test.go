@@ -1,8 +1,11 @@
 package notify
 
 import (
+	"net/http"
 	"testing"
 	"time"
+
+	"google.golang.org/protobuf/types/known/durationpb"
 
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/raftstore/state"
@@ -26,5 +29,29 @@ func TestErrorsOnly(t *testing.T) {
 		f.expect("started a")
 		f.pass(time.Minute)
 		f.expect("ended a")
+	})
+}
+
+func TestRejectedHeartbeatDelaysOnlyHeartbeats(t *testing.T) {
+	withFixture(t, func(f *fixture) {
+		f.status, f.retryAfter = http.StatusTooManyRequests, "3600"
+		f.replaceReceiver(&clusterpb.ReceiverSpec{Heartbeat: durationpb.New(time.Minute)}, "http://other")
+		f.pass(5 * time.Minute)
+		if f.requests != 1 {
+			f.Errorf("%d heartbeats despite Retry-After, want 1", f.requests)
+		}
+		f.status = 0
+		f.pass(10*time.Second, "a!")
+		f.expect("started a")
+	})
+}
+
+func TestHeartbeatsLeaveTheDailyQuotaToFindings(t *testing.T) {
+	withFixture(t, func(f *fixture) {
+		f.replaceReceiver(&clusterpb.ReceiverSpec{Format: clusterpb.ReceiverSpec_FORMAT_JSON, Heartbeat: durationpb.New(time.Minute)}, "https://ntfy.sh/topic")
+		f.pass(45 * time.Minute)
+		if f.requests != 2 {
+			f.Errorf("%d heartbeats, want 2", f.requests)
+		}
 	})
 }

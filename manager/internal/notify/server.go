@@ -9,6 +9,7 @@ import (
 
 	"github.com/muster/muster/internal/api/feature"
 	"github.com/muster/muster/internal/finding/receiver"
+	"github.com/muster/muster/internal/protocopy"
 	"github.com/muster/muster/manager/api/once"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
@@ -41,8 +42,10 @@ func (n *Notifier) RemoveReceiver(ctx context.Context, r *controlpb.RemoveReceiv
 func (n *Notifier) ListReceivers(context.Context, *controlpb.ListReceiversRequest) (*controlpb.ListReceiversResponse, error) {
 	var views []*controlpb.ReceiverView
 	for r := range state.Receivers(n.cfg.Store.State()) {
+		spec := protocopy.Shallow(r.GetSpec())
+		spec.Heartbeat = receiver.Heartbeat(spec, r.GetUrl())
 		views = append(views, &controlpb.ReceiverView{
-			Spec: r.GetSpec(), Status: r.GetStatus(), Format: receiver.Format(r.GetSpec(), r.GetUrl()), Queued: uint32(len(r.GetQueue())),
+			Spec: spec, Status: r.GetStatus(), Format: receiver.Format(r.GetSpec(), r.GetUrl()), Queued: uint32(len(r.GetQueue())),
 		})
 	}
 	return &controlpb.ListReceiversResponse{Receivers: views}, nil

@@ -18,8 +18,9 @@ import (
 // maxURLFile allows for UTF-16 and blank lines.
 const maxURLFile = 4 * receiver.MaxURL
 
-var formats = flags.OneOf([]string{"json", "slack", "ntfy"}, map[string]clusterpb.ReceiverSpec_Format{
+var formats = flags.OneOf([]string{"json", "slack", "ntfy", "discord"}, map[string]clusterpb.ReceiverSpec_Format{
 	"json": clusterpb.ReceiverSpec_FORMAT_JSON, "slack": clusterpb.ReceiverSpec_FORMAT_SLACK, "ntfy": clusterpb.ReceiverSpec_FORMAT_NTFY,
+	"discord": clusterpb.ReceiverSpec_FORMAT_DISCORD,
 })
 
 func newAddCommand(env *command.Env) *cobra.Command {
@@ -50,7 +51,7 @@ func newAddCommand(env *command.Env) *cobra.Command {
 	fs := cmd.Flags()
 	fs.StringVar(&urlFlag, "url", "", "http or https URL to post to")
 	fs.StringVar(&urlFile, "url-file", "", "read the URL from a file, or from standard input with -")
-	flags.Default(flags.Var(fs, "format", "", "json, slack or ntfy", formats, flags.Into(&spec.Format)), "json, except for hooks.slack.com and ntfy.sh")
+	flags.Default(flags.Var(fs, "format", "", "json, slack, ntfy or discord", formats, flags.Into(&spec.Format)), "json, except for hooks.slack.com, ntfy.sh and discord.com")
 	flags.Var(fs, "heartbeat", "", "also send a heartbeat at this interval", flags.Duration, flags.Into(&spec.Heartbeat))
 	fs.BoolVar(&spec.ErrorsOnly, "errors-only", false, "send errors and their ends, but no warnings")
 	return cmd

@@ -76,6 +76,8 @@ func Format(spec *clusterpb.ReceiverSpec, rawURL string) clusterpb.ReceiverSpec_
 		byHost = clusterpb.ReceiverSpec_FORMAT_SLACK
 	case "ntfy.sh":
 		byHost = clusterpb.ReceiverSpec_FORMAT_NTFY
+	case "discord.com", "ptb.discord.com", "canary.discord.com", "discordapp.com", "ptb.discordapp.com", "canary.discordapp.com":
+		byHost = clusterpb.ReceiverSpec_FORMAT_DISCORD
 	}
 	return cmp.Or(spec.GetFormat(), byHost, clusterpb.ReceiverSpec_FORMAT_JSON)
 }

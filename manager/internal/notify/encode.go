@@ -14,9 +14,11 @@ import (
 func encode(m message, format clusterpb.ReceiverSpec_Format) (header http.Header, body []byte, err error) {
 	switch format {
 	case clusterpb.ReceiverSpec_FORMAT_NTFY:
-		return ntfyHeader(m), []byte(m.body()), nil
+		return ntfyHeader(m), []byte(m.body(maxBody)), nil
 	case clusterpb.ReceiverSpec_FORMAT_SLACK:
 		body, err = json.Marshal(toSlack(m))
+	case clusterpb.ReceiverSpec_FORMAT_DISCORD:
+		body, err = json.Marshal(toDiscord(m))
 	default:
 		body, err = json.Marshal(toJSON(m))
 	}
@@ -51,7 +53,23 @@ type slackMessage struct {
 
 // toSlack escapes the three characters that form Slack's mentions and links, such as <!channel>.
 func toSlack(m message) slackMessage {
-	return slackMessage{Text: strings.NewReplacer("&", "&amp;", "<", "&lt;", ">", "&gt;").Replace(m.title() + "\n" + m.body())}
+	return slackMessage{Text: strings.NewReplacer("&", "&amp;", "<", "&lt;", ">", "&gt;").Replace(m.title() + "\n" + m.body(maxBody))}
+}
+
+// discordMessage is the payload of Discord's Execute Webhook.
+type discordMessage struct {
+	Content         string              `json:"content"`
+	AllowedMentions map[string][]string `json:"allowed_mentions"`
+	Flags           int                 `json:"flags"`
+}
+
+// toDiscord puts the text into a code block, in which Discord renders no markup.
+func toDiscord(m message) discordMessage {
+	// The content is limited to 2,000 characters, including the footer and the fences.
+	const maxContent, suppressEmbeds = 1850, 1 << 2
+	title := m.title()
+	plain := strings.ReplaceAll(title+"\n"+m.body(maxContent-len(title)), "```", "'''")
+	return discordMessage{Content: "```\n" + plain + "\n```", AllowedMentions: map[string][]string{"parse": {}}, Flags: suppressEmbeds}
 }
 
 // jsonMessage has no field "text", which a chat server would display with its markup.

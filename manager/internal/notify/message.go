@@ -47,19 +47,23 @@ func (m message) title() string {
 	return fmt.Sprintf("Findings: %d started, %d ended", len(m.notifications)-ended, ended)
 }
 
-// body returns the text below the title. If the details do not fit, it has only the headlines.
-func (m message) body() string {
+// body returns the text below the title. If the details exceed limit bytes, it has only the cause or the headlines.
+func (m message) body(limit int) string {
+	const seeFindings = "For details, run: muster findings\n"
 	footer := fmt.Sprintf("Open findings in muster cluster %.12s: %d", m.clusterID, m.open)
 	if len(m.notifications) == 1 {
-		return details(m.notifications[0]) + footer
+		if all := details(m.notifications[0]); len(all) <= limit {
+			return all + footer
+		}
+		return "Cause: " + m.notifications[0].GetFinding().GetCause() + "\n" + seeFindings + footer
 	}
 	var long, short strings.Builder
 	for _, n := range m.notifications {
 		fmt.Fprintf(&long, "%s\n%s\n", headline(n), details(n))
-		fmt.Fprintln(&short, text.Clean(headline(n), maxBody/maxBatch))
+		fmt.Fprintln(&short, text.Clean(headline(n), limit/len(m.notifications)))
 	}
-	if long.Len() > maxBody {
-		return short.String() + "For details, run: muster findings\n" + footer
+	if long.Len() > limit {
+		return short.String() + seeFindings + footer
 	}
 	return long.String() + footer
 }

@@ -1,7 +1,9 @@
 package notify
 
 import (
+	"io"
 	"net/http"
+	"strings"
 	"testing"
 	"time"
 
@@ -9,6 +11,7 @@ import (
 
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/raftstore/state"
+	"github.com/muster/muster/raftstore/storetest"
 )
 
 func (f *fixture) replaceReceiver(spec *clusterpb.ReceiverSpec, url string) {
@@ -54,4 +57,23 @@ func TestHeartbeatsLeaveTheDailyQuotaToFindings(t *testing.T) {
 			f.Errorf("%d heartbeats, want 2", f.requests)
 		}
 	})
+}
+
+type transportFunc func(*http.Request) (*http.Response, error)
+
+func (f transportFunc) RoundTrip(r *http.Request) (*http.Response, error) { return f(r) }
+
+func TestDiscordURLsWorkWithTheDefaultFormat(t *testing.T) {
+	n := &Notifier{cfg: Config{Store: storetest.New(t)}, transport: transportFunc(func(r *http.Request) (*http.Response, error) {
+		body, err := io.ReadAll(r.Body)
+		if r.URL.Path != "/api/webhooks/1/token" || !strings.Contains(string(body), `"content":"`) || !strings.Contains(string(body), `"allowed_mentions":{"parse":[]}`) {
+			t.Errorf("%s gets %s", r.URL, body)
+		}
+		return &http.Response{StatusCode: http.StatusNoContent, Body: http.NoBody}, err
+	})}
+	for _, url := range []string{"https://discord.com/api/webhooks/1/token?thread_id=2", "https://canary.discordapp.com/api/webhooks/1/token/slack"} {
+		if _, err := n.send(t.Context(), &clusterpb.Receiver{Url: url}, message{kind: kindTest}); err != nil {
+			t.Error(err)
+		}
+	}
 }

@@ -23,7 +23,8 @@ const sendTimeout = 10 * time.Second
 // send posts one message. Its error contains neither the URL nor text from the response, which may repeat the URL.
 func (n *Notifier) send(ctx context.Context, r *clusterpb.Receiver, m message) (retryAfter time.Duration, _ error) {
 	m.clusterID, m.open = n.cfg.Store.State().Cluster().GetId(), len(r.GetOpen())
-	header, body, err := encode(m, receiver.Format(r.GetSpec(), r.GetUrl()))
+	format := receiver.Format(r.GetSpec(), r.GetUrl())
+	header, body, err := encode(m, format)
 	if err != nil {
 		return 0, err
 	}
@@ -32,6 +33,9 @@ func (n *Notifier) send(ctx context.Context, r *clusterpb.Receiver, m message) (
 	request, err := http.NewRequestWithContext(ctx, http.MethodPost, r.GetUrl(), bytes.NewReader(body))
 	if err != nil {
 		return 0, redact(err)
+	}
+	if format == clusterpb.ReceiverSpec_FORMAT_DISCORD { // the same webhook's Slack-compatible URL takes another payload
+		request.URL.Path = strings.TrimSuffix(request.URL.Path, "/slack")
 	}
 	request.Header = header
 	request.Header.Set("User-Agent", "muster")

@@ -76,7 +76,7 @@ func TestServerWithoutTLSOrStatusLine(t *testing.T) {
 
 // FuzzTextStaysText puts a user's text into every field of a finding.
 func FuzzTextStaysText(f *testing.F) {
-	for _, s := range []string{"<!channel> &lt; *bold*", "a\r\nX-Click: b", "=?UTF-8?Q?a=0Ab?=", "\xff\x1b[2Jü", strings.Repeat("é", 500), strings.Repeat("x", 9000)} {
+	for _, s := range []string{"<!channel> &lt; *bold* ```` @everyone", "a\r\nX-Click: b", "=?UTF-8?Q?a=0Ab?=", "\xff\x1b[2Jü", strings.Repeat("é", 500), strings.Repeat("x", 9000)} {
 		f.Add(s)
 	}
 	f.Fuzz(func(t *testing.T, s string) {
@@ -97,6 +97,9 @@ func FuzzTextStaysText(f *testing.F) {
 			slack := slackMessage{Markup: true}
 			if err := json.Unmarshal(body, &slack); err != nil || slack.Markup || strings.ContainsAny(slack.Text, "<>") {
 				t.Errorf("Slack gets %s", body)
+			}
+			if content := toDiscord(m).Content; len(content) > 2000 || strings.Count(content, "```") != 2 {
+				t.Errorf("Discord gets %s", content)
 			}
 		}
 	})

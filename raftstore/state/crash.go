@@ -24,6 +24,9 @@ func recordCrashes(t, old *clusterpb.Task, now *timestamppb.Timestamp) {
 			t.CrashStreak = 0
 		}
 		t.CrashStreak += mostNewExits(old.GetStatus(), status)
+		if exit, _ := pod.LastExit(status); exit.GetRebooted() {
+			t.CrashStreak = 0
+		}
 		t.CrashedAt, t.RecoveredAt = now, nil
 	}
 	if lifecycle.Recovering(t) && status.GetState() == lifecycle.Running && !status.GetUnready() {

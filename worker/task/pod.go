@@ -213,6 +213,7 @@ func statusOf(s *clusterpb.TaskStatus, i int) *clusterpb.ContainerStatus {
 // recordExit records how a container's process exited.
 func recordExit(c *clusterpb.ContainerStatus, state clusterpb.ContainerStatus_State, cause error) {
 	c.State, c.Pid, c.FinishedAt, c.ExitCode = state, 0, timestamppb.Now(), -1
+	c.Rebooted = errors.Is(cause, errRebooted)
 	if exit, ok := errors.AsType[exitError](cause); ok {
 		c.ExitCode, c.OomKilled, c.TerminationMessage = exit.Code, exit.OOMKilled, exit.Message
 	}

@@ -84,7 +84,7 @@ func (r restart) record(s *clusterpb.TaskStatus, i int) {
 		LastExit: &clusterpb.ContainerExit{
 			ExitCode: own.GetExitCode(), OomKilled: own.GetOomKilled(), StartedAt: own.GetStartedAt(), FinishedAt: own.GetFinishedAt(),
 			Err: reason, TerminationMessage: own.GetTerminationMessage(),
-			Failure: r.kind, Unhealthy: pod.Health(s, i).GetState() == failing,
+			Failure: r.kind, Unhealthy: pod.Health(s, i).GetState() == failing, Rebooted: own.GetRebooted(),
 		},
 	}
 	s.Restarted = r.restarted
@@ -129,7 +129,7 @@ func planReboot(t *clusterpb.Task, before *clusterpb.TaskStatus, now time.Time) 
 		s.Paused = false
 		for i, c := range slices.Backward(s.GetContainers()) { // the main container's count is recorded last
 			if r, lost := restarts[i]; lost {
-				recordExit(c, pod.Exited, errGone)
+				recordExit(c, pod.Exited, errRebooted)
 				r.record(s, i)
 			} else if pod.At(t.GetSpec(), i).GetRole() == pod.Init && pod.Ended(c) {
 				s.Containers[i] = &clusterpb.ContainerStatus{Restarts: c.GetRestarts(), LastExit: c.GetLastExit()}

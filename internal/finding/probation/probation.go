@@ -63,6 +63,9 @@ func Check(t *clusterpb.Task, lookup func(id string) (*clusterpb.Task, bool), no
 
 // checkInPlace is [Check] for a task with a failure from [inplace.LastFailure].
 func checkInPlace(t, failed *clusterpb.Task, now time.Time) (e Exits, recovered bool) {
+	if inplace.EndedWithHost(failed) {
+		return e, true
+	}
 	e = Exits{Count: int(failed.GetAttempt()) + 1, Exited: failed}
 	return e, lifecycle.Uptime(t, now) >= e.period(t, now)
 }

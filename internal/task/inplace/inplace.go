@@ -3,6 +3,7 @@
 package inplace
 
 import (
+	"slices"
 	"strings"
 
 	"google.golang.org/protobuf/types/known/timestamppb"
@@ -38,6 +39,11 @@ func LastFailure(t *clusterpb.Task) *clusterpb.Task {
 	return failed
 }
 
+// EndedWithHost reports whether a reboot has ended a task, or has caused a result of [LastFailure]. That is not a crash.
+func EndedWithHost(t *clusterpb.Task) bool {
+	return slices.ContainsFunc(t.GetStatus().GetContainers(), (*clusterpb.ContainerStatus).GetRebooted)
+}
+
 // retriesPreparation reports whether the node has failed to prepare a container of a task that has not run yet. Some
 // containers are prepared only after the init containers.
 func retriesPreparation(s *clusterpb.TaskStatus) bool {
@@ -67,7 +73,7 @@ func Exited(c *clusterpb.ContainerStatus) *clusterpb.ContainerStatus {
 	exit := c.GetLastExit()
 	s := &clusterpb.ContainerStatus{
 		Id: c.GetId(), ExitCode: exit.GetExitCode(), OomKilled: exit.GetOomKilled(), Err: exit.GetErr(),
-		StartedAt: exit.GetStartedAt(), FinishedAt: exit.GetFinishedAt(),
+		StartedAt: exit.GetStartedAt(), FinishedAt: exit.GetFinishedAt(), Rebooted: exit.GetRebooted(),
 	}
 	if exit.GetStartedAt() != nil {
 		s.State = pod.Exited

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/muster/muster/internal/task/inplace"
 	"github.com/muster/muster/internal/task/restartdelay"
 	"github.com/muster/muster/manager/orchestrator/slot"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -16,7 +17,7 @@ type Decision struct {
 	Again bool
 	// After is when that task may start.
 	After time.Time
-	// Attempt is the number of consecutive restarts, including this one.
+	// Attempt is the number of consecutive restarts, including this one. It is 0 after a reboot.
 	Attempt uint32
 	// Reason explains why the new task waits, or why there is no new task.
 	Reason string
@@ -45,7 +46,10 @@ func Decide(next slot.Template, s slot.Slot) Decision {
 	if last.GetSpecVersion() == next.SpecVersion && !restartdelay.Resets(policy, last.GetAttempt(), slot.Uptime(last, slot.EndedAt(last))) {
 		attempt = last.GetAttempt() + 1
 	}
-	delay := restartdelay.Of(policy, attempt)
+	if inplace.EndedWithHost(last) {
+		attempt = 0
+	}
+	delay := restartdelay.Of(policy, max(attempt, 1))
 	return Decision{
 		Again:   true,
 		After:   slot.EndedAt(last).Add(delay),

@@ -10,6 +10,7 @@ import (
 	"github.com/docker/go-units"
 
 	"github.com/muster/muster/internal/finding/probation"
+	"github.com/muster/muster/internal/task/inplace"
 	"github.com/muster/muster/internal/task/listening"
 	"github.com/muster/muster/manager/orchestrator/restart"
 	"github.com/muster/muster/manager/orchestrator/slot"
@@ -142,6 +143,9 @@ func diagnoseExit(st *state.State, t *clusterpb.Task) finding {
 
 // exitsInARow returns the number of consecutive exits that end with the exit of t.
 func exitsInARow(st *state.State, t *clusterpb.Task) int {
+	if inplace.EndedWithHost(t) {
+		return 1
+	}
 	return 1 + max(int(t.GetAttempt()), len(attemptsBefore(st, t)), int(t.GetCrashStreak()))
 }
 
@@ -173,6 +177,8 @@ func causeOfEnd(t *clusterpb.Task, inARow int) whypb.Cause {
 	switch ofJob := t.GetRun() > 0; {
 	case status.GetState() == lifecycle.Complete && (ofJob || !restart.AfterSuccess(t.GetSpec().GetRestart())):
 		return whypb.Cause_CAUSE_COMPLETED
+	case inplace.EndedWithHost(t):
+		return whypb.Cause_CAUSE_EXITED
 	case pod.StatusAt(status, i).GetOomKilled():
 		return whypb.Cause_CAUSE_OUT_OF_MEMORY
 	case failing(pod.Health(status, i)):

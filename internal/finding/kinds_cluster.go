@@ -17,7 +17,7 @@ var clusterKinds = []Kind{ //nolint:gochecknoglobals // a constant table
 	{Cause: whypb.Cause_CAUSE_ROLE_CHANGE_STUCK, Title: "role change stuck", Severity: SeverityError, Delay: time.Minute, Remedies: []string{
 		"Diagnose the node: muster node why {node}",
 	}},
-	{Cause: whypb.Cause_CAUSE_MANAGER_LAGGING, Title: "manager lagging", Severity: SeverityError, Remedies: []string{
+	{Cause: whypb.Cause_CAUSE_MANAGER_LAGGING, Title: "manager lagging", Severity: SeverityError, Delay: 20 * time.Second, Remedies: []string{
 		"Compare it with the other managers: muster swarm health",
 	}},
 	{Cause: whypb.Cause_CAUSE_MANAGER_DISK, Title: "manager disk", Severity: SeverityError, Remedies: []string{

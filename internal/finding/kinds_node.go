@@ -11,9 +11,15 @@ var nodeKinds = []Kind{ //nolint:gochecknoglobals // a constant table
 	{Cause: whypb.Cause_CAUSE_CERTIFICATE_REFUSED, Title: "certificate refused", Severity: SeverityError, Disables: true, Remedies: []string{
 		"On {node}, check the clock (date) and that it still belongs to this cluster (muster info, muster node ls).",
 	}},
+	{Cause: whypb.Cause_CAUSE_HOST_SHUT_DOWN, Title: "host shut down", Severity: SeverityError, Disables: true, Remedies: []string{
+		"If {node} is rebooting, wait: it rejoins automatically. Otherwise, power it on. If it is up, run there: muster node why self",
+		removeNode,
+	}},
 	{Cause: whypb.Cause_CAUSE_DAEMON_STOPPED, Title: "daemon stopped", Severity: SeverityError, Disables: true, Remedies: []string{
 		"On {node}: systemctl start muster. If it runs, see whether it is in a cluster: muster info",
 		"A manager that is locked also refuses connections. On {node}: muster swarm unlock",
+		"If muster was uninstalled there, install it again, or remove the node.",
+		removeNode,
 	}},
 	{Cause: whypb.Cause_CAUSE_NODE_UNREACHABLE, Title: "node unreachable", Severity: SeverityError, Disables: true, Remedies: []string{
 		"Check power, network and firewall of {node}. If you can log in there: muster node why self",

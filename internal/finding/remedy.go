@@ -25,9 +25,9 @@ func RemedyInDoctor(f *clusterpb.Finding) string {
 // RemedyWithoutQuorum returns the remedy of a finding of the managers' check, without the commands that need a quorum.
 func RemedyWithoutQuorum(f *clusterpb.Finding) string {
 	switch CauseOf(f.GetCode()) {
-	case whypb.Cause_CAUSE_NODE_UNREACHABLE:
+	case whypb.Cause_CAUSE_NODE_UNREACHABLE, whypb.Cause_CAUSE_DAEMON_STOPPED, whypb.Cause_CAUSE_HOST_SHUT_DOWN:
 		return nodeRemedy(f, removeNode)
-	case whypb.Cause_CAUSE_NO_QUORUM, whypb.Cause_CAUSE_DAEMON_STOPPED, whypb.Cause_CAUSE_CLOCK_SKEW, whypb.Cause_CAUSE_MANAGER_DISK,
+	case whypb.Cause_CAUSE_NO_QUORUM, whypb.Cause_CAUSE_CLOCK_SKEW, whypb.Cause_CAUSE_MANAGER_DISK,
 		whypb.Cause_CAUSE_MANAGER_LAGGING, whypb.Cause_CAUSE_CERTIFICATE_EXPIRED, whypb.Cause_CAUSE_CERTIFICATE_REFUSED:
 		return f.GetRemedy() // it helps to restore the quorum
 	default:

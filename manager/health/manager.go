@@ -68,8 +68,9 @@ func (a *assessment) checkManager(m *quorumpb.Manager) {
 	n, _ := a.state.Node(id)
 	report := a.evidence.Reports[id]
 	if !m.GetReachable() {
-		a.failf(quorumpb.Problem_CHECK_MANAGER, id, "%s; %s", report.Failure.GetText(), a.remedy(m, report.Failure.GetCause())).
-			list(report.Failure.GetCause(), finding.KeyDown)
+		failure := judge.ExplainSilence(n, report)
+		a.failf(quorumpb.Problem_CHECK_MANAGER, id, "%s; %s", failure.GetText(), a.remedy(m, failure.GetCause())).
+			list(failure.GetCause(), finding.KeyDown)
 		return
 	}
 	if pending := role.Pending(n); pending != "" {

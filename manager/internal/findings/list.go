@@ -84,7 +84,7 @@ func derive(st *state.State, v *survey, now time.Time) []*clusterpb.Finding {
 	})
 	return slices.Concat(nodes, managers, protectionFindings(st, now), split.Findings(st), v.skews(), v.unreachableWorkers(st),
 		judge.ServiceFindings(st, now), judge.RouteFindings(st, now), receiverFindings(st),
-		backup.Findings(st, now), restoreFindings(st), standbyFindings(st, now), judge.TrafficFindings(st, v.routes.traffic, now),
+		judge.ExcuseBackups(st, backup.Findings(st, now), now), restoreFindings(st), standbyFindings(st, now), judge.TrafficFindings(st, v.routes.traffic, now),
 		failoverFindings(st, now), testrun.Findings(st), crowdingFindings(st, now), credentialFindings(st, now))
 }
 

@@ -92,7 +92,7 @@ func (c *Case) diagnoseNodes(e Evidence, steps *chain) (deeper, others []finding
 func (c *Case) findingsOf(p involvedNode, e Evidence) []*whypb.Finding {
 	report := e.Reports[p.node.GetId()]
 	if report.Answer == nil && (p.role == subject || !lifecycle.Connected(p.node)) {
-		return []*whypb.Finding{report.Failure}
+		return []*whypb.Finding{ExplainSilence(p.node, report)}
 	}
 	// A missing response is not a fault if the node is connected and is not the node being diagnosed. A node can run
 	// tasks without accepting calls.

@@ -31,7 +31,12 @@ func NodeSubject(st *state.State, nodeID string) *clusterpb.FindingSubject {
 // Outage returns the finding of a node that is down. The report is the zero value if the node was not examined.
 func Outage(st *state.State, n *clusterpb.Node, r Report, now time.Time) *clusterpb.Finding {
 	cause, text := whypb.Cause_CAUSE_NODE_UNREACHABLE, "it is down"+detail(n.GetStatus().GetMessage())
-	if r.Answer != nil || r.Failure != nil {
+	switch stop := announcedStop(n); {
+	case isExpectedBack(n, now): // a probe would find the host at some stage of its shutdown or boot
+		cause, text = stop.GetCause(), stop.GetText()
+	case stop != nil && !r.showsDaemon():
+		cause, text = stop.GetCause(), stop.GetText()+", and it has not returned for over "+formatDuration(rebootTime)
+	case r.Answer != nil || r.Failure != nil:
 		c := Case{state: st, now: now}
 		faults := summarize(st, "", c.findingsOf(involvedNode{n, subject}, Evidence{Reports: map[string]Report{n.GetId(): r}}))
 		cause = whypb.Cause_CAUSE_NODE_DISCONNECTED
@@ -41,14 +46,21 @@ func Outage(st *state.State, n *clusterpb.Node, r Report, now time.Time) *cluste
 	}
 	f := NewFinding(NodeSubject(st, n.GetId()), cause, text)
 	f.Key, f.StartedAt = causes.KeyDown, n.GetStatus().GetSince()
-	if advice := addCopies(f, st, state.DataOn(st, n), f.GetSubject().GetName(), now); advice != "" {
-		lines := remedies(finding{cause: cause, node: f.GetSubject().GetName()}, "", "")
-		at := len(lines)
-		if cause == whypb.Cause_CAUSE_NODE_UNREACHABLE {
-			at-- // the node's removal brings no data back
-		}
-		f.Remedy = causes.JoinRemedies(slices.Insert(lines, at, advice))
+	lines := remedies(finding{cause: cause, node: f.GetSubject().GetName()}, "", "")
+	at := len(lines)
+	if isAbsence(cause) {
+		at-- // the node's removal brings no data back
 	}
+	if isExpectedBack(n, now) {
+		f.Severity = causes.SeverityWarning
+		if cause == whypb.Cause_CAUSE_HOST_SHUT_DOWN {
+			lines = lines[:at]
+		}
+	}
+	if advice := addCopies(f, st, state.DataOn(st, n), f.GetSubject().GetName(), now); advice != "" {
+		lines = slices.Insert(lines, at, advice)
+	}
+	f.Remedy = causes.JoinRemedies(lines)
 	return f
 }
 

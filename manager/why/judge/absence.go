@@ -1,0 +1,65 @@
+package judge
+
+import (
+	"slices"
+	"time"
+
+	causes "github.com/muster/muster/internal/finding"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/lifecycle"
+	whypb "github.com/muster/muster/proto/why/v1"
+	"github.com/muster/muster/raftstore/state"
+)
+
+// rebootTime is how long a node that has announced its stop may be down before that is an error.
+const rebootTime = 10 * time.Minute
+
+// announcedStop returns the reason that a down node gave for its stop, or nil.
+func announcedStop(n *clusterpb.Node) *whypb.Finding {
+	switch {
+	case !lifecycle.Down(n):
+	case n.GetDescription().GetStopping():
+		return &whypb.Finding{Cause: whypb.Cause_CAUSE_HOST_SHUT_DOWN, Text: "its host was shut down"}
+	case n.GetStatus().GetAnnounced():
+		return &whypb.Finding{Cause: whypb.Cause_CAUSE_DAEMON_STOPPED, Text: "its daemon was stopped"}
+	}
+	return nil
+}
+
+// isExpectedBack reports whether a node is down after an announced stop, and is not overdue.
+func isExpectedBack(n *clusterpb.Node, now time.Time) bool {
+	return announcedStop(n) != nil && now.Sub(n.GetStatus().GetSince().AsTime()).Abs() < rebootTime
+}
+
+// ExplainSilence returns why a node did not respond: its announced stop, or else the failure of the probe.
+func ExplainSilence(n *clusterpb.Node, r Report) *whypb.Finding {
+	if stop := announcedStop(n); stop != nil && !r.showsDaemon() {
+		return stop
+	}
+	return r.Failure
+}
+
+// showsDaemon reports whether a daemon responded, if only with a certificate.
+func (r Report) showsDaemon() bool {
+	return r.Answer != nil || r.Failure != nil && !isAbsence(r.Failure.GetCause())
+}
+
+// isAbsence reports whether a cause means that the node may be lost. The last remedy of such a cause removes the node.
+func isAbsence(c whypb.Cause) bool {
+	return slices.Contains([]whypb.Cause{whypb.Cause_CAUSE_NODE_UNREACHABLE, whypb.Cause_CAUSE_DAEMON_STOPPED, whypb.Cause_CAUSE_HOST_SHUT_DOWN}, c)
+}
+
+// ExcuseBackups turns the findings of late and failed backups into warnings while a restart of their node, which is
+// their key, explains them. It returns found.
+func ExcuseBackups(st *state.State, found []*clusterpb.Finding, now time.Time) []*clusterpb.Finding {
+	for _, f := range found {
+		n, ok := st.Node(f.GetKey())
+		failedAt := f.GetStartedAt().AsTime()
+		// The node's status has changed since the failure, so the next attempt may well succeed.
+		interrupted := !lifecycle.Down(n) && now.Sub(failedAt) < rebootTime && (!isPresent(n) || n.GetStatus().GetSince().AsTime().After(failedAt))
+		if ok && (interrupted || isExpectedBack(n, now)) {
+			f.Severity = causes.SeverityWarning
+		}
+	}
+	return found
+}

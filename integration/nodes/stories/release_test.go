@@ -109,7 +109,7 @@ func TestPackages(t *testing.T) {
 			m.must(tt.again)
 			m.await(daemonPID, daemon)
 			m.checkInstalled("/usr")
-			m.must(tt.remove + "; test ! -e /usr/lib/muster; test -d /var/lib/muster/raft")
+			m.must(tt.remove + " 2>/tmp/warnings; grep -q 'still a member' /tmp/warnings; test ! -e /usr/lib/muster; test -d /var/lib/muster/raft")
 			m.await(daemonPID, "0")
 		})
 	}

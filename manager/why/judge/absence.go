@@ -57,7 +57,9 @@ func ExcuseBackups(st *state.State, found []*clusterpb.Finding, now time.Time) [
 		failedAt := f.GetStartedAt().AsTime()
 		// The node's status has changed since the failure, so the next attempt may well succeed.
 		interrupted := !lifecycle.Down(n) && now.Sub(failedAt) < rebootTime && (!isPresent(n) || n.GetStatus().GetSince().AsTime().After(failedAt))
-		if ok && (interrupted || isExpectedBack(n, now)) {
+		cause := causes.CauseOf(f.GetCode())
+		missed := cause == whypb.Cause_CAUSE_VOLUME_BACKUP_FAILED || cause == whypb.Cause_CAUSE_VOLUME_BACKUP_LATE
+		if ok && missed && (interrupted || isExpectedBack(n, now)) {
 			f.Severity = causes.SeverityWarning
 		}
 	}

@@ -306,6 +306,10 @@ snapshots: setup-tests build ## Recover Postgres, MariaDB and SQLite from 20 sna
 no-false-findings: setup build ## Check that a healthy cluster under load has no finding for 30 minutes.
 	MUSTER_LONG=1 $(ON_REAL_NODES) -v -run TestNoFalseFindings $(STORIES)
 
+.PHONY: quiet-night
+quiet-night: setup build ## Check that reboots, upgrades and deploys send no error, for DURATION (default 30m).
+	MUSTER_NIGHT=$(or $(DURATION),30m) $(ON_REAL_NODES) -timeout 48h -v -run TestQuietNight $(STORIES)
+
 .PHONY: topologies
 topologies: setup-tests build ## Run clusters behind NAT, over narrow and slow paths, and on IPv6, in network namespaces.
 	MUSTER_LONG=1 $(ON_REAL_NODES) -v -run TestTopology $(STORIES)

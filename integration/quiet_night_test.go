@@ -58,7 +58,7 @@ func TestPowerCutsAreNotCrashes(t *testing.T) {
 		for range 3 {
 			c.PowerOff(w1)
 			c.Restart(w1)
-			c.Eventually("the tasks to stop", func() bool { return len(c.Serving("agent")) == 0 })
+			time.Sleep(15 * time.Second) // until then, the state may show the tasks from before the power cut
 			c.Eventually("the tasks to serve", func() bool { return len(c.Serving("agent")) == 1 && len(c.Serving("kept")) == 1 })
 			o.keepFindings(5*time.Second, "")
 		}

@@ -52,12 +52,7 @@ var (
 )
 
 // knownFaults are the violations that the product still has. Delete an entry together with its fault.
-var knownFaults = []knownFault{
-	{
-		"tasks that were lost with their host count as a crash loop",
-		errFalseFinding, regexp.MustCompile(`(crash-loop|exits-at-once) of .* the host rebooted`),
-	},
-}
+var knownFaults = []knownFault{}
 
 type knownFault struct {
 	description string

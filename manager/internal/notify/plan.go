@@ -38,7 +38,14 @@ func plan(r *clusterpb.Receiver, d damper, unknown func(*clusterpb.Finding) bool
 		}
 	}
 	free := maxQueue - len(r.GetQueue())
-	starts = mostSevere(starts, min(free, maxOpen-len(r.GetOpen())))
+	room := maxOpen - len(r.GetOpen())
+	starts = mostSevere(slices.DeleteFunc(mostSevere(starts, len(starts)), func(n *clusterpb.Notification) bool {
+		if r.GetOpen()[n.GetFindingId()] != nil {
+			return false // an escalation opens no finding
+		}
+		room--
+		return room < 0
+	}), free)
 	for _, n := range starts {
 		n.Finding = truncate(n.GetFinding(), now)
 	}

@@ -3,12 +3,14 @@ package notify
 import (
 	"io"
 	"net/http"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
 
 	"google.golang.org/protobuf/types/known/durationpb"
 
+	"github.com/muster/muster/internal/finding"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/raftstore/state"
 	"github.com/muster/muster/raftstore/storetest"
@@ -75,5 +77,17 @@ func TestDiscordURLsWorkWithTheDefaultFormat(t *testing.T) {
 		if _, err := n.send(t.Context(), &clusterpb.Receiver{Url: url}, message{kind: kindTest}); err != nil {
 			t.Error(err)
 		}
+	}
+}
+
+func TestEscalationPassesTheLimitOfOpenFindings(t *testing.T) {
+	r := &clusterpb.Receiver{Open: make(map[string]*clusterpb.Finding)}
+	for i := range maxOpen {
+		r.Open[strconv.Itoa(i)] = &clusterpb.Finding{Severity: finding.SeverityWarning}
+	}
+	failing := &history{finding: &clusterpb.Finding{Severity: finding.SeverityError}, present: true, active: true}
+	got := plan(r, damper{"7": failing, "new": failing}, func(*clusterpb.Finding) bool { return true }, time.Now())
+	if len(got) != 1 || got[0].GetFindingId() != "7" {
+		t.Errorf("planned %v, want only the escalation", got)
 	}
 }

@@ -111,10 +111,17 @@ func (l *leases) writerOf(t *clusterpb.Task) fence.Writer {
 
 // admit implements task.Config.Fence.
 func (l *leases) admit(ctx context.Context, t *clusterpb.Task) error {
-	if w := l.writerOf(t); len(w.Volumes) > 0 {
-		return l.Admit(ctx, w)
+	w := l.writerOf(t)
+	if len(w.Volumes) == 0 {
+		return nil
 	}
-	return nil
+	err := l.Admit(ctx, w)
+	// The assignments after a failover end the lease, just before the task's controller receives its stop.
+	if assigned := l.w.currentDesired().tasks[w.ID].GetTask(); assigned == nil || assigned.GetDesired() >= lifecycle.Shutdown {
+		<-ctx.Done()
+		return ctx.Err()
+	}
+	return err
 }
 
 func (l *leases) requestFromLeader(ctx context.Context, v *clusterpb.Volume) error {

@@ -110,6 +110,22 @@ func TestFailoverWaitsForTheStandbysGrants(t *testing.T) {
 	})
 }
 
+// TestFailoverOutlastsALongLease restarts the standby's daemon, which then waits for a full lease. That is longer than
+// the maximum downtime of a move.
+func TestFailoverOutlastsALongLease(t *testing.T) {
+	withFence(t, 1, func(o standbyOperator, w1, w2 *cluster.Node) {
+		o.setLease("12m")
+		o.Isolate(w1)
+		time.Sleep(11 * time.Minute)
+		o.Crash(w2)
+		o.Restart(w2)
+		time.Sleep(11*time.Minute + 30*time.Second)
+		o.awaitFailoverPhase(volume.Switching)
+		o.Within(time.Minute, "the new writer", func() bool { return serves(w2) })
+		o.Heal()
+	})
+}
+
 func TestLeaseSurvivesOneGrantor(t *testing.T) {
 	for name, outage := range map[string]time.Duration{"m1": 10 * time.Minute, "w2": time.Minute} {
 		t.Run(name, func(t *testing.T) {

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/muster/muster/internal/volume/lease"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/lifecycle"
 	"github.com/muster/muster/proto/volume"
@@ -59,6 +60,9 @@ func (m move) failure(now time.Time) string {
 // downtimeLeft returns how much longer tasks may stay stopped, in the phases that limit downtime.
 func (m move) downtimeLeft(now time.Time) (left time.Duration, bounded bool) {
 	deadline := m.GetStoppedAt().AsTime().Add(m.GetMaxDowntime().AsDuration())
+	if m.GetAutomatic() { // the wait for the lease does not count, and a new leader repeats it
+		deadline = deadline.Add(2 * lease.Of(m.volumes[0]))
+	}
 	return deadline.Sub(now), volume.Frozen(m.VolumeMove) && volume.Reversible(m.VolumeMove)
 }
 

@@ -13,6 +13,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/muster/muster/internal/api/feature"
 	"github.com/muster/muster/internal/errtext"
 	"github.com/muster/muster/internal/volume/lease"
 	"github.com/muster/muster/internal/wait"
@@ -148,7 +149,7 @@ func (h *Holder) pass(request func(*clusterpb.Volume, *held)) (delay time.Durati
 			if obstacle := h.arm(name, writers); l.armed || obstacle != "" {
 				reports[name] = report{l.version, obstacle}
 			}
-		case lease.Of(v) > 0 && v.GetStandby().GetTarget() == h.cfg.NodeID:
+		case feature.AutomaticFailover.In(settings) && v.GetStandby().GetTarget() == h.cfg.NodeID: // the leader orders a lease only after this report
 			reports[name] = report{version: version{settings.GetEpoch(), v.GetLeaseVersion()}}
 		}
 	}

@@ -44,6 +44,7 @@ func newScene(t *testing.T, standby string, edit func(*clusterpb.Node)) scene {
 	w.Apply(state.CreateTask(&clusterpb.Task{Id: "db.1", ServiceId: "db", Slot: 1, Desired: lifecycle.Running, Spec: w.Service("db").GetSpec().GetTask()}))
 	s.reportSource(nil)
 	w.Settle(Controller())
+	s.acceptOrder()
 	w.Now = w.Now.Add(time.Hour)
 	return s
 }

@@ -76,6 +76,7 @@ func plan(s *state.State, _ string, now time.Time) (changes []*raftpb.Change, _ 
 			orders[name] = nextOrder(s, name, order, now)
 		}
 	}
+	again = cmp.Or(withdrawLeases(s, orders, policies, now), again)
 	for _, name := range slices.Sorted(maps.Keys(orders)) {
 		v, _ := s.Volume(name)
 		if next := orders[name]; !proto.Equal(next, v.GetStandby()) {
@@ -128,9 +129,6 @@ func nextOrder(s *state.State, name string, wanted *clusterpb.VolumeStandby, now
 	}
 	if target, _ := s.Node(next.GetTarget()); !isAdopted(next) && isReachable(source) && source != target && !volume.Restoring(v) && volume.Accessible(v, target) {
 		next.SourceAddr = source.GetDescription().GetControlAddr()
-	}
-	if _, ok := s.Node(next.GetTarget()); !ok || next.GetTarget() == next.GetSource() {
-		next.Lease = nil // only the leader could grant it, so a lost quorum would stop the writers
 	}
 	return next
 }
@@ -220,7 +218,8 @@ func eligible(s *state.State, names []string, source *clusterpb.Node, leased boo
 	for _, n := range able {
 		// Each drawback outweighs all later ones. A node of an earlier release cannot grant a lease.
 		otherRelease := leased && n.GetDescription().GetVersion() != source.GetDescription().GetVersion()
-		for _, drawback := range []bool{otherRelease, zone(n) == zone(source), zone(n) == "", holdsQuorum(s, n), volume.On(n, names[0]) != nil} {
+		manages := holdsQuorum(s, n) || leased && n.GetRole() == role.Manager // it is lost together with the other grantor
+		for _, drawback := range []bool{otherRelease, zone(n) == zone(source), zone(n) == "", manages, volume.On(n, names[0]) != nil} {
 			if cost[n] *= 2; drawback {
 				cost[n]++
 			}

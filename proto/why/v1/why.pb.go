@@ -235,16 +235,22 @@ const (
 	Cause_CAUSE_NODE_LOCKED         Cause = 118
 	Cause_CAUSE_NODE_EXCLUDED       Cause = 119
 	// The cause is in the network between nodes.
-	Cause_CAUSE_FORWARD_DROP     Cause = 70
-	Cause_CAUSE_TUNNEL_CLOSED    Cause = 71
-	Cause_CAUSE_MTU_TOO_LARGE    Cause = 72
-	Cause_CAUSE_MESH_DRIFT       Cause = 73
-	Cause_CAUSE_NETWORK_FAULT    Cause = 74
-	Cause_CAUSE_ROUTE_DIVERTED   Cause = 165
-	Cause_CAUSE_BEHIND_NAT       Cause = 145
-	Cause_CAUSE_ADDRESS_FAMILY   Cause = 146
-	Cause_CAUSE_PEER_UNREACHABLE Cause = 147
-	Cause_CAUSE_LOOKUP_FAILED    Cause = 148
+	Cause_CAUSE_FORWARD_DROP        Cause = 70
+	Cause_CAUSE_TUNNEL_CLOSED       Cause = 71
+	Cause_CAUSE_MTU_TOO_LARGE       Cause = 72
+	Cause_CAUSE_MESH_DRIFT          Cause = 73
+	Cause_CAUSE_NETWORK_FAULT       Cause = 74
+	Cause_CAUSE_ROUTE_DIVERTED      Cause = 165
+	Cause_CAUSE_BEHIND_NAT          Cause = 145
+	Cause_CAUSE_ADDRESS_FAMILY      Cause = 146
+	Cause_CAUSE_PEER_UNREACHABLE    Cause = 147
+	Cause_CAUSE_LOOKUP_FAILED       Cause = 148
+	Cause_CAUSE_STARTS_FAILING      Cause = 610
+	Cause_CAUSE_TASKS_FAILING       Cause = 611
+	Cause_CAUSE_CONNECTIONS_FAILING Cause = 612
+	Cause_CAUSE_DEFAULT_ROUTE_LOST  Cause = 613
+	Cause_CAUSE_PACKET_LOSS         Cause = 614
+	Cause_CAUSE_CONTAINER_FAILING   Cause = 615
 	// The cause is in the managers or the cluster's configuration.
 	Cause_CAUSE_QUORUM_AT_RISK             Cause = 120
 	Cause_CAUSE_ROLE_CHANGE_STUCK          Cause = 121
@@ -376,6 +382,12 @@ var (
 		146: "CAUSE_ADDRESS_FAMILY",
 		147: "CAUSE_PEER_UNREACHABLE",
 		148: "CAUSE_LOOKUP_FAILED",
+		610: "CAUSE_STARTS_FAILING",
+		611: "CAUSE_TASKS_FAILING",
+		612: "CAUSE_CONNECTIONS_FAILING",
+		613: "CAUSE_DEFAULT_ROUTE_LOST",
+		614: "CAUSE_PACKET_LOSS",
+		615: "CAUSE_CONTAINER_FAILING",
 		120: "CAUSE_QUORUM_AT_RISK",
 		121: "CAUSE_ROLE_CHANGE_STUCK",
 		122: "CAUSE_MANAGER_LAGGING",
@@ -502,6 +514,12 @@ var (
 		"CAUSE_ADDRESS_FAMILY":             146,
 		"CAUSE_PEER_UNREACHABLE":           147,
 		"CAUSE_LOOKUP_FAILED":              148,
+		"CAUSE_STARTS_FAILING":             610,
+		"CAUSE_TASKS_FAILING":              611,
+		"CAUSE_CONNECTIONS_FAILING":        612,
+		"CAUSE_DEFAULT_ROUTE_LOST":         613,
+		"CAUSE_PACKET_LOSS":                614,
+		"CAUSE_CONTAINER_FAILING":          615,
 		"CAUSE_QUORUM_AT_RISK":             120,
 		"CAUSE_ROLE_CHANGE_STUCK":          121,
 		"CAUSE_MANAGER_LAGGING":            122,
@@ -808,7 +826,7 @@ const file_why_v1_why_proto_rawDesc = "" +
 	"\n" +
 	"VERDICT_OK\x10\x01\x12\x13\n" +
 	"\x0fVERDICT_WAITING\x10\x02\x12\x12\n" +
-	"\x0eVERDICT_BROKEN\x10\x03*\xaa\x1a\n" +
+	"\x0eVERDICT_BROKEN\x10\x03*\xd4\x1b\n" +
 	"\x05Cause\x12\x15\n" +
 	"\x11CAUSE_UNSPECIFIED\x10\x00\x12\x0e\n" +
 	"\n" +
@@ -906,7 +924,13 @@ const file_why_v1_why_proto_rawDesc = "" +
 	"\x10CAUSE_BEHIND_NAT\x10\x91\x01\x12\x19\n" +
 	"\x14CAUSE_ADDRESS_FAMILY\x10\x92\x01\x12\x1b\n" +
 	"\x16CAUSE_PEER_UNREACHABLE\x10\x93\x01\x12\x18\n" +
-	"\x13CAUSE_LOOKUP_FAILED\x10\x94\x01\x12\x18\n" +
+	"\x13CAUSE_LOOKUP_FAILED\x10\x94\x01\x12\x19\n" +
+	"\x14CAUSE_STARTS_FAILING\x10\xe2\x04\x12\x18\n" +
+	"\x13CAUSE_TASKS_FAILING\x10\xe3\x04\x12\x1e\n" +
+	"\x19CAUSE_CONNECTIONS_FAILING\x10\xe4\x04\x12\x1d\n" +
+	"\x18CAUSE_DEFAULT_ROUTE_LOST\x10\xe5\x04\x12\x16\n" +
+	"\x11CAUSE_PACKET_LOSS\x10\xe6\x04\x12\x1c\n" +
+	"\x17CAUSE_CONTAINER_FAILING\x10\xe7\x04\x12\x18\n" +
 	"\x14CAUSE_QUORUM_AT_RISK\x10x\x12\x1b\n" +
 	"\x17CAUSE_ROLE_CHANGE_STUCK\x10y\x12\x19\n" +
 	"\x15CAUSE_MANAGER_LAGGING\x10z\x12\x16\n" +

@@ -73,7 +73,7 @@ const (
 // pathFaults are the failed probes that a broken data path on either end causes.
 var pathFaults = []whypb.Cause{ //nolint:gochecknoglobals // a constant table
 	whypb.Cause_CAUSE_ADDRESS_FAMILY, whypb.Cause_CAUSE_BEHIND_NAT, whypb.Cause_CAUSE_TUNNEL_CLOSED, whypb.Cause_CAUSE_PEER_UNREACHABLE,
-	whypb.Cause_CAUSE_MESH_DRIFT, whypb.Cause_CAUSE_NETWORK_FAULT,
+	whypb.Cause_CAUSE_MESH_DRIFT, whypb.Cause_CAUSE_NETWORK_FAULT, whypb.Cause_CAUSE_CONNECTIONS_FAILING,
 }
 
 var kinds = sync.OnceValue(func() map[whypb.Cause]Kind { //nolint:gochecknoglobals // a constant table

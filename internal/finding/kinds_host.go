@@ -20,7 +20,7 @@ var hostKinds = []Kind{ //nolint:gochecknoglobals // a constant table
 	{Cause: whypb.Cause_CAUSE_MEMORY_PRESSURE, Title: "memory pressure", Severity: SeverityWarning, Explains: starved, Remedies: []string{
 		"Limit or stop the largest users of memory on {node} (muster stats; muster service update --limit-memory SIZE SERVICE), or add memory.",
 	}},
-	{Cause: whypb.Cause_CAUSE_CONNTRACK_PRESSURE, Title: "conntrack pressure", Severity: SeverityWarning, Remedies: []string{
+	{Cause: whypb.Cause_CAUSE_CONNTRACK_PRESSURE, Title: "conntrack pressure", Severity: SeverityWarning, Explains: []whypb.Cause{whypb.Cause_CAUSE_CONNECTIONS_FAILING}, Remedies: []string{
 		"On {node}, raise the limit (sysctl -w net.netfilter.nf_conntrack_max=N), and keep it in /etc/sysctl.d. Or make clients reuse connections.",
 	}},
 	{Cause: whypb.Cause_CAUSE_PID_PRESSURE, Title: "PID pressure", Severity: SeverityWarning, Explains: starved, Remedies: []string{
@@ -83,6 +83,14 @@ var hostKinds = []Kind{ //nolint:gochecknoglobals // a constant table
 	}},
 	{Cause: whypb.Cause_CAUSE_STATE_DIVERGED, Title: "state diverged", Severity: SeverityWarning, Incidental: true, Remedies: []string{
 		"Replace the manager that you trust less: demote it (muster node demote), and promote it again.",
+	}},
+	{Cause: whypb.Cause_CAUSE_TASKS_FAILING, Title: "tasks fail on one node", Severity: SeverityWarning, Incidental: true, Remedies: []string{
+		"Read the errors (muster node ps {node}), and compare {node} with the other nodes: mounted paths, registry access, muster image verify.",
+		"The finding ends when such a task runs there, or 5 minutes after the last failure.",
+	}},
+	{Cause: whypb.Cause_CAUSE_CONTAINER_FAILING, Title: "container failing", Severity: SeverityError, Incidental: true, Remedies: []string{
+		"On {node}, read its logs and its state: muster logs CONTAINER, muster inspect CONTAINER",
+		"If it is not needed: muster rm --force CONTAINER",
 	}},
 	{Cause: whypb.Cause_CAUSE_NODE_WARNING, Title: "node warning", Severity: SeverityWarning, Incidental: true, Remedies: []string{
 		runDoctor,

@@ -32,6 +32,9 @@ var networkKinds = []Kind{ //nolint:gochecknoglobals // a constant table
 	{Cause: whypb.Cause_CAUSE_PEER_UNREACHABLE, Title: "no path between nodes", Severity: SeverityError, Breaks: OverlayTraffic, CutsOff: true, Explains: []whypb.Cause{whypb.Cause_CAUSE_GOSSIP_BLOCKED}, Remedies: []string{
 		"Nodes do not relay traffic. Repair the route or firewall between the two, or give one of them a public address.",
 	}},
+	{Cause: whypb.Cause_CAUSE_PACKET_LOSS, Title: "packet loss", Severity: SeverityError, Explains: []whypb.Cause{whypb.Cause_CAUSE_MTU_TOO_LARGE, whypb.Cause_CAUSE_GOSSIP_BLOCKED}, Remedies: []string{
+		"On {node}, look for drops (ip -s link, tc -s qdisc, nft list ruleset), and test the path with mtr.",
+	}},
 	{Cause: whypb.Cause_CAUSE_MTU_TOO_LARGE, Title: "MTU too large", Severity: SeverityWarning, Remedies: []string{
 		"Lower the MTU of the nodes' network devices to the path MTU (ip link set DEVICE mtu SIZE), or repair the path.",
 	}},
@@ -47,9 +50,16 @@ var networkKinds = []Kind{ //nolint:gochecknoglobals // a constant table
 		"Look for software on {node} that keeps changing routes or nftables.",
 		runDoctor,
 	}},
+	{Cause: whypb.Cause_CAUSE_CONNECTIONS_FAILING, Title: "connections failing", Severity: SeverityError, Breaks: PortTraffic, Explains: []whypb.Cause{whypb.Cause_CAUSE_NETWORK_FAULT}, Remedies: []string{
+		"On {node}, check the firewall and the task's process. To replace the task: muster service update --force SERVICE",
+		runDoctor,
+	}},
 	{Cause: whypb.Cause_CAUSE_NETWORK_FAULT, Title: "network fault", Severity: SeverityError, Breaks: PortTraffic, Remedies: []string{
 		runDoctor,
 		"Follow one connection: muster network trace SERVICE NAME:PORT",
+	}},
+	{Cause: whypb.Cause_CAUSE_DEFAULT_ROUTE_LOST, Title: "default route lost", Severity: SeverityError, Explains: []whypb.Cause{whypb.Cause_CAUSE_LOOKUP_FAILED}, Remedies: []string{
+		"On {node}, restore the route (ip route add default via GATEWAY), or renew the DHCP lease. If the change is intended, restart the daemon.",
 	}},
 	{Cause: whypb.Cause_CAUSE_LOOKUP_FAILED, Title: "lookup failed", Severity: SeverityWarning, Remedies: []string{
 		"On {node}, check the name servers in /etc/resolv.conf, and read resolver.log in the state directory.",

@@ -95,3 +95,8 @@ func Warnings(status *nodepb.GetStatusResponse) (lines []string) {
 func SeverityName(f *clusterpb.Finding) string {
 	return strings.ToLower(strings.TrimPrefix(f.GetSeverity().String(), "SEVERITY_"))
 }
+
+// IsOfContainer reports whether a node's finding is about standalone containers, and not about the host.
+func IsOfContainer(f *clusterpb.Finding) bool {
+	return CauseOf(f.GetCode()) == whypb.Cause_CAUSE_CONTAINER_FAILING
+}

@@ -8,15 +8,14 @@ import (
 	"io/fs"
 	"maps"
 	"net"
-	"net/netip"
 	"os"
-	"slices"
 	"sync"
 	"time"
 
 	"golang.org/x/sys/unix"
 
 	"github.com/muster/muster/ingress/dns/names"
+	"github.com/muster/muster/ingress/dns/upstream"
 )
 
 // listen creates the socket at path. If another resolver listens there, listen replaces its socket. The
@@ -102,7 +101,7 @@ func (r *resolver) serve(ctx context.Context, l net.Listener) {
 			r.apply(current, u)
 		case <-ticker.C:
 			if r.hasTable {
-				current.report(r.listeners.reconcile(r.table.Load()), r.others.Silent(), r.count.stats())
+				current.report(r.listeners.reconcile(r.table.Load()), r.others.Outage(), r.count.stats())
 			}
 		}
 	}
@@ -138,7 +137,7 @@ func (r *resolver) apply(from *daemonConn, u *names.Update) {
 	}
 	from.lastStatus.Updates++
 	from.lastStatus.Index = t.Index()
-	from.sendStatus(problems, r.others.Silent(), r.count.stats())
+	from.sendStatus(problems, r.others.Outage(), r.count.stats())
 }
 
 // daemonConn is the connection to a daemon. nil means no connection.
@@ -184,18 +183,18 @@ func (t *daemonConn) updates() <-chan *names.Update {
 	return t.got
 }
 
-// report sends the client errors, the unresponsive servers and the counters to the daemon, if any
+// report sends the client errors, the outage and the counters to the daemon, if any
 // of them changed.
-func (t *daemonConn) report(problems map[string]string, silent []netip.AddrPort, stats Stats) {
-	if t != nil && t.lastStatus.Updates > 0 && (!maps.Equal(t.lastStatus.Trouble, problems) || !slices.Equal(t.lastStatus.Silent, silent) || t.lastStatus.Stats != stats) {
-		t.sendStatus(problems, silent, stats)
+func (t *daemonConn) report(problems map[string]string, outage upstream.Outage, stats Stats) {
+	if t != nil && t.lastStatus.Updates > 0 && (!maps.Equal(t.lastStatus.Trouble, problems) || t.lastStatus.Outage != outage || t.lastStatus.Stats != stats) {
+		t.sendStatus(problems, outage, stats)
 	}
 }
 
 // sendStatus sends the current status to the daemon. If the daemon does not read the status in time, sendStatus closes
 // the connection.
-func (t *daemonConn) sendStatus(problems map[string]string, silent []netip.AddrPort, stats Stats) {
-	t.lastStatus.Trouble, t.lastStatus.Silent, t.lastStatus.Stats = problems, silent, stats
+func (t *daemonConn) sendStatus(problems map[string]string, outage upstream.Outage, stats Stats) {
+	t.lastStatus.Trouble, t.lastStatus.Outage, t.lastStatus.Stats = problems, outage, stats
 	_ = t.conn.SetWriteDeadline(time.Now().Add(time.Second))
 	if err := write(t.conn, t.lastStatus); err != nil {
 		_ = t.conn.Close()

@@ -15,6 +15,7 @@ import (
 	"github.com/miekg/dns"
 
 	"github.com/muster/muster/ingress/dns/names"
+	"github.com/muster/muster/ingress/dns/upstream"
 )
 
 const (
@@ -36,16 +37,17 @@ func (f *Feed) Trouble(ctx context.Context) error {
 }
 
 // Probe sends a test query from at most 20 of the node's tasks. It lists the problems with the
-// resolver and its upstream servers in human-readable form.
-func (f *Feed) Probe(ctx context.Context) []string {
-	lines := f.diagnose(ctx, maxProbedTasks)
+// resolver in human-readable form.
+func (f *Feed) Probe(ctx context.Context) []string { return f.diagnose(ctx, maxProbedTasks) }
+
+// Outage returns the failure of the node's name servers that a running resolver has reported.
+func (f *Feed) Outage() (o upstream.Outage) {
 	f.mu.Lock()
-	silent := f.lastStatus.Silent
-	f.mu.Unlock()
-	for _, server := range silent {
-		lines = append(lines, fmt.Sprintf("name server %s of this node did not respond when tasks last resolved external names: see /etc/resolv.conf", server))
+	defer f.mu.Unlock()
+	if f.conn != nil {
+		o = f.lastStatus.Outage
 	}
-	return lines
+	return o
 }
 
 // diagnose lists the problems that keep tasks from looking up names, and sends test queries from some tasks. The probes

@@ -246,7 +246,7 @@ func TestProbe(t *testing.T) {
 	if got := n.query(n.connect(task, "udp"), "example.com."); got != "SERVFAIL" {
 		t.Errorf("without a server: %s", got)
 	}
-	expect("a dead server", "name server 127.0.0.1:53 of this node did not respond")
+	expect("one failed lookup, which is not an outage yet", "")
 	if err := n.feed.Trouble(t.Context()); err != nil {
 		t.Errorf("a dead upstream server was reported as a node condition: %v", err)
 	}

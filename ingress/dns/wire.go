@@ -5,10 +5,10 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
-	"net/netip"
 	"slices"
 
 	"github.com/muster/muster/ingress/dns/names"
+	"github.com/muster/muster/ingress/dns/upstream"
 )
 
 // Format is the version of the protocol between the daemon and the resolver. New fields do not change it. If ignoring a
@@ -48,9 +48,8 @@ type status struct {
 	Updates uint64 `json:"updates"`
 	// Trouble maps each client that cannot query to its error.
 	Trouble map[string]string `json:"trouble,omitempty"`
-	// Silent are the node's upstream servers that did not respond to their last query.
-	Silent []netip.AddrPort `json:"silent,omitempty"`
-	Stats  Stats            `json:"stats,omitzero"`
+	Outage  upstream.Outage   `json:"outage,omitzero"`
+	Stats   Stats             `json:"stats,omitzero"`
 }
 
 // partSize is the maximum number of services in one part of an update. It limits the temporary

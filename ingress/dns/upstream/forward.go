@@ -47,11 +47,12 @@ type Forwarder struct {
 	health health
 	wg     sync.WaitGroup
 
-	mu      sync.Mutex
-	cache   *cache
-	flights map[key]*flight
-	total   int            // number of client queries that wait for an upstream response
-	clients map[string]int // the same number, per client
+	mu       sync.Mutex
+	cache    *cache
+	failures failures
+	flights  map[key]*flight
+	total    int            // number of client queries that wait for an upstream response
+	clients  map[string]int // the same number, per client
 }
 
 // flight is an upstream query in progress and the clients that wait for it.
@@ -155,9 +156,13 @@ func (f *Forwarder) serversOf(from Source) (servers []server, nodes bool) {
 func (f *Forwarder) runFlight(k key, query *dns.Msg, servers []server) {
 	ctx, cancel := context.WithTimeout(context.Background(), queryTimeout)
 	defer cancel()
-	m := f.query(ctx, upstreamQuery(query), servers)
+	query = upstreamQuery(query)
+	m := f.query(ctx, query, servers)
 	now := time.Now()
 	f.mu.Lock()
+	if k.scope == "" {
+		f.failures.record(query, m, now)
+	}
 	if m != nil {
 		f.cache.put(k, m, now)
 	}

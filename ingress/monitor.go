@@ -34,11 +34,13 @@ type Monitor struct {
 	changed   wait.Signal
 	probed    wait.Signal // a round of probes has ended
 	listening probe.Listening
+	endpoints probe.Endpoints
 
 	mu          sync.Mutex
 	unreachable Unreachable
 	outages     []tunnel.Outage
 	working     []tunnel.Path
+	losses      []error
 }
 
 // MonitorOf returns the monitor of a plane.
@@ -54,18 +56,17 @@ func (m *Monitor) Unreachable() Unreachable {
 // Changed notifies its single reader that the result of Unreachable has changed.
 func (m *Monitor) Changed() <-chan struct{} { return m.changed }
 
-// Trouble returns a [Finding] for each tunnel that loses all packets or all large packets, joined into one error. It
+// Trouble returns a [Finding] for each tunnel that loses many packets or all large packets, joined into one error. It
 // sends nothing.
 func (m *Monitor) Trouble(context.Context) error {
 	p := m.plane
 	m.mu.Lock()
-	outages, working := slices.Clone(m.outages), m.working
+	outages, working, errs := slices.Clone(m.outages), m.working, slices.Clone(m.losses)
 	m.mu.Unlock()
 	// A failure of this node explains its outages, and has its own finding.
 	failed, cannotEncrypt := p.Trouble() != nil, p.encryption.Trouble() != nil
 	outages = slices.DeleteFunc(outages, func(o tunnel.Outage) bool { return failed || o.Encrypted && cannotEncrypt })
 	findings := p.prober(p.want.Load()).Explain(outages[:min(len(outages), maxReported)], working, pathLimits(p))
-	var errs []error
 	for i := range min(len(findings), maxReported) {
 		errs = append(errs, &findings[i])
 	}
@@ -94,6 +95,16 @@ func (m *Monitor) Settings(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
+// Connections returns a [Finding] for this node and for some peers, if their tasks do not respond to connection attempts.
+// Each call probes a few tasks. Calls must not overlap.
+func (m *Monitor) Connections(ctx context.Context) error {
+	w, down := m.plane.want.Load(), m.Unreachable()
+	if w == nil {
+		return nil
+	}
+	return m.endpoints.Check(ctx, m.plane.cfg.Netns, w, func(nodeID string) bool { return down.Plain[nodeID] || down.Encrypted[nodeID] })
+}
+
 // ping probes the tunnels in rounds until ctx is done.
 func (m *Monitor) ping(ctx context.Context) {
 	p := m.plane
@@ -108,7 +119,8 @@ func (m *Monitor) ping(ctx context.Context) {
 		var examined []tunnel.Outage
 		var examining sync.WaitGroup
 		examining.Go(func() { examined = tunnel.Examine(ctx, p.cfg.Netns, suspects) })
-		answered, err := tunnel.Ping(ctx, p.cfg.Netns, w, paths)
+		attempts := make([]int, len(paths))
+		answered, err := tunnel.PingCounting(ctx, p.cfg.Netns, w, paths, attempts)
 		examining.Wait()
 		if err != nil {
 			p.log.DebugContext(ctx, "cannot probe the tunnels", "err", err)
@@ -116,7 +128,19 @@ func (m *Monitor) ping(ctx context.Context) {
 			tracker.Record(paths, answered, examined)
 		}
 		m.publish(ctx, tracker.Status())
+		if err == nil {
+			m.measureLoss(ctx, &tracker, tracker.Suspects(paths, attempts))
+		}
 	}
+}
+
+func (m *Monitor) measureLoss(ctx context.Context, tracker *tunnel.Tracker, paths []tunnel.Path) {
+	if got, err := tunnel.Burst(ctx, m.plane.cfg.Netns, m.plane.want.Load(), paths); err == nil {
+		tracker.RecordBursts(paths, got)
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.losses = probe.Loss(tracker.Loss())
 }
 
 func (m *Monitor) publish(ctx context.Context, s tunnel.Status) {

@@ -55,6 +55,11 @@ func Answered(ctx context.Context, echoes []Request) ([]bool, error) {
 // Try is like [Answered], but each probe lists its attempts, which are sent 400 ms apart until one gets a response. All
 // probes must have the same number of attempts, at least one. If From equals To, the request's return is a response.
 func Try(ctx context.Context, probes [][]Request) ([]bool, error) {
+	return TryCounting(ctx, probes, make([]int, len(probes)))
+}
+
+// TryCounting is like [Try], and adds the number of attempts that each probe has sent to sent.
+func TryCounting(ctx context.Context, probes [][]Request, sent []int) ([]bool, error) {
 	got := make([]bool, len(probes))
 	if len(probes) == 0 {
 		return got, nil
@@ -81,6 +86,7 @@ func Try(ctx context.Context, probes [][]Request) ([]bool, error) {
 			if got[i] {
 				continue
 			}
+			sent[i]++
 			if err := fam.send(conn, p[attempt], id, i); err != nil {
 				return nil, err
 			}

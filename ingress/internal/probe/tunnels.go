@@ -153,3 +153,15 @@ func (p Prober) encrypted(context.Context) (findings []Finding, err error) {
 	}
 	return findings, nil
 }
+
+// Loss describes the result of [tunnel.Tracker.Loss].
+func Loss(ofNode bool, ofPaths []tunnel.Path) (errs []error) {
+	const text = "more than 10 %% of the test packets between this node and %s are lost, for an unknown reason"
+	if ofNode {
+		errs = append(errs, &Finding{Fault: PacketLoss, Text: fmt.Sprintf(text, "its peers")})
+	}
+	for _, p := range ofPaths {
+		errs = append(errs, &Finding{Fault: PacketLoss, Text: fmt.Sprintf(text, "node "+describeNode(*p.Node)), NodeID: p.NodeID})
+	}
+	return errs
+}

@@ -24,6 +24,7 @@ type Tracker struct {
 	round  int
 	paths  []*state
 	states map[Key]*state
+	lossy  bool // this node loses packets
 }
 
 type state struct {
@@ -33,6 +34,7 @@ type state struct {
 	lost, answered int // consecutive results
 	hasWorked      bool
 	down, reported bool
+	loss           loss
 }
 
 // Next starts a round with the current paths. It returns the paths to probe, and those of them to examine. Nodes of

@@ -7,6 +7,7 @@ import (
 
 	causes "github.com/muster/muster/internal/finding"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	whypb "github.com/muster/muster/proto/why/v1"
 	"github.com/muster/muster/raftstore/state"
 )
 
@@ -33,7 +34,9 @@ func unexplained(reports, own []*clusterpb.Finding) (kept []*clusterpb.Finding) 
 		p := pathOf(f)
 		deepest[p] = cmp.Or(deepest[p], f.GetCode())
 		ends := slices.Concat(local[p[0]], local[p[1]])
-		switch i := slices.IndexFunc(ends, func(end *clusterpb.Finding) bool { return causes.Explains(end, f) }); {
+		switch i := slices.IndexFunc(ends, func(end *clusterpb.Finding) bool {
+			return causes.Explains(end, f) || end.GetCode() == f.GetCode() && nodeCause(f) == whypb.Cause_CAUSE_PACKET_LOSS
+		}); {
 		case i >= len(local[p[0]]):
 			ends[i].PeerId = p[0]
 		case i >= 0:

@@ -94,6 +94,8 @@ type Config struct {
 	Volumes *volumes.Store
 	// Gate delays operations on containers that are frozen for a snapshot. A node's executors share it. It may be nil.
 	Gate *freeze.Gate
+	// Canary tests the node after a failed start. It may be nil.
+	Canary *Canary
 	// Logs runs the log drivers.
 	Logs *logship.Shipper
 	// Devices is the catalog of CDI devices.

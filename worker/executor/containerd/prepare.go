@@ -73,7 +73,9 @@ func (x *Executor) Prepare(ctx context.Context, r executor.Request, progress fun
 		return err
 	}
 	defer release()
+	done := x.cfg.Canary.observe(ctx, false)
 	err = x.create(ctx, r, node, img, mounts)
+	done(err)
 	if errdefs.IsNotFound(err) {
 		// Evict the image from the image store's cache, because its snapshot was removed directly in containerd.
 		x.cfg.Images.Forget(img)

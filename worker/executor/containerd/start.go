@@ -57,7 +57,9 @@ func (x *Executor) Start(ctx context.Context, t *clusterpb.Task) (*clusterpb.Con
 
 // createTask creates the shim and container, with the process paused before its first instruction.
 // It returns AlreadyExists if they already exist.
-func (x *Executor) createTask(ctx context.Context, t *clusterpb.Task) error {
+func (x *Executor) createTask(ctx context.Context, t *clusterpb.Task) (err error) {
+	done := x.cfg.Canary.observe(ctx, true)
+	defer func() { done(err) }()
 	if _, err := x.process(ctx, t.GetId()); !errdefs.IsNotFound(err) {
 		if err == nil {
 			err = fmt.Errorf("process of task %s: %w", t.GetId(), errdefs.ErrAlreadyExists)

@@ -1,0 +1,112 @@
+package judge
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	causes "github.com/muster/muster/internal/finding"
+	"github.com/muster/muster/internal/finding/probation"
+	"github.com/muster/muster/manager/orchestrator/slot"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/lifecycle"
+	"github.com/muster/muster/proto/pod"
+	whypb "github.com/muster/muster/proto/why/v1"
+	"github.com/muster/muster/raftstore/state"
+)
+
+const (
+	// startWindow is how long a failed start counts. The scheduler avoids the node for as long.
+	startWindow = 5 * time.Minute
+	// stallLimit is how long a task may be prepared without reporting progress.
+	stallLimit = 45 * time.Second
+	// minEarlyExits is the number of early exits that count as much as a task that never started.
+	minEarlyExits = 3
+)
+
+// StartFindings returns a finding for each node on which tasks fail to start although they start on other nodes.
+func StartFindings(st *state.State, now time.Time) (found []*clusterpb.Finding) {
+	for n := range st.Nodes() {
+		if text, services := failedStarts(st, n, now); services > 0 {
+			f := NewFinding(NodeSubject(st, n.GetId()), whypb.Cause_CAUSE_TASKS_FAILING, text)
+			if services > 1 {
+				f.Severity = causes.SeverityError
+			}
+			found = append(found, f)
+		}
+	}
+	return found
+}
+
+// failedStarts describes the services that fail only on a node. It ignores the failures from before the node became
+// ready, which had another cause.
+func failedStarts(st *state.State, n *clusterpb.Node, now time.Time) (text string, services int) {
+	if !lifecycle.Well(n) {
+		return "", 0
+	}
+	failed := make(map[string][]*clusterpb.Task)
+	var lastStart time.Time
+	for t := range st.TasksOn(n.GetId()) {
+		if at := t.GetRunningAt().AsTime(); at.After(lastStart) {
+			lastStart = at
+		}
+		if f := failedStart(t, now); f != nil && reportedAt(f).After(n.GetStatus().GetSince().AsTime()) {
+			failed[t.GetServiceId()] = append(failed[t.GetServiceId()], f)
+		}
+	}
+	var lines []string
+	for _, id := range slices.Sorted(maps.Keys(failed)) {
+		last := slices.MinFunc(failed[id], lifecycle.NewestFirst)
+		evidence := slot.Cause(last)
+		if last.GetStatus().GetState() == lifecycle.Preparing {
+			if lastStart.After(reportedAt(last)) {
+				continue // the task is waiting for its turn
+			}
+			evidence = "its preparation hangs"
+		}
+		if startsOnlyElsewhere(st, failed[id], last, now) {
+			lines = append(lines, fmt.Sprintf("%s (%s)", last.GetServiceName(), evidence))
+		}
+	}
+	return "tasks fail to start on this node but start on others, for an unknown reason: " + list(lines), len(lines)
+}
+
+func reportedAt(t *clusterpb.Task) time.Time {
+	return cmp.Or(t.GetStatus().GetAppliedAt(), t.GetCreatedAt()).AsTime()
+}
+
+// failedStart returns t or its last failure in place if that is a recent failure to start, and otherwise nil.
+func failedStart(t *clusterpb.Task, now time.Time) *clusterpb.Task {
+	if s := t.GetStatus(); s.GetState() == lifecycle.Preparing && s.GetMessage()+s.GetErr() == "" && lifecycle.Wanted(t) && now.Sub(reportedAt(t)) >= stallLimit {
+		return t
+	}
+	f := probation.Failure(t, now)
+	if f == nil || t.GetRun() > 0 || lifecycle.Asked(t) || lifetime(f) >= probation.Min || now.Sub(reportedAt(f)) >= startWindow {
+		return nil
+	}
+	return f
+}
+
+// startsOnlyElsewhere reports whether the other tasks of the same spec point to the node of the failed ones. One must
+// have started at about the same time. If processes exit, one must also have run before the last exit, because otherwise
+// a dependency may just have come up.
+func startsOnlyElsewhere(st *state.State, failed []*clusterpb.Task, last *clusterpb.Task, now time.Time) bool {
+	first := slices.MaxFunc(failed, lifecycle.NewestFirst).GetCreatedAt().AsTime()
+	during, before := false, !started(last)
+	for t := range st.TasksOf(last.GetServiceId()) {
+		runs, at := lifecycle.Serving(t) && lifecycle.Uptime(t, now) >= probation.Min, t.GetRunningAt().AsTime()
+		switch isHere := t.GetNodeId() == last.GetNodeId(); {
+		case isHere && runs && at.After(reportedAt(last)):
+			return false
+		case isHere, t.GetSpecVersion() != last.GetSpecVersion():
+		case failedStart(t, now) != nil:
+			return false
+		case runs:
+			during, before = during || at.After(first.Add(-probation.Min)), before || at.Before(reportedAt(last))
+		}
+	}
+	exits := max(len(failed), int(pod.Restarts(last.GetStatus()))+1)
+	return during && before && (!started(last) || exits >= minEarlyExits)
+}

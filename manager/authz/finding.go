@@ -33,7 +33,7 @@ func (f filter) canReadFinding(found *clusterpb.Finding) bool {
 	default:
 		cause := finding.CauseOf(found.GetCode())
 		return cause != whypb.Cause_CAUSE_RESTRICTION_UNENFORCED && cause != whypb.Cause_CAUSE_RECEIVER_FAILING &&
-			cause != whypb.Cause_CAUSE_CREDENTIAL_EXPIRING
+			cause != whypb.Cause_CAUSE_CREDENTIAL_EXPIRING && !finding.IsOfContainer(found)
 	}
 }
 

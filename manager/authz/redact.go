@@ -9,6 +9,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
+	"github.com/muster/muster/internal/finding"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	eventspb "github.com/muster/muster/proto/events/v1"
 	"github.com/muster/muster/proto/lifecycle"
@@ -56,7 +57,10 @@ func (f filter) redact(response proto.Message) {
 		switch m := m.Interface().(type) {
 		case *clusterpb.Node:
 			summarizeNode(m)
+		case *clusterpb.NodeDescription:
+			m.Findings = slices.DeleteFunc(m.GetFindings(), finding.IsOfContainer)
 		case *nodepb.GetStatusResponse:
+			m.Findings = slices.DeleteFunc(m.GetFindings(), finding.IsOfContainer)
 			for i, warning := range m.GetWarnings() {
 				m.Warnings[i] = summarize(warning)
 			}

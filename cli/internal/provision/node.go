@@ -91,7 +91,7 @@ func (p *provisioner) testDataPath(ctx context.Context, h *host) error {
 }
 
 func describe(findings []*clusterpb.Finding, severity clusterpb.Finding_Severity) (lines []string) {
-	for _, f := range findings {
+	for _, f := range slices.DeleteFunc(slices.Clone(findings), finding.IsOfContainer) {
 		if f.GetSeverity() == severity {
 			lines = append(lines, finding.Line(f))
 		}

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"context"
 	"strconv"
 	"time"
@@ -101,6 +102,7 @@ func (c *container) finish(ctx context.Context, exit containerd.Exit) (delay tim
 	}
 	ran := exit.At.Sub(status.GetStartedAt().AsTime())
 	s.State, s.Network = exited, nil
+	c.streak.Store(new(cmp.Or(c.streak.Load(), &streak{}).after(s, ran)))
 	if again = shouldRestart(s) && !c.e.isHostDown(); again {
 		if ran >= stableAfter {
 			c.delay = 0

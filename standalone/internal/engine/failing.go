@@ -1,0 +1,110 @@
+package engine
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/muster/muster/internal/finding"
+	"github.com/muster/muster/internal/finding/probation"
+	"github.com/muster/muster/internal/text"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/pod"
+	standalonepb "github.com/muster/muster/proto/standalone/v1"
+)
+
+// failureGrace is how long a container must fail before that is reported.
+const failureGrace = 10 * time.Second
+
+// streak describes a container's consecutive exits. lifetime is how long its last process ran.
+type streak struct {
+	exits    int
+	lifetime time.Duration
+}
+
+// after returns the streak after an exit. A process that exits successfully after some work is a periodic job.
+func (k streak) after(s *standalonepb.Container, ran time.Duration) streak {
+	if s.GetStoppedByUser() || s.GetStatus().GetExitCode() == 0 && ran >= stableAfter {
+		return streak{}
+	}
+	if ran >= probation.Max {
+		k.exits = 0
+	}
+	return streak{k.exits + 1, ran}
+}
+
+// failure is how a container fails. Its detail does not change while its kind stays the same.
+type failure struct {
+	kind, detail string
+	since        time.Time
+}
+
+// next returns the failure of a container that had the failure f, or the zero value if it works.
+func (f failure) next(s *standalonepb.Container, k streak, now time.Time) failure {
+	status, health := s.GetStatus(), s.GetStatus().GetHealth().GetState()
+	restarts := s.GetSpec().GetRestart().GetCondition() != standalonepb.RestartPolicy_CONDITION_UNSPECIFIED
+	onProbation := !hasProcess(s) || now.Sub(status.GetStartedAt().AsTime()) < min(max(probation.Min, 2*k.lifetime), probation.Max)
+	var kind, detail string
+	switch {
+	case s.GetStoppedByUser(), s.GetSpec().GetAutoRemove():
+		return failure{}
+	case restarts && !hasProcess(s) && status.GetErr() != "":
+		kind, detail = "cannot start", ": "+status.GetErr()
+	case restarts && s.GetState() == exited && status.GetExitCode() != 0:
+		kind, detail = "is no longer restarted", fmt.Sprintf(": exit status %d", status.GetExitCode())
+	case restarts && isActive(s) && onProbation && probation.IsCrashLoop(k.exits, k.lifetime):
+		kind = "keeps exiting"
+	case s.GetState() == running && health == clusterpb.HealthStatus_STATE_UNHEALTHY:
+		kind = "is unhealthy"
+	case s.GetState() == paused, s.GetState() == restarting, hasProcess(s) && health == clusterpb.HealthStatus_STATE_STARTING:
+		return f // it does not work yet
+	default:
+		return failure{}
+	}
+	if kind == f.kind {
+		return f
+	}
+	return failure{kind, detail, cmp.Or(f.since, now)}
+}
+
+// Failing returns a check with one error for each container or Compose project that does not work. Calls of the check
+// must not overlap.
+func Failing(e *Engine) func(context.Context) error {
+	var known map[string]failure // by container
+	return func(context.Context) error {
+		select {
+		case <-e.restored:
+		default:
+			return nil
+		}
+		now, current, groups := time.Now(), make(map[string]failure), make(map[string][]string)
+		for _, c := range e.all() {
+			s, f := c.get(), known[c.id]
+			if !e.isHostDown() {
+				f = f.next(s, *cmp.Or(c.streak.Load(), &streak{}), now)
+			}
+			labels := pod.Main(s.GetSpec().GetTask()).GetLabels()
+			if f.kind == "" || labels["com.docker.compose.oneoff"] == "True" {
+				continue
+			}
+			current[c.id] = f
+			group, name := "container "+s.GetName(), "container "+s.GetName()
+			if project := labels["com.docker.compose.project"]; project != "" {
+				group, name = "project "+project, name+" of the project "+project
+			}
+			if now.Sub(f.since) >= failureGrace {
+				groups[group] = append(groups[group], name+" "+f.kind+f.detail)
+			}
+		}
+		known = current
+		var errs []error
+		for _, group := range slices.Sorted(maps.Keys(groups)) {
+			errs = append(errs, &finding.Error{Key: group, Text: text.List(slices.Sorted(slices.Values(groups[group])), 3)})
+		}
+		return errors.Join(errs...)
+	}
+}

@@ -1,0 +1,46 @@
+package engine
+
+import (
+	"testing"
+	"time"
+
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	standalonepb "github.com/muster/muster/proto/standalone/v1"
+)
+
+func TestFailureOfAContainer(t *testing.T) {
+	const sick, starting = clusterpb.HealthStatus_STATE_UNHEALTHY, clusterpb.HealthStatus_STATE_STARTING
+	now, loop := time.Now(), streak{3, 20 * time.Second}
+	for name, tt := range map[string]struct {
+		state             standalonepb.State
+		streak            streak
+		uptime            time.Duration
+		health            clusterpb.HealthStatus_State
+		code              int32
+		stopped, once     bool
+		err, before, want string
+	}{
+		"one exit":            {state: restarting, streak: streak{exits: 1}},
+		"a loop":              {state: restarting, streak: loop, want: "keeps exiting"},
+		"between two exits":   {state: running, streak: loop, uptime: 30 * time.Second, want: "keeps exiting"},
+		"recovered":           {state: running, streak: loop, uptime: time.Minute, before: "keeps exiting"},
+		"given up":            {state: exited, code: 1, want: "is no longer restarted"},
+		"cannot start":        {state: exited, code: 127, err: "not found", want: "cannot start"},
+		"stopped by the user": {state: exited, code: 137, stopped: true, before: "keeps exiting"},
+		"a one-off run":       {state: exited, code: 1, once: true, health: sick},
+		"unhealthy":           {state: running, once: true, health: sick, want: "is unhealthy"},
+		"not yet healthy":     {state: running, health: starting, before: "is unhealthy", want: "is unhealthy"},
+	} {
+		s := &standalonepb.Container{State: tt.state, StoppedByUser: tt.stopped, Status: &clusterpb.ContainerStatus{
+			ExitCode: tt.code, Err: tt.err, StartedAt: timestamppb.New(now.Add(-tt.uptime)), Health: &clusterpb.HealthStatus{State: tt.health},
+		}}
+		if !tt.once {
+			s.Spec = &standalonepb.Spec{Restart: &standalonepb.RestartPolicy{Condition: standalonepb.RestartPolicy_CONDITION_ON_FAILURE}}
+		}
+		if got := (failure{kind: tt.before}).next(s, tt.streak, now); got.kind != tt.want {
+			t.Errorf("%s: got %q, want %q", name, got.kind, tt.want)
+		}
+	}
+}

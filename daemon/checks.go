@@ -11,7 +11,6 @@ import (
 	"github.com/containerd/errdefs"
 	"golang.org/x/sys/unix"
 
-	"github.com/muster/muster/daemon/internal/hostcheck"
 	"github.com/muster/muster/daemon/internal/hostwatch"
 	"github.com/muster/muster/ingress"
 	"github.com/muster/muster/internal/finding"
@@ -43,27 +42,28 @@ func (r *runtime) hostChecks() []trouble.Check {
 		{Name: "host", Look: r.hostWatch.Check, Period: hostwatch.Period, Warning: true, Before: trouble.Doctor},
 		warning("volumes", volumes.Local{Store: r.volumes}.Damage, whypb.Cause_CAUSE_RECORD_DAMAGED),
 		scan(warning("CDI specs", r.cfg.catalog().Check, whypb.Cause_CAUSE_CDI_SPEC_INVALID)),
-	}, r.standalone.Checks(r.member.Load))
+	}, r.symptomChecks(), r.standalone.Checks(r.member.Load))
 }
 
 // memberChecks returns the checks that run while the node is in a cluster.
-func memberChecks(host *hostcheck.Host, plane *ingress.Plane, names resolverFeed, routes *routeProxy, x *containerd.Executor, logs *logship.Shipper) []trouble.Check {
+func (r *runtime) memberChecks(plane *ingress.Plane, names resolverFeed, routes *routeProxy, x *containerd.Executor, logs *logship.Shipper) []trouble.Check {
 	hostNets, monitor := ingress.Neighbourhood{Plane: plane}, ingress.MonitorOf(plane)
 	lost := warning("tasks", func(ctx context.Context) error { return checkLost(ctx, x) }, whypb.Cause_CAUSE_TASKS_UNTRACKED)
 	lost.Period = lostPeriod
 	return []trouble.Check{
-		{Name: "data plane", Look: host.UnlessUnsupported(plane.Trouble), Cause: whypb.Cause_CAUSE_DATA_PLANE_FAILED},
+		{Name: "data plane", Look: r.host.UnlessUnsupported(plane.Trouble), Cause: whypb.Cause_CAUSE_DATA_PLANE_FAILED},
 		{Name: "DNS", Look: names.Trouble, Cause: whypb.Cause_CAUSE_DNS_FAILED},
 		{Name: "network", Look: overlaps(hostNets.Overlapping, whypb.Cause_CAUSE_SUBNET_CONFLICT), Period: scanPeriod},
 		scan(trouble.Check{Name: "route", Look: overlaps(hostNets.Covering, whypb.Cause_CAUSE_SUBNET_OVERLAP), Warning: true}),
 		warning("excluded networks", hostNets.LeftOut, whypb.Cause_CAUSE_SUBNET_OVERLAP),
 		warning("encrypted networks", func(context.Context) error { return ingress.Unencrypted(plane) }, whypb.Cause_CAUSE_ENCRYPTION_FAILED),
-		warning("HTTP proxy", routes.Trouble, whypb.Cause_CAUSE_PROXY_FAILED),
+		warning("HTTP proxy", watchProxy(routes), whypb.Cause_CAUSE_PROXY_FAILED),
 		warning("scale to zero", func(context.Context) error { return ingress.HoldTrouble(plane) }, whypb.Cause_CAUSE_WAKE_FAILED),
 		{Name: port.ConflictCheck, Look: plane.Shadowed, Period: listenerPeriod, Warning: true, Severity: finding.SeverityWarning, Before: trouble.Doctor},
 		{Name: "tunnel", Look: monitor.Trouble, Period: time.Second, Warning: true},
 		scan(trouble.Check{Name: "listeners", Look: monitor.Listeners, Warning: true}),
 		{Name: "forwarding", Look: monitor.Settings, Period: 3 * scanPeriod, Before: trouble.Doctor, Warning: true, Cause: whypb.Cause_CAUSE_NETWORK_FAULT, Severity: finding.SeverityWarning},
+		r.symptom("connections", ingress.MonitorOf(plane).Connections, whypb.Cause_CAUSE_NETWORK_FAULT),
 		lost,
 		warning("log drivers", logs.Trouble, whypb.Cause_CAUSE_LOG_DELIVERY_FAILED),
 		scan(trouble.Check{Name: "firewall", Look: plane.Obstructed, Warning: true}),

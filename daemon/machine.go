@@ -54,7 +54,7 @@ func (r *runtime) machine(applied, named func(index uint64)) (*node.Machine, err
 		Logs:     logs,
 		Disk:     r.disk(),
 		Describe: r.describe,
-		Troubles: trouble.New(r.log, memberChecks(r.host, plane, names, routes, x, logs)...),
+		Troubles: trouble.New(r.log, r.memberChecks(plane, names, routes, x, logs)...),
 		Run:      func(ctx context.Context) error { return r.runMember(ctx, logs, routes) },
 		Release:  func(ctx context.Context) error { return errors.Join(routes.process.stop(ctx), r.release(ctx, x, logs)) },
 
@@ -101,6 +101,7 @@ func (r *runtime) newExecutor(tasks executor.Network, logs *logship.Shipper) (*c
 		Files:        r.files,
 		Volumes:      r.volumes,
 		Gate:         &r.gate,
+		Canary:       r.canary,
 		Logs:         logs,
 		Devices:      r.cfg.catalog(),
 		Crun:         r.crun,

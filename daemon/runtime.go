@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"strconv"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -74,6 +75,7 @@ type runtime struct {
 	standalone   *standalone.Host
 	// troubles has the node's findings. member is true while the node runs as a member of a cluster.
 	troubles *trouble.Watch
+	canary   *containerd.Canary
 	member   atomic.Bool
 	// executor and logs serve only the standalone containers. Each cluster membership has its own executor and log
 	// shipper for its tasks.
@@ -200,6 +202,9 @@ func (r *runtime) run(ctx context.Context) error {
 	g.Go(func() error { return tuneHost(ctx, r) })
 	g.Go(func() error {
 		defer stop()
+		var tests sync.WaitGroup
+		defer tests.Wait()
+		tests.Go(func() { r.runCanary(ctx) })
 		return r.standalone.Run(ctx)
 	})
 	return g.Wait()

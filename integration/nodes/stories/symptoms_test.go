@@ -1,0 +1,44 @@
+package stories
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/muster/muster/integration/needs"
+)
+
+// TestSymptomBreakages stages faults whose cause no check names. Each must be reported within a minute.
+func TestSymptomBreakages(t *testing.T) {
+	t.Parallel()
+	needs.Long(t)
+	c := startObservedCluster(t)
+	for _, f := range symptomBreakages(c) {
+		t.Run(f.code, func(t *testing.T) { c.check(t, f, time.Minute) })
+	}
+}
+
+func symptomBreakages(c *observedCluster) []stagedFault {
+	const subject, filter = "node node1", "nft 'table inet fw { chain c { type filter hook %s priority 0; %s; }; }'"
+	n, route := c.Nodes[0], "default via "+c.Clients[0].Addr.String()
+	return []stagedFault{{
+		code: "starts-failing", subject: subject, advice: "containerd.log", fix: c.sh(n, "chattr -i $(find state/containerd -type d -path '*overlayfs/snapshots')"),
+		stage: c.sh(n, "chattr +i $(find state/containerd -type d -path '*overlayfs/snapshots'); create once -d --mode global-job --restart-condition none "+
+			"--constraint node.hostname==node1 busybox true; sleep 2; muster service rm once"),
+	}, {
+		code: "connections-failing", subject: subject, advice: "check the firewall", fix: c.sh(n, "nft delete table inet fw"),
+		stage: c.sh(n, fmt.Sprintf(filter, "prerouting", `iifname "mt*" tcp sport 80 drop`)),
+	}, {
+		code: "packet-loss", subject: "node node2", advice: "look for drops", fix: c.sh(c.Nodes[1], "nft delete table inet fw"),
+		stage: c.sh(c.Nodes[1], fmt.Sprintf(filter, "input", "udp dport 4789 numgen random mod 10 < 3 drop")),
+	}, {
+		code: "default-route-lost", subject: subject, advice: "restore the route", fix: c.sh(n, "ip route add "+route),
+		stage: c.sh(n, "ip route add "+route+"; muster node doctor; ip route del default"),
+	}, {
+		code: "container-failing", subject: subject, advice: "muster rm --force", fix: c.sh(n, "muster rm --force crashy"),
+		stage: c.sh(n, "muster run -d --name crashy --restart always busybox sh -c 'sleep 2; exit 1'"),
+	}, {
+		code: "container-failing", subject: subject, advice: "muster logs", fix: c.sh(n, "muster exec sick touch /well"), cleanUp: c.sh(n, "muster rm --force sick"),
+		stage: c.sh(n, "muster run -d --name sick --health-cmd 'test -e /well' --health-interval 1s busybox sleep 1d"),
+	}}
+}

@@ -204,7 +204,7 @@ func (r *runtime) run(ctx context.Context) error {
 		defer stop()
 		var tests sync.WaitGroup
 		defer tests.Wait()
-		tests.Go(func() { r.runCanary(ctx) })
+		tests.Go(func() { r.canary.Run(ctx, r.executor, r.explainsStarts) })
 		return r.standalone.Run(ctx)
 	})
 	return g.Wait()

@@ -3,10 +3,8 @@ package daemon
 import (
 	"context"
 	"errors"
-	"fmt"
 	"net"
 	"slices"
-	"time"
 
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
@@ -43,14 +41,13 @@ func (r *runtime) isExplained(symptom whypb.Cause) bool {
 }
 
 func (r *runtime) checkLookups(context.Context) error {
-	switch outage := r.names.Outage(); {
-	case outage.Text == "":
-		return nil
-	case outage.Worked:
+	outage := r.names.Outage()
+	if outage.Worked {
 		return &finding.Error{Text: outage.Text, Severity: finding.SeverityError}
-	default:
-		return &finding.Error{Text: outage.Text, Severity: finding.SeverityWarning}
+	} else if outage.Text != "" {
+		return errors.New(outage.Text)
 	}
+	return nil
 }
 
 // watchDefaultRoutes returns a check for each address family in which the host has lost its route to other networks. It
@@ -70,9 +67,6 @@ func watchDefaultRoutes(lookUp func(net.IP) ([]netlink.Route, error)) func(conte
 			routes, err := lookUp(f.to)
 			if len(routes) > 0 {
 				f.lost.Text = "the host has lost its " + f.lost.Key + " default route"
-				if gateway := routes[0].Gw; gateway != nil {
-					f.lost.Text += " via " + gateway.String()
-				}
 			}
 			// The last two are the errors of routes of the types blackhole and prohibit.
 			errno, _ := errors.AsType[unix.Errno](err)
@@ -84,26 +78,10 @@ func watchDefaultRoutes(lookUp func(net.IP) ([]netlink.Route, error)) func(conte
 	}
 }
 
-// watchProxy returns the check of the HTTP proxy. Without updates, only a query reveals a process that hangs.
-func watchProxy(p *routeProxy) func(context.Context) error {
-	const limit, timeout = 4, 2 * time.Second
-	missed := 0
-	return func(ctx context.Context) error {
-		ctx, cancel := context.WithTimeout(ctx, timeout)
-		defer cancel()
-		if missed++; p.Responds(ctx) {
-			missed = 0
-		}
-		if err := p.Trouble(ctx); err != nil || missed < limit {
-			return err
-		}
-		return &finding.Error{
-			Key: "HTTP proxy", Text: fmt.Sprintf("the proxy has not responded to %d queries in a row, for an unknown reason", limit),
-			Remedy: `On that node, read proxy.log in the state directory, then kill the process "muster proxy" with SIGKILL. The daemon restarts it.`,
-		}
-	}
+// check sends a query without a deadline, so that a proxy that hangs makes the check time out.
+func (p *routeProxy) check(ctx context.Context) error {
+	_, _ = p.Responses(context.WithoutCancel(ctx), "") // Trouble reports a proxy that is needed and not running
+	return p.Trouble(ctx)
 }
 
-func (r *runtime) runCanary(ctx context.Context) {
-	r.canary.Run(ctx, r.executor, func() bool { return r.isExplained(whypb.Cause_CAUSE_STARTS_FAILING) })
-}
+func (r *runtime) explainsStarts() bool { return r.isExplained(whypb.Cause_CAUSE_STARTS_FAILING) }

@@ -1,6 +1,7 @@
 package ingress
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"maps"
@@ -95,14 +96,9 @@ func (m *Monitor) Settings(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
-// Connections returns a [Finding] for this node and for some peers, if their tasks do not respond to connection attempts.
-// Each call probes a few tasks. Calls must not overlap.
+// Connections probes a few local tasks, and returns a [Finding] if some do not respond. Calls must not overlap.
 func (m *Monitor) Connections(ctx context.Context) error {
-	w, down := m.plane.want.Load(), m.Unreachable()
-	if w == nil {
-		return nil
-	}
-	return m.endpoints.Check(ctx, m.plane.cfg.Netns, w, func(nodeID string) bool { return down.Plain[nodeID] || down.Encrypted[nodeID] })
+	return m.endpoints.Check(ctx, m.plane.cfg.Netns, cmp.Or(m.plane.want.Load(), &Want{}).Tasks)
 }
 
 // ping probes the tunnels in rounds until ctx is done.
@@ -120,17 +116,15 @@ func (m *Monitor) ping(ctx context.Context) {
 		var examining sync.WaitGroup
 		examining.Go(func() { examined = tunnel.Examine(ctx, p.cfg.Netns, suspects) })
 		attempts := make([]int, len(paths))
-		answered, err := tunnel.PingCounting(ctx, p.cfg.Netns, w, paths, attempts)
+		answered, err := tunnel.Ping(ctx, p.cfg.Netns, w, paths, attempts)
 		examining.Wait()
 		if err != nil {
 			p.log.DebugContext(ctx, "cannot probe the tunnels", "err", err)
 		} else {
 			tracker.Record(paths, answered, examined)
-		}
-		m.publish(ctx, tracker.Status())
-		if err == nil {
 			m.measureLoss(ctx, &tracker, tracker.Suspects(paths, attempts))
 		}
+		m.publish(ctx, tracker.Status())
 	}
 }
 

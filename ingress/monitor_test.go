@@ -31,7 +31,7 @@ func TestTunnelsAreProbedSeparately(t *testing.T) {
 				var err error
 				for range attempts {
 					w := l.want(node)
-					if got, err = tunnel.Ping(t.Context(), l.nodes[node].netns, w, tunnel.Paths(w, DefaultPort)); fmt.Sprint(got) == want {
+					if got, err = tunnel.Ping(t.Context(), l.nodes[node].netns, w, tunnel.Paths(w, DefaultPort), make([]int, 2*len(w.Nodes))); fmt.Sprint(got) == want {
 						return
 					}
 				}

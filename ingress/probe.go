@@ -48,8 +48,6 @@ const (
 	PeerUnreachable = probe.PeerUnreachable
 	// NotListening is a task that listens on a published port, but on localhost or in the wrong address family.
 	NotListening = probe.NotListening
-	// TaskSilent is a local task that does not respond to connection attempts.
-	TaskSilent = probe.TaskSilent
 	// PacketLoss is heavy loss on one path, or on all paths of this node.
 	PacketLoss = probe.PacketLoss
 )

@@ -18,15 +18,3 @@ func (f *Feed) Traffic(ctx context.Context, window time.Duration) ([]*routestats
 	}
 	return routes, nil
 }
-
-// Responds reports whether the proxy responds to a query. It returns true if no proxy is needed.
-func (f *Feed) Responds(ctx context.Context) bool {
-	f.mu.Lock()
-	needed := f.want != nil && f.want.hosts.Len() > 0
-	f.mu.Unlock()
-	if !needed {
-		return true
-	}
-	_, err := f.Responses(ctx, "")
-	return err == nil
-}

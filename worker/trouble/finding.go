@@ -139,7 +139,6 @@ var faults = map[ingress.Fault]whypb.Cause{ //nolint:gochecknoglobals // a const
 	ingress.PeerUnreachable: whypb.Cause_CAUSE_PEER_UNREACHABLE,
 	ingress.NotListening:    whypb.Cause_CAUSE_NOT_LISTENING,
 	ingress.ForwardDropped:  whypb.Cause_CAUSE_FORWARD_DROP,
-	ingress.TaskSilent:      whypb.Cause_CAUSE_CONNECTIONS_FAILING,
 	ingress.PacketLoss:      whypb.Cause_CAUSE_PACKET_LOSS,
 	ingress.PortShadowed:    whypb.Cause_CAUSE_PORT_TAKEN,
 }

@@ -6,8 +6,10 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"maps"
 	"net"
 	"net/netip"
+	"os"
 	"slices"
 	"sync"
 	"time"
@@ -17,13 +19,12 @@ import (
 
 	"github.com/muster/muster/ingress/internal/desired"
 	"github.com/muster/muster/ingress/namespace"
+	"github.com/muster/muster/internal/text"
 )
 
 const (
-	// A round probes endpointBatch endpoints in turn, and as many of those that have failed.
+	// A round probes endpointBatch endpoints in turn, and those that have failed.
 	endpointBatch = 6
-	// A node also probes up to peerEndpoints endpoints on each of the watchedPeers nodes that follow it by index.
-	watchedPeers, peerEndpoints = 2, 4
 	// failedRounds is the number of consecutive failures after which an endpoint is reported.
 	failedRounds = 4
 	synTimeout   = time.Second
@@ -31,125 +32,67 @@ const (
 	discardPort = 9
 )
 
-// Endpoints detects tasks that do not respond to connection attempts. The zero value is ready to use.
+// Endpoints detects local tasks that do not respond to connection attempts. The zero value is ready to use.
 type Endpoints struct {
-	want   *desired.Want
-	list   []*endpoint
-	cursor int
+	known map[endpoint]*results
+	round int
 }
 
 // endpoint is a TCP port of a task.
 type endpoint struct {
-	to netip.AddrPort
-	// task is set for a local task, and node for a remote one. published is a port such as "80/tcp", if there is one.
-	task, published  string
-	node             *desired.Node
-	answered, failed int
+	task string
+	to   netip.AddrPort
 }
 
-// Check runs one round, and returns a [Finding] for this node and for each peer with failing endpoints. It skips the
-// peers whose tunnel is down. Calls must not overlap.
-func (e *Endpoints) Check(ctx context.Context, netns string, w *desired.Want, isDown func(nodeID string) bool) error {
-	return e.check(w, isDown, func(to netip.AddrPort) error {
-		return namespace.In(netns, func() error { return sendSYN(ctx, to) })
-	})
+// results has the round of an endpoint's last probe, the number of its responses, and its consecutive failures.
+type results struct{ round, answered, failed int }
+
+// Check runs one round, and returns a [Finding] if some tasks keep failing. Calls must not overlap.
+func (e *Endpoints) Check(ctx context.Context, netns string, tasks []desired.Task) error {
+	return e.check(tasks, func(to netip.AddrPort) error { return namespace.In(netns, func() error { return sendSYN(ctx, to) }) })
 }
 
-func (e *Endpoints) check(w *desired.Want, isDown func(nodeID string) bool, send func(netip.AddrPort) error) error {
-	if w != e.want {
-		e.want, e.list = w, endpointsOf(w, e.list)
-	}
-	due := slices.DeleteFunc(slices.Clone(e.list), func(p *endpoint) bool { return p.failed == 0 })
-	due = due[:min(len(due), endpointBatch)]
-	for range min(len(e.list), endpointBatch) {
-		if e.cursor = (e.cursor + 1) % len(e.list); !slices.Contains(due, e.list[e.cursor]) {
-			due = append(due, e.list[e.cursor])
+func (e *Endpoints) check(tasks []desired.Task, send func(netip.AddrPort) error) error {
+	old := e.known
+	e.known, e.round = make(map[endpoint]*results), e.round+1
+	for _, t := range tasks {
+		ports := slices.Concat(t.Ports, []desired.Listener{{Protocol: unix.IPPROTO_TCP, Port: discardPort}})
+		port := ports[slices.IndexFunc(ports, func(l desired.Listener) bool { return l.Protocol == unix.IPPROTO_TCP })].Port
+		if addrs := desired.TaskAddrs(t); len(addrs) > 0 && addrs[0].Is4() {
+			p := endpoint{t.ID, netip.AddrPortFrom(addrs[0], port)}
+			e.known[p] = cmp.Or(old[p], &results{})
 		}
 	}
 	var probing sync.WaitGroup
-	for _, p := range due {
-		if p.node != nil && isDown(p.node.ID) {
-			p.failed = 0
-			continue
+	for i, p := range slices.SortedFunc(maps.Keys(e.known), func(a, b endpoint) int { return e.known[a].round - e.known[b].round }) {
+		if r := e.known[p]; i < endpointBatch || r.failed > 0 {
+			r.round = e.round
+			probing.Go(func() { r.record(send(p.to), p.to.Port() != discardPort) })
 		}
-		probing.Go(func() { p.record(send(p.to)) })
 	}
 	probing.Wait()
-	var errs []error
-	reported := make(map[*desired.Node]bool)
-	for _, p := range e.list {
-		if p.failed >= failedRounds && !reported[p.node] {
-			reported[p.node], errs = true, append(errs, p.finding())
+	var failing []string
+	for p, r := range e.known {
+		if r.failed >= failedRounds {
+			failing = append(failing, fmt.Sprintf("%s (%s)", p.task, p.to.Addr()))
 		}
 	}
-	return errors.Join(errs...)
+	if slices.Sort(failing); len(failing) == 0 {
+		return nil
+	}
+	return &Finding{Text: "tasks do not respond to connection attempts from their own node, for an unknown reason: " + text.List(failing, 3)}
 }
 
-// record ignores the failures that a deliberate restriction can cause: the host's firewall for its own processes, a
-// network policy, and the task's own firewall on a port that it does not serve.
-func (p *endpoint) record(err error) {
-	timeout, ok := errors.AsType[net.Error](err)
-	isLost := ok && timeout.Timeout() || p.node == nil && (errors.Is(err, unix.EHOSTUNREACH) || errors.Is(err, unix.ECONNREFUSED))
-	switch {
-	case err == nil:
-		p.answered, p.failed = p.answered+1, 0
-	case isLost && (p.to.Port() != discardPort || p.answered > 1):
-		p.failed++
-	default:
-		p.failed = 0
+// record ignores the failures that a deliberate restriction can cause: the host's firewall for its own processes, and
+// the task's own firewall on a port that it does not serve.
+func (r *results) record(err error, isServed bool) {
+	isLost := errors.Is(err, os.ErrDeadlineExceeded) || errors.Is(err, unix.EHOSTUNREACH) || errors.Is(err, unix.ECONNREFUSED)
+	if r.failed++; !isLost || !isServed && r.answered < 2 {
+		r.failed = 0
 	}
-}
-
-func (p *endpoint) finding() *Finding {
-	f, where := &Finding{Fault: TaskSilent}, fmt.Sprintf("task %s (%s) on this node", p.task, p.to.Addr())
-	if p.node != nil {
-		f.Fault, f.NodeID, where = OtherFault, p.node.ID, fmt.Sprintf("task %s on node %s", p.to.Addr(), describeNode(*p.node))
+	if err == nil {
+		r.answered++
 	}
-	if p.published != "" {
-		f.Ports, where = []string{p.published}, where+", published at "+p.published+","
-	}
-	f.Text = where + " does not respond to connection attempts, for an unknown reason"
-	return f
-}
-
-// endpointsOf returns one endpoint of each local task, and some of the watched peers. They keep their results from old.
-func endpointsOf(w *desired.Want, old []*endpoint) (list []*endpoint) {
-	peers := slices.SortedFunc(slices.Values(w.Nodes), func(a, b desired.Node) int { return cmp.Compare(a.Index-w.Self.Index, b.Index-w.Self.Index) })
-	byAddr := make(map[netip.Addr]*endpoint)
-	for _, n := range peers[:min(len(peers), watchedPeers)] {
-		for _, a := range desired.NodeTaskAddrs(n) {
-			byAddr[a] = &endpoint{node: &n}
-		}
-	}
-	for _, t := range w.Tasks {
-		addrs := desired.TaskAddrs(t)
-		if i := slices.IndexFunc(addrs, netip.Addr.Is4); i >= 0 {
-			p := &endpoint{task: t.ID, to: netip.AddrPortFrom(addrs[i], discardPort)}
-			if j := slices.IndexFunc(t.Ports, func(l desired.Listener) bool { return l.Protocol == unix.IPPROTO_TCP }); j >= 0 {
-				p.to = netip.AddrPortFrom(addrs[i], t.Ports[j].Port)
-			}
-			byAddr[addrs[i]], list = p, append(list, p)
-		}
-	}
-	taken := make(map[*desired.Node]int)
-	for _, port := range w.Ports {
-		for _, target := range port.Endpoints {
-			// A probe from another node would count as a request, and keep a service from scaling to zero.
-			p := byAddr[target.Addr4.Addr()]
-			if p == nil || p.published != "" || port.Protocol != unix.IPPROTO_TCP || p.node != nil && (port.OnDemand != "" || taken[p.node] == peerEndpoints) {
-				continue
-			}
-			if p.to, p.published = target.Addr4, desired.KeyOf(port).String(); p.node != nil {
-				taken[p.node], list = taken[p.node]+1, append(list, p)
-			}
-		}
-	}
-	for _, before := range old {
-		if p := byAddr[before.to.Addr()]; p != nil && p.to == before.to && p.task == before.task {
-			p.answered, p.failed = before.answered, before.failed
-		}
-	}
-	return list
 }
 
 // sendSYN returns nil if an IPv4 address responds to a SYN. No socket has the source port, so the kernel resets the

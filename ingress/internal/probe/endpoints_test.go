@@ -1,7 +1,6 @@
 package probe
 
 import (
-	"errors"
 	"net/netip"
 	"os"
 	"testing"
@@ -12,39 +11,27 @@ import (
 )
 
 func TestEndpoints(t *testing.T) {
-	local, remote := netip.MustParseAddrPort("10.0.0.1:80"), netip.MustParseAddrPort("10.0.0.2:80")
-	at := func(a netip.AddrPort) []desired.Attachment {
-		return []desired.Attachment{{Addrs: []netip.Addr{a.Addr()}}}
-	}
-	w := desired.Want{
-		Tasks: []desired.Task{{ID: "t", Attachments: at(local)}}, Nodes: []desired.Node{{ID: "peer", Attachments: at(remote)}},
-		Ports: []desired.Port{{Protocol: unix.IPPROTO_TCP, Published: 8080, Endpoints: []desired.Endpoint{{Addr4: local}, {Addr4: remote}}}},
-	}
+	served := []desired.Listener{{Protocol: unix.IPPROTO_TCP, Port: 80}}
 	for name, tt := range map[string]struct {
-		to            netip.AddrPort
-		err           error
-		isDown, found bool
-		peer          string
+		ports    []desired.Listener
+		answered int
+		err      error
+		found    bool
 	}{
-		"a local task":       {to: local, err: os.ErrDeadlineExceeded, found: true},
-		"a remote task":      {to: remote, err: os.ErrDeadlineExceeded, found: true, peer: "peer"},
-		"a closed tunnel":    {to: remote, err: os.ErrDeadlineExceeded, isDown: true},
-		"a network policy":   {to: remote, err: unix.EHOSTUNREACH},
-		"an output firewall": {to: local, err: unix.EPERM},
+		"a served port":               {served, 0, os.ErrDeadlineExceeded, true},
+		"the host's firewall":         {served, 0, unix.EPERM, false},
+		"the task's firewall":         {nil, 1, os.ErrDeadlineExceeded, false},
+		"a task that used to respond": {nil, 2, os.ErrDeadlineExceeded, true},
 	} {
 		var e Endpoints
-		round := func(failure error) error {
-			return e.check(new(w), func(string) bool { return tt.isDown }, func(to netip.AddrPort) error {
-				if to == tt.to {
-					return failure
-				}
-				return nil
-			})
+		tasks := []desired.Task{{ID: "t", Ports: tt.ports, Attachments: []desired.Attachment{{Addrs: []netip.Addr{netip.MustParseAddr("10.0.0.1")}}}}}
+		round := func(result error) error { return e.check(tasks, func(netip.AddrPort) error { return result }) }
+		for range tt.answered {
+			_ = round(nil)
 		}
 		for i := 1; i <= failedRounds; i++ {
-			f, found := errors.AsType[*Finding](round(tt.err))
-			if found != (tt.found && i == failedRounds) || found && f.NodeID != tt.peer {
-				t.Errorf("%s: round %d: %+v", name, i, f)
+			if err := round(tt.err); (err != nil) != (tt.found && i == failedRounds) {
+				t.Errorf("%s: round %d: %v", name, i, err)
 			}
 		}
 		if err := round(nil); err != nil {

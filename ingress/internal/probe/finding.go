@@ -25,8 +25,6 @@ const (
 	PeerUnreachable
 	// NotListening is a task that listens on a published port, but on localhost or in the wrong address family.
 	NotListening
-	// TaskSilent is a local task that does not respond to connection attempts.
-	TaskSilent
 	// PacketLoss is heavy loss on one path, or on all paths of this node.
 	PacketLoss
 )

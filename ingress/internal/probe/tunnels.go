@@ -48,7 +48,7 @@ func (p Prober) AnyTunnel(ctx context.Context) ([]Finding, error) {
 var ErrNoTunnel = fmt.Errorf("the data plane has no tunnel to these nodes yet: %w", errdefs.ErrUnavailable)
 
 func (p Prober) ping(ctx context.Context, paths []tunnel.Path) (working, silent []tunnel.Path, err error) {
-	answered, err := tunnel.Ping(ctx, p.Netns, p.Want, paths)
+	answered, err := tunnel.Ping(ctx, p.Netns, p.Want, paths, make([]int, len(paths)))
 	for i, ok := range answered {
 		if ok {
 			working = append(working, paths[i])

@@ -29,7 +29,7 @@ type loss struct {
 	heavy    int // consecutive bursts
 }
 
-// Suspects returns the paths whose loss must be measured. attempts is the result of [PingCounting] for probed. Only a
+// Suspects returns the paths whose loss must be measured. attempts is the result of [Ping] for probed. Only a
 // varying number is suspicious, because a firewall or a long path delays every probe alike.
 func (t *Tracker) Suspects(probed []Path, attempts []int) (suspects []Path) {
 	for i, p := range probed {

@@ -58,13 +58,8 @@ func (o Overlays) Attempts(w *desired.Want, p Path, size int) []echo.Request {
 	return []echo.Request{ping, reflected, ping, reflected}
 }
 
-// Ping reports for each path whether it carries small packets. It takes 2 s if one does not.
-func Ping(ctx context.Context, netns string, w *desired.Want, paths []Path) ([]bool, error) {
-	return PingCounting(ctx, netns, w, paths, make([]int, len(paths)))
-}
-
-// PingCounting is like [Ping], and stores the number of attempts for each path.
-func PingCounting(ctx context.Context, netns string, w *desired.Want, paths []Path, attempts []int) (got []bool, err error) {
+// Ping reports for each path whether it carries small packets. It counts the attempts, and takes 2 s if one does not.
+func Ping(ctx context.Context, netns string, w *desired.Want, paths []Path, attempts []int) (got []bool, err error) {
 	unused, hasUnused := unusedAddr(w)
 	err = In(netns, paths, func(o Overlays) error {
 		probes := make([][]echo.Request, len(paths))

@@ -20,8 +20,6 @@ import (
 const (
 	// startWindow is how long a failed start counts. The scheduler avoids the node for as long.
 	startWindow = 5 * time.Minute
-	// stallLimit is how long a task may be prepared without reporting progress.
-	stallLimit = 45 * time.Second
 	// minEarlyExits is the number of early exits that count as much as a task that never started.
 	minEarlyExits = 3
 )
@@ -43,31 +41,17 @@ func StartFindings(st *state.State, now time.Time) (found []*clusterpb.Finding) 
 // failedStarts describes the services that fail only on a node. It ignores the failures from before the node became
 // ready, which had another cause.
 func failedStarts(st *state.State, n *clusterpb.Node, now time.Time) (text string, services int) {
-	if !lifecycle.Well(n) {
-		return "", 0
-	}
 	failed := make(map[string][]*clusterpb.Task)
-	var lastStart time.Time
 	for t := range st.TasksOn(n.GetId()) {
-		if at := t.GetRunningAt().AsTime(); at.After(lastStart) {
-			lastStart = at
-		}
-		if f := failedStart(t, now); f != nil && reportedAt(f).After(n.GetStatus().GetSince().AsTime()) {
+		if f := failedStart(t, now); f != nil && lifecycle.Well(n) && reportedAt(f).After(n.GetStatus().GetSince().AsTime()) {
 			failed[t.GetServiceId()] = append(failed[t.GetServiceId()], f)
 		}
 	}
 	var lines []string
 	for _, id := range slices.Sorted(maps.Keys(failed)) {
 		last := slices.MinFunc(failed[id], lifecycle.NewestFirst)
-		evidence := slot.Cause(last)
-		if last.GetStatus().GetState() == lifecycle.Preparing {
-			if lastStart.After(reportedAt(last)) {
-				continue // the task is waiting for its turn
-			}
-			evidence = "its preparation hangs"
-		}
 		if startsOnlyElsewhere(st, failed[id], last, now) {
-			lines = append(lines, fmt.Sprintf("%s (%s)", last.GetServiceName(), evidence))
+			lines = append(lines, fmt.Sprintf("%s (%s)", last.GetServiceName(), slot.Cause(last)))
 		}
 	}
 	return "tasks fail to start on this node but start on others, for an unknown reason: " + list(lines), len(lines)
@@ -79,9 +63,6 @@ func reportedAt(t *clusterpb.Task) time.Time {
 
 // failedStart returns t or its last failure in place if that is a recent failure to start, and otherwise nil.
 func failedStart(t *clusterpb.Task, now time.Time) *clusterpb.Task {
-	if s := t.GetStatus(); s.GetState() == lifecycle.Preparing && s.GetMessage()+s.GetErr() == "" && lifecycle.Wanted(t) && now.Sub(reportedAt(t)) >= stallLimit {
-		return t
-	}
 	f := probation.Failure(t, now)
 	if f == nil || t.GetRun() > 0 || lifecycle.Asked(t) || lifetime(f) >= probation.Min || now.Sub(reportedAt(f)) >= startWindow {
 		return nil

@@ -23,7 +23,6 @@ func TestStartFindings(t *testing.T) {
 	}{
 		"exits only here":      {func(s *scene) { elsewhere(s); crash(s) }, 1},
 		"rejected only here":   {func(s *scene) { s.place(&clusterpb.TaskStatus{State: lifecycle.Rejected, Err: "no"}); elsewhere(s) }, 1},
-		"hangs only here":      {func(s *scene) { s.place(&clusterpb.TaskStatus{State: lifecycle.Preparing}); elsewhere(s) }, 1},
 		"runs nowhere":         {crash, 0},
 		"a dependency came up": {func(s *scene) { crash(s); s.Now = s.Now.Add(time.Second); elsewhere(s) }, 0},
 		"runs here again":      {func(s *scene) { elsewhere(s); crash(s); s.Now = s.Now.Add(time.Second); s.run(0) }, 0},

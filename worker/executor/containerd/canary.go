@@ -60,9 +60,7 @@ func (c *Canary) Trouble(context.Context) error {
 
 // Run runs the tests until ctx is done. They are suspended while isExplained reports that the cause is known.
 func (c *Canary) Run(ctx context.Context, x *Executor, isExplained func() bool) {
-	if x.cfg.Init != "" {
-		c.run(ctx, func() error { return testStart(ctx, x) }, isExplained)
-	}
+	c.run(ctx, func() error { return testStart(ctx, x) }, func() bool { return x.cfg.Init == "" || isExplained() })
 }
 
 func (c *Canary) run(ctx context.Context, test func() error, isExplained func() bool) {
@@ -108,18 +106,10 @@ func testStart(ctx context.Context, x *Executor) error {
 	}()
 	limited, cancel := context.WithTimeoutCause(ctx, canaryTimeout, errCanaryHung)
 	defer cancel()
-	err := x.deleteContainer(limited, canaryID)
-	if err == nil {
-		err = x.snapshot(limited, canaryID, "", nil)
+	// The steps run in this order. After an error, the later ones fail or are undone.
+	err := cmp.Or(x.deleteContainer(limited, canaryID), x.snapshot(limited, canaryID, "", nil), createPause(limited, x, canaryID, &clusterpb.Task{}))
+	if _, errRun := x.run(limited, canaryID); cmp.Or(err, errRun) != nil {
+		return cmp.Or(context.Cause(limited), shortenError(toErrdefs(cmp.Or(err, errRun))))
 	}
-	if err == nil {
-		err = createPause(limited, x, canaryID, &clusterpb.Task{})
-	}
-	if err == nil {
-		_, err = x.run(limited, canaryID)
-	}
-	if err == nil {
-		return nil
-	}
-	return cmp.Or(context.Cause(limited), shortenError(toErrdefs(err)))
+	return nil
 }

@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/muster/muster/internal/finding"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	whypb "github.com/muster/muster/proto/why/v1"
 	"github.com/muster/muster/worker/trouble"
 )
@@ -19,24 +20,15 @@ func (r *runtime) symptomChecks() []trouble.Check {
 	return []trouble.Check{
 		{Name: "container runtime", Look: r.canary.Trouble, Cause: whypb.Cause_CAUSE_STARTS_FAILING},
 		scan(warning("default route", watchDefaultRoutes(netlink.RouteGet), whypb.Cause_CAUSE_DEFAULT_ROUTE_LOST)),
-		r.symptom("name servers", r.checkLookups, whypb.Cause_CAUSE_LOOKUP_FAILED),
+		warning("name servers", r.checkLookups, whypb.Cause_CAUSE_LOOKUP_FAILED),
 	}
 }
 
-// symptom returns a warning that is omitted while another check reports its cause.
-func (r *runtime) symptom(name string, look func(context.Context) error, cause whypb.Cause) trouble.Check {
-	return warning(name, func(ctx context.Context) error {
-		if err := look(ctx); err != nil && !r.isExplained(cause) {
-			return err
-		}
-		return nil
-	}, cause)
-}
-
-func (r *runtime) isExplained(symptom whypb.Cause) bool {
+// explainsStarts reports whether a check has found a reason why containers cannot start.
+func (r *runtime) explainsStarts() bool {
 	return slices.ContainsFunc(r.troubles.Failures(), func(failure trouble.Failure) bool {
 		f := failure.Finding()
-		return f.GetPeerId() == "" && f.GetSeverity() == finding.SeverityError && slices.Contains(finding.KindOf(f).Explains, symptom)
+		return f.GetSeverity() == finding.SeverityError && slices.Contains(finding.KindOf(f).Explains, whypb.Cause_CAUSE_STARTS_FAILING)
 	})
 }
 
@@ -53,25 +45,17 @@ func (r *runtime) checkLookups(context.Context) error {
 // watchDefaultRoutes returns a check for each address family in which the host has lost its route to other networks. It
 // looks up documentation addresses, which follows routing rules too, and sends nothing.
 func watchDefaultRoutes(lookUp func(net.IP) ([]netlink.Route, error)) func(context.Context) error {
-	families := []struct {
-		to   net.IP
-		lost finding.Error
-	}{
-		{net.ParseIP("198.51.100.1"), finding.Error{Key: "IPv4", Severity: finding.SeverityError}},
-		{net.ParseIP("2001:db8:ffff::1"), finding.Error{Key: "IPv6", Severity: finding.SeverityWarning}},
-	}
+	targets, existed := map[string]string{"IPv4": "198.51.100.1", "IPv6": "2001:db8:ffff::1"}, make(map[string]bool)
+	severities := map[string]clusterpb.Finding_Severity{"IPv4": finding.SeverityError, "IPv6": finding.SeverityWarning}
 	return func(context.Context) error {
 		var errs []error
-		for i := range families {
-			f := &families[i]
-			routes, err := lookUp(f.to)
-			if len(routes) > 0 {
-				f.lost.Text = "the host has lost its " + f.lost.Key + " default route"
-			}
+		for _, family := range []string{"IPv4", "IPv6"} {
+			_, err := lookUp(net.ParseIP(targets[family]))
+			existed[family] = existed[family] || err == nil
 			// The last two are the errors of routes of the types blackhole and prohibit.
 			errno, _ := errors.AsType[unix.Errno](err)
-			if f.lost.Text != "" && slices.Contains([]unix.Errno{unix.ENETUNREACH, unix.EHOSTUNREACH, unix.EINVAL, unix.EACCES}, errno) {
-				errs = append(errs, new(f.lost))
+			if existed[family] && slices.Contains([]unix.Errno{unix.ENETUNREACH, unix.EHOSTUNREACH, unix.EINVAL, unix.EACCES}, errno) {
+				errs = append(errs, &finding.Error{Key: family, Severity: severities[family], Text: "the host has lost its " + family + " default route"})
 			}
 		}
 		return errors.Join(errs...)
@@ -83,5 +67,3 @@ func (p *routeProxy) check(ctx context.Context) error {
 	_, _ = p.Responses(context.WithoutCancel(ctx), "") // Trouble reports a proxy that is needed and not running
 	return p.Trouble(ctx)
 }
-
-func (r *runtime) explainsStarts() bool { return r.isExplained(whypb.Cause_CAUSE_STARTS_FAILING) }

@@ -34,18 +34,15 @@ const (
 
 // Endpoints detects local tasks that do not respond to connection attempts. The zero value is ready to use.
 type Endpoints struct {
-	known map[endpoint]*results
+	known map[netip.AddrPort]*results
 	round int
 }
 
-// endpoint is a TCP port of a task.
-type endpoint struct {
-	task string
-	to   netip.AddrPort
-}
-
 // results has the round of an endpoint's last probe, the number of its responses, and its consecutive failures.
-type results struct{ round, answered, failed int }
+type results struct {
+	task                    string
+	round, answered, failed int
+}
 
 // Check runs one round, and returns a [Finding] if some tasks keep failing. Calls must not overlap.
 func (e *Endpoints) Check(ctx context.Context, netns string, tasks []desired.Task) error {
@@ -54,27 +51,28 @@ func (e *Endpoints) Check(ctx context.Context, netns string, tasks []desired.Tas
 
 func (e *Endpoints) check(tasks []desired.Task, send func(netip.AddrPort) error) error {
 	old := e.known
-	e.known, e.round = make(map[endpoint]*results), e.round+1
+	e.known, e.round = make(map[netip.AddrPort]*results), e.round+1
 	for _, t := range tasks {
 		ports := slices.Concat(t.Ports, []desired.Listener{{Protocol: unix.IPPROTO_TCP, Port: discardPort}})
 		port := ports[slices.IndexFunc(ports, func(l desired.Listener) bool { return l.Protocol == unix.IPPROTO_TCP })].Port
 		if addrs := desired.TaskAddrs(t); len(addrs) > 0 && addrs[0].Is4() {
-			p := endpoint{t.ID, netip.AddrPortFrom(addrs[0], port)}
+			p := netip.AddrPortFrom(addrs[0], port)
 			e.known[p] = cmp.Or(old[p], &results{})
+			e.known[p].task = t.ID
 		}
 	}
 	var probing sync.WaitGroup
-	for i, p := range slices.SortedFunc(maps.Keys(e.known), func(a, b endpoint) int { return e.known[a].round - e.known[b].round }) {
+	for i, p := range slices.SortedFunc(maps.Keys(e.known), func(a, b netip.AddrPort) int { return e.known[a].round - e.known[b].round }) {
 		if r := e.known[p]; i < endpointBatch || r.failed > 0 {
 			r.round = e.round
-			probing.Go(func() { r.record(send(p.to), p.to.Port() != discardPort) })
+			probing.Go(func() { r.record(send(p), p.Port() != discardPort) })
 		}
 	}
 	probing.Wait()
 	var failing []string
 	for p, r := range e.known {
 		if r.failed >= failedRounds {
-			failing = append(failing, fmt.Sprintf("%s (%s)", p.task, p.to.Addr()))
+			failing = append(failing, fmt.Sprintf("%s (%s)", r.task, p.Addr()))
 		}
 	}
 	if slices.Sort(failing); len(failing) == 0 {

@@ -1,7 +1,6 @@
 package judge
 
 import (
-	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -43,7 +42,7 @@ func StartFindings(st *state.State, now time.Time) (found []*clusterpb.Finding) 
 func failedStarts(st *state.State, n *clusterpb.Node, now time.Time) (text string, services int) {
 	failed := make(map[string][]*clusterpb.Task)
 	for t := range st.TasksOn(n.GetId()) {
-		if f := failedStart(t, now); f != nil && lifecycle.Well(n) && reportedAt(f).After(n.GetStatus().GetSince().AsTime()) {
+		if f := failedStart(t, now); f != nil && lifecycle.Well(n) && slot.EndedAt(f).After(n.GetStatus().GetSince().AsTime()) {
 			failed[t.GetServiceId()] = append(failed[t.GetServiceId()], f)
 		}
 	}
@@ -57,14 +56,10 @@ func failedStarts(st *state.State, n *clusterpb.Node, now time.Time) (text strin
 	return "tasks fail to start on this node but start on others, for an unknown reason: " + list(lines), len(lines)
 }
 
-func reportedAt(t *clusterpb.Task) time.Time {
-	return cmp.Or(t.GetStatus().GetAppliedAt(), t.GetCreatedAt()).AsTime()
-}
-
 // failedStart returns t or its last failure in place if that is a recent failure to start, and otherwise nil.
 func failedStart(t *clusterpb.Task, now time.Time) *clusterpb.Task {
 	f := probation.Failure(t, now)
-	if f == nil || t.GetRun() > 0 || lifecycle.Asked(t) || lifetime(f) >= probation.Min || now.Sub(reportedAt(f)) >= startWindow {
+	if f == nil || t.GetRun() > 0 || lifecycle.Asked(t) || lifetime(f) >= probation.Min || now.Sub(slot.EndedAt(f)) >= startWindow {
 		return nil
 	}
 	return f
@@ -79,13 +74,13 @@ func startsOnlyElsewhere(st *state.State, failed []*clusterpb.Task, last *cluste
 	for t := range st.TasksOf(last.GetServiceId()) {
 		runs, at := lifecycle.Serving(t) && lifecycle.Uptime(t, now) >= probation.Min, t.GetRunningAt().AsTime()
 		switch isHere := t.GetNodeId() == last.GetNodeId(); {
-		case isHere && runs && at.After(reportedAt(last)):
+		case isHere && runs && at.After(slot.EndedAt(last)):
 			return false
 		case isHere, t.GetSpecVersion() != last.GetSpecVersion():
 		case failedStart(t, now) != nil:
 			return false
 		case runs:
-			during, before = during || at.After(first.Add(-probation.Min)), before || at.Before(reportedAt(last))
+			during, before = during || at.After(first.Add(-probation.Min)), before || at.Before(slot.EndedAt(last))
 		}
 	}
 	exits := max(len(failed), int(pod.Restarts(last.GetStatus()))+1)

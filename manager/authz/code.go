@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"google.golang.org/protobuf/proto"
 
@@ -13,8 +14,10 @@ import (
 	"github.com/muster/muster/manager/internal/claims"
 	"github.com/muster/muster/proto/access"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/constraint"
 	"github.com/muster/muster/proto/lifecycle"
 	"github.com/muster/muster/proto/network"
+	"github.com/muster/muster/proto/stack"
 	"github.com/muster/muster/proto/volume"
 	"github.com/muster/muster/raftstore/state"
 )
@@ -37,7 +40,26 @@ func (s *Scope) checkCode(o access.Object, was, next *clusterpb.TaskSpec) error 
 			return checkEach(c.GetFiles(), func(f *clusterpb.FileReference) error { return s.file(access.UseFile, f.GetKind(), f.GetName()) })
 		}),
 		checkEach(claims.Volumes(o.Name, next), func(v *clusterpb.VolumeSpec) error { return s.checkMount(v, contains(claims.Volumes(o.Name, was), v)) }),
+		s.checkAntiAffinities(o, was, next),
 	)
+}
+
+// checkAntiAffinities checks that the user may update each service that a new required anti-affinity names, because the
+// rule also keeps that service off nodes. A service that does not exist yet is judged by its name.
+func (s *Scope) checkAntiAffinities(o access.Object, was, next *clusterpb.TaskSpec) error {
+	kept := constraint.RequiredAffinities(was.GetPlacement().GetAffinities())
+	return checkEach(constraint.RequiredAffinities(next.GetPlacement().GetAffinities()), func(a constraint.Affinity) error {
+		if !a.Not || slices.Contains(kept, a) {
+			return nil
+		}
+		other := access.Object{Kind: o.Kind, Name: a.Service()}
+		if svc, ok := s.st.ServiceByName(other.Name); ok {
+			other = serviceObject(svc)
+		} else if strings.HasPrefix(other.Name, o.Labels[stack.Label]+"_") {
+			other.Labels = o.Labels
+		}
+		return s.check(access.UpdateService, other)
+	})
 }
 
 // checkFallback rejects a rollout whose automatic rollback would restore privileges to the service. The

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/cli/internal/sshcontext"
 	"github.com/muster/muster/client/contexts"
 	"github.com/muster/muster/client/endpoint"
 	"github.com/muster/muster/convert/flags"
@@ -132,13 +133,18 @@ func refresh(ctx context.Context, env *command.Env, c *contexts.Context, parts c
 	if !parts.ca && !parts.hosts {
 		return nil
 	}
-	if !c.IsTCP() {
-		return command.Misusef("context %s points to %s: only a context with tcp:// hosts can be refreshed", c.Name, c.Hosts[0])
+	if !c.IsTCP() && (parts.ca || c.Hosts[0].Scheme != endpoint.SSH) {
+		return command.Misusef("context %s points to %s: only a context with tcp:// hosts can be refreshed, or the endpoints of one with ssh:// hosts", c.Name, c.Hosts[0])
 	}
 	conn, err := command.Connect(ctx, env, *c)
 	if err != nil {
 		return err
 	}
 	defer conn.Close()
-	return parts.fetch(ctx, conn, c)
+	if c.IsTCP() {
+		return parts.fetch(ctx, conn, c)
+	}
+	c.Managers = nil
+	_, err = sshcontext.Refresh(ctx, conn, c)
+	return err
 }

@@ -37,6 +37,8 @@ type Context struct {
 	// Cluster, if set, is the cluster ID that managers must have. The root CA alone does not identify a cluster,
 	// because clusters may share a root CA.
 	Cluster string `json:"cluster,omitempty"`
+	// Managers has the cluster's control addresses as of the last refresh of the ssh hosts. It only detects a change.
+	Managers []string `json:"managers,omitempty"`
 	Credential
 }
 

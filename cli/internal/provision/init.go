@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/cli/internal/sshcontext"
 	"github.com/muster/muster/client/contexts"
 	"github.com/muster/muster/client/endpoint"
 	"github.com/muster/muster/internal/lazyregexp"
@@ -76,7 +77,7 @@ func contextRefersTo(store contexts.Store, name string, t sshconn.Target) (bool,
 	if err != nil {
 		return false, err
 	}
-	if indexOfHost(c.Hosts, t) != 0 {
+	if sshcontext.Index(c, t) != 0 {
 		return false, fmt.Errorf("context %q already refers to %s: choose another name with --context-name", name, c.Hosts[0])
 	}
 	return true, nil

@@ -14,6 +14,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/cli/internal/sshcontext"
 	"github.com/muster/muster/client"
 	"github.com/muster/muster/client/endpoint"
 	"github.com/muster/muster/internal/finding"
@@ -151,12 +152,12 @@ func (p *provisioner) membersAsHosts(ctx context.Context, nodes []*clusterpb.Nod
 	return hosts, nil
 }
 
-// accountOf returns the account in a node's label, or else the given user at the node's advertised address.
+// accountOf parses [sshcontext.Account].
 func accountOf(n *clusterpb.Node, user string) (sshconn.Target, error) {
 	if d := n.GetDescription(); d.GetHostname() == "" && d.GetControlAddr() == "" {
 		return sshconn.Target{Host: lifecycle.NodeName(n)}, fmt.Errorf(`the node has never connected: if its join was interrupted, run "muster node rm %s"`, n.GetId())
 	}
-	addr := cmp.Or(n.GetSpec().GetLabels()[label], sshconn.Target{User: user, Host: call.Host(n.GetDescription().GetControlAddr())}.Account())
+	addr := sshcontext.Account(n, user)
 	t, ok := sshconn.ParseLabel(addr)
 	if !ok {
 		return sshconn.Target{Host: lifecycle.NodeName(n)}, fmt.Errorf("%.100q is not an SSH account: set the node label %s=USER/HOST", addr, label)

@@ -3,6 +3,7 @@ package integration_test
 import (
 	"context"
 	"net/netip"
+	"sync"
 	"testing"
 	"time"
 
@@ -32,6 +33,37 @@ func TestReplicasAreSpreadAfterAColdStart(t *testing.T) {
 		}
 		c.Eventually("a task on each of three nodes", func() bool { return nodesOfReplicas(c, "web") == 3 })
 	})
+}
+
+// The hosts are managers, stop at the same moment, and boot at different speeds.
+func TestReplicasAreSpreadAfterAllHostsStopTogether(t *testing.T) {
+	for name, stop := range map[string]func(*cluster.Cluster, *cluster.Node){
+		"shutdown":  func(_ *cluster.Cluster, n *cluster.Node) { _ = n.ShutDown(30 * time.Second) },
+		"power cut": (*cluster.Cluster).PowerOff,
+	} {
+		t.Run(name, func(t *testing.T) {
+			cluster.Run(t, cluster.Config{Managers: 3}, func(_ context.Context, c *cluster.Cluster) {
+				operator{c}.awaitSessions(time.Minute, "m1", "m2", "m3")
+				c.CreateService("web", 3)
+				c.Eventually("three tasks", func() bool { return nodesOfReplicas(c, "web") == 3 })
+				var stopping sync.WaitGroup
+				for _, n := range c.Nodes {
+					stopping.Go(func() { stop(c, n) })
+				}
+				stopping.Wait()
+				time.Sleep(5 * time.Minute)
+				for _, name := range []string{"m2", "m3", "m1"} {
+					c.Restart(c.Nodes[name])
+					time.Sleep(15 * time.Second)
+				}
+				c.Eventually("a task on each node", func() bool { return nodesOfReplicas(c, "web") == 3 })
+
+				dead := c.Others(c.Leader())[0]
+				c.PowerOff(dead)
+				c.Within(5*time.Second, "the replacement", func() bool { return nodesOfReplicas(c, "web") == 2 && len(c.Serving("web")) == 3 })
+			})
+		})
+	}
 }
 
 func TestReplicasOnOneNodeAreReportedOrRebalanced(t *testing.T) {

@@ -152,7 +152,7 @@ workload/extension:
       preemption_budget: 0
       drain_timeout: 0s
       restart_policy: {max_delay: 1m, in_place: true}
-      placement: {tolerations: [gpu], affinities: ["service==db,weight=3"]}
+      placement: {tolerations: [gpu], affinities: ["service==db,weight=3", "service!=app,required,topology=node.labels.zone"]}
   services: {db: {image: db}}
 workload/routes:
   app:

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/muster/muster/internal/kube/kubename"
+	"github.com/muster/muster/internal/task/spreading"
 	"github.com/muster/muster/internal/volume/hostdata"
 	"github.com/muster/muster/proto/format"
 )
@@ -64,6 +65,16 @@ func TestWorkloadAllowsSplitData(t *testing.T) {
 		c.expect("PATCH "+statefulSets+"/db", `{"metadata":{"annotations":{"muster.kubernetes.io/allow-split":"true"}}}`, 200)
 		if got := c.daemon.services["default_db_sts"].GetSpec().GetLabels(); got[hostdata.AllowSplitLabel] != "true" {
 			c.t.Errorf("the labels are %v", got)
+		}
+	})
+}
+
+func TestWorkloadRequestsRebalancing(t *testing.T) {
+	run(t, func(c apiClient) {
+		c.create(statefulSets, statefulSet(""))
+		c.expect("PATCH "+statefulSets+"/db", `{"metadata":{"annotations":{"muster.kubernetes.io/rebalance":"auto"}}}`, 200)
+		if got := c.daemon.services["default_db_sts"].GetSpec(); spreading.Of(got) != spreading.Auto {
+			c.t.Errorf("the labels are %v", got.GetLabels())
 		}
 	})
 }

@@ -155,7 +155,7 @@ func (r *runtime) describe(ctx context.Context, given describe.Given) (*clusterp
 	if err != nil {
 		return nil, err
 	}
-	d.ReservedMemoryBytes = r.hostWatch.MemoryReserve
+	d.ReservedMemoryBytes = max(0, r.cfg.MemoryReserve) // not the default, so that an upgrade leaves no task pending
 	d.ComparesVolumes = volumes.Local{Store: r.volumes}.ComparesVolumes()
 	return d, nil
 }

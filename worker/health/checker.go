@@ -17,6 +17,7 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 
+	"github.com/muster/muster/internal/host/diskspace"
 	"github.com/muster/muster/internal/volume/freeze"
 	"github.com/muster/muster/internal/wait"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -86,8 +87,8 @@ func (c *Checker) Run(ctx context.Context, t *Tracker, changed func(*Tracker)) {
 	}
 }
 
-// runOnce performs one check within its timeout. ok is false if the runtime was unavailable, because a runtime outage
-// does not reflect the task's health. Nor does a failure during a freeze, or the time to start a command.
+// runOnce performs one check within its timeout. ok is false if the runtime was unavailable or its directory was full,
+// because that does not reflect the task's health. Nor does a failure during a freeze, or the time to start a command.
 func (c *Checker) runOnce(ctx context.Context) (r Result, ok bool) {
 	timeout := c.Check.GetTimeout().AsDuration()
 	frozen := freeze.Stopwatch(c.Freezes, c.TaskID)
@@ -98,7 +99,7 @@ func (c *Checker) runOnce(ctx context.Context) (r Result, ok bool) {
 	code, output, err := c.perform(ctx)
 	r.End = time.Now()
 	switch {
-	case errdefs.IsUnavailable(err):
+	case errdefs.IsUnavailable(err), errors.Is(err, diskspace.ErrRunDirFull):
 		return r, false
 	case err == nil && code == 0:
 		// The check passed, even if its background processes keep running past the timeout.

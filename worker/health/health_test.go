@@ -16,6 +16,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"google.golang.org/protobuf/types/known/durationpb"
 
+	"github.com/muster/muster/internal/host/diskspace"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
@@ -171,7 +172,8 @@ func TestCheckerWaitsForTheRuntime(t *testing.T) {
 			Check: check(time.Second, time.Second, 0, time.Second, 1),
 			Exec: func(context.Context, string, []string) (int32, string, error) {
 				if n++; n < 10 {
-					return 0, "", fmt.Errorf("containerd restarts: %w", errdefs.ErrUnavailable)
+					outages := []error{errdefs.ErrUnavailable, diskspace.ErrRunDirFull}
+					return 0, "", fmt.Errorf("start process: %w", outages[n%len(outages)])
 				}
 				return 1, "sick", nil
 			},

@@ -14,7 +14,7 @@ var hostKinds = []Kind{ //nolint:gochecknoglobals // a constant table
 		freeSpace,
 		findUsage,
 	}},
-	{Cause: whypb.Cause_CAUSE_RUN_DIRECTORY_PRESSURE, Title: "run directory pressure", Severity: SeverityWarning, Explains: starved, Remedies: []string{
+	{Cause: whypb.Cause_CAUSE_RUN_DIRECTORY_PRESSURE, Title: "run directory pressure", Severity: SeverityError, Explains: starved, Remedies: []string{
 		"On {node}, delete files from that file system (du -x /run), or enlarge it: mount -o remount,size=SIZE,nr_inodes=N /run",
 	}},
 	{Cause: whypb.Cause_CAUSE_MEMORY_PRESSURE, Title: "memory pressure", Severity: SeverityWarning, Explains: starved, Remedies: []string{

@@ -3,10 +3,12 @@ package containerd
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/containerd/containerd/v2/core/containers"
@@ -83,6 +85,9 @@ func (x *Executor) Prepare(ctx context.Context, r executor.Request, progress fun
 			return err
 		}
 		err = x.create(ctx, r, node, img, mounts)
+	}
+	if errors.Is(err, syscall.ENOSPC) {
+		return markFullRunDir(x, err)
 	}
 	return err
 }

@@ -10,14 +10,16 @@ import (
 	"github.com/muster/muster/internal/host/diskspace"
 )
 
-// startError shortens the error of a process that did not start. It adds that the run directory is full, because runc
-// cannot write its own error then.
-func startError(x *Executor, err error) error {
+// startError shortens the error of a process that did not start. runc cannot write its own error to a full directory.
+func startError(x *Executor, err error) error { return markFullRunDir(x, shortenError(err)) }
+
+// markFullRunDir adds to an error that the run directory is full, if it is.
+func markFullRunDir(x *Executor, err error) error {
 	u := diskspace.MeasureRunDir(x.cfg.RunDir, x.cfg.StateDir)
 	if u.Size > 0 && u.Available <= diskspace.RunFloor || u.Inodes > 0 && u.FreeInodes <= diskspace.RunInodeFloor {
-		return fmt.Errorf("%w (%s): %w", diskspace.ErrRunDirFull, x.cfg.RunDir, shortenError(err))
+		return fmt.Errorf("%w (%s): %w", diskspace.ErrRunDirFull, x.cfg.RunDir, err)
 	}
-	return shortenError(err)
+	return err
 }
 
 // trimRuntimeLog empties runc's log of a container once it fills a page. runc appends to it for each failed exec, and

@@ -32,11 +32,14 @@ func newHostWatch(r *runtime) *hostwatch.Watch {
 // tuneHost keeps the containers' common memory limit current until ctx is done. It raises nf_conntrack_max only once,
 // so that an administrator's later change remains.
 func tuneHost(ctx context.Context, r *runtime) error {
-	for w, raised, running := r.hostWatch, false, true; running; running = wait.Sleep(ctx, hostwatch.Period) {
+	w, raised, failed := r.hostWatch, false, false
+	for running := true; running; running = wait.Sleep(ctx, hostwatch.Period) {
 		raised = raised || w.RaiseConntrackMax()
-		if err := cgroup.NewTree(w.CgroupDir, w.Parent).Reserve(ctx, w.MemoryReserve, w.ProcDir); err != nil {
+		err := cgroup.NewTree(w.CgroupDir, w.Parent).Reserve(ctx, w.MemoryReserve, w.ProcDir)
+		if err != nil && !failed {
 			r.log.WarnContext(ctx, "cannot limit the memory of all containers", "err", err)
 		}
+		failed = err != nil
 	}
 	return nil
 }

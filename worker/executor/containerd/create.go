@@ -57,7 +57,8 @@ func createProcess(ctx context.Context, x *Executor, req *tasks.CreateTaskReques
 	if err := cgroupTreeOf(x, id).Propagate(ctx, id); err != nil {
 		x.cfg.Log.WarnContext(ctx, "the container's weights and memory reservation may have no effect", "container", id, "err", err)
 	}
-	_ = cgroupTreeOf(x, id).Reserve(ctx, x.cfg.MemoryReserve, "/proc") // the daemon repeats this periodically, and logs an error
+	// The daemon repeats this periodically for the same parent, and logs an error.
+	_ = cgroup.NewTree(x.host.cgroups, cgroup.Parent(x.cfg.CgroupParent)).Reserve(ctx, x.cfg.MemoryReserve, "/proc")
 	return nil
 }
 

@@ -16,6 +16,7 @@ import (
 	"github.com/containerd/ttrpc"
 	"github.com/containerd/typeurl/v2"
 
+	"github.com/muster/muster/internal/host/cgroup"
 	"github.com/muster/muster/worker/executor"
 )
 
@@ -117,7 +118,11 @@ func (s *Standalone) WatchOOM(ctx context.Context, each func(id string)) error {
 			if err := typeurl.UnmarshalTo(envelope.Event, &oom); err != nil {
 				return fmt.Errorf("decode an event: %w", err)
 			}
-			each(oom.GetContainerID())
+			// With cgroup v1, the parent's limit sends an event to every container. Wait reports the one that is killed.
+			id := oom.GetContainerID()
+			if s.x.host.Unified || !cgroup.KilledByNode(s.x.host.cgroups, currentParent(s.x, id).Outer(id)) {
+				each(id)
+			}
 		}
 	}
 }

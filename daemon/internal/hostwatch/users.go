@@ -68,15 +68,19 @@ func (w *Watch) socketCounter() func(procfs.Proc) int64 {
 	}
 }
 
-// inotifyScan is the use of inotify instances (index 0) and watches (index 1). The kernel has no counter for them.
+// inotifyUse is a number of inotify instances (index 0) and watches (index 1). The kernel has no counter for them.
+type inotifyUse [2]int64
+
+// inotifyScan is the result of reading the descriptors of processes.
 type inotifyScan struct {
-	at           time.Time
-	limits, used [2]int64 // of the user who has the most
-	denied       [2]bool  // to the daemon's user
-	byPID        map[int][2]int64
+	at, fullAt   time.Time
+	limits, most inotifyUse // most is the use of the user who has the most
+	denied       [2]bool    // to the daemon's user
+	byPID        map[int]inotifyUse
 }
 
-// inotifyGauges scans all processes rarely, unless a limit or a denial has changed, or a finding has to end.
+// inotifyGauges scans at every second measurement. It rarely scans the processes of the daemon's own user, whose
+// exhaustion a probe detects, unless a limit or a denial has changed, or a finding has to end.
 func (w *Watch) inotifyGauges() (list []gauge) {
 	fd, err := unix.InotifyInit1(unix.IN_CLOEXEC)
 	if err == nil {
@@ -84,40 +88,56 @@ func (w *Watch) inotifyGauges() (list []gauge) {
 		_ = unix.Close(fd)
 	}
 	s, denied := &w.inotify, [2]bool{errors.Is(err, unix.EMFILE), errors.Is(err, unix.ENOSPC)}
-	limits := [2]int64{w.sysctl("fs/inotify/max_user_instances"), w.sysctl("fs/inotify/max_user_watches")}
-	reported := w.alarms["fs.inotify.max_user_instances"].level+w.alarms["fs.inotify.max_user_watches"].level != ample
-	if age := time.Since(s.at); limits != s.limits || denied != s.denied || age >= scanPeriod || reported && age >= 2*Period {
-		*s = inotifyScan{at: time.Now(), limits: limits, denied: denied, byPID: make(map[int][2]int64)}
+	limits := inotifyUse{w.sysctl("fs/inotify/max_user_instances"), w.sysctl("fs/inotify/max_user_watches")}
+	if changed := limits != s.limits || denied != s.denied; changed || time.Since(s.at) > Period*3/2 {
+		reported := w.alarms["fs.inotify.max_user_instances"].level+w.alarms["fs.inotify.max_user_watches"].level != ample
+		s.at, s.limits, s.denied = time.Now(), limits, denied
+		if changed || reported || time.Since(s.fullAt) >= scanPeriod {
+			s.fullAt, s.byPID = s.at, nil
+		}
 		w.scanInotify(s)
 	}
 	for i, name := range []string{"instances", "watches"} {
 		if denied[i] {
-			s.used[i] = limits[i]
+			s.most[i] = limits[i]
 		}
-		list = append(list, table(whypb.Cause_CAUSE_INOTIFY_PRESSURE, "inotify "+name, "fs.inotify.max_user_"+name, s.used[i], limits[i],
+		list = append(list, table(whypb.Cause_CAUSE_INOTIFY_PRESSURE, "inotify "+name, "fs.inotify.max_user_"+name, s.most[i], limits[i],
 			func(p procfs.Proc) int64 { return s.byPID[p.PID][i] }))
 	}
 	return list
 }
 
+// scanInotify keeps the previous results for the processes of the daemon's user.
 func (w *Watch) scanInotify(s *inotifyScan) {
-	byUID := make(map[uint64][2]int64)
+	previous, byUID, self := s.byPID, make(map[uint32]inotifyUse), uint32(os.Geteuid())
+	s.byPID, s.most = make(map[int]inotifyUse), inotifyUse{}
 	all, _ := w.Proc.AllProcs() // without them, only a denial is reported
 	for _, p := range all {
-		fds, _ := p.FileDescriptors() // a process that has exited has none
-		for _, fd := range fds {
-			if target, _ := os.Readlink(fmt.Sprint(w.ProcDir, "/", p.PID, "/fd/", fd)); target != "anon_inode:inotify" {
-				continue
-			}
-			stat, _ := p.Stat()
-			if order, _, errno := unix.Syscall6(unix.SYS_KCMP, uintptr(stat.PPID), uintptr(p.PID), 0, fd, fd, 0); errno == 0 && order == 0 {
-				continue // shared with the parent
-			}
-			status, _ := p.NewStatus()
-			info, _ := os.ReadFile(fmt.Sprint(w.ProcDir, "/", p.PID, "/fdinfo/", fd))
-			watches, own, user := int64(bytes.Count(info, []byte("\ninotify wd:"))), s.byPID[p.PID], byUID[status.UIDs[1]]
-			s.byPID[p.PID], byUID[status.UIDs[1]] = [2]int64{own[0] + 1, own[1] + watches}, [2]int64{user[0] + 1, user[1] + watches}
-			s.used = [2]int64{max(s.used[0], user[0]+1), max(s.used[1], user[1]+watches)}
+		var dir unix.Stat_t // its owner is the effective user
+		if unix.Stat(fmt.Sprint(w.ProcDir, "/", p.PID), &dir) != nil {
+			continue
 		}
+		use, known := previous[p.PID]
+		if !known || dir.Uid != self {
+			use = w.inotifyOf(p)
+		}
+		sum := inotifyUse{byUID[dir.Uid][0] + use[0], byUID[dir.Uid][1] + use[1]}
+		s.byPID[p.PID], byUID[dir.Uid], s.most = use, sum, inotifyUse{max(s.most[0], sum[0]), max(s.most[1], sum[1])}
 	}
+}
+
+func (w *Watch) inotifyOf(p procfs.Proc) (use inotifyUse) {
+	fds, _ := p.FileDescriptors() // a process that has exited has none
+	for _, fd := range fds {
+		if target, _ := os.Readlink(fmt.Sprint(w.ProcDir, "/", p.PID, "/fd/", fd)); target != "anon_inode:inotify" {
+			continue
+		}
+		stat, _ := p.Stat()
+		if order, _, errno := unix.Syscall6(unix.SYS_KCMP, uintptr(stat.PPID), uintptr(p.PID), 0, fd, fd, 0); errno == 0 && order == 0 {
+			continue // shared with the parent
+		}
+		info, _ := os.ReadFile(fmt.Sprint(w.ProcDir, "/", p.PID, "/fdinfo/", fd))
+		use = inotifyUse{use[0] + 1, use[1] + int64(bytes.Count(info, []byte("\ninotify wd:")))}
+	}
+	return use
 }

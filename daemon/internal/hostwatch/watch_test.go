@@ -53,7 +53,7 @@ func newFakeHost(t *testing.T) fakeHost {
 		"proc/sys/kernel/pid_max": "32768\n", "proc/sys/kernel/threads-max": "70000\n", "proc/sys/fs/file-nr": "2595\t0\t9223372036854775807\n",
 		conntrackCount: "10\n", conntrackMax: "8192\n", "cgroup/muster/pids.max": "max\n",
 		"proc/sys/fs/inotify/max_user_instances": "128\n", "proc/sys/fs/inotify/max_user_watches": "10\n",
-		taskPID + "/cgroup": "0::/muster/web\n", taskPID + "/comm": "nginx\n", taskPID + "/stat": stat(1), taskPID + "/status": "Uid:\t33\t33\t33\t33\n",
+		taskPID + "/cgroup": "0::/muster/web\n", taskPID + "/comm": "nginx\n", taskPID + "/stat": stat(1),
 		hostPID + "/cgroup": "0::/system.slice/x.service\n", hostPID + "/comm": "java\n", hostPID + "/stat": stat(1),
 	})
 	h.link("proc/self/ns/net", "net:[1]")
@@ -146,16 +146,33 @@ func TestLevelsEndAtAMargin(t *testing.T) {
 	}
 }
 
-func TestInotifyIsScannedRarely(t *testing.T) {
+func TestInotifyOfTheOwnUserIsScannedRarely(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := newFakeHost(t)
 		h.expect("")
 		h.link(taskPID+"/fd/3", "anon_inode:inotify")
 		h.write(files{taskPID + "/fdinfo/3": "pos:\t0\n" + strings.Repeat("inotify wd:1 ino:2\n", 9)})
+		time.Sleep(2 * Period)
 		h.expect("")
 		time.Sleep(scanPeriod)
 		h.expect("WARNING inotify-pressure: running out of inotify watches (fs.inotify.max_user_watches is 10); the largest user is container web")
 		h.write(files{"proc/sys/fs/inotify/max_user_watches": "1000\n"})
+		h.expect("")
+	})
+}
+
+func TestInotifyOfAnotherUserIsReportedWithinAMinute(t *testing.T) {
+	needs.Root(t, "to change the owner of a directory")
+	synctest.Test(t, func(t *testing.T) {
+		h := newFakeHost(t)
+		h.must(os.Chown(filepath.Join(h.root, taskPID), 33, 33))
+		h.expect("")
+		h.link(taskPID+"/fd/3", "anon_inode:inotify")
+		h.write(files{taskPID + "/fdinfo/3": "pos:\t0\n" + strings.Repeat("inotify wd:1 ino:2\n", 10)})
+		time.Sleep(2 * Period)
+		h.expect("ERROR inotify-pressure: out of inotify watches (fs.inotify.max_user_watches is 10); the largest user is container web")
+		h.write(files{taskPID + "/fdinfo/3": "pos:\t0\n"})
+		time.Sleep(2 * Period)
 		h.expect("")
 	})
 }

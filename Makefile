@@ -254,6 +254,7 @@ IN_GUEST := go test -vet=off -count=1 -timeout 90m -v ./integration/nodes/vm
 .PHONY: test-vm test-vm-short
 test-vm: export MUSTER_LONG := 1
 test-vm: test-vm-short ## Install the .deb in an emulated Debian guest, and test it with systemd, ufw, firewalld and a second node. Needs root.
+	$(IN_GUEST) -run TestDebianResources
 
 test-vm-short: setup-vm build $(PACKERS) $(TOOLS)/nfpm ## Run the part of "test-vm" that needs only the guest and ufw.
 	$(IN_GUEST) -run TestDebianHost

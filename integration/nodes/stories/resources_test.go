@@ -32,13 +32,25 @@ func TestHostResources(t *testing.T) {
 		{"log of runc", `
 			for i in $(seq 40); do fails 'not found' muster exec app missing; done
 			test "$(cat $RUN/containerd/state/*/*/*/log.json | wc -c)" -lt 4096`},
+		{"default reserve", `
+			all=$(awk '/MemTotal/ { print $2 - 1024 }' /proc/meminfo)
+			timeout 60 muster service create -q --name large --reserve-memory ${all}k --update-monitor 0s --stop-grace-period 1s busybox sleep 1d
+			muster service rm large`},
 		{"run directory", `
+			muster service create -q --name checked --health-cmd true --health-interval 1s --health-retries 1 --update-monitor 0s busybox sleep 1d
+			task=$(running checked '{{.ID}}')
 			cat /dev/zero >$RUN/big || true
+			muster service create -d --name late --restart-condition none busybox sleep 1d
+			eventually prints '*run directory is full*' muster service ps --no-trunc late
+			eventually prints '*du -x /run*' sh -c 'muster service why late 2>&1 | tr -s " \n" " "'
+			sleep 3 # for several health checks
 			fails 'the run directory is full' muster exec app true
 			fails 'out of space' muster node doctor
 			rm $RUN/big
 			eventually muster node doctor
-			muster exec app true`},
+			muster exec app true
+			prints "$task" running checked '{{.ID}}'
+			muster service rm checked late`},
 		{"process IDs", `
 			max=$(ls /sys/fs/cgroup$CGROUP/pids.max /sys/fs/cgroup/pids$CGROUP/pids.max 2>/dev/null || true)
 			echo 100 >$max

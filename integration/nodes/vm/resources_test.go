@@ -12,12 +12,26 @@ import (
 func TestDebianResources(t *testing.T) {
 	needs.Long(t)
 	s := start(t, platform{"bookworm", "amd64", "bin"})
-	s.follow(t, []step{
-		{"install", s.installWithSmallConntrackTable, false},
-		{"conntrack", s.fillConntrackTable, false},
+	s.follow(t, []step{{"install", s.installWithSmallConntrackTable, false}})
+	if t.Failed() {
+		return
+	}
+	for _, independent := range []step{
 		{"run directory", s.fillRunDirectory, false},
-		{"memory", s.leakMemory, false},
-	})
+		{"memory leak", s.leakMemory, false},
+		{"little memory", s.fillMemory, false},
+		{"conntrack", s.fillConntrackTable, false},
+	} {
+		s.follow(t, []step{independent})
+	}
+}
+
+// repair runs a script that ends a shortage, even after a failure. The findings must end too.
+func (s *scenario) repair(script string) {
+	s.t.Helper()
+	s.must(script)
+	s.awaitHealthy()
+	s.muster("exec bystander true")
 }
 
 func (s *scenario) installWithSmallConntrackTable() {
@@ -45,15 +59,15 @@ func (s *scenario) awaitFinding(texts ...string) {
 
 func (s *scenario) fillConntrackTable() {
 	s.await("[ $(sysctl -n net.netfilter.nf_conntrack_max) -gt 200000 ]", "")
+	defer s.repair("sysctl -w net.netfilter.nf_conntrack_max=100000")
 	// The table gets only to 90%, so that the test's own connections still work.
 	s.must(`sysctl -w net.netfilter.nf_conntrack_udp_timeout=3600 net.netfilter.nf_conntrack_max=1000
 		port=20000; while [ $(</proc/sys/net/netfilter/nf_conntrack_count) -lt 900 -a $port -lt 22000 ]; do echo >/dev/udp/127.0.0.1/$((port++)); done`)
 	s.awaitFinding("out of connection tracking entries")
-	s.must("sysctl -w net.netfilter.nf_conntrack_max=100000")
-	s.awaitHealthy()
 }
 
 func (s *scenario) fillRunDirectory() {
+	defer s.repair("rm /run/big")
 	s.must("fallocate -l $(($(df -B1 --output=avail /run | tail -1) - 4000000)) /run/big")
 	s.awaitFinding("running out of space for /run/muster")
 	s.must("cat /dev/zero >>/run/big || true")
@@ -61,23 +75,27 @@ func (s *scenario) fillRunDirectory() {
 		s.t.Errorf("exec: %v, want the full run directory", err)
 	}
 	s.awaitFinding("host: out of space for /run/muster")
-	s.must("rm /run/big")
-	s.awaitHealthy()
-	s.muster("exec bystander true")
 }
 
-// leakMemory runs a task whose limit is above the host's memory. The limit of the slice, not the host, must stop it.
+// fillMemory leaves less memory than the threshold of the warning. A file takes most of it, because that is faster.
+func (s *scenario) fillMemory() {
+	defer s.repair("rm -f /dev/shm/big; muster service rm hog")
+	s.must("muster service create -d --name hog --stop-grace-period 1s busybox:latest sh -c 'dd if=/dev/zero bs=600M | sleep 1d'")
+	s.await("[ $(ps -C dd -o rss=) -gt 610000 ]", "")
+	s.must(`mount -o remount,size=2G /dev/shm; fallocate -l $(awk '/MemAvailable/ { print $2 - 140000 }' /proc/meminfo)K /dev/shm/big`)
+	s.awaitFinding("out of memory; the largest user is task", "of hog")
+}
+
+// leakMemory runs a task that has no limit. The limit of the slice, not the host, must stop it.
 func (s *scenario) leakMemory() {
 	const pids = "pgrep -x containerd; systemctl show --value -p MainPID muster"
 	before := s.must(pids)
-	s.muster("service create -d --name leak --restart-condition none --limit-memory 8G busybox:latest tail /dev/zero")
-	s.eventually("the OOM kill", "true", func() (string, error) {
+	defer s.repair("muster service rm leak")
+	s.muster("service create -d --name leak --restart-condition none busybox:latest dd if=/dev/zero of=/dev/null bs=1900M")
+	s.eventually("the OOM kill", "exit status 137: OOM killed (the node ran out of memory)", func() (string, error) {
 		out, err := s.try("service ps --no-trunc --format {{.Error}} leak")
-		return fmt.Sprint(strings.Contains(out, "the node ran out of memory")), err
+		return strings.Trim(out, `"`), err
 	})
 	s.expect("dmesg | grep -o 'constraint=[A-Z_]*' | sort -u", "constraint=CONSTRAINT_MEMCG")
 	s.expect(pids, before)
-	s.muster("exec bystander true")
-	s.muster("service rm leak")
-	s.awaitHealthy()
 }

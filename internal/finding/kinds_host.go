@@ -3,7 +3,7 @@ package finding
 import whypb "github.com/muster/muster/proto/why/v1"
 
 // starved are the effects of a host on which processes cannot start or run.
-var starved = []whypb.Cause{whypb.Cause_CAUSE_CONTAINERD_HUNG} //nolint:gochecknoglobals // a constant table
+var starved = []whypb.Cause{whypb.Cause_CAUSE_CONTAINERD_HUNG, whypb.Cause_CAUSE_STARTS_FAILING} //nolint:gochecknoglobals // a constant table
 
 // hostKinds are the other faults of a node that still runs tasks.
 var hostKinds = []Kind{ //nolint:gochecknoglobals // a constant table

@@ -103,6 +103,20 @@ func (g *gossiper) view() map[string]string {
 	return liveness
 }
 
+// isIsolated reports whether gossip runs, but does not reach most peers. Indirect pings bypass any smaller blockage.
+func (g *gossiper) isIsolated() bool {
+	view := g.view()
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	absent := 0
+	for _, p := range g.peers {
+		if l := view[p.GetId()]; p.GetGossipAddr() != "" && l != gossip.Alive.String() && l != gossip.Left.String() {
+			absent++
+		}
+	}
+	return len(view) > 0 && 2*absent > len(g.seeds)
+}
+
 // probe reports the nodes whose gossip port does not respond.
 func (g *gossiper) probe() (findings []*whypb.Finding) {
 	g.mu.Lock()

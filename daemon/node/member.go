@@ -240,7 +240,7 @@ func (m *member) run(ctx context.Context) error {
 	g.Go(func() error { return m.machine.Run(gctx) })
 	g.Go(func() error { return m.node.cfg.Troubles.Attach(gctx, m.machine.Troubles, memberChecks(m)) })
 	g.Go(func() error { return m.machine.Plane.Run(gctx) })
-	g.Go(func() error { return diagnosisServer(m).RepeatProbes(gctx) })
+	g.Go(func() error { return diagnosisServer(m).RepeatProbes(gctx, passiveEvidence(m)) })
 	if m.node.cfg.KeepStats {
 		g.Go(func() error { return m.stats.Run(gctx) })
 	}

@@ -128,6 +128,18 @@ func diagnosisServer(m *member) *examine.Server {
 	return s
 }
 
+// passiveEvidence returns a function that reports whether the data plane has repaired drift since the previous call,
+// or gossip has been isolated at both calls. One call is not enough, because a new peer takes a moment to appear.
+func passiveEvidence(m *member) func() bool {
+	var repairs uint64
+	var isolated bool
+	return func() bool {
+		oldRepairs, wasIsolated := repairs, isolated
+		repairs, isolated = m.machine.Plane.Repairs(), m.gossip.isIsolated()
+		return repairs > oldRepairs || isolated && wasIsolated
+	}
+}
+
 // programServer returns the server for this node's side of an upgrade.
 func programServer(m *member) *program.Server {
 	return &program.Server{Version: m.node.cfg.Version, Installed: m.node.cfg.Installed, Format: func() uint32 {

@@ -15,8 +15,12 @@ import (
 
 const followUpPeriod = 10 * time.Second
 
+// maxFollowed limits the reported failures, which would otherwise grow with the number of peers.
+const maxFollowed = 8
+
 // FollowUp holds the results of the probes of drift, the resolver and gossip, which cost too much to run all the time.
-// Once a diagnosis has seen one fail, [Server.RepeatProbes] repeats them until they pass. The zero value is ready to use.
+// Once a diagnosis or passive evidence suggests a failure, [Server.RepeatProbes] repeats them until they pass. The zero
+// value is ready to use.
 type FollowUp struct {
 	due   atomic.Bool
 	found atomic.Pointer[[]*whypb.Finding]
@@ -33,14 +37,15 @@ func (u *FollowUp) Look(context.Context) error {
 	return errors.Join(errs...)
 }
 
-// RepeatProbes serves s.FollowUp until ctx is done.
-func (s *Server) RepeatProbes(ctx context.Context) error {
+// RepeatProbes serves s.FollowUp until ctx is done. In each period, it calls suspect for the passive evidence.
+func (s *Server) RepeatProbes(ctx context.Context, suspect func() bool) error {
 	isSame := func(a, b *whypb.Finding) bool { return a.GetCause() == b.GetCause() && a.GetPeerId() == b.GetPeerId() }
 	for u := s.FollowUp; wait.Sleep(ctx, followUpPeriod); {
 		var found []*whypb.Finding
-		if u.due.Load() {
+		if suspect() || u.due.Load() {
 			differences, _ := persistentDifferences(ctx, s.Plane.Diff) // another check reports a failed data plane
 			found = slices.DeleteFunc(slices.Concat(driftOf(differences), s.lookups(ctx), s.Gossip()), s.isExplained)
+			found = found[:min(len(found), maxFollowed)]
 			u.due.Store(len(found) > 0)
 		}
 		if old := u.found.Load(); old == nil || !slices.EqualFunc(*old, found, isSame) { // each new text is a raft write

@@ -47,7 +47,7 @@ func TestFailedProbeIsListedUntilItPasses(t *testing.T) {
 		w := trouble.New(slog.New(slog.DiscardHandler), trouble.Check{Look: u.Look, Warning: true, Before: trouble.Doctor})
 		s := &Server{Plane: n, Names: faultyNames{n}, Gossip: n.gossip, FollowUp: u, Failures: w.Failures, Recheck: w.Recheck}
 		go func() { _ = w.Run(t.Context()) }()
-		go func() { _ = s.RepeatProbes(t.Context()) }()
+		go func() { _ = s.RepeatProbes(t.Context(), func() bool { return false }) }()
 		for _, cause := range []whypb.Cause{whypb.Cause_CAUSE_MESH_DRIFT, whypb.Cause_CAUSE_LOOKUP_FAILED, whypb.Cause_CAUSE_GOSSIP_BLOCKED} {
 			n.cause.Store(int32(cause))
 			for range 2 { // the second diagnosis has the finding twice, and must pair them
@@ -63,6 +63,22 @@ func TestFailedProbeIsListedUntilItPasses(t *testing.T) {
 			time.Sleep(2 * followUpPeriod)
 			if got := w.Failures(); len(got) != 0 {
 				t.Errorf("%s: after the repair, listed %v", cause, got)
+			}
+		}
+	})
+}
+
+func TestPassiveEvidenceStartsTheProbes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n, u, suspect := new(faultyNode), new(FollowUp), new(atomic.Bool)
+		s := &Server{Plane: n, Gossip: n.gossip, FollowUp: u, Failures: new(trouble.Watch).Failures}
+		go func() { _ = s.RepeatProbes(t.Context(), suspect.Load) }()
+		n.cause.Store(int32(whypb.Cause_CAUSE_MESH_DRIFT))
+		for _, want := range []bool{false, true} {
+			suspect.Store(want)
+			time.Sleep(2 * followUpPeriod)
+			if err := u.Look(t.Context()); (err != nil) != want {
+				t.Errorf("with evidence %t, listed %v", want, err)
 			}
 		}
 	})

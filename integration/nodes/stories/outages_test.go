@@ -48,6 +48,14 @@ func gossipBlocked(t *testing.T, c *fleet.Fleet) {
 			return nil
 		})
 	}
+	awaitFindings := func(want string) {
+		c.Eventually("the findings of gossip", 2*fleet.Converge, func() error {
+			if got := first.MustMuster("findings", "--format", `{{if eq .Code "gossip-blocked"}}{{.Subject}}{{end}}`); strings.TrimSpace(got) != want {
+				return fmt.Errorf("gossip is blocked on %q, want %q", got, want)
+			}
+			return nil
+		})
+	}
 	await("alive")
 	before := fleet.IDs(c.Running(first, "web"))
 	const rule = "meta l4proto { tcp, udp } th dport 7946 drop"
@@ -56,8 +64,10 @@ func gossipBlocked(t *testing.T, c *fleet.Fleet) {
 	if err := respondsEverywhere(c, c.Nodes, 8111, len(c.Nodes)); err != nil {
 		t.Error(err)
 	}
+	awaitFindings(blocked.Name)
 	nft("delete table inet blocked")
 	await("alive")
+	awaitFindings("")
 	if after := fleet.IDs(c.Running(first, "web")); !slices.Equal(before, after) {
 		t.Errorf("tasks changed from %v to %v", before, after)
 	}

@@ -60,11 +60,11 @@ func (w *Watcher) Poll(ctx context.Context) Snapshot {
 		if surveyed[finding.ID(f)] != nil && !l.survey.started.After(f.GetStartedAt().AsTime()) {
 			continue // one survey may have met an election or a stalled host
 		}
-		if !hasLasted(f, time.Now()) || l.mayBeRecovering(f) || l.mayBeOutage(f) {
+		if !hasLasted(f, time.Now()) || mayBeRecovering(l.state, f, l.at) || l.mayBeOutage(f) {
 			continue
 		}
 		confirmed = append(confirmed, f)
-		for _, end := range l.nodesOf(f) {
+		for _, end := range nodesOf(l.state, f) {
 			w.instances[end.GetId()] = end.GetStatus().GetInstance()
 		}
 	}
@@ -100,10 +100,10 @@ func (l list) hasBrokenService(f *clusterpb.Finding) bool {
 
 // mayBeRecovering reports whether f is a broken path that predates the recent return of one of its ends. The other end
 // needs several probes to notice the return.
-func (l list) mayBeRecovering(f *clusterpb.Finding) bool {
-	return f.GetKey() == finding.KeyPaths && slices.ContainsFunc(l.nodesOf(f), func(n *clusterpb.Node) bool {
+func mayBeRecovering(st *state.State, f *clusterpb.Finding, now time.Time) bool {
+	return f.GetKey() == finding.KeyPaths && slices.ContainsFunc(nodesOf(st, f), func(n *clusterpb.Node) bool {
 		since := n.GetStatus().GetSince().AsTime()
-		return f.GetStartedAt().AsTime().Before(since) && time.Since(since) < warmUp
+		return f.GetStartedAt().AsTime().Before(since) && now.Sub(since).Abs() < warmUp
 	})
 }
 
@@ -115,7 +115,7 @@ func (l list) mayBeOutage(f *clusterpb.Finding) bool {
 }
 
 func (w *Watcher) isUnknown(l list, f *clusterpb.Finding) bool {
-	for _, n := range l.nodesOf(f) {
+	for _, n := range nodesOf(l.state, f) {
 		restarted := n.GetStatus().GetInstance() != w.instances[n.GetId()] && time.Since(n.GetStatus().GetSince().AsTime()) < warmUp
 		if !lifecycle.Well(n) || n.GetDescription().GetStopping() || restarted && f.GetKey() != finding.KeyDown {
 			return true
@@ -125,9 +125,9 @@ func (w *Watcher) isUnknown(l list, f *clusterpb.Finding) bool {
 }
 
 // nodesOf returns the subject and the peer of a finding, as far as they are nodes of the cluster.
-func (l list) nodesOf(f *clusterpb.Finding) (nodes []*clusterpb.Node) {
+func nodesOf(st *state.State, f *clusterpb.Finding) (nodes []*clusterpb.Node) {
 	for _, id := range []string{f.GetSubject().GetId(), f.GetPeerId()} {
-		if n, ok := l.state.Node(id); ok {
+		if n, ok := st.Node(id); ok {
 			nodes = append(nodes, n)
 		}
 	}

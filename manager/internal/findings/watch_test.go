@@ -128,12 +128,18 @@ func TestPathToAReturningNodeGetsTimeToRecover(t *testing.T) {
 		t.Helper()
 		s.observe("w", clusterpb.NodeStatus_STATE_DISCONNECTED, "")
 		s.Apply(state.ObserveNode(&raftpb.ObserveNode{Id: "m", Description: &clusterpb.NodeDescription{Findings: []*clusterpb.Finding{
-			{Code: "tunnel-closed", Subject: judge.NodeSubject(s.State, "m"), PeerId: "w", StartedAt: timestamppb.Now()},
+			{Code: "tunnel-closed", Severity: finding.SeverityError, Subject: judge.NodeSubject(s.State, "m"), PeerId: "w", StartedAt: timestamppb.Now()},
 		}}}))
 		s.expect(t, time.Minute, "")
 		s.observe("w", ready, "second")
 		s.expect(t, time.Second, "")
+		if got := s.watcher.server.Quick(t.Context()); len(got) != 1 || got[0].GetSeverity() != finding.SeverityWarning {
+			t.Errorf("listed %v, want a warning", got)
+		}
 		path := s.expect(t, warmUp, "tunnel-closed").Findings[0]
+		if path.GetSeverity() != finding.SeverityError {
+			t.Errorf("got %v, want an error", path)
+		}
 		s.observe("w", ready, "second")
 		if !s.expect(t, time.Second, "").Unknown(path) {
 			t.Error("a new session has ended the finding")

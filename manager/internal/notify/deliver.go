@@ -121,7 +121,7 @@ func retryDelay(r *clusterpb.Receiver, retryAfter time.Duration) time.Duration {
 // heartbeatDelay returns the delay between a failure and the next heartbeat. Retries under a rate limit would use up the
 // quota as fast as it is replenished.
 func heartbeatDelay(r *clusterpb.Receiver, retryAfter time.Duration, err error) time.Duration {
-	if errors.Is(err, statusError(http.StatusTooManyRequests)) {
+	if errors.Is(err, statusError(http.StatusTooManyRequests)) || errors.Is(err, errQuota) {
 		retryAfter = max(retryAfter, receiver.Heartbeat(r.GetSpec(), r.GetUrl()).AsDuration())
 	}
 	return retryDelay(r, retryAfter)

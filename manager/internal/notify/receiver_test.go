@@ -1,6 +1,8 @@
 package notify
 
 import (
+	"errors"
+	"fmt"
 	"io"
 	"net/http"
 	"strconv"
@@ -89,5 +91,28 @@ func TestEscalationPassesTheLimitOfOpenFindings(t *testing.T) {
 	got := plan(r, damper{"7": failing, "new": failing}, func(*clusterpb.Finding) bool { return true }, time.Now())
 	if len(got) != 1 || got[0].GetFindingId() != "7" {
 		t.Errorf("planned %v, want only the escalation", got)
+	}
+}
+
+func TestHeartbeatsStopAtHalfOfAnNtfyQuota(t *testing.T) {
+	const quota = 6
+	used := 0
+	n := &Notifier{cfg: Config{Store: storetest.New(t)}, transport: transportFunc(func(r *http.Request) (*http.Response, error) {
+		body := ""
+		if r.Method == http.MethodPost {
+			used++
+		} else if r.URL.Path == "/v1/account" {
+			body = fmt.Sprintf(`{"stats":{"messages":%d,"messages_remaining":%d}}`, used, quota-used)
+		}
+		return &http.Response{StatusCode: http.StatusOK, Body: io.NopCloser(strings.NewReader(body))}, nil
+	})}
+	r := &clusterpb.Receiver{Spec: &clusterpb.ReceiverSpec{Format: clusterpb.ReceiverSpec_FORMAT_NTFY}, Url: "http://ntfy.test/topic"}
+	for i := range quota {
+		if _, err := n.send(t.Context(), r, message{kind: kindHeartbeat}); errors.Is(err, errQuota) != (i >= quota/2) {
+			t.Errorf("heartbeat %d: %v", i, err)
+		}
+	}
+	if _, err := n.send(t.Context(), r, message{kind: kindTest}); err != nil || used != quota/2+1 {
+		t.Errorf("%d messages, %v", used, err)
 	}
 }

@@ -30,6 +30,9 @@ func (n *Notifier) send(ctx context.Context, r *clusterpb.Receiver, m message) (
 	}
 	ctx, cancel := context.WithTimeout(ctx, sendTimeout)
 	defer cancel()
+	if m.kind == kindHeartbeat && n.isQuotaLow(ctx, r) {
+		return 0, errQuota
+	}
 	request, err := http.NewRequestWithContext(ctx, http.MethodPost, r.GetUrl(), bytes.NewReader(body))
 	if err != nil {
 		return 0, redact(err)
@@ -38,9 +41,7 @@ func (n *Notifier) send(ctx context.Context, r *clusterpb.Receiver, m message) (
 		request.URL.Path = strings.TrimSuffix(request.URL.Path, "/slack")
 	}
 	request.Header = header
-	request.Header.Set("User-Agent", "muster")
-	client := http.Client{Transport: n.transport, CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
-	response, err := client.Do(request)
+	response, err := n.do(request)
 	if err != nil {
 		return 0, redact(err)
 	}
@@ -49,6 +50,12 @@ func (n *Notifier) send(ctx context.Context, r *clusterpb.Receiver, m message) (
 		return 0, nil
 	}
 	return retryafter.Of(response.Header), statusError(response.StatusCode)
+}
+
+func (n *Notifier) do(request *http.Request) (*http.Response, error) {
+	request.Header.Set("User-Agent", "muster")
+	client := http.Client{Transport: n.transport, CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
+	return client.Do(request)
 }
 
 // statusError is the HTTP status with which a receiver has rejected a message.

@@ -77,7 +77,7 @@ func writeHealth(w io.Writer, r healthreport.Report) error {
 			fmt.Fprintf(w, "  [%s] %s\n", command.Printable(p.Code), command.Printable(p.Remedy))
 		}
 	}
-	if r.Healthy && healthreport.HasErrors(r) {
+	if r.Healthy && r.HasErrors {
 		fmt.Fprintln(w, "The managers and the data path work, but the errors above need attention.")
 	} else if r.Healthy {
 		fmt.Fprintln(w, "The cluster is healthy.")

@@ -19,6 +19,8 @@ type Report struct {
 	Voters, Quorum, FailureTolerance uint32
 	Managers                         []Manager
 	Problems                         []Problem
+	// HasErrors is set if anything is broken. That may be a service or a worker of a cluster that is Healthy.
+	HasErrors bool
 }
 
 // Manager is the state of one manager.
@@ -65,14 +67,10 @@ func Of(h *quorumpb.GetHealthResponse) Report {
 		if p.GetWarning() && f.GetSeverity() != finding.SeverityError {
 			one.Severity = "warning"
 		}
+		report.HasErrors = report.HasErrors || one.Severity == "error"
 		report.Problems = append(report.Problems, one)
 	}
 	return report
-}
-
-// HasErrors reports whether something is broken. That may be a service or a worker of a healthy cluster.
-func HasErrors(r Report) bool {
-	return slices.ContainsFunc(r.Problems, func(p Problem) bool { return p.Severity == "error" })
 }
 
 // HasQuorum reports whether the managers can commit writes.

@@ -144,7 +144,7 @@ func loadHealth(ctx context.Context, r *ui.Request, s *ui.Subject) (any, error) 
 		s.Status = ui.Status{Text: "no quorum", Tone: ui.Bad}
 	case !v.Healthy:
 		s.Status = ui.Status{Text: "unhealthy", Tone: ui.Bad}
-	case healthreport.HasErrors(c.report):
+	case c.report.HasErrors:
 		s.Status = ui.Status{Text: "working, with errors", Tone: ui.Bad}
 	case len(v.Findings) > 0:
 		s.Status = ui.Status{Text: "healthy, with warnings", Tone: ui.Warn}

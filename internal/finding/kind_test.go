@@ -25,3 +25,17 @@ func TestKindsAreDeclaredOnceAndExplainNoCycle(t *testing.T) {
 		}
 	}
 }
+
+func TestExhaustedResourcesExplainTheirSymptoms(t *testing.T) {
+	for resource, symptoms := range map[string][]string{
+		"run-directory-pressure": {"starts-failing"}, "memory-pressure": {"starts-failing"},
+		"pid-pressure": {"starts-failing"}, "open-file-pressure": {"starts-failing"},
+		"conntrack-pressure": {"connections-failing", "lookup-failed", "packet-loss"},
+	} {
+		for _, symptom := range symptoms {
+			if !slices.Contains(Explain(CauseOf(resource)).Explains, CauseOf(symptom)) {
+				t.Errorf("%s does not explain %s", resource, symptom)
+			}
+		}
+	}
+}

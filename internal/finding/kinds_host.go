@@ -5,6 +5,11 @@ import whypb "github.com/muster/muster/proto/why/v1"
 // starved are the effects of a host on which processes cannot start or run.
 var starved = []whypb.Cause{whypb.Cause_CAUSE_CONTAINERD_HUNG, whypb.Cause_CAUSE_STARTS_FAILING} //nolint:gochecknoglobals // a constant table
 
+// droppedFlows are the effects of a host that drops the first packet of each connection.
+var droppedFlows = []whypb.Cause{ //nolint:gochecknoglobals // a constant table
+	whypb.Cause_CAUSE_CONNECTIONS_FAILING, whypb.Cause_CAUSE_LOOKUP_FAILED, whypb.Cause_CAUSE_PACKET_LOSS,
+}
+
 // hostKinds are the other faults of a node that still runs tasks.
 var hostKinds = []Kind{ //nolint:gochecknoglobals // a constant table
 	{Cause: whypb.Cause_CAUSE_CLOCK_SKEW, Title: "clock skew", Severity: SeverityError, Remedies: []string{
@@ -20,7 +25,7 @@ var hostKinds = []Kind{ //nolint:gochecknoglobals // a constant table
 	{Cause: whypb.Cause_CAUSE_MEMORY_PRESSURE, Title: "memory pressure", Severity: SeverityWarning, Explains: starved, Remedies: []string{
 		"Limit or stop the largest users of memory on {node} (muster stats; muster service update --limit-memory SIZE SERVICE), or add memory.",
 	}},
-	{Cause: whypb.Cause_CAUSE_CONNTRACK_PRESSURE, Title: "conntrack pressure", Severity: SeverityWarning, Explains: []whypb.Cause{whypb.Cause_CAUSE_CONNECTIONS_FAILING}, Remedies: []string{
+	{Cause: whypb.Cause_CAUSE_CONNTRACK_PRESSURE, Title: "conntrack pressure", Severity: SeverityWarning, Explains: droppedFlows, Remedies: []string{
 		"On {node}, raise the limit (sysctl -w net.netfilter.nf_conntrack_max=N), and keep it in /etc/sysctl.d. Or make clients reuse connections.",
 	}},
 	{Cause: whypb.Cause_CAUSE_PID_PRESSURE, Title: "PID pressure", Severity: SeverityWarning, Explains: starved, Remedies: []string{

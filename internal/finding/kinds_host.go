@@ -43,12 +43,18 @@ var hostKinds = []Kind{ //nolint:gochecknoglobals // a constant table
 	{Cause: whypb.Cause_CAUSE_SUBNET_OVERLAP, Title: "subnet overlap", Severity: SeverityWarning, Incidental: true, Remedies: []string{
 		"On {node}, remove or narrow the overlapping address or route, or recreate the network with another --subnet.",
 	}},
-	{Cause: whypb.Cause_CAUSE_VOLUME_LEASE_EXPIRED, Title: "volume lease expired", Severity: SeverityError, Remedies: []string{
+	{Cause: whypb.Cause_CAUSE_VOLUME_LEASE_EXPIRED, Title: "volume lease expired", Severity: SeverityError, Explains: []whypb.Cause{whypb.Cause_CAUSE_CONNECTIONS_FAILING}, Remedies: []string{
 		"Restore the connection from {node} to the managers, or to the control port of the standby's node.",
 		"The writers then resume, unless the volume has failed over.",
 	}},
 	{Cause: whypb.Cause_CAUSE_PROXY_FAILED, Title: "proxy failed", Severity: SeverityError, Breaks: RouteTraffic, Remedies: []string{
 		"On {node}, stop any other process that listens on port 80 or 443 (ss -ltnp). For other errors, read proxy.log in the state directory.",
+	}},
+	{Cause: whypb.Cause_CAUSE_MOUNT_FAILING, Title: "mount failing", Severity: SeverityError, Incidental: true, Remedies: []string{
+		"On {node}, check the file system and its disk or server (findmnt -T PATH, df, dmesg). After mounting it again, restart the container.",
+	}},
+	{Cause: whypb.Cause_CAUSE_PROCESS_STUCK, Title: "process stuck", Severity: SeverityError, Incidental: true, Remedies: []string{
+		"On {node}, resume a stopped process: kill -CONT PID. For a blocked one, check its disk or file server (/proc/PID/stack, dmesg).",
 	}},
 	{Cause: whypb.Cause_CAUSE_WAKE_FAILED, Title: "wake-up failed", Severity: SeverityError, Breaks: WakeTraffic, Remedies: []string{
 		"On {node}, load the kernel modules (modprobe -a nfnetlink_queue nft_queue), and stop any other user of the netfilter queue.",
@@ -91,7 +97,7 @@ var hostKinds = []Kind{ //nolint:gochecknoglobals // a constant table
 	}},
 	{Cause: whypb.Cause_CAUSE_TASKS_FAILING, Title: "tasks fail on one node", Severity: SeverityWarning, Incidental: true, Remedies: []string{
 		"Read the errors (muster node ps {node}), and compare {node} with the other nodes: mounted paths, registry access, muster image verify.",
-		"The finding ends when such a task runs there, or 5 minutes after the last failure.",
+		"After a repair, start such a task there: muster service update --force SERVICE",
 	}},
 	{Cause: whypb.Cause_CAUSE_CONTAINER_FAILING, Title: "container failing", Severity: SeverityError, Incidental: true, Remedies: []string{
 		"On {node}, read its logs and its state: muster logs CONTAINER, muster inspect CONTAINER",

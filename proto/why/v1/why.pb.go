@@ -251,6 +251,8 @@ const (
 	Cause_CAUSE_DEFAULT_ROUTE_LOST  Cause = 613
 	Cause_CAUSE_PACKET_LOSS         Cause = 614
 	Cause_CAUSE_CONTAINER_FAILING   Cause = 615
+	Cause_CAUSE_PROCESS_STUCK       Cause = 616
+	Cause_CAUSE_MOUNT_FAILING       Cause = 617
 	// The cause is in the managers or the cluster's configuration.
 	Cause_CAUSE_QUORUM_AT_RISK             Cause = 120
 	Cause_CAUSE_ROLE_CHANGE_STUCK          Cause = 121
@@ -388,6 +390,8 @@ var (
 		613: "CAUSE_DEFAULT_ROUTE_LOST",
 		614: "CAUSE_PACKET_LOSS",
 		615: "CAUSE_CONTAINER_FAILING",
+		616: "CAUSE_PROCESS_STUCK",
+		617: "CAUSE_MOUNT_FAILING",
 		120: "CAUSE_QUORUM_AT_RISK",
 		121: "CAUSE_ROLE_CHANGE_STUCK",
 		122: "CAUSE_MANAGER_LAGGING",
@@ -520,6 +524,8 @@ var (
 		"CAUSE_DEFAULT_ROUTE_LOST":         613,
 		"CAUSE_PACKET_LOSS":                614,
 		"CAUSE_CONTAINER_FAILING":          615,
+		"CAUSE_PROCESS_STUCK":              616,
+		"CAUSE_MOUNT_FAILING":              617,
 		"CAUSE_QUORUM_AT_RISK":             120,
 		"CAUSE_ROLE_CHANGE_STUCK":          121,
 		"CAUSE_MANAGER_LAGGING":            122,
@@ -826,7 +832,7 @@ const file_why_v1_why_proto_rawDesc = "" +
 	"\n" +
 	"VERDICT_OK\x10\x01\x12\x13\n" +
 	"\x0fVERDICT_WAITING\x10\x02\x12\x12\n" +
-	"\x0eVERDICT_BROKEN\x10\x03*\xd4\x1b\n" +
+	"\x0eVERDICT_BROKEN\x10\x03*\x88\x1c\n" +
 	"\x05Cause\x12\x15\n" +
 	"\x11CAUSE_UNSPECIFIED\x10\x00\x12\x0e\n" +
 	"\n" +
@@ -931,6 +937,8 @@ const file_why_v1_why_proto_rawDesc = "" +
 	"\x18CAUSE_DEFAULT_ROUTE_LOST\x10\xe5\x04\x12\x16\n" +
 	"\x11CAUSE_PACKET_LOSS\x10\xe6\x04\x12\x1c\n" +
 	"\x17CAUSE_CONTAINER_FAILING\x10\xe7\x04\x12\x18\n" +
+	"\x13CAUSE_PROCESS_STUCK\x10\xe8\x04\x12\x18\n" +
+	"\x13CAUSE_MOUNT_FAILING\x10\xe9\x04\x12\x18\n" +
 	"\x14CAUSE_QUORUM_AT_RISK\x10x\x12\x1b\n" +
 	"\x17CAUSE_ROLE_CHANGE_STUCK\x10y\x12\x19\n" +
 	"\x15CAUSE_MANAGER_LAGGING\x10z\x12\x16\n" +

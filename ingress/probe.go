@@ -50,6 +50,8 @@ const (
 	NotListening = probe.NotListening
 	// PacketLoss is heavy loss on one path, or on all paths of this node.
 	PacketLoss = probe.PacketLoss
+	// PortDropped is a new firewall rule that drops the connections to some published ports.
+	PortDropped = probe.PortDropped
 )
 
 // Probe tests the paths that requests take and lists the problems in human-readable form. It finds

@@ -102,7 +102,7 @@ func sendSYN(ctx context.Context, to netip.AddrPort) error {
 	}
 	defer conn.Close()
 	from, _ := netip.ParseAddr(conn.LocalAddr().String())
-	if _, err := conn.Write(firstPacket(unix.IPPROTO_TCP, from, to)[ipv4.HeaderLen:]); err != nil {
+	if _, err := conn.Write(firstPacket(unix.IPPROTO_TCP, netip.AddrPortFrom(from, sourcePort), to)[ipv4.HeaderLen:]); err != nil {
 		return err
 	}
 	_ = conn.SetReadDeadline(time.Now().Add(synTimeout))

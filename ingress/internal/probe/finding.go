@@ -27,6 +27,8 @@ const (
 	NotListening
 	// PacketLoss is heavy loss on one path, or on all paths of this node.
 	PacketLoss
+	// PortDropped is a new firewall rule that drops the connections to some published ports.
+	PortDropped
 )
 
 // Finding is one problem with a node's network.

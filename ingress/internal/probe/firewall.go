@@ -32,6 +32,7 @@ type Forwarding struct {
 	// A probe that could not be completed is repeated at retryAt, with a growing delay.
 	retryAt time.Time
 	delay   time.Duration
+	closed  closedPorts
 }
 
 // Forget discards the last result, so that the next check sends packets.
@@ -60,7 +61,7 @@ func (p Prober) Firewall() error {
 		if p.hasIPv6(k) {
 			paths = append(paths, taskPaths(p.Want, vni, port, true)...)
 		}
-		return p.Forwarding.check(k, taskRig(), paths, nil)
+		return p.Forwarding.check(k, taskRig(), append(paths, portPaths(p.Want)...), nil)
 	})
 }
 
@@ -71,8 +72,12 @@ func (f *Forwarding) check(k *kernel.Handle, r rig, paths []path, bridges []Brid
 	defer f.mu.Unlock()
 	_ = f.Docker.Repair() // the probe reports the consequence of a failure
 	rules, err := f.reader.Read(hostfw.Prerouting, hostfw.Forward)
-	if err != nil || len(rules.Chains) == 0 {
+	if err != nil {
 		return err
+	}
+	if f.closed.observe(rules); len(rules.Chains) == 0 {
+		f.subject = ""
+		return nil
 	}
 	key := slices.Clone(rules.Digest[:])
 	for _, p := range paths {
@@ -92,7 +97,10 @@ func (f *Forwarding) check(k *kernel.Handle, r rig, paths []path, bridges []Brid
 		f.result, f.retryAt = fmt.Errorf("probe the firewall: %w", err), time.Now().Add(f.delay)
 		return f.result
 	}
-	f.result, f.delay = describeLosses(losses, append(TaskDevices(), BridgeDevices(bridges)...)), 0
+	general := slices.DeleteFunc(slices.Clone(losses), func(l loss) bool { return l.service != nil })
+	if f.result, f.delay = describeLosses(general, append(TaskDevices(), BridgeDevices(bridges)...)), 0; f.result == nil {
+		f.result = f.closed.describe(losses)
+	}
 	if after, _ := f.reader.Read(hostfw.Prerouting, hostfw.Forward); after.Digest != rules.Digest {
 		f.subject = "" // probe again next time: the ruleset may have been only partly loaded during this probe
 	}

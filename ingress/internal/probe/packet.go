@@ -14,21 +14,21 @@ import (
 	"github.com/muster/muster/ingress/namespace"
 )
 
-// sourcePort is the source port of all test packets. Their destination ports count upward from sourcePort+1.
+// sourcePort is the lowest source port of test packets, and their default destination port.
 const sourcePort = 47890
 
 // firstPacket returns the IP packet that starts a flow: a TCP SYN or an empty UDP datagram.
-func firstPacket(protocol byte, from netip.Addr, to netip.AddrPort) []byte {
+func firstPacket(protocol byte, from, to netip.AddrPort) []byte {
 	const ttl, dontFragment = 64, 0x40
 	segment, sumAt := []byte{5: 8, 7: 0}, 6 // UDP: the length
 	if protocol == unix.IPPROTO_TCP {
 		segment, sumAt = []byte{7: 1, 12: 5 << 4, 13: 0x02, 14: 0xff, 19: 0}, 16 // sequence number, header length, SYN, window
 	}
-	binary.BigEndian.PutUint16(segment, sourcePort)
+	binary.BigEndian.PutUint16(segment, from.Port())
 	binary.BigEndian.PutUint16(segment[2:], to.Port())
-	addrs, size := slices.Concat(from.AsSlice(), to.Addr().AsSlice()), byte(len(segment))
+	addrs, size := slices.Concat(from.Addr().AsSlice(), to.Addr().AsSlice()), byte(len(segment))
 	putChecksum(segment[sumAt:], slices.Concat(addrs, []byte{0, protocol, 0, size}, segment))
-	if from.Is6() {
+	if from.Addr().Is6() {
 		return slices.Concat([]byte{0: 6 << 4, 5: size, 6: protocol, 7: ttl}, addrs, segment)
 	}
 	header := slices.Concat([]byte{0: 4<<4 | 5, 3: 20 + size, 6: dontFragment, 8: ttl, 9: protocol, 11: 0}, addrs)

@@ -18,6 +18,8 @@ type path struct {
 	from, to netip.Addr
 	// published is set if the packets reach their destination by DNAT, as from a published port.
 	published bool
+	// service is set if the path is that of one published port.
+	service *service
 }
 
 // rig is a temporary veth pair in the node's namespace. Firewalls match devices by name, so one end is named like a
@@ -63,9 +65,9 @@ func taskPaths(w *desired.Want, vni uint32, port uint16, v6 bool) []path {
 	r := taskRig()
 	task, other, outside := r.addr(container, v6), r.addr(peerContainer, v6), r.addr(client, v6)
 	paths := []path{
-		{"from clients to tasks", r.fromOutside(), outside, task, true},
-		{"from tasks to external hosts", r.fromInside(), task, outside, false},
-		{"between tasks", r.fromInside(), task, other, false},
+		{"from clients to tasks", r.fromOutside(), outside, task, true, nil},
+		{"from tasks to external hosts", r.fromInside(), task, outside, false, nil},
+		{"between tasks", r.fromInside(), task, other, false, nil},
 	}
 	if len(w.Nodes) == 0 {
 		return paths
@@ -75,13 +77,13 @@ func taskPaths(w *desired.Want, vni uint32, port uint16, v6 bool) []path {
 	if v6 {
 		tunnel = reserved.Tunnel6(peer.Index)
 	}
-	paths = append(paths, path{"from clients to other nodes", r.fromOutside(), outside, tunnel, true})
+	paths = append(paths, path{"from clients to other nodes", r.fromOutside(), outside, tunnel, true, nil})
 	// If all traffic is encrypted, omit the path from other nodes, because frames are accepted only from WireGuard.
 	if desired.AllEncrypted(w.Networks) {
 		return paths
 	}
 	frames := tunnelSender{peer.Underlay.Unmap(), netip.AddrPortFrom(w.Self.Underlay.Unmap(), port), reserved.NodeMAC(peer.Index), reserved.NodeMAC(w.Self.Index), vni}
-	return append(paths, path{"from other nodes to tasks", frames, task, other, false})
+	return append(paths, path{"from other nodes to tasks", frames, task, other, false, nil})
 }
 
 // The default device names of bridge networks. A user may choose other names.
@@ -106,7 +108,7 @@ func bridgePaths(bridges []Bridge) (paths []path) {
 	r := bridgeRig()
 	add := func(device string, inside sender, a netip.Addr) {
 		outside := r.addr(client, a.Is6())
-		paths = append(paths, path{"from clients to " + device, r.fromOutside(), outside, a, true}, path{"from " + device + " to external hosts", inside, a, outside, false})
+		paths = append(paths, path{"from clients to " + device, r.fromOutside(), outside, a, true, nil}, path{"from " + device + " to external hosts", inside, a, outside, false, nil})
 	}
 	for _, b := range bridges {
 		for _, a := range b.Addrs {

@@ -28,7 +28,7 @@ const (
 	traceDelay    = 100 * time.Millisecond
 )
 
-// testPacket is the first packet of a flow along a path. Its destination port identifies it.
+// testPacket is the first packet of a flow along a path. Its source port identifies it.
 type testPacket struct {
 	path
 	protocol byte
@@ -65,7 +65,7 @@ func (r rig) trace(k *kernel.Handle, paths []path, chains []hostfw.Chain) (losse
 		var packets []testPacket
 		for _, p := range paths {
 			for _, protocol := range []byte{unix.IPPROTO_TCP, unix.IPPROTO_UDP} {
-				if p.from.Is6() == v6 {
+				if p.from.Is6() == v6 && (p.service == nil || p.service.protocol == protocol) {
 					packets = append(packets, testPacket{p, protocol, sourcePort + 1 + uint16(len(packets))})
 				}
 			}
@@ -151,11 +151,13 @@ func (r rig) observe(v6 bool, packets []testPacket, chains []hostfw.Chain) (pass
 			if slices.Contains(passed[exit()], p.port) {
 				continue
 			}
-			to := p.to
-			if p.published {
-				to = r.addr(publishedAddr, v6)
+			to := netip.AddrPortFrom(p.to, sourcePort)
+			if p.service != nil {
+				to = p.service.called
+			} else if p.published {
+				to = netip.AddrPortFrom(r.addr(publishedAddr, v6), sourcePort)
 			}
-			if err := p.sender.send(firstPacket(p.protocol, p.from, netip.AddrPortFrom(to, p.port))); err != nil {
+			if err := p.sender.send(firstPacket(p.protocol, netip.AddrPortFrom(p.from, p.port), to)); err != nil {
 				return nil, fmt.Errorf("send a packet %s: %w", p.name, err)
 			}
 		}
@@ -168,7 +170,7 @@ func (r rig) observe(v6 bool, packets []testPacket, chains []hostfw.Chain) (pass
 }
 
 // observer returns a table that applies DNAT to the test packets of published paths. At each checkpoint, the table
-// records each packet's destination port in a set. The sets result has the names of these sets.
+// records each packet's source port in a set. The sets result has the names of these sets.
 func (r rig) observer(id ruleset.ID, packets []testPacket, chains []hostfw.Chain) (t *ruleset.Table, sets map[checkpoint]string) {
 	v6 := id.Family == nftables.TableFamilyIPv6
 	t = &ruleset.Table{ID: id, Chains: make(map[string]*ruleset.Chain), Sets: make(map[string]*ruleset.Set)}
@@ -180,14 +182,14 @@ func (r rig) observer(id ruleset.ID, packets []testPacket, chains []hostfw.Chain
 	sets = make(map[checkpoint]string)
 	for point := range points {
 		name := fmt.Sprint("passed", len(sets))
-		record := []expr.Any{loadPort(true), &expr.Dynset{SrcRegKey: 1, SetName: name, Operation: unix.NFT_DYNSET_OP_ADD}}
+		record := []expr.Any{loadSourcePort(), &expr.Dynset{SrcRegKey: 1, SetName: name, Operation: unix.NFT_DYNSET_OP_ADD}}
 		if point == exit() {
 			record = append(record, &expr.Verdict{Kind: expr.VerdictDrop})
 		}
 		chain := &ruleset.Chain{Type: nftables.ChainTypeFilter, Hook: new(nftables.ChainHook(point.hook)), Priority: new(nftables.ChainPriority(point.priority))}
 		// Only test packets have these addresses, and every test packet has one of them.
 		for _, addr := range [][]expr.Any{hasAddr(false, r.addr(container, v6)), hasAddr(false, r.addr(client, v6)), hasAddr(true, r.addr(client, v6))} {
-			chain.Rules = append(chain.Rules, ruleset.Rule{Tag: "test packets", Exprs: slices.Concat(addr, hasPort(false, sourcePort), record)})
+			chain.Rules = append(chain.Rules, ruleset.Rule{Tag: "test packets", Exprs: slices.Concat(addr, hasSourcePort(expr.CmpOpGt, sourcePort), record)})
 		}
 		sets[point], t.Chains[name] = name, chain
 		t.Sets[name] = &ruleset.Set{Spec: nftables.Set{Name: name, KeyType: nftables.TypeInetService, Dynamic: true}}
@@ -195,8 +197,15 @@ func (r rig) observer(id ruleset.ID, packets []testPacket, chains []hostfw.Chain
 	publish := &ruleset.Chain{Type: nftables.ChainTypeNAT, Hook: nftables.ChainHookPrerouting, Priority: new(*nftables.ChainPriorityNATDest - 1)}
 	for _, p := range packets {
 		if p.published {
-			dnat := []expr.Any{&expr.Immediate{Register: 1, Data: p.to.AsSlice()}, &expr.NAT{Type: expr.NATTypeDestNAT, Family: uint32(id.Family), RegAddrMin: 1}}
-			publish.Rules = append(publish.Rules, ruleset.Rule{Tag: p.name, Exprs: slices.Concat(hasAddr(true, r.addr(publishedAddr, v6)), hasPort(true, p.port), dnat)})
+			target := uint16(sourcePort)
+			if p.service != nil {
+				target = p.service.target
+			}
+			dnat := []expr.Any{
+				&expr.Immediate{Register: 1, Data: p.to.AsSlice()}, &expr.Immediate{Register: 2, Data: binary.BigEndian.AppendUint16(nil, target)},
+				&expr.NAT{Type: expr.NATTypeDestNAT, Family: uint32(id.Family), RegAddrMin: 1, RegProtoMin: 2},
+			}
+			publish.Rules = append(publish.Rules, ruleset.Rule{Tag: p.name, Exprs: slices.Concat(hasAddr(false, p.from), hasSourcePort(expr.CmpOpEq, p.port), dnat)})
 		}
 	}
 	t.Chains["publish"] = publish
@@ -232,15 +241,10 @@ func hasAddr(dst bool, a netip.Addr) []expr.Any {
 	return []expr.Any{load, &expr.Cmp{Op: expr.CmpOpEq, Register: 1, Data: a.AsSlice()}}
 }
 
-// hasPort matches the source or destination port.
-func hasPort(dst bool, port uint16) []expr.Any {
-	return []expr.Any{loadPort(dst), &expr.Cmp{Op: expr.CmpOpEq, Register: 1, Data: binary.BigEndian.AppendUint16(nil, port)}}
+func hasSourcePort(op expr.CmpOp, port uint16) []expr.Any {
+	return []expr.Any{loadSourcePort(), &expr.Cmp{Op: op, Register: 1, Data: binary.BigEndian.AppendUint16(nil, port)}}
 }
 
-func loadPort(dst bool) expr.Any {
-	load := &expr.Payload{DestRegister: 1, Base: expr.PayloadBaseTransportHeader, Len: 2}
-	if dst {
-		load.Offset = 2
-	}
-	return load
+func loadSourcePort() expr.Any {
+	return &expr.Payload{DestRegister: 1, Base: expr.PayloadBaseTransportHeader, Len: 2}
 }

@@ -1,0 +1,78 @@
+package probe
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"github.com/muster/muster/ingress/internal/desired"
+	"github.com/muster/muster/ingress/internal/hostfw"
+	"github.com/muster/muster/internal/text"
+)
+
+// maxPortPaths limits the published ports that the firewall probe tests.
+const maxPortPaths = 64
+
+// service has the address that the clients of a published port call, and the port of its tasks.
+type service struct {
+	protocol byte
+	called   netip.AddrPort
+	target   uint16
+}
+
+// portPaths returns an IPv4 path with the real addresses and ports of each published port. The probe translates the
+// packets itself and drops them, so they reach neither a load balancer nor a task.
+func portPaths(w *desired.Want) (paths []path) {
+	r := taskRig()
+	node := w.Self.Underlay.Unmap()
+	if !node.Is4() {
+		node = r.addr(publishedAddr, false)
+	}
+	for _, p := range w.Ports[:min(len(w.Ports), maxPortPaths)] {
+		if len(p.Endpoints) > 0 && p.Endpoints[0].Addr4.IsValid() && !p.At.IsValid() && !desired.IsOwnPort(w, p) {
+			e := p.Endpoints[0].Addr4
+			s := &service{p.Protocol, netip.AddrPortFrom(node, p.Published), e.Port()}
+			paths = append(paths, path{desired.KeyOf(p).String(), r.fromOutside(), r.addr(client, false), e.Addr(), true, s})
+		}
+	}
+	return paths
+}
+
+// closedPorts distinguishes ports that a change of the firewall has closed from ports that were closed from the start.
+// The latter are taken as intended: the firewall may admit other clients than the probe.
+type closedPorts struct {
+	digest     [sha256.Size]byte
+	hasChanged bool            // the rules have changed since the last probe without general losses
+	isIntended map[string]bool // by port
+}
+
+func (c *closedPorts) observe(rules hostfw.Ruleset) {
+	c.hasChanged, c.digest = c.hasChanged || c.isIntended != nil && c.digest != rules.Digest, rules.Digest
+	if c.isIntended == nil {
+		c.isIntended = make(map[string]bool)
+	}
+}
+
+// describe returns a [*Finding] for the losses of port paths, or nil.
+func (c *closedPorts) describe(losses []loss) error {
+	var chains, ports []string
+	for _, l := range losses {
+		if _, known := c.isIntended[l.name]; !known {
+			c.isIntended[l.name] = !c.hasChanged
+		}
+		if !c.isIntended[l.name] {
+			ports = append(ports, l.name)
+			for _, chain := range l.chains {
+				chains = appendNew(chains, chain.String())
+			}
+		}
+	}
+	if c.hasChanged = false; len(ports) == 0 {
+		return nil
+	}
+	slices.Sort(ports)
+	return &Finding{Fault: PortDropped, Ports: ports, Text: fmt.Sprintf(
+		"after a change, %s drops test connections to the published port %s; if that is intended, restart the daemon", strings.Join(chains, " or "), text.List(ports, 3))}
+}

@@ -69,7 +69,7 @@ func (w *Watcher) Poll(ctx context.Context) Snapshot {
 		}
 	}
 	return Snapshot{Findings: confirmed, Unknown: func(f *clusterpb.Finding) bool {
-		return derived[finding.ID(f)] != nil || l.isAbsorbed(f) || l.hasBrokenService(f) || w.isUnknown(l, f)
+		return derived[finding.ID(f)] != nil || l.isAbsorbed(f) || l.hasBrokenService(f) || judge.AwaitsStart(l.state, f, l.at) || w.isUnknown(l, f)
 	}}
 }
 

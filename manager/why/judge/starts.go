@@ -56,6 +56,25 @@ func failedStarts(st *state.State, n *clusterpb.Node, now time.Time) (text strin
 	return "tasks fail to start on this node but start on others, for an unknown reason: " + list(lines), len(lines)
 }
 
+// AwaitsStart reports whether f is a finding of [StartFindings] whose end lacks evidence: a service has failed on the
+// node, still has that spec, and has not run there since.
+func AwaitsStart(st *state.State, f *clusterpb.Finding, now time.Time) bool {
+	if causes.CauseOf(f.GetCode()) != whypb.Cause_CAUSE_TASKS_FAILING {
+		return false
+	}
+	tasks := slices.Collect(st.TasksOn(f.GetSubject().GetId()))
+	return slices.ContainsFunc(tasks, func(t *clusterpb.Task) bool {
+		svc, ok := st.Service(t.GetServiceId())
+		if !ok || svc.GetSpecVersion() != t.GetSpecVersion() || !lifecycle.IsFailure(t.GetStatus().GetState()) || failedStart(t, slot.EndedAt(t)) == nil {
+			return false
+		}
+		return slot.EndedAt(t).After(f.GetStartedAt().AsTime().Add(-startWindow)) && !slices.ContainsFunc(tasks, func(later *clusterpb.Task) bool {
+			ran := lifecycle.Uptime(later, now) >= probation.Min || later.GetStatus().GetState() == lifecycle.Complete
+			return later.GetServiceId() == t.GetServiceId() && ran && later.GetRunningAt().AsTime().After(slot.EndedAt(t))
+		})
+	})
+}
+
 // failedStart returns t or its last failure in place if that is a recent failure to start, and otherwise nil.
 func failedStart(t *clusterpb.Task, now time.Time) *clusterpb.Task {
 	f := probation.Failure(t, now)

@@ -5,6 +5,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"runtime"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -12,6 +14,7 @@ import (
 
 	"github.com/muster/muster/internal/wait"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/worker/executor"
 )
 
 const (
@@ -28,7 +31,9 @@ const (
 type Canary struct {
 	due     wait.Signal
 	started atomic.Uint64 // the number of successful starts of other containers
-	failure atomic.Pointer[error]
+	// trigger is the failure of the last start that caused a test.
+	trigger, failure atomic.Pointer[error]
+	isSlow           atomic.Bool
 }
 
 // NewCanary returns a canary that a node's executors share.
@@ -39,15 +44,42 @@ func (c *Canary) observe(ctx context.Context, isLast bool) (done func(error)) {
 	if c == nil {
 		return func(error) {}
 	}
-	slow := time.AfterFunc(slowStart, c.due.Notify)
+	test := func(err error) {
+		c.trigger.Store(&err)
+		c.due.Notify()
+	}
+	slow := time.AfterFunc(slowStart, func() { test(errCanaryHung) })
 	return func(err error) {
 		slow.Stop()
-		if err != nil && ctx.Err() == nil {
-			c.due.Notify()
+		if err != nil && ctx.Err() == nil && mayConcernNode(err) {
+			test(err)
 		} else if err == nil && isLast {
 			c.started.Add(1)
 		}
 	}
+}
+
+// mayConcernNode excludes a wrong command, for which the runtime has worked. A missing runtime has the same kind of error.
+func mayConcernNode(err error) bool {
+	isCommand := errors.Is(err, executor.ErrCommand) && !strings.Contains(err.Error(), `runc"`) && !strings.Contains(err.Error(), `crun"`)
+	return !isCommand && !errdefs.IsAlreadyExists(err)
+}
+
+// isAlike reports whether two errors end with the same reason, such as "read-only file system".
+func isAlike(a, b error) bool {
+	reason := func(err error) string {
+		text := strings.TrimSuffix(strings.TrimSuffix(err.Error(), ": unknown"), ": unknown error")
+		return strings.TrimSpace(text[strings.LastIndexByte(text, ':')+1:])
+	}
+	return reason(a) == reason(b)
+}
+
+// Slowness returns an error if the test container hangs on an overloaded host, which is not a fault of the runtime.
+func (c *Canary) Slowness(context.Context) error {
+	if c.isSlow.Load() {
+		return fmt.Errorf("a minimal test container does not start within %s, and the host's load is high", canaryTimeout)
+	}
+	return nil
 }
 
 // Trouble returns the failure of the test container, or nil.
@@ -60,11 +92,21 @@ func (c *Canary) Trouble(context.Context) error {
 
 // Run runs the tests until ctx is done. They are suspended while isExplained reports that the cause is known.
 func (c *Canary) Run(ctx context.Context, x *Executor, isExplained func() bool) {
-	c.run(ctx, func() error { return testStart(ctx, x) }, func() bool { return x.cfg.Init == "" || isExplained() })
+	if x.cfg.Init != "" {
+		c.run(ctx, func() error { return testStart(ctx, x) }, isExplained, isOverloaded)
+	}
 }
 
-func (c *Canary) run(ctx context.Context, test func() error, isExplained func() bool) {
-	for failedBefore := false; ; {
+func isOverloaded() bool {
+	var load float64
+	_, _ = fmt.Sscan(readFile("/proc/loadavg"), &load)
+	return load > 2*float64(runtime.NumCPU())
+}
+
+// run trusts a failed test only if the test has ever passed, or fails like the start that caused it. Otherwise the test
+// container itself may be broken.
+func (c *Canary) run(ctx context.Context, test func() error, isExplained, isOverloaded func() bool) {
+	for failedBefore, hasPassed := false, false; ; {
 		select {
 		case <-ctx.Done():
 			return
@@ -75,16 +117,21 @@ func (c *Canary) run(ctx context.Context, test func() error, isExplained func() 
 		if !skipped {
 			err = test()
 		}
+		isHung, isIdle := errors.Is(err, errCanaryHung), c.started.Load() == started
+		hasPassed = hasPassed || err == nil && !skipped
+		c.isSlow.Store(isHung && isIdle && c.failure.Load() == nil && isOverloaded())
 		switch {
+		case c.isSlow.Load():
+			c.due.Notify()
 		case skipped, errdefs.IsUnavailable(err): // containerd has its own check
 			failedBefore = false
 			c.failure.Store(nil)
 			c.due.Notify()
-		case err == nil, c.started.Load() != started: // a host on which other containers start is only slow
+		case err == nil, !isIdle, errors.Is(err, errCanaryBroken), !failedBefore && !hasPassed && !isHung && !isAlike(err, *c.trigger.Load()):
 			failedBefore, delay = false, canaryPause
 			c.failure.Store(nil)
 		default:
-			if failedBefore || errors.Is(err, errCanaryHung) {
+			if failedBefore || isHung && errors.Is(*c.trigger.Load(), errCanaryHung) {
 				c.failure.CompareAndSwap(nil, &err) // the first error stays, because each new text is a raft write
 			}
 			failedBefore = true
@@ -94,7 +141,10 @@ func (c *Canary) run(ctx context.Context, test func() error, isExplained func() 
 	}
 }
 
-var errCanaryHung = fmt.Errorf("its start hangs for more than %s", canaryTimeout)
+var (
+	errCanaryHung   = fmt.Errorf("its start hangs for more than %s", canaryTimeout)
+	errCanaryBroken = errors.New("the program of the test container does not run")
+)
 
 // testStart creates a snapshot and a pause container, starts the container, and removes both.
 func testStart(ctx context.Context, x *Executor) error {
@@ -108,8 +158,12 @@ func testStart(ctx context.Context, x *Executor) error {
 	defer cancel()
 	// The steps run in this order. After an error, the later ones fail or are undone.
 	err := cmp.Or(x.deleteContainer(limited, canaryID), x.snapshot(limited, canaryID, "", nil), createPause(limited, x, canaryID, &clusterpb.Task{}))
-	if _, errRun := x.run(limited, canaryID); cmp.Or(err, errRun) != nil {
-		return cmp.Or(context.Cause(limited), shortenError(toErrdefs(cmp.Or(err, errRun))))
+	_, errRun := x.run(limited, canaryID)
+	if err = cmp.Or(err, errRun); err == nil {
+		return nil
 	}
-	return nil
+	if strings.Contains(err.Error(), pausePath) || strings.Contains(err.Error(), x.cfg.Init) {
+		return errCanaryBroken
+	}
+	return cmp.Or(context.Cause(limited), shortenError(toErrdefs(err)))
 }

@@ -16,6 +16,7 @@ import (
 
 	"github.com/containerd/containerd/api/services/tasks/v1"
 	taskpb "github.com/containerd/containerd/api/types/task"
+	"github.com/containerd/errdefs"
 
 	"github.com/muster/muster/internal/host/cgroup"
 )
@@ -66,7 +67,10 @@ func Lost(ctx context.Context, x *Executor, start time.Duration) error {
 	for _, id := range ids {
 		known := slices.ContainsFunc(resp.GetTasks(), func(p *taskpb.Process) bool { return p.GetID() == id })
 		if !known && time.Since(x.host.cgroupCreatedAt(x.cgroup(id))) >= start && orphanPid(x, id) != 0 {
-			lost++
+			// The list also omits a task whose shim does not respond.
+			if _, err := x.process(x.inNamespace(ctx), id); errdefs.IsNotFound(err) {
+				lost++
+			}
 		}
 	}
 	if lost > 0 {

@@ -111,6 +111,8 @@ func (r *runtime) newChildren() *children {
 		if err != nil {
 			return nil, err
 		}
+		r.logger.Store(logger)
+		r.resolver.Store(resolver)
 		ctx, cancel := context.WithCancel(ctx)
 		var wg sync.WaitGroup
 		for _, run := range []func(context.Context) error{logger.Run, resolver.Run, r.names.Run} {

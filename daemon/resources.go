@@ -17,16 +17,18 @@ func newHostWatch(r *runtime) *hostwatch.Watch {
 	return &hostwatch.Watch{
 		Proc: proc, ProcDir: "/proc", CgroupDir: "/sys/fs/cgroup", RunDir: r.cfg.RunDir, StateDir: r.cfg.StateDir, Parent: cgroup.Parent(r.cfg.CgroupParent),
 		MemoryReserve: max(0, cmp.Or(r.cfg.MemoryReserve, cgroup.HostMemory("/proc").DefaultReserve())), Containerd: r.pid,
-		Describe: func(ctx context.Context, id string) string {
-			for _, c := range r.standalone.List() {
-				if c.GetId() == id {
-					return "container " + c.GetName()
-				}
-			}
-			c, _ := r.client.ContainerService().Get(ctx, id) // containerd may be starved
-			return fmt.Sprintf("task %.12s of %s", id, cmp.Or(c.Labels["io.muster.service"], "a service"))
-		},
+		Describe: r.describeContainer,
 	}
+}
+
+func (r *runtime) describeContainer(ctx context.Context, id string) string {
+	for _, c := range r.standalone.List() {
+		if c.GetId() == id {
+			return "container " + c.GetName()
+		}
+	}
+	c, _ := r.client.ContainerService().Get(ctx, id) // containerd may be starved
+	return fmt.Sprintf("task %.12s of %s", id, cmp.Or(c.Labels["io.muster.service"], "a service"))
 }
 
 // tuneHost keeps the containers' common memory limit current until ctx is done. It raises nf_conntrack_max only once,

@@ -82,6 +82,8 @@ type runtime struct {
 	executor *containerd.Executor
 	logs     *logship.Shipper
 	children *children
+	// logger and resolver are nil until their first use.
+	logger, resolver atomic.Pointer[supervise.Child]
 	// callEndpoints calls the managers about the connections of standalone containers to the cluster's networks.
 	callEndpoints func(ctx context.Context, do func(context.Context, dispatchpb.EndpointServiceClient) error) error
 	fetch         files.Fetch // fetches secrets and configs from managers

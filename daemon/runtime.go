@@ -79,11 +79,10 @@ type runtime struct {
 	member   atomic.Bool
 	// executor and logs serve only the standalone containers. Each cluster membership has its own executor and log
 	// shipper for its tasks.
-	executor *containerd.Executor
-	logs     *logship.Shipper
-	children *children
-	// logger and resolver are nil until their first use.
-	logger, resolver atomic.Pointer[supervise.Child]
+	executor         *containerd.Executor
+	logs             *logship.Shipper
+	children         *children
+	logger, resolver atomic.Pointer[supervise.Child] // nil until their first use
 	// callEndpoints calls the managers about the connections of standalone containers to the cluster's networks.
 	callEndpoints func(ctx context.Context, do func(context.Context, dispatchpb.EndpointServiceClient) error) error
 	fetch         files.Fetch // fetches secrets and configs from managers

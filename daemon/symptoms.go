@@ -4,37 +4,33 @@ import (
 	"context"
 	"errors"
 	"net"
+	"net/netip"
 	"slices"
-	"strings"
-	"time"
+	"strconv"
+	"sync/atomic"
 
 	"github.com/vishvananda/netlink"
+	"github.com/vishvananda/netlink/nl"
 	"golang.org/x/sys/unix"
 
+	"github.com/muster/muster/ingress/echo"
 	"github.com/muster/muster/internal/finding"
-	"github.com/muster/muster/internal/host/stall"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	whypb "github.com/muster/muster/proto/why/v1"
 	"github.com/muster/muster/worker/executor/containerd"
 	"github.com/muster/muster/worker/supervise"
-	"github.com/muster/muster/worker/tasklog"
 	"github.com/muster/muster/worker/trouble"
 )
 
-// outsideIPv4 is a documentation address, which only a default route covers.
-const outsideIPv4 = "198.51.100.1"
-
 // symptomChecks returns the checks that notice that the host cannot do its job, whatever the cause.
 func (r *runtime) symptomChecks() []trouble.Check {
-	vitals := &containerd.Vitals{Executor: r.executor, Describe: r.describeContainer}
 	return []trouble.Check{
 		{Name: "container runtime", Look: r.canary.Trouble, Cause: whypb.Cause_CAUSE_STARTS_FAILING},
 		scan(warning("default route", watchDefaultRoutes(netlink.RouteGet), whypb.Cause_CAUSE_DEFAULT_ROUTE_LOST)),
-		warning("slow starts", r.canary.Slowness, whypb.Cause_CAUSE_NODE_WARNING),
-		warning("default gateway", watchGateway(netlink.RouteGet, requestARP), whypb.Cause_CAUSE_DEFAULT_ROUTE_LOST),
-		{Name: "containers", Look: vitals.Check, Period: scanPeriod, Warning: true},
-		{Name: "helper processes", Look: r.watchHelpers(), Period: scanPeriod, Warning: true, Cause: whypb.Cause_CAUSE_PROCESS_STUCK},
-		{Name: "logs", Look: watchLogLoss(r.cfg.RunDir), Period: scanPeriod, Warning: true, Cause: whypb.Cause_CAUSE_LOG_DELIVERY_FAILED},
+		warning("default gateway", watchGateway(gatewayState), whypb.Cause_CAUSE_DEFAULT_ROUTE_LOST),
+		{Name: "containers", Look: containerd.WatchVitals(r.executor, r.describeContainer), Period: scanPeriod, Warning: true},
+		warning("logger", watchChild(&r.logger, new(atomic.Bool)), whypb.Cause_CAUSE_PROCESS_STUCK),
+		warning("resolver", watchChild(&r.resolver, &r.member), whypb.Cause_CAUSE_PROCESS_STUCK),
 		warning("name servers", r.checkLookups, whypb.Cause_CAUSE_LOOKUP_FAILED),
 	}
 }
@@ -47,43 +43,49 @@ func (r *runtime) explainsStarts() bool {
 	})
 }
 
-// watchHelpers returns a check for a stuck logger or resolver. In a cluster, the resolver has its own check.
-func (r *runtime) watchHelpers() func(context.Context) error {
-	var logger, resolver stall.Processes
-	check := func(name string, p *stall.Processes, child *supervise.Child) error {
-		if child == nil {
-			return nil
-		}
-		if stuck, _ := p.Check([]int{child.Pid()}); stuck != "" {
-			return &finding.Error{Key: name, Text: "the " + name + " does not work: " + stuck}
+// watchChild returns a check for a stuck helper process, which applies unless it has another check.
+func watchChild(child *atomic.Pointer[supervise.Child], hasCheck *atomic.Bool) func(context.Context) error {
+	var stalls containerd.Stalls
+	return func(context.Context) error {
+		if c := child.Load(); c != nil && !hasCheck.Load() {
+			if stuck := stalls.Check(strconv.Itoa(c.Pid())); stuck != "" {
+				return errors.New(stuck)
+			}
 		}
 		return nil
 	}
-	return func(context.Context) error {
-		err := check("logger", &logger, r.logger.Load())
-		if r.member.Load() {
-			return err
+}
+
+// watchGateway returns a check for an IPv4 default gateway that fails to resolve, after one has worked.
+func watchGateway(state func(context.Context) (net.IP, int)) func(context.Context) error {
+	worked := false
+	return func(ctx context.Context) error {
+		gateway, nud := state(ctx)
+		if worked = worked || nud == netlink.NUD_REACHABLE; worked && nud&(netlink.NUD_FAILED|netlink.NUD_INCOMPLETE) != 0 {
+			return &finding.Error{Key: "gateway", Text: gateway.String() + " does not respond to ARP requests", Remedy: "Check the router, and the host's link and route."}
 		}
-		return errors.Join(err, check("resolver", &resolver, r.resolver.Load()))
+		return nil
 	}
 }
 
-// watchLogLoss returns a check that fails for 30 s after the logger has discarded lines. A full disk has its own check.
-func watchLogLoss(runDir string) func(context.Context) error {
-	var until time.Time
-	var failure error
-	last, _ := tasklog.Lost(runDir)
-	return func(context.Context) error {
-		lines, cause := tasklog.Lost(runDir)
-		if reason := cause[strings.LastIndex(cause, ":")+1:]; lines > last && !strings.Contains(reason, unix.ENOSPC.Error()) {
-			until = time.Now().Add(3 * scanPeriod)
-			failure = &finding.Error{Text: "container logs cannot be stored:" + reason, Remedy: "Make the directory logs in the state directory writable."}
-		}
-		if last = lines; time.Now().After(until) {
-			return nil
-		}
-		return failure
+// gatewayState returns the state of the gateway's neighbor entry, or 0. A ping makes the kernel verify a doubtful entry.
+func gatewayState(ctx context.Context) (gateway net.IP, nud int) {
+	routes, _ := netlink.RouteGet(net.ParseIP("198.51.100.1"))
+	if len(routes) == 0 || routes[0].Gw.To4() == nil {
+		return nil, 0
 	}
+	gateway, get := routes[0].Gw.To4(), nl.NewNetlinkRequest(unix.RTM_GETNEIGH, 0) // a dump would grow with the cluster
+	get.AddData(&netlink.Ndmsg{Family: unix.AF_INET, Index: uint32(routes[0].LinkIndex)})
+	get.AddData(nl.NewRtAttr(netlink.NDA_DST, gateway))
+	for range 2 {
+		if entries, _ := get.Execute(unix.NETLINK_ROUTE, unix.RTM_NEWNEIGH); len(entries) > 0 {
+			nud = int(nl.NativeEndian().Uint16(entries[0][8:])) // ndmsg.ndm_state
+		}
+		if nud&(netlink.NUD_REACHABLE|netlink.NUD_PERMANENT|netlink.NUD_NOARP) == 0 {
+			_, _ = echo.Try(ctx, [][]echo.Request{{{To: netip.AddrFrom4([4]byte(gateway)), Size: 100}}}) // many gateways ignore it
+		}
+	}
+	return gateway, nud
 }
 
 func (r *runtime) checkLookups(context.Context) error {
@@ -99,7 +101,7 @@ func (r *runtime) checkLookups(context.Context) error {
 // watchDefaultRoutes returns a check for each address family in which the host has lost its route to other networks. It
 // looks up documentation addresses, which follows routing rules too, and sends nothing.
 func watchDefaultRoutes(lookUp func(net.IP) ([]netlink.Route, error)) func(context.Context) error {
-	targets, existed := map[string]string{"IPv4": outsideIPv4, "IPv6": "2001:db8:ffff::1"}, make(map[string]bool)
+	targets, existed := map[string]string{"IPv4": "198.51.100.1", "IPv6": "2001:db8:ffff::1"}, make(map[string]bool)
 	severities := map[string]clusterpb.Finding_Severity{"IPv4": finding.SeverityError, "IPv6": finding.SeverityWarning}
 	return func(context.Context) error {
 		var errs []error

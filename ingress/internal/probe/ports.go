@@ -12,9 +12,6 @@ import (
 	"github.com/muster/muster/internal/text"
 )
 
-// maxPortPaths limits the published ports that the firewall probe tests.
-const maxPortPaths = 64
-
 // service has the address that the clients of a published port call, and the port of its tasks.
 type service struct {
 	protocol byte
@@ -25,8 +22,8 @@ type service struct {
 // portPaths returns an IPv4 path with the real addresses and ports of each published port. The probe translates the
 // packets itself and drops them, so they reach neither a load balancer nor a task.
 func portPaths(w *desired.Want) (paths []path) {
-	r := taskRig()
-	node := w.Self.Underlay.Unmap()
+	const maxPortPaths = 64
+	r, node := taskRig(), w.Self.Underlay.Unmap()
 	if !node.Is4() {
 		node = r.addr(publishedAddr, false)
 	}

@@ -31,9 +31,7 @@ const (
 type Canary struct {
 	due     wait.Signal
 	started atomic.Uint64 // the number of successful starts of other containers
-	// trigger is the failure of the last start that caused a test.
-	trigger, failure atomic.Pointer[error]
-	isSlow           atomic.Bool
+	failure atomic.Pointer[error]
 }
 
 // NewCanary returns a canary that a node's executors share.
@@ -44,42 +42,20 @@ func (c *Canary) observe(ctx context.Context, isLast bool) (done func(error)) {
 	if c == nil {
 		return func(error) {}
 	}
-	test := func(err error) {
-		c.trigger.Store(&err)
-		c.due.Notify()
-	}
-	slow := time.AfterFunc(slowStart, func() { test(errCanaryHung) })
+	slow := time.AfterFunc(slowStart, c.due.Notify)
 	return func(err error) {
 		slow.Stop()
-		if err != nil && ctx.Err() == nil && mayConcernNode(err) {
-			test(err)
+		if err != nil && ctx.Err() == nil && !errdefs.IsAlreadyExists(err) && !isWrongCommand(err) {
+			c.due.Notify()
 		} else if err == nil && isLast {
 			c.started.Add(1)
 		}
 	}
 }
 
-// mayConcernNode excludes a wrong command, for which the runtime has worked. A missing runtime has the same kind of error.
-func mayConcernNode(err error) bool {
-	isCommand := errors.Is(err, executor.ErrCommand) && !strings.Contains(err.Error(), `runc"`) && !strings.Contains(err.Error(), `crun"`)
-	return !isCommand && !errdefs.IsAlreadyExists(err)
-}
-
-// isAlike reports whether two errors end with the same reason, such as "read-only file system".
-func isAlike(a, b error) bool {
-	reason := func(err error) string {
-		text := strings.TrimSuffix(strings.TrimSuffix(err.Error(), ": unknown"), ": unknown error")
-		return strings.TrimSpace(text[strings.LastIndexByte(text, ':')+1:])
-	}
-	return reason(a) == reason(b)
-}
-
-// Slowness returns an error if the test container hangs on an overloaded host, which is not a fault of the runtime.
-func (c *Canary) Slowness(context.Context) error {
-	if c.isSlow.Load() {
-		return fmt.Errorf("a minimal test container does not start within %s, and the host's load is high", canaryTimeout)
-	}
-	return nil
+// isWrongCommand reports whether the runtime has worked, but not the command. A missing runtime has the same kind of error.
+func isWrongCommand(err error) bool {
+	return errors.Is(err, executor.ErrCommand) && !strings.Contains(err.Error(), `runc"`) && !strings.Contains(err.Error(), `crun"`)
 }
 
 // Trouble returns the failure of the test container, or nil.
@@ -92,21 +68,21 @@ func (c *Canary) Trouble(context.Context) error {
 
 // Run runs the tests until ctx is done. They are suspended while isExplained reports that the cause is known.
 func (c *Canary) Run(ctx context.Context, x *Executor, isExplained func() bool) {
-	if x.cfg.Init != "" {
-		c.run(ctx, func() error { return testStart(ctx, x) }, isExplained, isOverloaded)
-	}
+	c.run(ctx, func() error { return conclusive(testStart(ctx, x), x.cfg.Init, readFile("/proc/loadavg")) }, func() bool { return x.cfg.Init == "" || isExplained() })
 }
 
-func isOverloaded() bool {
+// conclusive drops the failures of a test that are not the node's: those of its own program, and a hang under high load.
+func conclusive(err error, program, loadavg string) error {
 	var load float64
-	_, _ = fmt.Sscan(readFile("/proc/loadavg"), &load)
-	return load > 2*float64(runtime.NumCPU())
+	_, _ = fmt.Sscan(loadavg, &load)
+	if text := fmt.Sprint(err); strings.Contains(text, pausePath) || strings.Contains(text, program) || errors.Is(err, errCanaryHung) && load > 2*float64(runtime.NumCPU()) {
+		return nil
+	}
+	return err
 }
 
-// run trusts a failed test only if the test has ever passed, or fails like the start that caused it. Otherwise the test
-// container itself may be broken.
-func (c *Canary) run(ctx context.Context, test func() error, isExplained, isOverloaded func() bool) {
-	for failedBefore, hasPassed := false, false; ; {
+func (c *Canary) run(ctx context.Context, test func() error, isExplained func() bool) {
+	for failedBefore := false; ; {
 		select {
 		case <-ctx.Done():
 			return
@@ -117,21 +93,16 @@ func (c *Canary) run(ctx context.Context, test func() error, isExplained, isOver
 		if !skipped {
 			err = test()
 		}
-		isHung, isIdle := errors.Is(err, errCanaryHung), c.started.Load() == started
-		hasPassed = hasPassed || err == nil && !skipped
-		c.isSlow.Store(isHung && isIdle && c.failure.Load() == nil && isOverloaded())
 		switch {
-		case c.isSlow.Load():
-			c.due.Notify()
 		case skipped, errdefs.IsUnavailable(err): // containerd has its own check
 			failedBefore = false
 			c.failure.Store(nil)
 			c.due.Notify()
-		case err == nil, !isIdle, errors.Is(err, errCanaryBroken), !failedBefore && !hasPassed && !isHung && !isAlike(err, *c.trigger.Load()):
+		case err == nil, c.started.Load() != started: // a host on which other containers start is only slow
 			failedBefore, delay = false, canaryPause
 			c.failure.Store(nil)
 		default:
-			if failedBefore || isHung && errors.Is(*c.trigger.Load(), errCanaryHung) {
+			if failedBefore || errors.Is(err, errCanaryHung) {
 				c.failure.CompareAndSwap(nil, &err) // the first error stays, because each new text is a raft write
 			}
 			failedBefore = true
@@ -141,10 +112,7 @@ func (c *Canary) run(ctx context.Context, test func() error, isExplained, isOver
 	}
 }
 
-var (
-	errCanaryHung   = fmt.Errorf("its start hangs for more than %s", canaryTimeout)
-	errCanaryBroken = errors.New("the program of the test container does not run")
-)
+var errCanaryHung = fmt.Errorf("its start hangs for more than %s", canaryTimeout)
 
 // testStart creates a snapshot and a pause container, starts the container, and removes both.
 func testStart(ctx context.Context, x *Executor) error {
@@ -158,12 +126,8 @@ func testStart(ctx context.Context, x *Executor) error {
 	defer cancel()
 	// The steps run in this order. After an error, the later ones fail or are undone.
 	err := cmp.Or(x.deleteContainer(limited, canaryID), x.snapshot(limited, canaryID, "", nil), createPause(limited, x, canaryID, &clusterpb.Task{}))
-	_, errRun := x.run(limited, canaryID)
-	if err = cmp.Or(err, errRun); err == nil {
-		return nil
+	if _, errRun := x.run(limited, canaryID); cmp.Or(err, errRun) != nil {
+		return cmp.Or(context.Cause(limited), shortenError(toErrdefs(cmp.Or(err, errRun))))
 	}
-	if strings.Contains(err.Error(), pausePath) || strings.Contains(err.Error(), x.cfg.Init) {
-		return errCanaryBroken
-	}
-	return cmp.Or(context.Cause(limited), shortenError(toErrdefs(err)))
+	return nil
 }

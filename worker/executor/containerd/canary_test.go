@@ -21,7 +21,7 @@ func TestCanaryFollowsTheNode(t *testing.T) {
 				return errors.New("no runc")
 			}
 			return nil
-		}, explained.Load, func() bool { return false })
+		}, explained.Load)
 		expect := func(stage string, failing bool) {
 			t.Helper()
 			time.Sleep(time.Minute)

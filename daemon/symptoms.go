@@ -1,6 +1,7 @@
 package daemon
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net"
@@ -47,10 +48,8 @@ func (r *runtime) explainsStarts() bool {
 func watchChild(child *atomic.Pointer[supervise.Child], hasCheck *atomic.Bool) func(context.Context) error {
 	var stalls containerd.Stalls
 	return func(context.Context) error {
-		if c := child.Load(); c != nil && !hasCheck.Load() {
-			if stuck := stalls.Check(strconv.Itoa(c.Pid())); stuck != "" {
-				return errors.New(stuck)
-			}
+		if stuck := stalls.Check(strconv.Itoa(cmp.Or(child.Load(), &supervise.Child{}).Pid())); stuck != "" && !hasCheck.Load() {
+			return errors.New(stuck)
 		}
 		return nil
 	}

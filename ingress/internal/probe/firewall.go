@@ -72,12 +72,9 @@ func (f *Forwarding) check(k *kernel.Handle, r rig, paths []path, bridges []Brid
 	defer f.mu.Unlock()
 	_ = f.Docker.Repair() // the probe reports the consequence of a failure
 	rules, err := f.reader.Read(hostfw.Prerouting, hostfw.Forward)
-	if err != nil {
-		return err
-	}
-	if f.closed.observe(rules); len(rules.Chains) == 0 {
+	if f.closed.observe(rules); err != nil || len(rules.Chains) == 0 {
 		f.subject = ""
-		return nil
+		return err
 	}
 	key := slices.Clone(rules.Digest[:])
 	for _, p := range paths {

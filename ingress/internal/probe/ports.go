@@ -4,8 +4,6 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"net/netip"
-	"slices"
-	"strings"
 
 	"github.com/muster/muster/ingress/internal/desired"
 	"github.com/muster/muster/ingress/internal/hostfw"
@@ -24,11 +22,8 @@ type service struct {
 func portPaths(w *desired.Want) (paths []path) {
 	const maxPortPaths = 64
 	r, node := taskRig(), w.Self.Underlay.Unmap()
-	if !node.Is4() {
-		node = r.addr(publishedAddr, false)
-	}
 	for _, p := range w.Ports[:min(len(w.Ports), maxPortPaths)] {
-		if len(p.Endpoints) > 0 && p.Endpoints[0].Addr4.IsValid() && !p.At.IsValid() && !desired.IsOwnPort(w, p) {
+		if node.Is4() && len(p.Endpoints) > 0 && p.Endpoints[0].Addr4.IsValid() && !p.At.IsValid() && !desired.IsOwnPort(w, p) {
 			e := p.Endpoints[0].Addr4
 			s := &service{p.Protocol, netip.AddrPortFrom(node, p.Published), e.Port()}
 			paths = append(paths, path{desired.KeyOf(p).String(), r.fromOutside(), r.addr(client, false), e.Addr(), true, s})
@@ -54,22 +49,17 @@ func (c *closedPorts) observe(rules hostfw.Ruleset) {
 
 // describe returns a [*Finding] for the losses of port paths, or nil.
 func (c *closedPorts) describe(losses []loss) error {
-	var chains, ports []string
+	var ports, places []string
 	for _, l := range losses {
 		if _, known := c.isIntended[l.name]; !known {
 			c.isIntended[l.name] = !c.hasChanged
 		}
 		if !c.isIntended[l.name] {
-			ports = append(ports, l.name)
-			for _, chain := range l.chains {
-				chains = appendNew(chains, chain.String())
-			}
+			ports, places = append(ports, l.name), append(places, fmt.Sprintf("the published port %s %v", l.name, l.chains))
 		}
 	}
 	if c.hasChanged = false; len(ports) == 0 {
 		return nil
 	}
-	slices.Sort(ports)
-	return &Finding{Fault: PortDropped, Ports: ports, Text: fmt.Sprintf(
-		"after a change, %s drops test connections to the published port %s; if that is intended, restart the daemon", strings.Join(chains, " or "), text.List(ports, 3))}
+	return &Finding{Fault: PortDropped, Ports: ports, Text: "changed rules drop test connections to " + text.List(places, 3) + "; if that is intended, restart the daemon"}
 }

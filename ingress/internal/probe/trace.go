@@ -1,6 +1,7 @@
 package probe
 
 import (
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -197,10 +198,7 @@ func (r rig) observer(id ruleset.ID, packets []testPacket, chains []hostfw.Chain
 	publish := &ruleset.Chain{Type: nftables.ChainTypeNAT, Hook: nftables.ChainHookPrerouting, Priority: new(*nftables.ChainPriorityNATDest - 1)}
 	for _, p := range packets {
 		if p.published {
-			target := uint16(sourcePort)
-			if p.service != nil {
-				target = p.service.target
-			}
+			target := cmp.Or(p.service, &service{target: sourcePort}).target
 			dnat := []expr.Any{
 				&expr.Immediate{Register: 1, Data: p.to.AsSlice()}, &expr.Immediate{Register: 2, Data: binary.BigEndian.AppendUint16(nil, target)},
 				&expr.NAT{Type: expr.NATTypeDestNAT, Family: uint32(id.Family), RegAddrMin: 1, RegProtoMin: 2},

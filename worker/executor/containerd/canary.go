@@ -45,17 +45,14 @@ func (c *Canary) observe(ctx context.Context, isLast bool) (done func(error)) {
 	slow := time.AfterFunc(slowStart, c.due.Notify)
 	return func(err error) {
 		slow.Stop()
-		if err != nil && ctx.Err() == nil && !errdefs.IsAlreadyExists(err) && !isWrongCommand(err) {
+		text := fmt.Sprint(err) // a missing runtime has the same kind of error as a wrong command
+		isCommand := errors.Is(err, executor.ErrCommand) && !strings.Contains(text, `runc"`) && !strings.Contains(text, `crun"`)
+		if err != nil && ctx.Err() == nil && !errdefs.IsAlreadyExists(err) && !isCommand {
 			c.due.Notify()
 		} else if err == nil && isLast {
 			c.started.Add(1)
 		}
 	}
-}
-
-// isWrongCommand reports whether the runtime has worked, but not the command. A missing runtime has the same kind of error.
-func isWrongCommand(err error) bool {
-	return errors.Is(err, executor.ErrCommand) && !strings.Contains(err.Error(), `runc"`) && !strings.Contains(err.Error(), `crun"`)
 }
 
 // Trouble returns the failure of the test container, or nil.

@@ -1,6 +1,7 @@
 package daemon
 
 import (
+	"context"
 	"net"
 	"testing"
 
@@ -25,6 +26,28 @@ func TestOnlyALostDefaultRouteIsReported(t *testing.T) {
 	}{{unix.ENETUNREACH, false}, {nil, false}, {unix.EMFILE, false}, {unix.ENETUNREACH, true}, {nil, false}} {
 		failure = step.err
 		if err := look(t.Context()); (err != nil) != step.lost {
+			t.Errorf("step %d: %v", i, err)
+		}
+	}
+}
+
+func TestOnlyAGatewayThatWorkedIsReported(t *testing.T) {
+	var nud int
+	check := watchGateway(func(context.Context) (net.IP, int) { return net.IPv4(192, 0, 2, 1), nud })
+	for i, step := range []struct {
+		nud   int
+		fails bool
+	}{
+		{netlink.NUD_FAILED, false},
+		{netlink.NUD_REACHABLE, false},
+		{netlink.NUD_PROBE, false},
+		{netlink.NUD_FAILED, true},
+		{netlink.NUD_INCOMPLETE, true},
+		{netlink.NUD_REACHABLE, false},
+		{0, false},
+	} {
+		nud = step.nud
+		if err := check(t.Context()); (err != nil) != step.fails {
 			t.Errorf("step %d: %v", i, err)
 		}
 	}

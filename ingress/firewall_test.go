@@ -231,3 +231,38 @@ func TestDeletedRulesAreRecorded(t *testing.T) {
 		}
 	}
 }
+
+// TestFirewallRulesForOnePort checks that a port is reported if a change of the rules closes it.
+func TestFirewallRulesForOnePort(t *testing.T) {
+	t.Parallel()
+	l := newLab(t, 2, false)
+	l.apply()
+	l.publish(8001, l.task(0, "a"))
+	l.publish(8002, l.task(1, "b"))
+	l.apply()
+	n := l.nodes[0]
+	expect := func(stage, ports string) {
+		t.Helper()
+		got, err := "", n.plane.Obstructed(t.Context())
+		if f, ok := errors.AsType[*Finding](err); ok && f.Fault == PortDropped {
+			got = strings.Join(f.Ports, " ")
+		} else if err != nil {
+			got = err.Error()
+		}
+		if got != ports {
+			t.Errorf("%s: got %q, want %q", stage, got, ports)
+		}
+	}
+	l.in(n.netns, "nft", "table inet host { chain raw { type filter hook prerouting priority -250; tcp dport 8002 drop; }; }")
+	expect("closed from the start", "")
+	for rule, ports := range map[string]string{
+		"prerouting priority -250; tcp dport 8001 drop":                          "8001/tcp",
+		"forward priority 0; meta l4proto udp ct original proto-dst 8002 reject": "8002/udp",
+		"forward priority 0; tcp dport 25 drop":                                  "",
+	} {
+		l.in(n.netns, "nft", "table inet new { chain c { type filter hook "+rule+"; }; }")
+		expect(rule, ports)
+		l.in(n.netns, "nft", "delete table inet new")
+		expect("after "+rule, "")
+	}
+}

@@ -20,6 +20,7 @@ func TestSymptomBreakages(t *testing.T) {
 
 func symptomBreakages(c *observedCluster) []stagedFault {
 	const subject, filter = "node node1", "nft 'table inet fw { chain c { type filter hook %s priority 0; %s; }; }'"
+	const logger = "$(cut -d' ' -f1 state/logger.pid | head -n 1)"
 	n, route := c.Nodes[0], "default via "+c.Clients[0].Addr.String()
 	return []stagedFault{{
 		code: "starts-failing", subject: subject, advice: "containerd.log", fix: c.sh(n, "chattr -i $(find state/containerd -type d -path '*overlayfs/snapshots')"),
@@ -34,6 +35,21 @@ func symptomBreakages(c *observedCluster) []stagedFault {
 	}, {
 		code: "default-route-lost", subject: subject, advice: "restore the route", fix: c.sh(n, "ip route add "+route),
 		stage: c.sh(n, "ip route add "+route+"; muster node doctor; ip route del default"),
+	}, {
+		code: "default-route-lost", subject: subject, advice: "Check the router", fix: c.sh(n, "ip route replace "+route),
+		stage: c.sh(n, "sleep 12; ip route replace default via 192.0.2.9 dev eth0 onlink"),
+	}, {
+		code: "connections-failing", subject: subject, advice: "check the firewall", fix: c.sh(n, "nft delete table inet fw"),
+		stage: c.sh(n, fmt.Sprintf(filter, "forward", "tcp dport 80 drop")),
+	}, {
+		code: "process-stuck", subject: subject, advice: "kill -CONT", fix: c.sh(n, "kill -CONT "+logger), stage: c.sh(n, "kill -STOP "+logger),
+	}, {
+		code: "process-stuck", subject: subject, advice: "kill -CONT", fix: c.sh(n, "kill -CONT $(muster inspect -f '{{.State.Pid}}' idle)"), cleanUp: c.sh(n, "muster rm --force idle"),
+		stage: c.sh(n, "muster run -d --name idle busybox sleep 1d; kill -STOP $(muster inspect -f '{{.State.Pid}}' idle)"),
+	}, {
+		code: "mount-failing", subject: subject, advice: "findmnt", fix: c.sh(n, "mount -o remount,rw data"),
+		stage:   c.sh(n, "mkdir data; mount -t tmpfs data data; muster run -d --name db -v $PWD/data:/data busybox sleep 1d; sleep 12; mount -o remount,ro data"),
+		cleanUp: c.sh(n, "muster rm --force db; umount data"),
 	}, {
 		code: "container-failing", subject: subject, advice: "muster rm --force", fix: c.sh(n, "muster rm --force crashy"),
 		stage: c.sh(n, "muster run -d --name crashy --restart always busybox sh -c 'sleep 2; exit 1'"),

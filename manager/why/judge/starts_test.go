@@ -4,9 +4,12 @@ import (
 	"testing"
 	"time"
 
+	"google.golang.org/protobuf/types/known/timestamppb"
+
 	"github.com/muster/muster/manager/orchestrator/slot"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/lifecycle"
+	whypb "github.com/muster/muster/proto/why/v1"
 	"github.com/muster/muster/raftstore/state"
 )
 
@@ -34,5 +37,18 @@ func TestStartFindings(t *testing.T) {
 		if found := StartFindings(s.State, s.Now.Add(minute)); len(found) != tt.want || tt.want > 0 && found[0].GetSubject().GetId() != "b" {
 			t.Errorf("%s: %v", name, found)
 		}
+	}
+}
+
+func TestFailedStartsEndOnlyWithEvidence(t *testing.T) {
+	s := newScene(t)
+	f := NewFinding(NodeSubject(s.State, "b"), whypb.Cause_CAUSE_TASKS_FAILING, "")
+	f.StartedAt = timestamppb.New(s.Now)
+	s.crash(time.Second, time.Second, time.Second)
+	if s.Now = s.Now.Add(2 * startWindow); !AwaitsStart(s.State, f, s.Now) {
+		t.Error("the finding ends although no task has run")
+	}
+	if s.run(0); AwaitsStart(s.State, f, s.Now.Add(minute)) {
+		t.Error("the finding stays although a task runs")
 	}
 }

@@ -47,3 +47,27 @@ func TestCanaryFollowsTheNode(t *testing.T) {
 		expect("a repair without another start", false)
 	})
 }
+
+func TestCanaryIgnoresFailuresThatAreNotTheNodes(t *testing.T) {
+	for _, tt := range []struct {
+		err    error
+		load   string
+		counts bool
+	}{
+		{errors.New("read-only file system"), "9999 0 0", true},
+		{errCanaryHung, "0.5 0 0", true},
+		{errCanaryHung, "9999 0 0", false},
+		{errors.New(`exec: "/pause": permission denied`), "0", false},
+		{errors.New("stat /bin/muster-init: no such file or directory"), "0", false},
+	} {
+		if got := conclusive(tt.err, "/bin/muster-init", tt.load); (got != nil) != tt.counts {
+			t.Errorf("%v with the load %s: %v", tt.err, tt.load, got)
+		}
+	}
+	for text, tests := range map[string]bool{`exec: "nosuch": not found`: false, `exec: "runc": not found`: true} {
+		c := NewCanary()
+		if c.observe(t.Context(), true)(shortenError(errors.New(text))); (len(c.due) > 0) != tests {
+			t.Errorf("%s: a test is due: %t", text, !tests)
+		}
+	}
+}

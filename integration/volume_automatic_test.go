@@ -165,6 +165,15 @@ func TestBlockedFailoverStartsAfterItsRemedy(t *testing.T) {
 	})
 }
 
+func TestInspectExplainsABlockedFailover(t *testing.T) {
+	withStandby(t, 1, func(o standbyOperator) {
+		o.arm("")
+		o.do("volume update -d --availability pause wal")
+		time.Sleep(30 * time.Second)
+		o.expect("volume inspect --pretty data", 0, "cannot fail over automatically: volume wal is paused")
+	})
+}
+
 func TestWorkloadThatCannotBeFencedIsRejected(t *testing.T) {
 	withStandby(t, 1, func(o standbyOperator) {
 		o.do("service update -q --cap-add NET_ADMIN db")

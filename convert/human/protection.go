@@ -126,6 +126,8 @@ func VolumeWarnings(v *controlpb.VolumeView) (warnings []string) {
 	}
 	if obstacle := v.GetStandby().GetObstacle(); obstacle != "" {
 		warnings = append(warnings, "a failover to the standby would be rejected: "+Printable(obstacle))
+	} else if obstacle := v.GetStandby().GetAutomaticObstacle(); obstacle != "" {
+		warnings = append(warnings, "it cannot fail over automatically: "+Printable(obstacle))
 	}
 	return warnings
 }

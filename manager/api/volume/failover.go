@@ -64,12 +64,20 @@ func (s Failovers) StartFailover(ctx context.Context, r *controlpb.StartFailover
 	}.Do(ctx, s.Volumes.Store)
 }
 
-// withObstacle adds the reason why a volume's standby is unusable to its view.
-func withObstacle(st *state.State, v *controlpb.VolumeView) *controlpb.VolumeView {
-	if v.GetStandby() != nil {
-		v.Standby.Obstacle = standby.Obstacle(failover.At(st, time.Now()), v.GetVolume())
+// obstaclesOf returns a function that adds to a view why its standby is unusable, or why it does not fail over automatically.
+func obstaclesOf(st *state.State) func(*controlpb.VolumeView) *controlpb.VolumeView {
+	c, automatic := failover.At(st, time.Now()), make(map[string]string)
+	for _, a := range standby.Assessments(c) {
+		for _, name := range a.Names {
+			automatic[name] = a.Obstacle
+		}
 	}
-	return v
+	return func(v *controlpb.VolumeView) *controlpb.VolumeView {
+		if v.GetStandby() != nil {
+			v.Standby.Obstacle, v.Standby.AutomaticObstacle = standby.Obstacle(c, v.GetVolume()), automatic[v.GetVolume().GetId()]
+		}
+		return v
+	}
 }
 
 // planFailover adds the checks that depend on the caller, or on another operation.

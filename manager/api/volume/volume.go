@@ -53,9 +53,9 @@ func (s *Server) ListVolumes(_ context.Context, r *controlpb.ListVolumesRequest)
 		return nil, err
 	}
 	st := s.Store.State()
-	resp, withUsers := &controlpb.ListVolumesResponse{}, usersOf(st)
+	resp, withUsers, withObstacles := &controlpb.ListVolumesResponse{}, usersOf(st), obstaclesOf(st)
 	resp.Volumes, resp.NextPageToken = page.Cut(p, slices.Values(Names(st, func(*clusterpb.VolumeSpec) bool { return true })),
-		func(name string) string { return name }, func(name string) *controlpb.VolumeView { return withObstacle(st, withUsers(view(st, name))) })
+		func(name string) string { return name }, func(name string) *controlpb.VolumeView { return withObstacles(withUsers(view(st, name))) })
 	needed := retained.Volumes(st)
 	for _, v := range resp.GetVolumes() {
 		v.KeptForRollback = len(v.GetServices()) == 0 && needed[v.GetVolume().GetId()]
@@ -70,7 +70,7 @@ func (s *Server) GetVolume(ctx context.Context, r *controlpb.GetVolumeRequest) (
 	if err != nil {
 		return nil, err
 	}
-	resp := &controlpb.GetVolumeResponse{Volume: withObstacle(st, v)}
+	resp := &controlpb.GetVolumeResponse{Volume: obstaclesOf(st)(v)}
 	var found *nodepb.ListVolumeSnapshotsResponse
 	if r.GetSnapshots() {
 		ctx, cancel := context.WithTimeout(ctx, snapshotWait)

@@ -382,9 +382,11 @@ type StandbyView struct {
 	// stale is true if a round is overdue.
 	Stale bool `protobuf:"varint,5,opt,name=stale,proto3" json:"stale,omitempty"`
 	// obstacle is the reason why a failover would be rejected although the standby's node works.
-	Obstacle      string `protobuf:"bytes,6,opt,name=obstacle,proto3" json:"obstacle,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Obstacle string `protobuf:"bytes,6,opt,name=obstacle,proto3" json:"obstacle,omitempty"`
+	// automatic_obstacle is the reason why the volume does not, or would not, fail over automatically despite its setting.
+	AutomaticObstacle string `protobuf:"bytes,7,opt,name=automatic_obstacle,json=automaticObstacle,proto3" json:"automatic_obstacle,omitempty"`
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *StandbyView) Reset() {
@@ -455,6 +457,13 @@ func (x *StandbyView) GetStale() bool {
 func (x *StandbyView) GetObstacle() string {
 	if x != nil {
 		return x.Obstacle
+	}
+	return ""
+}
+
+func (x *StandbyView) GetAutomaticObstacle() string {
+	if x != nil {
+		return x.AutomaticObstacle
 	}
 	return ""
 }
@@ -1650,14 +1659,15 @@ const file_control_v1_volume_proto_rawDesc = "" +
 	"backupTest\x121\n" +
 	"\astandby\x18\v \x01(\v2\x17.control.v1.StandbyViewR\astandby\x12\x1a\n" +
 	"\bwarnings\x18\x1e \x03(\tR\bwarnings\x12#\n" +
-	"\rpause_warning\x182 \x01(\tR\fpauseWarning\"\xcc\x01\n" +
+	"\rpause_warning\x182 \x01(\tR\fpauseWarning\"\xfb\x01\n" +
 	"\vStandbyView\x12\x1a\n" +
 	"\bhostname\x18\x01 \x01(\tR\bhostname\x12.\n" +
 	"\x05round\x18\x02 \x01(\v2\x18.cluster.v1.StandbyRoundR\x05round\x12%\n" +
 	"\x0ereceived_bytes\x18\x03 \x01(\x03R\rreceivedBytes\x12\x18\n" +
 	"\aproblem\x18\x04 \x01(\tR\aproblem\x12\x14\n" +
 	"\x05stale\x18\x05 \x01(\bR\x05stale\x12\x1a\n" +
-	"\bobstacle\x18\x06 \x01(\tR\bobstacle\"\x83\x03\n" +
+	"\bobstacle\x18\x06 \x01(\tR\bobstacle\x12-\n" +
+	"\x12automatic_obstacle\x18\a \x01(\tR\x11automaticObstacle\"\x83\x03\n" +
 	"\n" +
 	"ListedCopy\x12/\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x1b.control.v1.ListedCopy.KindR\x04kind\x12\x1a\n" +

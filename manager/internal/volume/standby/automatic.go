@@ -199,7 +199,8 @@ func (a *Assessment) checkVolume(s *state.State, v *clusterpb.Volume) string {
 	case obstacle != "":
 		return fmt.Sprintf("the writers of volume %s cannot be fenced: %s", v.GetId(), text.Clean(obstacle, text.MaxObserved))
 	case !armed:
-		return fmt.Sprintf("nodes %s and %s have not both confirmed the fence of volume %s", lifecycle.NodeName(a.Source), lifecycle.NodeName(target), v.GetId())
+		return fmt.Sprintf("nodes %s and %s have not both confirmed the fence of volume %s, which a node of an earlier release cannot do",
+			lifecycle.NodeName(a.Source), lifecycle.NodeName(target), v.GetId())
 	case volume.Unavailable(v) != "":
 		return fmt.Sprintf("volume %s %s", v.GetId(), volume.Unavailable(v))
 	case slices.ContainsFunc(v.GetStandby().GetServiceIds(), isBare):

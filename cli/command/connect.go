@@ -14,9 +14,6 @@ import (
 	systempb "github.com/muster/muster/proto/system/v1"
 )
 
-// learnTimeout is shorter than the wait after which a call reports that there is no leader.
-const learnTimeout = 1500 * time.Millisecond
-
 // lazyConn is a command's only connection. It is dialed on first use.
 type lazyConn struct {
 	env *Env
@@ -62,22 +59,12 @@ func (l *lazyConn) close() error {
 	if l.conn == nil {
 		return nil
 	}
-	l.learnManagers()
+	if c, err := l.env.Selected(); err == nil && c.Cluster != "" { // a context without a cluster ID names one particular host
+		ctx, cancel := context.WithTimeout(context.Background(), 1500*time.Millisecond) // ends before the notice of a missing leader
+		defer cancel()
+		_ = sshcontext.Refresh(ctx, l.conn, l.env.Contexts(), &c) // the next command tries again
+	}
 	return l.conn.Close()
-}
-
-// learnManagers adds new managers to the selected ssh context, if it is stored and has a cluster ID. Errors are ignored,
-// because the next command tries again.
-func (l *lazyConn) learnManagers() {
-	c, err := l.env.Selected()
-	if err != nil || c.IsTCP() || c.Cluster == "" || contexts.CheckName(c.Name) != nil {
-		return
-	}
-	ctx, cancel := context.WithTimeout(context.Background(), learnTimeout)
-	defer cancel()
-	if changed, _ := sshcontext.Refresh(ctx, l.conn, &c); changed {
-		_ = l.env.Contexts().Put(c)
-	}
 }
 
 // CancelDialWith makes ctx interrupt the connection attempts of Control, Images and Local. An established

@@ -144,7 +144,5 @@ func refresh(ctx context.Context, env *command.Env, c *contexts.Context, parts c
 	if c.IsTCP() {
 		return parts.fetch(ctx, conn, c)
 	}
-	c.Managers = nil
-	_, err = sshcontext.Refresh(ctx, conn, c)
-	return err
+	return sshcontext.Refresh(ctx, conn, env.Contexts(), c)
 }

@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/cli/internal/sshcontext"
 	"github.com/muster/muster/client"
 	"github.com/muster/muster/internal/cidr"
 	"github.com/muster/muster/internal/sshconn"
@@ -78,6 +79,11 @@ func (in Add) Run(ctx context.Context, env *command.Env) error {
 	p.each(ctx, hosts, p.upload, p.install, p.start, checkDaemon, a.join)
 	if !in.Request.GetSkipPathCheck() {
 		p.each(ctx, hosts, p.testDataPath)
+	}
+	if c, err := env.Selected(); err == nil && in.Role == role.Manager {
+		if err := sshcontext.Refresh(ctx, a.managers, env.Contexts(), &c); err != nil {
+			env.Warn("context " + c.Name + " was not updated: " + command.Text(err))
+		}
 	}
 	return failures(ctx, hosts...)
 }
@@ -241,9 +247,6 @@ func (a *adder) join(ctx context.Context, h *host) error {
 	n, err := storeAccount(ctx, a.managers, h)
 	if err != nil {
 		return err
-	}
-	if c, err := a.env.Selected(); err == nil && a.add.Role == role.Manager {
-		addToContext(a.env, c.Name, a.cluster.GetId(), h)
 	}
 	a.reportMember(n, outcome)
 	return nil

@@ -77,7 +77,7 @@ func contextRefersTo(store contexts.Store, name string, t sshconn.Target) (bool,
 	if err != nil {
 		return false, err
 	}
-	if sshcontext.Index(c, t) != 0 {
+	if stored, _ := sshconn.Parse(c.Hosts[0].Addr); c.Hosts[0].Scheme != endpoint.SSH || stored.Host != t.Host || stored.Port != t.Port {
 		return false, fmt.Errorf("context %q already refers to %s: choose another name with --context-name", name, c.Hosts[0])
 	}
 	return true, nil
@@ -179,11 +179,12 @@ func (i initializer) finish(ctx context.Context, h *host) error {
 	if err := i.env.Contexts().Use(i.init.Context); err != nil {
 		return err
 	}
-	status, err := h.local().GetStatus(ctx, &nodepb.GetStatusRequest{})
+	if _, err := storeAccount(ctx, h.daemon, h); err != nil {
+		return err
+	}
+	c, err := i.env.Contexts().Get(i.init.Context)
 	if err != nil {
 		return err
 	}
-	addToContext(i.env, i.init.Context, status.GetClusterId(), h)
-	_, err = storeAccount(ctx, h.daemon, h)
-	return err
+	return sshcontext.Refresh(ctx, h.daemon, i.env.Contexts(), &c)
 }

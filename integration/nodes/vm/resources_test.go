@@ -94,7 +94,8 @@ func (s *scenario) leakMemory() {
 	s.muster("service create -d --name leak --restart-condition none busybox:latest dd if=/dev/zero of=/dev/null bs=1900M")
 	s.eventually("the OOM kill", "exit status 137: OOM killed (the node ran out of memory)", func() (string, error) {
 		out, err := s.try("service ps --no-trunc --format {{.Error}} leak")
-		return strings.Trim(out, `"`), err
+		cause, _, _ := strings.Cut(strings.Trim(out, `"`), ": not restarted")
+		return cause, err
 	})
 	s.expect("dmesg | grep -o 'constraint=[A-Z_]*' | sort -u", "constraint=CONSTRAINT_MEMCG")
 	s.expect(pids, before)

@@ -23,15 +23,22 @@ const (
 	toNode   = "output ip daddr"
 )
 
-// TestFence applies each fault that causes an automatic failover. MUSTER_HARM selects some.
+// TestFence applies each fault that causes an automatic failover, with the database as the only workload. MUSTER_HARM
+// selects some.
 func TestFence(t *testing.T) {
 	needs.Long(t)
 	s := start(t, rand.New(rand.NewPCG(1, 0)))
-	s.serve()
+	s.Nodes[0].MustMuster("volume", "create", s.db.volume())
+	s.db.create(asStack)
 	harm, err := regexp.Compile(os.Getenv("MUSTER_HARM"))
 	s.must(err)
 	for _, a := range s.shuffled(fenceActions(), harm) {
-		s.try(a)
+		func() {
+			defer s.db.write()()
+			a.do(s, s.db.node)
+		}()
+		s.db.verify()
+		t.Logf("%s: %d rows committed", a.name, s.db.commits.count())
 	}
 }
 
@@ -41,11 +48,18 @@ func TestLeaseWithoutManagers(t *testing.T) {
 	s := start(t, rand.New(rand.NewPCG(1, 0)))
 	outage, err := time.ParseDuration(cmp.Or(os.Getenv("MUSTER_OUTAGE"), "10m"))
 	s.must(err)
-	s.serve()
-	for s.db.node != s.Nodes[managers] { // the first worker; the second gets the standby
-		moveDatabase(s, s.db.node)
+	first, source := s.Nodes[0], s.Nodes[managers] // the second worker gets the standby
+	setOthers := func(availability string) {
+		for _, n := range s.Nodes {
+			if n != source {
+				first.MustMuster("node", "update", "--availability", availability, n.Name)
+			}
+		}
 	}
-	s.db.verify()
+	setOthers("pause")
+	first.MustMuster("volume", "create", s.db.volume())
+	s.db.create(asStack)
+	setOthers("active")
 	stop := s.db.write()
 	defer stop()
 	s.db.armFence(s.other(s.db.node))
@@ -56,13 +70,15 @@ func TestLeaseWithoutManagers(t *testing.T) {
 	for _, n := range s.Nodes[:managers] {
 		n.Kill()
 	}
+	t.Logf("all managers are lost at %s", time.Now().Format(time.TimeOnly))
 	for end := time.Now().Add(outage); time.Now().Before(end); time.Sleep(100 * time.Millisecond) {
 		s.must(s.db.commits.insert(conn))
 	}
+	t.Logf("no write failed for %s; %d rows committed", outage, s.db.commits.count())
 	for _, n := range s.Nodes[:managers] {
 		n.Start()
 	}
-	s.awaitRecovery()
+	s.Eventually("every node to be ready", recoveryTimeout, s.checkNodesReady)
 	s.must(s.db.commits.insert(conn))
 	s.db.verify()
 }

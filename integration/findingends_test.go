@@ -47,7 +47,7 @@ func TestExitStatusTellsWhetherAnythingIsBroken(t *testing.T) {
 		o.run(m1, "swarm health", 0, "the errors above need attention")
 		o.run(m1, "stack why shop", 6, "shop_web: no node fits")
 		o.run(m1, "stack why shop --format {{.Service}}={{.Verdict}}", 6, "shop_web=broken\nshop_db=ok\n")
-		runOnM1(ctx, c, "node update --label-add a=b m1")
+		runOnM1(ctx, c, "node update --label-add a=b w1")
 		o.awaitFindings("")
 		o.run(m1, "findings --exit-code", 0, "")
 		o.run(m1, "stack why shop", 0, "shop_web: ok")

@@ -101,7 +101,7 @@ func (l list) hasBrokenService(f *clusterpb.Finding) bool {
 // mayBeRecovering reports whether f is a broken path that predates the recent return of one of its ends. The other end
 // needs several probes to notice the return.
 func mayBeRecovering(st *state.State, f *clusterpb.Finding, now time.Time) bool {
-	return f.GetKey() == finding.KeyPaths && slices.ContainsFunc(nodesOf(st, f), func(n *clusterpb.Node) bool {
+	return f.GetKey() == finding.KeyPaths && f.GetStartedAt() != nil && slices.ContainsFunc(nodesOf(st, f), func(n *clusterpb.Node) bool {
 		since := n.GetStatus().GetSince().AsTime()
 		return f.GetStartedAt().AsTime().Before(since) && now.Sub(since).Abs() < warmUp
 	})

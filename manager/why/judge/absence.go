@@ -31,6 +31,17 @@ func isExpectedBack(n *clusterpb.Node, now time.Time) bool {
 	return announcedStop(n) != nil && now.Sub(n.GetStatus().GetSince().AsTime()).Abs() < rebootTime
 }
 
+// awaitsReturn reports whether the service still serves, and has lost a task with a node that is expected back.
+func (c *Case) awaitsReturn() bool {
+	var serves, lost bool
+	for t := range c.state.TasksOf(c.service.GetId()) {
+		n, _ := c.state.Node(t.GetNodeId())
+		serves = serves || lifecycle.Serving(t) && !lifecycle.Down(n)
+		lost = lost || isExpectedBack(n, c.now)
+	}
+	return serves && lost
+}
+
 // ExplainSilence returns why a node did not respond: its announced stop, or else the failure of the probe.
 func ExplainSilence(n *clusterpb.Node, r Report) *whypb.Finding {
 	if stop := announcedStop(n); stop != nil && !r.showsDaemon() {

@@ -236,6 +236,9 @@ func (l *serviceLister) unplaced(t *clusterpb.Task, name string, since *timestam
 		return nil
 	}
 	e := l.entry(f.finding, since)
+	if l.awaitsReturn() {
+		e.Severity = causes.SeverityWarning
+	}
 	if f.cause == whypb.Cause_CAUSE_VOLUME_UNAVAILABLE {
 		e.Remedy = cmp.Or(addCopies(e, l.state, l.lostVolumes(), "", l.now), e.GetRemedy())
 	}

@@ -42,7 +42,7 @@ func TestReplicasAreSpreadAfterAllHostsStopTogether(t *testing.T) {
 		"power cut": (*cluster.Cluster).PowerOff,
 	} {
 		t.Run(name, func(t *testing.T) {
-			cluster.Run(t, cluster.Config{Managers: 3}, func(_ context.Context, c *cluster.Cluster) {
+			cluster.Run(t, cluster.Config{Managers: 3, Mixed: true}, func(_ context.Context, c *cluster.Cluster) {
 				operator{c}.awaitSessions(time.Minute, "m1", "m2", "m3")
 				c.CreateService("web", 3)
 				c.Eventually("three tasks", func() bool { return nodesOfReplicas(c, "web") == 3 })

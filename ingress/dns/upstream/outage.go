@@ -32,16 +32,15 @@ type failures struct {
 	text                string
 }
 
-func isAnswer(m *dns.Msg) bool {
-	return m != nil && (m.Rcode == dns.RcodeSuccess || m.Rcode == dns.RcodeNameError)
-}
+// isAnswer excludes NXDOMAIN, because a broken server may return it for every name.
+func isAnswer(m *dns.Msg) bool { return m != nil && m.Rcode == dns.RcodeSuccess }
 
 // record ignores names without dots, which usually are those of missing services.
 func (s *failures) record(query, response *dns.Msg, now time.Time) {
 	switch {
 	case dns.CountLabel(query.Question[0].Name) == 1:
 	case isAnswer(response):
-		*s = failures{answered: query}
+		*s = failures{answered: query, tested: s.tested}
 	case s.first.IsZero(), s.answered == nil && s.text == "" && now.Sub(s.last) > maxGap:
 		s.first, s.last = now, now
 	default:
@@ -60,17 +59,20 @@ func (f *Forwarder) Outage() Outage {
 	}
 	if !s.first.IsZero() && now.Sub(s.tested) >= testInterval {
 		s.tested = now
-		query := cmp.Or(s.answered, upstreamQuery(new(dns.Msg).SetQuestion(".", dns.TypeNS)))
-		f.wg.Go(func() { f.test(query) })
+		answered, root := s.answered, upstreamQuery(new(dns.Msg).SetQuestion(".", dns.TypeNS))
+		f.wg.Go(func() { f.test(cmp.Or(answered, root), root) })
 	}
 	return Outage{Text: s.text, Worked: s.text != "" && s.answered != nil}
 }
 
-func (f *Forwarder) test(query *dns.Msg) {
+func (f *Forwarder) test(query, root *dns.Msg) {
 	ctx, cancel := context.WithTimeout(context.Background(), queryTimeout)
 	defer cancel()
 	servers, _ := f.serversOf(Source{})
 	m := f.query(ctx, query, servers)
+	if m != nil && m.Rcode == dns.RcodeNameError && query != root { // the name may have been deleted
+		query, m = root, f.query(ctx, root, servers)
+	}
 	evidence := fmt.Sprintf("the name servers %v do not respond", f.Silent())
 	if m != nil {
 		evidence = fmt.Sprintf("the name servers %v return %s", f.node.servers(time.Now()), dns.RcodeToString[m.Rcode])

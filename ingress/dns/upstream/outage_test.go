@@ -16,12 +16,15 @@ func TestOutage(t *testing.T) {
 	if err := os.WriteFile(resolv, []byte("nameserver 192.0.2.1\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	var works atomic.Bool
+	var works, deniesAll atomic.Bool
 	s := &servers{handlers: map[string]func(string, *dns.Msg) []*dns.Msg{first: func(network string, q *dns.Msg) []*dns.Msg {
 		if !works.Load() || q.Question[0].Name == "broken.example." {
 			return always(dns.RcodeServerFailure)(network, q)
 		}
-		return always(dns.RcodeNameError)(network, q)
+		if deniesAll.Load() || q.Question[0].Name == "missing.example." {
+			return always(dns.RcodeNameError)(network, q)
+		}
+		return always(dns.RcodeSuccess)(network, q)
 	}}}
 	bubble(t, s, Config{Resolv: resolv}, func(fw *Forwarder) {
 		// expect lets two minutes pass, with a lookup of the name at the given interval in seconds.
@@ -44,6 +47,11 @@ func TestOutage(t *testing.T) {
 		works.Store(true)
 		expect("", 0, "false false")
 		expect("broken.example.", 1, "false false")
+		expect("missing.example.", 1, "false false")
+		deniesAll.Store(true)
+		expect("d.example.", 120, "true true")
+		deniesAll.Store(false)
+		expect("", 0, "false false")
 		works.Store(false)
 		expect("c.example.", 120, "true true")
 		works.Store(true)

@@ -73,7 +73,6 @@ func (f *Forwarding) check(k *kernel.Handle, r rig, paths []path, bridges []Brid
 	_ = f.Docker.Repair() // the probe reports the consequence of a failure
 	rules, err := f.reader.Read(hostfw.Prerouting, hostfw.Forward)
 	if f.closed.observe(rules); err != nil || len(rules.Chains) == 0 {
-		f.subject = ""
 		return err
 	}
 	key := slices.Clone(rules.Digest[:])

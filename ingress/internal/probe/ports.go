@@ -4,6 +4,7 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"net/netip"
+	"syscall"
 
 	"github.com/muster/muster/ingress/internal/desired"
 	"github.com/muster/muster/ingress/internal/hostfw"
@@ -17,8 +18,8 @@ type service struct {
 	target   uint16
 }
 
-// portPaths returns an IPv4 path with the real addresses and ports of each published port. The probe translates the
-// packets itself and drops them, so they reach neither a load balancer nor a task.
+// portPaths returns an IPv4 path with the real addresses and ports of each published port, and one to the outside. The
+// probe translates the packets itself and drops them, so they reach no load balancer, task or other host.
 func portPaths(w *desired.Want) (paths []path) {
 	const maxPortPaths = 64
 	r, node := taskRig(), w.Self.Underlay.Unmap()
@@ -29,7 +30,8 @@ func portPaths(w *desired.Want) (paths []path) {
 			paths = append(paths, path{desired.KeyOf(p).String(), r.fromOutside(), r.addr(client, false), e.Addr(), true, s})
 		}
 	}
-	return paths
+	outside := netip.MustParseAddrPort("198.51.100.1:443") // a documentation address, which takes the default route
+	return append(paths, path{"external hosts", r.fromInside(), r.addr(container, false), outside.Addr(), false, &service{protocol: syscall.IPPROTO_TCP, called: outside}})
 }
 
 // closedPorts distinguishes ports that a change of the firewall has closed from ports that were closed from the start.
@@ -55,7 +57,7 @@ func (c *closedPorts) describe(losses []loss) error {
 			c.isIntended[l.name] = !c.hasChanged
 		}
 		if !c.isIntended[l.name] {
-			ports, places = append(ports, l.name), append(places, fmt.Sprintf("the published port %s %v", l.name, l.chains))
+			ports, places = append(ports, l.name), append(places, fmt.Sprintf("%s %v", l.name, l.chains))
 		}
 	}
 	if c.hasChanged = false; len(ports) == 0 {

@@ -183,7 +183,7 @@ func (r rig) observer(id ruleset.ID, packets []testPacket, chains []hostfw.Chain
 	sets = make(map[checkpoint]string)
 	for point := range points {
 		name := fmt.Sprint("passed", len(sets))
-		record := []expr.Any{loadSourcePort(), &expr.Dynset{SrcRegKey: 1, SetName: name, Operation: unix.NFT_DYNSET_OP_ADD}}
+		record := []expr.Any{&expr.Dynset{SrcRegKey: 1, SetName: name, Operation: unix.NFT_DYNSET_OP_ADD}} // hasSourcePort has loaded the key
 		if point == exit() {
 			record = append(record, &expr.Verdict{Kind: expr.VerdictDrop})
 		}
@@ -240,9 +240,6 @@ func hasAddr(dst bool, a netip.Addr) []expr.Any {
 }
 
 func hasSourcePort(op expr.CmpOp, port uint16) []expr.Any {
-	return []expr.Any{loadSourcePort(), &expr.Cmp{Op: op, Register: 1, Data: binary.BigEndian.AppendUint16(nil, port)}}
-}
-
-func loadSourcePort() expr.Any {
-	return &expr.Payload{DestRegister: 1, Base: expr.PayloadBaseTransportHeader, Len: 2}
+	load := &expr.Payload{DestRegister: 1, Base: expr.PayloadBaseTransportHeader, Len: 2}
+	return []expr.Any{load, &expr.Cmp{Op: op, Register: 1, Data: binary.BigEndian.AppendUint16(nil, port)}}
 }

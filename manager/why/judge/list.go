@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"google.golang.org/protobuf/types/known/timestamppb"
@@ -25,6 +26,7 @@ const (
 	shortGrace = 10 * time.Second
 	// longGrace is the same for the states that a healthy task also passes through, such as not being ready.
 	longGrace = time.Minute
+	pullGrace = 40 * time.Second // without a new progress message
 	// rollbackNotice is how long an automatic rollback stays listed after it has completed.
 	rollbackNotice = time.Hour
 	// pauseGrace is the age from which a rollout that a user has paused is a warning.
@@ -164,6 +166,9 @@ func (l *serviceLister) failingTasks() *clusterpb.Finding {
 			if f := l.awaitingRestart(t); f != nil {
 				return f
 			}
+		case lifecycle.Wanted(t) && strings.HasPrefix(t.GetStatus().GetMessage(), "pulling") && l.lasted(t.GetStatus().GetAppliedAt(), pullGrace):
+			text := taskName(l.state, t) + " makes no progress, for an unknown reason: " + t.GetStatus().GetMessage()
+			return asWarning(l.entry(finding{cause: whypb.Cause_CAUSE_CANNOT_START, text: text, node: state.NodeName(l.state, t.GetNodeId())}, t.GetStatus().GetAppliedAt()))
 		default:
 			if f := l.failingTask(diagnoseTask(l.state, t, l.now)); f != nil {
 				return f

@@ -59,11 +59,8 @@ func failedStarts(st *state.State, n *clusterpb.Node, now time.Time) (text strin
 // AwaitsStart reports whether f is a finding of [StartFindings] whose end lacks evidence: a service has failed on the
 // node, still has that spec, and has not run there since.
 func AwaitsStart(st *state.State, f *clusterpb.Finding, now time.Time) bool {
-	if causes.CauseOf(f.GetCode()) != whypb.Cause_CAUSE_TASKS_FAILING {
-		return false
-	}
 	tasks := slices.Collect(st.TasksOn(f.GetSubject().GetId()))
-	return slices.ContainsFunc(tasks, func(t *clusterpb.Task) bool {
+	return causes.CauseOf(f.GetCode()) == whypb.Cause_CAUSE_TASKS_FAILING && slices.ContainsFunc(tasks, func(t *clusterpb.Task) bool {
 		svc, ok := st.Service(t.GetServiceId())
 		if !ok || svc.GetSpecVersion() != t.GetSpecVersion() || !lifecycle.IsFailure(t.GetStatus().GetState()) || failedStart(t, slot.EndedAt(t)) == nil {
 			return false

@@ -60,12 +60,16 @@ func (c *vitals) examine(ctx context.Context, x *Executor, id string) (cause why
 	}
 	cause, text = whypb.Cause_CAUSE_PROCESS_STUCK, c.stalls.Check(pids[:min(len(pids), maxProcesses)]...)
 	c.isSuspect = len(c.stalls) > 0
+	dir := filepath.Join(x.host.cgroups, map[bool]string{false: "pids"}[x.host.Unified], x.cgroup(id))
+	if limit := readFile(dir + "/pids.max"); len(pids) > 0 && limit != "" && limit != "max\n" && limit == readFile(dir+"/pids.current") {
+		cause, text, c.isSuspect = whypb.Cause_CAUSE_PID_PRESSURE, "it has reached its limit of "+strings.TrimSpace(limit)+" processes", true
+	}
 	if c.mounts == nil {
 		c.mounts = writableMounts(ctx, x, id)
 	}
 	for _, m := range c.mounts {
 		if m.check(); m.failure != "" {
-			cause, text = whypb.Cause_CAUSE_MOUNT_FAILING, "the file system of "+m.path+" "+m.failure
+			cause, text = whypb.Cause_CAUSE_MOUNT_FAILING, "the mounted path "+m.path+" "+m.failure
 		}
 		c.isSuspect = c.isSuspect || m.failure != "" || m.pending != nil
 	}
@@ -144,9 +148,9 @@ func (m *mountProbe) check() {
 func (m *mountProbe) probe() (failure string) {
 	var fs unix.Statfs_t
 	switch err := unix.Statfs(m.path, &fs); {
-	case errors.Is(err, unix.ENOENT), errors.Is(err, unix.EACCES), errors.Is(err, unix.EINTR): // the container may still have access
+	case errors.Is(err, unix.EACCES), errors.Is(err, unix.EINTR): // the container may still have access
 	case err != nil:
-		failure = "fails: " + err.Error()
+		failure = "is not accessible: " + err.Error()
 	case fs.Flags&unix.ST_RDONLY != 0 && m.wasWritable:
 		failure = "has become read-only"
 	case fs.Flags&unix.ST_RDONLY == 0 && fs.Blocks > 0 && fs.Bavail == 0:

@@ -61,7 +61,7 @@ func TestMountProbe(t *testing.T) {
 			t.Errorf("after a response: %s", hung.failure)
 		}
 	})
-	for path, want := range map[string]string{"/proc": "", filepath.Join(t.TempDir(), "gone"): "", "/dev/null/x": "fails: not a directory"} {
+	for path, want := range map[string]string{"/proc": "", filepath.Join(t.TempDir(), "gone"): "is not accessible: no such file or directory"} {
 		if got := (&mountProbe{path: path}).probe(); got != want {
 			t.Errorf("%s: got %q, want %q", path, got, want)
 		}

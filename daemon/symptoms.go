@@ -67,7 +67,7 @@ func watchGateway(state func(context.Context) (net.IP, int)) func(context.Contex
 	}
 }
 
-// gatewayState returns the state of the gateway's neighbor entry, or 0. A ping makes the kernel verify a doubtful entry.
+// gatewayState returns the state of the gateway's neighbor entry, or 0. A ping makes the kernel verify a doubtful one.
 func gatewayState(ctx context.Context) (gateway net.IP, nud int) {
 	routes, _ := netlink.RouteGet(net.ParseIP("198.51.100.1"))
 	if len(routes) == 0 || routes[0].Gw.To4() == nil {
@@ -76,13 +76,11 @@ func gatewayState(ctx context.Context) (gateway net.IP, nud int) {
 	gateway, get := routes[0].Gw.To4(), nl.NewNetlinkRequest(unix.RTM_GETNEIGH, 0) // a dump would grow with the cluster
 	get.AddData(&netlink.Ndmsg{Family: unix.AF_INET, Index: uint32(routes[0].LinkIndex)})
 	get.AddData(nl.NewRtAttr(netlink.NDA_DST, gateway))
-	for range 2 {
-		if entries, _ := get.Execute(unix.NETLINK_ROUTE, unix.RTM_NEWNEIGH); len(entries) > 0 {
-			nud = int(nl.NativeEndian().Uint16(entries[0][8:])) // ndmsg.ndm_state
-		}
-		if nud&(netlink.NUD_REACHABLE|netlink.NUD_PERMANENT|netlink.NUD_NOARP) == 0 {
-			_, _ = echo.Try(ctx, [][]echo.Request{{{To: netip.AddrFrom4([4]byte(gateway)), Size: 100}}}) // many gateways ignore it
-		}
+	if entries, _ := get.Execute(unix.NETLINK_ROUTE, unix.RTM_NEWNEIGH); len(entries) > 0 {
+		nud = int(nl.NativeEndian().Uint16(entries[0][8:])) // ndmsg.ndm_state
+	}
+	if nud&(netlink.NUD_REACHABLE|netlink.NUD_PERMANENT|netlink.NUD_NOARP) == 0 {
+		_, _ = echo.Try(ctx, [][]echo.Request{{{To: netip.AddrFrom4([4]byte(gateway)), Size: 100}}}) // many gateways ignore it
 	}
 	return gateway, nud
 }

@@ -253,13 +253,13 @@ func TestFirewallRulesForOnePort(t *testing.T) {
 			t.Errorf("%s: got %q, want %q", stage, got, ports)
 		}
 	}
-	l.in(n.netns, "ip", "route", "replace", "198.51.100.0/24", "dev", "eth0")
+	l.in(n.netns, "sh", "-ec", "ip link add uplink type bridge; ip link set uplink up; ip route add 198.51.100.0/24 dev uplink")
 	l.in(n.netns, "nft", "table inet host { chain raw { type filter hook prerouting priority -250; tcp dport 8002 drop; }; }")
 	expect("closed from the start", "")
 	for rule, ports := range map[string]string{
 		"prerouting priority -250; tcp dport 8001 drop":                          "8001/tcp",
 		"forward priority 0; meta l4proto udp ct original proto-dst 8002 reject": "8002/udp",
-		`forward priority 0; oifname "eth0" ct state new drop`:                   "external hosts",
+		`forward priority 0; oifname "uplink" ct state new drop`:                 "external hosts",
 		"forward priority 0; tcp dport 25 drop":                                  "",
 	} {
 		l.in(n.netns, "nft", "table inet new { chain c { type filter hook "+rule+"; }; }")

@@ -18,7 +18,7 @@ import (
 // volumes fail over only after its upgrade.
 func TestAutomaticFailoverWithAnEarlierRelease(t *testing.T) {
 	needs.Long(t)
-	rack := nodes.Build(t, nodes.Config{Nodes: 3, Disk: 2 << 30})
+	rack := nodes.Build(t, nodes.Config{Nodes: 3})
 	manager, current, old := rack.Nodes[0], rack.Nodes[1], rack.Nodes[2]
 	rack.Install(releases.Binary(t, "3e329718"), old)
 	c := fleet.Make(rack, t, 1)
@@ -43,12 +43,10 @@ func TestAutomaticFailoverWithAnEarlierRelease(t *testing.T) {
 	await("have not both confirmed the fence of volume toold", "volume", "inspect", "--pretty", "toold")
 
 	// The old node grants no lease, so the writer must not need one.
-	manager.Kill()
-	time.Sleep(12 * time.Second)
-	writer := strings.TrimSpace(current.MustMuster("ps", "-q", "--filter", "name=toold"))
-	current.MustMuster("exec", writer, "ping", "-c1", "-W5", old.Addr.String())
-	manager.Start()
-	c.AwaitReady(3)
+	writer := nodes.NamespaceOf(c.PIDs("sleep 1000")[current.Name][0])
+	if out, err := writer.Output(t.Context(), "nft", "list", "tables"); err != nil || strings.Contains(out, "muster_fence") {
+		t.Fatalf("the tables of the writer are %s, %v; want no fence", out, err)
+	}
 
 	old.Kill()
 	await("volume fromold has not failed over although node "+old.Name+" is down: "+reason, "findings")

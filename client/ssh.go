@@ -31,17 +31,24 @@ func connectSSH(ctx context.Context, cfg Config, c contexts.Context) (*grpc.Clie
 		best *grpc.ClientConn
 		used endpoint.Endpoint
 	)
-	for i, isManager := 0, false; i < len(c.Hosts) && !isManager; i++ {
-		conn, err := dialSSH(ctx, cfg, c.Hosts[i], i < len(c.Hosts)-1)
+	for i, host := range c.Hosts {
+		conn, err := dialSSH(ctx, cfg, host, i < len(c.Hosts)-1)
 		if err != nil {
 			errs = append(errs, err)
 			continue
 		}
-		if isManager, err = checkMember(ctx, conn, c, c.Hosts[i]); isManager || err == nil && best == nil {
-			best, conn, used = conn, best, c.Hosts[i]
-		}
-		if errs = append(errs, err); conn != nil {
+		isManager, err := checkMember(ctx, conn, c, host)
+		errs = append(errs, err)
+		if isBetter := isManager || err == nil && best == nil; !isBetter {
 			conn.Close()
+			continue
+		}
+		if best != nil {
+			best.Close()
+		}
+		best, used = conn, host
+		if isManager {
+			break
 		}
 	}
 	if best == nil {

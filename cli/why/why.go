@@ -75,7 +75,8 @@ func run(ctx context.Context, env *command.Env, requests []*whypb.WhyRequest, fo
 	for _, r := range requests { // in turn, because each request makes nodes probe their network
 		ctx, cancel := context.WithTimeout(ctx, timeout)
 		results[r], err = whypb.NewWhyServiceClient(conn).Why(ctx, r)
-		if cancel(); err != nil {
+		cancel()
+		if err != nil {
 			return err
 		}
 	}
@@ -84,7 +85,8 @@ func run(ctx context.Context, env *command.Env, requests []*whypb.WhyRequest, fo
 	for _, r := range requests {
 		resp, d := results[r], diagnosisOf(results[r])
 		if ofStack {
-			d.Service, resp.Summary = r.GetName(), r.GetName()+": "+resp.GetSummary()
+			d.Service = r.GetName()
+			resp.Summary = r.GetName() + ": " + resp.GetSummary()
 		}
 		switch {
 		case format != "":

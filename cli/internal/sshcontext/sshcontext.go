@@ -30,9 +30,12 @@ func Refresh(ctx context.Context, conn grpc.ClientConnInterface, store contexts.
 		return nil
 	}
 	status, err := nodepb.NewLocalServiceClient(conn).GetStatus(ctx, &nodepb.GetStatusRequest{})
-	id, managers := status.GetClusterId(), slices.Sorted(slices.Values(status.GetManagers()))
-	if err != nil || c.Cluster != "" && (c.Cluster != id || slices.Equal(managers, c.Managers)) {
+	if err != nil {
 		return err
+	}
+	id, managers := status.GetClusterId(), slices.Sorted(slices.Values(status.GetManagers()))
+	if c.Cluster != "" && (c.Cluster != id || slices.Equal(managers, c.Managers)) {
+		return nil
 	}
 	views, err := client.ListNodes(ctx, controlpb.NewNodeServiceClient(conn))
 	if err != nil {

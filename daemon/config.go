@@ -240,13 +240,10 @@ func (c *Config) Complete() (err error) {
 	if err := cgroup.Parent(c.CgroupParent).Validate(); err != nil {
 		return fmt.Errorf("--cgroup-parent %q: %w", c.CgroupParent, err)
 	}
-	if total := cgroup.HostMemory("/proc").Total; c.MemoryReserve > total {
-		return fmt.Errorf("--memory-reserve %d: use less than the host's %d bytes: %w", c.MemoryReserve, total, errdefs.ErrInvalidArgument)
-	}
 	if c.GossipPort == 0 {
 		return fmt.Errorf("--gossip-port 0: use 1 to 65535: %w", errdefs.ErrInvalidArgument)
 	}
-	if err := c.checkLogs(); err != nil {
+	if err := c.checkLimits(); err != nil {
 		return err
 	}
 	for _, l := range c.Labels {
@@ -270,6 +267,13 @@ func (c *Config) Complete() (err error) {
 		return fmt.Errorf("--log-format %q: use text or json: %w", c.LogFormat, errdefs.ErrInvalidArgument)
 	}
 	return nil
+}
+
+func (c *Config) checkLimits() error {
+	if total := cgroup.HostMemory("/proc").Total; c.MemoryReserve > total {
+		return fmt.Errorf("--memory-reserve %d: use less than the host's %d bytes: %w", c.MemoryReserve, total, errdefs.ErrInvalidArgument)
+	}
+	return c.checkLogs()
 }
 
 // checkLogs rejects out-of-range limits for task logs and the audit log.

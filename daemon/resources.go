@@ -34,9 +34,12 @@ func (r *runtime) describeContainer(ctx context.Context, id string) string {
 // tuneHost keeps the containers' common memory limit current until ctx is done. It raises nf_conntrack_max only once,
 // so that an administrator's later change remains.
 func tuneHost(ctx context.Context, r *runtime) error {
-	w, raised, failed := r.hostWatch, false, false
+	w := r.hostWatch
+	var raised, failed bool
 	for running := true; running; running = wait.Sleep(ctx, hostwatch.Period) {
-		raised = raised || w.RaiseConntrackMax()
+		if !raised {
+			raised = w.RaiseConntrackMax()
+		}
 		err := cgroup.NewTree(w.CgroupDir, w.Parent).Reserve(ctx, w.MemoryReserve, w.ProcDir)
 		if err != nil && !failed {
 			r.log.WarnContext(ctx, "cannot limit the memory of all containers", "err", err)

@@ -146,7 +146,8 @@ func newRuntime(ctx context.Context, cfg Config, sock, dockerSock *socket, peers
 		Observer: &r.imageService.Node, Cluster: &r.imageTags, RegistryStall: cfg.RegistryStall,
 	})
 	r.builder = r.newBuilder()
-	r.diskWatch, r.hostWatch = newDiskWatch(r), newHostWatch(r)
+	r.diskWatch = newDiskWatch(r)
+	r.hostWatch = newHostWatch(r)
 	return r, r.initStandalone(ctx)
 }
 

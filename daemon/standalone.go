@@ -19,7 +19,8 @@ func sandboxDir(cfg Config) string { return filepath.Join(cfg.RunDir, "sandboxes
 
 // initStandalone creates the components for standalone containers. containerd must not be running yet.
 func (r *runtime) initStandalone(ctx context.Context) (err error) {
-	r.logs, r.canary = newShipper(r.cfg, true, r.log), containerd.NewCanary()
+	r.logs = newShipper(r.cfg, true, r.log)
+	r.canary = containerd.NewCanary()
 	if r.executor, err = r.newExecutor(nil, r.logs); err != nil {
 		return err
 	}

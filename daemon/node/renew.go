@@ -37,9 +37,10 @@ func (m *member) renewer() *mtls.Renewer {
 func (m *member) requestCertificate(ctx context.Context, csr []byte) (resp *capb.IssueNodeCertificateResponse, err error) {
 	if m.condition() != nil {
 		skew := mtls.CheckClock(ctx, m.otherManagers(), grpc.WithContextDialer(m.connect.Dial))
-		if m.manager == nil && skew != nil {
-			return nil, skew
-		} else if m.manager == nil {
+		if m.manager == nil {
+			if skew != nil {
+				return nil, skew
+			}
 			return m.requestReplacement(ctx, csr)
 		}
 		if skew != nil {

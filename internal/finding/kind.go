@@ -77,7 +77,8 @@ var pathFaults = []whypb.Cause{ //nolint:gochecknoglobals // a constant table
 }
 
 var kinds = sync.OnceValue(func() map[whypb.Cause]Kind { //nolint:gochecknoglobals // a constant table
-	all, ofNodes := make(map[whypb.Cause]Kind), slices.Concat(nodeKinds, networkKinds, hostKinds)
+	all := make(map[whypb.Cause]Kind)
+	ofNodes := slices.Concat(nodeKinds, networkKinds, hostKinds)
 	for i, k := range slices.Concat(ofNodes, serviceKinds, clusterKinds, volumeKinds) {
 		k.Verdict = cmp.Or(k.Verdict, whypb.Verdict_VERDICT_BROKEN)
 		if i < len(ofNodes) {

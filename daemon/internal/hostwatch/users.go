@@ -1,32 +1,28 @@
 package hostwatch
 
 import (
-	"bytes"
 	"context"
-	"errors"
 	"fmt"
 	"os"
 	"slices"
 	"strconv"
-	"time"
 
 	"github.com/prometheus/procfs"
-	"golang.org/x/sys/unix"
-
-	whypb "github.com/muster/muster/proto/why/v1"
 )
 
 // largestUser names the container or program that has the largest part of a resource, if that is at least a fifth.
 func (w *Watch) largestUser(ctx context.Context, g gauge) string {
 	type user struct{ container, program string }
-	use, top := make(map[user]int64), user{}
+	var top user
+	use := make(map[user]int64)
 	all, _ := w.Proc.AllProcs() // without them, no user is named
 	for _, p := range all {
 		u := user{container: w.Parent.ContainerOf(cgroupOf(p))}
 		if u.container == "" {
 			u.program, _ = p.Comm() // a process that has exited has no weight
 		}
-		if use[u] += g.weigh(p); use[u] > use[top] {
+		use[u] += g.weigh(p)
+		if use[u] > use[top] {
 			top = u
 		}
 	}
@@ -50,9 +46,20 @@ func cgroupOf(p procfs.Proc) (path string) {
 	return path
 }
 
-func memoryOf(p procfs.Proc) int64  { status, _ := p.NewStatus(); return int64(status.RssAnon) }
-func threadsOf(p procfs.Proc) int64 { stat, _ := p.Stat(); return int64(stat.NumThreads) }
-func filesOf(p procfs.Proc) int64   { n, _ := p.FileDescriptorsLen(); return int64(n) }
+func memoryOf(p procfs.Proc) int64 {
+	status, _ := p.NewStatus()
+	return int64(status.RssAnon)
+}
+
+func threadsOf(p procfs.Proc) int64 {
+	stat, _ := p.Stat()
+	return int64(stat.NumThreads)
+}
+
+func filesOf(p procfs.Proc) int64 {
+	n, _ := p.FileDescriptorsLen()
+	return int64(n)
+}
 
 // socketCounter attributes the sockets of each network namespace, except the host's, to its first process.
 func (w *Watch) socketCounter() func(procfs.Proc) int64 {
@@ -62,82 +69,9 @@ func (w *Watch) socketCounter() func(procfs.Proc) int64 {
 		const tcp, timeWait, udp = 5, 9, 16 // fields of sockstat
 		file := fmt.Sprint(w.ProcDir, "/", p.PID, "/net/sockstat")
 		if netns, _ := os.Readlink(fmt.Sprint(w.ProcDir, "/", p.PID, "/ns/net")); !seen[netns] {
-			seen[netns], n = true, number(file, tcp)+number(file, timeWait)+number(file, udp)
+			seen[netns] = true
+			n = number(file, tcp) + number(file, timeWait) + number(file, udp)
 		}
 		return n
 	}
-}
-
-// inotifyUse is a number of inotify instances (index 0) and watches (index 1). The kernel has no counter for them.
-type inotifyUse [2]int64
-
-// inotifyScan is the result of reading the descriptors of processes.
-type inotifyScan struct {
-	at, fullAt   time.Time
-	limits, most inotifyUse // most is the use of the user who has the most
-	denied       [2]bool    // to the daemon's user
-	byPID        map[int]inotifyUse
-}
-
-// inotifyGauges scans at every second measurement. It rarely scans the processes of the daemon's own user, whose
-// exhaustion a probe detects, unless a limit or a denial has changed, or a finding has to end.
-func (w *Watch) inotifyGauges() (list []gauge) {
-	fd, err := unix.InotifyInit1(unix.IN_CLOEXEC)
-	if err == nil {
-		_, err = unix.InotifyAddWatch(fd, "/", unix.IN_DELETE_SELF)
-		_ = unix.Close(fd)
-	}
-	s, denied := &w.inotify, [2]bool{errors.Is(err, unix.EMFILE), errors.Is(err, unix.ENOSPC)}
-	limits := inotifyUse{w.sysctl("fs/inotify/max_user_instances"), w.sysctl("fs/inotify/max_user_watches")}
-	if changed := limits != s.limits || denied != s.denied; changed || time.Since(s.at) > Period*3/2 {
-		reported := w.alarms["fs.inotify.max_user_instances"].level+w.alarms["fs.inotify.max_user_watches"].level != ample
-		s.at, s.limits, s.denied = time.Now(), limits, denied
-		if changed || reported || time.Since(s.fullAt) >= scanPeriod {
-			s.fullAt, s.byPID = s.at, nil
-		}
-		w.scanInotify(s)
-	}
-	for i, name := range []string{"instances", "watches"} {
-		if denied[i] {
-			s.most[i] = limits[i]
-		}
-		list = append(list, table(whypb.Cause_CAUSE_INOTIFY_PRESSURE, "inotify "+name, "fs.inotify.max_user_"+name, s.most[i], limits[i],
-			func(p procfs.Proc) int64 { return s.byPID[p.PID][i] }))
-	}
-	return list
-}
-
-// scanInotify keeps the previous results for the processes of the daemon's user.
-func (w *Watch) scanInotify(s *inotifyScan) {
-	previous, byUID, self := s.byPID, make(map[uint32]inotifyUse), uint32(os.Geteuid())
-	s.byPID, s.most = make(map[int]inotifyUse), inotifyUse{}
-	all, _ := w.Proc.AllProcs() // without them, only a denial is reported
-	for _, p := range all {
-		var dir unix.Stat_t // its owner is the effective user
-		if unix.Stat(fmt.Sprint(w.ProcDir, "/", p.PID), &dir) != nil {
-			continue
-		}
-		use, known := previous[p.PID]
-		if !known || dir.Uid != self {
-			use = w.inotifyOf(p)
-		}
-		sum := inotifyUse{byUID[dir.Uid][0] + use[0], byUID[dir.Uid][1] + use[1]}
-		s.byPID[p.PID], byUID[dir.Uid], s.most = use, sum, inotifyUse{max(s.most[0], sum[0]), max(s.most[1], sum[1])}
-	}
-}
-
-func (w *Watch) inotifyOf(p procfs.Proc) (use inotifyUse) {
-	fds, _ := p.FileDescriptors() // a process that has exited has none
-	for _, fd := range fds {
-		if target, _ := os.Readlink(fmt.Sprint(w.ProcDir, "/", p.PID, "/fd/", fd)); target != "anon_inode:inotify" {
-			continue
-		}
-		stat, _ := p.Stat()
-		if order, _, errno := unix.Syscall6(unix.SYS_KCMP, uintptr(stat.PPID), uintptr(p.PID), 0, fd, fd, 0); errno == 0 && order == 0 {
-			continue // shared with the parent
-		}
-		info, _ := os.ReadFile(fmt.Sprint(w.ProcDir, "/", p.PID, "/fdinfo/", fd))
-		use = inotifyUse{use[0] + 1, use[1] + int64(bytes.Count(info, []byte("\ninotify wd:")))}
-	}
-	return use
 }

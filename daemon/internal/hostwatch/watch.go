@@ -20,8 +20,12 @@ import (
 	whypb "github.com/muster/muster/proto/why/v1"
 )
 
-// Period is the interval between measurements. scanPeriod is that between scans of all processes.
-const Period, scanPeriod = 20 * time.Second, 5 * time.Minute
+const (
+	// Period is the interval between measurements.
+	Period = 20 * time.Second
+	// scanPeriod is the interval between scans of all processes.
+	scanPeriod = 5 * time.Minute
+)
 
 // Watch measures the host's resources.
 type Watch struct {
@@ -79,13 +83,15 @@ func (w *Watch) Check(ctx context.Context) (err error) {
 		if now != a.level || time.Since(a.since) >= scanPeriod {
 			a = alarm{now, time.Now(), &finding.Error{Cause: g.cause, Key: g.key, Severity: finding.SeverityError, Text: "out of " + g.resource}}
 			if now == runningOut {
-				a.err.Severity, a.err.Text = finding.SeverityWarning, "running "+a.err.Text
+				a.err.Severity = finding.SeverityWarning
+				a.err.Text = "running " + a.err.Text
 			}
 			if g.weigh != nil {
 				a.err.Text += w.largestUser(ctx, g)
 			}
 		}
-		alarms[g.key], err = a, errors.Join(err, a.err)
+		alarms[g.key] = a
+		err = errors.Join(err, a.err)
 	}
 	w.alarms = alarms
 	return err
@@ -94,7 +100,9 @@ func (w *Watch) Check(ctx context.Context) (err error) {
 func (w *Watch) measure() []gauge {
 	const run, pids = whypb.Cause_CAUSE_RUN_DIRECTORY_PRESSURE, whypb.Cause_CAUSE_PID_PRESSURE
 	const reservedPIDs = 300 // the kernel does not allocate them again
-	u, threads, handles := diskspace.MeasureRunDir(w.RunDir, w.StateDir), number(w.ProcDir+"/loadavg", 4), w.ProcDir+"/sys/fs/file-nr"
+	u := diskspace.MeasureRunDir(w.RunDir, w.StateDir)
+	threads := number(w.ProcDir+"/loadavg", 4)
+	handles := w.ProcDir + "/sys/fs/file-nr"
 	return append(append(w.cgroupPIDs(), w.inotifyGauges()...),
 		gauge{run, "space", "space for " + w.RunDir, u.Size, u.Available, u.Reserve(0), diskspace.RunFloor, nil},
 		gauge{run, "inodes", "inodes for " + w.RunDir, u.Inodes, u.FreeInodes, u.InodeReserve(), diskspace.RunInodeFloor, nil},

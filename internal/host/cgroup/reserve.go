@@ -40,13 +40,16 @@ func Field(content, key string) int64 {
 func (t Tree) Reserve(ctx context.Context, reserve int64, proc string) error {
 	protecting.Lock()
 	defer protecting.Unlock()
-	dir, limitFile, usageFile, total := filepath.Join(t.root, t.parent.Dir()), "memory.max", "memory.current", ""
+	dir := filepath.Join(t.root, t.parent.Dir())
+	limitFile, usageFile, total := "memory.max", "memory.current", ""
 	if !exists(filepath.Join(dir, limitFile)) {
-		dir, limitFile, usageFile, total = filepath.Join(t.root, "memory", t.parent.Dir()), "memory.limit_in_bytes", "memory.usage_in_bytes", "total_"
+		dir = filepath.Join(t.root, "memory", t.parent.Dir())
+		limitFile, usageFile, total = "memory.limit_in_bytes", "memory.usage_in_bytes", "total_"
 	}
 	text := read(dir, limitFile)
 	current := min(int64(number(text, unlimited)), unlimited)
-	if text == "" || t.parent == "/" || current != unlimited && current%limitStep != limitMark {
+	isForeign := current != unlimited && current%limitStep != limitMark
+	if text == "" || t.parent == "/" || isForeign {
 		return nil
 	}
 	stat := read(dir, "memory.stat")

@@ -11,14 +11,12 @@ import (
 	"github.com/muster/muster/internal/kube/kubepod"
 	"github.com/muster/muster/internal/text"
 	"github.com/muster/muster/internal/volume/lease"
-	"github.com/muster/muster/internal/volume/policy"
 	"github.com/muster/muster/manager/control"
 	"github.com/muster/muster/manager/internal/volume/copies"
 	"github.com/muster/muster/manager/internal/volume/failover"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/lifecycle"
-	"github.com/muster/muster/proto/pod"
 	raftpb "github.com/muster/muster/proto/raft/v1"
 	"github.com/muster/muster/proto/spec"
 	"github.com/muster/muster/proto/volume"
@@ -87,7 +85,8 @@ type Assessment struct {
 // Assessments returns the decisions for the groups with an automatic failover. It omits a group that is busy, or that no
 // task needs while its source is down.
 func Assessments(c failover.Checker) (all []*Assessment) {
-	s, orders := c.State, make(map[string]*clusterpb.VolumeStandby)
+	s := c.State
+	orders := make(map[string]*clusterpb.VolumeStandby)
 	for v := range s.Volumes() {
 		if v.GetStandby() != nil {
 			orders[v.GetId()] = v.GetStandby()
@@ -122,7 +121,8 @@ func (a *Assessment) isNeeded(s *state.State) bool {
 func (a *Assessment) decide(c failover.Checker) {
 	if status := a.Source.GetStatus(); lifecycle.Down(a.Source) {
 		a.lostAt = status.GetSince().AsTime().Add(-status.GetSilence().AsDuration())
-		if a.DueAt = a.lostAt.Add(a.after); status.GetAnnounced() || a.Source.GetDescription().GetStopping() {
+		a.DueAt = a.lostAt.Add(a.after)
+		if status.GetAnnounced() || a.Source.GetDescription().GetStopping() {
 			a.DueAt = a.lostAt.Add(max(a.after, rebootTime))
 		}
 	} else if holdsQuorum(c.State, a.Source) {
@@ -139,7 +139,8 @@ func (a *Assessment) decide(c failover.Checker) {
 		}
 	}
 	var err error
-	if a.plan, err = c.Plan(a.Names[0]); err == nil && !slices.Equal(a.plan.Names, a.Names) {
+	a.plan, err = c.Plan(a.Names[0])
+	if err == nil && !slices.Equal(a.plan.Names, a.Names) {
 		a.Obstacle = "the standby's last round did not cover exactly the volumes " + text.List(a.Names, len(a.Names))
 		return
 	}
@@ -209,56 +210,4 @@ func (a *Assessment) checkVolume(s *state.State, v *clusterpb.Volume) string {
 		return "the last attempt failed: " + m.GetErr()
 	}
 	return ""
-}
-
-// protections is the result of state.VolumeProtections.
-type protections = map[string]*clusterpb.VolumeProtection
-
-// consent returns the most cautious failover settings among the members of a group. Both are 0 if no member has any.
-func consent(policies protections, names []string) (after, maxAge time.Duration) {
-	for _, name := range names {
-		if p := policies[name]; p.GetFailoverAfter() != nil {
-			age := p.GetFailoverMaxAge().AsDuration()
-			after, maxAge = max(after, p.GetFailoverAfter().AsDuration()), min(cmp.Or(maxAge, age), age)
-		}
-	}
-	return after, maxAge
-}
-
-// FailsOver returns the set of volumes that a setting allows to fail over automatically, including the rest of their groups.
-func FailsOver(s *state.State) map[string]bool {
-	covered := make(map[string]bool)
-	wanted, policies := wantedOrders(s)
-	for name, p := range policies {
-		covered[name] = p.GetFailoverAfter() != nil
-	}
-	for name, order := range wanted {
-		covered[name] = order.GetLease() != nil
-	}
-	return covered
-}
-
-// Unfenceable describes the services that write to a volume with an automatic failover, but could bypass its fence.
-func Unfenceable(s *state.State) (problems []string) {
-	covered := FailsOver(s)
-	for svc := range s.Services() {
-		reason := lease.Obstacle(svc.GetSpec().GetTask())
-		if reason == "" {
-			continue
-		}
-		var names []string
-		for t := range spec.NextTasks(svc, s.TasksOf(svc.GetId()), s.Nodes()) {
-			names = append(names, slices.DeleteFunc(spec.WritableVolumes(t, nil), func(name string) bool { return !covered[name] })...)
-		}
-		for _, m := range pod.Mounts(svc.GetSpec().GetTask()) { // a volume has no policy before it exists
-			v := m.GetVolume().GetVolume()
-			if _, known := covered[v.GetName()]; !known && !m.GetReadOnly() && policy.FailsOver(v.GetLabels()) {
-				names = append(names, v.GetName())
-			}
-		}
-		for _, name := range names {
-			problems = append(problems, fmt.Sprintf("volume %s cannot fail over automatically, because service %s cannot be fenced: %s", name, svc.GetSpec().GetName(), reason))
-		}
-	}
-	return problems
 }

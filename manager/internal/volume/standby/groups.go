@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"maps"
 	"slices"
+	"time"
 
 	"google.golang.org/protobuf/types/known/durationpb"
 
@@ -89,4 +90,32 @@ func dependencies(s *state.State) (needs group.Writers, services map[string][]st
 		}
 	}
 	return needs, services
+}
+
+// protections is the result of state.VolumeProtections.
+type protections = map[string]*clusterpb.VolumeProtection
+
+// consent returns the most cautious failover settings among the members of a group. Both are 0 if no member has any.
+func consent(policies protections, names []string) (after, maxAge time.Duration) {
+	for _, name := range names {
+		if p := policies[name]; p.GetFailoverAfter() != nil {
+			age := p.GetFailoverMaxAge().AsDuration()
+			after = max(after, p.GetFailoverAfter().AsDuration())
+			maxAge = min(cmp.Or(maxAge, age), age)
+		}
+	}
+	return after, maxAge
+}
+
+// FailsOver returns the set of volumes that a setting allows to fail over automatically, including the rest of their groups.
+func FailsOver(s *state.State) map[string]bool {
+	covered := make(map[string]bool)
+	wanted, policies := wantedOrders(s)
+	for name, p := range policies {
+		covered[name] = p.GetFailoverAfter() != nil
+	}
+	for name, order := range wanted {
+		covered[name] = order.GetLease() != nil
+	}
+	return covered
 }

@@ -29,7 +29,8 @@ func withdrawLeases(s *state.State, orders map[string]*clusterpb.VolumeStandby, 
 			slices.ContainsFunc(target.GetVolumes(), func(r *clusterpb.NodeVolume) bool { return r.GetSpec().GetName() == name && r.GetFence() != nil })
 		if lifecycle.Down(target) && isReachable(source) {
 			_, maxAge := consent(policies, groups[next.GetGroup()])
-			grants, again = grants && now.Sub(target.GetStatus().GetSince().AsTime()) <= maxAge, time.Minute
+			grants = grants && now.Sub(target.GetStatus().GetSince().AsTime()) <= maxAge
+			again = time.Minute
 		}
 		if !grants || target == nil || target == source {
 			orders[name] = proto.CloneOf(next)

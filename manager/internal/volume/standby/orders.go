@@ -13,12 +13,10 @@ import (
 
 	"github.com/muster/muster/internal/api/feature"
 	"github.com/muster/muster/manager/control"
-	"github.com/muster/muster/manager/scheduler"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/lifecycle"
 	"github.com/muster/muster/proto/pod"
 	raftpb "github.com/muster/muster/proto/raft/v1"
-	"github.com/muster/muster/proto/role"
 	"github.com/muster/muster/proto/volume"
 	"github.com/muster/muster/raftstore/state"
 )
@@ -62,7 +60,8 @@ func plan(s *state.State, _ string, now time.Time) (changes []*raftpb.Change, _ 
 		return nil, 0
 	}
 	wanted, policies := wantedOrders(s)
-	again, frozen := selectTargets(s, wanted, policies, now), frozenGroups(s)
+	again := selectTargets(s, wanted, policies, now)
+	frozen := frozenGroups(s)
 	orders := adoptions(s, wanted)
 	for v := range s.Volumes() {
 		if old := v.GetStandby(); frozen[old.GetGroup()] || staysAdopted(s, v, wanted[v.GetId()]) {
@@ -76,7 +75,9 @@ func plan(s *state.State, _ string, now time.Time) (changes []*raftpb.Change, _ 
 			orders[name] = nextOrder(s, name, order, now)
 		}
 	}
-	again = cmp.Or(withdrawLeases(s, orders, policies, now), again)
+	if recheck := withdrawLeases(s, orders, policies, now); recheck > 0 {
+		again = recheck
+	}
 	for _, name := range slices.Sorted(maps.Keys(orders)) {
 		v, _ := s.Volume(name)
 		if next := orders[name]; !proto.Equal(next, v.GetStandby()) {
@@ -143,104 +144,4 @@ func swappedTarget(s *state.State, v *clusterpb.Volume) string {
 		return m.GetSource()
 	}
 	return old.GetTarget()
-}
-
-// rebootTime is how long a node may take to return from a reboot or an upgrade.
-const rebootTime = 10 * time.Minute
-
-// selectTargets completes the wanted orders of the groups with "--standby auto". A node that a member's setting names
-// takes precedence. The result is the delay until a selection may change without a change of the state, or 0.
-func selectTargets(s *state.State, wanted map[string]*clusterpb.VolumeStandby, policies protections, now time.Time) (again time.Duration) {
-	for _, names := range groupsOf(wanted) {
-		if !slices.ContainsFunc(names, func(name string) bool { return policies[name].GetStandbyAuto() }) {
-			continue
-		}
-		var target string
-		for _, name := range names {
-			target = cmp.Or(target, wanted[name].GetTarget())
-		}
-		if target == "" {
-			target, again = selectTarget(s, names, wanted[names[0]].GetLease() != nil, now).GetId(), time.Minute
-		}
-		for _, name := range names {
-			wanted[name].Target = cmp.Or(wanted[name].GetTarget(), target)
-		}
-	}
-	return again
-}
-
-// groupsOf returns the sorted members of each group.
-func groupsOf(orders map[string]*clusterpb.VolumeStandby) map[string][]string {
-	groups := make(map[string][]string)
-	for _, name := range slices.Sorted(maps.Keys(orders)) {
-		groups[orders[name].GetGroup()] = append(groups[orders[name].GetGroup()], name)
-	}
-	return groups
-}
-
-// selectTarget returns the node for the standby of a group. If it returns nil, the orders keep their target. Another node
-// starts with no data, so the current one stays for as long as it is eligible.
-func selectTarget(s *state.State, names []string, leased bool, now time.Time) *clusterpb.Node {
-	var current *clusterpb.Node
-	complete, failing, source := false, false, state.SoleVolumeHolder(s, names[0])
-	for _, name := range names {
-		v, _ := s.Volume(name)
-		if isBusy(v) || !isReachable(source) {
-			return nil
-		}
-		if n, round := state.Standby(s, name); n != nil && n != source && !complete {
-			current, complete = n, round != nil
-		}
-		failing = failing || volume.StandbyReport(v, current).GetErr() != ""
-	}
-	switch {
-	case current == nil:
-	case lifecycle.Down(current):
-		if complete && now.Sub(current.GetStatus().GetSince().AsTime()) < rebootTime {
-			return current
-		}
-	case !works(current), complete && failing: // the source may have lost its data
-		return current
-	}
-	able := eligible(s, names, source, leased, now)
-	if slices.Contains(able, current) {
-		return current
-	}
-	return cmp.Or(able...)
-}
-
-// eligible returns the nodes that could take over a group, best node first.
-func eligible(s *state.State, names []string, source *clusterpb.Node, leased bool, now time.Time) []*clusterpb.Node {
-	others := slices.DeleteFunc(slices.Collect(s.Nodes()), func(n *clusterpb.Node) bool { return n == source || !works(n) })
-	slices.SortStableFunc(others, func(a, b *clusterpb.Node) int { return cmp.Compare(len(a.GetVolumes()), len(b.GetVolumes())) })
-	able, _ := scheduler.PlaceVolumes(s, names, others, now)
-	cost := make(map[*clusterpb.Node]int)
-	for _, n := range able {
-		// Each drawback outweighs all later ones. A node of an earlier release cannot grant a lease.
-		otherRelease := leased && n.GetDescription().GetVersion() != source.GetDescription().GetVersion()
-		manages := holdsQuorum(s, n) || leased && n.GetRole() == role.Manager // it is lost together with the other grantor
-		for _, drawback := range []bool{otherRelease, zone(n) == zone(source), zone(n) == "", manages, volume.On(n, names[0]) != nil} {
-			if cost[n] *= 2; drawback {
-				cost[n]++
-			}
-		}
-	}
-	slices.SortStableFunc(able, func(a, b *clusterpb.Node) int { return cmp.Compare(cost[a], cost[b]) })
-	return able
-}
-
-// zone returns a node's zone, or "".
-func zone(n *clusterpb.Node) string {
-	const standard, short = "topology.kubernetes.io/zone", "zone"
-	own, engine := n.GetSpec().GetLabels(), n.GetDescription().GetLabels()
-	return cmp.Or(own[standard], own[short], engine[standard], engine[short])
-}
-
-// holdsQuorum reports whether the cluster has no leader without a node.
-func holdsQuorum(s *state.State, n *clusterpb.Node) bool {
-	return n.GetRole() == role.Manager && len(managersOf(s)) < 3
-}
-
-func managersOf(s *state.State) []*clusterpb.Node {
-	return slices.DeleteFunc(slices.Collect(s.Nodes()), func(n *clusterpb.Node) bool { return n.GetRole() != role.Manager })
 }

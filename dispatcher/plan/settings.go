@@ -46,9 +46,7 @@ func settingsOf(v View) *dispatchpb.Settings {
 	if roots := rootca.Trusted(c); len(roots) > 0 {
 		s.RootsDigest, s.TlsSans = rootca.Digest(roots), c.GetSpec().GetTlsSans()
 	}
-	if dns := c.GetSpec().GetAcme().GetDns(); len(dns.GetPublish()) > 0 { // the TTL, and 3 s for the update
-		s.DnsLinger = &durationpb.Duration{Seconds: map[bool]int64{false: 8, true: 63}[dns.GetProvider() == clusterpb.ACMEDNS_PROVIDER_CLOUDFLARE]}
-	}
+	s.DnsLinger = dnsLinger(c.GetSpec().GetAcme().GetDns())
 	if rehearsal.Of(c) != nil {
 		s.RehearsalStartedAt, s.DenyEgress = c.GetRecovery().GetAt(), rehearsal.DeniesEgress(c)
 	}
@@ -96,4 +94,15 @@ func (p *Plan) settingsFor(nodeID string) *dispatchpb.Settings {
 		own.RehearsalStartedAt = n.GetCreatedAt()
 	}
 	return own
+}
+
+// dnsLinger returns the TTL of the published address records plus 3 s for their update, or nil if there are none.
+func dnsLinger(dns *clusterpb.ACMEDNS) *durationpb.Duration {
+	switch {
+	case len(dns.GetPublish()) == 0:
+		return nil
+	case dns.GetProvider() == clusterpb.ACMEDNS_PROVIDER_CLOUDFLARE:
+		return &durationpb.Duration{Seconds: 63}
+	}
+	return &durationpb.Duration{Seconds: 8}
 }

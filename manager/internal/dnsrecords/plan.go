@@ -32,15 +32,15 @@ func selectAddresses(st *state.State, earlier map[string]history, now time.Time)
 	for n := range st.Nodes() {
 		h, d := earlier[n.GetId()], n.GetDescription()
 		if lifecycle.Connected(n) && !d.GetStopping() {
-			h.connected, connected = now, append(connected, addressesOf(n)...)
+			h.connected = now
+			connected = append(connected, addressesOf(n)...)
 		}
 		h.connected = cmp.Or(h.connected, now)
-		if lifecycle.Down(n) || lifecycle.Connected(n) && !lifecycle.Well(n) || now.Sub(h.connected) >= grace ||
-			n.GetSpec().GetAvailability() == clusterpb.NodeSpec_AVAILABILITY_DRAIN ||
-			slices.ContainsFunc(d.GetFindings(), func(f *clusterpb.Finding) bool { return finding.CauseOf(f.GetCode()) == whypb.Cause_CAUSE_PROXY_FAILED }) {
+		if isUnfit(n) || now.Sub(h.connected) >= grace {
 			h.unfit = now
 		}
-		if histories[n.GetId()] = h; now.Sub(h.unfit) >= hold {
+		histories[n.GetId()] = h
+		if now.Sub(h.unfit) >= hold {
 			fit = append(fit, addressesOf(n)...)
 		}
 	}
@@ -49,6 +49,16 @@ func selectAddresses(st *state.State, earlier map[string]history, now time.Time)
 	}
 	slices.SortFunc(fit, netip.Addr.Compare)
 	return slices.Compact(fit), histories
+}
+
+// isUnfit reports whether a node is down, unwell or drained, or its proxy has failed.
+func isUnfit(n *clusterpb.Node) bool {
+	isUnwell := lifecycle.Connected(n) && !lifecycle.Well(n)
+	isDrained := n.GetSpec().GetAvailability() == clusterpb.NodeSpec_AVAILABILITY_DRAIN
+	proxyFailed := slices.ContainsFunc(n.GetDescription().GetFindings(), func(f *clusterpb.Finding) bool {
+		return finding.CauseOf(f.GetCode()) == whypb.Cause_CAUSE_PROXY_FAILED
+	})
+	return lifecycle.Down(n) || isUnwell || isDrained || proxyFailed
 }
 
 // addressesOf returns a private address only if the node's label names it, because the zone may be public.
@@ -67,7 +77,10 @@ func markerName(host string) string { return "_muster." + strings.Replace(host, 
 func plan(c *clusterpb.Cluster, host string, addrs []netip.Addr, zone []dns01.Record) (add, remove []dns01.Record, conflict error) {
 	var desired, own []dns01.Record
 	recordOf := func(addr string) dns01.Record {
-		return dns01.Record{Name: host, Type: map[bool]string{false: "A", true: "AAAA"}[strings.Contains(addr, ":")], Value: addr}
+		if strings.Contains(addr, ":") {
+			return dns01.Record{Name: host, Type: "AAAA", Value: addr}
+		}
+		return dns01.Record{Name: host, Type: "A", Value: addr}
 	}
 	for _, addr := range addrs {
 		marker := fmt.Sprintf("%s/%d/%s", c.GetId(), c.GetRecovery().GetEpoch(), addr)
@@ -77,13 +90,16 @@ func plan(c *clusterpb.Cluster, host string, addrs []netip.Addr, zone []dns01.Re
 		return r.Name != markerName(host) && (r.Name != host || r.Type != "A" && r.Type != "AAAA" && r.Type != "CNAME")
 	})
 	for _, r := range zone {
-		epoch, addr := uint64(0), ""
-		if _, err := fmt.Sscanf(r.Value, c.GetId()+"/%d/%s", &epoch, &addr); err == nil && epoch > c.GetRecovery().GetEpoch() {
+		var epoch uint64
+		var addr string
+		if _, err := fmt.Sscanf(r.Value, c.GetId()+"/%d/%s", &epoch, &addr); err != nil {
+			continue
+		}
+		if epoch > c.GetRecovery().GetEpoch() {
 			own = nil // a recovered copy of this cluster has taken over
 			break
-		} else if err == nil {
-			own = append(own, r, recordOf(addr))
 		}
+		own = append(own, r, recordOf(addr))
 	}
 	foreign := without(zone, own)
 	if len(foreign) > 0 && len(addrs) > 0 {

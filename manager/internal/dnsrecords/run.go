@@ -2,7 +2,6 @@
 package dnsrecords
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -28,8 +27,12 @@ import (
 )
 
 const (
-	recheck, minRetry, maxRetry, requestTimeout = 10 * time.Minute, 2 * time.Second, time.Minute, 10 * time.Second
-	quietFailures, maxConcurrentHosts, maxErr   = 2, 8, 512
+	recheck            = 10 * time.Minute
+	minRetry, maxRetry = 2 * time.Second, time.Minute
+	requestTimeout     = 10 * time.Second
+	quietFailures      = 2 // failed passes before an error is stored
+	maxConcurrentHosts = 8
+	maxErr             = 512
 )
 
 // sourceAddr matches the part of a network error that differs for each connection.
@@ -87,7 +90,8 @@ func (p Publisher) client(st *state.State) *dns01.Client {
 
 // desiredHosts maps each host to true if it needs records, and to false if its records must be removed.
 func desiredHosts(st *state.State) map[string]bool {
-	hosts, patterns := make(map[string]bool), st.Cluster().GetSpec().GetAcme().GetDns().GetPublish()
+	hosts := make(map[string]bool)
+	patterns := st.Cluster().GetSpec().GetAcme().GetDns().GetPublish()
 	for host := range st.Secrets().GetPublishedHosts() {
 		hosts[host] = false
 	}
@@ -125,20 +129,30 @@ func (p Publisher) pass(ctx context.Context, client *dns01.Client, hosts map[str
 				if err == nil && zone != "" {
 					err = p.update(ctx, editor, zone, host, hosts[host], addrs, records)
 				}
-				result := &raftpb.SetPublishedHost{Host: host, Delete: zone == "" || err == nil && !hosts[host]}
 				if err != nil && !reportsErrors {
 					return err
-				} else if err != nil {
-					result.Err = text.Clean(sourceAddr().ReplaceAllString(err.Error(), ""), maxErr)
 				}
-				if result.GetDelete() || result.GetErr() != p.Store.State().Secrets().GetPublishedHosts()[host] {
-					return cmp.Or(p.Store.Propose(ctx, state.SetPublishedHost(result)), err)
+				isGone := zone == "" || err == nil && !hosts[host]
+				if storeErr := p.storeResult(ctx, host, isGone, err); storeErr != nil {
+					return storeErr
 				}
 				return err
 			})
 		}
 	}
 	return g.Wait()
+}
+
+// storeResult deletes a host from the state, or stores the outcome of its update if that has changed.
+func (p Publisher) storeResult(ctx context.Context, host string, isGone bool, failure error) error {
+	result := &raftpb.SetPublishedHost{Host: host, Delete: isGone}
+	if failure != nil {
+		result.Err = text.Clean(sourceAddr().ReplaceAllString(failure.Error(), ""), maxErr)
+	}
+	if !isGone && result.GetErr() == p.Store.State().Secrets().GetPublishedHosts()[host] {
+		return nil
+	}
+	return p.Store.Propose(ctx, state.SetPublishedHost(result))
 }
 
 // update stores a host before its first write, so that any leader can remove its records.
@@ -149,13 +163,18 @@ func (p Publisher) update(ctx context.Context, editor dns01.Editor, zone, host s
 		return errors.New("no connected node has a public address: set the node label muster.dns-address to the addresses that clients use")
 	}
 	add, remove, err := plan(p.Store.State().Cluster(), host, addrs, records)
-	if _, isStored := p.Store.State().Secrets().GetPublishedHosts()[host]; !isStored && err == nil {
-		err = p.Store.Propose(ctx, state.SetPublishedHost(&raftpb.SetPublishedHost{Host: host}))
+	if err != nil {
+		return err
 	}
-	for i, r := range slices.Concat(add, remove) {
-		if err == nil {
-			err = editor.Write(ctx, zone, r, i >= len(add))
+	if _, isStored := p.Store.State().Secrets().GetPublishedHosts()[host]; !isStored {
+		if err := p.Store.Propose(ctx, state.SetPublishedHost(&raftpb.SetPublishedHost{Host: host})); err != nil {
+			return err
 		}
 	}
-	return err
+	for i, r := range slices.Concat(add, remove) {
+		if err := editor.Write(ctx, zone, r, i >= len(add)); err != nil {
+			return err
+		}
+	}
+	return nil
 }

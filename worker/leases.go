@@ -57,7 +57,9 @@ func newLeases(w *Worker) *leases {
 
 // follow must be called after the volume store has the state's records, and before its tasks are created.
 func (l *leases) follow(next *desiredState) {
-	if old := l.latest.Load(); cmp.Or(cmp.Compare(next.settings.GetEpoch(), old.settings.GetEpoch()), cmp.Compare(next.index, old.index)) >= 0 {
+	old := l.latest.Load()
+	order := cmp.Or(cmp.Compare(next.settings.GetEpoch(), old.settings.GetEpoch()), cmp.Compare(next.index, old.index))
+	if order >= 0 {
 		l.store(next)
 		l.Notify()
 	}

@@ -39,7 +39,10 @@ func (s *Scope) Change(p access.Permission, change *raftpb.Change) error {
 	if err := cmp.Or(checkSuccessors(s, change.GetChangeStack()), checkStandbys(s, change), checkRestores(s, change.GetPutVolumeRestores())); err != nil {
 		return err
 	}
-	if err := cmp.Or(checkEach(outcome.Touched, d.backupTests), d.automaticFailovers()); err != nil {
+	if err := checkEach(outcome.Touched, d.backupTests); err != nil {
+		return err
+	}
+	if err := d.automaticFailovers(); err != nil {
 		return err
 	}
 	// Stopping or deleting a task starts a new task in the same slot, so authorize that start too.

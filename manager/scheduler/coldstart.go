@@ -32,7 +32,8 @@ func newColdStart(s *state.State, elected time.Time) coldStart {
 		if n.GetRole() != clusterpb.NodeRole_NODE_ROLE_MANAGER {
 			continue
 		}
-		if managers++; lifecycle.Connected(n) && !n.GetDescription().GetStopping() {
+		managers++
+		if lifecycle.Connected(n) && !n.GetDescription().GetStopping() {
 			continue
 		}
 		away++
@@ -42,11 +43,12 @@ func newColdStart(s *state.State, elected time.Time) coldStart {
 	}
 	// A manager without tasks stops before its shutdown is recorded. Pending tasks then distinguish it from a restart of
 	// its daemon.
-	start, isShutdown := coldStart{until: elected.Add(bootWait)}, false
+	isShutdown := false
 	for range s.UnassignedTasks() {
 		isShutdown = true
 		break
 	}
+	start := coldStart{until: elected.Add(bootWait)}
 	for n := range s.Nodes() {
 		if n.GetDescription().GetStopping() && stopped.Sub(n.GetStatus().GetSince().AsTime()) < shutdownWindow {
 			start.awaited = append(start.awaited, n.GetId())

@@ -91,8 +91,8 @@ func (g *group) repellingPredecessor(t *clusterpb.Task, c *cluster) (*clusterpb.
 	repelsOwn := func(r *neighborRule) bool {
 		return r.service != "" && r.GetAnti() && r.selects(g.neighborhood.service, t)
 	}
-	if at == nil || t.GetHold() || t.GetCanary() || !lifecycle.Wanted(old) || old.GetSpecVersion() == t.GetSpecVersion() ||
-		slot.Emptied(at.node) != "" || !slices.ContainsFunc(slices.Concat(rulesOf(old), g.neighborhood.rules), repelsOwn) {
+	isUpdate := !t.GetHold() && !t.GetCanary() && lifecycle.Wanted(old) && old.GetSpecVersion() != t.GetSpecVersion()
+	if at == nil || !isUpdate || slot.Emptied(at.node) != "" || !slices.ContainsFunc(slices.Concat(rulesOf(old), g.neighborhood.rules), repelsOwn) {
 		return nil, nil
 	}
 	for _, h := range c.hosts {

@@ -57,13 +57,16 @@ func steadyReplicas(s *state.State, svc *clusterpb.Service) (serving []*clusterp
 // Crowded returns the services whose replicas have all run on one node for a while, although a rebalance would move
 // some. It maps each to that node, and omits those whose label accepts the risk.
 func Crowded(s *state.State, now time.Time) map[*clusterpb.Service]*clusterpb.Node {
-	crowded, planned, since := make(map[*clusterpb.Service]*clusterpb.Node), 0, now.Add(-crowdingDelay)
+	crowded := make(map[*clusterpb.Service]*clusterpb.Node)
+	planned := 0
+	since := now.Add(-crowdingDelay)
 	for svc := range s.Services() {
 		n := onlyNode(s, svc, since)
 		if n == nil || planned == maxCrowded || spreading.Of(svc.GetSpec()) == spreading.Off || !hasAlternative(s, svc, n, since) {
 			continue
 		}
-		if planned++; len(SpreadingMoves(s, svc, 1, now)) > 0 {
+		planned++
+		if len(SpreadingMoves(s, svc, 1, now)) > 0 {
 			crowded[svc] = n
 		}
 	}

@@ -201,7 +201,8 @@ func resolveProtection(s *State, v *clusterpb.VolumeSpec, settings map[string]st
 	}
 	if p.GetStandbyAuto() || p.GetFailoverAfter() != nil {
 		if err := feature.AutomaticFailover.Require(s.Cluster(), "an automatic standby or failover"); err != nil {
-			p.StandbyAuto, p.FailoverAfter, p.FailoverMaxAge, p.Problems = false, nil, nil, append(p.Problems, err.Error())
+			p.StandbyAuto, p.FailoverAfter, p.FailoverMaxAge = false, nil, nil
+			p.Problems = append(p.Problems, err.Error())
 		}
 	}
 	return p
@@ -220,7 +221,8 @@ func findStandbyNode(p *clusterpb.VolumeProtection, s *State) {
 	}
 	switch len(matches) {
 	case 0:
-		if p.StandbyAuto = p.GetStandby() == policy.Auto; p.GetStandbyAuto() {
+		p.StandbyAuto = p.GetStandby() == policy.Auto
+		if p.GetStandbyAuto() {
 			return
 		}
 		p.Problems = append(p.Problems, fmt.Sprintf(`there is no node %s for its standby: use a hostname or a full ID from "muster node ls"`, p.GetStandby()))

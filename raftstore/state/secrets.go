@@ -150,7 +150,8 @@ func setPublishedHost(tx *tx, p *raftpb.SetPublishedHost) error {
 	}
 	next := shallow(tx.secrets.one())
 	next.PublishedHosts = maps.Collect(maps.All(next.GetPublishedHosts()))
-	if next.PublishedHosts[p.GetHost()] = p.GetErr(); p.GetDelete() {
+	next.PublishedHosts[p.GetHost()] = p.GetErr()
+	if p.GetDelete() {
 		delete(next.GetPublishedHosts(), p.GetHost())
 	}
 	tx.setSecrets(next)

@@ -66,7 +66,8 @@ func (s Failovers) StartFailover(ctx context.Context, r *controlpb.StartFailover
 
 // obstaclesOf returns a function that adds to a view why its standby is unusable, or why it does not fail over automatically.
 func obstaclesOf(st *state.State) func(*controlpb.VolumeView) *controlpb.VolumeView {
-	c, automatic := failover.At(st, time.Now()), make(map[string]string)
+	c := failover.At(st, time.Now())
+	automatic := make(map[string]string)
 	for _, a := range standby.Assessments(c) {
 		for _, name := range a.Names {
 			automatic[name] = a.Obstacle
@@ -74,7 +75,8 @@ func obstaclesOf(st *state.State) func(*controlpb.VolumeView) *controlpb.VolumeV
 	}
 	return func(v *controlpb.VolumeView) *controlpb.VolumeView {
 		if v.GetStandby() != nil {
-			v.Standby.Obstacle, v.Standby.AutomaticObstacle = standby.Obstacle(c, v.GetVolume()), automatic[v.GetVolume().GetId()]
+			v.Standby.Obstacle = standby.Obstacle(c, v.GetVolume())
+			v.Standby.AutomaticObstacle = automatic[v.GetVolume().GetId()]
 		}
 		return v
 	}

@@ -75,7 +75,8 @@ func (a *attempt) awaitValidation(ctx context.Context, step string, authorizatio
 			return describe(step, err)
 		}
 		for _, c := range authorization.Challenges {
-			if authorization.Status == acme.StatusPending && c.Error != nil && c.Error.Detail+c.Error.Type != "" && strings.HasPrefix(step, c.Type) {
+			hasFailed := c.Error != nil && c.Error.Detail+c.Error.Type != ""
+			if authorization.Status == acme.StatusPending && hasFailed && strings.HasPrefix(step, c.Type) {
 				return describe(step, *c.Error)
 			}
 		}

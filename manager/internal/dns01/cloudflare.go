@@ -62,7 +62,8 @@ func (c cloudflareAPI) inZone(domain string, update func(p *cloudflare.Provider,
 	for zone := domain; strings.Contains(zone, "."); _, zone, _ = strings.Cut(zone, ".") {
 		client := &observedClient{Client: c.client}
 		err := update(&cloudflare.Provider{APIToken: c.token, HTTPClient: client}, zone)
-		if err = cmp.Or(err, client.failure); err == nil || recordExists().MatchString(err.Error()) {
+		err = cmp.Or(err, client.failure)
+		if err == nil || recordExists().MatchString(err.Error()) {
 			return nil
 		}
 		message := strings.ReplaceAll(err.Error(), c.token, "TOKEN")

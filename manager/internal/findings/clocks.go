@@ -79,7 +79,8 @@ func (v *survey) skews() (found []*clusterpb.Finding) {
 func (v *survey) unreachableWorkers(st *state.State) (found []*clusterpb.Finding) {
 	for id, c := range v.clocks {
 		n, _ := st.Node(id)
-		if failure := v.outages[outageOf(n)].report.Failure; c.silent && failure != nil && lifecycle.Well(n) && !n.GetDescription().GetStopping() {
+		hasSession := lifecycle.Well(n) && !n.GetDescription().GetStopping()
+		if failure := v.outages[outageOf(n)].report.Failure; c.silent && failure != nil && hasSession {
 			f := judge.NewFinding(judge.NodeSubject(st, id), whypb.Cause_CAUSE_NODE_UNREACHABLE, "it has a session, but accepts no calls: "+failure.GetText())
 			f.Key, f.Severity = finding.KeyDown, finding.SeverityWarning
 			f.Remedy = "Let the managers connect to its control port. Until then, exec, cp and the diagnosis of this node fail."

@@ -35,7 +35,8 @@ func (l list) next(st *state.State, v *survey, now time.Time) list {
 	found := inRehearsal(st, derive(st, v, now))
 	for _, f := range found {
 		if mayBeRecovering(st, f, now) {
-			f.Severity, f.Cause = finding.SeverityWarning, f.GetCause()+"; a node has just reconnected, so this may be out of date"
+			f.Severity = finding.SeverityWarning
+			f.Cause += "; a node has just reconnected, so this may be out of date"
 		}
 	}
 	slices.SortStableFunc(found, func(a, b *clusterpb.Finding) int {

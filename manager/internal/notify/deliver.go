@@ -44,7 +44,8 @@ func (n *Notifier) deliver(ctx context.Context, name string, version uint64) {
 			batch = maxBatch
 		}
 		m, due := nextMessage(r, batch, limiter.Tokens() >= 1, time.Now())
-		if !due || m.kind == kindHeartbeat && r.GetStatus().GetFailures() > 0 && time.Now().Before(heartbeatRetry) {
+		isBackingOff := m.kind == kindHeartbeat && r.GetStatus().GetFailures() > 0 && time.Now().Before(heartbeatRetry)
+		if !due || isBackingOff {
 			continue
 		}
 		retryAfter, err := n.sendOrAbridge(ctx, r, m)

@@ -38,14 +38,7 @@ func plan(r *clusterpb.Receiver, d damper, unknown func(*clusterpb.Finding) bool
 		}
 	}
 	free := maxQueue - len(r.GetQueue())
-	room := maxOpen - len(r.GetOpen())
-	starts = mostSevere(slices.DeleteFunc(mostSevere(starts, len(starts)), func(n *clusterpb.Notification) bool {
-		if r.GetOpen()[n.GetFindingId()] != nil {
-			return false // an escalation opens no finding
-		}
-		room--
-		return room < 0
-	}), free)
+	starts = mostSevere(withinOpenLimit(r, starts), free)
 	for _, n := range starts {
 		n.Finding = truncate(n.GetFinding(), now)
 	}
@@ -77,4 +70,18 @@ func truncate(f *clusterpb.Finding, now time.Time) *clusterpb.Finding {
 		short.Commands = f.GetCommands()
 	}
 	return short
+}
+
+// withinOpenLimit returns the escalations, which open no finding, and the most severe other starts that maxOpen allows.
+func withinOpenLimit(r *clusterpb.Receiver, starts []*clusterpb.Notification) (kept []*clusterpb.Notification) {
+	open := len(r.GetOpen())
+	for _, n := range mostSevere(starts, len(starts)) {
+		if r.GetOpen()[n.GetFindingId()] != nil {
+			kept = append(kept, n)
+		} else if open < maxOpen {
+			kept = append(kept, n)
+			open++
+		}
+	}
+	return kept
 }

@@ -94,7 +94,8 @@ func rebalanceIfUneven(s *state.State, svc *clusterpb.Service, now time.Time) ([
 	if wait := ended.Add(backoff).Sub(now); wait > 0 && !continues {
 		return nil, wait
 	}
-	destinations, wait := scheduler.SpreadingMoves(s, svc, maxAutomaticMoves, now), time.Duration(0)
+	destinations := scheduler.SpreadingMoves(s, svc, maxAutomaticMoves, now)
+	var wait time.Duration
 	stableAt := func(n *clusterpb.Node) time.Time { return n.GetStatus().GetSince().AsTime().Add(stableAfter) }
 	for _, n := range destinations {
 		wait = max(wait, stableAt(n).Sub(now))

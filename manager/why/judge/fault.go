@@ -92,7 +92,8 @@ func (c *chain) addFaults(faults []fault) (findings []finding) {
 		harmless := first.harmless
 		var others []string
 		for faults = faults[1:]; len(faults) > 0 && faults[0].cause == first.cause; faults = faults[1:] {
-			others, harmless = append(others, faults[0].node), harmless && faults[0].harmless
+			others = append(others, faults[0].node)
+			harmless = harmless && faults[0].harmless
 		}
 		c.addf(stageOf(first.cause), true, "%s: %s", first.node, first.firstText)
 		if slices.Sort(others); len(others) > 0 {

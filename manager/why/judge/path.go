@@ -34,9 +34,10 @@ func unexplained(reports, own []*clusterpb.Finding) (kept []*clusterpb.Finding) 
 		p := pathOf(f)
 		deepest[p] = cmp.Or(deepest[p], f.GetCode())
 		ends := slices.Concat(local[p[0]], local[p[1]])
-		switch i := slices.IndexFunc(ends, func(end *clusterpb.Finding) bool {
+		i := slices.IndexFunc(ends, func(end *clusterpb.Finding) bool {
 			return causes.Explains(end, f) || end.GetCode() == f.GetCode() && nodeCause(f) == whypb.Cause_CAUSE_PACKET_LOSS
-		}); {
+		})
+		switch {
 		case i >= len(local[p[0]]):
 			ends[i].PeerId = p[0]
 		case i >= 0:

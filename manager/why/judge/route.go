@@ -58,7 +58,8 @@ func diagnoseHost(st *state.State, h *clusterpb.Host, now time.Time) (f finding,
 // server is missing, or whose DNS records fail. A failed renewal is a warning while the old certificate is valid.
 func RouteFindings(st *state.State, now time.Time) (found []*clusterpb.Finding) {
 	for host, err := range st.Secrets().GetPublishedHosts() {
-		if subject := (&clusterpb.FindingSubject{Kind: clusterpb.FindingSubject_KIND_ROUTE, Id: host, Name: host}); err != "" {
+		if err != "" {
+			subject := &clusterpb.FindingSubject{Kind: clusterpb.FindingSubject_KIND_ROUTE, Id: host, Name: host}
 			found = append(found, NewFinding(subject, whypb.Cause_CAUSE_ROUTE_DNS_FAILED, "cannot update the DNS records of "+host+": "+err))
 		}
 	}

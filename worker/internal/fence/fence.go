@@ -133,11 +133,13 @@ func (h *Holder) pass(request func(*clusterpb.Volume, *held)) (delay time.Durati
 	if !h.idle || len(h.leases) > 0 {
 		writers = listWriters()
 	}
-	if h.failure = h.program(writers); h.failure != nil {
+	h.failure = h.program(writers)
+	if h.failure != nil {
 		delay = maxPeriod
 	}
 	h.idle = len(h.leases) == 0 && h.failure == nil
-	reports, now := make(map[string]report), time.Now()
+	reports := make(map[string]report)
+	now := time.Now()
 	for _, v := range settings.GetVolumes() {
 		switch name, l := v.GetId(), h.leases[v.GetId()]; {
 		case l != nil:

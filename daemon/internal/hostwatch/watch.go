@@ -102,7 +102,6 @@ func (w *Watch) measure() []gauge {
 	const reservedPIDs = 300 // the kernel does not allocate them again
 	u := diskspace.MeasureRunDir(w.RunDir, w.StateDir)
 	threads := number(w.ProcDir+"/loadavg", 4)
-	handles := w.ProcDir + "/sys/fs/file-nr"
 	return append(append(w.cgroupPIDs(), w.inotifyGauges()...),
 		gauge{run, "space", "space for " + w.RunDir, u.Size, u.Available, u.Reserve(0), diskspace.RunFloor, nil},
 		gauge{run, "inodes", "inodes for " + w.RunDir, u.Inodes, u.FreeInodes, u.InodeReserve(), diskspace.RunInodeFloor, nil},
@@ -110,7 +109,7 @@ func (w *Watch) measure() []gauge {
 			w.sysctl(conntrack+"count"), w.sysctl(conntrack+"max"), w.socketCounter()),
 		table(pids, "process IDs", "kernel.pid_max", threads+reservedPIDs, w.sysctl("kernel/pid_max"), threadsOf),
 		table(pids, "threads", "kernel.threads-max", threads, w.sysctl("kernel/threads-max"), threadsOf),
-		table(whypb.Cause_CAUSE_OPEN_FILE_PRESSURE, "open files", "fs.file-max", number(handles, 0), number(handles, 2), filesOf),
+		table(whypb.Cause_CAUSE_OPEN_FILE_PRESSURE, "open files", "fs.file-max", w.sysctl("fs/file-nr"), number(w.ProcDir+"/sys/fs/file-nr", 2), filesOf),
 		w.descriptors("the daemon", os.Getpid()), w.descriptors("containerd", w.Containerd()), w.memory())
 }
 

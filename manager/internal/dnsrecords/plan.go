@@ -30,8 +30,8 @@ func selectAddresses(st *state.State, earlier map[string]history, now time.Time)
 	var fit, connected []netip.Addr
 	histories := make(map[string]history)
 	for n := range st.Nodes() {
-		h, d := earlier[n.GetId()], n.GetDescription()
-		if lifecycle.Connected(n) && !d.GetStopping() {
+		h := earlier[n.GetId()]
+		if lifecycle.Connected(n) && !n.GetDescription().GetStopping() {
 			h.connected = now
 			connected = append(connected, addressesOf(n)...)
 		}

@@ -55,6 +55,10 @@ var hostKinds = []Kind{ //nolint:gochecknoglobals // a constant table
 	}},
 	{Cause: whypb.Cause_CAUSE_PROCESS_STUCK, Title: "process stuck", Severity: SeverityError, Incidental: true, Remedies: []string{
 		"On {node}, resume a stopped process: kill -CONT PID. For a blocked one, check its disk or file server (/proc/PID/stack, dmesg).",
+		"To thaw a frozen cgroup, write 0 to its cgroup.freeze, or THAWED to its freezer.state.",
+	}},
+	{Cause: whypb.Cause_CAUSE_LIMIT_REACHED, Title: "container limit reached", Severity: SeverityWarning, Incidental: true, Remedies: []string{
+		"Look for a leak (on {node}: muster stats), and restart the container. Or raise the limit: --limit-pids, --limit-memory, --ulimit, or the size of the tmpfs.",
 	}},
 	{Cause: whypb.Cause_CAUSE_WAKE_FAILED, Title: "wake-up failed", Severity: SeverityError, Breaks: WakeTraffic, Remedies: []string{
 		"On {node}, load the kernel modules (modprobe -a nfnetlink_queue nft_queue), and stop any other user of the netfilter queue.",

@@ -63,6 +63,10 @@ var serviceKinds = []Kind{ //nolint:gochecknoglobals // a constant table
 	{Cause: whypb.Cause_CAUSE_CANNOT_START, Title: "cannot start", Severity: SeverityError, Remedies: []string{
 		"Fix the cause given in the error, in the service or on {node}: muster service inspect --pretty {service}",
 	}},
+	{Cause: whypb.Cause_CAUSE_TASK_STUCK, Title: "task stuck", Verdict: waiting, Severity: SeverityWarning, Remedies: []string{
+		"See the task's state and message: muster service ps {service}",
+		runDoctor,
+	}},
 	{Cause: whypb.Cause_CAUSE_EXITS_AT_ONCE, Title: "exits immediately", Severity: SeverityError, Remedies: []string{
 		readLogs,
 		"A service's process must stay in the foreground. If it is meant to exit, use a job: --mode replicated-job",

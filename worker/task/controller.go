@@ -110,6 +110,8 @@ type Controller struct {
 	halted       bool
 	released     bool
 	lastProgress time.Time // last progress report, for rate limiting
+	// reportedProgress has the messages of the current preparation.
+	reportedProgress map[string]bool
 
 	// The remaining fields are owned by Run.
 	statusSaver *statusSaver

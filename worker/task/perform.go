@@ -117,15 +117,23 @@ func prepareContainer(ctx context.Context, c *Controller, t *clusterpb.Task, i i
 	if c.cfg.Links != nil {
 		links = c.cfg.Links(t)
 	}
+	c.mu.Lock()
+	c.reportedProgress = make(map[string]bool)
+	c.mu.Unlock()
+	isRetry := false
 	err := retryUnavailable(ctx, runtimeTimeout, func(ctx context.Context) error {
 		// Read the files and image sources on each attempt, because the managers may have sent new ones.
 		err := c.cfg.Executor.Prepare(ctx, executor.Request{Task: narrowToPrepare(c.Snapshot(), i), Sources: c.imageSources(), NodeIP: nodeIP, Links: links}, c.progress)
 		if err != nil && isPullFailure(err) && retriesPreparation(c.cfg, t) {
 			return flatten("", err) // the caller reports the failure before it retries
 		}
-		if throttleDelay(err) > 0 && c.observed() == lifecycle.Preparing {
-			c.report(lifecycle.Preparing, func(s *clusterpb.TaskStatus) { s.Message = "waiting to pull again: " + err.Error() })
+		switch {
+		case throttleDelay(err) > 0:
+			c.reportProgress("waiting to pull again: " + err.Error())
+		case errdefs.IsUnavailable(err) && isPullFailure(err) && !isRetry: // later errors may differ only in a port number
+			c.reportProgress("retrying: " + err.Error())
 		}
+		isRetry = true
 		return err
 	})
 	if err != nil {
@@ -155,9 +163,20 @@ func (c *Controller) imageSources() []*dispatchpb.ImageSource {
 // progress reports a preparation message, at most once per progressPeriod.
 func (c *Controller) progress(message string) {
 	c.mu.Lock()
-	shouldReport := time.Since(c.lastProgress) >= progressPeriod && c.status.GetState() == lifecycle.Preparing
+	isDue := time.Since(c.lastProgress) >= progressPeriod
+	c.mu.Unlock()
+	if isDue {
+		c.reportProgress(message)
+	}
+}
+
+// reportProgress reports each message of a preparation only once, because managers take a new status for progress.
+func (c *Controller) reportProgress(message string) {
+	c.mu.Lock()
+	shouldReport := c.status.GetState() == lifecycle.Preparing && !c.reportedProgress[message]
 	if shouldReport {
 		c.lastProgress = time.Now()
+		c.reportedProgress[message] = true
 	}
 	c.mu.Unlock()
 	if shouldReport {

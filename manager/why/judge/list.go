@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"google.golang.org/protobuf/types/known/timestamppb"
@@ -26,7 +25,6 @@ const (
 	shortGrace = 10 * time.Second
 	// longGrace is the same for the states that a healthy task also passes through, such as not being ready.
 	longGrace = time.Minute
-	pullGrace = 40 * time.Second // without a new progress message
 	// rollbackNotice is how long an automatic rollback stays listed after it has completed.
 	rollbackNotice = time.Hour
 	// pauseGrace is the age from which a rollout that a user has paused is a warning.
@@ -80,7 +78,7 @@ func (l *serviceLister) mainFinding() *clusterpb.Finding {
 	if update.GetSeverity() == causes.SeverityError && causes.CauseOf(tasks.GetCode()) != whypb.Cause_CAUSE_DISK_FULL {
 		return update
 	}
-	return cmp.Or(tasks, l.crashingUpdate(), l.regressedUpdate(), l.failedRun(), l.silentPort(), update)
+	return cmp.Or(tasks, l.crashingUpdate(), l.regressedUpdate(), l.failedRun(), l.silentPort(), l.stuckTask(), update)
 }
 
 func (l *serviceLister) entry(f finding, since *timestamppb.Timestamp) *clusterpb.Finding {
@@ -166,9 +164,6 @@ func (l *serviceLister) failingTasks() *clusterpb.Finding {
 			if f := l.awaitingRestart(t); f != nil {
 				return f
 			}
-		case lifecycle.Wanted(t) && strings.HasPrefix(t.GetStatus().GetMessage(), "pulling") && l.lasted(t.GetStatus().GetAppliedAt(), pullGrace):
-			text := taskName(l.state, t) + " makes no progress, for an unknown reason: " + t.GetStatus().GetMessage()
-			return asWarning(l.entry(finding{cause: whypb.Cause_CAUSE_CANNOT_START, text: text, node: state.NodeName(l.state, t.GetNodeId())}, t.GetStatus().GetAppliedAt()))
 		default:
 			if f := l.failingTask(diagnoseTask(l.state, t, l.now)); f != nil {
 				return f

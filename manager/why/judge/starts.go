@@ -40,9 +40,13 @@ func StartFindings(st *state.State, now time.Time) (found []*clusterpb.Finding) 
 // failedStarts describes the services that fail only on a node. It ignores the failures from before the node became
 // ready, which had another cause.
 func failedStarts(st *state.State, n *clusterpb.Node, now time.Time) (text string, services int) {
+	if !lifecycle.Well(n) {
+		return "", 0
+	}
+	readySince := n.GetStatus().GetSince().AsTime()
 	failed := make(map[string][]*clusterpb.Task)
 	for t := range st.TasksOn(n.GetId()) {
-		if f := failedStart(t, now); f != nil && lifecycle.Well(n) && slot.EndedAt(f).After(n.GetStatus().GetSince().AsTime()) {
+		if f := failedStart(t, now); f != nil && slot.EndedAt(f).After(readySince) {
 			failed[t.GetServiceId()] = append(failed[t.GetServiceId()], f)
 		}
 	}
@@ -59,16 +63,24 @@ func failedStarts(st *state.State, n *clusterpb.Node, now time.Time) (text strin
 // AwaitsStart reports whether f is a finding of [StartFindings] whose end lacks evidence: a service has failed on the
 // node, still has that spec, and has not run there since.
 func AwaitsStart(st *state.State, f *clusterpb.Finding, now time.Time) bool {
+	if causes.CauseOf(f.GetCode()) != whypb.Cause_CAUSE_TASKS_FAILING {
+		return false
+	}
 	tasks := slices.Collect(st.TasksOn(f.GetSubject().GetId()))
-	return causes.CauseOf(f.GetCode()) == whypb.Cause_CAUSE_TASKS_FAILING && slices.ContainsFunc(tasks, func(t *clusterpb.Task) bool {
+	return slices.ContainsFunc(tasks, func(t *clusterpb.Task) bool {
 		svc, ok := st.Service(t.GetServiceId())
-		if !ok || svc.GetSpecVersion() != t.GetSpecVersion() || !lifecycle.IsFailure(t.GetStatus().GetState()) || failedStart(t, slot.EndedAt(t)) == nil {
-			return false
-		}
-		return slot.EndedAt(t).After(f.GetStartedAt().AsTime().Add(-startWindow)) && !slices.ContainsFunc(tasks, func(later *clusterpb.Task) bool {
-			ran := lifecycle.Uptime(later, now) >= probation.Min || later.GetStatus().GetState() == lifecycle.Complete
-			return later.GetServiceId() == t.GetServiceId() && ran && later.GetRunningAt().AsTime().After(slot.EndedAt(t))
-		})
+		isCurrent := ok && svc.GetSpecVersion() == t.GetSpecVersion()
+		hasFailed := lifecycle.IsFailure(t.GetStatus().GetState()) && failedStart(t, slot.EndedAt(t)) != nil
+		isRecent := slot.EndedAt(t).After(f.GetStartedAt().AsTime().Add(-startWindow))
+		return isCurrent && hasFailed && isRecent && !hasRunSince(tasks, t, now)
+	})
+}
+
+// hasRunSince reports whether one of the tasks has worked for the service of a failed task, after that failure.
+func hasRunSince(tasks []*clusterpb.Task, failed *clusterpb.Task, now time.Time) bool {
+	return slices.ContainsFunc(tasks, func(t *clusterpb.Task) bool {
+		hasWorked := lifecycle.Uptime(t, now) >= probation.Min || t.GetStatus().GetState() == lifecycle.Complete
+		return hasWorked && t.GetServiceId() == failed.GetServiceId() && t.GetRunningAt().AsTime().After(slot.EndedAt(failed))
 	})
 }
 
@@ -86,9 +98,11 @@ func failedStart(t *clusterpb.Task, now time.Time) *clusterpb.Task {
 // a dependency may just have come up.
 func startsOnlyElsewhere(st *state.State, failed []*clusterpb.Task, last *clusterpb.Task, now time.Time) bool {
 	first := slices.MaxFunc(failed, lifecycle.NewestFirst).GetCreatedAt().AsTime()
-	during, before := false, !started(last)
+	during := false
+	before := !started(last)
 	for t := range st.TasksOf(last.GetServiceId()) {
-		runs, at := lifecycle.Serving(t) && lifecycle.Uptime(t, now) >= probation.Min, t.GetRunningAt().AsTime()
+		runs := lifecycle.Serving(t) && lifecycle.Uptime(t, now) >= probation.Min
+		at := t.GetRunningAt().AsTime()
 		switch isHere := t.GetNodeId() == last.GetNodeId(); {
 		case isHere && runs && at.After(slot.EndedAt(last)):
 			return false
@@ -96,7 +110,8 @@ func startsOnlyElsewhere(st *state.State, failed []*clusterpb.Task, last *cluste
 		case failedStart(t, now) != nil:
 			return false
 		case runs:
-			during, before = during || at.After(first.Add(-probation.Min)), before || at.Before(slot.EndedAt(last))
+			during = during || at.After(first.Add(-probation.Min))
+			before = before || at.Before(slot.EndedAt(last))
 		}
 	}
 	exits := max(len(failed), int(pod.Restarts(last.GetStatus()))+1)

@@ -52,13 +52,3 @@ func TestFailedStartsEndOnlyWithEvidence(t *testing.T) {
 		t.Error("the finding stays although a task runs")
 	}
 }
-
-func TestStalledPullIsListed(t *testing.T) {
-	s := newScene(t)
-	s.place(&clusterpb.TaskStatus{State: lifecycle.Preparing, Message: "pulling image 3 %"})
-	for wait, want := range map[time.Duration]int{pullGrace - time.Second: 0, pullGrace: 1} {
-		if found := ServiceFindings(s.State, s.Now.Add(wait)); len(found) != want {
-			t.Errorf("after %s: %v", wait, found)
-		}
-	}
-}
